@@ -12,7 +12,7 @@ import (
 // attemptKey names one. A fence alone doesn't: one entry of the log dispatches many
 // jobs.
 type attemptKey struct {
-	job   job.ID
+	jobID job.ID
 	fence job.Fence
 }
 
@@ -37,15 +37,15 @@ const maxRecentlyReleased = 256
 // attemptTracker is what a node knows of the attempts that an agent has. session.mu guards it.
 type attemptTracker struct {
 	states map[attemptKey]attemptState
-	// unverified are the attempts in states that only the agent has mentioned. They were neither
+	// unverifiedClaims are the attempts in states that only the agent has mentioned. They were neither
 	// dispatched in this session nor listed in its hello.
-	unverified map[attemptKey]struct{}
+	unverifiedClaims map[attemptKey]struct{}
 	// recentlyReleased is a ring buffer of the last attempts that the agent released, whose results
 	// may still arrive again. nextReleasedRingIndex is the next slot to overwrite. unknownAttemptCount
 	// counts the unverified attempts that are not in the buffer.
-	recentlyReleased    []attemptKey
-	nextReleasedSlot    int
-	unknownAttemptCount int
+	recentlyReleased      []attemptKey
+	nextReleasedRingIndex int
+	unknownAttemptCount   int
 }
 
 // trackAttempts updates what the agent has by what it says. It returns false when that cannot be
@@ -59,17 +59,17 @@ func (s *session) trackAttempts(msgs []wire.Message) bool {
 			s.heartbeats.lastReceivedSeq = h.Seq
 			now := time.Now()
 			if now.Sub(s.lastHeartbeatAt) < minHeartbeatInterval {
-				s.penalty++
+				s.pendingPenalty++
 			}
 			s.lastHeartbeatAt = now
 		}
-		s.attempts.track(&msgs[i])
+		s.attempts.updateFromMessage(&msgs[i])
 	}
-	s.penalty += unknownAttemptPenalty * s.attempts.unknownAttemptCount
+	s.pendingPenalty += unknownAttemptPenalty * s.attempts.unknownAttemptCount
 	return len(s.attempts.states) <= maxTrackedAttempts
 }
 
-func (t *attemptTracker) track(m *wire.Message) {
+func (t *attemptTracker) updateFromMessage(m *wire.Message) {
 	if t.states == nil {
 		t.states = make(map[attemptKey]attemptState)
 	}
@@ -122,10 +122,10 @@ func (t *attemptTracker) markResultsPending(list []wire.HeldAttempt) {
 // markUnverified marks an attempt as claimed if it is not known yet.
 func (t *attemptTracker) markUnverified(a attemptKey) {
 	if t.states[a] == 0 {
-		if t.unverified == nil {
-			t.unverified = make(map[attemptKey]struct{})
+		if t.unverifiedClaims == nil {
+			t.unverifiedClaims = make(map[attemptKey]struct{})
 		}
-		t.unverified[a] = struct{}{}
+		t.unverifiedClaims[a] = struct{}{}
 		if !slices.Contains(t.recentlyReleased, a) {
 			t.unknownAttemptCount++
 		}
@@ -135,13 +135,13 @@ func (t *attemptTracker) markUnverified(a attemptKey) {
 // isAssigned reports whether the attempt was given to the agent: in this session, or the leader
 // has not denied it since the agent listed it in its hello.
 func (t *attemptTracker) isAssigned(a attemptKey) bool {
-	_, unverified := t.unverified[a]
+	_, unverified := t.unverifiedClaims[a]
 	return t.states[a] != 0 && !unverified
 }
 
 // markDispatched marks an attempt whose dispatch is about to be written to the agent.
 func (t *attemptTracker) markDispatched(a attemptKey) {
-	delete(t.unverified, a)
+	delete(t.unverifiedClaims, a)
 	if t.states[a] == 0 {
 		t.states[a] = attemptDispatched
 	}
@@ -165,11 +165,11 @@ func (t *attemptTracker) markHeld(list []wire.HeldAttempt) {
 func (t *attemptTracker) release(list ...wire.HeldAttempt) {
 	for _, h := range list {
 		a := attemptKey{h.Job, h.Fence}
-		if _, unverified := t.unverified[a]; !unverified && t.states[a] == attemptResultPending {
+		if _, unverified := t.unverifiedClaims[a]; !unverified && t.states[a] == attemptResultPending {
 			t.rememberReleased(a)
 		}
 		delete(t.states, a)
-		delete(t.unverified, a)
+		delete(t.unverifiedClaims, a)
 	}
 }
 
@@ -179,8 +179,8 @@ func (t *attemptTracker) rememberReleased(a attemptKey) {
 		t.recentlyReleased = append(t.recentlyReleased, a)
 		return
 	}
-	t.recentlyReleased[t.nextReleasedSlot] = a
-	t.nextReleasedSlot = (t.nextReleasedSlot + 1) % maxRecentlyReleased
+	t.recentlyReleased[t.nextReleasedRingIndex] = a
+	t.nextReleasedRingIndex = (t.nextReleasedRingIndex + 1) % maxRecentlyReleased
 }
 
 // attemptSnapshot is what the agent has, for a leader that doesn't know.
@@ -190,15 +190,15 @@ type attemptSnapshot struct {
 	unackedDispatches []wire.HeldAttempt
 	// welcomed means that the agent has got its welcome.
 	welcomed bool
-	// dispatchNumber is the highest number that the agent can have seen in this session.
-	dispatchNumber uint64
+	// highestDispatchNumber is the highest number that the agent can have seen in this session.
+	highestDispatchNumber uint64
 }
 
 func (s *session) snapshotAttempts() (all attemptSnapshot) {
 	s.mu.Lock()
-	all.welcomed, all.dispatchNumber = s.welcomed, s.heartbeats.dispatchNumber
+	all.welcomed, all.highestDispatchNumber = s.welcomeSent, s.heartbeats.highestDispatchNumber
 	for a, h := range s.attempts.states {
-		x := wire.HeldAttempt{Job: a.job, Fence: a.fence, Waiting: h == attemptQueued}
+		x := wire.HeldAttempt{Job: a.jobID, Fence: a.fence, Waiting: h == attemptQueued}
 		switch h {
 		case attemptResultPending:
 			all.pendingResults = append(all.pendingResults, x)
@@ -239,7 +239,7 @@ func (s *session) lastAckedHeartbeat() uint64 {
 func (s *session) deliveredAttempts() (list []wire.HeldAttempt) {
 	s.mu.Lock()
 	for a := range s.attempts.states {
-		list = append(list, wire.HeldAttempt{Job: a.job, Fence: a.fence})
+		list = append(list, wire.HeldAttempt{Job: a.jobID, Fence: a.fence})
 	}
 	s.mu.Unlock()
 	sortHeldAttempts(list)

@@ -21,7 +21,7 @@ func (hf *hubFixture) connectWelcomed(t *testing.T, id string) *fakeAgent {
 	up := hf.leader.waitSessionUp(t)
 	hf.hub.Deliver([]wire.Envelope{{Session: up.Session, Messages: []wire.Message{{Welcome: &wire.Welcome{Lease: 15000, Heartbeat: 60000}}}}})
 	if got := p.receive(t); len(got) != 1 || got[0].Welcome == nil {
-		t.Fatalf("got %s, want a welcome", formatValue(got))
+		t.Fatalf("got %s, want a welcome", formatAsJSON(got))
 	}
 	return p
 }
@@ -40,8 +40,8 @@ func (hf *hubFixture) startCall(t *testing.T, p *fakeAgent, id job.Key) (*Active
 func (hf *hubFixture) waitUntilRead(t *testing.T, p *fakeAgent) {
 	t.Helper()
 	p.send(t, wire.Message{Ack: &wire.Ack{Job: 1, Fence: 2}})
-	if env := hf.leader.next(t); len(env.Messages) != 1 || env.Messages[0].Ack == nil {
-		t.Fatalf("the leader was told %s", formatValue(env))
+	if env := hf.leader.nextEnvelope(t); len(env.Messages) != 1 || env.Messages[0].Ack == nil {
+		t.Fatalf("the leader was told %s", formatAsJSON(env))
 	}
 }
 
@@ -58,11 +58,11 @@ func TestAgentCannotAnswerOtherAgentsCalls(t *testing.T) {
 	defer own.Close("")
 	bad.send(t, wire.Message{Reply: &wire.Reply{Call: callID, Outcome: "completed"}})
 	if m, err := own.Next(t.Context()); err != nil || m.Reply == nil {
-		t.Fatalf("%s, %v", formatValue(m), err)
+		t.Fatalf("%s, %v", formatAsJSON(m), err)
 	}
 	good.send(t, wire.Message{Reply: &wire.Reply{Call: call, Outcome: "completed", Result: job.JSON(`"true"`)}})
 	if m, err := x.Next(t.Context()); err != nil || m.Reply == nil || string(m.Reply.Result) != `"true"` {
-		t.Errorf("the caller got %s, %v", formatValue(m), err)
+		t.Errorf("the caller got %s, %v", formatAsJSON(m), err)
 	}
 	var counted dto.Metric
 	if err := b.hub.metrics.unknownCallMessages.Write(&counted); err != nil || counted.Counter.GetValue() != 3 {
@@ -88,16 +88,16 @@ func TestAgentExceedingCreditIsDisconnected(t *testing.T) {
 				bad.send(t, wire.Message{Chunk: flood(call)})
 			}
 			if e, _ := bad.waitForError(t); e == nil || e.Code != "credit_exceeded" || !e.Fatal {
-				t.Errorf("it was told %s", formatValue(e))
+				t.Errorf("it was told %s", formatAsJSON(e))
 			}
-			if kept := b.hub.outputs.totalBytes; kept > wire.InitialOutputCredit+2*int64(len(part)) {
+			if kept := b.hub.jobOutputs.totalBytes; kept > wire.InitialOutputCredit+2*int64(len(part)) {
 				t.Errorf("%d bytes are kept", kept)
 			}
 			y, callID := b.startCall(t, good, "good")
 			defer y.Close("")
 			good.send(t, wire.Message{Reply: &wire.Reply{Call: callID, Outcome: "completed"}})
 			if m, err := y.Next(t.Context()); err != nil || m.Reply == nil {
-				t.Errorf("the other agent's caller got %s, %v", formatValue(m), err)
+				t.Errorf("the other agent's caller got %s, %v", formatAsJSON(m), err)
 			}
 			for { // its own caller learns that it has gone
 				m, err := x.Next(t.Context())
@@ -105,7 +105,7 @@ func TestAgentExceedingCreditIsDisconnected(t *testing.T) {
 					break
 				}
 				if err != nil || m.Chunk == nil {
-					t.Fatalf("its caller got %s, %v", formatValue(m), err)
+					t.Fatalf("its caller got %s, %v", formatAsJSON(m), err)
 				}
 			}
 		})
@@ -133,11 +133,11 @@ func TestUnreadOutputIsBounded(t *testing.T) {
 	}
 	write(100)
 	b.waitUntilRead(t, p)
-	b.hub.outputs.mu.Lock()
-	if kept := b.hub.outputs.totalBytes; kept > outputRetainedBytes+wire.InitialOutputCredit {
+	b.hub.jobOutputs.mu.Lock()
+	if kept := b.hub.jobOutputs.totalBytes; kept > maxRetainedBytesPerAttempt+wire.InitialOutputCredit {
 		t.Errorf("%d bytes are kept for nobody", kept)
 	}
-	b.hub.outputs.mu.Unlock()
+	b.hub.jobOutputs.mu.Unlock()
 
 	read := func(at int64) (first, length int64) {
 		out := b.hub.NewOutputReader(OutputOptions{Job: 1, Fence: 2, Offset: at, AttemptEnded: true})
@@ -186,11 +186,11 @@ func TestOutputOfFinishedJobsIsLimited(t *testing.T) {
 	t.Parallel()
 	const limit = 1 << 20
 	l := outputRegistry{maxTotalBytes: limit}
-	for id := range job.ID(2 * limit / outputOverhead) {
+	for id := range job.ID(2 * limit / outputOverheadBytes) {
 		l.getOrCreate(attemptKey{id, 1})
-		l.finish(attemptKey{id, 1})
+		l.markAttemptEnded(attemptKey{id, 1})
 	}
-	if l.totalBytes > limit || len(l.byAttempt) != limit/outputOverhead {
+	if l.totalBytes > limit || len(l.byAttempt) != limit/outputOverheadBytes {
 		t.Errorf("%d outputs with %d bytes are kept", len(l.byAttempt), l.totalBytes)
 	}
 	for _, o := range l.byAttempt {

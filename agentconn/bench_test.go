@@ -59,7 +59,7 @@ func benchmarkJobRoundTrip(b *testing.B, f wire.Format, inFlight int) {
 		srv.Close()
 	}()
 	conn := dialBench(b, srv.URL, f)
-	go echoAgent(conn, f)
+	go runEchoAgent(conn, f)
 	if <-results != -1 {
 		b.Fatal("no Up")
 	}
@@ -110,8 +110,8 @@ func dialBench(b *testing.B, url string, f wire.Format) *websocket.Conn {
 	}
 }
 
-// echoAgent answers every dispatch at once.
-func echoAgent(conn *websocket.Conn, f wire.Format) {
+// runEchoAgent answers every dispatch at once.
+func runEchoAgent(conn *websocket.Conn, f wire.Format) {
 	ctx := context.Background()
 	defer conn.CloseNow()
 	typ := websocket.MessageText

@@ -18,7 +18,7 @@ type CallRequest struct {
 }
 
 // CallInput is what a caller sends while agents answer. Each of its readers gets all of it, at the
-// pace of the slowest: at most callWindowBytes bytes, apart from the last chunk, wait in it.
+// pace of the slowest: at most callFlowWindowBytes bytes, apart from the last chunk, wait in it.
 type CallInput struct {
 	mu sync.Mutex
 	// chunks are those that not every reader has had; before them there were so many.
@@ -29,20 +29,20 @@ type CallInput struct {
 	readerPositions map[*CallInputReader]int
 	readStarted     bool // somebody has read, or tried to
 	ended           bool
-	// changed is closed and replaced whenever one of the others has changed.
-	changed chan struct{}
+	// stateChanged is closed and replaced whenever one of the others has changed.
+	stateChanged chan struct{}
 }
 
 // NewCallInput returns a CallInput that is filled with Put and ended with End.
 func NewCallInput() *CallInput {
-	return &CallInput{readerPositions: make(map[*CallInputReader]int), changed: make(chan struct{})}
+	return &CallInput{readerPositions: make(map[*CallInputReader]int), stateChanged: make(chan struct{})}
 }
 
 // WaitForReader waits until somebody reads. The error is the cause of ctx's end.
 func (in *CallInput) WaitForReader(ctx context.Context) error {
 	for {
 		in.mu.Lock()
-		wanted, changed := in.readStarted, in.changed
+		wanted, changed := in.readStarted, in.stateChanged
 		in.mu.Unlock()
 		if wanted {
 			return nil
@@ -60,14 +60,14 @@ func (in *CallInput) WaitForReader(ctx context.Context) error {
 func (in *CallInput) Put(ctx context.Context, c wire.Chunk) error {
 	for {
 		in.mu.Lock()
-		if in.bufferedBytes < callWindowBytes {
+		if in.bufferedBytes < callFlowWindowBytes {
 			in.chunks = append(in.chunks, c)
 			in.bufferedBytes += c.CreditCost()
 			in.wakeWaiters()
 			in.mu.Unlock()
 			return nil
 		}
-		changed := in.changed
+		changed := in.stateChanged
 		in.mu.Unlock()
 		select {
 		case <-changed:
@@ -87,8 +87,8 @@ func (in *CallInput) End() {
 
 // wakeWaiters wakes all who wait; in.mu is held.
 func (in *CallInput) wakeWaiters() {
-	close(in.changed)
-	in.changed = make(chan struct{})
+	close(in.stateChanged)
+	in.stateChanged = make(chan struct{})
 }
 
 // NewReader returns a new reader, which gets what no reader before it has taken. Those that are to
@@ -96,18 +96,18 @@ func (in *CallInput) wakeWaiters() {
 func (in *CallInput) NewReader() *CallInputReader {
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	r := &CallInputReader{in: in}
+	r := &CallInputReader{input: in}
 	in.readerPositions[r] = in.firstChunkIndex
 	return r
 }
 
 // CallInputReader reads a CallInput. It belongs to one goroutine, but for Close.
-type CallInputReader struct{ in *CallInput }
+type CallInputReader struct{ input *CallInput }
 
 // Next returns the next chunk, io.EOF after the last, the cause of ctx's end, or
 // job.ErrClosed.
 func (r *CallInputReader) Next(ctx context.Context) (wire.Chunk, error) {
-	in := r.in
+	in := r.input
 	for {
 		in.mu.Lock()
 		if !in.readStarted {
@@ -126,7 +126,7 @@ func (r *CallInputReader) Next(ctx context.Context) (wire.Chunk, error) {
 			in.mu.Unlock()
 			return c, nil
 		}
-		ended, changed := in.ended, in.changed
+		ended, changed := in.ended, in.stateChanged
 		in.mu.Unlock()
 		if ended {
 			return wire.Chunk{}, io.EOF
@@ -141,10 +141,10 @@ func (r *CallInputReader) Next(ctx context.Context) (wire.Chunk, error) {
 
 // Close means that the reader wants nothing more: the others don't wait for it.
 func (r *CallInputReader) Close() {
-	r.in.mu.Lock()
-	defer r.in.mu.Unlock()
-	delete(r.in.readerPositions, r)
-	r.in.dropConsumedChunks()
+	r.input.mu.Lock()
+	defer r.input.mu.Unlock()
+	delete(r.input.readerPositions, r)
+	r.input.dropConsumedChunks()
 }
 
 // dropConsumedChunks forgets what every reader has had. While there is none it keeps everything, for one that
@@ -180,7 +180,7 @@ func (a *ActiveCall) SendInput(ctx context.Context, r *CallInputReader) {
 			return
 		}
 		a.mu.Lock()
-		a.inputCredit -= c.CreditCost()
+		a.inputCreditBytes -= c.CreditCost()
 		finished := a.finished
 		a.mu.Unlock()
 		if finished {
@@ -198,13 +198,13 @@ func (a *ActiveCall) SendInput(ctx context.Context, r *CallInputReader) {
 func (a *ActiveCall) waitForInputCredit(ctx context.Context) bool {
 	for {
 		a.mu.Lock()
-		finished, credit := a.finished, a.inputCredit > 0
+		finished, credit := a.finished, a.inputCreditBytes > 0
 		a.mu.Unlock()
 		if finished || credit {
 			return !finished
 		}
 		select {
-		case <-a.creditAvailable:
+		case <-a.inputCreditAvailable:
 		case <-ctx.Done():
 			return false
 		}
@@ -213,9 +213,9 @@ func (a *ActiveCall) waitForInputCredit(ctx context.Context) bool {
 
 // addInputCredit takes credit that the agent gives for the caller's input; a.mu is held.
 func (a *ActiveCall) addInputCredit(c *wire.Credit) {
-	a.inputCredit = min(a.inputCredit+min(max(c.Bytes, 0), callWindowBytes), callWindowBytes)
+	a.inputCreditBytes = min(a.inputCreditBytes+min(max(c.Bytes, 0), callFlowWindowBytes), callFlowWindowBytes)
 	select {
-	case a.creditAvailable <- struct{}{}:
+	case a.inputCreditAvailable <- struct{}{}:
 	default:
 	}
 }

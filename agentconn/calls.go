@@ -11,30 +11,30 @@ import (
 )
 
 const (
-	// callWindowBytes is how much of a call's answer may wait for its reader, in bytes, apart from
+	// callFlowWindowBytes is how much of a call's answer may wait for its reader, in bytes, apart from
 	// the last chunk.
-	callWindowBytes = 256 << 10
+	callFlowWindowBytes = 256 << 10
 	// maxCallsPerAgent bounds the calls that one agent answers at once.
 	maxCallsPerAgent = 1000
 )
 
 // ActiveCall is a call that an agent of this node answers. It belongs to one goroutine.
 type ActiveCall struct {
-	session         *session
-	id              uint64
-	readable        chan struct{} // capacity 1
-	creditAvailable chan struct{} // capacity 1; there is new credit, or the call has ended
+	session              *session
+	id                   uint64
+	messageAvailable     chan struct{} // capacity 1
+	inputCreditAvailable chan struct{} // capacity 1; there is new credit, or the call has ended
 	// bytesReadSinceCredit is what was read since the agent was given credit.
 	bytesReadSinceCredit int64
 
-	mu             sync.Mutex
-	unreadMessages []wire.Message
-	chunkBytes     int64 // of the chunks among them
+	mu               sync.Mutex
+	unreadMessages   []wire.Message
+	unreadChunkBytes int64 // of the chunks among them
 	// unreadBytes is the size of unreadMessages plus lastReturnedBytes, the size of the message that
 	// Next returned last.
 	unreadBytes, lastReturnedBytes int64
-	// inputCredit is how much of the caller's input the agent still takes, at most callWindowBytes.
-	inputCredit int64
+	// inputCreditBytes is how much of the caller's input the agent still takes, at most callFlowWindowBytes.
+	inputCreditBytes int64
 	// finished means that nothing more comes: there was a reply, or err.
 	finished bool
 	err      error
@@ -44,8 +44,8 @@ type ActiveCall struct {
 
 // callTable are the calls that an agent answers; session.mu guards them.
 type callTable struct {
-	lastID uint64
-	open   map[uint64]*ActiveCall
+	lastCallID uint64
+	openCalls  map[uint64]*ActiveCall
 }
 
 // Call sends a call to an agent that is connected to this node, and fills in the call's number and
@@ -53,7 +53,7 @@ type callTable struct {
 // job.Unavailable or job.Overloaded, and mean that the agent did not receive the call. A large payload
 // may wait for memory until ctx ends.
 func (h *Hub) Call(ctx context.Context, agent job.Key, c wire.Call) (_ *ActiveCall, err error) {
-	cancel, err := h.payloadBudget.reserveCopy(ctx, c.Payload, c.PayloadBytes)
+	cancel, err := h.payloadBudget.reserveEncodedCopy(ctx, c.Payload, c.PayloadBytes)
 	if err != nil {
 		return nil, err
 	}
@@ -69,30 +69,30 @@ func (h *Hub) Call(ctx context.Context, agent job.Key, c wire.Call) (_ *ActiveCa
 	if s == nil {
 		return nil, job.Errorf(job.Unavailable, "agent_not_connected", "agent %q is not connected", id)
 	}
-	x := &ActiveCall{session: s, readable: make(chan struct{}, 1), creditAvailable: make(chan struct{}, 1)}
+	x := &ActiveCall{session: s, messageAvailable: make(chan struct{}, 1), inputCreditAvailable: make(chan struct{}, 1)}
 	s.mu.Lock()
 	switch {
-	case s.closeReason != nil || !s.welcomed:
+	case s.closeReason != nil || !s.welcomeSent:
 		s.mu.Unlock()
 		return nil, job.Errorf(job.Unavailable, "agent_not_connected", "agent %q is not connected", id)
-	case len(s.calls.open) >= maxCallsPerAgent, s.sendQueue.bytes > 0 && s.sendQueue.bytes+len(c.Payload)+len(c.PayloadBytes) > h.cfg.MaxSendQueueBytes:
+	case len(s.calls.openCalls) >= maxCallsPerAgent, s.sendQueue.unwrittenBytes > 0 && s.sendQueue.unwrittenBytes+len(c.Payload)+len(c.PayloadBytes) > h.cfg.MaxSendQueueBytes:
 		s.mu.Unlock()
 		return nil, job.Errorf(job.Overloaded, "agent_busy", "agent %q has as many calls as it takes", id)
 	case !h.payloadBudget.acquire(&s.queuedPayloads, c.Payload, c.PayloadBytes, h.cfg.MaxQueuedPayloadBytes):
 		s.mu.Unlock()
-		return nil, errPayloadsFull
+		return nil, errPayloadBudgetFull
 	}
-	s.calls.lastID++
-	c.Call = s.calls.lastID
+	s.calls.lastCallID++
+	c.Call = s.calls.lastCallID
 	if x.id = c.Call; !c.Forget {
-		c.Credit = callWindowBytes
-		if s.calls.open == nil {
-			s.calls.open = make(map[uint64]*ActiveCall)
+		c.Credit = callFlowWindowBytes
+		if s.calls.openCalls == nil {
+			s.calls.openCalls = make(map[uint64]*ActiveCall)
 		}
-		s.calls.open[c.Call] = x
+		s.calls.openCalls[c.Call] = x
 	}
 	s.mu.Unlock()
-	h.metrics.calls.Inc()
+	h.metrics.callsSent.Inc()
 	s.sendToAgent([]wire.Message{{Call: &c}})
 	if c.Forget {
 		return nil, nil //nolint:nilnil // there is nothing to wait for
@@ -106,7 +106,7 @@ func (h *Hub) Call(ctx context.Context, agent job.Key, c wire.Call) (_ *ActiveCa
 func (a *ActiveCall) Next(ctx context.Context) (wire.Message, error) {
 	for {
 		a.mu.Lock()
-		a.setUnreadBytes(a.unreadBytes - a.lastReturnedBytes)
+		a.trySetUnreadBytes(a.unreadBytes - a.lastReturnedBytes)
 		a.lastReturnedBytes = 0
 		if len(a.unreadMessages) > 0 {
 			m := a.unreadMessages[0]
@@ -114,10 +114,10 @@ func (a *ActiveCall) Next(ctx context.Context) (wire.Message, error) {
 			a.unreadMessages = a.unreadMessages[1:]
 			a.lastReturnedBytes = callMessageSize(&m)
 			if m.Chunk != nil {
-				a.chunkBytes -= m.Chunk.CreditCost()
+				a.unreadChunkBytes -= m.Chunk.CreditCost()
 			}
 			a.mu.Unlock()
-			a.grantCredit(&m)
+			a.grantReplyCredit(&m)
 			return m, nil
 		}
 		finished, err := a.finished, a.err
@@ -126,19 +126,19 @@ func (a *ActiveCall) Next(ctx context.Context) (wire.Message, error) {
 			return wire.Message{}, err
 		}
 		select {
-		case <-a.readable:
+		case <-a.messageAvailable:
 		case <-ctx.Done():
 			return wire.Message{}, context.Cause(ctx)
 		}
 	}
 }
 
-// grantCredit gives the agent new credit once half of it was read.
-func (a *ActiveCall) grantCredit(m *wire.Message) {
+// grantReplyCredit gives the agent new credit once half of it was read.
+func (a *ActiveCall) grantReplyCredit(m *wire.Message) {
 	if m.Chunk == nil {
 		return
 	}
-	if a.bytesReadSinceCredit += m.Chunk.CreditCost(); a.bytesReadSinceCredit >= callWindowBytes/2 {
+	if a.bytesReadSinceCredit += m.Chunk.CreditCost(); a.bytesReadSinceCredit >= callFlowWindowBytes/2 {
 		a.session.sendToAgent([]wire.Message{{Credit: &wire.Credit{Call: a.id, Bytes: a.bytesReadSinceCredit}}})
 		a.bytesReadSinceCredit = 0
 	}
@@ -147,13 +147,13 @@ func (a *ActiveCall) grantCredit(m *wire.Message) {
 // Close ends the call, and stops the handler if it has not replied.
 func (a *ActiveCall) Close(reason string) {
 	a.session.mu.Lock()
-	delete(a.session.calls.open, a.id)
+	delete(a.session.calls.openCalls, a.id)
 	a.session.mu.Unlock()
 	a.mu.Lock()
 	finished := a.finished && !a.chunkDropped
 	a.chunkDropped = false
 	a.finished, a.unreadMessages, a.lastReturnedBytes = true, nil, 0
-	a.setUnreadBytes(0)
+	a.trySetUnreadBytes(0)
 	a.wakeWaiters()
 	a.mu.Unlock()
 	if !finished {
@@ -177,11 +177,11 @@ func (s *session) handleCallMessage(m *wire.Message) *closeReason {
 		sanitizeReply(m.Reply)
 	}
 	s.mu.Lock()
-	x := s.calls.open[call]
+	x := s.calls.openCalls[call]
 	s.mu.Unlock()
 	if x == nil {
 		s.hub.metrics.unknownCallMessages.Inc()
-		s.penalty++
+		s.pendingPenalty++
 		return nil
 	}
 	x.mu.Lock()
@@ -194,18 +194,18 @@ func (s *session) handleCallMessage(m *wire.Message) *closeReason {
 		return nil
 	}
 	if c := m.Chunk; c != nil {
-		if x.chunkBytes > callWindowBytes {
+		if x.unreadChunkBytes > callFlowWindowBytes {
 			return protocolViolation("credit_exceeded", "the agent has sent more of an answer than it had credit for", websocket.StatusPolicyViolation, true)
 		}
 		sanitizeChunk(c)
 	}
-	if !x.setUnreadBytes(x.unreadBytes + callMessageSize(m)) {
-		x.finished, x.err, x.chunkDropped = true, errRepliesFull, m.Chunk != nil
+	if !x.trySetUnreadBytes(x.unreadBytes + callMessageSize(m)) {
+		x.finished, x.err, x.chunkDropped = true, errReplyBudgetFull, m.Chunk != nil
 		x.wakeWaiters()
 		return nil
 	}
 	if m.Chunk != nil {
-		x.chunkBytes += m.Chunk.CreditCost()
+		x.unreadChunkBytes += m.Chunk.CreditCost()
 	}
 	x.unreadMessages = append(x.unreadMessages, *m)
 	x.finished = m.Reply != nil
@@ -216,14 +216,14 @@ func (s *session) handleCallMessage(m *wire.Message) *closeReason {
 // wakeWaiters wakes who reads and, when it is over, who sends input; a.mu is held.
 func (a *ActiveCall) wakeWaiters() {
 	select {
-	case a.readable <- struct{}{}:
+	case a.messageAvailable <- struct{}{}:
 	default:
 	}
 	if !a.finished {
 		return
 	}
 	select {
-	case a.creditAvailable <- struct{}{}:
+	case a.inputCreditAvailable <- struct{}{}:
 	default:
 	}
 }
@@ -231,8 +231,8 @@ func (a *ActiveCall) wakeWaiters() {
 // failOpenCalls fails all open calls after the agent has disconnected.
 func (s *session) failOpenCalls() {
 	s.mu.Lock()
-	all := s.calls.open
-	s.calls.open = nil
+	all := s.calls.openCalls
+	s.calls.openCalls = nil
 	s.hub.payloadBudget.release(&s.queuedPayloads)
 	s.hub.payloadBudget.release(&s.writingPayloads)
 	s.mu.Unlock()

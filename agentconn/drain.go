@@ -23,9 +23,9 @@ func (h *Hub) Drain(on bool) {
 func (h *Hub) disconnectAll(code, reason string) {
 	for _, s := range h.listSessions() {
 		s.beginClose(closeReason{
-			code: code, reason: reason, status: websocket.StatusGoingAway,
-			finalMessage: wire.Message{Bye: &wire.Bye{Reason: reason, Reconnect: true}},
-			linger:       true,
+			code: code, reason: reason, webSocketStatus: websocket.StatusGoingAway,
+			finalMessage:        wire.Message{Bye: &wire.Bye{Reason: reason, Reconnect: true}},
+			waitForAgentToClose: true,
 		})
 	}
 }

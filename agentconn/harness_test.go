@@ -18,16 +18,16 @@ import (
 
 // hubFixture is a running hub behind a real HTTP server, with a leader that records.
 type hubFixture struct {
-	hub    *Hub
-	leader *fakeLeader
-	url    string
-	stop   context.CancelFunc
-	done   chan struct{} // Run has returned
+	hub        *Hub
+	leader     *fakeLeader
+	url        string
+	stopHub    context.CancelFunc
+	hubStopped chan struct{} // Run has returned
 }
 
 func newHubFixture(t testing.TB, change ...func(*Config)) *hubFixture {
 	t.Helper()
-	b := &hubFixture{leader: newFakeLeader(), done: make(chan struct{})}
+	b := &hubFixture{leader: newFakeLeader(), hubStopped: make(chan struct{})}
 	cfg := Config{
 		NodeID:       "n1",
 		ClusterID:    func() string { return "c1" },
@@ -43,42 +43,42 @@ func newHubFixture(t testing.TB, change ...func(*Config)) *hubFixture {
 	t.Cleanup(srv.Close)
 	b.url = srv.URL
 	ctx, cancel := context.WithCancel(context.Background()) //nolint:usetesting // it ends in the cleanup, before the server
-	b.stop = cancel
+	b.stopHub = cancel
 	go func() {
-		defer close(b.done)
+		defer close(b.hubStopped)
 		if err := b.hub.Run(ctx); err != nil {
 			t.Errorf("run: %v", err)
 		}
 	}()
 	t.Cleanup(func() {
 		cancel()
-		<-b.done
+		<-b.hubStopped
 	})
-	<-b.hub.started
+	<-b.hub.runStarted
 	return b
 }
 
 // fakeLeader records what it is told, and waits for it.
 type fakeLeader struct {
-	mu       sync.Mutex
-	envs     []wire.Envelope
-	received chan struct{}
+	mu              sync.Mutex
+	envs            []wire.Envelope
+	envelopeArrived chan struct{}
 }
 
-func newFakeLeader() *fakeLeader { return &fakeLeader{received: make(chan struct{}, 1)} }
+func newFakeLeader() *fakeLeader { return &fakeLeader{envelopeArrived: make(chan struct{}, 1)} }
 
 func (l *fakeLeader) receive(envs []wire.Envelope) {
 	l.mu.Lock()
 	l.envs = append(l.envs, envs...)
 	l.mu.Unlock()
 	select {
-	case l.received <- struct{}{}:
+	case l.envelopeArrived <- struct{}{}:
 	default:
 	}
 }
 
-// next returns the next envelope.
-func (l *fakeLeader) next(t testing.TB) wire.Envelope {
+// nextEnvelope returns the next envelope.
+func (l *fakeLeader) nextEnvelope(t testing.TB) wire.Envelope {
 	t.Helper()
 	for {
 		l.mu.Lock()
@@ -90,7 +90,7 @@ func (l *fakeLeader) next(t testing.TB) wire.Envelope {
 		}
 		l.mu.Unlock()
 		select {
-		case <-l.received:
+		case <-l.envelopeArrived:
 		case <-time.After(20 * time.Second):
 			t.Fatal("the leader was told nothing more")
 		}
@@ -100,12 +100,12 @@ func (l *fakeLeader) next(t testing.TB) wire.Envelope {
 // waitSessionUp waits for the session of a new connection.
 func (l *fakeLeader) waitSessionUp(t testing.TB) wire.Envelope {
 	t.Helper()
-	env := l.next(t)
+	env := l.nextEnvelope(t)
 	for env.SessionUp == nil && len(env.Messages) == 1 && env.Messages[0].Heartbeat != nil {
-		env = l.next(t)
+		env = l.nextEnvelope(t)
 	}
 	if env.SessionUp == nil {
-		t.Fatalf("got %s, want Up", formatValue(env))
+		t.Fatalf("got %s, want Up", formatAsJSON(env))
 	}
 	return env
 }
@@ -114,7 +114,7 @@ func (l *fakeLeader) waitSessionUp(t testing.TB) wire.Envelope {
 func (l *fakeLeader) waitSessionDown(t testing.TB) string {
 	t.Helper()
 	for {
-		if env := l.next(t); env.SessionDown != nil {
+		if env := l.nextEnvelope(t); env.SessionDown != nil {
 			if env.SessionDown.Message == "" {
 				t.Error("Down without a reason")
 			}
@@ -210,7 +210,7 @@ func (a *fakeAgent) waitForError(t testing.TB) (*wire.Error, websocket.StatusCod
 	}
 }
 
-func formatValue(v any) string {
+func formatAsJSON(v any) string {
 	b, err := json.Marshal(v)
 	if err != nil {
 		return fmt.Sprint(v)
@@ -218,9 +218,9 @@ func formatValue(v any) string {
 	return string(b)
 }
 
-func assertEqual(t testing.TB, label string, got, want any) {
+func assertJSONEqual(t testing.TB, label string, got, want any) {
 	t.Helper()
-	if g, w := formatValue(got), formatValue(want); g != w {
+	if g, w := formatAsJSON(got), formatAsJSON(want); g != w {
 		t.Errorf("%s:\n got %s\nwant %s", label, g, w)
 	}
 }

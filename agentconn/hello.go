@@ -16,8 +16,8 @@ const (
 	maxCapabilities   = 1000
 	maxQueuesPerAgent = 100
 	maxVersionBytes   = 100 // bytes
-	// maxIdentityBytes bounds what is kept of each agent, on every node, in bytes.
-	maxIdentityBytes = 64 << 10
+	// maxHelloIdentityBytes bounds what is kept of each agent, on every node, in bytes.
+	maxHelloIdentityBytes = 64 << 10
 )
 
 // validateHello returns how to end a session whose hello cannot be taken, nil when it
@@ -33,14 +33,14 @@ func validateHello(h *wire.Hello) *closeReason {
 	if len(h.Queues) == 0 {
 		h.Queues = []string{job.DefaultQueue}
 	}
-	if problem := helloProblem(h); problem != "" {
+	if problem := describeHelloError(h); problem != "" {
 		return protocolViolation("invalid_hello", "hello."+problem, websocket.StatusPolicyViolation, true)
 	}
 	return nil
 }
 
-// helloProblem says in a sentence that begins with the field what is wrong.
-func helloProblem(h *wire.Hello) string {
+// describeHelloError says in a sentence that begins with the field what is wrong.
+func describeHelloError(h *wire.Hello) string {
 	for _, n := range []struct{ field, value string }{{"id", h.ID}, {"name", h.Name}, {"group", h.Group}} {
 		if n.field == "group" && n.value == "" {
 			continue
@@ -74,8 +74,8 @@ func helloProblem(h *wire.Hello) string {
 			return fmt.Sprintf("queues[%d] %s", i, problem)
 		}
 	}
-	if n := identityBytes(h); n > maxIdentityBytes {
-		return fmt.Sprintf("id, name, group, labels, capabilities and queues have %d bytes together; the limit is %d; name fewer, or shorter ones", n, maxIdentityBytes)
+	if n := helloIdentityBytes(h); n > maxHelloIdentityBytes {
+		return fmt.Sprintf("id, name, group, labels, capabilities and queues have %d bytes together; the limit is %d; name fewer, or shorter ones", n, maxHelloIdentityBytes)
 	}
 	if !isValidVersion(h.Version) || !isValidVersion(h.SDK) {
 		return fmt.Sprintf("version and sdk must be at most %d printable bytes", maxVersionBytes)
@@ -86,8 +86,8 @@ func helloProblem(h *wire.Hello) string {
 	return ""
 }
 
-// identityBytes is how many bytes of text a hello says about who its agent is.
-func identityBytes(h *wire.Hello) int {
+// helloIdentityBytes is how many bytes of text a hello says about who its agent is.
+func helloIdentityBytes(h *wire.Hello) int {
 	n := len(h.ID) + len(h.Name) + len(h.Group)
 	for k, v := range h.Labels {
 		n += len(k) + len(v)

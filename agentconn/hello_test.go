@@ -24,7 +24,7 @@ func TestOversizedHelloIsRejected(t *testing.T) {
 		h.Capabilities[i].Version = strings.Repeat("v", maxVersionBytes)
 	}
 	if e := validateHello(h); e == nil || !strings.Contains(e.reason, "the limit is 65536") {
-		t.Fatalf("a hello of %d bytes ends with %+v", identityBytes(h), e)
+		t.Fatalf("a hello of %d bytes ends with %+v", helloIdentityBytes(h), e)
 	}
 }
 
@@ -32,7 +32,7 @@ func TestLargeFrameBeforeHelloReservesMemory(t *testing.T) {
 	t.Parallel()
 	pool := memory.NewPool("in", 8<<20)
 	s := &session{hub: New(Config{InboundMemory: pool})}
-	if _, err := s.readAll(t.Context(), strings.NewReader(strings.Repeat(" ", 1<<20)), nil); err != nil {
+	if _, err := s.readFrameBytes(t.Context(), strings.NewReader(strings.Repeat(" ", 1<<20)), nil); err != nil {
 		t.Fatal(err)
 	}
 	if pool.Used() < 1<<20 {

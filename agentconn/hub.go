@@ -105,19 +105,19 @@ type Hub struct {
 	payloadBudget payloadBudget
 	replyBudget   replyBudget
 
-	cfg              Config
-	log              *slog.Logger
-	metrics          *metrics
-	logSubscribers   logSubscriberRegistry
-	outputs          outputRegistry
-	messageListeners listenerRegistry
-	throttle         abuseThrottle
-	bufferPool       sync.Pool // *[]byte, shared by all sessions so that an idle one has none
+	cfg                  Config
+	log                  *slog.Logger
+	metrics              *metrics
+	logSubscribers       logSubscriberRegistry
+	jobOutputs           outputRegistry
+	userMessageListeners userMessageRegistry
+	abuseThrottle        abuseThrottle
+	bufferPool           sync.Pool // *[]byte, shared by all sessions so that an idle one has none
 
 	closedSessions closedSessionCache
 	readLoops      sync.WaitGroup // the sessions' readLoop goroutines
 
-	started chan struct{} // closed when Run has begun
+	runStarted chan struct{} // closed when Run has begun
 
 	mu        sync.RWMutex
 	runCalled bool
@@ -143,11 +143,11 @@ func New(cfg Config) *Hub {
 		sessions:        make(map[*session]struct{}),
 		sessionsByID:    make(map[string]*session),
 		sessionsByAgent: make(map[string]*session),
-		started:         make(chan struct{}),
+		runStarted:      make(chan struct{}),
 	}
 	h.logSubscribers.droppedLinesMetric = m.subscriberLinesDropped
 	h.payloadBudget.encodedCopyMemory = memory.NewPool("payload_copies", int64(cfg.MaxQueuedPayloadBytes))
-	h.outputs.maxTotalBytes = int64(cfg.MaxRetainedOutputBytes)
+	h.jobOutputs.maxTotalBytes = int64(cfg.MaxRetainedOutputBytes)
 	return h
 }
 
@@ -162,7 +162,7 @@ func (h *Hub) Run(ctx context.Context) error {
 	}
 	h.runCalled, h.running = true, true
 	h.mu.Unlock()
-	close(h.started)
+	close(h.runStarted)
 
 	<-ctx.Done()
 
@@ -195,7 +195,7 @@ func (h *Hub) Deliver(envs []wire.Envelope) {
 		if env.SessionDown != nil {
 			s.beginClose(closeReason{
 				code: cmp.Or(env.SessionDown.Code, "closed_by_leader"), reason: env.SessionDown.Message,
-				status: websocket.StatusPolicyViolation, finalMessage: wire.Message{Error: env.SessionDown},
+				webSocketStatus: websocket.StatusPolicyViolation, finalMessage: wire.Message{Error: env.SessionDown},
 			})
 		}
 	}
@@ -204,7 +204,7 @@ func (h *Hub) Deliver(envs []wire.Envelope) {
 // LeaderChanged announces every session to the leader again, with the attempts that its agent
 // has now, and repeats the SessionDown of those that have ended lately.
 func (h *Hub) LeaderChanged() {
-	if downs := h.closedSessions.all(time.Now()); len(downs) > 0 {
+	if downs := h.closedSessions.finalEnvelopes(time.Now()); len(downs) > 0 {
 		h.cfg.SendToLeader(downs)
 	}
 	for _, s := range h.listSessions() {
@@ -217,7 +217,7 @@ func (h *Hub) LeaderChanged() {
 func (h *Hub) SubscribeLog(id job.ID) *LogSubscriber { return h.logSubscribers.add(id) }
 
 // LogSubscriberCount returns how many there are.
-func (h *Hub) LogSubscriberCount() int { return int(h.logSubscribers.count.Load()) }
+func (h *Hub) LogSubscriberCount() int { return int(h.logSubscribers.subscriberCount.Load()) }
 
 // closeAllSockets closes all connections without a message.
 func (h *Hub) closeAllSockets() {
@@ -247,32 +247,32 @@ func (h *Hub) startSession(ctx context.Context, s *session) bool {
 		return false
 	}
 	h.sessions[s] = struct{}{}
-	h.metrics.sessions.Set(float64(len(h.sessions)))
+	h.metrics.openSessions.Set(float64(len(h.sessions)))
 	h.readLoops.Go(func() { s.readLoop(ctx) })
 	return true
 }
 
-// register makes s reachable for the leader.
-func (h *Hub) register(s *session) {
+// indexSession makes s reachable for the leader.
+func (h *Hub) indexSession(s *session) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.sessionsByID[s.id] = s
-	h.sessionsByAgent[s.agent] = s
+	h.sessionsByAgent[s.agentKey] = s
 }
 
-func (h *Hub) unregister(s *session) {
+func (h *Hub) removeSession(s *session) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	delete(h.sessions, s)
 	delete(h.sessionsByID, s.id)
-	if h.sessionsByAgent[s.agent] == s {
-		delete(h.sessionsByAgent, s.agent)
+	if h.sessionsByAgent[s.agentKey] == s {
+		delete(h.sessionsByAgent, s.agentKey)
 	}
-	h.metrics.sessions.Set(float64(len(h.sessions)))
+	h.metrics.openSessions.Set(float64(len(h.sessions)))
 }
 
-// rejectionReason reports whether another connection can be taken, and otherwise why not.
-func (h *Hub) rejectionReason() (code, reason string) {
+// upgradeRejectionReason reports whether another connection can be taken, and otherwise why not.
+func (h *Hub) upgradeRejectionReason() (code, reason string) {
 	h.mu.RLock()
 	defer h.mu.RUnlock()
 	switch {

@@ -112,15 +112,15 @@ func TestSessionLifecycle(t *testing.T) {
 		b := newHubFixture(t)
 		p, up := b.connect(t, f, "a1")
 		if up.Session == "" || up.Node != "n1" || up.Agent != "a1" {
-			t.Errorf("up: %s", formatValue(up))
+			t.Errorf("up: %s", formatAsJSON(up))
 		}
 		want := newHello("a1")
 		want.Name, want.Queues = "a1", []string{"default"}
-		assertEqual(t, "hello with its defaults", up.SessionUp, want)
+		assertJSONEqual(t, "hello with its defaults", up.SessionUp, want)
 
 		given := &wire.Welcome{Lease: 15000, Margin: 2000, Heartbeat: 5000, Drop: []wire.HeldAttempt{{Job: 1, Fence: 2}}}
 		b.deliverTo(up, wire.Message{Welcome: given})
-		assertEqual(t, "welcome", p.receive(t), []wire.Message{{Welcome: &wire.Welcome{
+		assertJSONEqual(t, "welcome", p.receive(t), []wire.Message{{Welcome: &wire.Welcome{
 			Session: up.Session, Node: "n1", Cluster: "c1", Lease: 15000, Margin: 2000, Heartbeat: 5000,
 			Nodes: []string{"http://127.0.0.1:7700"}, Drop: given.Drop,
 		}}})
@@ -136,7 +136,7 @@ func TestSessionLifecycle(t *testing.T) {
 			{Cancel: &wire.Cancel{Job: 1, Fence: 7, Grace: 10}},
 		}
 		b.deliverTo(up, down...)
-		assertEqual(t, "frame", p.receive(t), down)
+		assertJSONEqual(t, "frame", p.receive(t), down)
 
 		// What comes in one frame goes on in one envelope.
 		sent := []wire.Message{
@@ -149,11 +149,11 @@ func TestSessionLifecycle(t *testing.T) {
 			{Drain: &wire.Drain{Reason: "enough"}},
 		}
 		p.send(t, sent...)
-		env := b.leader.next(t)
-		assertEqual(t, "envelope", env, wire.Envelope{Session: up.Session, Node: "n1", Agent: "a1", Messages: sent})
+		env := b.leader.nextEnvelope(t)
+		assertJSONEqual(t, "envelope", env, wire.Envelope{Session: up.Session, Node: "n1", Agent: "a1", Messages: sent})
 
 		p.send(t, wire.Message{Bye: &wire.Bye{Reason: "done"}})
-		assertEqual(t, "bye", b.leader.next(t).Messages, []wire.Message{{Bye: &wire.Bye{Reason: "done"}}})
+		assertJSONEqual(t, "bye", b.leader.nextEnvelope(t).Messages, []wire.Message{{Bye: &wire.Bye{Reason: "done"}}})
 		if _, status := p.waitForError(t); status != websocket.StatusNormalClosure {
 			t.Errorf("closed with %v", status)
 		}
@@ -185,7 +185,7 @@ func TestSessionLifecycle(t *testing.T) {
 		p, up := b.connect(t, wire.JSON, "a1")
 		b.deliverTo(up, wire.Message{Welcome: &wire.Welcome{Heartbeat: 5}})
 		if e, _ := p.waitForError(t); e == nil || e.Code != "silent" || e.Fatal {
-			t.Errorf("got %s", formatValue(e))
+			t.Errorf("got %s", formatAsJSON(e))
 		}
 		if code := b.leader.waitSessionDown(t); code != "silent" {
 			t.Errorf("down with %s", code)
@@ -195,7 +195,7 @@ func TestSessionLifecycle(t *testing.T) {
 	t.Run("without_a_hello_ends", func(t *testing.T) {
 		b := newHubFixture(t, func(c *Config) { c.HelloTimeout = 10 * time.Millisecond })
 		if e, _ := b.dial(t, wire.JSON).waitForError(t); e == nil || e.Code != "hello_timeout" || e.Fatal {
-			t.Errorf("got %s", formatValue(e))
+			t.Errorf("got %s", formatAsJSON(e))
 		}
 	})
 
@@ -220,9 +220,9 @@ func TestReplacedSession(t *testing.T) {
 	why := &wire.Error{Code: "replaced", Message: "the agent connected again", Fatal: true}
 	b.hub.Deliver([]wire.Envelope{{Session: first.Session, Messages: []wire.Message{{Beat: &wire.Beat{Seq: 3}}}, SessionDown: why}})
 	if msgs := old.receive(t); len(msgs) != 2 || msgs[0].Beat == nil {
-		t.Errorf("got %s before the end", formatValue(msgs))
+		t.Errorf("got %s before the end", formatAsJSON(msgs))
 	} else {
-		assertEqual(t, "error", msgs[1].Error, why)
+		assertJSONEqual(t, "error", msgs[1].Error, why)
 	}
 	if _, err := old.read(t.Context()); websocket.CloseStatus(err) != websocket.StatusPolicyViolation {
 		t.Errorf("the old connection ended with %v", err)
@@ -231,7 +231,7 @@ func TestReplacedSession(t *testing.T) {
 		t.Errorf("down with %s", code)
 	}
 	b.deliverTo(second, wire.Message{Beat: &wire.Beat{Seq: 4}})
-	assertEqual(t, "the new connection", now.receive(t), []wire.Message{{Beat: &wire.Beat{Seq: 4}}})
+	assertJSONEqual(t, "the new connection", now.receive(t), []wire.Message{{Beat: &wire.Beat{Seq: 4}}})
 	b.deliverTo(first, wire.Message{Beat: &wire.Beat{Seq: 5}}) // to nobody
 }
 
@@ -251,20 +251,20 @@ func TestShutdown(t *testing.T) {
 		silent.conn.Close(websocket.StatusNormalClosure, "")
 	}()
 	subscriber := b.hub.SubscribeLog(1)
-	b.stop()
+	b.stopHub()
 	for _, p := range peers {
-		assertEqual(t, "last words", p.receive(t), []wire.Message{{Bye: &wire.Bye{Reason: "the node is shutting down", Reconnect: true}}})
+		assertJSONEqual(t, "last words", p.receive(t), []wire.Message{{Bye: &wire.Bye{Reason: "the node is shutting down", Reconnect: true}}})
 		// A result that was under way is still taken.
 		p.send(t, wire.Message{Result: &wire.Result{Job: 1, Fence: 2, Outcome: "completed"}})
 		p.conn.Close(websocket.StatusNormalClosure, "")
 	}
-	<-b.done
+	<-b.hubStopped
 	if _, ok := <-subscriber.C; ok {
 		t.Error("the follower goes on")
 	}
 	results, downs := 0, 0
 	for range 2 * len(peers) {
-		env := b.leader.next(t)
+		env := b.leader.nextEnvelope(t)
 		if env.SessionDown != nil {
 			downs++
 			if env.SessionDown.Code != "shutdown" {
@@ -286,12 +286,12 @@ func TestShutdownDoesNotWaitForUnresponsiveAgent(t *testing.T) {
 	b := newHubFixture(t, func(c *Config) { c.CloseTimeout, c.StopTimeout = 300*time.Millisecond, time.Minute })
 	b.connect(t, wire.JSON, "a1") // and never reads
 	p, _ := b.connect(t, wire.JSON, "a2")
-	b.stop()
-	assertEqual(t, "last words", p.receive(t)[0].Bye, &wire.Bye{Reason: "the node is shutting down", Reconnect: true})
+	b.stopHub()
+	assertJSONEqual(t, "last words", p.receive(t)[0].Bye, &wire.Bye{Reason: "the node is shutting down", Reconnect: true})
 	if _, err := p.read(t.Context()); websocket.CloseStatus(err) != websocket.StatusGoingAway {
 		t.Errorf("an agent that does not close was closed with %v", err)
 	}
-	<-b.done
+	<-b.hubStopped
 	for range 2 {
 		if code := b.leader.waitSessionDown(t); code != "shutdown" {
 			t.Errorf("down with %s", code)
@@ -306,8 +306,8 @@ func TestShutdownIsBounded(t *testing.T) {
 	})
 	b.connect(t, wire.JSON, "a1") // and never reads
 	b.dial(t, wire.JSON)          // and never says hello
-	b.stop()
-	<-b.done
+	b.stopHub()
+	<-b.hubStopped
 	if code := b.leader.waitSessionDown(t); code != "shutdown" {
 		t.Errorf("down with %s", code)
 	}
@@ -321,8 +321,8 @@ func TestShutdownDoesNotWaitForASlowAgent(t *testing.T) {
 	for range 40 {
 		b.deliverTo(up, wire.Message{Dispatch: &wire.Dispatch{Job: 1, Fence: 1, PayloadBytes: make([]byte, job.MaxPayloadBytes)}})
 	}
-	b.stop()
-	<-b.done
+	b.stopHub()
+	<-b.hubStopped
 	if code := b.leader.waitSessionDown(t); code != "shutdown" {
 		t.Errorf("down with %s", code)
 	}
@@ -358,8 +358,8 @@ func TestLargeFrameExtendsReadDeadline(t *testing.T) {
 	if err := w.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if env := b.leader.next(t); len(env.Messages) != 1 {
-		t.Errorf("got %s", formatValue(env))
+	if env := b.leader.nextEnvelope(t); len(env.Messages) != 1 {
+		t.Errorf("got %s", formatAsJSON(env))
 	}
 }
 
@@ -429,10 +429,10 @@ func TestShutdownSendsCloseFrame(t *testing.T) {
 	t.Parallel()
 	b := newHubFixture(t)
 	p, _ := b.connect(t, wire.JSON, "a1")
-	b.stop()
-	assertEqual(t, "last words", p.receive(t)[0].Bye, &wire.Bye{Reason: "the node is shutting down", Reconnect: true})
+	b.stopHub()
+	assertJSONEqual(t, "last words", p.receive(t)[0].Bye, &wire.Bye{Reason: "the node is shutting down", Reconnect: true})
 	if _, err := p.read(t.Context()); websocket.CloseStatus(err) != websocket.StatusGoingAway {
 		t.Errorf("an agent that waits was closed with %v", err)
 	}
-	<-b.done
+	<-b.hubStopped
 }

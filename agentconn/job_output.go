@@ -13,22 +13,22 @@ import (
 )
 
 const (
-	// outputRetainedBytes is how much of an attempt's output, in bytes, is kept for late and reconnecting readers
+	// maxRetainedBytesPerAttempt is how much of an attempt's output, in bytes, is kept for late and reconnecting readers
 	// after the current ones have read it. Config.MaxRetainedOutputBytes limits the total.
-	outputRetainedBytes = 1 << 20
-	// outputOverhead is the memory that an attempt's output needs apart from its chunks.
-	outputOverhead = 1 << 10
-	// chunkOverhead is the memory that a stored chunk needs beyond its credit.
-	chunkOverhead = 128
-	// maxOutputWindow is how much credit an agent has at most for an attempt, while those who follow wait for it.
-	maxOutputWindow = 2 << 20
-	// outputLinger is for how long it is kept after the attempt has ended.
-	outputLinger = time.Minute
+	maxRetainedBytesPerAttempt = 1 << 20
+	// outputOverheadBytes is the memory that an attempt's output needs apart from its chunks.
+	outputOverheadBytes = 1 << 10
+	// chunkOverheadBytes is the memory that a stored chunk needs beyond its credit.
+	chunkOverheadBytes = 128
+	// maxOutputWindowBytes is how much credit an agent has at most for an attempt, while those who follow wait for it.
+	maxOutputWindowBytes = 2 << 20
+	// finishedOutputTTL is for how long it is kept after the attempt has ended.
+	finishedOutputTTL = time.Minute
 )
 
 // outputRegistry are what handlers send for whoever follows their jobs, by attempt.
 type outputRegistry struct {
-	count atomic.Int64 // so that looking costs nothing when there are none
+	outputCount atomic.Int64 // so that looking costs nothing when there are none
 
 	mu         sync.Mutex
 	byAttempt  map[attemptKey]*attemptOutput
@@ -43,20 +43,20 @@ type attemptOutput struct {
 
 	// session is the session that sent the latest chunk, or nil if it has ended. creditUsedBytes is
 	// the credit that the agent has used and not been granted again, at most creditWindowBytes.
-	session                  *session
-	creditUsed, creditWindow int64
+	session                            *session
+	creditUsedBytes, creditWindowBytes int64
 	// chunks are those that are kept; before them there were so many.
 	chunks          []wire.Chunk
 	firstChunkIndex int
 	bufferedBytes   int64
-	// creditedIndex is the number of the first part that was not given credit for again.
-	creditedIndex int
-	readers       map[*OutputReader]struct{}
-	// readerPositions counts the readers that the handler waits for, by the number of their next part.
-	readerPositions map[int]int
-	ended           bool
-	// changed is closed and replaced when there is something new to read.
-	changed chan struct{}
+	// firstUncreditedChunk is the number of the first part that was not given credit for again.
+	firstUncreditedChunk int
+	readers              map[*OutputReader]struct{}
+	// readerCountByChunkIndex counts the readers that the handler waits for, by the number of their next part.
+	readerCountByChunkIndex map[int]int
+	attemptEnded            bool
+	// stateChanged is closed and replaced when there is something new to read.
+	stateChanged chan struct{}
 }
 
 // getOrCreate returns the output of an attempt, a new one when there is none; r.mu is held.
@@ -66,10 +66,10 @@ func (r *outputRegistry) getOrCreate(a attemptKey) *attemptOutput {
 		if r.byAttempt == nil {
 			r.byAttempt = make(map[attemptKey]*attemptOutput)
 		}
-		o = &attemptOutput{attemptKey: a, readers: make(map[*OutputReader]struct{}), readerPositions: make(map[int]int), changed: make(chan struct{})}
+		o = &attemptOutput{attemptKey: a, readers: make(map[*OutputReader]struct{}), readerCountByChunkIndex: make(map[int]int), stateChanged: make(chan struct{})}
 		r.byAttempt[a] = o
-		r.totalBytes += outputOverhead
-		r.count.Add(1)
+		r.totalBytes += outputOverheadBytes
+		r.outputCount.Add(1)
 	}
 	return o
 }
@@ -90,14 +90,14 @@ func (s *session) handleOutputChunk(c *wire.Chunk) *closeReason {
 	if len(c.Data) > 0 && !c.Data.Valid() {
 		c.Data, c.Bytes = nil, append(c.Data, '\n')
 	}
-	l := &s.hub.outputs
+	l := &s.hub.jobOutputs
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	o := l.getOrCreate(a)
 	if o.session != s {
-		o.session, o.creditUsed, o.creditWindow, o.creditedIndex = s, 0, wire.InitialOutputCredit, o.endIndex()
+		o.session, o.creditUsedBytes, o.creditWindowBytes, o.firstUncreditedChunk = s, 0, wire.InitialOutputCredit, o.endChunkIndex()
 	}
-	if o.creditUsed > o.creditWindow {
+	if o.creditUsedBytes > o.creditWindowBytes {
 		return protocolViolation("credit_exceeded", "the agent has sent more of a job's output than it had credit for", websocket.StatusPolicyViolation, true)
 	}
 	if n := len(o.chunks); n > 0 {
@@ -105,20 +105,20 @@ func (s *session) handleOutputChunk(c *wire.Chunk) *closeReason {
 	}
 	c.Call, c.Line, c.Progress, c.At = 0, nil, nil, max(c.At, 0)
 	cost := c.CreditCost()
-	o.creditUsed += cost
+	o.creditUsedBytes += cost
 	o.chunks = append(o.chunks, *c)
 	o.bufferedBytes += cost
-	l.totalBytes += cost + chunkOverhead
+	l.totalBytes += cost + chunkOverheadBytes
 	o.wakeReaders()
 	l.grantCreditAndTrim(o)
 	return nil
 }
 
-func (o *attemptOutput) endIndex() int { return o.firstChunkIndex + len(o.chunks) }
+func (o *attemptOutput) endChunkIndex() int { return o.firstChunkIndex + len(o.chunks) }
 
 func (o *attemptOutput) wakeReaders() {
-	close(o.changed)
-	o.changed = make(chan struct{})
+	close(o.stateChanged)
+	o.stateChanged = make(chan struct{})
 }
 
 // grantCreditAndTrim gives the agent credit for what all who follow have read, half the first window
@@ -127,29 +127,29 @@ func (r *outputRegistry) grantCreditAndTrim(o *attemptOutput) {
 	if r.byAttempt[o.attemptKey] != o {
 		return // it was removed, and no longer counts
 	}
-	read := o.endIndex()
-	for next := range o.readerPositions {
+	read := o.endChunkIndex()
+	for next := range o.readerCountByChunkIndex {
 		read = min(read, next)
 	}
 	var more int64
-	for i := max(o.creditedIndex, o.firstChunkIndex); i < read; i++ {
+	for i := max(o.firstUncreditedChunk, o.firstChunkIndex); i < read; i++ {
 		more += o.chunks[i-o.firstChunkIndex].CreditCost()
 	}
-	if more >= wire.InitialOutputCredit/2 || r.totalBytes > r.maxTotalBytes || o.ended {
-		o.creditedIndex = max(o.creditedIndex, read)
-		if o.creditUsed -= more; more > 0 && o.session != nil && !o.ended {
-			if read == o.endIndex() && len(o.readers) > 0 && o.creditWindow < maxOutputWindow && r.totalBytes < r.maxTotalBytes/2 {
-				more += o.creditWindow
-				o.creditWindow *= 2
+	if more >= wire.InitialOutputCredit/2 || r.totalBytes > r.maxTotalBytes || o.attemptEnded {
+		o.firstUncreditedChunk = max(o.firstUncreditedChunk, read)
+		if o.creditUsedBytes -= more; more > 0 && o.session != nil && !o.attemptEnded {
+			if read == o.endChunkIndex() && len(o.readers) > 0 && o.creditWindowBytes < maxOutputWindowBytes && r.totalBytes < r.maxTotalBytes/2 {
+				more += o.creditWindowBytes
+				o.creditWindowBytes *= 2
 			}
-			o.session.sendToAgent([]wire.Message{{Credit: &wire.Credit{Job: o.job, Fence: o.fence, Bytes: more}}})
+			o.session.sendToAgent([]wire.Message{{Credit: &wire.Credit{Job: o.jobID, Fence: o.fence, Bytes: more}}})
 		}
 	}
 	n := 0
-	for ; o.firstChunkIndex+n < min(read, o.creditedIndex) && (o.bufferedBytes > outputRetainedBytes || r.totalBytes > r.maxTotalBytes); n++ {
+	for ; o.firstChunkIndex+n < min(read, o.firstUncreditedChunk) && (o.bufferedBytes > maxRetainedBytesPerAttempt || r.totalBytes > r.maxTotalBytes); n++ {
 		cost := o.chunks[n].CreditCost()
 		o.bufferedBytes -= cost
-		r.totalBytes -= cost + chunkOverhead
+		r.totalBytes -= cost + chunkOverheadBytes
 	}
 	if n > 0 {
 		clear(o.chunks[:n])
@@ -159,29 +159,29 @@ func (r *outputRegistry) grantCreditAndTrim(o *attemptOutput) {
 	}
 }
 
-// finish says that an attempt sends nothing more.
-func (r *outputRegistry) finish(a attemptKey) {
-	if r.count.Load() == 0 {
+// markAttemptEnded says that an attempt sends nothing more.
+func (r *outputRegistry) markAttemptEnded(a attemptKey) {
+	if r.outputCount.Load() == 0 {
 		return
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	o := r.byAttempt[a]
-	if o == nil || o.ended {
+	if o == nil || o.attemptEnded {
 		return
 	}
-	o.ended = true
+	o.attemptEnded = true
 	o.wakeReaders()
 	if r.totalBytes > r.maxTotalBytes && len(o.readers) == 0 {
 		r.remove(o)
 		return
 	}
-	time.AfterFunc(outputLinger, func() { r.expire(o) })
+	time.AfterFunc(finishedOutputTTL, func() { r.expire(o) })
 }
 
 // detachSession says that a session has ended. Its agent may come back, to this node or another.
 func (r *outputRegistry) detachSession(s *session) {
-	if r.count.Load() == 0 {
+	if r.outputCount.Load() == 0 {
 		return
 	}
 	r.mu.Lock()
@@ -192,7 +192,7 @@ func (r *outputRegistry) detachSession(s *session) {
 		}
 		o.session = nil
 		o.wakeReaders()
-		time.AfterFunc(outputLinger, func() { r.expireIfDetached(o) })
+		time.AfterFunc(finishedOutputTTL, func() { r.expireIfDetached(o) })
 	}
 }
 
@@ -210,7 +210,7 @@ func (r *outputRegistry) expireIfDetached(o *attemptOutput) {
 func (r *outputRegistry) expire(o *attemptOutput) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	o.ended = true
+	o.attemptEnded = true
 	o.wakeReaders()
 	r.remove(o)
 }
@@ -219,8 +219,8 @@ func (r *outputRegistry) expire(o *attemptOutput) {
 func (r *outputRegistry) remove(o *attemptOutput) {
 	if r.byAttempt[o.attemptKey] == o {
 		delete(r.byAttempt, o.attemptKey)
-		r.totalBytes -= o.bufferedBytes + outputOverhead + chunkOverhead*int64(len(o.chunks))
-		r.count.Add(-1)
+		r.totalBytes -= o.bufferedBytes + outputOverheadBytes + chunkOverheadBytes*int64(len(o.chunks))
+		r.outputCount.Add(-1)
 	}
 }
 
@@ -242,7 +242,7 @@ type OutputReader struct {
 	registry       *outputRegistry
 	output         *attemptOutput
 	nextChunkIndex int
-	offset         int64
+	byteOffset     int64
 	lossy          bool
 	attemptEnded   bool
 }
@@ -250,32 +250,32 @@ type OutputReader struct {
 // NewOutputReader returns a reader of what an attempt sends whose agent is connected here, and of what is
 // kept of that. The caller closes it.
 func (h *Hub) NewOutputReader(opts OutputOptions) *OutputReader {
-	l := &h.outputs
+	l := &h.jobOutputs
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	o := l.getOrCreate(attemptKey{opts.Job, opts.Fence})
-	r := &OutputReader{registry: l, output: o, nextChunkIndex: o.firstChunkIndex, offset: opts.Offset, lossy: opts.Lossy, attemptEnded: opts.AttemptEnded}
-	for r.nextChunkIndex < o.endIndex() { // the one part in which At is, or what follows it
+	r := &OutputReader{registry: l, output: o, nextChunkIndex: o.firstChunkIndex, byteOffset: opts.Offset, lossy: opts.Lossy, attemptEnded: opts.AttemptEnded}
+	for r.nextChunkIndex < o.endChunkIndex() { // the one part in which At is, or what follows it
 		if c := &o.chunks[r.nextChunkIndex-o.firstChunkIndex]; c.At+c.OutputLength() > opts.Offset {
 			break
 		}
 		r.nextChunkIndex++
 	}
 	o.readers[r] = struct{}{}
-	r.adjustPositionCount(+1)
+	r.adjustReaderCountAtChunk(+1)
 	return r
 }
 
-// adjustPositionCount adds the reader to those at its place, or takes it out, and reports whether it
+// adjustReaderCountAtChunk adds the reader to those at its place, or takes it out, and reports whether it
 // was the last one there; outputRegistry.mu is held.
-func (r *OutputReader) adjustPositionCount(by int) (last bool) {
+func (r *OutputReader) adjustReaderCountAtChunk(by int) (last bool) {
 	if r.lossy {
 		return false
 	}
-	if r.output.readerPositions[r.nextChunkIndex] += by; r.output.readerPositions[r.nextChunkIndex] > 0 {
+	if r.output.readerCountByChunkIndex[r.nextChunkIndex] += by; r.output.readerCountByChunkIndex[r.nextChunkIndex] > 0 {
 		return false
 	}
-	delete(r.output.readerPositions, r.nextChunkIndex)
+	delete(r.output.readerCountByChunkIndex, r.nextChunkIndex)
 	return true
 }
 
@@ -285,25 +285,25 @@ func (r *OutputReader) Next(ctx context.Context) (wire.Chunk, error) {
 	l, o := r.registry, r.output
 	for {
 		l.mu.Lock()
-		if r.nextChunkIndex = max(r.nextChunkIndex, o.firstChunkIndex); r.nextChunkIndex < o.endIndex() {
+		if r.nextChunkIndex = max(r.nextChunkIndex, o.firstChunkIndex); r.nextChunkIndex < o.endChunkIndex() {
 			c := o.chunks[r.nextChunkIndex-o.firstChunkIndex]
-			last := r.adjustPositionCount(-1)
+			last := r.adjustReaderCountAtChunk(-1)
 			r.nextChunkIndex++
-			r.adjustPositionCount(+1)
+			r.adjustReaderCountAtChunk(+1)
 			if last {
 				l.grantCreditAndTrim(o)
 			}
 			l.mu.Unlock()
-			if skip := r.offset - c.At; skip > 0 { // it was read up to the middle of the part
+			if skip := r.byteOffset - c.At; skip > 0 { // it was read up to the middle of the part
 				if skip >= c.OutputLength() {
 					continue
 				}
 				c = trimChunkPrefix(c, skip)
 			}
-			r.offset = c.At + c.OutputLength()
+			r.byteOffset = c.At + c.OutputLength()
 			return c, nil
 		}
-		ended, gone, changed := o.ended || r.attemptEnded, o.session == nil && o.endIndex() > 0, o.changed
+		ended, gone, changed := o.attemptEnded || r.attemptEnded, o.session == nil && o.endChunkIndex() > 0, o.stateChanged
 		l.mu.Unlock()
 		switch {
 		case ended:
@@ -336,11 +336,11 @@ func (r *OutputReader) Close() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if _, open := o.readers[r]; open {
-		r.adjustPositionCount(-1)
+		r.adjustReaderCountAtChunk(-1)
 	}
 	delete(o.readers, r)
 	l.grantCreditAndTrim(o)
-	if len(o.readers) == 0 && o.endIndex() == 0 { // nothing came
+	if len(o.readers) == 0 && o.endChunkIndex() == 0 { // nothing came
 		l.remove(o)
 	}
 }

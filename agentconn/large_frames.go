@@ -13,8 +13,8 @@ const (
 	// largeFrameCopies is how often what is in a large frame is in memory: as it was read,
 	// and decoded.
 	largeFrameCopies = 2
-	// smallFrameBytes is the size in bytes up to which a frame never waits for a congested leader.
-	smallFrameBytes = 4 << 10
+	// maxUnthrottledFrameBytes is the size in bytes up to which a frame never waits for a congested leader.
+	maxUnthrottledFrameBytes = 4 << 10
 	// maxCongestionWait bounds how long a large frame waits for the leader, and holds its
 	// memory meanwhile; congestionPollInterval is how often it looks.
 	maxCongestionWait      = 5 * time.Second
@@ -24,14 +24,14 @@ const (
 // frameReservation is the memory that the reader has taken for the present frame.
 type frameReservation struct {
 	reservedBytes int64     // of Config.InboundMemory
-	size          int       // in bytes, once it has been read
-	deadline      time.Time // when the rest of the frame must be there
+	frameBytes    int       // in bytes, once it has been read
+	readDeadline  time.Time // when the rest of the frame must be there
 }
 
 // reserveLargeFrame takes memory for a frame that turns out to be large. It waits until there is some.
 // The agent can't send meanwhile, so its silence doesn't count.
 func (s *session) reserveLargeFrame(ctx context.Context) error {
-	if s.frame.reservedBytes > 0 || s.hub.cfg.InboundMemory == nil {
+	if s.currentFrame.reservedBytes > 0 || s.hub.cfg.InboundMemory == nil {
 		return nil
 	}
 	n := int64(largeFrameCopies * s.hub.cfg.MaxFrameSize)
@@ -41,7 +41,7 @@ func (s *session) reserveLargeFrame(ctx context.Context) error {
 		cancel()
 		switch {
 		case err == nil:
-			s.frame.reservedBytes, s.frame.deadline = n, time.Now().Add(largeFrameTimeout)
+			s.currentFrame.reservedBytes, s.currentFrame.readDeadline = n, time.Now().Add(largeFrameTimeout)
 			return nil
 		case ctx.Err() != nil || !errors.Is(err, context.DeadlineExceeded) || s.isClosing():
 			return err
@@ -50,13 +50,13 @@ func (s *session) reserveLargeFrame(ctx context.Context) error {
 	}
 }
 
-// finishFrame is called when a frame has been passed on. Unless the frame was small, it waits until
+// throttleAndReleaseFrame is called when a frame has been passed on. Unless the frame was small, it waits until
 // the leader can take more. Then it releases the memory of a large frame.
-func (s *session) finishFrame(ctx context.Context) {
-	frame := s.frame
-	s.frame = frameReservation{}
+func (s *session) throttleAndReleaseFrame(ctx context.Context) {
+	frame := s.currentFrame
+	s.currentFrame = frameReservation{}
 	defer s.hub.cfg.InboundMemory.Release(frame.reservedBytes)
-	if frame.reservedBytes == 0 && frame.size <= smallFrameBytes || !s.hub.cfg.LeaderCongested() {
+	if frame.reservedBytes == 0 && frame.frameBytes <= maxUnthrottledFrameBytes || !s.hub.cfg.LeaderCongested() {
 		return
 	}
 	tick := time.NewTicker(congestionPollInterval)

@@ -13,11 +13,11 @@ const (
 	logChunkBytes    = 32 << 10    // bytes of a chunk, unless one line is longer
 	// logBurstBytes is how many bytes of one attempt are passed on as fast as they come, enough
 	// for an agent to send again all that it keeps. After that it is logBytesPerInterval in each
-	// logFlushInterval. Of what exceeds it the newest logTailBytes bytes are kept until there is room
+	// logFlushInterval. Of what exceeds it the newest throttledLogTailBytes bytes are kept until there is room
 	// again, and the line after a gap says how long the gap is.
-	logBurstBytes       = 1 << 20
-	logBytesPerInterval = 256 << 10
-	logTailBytes        = 64 << 10
+	logBurstBytes         = 1 << 20
+	logBytesPerInterval   = 256 << 10
+	throttledLogTailBytes = 64 << 10
 	// logLineOverheadBytes is what a line costs beside its text.
 	logLineOverheadBytes = 32
 	// maxBufferedLogBytes bounds what waits in one session.
@@ -29,14 +29,14 @@ const (
 type logBatcher struct {
 	logBuffers       map[attemptKey]*logBuffer
 	bufferedLogBytes int // total size of logBuffers
-	logTimer         *time.Timer
+	logFlushTimer    *time.Timer
 }
 
 // logBuffer has the lines and progress of one attempt that wait.
 type logBuffer struct {
 	lines          []wire.LogLine
-	size           int
-	progress       *wire.Progress
+	bufferedBytes  int
+	latestProgress *wire.Progress
 	burstBytesUsed int // bytes passed on, less logBytesPerInterval for each logFlushInterval since
 }
 
@@ -52,7 +52,7 @@ func (s *session) batchLogs(msgs []wire.Message) []wire.Message {
 		case m.Log != nil:
 			out = s.bufferLog(out, m.Log)
 		case m.Progress != nil:
-			s.logBufferFor(attemptKey{m.Progress.Job, m.Progress.Fence}).progress = m.Progress
+			s.logBufferFor(attemptKey{m.Progress.Job, m.Progress.Fence}).latestProgress = m.Progress
 		case m.Result != nil:
 			out = s.flushAttemptLogs(out, attemptKey{m.Result.Job, m.Result.Fence})
 			out = append(out, m)
@@ -66,8 +66,8 @@ func (s *session) batchLogs(msgs []wire.Message) []wire.Message {
 	if s.bufferedLogBytes > maxBufferedLogBytes {
 		out = s.flushAllLogs(out)
 	}
-	if len(s.logBuffers) > 0 && s.logTimer == nil {
-		s.logTimer = time.AfterFunc(logFlushInterval, s.onLogTimer)
+	if len(s.logBuffers) > 0 && s.logFlushTimer == nil {
+		s.logFlushTimer = time.AfterFunc(logFlushInterval, s.onLogTimer)
 	}
 	return out
 }
@@ -96,7 +96,7 @@ func (s *session) logBufferFor(a attemptKey) *logBuffer {
 
 // bufferLog takes lines in, and appends chunks that are full to out.
 func (s *session) bufferLog(out []wire.Message, l *wire.Log) []wire.Message {
-	s.hub.metrics.logLines.Add(float64(len(l.Lines)))
+	s.hub.metrics.logLinesReceived.Add(float64(len(l.Lines)))
 	a := attemptKey{l.Job, l.Fence}
 	g := s.logBufferFor(a)
 	for _, line := range l.Lines {
@@ -104,12 +104,12 @@ func (s *session) bufferLog(out []wire.Message, l *wire.Log) []wire.Message {
 			continue // it waits here already, and was sent again
 		}
 		size := len(line.Text) + logLineOverheadBytes
-		overBudget := g.burstBytesUsed+g.size+size > logBurstBytes
-		if !overBudget && g.size+size > logChunkBytes || overBudget && g.burstBytesUsed+g.size <= logBurstBytes {
+		overBudget := g.burstBytesUsed+g.bufferedBytes+size > logBurstBytes
+		if !overBudget && g.bufferedBytes+size > logChunkBytes || overBudget && g.burstBytesUsed+g.bufferedBytes <= logBurstBytes {
 			out = s.flushLogBuffer(out, a, g)
 		}
 		g.lines = append(g.lines, line)
-		g.size += size
+		g.bufferedBytes += size
 		s.bufferedLogBytes += size
 		if overBudget {
 			s.dropOldestLogLines(g)
@@ -120,13 +120,13 @@ func (s *session) bufferLog(out []wire.Message, l *wire.Log) []wire.Message {
 
 // dropOldestLogLines leaves out the oldest lines that wait, until the newest are few enough.
 func (s *session) dropOldestLogLines(g *logBuffer) {
-	for g.size > logTailBytes && len(g.lines) > 1 {
+	for g.bufferedBytes > throttledLogTailBytes && len(g.lines) > 1 {
 		old, next := &g.lines[0], &g.lines[1]
 		size := len(old.Text) + logLineOverheadBytes
 		next.Cut += old.Cut + 1
 		next.CutBytes += old.CutBytes + int64(len(old.Text))
 		g.lines = g.lines[1:]
-		g.size -= size
+		g.bufferedBytes -= size
 		s.bufferedLogBytes -= size
 		s.droppedLogBytes += size
 		s.hub.metrics.logLinesDropped.Inc()
@@ -136,14 +136,14 @@ func (s *session) dropOldestLogLines(g *logBuffer) {
 // flushLogBuffer appends what waits of an attempt to out.
 func (s *session) flushLogBuffer(out []wire.Message, a attemptKey, g *logBuffer) []wire.Message {
 	if len(g.lines) > 0 {
-		out = append(out, wire.Message{Log: &wire.Log{Job: a.job, Fence: a.fence, Lines: g.lines}})
-		s.bufferedLogBytes -= g.size
-		g.burstBytesUsed += g.size
-		g.lines, g.size = nil, 0
+		out = append(out, wire.Message{Log: &wire.Log{Job: a.jobID, Fence: a.fence, Lines: g.lines}})
+		s.bufferedLogBytes -= g.bufferedBytes
+		g.burstBytesUsed += g.bufferedBytes
+		g.lines, g.bufferedBytes = nil, 0
 	}
-	if g.progress != nil {
-		out = append(out, wire.Message{Progress: g.progress})
-		g.progress = nil
+	if g.latestProgress != nil {
+		out = append(out, wire.Message{Progress: g.latestProgress})
+		g.latestProgress = nil
 	}
 	return out
 }
@@ -175,7 +175,7 @@ func (s *session) sendBufferedLogs() {
 func (s *session) onLogTimer() {
 	s.upstreamMu.Lock()
 	defer s.upstreamMu.Unlock()
-	s.logTimer = nil
+	s.logFlushTimer = nil
 	if s.sessionDownSent {
 		return
 	}
@@ -189,13 +189,13 @@ func (s *session) onLogTimer() {
 		s.logBuffers = nil // an idle session keeps no memory for it
 		return
 	}
-	s.logTimer = time.AfterFunc(logFlushInterval, s.onLogTimer)
+	s.logFlushTimer = time.AfterFunc(logFlushInterval, s.onLogTimer)
 }
 
 // stopLogTimer ends the timer; s.upstreamMu is held.
 func (s *session) stopLogTimer() {
-	if s.logTimer != nil {
-		s.logTimer.Stop()
-		s.logTimer = nil
+	if s.logFlushTimer != nil {
+		s.logFlushTimer.Stop()
+		s.logFlushTimer = nil
 	}
 }

@@ -24,9 +24,9 @@ type LogUpdate struct {
 	Lines []job.LogLine
 	// Progress is set when the handler reported it; its At is not.
 	Progress *job.Progress
-	// Dropped is how many lines were dropped since the last update because they were
+	// DroppedLines is how many lines were dropped since the last update because they were
 	// not read fast enough. The lines' Seq shows where they are missing.
-	Dropped int
+	DroppedLines int
 }
 
 // LogUpdateFromMessage returns what followers are shown of a message whose kind is for them
@@ -46,9 +46,9 @@ func LogUpdateFromMessage(m *wire.Message) LogUpdate {
 	return u
 }
 
-// Message returns the message of which LogUpdateFromMessage makes the update again, except for
+// ToWireMessage returns the message of which LogUpdateFromMessage makes the update again, except for
 // DroppedLines.
-func (u LogUpdate) Message() wire.Message {
+func (u LogUpdate) ToWireMessage() wire.Message {
 	if p := u.Progress; p != nil {
 		return wire.Message{Progress: &wire.Progress{
 			Job: u.Job, Fence: u.Fence, Percent: p.Percent, Step: p.Step, Steps: p.Steps, Message: p.Message,
@@ -65,7 +65,7 @@ func (u LogUpdate) Message() wire.Message {
 
 // LogSubscriber gets what a job logs, live.
 type LogSubscriber struct {
-	// C carries the updates; up to 16 of at most about 16 KiB, or one line, wait in it. When it is
+	// C carries the updates; up to 16 of at most about 16 SizeKiBAtLeastOne, or one line, wait in it. When it is
 	// full the oldest is dropped and counted in a later LogUpdate.DroppedLines. It is closed by Close,
 	// and when the Hub ends.
 	C <-chan LogUpdate
@@ -87,7 +87,7 @@ func (s *LogSubscriber) Done() <-chan struct{} { return s.done }
 // Publish adds an update that comes from another node. It does not block.
 func (s *LogSubscriber) Publish(u LogUpdate) {
 	s.mu.Lock()
-	s.droppedLines += u.Dropped
+	s.droppedLines += u.DroppedLines
 	s.mu.Unlock()
 	s.send(u, s.registry.droppedLinesMetric)
 }
@@ -112,7 +112,7 @@ func (s *LogSubscriber) send(u LogUpdate, dropped prometheus.Counter) {
 		return
 	}
 	for {
-		u.Dropped = s.droppedLines
+		u.DroppedLines = s.droppedLines
 		select {
 		case s.updates <- u:
 			s.droppedLines = 0
@@ -121,7 +121,7 @@ func (s *LogSubscriber) send(u LogUpdate, dropped prometheus.Counter) {
 		}
 		select {
 		case old := <-s.updates:
-			s.droppedLines += old.Dropped + len(old.Lines)
+			s.droppedLines += old.DroppedLines + len(old.Lines)
 			dropped.Add(float64(len(old.Lines)))
 		default:
 		}
@@ -131,7 +131,7 @@ func (s *LogSubscriber) send(u LogUpdate, dropped prometheus.Counter) {
 // logSubscriberRegistry are all of a Hub, by job.
 type logSubscriberRegistry struct {
 	droppedLinesMetric prometheus.Counter
-	count              atomic.Int64 // so that looking costs nothing when there are none
+	subscriberCount    atomic.Int64 // so that looking costs nothing when there are none
 
 	mu     sync.RWMutex
 	byJob  map[job.ID][]*LogSubscriber
@@ -153,7 +153,7 @@ func (l *logSubscriberRegistry) add(id job.ID) *LogSubscriber {
 		l.byJob = make(map[job.ID][]*LogSubscriber)
 	}
 	l.byJob[id] = append(slices.Clip(l.byJob[id]), f)
-	l.count.Add(1)
+	l.subscriberCount.Add(1)
 	return f
 }
 
@@ -164,7 +164,7 @@ func (l *logSubscriberRegistry) remove(f *LogSubscriber) {
 	if i < 0 {
 		return
 	}
-	l.count.Add(-1)
+	l.subscriberCount.Add(-1)
 	if len(l.byJob[f.jobID]) == 1 {
 		delete(l.byJob, f.jobID)
 		return
@@ -194,14 +194,14 @@ func (l *logSubscriberRegistry) closeAll() {
 // publishToLogSubscribers shows followers what of msgs concerns them and is of attempts that the leader
 // has given to the agent.
 func (s *session) publishToLogSubscribers(msgs []wire.Message) {
-	if s.hub.logSubscribers.count.Load() == 0 {
+	if s.hub.logSubscribers.subscriberCount.Load() == 0 {
 		return
 	}
 	assigned := make([]wire.Message, 0, len(msgs))
 	s.mu.Lock()
 	for i := range msgs {
 		switch m := &msgs[i]; {
-		case !s.welcomed:
+		case !s.welcomeSent:
 		case m.Log != nil && s.attempts.isAssigned(attemptKey{m.Log.Job, m.Log.Fence}),
 			m.Progress != nil && s.attempts.isAssigned(attemptKey{m.Progress.Job, m.Progress.Fence}):
 			assigned = append(assigned, *m)
@@ -223,13 +223,13 @@ func (l *logSubscriberRegistry) publish(msgs []wire.Message) {
 			to = l.forJob(m.Progress.Job)
 		}
 		if len(to) > 0 {
-			l.send(to, LogUpdateFromMessage(m))
+			l.sendInChunks(to, LogUpdateFromMessage(m))
 		}
 	}
 }
 
-// send shows an update, its lines in pieces of a good size.
-func (l *logSubscriberRegistry) send(to []*LogSubscriber, u LogUpdate) {
+// sendInChunks shows an update, its lines in pieces of a good size.
+func (l *logSubscriberRegistry) sendInChunks(to []*LogSubscriber, u LogUpdate) {
 	for lines := u.Lines; ; {
 		n, size := 0, 0
 		for n < len(lines) && (n == 0 || size+len(lines[n].Text)+logLineOverheadBytes <= maxLogUpdateBytes) {

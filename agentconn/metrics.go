@@ -6,7 +6,7 @@ import (
 )
 
 type metrics struct {
-	sessions                            prometheus.Gauge
+	openSessions                        prometheus.Gauge
 	connectionsOpened                   prometheus.Counter
 	upgradesRejected, connectionsClosed *prometheus.CounterVec
 
@@ -17,10 +17,10 @@ type metrics struct {
 	unexpectedMessages     *prometheus.CounterVec
 	dispatchesRejected     prometheus.Counter
 	resultsInvalidated     *prometheus.CounterVec
-	logLines               prometheus.Counter
+	logLinesReceived       prometheus.Counter
 	logLinesDropped        prometheus.Counter
 	subscriberLinesDropped prometheus.Counter
-	calls                  prometheus.Counter
+	callsSent              prometheus.Counter
 	unknownCallMessages    prometheus.Counter
 	throttlePauses         prometheus.Counter
 	userMessagesDropped    prometheus.Counter
@@ -38,7 +38,7 @@ func newMetrics(reg prometheus.Registerer) *metrics {
 	messages := vec("messages_total", "Protocol messages from (in) and to (out) agents.", "direction")
 	bytes := vec("bytes_total", "Bytes of frames from (in) and to (out) agents.", "direction")
 	return &metrics{
-		sessions:          f.NewGauge(prometheus.GaugeOpts{Name: "orrery_agentconn_sessions", Help: "Open connections of agents, those before their hello included."}),
+		openSessions:      f.NewGauge(prometheus.GaugeOpts{Name: "orrery_agentconn_sessions", Help: "Open connections of agents, those before their hello included."}),
 		connectionsOpened: counter("connections_total", "Connections that were upgraded."),
 		upgradesRejected:  vec("refused_total", "Requests to connect that were not upgraded, by reason.", "reason"),
 		connectionsClosed: vec("closed_total", "Connections that ended, by reason.", "reason"),
@@ -50,9 +50,9 @@ func newMetrics(reg prometheus.Registerer) *metrics {
 		unexpectedMessages:     vec("unexpected_messages_total", "Messages from agents that were ignored because an agent does not send them, or not at that time, by kind.", "kind"),
 		dispatchesRejected:     counter("dispatches_dropped_total", "Dispatches that were handed back to the leader: the agent's queue had no room, or they could not be written."),
 		resultsInvalidated:     vec("results_changed_total", "Results that were turned into a failure because they broke a rule, by rule.", "reason"),
-		logLines:               counter("log_lines_total", "Lines of logs from agents."),
+		logLinesReceived:       counter("log_lines_total", "Lines of logs from agents."),
 		logLinesDropped:        counter("log_lines_dropped_total", "Lines that were not recorded because an attempt logged too fast."),
-		calls:                  counter("calls_total", "Calls that were given to agents."),
+		callsSent:              counter("calls_total", "Calls that were given to agents."),
 		unknownCallMessages:    counter("unknown_calls_total", "Messages of agents about calls that had ended, or that they were never given; they were ignored."),
 		throttlePauses:         counter("noise_pauses_total", "Pauses in which nothing was read from an agent, because most of what it said was of no use."),
 		userMessagesDropped:    counter("listener_messages_dropped_total", "Messages of agents that a listener missed because it read too slowly."),

@@ -9,46 +9,46 @@ import (
 	"github.com/orrery-io/orrery/internal/memory"
 )
 
-var errPayloadsFull = job.Errorf(job.Overloaded, "agent_busy", "the agent's node has reached its limit for payloads that are queued for agents").
+var errPayloadBudgetFull = job.Errorf(job.Overloaded, "agent_busy", "the agent's node has reached its limit for payloads that are queued for agents").
 	WithHint("try again in a second, or raise --memory")
 
-// exemptPayloadBytes is the size up to which a payload is limited only by its agent's queue, so that
+// maxUnbudgetedPayloadBytes is the size up to which a payload is limited only by its agent's queue, so that
 // large payloads cannot block ordinary calls.
-const exemptPayloadBytes = 4 << 10
+const maxUnbudgetedPayloadBytes = 4 << 10
 
 // payloadBudget counts the payloads of the calls and posts in the send queues of all agents. A payload
 // that is sent to many agents counts once toward that limit. It is safe for concurrent use.
 type payloadBudget struct {
 	mu        sync.Mutex
 	refCounts map[payloadKey]int
-	bytes     int
+	usedBytes int
 	// encodedCopyMemory limits the frames that contain the payloads, because each agent's writer encodes its own.
 	encodedCopyMemory *memory.Pool
 }
 
-// reserveCopy waits until the larger of two payloads can be encoded for one more agent, so that a
+// reserveEncodedCopy waits until the larger of two payloads can be encoded for one more agent, so that a
 // broadcast proceeds at the speed at which agents read. The reservation passes to a successful
 // acquire. Otherwise the caller must call cancel.
-func (p *payloadBudget) reserveCopy(ctx context.Context, payload, raw []byte) (cancel func(), err error) {
+func (p *payloadBudget) reserveEncodedCopy(ctx context.Context, payload, raw []byte) (cancel func(), err error) {
 	size := int64(max(len(payload), len(raw)))
-	if size <= exemptPayloadBytes {
+	if size <= maxUnbudgetedPayloadBytes {
 		return func() {}, nil
 	}
 	ctx, stop := context.WithTimeout(ctx, maxPayloadMemoryWait)
 	defer stop()
 	if p.encodedCopyMemory.AcquireWait(ctx, size) != nil {
-		return nil, errPayloadsFull
+		return nil, errPayloadBudgetFull
 	}
 	return func() { p.encodedCopyMemory.Release(size) }, nil
 }
 
-// maxPayloadMemoryWait limits the wait in reserveCopy. It exceeds the default Config.WriteTimeout, which
+// maxPayloadMemoryWait limits the wait in reserveEncodedCopy. It exceeds the default Config.WriteTimeout, which
 // disconnects the agents that do not read.
 const maxPayloadMemoryWait = time.Minute
 
 type payloadKey struct {
 	dataPointer *byte
-	size        int
+	sizeBytes   int
 }
 
 // acquire counts the larger of two payloads and appends it to held. It reports false if that would
@@ -57,17 +57,17 @@ func (p *payloadBudget) acquire(held *[]payloadKey, payload, raw []byte, limit i
 	if len(raw) > len(payload) {
 		payload = raw
 	}
-	if len(payload) <= exemptPayloadBytes {
+	if len(payload) <= maxUnbudgetedPayloadBytes {
 		return true
 	}
 	key := payloadKey{&payload[0], len(payload)}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.refCounts[key] == 0 {
-		if p.bytes > 0 && p.bytes+key.size > limit {
+		if p.usedBytes > 0 && p.usedBytes+key.sizeBytes > limit {
 			return false
 		}
-		p.bytes += key.size
+		p.usedBytes += key.sizeBytes
 	}
 	if p.refCounts == nil {
 		p.refCounts = make(map[payloadKey]int)
@@ -85,10 +85,10 @@ func (p *payloadBudget) release(held *[]payloadKey) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, key := range *held {
-		p.encodedCopyMemory.Release(int64(key.size))
+		p.encodedCopyMemory.Release(int64(key.sizeBytes))
 		if p.refCounts[key]--; p.refCounts[key] == 0 {
 			delete(p.refCounts, key)
-			p.bytes -= key.size
+			p.usedBytes -= key.sizeBytes
 		}
 	}
 	*held = nil

@@ -11,12 +11,12 @@ import (
 
 func TestQueuedPayloadsAreLimitedAcrossAgents(t *testing.T) {
 	t.Parallel()
-	const size = 2 * exemptPayloadBytes
+	const size = 2 * maxUnbudgetedPayloadBytes
 	a, _ := newDetachedSession(wire.Msgpack)
 	b, _ := newDetachedSession(wire.Msgpack)
 	h := a.hub
 	h.cfg.MaxQueuedPayloadBytes = size
-	b.hub, a.welcomed, b.welcomed = h, true, true
+	b.hub, a.welcomeSent, b.welcomeSent = h, true, true
 	h.sessionsByAgent["a"], h.sessionsByAgent["b"] = a, b
 	call := func(agent job.Key, payload []byte, accepted bool) {
 		t.Helper()
@@ -27,24 +27,24 @@ func TestQueuedPayloadsAreLimitedAcrossAgents(t *testing.T) {
 	shared := make([]byte, size)
 	call("a", shared, true)
 	call("b", make([]byte, size), false)
-	call("b", make([]byte, exemptPayloadBytes), true)
+	call("b", make([]byte, maxUnbudgetedPayloadBytes), true)
 	call("b", shared, true)
 	a.failOpenCalls()
-	b.takeQueued()
+	b.takeSendQueue()
 	call("b", make([]byte, size), false) // still being written
-	b.takeQueued()
+	b.takeSendQueue()
 	call("b", make([]byte, size), true)
 }
 
 func TestBroadcastWaitsForSlowAgents(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		payload := make([]byte, 2*exemptPayloadBytes)
+		payload := make([]byte, 2*maxUnbudgetedPayloadBytes)
 		a, _ := newDetachedSession(wire.Msgpack)
 		b, _ := newDetachedSession(wire.Msgpack)
 		h := a.hub
 		h.payloadBudget.encodedCopyMemory = memory.NewPool("copies", int64(len(payload)))
-		b.hub, a.welcomed, b.welcomed = h, true, true
+		b.hub, a.welcomeSent, b.welcomeSent = h, true, true
 		h.sessionsByAgent["a"], h.sessionsByAgent["b"] = a, b
 		call := func(agent job.Key) error {
 			_, err := h.Call(t.Context(), agent, wire.Call{Type: "t", PayloadBytes: payload, Forget: true})
@@ -58,8 +58,8 @@ func TestBroadcastWaitsForSlowAgents(t *testing.T) {
 		if synctest.Wait(); len(second) > 0 {
 			t.Fatal("the second copy was queued before the first was written")
 		}
-		a.takeQueued()
-		a.takeQueued()
+		a.takeSendQueue()
+		a.takeSendQueue()
 		if err := <-second; err != nil {
 			t.Error(err)
 		}

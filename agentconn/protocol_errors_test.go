@@ -54,7 +54,7 @@ func TestInvalidHelloIsRejected(t *testing.T) {
 					p.send(t, wire.Message{Hello: h})
 					e, status := p.waitForError(t)
 					if e == nil || e.Code != tt.code || !strings.Contains(e.Message, tt.says) || !e.Fatal {
-						t.Errorf("got %s, want %s that says %q", formatValue(e), tt.code, tt.says)
+						t.Errorf("got %s, want %s that says %q", formatAsJSON(e), tt.code, tt.says)
 					}
 					if status != websocket.StatusPolicyViolation {
 						t.Errorf("closed with %v", status)
@@ -66,7 +66,7 @@ func TestInvalidHelloIsRejected(t *testing.T) {
 	// None of them was a session to the leader.
 	_, up := b.connect(t, wire.JSON, "good")
 	if up.Agent != "good" {
-		t.Errorf("the leader was told of %s", formatValue(up))
+		t.Errorf("the leader was told of %s", formatAsJSON(up))
 	}
 }
 
@@ -112,12 +112,12 @@ func TestProtocolViolationsCloseSession(t *testing.T) {
 				b.leader.waitSessionUp(t)
 				// What came before the fault is not lost with it.
 				p.send(t, ack)
-				assertEqual(t, "before", b.leader.next(t).Messages, []wire.Message{ack})
+				assertJSONEqual(t, "before", b.leader.nextEnvelope(t).Messages, []wire.Message{ack})
 			}
 			p.sendRaw(t, tt.binary, tt.frame)
 			e, status := p.waitForError(t)
 			if e == nil || e.Code != tt.code || !strings.Contains(e.Message, tt.says) || !e.Fatal {
-				t.Errorf("got %s, want %s that says %q", formatValue(e), tt.code, tt.says)
+				t.Errorf("got %s, want %s that says %q", formatAsJSON(e), tt.code, tt.says)
 			}
 			if status != tt.status {
 				t.Errorf("closed with %v, want %v", status, tt.status)
@@ -134,9 +134,9 @@ func TestProtocolViolationsCloseSession(t *testing.T) {
 		b := newHubFixture(t)
 		p, _ := b.connect(t, wire.JSON, "a1")
 		p.send(t, ack, wire.Message{Ack: &wire.Ack{}}, ack)
-		assertEqual(t, "before", b.leader.next(t).Messages, []wire.Message{ack})
+		assertJSONEqual(t, "before", b.leader.nextEnvelope(t).Messages, []wire.Message{ack})
 		if e, _ := p.waitForError(t); e == nil || e.Code != "invalid_message" {
-			t.Errorf("got %s", formatValue(e))
+			t.Errorf("got %s", formatAsJSON(e))
 		}
 	})
 
@@ -144,6 +144,6 @@ func TestProtocolViolationsCloseSession(t *testing.T) {
 		b := newHubFixture(t)
 		p, _ := b.connect(t, wire.JSON, "a1")
 		p.sendRaw(t, false, []byte(`[{"shadow":{"x":[1]}},{"ack":{"job":1,"fence":2,"mood":"good"}}]`))
-		assertEqual(t, "known", b.leader.next(t).Messages, []wire.Message{ack})
+		assertJSONEqual(t, "known", b.leader.nextEnvelope(t).Messages, []wire.Message{ack})
 	})
 }

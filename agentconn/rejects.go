@@ -19,15 +19,15 @@ type rejectTracker struct {
 
 type trackedReject struct {
 	reject *wire.Reject
-	// heartbeatSeq is that of the first heartbeat that came after it; 0 is none yet.
-	heartbeatSeq uint64
+	// followingHeartbeatSeq is that of the first heartbeat that came after it; 0 is none yet.
+	followingHeartbeatSeq uint64
 }
 
 // trackAndResend records the rejects in a frame, and returns the frame with the earlier rejects that
 // the leader may not have received. lastAcked is the last heartbeat that the leader has acknowledged.
 func (r *rejectTracker) trackAndResend(msgs []wire.Message, lastAcked uint64) []wire.Message {
 	done := 0
-	for done < len(r.unacked) && r.unacked[done].heartbeatSeq != 0 && r.unacked[done].heartbeatSeq <= lastAcked {
+	for done < len(r.unacked) && r.unacked[done].followingHeartbeatSeq != 0 && r.unacked[done].followingHeartbeatSeq <= lastAcked {
 		done++
 	}
 	if r.unacked = r.unacked[done:]; len(r.unacked) == 0 {
@@ -51,8 +51,8 @@ func (r *rejectTracker) trackAndResend(msgs []wire.Message, lastAcked uint64) []
 				if k < known {
 					out = append(out, wire.Message{Reject: r.unacked[k].reject})
 				}
-				if r.unacked[k].heartbeatSeq == 0 {
-					r.unacked[k].heartbeatSeq = m.Heartbeat.Seq
+				if r.unacked[k].followingHeartbeatSeq == 0 {
+					r.unacked[k].followingHeartbeatSeq = m.Heartbeat.Seq
 				}
 			}
 			known = 0
@@ -70,8 +70,8 @@ func (r *rejectTracker) trackAndResend(msgs []wire.Message, lastAcked uint64) []
 	return out
 }
 
-// all returns them as messages.
-func (r *rejectTracker) all() []wire.Message {
+// unackedMessages returns them as messages.
+func (r *rejectTracker) unackedMessages() []wire.Message {
 	var msgs []wire.Message
 	for _, x := range r.unacked {
 		msgs = append(msgs, wire.Message{Reject: x.reject})

@@ -51,13 +51,13 @@ func TestRejectsAreResentUntilAcked(t *testing.T) {
 		m.Reject.Reason = "drains"
 		r.trackAndResend([]wire.Message{m}, 0)
 	}
-	if all := r.all(); len(all) != maxRejectsWithReason+9 || all[maxRejectsWithReason-1].Reject.Reason == "" || all[maxRejectsWithReason].Reject.Reason != "" {
+	if all := r.unackedMessages(); len(all) != maxRejectsWithReason+9 || all[maxRejectsWithReason-1].Reject.Reason == "" || all[maxRejectsWithReason].Reject.Reason != "" {
 		t.Errorf("%d are kept", len(all))
 	}
 	for i := range maxTrackedAttempts + 9 {
 		r.trackAndResend([]wire.Message{reject(job.ID(i + 1))}, 0)
 	}
-	if all := r.all(); len(all) != maxTrackedAttempts || all[0].Reject.Job != 10 {
+	if all := r.unackedMessages(); len(all) != maxTrackedAttempts || all[0].Reject.Job != 10 {
 		t.Errorf("%d are kept, from job %d on", len(all), all[0].Reject.Job)
 	}
 }

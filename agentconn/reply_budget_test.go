@@ -12,7 +12,7 @@ func TestUnreadRepliesAreLimited(t *testing.T) {
 	const size = 100 << 10
 	s, _ := newDetachedSession(wire.Msgpack)
 	h := s.hub
-	h.cfg.MaxUnreadReplyBytes, h.sessionsByAgent["a"], s.welcomed = 3*size, s, true
+	h.cfg.MaxUnreadReplyBytes, h.sessionsByAgent["a"], s.welcomeSent = 3*size, s, true
 	call := func(m wire.Message, want error) *ActiveCall {
 		t.Helper()
 		x, err := h.Call(t.Context(), "a", wire.Call{Type: "t"})
@@ -34,24 +34,24 @@ func TestUnreadRepliesAreLimited(t *testing.T) {
 		return wire.Message{Reply: &wire.Reply{Outcome: "completed", ResultBytes: make([]byte, n)}}
 	}
 	first := call(reply(size), nil) // counts until the caller has passed it on
-	call(reply(size), errRepliesFull).Close("")
+	call(reply(size), errReplyBudgetFull).Close("")
 	call(reply(100), nil).Close("")
-	call(wire.Message{Chunk: &wire.Chunk{Bytes: make([]byte, size)}}, errRepliesFull).Close("")
-	if !h.replyBudget.add("other", size/2, 3*size) {
+	call(wire.Message{Chunk: &wire.Chunk{Bytes: make([]byte, size)}}, errReplyBudgetFull).Close("")
+	if !h.replyBudget.tryAdd("other", size/2, 3*size) {
 		t.Error("one namespace has used the whole budget")
 	}
-	h.replyBudget.add("other", -size/2, 3*size)
+	h.replyBudget.tryAdd("other", -size/2, 3*size)
 	first.Close("")
 	call(reply(size), nil).Close("")
-	if h.replyBudget.total != 0 || len(h.replyBudget.byNamespace) != 0 {
-		t.Errorf("%d bytes were not released", h.replyBudget.total)
+	if h.replyBudget.totalBytes != 0 || len(h.replyBudget.bytesByNamespace) != 0 {
+		t.Errorf("%d bytes were not released", h.replyBudget.totalBytes)
 	}
 }
 
 func TestAgentCannotReplyWithNodeErrorKinds(t *testing.T) {
 	t.Parallel()
 	s, _ := newDetachedSession(wire.Msgpack)
-	s.hub.sessionsByAgent["a"], s.welcomed = s, true
+	s.hub.sessionsByAgent["a"], s.welcomeSent = s, true
 	for sent, want := range map[string]string{
 		"agent_busy":          "handler_agent_busy",
 		"agent_gone":          "handler_agent_gone",

@@ -10,7 +10,7 @@ import (
 // handleMessages passes on what the agent sent to where the table of package wire says. What it
 // returns is how to end the session when not all was right.
 func (s *session) handleMessages(msgs []wire.Message) *closeReason {
-	forLeader, forSubscribers, e := s.route(msgs)
+	forLeader, forSubscribers, e := s.routeMessages(msgs)
 	if len(forLeader) == 0 {
 		return e
 	}
@@ -24,9 +24,9 @@ func (s *session) handleMessages(msgs []wire.Message) *closeReason {
 	return e
 }
 
-// route returns what of msgs goes to the leader, checked and in order, and whether some of
+// routeMessages returns what of msgs goes to the leader, checked and in order, and whether some of
 // it is for followers too.
-func (s *session) route(msgs []wire.Message) (forLeader []wire.Message, forSubscribers bool, e *closeReason) {
+func (s *session) routeMessages(msgs []wire.Message) (forLeader []wire.Message, forSubscribers bool, e *closeReason) {
 	n := 0
 	for i := range msgs {
 		m := &msgs[i]
@@ -51,14 +51,14 @@ func (s *session) route(msgs []wire.Message) (forLeader []wire.Message, forSubsc
 		}
 		forSubscribers = forSubscribers || to&wire.ToJobSubscribers != 0
 		if kind == wire.KindResult {
-			s.hub.outputs.finish(attemptKey{m.Result.Job, m.Result.Fence})
+			s.hub.jobOutputs.markAttemptEnded(attemptKey{m.Result.Job, m.Result.Fence})
 		}
 		if n < i {
 			msgs[n] = *m
 		}
 		n++
 		if kind == wire.KindBye {
-			return msgs[:n], forSubscribers, &closeReason{code: "bye", reason: "the agent said goodbye", status: websocket.StatusNormalClosure}
+			return msgs[:n], forSubscribers, &closeReason{code: "bye", reason: "the agent said goodbye", webSocketStatus: websocket.StatusNormalClosure}
 		}
 	}
 	return msgs[:n], forSubscribers, nil
@@ -69,11 +69,11 @@ func (s *session) route(msgs []wire.Message) (forLeader []wire.Message, forSubsc
 func (s *session) ignoreUnexpected(kind wire.Kind) {
 	name := kind.String()
 	s.hub.metrics.unexpectedMessages.WithLabelValues(name).Inc()
-	s.penalty++
-	if s.ignoredKinds&(1<<kind) != 0 {
+	s.pendingPenalty++
+	if s.reportedUnexpectedKinds&(1<<kind) != 0 {
 		return
 	}
-	s.ignoredKinds |= 1 << kind
+	s.reportedUnexpectedKinds |= 1 << kind
 	s.sendToAgent([]wire.Message{{Error: &wire.Error{
 		Code: "unexpected_message", Message: "an agent does not send " + name + " here; the node has ignored it", Ignored: name,
 	}}})

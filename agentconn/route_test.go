@@ -44,7 +44,7 @@ func TestEveryMessageKindIsRouted(t *testing.T) {
 		t.Run(kind.String(), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				s, l := newDetachedSession(wire.Msgpack)
-				s.welcomed = true
+				s.welcomeSent = true
 				s.attempts.states = map[attemptKey]attemptState{{1, 2}: attemptRunning}
 				f := s.hub.SubscribeLog(1)
 				defer f.Close()
@@ -68,8 +68,8 @@ func TestEveryMessageKindIsRouted(t *testing.T) {
 				}
 				if shown { // and so are those at other nodes
 					u := <-f.C
-					again := u.Message()
-					assertEqual(t, "update", LogUpdateFromMessage(&again), u)
+					again := u.ToWireMessage()
+					assertJSONEqual(t, "update", LogUpdateFromMessage(&again), u)
 				}
 				var responses []wire.Message
 				ignored := 0.0
@@ -80,7 +80,7 @@ func TestEveryMessageKindIsRouted(t *testing.T) {
 						Message: "an agent does not send " + kind.String() + " here; the node has ignored it",
 					}}}
 				}
-				assertEqual(t, "answers", s.sendQueue.msgs, responses)
+				assertJSONEqual(t, "answers", s.sendQueue.msgs, responses)
 				var counted dto.Metric
 				if err := s.hub.metrics.unexpectedMessages.WithLabelValues(kind.String()).Write(&counted); err != nil {
 					t.Fatal(err)
@@ -101,11 +101,11 @@ func TestIgnoredMessageKeepsRestOfFrame(t *testing.T) {
 		p, _ := b.connect(t, f, "a1")
 		before, after := wire.Message{Ack: &wire.Ack{Job: 1, Fence: 2}}, wire.Message{Ack: &wire.Ack{Job: 3, Fence: 4}}
 		p.send(t, before, wire.Message{Hello: newHello("a2")}, after)
-		assertEqual(t, "to the leader", b.leader.next(t).Messages, []wire.Message{before, after})
+		assertJSONEqual(t, "to the leader", b.leader.nextEnvelope(t).Messages, []wire.Message{before, after})
 		if got := p.receive(t); len(got) != 1 || got[0].Error == nil || got[0].Error.Ignored != "hello" {
-			t.Errorf("the agent was told %s", formatValue(got))
+			t.Errorf("the agent was told %s", formatAsJSON(got))
 		}
 		p.send(t, after)
-		assertEqual(t, "afterwards", b.leader.next(t).Messages, []wire.Message{after})
+		assertJSONEqual(t, "afterwards", b.leader.nextEnvelope(t).Messages, []wire.Message{after})
 	})
 }

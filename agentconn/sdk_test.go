@@ -40,7 +40,7 @@ func TestGoSDK(t *testing.T) {
 
 		up := b.leader.waitSessionUp(t)
 		if up.Agent != "sdk" || up.SessionUp.Capabilities[0].Type != "greet" || up.SessionUp.Slots != 2 {
-			t.Errorf("up: %s", formatValue(up.SessionUp))
+			t.Errorf("up: %s", formatAsJSON(up.SessionUp))
 		}
 		welcome := wire.Message{Welcome: &wire.Welcome{Lease: 15000, Margin: 3000, Heartbeat: 5000}}
 		b.deliverTo(up, welcome, wire.Message{Dispatch: &wire.Dispatch{
@@ -51,7 +51,7 @@ func TestGoSDK(t *testing.T) {
 		until := func(is func(wire.Message) bool) (wire.Message, map[string]bool) {
 			before := map[string]bool{}
 			for {
-				for _, m := range b.leader.next(t).Messages {
+				for _, m := range b.leader.nextEnvelope(t).Messages {
 					if is(m) {
 						return m, before
 					}
@@ -61,14 +61,14 @@ func TestGoSDK(t *testing.T) {
 		}
 		isResult := func(m wire.Message) bool { return m.Result != nil }
 		m, before := until(isResult)
-		assertEqual(t, "result", m.Result, &wire.Result{Job: 7, Fence: 9, Outcome: "completed", Result: job.JSON(`"hello you at 2027-01-01T00:00:00Z by nightly"`), LogSeq: 1})
+		assertJSONEqual(t, "result", m.Result, &wire.Result{Job: 7, Fence: 9, Outcome: "completed", Result: job.JSON(`"hello you at 2027-01-01T00:00:00Z by nightly"`), LogSeq: 1})
 		if !before["ack"] || !before["log"] || !before["progress"] || before["start"] {
 			t.Errorf("before the result came %v", before)
 		}
 
 		b.hub.LeaderChanged()
 		again := b.leader.waitSessionUp(t)
-		assertEqual(t, "outbox", again.SessionUp.Outbox, []wire.HeldAttempt{{Job: 7, Fence: 9}})
+		assertJSONEqual(t, "outbox", again.SessionUp.Outbox, []wire.HeldAttempt{{Job: 7, Fence: 9}})
 		b.deliverTo(up, welcome)
 		m, _ = until(isResult)
 		b.deliverTo(up, wire.Message{ResultAck: &wire.ResultAck{Job: m.Result.Job, Fence: m.Result.Fence, Accepted: true}})

@@ -24,10 +24,10 @@ const welcomeTimeout = time.Minute
 
 // session is one connection of one agent.
 type session struct {
-	hub    *Hub
-	conn   *websocket.Conn
-	socket *socket // under conn; only for its deadlines, and to close it hard
-	format wire.Format
+	hub        *Hub
+	conn       *websocket.Conn
+	socket     *socket // under conn; only for its deadlines, and to close it hard
+	wireFormat wire.Format
 	sessionOrigin
 
 	sessionIdentity
@@ -35,12 +35,12 @@ type session struct {
 	writerDone chan struct{} // closed when nothing more is written
 	readerDone chan struct{} // closed when nothing more is read
 
-	frame         frameReservation // of the reader
+	currentFrame  frameReservation // of the reader
 	throttleState                  // of the reader
 
 	// upstreamMu is held while anything is sent to the leader, which keeps the order.
 	upstreamMu      sync.Mutex
-	hello           *wire.Hello // as last announced, never changed in place; nil before
+	announcedHello  *wire.Hello // as last announced, never changed in place; nil before
 	sessionDownSent bool        // SessionDown was sent; nothing may follow
 	logBatcher
 	unackedRejects rejectTracker
@@ -50,30 +50,30 @@ type session struct {
 	sendQueue sendQueue
 	// queuedPayloads and writingPayloads are the session's references in Hub.payloadBudget.
 	queuedPayloads, writingPayloads []payloadKey
-	undeliverable                   undeliverableDispatches
+	undeliverableDispatches         undeliverableDispatches
 	heartbeats                      heartbeatState
 	calls                           callTable
-	ignoredKinds                    uint64 // a bit for each kind of message that was answered as unexpected
-	welcomed                        bool
+	reportedUnexpectedKinds         uint64 // a bit for each kind of message that was answered as unexpected
+	welcomeSent                     bool
 	closeReason                     *closeReason // set once; why the session ends
 }
 
 // throttleState is what the reader makes of what the agent says.
 type throttleState struct {
-	// penalty counts the useless messages since the last pause. throttleWarningSent is set after the
+	// pendingPenalty counts the useless messages since the last pause. throttleWarningSent is set after the
 	// first pause.
-	penalty         int
-	throttled       bool
-	lastHeartbeatAt time.Time
-	droppedLogBytes int // bytes of log lines that were left out since the last pause
+	pendingPenalty      int
+	throttleWarningSent bool
+	lastHeartbeatAt     time.Time
+	droppedLogBytes     int // bytes of log lines that were left out since the last pause
 }
 
 // sessionIdentity is what a session is called and whose it is. The reader sets it when it has the hello,
 // and it is fixed from then on.
 type sessionIdentity struct {
-	id    string
-	agent string
-	slots int
+	id         string
+	agentKey   string
+	agentSlots int
 }
 
 // sessionOrigin is where a session comes from.
@@ -87,8 +87,8 @@ type sessionOrigin struct {
 type heartbeatState struct {
 	lastReceivedSeq         uint64        // that the agent has sent
 	lastAckedSeq            uint64        // the last one that the leader has answered
-	timeout                 time.Duration // after which the agent is taken for dead
-	dispatchNumber          uint64        // the highest number that was queued for the agent
+	silenceTimeout          time.Duration // after which the agent is taken for dead
+	highestDispatchNumber   uint64        // the highest number that was queued for the agent
 	dispatchNumbersRequired bool          // the welcome had a number, so heartbeats must say what they have seen
 }
 
@@ -96,20 +96,20 @@ type heartbeatState struct {
 type closeReason struct {
 	// code and reason are for the log, the metrics and the leader's SessionDown.
 	code, reason string
-	// status is that of the WebSocket's close.
-	status websocket.StatusCode
+	// webSocketStatus is that of the WebSocket's close.
+	webSocketStatus websocket.StatusCode
 	// finalMessage is sent to the agent before the close, unless it is empty.
 	finalMessage wire.Message
-	// linger gives the agent half of CloseTimeout, or of StopTimeout when that is less, to
+	// waitForAgentToClose gives the agent half of CloseTimeout, or of StopTimeout when that is less, to
 	// send what it has and to close the connection itself.
-	linger bool
-	// abrupt means that nothing more can be sent.
-	abrupt bool
+	waitForAgentToClose bool
+	// skipCloseHandshake means that nothing more can be sent.
+	skipCloseHandshake bool
 }
 
 // protocolViolation returns the closeReason for a violation of the protocol.
 func protocolViolation(code, reason string, status websocket.StatusCode, fatal bool) *closeReason {
-	return &closeReason{code: code, reason: reason, status: status, finalMessage: wire.Message{
+	return &closeReason{code: code, reason: reason, webSocketStatus: status, finalMessage: wire.Message{
 		Error: &wire.Error{Code: code, Message: reason, Fatal: fatal},
 	}}
 }
@@ -126,7 +126,7 @@ func (s *session) beginCloseLocked(e closeReason) {
 		return
 	}
 	s.closeReason = &e
-	if e.abrupt {
+	if e.skipCloseHandshake {
 		s.sendQueue.msgs = nil
 		_ = s.socket.SetDeadline(time.Unix(1, 0)) // never blocks, as Close may
 	} else {
@@ -141,8 +141,8 @@ func (s *session) beginCloseLocked(e closeReason) {
 // startWriter starts the writer unless it runs, or has ended the session; s.mu is held. An idle agent has
 // none, which saves its stack. The reader waits for the last one.
 func (s *session) startWriter() {
-	if !s.sendQueue.writing {
-		s.sendQueue.writing = true
+	if !s.sendQueue.writerActive {
+		s.sendQueue.writerActive = true
 		go s.writeLoop(context.Background())
 	}
 }
@@ -152,7 +152,7 @@ func (s *session) extendReadDeadline() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.closeReason == nil {
-		_ = s.socket.SetReadDeadline(time.Now().Add(s.heartbeats.timeout))
+		_ = s.socket.SetReadDeadline(time.Now().Add(s.heartbeats.silenceTimeout))
 	}
 }
 
@@ -161,23 +161,23 @@ func (s *session) readLoop(ctx context.Context) {
 	defer s.cleanUp(ctx)
 	for {
 		msgs, e := s.readFrame(ctx)
-		if e == nil && s.hello == nil && len(msgs) > 0 {
+		if e == nil && s.announcedHello == nil && len(msgs) > 0 {
 			e = s.openSession(ctx, msgs[0])
 			msgs = msgs[1:]
 		}
 		if e == nil {
 			e = s.handleMessages(msgs)
 		}
-		s.finishFrame(ctx)
+		s.throttleAndReleaseFrame(ctx)
 		if e != nil {
 			s.beginClose(*e)
 			return
 		}
-		if s.hello != nil {
-			if s.penalty > 0 {
-				s.throttle(ctx)
+		if s.announcedHello != nil {
+			if s.pendingPenalty > 0 {
+				s.pauseForPenalty(ctx)
 			}
-			s.throttleLogs(s.writerDone)
+			s.pauseForDroppedLogs(s.writerDone)
 			s.extendReadDeadline()
 		}
 	}
@@ -191,12 +191,12 @@ func (s *session) openSession(ctx context.Context, m wire.Message) *closeReason 
 	if e := validateHello(m.Hello); e != nil {
 		return e
 	}
-	s.id, s.agent, s.slots = rand.Text(), string(job.KeyOf(s.namespace, m.Hello.ID)), m.Hello.Slots
-	s.throttle(ctx) // it may have been here before
+	s.id, s.agentKey, s.agentSlots = rand.Text(), string(job.KeyOf(s.namespace, m.Hello.ID)), m.Hello.Slots
+	s.pauseForPenalty(ctx) // it may have been here before
 	s.trackAttempts([]wire.Message{m})
-	s.hub.register(s)
+	s.hub.indexSession(s)
 	s.upstreamMu.Lock()
-	s.hello = m.Hello
+	s.announcedHello = m.Hello
 	s.upstreamMu.Unlock()
 	s.announceToLeader()
 	s.hub.log.LogAttrs(ctx, slog.LevelInfo, "agent connected", s.logAttrs()...)
@@ -207,19 +207,19 @@ func (s *session) openSession(ctx context.Context, m wire.Message) *closeReason 
 func (s *session) announceToLeader() {
 	s.upstreamMu.Lock()
 	defer s.upstreamMu.Unlock()
-	if s.hello == nil || s.sessionDownSent {
+	if s.announcedHello == nil || s.sessionDownSent {
 		return
 	}
-	s.collectQueuedRejects()
-	hello, snapshot := *s.hello, s.snapshotAttempts()
+	s.takeAndTrackQueuedRejects()
+	hello, snapshot := *s.announcedHello, s.snapshotAttempts()
 	hello.Held, hello.Outbox = snapshot.held, snapshot.pendingResults
-	hello.Seen = max(hello.Seen, snapshot.dispatchNumber) // a new leader must continue above it
-	s.sendToLeader(wire.Envelope{SessionUp: &hello, Reannounced: snapshot.welcomed, UnackedDispatches: snapshot.unackedDispatches, Messages: s.unackedRejects.all()})
+	hello.Seen = max(hello.Seen, snapshot.highestDispatchNumber) // a new leader must continue above it
+	s.sendToLeader(wire.Envelope{SessionUp: &hello, Reannounced: snapshot.welcomed, UnackedDispatches: snapshot.unackedDispatches, Messages: s.unackedRejects.unackedMessages()})
 }
 
 // sendToLeader sends an envelope; s.upstreamMu is held.
 func (s *session) sendToLeader(env wire.Envelope) {
-	env.Session, env.Node, env.Agent = s.id, s.hub.cfg.NodeID, s.agent
+	env.Session, env.Node, env.Agent = s.id, s.hub.cfg.NodeID, s.agentKey
 	s.hub.cfg.SendToLeader([]wire.Envelope{env})
 }
 
@@ -229,22 +229,22 @@ func (s *session) readFrame(ctx context.Context) ([]wire.Message, *closeReason) 
 	if err != nil {
 		return nil, s.closeReasonForReadError(err)
 	}
-	if binary := typ == websocket.MessageBinary; binary != s.format.IsBinary() {
+	if binary := typ == websocket.MessageBinary; binary != s.wireFormat.IsBinary() {
 		want := "text"
-		if s.format.IsBinary() {
+		if s.wireFormat.IsBinary() {
 			want = "binary"
 		}
-		return nil, protocolViolation("wrong_frame_type", "with "+s.format.Subprotocol()+" frames are "+want+" messages", websocket.StatusUnsupportedData, true)
+		return nil, protocolViolation("wrong_frame_type", "with "+s.wireFormat.Subprotocol()+" frames are "+want+" messages", websocket.StatusUnsupportedData, true)
 	}
 	buf := s.hub.getBuffer()
 	defer s.hub.putBuffer(buf)
-	if *buf, err = s.readAll(ctx, r, *buf); err != nil {
+	if *buf, err = s.readFrameBytes(ctx, r, *buf); err != nil {
 		return nil, s.closeReasonForReadError(err)
 	}
-	s.frame.size = len(*buf)
+	s.currentFrame.frameBytes = len(*buf)
 	s.hub.metrics.framesIn.Inc()
 	s.hub.metrics.bytesIn.Add(float64(len(*buf)))
-	msgs, err := wire.DecodeFrame(s.format, *buf, wire.DecodeLimits{Bytes: s.hub.cfg.MaxFrameSize})
+	msgs, err := wire.DecodeFrame(s.wireFormat, *buf, wire.DecodeLimits{Bytes: s.hub.cfg.MaxFrameSize})
 	switch {
 	case errors.Is(err, wire.ErrTooLarge):
 		return nil, protocolViolation("frame_too_large", err.Error(), websocket.StatusMessageTooBig, true)
@@ -255,10 +255,10 @@ func (s *session) readFrame(ctx context.Context) ([]wire.Message, *closeReason) 
 	return msgs, nil
 }
 
-// readAll reads r into b, which it may replace. It reads at most MaxFrameSize+1 bytes, so that the decoder
+// readFrameBytes reads r into b, which it may replace. It reads at most MaxFrameSize+1 bytes, so that the decoder
 // detects an oversized frame. Every large frame, including the hello, waits for Config.InboundMemory. After the
 // hello, each part of a large frame extends the read deadline.
-func (s *session) readAll(ctx context.Context, r io.Reader, b []byte) ([]byte, error) {
+func (s *session) readFrameBytes(ctx context.Context, r io.Reader, b []byte) ([]byte, error) {
 	const part = 64 << 10
 	limit := s.hub.cfg.MaxFrameSize
 	b = b[:0]
@@ -278,7 +278,7 @@ func (s *session) readAll(ctx context.Context, r io.Reader, b []byte) ([]byte, e
 			return b, err
 		}
 		if len(b) >= part {
-			if s.hello != nil && (s.frame.reservedBytes == 0 || time.Now().Before(s.frame.deadline)) {
+			if s.announcedHello != nil && (s.currentFrame.reservedBytes == 0 || time.Now().Before(s.currentFrame.readDeadline)) {
 				s.extendReadDeadline()
 			}
 			if err := s.reserveLargeFrame(ctx); err != nil {
@@ -292,17 +292,17 @@ func (s *session) readAll(ctx context.Context, r io.Reader, b []byte) ([]byte, e
 func (s *session) closeReasonForReadError(err error) *closeReason {
 	switch status := websocket.CloseStatus(err); {
 	case status == websocket.StatusNormalClosure || status == websocket.StatusGoingAway:
-		return &closeReason{code: "closed", reason: "the agent closed the connection", abrupt: true}
+		return &closeReason{code: "closed", reason: "the agent closed the connection", skipCloseHandshake: true}
 	case status != -1:
-		return &closeReason{code: "closed", reason: "the agent closed the connection with status " + status.String(), abrupt: true}
-	case errors.Is(err, os.ErrDeadlineExceeded) && s.hello == nil:
+		return &closeReason{code: "closed", reason: "the agent closed the connection with status " + status.String(), skipCloseHandshake: true}
+	case errors.Is(err, os.ErrDeadlineExceeded) && s.announcedHello == nil:
 		return protocolViolation("hello_timeout", "no hello came within "+s.hub.cfg.HelloTimeout.String(), websocket.StatusPolicyViolation, false)
 	case errors.Is(err, os.ErrDeadlineExceeded):
 		return protocolViolation("silent", "no heartbeat came for too long", websocket.StatusPolicyViolation, false)
 	case errors.Is(err, token.ErrRevoked):
-		return &closeReason{code: "token_withdrawn", reason: "the token that the agent came with was withdrawn", abrupt: true}
+		return &closeReason{code: "token_withdrawn", reason: "the token that the agent came with was withdrawn", skipCloseHandshake: true}
 	default:
-		return &closeReason{code: "lost", reason: "the connection broke", abrupt: true}
+		return &closeReason{code: "lost", reason: "the connection broke", skipCloseHandshake: true}
 	}
 }
 
@@ -318,12 +318,12 @@ func (s *session) cleanUp(ctx context.Context) {
 	s.mu.Unlock()
 
 	s.upstreamMu.Lock()
-	if s.hello != nil {
+	if s.announcedHello != nil {
 		s.sendBufferedLogs()
-		s.collectQueuedRejects()
+		s.takeAndTrackQueuedRejects()
 		last := wire.Envelope{
-			Session: s.id, Node: s.hub.cfg.NodeID, Agent: s.agent,
-			Messages: s.unackedRejects.all(), SessionDown: &wire.Error{Code: e.code, Message: e.reason}, UnackedDispatches: s.deliveredAttempts(),
+			Session: s.id, Node: s.hub.cfg.NodeID, Agent: s.agentKey,
+			Messages: s.unackedRejects.unackedMessages(), SessionDown: &wire.Error{Code: e.code, Message: e.reason}, UnackedDispatches: s.deliveredAttempts(),
 		}
 		s.hub.closedSessions.add(last, time.Now())
 		s.sendToLeader(last)
@@ -332,12 +332,12 @@ func (s *session) cleanUp(ctx context.Context) {
 	s.stopLogTimer()
 	s.upstreamMu.Unlock()
 	s.failOpenCalls()
-	s.hub.outputs.detachSession(s)
+	s.hub.jobOutputs.detachSession(s)
 
-	s.hub.unregister(s)
+	s.hub.removeSession(s)
 	s.hub.metrics.connectionsClosed.WithLabelValues(e.code).Inc()
 	if e.finalMessage.Error != nil {
-		s.hub.throttle.penalizeProtocolError(s.agent, s.remoteAddr, e.finalMessage.Error)
+		s.hub.abuseThrottle.penalizeProtocolError(s.agentKey, s.remoteAddr, e.finalMessage.Error)
 	}
 	level := slog.LevelInfo
 	if e.finalMessage.Error != nil {
@@ -348,5 +348,5 @@ func (s *session) cleanUp(ctx context.Context) {
 
 // logAttrs are the attributes that name a session in the log.
 func (s *session) logAttrs(more ...slog.Attr) []slog.Attr {
-	return slices.Concat([]slog.Attr{obs.Agent(s.agent), obs.Session(s.id), obs.Addr(s.remoteAddr)}, more)
+	return slices.Concat([]slog.Attr{obs.Agent(s.agentKey), obs.Session(s.id), obs.Addr(s.remoteAddr)}, more)
 }

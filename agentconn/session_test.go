@@ -18,7 +18,7 @@ import (
 func newDetachedSession(f wire.Format) (*session, *fakeLeader) {
 	l := newFakeLeader()
 	h := New(Config{NodeID: "n1", SendToLeader: l.receive, Registerer: prometheus.NewRegistry()})
-	return &session{hub: h, sessionIdentity: sessionIdentity{id: "s1", agent: "a1"}, format: f, hello: newHello("a1"), sendQueue: sendQueue{writing: true}}, l
+	return &session{hub: h, sessionIdentity: sessionIdentity{id: "s1", agentKey: "a1"}, wireFormat: f, announcedHello: newHello("a1"), sendQueue: sendQueue{writerActive: true}}, l
 }
 
 // receivedMessages returns all that the leader was told, an entry for each message.
@@ -94,7 +94,7 @@ func TestLogBatching(t *testing.T) {
 			}
 			time.Sleep(time.Minute)
 			want(t, "later", l)
-			if s.logTimer != nil || s.logBuffers != nil || s.bufferedLogBytes != 0 {
+			if s.logFlushTimer != nil || s.logBuffers != nil || s.bufferedLogBytes != 0 {
 				t.Error("an idle session keeps something")
 			}
 			relay(t, s, logMessage(1, 2, "z"))
@@ -191,7 +191,7 @@ func TestLogBatching(t *testing.T) {
 			}
 			time.Sleep(logFlushInterval)
 			synctest.Wait()
-			arrived("after a second", logTailBytes)
+			arrived("after a second", throttledLogTailBytes)
 			if last != seq {
 				t.Errorf("the end is line %d of %d", last, seq)
 			}
@@ -205,7 +205,7 @@ func TestLogBatching(t *testing.T) {
 			synctest.Wait()
 			s.upstreamMu.Lock()
 			defer s.upstreamMu.Unlock()
-			if s.logTimer != nil || s.logBuffers != nil || s.bufferedLogBytes != 0 {
+			if s.logFlushTimer != nil || s.logBuffers != nil || s.bufferedLogBytes != 0 {
 				t.Error("an idle session keeps something")
 			}
 		})
@@ -245,12 +245,12 @@ func TestLogBatching(t *testing.T) {
 		p, _ := b.connect(t, wire.Msgpack, "a1")
 		p.send(t, logMessage(1, 2, "last words"))
 		p.send(t, wire.Message{Bye: &wire.Bye{}})
-		b.leader.next(t) // bye
-		if env := b.leader.next(t); len(env.Messages) != 1 || env.Messages[0].Log == nil {
-			t.Errorf("got %s", formatValue(env))
+		b.leader.nextEnvelope(t) // bye
+		if env := b.leader.nextEnvelope(t); len(env.Messages) != 1 || env.Messages[0].Log == nil {
+			t.Errorf("got %s", formatAsJSON(env))
 		}
-		if env := b.leader.next(t); env.SessionDown == nil {
-			t.Errorf("got %s", formatValue(env))
+		if env := b.leader.nextEnvelope(t); env.SessionDown == nil {
+			t.Errorf("got %s", formatAsJSON(env))
 		}
 	})
 }
@@ -268,7 +268,7 @@ func TestLeaderChangeReannouncesSessions(t *testing.T) {
 		send := func(msgs ...wire.Message) {
 			t.Helper()
 			p.send(t, msgs...)
-			b.leader.next(t)
+			b.leader.nextEnvelope(t)
 		}
 		expect := func(when string, held, outbox []wire.HeldAttempt) {
 			t.Helper()
@@ -277,8 +277,8 @@ func TestLeaderChangeReannouncesSessions(t *testing.T) {
 			if env.Session != up.Session {
 				t.Errorf("%s: another session", when)
 			}
-			assertEqual(t, when+": held", env.SessionUp.Held, held)
-			assertEqual(t, when+": outbox", env.SessionUp.Outbox, outbox)
+			assertJSONEqual(t, when+": held", env.SessionUp.Held, held)
+			assertJSONEqual(t, when+": outbox", env.SessionUp.Outbox, outbox)
 		}
 		expect("hello", h.Held, h.Outbox)
 
@@ -411,7 +411,7 @@ func TestMessageSanitizing(t *testing.T) {
 			if e := s.handleMessages([]wire.Message{{Result: &tt.in}}); e != nil {
 				t.Fatal(e.reason)
 			}
-			assertEqual(t, "result", l.next(t).Messages[0].Result, tt.want)
+			assertJSONEqual(t, "result", l.nextEnvelope(t).Messages[0].Result, tt.want)
 		})
 	}
 
@@ -423,7 +423,7 @@ func TestMessageSanitizing(t *testing.T) {
 			t.Errorf("%d bytes", len(got))
 		}
 		if got := m.Log.Lines[1]; got.Text != "a\uFFFDb" || got.Level != "info" {
-			t.Errorf("got %s", formatValue(got))
+			t.Errorf("got %s", formatAsJSON(got))
 		}
 	})
 
@@ -444,7 +444,7 @@ func TestMessageSanitizing(t *testing.T) {
 	t.Run("gauges_are_numbers", func(t *testing.T) {
 		h := &wire.Heartbeat{Gauges: map[string]float64{"cpu": 0.5, "nan": math.NaN(), "inf": math.Inf(-1), "a b": 1}}
 		sanitizeGauges(h)
-		assertEqual(t, "gauges", h.Gauges, map[string]float64{"cpu": 0.5})
+		assertJSONEqual(t, "gauges", h.Gauges, map[string]float64{"cpu": 0.5})
 		for i := range maxGauges + 1 {
 			h.Gauges[fmt.Sprint("g", i)] = 1
 		}
@@ -464,10 +464,10 @@ func TestLogSubscriber(t *testing.T) {
 		defer other.Close()
 		defer same.Close()
 		p.send(t, logMessage(1, 2, "a", "b"), progressMessage(1, 2, 50), logMessage(3, 2, "nobody looks"), logMessage(2, 2, "other"))
-		assertEqual(t, "lines", <-f.C, LogUpdate{Job: 1, Fence: 2, Lines: []job.LogLine{{Seq: 1, Time: 1, Level: "info", Text: "a"}, {Seq: 2, Time: 1, Level: "info", Text: "b"}}})
-		assertEqual(t, "progress", <-f.C, LogUpdate{Job: 1, Fence: 2, Progress: &job.Progress{Percent: 50}})
-		assertEqual(t, "the other job", (<-other.C).Lines[0].Text, "other")
-		assertEqual(t, "the second follower", len((<-same.C).Lines), 2)
+		assertJSONEqual(t, "lines", <-f.C, LogUpdate{Job: 1, Fence: 2, Lines: []job.LogLine{{Seq: 1, Time: 1, Level: "info", Text: "a"}, {Seq: 2, Time: 1, Level: "info", Text: "b"}}})
+		assertJSONEqual(t, "progress", <-f.C, LogUpdate{Job: 1, Fence: 2, Progress: &job.Progress{Percent: 50}})
+		assertJSONEqual(t, "the other job", (<-other.C).Lines[0].Text, "other")
+		assertJSONEqual(t, "the second follower", len((<-same.C).Lines), 2)
 		f.Close()
 		f.Close()
 		if _, ok := <-f.C; ok {
@@ -475,9 +475,9 @@ func TestLogSubscriber(t *testing.T) {
 		}
 		p.send(t, logMessage(1, 2, "c"))
 		if u := <-same.C; u.Progress == nil {
-			t.Errorf("got %s", formatValue(u))
+			t.Errorf("got %s", formatAsJSON(u))
 		}
-		assertEqual(t, "after the first one left", (<-same.C).Lines[0].Text, "c")
+		assertJSONEqual(t, "after the first one left", (<-same.C).Lines[0].Text, "c")
 	})
 
 	t.Run("sees_nothing_of_attempts_that_are_not_the_agents", func(t *testing.T) {
@@ -498,7 +498,7 @@ func TestLogSubscriber(t *testing.T) {
 			wire.Message{Heartbeat: &wire.Heartbeat{Seq: 1, Held: []wire.HeldAttempt{{Job: 1, Fence: 2}, {Job: 1, Fence: 7}}, Outbox: []wire.HeldAttempt{{Job: 1, Fence: 9}}}},
 		)
 		p.send(t, logMessage(1, 8, "claimed"), logMessage(1, 9, "claimed"), logMessage(1, 5, "claimed"), logMessage(1, 6, "claimed"), progressMessage(1, 7, 7), logMessage(1, 2, "its own"))
-		assertEqual(t, "shown", (<-f.C).Lines[0].Text, "its own")
+		assertJSONEqual(t, "shown", (<-f.C).Lines[0].Text, "its own")
 	})
 
 	t.Run("that_is_slow_is_told_how_much_it_missed", func(t *testing.T) {
@@ -512,15 +512,15 @@ func TestLogSubscriber(t *testing.T) {
 		for range logSubscriberQueueLen {
 			u := <-f.C
 			seen += len(u.Lines)
-			dropped += u.Dropped
+			dropped += u.DroppedLines
 		}
 		if seen != 2*logSubscriberQueueLen || dropped != 20 {
 			t.Errorf("%d seen and %d dropped of %d", seen, dropped, 2*sent)
 		}
 		s.hub.logSubscribers.publish([]wire.Message{logMessage(1, 2, "now")})
-		assertEqual(t, "afterwards", (<-f.C).Dropped, 0)
+		assertJSONEqual(t, "afterwards", (<-f.C).DroppedLines, 0)
 		f.Close()
-		if s.hub.logSubscribers.count.Load() != 0 || len(s.hub.logSubscribers.byJob) != 0 {
+		if s.hub.logSubscribers.subscriberCount.Load() != 0 || len(s.hub.logSubscribers.byJob) != 0 {
 			t.Error("something is left of it")
 		}
 	})
@@ -531,14 +531,14 @@ func TestLogSubscriber(t *testing.T) {
 		defer f.Close()
 		s.hub.logSubscribers.publish([]wire.Message{logMessage(1, 2, slices.Repeat([]string{strings.Repeat("x", 7<<10)}, 5)...)})
 		for _, want := range []int{2, 2, 1} {
-			assertEqual(t, "lines", len((<-f.C).Lines), want)
+			assertJSONEqual(t, "lines", len((<-f.C).Lines), want)
 		}
 	})
 
 	t.Run("of_a_hub_that_has_ended_ends_at_once", func(t *testing.T) {
 		b := newHubFixture(t)
-		b.stop()
-		<-b.done
+		b.stopHub()
+		<-b.hubStopped
 		if _, ok := <-b.hub.SubscribeLog(1).C; ok {
 			t.Error("it goes on")
 		}

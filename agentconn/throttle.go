@@ -15,10 +15,10 @@ import (
 // sends a few of them after a broken connection. One that goes on is read more slowly, over whichever of its
 // connections, until others don't notice.
 const (
-	// penaltyRate is how many such messages are taken from an agent per second, when it has sent
-	// penaltyBurst at once.
-	penaltyRate  = 500
-	penaltyBurst = 10_000
+	// allowedPenaltyPerSecond is how many such messages are taken from an agent per second, when it has sent
+	// allowedPenaltyBurst at once.
+	allowedPenaltyPerSecond = 500
+	allowedPenaltyBurst     = 10_000
 	// unknownAttemptPenalty is what something counts that the agent says of an attempt which it was not given: the
 	// leader has to look into the database for the answer.
 	unknownAttemptPenalty = 20
@@ -28,58 +28,58 @@ const (
 	// is remembered.
 	maxThrottlePause = 2 * time.Second
 	maxPenaltyDebt   = time.Minute
-	// throttleSweepThreshold is from how many agents on those are looked for that can be forgotten.
-	throttleSweepThreshold = 1000
+	// debtPruneThreshold is from how many agents on those are looked for that can be forgotten.
+	debtPruneThreshold = 1000
 	// minHeartbeatInterval is how often a heartbeat may be useful.
 	minHeartbeatInterval = 100 * time.Millisecond
 )
 
 // abuseThrottle is how much agents have said that is of no use: for each the time at which it would be made
-// up for at penaltyRate.
+// up for at allowedPenaltyPerSecond.
 type abuseThrottle struct {
-	mu        sync.Mutex
-	debtUntil map[string]time.Time
+	mu               sync.Mutex
+	penaltyPaidOffAt map[string]time.Time
 }
 
 // addPenalty counts n messages, and returns for how long nothing more shall be read from the agent.
 func (t *abuseThrottle) addPenalty(now time.Time, agent string, n int) time.Duration {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	until, hasDebt := t.debtUntil[agent]
+	until, hasDebt := t.penaltyPaidOffAt[agent]
 	if n == 0 && !hasDebt {
 		return 0
 	}
 	if until.Before(now) {
 		until = now
 	}
-	until = until.Add(time.Duration(n) * time.Second / penaltyRate)
+	until = until.Add(time.Duration(n) * time.Second / allowedPenaltyPerSecond)
 	if maxUntil := now.Add(maxPenaltyDebt); until.After(maxUntil) {
 		until = maxUntil
 	}
-	if len(t.debtUntil) >= throttleSweepThreshold {
-		for other, at := range t.debtUntil {
+	if len(t.penaltyPaidOffAt) >= debtPruneThreshold {
+		for other, at := range t.penaltyPaidOffAt {
 			if at.Before(now) {
-				delete(t.debtUntil, other)
+				delete(t.penaltyPaidOffAt, other)
 			}
 		}
 	}
-	if t.debtUntil == nil {
-		t.debtUntil = make(map[string]time.Time)
+	if t.penaltyPaidOffAt == nil {
+		t.penaltyPaidOffAt = make(map[string]time.Time)
 	}
-	t.debtUntil[agent] = until
-	return min(max(until.Sub(now)-penaltyBurst*time.Second/penaltyRate, 0), maxThrottlePause)
+	t.penaltyPaidOffAt[agent] = until
+	return min(max(until.Sub(now)-allowedPenaltyBurst*time.Second/allowedPenaltyPerSecond, 0), maxThrottlePause)
 }
 
-// throttle counts what was of no use since the last time, and waits when that is too much.
-func (s *session) throttle(ctx context.Context) {
-	pause := s.hub.throttle.addPenalty(time.Now(), s.agent, s.penalty)
-	s.penalty = 0
+// pauseForPenalty counts what was of no use since the last time, and waits when that is too much.
+func (s *session) pauseForPenalty(ctx context.Context) {
+	pause := s.hub.abuseThrottle.addPenalty(time.Now(), s.agentKey, s.pendingPenalty)
+	s.pendingPenalty = 0
 	if pause == 0 {
 		return
 	}
 	s.hub.metrics.throttlePauses.Inc()
-	if !s.throttled {
-		s.throttled = true
+	if !s.throttleWarningSent {
+		s.throttleWarningSent = true
 		s.hub.log.LogAttrs(ctx, slog.LevelWarn, "an agent is read slowly, because most of what it says is of no use", s.logAttrs()...)
 		s.sendToAgent([]wire.Message{{Error: &wire.Error{
 			Code: "too_much_noise", Ignored: "result", Message: "the node reads slowly, because most of what this agent says is of no use: results of attempts that it was not given, answers to calls that are over, messages that an agent does not send",
@@ -102,7 +102,7 @@ func hostThrottleKey(remote string) string {
 
 // delayAbusiveHost waits before a connection is upgraded, when its machine has made much noise.
 func (h *Hub) delayAbusiveHost(remote string) {
-	if h.throttle.addPenalty(time.Now(), hostThrottleKey(remote), 0) > 0 {
+	if h.abuseThrottle.addPenalty(time.Now(), hostThrottleKey(remote), 0) > 0 {
 		h.metrics.throttlePauses.Inc()
 		time.Sleep(abusiveHostDelay)
 	}
@@ -118,14 +118,14 @@ func (t *abuseThrottle) penalizeProtocolError(agent, remote string, e *wire.Erro
 	}
 }
 
-// droppedLogReadRate is how many bytes of log lines that are not recorded are read from an agent per second. It is far above
-// penaltyRate because such an agent breaks no rule: its heartbeats wait behind some megabytes in the sockets, and must
+// droppedLogBytesPerSecond is how many bytes of log lines that are not recorded are read from an agent per second. It is far above
+// allowedPenaltyPerSecond because such an agent breaks no rule: its heartbeats wait behind some megabytes in the sockets, and must
 // not come late.
-const droppedLogReadRate = 16 << 20
+const droppedLogBytesPerSecond = 16 << 20
 
-// throttleLogs waits for as long as the lines that were left out may take. Their handler waits in turn, as at a slow pipe.
-func (s *throttleState) throttleLogs(ended <-chan struct{}) {
-	if pause := time.Duration(s.droppedLogBytes) * time.Second / droppedLogReadRate; pause >= time.Millisecond {
+// pauseForDroppedLogs waits for as long as the lines that were left out may take. Their handler waits in turn, as at a slow pipe.
+func (s *throttleState) pauseForDroppedLogs(ended <-chan struct{}) {
+	if pause := time.Duration(s.droppedLogBytes) * time.Second / droppedLogBytesPerSecond; pause >= time.Millisecond {
 		s.droppedLogBytes = 0
 		sleepUnlessDone(ended, pause)
 	}

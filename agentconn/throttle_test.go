@@ -23,10 +23,10 @@ func TestAbuseThrottle(t *testing.T) {
 		n     int
 		want  time.Duration
 	}{
-		{"as much as after a broken connection", 0, "a", penaltyBurst, 0},
-		{"a little more", 0, "a", penaltyRate / 10, 100 * time.Millisecond},
+		{"as much as after a broken connection", 0, "a", allowedPenaltyBurst, 0},
+		{"a little more", 0, "a", allowedPenaltyPerSecond / 10, 100 * time.Millisecond},
 		{"another agent", 0, "b", 1, 0},
-		{"much more", 0, "a", 100 * penaltyRate, maxThrottlePause},
+		{"much more", 0, "a", 100 * allowedPenaltyPerSecond, maxThrottlePause},
 		{"a new connection in the same moment", 0, "a", 0, maxThrottlePause},
 		{"it was quiet for long", maxPenaltyDebt, "a", 1, 0},
 	} {
@@ -35,15 +35,15 @@ func TestAbuseThrottle(t *testing.T) {
 			t.Errorf("%s: a pause of %s, want %s", tt.name, got, tt.want)
 		}
 	}
-	if l.addPenalty(now, "quiet", 0); len(l.debtUntil) != 2 {
-		t.Errorf("an agent without a fault is remembered: %v", l.debtUntil)
+	if l.addPenalty(now, "quiet", 0); len(l.penaltyPaidOffAt) != 2 {
+		t.Errorf("an agent without a fault is remembered: %v", l.penaltyPaidOffAt)
 	}
-	for i := range 2 * throttleSweepThreshold {
+	for i := range 2 * debtPruneThreshold {
 		now = now.Add(time.Second)
 		l.addPenalty(now, string(rune('c'+i)), 1)
 	}
-	if len(l.debtUntil) > throttleSweepThreshold+1 {
-		t.Errorf("%d agents are remembered", len(l.debtUntil))
+	if len(l.penaltyPaidOffAt) > debtPruneThreshold+1 {
+		t.Errorf("%d agents are remembered", len(l.penaltyPaidOffAt))
 	}
 }
 
@@ -72,8 +72,8 @@ func TestFloodingAgentIsThrottled(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			b := newHubFixture(t)
 			bad := b.connectWelcomed(t, "bad")
-			b.hub.throttle.addPenalty(time.Now(), "bad", penaltyBurst) // as if it had sent so much before
-			many := make([]wire.Message, penaltyRate)
+			b.hub.abuseThrottle.addPenalty(time.Now(), "bad", allowedPenaltyBurst) // as if it had sent so much before
+			many := make([]wire.Message, allowedPenaltyPerSecond)
 			for i := range many {
 				many[i] = m(i)
 			}
@@ -92,14 +92,14 @@ func TestFloodingAgentIsThrottled(t *testing.T) {
 	}
 }
 
-// TestExcessiveLoggingIsThrottled sends far more lines than are recorded: they are read no faster than droppedLogReadRate, and what
+// TestExcessiveLoggingIsThrottled sends far more lines than are recorded: they are read no faster than droppedLogBytesPerSecond, and what
 // follows them arrives.
 func TestExcessiveLoggingIsThrottled(t *testing.T) {
-	const line, surplus = 32 << 10, droppedLogReadRate / 2
+	const line, surplus = 32 << 10, droppedLogBytesPerSecond / 2
 	b := newHubFixture(t)
 	p := b.connectWelcomed(t, "a1")
 	text, start := strings.Repeat("x", line), time.Now()
-	for seq := range int64((logBurstBytes + logTailBytes + surplus) / line) {
+	for seq := range int64((logBurstBytes + throttledLogTailBytes + surplus) / line) {
 		p.send(t, wire.Message{Log: &wire.Log{Job: 1, Fence: 7, Lines: []wire.LogLine{{Seq: seq + 1, Level: "info", Text: text}}}})
 	}
 	p.send(t, wire.Message{Beat: &wire.Beat{}})
@@ -116,7 +116,7 @@ func TestHostWithRepeatedViolationsIsDelayed(t *testing.T) {
 	b := newHubFixture(t)
 	var pauses dto.Metric
 	for i := 0; pauses.GetCounter().GetValue() == 0; i++ {
-		if i == 50*penaltyBurst/protocolErrorPenalty {
+		if i == 50*allowedPenaltyBurst/protocolErrorPenalty {
 			t.Fatalf("no pause after %d faults", i)
 		}
 		p := b.connectWelcomed(t, fmt.Sprint("bad-", i))

@@ -31,7 +31,7 @@ const (
 //	= closed with  the node closes the connection with this status
 //	# comment
 type transcriptStep struct {
-	line       int
+	lineNumber int
 	linePrefix string
 	text       string
 }
@@ -70,7 +70,7 @@ type transcriptReplay struct {
 	receivedByLeader  []wire.Message // at the leader
 }
 
-func TestTranscript(t *testing.T) {
+func TestProtocolTranscripts(t *testing.T) {
 	t.Parallel()
 	files, err := filepath.Glob(transcriptDir + "/*.txt")
 	if err != nil || len(files) == 0 {
@@ -83,7 +83,7 @@ func TestTranscript(t *testing.T) {
 				r.agent = r.dial(t, f)
 				for _, s := range parseTranscript(t, file) {
 					if !r.runStep(t, s) {
-						t.Fatalf("%s:%d", file, s.line)
+						t.Fatalf("%s:%d", file, s.lineNumber)
 					}
 				}
 				r.checkLeaderMessages(t)
@@ -113,7 +113,7 @@ func (r *transcriptReplay) runStep(t *testing.T, s transcriptStep) bool {
 			r.hub.LeaderChanged()
 			r.sessionUp = r.leader.waitSessionUp(t)
 		case "the node shuts down":
-			r.stop()
+			r.stopHub()
 			r.hubSendsNext = true
 		case "the leader ends the session":
 			r.leaderEndsSession = true
@@ -145,8 +145,8 @@ func (r *transcriptReplay) agentSends(t *testing.T, msgs []wire.Message) {
 			return
 		}
 		r.sessionUp = r.leader.waitSessionUp(t)
-		assertEqual(t, "held", r.sessionUp.SessionUp.Held, h.Held)
-		assertEqual(t, "outbox", r.sessionUp.SessionUp.Outbox, h.Outbox)
+		assertJSONEqual(t, "held", r.sessionUp.SessionUp.Held, h.Held)
+		assertJSONEqual(t, "outbox", r.sessionUp.SessionUp.Outbox, h.Outbox)
 		return
 	}
 	msgs = slices.DeleteFunc(msgs, func(m wire.Message) bool { return m.Kind().Route()&wire.ToLeader == 0 })
@@ -161,7 +161,7 @@ func (r *transcriptReplay) agentSends(t *testing.T, msgs []wire.Message) {
 		}
 	}
 	if waits < len(msgs) {
-		r.receivedByLeader = append(r.receivedByLeader, r.leader.next(t).Messages...)
+		r.receivedByLeader = append(r.receivedByLeader, r.leader.nextEnvelope(t).Messages...)
 	}
 }
 
@@ -189,7 +189,7 @@ func (r *transcriptReplay) nodeSends(t *testing.T, want []wire.Message) {
 			w.Session = "SESSION"
 		}
 	}
-	assertEqual(t, "frame", got, want)
+	assertJSONEqual(t, "frame", got, want)
 }
 
 // checkLeaderMessages checks that the leader was told everything, each attempt's log and
@@ -198,9 +198,9 @@ func (r *transcriptReplay) checkLeaderMessages(t *testing.T) {
 	t.Helper()
 	r.sentByAgent, r.receivedByLeader = splitLogLines(r.sentByAgent), splitLogLines(r.receivedByLeader)
 	for _, m := range r.sentByAgent {
-		i := indexOf(r.receivedByLeader, m)
+		i := indexOfMessage(r.receivedByLeader, m)
 		if i < 0 {
-			t.Errorf("the leader was not told %s", formatValue(m))
+			t.Errorf("the leader was not told %s", formatAsJSON(m))
 			continue
 		}
 		if m.Log == nil && m.Progress == nil {
@@ -208,7 +208,7 @@ func (r *transcriptReplay) checkLeaderMessages(t *testing.T) {
 		}
 		for j, x := range r.receivedByLeader {
 			if x.Result != nil && jobIDOfMessage(m) == any(x.Result.Job) && j < i {
-				t.Errorf("the result came before %s", formatValue(m))
+				t.Errorf("the result came before %s", formatAsJSON(m))
 			}
 		}
 	}
@@ -238,17 +238,17 @@ func jobIDOfMessage(m wire.Message) any {
 	return m.Progress.Job
 }
 
-func indexOf(all []wire.Message, m wire.Message) int {
+func indexOfMessage(all []wire.Message, m wire.Message) int {
 	for i := range all {
-		if formatValue(all[i]) == formatValue(m) {
+		if formatAsJSON(all[i]) == formatAsJSON(m) {
 			return i
 		}
 	}
 	return -1
 }
 
-// TestProtocolDoc keeps what the documentation quotes equal to what was tested.
-func TestProtocolDoc(t *testing.T) {
+// TestProtocolDocMatchesTranscripts keeps what the documentation quotes equal to what was tested.
+func TestProtocolDocMatchesTranscripts(t *testing.T) {
 	t.Parallel()
 	doc, err := os.ReadFile(protocolDocPath)
 	if err != nil {

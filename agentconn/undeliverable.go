@@ -16,58 +16,58 @@ import (
 
 // Why a dispatch is refused.
 const (
-	reasonQueueFull         = "the node has no room for more dispatches to the agent, which does not read fast enough"
-	reasonUnencodable       = "the node cannot write the dispatch in the format that the agent has chosen"
-	reasonDisconnected      = "the agent's connection to the node has ended"
-	closedSessionTTL        = time.Minute // how long the end of a session is remembered
-	maxClosedSessions       = 4096        // and of how many
-	maxClosedSessionEntries = 1 << 16     // with so many attempts and rejects in all
+	rejectReasonQueueFull    = "the node has no room for more dispatches to the agent, which does not read fast enough"
+	rejectReasonUnencodable  = "the node cannot write the dispatch in the format that the agent has chosen"
+	rejectReasonDisconnected = "the agent's connection to the node has ended"
+	closedSessionTTL         = time.Minute // how long the end of a session is remembered
+	maxClosedSessions        = 4096        // and of how many
+	maxClosedSessionAttempts = 1 << 16     // with so many attempts and rejects in all
 )
 
 // undeliverableDispatches are the dispatches that were handed back. session.mu guards them.
 type undeliverableDispatches struct {
-	// heartbeatSeq is the agent's last heartbeat before each.
-	heartbeatSeq map[attemptKey]uint64
+	// heartbeatSeqAtReject is the agent's last heartbeat before each.
+	heartbeatSeqAtReject map[attemptKey]uint64
 	// unsentRejects are rejects that the leader has not been sent yet.
 	unsentRejects []wire.Message
-	// logged means that it was logged since the writer has last taken the queue.
-	logged bool
+	// warningLogged means that it was logged since the writer has last taken the queue.
+	warningLogged bool
 }
 
 // queueReject queues a reject for a dispatch that does not reach the agent; s.mu is held. sendQueuedRejects
 // sends it.
 func (s *session) queueReject(d *wire.Dispatch, reason string) {
 	a := attemptKey{d.Job, d.Fence}
-	if s.undeliverable.heartbeatSeq == nil {
-		s.undeliverable.heartbeatSeq = make(map[attemptKey]uint64)
+	if s.undeliverableDispatches.heartbeatSeqAtReject == nil {
+		s.undeliverableDispatches.heartbeatSeqAtReject = make(map[attemptKey]uint64)
 	}
-	s.undeliverable.heartbeatSeq[a] = s.heartbeats.lastReceivedSeq
-	s.undeliverable.unsentRejects = append(s.undeliverable.unsentRejects, wire.Message{Reject: &wire.Reject{Job: d.Job, Fence: d.Fence, Reason: reason}})
+	s.undeliverableDispatches.heartbeatSeqAtReject[a] = s.heartbeats.lastReceivedSeq
+	s.undeliverableDispatches.unsentRejects = append(s.undeliverableDispatches.unsentRejects, wire.Message{Reject: &wire.Reject{Job: d.Job, Fence: d.Fence, Reason: reason}})
 	s.hub.metrics.dispatchesRejected.Inc()
-	if !s.undeliverable.logged {
-		s.undeliverable.logged = true
-		s.hub.log.Warn("dispatches handed back to the leader", obs.Agent(s.agent), obs.Session(s.id), obs.Reason(reason))
+	if !s.undeliverableDispatches.warningLogged {
+		s.undeliverableDispatches.warningLogged = true
+		s.hub.log.Warn("dispatches handed back to the leader", obs.Agent(s.agentKey), obs.Session(s.id), obs.Reason(reason))
 	}
 }
 
-// rejectUnwritable hands back a dispatch that the writer could not write.
-func (s *session) rejectUnwritable(d *wire.Dispatch) {
+// rejectUnencodableDispatch hands back a dispatch that the writer could not write.
+func (s *session) rejectUnencodableDispatch(d *wire.Dispatch) {
 	if d == nil {
 		return
 	}
 	s.mu.Lock()
 	s.attempts.release(wire.HeldAttempt{Job: d.Job, Fence: d.Fence})
-	s.queueReject(d, reasonUnencodable)
+	s.queueReject(d, rejectReasonUnencodable)
 	s.mu.Unlock()
 	s.sendQueuedRejects()
 }
 
-// pruneBefore forgets what was refused before a heartbeat that the leader has answered: the
+// pruneBeforeHeartbeat forgets what was refused before a heartbeat that the leader has answered: the
 // rejects were sent before it.
-func (d *undeliverableDispatches) pruneBefore(seq uint64) {
-	for a, beat := range d.heartbeatSeq {
+func (d *undeliverableDispatches) pruneBeforeHeartbeat(seq uint64) {
+	for a, beat := range d.heartbeatSeqAtReject {
 		if beat < seq {
-			delete(d.heartbeatSeq, a)
+			delete(d.heartbeatSeqAtReject, a)
 		}
 	}
 }
@@ -76,14 +76,14 @@ func (d *undeliverableDispatches) pruneBefore(seq uint64) {
 func (s *session) sendQueuedRejects() {
 	s.upstreamMu.Lock()
 	defer s.upstreamMu.Unlock()
-	if out := s.collectQueuedRejects(); len(out) > 0 && !s.sessionDownSent {
+	if out := s.takeAndTrackQueuedRejects(); len(out) > 0 && !s.sessionDownSent {
 		s.sendToLeader(wire.Envelope{Messages: out})
 	}
 }
 
-// collectQueuedRejects returns the queued rejects, and has them repeated like the agent's own;
+// takeAndTrackQueuedRejects returns the queued rejects, and has them repeated like the agent's own;
 // s.upstreamMu is held.
-func (s *session) collectQueuedRejects() []wire.Message {
+func (s *session) takeAndTrackQueuedRejects() []wire.Message {
 	out := s.takeQueuedRejects()
 	if len(out) > 0 {
 		s.unackedRejects.trackAndResend(out, s.lastAckedHeartbeat())
@@ -95,17 +95,17 @@ func (s *session) collectQueuedRejects() []wire.Message {
 func (s *session) takeQueuedRejects() []wire.Message {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	out := s.undeliverable.unsentRejects
-	s.undeliverable.unsentRejects = nil
+	out := s.undeliverableDispatches.unsentRejects
+	s.undeliverableDispatches.unsentRejects = nil
 	return out
 }
 
 // closedSessionCache remembers how sessions have ended. If a SessionDown got lost, the leader would keep a
 // session that no longer exists, and what it sends there would be lost.
 type closedSessionCache struct {
-	mu              sync.Mutex
-	list            []closedSession // ordered by closedAt
-	totalEntryCount int             // attempts and rejects in them
+	mu                sync.Mutex
+	sessions          []closedSession // ordered by closedAt
+	totalAttemptCount int             // attempts and rejects in them
 }
 
 type closedSession struct {
@@ -113,7 +113,7 @@ type closedSession struct {
 	closedAt      time.Time
 }
 
-func (s *closedSession) entryCount() int {
+func (s *closedSession) attemptCount() int {
 	return len(s.finalEnvelope.UnackedDispatches) + len(s.finalEnvelope.Messages)
 }
 
@@ -122,33 +122,33 @@ func (c *closedSessionCache) add(env wire.Envelope, now time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	f := closedSession{env, now}
-	c.list = append(c.list, f)
-	c.totalEntryCount += f.entryCount()
+	c.sessions = append(c.sessions, f)
+	c.totalAttemptCount += f.attemptCount()
 	c.trim(now)
 }
 
 // trim forgets what is old or too much.
 func (c *closedSessionCache) trim(now time.Time) {
 	n := 0
-	for rest := len(c.list); rest > 0; rest-- {
-		if old := &c.list[n]; now.Sub(old.closedAt) < closedSessionTTL && rest <= maxClosedSessions && (c.totalEntryCount <= maxClosedSessionEntries || rest == 1) {
+	for rest := len(c.sessions); rest > 0; rest-- {
+		if old := &c.sessions[n]; now.Sub(old.closedAt) < closedSessionTTL && rest <= maxClosedSessions && (c.totalAttemptCount <= maxClosedSessionAttempts || rest == 1) {
 			break
 		}
-		c.totalEntryCount -= c.list[n].entryCount()
+		c.totalAttemptCount -= c.sessions[n].attemptCount()
 		n++
 	}
-	clear(c.list[:n])
-	c.list = c.list[n:]
+	clear(c.sessions[:n])
+	c.sessions = c.sessions[n:]
 }
 
-// all returns those that are remembered, oldest first.
-func (c *closedSessionCache) all(now time.Time) []wire.Envelope {
+// finalEnvelopes returns those that are remembered, oldest first.
+func (c *closedSessionCache) finalEnvelopes(now time.Time) []wire.Envelope {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.trim(now)
 	var all []wire.Envelope
-	for i := range c.list {
-		all = append(all, c.list[i].finalEnvelope)
+	for i := range c.sessions {
+		all = append(all, c.sessions[i].finalEnvelope)
 	}
 	return all
 }
@@ -159,17 +159,17 @@ func (c *closedSessionCache) all(now time.Time) []wire.Envelope {
 func (h *Hub) handleUnknownSession(env *wire.Envelope) {
 	late := wire.Envelope{
 		Session: env.Session, Node: h.cfg.NodeID, Agent: env.Agent, Reannounced: true,
-		SessionDown: &wire.Error{Code: "unknown_session", Message: reasonDisconnected},
+		SessionDown: &wire.Error{Code: "unknown_session", Message: rejectReasonDisconnected},
 	}
 	for i := range env.Messages {
 		if d := env.Messages[i].Dispatch; d != nil {
-			late.Messages = append(late.Messages, wire.Message{Reject: &wire.Reject{Job: d.Job, Fence: d.Fence, Reason: reasonDisconnected}})
+			late.Messages = append(late.Messages, wire.Message{Reject: &wire.Reject{Job: d.Job, Fence: d.Fence, Reason: rejectReasonDisconnected}})
 		}
 	}
 	if len(late.Messages) == 0 {
 		return
 	}
-	for _, known := range h.closedSessions.all(time.Now()) {
+	for _, known := range h.closedSessions.finalEnvelopes(time.Now()) {
 		if known.Session == env.Session {
 			late = known
 			break

@@ -32,33 +32,33 @@ func receivedRejects(l *fakeLeader) (out []string) {
 func TestDispatchIsRejectedWhenQueueIsFull(t *testing.T) {
 	t.Parallel()
 	s, l := newDetachedSession(wire.Msgpack)
-	s.hub.cfg.MaxSendQueueBytes, s.welcomed = 1000, true
-	s.trackAttempts([]wire.Message{{Hello: s.hello}})
+	s.hub.cfg.MaxSendQueueBytes, s.welcomeSent = 1000, true
+	s.trackAttempts([]wire.Message{{Hello: s.announcedHello}})
 	s.sendToAgent([]wire.Message{dispatchMessage(1, 5, 600), dispatchMessage(2, 5, 600), dispatchMessage(3, 5, 600)})
-	assertEqual(t, "no room", receivedRejects(l), []string{"2 of 5", "3 of 5"})
+	assertJSONEqual(t, "no room", receivedRejects(l), []string{"2 of 5", "3 of 5"})
 
 	// The leader may have sent one twice, when it took the first for lost.
 	s.sendToAgent([]wire.Message{dispatchMessage(1, 5, 600)})
-	assertEqual(t, "one that waits already", receivedRejects(l), nil)
-	if msgs, _ := s.takeQueued(); len(msgs) != 1 {
+	assertJSONEqual(t, "one that waits already", receivedRejects(l), nil)
+	if msgs, _ := s.takeSendQueue(); len(msgs) != 1 {
 		t.Errorf("%d messages are written", len(msgs))
 	}
-	s.takeQueued()
+	s.takeSendQueue()
 	s.sendToAgent([]wire.Message{dispatchMessage(2, 5, 10), dispatchMessage(4, 6, 2000), dispatchMessage(1, 5, 600)})
-	assertEqual(t, "one that was written already", receivedRejects(l), nil)
-	if msgs, _ := s.takeQueued(); len(msgs) != 1 || msgs[0].Dispatch.Job != 4 {
-		t.Errorf("written is %s", formatValue(msgs))
+	assertJSONEqual(t, "one that was written already", receivedRejects(l), nil)
+	if msgs, _ := s.takeSendQueue(); len(msgs) != 1 || msgs[0].Dispatch.Job != 4 {
+		t.Errorf("written is %s", formatAsJSON(msgs))
 	}
 
 	// Until the leader has certainly heard of it, it comes before each heartbeat.
 	beat := func(seq uint64) wire.Message { return wire.Message{Heartbeat: &wire.Heartbeat{Seq: seq}} }
 	s.handleMessages([]wire.Message{beat(1)})
-	assertEqual(t, "repeated", receivedRejects(l), []string{"2 of 5", "3 of 5"})
+	assertJSONEqual(t, "repeated", receivedRejects(l), []string{"2 of 5", "3 of 5"})
 	s.sendToAgent([]wire.Message{{Beat: &wire.Beat{Seq: 1}}})
 	s.handleMessages([]wire.Message{beat(2)})
-	assertEqual(t, "answered", receivedRejects(l), nil)
-	if len(s.undeliverable.heartbeatSeq) != 0 {
-		t.Errorf("%d are still remembered", len(s.undeliverable.heartbeatSeq))
+	assertJSONEqual(t, "answered", receivedRejects(l), nil)
+	if len(s.undeliverableDispatches.heartbeatSeqAtReject) != 0 {
+		t.Errorf("%d are still remembered", len(s.undeliverableDispatches.heartbeatSeqAtReject))
 	}
 }
 
@@ -72,9 +72,9 @@ func TestUnencodableDispatchIsRejected(t *testing.T) {
 	for got := 0; got < 2; {
 		got += len(p.receive(t))
 	}
-	env := b.leader.next(t)
+	env := b.leader.nextEnvelope(t)
 	if len(env.Messages) != 1 || env.Messages[0].Reject == nil || env.Messages[0].Reject.Job != 7 {
-		t.Errorf("the leader was told %s", formatValue(env))
+		t.Errorf("the leader was told %s", formatAsJSON(env))
 	}
 }
 
@@ -87,25 +87,25 @@ func TestClosedSessionsAreReannounced(t *testing.T) {
 	p.conn.CloseNow()
 	ended := func(label string) wire.Envelope {
 		t.Helper()
-		env := b.leader.next(t)
+		env := b.leader.nextEnvelope(t)
 		if env.Session != up.Session || env.SessionDown == nil {
-			t.Fatalf("%s: the leader was told %s", label, formatValue(env))
+			t.Fatalf("%s: the leader was told %s", label, formatAsJSON(env))
 		}
 		return env
 	}
 	first := ended("the end")
 	b.hub.LeaderChanged()
-	assertEqual(t, "a new leader", ended("a new leader"), first)
+	assertJSONEqual(t, "a new leader", ended("a new leader"), first)
 	b.deliverTo(up, dispatchMessage(2, 6, 10))
-	assertEqual(t, "a dispatch", ended("a dispatch"), first)
+	assertJSONEqual(t, "a dispatch", ended("a dispatch"), first)
 	b.deliverTo(up, wire.Message{Beat: &wire.Beat{Seq: 1}}) // crosses with the end
 
-	b.hub.closedSessions.list[0].closedAt = time.Now().Add(-2 * closedSessionTTL)
+	b.hub.closedSessions.sessions[0].closedAt = time.Now().Add(-2 * closedSessionTTL)
 	b.hub.LeaderChanged()
 	b.deliverTo(up, dispatchMessage(3, 6, 10))
 	unknown := ended("a session that nobody knows")
 	if !unknown.Reannounced || len(unknown.Messages) != 1 || unknown.Messages[0].Reject.Job != 3 {
-		t.Errorf("the leader was told %s", formatValue(unknown))
+		t.Errorf("the leader was told %s", formatAsJSON(unknown))
 	}
 }
 
@@ -116,14 +116,14 @@ func TestClosedSessionCacheIsBounded(t *testing.T) {
 	for i := range 2 * maxClosedSessions {
 		e.add(wire.Envelope{Session: fmt.Sprint(i)}, now)
 	}
-	if all := e.all(now); len(all) != maxClosedSessions || all[0].Session != fmt.Sprint(maxClosedSessions) {
+	if all := e.finalEnvelopes(now); len(all) != maxClosedSessions || all[0].Session != fmt.Sprint(maxClosedSessions) {
 		t.Errorf("%d are kept, from %s on", len(all), all[0].Session)
 	}
-	e.add(wire.Envelope{Session: "large", UnackedDispatches: make([]wire.HeldAttempt, maxClosedSessionEntries+1)}, now)
-	if all := e.all(now); len(all) != 1 {
+	e.add(wire.Envelope{Session: "large", UnackedDispatches: make([]wire.HeldAttempt, maxClosedSessionAttempts+1)}, now)
+	if all := e.finalEnvelopes(now); len(all) != 1 {
 		t.Errorf("%d are kept with a large one", len(all))
 	}
-	if all := e.all(now.Add(2 * closedSessionTTL)); len(all) != 0 {
+	if all := e.finalEnvelopes(now.Add(2 * closedSessionTTL)); len(all) != 0 {
 		t.Errorf("%d are kept for ever", len(all))
 	}
 }

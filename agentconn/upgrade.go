@@ -21,7 +21,7 @@ import (
 // namespace in job.NamespaceHeader; none is the default one.
 // Requests of web pages from elsewhere are refused.
 func (h *Hub) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	if code, reason := h.rejectionReason(); code != "" {
+	if code, reason := h.upgradeRejectionReason(); code != "" {
 		w.Header().Set("Retry-After", "2")
 		h.rejectUpgrade(w, http.StatusServiceUnavailable, code, reason)
 		return
@@ -44,7 +44,7 @@ func (h *Hub) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		sessionOrigin: sessionOrigin{remoteAddr: r.RemoteAddr, namespace: r.Header.Get(job.NamespaceHeader)},
 		writerDone:    make(chan struct{}),
 		readerDone:    make(chan struct{}),
-		heartbeats:    heartbeatState{timeout: welcomeTimeout},
+		heartbeats:    heartbeatState{silenceTimeout: welcomeTimeout},
 	}
 	recorder := &hijackRecorder{ResponseWriter: w}
 	conn, err := websocket.Accept(recorder, r, &websocket.AcceptOptions{
@@ -62,7 +62,7 @@ func (h *Hub) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	conn.SetReadLimit(-1) // readFrame has the limit, and says so to the agent
 	s.conn, s.socket = conn, recorder.conn
-	s.format, _ = wire.FormatForSubprotocol(conn.Subprotocol())
+	s.wireFormat, _ = wire.FormatForSubprotocol(conn.Subprotocol())
 	enableTCPKeepAlive(s.socket.Conn)
 	_ = s.socket.SetReadDeadline(time.Now().Add(h.cfg.HelloTimeout))
 	h.metrics.connectionsOpened.Inc()
@@ -110,10 +110,10 @@ type hijackRecorder struct {
 type socket struct {
 	net.Conn
 
-	// discarding is set once the agent has violated the protocol. The WebSocket library then discards
+	// discardingInput is set once the agent has violated the protocol. The WebSocket library then discards
 	// the input while it waits for the close frame, and discardedBytes counts that input.
-	discarding     atomic.Bool
-	discardedBytes atomic.Int64
+	discardingInput atomic.Bool
+	discardedBytes  atomic.Int64
 }
 
 // maxDiscardedBytes is after how many such bytes the agent is cut off.
@@ -122,14 +122,14 @@ const maxDiscardedBytes = 2 * wire.MaxFrameSize
 // Read implements io.Reader.
 func (s *socket) Read(p []byte) (int, error) {
 	n, err := s.Conn.Read(p)
-	if !s.discarding.Load() {
+	if !s.discardingInput.Load() {
 		return n, err
 	}
 	all := s.discardedBytes.Add(int64(n))
 	if all > maxDiscardedBytes {
 		return 0, net.ErrClosed
 	}
-	if all%(droppedLogReadRate/1000) < int64(n) { // a millisecond's worth is full
+	if all%(droppedLogBytesPerSecond/1000) < int64(n) { // a millisecond's worth is full
 		time.Sleep(time.Millisecond)
 	}
 	return n, err

@@ -20,7 +20,7 @@ const (
 // job.Conflict or job.Overloaded, and mean that the agent does not get it; without one it was put on
 // its way. A large message may wait for memory until ctx ends.
 func (h *Hub) SendUserMessage(ctx context.Context, agent job.Key, p *wire.Post) (err error) {
-	cancel, err := h.payloadBudget.reserveCopy(ctx, p.Data, p.Bytes)
+	cancel, err := h.payloadBudget.reserveEncodedCopy(ctx, p.Data, p.Bytes)
 	if err != nil {
 		return err
 	}
@@ -37,7 +37,7 @@ func (h *Hub) SendUserMessage(ctx context.Context, agent job.Key, p *wire.Post) 
 		return job.Errorf(job.Unavailable, "agent_not_connected", "agent %q is not connected", id)
 	}
 	s.upstreamMu.Lock()
-	acceptsMessages := s.hello != nil && s.hello.Posts
+	acceptsMessages := s.announcedHello != nil && s.announcedHello.Posts
 	s.upstreamMu.Unlock()
 	if !acceptsMessages {
 		return job.Errorf(job.Conflict, "takes_no_messages", "agent %q has nothing that takes messages", id)
@@ -45,7 +45,7 @@ func (h *Hub) SendUserMessage(ctx context.Context, agent job.Key, p *wire.Post) 
 	m := wire.Message{Post: p}
 	s.mu.Lock()
 	size := m.Msgsize()
-	connected, full := s.closeReason == nil && s.welcomed, s.sendQueue.bytes > 0 && s.sendQueue.bytes+size > h.cfg.MaxSendQueueBytes
+	connected, full := s.closeReason == nil && s.welcomeSent, s.sendQueue.unwrittenBytes > 0 && s.sendQueue.unwrittenBytes+size > h.cfg.MaxSendQueueBytes
 	acquired := connected && !full && h.payloadBudget.acquire(&s.queuedPayloads, p.Data, p.Bytes, h.cfg.MaxQueuedPayloadBytes)
 	s.mu.Unlock()
 	switch {
@@ -54,7 +54,7 @@ func (h *Hub) SendUserMessage(ctx context.Context, agent job.Key, p *wire.Post) 
 	case full:
 		return job.Errorf(job.Overloaded, "agent_busy", "agent %q does not read as fast as it is written to", id)
 	case !acquired:
-		return errPayloadsFull
+		return errPayloadBudgetFull
 	}
 	s.sendToAgent([]wire.Message{m})
 	return nil
@@ -62,25 +62,25 @@ func (h *Hub) SendUserMessage(ctx context.Context, agent job.Key, p *wire.Post) 
 
 // UserMessageListener gets the messages that an agent sends.
 type UserMessageListener struct {
-	agent string
-	wake  chan struct{} // capacity 1
+	agentKey         string
+	messageAvailable chan struct{} // capacity 1
 
-	mu            sync.Mutex
-	messages      []*wire.Post
-	bufferedBytes int
-	dropped       int
+	mu              sync.Mutex
+	messages        []*wire.Post
+	bufferedBytes   int
+	droppedMessages int
 }
 
 // Ready returns a channel that has a token when there is something to take.
-func (l *UserMessageListener) Ready() <-chan struct{} { return l.wake }
+func (l *UserMessageListener) Ready() <-chan struct{} { return l.messageAvailable }
 
 // Take returns the messages that have come, and how many before them were dropped because this was
 // called too rarely.
 func (l *UserMessageListener) Take() (messages []*wire.Post, dropped int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	messages, dropped = l.messages, l.dropped
-	l.messages, l.bufferedBytes, l.dropped = nil, 0, 0
+	messages, dropped = l.messages, l.droppedMessages
+	l.messages, l.bufferedBytes, l.droppedMessages = nil, 0, 0
 	return messages, dropped
 }
 
@@ -94,11 +94,11 @@ func (l *UserMessageListener) add(p *wire.Post) (dropped int) {
 		l.bufferedBytes -= userMessageSize(l.messages[0])
 		l.messages[0] = nil
 		l.messages = l.messages[1:]
-		l.dropped++
+		l.droppedMessages++
 		dropped++
 	}
 	select {
-	case l.wake <- struct{}{}:
+	case l.messageAvailable <- struct{}{}:
 	default:
 	}
 	return dropped
@@ -108,9 +108,9 @@ func userMessageSize(p *wire.Post) int {
 	return len(p.Topic) + len(p.Data) + len(p.Bytes) + wire.ChunkOverhead
 }
 
-// listenerRegistry are all of a Hub, by agent.
-type listenerRegistry struct {
-	count atomic.Int64
+// userMessageRegistry are all of a Hub, by agent.
+type userMessageRegistry struct {
+	listenerCount atomic.Int64
 
 	mu      sync.RWMutex
 	byAgent map[string][]*UserMessageListener
@@ -119,42 +119,42 @@ type listenerRegistry struct {
 // ListenForUserMessages returns what an agent sends from now on while it is connected here. The caller ends it with
 // StopListening.
 func (h *Hub) ListenForUserMessages(agent job.Key) *UserMessageListener {
-	l := &UserMessageListener{agent: string(agent), wake: make(chan struct{}, 1)}
-	h.messageListeners.mu.Lock()
-	defer h.messageListeners.mu.Unlock()
-	if h.messageListeners.byAgent == nil {
-		h.messageListeners.byAgent = make(map[string][]*UserMessageListener)
+	l := &UserMessageListener{agentKey: string(agent), messageAvailable: make(chan struct{}, 1)}
+	h.userMessageListeners.mu.Lock()
+	defer h.userMessageListeners.mu.Unlock()
+	if h.userMessageListeners.byAgent == nil {
+		h.userMessageListeners.byAgent = make(map[string][]*UserMessageListener)
 	}
-	h.messageListeners.byAgent[l.agent] = append(slices.Clip(h.messageListeners.byAgent[l.agent]), l)
-	h.messageListeners.count.Add(1)
+	h.userMessageListeners.byAgent[l.agentKey] = append(slices.Clip(h.userMessageListeners.byAgent[l.agentKey]), l)
+	h.userMessageListeners.listenerCount.Add(1)
 	return l
 }
 
 // StopListening ends a listener.
 func (h *Hub) StopListening(l *UserMessageListener) {
-	h.messageListeners.mu.Lock()
-	defer h.messageListeners.mu.Unlock()
-	left := slices.DeleteFunc(slices.Clone(h.messageListeners.byAgent[l.agent]), func(x *UserMessageListener) bool { return x == l })
+	h.userMessageListeners.mu.Lock()
+	defer h.userMessageListeners.mu.Unlock()
+	left := slices.DeleteFunc(slices.Clone(h.userMessageListeners.byAgent[l.agentKey]), func(x *UserMessageListener) bool { return x == l })
 	if len(left) == 0 {
-		delete(h.messageListeners.byAgent, l.agent)
+		delete(h.userMessageListeners.byAgent, l.agentKey)
 	} else {
-		h.messageListeners.byAgent[l.agent] = left
+		h.userMessageListeners.byAgent[l.agentKey] = left
 	}
-	h.messageListeners.count.Add(-1)
+	h.userMessageListeners.listenerCount.Add(-1)
 }
 
 // handleUserMessage gives a message of the agent to who listens; without anybody it is gone.
 func (s *session) handleUserMessage(p *wire.Post) {
-	if s.hub.messageListeners.count.Load() == 0 {
+	if s.hub.userMessageListeners.listenerCount.Load() == 0 {
 		return
 	}
 	p.Topic = sanitizeText(p.Topic, maxReasonBytes)
 	if len(p.Data) > 0 && !p.Data.Valid() {
 		p.Data, p.Bytes = nil, p.Data
 	}
-	s.hub.messageListeners.mu.RLock()
-	defer s.hub.messageListeners.mu.RUnlock()
-	for _, l := range s.hub.messageListeners.byAgent[s.agent] {
+	s.hub.userMessageListeners.mu.RLock()
+	defer s.hub.userMessageListeners.mu.RUnlock()
+	for _, l := range s.hub.userMessageListeners.byAgent[s.agentKey] {
 		s.hub.metrics.userMessagesDropped.Add(float64(l.add(p)))
 	}
 }

@@ -111,9 +111,9 @@ func (s *session) validateHeartbeat(h *wire.Heartbeat) *closeReason {
 func (s *session) markDraining() {
 	s.upstreamMu.Lock()
 	defer s.upstreamMu.Unlock()
-	hello := *s.hello
+	hello := *s.announcedHello
 	hello.Draining = true
-	s.hello = &hello
+	s.announcedHello = &hello
 }
 
 // validateStep says what is wrong with a step, "" for nothing.
@@ -145,10 +145,10 @@ func validateTwin(m *wire.Twin) *closeReason {
 func (s *session) recordTwinVersion(version uint64) {
 	s.upstreamMu.Lock()
 	defer s.upstreamMu.Unlock()
-	if s.hello.Twin != nil {
-		hello := *s.hello
+	if s.announcedHello.Twin != nil {
+		hello := *s.announcedHello
 		hello.Twin = &wire.TwinVersion{Version: version}
-		s.hello = &hello
+		s.announcedHello = &hello
 	}
 }
 
@@ -156,7 +156,7 @@ func (s *session) recordTwinVersion(version uint64) {
 // the rule that it broke, "" for a good one.
 func sanitizeResult(r *wire.Result) string {
 	if w := r.Wait; w != nil && (r.Outcome != job.OutcomeSnoozed.String() || model.ValidateStepName(w.Step) != "" || w.Signal != "" && job.ValidateName(w.Signal) != "") {
-		failResult(r, errorKindResultInvalid, "the agent gave a wait without a step, or with an outcome that is not snoozed")
+		replaceWithPermanentFailure(r, errorKindResultInvalid, "the agent gave a wait without a step, or with an outcome that is not snoozed")
 		r.Wait = nil
 		return errorKindResultInvalid
 	}
@@ -167,21 +167,21 @@ func sanitizeResult(r *wire.Result) string {
 		r.Error = nil
 	case job.OutcomeFailed.String(), job.OutcomeTimedOut.String(), job.OutcomeCancelled.String(), job.OutcomeSnoozed.String():
 	default:
-		failResult(r, errorKindResultInvalid, "the agent reported the outcome %q, which is none of completed, failed, timed_out, cancelled, snoozed", textutil.Prefix(r.Outcome, maxErrorKindBytes))
+		replaceWithPermanentFailure(r, errorKindResultInvalid, "the agent reported the outcome %q, which is none of completed, failed, timed_out, cancelled, snoozed", textutil.Prefix(r.Outcome, maxErrorKindBytes))
 		return errorKindResultInvalid
 	}
 	switch size := len(r.Result) + len(r.ResultBytes); {
 	case size > job.MaxPayloadBytes:
-		failResult(r, errorKindResultTooLarge, "the result is %d bytes; the limit is %d", size, job.MaxPayloadBytes)
+		replaceWithPermanentFailure(r, errorKindResultTooLarge, "the result is %d bytes; the limit is %d", size, job.MaxPayloadBytes)
 		return errorKindResultTooLarge
 	case len(r.Result) > 0 && len(r.ResultBytes) > 0:
-		failResult(r, errorKindResultInvalid, "the agent gave both result and result_bytes")
+		replaceWithPermanentFailure(r, errorKindResultInvalid, "the agent gave both result and result_bytes")
 		return errorKindResultInvalid
 	case len(r.Result) > 0 && !r.Result.Valid():
-		failResult(r, errorKindResultInvalid, "the result is not JSON in UTF-8")
+		replaceWithPermanentFailure(r, errorKindResultInvalid, "the result is not JSON in UTF-8")
 		return errorKindResultInvalid
 	case r.Result.Depth() > job.MaxJSONDepth:
-		failResult(r, errorKindResultInvalid, "the result is nested more than %d levels deep", job.MaxJSONDepth)
+		replaceWithPermanentFailure(r, errorKindResultInvalid, "the result is nested more than %d levels deep", job.MaxJSONDepth)
 		return errorKindResultInvalid
 	}
 	if r.Error == nil && r.Outcome == job.OutcomeFailed.String() {
@@ -199,8 +199,8 @@ func sanitizeResult(r *wire.Result) string {
 	return ""
 }
 
-// failResult makes r a failure that is not retried: the same would come again.
-func failResult(r *wire.Result, kind, format string, args ...any) {
+// replaceWithPermanentFailure makes r a failure that is not retried: the same would come again.
+func replaceWithPermanentFailure(r *wire.Result, kind, format string, args ...any) {
 	r.Outcome = job.OutcomeFailed.String()
 	r.Result, r.ResultBytes = nil, nil
 	r.Error = &wire.Failure{Kind: kind, Message: fmt.Sprintf(format, args...), Permanent: true}

@@ -15,11 +15,11 @@ import (
 
 // sendQueue has the messages that wait to be written to the agent. session.mu guards it.
 type sendQueue struct {
-	msgs  []wire.Message
-	count int // messages in msgs, and those that the writer is writing
-	bytes int // of the dispatches, calls and posts among them, roughly
-	// writing means that there is a writer, or that there will never be one again.
-	writing bool
+	msgs              []wire.Message
+	unwrittenMessages int // messages in msgs, and those that the writer is writing
+	unwrittenBytes    int // of the dispatches, calls and posts among them, roughly
+	// writerActive means that there is a writer, or that there will never be one again.
+	writerActive bool
 }
 
 // dispatchedAttempts are those whose dispatches are in the queue.
@@ -52,50 +52,50 @@ func (s *session) enqueue(msgs []wire.Message) bool {
 	for _, m := range msgs {
 		switch {
 		case m.Welcome != nil:
-			s.welcomed, s.heartbeats.dispatchNumbersRequired = true, m.Welcome.Number != 0
-			m.Welcome = s.completeWelcome(*m.Welcome)
+			s.welcomeSent, s.heartbeats.dispatchNumbersRequired = true, m.Welcome.Number != 0
+			m.Welcome = s.addNodeInfoToWelcome(*m.Welcome)
 			s.attempts.release(m.Welcome.Drop...)
 		case m.Beat != nil:
 			s.heartbeats.lastAckedSeq = max(s.heartbeats.lastAckedSeq, m.Beat.Seq)
-			s.undeliverable.pruneBefore(m.Beat.Seq)
+			s.undeliverableDispatches.pruneBeforeHeartbeat(m.Beat.Seq)
 			s.attempts.release(m.Beat.Drop...)
 		case m.ResultAck != nil:
 			s.attempts.release(wire.HeldAttempt{Job: m.ResultAck.Job, Fence: m.ResultAck.Fence})
 		case m.Cancel != nil && m.Cancel.Drop:
 			s.attempts.release(wire.HeldAttempt{Job: m.Cancel.Job, Fence: m.Cancel.Fence})
-		case m.Nodes != nil && !s.welcomed:
+		case m.Nodes != nil && !s.welcomeSent:
 			continue // the welcome has them
-		case m.Dispatch != nil && !s.welcomed:
+		case m.Dispatch != nil && !s.welcomeSent:
 			// The welcome was lost, and the agent takes nothing before it. Both come
 			// again when the session is announced again.
 			continue
 		case m.Dispatch != nil:
 			size, a := m.Msgsize(), attemptKey{m.Dispatch.Job, m.Dispatch.Fence}
-			if _, rejected := s.undeliverable.heartbeatSeq[a]; rejected {
+			if _, rejected := s.undeliverableDispatches.heartbeatSeqAtReject[a]; rejected {
 				continue
 			}
-			if s.sendQueue.bytes > 0 && s.sendQueue.bytes+size > s.hub.cfg.MaxSendQueueBytes {
+			if s.sendQueue.unwrittenBytes > 0 && s.sendQueue.unwrittenBytes+size > s.hub.cfg.MaxSendQueueBytes {
 				if queued == nil {
 					queued = s.sendQueue.dispatchedAttempts()
 				}
 				if !queued[a] && s.attempts.states[a] == 0 { // else it was sent twice
-					s.queueReject(m.Dispatch, reasonQueueFull)
+					s.queueReject(m.Dispatch, rejectReasonQueueFull)
 				}
 				continue
 			}
-			s.sendQueue.bytes += size
+			s.sendQueue.unwrittenBytes += size
 		case m.Call != nil, m.Post != nil:
-			s.sendQueue.bytes += m.Msgsize()
+			s.sendQueue.unwrittenBytes += m.Msgsize()
 		}
-		s.heartbeats.dispatchNumber = max(s.heartbeats.dispatchNumber, dispatchNumberOf(&m))
+		s.heartbeats.highestDispatchNumber = max(s.heartbeats.highestDispatchNumber, dispatchNumberOf(&m))
 		s.sendQueue.msgs = wire.AppendPooled(s.sendQueue.msgs, &m)
-		s.sendQueue.count++
+		s.sendQueue.unwrittenMessages++
 	}
-	if s.sendQueue.count > s.hub.cfg.MaxSendQueueMessages+2*s.slots {
-		s.beginCloseLocked(closeReason{code: "slow_agent", reason: "the agent does not read fast enough", abrupt: true})
+	if s.sendQueue.unwrittenMessages > s.hub.cfg.MaxSendQueueMessages+2*s.agentSlots {
+		s.beginCloseLocked(closeReason{code: "slow_agent", reason: "the agent does not read fast enough", skipCloseHandshake: true})
 	}
 	s.startWriter()
-	return len(s.undeliverable.unsentRejects) > 0
+	return len(s.undeliverableDispatches.unsentRejects) > 0
 }
 
 // dispatchNumberOf returns the number of a message, or zero if it has none.
@@ -111,33 +111,33 @@ func dispatchNumberOf(m *wire.Message) uint64 {
 	return 0
 }
 
-// completeWelcome fills in what only this node knows, and takes note of the heartbeat.
-func (s *session) completeWelcome(w wire.Welcome) *wire.Welcome {
+// addNodeInfoToWelcome fills in what only this node knows, and takes note of the heartbeat.
+func (s *session) addNodeInfoToWelcome(w wire.Welcome) *wire.Welcome {
 	w.Session, w.Node, w.Cluster, w.Nodes = s.id, s.hub.cfg.NodeID, s.hub.cfg.ClusterID(), s.hub.cfg.NodeURLs()
 	if w.Heartbeat > 0 {
-		s.heartbeats.timeout = time.Duration(s.hub.cfg.MaxMissedHeartbeats) * time.Duration(w.Heartbeat) * time.Millisecond
-		_ = s.socket.SetReadDeadline(time.Now().Add(s.heartbeats.timeout))
+		s.heartbeats.silenceTimeout = time.Duration(s.hub.cfg.MaxMissedHeartbeats) * time.Duration(w.Heartbeat) * time.Millisecond
+		_ = s.socket.SetReadDeadline(time.Now().Add(s.heartbeats.silenceTimeout))
 	}
 	return &w
 }
 
-// takeQueued returns what is to be written now, and how to end after that, if so. What it
+// takeSendQueue returns what is to be written now, and how to end after that, if so. What it
 // returned the last time has been written.
-func (s *session) takeQueued() ([]wire.Message, *closeReason) {
+func (s *session) takeSendQueue() ([]wire.Message, *closeReason) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	msgs := s.sendQueue.msgs
-	s.sendQueue = sendQueue{count: len(msgs), writing: true}
+	s.sendQueue = sendQueue{unwrittenMessages: len(msgs), writerActive: true}
 	s.hub.payloadBudget.release(&s.writingPayloads)
 	s.writingPayloads, s.queuedPayloads = s.queuedPayloads, nil
-	s.undeliverable.logged = false
+	s.undeliverableDispatches.warningLogged = false
 	for i := range msgs {
 		switch m := &msgs[i]; {
 		case m.Dispatch != nil:
-			s.sendQueue.bytes += m.Msgsize()
+			s.sendQueue.unwrittenBytes += m.Msgsize()
 			s.attempts.markDispatched(attemptKey{m.Dispatch.Job, m.Dispatch.Fence})
 		case m.Call != nil, m.Post != nil:
-			s.sendQueue.bytes += m.Msgsize()
+			s.sendQueue.unwrittenBytes += m.Msgsize()
 		}
 	}
 	return msgs, s.closeReason
@@ -150,7 +150,7 @@ func (s *session) setWriteDeadline() {
 	switch {
 	case s.closeReason == nil:
 		_ = s.socket.SetWriteDeadline(time.Now().Add(s.hub.cfg.WriteTimeout))
-	case !s.closeReason.abrupt:
+	case !s.closeReason.skipCloseHandshake:
 		_ = s.socket.SetWriteDeadline(time.Now().Add(s.hub.cfg.CloseTimeout))
 	}
 }
@@ -158,7 +158,7 @@ func (s *session) setWriteDeadline() {
 // writeLoop sends what is queued, until there is no more or the session ends.
 func (s *session) writeLoop(ctx context.Context) {
 	for more := true; more; {
-		msgs, e := s.takeQueued()
+		msgs, e := s.takeSendQueue()
 		if s.writeBatch(ctx, msgs, e) {
 			close(s.writerDone)
 			return
@@ -176,42 +176,42 @@ func (s *session) writeLoop(ctx context.Context) {
 // writeBatch writes msgs, then ends the session when e says so; true means that
 // nothing more is to be written.
 func (s *session) writeBatch(ctx context.Context, msgs []wire.Message, e *closeReason) bool {
-	if e != nil && e.abrupt {
+	if e != nil && e.skipCloseHandshake {
 		return true
 	}
-	if err := s.writeAll(ctx, msgs); err != nil {
+	if err := s.writeAsFrames(ctx, msgs); err != nil {
 		code, reason := "lost", "the connection broke"
 		if errors.Is(err, os.ErrDeadlineExceeded) {
 			code, reason = "slow_agent", "the agent does not read fast enough"
 		}
-		s.beginClose(closeReason{code: code, reason: reason, abrupt: true})
+		s.beginClose(closeReason{code: code, reason: reason, skipCloseHandshake: true})
 		_ = s.socket.SetDeadline(time.Unix(1, 0)) // also when it was ending already
 		return true
 	}
 	if e == nil {
 		return false
 	}
-	if e.linger {
+	if e.waitForAgentToClose {
 		select {
 		case <-s.readerDone:
 		case <-time.After(min(s.hub.cfg.CloseTimeout, s.hub.cfg.StopTimeout) / 2):
 		}
 	}
-	s.close(e)
+	s.closeGracefully(e)
 	return true
 }
 
-// close is the orderly end: both sides say that they close, within CloseTimeout.
-func (s *session) close(e *closeReason) {
+// closeGracefully is the orderly end: both sides say that they close, within CloseTimeout.
+func (s *session) closeGracefully(e *closeReason) {
 	_ = s.socket.SetDeadline(time.Now().Add(s.hub.cfg.CloseTimeout))
 	// An agent that sends too large a frame may not read the reason before it has sent all of it.
-	s.socket.discarding.Store(e.finalMessage.Error != nil && e.status != websocket.StatusMessageTooBig)
-	_ = s.conn.Close(e.status, textutil.Prefix(e.reason, 120))
+	s.socket.discardingInput.Store(e.finalMessage.Error != nil && e.webSocketStatus != websocket.StatusMessageTooBig)
+	_ = s.conn.Close(e.webSocketStatus, textutil.Prefix(e.reason, 120))
 	_ = s.socket.SetDeadline(time.Unix(1, 0))
 }
 
-// writeAll writes msgs in as few frames as are reasonable.
-func (s *session) writeAll(ctx context.Context, msgs []wire.Message) error {
+// writeAsFrames writes msgs in as few frames as are reasonable.
+func (s *session) writeAsFrames(ctx context.Context, msgs []wire.Message) error {
 	if len(msgs) == 0 {
 		return nil
 	}
@@ -230,10 +230,10 @@ func (s *session) writeAll(ctx context.Context, msgs []wire.Message) error {
 // writeFrame writes msgs as one frame. A message that cannot be encoded is logged
 // and left out; a dispatch is handed back then.
 func (s *session) writeFrame(ctx context.Context, buf *[]byte, msgs []wire.Message) (err error) {
-	if *buf, err = wire.AppendFrame((*buf)[:0], s.format, msgs); err != nil {
+	if *buf, err = wire.AppendFrame((*buf)[:0], s.wireFormat, msgs); err != nil {
 		if len(msgs) == 1 {
-			s.hub.log.ErrorContext(ctx, "message left out", obs.Agent(s.agent), slog.String("kind", msgs[0].Kind().String()), obs.Err(err))
-			s.rejectUnwritable(msgs[0].Dispatch)
+			s.hub.log.ErrorContext(ctx, "message left out", obs.Agent(s.agentKey), slog.String("kind", msgs[0].Kind().String()), obs.Err(err))
+			s.rejectUnencodableDispatch(msgs[0].Dispatch)
 			return nil
 		}
 		for i := range msgs {
@@ -244,7 +244,7 @@ func (s *session) writeFrame(ctx context.Context, buf *[]byte, msgs []wire.Messa
 		return nil
 	}
 	typ := websocket.MessageText
-	if s.format.IsBinary() {
+	if s.wireFormat.IsBinary() {
 		typ = websocket.MessageBinary
 	}
 	s.setWriteDeadline()

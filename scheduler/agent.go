@@ -15,49 +15,49 @@ type agent struct {
 	key job.Key
 	// id is the key without the namespace.
 	id string
-	// row is the latest committed or proposed registration.
-	row       job.Agent
-	classCost classCost
+	// registration is the latest committed or proposed registration.
+	registration    job.Agent
+	classMemoryCost classMemoryCost
 	// sessionID and nodeID identify the latest session.
-	session     string
-	node        string
+	sessionID   string
+	nodeID      string
 	connectedAt time.Time
 
 	// connected is set while the session is open. welcomeSent is set once the welcome was sent, which
 	// precedes any dispatch.
-	connected bool
-	welcomed  bool
+	connected   bool
+	welcomeSent bool
 	// registrationRejected is set if the row of the latest session was rejected.
 	registrationRejected bool
 	// leaseExpired is set once the expiry has been handled. byeReceived is set once the agent has sent
 	// a bye.
 	leaseExpired, byeReceived bool
-	// sentOrderIndex is the index of the stop or restart order that the session was sent.
-	sentOrderIndex uint64
+	// sentStopOrderIndex is the index of the stop or restart order that the session was sent.
+	sentStopOrderIndex uint64
 	// drainTimer expires when the order is executed even if jobs are still running.
 	drainTimer timerq.Timer
 
 	// class is nil while the agent is disabled. classHeapEntry is its entry in that class,
 	// poolHeapEntries has its entries in pools, and selectorIndexKeys has its keys in
 	// placement.agentsByIndexKey.
-	class       *agentClass
-	classEntry  agentHeapEntry
-	poolEntries []*agentHeapEntry
-	indexKeys   []selector.IndexKey
-	// rowSnapshot is an immutable copy of registration from when the agent was last enabled, for use
+	class             *agentClass
+	classHeapEntry    agentHeapEntry
+	poolHeapEntries   []*agentHeapEntry
+	selectorIndexKeys []selector.IndexKey
+	// registrationSnapshot is an immutable copy of registration from when the agent was last enabled, for use
 	// without the mutex.
-	rowSnapshot *job.Agent
+	registrationSnapshot *job.Agent
 	// lastDispatchSeq orders equally loaded agents: the one that has waited longest goes first.
 	lastDispatchSeq uint64
 
 	agentWorkload
-	breaker circuitBreaker
-	lease   agentLease
-	seq     sequenceState
-	// lastListID identifies the agent's latest list of attempts; see attemptTable.
-	lastListID uint64
+	breaker  circuitBreaker
+	lease    agentLease
+	seqState sequenceState
+	// lastHeldListID identifies the agent's latest list of attempts; see attemptTable.
+	lastHeldListID uint64
 	sessionReplacementStats
-	twin         twinSync
+	twinSync     twinSync
 	scheduleSync localScheduleSync
 	gauges       map[string]float64
 }
@@ -65,15 +65,15 @@ type agent struct {
 // agentWorkload counts an agent's attempts and reservations.
 type agentWorkload struct {
 	attempts []*attempt
-	// finishingCount counts the attempts whose end is being committed. Their slots are already free.
-	finishingCount int
-	// reservedCount counts the dispatches that the feed has not reported yet, and
-	// uncommittedDispatches those of them that are not committed yet. lastDispatchIndex is the entry
+	// finishingAttempts counts the attempts whose end is being committed. Their slots are already free.
+	finishingAttempts int
+	// reservedDispatches counts the dispatches that the feed has not reported yet, and
+	// uncommittedDispatches those of them that are not committed yet. lastDispatchLogIndex is the entry
 	// of the latest committed one.
-	reservedCount, proposingCount int
-	lastDispatchIndex             uint64
-	// runningCount counts the attempts whose handler is known to have started.
-	runningCount int
+	reservedDispatches, uncommittedDispatches int
+	lastDispatchLogIndex                      uint64
+	// startedAttempts counts the attempts whose handler is known to have started.
+	startedAttempts int
 	// reservedKiB is the size of the reserved dispatches, and unackedKiB the size of those that were
 	// sent but not acknowledged.
 	reservedKiB, unackedKiB int
@@ -83,34 +83,36 @@ type agentWorkload struct {
 
 // sessionReplacementStats detects two processes that use the same agent ID.
 type sessionReplacementStats struct {
-	// replacements counts how often an open session was replaced in quick succession, most recently at
-	// replacedAt.
-	replacements int
-	replacedAt   time.Duration
+	// recentReplacements counts how often an open session was replaced in quick succession, most recently at
+	// lastReplacedAt.
+	recentReplacements int
+	lastReplacedAt     time.Duration
 }
 
 // Prefetch: an agent whose jobs are short gets some more than it has slots, so that
 // it need not wait for a round trip between two of them; as many as keep it busy
-// for prefetchDuration, and none when they take longer than shortJobDuration. Only jobs of types that
+// for prefetchWorkTarget, and none when they take longer than shortJobThreshold. Only jobs of types that
 // are short wait at an agent: behind a few long ones everything would wait for minutes that
 // came in the moment after many short ones.
 const (
-	shortJobDuration = 50 * time.Millisecond
-	prefetchDuration = 25 * time.Millisecond
+	shortJobThreshold  = 50 * time.Millisecond
+	prefetchWorkTarget = 25 * time.Millisecond
 )
 
-// noteLongJob stops prefetching for the agent, because one of its jobs is not short.
-func (a *agent) noteLongJob() { a.avgJobDuration = max(a.avgJobDuration, shortJobDuration) }
+// suspendPrefetch stops prefetching for the agent, because one of its jobs is not short.
+func (a *agent) suspendPrefetch() { a.avgJobDuration = max(a.avgJobDuration, shortJobThreshold) }
 
-// inflight is how many jobs the agent has, or is being given.
-func (a *agent) inflight() int { return len(a.attempts) - a.finishingCount + a.reservedCount }
+// inflightJobs is how many jobs the agent has, or is being given.
+func (a *agent) inflightJobs() int {
+	return len(a.attempts) - a.finishingAttempts + a.reservedDispatches
+}
 
-// maxInflight is how many jobs the agent may have at once.
-func (a *agent) maxInflight(maxPrefetch int) int {
-	if a.avgJobDuration <= 0 || a.avgJobDuration >= shortJobDuration {
-		return a.row.Slots
+// maxInflightJobs is how many jobs the agent may have at once.
+func (a *agent) maxInflightJobs(maxPrefetch int) int {
+	if a.avgJobDuration <= 0 || a.avgJobDuration >= shortJobThreshold {
+		return a.registration.Slots
 	}
-	slots, depth := a.row.Slots, max(1, int(prefetchDuration/a.avgJobDuration))
+	slots, depth := a.registration.Slots, max(1, int(prefetchWorkTarget/a.avgJobDuration))
 	if maxPrefetch == 0 {
 		maxPrefetch = max(64, 4*slots)
 	}
@@ -119,41 +121,41 @@ func (a *agent) maxInflight(maxPrefetch int) int {
 
 // lessLoaded orders agents for placement: least loaded for its size first.
 func (a *agent) lessLoaded(b *agent) bool {
-	x, y := a.inflight()*b.row.Slots, b.inflight()*a.row.Slots
+	x, y := a.inflightJobs()*b.registration.Slots, b.inflightJobs()*a.registration.Slots
 	return x < y || x == y && a.lastDispatchSeq < b.lastDispatchSeq
 }
 
 // newEnvelope addresses the newest session.
 func (a *agent) newEnvelope() wire.Envelope {
-	return wire.Envelope{Session: a.session, Node: a.node, Agent: string(a.key)}
+	return wire.Envelope{Session: a.sessionID, Node: a.nodeID, Agent: string(a.key)}
 }
 
 // maxDurationSample bounds what one long job does to the average.
 const maxDurationSample = time.Second
 
-// typeDurations are how long jobs of each type occupy a slot, as moving averages over all agents. One
+// avgDurationsByJobType are how long jobs of each type occupy a slot, as moving averages over all agents. One
 // that isn't there is not known yet.
-type typeDurations map[string]time.Duration
+type avgDurationsByJobType map[string]time.Duration
 
-// maxTrackedTypes bounds how many types are remembered; beyond it all are learned anew.
-const maxTrackedTypes = 10_000
+// maxTypesWithAvgDuration bounds how many types are remembered; beyond it all are learned anew.
+const maxTypesWithAvgDuration = 10_000
 
-func (d typeDurations) observe(typ string, took time.Duration) {
+func (d avgDurationsByJobType) observe(typ string, took time.Duration) {
 	d.set(typ, movingAverage(d[typ], took))
 }
 
-// set stores the pace of a type, within maxTrackedTypes.
-func (d typeDurations) set(typ string, duration time.Duration) {
-	if _, known := d[typ]; !known && len(d) >= maxTrackedTypes {
+// set stores the pace of a type, within maxTypesWithAvgDuration.
+func (d avgDurationsByJobType) set(typ string, duration time.Duration) {
+	if _, known := d[typ]; !known && len(d) >= maxTypesWithAvgDuration {
 		clear(d)
 	}
 	d[typ] = duration
 }
 
 // isShort reports whether jobs of a type may wait at an agent.
-func (d typeDurations) isShort(typ string) bool {
+func (d avgDurationsByJobType) isShort(typ string) bool {
 	took, known := d[typ]
-	return known && took < shortJobDuration
+	return known && took < shortJobThreshold
 }
 
 // movingAverage moves a moving average; zero is none yet.
@@ -164,12 +166,12 @@ func movingAverage(old, took time.Duration) time.Duration {
 	return old + (took-old)/8
 }
 
-// observeDuration takes into account how long a job took that had come when the agent had this
+// observeJobDuration takes into account how long a job took that had come when the agent had this
 // many in all: with more than it has slots, part of the time was waiting. It returns the rest.
-func (a *agent) observeDuration(elapsed time.Duration, inflight int) time.Duration {
+func (a *agent) observeJobDuration(elapsed time.Duration, inflight int) time.Duration {
 	took := elapsed
-	if inflight > a.row.Slots {
-		took = elapsed * time.Duration(a.row.Slots) / time.Duration(inflight)
+	if inflight > a.registration.Slots {
+		took = elapsed * time.Duration(a.registration.Slots) / time.Duration(inflight)
 	}
 	took = min(max(took, time.Microsecond), maxDurationSample)
 	a.avgJobDuration = movingAverage(a.avgJobDuration, took)

@@ -12,39 +12,39 @@ import (
 // agentClass is the set of agents that serve the same queues and types, or a pool. There are few
 // classes even when there are many agents.
 type agentClass struct {
-	signature string
-	queues    map[job.Key]struct{}
-	types     map[string]struct{}
-	// agentCount counts the enabled agents. availableAgents has those with credit, and readyGroupLinks
+	queuesAndTypesKey string
+	servedQueues      map[job.Key]struct{}
+	servedJobTypes    map[string]struct{}
+	// enabledAgentCount counts the enabled agents. availableAgents has those with credit, and readyGroupLinks
 	// has the groups with pending jobs.
-	agentCount      int
-	availableAgents agentHeap
-	readyLinks      groupHeap
-	// fairQueues has, for each queue with fair queuing, the one link that represents it in
+	enabledAgentCount int
+	availableAgents   agentHeap
+	readyGroupLinks   groupLinkHeap
+	// fairQueueLinks has, for each queue with fair queuing, the one link that represents it in
 	// readyGroupLinks.
-	fairQueues map[job.Key]*groupLink
+	fairQueueLinks map[job.Key]*groupClassLink
 	// poolRequirement is the requirement of a pool, and nil for other classes. spreadZones is set for
 	// spread placement. selectorIndexKey applies to every agent in the pool. No agent matches if
 	// invalidSelector is set.
-	poolRequirement *agentRequirement
-	zones           *spreadZones
-	indexKey        selector.IndexKey
-	invalidSelector bool
+	poolRequirement  *agentRequirement
+	spreadZones      *spreadZones
+	selectorIndexKey selector.IndexKey
+	invalidSelector  bool
 	poolMembership
-	// active is set while the class is in readyGroups.activeClasses.
-	active bool
+	// queuedForMatching is set while the class is in readyGroups.classesToMatch.
+	queuedForMatching bool
 }
 
-func (c *agentClass) serves(k groupKey) bool {
-	if _, ok := c.queues[k.queue]; !ok {
+func (c *agentClass) servesGroup(k groupKey) bool {
+	if _, ok := c.servedQueues[k.queue]; !ok {
 		return false
 	}
-	_, ok := c.types[k.typ]
+	_, ok := c.servedJobTypes[k.jobType]
 	return ok
 }
 
-// classSignature is equal for agents that serve the same. Names hold no spaces.
-func classSignature(a *job.Agent) string {
+// queuesAndTypesKeyOf is equal for agents that serve the same. Names hold no spaces.
+func queuesAndTypesKeyOf(a *job.Agent) string {
 	queues := slices.Clone(a.Queues)
 	slices.Sort(queues)
 	types := make([]string, 0, len(a.Capabilities))
@@ -56,24 +56,24 @@ func classSignature(a *job.Agent) string {
 }
 
 // addToFairQueue puts a group among those whose tenants take turns.
-func (c *agentClass) addToFairQueue(m *groupLink, first window.Job) {
-	queueLink := c.fairQueues[m.group.key.queue]
+func (c *agentClass) addToFairQueue(m *groupClassLink, first window.Job) {
+	queueLink := c.fairQueueLinks[m.group.key.queue]
 	if queueLink == nil {
-		queueLink = &groupLink{class: c, fairQueue: new(fairQueue)}
-		if c.fairQueues == nil {
-			c.fairQueues = make(map[job.Key]*groupLink)
+		queueLink = &groupClassLink{class: c, fairQueue: new(fairQueue)}
+		if c.fairQueueLinks == nil {
+			c.fairQueueLinks = make(map[job.Key]*groupClassLink)
 		}
-		c.fairQueues[m.group.key.queue] = queueLink
+		c.fairQueueLinks[m.group.key.queue] = queueLink
 	}
 	queueLink.fairQueue.push(m, first)
-	c.readyLinks.push(queueLink, first)
+	c.readyGroupLinks.insertOrPromote(queueLink, first)
 }
 
-// removeLink takes a group out of the class's work.
-func (c *agentClass) removeLink(m *groupLink) {
+// removeReadyLink takes a group out of the class's work.
+func (c *agentClass) removeReadyLink(m *groupClassLink) {
 	if m.lane != nil {
-		m.lane.owner.remove(m)
+		m.lane.fairQueue.remove(m)
 	} else {
-		c.readyLinks.remove(m)
+		c.readyGroupLinks.remove(m)
 	}
 }

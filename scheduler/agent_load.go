@@ -7,10 +7,10 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 )
 
-// currentTerm returns the term in which this node takes the decisions, nil when it
+// loadedTerm returns the term in which this node takes the decisions, nil when it
 // does not.
-func (s *Scheduler) currentTerm() *term {
-	if t := s.term.Load(); t != nil && t.loaded.Load() {
+func (s *Scheduler) loadedTerm() *leaderTerm {
+	if t := s.activeTerm.Load(); t != nil && t.loaded.Load() {
 		return t
 	}
 	return nil
@@ -19,7 +19,7 @@ func (s *Scheduler) currentTerm() *term {
 // AgentLoad returns the load of an agent; false when this node does not lead, or
 // the agent has been gone for longer than its lease.
 func (s *Scheduler) AgentLoad(key job.Key) (api.AgentLoad, bool) {
-	t := s.currentTerm()
+	t := s.loadedTerm()
 	if t == nil {
 		return api.AgentLoad{}, false
 	}
@@ -35,7 +35,7 @@ func (s *Scheduler) AgentLoad(key job.Key) (api.AgentLoad, bool) {
 // AgentLoads returns the load of all agents, by key; false when this node does not
 // lead.
 func (s *Scheduler) AgentLoads() (map[job.Key]api.AgentLoad, bool) {
-	t := s.currentTerm()
+	t := s.loadedTerm()
 	if t == nil {
 		return nil, false
 	}
@@ -48,14 +48,14 @@ func (s *Scheduler) AgentLoads() (map[job.Key]api.AgentLoad, bool) {
 	return all, true
 }
 
-func (t *term) agentLoad(a *agent) api.AgentLoad {
+func (t *leaderTerm) agentLoad(a *agent) api.AgentLoad {
 	l := api.AgentLoad{
-		Connected: a.connected, Session: a.session, Node: a.node, Since: job.TimeOf(a.connectedAt),
-		Held: len(a.attempts) - a.finishingCount, LastHeartbeat: job.TimeOf(a.lease.renewedAtWall), Gauges: maps.Clone(a.gauges),
+		Connected: a.connected, Session: a.sessionID, Node: a.nodeID, Since: job.TimeOf(a.connectedAt),
+		Held: len(a.attempts) - a.finishingAttempts, LastHeartbeat: job.TimeOf(a.lease.renewedAtWall), Gauges: maps.Clone(a.gauges),
 	}
-	l.Credit, l.HeldBack = t.credits.availableCredit(a), t.credits.heldBackStatus(a)
+	l.Credit, l.HeldBack = t.credits.availableCredit(a), t.credits.trippedBreakerStatus(a)
 	for _, att := range a.attempts {
-		if att.phase == phaseQueued {
+		if att.phase == phaseQueuedAtAgent {
 			l.Waiting++
 		}
 	}

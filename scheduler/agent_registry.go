@@ -19,8 +19,8 @@ func newAgentRegistry() *agentRegistry {
 // add registers a new agent without a session.
 func (reg *agentRegistry) add(key job.Key) *agent {
 	namespace, id := key.Split()
-	a := &agent{key: key, id: id, row: job.Agent{Namespace: namespace, ID: id, Slots: 1}}
-	a.classEntry.agent = a
+	a := &agent{key: key, id: id, registration: job.Agent{Namespace: namespace, ID: id, Slots: 1}}
+	a.classHeapEntry.agent = a
 	reg.byKey[key] = a
 	return a
 }
@@ -34,8 +34,8 @@ func (reg *agentRegistry) removeIfDisconnected(a *agent) bool {
 	return true
 }
 
-// count returns the number of agents for which f returns true.
-func (reg *agentRegistry) count(f func(*agent) bool) (n int) {
+// countMatching returns the number of agents for which f returns true.
+func (reg *agentRegistry) countMatching(f func(*agent) bool) (n int) {
 	for _, a := range reg.byKey {
 		if f(a) {
 			n++

@@ -19,12 +19,12 @@ func TestRegistryRemovesOnlyTheCurrentDisconnectedAgent(t *testing.T) {
 
 func TestSequenceSkipsAheadOnlyForTheAgentThatNeedsIt(t *testing.T) {
 	t.Parallel()
-	sq, ahead, other := sequencer{last: 10}, new(agent), new(agent)
-	att := &attempt{seq: sq.next(ahead)}
+	sq, ahead, other := messageSequencer{lastSeq: 10}, new(agent), new(agent)
+	att := &attempt{dispatchSeq: sq.next(ahead)}
 	ahead.attempts = []*attempt{att}
-	sq.skipPast(ahead, 1000)
-	if next := sq.next(ahead); att.seq <= 1000 || next <= att.seq {
-		t.Errorf("the attempt has number %d, and the next is %d", att.seq, next)
+	sq.skipPastSeenSeq(ahead, 1000)
+	if next := sq.next(ahead); att.dispatchSeq <= 1000 || next <= att.dispatchSeq {
+		t.Errorf("the attempt has number %d, and the next is %d", att.dispatchSeq, next)
 	}
 	if next := sq.next(other); next >= 1000 {
 		t.Errorf("another agent gets number %d", next)

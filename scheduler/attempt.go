@@ -17,41 +17,41 @@ import (
 // attempt is one active job on an agent. It exists from its dispatch to its end, as the feed
 // reports them.
 type attempt struct {
-	withheld withheldReports
+	diskFullRejections diskFullRejections
 
-	id      job.ID
+	jobID   job.ID
 	fence   job.Fence
 	jobType string
 	agent   *agent
-	phase   phase
-	// agentIndex is the index in agent.attempts.
-	agentIndex int
+	phase   attemptPhase
+	// indexInAgentAttempts is the index in agent.attempts.
+	indexInAgentAttempts int
 	// constraints and zone are what the attempt is counted against. Both may be nil.
-	constraints *constraints
-	zone        *spreadZone
+	constraints *dispatchConstraints
+	spreadZone  *spreadZone
 	retryPolicy
 
 	// unsentJob is the job's row while the phase is phaseUnsent.
 	unsentJob *job.Job
-	// session is the one that the dispatch was sent to, or that last listed the attempt.
-	session string
-	// seq is the sequence number of the dispatch, or of a later message if another leader sent it. A
+	// dispatchSessionID is the one that the dispatch was sent to, or that last listed the attempt.
+	dispatchSessionID string
+	// dispatchSeq is the sequence number of the dispatch, or of a later message if another leader sent it. A
 	// list from an agent that has not seen dispatchSeq proves nothing. Zero means unknown.
-	seq uint64
-	// resent is set if the dispatch was lost in transit and sent again.
-	resent bool
-	// sentAt is the latest time at which the dispatch may have been sent, or zero for an earlier term.
-	sentAt time.Duration
-	// inflightAtSend is the number of jobs that the agent had then, including this one.
-	inflightAtSend int
+	dispatchSeq uint64
+	// dispatchResent is set if the dispatch was lost in transit and sent again.
+	dispatchResent bool
+	// dispatchSentAt is the latest time at which the dispatch may have been sent, or zero for an earlier term.
+	dispatchSentAt time.Duration
+	// agentJobsAtDispatch is the number of jobs that the agent had then, including this one.
+	agentJobsAtDispatch int
 	// unackedKiB counts toward the bytes in flight until the dispatch is acknowledged.
 	unackedKiB int
 
-	heartbeatState
+	attemptListingState
 	// startedAt is when the handler is known to have started, or zero.
 	startedAt time.Duration
 
-	stopState
+	attemptStopState
 
 	// slotFreed is set once the attempt's end was proposed.
 	slotFreed bool
@@ -59,47 +59,47 @@ type attempt struct {
 	// job.
 	duplicateResults []duplicateResult
 
-	reportState
-	deadlines
-	timer timerq.Timer
+	attemptReportState
+	attemptDeadlines
+	deadlineTimer timerq.Timer
 }
 
-// heartbeatState is what the lists of its agent have said of an attempt.
-type heartbeatState struct {
-	// lastListID is the list that named it last.
-	lastListID uint64
-	// omittedDeadline is when its lease ends at the latest, since a hello did not list it; 0 while none has left it out.
-	omittedDeadline time.Duration
-	// resultDeadline is how long the result that the agent has announced is awaited.
-	resultDeadline time.Duration
+// attemptListingState is what the lists of its agent have said of an attempt.
+type attemptListingState struct {
+	// lastHeldListID is the list that named it last.
+	lastHeldListID uint64
+	// expiresIfUnlistedAt is when its lease ends at the latest, since a hello did not list it; 0 while none has left it out.
+	expiresIfUnlistedAt time.Duration
+	// awaitResultUntil is how long the result that the agent has announced is awaited.
+	awaitResultUntil time.Duration
 }
 
-// stopState is why an attempt is to end before its handler has done its work.
-type stopState struct {
-	cancelled    bool
-	displaced    bool // a newer job takes its place in a limit: its cancellation is proposed
-	cancelReason string
+// attemptStopState is why an attempt is to end before its handler has done its work.
+type attemptStopState struct {
+	cancelRequested     bool
+	displacedByNewerJob bool // a newer job takes its place in a limit: its cancellation is proposed
+	cancelReason        string
 	// overdueReason is why it is taken from its agent, which did not end it in time; "" while it
-	// is not. It ends when the agent no longer lists it, or with its lease: see markOverdue.
+	// is not. It ends when the agent no longer lists it, or with its lease: see dropOverdueAttempt.
 	overdueReason string
 }
 
 // retryPolicy is what of the job decides about its next state.
 type retryPolicy struct {
-	maxAttempts int
-	failures    int
-	lostCount   int
-	snoozeCount int
-	retry       job.Retry
-	timeout     time.Duration
-	lease       time.Duration
+	maxAttempts      int
+	failureCount     int
+	lostAttemptCount int
+	snoozeCount      int
+	retryBackoff     job.Retry
+	attemptTimeout   time.Duration
+	jobLeaseDuration time.Duration
 }
 
-// reportState is what the agent has told of its work.
-type reportState struct {
-	// logSeq is the sequence number of the last accepted log line, and committedLogSeq that of the
+// attemptReportState is what the agent has told of its work.
+type attemptReportState struct {
+	// acceptedLogSeq is the sequence number of the last accepted log line, and committedLogSeq that of the
 	// last line known to be committed.
-	logSeq, committedLogSeq int64
+	acceptedLogSeq, committedLogSeq int64
 	// savingCheckpoint is set while a checkpoint is being committed.
 	savingCheckpoint bool
 	nextLogResendAt  time.Duration
@@ -110,22 +110,22 @@ type reportState struct {
 	progressRecordedAt time.Duration
 }
 
-// deadlines are by the term's clock; 0 is none. They are looked at together, with one
+// attemptDeadlines are by the term's clock; 0 is none. They are looked at together, with one
 // timer for the earliest.
-type deadlines struct {
-	ackBy            time.Duration
-	timeoutAt        time.Duration
-	stopBy           time.Duration
-	recordProgressAt time.Duration
+type attemptDeadlines struct {
+	ackDeadline          time.Duration
+	timeoutAt            time.Duration
+	cancelGraceDeadline  time.Duration
+	nextProgressCommitAt time.Duration
 }
 
 // hasStarted reports whether the agent has ever said what only a handler can cause.
 func (att *attempt) hasStarted() bool {
-	return att.phase == phaseRunning || att.startedAt != 0 || att.progressRecordedAt != 0 || att.pendingProgress != nil || att.logSeq > 0
+	return att.phase == phaseRunning || att.startedAt != 0 || att.progressRecordedAt != 0 || att.pendingProgress != nil || att.acceptedLogSeq > 0
 }
 
 // removeAttempt removes an attempt whose end is committed. It may be called twice.
-func (t *term) removeAttempt(att *attempt) {
+func (t *leaderTerm) removeAttempt(att *attempt) {
 	if !t.attempts.remove(att) {
 		return
 	}
@@ -133,7 +133,7 @@ func (t *term) removeAttempt(att *attempt) {
 	case len(a.attempts) > 0:
 	case a.leaseExpired:
 		t.removeAgentIfGone(a)
-	case a.row.Order != nil:
+	case a.registration.Order != nil:
 		t.agents.idleWithStopOrder = append(t.agents.idleWithStopOrder, a)
 	}
 	t.attempts.releaseConstraints(att) // last, so that waiting jobs find the agent free
@@ -152,27 +152,27 @@ func completedSteps(row *job.Job) []wire.CompletedStep {
 }
 
 // sendDispatch sends the attempt to its agent, which is connected and welcomed.
-func (t *term) sendDispatch(att *attempt, row *job.Job, now time.Duration, fx *effects) {
+func (t *leaderTerm) sendDispatch(att *attempt, row *job.Job, now time.Duration, fx *deferredEffects) {
 	a := att.agent
-	att.transition(onSend)
-	decided := cmp.Or(att.sentAt, max(now, 1)) // also of one that is sent again
-	att.unsentJob, att.session, att.sentAt, att.inflightAtSend = nil, a.session, max(now, 1), a.inflight()
-	att.seq, att.omittedDeadline = t.sequence.nextForMessage(a, now), 0
+	att.advancePhase(onDispatchSent)
+	decided := cmp.Or(att.dispatchSentAt, max(now, 1)) // also of one that is sent again
+	att.unsentJob, att.dispatchSessionID, att.dispatchSentAt, att.agentJobsAtDispatch = nil, a.sessionID, max(now, 1), a.inflightJobs()
+	att.dispatchSeq, att.expiresIfUnlistedAt = t.sequencer.nextAwaitingSeen(a, now), 0
 	if att.unackedKiB == 0 {
-		t.credits.chargeDispatch(att, row)
+		t.credits.chargeUnackedBytes(att, row)
 	}
-	att.ackBy = now + t.settings.AckTimeout.Duration()
-	t.attempts.armTimer(att)
-	fx.send(a, wire.Message{Dispatch: &wire.Dispatch{
+	att.ackDeadline = now + t.settings.AckTimeout.Duration()
+	t.attempts.armDeadlineTimer(att)
+	fx.sendToAgent(a, wire.Message{Dispatch: &wire.Dispatch{
 		Job: row.ID, Fence: row.Fence, Type: row.Type, Queue: row.Queue,
 		Attempt: row.LatestAttemptNumber(), MaxAttempts: row.MaxAttempts, Priority: row.Priority,
 		Payload: row.Payload, PayloadBytes: row.PayloadBytes, CreatedAt: int64(row.CreatedAt),
 		Timeout: int64(row.Timeout), Lease: int64(row.Lease), Metadata: row.Metadata.Map(), Tags: row.Tags,
 		CorrelationID: row.CorrelationID, Traceparent: row.Traceparent, Schedule: row.Schedule, Tick: int64(row.Tick),
 		Batch: row.Batch, CallbackOf: row.CallbackOf,
-		Snoozed: row.Snoozed, Checkpoint: row.CheckpointData(), Steps: completedSteps(row), Number: att.seq, StartWithin: startWindowMillis(att, row, decided),
+		Snoozed: row.Snoozed, Checkpoint: row.CheckpointData(), Steps: completedSteps(row), Number: att.dispatchSeq, StartWithin: startWindowMillis(att, row, decided),
 	}})
-	if att.cancelled {
+	if att.cancelRequested {
 		t.sendCancel(att, now, fx)
 	}
 }
@@ -185,7 +185,7 @@ const maxRateLimitedStartDelay = 2 * time.Second
 // for it again: where everything takes long it would never run.
 func startWindowMillis(att *attempt, row *job.Job, decided time.Duration) int64 {
 	n := len(row.Attempts)
-	if att.agent.lease.lastHeartbeatAckAt == 0 || att.constraints == nil || len(att.constraints.rates) == 0 || n > 1 && row.Attempts[n-2].Outcome == job.OutcomeRevoked {
+	if att.agent.lease.lastHeartbeatAckAt == 0 || att.constraints == nil || len(att.constraints.rateClaims) == 0 || n > 1 && row.Attempts[n-2].Outcome == job.OutcomeRevoked {
 		return 0
 	}
 	return max(1, (decided - att.agent.lease.lastHeartbeatAckAt + maxRateLimitedStartDelay).Milliseconds())
@@ -193,98 +193,98 @@ func startWindowMillis(att *attempt, row *job.Job, decided time.Duration) int64 
 
 // resendDispatch sends a dispatch that was lost between this node and the agent's. The agent
 // does not begin an attempt twice, should it have got it all the same.
-func (t *term) resendDispatch(att *attempt, fx *effects) {
-	session := att.session
+func (t *leaderTerm) resendDispatch(att *attempt, fx *deferredEffects) {
+	session := att.dispatchSessionID
 	fx.afterUnlock = append(fx.afterUnlock, func(ctx context.Context) {
-		row, err := t.scheduler.machine.Job(ctx, att.id)
+		row, err := t.scheduler.machine.Job(ctx, att.jobID)
 		if err != nil {
-			t.log.WarnContext(ctx, "job of a lost dispatch not read", obs.JobID(att.id), obs.Err(err))
+			t.log.WarnContext(ctx, "job of a lost dispatch not read", obs.JobID(att.jobID), obs.Err(err))
 			return // it is tried again when it is not acknowledged in time
 		}
-		t.withLock(ctx, func(fx *effects) {
+		t.withLockThenRunEffects(ctx, func(fx *deferredEffects) {
 			a := att.agent
-			if att.phase == phaseLostInTransit && att.overdueReason == "" && a.welcomed && a.session == session && row.Fence == att.fence && row.State.Active() {
-				att.resent = true
+			if att.phase == phaseLostInTransit && att.overdueReason == "" && a.welcomeSent && a.sessionID == session && row.Fence == att.fence && row.State.Active() {
+				att.dispatchResent = true
 				t.sendDispatch(att, row, t.clock.now(), fx)
 			}
 		})
 	})
 }
 
-// markStarted records when the handler started, and arms the leader's timeout for the attempt.
-func (t *term) markStarted(att *attempt, since, now time.Duration) {
-	att.transition(onDequeued)
+// markHandlerStarted records when the handler started, and arms the leader's timeout for the attempt.
+func (t *leaderTerm) markHandlerStarted(att *attempt, since, now time.Duration) {
+	att.advancePhase(onDequeuedAtAgent)
 	if att.startedAt == 0 {
 		att.startedAt = max(since, 1)
-		att.agent.runningCount++
-		t.credits.noteSuccess(att.agent)
-		if now-att.startedAt >= shortJobDuration {
-			att.agent.noteLongJob()
-			t.credits.durations.set(att.jobType, max(t.credits.durations[att.jobType], shortJobDuration))
+		att.agent.startedAttempts++
+		t.credits.recordBreakerSuccess(att.agent)
+		if now-att.startedAt >= shortJobThreshold {
+			att.agent.suspendPrefetch()
+			t.credits.avgJobDurations.set(att.jobType, max(t.credits.avgJobDurations[att.jobType], shortJobThreshold))
 			t.credits.updateAvailability(att.agent)
 		}
-		if att.timeout > 0 {
-			att.timeoutAt = max(att.startedAt+att.timeout, now) + t.settings.CancelGrace.Duration()
-			t.attempts.armTimer(att)
+		if att.attemptTimeout > 0 {
+			att.timeoutAt = max(att.startedAt+att.attemptTimeout, now) + t.settings.CancelGrace.Duration()
+			t.attempts.armDeadlineTimer(att)
 		}
 	}
 }
 
 // handleAttemptDeadline handles the deadlines of an attempt that have passed.
-func (t *term) handleAttemptDeadline(att *attempt, now time.Duration, fx *effects) {
-	if att.phase.finishing() {
+func (t *leaderTerm) handleAttemptDeadline(att *attempt, now time.Duration, fx *deferredEffects) {
+	if att.phase.finishingOrFinished() {
 		return
 	}
 	reached := func(at time.Duration) bool { return at != 0 && at <= now }
-	if reached(att.recordProgressAt) {
-		t.recordProgress(att, now, fx)
+	if reached(att.nextProgressCommitAt) {
+		t.proposePendingProgress(att, now, fx)
 	}
-	if att.agent.connected && att.resultDeadline <= now {
+	if att.agent.connected && att.awaitResultUntil <= now {
 		switch {
-		case reached(att.stopBy):
-			t.markOverdue(att, "the attempt did not end within its grace after it was cancelled", fx)
+		case reached(att.cancelGraceDeadline):
+			t.dropOverdueAttempt(att, "the attempt did not end within its grace after it was cancelled", fx)
 		case reached(att.timeoutAt):
-			t.markOverdue(att, "the attempt took longer than its timeout of "+job.DurationOf(att.timeout).String()+" and the agent did not end it", fx)
-		case reached(att.ackBy) && att.phase == phaseLostInTransit:
-			att.ackBy = now + t.settings.AckTimeout.Duration()
-			if att.agent.welcomed { // else its welcome sends it
+			t.dropOverdueAttempt(att, "the attempt took longer than its timeout of "+job.DurationOf(att.attemptTimeout).String()+" and the agent did not end it", fx)
+		case reached(att.ackDeadline) && att.phase == phaseLostInTransit:
+			att.ackDeadline = now + t.settings.AckTimeout.Duration()
+			if att.agent.welcomeSent { // else its welcome sends it
 				t.resendDispatch(att, fx)
 			}
-		case reached(att.ackBy) && att.phase == phaseUnlisted:
+		case reached(att.ackDeadline) && att.phase == phaseUnlisted:
 			t.noteDeliveryFailure(att, failureUnacked, now)
-			t.revoke(att, "the agent did not acknowledge the dispatch within "+t.settings.AckTimeout.String(), fx)
-		case reached(att.ackBy):
-			att.ackBy = 0 // the agent's next heartbeat tells, or its lease ends
+			t.revokeAttempt(att, "the agent did not acknowledge the dispatch within "+t.settings.AckTimeout.String(), fx)
+		case reached(att.ackDeadline):
+			att.ackDeadline = 0 // the agent's next heartbeat tells, or its lease ends
 		}
 	}
-	t.attempts.armTimer(att)
+	t.attempts.armDeadlineTimer(att)
 }
 
-// sendDrop tells the agent that it no longer owns the attempt.
-func (t *term) sendDrop(att *attempt, reason string, fx *effects) {
+// sendDropOrder tells the agent that it no longer owns the attempt.
+func (t *leaderTerm) sendDropOrder(att *attempt, reason string, fx *deferredEffects) {
 	if att.phase.mayHaveReachedAgent() {
-		fx.send(att.agent, wire.Message{Cancel: &wire.Cancel{Job: att.id, Fence: att.fence, Reason: reason, Drop: true}})
+		fx.sendToAgent(att.agent, wire.Message{Cancel: &wire.Cancel{Job: att.jobID, Fence: att.fence, Reason: reason, Drop: true}})
 	}
 }
 
 // proposeFinish proposes the end of the attempt. onDone, which may be nil, receives whether the
 // command was accepted. It is not called if the outcome is unknown.
-func (t *term) proposeFinish(att *attempt, fin *command.Finish, fx *effects, onDone func(accepted bool, reason string, fx *effects)) {
+func (t *leaderTerm) proposeFinish(att *attempt, fin *command.Finish, fx *deferredEffects, onDone func(accepted bool, reason string, fx *deferredEffects)) {
 	before := att.phase
-	att.transition(onFinishProposed)
+	att.advancePhase(onFinishProposed)
 	if fin.NextState.DeadLetter() && fin.Error != nil {
 		fin.ErrorPattern = model.ErrorPattern(fin.Error.Message)
 	}
 	took := time.Duration(-1)
-	if att.sentAt > 0 {
-		took = t.clock.now() - att.sentAt
+	if att.dispatchSentAt > 0 {
+		took = t.clock.now() - att.dispatchSentAt
 	}
-	t.attempts.armTimer(att)
+	t.attempts.armDeadlineTimer(att)
 	t.attempts.freeSlot(att)
 	size := finishCommandBytes(fin)
-	t.resultBytes.Add(size)
-	fx.propose(fin, func(r command.Result, err error, fx *effects) {
-		t.resultBytes.Add(-size)
+	t.resultBacklogBytes.Add(size)
+	fx.queueProposal(fin, func(r command.Result, err error, fx *deferredEffects) {
+		t.resultBacklogBytes.Add(-size)
 		switch {
 		case err != nil:
 			// Unknown, and then the term is over; or never possible. An agent that
@@ -292,20 +292,20 @@ func (t *term) proposeFinish(att *attempt, fin *command.Finish, fx *effects, onD
 			if att.phase == phaseFinishing {
 				att.phase = before
 				if leader.IsDiskFull(err) {
-					t.withholdResult(att, fx)
+					t.deferResultForDiskSpace(att, fx)
 				}
 			}
 		case r.Err == nil:
 			t.scheduler.metrics.observeOutcome(att.jobType, fin, took)
 			if fin.Outcome != job.OutcomeRevoked && fin.Outcome != job.OutcomeLost {
-				t.backoffs.remove(att.id)
+				t.rejectBackoffs.remove(att.jobID)
 			}
 			t.removeAttempt(att)
 		default:
 			t.removeAttempt(att)
 		}
 		for _, duplicate := range att.duplicateResults {
-			t.ackFromStoredJob(duplicate, fx)
+			t.ackResultFromStoredJob(duplicate, fx)
 		}
 		att.duplicateResults = nil
 		switch {
@@ -318,43 +318,43 @@ func (t *term) proposeFinish(att *attempt, fin *command.Finish, fx *effects, onD
 	})
 }
 
-// revoke takes back an attempt that the agent has not begun, as far as one knows.
+// revokeAttempt takes back an attempt that the agent has not begun, as far as one knows.
 // When it was sent, nobody can know: a job that may be executed only once has ended
 // then.
-func (t *term) revoke(att *attempt, reason string, fx *effects) {
-	if att.phase.finishing() || t.finishIfOverdue(att, fx) {
+func (t *leaderTerm) revokeAttempt(att *attempt, reason string, fx *deferredEffects) {
+	if att.phase.finishingOrFinished() || t.finishIfOverdue(att, fx) {
 		return
 	}
 	if att.phase.mayHaveReachedAgent() && att.maxAttempts == 1 {
-		t.markLost(att, reason+"; it may have begun, and with max_attempts 1 it is not executed again", fx)
+		t.finishAsLost(att, reason+"; it may have begun, and with max_attempts 1 it is not executed again", fx)
 		return
 	}
-	t.sendDrop(att, reason, fx)
+	t.sendDropOrder(att, reason, fx)
 	fin := &command.Finish{
-		Job: att.id, Fence: att.fence, Outcome: job.OutcomeRevoked, NextState: job.Pending,
+		Job: att.jobID, Fence: att.fence, Outcome: job.OutcomeRevoked, NextState: job.Pending,
 		Error: &job.Failure{Kind: "revoked", Message: reason},
 	}
-	if att.cancelled {
+	if att.cancelRequested {
 		fin.NextState = job.Cancelled
 	}
 	t.proposeFinish(att, fin, fx, nil)
 }
 
-// markLost ends an attempt whose agent no longer has it, or can no longer be asked. A
+// finishAsLost ends an attempt whose agent no longer has it, or can no longer be asked. A
 // lost attempt is not counted as a failure, until there are too many of them.
-func (t *term) markLost(att *attempt, reason string, fx *effects) {
-	if att.phase.finishing() || t.finishIfOverdue(att, fx) {
+func (t *leaderTerm) finishAsLost(att *attempt, reason string, fx *deferredEffects) {
+	if att.phase.finishingOrFinished() || t.finishIfOverdue(att, fx) {
 		return
 	}
-	t.sendDrop(att, reason, fx)
+	t.sendDropOrder(att, reason, fx)
 	fin := &command.Finish{
-		Job: att.id, Fence: att.fence, Outcome: job.OutcomeLost, NextState: job.Pending,
+		Job: att.jobID, Fence: att.fence, Outcome: job.OutcomeLost, NextState: job.Pending,
 		Error: &job.Failure{Kind: "lost", Message: reason},
 	}
 	switch {
-	case att.cancelled:
+	case att.cancelRequested:
 		fin.NextState = job.Cancelled
-	case att.maxAttempts == 1, int64(att.lostCount) >= t.settings.MaxLostAttempts:
+	case att.maxAttempts == 1, int64(att.lostAttemptCount) >= t.settings.MaxLostAttempts:
 		fin.NextState = job.Failed
 	}
 	t.proposeFinish(att, fin, fx, nil)

@@ -14,7 +14,7 @@ func TestAttemptFreesItsSlotBeforeItsLimit(t *testing.T) {
 	spec := job.Spec{Concurrency: []job.Concurrency{{Key: "db", Limit: 1}}}
 	att := tb.add(a, testJob(1, spec))
 	m.credits.updateAvailability(a)
-	m.ready.addJob(testJob(2, spec))
+	m.readyGroups.addJob(testJob(2, spec))
 
 	if tb.freeSlot(att); m.credits.availableCredit(a) != 1 {
 		t.Error("the slot is not free")
@@ -32,7 +32,7 @@ func TestAttemptIsOwnedByAgentAndFence(t *testing.T) {
 	m := newTestMatcher()
 	tb, a, b := newAttemptTable(timerq.New(), m), addDefaultAgent(m, "a", 1), addDefaultAgent(m, "b", 1)
 	att := tb.add(a, testJob(1, job.Spec{}))
-	if tb.findOwned(a, 1, att.fence) != att || tb.findOwned(a, 1, att.fence+1) != nil || tb.findOwned(b, 1, att.fence) != nil {
+	if tb.findOwnedByAgent(a, 1, att.fence) != att || tb.findOwnedByAgent(a, 1, att.fence+1) != nil || tb.findOwnedByAgent(b, 1, att.fence) != nil {
 		t.Error("wrong owner")
 	}
 }
@@ -42,13 +42,13 @@ func TestAttemptIsMissingOnlyIfItsDispatchWasSeen(t *testing.T) {
 	m := newTestMatcher()
 	tb, a := newAttemptTable(timerq.New(), m), addDefaultAgent(m, "a", 1)
 	att := tb.add(a, testJob(1, job.Spec{}))
-	if tb.beginHeldList(a); tb.provenMissing(att, 100) {
+	if tb.beginHeldList(a); tb.provenMissingFromAgent(att, 100) {
 		t.Error("missing although its number is unknown")
 	}
-	if att.seq = 5; tb.provenMissing(att, 4) || !tb.provenMissing(att, 5) {
+	if att.dispatchSeq = 5; tb.provenMissingFromAgent(att, 4) || !tb.provenMissingFromAgent(att, 5) {
 		t.Error("the number was not compared with what the agent has seen")
 	}
-	if tb.markListed(a, att); tb.provenMissing(att, 5) {
+	if tb.markListed(a, att); tb.provenMissingFromAgent(att, 5) {
 		t.Error("missing although it is listed")
 	}
 }

@@ -16,8 +16,8 @@ import (
 // is recorded every Config.AuditInterval. A difference is repaired, logged and counted. There
 // is none unless this package has a mistake, so tests fail when there is one.
 
-// auditAgent compares the agent's counters with what they count.
-func (t *term) auditAgent(a *agent) {
+// auditAgentCounters compares the agent's counters with what they count.
+func (t *leaderTerm) auditAgentCounters(a *agent) {
 	freed, running := 0, 0
 	for _, att := range a.attempts {
 		if att.slotFreed {
@@ -28,39 +28,39 @@ func (t *term) auditAgent(a *agent) {
 		}
 	}
 	// The feed has told of everything that was decided, or nothing is being decided.
-	feedCaughtUp := a.proposingCount == 0 && a.lastDispatchIndex <= t.feed.index
+	feedCaughtUp := a.uncommittedDispatches == 0 && a.lastDispatchLogIndex <= t.feedCursor.logIndex
 	switch {
-	case feedCaughtUp && a.reservedCount != 0:
-		t.reportRepair(a, "reserved", a.reservedCount, 0)
-		for a.reservedCount > 0 {
-			t.credits.unreserve(a)
+	case feedCaughtUp && a.reservedDispatches != 0:
+		t.reportAuditRepair(a, "reserved", a.reservedDispatches, 0)
+		for a.reservedDispatches > 0 {
+			t.credits.decrementReservation(a)
 		}
-	case a.finishingCount != freed:
-		t.reportRepair(a, "freed", a.finishingCount, freed)
-		a.finishingCount = freed
-	case a.runningCount != running:
-		t.reportRepair(a, "running", a.runningCount, running)
-		a.runningCount = running
+	case a.finishingAttempts != freed:
+		t.reportAuditRepair(a, "freed", a.finishingAttempts, freed)
+		a.finishingAttempts = freed
+	case a.startedAttempts != running:
+		t.reportAuditRepair(a, "running", a.startedAttempts, running)
+		a.startedAttempts = running
 	default:
 		return
 	}
 	t.credits.updateAvailability(a)
 }
 
-// reportRepair tells of a difference in one of the counters, or in whether the agent
+// reportAuditRepair tells of a difference in one of the counters, or in whether the agent
 // holds an attempt.
-func (t *term) reportRepair(a *agent, counter string, counted, is int) {
+func (t *leaderTerm) reportAuditRepair(a *agent, counter string, counted, is int) {
 	t.scheduler.metrics.auditRepairs.WithLabelValues(counter).Inc()
 	detail := fmt.Sprintf("%s was %d and is %d", counter, counted, is)
-	t.log.Error("an agent was counted wrong; repaired", obs.Agent(a.id), obs.Session(a.session), obs.Reason(detail))
-	if f := t.scheduler.cfg.OnRepair; f != nil {
+	t.log.Error("an agent was counted wrong; repaired", obs.Agent(a.id), obs.Session(a.sessionID), obs.Reason(detail))
+	if f := t.scheduler.cfg.OnAuditRepair; f != nil {
 		f("agent " + a.id + ": " + detail)
 	}
 }
 
 // auditMismatch is an attempt that only one side knows.
 type auditMismatch struct {
-	job   job.ID
+	jobID job.ID
 	fence job.Fence
 	// onlyInStore means that the log knows it, and this term does not.
 	onlyInStore bool
@@ -68,7 +68,7 @@ type auditMismatch struct {
 
 // auditLoop compares what agents hold, and what leases they may have, with what is
 // recorded.
-func (t *term) auditLoop(ctx context.Context) error {
+func (t *leaderTerm) auditLoop(ctx context.Context) error {
 	var before map[auditMismatch]bool
 	for ctxutil.Sleep(ctx, t.scheduler.cfg.AuditInterval) {
 		now, err := t.auditAttempts(ctx, before)
@@ -85,42 +85,42 @@ func (t *term) auditLoop(ctx context.Context) error {
 
 // auditAttempts returns the differences that there are now. What was one before as well is none
 // of a feed that is behind: it is repaired.
-func (t *term) auditAttempts(ctx context.Context, before map[auditMismatch]bool) (map[auditMismatch]bool, error) {
+func (t *leaderTerm) auditAttempts(ctx context.Context, before map[auditMismatch]bool) (map[auditMismatch]bool, error) {
 	rows, err := t.loadActiveJobs(ctx)
 	if err != nil {
 		return nil, err
 	}
 	found := make(map[auditMismatch]bool)
-	t.withLock(ctx, func(fx *effects) {
-		for _, att := range t.attempts.byID {
-			row := rows[att.id]
+	t.withLockThenRunEffects(ctx, func(fx *deferredEffects) {
+		for _, att := range t.attempts.byJobID {
+			row := rows[att.jobID]
 			if row != nil && row.Fence == att.fence && row.Agent == att.agent.id {
 				continue
 			}
-			d := auditMismatch{job: att.id, fence: att.fence}
+			d := auditMismatch{jobID: att.jobID, fence: att.fence}
 			if !before[d] {
 				found[d] = true
 				continue
 			}
-			t.reportRepair(att.agent, "held", 1, 0)
-			t.sendDrop(att, "the attempt is not recorded", fx)
+			t.reportAuditRepair(att.agent, "held", 1, 0)
+			t.sendDropOrder(att, "the attempt is not recorded", fx)
 			t.removeAttempt(att)
 		}
 		for id, row := range rows {
-			if att := t.attempts.byID[id]; att != nil && att.fence == row.Fence {
+			if att := t.attempts.byJobID[id]; att != nil && att.fence == row.Fence {
 				continue
 			}
-			d := auditMismatch{job: id, fence: row.Fence, onlyInStore: true}
+			d := auditMismatch{jobID: id, fence: row.Fence, onlyInStore: true}
 			if !before[d] {
 				found[d] = true
 				continue
 			}
 			a := t.getOrAddAgent(row.AgentKey())
-			t.reportRepair(a, "held", 0, 1)
+			t.reportAuditRepair(a, "held", 0, 1)
 			att := t.attempts.add(a, row)
-			att.session, att.seq = a.session, t.sequence.next(a)
+			att.dispatchSessionID, att.dispatchSeq = a.sessionID, t.sequencer.next(a)
 			t.startAckTimeout(att, t.clock.now())
-			t.attempts.armTimer(att)
+			t.attempts.armDeadlineTimer(att)
 			t.credits.updateAvailability(a)
 		}
 	})
@@ -128,7 +128,7 @@ func (t *term) auditAttempts(ctx context.Context, before map[auditMismatch]bool)
 }
 
 // loadActiveJobs reads all attempts that are recorded.
-func (t *term) loadActiveJobs(ctx context.Context) (map[job.ID]*job.Job, error) {
+func (t *leaderTerm) loadActiveJobs(ctx context.Context) (map[job.ID]*job.Job, error) {
 	all := make(map[job.ID]*job.Job)
 	if err := t.scheduler.machine.Flush(ctx); err != nil {
 		return nil, err

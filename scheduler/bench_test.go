@@ -18,11 +18,11 @@ import (
 // benchProposer is a log of one node that gathers what comes while it is busy into one
 // entry, as package cluster does, without Raft and without a disk.
 type benchProposer struct {
-	tb        testing.TB
-	machine   *fsm.Machine
-	scheduler *Scheduler
-	queue     chan benchProposal
-	index     uint64
+	tb           testing.TB
+	machine      *fsm.Machine
+	scheduler    *Scheduler
+	queue        chan benchProposal
+	lastLogIndex uint64
 }
 
 type benchProposal struct {
@@ -72,14 +72,14 @@ func (p *benchProposer) run(ctx context.Context) {
 			items = append(items, x.items...)
 		}
 		done := p.scheduler.Prepare(items)
-		p.index++
+		p.lastLogIndex++
 		e := command.Entry{Time: job.TimeOf(time.Now()), Version: "bench", Items: items}
 		var err error
 		if buf, err = e.Append(buf[:0]); err != nil {
 			p.tb.Error(err)
 			return
 		}
-		results, err := p.machine.Apply([]fsm.Entry{{Index: p.index, Term: 1, Data: buf}})
+		results, err := p.machine.Apply([]fsm.Entry{{Index: p.lastLogIndex, Term: 1, Data: buf}})
 		if err != nil {
 			p.tb.Error(err)
 			return
@@ -93,10 +93,10 @@ func (p *benchProposer) run(ctx context.Context) {
 	}
 }
 
-// BenchmarkJobs is submit → dispatch → result with the real state machine, an
+// BenchmarkJobThroughput is submit → dispatch → result with the real state machine, an
 // in-process log and agents that answer at once. What is measured is all of Orrery
 // but Raft, sockets and HTTP.
-func BenchmarkJobs(b *testing.B) {
+func BenchmarkJobThroughput(b *testing.B) {
 	for _, bb := range []struct {
 		name             string
 		agents, slots    int
@@ -123,7 +123,7 @@ func BenchmarkJobs(b *testing.B) {
 			})
 			finished := make(chan int, 1<<16)
 			results := make(chan []wire.Envelope, 1<<12)
-			p.scheduler = New(Config{Machine: m, Propose: p.propose, Send: func(envs []wire.Envelope) {
+			p.scheduler = New(Config{Machine: m, Propose: p.propose, SendToAgents: func(envs []wire.Envelope) {
 				var out []wire.Envelope
 				acks := 0
 				for _, env := range envs {

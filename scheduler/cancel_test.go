@@ -23,17 +23,17 @@ func TestCancel(t *testing.T) {
 	t.Run("the agent is asked, stops, and the job is cancelled", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
-			id := b.submit(job.Spec{})
-			d := x.acceptOne()
+			id := b.submitJob(job.Spec{})
+			d := x.acceptOnlyDispatch()
 			b.mustApply(&command.Cancel{Job: id, Reason: "not needed"})
-			b.wantState(id, job.Dispatched)
+			b.wantJobState(id, job.Dispatched)
 			if c := cancelOf(x); c == nil || c.Fence != d.Fence || c.Reason != "not needed" || c.Grace != 10_000 || c.Drop {
 				t.Errorf("got %+v", c)
 			}
 			if a := x.sendResult(d, "cancelled", nil); a == nil || !a.Accepted {
 				t.Errorf("answered with %+v", a)
 			}
-			if j := b.wantState(id, job.Cancelled); j.CancelReason != "not needed" {
+			if j := b.wantJobState(id, job.Cancelled); j.CancelReason != "not needed" {
 				t.Errorf("the reason is %q", j.CancelReason)
 			}
 		})
@@ -42,41 +42,41 @@ func TestCancel(t *testing.T) {
 	t.Run("one that fails after it was asked is cancelled, not retried", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
-			id := b.submit(job.Spec{})
-			d := x.acceptOne()
+			id := b.submitJob(job.Spec{})
+			d := x.acceptOnlyDispatch()
 			b.mustApply(&command.Cancel{Job: id})
 			x.sendResult(d, "failed", nil)
-			b.wantState(id, job.Cancelled)
+			b.wantJobState(id, job.Cancelled)
 		})
 	})
 
 	t.Run("one that completes all the same is completed", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
-			id := b.submit(job.Spec{})
-			d := x.acceptOne()
+			id := b.submitJob(job.Spec{})
+			d := x.acceptOnlyDispatch()
 			b.mustApply(&command.Cancel{Job: id})
-			x.complete(d)
-			b.wantState(id, job.Completed)
+			x.completeAttempt(d)
+			b.wantJobState(id, job.Completed)
 		})
 	})
 
 	t.Run("one that does not stop within its grace is dropped", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
-			id := b.submit(job.Spec{})
-			d := x.acceptOne()
+			id := b.submitJob(job.Spec{})
+			d := x.acceptOnlyDispatch()
 			b.mustApply(&command.Cancel{Job: id})
 			x.takeInbox()
-			b.advance(12 * time.Second)
-			b.wantState(id, job.Running)
-			b.advance(2 * time.Second)
+			b.advanceClock(12 * time.Second)
+			b.wantJobState(id, job.Running)
+			b.advanceClock(2 * time.Second)
 			if c := cancelOf(x); c == nil || !c.Drop || c.Fence != d.Fence {
 				t.Errorf("got %+v", c)
 			}
-			b.wantState(id, job.Running)
+			b.wantJobState(id, job.Running)
 			x.sendHeartbeat() // without it
-			b.wantState(id, job.Cancelled)
+			b.wantJobState(id, job.Cancelled)
 		})
 	})
 
@@ -84,25 +84,25 @@ func TestCancel(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
 			b.setSetting("cancel_grace", 1000)
 			x := b.connectAgent("x", 1)
-			id := b.submit(job.Spec{Lease: job.Minute})
-			x.acceptOne()
+			id := b.submitJob(job.Spec{Lease: job.Minute})
+			x.acceptOnlyDispatch()
 			x.sendHeartbeat()
 			x.skipHeartbeats = true // stopped, perhaps; its connection is open and its work goes on
 			b.mustApply(&command.Cancel{Job: id})
-			b.advance(55 * time.Second)
-			if j := b.job(id); !j.State.Active() {
+			b.advanceClock(55 * time.Second)
+			if j := b.getJob(id); !j.State.Active() {
 				t.Fatalf("it is %s while its agent may execute it", j.State)
 			}
-			b.advance(6 * time.Second)
-			b.wantState(id, job.Cancelled)
+			b.advanceClock(6 * time.Second)
+			b.wantJobState(id, job.Cancelled)
 		})
 	})
 
 	t.Run("an agent that comes back is asked again", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
-			id := b.submit(job.Spec{})
-			d := x.acceptOne()
+			id := b.submitJob(job.Spec{})
+			d := x.acceptOnlyDispatch()
 			x.disconnect()
 			b.mustApply(&command.Cancel{Job: id})
 			x.connect()
@@ -115,18 +115,18 @@ func TestCancel(t *testing.T) {
 	t.Run("the next leader asks again", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
-			id := b.submit(job.Spec{})
-			d := x.acceptOne()
+			id := b.submitJob(job.Spec{})
+			d := x.acceptOnlyDispatch()
 			b.mustApply(&command.Cancel{Job: id})
 			b.restartTerm()
 			x.takeInbox()
-			x.announce()
+			x.announceSession()
 			if c := cancelOf(x); c == nil || c.Fence != d.Fence {
 				t.Errorf("got %+v", c)
 			}
-			b.advance(14 * time.Second)
+			b.advanceClock(14 * time.Second)
 			x.sendHeartbeat()
-			b.wantState(id, job.Cancelled)
+			b.wantJobState(id, job.Cancelled)
 		})
 	})
 }

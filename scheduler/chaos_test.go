@@ -18,12 +18,12 @@ import (
 // what is promised: no two agents have one job at the same time, a job with one
 // attempt is begun at most once, and every job ends.
 type chaosDriver struct {
-	harness     *harness
-	rnd         *rand.Rand
-	agents      []*chaosAgent
-	jobs        []job.ID
-	atMostOnce  map[job.ID]bool // jobs with one attempt
-	startCounts map[job.ID]int
+	harness         *harness
+	rnd             *rand.Rand
+	agents          []*chaosAgent
+	jobs            []job.ID
+	atMostOnce      map[job.ID]bool // jobs with one attempt
+	startCountByJob map[job.ID]int
 	// faultsDisabled agents only do what is good for the jobs.
 	faultsDisabled bool
 }
@@ -39,8 +39,8 @@ type chaosAgent struct {
 
 func (c *chaosDriver) chance(percent int) bool { return c.rnd.IntN(100) < percent }
 
-// countHolders counts the agents that execute a job.
-func (c *chaosDriver) countHolders(id job.ID) (n int) {
+// countAgentsHoldingJob counts the agents that execute a job.
+func (c *chaosDriver) countAgentsHoldingJob(id job.ID) (n int) {
 	for _, a := range c.agents {
 		if a.holdsJob(id, 0) {
 			n++
@@ -110,11 +110,11 @@ func (c *chaosDriver) handleMessage(a *chaosAgent, m wire.Message) {
 				return // it was lost on the way
 			}
 		}
-		if n := c.countHolders(d.Job); n > 0 {
+		if n := c.countAgentsHoldingJob(d.Job); n > 0 {
 			c.harness.t.Errorf("agent %s begins job %d while another has it", a.id, d.Job)
 		}
-		c.startCounts[d.Job]++
-		a.hold(d)
+		c.startCountByJob[d.Job]++
+		a.holdAttempt(d)
 		a.runningJobs = append(a.runningJobs, d)
 		if c.faultsDisabled || c.chance(70) {
 			a.sendMessages(wire.Message{Ack: &wire.Ack{Job: d.Job, Fence: d.Fence}})
@@ -136,7 +136,7 @@ func (c *chaosDriver) step() {
 			if c.chance(10) {
 				spec.RunAt = job.TimeOf(time.Now().Add(5 * time.Second))
 			}
-			id := c.harness.submit(spec)
+			id := c.harness.submitJob(spec)
 			c.jobs = append(c.jobs, id)
 			c.atMostOnce[id] = spec.MaxAttempts == 1
 		case c.chance(5) && len(c.jobs) > 0:
@@ -150,7 +150,7 @@ func (c *chaosDriver) step() {
 			c.harness.restartTerm()
 			for _, a := range c.agents {
 				if a.connected && !a.sessionClosed() {
-					a.fakeAgent.announce()
+					a.fakeAgent.announceSession()
 				}
 			}
 		}
@@ -177,7 +177,7 @@ func TestChaosKeepsGuarantees(t *testing.T) {
 			runTest(t, Config{}, func(b *harness) {
 				c := &chaosDriver{
 					harness: b, rnd: rand.New(rand.NewPCG(seed, 99)), //nolint:gosec // not a secret
-					atMostOnce: make(map[job.ID]bool), startCounts: make(map[job.ID]int),
+					atMostOnce: make(map[job.ID]bool), startCountByJob: make(map[job.ID]int),
 				}
 				for i := range 4 {
 					c.agents = append(c.agents, &chaosAgent{fakeAgent: b.connectAgent(fmt.Sprint("agent-", i), 1+i), connected: true, leaseRenewedAt: time.Now()})
@@ -190,11 +190,11 @@ func TestChaosKeepsGuarantees(t *testing.T) {
 					c.step()
 				}
 				for _, id := range c.jobs {
-					if j := b.job(id); !j.State.Terminal() {
+					if j := b.getJob(id); !j.State.Terminal() {
 						t.Errorf("job %d is %s at the end: %+v", id, j.State, j.Attempts)
 					}
-					if c.atMostOnce[id] && c.startCounts[id] > 1 {
-						t.Errorf("job %d was begun %d times: %+v", id, c.startCounts[id], b.job(id).Attempts)
+					if c.atMostOnce[id] && c.startCountByJob[id] > 1 {
+						t.Errorf("job %d was begun %d times: %+v", id, c.startCountByJob[id], b.getJob(id).Attempts)
 					}
 				}
 				for _, a := range c.agents {

@@ -17,11 +17,11 @@ import (
 // A new agent also starts with a window, because at-most-once jobs fail if it does not take them.
 
 const (
-	// maxConsecutiveFailures is how many failures in a row are taken for accidents.
-	maxConsecutiveFailures = 2
-	// initialBreakerWindow is the window of an agent that has not begun anything yet. It costs a
+	// breakerFailureThreshold is how many failures in a row are taken for accidents.
+	breakerFailureThreshold = 2
+	// initialMaxUnstartedJobs is the window of an agent that has not begun anything yet. It costs a
 	// good one with more slots the time until its first jobs have begun.
-	initialBreakerWindow = 64
+	initialMaxUnstartedJobs = 64
 	// An agent is held back for minBreakerPause, doubled each time up to maxBreakerPause.
 	minBreakerPause = time.Second
 	maxBreakerPause = time.Minute
@@ -39,55 +39,55 @@ const (
 // circuitBreaker tracks whether an agent takes the jobs that it is sent.
 type circuitBreaker struct {
 	agent *agent
-	// failures counts the delivery failures since the last success, and lastFailure is the latest one.
-	failures    int
-	lastFailure deliveryFailure
+	// consecutiveFailures counts the delivery failures since the last success, and lastFailure is the latest one.
+	consecutiveFailures int
+	lastFailure         deliveryFailure
 	// maxUnstartedJobs limits the jobs that the agent may have besides the running ones; zero means no
 	// limit. The agent receives no jobs before pausedUntil. consecutiveTrips determines the length of
 	// the next pause.
 	maxUnstartedJobs int
 	pausedUntil      time.Duration
-	trips            int
-	timer            timerq.Timer
+	consecutiveTrips int
+	pauseTimer       timerq.Timer
 }
 
 // tripped reports whether the agent is held back because of failures.
-func (b *circuitBreaker) tripped() bool { return b.trips > 0 }
+func (b *circuitBreaker) tripped() bool { return b.consecutiveTrips > 0 }
 
 // recordFailure records a failure. It returns the pause if the breaker trips, and zero otherwise.
 func (b *circuitBreaker) recordFailure(failure deliveryFailure, now time.Duration) (pause time.Duration) {
-	b.failures++
+	b.consecutiveFailures++
 	b.lastFailure = failure
-	if b.failures <= maxConsecutiveFailures || now < b.pausedUntil {
+	if b.consecutiveFailures <= breakerFailureThreshold || now < b.pausedUntil {
 		return 0
 	}
-	pause = min(minBreakerPause<<min(b.trips, 10), maxBreakerPause)
-	b.trips++
+	pause = min(minBreakerPause<<min(b.consecutiveTrips, 10), maxBreakerPause)
+	b.consecutiveTrips++
 	b.maxUnstartedJobs, b.pausedUntil = 1, now+pause
 	return pause
 }
 
 // recordSuccess records a success, and removes the window once it covers all slots.
 func (b *circuitBreaker) recordSuccess(slots int) {
-	b.failures = 0
+	b.consecutiveFailures = 0
 	if b.maxUnstartedJobs *= 2; b.maxUnstartedJobs >= slots {
-		b.maxUnstartedJobs, b.trips, b.pausedUntil = 0, 0, 0
+		b.maxUnstartedJobs, b.consecutiveTrips, b.pausedUntil = 0, 0, 0
 	}
 }
 
 // noteDeliveryFailure records that an agent did not take an attempt, so that the job is offered to
 // other agents first. Only the current session counts: a restarted process cannot know the attempt.
-func (t *term) noteDeliveryFailure(att *attempt, failure deliveryFailure, now time.Duration) {
-	if !att.phase.finishing() && att.session == att.agent.session {
-		t.backoffs.add(att, now)
-		t.credits.noteFailure(att, failure, now)
+func (t *leaderTerm) noteDeliveryFailure(att *attempt, failure deliveryFailure, now time.Duration) {
+	if !att.phase.finishingOrFinished() && att.dispatchSessionID == att.agent.sessionID {
+		t.rejectBackoffs.add(att, now)
+		t.credits.recordBreakerFailure(att, failure, now)
 	}
 }
 
-// noteFailure counts a failure against the agent's breaker, and holds the agent back if it trips.
-func (cr *creditTracker) noteFailure(att *attempt, failure deliveryFailure, now time.Duration) {
+// recordBreakerFailure counts a failure against the agent's breaker, and holds the agent back if it trips.
+func (cr *creditTracker) recordBreakerFailure(att *attempt, failure deliveryFailure, now time.Duration) {
 	a := att.agent
-	if att.session != a.session || a.row.Status != job.AgentReady {
+	if att.dispatchSessionID != a.sessionID || a.registration.Status != job.AgentReady {
 		return
 	}
 	x := &a.breaker
@@ -95,26 +95,26 @@ func (cr *creditTracker) noteFailure(att *attempt, failure deliveryFailure, now 
 	if pause == 0 {
 		return
 	}
-	cr.timers.Set(&x.timer, x.pausedUntil)
+	cr.timers.Set(&x.pauseTimer, x.pausedUntil)
 	cr.breakerTripCounters[failure].Inc()
 	cr.log.Warn("agent held back: it does not take what it is given",
-		obs.Agent(a.id), obs.Session(a.session), obs.Reason(string(failure)), obs.Count(x.failures), obs.Elapsed(pause))
+		obs.Agent(a.id), obs.Session(a.sessionID), obs.Reason(string(failure)), obs.Count(x.consecutiveFailures), obs.Elapsed(pause))
 	cr.updateAvailability(a)
 }
 
-// noteSuccess records that an agent has started or finished a job.
-func (cr *creditTracker) noteSuccess(a *agent) {
+// recordBreakerSuccess records that an agent has started or finished a job.
+func (cr *creditTracker) recordBreakerSuccess(a *agent) {
 	x := &a.breaker
 	limited, tripped := x.maxUnstartedJobs > 0, x.tripped()
-	x.recordSuccess(a.row.Slots)
+	x.recordSuccess(a.registration.Slots)
 	if !limited {
 		return
 	}
 	if x.maxUnstartedJobs == 0 {
 		if tripped {
-			cr.log.Info("agent is no longer held back", obs.Agent(a.id), obs.Session(a.session))
+			cr.log.Info("agent is no longer held back", obs.Agent(a.id), obs.Session(a.sessionID))
 		}
-		cr.timers.Stop(&x.timer)
+		cr.timers.Stop(&x.pauseTimer)
 	}
 	cr.updateAvailability(a)
 }
@@ -122,16 +122,16 @@ func (cr *creditTracker) noteSuccess(a *agent) {
 // breakerAllows reports whether the agent's breaker permits another job.
 func (cr *creditTracker) breakerAllows(a *agent) bool {
 	x := &a.breaker
-	return x.maxUnstartedJobs == 0 || cr.clock.now() >= x.pausedUntil && a.inflight() < a.runningCount+x.maxUnstartedJobs
+	return x.maxUnstartedJobs == 0 || cr.clock.now() >= x.pausedUntil && a.inflightJobs() < a.startedAttempts+x.maxUnstartedJobs
 }
 
-// heldBackStatus describes a tripped breaker, and returns nil for any other.
-func (cr *creditTracker) heldBackStatus(a *agent) *api.HeldBack {
+// trippedBreakerStatus describes a tripped breaker, and returns nil for any other.
+func (cr *creditTracker) trippedBreakerStatus(a *agent) *api.HeldBack {
 	x := &a.breaker
 	if !x.tripped() {
 		return nil
 	}
-	h := &api.HeldBack{Reason: string(x.lastFailure), Failures: x.failures, Window: x.maxUnstartedJobs}
+	h := &api.HeldBack{Reason: string(x.lastFailure), Failures: x.consecutiveFailures, Window: x.maxUnstartedJobs}
 	if wait := x.pausedUntil - cr.clock.now(); wait > 0 {
 		h.Until = job.TimeOf(time.Now().Add(wait))
 	}

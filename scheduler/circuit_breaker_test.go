@@ -9,8 +9,8 @@ import (
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
-// completeAll completes what the agent is given, until there is nothing.
-func (f *fakeAgent) completeAll() {
+// completeAllDispatches completes what the agent is given, until there is nothing.
+func (f *fakeAgent) completeAllDispatches() {
 	for ds := f.takeDispatches(); len(ds) > 0; ds = f.takeDispatches() {
 		for _, d := range ds {
 			f.sendMessages(wire.Message{Result: &wire.Result{Job: d.Job, Fence: d.Fence, Outcome: "completed"}})
@@ -50,29 +50,29 @@ func TestCircuitBreaker(t *testing.T) {
 				bad := b.connectAgent("bad", slots)
 				ids := make([]job.ID, jobs)
 				for i := range ids {
-					ids[i] = b.submit(job.Spec{})
+					ids[i] = b.submitJob(job.Spec{})
 				}
 				good := b.connectAgent("good", 10)
 				for range 60 {
 					tt.live(b, bad)
-					good.completeAll()
-					b.advance(time.Second)
+					good.completeAllDispatches()
+					b.advanceClock(time.Second)
 				}
 				for _, id := range ids {
-					b.wantState(id, job.Completed)
+					b.wantJobState(id, job.Completed)
 				}
 				h, _ := b.scheduler.AgentLoad("bad")
 				if h.HeldBack == nil || h.HeldBack.Reason != tt.reason || h.Credit > 1 {
 					t.Errorf("it is shown as %+v of %+v", h.HeldBack, h)
 				}
-				before := b.scheduler.term.Load().agents.byKey["bad"].breaker.failures
+				before := b.scheduler.activeTerm.Load().agents.byKey["bad"].breaker.consecutiveFailures
 				for range 3 * 60 {
-					b.submit(job.Spec{})
+					b.submitJob(job.Spec{})
 					tt.live(b, bad)
-					good.completeAll()
-					b.advance(time.Second)
+					good.completeAllDispatches()
+					b.advanceClock(time.Second)
 				}
-				if n := b.scheduler.term.Load().agents.byKey["bad"].breaker.failures - before; n > 12 {
+				if n := b.scheduler.activeTerm.Load().agents.byKey["bad"].breaker.consecutiveFailures - before; n > 12 {
 					t.Errorf("in three minutes it failed %d times more", n)
 				}
 			})
@@ -84,19 +84,19 @@ func TestCircuitBreaker(t *testing.T) {
 			x := b.connectAgent("x", 8)
 			var ids []job.ID
 			for range 30 {
-				ids = append(ids, b.submit(job.Spec{}))
+				ids = append(ids, b.submitJob(job.Spec{}))
 			}
 			x.takeInbox()
-			b.advance(12 * time.Second)
+			b.advanceClock(12 * time.Second)
 			if l, _ := b.scheduler.AgentLoad("x"); l.HeldBack == nil {
 				t.Fatalf("got %+v", l)
 			}
 			for range 120 {
-				x.completeAll()
-				b.advance(time.Second)
+				x.completeAllDispatches()
+				b.advanceClock(time.Second)
 			}
 			for _, id := range ids {
-				b.wantState(id, job.Completed)
+				b.wantJobState(id, job.Completed)
 			}
 			if l, _ := b.scheduler.AgentLoad("x"); l.HeldBack != nil || l.Credit < 8 {
 				t.Errorf("got %+v", l)
@@ -109,19 +109,19 @@ func TestCircuitBreaker(t *testing.T) {
 			bad := b.connectAgent("bad", 10_000)
 			var ids []job.ID
 			for range 2000 {
-				ids = append(ids, b.submit(job.Spec{MaxAttempts: 1}))
+				ids = append(ids, b.submitJob(job.Spec{MaxAttempts: 1}))
 			}
 			bad.takeInbox()
-			b.advance(12 * time.Second)
+			b.advanceClock(12 * time.Second)
 			good := b.connectAgent("good", 100)
 			for range 60 {
 				bad.takeInbox()
-				good.completeAll()
-				b.advance(time.Second)
+				good.completeAllDispatches()
+				b.advanceClock(time.Second)
 			}
 			failed := 0
 			for _, id := range ids {
-				if b.job(id).State == job.Failed {
+				if b.getJob(id).State == job.Failed {
 					failed++
 				}
 			}
@@ -135,7 +135,7 @@ func TestCircuitBreaker(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1000)
 			for range 2000 {
-				b.submit(job.Spec{})
+				b.submitJob(job.Spec{})
 			}
 			startedCount := 0
 			for range 5 {
@@ -154,17 +154,17 @@ func TestCircuitBreaker(t *testing.T) {
 	t.Run("one that is busy and hands back what waits is not blamed", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 4)
-			b.submit(job.Spec{})
-			x.acceptOne()
-			b.advance(6 * time.Second) // it runs, as a heartbeat tells
+			b.submitJob(job.Spec{})
+			x.acceptOnlyDispatch()
+			b.advanceClock(6 * time.Second) // it runs, as a heartbeat tells
 			for range 9 {
-				b.submit(job.Spec{})
+				b.submitJob(job.Spec{})
 			}
 			for range 5 {
 				for _, d := range x.takeDispatches() {
 					x.sendMessages(wire.Message{Ack: &wire.Ack{Job: d.Job, Fence: d.Fence}}, wire.Message{Reject: &wire.Reject{Job: d.Job, Fence: d.Fence}})
 				}
-				b.advance(time.Second)
+				b.advanceClock(time.Second)
 			}
 			if l, _ := b.scheduler.AgentLoad("x"); l.HeldBack != nil {
 				t.Errorf("got %+v", l.HeldBack)
@@ -175,11 +175,11 @@ func TestCircuitBreaker(t *testing.T) {
 	t.Run("a job that one agent failed to take goes to another first", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
 			bad := b.connectAgent("bad", 10)
-			id := b.submit(job.Spec{})
+			id := b.submitJob(job.Spec{})
 			bad.takeInbox()
 			good := b.connectAgent("good", 1)
-			b.advance(11 * time.Second)
-			if d := good.acceptOne(); d.Job != id {
+			b.advanceClock(11 * time.Second)
+			if d := good.acceptOnlyDispatch(); d.Job != id {
 				t.Errorf("got job %d", d.Job)
 			}
 		})

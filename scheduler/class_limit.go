@@ -15,41 +15,41 @@ import (
 const (
 	// groupLinkBytes is the estimated memory for one group in one class.
 	groupLinkBytes = 96
-	// maxUncountedLinks is the number of combinations up to which a class is not counted.
-	maxUncountedLinks = 256
+	// maxFreeGroupLinksPerClass is the number of combinations up to which a class is not counted.
+	maxFreeGroupLinksPerClass = 256
 )
 
 var classHashSeed = maphash.MakeSeed()
 
-// classCost describes the class of an agent that serves more than maxUncountedLinks combinations of queue and
+// classMemoryCost describes the class of an agent that serves more than maxFreeGroupLinksPerClass combinations of queue and
 // type. It is zero for other agents.
-type classCost struct {
-	classHash uint64 // a hash of the class's signature
-	linkCount int
+type classMemoryCost struct {
+	classHash      uint64 // a hash of the class's signature
+	groupLinkCount int
 }
 
-func classCostOf(row *job.Agent) classCost {
+func classMemoryCostOf(row *job.Agent) classMemoryCost {
 	links := len(row.Queues) * len(row.Capabilities)
-	if links <= maxUncountedLinks {
-		return classCost{}
+	if links <= maxFreeGroupLinksPerClass {
+		return classMemoryCost{}
 	}
-	return classCost{maphash.String(classHashSeed, classSignature(row)), links}
+	return classMemoryCost{maphash.String(classHashSeed, queuesAndTypesKeyOf(row)), links}
 }
 
-// checkClassCost returns an error if a connecting agent would take the links of all classes beyond
+// checkClassMemoryLimit returns an error if a connecting agent would take the links of all classes beyond
 // maxBytes. The first class is always accepted.
-func (reg *agentRegistry) checkClassCost(key job.Key, b classCost, maxBytes int) *wire.Error {
-	if b.linkCount == 0 {
+func (reg *agentRegistry) checkClassMemoryLimit(key job.Key, b classMemoryCost, maxBytes int) *wire.Error {
+	if b.groupLinkCount == 0 {
 		return nil
 	}
-	counted, links := make(map[uint64]bool), b.linkCount
+	counted, links := make(map[uint64]bool), b.groupLinkCount
 	for _, other := range reg.byKey {
-		switch x := other.classCost; {
-		case x.linkCount == 0 || !other.connected || counted[x.classHash]:
+		switch x := other.classMemoryCost; {
+		case x.groupLinkCount == 0 || !other.connected || counted[x.classHash]:
 		case x.classHash == b.classHash:
 			return nil
 		case other.key != key:
-			counted[x.classHash], links = true, links+x.linkCount
+			counted[x.classHash], links = true, links+x.groupLinkCount
 		}
 	}
 	if len(counted) == 0 || links*groupLinkBytes <= maxBytes {
@@ -57,5 +57,5 @@ func (reg *agentRegistry) checkClassCost(key job.Key, b classCost, maxBytes int)
 	}
 	return &wire.Error{Code: "memory_full", Message: fmt.Sprintf(
 		"the leader has no memory for another distinct set of %d combinations of queue and job type; "+
-			"give the agent fewer queues or types, or the same ones as a connected agent, or raise --memory", b.linkCount)}
+			"give the agent fewer queues or types, or the same ones as a connected agent, or raise --memory", b.groupLinkCount)}
 }

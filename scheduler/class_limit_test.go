@@ -10,7 +10,7 @@ import (
 
 func TestDistinctSetsOfQueuesAndTypesAreLimited(t *testing.T) {
 	t.Parallel()
-	const types = 2 * maxUncountedLinks
+	const types = 2 * maxFreeGroupLinksPerClass
 	runTest(t, Config{MaxGroupBytes: 2 * types * groupLinkBytes}, func(b *harness) {
 		broad := func(id, queue string) *fakeAgent {
 			p := &fakeAgent{harness: b, id: id, hello: wire.Hello{Protocol: wire.ProtocolVersion, ID: id, Slots: 1, Queues: []string{queue}}}

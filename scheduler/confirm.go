@@ -17,20 +17,20 @@ import (
 //
 // The queue is limited by what agents can send before a leader without a majority steps down.
 type leaderConfirmQueue struct {
-	callbacks []func(now time.Duration, fx *effects)
-	kick      chan struct{}
+	callbacks []func(now time.Duration, fx *deferredEffects)
+	wakeup    chan struct{}
 }
 
-func newConfirmQueue() *leaderConfirmQueue { return &leaderConfirmQueue{kick: newWakeChannel()} }
+func newConfirmQueue() *leaderConfirmQueue { return &leaderConfirmQueue{wakeup: newWakeChannel()} }
 
-// add arranges for f to be called under the mutex after the next confirmation.
-func (cq *leaderConfirmQueue) add(f func(now time.Duration, fx *effects)) {
+// afterConfirmation arranges for f to be called under the mutex after the next confirmation.
+func (cq *leaderConfirmQueue) afterConfirmation(f func(now time.Duration, fx *deferredEffects)) {
 	cq.callbacks = append(cq.callbacks, f)
-	kick(cq.kick)
+	notifyNonBlocking(cq.wakeup)
 }
 
-// take removes and returns the waiting functions.
-func (cq *leaderConfirmQueue) take() []func(now time.Duration, fx *effects) {
+// takeCallbacks removes and returns the waiting functions.
+func (cq *leaderConfirmQueue) takeCallbacks() []func(now time.Duration, fx *deferredEffects) {
 	waiting := cq.callbacks
 	cq.callbacks = nil
 	return waiting
@@ -40,16 +40,16 @@ func (cq *leaderConfirmQueue) take() []func(now time.Duration, fx *effects) {
 const leaderConfirmInterval = 10 * time.Millisecond
 
 // confirmLeadershipLoop requests one confirmation for each batch of waiting responses.
-func (t *term) confirmLeadershipLoop(ctx context.Context) error {
+func (t *leaderTerm) confirmLeadershipLoop(ctx context.Context) error {
 	refused := false
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-t.confirms.kick:
+		case <-t.leaderConfirmQueue.wakeup:
 		}
 		t.mu.Lock()
-		waiting := t.confirms.take()
+		waiting := t.leaderConfirmQueue.takeCallbacks()
 		t.mu.Unlock()
 		for len(waiting) > 0 && t.scheduler.cfg.ConfirmLeadership != nil {
 			err := t.scheduler.cfg.ConfirmLeadership(ctx, t.raftTerm)
@@ -68,7 +68,7 @@ func (t *term) confirmLeadershipLoop(ctx context.Context) error {
 			}
 		}
 		refused = false
-		t.withLock(ctx, func(fx *effects) {
+		t.withLockThenRunEffects(ctx, func(fx *deferredEffects) {
 			now := t.clock.now()
 			for _, f := range waiting {
 				f(now, fx)

@@ -12,20 +12,20 @@ import (
 
 // fakeQuorum simulates the other nodes. While unreachable is set, leadership is not confirmed.
 type fakeQuorum struct {
-	unreachable atomic.Bool
-	rounds      atomic.Int64
+	unreachable  atomic.Bool
+	confirmCalls atomic.Int64
 }
 
 func (q *fakeQuorum) confirm(context.Context, uint64) error {
-	q.rounds.Add(1)
+	q.confirmCalls.Add(1)
 	if q.unreachable.Load() {
 		return job.ErrNotLeader
 	}
 	return nil
 }
 
-// TestConfirm is about a leader that may have been deposed without knowing it.
-func TestConfirm(t *testing.T) {
+// TestLeadershipConfirmation is about a leader that may have been deposed without knowing it.
+func TestLeadershipConfirmation(t *testing.T) {
 	t.Parallel()
 	on := func(t *testing.T, f func(b *harness, v *fakeQuorum)) {
 		t.Helper()
@@ -36,8 +36,8 @@ func TestConfirm(t *testing.T) {
 	t.Run("a heartbeat renews nothing without a majority, and the lease ends", func(t *testing.T) {
 		on(t, func(b *harness, v *fakeQuorum) {
 			x := b.connectAgent("x", 1)
-			id := b.submit(job.Spec{})
-			x.acceptOne()
+			id := b.submitJob(job.Spec{})
+			x.acceptOnlyDispatch()
 			v.unreachable.Store(true)
 			x.takeInbox()
 			for range 3 {
@@ -46,10 +46,10 @@ func TestConfirm(t *testing.T) {
 					t.Errorf("answered with %+v", beat)
 				}
 			}
-			b.wantState(id, job.Running)
+			b.wantJobState(id, job.Running)
 			x.skipHeartbeats = true
-			b.advance(4 * time.Second)
-			b.wantState(id, job.Pending)
+			b.advanceClock(4 * time.Second)
+			b.wantJobState(id, job.Pending)
 			if x.closeErr == nil || x.closeErr.Code != "lease_expired" {
 				t.Errorf("closed with %+v", x.closeErr)
 			}
@@ -112,12 +112,12 @@ func TestConfirm(t *testing.T) {
 			var all []wire.Envelope
 			for i := range 100 {
 				x := b.connectAgent(string(rune('a'+i%26))+string(rune('a'+i/26)), 1)
-				all = append(all, wire.Envelope{Session: x.session, Node: "n1", Agent: x.id, Messages: []wire.Message{{Heartbeat: &wire.Heartbeat{Seq: 1, Seen: x.seenSeq}}}})
+				all = append(all, wire.Envelope{Session: x.sessionID, Node: "n1", Agent: x.id, Messages: []wire.Message{{Heartbeat: &wire.Heartbeat{Seq: 1, Seen: x.seenSeq}}}})
 			}
-			before := v.rounds.Load()
+			before := v.confirmCalls.Load()
 			b.scheduler.Deliver(all)
 			time.Sleep(time.Second)
-			if n := v.rounds.Load() - before; n < 1 || n > 2 {
+			if n := v.confirmCalls.Load() - before; n < 1 || n > 2 {
 				t.Errorf("%d questions", n)
 			}
 		})

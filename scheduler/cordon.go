@@ -12,49 +12,49 @@ import (
 // What operators say of an agent is in its row: the leader reads it there whenever the feed tells
 // of a change, and when the agent connects. So it holds for one that was away, and whoever leads.
 
-// handleAgentChange takes over what operators have said of an agent.
-func (t *term) handleAgentChange(key job.Key, fx *effects) {
+// handleAgentOperatorChange takes over what operators have said of an agent.
+func (t *leaderTerm) handleAgentOperatorChange(key job.Key, fx *deferredEffects) {
 	a := t.agents.byKey[key]
 	if a == nil {
 		return
 	}
-	was := a.row.ServerLabels
+	was := a.registration.ServerLabels
 	t.loadOperatorState(a)
 	switch {
-	case !a.welcomed:
-	case !a.row.AcceptsJobs():
+	case !a.welcomeSent:
+	case !a.registration.AcceptsJobs():
 		t.placement.disableAgent(a)
-		t.placement.recheckSticky(a)
+		t.placement.recheckStickyGroups(a)
 		t.sendStopOrderIfDue(a, fx)
-	case a.row.Status == job.AgentReady && (a.class == nil || !slices.Equal(was, a.row.ServerLabels)):
+	case a.registration.Status == job.AgentReady && (a.class == nil || !slices.Equal(was, a.registration.ServerLabels)):
 		t.placement.enableAgent(a)
 	}
 }
 
-func (t *term) loadOperatorState(a *agent) {
+func (t *leaderTerm) loadOperatorState(a *agent) {
 	if row, err := t.scheduler.machine.Agent(a.key); err == nil {
-		model.CopyAgentOperatorSettings(&a.row, row)
+		model.CopyAgentOperatorSettings(&a.registration, row)
 	}
 }
 
-// applyOperatorState takes over what was said while the agent was away. An order was for the process that was
+// loadOperatorStateOnConnect takes over what was said while the agent was away. An order was for the process that was
 // there then: another one has nothing to do any more.
-func (t *term) applyOperatorState(a *agent, env *wire.Envelope, fx *effects) {
+func (t *leaderTerm) loadOperatorStateOnConnect(a *agent, env *wire.Envelope, fx *deferredEffects) {
 	t.loadOperatorState(a)
-	if o := a.row.Order; o != nil && !env.Reannounced && env.SessionUp.Seen == 0 {
-		a.row.Order = nil
-		fx.propose(&command.OrderAgents{IDs: []string{string(a.key)}, CompletedIndex: o.Index}, nil)
+	if o := a.registration.Order; o != nil && !env.Reannounced && env.SessionUp.Seen == 0 {
+		a.registration.Order = nil
+		fx.queueProposal(&command.OrderAgents{IDs: []string{string(a.key)}, CompletedIndex: o.Index}, nil)
 	}
 }
 
 // sendStopOrderIfDue has an agent do what it was told to do, once its jobs have ended or should not be
 // waited for.
-func (t *term) sendStopOrderIfDue(a *agent, fx *effects) {
-	o := a.row.Order
-	if o == nil || !a.welcomed || a.sentOrderIndex == o.Index {
+func (t *leaderTerm) sendStopOrderIfDue(a *agent, fx *deferredEffects) {
+	o := a.registration.Order
+	if o == nil || !a.welcomeSent || a.sentStopOrderIndex == o.Index {
 		return
 	}
-	if !o.Immediate && a.inflight()+a.finishingCount > 0 {
+	if !o.Immediate && a.inflightJobs()+a.finishingAttempts > 0 {
 		left := o.Deadline.Sub(wallNow()).Duration()
 		if o.Deadline == 0 || left > 0 {
 			if o.Deadline != 0 {
@@ -64,15 +64,15 @@ func (t *term) sendStopOrderIfDue(a *agent, fx *effects) {
 			return
 		}
 	}
-	a.sentOrderIndex = o.Index
-	fx.send(a, wire.Message{Drain: &wire.Drain{Reason: o.Reason, Restart: o.Action == job.OrderRestart}})
+	a.sentStopOrderIndex = o.Index
+	fx.sendToAgent(a, wire.Message{Drain: &wire.Drain{Reason: o.Reason, Restart: o.Action == job.OrderRestart}})
 }
 
 // drainTimerOwner is an agent that is not waited for much longer.
 type drainTimerOwner agent
 
 // sendStopOrdersToIdleAgents does so for agents of which the last job has just ended.
-func (t *term) sendStopOrdersToIdleAgents(fx *effects) {
+func (t *leaderTerm) sendStopOrdersToIdleAgents(fx *deferredEffects) {
 	for _, a := range t.agents.idleWithStopOrder {
 		t.sendStopOrderIfDue(a, fx)
 	}

@@ -26,17 +26,17 @@ func TestCordon(t *testing.T) {
 	t.Run("what runs goes on, and nothing new comes until it is uncordoned", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
 			a := b.connectAgent("a", 5)
-			b.submit(job.Spec{})
-			d := a.acceptOne()
+			b.submitJob(job.Spec{})
+			d := a.acceptOnlyDispatch()
 			b.mustApply(cordon)
-			id := b.submit(job.Spec{})
-			a.complete(d)
-			b.wantState(id, job.Pending)
+			id := b.submitJob(job.Spec{})
+			a.completeAttempt(d)
+			b.wantJobState(id, job.Pending)
 			if reasons, err := b.scheduler.Explain(t.Context(), id); err != nil || len(reasons) != 1 || reasons[0].Kind != AgentCordoned || !strings.HasSuffix(reasons[0].Text, "Z: new disk") {
 				t.Errorf("%+v, %v", reasons, err)
 			}
 			b.mustApply(&command.CordonAgents{IDs: []string{"a"}})
-			if d := a.acceptOne(); d.Job != id {
+			if d := a.acceptOnlyDispatch(); d.Job != id {
 				t.Errorf("got job %d", d.Job)
 			}
 		})
@@ -47,15 +47,15 @@ func TestCordon(t *testing.T) {
 			a.disconnect()
 			b.mustApply(cordon)
 			a.connect()
-			b.wantState(b.submit(job.Spec{}), job.Pending)
+			b.wantJobState(b.submitJob(job.Spec{}), job.Pending)
 			b.restartTerm()
-			a.announce()
-			b.wantState(b.submit(job.Spec{}), job.Pending)
+			a.announceSession()
+			b.wantJobState(b.submitJob(job.Spec{}), job.Pending)
 			// What the agent says of itself changes nothing of it.
 			a.hello.Version = "2"
 			a.connect()
-			b.advance(time.Minute)
-			b.wantState(b.submit(job.Spec{}), job.Pending)
+			b.advanceClock(time.Minute)
+			b.wantJobState(b.submitJob(job.Spec{}), job.Pending)
 		})
 	})
 	t.Run("a job that was being given to it goes to another one", func(t *testing.T) {
@@ -65,7 +65,7 @@ func TestCordon(t *testing.T) {
 			if ds := a.takeDispatches(); len(ds) > 0 {
 				t.Errorf("it got %+v", ds)
 			}
-			if d := b.connectAgent("b", 1).acceptOne(); d.Job != id {
+			if d := b.connectAgent("b", 1).acceptOnlyDispatch(); d.Job != id {
 				t.Errorf("got job %d", d.Job)
 			}
 		})
@@ -78,16 +78,16 @@ func TestStopAndRestartOrders(t *testing.T) {
 	t.Run("an agent restarts when its jobs have ended", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
 			a := b.connectAgent("a", 5)
-			b.submit(job.Spec{})
-			d := a.acceptOne()
+			b.submitJob(job.Spec{})
+			d := a.acceptOnlyDispatch()
 			b.mustApply(restart)
-			id := b.submit(job.Spec{})
-			b.advance(time.Minute)
-			b.wantState(id, job.Pending)
+			id := b.submitJob(job.Spec{})
+			b.advanceClock(time.Minute)
+			b.wantJobState(id, job.Pending)
 			if got := a.lastDrainOrder(); got != nil {
 				t.Fatalf("told %+v before", got)
 			}
-			a.complete(d)
+			a.completeAttempt(d)
 			if got := a.lastDrainOrder(); got == nil || !got.Restart || got.Reason != "upgrade" {
 				t.Fatalf("told %+v", got)
 			}
@@ -96,7 +96,7 @@ func TestStopAndRestartOrders(t *testing.T) {
 			a.disconnect()
 			a.seenSeq = 0 // another process
 			a.connect()
-			if d := a.acceptOne(); d.Job != id {
+			if d := a.acceptOnlyDispatch(); d.Job != id {
 				t.Errorf("got job %d", d.Job)
 			}
 		})
@@ -104,8 +104,8 @@ func TestStopAndRestartOrders(t *testing.T) {
 	t.Run("one that is to go now is told at once", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
 			a := b.connectAgent("a", 5)
-			b.submit(job.Spec{})
-			a.acceptOne()
+			b.submitJob(job.Spec{})
+			a.acceptOnlyDispatch()
 			b.mustApply(&command.OrderAgents{IDs: []string{"a"}, Action: job.OrderShutdown, Immediate: true})
 			if got := a.lastDrainOrder(); got == nil || got.Restart {
 				t.Fatalf("told %+v", got)
@@ -115,22 +115,22 @@ func TestStopAndRestartOrders(t *testing.T) {
 	t.Run("one that drains is waited for no longer than was said", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
 			a := b.connectAgent("a", 5)
-			first := b.submit(job.Spec{})
-			a.acceptOne()
+			first := b.submitJob(job.Spec{})
+			a.acceptOnlyDispatch()
 			b.mustApply(&command.OrderAgents{IDs: []string{"a"}, Action: job.OrderDrain, Until: job.TimeOf(time.Now().Add(time.Minute))})
-			b.advance(50 * time.Second)
+			b.advanceClock(50 * time.Second)
 			if a.lastDrainOrder() != nil {
 				t.Fatal("it is to go before the time is over")
 			}
-			b.wantState(b.submit(job.Spec{}), job.Pending)
-			b.advance(20 * time.Second)
+			b.wantJobState(b.submitJob(job.Spec{}), job.Pending)
+			b.advanceClock(20 * time.Second)
 			if a.lastDrainOrder() == nil {
 				t.Fatal("it was not told to go")
 			}
-			b.wantState(first, job.Running)
+			b.wantJobState(first, job.Running)
 			a.seenSeq = 0 // another process, and the agent is still cordoned
 			a.connect()
-			b.wantState(b.submit(job.Spec{}), job.Pending)
+			b.wantJobState(b.submitJob(job.Spec{}), job.Pending)
 		})
 	})
 	t.Run("one that was away is told when it comes back", func(t *testing.T) {
@@ -144,7 +144,7 @@ func TestStopAndRestartOrders(t *testing.T) {
 			}
 			// So does the next leader, who can't know whether it was.
 			b.restartTerm()
-			a.announce()
+			a.announceSession()
 			if a.lastDrainOrder() == nil {
 				t.Error("it was not told by the next leader")
 			}
@@ -160,8 +160,8 @@ func TestStopAndRestartOrders(t *testing.T) {
 			if got := a.lastDrainOrder(); got != nil {
 				t.Errorf("told %+v", got)
 			}
-			b.submit(job.Spec{})
-			a.acceptOne()
+			b.submitJob(job.Spec{})
+			a.acceptOnlyDispatch()
 			if row := b.machine.Agents()[0]; row.Order != nil {
 				t.Errorf("the order is still there: %+v", row.Order)
 			}
@@ -170,16 +170,16 @@ func TestStopAndRestartOrders(t *testing.T) {
 	t.Run("it can be called off", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
 			a := b.connectAgent("a", 5)
-			b.submit(job.Spec{})
-			d := a.acceptOne()
+			b.submitJob(job.Spec{})
+			d := a.acceptOnlyDispatch()
 			b.mustApply(restart)
 			b.mustApply(&command.CordonAgents{IDs: []string{"a"}})
-			a.complete(d)
+			a.completeAttempt(d)
 			if got := a.lastDrainOrder(); got != nil {
 				t.Errorf("told %+v", got)
 			}
-			b.submit(job.Spec{})
-			a.acceptOne()
+			b.submitJob(job.Spec{})
+			a.acceptOnlyDispatch()
 		})
 	})
 }

@@ -19,18 +19,18 @@ type creditTracker struct {
 	// inflightKiB is the size of all dispatches in flight.
 	inflightKiB int
 	// dispatchSeq is the logical clock for agent.lastDispatchSeq.
-	dispatchSeq uint64
-	durations   typeDurations
+	dispatchSeq     uint64
+	avgJobDurations avgDurationsByJobType
 
 	// maxInflightBytes and maxPrefetch are as in Config.
 	maxInflightBytes, maxPrefetch int
 
 	clock               termClock
 	timers              *timerq.Queue
-	ready               *readyGroups
+	readyGroups         *readyGroups
 	log                 *slog.Logger
 	breakerTripCounters map[deliveryFailure]prometheus.Counter
-	dispatchKick        chan struct{}
+	dispatchWakeup      chan struct{}
 }
 
 // initAgent prepares a new agent. It comes last among equally loaded agents, and starts with a
@@ -38,7 +38,7 @@ type creditTracker struct {
 func (cr *creditTracker) initAgent(a *agent) {
 	cr.dispatchSeq++
 	a.lastDispatchSeq = cr.dispatchSeq
-	a.breaker.agent, a.breaker.maxUnstartedJobs, a.breaker.timer.Owner = a, initialBreakerWindow, &a.breaker
+	a.breaker.agent, a.breaker.maxUnstartedJobs, a.breaker.pauseTimer.Owner = a, initialMaxUnstartedJobs, &a.breaker
 }
 
 // availableCredit returns how many more jobs the agent may receive now.
@@ -47,15 +47,15 @@ func (cr *creditTracker) availableCredit(a *agent) int {
 	case a.class == nil || !cr.breakerAllows(a):
 		return 0
 	case a.breaker.maxUnstartedJobs > 0:
-		return min(a.runningCount+a.breaker.maxUnstartedJobs, a.maxInflight(cr.maxPrefetch)) - a.inflight()
+		return min(a.startedAttempts+a.breaker.maxUnstartedJobs, a.maxInflightJobs(cr.maxPrefetch)) - a.inflightJobs()
 	}
-	return max(0, a.maxInflight(cr.maxPrefetch)-a.inflight())
+	return max(0, a.maxInflightJobs(cr.maxPrefetch)-a.inflightJobs())
 }
 
-// acceptsType reports whether an agent with credit may receive a job of a type. Only short jobs are
+// mayDispatchTypeNow reports whether an agent with credit may receive a job of a type. Only short jobs are
 // prefetched; others need a free slot.
-func (cr *creditTracker) acceptsType(a *agent, typ string) bool {
-	return a.inflight() < a.row.Slots || cr.durations.isShort(typ)
+func (cr *creditTracker) mayDispatchTypeNow(a *agent, typ string) bool {
+	return a.inflightJobs() < a.registration.Slots || cr.avgJobDurations.isShort(typ)
 }
 
 // updateAvailability repositions an agent after its load or state has changed, and wakes its classes if it has
@@ -65,26 +65,26 @@ func (cr *creditTracker) updateAvailability(a *agent) {
 	if c == nil {
 		return
 	}
-	if a.inflight() >= a.maxInflight(cr.maxPrefetch) || !cr.breakerAllows(a) || cr.agentSendLimitReached(a) {
-		c.availableAgents.remove(&a.classEntry)
-		for _, p := range a.poolEntries {
+	if a.inflightJobs() >= a.maxInflightJobs(cr.maxPrefetch) || !cr.breakerAllows(a) || cr.agentInflightBytesFull(a) {
+		c.availableAgents.remove(&a.classHeapEntry)
+		for _, p := range a.poolHeapEntries {
 			p.class.markUnavailable(p)
 		}
 		return
 	}
-	c.availableAgents.fix(&a.classEntry)
-	cr.ready.wakeClass(c)
-	for _, p := range a.poolEntries {
+	c.availableAgents.insertOrFix(&a.classHeapEntry)
+	cr.readyGroups.queueClassForMatching(c)
+	for _, p := range a.poolHeapEntries {
 		p.class.markAvailable(p)
-		cr.ready.wakeClass(p.class)
+		cr.readyGroups.queueClassForMatching(p.class)
 	}
 }
 
-// reserve takes one credit for a dispatch of the given size. The caller must call settleReservation
+// reserveCredit takes one credit for a dispatch of the given size. The caller must call settleReservation
 // once.
-func (cr *creditTracker) reserve(a *agent, kib int) {
-	a.reservedCount++
-	a.proposingCount++
+func (cr *creditTracker) reserveCredit(a *agent, kib int) {
+	a.reservedDispatches++
+	a.uncommittedDispatches++
 	a.reservedKiB += kib
 	cr.inflightKiB += kib
 	cr.dispatchSeq++
@@ -95,71 +95,71 @@ func (cr *creditTracker) reserve(a *agent, kib int) {
 // settleReservation records the outcome of a proposed dispatch. index is the entry that committed it, and the
 // reservation then lasts until the feed reports that entry. Zero releases the reservation.
 func (cr *creditTracker) settleReservation(a *agent, index uint64) {
-	a.proposingCount--
+	a.uncommittedDispatches--
 	if index == 0 {
-		cr.release(a)
+		cr.releaseCredit(a)
 		return
 	}
-	a.lastDispatchIndex = max(a.lastDispatchIndex, index)
+	a.lastDispatchLogIndex = max(a.lastDispatchLogIndex, index)
 }
 
-// release returns one reserved credit to the agent.
-func (cr *creditTracker) release(a *agent) {
-	if a.reservedCount > 0 {
-		cr.unreserve(a)
+// releaseCredit returns one reserved credit to the agent.
+func (cr *creditTracker) releaseCredit(a *agent) {
+	if a.reservedDispatches > 0 {
+		cr.decrementReservation(a)
 		cr.updateAvailability(a)
 	}
 }
 
-// unreserve removes one reservation and an equal share of the reserved bytes, without updating the
+// decrementReservation removes one reservation and an equal share of the reserved bytes, without updating the
 // agent's position.
-func (cr *creditTracker) unreserve(a *agent) {
-	if a.reservedCount == 0 {
+func (cr *creditTracker) decrementReservation(a *agent) {
+	if a.reservedDispatches == 0 {
 		return
 	}
-	kib := a.reservedKiB / a.reservedCount
-	a.reservedCount--
+	kib := a.reservedKiB / a.reservedDispatches
+	a.reservedDispatches--
 	a.reservedKiB -= kib
-	cr.releaseDispatchKiB(kib)
+	cr.releaseInflightKiB(kib)
 }
 
-// sendLimitReached reports whether the bytes in flight stop all dispatching.
-func (cr *creditTracker) sendLimitReached() bool { return cr.inflightKiB >= cr.maxInflightBytes>>10 }
+// inflightBytesFull reports whether the bytes in flight stop all dispatching.
+func (cr *creditTracker) inflightBytesFull() bool { return cr.inflightKiB >= cr.maxInflightBytes>>10 }
 
-// agentSendLimitReached reports whether the bytes in flight to one agent stop dispatching to it.
-func (cr *creditTracker) agentSendLimitReached(a *agent) bool {
+// agentInflightBytesFull reports whether the bytes in flight to one agent stop dispatching to it.
+func (cr *creditTracker) agentInflightBytesFull(a *agent) bool {
 	return a.reservedKiB+a.unackedKiB >= cr.maxInflightBytes>>12
 }
 
-// dispatchKiB returns the memory that a job's dispatch needs, at least 1 KiB.
+// dispatchKiB returns the memory that a job's dispatch needs, at least 1 SizeKiBAtLeastOne.
 func dispatchKiB(row *job.Job) int { return max(1, query.ReadyJobOf(row).Bytes>>10) }
 
-// chargeDispatch counts a dispatch that was sent as in flight.
-func (cr *creditTracker) chargeDispatch(att *attempt, row *job.Job) {
+// chargeUnackedBytes counts a dispatch that was sent as in flight.
+func (cr *creditTracker) chargeUnackedBytes(att *attempt, row *job.Job) {
 	att.unackedKiB = dispatchKiB(row)
 	att.agent.unackedKiB += att.unackedKiB
 	cr.inflightKiB += att.unackedKiB
 }
 
-// releaseDispatch reverses chargeDispatch. It may be called more than once.
-func (cr *creditTracker) releaseDispatch(att *attempt) {
+// releaseUnackedBytes reverses chargeUnackedBytes. It may be called more than once.
+func (cr *creditTracker) releaseUnackedBytes(att *attempt) {
 	if att.unackedKiB == 0 {
 		return
 	}
-	was := cr.agentSendLimitReached(att.agent)
+	was := cr.agentInflightBytesFull(att.agent)
 	att.agent.unackedKiB -= att.unackedKiB
-	cr.releaseDispatchKiB(att.unackedKiB)
+	cr.releaseInflightKiB(att.unackedKiB)
 	att.unackedKiB = 0
 	if was {
 		cr.updateAvailability(att.agent)
 	}
 }
 
-// releaseDispatchKiB reduces the bytes in flight, and wakes the dispatch loop if they had stopped it.
-func (cr *creditTracker) releaseDispatchKiB(kib int) {
-	was := cr.sendLimitReached()
+// releaseInflightKiB reduces the bytes in flight, and wakes the dispatch loop if they had stopped it.
+func (cr *creditTracker) releaseInflightKiB(kib int) {
+	was := cr.inflightBytesFull()
 	cr.inflightKiB -= kib
 	if was {
-		kick(cr.dispatchKick)
+		notifyNonBlocking(cr.dispatchWakeup)
 	}
 }

@@ -11,8 +11,8 @@ func TestCreditIsReturnedOnlyForRejectedDispatches(t *testing.T) {
 	t.Parallel()
 	m := newTestMatcher()
 	a := addDefaultAgent(m, "a", 2)
-	m.credits.reserve(a, 1)
-	m.credits.reserve(a, 1)
+	m.credits.reserveCredit(a, 1)
+	m.credits.reserveCredit(a, 1)
 	if n := m.credits.availableCredit(a); n != 0 || a.class.availableAgents.first() != nil {
 		t.Fatalf("a fully reserved agent has %d credits or is still offered", n)
 	}
@@ -29,18 +29,18 @@ func TestBytesInFlightLimitOneAgentThenAll(t *testing.T) {
 	m.credits.maxInflightBytes = 400 << 10
 	var last *agent
 	for i := range 4 {
-		if m.credits.sendLimitReached() {
+		if m.credits.inflightBytesFull() {
 			t.Fatalf("the limit is reached after %d agents", i)
 		}
 		last = addDefaultAgent(m, fmt.Sprint(i), 10)
-		if m.credits.reserve(last, 100); last.class.availableAgents.first() != nil {
+		if m.credits.reserveCredit(last, 100); last.class.availableAgents.first() != nil {
 			t.Fatal("an agent with a quarter of the limit is still offered")
 		}
 	}
-	if !m.credits.sendLimitReached() {
+	if !m.credits.inflightBytesFull() {
 		t.Fatal("the limit is not reached")
 	}
-	if m.credits.settleReservation(last, 0); m.credits.sendLimitReached() || len(m.dispatchKick) == 0 {
+	if m.credits.settleReservation(last, 0); m.credits.inflightBytesFull() || len(m.dispatchWakeup) == 0 {
 		t.Error("releasing bytes did not resume dispatching")
 	}
 }

@@ -18,7 +18,7 @@ const maxDispatchesPerProposal = 1000
 // soon as the proposal before has returned. Two of them run: while one waits for its
 // entry to be recorded, the other takes what can be decided since, for the entry
 // that the proposer gathers meanwhile.
-func (t *term) dispatchLoop(ctx context.Context) error {
+func (t *leaderTerm) dispatchLoop(ctx context.Context) error {
 	var (
 		decisions []dispatchDecision
 		items     = make([]command.Item, 0, maxDispatchesPerProposal)
@@ -26,11 +26,11 @@ func (t *term) dispatchLoop(ctx context.Context) error {
 	for {
 		t.mu.Lock()
 		clear(decisions)
-		decisions = t.matcher.match(decisions[:0], maxDispatchesPerProposal, wallNow())
+		decisions = t.matcher.matchJobsToAgents(decisions[:0], maxDispatchesPerProposal, wallNow())
 		items = items[:0]
 		commands := make([]command.Dispatch, len(decisions))
 		for i, d := range decisions {
-			commands[i] = command.Dispatch{Job: d.job.ID, Assign: d.agent.assignment(), Queue: d.group.key.dispatchQueueName()}
+			commands[i] = command.Dispatch{Job: d.job.ID, Assign: d.agent.toAssignCommand(), Queue: d.group.key.queueNameUnlessDefault()}
 			commands[i].Assign.Rates = d.rateCharges
 			items = append(items, command.Item{Command: &commands[i]})
 		}
@@ -39,7 +39,7 @@ func (t *term) dispatchLoop(ctx context.Context) error {
 			select {
 			case <-ctx.Done():
 				return nil
-			case <-t.matcher.dispatchKick:
+			case <-t.matcher.dispatchWakeup:
 				continue
 			}
 		}
@@ -57,23 +57,23 @@ func (t *term) dispatchLoop(ctx context.Context) error {
 	}
 }
 
-// dispatchQueueName names the queue in a dispatch; the one that most jobs are in has no name there.
-func (k groupKey) dispatchQueueName() string {
+// queueNameUnlessDefault names the queue in a dispatch; the one that most jobs are in has no name there.
+func (k groupKey) queueNameUnlessDefault() string {
 	if _, name := k.queue.Split(); name != job.DefaultQueue {
 		return name
 	}
 	return ""
 }
 
-// assignment names the agent in a dispatch.
-func (a *agent) assignment() command.Assign {
-	return command.Assign{Agent: a.id, Session: a.session, Node: a.node}
+// toAssignCommand names the agent in a dispatch.
+func (a *agent) toAssignCommand() command.Assign {
+	return command.Assign{Agent: a.id, Session: a.sessionID, Node: a.nodeID}
 }
 
 // settleDispatches gives back the credit of the decisions that were not carried
 // out. Those that were hold theirs until the feed tells of them.
-func (t *term) settleDispatches(ctx context.Context, decisions []dispatchDecision, results []command.Result, err error) {
-	t.withLock(ctx, func(*effects) {
+func (t *leaderTerm) settleDispatches(ctx context.Context, decisions []dispatchDecision, results []command.Result, err error) {
+	t.withLockThenRunEffects(ctx, func(*deferredEffects) {
 		for i, d := range decisions {
 			recorded := uint64(0)
 			if err == nil && results[i].Err == nil {
@@ -83,12 +83,12 @@ func (t *term) settleDispatches(ctx context.Context, decisions []dispatchDecisio
 			switch {
 			case err != nil:
 				t.credits.settleReservation(d.agent, 0)
-				t.ready.enqueue(d.group, d.job)
+				t.readyGroups.addToWindow(d.group, d.job)
 			case results[i].Err == nil:
 				t.credits.settleReservation(d.agent, results[i].Index)
 			case results[i].Err.Code == fsm.CodeDispatchPaused:
 				t.credits.settleReservation(d.agent, 0)
-				t.ready.enqueue(d.group, d.job)
+				t.readyGroups.addToWindow(d.group, d.job)
 			default:
 				// It is no longer pending, or not there: the window was behind.
 				t.scheduler.metrics.rejectedDispatches.Inc()

@@ -14,22 +14,22 @@ func TestDispatch(t *testing.T) {
 	t.Run("a job goes to a free agent and ends", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
 			a := b.connectAgent("a", 1)
-			id := b.submit(job.Spec{Payload: job.JSON(`{"x":1}`), Metadata: job.LabelsOf(map[string]string{"k": "v"}), Tags: []string{"t"}})
-			d := a.acceptOne()
+			id := b.submitJob(job.Spec{Payload: job.JSON(`{"x":1}`), Metadata: job.LabelsOf(map[string]string{"k": "v"}), Tags: []string{"t"}})
+			d := a.acceptOnlyDispatch()
 			if d.Job != id || d.Attempt != 1 || string(d.Payload) != `{"x":1}` || d.Metadata["k"] != "v" || d.Fence == 0 {
 				t.Errorf("got %+v", d)
 			}
-			b.wantState(id, job.Dispatched)
-			a.complete(d)
-			b.wantState(id, job.Completed)
+			b.wantJobState(id, job.Dispatched)
+			a.completeAttempt(d)
+			b.wantJobState(id, job.Completed)
 		})
 	})
 
 	t.Run("a job that waits goes to the agent that comes", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			id := b.submit(job.Spec{})
-			b.wantState(id, job.Pending)
-			if d := b.connectAgent("a", 1).acceptOne(); d.Job != id {
+			id := b.submitJob(job.Spec{})
+			b.wantJobState(id, job.Pending)
+			if d := b.connectAgent("a", 1).acceptOnlyDispatch(); d.Job != id {
 				t.Errorf("got job %d", d.Job)
 			}
 		})
@@ -38,15 +38,15 @@ func TestDispatch(t *testing.T) {
 	t.Run("waiting jobs come by priority, then in the order of their submission", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
 			a := b.connectAgent("a", 1)
-			b.submit(job.Spec{})
-			d := a.acceptOne()
+			b.submitJob(job.Spec{})
+			d := a.acceptOnlyDispatch()
 			var want []job.ID
-			low, first, second, high := b.submit(job.Spec{Priority: 1}), b.submit(job.Spec{}), b.submit(job.Spec{}), b.submit(job.Spec{Priority: 9})
+			low, first, second, high := b.submitJob(job.Spec{Priority: 1}), b.submitJob(job.Spec{}), b.submitJob(job.Spec{}), b.submitJob(job.Spec{Priority: 9})
 			want = append(want, high, first, second, low)
 			for _, id := range want {
 				time.Sleep(100 * time.Millisecond) // too slow for prefetch
-				a.complete(d)
-				if d = a.acceptOne(); d.Job != id {
+				a.completeAttempt(d)
+				if d = a.acceptOnlyDispatch(); d.Job != id {
 					t.Fatalf("got job %d, want %d", d.Job, id)
 				}
 			}
@@ -56,11 +56,11 @@ func TestDispatch(t *testing.T) {
 	t.Run("the slot of a result is free for the next job before the result is recorded", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
 			a := b.connectAgent("a", 1)
-			b.submit(job.Spec{})
-			d := a.acceptOne()
-			next := b.submit(job.Spec{})
-			a.complete(d)
-			if d := a.acceptOne(); d.Job != next {
+			b.submitJob(job.Spec{})
+			d := a.acceptOnlyDispatch()
+			next := b.submitJob(job.Spec{})
+			a.completeAttempt(d)
+			if d := a.acceptOnlyDispatch(); d.Job != next {
 				t.Errorf("got job %d", d.Job)
 			}
 		})
@@ -69,13 +69,13 @@ func TestDispatch(t *testing.T) {
 	t.Run("an agent with short jobs gets some ahead", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
 			a := b.connectAgent("a", 1)
-			b.submit(job.Spec{})
-			d := a.acceptOne()
+			b.submitJob(job.Spec{})
+			d := a.acceptOnlyDispatch()
 			time.Sleep(2 * time.Millisecond)
 			for range 5 {
-				b.submit(job.Spec{})
+				b.submitJob(job.Spec{})
 			}
-			a.complete(d)
+			a.completeAttempt(d)
 			if n := len(a.takeDispatches()); n != 5 {
 				t.Errorf("got %d at once", n)
 			}
@@ -86,10 +86,10 @@ func TestDispatch(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
 			a := b.connectAgent("a", 5)
 			b.mustApply(&command.SetQueue{Queue: "default", Paused: true})
-			id := b.submit(job.Spec{})
-			b.wantState(id, job.Pending)
+			id := b.submitJob(job.Spec{})
+			b.wantJobState(id, job.Pending)
 			b.mustApply(&command.SetQueue{Queue: "default"})
-			if d := a.acceptOne(); d.Job != id {
+			if d := a.acceptOnlyDispatch(); d.Job != id {
 				t.Errorf("got job %d", d.Job)
 			}
 		})
@@ -100,8 +100,8 @@ func TestDispatch(t *testing.T) {
 			a := b.connectAgent("a", 5)
 			b.mustApply(&command.SetQueue{Queue: "default", Paused: true})
 			b.mustApply(&command.DeleteQueue{Queue: "default"})
-			id := b.submit(job.Spec{})
-			if d := a.acceptOne(); d.Job != id {
+			id := b.submitJob(job.Spec{})
+			if d := a.acceptOnlyDispatch(); d.Job != id {
 				t.Errorf("got job %d", d.Job)
 			}
 		})
@@ -110,13 +110,13 @@ func TestDispatch(t *testing.T) {
 	t.Run("a draining agent gets nothing new and ends what it has", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
 			a := b.connectAgent("a", 5)
-			b.submit(job.Spec{})
-			d := a.acceptOne()
+			b.submitJob(job.Spec{})
+			d := a.acceptOnlyDispatch()
 			a.sendMessages(wire.Message{Drain: &wire.Drain{}})
-			id := b.submit(job.Spec{})
-			b.wantState(id, job.Pending)
-			a.complete(d)
-			b.wantState(id, job.Pending)
+			id := b.submitJob(job.Spec{})
+			b.wantJobState(id, job.Pending)
+			a.completeAttempt(d)
+			b.wantJobState(id, job.Pending)
 			if row := b.machine.Agents()[0]; row.Status != job.AgentDraining {
 				t.Errorf("the agent is %s", row.Status)
 			}
@@ -128,8 +128,8 @@ func TestDispatch(t *testing.T) {
 			a := b.connectAgent("a", 5)
 			a.sendMessages(wire.Message{Drain: &wire.Drain{}})
 			b.restartTerm()
-			a.announce()
-			b.wantState(b.submit(job.Spec{}), job.Pending)
+			a.announceSession()
+			b.wantJobState(b.submitJob(job.Spec{}), job.Pending)
 		})
 	})
 
@@ -138,25 +138,25 @@ func TestDispatch(t *testing.T) {
 			a := b.connectAgent("a", 5)
 			a.hello.Draining = true
 			a.connect()
-			b.wantState(b.submit(job.Spec{}), job.Pending)
+			b.wantJobState(b.submitJob(job.Spec{}), job.Pending)
 		})
 	})
 
 	t.Run("a cancelled job that waited is not dispatched", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			id := b.submit(job.Spec{})
+			id := b.submitJob(job.Spec{})
 			b.mustApply(&command.Cancel{Job: id})
 			a := b.connectAgent("a", 5)
 			if ds := a.takeDispatches(); len(ds) > 0 {
 				t.Errorf("got %+v", ds)
 			}
-			b.wantState(id, job.Cancelled)
+			b.wantJobState(id, job.Cancelled)
 		})
 	})
 
 	t.Run("a refused proposal is made again", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			id := b.submit(job.Spec{})
+			id := b.submitJob(job.Spec{})
 			rejections := 0
 			b.setProposeHook(func(items []command.Item) error {
 				if _, ok := items[0].Command.(*command.Dispatch); ok && rejections < 3 {
@@ -166,27 +166,27 @@ func TestDispatch(t *testing.T) {
 				return nil
 			})
 			a := b.connectAgent("a", 5)
-			b.advance(time.Second)
-			if d := a.acceptOne(); d.Job != id || rejections != 3 {
+			b.advanceClock(time.Second)
+			if d := a.acceptOnlyDispatch(); d.Job != id || rejections != 3 {
 				t.Errorf("got job %d after %d refusals", d.Job, rejections)
 			}
 		})
 	})
 }
 
-func TestReject(t *testing.T) {
+func TestAgentRejectsDispatch(t *testing.T) {
 	t.Parallel()
 	t.Run("another agent gets the job at once", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 5)
-			id := b.submit(job.Spec{MaxAttempts: 1})
+			id := b.submitJob(job.Spec{MaxAttempts: 1})
 			d := x.takeDispatches()[0]
 			y := b.connectAgent("y", 1)
 			x.sendMessages(wire.Message{Reject: &wire.Reject{Job: d.Job, Fence: d.Fence, Reason: "no"}})
-			if d := y.acceptOne(); d.Job != id {
+			if d := y.acceptOnlyDispatch(); d.Job != id {
 				t.Errorf("got job %d", d.Job)
 			}
-			if at := b.job(id).Attempts[0]; at.Outcome != job.OutcomeRevoked || at.Error.Message != "no" {
+			if at := b.getJob(id).Attempts[0]; at.Outcome != job.OutcomeRevoked || at.Error.Message != "no" {
 				t.Errorf("got %+v", at)
 			}
 		})
@@ -195,17 +195,17 @@ func TestReject(t *testing.T) {
 	t.Run("the same agent gets it again after a while that grows", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
-			id := b.submit(job.Spec{})
+			id := b.submitJob(job.Spec{})
 			for _, backOff := range []time.Duration{time.Second, 2 * time.Second, 4 * time.Second} {
 				ds := x.takeDispatches()
 				if len(ds) != 1 || ds[0].Job != id {
 					t.Fatalf("before the back-off of %s: got %v", backOff, ds)
 				}
 				x.sendMessages(wire.Message{Reject: &wire.Reject{Job: id, Fence: ds[0].Fence}})
-				b.advance(backOff - 10*time.Millisecond)
-				b.wantState(id, job.Pending)
-				b.advance(20 * time.Millisecond)
-				b.wantState(id, job.Dispatched)
+				b.advanceClock(backOff - 10*time.Millisecond)
+				b.wantJobState(id, job.Pending)
+				b.advanceClock(20 * time.Millisecond)
+				b.wantJobState(id, job.Dispatched)
 			}
 		})
 	})
@@ -213,11 +213,11 @@ func TestReject(t *testing.T) {
 	t.Run("other jobs still go to the agent", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
-			b.submit(job.Spec{})
+			b.submitJob(job.Spec{})
 			d := x.takeDispatches()[0]
 			x.sendMessages(wire.Message{Reject: &wire.Reject{Job: d.Job, Fence: d.Fence}})
-			id := b.submit(job.Spec{})
-			if d := x.acceptOne(); d.Job != id {
+			id := b.submitJob(job.Spec{})
+			if d := x.acceptOnlyDispatch(); d.Job != id {
 				t.Errorf("got job %d", d.Job)
 			}
 		})
@@ -229,12 +229,12 @@ func TestAckTimeout(t *testing.T) {
 	t.Run("a dispatch that a live agent neither acknowledges nor lists is taken back", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
 			a := b.connectAgent("a", 1)
-			id := b.submit(job.Spec{})
+			id := b.submitJob(job.Spec{})
 			d := a.takeDispatches()[0]
-			b.advance(4 * time.Second)
-			b.wantState(id, job.Dispatched)
-			b.advance(8 * time.Second)
-			j := b.job(id)
+			b.advanceClock(4 * time.Second)
+			b.wantJobState(id, job.Dispatched)
+			b.advanceClock(8 * time.Second)
+			j := b.getJob(id)
 			if at := j.Attempts[0]; at.Outcome != job.OutcomeRevoked || j.Failures != 0 || j.Lost != 0 {
 				t.Errorf("got %+v", at)
 			}
@@ -251,10 +251,10 @@ func TestAckTimeout(t *testing.T) {
 	t.Run("an agent that lists the dispatch keeps it", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
 			a := b.connectAgent("a", 1)
-			id := b.submit(job.Spec{})
-			a.hold(a.takeDispatches()[0])
-			b.advance(time.Minute)
-			if j := b.job(id); len(j.Attempts) != 1 || !j.State.Active() {
+			id := b.submitJob(job.Spec{})
+			a.holdAttempt(a.takeDispatches()[0])
+			b.advanceClock(time.Minute)
+			if j := b.getJob(id); len(j.Attempts) != 1 || !j.State.Active() {
 				t.Errorf("got %s with %d attempts", j.State, len(j.Attempts))
 			}
 		})
@@ -264,11 +264,11 @@ func TestAckTimeout(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
 			a := b.connectAgent("a", 1)
 			a.skipHeartbeats = true
-			id := b.submit(job.Spec{})
-			b.advance(14 * time.Second)
-			b.wantState(id, job.Dispatched)
-			b.advance(2 * time.Second)
-			if at := b.wantState(id, job.Pending).Attempts[0]; at.Outcome != job.OutcomeLost {
+			id := b.submitJob(job.Spec{})
+			b.advanceClock(14 * time.Second)
+			b.wantJobState(id, job.Dispatched)
+			b.advanceClock(2 * time.Second)
+			if at := b.wantJobState(id, job.Pending).Attempts[0]; at.Outcome != job.OutcomeLost {
 				t.Errorf("got %+v", at)
 			}
 		})
@@ -277,10 +277,10 @@ func TestAckTimeout(t *testing.T) {
 	t.Run("a job that may be executed only once has failed, because it may have begun", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
 			a := b.connectAgent("a", 1)
-			id := b.submit(job.Spec{MaxAttempts: 1})
+			id := b.submitJob(job.Spec{MaxAttempts: 1})
 			a.takeInbox()
-			b.advance(12 * time.Second)
-			j := b.wantState(id, job.Failed)
+			b.advanceClock(12 * time.Second)
+			j := b.wantJobState(id, job.Failed)
 			if j.Error.Kind != "lost" || len(j.Attempts) != 1 {
 				t.Errorf("got %+v", j.Error)
 			}

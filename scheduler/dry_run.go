@@ -22,7 +22,7 @@ type DryRunResult struct {
 //
 // Errors: job.ErrNotLeader on a node that does not lead.
 func (s *Scheduler) DryRun(ctx context.Context, namespace string, spec *job.Spec) (DryRunResult, error) {
-	t := s.currentTerm()
+	t := s.loadedTerm()
 	if t == nil {
 		return DryRunResult{}, job.ErrNotLeader
 	}
@@ -33,20 +33,20 @@ func (s *Scheduler) DryRun(ctx context.Context, namespace string, spec *job.Spec
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.explainer.dryRun(row, matches), nil
+	return t.waitExplainer.dryRun(row, matches), nil
 }
 
-func (ex *explainer) dryRun(row *job.Job, matches selectorMatches) (x DryRunResult) {
+func (ex *waitExplainer) dryRun(row *job.Job, matches selectorMatches) (x DryRunResult) {
 	d := groupKeyOf(row)
 	// It would be behind all that waits: that is where a group without any jobs stands.
-	g := &readyGroup{key: d, window: window.Window{Complete: true}, constraints: ex.limiters.retainConstraints(d)}
+	g := &readyGroup{key: d, jobWindow: window.Window{HoldsAllJobs: true}, constraints: ex.limiters.retainConstraints(d)}
 	if g.constraints != nil {
 		defer ex.limiters.unrefConstraints(g.constraints)
 	}
 	x.Reasons = ex.explainGates(g)
-	for _, c := range ex.ready.classes {
-		queueLink := c.fairQueues[d.queue]
-		if queueLink == nil || !c.serves(d) {
+	for _, c := range ex.readyGroups.classesByKey {
+		queueLink := c.fairQueueLinks[d.queue]
+		if queueLink == nil || !c.servesGroup(d) {
 			continue
 		}
 		if fairnessReasons := explainFairness(g, queueLink.fairQueue); len(fairnessReasons) > 0 {
@@ -54,7 +54,7 @@ func (ex *explainer) dryRun(row *job.Job, matches selectorMatches) (x DryRunResu
 			break
 		}
 	}
-	agentReasons, free := ex.explainAgents(row, matches)
+	agentReasons, free := ex.explainAgentAvailability(row, matches)
 	if x.Reasons = append(x.Reasons, agentReasons...); len(x.Reasons) == 0 && free != nil {
 		x.Agent, x.PlacementReason = free.id, ex.explainPlacement(row, free)
 	}

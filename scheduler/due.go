@@ -14,60 +14,60 @@ import (
 
 // How much is read, and made ready by one command, when much has come due at once.
 const (
-	duePageSize            = 5000
+	dueJobsPageSize        = 5000
 	maxJobsPerReadyCommand = 500
 	// maxBytesPerReadyCommand bounds the rows that one command brings into memory.
 	maxBytesPerReadyCommand = 2 << 20
 )
 
-// maxDueSleep bounds how long a due loop sleeps: the wall clock may be set.
-const maxDueSleep = 30 * time.Second
+// maxDueLoopSleep bounds how long a due loop sleeps: the wall clock may be set.
+const maxDueLoopSleep = 30 * time.Second
 
-// wallAlarm is the earliest moment that the feed has told of since the database was
+// wallClockAlarm is the earliest moment that the feed has told of since the database was
 // read last.
-type wallAlarm struct {
-	mu   sync.Mutex
-	at   job.Time // 0 is none
-	kick chan struct{}
+type wallClockAlarm struct {
+	mu             sync.Mutex
+	earliestWakeAt job.Time // 0 is none
+	wakeup         chan struct{}
 }
 
-// wakeBy makes the loop query the database no later than at.
-func (a *wallAlarm) wakeBy(at job.Time) {
+// wakeNoLaterThan makes the loop query the database no later than at.
+func (a *wallClockAlarm) wakeNoLaterThan(at job.Time) {
 	if at == 0 {
 		return
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.at == 0 || at < a.at {
-		a.at = at
-		kick(a.kick)
+	if a.earliestWakeAt == 0 || at < a.earliestWakeAt {
+		a.earliestWakeAt = at
+		notifyNonBlocking(a.wakeup)
 	}
 }
 
-// take returns the moment and forgets it.
-func (a *wallAlarm) take() job.Time {
+// takeWakeTime returns the moment and forgets it.
+func (a *wallClockAlarm) takeWakeTime() job.Time {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	at := a.at
-	a.at = 0
+	at := a.earliestWakeAt
+	a.earliestWakeAt = 0
 	return at
 }
 
-// peek returns the moment.
-func (a *wallAlarm) peek() job.Time {
+// peekWakeTime returns the moment.
+func (a *wallClockAlarm) peekWakeTime() job.Time {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return a.at
+	return a.earliestWakeAt
 }
 
 // dueJobProcessor is what happens to waiting jobs at a certain moment: they become ready, or
 // expire. The database has the moments, and the feed tells of new ones.
 type dueJobProcessor struct {
-	machine machine
-	propose leader.Propose
+	machine stateMachine
+	propose leader.ProposeFunc
 	log     *slog.Logger
 
-	dueAlarm, expiryAlarm wallAlarm
+	dueAlarm, expiryAlarm wallClockAlarm
 }
 
 // dueLoop makes jobs ready when their time has come.
@@ -83,21 +83,21 @@ func (p *dueJobProcessor) expiryLoop(ctx context.Context) error {
 // watchExpiry remembers the deadline of a job that waits for its first start.
 func (p *dueJobProcessor) watchExpiry(row *job.Job) {
 	if row.ExpiresAt != 0 && !row.EverStarted() {
-		p.expiryAlarm.wakeBy(row.ExpiresAt)
+		p.expiryAlarm.wakeNoLaterThan(row.ExpiresAt)
 	}
 }
 
 // runWhenDue calls act at the start, and then whenever the next moment has come that
 // the database knew of or that the feed has told of since. act returns the
 // database's next moment, 0 when there is none.
-func (p *dueJobProcessor) runWhenDue(ctx context.Context, a *wallAlarm, act func(context.Context) (next job.Time, err error)) error {
+func (p *dueJobProcessor) runWhenDue(ctx context.Context, a *wallClockAlarm, act func(context.Context) (next job.Time, err error)) error {
 	tm := time.NewTimer(0)
 	defer tm.Stop()
 	<-tm.C
 	for {
 		// What the feed has told of up to here was applied, so the flush shows it.
-		a.take()
-		next, err := p.flushThen(ctx, act)
+		a.takeWakeTime()
+		next, err := p.flushStoreAndRun(ctx, act)
 		if ctx.Err() != nil {
 			return nil //nolint:nilerr // the term is over
 		}
@@ -106,8 +106,8 @@ func (p *dueJobProcessor) runWhenDue(ctx context.Context, a *wallAlarm, act func
 			next = job.TimeOf(time.Now().Add(time.Second))
 		}
 		for waiting := true; waiting; {
-			wait := maxDueSleep
-			if at := a.peek(); at != 0 && (next == 0 || at < next) {
+			wait := maxDueLoopSleep
+			if at := a.peekWakeTime(); at != 0 && (next == 0 || at < next) {
 				next = at
 			}
 			if next != 0 {
@@ -119,13 +119,13 @@ func (p *dueJobProcessor) runWhenDue(ctx context.Context, a *wallAlarm, act func
 				return nil
 			case <-tm.C:
 				waiting = next == 0 || time.Until(next.Time()) > 0
-			case <-a.kick:
+			case <-a.wakeup:
 			}
 		}
 	}
 }
 
-func (p *dueJobProcessor) flushThen(ctx context.Context, act func(context.Context) (job.Time, error)) (job.Time, error) {
+func (p *dueJobProcessor) flushStoreAndRun(ctx context.Context, act func(context.Context) (job.Time, error)) (job.Time, error) {
 	if err := p.machine.Flush(ctx); err != nil {
 		return 0, err
 	}
@@ -135,27 +135,27 @@ func (p *dueJobProcessor) flushThen(ctx context.Context, act func(context.Contex
 // markDueJobsReady proposes to make everything ready that is due.
 func (p *dueJobProcessor) markDueJobsReady(ctx context.Context) (job.Time, error) {
 	for {
-		ids, next, err := p.machine.DueJobs(ctx, wallNow(), duePageSize)
+		ids, next, err := p.machine.DueJobs(ctx, wallNow(), dueJobsPageSize)
 		if err != nil || len(ids) == 0 {
 			return next, err
 		}
 		items := make([]command.Item, 0, len(ids)/maxJobsPerReadyCommand+1)
 		for rest := ids; len(rest) > 0; {
-			n := p.readyBatchSize(rest)
+			n := p.jobsInNextReadyCommand(rest)
 			items = append(items, command.Item{Command: &command.Ready{Jobs: rest[:n:n]}})
 			rest = rest[n:]
 		}
 		if err := p.proposeAndFlush(ctx, items); err != nil {
 			return 0, err
 		}
-		if len(ids) < duePageSize {
+		if len(ids) < dueJobsPageSize {
 			return next, nil
 		}
 	}
 }
 
-// readyBatchSize is how many of the jobs one command makes ready.
-func (p *dueJobProcessor) readyBatchSize(ids []job.ID) int {
+// jobsInNextReadyCommand is how many of the jobs one command makes ready.
+func (p *dueJobProcessor) jobsInNextReadyCommand(ids []job.ID) int {
 	size := 0
 	for i, id := range ids[:min(len(ids), maxJobsPerReadyCommand)] {
 		if size += p.machine.JobCost(id); size > maxBytesPerReadyCommand && i > 0 {
@@ -170,7 +170,7 @@ func (p *dueJobProcessor) readyBatchSize(ids []job.ID) int {
 func (p *dueJobProcessor) expireJobs(ctx context.Context) (job.Time, error) {
 	for {
 		now := wallNow()
-		ids, next, err := p.machine.ExpiringJobs(ctx, now, duePageSize)
+		ids, next, err := p.machine.ExpiringJobs(ctx, now, dueJobsPageSize)
 		if err != nil || len(ids) == 0 {
 			return next, err
 		}
@@ -195,7 +195,7 @@ func (p *dueJobProcessor) expireJobs(ctx context.Context) (job.Time, error) {
 		if err := p.proposeAndFlush(ctx, items); err != nil {
 			return 0, err
 		}
-		if len(ids) < duePageSize {
+		if len(ids) < dueJobsPageSize {
 			return next, nil
 		}
 	}

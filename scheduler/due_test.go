@@ -13,15 +13,15 @@ func TestDueAndExpiringJobs(t *testing.T) {
 	t.Run("a delayed job starts when its time has come", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
 			b.connectAgent("x", 10)
-			later := b.submit(job.Spec{RunAt: job.TimeOf(time.Now().Add(10 * time.Second))})
-			sooner := b.submit(job.Spec{RunAt: job.TimeOf(time.Now().Add(5 * time.Second))})
-			b.advance(5*time.Second - time.Millisecond)
-			b.wantState(sooner, job.Scheduled)
-			b.advance(time.Millisecond)
-			b.wantState(sooner, job.Dispatched)
-			b.wantState(later, job.Scheduled)
-			b.advance(5 * time.Second)
-			b.wantState(later, job.Dispatched)
+			later := b.submitJob(job.Spec{RunAt: job.TimeOf(time.Now().Add(10 * time.Second))})
+			sooner := b.submitJob(job.Spec{RunAt: job.TimeOf(time.Now().Add(5 * time.Second))})
+			b.advanceClock(5*time.Second - time.Millisecond)
+			b.wantJobState(sooner, job.Scheduled)
+			b.advanceClock(time.Millisecond)
+			b.wantJobState(sooner, job.Dispatched)
+			b.wantJobState(later, job.Scheduled)
+			b.advanceClock(5 * time.Second)
+			b.wantJobState(later, job.Dispatched)
 		})
 	})
 
@@ -35,7 +35,7 @@ func TestDueAndExpiringJobs(t *testing.T) {
 				}
 				b.mustApply(batch...)
 			}
-			b.advance(2 * time.Second)
+			b.advanceClock(2 * time.Second)
 			if q, err := b.machine.Queue("default"); err != nil || q.Counts[job.Pending] != 12_000 {
 				t.Errorf("got %v, %v", q.Counts, err)
 			}
@@ -44,34 +44,34 @@ func TestDueAndExpiringJobs(t *testing.T) {
 
 	t.Run("a job that nobody started in time expires", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			id := b.submit(job.Spec{ExpiresAt: job.TimeOf(time.Now().Add(10 * time.Second))})
-			b.advance(9 * time.Second)
-			b.wantState(id, job.Pending)
-			b.advance(time.Second)
-			b.wantState(id, job.Expired)
+			id := b.submitJob(job.Spec{ExpiresAt: job.TimeOf(time.Now().Add(10 * time.Second))})
+			b.advanceClock(9 * time.Second)
+			b.wantJobState(id, job.Pending)
+			b.advanceClock(time.Second)
+			b.wantJobState(id, job.Expired)
 		})
 	})
 
 	t.Run("a delayed job expires too", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
 			b.mustApply(&command.SetQueue{Queue: "default", Paused: true})
-			id := b.submit(job.Spec{RunAt: job.TimeOf(time.Now().Add(5 * time.Second)), ExpiresAt: job.TimeOf(time.Now().Add(10 * time.Second))})
-			b.advance(10 * time.Second)
-			b.wantState(id, job.Expired)
+			id := b.submitJob(job.Spec{RunAt: job.TimeOf(time.Now().Add(5 * time.Second)), ExpiresAt: job.TimeOf(time.Now().Add(10 * time.Second))})
+			b.advanceClock(10 * time.Second)
+			b.wantJobState(id, job.Expired)
 		})
 	})
 
 	t.Run("one that was started once does not expire between two attempts", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
-			id := b.submit(job.Spec{
+			id := b.submitJob(job.Spec{
 				ExpiresAt: job.TimeOf(time.Now().Add(10 * time.Second)), Retry: job.Retry{Initial: job.Minute, NoJitter: true},
 			})
-			x.sendResult(x.acceptOne(), "failed", nil)
-			b.advance(30 * time.Second)
-			b.wantState(id, job.Scheduled)
-			b.advance(31 * time.Second)
-			b.wantState(id, job.Dispatched)
+			x.sendResult(x.acceptOnlyDispatch(), "failed", nil)
+			b.advanceClock(30 * time.Second)
+			b.wantJobState(id, job.Scheduled)
+			b.advanceClock(31 * time.Second)
+			b.wantJobState(id, job.Dispatched)
 		})
 	})
 }

@@ -7,16 +7,16 @@ import (
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
-// effects collects what follows from a change of the matching state: envelopes to
+// deferredEffects collects what follows from a change of the matching state: envelopes to
 // send and commands to propose. Handlers fill it under the mutex, and it is carried
 // out after the mutex was released.
-type effects struct {
+type deferredEffects struct {
 	envelopes []wire.Envelope
 	// envelopeIndexBySession has the newest envelope with messages of each session.
 	envelopeIndexBySession map[string]int
 	proposals              []pendingProposal
-	// scheduleBytes counts the local schedules that were encoded; see maxScheduleBytesPerRound.
-	scheduleBytes int
+	// localScheduleBytes counts the local schedules that were encoded; see maxScheduleBytesPerRound.
+	localScheduleBytes int
 	// afterUnlock is run without the mutex: what needs the database.
 	afterUnlock []func(ctx context.Context)
 }
@@ -25,67 +25,67 @@ type effects struct {
 // sends at a time, also on behalf of others. Otherwise an order to drop an attempt could overtake
 // the acknowledgement of its result.
 type envelopeOutbox struct {
-	envelopes []wire.Envelope
-	sending   bool
+	envelopes    []wire.Envelope
+	senderActive bool
 }
 
 // push appends envelopes, and reports whether the caller has become the sender. The sender must
 // call take until it returns nothing.
 func (o *envelopeOutbox) push(envelopes []wire.Envelope) (sender bool) {
 	o.envelopes = append(o.envelopes, envelopes...)
-	sender = !o.sending && len(o.envelopes) > 0
-	o.sending = o.sending || sender
+	sender = !o.senderActive && len(o.envelopes) > 0
+	o.senderActive = o.senderActive || sender
 	return sender
 }
 
 // take removes and returns all envelopes. If there are none, the caller is no longer the sender.
 func (o *envelopeOutbox) take() []wire.Envelope {
 	envelopes := o.envelopes
-	o.envelopes, o.sending = nil, len(envelopes) > 0
+	o.envelopes, o.senderActive = nil, len(envelopes) > 0
 	return envelopes
 }
 
-// withLock calls f with the mutex held, and then executes the effects that f collected.
-func (t *term) withLock(ctx context.Context, f func(fx *effects)) {
-	var fx effects
+// withLockThenRunEffects calls f with the mutex held, and then executes the effects that f collected.
+func (t *leaderTerm) withLockThenRunEffects(ctx context.Context, f func(fx *deferredEffects)) {
+	var fx deferredEffects
 	t.mu.Lock()
 	f(&fx)
-	sends := t.outbox.push(fx.envelopes)
+	sends := t.agentOutbox.push(fx.envelopes)
 	t.mu.Unlock()
 	if sends {
 		t.flushOutbox()
 	}
-	t.proposals.push(fx.proposals)
+	t.proposalQueue.push(fx.proposals)
 	for _, f := range fx.afterUnlock {
 		f(ctx)
 	}
 }
 
 // flushOutbox sends envelopes until the outbox is empty.
-func (t *term) flushOutbox() {
+func (t *leaderTerm) flushOutbox() {
 	for {
 		t.mu.Lock()
-		envelopes := t.outbox.take()
+		envelopes := t.agentOutbox.take()
 		t.mu.Unlock()
 		if len(envelopes) == 0 {
 			return
 		}
-		t.scheduler.cfg.Send(envelopes)
+		t.scheduler.cfg.SendToAgents(envelopes)
 		for i := range envelopes {
 			wire.ReleaseList(envelopes[i].Messages)
 		}
 	}
 }
 
-// send gives a message to the newest session of a. Without one it is dropped.
-func (fx *effects) send(a *agent, m wire.Message) {
+// sendToAgent gives a message to the newest session of a. Without one it is dropped.
+func (fx *deferredEffects) sendToAgent(a *agent, m wire.Message) {
 	if a.connected {
-		fx.sendTo(wire.Envelope{Session: a.session, Node: a.node, Agent: string(a.key)}, m)
+		fx.sendToSession(wire.Envelope{Session: a.sessionID, Node: a.nodeID, Agent: string(a.key)}, m)
 	}
 }
 
-// sendTo gives a message to the session that to names.
-func (fx *effects) sendTo(to wire.Envelope, m wire.Message) {
+// sendToSession gives a message to the session that to names.
+func (fx *deferredEffects) sendToSession(to wire.Envelope, m wire.Message) {
 	if n := len(fx.envelopes); n > 0 && fx.envelopes[n-1].Session == to.Session && fx.envelopes[n-1].SessionDown == nil {
 		fx.envelopes[n-1].Messages = wire.AppendPooled(fx.envelopes[n-1].Messages, &m)
 		return
@@ -104,13 +104,13 @@ func (fx *effects) sendTo(to wire.Envelope, m wire.Message) {
 }
 
 // closeSession has the node close a session, telling the agent why.
-func (fx *effects) closeSession(to wire.Envelope, cause *wire.Error) {
+func (fx *deferredEffects) closeSession(to wire.Envelope, cause *wire.Error) {
 	delete(fx.envelopeIndexBySession, to.Session)
 	fx.envelopes = append(fx.envelopes, wire.Envelope{Session: to.Session, Node: to.Node, Agent: to.Agent, SessionDown: cause})
 }
 
-// propose queues c to be proposed. done, which may be nil, is called with the outcome while the mutex
+// queueProposal queues c to be proposed. done, which may be nil, is called with the outcome while the mutex
 // is held.
-func (fx *effects) propose(c command.Command, done func(r command.Result, err error, fx *effects)) {
+func (fx *deferredEffects) queueProposal(c command.Command, done func(r command.Result, err error, fx *deferredEffects)) {
 	fx.proposals = append(fx.proposals, pendingProposal{command.Item{Command: c}, done})
 }

@@ -17,7 +17,7 @@ func TestEnvelopesAreSentInTheOrderOfDecisions(t *testing.T) {
 		first := make(chan struct{})
 		var mu sync.Mutex
 		var got []string
-		s := newScheduler(Config{Send: func(envelopes []wire.Envelope) {
+		s := newScheduler(Config{SendToAgents: func(envelopes []wire.Envelope) {
 			if envelopes[0].Session == "1" {
 				<-first
 			}
@@ -31,8 +31,8 @@ func TestEnvelopesAreSentInTheOrderOfDecisions(t *testing.T) {
 		var wg sync.WaitGroup
 		for _, session := range []string{"1", "2", "3"} {
 			wg.Go(func() {
-				term.withLock(t.Context(), func(fx *effects) {
-					fx.sendTo(wire.Envelope{Session: session}, wire.Message{Beat: &wire.Beat{}})
+				term.withLockThenRunEffects(t.Context(), func(fx *deferredEffects) {
+					fx.sendToSession(wire.Envelope{Session: session}, wire.Message{Beat: &wire.Beat{}})
 				})
 			})
 			synctest.Wait()

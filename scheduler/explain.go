@@ -14,43 +14,43 @@ import (
 	"github.com/orrery-io/orrery/internal/textutil"
 )
 
-// ReasonKind is what a Reason is about.
-type ReasonKind string
+// WaitReasonKind is what a Reason is about.
+type WaitReasonKind string
 
 // The kinds of reasons.
 const (
 	// QueuePaused lasts until somebody resumes the queue.
-	QueuePaused ReasonKind = "queue_paused"
+	QueuePaused WaitReasonKind = "queue_paused"
 	// TypePaused lasts until somebody resumes the type.
-	TypePaused ReasonKind = "type_paused"
+	TypePaused WaitReasonKind = "type_paused"
 	// KeyPaused lasts until somebody resumes a limit that the job names.
-	KeyPaused ReasonKind = "key_paused"
+	KeyPaused WaitReasonKind = "key_paused"
 	// RestoreHold lasts for as long as the leases of agents before a restore.
-	RestoreHold ReasonKind = "restored"
+	RestoreHold WaitReasonKind = "restored"
 	// DiskCritical lasts until the cluster has enough disk space to record results.
-	DiskCritical ReasonKind = "disk_critical"
+	DiskCritical WaitReasonKind = "disk_critical"
 	// LimitFull lasts until a job ends that has its part of the limit, RateLimited until the next
 	// may start.
-	LimitFull   ReasonKind = "limit_full"
-	RateLimited ReasonKind = "rate_full"
+	LimitFull   WaitReasonKind = "limit_full"
+	RateLimited WaitReasonKind = "rate_full"
 	// FairnessWait lasts until the tenants have had their turns that have less.
-	FairnessWait ReasonKind = "others_turn"
+	FairnessWait WaitReasonKind = "others_turn"
 	// NoAgent lasts until an agent comes that offers the type and serves the queue.
-	NoAgent ReasonKind = "no_agent"
+	NoAgent WaitReasonKind = "no_agent"
 	// InvalidSelector is permanent: the job was stored with a selector that this version rejects.
-	InvalidSelector ReasonKind = "invalid_selector"
+	InvalidSelector WaitReasonKind = "invalid_selector"
 	// AgentDraining, AgentCordoned, AgentHeldBack, AgentRejected and AgentBusy are about one agent that
 	// does.
-	AgentDraining ReasonKind = "agent_draining"
-	AgentCordoned ReasonKind = "agent_cordoned"
-	AgentHeldBack ReasonKind = "agent_held_back"
-	AgentRejected ReasonKind = "agent_rejected"
-	AgentBusy     ReasonKind = "agent_busy"
+	AgentDraining WaitReasonKind = "agent_draining"
+	AgentCordoned WaitReasonKind = "agent_cordoned"
+	AgentHeldBack WaitReasonKind = "agent_held_back"
+	AgentRejected WaitReasonKind = "agent_rejected"
+	AgentBusy     WaitReasonKind = "agent_busy"
 )
 
 // Reason is one thing that keeps a job from being dispatched.
 type Reason struct {
-	Kind ReasonKind `json:"kind"`
+	Kind WaitReasonKind `json:"kind"`
 	// Text is a sentence without its stop.
 	Text string `json:"text"`
 	// Key is that of the limit which the reason is about; "" for none.
@@ -73,8 +73,8 @@ func (r *Reason) IsPersistent() bool {
 	}
 }
 
-// maxReasons bounds an explanation where many agents are busy.
-const maxReasons = 10
+// maxAgentReasons bounds an explanation where many agents are busy.
+const maxAgentReasons = 10
 
 // Explain says why a job that is pending is not dispatched: first what the gates answer,
 // then why each of the agents that could have it does not get it. There is no reason when
@@ -82,13 +82,13 @@ const maxReasons = 10
 //
 // Errors: job.ErrNotLeader on a node that does not lead, job.ErrJobNotFound.
 func (s *Scheduler) Explain(ctx context.Context, id job.ID) ([]Reason, error) {
-	t := s.currentTerm()
+	t := s.loadedTerm()
 	if t == nil {
 		return nil, job.ErrNotLeader
 	}
 	row, err := s.machine.Job(ctx, id)
 	if err == nil && row.State.Active() {
-		return t.explainWithheld(id), nil
+		return t.explainResultAwaitingDisk(id), nil
 	}
 	if err != nil || row.State != job.Pending {
 		return nil, err
@@ -99,78 +99,78 @@ func (s *Scheduler) Explain(ctx context.Context, id job.ID) ([]Reason, error) {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.explainer.explain(row, matches), nil
+	return t.waitExplainer.explainPendingJob(row, matches), nil
 }
 
-// explainer describes why a job waits, by querying the same components as the matcher. The caller
+// waitExplainer describes why a job waits, by querying the same components as the matcher. The caller
 // holds the mutex.
-type explainer struct {
-	store     interface{ Agents() []*job.Agent }
-	clock     termClock
-	agents    *agentRegistry
-	attempts  *attemptTable
-	ready     *readyGroups
-	limiters  *limiters
-	placement *placement
-	credits   *creditTracker
-	backoffs  *rejectBackoffs
+type waitExplainer struct {
+	store          interface{ Agents() []*job.Agent }
+	clock          termClock
+	agents         *agentRegistry
+	attempts       *attemptTable
+	readyGroups    *readyGroups
+	limiters       *limiters
+	placement      *placement
+	credits        *creditTracker
+	rejectBackoffs *rejectBackoffs
 }
 
-func (ex *explainer) explain(row *job.Job, matches selectorMatches) []Reason {
+func (ex *waitExplainer) explainPendingJob(row *job.Job, matches selectorMatches) []Reason {
 	var reasons []Reason
 	d := groupKeyOf(row)
-	if ex.ready.groups[d] == nil && ex.ready.budget.mayBeSpilled(d) {
-		g := ex.ready.getOrAddGroup(d) // only to ask the gates
+	if ex.readyGroups.groups[d] == nil && ex.readyGroups.memoryBudget.mayBeSpilled(d) {
+		g := ex.readyGroups.getOrAddGroup(d) // only to ask the gates
 		reasons = ex.explainGates(g)
 		if d.constraintKey != "" {
 			reasons = append(reasons, Reason{Kind: FairnessWait, Text: "queue " + nameWithoutNamespace(d.queue) + " has more distinct selectors and keys than fit in the leader's memory, so its jobs take turns"})
 		}
 		if !g.refilling {
-			ex.ready.removeGroup(g)
+			ex.readyGroups.removeGroup(g)
 		}
-	} else if g := ex.ready.groups[d]; g != nil {
+	} else if g := ex.readyGroups.groups[d]; g != nil {
 		reasons = ex.explainGates(g)
-		for _, m := range g.links {
+		for _, m := range g.classLinks {
 			if m.lane == nil {
 				continue
 			}
-			if fairnessReasons := explainFairness(g, m.lane.owner); len(fairnessReasons) > 0 {
+			if fairnessReasons := explainFairness(g, m.lane.fairQueue); len(fairnessReasons) > 0 {
 				reasons = append(reasons, fairnessReasons...)
 				break
 			}
 		}
 	}
-	agentReasons, _ := ex.explainAgents(row, matches)
+	agentReasons, _ := ex.explainAgentAvailability(row, matches)
 	return append(reasons, agentReasons...)
 }
 
 // explainGates returns a reason for each gate that blocks a group.
-func (ex *explainer) explainGates(g *readyGroup) (reasons []Reason) {
-	for _, x := range ex.ready.gates {
-		if r := x.check(g); r != nil {
+func (ex *waitExplainer) explainGates(g *readyGroup) (reasons []Reason) {
+	for _, x := range ex.readyGroups.gates {
+		if r := x.blockerFor(g); r != nil {
 			reasons = append(reasons, ex.explainBlocker(r))
 		}
 	}
 	return reasons
 }
 
-func (ex *explainer) explainBlocker(r *blocker) Reason {
+func (ex *waitExplainer) explainBlocker(r *dispatchBlocker) Reason {
 	switch l := r.limiter.(type) {
 	case *semaphore:
 		return ex.explainSemaphore(l)
 	case *rateLimiter:
-		return ex.explainRate(l)
+		return ex.explainRateLimit(l)
 	default:
 		return r.explain()
 	}
 }
 
 // explainSemaphore lists the jobs that hold a full semaphore.
-func (ex *explainer) explainSemaphore(c *semaphore) Reason {
+func (ex *waitExplainer) explainSemaphore(c *semaphore) Reason {
 	var holders []job.ID
-	for _, att := range ex.attempts.byID {
-		if att.constraints != nil && slices.ContainsFunc(att.constraints.semaphores, func(o semaphoreClaim) bool { return o.semaphore == c }) {
-			holders = append(holders, att.id)
+	for _, att := range ex.attempts.byJobID {
+		if att.constraints != nil && slices.ContainsFunc(att.constraints.semaphoreClaims, func(o semaphoreClaim) bool { return o.semaphore == c }) {
+			holders = append(holders, att.jobID)
 		}
 	}
 	slices.Sort(holders)
@@ -200,15 +200,15 @@ func formatJobIDs(ids []job.ID) string {
 	return "jobs " + strings.Join(parts[:len(parts)-1], ", ") + " and " + parts[len(parts)-1]
 }
 
-// explainRate describes when a rate limiter lets the next job start.
-func (ex *explainer) explainRate(m *rateLimiter) Reason {
+// explainRateLimit describes when a rate limiter lets the next job start.
+func (ex *waitExplainer) explainRateLimit(m *rateLimiter) Reason {
 	_, name := m.key.Split()
 	text := "rate " + name + " is used up"
 	if m.declaredRate != nil {
 		text += ", " + m.declaredRate.String()
 	}
-	if first := m.waiters.first(); first != nil {
-		in := time.Duration(max(0, m.claimOf(first.group.constraints).nextStart()-ex.limiters.rateClock())) * time.Microsecond
+	if first := m.blockedGroups.nextLink(); first != nil {
+		in := time.Duration(max(0, m.claimOf(first.group.constraints).earliestStartMicros()-ex.limiters.rateClockMicros())) * time.Microsecond
 		text += fmt.Sprintf("; the next job starts in %s", job.DurationOf(in))
 	}
 	return Reason{Kind: RateLimited, Text: text, Key: name}
@@ -220,24 +220,24 @@ func explainFairness(g *readyGroup, r *fairQueue) []Reason {
 	if own == nil || !r.hasGroupBefore(g) {
 		return nil
 	}
-	first := r.first().group.tenant()
+	first := r.nextLink().group.tenant()
 	if first == own {
 		return nil
 	}
 	return []Reason{{Kind: FairnessWait, Text: fmt.Sprintf("it is the turn of others in queue %s: %s has %d jobs with agents, %s has %d",
-		nameWithoutNamespace(g.key.queue), describeTenant(own), own.inflight, describeTenant(first), first.inflight)}}
+		nameWithoutNamespace(g.key.queue), describeTenant(own), own.inflightJobs, describeTenant(first), first.inflightJobs)}}
 }
 
 func describeTenant(x *tenant) string {
-	if x.name == "" {
+	if x.fairnessKey == "" {
 		return "what has no fairness key"
 	}
-	return "tenant " + x.name
+	return "tenant " + x.fairnessKey
 }
 
 // explainPlacement returns a clause that says why the job's placement chooses an agent. It is empty
 // for the default placement.
-func (ex *explainer) explainPlacement(row *job.Job, a *agent) string {
+func (ex *waitExplainer) explainPlacement(row *job.Job, a *agent) string {
 	p, _ := model.ParsePlacement(row.Placement)
 	switch p.Strategy {
 	case model.RoundRobin:
@@ -250,10 +250,10 @@ func (ex *explainer) explainPlacement(row *job.Job, a *agent) string {
 		}
 		return fmt.Sprintf("no free agent reports %s (%s)", p.Argument, p)
 	case model.Spread:
-		v, _ := a.row.Label(p.Argument)
+		v, _ := a.registration.Label(p.Argument)
 		return fmt.Sprintf("the fewest such jobs run where %s is %q (%s)", p.Argument, v, p)
 	case model.Sticky:
-		if ex.placement.stickyHolder(row) == a.id {
+		if ex.placement.stickyAgentID(row) == a.id {
 			return "it has " + describeStickyKey(row.Placement)
 		}
 		return "it is the least loaded, and gets " + describeStickyKey(row.Placement)
@@ -268,23 +268,23 @@ func describeStickyKey(placement string) string {
 	return fmt.Sprintf("the sticky key %q", p.Argument)
 }
 
-// explainAgents returns the agent that would receive a job, or the reasons why none does.
-func (ex *explainer) explainAgents(row *job.Job, matches selectorMatches) (agentReasons []Reason, free *agent) {
+// explainAgentAvailability returns the agent that would receive a job, or the reasons why none does.
+func (ex *waitExplainer) explainAgentAvailability(row *job.Job, matches selectorMatches) (agentReasons []Reason, free *agent) {
 	if matches.parseErr != nil {
 		return []Reason{{Kind: InvalidSelector, Text: "its selector is no longer valid, so no agent can run it: requires " + matches.parseErr.Error()}}, nil
 	}
 	var candidates []*agent
 	for _, a := range ex.agents.byKey {
-		if a.connected && a.row.Namespace == row.Namespace && handlesJob(&a.row, row.Spec) {
+		if a.connected && a.registration.Namespace == row.Namespace && servesQueueAndType(&a.registration, row.Spec) {
 			candidates = append(candidates, a)
 		}
 	}
-	holder := ex.placement.stickyHolder(row)
+	holder := ex.placement.stickyAgentID(row)
 	if len(candidates) > 0 && row.Requires != "" {
-		if fits, evaluated := matches.matched[holder]; evaluated && !fits {
+		if fits, evaluated := matches.matchedByAgentID[holder]; evaluated && !fits {
 			holder = ""
 		}
-		candidates = slices.DeleteFunc(candidates, func(a *agent) bool { return !matches.matched[a.id] })
+		candidates = slices.DeleteFunc(candidates, func(a *agent) bool { return !matches.matchedByAgentID[a.id] })
 		if len(candidates) == 0 && holder == "" && matches.mismatchText != "" {
 			return []Reason{{Kind: NoAgent, Text: matches.mismatchText}}, nil
 		}
@@ -298,18 +298,18 @@ func (ex *explainer) explainAgents(row *job.Job, matches selectorMatches) (agent
 	}
 	slices.SortFunc(candidates, func(a, b *agent) int {
 		// Those that drain last: they matter when there is no other.
-		return cmp.Or(cmp.Compare(a.row.Status, b.row.Status), strings.Compare(a.id, b.id))
+		return cmp.Or(cmp.Compare(a.registration.Status, b.registration.Status), strings.Compare(a.id, b.id))
 	})
 	var ready []*agent
 	for _, a := range candidates {
 		if holder != "" && a.id != holder {
 			continue
 		}
-		r, ok := ex.explainAgent(a, row)
+		r, ok := ex.explainAgentUnavailable(a, row)
 		switch {
 		case ok:
 			ready = append(ready, a)
-		case len(agentReasons) < maxReasons:
+		case len(agentReasons) < maxAgentReasons:
 			if holder != "" {
 				r.Text += ", and the job waits for it: it has " + describeStickyKey(row.Placement)
 			}
@@ -325,25 +325,25 @@ func (ex *explainer) explainAgents(row *job.Job, matches selectorMatches) (agent
 	return agentReasons, nil
 }
 
-// explainAgent returns why an agent that serves a job does not receive it, or true if it would.
-func (ex *explainer) explainAgent(a *agent, row *job.Job) (r Reason, ok bool) {
+// explainAgentUnavailable returns why an agent that serves a job does not receive it, or true if it would.
+func (ex *waitExplainer) explainAgentUnavailable(a *agent, row *job.Job) (r Reason, ok bool) {
 	now := ex.clock.now()
-	switch av := ex.backoffs.byJob[row.ID]; {
-	case a.row.Order != nil:
-		return Reason{Kind: AgentDraining, Text: fmt.Sprintf("agent %s takes nothing new before its %s", a.id, a.row.Order.Action)}, false
-	case a.row.Cordoned != nil:
-		return Reason{Kind: AgentCordoned, Agent: a.id, Text: "agent " + a.id + " is cordoned" + describePause(a.row.Cordoned), Until: a.row.Cordoned.Until}, false
-	case a.row.Status == job.AgentDraining:
+	switch av := ex.rejectBackoffs.byJob[row.ID]; {
+	case a.registration.Order != nil:
+		return Reason{Kind: AgentDraining, Text: fmt.Sprintf("agent %s takes nothing new before its %s", a.id, a.registration.Order.Action)}, false
+	case a.registration.Cordoned != nil:
+		return Reason{Kind: AgentCordoned, Agent: a.id, Text: "agent " + a.id + " is cordoned" + describePause(a.registration.Cordoned), Until: a.registration.Cordoned.Until}, false
+	case a.registration.Status == job.AgentDraining:
 		return Reason{Kind: AgentDraining, Text: fmt.Sprintf("agent %s takes nothing new: it is draining", a.id)}, false
 	case av != nil && av.untilByAgent[a.id] > now:
 		retryIn := job.DurationOf(av.untilByAgent[a.id] - now).Duration().Round(time.Second)
 		return Reason{Kind: AgentRejected, Text: fmt.Sprintf("agent %s did not take it%s; it may be offered to it again in %s", a.id, reasonSuffix(lastErrorOnAgent(row, a.id)), max(retryIn, time.Second))}, false
-	case ex.credits.availableCredit(a) > 0 && ex.credits.acceptsType(a, row.Type):
+	case ex.credits.availableCredit(a) > 0 && ex.credits.mayDispatchTypeNow(a, row.Type):
 		return Reason{}, true
-	case ex.credits.heldBackStatus(a) != nil:
+	case ex.credits.trippedBreakerStatus(a) != nil:
 		return Reason{Kind: AgentHeldBack, Text: fmt.Sprintf("agent %s is held back, because it did not take what it was given", a.id)}, false
 	}
-	return Reason{Kind: AgentBusy, Text: fmt.Sprintf("agent %s is busy: it has %d jobs and %d slots", a.id, a.inflight(), a.row.Slots)}, false
+	return Reason{Kind: AgentBusy, Text: fmt.Sprintf("agent %s is busy: it has %d jobs and %d slots", a.id, a.inflightJobs(), a.registration.Slots)}, false
 }
 
 // lastErrorOnAgent returns how the job's last attempt at an agent failed.
@@ -372,8 +372,8 @@ func reasonSuffix(text string) string {
 	return ": " + text
 }
 
-// handlesJob reports whether an agent offers a job's type and serves its queue.
-func handlesJob(a *job.Agent, s *job.Spec) bool {
+// servesQueueAndType reports whether an agent offers a job's type and serves its queue.
+func servesQueueAndType(a *job.Agent, s *job.Spec) bool {
 	return slices.Contains(a.Queues, s.Queue) && slices.ContainsFunc(a.Capabilities, func(c job.Capability) bool { return c.Type == s.Type })
 }
 
@@ -386,7 +386,7 @@ func ExplainMissingHandler(agents []*job.Agent, namespace string, s *job.Spec) s
 		if a.Namespace != namespace || a.Status != job.AgentReady && a.Status != job.AgentDraining {
 			continue
 		}
-		if handlesJob(a, s) {
+		if servesQueueAndType(a, s) {
 			return ""
 		}
 		connected++
@@ -406,7 +406,7 @@ func ExplainMissingHandler(agents []*job.Agent, namespace string, s *job.Spec) s
 
 // selectorMatches is the result of a job's selector for the agents that offer its type and queue.
 type selectorMatches struct {
-	matched map[string]bool // by agent ID
+	matchedByAgentID map[string]bool // by agent ID
 	// mismatchText is the explanation if there are such agents and none matches.
 	mismatchText string
 	// parseErr is set if the selector does not compile.
@@ -414,7 +414,7 @@ type selectorMatches struct {
 }
 
 // matchSelector evaluates a job's selector. It holds the mutex only to copy the agents.
-func (t *term) matchSelector(ctx context.Context, row *job.Job) (selectorMatches, error) {
+func (t *leaderTerm) matchSelector(ctx context.Context, row *job.Job) (selectorMatches, error) {
 	if row.Requires == "" {
 		return selectorMatches{}, nil
 	}
@@ -425,8 +425,8 @@ func (t *term) matchSelector(ctx context.Context, row *job.Job) (selectorMatches
 	var candidates []selector.Agent
 	t.mu.Lock()
 	for _, a := range t.agents.byKey {
-		if a.connected && a.row.Namespace == row.Namespace && handlesJob(&a.row, row.Spec) {
-			candidates = append(candidates, selector.Agent{Agent: new(a.row), Gauges: a.gauges})
+		if a.connected && a.registration.Namespace == row.Namespace && servesQueueAndType(&a.registration, row.Spec) {
+			candidates = append(candidates, selector.Agent{Agent: new(a.registration), Gauges: a.gauges})
 		}
 	}
 	t.mu.Unlock()
@@ -434,12 +434,12 @@ func (t *term) matchSelector(ctx context.Context, row *job.Job) (selectorMatches
 	if err != nil {
 		return selectorMatches{}, err
 	}
-	m := selectorMatches{matched: make(map[string]bool, len(candidates))}
+	m := selectorMatches{matchedByAgentID: make(map[string]bool, len(candidates))}
 	for _, a := range candidates {
-		m.matched[a.ID] = false
+		m.matchedByAgentID[a.ID] = false
 	}
 	for _, a := range selected {
-		m.matched[a.ID] = true
+		m.matchedByAgentID[a.ID] = true
 	}
 	if len(selected) == 0 && len(candidates) > 0 {
 		m.mismatchText = ExplainSelectorMismatch(s, candidates)

@@ -29,24 +29,24 @@ func TestExplain(t *testing.T) {
 				t.Errorf("got\n\t%s\nwant\n\t%s", strings.Join(got, "\n\t"), strings.Join(want, "\n\t"))
 			}
 		}
-		id := b.submit(job.Spec{})
+		id := b.submitJob(job.Spec{})
 		wantExplanation(id, "no_agent: no agent is connected")
 
 		x := b.connectAgent("x", 1)
-		d := x.acceptOne()
+		d := x.acceptOnlyDispatch()
 		wantExplanation(id) // an agent has it
-		wantExplanation(b.submit(job.Spec{Type: "walk"}), "no_agent: no connected agent handles jobs of type walk")
-		wantExplanation(b.submit(job.Spec{Type: "wrok"}), `no_agent: no connected agent handles jobs of type wrok; did you mean "work"?`)
-		wantExplanation(b.submit(job.Spec{Queue: "mail"}), "no_agent: no connected agent that handles work takes jobs of queue mail")
+		wantExplanation(b.submitJob(job.Spec{Type: "walk"}), "no_agent: no connected agent handles jobs of type walk")
+		wantExplanation(b.submitJob(job.Spec{Type: "wrok"}), `no_agent: no connected agent handles jobs of type wrok; did you mean "work"?`)
+		wantExplanation(b.submitJob(job.Spec{Queue: "mail"}), "no_agent: no connected agent that handles work takes jobs of queue mail")
 
-		id = b.submit(job.Spec{})
+		id = b.submitJob(job.Spec{})
 		wantExplanation(id, "agent_busy: agent x is busy: it has 1 jobs and 1 slots")
 
 		b.propose(t.Context(), command.Item{Actor: "ci", Command: &command.SetQueue{Queue: "default", Paused: true, Reason: "moving"}})
-		b.advance(time.Second)
-		since := b.queue("default").PausedAt.String()
+		b.advanceClock(time.Second)
+		since := b.getQueue("default").PausedAt.String()
 		wantExplanation(id, "queue_paused: queue default is paused since "+since+" by ci: moving", "agent_busy: agent x is busy: it has 1 jobs and 1 slots")
-		x.complete(d)
+		x.completeAttempt(d)
 		wantExplanation(id, "queue_paused: queue default is paused since "+since+" by ci: moving")
 
 		b.mustApply(&command.SetQueue{Queue: "default"})
@@ -57,14 +57,14 @@ func TestExplain(t *testing.T) {
 		x.sendMessages(wire.Message{Drain: &wire.Drain{}})
 		wantExplanation(id, "agent_draining: agent x takes nothing new: it is draining")
 
-		b.stop()
+		b.stopTerm()
 		if _, err := b.scheduler.Explain(t.Context(), id); !errors.Is(err, job.ErrNotLeader) {
 			t.Errorf("without a leader: %v", err)
 		}
 	})
 }
 
-func (h *harness) queue(name string) job.Queue {
+func (h *harness) getQueue(name string) job.Queue {
 	h.t.Helper()
 	q, err := h.machine.Queue(job.Key(name))
 	if err != nil {

@@ -10,24 +10,24 @@ import (
 // tenant too.
 type tenant struct {
 	queue job.Key
-	// name is the fairness key.
-	name   string
-	weight int
-	// inflight counts the tenant's attempts and reservations. virtualTime is its number of dispatches
+	// fairnessKey is the fairness key.
+	fairnessKey string
+	weight      int
+	// inflightJobs counts the tenant's attempts and reservations. virtualTime is its number of dispatches
 	// divided by its weight; a new tenant starts level with the others.
-	inflight    int
-	virtualTime float64
-	lanes       []*tenantLane
-	refs        int
+	inflightJobs int
+	virtualTime  float64
+	lanes        []*tenantLane
+	refCount     int
 }
 
-// before reports whether t is served before o: fewer jobs in flight relative to the weight, then the
+// servedBefore reports whether t is served before o: fewer jobs in flight relative to the weight, then the
 // lower virtual time. Nil comes first.
-func (t *tenant) before(o *tenant) bool {
+func (t *tenant) servedBefore(o *tenant) bool {
 	if t == nil || o == nil {
 		return t == nil && o != nil
 	}
-	if a, b := t.inflight*o.weight, o.inflight*t.weight; a != b {
+	if a, b := t.inflightJobs*o.weight, o.inflightJobs*t.weight; a != b {
 		return a < b
 	}
 	return t.virtualTime < o.virtualTime
@@ -36,7 +36,7 @@ func (t *tenant) before(o *tenant) bool {
 // fixHeapPositions repositions the tenant in its fair queues after its counts or weight have changed.
 func (t *tenant) fixHeapPositions() {
 	for _, p := range t.lanes {
-		minheap.Put(&p.owner.lanes, p, laneBefore)
+		minheap.Put(&p.fairQueue.lanes, p, laneBefore)
 	}
 }
 
@@ -44,8 +44,8 @@ func (t *tenant) fixHeapPositions() {
 // empty.
 type fairQueue struct {
 	lanes []*tenantLane
-	// byTenant is nil until there are laneMapThreshold lanes.
-	byTenant map[*tenant]*tenantLane
+	// laneByTenant is nil until there are laneMapThreshold lanes.
+	laneByTenant map[*tenant]*tenantLane
 }
 
 // laneMapThreshold is the number of lanes from which a fairQueue indexes them with a map.
@@ -55,29 +55,29 @@ const laneMapThreshold = 16
 type tenantLane struct {
 	minheap.Position // in fairQueue.lanes
 
-	owner *fairQueue
+	fairQueue *fairQueue
 	// tenant is nil for groups of queues without fair queuing.
-	tenant *tenant
-	groups groupHeap
-	// tenantIndex is the index in tenant.lanes plus one, or zero while this is the only lane of its
+	tenant     *tenant
+	groupLinks groupLinkHeap
+	// positionInTenantLanes is the index in tenant.lanes plus one, or zero while this is the only lane of its
 	// queue.
-	tenantIndex int
+	positionInTenantLanes int
 }
 
 // push inserts m, or moves it forward if its first job is now earlier.
-func (q *fairQueue) push(m *groupLink, first window.Job) {
+func (q *fairQueue) push(m *groupClassLink, first window.Job) {
 	if m.lane == nil {
 		x := m.group.tenant()
 		if m.lane = q.findLane(x); m.lane == nil {
 			m.lane = q.addLane(x)
 		}
 	}
-	m.lane.groups.push(m, first)
+	m.lane.groupLinks.insertOrPromote(m, first)
 }
 
 func (q *fairQueue) findLane(x *tenant) *tenantLane {
-	if q.byTenant != nil {
-		return q.byTenant[x]
+	if q.laneByTenant != nil {
+		return q.laneByTenant[x]
 	}
 	for _, p := range q.lanes {
 		if p.tenant == x {
@@ -90,7 +90,7 @@ func (q *fairQueue) findLane(x *tenant) *tenantLane {
 // addLane adds a lane for a tenant. A tenant tracks only the lanes that compete with others, so
 // reordering it is cheap even if it waits for many keys of its own.
 func (q *fairQueue) addLane(x *tenant) *tenantLane {
-	p := &tenantLane{owner: q, tenant: x}
+	p := &tenantLane{fairQueue: q, tenant: x}
 	if len(q.lanes) == 1 {
 		q.lanes[0].addToTenant()
 	}
@@ -98,12 +98,12 @@ func (q *fairQueue) addLane(x *tenant) *tenantLane {
 	if len(q.lanes) > 1 {
 		p.addToTenant()
 	}
-	if q.byTenant != nil {
-		q.byTenant[x] = p
+	if q.laneByTenant != nil {
+		q.laneByTenant[x] = p
 	} else if len(q.lanes) == laneMapThreshold {
-		q.byTenant = make(map[*tenant]*tenantLane)
+		q.laneByTenant = make(map[*tenant]*tenantLane)
 		for _, p := range q.lanes {
-			q.byTenant[p.tenant] = p
+			q.laneByTenant[p.tenant] = p
 		}
 	}
 	return p
@@ -112,7 +112,7 @@ func (q *fairQueue) addLane(x *tenant) *tenantLane {
 // removeLane removes an empty lane.
 func (q *fairQueue) removeLane(p *tenantLane) {
 	minheap.Remove(&q.lanes, p, laneBefore)
-	delete(q.byTenant, p.tenant)
+	delete(q.laneByTenant, p.tenant)
 	p.removeFromTenant()
 	if len(q.lanes) == 1 {
 		q.lanes[0].removeFromTenant()
@@ -122,38 +122,38 @@ func (q *fairQueue) removeLane(p *tenantLane) {
 func (l *tenantLane) addToTenant() {
 	if x := l.tenant; x != nil {
 		x.lanes = append(x.lanes, l)
-		l.tenantIndex = len(x.lanes)
+		l.positionInTenantLanes = len(x.lanes)
 	}
 }
 
 func (l *tenantLane) removeFromTenant() {
-	if l.tenantIndex == 0 {
+	if l.positionInTenantLanes == 0 {
 		return
 	}
 	x, last := l.tenant, len(l.tenant.lanes)-1
-	x.lanes[l.tenantIndex-1] = x.lanes[last]
-	x.lanes[l.tenantIndex-1].tenantIndex = l.tenantIndex
+	x.lanes[l.positionInTenantLanes-1] = x.lanes[last]
+	x.lanes[l.positionInTenantLanes-1].positionInTenantLanes = l.positionInTenantLanes
 	x.lanes[last] = nil
 	x.lanes = x.lanes[:last]
-	l.tenantIndex = 0
+	l.positionInTenantLanes = 0
 }
 
-// first returns the link of the group that is served next, or nil.
-func (q *fairQueue) first() *groupLink {
+// nextLink returns the link of the group that is served next, or nil.
+func (q *fairQueue) nextLink() *groupClassLink {
 	if len(q.lanes) == 0 {
 		return nil
 	}
-	return q.lanes[0].groups[0]
+	return q.lanes[0].groupLinks[0]
 }
 
-func (q *fairQueue) remove(m *groupLink) {
+func (q *fairQueue) remove(m *groupClassLink) {
 	p := m.lane
-	if p == nil || p.owner != q {
+	if p == nil || p.fairQueue != q {
 		return
 	}
-	p.groups.remove(m)
+	p.groupLinks.remove(m)
 	m.lane = nil
-	if len(p.groups) == 0 {
+	if len(p.groupLinks) == 0 {
 		q.removeLane(p)
 	}
 }
@@ -162,11 +162,11 @@ func (q *fairQueue) remove(m *groupLink) {
 func (q *fairQueue) drain() (groups []*readyGroup) {
 	for len(q.lanes) > 0 {
 		p := q.lanes[len(q.lanes)-1]
-		for _, m := range p.groups {
+		for _, m := range p.groupLinks {
 			m.Position, m.lane = minheap.Position{}, nil
 			groups = append(groups, m.group)
 		}
-		p.groups = nil
+		p.groupLinks = nil
 		q.removeLane(p)
 	}
 	return groups
@@ -175,14 +175,14 @@ func (q *fairQueue) drain() (groups []*readyGroup) {
 // hasGroupBefore reports whether another group in the queue strictly precedes g. In a tie neither
 // does, or each would wait for the other.
 func (q *fairQueue) hasGroupBefore(g *readyGroup) bool {
-	m := q.first()
+	m := q.nextLink()
 	if m == nil || m.group == g {
 		return false
 	}
 	if x, o := m.group.tenant(), g.tenant(); x != o {
-		return x.before(o)
+		return x.servedBefore(o)
 	}
-	return m.head.Before(g.head())
+	return m.sortKeyJob.Before(g.firstJob())
 }
 
-func laneBefore(a, b *tenantLane) bool { return a.tenant.before(b.tenant) }
+func laneBefore(a, b *tenantLane) bool { return a.tenant.servedBefore(b.tenant) }

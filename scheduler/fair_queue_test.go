@@ -8,8 +8,8 @@ import (
 	"github.com/orrery-io/orrery/scheduler/internal/window"
 )
 
-func pushTenantGroup(q *fairQueue, x *tenant, first job.ID) *groupLink {
-	link := &groupLink{group: &readyGroup{constraints: &constraints{tenant: x}}}
+func pushTenantGroup(q *fairQueue, x *tenant, first job.ID) *groupClassLink {
+	link := &groupClassLink{group: &readyGroup{constraints: &dispatchConstraints{tenant: x}}}
 	q.push(link, window.Job{ID: first})
 	return link
 }
@@ -21,10 +21,10 @@ func TestFairQueueServesTenantsByWeight(t *testing.T) {
 	pushTenantGroup(&q, light, 1)
 	pushTenantGroup(&q, heavy, 2)
 	for range 40 {
-		q.first().group.constraints.addInflight(1)
+		q.nextLink().group.constraints.addTenantInflightJobs(1)
 	}
-	if light.inflight != 10 || heavy.inflight != 30 {
-		t.Errorf("served %d and %d jobs, want 10 and 30", light.inflight, heavy.inflight)
+	if light.inflightJobs != 10 || heavy.inflightJobs != 30 {
+		t.Errorf("served %d and %d jobs, want 10 and 30", light.inflightJobs, heavy.inflightJobs)
 	}
 }
 
@@ -32,19 +32,19 @@ func TestFairQueueOrdersByTenantThenByFirstJob(t *testing.T) {
 	t.Parallel()
 	var q fairQueue
 	var tenants []*tenant
-	var want []*groupLink
+	var want []*groupClassLink
 	for i := 2 * laneMapThreshold; i > 0; i-- {
-		x := &tenant{weight: 1, inflight: i}
+		x := &tenant{weight: 1, inflightJobs: i}
 		later := pushTenantGroup(&q, x, 2)
 		tenants, want = append(tenants, x), append(want, later, pushTenantGroup(&q, x, 1))
 	}
 	for i, link := range slices.Backward(want) {
-		if q.first() != link {
+		if q.nextLink() != link {
 			t.Fatalf("link %d is not next", i)
 		}
 		q.remove(link)
 	}
-	if q.first() != nil || slices.ContainsFunc(tenants, func(x *tenant) bool { return len(x.lanes) > 0 }) {
+	if q.nextLink() != nil || slices.ContainsFunc(tenants, func(x *tenant) bool { return len(x.lanes) > 0 }) {
 		t.Error("lanes are left")
 	}
 }

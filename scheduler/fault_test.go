@@ -16,49 +16,49 @@ import (
 
 // faultyMachine is a state machine that cannot be read at times.
 type faultyMachine struct {
-	machine
-	unreadableType string // a type whose jobs cannot be listed
-	failScans      atomic.Bool
-	failJobReads   atomic.Bool // no job can be read by its id
-	feedTrimmed    chan struct{}
+	stateMachine
+	unreadableJobType string // a type whose jobs cannot be listed
+	failScans         atomic.Bool
+	failJobReads      atomic.Bool // no job can be read by its id
+	feedTrimmed       chan struct{}
 }
 
-var errDisk = errors.New("the disk is on fire")
+var errInjectedDiskFault = errors.New("the disk is on fire")
 
 func (m *faultyMachine) ReadyJobs(ctx context.Context, group query.ReadyGroup, after query.ReadyPos, limit int) ([]query.ReadyJob, error) {
-	if group.Type == m.unreadableType {
-		return nil, errDisk
+	if group.Type == m.unreadableJobType {
+		return nil, errInjectedDiskFault
 	}
-	return m.machine.ReadyJobs(ctx, group, after, limit)
+	return m.stateMachine.ReadyJobs(ctx, group, after, limit)
 }
 
 func (m *faultyMachine) Job(ctx context.Context, id job.ID) (*job.Job, error) {
 	if m.failJobReads.Load() {
-		return nil, errDisk
+		return nil, errInjectedDiskFault
 	}
-	return m.machine.Job(ctx, id)
+	return m.stateMachine.Job(ctx, id)
 }
 
 func (m *faultyMachine) DueJobs(ctx context.Context, until job.Time, limit int) ([]job.ID, job.Time, error) {
 	if m.failScans.Load() {
-		return nil, 0, errDisk
+		return nil, 0, errInjectedDiskFault
 	}
-	return m.machine.DueJobs(ctx, until, limit)
+	return m.stateMachine.DueJobs(ctx, until, limit)
 }
 
 func (m *faultyMachine) NextReadyGroup(ctx context.Context, g *query.ReadyGroup) (bool, error) {
 	if m.failScans.Load() {
-		return false, errDisk
+		return false, errInjectedDiskFault
 	}
-	return m.machine.NextReadyGroup(ctx, g)
+	return m.stateMachine.NextReadyGroup(ctx, g)
 }
 
-func (m *faultyMachine) Subscribe(after job.EventID) subscription {
-	return &faultySubscription{m.machine.Subscribe(after), m.feedTrimmed}
+func (m *faultyMachine) Subscribe(after job.EventID) feedSubscription {
+	return &faultySubscription{m.stateMachine.Subscribe(after), m.feedTrimmed}
 }
 
 type faultySubscription struct {
-	subscription
+	feedSubscription
 	trimmed chan struct{}
 }
 
@@ -68,73 +68,73 @@ func (s *faultySubscription) Next(ctx context.Context) ([]job.Event, error) {
 		return nil, job.Errorf(job.NotFound, "events_trimmed", "gone")
 	default:
 	}
-	events, err := s.subscription.Next(ctx)
+	events, err := s.feedSubscription.Next(ctx)
 	for i := range events {
 		events[i].Row = nil // as if they were read back from the store
 	}
 	return events, err
 }
 
-func TestFaults(t *testing.T) {
+func TestStateMachineReadFaults(t *testing.T) {
 	t.Parallel()
 	on := func(t *testing.T, f func(b *harness, m *faultyMachine)) {
 		t.Helper()
 		m := &faultyMachine{feedTrimmed: make(chan struct{})}
-		runTestWithMachine(t, Config{}, func(real machine) machine {
-			m.machine = real
+		runTestWithMachine(t, Config{}, func(real stateMachine) stateMachine {
+			m.stateMachine = real
 			return m
 		}, func(b *harness) { f(b, m) })
 	}
 
 	t.Run("a group that cannot be read does not stop the others or the term", func(t *testing.T) {
 		on(t, func(b *harness, m *faultyMachine) {
-			b.submit(job.Spec{Type: "bad"})
-			id := b.submit(job.Spec{})
-			b.stop()
-			m.unreadableType = "bad"
+			b.submitJob(job.Spec{Type: "bad"})
+			id := b.submitJob(job.Spec{})
+			b.stopTerm()
+			m.unreadableJobType = "bad"
 			b.startTerm()
 			a := b.connectAgent("a", 5)
 			a.hello.Capabilities = append(a.hello.Capabilities, job.Capability{Type: "bad"})
 			a.connect()
-			b.advance(time.Second)
-			b.wantState(id, job.Dispatched)
-			b.wantState(b.submit(job.Spec{}), job.Dispatched)
+			b.advanceClock(time.Second)
+			b.wantJobState(id, job.Dispatched)
+			b.wantJobState(b.submitJob(job.Spec{}), job.Dispatched)
 		})
 	})
 
 	t.Run("due jobs that cannot be read are read later", func(t *testing.T) {
 		on(t, func(b *harness, m *faultyMachine) {
 			m.failScans.Store(true)
-			id := b.submit(job.Spec{RunAt: job.TimeOf(time.Now().Add(time.Second))})
-			b.advance(5 * time.Second)
-			b.wantState(id, job.Scheduled)
+			id := b.submitJob(job.Spec{RunAt: job.TimeOf(time.Now().Add(time.Second))})
+			b.advanceClock(5 * time.Second)
+			b.wantJobState(id, job.Scheduled)
 			m.failScans.Store(false)
-			b.advance(2 * time.Second)
-			b.wantState(id, job.Pending)
+			b.advanceClock(2 * time.Second)
+			b.wantJobState(id, job.Pending)
 		})
 	})
 
 	t.Run("events without rows are completed from the state machine", func(t *testing.T) {
 		on(t, func(b *harness, _ *faultyMachine) {
 			a := b.connectAgent("a", 1)
-			first, second := b.submit(job.Spec{}), b.submit(job.Spec{})
-			a.complete(a.acceptOne())
-			a.complete(a.acceptOne())
-			b.wantState(first, job.Completed)
-			b.wantState(second, job.Completed)
+			first, second := b.submitJob(job.Spec{}), b.submitJob(job.Spec{})
+			a.completeAttempt(a.acceptOnlyDispatch())
+			a.completeAttempt(a.acceptOnlyDispatch())
+			b.wantJobState(first, job.Completed)
+			b.wantJobState(second, job.Completed)
 		})
 	})
 
 	t.Run("a term that cannot be loaded says so", func(t *testing.T) {
 		on(t, func(b *harness, m *faultyMachine) {
-			b.stop()
+			b.stopTerm()
 			m.failScans.Store(true)
 			b.allowLeadError = true
 			b.startTerm()
-			if !errors.Is(b.leadErr, errDisk) || !strings.Contains(b.leadErr.Error(), "load: ") {
+			if !errors.Is(b.leadErr, errInjectedDiskFault) || !strings.Contains(b.leadErr.Error(), "load: ") {
 				t.Errorf("got %v", b.leadErr)
 			}
-			if b.scheduler.term.Load() != nil {
+			if b.scheduler.activeTerm.Load() != nil {
 				t.Error("it still leads")
 			}
 		})
@@ -144,7 +144,7 @@ func TestFaults(t *testing.T) {
 		on(t, func(b *harness, m *faultyMachine) {
 			b.allowLeadError = true
 			close(m.feedTrimmed)
-			b.submit(job.Spec{})
+			b.submitJob(job.Spec{})
 			if job.KindOf(b.leadErr) != job.NotFound {
 				t.Errorf("got %v", b.leadErr)
 			}
@@ -157,11 +157,11 @@ func TestMetricsCountEvents(t *testing.T) {
 	reg := prometheus.NewRegistry()
 	runTest(t, Config{Registerer: reg}, func(b *harness) {
 		a := b.connectAgent("a", 1)
-		b.submit(job.Spec{})
-		b.submit(job.Spec{})
-		a.complete(a.acceptOne())
-		a.sendResult(a.acceptOne(), "failed", nil)
-		b.submit(job.Spec{Queue: "other"})
+		b.submitJob(job.Spec{})
+		b.submitJob(job.Spec{})
+		a.completeAttempt(a.acceptOnlyDispatch())
+		a.sendResult(a.acceptOnlyDispatch(), "failed", nil)
+		b.submitJob(job.Spec{Queue: "other"})
 		b.mustApply(&command.SetQueue{Queue: "other", Paused: true})
 
 		families, err := reg.Gather()

@@ -16,7 +16,7 @@ import (
 const feedBatchSize = 512
 
 // feedLoop follows the change feed: what has really happened.
-func (t *term) feedLoop(ctx context.Context, sub subscription) error {
+func (t *leaderTerm) feedLoop(ctx context.Context, sub feedSubscription) error {
 	for {
 		events, err := sub.Next(ctx)
 		if ctx.Err() != nil {
@@ -25,35 +25,35 @@ func (t *term) feedLoop(ctx context.Context, sub subscription) error {
 		if err != nil {
 			return fmt.Errorf("feed: %w", err)
 		}
-		events = t.loadEventRows(ctx, events)
+		events = t.loadMissingJobRows(ctx, events)
 		for rest := events; len(rest) > 0; {
 			chunk := rest[:min(len(rest), feedBatchSize)]
 			rest = rest[len(chunk):]
-			t.withLock(ctx, func(fx *effects) {
+			t.withLockThenRunEffects(ctx, func(fx *deferredEffects) {
 				now := t.clock.now()
 				for i := range chunk {
-					t.handleEvent(chunk, i, now, fx)
+					t.handleFeedEvent(chunk, i, now, fx)
 				}
 				t.sendStopOrdersToIdleAgents(fx)
 				if len(rest) == 0 {
-					t.advanceFeed(chunk[len(chunk)-1].ID.Index)
+					t.advanceFeedCursor(chunk[len(chunk)-1].ID.Index)
 				}
 			})
 		}
 	}
 }
 
-// advanceFeed moves the feed cursor and releases the state that was waiting for it.
-func (t *term) advanceFeed(index uint64) {
-	t.feed.index = index
-	t.limiters.releaseCommitted()
-	t.ready.retryDeferredRemovals()
+// advanceFeedCursor moves the feed cursor and releases the state that was waiting for it.
+func (t *leaderTerm) advanceFeedCursor(index uint64) {
+	t.feedCursor.logIndex = index
+	t.limiters.releaseReportedReservations()
+	t.readyGroups.retryDeferredRemovals()
 }
 
-// loadEventRows gives events their rows that were read back from the store without. A
+// loadMissingJobRows gives events their rows that were read back from the store without. A
 // row may be newer than its event; then a later event tells of it, and this one is
 // left alone.
-func (t *term) loadEventRows(ctx context.Context, events []job.Event) []job.Event {
+func (t *leaderTerm) loadMissingJobRows(ctx context.Context, events []job.Event) []job.Event {
 	missing := func(e job.Event) bool {
 		// The row of a withdrawn job identifies the group that must release it.
 		withdrawn := e.Type == job.JobCancelled || e.Type == job.JobExpired
@@ -82,8 +82,8 @@ func (t *term) loadEventRows(ctx context.Context, events []job.Event) []job.Even
 	return events
 }
 
-// handleEvent handles events[i].
-func (t *term) handleEvent(events []job.Event, i int, now time.Duration, fx *effects) {
+// handleFeedEvent handles events[i].
+func (t *leaderTerm) handleFeedEvent(events []job.Event, i int, now time.Duration, fx *deferredEffects) {
 	e := &events[i]
 	switch e.Type {
 	case job.QueuePaused:
@@ -105,7 +105,7 @@ func (t *term) handleEvent(events []job.Event, i int, now time.Duration, fx *eff
 		t.handleNamespaceDeleted(e.Subject.Name)
 		return
 	case job.AgentCordoned, job.AgentUncordoned, job.AgentOrdered, job.AgentChanged:
-		t.handleAgentChange(e.Subject.Key(), fx)
+		t.handleAgentOperatorChange(e.Subject.Key(), fx)
 		return
 	case job.JobSignalled:
 		if e.State != job.Scheduled {
@@ -120,7 +120,7 @@ func (t *term) handleEvent(events []job.Event, i int, now time.Duration, fx *eff
 		t.localSchedules.reload(e.Subject.Key())
 		return
 	case job.JobReleasingDependents:
-		t.dueJobs.expiryAlarm.wakeBy(e.Time) // it is in the same index
+		t.dueJobProcessor.expiryAlarm.wakeNoLaterThan(e.Time) // it is in the same index
 		return
 	default:
 	}
@@ -130,11 +130,11 @@ func (t *term) handleEvent(events []job.Event, i int, now time.Duration, fx *eff
 	if e.Type == job.JobChanged || e.Type == job.JobMerged && e.Row != nil {
 		d := groupKeyOfEvent(e)
 		d.queue = e.Subject.KeyFor(cmp.Or(e.FromQueue, e.Queue))
-		t.ready.removeJob(d, e.Job)
+		t.readyGroups.removeJob(d, e.Job)
 	}
 	switch {
 	case e.State == job.Pending:
-		t.removeAttemptOf(e.Job)
+		t.removeAttemptOfJob(e.Job)
 		if next := i + 1; next < len(events) && events[next].Job == e.Job && events[next].Type == job.JobDispatched {
 			return // by the same entry
 		}
@@ -144,44 +144,44 @@ func (t *term) handleEvent(events []job.Event, i int, now time.Duration, fx *eff
 	case e.State.Active():
 		t.handleActiveJobEvent(e, now, fx)
 	case e.State == job.Scheduled:
-		t.removeAttemptOf(e.Job)
+		t.removeAttemptOfJob(e.Job)
 		if e.Type == job.JobPaused {
-			t.ready.removeJob(groupKeyOfEvent(e), e.Job)
+			t.readyGroups.removeJob(groupKeyOfEvent(e), e.Job)
 		}
 		if e.Row != nil {
-			t.dueJobs.dueAlarm.wakeBy(e.Row.WakesAt())
-			t.dueJobs.watchExpiry(e.Row)
+			t.dueJobProcessor.dueAlarm.wakeNoLaterThan(e.Row.WakesAt())
+			t.dueJobProcessor.watchExpiry(e.Row)
 		}
 	case e.Type == job.JobCancelled, e.Type == job.JobExpired:
-		t.removeAttemptOf(e.Job)
-		t.ready.removeJob(groupKeyOfEvent(e), e.Job)
+		t.removeAttemptOfJob(e.Job)
+		t.readyGroups.removeJob(groupKeyOfEvent(e), e.Job)
 	default:
-		t.removeAttemptOf(e.Job)
+		t.removeAttemptOfJob(e.Job)
 	}
 }
 
 // loadLimits reads the declared and paused limits.
-func (t *term) loadLimits() {
+func (t *leaderTerm) loadLimits() {
 	limits := t.scheduler.machine.Limits()
-	t.limiters.setDeclared(limits)
+	t.limiters.setDeclaredLimits(limits)
 	t.gates.setPausedKeys(limits)
 }
 
 // handleNamespaceDeleted drops the state that mirrors the rows of a deleted namespace. Those rows are
 // removed without events of their own, and a new namespace with the same name must not inherit them.
-func (t *term) handleNamespaceDeleted(name string) {
+func (t *leaderTerm) handleNamespaceDeleted(name string) {
 	t.loadLimits()
-	t.gates.resumeQueues(name)
+	t.gates.resumeNamespaceQueues(name)
 }
 
 // handleActiveJobEvent handles an event about a job that an agent has.
-func (t *term) handleActiveJobEvent(e *job.Event, now time.Duration, fx *effects) {
+func (t *leaderTerm) handleActiveJobEvent(e *job.Event, now time.Duration, fx *deferredEffects) {
 	switch e.Type {
 	case job.JobDispatched:
-		t.ready.removeJob(groupKeyOfEvent(e), e.Job)
+		t.readyGroups.removeJob(groupKeyOfEvent(e), e.Job)
 		a := t.agents.byKey[e.Subject.KeyFor(e.Agent)]
-		if a != nil && a.reservedCount > 0 {
-			t.credits.unreserve(a)
+		if a != nil && a.reservedDispatches > 0 {
+			t.credits.decrementReservation(a)
 		}
 		if e.Row != nil && e.Row.Fence == e.Fence {
 			t.handleDispatched(e.Row, now, fx)
@@ -189,16 +189,16 @@ func (t *term) handleActiveJobEvent(e *job.Event, now time.Duration, fx *effects
 			t.credits.updateAvailability(a) // the row has gone on since
 		}
 	case job.JobStarted:
-		if att := t.attempts.byID[e.Job]; att != nil && att.fence == e.Fence {
-			t.attempts.acknowledge(att)
-			att.transition(onStart)
+		if att := t.attempts.byJobID[e.Job]; att != nil && att.fence == e.Fence {
+			t.attempts.markDispatchAcked(att)
+			att.advancePhase(onStartRecorded)
 		}
 	case job.JobCancelRequested:
 		reason := e.Detail
 		if e.Row != nil {
 			reason = e.Row.CancelReason
 		}
-		if att := t.attempts.byID[e.Job]; att != nil {
+		if att := t.attempts.byJobID[e.Job]; att != nil {
 			t.handleCancelRequest(e.Job, att.fence, reason, now, fx)
 		}
 	default:
@@ -206,9 +206,9 @@ func (t *term) handleActiveJobEvent(e *job.Event, now time.Duration, fx *effects
 }
 
 // addPendingJob makes a pending job available for dispatch, and watches its deadline.
-func (t *term) addPendingJob(row *job.Job) {
-	t.dueJobs.watchExpiry(row)
-	t.ready.addJob(row)
+func (t *leaderTerm) addPendingJob(row *job.Job) {
+	t.dueJobProcessor.watchExpiry(row)
+	t.readyGroups.addJob(row)
 }
 
 // groupKeyOfEvent returns the group key of the event's job. Without a row, the key lacks the job's
@@ -217,19 +217,19 @@ func groupKeyOfEvent(e *job.Event) groupKey {
 	if e.Row != nil {
 		return groupKeyOf(e.Row)
 	}
-	return groupKey{queue: e.Subject.KeyFor(e.Queue), typ: e.JobType}
+	return groupKey{queue: e.Subject.KeyFor(e.Queue), jobType: e.JobType}
 }
 
-// removeAttemptOf lets go of a job's attempt, which is over.
-func (t *term) removeAttemptOf(id job.ID) {
-	if att := t.attempts.byID[id]; att != nil {
+// removeAttemptOfJob lets go of a job's attempt, which is over.
+func (t *leaderTerm) removeAttemptOfJob(id job.ID) {
+	if att := t.attempts.byJobID[id]; att != nil {
 		t.removeAttempt(att)
 	}
 }
 
 // handleDispatched makes the attempt that the log has given to an agent, and sends it.
-func (t *term) handleDispatched(row *job.Job, now time.Duration, fx *effects) {
-	if att := t.attempts.byID[row.ID]; att != nil {
+func (t *leaderTerm) handleDispatched(row *job.Job, now time.Duration, fx *deferredEffects) {
+	if att := t.attempts.byJobID[row.ID]; att != nil {
 		if att.fence == row.Fence {
 			return // known from the load
 		}
@@ -241,10 +241,10 @@ func (t *term) handleDispatched(row *job.Job, now time.Duration, fx *effects) {
 	t.scheduler.metrics.observeDispatch(row)
 	switch {
 	case !a.connected:
-		t.revoke(att, "the agent disconnected before it could be sent", fx)
-	case !a.row.AcceptsJobs():
-		t.revoke(att, "the agent was cordoned before it could be sent", fx)
-	case a.welcomed:
+		t.revokeAttempt(att, "the agent disconnected before it could be sent", fx)
+	case !a.registration.AcceptsJobs():
+		t.revokeAttempt(att, "the agent was cordoned before it could be sent", fx)
+	case a.welcomeSent:
 		t.sendDispatch(att, row, now, fx)
 	default: // its welcome sends it
 	}

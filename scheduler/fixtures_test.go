@@ -11,12 +11,12 @@ import (
 
 // fakeStore is the state that components read in tests without a state machine.
 type fakeStore struct {
-	rates  map[job.Key]int64
-	sticky map[job.Key]string
+	nextRateStarts map[job.Key]int64
+	stickyAgents   map[job.Key]string
 }
 
-func (s *fakeStore) NextRateStart(key job.Key) int64 { return s.rates[key] }
-func (s *fakeStore) StickyAgent(key job.Key) string  { return s.sticky[key] }
+func (s *fakeStore) NextRateStart(key job.Key) int64 { return s.nextRateStarts[key] }
+func (s *fakeStore) StickyAgent(key job.Key) string  { return s.stickyAgents[key] }
 func (*fakeStore) Type(job.Key) *job.Type            { return nil }
 func (*fakeStore) LastEntryTime() job.Time           { return 0 }
 func (*fakeStore) SchemaVersion() int                { return snoozeSchemaVersion }
@@ -27,7 +27,7 @@ func (*fakeStore) Job(context.Context, job.ID) (*job.Job, error) { return nil, j
 
 // testAttempt returns an attempt of job 1 on a new agent.
 func testAttempt() *attempt {
-	return &attempt{id: 1, fence: 1, jobType: "work", agent: newAgentRegistry().add("a"), phase: phaseRunning}
+	return &attempt{jobID: 1, fence: 1, jobType: "work", agent: newAgentRegistry().add("a"), phase: phaseRunning}
 }
 
 // testJob returns a pending job of type "work" in the default queue.
@@ -36,14 +36,14 @@ func testJob(id job.ID, spec job.Spec) *job.Job {
 }
 
 // addDefaultAgent adds an agent that serves the jobs of testJob.
-func addDefaultAgent(m *matcher, id string, slots int) *agent {
+func addDefaultAgent(m *dispatchMatcher, id string, slots int) *agent {
 	return addTestAgent(m, id, slots, []string{"default"}, []string{"work"})
 }
 
 // wantMatches runs the matcher and compares its decisions, written as "job→agent".
-func wantMatches(t *testing.T, m *matcher, want ...string) {
+func wantMatches(t *testing.T, m *dispatchMatcher, want ...string) {
 	t.Helper()
-	if got := matchAll(m); !slices.Equal(got, want) {
+	if got := matchJobAgentPairs(m); !slices.Equal(got, want) {
 		t.Fatalf("matched %v, want %v", got, want)
 	}
 }

@@ -8,26 +8,26 @@ import (
 	"github.com/orrery-io/orrery/scheduler/internal/timerq"
 )
 
-// A gate can block the dispatch of a group's jobs.
-type gate interface {
-	// check returns nil when the group's next job may be dispatched now, or what it waits for.
+// A dispatchGate can block the dispatch of a group's jobs.
+type dispatchGate interface {
+	// blockerFor returns nil when the group's next job may be dispatched now, or what it waits for.
 	// It is called for every dispatch, and changes nothing.
-	check(g *readyGroup) *blocker
+	blockerFor(g *readyGroup) *dispatchBlocker
 }
 
-// blocker is the reason why a gate blocks groups. The gate unblocks them when that may have changed.
-type blocker struct {
+// dispatchBlocker is the reason why a gate blocks groups. The gate unblocks them when that may have changed.
+type dispatchBlocker struct {
 	// explain describes the blocker to users. It is called under the mutex, and is nil for a limit.
 	explain func() Reason
-	// waiters holds the blocked groups.
-	waiters fairQueue
+	// blockedGroups holds the blocked groups.
+	blockedGroups fairQueue
 	// limiter is set if the blocker belongs to a limit, whose groups are unblocked one at a time.
 	// recheckQueued is set while the blocker is in limiters.limitsToRecheck.
 	limiter       limiter
 	recheckQueued bool
 }
 
-func newBlocker(explain func() Reason) *blocker { return &blocker{explain: explain} }
+func newBlocker(explain func() Reason) *dispatchBlocker { return &dispatchBlocker{explain: explain} }
 
 // passesGates reports whether the group's next job may be dispatched. A blocked group is not checked
 // again until it is unblocked.
@@ -36,36 +36,36 @@ func (rg *readyGroups) passesGates(g *readyGroup) bool {
 		if i == len(rg.gates) {
 			return true
 		}
-		g.blockedBy = rg.gates[i].check(g)
+		g.blockedBy = rg.gates[i].blockerFor(g)
 	}
 	r := g.blockedBy
-	r.waiters.push(&g.waitLink, g.head())
+	r.blockedGroups.push(&g.blockerWaitLink, g.firstJob())
 	if r.limiter != nil {
-		r.limiter.armWakeup(r.waiters.first().group.constraints)
-		rg.limiters.queueOverflow(g)
+		r.limiter.armWakeup(r.blockedGroups.nextLink().group.constraints)
+		rg.limiters.queueWhenFullCheck(g)
 	}
 	return false
 }
 
-// unblock lets all groups that wait for r check the gates again.
-func (rg *readyGroups) unblock(r *blocker) {
-	for _, g := range r.waiters.drain() {
+// unblockGroups lets all groups that wait for r check the gates again.
+func (rg *readyGroups) unblockGroups(r *dispatchBlocker) {
+	for _, g := range r.blockedGroups.drain() {
 		g.blockedBy = nil
-		rg.activateGroup(g)
+		rg.offerGroupToClasses(g)
 	}
 }
 
 // dispatchGates holds the gates other than limits: pauses, the hold after a restore, and low disk
 // space.
 type dispatchGates struct {
-	queues  queuePauseGate
-	types   typePauseGate
-	keys    keyPauseGate
-	restore restoreGate
-	disk    diskGate
+	pausedQueues    queuePauseGate
+	pausedTypes     typePauseGate
+	pausedLimitKeys keyPauseGate
+	restoreHold     restoreGate
+	diskSpace       diskGate
 
-	ready *readyGroups
-	store pauseStore
+	readyGroups *readyGroups
+	store       pauseStore
 }
 
 // pauseStore is the part of the state machine that describes pauses.
@@ -76,15 +76,15 @@ type pauseStore interface {
 
 // newDispatchGates creates open gates, and installs them ahead of the existing gates of ready.
 func newDispatchGates(ready *readyGroups, store pauseStore) *dispatchGates {
-	dg := &dispatchGates{queues: make(queuePauseGate), types: make(typePauseGate), ready: ready, store: store}
-	ready.gates = append([]gate{dg.queues, dg.types, &dg.keys, &dg.restore}, ready.gates...)
+	dg := &dispatchGates{pausedQueues: make(queuePauseGate), pausedTypes: make(typePauseGate), readyGroups: ready, store: store}
+	ready.gates = append([]dispatchGate{dg.pausedQueues, dg.pausedTypes, &dg.pausedLimitKeys, &dg.restoreHold}, ready.gates...)
 	return dg
 }
 
 // queuePauseGate blocks the groups of paused queues.
-type queuePauseGate map[job.Key]*blocker
+type queuePauseGate map[job.Key]*dispatchBlocker
 
-func (p queuePauseGate) check(g *readyGroup) *blocker {
+func (p queuePauseGate) blockerFor(g *readyGroup) *dispatchBlocker {
 	if len(p) == 0 {
 		return nil
 	}
@@ -93,19 +93,19 @@ func (p queuePauseGate) check(g *readyGroup) *blocker {
 
 // setQueuePaused blocks or unblocks the groups of a queue.
 func (dg *dispatchGates) setQueuePaused(queue job.Key, paused bool) {
-	r := dg.queues[queue]
+	r := dg.pausedQueues[queue]
 	switch {
 	case paused && r == nil:
-		dg.queues[queue] = newBlocker(func() Reason { return dg.explainQueuePause(queue) })
+		dg.pausedQueues[queue] = newBlocker(func() Reason { return dg.explainQueuePause(queue) })
 	case !paused && r != nil:
-		delete(dg.queues, queue)
-		dg.ready.unblock(r)
+		delete(dg.pausedQueues, queue)
+		dg.readyGroups.unblockGroups(r)
 	}
 }
 
-// resumeQueues unblocks all paused queues of a namespace.
-func (dg *dispatchGates) resumeQueues(namespace string) {
-	for queue := range dg.queues {
+// resumeNamespaceQueues unblocks all paused queues of a namespace.
+func (dg *dispatchGates) resumeNamespaceQueues(namespace string) {
+	for queue := range dg.pausedQueues {
 		if in, _ := queue.Split(); in == namespace {
 			dg.setQueuePaused(queue, false)
 		}
@@ -129,26 +129,26 @@ func (dg *dispatchGates) explainQueuePause(queue job.Key) Reason {
 
 // restoreGate holds back dispatch after a restore or recovery, until the leases of attempts from the
 // discarded history have expired.
-type restoreGate struct{ *blocker }
+type restoreGate struct{ *dispatchBlocker }
 
-func (r *restoreGate) check(*readyGroup) *blocker { return r.blocker }
+func (r *restoreGate) blockerFor(*readyGroup) *dispatchBlocker { return r.dispatchBlocker }
 
-// holdAfterRestore blocks dispatch for the rest of the hold after a restore, if there is one.
-func (t *term) holdAfterRestore(row *model.SettingsRow) {
+// holdDispatchAfterRestore blocks dispatch for the rest of the hold after a restore, if there is one.
+func (t *leaderTerm) holdDispatchAfterRestore(row *model.SettingsRow) {
 	left := row.RestoreHoldRemaining(wallNow())
 	if left <= 0 {
 		return
 	}
 	t.log.Info("dispatch is on hold until the leases from before the restore or recovery have expired", obs.Elapsed(left.Duration()))
-	t.gates.restore.blocker = newBlocker(func() Reason {
+	t.gates.restoreHold.dispatchBlocker = newBlocker(func() Reason {
 		return Reason{Kind: RestoreHold, Text: "the cluster was restored or recovered, and agents may still run earlier attempts for " + row.RestoreHold.String() + " after that"}
 	})
-	t.timers.Set(&timerq.Timer{Owner: &t.gates.restore}, t.clock.now()+left.Duration())
+	t.timers.Set(&timerq.Timer{Owner: &t.gates.restoreHold}, t.clock.now()+left.Duration())
 }
 
 // endRestoreHold opens the restore gate.
 func (dg *dispatchGates) endRestoreHold() {
-	was := dg.restore.blocker
-	dg.restore.blocker = nil
-	dg.ready.unblock(was)
+	was := dg.restoreHold.dispatchBlocker
+	dg.restoreHold.dispatchBlocker = nil
+	dg.readyGroups.unblockGroups(was)
 }

@@ -14,21 +14,21 @@ const diskPollInterval = 100 * time.Millisecond
 // diskGate stops all dispatching while disk space is critically low, so that the remaining space
 // is left for the results and logs of jobs that are already running.
 type diskGate struct {
-	blocker   *blocker // nil while there is enough space
+	blocker   *dispatchBlocker // nil while there is enough space
 	pollTimer timerq.Timer
 }
 
-func (d *diskGate) check(*readyGroup) *blocker { return d.blocker }
+func (d *diskGate) blockerFor(*readyGroup) *dispatchBlocker { return d.blocker }
 
 // installDiskGate makes the disk gate the first gate.
 func (dg *dispatchGates) installDiskGate() {
-	dg.disk.pollTimer.Owner = &dg.disk
-	dg.ready.gates = append([]gate{&dg.disk}, dg.ready.gates...)
+	dg.diskSpace.pollTimer.Owner = &dg.diskSpace
+	dg.readyGroups.gates = append([]dispatchGate{&dg.diskSpace}, dg.readyGroups.gates...)
 }
 
 // setDiskCritical closes or opens the disk gate.
 func (dg *dispatchGates) setDiskCritical(critical bool) {
-	switch d := &dg.disk; {
+	switch d := &dg.diskSpace; {
 	case critical && d.blocker == nil:
 		d.blocker = newBlocker(func() Reason {
 			return Reason{Kind: DiskCritical, Text: "no jobs are dispatched while the cluster is critically low on disk space; cancel and delete runs, delete jobs or add space"}
@@ -36,49 +36,49 @@ func (dg *dispatchGates) setDiskCritical(critical bool) {
 	case !critical && d.blocker != nil:
 		was := d.blocker
 		d.blocker = nil
-		dg.ready.unblock(was)
+		dg.readyGroups.unblockGroups(was)
 	}
 }
 
-// pollDisk updates the disk gate and schedules the next poll.
-func (t *term) pollDisk(now time.Duration) {
+// pollDiskSpace updates the disk gate and schedules the next poll.
+func (t *leaderTerm) pollDiskSpace(now time.Duration) {
 	t.gates.setDiskCritical(t.scheduler.cfg.DiskCritical())
-	t.timers.Set(&t.gates.disk.pollTimer, now+diskPollInterval)
+	t.timers.Set(&t.gates.diskSpace.pollTimer, now+diskPollInterval)
 }
 
-// withheldReports records which reports of an attempt the log rejected because the disk is full. The agent
+// diskFullRejections records which reports of an attempt the log rejected because the disk is full. The agent
 // keeps them and sends them again.
-type withheldReports struct{ resultRejected, logRejected bool }
+type diskFullRejections struct{ resultRejected, logRejected bool }
 
-// withholdResult keeps an attempt open after its result was rejected for lack of disk space. The handler
+// deferResultForDiskSpace keeps an attempt open after its result was rejected for lack of disk space. The handler
 // has returned, so the attempt can no longer time out. Heartbeats keep its lease valid.
-func (t *term) withholdResult(att *attempt, fx *effects) {
-	att.withheld.resultRejected = true
-	t.attempts.acknowledge(att)
-	t.markStarted(att, t.clock.now(), t.clock.now())
+func (t *leaderTerm) deferResultForDiskSpace(att *attempt, fx *deferredEffects) {
+	att.diskFullRejections.resultRejected = true
+	t.attempts.markDispatchAcked(att)
+	t.markHandlerStarted(att, t.clock.now(), t.clock.now())
 	att.timeoutAt = 0
-	t.attempts.armTimer(att)
+	t.attempts.armDeadlineTimer(att)
 	switch {
-	case att.cancelled:
-		t.discardResult(att, fx)
+	case att.cancelRequested:
+		t.cancelAndDiscardResult(att, fx)
 	case att.agent.leaseExpired:
-		t.markLost(att, "the agent left while its result was waiting for disk space", fx)
+		t.finishAsLost(att, "the agent left while its result was waiting for disk space", fx)
 	}
 }
 
-// discardResult ends a cancelled attempt without its withheld result, so that the job can be deleted.
-func (t *term) discardResult(att *attempt, fx *effects) {
+// cancelAndDiscardResult ends a cancelled attempt without its withheld result, so that the job can be deleted.
+func (t *leaderTerm) cancelAndDiscardResult(att *attempt, fx *deferredEffects) {
 	t.proposeFinish(att, &command.Finish{
-		Job: att.id, Fence: att.fence, Outcome: job.OutcomeCancelled, NextState: job.Cancelled,
+		Job: att.jobID, Fence: att.fence, Outcome: job.OutcomeCancelled, NextState: job.Cancelled,
 		Error: &job.Failure{Kind: "cancelled", Message: "the job was cancelled while its result was waiting for disk space"},
 	}, fx, nil)
 }
 
-// explainWithheld explains an active job whose result is waiting for disk space. It returns nil for other jobs.
-func (t *term) explainWithheld(id job.ID) []Reason {
+// explainResultAwaitingDisk explains an active job whose result is waiting for disk space. It returns nil for other jobs.
+func (t *leaderTerm) explainResultAwaitingDisk(id job.ID) []Reason {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if att := t.attempts.byID[id]; att == nil || !att.withheld.resultRejected {
+	if att := t.attempts.byJobID[id]; att == nil || !att.diskFullRejections.resultRejected {
 		return nil
 	}
 	return []Reason{{Kind: DiskCritical, Text: "its agent keeps the result until the cluster has disk space for it; delete finished jobs and runs or add space"}}

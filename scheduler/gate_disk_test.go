@@ -15,24 +15,24 @@ func TestCriticalDiskStopsDispatchButNotResults(t *testing.T) {
 	var critical atomic.Bool
 	runTest(t, Config{DiskCritical: critical.Load}, func(b *harness) {
 		x := b.connectAgent("x", 2)
-		first := b.submit(job.Spec{})
-		running := x.acceptOne()
+		first := b.submitJob(job.Spec{})
+		running := x.acceptOnlyDispatch()
 
 		critical.Store(true)
-		b.advance(time.Second)
-		second := b.submit(job.Spec{})
-		x.complete(running)
-		b.wantState(first, job.Completed)
-		b.advance(time.Second)
-		b.wantState(second, job.Pending)
+		b.advanceClock(time.Second)
+		second := b.submitJob(job.Spec{})
+		x.completeAttempt(running)
+		b.wantJobState(first, job.Completed)
+		b.advanceClock(time.Second)
+		b.wantJobState(second, job.Pending)
 		if reasons, err := b.scheduler.Explain(t.Context(), second); err != nil || len(reasons) != 1 || reasons[0].Kind != DiskCritical {
 			t.Errorf("Explain returned %v, %v", reasons, err)
 		}
 
 		critical.Store(false)
-		b.advance(time.Second)
-		x.complete(x.acceptOne())
-		b.wantState(second, job.Completed)
+		b.advanceClock(time.Second)
+		x.completeAttempt(x.acceptOnlyDispatch())
+		b.wantJobState(second, job.Completed)
 	})
 }
 
@@ -57,7 +57,7 @@ func (f *fakeAgent) connectExpectingRejection(code string) {
 	f.harness.t.Helper()
 	f.newSession()
 	hello := f.hello
-	hello.Held = f.held
+	hello.Held = f.heldList
 	f.sendEnvelope(wire.Envelope{SessionUp: &hello})
 	if !f.sessionClosed() || f.closeErr.Code != code {
 		f.harness.t.Fatalf("the session was closed with %v, want %s", f.closeErr, code)
@@ -69,8 +69,8 @@ func TestReconnectingOnAFullDiskWritesNothing(t *testing.T) {
 	t.Parallel()
 	runTest(t, Config{}, func(b *harness) {
 		busy := b.connectAgent("busy", 2)
-		first := b.submit(job.Spec{})
-		running := busy.acceptOne()
+		first := b.submitJob(job.Spec{})
+		running := busy.acceptOnlyDispatch()
 		idle := b.connectAgent("idle", 1)
 		idle.disconnect()
 
@@ -89,21 +89,21 @@ func TestReconnectingOnAFullDiskWritesNothing(t *testing.T) {
 			t.Errorf("reconnections wrote %d commands", n)
 		}
 
-		second := b.submit(job.Spec{})
-		b.advance(5 * time.Minute)
-		busy.complete(running)
-		if j := b.wantState(first, job.Completed); len(j.Attempts) != 1 {
+		second := b.submitJob(job.Spec{})
+		b.advanceClock(5 * time.Minute)
+		busy.completeAttempt(running)
+		if j := b.wantJobState(first, job.Completed); len(j.Attempts) != 1 {
 			t.Errorf("the job needed %d attempts", len(j.Attempts))
 		}
-		b.wantState(second, job.Pending)
+		b.wantJobState(second, job.Pending)
 
 		b.setProposeHook(nil)
 		busy.sendHeartbeat()
-		if row, err := b.machine.Agent("busy"); err != nil || row.Session != busy.session || row.Status != job.AgentReady {
+		if row, err := b.machine.Agent("busy"); err != nil || row.Session != busy.sessionID || row.Status != job.AgentReady {
 			t.Errorf("the session is stored as %+v, %v", row, err)
 		}
-		busy.complete(busy.acceptOne())
-		b.wantState(second, job.Completed)
+		busy.completeAttempt(busy.acceptOnlyDispatch())
+		b.wantJobState(second, job.Completed)
 	})
 }
 
@@ -111,15 +111,15 @@ func TestRejectedConnectionDoesNotRenewTheLease(t *testing.T) {
 	t.Parallel()
 	runTest(t, Config{}, func(b *harness) {
 		x := b.connectAgent("x", 1)
-		id := b.submit(job.Spec{})
-		x.acceptOne()
+		id := b.submitJob(job.Spec{})
+		x.acceptOnlyDispatch()
 		x.disconnect()
 		b.rejectAgentRows(job.Errorf(job.TooLarge, "resident_memory_full", "no memory"))
 		for range 120 {
 			x.connectExpectingRejection("resident_memory_full")
-			b.advance(time.Second)
+			b.advanceClock(time.Second)
 		}
-		if j := b.job(id); j.State.Active() {
+		if j := b.getJob(id); j.State.Active() {
 			t.Errorf("the job is still %s on an agent that was never welcomed", j.State)
 		}
 	})

@@ -7,58 +7,58 @@ import (
 
 // keyPauseGate is the gate of limits that are paused: nothing starts that names their keys.
 type keyPauseGate struct {
-	keys model.PausedKeys
-	// blockers are by the limits' own keys, which may be patterns.
-	blockers map[job.Key]*blocker
+	pausedKeys model.PausedKeys
+	// blockersByLimit are by the limits' own keys, which may be patterns.
+	blockersByLimit map[job.Key]*dispatchBlocker
 }
 
-func (p *keyPauseGate) check(g *readyGroup) *blocker {
-	if len(p.blockers) == 0 || g.constraints == nil {
+func (p *keyPauseGate) blockerFor(g *readyGroup) *dispatchBlocker {
+	if len(p.blockersByLimit) == 0 || g.constraints == nil {
 		return nil
 	}
 	if l := p.pausedLimit(g); l != nil {
-		return p.blockers[l.ID()]
+		return p.blockersByLimit[l.ID()]
 	}
 	return nil
 }
 
 // pausedLimit returns the limit by which a group is paused, nil when none is.
 func (p *keyPauseGate) pausedLimit(g *readyGroup) *job.Limit {
-	for i := range g.constraints.semaphores {
-		if l := p.keys.ForKey(g.constraints.semaphores[i].semaphore.key); l != nil {
+	for i := range g.constraints.semaphoreClaims {
+		if l := p.pausedKeys.ForKey(g.constraints.semaphoreClaims[i].semaphore.key); l != nil {
 			return l
 		}
 	}
-	for i := range g.constraints.rates {
-		if l := p.keys.ForKey(g.constraints.rates[i].rateLimiter.key); l != nil {
+	for i := range g.constraints.rateClaims {
+		if l := p.pausedKeys.ForKey(g.constraints.rateClaims[i].rateLimiter.key); l != nil {
 			return l
 		}
 	}
-	if x := g.constraints.tenant; x != nil && x.name != "" {
+	if x := g.constraints.tenant; x != nil && x.fairnessKey != "" {
 		namespace, _ := x.queue.Split()
-		return p.keys.ForKey(job.KeyOf(namespace, x.name))
+		return p.pausedKeys.ForKey(job.KeyOf(namespace, x.fairnessKey))
 	}
 	return nil
 }
 
 // setPausedKeys blocks the groups of the paused limits, and unblocks all others.
 func (dg *dispatchGates) setPausedKeys(limits []*job.Limit) {
-	p := &dg.keys
-	p.keys = model.PausedKeysOf(limits)
-	before := p.blockers
-	p.blockers = make(map[job.Key]*blocker)
+	p := &dg.pausedLimitKeys
+	p.pausedKeys = model.PausedKeysOf(limits)
+	before := p.blockersByLimit
+	p.blockersByLimit = make(map[job.Key]*dispatchBlocker)
 	for _, l := range limits {
 		if l.Paused == nil {
 			continue
 		}
 		id := l.ID()
-		if p.blockers[id] = before[id]; p.blockers[id] == nil {
-			p.blockers[id] = newBlocker(func() Reason { return dg.explainKeyPause(id) })
+		if p.blockersByLimit[id] = before[id]; p.blockersByLimit[id] == nil {
+			p.blockersByLimit[id] = newBlocker(func() Reason { return dg.explainKeyPause(id) })
 		}
 	}
 	for id, r := range before {
-		if p.blockers[id] == nil {
-			dg.ready.unblock(r)
+		if p.blockersByLimit[id] == nil {
+			dg.readyGroups.unblockGroups(r)
 		}
 	}
 }
@@ -67,7 +67,7 @@ func (dg *dispatchGates) setPausedKeys(limits []*job.Limit) {
 func (dg *dispatchGates) explainKeyPause(id job.Key) Reason {
 	_, name := id.Split()
 	x := Reason{Kind: KeyPaused, Key: name, Text: "limit " + name + " is paused"}
-	if l := dg.keys.keys.ForKey(id); l != nil {
+	if l := dg.pausedLimitKeys.pausedKeys.ForKey(id); l != nil {
 		x.Text += " since " + l.Paused.At.String()
 		if l.Paused.By != "" {
 			x.Text += " by " + l.Paused.By

@@ -8,10 +8,10 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 )
 
-func TestPausedKey(t *testing.T) {
+func TestPausedLimitKeyBlocksDispatch(t *testing.T) {
 	t.Parallel()
 	for name, spec := range map[string]job.Spec{
-		"concurrency": limitedSpec("tenant:a", 5),
+		"concurrency": concurrencyLimitedSpec("tenant:a", 5),
 		"rate":        {Rate: []job.Rate{{Key: "tenant:a", N: 1000, Per: job.Second}}},
 		"tenant":      {FairnessKey: "tenant:a"},
 	} {
@@ -19,12 +19,12 @@ func TestPausedKey(t *testing.T) {
 			t.Run(name+" by "+key, func(t *testing.T) {
 				runTest(t, Config{}, func(b *harness) {
 					x := b.connectAgent("x", 9)
-					b.wantState(b.submit(spec), job.Dispatched)
+					b.wantJobState(b.submitJob(spec), job.Dispatched)
 					b.propose(t.Context(), command.Item{Actor: "ci", Command: &command.PauseLimit{Key: key, Paused: true, Reason: "moving"}})
-					b.advance(time.Second)
-					id := b.submit(spec)
-					b.wantState(b.submit(limitedSpec("other", 5)), job.Dispatched) // nobody else is held up
-					b.wantState(id, job.Pending)
+					b.advanceClock(time.Second)
+					id := b.submitJob(spec)
+					b.wantJobState(b.submitJob(concurrencyLimitedSpec("other", 5)), job.Dispatched) // nobody else is held up
+					b.wantJobState(id, job.Pending)
 					row, _ := b.machine.Limit(job.Key(key))
 					want := "limit " + key + " is paused since " + row.Paused.At.String() + " by ci: moving"
 					reasons, err := b.scheduler.Explain(t.Context(), id)
@@ -32,11 +32,11 @@ func TestPausedKey(t *testing.T) {
 						t.Errorf("%+v, %v, want %s", reasons, err, want)
 					}
 					b.restartTerm() // whoever leads next knows it
-					x.announce()
-					b.advance(time.Second)
-					b.wantState(id, job.Pending)
+					x.announceSession()
+					b.advanceClock(time.Second)
+					b.wantJobState(id, job.Pending)
 					b.mustApply(&command.PauseLimit{Key: key})
-					b.wantState(id, job.Dispatched)
+					b.wantJobState(id, job.Dispatched)
 				})
 			})
 		}
@@ -54,7 +54,7 @@ func TestPauseBetweenDecisionAndCommit(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			runTest(t, Config{}, func(b *harness) {
-				id := b.submit(limitedSpec("a", 5))
+				id := b.submitJob(concurrencyLimitedSpec("a", 5))
 				overtaken := false
 				b.setProposeHook(func(items []command.Item) error {
 					if _, ok := items[0].Command.(*command.Dispatch); !ok || overtaken {
@@ -67,12 +67,12 @@ func TestPauseBetweenDecisionAndCommit(t *testing.T) {
 					return err
 				})
 				b.connectAgent("x", 1)
-				b.advance(time.Second)
-				if b.wantState(id, job.Pending); !overtaken {
+				b.advanceClock(time.Second)
+				if b.wantJobState(id, job.Pending); !overtaken {
 					t.Fatal("nothing was to be dispatched")
 				}
 				b.mustApply(pause(false))
-				b.wantState(id, job.Dispatched)
+				b.wantJobState(id, job.Dispatched)
 			})
 		})
 	}

@@ -10,29 +10,29 @@ import (
 
 // restoredMachine is a machine whose state was restored a moment ago.
 type restoredMachine struct {
-	machine
-	row *model.SettingsRow
+	stateMachine
+	settings *model.SettingsRow
 }
 
-func (m *restoredMachine) Settings() *model.SettingsRow { return m.row }
+func (m *restoredMachine) Settings() *model.SettingsRow { return m.settings }
 
 func TestDispatchIsHeldAfterRestore(t *testing.T) {
 	t.Parallel()
 	m := new(restoredMachine)
-	runTestWithMachine(t, Config{}, func(real machine) machine {
-		m.machine = real
-		m.row = &model.SettingsRow{RestoredAt: job.TimeOf(time.Now()), RestoreHold: 20 * job.Second}
+	runTestWithMachine(t, Config{}, func(real stateMachine) stateMachine {
+		m.stateMachine = real
+		m.settings = &model.SettingsRow{RestoredAt: job.TimeOf(time.Now()), RestoreHold: 20 * job.Second}
 		return m
 	}, func(b *harness) {
 		x := b.connectAgent("x", 1)
-		id := b.submit(job.Spec{})
-		b.advance(19 * time.Second)
-		b.wantState(id, job.Pending)
+		id := b.submitJob(job.Spec{})
+		b.advanceClock(19 * time.Second)
+		b.wantJobState(id, job.Pending)
 		if reasons, err := b.scheduler.Explain(t.Context(), id); err != nil || len(reasons) != 1 || reasons[0].Kind != RestoreHold {
 			t.Errorf("it waits because of %v, %v", reasons, err)
 		}
-		b.advance(2 * time.Second)
-		x.complete(x.acceptOne())
-		b.wantState(id, job.Completed)
+		b.advanceClock(2 * time.Second)
+		x.completeAttempt(x.acceptOnlyDispatch())
+		b.wantJobState(id, job.Completed)
 	})
 }

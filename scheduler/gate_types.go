@@ -3,30 +3,30 @@ package scheduler
 import "github.com/orrery-io/orrery/api/job"
 
 // typePauseGate is the gate of types of jobs that are paused.
-type typePauseGate map[job.Key]*blocker
+type typePauseGate map[job.Key]*dispatchBlocker
 
-func (p typePauseGate) check(g *readyGroup) *blocker {
+func (p typePauseGate) blockerFor(g *readyGroup) *dispatchBlocker {
 	if len(p) == 0 {
 		return nil
 	}
-	return p[g.key.typeKey()]
+	return p[g.key.namespacedTypeKey()]
 }
 
-// typeKey is that of the type, which belongs to the namespace of the queue.
-func (k groupKey) typeKey() job.Key {
+// namespacedTypeKey is that of the type, which belongs to the namespace of the queue.
+func (k groupKey) namespacedTypeKey() job.Key {
 	namespace, _ := k.queue.Split()
-	return job.KeyOf(namespace, k.typ)
+	return job.KeyOf(namespace, k.jobType)
 }
 
 // setTypePaused stops or resumes the groups of a type.
 func (dg *dispatchGates) setTypePaused(key job.Key, paused bool) {
-	r := dg.types[key]
+	r := dg.pausedTypes[key]
 	switch {
 	case paused && r == nil:
-		dg.types[key] = newBlocker(func() Reason { return dg.explainTypePause(key) })
+		dg.pausedTypes[key] = newBlocker(func() Reason { return dg.explainTypePause(key) })
 	case !paused && r != nil:
-		delete(dg.types, key)
-		dg.ready.unblock(r)
+		delete(dg.pausedTypes, key)
+		dg.readyGroups.unblockGroups(r)
 	}
 }
 

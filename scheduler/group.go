@@ -11,7 +11,7 @@ import (
 // blocked group never delays another.
 type groupKey struct {
 	queue         job.Key
-	typ           string
+	jobType       string
 	constraintKey model.ConstraintKey
 }
 
@@ -21,32 +21,32 @@ func groupKeyOf(j *job.Job) groupKey {
 
 // readyGroup is the set of pending jobs with the same groupKey.
 type readyGroup struct {
-	key    groupKey
-	window window.Window
+	key       groupKey
+	jobWindow window.Window
 	// constraints is nil if the jobs have none.
-	constraints *constraints
-	// blockedBy is nil unless a gate blocks the group. waitLink is then its entry among the waiters.
-	blockedBy *blocker
-	waitLink  groupLink
-	// links has one entry for each class that serves the group.
-	links []*groupLink
-	// requirementIndex is the group's index in readyGroups.byRequirement[requirement].
-	requirementIndex int
-	requirement      agentRequirement
+	constraints *dispatchConstraints
+	// blockedBy is nil unless a gate blocks the group. blockerWaitLink is then its entry among the waiters.
+	blockedBy       *dispatchBlocker
+	blockerWaitLink groupClassLink
+	// classLinks has one entry for each class that serves the group.
+	classLinks []*groupClassLink
+	// indexInRequirementList is the group's index in readyGroups.byRequirement[requirement].
+	indexInRequirementList int
+	agentRequirement       agentRequirement
 
-	// refilling is set while a refill is queued or reading. lateArrivals has the jobs that became
+	// refilling is set while a refill is queued or reading. arrivedDuringRefill has the jobs that became
 	// ready beyond the window in the meantime, which the read may have missed.
-	refilling    bool
-	lateArrivals []window.Job
+	refilling           bool
+	arrivedDuringRefill []window.Job
 
 	// unassignedProposals counts the proposed entries that submit jobs to this group without assigning them, and
-	// skippedBy is the latest of those. Prepare assigns nothing until they are committed and the feed
-	// has reached waitForIndex, so a new job never overtakes one that the window has not received yet.
+	// lastSkippedByEntry is the latest of those. Prepare assigns nothing until they are committed and the feed
+	// has reached awaitedFeedIndex, so a new job never overtakes one that the window has not received yet.
 	unassignedProposals int
-	waitForIndex        uint64
-	skippedBy           *entryAssignments
+	awaitedFeedIndex    uint64
+	lastSkippedByEntry  *preparedDispatches
 
-	// chargedBytes is the group's charge to the groupBudget. arrivalCount counts the jobs that were
+	// chargedBytes is the group's charge to the groupMemoryBudget. arrivalCount counts the jobs that were
 	// offered to its window.
 	chargedBytes, evictionsSurvived int
 	arrivalCount                    uint64
@@ -60,12 +60,12 @@ func (g *readyGroup) tenant() *tenant {
 	return g.constraints.tenant
 }
 
-// head is the group's first job, as far as it is known.
-func (g *readyGroup) head() window.Job {
-	if first, ok := g.window.Head(); ok {
+// firstJob is the group's first job, as far as it is known.
+func (g *readyGroup) firstJob() window.Job {
+	if first, ok := g.jobWindow.Head(); ok {
 		return first
 	}
-	if !g.window.Complete {
+	if !g.jobWindow.HoldsAllJobs {
 		return window.BeforeFirst
 	}
 	return window.Job{Priority: -1}
@@ -74,21 +74,21 @@ func (g *readyGroup) head() window.Job {
 // agentRequirement is what a group needs from an agent: a queue and a type, and optionally a selector
 // and a placement strategy.
 type agentRequirement struct {
-	queue               job.Key
-	typ                 string
-	requires, placement string
+	queue                   job.Key
+	jobType                 string
+	selectorText, placement string
 	// onlyAgentID, if set, is the ID of the only eligible agent.
 	onlyAgentID string
 }
 
 // needsPool reports whether the agents for it are a pool.
 func (r *agentRequirement) needsPool() bool {
-	return r.requires != "" || r.placement != "" || r.onlyAgentID != ""
+	return r.selectorText != "" || r.placement != "" || r.onlyAgentID != ""
 }
 
-// groupLink connects a group to a class. It is in the class's heap or fair queue while the group
+// groupClassLink connects a group to a class. It is in the class's heap or fair queue while the group
 // has work and is not blocked.
-type groupLink struct {
+type groupClassLink struct {
 	minheap.Position
 
 	class *agentClass
@@ -97,20 +97,20 @@ type groupLink struct {
 	// represents a whole fair queue.
 	lane      *tenantLane
 	fairQueue *fairQueue
-	// head is the job by which the link is sorted. The group's actual first job may be later.
-	head window.Job
+	// sortKeyJob is the job by which the link is sorted. The group's actual first job may be later.
+	sortKeyJob window.Job
 }
 
 // hasAgents reports whether a connected agent serves the group.
-func (g *readyGroup) hasAgents() bool { return len(g.links) > 0 }
+func (g *readyGroup) hasAgents() bool { return len(g.classLinks) > 0 }
 
 // shrinkIfUnserved gives up a large window that nobody can take anything from. So memory is
 // bounded by the groups that are served, however many others there are.
 func (g *readyGroup) shrinkIfUnserved() {
-	if !g.hasAgents() && (g.window.Len() > unservedWindowSize || g.window.Len() > 0 && g.window.OverBudget()) {
-		g.window.Clear()
+	if !g.hasAgents() && (g.jobWindow.Len() > maxUnservedWindowJobs || g.jobWindow.Len() > 0 && g.jobWindow.OverBudget()) {
+		g.jobWindow.Clear()
 	}
 }
 
-// unservedWindowSize is the most jobs that a window holds while no agent serves its group.
-const unservedWindowSize = 256
+// maxUnservedWindowJobs is the most jobs that a window holds while no agent serves its group.
+const maxUnservedWindowJobs = 256

@@ -24,18 +24,18 @@ type harness struct {
 	t         *testing.T
 	machine   *fsm.Machine
 	scheduler *Scheduler
-	stop      func()
+	stopTerm  func()
 
-	logMu       chanMutex // the log
-	entries     fsmtest.Sequencer
-	proposeHook func(items []command.Item) error
+	logMu        chanMutex // the log
+	logSequencer fsmtest.Sequencer
+	proposeHook  func(items []command.Item) error
 
 	allowLeadError bool // Lead may return an error
-	repairs        []string
-	// allowRepairs makes the harness record the leader's audit repairs in auditRepairs. Otherwise they
+	auditRepairs   []string
+	// allowAuditRepairs makes the harness record the leader's audit repairs in auditRepairs. Otherwise they
 	// fail the test.
-	allowRepairs bool
-	leadErr      error // what it returned
+	allowAuditRepairs bool
+	leadErr           error // what it returned
 
 	mu           sync.Mutex
 	sessions     map[string]*fakeAgent
@@ -52,25 +52,25 @@ func (m chanMutex) Unlock() { <-m }
 // runTest runs a test in a bubble, with a scheduler that leads.
 func runTest(t *testing.T, cfg Config, f func(b *harness)) {
 	t.Helper()
-	runTestWithMachine(t, cfg, func(m machine) machine { return m }, f)
+	runTestWithMachine(t, cfg, func(m stateMachine) stateMachine { return m }, f)
 }
 
 // runTestWithMachine does the same on a state machine with faults.
-func runTestWithMachine(t *testing.T, cfg Config, wrap func(machine) machine, f func(b *harness)) {
+func runTestWithMachine(t *testing.T, cfg Config, wrap func(stateMachine) stateMachine, f func(b *harness)) {
 	t.Helper()
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
 		b := &harness{t: t, logMu: make(chanMutex, 1), sessions: make(map[string]*fakeAgent)}
 		m, stopMachine := fsmtest.StartMachine(t, dir)
 		b.machine = m
-		cfg.Machine, cfg.Propose, cfg.Send = m, b.propose, b.deliverToAgents
-		cfg.OnRepair = b.recordRepair
+		cfg.Machine, cfg.Propose, cfg.SendToAgents = m, b.propose, b.deliverToAgents
+		cfg.OnAuditRepair = b.recordRepair
 		b.scheduler = newScheduler(cfg, wrap(newMachineAdapter(m)))
 		defer func() { // also when f ends the test
-			b.stop()
+			b.stopTerm()
 			stopMachine()
 		}()
-		b.stop = func() {}
+		b.stopTerm = func() {}
 		b.mustApply(&command.Migrate{To: schema.NewestVersion}, &command.Init{ClusterID: "test"})
 		b.startTerm()
 		f(b)
@@ -80,8 +80,8 @@ func runTestWithMachine(t *testing.T, cfg Config, wrap func(machine) machine, f 
 func (h *harness) recordRepair(detail string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.repairs = append(h.repairs, detail)
-	if !h.allowRepairs {
+	h.auditRepairs = append(h.auditRepairs, detail)
+	if !h.allowAuditRepairs {
 		h.t.Errorf("the leader had counted wrong: %s", detail)
 	}
 }
@@ -97,8 +97,8 @@ func (h *harness) startTerm() {
 	ctx, cancel := context.WithCancel(context.Background()) //nolint:usetesting // stopped before the machine
 	done := make(chan struct{})
 	h.logMu.Lock()
-	h.entries.Term++
-	term := h.entries.Term
+	h.logSequencer.Term++
+	term := h.logSequencer.Term
 	h.logMu.Unlock()
 	go func() {
 		defer close(done)
@@ -106,7 +106,7 @@ func (h *harness) startTerm() {
 			h.t.Errorf("lead: %v", h.leadErr)
 		}
 	}()
-	h.stop = sync.OnceFunc(func() {
+	h.stopTerm = sync.OnceFunc(func() {
 		cancel()
 		<-done
 	})
@@ -115,7 +115,7 @@ func (h *harness) startTerm() {
 
 // restartTerm ends the term and starts the next one on the same node.
 func (h *harness) restartTerm() {
-	h.stop()
+	h.stopTerm()
 	h.startTerm()
 }
 
@@ -137,7 +137,7 @@ func (h *harness) propose(ctx context.Context, items ...command.Item) ([]command
 			return nil, err
 		}
 	}
-	return h.entries.Apply(h.t, h.machine, h.scheduler.Prepare, items)
+	return h.logSequencer.Apply(h.t, h.machine, h.scheduler.Prepare, items)
 }
 
 // mustApply has commands recorded, as one of the node's other parts would.
@@ -148,8 +148,8 @@ func (h *harness) mustApply(commands ...command.Command) []command.Result {
 	return results
 }
 
-// submit records a job; spec may leave out what does not matter.
-func (h *harness) submit(spec job.Spec) job.ID {
+// submitJob records a job; spec may leave out what does not matter.
+func (h *harness) submitJob(spec job.Spec) job.ID {
 	h.t.Helper()
 	return h.mustApply(&command.Submit{Spec: normalizedSpec(spec)})[0].Job
 }
@@ -165,8 +165,8 @@ func normalizedSpec(spec job.Spec) job.Spec {
 	return spec
 }
 
-// job returns the row as it is now.
-func (h *harness) job(id job.ID) *job.Job {
+// getJob returns the row as it is now.
+func (h *harness) getJob(id job.ID) *job.Job {
 	h.t.Helper()
 	j, err := h.machine.Job(h.t.Context(), id)
 	if err != nil {
@@ -175,10 +175,10 @@ func (h *harness) job(id job.ID) *job.Job {
 	return j
 }
 
-// wantState fails the test unless the job is in this state.
-func (h *harness) wantState(id job.ID, want job.State) *job.Job {
+// wantJobState fails the test unless the job is in this state.
+func (h *harness) wantJobState(id job.ID, want job.State) *job.Job {
 	h.t.Helper()
-	j := h.job(id)
+	j := h.getJob(id)
 	if j.State != want {
 		h.t.Fatalf("job %d is %s, want %s (attempts %+v)", id, j.State, want, j.Attempts)
 	}
@@ -200,7 +200,7 @@ func (h *harness) deliverToAgents(envelopes []wire.Envelope) {
 			p.receive(m)
 		}
 		if env.SessionDown != nil {
-			if p.session == env.Session {
+			if p.sessionID == env.Session {
 				p.closeErr = env.SessionDown
 			}
 			delete(h.sessions, env.Session)
@@ -210,22 +210,22 @@ func (h *harness) deliverToAgents(envelopes []wire.Envelope) {
 
 // fakeAgent is an agent in the hands of the test.
 type fakeAgent struct {
-	harness *harness
-	id      string
-	session string
-	hello   wire.Hello
+	harness   *harness
+	id        string
+	sessionID string
+	hello     wire.Hello
 	// skipHeartbeats agents send no heartbeats while time passes.
 	skipHeartbeats bool
 	// ignoresInput agents don't take in what comes.
 	ignoresInput bool
-	// heartbeatMillis is what it was told last, in milliseconds.
-	heartbeatMillis int64
+	// heartbeatIntervalMillis is what it was told last, in milliseconds.
+	heartbeatIntervalMillis int64
 
 	// These fields are guarded by harness.mu.
-	inbox []wire.Message
-	held  []wire.HeldAttempt
-	// outbox are results without an answer.
-	outbox []wire.HeldAttempt
+	inbox    []wire.Message
+	heldList []wire.HeldAttempt
+	// unackedResults are results without an answer.
+	unackedResults []wire.HeldAttempt
 	// deliveredAttempts are the attempts that its node has given to it in this session, and that
 	// neither side has ended.
 	deliveredAttempts []wire.HeldAttempt
@@ -253,30 +253,30 @@ func (h *harness) connectAgent(id string, slots int) *fakeAgent {
 func (f *fakeAgent) connect() *wire.Welcome {
 	f.harness.t.Helper()
 	f.newSession()
-	return f.announce()
+	return f.announceSession()
 }
 
 // newSession switches to a new session without announcing it.
 func (f *fakeAgent) newSession() {
 	f.harness.mu.Lock()
 	f.harness.sessionCount++
-	f.session = fmt.Sprint("session-", f.harness.sessionCount)
-	f.harness.sessions[f.session] = f
+	f.sessionID = fmt.Sprint("session-", f.harness.sessionCount)
+	f.harness.sessions[f.sessionID] = f
 	f.inbox, f.closeErr, f.skipHeartbeats = nil, nil, false
 	f.deliveredAttempts, f.welcomed = nil, false
 	f.harness.mu.Unlock()
 }
 
-// announce announces the session to the leader, as a node does.
-func (f *fakeAgent) announce() *wire.Welcome {
+// announceSession announces the session to the leader, as a node does.
+func (f *fakeAgent) announceSession() *wire.Welcome {
 	f.harness.t.Helper()
 	f.harness.mu.Lock()
 	h := f.hello
-	h.Held, h.Seen = slices.Clone(f.held), f.seenSeq
+	h.Held, h.Seen = slices.Clone(f.heldList), f.seenSeq
 	again := f.welcomed
 	var sent []wire.HeldAttempt
 	for _, x := range f.deliveredAttempts {
-		if !slices.Contains(f.held, x) {
+		if !slices.Contains(f.heldList, x) {
 			sent = append(sent, x)
 		}
 	}
@@ -291,11 +291,11 @@ func (f *fakeAgent) announce() *wire.Welcome {
 	return nil
 }
 
-// partition takes the agent off the network, of which nobody is told.
-func (f *fakeAgent) partition() {
+// partitionFromLeader takes the agent off the network, of which nobody is told.
+func (f *fakeAgent) partitionFromLeader() {
 	f.harness.mu.Lock()
 	defer f.harness.mu.Unlock()
-	delete(f.harness.sessions, f.session)
+	delete(f.harness.sessions, f.sessionID)
 	f.skipHeartbeats = true
 }
 
@@ -309,25 +309,25 @@ func (f *fakeAgent) takeWelcome() (w *wire.Welcome) {
 	return w
 }
 
-// heartbeatSeconds is the time between its heartbeats, in seconds.
-func (f *fakeAgent) heartbeatSeconds() int64 {
+// heartbeatIntervalSeconds is the time between its heartbeats, in seconds.
+func (f *fakeAgent) heartbeatIntervalSeconds() int64 {
 	f.harness.mu.Lock()
 	defer f.harness.mu.Unlock()
-	return max(1, f.heartbeatMillis/1000)
+	return max(1, f.heartbeatIntervalMillis/1000)
 }
 
 // disconnect is the connection going away.
 func (f *fakeAgent) disconnect() {
 	f.harness.mu.Lock()
-	delete(f.harness.sessions, f.session)
+	delete(f.harness.sessions, f.sessionID)
 	f.skipHeartbeats = true
-	sent := slices.Concat(f.deliveredAttempts, f.held)
+	sent := slices.Concat(f.deliveredAttempts, f.heldList)
 	f.harness.mu.Unlock()
 	f.sendEnvelope(wire.Envelope{SessionDown: &wire.Error{Code: "gone"}, UnackedDispatches: sent})
 }
 
 func (f *fakeAgent) sendEnvelope(env wire.Envelope) {
-	env.Session, env.Node, env.Agent = f.session, "n1", f.id
+	env.Session, env.Node, env.Agent = f.sessionID, "n1", f.id
 	f.harness.scheduler.Deliver([]wire.Envelope{env})
 	synctest.Wait()
 }
@@ -351,7 +351,7 @@ func (f *fakeAgent) receive(m wire.Message) {
 	}
 	drop := func(x wire.HeldAttempt) {
 		is := func(h wire.HeldAttempt) bool { return h.Job == x.Job && h.Fence == x.Fence }
-		f.held = slices.DeleteFunc(f.held, is)
+		f.heldList = slices.DeleteFunc(f.heldList, is)
 		f.deliveredAttempts = slices.DeleteFunc(f.deliveredAttempts, is)
 	}
 	switch {
@@ -368,7 +368,7 @@ func (f *fakeAgent) receive(m wire.Message) {
 	case m.Welcome != nil:
 		f.welcomed = true
 		if !f.ignoresInput {
-			f.heartbeatMillis = m.Welcome.Heartbeat
+			f.heartbeatIntervalMillis = m.Welcome.Heartbeat
 		}
 		for _, x := range m.Welcome.Drop {
 			drop(x)
@@ -417,44 +417,44 @@ func (f *fakeAgent) takeDispatches() (ds []*wire.Dispatch) {
 	return ds
 }
 
-// acceptOne returns the only new dispatch, acknowledged and from now on in the agent's
+// acceptOnlyDispatch returns the only new dispatch, acknowledged and from now on in the agent's
 // heartbeats.
-func (f *fakeAgent) acceptOne() *wire.Dispatch {
+func (f *fakeAgent) acceptOnlyDispatch() *wire.Dispatch {
 	f.harness.t.Helper()
 	ds := f.takeDispatches()
 	if len(ds) != 1 {
 		f.harness.t.Fatalf("agent %s got %d dispatches, want 1", f.id, len(ds))
 	}
-	f.hold(ds[0])
+	f.holdAttempt(ds[0])
 	f.sendMessages(wire.Message{Ack: &wire.Ack{Job: ds[0].Job, Fence: ds[0].Fence}})
 	return ds[0]
 }
 
-// holdAll takes in everything that has come, without a word.
-func (f *fakeAgent) holdAll() {
+// holdAllWithoutAck takes in everything that has come, without a word.
+func (f *fakeAgent) holdAllWithoutAck() {
 	for _, d := range f.takeDispatches() {
-		f.hold(d)
+		f.holdAttempt(d)
 	}
 }
 
-func (f *fakeAgent) hold(d *wire.Dispatch) {
+func (f *fakeAgent) holdAttempt(d *wire.Dispatch) {
 	f.harness.mu.Lock()
 	defer f.harness.mu.Unlock()
-	f.held = append(f.held, wire.HeldAttempt{Job: d.Job, Fence: d.Fence})
+	f.heldList = append(f.heldList, wire.HeldAttempt{Job: d.Job, Fence: d.Fence})
 }
 
 // holdsJob reports whether the agent has a job, by a fence or, when that is 0, any.
 func (f *fakeAgent) holdsJob(id job.ID, fence job.Fence) bool {
 	f.harness.mu.Lock()
 	defer f.harness.mu.Unlock()
-	return slices.ContainsFunc(f.held, func(h wire.HeldAttempt) bool { return h.Job == id && (fence == 0 || h.Fence == fence) })
+	return slices.ContainsFunc(f.heldList, func(h wire.HeldAttempt) bool { return h.Job == id && (fence == 0 || h.Fence == fence) })
 }
 
 // dropAllAttempts makes the agent give up all that it has, without a word.
 func (f *fakeAgent) dropAllAttempts() {
 	f.harness.mu.Lock()
 	defer f.harness.mu.Unlock()
-	f.held = nil
+	f.heldList = nil
 }
 
 // sessionClosed reports whether the leader has closed the session.
@@ -464,17 +464,17 @@ func (f *fakeAgent) sessionClosed() bool {
 	return f.closeErr != nil
 }
 
-func (f *fakeAgent) release(id job.ID) {
+func (f *fakeAgent) releaseAttempt(id job.ID) {
 	f.harness.mu.Lock()
 	defer f.harness.mu.Unlock()
-	f.held = slices.DeleteFunc(f.held, func(h wire.HeldAttempt) bool { return h.Job == id })
+	f.heldList = slices.DeleteFunc(f.heldList, func(h wire.HeldAttempt) bool { return h.Job == id })
 }
 
 // sendResult sends the end of an attempt, and returns the answer, nil when there is
 // none.
 func (f *fakeAgent) sendResult(d *wire.Dispatch, outcome string, failure *wire.Failure) *wire.ResultAck {
 	f.harness.t.Helper()
-	f.release(d.Job)
+	f.releaseAttempt(d.Job)
 	f.takeInbox()
 	f.sendMessages(wire.Message{Result: &wire.Result{Job: d.Job, Fence: d.Fence, Outcome: outcome, Error: failure}})
 	for _, m := range f.peekInbox() {
@@ -485,8 +485,8 @@ func (f *fakeAgent) sendResult(d *wire.Dispatch, outcome string, failure *wire.F
 	return nil
 }
 
-// complete ends an attempt well.
-func (f *fakeAgent) complete(d *wire.Dispatch) {
+// completeAttempt ends an attempt well.
+func (f *fakeAgent) completeAttempt(d *wire.Dispatch) {
 	f.harness.t.Helper()
 	if a := f.sendResult(d, "completed", nil); a == nil || !a.Accepted {
 		f.harness.t.Fatalf("result of job %d was answered with %+v", d.Job, a)
@@ -496,7 +496,7 @@ func (f *fakeAgent) complete(d *wire.Dispatch) {
 func (f *fakeAgent) sendHeartbeat() *wire.Beat {
 	f.harness.mu.Lock()
 	f.heartbeatSeq++
-	hb := &wire.Heartbeat{Seq: f.heartbeatSeq, Held: slices.Clone(f.held), Outbox: slices.Clone(f.outbox), Seen: f.seenSeq}
+	hb := &wire.Heartbeat{Seq: f.heartbeatSeq, Held: slices.Clone(f.heldList), Outbox: slices.Clone(f.unackedResults), Seen: f.seenSeq}
 	f.harness.mu.Unlock()
 	f.sendMessages(wire.Message{Heartbeat: hb})
 	f.harness.mu.Lock()
@@ -509,15 +509,15 @@ func (f *fakeAgent) sendHeartbeat() *wire.Beat {
 	return nil
 }
 
-// advance lets d pass. Agents send heartbeats meanwhile, unless skipHeartbeats is set.
-func (h *harness) advance(d time.Duration) {
+// advanceClock lets d pass. Agents send heartbeats meanwhile, unless skipHeartbeats is set.
+func (h *harness) advanceClock(d time.Duration) {
 	for d > 0 {
 		step := min(d, time.Second)
 		time.Sleep(step)
 		synctest.Wait()
 		d -= step
 		for _, p := range h.agents {
-			if !p.skipHeartbeats && !p.sessionClosed() && time.Now().Unix()%p.heartbeatSeconds() == 0 {
+			if !p.skipHeartbeats && !p.sessionClosed() && time.Now().Unix()%p.heartbeatIntervalSeconds() == 0 {
 				p.sendHeartbeat()
 			}
 		}

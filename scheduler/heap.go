@@ -19,29 +19,29 @@ func (h *agentHeap) first() *agentHeapEntry {
 	return h.entries[0]
 }
 
-// fix inserts p, or moves it to its correct position.
-func (h *agentHeap) fix(p *agentHeapEntry) { minheap.Put(&h.entries, p, h.order.before) }
+// insertOrFix inserts p, or moves it to its correct position.
+func (h *agentHeap) insertOrFix(p *agentHeapEntry) { minheap.Put(&h.entries, p, h.order.prefers) }
 
-func (h *agentHeap) remove(p *agentHeapEntry) { minheap.Remove(&h.entries, p, h.order.before) }
+func (h *agentHeap) remove(p *agentHeapEntry) { minheap.Remove(&h.entries, p, h.order.prefers) }
 
-// groupHeap orders groups by their first job. A position is updated immediately when the first job
+// groupLinkHeap orders groups by their first job. A position is updated immediately when the first job
 // becomes earlier (insertOrPromote). When it becomes later, readyGroups.nextDispatchableGroup corrects
 // the position once the group reaches the top.
-type groupHeap []*groupLink
+type groupLinkHeap []*groupClassLink
 
-// push inserts m, or moves it forward if its first job is now earlier.
-func (h *groupHeap) push(m *groupLink, first window.Job) {
-	if !m.InHeap() || first.Before(m.head) {
-		h.setHead(m, first)
+// insertOrPromote inserts m, or moves it forward if its first job is now earlier.
+func (h *groupLinkHeap) insertOrPromote(m *groupClassLink, first window.Job) {
+	if !m.InHeap() || first.Before(m.sortKeyJob) {
+		h.setSortKey(m, first)
 	}
 }
 
-// setHead sorts m by first, inserting m if necessary.
-func (h *groupHeap) setHead(m *groupLink, first window.Job) {
-	m.head = first
-	minheap.Put(h, m, headBefore)
+// setSortKey sorts m by first, inserting m if necessary.
+func (h *groupLinkHeap) setSortKey(m *groupClassLink, first window.Job) {
+	m.sortKeyJob = first
+	minheap.Put(h, m, linkSortsBefore)
 }
 
-func (h *groupHeap) remove(m *groupLink) { minheap.Remove(h, m, headBefore) }
+func (h *groupLinkHeap) remove(m *groupClassLink) { minheap.Remove(h, m, linkSortsBefore) }
 
-func headBefore(a, b *groupLink) bool { return a.head.Before(b.head) }
+func linkSortsBefore(a, b *groupClassLink) bool { return a.sortKeyJob.Before(b.sortKeyJob) }

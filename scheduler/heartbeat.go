@@ -12,64 +12,64 @@ import (
 
 // handleHeartbeat reconciles the agent's attempts, and renews its lease once a majority has
 // confirmed that this node is still the leader.
-func (t *term) handleHeartbeat(env wire.Envelope, hb *wire.Heartbeat, now time.Duration, fx *effects) {
+func (t *leaderTerm) handleHeartbeat(env wire.Envelope, hb *wire.Heartbeat, now time.Duration, fx *deferredEffects) {
 	a := t.agents.byKey[job.Key(env.Agent)]
-	if a == nil || !a.connected || a.session != env.Session {
+	if a == nil || !a.connected || a.sessionID != env.Session {
 		if row := t.agents.unannouncedRows[job.Key(env.Agent)]; row != nil && row.Session == env.Session && !row.Status.Offline() {
 			return // it has overtaken the announcement of its session to this new leader
 		}
 		fx.closeSession(env, &wire.Error{Code: "unknown_session", Message: "the leader does not know this session; connect again"})
 		return
 	}
-	t.sequence.skipPast(a, hb.Seen)
-	if a.isStalled(hb.Seen, now) {
+	t.sequencer.skipPastSeenSeq(a, hb.Seen)
+	if a.observeSeenAndCheckStalled(hb.Seen, now) {
 		fx.closeSession(env, &wire.Error{Code: "stalled", Message: "for as long as its lease the agent has not seen what it was given; seen must be the greatest number that it was sent"})
-		t.closeSession(a, job.AgentDisconnected, fx)
+		t.recordSessionEnd(a, job.AgentDisconnected, fx)
 		return
 	}
-	t.auditAgent(a)
+	t.auditAgentCounters(a)
 	t.retryRegistration(a, fx)
 	a.gauges = hb.Gauges
 	t.placement.handleGaugeChange(a)
 	t.sendStopOrderIfDue(a, fx)
 	t.resendTwin(a, fx)
 	drop := t.reconcileHeldAttempts(a, hb.Held, hb.Outbox, now, fx)
-	a.seq.seenSeq = hb.Seen
+	a.seqState.seenSeq = hb.Seen
 	for _, att := range a.attempts {
-		att.omittedDeadline = 0 // the answer renews the lease also of what is on its way
+		att.expiresIfUnlistedAt = 0 // the answer renews the lease also of what is on its way
 		switch {
-		case att.resultDeadline > now, !t.attempts.provenMissing(att, hb.Seen):
+		case att.awaitResultUntil > now, !t.attempts.provenMissingFromAgent(att, hb.Seen):
 		case t.finishIfOverdue(att, fx):
 		case att.phase.acknowledged():
 			t.noteDeliveryFailure(att, failureLost, now)
-			t.markLost(att, "the agent no longer has the attempt", fx)
-		case att.session == a.session && att.ackBy != 0:
-			att.transition(onUnlisted)
+			t.finishAsLost(att, "the agent no longer has the attempt", fx)
+		case att.dispatchSessionID == a.sessionID && att.ackDeadline != 0:
+			att.advancePhase(onUnlisted)
 		default:
 			t.noteDeliveryFailure(att, failureUnacked, now)
-			t.revoke(att, "the agent did not acknowledge the dispatch and does not have it", fx)
+			t.revokeAttempt(att, "the agent did not acknowledge the dispatch and does not have it", fx)
 		}
 	}
-	if hb.Seen < a.seq.welcomeSeq {
+	if hb.Seen < a.seqState.welcomeSeq {
 		return // it cannot be by an agent that was welcomed to this session
 	}
 	session, seq, seen := env.Session, hb.Seq, hb.Seen
-	t.confirms.add(func(now time.Duration, fx *effects) {
-		if a.connected && a.session == session {
-			a.lease.acceptOffer(seen)
+	t.leaderConfirmQueue.afterConfirmation(func(now time.Duration, fx *deferredEffects) {
+		if a.connected && a.sessionID == session {
+			a.lease.acceptOfferIfSeen(seen)
 			t.leases.renew(a, now)
 			a.lease.lastHeartbeatAckAt = max(now, 1)
-			fx.send(a, wire.Message{Beat: &wire.Beat{Seq: seq, Drop: drop, Number: t.sequence.nextForMessage(a, now)}})
+			fx.sendToAgent(a, wire.Message{Beat: &wire.Beat{Seq: seq, Drop: drop, Number: t.sequencer.nextAwaitingSeen(a, now)}})
 		}
 	})
 }
 
 // reconcileHeldAttempts acknowledges the attempts that the agent lists, and returns those that it must
 // drop. Results in its outbox are never dropped, because each is answered when it arrives.
-func (t *term) reconcileHeldAttempts(a *agent, held, outbox []wire.HeldAttempt, now time.Duration, fx *effects) (drop []wire.HeldAttempt) {
+func (t *leaderTerm) reconcileHeldAttempts(a *agent, held, outbox []wire.HeldAttempt, now time.Duration, fx *deferredEffects) (drop []wire.HeldAttempt) {
 	t.attempts.beginHeldList(a)
 	for _, x := range held {
-		att := t.attempts.findOwned(a, x.Job, x.Fence)
+		att := t.attempts.findOwnedByAgent(a, x.Job, x.Fence)
 		if att == nil {
 			drop = append(drop, x)
 			continue
@@ -80,113 +80,113 @@ func (t *term) reconcileHeldAttempts(a *agent, held, outbox []wire.HeldAttempt, 
 			continue
 		}
 		if x.Waiting {
-			att.transition(onQueued)
+			att.advancePhase(onQueuedAtAgent)
 		}
-		if x.Waiting || att.phase.finishing() {
+		if x.Waiting || att.phase.finishingOrFinished() {
 			continue
 		}
-		t.markStarted(att, now, now)
+		t.markHandlerStarted(att, now, now)
 		if att.phase != phaseRunning && now-att.startedAt >= t.scheduler.cfg.RecordStartAfter {
-			t.recordStart(att, fx)
+			t.proposeStart(att, fx)
 		}
 	}
 	for _, x := range outbox {
-		if att := t.attempts.findOwned(a, x.Job, x.Fence); att != nil {
+		if att := t.attempts.findOwnedByAgent(a, x.Job, x.Fence); att != nil {
 			t.attempts.markListed(a, att)
-			att.transition(onDequeued)
+			att.advancePhase(onDequeuedAtAgent)
 		}
 	}
 	return drop
 }
 
-// rebindAttempts ties what the agent has kept to its new session, and ends what it certainly
+// rebindAttemptsToSession ties what the agent has kept to its new session, and ends what it certainly
 // has not kept. For the rest its first heartbeat over the session tells: this hello may
 // be older than a session that has ended already.
-func (t *term) rebindAttempts(a *agent, env wire.Envelope, now time.Duration, fx *effects) (drop []wire.HeldAttempt) {
+func (t *leaderTerm) rebindAttemptsToSession(a *agent, env wire.Envelope, now time.Duration, fx *deferredEffects) (drop []wire.HeldAttempt) {
 	drop = t.reconcileHeldAttempts(a, env.SessionUp.Held, env.SessionUp.Outbox, now, fx)
 	for _, x := range env.SessionUp.Outbox {
-		if att := t.attempts.findOwned(a, x.Job, x.Fence); att != nil {
-			att.resultDeadline = now + t.settings.Lease.Duration()
+		if att := t.attempts.findOwnedByAgent(a, x.Job, x.Fence); att != nil {
+			att.awaitResultUntil = now + t.settings.Lease.Duration()
 		}
 	}
 	reached, foreign := t.attempts.splitByOwnership(a, env.UnackedDispatches)
 	drop = append(drop, foreign...)
 	for _, att := range a.attempts {
 		switch {
-		case att.lastListID == t.attempts.lastListID:
+		case att.lastHeldListID == t.attempts.currentHeldListID:
 			if att.timeoutAt != 0 {
 				att.timeoutAt = max(att.timeoutAt, now+t.settings.CancelGrace.Duration())
 			}
-		case att.phase.finishing(), att.phase == phaseUnsent:
+		case att.phase.finishingOrFinished(), att.phase == phaseUnsent:
 			continue
-		case !env.Reannounced && t.expireIfOmitted(att, now, fx):
+		case !env.Reannounced && t.expireIfUnlistedInHellos(att, now, fx):
 			continue
-		case env.Reannounced || !t.attempts.provenMissing(att, env.SessionUp.Seen):
+		case env.Reannounced || !t.attempts.provenMissingFromAgent(att, env.SessionUp.Seen):
 			// What was sent over this connection, perhaps by the leader before, may have
 			// been lost on its way to the node.
-			if !att.phase.acknowledged() && att.session == a.session {
+			if !att.phase.acknowledged() && att.dispatchSessionID == a.sessionID {
 				if reached[att] {
-					att.transition(onReachedNode)
+					att.advancePhase(onReachedNode)
 				} else {
-					att.transition(onLostInTransit)
+					att.advancePhase(onLostInTransit)
 				}
 				t.startAckTimeout(att, now)
 			}
 		case att.phase.acknowledged():
-			t.markLost(att, "the agent connected again without the attempt", fx)
+			t.finishAsLost(att, "the agent connected again without the attempt", fx)
 			continue
 		default:
-			t.revoke(att, "the agent connected again and never received the dispatch", fx)
+			t.revokeAttempt(att, "the agent connected again and never received the dispatch", fx)
 			continue
 		}
-		t.attempts.armTimer(att)
+		t.attempts.armDeadlineTimer(att)
 	}
 	return drop
 }
 
-// expireIfOmitted notes that a hello does not list an attempt, and ends that when hellos have left it out for a whole lease: they
+// expireIfUnlistedInHellos notes that a hello does not list an attempt, and ends that when hellos have left it out for a whole lease: they
 // renew only what they list. Else a process that dies before its first heartbeat, again and again, would keep what was
 // given to those before it for ever. It reports whether the attempt was ended.
-func (t *term) expireIfOmitted(att *attempt, now time.Duration, fx *effects) bool {
-	if att.omittedDeadline == 0 {
-		att.omittedDeadline = max(att.agent.lease.expiresAt, now+att.lease)
+func (t *leaderTerm) expireIfUnlistedInHellos(att *attempt, now time.Duration, fx *deferredEffects) bool {
+	if att.expiresIfUnlistedAt == 0 {
+		att.expiresIfUnlistedAt = max(att.agent.lease.expiresAt, now+att.jobLeaseDuration)
 	}
-	if now < att.omittedDeadline {
+	if now < att.expiresIfUnlistedAt {
 		return false
 	}
-	att.session = att.agent.session // it counts against whichever process is there
+	att.dispatchSessionID = att.agent.sessionID // it counts against whichever process is there
 	t.noteDeliveryFailure(att, failureLost, now)
-	t.markLost(att, "for as long as its lease the agent has connected again and again without the attempt", fx)
+	t.finishAsLost(att, "for as long as its lease the agent has connected again and again without the attempt", fx)
 	return true
 }
 
 // startAckTimeout gives the agent its time to acknowledge a dispatch, if it does not run yet.
-func (t *term) startAckTimeout(att *attempt, now time.Duration) {
-	if att.sentAt == 0 {
-		att.sentAt, att.ackBy = max(now, 1), now+t.settings.AckTimeout.Duration()
+func (t *leaderTerm) startAckTimeout(att *attempt, now time.Duration) {
+	if att.dispatchSentAt == 0 {
+		att.dispatchSentAt, att.ackDeadline = max(now, 1), now+t.settings.AckTimeout.Duration()
 	}
 }
 
 // revokeUndelivered takes back what a session that has ended did not bring to the agent any
 // more: its node knows.
-func (t *term) revokeUndelivered(a *agent, env *wire.Envelope, fx *effects) {
+func (t *leaderTerm) revokeUndelivered(a *agent, env *wire.Envelope, fx *deferredEffects) {
 	reached, _ := t.attempts.splitByOwnership(a, env.UnackedDispatches)
 	for _, att := range a.attempts {
-		if att.session == env.Session && !reached[att] && att.transition(onUndelivered) {
-			t.revoke(att, "the agent disconnected before the dispatch reached it", fx)
+		if att.dispatchSessionID == env.Session && !reached[att] && att.advancePhase(onUndelivered) {
+			t.revokeAttempt(att, "the agent disconnected before the dispatch reached it", fx)
 		}
 	}
 }
 
 // revokeAfterBye takes back what an agent that has left had not been given when it said goodbye:
 // it begins nothing any more.
-func (t *term) revokeAfterBye(a *agent, env *wire.Envelope, fx *effects) {
-	if !a.byeReceived || a.session != env.Session {
+func (t *leaderTerm) revokeAfterBye(a *agent, env *wire.Envelope, fx *deferredEffects) {
+	if !a.byeReceived || a.sessionID != env.Session {
 		return
 	}
 	for _, att := range a.attempts {
-		if att.session == env.Session && !att.phase.acknowledged() && att.phase != phaseUnsent {
-			t.revoke(att, "the agent left before it received the dispatch", fx)
+		if att.dispatchSessionID == env.Session && !att.phase.acknowledged() && att.phase != phaseUnsent {
+			t.revokeAttempt(att, "the agent left before it received the dispatch", fx)
 		}
 	}
 }

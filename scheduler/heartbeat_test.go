@@ -14,22 +14,22 @@ func TestLease(t *testing.T) {
 	t.Run("expiry requeues exactly once, and another agent finishes", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
-			id := b.submit(job.Spec{})
-			d := x.acceptOne()
+			id := b.submitJob(job.Spec{})
+			d := x.acceptOnlyDispatch()
 			y := b.connectAgent("y", 1)
 			x.skipHeartbeats = true
-			b.advance(14 * time.Second)
-			b.wantState(id, job.Dispatched)
-			b.advance(2 * time.Second)
-			again := y.acceptOne()
+			b.advanceClock(14 * time.Second)
+			b.wantJobState(id, job.Dispatched)
+			b.advanceClock(2 * time.Second)
+			again := y.acceptOnlyDispatch()
 			if again.Job != id || again.Fence <= d.Fence || again.Attempt != 2 {
 				t.Fatalf("got %+v after %+v", again, d)
 			}
 			if x.closeErr == nil || x.closeErr.Code != "lease_expired" {
 				t.Errorf("the lost agent's session: %+v", x.closeErr)
 			}
-			y.complete(again)
-			j := b.wantState(id, job.Completed)
+			y.completeAttempt(again)
+			j := b.wantJobState(id, job.Completed)
 			if len(j.Attempts) != 2 || j.Lost != 1 || j.Failures != 0 || j.Attempts[0].Outcome != job.OutcomeLost {
 				t.Errorf("got %d attempts, %d lost: %+v", len(j.Attempts), j.Lost, j.Attempts)
 			}
@@ -42,11 +42,11 @@ func TestLease(t *testing.T) {
 	t.Run("a late result of a lost attempt is refused with a reason", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
-			id := b.submit(job.Spec{})
-			d := x.acceptOne()
+			id := b.submitJob(job.Spec{})
+			d := x.acceptOnlyDispatch()
 			x.skipHeartbeats = true
-			b.advance(16 * time.Second)
-			b.wantState(id, job.Pending)
+			b.advanceClock(16 * time.Second)
+			b.wantJobState(id, job.Pending)
 			x.connect()
 			if a := x.sendResult(d, "completed", nil); a == nil || a.Accepted || a.Reason == "" {
 				t.Errorf("answered with %+v", a)
@@ -57,59 +57,59 @@ func TestLease(t *testing.T) {
 	t.Run("a hello renews it", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
-			id := b.submit(job.Spec{})
-			x.acceptOne()
+			id := b.submitJob(job.Spec{})
+			x.acceptOnlyDispatch()
 			x.skipHeartbeats = true
-			b.advance(14 * time.Second)
+			b.advanceClock(14 * time.Second)
 			x.connect()
 			x.skipHeartbeats = true
-			b.advance(14 * time.Second)
-			b.wantState(id, job.Dispatched)
-			b.advance(2 * time.Second)
-			b.wantState(id, job.Pending)
+			b.advanceClock(14 * time.Second)
+			b.wantJobState(id, job.Dispatched)
+			b.advanceClock(2 * time.Second)
+			b.wantJobState(id, job.Pending)
 		})
 	})
 
 	t.Run("heartbeats renew it", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
-			id := b.submit(job.Spec{})
-			x.acceptOne()
-			b.advance(5 * time.Minute)
-			b.wantState(id, job.Running)
+			id := b.submitJob(job.Spec{})
+			x.acceptOnlyDispatch()
+			b.advanceClock(5 * time.Minute)
+			b.wantJobState(id, job.Running)
 		})
 	})
 
 	t.Run("a job may ask for a longer one than its agent has", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 2)
-			longLease, plain := b.submit(job.Spec{Lease: job.Minute}), b.submit(job.Spec{})
+			longLease, plain := b.submitJob(job.Spec{Lease: job.Minute}), b.submitJob(job.Spec{})
 			for _, d := range x.takeDispatches() {
-				x.hold(d)
+				x.holdAttempt(d)
 				x.sendMessages(wire.Message{Ack: &wire.Ack{Job: d.Job, Fence: d.Fence}})
 			}
 			x.skipHeartbeats = true
-			b.advance(16 * time.Second)
-			b.wantState(longLease, job.Dispatched)
-			b.wantState(plain, job.Pending)
-			b.advance(40 * time.Second)
-			b.wantState(longLease, job.Dispatched)
-			b.advance(10 * time.Second)
-			b.wantState(longLease, job.Pending)
+			b.advanceClock(16 * time.Second)
+			b.wantJobState(longLease, job.Dispatched)
+			b.wantJobState(plain, job.Pending)
+			b.advanceClock(40 * time.Second)
+			b.wantJobState(longLease, job.Dispatched)
+			b.advanceClock(10 * time.Second)
+			b.wantJobState(longLease, job.Pending)
 		})
 	})
 
 	t.Run("an agent that went dark keeps such a job when it comes back", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
-			id := b.submit(job.Spec{Lease: 10 * job.Minute})
-			d := x.acceptOne()
+			id := b.submitJob(job.Spec{Lease: 10 * job.Minute})
+			d := x.acceptOnlyDispatch()
 			x.disconnect()
-			b.advance(time.Minute)
+			b.advanceClock(time.Minute)
 			x.connect()
-			b.advance(time.Hour)
-			x.complete(d)
-			if j := b.wantState(id, job.Completed); len(j.Attempts) != 1 {
+			b.advanceClock(time.Hour)
+			x.completeAttempt(d)
+			if j := b.wantJobState(id, job.Completed); len(j.Attempts) != 1 {
 				t.Errorf("took %d attempts", len(j.Attempts))
 			}
 		})
@@ -119,18 +119,18 @@ func TestLease(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
 			const maxLost = 5 // the default
 			x := b.connectAgent("x", 1)
-			id := b.submit(job.Spec{MaxAttempts: 2})
+			id := b.submitJob(job.Spec{MaxAttempts: 2})
 			for range maxLost {
-				x.acceptOne()
+				x.acceptOnlyDispatch()
 				x.skipHeartbeats = true
-				b.advance(20 * time.Second)
-				b.wantState(id, job.Pending)
-				x.held = nil
+				b.advanceClock(20 * time.Second)
+				b.wantJobState(id, job.Pending)
+				x.heldList = nil
 				x.connect()
 			}
 			x.skipHeartbeats = true
-			b.advance(20 * time.Second)
-			j := b.wantState(id, job.Failed)
+			b.advanceClock(20 * time.Second)
+			j := b.wantJobState(id, job.Failed)
 			if j.Error.Kind != "lost" || j.Lost != maxLost+1 || j.Failures != 0 {
 				t.Errorf("got %+v after %d lost", j.Error, j.Lost)
 			}
@@ -140,11 +140,11 @@ func TestLease(t *testing.T) {
 	t.Run("a lost attempt ends a job that may be executed only once", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
-			id := b.submit(job.Spec{MaxAttempts: 1})
-			x.acceptOne()
+			id := b.submitJob(job.Spec{MaxAttempts: 1})
+			x.acceptOnlyDispatch()
 			x.skipHeartbeats = true
-			b.advance(20 * time.Second)
-			if j := b.wantState(id, job.Failed); j.Error.Kind != "lost" {
+			b.advanceClock(20 * time.Second)
+			if j := b.wantJobState(id, job.Failed); j.Error.Kind != "lost" {
 				t.Errorf("got %+v", j.Error)
 			}
 		})
@@ -153,13 +153,13 @@ func TestLease(t *testing.T) {
 	t.Run("a lost attempt of a job that shall be cancelled cancels it", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
-			id := b.submit(job.Spec{})
-			x.acceptOne()
+			id := b.submitJob(job.Spec{})
+			x.acceptOnlyDispatch()
 			x.disconnect()
 			b.mustApply(&command.Cancel{Job: id})
-			b.wantState(id, job.Dispatched)
-			b.advance(20 * time.Second)
-			b.wantState(id, job.Cancelled)
+			b.wantJobState(id, job.Dispatched)
+			b.advanceClock(20 * time.Second)
+			b.wantJobState(id, job.Cancelled)
 		})
 	})
 }
@@ -169,13 +169,13 @@ func TestHeartbeat(t *testing.T) {
 	t.Run("an attempt that the agent no longer has is lost", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
-			id := b.submit(job.Spec{})
-			d := x.acceptOne()
-			b.advance(3 * time.Second)
-			x.release(d.Job)
+			id := b.submitJob(job.Spec{})
+			d := x.acceptOnlyDispatch()
+			b.advanceClock(3 * time.Second)
+			x.releaseAttempt(d.Job)
 			x.sendHeartbeat()
-			b.advance(2 * time.Second)
-			if j := b.job(id); j.Attempts[0].Outcome != job.OutcomeLost || len(j.Attempts) != 2 {
+			b.advanceClock(2 * time.Second)
+			if j := b.getJob(id); j.Attempts[0].Outcome != job.OutcomeLost || len(j.Attempts) != 2 {
 				t.Errorf("got %+v", j.Attempts)
 			}
 		})
@@ -185,10 +185,10 @@ func TestHeartbeat(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
 			y := b.connectAgent("y", 1)
-			b.submit(job.Spec{})
-			d := x.acceptOne()
+			b.submitJob(job.Spec{})
+			d := x.acceptOnlyDispatch()
 			foreign := wire.HeldAttempt{Job: d.Job, Fence: d.Fence}
-			y.held = []wire.HeldAttempt{foreign, {Job: 999, Fence: 1}}
+			y.heldList = []wire.HeldAttempt{foreign, {Job: 999, Fence: 1}}
 			beat := y.sendHeartbeat()
 			if beat == nil || len(beat.Drop) != 2 || beat.Drop[0] != foreign {
 				t.Errorf("got %+v", beat)
@@ -214,7 +214,7 @@ func TestHeartbeat(t *testing.T) {
 			if beat := x.sendHeartbeat(); beat != nil || x.closeErr != nil {
 				t.Fatalf("before the announcement: answered %+v, closed %+v", beat, x.closeErr)
 			}
-			if x.announce() == nil || x.sendHeartbeat() == nil {
+			if x.announceSession() == nil || x.sendHeartbeat() == nil {
 				t.Error("no answer after the announcement")
 			}
 		})
@@ -223,21 +223,21 @@ func TestHeartbeat(t *testing.T) {
 	t.Run("a long attempt is recorded as running even if its start is never told", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
-			id := b.submit(job.Spec{})
-			x.acceptOne()
-			b.advance(12 * time.Second)
-			b.wantState(id, job.Running)
+			id := b.submitJob(job.Spec{})
+			x.acceptOnlyDispatch()
+			b.advanceClock(12 * time.Second)
+			b.wantJobState(id, job.Running)
 		})
 	})
 
 	t.Run("one that waits in the agent's queue is not", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
-			id := b.submit(job.Spec{})
-			x.acceptOne()
-			x.held[0].Waiting = true
-			b.advance(30 * time.Second)
-			b.wantState(id, job.Dispatched)
+			id := b.submitJob(job.Spec{})
+			x.acceptOnlyDispatch()
+			x.heldList[0].Waiting = true
+			b.advanceClock(30 * time.Second)
+			b.wantJobState(id, job.Dispatched)
 			if l, ok := b.scheduler.AgentLoad("x"); !ok || l.Waiting != 1 || l.Held != 1 || l.Credit != 0 || !l.Connected || l.LastHeartbeat == 0 {
 				t.Errorf("got %+v", l)
 			}

@@ -12,22 +12,22 @@ import (
 const inboxBatchSize = 256
 
 // inboxLoop handles what the agents say, in the order in which it came.
-func (t *term) inboxLoop(ctx context.Context) error {
+func (t *leaderTerm) inboxLoop(ctx context.Context) error {
 	var taken []wire.Envelope
 	for {
-		taken = t.inbox.take(taken)
+		taken = t.agentInbox.takeAll(taken)
 		if len(taken) == 0 {
 			select {
 			case <-ctx.Done():
 				return nil
-			case <-t.inbox.kick:
+			case <-t.agentInbox.wakeup:
 				continue
 			}
 		}
 		for rest := taken; len(rest) > 0 && ctx.Err() == nil; {
 			chunk := rest[:min(len(rest), inboxBatchSize)]
 			rest = rest[len(chunk):]
-			t.withLock(ctx, func(fx *effects) {
+			t.withLockThenRunEffects(ctx, func(fx *deferredEffects) {
 				now := t.clock.now()
 				for i := range chunk {
 					t.handleEnvelope(&chunk[i], now, fx)
@@ -38,7 +38,7 @@ func (t *term) inboxLoop(ctx context.Context) error {
 }
 
 // handleEnvelope handles one envelope.
-func (t *term) handleEnvelope(env *wire.Envelope, now time.Duration, fx *effects) {
+func (t *leaderTerm) handleEnvelope(env *wire.Envelope, now time.Duration, fx *deferredEffects) {
 	if env.SessionUp != nil {
 		t.openSession(*env, now, fx)
 	}
@@ -53,8 +53,8 @@ func (t *term) handleEnvelope(env *wire.Envelope, now time.Duration, fx *effects
 			t.revokeUndelivered(a, env, fx)
 			t.revokeAfterBye(a, env, fx)
 		}
-		if a != nil && a.connected && a.session == env.Session {
-			t.closeSession(a, job.AgentDisconnected, fx)
+		if a != nil && a.connected && a.sessionID == env.Session {
+			t.recordSessionEnd(a, job.AgentDisconnected, fx)
 		}
 	}
 }
@@ -62,7 +62,7 @@ func (t *term) handleEnvelope(env *wire.Envelope, now time.Duration, fx *effects
 // handleMessage handles one message of an agent. Reports about an attempt count from
 // whichever of the agent's sessions they come: the fence tells whether they are
 // still of interest. The rest is for the newest session.
-func (t *term) handleMessage(env *wire.Envelope, m *wire.Message, now time.Duration, fx *effects) {
+func (t *leaderTerm) handleMessage(env *wire.Envelope, m *wire.Message, now time.Duration, fx *deferredEffects) {
 	switch {
 	case m.Result != nil:
 		t.handleResult(*env, m.Result, now, fx)
@@ -75,7 +75,7 @@ func (t *term) handleMessage(env *wire.Envelope, m *wire.Message, now time.Durat
 	if a == nil {
 		return
 	}
-	newest := a.connected && a.session == env.Session
+	newest := a.connected && a.sessionID == env.Session
 	switch {
 	case m.Ack != nil:
 		t.handleAck(a, m.Ack)
@@ -88,18 +88,18 @@ func (t *term) handleMessage(env *wire.Envelope, m *wire.Message, now time.Durat
 	case m.Log != nil:
 		t.handleLog(a, m.Log, now, fx)
 	case m.Checkpoint != nil:
-		t.reports.handleCheckpoint(a, m.Checkpoint, fx)
+		t.reportBuffer.handleCheckpoint(a, m.Checkpoint, fx)
 	case m.Step != nil:
-		t.reports.handleStep(a, m.Step, fx)
+		t.reportBuffer.handleStep(a, m.Step, fx)
 	case m.Twin != nil && newest:
-		t.reports.handleTwinReport(a, m.Twin, fx)
+		t.reportBuffer.handleTwinReport(a, m.Twin, fx)
 	case m.TwinAck != nil && newest:
-		a.twin.ackedVersion, a.twin.ackOverdue = m.TwinAck.Version, false
+		a.twinSync.ackedVersion, a.twinSync.ackOverdue = m.TwinAck.Version, false
 	case m.Schedules != nil && newest:
-		a.scheduleSync.subscribed, a.scheduleSync.version = true, m.Schedules.Version
-		t.localSchedules.send(a)
+		a.scheduleSync.subscribed, a.scheduleSync.listVersion = true, m.Schedules.Version
+		t.localSchedules.sendToAgentIfChanged(a)
 	case m.Ticks != nil && newest:
-		t.reports.handleTicks(a, m.Ticks, fx)
+		t.reportBuffer.handleTicks(a, m.Ticks, fx)
 	case m.Drain != nil && newest:
 		t.handleDrain(a, fx)
 	case m.Bye != nil && newest:

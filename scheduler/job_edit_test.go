@@ -8,13 +8,13 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 )
 
-func TestChangedJob(t *testing.T) {
+func TestEditedJobIsRescheduled(t *testing.T) {
 	t.Parallel()
 	set := func(b *harness, id job.ID, c job.Change) { b.mustApply(&command.SetJob{Job: id, Set: c}) }
 
 	t.Run("in another queue it goes to the agents of that one", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			id := b.submit(job.Spec{})
+			id := b.submitJob(job.Spec{})
 			set(b, id, job.Change{Queue: "other"})
 			if ds := b.connectAgent("a", 5).takeDispatches(); len(ds) > 0 {
 				t.Errorf("the agent of its old queue got %+v", ds[0])
@@ -22,7 +22,7 @@ func TestChangedJob(t *testing.T) {
 			x := b.connectAgent("x", 5)
 			x.hello.Queues = []string{"other"}
 			x.connect()
-			if d := x.acceptOne(); d.Job != id {
+			if d := x.acceptOnlyDispatch(); d.Job != id {
 				t.Errorf("got job %d", d.Job)
 			}
 		})
@@ -30,34 +30,34 @@ func TestChangedJob(t *testing.T) {
 
 	t.Run("its new priority counts", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			first, second, third := b.submit(job.Spec{}), b.submit(job.Spec{}), b.submit(job.Spec{})
+			first, second, third := b.submitJob(job.Spec{}), b.submitJob(job.Spec{}), b.submitJob(job.Spec{})
 			set(b, third, job.Change{Priority: new(9)})
 			set(b, first, job.Change{Priority: new(1)})
 			a := b.connectAgent("a", 1)
 			for _, id := range []job.ID{third, second, first} {
-				d := a.acceptOne()
+				d := a.acceptOnlyDispatch()
 				if d.Job != id {
 					t.Fatalf("got job %d, want %d", d.Job, id)
 				}
 				time.Sleep(100 * time.Millisecond) // too slow for prefetch
-				a.complete(d)
+				a.completeAttempt(d)
 			}
 		})
 	})
 
 	t.Run("it runs at its new time", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			later, now := b.submit(job.Spec{}), b.submit(job.Spec{RunAt: job.TimeOf(time.Now().Add(time.Hour))})
+			later, now := b.submitJob(job.Spec{}), b.submitJob(job.Spec{RunAt: job.TimeOf(time.Now().Add(time.Hour))})
 			set(b, later, job.Change{Delay: job.Duration(time.Minute / time.Millisecond)})
 			set(b, now, job.Change{RunAt: 1})
 			a := b.connectAgent("a", 5)
-			if d := a.acceptOne(); d.Job != now {
+			if d := a.acceptOnlyDispatch(); d.Job != now {
 				t.Errorf("got job %d", d.Job)
 			}
-			b.advance(59 * time.Second)
-			b.wantState(later, job.Scheduled)
-			b.advance(2 * time.Second)
-			if d := a.acceptOne(); d.Job != later {
+			b.advanceClock(59 * time.Second)
+			b.wantJobState(later, job.Scheduled)
+			b.advanceClock(2 * time.Second)
+			if d := a.acceptOnlyDispatch(); d.Job != later {
 				t.Errorf("got job %d", d.Job)
 			}
 		})
@@ -65,7 +65,7 @@ func TestChangedJob(t *testing.T) {
 
 	t.Run("an agent that was chosen for its old queue does not get it", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			id := b.submit(job.Spec{})
+			id := b.submitJob(job.Spec{})
 			moved := false
 			b.setProposeHook(func(items []command.Item) error {
 				if _, ok := items[0].Command.(*command.Dispatch); !ok {
@@ -83,11 +83,11 @@ func TestChangedJob(t *testing.T) {
 			if ds := a.takeDispatches(); len(ds) > 0 || !moved {
 				t.Errorf("got %d jobs, moved %v", len(ds), moved)
 			}
-			b.wantState(id, job.Pending)
+			b.wantJobState(id, job.Pending)
 			x := b.connectAgent("x", 5)
 			x.hello.Queues = []string{"other"}
 			x.connect()
-			if d := x.acceptOne(); d.Job != id {
+			if d := x.acceptOnlyDispatch(); d.Job != id {
 				t.Errorf("got job %d", d.Job)
 			}
 		})

@@ -14,14 +14,14 @@ import (
 // jobs use. The keys with the most such jobs come first. all is the total number of keys. It returns
 // job.ErrNotLeader if this node is not the leader.
 func (s *Scheduler) KeyUsage(namespace, prefix string, limit int) (uses []api.KeyUse, all int, err error) {
-	t := s.currentTerm()
+	t := s.loadedTerm()
 	if t == nil {
 		return nil, 0, job.ErrNotLeader
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	by := make(map[string]*api.KeyUse)
-	t.limiters.collectUsage(namespace, prefix, func(name string) *api.KeyUse {
+	t.limiters.collectKeyUsage(namespace, prefix, func(name string) *api.KeyUse {
 		u := by[name]
 		if u == nil {
 			u = &api.KeyUse{Key: name}
@@ -41,7 +41,7 @@ func (s *Scheduler) KeyUsage(namespace, prefix string, limit int) (uses []api.Ke
 	return uses[:min(len(uses), limit)], len(uses), nil
 }
 
-func (li *limiters) collectUsage(namespace, prefix string, use func(name string) *api.KeyUse) {
+func (li *limiters) collectKeyUsage(namespace, prefix string, use func(name string) *api.KeyUse) {
 	find := func(key job.Key) *api.KeyUse {
 		if in, name := key.Split(); in == namespace && strings.HasPrefix(name, prefix) {
 			return use(name)
@@ -52,36 +52,36 @@ func (li *limiters) collectUsage(namespace, prefix string, use func(name string)
 		if u := find(key); u != nil {
 			u.Concurrency = cmp.Or(c.declaredLimit, c.requestedLimit)
 			u.Running += c.runningUnits + c.reservedUnits
-			addWaitingJobs(u, &c.waiters)
+			countWaitingJobs(u, &c.blockedGroups)
 		}
 	}
-	for key, m := range li.rates {
+	for key, m := range li.rateLimiters {
 		if u := find(key); u != nil {
 			if u.Rate = m.declaredRate; u.Rate == nil && m.requestedRate.N > 0 {
 				u.Rate = new(m.requestedRate)
 			}
-			addWaitingJobs(u, &m.waiters)
-			if first := m.waiters.first(); first != nil {
-				u.StartsIn = job.DurationOf(time.Duration(max(0, m.claimOf(first.group.constraints).nextStart()-li.rateClock())) * time.Microsecond)
+			countWaitingJobs(u, &m.blockedGroups)
+			if first := m.blockedGroups.nextLink(); first != nil {
+				u.StartsIn = job.DurationOf(time.Duration(max(0, m.claimOf(first.group.constraints).earliestStartMicros()-li.rateClockMicros())) * time.Microsecond)
 			}
 		}
 	}
 	for key, a := range li.tenants {
-		if in, _ := key.queue.Split(); in != namespace || key.name == "" {
+		if in, _ := key.queue.Split(); in != namespace || key.fairnessKey == "" {
 			continue
 		}
-		if u := find(job.KeyOf(namespace, key.name)); u != nil {
-			u.Turns = append(u.Turns, api.TenantUse{Queue: nameWithoutNamespace(key.queue), Weight: a.weight, Jobs: a.inflight})
+		if u := find(job.KeyOf(namespace, key.fairnessKey)); u != nil {
+			u.Turns = append(u.Turns, api.TenantUse{Queue: nameWithoutNamespace(key.queue), Weight: a.weight, Jobs: a.inflightJobs})
 		}
 	}
 }
 
-// addWaitingJobs adds the jobs of a line.
-func addWaitingJobs(u *api.KeyUse, r *fairQueue) {
+// countWaitingJobs adds the jobs of a line.
+func countWaitingJobs(u *api.KeyUse, r *fairQueue) {
 	for _, p := range r.lanes {
-		for _, m := range p.groups {
-			u.Waiting += m.group.window.Len()
-			u.More = u.More || !m.group.window.Complete
+		for _, m := range p.groupLinks {
+			u.Waiting += m.group.jobWindow.Len()
+			u.More = u.More || !m.group.jobWindow.HoldsAllJobs
 		}
 	}
 }

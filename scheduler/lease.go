@@ -31,22 +31,22 @@ type agentLease struct {
 	// grantedDuration is the longest duration that the agent may count from renewedAt, and expiresAt
 	// is when every lease that it may have had is over.
 	grantedDuration, expiresAt time.Duration
-	// offeredDuration is the duration in the latest welcome, whose sequence number is offerSeq.
+	// offeredDuration is the duration in the latest welcome, whose sequence number is offerWelcomeSeq.
 	offeredDuration time.Duration
-	offerSeq        uint64
-	timer           timerq.Timer
+	offerWelcomeSeq uint64
+	expiryTimer     timerq.Timer
 }
 
-// offer records that the welcome with number seq grants a lease of d.
-func (l *agentLease) offer(d time.Duration, seq uint64) {
-	l.offeredDuration, l.offerSeq = d, seq
+// offerDuration records that the welcome with number seq grants a lease of d.
+func (l *agentLease) offerDuration(d time.Duration, seq uint64) {
+	l.offeredDuration, l.offerWelcomeSeq = d, seq
 	l.grantedDuration = max(l.grantedDuration, d)
 	l.expiresAt = max(l.expiresAt, l.renewedAt+l.grantedDuration)
 }
 
-// acceptOffer switches to the offered duration if the agent has seen the welcome that carried it.
-func (l *agentLease) acceptOffer(seen uint64) {
-	if seen >= l.offerSeq {
+// acceptOfferIfSeen switches to the offered duration if the agent has seen the welcome that carried it.
+func (l *agentLease) acceptOfferIfSeen(seen uint64) {
+	if seen >= l.offerWelcomeSeq {
 		l.grantedDuration = l.offeredDuration
 	}
 }
@@ -54,8 +54,8 @@ func (l *agentLease) acceptOffer(seen uint64) {
 // shorten limits the lease to d. It is only safe for an agent that has never had a lease.
 func (l *agentLease) shorten(d, now time.Duration) { l.grantedDuration, l.expiresAt = d, now+d }
 
-// exceeds reports whether the agent may be using a lease longer than d.
-func (l *agentLease) exceeds(d, now time.Duration) bool {
+// mayLastLongerThan reports whether the agent may be using a lease longer than d.
+func (l *agentLease) mayLastLongerThan(d, now time.Duration) bool {
 	return l.grantedDuration > d || l.expiresAt > now+d
 }
 
@@ -65,8 +65,8 @@ type leaseManager struct{ timers *timerq.Queue }
 // start gives a new agent a lease of d.
 func (ls leaseManager) start(a *agent, d, now time.Duration) {
 	l := &a.lease
-	l.renewedAt, l.grantedDuration, l.expiresAt, l.timer.Owner = now, d, now+d, a
-	ls.timers.Set(&l.timer, l.expiresAt)
+	l.renewedAt, l.grantedDuration, l.expiresAt, l.expiryTimer.Owner = now, d, now+d, a
+	ls.timers.Set(&l.expiryTimer, l.expiresAt)
 }
 
 // renew restarts the lease. It never moves its end to an earlier time.
@@ -74,25 +74,27 @@ func (ls leaseManager) renew(a *agent, now time.Duration) {
 	l := &a.lease
 	l.renewedAt, l.renewedAtWall = now, time.Now()
 	l.expiresAt = max(l.expiresAt, now+l.grantedDuration)
-	ls.timers.Set(&l.timer, l.expiresAt)
+	ls.timers.Set(&l.expiryTimer, l.expiresAt)
 }
 
-// rollBack reverts a renewal that the agent was never told about.
-func (ls leaseManager) rollBack(a *agent, renewedAt, end time.Duration) {
+// rollBackRenewal reverts a renewal that the agent was never told about.
+func (ls leaseManager) rollBackRenewal(a *agent, renewedAt, end time.Duration) {
 	a.lease.renewedAt, a.lease.expiresAt = renewedAt, end
-	ls.scheduleCheck(a, end)
+	ls.scheduleExpiryCheck(a, end)
 }
 
-// scheduleCheck sets the lease's timer without changing the lease.
-func (ls leaseManager) scheduleCheck(a *agent, at time.Duration) { ls.timers.Set(&a.lease.timer, at) }
+// scheduleExpiryCheck sets the lease's timer without changing the lease.
+func (ls leaseManager) scheduleExpiryCheck(a *agent, at time.Duration) {
+	ls.timers.Set(&a.lease.expiryTimer, at)
+}
 
-func (ls leaseManager) stop(a *agent) { ls.timers.Stop(&a.lease.timer) }
+func (ls leaseManager) stop(a *agent) { ls.timers.Stop(&a.lease.expiryTimer) }
 
 // handleLeaseExpiry handles an agent that was silent for longer than its lease, or than the longer
 // lease of one of its jobs.
-func (t *term) handleLeaseExpiry(a *agent, now time.Duration, fx *effects) {
+func (t *leaderTerm) handleLeaseExpiry(a *agent, now time.Duration, fx *deferredEffects) {
 	if now < a.lease.expiresAt {
-		t.leases.scheduleCheck(a, a.lease.expiresAt)
+		t.leases.scheduleExpiryCheck(a, a.lease.expiresAt)
 		return
 	}
 	lease := a.lease.expiresAt - a.lease.renewedAt
@@ -102,51 +104,51 @@ func (t *term) handleLeaseExpiry(a *agent, now time.Duration, fx *effects) {
 	}
 	if !a.leaseExpired {
 		a.leaseExpired = true
-		t.log.Warn("agent lost", obs.Agent(a.id), obs.Session(a.session), obs.Count(len(a.attempts)))
+		t.log.Warn("agent lost", obs.Agent(a.id), obs.Session(a.sessionID), obs.Count(len(a.attempts)))
 		if a.connected {
 			fx.closeSession(a.newEnvelope(), &wire.Error{Code: "lease_expired", Message: fmt.Sprintf("nothing was heard of the agent for %s", lease)})
-			t.disconnect(a, fx)
+			t.markDisconnected(a, fx)
 		}
 		delete(t.agents.unannouncedRows, a.key)
-		t.placement.recheckSticky(a)
+		t.placement.recheckStickyGroups(a)
 		a.proposeOffline(job.AgentLost, fx)
 	}
 	var next time.Duration
 	for _, att := range a.attempts {
-		end := a.lease.renewedAt + max(lease, att.lease)
+		end := a.lease.renewedAt + max(lease, att.jobLeaseDuration)
 		switch {
-		case att.phase.finishing():
+		case att.phase.finishingOrFinished():
 		case end <= now:
-			t.markLost(att, fmt.Sprintf("nothing was heard of agent %s for %s", a.id, max(lease, att.lease)), fx)
+			t.finishAsLost(att, fmt.Sprintf("nothing was heard of agent %s for %s", a.id, max(lease, att.jobLeaseDuration)), fx)
 		case next == 0 || end < next:
 			next = end
 		}
 	}
 	if next != 0 {
-		t.leases.scheduleCheck(a, next)
+		t.leases.scheduleExpiryCheck(a, next)
 	}
 	if len(a.attempts) == 0 {
 		t.removeAgentIfGone(a)
 	}
 }
 
-// grantLease sends a welcome with the current lease duration, and returns its sequence number.
-func (t *term) grantLease(a *agent, drop []wire.HeldAttempt, fx *effects) uint64 {
+// sendWelcomeWithLease sends a welcome with the current lease duration, and returns its sequence number.
+func (t *leaderTerm) sendWelcomeWithLease(a *agent, drop []wire.HeldAttempt, fx *deferredEffects) uint64 {
 	s := t.settings
-	a.lease.offer(s.Lease.Duration(), t.sequence.nextForMessage(a, t.clock.now()))
-	fx.send(a, wire.Message{Welcome: &wire.Welcome{
-		Lease: int64(s.Lease), Margin: int64(s.LeaseMargin()), Heartbeat: int64(s.HeartbeatInterval()), Drop: drop, Number: a.lease.offerSeq,
+	a.lease.offerDuration(s.Lease.Duration(), t.sequencer.nextAwaitingSeen(a, t.clock.now()))
+	fx.sendToAgent(a, wire.Message{Welcome: &wire.Welcome{
+		Lease: int64(s.Lease), Margin: int64(s.LeaseMargin()), Heartbeat: int64(s.HeartbeatInterval()), Drop: drop, Number: a.lease.offerWelcomeSeq,
 	}})
-	return a.lease.offerSeq
+	return a.lease.offerWelcomeSeq
 }
 
 // reloadSettings applies changed settings, and sends a changed lease duration to the agents.
-func (t *term) reloadSettings() {
+func (t *leaderTerm) reloadSettings() {
 	t.setSettings(t.scheduler.machine.Settings())
-	t.confirms.add(func(_ time.Duration, fx *effects) {
+	t.leaderConfirmQueue.afterConfirmation(func(_ time.Duration, fx *deferredEffects) {
 		for _, a := range t.agents.byKey {
-			if a.connected && a.welcomed && a.lease.offeredDuration != t.settings.Lease.Duration() {
-				t.grantLease(a, nil, fx)
+			if a.connected && a.welcomeSent && a.lease.offeredDuration != t.settings.Lease.Duration() {
+				t.sendWelcomeWithLease(a, nil, fx)
 			}
 		}
 	})
@@ -154,12 +156,12 @@ func (t *term) reloadSettings() {
 
 // lowerLongestLease lowers Settings.LongestLease once no agent can be using a longer lease than the
 // current one.
-func (t *term) lowerLongestLease(ctx context.Context) error {
+func (t *leaderTerm) lowerLongestLease(ctx context.Context) error {
 	rev, ok := t.canLowerLongestLease()
 	if !ok {
 		return nil
 	}
-	_, err := t.scheduler.propose(ctx, command.Item{Command: &command.NarrowLease{Rev: rev}})
+	_, err := t.scheduler.proposeWithRetry(ctx, command.Item{Command: &command.NarrowLease{Rev: rev}})
 	if err == nil {
 		t.mu.Lock()
 		t.setSettings(t.scheduler.machine.Settings())
@@ -169,7 +171,7 @@ func (t *term) lowerLongestLease(ctx context.Context) error {
 }
 
 // canLowerLongestLease reports whether lowerLongestLease has work to do, and for which revision of the settings.
-func (t *term) canLowerLongestLease() (rev uint64, ok bool) {
+func (t *leaderTerm) canLowerLongestLease() (rev uint64, ok bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	lease, now := t.settings.Lease.Duration(), t.clock.now()
@@ -177,7 +179,7 @@ func (t *term) canLowerLongestLease() (rev uint64, ok bool) {
 		return 0, false
 	}
 	for _, a := range t.agents.byKey {
-		if a.lease.exceeds(lease, now) {
+		if a.lease.mayLastLongerThan(lease, now) {
 			return 0, false
 		}
 	}

@@ -15,32 +15,32 @@ import (
 // The counts mirror committed state. An attempt holds its units from its dispatch to its end as the
 // feed reports them, so they cannot be released twice. A proposed dispatch holds a reservation.
 type limiters struct {
-	semaphores map[job.Key]*semaphore
-	rates      map[job.Key]*rateLimiter
+	semaphores   map[job.Key]*semaphore
+	rateLimiters map[job.Key]*rateLimiter
 	// idleRateNextStarts holds rateLimiter.nextStartMicros for keys that no job refers to, until that
-	// time has passed. The log has it too, but on a clock that can jump. Keys beyond maxIdleRates rely
+	// time has passed. The log has it too, but on a clock that can jump. Keys beyond maxIdleRateLimiters rely
 	// on the log.
 	idleRateNextStarts map[job.Key]int64
 	tenants            map[tenantKey]*tenant
-	// virtualTime has the queues that use fair queuing, with the highest virtual time of their tenants.
-	virtualTime    map[job.Key]float64
-	declaredLimits declaredLimits
-	// clockOffset is the log's time at the start of the term, in microseconds; see rateClock.
-	clockOffset  int64
-	logClockSkew int64 // see updateLogClockSkew
-	// recheckQueue lists the limits that may have capacity for their waiters.
-	recheckQueue []*blocker
+	// virtualTimeByFairQueue has the queues that use fair queuing, with the highest virtual time of their tenants.
+	virtualTimeByFairQueue map[job.Key]float64
+	declaredLimits         declaredLimits
+	// rateClockOffsetMicros is the log's time at the start of the term, in microseconds; see rateClockMicros.
+	rateClockOffsetMicros int64
+	logClockSkewMicros    int64 // see updateLogClockSkew
+	// limitsToRecheck lists the limits that may have capacity for their waiters.
+	limitsToRecheck []*dispatchBlocker
 	// committedReservations holds the reservations of committed dispatches until the feed reports them.
 	committedReservations []committedReservation
-	// overflowingGroups lists the blocked groups whose when_full policy must be applied.
-	overflowingGroups []*readyGroup
+	// whenFullGroups lists the blocked groups whose when_full policy must be applied.
+	whenFullGroups []*readyGroup
 
-	store                      rateStore
-	placement                  placementRefs
-	clock                      termClock
-	feed                       *feedCursor
-	timers                     *timerq.Queue
-	dispatchKick, overflowKick chan struct{}
+	store                          rateStore
+	placement                      placementRefs
+	clock                          termClock
+	feedCursor                     *feedCursor
+	timers                         *timerq.Queue
+	dispatchWakeup, whenFullWakeup chan struct{}
 }
 
 // rateStore is the part of the state machine that carries rate limits from one leader to the next.
@@ -51,46 +51,46 @@ type rateStore interface {
 
 // placementRefs manages the sticky key or spread zones of constraints, which share their lifetime.
 type placementRefs interface {
-	retain(s *constraints, d groupKey, p model.Placement)
-	unref(s *constraints)
+	retainPlacement(s *dispatchConstraints, d groupKey, p model.Placement)
+	unrefPlacement(s *dispatchConstraints)
 }
 
 func newLimiters(cfg *matcherConfig, dispatchKick chan struct{}) *limiters {
 	return &limiters{
-		semaphores: make(map[job.Key]*semaphore), rates: make(map[job.Key]*rateLimiter), idleRateNextStarts: make(map[job.Key]int64),
-		tenants: make(map[tenantKey]*tenant), virtualTime: make(map[job.Key]float64),
-		store: cfg.store, clock: cfg.clock, feed: cfg.feed, timers: cfg.timers, dispatchKick: dispatchKick, overflowKick: newWakeChannel(),
+		semaphores: make(map[job.Key]*semaphore), rateLimiters: make(map[job.Key]*rateLimiter), idleRateNextStarts: make(map[job.Key]int64),
+		tenants: make(map[tenantKey]*tenant), virtualTimeByFairQueue: make(map[job.Key]float64),
+		store: cfg.store, clock: cfg.clock, feedCursor: cfg.feedCursor, timers: cfg.timers, dispatchWakeup: dispatchKick, whenFullWakeup: newWakeChannel(),
 	}
 }
 
-// constraints is what each job of a group needs of limits, fairness and placement. It is nil for a
+// dispatchConstraints is what each job of a group needs of limits, fairness and placement. It is nil for a
 // group without any, unless its queue uses fair queuing.
-type constraints struct {
-	semaphores []semaphoreClaim
-	rates      []rateClaim
-	tenant     *tenant
-	// sticky and zones are nil unless the jobs use that placement.
-	sticky *stickyKey
-	zones  *spreadZones
-	// hasOverflowPolicy is set if any limit has a when_full policy other than waiting.
-	hasOverflowPolicy bool
-	// refs counts the group, its attempts and its reservations.
-	refs int
+type dispatchConstraints struct {
+	semaphoreClaims []semaphoreClaim
+	rateClaims      []rateClaim
+	tenant          *tenant
+	// stickyKey and zones are nil unless the jobs use that placement.
+	stickyKey   *stickyKey
+	spreadZones *spreadZones
+	// hasWhenFullPolicy is set if any limit has a when_full policy other than waiting.
+	hasWhenFullPolicy bool
+	// refCount counts the group, its attempts and its reservations.
+	refCount int
 }
 
 // semaphoreClaim is the number of units that each job of a group takes from a semaphore.
 type semaphoreClaim struct {
 	*semaphore
-	units, limit int
-	whenFull     job.WhenFull
+	unitsPerJob, limitFromJob int
+	whenFull                  job.WhenFull
 }
 
 // rateClaim is the number of units that each job of a group takes from a rate limiter when it starts.
 type rateClaim struct {
 	*rateLimiter
-	units    int64
-	rate     job.RateLimit
-	whenFull job.WhenFull
+	unitsPerJob int64
+	rateFromJob job.RateLimit
+	whenFull    job.WhenFull
 }
 
 // semaphore counts the units held by the jobs that share a concurrency key.
@@ -103,8 +103,8 @@ type semaphore struct {
 	// runningUnits counts the units of attempts, and reservedUnits those of dispatches that the feed
 	// has not reported yet.
 	runningUnits, reservedUnits int
-	refs                        int
-	blocker
+	refCount                    int
+	dispatchBlocker
 }
 
 // rateLimiter tracks the earliest time at which the next job with a rate key may start.
@@ -114,52 +114,54 @@ type rateLimiter struct {
 	// the jobs of the newest group.
 	declaredRate  *job.RateLimit
 	requestedRate job.RateLimit
-	// nextStartMicros is a time on limiters.rateClock.
+	// nextStartMicros is a time on limiters.rateClockMicros.
 	nextStartMicros int64
-	owner           *limiters
-	refs            int
-	timer           timerq.Timer
-	blocker
+	limiters        *limiters
+	refCount        int
+	wakeupTimer     timerq.Timer
+	dispatchBlocker
 }
 
 type tenantKey struct {
-	queue job.Key
-	name  string
+	queue       job.Key
+	fairnessKey string
 }
 
 type committedReservation struct {
-	index       uint64
-	reservation reservation
+	logIndex    uint64
+	reservation limitReservation
 }
 
-// reservation is what a proposed dispatch has reserved.
-type reservation struct {
-	constraints *constraints
-	zone        *spreadZone // nil when the job is not spread
+// limitReservation is what a proposed dispatch has reserved.
+type limitReservation struct {
+	constraints *dispatchConstraints
+	spreadZone  *spreadZone // nil when the job is not spread
 }
 
-// rateClock returns the time for rate limits, in microseconds. It starts at the log's time when
+// rateClockMicros returns the time for rate limits, in microseconds. It starts at the log's time when
 // the term began and is monotonic, so setting the wall clock cannot start a job early.
-func (li *limiters) rateClock() int64 { return li.clockOffset + li.clock.now().Microseconds() }
+func (li *limiters) rateClockMicros() int64 {
+	return li.rateClockOffsetMicros + li.clock.now().Microseconds()
+}
 
-// initRateClock initializes rateClock. It may be behind the wall clock if the log was idle, but never
+// initRateClock initializes rateClockMicros. It may be behind the wall clock if the log was idle, but never
 // ahead of the log.
 func (li *limiters) initRateClock(log job.Time) {
-	li.clockOffset = int64(log)*1000 - li.clock.now().Microseconds()
+	li.rateClockOffsetMicros = int64(log)*1000 - li.clock.now().Microseconds()
 }
 
-// updateLogClockSkew returns the microseconds by which the log's clock is ahead of rateClock. That happens when
+// updateLogClockSkew returns the microseconds by which the log's clock is ahead of rateClockMicros. That happens when
 // the term starts after an idle period or an outage, and when the wall clock is set forward. The
 // log's clock advances only with entries, so the result is the largest difference seen.
 func (li *limiters) updateLogClockSkew() int64 {
-	li.logClockSkew = max(li.logClockSkew, int64(li.store.LastEntryTime())*1000-li.rateClock())
-	return li.logClockSkew
+	li.logClockSkewMicros = max(li.logClockSkewMicros, int64(li.store.LastEntryTime())*1000-li.rateClockMicros())
+	return li.logClockSkewMicros
 }
 
 // retainConstraints returns the constraints for a group key, or nil if it has none. The caller must
 // call unrefConstraints.
-func (li *limiters) retainConstraints(d groupKey) *constraints {
-	_, fair := li.virtualTime[d.queue]
+func (li *limiters) retainConstraints(d groupKey) *dispatchConstraints {
+	_, fair := li.virtualTimeByFairQueue[d.queue]
 	if d.constraintKey == "" && !fair {
 		return nil
 	}
@@ -168,31 +170,31 @@ func (li *limiters) retainConstraints(d groupKey) *constraints {
 		return nil // it was made by ConstraintKey
 	}
 	namespace, _ := d.queue.Split()
-	s := &constraints{refs: 1, tenant: li.retainTenant(tenantKey{d.queue, c.Fairness})}
+	s := &dispatchConstraints{refCount: 1, tenant: li.retainTenant(tenantKey{d.queue, c.Fairness})}
 	if p, _ := model.ParsePlacement(c.Placement); p.Strategy == model.Sticky || p.Strategy == model.Spread {
-		li.placement.retain(s, d, p)
+		li.placement.retainPlacement(s, d, p)
 	}
 	for _, a := range c.Concurrency {
 		c := semaphoreClaim{li.retainSemaphore(job.KeyOf(namespace, a.Key)), max(1, a.Units), a.Limit, a.WhenFull}
 		c.requestedLimit = a.Limit
-		s.semaphores = append(s.semaphores, c)
-		s.hasOverflowPolicy = s.hasOverflowPolicy || a.WhenFull != job.QueueWhenFull
+		s.semaphoreClaims = append(s.semaphoreClaims, c)
+		s.hasWhenFullPolicy = s.hasWhenFullPolicy || a.WhenFull != job.QueueWhenFull
 	}
 	if c.Fairness != "" && !slices.ContainsFunc(c.Concurrency, func(a job.Concurrency) bool { return a.Key == c.Fairness }) {
 		// A tenant's own key has the limits that are declared for it, and no others.
-		s.semaphores = append(s.semaphores, semaphoreClaim{li.retainSemaphore(job.KeyOf(namespace, c.Fairness)), 1, 0, job.QueueWhenFull})
+		s.semaphoreClaims = append(s.semaphoreClaims, semaphoreClaim{li.retainSemaphore(job.KeyOf(namespace, c.Fairness)), 1, 0, job.QueueWhenFull})
 	}
 	if c.Fairness != "" && !slices.ContainsFunc(c.Rate, func(r job.Rate) bool { return r.Key == c.Fairness }) {
-		s.rates = append(s.rates, rateClaim{li.retainRate(job.KeyOf(namespace, c.Fairness)), 1, job.RateLimit{}, job.QueueWhenFull})
+		s.rateClaims = append(s.rateClaims, rateClaim{li.retainRateLimiter(job.KeyOf(namespace, c.Fairness)), 1, job.RateLimit{}, job.QueueWhenFull})
 	}
 	for _, r := range c.Rate {
-		c := rateClaim{li.retainRate(job.KeyOf(namespace, r.Key)), int64(max(1, r.Units)), r.Limit(), r.WhenFull}
-		c.requestedRate = c.rate
-		if c.refs == 1 {
-			c.setRate(c.effectiveRate()) // it may have changed since the key was used last
+		c := rateClaim{li.retainRateLimiter(job.KeyOf(namespace, r.Key)), int64(max(1, r.Units)), r.Limit(), r.WhenFull}
+		c.requestedRate = c.rateFromJob
+		if c.refCount == 1 {
+			c.clampNextStartToRate(c.effectiveRate()) // it may have changed since the key was used last
 		}
-		s.rates = append(s.rates, c)
-		s.hasOverflowPolicy = s.hasOverflowPolicy || r.WhenFull != job.QueueWhenFull
+		s.rateClaims = append(s.rateClaims, c)
+		s.hasWhenFullPolicy = s.hasWhenFullPolicy || r.WhenFull != job.QueueWhenFull
 	}
 	return s
 }
@@ -207,35 +209,35 @@ func (li *limiters) retainSemaphore(key job.Key) *semaphore {
 		}
 		li.semaphores[key] = c
 	}
-	c.refs++
+	c.refCount++
 	return c
 }
 
-func (li *limiters) retainRate(key job.Key) *rateLimiter {
-	m := li.rates[key]
+func (li *limiters) retainRateLimiter(key job.Key) *rateLimiter {
+	m := li.rateLimiters[key]
 	if m == nil {
 		next, ok := li.idleRateNextStarts[key]
 		if !ok {
 			next = li.store.NextRateStart(key) - li.updateLogClockSkew()
 		}
 		delete(li.idleRateNextStarts, key)
-		m = &rateLimiter{key: key, owner: li, nextStartMicros: next}
+		m = &rateLimiter{key: key, limiters: li, nextStartMicros: next}
 		m.limiter = m
-		m.timer.Owner = m
+		m.wakeupTimer.Owner = m
 		if l := li.declaredLimits.find(key); l != nil {
 			m.declaredRate = l.Rate
 		}
-		li.rates[key] = m
+		li.rateLimiters[key] = m
 	}
-	m.refs++
+	m.refCount++
 	return m
 }
 
-// setRate moves the next start earlier if necessary, so that no job waits longer than the new rate
+// clampNextStartToRate moves the next start earlier if necessary, so that no job waits longer than the new rate
 // requires.
-func (l *rateLimiter) setRate(rate job.RateLimit) {
+func (l *rateLimiter) clampNextStartToRate(rate job.RateLimit) {
 	if interval := rate.IntervalMicros(); interval > 0 {
-		l.nextStartMicros = min(l.nextStartMicros, l.owner.rateClock()+rate.EffectiveBurst()*interval)
+		l.nextStartMicros = min(l.nextStartMicros, l.limiters.rateClockMicros()+rate.EffectiveBurst()*interval)
 	}
 }
 
@@ -243,76 +245,76 @@ func (li *limiters) retainTenant(key tenantKey) *tenant {
 	a := li.tenants[key]
 	if a == nil {
 		// It begins with the others, however long they have been at it.
-		a = &tenant{queue: key.queue, name: key.name, weight: li.tenantWeight(key), virtualTime: li.virtualTime[key.queue]}
+		a = &tenant{queue: key.queue, fairnessKey: key.fairnessKey, weight: li.tenantWeight(key), virtualTime: li.virtualTimeByFairQueue[key.queue]}
 		li.tenants[key] = a
 	}
-	a.refs++
+	a.refCount++
 	return a
 }
 
 func (li *limiters) tenantWeight(key tenantKey) int {
 	namespace, _ := key.queue.Split()
-	if l := li.declaredLimits.find(job.KeyOf(namespace, key.name)); l != nil && key.name != "" {
+	if l := li.declaredLimits.find(job.KeyOf(namespace, key.fairnessKey)); l != nil && key.fairnessKey != "" {
 		return max(1, l.Weight)
 	}
 	return 1
 }
 
-// maxIdleRates limits limiters.idleRateNextStarts to a few MiB.
-const maxIdleRates = 10_000
+// maxIdleRateLimiters limits limiters.idleRateNextStarts to a few MiB.
+const maxIdleRateLimiters = 10_000
 
 // unrefConstraints releases one reference to s, and deletes the limiters that are no longer used.
-func (li *limiters) unrefConstraints(s *constraints) {
-	if s.refs--; s.refs > 0 {
+func (li *limiters) unrefConstraints(s *dispatchConstraints) {
+	if s.refCount--; s.refCount > 0 {
 		return
 	}
-	for _, c := range s.semaphores {
-		if c.refs--; c.refs == 0 {
+	for _, c := range s.semaphoreClaims {
+		if c.refCount--; c.refCount == 0 {
 			delete(li.semaphores, c.key)
 		}
 	}
-	for _, c := range s.rates {
-		if c.refs--; c.refs == 0 {
-			li.timers.Stop(&c.timer)
-			delete(li.rates, c.rateLimiter.key)
+	for _, c := range s.rateClaims {
+		if c.refCount--; c.refCount == 0 {
+			li.timers.Stop(&c.wakeupTimer)
+			delete(li.rateLimiters, c.rateLimiter.key)
 			li.updateLogClockSkew() // an entry has just been applied, so the log's clock is current
-			if c.nextStartMicros > li.rateClock() && len(li.idleRateNextStarts) < maxIdleRates {
+			if c.nextStartMicros > li.rateClockMicros() && len(li.idleRateNextStarts) < maxIdleRateLimiters {
 				li.idleRateNextStarts[c.rateLimiter.key] = c.nextStartMicros
 			}
 		}
 	}
-	if s.sticky != nil || s.zones != nil {
-		li.placement.unref(s)
+	if s.stickyKey != nil || s.spreadZones != nil {
+		li.placement.unrefPlacement(s)
 	}
 	if a := s.tenant; a != nil {
-		if a.refs--; a.refs == 0 {
-			delete(li.tenants, tenantKey{a.queue, a.name})
+		if a.refCount--; a.refCount == 0 {
+			delete(li.tenants, tenantKey{a.queue, a.fairnessKey})
 		}
 	}
 }
 
-// reserve counts a proposed dispatch to an agent, and returns the rate charges for the log. The caller
+// reserveForDispatch counts a proposed dispatch to an agent, and returns the rate charges for the log. The caller
 // must call settleReservation once.
-func (li *limiters) reserve(s *constraints, to *agent) (res reservation, charges []command.RateCharge) {
+func (li *limiters) reserveForDispatch(s *dispatchConstraints, to *agent) (res limitReservation, charges []command.RateCharge) {
 	if s == nil {
 		return res, nil
 	}
-	res = reservation{s, s.zones.addJob(to)}
-	s.refs++
-	for _, c := range s.semaphores {
-		c.reservedUnits += c.units
+	res = limitReservation{s, s.spreadZones.addJob(to)}
+	s.refCount++
+	for _, c := range s.semaphoreClaims {
+		c.reservedUnits += c.unitsPerJob
 	}
-	for _, c := range s.rates {
-		if interval := c.interval(); interval > 0 {
-			c.nextStartMicros = max(c.nextStartMicros, li.rateClock()) + c.units*interval
-			charges = append(charges, command.RateCharge{Key: c.rateLimiter.key, DelayMicros: c.nextStartMicros - li.rateClock()})
+	for _, c := range s.rateClaims {
+		if interval := c.intervalMicros(); interval > 0 {
+			c.nextStartMicros = max(c.nextStartMicros, li.rateClockMicros()) + c.unitsPerJob*interval
+			charges = append(charges, command.RateCharge{Key: c.rateLimiter.key, DelayMicros: c.nextStartMicros - li.rateClockMicros()})
 		}
 	}
 	if a := s.tenant; a != nil {
-		a.inflight++
-		a.virtualTime = max(a.virtualTime, li.virtualTime[a.queue]-1) + 1/float64(a.weight)
-		if _, fair := li.virtualTime[a.queue]; fair {
-			li.virtualTime[a.queue] = max(li.virtualTime[a.queue], a.virtualTime)
+		a.inflightJobs++
+		a.virtualTime = max(a.virtualTime, li.virtualTimeByFairQueue[a.queue]-1) + 1/float64(a.weight)
+		if _, fair := li.virtualTimeByFairQueue[a.queue]; fair {
+			li.virtualTimeByFairQueue[a.queue] = max(li.virtualTimeByFairQueue[a.queue], a.virtualTime)
 		}
 		a.fixHeapPositions()
 	}
@@ -321,21 +323,21 @@ func (li *limiters) reserve(s *constraints, to *agent) (res reservation, charges
 
 // settleReservation records the outcome of a proposed dispatch. index is the entry that committed it, and the
 // reservation then lasts until the feed reports that entry. Zero releases the reservation.
-func (li *limiters) settleReservation(s reservation, index uint64) {
+func (li *limiters) settleReservation(s limitReservation, index uint64) {
 	switch {
 	case s.constraints == nil:
-	case index > li.feed.index:
+	case index > li.feedCursor.logIndex:
 		li.committedReservations = append(li.committedReservations, committedReservation{index, s})
 	default:
 		li.releaseReservation(s)
 	}
 }
 
-// releaseCommitted releases the reservations whose entries the feed has reported.
-func (li *limiters) releaseCommitted() {
+// releaseReportedReservations releases the reservations whose entries the feed has reported.
+func (li *limiters) releaseReportedReservations() {
 	kept := li.committedReservations[:0]
 	for _, d := range li.committedReservations {
-		if d.index > li.feed.index {
+		if d.logIndex > li.feedCursor.logIndex {
 			kept = append(kept, d)
 		} else {
 			li.releaseReservation(d.reservation)
@@ -345,57 +347,57 @@ func (li *limiters) releaseCommitted() {
 	li.committedReservations = kept
 }
 
-func (li *limiters) releaseReservation(of reservation) {
+func (li *limiters) releaseReservation(of limitReservation) {
 	s := of.constraints
-	of.zone.addJobs(-1)
-	for _, c := range s.semaphores {
-		c.reservedUnits -= c.units
-		li.queueRecheck(&c.blocker)
-		li.recheckOverflow(&c)
+	of.spreadZone.addJobs(-1)
+	for _, c := range s.semaphoreClaims {
+		c.reservedUnits -= c.unitsPerJob
+		li.queueRecheck(&c.dispatchBlocker)
+		li.recheckWhenFullWaiters(&c)
 	}
-	s.addInflight(-1)
+	s.addTenantInflightJobs(-1)
 	li.unrefConstraints(s)
 }
 
-// addInflight counts jobs of the tenant that agents have.
-func (c *constraints) addInflight(n int) {
+// addTenantInflightJobs counts jobs of the tenant that agents have.
+func (c *dispatchConstraints) addTenantInflightJobs(n int) {
 	if c.tenant != nil {
-		c.tenant.inflight += n
+		c.tenant.inflightJobs += n
 		c.tenant.fixHeapPositions()
 	}
 }
 
-// acquire counts an attempt on an agent, until releaseForAttempt.
-func (li *limiters) acquire(s *constraints, a *agent) *spreadZone {
-	if s.sticky != nil && s.sticky.agentID == "" {
-		s.sticky.agentID = a.id
+// acquireForAttempt counts an attempt on an agent, until releaseForAttempt.
+func (li *limiters) acquireForAttempt(s *dispatchConstraints, a *agent) *spreadZone {
+	if s.stickyKey != nil && s.stickyKey.agentID == "" {
+		s.stickyKey.agentID = a.id
 	}
-	for _, c := range s.semaphores {
-		c.runningUnits += c.units
+	for _, c := range s.semaphoreClaims {
+		c.runningUnits += c.unitsPerJob
 	}
-	s.addInflight(1)
-	return s.zones.addJob(a)
+	s.addTenantInflightJobs(1)
+	return s.spreadZones.addJob(a)
 }
 
-// release reverses acquireForAttempt. If freed is set, the tenant's count was already lowered when the
+// releaseForAttempt reverses acquireForAttempt. If freed is set, the tenant's count was already lowered when the
 // attempt's slot was freed.
-func (li *limiters) release(s *constraints, freed bool, zone *spreadZone) {
+func (li *limiters) releaseForAttempt(s *dispatchConstraints, freed bool, zone *spreadZone) {
 	zone.addJobs(-1)
-	for _, c := range s.semaphores {
-		c.runningUnits -= c.units
-		li.queueRecheck(&c.blocker)
+	for _, c := range s.semaphoreClaims {
+		c.runningUnits -= c.unitsPerJob
+		li.queueRecheck(&c.dispatchBlocker)
 	}
 	if !freed {
-		s.addInflight(-1)
+		s.addTenantInflightJobs(-1)
 	}
 	li.unrefConstraints(s)
 }
 
 // queueRecheck makes the dispatch loop check whether a limit has capacity for its waiters.
-func (li *limiters) queueRecheck(r *blocker) {
-	if !r.recheckQueued && len(r.waiters.lanes) > 0 {
+func (li *limiters) queueRecheck(r *dispatchBlocker) {
+	if !r.recheckQueued && len(r.blockedGroups.lanes) > 0 {
 		r.recheckQueued = true
-		li.recheckQueue = append(li.recheckQueue, r)
-		kick(li.dispatchKick)
+		li.limitsToRecheck = append(li.limitsToRecheck, r)
+		notifyNonBlocking(li.dispatchWakeup)
 	}
 }

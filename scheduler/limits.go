@@ -17,15 +17,15 @@ import (
 // limiter is a semaphore or rate limiter that groups wait for.
 type limiter interface {
 	// hasCapacity reports whether a job of the group may have its part now.
-	hasCapacity(s *constraints) bool
+	hasCapacity(s *dispatchConstraints) bool
 	// armWakeup has the limit say when it has room again.
-	armWakeup(s *constraints)
+	armWakeup(s *dispatchConstraints)
 }
 
 // pruneIdleRates deletes the idle rates that have passed. It returns the current time on the log's
 // clock, in microseconds.
 func (li *limiters) pruneIdleRates() int64 {
-	now := li.rateClock()
+	now := li.rateClockMicros()
 	maps.DeleteFunc(li.idleRateNextStarts, func(_ job.Key, next int64) bool { return next <= now })
 	return now + li.updateLogClockSkew()
 }
@@ -34,7 +34,7 @@ func (li *limiters) pruneIdleRates() int64 {
 const pruneRatesInterval = 10 * time.Second
 
 // pruneRatesLoop deletes such rates from memory and from the state machine.
-func (t *term) pruneRatesLoop(ctx context.Context) error {
+func (t *leaderTerm) pruneRatesLoop(ctx context.Context) error {
 	for ctxutil.Sleep(ctx, pruneRatesInterval) {
 		t.mu.Lock()
 		before := t.limiters.pruneIdleRates() - pruneRatesInterval.Microseconds()
@@ -42,7 +42,7 @@ func (t *term) pruneRatesLoop(ctx context.Context) error {
 		if !t.scheduler.machine.HasRatesBefore(before) {
 			continue
 		}
-		if _, err := t.scheduler.propose(ctx, command.Item{Command: &command.ForgetRates{Before: before}}); err != nil && ctx.Err() == nil {
+		if _, err := t.scheduler.proposeWithRetry(ctx, command.Item{Command: &command.ForgetRates{Before: before}}); err != nil && ctx.Err() == nil {
 			t.log.WarnContext(ctx, "old rates not forgotten", obs.Err(err))
 		}
 	}
@@ -50,99 +50,99 @@ func (t *term) pruneRatesLoop(ctx context.Context) error {
 }
 
 // effectiveLimit is the limit in force for the claim, 0 for none.
-func (c *semaphoreClaim) effectiveLimit() int { return cmp.Or(c.declaredLimit, c.limit) }
+func (c *semaphoreClaim) effectiveLimit() int { return cmp.Or(c.declaredLimit, c.limitFromJob) }
 
 // hasCapacity reports whether there is room. A job that wants more than there is at all takes
 // everything.
 func (c *semaphoreClaim) hasCapacity() bool {
 	b := c.effectiveLimit()
-	return b == 0 || c.runningUnits+c.reservedUnits+min(c.units, b) <= b
+	return b == 0 || c.runningUnits+c.reservedUnits+min(c.unitsPerJob, b) <= b
 }
 
-func (se *semaphore) hasCapacity(s *constraints) bool {
-	i := slices.IndexFunc(s.semaphores, func(x semaphoreClaim) bool { return x.semaphore == se })
-	return i < 0 || s.semaphores[i].hasCapacity()
+func (se *semaphore) hasCapacity(s *dispatchConstraints) bool {
+	i := slices.IndexFunc(s.semaphoreClaims, func(x semaphoreClaim) bool { return x.semaphore == se })
+	return i < 0 || s.semaphoreClaims[i].hasCapacity()
 }
 
-func (se *semaphore) armWakeup(*constraints) {}
+func (se *semaphore) armWakeup(*dispatchConstraints) {}
 
 // effectiveRate is the pace in force for the charge; one without an interval is none.
 func (c *rateClaim) effectiveRate() job.RateLimit {
 	if c.declaredRate != nil {
 		return *c.declaredRate
 	}
-	return c.rate
+	return c.rateFromJob
 }
 
-func (c *rateClaim) interval() int64 { return c.effectiveRate().IntervalMicros() }
+func (c *rateClaim) intervalMicros() int64 { return c.effectiveRate().IntervalMicros() }
 
-// nextStart is when the next job may start.
-func (c *rateClaim) nextStart() int64 {
+// earliestStartMicros is when the next job may start.
+func (c *rateClaim) earliestStartMicros() int64 {
 	p := c.effectiveRate()
 	if p.IntervalMicros() == 0 {
 		return 0
 	}
-	return c.nextStartMicros + (c.units-p.EffectiveBurst())*p.IntervalMicros()
+	return c.nextStartMicros + (c.unitsPerJob-p.EffectiveBurst())*p.IntervalMicros()
 }
 
-func (l *rateLimiter) claimOf(s *constraints) *rateClaim {
-	i := slices.IndexFunc(s.rates, func(x rateClaim) bool { return x.rateLimiter == l })
+func (l *rateLimiter) claimOf(s *dispatchConstraints) *rateClaim {
+	i := slices.IndexFunc(s.rateClaims, func(x rateClaim) bool { return x.rateLimiter == l })
 	if i < 0 {
 		return nil
 	}
-	return &s.rates[i]
+	return &s.rateClaims[i]
 }
 
-func (l *rateLimiter) hasCapacity(s *constraints) bool {
+func (l *rateLimiter) hasCapacity(s *dispatchConstraints) bool {
 	c := l.claimOf(s)
-	return c == nil || c.nextStart() <= l.owner.rateClock()
+	return c == nil || c.earliestStartMicros() <= l.limiters.rateClockMicros()
 }
 
-func (l *rateLimiter) armWakeup(s *constraints) {
+func (l *rateLimiter) armWakeup(s *dispatchConstraints) {
 	if c := l.claimOf(s); c != nil {
-		in := time.Duration(max(0, c.nextStart()-l.owner.rateClock())) * time.Microsecond
-		l.owner.timers.Set(&l.timer, l.owner.clock.now()+in)
+		in := time.Duration(max(0, c.earliestStartMicros()-l.limiters.rateClockMicros())) * time.Microsecond
+		l.limiters.timers.Set(&l.wakeupTimer, l.limiters.clock.now()+in)
 	}
 }
 
-// check implements dispatchGate. A group waits for the first of its limits that is full, behind the
+// blockerFor implements dispatchGate. A group waits for the first of its limits that is full, behind the
 // groups that already wait for it.
-func (li *limiters) check(g *readyGroup) *blocker {
+func (li *limiters) blockerFor(g *readyGroup) *dispatchBlocker {
 	s := g.constraints
 	if s == nil {
 		return nil
 	}
-	for i := range s.semaphores {
-		if c := &s.semaphores[i]; !c.hasCapacity() || c.waiters.hasGroupBefore(g) {
-			return &c.blocker
+	for i := range s.semaphoreClaims {
+		if c := &s.semaphoreClaims[i]; !c.hasCapacity() || c.blockedGroups.hasGroupBefore(g) {
+			return &c.dispatchBlocker
 		}
 	}
-	for i := range s.rates {
-		if c := &s.rates[i]; c.nextStart() > li.rateClock() || c.waiters.hasGroupBefore(g) {
-			return &c.blocker
+	for i := range s.rateClaims {
+		if c := &s.rateClaims[i]; c.earliestStartMicros() > li.rateClockMicros() || c.blockedGroups.hasGroupBefore(g) {
+			return &c.dispatchBlocker
 		}
 	}
 	return nil
 }
 
-// unblockLimited unblocks the groups that wait for limits with free capacity, one at a time, until a
+// unblockLimitWaiters unblocks the groups that wait for limits with free capacity, one at a time, until a
 // class becomes active. It returns false if none does.
-func (rg *readyGroups) unblockLimited() bool {
+func (rg *readyGroups) unblockLimitWaiters() bool {
 	x := rg.limiters
-	for len(x.recheckQueue) > 0 {
-		r := x.recheckQueue[len(x.recheckQueue)-1]
-		m := r.waiters.first()
+	for len(x.limitsToRecheck) > 0 {
+		r := x.limitsToRecheck[len(x.limitsToRecheck)-1]
+		m := r.blockedGroups.nextLink()
 		if m == nil || !r.limiter.hasCapacity(m.group.constraints) {
 			r.recheckQueued = false
-			x.recheckQueue = x.recheckQueue[:len(x.recheckQueue)-1]
+			x.limitsToRecheck = x.limitsToRecheck[:len(x.limitsToRecheck)-1]
 			if m != nil {
 				r.limiter.armWakeup(m.group.constraints)
 			}
 			continue
 		}
-		r.waiters.remove(m)
+		r.blockedGroups.remove(m)
 		m.group.blockedBy = nil
-		if rg.activateGroup(m.group); len(rg.activeClasses) > 0 {
+		if rg.offerGroupToClasses(m.group); len(rg.classesToMatch) > 0 {
 			return true
 		}
 	}
@@ -151,24 +151,24 @@ func (rg *readyGroups) unblockLimited() bool {
 
 // declaredLimits are the limits that people have declared.
 type declaredLimits struct {
-	exact map[job.Key]*job.Limit
-	// patterns are those of each namespace, the longest first.
-	patterns map[string][]*job.Limit
+	byExactKey map[job.Key]*job.Limit
+	// patternsByNamespace are those of each namespace, the longest first.
+	patternsByNamespace map[string][]*job.Limit
 }
 
 func indexLimits(list []*job.Limit) declaredLimits {
-	d := declaredLimits{exact: make(map[job.Key]*job.Limit), patterns: make(map[string][]*job.Limit)}
+	d := declaredLimits{byExactKey: make(map[job.Key]*job.Limit), patternsByNamespace: make(map[string][]*job.Limit)}
 	for _, l := range list {
 		if !l.Declared() {
 			continue
 		}
 		if _, pattern := l.PatternPrefix(); pattern {
-			d.patterns[l.Namespace] = append(d.patterns[l.Namespace], l)
+			d.patternsByNamespace[l.Namespace] = append(d.patternsByNamespace[l.Namespace], l)
 		} else {
-			d.exact[l.ID()] = l
+			d.byExactKey[l.ID()] = l
 		}
 	}
-	for _, list := range d.patterns {
+	for _, list := range d.patternsByNamespace {
 		slices.SortFunc(list, func(a, b *job.Limit) int { return cmp.Compare(len(b.Key), len(a.Key)) })
 	}
 	return d
@@ -176,11 +176,11 @@ func indexLimits(list []*job.Limit) declaredLimits {
 
 // find returns what is declared for a key, nil for nothing.
 func (d *declaredLimits) find(key job.Key) *job.Limit {
-	if l := d.exact[key]; l != nil {
+	if l := d.byExactKey[key]; l != nil {
 		return l
 	}
 	namespace, name := key.Split()
-	for _, l := range d.patterns[namespace] {
+	for _, l := range d.patternsByNamespace[namespace] {
 		if prefix, _ := l.PatternPrefix(); strings.HasPrefix(name, prefix) {
 			return l
 		}
@@ -188,27 +188,27 @@ func (d *declaredLimits) find(key job.Key) *job.Limit {
 	return nil
 }
 
-// setDeclared takes over what is declared now, also for what waits already.
-func (li *limiters) setDeclared(list []*job.Limit) {
+// setDeclaredLimits takes over what is declared now, also for what waits already.
+func (li *limiters) setDeclaredLimits(list []*job.Limit) {
 	li.declaredLimits = indexLimits(list)
 	for key, c := range li.semaphores {
 		c.declaredLimit = 0
 		if l := li.declaredLimits.find(key); l != nil {
 			c.declaredLimit = l.Concurrency
 		}
-		li.queueRecheck(&c.blocker)
+		li.queueRecheck(&c.dispatchBlocker)
 	}
-	for key, m := range li.rates {
+	for key, m := range li.rateLimiters {
 		m.declaredRate = nil
 		if l := li.declaredLimits.find(key); l != nil {
 			m.declaredRate = l.Rate
 		}
 		if m.declaredRate != nil {
-			m.setRate(*m.declaredRate)
+			m.clampNextStartToRate(*m.declaredRate)
 		} else {
-			m.setRate(m.requestedRate)
+			m.clampNextStartToRate(m.requestedRate)
 		}
-		li.queueRecheck(&m.blocker)
+		li.queueRecheck(&m.dispatchBlocker)
 	}
 	for key, a := range li.tenants {
 		if w := li.tenantWeight(key); w != a.weight {

@@ -13,7 +13,7 @@ import (
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
-func limitedSpec(key string, limit int) job.Spec {
+func concurrencyLimitedSpec(key string, limit int) job.Spec {
 	return job.Spec{Concurrency: []job.Concurrency{{Key: key, Limit: limit}}}
 }
 
@@ -21,17 +21,17 @@ func limitedSpec(key string, limit int) job.Spec {
 func (h *harness) activeJobs(ids ...job.ID) (list []job.ID) {
 	h.t.Helper()
 	for _, id := range ids {
-		if h.job(id).State.Active() {
+		if h.getJob(id).State.Active() {
 			list = append(list, id)
 		}
 	}
 	return list
 }
 
-// acceptAll acknowledges all that has come.
-func (f *fakeAgent) acceptAll() {
+// acceptAllDispatches acknowledges all that has come.
+func (f *fakeAgent) acceptAllDispatches() {
 	for _, d := range f.takeDispatches() {
-		f.hold(d)
+		f.holdAttempt(d)
 		f.sendMessages(wire.Message{Ack: &wire.Ack{Job: d.Job, Fence: d.Fence}})
 	}
 }
@@ -39,38 +39,38 @@ func (f *fakeAgent) acceptAll() {
 func (f *fakeAgent) heldAttempts() []wire.HeldAttempt {
 	f.harness.mu.Lock()
 	defer f.harness.mu.Unlock()
-	return slices.Clone(f.held)
+	return slices.Clone(f.heldList)
 }
 
-// completeByID has the agent complete a job that it has taken.
-func (f *fakeAgent) completeByID(id job.ID) {
+// completeHeldJob has the agent complete a job that it has taken.
+func (f *fakeAgent) completeHeldJob(id job.ID) {
 	f.harness.t.Helper()
 	for _, x := range f.heldAttempts() {
 		if x.Job == id {
-			f.complete(&wire.Dispatch{Job: x.Job, Fence: x.Fence})
+			f.completeAttempt(&wire.Dispatch{Job: x.Job, Fence: x.Fence})
 			return
 		}
 	}
 	f.harness.t.Fatalf("agent %s does not have job %d", f.id, id)
 }
 
-func TestConcurrency(t *testing.T) {
+func TestConcurrencyLimits(t *testing.T) {
 	t.Parallel()
 	t.Run("no more run at once than the limit says, in order", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
 			a := b.connectAgent("a", 10)
 			var ids []job.ID
 			for range 5 {
-				ids = append(ids, b.submit(limitedSpec("k", 2)))
+				ids = append(ids, b.submitJob(concurrencyLimitedSpec("k", 2)))
 			}
-			other := b.submit(job.Spec{})
-			b.wantState(other, job.Dispatched) // nobody waits for the limit of others
-			a.acceptAll()
+			other := b.submitJob(job.Spec{})
+			b.wantJobState(other, job.Dispatched) // nobody waits for the limit of others
+			a.acceptAllDispatches()
 			if got := b.activeJobs(ids...); !slices.Equal(got, ids[:2]) {
 				t.Fatalf("%v run", got)
 			}
-			a.completeByID(ids[0])
-			a.acceptAll()
+			a.completeHeldJob(ids[0])
+			a.acceptAllDispatches()
 			if got := b.activeJobs(ids...); !slices.Equal(got, ids[1:3]) {
 				t.Fatalf("%v run after the first has ended", got)
 			}
@@ -81,7 +81,7 @@ func TestConcurrency(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
 			var ids []job.ID
 			for range 5 {
-				ids = append(ids, b.submit(limitedSpec("k", 2)))
+				ids = append(ids, b.submitJob(concurrencyLimitedSpec("k", 2)))
 			}
 			b.connectAgent("a", 10)
 			b.connectAgent("b", 10)
@@ -94,16 +94,16 @@ func TestConcurrency(t *testing.T) {
 	t.Run("the next leader counts what runs", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
 			a := b.connectAgent("a", 10)
-			ids := []job.ID{b.submit(limitedSpec("k", 2)), b.submit(limitedSpec("k", 2)), b.submit(limitedSpec("k", 2))}
-			a.acceptAll()
+			ids := []job.ID{b.submitJob(concurrencyLimitedSpec("k", 2)), b.submitJob(concurrencyLimitedSpec("k", 2)), b.submitJob(concurrencyLimitedSpec("k", 2))}
+			a.acceptAllDispatches()
 			b.restartTerm()
-			a.announce()
-			ids = append(ids, b.submit(limitedSpec("k", 2)))
+			a.announceSession()
+			ids = append(ids, b.submitJob(concurrencyLimitedSpec("k", 2)))
 			if got := b.activeJobs(ids...); !slices.Equal(got, ids[:2]) {
 				t.Fatalf("%v run", got)
 			}
-			a.completeByID(ids[1])
-			a.acceptAll()
+			a.completeHeldJob(ids[1])
+			a.acceptAllDispatches()
 			if got := b.activeJobs(ids...); !slices.Equal(got, []job.ID{ids[0], ids[2]}) {
 				t.Fatalf("%v run after one has ended", got)
 			}
@@ -117,8 +117,8 @@ func TestConcurrency(t *testing.T) {
 			set("tenant:*", 1)
 			var ids, others []job.ID
 			for range 6 {
-				ids = append(ids, b.submit(limitedSpec("tenant:a", 5)))
-				others = append(others, b.submit(limitedSpec("tenant:b", 5)))
+				ids = append(ids, b.submitJob(concurrencyLimitedSpec("tenant:a", 5)))
+				others = append(others, b.submitJob(concurrencyLimitedSpec("tenant:b", 5)))
 			}
 			if x, y := b.activeJobs(ids...), b.activeJobs(others...); len(x) != 1 || len(y) != 1 {
 				t.Fatalf("%v and %v run", x, y)
@@ -137,48 +137,48 @@ func TestConcurrency(t *testing.T) {
 	t.Run("a job that takes several units waits for them, and none passes it by", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
 			a := b.connectAgent("a", 10)
-			one, two := b.submit(limitedSpec("k", 3)), b.submit(limitedSpec("k", 3))
-			big := limitedSpec("k", 3)
+			one, two := b.submitJob(concurrencyLimitedSpec("k", 3)), b.submitJob(concurrencyLimitedSpec("k", 3))
+			big := concurrencyLimitedSpec("k", 3)
 			big.Concurrency[0].Units = 2
-			large := b.submit(big)
-			small := b.submit(limitedSpec("k", 3))
-			a.acceptAll()
+			large := b.submitJob(big)
+			small := b.submitJob(concurrencyLimitedSpec("k", 3))
+			a.acceptAllDispatches()
 			if got := b.activeJobs(one, two, large, small); !slices.Equal(got, []job.ID{one, two}) {
 				t.Fatalf("%v run", got)
 			}
-			a.completeByID(one)
-			a.acceptAll()
+			a.completeHeldJob(one)
+			a.acceptAllDispatches()
 			if got := b.activeJobs(two, large, small); !slices.Equal(got, []job.ID{two, large}) {
 				t.Fatalf("%v run after one has ended", got)
 			}
 			big.Concurrency[0].Units = 100
-			huge := b.submit(big)
+			huge := b.submitJob(big)
 			for _, id := range []job.ID{two, large, small} {
-				b.wantState(huge, job.Pending)
-				a.completeByID(id)
-				a.acceptAll()
+				b.wantJobState(huge, job.Pending)
+				a.completeHeldJob(id)
+				a.acceptAllDispatches()
 			}
-			b.wantState(huge, job.Dispatched) // with more units than there are it takes all
+			b.wantJobState(huge, job.Dispatched) // with more units than there are it takes all
 		})
 	})
 
 	t.Run("a lost agent gives back what its jobs held, once", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
 			a := b.connectAgent("a", 10)
-			ids := []job.ID{b.submit(limitedSpec("k", 1)), b.submit(limitedSpec("k", 1)), b.submit(limitedSpec("k", 1))}
-			a.acceptAll()
-			a.partition()
+			ids := []job.ID{b.submitJob(concurrencyLimitedSpec("k", 1)), b.submitJob(concurrencyLimitedSpec("k", 1)), b.submitJob(concurrencyLimitedSpec("k", 1))}
+			a.acceptAllDispatches()
+			a.partitionFromLeader()
 			c := b.connectAgent("c", 10)
 			for range 60 {
-				b.advance(time.Second)
-				c.acceptAll()
+				b.advanceClock(time.Second)
+				c.acceptAllDispatches()
 			}
 			if got := b.activeJobs(ids...); len(got) != 1 {
 				t.Fatalf("%v run", got)
 			}
 			for range ids {
-				c.acceptAll()
-				c.completeByID(b.activeJobs(ids...)[0])
+				c.acceptAllDispatches()
+				c.completeHeldJob(b.activeJobs(ids...)[0])
 			}
 			if got := b.activeJobs(ids...); len(got) != 0 {
 				t.Errorf("%v run still", got)
@@ -194,15 +194,15 @@ func TestConcurrency(t *testing.T) {
 			a := b.connectAgent("a", 100)
 			var ids []job.ID
 			for i := range 12 {
-				ids = append(ids, b.submit(job.Spec{Concurrency: []job.Concurrency{{Key: fmt.Sprint("own", i%3), Limit: 2}, {Key: "all", Limit: 3}}}))
+				ids = append(ids, b.submitJob(job.Spec{Concurrency: []job.Concurrency{{Key: fmt.Sprint("own", i%3), Limit: 2}, {Key: "all", Limit: 3}}}))
 			}
 			for len(ids) > 0 {
-				a.acceptAll()
+				a.acceptAllDispatches()
 				got := b.activeJobs(ids...)
 				if len(got) != min(3, len(ids)) {
 					t.Fatalf("%v run of %v", got, ids)
 				}
-				a.completeByID(got[0])
+				a.completeHeldJob(got[0])
 				ids = slices.DeleteFunc(ids, func(id job.ID) bool { return id == got[0] })
 			}
 		})
@@ -212,52 +212,52 @@ func TestConcurrency(t *testing.T) {
 func TestWhenFull(t *testing.T) {
 	t.Parallel()
 	spec := func(w job.WhenFull) job.Spec {
-		s := limitedSpec("k", 1)
+		s := concurrencyLimitedSpec("k", 1)
 		s.Concurrency[0].WhenFull = w
 		return s
 	}
 	t.Run("drop", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
 			a := b.connectAgent("a", 10)
-			first, second := b.submit(spec(job.DropWhenFull)), b.submit(spec(job.DropWhenFull))
-			a.acceptAll()
-			b.wantState(first, job.Dispatched)
-			if j := b.wantState(second, job.Cancelled); !strings.Contains(j.CancelReason, "limit k was full") {
+			first, second := b.submitJob(spec(job.DropWhenFull)), b.submitJob(spec(job.DropWhenFull))
+			a.acceptAllDispatches()
+			b.wantJobState(first, job.Dispatched)
+			if j := b.wantJobState(second, job.Cancelled); !strings.Contains(j.CancelReason, "limit k was full") {
 				t.Errorf("it says %q", j.CancelReason)
 			}
-			a.completeByID(first)
-			b.wantState(b.submit(spec(job.DropWhenFull)), job.Dispatched)
+			a.completeHeldJob(first)
+			b.wantJobState(b.submitJob(spec(job.DropWhenFull)), job.Dispatched)
 		})
 	})
 	t.Run("keep the newest", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
 			a := b.connectAgent("a", 10)
-			ids := []job.ID{b.submit(spec(job.KeepNewest)), b.submit(spec(job.KeepNewest)), b.submit(spec(job.KeepNewest)), b.submit(spec(job.KeepNewest))}
-			a.acceptAll()
-			b.wantState(ids[0], job.Dispatched)
-			b.wantState(ids[1], job.Cancelled)
-			b.wantState(ids[2], job.Cancelled)
-			b.wantState(ids[3], job.Pending)
-			a.completeByID(ids[0])
-			b.wantState(ids[3], job.Dispatched)
+			ids := []job.ID{b.submitJob(spec(job.KeepNewest)), b.submitJob(spec(job.KeepNewest)), b.submitJob(spec(job.KeepNewest)), b.submitJob(spec(job.KeepNewest))}
+			a.acceptAllDispatches()
+			b.wantJobState(ids[0], job.Dispatched)
+			b.wantJobState(ids[1], job.Cancelled)
+			b.wantJobState(ids[2], job.Cancelled)
+			b.wantJobState(ids[3], job.Pending)
+			a.completeHeldJob(ids[0])
+			b.wantJobState(ids[3], job.Dispatched)
 		})
 	})
 	t.Run("cancel the oldest", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
 			a := b.connectAgent("a", 10)
-			old, next := b.submit(spec(job.CancelOldest)), b.submit(spec(job.CancelOldest))
-			a.acceptAll()
-			if j := b.job(old); !j.CancelRequested {
+			old, next := b.submitJob(spec(job.CancelOldest)), b.submitJob(spec(job.CancelOldest))
+			a.acceptAllDispatches()
+			if j := b.getJob(old); !j.CancelRequested {
 				t.Fatalf("the oldest goes on: %+v", j)
 			}
-			b.wantState(next, job.Pending) // until the agent has stopped the other one
-			a.completeByID(old)
-			b.wantState(next, job.Dispatched)
+			b.wantJobState(next, job.Pending) // until the agent has stopped the other one
+			a.completeHeldJob(old)
+			b.wantJobState(next, job.Dispatched)
 		})
 	})
 }
 
-func TestRate(t *testing.T) {
+func TestRateLimits(t *testing.T) {
 	t.Parallel()
 	rate := func(n int, per job.Duration, burst int) job.Spec {
 		return job.Spec{Rate: []job.Rate{{Key: "r", N: n, Per: per, Burst: burst}}}
@@ -265,7 +265,7 @@ func TestRate(t *testing.T) {
 	// started is how many have been dispatched.
 	started := func(b *harness, ids []job.ID) (n int) {
 		for _, id := range ids {
-			if b.job(id).StartedAt != 0 {
+			if b.getJob(id).StartedAt != 0 {
 				n++
 			}
 		}
@@ -276,13 +276,13 @@ func TestRate(t *testing.T) {
 			b.connectAgent("a", 100)
 			var ids []job.ID
 			for range 10 {
-				ids = append(ids, b.submit(rate(2, job.Second, 0)))
+				ids = append(ids, b.submitJob(rate(2, job.Second, 0)))
 			}
 			for i := range 9 {
 				if got := started(b, ids); got != 1+i {
 					t.Fatalf("%d have started after %d half seconds", got, i)
 				}
-				b.advance(500 * time.Millisecond)
+				b.advanceClock(500 * time.Millisecond)
 			}
 		})
 	})
@@ -291,17 +291,17 @@ func TestRate(t *testing.T) {
 			a := b.connectAgent("a", 100)
 			var ids []job.ID
 			for range 10 {
-				ids = append(ids, b.submit(rate(1, job.Second, 3)))
+				ids = append(ids, b.submitJob(rate(1, job.Second, 3)))
 			}
 			if got := started(b, ids); got != 3 {
 				t.Fatalf("%d have started at once", got)
 			}
 			b.restartTerm()
-			a.announce()
+			a.announceSession()
 			if got := started(b, ids); got != 3 {
 				t.Fatalf("%d have started with the next leader", got)
 			}
-			b.advance(2100 * time.Millisecond)
+			b.advanceClock(2100 * time.Millisecond)
 			if got := started(b, ids); got != 5 {
 				t.Fatalf("%d have started after two seconds", got)
 			}
@@ -312,16 +312,16 @@ func TestRate(t *testing.T) {
 			a := b.connectAgent("a", 100)
 			var ids []job.ID
 			for range 3 {
-				ids = append(ids, b.submit(rate(1, job.Hour, 0)))
+				ids = append(ids, b.submitJob(rate(1, job.Hour, 0)))
 			}
 			b.mustApply(&command.SetLimit{Limit: job.Limit{Key: "r", Rate: &job.RateLimit{N: 1, Per: job.Second}}})
-			b.advance(1100 * time.Millisecond)
+			b.advanceClock(1100 * time.Millisecond)
 			if got := started(b, ids); got != 2 {
 				t.Errorf("%d have started after a second", got)
 			}
 			b.restartTerm()
-			a.announce()
-			b.advance(2100 * time.Millisecond)
+			a.announceSession()
+			b.advanceClock(2100 * time.Millisecond)
 			if got := started(b, ids); got != 3 {
 				t.Errorf("%d have started with the next leader", got)
 			}
@@ -330,17 +330,17 @@ func TestRate(t *testing.T) {
 	t.Run("no new burst with a leader that comes after a quiet time", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
 			a := b.connectAgent("a", 100)
-			b.submit(job.Spec{})
-			b.advance(time.Hour) // the log's clock stands
+			b.submitJob(job.Spec{})
+			b.advanceClock(time.Hour) // the log's clock stands
 			b.restartTerm()
-			a.announce()
+			a.announceSession()
 			var ids []job.ID
 			for range 10 {
-				ids = append(ids, b.submit(rate(1, job.Minute, 3)))
+				ids = append(ids, b.submitJob(rate(1, job.Minute, 3)))
 			}
 			b.restartTerm()
-			a.announce()
-			b.advance(time.Second)
+			a.announceSession()
+			b.advanceClock(time.Second)
 			if got := started(b, ids); got != 3 {
 				t.Errorf("%d have started", got)
 			}
@@ -349,26 +349,26 @@ func TestRate(t *testing.T) {
 	t.Run("an idle period before a leader change does not delay later jobs", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
 			a := b.connectAgent("a", 100)
-			b.advance(time.Hour)
+			b.advanceClock(time.Hour)
 			b.restartTerm()
-			a.announce()
+			a.announceSession()
 			for i := range 3 {
-				id := b.submit(rate(1, job.Second, 0))
+				id := b.submitJob(rate(1, job.Second, 0))
 				if started(b, []job.ID{id}) != 1 {
 					t.Fatalf("job %d did not start", i)
 				}
-				a.complete(a.acceptOne())
-				b.advance(15 * time.Second)
+				a.completeAttempt(a.acceptOnlyDispatch())
+				b.advanceClock(15 * time.Second)
 			}
 		})
 	})
 	t.Run("an agent is told by when to begin, from its heartbeat on, and once", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
 			a := b.connectAgent("a", 100)
-			b.advance(time.Second)
+			b.advanceClock(time.Second)
 			a.sendHeartbeat()
-			b.advance(time.Second)
-			plain, paced := b.submit(job.Spec{}), b.submit(rate(100, job.Second, 0))
+			b.advanceClock(time.Second)
+			plain, paced := b.submitJob(job.Spec{}), b.submitJob(rate(100, job.Second, 0))
 			within := func(id job.ID) int64 {
 				t.Helper()
 				for _, d := range a.takeDispatches() {
@@ -383,11 +383,11 @@ func TestRate(t *testing.T) {
 			if got := within(paced); got != 3000 {
 				t.Errorf("it may begin %d ms after the heartbeat", got)
 			}
-			b.advance(2 * time.Second)
+			b.advanceClock(2 * time.Second)
 			if got := within(paced); got != 0 {
 				t.Errorf("the second time it has %d ms", got)
 			}
-			if row := b.job(plain); row.State != job.Dispatched {
+			if row := b.getJob(plain); row.State != job.Dispatched {
 				t.Errorf("the other job is %s", row.State)
 			}
 		})
@@ -395,11 +395,11 @@ func TestRate(t *testing.T) {
 	t.Run("what bounds nothing any more is forgotten", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
 			b.connectAgent("a", 100)
-			b.submit(rate(1, job.Second, 0))
+			b.submitJob(rate(1, job.Second, 0))
 			if b.machine.NextRateStart("r") == 0 {
 				t.Error("the log does not know of the rate")
 			}
-			b.advance(time.Minute)
+			b.advanceClock(time.Minute)
 			if b.machine.NextRateStart("r") != 0 {
 				t.Error("the log remembers the rate")
 			}
@@ -415,15 +415,15 @@ func TestFairQueuing(t *testing.T) {
 			a := b.connectAgent("a", 2)
 			var many []job.ID
 			for range 100 {
-				many = append(many, b.submit(tenant("big")))
+				many = append(many, b.submitJob(tenant("big")))
 			}
-			a.acceptAll()
-			few := []job.ID{b.submit(tenant("small")), b.submit(tenant("small")), b.submit(tenant("small"))}
-			a.completeByID(b.activeJobs(many...)[0])
-			b.wantState(few[0], job.Dispatched)
-			a.acceptAll()
-			a.completeByID(few[0])
-			b.wantState(few[1], job.Dispatched)
+			a.acceptAllDispatches()
+			few := []job.ID{b.submitJob(tenant("small")), b.submitJob(tenant("small")), b.submitJob(tenant("small"))}
+			a.completeHeldJob(b.activeJobs(many...)[0])
+			b.wantJobState(few[0], job.Dispatched)
+			a.acceptAllDispatches()
+			a.completeHeldJob(few[0])
+			b.wantJobState(few[1], job.Dispatched)
 			if got := b.activeJobs(many...); len(got) != 1 {
 				t.Errorf("%d of the larger one run", len(got))
 			}
@@ -436,13 +436,13 @@ func TestFairQueuing(t *testing.T) {
 			own := map[string][]job.ID{}
 			for range 100 {
 				for _, name := range []string{"x", "y"} {
-					own[name] = append(own[name], b.submit(tenant(name)))
+					own[name] = append(own[name], b.submitJob(tenant(name)))
 				}
 			}
 			finishRunning := func() {
 				for range 40 {
-					a.acceptAll()
-					a.completeByID(a.heldAttempts()[0].Job)
+					a.acceptAllDispatches()
+					a.completeHeldJob(a.heldAttempts()[0].Job)
 				}
 			}
 			finishRunning()
@@ -459,15 +459,15 @@ func TestFairQueuing(t *testing.T) {
 	t.Run("short jobs are not held up by long ones of others", func(t *testing.T) {
 		runTest(t, Config{MaxPrefetch: -1}, func(b *harness) {
 			a := b.connectAgent("a", 2)
-			slow, fast := []job.ID{b.submit(tenant("slow"))}, []job.ID{b.submit(tenant("fast"))}
+			slow, fast := []job.ID{b.submitJob(tenant("slow"))}, []job.ID{b.submitJob(tenant("fast"))}
 			for range 10 {
-				slow, fast = append(slow, b.submit(tenant("slow"))), append(fast, b.submit(tenant("fast")))
+				slow, fast = append(slow, b.submitJob(tenant("slow"))), append(fast, b.submitJob(tenant("fast")))
 			}
 			// Whose turn is next is decided while the end of the last one is being recorded.
 			b.setProposeHook(func([]command.Item) error { time.Sleep(time.Millisecond); return nil })
 			for i := range 10 {
-				b.advance(10 * time.Millisecond)
-				a.acceptAll()
+				b.advanceClock(10 * time.Millisecond)
+				a.acceptAllDispatches()
 				if x, y := b.activeJobs(slow...), b.activeJobs(fast...); len(x) != 1 || len(y) != 1 {
 					t.Fatalf("%d and %d run after %d of the fast ones have ended", len(x), len(y), i)
 				}
@@ -485,34 +485,34 @@ func TestFairQueuing(t *testing.T) {
 				var all []job.ID
 				for range 16 {
 					s := tenant([]string{"x", "y"}[r.IntN(2)])
-					s.Concurrency = limitedSpec("one", 1).Concurrency
+					s.Concurrency = concurrencyLimitedSpec("one", 1).Concurrency
 					if r.IntN(2) == 0 {
-						s.Concurrency = limitedSpec("two", 2).Concurrency
+						s.Concurrency = concurrencyLimitedSpec("two", 2).Concurrency
 					}
 					if r.IntN(3) == 0 {
-						s.Concurrency = append(limitedSpec("one", 1).Concurrency, limitedSpec("two", 2).Concurrency...)
+						s.Concurrency = append(concurrencyLimitedSpec("one", 1).Concurrency, concurrencyLimitedSpec("two", 2).Concurrency...)
 					}
 					if r.IntN(2) == 0 {
 						s.Rate = []job.Rate{{Key: "r", N: 40, Per: job.Second}}
 					}
-					all = append(all, b.submit(s))
+					all = append(all, b.submitJob(s))
 				}
 				for len(b.activeJobs(all...)) > 0 {
-					a.acceptAll()
+					a.acceptAllDispatches()
 					for _, h := range a.heldAttempts() {
 						if r.IntN(2) == 0 {
-							a.completeByID(h.Job)
+							a.completeHeldJob(h.Job)
 						}
 					}
-					b.advance(time.Duration(r.IntN(50)) * time.Millisecond)
+					b.advanceClock(time.Duration(r.IntN(50)) * time.Millisecond)
 				}
-				b.advance(time.Second)
-				a.acceptAll()
+				b.advanceClock(time.Second)
+				a.acceptAllDispatches()
 				for _, h := range a.heldAttempts() {
-					a.completeByID(h.Job)
+					a.completeHeldJob(h.Job)
 				}
 				for _, id := range all {
-					if j := b.job(id); !j.State.Terminal() && len(b.activeJobs(all...)) == 0 {
+					if j := b.getJob(id); !j.State.Terminal() && len(b.activeJobs(all...)) == 0 {
 						t.Errorf("seed %d: job %d is %s, and nothing runs", seed, id, j.State)
 					}
 				}
@@ -524,13 +524,13 @@ func TestFairQueuing(t *testing.T) {
 			a := b.connectAgent("a", 1)
 			urgent := tenant("x")
 			urgent.Priority = 9
-			b.submit(tenant("x"))
-			a.acceptAll()
-			late, first, other := b.submit(tenant("x")), b.submit(urgent), b.submit(tenant("y"))
+			b.submitJob(tenant("x"))
+			a.acceptAllDispatches()
+			late, first, other := b.submitJob(tenant("x")), b.submitJob(urgent), b.submitJob(tenant("y"))
 			for _, want := range []job.ID{other, first, late} {
-				a.completeByID(a.heldAttempts()[0].Job)
-				b.wantState(want, job.Dispatched)
-				a.acceptAll()
+				a.completeHeldJob(a.heldAttempts()[0].Job)
+				b.wantJobState(want, job.Dispatched)
+				a.acceptAllDispatches()
 			}
 		})
 	})
@@ -547,13 +547,13 @@ func TestExplainLimits(t *testing.T) {
 			}
 			return fmt.Sprint(reasons[0].Kind, " ", reasons[0].Key, ": ", reasons[0].Text)
 		}
-		one := b.submit(limitedSpec("k", 1))
-		if got := explain(b.submit(limitedSpec("k", 1))); got != fmt.Sprintf("limit_full k: limit k is full: 1 in use, by job %d", one) {
+		one := b.submitJob(concurrencyLimitedSpec("k", 1))
+		if got := explain(b.submitJob(concurrencyLimitedSpec("k", 1))); got != fmt.Sprintf("limit_full k: limit k is full: 1 in use, by job %d", one) {
 			t.Error(got)
 		}
 		paced := job.Spec{Rate: []job.Rate{{Key: "r", N: 1, Per: job.Minute}}}
-		b.submit(paced)
-		if got := explain(b.submit(paced)); !strings.HasPrefix(got, "rate_full r: rate r is used up") {
+		b.submitJob(paced)
+		if got := explain(b.submitJob(paced)); !strings.HasPrefix(got, "rate_full r: rate r is used up") {
 			t.Error(got)
 		}
 	})

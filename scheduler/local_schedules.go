@@ -22,10 +22,10 @@ type localSchedules struct {
 	keysByAgent     map[job.Key][]job.Key // sorted
 	agentBySchedule map[job.Key]job.Key
 
-	store    scheduleStore
-	agents   *agentRegistry
-	confirms *leaderConfirmQueue
-	log      *slog.Logger
+	store              scheduleStore
+	agents             *agentRegistry
+	leaderConfirmQueue *leaderConfirmQueue
+	log                *slog.Logger
 }
 
 // scheduleStore is the part of the state machine that localSchedules reads.
@@ -58,21 +58,21 @@ func (l *localSchedules) remove(key job.Key) {
 
 // localScheduleSync is what an agent knows of its local schedules.
 type localScheduleSync struct {
-	// version is that of the list that it has, or that is on its way.
-	version string
+	// listVersion is that of the list that it has, or that is on its way.
+	listVersion string
 	// subscribed is set once the session has requested its schedules. sendPending is set while the
 	// response waits for a majority to confirm the leadership, and savingTicks while a report of ticks
 	// is being committed.
-	subscribed, sending, savingTicks bool
+	subscribed, sendPending, savingTicks bool
 }
 
 // reload handles a changed schedule, and notifies its previous and its current agent.
 func (l *localSchedules) reload(key job.Key) {
-	l.send(l.agents.byKey[l.agentBySchedule[key]])
+	l.sendToAgentIfChanged(l.agents.byKey[l.agentBySchedule[key]])
 	l.remove(key)
 	if row, err := l.store.Schedule(key); err == nil && row.Agent != "" {
 		l.add(row)
-		l.send(l.agents.byKey[l.agentBySchedule[key]])
+		l.sendToAgentIfChanged(l.agents.byKey[l.agentBySchedule[key]])
 	}
 }
 
@@ -80,37 +80,37 @@ func (l *localSchedules) reload(key job.Key) {
 // has its own copy of its job type's defaults, and all agents may ask at the same time.
 const maxScheduleBytesPerRound = 4 << 20
 
-// send sends an agent its local schedules, unless it already has them. The agent deletes
+// sendToAgentIfChanged sends an agent its local schedules, unless it already has them. The agent deletes
 // schedules that are not in the list, so only a leader that a majority has confirmed sends one.
-func (l *localSchedules) send(a *agent) {
-	if a == nil || !a.scheduleSync.subscribed || a.scheduleSync.sending {
+func (l *localSchedules) sendToAgentIfChanged(a *agent) {
+	if a == nil || !a.scheduleSync.subscribed || a.scheduleSync.sendPending {
 		return
 	}
-	a.scheduleSync.sending = true
-	l.confirms.add(func(_ time.Duration, fx *effects) {
-		a.scheduleSync.sending = false
-		if fx.scheduleBytes >= maxScheduleBytesPerRound {
-			l.send(a) // in the next round
+	a.scheduleSync.sendPending = true
+	l.leaderConfirmQueue.afterConfirmation(func(_ time.Duration, fx *deferredEffects) {
+		a.scheduleSync.sendPending = false
+		if fx.localScheduleBytes >= maxScheduleBytesPerRound {
+			l.sendToAgentIfChanged(a) // in the next round
 			return
 		}
-		m, err := l.encode(a)
+		m, err := l.encodeForAgent(a)
 		if err != nil {
 			l.log.Error("local schedules not sent", obs.Agent(a.id), obs.Err(err))
 			return
 		}
 		for i := range m.List {
-			fx.scheduleBytes += len(m.List[i].Schedule)
+			fx.localScheduleBytes += len(m.List[i].Schedule)
 		}
-		if a.scheduleSync.subscribed && m.Version != a.scheduleSync.version {
-			a.scheduleSync.version = m.Version
-			fx.send(a, wire.Message{Schedules: m})
+		if a.scheduleSync.subscribed && m.Version != a.scheduleSync.listVersion {
+			a.scheduleSync.listVersion = m.Version
+			fx.sendToAgent(a, wire.Message{Schedules: m})
 		}
 	})
 }
 
-// encode returns the definitions of an agent's local schedules, with the defaults of their
+// encodeForAgent returns the definitions of an agent's local schedules, with the defaults of their
 // types. The version is a checksum of them.
-func (l *localSchedules) encode(a *agent) (*wire.Schedules, error) {
+func (l *localSchedules) encodeForAgent(a *agent) (*wire.Schedules, error) {
 	m, sum := &wire.Schedules{Now: int64(wallNow())}, fnv.New64a()
 	for _, key := range l.keysByAgent[a.key] {
 		row, err := l.store.Schedule(key)
@@ -140,7 +140,7 @@ func (l *localSchedules) encode(a *agent) (*wire.Schedules, error) {
 // handleTicks proposes a report of ticks and acknowledges it. Each agent has one report in flight,
 // and reports share the budget for log lines at the size of the jobs that they create. A report that
 // does not fit is dropped, and the agent sends it again.
-func (buf *reportBuffer) handleTicks(a *agent, m *wire.Ticks, fx *effects) {
+func (buf *reportBuffer) handleTicks(a *agent, m *wire.Ticks, fx *deferredEffects) {
 	if a.scheduleSync.savingTicks || buf.usedBytes > 0 && !buf.fits(m.Msgsize()) {
 		return
 	}
@@ -153,18 +153,18 @@ func (buf *reportBuffer) handleTicks(a *agent, m *wire.Ticks, fx *effects) {
 	size := m.Msgsize() + buf.store.ExpandedBytes(&item)
 	a.scheduleSync.savingTicks = true
 	buf.usedBytes += size
-	session := a.session
-	done := func(r command.Result, err error, fx *effects) {
+	session := a.sessionID
+	done := func(r command.Result, err error, fx *deferredEffects) {
 		buf.usedBytes -= size
 		a.scheduleSync.savingTicks = false
 		ack := wire.TicksAck{Seq: m.Seq}
 		switch {
-		case a.session != session, err != nil, r.Err != nil && r.Err.Kind != job.NotFound:
+		case a.sessionID != session, err != nil, r.Err != nil && r.Err.Kind != job.NotFound:
 			return // it comes again
 		case r.Err != nil:
 			ack.Reason = r.Err.Message
 		}
-		fx.send(a, wire.Message{TicksAck: &ack})
+		fx.sendToAgent(a, wire.Message{TicksAck: &ack})
 	}
 	fx.proposals = append(fx.proposals, pendingProposal{item, done})
 }

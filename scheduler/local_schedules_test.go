@@ -24,7 +24,7 @@ func TestLocalSchedulesAreSentInRounds(t *testing.T) {
 			spec := job.ScheduleSpec{Expressions: []string{"* * * * *"}, Agent: id, Template: job.Template{Spec: template}}
 			model.NormalizeScheduleSpec(&spec)
 			b.mustApply(&command.SetSchedule{Name: id, Spec: spec})
-			b.advance(leaderConfirmInterval)
+			b.advanceClock(leaderConfirmInterval)
 			agents = append(agents, b.connectAgent(id, 1))
 		}
 		for _, p := range agents { // during the pause after the last welcome
@@ -38,11 +38,11 @@ func TestLocalSchedulesAreSentInRounds(t *testing.T) {
 			}
 			return n
 		}
-		b.advance(leaderConfirmInterval)
+		b.advanceClock(leaderConfirmInterval)
 		if n := served(); n != 2 {
 			t.Errorf("%d agents received their schedules in the first round, want 2", n)
 		}
-		b.advance(time.Second)
+		b.advanceClock(time.Second)
 		if n := served(); n != len(agents) {
 			t.Errorf("%d agents received their schedules, want %d", n, len(agents))
 		}

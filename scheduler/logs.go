@@ -27,43 +27,43 @@ const (
 )
 
 // handleLog handles log lines from an agent.
-func (t *term) handleLog(a *agent, m *wire.Log, now time.Duration, fx *effects) {
-	if att := t.attempts.findOwned(a, m.Job, m.Fence); att != nil {
-		t.reports.addLines(att, m, now, fx)
+func (t *leaderTerm) handleLog(a *agent, m *wire.Log, now time.Duration, fx *deferredEffects) {
+	if att := t.attempts.findOwnedByAgent(a, m.Job, m.Fence); att != nil {
+		t.reportBuffer.proposeNewLogLines(att, m, now, fx)
 	} else {
 		t.handleLateLog(a, m, fx)
 	}
 }
 
-// addLines proposes the lines that follow the last accepted one, and asks the agent to resend any
+// proposeNewLogLines proposes the lines that follow the last accepted one, and asks the agent to resend any
 // that are missing. Proposals keep their order, so the lines are committed before the attempt's end.
-func (buf *reportBuffer) addLines(att *attempt, m *wire.Log, now time.Duration, fx *effects) {
-	if att.phase.finishing() {
+func (buf *reportBuffer) proposeNewLogLines(att *attempt, m *wire.Log, now time.Duration, fx *deferredEffects) {
+	if att.phase.finishingOrFinished() {
 		return // they came before the result, or come again for its answer
 	}
-	lines, size, gap := logLinesAfter(m.Lines, att.logSeq)
+	lines, size, gap := logLinesAfter(m.Lines, att.acceptedLogSeq)
 	if gap && now >= att.nextLogResendAt {
 		att.nextLogResendAt = now + logResendInterval
-		fx.send(att.agent, wire.Message{LogAck: &wire.LogAck{Job: att.id, Fence: att.fence, Seq: att.logSeq, Resend: true}})
+		fx.sendToAgent(att.agent, wire.Message{LogAck: &wire.LogAck{Job: att.jobID, Fence: att.fence, Seq: att.acceptedLogSeq, Resend: true}})
 	}
 	if len(lines) == 0 {
 		return
 	}
 	if !buf.fits(size) {
-		buf.droppedLines.Add(float64(len(lines)))
+		buf.droppedLogLinesCounter.Add(float64(len(lines)))
 		return
 	}
 	last := lines[len(lines)-1].Seq
-	att.logSeq, att.logResendCount = last, 0
-	buf.appendLog(&command.AppendLog{Job: att.id, Fence: att.fence, Lines: lines}, size, fx, func(recorded int64, known bool, fx *effects) {
+	att.acceptedLogSeq, att.logResendCount = last, 0
+	buf.proposeAppendLog(&command.AppendLog{Job: att.jobID, Fence: att.fence, Lines: lines}, size, fx, func(recorded int64, known bool, fx *deferredEffects) {
 		switch {
 		case !known, recorded < last:
-			att.logSeq = min(att.logSeq, max(recorded, att.committedLogSeq)) // the agent sends the rest again
+			att.acceptedLogSeq = min(att.acceptedLogSeq, max(recorded, att.committedLogSeq)) // the agent sends the rest again
 		default:
 			att.committedLogSeq = max(att.committedLogSeq, recorded)
-			if !att.phase.finishing() {
+			if !att.phase.finishingOrFinished() {
 				// Otherwise the answer to the result is one to its lines, too.
-				fx.send(att.agent, wire.Message{LogAck: &wire.LogAck{Job: att.id, Fence: att.fence, Seq: recorded}})
+				fx.sendToAgent(att.agent, wire.Message{LogAck: &wire.LogAck{Job: att.jobID, Fence: att.fence, Seq: recorded}})
 			}
 		}
 	})
@@ -71,7 +71,7 @@ func (buf *reportBuffer) addLines(att *attempt, m *wire.Log, now time.Duration, 
 
 // handleLateLog takes lines of an attempt that is not the agent's any more, when it has been
 // a moment ago; nothing is proposed for any other.
-func (t *term) handleLateLog(a *agent, m *wire.Log, fx *effects) {
+func (t *leaderTerm) handleLateLog(a *agent, m *wire.Log, fx *deferredEffects) {
 	if len(m.Lines) == 0 {
 		return
 	}
@@ -89,15 +89,15 @@ func (t *term) handleLateLog(a *agent, m *wire.Log, fx *effects) {
 			}
 			recent = i >= 0 && row.Attempts[i].FinishedAt.Add(lateLogWindow) >= job.TimeOf(time.Now())
 		}
-		t.withLock(ctx, func(fx *effects) { t.reports.recordLateLog(a, m, recent, fx) })
+		t.withLockThenRunEffects(ctx, func(fx *deferredEffects) { t.reportBuffer.recordLateLog(a, m, recent, fx) })
 	})
 }
 
 // recordLateLog proposes the lines of an attempt that ended recently, or only acknowledges them if
 // recent is false. Apply decides whether to store them.
-func (buf *reportBuffer) recordLateLog(a *agent, m *wire.Log, recent bool, fx *effects) {
-	ackLines := func(fx *effects) {
-		fx.send(a, wire.Message{LogAck: &wire.LogAck{Job: m.Job, Fence: m.Fence, Seq: m.Lines[len(m.Lines)-1].Seq}})
+func (buf *reportBuffer) recordLateLog(a *agent, m *wire.Log, recent bool, fx *deferredEffects) {
+	ackLines := func(fx *deferredEffects) {
+		fx.sendToAgent(a, wire.Message{LogAck: &wire.LogAck{Job: m.Job, Fence: m.Fence, Seq: m.Lines[len(m.Lines)-1].Seq}})
 	}
 	if !recent {
 		ackLines(fx)
@@ -110,25 +110,25 @@ func (buf *reportBuffer) recordLateLog(a *agent, m *wire.Log, recent bool, fx *e
 		size += logLineBytes(&m.Lines[i])
 	}
 	if !buf.fits(size) {
-		buf.droppedLines.Add(float64(len(m.Lines)))
+		buf.droppedLogLinesCounter.Add(float64(len(m.Lines)))
 		return
 	}
-	buf.appendLog(c, size, fx, func(_ int64, known bool, fx *effects) {
+	buf.proposeAppendLog(c, size, fx, func(_ int64, known bool, fx *deferredEffects) {
 		if known { // stored, or never to be
 			ackLines(fx)
 		}
 	})
 }
 
-// appendLog proposes lines, and calls done with the last committed line. known is false if the
+// proposeAppendLog proposes lines, and calls done with the last committed line. known is false if the
 // outcome is unknown.
-func (buf *reportBuffer) appendLog(c *command.AppendLog, size int, fx *effects, done func(recorded int64, known bool, fx *effects)) {
+func (buf *reportBuffer) proposeAppendLog(c *command.AppendLog, size int, fx *deferredEffects, done func(recorded int64, known bool, fx *deferredEffects)) {
 	buf.usedBytes += size
 	last := c.Lines[len(c.Lines)-1].Seq
-	fx.propose(c, func(r command.Result, err error, fx *effects) {
+	fx.queueProposal(c, func(r command.Result, err error, fx *deferredEffects) {
 		buf.usedBytes -= size
-		if att := buf.attempts.byID[c.Job]; att != nil && att.fence == c.Fence {
-			att.withheld.logRejected = leader.IsDiskFull(err)
+		if att := buf.attempts.byJobID[c.Job]; att != nil && att.fence == c.Fence {
+			att.diskFullRejections.logRejected = leader.IsDiskFull(err)
 		}
 		switch {
 		case err != nil:
@@ -141,16 +141,16 @@ func (buf *reportBuffer) appendLog(c *command.AppendLog, size int, fx *effects, 
 	})
 }
 
-// waitForLogLines reports whether a result must wait for earlier log lines, and requests them.
-func (buf *reportBuffer) waitForLogLines(att *attempt, from wire.Envelope, res *wire.Result, fx *effects) bool {
-	if res.LogSeq <= att.logSeq || att.withheld.logRejected {
+// requestMissingLogLines reports whether a result must wait for earlier log lines, and requests them.
+func (buf *reportBuffer) requestMissingLogLines(att *attempt, from wire.Envelope, res *wire.Result, fx *deferredEffects) bool {
+	if res.LogSeq <= att.acceptedLogSeq || att.diskFullRejections.logRejected {
 		return false
 	}
 	if att.logResendCount++; att.logResendCount > maxLogResends {
-		buf.log.Warn("lines of a log did not come", obs.JobID(att.id), obs.Fence(att.fence), obs.Count(int(res.LogSeq-att.logSeq)))
+		buf.log.Warn("lines of a log did not come", obs.JobID(att.jobID), obs.Fence(att.fence), obs.Count(int(res.LogSeq-att.acceptedLogSeq)))
 		return false
 	}
-	fx.sendTo(from, wire.Message{LogAck: &wire.LogAck{Job: att.id, Fence: att.fence, Seq: att.logSeq, Resend: true}})
+	fx.sendToSession(from, wire.Message{LogAck: &wire.LogAck{Job: att.jobID, Fence: att.fence, Seq: att.acceptedLogSeq, Resend: true}})
 	return true
 }
 

@@ -60,14 +60,14 @@ func TestLogs(t *testing.T) {
 	t.Run("lines are acknowledged when they are recorded", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
-			id := b.submit(job.Spec{})
-			d := x.acceptOne()
+			id := b.submitJob(job.Spec{})
+			d := x.acceptOnlyDispatch()
 			x.takeInbox()
 			b.setProposeHook(func([]command.Item) error { return job.ErrNotLeader })
 			x.sendMessages(logMessage(d, 1, 3))
 			x.wantLogAcks("not recorded yet")
 			b.setProposeHook(nil)
-			b.advance(time.Second)
+			b.advanceClock(time.Second)
 			x.wantLogAcks("recorded", wire.LogAck{Job: id, Fence: d.Fence, Seq: 3})
 			if got := b.storedLogSeqs(id); len(got) != 3 {
 				t.Errorf("lines %v", got)
@@ -78,8 +78,8 @@ func TestLogs(t *testing.T) {
 	t.Run("lines behind a gap are asked for again, at a pace", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
-			id := b.submit(job.Spec{})
-			d := x.acceptOne()
+			id := b.submitJob(job.Spec{})
+			d := x.acceptOnlyDispatch()
 			x.takeInbox()
 			x.sendMessages(logMessage(d, 3, 4))
 			x.sendMessages(logMessage(d, 5, 6))
@@ -95,15 +95,15 @@ func TestLogs(t *testing.T) {
 	t.Run("a result waits for the lines before it", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
-			id := b.submit(job.Spec{})
-			d := x.acceptOne()
+			id := b.submitJob(job.Spec{})
+			d := x.acceptOnlyDispatch()
 			x.takeInbox()
 			result := wire.Message{Result: &wire.Result{Job: d.Job, Fence: d.Fence, Outcome: "completed", LogSeq: 2}}
 			x.sendMessages(result)
 			x.wantLogAcks("without the lines", wire.LogAck{Job: id, Fence: d.Fence, Resend: true})
-			b.wantState(id, job.Dispatched)
+			b.wantJobState(id, job.Dispatched)
 			x.sendMessages(logMessage(d, 1, 2), result)
-			b.wantState(id, job.Completed)
+			b.wantJobState(id, job.Completed)
 			x.wantLogAcks("the result's answer is enough")
 			if got := b.storedLogSeqs(id); len(got) != 2 {
 				t.Errorf("lines %v", got)
@@ -114,14 +114,14 @@ func TestLogs(t *testing.T) {
 	t.Run("a result does not wait for ever", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
-			id := b.submit(job.Spec{})
-			d := x.acceptOne()
+			id := b.submitJob(job.Spec{})
+			d := x.acceptOnlyDispatch()
 			for range maxLogResends {
 				x.sendMessages(wire.Message{Result: &wire.Result{Job: d.Job, Fence: d.Fence, Outcome: "completed", LogSeq: 2}})
-				b.wantState(id, job.Dispatched)
+				b.wantJobState(id, job.Dispatched)
 			}
 			x.sendMessages(wire.Message{Result: &wire.Result{Job: d.Job, Fence: d.Fence, Outcome: "completed", LogSeq: 2}})
-			b.wantState(id, job.Completed)
+			b.wantJobState(id, job.Completed)
 			rows, err := b.machine.Query().JobLog(t.Context(), id, query.LogQuery{})
 			if err != nil || len(rows) != 1 || rows[0].DroppedLines != 2 {
 				t.Errorf("the log has %+v, %v", rows, err)
@@ -132,14 +132,14 @@ func TestLogs(t *testing.T) {
 	t.Run("a new leader knows what is recorded", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
-			id := b.submit(job.Spec{})
-			d := x.acceptOne()
+			id := b.submitJob(job.Spec{})
+			d := x.acceptOnlyDispatch()
 			x.sendMessages(logMessage(d, 1, 2))
 			b.restartTerm()
-			x.announce()
+			x.announceSession()
 			x.takeInbox()
 			x.sendMessages(logMessage(d, 3, 4), wire.Message{Result: &wire.Result{Job: d.Job, Fence: d.Fence, Outcome: "completed", LogSeq: 4}})
-			b.wantState(id, job.Completed)
+			b.wantJobState(id, job.Completed)
 			if got := b.storedLogSeqs(id); len(got) != 4 {
 				t.Errorf("lines %v", got)
 			}
@@ -149,10 +149,10 @@ func TestLogs(t *testing.T) {
 	t.Run("lines come late, and only of the agent's own", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
 			x, y := b.connectAgent("x", 1), b.connectAgent("y", 0)
-			id := b.submit(job.Spec{MaxAttempts: 1})
-			d := x.acceptOne()
+			id := b.submitJob(job.Spec{MaxAttempts: 1})
+			d := x.acceptOnlyDispatch()
 			x.sendMessages(logMessage(d, 1, 1))
-			x.complete(d)
+			x.completeAttempt(d)
 			y.takeInbox()
 			x.takeInbox()
 			y.sendMessages(logMessage(d, 2, 2))

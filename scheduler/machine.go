@@ -13,14 +13,14 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-// machine is the state machine as the scheduler sees it. Tests wrap it to inject faults.
-type machine interface {
-	machineState
-	Subscribe(after job.EventID) subscription
+// stateMachine is the state machine as the scheduler sees it. Tests wrap it to inject faults.
+type stateMachine interface {
+	stateMachineReader
+	Subscribe(after job.EventID) feedSubscription
 }
 
-// machineState lists the methods of *fsm.Machine and its components that the scheduler calls.
-type machineState interface {
+// stateMachineReader lists the methods of *fsm.Machine and its components that the scheduler calls.
+type stateMachineReader interface {
 	LastEvent() job.EventID
 	pendingJobStore
 	Job(ctx context.Context, id job.ID) (*job.Job, error)
@@ -46,8 +46,8 @@ type machineState interface {
 	ExpandedBytes(it *command.Item) int
 }
 
-// subscription is a place in the feed.
-type subscription interface {
+// feedSubscription is a place in the feed.
+type feedSubscription interface {
 	Next(ctx context.Context) ([]job.Event, error)
 }
 
@@ -64,8 +64,8 @@ type pendingJobStore interface {
 
 // machineAdapter adapts *fsm.Machine, whose Subscribe returns a concrete type, to stateMachine.
 type machineAdapter struct {
-	machineState
-	subscribe func(after job.EventID) subscription
+	stateMachineReader
+	subscribe func(after job.EventID) feedSubscription
 }
 
 func newMachineAdapter(m *fsm.Machine) machineAdapter {
@@ -75,8 +75,8 @@ func newMachineAdapter(m *fsm.Machine) machineAdapter {
 		*cost.Estimator
 		*feed.Feed
 	}{m, m.Query(), m.CostEstimator(), m.Feed()}
-	return machineAdapter{parts, func(after job.EventID) subscription { return parts.Subscribe(after) }}
+	return machineAdapter{parts, func(after job.EventID) feedSubscription { return parts.Subscribe(after) }}
 }
 
 // Subscribe implements stateMachine.
-func (m machineAdapter) Subscribe(after job.EventID) subscription { return m.subscribe(after) }
+func (m machineAdapter) Subscribe(after job.EventID) feedSubscription { return m.subscribe(after) }

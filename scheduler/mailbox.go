@@ -7,11 +7,11 @@ import "sync"
 type mailbox[T any] struct {
 	mu    sync.Mutex
 	items []T
-	// kick is signaled after each push.
-	kick chan struct{}
+	// wakeup is signaled after each push.
+	wakeup chan struct{}
 }
 
-func newMailbox[T any]() *mailbox[T] { return &mailbox[T]{kick: newWakeChannel()} }
+func newMailbox[T any]() *mailbox[T] { return &mailbox[T]{wakeup: newWakeChannel()} }
 
 func (m *mailbox[T]) push(items []T) {
 	if len(items) == 0 {
@@ -20,11 +20,11 @@ func (m *mailbox[T]) push(items []T) {
 	m.mu.Lock()
 	m.items = append(m.items, items...)
 	m.mu.Unlock()
-	kick(m.kick)
+	notifyNonBlocking(m.wakeup)
 }
 
-// take removes and returns all items. The mailbox reuses spare, the result of the previous call.
-func (m *mailbox[T]) take(spare []T) []T {
+// takeAll removes and returns all items. The mailbox reuses spare, the result of the previous call.
+func (m *mailbox[T]) takeAll(spare []T) []T {
 	clear(spare)
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -36,9 +36,9 @@ func (m *mailbox[T]) take(spare []T) []T {
 // newWakeChannel returns a channel for notifyNonBlocking.
 func newWakeChannel() chan struct{} { return make(chan struct{}, 1) }
 
-// kick wakes the receiver of c without blocking. Notifications that arrive before it wakes up are
+// notifyNonBlocking wakes the receiver of c without blocking. Notifications that arrive before it wakes up are
 // merged into one.
-func kick(c chan struct{}) {
+func notifyNonBlocking(c chan struct{}) {
 	select {
 	case c <- struct{}{}:
 	default:

@@ -10,26 +10,26 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// matcher assigns ready jobs to agents. It only decides and reserves; the caller proposes the
+// dispatchMatcher assigns ready jobs to agents. It only decides and reserves; the caller proposes the
 // dispatches and settles the reservations.
-type matcher struct {
-	ready     *readyGroups
-	gates     *dispatchGates
-	limiters  *limiters
-	placement *placement
-	credits   *creditTracker
-	backoffs  *rejectBackoffs
+type dispatchMatcher struct {
+	readyGroups    *readyGroups
+	gates          *dispatchGates
+	limiters       *limiters
+	placement      *placement
+	credits        *creditTracker
+	rejectBackoffs *rejectBackoffs
 
 	clock termClock
-	// dispatchKick is signaled when matchJobsToAgents may have work.
-	dispatchKick chan struct{}
+	// dispatchWakeup is signaled when matchJobsToAgents may have work.
+	dispatchWakeup chan struct{}
 }
 
 // matcherConfig holds what the matcher's components need from the rest of the scheduler.
 type matcherConfig struct {
 	store               matcherStore
 	clock               termClock
-	feed                *feedCursor
+	feedCursor          *feedCursor
 	timers              *timerq.Queue
 	agents              *agentRegistry
 	log                 *slog.Logger
@@ -46,19 +46,19 @@ type matcherStore interface {
 }
 
 // newMatcher creates a matcher and its components.
-func newMatcher(cfg matcherConfig) *matcher {
-	mt := &matcher{clock: cfg.clock, dispatchKick: newWakeChannel()}
-	mt.limiters = newLimiters(&cfg, mt.dispatchKick)
-	mt.ready = newReadyGroups(&cfg, mt.limiters, mt.dispatchKick)
-	mt.gates = newDispatchGates(mt.ready, cfg.store)
+func newMatcher(cfg matcherConfig) *dispatchMatcher {
+	mt := &dispatchMatcher{clock: cfg.clock, dispatchWakeup: newWakeChannel()}
+	mt.limiters = newLimiters(&cfg, mt.dispatchWakeup)
+	mt.readyGroups = newReadyGroups(&cfg, mt.limiters, mt.dispatchWakeup)
+	mt.gates = newDispatchGates(mt.readyGroups, cfg.store)
 	mt.credits = &creditTracker{
-		durations: make(typeDurations), maxInflightBytes: cfg.maxInflightBytes, maxPrefetch: cfg.maxPrefetch,
-		clock: cfg.clock, timers: cfg.timers, ready: mt.ready, log: cfg.log, breakerTripCounters: cfg.breakerTripCounters, dispatchKick: mt.dispatchKick,
+		avgJobDurations: make(avgDurationsByJobType), maxInflightBytes: cfg.maxInflightBytes, maxPrefetch: cfg.maxPrefetch,
+		clock: cfg.clock, timers: cfg.timers, readyGroups: mt.readyGroups, log: cfg.log, breakerTripCounters: cfg.breakerTripCounters, dispatchWakeup: mt.dispatchWakeup,
 	}
-	mt.backoffs = &rejectBackoffs{byJob: make(map[job.ID]*rejectBackoff), clock: cfg.clock, timers: cfg.timers, ready: mt.ready}
-	mt.placement = newPlacement(&cfg, mt.ready, mt.credits)
+	mt.rejectBackoffs = &rejectBackoffs{byJob: make(map[job.ID]*rejectBackoff), clock: cfg.clock, timers: cfg.timers, readyGroups: mt.readyGroups}
+	mt.placement = newPlacement(&cfg, mt.readyGroups, mt.credits)
 	// A group needs its pool, and a pool links itself to its groups, so these calls go both ways.
-	mt.ready.placement, mt.limiters.placement = mt.placement, mt.placement
+	mt.readyGroups.placement, mt.limiters.placement = mt.placement, mt.placement
 	return mt
 }
 
@@ -67,63 +67,63 @@ type dispatchDecision struct {
 	job         window.Job
 	group       *readyGroup
 	agent       *agent
-	reservation reservation
+	reservation limitReservation
 	rateCharges []command.RateCharge
 }
 
-// match appends decisions until there are limit of them or no more are possible.
-func (mt *matcher) match(decisions []dispatchDecision, limit int, now job.Time) []dispatchDecision {
-	for len(decisions) < limit && !mt.credits.sendLimitReached() && (len(mt.ready.activeClasses) > 0 || mt.ready.unblockLimited()) {
-		c := mt.ready.activeClasses[len(mt.ready.activeClasses)-1]
-		g := mt.ready.nextGroup(c)
+// matchJobsToAgents appends decisions until there are limit of them or no more are possible.
+func (mt *dispatchMatcher) matchJobsToAgents(decisions []dispatchDecision, limit int, now job.Time) []dispatchDecision {
+	for len(decisions) < limit && !mt.credits.inflightBytesFull() && (len(mt.readyGroups.classesToMatch) > 0 || mt.readyGroups.unblockLimitWaiters()) {
+		c := mt.readyGroups.classesToMatch[len(mt.readyGroups.classesToMatch)-1]
+		g := mt.readyGroups.nextDispatchableGroup(c)
 		if g != nil && len(c.availableAgents.entries) > 0 {
 			g = mt.preferEarlierGroup(g, c)
 		}
-		if g == nil || len(c.availableAgents.entries) == 0 || !mt.credits.acceptsType(c.availableAgents.entries[0].agent, g.key.typ) {
-			c.active = false
-			mt.ready.activeClasses = mt.ready.activeClasses[:len(mt.ready.activeClasses)-1]
+		if g == nil || len(c.availableAgents.entries) == 0 || !mt.credits.mayDispatchTypeNow(c.availableAgents.entries[0].agent, g.key.jobType) {
+			c.queuedForMatching = false
+			mt.readyGroups.classesToMatch = mt.readyGroups.classesToMatch[:len(mt.readyGroups.classesToMatch)-1]
 			continue
 		}
-		e, _ := g.window.Pop()
-		if g.window.NeedsRefill() {
-			mt.ready.requestRefill(g)
+		e, _ := g.jobWindow.Pop()
+		if g.jobWindow.NeedsRefill() {
+			mt.readyGroups.requestRefill(g)
 		}
-		if e.Expires != 0 && e.Expires <= now {
+		if e.StartDeadline != 0 && e.StartDeadline <= now {
 			continue // the expiry loop ends it
 		}
 		a := mt.chooseAgent(g, e.ID)
 		if a == nil {
-			mt.backoffs.park(g, e)
+			mt.rejectBackoffs.parkJob(g, e)
 			continue
 		}
-		mt.credits.reserve(a, e.KiB())
-		s, charges := mt.limiters.reserve(g.constraints, a)
+		mt.credits.reserveCredit(a, e.SizeKiBAtLeastOne())
+		s, charges := mt.limiters.reserveForDispatch(g.constraints, a)
 		decisions = append(decisions, dispatchDecision{e, g, a, s, charges})
-		mt.placement.assignSticky(g, a)
+		mt.placement.assignStickyKey(g, a)
 	}
 	return decisions
 }
 
 // preferEarlierGroup returns the group with the earliest job that the next agent of c may run: g, or
 // a group from the agent's own class or one of its pools.
-func (mt *matcher) preferEarlierGroup(g *readyGroup, c *agentClass) *readyGroup {
+func (mt *dispatchMatcher) preferEarlierGroup(g *readyGroup, c *agentClass) *readyGroup {
 	a := c.availableAgents.entries[0].agent
-	if len(a.poolEntries) == 0 {
+	if len(a.poolHeapEntries) == 0 {
 		return g
 	}
-	first, _ := g.window.Head()
+	first, _ := g.jobWindow.Head()
 	consider := func(o *agentClass) {
-		if o == c || len(o.readyLinks) == 0 {
+		if o == c || len(o.readyGroupLinks) == 0 {
 			return
 		}
-		if other := mt.ready.nextGroup(o); other != nil {
-			if head, _ := other.window.Head(); head.Before(first) {
+		if other := mt.readyGroups.nextDispatchableGroup(o); other != nil {
+			if head, _ := other.jobWindow.Head(); head.Before(first) {
 				g, first = other, head
 			}
 		}
 	}
 	consider(a.class)
-	for _, p := range a.poolEntries {
+	for _, p := range a.poolHeapEntries {
 		consider(p.class)
 	}
 	return g
@@ -131,12 +131,14 @@ func (mt *matcher) preferEarlierGroup(g *readyGroup, c *agentClass) *readyGroup 
 
 // chooseAgent returns the agent for a job of g, or nil. It skips agents that recently failed to take
 // the job. id is zero for a job that is being submitted.
-func (mt *matcher) chooseAgent(g *readyGroup, id job.ID) *agent {
-	if av := mt.backoffs.byJob[id]; av != nil {
+func (mt *dispatchMatcher) chooseAgent(g *readyGroup, id job.ID) *agent {
+	if av := mt.rejectBackoffs.byJob[id]; av != nil {
 		now := mt.clock.now()
-		return g.bestAgentWhere(func(a *agent) bool { return av.untilByAgent[a.id] <= now && mt.credits.acceptsType(a, g.key.typ) })
+		return g.bestAgentWhere(func(a *agent) bool {
+			return av.untilByAgent[a.id] <= now && mt.credits.mayDispatchTypeNow(a, g.key.jobType)
+		})
 	}
-	if a := g.bestAgent(); a != nil && mt.credits.acceptsType(a, g.key.typ) {
+	if a := g.bestAgent(); a != nil && mt.credits.mayDispatchTypeNow(a, g.key.jobType) {
 		return a
 	}
 	return nil

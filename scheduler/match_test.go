@@ -12,42 +12,42 @@ import (
 )
 
 // newTestMatcher returns a matcher and its components, without a scheduler or a state machine.
-func newTestMatcher() *matcher {
+func newTestMatcher() *dispatchMatcher {
 	var cfg Config
 	cfg.setDefaults()
 	return newMatcher(matcherConfig{
-		store: new(fakeStore), clock: termClock{time.Now()}, feed: new(feedCursor), timers: timerq.New(), agents: newAgentRegistry(), log: cfg.Log,
+		store: new(fakeStore), clock: termClock{time.Now()}, feedCursor: new(feedCursor), timers: timerq.New(), agents: newAgentRegistry(), log: cfg.Log,
 		maxGroupBytes: cfg.MaxGroupBytes, maxInflightBytes: cfg.MaxInflightBytes,
 	})
 }
 
 // newTestAgent registers an agent that is not enabled yet.
-func newTestAgent(m *matcher, key job.Key) *agent {
+func newTestAgent(m *dispatchMatcher, key job.Key) *agent {
 	a := m.placement.agents.add(key)
 	m.credits.initAgent(a)
 	return a
 }
 
 // addTestAgent makes an agent that is ready for work.
-func addTestAgent(t *matcher, id string, slots int, queues, types []string) *agent {
+func addTestAgent(t *dispatchMatcher, id string, slots int, queues, types []string) *agent {
 	a := newTestAgent(t, job.Key(id))
-	a.row = job.Agent{ID: id, Slots: slots, Queues: queues}
+	a.registration = job.Agent{ID: id, Slots: slots, Queues: queues}
 	for _, typ := range types {
-		a.row.Capabilities = append(a.row.Capabilities, job.Capability{Type: typ})
+		a.registration.Capabilities = append(a.registration.Capabilities, job.Capability{Type: typ})
 	}
-	a.connected, a.welcomed = true, true
+	a.connected, a.welcomeSent = true, true
 	t.placement.enableAgent(a)
 	return a
 }
 
-func addPendingJobs(t *matcher, queue, typ string, ids ...job.ID) {
+func addPendingJobs(t *dispatchMatcher, queue, typ string, ids ...job.ID) {
 	for _, id := range ids {
-		t.ready.addJob(&job.Job{ID: id, ReadyAt: job.Time(id), State: job.Pending, Spec: &job.Spec{Queue: queue, Type: typ, Priority: 4}})
+		t.readyGroups.addJob(&job.Job{ID: id, ReadyAt: job.Time(id), State: job.Pending, Spec: &job.Spec{Queue: queue, Type: typ, Priority: 4}})
 	}
 }
 
-func matchAll(t *matcher) (pairs []string) {
-	for _, d := range t.match(nil, 1000, 1) {
+func matchJobAgentPairs(t *dispatchMatcher) (pairs []string) {
+	for _, d := range t.matchJobsToAgents(nil, 1000, 1) {
 		pairs = append(pairs, fmt.Sprintf("%d→%s", d.job.ID, d.agent.id))
 	}
 	return pairs
@@ -58,85 +58,85 @@ func TestMatch(t *testing.T) {
 	q := []string{"default"}
 	tests := []struct {
 		name string
-		set  func(t *matcher)
+		set  func(t *dispatchMatcher)
 		want []string
 	}{
-		{"the agent with the least load for its slots gets the job", func(t *matcher) {
-			addTestAgent(t, "busy", 4, q, []string{"a"}).reservedCount = 2
+		{"the agent with the least load for its slots gets the job", func(t *dispatchMatcher) {
+			addTestAgent(t, "busy", 4, q, []string{"a"}).reservedDispatches = 2
 			addTestAgent(t, "idle", 1, q, []string{"a"})
 			addPendingJobs(t, "default", "a", 1)
 		}, []string{"1→idle"}},
-		{"equally loaded agents take turns", func(t *matcher) {
+		{"equally loaded agents take turns", func(t *dispatchMatcher) {
 			addTestAgent(t, "x", 2, q, []string{"a"})
 			addTestAgent(t, "y", 2, q, []string{"a"})
 			addPendingJobs(t, "default", "a", 1, 2, 3, 4)
 		}, []string{"1→x", "2→y", "3→x", "4→y"}},
-		{"nobody gets more than its slots", func(t *matcher) {
+		{"nobody gets more than its slots", func(t *dispatchMatcher) {
 			addTestAgent(t, "x", 2, q, []string{"a"})
 			addPendingJobs(t, "default", "a", 1, 2, 3)
 		}, []string{"1→x", "2→x"}},
-		{"a group without an agent does not block another", func(t *matcher) {
+		{"a group without an agent does not block another", func(t *dispatchMatcher) {
 			addPendingJobs(t, "default", "nobody", 1, 2)
 			addPendingJobs(t, "default", "a", 3)
 			addTestAgent(t, "x", 2, q, []string{"a"})
 		}, []string{"3→x"}},
-		{"a paused queue does not block another", func(t *matcher) {
+		{"a paused queue does not block another", func(t *dispatchMatcher) {
 			addTestAgent(t, "x", 2, []string{"slow", "fast"}, []string{"a"})
 			t.gates.setQueuePaused("slow", true)
 			addPendingJobs(t, "slow", "a", 1)
 			addPendingJobs(t, "fast", "a", 2)
 		}, []string{"2→x"}},
-		{"a queue that is resumed goes on", func(t *matcher) {
+		{"a queue that is resumed goes on", func(t *dispatchMatcher) {
 			addTestAgent(t, "x", 2, q, []string{"a"})
 			t.gates.setQueuePaused("default", true)
 			addPendingJobs(t, "default", "a", 1)
-			if d := matchAll(t); len(d) > 0 {
+			if d := matchJobAgentPairs(t); len(d) > 0 {
 				panic(d)
 			}
 			t.gates.setQueuePaused("default", false)
 		}, []string{"1→x"}},
-		{"a queue paused with its work already offered stands still", func(t *matcher) {
+		{"a queue paused with its work already offered stands still", func(t *dispatchMatcher) {
 			addPendingJobs(t, "default", "a", 1)
 			addTestAgent(t, "x", 2, q, []string{"a"})
 			t.gates.setQueuePaused("default", true)
 		}, nil},
-		{"jobs of several types keep their common order", func(t *matcher) {
+		{"jobs of several types keep their common order", func(t *dispatchMatcher) {
 			addPendingJobs(t, "default", "a", 1, 4)
 			addPendingJobs(t, "default", "b", 2, 3)
 			addTestAgent(t, "x", 3, q, []string{"a", "b"})
 		}, []string{"1→x", "2→x", "3→x"}},
-		{"an agent takes only from its own queues", func(t *matcher) {
+		{"an agent takes only from its own queues", func(t *dispatchMatcher) {
 			addTestAgent(t, "x", 3, []string{"mine"}, []string{"a"})
 			addPendingJobs(t, "default", "a", 1)
 			addPendingJobs(t, "mine", "a", 2)
 		}, []string{"2→x"}},
-		{"a narrow and a wide agent share the work", func(t *matcher) {
+		{"a narrow and a wide agent share the work", func(t *dispatchMatcher) {
 			addTestAgent(t, "narrow", 1, q, []string{"a"})
 			addTestAgent(t, "wide", 2, q, []string{"a", "b"})
 			addPendingJobs(t, "default", "a", 1, 2)
 			addPendingJobs(t, "default", "b", 3, 4)
 		}, []string{"1→narrow", "2→wide", "3→wide"}},
-		{"an agent that is withdrawn gets nothing", func(t *matcher) {
+		{"an agent that is withdrawn gets nothing", func(t *dispatchMatcher) {
 			a := addTestAgent(t, "x", 3, q, []string{"a"})
 			addPendingJobs(t, "default", "a", 1)
 			t.placement.disableAgent(a)
 		}, nil},
-		{"a job whose deadline has passed is left to expire", func(t *matcher) {
+		{"a job whose deadline has passed is left to expire", func(t *dispatchMatcher) {
 			addTestAgent(t, "x", 3, q, []string{"a"})
-			t.ready.addJob(&job.Job{ID: 1, State: job.Pending, Spec: &job.Spec{Queue: "default", Type: "a", ExpiresAt: 1}})
+			t.readyGroups.addJob(&job.Job{ID: 1, State: job.Pending, Spec: &job.Spec{Queue: "default", Type: "a", ExpiresAt: 1}})
 			addPendingJobs(t, "default", "a", 2)
 		}, []string{"2→x"}},
-		{"a job withdrawn from its window is not given to anybody", func(t *matcher) {
+		{"a job withdrawn from its window is not given to anybody", func(t *dispatchMatcher) {
 			addTestAgent(t, "x", 3, q, []string{"a"})
 			addPendingJobs(t, "default", "a", 1, 2)
-			t.ready.removeJob(groupKey{queue: "default", typ: "a"}, 1)
+			t.readyGroups.removeJob(groupKey{queue: "default", jobType: "a"}, 1)
 		}, []string{"2→x"}},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			m := newTestMatcher()
 			tt.set(m)
-			if got := matchAll(m); !slices.Equal(got, tt.want) {
+			if got := matchJobAgentPairs(m); !slices.Equal(got, tt.want) {
 				t.Errorf("got %v, want %v", got, tt.want)
 			}
 		})
@@ -149,18 +149,18 @@ func TestMatchRemovesUnusedGroups(t *testing.T) {
 	for id := range job.ID(1000) {
 		typ := fmt.Sprint("type-", id)
 		addPendingJobs(m, "default", typ, id+1)
-		m.ready.removeJob(groupKey{queue: "default", typ: typ}, id+1)
+		m.readyGroups.removeJob(groupKey{queue: "default", jobType: typ}, id+1)
 	}
 	a := addTestAgent(m, "x", 1, []string{"default"}, []string{"a"})
 	addPendingJobs(m, "default", "a", 5000)
-	if got := matchAll(m); !slices.Equal(got, []string{"5000→x"}) {
+	if got := matchJobAgentPairs(m); !slices.Equal(got, []string{"5000→x"}) {
 		t.Error(got)
 	}
 	m.placement.disableAgent(a)
 	m.gates.setQueuePaused("mail", true)
 	m.gates.setQueuePaused("mail", false)
-	if len(m.ready.groups) != 0 || len(m.ready.classes) != 0 || len(m.gates.queues) != 0 {
-		t.Errorf("%d groups, %d classes and %d pauses are left", len(m.ready.groups), len(m.ready.classes), len(m.gates.queues))
+	if len(m.readyGroups.groups) != 0 || len(m.readyGroups.classesByKey) != 0 || len(m.gates.pausedQueues) != 0 {
+		t.Errorf("%d groups, %d classes and %d pauses are left", len(m.readyGroups.groups), len(m.readyGroups.classesByKey), len(m.gates.pausedQueues))
 	}
 }
 
@@ -170,23 +170,23 @@ func TestManyUnservedGroupsAreNotCached(t *testing.T) {
 	for id := range job.ID(window.MaxTotalJobs + 1000) {
 		addPendingJobs(m, "default", fmt.Sprint("type-", id%1000), id+1)
 	}
-	if m.ready.windowUsage.Jobs > window.MaxTotalJobs {
-		t.Errorf("%d jobs are in memory", m.ready.windowUsage.Jobs)
+	if m.readyGroups.windowUsage.TotalJobs > window.MaxTotalJobs {
+		t.Errorf("%d jobs are in memory", m.readyGroups.windowUsage.TotalJobs)
 	}
 }
 
 func TestUnservedGroupHasSmallWindow(t *testing.T) {
 	t.Parallel()
 	m := newTestMatcher()
-	for id := range job.ID(10 * unservedWindowSize) {
+	for id := range job.ID(10 * maxUnservedWindowJobs) {
 		addPendingJobs(m, "default", "a", id+1)
 	}
-	g := m.ready.groups[groupKey{queue: "default", typ: "a"}]
-	if g.window.Len() > unservedWindowSize || g.window.Complete {
-		t.Errorf("%d jobs in memory, complete %v", g.window.Len(), g.window.Complete)
+	g := m.readyGroups.groups[groupKey{queue: "default", jobType: "a"}]
+	if g.jobWindow.Len() > maxUnservedWindowJobs || g.jobWindow.HoldsAllJobs {
+		t.Errorf("%d jobs in memory, complete %v", g.jobWindow.Len(), g.jobWindow.HoldsAllJobs)
 	}
 	addTestAgent(m, "x", 1, []string{"default"}, []string{"a"})
-	if !slices.Contains(m.ready.refillQueue, g) {
+	if !slices.Contains(m.readyGroups.refillQueue, g) {
 		t.Error("the window is not filled for the agent that has come")
 	}
 }
@@ -208,11 +208,11 @@ func TestPrefetch(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			a := &agent{row: job.Agent{Slots: tt.slots}}
+			a := &agent{registration: job.Agent{Slots: tt.slots}}
 			for _, us := range tt.took {
-				a.observeDuration(time.Duration(us)*time.Microsecond, 1)
+				a.observeJobDuration(time.Duration(us)*time.Microsecond, 1)
 			}
-			if got := a.maxInflight(0); got != tt.want {
+			if got := a.maxInflightJobs(0); got != tt.want {
 				t.Errorf("got %d, want %d", got, tt.want)
 			}
 		})
@@ -221,11 +221,11 @@ func TestPrefetch(t *testing.T) {
 
 func TestPrefetchCanBeLimitedOrDisabled(t *testing.T) {
 	t.Parallel()
-	a := &agent{row: job.Agent{Slots: 10}, agentWorkload: agentWorkload{avgJobDuration: time.Microsecond}}
-	if got := a.maxInflight(5); got != 15 {
+	a := &agent{registration: job.Agent{Slots: 10}, agentWorkload: agentWorkload{avgJobDuration: time.Microsecond}}
+	if got := a.maxInflightJobs(5); got != 15 {
 		t.Errorf("bounded: got %d", got)
 	}
-	if got := a.maxInflight(-1); got != 10 {
+	if got := a.maxInflightJobs(-1); got != 10 {
 		t.Errorf("switched off: got %d", got)
 	}
 }
@@ -243,25 +243,25 @@ func BenchmarkMatch(b *testing.B) {
 			b.ReportAllocs()
 			for b.Loop() {
 				id++
-				t.ready.enqueue(t.ready.getOrAddGroup(groupKey{queue: "default", typ: types[id%8]}), window.Job{ID: id, ReadyAt: job.Time(id)})
-				decisions = t.match(decisions[:0], 10, 1)
-				t.credits.release(decisions[0].agent)
+				t.readyGroups.addToWindow(t.readyGroups.getOrAddGroup(groupKey{queue: "default", jobType: types[id%8]}), window.Job{ID: id, ReadyAt: job.Time(id)})
+				decisions = t.matchJobsToAgents(decisions[:0], 10, 1)
+				t.credits.releaseCredit(decisions[0].agent)
 			}
 		})
 	}
 }
 
-// BenchmarkMatch_keys has 10,000 groups whose jobs name keys of their own, half of them full.
-func BenchmarkMatch_keys(b *testing.B) {
+// BenchmarkMatchWithManyLimitKeys has 10,000 groups whose jobs name keys of their own, half of them full.
+func BenchmarkMatchWithManyLimitKeys(b *testing.B) {
 	t := newTestMatcher()
 	addTestAgent(t, "agent", 100, []string{"default"}, []string{"a"})
 	groups := make([]*readyGroup, 10_000)
 	for i := range groups {
 		spec := job.Spec{Type: "a", Queue: "default", Concurrency: []job.Concurrency{{Key: fmt.Sprint("key-", i), Limit: 1}}}
-		groups[i] = t.ready.getOrAddGroup(groupKeyOf(&job.Job{Spec: &spec}))
+		groups[i] = t.readyGroups.getOrAddGroup(groupKeyOf(&job.Job{Spec: &spec}))
 		if i%2 == 0 {
-			groups[i].constraints.semaphores[0].runningUnits = 1
-			t.ready.enqueue(groups[i], window.Job{ID: job.ID(i + 1), ReadyAt: 1})
+			groups[i].constraints.semaphoreClaims[0].runningUnits = 1
+			t.readyGroups.addToWindow(groups[i], window.Job{ID: job.ID(i + 1), ReadyAt: 1})
 		}
 	}
 	id := job.ID(len(groups))
@@ -269,9 +269,9 @@ func BenchmarkMatch_keys(b *testing.B) {
 	b.ReportAllocs()
 	for b.Loop() {
 		id++
-		t.ready.enqueue(groups[int(id)%len(groups)|1], window.Job{ID: id, ReadyAt: job.Time(id)})
-		decisions = t.match(decisions[:0], 10, 1)
-		t.credits.release(decisions[0].agent)
+		t.readyGroups.addToWindow(groups[int(id)%len(groups)|1], window.Job{ID: id, ReadyAt: job.Time(id)})
+		decisions = t.matchJobsToAgents(decisions[:0], 10, 1)
+		t.credits.releaseCredit(decisions[0].agent)
 		t.limiters.settleReservation(decisions[0].reservation, 0)
 	}
 }

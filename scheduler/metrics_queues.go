@@ -11,12 +11,12 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// The age of what waits is read from the database, with at most maxSeeksPerAgeQuery seeks in the
-// index for a queue, and at most every ageRefreshInterval.
+// The age of what waits is read from the database, with at most maxSeeksPerJobAgeQuery seeks in the
+// index for a queue, and at most every oldestJobAgeRefreshInterval.
 const (
-	ageRefreshInterval  = 10 * time.Second
-	maxSeeksPerAgeQuery = 64
-	ageQueryTimeout     = 2 * time.Second
+	oldestJobAgeRefreshInterval = 10 * time.Second
+	maxSeeksPerJobAgeQuery      = 64
+	oldestJobAgeQueryTimeout    = 2 * time.Second
 )
 
 // queueMetrics collects how many jobs the queues have that have not ended, and how long
@@ -24,8 +24,8 @@ const (
 // jobs, where one that had them at the last scrape counts double, so that two of about
 // the same length don't take turns. The jobs of the others are summed.
 type queueMetrics struct {
-	scheduler                               *Scheduler
-	jobsDesc, oldestAgeDesc, otherCountDesc *prometheus.Desc
+	scheduler                                            *Scheduler
+	jobCountDesc, oldestAgeDesc, unlabeledQueueCountDesc *prometheus.Desc
 
 	mu            sync.Mutex
 	labeledQueues labeledKeySet
@@ -36,31 +36,31 @@ type queueMetrics struct {
 
 func newQueueMetrics(s *Scheduler) *queueMetrics {
 	return &queueMetrics{
-		scheduler:      s,
-		jobsDesc:       prometheus.NewDesc("orrery_scheduler_queue_jobs", "Jobs that have not ended, by queue and state. The queues with the most are named, as many as --metric-names says; the others are summed as _other.", []string{"queue", "state"}, nil),
-		oldestAgeDesc:  prometheus.NewDesc("orrery_scheduler_queue_oldest_waiting_seconds", "How long the pending job waits that has waited longest, by queue, for the named queues; 0 when none waits. Read every 10 seconds at most. When more than about 20 types and priorities wait in a queue only the first of them are looked at.", []string{"queue"}, nil),
-		otherCountDesc: prometheus.NewDesc("orrery_scheduler_queues_unnamed", "Queues without series of their own, which are summed as _other.", nil, nil),
+		scheduler:               s,
+		jobCountDesc:            prometheus.NewDesc("orrery_scheduler_queue_jobs", "Jobs that have not ended, by queue and state. The queues with the most are named, as many as --metric-names says; the others are summed as _other.", []string{"queue", "state"}, nil),
+		oldestAgeDesc:           prometheus.NewDesc("orrery_scheduler_queue_oldest_waiting_seconds", "How long the pending job waits that has waited longest, by queue, for the named queues; 0 when none waits. Read every 10 seconds at most. When more than about 20 types and priorities wait in a queue only the first of them are looked at.", []string{"queue"}, nil),
+		unlabeledQueueCountDesc: prometheus.NewDesc("orrery_scheduler_queues_unnamed", "Queues without series of their own, which are summed as _other.", nil, nil),
 	}
 }
 
 // Describe implements prometheus.Collector.
 func (q *queueMetrics) Describe(c chan<- *prometheus.Desc) {
-	c <- q.jobsDesc
+	c <- q.jobCountDesc
 	c <- q.oldestAgeDesc
-	c <- q.otherCountDesc
+	c <- q.unlabeledQueueCountDesc
 }
 
 // Collect implements prometheus.Collector.
 func (q *queueMetrics) Collect(c chan<- prometheus.Metric) {
-	if q.scheduler.currentTerm() == nil {
+	if q.scheduler.loadedTerm() == nil {
 		return
 	}
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	named, others := q.labeledQueues.selectBusiest(q.scheduler.machine.Queues(), q.scheduler.cfg.MaxMetricLabels)
 	now := time.Now()
-	if q.agesRefreshedAt.IsZero() || now.Sub(q.agesRefreshedAt) >= ageRefreshInterval {
-		q.refreshAges(named, now)
+	if q.agesRefreshedAt.IsZero() || now.Sub(q.agesRefreshedAt) >= oldestJobAgeRefreshInterval {
+		q.refreshOldestJobAges(named, now)
 	}
 	gauge := func(d *prometheus.Desc, v float64, labels ...string) {
 		c <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, v, labels...)
@@ -71,15 +71,15 @@ func (q *queueMetrics) Collect(c chan<- prometheus.Metric) {
 			rest.Counts[s] += others[i].Counts[s]
 		}
 	}
-	gauge(q.otherCountDesc, float64(len(others)))
-	rest.Name = otherLabel
+	gauge(q.unlabeledQueueCountDesc, float64(len(others)))
+	rest.Name = overflowMetricLabel
 	if len(others) > 0 {
 		named = append(named, rest)
 	}
 	for i := range named {
 		info := &named[i]
 		for s := job.Scheduled; s <= job.Running; s++ {
-			gauge(q.jobsDesc, float64(info.Counts[s]), string(info.Key()), s.String())
+			gauge(q.jobCountDesc, float64(info.Counts[s]), string(info.Key()), s.String())
 		}
 		if since, ok := q.oldestReadyAt[info.Key()]; ok {
 			age := 0.0
@@ -91,17 +91,17 @@ func (q *queueMetrics) Collect(c chan<- prometheus.Metric) {
 	}
 }
 
-// refreshAges looks up how old what waits is. A queue that is named since has no age until the
+// refreshOldestJobAges looks up how old what waits is. A queue that is named since has no age until the
 // next time.
-func (q *queueMetrics) refreshAges(named []record.QueueInfo, now time.Time) {
-	ctx, cancel := context.WithTimeout(context.Background(), ageQueryTimeout)
+func (q *queueMetrics) refreshOldestJobAges(named []record.QueueInfo, now time.Time) {
+	ctx, cancel := context.WithTimeout(context.Background(), oldestJobAgeQueryTimeout)
 	defer cancel()
 	q.oldestReadyAt, q.agesRefreshedAt = make(map[job.Key]job.Time, len(named)), now
 	for i := range named {
 		var since job.Time
 		if named[i].Counts[job.Pending] > 0 {
 			var err error
-			if since, err = q.scheduler.machine.OldestReadyTime(ctx, named[i].Key(), maxSeeksPerAgeQuery); err != nil {
+			if since, err = q.scheduler.machine.OldestReadyTime(ctx, named[i].Key(), maxSeeksPerJobAgeQuery); err != nil {
 				q.scheduler.cfg.Log.WarnContext(ctx, "age of waiting jobs not read", obs.Err(err))
 				return
 			}

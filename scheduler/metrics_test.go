@@ -21,7 +21,7 @@ import (
 // value is its count.
 type metricValues map[string]float64
 
-func scrape(t *testing.T, reg *prometheus.Registry) metricValues {
+func scrapeMetrics(t *testing.T, reg *prometheus.Registry) metricValues {
 	t.Helper()
 	families, err := reg.Gather()
 	if err != nil {
@@ -64,13 +64,13 @@ func TestMetrics_queues(t *testing.T) {
 	runTest(t, Config{Registerer: reg, MaxMetricLabels: 2}, func(b *harness) {
 		submit := func(queue string, n, priority int) {
 			for range n {
-				b.submit(job.Spec{Type: fmt.Sprintf("t%d", n), Queue: queue, Priority: priority})
+				b.submitJob(job.Spec{Type: fmt.Sprintf("t%d", n), Queue: queue, Priority: priority})
 			}
 		}
 		submit("a", 1, 5)
 		submit("b", 2, 5)
-		b.advance(30 * time.Second)
-		scrape(t, reg).assertValues(t, metricValues{
+		b.advanceClock(30 * time.Second)
+		scrapeMetrics(t, reg).assertValues(t, metricValues{
 			"queue_jobs a pending": 1, "queue_jobs b pending": 2, "queues_unnamed": 0, "queue_jobs _other pending": -1,
 			"queue_oldest_waiting_seconds a": 30,
 			"type_jobs pending t1":           1, "type_jobs pending t2": 2, "types_unnamed": 0, "type_jobs pending _other": -1,
@@ -78,35 +78,35 @@ func TestMetrics_queues(t *testing.T) {
 		submit("c", 3, 5)
 		submit("d", 1, 5)
 		submit("_other", 9, 5)
-		b.advance(30 * time.Second)
+		b.advanceClock(30 * time.Second)
 		// c has more than twice as many as a, and not more than twice as many as b.
-		scrape(t, reg).assertValues(t, metricValues{
+		scrapeMetrics(t, reg).assertValues(t, metricValues{
 			"queue_jobs a pending": -1, "queue_jobs b pending": 2, "queue_jobs c pending": 3, "queue_jobs _other pending": 11, "queues_unnamed": 3,
 			"queue_oldest_waiting_seconds b": 60, "queue_oldest_waiting_seconds c": 30, "queue_oldest_waiting_seconds a": -1, "queue_oldest_waiting_seconds _other": -1,
 			"type_jobs pending t1": 2, "type_jobs pending t9": 9, "type_jobs pending _other": 5, "types_unnamed": 2,
 		})
 		submit("b", 1, 9) // comes first, and is not the oldest
-		b.advance(30 * time.Second)
-		scrape(t, reg).assertValues(t, metricValues{"queue_oldest_waiting_seconds b": 90, "queue_jobs b pending": 3})
-		b.stop()
-		scrape(t, reg).assertValues(t, metricValues{"queue_jobs b pending": -1, "queue_oldest_waiting_seconds b": -1, "queues_unnamed": -1, "type_jobs pending t1": -1, "leading_terms": 0})
+		b.advanceClock(30 * time.Second)
+		scrapeMetrics(t, reg).assertValues(t, metricValues{"queue_oldest_waiting_seconds b": 90, "queue_jobs b pending": 3})
+		b.stopTerm()
+		scrapeMetrics(t, reg).assertValues(t, metricValues{"queue_jobs b pending": -1, "queue_oldest_waiting_seconds b": -1, "queues_unnamed": -1, "type_jobs pending t1": -1, "leading_terms": 0})
 	})
 }
 
 func TestQueueAgeQueriesAreLimited(t *testing.T) {
 	t.Parallel()
 	reg := prometheus.NewRegistry()
-	counting := &oldestReadyCounter{}
-	runTestWithMachine(t, Config{Registerer: reg}, func(m machine) machine {
-		counting.machine = m
+	counting := &ageQueryCountingMachine{}
+	runTestWithMachine(t, Config{Registerer: reg}, func(m stateMachine) stateMachine {
+		counting.stateMachine = m
 		return counting
 	}, func(b *harness) {
-		for i := range 3 * maxSeeksPerAgeQuery {
-			b.submit(job.Spec{Type: fmt.Sprintf("t%d", i), Queue: "q"})
+		for i := range 3 * maxSeeksPerJobAgeQuery {
+			b.submitJob(job.Spec{Type: fmt.Sprintf("t%d", i), Queue: "q"})
 		}
-		b.advance(30 * time.Second)
+		b.advanceClock(30 * time.Second)
 		for range 3 {
-			scrape(t, reg).assertValues(t, metricValues{"queue_oldest_waiting_seconds q": 30})
+			scrapeMetrics(t, reg).assertValues(t, metricValues{"queue_oldest_waiting_seconds q": 30})
 		}
 		if counting.calls != 1 {
 			t.Errorf("the database was asked %d times by three scrapes", counting.calls)
@@ -123,12 +123,12 @@ func TestMetricsWithManyQueues(t *testing.T) {
 		info.Counts[job.Running] = int64(i)
 		manyQueues.queues = append(manyQueues.queues, info)
 	}
-	runTestWithMachine(t, Config{Registerer: reg}, func(m machine) machine {
-		manyQueues.machine = m
+	runTestWithMachine(t, Config{Registerer: reg}, func(m stateMachine) stateMachine {
+		manyQueues.stateMachine = m
 		return manyQueues
 	}, func(*harness) {
 		series := 0
-		values := scrape(t, reg)
+		values := scrapeMetrics(t, reg)
 		for key := range values {
 			if strings.HasPrefix(key, "queue") {
 				series++
@@ -139,13 +139,13 @@ func TestMetricsWithManyQueues(t *testing.T) {
 		}
 		values.assertValues(t, metricValues{"queue_jobs q4900 running": 4900, "queue_jobs q4899 running": -1, "queue_jobs _other running": 4899 * 4900 / 2, "queues_unnamed": 4900})
 		manyQueues.queues = manyQueues.queues[:4950] // removed are those with the most
-		scrape(t, reg).assertValues(t, metricValues{"queue_jobs q4999 running": -1, "queue_oldest_waiting_seconds q4999": -1, "queue_jobs q4850 running": 4850, "queues_unnamed": 4850})
+		scrapeMetrics(t, reg).assertValues(t, metricValues{"queue_jobs q4999 running": -1, "queue_oldest_waiting_seconds q4999": -1, "queue_jobs q4850 running": 4850, "queues_unnamed": 4850})
 	})
 }
 
 // manyQueuesMachine has other queues.
 type manyQueuesMachine struct {
-	machine
+	stateMachine
 	queues []record.QueueInfo
 }
 
@@ -170,21 +170,21 @@ func TestMetrics_types(t *testing.T) {
 		for i := range 20 {
 			end("a", job.OutcomeFailed, fmt.Sprintf("kind%d", i))
 		}
-		scrape(t, reg).assertValues(t, metricValues{
+		scrapeMetrics(t, reg).assertValues(t, metricValues{
 			"type_attempts_total completed a": 1, "type_attempts_total failed a": 20, "type_attempts_total failed b": 1, "type_attempts_total failed _other": 1,
 			"type_attempts_total failed c": -1, "type_failures_total disk b": 1, "type_failures_total disk _other": 1, "type_failures_total kind9 a": 1,
 			"type_failures_total kind10 a": -1, "type_failures_total _other a": 10, "types_named": 2,
 			"attempt_duration_seconds a": 21, "attempt_duration_seconds _other": 1,
 		})
-		b.advance(typeIdleTimeout / 2)
+		b.advanceClock(typeSeriesIdleTimeout / 2)
 		end("a", job.OutcomeCompleted, "")
-		scrape(t, reg)
-		b.advance(typeIdleTimeout / 2)
-		scrape(t, reg) // the series may have been gathered before the place was taken
-		scrape(t, reg).assertValues(t, metricValues{"types_named": 1, "type_attempts_total failed b": -1, "type_failures_total disk b": -1, "attempt_duration_seconds b": -1})
+		scrapeMetrics(t, reg)
+		b.advanceClock(typeSeriesIdleTimeout / 2)
+		scrapeMetrics(t, reg) // the series may have been gathered before the place was taken
+		scrapeMetrics(t, reg).assertValues(t, metricValues{"types_named": 1, "type_attempts_total failed b": -1, "type_failures_total disk b": -1, "attempt_duration_seconds b": -1})
 		end("c", job.OutcomeFailed, "disk")
-		b.advance(typeIdleTimeout)
-		scrape(t, reg).assertValues(t, metricValues{"types_named": 2, "type_attempts_total failed c": 1, "type_attempts_total completed a": 2})
+		b.advanceClock(typeSeriesIdleTimeout)
+		scrapeMetrics(t, reg).assertValues(t, metricValues{"types_named": 2, "type_attempts_total failed c": 1, "type_attempts_total completed a": 2})
 	})
 }
 
@@ -193,31 +193,31 @@ func TestTypeMetricsCountAttempts(t *testing.T) {
 	reg := prometheus.NewRegistry()
 	runTest(t, Config{Registerer: reg}, func(b *harness) {
 		p := b.connectAgent("a1", 1)
-		b.submit(job.Spec{})
-		d := p.acceptOne()
-		b.advance(2 * time.Second)
-		p.complete(d)
-		b.submit(job.Spec{MaxAttempts: 1})
-		p.sendResult(p.acceptOne(), "failed", &wire.Failure{Kind: "disk", Message: "full"})
-		scrape(t, reg).assertValues(t, metricValues{
+		b.submitJob(job.Spec{})
+		d := p.acceptOnlyDispatch()
+		b.advanceClock(2 * time.Second)
+		p.completeAttempt(d)
+		b.submitJob(job.Spec{MaxAttempts: 1})
+		p.sendResult(p.acceptOnlyDispatch(), "failed", &wire.Failure{Kind: "disk", Message: "full"})
+		scrapeMetrics(t, reg).assertValues(t, metricValues{
 			"type_attempts_total completed work": 1, "type_attempts_total failed work": 1, "type_failures_total disk work": 1, "attempt_duration_seconds work": 2,
 		})
 	})
 }
 
-// oldestReadyCounter counts the questions for the oldest job.
-type oldestReadyCounter struct {
-	machine
+// ageQueryCountingMachine counts the questions for the oldest job.
+type ageQueryCountingMachine struct {
+	stateMachine
 	calls int
 }
 
-func (c *oldestReadyCounter) OldestReadyTime(ctx context.Context, queue job.Key, seeks int) (job.Time, error) {
+func (c *ageQueryCountingMachine) OldestReadyTime(ctx context.Context, queue job.Key, seeks int) (job.Time, error) {
 	c.calls++
-	return c.machine.OldestReadyTime(ctx, queue, seeks)
+	return c.stateMachine.OldestReadyTime(ctx, queue, seeks)
 }
 
-// BenchmarkMetrics_ended is what counting by type costs each attempt.
-func BenchmarkMetrics_ended(b *testing.B) {
+// BenchmarkObserveAttempt is what counting by type costs each attempt.
+func BenchmarkObserveAttempt(b *testing.B) {
 	for _, types := range []int{1, 8, 200} {
 		b.Run(fmt.Sprintf("%d types", types), func(b *testing.B) {
 			m := newTypeMetrics(promauto.With(prometheus.NewRegistry()), 100)

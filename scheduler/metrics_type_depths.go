@@ -16,7 +16,7 @@ type labeledKeySet map[job.Key]struct{}
 // selectBusiest divides all into those that are named, at most so many, and the others.
 func (k *labeledKeySet) selectBusiest(all []record.QueueInfo, limit int) (named, others []record.QueueInfo) {
 	weight := func(x *record.QueueInfo) (n int64) {
-		if x.Key() == otherLabel {
+		if x.Key() == overflowMetricLabel {
 			return -1 // it would have the series of the others
 		}
 		for s := job.Scheduled; s <= job.Running; s++ {
@@ -43,7 +43,7 @@ func (k *labeledKeySet) selectBusiest(all []record.QueueInfo, limit int) (named,
 		})
 	}
 	n := min(len(all), limit)
-	if i := slices.IndexFunc(all[:n], func(x record.QueueInfo) bool { return x.Key() == otherLabel }); i >= 0 {
+	if i := slices.IndexFunc(all[:n], func(x record.QueueInfo) bool { return x.Key() == overflowMetricLabel }); i >= 0 {
 		last := len(all) - 1
 		all[i], all[last] = all[last], all[i]
 		n = min(n, last)
@@ -59,8 +59,8 @@ func (k *labeledKeySet) selectBusiest(all []record.QueueInfo, limit int) (named,
 // typeDepthCollector collects how many jobs of each type have not ended, in all queues, as
 // queueMetrics does by queue.
 type typeDepthCollector struct {
-	scheduler                *Scheduler
-	jobsDesc, otherCountDesc *prometheus.Desc
+	scheduler                            *Scheduler
+	jobCountDesc, unlabeledTypeCountDesc *prometheus.Desc
 
 	mu           sync.Mutex
 	labeledTypes labeledKeySet
@@ -68,29 +68,29 @@ type typeDepthCollector struct {
 
 func newTypeDepthCollector(s *Scheduler) *typeDepthCollector {
 	return &typeDepthCollector{
-		scheduler:      s,
-		jobsDesc:       prometheus.NewDesc("orrery_scheduler_type_jobs", "Jobs that have not ended, by type and state. The types with the most are named, as many as --metric-names says; the others are summed as _other.", []string{"type", "state"}, nil),
-		otherCountDesc: prometheus.NewDesc("orrery_scheduler_types_unnamed", "Types without series of their own among orrery_scheduler_type_jobs, which are summed as _other.", nil, nil),
+		scheduler:              s,
+		jobCountDesc:           prometheus.NewDesc("orrery_scheduler_type_jobs", "Jobs that have not ended, by type and state. The types with the most are named, as many as --metric-names says; the others are summed as _other.", []string{"type", "state"}, nil),
+		unlabeledTypeCountDesc: prometheus.NewDesc("orrery_scheduler_types_unnamed", "Types without series of their own among orrery_scheduler_type_jobs, which are summed as _other.", nil, nil),
 	}
 }
 
 // Describe implements prometheus.Collector.
 func (d *typeDepthCollector) Describe(c chan<- *prometheus.Desc) {
-	c <- d.jobsDesc
-	c <- d.otherCountDesc
+	c <- d.jobCountDesc
+	c <- d.unlabeledTypeCountDesc
 }
 
 // Collect implements prometheus.Collector.
 func (d *typeDepthCollector) Collect(c chan<- prometheus.Metric) {
-	if d.scheduler.currentTerm() == nil {
+	if d.scheduler.loadedTerm() == nil {
 		return
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	named, others := d.labeledTypes.selectBusiest(d.scheduler.machine.TypeTotals(), d.scheduler.cfg.MaxMetricLabels)
-	c <- prometheus.MustNewConstMetric(d.otherCountDesc, prometheus.GaugeValue, float64(len(others)))
+	c <- prometheus.MustNewConstMetric(d.unlabeledTypeCountDesc, prometheus.GaugeValue, float64(len(others)))
 	if len(others) > 0 {
-		rest := record.QueueInfo{Queue: job.Queue{Name: otherLabel}}
+		rest := record.QueueInfo{Queue: job.Queue{Name: overflowMetricLabel}}
 		for i := range others {
 			for s := job.Scheduled; s <= job.Running; s++ {
 				rest.Counts[s] += others[i].Counts[s]
@@ -100,7 +100,7 @@ func (d *typeDepthCollector) Collect(c chan<- prometheus.Metric) {
 	}
 	for i := range named {
 		for s := job.Scheduled; s <= job.Running; s++ {
-			c <- prometheus.MustNewConstMetric(d.jobsDesc, prometheus.GaugeValue, float64(named[i].Counts[s]), named[i].Name, s.String())
+			c <- prometheus.MustNewConstMetric(d.jobCountDesc, prometheus.GaugeValue, float64(named[i].Counts[s]), named[i].Name, s.String())
 		}
 	}
 }

@@ -32,25 +32,25 @@ func TestNamespaces(t *testing.T) {
 				if n := len(tt.other.takeDispatches()); n != 0 {
 					t.Errorf("a job of %q went into another namespace", tt.namespace)
 				}
-				d := tt.gets.acceptOne()
+				d := tt.gets.acceptOnlyDispatch()
 				if d.Job != id || d.Queue != job.DefaultQueue {
 					t.Errorf("the agent got %+v, want job %d", d, id)
 				}
-				tt.gets.complete(d)
-				b.wantState(id, job.Completed)
-				if j := b.job(id); j.Agent != "x" || j.Namespace != tt.namespace {
+				tt.gets.completeAttempt(d)
+				b.wantJobState(id, job.Completed)
+				if j := b.getJob(id); j.Agent != "x" || j.Namespace != tt.namespace {
 					t.Errorf("the job says %q in %q", j.Agent, j.Namespace)
 				}
 			}
 			b.restartTerm()
-			defaultAgent.announce()
-			teamAgent.announce()
+			defaultAgent.announceSession()
+			teamAgent.announceSession()
 		}
 		within("team-a", &command.SetQueue{Queue: job.DefaultQueue, Paused: true})
 		waits := within("team-a", &command.Submit{Spec: normalizedSpec(job.Spec{})})
 		within("", &command.Submit{Spec: normalizedSpec(job.Spec{})})
-		defaultAgent.complete(defaultAgent.acceptOne())
-		b.wantState(waits, job.Pending)
+		defaultAgent.completeAttempt(defaultAgent.acceptOnlyDispatch())
+		b.wantJobState(waits, job.Pending)
 	})
 }
 
@@ -75,7 +75,7 @@ func TestRecreatedNamespaceInheritsNoPauses(t *testing.T) {
 				b.mustApply(&command.DeleteNamespace{Name: "team"})
 				b.mustApply(&command.SetNamespace{Name: "team"})
 				b.connectAgent(string(job.KeyOf("team", "a")), 1)
-				b.wantState(within(&command.Submit{Spec: normalizedSpec(limitedSpec("k", 1))}), job.Dispatched)
+				b.wantJobState(within(&command.Submit{Spec: normalizedSpec(concurrencyLimitedSpec("k", 1))}), job.Dispatched)
 			})
 		})
 	}

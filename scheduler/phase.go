@@ -2,25 +2,25 @@ package scheduler
 
 import "fmt"
 
-// phase is the delivery state of an attempt between the leader and its agent.
-type phase uint8
+// attemptPhase is the delivery state of an attempt between the leader and its agent.
+type attemptPhase uint8
 
 const (
 	// phaseUnsent means that the dispatch has not been sent; see attempt.unsentJob.
-	phaseUnsent phase = iota + 1
+	phaseUnsent attemptPhase = iota + 1
 	// phaseSent means that the dispatch was sent but not acknowledged.
 	phaseSent
 	// phaseLostInTransit means that the dispatch did not reach the agent's node and must be resent.
 	phaseLostInTransit
 	// phaseUnlisted means that the agent has seen the dispatch or a later message, but has not listed
-	// the attempt. It has until attempt.ackBy to do so.
+	// the attempt. It has until attempt.ackDeadline to do so.
 	phaseUnlisted
 	// phaseUndelivered means that the dispatch never reached the agent and never will.
 	phaseUndelivered
-	// phaseQueued means that the attempt waits in the agent's own queue.
-	phaseQueued
-	// phaseHeld means that the agent has the attempt and may be executing it.
-	phaseHeld
+	// phaseQueuedAtAgent means that the attempt waits in the agent's own queue.
+	phaseQueuedAtAgent
+	// phaseHeldByAgent means that the agent has the attempt and may be executing it.
+	phaseHeldByAgent
 	// phaseRunning means that its start is committed or proposed.
 	phaseRunning
 	// phaseFinishing means that its end is proposed.
@@ -32,7 +32,7 @@ const (
 var phaseNames = [...]string{"", "unsent", "sent", "strayed", "unlisted", "unreached", "queued", "held", "running", "ending", "ended"}
 
 // String returns the phase's name.
-func (p phase) String() string {
+func (p attemptPhase) String() string {
 	if int(p) < len(phaseNames) {
 		return phaseNames[p]
 	}
@@ -40,19 +40,19 @@ func (p phase) String() string {
 }
 
 // mayHaveReachedAgent reports whether the agent may have the attempt, or have had it.
-func (p phase) mayHaveReachedAgent() bool { return p != phaseUnsent && p != phaseUndelivered }
+func (p attemptPhase) mayHaveReachedAgent() bool { return p != phaseUnsent && p != phaseUndelivered }
 
 // acknowledged reports whether the agent has said that it has the attempt.
-func (p phase) acknowledged() bool { return p >= phaseQueued && p <= phaseRunning }
+func (p attemptPhase) acknowledged() bool { return p >= phaseQueuedAtAgent && p <= phaseRunning }
 
-// finishing reports whether nothing is awaited of the agent any more.
-func (p phase) finishing() bool { return p >= phaseFinishing }
+// finishingOrFinished reports whether nothing is awaited of the agent any more.
+func (p attemptPhase) finishingOrFinished() bool { return p >= phaseFinishing }
 
 // phaseEvent is an input to the state machine in phaseTransitions.
 type phaseEvent uint8
 
 const (
-	onSend phaseEvent = iota
+	onDispatchSent phaseEvent = iota
 	// onLostInTransit and onReachedNode are reports from the agent's node about the dispatch.
 	onLostInTransit
 	onReachedNode
@@ -60,12 +60,12 @@ const (
 	onUnlisted
 	// onUndelivered is the node's report that the dispatch will never reach the agent.
 	onUndelivered
-	// onAck, onQueued and onDequeued are reports from the agent.
-	onAck
-	onQueued
-	onDequeued
-	// onStart means that the start is being committed.
-	onStart
+	// onAgentAck, onQueuedAtAgent and onDequeuedAtAgent are reports from the agent.
+	onAgentAck
+	onQueuedAtAgent
+	onDequeuedAtAgent
+	// onStartRecorded means that the start is being committed.
+	onStartRecorded
 	onFinishProposed
 	onFinishCommitted
 	numPhaseEvents
@@ -77,21 +77,21 @@ var phaseEventNames = [numPhaseEvents]string{"send", "stray", "reach", "miss", "
 func (e phaseEvent) String() string { return phaseEventNames[e] }
 
 // phaseTransitions has the phase that follows. What is not in it changes nothing.
-var phaseTransitions = [phaseFinished + 1][numPhaseEvents]phase{
-	phaseUnsent:        {onSend: phaseSent, onFinishProposed: phaseFinishing, onFinishCommitted: phaseFinished},
-	phaseSent:          {onLostInTransit: phaseLostInTransit, onUnlisted: phaseUnlisted, onUndelivered: phaseUndelivered, onAck: phaseHeld, onFinishProposed: phaseFinishing, onFinishCommitted: phaseFinished},
-	phaseLostInTransit: {onSend: phaseSent, onReachedNode: phaseSent, onUndelivered: phaseUndelivered, onAck: phaseHeld, onFinishProposed: phaseFinishing, onFinishCommitted: phaseFinished},
-	phaseUnlisted:      {onLostInTransit: phaseLostInTransit, onUndelivered: phaseUndelivered, onAck: phaseHeld, onFinishProposed: phaseFinishing, onFinishCommitted: phaseFinished},
-	phaseUndelivered:   {onAck: phaseHeld, onFinishProposed: phaseFinishing, onFinishCommitted: phaseFinished},
-	phaseQueued:        {onDequeued: phaseHeld, onStart: phaseRunning, onFinishProposed: phaseFinishing, onFinishCommitted: phaseFinished},
-	phaseHeld:          {onQueued: phaseQueued, onStart: phaseRunning, onFinishProposed: phaseFinishing, onFinishCommitted: phaseFinished},
+var phaseTransitions = [phaseFinished + 1][numPhaseEvents]attemptPhase{
+	phaseUnsent:        {onDispatchSent: phaseSent, onFinishProposed: phaseFinishing, onFinishCommitted: phaseFinished},
+	phaseSent:          {onLostInTransit: phaseLostInTransit, onUnlisted: phaseUnlisted, onUndelivered: phaseUndelivered, onAgentAck: phaseHeldByAgent, onFinishProposed: phaseFinishing, onFinishCommitted: phaseFinished},
+	phaseLostInTransit: {onDispatchSent: phaseSent, onReachedNode: phaseSent, onUndelivered: phaseUndelivered, onAgentAck: phaseHeldByAgent, onFinishProposed: phaseFinishing, onFinishCommitted: phaseFinished},
+	phaseUnlisted:      {onLostInTransit: phaseLostInTransit, onUndelivered: phaseUndelivered, onAgentAck: phaseHeldByAgent, onFinishProposed: phaseFinishing, onFinishCommitted: phaseFinished},
+	phaseUndelivered:   {onAgentAck: phaseHeldByAgent, onFinishProposed: phaseFinishing, onFinishCommitted: phaseFinished},
+	phaseQueuedAtAgent: {onDequeuedAtAgent: phaseHeldByAgent, onStartRecorded: phaseRunning, onFinishProposed: phaseFinishing, onFinishCommitted: phaseFinished},
+	phaseHeldByAgent:   {onQueuedAtAgent: phaseQueuedAtAgent, onStartRecorded: phaseRunning, onFinishProposed: phaseFinishing, onFinishCommitted: phaseFinished},
 	phaseRunning:       {onFinishProposed: phaseFinishing, onFinishCommitted: phaseFinished},
 	phaseFinishing:     {onFinishCommitted: phaseFinished},
 	phaseFinished:      {},
 }
 
-// transition takes the attempt to the phase that follows, and reports whether there is one.
-func (att *attempt) transition(s phaseEvent) bool {
+// advancePhase takes the attempt to the phase that follows, and reports whether there is one.
+func (att *attempt) advancePhase(s phaseEvent) bool {
 	next := phaseTransitions[att.phase][s]
 	if next == 0 {
 		return false

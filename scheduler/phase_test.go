@@ -5,10 +5,10 @@ import (
 	"testing"
 )
 
-func TestPhases(t *testing.T) {
+func TestPhaseTransitions(t *testing.T) {
 	t.Parallel()
 	tests := []struct {
-		phase phase
+		phase attemptPhase
 		// want are the steps that lead to another phase.
 		want string
 		// away, acknowledged and over are what the phase says of the agent.
@@ -19,8 +19,8 @@ func TestPhases(t *testing.T) {
 		{phaseLostInTransit, "send→sent reach→sent return→unreached ack→held end→ending forget→ended", true, false, false},
 		{phaseUnlisted, "stray→strayed return→unreached ack→held end→ending forget→ended", true, false, false},
 		{phaseUndelivered, "ack→held end→ending forget→ended", false, false, false},
-		{phaseQueued, "take→held start→running end→ending forget→ended", true, true, false},
-		{phaseHeld, "queue→queued start→running end→ending forget→ended", true, true, false},
+		{phaseQueuedAtAgent, "take→held start→running end→ending forget→ended", true, true, false},
+		{phaseHeldByAgent, "queue→queued start→running end→ending forget→ended", true, true, false},
 		{phaseRunning, "end→ending forget→ended", true, true, false},
 		{phaseFinishing, "forget→ended", true, false, true},
 		{phaseFinished, "", true, false, true},
@@ -30,7 +30,7 @@ func TestPhases(t *testing.T) {
 			var got []string
 			for s := range numPhaseEvents {
 				att := attempt{phase: tt.phase}
-				if att.transition(s) {
+				if att.advancePhase(s) {
 					got = append(got, s.String()+"→"+att.phase.String())
 				} else if att.phase != tt.phase {
 					t.Errorf("%s is refused and leads to %s", s, att.phase)
@@ -39,8 +39,8 @@ func TestPhases(t *testing.T) {
 			if got := strings.Join(got, " "); got != tt.want {
 				t.Errorf("got  %s\nwant %s", got, tt.want)
 			}
-			if p := tt.phase; p.mayHaveReachedAgent() != tt.away || p.acknowledged() != tt.acknowledged || p.finishing() != tt.over {
-				t.Errorf("away %t, acknowledged %t, over %t", p.mayHaveReachedAgent(), p.acknowledged(), p.finishing())
+			if p := tt.phase; p.mayHaveReachedAgent() != tt.away || p.acknowledged() != tt.acknowledged || p.finishingOrFinished() != tt.over {
+				t.Errorf("away %t, acknowledged %t, over %t", p.mayHaveReachedAgent(), p.acknowledged(), p.finishingOrFinished())
 			}
 		})
 	}

@@ -20,40 +20,40 @@ type placement struct {
 	// agentsByIndexKey indexes the agents by all of their keys.
 	poolsByIndexKey  map[selector.IndexKey]map[*agentClass]struct{}
 	agentsByIndexKey map[selector.IndexKey]map[*agent]struct{}
-	// gaugePools has the pools whose members or order depend on heartbeats.
-	gaugePools map[*agentClass]struct{}
+	// gaugeDependentPools has the pools whose members or order depend on heartbeats.
+	gaugeDependentPools map[*agentClass]struct{}
 	// selectorCache holds the compiled selectors. Pools do not keep them, because one can take over 100 KB.
 	// It is also used without the mutex.
 	selectorCache selector.Cache
-	// pendingPools has the pools that wait for selectionLoop, by namespace.
-	pendingPools map[string][]*agentClass
-	kick         chan struct{}
-	// sweepThreshold is the number of pools at which sweepPools looks for idle ones.
-	sweepThreshold int
-	stickyKeys     map[job.Key]*stickyKey
+	// poolsAwaitingSelection has the pools that wait for selectionLoop, by namespace.
+	poolsAwaitingSelection map[string][]*agentClass
+	selectionWakeup        chan struct{}
+	// idlePoolSweepThreshold is the number of pools at which closeIdlePools looks for idle ones.
+	idlePoolSweepThreshold int
+	stickyKeys             map[job.Key]*stickyKey
 
-	store   stickyStore
-	agents  *agentRegistry
-	ready   *readyGroups
-	credits *creditTracker
+	store       stickyStore
+	agents      *agentRegistry
+	readyGroups *readyGroups
+	credits     *creditTracker
 }
 
 func newPlacement(cfg *matcherConfig, ready *readyGroups, credits *creditTracker) *placement {
 	return &placement{
-		pools: make(map[agentRequirement]*agentClass), gaugePools: make(map[*agentClass]struct{}),
+		pools: make(map[agentRequirement]*agentClass), gaugeDependentPools: make(map[*agentClass]struct{}),
 		poolsByIndexKey: make(map[selector.IndexKey]map[*agentClass]struct{}), agentsByIndexKey: make(map[selector.IndexKey]map[*agent]struct{}),
-		pendingPools: make(map[string][]*agentClass), kick: newWakeChannel(), stickyKeys: make(map[job.Key]*stickyKey),
-		store: cfg.store, agents: cfg.agents, ready: ready, credits: credits,
+		poolsAwaitingSelection: make(map[string][]*agentClass), selectionWakeup: newWakeChannel(), stickyKeys: make(map[job.Key]*stickyKey),
+		store: cfg.store, agents: cfg.agents, readyGroups: ready, credits: credits,
 	}
 }
 
 // enableAgent makes an agent eligible for jobs, according to its current row.
 func (pl *placement) enableAgent(a *agent) {
 	pl.disableAgent(a)
-	a.class = pl.ready.getOrAddClass(&a.row)
-	pl.ready.addClassMember(a.class)
+	a.class = pl.readyGroups.getOrAddClass(&a.registration)
+	pl.readyGroups.addClassMember(a.class)
 	pl.joinPools(a)
-	pl.recheckSticky(a) // it may offer something else than before
+	pl.recheckStickyGroups(a) // it may offer something else than before
 	pl.credits.updateAvailability(a)
 }
 
@@ -62,33 +62,33 @@ func (pl *placement) disableAgent(a *agent) {
 	if a.class == nil {
 		return
 	}
-	a.class.availableAgents.remove(&a.classEntry)
+	a.class.availableAgents.remove(&a.classHeapEntry)
 	pl.leavePools(a)
 	c := a.class
 	a.class = nil
-	pl.ready.removeClassMember(c)
+	pl.readyGroups.removeClassMember(c)
 }
 
-// retain gives s the sticky key or the spread zones that p names.
-func (pl *placement) retain(s *constraints, d groupKey, p model.Placement) {
+// retainPlacement gives s the sticky key or the spread zones that p names.
+func (pl *placement) retainPlacement(s *dispatchConstraints, d groupKey, p model.Placement) {
 	if p.Strategy == model.Sticky {
 		namespace, _ := d.queue.Split()
-		s.sticky = pl.retainSticky(job.KeyOf(namespace, p.Argument))
+		s.stickyKey = pl.retainStickyKey(job.KeyOf(namespace, p.Argument))
 		return
 	}
-	s.zones = pl.getOrAddPool(requirementOf(d)).zones
-	s.zones.refs++
+	s.spreadZones = pl.getOrAddPool(requirementOf(d)).spreadZones
+	s.spreadZones.refCount++
 }
 
-// unref reverses retainPlacement.
-func (pl *placement) unref(s *constraints) {
-	if s.sticky != nil {
-		if s.sticky.refs--; s.sticky.refs == 0 {
-			delete(pl.stickyKeys, s.sticky.key)
+// unrefPlacement reverses retainPlacement.
+func (pl *placement) unrefPlacement(s *dispatchConstraints) {
+	if s.stickyKey != nil {
+		if s.stickyKey.refCount--; s.stickyKey.refCount == 0 {
+			delete(pl.stickyKeys, s.stickyKey.key)
 		}
 	}
-	if s.zones != nil {
-		s.zones.refs--
+	if s.spreadZones != nil {
+		s.spreadZones.refCount--
 	}
 }
 
@@ -110,9 +110,9 @@ func (o *placementOrder) usesGauges() bool {
 	return o != nil && (o.strategy == model.Lowest || o.strategy == model.Highest)
 }
 
-// before reports whether p's agent gets a job rather than q's. Whatever the order, one with a free
+// prefers reports whether p's agent gets a job rather than q's. Whatever the order, one with a free
 // slot comes before one where the job would wait.
-func (o *placementOrder) before(p, q *agentHeapEntry) bool {
+func (o *placementOrder) prefers(p, q *agentHeapEntry) bool {
 	a, b := p.agent, q.agent
 	if o == nil {
 		return a.lessLoaded(b)
@@ -126,7 +126,7 @@ func (o *placementOrder) before(p, q *agentHeapEntry) bool {
 	case model.RoundRobin:
 		return a.lastDispatchSeq < b.lastDispatchSeq
 	case model.Pack:
-		if x, y := a.inflight()*b.row.Slots, b.inflight()*a.row.Slots; x != y {
+		if x, y := a.inflightJobs()*b.registration.Slots, b.inflightJobs()*a.registration.Slots; x != y {
 			return x > y
 		}
 		return a.id < b.id
@@ -135,8 +135,8 @@ func (o *placementOrder) before(p, q *agentHeapEntry) bool {
 			return x < y
 		}
 	case model.Spread:
-		if p.zone.jobCount != q.zone.jobCount {
-			return p.zone.jobCount < q.zone.jobCount
+		if p.spreadZone.jobCount != q.spreadZone.jobCount {
+			return p.spreadZone.jobCount < q.spreadZone.jobCount
 		}
 	default:
 	}
@@ -144,7 +144,7 @@ func (o *placementOrder) before(p, q *agentHeapEntry) bool {
 }
 
 // hasFreeSlot reports whether the agent has a free slot.
-func (a *agent) hasFreeSlot() bool { return a.inflight() < a.row.Slots }
+func (a *agent) hasFreeSlot() bool { return a.inflightJobs() < a.registration.Slots }
 
 // gaugeRank is what the agent reports of what an order goes by: less is better, and who says nothing
 // is the last.
@@ -162,8 +162,8 @@ func (a *agent) gaugeRank(o *placementOrder) float64 {
 // bestAgent returns the agent that is first in line for g, nil when there is none.
 func (g *readyGroup) bestAgent() *agent {
 	var best *agentHeapEntry
-	for _, m := range g.links {
-		if p := m.class.availableAgents.first(); p != nil && (best == nil || m.class.availableAgents.order.before(p, best)) {
+	for _, m := range g.classLinks {
+		if p := m.class.availableAgents.first(); p != nil && (best == nil || m.class.availableAgents.order.prefers(p, best)) {
 			best = p
 		}
 	}
@@ -177,9 +177,9 @@ func (g *readyGroup) bestAgent() *agent {
 // examines every available agent.
 func (g *readyGroup) bestAgentWhere(allowed func(*agent) bool) *agent {
 	var best *agentHeapEntry
-	for _, m := range g.links {
+	for _, m := range g.classLinks {
 		m.class.forEachAvailable(func(p *agentHeapEntry) {
-			if allowed(p.agent) && (best == nil || m.class.availableAgents.order.before(p, best)) {
+			if allowed(p.agent) && (best == nil || m.class.availableAgents.order.prefers(p, best)) {
 				best = p
 			}
 		})
@@ -204,7 +204,7 @@ func (pl *placement) preferredAgent(row *job.Job, free []*agent) *agent {
 	c := pl.getOrAddPool(o)
 	var best *agentHeapEntry
 	c.forEachAvailable(func(p *agentHeapEntry) {
-		if slices.Contains(free, p.agent) && (best == nil || c.availableAgents.order.before(p, best)) {
+		if slices.Contains(free, p.agent) && (best == nil || c.availableAgents.order.prefers(p, best)) {
 			best = p
 		}
 	})

@@ -13,11 +13,11 @@ import (
 )
 
 // placeJobs gives n jobs with a placement to the agents of a matcher, and returns who got them.
-func placeJobs(t *matcher, placement string, n int) (ids []string) {
+func placeJobs(t *dispatchMatcher, placement string, n int) (ids []string) {
 	for i := range n {
-		t.ready.addJob(&job.Job{ID: job.ID(i + 1), ReadyAt: job.Time(i + 1), State: job.Pending, Spec: &job.Spec{Queue: "default", Type: "work", Placement: placement}})
+		t.readyGroups.addJob(&job.Job{ID: job.ID(i + 1), ReadyAt: job.Time(i + 1), State: job.Pending, Spec: &job.Spec{Queue: "default", Type: "work", Placement: placement}})
 	}
-	for _, d := range t.match(nil, 1000, 1) {
+	for _, d := range t.matchJobsToAgents(nil, 1000, 1) {
 		ids = append(ids, d.agent.id)
 	}
 	return ids
@@ -54,10 +54,10 @@ func TestPlacement(t *testing.T) {
 			for _, id := range []string{"a", "b", "c"} {
 				if s, ok := tt.agents[id]; ok {
 					a := newTestAgent(m, job.Key(id))
-					a.row.Labels = job.LabelsOf(map[string]string{"zone": s.zone})
-					a.gauges, a.reservedCount = map[string]float64{"gpu": s.gpu}, s.load
-					a.row.Slots, a.row.Queues, a.row.Capabilities = s.slots, []string{"default"}, []job.Capability{{Type: "work"}}
-					a.connected, a.welcomed = true, true
+					a.registration.Labels = job.LabelsOf(map[string]string{"zone": s.zone})
+					a.gauges, a.reservedDispatches = map[string]float64{"gpu": s.gpu}, s.load
+					a.registration.Slots, a.registration.Queues, a.registration.Capabilities = s.slots, []string{"default"}, []job.Capability{{Type: "work"}}
+					a.connected, a.welcomeSent = true, true
 					m.placement.enableAgent(a)
 				}
 			}
@@ -74,53 +74,53 @@ func TestSpreadCountsRunningJobs(t *testing.T) {
 		east := b.connectLabeledAgent("east", 10, map[string]string{"zone": "east"})
 		var had []*wire.Dispatch
 		for range 3 {
-			b.submit(job.Spec{Placement: "spread zone"})
-			had = append(had, east.acceptOne())
+			b.submitJob(job.Spec{Placement: "spread zone"})
+			had = append(had, east.acceptOnlyDispatch())
 		}
 		west := b.connectLabeledAgent("west", 10, map[string]string{"zone": "west"})
 		for range 3 { // until there are as many
-			b.submit(job.Spec{Placement: "spread zone"})
-			west.acceptOne()
+			b.submitJob(job.Spec{Placement: "spread zone"})
+			west.acceptOnlyDispatch()
 		}
 		for _, d := range had[:2] {
-			east.complete(d)
+			east.completeAttempt(d)
 		}
-		b.advance(time.Second)
+		b.advanceClock(time.Second)
 		for range 2 {
-			b.submit(job.Spec{Placement: "spread zone"})
-			east.acceptOne()
+			b.submitJob(job.Spec{Placement: "spread zone"})
+			east.acceptOnlyDispatch()
 		}
 		// The next leader knows where they are.
 		b.restartTerm()
-		east.announce()
-		west.announce()
-		b.submit(job.Spec{Placement: "spread zone"})
-		b.submit(job.Spec{Placement: "spread zone"})
-		east.acceptOne()
-		west.acceptOne()
+		east.announceSession()
+		west.announceSession()
+		b.submitJob(job.Spec{Placement: "spread zone"})
+		b.submitJob(job.Spec{Placement: "spread zone"})
+		east.acceptOnlyDispatch()
+		west.acceptOnlyDispatch()
 	})
 }
 
-func TestSticky(t *testing.T) {
+func TestStickyPlacement(t *testing.T) {
 	t.Parallel()
 	one := job.Spec{Placement: "sticky user-1"}
 	t.Run("jobs with one key go to one agent, and wait for it", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
 			a := b.connectAgent("a", 1)
-			b.submit(one)
-			d := a.acceptOne()
+			b.submitJob(one)
+			d := a.acceptOnlyDispatch()
 			other := b.connectAgent("b", 5)
-			second := b.submit(one)
-			b.wantState(second, job.Pending)
+			second := b.submitJob(one)
+			b.wantJobState(second, job.Pending)
 			reasons, err := b.scheduler.Explain(t.Context(), second)
 			if err != nil || len(reasons) != 1 || !strings.Contains(reasons[0].Text, "agent a is busy") || !strings.Contains(reasons[0].Text, `"user-1"`) {
 				t.Errorf("explained as %+v, %v", reasons, err)
 			}
-			b.submit(job.Spec{Placement: "sticky user-2"})
-			other.acceptOne()
-			b.advance(time.Second)
-			a.complete(d)
-			if d = a.acceptOne(); d.Job != second {
+			b.submitJob(job.Spec{Placement: "sticky user-2"})
+			other.acceptOnlyDispatch()
+			b.advanceClock(time.Second)
+			a.completeAttempt(d)
+			if d = a.acceptOnlyDispatch(); d.Job != second {
 				t.Errorf("a got job %d", d.Job)
 			}
 		})
@@ -128,18 +128,18 @@ func TestSticky(t *testing.T) {
 	t.Run("a new leader knows who has a key", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
 			a := b.connectAgent("a", 2)
-			b.submit(one)
-			a.complete(a.acceptOne())
+			b.submitJob(one)
+			a.completeAttempt(a.acceptOnlyDispatch())
 			other := b.connectAgent("b", 50)
 			b.restartTerm()
-			other.announce()
-			first := b.submit(one)
-			b.wantState(first, job.Pending) // a has not come yet
-			a.announce()
-			a.complete(a.acceptOne())
+			other.announceSession()
+			first := b.submitJob(one)
+			b.wantJobState(first, job.Pending) // a has not come yet
+			a.announceSession()
+			a.completeAttempt(a.acceptOnlyDispatch())
 			for range 3 {
-				b.submit(one)
-				a.complete(a.acceptOne())
+				b.submitJob(one)
+				a.completeAttempt(a.acceptOnlyDispatch())
 			}
 			if len(other.takeDispatches()) > 0 {
 				t.Error("b got one")
@@ -149,7 +149,7 @@ func TestSticky(t *testing.T) {
 	t.Run("another agent takes the key over when the first is cordoned, drains or is gone", func(t *testing.T) {
 		for name, removeAgent := range map[string]func(b *harness, a *fakeAgent){
 			"cordoned": func(b *harness, _ *fakeAgent) { b.mustApply(&command.CordonAgents{IDs: []string{"a"}, Cordoned: true}) },
-			"lost":     func(b *harness, a *fakeAgent) { a.partition(); b.advance(time.Minute) },
+			"lost":     func(b *harness, a *fakeAgent) { a.partitionFromLeader(); b.advanceClock(time.Minute) },
 			"label": func(b *harness, _ *fakeAgent) {
 				b.mustApply(&command.LabelAgents{IDs: []string{"a"}, Set: job.LabelsOf(map[string]string{"env": "test"})})
 			},
@@ -158,11 +158,11 @@ func TestSticky(t *testing.T) {
 				runTest(t, Config{}, func(b *harness) {
 					spec := job.Spec{Placement: "sticky user-1", Requires: "env!=test"}
 					a := b.connectAgent("a", 1)
-					b.submit(spec)
-					a.acceptOne()
+					b.submitJob(spec)
+					a.acceptOnlyDispatch()
 					other := b.connectAgent("b", 2) // the job of a lost agent comes back, and may be first
-					second := b.submit(spec)
-					b.wantState(second, job.Pending)
+					second := b.submitJob(spec)
+					b.wantJobState(second, job.Pending)
 					removeAgent(b, a)
 					got := other.takeDispatches()
 					if !slices.ContainsFunc(got, func(d *wire.Dispatch) bool { return d.Job == second }) {
@@ -182,15 +182,15 @@ func BenchmarkPlacement(b *testing.B) {
 				t := matcherWithAgents(agents)
 				for i := range agents {
 					a := t.placement.agents.byKey[job.Key(fmt.Sprint("agent-", i))]
-					a.row.Slots, a.gauges, a.breaker.maxUnstartedJobs = 1000, map[string]float64{"gpu": float64(i)}, 0
+					a.registration.Slots, a.gauges, a.breaker.maxUnstartedJobs = 1000, map[string]float64{"gpu": float64(i)}, 0
 					t.credits.updateAvailability(a)
 				}
-				g := t.ready.getOrAddGroup(groupKeyOf(&job.Job{Spec: &job.Spec{Type: "work", Queue: "default", Placement: placement}}))
+				g := t.readyGroups.getOrAddGroup(groupKeyOf(&job.Job{Spec: &job.Spec{Type: "work", Queue: "default", Placement: placement}}))
 				b.ReportAllocs()
 				for b.Loop() {
 					a := t.chooseAgent(g, 0)
-					t.credits.reserve(a, 1)
-					s, _ := t.limiters.reserve(g.constraints, a)
+					t.credits.reserveCredit(a, 1)
+					s, _ := t.limiters.reserveForDispatch(g.constraints, a)
 					t.limiters.settleReservation(s, 0)
 					t.credits.settleReservation(a, 0)
 				}
@@ -202,14 +202,14 @@ func BenchmarkPlacement(b *testing.B) {
 func TestStoredStickyKeyMovesWhenItsAgentLeaves(t *testing.T) {
 	t.Parallel()
 	m := newTestMatcher()
-	m.placement.store = &fakeStore{sticky: map[job.Key]string{"k": "b"}}
+	m.placement.store = &fakeStore{stickyAgents: map[job.Key]string{"k": "b"}}
 	addDefaultAgent(m, "a", 5)
 	b := addDefaultAgent(m, "b", 1)
-	m.ready.addJob(testJob(1, job.Spec{Placement: "sticky k"}))
-	m.ready.addJob(testJob(2, job.Spec{Placement: "sticky k"}))
+	m.readyGroups.addJob(testJob(1, job.Spec{Placement: "sticky k"}))
+	m.readyGroups.addJob(testJob(2, job.Spec{Placement: "sticky k"}))
 	wantMatches(t, m, "1→b")
 
 	b.byeReceived = true
-	m.placement.recheckSticky(b)
+	m.placement.recheckStickyGroups(b)
 	wantMatches(t, m, "2→a")
 }

@@ -19,17 +19,17 @@ import (
 type agentHeapEntry struct {
 	minheap.Position
 
-	agent *agent
-	class *agentClass
-	zone  *spreadZone // nil where jobs are not spread
+	agent      *agent
+	class      *agentClass
+	spreadZone *spreadZone // nil where jobs are not spread
 }
 
 // requirementOf returns what a group needs from an agent, apart from its sticky key.
 func requirementOf(d groupKey) agentRequirement {
-	o := agentRequirement{queue: d.queue, typ: d.typ}
+	o := agentRequirement{queue: d.queue, jobType: d.jobType}
 	if d.constraintKey != "" {
 		c, _ := d.constraintKey.Constraints() // it was made by ConstraintKey
-		o.requires = c.Requires
+		o.selectorText = c.Requires
 		if p, _ := model.ParsePlacement(c.Placement); placementOrderOf(p) != nil {
 			o.placement = c.Placement
 		}
@@ -61,36 +61,36 @@ func (pl *placement) getOrAddPool(o agentRequirement) *agentClass {
 	if c := pl.pools[o]; c != nil {
 		return c
 	}
-	pl.sweepPools()
-	c := &agentClass{poolRequirement: &o, queues: map[job.Key]struct{}{o.queue: {}}, types: map[string]struct{}{o.typ: {}}}
+	pl.closeIdlePools()
+	c := &agentClass{poolRequirement: &o, servedQueues: map[job.Key]struct{}{o.queue: {}}, servedJobTypes: map[string]struct{}{o.jobType: {}}}
 	strategy, _ := model.ParsePlacement(o.placement)
-	c.availableAgents.order, c.zones = placementOrderOf(strategy), zonesFor(c, strategy)
+	c.availableAgents.order, c.spreadZones = placementOrderOf(strategy), zonesFor(c, strategy)
 	pl.pools[o] = c
-	if c.simpleSelector = selector.IsSimple(o.requires); c.simpleSelector {
-		s, err := pl.selectorCache.Parse(o.requires)
+	if c.selectorIsSimple = selector.IsSimple(o.selectorText); c.selectorIsSimple {
+		s, err := pl.selectorCache.Parse(o.selectorText)
 		pl.initPool(c, s, err)
 	} else {
-		pl.enqueueSelection(c)
+		pl.queueSelectorEvaluation(c)
 	}
-	pl.updatePoolBudget(c)
+	pl.updatePoolMemoryCharge(c)
 	return c
 }
 
 // poolMemberBytes is the estimated memory for one agent in one pool.
 const poolMemberBytes = 100
 
-// updatePoolBudget updates the share of the group budget that a pool's members use. Until its selector
+// updatePoolMemoryCharge updates the share of the group budget that a pool's members use. Until its selector
 // has been evaluated, a pool is assumed to contain every agent.
-func (pl *placement) updatePoolBudget(c *agentClass) {
+func (pl *placement) updatePoolMemoryCharge(c *agentClass) {
 	members := len(c.members)
 	if c.closed {
 		members = 0
-	} else if c.queued && !c.evaluated {
-		members = len(pl.agentsByIndexKey[c.indexKey])
+	} else if c.evaluationQueued && !c.selectorEvaluated {
+		members = len(pl.agentsByIndexKey[c.selectorIndexKey])
 	}
-	pl.ready.budget.charge(c.poolRequirement.queue, poolMemberBytes*members-c.chargedBytes)
-	if c.chargedBytes = poolMemberBytes * members; pl.ready.budget.usedBytes > pl.ready.budget.maxBytes {
-		kick(pl.ready.budget.kick)
+	pl.readyGroups.memoryBudget.charge(c.poolRequirement.queue, poolMemberBytes*members-c.chargedBytes)
+	if c.chargedBytes = poolMemberBytes * members; pl.readyGroups.memoryBudget.usedBytes > pl.readyGroups.memoryBudget.maxBytes {
+		notifyNonBlocking(pl.readyGroups.memoryBudget.spillWakeup)
 	}
 }
 
@@ -98,9 +98,9 @@ func (pl *placement) updatePoolBudget(c *agentClass) {
 func (pl *placement) initPool(c *agentClass, s *selector.Selector, err error) {
 	o := c.poolRequirement
 	// A stored selector may exceed limits that were introduced later. Explain reports that.
-	c.invalidSelector, c.compiled = err != nil, true
+	c.invalidSelector, c.selectorCompiled = err != nil, true
 	if s.NeedsGauges() || c.availableAgents.order.usesGauges() {
-		pl.gaugePools[c] = struct{}{}
+		pl.gaugeDependentPools[c] = struct{}{}
 	}
 	candidates := pl.agentsByIndexKey[selector.IndexKey{}]
 	facts := s.IndexKeys()
@@ -109,17 +109,17 @@ func (pl *placement) initPool(c *agentClass, s *selector.Selector, err error) {
 	}
 	for _, f := range facts {
 		if of := pl.agentsByIndexKey[f]; len(of) <= len(candidates) {
-			c.indexKey, candidates = f, of
+			c.selectorIndexKey, candidates = f, of
 		}
 	}
-	addToSet(pl.poolsByIndexKey, c.indexKey, c)
+	addToSet(pl.poolsByIndexKey, c.selectorIndexKey, c)
 	var members []*agent
-	b := budget.WithLimit(inlineSelectorSteps)
+	b := budget.WithLimit(inlineSelectorCostLimit)
 	for a := range candidates {
-		member, decided := c.matchInline(a, &pl.selectorCache, b)
+		member, decided := c.matchSelectorInline(a, &pl.selectorCache, b)
 		if !decided {
-			c.allPending = true
-			pl.enqueueSelection(c)
+			c.evaluateAllAgents = true
+			pl.queueSelectorEvaluation(c)
 			return
 		}
 		if member {
@@ -127,16 +127,16 @@ func (pl *placement) initPool(c *agentClass, s *selector.Selector, err error) {
 		}
 	}
 	for _, a := range members {
-		pl.setMember(a, c, true)
+		pl.setPoolMembership(a, c, true)
 	}
 }
 
 // indexAgent adds an agent to agentsByIndexKey.
 func (pl *placement) indexAgent(a *agent) {
-	a.rowSnapshot = new(a.row)
-	a.indexKeys = append(a.indexKeys[:0], selector.IndexKey{})
-	selector.EachIndexKey(&a.row, func(f selector.IndexKey) { a.indexKeys = append(a.indexKeys, f) })
-	for _, f := range a.indexKeys {
+	a.registrationSnapshot = new(a.registration)
+	a.selectorIndexKeys = append(a.selectorIndexKeys[:0], selector.IndexKey{})
+	selector.EachIndexKey(&a.registration, func(f selector.IndexKey) { a.selectorIndexKeys = append(a.selectorIndexKeys, f) })
+	for _, f := range a.selectorIndexKeys {
 		addToSet(pl.agentsByIndexKey, f, a)
 	}
 }
@@ -144,19 +144,19 @@ func (pl *placement) indexAgent(a *agent) {
 // joinPools adds a newly enabled agent to the pools that it matches.
 func (pl *placement) joinPools(a *agent) {
 	pl.indexAgent(a)
-	b := budget.WithLimit(inlineSelectorSteps)
-	for _, f := range a.indexKeys {
+	b := budget.WithLimit(inlineSelectorCostLimit)
+	for _, f := range a.selectorIndexKeys {
 		for c := range pl.poolsByIndexKey[f] {
-			c.agentMismatched = c.invalidSelector
+			c.soleAgentMismatched = c.invalidSelector
 			pl.updateMembership(a, c, b)
 		}
 	}
 }
 
-// isCandidate reports whether an agent belongs to a pool, apart from the selector.
-func (c *agentClass) isCandidate(a *agent) bool {
-	_, queue := a.class.queues[c.poolRequirement.queue]
-	_, typ := a.class.types[c.poolRequirement.typ]
+// isPoolCandidate reports whether an agent belongs to a pool, apart from the selector.
+func (c *agentClass) isPoolCandidate(a *agent) bool {
+	_, queue := a.class.servedQueues[c.poolRequirement.queue]
+	_, typ := a.class.servedJobTypes[c.poolRequirement.jobType]
 	return queue && typ && !c.invalidSelector && (c.poolRequirement.onlyAgentID == "" || c.poolRequirement.onlyAgentID == a.id)
 }
 
@@ -165,16 +165,16 @@ func agentIDIndexKey(id string) selector.IndexKey { return selector.IndexKey{Fie
 
 // selectorInput is what selectors look at.
 func (a *agent) selectorInput() selector.Agent {
-	return selector.Agent{Agent: &a.row, Gauges: a.gauges}
+	return selector.Agent{Agent: &a.registration, Gauges: a.gauges}
 }
 
-// setMember adds an agent to a pool or removes it.
-func (pl *placement) setMember(a *agent, c *agentClass, member bool) {
+// setPoolMembership adds an agent to a pool or removes it.
+func (pl *placement) setPoolMembership(a *agent, c *agentClass, member bool) {
 	switch p := c.members[a]; {
 	case member && p == nil:
 		pl.joinPool(a, c)
 	case !member && p != nil:
-		pl.leavePool(a, slices.Index(a.poolEntries, p))
+		pl.leavePool(a, slices.Index(a.poolHeapEntries, p))
 	}
 }
 
@@ -184,44 +184,44 @@ func (pl *placement) joinPool(a *agent, c *agentClass) {
 		c.members = make(map[*agent]*agentHeapEntry)
 	}
 	c.members[a] = p
-	pl.updatePoolBudget(c)
-	if c.zones != nil {
-		p.zone = c.zones.zoneOf(a)
+	pl.updatePoolMemoryCharge(c)
+	if c.spreadZones != nil {
+		p.spreadZone = c.spreadZones.zoneOf(a)
 	}
-	a.poolEntries = append(a.poolEntries, p)
-	if a.classEntry.InHeap() { // it has credit
+	a.poolHeapEntries = append(a.poolHeapEntries, p)
+	if a.classHeapEntry.InHeap() { // it has credit
 		c.markAvailable(p)
 	}
-	pl.ready.addClassMember(c)
+	pl.readyGroups.addClassMember(c)
 }
 
 func (pl *placement) leavePool(a *agent, i int) {
-	p := a.poolEntries[i]
+	p := a.poolHeapEntries[i]
 	p.class.markUnavailable(p)
 	delete(p.class.members, a)
-	pl.updatePoolBudget(p.class)
-	a.poolEntries = slices.Delete(a.poolEntries, i, i+1)
-	pl.ready.removeClassMember(p.class)
+	pl.updatePoolMemoryCharge(p.class)
+	a.poolHeapEntries = slices.Delete(a.poolHeapEntries, i, i+1)
+	pl.readyGroups.removeClassMember(p.class)
 }
 
 // leavePools removes an agent from all pools and from the index.
 func (pl *placement) leavePools(a *agent) {
-	for len(a.poolEntries) > 0 {
-		pl.leavePool(a, len(a.poolEntries)-1)
+	for len(a.poolHeapEntries) > 0 {
+		pl.leavePool(a, len(a.poolHeapEntries)-1)
 	}
-	for _, f := range a.indexKeys {
+	for _, f := range a.selectorIndexKeys {
 		removeFromSet(pl.agentsByIndexKey, f, a)
 	}
-	a.indexKeys = nil
+	a.selectorIndexKeys = nil
 }
 
 // handleGaugeChange reevaluates the pools that depend on the agent's gauges.
 func (pl *placement) handleGaugeChange(a *agent) {
-	if a.class == nil || len(pl.gaugePools) == 0 {
+	if a.class == nil || len(pl.gaugeDependentPools) == 0 {
 		return
 	}
-	b := budget.WithLimit(inlineSelectorSteps)
-	for c := range pl.gaugePools {
+	b := budget.WithLimit(inlineSelectorCostLimit)
+	for c := range pl.gaugeDependentPools {
 		pl.updateMembership(a, c, b)
 	}
 	pl.credits.updateAvailability(a)
@@ -230,27 +230,27 @@ func (pl *placement) handleGaugeChange(a *agent) {
 // maxIdlePools is how many pools without jobs may stay, so that the next job finds its own.
 const maxIdlePools = 64
 
-// sweepPools closes the pools without jobs if there are many, or if sweepThreshold is negative.
-func (pl *placement) sweepPools() {
-	if pl.sweepThreshold >= 0 && len(pl.pools) < max(maxIdlePools, pl.sweepThreshold) {
+// closeIdlePools closes the pools without jobs if there are many, or if idlePoolSweepThreshold is negative.
+func (pl *placement) closeIdlePools() {
+	if pl.idlePoolSweepThreshold >= 0 && len(pl.pools) < max(maxIdlePools, pl.idlePoolSweepThreshold) {
 		return
 	}
 	members := make(map[*agent]struct{})
 	for o, c := range pl.pools {
-		if len(pl.ready.byRequirement[o]) > 0 || c.zones != nil && c.zones.refs > 0 {
+		if len(pl.readyGroups.byRequirement[o]) > 0 || c.spreadZones != nil && c.spreadZones.refCount > 0 {
 			continue
 		}
 		c.closed = true
-		pl.updatePoolBudget(c)
+		pl.updatePoolMemoryCharge(c)
 		delete(pl.pools, o)
-		delete(pl.gaugePools, c)
-		removeFromSet(pl.poolsByIndexKey, c.indexKey, c)
+		delete(pl.gaugeDependentPools, c)
+		removeFromSet(pl.poolsByIndexKey, c.selectorIndexKey, c)
 		for a := range c.members {
 			members[a] = struct{}{}
 		}
 	}
 	for a := range members {
-		a.poolEntries = slices.DeleteFunc(a.poolEntries, func(x *agentHeapEntry) bool { return x.class.closed })
+		a.poolHeapEntries = slices.DeleteFunc(a.poolHeapEntries, func(x *agentHeapEntry) bool { return x.class.closed })
 	}
-	pl.sweepThreshold = 2 * len(pl.pools)
+	pl.idlePoolSweepThreshold = 2 * len(pl.pools)
 }

@@ -26,22 +26,22 @@ func (h *harness) connectLabeledAgent(id string, slots int, labels map[string]st
 	return p
 }
 
-func TestRequires(t *testing.T) {
+func TestAgentSelectors(t *testing.T) {
 	t.Parallel()
 	t.Run("a job goes to an agent that fits, whoever comes first", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			early := b.submit(job.Spec{Requires: "env=prod"})
+			early := b.submitJob(job.Spec{Requires: "env=prod"})
 			dev := b.connectLabeledAgent("dev", 5, map[string]string{"env": "dev"})
-			other := b.submit(job.Spec{})
-			if d := dev.acceptOne(); d.Job != other {
+			other := b.submitJob(job.Spec{})
+			if d := dev.acceptOnlyDispatch(); d.Job != other {
 				t.Errorf("dev got job %d", d.Job)
 			}
 			prod := b.connectLabeledAgent("prod", 5, map[string]string{"env": "prod"})
-			if d := prod.acceptOne(); d.Job != early {
+			if d := prod.acceptOnlyDispatch(); d.Job != early {
 				t.Errorf("prod got job %d", d.Job)
 			}
-			late := b.submit(job.Spec{Requires: `labels.env == "prod" && id != "x"`})
-			if d := prod.acceptOne(); d.Job != late {
+			late := b.submitJob(job.Spec{Requires: `labels.env == "prod" && id != "x"`})
+			if d := prod.acceptOnlyDispatch(); d.Job != late {
 				t.Errorf("prod got job %d", d.Job)
 			}
 		})
@@ -49,15 +49,15 @@ func TestRequires(t *testing.T) {
 	t.Run("an agent gets what comes first of all that it may have", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
 			a := b.connectAgent("a", 1)
-			b.submit(job.Spec{})
-			d := a.acceptOne()
-			low := b.submit(job.Spec{Priority: 2, Requires: "id=a"})
-			middle := b.submit(job.Spec{Priority: 3})
-			high := b.submit(job.Spec{Priority: 5, Requires: "name=a"})
+			b.submitJob(job.Spec{})
+			d := a.acceptOnlyDispatch()
+			low := b.submitJob(job.Spec{Priority: 2, Requires: "id=a"})
+			middle := b.submitJob(job.Spec{Priority: 3})
+			high := b.submitJob(job.Spec{Priority: 5, Requires: "name=a"})
 			for _, want := range []job.ID{high, middle, low} {
-				b.advance(time.Second) // short jobs would wait at the agent
-				a.complete(d)
-				if d = a.acceptOne(); d.Job != want {
+				b.advanceClock(time.Second) // short jobs would wait at the agent
+				a.completeAttempt(d)
+				if d = a.acceptOnlyDispatch(); d.Job != want {
 					t.Fatalf("got job %d, want %d", d.Job, want)
 				}
 			}
@@ -66,20 +66,20 @@ func TestRequires(t *testing.T) {
 	t.Run("labels of the server count at once, and gauges with the next heartbeat", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
 			a := b.connectAgent("a", 5)
-			first := b.submit(job.Spec{Requires: "env=prod"})
-			b.wantState(first, job.Pending)
+			first := b.submitJob(job.Spec{Requires: "env=prod"})
+			b.wantJobState(first, job.Pending)
 			b.mustApply(&command.LabelAgents{IDs: []string{"a"}, Set: job.LabelsOf(map[string]string{"env": "prod"})})
-			if d := a.acceptOne(); d.Job != first {
+			if d := a.acceptOnlyDispatch(); d.Job != first {
 				t.Errorf("got job %d", d.Job)
 			}
-			second := b.submit(job.Spec{Requires: "gpu<50"})
-			b.wantState(second, job.Pending)
-			a.sendMessages(wire.Message{Heartbeat: &wire.Heartbeat{Seq: 100, Held: a.held, Seen: a.seenSeq, Gauges: map[string]float64{"gpu": 40}}})
-			if d := a.acceptOne(); d.Job != second {
+			second := b.submitJob(job.Spec{Requires: "gpu<50"})
+			b.wantJobState(second, job.Pending)
+			a.sendMessages(wire.Message{Heartbeat: &wire.Heartbeat{Seq: 100, Held: a.heldList, Seen: a.seenSeq, Gauges: map[string]float64{"gpu": 40}}})
+			if d := a.acceptOnlyDispatch(); d.Job != second {
 				t.Errorf("got job %d", d.Job)
 			}
-			a.sendMessages(wire.Message{Heartbeat: &wire.Heartbeat{Seq: 101, Held: a.held, Seen: a.seenSeq, Gauges: map[string]float64{"gpu": 60}}})
-			b.wantState(b.submit(job.Spec{Requires: "gpu<50"}), job.Pending)
+			a.sendMessages(wire.Message{Heartbeat: &wire.Heartbeat{Seq: 101, Held: a.heldList, Seen: a.seenSeq, Gauges: map[string]float64{"gpu": 60}}})
+			b.wantJobState(b.submitJob(job.Spec{Requires: "gpu<50"}), job.Pending)
 		})
 	})
 	t.Run("explain says why nobody fits", func(t *testing.T) {
@@ -91,7 +91,7 @@ func TestRequires(t *testing.T) {
 				"evn=dev":              `(evn=dev): no agent has the label "evn"; did you mean "env"?`,
 				`labels.env == "prod"`: `is what it requires (labels.env == "prod"): env is "dev" (a, b)`,
 			} {
-				reasons, err := b.scheduler.Explain(t.Context(), b.submit(job.Spec{Requires: requires}))
+				reasons, err := b.scheduler.Explain(t.Context(), b.submitJob(job.Spec{Requires: requires}))
 				if err != nil || len(reasons) != 1 || reasons[0].Kind != NoAgent || !strings.Contains(reasons[0].Text, want) {
 					t.Errorf("%s: %+v, %v", requires, reasons, err)
 				}
@@ -132,14 +132,14 @@ func TestRequiresMatchesReferenceModel(t *testing.T) {
 				for _, x := range b.agents {
 					if x.id == n && x.welcomed {
 						for _, d := range x.takeDispatches() {
-							x.complete(d)
+							x.completeAttempt(d)
 						}
 					}
 				}
 			case 2:
 				b.mustApply(&command.LabelAgents{IDs: []string{n}, Set: job.LabelsOf(map[string]string{"y": label()})})
 			default:
-				b.submit(job.Spec{Requires: requires(), Placement: placement(), Priority: 1 + r.IntN(8)})
+				b.submitJob(job.Spec{Requires: requires(), Placement: placement(), Priority: 1 + r.IntN(8)})
 			}
 			b.checkSelectorInvariants()
 		}
@@ -151,72 +151,72 @@ func TestRequiresMatchesReferenceModel(t *testing.T) {
 func (h *harness) checkSelectorInvariants() {
 	h.t.Helper()
 	synctest.Wait()
-	t := h.scheduler.term.Load()
+	t := h.scheduler.activeTerm.Load()
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for _, g := range t.ready.groups {
-		if _, waits := g.window.Head(); !waits {
+	for _, g := range t.readyGroups.groups {
+		if _, waits := g.jobWindow.Head(); !waits {
 			continue
 		}
-		s, err := selector.Parse(g.requirement.requires)
+		s, err := selector.Parse(g.agentRequirement.selectorText)
 		if err != nil {
 			h.t.Fatal(err)
 		}
 		for _, a := range t.agents.byKey {
-			if a.class != nil && (g.requirement.onlyAgentID == "" || g.requirement.onlyAgentID == a.id) && s.Matches(a.selectorInput()) && t.credits.availableCredit(a) > 0 && t.credits.acceptsType(a, g.key.typ) {
-				h.t.Fatalf("a job that requires %q waits, and agent %s is free: %+v", s, a.id, a.row.Labels)
+			if a.class != nil && (g.agentRequirement.onlyAgentID == "" || g.agentRequirement.onlyAgentID == a.id) && s.Matches(a.selectorInput()) && t.credits.availableCredit(a) > 0 && t.credits.mayDispatchTypeNow(a, g.key.jobType) {
+				h.t.Fatalf("a job that requires %q waits, and agent %s is free: %+v", s, a.id, a.registration.Labels)
 			}
 		}
 	}
 	for o, c := range t.placement.pools {
-		s, _ := selector.Parse(o.requires) // isCandidate covers invalid selectors
+		s, _ := selector.Parse(o.selectorText) // isPoolCandidate covers invalid selectors
 		n := 0
 		for _, a := range t.agents.byKey {
 			in := false
-			for _, p := range a.poolEntries {
+			for _, p := range a.poolHeapEntries {
 				in = in || p.class == c
 			}
-			if should := a.class != nil && c.isCandidate(a) && s.Matches(a.selectorInput()); in != should {
-				h.t.Fatalf("agent %s is in the pool %q: %t", a.id, o.requires, in)
+			if should := a.class != nil && c.isPoolCandidate(a) && s.Matches(a.selectorInput()); in != should {
+				h.t.Fatalf("agent %s is in the pool %q: %t", a.id, o.selectorText, in)
 			}
 			if in {
 				n++
 			}
 		}
-		if n != c.agentCount {
-			h.t.Fatalf("pool %q counts %d agents and has %d", o.requires, c.agentCount, n)
+		if n != c.enabledAgentCount {
+			h.t.Fatalf("pool %q counts %d agents and has %d", o.selectorText, c.enabledAgentCount, n)
 		}
 	}
 }
 
-// BenchmarkRequires is a job for one of many agents that are all different, from the submission
+// BenchmarkAgentSelector is a job for one of many agents that are all different, from the submission
 // to the decision.
-func BenchmarkRequires(b *testing.B) {
+func BenchmarkAgentSelector(b *testing.B) {
 	for _, agents := range []int{100, 10_000} {
 		b.Run(fmt.Sprint(agents), func(b *testing.B) {
 			t := matcherWithAgents(agents)
 			b.ReportAllocs()
 			for i := 0; b.Loop(); i++ {
 				d := groupKeyOf(&job.Job{Spec: &job.Spec{Type: "work", Queue: "default", Requires: fmt.Sprint("serial=", i%agents)}})
-				g := t.ready.getOrAddGroup(d)
+				g := t.readyGroups.getOrAddGroup(d)
 				a := t.chooseAgent(g, 0)
 				if a == nil || a.id != fmt.Sprint("agent-", i%agents) {
 					b.Fatal("the wrong agent")
 				}
-				t.ready.removeIfUnused(g)
+				t.readyGroups.removeIfUnused(g)
 			}
 		})
 	}
 }
 
 // matcherWithAgents returns a matcher with labeled agents and no jobs.
-func matcherWithAgents(agents int) *matcher {
+func matcherWithAgents(agents int) *dispatchMatcher {
 	t := newTestMatcher()
 	for i := range agents {
 		id := fmt.Sprint("agent-", i)
 		a := newTestAgent(t, job.Key(id))
-		a.row.Name, a.row.Queues, a.row.Capabilities = id, []string{"default"}, []job.Capability{{Type: "work"}}
-		a.row.Labels = job.LabelsOf(map[string]string{"serial": fmt.Sprint(i), "env": "prod"})
+		a.registration.Name, a.registration.Queues, a.registration.Capabilities = id, []string{"default"}, []job.Capability{{Type: "work"}}
+		a.registration.Labels = job.LabelsOf(map[string]string{"serial": fmt.Sprint(i), "env": "prod"})
 		t.placement.enableAgent(a)
 	}
 	return t

@@ -8,23 +8,23 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-// noopDone is what Prepare returns when it has not changed anything.
-func noopDone([]command.Result, error) {}
+// noopSettle is what Prepare returns when it has not changed anything.
+func noopSettle([]command.Result, error) {}
 
-// entryAssignments is what Prepare did to one entry.
-type entryAssignments struct {
-	term *term
+// preparedDispatches is what Prepare did to one entry.
+type preparedDispatches struct {
+	term *leaderTerm
 	// appliedIndex is an index that was applied before the entry was made.
 	appliedIndex uint64
-	assigned     []assignment
+	assignments  []preparedAssignment
 	// skippedGroups are the groups of which a submission was not assigned.
 	skippedGroups []*readyGroup
 }
 
-type assignment struct {
+type preparedAssignment struct {
 	itemIndex   int
 	agent       *agent
-	reservation reservation
+	reservation limitReservation
 }
 
 // Prepare is called by the proposer for an entry that is about to be encoded. It
@@ -34,11 +34,11 @@ type assignment struct {
 // with the entry's outcome; it gives back what was reserved for assignments that
 // were not carried out.
 func (s *Scheduler) Prepare(items []command.Item) func([]command.Result, error) {
-	t := s.term.Load()
+	t := s.activeTerm.Load()
 	if t == nil || !t.loaded.Load() {
-		return noopDone
+		return noopSettle
 	}
-	var p *entryAssignments
+	var p *preparedDispatches
 	locked := false
 	defer func() {
 		if locked {
@@ -62,7 +62,7 @@ func (s *Scheduler) Prepare(items []command.Item) func([]command.Result, error) 
 		if !locked {
 			locked = true
 			t.mu.Lock()
-			p = &entryAssignments{term: t, appliedIndex: t.feed.index}
+			p = &preparedDispatches{term: t, appliedIndex: t.feedCursor.logIndex}
 		}
 		p.tryAssign(i, items[i].Namespace, sub)
 	}
@@ -85,58 +85,58 @@ func (s *Scheduler) Prepare(items []command.Item) func([]command.Result, error) 
 			prepareTransition(i, c.NextTransition)
 		}
 	}
-	if p == nil || len(p.assigned) == 0 && len(p.skippedGroups) == 0 {
-		return noopDone
+	if p == nil || len(p.assignments) == 0 && len(p.skippedGroups) == 0 {
+		return noopSettle
 	}
-	return p.settle
+	return p.settleReservations
 }
 
 // tryAssign assigns an agent to a submission if it may have one now.
-func (e *entryAssignments) tryAssign(item int, namespace string, sub *command.Submit) {
+func (e *preparedDispatches) tryAssign(item int, namespace string, sub *command.Submit) {
 	t := e.term
 	d := groupKey{job.KeyOf(namespace, sub.Spec.Queue), sub.Spec.Type, model.ConstraintKeyOf(&sub.Spec)}
-	g := t.ready.groups[d]
+	g := t.readyGroups.groups[d]
 	if g == nil {
-		if g = t.ready.addGroupIfServed(d); g == nil {
+		if g = t.readyGroups.addGroupIfServed(d); g == nil {
 			return
 		}
 	}
 	if !g.hasAgents() {
 		return
 	}
-	if t.ready.passesGates(g) && g.unassignedProposals == 0 && g.waitForIndex <= t.feed.index && !g.window.HasJobAhead(sub.Spec.Priority) && !t.credits.sendLimitReached() && !g.tenantsWaiting() {
+	if t.readyGroups.passesGates(g) && g.unassignedProposals == 0 && g.awaitedFeedIndex <= t.feedCursor.logIndex && !g.jobWindow.HasJobAhead(sub.Spec.Priority) && !t.credits.inflightBytesFull() && !g.fairQueueHasBacklog() {
 		if a := t.matcher.chooseAgent(g, 0); a != nil {
 			kib := 1 + (len(sub.Spec.Payload)+len(sub.Spec.PayloadBytes))>>10
-			t.credits.reserve(a, kib)
-			assign := a.assignment()
-			s, charges := t.limiters.reserve(g.constraints, a)
+			t.credits.reserveCredit(a, kib)
+			assign := a.toAssignCommand()
+			s, charges := t.limiters.reserveForDispatch(g.constraints, a)
 			assign.Rates = charges
 			sub.Assign = &assign
-			e.assigned = append(e.assigned, assignment{item, a, s})
-			t.placement.assignSticky(g, a)
+			e.assignments = append(e.assignments, preparedAssignment{item, a, s})
+			t.placement.assignStickyKey(g, a)
 			return
 		}
 	}
-	if g.skippedBy != e {
-		g.skippedBy = e
+	if g.lastSkippedByEntry != e {
+		g.lastSkippedByEntry = e
 		g.unassignedProposals++
 		e.skippedGroups = append(e.skippedGroups, g)
 	}
 }
 
-// tenantsWaiting reports whether tenants wait for their turns, which nobody may pass by.
-func (g *readyGroup) tenantsWaiting() bool {
+// fairQueueHasBacklog reports whether tenants wait for their turns, which nobody may pass by.
+func (g *readyGroup) fairQueueHasBacklog() bool {
 	if g.constraints == nil {
 		return false
 	}
-	return slices.ContainsFunc(g.links, func(m *groupLink) bool {
-		queueLink := m.class.fairQueues[g.key.queue]
-		return queueLink != nil && queueLink.fairQueue.first() != nil
+	return slices.ContainsFunc(g.classLinks, func(m *groupClassLink) bool {
+		queueLink := m.class.fairQueueLinks[g.key.queue]
+		return queueLink != nil && queueLink.fairQueue.nextLink() != nil
 	})
 }
 
-// settle settles the reservations.
-func (e *entryAssignments) settle(results []command.Result, err error) {
+// settleReservations settles the reservations.
+func (e *preparedDispatches) settleReservations(results []command.Result, err error) {
 	t := e.term
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -146,7 +146,7 @@ func (e *entryAssignments) settle(results []command.Result, err error) {
 	for i := range results {
 		entryIndex = max(entryIndex, results[i].Index)
 	}
-	for _, x := range e.assigned {
+	for _, x := range e.assignments {
 		if err == nil && x.itemIndex < len(results) && dispatchedByEntry(&results[x.itemIndex], entryIndex, e.appliedIndex) {
 			t.credits.settleReservation(x.agent, entryIndex)
 			t.limiters.settleReservation(x.reservation, entryIndex)
@@ -157,13 +157,13 @@ func (e *entryAssignments) settle(results []command.Result, err error) {
 	}
 	for _, g := range e.skippedGroups {
 		g.unassignedProposals--
-		if g.skippedBy == e {
-			g.skippedBy = nil
+		if g.lastSkippedByEntry == e {
+			g.lastSkippedByEntry = nil
 		}
 		if err == nil && len(results) > 0 {
-			g.waitForIndex = max(g.waitForIndex, results[0].Index)
+			g.awaitedFeedIndex = max(g.awaitedFeedIndex, results[0].Index)
 		}
-		t.ready.removeIfUnused(g)
+		t.readyGroups.removeIfUnused(g)
 	}
 }
 

@@ -18,25 +18,25 @@ func submitItem(spec job.Spec) command.Item {
 func assignOf(item command.Item) *command.Assign { return item.Command.(*command.Submit).Assign }
 
 // newLoadedScheduler is a scheduler whose term is loaded, without loops.
-func newLoadedScheduler(tb testing.TB) (*Scheduler, *term) {
+func newLoadedScheduler(tb testing.TB) (*Scheduler, *leaderTerm) {
 	tb.Helper()
 	s := newScheduler(Config{}, nil)
 	t := newTerm(s, 1)
 	t.loaded.Store(true)
-	s.term.Store(t)
+	s.activeTerm.Store(t)
 	return s, t
 }
 
-func TestPrepare(t *testing.T) {
+func TestPrepareAssignsAgentsAtSubmit(t *testing.T) {
 	t.Parallel()
 	queues, types := []string{"default"}, []string{"work"}
 
 	t.Run("one log entry carries a submission and its dispatch when an agent is free", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
-			index := b.entries.Index
-			id := b.submit(job.Spec{})
-			if d := x.acceptOne(); d.Job != id || uint64(d.Fence) != index+1 {
+			index := b.logSequencer.Index
+			id := b.submitJob(job.Spec{})
+			if d := x.acceptOnlyDispatch(); d.Job != id || uint64(d.Fence) != index+1 {
 				t.Errorf("dispatched by entry %d, submitted by %d", d.Fence, index+1)
 			}
 		})
@@ -68,32 +68,32 @@ func TestPrepare(t *testing.T) {
 		a := addTestAgent(m.matcher, "x", 2, queues, types)
 		items := []command.Item{submitItem(job.Spec{}), submitItem(job.Spec{}), submitItem(job.Spec{})}
 		done := s.Prepare(items)
-		if assignOf(items[0]) == nil || assignOf(items[1]) == nil || assignOf(items[2]) != nil || a.inflight() != 2 {
-			t.Fatalf("%d in flight", a.inflight())
+		if assignOf(items[0]) == nil || assignOf(items[1]) == nil || assignOf(items[2]) != nil || a.inflightJobs() != 2 {
+			t.Fatalf("%d in flight", a.inflightJobs())
 		}
 		done([]command.Result{{Index: 1, Dispatched: true}, {Index: 1, Existing: true}, {Index: 1}}, nil)
-		if a.inflight() != 1 {
-			t.Errorf("%d in flight after one was not carried out", a.inflight())
+		if a.inflightJobs() != 1 {
+			t.Errorf("%d in flight after one was not carried out", a.inflightJobs())
 		}
 		again := s.Prepare(items[1:2])
 		again(nil, errors.New("no"))
-		if a.inflight() != 1 {
-			t.Errorf("%d in flight after an error", a.inflight())
+		if a.inflightJobs() != 1 {
+			t.Errorf("%d in flight after an error", a.inflightJobs())
 		}
 	})
 
 	t.Run("the answer of a request that was recorded before spends nothing", func(t *testing.T) {
 		s, m := newLoadedScheduler(t)
 		a := addTestAgent(m.matcher, "x", 2, queues, types)
-		m.feed.index = 8
+		m.feedCursor.logIndex = 8
 		done := s.Prepare([]command.Item{submitItem(job.Spec{}), submitItem(job.Spec{})})
 		done([]command.Result{{Index: 7, Job: 1, Dispatched: true}, {Index: 9, Job: 2, Dispatched: true}}, nil)
-		if a.inflight() != 1 {
-			t.Errorf("%d in flight after one that was dispatched and one that had been before", a.inflight())
+		if a.inflightJobs() != 1 {
+			t.Errorf("%d in flight after one that was dispatched and one that had been before", a.inflightJobs())
 		}
 		s.Prepare([]command.Item{submitItem(job.Spec{})})([]command.Result{{Index: 7, Job: 1, Dispatched: true}}, nil)
-		if a.inflight() != 1 {
-			t.Errorf("%d in flight after an entry that has done nothing", a.inflight())
+		if a.inflightJobs() != 1 {
+			t.Errorf("%d in flight after an entry that has done nothing", a.inflightJobs())
 		}
 	})
 
@@ -107,19 +107,19 @@ func TestPrepare(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			b.advance(time.Second)
-			x.complete(x.acceptOne())
+			b.advanceClock(time.Second)
+			x.completeAttempt(x.acceptOnlyDispatch())
 			for range 5 {
 				if _, err := b.propose(t.Context(), item); err != nil {
 					t.Fatal(err)
 				}
 			}
-			b.advance(6 * time.Second)
+			b.advanceClock(6 * time.Second)
 			if l, ok := b.scheduler.AgentLoad("x"); !ok || l.Held != 0 || l.Credit < 1 {
 				t.Errorf("got %+v", l)
 			}
-			b.submit(job.Spec{})
-			x.complete(x.acceptOne())
+			b.submitJob(job.Spec{})
+			x.completeAttempt(x.acceptOnlyDispatch())
 		})
 	})
 
@@ -139,7 +139,7 @@ func TestPrepare(t *testing.T) {
 		a := addTestAgent(m.matcher, "x", 1, queues, types)
 		first := s.Prepare([]command.Item{submitItem(job.Spec{}), submitItem(job.Spec{})})
 		m.removeAttempt(m.attempts.add(a, &job.Job{ID: 1, Spec: new(job.Spec)}))
-		m.credits.release(a) // the agent is free again
+		m.credits.releaseCredit(a) // the agent is free again
 		try := func() bool {
 			items := []command.Item{submitItem(job.Spec{})}
 			s.Prepare(items)(nil, errors.New("no"))
@@ -152,7 +152,7 @@ func TestPrepare(t *testing.T) {
 		if try() {
 			t.Error("overtook one that is recorded")
 		}
-		m.feed.index = 7
+		m.feedCursor.logIndex = 7
 		if !try() {
 			t.Error("does not go on when the feed has told")
 		}
@@ -173,14 +173,14 @@ func BenchmarkPrepare(b *testing.B) {
 	queues, types := []string{"default"}, []string{"work"}
 	for _, bb := range []struct {
 		name string
-		set  func(t *term)
+		set  func(t *leaderTerm)
 	}{
-		{"nobody serves it", func(*term) {}},
-		{"all are busy", func(t *term) {
-			addTestAgent(t.matcher, "x", 1, queues, types).reservedCount = 1
+		{"nobody serves it", func(*leaderTerm) {}},
+		{"all are busy", func(t *leaderTerm) {
+			addTestAgent(t.matcher, "x", 1, queues, types).reservedDispatches = 1
 			t.credits.updateAvailability(t.agents.byKey["x"])
 		}},
-		{"assigned", func(t *term) {
+		{"assigned", func(t *leaderTerm) {
 			for i := range 100 {
 				addTestAgent(t.matcher, fmt.Sprint("agent-", i), 1000, queues, types)
 			}

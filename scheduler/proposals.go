@@ -12,8 +12,8 @@ import (
 // limited indirectly: results by Scheduler.ResultBacklogBytes, reports by Config.MaxPendingLogBytes,
 // and the rest by the number of agents.
 type pendingProposal struct {
-	item command.Item
-	done func(r command.Result, err error, fx *effects)
+	item     command.Item
+	onResult func(r command.Result, err error, fx *deferredEffects)
 }
 
 // maxProposalItems bounds one proposal; the proposer makes entries of it as it likes.
@@ -25,18 +25,18 @@ const retryDelay = 50 * time.Millisecond
 
 // proposeLoop proposes what has been pushed, all of it at once, as soon as the
 // proposal before has returned.
-func (t *term) proposeLoop(ctx context.Context) error {
+func (t *leaderTerm) proposeLoop(ctx context.Context) error {
 	var batch []pendingProposal
 	// Waiting for disk space would also hold up small results and agent registrations.
 	propose := leader.WithRetryExceptDiskFull(t.scheduler.cfg.Propose, t.scheduler.cfg.Log)
 	items := make([]command.Item, 0, maxProposalItems)
 	for {
-		batch = t.proposals.take(batch)
+		batch = t.proposalQueue.takeAll(batch)
 		if len(batch) == 0 {
 			select {
 			case <-ctx.Done():
 				return nil
-			case <-t.proposals.kick:
+			case <-t.proposalQueue.wakeup:
 				continue
 			}
 		}
@@ -57,8 +57,8 @@ func (t *term) proposeLoop(ctx context.Context) error {
 }
 
 // completeProposals calls the callback of each proposal with its outcome.
-func (t *term) completeProposals(ctx context.Context, part []pendingProposal, results []command.Result, err error) {
-	t.withLock(ctx, func(fx *effects) {
+func (t *leaderTerm) completeProposals(ctx context.Context, part []pendingProposal, results []command.Result, err error) {
+	t.withLockThenRunEffects(ctx, func(fx *deferredEffects) {
 		for i := range part {
 			var r command.Result
 			if err == nil {
@@ -68,8 +68,8 @@ func (t *term) completeProposals(ctx context.Context, part []pendingProposal, re
 			if leader.IsDiskFull(r.Error()) {
 				r, err = command.Result{}, r.Err // the agent sends the report again
 			}
-			if part[i].done != nil {
-				part[i].done(r, err, fx)
+			if part[i].onResult != nil {
+				part[i].onResult(r, err, fx)
 			}
 		}
 	})

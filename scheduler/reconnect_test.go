@@ -17,19 +17,19 @@ func TestReconnect(t *testing.T) {
 	t.Run("an agent resumes what it runs, over a new session", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
-			id := b.submit(job.Spec{})
-			d := x.acceptOne()
+			id := b.submitJob(job.Spec{})
+			d := x.acceptOnlyDispatch()
 			x.disconnect()
 			if row, _ := b.machine.Agent("x"); row.Status != job.AgentDisconnected {
 				t.Errorf("the agent is %s", row.Status)
 			}
-			b.advance(10 * time.Second)
+			b.advanceClock(10 * time.Second)
 			if w := x.connect(); len(w.Drop) != 0 || w.Lease != 15_000 || w.Heartbeat != 5000 || w.Margin != 3000 {
 				t.Errorf("got %+v", w)
 			}
-			b.advance(time.Minute)
-			x.complete(d)
-			if j := b.wantState(id, job.Completed); len(j.Attempts) != 1 {
+			b.advanceClock(time.Minute)
+			x.completeAttempt(d)
+			if j := b.wantJobState(id, job.Completed); len(j.Attempts) != 1 {
 				t.Errorf("took %d attempts", len(j.Attempts))
 			}
 		})
@@ -38,28 +38,28 @@ func TestReconnect(t *testing.T) {
 	t.Run("a result in the outbox is waited for", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
-			id := b.submit(job.Spec{})
-			d := x.acceptOne()
+			id := b.submitJob(job.Spec{})
+			d := x.acceptOnlyDispatch()
 			x.disconnect()
-			x.release(id)
+			x.releaseAttempt(id)
 			x.hello.Outbox = []wire.HeldAttempt{{Job: id, Fence: d.Fence}}
 			x.connect()
-			b.advance(6 * time.Second)
-			b.wantState(id, job.Dispatched)
-			x.complete(d)
-			b.wantState(id, job.Completed)
+			b.advanceClock(6 * time.Second)
+			b.wantJobState(id, job.Dispatched)
+			x.completeAttempt(d)
+			b.wantJobState(id, job.Completed)
 		})
 	})
 
 	t.Run("what it no longer has is lost at once", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
-			id := b.submit(job.Spec{})
-			x.acceptOne()
+			id := b.submitJob(job.Spec{})
+			x.acceptOnlyDispatch()
 			x.disconnect()
-			x.held = nil
+			x.heldList = nil
 			x.connect()
-			if at := b.job(id).Attempts[0]; at.Outcome != job.OutcomeLost {
+			if at := b.getJob(id).Attempts[0]; at.Outcome != job.OutcomeLost {
 				t.Errorf("got %+v", at)
 			}
 		})
@@ -68,11 +68,11 @@ func TestReconnect(t *testing.T) {
 	t.Run("a dispatch that never reached it is taken back at once", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
-			id := b.submit(job.Spec{})
+			id := b.submitJob(job.Spec{})
 			x.takeDispatches()
 			x.disconnect()
 			x.connect()
-			if at := b.job(id).Attempts[0]; at.Outcome != job.OutcomeRevoked {
+			if at := b.getJob(id).Attempts[0]; at.Outcome != job.OutcomeRevoked {
 				t.Errorf("got %+v", at)
 			}
 		})
@@ -81,11 +81,11 @@ func TestReconnect(t *testing.T) {
 	t.Run("what another agent has by now it has to drop", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
-			id := b.submit(job.Spec{})
-			d := x.acceptOne()
+			id := b.submitJob(job.Spec{})
+			d := x.acceptOnlyDispatch()
 			x.disconnect()
-			b.advance(20 * time.Second)
-			b.wantState(id, job.Pending)
+			b.advanceClock(20 * time.Second)
+			b.wantJobState(id, job.Pending)
 			w := x.connect()
 			if len(w.Drop) != 1 || w.Drop[0].Fence != d.Fence {
 				t.Errorf("got %+v", w.Drop)
@@ -102,31 +102,31 @@ func TestReconnect(t *testing.T) {
 			if x.closeErr == nil || x.closeErr.Code != "replaced" {
 				t.Errorf("the first: %+v", x.closeErr)
 			}
-			b.submit(job.Spec{})
-			twin.complete(twin.acceptOne())
+			b.submitJob(job.Spec{})
+			twin.completeAttempt(twin.acceptOnlyDispatch())
 			// The end of the old connection is of no interest any more.
 			x.disconnect()
-			id := b.submit(job.Spec{})
-			b.wantState(id, job.Dispatched)
+			id := b.submitJob(job.Spec{})
+			b.wantJobState(id, job.Dispatched)
 		})
 	})
 
 	t.Run("one that leaves in order gives back at once what it does not have", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 2)
-			kept, aborted := b.submit(job.Spec{}), b.submit(job.Spec{})
+			kept, aborted := b.submitJob(job.Spec{}), b.submitJob(job.Spec{})
 			for _, d := range x.takeDispatches() {
-				x.hold(d)
+				x.holdAttempt(d)
 				x.sendMessages(wire.Message{Ack: &wire.Ack{Job: d.Job, Fence: d.Fence}})
 			}
-			x.release(aborted)
+			x.releaseAttempt(aborted)
 			x.sendHeartbeat()
 			x.sendMessages(wire.Message{Bye: &wire.Bye{}})
 			x.disconnect()
-			b.wantState(kept, job.Dispatched)
-			b.wantState(aborted, job.Pending)
-			b.advance(time.Minute)
-			b.wantState(kept, job.Pending)
+			b.wantJobState(kept, job.Dispatched)
+			b.wantJobState(aborted, job.Pending)
+			b.advanceClock(time.Minute)
+			b.wantJobState(kept, job.Pending)
 			if row, _ := b.machine.Agent("x"); row.Status != job.AgentLeft {
 				t.Errorf("the agent is %s", row.Status)
 			}
@@ -134,8 +134,8 @@ func TestReconnect(t *testing.T) {
 	})
 }
 
-// TestOverdueAttempt: what is being taken back because it could not be sent is not sent any more.
-func TestOverdueAttempt(t *testing.T) {
+// TestRevokedAttemptIsNotSent: what is being taken back because it could not be sent is not sent any more.
+func TestRevokedAttemptIsNotSent(t *testing.T) {
 	t.Parallel()
 	runTest(t, Config{}, func(b *harness) {
 		x := b.connectAgent("x", 1)
@@ -147,16 +147,16 @@ func TestOverdueAttempt(t *testing.T) {
 			return nil
 		})
 		// The leader before has decided this, and the agent has not come yet.
-		id := b.submit(job.Spec{MaxAttempts: 1})
-		b.mustApply(&command.Dispatch{Job: id, Assign: command.Assign{Agent: "x", Session: x.session, Node: "n1"}})
-		x.announce()
+		id := b.submitJob(job.Spec{MaxAttempts: 1})
+		b.mustApply(&command.Dispatch{Job: id, Assign: command.Assign{Agent: "x", Session: x.sessionID, Node: "n1"}})
+		x.announceSession()
 		if ds := x.takeDispatches(); len(ds) != 0 {
 			t.Errorf("it was sent: %+v", ds[0])
 		}
 		b.setProposeHook(nil)
-		b.advance(time.Second)
-		x.complete(x.acceptOne())
-		b.wantState(id, job.Completed)
+		b.advanceClock(time.Second)
+		x.completeAttempt(x.acceptOnlyDispatch())
+		b.wantJobState(id, job.Completed)
 	})
 }
 
@@ -172,7 +172,7 @@ func TestDuplicateAgentID(t *testing.T) {
 		if logs.contains("two processes") {
 			t.Error("the first time may be an accident")
 		}
-		b.advance(10 * time.Second)
+		b.advanceClock(10 * time.Second)
 		one.connect()
 		if !logs.contains("two processes") || two.closeErr == nil || two.closeErr.Code != "replaced" {
 			t.Errorf("closed with %+v; the log: %s", two.closeErr, logs.b)

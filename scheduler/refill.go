@@ -23,33 +23,33 @@ type groupLoader struct {
 	clock         termClock
 	log           *slog.Logger
 	refillCounter prometheus.Counter
-	ready         *readyGroups
+	readyGroups   *readyGroups
 	placement     *placement
 	attempts      *attemptTable
 }
 
 // requestRefill queues a group for groupLoader.refillLoop.
 func (rg *readyGroups) requestRefill(g *readyGroup) {
-	if g.refilling || !g.hasAgents() || g.blockedBy != nil && !g.hasOverflow() {
+	if g.refilling || !g.hasAgents() || g.blockedBy != nil && !g.needsWhenFullPolicy() {
 		return
 	}
 	g.refilling = true
 	rg.refillQueue = append(rg.refillQueue, g)
-	kick(rg.refillKick)
+	notifyNonBlocking(rg.refillWakeup)
 }
 
 // refillLoop refills the windows that run low, one at a time.
 func (gl *groupLoader) refillLoop(ctx context.Context) error {
 	for {
 		gl.mu.Lock()
-		groups := gl.ready.refillQueue
-		gl.ready.refillQueue = nil
+		groups := gl.readyGroups.refillQueue
+		gl.readyGroups.refillQueue = nil
 		gl.mu.Unlock()
 		if len(groups) == 0 {
 			select {
 			case <-ctx.Done():
 				return nil
-			case <-gl.ready.refillKick:
+			case <-gl.readyGroups.refillWakeup:
 				continue
 			}
 		}
@@ -61,7 +61,7 @@ func (gl *groupLoader) refillLoop(ctx context.Context) error {
 					return nil //nolint:nilerr // the term is over
 				}
 				// Not a reason to end the term: other groups go on.
-				gl.log.ErrorContext(ctx, "window not refilled", obs.Queue(string(g.key.queue)), obs.JobType(g.key.typ), obs.Err(err))
+				gl.log.ErrorContext(ctx, "window not refilled", obs.Queue(string(g.key.queue)), obs.JobType(g.key.jobType), obs.Err(err))
 				if !ctxutil.Sleep(ctx, retryDelay) {
 					return nil
 				}
@@ -74,13 +74,13 @@ func (gl *groupLoader) refillLoop(ctx context.Context) error {
 // database lags behind the log:
 //
 //   - The flush before the read makes all applied entries visible.
-//   - Jobs that become ready beyond the window during the read are kept in lateArrivals, and are
+//   - Jobs that become ready beyond the window during the read are kept in arrivedDuringRefill, and are
 //     added once the window covers them.
 //   - ReadyJobs omits jobs that were dispatched or finished since, because it knows the newest version
 //     of each row. It also caches the rows for when their dispatch is applied.
 func (gl *groupLoader) fillWindow(ctx context.Context, g *readyGroup, flushed error) error {
 	gl.mu.Lock()
-	after, limit := g.window.CoveredThrough, min(refillPageSize, max(1, g.window.Capacity()-g.window.Len()))
+	after, limit := g.jobWindow.CoveredThrough, min(refillPageSize, max(1, g.jobWindow.Capacity()-g.jobWindow.Len()))
 	gl.mu.Unlock()
 
 	var (
@@ -90,40 +90,40 @@ func (gl *groupLoader) fillWindow(ctx context.Context, g *readyGroup, flushed er
 	)
 	err := flushed
 	if err == nil {
-		entries, reached, all, err = gl.readPending(ctx, g.key, after, limit)
+		entries, reached, all, err = gl.readPendingJobs(ctx, g.key, after, limit)
 	}
 	gl.refillCounter.Inc()
 
 	gl.mu.Lock()
 	defer gl.mu.Unlock()
-	late := g.lateArrivals
-	g.refilling, g.lateArrivals = false, nil
+	late := g.arrivedDuringRefill
+	g.refilling, g.arrivedDuringRefill = false, nil
 	if err != nil {
 		// Another event, or the next agent, asks again.
 		return err
 	}
-	if g.window.CoveredThrough != after || g.window.Complete {
+	if g.jobWindow.CoveredThrough != after || g.jobWindow.HoldsAllJobs {
 		// The window was cut meanwhile: what was read lies behind it.
-		gl.ready.activateGroup(g)
+		gl.readyGroups.offerGroupToClasses(g)
 		return nil
 	}
-	entries = slices.DeleteFunc(entries, func(e window.Job) bool { return gl.attempts.byID[e.ID] != nil })
-	g.window.Fill(entries, reached, all)
+	entries = slices.DeleteFunc(entries, func(e window.Job) bool { return gl.attempts.byJobID[e.ID] != nil })
+	g.jobWindow.Fill(entries, reached, all)
 	for _, e := range late {
-		g.window.Add(e)
+		g.jobWindow.Add(e)
 	}
-	gl.ready.activateGroup(g)
-	gl.ready.removeIfUnused(g)
+	gl.readyGroups.offerGroupToClasses(g)
+	gl.readyGroups.removeIfUnused(g)
 	return nil
 }
 
 func (k groupKey) toQueryGroup() query.ReadyGroup {
-	return query.ReadyGroup{Queue: k.queue, Type: k.typ, ConstraintKey: k.constraintKey}
+	return query.ReadyGroup{Queue: k.queue, Type: k.jobType, ConstraintKey: k.constraintKey}
 }
 
-// readPending returns up to limit pending jobs that follow after, the last position read, and whether
+// readPendingJobs returns up to limit pending jobs that follow after, the last position read, and whether
 // the group has no more.
-func (gl *groupLoader) readPending(ctx context.Context, k groupKey, after window.Job, limit int) (entries []window.Job, reached window.Job, all bool, err error) {
+func (gl *groupLoader) readPendingJobs(ctx context.Context, k groupKey, after window.Job, limit int) (entries []window.Job, reached window.Job, all bool, err error) {
 	pos := query.ReadyPos{Priority: int(after.Priority), ReadyAt: after.ReadyAt, ID: after.ID}
 	rows, err := gl.store.ReadyJobs(ctx, k.toQueryGroup(), pos, limit)
 	if err != nil {
@@ -142,5 +142,5 @@ const refillPageSize = 4 << 10
 
 // windowJobOf converts a stored job to its entry in a window.
 func windowJobOf(r query.ReadyJob) window.Job {
-	return window.Job{ID: r.ID, ReadyAt: r.ReadyAt, Expires: r.Expires, Priority: int8(r.Priority), SizeKiB: uint32(r.Bytes >> 10)} //nolint:gosec // 0 to 9; megabytes
+	return window.Job{ID: r.ID, ReadyAt: r.ReadyAt, StartDeadline: r.Expires, Priority: int8(r.Priority), SizeKiB: uint32(r.Bytes >> 10)} //nolint:gosec // 0 to 9; megabytes
 }

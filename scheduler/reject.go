@@ -15,29 +15,29 @@ import (
 // handleReject takes back an attempt that its agent will not execute. The handler has
 // not begun, so this is safe for jobs that may be executed only once. When the agent has
 // said before that it has, only a result ends the attempt, or the end of its lease.
-func (t *term) handleReject(a *agent, m *wire.Reject, now time.Duration, fx *effects) {
-	att := t.attempts.findOwned(a, m.Job, m.Fence)
-	if att == nil || att.phase.finishing() {
+func (t *leaderTerm) handleReject(a *agent, m *wire.Reject, now time.Duration, fx *deferredEffects) {
+	att := t.attempts.findOwnedByAgent(a, m.Job, m.Fence)
+	if att == nil || att.phase.finishingOrFinished() {
 		return
 	}
 	if att.hasStarted() {
 		t.log.Warn("an agent rejects what it has begun; the attempt goes on",
-			obs.Agent(a.id), obs.JobID(att.id), obs.Fence(att.fence))
+			obs.Agent(a.id), obs.JobID(att.jobID), obs.Fence(att.fence))
 		return
 	}
-	t.backoffs.add(att, now)
-	if !att.phase.acknowledged() || a.runningCount == 0 {
-		t.credits.noteFailure(att, failureRejected, now) // else it is busy, and another may be idle
+	t.rejectBackoffs.add(att, now)
+	if !att.phase.acknowledged() || a.startedAttempts == 0 {
+		t.credits.recordBreakerFailure(att, failureRejected, now) // else it is busy, and another may be idle
 	}
 	reason := textutil.Prefix(m.Reason, maxFailureMessageBytes)
 	if reason == "" {
 		reason = "the agent rejected the job"
 	}
 	fin := &command.Finish{
-		Job: att.id, Fence: att.fence, Outcome: job.OutcomeRevoked, NextState: job.Pending,
+		Job: att.jobID, Fence: att.fence, Outcome: job.OutcomeRevoked, NextState: job.Pending,
 		Error: &job.Failure{Kind: "rejected", Message: reason},
 	}
-	if att.cancelled {
+	if att.cancelRequested {
 		fin.NextState = job.Cancelled
 	}
 	t.proposeFinish(att, fin, fx, nil)
@@ -52,9 +52,9 @@ const (
 
 // rejectBackoff lists the agents that recently rejected, ignored or lost one job.
 type rejectBackoff struct {
-	jobID        job.ID
-	untilByAgent map[string]time.Duration
-	rejections   int
+	jobID          job.ID
+	untilByAgent   map[string]time.Duration
+	rejectionCount int
 	// parkedGroup and parkedJob are set while the job is parked: every agent that has credit for it
 	// has failed to take it.
 	parkedGroup *readyGroup
@@ -66,29 +66,29 @@ type rejectBackoff struct {
 type rejectBackoffs struct {
 	byJob map[job.ID]*rejectBackoff
 
-	clock  termClock
-	timers *timerq.Queue
-	ready  *readyGroups
+	clock       termClock
+	timers      *timerq.Queue
+	readyGroups *readyGroups
 }
 
 // add keeps the attempt's job away from its agent for a while.
 func (rb *rejectBackoffs) add(att *attempt, now time.Duration) {
-	av := rb.byJob[att.id]
+	av := rb.byJob[att.jobID]
 	if av == nil {
-		av = &rejectBackoff{jobID: att.id, untilByAgent: make(map[string]time.Duration)}
+		av = &rejectBackoff{jobID: att.jobID, untilByAgent: make(map[string]time.Duration)}
 		av.timer.Owner = av
-		rb.byJob[att.id] = av
+		rb.byJob[att.jobID] = av
 	}
-	backOff := min(minRejectBackoff<<min(av.rejections, 10), maxRejectBackoff)
-	av.rejections++
+	backOff := min(minRejectBackoff<<min(av.rejectionCount, 10), maxRejectBackoff)
+	av.rejectionCount++
 	av.untilByAgent[att.agent.id] = now + backOff
 	// Kept for longer than it is heeded, so that the back-off grows.
 	rb.timers.Set(&av.timer, now+2*maxRejectBackoff)
 }
 
-// park holds a job that no available agent may have. It returns to its group when the first backoff
+// parkJob holds a job that no available agent may have. It returns to its group when the first backoff
 // ends, or after minRejectBackoff, because another agent may have become free.
-func (rb *rejectBackoffs) park(g *readyGroup, e window.Job) {
+func (rb *rejectBackoffs) parkJob(g *readyGroup, e window.Job) {
 	av := rb.byJob[e.ID]
 	now := rb.clock.now()
 	earliest := now + minRejectBackoff
@@ -101,12 +101,12 @@ func (rb *rejectBackoffs) park(g *readyGroup, e window.Job) {
 	rb.timers.Set(&av.timer, earliest)
 }
 
-// expire returns a parked job to its group, or deletes an entry that is no longer needed.
-func (rb *rejectBackoffs) expire(av *rejectBackoff, now time.Duration) {
+// handleTimer returns a parked job to its group, or deletes an entry that is no longer needed.
+func (rb *rejectBackoffs) handleTimer(av *rejectBackoff, now time.Duration) {
 	if g := av.parkedGroup; g != nil {
 		av.parkedGroup = nil
 		rb.timers.Set(&av.timer, now+2*maxRejectBackoff)
-		rb.ready.enqueue(g, av.parkedJob)
+		rb.readyGroups.addToWindow(g, av.parkedJob)
 		return
 	}
 	delete(rb.byJob, av.jobID)

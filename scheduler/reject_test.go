@@ -12,16 +12,16 @@ func TestRejectedJobIsParkedUntilItsBackoffEnds(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		m := newTestMatcher()
-		m.backoffs.add(&attempt{id: 1, agent: addDefaultAgent(m, "a", 2)}, m.clock.now())
-		m.ready.addJob(testJob(1, job.Spec{}))
-		m.ready.addJob(testJob(2, job.Spec{}))
+		m.rejectBackoffs.add(&attempt{jobID: 1, agent: addDefaultAgent(m, "a", 2)}, m.clock.now())
+		m.readyGroups.addJob(testJob(1, job.Spec{}))
+		m.readyGroups.addJob(testJob(2, job.Spec{}))
 		wantMatches(t, m, "2→a")
 
 		time.Sleep(minRejectBackoff)
-		if m.backoffs.timers.PopDue(m.clock.now()) == nil {
+		if m.rejectBackoffs.timers.PopDue(m.clock.now()) == nil {
 			t.Fatal("no timer has expired")
 		}
-		m.backoffs.expire(m.backoffs.byJob[1], m.clock.now())
+		m.rejectBackoffs.handleTimer(m.rejectBackoffs.byJob[1], m.clock.now())
 		wantMatches(t, m, "1→a")
 	})
 }

@@ -17,15 +17,15 @@ func TestDebounce(t *testing.T) {
 		}
 		id := submit(`1`).Job
 		for _, payload := range []string{`2`, `3`} {
-			b.advance(9 * time.Second)
+			b.advanceClock(9 * time.Second)
 			if r := submit(payload); r.Job != id {
 				t.Errorf("got %+v", r)
 			}
 		}
-		b.advance(9 * time.Second)
-		b.wantState(id, job.Scheduled)
-		b.advance(time.Second)
-		if d := x.acceptOne(); d.Job != id || string(d.Payload) != `3` {
+		b.advanceClock(9 * time.Second)
+		b.wantJobState(id, job.Scheduled)
+		b.advanceClock(time.Second)
+		if d := x.acceptOnlyDispatch(); d.Job != id || string(d.Payload) != `3` {
 			t.Errorf("the agent got job %d with %s", d.Job, d.Payload)
 		}
 	})
@@ -47,12 +47,12 @@ func TestDeduplicatedSubmitReleasesReservation(t *testing.T) {
 			}
 		}
 		second := submit(job.ConflictReplace).Job
-		b.wantState(second, job.Scheduled)
-		x.complete(x.acceptOne())
-		b.wantState(second, job.Dispatched)
-		x.complete(x.acceptOne())
+		b.wantJobState(second, job.Scheduled)
+		x.completeAttempt(x.acceptOnlyDispatch())
+		b.wantJobState(second, job.Dispatched)
+		x.completeAttempt(x.acceptOnlyDispatch())
 		for range 3 {
-			b.submit(job.Spec{})
+			b.submitJob(job.Spec{})
 		}
 		if n := len(x.takeDispatches()); n != 3 {
 			t.Errorf("the agent has 3 slots, and got %d jobs", n)
@@ -65,21 +65,21 @@ func TestUniqueReplaceUpdatesPriority(t *testing.T) {
 	t.Parallel()
 	runTest(t, Config{}, func(b *harness) {
 		submit := func(priority int, payload string) job.ID {
-			return b.submit(job.Spec{Priority: priority, Payload: job.JSON(payload), Unique: &job.Unique{Digest: "d", OnConflict: job.ConflictReplace}})
+			return b.submitJob(job.Spec{Priority: priority, Payload: job.JSON(payload), Unique: &job.Unique{Digest: "d", OnConflict: job.ConflictReplace}})
 		}
 		id := submit(1, `1`)
-		other := b.submit(job.Spec{Priority: 5})
-		b.advance(time.Second)
+		other := b.submitJob(job.Spec{Priority: 5})
+		b.advanceClock(time.Second)
 		if submit(9, `2`) != id {
 			t.Error("it was not replaced")
 		}
 		x := b.connectAgent("x", 1)
-		d := x.acceptOne()
+		d := x.acceptOnlyDispatch()
 		if d.Job != id || string(d.Payload) != `2` {
 			t.Errorf("the first one is %d with %s", d.Job, d.Payload)
 		}
-		x.complete(d)
-		if d := x.acceptOne(); d.Job != other {
+		x.completeAttempt(d)
+		if d := x.acceptOnlyDispatch(); d.Job != other {
 			t.Errorf("the second one is %d", d.Job)
 		}
 	})
@@ -90,26 +90,26 @@ func TestDependsOn(t *testing.T) {
 	t.Run("a job begins when the one before has ended", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 10)
-			first := b.submit(job.Spec{})
-			second := b.submit(job.Spec{DependsOn: &job.DependsOn{Jobs: []job.ID{first}}})
-			d := x.acceptOne()
-			b.advance(time.Minute)
-			b.wantState(second, job.Scheduled)
-			x.complete(d)
-			b.wantState(second, job.Dispatched)
+			first := b.submitJob(job.Spec{})
+			second := b.submitJob(job.Spec{DependsOn: &job.DependsOn{Jobs: []job.ID{first}}})
+			d := x.acceptOnlyDispatch()
+			b.advanceClock(time.Minute)
+			b.wantJobState(second, job.Scheduled)
+			x.completeAttempt(d)
+			b.wantJobState(second, job.Dispatched)
 		})
 	})
 	t.Run("many hear of it in steps, without a pause", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			first := b.submit(job.Spec{})
+			first := b.submitJob(job.Spec{})
 			all := &command.SubmitAll{Jobs: make([]command.Submit, 3000)}
 			for i := range all.Jobs {
 				all.Jobs[i].Spec = normalizedSpec(job.Spec{Type: "nobody's", DependsOn: &job.DependsOn{Jobs: []job.ID{first}}})
 			}
 			b.mustApply(all)
 			x := b.connectAgent("x", 1)
-			x.complete(x.acceptOne())
-			b.advance(time.Second)
+			x.completeAttempt(x.acceptOnlyDispatch())
+			b.advanceClock(time.Second)
 			if q, err := b.machine.Queue("default"); err != nil || q.Counts[job.Pending] != 3000 {
 				t.Errorf("got %v, %v", q.Counts, err)
 			}
@@ -117,16 +117,16 @@ func TestDependsOn(t *testing.T) {
 	})
 	t.Run("a new leader goes on with it", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			first := b.submit(job.Spec{})
+			first := b.submitJob(job.Spec{})
 			all := &command.SubmitAll{Jobs: make([]command.Submit, 3000)}
 			for i := range all.Jobs {
 				all.Jobs[i].Spec = normalizedSpec(job.Spec{DependsOn: &job.DependsOn{Jobs: []job.ID{first}}})
 			}
 			b.mustApply(all)
-			b.stop()
+			b.stopTerm()
 			b.mustApply(&command.Cancel{Job: first})
 			b.startTerm()
-			b.advance(time.Second)
+			b.advanceClock(time.Second)
 			if q, err := b.machine.Queue("default"); err != nil || q.Counts[job.Failed] != 3000 {
 				t.Errorf("got %v, %v", q.Counts, err)
 			}

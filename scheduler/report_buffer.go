@@ -14,24 +14,24 @@ import (
 type reportBuffer struct {
 	usedBytes, maxBytes int
 
-	attempts     *attemptTable
-	store        interface{ ExpandedBytes(it *command.Item) int }
-	log          *slog.Logger
-	droppedLines prometheus.Counter
+	attempts               *attemptTable
+	store                  interface{ ExpandedBytes(it *command.Item) int }
+	log                    *slog.Logger
+	droppedLogLinesCounter prometheus.Counter
 }
 
 // fits reports whether the buffer has space for size more bytes.
 func (buf *reportBuffer) fits(size int) bool { return buf.usedBytes+size <= buf.maxBytes }
 
 // handleCheckpoint proposes a checkpoint and acknowledges it. Each attempt has at most one in flight.
-func (buf *reportBuffer) handleCheckpoint(a *agent, m *wire.Checkpoint, fx *effects) {
-	att, size := buf.attempts.findOwned(a, m.Job, m.Fence), len(m.Data)
-	if att == nil || att.phase.finishing() || att.savingCheckpoint || !buf.fits(size) {
+func (buf *reportBuffer) handleCheckpoint(a *agent, m *wire.Checkpoint, fx *deferredEffects) {
+	att, size := buf.attempts.findOwnedByAgent(a, m.Job, m.Fence), len(m.Data)
+	if att == nil || att.phase.finishingOrFinished() || att.savingCheckpoint || !buf.fits(size) {
 		return
 	}
 	att.savingCheckpoint = true
 	buf.usedBytes += size
-	fx.propose(&command.SaveCheckpoint{Job: m.Job, Fence: m.Fence, Seq: m.Seq, Data: m.Data}, func(r command.Result, err error, fx *effects) {
+	fx.queueProposal(&command.SaveCheckpoint{Job: m.Job, Fence: m.Fence, Seq: m.Seq, Data: m.Data}, func(r command.Result, err error, fx *deferredEffects) {
 		att.savingCheckpoint = false
 		buf.usedBytes -= size
 		if err != nil {
@@ -41,18 +41,18 @@ func (buf *reportBuffer) handleCheckpoint(a *agent, m *wire.Checkpoint, fx *effe
 		if r.Err != nil {
 			ack.Reason = r.Err.Message
 		}
-		fx.send(a, wire.Message{CheckpointAck: &ack})
+		fx.sendToAgent(a, wire.Message{CheckpointAck: &ack})
 	})
 }
 
 // handleStep proposes a completed step and acknowledges it. A duplicate has no effect.
-func (buf *reportBuffer) handleStep(a *agent, m *wire.Step, fx *effects) {
-	att, size := buf.attempts.findOwned(a, m.Job, m.Fence), len(m.Result)
-	if att == nil || att.phase.finishing() || !buf.fits(size) {
+func (buf *reportBuffer) handleStep(a *agent, m *wire.Step, fx *deferredEffects) {
+	att, size := buf.attempts.findOwnedByAgent(a, m.Job, m.Fence), len(m.Result)
+	if att == nil || att.phase.finishingOrFinished() || !buf.fits(size) {
 		return
 	}
 	buf.usedBytes += size
-	fx.propose(&command.SaveStep{Job: m.Job, Fence: m.Fence, Name: m.Name, Result: m.Result}, func(r command.Result, err error, fx *effects) {
+	fx.queueProposal(&command.SaveStep{Job: m.Job, Fence: m.Fence, Name: m.Name, Result: m.Result}, func(r command.Result, err error, fx *deferredEffects) {
 		buf.usedBytes -= size
 		if err != nil {
 			return
@@ -61,6 +61,6 @@ func (buf *reportBuffer) handleStep(a *agent, m *wire.Step, fx *effects) {
 		if r.Err != nil {
 			ack.Reason = r.Err.Message
 		}
-		fx.send(a, wire.Message{StepAck: &ack})
+		fx.sendToAgent(a, wire.Message{StepAck: &ack})
 	})
 }

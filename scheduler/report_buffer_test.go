@@ -15,15 +15,15 @@ func TestReportBufferDropsReportsUntilSpaceIsCommitted(t *testing.T) {
 	tb, a := newAttemptTable(timerq.New(), m), addDefaultAgent(m, "a", 1)
 	att := tb.add(a, testJob(1, job.Spec{}))
 	buf := &reportBuffer{maxBytes: 10, attempts: tb}
-	step := &wire.Step{Job: att.id, Fence: att.fence, Name: "s", Result: job.JSON(`"1234"`)}
+	step := &wire.Step{Job: att.jobID, Fence: att.fence, Name: "s", Result: job.JSON(`"1234"`)}
 
-	var fx effects
+	var fx deferredEffects
 	buf.handleStep(a, step, &fx)
 	buf.handleStep(a, step, &fx)
 	if len(fx.proposals) != 1 || len(fx.envelopes) != 0 {
 		t.Fatalf("%d proposals and %d responses, want 1 and 0", len(fx.proposals), len(fx.envelopes))
 	}
-	fx.proposals[0].done(command.Result{}, nil, &fx)
+	fx.proposals[0].onResult(command.Result{}, nil, &fx)
 	if buf.usedBytes != 0 || len(fx.envelopes) != 1 || fx.envelopes[0].Messages[0].StepAck == nil {
 		t.Errorf("after the commit, %d bytes are used and the responses are %+v", buf.usedBytes, fx.envelopes)
 	}
@@ -33,9 +33,9 @@ func TestReportBufferRequestsMissingLogLines(t *testing.T) {
 	t.Parallel()
 	buf, att := &reportBuffer{maxBytes: 1000}, testAttempt()
 	att.agent.connected = true
-	var fx effects
-	buf.addLines(att, &wire.Log{Lines: []wire.LogLine{{Seq: 1}, {Seq: 3}}}, 0, &fx)
-	if att.logSeq != 1 || len(fx.proposals) != 1 || len(fx.envelopes) != 1 || !fx.envelopes[0].Messages[0].LogAck.Resend {
-		t.Errorf("accepted through line %d, with the responses %+v", att.logSeq, fx.envelopes)
+	var fx deferredEffects
+	buf.proposeNewLogLines(att, &wire.Log{Lines: []wire.LogLine{{Seq: 1}, {Seq: 3}}}, 0, &fx)
+	if att.acceptedLogSeq != 1 || len(fx.proposals) != 1 || len(fx.envelopes) != 1 || !fx.envelopes[0].Messages[0].LogAck.Resend {
+		t.Errorf("accepted through line %d, with the responses %+v", att.acceptedLogSeq, fx.envelopes)
 	}
 }

@@ -22,18 +22,18 @@ func TestDispatchLostInTransit(t *testing.T) {
 	t.Run("a dispatch that did not reach the node is sent again", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
-			id := b.submit(job.Spec{MaxAttempts: 1})
+			id := b.submitJob(job.Spec{MaxAttempts: 1})
 			first := x.takeDispatches()[0]
 			x.loseDispatches()
-			b.advance(2 * time.Second)
-			x.announce()
-			d := x.acceptOne()
+			b.advanceClock(2 * time.Second)
+			x.announceSession()
+			d := x.acceptOnlyDispatch()
 			if d.Fence != first.Fence || d.Job != id {
 				t.Errorf("got %+v", d)
 			}
-			b.advance(20 * time.Second)
-			x.complete(d)
-			if j := b.wantState(id, job.Completed); len(j.Attempts) != 1 {
+			b.advanceClock(20 * time.Second)
+			x.completeAttempt(d)
+			if j := b.wantJobState(id, job.Completed); len(j.Attempts) != 1 {
 				t.Errorf("took %+v", j.Attempts)
 			}
 		})
@@ -41,27 +41,27 @@ func TestDispatchLostInTransit(t *testing.T) {
 
 	t.Run("one with a rate that is sent again long after the decision comes too late", func(t *testing.T) {
 		m := new(faultyMachine)
-		wrap := func(real machine) machine {
-			m.machine = real
+		wrap := func(real stateMachine) stateMachine {
+			m.stateMachine = real
 			return m
 		}
 		runTestWithMachine(t, Config{}, wrap, func(b *harness) {
 			x := b.connectAgent("x", 1)
-			b.advance(time.Second)
+			b.advanceClock(time.Second)
 			x.sendHeartbeat()
-			b.submit(job.Spec{Rate: []job.Rate{{Key: "k", N: 100, Per: job.Second}}})
+			b.submitJob(job.Spec{Rate: []job.Rate{{Key: "k", N: 100, Per: job.Second}}})
 			if d := x.takeDispatches()[0]; d.StartWithin < maxRateLimitedStartDelay.Milliseconds() {
 				t.Errorf("at first it may begin within %d ms", d.StartWithin)
 			}
 			x.loseDispatches()
 			m.failJobReads.Store(true)
-			x.announce()
+			x.announceSession()
 			x.takeInbox()
-			b.advance(8 * time.Second)
+			b.advanceClock(8 * time.Second)
 			m.failJobReads.Store(false)
-			b.advance(8 * time.Second)
+			b.advanceClock(8 * time.Second)
 			// Heartbeats were answered since; the time counts from the decision all the same.
-			if d := x.acceptOne(); d.StartWithin != 1 {
+			if d := x.acceptOnlyDispatch(); d.StartWithin != 1 {
 				t.Errorf("sent again, it may begin within %d ms", d.StartWithin)
 			}
 		})
@@ -69,23 +69,23 @@ func TestDispatchLostInTransit(t *testing.T) {
 
 	t.Run("also when it could not be read at first", func(t *testing.T) {
 		m := new(faultyMachine)
-		wrap := func(real machine) machine {
-			m.machine = real
+		wrap := func(real stateMachine) stateMachine {
+			m.stateMachine = real
 			return m
 		}
 		runTestWithMachine(t, Config{}, wrap, func(b *harness) {
 			x := b.connectAgent("x", 1)
-			id := b.submit(job.Spec{MaxAttempts: 1})
+			id := b.submitJob(job.Spec{MaxAttempts: 1})
 			x.takeInbox()
 			x.loseDispatches()
 			m.failJobReads.Store(true)
-			x.announce()
+			x.announceSession()
 			x.takeInbox()
-			b.advance(8 * time.Second)
+			b.advanceClock(8 * time.Second)
 			m.failJobReads.Store(false)
-			b.advance(8 * time.Second)
-			x.complete(x.acceptOne())
-			if j := b.wantState(id, job.Completed); len(j.Attempts) != 1 {
+			b.advanceClock(8 * time.Second)
+			x.completeAttempt(x.acceptOnlyDispatch())
+			if j := b.wantJobState(id, job.Completed); len(j.Attempts) != 1 {
 				t.Errorf("took %+v", j.Attempts)
 			}
 		})
@@ -94,13 +94,13 @@ func TestDispatchLostInTransit(t *testing.T) {
 	t.Run("also by a new leader, who never sent it", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
-			id := b.submit(job.Spec{MaxAttempts: 1})
+			id := b.submitJob(job.Spec{MaxAttempts: 1})
 			x.takeInbox()
 			x.loseDispatches()
 			b.restartTerm()
-			x.announce()
-			x.complete(x.acceptOne())
-			if j := b.wantState(id, job.Completed); len(j.Attempts) != 1 {
+			x.announceSession()
+			x.completeAttempt(x.acceptOnlyDispatch())
+			if j := b.wantJobState(id, job.Completed); len(j.Attempts) != 1 {
 				t.Errorf("took %+v", j.Attempts)
 			}
 		})
@@ -109,29 +109,29 @@ func TestDispatchLostInTransit(t *testing.T) {
 	t.Run("one that reached it is not sent again", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
-			id := b.submit(job.Spec{})
+			id := b.submitJob(job.Spec{})
 			d := x.takeDispatches()[0]
-			x.announce()
+			x.announceSession()
 			if again := x.takeDispatches(); len(again) != 0 {
 				t.Errorf("got %+v", again)
 			}
-			x.hold(d)
+			x.holdAttempt(d)
 			x.sendMessages(wire.Message{Ack: &wire.Ack{Job: d.Job, Fence: d.Fence}})
-			x.complete(d)
-			b.wantState(id, job.Completed)
+			x.completeAttempt(d)
+			b.wantJobState(id, job.Completed)
 		})
 	})
 
 	t.Run("one that is not the agent's any more is dropped", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
-			b.submit(job.Spec{})
+			b.submitJob(job.Spec{})
 			d := x.takeDispatches()[0]
-			b.advance(20 * time.Second) // taken back
+			b.advanceClock(20 * time.Second) // taken back
 			x.harness.mu.Lock()
 			x.deliveredAttempts = []wire.HeldAttempt{{Job: d.Job, Fence: d.Fence}} // the cancel got lost
 			x.harness.mu.Unlock()
-			if w := x.announce(); !slices.Contains(w.Drop, wire.HeldAttempt{Job: d.Job, Fence: d.Fence}) {
+			if w := x.announceSession(); !slices.Contains(w.Drop, wire.HeldAttempt{Job: d.Job, Fence: d.Fence}) {
 				t.Errorf("got %+v", w)
 			}
 		})
@@ -140,13 +140,13 @@ func TestDispatchLostInTransit(t *testing.T) {
 	t.Run("one that never reached the agent costs nothing when its session ends", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
-			id := b.submit(job.Spec{MaxAttempts: 1})
+			id := b.submitJob(job.Spec{MaxAttempts: 1})
 			x.loseDispatches()
 			x.disconnect()
-			b.wantState(id, job.Pending)
+			b.wantJobState(id, job.Pending)
 			x.connect()
-			x.complete(x.acceptOne())
-			if j := b.wantState(id, job.Completed); j.Lost != 0 {
+			x.completeAttempt(x.acceptOnlyDispatch())
+			if j := b.wantJobState(id, job.Completed); j.Lost != 0 {
 				t.Errorf("lost %d times", j.Lost)
 			}
 		})
@@ -155,14 +155,14 @@ func TestDispatchLostInTransit(t *testing.T) {
 	t.Run("also when the agent has connected elsewhere before that is known", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
-			id := b.submit(job.Spec{MaxAttempts: 1})
-			old := x.session
+			id := b.submitJob(job.Spec{MaxAttempts: 1})
+			old := x.sessionID
 			x.connect()
-			b.wantState(id, job.Dispatched)
+			b.wantJobState(id, job.Dispatched)
 			b.scheduler.Deliver([]wire.Envelope{{Session: old, Node: "n1", Agent: "x", SessionDown: &wire.Error{Code: "drain"}}})
-			b.advance(time.Second)
-			x.complete(x.acceptOne())
-			if j := b.wantState(id, job.Completed); j.Lost != 0 {
+			b.advanceClock(time.Second)
+			x.completeAttempt(x.acceptOnlyDispatch())
+			if j := b.wantJobState(id, job.Completed); j.Lost != 0 {
 				t.Errorf("lost %d times", j.Lost)
 			}
 		})
@@ -171,32 +171,32 @@ func TestDispatchLostInTransit(t *testing.T) {
 	t.Run("a node that tells of an older connection ends that one", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
-			id := b.submit(job.Spec{})
-			d := x.acceptOne()
-			ghost := &fakeAgent{harness: b, id: "x", hello: x.hello, session: "ghost", welcomed: true}
+			id := b.submitJob(job.Spec{})
+			d := x.acceptOnlyDispatch()
+			ghost := &fakeAgent{harness: b, id: "x", hello: x.hello, sessionID: "ghost", welcomed: true}
 			b.sessions["ghost"] = ghost
 			ghost.sendEnvelope(wire.Envelope{SessionUp: &ghost.hello, Reannounced: true})
 			if ghost.closeErr == nil || ghost.closeErr.Code != "replaced" || x.closeErr != nil {
 				t.Errorf("the older: %+v, the newer: %+v", ghost.closeErr, x.closeErr)
 			}
-			b.advance(time.Minute)
-			x.complete(d)
-			b.wantState(id, job.Completed)
+			b.advanceClock(time.Minute)
+			x.completeAttempt(d)
+			b.wantJobState(id, job.Completed)
 		})
 	})
 
 	t.Run("what is not listed while two connections seem open is not lost before a heartbeat", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
-			id := b.submit(job.Spec{})
-			x.acceptOne()
+			id := b.submitJob(job.Spec{})
+			x.acceptOnlyDispatch()
 			late := &fakeAgent{harness: b, id: "x", hello: x.hello, skipHeartbeats: true} // it said so long ago
 			b.agents = append(b.agents, late)
 			late.connect()
-			b.advance(2 * time.Second)
-			b.wantState(id, job.Dispatched)
+			b.advanceClock(2 * time.Second)
+			b.wantJobState(id, job.Dispatched)
 			late.sendHeartbeat()
-			if j := b.job(id); j.Attempts[0].Outcome != job.OutcomeLost {
+			if j := b.getJob(id); j.Attempts[0].Outcome != job.OutcomeLost {
 				t.Errorf("got %+v", j.Attempts)
 			}
 		})

@@ -23,44 +23,44 @@ const (
 // duplicateResult is a result that cannot be recorded, or not yet, and the session that
 // sent it.
 type duplicateResult struct {
-	from   wire.Envelope
-	result *wire.Result
+	senderEnvelope wire.Envelope
+	result         *wire.Result
 }
 
 // handleResult takes the end of an attempt from its agent, decides what becomes of the
 // job, and has both recorded. The agent is told when they are.
-func (t *term) handleResult(env wire.Envelope, res *wire.Result, now time.Duration, fx *effects) {
+func (t *leaderTerm) handleResult(env wire.Envelope, res *wire.Result, now time.Duration, fx *deferredEffects) {
 	from := wire.Envelope{Session: env.Session, Node: env.Node, Agent: env.Agent}
 	a := t.agents.byKey[job.Key(env.Agent)]
 	var att *attempt
 	if a != nil {
-		att = t.attempts.findOwned(a, res.Job, res.Fence)
+		att = t.attempts.findOwnedByAgent(a, res.Job, res.Fence)
 	}
-	defer t.resultBytes.Add(-resultBytes(res)) // proposeFinish counts what it proposes
+	defer t.resultBacklogBytes.Add(-wireResultBytes(res)) // proposeFinish counts what it proposes
 	switch {
 	case att == nil:
-		t.ackFromStoredJob(duplicateResult{from, resultWithoutValue(res)}, fx)
+		t.ackResultFromStoredJob(duplicateResult{from, resultWithoutValue(res)}, fx)
 		return
-	case att.phase.finishing():
+	case att.phase.finishingOrFinished():
 		att.duplicateResults = append(att.duplicateResults, duplicateResult{from, resultWithoutValue(res)})
 		return
-	case t.reports.waitForLogLines(att, from, res, fx):
+	case t.reportBuffer.requestMissingLogLines(att, from, res, fx):
 		return // it comes again
 	}
-	if att.sentAt > 0 && !att.slotFreed {
-		t.credits.durations.observe(att.jobType, a.observeDuration(now-att.sentAt, att.inflightAtSend))
+	if att.dispatchSentAt > 0 && !att.slotFreed {
+		t.credits.avgJobDurations.observe(att.jobType, a.observeJobDuration(now-att.dispatchSentAt, att.agentJobsAtDispatch))
 	}
-	t.credits.noteSuccess(a)
+	t.credits.recordBreakerSuccess(a)
 	if att.pendingProgress != nil {
-		t.recordProgress(att, now, fx)
+		t.proposePendingProgress(att, now, fx)
 	}
 	fin := t.outcomePolicy.finishFromResult(att, res)
 	fin.LastLogLineSeq, fin.OutputBytes = res.LogSeq, res.Sent
-	t.proposeFinish(att, fin, fx, func(accepted bool, reason string, fx *effects) {
+	t.proposeFinish(att, fin, fx, func(accepted bool, reason string, fx *deferredEffects) {
 		if !accepted {
 			t.scheduler.metrics.rejectedResults.Inc()
 		}
-		fx.sendTo(from, wire.Message{ResultAck: &wire.ResultAck{Job: res.Job, Fence: res.Fence, Accepted: accepted, Reason: reason}})
+		fx.sendToSession(from, wire.Message{ResultAck: &wire.ResultAck{Job: res.Job, Fence: res.Fence, Accepted: accepted, Reason: reason}})
 	})
 }
 
@@ -79,9 +79,9 @@ func failureFromWire(f *wire.Failure) (*job.Failure, job.Duration) {
 	}, min(max(0, job.Duration(f.RetryAfter)), job.MaxDuration)
 }
 
-// ackFromStoredJob answers a result of an attempt that has ended, by what is
+// ackResultFromStoredJob answers a result of an attempt that has ended, by what is
 // recorded: it is accepted when it is just this that was recorded before.
-func (t *term) ackFromStoredJob(duplicate duplicateResult, fx *effects) {
+func (t *leaderTerm) ackResultFromStoredJob(duplicate duplicateResult, fx *deferredEffects) {
 	fx.afterUnlock = append(fx.afterUnlock, func(ctx context.Context) {
 		accepted, reason, err := t.checkStoredResult(ctx, duplicate)
 		if err != nil {
@@ -91,15 +91,15 @@ func (t *term) ackFromStoredJob(duplicate duplicateResult, fx *effects) {
 		ack := wire.Message{ResultAck: &wire.ResultAck{
 			Job: duplicate.result.Job, Fence: duplicate.result.Fence, Accepted: accepted, Reason: reason,
 		}}
-		t.withLock(ctx, func(fx *effects) {
+		t.withLockThenRunEffects(ctx, func(fx *deferredEffects) {
 			if accepted {
-				fx.sendTo(duplicate.from, ack)
+				fx.sendToSession(duplicate.senderEnvelope, ack)
 				return
 			}
 			// A leader since may know an attempt that this one does not.
-			t.confirms.add(func(_ time.Duration, fx *effects) {
+			t.leaderConfirmQueue.afterConfirmation(func(_ time.Duration, fx *deferredEffects) {
 				t.scheduler.metrics.rejectedResults.Inc()
-				fx.sendTo(duplicate.from, ack)
+				fx.sendToSession(duplicate.senderEnvelope, ack)
 			})
 		})
 	})
@@ -108,7 +108,7 @@ func (t *term) ackFromStoredJob(duplicate duplicateResult, fx *effects) {
 // errAttemptActive means that an attempt has not ended, so there is nothing to answer yet.
 var errAttemptActive = errors.New("the attempt has not ended")
 
-func (t *term) checkStoredResult(ctx context.Context, duplicate duplicateResult) (accepted bool, reason string, err error) {
+func (t *leaderTerm) checkStoredResult(ctx context.Context, duplicate duplicateResult) (accepted bool, reason string, err error) {
 	row, err := t.scheduler.machine.Job(ctx, duplicate.result.Job)
 	switch {
 	case errors.Is(err, job.ErrJobNotFound):
@@ -117,7 +117,7 @@ func (t *term) checkStoredResult(ctx context.Context, duplicate duplicateResult)
 		return false, "", err
 	}
 	i := slices.IndexFunc(row.Attempts, func(x job.Attempt) bool { return x.Fence == duplicate.result.Fence })
-	if i < 0 || job.KeyOf(row.Namespace, row.Attempts[i].Agent) != job.Key(duplicate.from.Agent) {
+	if i < 0 || job.KeyOf(row.Namespace, row.Attempts[i].Agent) != job.Key(duplicate.senderEnvelope.Agent) {
 		return false, job.ErrStaleFence.Message, nil
 	}
 	reported := duplicate.result.Outcome

@@ -10,14 +10,14 @@ import (
 
 // ResultBacklogBytes returns the bytes of results that wait to be committed on this node.
 func (s *Scheduler) ResultBacklogBytes() int64 {
-	if t := s.term.Load(); t != nil {
-		return t.resultBytes.Load()
+	if t := s.activeTerm.Load(); t != nil {
+		return t.resultBacklogBytes.Load()
 	}
 	return 0
 }
 
-// resultBytes returns the size of the parts of a result that can be large.
-func resultBytes(res *wire.Result) int64 {
+// wireResultBytes returns the size of the parts of a result that can be large.
+func wireResultBytes(res *wire.Result) int64 {
 	n := len(res.Result) + len(res.ResultBytes)
 	if res.Error != nil {
 		n += len(res.Error.Message) + len(res.Error.Stack)
@@ -38,20 +38,20 @@ func finishCommandBytes(fin *command.Finish) int64 {
 func envelopeResultBytes(env *wire.Envelope) (n int64) {
 	for i := range env.Messages {
 		if res := env.Messages[i].Result; res != nil {
-			n += resultBytes(res)
+			n += wireResultBytes(res)
 		}
 	}
 	return n
 }
 
-// countResultBytes adds the results in envelopes to the backlog.
-func (t *term) countResultBytes(envelopes []wire.Envelope) {
+// addToResultBacklog adds the results in envelopes to the backlog.
+func (t *leaderTerm) addToResultBacklog(envelopes []wire.Envelope) {
 	n := int64(0)
 	for i := range envelopes {
 		n += envelopeResultBytes(&envelopes[i])
 	}
 	if n > 0 {
-		t.resultBytes.Add(n)
+		t.resultBacklogBytes.Add(n)
 	}
 }
 

@@ -33,7 +33,7 @@ func (op *outcomePolicy) finishFromResult(att *attempt, res *wire.Result) *comma
 	switch res.Outcome {
 	case job.OutcomeCompleted.String():
 		return &command.Finish{
-			Job: att.id, Fence: att.fence, Outcome: job.OutcomeCompleted, NextState: job.Completed,
+			Job: att.jobID, Fence: att.fence, Outcome: job.OutcomeCompleted, NextState: job.Completed,
 			Result: res.Result, ResultBytes: res.ResultBytes,
 		}
 	case job.OutcomeTimedOut.String():
@@ -56,7 +56,7 @@ func (op *outcomePolicy) finishFromResult(att *attempt, res *wire.Result) *comma
 		if failure == nil {
 			failure = &job.Failure{Kind: "snoozed", Message: "the handler has put the job off"}
 		}
-		return op.snooze(att, job.OutcomeFailed, failure, job.Duration(res.Snooze))
+		return op.finishAsSnoozed(att, job.OutcomeFailed, failure, job.Duration(res.Snooze))
 	case job.OutcomeFailed.String():
 		if failure == nil {
 			failure = &job.Failure{Kind: "error", Message: "the attempt failed without saying why"}
@@ -72,12 +72,12 @@ func (op *outcomePolicy) finishFromResult(att *attempt, res *wire.Result) *comma
 // precedence over the type's error policies, and those over the job's retry policy.
 func (op *outcomePolicy) finishAfterFailure(att *attempt, outcome job.Outcome, failure *job.Failure, retryAfter job.Duration) *command.Finish {
 	last := failure.Permanent
-	if !last && retryAfter <= 0 && !att.cancelled {
+	if !last && retryAfter <= 0 && !att.cancelRequested {
 		if p := op.errorPolicyFor(att, failure); p != nil {
 			if p.Action == job.ErrorSnooze {
-				return op.snooze(att, outcome, failure, op.policyDelay(p, att))
+				return op.finishAsSnoozed(att, outcome, failure, op.errorPolicyDelay(p, att))
 			}
-			last, retryAfter = p.Action == job.ErrorFail, jittered(p.Delay, att.retry.NoJitter)
+			last, retryAfter = p.Action == job.ErrorFail, jittered(p.Delay, att.retryBackoff.NoJitter)
 		}
 	}
 	return op.retryOrFail(att, outcome, failure, last, retryAfter)
@@ -86,11 +86,11 @@ func (op *outcomePolicy) finishAfterFailure(att *attempt, outcome job.Outcome, f
 // retryOrFail counts a failure. The job is retried after retryAfter or its own backoff, unless last
 // is set or it has no attempts left.
 func (op *outcomePolicy) retryOrFail(att *attempt, outcome job.Outcome, failure *job.Failure, last bool, retryAfter job.Duration) *command.Finish {
-	fin := &command.Finish{Job: att.id, Fence: att.fence, Outcome: outcome, Error: failure}
-	if att.cancelled {
+	fin := &command.Finish{Job: att.jobID, Fence: att.fence, Outcome: outcome, Error: failure}
+	if att.cancelRequested {
 		return asCancelled(fin)
 	}
-	if last || att.failures+1 >= att.maxAttempts {
+	if last || att.failureCount+1 >= att.maxAttempts {
 		fin.NextState = job.Failed
 		if outcome == job.OutcomeTimedOut {
 			fin.NextState = job.TimedOut
@@ -99,7 +99,7 @@ func (op *outcomePolicy) retryOrFail(att *attempt, outcome job.Outcome, failure 
 	}
 	delay := retryAfter
 	if delay <= 0 {
-		delay = jittered(att.retry.Delay(att.failures+1), att.retry.NoJitter)
+		delay = jittered(att.retryBackoff.Delay(att.failureCount+1), att.retryBackoff.NoJitter)
 	}
 	fin.NextState = job.Pending
 	if delay > 0 {
@@ -118,21 +118,21 @@ func (op *outcomePolicy) errorPolicyFor(att *attempt, failure *job.Failure) *job
 	return nil
 }
 
-// policyDelay returns the delay of an error policy, which defaults to the job's backoff.
-func (op *outcomePolicy) policyDelay(p *job.ErrorPolicy, att *attempt) job.Duration {
+// errorPolicyDelay returns the delay of an error policy, which defaults to the job's backoff.
+func (op *outcomePolicy) errorPolicyDelay(p *job.ErrorPolicy, att *attempt) job.Duration {
 	delay := p.Delay
 	if delay == 0 {
-		delay = att.retry.Delay(att.failures + 1)
+		delay = att.retryBackoff.Delay(att.failureCount + 1)
 	}
-	return jittered(delay, att.retry.NoJitter)
+	return jittered(delay, att.retryBackoff.NoJitter)
 }
 
 // snoozeSchemaVersion is the first schema version in which every node supports snoozed attempts.
 const snoozeSchemaVersion = 6
 
-// snooze ends an attempt without counting a failure, and delays the job. Beyond maxSnoozes each
+// finishAsSnoozed ends an attempt without counting a failure, and delays the job. Beyond maxSnoozes each
 // snooze counts as a failure, so that no job is delayed forever unnoticed.
-func (op *outcomePolicy) snooze(att *attempt, outcome job.Outcome, failure *job.Failure, wait job.Duration) *command.Finish {
+func (op *outcomePolicy) finishAsSnoozed(att *attempt, outcome job.Outcome, failure *job.Failure, wait job.Duration) *command.Finish {
 	wait = min(max(wait, job.MinSnooze), job.MaxDuration)
 	if int64(att.snoozeCount) >= op.maxSnoozes {
 		limitFailure := *failure
@@ -143,10 +143,10 @@ func (op *outcomePolicy) snooze(att *attempt, outcome job.Outcome, failure *job.
 		return op.retryOrFail(att, outcome, failure, false, wait)
 	}
 	fin := &command.Finish{
-		Job: att.id, Fence: att.fence, Outcome: job.OutcomeSnoozed, Error: failure,
+		Job: att.jobID, Fence: att.fence, Outcome: job.OutcomeSnoozed, Error: failure,
 		NextState: job.Scheduled, RunAt: wallNow().Add(wait),
 	}
-	if att.cancelled {
+	if att.cancelRequested {
 		return asCancelled(fin)
 	}
 	return fin
@@ -154,7 +154,7 @@ func (op *outcomePolicy) snooze(att *attempt, outcome job.Outcome, failure *job.
 
 // atStepLimit reports whether a job has the maximum number of steps. A wait counts as a step.
 func (op *outcomePolicy) atStepLimit(att *attempt) bool {
-	row, err := op.store.Job(context.Background(), att.id) // in memory, as all that agents have
+	row, err := op.store.Job(context.Background(), att.jobID) // in memory, as all that agents have
 	return err == nil && row.Steps != nil && len(row.Steps.Done) >= job.MaxSteps
 }
 
@@ -162,13 +162,13 @@ func (op *outcomePolicy) atStepLimit(att *attempt) bool {
 // and does not count toward max_snoozes.
 func finishForSuspendedStep(att *attempt, res *wire.Result) *command.Finish {
 	fin := &command.Finish{
-		Job: att.id, Fence: att.fence, Outcome: job.OutcomeSnoozed, NextState: job.Scheduled,
+		Job: att.jobID, Fence: att.fence, Outcome: job.OutcomeSnoozed, NextState: job.Scheduled,
 		Wait: &job.StepWait{Step: res.Wait.Step, Signal: res.Wait.Signal},
 	}
 	if res.Snooze > 0 || res.Wait.Signal == "" {
 		fin.Wait.Until = wallNow().Add(job.Duration(res.Snooze))
 	}
-	if att.cancelled {
+	if att.cancelRequested {
 		fin.Wait = nil
 		return asCancelled(fin)
 	}

@@ -22,14 +22,14 @@ func TestOutcomePolicy(t *testing.T) {
 		next      job.State
 	}{
 		{"attempts left", retryLater, retryPolicy{maxAttempts: 2}, false, job.OutcomeFailed, job.Scheduled},
-		{"last attempt", failed, retryPolicy{maxAttempts: 2, failures: 1}, false, job.OutcomeFailed, job.Failed},
+		{"last attempt", failed, retryPolicy{maxAttempts: 2, failureCount: 1}, false, job.OutcomeFailed, job.Failed},
 		{"permanent error", permanent, retryPolicy{maxAttempts: 2}, false, job.OutcomeFailed, job.Failed},
 		{"canceled job", failed, retryPolicy{maxAttempts: 2}, true, job.OutcomeCancelled, job.Cancelled},
 		{"snooze", snoozed, retryPolicy{maxAttempts: 1}, false, job.OutcomeSnoozed, job.Scheduled},
 		{"too many snoozes", snoozed, retryPolicy{maxAttempts: 1, snoozeCount: 3}, false, job.OutcomeFailed, job.Failed},
 	} {
 		op, att := outcomePolicy{store: new(fakeStore), maxSnoozes: 3}, testAttempt()
-		att.retryPolicy, att.cancelled = tt.policy, tt.cancelled
+		att.retryPolicy, att.cancelRequested = tt.policy, tt.cancelled
 		if fin := op.finishFromResult(att, &tt.result); fin.Outcome != tt.outcome || fin.NextState != tt.next {
 			t.Errorf("%s: got %s and %s, want %s and %s", tt.name, fin.Outcome, fin.NextState, tt.outcome, tt.next)
 		}

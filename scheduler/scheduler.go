@@ -21,14 +21,14 @@ type Config struct {
 	// Machine is this node's state machine.
 	Machine *fsm.Machine
 	// Propose hands decisions to the log.
-	Propose leader.Propose
+	Propose leader.ProposeFunc
 	// ConfirmLeadership returns nil when this node led in the given term at a moment after it was
 	// called, by the word of a majority; nil is a node that leads alone.
 	ConfirmLeadership func(ctx context.Context, term uint64) error
-	// Send brings envelopes to the nodes that hold the sessions. It must not
+	// SendToAgents brings envelopes to the nodes that hold the sessions. It must not
 	// block, and keeps the order within a session. Several goroutines call it. The lists of
 	// messages are used again when it has returned; what they point to is not.
-	Send func(envelopes []wire.Envelope)
+	SendToAgents func(envelopes []wire.Envelope)
 	// DiskCritical reports whether dispatching must stop for lack of disk space. It must not
 	// block. Nil means never.
 	DiskCritical func() bool
@@ -43,9 +43,9 @@ type Config struct {
 	// AuditInterval is the pause between two comparisons of what agents hold, and of the
 	// leases that they may have, with what is recorded. Zero means 1m.
 	AuditInterval time.Duration
-	// OnRepair is told of each difference that was found and repaired; nil is nobody.
+	// OnAuditRepair is told of each difference that was found and repaired; nil is nobody.
 	// It is called under a lock, and must not call the Scheduler.
-	OnRepair func(what string)
+	OnAuditRepair func(what string)
 	// MaxInflightBytes bounds the jobs that are on their way to agents, and MaxPendingLogBytes the lines
 	// of logs that wait to be recorded; zero means 64 MiB.
 	MaxInflightBytes, MaxPendingLogBytes int
@@ -76,42 +76,42 @@ func (cfg *Config) setDefaults() {
 // that does not lead.
 type Scheduler struct {
 	cfg     Config
-	machine machine
+	machine stateMachine
 	metrics *metrics
-	// propose is Config.Propose with retries.
-	propose leader.Propose
+	// proposeWithRetry is Config.Propose with retries.
+	proposeWithRetry leader.ProposeFunc
 
-	term atomic.Pointer[term]
-	// lastSeq is the last that the term before gave. Only Lead uses it.
-	lastSeq uint64
+	activeTerm atomic.Pointer[leaderTerm]
+	// lastMessageSeq is the last that the term before gave. Only Lead uses it.
+	lastMessageSeq uint64
 
-	// earlyMu guards preTermEnvelopes, which holds the envelopes that arrived while there was no term.
+	// preTermMu guards preTermEnvelopes, which holds the envelopes that arrived while there was no term.
 	// A SessionUp may arrive before Lead is called.
-	earlyMu        sync.Mutex
-	earlyEnvelopes []earlyEnvelope
+	preTermMu        sync.Mutex
+	preTermEnvelopes []preTermEnvelope
 }
 
-// earlyEnvelope is an envelope that came before the term.
-type earlyEnvelope struct {
+// preTermEnvelope is an envelope that came before the term.
+type preTermEnvelope struct {
 	receivedAt time.Time
-	env        wire.Envelope
+	envelope   wire.Envelope
 }
 
 // Early envelopes are kept for a moment, and not more than a bound: a node that is
 // not about to lead gets none.
 const (
-	earlyEnvelopeTTL  = 10 * time.Second
-	maxEarlyEnvelopes = 20_000
-	// maxEarlyResultBytes bounds the results among them.
-	maxEarlyResultBytes = 8 << 20
+	preTermEnvelopeTTL  = 10 * time.Second
+	maxPreTermEnvelopes = 20_000
+	// maxPreTermResultBytes bounds the results among them.
+	maxPreTermResultBytes = 8 << 20
 )
 
 // New returns a Scheduler. It starts nothing.
 func New(cfg Config) *Scheduler { return newScheduler(cfg, newMachineAdapter(cfg.Machine)) }
 
-func newScheduler(cfg Config, m machine) *Scheduler {
+func newScheduler(cfg Config, m stateMachine) *Scheduler {
 	cfg.setDefaults()
-	s := &Scheduler{cfg: cfg, machine: m, propose: leader.WithRetry(cfg.Propose, cfg.Log)}
+	s := &Scheduler{cfg: cfg, machine: m, proposeWithRetry: leader.WithRetry(cfg.Propose, cfg.Log)}
 	s.metrics = newMetrics(s, cfg.Registerer)
 	return s
 }
@@ -121,54 +121,54 @@ func newScheduler(cfg Config, m machine) *Scheduler {
 // again, for the same term as well.
 func (s *Scheduler) Lead(ctx context.Context, number uint64) error {
 	t := newTerm(s, number)
-	t.sequence.last = max(t.sequence.last, s.lastSeq)
-	defer func() { s.lastSeq = t.sequence.last }()
-	s.earlyMu.Lock()
-	for _, a := range s.earlyEnvelopes {
-		if time.Since(a.receivedAt) < earlyEnvelopeTTL {
-			t.deliver([]wire.Envelope{a.env})
+	t.sequencer.lastSeq = max(t.sequencer.lastSeq, s.lastMessageSeq)
+	defer func() { s.lastMessageSeq = t.sequencer.lastSeq }()
+	s.preTermMu.Lock()
+	for _, a := range s.preTermEnvelopes {
+		if time.Since(a.receivedAt) < preTermEnvelopeTTL {
+			t.pushToInbox([]wire.Envelope{a.envelope})
 		}
 	}
-	s.earlyEnvelopes = nil
-	s.term.Store(t)
-	s.earlyMu.Unlock()
-	defer s.term.CompareAndSwap(t, nil)
+	s.preTermEnvelopes = nil
+	s.activeTerm.Store(t)
+	s.preTermMu.Unlock()
+	defer s.activeTerm.CompareAndSwap(t, nil)
 	return t.run(ctx)
 }
 
 // FeedIndex returns the log index up to which this node's term has followed the feed, 0
 // when it does not lead.
 func (s *Scheduler) FeedIndex() uint64 {
-	t := s.currentTerm()
+	t := s.loadedTerm()
 	if t == nil {
 		return 0
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.feed.index
+	return t.feedCursor.logIndex
 }
 
 // Deliver takes what agents and their nodes say. It does not block.
 func (s *Scheduler) Deliver(envelopes []wire.Envelope) {
-	if t := s.term.Load(); t != nil {
-		t.deliver(envelopes)
+	if t := s.activeTerm.Load(); t != nil {
+		t.pushToInbox(envelopes)
 		return
 	}
-	s.earlyMu.Lock()
-	defer s.earlyMu.Unlock()
-	if t := s.term.Load(); t != nil {
-		t.deliver(envelopes)
+	s.preTermMu.Lock()
+	defer s.preTermMu.Unlock()
+	if t := s.activeTerm.Load(); t != nil {
+		t.pushToInbox(envelopes)
 		return
 	}
 	now := time.Now()
-	s.earlyEnvelopes = slices.DeleteFunc(s.earlyEnvelopes, func(a earlyEnvelope) bool { return now.Sub(a.receivedAt) >= earlyEnvelopeTTL })
+	s.preTermEnvelopes = slices.DeleteFunc(s.preTermEnvelopes, func(a preTermEnvelope) bool { return now.Sub(a.receivedAt) >= preTermEnvelopeTTL })
 	size := int64(0)
-	for i := range s.earlyEnvelopes {
-		size += envelopeResultBytes(&s.earlyEnvelopes[i].env)
+	for i := range s.preTermEnvelopes {
+		size += envelopeResultBytes(&s.preTermEnvelopes[i].envelope)
 	}
 	for _, env := range envelopes {
-		if size += envelopeResultBytes(&env); len(s.earlyEnvelopes) < maxEarlyEnvelopes && size <= maxEarlyResultBytes {
-			s.earlyEnvelopes = append(s.earlyEnvelopes, earlyEnvelope{now, env})
+		if size += envelopeResultBytes(&env); len(s.preTermEnvelopes) < maxPreTermEnvelopes && size <= maxPreTermResultBytes {
+			s.preTermEnvelopes = append(s.preTermEnvelopes, preTermEnvelope{now, env})
 		}
 	}
 }

@@ -10,16 +10,16 @@ import (
 )
 
 // Selectors are user input, and their cost multiplies with the number of agents and pools. So an
-// operation under the mutex evaluates only simple selectors, and only for inlineSelectorSteps. Everything
+// operation under the mutex evaluates only simple selectors, and only for inlineSelectorCostLimit. Everything
 // else, including the compilation of CEL, is left to selectionLoop, which works on snapshots
 // without the mutex. An agent joins or leaves such a pool a moment later.
 
 const (
-	// inlineSelectorSteps is the budget for selectors when a pool is created, an agent is enabled or a
+	// inlineSelectorCostLimit is the budget for selectors when a pool is created, an agent is enabled or a
 	// heartbeat arrives.
-	inlineSelectorSteps = 2000
-	// selectorStepsPerSlice is the work that selectionLoop does for one namespace before it turns to the next.
-	selectorStepsPerSlice = 50_000
+	inlineSelectorCostLimit = 2000
+	// selectorCostPerSlice is the work that selectionLoop does for one namespace before it turns to the next.
+	selectorCostPerSlice = 50_000
 )
 
 // poolMembership is the state of a pool's membership.
@@ -27,61 +27,61 @@ type poolMembership struct {
 	members map[*agent]*agentHeapEntry
 	// chargedBytes is the part of the group budget that the members use, in bytes.
 	chargedBytes int
-	// pendingAgents has the agents that wait for selectionLoop; allPending means all candidates.
-	pendingAgents map[*agent]struct{}
-	allPending    bool
-	// simpleSelector is set if the selector may be evaluated under the mutex.
-	simpleSelector bool
-	// compiled is set once the selector is parsed and the pool is indexed by its index key.
-	compiled bool
-	// queued is set while the pool waits for selectionLoop or is being evaluated by it.
-	queued bool
-	// evaluated is set once selectionLoop has evaluated the selector.
-	evaluated bool
-	closed    bool
-	// agentMismatched is set in a pool for a single agent if selectionLoop found that it does not match.
-	agentMismatched bool
+	// agentsToEvaluate has the agents that wait for selectionLoop; evaluateAllAgents means all candidates.
+	agentsToEvaluate  map[*agent]struct{}
+	evaluateAllAgents bool
+	// selectorIsSimple is set if the selector may be evaluated under the mutex.
+	selectorIsSimple bool
+	// selectorCompiled is set once the selector is parsed and the pool is indexed by its index key.
+	selectorCompiled bool
+	// evaluationQueued is set while the pool waits for selectionLoop or is being evaluated by it.
+	evaluationQueued bool
+	// selectorEvaluated is set once selectionLoop has evaluated the selector.
+	selectorEvaluated bool
+	closed            bool
+	// soleAgentMismatched is set in a pool for a single agent if selectionLoop found that it does not match.
+	soleAgentMismatched bool
 }
 
-// matchInline reports whether an agent belongs to a pool, if that can be decided within b.
-func (c *agentClass) matchInline(a *agent, cache *selector.Cache, b *budget.Budget) (member, decided bool) {
+// matchSelectorInline reports whether an agent belongs to a pool, if that can be decided within b.
+func (c *agentClass) matchSelectorInline(a *agent, cache *selector.Cache, b *budget.Budget) (member, decided bool) {
 	switch {
-	case !c.isCandidate(a):
+	case !c.isPoolCandidate(a):
 		return false, true
-	case c.poolRequirement.requires == "":
+	case c.poolRequirement.selectorText == "":
 		return true, true
-	case !c.simpleSelector || c.queued || b.Err() != nil:
+	case !c.selectorIsSimple || c.evaluationQueued || b.Err() != nil:
 		return false, false
 	}
-	s, err := cache.ParseWithin(c.poolRequirement.requires, b)
+	s, err := cache.ParseWithin(c.poolRequirement.selectorText, b)
 	member = err == nil && s.MatchesWithin(a.selectorInput(), b)
 	return member, b.Err() == nil
 }
 
 // updateMembership updates an agent's membership of a pool, now or by way of selectionLoop.
 func (pl *placement) updateMembership(a *agent, c *agentClass, b *budget.Budget) {
-	if member, decided := c.matchInline(a, &pl.selectorCache, b); decided {
-		pl.setMember(a, c, member)
+	if member, decided := c.matchSelectorInline(a, &pl.selectorCache, b); decided {
+		pl.setPoolMembership(a, c, member)
 		return
 	}
-	if !c.allPending {
-		if c.pendingAgents == nil {
-			c.pendingAgents = make(map[*agent]struct{})
+	if !c.evaluateAllAgents {
+		if c.agentsToEvaluate == nil {
+			c.agentsToEvaluate = make(map[*agent]struct{})
 		}
-		c.pendingAgents[a] = struct{}{}
+		c.agentsToEvaluate[a] = struct{}{}
 	}
-	pl.enqueueSelection(c)
+	pl.queueSelectorEvaluation(c)
 }
 
-// enqueueSelection hands a pool to selectionLoop.
-func (pl *placement) enqueueSelection(c *agentClass) {
-	if c.queued {
+// queueSelectorEvaluation hands a pool to selectionLoop.
+func (pl *placement) queueSelectorEvaluation(c *agentClass) {
+	if c.evaluationQueued {
 		return
 	}
-	c.queued = true
+	c.evaluationQueued = true
 	namespace, _ := c.poolRequirement.queue.Split()
-	pl.pendingPools[namespace] = append(pl.pendingPools[namespace], c)
-	kick(pl.kick)
+	pl.poolsAwaitingSelection[namespace] = append(pl.poolsAwaitingSelection[namespace], c)
+	notifyNonBlocking(pl.selectionWakeup)
 }
 
 // selectionRound is the work of selectionLoop for one pool: compiling its selector, or evaluating it for
@@ -90,11 +90,11 @@ type selectionRound struct {
 	pool        *agentClass
 	compileOnly bool
 	selector    *selector.Selector
-	err         error
+	compileErr  error
 
-	agents    []*agent
-	snapshots []selector.Agent
-	matches   []bool
+	agents         []*agent
+	agentSnapshots []selector.Agent
+	matchResults   []bool
 }
 
 // selectionLoop runs one round per namespace at a time, in slices, so that expensive selectors
@@ -103,19 +103,19 @@ func (pl *placement) selectionLoop(ctx context.Context, mu *sync.Mutex) error {
 	rounds := make(map[string]*selectionRound)
 	for ctx.Err() == nil {
 		mu.Lock()
-		pl.startRounds(rounds)
+		pl.startSelectionRounds(rounds)
 		mu.Unlock()
 		if len(rounds) == 0 {
 			select {
 			case <-ctx.Done():
-			case <-pl.kick:
+			case <-pl.selectionWakeup:
 			}
 		}
 		for namespace, r := range rounds {
-			if r.runSlice(&pl.selectorCache) {
+			if r.evaluateSlice(&pl.selectorCache) {
 				delete(rounds, namespace)
 				mu.Lock()
-				pl.finishRound(r)
+				pl.finishSelectionRound(r)
 				mu.Unlock()
 			}
 		}
@@ -123,80 +123,80 @@ func (pl *placement) selectionLoop(ctx context.Context, mu *sync.Mutex) error {
 	return nil
 }
 
-// startRounds starts a round for each namespace that has a waiting pool and no round.
-func (pl *placement) startRounds(rounds map[string]*selectionRound) {
-	for namespace, queue := range pl.pendingPools {
+// startSelectionRounds starts a round for each namespace that has a waiting pool and no round.
+func (pl *placement) startSelectionRounds(rounds map[string]*selectionRound) {
+	for namespace, queue := range pl.poolsAwaitingSelection {
 		for len(queue) > 0 && rounds[namespace] == nil {
 			if !queue[0].closed {
-				rounds[namespace] = pl.newRound(queue[0])
+				rounds[namespace] = pl.newSelectionRound(queue[0])
 			}
 			queue[0], queue = nil, queue[1:]
 		}
-		if pl.pendingPools[namespace] = queue; len(queue) == 0 {
-			delete(pl.pendingPools, namespace)
+		if pl.poolsAwaitingSelection[namespace] = queue; len(queue) == 0 {
+			delete(pl.poolsAwaitingSelection, namespace)
 		}
 	}
 }
 
-func (pl *placement) newRound(c *agentClass) *selectionRound {
-	r := &selectionRound{pool: c, compileOnly: !c.compiled}
-	candidates := c.pendingAgents
-	if c.allPending {
-		candidates = pl.agentsByIndexKey[c.indexKey]
+func (pl *placement) newSelectionRound(c *agentClass) *selectionRound {
+	r := &selectionRound{pool: c, compileOnly: !c.selectorCompiled}
+	candidates := c.agentsToEvaluate
+	if c.evaluateAllAgents {
+		candidates = pl.agentsByIndexKey[c.selectorIndexKey]
 	}
-	c.pendingAgents, c.allPending = nil, false
+	c.agentsToEvaluate, c.evaluateAllAgents = nil, false
 	for a := range candidates {
-		if a.class != nil && c.isCandidate(a) {
+		if a.class != nil && c.isPoolCandidate(a) {
 			r.agents = append(r.agents, a)
-			r.snapshots = append(r.snapshots, selector.Agent{Agent: a.rowSnapshot, Gauges: a.gauges})
+			r.agentSnapshots = append(r.agentSnapshots, selector.Agent{Agent: a.registrationSnapshot, Gauges: a.gauges})
 		}
 	}
 	return r
 }
 
-// runSlice does one slice of a round, without the mutex, and reports whether the round is complete.
-func (r *selectionRound) runSlice(cache *selector.Cache) bool {
+// evaluateSlice does one slice of a round, without the mutex, and reports whether the round is complete.
+func (r *selectionRound) evaluateSlice(cache *selector.Cache) bool {
 	if r.selector == nil && (r.compileOnly || len(r.agents) > 0) {
-		r.selector, r.err = cache.Parse(r.pool.poolRequirement.requires)
+		r.selector, r.compileErr = cache.Parse(r.pool.poolRequirement.selectorText)
 	}
 	if r.compileOnly {
 		return true
 	}
 	// The selector's own limit ends each evaluation long before this budget does.
-	b := budget.WithLimit(2 * selectorStepsPerSlice)
-	for len(r.matches) < len(r.agents) && b.Used() < selectorStepsPerSlice {
-		r.matches = append(r.matches, r.err == nil && r.selector.MatchesWithin(r.snapshots[len(r.matches)], b))
+	b := budget.WithLimit(2 * selectorCostPerSlice)
+	for len(r.matchResults) < len(r.agents) && b.Used() < selectorCostPerSlice {
+		r.matchResults = append(r.matchResults, r.compileErr == nil && r.selector.MatchesWithin(r.agentSnapshots[len(r.matchResults)], b))
 	}
-	return len(r.matches) == len(r.agents)
+	return len(r.matchResults) == len(r.agents)
 }
 
-// finishRound applies the results of a round.
-func (pl *placement) finishRound(r *selectionRound) {
+// finishSelectionRound applies the results of a round.
+func (pl *placement) finishSelectionRound(r *selectionRound) {
 	c := r.pool
-	if c.queued = false; c.closed {
+	if c.evaluationQueued = false; c.closed {
 		return
 	}
 	if r.compileOnly {
-		pl.initPool(c, r.selector, r.err)
-		c.agentMismatched = c.invalidSelector
+		pl.initPool(c, r.selector, r.compileErr)
+		c.soleAgentMismatched = c.invalidSelector
 	} else {
-		c.evaluated = true
+		c.selectorEvaluated = true
 	}
 	for i, a := range r.agents {
 		// An agent that was enabled again in the meantime has a new snapshot, and will be evaluated
 		// again.
-		if a.class != nil && a.rowSnapshot == r.snapshots[i].Agent {
-			pl.setMember(a, c, r.matches[i])
-			c.agentMismatched = !r.matches[i]
+		if a.class != nil && a.registrationSnapshot == r.agentSnapshots[i].Agent {
+			pl.setPoolMembership(a, c, r.matchResults[i])
+			c.soleAgentMismatched = !r.matchResults[i]
 		}
 	}
-	pl.updatePoolBudget(c)
-	pl.ready.wakeClass(c)
-	if len(c.pendingAgents) > 0 {
-		pl.enqueueSelection(c)
+	pl.updatePoolMemoryCharge(c)
+	pl.readyGroups.queueClassForMatching(c)
+	if len(c.agentsToEvaluate) > 0 {
+		pl.queueSelectorEvaluation(c)
 	}
-	if c.poolRequirement.onlyAgentID != "" && c.agentMismatched {
-		for _, g := range slices.Clone(pl.ready.byRequirement[*c.poolRequirement]) {
+	if c.poolRequirement.onlyAgentID != "" && c.soleAgentMismatched {
+		for _, g := range slices.Clone(pl.readyGroups.byRequirement[*c.poolRequirement]) {
 			pl.reindexGroup(g)
 		}
 	}

@@ -11,13 +11,13 @@ import (
 )
 
 // runSelectionRounds does the work of selectionLoop until none is left.
-func (t *matcher) runSelectionRounds() {
+func (t *dispatchMatcher) runSelectionRounds() {
 	rounds := make(map[string]*selectionRound)
-	for t.placement.startRounds(rounds); len(rounds) > 0; t.placement.startRounds(rounds) {
+	for t.placement.startSelectionRounds(rounds); len(rounds) > 0; t.placement.startSelectionRounds(rounds) {
 		for namespace, r := range rounds {
-			if r.runSlice(&t.placement.selectorCache) {
+			if r.evaluateSlice(&t.placement.selectorCache) {
 				delete(rounds, namespace)
-				t.placement.finishRound(r)
+				t.placement.finishSelectionRound(r)
 			}
 		}
 	}
@@ -29,7 +29,7 @@ func requirementWithSelector(requires string) agentRequirement {
 
 func TestOnlyCheapSelectorsAreEvaluatedUnderTheMutex(t *testing.T) {
 	t.Parallel()
-	const agents = 2 * inlineSelectorSteps
+	const agents = 2 * inlineSelectorCostLimit
 	x := matcherWithAgents(agents)
 	for requires, want := range map[string]struct{ inline, later int }{
 		"serial=7":               {1, 1},
@@ -37,9 +37,9 @@ func TestOnlyCheapSelectorsAreEvaluatedUnderTheMutex(t *testing.T) {
 		`(labels.serial == "7")`: {0, 1},
 	} {
 		c := x.placement.getOrAddPool(requirementWithSelector(requires))
-		inline := c.agentCount
-		if x.runSelectionRounds(); inline != want.inline || c.agentCount != want.later {
-			t.Errorf("%s: %d members under the mutex and %d later, want %+v", requires, inline, c.agentCount, want)
+		inline := c.enabledAgentCount
+		if x.runSelectionRounds(); inline != want.inline || c.enabledAgentCount != want.later {
+			t.Errorf("%s: %d members under the mutex and %d later, want %+v", requires, inline, c.enabledAgentCount, want)
 		}
 	}
 }
@@ -47,16 +47,16 @@ func TestOnlyCheapSelectorsAreEvaluatedUnderTheMutex(t *testing.T) {
 func TestEnablingAnAgentHasOneBudgetForAllPools(t *testing.T) {
 	t.Parallel()
 	x := matcherWithAgents(1)
-	for i := range inlineSelectorSteps {
+	for i := range inlineSelectorCostLimit {
 		o := requirementWithSelector(fmt.Sprint("env!=", i))
-		x.ready.byRequirement[o] = []*readyGroup{{window: window.Window{Complete: true}, requirement: o}}
+		x.readyGroups.byRequirement[o] = []*readyGroup{{jobWindow: window.Window{HoldsAllJobs: true}, agentRequirement: o}}
 		x.placement.getOrAddPool(o)
 	}
 	a := x.placement.agents.byKey["agent-0"]
 	x.placement.enableAgent(a)
-	inline := len(a.poolEntries)
-	if x.runSelectionRounds(); inline == inlineSelectorSteps || len(a.poolEntries) != inlineSelectorSteps {
-		t.Errorf("the agent joined %d pools under the mutex and %d in total", inline, len(a.poolEntries))
+	inline := len(a.poolHeapEntries)
+	if x.runSelectionRounds(); inline == inlineSelectorCostLimit || len(a.poolHeapEntries) != inlineSelectorCostLimit {
+		t.Errorf("the agent joined %d pools under the mutex and %d in total", inline, len(a.poolHeapEntries))
 	}
 }
 
@@ -68,28 +68,28 @@ func TestResultForAnOutdatedAgentIsDiscarded(t *testing.T) {
 	a := x.placement.agents.byKey["agent-0"]
 	x.placement.enableAgent(a)
 	rounds := make(map[string]*selectionRound)
-	x.placement.startRounds(rounds)
-	a.row.Labels = job.LabelsOf(map[string]string{"env": "dev"})
+	x.placement.startSelectionRounds(rounds)
+	a.registration.Labels = job.LabelsOf(map[string]string{"env": "dev"})
 	x.placement.enableAgent(a)
 	for _, r := range rounds {
-		r.runSlice(&x.placement.selectorCache)
-		x.placement.finishRound(r)
+		r.evaluateSlice(&x.placement.selectorCache)
+		x.placement.finishSelectionRound(r)
 	}
-	if len(rounds) != 1 || c.agentCount != 0 {
-		t.Errorf("after %d rounds with its old labels, the pool has %d members", len(rounds), c.agentCount)
+	if len(rounds) != 1 || c.enabledAgentCount != 0 {
+		t.Errorf("after %d rounds with its old labels, the pool has %d members", len(rounds), c.enabledAgentCount)
 	}
 }
 
 func TestStoredSelectorOverTheLimitAffectsOnlyItsJob(t *testing.T) {
 	t.Parallel()
 	runTest(t, Config{}, func(b *harness) {
-		poison := b.submit(job.Spec{Requires: "[[1]]" + strings.Repeat(".map(a,[a,a,a,a,a,a,a,a])", 12) + ".all(a,a==a)"})
+		poison := b.submitJob(job.Spec{Requires: "[[1]]" + strings.Repeat(".map(a,[a,a,a,a,a,a,a,a])", 12) + ".all(a,a==a)"})
 		b.restartTerm()
 		if reasons, err := b.scheduler.Explain(t.Context(), poison); err != nil || len(reasons) != 1 || reasons[0].Kind != InvalidSelector {
 			t.Errorf("explanation without agents: %+v, %v", reasons, err)
 		}
 		a := b.connectAgent("a", 5)
-		if plain := b.submit(job.Spec{}); a.acceptOne().Job != plain {
+		if plain := b.submitJob(job.Spec{}); a.acceptOnlyDispatch().Job != plain {
 			t.Error("the plain job was not dispatched")
 		}
 		reasons, err := b.scheduler.Explain(t.Context(), poison)
@@ -104,14 +104,14 @@ func TestDeferredSelectorFollowsGauges(t *testing.T) {
 	runTest(t, Config{}, func(b *harness) {
 		a := b.connectAgent("a", 5)
 		spec := job.Spec{Requires: "(gauges.gpu < 50)"}
-		id := b.submit(spec)
-		b.wantState(id, job.Pending)
+		id := b.submitJob(spec)
+		b.wantJobState(id, job.Pending)
 		a.sendMessages(wire.Message{Heartbeat: &wire.Heartbeat{Seq: 100, Seen: a.seenSeq, Gauges: map[string]float64{"gpu": 40}}})
-		if d := a.acceptOne(); d.Job != id {
+		if d := a.acceptOnlyDispatch(); d.Job != id {
 			t.Errorf("got job %d", d.Job)
 		}
-		a.sendMessages(wire.Message{Heartbeat: &wire.Heartbeat{Seq: 101, Held: a.held, Seen: a.seenSeq, Gauges: map[string]float64{"gpu": 60}}})
-		b.wantState(b.submit(spec), job.Pending)
+		a.sendMessages(wire.Message{Heartbeat: &wire.Heartbeat{Seq: 101, Held: a.heldList, Seen: a.seenSeq, Gauges: map[string]float64{"gpu": 60}}})
+		b.wantJobState(b.submitJob(spec), job.Pending)
 	})
 }
 
@@ -119,13 +119,13 @@ func TestStickyKeyMovesWhenADeferredSelectorRejectsItsAgent(t *testing.T) {
 	t.Parallel()
 	runTest(t, Config{}, func(b *harness) {
 		dev := b.connectLabeledAgent("dev", 5, map[string]string{"env": "dev"})
-		b.submit(job.Spec{Placement: "sticky k"})
-		dev.acceptOne()
+		b.submitJob(job.Spec{Placement: "sticky k"})
+		dev.acceptOnlyDispatch()
 		prod := b.connectLabeledAgent("prod", 5, map[string]string{"env": "prod"})
-		if id := b.submit(job.Spec{Placement: "sticky k", Requires: `(labels.env != "x")`}); dev.acceptOne().Job != id {
+		if id := b.submitJob(job.Spec{Placement: "sticky k", Requires: `(labels.env != "x")`}); dev.acceptOnlyDispatch().Job != id {
 			t.Error("a matching agent lost its key")
 		}
-		if id := b.submit(job.Spec{Placement: "sticky k", Requires: `(labels.env == "prod")`}); prod.acceptOne().Job != id {
+		if id := b.submitJob(job.Spec{Placement: "sticky k", Requires: `(labels.env == "prod")`}); prod.acceptOnlyDispatch().Job != id {
 			t.Error("the key did not move")
 		}
 	})

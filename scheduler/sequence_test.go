@@ -14,11 +14,11 @@ func TestSequenceNumbers(t *testing.T) {
 	// stale is a heartbeat that the agent makes now, and that is on its way for long.
 	stale := func(p *fakeAgent) wire.Message {
 		p.heartbeatSeq++
-		return wire.Message{Heartbeat: &wire.Heartbeat{Seq: p.heartbeatSeq, Held: p.held, Seen: p.seenSeq}}
+		return wire.Message{Heartbeat: &wire.Heartbeat{Seq: p.heartbeatSeq, Held: p.heldList, Seen: p.seenSeq}}
 	}
 	single := func(t *testing.T, b *harness, id job.ID, fence job.Fence) {
 		t.Helper()
-		if j := b.job(id); len(j.Attempts) != 1 || j.Attempts[0].Outcome != 0 || j.Fence != fence {
+		if j := b.getJob(id); len(j.Attempts) != 1 || j.Attempts[0].Outcome != 0 || j.Fence != fence {
 			t.Errorf("a list that is older than the dispatch has ended it: %+v", j.Attempts)
 		}
 	}
@@ -28,15 +28,15 @@ func TestSequenceNumbers(t *testing.T) {
 			x := b.connectAgent("x", 1)
 			x.skipHeartbeats = true
 			late := stale(x)
-			id := b.submit(job.Spec{})
+			id := b.submitJob(job.Spec{})
 			d := x.takeDispatches()[0]
-			x.hold(d) // and it runs; the acknowledgement comes behind the heartbeat
-			b.advance(7 * time.Second)
+			x.holdAttempt(d) // and it runs; the acknowledgement comes behind the heartbeat
+			b.advanceClock(7 * time.Second)
 			x.sendMessages(late)
 			x.sendMessages(wire.Message{Ack: &wire.Ack{Job: d.Job, Fence: d.Fence}})
 			single(t, b, id, d.Fence)
-			x.complete(d)
-			b.wantState(id, job.Completed)
+			x.completeAttempt(d)
+			b.wantJobState(id, job.Completed)
 		})
 	})
 
@@ -45,9 +45,9 @@ func TestSequenceNumbers(t *testing.T) {
 			x := b.connectAgent("x", 1)
 			x.skipHeartbeats = true
 			late := stale(x)
-			id := b.submit(job.Spec{})
-			d := x.acceptOne()
-			b.advance(7 * time.Second)
+			id := b.submitJob(job.Spec{})
+			d := x.acceptOnlyDispatch()
+			b.advanceClock(7 * time.Second)
 			x.sendMessages(late)
 			single(t, b, id, d.Fence)
 		})
@@ -58,25 +58,25 @@ func TestSequenceNumbers(t *testing.T) {
 			x := b.connectAgent("x", 1)
 			x.skipHeartbeats = true
 			early := x.hello // on its way over a connection that the agent gave up
-			id := b.submit(job.Spec{})
-			d := x.acceptOne()
+			id := b.submitJob(job.Spec{})
+			d := x.acceptOnlyDispatch()
 			x.disconnect()
-			b.advance(2 * time.Second)
-			ghost := &fakeAgent{harness: b, id: "x", session: "ghost"}
+			b.advanceClock(2 * time.Second)
+			ghost := &fakeAgent{harness: b, id: "x", sessionID: "ghost"}
 			ghost.sendEnvelope(wire.Envelope{SessionUp: &early})
 			single(t, b, id, d.Fence)
 			ghost.sendEnvelope(wire.Envelope{SessionDown: &wire.Error{Code: "gone"}})
 			x.connect()
-			x.complete(d)
-			b.wantState(id, job.Completed)
+			x.completeAttempt(d)
+			b.wantJobState(id, job.Completed)
 		})
 	})
 
 	t.Run("a number that was never given proves nothing", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
-			id := b.submit(job.Spec{})
-			d := x.acceptOne()
+			id := b.submitJob(job.Spec{})
+			d := x.acceptOnlyDispatch()
 			for _, seen := range []uint64{0, 1 << 60} {
 				x.sendMessages(wire.Message{Heartbeat: &wire.Heartbeat{Seq: 99, Seen: seen}})
 				single(t, b, id, d.Fence)
@@ -87,17 +87,17 @@ func TestSequenceNumbers(t *testing.T) {
 	t.Run("a missing attempt is detected when the agent has seen a higher term of a lost cluster", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
-			x.seenSeq = 100 << seqBits
+			x.seenSeq = 100 << seqCounterBits
 			x.disconnect()
 			x.connect()
 			late := stale(x)
-			id := b.submit(job.Spec{})
-			d := x.acceptOne()
+			id := b.submitJob(job.Spec{})
+			d := x.acceptOnlyDispatch()
 			x.sendMessages(late)
 			single(t, b, id, d.Fence)
-			x.held = nil
+			x.heldList = nil
 			x.sendHeartbeat()
-			if j := b.job(id); j.Attempts[0].Outcome != job.OutcomeLost {
+			if j := b.getJob(id); j.Attempts[0].Outcome != job.OutcomeLost {
 				t.Errorf("the attempt that the agent no longer has is %+v", j.Attempts[0])
 			}
 		})
@@ -106,15 +106,15 @@ func TestSequenceNumbers(t *testing.T) {
 	t.Run("a number of the leader before says nothing of what this one has given", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 2)
-			b.submit(job.Spec{})
-			x.acceptOne()
+			b.submitJob(job.Spec{})
+			x.acceptOnlyDispatch()
 			x.skipHeartbeats = true
 			late := stale(x)
 			b.restartTerm()
-			x.announce()
-			id := b.submit(job.Spec{})
-			d := x.acceptOne()
-			b.advance(7 * time.Second)
+			x.announceSession()
+			id := b.submitJob(job.Spec{})
+			d := x.acceptOnlyDispatch()
+			b.advanceClock(7 * time.Second)
 			x.sendMessages(late)
 			single(t, b, id, d.Fence)
 		})
@@ -123,11 +123,11 @@ func TestSequenceNumbers(t *testing.T) {
 	t.Run("what a list should have and does not is lost at once", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
-			id := b.submit(job.Spec{})
-			d := x.acceptOne()
-			x.release(d.Job)
+			id := b.submitJob(job.Spec{})
+			d := x.acceptOnlyDispatch()
+			x.releaseAttempt(d.Job)
 			x.sendHeartbeat()
-			if j := b.job(id); j.Attempts[0].Outcome != job.OutcomeLost {
+			if j := b.getJob(id); j.Attempts[0].Outcome != job.OutcomeLost {
 				t.Errorf("got %+v", j.Attempts)
 			}
 		})
@@ -136,9 +136,9 @@ func TestSequenceNumbers(t *testing.T) {
 	t.Run("an agent whose heartbeats never see what it is given loses its connection, and its lease ends", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
-			id := b.submit(job.Spec{})
-			b.advance(27 * time.Second) // it reads nothing
-			b.wantState(id, job.Dispatched)
+			id := b.submitJob(job.Spec{})
+			b.advanceClock(27 * time.Second) // it reads nothing
+			b.wantJobState(id, job.Dispatched)
 			if x.closeErr == nil || x.closeErr.Code != "stalled" {
 				t.Errorf("closed with %+v", x.closeErr)
 			}
@@ -148,8 +148,8 @@ func TestSequenceNumbers(t *testing.T) {
 			if beat := x.sendHeartbeat(); beat != nil {
 				t.Errorf("a heartbeat that has not seen the welcome is answered with %+v", beat)
 			}
-			b.advance(20 * time.Second)
-			if at := b.job(id).Attempts[0]; at.Outcome != job.OutcomeLost {
+			b.advanceClock(20 * time.Second)
+			if at := b.getJob(id).Attempts[0]; at.Outcome != job.OutcomeLost {
 				t.Errorf("got %+v", at)
 			}
 		})
@@ -161,14 +161,14 @@ func TestSequenceNumbers(t *testing.T) {
 				x := b.connectAgent("x", 1)
 				x.ignoresInput = true
 				if state == "runs" {
-					b.submit(job.Spec{})
-					x.acceptOne()
+					b.submitJob(job.Spec{})
+					x.acceptOnlyDispatch()
 				}
-				b.advance(14 * time.Second)
+				b.advanceClock(14 * time.Second)
 				if x.closeErr != nil {
 					t.Errorf("%s: closed already with %+v", state, x.closeErr)
 				}
-				b.advance(13 * time.Second)
+				b.advanceClock(13 * time.Second)
 				if x.closeErr == nil || x.closeErr.Code != "stalled" {
 					t.Errorf("%s: closed with %+v", state, x.closeErr)
 				}
@@ -179,12 +179,12 @@ func TestSequenceNumbers(t *testing.T) {
 	t.Run("a dispatch that nobody has got is taken back, although no other follows it", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
-			id := b.submit(job.Spec{})
+			id := b.submitJob(job.Spec{})
 			b.mu.Lock()
 			x.inbox = nil // it was lost between its node and the agent
 			b.mu.Unlock()
-			b.advance(16 * time.Second)
-			if j := b.job(id); j.Attempts[0].Outcome != job.OutcomeRevoked {
+			b.advanceClock(16 * time.Second)
+			if j := b.getJob(id); j.Attempts[0].Outcome != job.OutcomeRevoked {
 				t.Errorf("got %+v", j.Attempts)
 			}
 		})
@@ -197,23 +197,23 @@ func TestHelloRenewsOnlyListedAttempts(t *testing.T) {
 	runTest(t, Config{}, func(b *harness) {
 		x := b.connectAgent("x", 2)
 		x.skipHeartbeats = true
-		b.submit(job.Spec{})
-		omitted := x.acceptOne()
-		b.submit(job.Spec{})
-		listed := x.acceptOne()
+		b.submitJob(job.Spec{})
+		omitted := x.acceptOnlyDispatch()
+		b.submitJob(job.Spec{})
+		listed := x.acceptOnlyDispatch()
 		x.disconnect()
 		hello := x.hello
 		hello.Seen, hello.Held = 0, []wire.HeldAttempt{{Job: listed.Job, Fence: listed.Fence}}
 		for since := time.Duration(0); since < 20*time.Second; since += 2 * time.Second {
-			ghost := &fakeAgent{harness: b, id: "x", session: since.String()}
+			ghost := &fakeAgent{harness: b, id: "x", sessionID: since.String()}
 			ghost.sendEnvelope(wire.Envelope{SessionUp: &hello})
 			ghost.sendEnvelope(wire.Envelope{SessionDown: &wire.Error{Code: "gone"}})
-			if lost := b.job(omitted.Job).Attempts[0].Outcome == job.OutcomeLost; lost != (since > 15*time.Second) {
+			if lost := b.getJob(omitted.Job).Attempts[0].Outcome == job.OutcomeLost; lost != (since > 15*time.Second) {
 				t.Errorf("after %s of a lease of 15s the attempt that is left out is lost: %t", since, lost)
 			}
-			b.advance(2 * time.Second)
+			b.advanceClock(2 * time.Second)
 		}
-		if at := b.job(listed.Job).Attempts[0]; at.Outcome != 0 {
+		if at := b.getJob(listed.Job).Attempts[0]; at.Outcome != 0 {
 			t.Errorf("the attempt that is listed has ended: %+v", at)
 		}
 	})

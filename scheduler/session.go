@@ -17,7 +17,7 @@ import (
 
 // getOrAddAgent returns the agent with the given key. A new agent has no session, and starts with
 // the longest lease that an earlier leader may have granted it.
-func (t *term) getOrAddAgent(key job.Key) *agent {
+func (t *leaderTerm) getOrAddAgent(key job.Key) *agent {
 	if a := t.agents.byKey[key]; a != nil {
 		return a
 	}
@@ -29,7 +29,7 @@ func (t *term) getOrAddAgent(key job.Key) *agent {
 
 // removeAgentIfGone removes an agent whose lease has expired and that has no attempts, unless it
 // has connected again.
-func (t *term) removeAgentIfGone(a *agent) {
+func (t *leaderTerm) removeAgentIfGone(a *agent) {
 	if t.agents.removeIfDisconnected(a) {
 		t.leases.stop(a)
 		t.placement.disableAgent(a)
@@ -38,17 +38,17 @@ func (t *term) removeAgentIfGone(a *agent) {
 
 // isNewAgent reports whether no agent of this id was ever here, so that none can count by a lease
 // that was longer than it is now.
-func (t *term) isNewAgent(key job.Key) bool {
+func (t *leaderTerm) isNewAgent(key job.Key) bool {
 	_, err := t.scheduler.machine.Agent(key)
 	return errors.Is(err, job.ErrAgentNotFound)
 }
 
 // openSession handles an agent that has connected, or whose node announces it to a new leader. The
 // agent is welcomed once its row is committed.
-func (t *term) openSession(env wire.Envelope, now time.Duration, fx *effects) {
+func (t *leaderTerm) openSession(env wire.Envelope, now time.Duration, fx *deferredEffects) {
 	row := agentRowFromHello(env)
-	cost := classCostOf(&row)
-	if err := t.agents.checkClassCost(job.Key(env.Agent), cost, t.scheduler.cfg.MaxGroupBytes); err != nil {
+	cost := classMemoryCostOf(&row)
+	if err := t.agents.checkClassMemoryLimit(job.Key(env.Agent), cost, t.scheduler.cfg.MaxGroupBytes); err != nil {
 		fx.closeSession(env, err)
 		return
 	}
@@ -57,52 +57,52 @@ func (t *term) openSession(env wire.Envelope, now time.Duration, fx *effects) {
 	if !alreadyKnown && !env.Reannounced && env.SessionUp.Seen == 0 && t.isNewAgent(a.key) {
 		a.lease.shorten(t.settings.Lease.Duration(), now)
 	}
-	if env.Reannounced && a.session != "" && a.session != env.Session {
+	if env.Reannounced && a.sessionID != "" && a.sessionID != env.Session {
 		// The node tells of a connection that the agent has left for a newer one, and
 		// what it says of the agent's attempts is out of date.
 		fx.closeSession(env, sessionReplacedError())
 		return
 	}
-	if a.connected && a.session != env.Session {
+	if a.connected && a.sessionID != env.Session {
 		t.replaceSession(a, &env, now, fx)
 	}
 	t.placement.disableAgent(a)
-	known := a.welcomed && !a.registrationRejected && a.session == env.Session
-	was := a.row
-	if a.session != env.Session {
+	known := a.welcomeSent && !a.registrationRejected && a.sessionID == env.Session
+	was := a.registration
+	if a.sessionID != env.Session {
 		a.connectedAt = time.Now()
 	}
-	a.session, a.node, a.connected, a.welcomed, a.leaseExpired, a.byeReceived = env.Session, env.Node, true, false, false, false
-	a.seq.welcomeSeq, a.seq.firstUnseen, a.lease.lastHeartbeatAckAt, a.sentOrderIndex = 0, 0, 0, 0
-	t.sequence.skipPast(a, env.SessionUp.Seen)
-	a.twin = newTwinSync(env.SessionUp)
+	a.sessionID, a.nodeID, a.connected, a.welcomeSent, a.leaseExpired, a.byeReceived = env.Session, env.Node, true, false, false, false
+	a.seqState.welcomeSeq, a.seqState.firstUnseenSeq, a.lease.lastHeartbeatAckAt, a.sentStopOrderIndex = 0, 0, 0, 0
+	t.sequencer.skipPastSeenSeq(a, env.SessionUp.Seen)
+	a.twinSync = newTwinSync(env.SessionUp)
 	a.scheduleSync.subscribed = false // it asks after each welcome
 	renewedAt, leaseEnd := a.lease.renewedAt, a.lease.expiresAt
 	t.leases.renew(a, now)
-	first := a.row.FirstSeenAt
-	draining := a.row.Session == env.Session && a.row.Status == job.AgentDraining
-	a.row, a.classCost = row, cost
+	first := a.registration.FirstSeenAt
+	draining := a.registration.Session == env.Session && a.registration.Status == job.AgentDraining
+	a.registration, a.classMemoryCost = row, cost
 	if draining {
-		a.row.Status = job.AgentDraining // said on this connection, after its hello
+		a.registration.Status = job.AgentDraining // said on this connection, after its hello
 	}
-	a.row.FirstSeenAt, a.row.ConnectedAt = first, job.TimeOf(a.connectedAt)
-	t.applyOperatorState(a, &env, fx)
+	a.registration.FirstSeenAt, a.registration.ConnectedAt = first, job.TimeOf(a.connectedAt)
+	t.loadOperatorStateOnConnect(a, &env, fx)
 
-	drop := t.rebindAttempts(a, env, now, fx)
+	drop := t.rebindAttemptsToSession(a, env, now, fx)
 	session := env.Session
-	if stored := t.agents.unannouncedRows[a.key]; known && sameRegistration(&was, &a.row) || stored != nil && sameRegistration(stored, &a.row) {
+	if stored := t.agents.unannouncedRows[a.key]; known && sameRegistration(&was, &a.registration) || stored != nil && sameRegistration(stored, &a.registration) {
 		// The leader has changed, or a link was lost, but the agent is as it was: its
 		// row stands.
 		delete(t.agents.unannouncedRows, a.key)
-		t.confirms.add(func(_ time.Duration, fx *effects) {
-			if a.connected && a.session == session {
+		t.leaderConfirmQueue.afterConfirmation(func(_ time.Duration, fx *deferredEffects) {
+			if a.connected && a.sessionID == session {
 				t.sendWelcome(a, env.Reannounced, drop, fx)
 			}
 		})
 		return
 	}
 	delete(t.agents.unannouncedRows, a.key)
-	t.proposeRegistration(a, fx, func(err error, fx *effects) {
+	t.proposeAgentRegistration(a, fx, func(err error, fx *deferredEffects) {
 		if err == nil || leader.IsDiskFull(err) && len(a.attempts) > 0 {
 			// On a full disk the agent may deliver its results and learn of cancellations, but
 			// nothing is written: an agent can reconnect any number of times.
@@ -111,29 +111,29 @@ func (t *term) openSession(env wire.Envelope, now time.Duration, fx *effects) {
 		}
 		if a.lease.renewedAt == now {
 			// The agent was not welcomed, so it must not keep its attempts by trying again.
-			t.leases.rollBack(a, renewedAt, leaseEnd)
+			t.leases.rollBackRenewal(a, renewedAt, leaseEnd)
 		}
 		fx.closeSession(a.newEnvelope(), registrationError(err))
 	})
 }
 
-// proposeRegistration proposes the agent's row. It calls done with the outcome, unless the session has
+// proposeAgentRegistration proposes the agent's row. It calls done with the outcome, unless the session has
 // ended by then.
-func (t *term) proposeRegistration(a *agent, fx *effects, done func(error, *effects)) {
-	session := a.session
+func (t *leaderTerm) proposeAgentRegistration(a *agent, fx *deferredEffects, done func(error, *deferredEffects)) {
+	session := a.sessionID
 	a.registrationRejected = false
-	fx.propose(&command.SetAgent{Agent: a.row}, func(r command.Result, err error, fx *effects) {
+	fx.queueProposal(&command.SetAgent{Agent: a.registration}, func(r command.Result, err error, fx *deferredEffects) {
 		if err == nil && r.Err != nil {
 			err = r.Err
 		}
-		if e, ok := errors.AsType[*job.Error](err); ok && e.Kind != job.Unknown && a.session == session {
+		if e, ok := errors.AsType[*job.Error](err); ok && e.Kind != job.Unknown && a.sessionID == session {
 			a.registrationRejected = true
 			// The stored row describes an earlier session, whose end nothing else would record.
 			if row, err := t.scheduler.machine.Agent(a.key); err == nil && !row.Status.Offline() {
-				fx.propose(&command.AgentGone{ID: string(a.key), Session: row.Session, Status: job.AgentDisconnected}, nil)
+				fx.queueProposal(&command.AgentGone{ID: string(a.key), Session: row.Session, Status: job.AgentDisconnected}, nil)
 			}
 		}
-		if a.session == session && a.connected {
+		if a.sessionID == session && a.connected {
 			done(err, fx)
 		}
 	})
@@ -141,11 +141,11 @@ func (t *term) proposeRegistration(a *agent, fx *effects, done func(error, *effe
 
 // retryRegistration records a session that was welcomed on a full disk. The agent gets new jobs
 // only after that has succeeded.
-func (t *term) retryRegistration(a *agent, fx *effects) {
-	if !a.registrationRejected || !a.welcomed {
+func (t *leaderTerm) retryRegistration(a *agent, fx *deferredEffects) {
+	if !a.registrationRejected || !a.welcomeSent {
 		return
 	}
-	t.proposeRegistration(a, fx, func(err error, fx *effects) {
+	t.proposeAgentRegistration(a, fx, func(err error, fx *deferredEffects) {
 		switch {
 		case err == nil:
 			t.sendWelcome(a, true, nil, fx)
@@ -156,9 +156,9 @@ func (t *term) retryRegistration(a *agent, fx *effects) {
 }
 
 // proposeOffline records the end of the agent's newest session.
-func (a *agent) proposeOffline(status job.AgentStatus, fx *effects) {
+func (a *agent) proposeOffline(status job.AgentStatus, fx *deferredEffects) {
 	if !a.registrationRejected {
-		fx.propose(&command.AgentGone{ID: string(a.key), Session: a.session, Status: status}, nil)
+		fx.queueProposal(&command.AgentGone{ID: string(a.key), Session: a.sessionID, Status: status}, nil)
 	}
 }
 
@@ -172,22 +172,22 @@ func registrationError(err error) *wire.Error {
 	return &wire.Error{Code: e.Code, Message: e.Message, Fatal: e.Kind != job.TooLarge && e.Kind != job.Overloaded && e.Kind != job.NotFound}
 }
 
-// duplicateIDWindow is how soon after each other an agent's open connection must be replaced
+// duplicateAgentIDWindow is how soon after each other an agent's open connection must be replaced
 // for two processes to be at it. One that lost its connection without the node having
 // noticed does so once.
-const duplicateIDWindow = 2 * time.Minute
+const duplicateAgentIDWindow = 2 * time.Minute
 
 // replaceSession ends the session of an agent that has opened another one.
-func (t *term) replaceSession(a *agent, env *wire.Envelope, now time.Duration, fx *effects) {
+func (t *leaderTerm) replaceSession(a *agent, env *wire.Envelope, now time.Duration, fx *deferredEffects) {
 	fx.closeSession(a.newEnvelope(), sessionReplacedError())
-	if a.replacements++; a.replacements == 1 || now-a.replacedAt > duplicateIDWindow {
-		a.replacements = 1
-		t.log.Info("session replaced", obs.Agent(a.id), obs.Session(a.session), obs.Node(a.node))
+	if a.recentReplacements++; a.recentReplacements == 1 || now-a.lastReplacedAt > duplicateAgentIDWindow {
+		a.recentReplacements = 1
+		t.log.Info("session replaced", obs.Agent(a.id), obs.Session(a.sessionID), obs.Node(a.nodeID))
 	} else {
 		t.log.Warn("two processes connect with one agent id, and each ends the other's connection; give every process an id of its own",
-			obs.Agent(a.id), obs.Count(a.replacements), slog.String("sessions", a.session+", "+env.Session), slog.String("nodes", a.node+", "+env.Node))
+			obs.Agent(a.id), obs.Count(a.recentReplacements), slog.String("sessions", a.sessionID+", "+env.Session), slog.String("nodes", a.nodeID+", "+env.Node))
 	}
-	a.replacedAt = now
+	a.lastReplacedAt = now
 }
 
 // sessionReplacedError is said to a connection that is not the agent's newest.
@@ -222,86 +222,86 @@ func sameRegistration(a, b *job.Agent) bool {
 }
 
 // sendWelcome tells the agent that it is registered, and lets work go to it.
-func (t *term) sendWelcome(a *agent, reannounced bool, drop []wire.HeldAttempt, fx *effects) {
-	a.welcomed = true
-	number := t.grantLease(a, drop, fx)
+func (t *leaderTerm) sendWelcome(a *agent, reannounced bool, drop []wire.HeldAttempt, fx *deferredEffects) {
+	a.welcomeSent = true
+	number := t.sendWelcomeWithLease(a, drop, fx)
 	if !reannounced {
-		a.seq.welcomeSeq = number
+		a.seqState.welcomeSeq = number
 	}
 	now := t.clock.now()
 	for _, att := range a.attempts {
-		if att.seq == 0 && att.phase != phaseUnsent {
-			att.seq = t.sequence.highest(a) // of another leader, and ahead of this welcome
+		if att.dispatchSeq == 0 && att.phase != phaseUnsent {
+			att.dispatchSeq = t.sequencer.highestIssued(a) // of another leader, and ahead of this welcome
 		}
 		switch {
 		case att.phase == phaseUnsent:
 			t.sendDispatch(att, att.unsentJob, now, fx)
 		case att.phase == phaseLostInTransit:
 			t.resendDispatch(att, fx)
-		case att.cancelled:
+		case att.cancelRequested:
 			t.sendCancel(att, now, fx)
 		}
 	}
 	t.sendTwin(a, fx)
-	if a.registrationRejected || a.row.Status != job.AgentReady || !a.row.AcceptsJobs() {
+	if a.registrationRejected || a.registration.Status != job.AgentReady || !a.registration.AcceptsJobs() {
 		t.sendStopOrderIfDue(a, fx)
 		return
 	}
 	// Not before the welcome is on its way: the other loops send for themselves.
 	fx.afterUnlock = append(fx.afterUnlock, func(ctx context.Context) {
-		t.withLock(ctx, func(*effects) {
-			if a.connected && a.welcomed && a.row.Status == job.AgentReady && a.row.AcceptsJobs() && a.class == nil {
+		t.withLockThenRunEffects(ctx, func(*deferredEffects) {
+			if a.connected && a.welcomeSent && a.registration.Status == job.AgentReady && a.registration.AcceptsJobs() && a.class == nil {
 				t.placement.enableAgent(a)
 			}
 		})
 	})
 }
 
-// closeSession notes that a session has ended. The lease goes on.
-func (t *term) closeSession(a *agent, status job.AgentStatus, fx *effects) {
-	t.disconnect(a, fx)
+// recordSessionEnd notes that a session has ended. The lease goes on.
+func (t *leaderTerm) recordSessionEnd(a *agent, status job.AgentStatus, fx *deferredEffects) {
+	t.markDisconnected(a, fx)
 	a.proposeOffline(status, fx)
 }
 
 // handleBye notes that an agent has left in order. Right before it has listed what it
 // still has: whatever else it had been given by then it no longer executes, so there is
 // no lease to wait for. The end of the session tells of what came later.
-func (t *term) handleBye(a *agent, fx *effects) {
+func (t *leaderTerm) handleBye(a *agent, fx *deferredEffects) {
 	for _, att := range a.attempts {
 		switch {
-		case att.lastListID == a.lastListID && att.lastListID != 0, att.phase.finishing(), att.phase == phaseUnsent:
-		case att.seq == 0, att.seq > a.seq.seenSeq:
+		case att.lastHeldListID == a.lastHeldListID && att.lastHeldListID != 0, att.phase.finishingOrFinished(), att.phase == phaseUnsent:
+		case att.dispatchSeq == 0, att.dispatchSeq > a.seqState.seenSeq:
 		case att.phase.acknowledged():
-			t.markLost(att, "the agent left without finishing it", fx)
+			t.finishAsLost(att, "the agent left without finishing it", fx)
 		default:
-			t.revoke(att, "the agent left before it received the dispatch", fx)
+			t.revokeAttempt(att, "the agent left before it received the dispatch", fx)
 		}
 	}
 	a.byeReceived = true
-	t.placement.recheckSticky(a)
-	t.closeSession(a, job.AgentLeft, fx)
+	t.placement.recheckStickyGroups(a)
+	t.recordSessionEnd(a, job.AgentLeft, fx)
 }
 
-// disconnect stops giving work to a. What was never sent to it is taken back at
+// markDisconnected stops giving work to a. What was never sent to it is taken back at
 // once; for all else the lease decides, or the agent when it comes again.
-func (t *term) disconnect(a *agent, fx *effects) {
+func (t *leaderTerm) markDisconnected(a *agent, fx *deferredEffects) {
 	t.placement.disableAgent(a)
-	a.connected, a.welcomed = false, false
+	a.connected, a.welcomeSent = false, false
 	for _, att := range a.attempts {
-		t.credits.releaseDispatch(att)
+		t.credits.releaseUnackedBytes(att)
 		if att.phase == phaseUnsent {
-			t.revoke(att, "the agent disconnected before it could be sent", fx)
+			t.revokeAttempt(att, "the agent disconnected before it could be sent", fx)
 		}
 	}
 }
 
 // handleDrain stops giving new work to an agent that asked for it.
-func (t *term) handleDrain(a *agent, fx *effects) {
-	if a.row.Status == job.AgentDraining {
+func (t *leaderTerm) handleDrain(a *agent, fx *deferredEffects) {
+	if a.registration.Status == job.AgentDraining {
 		return
 	}
 	t.placement.disableAgent(a)
-	a.row.Status = job.AgentDraining
-	t.placement.recheckSticky(a)
-	fx.propose(&command.SetAgent{Agent: a.row}, nil)
+	a.registration.Status = job.AgentDraining
+	t.placement.recheckStickyGroups(a)
+	fx.queueProposal(&command.SetAgent{Agent: a.registration}, nil)
 }

@@ -20,17 +20,17 @@ func TestSessionEnd(t *testing.T) {
 	t.Run("of which the node knows nothing gives back what has just come too late, and no more", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 2)
-			first := b.submit(job.Spec{MaxAttempts: 1})
+			first := b.submitJob(job.Spec{MaxAttempts: 1})
 			dispatch := x.takeDispatches()[0]
-			second := b.submit(job.Spec{MaxAttempts: 1})
+			second := b.submitJob(job.Spec{MaxAttempts: 1})
 			late := x.takeDispatches()[0]
 			y := b.connectAgent("y", 2)
 			x.sendEnvelope(end(true, rejectOf(late)))
-			if j := b.wantState(first, job.Dispatched); j.Fence != dispatch.Fence {
+			if j := b.wantJobState(first, job.Dispatched); j.Fence != dispatch.Fence {
 				t.Errorf("the first was given to another agent: %+v", j.Attempts)
 			}
-			y.complete(y.acceptOne())
-			b.wantState(second, job.Completed)
+			y.completeAttempt(y.acceptOnlyDispatch())
+			b.wantJobState(second, job.Completed)
 			if load, _ := b.scheduler.AgentLoad("x"); load.Connected {
 				t.Error("it still counts as connected")
 			}
@@ -40,17 +40,17 @@ func TestSessionEnd(t *testing.T) {
 	t.Run("says nothing of a dispatch that was sent twice", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
-			id := b.submit(job.Spec{MaxAttempts: 1})
+			id := b.submitJob(job.Spec{MaxAttempts: 1})
 			x.takeDispatches()
 			x.loseDispatches()
-			x.announce() // again: the node has not seen the dispatch
+			x.announceSession() // again: the node has not seen the dispatch
 			again := x.takeDispatches()
 			if len(again) != 1 {
 				t.Fatalf("sent %d times more", len(again))
 			}
 			b.connectAgent("y", 1)
 			x.sendEnvelope(end(true, rejectOf(again[0])))
-			if j := b.wantState(id, job.Dispatched); len(j.Attempts) != 1 {
+			if j := b.wantJobState(id, job.Dispatched); len(j.Attempts) != 1 {
 				t.Errorf("got %+v", j.Attempts)
 			}
 		})
@@ -71,7 +71,7 @@ func TestRejectAfterStartIsIgnored(t *testing.T) {
 		"a line": func(x *fakeAgent, d *wire.Dispatch) {
 			x.sendMessages(wire.Message{Log: &wire.Log{Job: d.Job, Fence: d.Fence, Lines: []wire.LogLine{{Seq: 1, Text: "begun"}}}})
 		},
-		"a heartbeat": func(x *fakeAgent, d *wire.Dispatch) { x.hold(d); x.sendHeartbeat() },
+		"a heartbeat": func(x *fakeAgent, d *wire.Dispatch) { x.holdAttempt(d); x.sendHeartbeat() },
 		"what a leader before has recorded": func(x *fakeAgent, d *wire.Dispatch) {
 			x.sendMessages(wire.Message{Start: &wire.Start{Job: d.Job, Fence: d.Fence}})
 			x.harness.restartTerm()
@@ -80,17 +80,17 @@ func TestRejectAfterStartIsIgnored(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			runTest(t, Config{}, func(b *harness) {
 				x := b.connectAgent("x", 1)
-				id := b.submit(job.Spec{MaxAttempts: 1})
+				id := b.submitJob(job.Spec{MaxAttempts: 1})
 				d := x.takeDispatches()[0]
 				x.sendMessages(wire.Message{Ack: &wire.Ack{Job: d.Job, Fence: d.Fence}})
 				reportStart(x, d)
 				b.connectAgent("y", 1)
 				x.sendMessages(wire.Message{Reject: &wire.Reject{Job: d.Job, Fence: d.Fence}})
-				if j := b.job(id); len(j.Attempts) != 1 || !j.State.Active() {
+				if j := b.getJob(id); len(j.Attempts) != 1 || !j.State.Active() {
 					t.Errorf("got %s, %+v", j.State, j.Attempts)
 				}
-				x.complete(d)
-				b.wantState(id, job.Completed)
+				x.completeAttempt(d)
+				b.wantJobState(id, job.Completed)
 			})
 		})
 	}

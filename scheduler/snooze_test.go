@@ -10,10 +10,10 @@ import (
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
-// snooze has an agent put a job off.
-func (f *fakeAgent) snooze(d *wire.Dispatch, wait job.Duration) *wire.ResultAck {
+// sendSnoozeResult has an agent put a job off.
+func (f *fakeAgent) sendSnoozeResult(d *wire.Dispatch, wait job.Duration) *wire.ResultAck {
 	f.harness.t.Helper()
-	f.release(d.Job)
+	f.releaseAttempt(d.Job)
 	f.takeInbox()
 	f.sendMessages(wire.Message{Result: &wire.Result{Job: d.Job, Fence: d.Fence, Outcome: "snoozed", Snooze: int64(wait)}})
 	for _, m := range f.peekInbox() {
@@ -29,24 +29,24 @@ func TestSnooze(t *testing.T) {
 	t.Run("it counts no failure, and the job waits as long as the handler says", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
-			id := b.submit(job.Spec{MaxAttempts: 1})
-			d := x.acceptOne()
-			if a := x.snooze(d, job.Minute); a == nil || !a.Accepted {
+			id := b.submitJob(job.Spec{MaxAttempts: 1})
+			d := x.acceptOnlyDispatch()
+			if a := x.sendSnoozeResult(d, job.Minute); a == nil || !a.Accepted {
 				t.Errorf("answered with %+v", a)
 			}
-			if a := x.snooze(d, job.Minute); a == nil || !a.Accepted { // it comes again
+			if a := x.sendSnoozeResult(d, job.Minute); a == nil || !a.Accepted { // it comes again
 				t.Errorf("again answered with %+v", a)
 			}
-			b.advance(59 * time.Second)
-			if j := b.wantState(id, job.Scheduled); j.Failures != 0 || j.Snoozed != 1 {
+			b.advanceClock(59 * time.Second)
+			if j := b.wantJobState(id, job.Scheduled); j.Failures != 0 || j.Snoozed != 1 {
 				t.Errorf("%+v", j)
 			}
-			b.advance(time.Second)
-			if d = x.acceptOne(); d.Snoozed != 1 || d.Attempt != 2 {
+			b.advanceClock(time.Second)
+			if d = x.acceptOnlyDispatch(); d.Snoozed != 1 || d.Attempt != 2 {
 				t.Errorf("%+v", d)
 			}
-			x.snooze(d, 0)
-			if d := b.wantState(id, job.Scheduled).ReadyAt.Sub(job.TimeOf(time.Now())); d != job.MinSnooze {
+			x.sendSnoozeResult(d, 0)
+			if d := b.wantJobState(id, job.Scheduled).ReadyAt.Sub(job.TimeOf(time.Now())); d != job.MinSnooze {
 				t.Errorf("the least time is %s", d)
 			}
 		})
@@ -56,28 +56,28 @@ func TestSnooze(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
 			b.setSetting("max_snoozes", 2)
 			x := b.connectAgent("x", 1)
-			id := b.submit(job.Spec{MaxAttempts: 2})
+			id := b.submitJob(job.Spec{MaxAttempts: 2})
 			for range 3 {
-				x.snooze(x.acceptOne(), job.Second)
-				b.advance(time.Second)
+				x.sendSnoozeResult(x.acceptOnlyDispatch(), job.Second)
+				b.advanceClock(time.Second)
 			}
-			j := b.wantState(id, job.Dispatched)
+			j := b.wantJobState(id, job.Dispatched)
 			if j.Failures != 1 || j.Snoozed != 2 || !strings.Contains(j.Error.Message, "max_snoozes is 2") {
 				t.Errorf("%+v, %+v", j, j.Error)
 			}
-			x.snooze(x.acceptOne(), job.Second)
-			b.wantState(id, job.Failed)
+			x.sendSnoozeResult(x.acceptOnlyDispatch(), job.Second)
+			b.wantJobState(id, job.Failed)
 		})
 	})
 
 	t.Run("one that was to be cancelled is", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
-			id := b.submit(job.Spec{})
-			d := x.acceptOne()
+			id := b.submitJob(job.Spec{})
+			d := x.acceptOnlyDispatch()
 			b.mustApply(&command.Cancel{Job: id})
-			x.snooze(d, job.Minute)
-			b.wantState(id, job.Cancelled)
+			x.sendSnoozeResult(d, job.Minute)
+			b.wantJobState(id, job.Cancelled)
 		})
 	})
 }
@@ -94,9 +94,9 @@ func TestErrorPolicies(t *testing.T) {
 		exact := job.Spec{MaxAttempts: 2, Retry: job.Retry{NoJitter: true, Initial: 5 * job.Second}}
 		after := func(outcome string, f *wire.Failure, want job.State, delay job.Duration, failures int) {
 			t.Helper()
-			id := b.submit(exact)
-			x.sendResult(x.acceptOne(), outcome, f)
-			j := b.wantState(id, want)
+			id := b.submitJob(exact)
+			x.sendResult(x.acceptOnlyDispatch(), outcome, f)
+			j := b.wantJobState(id, want)
 			if j.Failures != failures {
 				t.Errorf("%+v: %d failures", f, j.Failures)
 			}
@@ -113,9 +113,9 @@ func TestErrorPolicies(t *testing.T) {
 		after("failed", &wire.Failure{Kind: "smtp", Message: "550 no", RetryAfter: 7000}, job.Scheduled, 7*job.Second, 1)
 
 		// A change counts for a job that is there already.
-		id := b.submit(exact)
+		id := b.submitJob(exact)
 		b.mustApply(&command.SetType{Name: "work"})
-		x.sendResult(x.acceptOne(), "failed", &wire.Failure{Kind: "smtp", Message: "550 no such user"})
-		b.wantState(id, job.Scheduled)
+		x.sendResult(x.acceptOnlyDispatch(), "failed", &wire.Failure{Kind: "smtp", Message: "550 no such user"})
+		b.wantJobState(id, job.Scheduled)
 	})
 }

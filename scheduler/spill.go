@@ -33,27 +33,27 @@ const (
 	// groupCleanupInterval is the minimum interval between evictions and between searches for unused groups
 	// and pools.
 	groupCleanupInterval = time.Second
-	// A group survives blockedGraceEvictions evictions if it has no agent or a gate rejects it, and
-	// runnableGraceEvictions if it only waits for a busy agent.
-	blockedGraceEvictions, runnableGraceEvictions = 1, 10
+	// A group survives blockedGroupGraceRounds evictions if it has no agent or a gate rejects it, and
+	// runnableGroupGraceRounds if it only waits for a busy agent.
+	blockedGroupGraceRounds, runnableGroupGraceRounds = 1, 10
 )
 
-// unservedAccount is the key in groupBudget.bytesByQueue for groups without constraints that had no
+// unservedGroupsAccount is the key in groupMemoryBudget.bytesByQueue for groups without constraints that had no
 // agent when they were created.
-const unservedAccount job.Key = ""
+const unservedGroupsAccount job.Key = ""
 
-// groupBudget accounts for the memory of groups, except those that have an agent and no constraints.
-type groupBudget struct {
+// groupMemoryBudget accounts for the memory of groups, except those that have an agent and no constraints.
+type groupMemoryBudget struct {
 	maxBytes, usedBytes int
 	bytesByQueue        map[job.Key]int
 	// spilledQueues has the queues that may have pending jobs without a group.
 	spilledQueues map[job.Key]*spillScan
-	// unservedSpilled is set for the rest of the term once a group without constraints has been
+	// unservedGroupsSpilled is set for the rest of the term once a group without constraints has been
 	// spilled.
-	unservedSpilled bool
+	unservedGroupsSpilled bool
 	// possiblyEmptyGroups has groups that may have no jobs left, but that no refill will read.
 	possiblyEmptyGroups map[*readyGroup]struct{}
-	kick                chan struct{}
+	spillWakeup         chan struct{}
 }
 
 // spillScan is a pass over the groups of a spilled queue. Only needsRescan is shared; the other fields
@@ -63,26 +63,26 @@ type spillScan struct {
 	needsRescan bool
 	// cursor is the last group that was handled. It is zero between passes.
 	cursor query.ReadyGroup
-	// stalledAt is when the pass first had to wait for an eviction, or zero.
-	stalledAt time.Duration
-	stalled   bool
-	notBefore time.Duration
+	// waitingForMemorySince is when the pass first had to wait for an eviction, or zero.
+	waitingForMemorySince time.Duration
+	waitingForMemory      bool
+	nextScanAt            time.Duration
 }
 
-func newGroupBudget(limit int) groupBudget {
-	return groupBudget{
+func newGroupBudget(limit int) groupMemoryBudget {
+	return groupMemoryBudget{
 		maxBytes: limit, bytesByQueue: make(map[job.Key]int), spilledQueues: make(map[job.Key]*spillScan),
-		possiblyEmptyGroups: make(map[*readyGroup]struct{}), kick: make(chan struct{}, 1),
+		possiblyEmptyGroups: make(map[*readyGroup]struct{}), spillWakeup: make(chan struct{}, 1),
 	}
 }
 
-// usesLessThanShare reports whether a queue uses less than 1/parts of the free bytes. A queue grows only while
+// usesLessThanFreeShare reports whether a queue uses less than 1/parts of the free bytes. A queue grows only while
 // it uses less than is free, which leaves space for other queues.
-func (b *groupBudget) usesLessThanShare(queue job.Key, parts int) bool {
+func (b *groupMemoryBudget) usesLessThanFreeShare(queue job.Key, parts int) bool {
 	return parts*b.bytesByQueue[queue] < b.maxBytes-b.usedBytes
 }
 
-func (b *groupBudget) charge(queue job.Key, bytes int) {
+func (b *groupMemoryBudget) charge(queue job.Key, bytes int) {
 	if bytes == 0 {
 		return
 	}
@@ -92,30 +92,30 @@ func (b *groupBudget) charge(queue job.Key, bytes int) {
 	}
 }
 
-// fits reports whether a new group may be created outside a scan. In a spilled queue, part of the
+// hasRoomForGroup reports whether a new group may be created outside a scan. In a spilled queue, part of the
 // space is reserved for the scan, so that new jobs cannot starve old ones.
-func (b *groupBudget) fits(d groupKey) bool {
+func (b *groupMemoryBudget) hasRoomForGroup(d groupKey) bool {
 	if d.constraintKey == "" {
-		return b.usesLessThanShare(unservedAccount, 3)
+		return b.usesLessThanFreeShare(unservedGroupsAccount, 3)
 	}
 	if b.spilledQueues[d.queue] != nil {
-		return b.usesLessThanShare(d.queue, 2)
+		return b.usesLessThanFreeShare(d.queue, 2)
 	}
-	return b.usesLessThanShare(d.queue, 1)
+	return b.usesLessThanFreeShare(d.queue, 1)
 }
 
 // mayBeSpilled reports whether the database may have jobs for d although there is no group.
-func (b *groupBudget) mayBeSpilled(d groupKey) bool {
+func (b *groupMemoryBudget) mayBeSpilled(d groupKey) bool {
 	if d.constraintKey == "" {
-		return b.unservedSpilled
+		return b.unservedGroupsSpilled
 	}
 	return b.spilledQueues[d.queue] != nil
 }
 
 // markGroupSpilled records that d has pending jobs without a group.
-func (b *groupBudget) markGroupSpilled(d groupKey) {
+func (b *groupMemoryBudget) markGroupSpilled(d groupKey) {
 	if d.constraintKey == "" {
-		b.unservedSpilled = true
+		b.unservedGroupsSpilled = true
 	} else {
 		b.markQueueSpilled(d.queue)
 	}
@@ -127,27 +127,27 @@ func (rg *readyGroups) exemptFromBudget(d groupKey) bool {
 	if d.constraintKey != "" {
 		return false
 	}
-	for _, c := range rg.classes {
-		if c.serves(d) {
+	for _, c := range rg.classesByKey {
+		if c.servesGroup(d) {
 			return true
 		}
 	}
 	return false
 }
 
-// budgetAccount returns the key in groupBudget.bytesByQueue that the group is charged to.
+// budgetAccount returns the key in groupMemoryBudget.bytesByQueue that the group is charged to.
 func (g *readyGroup) budgetAccount() job.Key {
 	if g.key.constraintKey == "" {
-		return unservedAccount
+		return unservedGroupsAccount
 	}
 	return g.key.queue
 }
 
 // markQueueSpilled records that a queue has pending jobs without a group.
-func (b *groupBudget) markQueueSpilled(queue job.Key) {
+func (b *groupMemoryBudget) markQueueSpilled(queue job.Key) {
 	if b.spilledQueues[queue] == nil {
 		b.spilledQueues[queue] = new(spillScan)
-		kick(b.kick)
+		notifyNonBlocking(b.spillWakeup)
 	}
 	b.spilledQueues[queue].needsRescan = true
 }
@@ -158,31 +158,31 @@ func (g *readyGroup) estimateBytes() int {
 		if g.hasAgents() {
 			return 0
 		}
-		return groupOverheadBytes + 3*(len(g.key.queue)+len(g.key.typ))
+		return groupOverheadBytes + 3*(len(g.key.queue)+len(g.key.jobType))
 	}
 	// The constraints are held encoded, decoded, and as keys of limiters or of a pool.
-	n := groupOverheadBytes + 3*(len(g.key.constraintKey)+len(g.key.queue)+len(g.key.typ)) + limitKeyOverheadBytes*(len(g.constraints.semaphores)+len(g.constraints.rates))
-	if g.requirement.needsPool() || g.constraints.sticky != nil {
+	n := groupOverheadBytes + 3*(len(g.key.constraintKey)+len(g.key.queue)+len(g.key.jobType)) + limitKeyOverheadBytes*(len(g.constraints.semaphoreClaims)+len(g.constraints.rateClaims))
+	if g.agentRequirement.needsPool() || g.constraints.stickyKey != nil {
 		n += poolOverheadBytes
 	}
 	return n
 }
 
-// groupOrSpill returns the group for a pending job, or nil if the job is left to spillLoop.
-func (rg *readyGroups) groupOrSpill(d groupKey) *readyGroup {
+// getGroupOrMarkSpilled returns the group for a pending job, or nil if the job is left to spillLoop.
+func (rg *readyGroups) getGroupOrMarkSpilled(d groupKey) *readyGroup {
 	if g := rg.groups[d]; g != nil {
 		return g
 	}
 	// A when_full policy must be applied now, so such a group may exceed its queue's share.
-	if b := &rg.budget; !b.fits(d) && !rg.exemptFromBudget(d) && (b.usedBytes >= b.maxBytes || !hasOverflowPolicy(d)) {
+	if b := &rg.memoryBudget; !b.hasRoomForGroup(d) && !rg.exemptFromBudget(d) && (b.usedBytes >= b.maxBytes || !hasWhenFullPolicy(d)) {
 		b.markGroupSpilled(d)
 		return nil
 	}
 	return rg.getOrAddGroup(d)
 }
 
-// hasOverflowPolicy reports whether any limit of d has a when_full policy other than waiting.
-func hasOverflowPolicy(d groupKey) bool {
+// hasWhenFullPolicy reports whether any limit of d has a when_full policy other than waiting.
+func hasWhenFullPolicy(d groupKey) bool {
 	c, err := d.constraintKey.Constraints()
 	return err == nil &&
 		(slices.ContainsFunc(c.Concurrency, func(x job.Concurrency) bool { return x.WhenFull != job.QueueWhenFull }) ||
@@ -196,10 +196,10 @@ func (gl *groupLoader) loadGroups(ctx context.Context) error {
 		if found, err := gl.store.NextReadyGroup(ctx, &at); err != nil || !found {
 			return err
 		}
-		if d := (groupKey{at.Queue, at.Type, at.ConstraintKey}); gl.ready.budget.fits(d) || gl.ready.exemptFromBudget(d) {
-			gl.ready.addGroup(&readyGroup{key: d, window: window.Window{CoveredThrough: window.BeforeFirst}})
+		if d := (groupKey{at.Queue, at.Type, at.ConstraintKey}); gl.readyGroups.memoryBudget.hasRoomForGroup(d) || gl.readyGroups.exemptFromBudget(d) {
+			gl.readyGroups.addGroup(&readyGroup{key: d, jobWindow: window.Window{CoveredThrough: window.BeforeFirst}})
 		} else {
-			gl.ready.budget.markGroupSpilled(d)
+			gl.readyGroups.memoryBudget.markGroupSpilled(d)
 		}
 	}
 }
@@ -210,13 +210,13 @@ func (gl *groupLoader) spillLoop(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-gl.ready.budget.kick:
+		case <-gl.readyGroups.memoryBudget.spillWakeup:
 		}
 		var err error
 		for until := gl.clock.now() + groupCleanupInterval; gl.clock.now() < until; {
 			more := false
 			if err == nil {
-				more, err = gl.scanQueues(ctx)
+				more, err = gl.scanSpilledQueues(ctx)
 			}
 			if !more && !ctxutil.Sleep(ctx, spillScanInterval) {
 				return nil
@@ -229,28 +229,28 @@ func (gl *groupLoader) spillLoop(ctx context.Context) error {
 			gl.log.ErrorContext(ctx, "failed to read groups of pending jobs", obs.Err(err))
 		}
 		gl.mu.Lock()
-		gl.evict()
-		if gl.placement.sweepThreshold = 0; len(gl.ready.budget.spilledQueues) > 0 {
-			gl.placement.sweepThreshold = -1 // the members of idle pools use the space that the scans need
+		gl.evictGroups()
+		if gl.placement.idlePoolSweepThreshold = 0; len(gl.readyGroups.memoryBudget.spilledQueues) > 0 {
+			gl.placement.idlePoolSweepThreshold = -1 // the members of idle pools use the space that the scans need
 		}
-		gl.placement.sweepPools()
-		if len(gl.ready.budget.spilledQueues)+len(gl.ready.budget.possiblyEmptyGroups) > 0 {
-			kick(gl.ready.budget.kick)
+		gl.placement.closeIdlePools()
+		if len(gl.readyGroups.memoryBudget.spilledQueues)+len(gl.readyGroups.memoryBudget.possiblyEmptyGroups) > 0 {
+			notifyNonBlocking(gl.readyGroups.memoryBudget.spillWakeup)
 		}
 		gl.mu.Unlock()
 	}
 }
 
-// scanQueues advances the scan of each spilled queue by a page. It reports whether a scan can
+// scanSpilledQueues advances the scan of each spilled queue by a page. It reports whether a scan can
 // continue immediately.
-func (gl *groupLoader) scanQueues(ctx context.Context) (more bool, err error) {
+func (gl *groupLoader) scanSpilledQueues(ctx context.Context) (more bool, err error) {
 	due, flush := make(map[job.Key]*spillScan), false
 	gl.mu.Lock()
-	for queue, s := range gl.ready.budget.spilledQueues {
-		if s.notBefore > gl.clock.now() {
+	for queue, s := range gl.readyGroups.memoryBudget.spilledQueues {
+		if s.nextScanAt > gl.clock.now() {
 			continue
 		}
-		if s.stalled = !gl.ready.budget.usesLessThanShare(queue, 1); s.stalled {
+		if s.waitingForMemory = !gl.readyGroups.memoryBudget.usesLessThanFreeShare(queue, 1); s.waitingForMemory {
 			continue
 		}
 		if due[queue] = s; s.cursor.Queue == "" {
@@ -265,7 +265,7 @@ func (gl *groupLoader) scanQueues(ctx context.Context) (more bool, err error) {
 		}
 	}
 	for queue, s := range due {
-		again, err := gl.scanQueue(ctx, queue, s)
+		again, err := gl.scanSpilledQueue(ctx, queue, s)
 		if err != nil {
 			return false, err
 		}
@@ -274,8 +274,8 @@ func (gl *groupLoader) scanQueues(ctx context.Context) (more bool, err error) {
 	return more, nil
 }
 
-// scanQueue loads up to a page of groups, and reports whether the scan can continue immediately.
-func (gl *groupLoader) scanQueue(ctx context.Context, queue job.Key, s *spillScan) (bool, error) {
+// scanSpilledQueue loads up to a page of groups, and reports whether the scan can continue immediately.
+func (gl *groupLoader) scanSpilledQueue(ctx context.Context, queue job.Key, s *spillScan) (bool, error) {
 	for range spillScanPageSize {
 		next := s.cursor
 		next.Queue = queue
@@ -284,10 +284,10 @@ func (gl *groupLoader) scanQueue(ctx context.Context, queue job.Key, s *spillSca
 			return false, err
 		}
 		if !found || next.Queue != queue {
-			gl.finishScan(queue, s)
+			gl.finishSpillScan(queue, s)
 			return false, nil
 		}
-		if !gl.loadSpilled(groupKey{queue, next.Type, next.ConstraintKey}) {
+		if !gl.loadSpilledGroup(groupKey{queue, next.Type, next.ConstraintKey}) {
 			return false, nil
 		}
 		s.cursor = next
@@ -295,68 +295,68 @@ func (gl *groupLoader) scanQueue(ctx context.Context, queue job.Key, s *spillSca
 	return true, nil
 }
 
-// loadSpilled creates the group for d if it is spilled. It returns false if there is no space.
-func (gl *groupLoader) loadSpilled(d groupKey) bool {
+// loadSpilledGroup creates the group for d if it is spilled. It returns false if there is no space.
+func (gl *groupLoader) loadSpilledGroup(d groupKey) bool {
 	gl.mu.Lock()
 	defer gl.mu.Unlock()
-	if gl.ready.groups[d] != nil || d.constraintKey == "" && !gl.ready.exemptFromBudget(d) {
+	if gl.readyGroups.groups[d] != nil || d.constraintKey == "" && !gl.readyGroups.exemptFromBudget(d) {
 		return true
 	}
-	if d.constraintKey != "" && !gl.ready.budget.usesLessThanShare(d.queue, 1) {
+	if d.constraintKey != "" && !gl.readyGroups.memoryBudget.usesLessThanFreeShare(d.queue, 1) {
 		return false
 	}
-	gl.ready.removeIfUnused(gl.ready.getOrAddGroup(d)) // its jobs may have been canceled since they were read
+	gl.readyGroups.removeIfUnused(gl.readyGroups.getOrAddGroup(d)) // its jobs may have been canceled since they were read
 	return true
 }
 
-// finishScan ends a pass. A pass that needed evictions is followed by a pause of the same length,
+// finishSpillScan ends a pass. A pass that needed evictions is followed by a pause of the same length,
 // which limits the CPU time spent on jobs that stay blocked.
-func (gl *groupLoader) finishScan(queue job.Key, s *spillScan) {
+func (gl *groupLoader) finishSpillScan(queue job.Key, s *spillScan) {
 	gl.mu.Lock()
 	defer gl.mu.Unlock()
 	if !s.needsRescan {
-		delete(gl.ready.budget.spilledQueues, queue)
+		delete(gl.readyGroups.memoryBudget.spilledQueues, queue)
 		return
 	}
-	if s.stalledAt != 0 {
-		s.notBefore = 2*gl.clock.now() - s.stalledAt
+	if s.waitingForMemorySince != 0 {
+		s.nextScanAt = 2*gl.clock.now() - s.waitingForMemorySince
 	}
-	s.cursor, s.stalledAt = query.ReadyGroup{}, 0
+	s.cursor, s.waitingForMemorySince = query.ReadyGroup{}, 0
 }
 
-// evict makes space for stalled scans. It spills groups that have had their turn, from the queues
+// evictGroups makes space for stalled scans. It spills groups that have had their turn, from the queues
 // that use a large part of the budget. While the budget is exceeded, groups do not get their turn.
-func (gl *groupLoader) evict() {
+func (gl *groupLoader) evictGroups() {
 	stalled := false
-	for _, s := range gl.ready.budget.spilledQueues {
-		if stalled = stalled || s.stalled; s.stalled && s.stalledAt == 0 {
-			s.stalledAt = gl.clock.now()
+	for _, s := range gl.readyGroups.memoryBudget.spilledQueues {
+		if stalled = stalled || s.waitingForMemory; s.waitingForMemory && s.waitingForMemorySince == 0 {
+			s.waitingForMemorySince = gl.clock.now()
 		}
 	}
 	// Pools grow after their groups were admitted, when more agents connect.
-	excess := gl.ready.budget.usedBytes - gl.ready.budget.maxBytes
+	excess := gl.readyGroups.memoryBudget.usedBytes - gl.readyGroups.memoryBudget.maxBytes
 	if !stalled && excess <= 0 {
 		return
 	}
 	var victims []*readyGroup
-	for _, g := range gl.ready.groups {
-		if g.key.constraintKey == "" || gl.ready.budget.usesLessThanShare(g.key.queue, 2) || g.refilling || g.unassignedProposals > 0 {
+	for _, g := range gl.readyGroups.groups {
+		if g.key.constraintKey == "" || gl.readyGroups.memoryBudget.usesLessThanFreeShare(g.key.queue, 2) || g.refilling || g.unassignedProposals > 0 {
 			continue
 		}
-		if c := gl.placement.pools[g.requirement]; c != nil && c.queued && !c.evaluated {
+		if c := gl.placement.pools[g.agentRequirement]; c != nil && c.evaluationQueued && !c.selectorEvaluated {
 			continue // its agents are not known yet
 		}
-		if g.evictionsSurvived++; excess > 0 || g.evictionsSurvived > runnableGraceEvictions || g.evictionsSurvived > blockedGraceEvictions && g.isBlocked() {
+		if g.evictionsSurvived++; excess > 0 || g.evictionsSurvived > runnableGroupGraceRounds || g.evictionsSurvived > blockedGroupGraceRounds && g.isBlocked() {
 			victims, excess = append(victims, g), excess-g.chargedBytes
-			if c := gl.placement.pools[g.requirement]; c != nil && len(gl.ready.byRequirement[g.requirement]) == 1 {
+			if c := gl.placement.pools[g.agentRequirement]; c != nil && len(gl.readyGroups.byRequirement[g.agentRequirement]) == 1 {
 				excess -= c.chargedBytes
 			}
 		}
 	}
 	for _, g := range victims {
-		g.window.Clear()
-		gl.ready.removeGroup(g)
-		gl.ready.budget.markQueueSpilled(g.key.queue)
+		g.jobWindow.Clear()
+		gl.readyGroups.removeGroup(g)
+		gl.readyGroups.memoryBudget.markQueueSpilled(g.key.queue)
 	}
 }
 
@@ -367,7 +367,7 @@ func (g *readyGroup) isBlocked() bool { return !g.hasAgents() || g.blockedBy != 
 func (gl *groupLoader) removeEmptyGroups(ctx context.Context) error {
 	arrivals := make(map[*readyGroup]uint64)
 	gl.mu.Lock()
-	for g := range gl.ready.budget.possiblyEmptyGroups {
+	for g := range gl.readyGroups.memoryBudget.possiblyEmptyGroups {
 		arrivals[g] = g.arrivalCount
 	}
 	gl.mu.Unlock()
@@ -383,16 +383,16 @@ func (gl *groupLoader) removeEmptyGroups(ctx context.Context) error {
 			gl.mu.Unlock()
 			continue // the flush may have missed a job, so check again next time
 		}
-		delete(gl.ready.budget.possiblyEmptyGroups, g)
+		delete(gl.readyGroups.memoryBudget.possiblyEmptyGroups, g)
 		gl.mu.Unlock()
-		entries, _, _, err := gl.readPending(ctx, g.key, window.BeforeFirst, 1)
+		entries, _, _, err := gl.readPendingJobs(ctx, g.key, window.BeforeFirst, 1)
 		if err != nil {
 			return err
 		}
 		gl.mu.Lock()
 		if len(entries) == 0 && g.arrivalCount == before && !g.refilling {
-			g.window.Complete = true
-			gl.ready.removeIfUnused(g)
+			g.jobWindow.HoldsAllJobs = true
+			gl.readyGroups.removeIfUnused(g)
 		}
 		gl.mu.Unlock()
 	}

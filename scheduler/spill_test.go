@@ -21,10 +21,10 @@ const smallGroupBudget = 50_000
 // groupUsage returns the charged bytes and the numbers of pools and spilled queues.
 func (h *harness) groupUsage() (bytes, pools, spilled int) {
 	synctest.Wait()
-	t := h.scheduler.term.Load()
+	t := h.scheduler.activeTerm.Load()
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.ready.budget.usedBytes, len(t.placement.pools), len(t.ready.budget.spilledQueues)
+	return t.readyGroups.memoryBudget.usedBytes, len(t.placement.pools), len(t.readyGroups.memoryBudget.spilledQueues)
 }
 
 func TestSpilledJobsAreDispatchedPastBlockedOnes(t *testing.T) {
@@ -33,16 +33,16 @@ func TestSpilledJobsAreDispatchedPastBlockedOnes(t *testing.T) {
 		runTest(t, Config{MaxGroupBytes: smallGroupBudget}, func(b *harness) {
 			runnable := make(map[job.ID]bool)
 			for i := range 30 {
-				b.submit(job.Spec{Requires: fmt.Sprintf(`(labels.env == "%d")`, i)})
+				b.submitJob(job.Spec{Requires: fmt.Sprintf(`(labels.env == "%d")`, i)})
 			}
 			for i := range 30 {
-				runnable[b.submit(job.Spec{Requires: fmt.Sprintf(`(labels.env != "%d")`, i%20)})] = true
+				runnable[b.submitJob(job.Spec{Requires: fmt.Sprintf(`(labels.env != "%d")`, i%20)})] = true
 			}
 			if restart {
 				b.restartTerm()
 			}
 			a := b.connectLabeledAgent("a", 5, map[string]string{"env": "prod"})
-			plain := b.submit(job.Spec{})
+			plain := b.submitJob(job.Spec{})
 			for second := 0; len(runnable) > 0; second++ {
 				for ds := a.takeDispatches(); len(ds) > 0; ds = a.takeDispatches() {
 					for _, d := range ds {
@@ -53,11 +53,11 @@ func TestSpilledJobsAreDispatchedPastBlockedOnes(t *testing.T) {
 						a.sendMessages(wire.Message{Result: &wire.Result{Job: d.Job, Fence: d.Fence, Outcome: "completed"}})
 					}
 				}
-				b.wantState(plain, job.Completed)
+				b.wantJobState(plain, job.Completed)
 				if bytes, _, _ := b.groupUsage(); bytes > smallGroupBudget || second > 120 {
 					t.Fatalf("after %d s, groups use %d bytes and %d jobs wait", second, bytes, len(runnable))
 				}
-				b.advance(time.Second)
+				b.advanceClock(time.Second)
 			}
 		})
 	}
@@ -68,16 +68,16 @@ func TestUnservedGroupsAreSpilledUntilAnAgentConnects(t *testing.T) {
 	for _, restart := range []bool{false, true} {
 		runTest(t, Config{MaxGroupBytes: smallGroupBudget}, func(b *harness) {
 			for i := range 60 {
-				b.submit(job.Spec{Queue: fmt.Sprint("q", i), Type: fmt.Sprint("t", i)})
+				b.submitJob(job.Spec{Queue: fmt.Sprint("q", i), Type: fmt.Sprint("t", i)})
 			}
-			first := b.submit(job.Spec{Queue: "z"})
+			first := b.submitJob(job.Spec{Queue: "z"})
 			if restart {
 				b.restartTerm()
 			}
-			b.advance(time.Second)
-			x := b.scheduler.term.Load()
+			b.advanceClock(time.Second)
+			x := b.scheduler.activeTerm.Load()
 			x.mu.Lock()
-			groups := len(x.ready.groups)
+			groups := len(x.readyGroups.groups)
 			x.mu.Unlock()
 			if _, _, spilled := b.groupUsage(); groups > 15 || spilled != 0 {
 				t.Fatalf("%d groups and %d spilled queues are in memory", groups, spilled)
@@ -87,9 +87,9 @@ func TestUnservedGroupsAreSpilledUntilAnAgentConnects(t *testing.T) {
 			}
 			other := b.connectAgent("other", 5)
 			for _, spec := range []job.Spec{{}, {FairnessKey: "k"}} {
-				id := b.submit(spec)
-				b.advance(time.Second)
-				if other.acceptOne().Job != id {
+				id := b.submitJob(spec)
+				b.advanceClock(time.Second)
+				if other.acceptOnlyDispatch().Job != id {
 					t.Errorf("job %d was not dispatched", id)
 				}
 			}
@@ -98,8 +98,8 @@ func TestUnservedGroupsAreSpilledUntilAnAgentConnects(t *testing.T) {
 			}}
 			b.agents = append(b.agents, a)
 			a.connect()
-			b.advance(time.Second)
-			if d := a.acceptOne(); d.Job != first {
+			b.advanceClock(time.Second)
+			if d := a.acceptOnlyDispatch(); d.Job != first {
 				t.Errorf("job %d was dispatched instead of %d", d.Job, first)
 			}
 		})
@@ -111,13 +111,13 @@ func TestSpilledQueueLeavesSpaceForOtherQueues(t *testing.T) {
 	runTest(t, Config{MaxGroupBytes: smallGroupBudget}, func(b *harness) {
 		var last job.ID
 		for i := range 30 {
-			last = b.submit(job.Spec{Queue: "crowded", Requires: fmt.Sprint("env=", i)})
+			last = b.submitJob(job.Spec{Queue: "crowded", Requires: fmt.Sprint("env=", i)})
 		}
 		if reasons, err := b.scheduler.Explain(t.Context(), last); err != nil || len(reasons) == 0 || reasons[0].Kind != FairnessWait {
 			t.Errorf("explanation of a spilled job: %+v, %v", reasons, err)
 		}
 		a := b.connectAgent("a", 5)
-		if id := b.submit(job.Spec{FairnessKey: "k"}); a.acceptOne().Job != id {
+		if id := b.submitJob(job.Spec{FairnessKey: "k"}); a.acceptOnlyDispatch().Job != id {
 			t.Error("the job in the other queue was not dispatched")
 		}
 	})
@@ -132,14 +132,14 @@ func TestCanceledJobsReleaseTheirGroupsAndPools(t *testing.T) {
 		runTest(t, Config{MaxGroupBytes: c.limit}, func(b *harness) {
 			var cancels []command.Command
 			for i := range 2 * maxIdlePools {
-				cancels = append(cancels, &command.Cancel{Job: b.submit(job.Spec{Requires: fmt.Sprint("env=", i)})})
+				cancels = append(cancels, &command.Cancel{Job: b.submitJob(job.Spec{Requires: fmt.Sprint("env=", i)})})
 			}
 			if c.restart {
 				b.restartTerm()
 			}
-			b.advance(5 * time.Second)
+			b.advanceClock(5 * time.Second)
 			b.mustApply(cancels...)
-			b.advance(time.Minute)
+			b.advanceClock(time.Minute)
 			if bytes, pools, spilled := b.groupUsage(); bytes != 0 || pools >= maxIdlePools || spilled != 0 {
 				t.Errorf("%+v: %d bytes, %d pools and %d spilled queues remain", c, bytes, pools, spilled)
 			}
@@ -183,15 +183,15 @@ func TestGroupEstimateCoversRetainedHeap(t *testing.T) { //nolint:paralleltest /
 			for i := range c.n {
 				spec := &job.Spec{Type: "work", Queue: "default"}
 				c.set(spec, i)
-				x.ready.enqueue(x.ready.getOrAddGroup(groupKeyOf(&job.Job{Spec: spec})), window.Job{ID: job.ID(i + 1)})
+				x.readyGroups.addToWindow(x.readyGroups.getOrAddGroup(groupKeyOf(&job.Job{Spec: spec})), window.Job{ID: job.ID(i + 1)})
 			}
 			x.runSelectionRounds()
 			x.placement.selectorCache = selector.Cache{}
 			retained := heap() - before
-			t.Logf("%s: %d bytes per group, estimated %d", c.name, retained/c.n, x.ready.budget.usedBytes/c.n)
+			t.Logf("%s: %d bytes per group, estimated %d", c.name, retained/c.n, x.readyGroups.memoryBudget.usedBytes/c.n)
 			const noise = 1 << 20 // includes the CEL environment
-			if retained > x.ready.budget.usedBytes+noise {
-				t.Errorf("%s: groups retain %d bytes but are charged %d", c.name, retained, x.ready.budget.usedBytes)
+			if retained > x.readyGroups.memoryBudget.usedBytes+noise {
+				t.Errorf("%s: groups retain %d bytes but are charged %d", c.name, retained, x.readyGroups.memoryBudget.usedBytes)
 			}
 		})
 	}
@@ -202,13 +202,13 @@ func TestPoolMembersCountTowardTheBudget(t *testing.T) {
 	runTest(t, Config{MaxGroupBytes: smallGroupBudget}, func(b *harness) {
 		const agents = 60
 		for i := range agents {
-			b.connectLabeledAgent(fmt.Sprint("a", i), 1, map[string]string{"env": "prod"}).holdAll()
-			b.submit(job.Spec{}) // occupies the agent
+			b.connectLabeledAgent(fmt.Sprint("a", i), 1, map[string]string{"env": "prod"}).holdAllWithoutAck()
+			b.submitJob(job.Spec{}) // occupies the agent
 		}
 		for i := range 40 {
-			b.submit(job.Spec{Requires: fmt.Sprintf(`(labels.env != "%d")`, i)})
+			b.submitJob(job.Spec{Requires: fmt.Sprintf(`(labels.env != "%d")`, i)})
 		}
-		b.advance(time.Second / 2)
+		b.advanceClock(time.Second / 2)
 		if _, pools, _ := b.groupUsage(); pools == 0 || pools*agents*poolMemberBytes > smallGroupBudget/2 {
 			t.Errorf("there are %d pools of %d agents", pools, agents)
 		}
@@ -219,8 +219,8 @@ func TestErrorsCountTowardTheBacklogOfResults(t *testing.T) {
 	t.Parallel()
 	runTest(t, Config{}, func(b *harness) {
 		a := b.connectAgent("a", 1)
-		b.submit(job.Spec{})
-		d := a.acceptOne()
+		b.submitJob(job.Spec{})
+		d := a.acceptOnlyDispatch()
 		var during int64
 		b.setProposeHook(func([]command.Item) error {
 			during = max(during, b.scheduler.ResultBacklogBytes())
@@ -238,15 +238,15 @@ func TestGroupsAreEvictedWhenTheirPoolsGrow(t *testing.T) {
 	runTest(t, Config{MaxGroupBytes: smallGroupBudget}, func(b *harness) {
 		const agents = 120
 		for range agents {
-			b.submit(job.Spec{Priority: 9}) // these occupy the agents
+			b.submitJob(job.Spec{Priority: 9}) // these occupy the agents
 		}
 		for i := range 8 {
-			b.submit(job.Spec{Requires: fmt.Sprintf(`(labels.env != "%d")`, i)})
+			b.submitJob(job.Spec{Requires: fmt.Sprintf(`(labels.env != "%d")`, i)})
 		}
 		for i := range agents {
-			b.connectLabeledAgent(fmt.Sprint("a", i), 1, map[string]string{"env": "prod"}).holdAll()
+			b.connectLabeledAgent(fmt.Sprint("a", i), 1, map[string]string{"env": "prod"}).holdAllWithoutAck()
 		}
-		b.advance(2 * groupCleanupInterval)
+		b.advanceClock(2 * groupCleanupInterval)
 		if bytes, _, _ := b.groupUsage(); bytes > smallGroupBudget {
 			t.Errorf("groups and pools use %d bytes", bytes)
 		}

@@ -9,16 +9,16 @@ import "github.com/orrery-io/orrery/internal/model"
 
 // spreadZones are those of a pool.
 type spreadZones struct {
-	class   *agentClass
-	label   string
-	byValue map[string]*spreadZone // by the value; "" is for agents without the label
-	// refs counts the groups and attempts that are spread over them; the pool stays for these.
-	refs int
+	pool         *agentClass
+	labelName    string
+	byLabelValue map[string]*spreadZone // by the value; "" is for agents without the label
+	// refCount counts the groups and attempts that are spread over them; the pool stays for these.
+	refCount int
 }
 
 // spreadZone is the agents of a pool with the same value of a label.
 type spreadZone struct {
-	owner *spreadZones
+	zoneSet *spreadZones
 	// poolEntry is its place in the line of the pool, with the agent that is first in line here.
 	poolEntry       agentHeapEntry
 	availableAgents agentHeap
@@ -28,12 +28,12 @@ type spreadZone struct {
 
 // zoneOf returns the zone of an agent.
 func (s *spreadZones) zoneOf(a *agent) *spreadZone {
-	value, _ := a.row.Label(s.label)
-	z := s.byValue[value]
+	value, _ := a.registration.Label(s.labelName)
+	z := s.byLabelValue[value]
 	if z == nil {
-		z = &spreadZone{owner: s}
-		z.poolEntry.class, z.poolEntry.zone = s.class, z
-		s.byValue[value] = z
+		z = &spreadZone{zoneSet: s}
+		z.poolEntry.class, z.poolEntry.spreadZone = s.pool, z
+		s.byLabelValue[value] = z
 	}
 	return z
 }
@@ -55,25 +55,25 @@ func (z *spreadZone) addJobs(n int) {
 	}
 	z.jobCount += n
 	if z.poolEntry.InHeap() {
-		z.owner.class.availableAgents.fix(&z.poolEntry)
+		z.zoneSet.pool.availableAgents.insertOrFix(&z.poolEntry)
 	}
 }
 
 // markAvailable puts the place of an agent with credit into line, or where it belongs there.
 func (c *agentClass) markAvailable(p *agentHeapEntry) {
-	if p.zone != nil {
-		p.zone.availableAgents.fix(p)
-		p.zone.updatePoolEntry()
+	if p.spreadZone != nil {
+		p.spreadZone.availableAgents.insertOrFix(p)
+		p.spreadZone.updatePoolEntry()
 		return
 	}
-	c.availableAgents.fix(p)
+	c.availableAgents.insertOrFix(p)
 }
 
 // markUnavailable takes it out.
 func (c *agentClass) markUnavailable(p *agentHeapEntry) {
-	if p.zone != nil {
-		p.zone.availableAgents.remove(p)
-		p.zone.updatePoolEntry()
+	if p.spreadZone != nil {
+		p.spreadZone.availableAgents.remove(p)
+		p.spreadZone.updatePoolEntry()
 		return
 	}
 	c.availableAgents.remove(p)
@@ -81,10 +81,10 @@ func (c *agentClass) markUnavailable(p *agentHeapEntry) {
 
 // updatePoolEntry has the zone stand in line for its first agent.
 func (z *spreadZone) updatePoolEntry() {
-	poolHeap := &z.owner.class.availableAgents
+	poolHeap := &z.zoneSet.pool.availableAgents
 	if first := z.availableAgents.first(); first != nil {
 		z.poolEntry.agent = first.agent
-		poolHeap.fix(&z.poolEntry)
+		poolHeap.insertOrFix(&z.poolEntry)
 	} else {
 		poolHeap.remove(&z.poolEntry)
 	}
@@ -93,11 +93,11 @@ func (z *spreadZone) updatePoolEntry() {
 // forEachAvailable calls f with the places of all agents that have credit.
 func (c *agentClass) forEachAvailable(f func(*agentHeapEntry)) {
 	for _, p := range c.availableAgents.entries {
-		if p.zone == nil {
+		if p.spreadZone == nil {
 			f(p)
 			continue
 		}
-		for _, q := range p.zone.availableAgents.entries {
+		for _, q := range p.spreadZone.availableAgents.entries {
 			f(q)
 		}
 	}
@@ -108,5 +108,5 @@ func zonesFor(c *agentClass, p model.Placement) *spreadZones {
 	if p.Strategy != model.Spread {
 		return nil
 	}
-	return &spreadZones{class: c, label: p.Argument, byValue: make(map[string]*spreadZone)}
+	return &spreadZones{pool: c, labelName: p.Argument, byLabelValue: make(map[string]*spreadZone)}
 }

@@ -15,14 +15,14 @@ func TestWaitBeyondStepLimitFails(t *testing.T) {
 	t.Parallel()
 	runTest(t, Config{}, func(b *harness) {
 		x := b.connectAgent("x", 1)
-		id := b.submit(job.Spec{MaxAttempts: 5})
-		d := x.acceptOne()
+		id := b.submitJob(job.Spec{MaxAttempts: 5})
+		d := x.acceptOnlyDispatch()
 		for i := range job.MaxSteps {
 			b.mustApply(&command.SaveStep{Job: id, Fence: d.Fence, Name: fmt.Sprint("step ", i), Result: job.JSON("1")})
 		}
-		x.release(d.Job)
+		x.releaseAttempt(d.Job)
 		x.sendMessages(wire.Message{Result: &wire.Result{Job: d.Job, Fence: d.Fence, Outcome: "snoozed", Snooze: 60_000, Wait: &wire.StepWait{Step: "sleep 1"}}})
-		if j := b.wantState(id, job.Failed); j.Error == nil || j.Error.Kind != "too_many_steps" {
+		if j := b.wantJobState(id, job.Failed); j.Error == nil || j.Error.Kind != "too_many_steps" {
 			t.Errorf("it failed for %+v", j.Error)
 		}
 	})

@@ -16,9 +16,9 @@ import (
 type stickyKey struct {
 	key job.Key
 	// agentID is the id of the agent that has it, "" before the first job.
-	agentID string
-	groups  []*readyGroup
-	refs    int
+	agentID  string
+	groups   []*readyGroup
+	refCount int
 }
 
 // stickyStore is the part of the state machine that stores the holders of sticky keys.
@@ -26,14 +26,14 @@ type stickyStore interface {
 	StickyAgent(key job.Key) string
 }
 
-// retainSticky returns a sticky key and adds a reference to it.
-func (pl *placement) retainSticky(key job.Key) *stickyKey {
+// retainStickyKey returns a sticky key and adds a reference to it.
+func (pl *placement) retainStickyKey(key job.Key) *stickyKey {
 	s := pl.stickyKeys[key]
 	if s == nil {
 		s = &stickyKey{key: key, agentID: pl.store.StickyAgent(key)}
 		pl.stickyKeys[key] = s
 	}
-	s.refs++
+	s.refCount++
 	return s
 }
 
@@ -41,16 +41,16 @@ func (pl *placement) retainSticky(key job.Key) *stickyKey {
 func (pl *placement) stickyAgentEligible(s *stickyKey, o agentRequirement) bool {
 	namespace, _ := s.key.Split()
 	a := pl.agents.byKey[job.KeyOf(namespace, s.agentID)]
-	if s.agentID == "" || a == nil || a.leaseExpired || a.byeReceived || !a.row.AcceptsJobs() || a.row.Status == job.AgentDraining {
+	if s.agentID == "" || a == nil || a.leaseExpired || a.byeReceived || !a.registration.AcceptsJobs() || a.registration.Status == job.AgentDraining {
 		return false
 	}
 	_, queue := o.queue.Split()
-	if !handlesJob(&a.row, &job.Spec{Type: o.typ, Queue: queue}) {
+	if !servesQueueAndType(&a.registration, &job.Spec{Type: o.jobType, Queue: queue}) {
 		return false
 	}
-	if selector.IsSimple(o.requires) {
-		b := budget.WithLimit(inlineSelectorSteps)
-		fits, err := pl.selectorCache.Parse(o.requires)
+	if selector.IsSimple(o.selectorText) {
+		b := budget.WithLimit(inlineSelectorCostLimit)
+		fits, err := pl.selectorCache.Parse(o.selectorText)
 		if matches := err == nil && fits.MatchesWithin(a.selectorInput(), b); b.Err() == nil {
 			return matches
 		}
@@ -58,35 +58,35 @@ func (pl *placement) stickyAgentEligible(s *stickyKey, o agentRequirement) bool 
 	// The jobs wait for the agent until selectionLoop finds that it does not match.
 	o.onlyAgentID = s.agentID
 	c := pl.pools[o]
-	return c == nil || !c.agentMismatched
+	return c == nil || !c.soleAgentMismatched
 }
 
 // requirementFor returns what a group needs from an agent, including the holder of its sticky key.
 func (pl *placement) requirementFor(g *readyGroup) agentRequirement {
 	o := requirementOf(g.key)
-	if g.constraints != nil && g.constraints.sticky != nil && pl.stickyAgentEligible(g.constraints.sticky, o) {
-		o.onlyAgentID = g.constraints.sticky.agentID
+	if g.constraints != nil && g.constraints.stickyKey != nil && pl.stickyAgentEligible(g.constraints.stickyKey, o) {
+		o.onlyAgentID = g.constraints.stickyKey.agentID
 	}
 	return o
 }
 
-// assignSticky gives the group's sticky key, if it has one, to the agent that receives its job.
-func (pl *placement) assignSticky(g *readyGroup, a *agent) {
-	if g.constraints == nil || g.constraints.sticky == nil || g.constraints.sticky.agentID == a.id {
+// assignStickyKey gives the group's sticky key, if it has one, to the agent that receives its job.
+func (pl *placement) assignStickyKey(g *readyGroup, a *agent) {
+	if g.constraints == nil || g.constraints.stickyKey == nil || g.constraints.stickyKey.agentID == a.id {
 		return
 	}
-	g.constraints.sticky.agentID = a.id
-	for _, o := range slices.Clone(g.constraints.sticky.groups) {
+	g.constraints.stickyKey.agentID = a.id
+	for _, o := range slices.Clone(g.constraints.stickyKey.groups) {
 		pl.reindexGroup(o)
 	}
 }
 
-// recheckSticky reindexes the groups that wait for this particular agent, after it has changed.
-func (pl *placement) recheckSticky(a *agent) {
+// recheckStickyGroups reindexes the groups that wait for this particular agent, after it has changed.
+func (pl *placement) recheckStickyGroups(a *agent) {
 	var groups []*readyGroup
 	for c := range pl.poolsByIndexKey[agentIDIndexKey(a.id)] {
 		if c.poolRequirement.onlyAgentID == a.id {
-			groups = append(groups, pl.ready.byRequirement[*c.poolRequirement]...)
+			groups = append(groups, pl.readyGroups.byRequirement[*c.poolRequirement]...)
 		}
 	}
 	for _, g := range groups {
@@ -97,26 +97,26 @@ func (pl *placement) recheckSticky(a *agent) {
 // reindexGroup links a group to the agents that may run its jobs now.
 func (pl *placement) reindexGroup(g *readyGroup) {
 	o := pl.requirementFor(g)
-	if o == g.requirement {
+	if o == g.agentRequirement {
 		return
 	}
-	for _, m := range g.links {
-		m.class.removeLink(m)
+	for _, m := range g.classLinks {
+		m.class.removeReadyLink(m)
 	}
-	g.links = nil
-	pl.ready.unindexGroup(g)
-	pl.ready.indexGroup(g, o)
+	g.classLinks = nil
+	pl.readyGroups.unindexGroup(g)
+	pl.readyGroups.indexGroup(g, o)
 }
 
-// stickyHolder returns the ID of the agent that a job must wait for, or "" if any agent may run it.
-func (pl *placement) stickyHolder(row *job.Job) string {
+// stickyAgentID returns the ID of the agent that a job must wait for, or "" if any agent may run it.
+func (pl *placement) stickyAgentID(row *job.Job) string {
 	d := groupKeyOf(row)
 	if row.Placement == "" {
 		return ""
 	}
-	limits := pl.ready.limiters.retainConstraints(d)
-	defer pl.ready.limiters.unrefConstraints(limits)
-	if s := limits.sticky; s != nil && pl.stickyAgentEligible(s, requirementOf(d)) {
+	limits := pl.readyGroups.limiters.retainConstraints(d)
+	defer pl.readyGroups.limiters.unrefConstraints(limits)
+	if s := limits.stickyKey; s != nil && pl.stickyAgentEligible(s, requirementOf(d)) {
 		return s.agentID
 	}
 	return ""

@@ -14,38 +14,38 @@ import (
 // or 0 if no job in the queue has a fairness key. It returns job.ErrNotLeader if this node is not the
 // leader.
 func (s *Scheduler) Tenants(queue job.Key, limit int) (turns []api.Turn, all int, err error) {
-	t := s.currentTerm()
+	t := s.loadedTerm()
 	if t == nil {
 		return nil, 0, job.ErrNotLeader
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if _, fair := t.limiters.virtualTime[queue]; !fair {
+	if _, fair := t.limiters.virtualTimeByFairQueue[queue]; !fair {
 		return nil, 0, nil
 	}
 	by := make(map[*tenant]*api.Turn)
 	for key, x := range t.limiters.tenants {
 		if key.queue == queue {
-			by[x] = &api.Turn{Tenant: x.name, Weight: x.weight, Running: x.inflight}
+			by[x] = &api.Turn{Tenant: x.fairnessKey, Weight: x.weight, Running: x.inflightJobs}
 		}
 	}
-	for _, g := range t.ready.groups {
+	for _, g := range t.readyGroups.groups {
 		if at := by[g.tenant()]; at != nil {
-			at.Waiting += g.window.Len()
-			at.More = at.More || !g.window.Complete
+			at.Waiting += g.jobWindow.Len()
+			at.More = at.More || !g.jobWindow.HoldsAllJobs
 		}
 	}
-	maps.DeleteFunc(by, func(_ *tenant, at *api.Turn) bool { return at.Running == 0 && !hasWaiting(at) })
+	maps.DeleteFunc(by, func(_ *tenant, at *api.Turn) bool { return at.Running == 0 && !tenantHasWaitingJobs(at) })
 	list := slices.SortedFunc(maps.Keys(by), func(a, b *tenant) int {
-		switch x, y := hasWaiting(by[a]), hasWaiting(by[b]); {
-		case x && !y, x == y && a.before(b):
+		switch x, y := tenantHasWaitingJobs(by[a]), tenantHasWaitingJobs(by[b]); {
+		case x && !y, x == y && a.servedBefore(b):
 			return -1
-		case y && !x, x == y && b.before(a):
+		case y && !x, x == y && b.servedBefore(a):
 			return 1
 		}
-		return strings.Compare(a.name, b.name)
+		return strings.Compare(a.fairnessKey, b.fairnessKey)
 	})
-	if len(list) == 1 && list[0].name == "" {
+	if len(list) == 1 && list[0].fairnessKey == "" {
 		return nil, 0, nil
 	}
 	for _, x := range list[:min(len(list), limit)] {
@@ -54,4 +54,4 @@ func (s *Scheduler) Tenants(queue job.Key, limit int) (turns []api.Turn, all int
 	return turns, len(list), nil
 }
 
-func hasWaiting(x *api.Turn) bool { return x.Waiting > 0 || x.More }
+func tenantHasWaitingJobs(x *api.Turn) bool { return x.Waiting > 0 || x.More }

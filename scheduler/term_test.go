@@ -11,18 +11,18 @@ import (
 	"github.com/orrery-io/orrery/scheduler/internal/window"
 )
 
-func TestTerm(t *testing.T) {
+func TestLeaderTermChanges(t *testing.T) {
 	t.Parallel()
 	t.Run("a new leader lets agents go on with what they run", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 2)
-			id := b.submit(job.Spec{})
-			d := x.acceptOne()
+			id := b.submitJob(job.Spec{})
+			d := x.acceptOnlyDispatch()
 			b.restartTerm()
-			x.announce()
-			b.advance(30 * time.Second)
-			x.complete(d)
-			if j := b.wantState(id, job.Completed); len(j.Attempts) != 1 {
+			x.announceSession()
+			b.advanceClock(30 * time.Second)
+			x.completeAttempt(d)
+			if j := b.wantJobState(id, job.Completed); len(j.Attempts) != 1 {
 				t.Errorf("took %d attempts", len(j.Attempts))
 			}
 		})
@@ -31,38 +31,38 @@ func TestTerm(t *testing.T) {
 	t.Run("an Up that comes before Lead counts", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 2)
-			b.stop()
+			b.stopTerm()
 			x.takeInbox()
 			h := x.hello
 			x.sendEnvelope(wire.Envelope{SessionUp: &h})
 			b.startTerm()
-			b.wantState(b.submit(job.Spec{}), job.Dispatched)
+			b.wantJobState(b.submitJob(job.Spec{}), job.Dispatched)
 		})
 	})
 
 	t.Run("an Up that came long before Lead does not", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 2)
-			b.stop()
+			b.stopTerm()
 			h := x.hello
 			x.sendEnvelope(wire.Envelope{SessionUp: &h})
 			time.Sleep(time.Minute)
 			b.startTerm()
-			b.wantState(b.submit(job.Spec{}), job.Pending)
+			b.wantJobState(b.submitJob(job.Spec{}), job.Pending)
 		})
 	})
 
 	t.Run("an agent that does not come to the new leader loses its work after a lease", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 2)
-			id := b.submit(job.Spec{})
-			x.acceptOne()
+			id := b.submitJob(job.Spec{})
+			x.acceptOnlyDispatch()
 			x.skipHeartbeats = true
 			b.restartTerm()
-			b.advance(14 * time.Second)
-			b.wantState(id, job.Dispatched)
-			b.advance(2 * time.Second)
-			b.wantState(id, job.Pending)
+			b.advanceClock(14 * time.Second)
+			b.wantJobState(id, job.Dispatched)
+			b.advanceClock(2 * time.Second)
+			b.wantJobState(id, job.Pending)
 			if row, _ := b.machine.Agent("x"); row.Status != job.AgentLost {
 				t.Errorf("the agent is %s", row.Status)
 			}
@@ -72,27 +72,27 @@ func TestTerm(t *testing.T) {
 	t.Run("a new leader finds the waiting jobs, the delayed ones and the paused queues", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
 			b.mustApply(&command.SetQueue{Queue: "paused", Paused: true})
-			first, second := b.submit(job.Spec{}), b.submit(job.Spec{})
-			later := b.submit(job.Spec{RunAt: job.TimeOf(time.Now().Add(time.Minute))})
+			first, second := b.submitJob(job.Spec{}), b.submitJob(job.Spec{})
+			later := b.submitJob(job.Spec{RunAt: job.TimeOf(time.Now().Add(time.Minute))})
 			b.restartTerm()
 			x := b.connectAgent("x", 10)
 			x.hello.Queues = []string{"default", "paused"}
 			x.connect()
-			b.wantState(first, job.Dispatched)
-			b.wantState(second, job.Dispatched)
-			b.wantState(b.submit(job.Spec{Queue: "paused"}), job.Pending)
-			b.advance(6 * time.Second)
-			x.holdAll()
-			b.advance(time.Minute + time.Second)
-			b.wantState(later, job.Dispatched)
+			b.wantJobState(first, job.Dispatched)
+			b.wantJobState(second, job.Dispatched)
+			b.wantJobState(b.submitJob(job.Spec{Queue: "paused"}), job.Pending)
+			b.advanceClock(6 * time.Second)
+			x.holdAllWithoutAck()
+			b.advanceClock(time.Minute + time.Second)
+			b.wantJobState(later, job.Dispatched)
 		})
 	})
 
 	t.Run("without a term nothing is decided and nothing blocks", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 2)
-			b.stop()
-			b.wantState(b.submit(job.Spec{}), job.Pending)
+			b.stopTerm()
+			b.wantJobState(b.submitJob(job.Spec{}), job.Pending)
 			if _, ok := b.scheduler.AgentLoad(job.Key(x.id)); ok {
 				t.Error("knows an agent's load without leading")
 			}

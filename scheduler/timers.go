@@ -7,7 +7,7 @@ import (
 )
 
 // timerLoop handles the term's timers as they expire.
-func (t *term) timerLoop(ctx context.Context) error {
+func (t *leaderTerm) timerLoop(ctx context.Context) error {
 	alarm := time.NewTimer(0)
 	defer alarm.Stop()
 	for {
@@ -18,19 +18,19 @@ func (t *term) timerLoop(ctx context.Context) error {
 		case <-alarm.C:
 		}
 		var wait time.Duration
-		t.withLock(ctx, func(fx *effects) {
+		t.withLockThenRunEffects(ctx, func(fx *deferredEffects) {
 			now := t.clock.now()
 			for tm := t.timers.PopDue(now); tm != nil; tm = t.timers.PopDue(now) {
 				t.handleTimer(tm.Owner, now, fx)
 			}
-			wait = t.timers.Rearm(now)
+			wait = t.timers.PrepareSleep(now)
 		})
 		alarm.Reset(wait)
 	}
 }
 
 // handleTimer handles an expired timer according to the type of its owner.
-func (t *term) handleTimer(owner any, now time.Duration, fx *effects) {
+func (t *leaderTerm) handleTimer(owner any, now time.Duration, fx *deferredEffects) {
 	switch o := owner.(type) {
 	case *attempt:
 		t.handleAttemptDeadline(o, now, fx)
@@ -41,13 +41,13 @@ func (t *term) handleTimer(owner any, now time.Duration, fx *effects) {
 	case *circuitBreaker:
 		t.credits.updateAvailability(o.agent)
 	case *rateLimiter:
-		t.limiters.queueRecheck(&o.blocker)
+		t.limiters.queueRecheck(&o.dispatchBlocker)
 	case *rejectBackoff:
-		t.backoffs.expire(o, now)
+		t.rejectBackoffs.handleTimer(o, now)
 	case *restoreGate:
 		t.gates.endRestoreHold()
 	case *diskGate:
-		t.pollDisk(now)
+		t.pollDiskSpace(now)
 	default:
 		panic(fmt.Sprintf("scheduler: timer with an owner of type %T", owner))
 	}

@@ -26,53 +26,53 @@ func newTwinSync(h *wire.Hello) twinSync {
 }
 
 // sendTwin sends an agent its desired state, unless it has that version or is being sent it.
-func (t *term) sendTwin(a *agent, fx *effects) {
-	if !a.twin.subscribed || !a.welcomed {
+func (t *leaderTerm) sendTwin(a *agent, fx *deferredEffects) {
+	if !a.twinSync.subscribed || !a.welcomeSent {
 		return
 	}
 	m := wire.Twin{}
 	if row := t.scheduler.machine.Twin(a.key); row != nil {
 		m.Version, m.Desired, m.Difference = row.Desired.Version, row.Desired.State, row.Difference()
 	}
-	if m.Version != a.twin.sentVersion {
-		a.twin.sentVersion, a.twin.ackOverdue = m.Version, false
-		fx.send(a, wire.Message{Twin: &m})
+	if m.Version != a.twinSync.sentVersion {
+		a.twinSync.sentVersion, a.twinSync.ackOverdue = m.Version, false
+		fx.sendToAgent(a, wire.Message{Twin: &m})
 	}
 }
 
 // resendTwin does so with each heartbeat: what was sent may have been lost on its way. An
 // acknowledgement can be behind the first one.
-func (t *term) resendTwin(a *agent, fx *effects) {
+func (t *leaderTerm) resendTwin(a *agent, fx *deferredEffects) {
 	switch {
-	case a.twin.sentVersion == a.twin.ackedVersion:
-	case !a.twin.ackOverdue:
-		a.twin.ackOverdue = true
+	case a.twinSync.sentVersion == a.twinSync.ackedVersion:
+	case !a.twinSync.ackOverdue:
+		a.twinSync.ackOverdue = true
 	default:
-		a.twin.sentVersion = a.twin.ackedVersion
+		a.twinSync.sentVersion = a.twinSync.ackedVersion
 		t.sendTwin(a, fx)
 	}
 }
 
 // handleTwinReport proposes an agent's reported state and acknowledges it. Each agent has at most one
 // report in flight.
-func (buf *reportBuffer) handleTwinReport(a *agent, m *wire.Twin, fx *effects) {
+func (buf *reportBuffer) handleTwinReport(a *agent, m *wire.Twin, fx *deferredEffects) {
 	size := len(m.Reported)
-	if a.twin.savingReport || !buf.fits(size) {
+	if a.twinSync.savingReport || !buf.fits(size) {
 		return
 	}
-	a.twin.savingReport = true
+	a.twinSync.savingReport = true
 	buf.usedBytes += size
-	session := a.session
+	session := a.sessionID
 	if size == 0 {
 		m.Reported = job.JSON("{}") // only how it went with the desired state
 	}
 	c := &command.ChangeTwin{Agents: []job.Key{a.key}, Side: job.TwinReported, Patch: m.Reported, Replace: m.Replace, SeenVersion: m.Version, Error: m.Error}
-	fx.propose(c, func(r command.Result, err error, fx *effects) {
+	fx.queueProposal(c, func(r command.Result, err error, fx *deferredEffects) {
 		buf.usedBytes -= size
-		if a.session != session {
+		if a.sessionID != session {
 			return // the agent says it again over its new one
 		}
-		a.twin.savingReport = false
+		a.twinSync.savingReport = false
 		ack := wire.TwinAck{Seq: m.Seq}
 		switch {
 		case err != nil, r.Err != nil && (r.Err.Kind == job.Overloaded || r.Err.Kind == job.Unavailable):
@@ -80,6 +80,6 @@ func (buf *reportBuffer) handleTwinReport(a *agent, m *wire.Twin, fx *effects) {
 		case r.Err != nil:
 			ack.Reason = r.Err.Message
 		}
-		fx.send(a, wire.Message{TwinAck: &ack})
+		fx.sendToAgent(a, wire.Message{TwinAck: &ack})
 	})
 }

@@ -18,36 +18,36 @@ type whenFullPolicy struct {
 	log      *slog.Logger
 }
 
-// queueOverflow has a group looked at that waits for a limit, if its jobs are not to wait.
-func (li *limiters) queueOverflow(g *readyGroup) {
-	if g.constraints.hasOverflowPolicy {
-		li.overflowingGroups = append(li.overflowingGroups, g)
-		kick(li.overflowKick)
+// queueWhenFullCheck has a group looked at that waits for a limit, if its jobs are not to wait.
+func (li *limiters) queueWhenFullCheck(g *readyGroup) {
+	if g.constraints.hasWhenFullPolicy {
+		li.whenFullGroups = append(li.whenFullGroups, g)
+		notifyNonBlocking(li.whenFullWakeup)
 	}
 }
 
-// hasOverflow reports whether the group waits for a limit and has a when_full policy. The policy
+// needsWhenFullPolicy reports whether the group waits for a limit and has a when_full policy. The policy
 // applies only to jobs in the window, so such a group is refilled although it is blocked.
-func (g *readyGroup) hasOverflow() bool {
-	return g.blockedBy != nil && g.blockedBy.limiter != nil && g.constraints.hasOverflowPolicy
+func (g *readyGroup) needsWhenFullPolicy() bool {
+	return g.blockedBy != nil && g.blockedBy.limiter != nil && g.constraints.hasWhenFullPolicy
 }
 
-// overflowLoop ends jobs that are not to wait for a limit, or for which others make room.
-func (t *term) overflowLoop(ctx context.Context) error {
+// whenFullLoop ends jobs that are not to wait for a limit, or for which others make room.
+func (t *leaderTerm) whenFullLoop(ctx context.Context) error {
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-t.limiters.overflowKick:
+		case <-t.limiters.whenFullWakeup:
 		}
-		t.withLock(ctx, func(fx *effects) {
-			groups := t.limiters.overflowingGroups
-			t.limiters.overflowingGroups = nil
+		t.withLockThenRunEffects(ctx, func(fx *deferredEffects) {
+			groups := t.limiters.whenFullGroups
+			t.limiters.whenFullGroups = nil
 			for _, g := range groups {
-				if g.hasOverflow() {
+				if g.needsWhenFullPolicy() {
 					t.whenFullPolicy.apply(g, g.blockedBy.limiter, fx)
-					if g.window.NeedsRefill() {
-						t.ready.requestRefill(g)
+					if g.jobWindow.NeedsRefill() {
+						t.readyGroups.requestRefill(g)
 					}
 				}
 			}
@@ -56,22 +56,22 @@ func (t *term) overflowLoop(ctx context.Context) error {
 }
 
 // apply applies the policy of l to the jobs in the window of g, which l blocks.
-func (wf *whenFullPolicy) apply(g *readyGroup, l limiter, fx *effects) {
-	waiting := g.window.IDs()
+func (wf *whenFullPolicy) apply(g *readyGroup, l limiter, fx *deferredEffects) {
+	waiting := g.jobWindow.IDs()
 	if len(waiting) == 0 {
 		return
 	}
 	switch l := l.(type) {
 	case *rateLimiter:
 		if l.claimOf(g.constraints).whenFull == job.DropWhenFull {
-			wf.cancelWaiting(g, waiting, "rate "+nameWithoutNamespace(l.key)+" was used up", fx)
+			wf.cancelWaitingJobs(g, waiting, "rate "+nameWithoutNamespace(l.key)+" was used up", fx)
 		}
 	case *semaphore:
-		i := slices.IndexFunc(g.constraints.semaphores, func(c semaphoreClaim) bool { return c.semaphore == l })
-		c := &g.constraints.semaphores[i]
+		i := slices.IndexFunc(g.constraints.semaphoreClaims, func(c semaphoreClaim) bool { return c.semaphore == l })
+		c := &g.constraints.semaphoreClaims[i]
 		switch c.whenFull {
 		case job.DropWhenFull:
-			wf.cancelWaiting(g, waiting, "limit "+nameWithoutNamespace(l.key)+" was full", fx)
+			wf.cancelWaitingJobs(g, waiting, "limit "+nameWithoutNamespace(l.key)+" was full", fx)
 		case job.KeepNewest:
 			wf.keepNewest(g, c, waiting, fx)
 		case job.CancelOldest:
@@ -86,20 +86,20 @@ func nameWithoutNamespace(key job.Key) string {
 	return name
 }
 
-// cancelWaiting cancels pending jobs. They leave the window immediately, so they cannot be dispatched
+// cancelWaitingJobs cancels pending jobs. They leave the window immediately, so they cannot be dispatched
 // in the meantime.
-func (wf *whenFullPolicy) cancelWaiting(g *readyGroup, ids []job.ID, reason string, fx *effects) {
+func (wf *whenFullPolicy) cancelWaitingJobs(g *readyGroup, ids []job.ID, reason string, fx *deferredEffects) {
 	for _, id := range ids {
-		g.window.Remove(id)
+		g.jobWindow.Remove(id)
 		wf.proposeCancel(g, id, reason, fx)
 	}
 }
 
-func (wf *whenFullPolicy) proposeCancel(g *readyGroup, id job.ID, reason string, fx *effects) {
+func (wf *whenFullPolicy) proposeCancel(g *readyGroup, id job.ID, reason string, fx *deferredEffects) {
 	namespace, _ := g.key.queue.Split()
 	fx.proposals = append(fx.proposals, pendingProposal{
 		item: command.Item{Namespace: namespace, Command: &command.Cancel{Job: id, Reason: reason}},
-		done: func(_ command.Result, err error, _ *effects) {
+		onResult: func(_ command.Result, err error, _ *deferredEffects) {
 			if err != nil {
 				wf.log.Warn("job not cancelled for a limit", obs.JobID(id), obs.Err(err))
 			}
@@ -109,30 +109,30 @@ func (wf *whenFullPolicy) proposeCancel(g *readyGroup, id job.ID, reason string,
 
 // limitContender is a job that holds units of a concurrency limit, or waits for them.
 type limitContender struct {
-	id      job.ID
+	jobID   job.ID
 	units   int
 	attempt *attempt // nil for a waiting job
 }
 
 // keepNewest cancels all waiting jobs but the newest, and that one too if a newer job is running.
-func (wf *whenFullPolicy) keepNewest(g *readyGroup, c *semaphoreClaim, waiting []job.ID, fx *effects) {
+func (wf *whenFullPolicy) keepNewest(g *readyGroup, c *semaphoreClaim, waiting []job.ID, fx *deferredEffects) {
 	newest := waiting[len(waiting)-1]
 	for _, h := range wf.attempts.semaphoreHolders(c) {
-		newest = max(newest, h.id)
+		newest = max(newest, h.jobID)
 	}
 	older := slices.DeleteFunc(waiting, func(id job.ID) bool { return id == newest })
-	wf.cancelWaiting(g, older, fmt.Sprintf("job %d came after it, and of those that wait for limit %s only the newest is kept", newest, nameWithoutNamespace(c.key)), fx)
+	wf.cancelWaitingJobs(g, older, fmt.Sprintf("job %d came after it, and of those that wait for limit %s only the newest is kept", newest, nameWithoutNamespace(c.key)), fx)
 }
 
 // cancelOldest gives the limit to the newest jobs, running or waiting, and cancels the others.
 // Age is submission order. A job that waits again after a retry, snooze or redrive keeps its age,
 // so it never displaces a newer job.
-func (wf *whenFullPolicy) cancelOldest(g *readyGroup, c *semaphoreClaim, waiting []job.ID, fx *effects) {
+func (wf *whenFullPolicy) cancelOldest(g *readyGroup, c *semaphoreClaim, waiting []job.ID, fx *deferredEffects) {
 	all := wf.attempts.semaphoreHolders(c)
 	for _, id := range waiting {
-		all = append(all, limitContender{id: id, units: c.units})
+		all = append(all, limitContender{jobID: id, units: c.unitsPerJob})
 	}
-	slices.SortFunc(all, func(a, b limitContender) int { return cmp.Compare(b.id, a.id) })
+	slices.SortFunc(all, func(a, b limitContender) int { return cmp.Compare(b.jobID, a.jobID) })
 	reason := "a newer job took its place in limit " + nameWithoutNamespace(c.key)
 	bound := c.effectiveLimit()
 	free, displacing := bound, false
@@ -142,26 +142,26 @@ func (wf *whenFullPolicy) cancelOldest(g *readyGroup, c *semaphoreClaim, waiting
 			free -= units
 			displacing = displacing || x.attempt == nil
 		case x.attempt == nil:
-			wf.cancelWaiting(g, []job.ID{x.id}, reason, fx)
+			wf.cancelWaitingJobs(g, []job.ID{x.jobID}, reason, fx)
 		default:
 			free = 0 // older jobs do not outlive this one
 			if displacing {
-				x.attempt.displaced = true
-				wf.proposeCancel(g, x.id, reason, fx)
+				x.attempt.displacedByNewerJob = true
+				wf.proposeCancel(g, x.jobID, reason, fx)
 			}
 		}
 	}
 }
 
-// recheckOverflow applies the age-based policies again to the jobs that wait for c. Those policies
+// recheckWhenFullWaiters applies the age-based policies again to the jobs that wait for c. Those policies
 // compare against attempts, so they cannot see a job while its dispatch is being committed.
-func (li *limiters) recheckOverflow(c *semaphoreClaim) {
+func (li *limiters) recheckWhenFullWaiters(c *semaphoreClaim) {
 	if c.whenFull != job.CancelOldest && c.whenFull != job.KeepNewest {
 		return
 	}
-	for _, p := range c.waiters.lanes {
-		for _, m := range p.groups {
-			li.queueOverflow(m.group)
+	for _, p := range c.blockedGroups.lanes {
+		for _, m := range p.groupLinks {
+			li.queueWhenFullCheck(m.group)
 		}
 	}
 }

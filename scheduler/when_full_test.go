@@ -27,27 +27,27 @@ func TestRequeuedJobNeverDisplacesANewerOne(t *testing.T) {
 		for _, tt := range cases {
 			t.Run(policy.String()+"/"+tt.name, func(t *testing.T) {
 				runTest(t, Config{}, func(b *harness) {
-					spec := limitedSpec("k", 1)
+					spec := concurrencyLimitedSpec("k", 1)
 					spec.Concurrency[0].WhenFull = policy
 					a := b.connectAgent("a", 10)
-					old := b.submit(spec)
-					end := &command.Finish{Job: old, Fence: a.acceptOne().Fence, Outcome: tt.outcome, NextState: tt.next}
+					old := b.submitJob(spec)
+					end := &command.Finish{Job: old, Fence: a.acceptOnlyDispatch().Fence, Outcome: tt.outcome, NextState: tt.next}
 					if tt.next == job.Scheduled {
 						end.RunAt = job.TimeOf(time.Now().Add(time.Second))
 					}
-					a.release(old)
+					a.releaseAttempt(old)
 					b.mustApply(end)
 
-					newer := b.submit(spec)
-					a.acceptOne()
+					newer := b.submitJob(spec)
+					a.acceptOnlyDispatch()
 					if tt.requeue != nil {
 						b.mustApply(tt.requeue(old))
 					}
-					b.advance(2 * time.Second)
-					if j := b.job(newer); !j.State.Active() || j.CancelRequested {
+					b.advanceClock(2 * time.Second)
+					if j := b.getJob(newer); !j.State.Active() || j.CancelRequested {
 						b.t.Errorf("newer job: state %s, cancel requested %t", j.State, j.CancelRequested)
 					}
-					b.wantState(old, job.Cancelled)
+					b.wantJobState(old, job.Cancelled)
 				})
 			})
 		}
@@ -60,31 +60,31 @@ func TestWhenFullAppliesToJobsThatAreNotInMemory(t *testing.T) {
 		for _, cause := range []string{"spilled queue", "leader change"} {
 			t.Run(policy.String()+"/"+cause, func(t *testing.T) {
 				runTest(t, Config{MaxGroupBytes: smallGroupBudget}, func(b *harness) {
-					spec := limitedSpec("k", 1)
+					spec := concurrencyLimitedSpec("k", 1)
 					spec.Concurrency[0].WhenFull = policy
 					a := b.connectAgent("a", 10)
-					first := limitedSpec("k", 1) // in a group of its own
-					running := b.submit(first)
-					a.acceptOne()
+					first := concurrencyLimitedSpec("k", 1) // in a group of its own
+					running := b.submitJob(first)
+					a.acceptOnlyDispatch()
 					if cause == "spilled queue" {
 						for i := range 100 {
-							b.submit(job.Spec{Requires: fmt.Sprint("env=", i)})
+							b.submitJob(job.Spec{Requires: fmt.Sprint("env=", i)})
 						}
 					} else {
 						b.mustApply(&command.SetQueue{Queue: job.DefaultQueue, Paused: true})
 					}
-					older, newer := b.submit(spec), b.submit(spec)
+					older, newer := b.submitJob(spec), b.submitJob(spec)
 					if cause == "leader change" {
 						b.restartTerm()
-						a.announce()
+						a.announceSession()
 						b.mustApply(&command.SetQueue{Queue: job.DefaultQueue})
 					}
-					b.advance(time.Second)
-					b.wantState(older, job.Cancelled)
+					b.advanceClock(time.Second)
+					b.wantJobState(older, job.Cancelled)
 					if policy == job.DropWhenFull {
-						b.wantState(newer, job.Cancelled)
+						b.wantJobState(newer, job.Cancelled)
 					}
-					if got := b.job(running).CancelRequested; got != (policy == job.CancelOldest) {
+					if got := b.getJob(running).CancelRequested; got != (policy == job.CancelOldest) {
 						b.t.Errorf("cancellation of the running job was requested: %t", got)
 					}
 				})

@@ -112,10 +112,10 @@ func (s *Server) newRunService() (*runs.Service, error) {
 		Admitter:     s.admitter,
 		DiskLevel:    func() disk.Level { return s.node.DiskLevel() },
 		SelectAgents: func(namespace, selector string) []string { return s.api.ReadyAgentIDs(namespace, selector) },
-		Call: func(ctx context.Context, namespace string, c *workflow.Call) (job.JSON, *job.RunError) {
+		CallAgent: func(ctx context.Context, namespace string, c *workflow.Call) (job.JSON, *job.RunError) {
 			return s.api.ExecuteCallStep(ctx, namespace, c)
 		},
-		Notify: sender.Send,
+		SendNotification: sender.Send,
 	})), nil
 }
 

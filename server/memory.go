@@ -52,9 +52,9 @@ func triggerMemoryLimit(b *memory.Budget) int { return memoryShare(b, 32, 4, 128
 func withRunsMemoryLimits(b *memory.Budget, cfg runs.Config) runs.Config {
 	cfg.MaxTriggerBytes = triggerMemoryLimit(b)
 	cfg.ConditionCacheBytes = memoryShare(b, 64, 2, 32)
-	cfg.ListCacheBytes = memoryShare(b, 64, 2, 64)
-	cfg.MaxActions = memoryShare(b, 16, 8, 1024) / runs.BytesPerAction
-	cfg.PayloadPool = memory.NewPool("step_payloads", b.ClampedShare(32, 4*mib, 128*mib))
+	cfg.LoopListCacheBytes = memoryShare(b, 64, 2, 64)
+	cfg.MaxConcurrentActions = memoryShare(b, 16, 8, 1024) / runs.BytesPerAction
+	cfg.ActionPayloadPool = memory.NewPool("step_payloads", b.ClampedShare(32, 4*mib, 128*mib))
 	return cfg
 }
 
@@ -74,7 +74,7 @@ func (s *Server) pruneCaches(ctx context.Context) error {
 			return nil
 		case <-tick.C:
 			s.definitions.Prune()
-			s.admitter.Prune()
+			s.admitter.PruneSchemaCache()
 		}
 	}
 }

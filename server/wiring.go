@@ -92,9 +92,9 @@ func (s *Server) openNode(context.Context) (err error) {
 		Machine:           s.machine,
 		Propose:           s.propose,
 		ConfirmLeadership: s.confirmLeadership,
-		Send:              s.relay.Deliver,
+		SendToAgents:      s.relay.Deliver,
 		DiskCritical:      s.diskCriticalFunc(),
-		OnRepair:          s.cfg.OnRepair,
+		OnAuditRepair:     s.cfg.OnRepair,
 		MaxMetricLabels:   s.cfg.MetricNames,
 		Log:               s.log,
 		Registerer:        s.metrics,
@@ -146,7 +146,7 @@ func (s *Server) openNetwork() (err error) {
 
 // newRelay creates the relay between agents and the leader.
 func (s *Server) newRelay() *relay.Relay {
-	cfg := relay.Config{NodeID: s.dataDir.NodeID(), Congested: s.resultsCongested, StreamMemory: s.apiMemory.Streams, Log: s.log}
+	cfg := relay.Config{NodeID: s.dataDir.NodeID(), IsResultBacklogFull: s.resultsCongested, StreamMemory: s.apiMemory.Streams, Log: s.log}
 	if s.peerNetwork != nil {
 		cfg.Mesh, cfg.PeerIDs = s.peerNetwork.Mesh(), s.peerNetwork.PeerIDs
 	}

@@ -23,23 +23,23 @@ const (
 type agentLoadCache struct {
 	mu        sync.Mutex
 	fetchedAt time.Time
-	leader    string
+	leaderID  string
 	byAgent   map[job.Key]api.AgentLoad
 }
 
 // AgentLoad returns the leader's view of an agent's load, or false if it is unknown.
 func (r *Relay) AgentLoad(key job.Key) (api.AgentLoad, bool) {
-	leader := r.leadership.Load().leader
+	leader := r.leadershipSnapshot.Load().leaderID
 	if leader == r.nodeID || leader == "" || r.mesh == nil {
-		return r.sched.AgentLoad(key)
+		return r.scheduler.AgentLoad(key)
 	}
-	r.agentLoads.mu.Lock()
-	defer r.agentLoads.mu.Unlock()
-	if r.agentLoads.leader != leader || time.Since(r.agentLoads.fetchedAt) > agentLoadCacheTTL {
-		r.agentLoads.byAgent, r.agentLoads.leader = r.fetchAgentLoads(leader), leader
-		r.agentLoads.fetchedAt = time.Now()
+	r.agentLoadCache.mu.Lock()
+	defer r.agentLoadCache.mu.Unlock()
+	if r.agentLoadCache.leaderID != leader || time.Since(r.agentLoadCache.fetchedAt) > agentLoadCacheTTL {
+		r.agentLoadCache.byAgent, r.agentLoadCache.leaderID = r.fetchAgentLoads(leader), leader
+		r.agentLoadCache.fetchedAt = time.Now()
 	}
-	load, ok := r.agentLoads.byAgent[key]
+	load, ok := r.agentLoadCache.byAgent[key]
 	return load, ok
 }
 
@@ -61,7 +61,7 @@ func (r *Relay) fetchAgentLoads(leader string) map[job.Key]api.AgentLoad {
 
 // serveAgentLoads returns the load of all agents as a gob, because JSON is too slow for 10,000 agents.
 func (r *Relay) serveAgentLoads(context.Context, string, []byte) ([]byte, error) {
-	all, ok := r.sched.AgentLoads()
+	all, ok := r.scheduler.AgentLoads()
 	if !ok {
 		return nil, job.ErrNotLeader
 	}

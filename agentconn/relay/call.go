@@ -19,17 +19,17 @@ const callMemoryBytes, callInputMemoryBytes = 64 << 10, 512 << 10
 // to. It passes their chunks and replies to onMessage, one at a time, and stops at the first error
 // that onMessage returns.
 func (r *Relay) CallAgents(ctx context.Context, req *agentconn.CallRequest, onMessage func(agent job.Key, m *wire.Message) error) error {
-	sink := replySink{cancel: func(error) {}, onMessage: onMessage}
+	sink := replySink{cancelCall: func(error) {}, onMessage: onMessage}
 	if len(req.Agents) == 1 && req.Input == nil { // there is nobody else to stop
-		r.callNode(ctx, r.nodeOf(req.Agents[0]), &nodeCall{agents: []job.Key{req.Agents[0].Key()}, call: &req.Call}, &sink)
-		if sink.err != nil {
-			return sink.err
+		r.callAgentsOnNode(ctx, r.nodeOf(req.Agents[0]), &nodeCall{agents: []job.Key{req.Agents[0].Key()}, call: &req.Call}, &sink)
+		if sink.callbackErr != nil {
+			return sink.callbackErr
 		}
 		return context.Cause(ctx)
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	sink.cancel = cancel
+	sink.cancelCall = cancel
 	byNode := make(map[string]*nodeCall)
 	for _, a := range req.Agents {
 		node := r.nodeOf(a)
@@ -40,17 +40,17 @@ func (r *Relay) CallAgents(ctx context.Context, req *agentconn.CallRequest, onMe
 	}
 	for node, x := range byNode { // all readers of the input are there before one reads
 		x.attachInput(req.Input, node != r.nodeID)
-		defer x.close()
+		defer x.closeInputReaders()
 	}
 	if len(byNode) == 1 {
 		for node, x := range byNode {
-			r.callNode(ctx, node, x, &sink)
+			r.callAgentsOnNode(ctx, node, x, &sink)
 		}
 		return context.Cause(ctx)
 	}
 	var calls sync.WaitGroup
 	for node, x := range byNode {
-		calls.Go(func() { r.callNode(ctx, node, x, &sink) })
+		calls.Go(func() { r.callAgentsOnNode(ctx, node, x, &sink) })
 	}
 	calls.Wait()
 	return context.Cause(ctx)
@@ -86,7 +86,7 @@ func (c *nodeCall) attachInput(in *agentconn.CallInput, elsewhere bool) {
 	}
 }
 
-func (c *nodeCall) close() {
+func (c *nodeCall) closeInputReaders() {
 	for _, in := range c.inputReaders {
 		in.Close()
 	}
@@ -95,10 +95,10 @@ func (c *nodeCall) close() {
 // replySink serializes the delivery of chunks and replies to the caller. The first error cancels
 // the call.
 type replySink struct {
-	cancel    context.CancelCauseFunc
-	mu        sync.Mutex
-	onMessage func(agent job.Key, m *wire.Message) error
-	err       error // of onMessage; nothing is passed on after it
+	cancelCall  context.CancelCauseFunc
+	mu          sync.Mutex
+	onMessage   func(agent job.Key, m *wire.Message) error
+	callbackErr error // of onMessage; nothing is passed on after it
 }
 
 // errCallerGone stops a stream whose caller no longer reads replies.
@@ -107,13 +107,13 @@ var errCallerGone = errors.New("the caller wants nothing more")
 func (s *replySink) deliver(ctx context.Context, agent job.Key, m *wire.Message) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.err != nil || ctx.Err() != nil {
+	if s.callbackErr != nil || ctx.Err() != nil {
 		return false
 	}
-	if s.err = s.onMessage(agent, m); s.err != nil {
-		s.cancel(s.err)
+	if s.callbackErr = s.onMessage(agent, m); s.callbackErr != nil {
+		s.cancelCall(s.callbackErr)
 	}
-	return s.err == nil
+	return s.callbackErr == nil
 }
 
 // failureReply returns the reply that stands in for an agent that could not answer.
@@ -125,8 +125,8 @@ func failureReply(err error) *wire.Message {
 	return &wire.Message{Reply: &wire.Reply{Outcome: job.OutcomeFailed.String(), Error: &wire.Failure{Kind: kind, Message: text}}}
 }
 
-// callNode calls the agents of one node.
-func (r *Relay) callNode(ctx context.Context, node string, x *nodeCall, sink *replySink) {
+// callAgentsOnNode calls the agents of one node.
+func (r *Relay) callAgentsOnNode(ctx context.Context, node string, x *nodeCall, sink *replySink) {
 	if node == r.nodeID {
 		r.callLocalAgents(ctx, x, sink)
 		return
@@ -248,13 +248,13 @@ func (r *Relay) serveCall(ctx context.Context, from string, body []byte, send fu
 	if x.call.Input {
 		in := agentconn.NewCallInput()
 		x.attachInput(in, false)
-		defer x.close()
+		defer x.closeInputReaders()
 		var fetchWG sync.WaitGroup
 		defer fetchWG.Wait()
 		defer cancel(nil)
 		fetchWG.Go(func() { r.fetchCallInput(ctx, from, envs[0].Session, in, cancel) })
 	}
-	r.callLocalAgents(ctx, &x, &replySink{cancel: cancel, onMessage: func(agent job.Key, m *wire.Message) error {
+	r.callLocalAgents(ctx, &x, &replySink{cancelCall: cancel, onMessage: func(agent job.Key, m *wire.Message) error {
 		b, err := wire.AppendEnvelopes(nil, []wire.Envelope{{Agent: string(agent), Messages: []wire.Message{*m}}})
 		if err != nil {
 			return err

@@ -20,11 +20,11 @@ func (r *Relay) SendToLeader(envs []wire.Envelope) {
 
 // forwardToLeader sends envelopes to the leader without batching heartbeats.
 func (r *Relay) forwardToLeader(envs []wire.Envelope) {
-	switch l := r.leadership.Load(); {
-	case l.leader == r.nodeID:
-		r.sched.Deliver(envs)
-	case l.leader == "" || !r.sendEnvelopes(l.leader, methodToLeader, 0, envs):
-		r.markNeedsResync()
+	switch l := r.leadershipSnapshot.Load(); {
+	case l.leaderID == r.nodeID:
+		r.scheduler.Deliver(envs)
+	case l.leaderID == "" || !r.sendEnvelopes(l.leaderID, methodEnvelopesToLeader, 0, envs):
+		r.scheduleAnnounceToLeader()
 	}
 }
 
@@ -39,12 +39,12 @@ func (r *Relay) Deliver(envs []wire.Envelope) {
 	for _, e := range envs {
 		byNode[e.Node] = append(byNode[e.Node], e)
 	}
-	term := r.leadership.Load().term
+	term := r.leadershipSnapshot.Load().term
 	for node, envs := range byNode {
 		switch {
 		case node == r.nodeID:
 			r.hub.Deliver(envs)
-		case r.mesh == nil || !r.sendEnvelopes(node, methodFromLeader, term, envs):
+		case r.mesh == nil || !r.sendEnvelopes(node, methodEnvelopesFromLeader, term, envs):
 			r.markNodeNeedsResync(node)
 		}
 	}
@@ -58,7 +58,7 @@ func (r *Relay) sendEnvelopes(node, method string, term uint64, envs []wire.Enve
 	all := true
 	for batch, size := range splitEnvelopes(envs) {
 		body := make([]byte, 0, size+binary.MaxVarintLen64)
-		if method == methodFromLeader {
+		if method == methodEnvelopesFromLeader {
 			body = binary.AppendUvarint(body, term)
 		}
 		body, err := wire.AppendEnvelopes(body, batch)
@@ -104,9 +104,9 @@ func splitEnvelopes(envs []wire.Envelope) iter.Seq2[[]wire.Envelope, int] {
 	}
 }
 
-// handleFromNode receives envelopes from another node's agents.
-func (r *Relay) handleFromNode(from string, body []byte) {
-	if l := r.leadership.Load(); l.leader != r.nodeID && l.leader != "" {
+// handleEnvelopesFromNode receives envelopes from another node's agents.
+func (r *Relay) handleEnvelopesFromNode(from string, body []byte) {
+	if l := r.leadershipSnapshot.Load(); l.leaderID != r.nodeID && l.leaderID != "" {
 		return // the other node will learn who leads, and announce its sessions there
 	}
 	envs, err := wire.DecodeEnvelopes(body, peerDecodeLimits())
@@ -118,13 +118,13 @@ func (r *Relay) handleFromNode(from string, body []byte) {
 		envs[i].Node = from
 	}
 	r.waitWhileCongested()
-	r.sched.Deliver(envs)
+	r.scheduler.Deliver(envs)
 }
 
-// handleFromLeader receives envelopes for this node's agents.
-func (r *Relay) handleFromLeader(from string, body []byte) {
+// handleEnvelopesFromLeader receives envelopes for this node's agents.
+func (r *Relay) handleEnvelopesFromLeader(from string, body []byte) {
 	term, n := binary.Uvarint(body)
-	if n <= 0 || term < r.leadership.Load().term {
+	if n <= 0 || term < r.leadershipSnapshot.Load().term {
 		return // from a leader of an earlier term
 	}
 	envs, err := wire.DecodeEnvelopes(body[n:], peerDecodeLimits())
@@ -141,7 +141,7 @@ const maxCongestionWait = time.Second
 
 // waitWhileCongested applies backpressure while this node has more results than it can record.
 func (r *Relay) waitWhileCongested() {
-	for until := time.Now().Add(maxCongestionWait); r.congested != nil && r.congested() && time.Now().Before(until); {
+	for until := time.Now().Add(maxCongestionWait); r.isResultBacklogFull != nil && r.isResultBacklogFull() && time.Now().Before(until); {
 		time.Sleep(5 * time.Millisecond)
 	}
 }

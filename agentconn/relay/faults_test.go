@@ -23,7 +23,7 @@ func (s *simCluster) injectFaults(ctx context.Context, random *rand.Rand) {
 	for ctx.Err() == nil {
 		time.Sleep(time.Duration(random.IntN(300)) * time.Millisecond)
 		from := byte("na"[random.IntN(2)]) // between nodes, or those of agents
-		s.network.sever(func(f, t string) bool { return f[0] == from && t[0] == 'n' && random.IntN(2) == 0 })
+		s.network.closeMatchingConns(func(f, t string) bool { return f[0] == from && t[0] == 'n' && random.IntN(2) == 0 })
 	}
 }
 
@@ -102,15 +102,15 @@ func TestOutputUnderConnectionFaults(t *testing.T) {
 		})
 		w.waitUntil("the agent is connected", func() bool { return w.nodeOf("a") != "" })
 		id := w.submit(job.Spec{MaxAttempts: 1})
-		w.waitUntil("the job runs", func() bool { return w.job(id).LatestAttemptNumber() == 1 })
+		w.waitUntil("the job runs", func() bool { return w.getJob(id).LatestAttemptNumber() == 1 })
 		ctx, stop := context.WithCancel(w.t.Context())
 		var breaking sync.WaitGroup
 		breaking.Go(func() { w.injectFaults(ctx, rand.New(rand.NewPCG(5, 6))) })
 
-		opts := agentconn.OutputOptions{Job: id, Fence: w.job(id).Attempts[0].Fence}
+		opts := agentconn.OutputOptions{Job: id, Fence: w.getJob(id).Attempts[0].Fence}
 		var read, missing int64
 		for {
-			over := w.job(id).State.Terminal()
+			over := w.getJob(id).State.Terminal()
 			opts.AttemptEnded = over
 			readCtx, cancel := context.WithTimeout(ctx, time.Second)
 			err := w.nodes[0].relay.StreamOutput(readCtx, w.agentNodeOr("a", w.nodes[0].id), opts, func(c *wire.Chunk) error {
@@ -136,7 +136,7 @@ func TestOutputUnderConnectionFaults(t *testing.T) {
 		}
 		stop()
 		breaking.Wait()
-		sent := w.job(id).Attempts[0].OutputBytes
+		sent := w.getJob(id).Attempts[0].OutputBytes
 		missing += sent - opts.Offset
 		if read == 0 || sent != parts*size || read+missing != sent {
 			t.Errorf("%d bytes were read and %d missing, of %d", read, missing, sent)

@@ -38,9 +38,9 @@ type simCluster struct {
 	nodes   []*simNode
 	network simNetwork
 
-	logMu   sync.Mutex
-	entries fsmtest.Sequencer
-	leader  *simNode // guarded by logMu; nil is nobody
+	logMu        sync.Mutex
+	logSequencer fsmtest.Sequencer
+	leader       *simNode // guarded by logMu; nil is nobody
 
 	drainMu       sync.Mutex
 	drainingNodes map[string]bool
@@ -48,14 +48,14 @@ type simCluster struct {
 }
 
 type simNode struct {
-	sim   *simCluster
-	id    string
-	url   string
-	relay *Relay
-	hub   *agentconn.Hub
-	sched *scheduler.Scheduler
-	mesh  *link.Mesh
-	stop  func()
+	cluster   *simCluster
+	id        string
+	url       string
+	relay     *Relay
+	hub       *agentconn.Hub
+	scheduler *scheduler.Scheduler
+	mesh      *link.Mesh
+	stop      func()
 	// stopHub ends the hub, as a node does first that shuts down.
 	stopHub func()
 	// lossyMessagesLeft is of how many messages that this node sends next one in three is dropped.
@@ -82,7 +82,7 @@ func runSimCluster(t *testing.T, n int, f func(w *simCluster)) {
 			time.Sleep(2 * time.Minute) // attempts to connect that nobody waits for any more
 			stopMachine()
 		}()
-		w.commit(&command.Migrate{To: schema.NewestVersion}, &command.Init{ClusterID: "sim"})
+		w.mustApply(&command.Migrate{To: schema.NewestVersion}, &command.Init{ClusterID: "sim"})
 		for _, x := range w.nodes {
 			x.run()
 		}
@@ -92,7 +92,7 @@ func runSimCluster(t *testing.T, n int, f func(w *simCluster)) {
 }
 
 func (s *simCluster) addNode(id string) {
-	x := &simNode{sim: s, id: id, url: "http://" + id, stop: func() {}}
+	x := &simNode{cluster: s, id: id, url: "http://" + id, stop: func() {}}
 	log := slog.New(slog.DiscardHandler)
 	if os.Getenv("ORRERY_TEST_LOG") != "" {
 		log = slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelDebug})).With("on", id)
@@ -113,19 +113,19 @@ func (s *simCluster) addNode(id string) {
 		return ids
 	}
 	x.relay = New(Config{NodeID: id, Mesh: lossyMesh{x.mesh, x}, PeerIDs: others, Log: log})
-	x.sched = scheduler.New(scheduler.Config{Machine: s.machine, Propose: x.propose, Send: x.relay.Deliver, Log: log, OnRepair: func(description string) {
+	x.scheduler = scheduler.New(scheduler.Config{Machine: s.machine, Propose: x.propose, SendToAgents: x.relay.Deliver, Log: log, OnAuditRepair: func(description string) {
 		s.t.Errorf("the leader repaired its accounting: %s", description)
 	}})
 	x.hub = agentconn.New(agentconn.Config{
 		NodeID: id, ClusterID: s.machine.ClusterID, SendToLeader: x.relay.SendToLeader, Log: log,
-		NodeURLs: s.urls,
+		NodeURLs: s.agentNodeURLs,
 	})
-	x.relay.Bind(x.hub, x.sched)
+	x.relay.Bind(x.hub, x.scheduler)
 	s.nodes = append(s.nodes, x)
 }
 
-// urls are the addresses of the nodes that take agents.
-func (s *simCluster) urls() (urls []string) {
+// agentNodeURLs are the addresses of the nodes that take agents.
+func (s *simCluster) agentNodeURLs() (urls []string) {
 	s.drainMu.Lock()
 	defer s.drainMu.Unlock()
 	for _, x := range s.nodes {
@@ -166,7 +166,7 @@ func (n *simNode) run() {
 	start := func(ctx context.Context, f func(context.Context) error) {
 		wg.Go(func() {
 			if err := f(ctx); err != nil {
-				n.sim.t.Errorf("node %s: %v", n.id, err)
+				n.cluster.t.Errorf("node %s: %v", n.id, err)
 			}
 		})
 	}
@@ -176,8 +176,8 @@ func (n *simNode) run() {
 	n.stopHub = stopHub
 	start(hubCtx, n.hub.Run)
 	srv := &http.Server{Handler: n.hub, ReadHeaderTimeout: time.Minute}
-	wg.Go(func() { _ = srv.Serve(n.sim.network.listen(n.id)) })
-	for _, y := range n.sim.nodes {
+	wg.Go(func() { _ = srv.Serve(n.cluster.network.listen(n.id)) })
+	for _, y := range n.cluster.nodes {
 		n.mesh.Connect(y.id)
 	}
 	n.stop = sync.OnceFunc(func() {
@@ -193,8 +193,8 @@ func (s *simCluster) stopHub(x *simNode) {
 	synctest.Wait()
 }
 
-// kill takes a node away at once: nobody hears of it again.
-func (s *simCluster) kill(x *simNode) {
+// killNode takes a node away at once: nobody hears of it again.
+func (s *simCluster) killNode(x *simNode) {
 	s.network.isolate(x.id)
 	if s.leader == x {
 		s.setLeader(nil)
@@ -207,8 +207,8 @@ func (s *simCluster) setLeader(x *simNode) {
 	s.endTerm()
 	s.logMu.Lock()
 	s.leader = x
-	s.entries.Term++
-	term := s.entries.Term
+	s.logSequencer.Term++
+	term := s.logSequencer.Term
 	s.logMu.Unlock()
 	id := ""
 	s.endTerm = func() {}
@@ -219,7 +219,7 @@ func (s *simCluster) setLeader(x *simNode) {
 		go func() {
 			defer close(done)
 			defer x.relay.BeginTerm(term)()
-			if err := x.sched.Lead(ctx, term); err != nil {
+			if err := x.scheduler.Lead(ctx, term); err != nil {
 				s.t.Errorf("lead: %v", err)
 			}
 		}()
@@ -240,7 +240,7 @@ func (s *simCluster) setLeader(x *simNode) {
 }
 
 func (n *simNode) propose(ctx context.Context, items ...command.Item) ([]command.Result, error) {
-	w := n.sim
+	w := n.cluster
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
@@ -249,20 +249,20 @@ func (n *simNode) propose(ctx context.Context, items ...command.Item) ([]command
 	if w.leader != n {
 		return nil, job.ErrNotLeader
 	}
-	return w.entries.Apply(w.t, w.machine, n.sched.Prepare, items)
+	return w.logSequencer.Apply(w.t, w.machine, n.scheduler.Prepare, items)
 }
 
-// commit applies commands, whether or not there is a leader.
-func (s *simCluster) commit(commands ...command.Command) []command.Result {
+// mustApply applies commands, whether or not there is a leader.
+func (s *simCluster) mustApply(commands ...command.Command) []command.Result {
 	s.t.Helper()
 	return fsmtest.MustPropose(s.t, func(_ context.Context, items ...command.Item) ([]command.Result, error) {
 		s.logMu.Lock()
 		defer s.logMu.Unlock()
 		var prepare fsmtest.PrepareFunc
 		if s.leader != nil {
-			prepare = s.leader.sched.Prepare
+			prepare = s.leader.scheduler.Prepare
 		}
-		return s.entries.Apply(s.t, s.machine, prepare, items)
+		return s.logSequencer.Apply(s.t, s.machine, prepare, items)
 	}, commands...)
 }
 
@@ -271,10 +271,10 @@ func (s *simCluster) submit(spec job.Spec) job.ID {
 	spec.Type = "work"
 	spec.Priority = job.DefaultPriority
 	model.NormalizeSpec(&spec)
-	return s.commit(&command.Submit{Spec: spec})[0].Job
+	return s.mustApply(&command.Submit{Spec: spec})[0].Job
 }
 
-func (s *simCluster) job(id job.ID) *job.Job {
+func (s *simCluster) getJob(id job.ID) *job.Job {
 	s.t.Helper()
 	j, err := s.machine.Job(s.t.Context(), id)
 	if err != nil {
@@ -460,8 +460,8 @@ func (c *simConn) waitUntilClosed() error {
 	return net.ErrClosed
 }
 
-// sever breaks the connections between two, for which which returns true.
-func (n *simNetwork) sever(which func(from, to string) bool) {
+// closeMatchingConns breaks the connections between two, for which which returns true.
+func (n *simNetwork) closeMatchingConns(which func(from, to string) bool) {
 	n.mu.Lock()
 	open := slices.Clone(n.openConns)
 	n.mu.Unlock()
@@ -487,5 +487,5 @@ func (n *simNetwork) rejoin(name string) {
 	n.mu.Lock()
 	delete(n.isolated, name)
 	n.mu.Unlock()
-	n.sever(func(from, to string) bool { return from == name || to == name })
+	n.closeMatchingConns(func(from, to string) bool { return from == name || to == name })
 }

@@ -17,7 +17,7 @@ const heartbeatBatchInterval = 50 * time.Millisecond
 type heartbeatBatch struct {
 	mu           sync.Mutex
 	timerRunning bool
-	envs         []wire.Envelope
+	envelopes    []wire.Envelope
 }
 
 // isIdleHeartbeat reports whether an envelope contains only a heartbeat that lists no attempts.
@@ -31,11 +31,11 @@ func isIdleHeartbeat(e *wire.Envelope) bool {
 
 // batchHeartbeat buffers a heartbeat. It returns false if the caller must send it immediately.
 func (r *Relay) batchHeartbeat(e *wire.Envelope) bool {
-	b := &r.heartbeats
+	b := &r.idleHeartbeats
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.timerRunning {
-		b.envs = append(b.envs, *e)
+		b.envelopes = append(b.envelopes, *e)
 		return true
 	}
 	b.timerRunning = true
@@ -45,10 +45,10 @@ func (r *Relay) batchHeartbeat(e *wire.Envelope) bool {
 
 // flushHeartbeats sends the buffered heartbeats to the leader.
 func (r *Relay) flushHeartbeats() {
-	b := &r.heartbeats
+	b := &r.idleHeartbeats
 	b.mu.Lock()
-	envs := b.envs
-	b.envs = make([]wire.Envelope, 0, len(envs))
+	envs := b.envelopes
+	b.envelopes = make([]wire.Envelope, 0, len(envs))
 	if b.timerRunning = len(envs) > 0; b.timerRunning {
 		time.AfterFunc(heartbeatBatchInterval, r.flushHeartbeats)
 	}

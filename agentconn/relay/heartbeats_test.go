@@ -33,7 +33,7 @@ func TestIdleHeartbeatsAreBatched(t *testing.T) {
 		leader := &recordingScheduler{batchSizes: make(chan int, 200)}
 		r := New(Config{NodeID: "n1", Log: slog.New(slog.DiscardHandler)})
 		r.Bind(nil, leader)
-		r.leadership.Store(&leadership{leader: "n1", isLocal: true})
+		r.leadershipSnapshot.Store(&leadershipView{leaderID: "n1", isLocal: true})
 		send := func(h *wire.Heartbeat) { r.SendToLeader([]wire.Envelope{{Messages: []wire.Message{{Heartbeat: h}}}}) }
 		for range 100 {
 			send(&wire.Heartbeat{Seq: 1})

@@ -116,7 +116,7 @@ func (r *Relay) serveLogStream(ctx context.Context, _ string, body []byte, send 
 
 // encodeLogUpdate encodes an update as the number of dropped lines followed by a frame.
 func encodeLogUpdate(u agentconn.LogUpdate) ([]byte, error) {
-	return wire.AppendFrame(binary.AppendUvarint(nil, uint64(max(0, u.Dropped))), wire.Msgpack, []wire.Message{u.Message()})
+	return wire.AppendFrame(binary.AppendUvarint(nil, uint64(max(0, u.DroppedLines))), wire.Msgpack, []wire.Message{u.ToWireMessage()})
 }
 
 // decodeLogUpdates reverses encodeLogUpdate.
@@ -136,7 +136,7 @@ func decodeLogUpdates(b []byte) ([]agentconn.LogUpdate, error) {
 		}
 	}
 	if len(updates) > 0 {
-		updates[0].Dropped = int(min(dropped, 1<<30))
+		updates[0].DroppedLines = int(min(dropped, 1<<30))
 	}
 	return updates, nil
 }

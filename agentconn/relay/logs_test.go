@@ -13,9 +13,9 @@ import (
 	"github.com/orrery-io/orrery/sdk/go/agent"
 )
 
-// checkLog reads the log of a job's attempt and checks that every line is there once and
+// checkLogSequence reads the log of a job's attempt and checks that every line is there once and
 // in order, or said to be missing. It returns how many there are and how many not.
-func (s *simCluster) checkLog(id job.ID, attempt int) (lines, missing int64) {
+func (s *simCluster) checkLogSequence(id job.ID, attempt int) (lines, missing int64) {
 	s.t.Helper()
 	rows, err := s.machine.Query().JobLog(s.t.Context(), id, query.LogQuery{Attempt: attempt})
 	if err != nil {
@@ -68,18 +68,18 @@ func TestLogsSurviveNodeAndMessageLoss(t *testing.T) {
 	}{
 		{"nothing happens", func(*simCluster, *rand.Rand) {}},
 		{"the leader is killed", func(w *simCluster, _ *rand.Rand) {
-			w.kill(w.nodes[0])
+			w.killNode(w.nodes[0])
 			time.Sleep(2 * time.Second)
 			w.setLeader(w.nodes[2])
 		}},
-		{"the agent's node is killed", func(w *simCluster, _ *rand.Rand) { w.kill(w.agentNode("a")) }},
+		{"the agent's node is killed", func(w *simCluster, _ *rand.Rand) { w.killNode(w.agentNode("a")) }},
 		{"the agent's node shuts down", func(w *simCluster, _ *rand.Rand) { w.stopHub(w.agentNode("a")) }},
 		{"the lead moves", func(w *simCluster, _ *rand.Rand) { w.setLeader(w.nodes[1]) }},
 		{"messages and links are lost", func(w *simCluster, random *rand.Rand) {
 			for range 10 {
 				w.nodes[random.IntN(3)].lossyMessagesLeft.Store(20)
 				time.Sleep(100 * time.Millisecond)
-				w.network.sever(func(f, t string) bool { return f[0] == 'n' && t[0] == 'n' })
+				w.network.closeMatchingConns(func(f, t string) bool { return f[0] == 'n' && t[0] == 'n' })
 				time.Sleep(time.Duration(random.IntN(400)) * time.Millisecond)
 			}
 			for _, x := range w.nodes {
@@ -96,11 +96,11 @@ func TestLogsSurviveNodeAndMessageLoss(t *testing.T) {
 				id := w.submit(job.Spec{MaxAttempts: 1})
 				time.Sleep(3*time.Second + 300*time.Millisecond)
 				tt.fault(w, rand.New(rand.NewPCG(1, 2)))
-				w.waitUntil("the job has ended", func() bool { return w.job(id).State.Terminal() })
-				if j := w.job(id); j.State != job.Completed {
+				w.waitUntil("the job has ended", func() bool { return w.getJob(id).State.Terminal() })
+				if j := w.getJob(id); j.State != job.Completed {
 					t.Errorf("the job is %s: %+v", j.State, j.Error)
 				}
-				if lines, missing := w.checkLog(id, 1); lines != count || missing != 0 {
+				if lines, missing := w.checkLogSequence(id, 1); lines != count || missing != 0 {
 					t.Errorf("%d lines, %d missing", lines, missing)
 				}
 			})
@@ -127,8 +127,8 @@ func TestLogFloodWithoutLeaderIsTruncated(t *testing.T) {
 		w.setLeader(nil)
 		time.Sleep(5 * time.Second)
 		w.setLeader(w.nodes[2])
-		w.waitUntil("the job has ended", func() bool { return w.job(id).State.Terminal() })
-		lines, missing := w.checkLog(id, 1)
+		w.waitUntil("the job has ended", func() bool { return w.getJob(id).State.Terminal() })
+		lines, missing := w.checkLogSequence(id, 1)
 		if lines+missing != count || lines < 5000 {
 			t.Errorf("%d lines, %d missing", lines, missing)
 		}
@@ -148,12 +148,12 @@ func TestLateLogsReachFinishedAttempt(t *testing.T) {
 		id := w.submit(job.Spec{MaxAttempts: 1, Lease: job.DurationOf(10 * time.Second)})
 		time.Sleep(3 * time.Second)
 		w.network.isolate("a")
-		w.waitUntil("the job has ended", func() bool { return w.job(id).State.Terminal() })
-		before, _ := w.checkLog(id, 1)
+		w.waitUntil("the job has ended", func() bool { return w.getJob(id).State.Terminal() })
+		before, _ := w.checkLogSequence(id, 1)
 		w.network.rejoin("a")
 		w.waitUntil("the agent is back", func() bool { return w.nodeOf("a") != "" })
 		time.Sleep(5 * time.Second)
-		if lines, missing := w.checkLog(id, 1); lines < before+200 || missing != 0 {
+		if lines, missing := w.checkLogSequence(id, 1); lines < before+200 || missing != 0 {
 			t.Errorf("%d lines, %d missing, where there were %d", lines, missing, before)
 		}
 	})

@@ -33,14 +33,14 @@ func TestAgentsMoveBetweenNodes(t *testing.T) {
 		})
 		w.waitUntil("the agent is connected", func() bool { return w.nodeOf("a") == "n2" })
 		id = w.submit(job.Spec{MaxAttempts: 1})
-		w.waitUntil("the job runs", func() bool { return w.job(id).State == job.Running })
+		w.waitUntil("the job runs", func() bool { return w.getJob(id).State == job.Running })
 		return id, d, end
 	}
 	finish := func(w *simCluster, id job.ID, end chan struct{}) {
 		time.Sleep(time.Minute)
 		close(end)
-		w.waitUntil("the job has ended", func() bool { return w.job(id).State.Terminal() })
-		if j := w.job(id); j.State != job.Completed || len(j.Attempts) != 1 {
+		w.waitUntil("the job has ended", func() bool { return w.getJob(id).State.Terminal() })
+		if j := w.getJob(id); j.State != job.Completed || len(j.Attempts) != 1 {
 			w.t.Errorf("the job is %s after %+v", j.State, j.Attempts)
 		}
 	}
@@ -51,7 +51,7 @@ func TestAgentsMoveBetweenNodes(t *testing.T) {
 			w.setDraining("n2", true)
 			w.nodes[1].hub.Drain(true)
 			w.waitUntil("the agent has moved", func() bool { return !slices.Contains([]string{"", "n2"}, w.nodeOf("a")) })
-			if elapsed := time.Since(w.job(id).Attempts[0].DispatchedAt.Time()); elapsed > 5*time.Second {
+			if elapsed := time.Since(w.getJob(id).Attempts[0].DispatchedAt.Time()); elapsed > 5*time.Second {
 				t.Errorf("moving took %s", elapsed)
 			}
 			// Who comes all the same is sent to another node.
@@ -95,7 +95,7 @@ func TestAgentsMoveBetweenNodes(t *testing.T) {
 	t.Run("away from a node that is gone without a word", func(t *testing.T) {
 		runSimCluster(t, 3, func(w *simCluster) {
 			id, _, end := long(w)
-			w.kill(w.nodes[1])
+			w.killNode(w.nodes[1])
 			w.waitUntil("the agent has moved", func() bool { return !slices.Contains([]string{"", "n2"}, w.nodeOf("a")) })
 			finish(w, id, end)
 		})
@@ -105,7 +105,7 @@ func TestAgentsMoveBetweenNodes(t *testing.T) {
 		runSimCluster(t, 3, func(w *simCluster) {
 			w.setLeader(w.nodes[1])
 			id, _, end := long(w)
-			w.kill(w.nodes[1])
+			w.killNode(w.nodes[1])
 			time.Sleep(2 * time.Second)
 			w.setLeader(w.nodes[2])
 			w.waitUntil("the agent has moved", func() bool { return !slices.Contains([]string{"", "n2"}, w.nodeOf("a")) })
@@ -119,13 +119,13 @@ func TestAgentsMoveBetweenNodes(t *testing.T) {
 			w.startAgent("a", 1, []string{"http://n2"}, d.handler("a", time.Hour, time.Hour))
 			w.waitUntil("the agent is connected", func() bool { return w.nodeOf("a") == "n2" })
 			id := w.submit(job.Spec{})
-			w.waitUntil("the job runs", func() bool { return w.job(id).State == job.Running })
+			w.waitUntil("the job runs", func() bool { return w.getJob(id).State == job.Running })
 			w.network.isolate("a")
-			w.kill(w.nodes[1])
+			w.killNode(w.nodes[1])
 			w.startAgent("b", 1, []string{"http://n3"}, d.handler("b", 0, 0))
 			// The lease ends what the agent had, and another does it.
-			w.waitUntil("the job has ended", func() bool { return w.job(id).State.Terminal() })
-			if j := w.job(id); j.State != job.Completed || len(j.Attempts) != 2 || j.Attempts[0].Outcome != job.OutcomeLost {
+			w.waitUntil("the job has ended", func() bool { return w.getJob(id).State.Terminal() })
+			if j := w.getJob(id); j.State != job.Completed || len(j.Attempts) != 2 || j.Attempts[0].Outcome != job.OutcomeLost {
 				t.Errorf("the job is %s after %+v", j.State, j.Attempts)
 			}
 			if row, err := w.machine.Agent("a"); err != nil || row.Status != job.AgentLost {

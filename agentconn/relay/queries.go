@@ -44,19 +44,19 @@ func (r *Relay) Tenants(ctx context.Context, queue job.Key, limit int) ([]api.Tu
 }
 
 func (r *Relay) keyUsageLocal(_ context.Context, q keyUsageRequest) (a keyUsageResponse, err error) {
-	a.Uses, a.Total, err = r.sched.KeyUsage(q.Namespace, q.Prefix, q.Limit)
+	a.Uses, a.Total, err = r.scheduler.KeyUsage(q.Namespace, q.Prefix, q.Limit)
 	return a, err
 }
 
 func (r *Relay) tenantsLocal(_ context.Context, q tenantsRequest) (a tenantsResponse, err error) {
-	a.Tenants, a.Total, err = r.sched.Tenants(q.Queue, q.Limit)
+	a.Tenants, a.Total, err = r.scheduler.Tenants(q.Queue, q.Limit)
 	return a, err
 }
 
 // queryLeader sends a query to the leader. It calls handler directly if this node leads or no leader
 // is known.
 func queryLeader[Q, A any](ctx context.Context, r *Relay, method string, q Q, handler func(context.Context, Q) (A, error)) (a A, err error) {
-	leader := r.leadership.Load().leader
+	leader := r.leadershipSnapshot.Load().leaderID
 	if leader == r.nodeID || leader == "" || r.mesh == nil {
 		return handler(ctx, q)
 	}
@@ -93,7 +93,7 @@ func (r *Relay) Explain(ctx context.Context, id job.ID) ([]scheduler.Reason, err
 }
 
 func (r *Relay) explainLocal(ctx context.Context, id job.ID) ([]scheduler.Reason, error) {
-	return r.sched.Explain(ctx, id)
+	return r.scheduler.Explain(ctx, id)
 }
 
 // dryRunRequest describes a job that has not been submitted.
@@ -111,5 +111,5 @@ func (r *Relay) DryRun(ctx context.Context, namespace string, s *job.Spec) (sche
 }
 
 func (r *Relay) dryRunLocal(ctx context.Context, q dryRunRequest) (scheduler.DryRunResult, error) {
-	return r.sched.DryRun(ctx, q.Namespace, &q.Spec)
+	return r.scheduler.DryRun(ctx, q.Namespace, &q.Spec)
 }

@@ -18,20 +18,20 @@ import (
 
 // The RPC methods between nodes. Their names are part of the node protocol.
 const (
-	methodToLeader          = "agents.up"       // to the leader: envelopes from agents
-	methodFromLeader        = "agents.down"     // from the leader: its term and envelopes for agents
-	methodAnnounce          = "agents.announce" // from the leader: a request to announce all sessions
-	methodLogStream         = "agents.follow"   // stream: a job's live log
-	methodOutputStream      = "agents.output"   // stream: an attempt's output
-	methodSendUserMessage   = "agents.post"     // to an agent's node: a message for the agent
-	methodUserMessageStream = "agents.listen"   // stream: the messages that an agent posts
-	methodAgentLoad         = "agents.load"     // to the leader: the load of all agents
-	methodExplain           = "jobs.explain"    // to the leader: why a job is waiting
-	methodDryRun            = "jobs.foresee"    // to the leader: a dry run of a submission
-	methodKeyUsage          = "keys.use"        // to the leader: the usage of limit keys
-	methodTenants           = "queues.turns"    // to the leader: a queue's tenants
-	methodCall              = "agents.call"     // stream: agents' replies to a call
-	methodCallInput         = "agents.input"    // stream: a caller's input
+	methodEnvelopesToLeader   = "agents.up"       // to the leader: envelopes from agents
+	methodEnvelopesFromLeader = "agents.down"     // from the leader: its term and envelopes for agents
+	methodRequestAnnounce     = "agents.announce" // from the leader: a request to announce all sessions
+	methodLogStream           = "agents.follow"   // stream: a job's live log
+	methodOutputStream        = "agents.output"   // stream: an attempt's output
+	methodSendUserMessage     = "agents.post"     // to an agent's node: a message for the agent
+	methodUserMessageStream   = "agents.listen"   // stream: the messages that an agent posts
+	methodAgentLoad           = "agents.load"     // to the leader: the load of all agents
+	methodExplain             = "jobs.explain"    // to the leader: why a job is waiting
+	methodDryRun              = "jobs.foresee"    // to the leader: a dry run of a submission
+	methodKeyUsage            = "keys.use"        // to the leader: the usage of limit keys
+	methodTenants             = "queues.turns"    // to the leader: a queue's tenants
+	methodCall                = "agents.call"     // stream: agents' replies to a call
+	methodCallInput           = "agents.input"    // stream: a caller's input
 )
 
 // peerDecodeLimits returns the limits for messages from other nodes, which have already validated
@@ -73,28 +73,28 @@ type Relay struct {
 	log     *slog.Logger
 
 	// hub and scheduler are set by Bind.
-	hub   Hub
-	sched Scheduler
+	hub       Hub
+	scheduler Scheduler
 
-	congested    func() bool
-	streamMemory *memory.Pool
+	isResultBacklogFull func() bool
+	streamMemory        *memory.Pool
 
-	leadership atomic.Pointer[leadership]
-	agentLoads agentLoadCache
-	callInputs callInputRegistry
-	heartbeats heartbeatBatch
+	leadershipSnapshot atomic.Pointer[leadershipView]
+	agentLoadCache     agentLoadCache
+	callInputs         callInputRegistry
+	idleHeartbeats     heartbeatBatch
 
 	// resyncSoon makes Run resynchronize after resyncRetryInterval, and resyncNow immediately.
 	resyncSoon, resyncNow chan struct{}
 
-	mu       sync.Mutex
-	leader   string // as reported by Raft or by the leader itself
-	term     uint64 // the highest term seen
-	isLeader bool   // this node leads
-	// needsResync is set when a message for the leader was dropped. nodesNeedingResync holds the nodes for which
+	mu          sync.Mutex
+	leaderID    string // as reported by Raft or by the leader itself
+	highestTerm uint64 // the highest term seen
+	isLeader    bool   // this node leads
+	// needsAnnounceToLeader is set when a message for the leader was dropped. nodesNeedingResync holds the nodes for which
 	// a message from this leader was dropped.
-	needsResync        bool
-	nodesNeedingResync map[string]bool
+	needsAnnounceToLeader bool
+	nodesNeedingResync    map[string]bool
 }
 
 // Mesh is the part of *link.Mesh that the relay uses.
@@ -117,8 +117,8 @@ type Config struct {
 	Mesh Mesh
 	// PeerIDs returns the IDs of the other nodes. It may be nil on a standalone node.
 	PeerIDs func() []string
-	// Congested reports whether this node has more results than it can record. Nil means never.
-	Congested func() bool
+	// IsResultBacklogFull reports whether this node has more results than it can record. Nil means never.
+	IsResultBacklogFull func() bool
 	// StreamMemory limits the calls and streams that this node serves for other nodes. Nil means
 	// no limit.
 	StreamMemory *memory.Pool
@@ -129,17 +129,17 @@ type Config struct {
 func New(cfg Config) *Relay {
 	r := &Relay{
 		nodeID: cfg.NodeID, mesh: cfg.Mesh, peerIDs: cfg.PeerIDs, log: cfg.Log,
-		congested: cfg.Congested, streamMemory: cfg.StreamMemory,
+		isResultBacklogFull: cfg.IsResultBacklogFull, streamMemory: cfg.StreamMemory,
 		resyncSoon: make(chan struct{}, 1), resyncNow: make(chan struct{}, 1), nodesNeedingResync: make(map[string]bool),
 	}
-	r.leadership.Store(new(leadership))
+	r.leadershipSnapshot.Store(new(leadershipView))
 	if r.peerIDs == nil {
 		r.peerIDs = func() []string { return nil }
 	}
 	if mesh := cfg.Mesh; mesh != nil {
-		mesh.HandleSend(methodToLeader, r.handleFromNode)
-		mesh.HandleSend(methodFromLeader, r.handleFromLeader)
-		mesh.HandleSend(methodAnnounce, r.handleAnnounceRequest)
+		mesh.HandleSend(methodEnvelopesToLeader, r.handleEnvelopesFromNode)
+		mesh.HandleSend(methodEnvelopesFromLeader, r.handleEnvelopesFromLeader)
+		mesh.HandleSend(methodRequestAnnounce, r.handleAnnounceRequest)
 		mesh.HandleStream(methodLogStream, r.serveLogStream)
 		mesh.HandleStream(methodOutputStream, r.serveOutputStream)
 		mesh.HandleStream(methodCall, r.serveCall)
@@ -158,7 +158,7 @@ func New(cfg Config) *Relay {
 
 // Bind connects the relay to this node's hub and scheduler, which both need the relay to be created
 // first.
-func (r *Relay) Bind(hub Hub, sched Scheduler) { r.hub, r.sched = hub, sched }
+func (r *Relay) Bind(hub Hub, sched Scheduler) { r.hub, r.scheduler = hub, sched }
 
 // ServeHTTP accepts an agent's WebSocket connection to this node.
 func (r *Relay) ServeHTTP(w http.ResponseWriter, req *http.Request) { r.hub.ServeHTTP(w, req) }

@@ -21,32 +21,32 @@ import (
 
 // executionTracker is what the agents' handlers do.
 type executionTracker struct {
-	t          *testing.T
-	mu         sync.Mutex
-	running    map[job.ID]string
-	executions map[job.ID]int
-	started    int
+	t               *testing.T
+	mu              sync.Mutex
+	runnerByJob     map[job.ID]string
+	executionCounts map[job.ID]int
+	totalStarts     int
 }
 
 func newExecutionTracker(t *testing.T) *executionTracker {
-	return &executionTracker{t: t, running: make(map[job.ID]string), executions: make(map[job.ID]int)}
+	return &executionTracker{t: t, runnerByJob: make(map[job.ID]string), executionCounts: make(map[job.ID]int)}
 }
 
 // handler is a handler that takes a while, and writes down what else runs at that time.
 func (t *executionTracker) handler(id string, minDuration, maxDuration time.Duration) func(context.Context, *agent.Job[job.JSON]) error {
 	return func(ctx context.Context, j *agent.Job[job.JSON]) error {
 		t.mu.Lock()
-		if other := t.running[j.ID]; other != "" {
+		if other := t.runnerByJob[j.ID]; other != "" {
 			t.t.Errorf("job %d is executed by %s while %s executes it", j.ID, id, other)
 		}
-		t.running[j.ID] = fmt.Sprintf("%s as attempt %d", id, j.Attempt)
-		t.executions[j.ID]++
-		t.started++
+		t.runnerByJob[j.ID] = fmt.Sprintf("%s as attempt %d", id, j.Attempt)
+		t.executionCounts[j.ID]++
+		t.totalStarts++
 		t.mu.Unlock()
 		defer func() {
 			t.mu.Lock()
 			defer t.mu.Unlock()
-			delete(t.running, j.ID)
+			delete(t.runnerByJob, j.ID)
 		}()
 		select {
 		case <-time.After(minDuration + rand.N(maxDuration-minDuration+1)):
@@ -60,7 +60,7 @@ func (t *executionTracker) handler(id string, minDuration, maxDuration time.Dura
 // allFinished reports whether all of the jobs have.
 func (s *simCluster) allFinished(ids []job.ID) bool {
 	for _, id := range ids {
-		if !s.job(id).State.Terminal() {
+		if !s.getJob(id).State.Terminal() {
 			return false
 		}
 	}
@@ -86,7 +86,7 @@ func TestJobsRunOnAgentsOfEveryNode(t *testing.T) {
 		w.waitUntil("all jobs have ended", func() bool { return w.allFinished(ids) })
 		by := map[string]int{}
 		for _, id := range ids {
-			j := w.job(id)
+			j := w.getJob(id)
 			if j.State != job.Completed {
 				t.Errorf("job %d is %s", id, j.State)
 			}
@@ -113,7 +113,7 @@ func TestJobsRunOnAgentsOfEveryNode(t *testing.T) {
 			if err != nil || len(reasons) != 1 || reasons[0].Kind != scheduler.NoAgent {
 				t.Errorf("%s says of the job: %v, %v", x.id, reasons, err)
 			}
-			dryRun, err := x.relay.DryRun(w.t.Context(), "", w.job(id).Spec)
+			dryRun, err := x.relay.DryRun(w.t.Context(), "", w.getJob(id).Spec)
 			if err != nil || len(dryRun.Reasons) != 1 || dryRun.Reasons[0] != reasons[0] {
 				t.Errorf("%s says of another one like it: %+v, %v", x.id, dryRun, err)
 			}
@@ -167,7 +167,7 @@ func TestSubscribeLogFromEveryNode(t *testing.T) {
 			}
 		}
 		close(end)
-		w.waitUntil("the job has ended", func() bool { return w.job(id).State == job.Completed })
+		w.waitUntil("the job has ended", func() bool { return w.getJob(id).State == job.Completed })
 	})
 }
 
@@ -228,11 +228,11 @@ func runLossyScenario(w *simCluster, random *rand.Rand) {
 		switch x := w.nodes[random.IntN(3)]; round % 4 {
 		case 0:
 			from, to := x.id, w.nodes[random.IntN(3)].id
-			w.network.sever(func(f, t string) bool { return f == from && t == to })
+			w.network.closeMatchingConns(func(f, t string) bool { return f == from && t == to })
 		case 1:
 			x.lossyMessagesLeft.Store(30)
 		case 2:
-			w.network.sever(func(f, t string) bool { return f[0] == 'n' && t[0] == 'n' })
+			w.network.closeMatchingConns(func(f, t string) bool { return f[0] == 'n' && t[0] == 'n' })
 		case 3:
 			w.setLeader(x)
 		}
@@ -243,9 +243,9 @@ func runLossyScenario(w *simCluster, random *rand.Rand) {
 	}
 	w.waitUntil("all jobs have ended", func() bool { return w.allFinished(ids) })
 	for _, id := range ids {
-		j := w.job(id)
-		if j.State != job.Completed || d.executions[id] != 1 {
-			w.t.Errorf("job %d (at most %d attempts) is %s, executed %d times: %+v", id, j.MaxAttempts, j.State, d.executions[id], j.Error)
+		j := w.getJob(id)
+		if j.State != job.Completed || d.executionCounts[id] != 1 {
+			w.t.Errorf("job %d (at most %d attempts) is %s, executed %d times: %+v", id, j.MaxAttempts, j.State, d.executionCounts[id], j.Error)
 		}
 		for _, a := range j.Attempts {
 			// Agents hand back what waits behind long jobs.

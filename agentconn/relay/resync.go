@@ -9,22 +9,22 @@ import (
 // resyncRetryInterval is the delay between attempts to resynchronize after a dropped message.
 const resyncRetryInterval = 200 * time.Millisecond
 
-// leadership is this node's view of the current leader.
-type leadership struct {
-	leader  string // empty if unknown
-	term    uint64
-	isLocal bool // this node leads
+// leadershipView is this node's view of the current leader.
+type leadershipView struct {
+	leaderID string // empty if unknown
+	term     uint64
+	isLocal  bool // this node leads
 }
 
 // handleAnnounceRequest schedules the announcement of all sessions that the leader requested.
 func (r *Relay) handleAnnounceRequest(from string, body []byte) {
 	term, n := binary.Uvarint(body)
 	r.mu.Lock()
-	if n <= 0 || term < r.term || r.isLeader {
+	if n <= 0 || term < r.highestTerm || r.isLeader {
 		r.mu.Unlock()
 		return
 	}
-	r.leader, r.term, r.needsResync = from, term, true
+	r.leaderID, r.highestTerm, r.needsAnnounceToLeader = from, term, true
 	r.publishLeadership()
 	r.mu.Unlock()
 	notifyNonBlocking(r.resyncNow)
@@ -32,18 +32,18 @@ func (r *Relay) handleAnnounceRequest(from string, body []byte) {
 
 // publishLeadership updates r.leadershipSnapshot. r.mu must be held.
 func (r *Relay) publishLeadership() {
-	l := &leadership{leader: r.leader, term: r.term, isLocal: r.isLeader}
+	l := &leadershipView{leaderID: r.leaderID, term: r.highestTerm, isLocal: r.isLeader}
 	if r.isLeader {
-		l.leader = r.nodeID
+		l.leaderID = r.nodeID
 	}
-	r.leadership.Store(l)
+	r.leadershipSnapshot.Store(l)
 }
 
 // LeaderChanged records the ID of the new leader, or "" if there is none.
 func (r *Relay) LeaderChanged(id string) {
 	r.mu.Lock()
-	r.leader = id
-	r.needsResync = r.needsResync || id != "" && id != r.nodeID
+	r.leaderID = id
+	r.needsAnnounceToLeader = r.needsAnnounceToLeader || id != "" && id != r.nodeID
 	r.publishLeadership()
 	r.mu.Unlock()
 	notifyNonBlocking(r.resyncNow)
@@ -53,13 +53,13 @@ func (r *Relay) LeaderChanged(id string) {
 // The caller must call end when the term is over.
 func (r *Relay) BeginTerm(term uint64) (end func()) {
 	r.mu.Lock()
-	r.isLeader, r.term, r.needsResync = true, max(term, r.term), false
+	r.isLeader, r.highestTerm, r.needsAnnounceToLeader = true, max(term, r.highestTerm), false
 	r.publishLeadership()
 	r.mu.Unlock()
 	r.hub.LeaderChanged()
 	for _, node := range r.peerIDs() {
 		if node != r.nodeID {
-			r.requestAnnounce(node)
+			r.requestSessionAnnounce(node)
 		}
 	}
 	return func() {
@@ -67,16 +67,16 @@ func (r *Relay) BeginTerm(term uint64) (end func()) {
 		defer r.mu.Unlock()
 		r.isLeader = false
 		clear(r.nodesNeedingResync)
-		r.needsResync = r.needsResync || r.leader != "" && r.leader != r.nodeID
+		r.needsAnnounceToLeader = r.needsAnnounceToLeader || r.leaderID != "" && r.leaderID != r.nodeID
 		r.publishLeadership()
 		notifyNonBlocking(r.resyncSoon)
 	}
 }
 
-// requestAnnounce asks a node to announce its sessions.
-func (r *Relay) requestAnnounce(node string) {
-	l := r.leadership.Load()
-	if l.isLocal && !r.mesh.Send(node, methodAnnounce, binary.AppendUvarint(nil, l.term)) {
+// requestSessionAnnounce asks a node to announce its sessions.
+func (r *Relay) requestSessionAnnounce(node string) {
+	l := r.leadershipSnapshot.Load()
+	if l.isLocal && !r.mesh.Send(node, methodRequestAnnounce, binary.AppendUvarint(nil, l.term)) {
 		r.markNodeNeedsResync(node)
 	}
 }
@@ -87,19 +87,19 @@ func (r *Relay) onLinkUp(node string) {
 	switch {
 	case r.isLeader:
 		r.nodesNeedingResync[node] = true
-	case node == r.leader:
-		r.needsResync = true
+	case node == r.leaderID:
+		r.needsAnnounceToLeader = true
 	}
 	r.mu.Unlock()
 	notifyNonBlocking(r.resyncNow)
 }
 
-// markNeedsResync schedules an announcement of this node's sessions to the leader.
-func (r *Relay) markNeedsResync() {
+// scheduleAnnounceToLeader schedules an announcement of this node's sessions to the leader.
+func (r *Relay) scheduleAnnounceToLeader() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if !r.needsResync {
-		r.needsResync = true
+	if !r.needsAnnounceToLeader {
+		r.needsAnnounceToLeader = true
 		notifyNonBlocking(r.resyncSoon)
 	}
 }
@@ -128,20 +128,20 @@ func (r *Relay) Run(ctx context.Context) error {
 		case <-r.resyncNow:
 		case <-retry.C:
 		}
-		if r.resync() {
+		if r.resyncSessions() {
 			retry.Reset(resyncRetryInterval)
 		}
 	}
 }
 
-// resync sends the pending announcements and requests whose links are up. It reports whether any
+// resyncSessions sends the pending announcements and requests whose links are up. It reports whether any
 // remain.
-func (r *Relay) resync() bool {
+func (r *Relay) resyncSessions() bool {
 	r.mu.Lock()
-	l := *r.leadership.Load()
-	announce := r.needsResync && l.leader != "" && (l.leader == r.nodeID || r.mesh != nil && r.mesh.Connected(l.leader))
+	l := *r.leadershipSnapshot.Load()
+	announce := r.needsAnnounceToLeader && l.leaderID != "" && (l.leaderID == r.nodeID || r.mesh != nil && r.mesh.Connected(l.leaderID))
 	if announce {
-		r.needsResync = false
+		r.needsAnnounceToLeader = false
 	}
 	var nodes []string
 	for node := range r.nodesNeedingResync {
@@ -156,12 +156,12 @@ func (r *Relay) resync() bool {
 	}
 	if l.isLocal {
 		for _, node := range nodes {
-			r.requestAnnounce(node)
+			r.requestSessionAnnounce(node)
 		}
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.needsResync && l.leader != "" || len(r.nodesNeedingResync) > 0
+	return r.needsAnnounceToLeader && l.leaderID != "" || len(r.nodesNeedingResync) > 0
 }
 
 // notifyNonBlocking signals c unless a signal is already pending.

@@ -14,8 +14,8 @@ import (
 	"github.com/orrery-io/orrery/internal/selector"
 )
 
-// Types looks up job types. *fsm.Machine implements it.
-type Types interface {
+// JobTypeStore looks up job types. *fsm.Machine implements it.
+type JobTypeStore interface {
 	// Type returns nil if the type has no definition.
 	Type(key job.Key) *job.Type
 }
@@ -23,50 +23,50 @@ type Types interface {
 // Admitter admits jobs, and caches compiled schemas, expressions and selectors. It is safe for
 // concurrent use.
 type Admitter struct {
-	types Types
-	*caches
-	// budget is nil unless the Admitter was returned by WithBudget.
-	budget *budget.Budget
+	jobTypes JobTypeStore
+	*compileCaches
+	// workBudget is nil unless the Admitter was returned by WithBudget.
+	workBudget *budget.Budget
 }
 
-type caches struct {
-	schemas     schemaCache
-	expressions expression.KeyCache
-	selectors   selector.Cache
+type compileCaches struct {
+	schemas            schemaCache
+	keyExpressionCache expression.KeyCache
+	selectors          selector.Cache
 }
 
 // New returns an Admitter for the given job types, with 96 MiB of caches.
-func New(types Types) *Admitter { return NewWithCacheSize(types, 96<<20) }
+func New(types JobTypeStore) *Admitter { return NewWithCacheSize(types, 96<<20) }
 
 // NewWithCacheSize is like New and limits the estimated total size of the caches to cacheBytes.
-func NewWithCacheSize(types Types, cacheBytes int) *Admitter {
-	return &Admitter{types: types, caches: &caches{
-		schemas:     schemaCache{memory.NewCache[job.Key, compiledSchema](cacheBytes / 3 * 2)},
-		expressions: expression.KeyCache{MaxBytes: cacheBytes / 6},
-		selectors:   selector.Cache{MaxBytes: cacheBytes / 6},
+func NewWithCacheSize(types JobTypeStore, cacheBytes int) *Admitter {
+	return &Admitter{jobTypes: types, compileCaches: &compileCaches{
+		schemas:            schemaCache{memory.NewCache[job.Key, compiledSchema](cacheBytes / 3 * 2)},
+		keyExpressionCache: expression.KeyCache{MaxBytes: cacheBytes / 6},
+		selectors:          selector.Cache{MaxBytes: cacheBytes / 6},
 	}}
 }
 
-// Prune releases the compiled schemas that no job type has anymore.
-func (a *Admitter) Prune() {
+// PruneSchemaCache releases the compiled schemas that no job type has anymore.
+func (a *Admitter) PruneSchemaCache() {
 	a.schemas.compiled.Prune(func(key job.Key) bool {
-		row, x := a.types.Type(key), a.schemas.compiled.Peek(key)
-		return row == nil || x != nil && !sameBackingArray(x.text, row.Schema)
+		row, x := a.jobTypes.Type(key), a.schemas.compiled.Peek(key)
+		return row == nil || x != nil && !sameBackingArray(x.source, row.Schema)
 	})
 }
 
-// MaxRequestSteps limits admitting all jobs or runs of one request, in the steps of package budget.
-const MaxRequestSteps = 30_000_000
+// MaxRequestCost limits admitting all jobs or runs of one request, in the steps of package budget.
+const MaxRequestCost = 30_000_000
 
 // WithBudget returns an Admitter that shares a's caches and spends its work from b, which may be nil.
 // It rejects every job once b is exhausted, and is not safe for concurrent use.
 func (a *Admitter) WithBudget(b *budget.Budget) *Admitter {
-	return &Admitter{types: a.types, caches: a.caches, budget: b}
+	return &Admitter{jobTypes: a.jobTypes, compileCaches: a.compileCaches, workBudget: b}
 }
 
 // CompileSelector returns the compiled selector of an admitted job.
 func (a *Admitter) CompileSelector(text string) (*selector.Selector, error) {
-	return a.selectors.ParseWithin(text, a.budget)
+	return a.selectors.ParseWithin(text, a.workBudget)
 }
 
 // The values of Rejection.Code.
@@ -109,14 +109,14 @@ func newRejection(code string, fields []job.FieldError) *Rejection {
 // well as the rejection. The request may be a repetition of one that was accepted earlier, and the
 // caller may propose the command to look up that result.
 func (a *Admitter) AdmitJob(namespace string, t *job.Template, now job.Time) (*command.Submit, *Rejection) {
-	return a.admit(a.typeOf(namespace, t), t, now)
+	return a.admit(a.jobTypeOrEmpty(namespace, t), t, now)
 }
 
 // AdmitSimpleJob is like AdmitJob, but never evaluates a schema, expression or selector, so the
 // proposer may call it. It returns nil if the job needs such an evaluation or would be rejected.
 func (a *Admitter) AdmitSimpleJob(namespace string, t *job.Template, now job.Time) *command.Submit {
-	typ := a.typeOf(namespace, t)
-	spec, fairness := withDefaults(typ, t)
+	typ := a.jobTypeOrEmpty(namespace, t)
+	spec, fairness := specWithTypeDefaults(typ, t)
 	if len(typ.Schema) > 0 || spec.Requires != "" || hasKeyExpressions(&spec, fairness) {
 		return nil
 	}
@@ -131,7 +131,7 @@ func (a *Admitter) AdmitSimpleJob(namespace string, t *job.Template, now job.Tim
 // uniqueness digest in t, so that apply can create the job without evaluating anything. Slices and
 // pointers in t are replaced, not modified, so t may be a shallow copy of a stored template.
 func (a *Admitter) AdmitTemplate(namespace string, t *job.Template, now job.Time) *Rejection {
-	typ := a.typeOf(namespace, t)
+	typ := a.jobTypeOrEmpty(namespace, t)
 	c, rejection := a.admit(typ, t, now)
 	if rejection != nil {
 		return rejection
@@ -155,26 +155,26 @@ func (a *Admitter) CheckDefaults(d *job.Defaults) (fieldErrs []job.FieldError) {
 	}
 	s := job.Spec{Concurrency: d.Concurrency, Rate: d.Rate}
 	for _, x := range keyExpressions(&s, &d.FairnessKeyFrom) {
-		if f := a.expressions.Check(*x.text); f != nil {
-			fieldErrs = append(fieldErrs, job.FieldError{Pointer: x.pointer, Detail: f.Detail, Position: f.Position})
+		if f := a.keyExpressionCache.Check(*x.source); f != nil {
+			fieldErrs = append(fieldErrs, job.FieldError{Pointer: x.jsonPointer, Detail: f.Detail, Position: f.Position})
 		}
 	}
-	return append(fieldErrs, a.checkRequires(d.Requires)...)
+	return append(fieldErrs, a.validateSelector(d.Requires)...)
 }
 
 // undefinedType stands in for a job type without a definition: no schema and no defaults.
 var undefinedType = new(job.Type)
 
-func (a *Admitter) typeOf(namespace string, t *job.Template) *job.Type {
-	if typ := a.types.Type(job.KeyOf(namespace, t.Type)); typ != nil {
+func (a *Admitter) jobTypeOrEmpty(namespace string, t *job.Template) *job.Type {
+	if typ := a.jobTypes.Type(job.KeyOf(namespace, t.Type)); typ != nil {
 		return typ
 	}
 	return undefinedType
 }
 
-// withDefaults returns t's spec with the type's defaults applied, and the expression for its
+// specWithTypeDefaults returns t's spec with the type's defaults applied, and the expression for its
 // fairness key. Key expressions are not evaluated yet.
-func withDefaults(typ *job.Type, t *job.Template) (spec job.Spec, fairness string) {
+func specWithTypeDefaults(typ *job.Type, t *job.Template) (spec job.Spec, fairness string) {
 	spec = model.TemplateSpec(t, nil)
 	model.NormalizeSpec(&spec)
 	model.ApplyDefaults(typ.Defaults, &spec, t.OmittedFields)
@@ -189,13 +189,13 @@ func withDefaults(typ *job.Type, t *job.Template) (spec job.Spec, fairness strin
 
 // admit implements AdmitJob. Every exported method that admits something ends here.
 func (a *Admitter) admit(typ *job.Type, t *job.Template, now job.Time) (*command.Submit, *Rejection) {
-	if a.budget.Err() != nil {
-		return nil, budgetRejection()
+	if a.workBudget.Err() != nil {
+		return nil, workLimitRejection()
 	}
 	c := &command.Submit{Delay: t.Delay, ExpiresIn: t.ExpiresIn}
 	var fairness string
-	c.Spec, fairness = withDefaults(typ, t)
-	computed := slices.Concat(setUniqueDigest(&c.Spec), a.computeKeys(&c.Spec, fairness), a.checkRequires(c.Spec.Requires))
+	c.Spec, fairness = specWithTypeDefaults(typ, t)
+	computed := slices.Concat(setUniqueDigest(&c.Spec), a.computeLimitKeys(&c.Spec, fairness), a.validateSelector(c.Spec.Requires))
 
 	// The leader's clock determines the real times; now is an estimate of it.
 	spec := c.Spec
@@ -206,10 +206,10 @@ func (a *Admitter) admit(typ *job.Type, t *job.Template, now job.Time) (*command
 	}
 	var mismatches []job.FieldError
 	if len(fieldErrs) == 0 {
-		mismatches = a.checkPayload(typ, &c.Spec)
+		mismatches = a.validatePayloadSchema(typ, &c.Spec)
 	}
-	if a.budget.Err() != nil {
-		return nil, budgetRejection()
+	if a.workBudget.Err() != nil {
+		return nil, workLimitRejection()
 	}
 	if len(fieldErrs) == 0 {
 		return c, newRejection(CodeInvalidPayload, mismatches)
@@ -221,11 +221,11 @@ func (a *Admitter) admit(typ *job.Type, t *job.Template, now job.Time) (*command
 	return c, newRejection(CodeInvalidValue, fieldErrs)
 }
 
-func budgetRejection() *Rejection {
+func workLimitRejection() *Rejection {
 	return newRejection(CodeInvalidValue, []job.FieldError{{Pointer: "/payload", Detail: "was not validated, because the request exceeds its work limit; use a smaller payload, a simpler schema or fewer jobs"}})
 }
 
-func (a *Admitter) checkRequires(text string) []job.FieldError {
+func (a *Admitter) validateSelector(text string) []job.FieldError {
 	if text == "" {
 		return nil
 	}

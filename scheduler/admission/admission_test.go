@@ -58,7 +58,7 @@ func TestEditOfCollectedJob(t *testing.T) {
 	j := &job.Job{Spec: &job.Spec{Type: "t", Collect: &job.Collect{}}}
 	for payload, want := range map[string]string{`[1, 2]`: "", `[1, "x"]`: "/payload/1", `1`: "/payload"} {
 		got := ""
-		if rejection := a.NewEdit(&job.Change{Payload: job.JSON(payload)}).Admit(j); rejection != nil {
+		if rejection := a.NewEditAdmitter(&job.Change{Payload: job.JSON(payload)}).Admit(j); rejection != nil {
 			got = rejection.Fields[0].Pointer
 		}
 		if got != want {
@@ -71,7 +71,7 @@ func TestEditOfCollectedJob(t *testing.T) {
 func TestEditIgnoresStoredValues(t *testing.T) {
 	a := New(fixedTypeStore{Schema: job.JSON(`false`)})
 	j := &job.Job{Spec: &job.Spec{Type: "t", Tags: []string{" b"}}}
-	if rejection := a.NewEdit(&job.Change{Queue: "q"}).Admit(j); rejection != nil {
+	if rejection := a.NewEditAdmitter(&job.Change{Queue: "q"}).Admit(j); rejection != nil {
 		t.Error(rejection)
 	}
 }
@@ -138,8 +138,8 @@ func TestOrdinaryBatchFitsTheRequestBudget(t *testing.T) {
 			t.Fatal(rejection)
 		}
 	}
-	if total := b.Used() / sample * job.MaxBatchJobs; total > MaxRequestSteps {
-		t.Errorf("a full batch takes %d steps; the limit is %d", total, MaxRequestSteps)
+	if total := b.Used() / sample * job.MaxBatchJobs; total > MaxRequestCost {
+		t.Errorf("a full batch takes %d steps; the limit is %d", total, MaxRequestCost)
 	}
 }
 
@@ -169,10 +169,10 @@ func TestEditCannotChangeKeys(t *testing.T) {
 		}
 		for origin, spec := range map[string]job.Spec{"submission": submit.Spec, "template": model.InstantiateTemplate(template, 1, tt.defaults)} {
 			j := &job.Job{Spec: &spec}
-			if r := a.NewEdit(&tt.rejected).Admit(j); r == nil || r.Code != CodeKeyChanged {
+			if r := a.NewEditAdmitter(&tt.rejected).Admit(j); r == nil || r.Code != CodeKeyChanged {
 				t.Errorf("%s, from a %s: got %v, want %s", name, origin, r, CodeKeyChanged)
 			}
-			if r := a.NewEdit(&tt.admitted).Admit(j); r != nil {
+			if r := a.NewEditAdmitter(&tt.admitted).Admit(j); r != nil {
 				t.Errorf("%s, from a %s: %v", name, origin, r)
 			}
 		}
@@ -183,7 +183,7 @@ func TestKeysOfCollectedJobComeFromFirstPayload(t *testing.T) {
 	a := New(fixedTypeStore{})
 	j := &job.Job{Spec: &job.Spec{Type: "t", Payload: job.JSON(`["a","b"]`), Collect: &job.Collect{}, KeyExpressions: []string{"payload"}}}
 	for payload, want := range map[string]bool{`["a"]`: true, `["b"]`: false} {
-		if r := a.NewEdit(&job.Change{Payload: job.JSON(payload)}).Admit(j); (r == nil) != want {
+		if r := a.NewEditAdmitter(&job.Change{Payload: job.JSON(payload)}).Admit(j); (r == nil) != want {
 			t.Errorf("%s: got %v, want admitted %t", payload, r, want)
 		}
 	}

@@ -11,13 +11,13 @@ import (
 	"github.com/orrery-io/orrery/internal/textutil"
 )
 
-// Edit admits one change to any number of stored jobs. It validates only the new values, and evaluates
+// EditAdmitter admits one change to any number of stored jobs. It validates only the new values, and evaluates
 // each job type's schema once. It is not safe for concurrent use, and should be short-lived because it
 // does not notice changes to a type.
-type Edit struct {
-	admitter   *Admitter
-	change     *job.Change
-	rejections map[editCacheKey]*Rejection
+type EditAdmitter struct {
+	admitter         *Admitter
+	change           *job.Change
+	cachedRejections map[editCacheKey]*Rejection
 }
 
 // editCacheKey is the part of a job that determines whether a change is admitted.
@@ -26,18 +26,18 @@ type editCacheKey struct {
 	collectsPayloads bool
 }
 
-// NewEdit returns an EditAdmitter for the change c. All its validation shares MaxRequestSteps.
-func (a *Admitter) NewEdit(c *job.Change) *Edit {
-	return &Edit{admitter: a.WithBudget(budget.WithLimit(MaxRequestSteps)), change: c, rejections: make(map[editCacheKey]*Rejection)}
+// NewEditAdmitter returns an EditAdmitter for the change c. All its validation shares MaxRequestCost.
+func (a *Admitter) NewEditAdmitter(c *job.Change) *EditAdmitter {
+	return &EditAdmitter{admitter: a.WithBudget(budget.WithLimit(MaxRequestCost)), change: c, cachedRejections: make(map[editCacheKey]*Rejection)}
 }
 
 // Admit returns nil if the change may be applied to j.
-func (e *Edit) Admit(j *job.Job) *Rejection {
+func (e *EditAdmitter) Admit(j *job.Job) *Rejection {
 	target := editCacheKey{job.KeyOf(j.Namespace, j.Type), j.Collect != nil}
-	rejection, ok := e.rejections[target]
+	rejection, ok := e.cachedRejections[target]
 	if !ok {
 		rejection = e.admit(j)
-		e.rejections[target] = rejection
+		e.cachedRejections[target] = rejection
 	}
 	if rejection != nil {
 		return rejection
@@ -47,7 +47,7 @@ func (e *Edit) Admit(j *job.Job) *Rejection {
 
 // checkKeysUnchanged rejects a change after which the job would have a different uniqueness digest or
 // computed key. The job keeps the stored ones, so it would bypass its uniqueness or a limit.
-func (e *Edit) checkKeysUnchanged(stored *job.Spec) *Rejection {
+func (e *EditAdmitter) checkKeysUnchanged(stored *job.Spec) *Rejection {
 	c := e.change
 	if !c.MayChangeKeys() || stored.Unique == nil && len(stored.KeyExpressions) == 0 {
 		return nil
@@ -79,23 +79,23 @@ func (e *Edit) checkKeysUnchanged(stored *job.Spec) *Rejection {
 		return nil
 	}
 	defer budget.AcquireForValue(len(before.Payload) + len(after.Payload))()
-	oldVars, newVars := keyVars(&before), keyVars(&after)
+	oldVars, newVars := keyExpressionVars(&before), keyExpressionVars(&after)
 	for _, text := range stored.KeyExpressions {
 		// An expression that fails returns "", which is not a valid key.
-		old, _ := e.admitter.expressions.Eval(text, oldVars, nil)
-		if key, _ := e.admitter.expressions.Eval(text, newVars, nil); key != old {
+		old, _ := e.admitter.keyExpressionCache.Eval(text, oldVars, nil)
+		if key, _ := e.admitter.keyExpressionCache.Eval(text, newVars, nil); key != old {
 			return changes("the key " + strconv.Quote(textutil.Excerpt(old)) + ", which is computed from " + textutil.Excerpt(text))
 		}
 	}
 	return nil
 }
 
-func (e *Edit) admit(j *job.Job) *Rejection {
+func (e *EditAdmitter) admit(j *job.Job) *Rejection {
 	c := e.change
 	if fieldErrs := model.ValidateChange(c); len(fieldErrs) > 0 || !c.SetsPayload() {
 		return newRejection(CodeInvalidValue, fieldErrs)
 	}
-	typ := e.admitter.types.Type(job.KeyOf(j.Namespace, j.Type))
+	typ := e.admitter.jobTypes.Type(job.KeyOf(j.Namespace, j.Type))
 	if j.Collect == nil || typ == nil || len(typ.Schema) == 0 {
 		return e.admitter.AdmitPayload(j.Namespace, j.Type, c.Payload, c.PayloadBytes)
 	}

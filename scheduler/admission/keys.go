@@ -16,9 +16,9 @@ import (
 
 // keyExpression is a key that is given as an expression.
 type keyExpression struct {
-	pointer string // of the expression
-	text    *string
-	key     *string
+	jsonPointer string // of the expression
+	source      *string
+	resultKey   *string
 }
 
 // keyExpressions lists those of a spec, and the fairness key when that has one.
@@ -46,26 +46,26 @@ func hasKeyExpressions(s *job.Spec, fairness string) bool {
 		slices.ContainsFunc(s.Rate, func(r job.Rate) bool { return r.KeyFrom != "" })
 }
 
-// computeKeys replaces the expressions of a submission by the keys that they give. Those that
+// computeLimitKeys replaces the expressions of a submission by the keys that they give. Those that
 // give none stay, and are returned as faults.
-func (a *Admitter) computeKeys(s *job.Spec, fairness string) []job.FieldError {
+func (a *Admitter) computeLimitKeys(s *job.Spec, fairness string) []job.FieldError {
 	if !hasKeyExpressions(s, fairness) {
 		return nil
 	}
 	// They may be those of the type.
 	s.Concurrency, s.Rate = slices.Clone(s.Concurrency), slices.Clone(s.Rate)
 	list := keyExpressions(s, new(fairness)) // a copy, so that jobs without such keys allocate nothing
-	fieldErrs := a.evaluateKeys(s, list)
+	fieldErrs := a.evaluateKeyExpressions(s, list)
 	if len(fieldErrs) == 0 {
 		for _, x := range list {
-			s.KeyExpressions, *x.text = append(s.KeyExpressions, *x.text), ""
+			s.KeyExpressions, *x.source = append(s.KeyExpressions, *x.source), ""
 		}
 	}
 	return fieldErrs
 }
 
-// keyVars returns the variables that key expressions see for s.
-func keyVars(s *job.Spec) *expression.KeyVars {
+// keyExpressionVars returns the variables that key expressions see for s.
+func keyExpressionVars(s *job.Spec) *expression.KeyVars {
 	vars := &expression.KeyVars{Type: s.Type, Queue: s.Queue, Priority: s.Priority, Payload: s.Payload, Tags: s.Tags}
 	for _, l := range s.Metadata {
 		if vars.Metadata == nil {
@@ -76,12 +76,12 @@ func keyVars(s *job.Spec) *expression.KeyVars {
 	return vars
 }
 
-// evaluateKeys sets the keys that expressions over s give.
-func (a *Admitter) evaluateKeys(s *job.Spec, list []keyExpression) (fieldErrs []job.FieldError) {
+// evaluateKeyExpressions sets the keys that expressions over s give.
+func (a *Admitter) evaluateKeyExpressions(s *job.Spec, list []keyExpression) (fieldErrs []job.FieldError) {
 	defer budget.AcquireForValue(len(s.Payload))()
-	vars := keyVars(s)
+	vars := keyExpressionVars(s)
 	for _, x := range list {
-		key, fieldErr := a.expressions.Eval(*x.text, vars, a.budget)
+		key, fieldErr := a.keyExpressionCache.Eval(*x.source, vars, a.workBudget)
 		if fieldErr == nil {
 			if problem := model.ValidateLimitKey(key); problem != "" {
 				fieldErr = &expression.FieldError{Detail: fmt.Sprintf("gives %q, which %s", textutil.Excerpt(key), problem)}
@@ -89,11 +89,11 @@ func (a *Admitter) evaluateKeys(s *job.Spec, list []keyExpression) (fieldErrs []
 		}
 		if fieldErr != nil {
 			// Who has submitted the job may not have written it: the type may say it.
-			detail := fmt.Sprintf("%s; it is %s, for jobs of the type %s", fieldErr.Detail, textutil.Excerpt(*x.text), s.Type)
-			fieldErrs = append(fieldErrs, job.FieldError{Pointer: x.pointer, Detail: detail, Position: fieldErr.Position})
+			detail := fmt.Sprintf("%s; it is %s, for jobs of the type %s", fieldErr.Detail, textutil.Excerpt(*x.source), s.Type)
+			fieldErrs = append(fieldErrs, job.FieldError{Pointer: x.jsonPointer, Detail: detail, Position: fieldErr.Position})
 			continue
 		}
-		*x.key = key
+		*x.resultKey = key
 	}
 	return fieldErrs
 }
@@ -102,7 +102,7 @@ func (a *Admitter) evaluateKeys(s *job.Spec, list []keyExpression) (fieldErrs []
 // expressions that produced them. Of the type's default limits, the template keeps only those with
 // an expression. See job.Template.
 func copyKeysToTemplate(t *job.Template, typ *job.Type, admitted *job.Spec) {
-	spec, fairness := withDefaults(typ, t)
+	spec, fairness := specWithTypeDefaults(typ, t)
 	t.Concurrency, t.Rate = nil, nil
 	for i, c := range spec.Concurrency {
 		if c.Key = admitted.Concurrency[i].Key; c.KeyFrom != "" || t.OmittedFields&job.FieldConcurrency == 0 {

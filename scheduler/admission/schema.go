@@ -12,16 +12,16 @@ import (
 // maxPayloadErrors bounds the schema violations that are reported for one payload.
 const maxPayloadErrors = 20
 
-// checkPayload validates a job's payload against the schema of its type. A missing payload is
+// validatePayloadSchema validates a job's payload against the schema of its type. A missing payload is
 // validated as null.
-func (a *Admitter) checkPayload(typ *job.Type, s *job.Spec) (fieldErrs []job.FieldError) {
+func (a *Admitter) validatePayloadSchema(typ *job.Type, s *job.Spec) (fieldErrs []job.FieldError) {
 	if len(typ.Schema) == 0 {
 		return nil
 	}
 	if len(s.PayloadBytes) > 0 {
 		return []job.FieldError{{Pointer: "/payload_bytes", Detail: "can't be used: the type " + typ.Name + " has a schema, which is for JSON in payload"}}
 	}
-	compiled := a.schemas.get(typ, a.budget)
+	compiled := a.schemas.getOrCompile(typ, a.workBudget)
 	if compiled == nil {
 		return []job.FieldError{{Pointer: "/payload", Detail: "cannot be validated, because this version of Orrery cannot compile the schema of type " + typ.Name + "; update the type"}}
 	}
@@ -29,7 +29,7 @@ func (a *Admitter) checkPayload(typ *job.Type, s *job.Spec) (fieldErrs []job.Fie
 	if len(payload) == 0 {
 		payload = job.JSON("null")
 	}
-	for _, f := range compiled.CheckWithin(payload, a.budget) {
+	for _, f := range compiled.CheckWithin(payload, a.workBudget) {
 		if fieldErrs = append(fieldErrs, job.FieldError{Pointer: "/payload" + f.Pointer, Detail: f.Detail}); len(fieldErrs) == maxPayloadErrors {
 			break
 		}
@@ -40,9 +40,9 @@ func (a *Admitter) checkPayload(typ *job.Type, s *job.Spec) (fieldErrs []job.Fie
 // Estimates of the heap bytes of a compiled schema. A short regular expression can take far more
 // memory than its length suggests, so the work of compiling counts too.
 const (
-	schemaBaseBytes    = 2 << 10
-	schemaBytesPerByte = 4
-	schemaBytesPerStep = 10
+	schemaBaseBytes          = 2 << 10
+	schemaBytesPerSourceByte = 4
+	schemaBytesPerCostUnit   = 10
 )
 
 // schemaCache has the compiled schemas of job types. It is safe for concurrent use.
@@ -51,27 +51,27 @@ type schemaCache struct {
 }
 
 type compiledSchema struct {
-	text   job.JSON
-	once   sync.Once
-	schema *schema.Schema
+	source      job.JSON
+	compileOnce sync.Once
+	schema      *schema.Schema
 }
 
-// get returns the schema of a type that has one; nil for one that this version can't read,
+// getOrCompile returns the schema of a type that has one; nil for one that this version can't read,
 // which was recorded by another. Compilation is spent from b.
-func (c *schemaCache) get(row *job.Type, b *budget.Budget) *schema.Schema {
-	size := schemaBaseBytes + schemaBytesPerByte*len(row.Schema)
+func (c *schemaCache) getOrCompile(row *job.Type, b *budget.Budget) *schema.Schema {
+	size := schemaBaseBytes + schemaBytesPerSourceByte*len(row.Schema)
 	x := c.compiled.Get(row.Key())
-	if x == nil || !sameBackingArray(x.text, row.Schema) {
-		x = &compiledSchema{text: row.Schema}
+	if x == nil || !sameBackingArray(x.source, row.Schema) {
+		x = &compiledSchema{source: row.Schema}
 		c.compiled.Put(row.Key(), x, size)
 	}
-	x.once.Do(func() {
+	x.compileOnce.Do(func() {
 		defer budget.StoredParsing.Acquire()()
 		// The result is cached, so it must not depend on b's remaining steps.
 		work := budget.Unlimited()
-		x.schema, _ = schema.NewWithin(x.text, work)
+		x.schema, _ = schema.NewWithin(x.source, work)
 		b.Spend(work.Used())
-		c.compiled.Put(row.Key(), x, size+schemaBytesPerStep*work.Used())
+		c.compiled.Put(row.Key(), x, size+schemaBytesPerCostUnit*work.Used())
 	})
 	return x.schema
 }

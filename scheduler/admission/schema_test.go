@@ -14,7 +14,7 @@ func TestSchemaCacheCountsCompiledPatterns(t *testing.T) {
 	for i := range n {
 		row := &job.Type{Name: fmt.Sprint("t", i)}
 		row.Schema = job.JSON(`{"pattern":"[a-z]{1000}[a-y]{1000}"}`)
-		if c.get(row, nil) == nil {
+		if c.getOrCompile(row, nil) == nil {
 			t.Fatal("the schema does not compile")
 		}
 	}
@@ -27,7 +27,7 @@ func TestSchemaCacheCountsCompiledPatterns(t *testing.T) {
 	if retained == 0 || retained > n/2 {
 		t.Errorf("the cache holds %d large patterns", retained)
 	}
-	if a.Prune(); c.compiled.Bytes() != 0 {
+	if a.PruneSchemaCache(); c.compiled.Bytes() != 0 {
 		t.Errorf("the schemas of deleted types take %d bytes", c.compiled.Bytes())
 	}
 }

@@ -46,18 +46,18 @@ func uniqueDigest(s *job.Spec) (digest string, fieldErrs []job.FieldError) {
 		by = []string{"payload"}
 	}
 	h := sha256.New()
-	hashPart(h, "type", []byte(s.Type))
+	hashNamedValue(h, "type", []byte(s.Type))
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(by))) {
 		switch {
 		case name == "payload" && s.PayloadBytes != nil:
-			hashPart(h, "payload_bytes", s.PayloadBytes)
+			hashNamedValue(h, "payload_bytes", s.PayloadBytes)
 		case name == "payload":
-			hashPart(h, name, jsonscan.Canonical(s.Payload))
+			hashNamedValue(h, name, jsonscan.Canonical(s.Payload))
 		case name == "queue":
-			hashPart(h, name, []byte(cmp.Or(s.Queue, job.DefaultQueue)))
+			hashNamedValue(h, name, []byte(cmp.Or(s.Queue, job.DefaultQueue)))
 		case name == "tags":
 			for _, tag := range slices.Compact(slices.Sorted(slices.Values(s.Tags))) {
-				hashPart(h, name, []byte(tag))
+				hashNamedValue(h, name, []byte(tag))
 			}
 		case strings.HasPrefix(name, "/"):
 			value, ok := valueAtPointer(s.Payload, name)
@@ -66,14 +66,14 @@ func uniqueDigest(s *job.Spec) (digest string, fieldErrs []job.FieldError) {
 				pointer := "/unique/by/" + strconv.Itoa(slices.Index(by, name))
 				fieldErrs = append(fieldErrs, job.FieldError{Pointer: pointer, Detail: "is " + strconv.Quote(textutil.Excerpt(name)) + ", and there is nothing in the payload"})
 			}
-			hashPart(h, name, jsonscan.Canonical(value))
+			hashNamedValue(h, name, jsonscan.Canonical(value))
 		}
 	}
 	return base64.RawURLEncoding.EncodeToString(h.Sum(nil)[:16]), fieldErrs
 }
 
-// hashPart adds a named value to a hash, each with its length.
-func hashPart(h hash.Hash, name string, value []byte) {
+// hashNamedValue adds a named value to a hash, each with its length.
+func hashNamedValue(h hash.Hash, name string, value []byte) {
 	var b [8]byte
 	for _, x := range [][]byte{[]byte(name), value} {
 		binary.BigEndian.PutUint64(b[:], uint64(len(x)))

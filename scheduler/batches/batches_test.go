@@ -43,7 +43,7 @@ func startService(l *fsmtest.Log) (stop func()) {
 func TestCancel(t *testing.T) {
 	fsmtest.RunInBubble(t, func(t *testing.T, l *fsmtest.Log) {
 		defer startService(l)()
-		const n = 2*pageSize + 10
+		const n = 2*cancelPageSize + 10
 		r := createBatchWithJobs(l, n, 0)
 		other := createBatchWithJobs(l, 1, 0)
 		fence := job.Fence(l.MustApply(&command.Dispatch{Job: r.Jobs[5], Assign: command.Assign{Agent: "x", Session: "1", Node: "n1"}})[0].Index)
@@ -116,18 +116,18 @@ func TestCancelFindsRetriedJobs(t *testing.T) {
 // TestCancelResumesLater: a leader that fails leaves the rest to itself, or to the next one.
 func TestCancelResumesLater(t *testing.T) {
 	fsmtest.RunInBubble(t, func(t *testing.T, l *fsmtest.Log) {
-		r := createBatchWithJobs(l, pageSize+1, 0)
+		r := createBatchWithJobs(l, cancelPageSize+1, 0)
 		l.MustApply(&command.CancelBatch{Batch: r.Job})
 		fails := errors.New("the disk is on fire")
 		l.SetRejectHook(func(items []command.Item) error {
-			if len(items) < pageSize {
+			if len(items) < cancelPageSize {
 				return fails
 			}
 			return nil
 		})
 		stop := startService(l)
 		synctest.Wait()
-		if b := getBatch(t, l, r.Job); b.Jobs[job.Cancelled] != pageSize {
+		if b := getBatch(t, l, r.Job); b.Jobs[job.Cancelled] != cancelPageSize {
 			t.Errorf("counts %v", b.Jobs)
 		}
 		stop()

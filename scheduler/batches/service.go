@@ -25,7 +25,7 @@ type Config struct {
 	// Machine is this node's state machine.
 	Machine *fsm.Machine
 	// Propose hands decisions to the log.
-	Propose leader.Propose
+	Propose leader.ProposeFunc
 	// Log is where to say what happens; nil is nowhere.
 	Log *slog.Logger
 	// Registerer is where the metrics go; nil is nowhere.
@@ -34,10 +34,10 @@ type Config struct {
 
 // Service cancels what has not ended of batches that were cancelled.
 type Service struct {
-	machine       *fsm.Machine
-	propose       leader.Propose
-	log           *slog.Logger
-	cancelledJobs prometheus.Counter
+	machine              *fsm.Machine
+	propose              leader.ProposeFunc
+	log                  *slog.Logger
+	cancelledJobsCounter prometheus.Counter
 }
 
 // New returns a Service. It starts nothing.
@@ -45,7 +45,7 @@ func New(cfg Config) *Service {
 	log := cmp.Or(cfg.Log, slog.New(slog.DiscardHandler))
 	return &Service{
 		machine: cfg.Machine, propose: leader.WithRetry(cfg.Propose, log), log: log,
-		cancelledJobs: promauto.With(cfg.Registerer).NewCounter(prometheus.CounterOpts{
+		cancelledJobsCounter: promauto.With(cfg.Registerer).NewCounter(prometheus.CounterOpts{
 			Name: "orrery_batches_cancelled_jobs_total", Help: "Jobs that were cancelled, or asked to stop, because their batch was cancelled.",
 		}),
 	}
@@ -55,13 +55,13 @@ func New(cfg Config) *Service {
 func (s *Service) Lead(ctx context.Context, term uint64) error {
 	changes := s.machine.Feed().SubscribeTypes(s.machine.Feed().LastEvent(), job.BatchCancelRequested)
 	return leader.Run(ctx, term, []leader.Service{
-		{Name: "requests", Lead: func(ctx context.Context, _ uint64) error { return s.followFeed(ctx, changes) }},
+		{Name: "requests", Lead: func(ctx context.Context, _ uint64) error { return s.followCancelRequests(ctx, changes) }},
 		{Name: "rest", Lead: s.rescanLoop},
 	})
 }
 
-// followFeed cancels batches as they are asked for.
-func (s *Service) followFeed(ctx context.Context, changes *feed.Subscription) error {
+// followCancelRequests cancels batches as they are asked for.
+func (s *Service) followCancelRequests(ctx context.Context, changes *feed.Subscription) error {
 	for {
 		events, err := changes.Next(ctx)
 		if feed.IsTrimmed(err) {
@@ -73,7 +73,7 @@ func (s *Service) followFeed(ctx context.Context, changes *feed.Subscription) er
 			return fmt.Errorf("feed: %w", err)
 		}
 		for i := range events {
-			s.cancelOrLog(ctx, events[i].Subject.ID)
+			s.cancelBatchOrLogError(ctx, events[i].Subject.ID)
 		}
 	}
 }
@@ -90,7 +90,7 @@ func (s *Service) rescanLoop(ctx context.Context, _ uint64) error {
 			s.log.ErrorContext(ctx, "batches that are being cancelled not read", obs.Err(err))
 		}
 		for _, id := range ids {
-			s.cancelOrLog(ctx, id)
+			s.cancelBatchOrLogError(ctx, id)
 		}
 		if !ctxutil.Sleep(ctx, rescanInterval) {
 			return nil
@@ -98,18 +98,18 @@ func (s *Service) rescanLoop(ctx context.Context, _ uint64) error {
 	}
 }
 
-// cancelOrLog cancels a batch; what goes wrong is tried again later.
-func (s *Service) cancelOrLog(ctx context.Context, id job.ID) {
+// cancelBatchOrLogError cancels a batch; what goes wrong is tried again later.
+func (s *Service) cancelBatchOrLogError(ctx context.Context, id job.ID) {
 	if err := s.cancelBatch(ctx, id); err != nil && ctx.Err() == nil {
 		s.log.ErrorContext(ctx, "batch not cancelled", obs.BatchID(id), obs.Err(err))
 	}
 }
 
-// pageSize is how many rows are read at once, and commands proposed.
-const pageSize = 500
+// cancelPageSize is how many rows are read at once, and commands proposed.
+const cancelPageSize = 500
 
-// maxEntryBytes limits the rows that one proposal rewrites.
-const maxEntryBytes = 4 << 20
+// maxBatchRowBytesPerEntry limits the rows that one proposal rewrites.
+const maxBatchRowBytesPerEntry = 4 << 20
 
 // cancelBatch cancels all that has not ended of a batch that is being cancelled. It takes no jobs
 // any more, so all of them are found once what was applied is flushed. The callbacks of batches
@@ -123,12 +123,12 @@ func (s *Service) cancelBatch(ctx context.Context, id job.ID) error {
 		err = s.machine.Flush(ctx)
 	}
 	if err == nil {
-		err = s.cancelNested(ctx, b)
+		err = s.cancelNestedBatches(ctx, b)
 	}
 	filter := model.Filter{Namespace: b.Namespace, Batches: []job.ID{id}, States: []job.State{job.Scheduled, job.Pending, job.Dispatched, job.Running}}
 	for after := job.ID(0); err == nil; {
 		var jobs []*job.Job
-		if jobs, after, err = s.machine.Query().Jobs(ctx, filter, after, pageSize); err != nil {
+		if jobs, after, err = s.machine.Query().Jobs(ctx, filter, after, cancelPageSize); err != nil {
 			break
 		}
 		var items []command.Item
@@ -137,8 +137,8 @@ func (s *Service) cancelBatch(ctx context.Context, id job.ID) error {
 				items = append(items, command.Item{Namespace: b.Namespace, Command: &command.Cancel{Job: j.ID, Reason: model.TruncateReason(b.CancelReason)}})
 			}
 		}
-		n, e := s.proposeAll(ctx, items)
-		s.cancelledJobs.Add(float64(n))
+		n, e := s.proposeAndCountApplied(ctx, items)
+		s.cancelledJobsCounter.Add(float64(n))
 		if err = e; after == 0 {
 			break
 		}
@@ -146,11 +146,11 @@ func (s *Service) cancelBatch(ctx context.Context, id job.ID) error {
 	return err
 }
 
-// cancelNested cancels the batches in a batch.
-func (s *Service) cancelNested(ctx context.Context, b *job.Batch) error {
+// cancelNestedBatches cancels the batches in a batch.
+func (s *Service) cancelNestedBatches(ctx context.Context, b *job.Batch) error {
 	filter := query.BatchFilter{Namespace: b.Namespace, Parent: b.ID, States: []job.BatchState{job.BatchOpen, job.BatchRunning}}
 	for after := job.ID(0); ; {
-		list, next, err := s.machine.Query().Batches(ctx, filter, after, pageSize)
+		list, next, err := s.machine.Query().Batches(ctx, filter, after, cancelPageSize)
 		if err != nil {
 			return err
 		}
@@ -159,8 +159,8 @@ func (s *Service) cancelNested(ctx context.Context, b *job.Batch) error {
 		for i, child := range list {
 			items = append(items, command.Item{Namespace: b.Namespace, Command: &command.CancelBatch{Batch: child.ID, Reason: model.TruncateReason(b.CancelReason)}})
 			size += child.Msgsize()
-			if size > maxEntryBytes || i == len(list)-1 {
-				if _, err := s.proposeAll(ctx, items); err != nil {
+			if size > maxBatchRowBytesPerEntry || i == len(list)-1 {
+				if _, err := s.proposeAndCountApplied(ctx, items); err != nil {
 					return err
 				}
 				items, size = nil, 0
@@ -173,9 +173,9 @@ func (s *Service) cancelNested(ctx context.Context, b *job.Batch) error {
 	}
 }
 
-// proposeAll proposes commands, and returns how many were carried out. One that is refused has
+// proposeAndCountApplied proposes commands, and returns how many were carried out. One that is refused has
 // come too late, which is as good.
-func (s *Service) proposeAll(ctx context.Context, items []command.Item) (n int, err error) {
+func (s *Service) proposeAndCountApplied(ctx context.Context, items []command.Item) (n int, err error) {
 	if len(items) == 0 {
 		return 0, nil
 	}

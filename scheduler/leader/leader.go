@@ -49,9 +49,9 @@ func Run(ctx context.Context, term uint64, services []Service) error {
 	return context.Cause(ctx)
 }
 
-// Propose hands commands to the log and returns one result each, when they have been
+// ProposeFunc hands commands to the log and returns one result each, when they have been
 // applied on this node.
-type Propose func(ctx context.Context, items ...command.Item) ([]command.Result, error)
+type ProposeFunc func(ctx context.Context, items ...command.Item) ([]command.Result, error)
 
 // retryDelay is how long to wait before something that was refused for a passing reason
 // is proposed again.
@@ -71,28 +71,28 @@ func IsPermanent(err error) bool {
 // Items that are rejected for lack of disk space are retried with backoff until there is space, so
 // they may be applied after later items of the same call. A large call is split first, so that its
 // small items do not wait for space that only the large ones need.
-func WithRetry(propose Propose, log *slog.Logger) Propose {
-	return retrier{propose, log}.proposeWaitingForDisk
+func WithRetry(propose ProposeFunc, log *slog.Logger) ProposeFunc {
+	return retryingProposer{propose, log}.proposeWaitingForDisk
 }
 
 // WithRetryExceptDiskFull is like WithRetry, but reports a lack of disk space in the Result of each
 // affected item: see IsDiskFull. It is for loops that also propose commands which free space.
-func WithRetryExceptDiskFull(propose Propose, log *slog.Logger) Propose {
-	return retrier{propose, log}.propose
+func WithRetryExceptDiskFull(propose ProposeFunc, log *slog.Logger) ProposeFunc {
+	return retryingProposer{propose, log}.propose
 }
 
 // IsDiskFull reports whether err rejects a command until the cluster has more disk space.
 func IsDiskFull(err error) bool { return errors.Is(err, command.ErrDiskFull) }
 
-// maxDiskBackoff is the longest wait between two proposals of a command that needs disk space.
-const maxDiskBackoff = time.Second
+// maxDiskFullBackoff is the longest wait between two proposals of a command that needs disk space.
+const maxDiskFullBackoff = time.Second
 
-func (r retrier) proposeWaitingForDisk(ctx context.Context, items ...command.Item) ([]command.Result, error) {
+func (r retryingProposer) proposeWaitingForDisk(ctx context.Context, items ...command.Item) ([]command.Result, error) {
 	results, err := r.propose(ctx, items...)
 	if err != nil {
 		return results, err
 	}
-	for pause := retryDelay; ; pause = min(2*pause, maxDiskBackoff) {
+	for pause := retryDelay; ; pause = min(2*pause, maxDiskFullBackoff) {
 		var (
 			rejected []command.Item
 			indexes  []int
@@ -118,20 +118,20 @@ func (r retrier) proposeWaitingForDisk(ctx context.Context, items ...command.Ite
 	}
 }
 
-type retrier struct {
-	next Propose
-	log  *slog.Logger
+type retryingProposer struct {
+	baseProposeFunc ProposeFunc
+	log             *slog.Logger
 }
 
-func (r retrier) propose(ctx context.Context, items ...command.Item) ([]command.Result, error) {
+func (r retryingProposer) propose(ctx context.Context, items ...command.Item) ([]command.Result, error) {
 	for {
-		results, err := r.next(ctx, items...)
+		results, err := r.baseProposeFunc(ctx, items...)
 		if err == nil || ctx.Err() != nil {
 			return results, err
 		}
 		if rejection, ok := errors.AsType[*job.Error](err); ok && IsDiskFull(rejection) {
-			if len(items) > 1 && exceedsSize(items, minDiskFullSplitBytes) {
-				return r.bisect(ctx, items) // a part may fit
+			if len(items) > 1 && exceedsEncodedSize(items, minDiskFullSplitBytes) {
+				return r.proposeInHalves(ctx, items) // a part may fit
 			}
 			return slices.Repeat([]command.Result{{Err: rejection}}, len(items)), nil
 		}
@@ -142,7 +142,7 @@ func (r retrier) propose(ctx context.Context, items ...command.Item) ([]command.
 			continue
 		}
 		if IsPermanent(err) && len(items) > 1 {
-			return r.bisect(ctx, items)
+			return r.proposeInHalves(ctx, items)
 		}
 		r.log.ErrorContext(ctx, "proposal failed", obs.Count(len(items)), obs.Err(err))
 		if rejection, ok := errors.AsType[*job.Error](err); ok && IsPermanent(err) {
@@ -155,8 +155,8 @@ func (r retrier) propose(ctx context.Context, items ...command.Item) ([]command.
 // minDiskFullSplitBytes is the size, in bytes, above which a call that is rejected for lack of disk space is split.
 const minDiskFullSplitBytes = 64 << 10
 
-// exceedsSize reports whether the encoded size of items exceeds limit.
-func exceedsSize(items []command.Item, limit int) bool {
+// exceedsEncodedSize reports whether the encoded size of items exceeds limit.
+func exceedsEncodedSize(items []command.Item, limit int) bool {
 	for i := range items {
 		if limit -= items[i].Size(); limit < 0 {
 			return true
@@ -165,8 +165,8 @@ func exceedsSize(items []command.Item, limit int) bool {
 	return false
 }
 
-// bisect proposes the two halves of items in order.
-func (r retrier) bisect(ctx context.Context, items []command.Item) ([]command.Result, error) {
+// proposeInHalves proposes the two halves of items in order.
+func (r retryingProposer) proposeInHalves(ctx context.Context, items []command.Item) ([]command.Result, error) {
 	half := len(items) / 2
 	first, err := r.propose(ctx, items[:half]...)
 	if err != nil {

@@ -67,7 +67,7 @@ func TestRun(t *testing.T) {
 }
 
 func TestRetrying(t *testing.T) {
-	proposeReturning := func(errs ...error) leader.Propose {
+	proposeReturning := func(errs ...error) leader.ProposeFunc {
 		return func(context.Context, ...command.Item) ([]command.Result, error) {
 			err := errs[0]
 			errs = slices.Delete(errs, 0, 1)

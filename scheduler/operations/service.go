@@ -24,7 +24,7 @@ import (
 
 // Machine is what a Service asks of this node's state machine; *fsm.Machine is one.
 type Machine interface {
-	admission.Types
+	admission.JobTypeStore
 	Flush(ctx context.Context) error
 	Operations() []*job.Operation
 	Operation(key job.Key) (*job.Operation, error)
@@ -40,7 +40,7 @@ type Config struct {
 	// Admitter admits the changes that operations make to jobs. Nil creates one for Machine.
 	Admitter *admission.Admitter
 	// Propose hands decisions to the log.
-	Propose leader.Propose
+	Propose leader.ProposeFunc
 	// DiskLow reports whether the cluster is low on disk space. Nil means never.
 	DiskLow func() bool
 	// Log is where to say what happens; nil is nowhere.
@@ -53,7 +53,7 @@ type Config struct {
 type Service struct {
 	machine     Machine
 	admitter    *admission.Admitter
-	propose     leader.Propose
+	propose     leader.ProposeFunc
 	diskLow     func() bool
 	log         *slog.Logger
 	jobOutcomes *prometheus.CounterVec
@@ -74,8 +74,8 @@ func New(cfg Config) *Service {
 }
 
 const (
-	// finishedRetention is how long an operation that has ended is kept, and maxFinishedOperations how many are.
-	finishedRetention     = 7 * job.Day
+	// finishedOperationTTL is how long an operation that has ended is kept, and maxFinishedOperations how many are.
+	finishedOperationTTL  = 7 * job.Day
 	maxFinishedOperations = 1000
 	// pruneInterval is how often old ones are looked for.
 	pruneInterval = time.Minute
@@ -83,7 +83,7 @@ const (
 
 // Lead works for one term, until ctx ends.
 func (s *Service) Lead(ctx context.Context, term uint64) error {
-	return leader.Run(ctx, term, []leader.Service{{Name: "work", Lead: s.workLoop}, {Name: "forget", Lead: s.pruneLoop}})
+	return leader.Run(ctx, term, []leader.Service{{Name: "work", Lead: s.runOperationsLoop}, {Name: "forget", Lead: s.pruneLoop}})
 }
 
 // runningOperations lists the operations that are running, the oldest first.
@@ -96,9 +96,9 @@ func (s *Service) runningOperations() (list []*job.Operation) {
 	return list
 }
 
-// workLoop gives each operation a turn, again and again, and waits while there is none.
-func (s *Service) workLoop(ctx context.Context, _ uint64) error {
-	workers := make(map[job.Key]*worker)
+// runOperationsLoop gives each operation a turn, again and again, and waits while there is none.
+func (s *Service) runOperationsLoop(ctx context.Context, _ uint64) error {
+	workers := make(map[job.Key]*operationWorker)
 	started := s.machine.Feed().SubscribeTypes(s.machine.Feed().LastEvent(), job.OperationStarted)
 	for ctx.Err() == nil {
 		list := s.runningOperations()
@@ -120,10 +120,10 @@ func (s *Service) workLoop(ctx context.Context, _ uint64) error {
 		for _, o := range list {
 			w := workers[o.Key()]
 			if w == nil {
-				w = &worker{service: s, key: o.Key()}
-				workers[w.key] = w
+				w = &operationWorker{service: s, operationKey: o.Key()}
+				workers[w.operationKey] = w
 			}
-			wait = min(wait, w.runOnce(ctx))
+			wait = min(wait, w.runStepIfDue(ctx))
 		}
 		ctxutil.Sleep(ctx, wait)
 	}
@@ -133,7 +133,7 @@ func (s *Service) workLoop(ctx context.Context, _ uint64) error {
 // pruneLoop removes what has ended long ago.
 func (s *Service) pruneLoop(ctx context.Context, _ uint64) error {
 	for ctxutil.Sleep(ctx, pruneInterval) {
-		before, kept := job.TimeOf(wallclock.Now()).Add(-finishedRetention), 0
+		before, kept := job.TimeOf(wallclock.Now()).Add(-finishedOperationTTL), 0
 		var keys []string
 		for _, o := range s.machine.Operations() {
 			if o.State == job.OperationRunning {

@@ -15,49 +15,49 @@ import (
 )
 
 const (
-	// jobsPerStep is how many jobs a step changes, and selectPageSize how many are selected at a time:
+	// jobsPerStep is how many jobs a step changes, and jobSelectionPageSize how many are selected at a time:
 	// each selection takes a flush.
-	jobsPerStep    = 100
-	selectPageSize = 5000
+	jobsPerStep          = 100
+	jobSelectionPageSize = 5000
 	// maxStepBytes bounds the rows that a step brings into memory.
 	maxStepBytes = 2 << 20
 	// maxQueueNameBytesOnLowDisk is the longest queue name, in bytes, that jobs are moved to while disk space is low.
 	maxQueueNameBytesOnLowDisk = 32
-	// selectTimeout bounds one selection, in which no job may fit.
-	selectTimeout = 50 * time.Millisecond
-	// throttleFactor is how many times as long as a turn took the next one waits, and minStepDelay the
+	// jobSelectionTimeout bounds one selection, in which no job may fit.
+	jobSelectionTimeout = 50 * time.Millisecond
+	// pauseToWorkRatio is how many times as long as a turn took the next one waits, and minStepDelay the
 	// shortest wait.
-	throttleFactor = 3
-	minStepDelay   = time.Millisecond
+	pauseToWorkRatio = 3
+	minStepDelay     = time.Millisecond
 	// maxStepDelay is the longest wait between two turns.
 	maxStepDelay = time.Second
 	// checkpointInterval is how often the position is recorded while no job fits.
 	checkpointInterval = 5 * time.Second
 )
 
-// worker is what the leader knows of an operation under way. It is soft: a new one begins at
+// operationWorker is what the leader knows of an operation under way. It is soft: a new one begins at
 // what the row says.
-type worker struct {
-	service *Service
-	key     job.Key
-	// filter is that of the row, once read.
-	filter *model.Filter
-	// rev is the revision of the row for which the rest holds.
-	rev uint64
+type operationWorker struct {
+	service      *Service
+	operationKey job.Key
+	// jobFilter is that of the row, once read.
+	jobFilter *model.Filter
+	// operationRev is the revision of the row for which the rest holds.
+	operationRev uint64
 	// selectedJobs are the jobs to change next. All jobs up to scannedThroughJobID have been examined.
-	selectedJobs   []query.JobRevision
-	scannedThrough job.ID
-	checkpointedAt time.Time
-	// notBefore is when the operation may go on.
-	notBefore time.Time
+	selectedJobs        []query.JobRevision
+	scannedThroughJobID job.ID
+	checkpointedAt      time.Time
+	// nextStepAt is when the operation may go on.
+	nextStepAt time.Time
 	// diskWarningLogged is true once a pause for disk space has been logged.
 	diskWarningLogged bool
 }
 
-// runOnce takes an operation one step further, and returns how long to wait until its next one.
+// runStepIfDue takes an operation one step further, and returns how long to wait until its next one.
 // What goes wrong is logged, and tried again: one operation must not end the service.
-func (w *worker) runOnce(ctx context.Context) time.Duration {
-	if wait := time.Until(w.notBefore); wait > 0 {
+func (w *operationWorker) runStepIfDue(ctx context.Context) time.Duration {
+	if wait := time.Until(w.nextStepAt); wait > 0 {
 		return wait
 	}
 	start := time.Now()
@@ -68,54 +68,54 @@ func (w *worker) runOnce(ctx context.Context) time.Duration {
 		return 0
 	case leader.IsDiskFull(err):
 		if !w.diskWarningLogged {
-			w.service.log.WarnContext(ctx, "operation paused until disk space is available", operationLogAttr(w.key))
+			w.service.log.WarnContext(ctx, "operation paused until disk space is available", operationLogAttr(w.operationKey))
 		}
 		w.diskWarningLogged, minDuration = true, maxStepDelay
 	case err != nil:
-		w.service.log.ErrorContext(ctx, "operation held up", operationLogAttr(w.key), obs.Err(err))
-		w.reset()
+		w.service.log.ErrorContext(ctx, "operation held up", operationLogAttr(w.operationKey), obs.Err(err))
+		w.discardSelection()
 		minDuration = maxStepDelay
 	}
-	wait := max(minStepDelay, throttleFactor*took, minDuration-took)
-	w.notBefore = time.Now().Add(wait)
+	wait := max(minStepDelay, pauseToWorkRatio*took, minDuration-took)
+	w.nextStepAt = time.Now().Add(wait)
 	return wait
 }
 
-// reset has the row read again.
-func (w *worker) reset() { w.selectedJobs, w.rev = nil, 0 }
+// discardSelection has the row read again.
+func (w *operationWorker) discardSelection() { w.selectedJobs, w.operationRev = nil, 0 }
 
 // step selects the next jobs, or proposes a change to some of them. minDuration is the least time that
 // the step must take to respect the operation's rate.
-func (w *worker) step(ctx context.Context) (minDuration time.Duration, err error) {
-	o, err := w.service.machine.Operation(w.key)
+func (w *operationWorker) step(ctx context.Context) (minDuration time.Duration, err error) {
+	o, err := w.service.machine.Operation(w.operationKey)
 	if err != nil || o.State != job.OperationRunning {
 		return 0, errOperationEnded
 	}
 	if (o.Set.SetsPayload() || len(o.Set.Queue) > maxQueueNameBytesOnLowDisk) && w.service.diskLow != nil && w.service.diskLow() {
 		return maxStepDelay, nil // every job would receive a copy of the payload or queue name
 	}
-	if w.filter == nil {
+	if w.jobFilter == nil {
 		f, err := model.ParseFilter(o.Filter)
 		if err != nil {
-			return 0, w.fail(ctx, o, err)
+			return 0, w.failOperation(ctx, o, err)
 		}
 		f.Namespace = o.Namespace
-		w.filter = &f
+		w.jobFilter = &f
 	}
-	if o.Rev != w.rev {
+	if o.Rev != w.operationRev {
 		// Somebody else has proposed a step, or this begins.
-		w.selectedJobs, w.scannedThrough, w.rev, w.checkpointedAt = nil, o.Position, o.Rev, time.Now()
+		w.selectedJobs, w.scannedThroughJobID, w.operationRev, w.checkpointedAt = nil, o.Position, o.Rev, time.Now()
 	}
-	reselected, err := w.reselectConflicts(ctx, o)
+	reselected, err := w.reselectChangedJobs(ctx, o)
 	if err != nil {
 		return 0, err
 	}
-	if len(w.selectedJobs) == 0 && w.scannedThrough < o.MaxJobID {
+	if len(w.selectedJobs) == 0 && w.scannedThroughJobID < o.MaxJobID {
 		if err := w.selectJobs(ctx, o); err != nil {
 			return 0, err
 		}
 	}
-	last := w.scannedThrough >= o.MaxJobID
+	last := w.scannedThroughJobID >= o.MaxJobID
 	if len(w.selectedJobs)+len(o.JobsToRevisit) == 0 && !last && time.Since(w.checkpointedAt) < checkpointInterval {
 		return 0, nil // none fits so far
 	}
@@ -123,17 +123,17 @@ func (w *worker) step(ctx context.Context) (minDuration time.Duration, err error
 }
 
 // selectJobs selects the next jobs.
-func (w *worker) selectJobs(ctx context.Context, o *job.Operation) (err error) {
+func (w *operationWorker) selectJobs(ctx context.Context, o *job.Operation) (err error) {
 	if err := w.service.machine.Flush(ctx); err != nil {
 		return err
 	}
-	w.selectedJobs, w.scannedThrough, err = w.service.machine.Query().SelectJobs(ctx, *w.filter, w.scannedThrough, o.MaxJobID, selectPageSize, selectTimeout)
+	w.selectedJobs, w.scannedThroughJobID, err = w.service.machine.Query().SelectJobs(ctx, *w.jobFilter, w.scannedThroughJobID, o.MaxJobID, jobSelectionPageSize, jobSelectionTimeout)
 	return err
 }
 
-// reselectConflicts returns those jobs that fit of which the row says that somebody else has changed
+// reselectChangedJobs returns those jobs that fit of which the row says that somebody else has changed
 // them.
-func (w *worker) reselectConflicts(ctx context.Context, o *job.Operation) (reselected []query.JobRevision, err error) {
+func (w *operationWorker) reselectChangedJobs(ctx context.Context, o *job.Operation) (reselected []query.JobRevision, err error) {
 	for _, id := range o.JobsToRevisit {
 		j, err := w.service.machine.Job(ctx, id)
 		if errors.Is(err, job.ErrJobNotFound) {
@@ -142,7 +142,7 @@ func (w *worker) reselectConflicts(ctx context.Context, o *job.Operation) (resel
 		if err != nil {
 			return nil, err
 		}
-		if w.filter.Matches(j) {
+		if w.jobFilter.Matches(j) {
 			reselected = append(reselected, query.JobRevision{ID: id, Rev: j.Rev})
 		}
 	}
@@ -150,16 +150,16 @@ func (w *worker) reselectConflicts(ctx context.Context, o *job.Operation) (resel
 }
 
 // proposeStep proposes a step: the jobs that were looked at again, and the next ones.
-func (w *worker) proposeStep(ctx context.Context, o *job.Operation, reselected []query.JobRevision) (minDuration time.Duration, err error) {
-	n := w.batchSize(o, len(reselected))
-	c := &command.StepOperation{Operation: o.ID, Rev: o.Rev, Position: w.scannedThrough}
+func (w *operationWorker) proposeStep(ctx context.Context, o *job.Operation, reselected []query.JobRevision) (minDuration time.Duration, err error) {
+	n := w.jobsInNextStep(o, len(reselected))
+	c := &command.StepOperation{Operation: o.ID, Rev: o.Rev, Position: w.scannedThroughJobID}
 	if err := w.admitIntoStep(ctx, o, append(reselected, w.selectedJobs[:n]...), c); err != nil {
 		return 0, err
 	}
 	if n < len(w.selectedJobs) {
 		c.Position = max(o.Position, w.selectedJobs[n].ID-1)
 	} else {
-		c.IsLastStep = w.scannedThrough >= o.MaxJobID
+		c.IsLastStep = w.scannedThroughJobID >= o.MaxJobID
 	}
 	results, err := w.service.propose(ctx, command.Item{Namespace: o.Namespace, Command: c})
 	if err == nil {
@@ -167,16 +167,16 @@ func (w *worker) proposeStep(ctx context.Context, o *job.Operation, reselected [
 	}
 	if err != nil {
 		// Whether it was recorded says the row.
-		w.reset()
+		w.discardSelection()
 		if leader.IsPermanent(err) {
-			return 0, w.fail(ctx, o, err)
+			return 0, w.failOperation(ctx, o, err)
 		}
 		if job.KindOf(err) == job.Conflict || job.KindOf(err) == job.NotFound {
 			err = nil
 		}
 		return 0, err
 	}
-	w.selectedJobs, w.rev, w.checkpointedAt = w.selectedJobs[n:], o.Rev+1, time.Now()
+	w.selectedJobs, w.operationRev, w.checkpointedAt = w.selectedJobs[n:], o.Rev+1, time.Now()
 	w.updateMetrics(o)
 	if o.PerSecond > 0 {
 		minDuration = time.Duration(len(c.Jobs)) * time.Second / time.Duration(o.PerSecond)
@@ -187,8 +187,8 @@ func (w *worker) proposeStep(ctx context.Context, o *job.Operation, reselected [
 // admitIntoStep adds the selected jobs to a step: to Jobs if the operation's change is admitted for them,
 // and to Rejected otherwise. A new time does not depend on the job; it was validated when the
 // operation started.
-func (w *worker) admitIntoStep(ctx context.Context, o *job.Operation, selected []query.JobRevision, c *command.StepOperation) error {
-	edit := w.service.admitter.NewEdit(&o.Set)
+func (w *operationWorker) admitIntoStep(ctx context.Context, o *job.Operation, selected []query.JobRevision, c *command.StepOperation) error {
+	edit := w.service.admitter.NewEditAdmitter(&o.Set)
 	for _, x := range selected {
 		if o.Set.MayChangeKeys() {
 			j, err := w.service.machine.Job(ctx, x.ID)
@@ -208,8 +208,8 @@ func (w *worker) admitIntoStep(ctx context.Context, o *job.Operation, selected [
 	return nil
 }
 
-// batchSize is how many of the next jobs a step changes, beside some others.
-func (w *worker) batchSize(o *job.Operation, others int) int {
+// jobsInNextStep is how many of the next jobs a step changes, beside some others.
+func (w *operationWorker) jobsInNextStep(o *job.Operation, others int) int {
 	limit := jobsPerStep
 	if o.PerSecond > 0 {
 		limit = min(limit, max(1, o.PerSecond/10))
@@ -229,8 +229,8 @@ func (w *worker) batchSize(o *job.Operation, others int) int {
 }
 
 // updateMetrics counts what a step has done, by the row as it was before.
-func (w *worker) updateMetrics(before *job.Operation) {
-	o, err := w.service.machine.Operation(w.key)
+func (w *operationWorker) updateMetrics(before *job.Operation) {
+	o, err := w.service.machine.Operation(w.operationKey)
 	if err != nil {
 		return
 	}
@@ -239,8 +239,8 @@ func (w *worker) updateMetrics(before *job.Operation) {
 	w.service.jobOutcomes.WithLabelValues("failed").Add(float64(o.Failed - before.Failed))
 }
 
-// fail records that an operation can't go on.
-func (w *worker) fail(ctx context.Context, o *job.Operation, cause error) error {
+// failOperation records that an operation can't go on.
+func (w *operationWorker) failOperation(ctx context.Context, o *job.Operation, cause error) error {
 	_, err := w.service.propose(ctx, command.Item{Namespace: o.Namespace, Command: &command.EndOperation{Operation: o.ID, Error: cause.Error()}})
 	return err
 }

@@ -15,16 +15,16 @@ import (
 	"github.com/orrery-io/orrery/scheduler/leader"
 )
 
-// maxSleep bounds how long the end of a pause is waited for at once: the wall clock may be
+// maxResumeLoopSleep bounds how long the end of a pause is waited for at once: the wall clock may be
 // set.
-const maxSleep = 10 * time.Second
+const maxResumeLoopSleep = 10 * time.Second
 
 // Config says with whom a Service speaks.
 type Config struct {
 	// Machine is this node's state machine.
 	Machine *fsm.Machine
 	// Propose hands decisions to the log.
-	Propose leader.Propose
+	Propose leader.ProposeFunc
 	// Log is where to say what happens; nil is nowhere.
 	Log *slog.Logger
 }
@@ -32,7 +32,7 @@ type Config struct {
 // Service ends pauses.
 type Service struct {
 	machine *fsm.Machine
-	propose leader.Propose
+	propose leader.ProposeFunc
 	log     *slog.Logger
 }
 
@@ -75,7 +75,7 @@ func (s *Service) resumeLoop(ctx context.Context, kick <-chan struct{}) error {
 		}
 		var timer <-chan time.Time
 		if next != 0 {
-			timer = time.After(min(next.Sub(now).Duration(), maxSleep))
+			timer = time.After(min(next.Sub(now).Duration(), maxResumeLoopSleep))
 		}
 		select {
 		case <-ctx.Done():

@@ -10,7 +10,7 @@ import (
 func (s *Service) newBatchSweeper() *tableSweeper[*job.Batch] {
 	return &tableSweeper[*job.Batch]{
 		listRows: s.machine.Query().AllBatches, expiryOf: batchExpiry,
-		deleteCommand: func(ids []job.ID) command.Command { return &command.DeleteBatches{Batches: ids, AllNamespaces: true} },
+		newDeleteCommand: func(ids []job.ID) command.Command { return &command.DeleteBatches{Batches: ids, AllNamespaces: true} },
 	}
 }
 

@@ -8,8 +8,8 @@ import (
 )
 
 const (
-	// flushMargin is how long after its end a job is in the database for certain.
-	flushMargin = job.Minute
+	// maxFlushDelay is how long after its end a job is in the database for certain.
+	maxFlushDelay = job.Minute
 	// maxCachedBlocks bounds what is remembered, a few MiB; other blocks are read again with each
 	// sweep.
 	maxCachedBlocks = 1 << 16
@@ -22,16 +22,16 @@ type expiryBlockCache struct {
 	rules          *retentionRules
 	sweepNumber    uint64 // incremented for each sweep
 	sweepStartedAt job.Time
-	// finishedThrough is up to when jobs have ended of which all are read.
-	finishedThrough job.Time
-	blocks          map[job.ID]blockSummary
+	// coversFinishedThrough is up to when jobs have ended of which all are read.
+	coversFinishedThrough job.Time
+	blocks                map[job.ID]jobBlockExpiry
 }
 
-// blockSummary is what a sweep has found of a block.
-type blockSummary struct {
+// jobBlockExpiry is what a sweep has found of a block.
+type jobBlockExpiry struct {
 	sweepNumber uint64
-	// finishedThrough is up to when jobs that had ended were seen.
-	finishedThrough job.Time
+	// coversFinishedThrough is up to when jobs that had ended were seen.
+	coversFinishedThrough job.Time
 	// earliestExpiry is when the first of them may be forgotten.
 	earliestExpiry job.Time
 }
@@ -39,7 +39,7 @@ type blockSummary struct {
 // startSweep begins a sweep, and forgets what other rules were the reason for.
 func (c *expiryBlockCache) startSweep(r *retentionRules, now job.Time) {
 	if c.blocks == nil || !c.rules.equal(r) {
-		c.blocks = make(map[job.ID]blockSummary)
+		c.blocks = make(map[job.ID]jobBlockExpiry)
 	}
 	for block, x := range c.blocks {
 		if x.earliestExpiry <= now && x.sweepNumber < c.sweepNumber {
@@ -47,19 +47,19 @@ func (c *expiryBlockCache) startSweep(r *retentionRules, now job.Time) {
 		}
 	}
 	// Of what ended later some may not be asked for.
-	c.rules, c.sweepStartedAt, c.finishedThrough = r, now, now.Add(-r.minRetention()-flushMargin)
+	c.rules, c.sweepStartedAt, c.coversFinishedThrough = r, now, now.Add(-r.minCompletedRetention()-maxFlushDelay)
 	c.sweepNumber++
 }
 
-// canSkip reports whether nothing is to be forgotten of jobs of a block, by its first id, of
+// canSkipBlock reports whether nothing is to be forgotten of jobs of a block, by its first id, of
 // which the newest has ended at a time.
-func (c *expiryBlockCache) canSkip(block job.ID, newest job.Time) bool {
+func (c *expiryBlockCache) canSkipBlock(block job.ID, newest job.Time) bool {
 	x, ok := c.blocks[block]
-	return ok && x.sweepNumber != c.sweepNumber && newest <= x.finishedThrough && x.earliestExpiry > c.sweepStartedAt
+	return ok && x.sweepNumber != c.sweepNumber && newest <= x.coversFinishedThrough && x.earliestExpiry > c.sweepStartedAt
 }
 
-// observe takes in a job that was read.
-func (c *expiryBlockCache) observe(row *query.FinishedJob, until job.Time) {
+// recordJobExpiry takes in a job that was read.
+func (c *expiryBlockCache) recordJobExpiry(row *query.FinishedJob, until job.Time) {
 	if row.State != job.Completed {
 		return // those are read with every sweep
 	}
@@ -69,7 +69,7 @@ func (c *expiryBlockCache) observe(row *query.FinishedJob, until job.Time) {
 		return
 	}
 	if x.sweepNumber != c.sweepNumber {
-		x = blockSummary{sweepNumber: c.sweepNumber, finishedThrough: c.finishedThrough, earliestExpiry: math.MaxInt64}
+		x = jobBlockExpiry{sweepNumber: c.sweepNumber, coversFinishedThrough: c.coversFinishedThrough, earliestExpiry: math.MaxInt64}
 	}
 	x.earliestExpiry = min(x.earliestExpiry, until)
 	c.blocks[block] = x

@@ -10,15 +10,15 @@ import (
 	"github.com/orrery-io/orrery/internal/obs"
 )
 
-// maxDeleteBytes limits the stored size of the runs that one entry deletes, because applying the
+// maxDeletedRunBytesPerEntry limits the stored size of the runs that one entry deletes, because applying the
 // entry reads them. An entry can exceed it by one run.
-const maxDeleteBytes = 4 << 20
+const maxDeletedRunBytesPerEntry = 4 << 20
 
-// orphanLoop deletes the descendants of deleted runs. It stores no progress: a run whose parent is
+// deleteOrphanRunsLoop deletes the descendants of deleted runs. It stores no progress: a run whose parent is
 // missing is the record of the remaining work, so deletion resumes after a restart or a restore.
-func (s *Service) orphanLoop(ctx context.Context, _ uint64) error {
+func (s *Service) deleteOrphanRunsLoop(ctx context.Context, _ uint64) error {
 	for {
-		err := s.deleteOrphans(ctx)
+		err := s.deleteOrphanRuns(ctx)
 		if err != nil && ctx.Err() == nil {
 			s.log.ErrorContext(ctx, "failed to delete the child runs of a deleted run; retrying", obs.Err(err))
 		}
@@ -32,9 +32,9 @@ func (s *Service) orphanLoop(ctx context.Context, _ uint64) error {
 	}
 }
 
-// deleteOrphans scans for orphans and then follows deletions in the feed. Deleting an orphan emits
+// deleteOrphanRuns scans for orphans and then follows deletions in the feed. Deleting an orphan emits
 // an event too, which leads to the next level of the tree. It returns nil if a new scan is needed.
-func (s *Service) deleteOrphans(ctx context.Context) error {
+func (s *Service) deleteOrphanRuns(ctx context.Context) error {
 	deletions := s.machine.Feed().SubscribeTypes(s.machine.Feed().LastEvent(), job.RunDeleted)
 	// An orphan that is still open cannot be deleted. A later scan finds it again.
 	follow, rescan := context.WithCancel(ctx)
@@ -46,7 +46,7 @@ func (s *Service) deleteOrphans(ctx context.Context) error {
 		}
 	}()
 	deleteChildren := func(parents []job.ID) error {
-		skipped, err := s.deleteChildren(ctx, parents)
+		skipped, err := s.deleteChildRuns(ctx, parents)
 		if skipped && timer == nil {
 			timer = time.AfterFunc(sweepInterval, rescan)
 		}
@@ -64,13 +64,13 @@ func (s *Service) deleteOrphans(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if after = next; after == 0 || !ctxutil.Sleep(ctx, sweepPause) {
+		if after = next; after == 0 || !ctxutil.Sleep(ctx, pauseBetweenSweepPages) {
 			break
 		}
 	}
 	for {
 		events, err := deletions.Next(follow)
-		if err != nil || !ctxutil.Sleep(ctx, sweepPause) {
+		if err != nil || !ctxutil.Sleep(ctx, pauseBetweenSweepPages) {
 			return nil //nolint:nilerr // a scan replaces events that were trimmed or hidden by a restore
 		}
 		parents := make([]job.ID, len(events))
@@ -87,9 +87,9 @@ func (s *Service) deleteOrphans(ctx context.Context) error {
 	}
 }
 
-// deleteChildren deletes the direct children of deleted runs in small entries, with a pause after
+// deleteChildRuns deletes the direct children of deleted runs in small entries, with a pause after
 // each. It reports whether the state machine skipped any of them.
-func (s *Service) deleteChildren(ctx context.Context, parents []job.ID) (skipped bool, err error) {
+func (s *Service) deleteChildRuns(ctx context.Context, parents []job.ID) (skipped bool, err error) {
 	var ids []job.ID
 	size := 0
 	propose := func() error {
@@ -102,7 +102,7 @@ func (s *Service) deleteChildren(ctx context.Context, parents []job.ID) (skipped
 		}
 		skipped = skipped || int(results[0].AffectedCount) < len(ids)
 		ids, size = nil, 0
-		ctxutil.Sleep(ctx, sweepPause)
+		ctxutil.Sleep(ctx, pauseBetweenSweepPages)
 		return ctx.Err()
 	}
 	for _, parent := range parents {
@@ -114,7 +114,7 @@ func (s *Service) deleteChildren(ctx context.Context, parents []job.ID) (skipped
 			more = len(children) == maxDeletesPerCommand
 			for _, child := range children {
 				ids, size, after = append(ids, child.ID), size+child.Bytes, child.ID
-				if len(ids) < maxDeletesPerCommand && size < maxDeleteBytes {
+				if len(ids) < maxDeletesPerCommand && size < maxDeletedRunBytesPerEntry {
 					continue
 				}
 				if err := propose(); err != nil {

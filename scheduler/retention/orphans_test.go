@@ -14,8 +14,8 @@ import (
 	"github.com/orrery-io/orrery/internal/testenv"
 )
 
-// startChildren starts one run for each parent. Parent 0 starts a root run.
-func startChildren(l *fsmtest.Log, parents ...job.ID) (ids []job.ID) {
+// startChildRuns starts one run for each parent. Parent 0 starts a root run.
+func startChildRuns(l *fsmtest.Log, parents ...job.ID) (ids []job.ID) {
 	var starts []command.Command
 	for _, parent := range parents {
 		spec := job.RunSpec{Workflow: "w", Version: 1, Depth: 1}
@@ -57,21 +57,21 @@ func TestDeletingRunDeletesDescendants(t *testing.T) {
 				stop := l.StartService(lead)
 				defer func() { stop() }()
 				l.MustApply(&command.SetWorkflow{Name: "w", Source: []byte("steps: []")})
-				roots := startChildren(l, 0, 0)
-				completeRuns(l, append(startChildren(l, roots[1]), roots...)...)
+				roots := startChildRuns(l, 0, 0)
+				completeRuns(l, append(startChildRuns(l, roots[1]), roots...)...)
 				parents := make([]job.ID, 300)
 				for i := range parents {
 					parents[i] = roots[0]
 				}
 				rounds := testenv.ShortOrLong(2, 350)
 				for range rounds {
-					children := startChildren(l, parents...)
-					grandchildren := startChildren(l, children...)
+					children := startChildRuns(l, parents...)
+					grandchildren := startChildRuns(l, children...)
 					completeRuns(l, append(grandchildren, children...)...)
 				}
 				l.MustApply(&command.DeleteRuns{Runs: roots[:1]})
 				if mode != "while leading" {
-					advanceClock(sweepPause + time.Millisecond)
+					advanceClock(pauseBetweenSweepPages + time.Millisecond)
 					stop()
 					l.Restore(l.Backup())
 					stop = l.StartService(lead)
@@ -86,8 +86,8 @@ func TestDeletingRunDeletesDescendants(t *testing.T) {
 func TestOpenOrphanIsDeletedAfterItEnds(t *testing.T) {
 	runTest(t, func(t *testing.T, l *fsmtest.Log) {
 		l.MustApply(&command.SetWorkflow{Name: "w", Source: []byte("steps: []")})
-		root := startChildren(l, 0)
-		child := startChildren(l, root...)
+		root := startChildRuns(l, 0)
+		child := startChildRuns(l, root...)
 		completeRuns(l, root...)
 		l.MustApply(&command.DeleteRuns{Runs: root})
 		advanceClock(3 * time.Minute)
@@ -101,8 +101,8 @@ func TestOpenOrphanIsDeletedAfterItEnds(t *testing.T) {
 func TestLargeOrphansAreDeletedInSeveralEntries(t *testing.T) {
 	fsmtest.RunInBubble(t, func(t *testing.T, l *fsmtest.Log) {
 		l.MustApply(&command.SetWorkflow{Name: "w", Source: []byte("steps: []")})
-		root := startChildren(l, 0)
-		input := job.JSON(`"` + string(bytes.Repeat([]byte("x"), maxDeleteBytes/16)) + `"`)
+		root := startChildRuns(l, 0)
+		input := job.JSON(`"` + string(bytes.Repeat([]byte("x"), maxDeletedRunBytesPerEntry/16)) + `"`)
 		for range 20 {
 			spec := job.RunSpec{Workflow: "w", Version: 1, Depth: 1, Input: input, Parent: &job.StepRef{Run: root[0], Step: "a"}}
 			completeRuns(l, l.MustApply(&command.StartRun{Spec: spec})[0].Job)
@@ -115,7 +115,7 @@ func TestLargeOrphansAreDeletedInSeveralEntries(t *testing.T) {
 			entries++
 			return l.Propose(ctx, items...)
 		}})
-		if skipped, err := s.deleteChildren(t.Context(), root); err != nil || skipped || entries != 2 {
+		if skipped, err := s.deleteChildRuns(t.Context(), root); err != nil || skipped || entries != 2 {
 			t.Errorf("%d entries, want 2; skipped: %v, error: %v", entries, skipped, err)
 		}
 		wantStoredRuns(t, l, 0)

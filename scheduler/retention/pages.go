@@ -18,11 +18,11 @@ import (
 type tableSweeper[T interface{ Msgsize() int }] struct {
 	listRows func(ctx context.Context, after job.ID, limit int) ([]T, error)
 	// expiryOf says of a row from when on it may be forgotten; a time after now is the earliest that it can come to.
-	expiryOf      func(ctx context.Context, r *retentionRules, row T, now job.Time) rowExpiry
-	deleteCommand func(ids []job.ID) command.Command
+	expiryOf         func(ctx context.Context, r *retentionRules, row T, now job.Time) rowExpiry
+	newDeleteCommand func(ids []job.ID) command.Command
 
-	rules *retentionRules // that the pages were judged by
-	pages []pageSummary   // ordered by afterID; they may overlap
+	cachedPagesRules *retentionRules     // that the pages were judged by
+	cachedPages      []pageExpirySummary // ordered by afterID; they may overlap
 }
 
 type rowExpiry struct {
@@ -31,14 +31,14 @@ type rowExpiry struct {
 	expiresAt job.Time
 }
 
-// pageSummary is what a sweep has found of the rows behind one id, up to another. No row comes between them later.
-type pageSummary struct {
+// pageExpirySummary is what a sweep has found of the rows behind one id, up to another. No row comes between them later.
+type pageExpirySummary struct {
 	afterID, lastID job.ID
 	earliestExpiry  job.Time
 	namespaces      []string
 }
 
-func (p *pageSummary) add(v rowExpiry) {
+func (p *pageExpirySummary) add(v rowExpiry) {
 	p.lastID, p.earliestExpiry = v.id, min(p.earliestExpiry, v.expiresAt)
 	if !slices.Contains(p.namespaces, v.namespace) {
 		p.namespaces = append(p.namespaces, v.namespace)
@@ -48,54 +48,56 @@ func (p *pageSummary) add(v rowExpiry) {
 // sweep removes the rows that have been kept for long enough, and those whose namespace is there no more.
 func (t *tableSweeper[T]) sweep(ctx context.Context, s *Service) error {
 	known := t.takeUnexpiredPages(s)
-	for after := job.ID(0); t.rules.equal(s.currentRules()); {
+	for after := job.ID(0); t.cachedPagesRules.equal(s.currentRules()); {
 		for ; len(known) > 0 && known[0].afterID <= after; known = known[1:] {
-			after, t.pages = max(after, known[0].lastID), append(t.pages, known[0])
+			after, t.cachedPages = max(after, known[0].lastID), append(t.cachedPages, known[0])
 		}
 		p, full, err := t.sweepPage(ctx, s, after)
-		if err != nil || !full || !ctxutil.Sleep(ctx, sweepPause) {
+		if err != nil || !full || !ctxutil.Sleep(ctx, pauseBetweenSweepPages) {
 			return err
 		}
-		after, t.pages = p.lastID, append(t.pages, p)
+		after, t.cachedPages = p.lastID, append(t.cachedPages, p)
 	}
 	return nil // the next sweep goes by the new rules
 }
 
 // takeUnexpiredPages takes out the pages, and returns those that need not be read now.
-func (t *tableSweeper[T]) takeUnexpiredPages(s *Service) (known []pageSummary) {
+func (t *tableSweeper[T]) takeUnexpiredPages(s *Service) (known []pageExpirySummary) {
 	r, now := s.currentRules(), job.TimeOf(wallclock.Now())
-	if t.rules != nil && t.rules.equal(r) {
+	if t.cachedPagesRules != nil && t.cachedPagesRules.equal(r) {
 		gone := func(namespace string) bool { return !s.machine.HasNamespace(namespace) }
-		known = slices.DeleteFunc(t.pages, func(p pageSummary) bool { return p.earliestExpiry <= now || slices.ContainsFunc(p.namespaces, gone) })
+		known = slices.DeleteFunc(t.cachedPages, func(p pageExpirySummary) bool {
+			return p.earliestExpiry <= now || slices.ContainsFunc(p.namespaces, gone)
+		})
 	}
-	t.rules, t.pages = r, nil
+	t.cachedPagesRules, t.cachedPages = r, nil
 	return known
 }
 
-func (t *tableSweeper[T]) sweepPage(ctx context.Context, s *Service, after job.ID) (p pageSummary, full bool, err error) {
+func (t *tableSweeper[T]) sweepPage(ctx context.Context, s *Service, after job.ID) (p pageExpirySummary, full bool, err error) {
 	rows, err := t.listRows(ctx, after, maxDeletesPerCommand)
 	if err != nil {
 		return p, false, err
 	}
-	p = pageSummary{afterID: after, earliestExpiry: math.MaxInt64}
+	p = pageExpirySummary{afterID: after, earliestExpiry: math.MaxInt64}
 	now := job.TimeOf(wallclock.Now())
 	var ids []job.ID
 	size := 0
 	for _, row := range rows {
 		size += row.Msgsize()
-		v := t.expiryOf(ctx, t.rules, row, now)
+		v := t.expiryOf(ctx, t.cachedPagesRules, row, now)
 		if p.add(v); v.expiresAt <= now || !s.machine.HasNamespace(v.namespace) {
 			ids = append(ids, v.id)
 		}
 	}
 	if len(ids) > 0 {
-		_, err = s.propose(ctx, command.Item{Command: t.deleteCommand(ids)})
+		_, err = s.propose(ctx, command.Item{Command: t.newDeleteCommand(ids)})
 	}
 	return p, len(rows) == maxDeletesPerCommand || size >= query.MaxSweepBytes, err
 }
 
 // namespaceRetention is how long a job of a namespace is kept that has ended so, unless it, its type or its queue say otherwise.
 func (r *retentionRules) namespaceRetention(namespace string, state job.State) job.Duration {
-	namespaceRule := r.namespaces[namespace]
-	return cmp.Or(namespaceRule.ForState(state), r.clusterDefaults[state])
+	namespaceRule := r.byNamespace[namespace]
+	return cmp.Or(namespaceRule.ForState(state), r.clusterDefaultsByState[state])
 }

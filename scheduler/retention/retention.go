@@ -19,13 +19,13 @@ const (
 	// maxDeletesPerCommand how many one command removes.
 	sweepPageSize        = 4000
 	maxDeletesPerCommand = 500
-	// sweepPause leaves the database to others between two slices.
-	sweepPause = 50 * time.Millisecond
+	// pauseBetweenSweepPages leaves the database to others between two slices.
+	pauseBetweenSweepPages = 50 * time.Millisecond
 	// A sweep that has removed a quarter of what it looked at, or more, is followed by
 	// the next one so many times sooner: jobs end faster than they are forgotten.
-	backlogSpeedup = 10
-	// trimInterval is how often the stored feed is cut to its size.
-	trimInterval = 5 * time.Second
+	backlogSweepSpeedup = 10
+	// feedTrimInterval is how often the stored feed is cut to its size.
+	feedTrimInterval = 5 * time.Second
 )
 
 // sweepLoop removes what has been kept for long enough: slowly, because nobody
@@ -43,7 +43,7 @@ func (s *Service) sweepLoop(ctx context.Context, _ uint64) error {
 			s.log.ErrorContext(ctx, "ended jobs not swept", obs.Err(err))
 		}
 		if removed >= sweepPageSize && removed >= read/4 {
-			wait /= backlogSpeedup
+			wait /= backlogSweepSpeedup
 		}
 		if err := s.pruneAgents(ctx); err != nil && ctx.Err() == nil {
 			s.log.ErrorContext(ctx, "agents not forgotten", obs.Err(err))
@@ -65,31 +65,31 @@ func (s *Service) sweepLoop(ctx context.Context, _ uint64) error {
 func (s *Service) sweepJobs(ctx context.Context, cache *expiryBlockCache) (read, removed int, err error) {
 	r, now := s.currentRules(), job.TimeOf(wallclock.Now())
 	cache.startSweep(r, now)
-	q := query.FinishedJobsQuery{Limit: sweepPageSize, Now: now, MinRetention: r.minRetention(), WithQueueAndType: r.hasOverrides(), SkipRange: cache.canSkip}
+	q := query.FinishedJobsQuery{Limit: sweepPageSize, Now: now, MinRetention: r.minCompletedRetention(), WithQueueAndType: r.hasOverrides(), SkipRange: cache.canSkipBlock}
 	for {
 		rows, next, err := s.queryFinishedJobs(ctx, q)
 		if err != nil {
 			return read, removed, err
 		}
-		n, err := s.deleteExpired(ctx, rows, cache)
+		n, err := s.deleteExpiredJobs(ctx, rows, cache)
 		read, removed = read+len(rows), removed+n
 		if err != nil || next == 0 {
 			return read, removed, err
 		}
 		q.After = next
-		if !ctxutil.Sleep(ctx, sweepPause) {
+		if !ctxutil.Sleep(ctx, pauseBetweenSweepPages) {
 			return read, removed, nil
 		}
 	}
 }
 
-// deleteExpired proposes to delete those of rows that have been kept for long enough, and
+// deleteExpiredJobs proposes to delete those of rows that have been kept for long enough, and
 // returns how many were.
-func (s *Service) deleteExpired(ctx context.Context, rows []query.FinishedJob, cache *expiryBlockCache) (removed int, err error) {
+func (s *Service) deleteExpiredJobs(ctx context.Context, rows []query.FinishedJob, cache *expiryBlockCache) (removed int, err error) {
 	var ids []job.ID
 	for i := range rows {
-		until := cache.rules.expiresAt(&rows[i])
-		cache.observe(&rows[i], until)
+		until := cache.rules.jobExpiresAt(&rows[i])
+		cache.recordJobExpiry(&rows[i], until)
 		if rows[i].FinishedAt != 0 && until <= cache.sweepStartedAt {
 			ids = append(ids, rows[i].ID)
 		}
@@ -100,7 +100,7 @@ func (s *Service) deleteExpired(ctx context.Context, rows []query.FinishedJob, c
 		if err != nil {
 			return removed, err
 		}
-		s.deletedJobs.Add(float64(results[0].AffectedCount))
+		s.deletedJobsCounter.Add(float64(results[0].AffectedCount))
 		removed += results[0].AffectedCount
 		ids = ids[n:]
 	}
@@ -149,7 +149,7 @@ func (s *Service) pruneStickyKeys(ctx context.Context) error {
 
 // trimFeedLoop keeps the stored feed at its size.
 func (s *Service) trimFeedLoop(ctx context.Context, _ uint64) error {
-	for ctxutil.Sleep(ctx, trimInterval) {
+	for ctxutil.Sleep(ctx, feedTrimInterval) {
 		through, ok := s.machine.FeedTrimIndex(s.eventWaitIndex())
 		// What the scheduler has not heard of yet is kept: without it the term would end.
 		through = min(through, max(s.schedulerFeedIndex(), 1)-1)

@@ -11,7 +11,7 @@ import (
 func (s *Service) newRunSweeper() *tableSweeper[*job.Run] {
 	return &tableSweeper[*job.Run]{
 		listRows: s.machine.Query().AllRuns, expiryOf: s.runExpiry,
-		deleteCommand: func(ids []job.ID) command.Command { return &command.DeleteRuns{Runs: ids, AllNamespaces: true} },
+		newDeleteCommand: func(ids []job.ID) command.Command { return &command.DeleteRuns{Runs: ids, AllNamespaces: true} },
 	}
 }
 

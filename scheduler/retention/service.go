@@ -39,7 +39,7 @@ type Machine interface {
 type Config struct {
 	Machine Machine
 	// Propose hands decisions to the log.
-	Propose leader.Propose
+	Propose leader.ProposeFunc
 	// SchedulerFeedIndex is the log index up to which the leader has followed the feed: what comes
 	// after it is not trimmed.
 	SchedulerFeedIndex func() uint64
@@ -56,11 +56,11 @@ type Config struct {
 type Service struct {
 	machine            Machine
 	queryFinishedJobs  func(context.Context, query.FinishedJobsQuery) ([]query.FinishedJob, job.ID, error) // tests replace it
-	propose            leader.Propose
+	propose            leader.ProposeFunc
 	schedulerFeedIndex func() uint64
 	eventWaitIndex     func() uint64
 	log                *slog.Logger
-	deletedJobs        prometheus.Counter
+	deletedJobsCounter prometheus.Counter
 }
 
 // New returns a Service. It starts nothing.
@@ -72,7 +72,7 @@ func New(cfg Config) *Service {
 	return &Service{
 		machine: cfg.Machine, propose: leader.WithRetry(cfg.Propose, log), schedulerFeedIndex: cfg.SchedulerFeedIndex, eventWaitIndex: cfg.EventWaitIndex, log: log,
 		queryFinishedJobs: cfg.Machine.Query().FinishedJobs,
-		deletedJobs: promauto.With(cfg.Registerer).NewCounter(prometheus.CounterOpts{
+		deletedJobsCounter: promauto.With(cfg.Registerer).NewCounter(prometheus.CounterOpts{
 			Name: "orrery_scheduler_deleted_jobs_total", Help: "Ended jobs removed at the end of their retention.",
 		}),
 	}
@@ -81,6 +81,6 @@ func New(cfg Config) *Service {
 // Lead works for one term, until ctx ends.
 func (s *Service) Lead(ctx context.Context, term uint64) error {
 	return leader.Run(ctx, term, []leader.Service{
-		{Name: "sweep", Lead: s.sweepLoop}, {Name: "trim", Lead: s.trimFeedLoop}, {Name: "orphans", Lead: s.orphanLoop},
+		{Name: "sweep", Lead: s.sweepLoop}, {Name: "trim", Lead: s.trimFeedLoop}, {Name: "orphans", Lead: s.deleteOrphanRunsLoop},
 	})
 }

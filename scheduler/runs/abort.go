@@ -14,13 +14,13 @@ import (
 const codeDefinitionUnreadable = "definition_unreadable"
 
 var (
-	errPanicked           = errors.New("internal error while computing the run's next step; the leader's log has the details")
+	errTransitionPanicked = errors.New("internal error while computing the run's next step; the leader's log has the details")
 	errTransitionTooLarge = job.Errorf(job.TooLarge, "transition_too_large",
 		"the run would record more than %d MiB in one transition; store large values elsewhere and pass references", maxTransitionBytes>>20)
 )
 
-// isPermanent reports whether computing a transition again would return the same error.
-func isPermanent(err error) bool {
+// isPermanentTransitionError reports whether computing a transition again would return the same error.
+func isPermanentTransitionError(err error) bool {
 	return leader.IsPermanent(err) || isDefinitionError(err)
 }
 
@@ -29,10 +29,10 @@ const maxConsecutivePanics = 3
 
 // reachedPanicLimit records the outcome of computing a transition, and reports whether the run has
 // reached maxConsecutivePanics.
-func (s *shard) reachedPanicLimit(id job.ID, err error) bool {
+func (s *runShard) reachedPanicLimit(id job.ID, err error) bool {
 	n := s.panicCounts[id] + 1
 	delete(s.panicCounts, id)
-	if !errors.Is(err, errPanicked) {
+	if !errors.Is(err, errTransitionPanicked) {
 		return false
 	}
 	if n < maxConsecutivePanics {
@@ -50,11 +50,11 @@ func isDefinitionError(err error) bool {
 // abortTransition returns a transition that fails a run after a permanent error and cancels its open steps.
 // It does not use the definition, so compensation and finally steps do not run. A run that has
 // ended fails again only if it was asked to resume, because its parent may be waiting for that.
-func (t *term) abortTransition(ctx context.Context, r *job.Run, cause error) (*transition, error) {
+func (t *leaderTerm) abortTransition(ctx context.Context, r *job.Run, cause error) (*transition, error) {
 	c := &command.AdvanceRun{Run: r.ID, ExpectedTransition: r.TransitionCount, Transition: model.RunTransition{ConsumedMessages: len(r.Inbox), Status: r.RunStatus}}
 	w := &runEnv{term: t, ctx: ctx, run: r, now: t.wallNow()}
 	if h := &c.Transition.Status; !h.State.Ended() || r.HasMessage(job.RunCompensate) || r.HasMessage(job.RunRetry) {
-		h.State, h.Outcome, h.EndedAt, h.Error = job.RunFailed, job.RunFailed, w.now, abortError(cause)
+		h.State, h.Outcome, h.EndedAt, h.Error = job.RunFailed, job.RunFailed, w.now, runErrorForAbort(cause)
 		h.NeedsLeader, h.WakeAt, h.Deadline, h.PausedAt, h.PausedBy, h.Signals, h.Output = false, 0, 0, 0, "", nil, nil
 		c.Transition.Ended = true
 		for i := range r.Steps {
@@ -63,13 +63,13 @@ func (t *term) abortTransition(ctx context.Context, r *job.Run, cause error) (*t
 			}
 		}
 	}
-	if w.err != nil {
-		return nil, w.err
+	if w.firstErr != nil {
+		return nil, w.firstErr
 	}
-	return &transition{before: r, after: model.ApplyTransition(r, &c.Transition), command: c, isAbort: true}, nil
+	return &transition{runBefore: r, runAfter: model.ApplyTransition(r, &c.Transition), command: c, isAbort: true}, nil
 }
 
-func abortError(cause error) *job.RunError {
+func runErrorForAbort(cause error) *job.RunError {
 	e := &job.RunError{Kind: "internal", Message: cause.Error()}
 	switch {
 	case isDefinitionError(cause):
@@ -81,7 +81,7 @@ func abortError(cause error) *job.RunError {
 }
 
 // abortStep adds the cancellation of an open step, and of its jobs and runs, to c.
-func (t *term) abortStep(c *command.AdvanceRun, open *job.RunStep, w *runEnv) {
+func (t *leaderTerm) abortStep(c *command.AdvanceRun, open *job.RunStep, w *runEnv) {
 	const reason = "the run was aborted"
 	runErr := &job.RunError{Step: open.ID, Kind: "stopped", Message: reason}
 	c.Transition.Status.EndedSteps++

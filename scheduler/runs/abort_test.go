@@ -26,13 +26,13 @@ func (h *harness) trackLargestTransition() *int {
 }
 
 func TestTransitionInflatedByDefaultsIsSplit(t *testing.T) {
-	runTest(t, `{workflow: w, steps: [{id: each, foreach: "${{ range(30) }}", workflow: child}]}`, func(b *harness) {
+	runTestInBothModes(t, `{workflow: w, steps: [{id: each, foreach: "${{ range(30) }}", workflow: child}]}`, func(b *harness) {
 		b.setWorkflow("child", `input: {c: {default: "`+strings.Repeat("x", 200<<10)+`"}}, steps: [{log: x}]`)
 		synctest.Wait()
 		largest := b.trackLargestTransition()
 		id := b.startRun("{}")
 		b.wantRunOutcome(id, job.RunCompleted, "")
-		if n := b.getRun(id).Step("each").Loop.Completed; n != 30 || *largest < maxPreparedBytes || *largest > maxStartBytesPerTransition+64<<10 {
+		if n := b.getRun(id).Step("each").Loop.Completed; n != 30 || *largest < maxPreparedTransitionBytes || *largest > maxStartBytesPerTransition+64<<10 {
 			b.t.Errorf("%d items completed; the largest transition had %d bytes", n, *largest)
 		}
 	})
@@ -42,10 +42,10 @@ func TestLargeInboxIsConsumedInParts(t *testing.T) {
 	runTestOnce(t, `{workflow: w, steps: [{foreach: "${{ range(30) }}", job: one}]}`, false, func(b *harness) {
 		id := b.startRun("{}")
 		synctest.Wait()
-		b.stop()
+		b.stopTerm()
 		result := job.JSON(`"` + strings.Repeat("x", 200<<10) + `"`)
 		for item := range job.ID(30) {
-			end := b.dispatch(id + 1 + item)
+			end := b.dispatchAndBuildFinish(id + 1 + item)
 			end.Result = result
 			b.MustApply(end)
 		}
@@ -76,9 +76,9 @@ func TestOversizedTransitionAbortsTheRun(t *testing.T) {
 		synctest.Wait()
 		r = new(*b.getRun(r.ID))
 		r.Inbox = []job.RunMessage{{Kind: job.RunSignal, Name: "s", Payload: make(job.JSON, maxTransitionBytes)}}
-		leader := b.service.term.Load()
+		leader := b.service.activeTerm.Load()
 		_, err := leader.transitionFor(b.t.Context(), r, &runEnv{term: leader, ctx: b.t.Context(), run: r, now: leader.wallNow()})
-		if !isPermanent(err) || abortError(err).Kind != "too_large" {
+		if !isPermanentTransitionError(err) || runErrorForAbort(err).Kind != "too_large" {
 			b.t.Errorf("error = %v", err)
 		}
 	})
@@ -86,7 +86,7 @@ func TestOversizedTransitionAbortsTheRun(t *testing.T) {
 
 func TestRejectedTransitionFailsOnlyItsRun(t *testing.T) {
 	runTestOnce(t, "{workflow: w, steps: [{job: one}]}", false, func(b *harness) {
-		b.stop()
+		b.stopTerm()
 		// Enough runs that the bad one shares its shard and its proposal with others.
 		var ids []job.ID
 		for range 3 * numShards {
@@ -128,7 +128,7 @@ steps:
 		b.service.SelectAgents = func(string, string) []string { panic("bug") }
 		signal := &command.TellRun{Run: id, Message: job.RunMessage{Kind: job.RunSignal, Name: "go"}}
 		b.MustApply(signal)
-		time.Sleep(maxConsecutivePanics * retryDelay)
+		time.Sleep(maxConsecutivePanics * runRetryDelay)
 		b.wantExecutedJobs("[]")
 		b.wantRunOutcome(id, job.RunFailed, "internal error")
 

@@ -16,40 +16,40 @@ import (
 // made at most once: when the leader dies meanwhile nobody knows what became of it, and the step is told
 // that.
 
-// actionSet are those under way.
-type actionSet struct {
+// leaderActionSet are those under way.
+type leaderActionSet struct {
 	mu         sync.Mutex
-	byRun      map[job.ID][]*action
-	startQueue chan *action
-	// resumed are those that are taken over from the leader before.
-	resumed []*action
+	byRun      map[job.ID][]*leaderAction
+	startQueue chan *leaderAction
+	// inheritedActions are those that are taken over from the leader before.
+	inheritedActions []*leaderAction
 }
 
-// action is one thing that the leader does.
-type action struct {
-	// run has only the ID and namespace, because the row can be large.
-	run  *job.Run
-	spec workflow.Action
+// leaderAction is one thing that the leader does.
+type leaderAction struct {
+	// runRef has only the ID and namespace, because the row can be large.
+	runRef *job.Run
+	spec   workflow.Action
 	// cancel ends it; nil until it has begun.
 	cancel    context.CancelFunc
 	cancelled bool
 }
 
-func newAction(r *job.Run, spec workflow.Action) *action {
-	return &action{run: &job.Run{ID: r.ID, Namespace: r.Namespace}, spec: spec}
+func newLeaderAction(r *job.Run, spec workflow.Action) *leaderAction {
+	return &leaderAction{runRef: &job.Run{ID: r.ID, Namespace: r.Namespace}, spec: spec}
 }
 
-func newActionSet() *actionSet {
-	return &actionSet{byRun: make(map[job.ID][]*action), startQueue: make(chan *action, 1024)}
+func newActionSet() *leaderActionSet {
+	return &leaderActionSet{byRun: make(map[job.ID][]*leaderAction), startQueue: make(chan *leaderAction, 1024)}
 }
 
 // sameAttempt reports whether it is the same try of the same step.
-func (a *action) sameAttempt(x *workflow.Action) bool {
+func (a *leaderAction) sameAttempt(x *workflow.Action) bool {
 	return a.spec.Step == x.Step && a.spec.Attempt == x.Attempt
 }
 
 // syncActions begins what a run wants from the leader now, and ends what it wants no more.
-func (t *term) syncActions(ctx context.Context, r *job.Run, want []workflow.Action) {
+func (t *leaderTerm) syncActions(ctx context.Context, r *job.Run, want []workflow.Action) {
 	if slices.ContainsFunc(want, func(a workflow.Action) bool { return a.Event != nil }) {
 		row, err := t.Machine.WorkflowRun(ctx, r.ID)
 		if err != nil || row.TransitionCount != r.TransitionCount {
@@ -57,7 +57,7 @@ func (t *term) syncActions(ctx context.Context, r *job.Run, want []workflow.Acti
 		}
 		r = row // since when it waits is known once it is recorded
 	}
-	t.waits.setRunWaits(r, want, false)
+	t.eventWaits.setRunWaits(r, want, false)
 	for _, a := range t.actions.reconcile(r, want) {
 		select {
 		case t.actions.startQueue <- a:
@@ -67,23 +67,23 @@ func (t *term) syncActions(ctx context.Context, r *job.Run, want []workflow.Acti
 }
 
 // add records that something is under way.
-func (s *actionSet) add(r *job.Run, spec workflow.Action) *action {
+func (s *leaderActionSet) add(r *job.Run, spec workflow.Action) *leaderAction {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	a := newAction(r, spec)
+	a := newLeaderAction(r, spec)
 	s.byRun[r.ID] = append(s.byRun[r.ID], a)
 	return a
 }
 
 // reconcile returns what is to be begun.
-func (s *actionSet) reconcile(r *job.Run, want []workflow.Action) (added []*action) {
+func (s *leaderActionSet) reconcile(r *job.Run, want []workflow.Action) (added []*leaderAction) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	old := s.byRun[r.ID]
 	if len(old) == 0 && len(want) == 0 {
 		return nil
 	}
-	var next []*action
+	var next []*leaderAction
 	for i := range want {
 		if want[i].Event != nil {
 			continue
@@ -95,7 +95,7 @@ func (s *actionSet) reconcile(r *job.Run, want []workflow.Action) (added []*acti
 			}
 		}
 		if !found {
-			a := newAction(r, want[i])
+			a := newLeaderAction(r, want[i])
 			next, added = append(next, a), append(added, a)
 		}
 	}
@@ -120,23 +120,23 @@ const tooManyActionsMessage = "the leader has no memory for more call and notify
 // BytesPerAction is the memory that a step in flight needs: a goroutine and a small payload.
 const BytesPerAction = 16 << 10
 
-// waitingBytes returns the memory that a step needs while it waits for a slot. A watch of agents
+// queuedMemoryBytes returns the memory that a step needs while it waits for a slot. A watch of agents
 // counts as nothing, because it shares its data with the run and must not fail.
-func (a *action) waitingBytes() int {
+func (a *leaderAction) queuedMemoryBytes() int {
 	const overhead = 512
 	if a.spec.Targets != nil {
 		return 0
 	}
-	return overhead + payloadSize(&a.spec)
+	return overhead + actionPayloadBytes(&a.spec)
 }
 
-// actionLoop executes the steps that have started, each in its own goroutine. Beyond Config.MaxActions they
+// actionLoop executes the steps that have started, each in its own goroutine. Beyond Config.MaxConcurrentActions they
 // wait in order. A step fails if the waiting ones use as much memory as those in flight.
-func (t *term) actionLoop(ctx context.Context, _ uint64) error {
+func (t *leaderTerm) actionLoop(ctx context.Context, _ uint64) error {
 	var wg sync.WaitGroup
 	defer wg.Wait()
-	slots := make(chan struct{}, t.MaxActions)
-	start := func(a *action) { // the caller has taken a slot
+	slots := make(chan struct{}, t.MaxConcurrentActions)
+	start := func(a *leaderAction) { // the caller has taken a slot
 		ctx, stop := context.WithCancel(ctx)
 		t.actions.mu.Lock()
 		a.cancel = stop
@@ -150,13 +150,13 @@ func (t *term) actionLoop(ctx context.Context, _ uint64) error {
 			t.executeAction(ctx, a)
 		})
 	}
-	waiting := t.actions.resumed
-	t.actions.resumed = nil
+	waiting := t.actions.inheritedActions
+	t.actions.inheritedActions = nil
 	waitingBytes := 0
 	var failures []command.Item
 	for {
 		if len(failures) > 0 && (len(t.actions.startQueue) == 0 || len(failures) == cap(t.actions.startQueue)) {
-			t.proposeResults(ctx, failures...)
+			t.proposeActionResults(ctx, failures...)
 			failures = nil
 		}
 		var free chan<- struct{}
@@ -167,11 +167,11 @@ func (t *term) actionLoop(ctx context.Context, _ uint64) error {
 		case <-ctx.Done():
 			return nil
 		case free <- struct{}{}:
-			waitingBytes -= waiting[0].waitingBytes()
+			waitingBytes -= waiting[0].queuedMemoryBytes()
 			start(waiting[0])
 			waiting[0], waiting = nil, waiting[1:]
 		case a := <-t.actions.startQueue:
-			if size := a.waitingBytes(); size == 0 || waitingBytes < t.MaxActions*BytesPerAction {
+			if size := a.queuedMemoryBytes(); size == 0 || waitingBytes < t.MaxConcurrentActions*BytesPerAction {
 				waiting, waitingBytes = append(waiting, a), waitingBytes+size
 				continue
 			}
@@ -185,8 +185,8 @@ func (t *term) actionLoop(ctx context.Context, _ uint64) error {
 // Config.ActionPayloadPool, so that large payloads cannot make ordinary steps fail.
 const uncountedPayloadBytes = 4 << 10
 
-// payloadSize returns the size of what a call or request sends, in bytes.
-func payloadSize(a *workflow.Action) (n int) {
+// actionPayloadBytes returns the size of what a call or request sends, in bytes.
+func actionPayloadBytes(a *workflow.Action) (n int) {
 	switch {
 	case a.Call != nil:
 		n = len(a.Call.Payload) + len(a.Call.Agents)
@@ -200,13 +200,13 @@ func payloadSize(a *workflow.Action) (n int) {
 }
 
 // executeAction does one thing, and tells the run how it ended.
-func (t *term) executeAction(ctx context.Context, a *action) {
+func (t *leaderTerm) executeAction(ctx context.Context, a *leaderAction) {
 	var output job.JSON
 	failed := &job.RunError{Kind: "unsupported", Message: "this node can't do that"}
-	size := int64(max(payloadSize(&a.spec)-uncountedPayloadBytes, 0))
-	fits := t.PayloadPool.Acquire(size)
+	size := int64(max(actionPayloadBytes(&a.spec)-uncountedPayloadBytes, 0))
+	fits := t.ActionPayloadPool.Acquire(size)
 	if fits {
-		defer t.PayloadPool.Release(size)
+		defer t.ActionPayloadPool.Release(size)
 	}
 	switch {
 	case a.spec.EvalError != nil:
@@ -219,10 +219,10 @@ func (t *term) executeAction(ctx context.Context, a *action) {
 	case a.spec.Targets != nil:
 		t.watchTargetAgents(ctx, a)
 		return
-	case a.spec.Call != nil && t.Call != nil:
-		output, failed = t.Call(ctx, a.run.Namespace, a.spec.Call)
-	case a.spec.Notify != nil && t.Notify != nil:
-		output, failed = t.Notify(ctx, a.spec.Notify)
+	case a.spec.Call != nil && t.CallAgent != nil:
+		output, failed = t.CallAgent(ctx, a.runRef.Namespace, a.spec.Call)
+	case a.spec.Notify != nil && t.SendNotification != nil:
+		output, failed = t.SendNotification(ctx, a.spec.Notify)
 	}
 	if ctx.Err() != nil {
 		return // nobody wants to know, or it is the next leader who says so
@@ -230,31 +230,31 @@ func (t *term) executeAction(ctx context.Context, a *action) {
 	if len(output) > job.MaxStepOutputBytes {
 		output, failed = nil, workflow.OutputTooLargeError(a.spec.Step)
 	}
-	t.proposeResults(ctx, a.resultCommand(output, failed))
+	t.proposeActionResults(ctx, a.resultCommand(output, failed))
 }
 
 // resultCommand returns the command that records the result of the step. The error can quote a remote
 // server, so it is shortened before it enters the log.
-func (a *action) resultCommand(output job.JSON, failed *job.RunError) command.Item {
+func (a *leaderAction) resultCommand(output job.JSON, failed *job.RunError) command.Item {
 	m := job.RunMessage{Kind: job.RunStepEnded, Step: a.spec.Step, StartCount: a.spec.Attempt, State: job.StepCompleted, Payload: output}
 	if failed != nil {
 		failed.Step = a.spec.Step
 		m.State, m.Payload, m.Error = job.StepFailed, nil, workflow.TruncateError(failed)
 	}
-	return command.Item{Namespace: a.run.Namespace, Command: &command.TellRun{Run: a.run.ID, Message: m}}
+	return command.Item{Namespace: a.runRef.Namespace, Command: &command.TellRun{Run: a.runRef.ID, Message: m}}
 }
 
-// proposeResults records the results of steps that the leader executed.
-func (t *term) proposeResults(ctx context.Context, results ...command.Item) {
+// proposeActionResults records the results of steps that the leader executed.
+func (t *leaderTerm) proposeActionResults(ctx context.Context, results ...command.Item) {
 	if _, err := t.Propose(ctx, results...); err != nil && ctx.Err() == nil {
 		t.log.ErrorContext(ctx, "failed to record the results of call and notify steps", obs.Count(len(results)), obs.Err(err))
 	}
 }
 
-// resumeActions takes over the steps that the previous leader was executing. Event waits continue, and calls
+// resumeInheritedActions takes over the steps that the previous leader was executing. Event waits continue, and calls
 // and requests fail with an unknown outcome. A run whose definition is permanently unreadable is
 // aborted, because nothing else would end those steps.
-func (t *term) resumeActions(ctx context.Context) error {
+func (t *leaderTerm) resumeInheritedActions(ctx context.Context) error {
 	ids, err := t.Machine.Query().RunsWithLeaderActions(ctx)
 	if err != nil {
 		return err
@@ -268,10 +268,10 @@ func (t *term) resumeActions(ctx context.Context) error {
 			return err
 		}
 		d, err := t.Definitions.ForRun(ctx, r)
-		if isPermanent(err) {
+		if isPermanentTransitionError(err) {
 			var x *transition
 			if x, err = t.abortTransition(ctx, r, err); err == nil {
-				if !t.commit(ctx, t.shardOf(id), []*transition{x}) {
+				if !t.commitTransitions(ctx, t.shardOf(id), []*transition{x}) {
 					return fmt.Errorf("aborting run %d: the outcome is unknown", id)
 				}
 				continue
@@ -282,20 +282,20 @@ func (t *term) resumeActions(ctx context.Context) error {
 			continue
 		}
 		want := d.Actions(r, &runEnv{term: t, ctx: ctx, run: r, now: t.wallNow()})
-		t.waits.setRunWaits(r, want, true)
+		t.eventWaits.setRunWaits(r, want, true)
 		var unknown []command.Item
 		for i := range want {
 			switch {
 			case want[i].Targets != nil:
-				t.actions.resumed = append(t.actions.resumed, t.actions.add(r, want[i]))
+				t.actions.inheritedActions = append(t.actions.inheritedActions, t.actions.add(r, want[i]))
 			case want[i].Event == nil:
-				unknown = append(unknown, newAction(r, want[i]).resultCommand(nil, &job.RunError{
+				unknown = append(unknown, newLeaderAction(r, want[i]).resultCommand(nil, &job.RunError{
 					Kind: "unknown", Message: "the leader that did it has gone, and nobody knows whether it was done",
 				}))
 			}
 		}
 		if len(unknown) > 0 {
-			t.proposeResults(ctx, unknown...)
+			t.proposeActionResults(ctx, unknown...)
 		}
 	}
 	return nil

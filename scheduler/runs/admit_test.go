@@ -13,7 +13,7 @@ const schemaCheckedWorkflow = `{workflow: w, input: {n: {type: integer}}, steps:
 var setTypeWithSchema = &command.SetType{Name: "checked", Spec: job.TypeSpec{Schema: job.JSON(`{"properties":{"n":{"maximum":1}}}`)}}
 
 func TestRejectedStepFailsAlone(t *testing.T) {
-	runTest(t, schemaCheckedWorkflow, func(b *harness) {
+	runTestInBothModes(t, schemaCheckedWorkflow, func(b *harness) {
 		b.MustApply(setTypeWithSchema)
 		bad, good := b.startRun(`{"n":2}`), b.startRun(`{"n":1}`)
 		if done := b.executeAllJobs(); len(done) != 1 || b.getRun(good).State != job.RunCompleted {

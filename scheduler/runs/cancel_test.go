@@ -39,7 +39,7 @@ func (h *harness) finishWithLargeResults() map[job.ID]string {
 	}
 	results := make(map[job.ID]string)
 	for _, j := range jobs {
-		end := h.dispatch(j.ID)
+		end := h.dispatchAndBuildFinish(j.ID)
 		results[j.ID] = fmt.Sprintf(`"%d%s"`, j.ID, strings.Repeat("x", 200<<10))
 		end.Result = job.JSON(results[j.ID])
 		h.MustApply(end)
@@ -90,7 +90,7 @@ func TestCancellationBehindLargeResults(t *testing.T) {
 }
 
 func TestCancellationIsRecordedWhileFinallyWaitsForDisk(t *testing.T) {
-	runTest(t, `{workflow: w, steps: [{delay: 1h}], finally: [{job: tidy, with: 1}]}`, func(b *harness) {
+	runTestInBothModes(t, `{workflow: w, steps: [{delay: 1h}], finally: [{job: tidy, with: 1}]}`, func(b *harness) {
 		id := b.startRun("{}")
 		time.Sleep(time.Minute)
 		b.diskLevel.Store(int32(disk.Critical))
@@ -111,7 +111,7 @@ func TestFullInboxAcceptsCancellationAndPause(t *testing.T) {
 	runTestOnce(t, `{workflow: w, steps: [{delay: 1h}]}`, false, func(b *harness) {
 		id := b.startRun("{}")
 		synctest.Wait()
-		b.stop()
+		b.stopTerm()
 		for _, kind := range []job.RunMessageKind{job.RunStepEnded, job.RunSignal} { // results do not count
 			messages := make([]command.Command, 1000)
 			for i := range messages {
@@ -136,7 +136,7 @@ func TestPauseAfterResumeIsNotDeduplicated(t *testing.T) {
 	runTestOnce(t, `{workflow: w, steps: [{delay: 1h}]}`, false, func(b *harness) {
 		id := b.startRun("{}")
 		synctest.Wait()
-		b.stop()
+		b.stopTerm()
 		for _, kind := range []job.RunMessageKind{job.RunPause, job.RunResume, job.RunPause} {
 			b.sendRunMessage(id, kind, "")
 		}
@@ -181,7 +181,7 @@ func TestDescendantOfDeletedRunCannotBeRetried(t *testing.T) {
 		b.wantRunOutcome(id, job.RunCancelled, "")
 
 		// The first retry is accepted, but the leader processes it only after the deletion.
-		b.stop()
+		b.stopTerm()
 		b.retryRun(grandchild)
 		b.MustApply(&command.DeleteRuns{Runs: []job.ID{id}})
 		for _, run := range []job.ID{child, grandchild} {

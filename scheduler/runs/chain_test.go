@@ -25,8 +25,8 @@ func (h *harness) allRuns() []*job.Run {
 	return list
 }
 
-// wantChain checks the number of runs, that all have ended, and that the limit was reported.
-func (h *harness) wantChain(runs int, limit string) {
+// wantChainStoppedAtLimit checks the number of runs, that all have ended, and that the limit was reported.
+func (h *harness) wantChainStoppedAtLimit(runs int, limit string) {
 	h.t.Helper()
 	list := h.allRuns()
 	if len(list) != runs {
@@ -43,7 +43,7 @@ func (h *harness) wantChain(runs int, limit string) {
 		}
 		reported = reported || r.Error != nil && r.Error.Kind == job.CodeChainLimit && strings.Contains(r.Error.Message, limit)
 	}
-	if !reported || h.service.term.Load().lastChainLimitMessage.Load() == nil {
+	if !reported || h.service.activeTerm.Load().lastChainLimitMessage.Load() == nil {
 		h.t.Errorf("the limit of %q was not reported", limit)
 	}
 }
@@ -61,7 +61,7 @@ func TestChainDepthIsBounded(t *testing.T) {
 				synctest.Wait()
 				b.startRun("{}")
 				b.executeAllJobs()
-				b.wantChain(1+job.MaxChainDepth, "in sequence; check for a cycle of steps and triggers; if the repetition is intended, use repeat or foreach")
+				b.wantChainStoppedAtLimit(1+job.MaxChainDepth, "in sequence; check for a cycle of steps and triggers; if the repetition is intended, use repeat or foreach")
 			})
 		})
 	}
@@ -76,7 +76,7 @@ func TestChainRecursionIsBounded(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			runTestOnce(t, "{workflow: w, steps: "+steps+"}", false, func(b *harness) {
 				b.startRun("{}")
-				b.wantChain(1+job.MaxChainRecursion, "recursive runs")
+				b.wantChainStoppedAtLimit(1+job.MaxChainRecursion, "recursive runs")
 			})
 		})
 	}
@@ -111,11 +111,11 @@ func TestChainLimitSurvivesRestoreAndRetention(t *testing.T) {
 		if r := b.MustApply(&command.DeleteRuns{Runs: []job.ID{root}})[0]; r.AffectedCount != 0 || !b.getRun(root).State.Ended() {
 			b.t.Errorf("%d runs deleted; want the finished root to be kept", r.AffectedCount)
 		}
-		b.stop()
+		b.stopTerm()
 		b.Restore(b.Backup())
 		b.startTerm()
 		time.Sleep(time.Minute)
-		b.wantChain(1+job.MaxChainRecursion, "recursive runs")
+		b.wantChainStoppedAtLimit(1+job.MaxChainRecursion, "recursive runs")
 		if r := b.MustApply(&command.DeleteRuns{Runs: []job.ID{root}})[0]; r.AffectedCount != 1 {
 			b.t.Error("the root of a finished chain was not deleted")
 		}

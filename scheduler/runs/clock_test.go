@@ -28,10 +28,10 @@ func TestImmediateTransitionIgnoresClock(t *testing.T) {
 	runTestOnce(t, "workflow: w\nsteps: [{id: a, foreach: [1], job: one}]\n", false, func(b *harness) {
 		id := b.startRun("{}")
 		b.setClockOffset(time.Hour)
-		b.stop()
+		b.stopTerm()
 		b.executePendingJobs()
-		last, err := (&term{Service: b.service}).nextTransition(b.t.Context(), newShard(), id, disk.OK)
-		if err != nil || last == nil || last.after.State.Ended() {
+		last, err := (&leaderTerm{Service: b.service}).nextTransition(b.t.Context(), newShard(), id, disk.OK)
+		if err != nil || last == nil || last.runAfter.State.Ended() {
 			b.t.Fatalf("no turn after which another one follows: %+v, %v", last, err)
 		}
 		b.MustApply(last.command)
@@ -43,7 +43,7 @@ func TestImmediateTransitionIgnoresClock(t *testing.T) {
 
 // TestDelayAfterClockJumpsForward: a short wait is as short right after the clock was set forward.
 func TestDelayAfterClockJumpsForward(t *testing.T) {
-	runTest(t, "workflow: w\nsteps: [{id: a, delay: 1s}]\n", func(b *harness) {
+	runTestInBothModes(t, "workflow: w\nsteps: [{id: a, delay: 1s}]\n", func(b *harness) {
 		b.setClockOffset(time.Hour)
 		id := b.startRun("{}")
 		time.Sleep(time.Second)
@@ -53,19 +53,19 @@ func TestDelayAfterClockJumpsForward(t *testing.T) {
 
 // TestWakeupAfterClockJumpsBack: a run that was woken by a clock that is set back before its turn is woken again.
 func TestWakeupAfterClockJumpsBack(t *testing.T) {
-	runTest(t, "workflow: w\nsteps: [{id: a, delay: 30s}]\n", func(b *harness) {
+	runTestInBothModes(t, "workflow: w\nsteps: [{id: a, delay: 30s}]\n", func(b *harness) {
 		id := b.startRun("{}")
 		time.Sleep(lookaheadInterval - time.Millisecond)
-		x := b.service.term.Load()
+		x := b.service.activeTerm.Load()
 		runShard := x.shards[id%numShards]
 		runShard.mu.Lock()
-		runShard.throttled[id] = struct{}{} // so that it gets no turn meanwhile
+		runShard.throttledRuns[id] = struct{}{} // so that it gets no turn meanwhile
 		runShard.mu.Unlock()
 		b.setClockOffset(time.Hour)
 		time.Sleep(2 * time.Second)
 		b.setClockOffset(0)
 		runShard.mu.Lock()
-		delete(runShard.throttled, id)
+		delete(runShard.throttledRuns, id)
 		runShard.mu.Unlock()
 		time.Sleep(lookaheadInterval)
 		b.wantCompleted(id)

@@ -18,55 +18,55 @@ import (
 // Runs that share a key wait in their rows until they are told to begin. How many go on is read when one
 // of them comes or ends, so nothing is counted beside what is recorded.
 
-// concurrencyKey is a key of runs that has to be looked at.
-type concurrencyKey struct {
+// runConcurrencyKey is a key of runs that has to be looked at.
+type runConcurrencyKey struct {
 	workflow job.Key
 	key      string
 }
 
-// admissionQueue are those to look at.
-type admissionQueue struct {
-	mu         sync.Mutex
-	pending    map[concurrencyKey]struct{}
-	recheckAll bool // those of all runs that wait
+// concurrencyRecheckQueue are those to look at.
+type concurrencyRecheckQueue struct {
+	mu          sync.Mutex
+	pendingKeys map[runConcurrencyKey]struct{}
+	recheckAll  bool // those of all runs that wait
 	// needsFlush means that a run waits of which queries may not know yet.
 	needsFlush bool
-	kick       chan struct{}
+	wakeup     chan struct{}
 }
 
-func newAdmissionQueue() *admissionQueue {
-	return &admissionQueue{pending: make(map[concurrencyKey]struct{}), kick: make(chan struct{}, 1)}
+func newConcurrencyRecheckQueue() *concurrencyRecheckQueue {
+	return &concurrencyRecheckQueue{pendingKeys: make(map[runConcurrencyKey]struct{}), wakeup: make(chan struct{}, 1)}
 }
 
-func concurrencyKeyOf(r *job.Run) concurrencyKey {
-	return concurrencyKey{job.KeyOf(r.Namespace, r.Workflow), r.Key}
+func concurrencyKeyOf(r *job.Run) runConcurrencyKey {
+	return runConcurrencyKey{job.KeyOf(r.Namespace, r.Workflow), r.Key}
 }
 
-func (q *admissionQueue) add(x concurrencyKey, needsFlush bool) {
+func (q *concurrencyRecheckQueue) add(x runConcurrencyKey, needsFlush bool) {
 	q.mu.Lock()
-	q.pending[x] = struct{}{}
+	q.pendingKeys[x] = struct{}{}
 	q.needsFlush = q.needsFlush || needsFlush
 	q.mu.Unlock()
 	q.wake()
 }
 
 // requestRecheckAll has the keys of all runs looked at that wait for theirs.
-func (q *admissionQueue) requestRecheckAll() {
+func (q *concurrencyRecheckQueue) requestRecheckAll() {
 	q.mu.Lock()
 	q.recheckAll = true
 	q.mu.Unlock()
 	q.wake()
 }
 
-func (q *admissionQueue) wake() {
+func (q *concurrencyRecheckQueue) wake() {
 	select {
-	case q.kick <- struct{}{}:
+	case q.wakeup <- struct{}{}:
 	default:
 	}
 }
 
 // takeRecheckAll reports whether all keys have to be looked at, once.
-func (q *admissionQueue) takeRecheckAll() bool {
+func (q *concurrencyRecheckQueue) takeRecheckAll() bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	all := q.recheckAll
@@ -74,24 +74,24 @@ func (q *admissionQueue) takeRecheckAll() bool {
 	return all
 }
 
-func (q *admissionQueue) take() (list []concurrencyKey, needsFlush bool) {
+func (q *concurrencyRecheckQueue) take() (list []runConcurrencyKey, needsFlush bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	needsFlush, q.needsFlush = q.needsFlush, false
-	list = make([]concurrencyKey, 0, len(q.pending))
-	for x := range q.pending {
+	list = make([]runConcurrencyKey, 0, len(q.pendingKeys))
+	for x := range q.pendingKeys {
 		list = append(list, x)
 	}
-	clear(q.pending)
-	slices.SortFunc(list, func(a, b concurrencyKey) int {
+	clear(q.pendingKeys)
+	slices.SortFunc(list, func(a, b runConcurrencyKey) int {
 		return cmp.Or(a.workflow.Compare(b.workflow), cmp.Compare(a.key, b.key))
 	})
 	return list, needsFlush
 }
 
-// awaitsAdmission reports whether a run has to wait until it is admitted, whatever else it was told: it has yet to
+// awaitsConcurrencySlot reports whether a run has to wait until it is admitted, whatever else it was told: it has yet to
 // begin, or is to go on where it failed.
-func awaitsAdmission(r *job.Run) bool {
+func awaitsConcurrencySlot(r *job.Run) bool {
 	if r.Key == "" || r.HasMessage(job.RunAdmit) {
 		return false
 	}
@@ -100,34 +100,34 @@ func awaitsAdmission(r *job.Run) bool {
 
 // recheckConcurrencyKey has the key of a run looked at, because the run has come or ended. Of one that is there no more
 // nobody knows the key.
-func (t *term) recheckConcurrencyKey(ctx context.Context, id job.ID) {
+func (t *leaderTerm) recheckConcurrencyKey(ctx context.Context, id job.ID) {
 	switch r, err := t.Machine.WorkflowRun(ctx, id); {
 	case err != nil:
-		t.admissionQueue.requestRecheckAll()
+		t.concurrencyRechecks.requestRecheckAll()
 	case r.Key != "":
-		t.admissionQueue.add(concurrencyKeyOf(r), awaitsAdmission(r))
+		t.concurrencyRechecks.add(concurrencyKeyOf(r), awaitsConcurrencySlot(r))
 	}
 }
 
-// admitLoop lets runs begin that wait for their key.
-func (t *term) admitLoop(ctx context.Context, _ uint64) error {
-	t.admissionQueue.requestRecheckAll()
+// admitWaitingRunsLoop lets runs begin that wait for their key.
+func (t *leaderTerm) admitWaitingRunsLoop(ctx context.Context, _ uint64) error {
+	t.concurrencyRechecks.requestRecheckAll()
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-t.admissionQueue.kick:
+		case <-t.concurrencyRechecks.wakeup:
 		}
-		if t.admissionQueue.takeRecheckAll() {
+		if t.concurrencyRechecks.takeRecheckAll() {
 			waiting, err := t.Machine.Query().PendingRuns(ctx)
 			if err != nil {
 				return err
 			}
 			for _, r := range waiting {
-				t.admissionQueue.add(concurrencyKeyOf(r), false)
+				t.concurrencyRechecks.add(concurrencyKeyOf(r), false)
 			}
 		}
-		list, needsFlush := t.admissionQueue.take()
+		list, needsFlush := t.concurrencyRechecks.take()
 		var err error
 		if needsFlush {
 			err = t.Machine.Flush(ctx)
@@ -135,10 +135,10 @@ func (t *term) admitLoop(ctx context.Context, _ uint64) error {
 		flushed := err == nil
 		for _, key := range list {
 			if !flushed {
-				t.admissionQueue.add(key, true)
+				t.concurrencyRechecks.add(key, true)
 			} else if keyErr := t.admitRunsForKey(ctx, key); keyErr != nil { // the other keys are not affected
 				err = keyErr
-				t.admissionQueue.add(key, true)
+				t.concurrencyRechecks.add(key, true)
 			}
 		}
 		if err != nil && ctx.Err() == nil {
@@ -150,21 +150,21 @@ func (t *term) admitLoop(ctx context.Context, _ uint64) error {
 
 // How many runs of a key are read: at first, and at most.
 const (
-	queueHeadReadSize = 128
-	maxRunsReadPerKey = 20_000
+	waitingRunsPageSize = 128
+	maxRunsReadPerKey   = 20_000
 )
 
 // openRunsForKey returns the runs of a key, oldest first. Of a long queue it returns only the head, which has more than
 // may begin: runs are admitted in order, so none goes on behind one that is pending.
-func (t *term) openRunsForKey(ctx context.Context, x concurrencyKey) ([]*job.Run, error) {
+func (t *leaderTerm) openRunsForKey(ctx context.Context, x runConcurrencyKey) ([]*job.Run, error) {
 	read := func(limit int) ([]*job.Run, error) {
 		open, err := t.Machine.Query().RunsByConcurrencyKey(ctx, x.workflow, x.key, limit)
-		return slices.DeleteFunc(open, func(r *job.Run) bool { return r.State.Ended() && !awaitsAdmission(r) }), err // since the last flush
+		return slices.DeleteFunc(open, func(r *job.Run) bool { return r.State.Ended() && !awaitsConcurrencySlot(r) }), err // since the last flush
 	}
 	if w := t.Machine.Workflow(x.workflow); w != nil {
 		d, err := t.Definitions.Get(ctx, x.workflow, w.Version)
 		if err == nil && d.Concurrency != nil && d.Concurrency.WhenFull == job.QueueWhenFull {
-			head, err := read(queueHeadReadSize + d.Concurrency.Limit)
+			head, err := read(waitingRunsPageSize + d.Concurrency.Limit)
 			if n := len(head); err != nil || n > d.Concurrency.Limit && head[n-1].State == job.RunPending && len(head[n-1].Inbox) == 0 {
 				return head, err
 			}
@@ -174,7 +174,7 @@ func (t *term) openRunsForKey(ctx context.Context, x concurrencyKey) ([]*job.Run
 }
 
 // admitRunsForKey decides for the runs of a key: which begin, and what becomes of others while it is full.
-func (t *term) admitRunsForKey(ctx context.Context, x concurrencyKey) error {
+func (t *leaderTerm) admitRunsForKey(ctx context.Context, x runConcurrencyKey) error {
 	open, err := t.openRunsForKey(ctx, x)
 	if err != nil || len(open) == 0 {
 		return err
@@ -185,7 +185,7 @@ func (t *term) admitRunsForKey(ctx context.Context, x concurrencyKey) error {
 	}
 	running, queued := 0, false
 	for _, r := range open {
-		if !awaitsAdmission(r) {
+		if !awaitsConcurrencySlot(r) {
 			running++
 		}
 	}
@@ -195,7 +195,7 @@ func (t *term) admitRunsForKey(ctx context.Context, x concurrencyKey) error {
 		if err == nil && d.Concurrency != nil {
 			limit, whenFull = d.Concurrency.Limit, d.Concurrency.WhenFull
 		}
-		switch waits := awaitsAdmission(r); {
+		switch waits := awaitsConcurrencySlot(r); {
 		case whenFull == job.CancelOldest && i < len(open)-limit:
 			if r.State != job.RunStopping && !r.HasMessage(job.RunCancel) {
 				send(r, job.RunCancel, fmt.Sprintf("run %d has the same key and is newer", open[len(open)-1].ID))

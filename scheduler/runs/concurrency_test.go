@@ -11,10 +11,10 @@ func TestRetryOfAnOlderRunIsCancelledByTheKeyPolicy(t *testing.T) {
 	for _, policy := range []string{"cancel_oldest", "keep_newest", "drop"} {
 		t.Run(policy, func(t *testing.T) {
 			runTestOnce(t, "{workflow: w, concurrency: {when_full: "+policy+"}, steps: [{job: one}]}", false, func(b *harness) {
-				b.failingTypes["one"] = true
+				b.failingJobTypes["one"] = true
 				old := b.startRun("{}")
 				b.wantRunOutcome(old, job.RunFailed, "")
-				b.failingTypes["one"] = false
+				b.failingJobTypes["one"] = false
 				newer := b.startRun("{}")
 				synctest.Wait()
 

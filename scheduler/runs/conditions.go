@@ -7,8 +7,8 @@ import (
 	"github.com/orrery-io/orrery/internal/workflow"
 )
 
-// loadedBytesPerStep converts the growth of the cache to the work of a matcher.
-const loadedBytesPerStep = 64
+// cachedBytesPerCostUnit converts the growth of the cache to the work of a matcher.
+const cachedBytesPerCostUnit = 64
 
 // conditionCache has the definitions, rows and decoded values that the conditions of waits read. Only
 // the holder of eventWaitRegistry.matchSemaphore uses it.
@@ -25,11 +25,11 @@ func newConditionCache() *conditionCache {
 
 // evaluateCondition compares an event with the condition of a wait. An error means that the run could not be
 // read, and that the comparison must be repeated.
-func (t *term) evaluateCondition(ctx context.Context, m *eventMatcher, x *eventWait, e *job.Event, text job.JSON) (matches bool, failed *job.RunError, err error) {
-	c := t.waits.conditions
+func (t *leaderTerm) evaluateCondition(ctx context.Context, m *eventMatcher, x *eventWait, e *job.Event, text job.JSON) (matches bool, failed *job.RunError, err error) {
+	c := t.eventWaits.conditionCache
 	defer func() {
-		if c.conditions.Size() > t.ConditionCacheBytes || c.errorSink.err != nil {
-			t.waits.conditions = newConditionCache()
+		if c.conditions.Size() > t.ConditionCacheBytes || c.errorSink.firstErr != nil {
+			t.eventWaits.conditionCache = newConditionCache()
 		}
 	}()
 	size, decoded := c.conditions.Size(), c.conditions.DecodeSteps()
@@ -40,28 +40,28 @@ func (t *term) evaluateCondition(ctx context.Context, m *eventMatcher, x *eventW
 		}
 		c.byWait[x] = condition
 	}
-	b := m.budget.newBudget(m.workflow, e)
+	b := m.workBudget.newBudget(m.workflow, e)
 	matches, failed = condition.Matches(text, b)
 	// Other workflows cause evictions, so filling the cache uses up the matcher's slice but not its reserve.
-	m.budget.refundedSteps += c.conditions.DecodeSteps() - decoded
-	m.sliceStepsUsed += eventCompareSteps + b.Used() + min((c.conditions.Size()-size)/loadedBytesPerStep, matchStepsPerSlice)
+	m.workBudget.refundedCost += c.conditions.DecodeSteps() - decoded
+	m.sliceCostUsed += eventCompareCost + b.Used() + min((c.conditions.Size()-size)/cachedBytesPerCostUnit, matchCostPerSlice)
 	switch {
-	case c.errorSink.err != nil:
-		return false, nil, ignoreNotFound(c.errorSink.err)
+	case c.errorSink.firstErr != nil:
+		return false, nil, ignoreNotFound(c.errorSink.firstErr)
 	case b.Err() != nil:
 		return false, &job.RunError{Kind: "expression", Message: waitWorkLimitMessage}, nil //nolint:nilerr // only the step fails
 	}
 	return matches, failed, nil
 }
 
-func (t *term) loadCondition(ctx context.Context, c *conditionCache, x *eventWait) (*workflow.Condition, error) {
+func (t *leaderTerm) loadCondition(ctx context.Context, c *conditionCache, x *eventWait) (*workflow.Condition, error) {
 	d, err := t.Definitions.Get(ctx, x.matcher.workflow, x.run.Version)
 	if err != nil {
 		return nil, err
 	}
-	return c.conditions.Add(d, x.step, func() (*job.Run, workflow.Env, error) {
+	return c.conditions.Add(d, x.stepID, func() (*job.Run, workflow.Env, error) {
 		r, err := t.Machine.WorkflowRun(ctx, x.run.ID)
-		return r, &runEnv{term: t, ctx: ctx, run: r, now: t.wallNow(), errorSink: &c.errorSink}, err
+		return r, &runEnv{term: t, ctx: ctx, run: r, now: t.wallNow(), errorSinkEnv: &c.errorSink}, err
 	})
 }
 

@@ -23,9 +23,9 @@ import (
 // Definitions has the definitions of workflows as they were read, each once. Several goroutines may
 // use it.
 type Definitions struct {
-	machine *fsm.Machine
-	options workflow.Options
-	cache   *memory.Cache[versionKey, cachedDefinition]
+	machine      *fsm.Machine
+	parseOptions workflow.Options
+	cache        *memory.Cache[workflowVersionKey, cachedDefinition]
 }
 
 // cachedDefinition is one that was read.
@@ -36,11 +36,11 @@ type cachedDefinition struct {
 	source []byte
 	// usesRunID means that it may ask for the id of its run.
 	usesRunID bool
-	// err is set instead of Definition if the stored source is invalid, for example under newer limits.
-	err error
+	// parseErr is set instead of Definition if the stored source is invalid, for example under newer limits.
+	parseErr error
 }
 
-func (d *cachedDefinition) bytes() int {
+func (d *cachedDefinition) memoryBytes() int {
 	const entryBytes = 512
 	if d.Definition == nil {
 		return entryBytes + len(d.source)
@@ -51,7 +51,7 @@ func (d *cachedDefinition) bytes() int {
 // runIDPattern finds expressions that may have the id of their run. What it finds besides does no harm.
 var runIDPattern = regexp.MustCompile(`\brun\b\s*([^.\s\w]|\.\s*id\b)`)
 
-type versionKey struct {
+type workflowVersionKey struct {
 	workflow job.Key
 	version  int
 }
@@ -59,12 +59,12 @@ type versionKey struct {
 // NewDefinitions returns the definitions that a state machine has. maxBytes limits the estimated
 // size of the cached definitions; zero means 64 MiB.
 func NewDefinitions(machine *fsm.Machine, options workflow.Options, maxBytes int) *Definitions {
-	return &Definitions{machine: machine, options: options, cache: memory.NewCache[versionKey, cachedDefinition](cmp.Or(maxBytes, 64<<20))}
+	return &Definitions{machine: machine, parseOptions: options, cache: memory.NewCache[workflowVersionKey, cachedDefinition](cmp.Or(maxBytes, 64<<20))}
 }
 
 // Prune releases the cached definitions of deleted workflows.
 func (d *Definitions) Prune() {
-	d.cache.Prune(func(key versionKey) bool {
+	d.cache.Prune(func(key workflowVersionKey) bool {
 		w := d.machine.Workflow(key.workflow)
 		return w == nil || !w.HasVersion(key.version)
 	})
@@ -76,20 +76,20 @@ func (d *Definitions) Parse(ctx context.Context, source []byte) (*workflow.Defin
 	if err := ctx.Err(); err != nil {
 		return nil, []api.WorkflowProblem{{Message: err.Error()}}
 	}
-	return workflow.ParseContext(ctx, source, d.options)
+	return workflow.ParseContext(ctx, source, d.parseOptions)
 }
 
 // Get returns a version of a workflow.
 func (d *Definitions) Get(ctx context.Context, name job.Key, version int) (*workflow.Definition, error) {
-	x, err := d.load(ctx, name, version)
+	x, err := d.getCacheEntry(ctx, name, version)
 	if err != nil {
 		return nil, err
 	}
 	return x.Definition, nil
 }
 
-// load is like Get and returns the cache entry. The version is not parsed again while the caller holds the entry.
-func (d *Definitions) load(ctx context.Context, name job.Key, version int) (*cachedDefinition, error) {
+// getCacheEntry is like Get and returns the cache entry. The version is not parsed again while the caller holds the entry.
+func (d *Definitions) getCacheEntry(ctx context.Context, name job.Key, version int) (*cachedDefinition, error) {
 	row, err := d.machine.WorkflowVersion(ctx, name, version)
 	if err != nil {
 		return nil, err
@@ -103,7 +103,7 @@ func (d *Definitions) load(ctx context.Context, name job.Key, version int) (*cac
 		}
 		return nil, fsm.ErrNoWorkflow(text)
 	}
-	key := versionKey{name, version}
+	key := workflowVersionKey{name, version}
 	lookup := func() *cachedDefinition {
 		if known := d.cache.Get(key); known.matchesSource(row) {
 			return known
@@ -111,20 +111,20 @@ func (d *Definitions) load(ctx context.Context, name job.Key, version int) (*cac
 		return nil
 	}
 	if known := lookup(); known != nil {
-		return known, known.err
+		return known, known.parseErr
 	}
 	defer budget.StoredParsing.Acquire()()
 	if known := lookup(); known != nil { // parsed while this caller waited
-		return known, known.err
+		return known, known.parseErr
 	}
-	options := d.options
+	options := d.parseOptions
 	options.AlreadyStored = true
 	read, problems := workflow.Parse(row.Source, options)
 	if read == nil {
 		err = job.Errorf(job.Unavailable, codeDefinitionUnreadable, "this node can't read version %d of workflow %s: %s", version, row.Name, problems[0].Message)
 	}
 	x := &cachedDefinition{read, row.Source, runIDPattern.Match(row.Source), err}
-	d.cache.Put(key, x, x.bytes())
+	d.cache.Put(key, x, x.memoryBytes())
 	return x, err
 }
 
@@ -135,7 +135,7 @@ func (d *cachedDefinition) matchesSource(row *job.WorkflowVersion) bool {
 
 // peekCached returns the parsed form of a version if it is in memory, and nil otherwise.
 func (d *Definitions) peekCached(name job.Key, version int) *cachedDefinition {
-	if known := d.cache.Peek(versionKey{name, version}); known.matchesSource(d.machine.WorkflowVersionInMemory(name, version)) {
+	if known := d.cache.Peek(workflowVersionKey{name, version}); known.matchesSource(d.machine.WorkflowVersionInMemory(name, version)) {
 		return known
 	}
 	return nil
@@ -195,7 +195,7 @@ func (d *Definitions) NewRunSpecWithin(ctx context.Context, namespace, name stri
 	spec := &job.RunSpec{Workflow: name, Version: version, Depth: 1, Retention: def.Retention, StepCount: def.StepCount()}
 	var fieldErrs []job.FieldError
 	if spec.Input, fieldErrs = def.ValidateInputWithin(input, b); len(fieldErrs) > 0 {
-		return nil, &InputError{fieldErrs}
+		return nil, &RunInputError{fieldErrs}
 	}
 	var failed *job.RunError
 	if spec.Key, failed = def.ConcurrencyKey(spec.Input, b); failed != nil {
@@ -204,11 +204,11 @@ func (d *Definitions) NewRunSpecWithin(ctx context.Context, namespace, name stri
 	return spec, nil
 }
 
-// InputError says what is wrong with the input of a run. The pointers are those within the input.
-type InputError struct{ Fields []job.FieldError }
+// RunInputError says what is wrong with the input of a run. The pointers are those within the input.
+type RunInputError struct{ Fields []job.FieldError }
 
 // Error names the first fault.
-func (e *InputError) Error() string {
+func (e *RunInputError) Error() string {
 	return "the input " + e.Fields[0].Pointer + " " + e.Fields[0].Detail
 }
 
@@ -222,9 +222,9 @@ func (d *Definitions) ExplainRun(ctx context.Context, r *job.Run) ([]string, err
 		return nil, err
 	}
 	defer budget.ClientParsing.Acquire()()
-	w := &runEnv{term: &term{Service: &Service{Config: Config{Machine: d.machine, Definitions: d}}}, ctx: ctx, run: r, now: job.TimeOf(wallclock.Now())}
+	w := &runEnv{term: &leaderTerm{Service: &Service{Config: Config{Machine: d.machine, Definitions: d}}}, ctx: ctx, run: r, now: job.TimeOf(wallclock.Now())}
 	reasons := workflow.Explain(def, r, w)
-	return reasons, w.err
+	return reasons, w.firstErr
 }
 
 // ValidateRunMessage says why a run can't be told something as it stands now; nil when it can. It adds the defaults to
@@ -239,7 +239,7 @@ func (d *Definitions) ValidateRunMessage(ctx context.Context, r *job.Run, m *job
 		if !ended || r.State == job.RunCompleted {
 			return conflict("goes on where it failed only once it has", "begin another run instead")
 		}
-		return d.checkRetry(ctx, r, m)
+		return d.validateRetry(ctx, r, m)
 	case job.RunPause:
 		if r.State != job.RunRunning && r.State != job.RunPaused {
 			return conflict("can't be paused", "only one that is running can")
@@ -282,8 +282,8 @@ func (d *Definitions) awaitsSignal(ctx context.Context, r *job.Run, signal strin
 	})
 }
 
-// checkRetry returns why a run can't go on where it failed. Another input is checked like the first one.
-func (d *Definitions) checkRetry(ctx context.Context, r *job.Run, m *job.RunMessage) error {
+// validateRetry returns why a run can't go on where it failed. Another input is checked like the first one.
+func (d *Definitions) validateRetry(ctx context.Context, r *job.Run, m *job.RunMessage) error {
 	def, err := d.ForRun(ctx, r)
 	if err != nil {
 		return err

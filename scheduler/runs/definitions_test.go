@@ -8,13 +8,13 @@ import (
 )
 
 func TestDefinitionIsNotStaleAfterRestore(t *testing.T) {
-	runTest(t, "{workflow: w, steps: [{job: first}]}", func(b *harness) {
+	runTestInBothModes(t, "{workflow: w, steps: [{job: first}]}", func(b *harness) {
 		backup := b.Backup()
 		b.setWorkflow("w", "steps: [{job: bad}]")
 		b.startRun("{}")
 		b.wantExecutedJobs("[bad ]")
 
-		b.stop()
+		b.stopTerm()
 		b.Restore(backup)
 		b.startTerm()
 		b.setWorkflow("w", "steps: [{job: good}]")
@@ -24,9 +24,9 @@ func TestDefinitionIsNotStaleAfterRestore(t *testing.T) {
 }
 
 func TestDefinitionIsNotStaleAfterRecreate(t *testing.T) {
-	runTest(t, "{workflow: w, steps: [{job: bad}]}", func(b *harness) {
+	runTestInBothModes(t, "{workflow: w, steps: [{job: bad}]}", func(b *harness) {
 		// Cache the definition without allocating an ID.
-		if _, err := b.defs.Get(b.t.Context(), "w", 1); err != nil {
+		if _, err := b.definitions.Get(b.t.Context(), "w", 1); err != nil {
 			b.t.Fatal(err)
 		}
 		b.MustApply(&command.DeleteWorkflow{Name: "w"})

@@ -28,7 +28,7 @@ func TestOpenChildRunPreventsWorkflowDeletion(t *testing.T) {
 		synctest.Wait()
 		b.wantRejected(&command.DeleteWorkflow{Name: "other"}, "runs_open")
 
-		b.stop()
+		b.stopTerm()
 		b.Restore(b.Backup())
 		b.startTerm()
 		if w := b.Machine.Workflow("other"); w.Runs != (job.RunCounts{}) || w.OpenChildren != 2 {
@@ -42,7 +42,7 @@ func TestOpenChildRunPreventsWorkflowDeletion(t *testing.T) {
 func TestRetryOfChildOfDeletedWorkflowFailsStep(t *testing.T) {
 	runTestOnce(t, "{workflow: w, steps: [{id: a, workflow: other}]}", false, func(b *harness) {
 		b.setWorkflow("other", "steps: [{job: one}]")
-		b.failingTypes["one"] = true
+		b.failingJobTypes["one"] = true
 		id := b.startRun("{}")
 		b.wantRunOutcome(id, job.RunFailed, "")
 		b.MustApply(&command.DeleteWorkflow{Name: "other"})
@@ -60,9 +60,9 @@ func TestRetryOfChildOfDeletedWorkflowFailsStep(t *testing.T) {
 func TestChildStartAfterWorkflowDeletionFailsStep(t *testing.T) {
 	runTestOnce(t, "{workflow: w, steps: [{id: a, workflow: other}]}", false, func(b *harness) {
 		b.setWorkflow("other", "steps: [{job: one}]")
-		b.stop()
+		b.stopTerm()
 		r := b.getRun(b.startRun("{}"))
-		leader := &term{Service: New(Config{Machine: b.Machine, Propose: b.Propose, Definitions: b.defs})}
+		leader := &leaderTerm{Service: New(Config{Machine: b.Machine, Propose: b.Propose, Definitions: b.definitions})}
 		x, err := leader.transitionFor(b.t.Context(), r, &runEnv{term: leader, ctx: b.t.Context(), run: r, now: r.CreatedAt})
 		if err != nil {
 			b.t.Fatal(err)

@@ -34,19 +34,19 @@ func mustWaitForDisk(x *transition, level disk.Level) bool {
 		return false
 	}
 	rows := len(c.Transition.Steps) + len(c.Transition.EndedItems) + len(c.StopJobs) + len(c.StopRuns)
-	return !isStopping(x.before) || len(c.Jobs)+len(c.Runs) > 0 || c.Msgsize() > stopTransitionBaseBytes+rows*stopTransitionBytesPerRow
+	return !isStoppingOrCancelled(x.runBefore) || len(c.Jobs)+len(c.Runs) > 0 || c.Msgsize() > stopTransitionBaseBytes+rows*stopTransitionBytesPerRow
 }
 
-// isStopping reports whether r is stopping or has a cancellation in its inbox. Compensation and finally
+// isStoppingOrCancelled reports whether r is stopping or has a cancellation in its inbox. Compensation and finally
 // steps cannot be cancelled.
-func isStopping(r *job.Run) bool {
+func isStoppingOrCancelled(r *job.Run) bool {
 	return r.State == job.RunStopping || r.State != job.RunCompensating && r.State != job.RunFinishing && r.HasMessage(job.RunCancel)
 }
 
 // minimalStopTransition replaces full, a transition of a stopping run that would wait for disk space, with
 // one that never waits. It starts no new steps or items, and it records the results in the inbox
 // by reference, because compensation and retries need them.
-func (t *term) minimalStopTransition(ctx context.Context, d *workflow.Definition, w *runEnv, full *transition) (*transition, error) {
+func (t *leaderTerm) minimalStopTransition(ctx context.Context, d *workflow.Definition, w *runEnv, full *transition) (*transition, error) {
 	x, err := t.computeTransition(ctx, d, w, 0)
 	if _, ok := errors.AsType[*overBudgetError](err); ok {
 		return nil, errTransitionTooLarge
@@ -89,7 +89,7 @@ func replaceOutputsWithInboxRefs(c *command.AdvanceRun, inbox []job.RunMessage) 
 
 // parkForDisk sets a run aside until the disk level is better than level, or the run receives a message.
 // Polling such runs instead would keep a shard too busy to process a cancellation.
-func (s *shard) parkForDisk(id job.ID, level disk.Level) {
+func (s *runShard) parkForDisk(id job.ID, level disk.Level) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.parkedForDisk[level] == nil {
@@ -99,7 +99,7 @@ func (s *shard) parkForDisk(id job.ID, level disk.Level) {
 }
 
 // resumeParkedLoop queues parked runs again when disk space returns, until ctx ends.
-func (t *term) resumeParkedLoop(ctx context.Context, _ uint64) error {
+func (t *leaderTerm) resumeParkedLoop(ctx context.Context, _ uint64) error {
 	for ctxutil.Sleep(ctx, time.Second) {
 		for level := t.DiskLevel() + 1; level <= disk.Full; level++ {
 			for _, s := range t.shards {
@@ -108,7 +108,7 @@ func (t *term) resumeParkedLoop(ctx context.Context, _ uint64) error {
 				s.parkedForDisk[level] = nil
 				s.mu.Unlock()
 				for id := range parked {
-					t.enqueue(id)
+					t.enqueueRun(id)
 				}
 			}
 		}

@@ -11,34 +11,34 @@ import (
 
 // runEnv is what a turn reads besides its run. What can't be read is a fault, and the turn is forgotten.
 type runEnv struct {
-	term      *term
-	ctx       context.Context //nolint:containedctx // of one turn
-	loopCache *workflow.LoopCache
-	run       *job.Run
-	now       job.Time
-	err       error
-	flushed   bool
+	term         *leaderTerm
+	ctx          context.Context //nolint:containedctx // of one turn
+	loopCache    *workflow.LoopCache
+	run          *job.Run
+	now          job.Time
+	firstErr     error
+	storeFlushed bool
 	// diskLevel is the level for which the transition is computed.
 	diskLevel disk.Level
 	// memoryOnly means that nothing may be read but what is in memory.
 	memoryOnly bool
 	// inlineBudget limits the work of a transition that Prepare computes.
 	inlineBudget *budget.Budget
-	// errorSink also receives the errors of this runEnv, for example because it requested this one as
+	// errorSinkEnv also receives the errors of this runEnv, for example because it requested this one as
 	// its parent. It may be nil.
-	errorSink *runEnv
-	// hasUnregisteredWait is set if a step reached its deadline before the leader began to match its events.
-	hasUnregisteredWait bool
+	errorSinkEnv *runEnv
+	// hasUnregisteredEventWait is set if a step reached its deadline before the leader began to match its events.
+	hasUnregisteredEventWait bool
 }
 
 // MayTimeOut implements workflow.EventEnv.
 func (e *runEnv) MayTimeOut(st *job.RunStep) bool {
 	if e.memoryOnly {
-		e.setErr(errNeedsStorage)
+		e.recordFirstErr(errNeedsStorage)
 		return false
 	}
-	ok, registered := e.term.waits.mayTimeOut(e.run.ID, st)
-	e.hasUnregisteredWait = e.hasUnregisteredWait || !registered
+	ok, registered := e.term.eventWaits.mayTimeOut(e.run.ID, st)
+	e.hasUnregisteredEventWait = e.hasUnregisteredEventWait || !registered
 	return ok
 }
 
@@ -54,7 +54,7 @@ func (e *runEnv) LoopCache() *workflow.LoopCache { return e.loopCache }
 // Parent implements workflow.Env.
 func (e *runEnv) Parent() (*workflow.Definition, *job.Run, workflow.Env) {
 	if e.memoryOnly {
-		e.setErr(errNeedsStorage)
+		e.recordFirstErr(errNeedsStorage)
 		return &workflow.Definition{}, &job.Run{}, e
 	}
 	r, err := e.term.Machine.WorkflowRun(e.ctx, e.run.Parent.Run)
@@ -63,18 +63,18 @@ func (e *runEnv) Parent() (*workflow.Definition, *job.Run, workflow.Env) {
 		d, err = e.term.Definitions.ForRun(e.ctx, r)
 	}
 	if err != nil {
-		e.setErr(err)
+		e.recordFirstErr(err)
 		r, d = &job.Run{}, &workflow.Definition{}
 	}
-	return d, r, &runEnv{term: e.term, ctx: e.ctx, run: r, now: e.now, errorSink: e}
+	return d, r, &runEnv{term: e.term, ctx: e.ctx, run: r, now: e.now, errorSinkEnv: e}
 }
 
-func (e *runEnv) setErr(err error) {
-	if err != nil && e.err == nil {
-		e.err = err
+func (e *runEnv) recordFirstErr(err error) {
+	if err != nil && e.firstErr == nil {
+		e.firstErr = err
 	}
-	if e.errorSink != nil {
-		e.errorSink.setErr(err)
+	if e.errorSinkEnv != nil {
+		e.errorSinkEnv.recordFirstErr(err)
 	}
 }
 
@@ -84,16 +84,16 @@ const itemPageSize = 1000
 // forEachItem calls f for the items of a step, in their order or against it.
 func (e *runEnv) forEachItem(step string, states []job.RunStepState, from int64, descending bool, f func(*job.RunItem) bool) {
 	if e.memoryOnly {
-		e.setErr(errNeedsStorage)
+		e.recordFirstErr(errNeedsStorage)
 		return
 	}
-	if !e.flushed {
-		e.setErr(e.term.Machine.Flush(e.ctx))
-		e.flushed = true
+	if !e.storeFlushed {
+		e.recordFirstErr(e.term.Machine.Flush(e.ctx))
+		e.storeFlushed = true
 	}
-	for e.err == nil {
+	for e.firstErr == nil {
 		list, more, err := e.term.Machine.Query().RunItems(e.ctx, e.run.ID, step, states, from, descending, itemPageSize)
-		e.setErr(err)
+		e.recordFirstErr(err)
 		for _, x := range list {
 			if from = x.Item; !f(x) {
 				return
@@ -127,11 +127,11 @@ func (e *runEnv) runningItems(step string) (list []*job.RunItem) {
 // Item implements workflow.Env.
 func (e *runEnv) Item(step string, item int64) *job.RunItem {
 	if e.memoryOnly {
-		e.setErr(errNeedsStorage)
+		e.recordFirstErr(errNeedsStorage)
 		return nil
 	}
 	x, err := e.term.Machine.RunItem(e.ctx, job.StepRef{Run: e.run.ID, Step: step, Item: item})
-	e.setErr(err)
+	e.recordFirstErr(err)
 	return x
 }
 
@@ -164,7 +164,7 @@ func (e *runEnv) Outputs(step string) (job.JSON, *job.RunError) {
 // Agents implements workflow.Env.
 func (e *runEnv) Agents(selector string) []string {
 	if e.memoryOnly {
-		e.setErr(errNeedsStorage) // it evaluates the selector for every agent
+		e.recordFirstErr(errNeedsStorage) // it evaluates the selector for every agent
 		return nil
 	}
 	if e.term.SelectAgents == nil {
@@ -173,8 +173,8 @@ func (e *runEnv) Agents(selector string) []string {
 	return e.term.SelectAgents(e.run.Namespace, selector)
 }
 
-// openChildren are the runs under way that this one waits for.
-func (e *runEnv) openChildren() (list []job.ID) {
+// runningChildRuns are the runs under way that this one waits for.
+func (e *runEnv) runningChildRuns() (list []job.ID) {
 	for i := range e.run.Steps {
 		s := &e.run.Steps[i]
 		switch {

@@ -15,37 +15,37 @@ import (
 )
 
 const (
-	// matchStepsPerSlice is the work after which a matcher yields to the others.
-	matchStepsPerSlice = 20_000
-	// eventEncodeSteps and eventCompareSteps estimate the work per event and per comparison that no budget counts.
-	eventEncodeSteps  = 100
-	eventCompareSteps = 10
+	// matchCostPerSlice is the work after which a matcher yields to the others.
+	matchCostPerSlice = 20_000
+	// eventEncodeCost and eventCompareCost estimate the work per event and per comparison that no budget counts.
+	eventEncodeCost  = 100
+	eventCompareCost = 10
 )
 
 // eventMatcher compares events with the waiting steps of one workflow. It has a goroutine only while it
 // has work.
 type eventMatcher struct {
-	workflow       job.Key
-	namespace      string
-	namespaceGroup *namespaceMatchers
+	workflow          job.Key
+	namespace         string
+	namespaceMatchers *namespaceMatchers
 
-	// These fields are guarded by waitRegistry.mu.
-	waits map[job.EventType]map[*eventWait]struct{}
+	// These fields are guarded by eventWaitRegistry.mu.
+	waitsByEventType map[job.EventType]map[*eventWait]struct{}
 	// newWaits has the waits that join before the next read, so that each receives its events in order.
 	newWaits     []*eventWait
 	expiredWaits []expiredWait
 	// feedPosition is the position up to which waits have been compared with the feed.
-	feedPosition   job.EventID
-	running, woken bool
+	feedPosition                    job.EventID
+	goroutineRunning, wakeRequested bool
 
 	// These fields belong to the matcher's goroutine. furthestFeedPosition is the furthest position so
 	// far, and completedReadRounds counts the reads that ended there.
-	furthestPosition job.EventID
-	rounds           int
-	// caughtUp is set once the matcher has been at the end of the feed.
-	caughtUp       bool
-	budget         triggerBudget
-	sliceStepsUsed int // steps since the matcher acquired the slots
+	furthestFeedPosition job.EventID
+	completedReadRounds  int
+	// hasReachedFeedEnd is set once the matcher has been at the end of the feed.
+	hasReachedFeedEnd bool
+	workBudget        triggerBudget
+	sliceCostUsed     int // steps since the matcher acquired the slots
 	// pendingMessages has the messages for runs that have not been proposed yet.
 	pendingMessages []command.Item
 }
@@ -57,14 +57,14 @@ type expiredWait struct {
 }
 
 // runMatchers starts the goroutines of matchers, until ctx ends.
-func (t *term) runMatchers(ctx context.Context, _ uint64) error {
+func (t *leaderTerm) runMatchers(ctx context.Context, _ uint64) error {
 	var wg sync.WaitGroup
 	defer wg.Wait()
-	for w := t.waits; ; {
+	for w := t.eventWaits; ; {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-w.kick:
+		case <-w.runnableWakeup:
 		}
 		w.mu.Lock()
 		for _, m := range w.runnableMatchers {
@@ -76,20 +76,20 @@ func (t *term) runMatchers(ctx context.Context, _ uint64) error {
 }
 
 // runMatcher runs a matcher until it has processed the whole feed.
-func (t *term) runMatcher(ctx context.Context, m *eventMatcher) {
-	w := t.waits
+func (t *leaderTerm) runMatcher(ctx context.Context, m *eventMatcher) {
+	w := t.eventWaits
 	// due may time out once the matcher has reached horizon.
 	var due []expiredWait
 	var horizon job.EventID
 	for ctx.Err() == nil {
 		w.mu.Lock()
-		m.woken = false
+		m.wakeRequested = false
 		m.activateNewWaits()
 		barrier := len(due) == 0 && len(m.expiredWaits) > 0
 		if barrier {
 			due, m.expiredWaits = m.expiredWaits, nil
 		}
-		from, types := m.feedPosition, slices.Collect(maps.Keys(m.waits))
+		from, types := m.feedPosition, slices.Collect(maps.Keys(m.waitsByEventType))
 		w.mu.Unlock()
 
 		if barrier {
@@ -112,22 +112,22 @@ func (t *term) runMatcher(ctx context.Context, m *eventMatcher) {
 		}
 
 		caughtUp := at == from
-		m.caughtUp = m.caughtUp || caughtUp
-		if !at.Less(m.furthestPosition) {
-			m.furthestPosition, m.rounds = at, m.rounds+1
+		m.hasReachedFeedEnd = m.hasReachedFeedEnd || caughtUp
+		if !at.Less(m.furthestFeedPosition) {
+			m.furthestFeedPosition, m.completedReadRounds = at, m.completedReadRounds+1
 		}
 		w.mu.Lock()
 		m.feedPosition = at
 		if caughtUp || !at.Less(horizon) {
 			for _, d := range due {
 				d.wait.noMatchThrough = max(d.wait.noMatchThrough, d.deadline)
-				t.enqueueInNamespace(d.wait.run.Namespace, d.wait.run.ID)
+				t.enqueueRunInNamespace(d.wait.run.Namespace, d.wait.run.ID)
 			}
 			due = nil
 		}
-		if caughtUp && !m.woken && len(m.expiredWaits) == 0 {
-			m.running = false
-			w.removeIfIdle(m)
+		if caughtUp && !m.wakeRequested && len(m.expiredWaits) == 0 {
+			m.goroutineRunning = false
+			w.removeMatcherIfIdle(m)
 			w.mu.Unlock()
 			return
 		}
@@ -135,21 +135,21 @@ func (t *term) runMatcher(ctx context.Context, m *eventMatcher) {
 	}
 }
 
-// activateNewWaits activates the added waits and rewinds to the earliest of them. The caller holds waitRegistry.mu.
+// activateNewWaits activates the added waits and rewinds to the earliest of them. The caller holds eventWaitRegistry.mu.
 func (m *eventMatcher) activateNewWaits() {
 	for _, x := range m.newWaits {
 		if x.closed {
 			continue
 		}
-		for _, typ := range x.types {
-			if m.waits[typ] == nil {
-				m.waits[typ] = make(map[*eventWait]struct{})
+		for _, typ := range x.eventTypes {
+			if m.waitsByEventType[typ] == nil {
+				m.waitsByEventType[typ] = make(map[*eventWait]struct{})
 			}
-			m.waits[typ][x] = struct{}{}
+			m.waitsByEventType[typ][x] = struct{}{}
 		}
-		x.joinedRound = m.rounds
-		if x.lastEvent.Less(m.feedPosition) {
-			m.feedPosition = x.lastEvent
+		x.joinedAtReadRound = m.completedReadRounds
+		if x.lastComparedEvent.Less(m.feedPosition) {
+			m.feedPosition = x.lastComparedEvent
 		}
 	}
 	m.newWaits = nil
@@ -157,7 +157,7 @@ func (m *eventMatcher) activateNewWaits() {
 
 // matchNextEvents processes the next part of the feed and returns the new position, which equals from
 // at the end of the feed.
-func (t *term) matchNextEvents(ctx context.Context, m *eventMatcher, from job.EventID, types []job.EventType) (job.EventID, error) {
+func (t *leaderTerm) matchNextEvents(ctx context.Context, m *eventMatcher, from job.EventID, types []job.EventType) (job.EventID, error) {
 	t.acquireMatchSlot(m)
 	sub := t.Machine.Feed().SubscribeIncludingTrimmed(from, types...)
 	events, err := sub.Poll(ctx)
@@ -174,7 +174,7 @@ func (t *term) matchNextEvents(ctx context.Context, m *eventMatcher, from job.Ev
 		}
 		list, ok := lists[e.Type]
 		if !ok {
-			list = t.waits.waitsFor(m, e.Type)
+			list = t.eventWaits.waitsForEventType(m, e.Type)
 		}
 		lists[e.Type], err = t.matchEvent(ctx, m, e, list)
 	}
@@ -185,32 +185,32 @@ func (t *term) matchNextEvents(ctx context.Context, m *eventMatcher, from job.Ev
 	return at, err
 }
 
-// waitsFor returns the open waits of a matcher for one event type.
-func (w *waitRegistry) waitsFor(m *eventMatcher, typ job.EventType) []*eventWait {
+// waitsForEventType returns the open waits of a matcher for one event type.
+func (w *eventWaitRegistry) waitsForEventType(m *eventMatcher, typ job.EventType) []*eventWait {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return slices.AppendSeq(make([]*eventWait, 0, len(m.waits[typ])), maps.Keys(m.waits[typ]))
+	return slices.AppendSeq(make([]*eventWait, 0, len(m.waitsByEventType[typ])), maps.Keys(m.waitsByEventType[typ]))
 }
 
 // matchEvent evaluates the conditions of waits for one event, and returns the waits that remain.
-func (t *term) matchEvent(ctx context.Context, m *eventMatcher, e *job.Event, list []*eventWait) ([]*eventWait, error) {
+func (t *leaderTerm) matchEvent(ctx context.Context, m *eventMatcher, e *job.Event, list []*eventWait) ([]*eventWait, error) {
 	var text job.JSON
 	rest := list[:0]
-	m.sliceStepsUsed += len(list) / eventCompareSteps
+	m.sliceCostUsed += len(list) / eventCompareCost
 	for i, x := range list {
-		if m.sliceStepsUsed >= matchStepsPerSlice || len(m.pendingMessages) >= maxBatchRuns {
+		if m.sliceCostUsed >= matchCostPerSlice || len(m.pendingMessages) >= maxRunsPerBatch {
 			t.releaseMatchSlot(ctx, m)
 			t.acquireMatchSlot(m)
 			if ctx.Err() != nil {
 				return nil, ctx.Err()
 			}
 		}
-		if !x.lastEvent.Less(e.ID) {
+		if !x.lastComparedEvent.Less(e.ID) {
 			rest = append(rest, x)
 			continue
 		}
 		if text == nil {
-			if m.sliceStepsUsed += eventEncodeSteps; t.isItemRunEvent(ctx, e) {
+			if m.sliceCostUsed += eventEncodeCost; t.isItemRunEvent(ctx, e) {
 				return append(rest, list[i:]...), nil
 			}
 			text, _ = json.Marshal(e) //nolint:errchkjson // nothing in an event can fail
@@ -219,7 +219,7 @@ func (t *term) matchEvent(ctx context.Context, m *eventMatcher, e *job.Event, li
 		if err != nil {
 			return nil, err
 		}
-		x.lastEvent = e.ID
+		x.lastComparedEvent = e.ID
 		switch {
 		case failed != nil:
 			t.resolveWait(m, x, nil, failed)
@@ -234,12 +234,12 @@ func (t *term) matchEvent(ctx context.Context, m *eventMatcher, e *job.Event, li
 
 // failWaitsAfterFeedGap fails the waits that have not processed the events up to first, which have been deleted.
 // Inherited waits continue during the first catch-up, because the earlier leader's position is unknown.
-func (t *term) failWaitsAfterFeedGap(ctx context.Context, m *eventMatcher, types []job.EventType, first job.EventID) {
+func (t *leaderTerm) failWaitsAfterFeedGap(ctx context.Context, m *eventMatcher, types []job.EventType, first job.EventID) {
 	t.log.WarnContext(ctx, "events were trimmed before this leader matched them with waiting steps", obs.Workflow(string(m.workflow)), obs.LogIndex(first.Index))
 	for _, typ := range types {
-		for _, x := range t.waits.waitsFor(m, typ) {
-			processed := !x.lastEvent.Less(first) || x.joinedRound < m.rounds && !m.furthestPosition.Less(first)
-			if !processed && (!x.inherited || m.caughtUp) {
+		for _, x := range t.eventWaits.waitsForEventType(m, typ) {
+			processed := !x.lastComparedEvent.Less(first) || x.joinedAtReadRound < m.completedReadRounds && !m.furthestFeedPosition.Less(first)
+			if !processed && (!x.fromEarlierLeader || m.hasReachedFeedEnd) {
 				t.resolveWait(m, x, nil, &job.RunError{Kind: "unknown", Message: "the step fell behind the event feed and may have missed its event; " +
 					"reduce the number of waiting steps, or raise event_feed_size"})
 			}
@@ -248,32 +248,32 @@ func (t *term) failWaitsAfterFeedGap(ctx context.Context, m *eventMatcher, types
 }
 
 // resolveWait closes a wait and queues its event or error for the run.
-func (t *term) resolveWait(m *eventMatcher, x *eventWait, event job.JSON, failed *job.RunError) {
-	t.waits.mu.Lock()
-	defer t.waits.mu.Unlock()
+func (t *leaderTerm) resolveWait(m *eventMatcher, x *eventWait, event job.JSON, failed *job.RunError) {
+	t.eventWaits.mu.Lock()
+	defer t.eventWaits.mu.Unlock()
 	if x.closed {
 		return
 	}
-	t.waits.closeWait(x)
+	t.eventWaits.closeWait(x)
 	m.pendingMessages = append(m.pendingMessages, command.Item{Namespace: x.run.Namespace, Command: &command.TellRun{
-		Run: x.run.ID, Message: job.RunMessage{Kind: job.RunEvent, Step: x.step, StartCount: x.attempt, Payload: event, Error: failed},
+		Run: x.run.ID, Message: job.RunMessage{Kind: job.RunEvent, Step: x.stepID, StartCount: x.stepAttempt, Payload: event, Error: failed},
 	}})
 }
 
 // acquireMatchSlot blocks until m may work. Channels serve blocked senders in order, so namespaces take
 // turns, as do the workflows within a namespace.
-func (t *term) acquireMatchSlot(m *eventMatcher) {
-	m.namespaceGroup.slot <- struct{}{}
-	t.waits.matchSlot <- struct{}{}
-	m.sliceStepsUsed = 0
+func (t *leaderTerm) acquireMatchSlot(m *eventMatcher) {
+	m.namespaceMatchers.matchSemaphore <- struct{}{}
+	t.eventWaits.matchSemaphore <- struct{}{}
+	m.sliceCostUsed = 0
 }
 
 // releaseMatchSlot lets the next matcher work, and then proposes the results of m.
-func (t *term) releaseMatchSlot(ctx context.Context, m *eventMatcher) {
-	<-t.waits.matchSlot
-	<-m.namespaceGroup.slot
+func (t *leaderTerm) releaseMatchSlot(ctx context.Context, m *eventMatcher) {
+	<-t.eventWaits.matchSemaphore
+	<-m.namespaceMatchers.matchSemaphore
 	// In parts, so that an event for which many steps wait does not fill the log ahead of other writes.
-	for part := range slices.Chunk(m.pendingMessages, maxBatchRuns) {
+	for part := range slices.Chunk(m.pendingMessages, maxRunsPerBatch) {
 		t.proposeIdempotent(ctx, part...)
 	}
 	m.pendingMessages = nil

@@ -27,16 +27,16 @@ func TestWaitDeadlineUsesEventTime(t *testing.T) {
 	// Each function keeps the matcher from working until the function that it returns is called.
 	lags := map[string]func(b *harness) func(){
 		"busy matcher": func(b *harness) func() {
-			slot := b.service.term.Load().waits.matchSlot
+			slot := b.service.activeTerm.Load().eventWaits.matchSemaphore
 			slot <- struct{}{}
 			return func() { <-slot }
 		},
 		"leader change": func(b *harness) func() {
-			b.stop()
+			b.stopTerm()
 			return b.startTerm
 		},
 		"restore": func(b *harness) func() {
-			b.stop()
+			b.stopTerm()
 			return func() {
 				b.Restore(b.Backup())
 				b.startTerm()
@@ -45,7 +45,7 @@ func TestWaitDeadlineUsesEventTime(t *testing.T) {
 	}
 	for name, lag := range lags {
 		t.Run(name, func(t *testing.T) {
-			runTest(t, waitForPauseWorkflow, func(b *harness) {
+			runTestInBothModes(t, waitForPauseWorkflow, func(b *harness) {
 				late := b.startRun("{}")
 				time.Sleep(40 * time.Second)
 				inTime := b.startRun("{}")
@@ -133,7 +133,7 @@ func TestManyCheapWaitsNeitherFailNorDelayOthers(t *testing.T) {
 		for i := range events {
 			commands = append(commands, &command.SetQueue{Queue: fmt.Sprint("q", i), Paused: true})
 		}
-		slot := b.service.term.Load().waits.matchSlot
+		slot := b.service.activeTerm.Load().eventWaits.matchSemaphore
 		slot <- struct{}{}
 		b.MustApply(append(commands, &command.SetQueue{Queue: "last", Paused: true})...)
 		synctest.Wait()
@@ -155,7 +155,7 @@ func TestWaitFailsIfItsEventsWereTrimmed(t *testing.T) {
 		b.MustApply(&command.SetSettings{Set: []model.SettingValue{{Name: "event_feed_size", Value: limit}}})
 		id := b.startRun("{}")
 		synctest.Wait()
-		slot := b.service.term.Load().waits.matchSlot
+		slot := b.service.activeTerm.Load().eventWaits.matchSemaphore
 		slot <- struct{}{}
 		b.MustApply(&command.SetQueue{Queue: "q", Paused: true})
 		synctest.Wait()
@@ -169,7 +169,7 @@ func TestWaitFailsIfItsEventsWereTrimmed(t *testing.T) {
 
 func (h *harness) startWorkflow(name string) job.ID {
 	h.t.Helper()
-	spec, err := h.defs.NewRunSpec(h.t.Context(), "", name, 0, job.JSON("{}"))
+	spec, err := h.definitions.NewRunSpec(h.t.Context(), "", name, 0, job.JSON("{}"))
 	if err != nil {
 		h.t.Fatal(err)
 	}

@@ -16,20 +16,20 @@ import (
 // does not hold back the others. One goroutine follows the feed without evaluating anything, and
 // starts the matcher (event_matcher.go) of each workflow that has new events.
 
-// waitRegistry is the registry of steps that wait for events.
-type waitRegistry struct {
-	// matchSlot is held by the one matcher that is working.
-	matchSlot chan struct{}
-	// kick signals that runnableMatchers is not empty.
-	kick chan struct{}
-	// conditions belongs to the holder of matchSemaphore.
-	conditions *conditionCache
+// eventWaitRegistry is the registry of steps that wait for events.
+type eventWaitRegistry struct {
+	// matchSemaphore is held by the one matcher that is working.
+	matchSemaphore chan struct{}
+	// runnableWakeup signals that runnableMatchers is not empty.
+	runnableWakeup chan struct{}
+	// conditionCache belongs to the holder of matchSemaphore.
+	conditionCache *conditionCache
 
-	mu       sync.Mutex
-	waits    map[job.ID][]*eventWait
-	matchers map[job.Key]*eventMatcher
-	// namespaces has the matchers by namespace.
-	namespaces map[string]*namespaceMatchers
+	mu                 sync.Mutex
+	waitsByRun         map[job.ID][]*eventWait
+	matchersByWorkflow map[job.Key]*eventMatcher
+	// matchersByNamespace has the matchers by namespace.
+	matchersByNamespace map[string]*namespaceMatchers
 	// runnableMatchers has the matchers that need a goroutine.
 	runnableMatchers []*eventMatcher
 	// feedPosition is the position of waitFeedLoop. A matcher that is not running has no events to
@@ -41,8 +41,8 @@ type waitRegistry struct {
 // eventWaitRegistry.matchSemaphore, so a namespace does not get a larger share by having more
 // workflows.
 type namespaceMatchers struct {
-	slot     chan struct{}
-	matchers map[*eventMatcher]struct{}
+	matchSemaphore chan struct{}
+	matchers       map[*eventMatcher]struct{}
 }
 
 // waitingRun identifies the run of a wait.
@@ -55,22 +55,22 @@ type waitingRun struct {
 // eventWait is a step that waits for an event. It must not refer to the run's row or definition, which
 // can be large; see conditionCache.
 type eventWait struct {
-	run        waitingRun
-	step       string
-	attempt    int
-	startIndex uint64
-	types      []job.EventType
-	matcher    *eventMatcher
+	run           waitingRun
+	stepID        string
+	stepAttempt   int
+	startLogIndex uint64
+	eventTypes    []job.EventType
+	matcher       *eventMatcher
 
-	// lastEvent is the last event that was compared with the condition. Only the matcher uses it.
-	lastEvent job.EventID
-	// joinedRound is eventMatcher.completedReadRounds when the wait joined. After a later round, it
+	// lastComparedEvent is the last event that was compared with the condition. Only the matcher uses it.
+	lastComparedEvent job.EventID
+	// joinedAtReadRound is eventMatcher.completedReadRounds when the wait joined. After a later round, it
 	// has processed eventMatcher.furthestFeedPosition.
-	joinedRound int
-	// inherited is set if an earlier leader may have processed events for the step.
-	inherited bool
+	joinedAtReadRound int
+	// fromEarlierLeader is set if an earlier leader may have processed events for the step.
+	fromEarlierLeader bool
 
-	// The remaining fields are guarded by waitRegistry.mu.
+	// The remaining fields are guarded by eventWaitRegistry.mu.
 
 	// closed is set once the step has a result or no longer waits.
 	closed bool
@@ -79,18 +79,18 @@ type eventWait struct {
 	reachedDeadline, noMatchThrough job.Time
 }
 
-func newWaitRegistry(at job.EventID) *waitRegistry {
-	return &waitRegistry{
-		matchSlot: make(chan struct{}, 1), kick: make(chan struct{}, 1), feedPosition: at, conditions: newConditionCache(),
-		waits: make(map[job.ID][]*eventWait), matchers: make(map[job.Key]*eventMatcher), namespaces: make(map[string]*namespaceMatchers),
+func newWaitRegistry(at job.EventID) *eventWaitRegistry {
+	return &eventWaitRegistry{
+		matchSemaphore: make(chan struct{}, 1), runnableWakeup: make(chan struct{}, 1), feedPosition: at, conditionCache: newConditionCache(),
+		waitsByRun: make(map[job.ID][]*eventWait), matchersByWorkflow: make(map[job.Key]*eventMatcher), matchersByNamespace: make(map[string]*namespaceMatchers),
 	}
 }
 
 // setRunWaits replaces the waits of a run. inherited means that they are taken over from an earlier leader.
-func (w *waitRegistry) setRunWaits(r *job.Run, want []workflow.Action, inherited bool) {
+func (w *eventWaitRegistry) setRunWaits(r *job.Run, want []workflow.Action, inherited bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	old := w.waits[r.ID]
+	old := w.waitsByRun[r.ID]
 	var next []*eventWait
 	find := r.StepFinder(len(want))
 	for i := range want {
@@ -100,7 +100,7 @@ func (w *waitRegistry) setRunWaits(r *job.Run, want []workflow.Action, inherited
 		st := find(want[i].Step)
 		x := w.find(r.ID, st)
 		if x == nil {
-			x = &eventWait{run: waitingRun{r.ID, r.Namespace, r.Workflow, r.Version}, step: st.ID, attempt: st.StartCount, startIndex: st.WaitIndex, inherited: inherited}
+			x = &eventWait{run: waitingRun{r.ID, r.Namespace, r.Workflow, r.Version}, stepID: st.ID, stepAttempt: st.StartCount, startLogIndex: st.WaitIndex, fromEarlierLeader: inherited}
 			w.add(x, want[i].Event.Types)
 		}
 		next = append(next, x)
@@ -110,15 +110,15 @@ func (w *waitRegistry) setRunWaits(r *job.Run, want []workflow.Action, inherited
 			w.closeWait(x)
 		}
 	}
-	if w.waits[r.ID] = next; len(next) == 0 {
-		delete(w.waits, r.ID)
+	if w.waitsByRun[r.ID] = next; len(next) == 0 {
+		delete(w.waitsByRun, r.ID)
 	}
 }
 
 // find returns the wait of a step, or nil. The caller holds w.mu.
-func (w *waitRegistry) find(run job.ID, st *job.RunStep) *eventWait {
-	for _, x := range w.waits[run] {
-		if x.step == st.ID && x.attempt == st.StartCount && x.startIndex == st.WaitIndex {
+func (w *eventWaitRegistry) find(run job.ID, st *job.RunStep) *eventWait {
+	for _, x := range w.waitsByRun[run] {
+		if x.stepID == st.ID && x.stepAttempt == st.StartCount && x.startLogIndex == st.WaitIndex {
 			return x
 		}
 	}
@@ -126,68 +126,68 @@ func (w *waitRegistry) find(run job.ID, st *job.RunStep) *eventWait {
 }
 
 // add gives a new wait to the matcher of its workflow. The caller holds w.mu.
-func (w *waitRegistry) add(x *eventWait, types []string) {
-	x.lastEvent = job.EventID{Index: x.startIndex, N: math.MaxUint32}
+func (w *eventWaitRegistry) add(x *eventWait, types []string) {
+	x.lastComparedEvent = job.EventID{Index: x.startLogIndex, N: math.MaxUint32}
 	for _, name := range types {
 		if typ, err := job.ParseEventType(name); err == nil {
-			x.types = append(x.types, typ)
+			x.eventTypes = append(x.eventTypes, typ)
 		}
 	}
 	key := job.KeyOf(x.run.Namespace, x.run.Workflow)
-	m := w.matchers[key]
+	m := w.matchersByWorkflow[key]
 	if m == nil {
 		name := cmp.Or(x.run.Namespace, job.DefaultNamespace)
-		if w.namespaces[name] == nil {
-			w.namespaces[name] = &namespaceMatchers{slot: make(chan struct{}, 1), matchers: make(map[*eventMatcher]struct{})}
+		if w.matchersByNamespace[name] == nil {
+			w.matchersByNamespace[name] = &namespaceMatchers{matchSemaphore: make(chan struct{}, 1), matchers: make(map[*eventMatcher]struct{})}
 		}
-		m = &eventMatcher{workflow: key, namespace: name, namespaceGroup: w.namespaces[name], waits: make(map[job.EventType]map[*eventWait]struct{})}
-		w.matchers[key], m.namespaceGroup.matchers[m] = m, struct{}{}
+		m = &eventMatcher{workflow: key, namespace: name, namespaceMatchers: w.matchersByNamespace[name], waitsByEventType: make(map[job.EventType]map[*eventWait]struct{})}
+		w.matchersByWorkflow[key], m.namespaceMatchers.matchers[m] = m, struct{}{}
 	}
 	x.matcher, m.newWaits = m, append(m.newWaits, x)
-	w.wake(m)
+	w.wakeMatcher(m)
 }
 
 // closeWait stops matching events for a wait. The caller holds w.mu.
-func (w *waitRegistry) closeWait(x *eventWait) {
+func (w *eventWaitRegistry) closeWait(x *eventWait) {
 	if x.closed {
 		return
 	}
 	x.closed = true
 	m := x.matcher
-	for _, typ := range x.types {
-		if delete(m.waits[typ], x); len(m.waits[typ]) == 0 {
-			delete(m.waits, typ)
+	for _, typ := range x.eventTypes {
+		if delete(m.waitsByEventType[typ], x); len(m.waitsByEventType[typ]) == 0 {
+			delete(m.waitsByEventType, typ)
 		}
 	}
-	w.removeIfIdle(m)
+	w.removeMatcherIfIdle(m)
 }
 
-// removeIfIdle removes a matcher that is idle and has no waits. The caller holds w.mu.
-func (w *waitRegistry) removeIfIdle(m *eventMatcher) {
-	if m.running || len(m.waits) > 0 {
+// removeMatcherIfIdle removes a matcher that is idle and has no waits. The caller holds w.mu.
+func (w *eventWaitRegistry) removeMatcherIfIdle(m *eventMatcher) {
+	if m.goroutineRunning || len(m.waitsByEventType) > 0 {
 		return
 	}
-	delete(w.matchers, m.workflow)
-	if delete(m.namespaceGroup.matchers, m); len(m.namespaceGroup.matchers) == 0 {
-		delete(w.namespaces, m.namespace)
+	delete(w.matchersByWorkflow, m.workflow)
+	if delete(m.namespaceMatchers.matchers, m); len(m.namespaceMatchers.matchers) == 0 {
+		delete(w.matchersByNamespace, m.namespace)
 	}
-	if len(w.matchers) == 0 {
-		w.conditions = newConditionCache() // no matcher is left that could hold matchSemaphore
+	if len(w.matchersByWorkflow) == 0 {
+		w.conditionCache = newConditionCache() // no matcher is left that could hold matchSemaphore
 	}
 }
 
-// wake makes a matcher read the feed to its end. The caller holds w.mu.
-func (w *waitRegistry) wake(m *eventMatcher) {
-	m.woken = true
-	if m.running {
+// wakeMatcher makes a matcher read the feed to its end. The caller holds w.mu.
+func (w *eventWaitRegistry) wakeMatcher(m *eventMatcher) {
+	m.wakeRequested = true
+	if m.goroutineRunning {
 		return
 	}
 	if m.feedPosition.Less(w.feedPosition) {
 		m.feedPosition = w.feedPosition
 	}
-	m.running, w.runnableMatchers = true, append(w.runnableMatchers, m)
+	m.goroutineRunning, w.runnableMatchers = true, append(w.runnableMatchers, m)
 	select {
-	case w.kick <- struct{}{}:
+	case w.runnableWakeup <- struct{}{}:
 	default:
 	}
 }
@@ -195,7 +195,7 @@ func (w *waitRegistry) wake(m *eventMatcher) {
 // mayTimeOut reports whether it is certain that no event matched a step before its deadline, which
 // has passed. Otherwise the matcher finds out, and then wakes the run or sends it the event.
 // registered is false if the step is unknown.
-func (w *waitRegistry) mayTimeOut(run job.ID, st *job.RunStep) (ok, registered bool) {
+func (w *eventWaitRegistry) mayTimeOut(run job.ID, st *job.RunStep) (ok, registered bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	x := w.find(run, st)
@@ -204,7 +204,7 @@ func (w *waitRegistry) mayTimeOut(run job.ID, st *job.RunStep) (ok, registered b
 	}
 	if !x.closed && x.reachedDeadline < st.Until {
 		x.reachedDeadline, x.matcher.expiredWaits = st.Until, append(x.matcher.expiredWaits, expiredWait{x, st.Until})
-		w.wake(x.matcher)
+		w.wakeMatcher(x.matcher)
 	}
 	return !x.closed && x.noMatchThrough >= st.Until, true
 }
@@ -212,30 +212,30 @@ func (w *waitRegistry) mayTimeOut(run job.ID, st *job.RunStep) (ok, registered b
 // EventWaitIndex returns the log index up to which steps that wait for events have processed the feed,
 // or math.MaxUint64 if no step waits. It returns 0 until the leader has loaded the waiting steps.
 func (s *Service) EventWaitIndex() uint64 {
-	t := s.term.Load()
+	t := s.activeTerm.Load()
 	if t == nil {
 		return 0
 	}
-	w := t.waits
+	w := t.eventWaits
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	seen := uint64(math.MaxUint64)
-	for _, m := range w.matchers {
+	for _, m := range w.matchersByWorkflow {
 		at := w.feedPosition
-		if m.running {
+		if m.goroutineRunning {
 			at = m.feedPosition
 		}
 		seen = min(seen, max(at.Index, 1)-1) // the position may be inside an entry
 		for _, x := range m.newWaits {
-			seen = min(seen, x.startIndex)
+			seen = min(seen, x.startLogIndex)
 		}
 	}
 	return seen
 }
 
 // waitFeedLoop follows the feed and wakes the matchers that have new events, until ctx ends.
-func (t *term) waitFeedLoop(ctx context.Context, _ uint64) error {
-	w := t.waits
+func (t *leaderTerm) waitFeedLoop(ctx context.Context, _ uint64) error {
+	w := t.eventWaits
 	sub := t.Machine.Feed().SubscribeIncludingTrimmed(w.feedPosition) // only this goroutine changes w.feedPosition
 	for {
 		events, err := sub.Next(ctx)
@@ -249,8 +249,8 @@ func (t *term) waitFeedLoop(ctx context.Context, _ uint64) error {
 		}
 		w.mu.Lock()
 		if err != nil {
-			for _, m := range w.matchers {
-				w.wake(m) // it handles the gap
+			for _, m := range w.matchersByWorkflow {
+				w.wakeMatcher(m) // it handles the gap
 			}
 		}
 		w.wakeForEvents(events)
@@ -260,21 +260,21 @@ func (t *term) waitFeedLoop(ctx context.Context, _ uint64) error {
 }
 
 // wakeForEvents wakes the matchers that have waits for any of the events. The caller holds w.mu.
-func (w *waitRegistry) wakeForEvents(events []job.Event) {
+func (w *eventWaitRegistry) wakeForEvents(events []job.Event) {
 	type topic struct {
 		namespace *namespaceMatchers
 		typ       job.EventType
 	}
 	topics := make(map[topic]struct{})
 	for i := range events {
-		if namespace := w.namespaces[events[i].Subject.Namespace]; namespace != nil {
+		if namespace := w.matchersByNamespace[events[i].Subject.Namespace]; namespace != nil {
 			topics[topic{namespace, events[i].Type}] = struct{}{}
 		}
 	}
 	for x := range topics {
 		for m := range x.namespace.matchers {
-			if m.waits[x.typ] != nil {
-				w.wake(m)
+			if m.waitsByEventType[x.typ] != nil {
+				w.wakeMatcher(m)
 			}
 		}
 	}

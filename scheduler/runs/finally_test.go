@@ -15,7 +15,7 @@ func TestLoopOfStepsInFinally(t *testing.T) {
 		"nested":  {`steps: [{foreach: [1], steps: [{foreach: [1], ` + body + `}]}]`, `[a "failed"]`},
 	} {
 		t.Run(name, func(t *testing.T) {
-			runTest(t, `{workflow: w, steps: [{fail: planned}], finally: [{`+tc.step+`}]}`, func(b *harness) {
+			runTestInBothModes(t, `{workflow: w, steps: [{fail: planned}], finally: [{`+tc.step+`}]}`, func(b *harness) {
 				id := b.startRun("{}")
 				time.Sleep(time.Minute)
 				b.wantExecutedJobs(tc.want)
@@ -28,7 +28,7 @@ func TestLoopOfStepsInFinally(t *testing.T) {
 func TestWaitInLoopInFinallyNeedsTimeout(t *testing.T) {
 	runTestOnce(t, threeStepWorkflow, false, func(b *harness) {
 		const source = `{workflow: w, steps: [{log: x}], finally: [{foreach: [1], steps: [{wait: {signal: s}}]}]}`
-		if d, _ := b.defs.Parse(b.t.Context(), []byte(source)); d != nil {
+		if d, _ := b.definitions.Parse(b.t.Context(), []byte(source)); d != nil {
 			b.t.Error("the definition was accepted")
 		}
 	})

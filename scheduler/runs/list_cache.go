@@ -13,9 +13,9 @@ const minCachedListBytes = 4 << 10
 // loopListCache keeps the lists of a run's loops between its transitions. The zero value is ready for
 // use. It is safe for concurrent use.
 type loopListCache struct {
-	mu    sync.Mutex
-	byRun map[job.ID]*workflow.LoopCache
-	bytes int
+	mu        sync.Mutex
+	byRun     map[job.ID]*workflow.LoopCache
+	usedBytes int
 }
 
 // take removes and returns the lists of a run. They are empty if they were not cached.
@@ -27,7 +27,7 @@ func (c *loopListCache) take(id job.ID) *workflow.LoopCache {
 		return new(workflow.LoopCache)
 	}
 	delete(c.byRun, id)
-	c.bytes -= m.Size()
+	c.usedBytes -= m.Size()
 	return m
 }
 
@@ -40,14 +40,14 @@ func (c *loopListCache) put(id job.ID, m *workflow.LoopCache, limit int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for other, old := range c.byRun {
-		if c.bytes+n <= limit {
+		if c.usedBytes+n <= limit {
 			break
 		}
 		delete(c.byRun, other)
-		c.bytes -= old.Size()
+		c.usedBytes -= old.Size()
 	}
 	if c.byRun == nil {
 		c.byRun = make(map[job.ID]*workflow.LoopCache)
 	}
-	c.byRun[id], c.bytes = m, c.bytes+n
+	c.byRun[id], c.usedBytes = m, c.usedBytes+n
 }

@@ -17,12 +17,12 @@ func TestAcknowledgedSignalsAreKept(t *testing.T) {
 		synctest.Wait()
 		signal := func(name string) {
 			m := job.RunMessage{Kind: job.RunSignal, Name: name}
-			if err := b.defs.ValidateRunMessage(b.t.Context(), b.getRun(id), &m); err != nil {
+			if err := b.definitions.ValidateRunMessage(b.t.Context(), b.getRun(id), &m); err != nil {
 				b.t.Fatal(err)
 			}
 			b.MustApply(&command.TellRun{Run: id, Message: m})
 		}
-		b.stop() // the signals collect in the inbox
+		b.stopTerm() // the signals collect in the inbox
 		for i := range job.MaxRunSignals {
 			signal("other" + strconv.Itoa(i))
 		}
@@ -36,8 +36,8 @@ func TestAcknowledgedSignalsAreKept(t *testing.T) {
 
 // leadWithStricterParser starts a leader that cannot parse definitions with job steps.
 func (h *harness) leadWithStricterParser() {
-	h.stop()
-	h.defs = NewDefinitions(h.Machine, workflow.Options{ParseSubmission: func([]byte) (*job.Template, []job.FieldError) {
+	h.stopTerm()
+	h.definitions = NewDefinitions(h.Machine, workflow.Options{ParseSubmission: func([]byte) (*job.Template, []job.FieldError) {
 		return nil, []job.FieldError{{Pointer: "/type", Detail: "is no longer valid"}}
 	}}, 0)
 	h.startTerm()

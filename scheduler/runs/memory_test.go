@@ -17,8 +17,8 @@ import (
 	"github.com/orrery-io/orrery/internal/workflow"
 )
 
-// ensureOwnProcess reports whether the test has the heap to itself. If not, it runs the test in a new process.
-func ensureOwnProcess(t *testing.T) bool {
+// rerunInOwnProcess reports whether the test has the heap to itself. If not, it runs the test in a new process.
+func rerunInOwnProcess(t *testing.T) bool {
 	t.Helper()
 	const variable = "RUNS_HEAP_TEST"
 	if os.Getenv(variable) != "" {
@@ -34,7 +34,7 @@ func ensureOwnProcess(t *testing.T) bool {
 	return false
 }
 
-func liveHeap() int {
+func liveHeapBytes() int {
 	runtime.GC()
 	runtime.GC() // empties sync.Pools
 	var m runtime.MemStats
@@ -43,7 +43,7 @@ func liveHeap() int {
 }
 
 func TestWaitsRetainBoundedHeap(t *testing.T) {
-	if !ensureOwnProcess(t) {
+	if !rerunInOwnProcess(t) {
 		return
 	}
 	const step = `{wait: {event: {type: queue.paused, if: "${{ size(input.x) > 0 && event.subject.name == 'last' }}"}}}`
@@ -61,10 +61,10 @@ func TestWaitsRetainBoundedHeap(t *testing.T) {
 				ids = append(ids, b.startRun(input))
 			}
 			synctest.Wait()
-			before := liveHeap()
+			before := liveHeapBytes()
 			b.MustApply(&command.SetQueue{Queue: "q", Paused: true})
 			synctest.Wait()
-			grown := liveHeap() - before
+			grown := liveHeapBytes() - before
 			t.Logf("%d runs: the heap grew by %d bytes", c.runs, grown)
 			if grown > c.limit {
 				t.Errorf("want at most %d bytes", c.limit)
@@ -78,7 +78,7 @@ func TestWaitsRetainBoundedHeap(t *testing.T) {
 }
 
 func TestSizeEstimatesCoverHeap(t *testing.T) {
-	if !ensureOwnProcess(t) {
+	if !rerunInOwnProcess(t) {
 		return
 	}
 	for _, step := range []string{
@@ -99,9 +99,9 @@ func TestSizeEstimatesCoverHeap(t *testing.T) {
 			return d
 		}
 		parse() // initializes globals
-		before := liveHeap()
+		before := liveHeapBytes()
 		d := parse()
-		grown := liveHeap() - before
+		grown := liveHeapBytes() - before
 		t.Logf("%.40s: %d bytes, estimated %d", step, grown, d.Size())
 		if grown > d.Size() {
 			t.Error("the estimate is too low")
@@ -133,19 +133,19 @@ func TestDefinitionCacheCountsBytes(t *testing.T) {
 }
 
 func TestTriggersWorkOnLeaderWithLessMemory(t *testing.T) {
-	runTest(t, "{workflow: w, "+pauseTriggerYAML+"steps: [{job: one}]}", func(b *harness) {
+	runTestInBothModes(t, "{workflow: w, "+pauseTriggerYAML+"steps: [{job: one}]}", func(b *harness) {
 		b.setWorkflow("x", pauseTriggerYAML+"steps: [{job: one}]")
-		d, err := b.defs.Get(b.t.Context(), "w", 1)
+		d, err := b.definitions.Get(b.t.Context(), "w", 1)
 		if err != nil {
 			b.t.Fatal(err)
 		}
-		b.stop()
-		b.defs = NewDefinitions(b.Machine, workflow.Options{ParseSubmission: parseSubmission}, 1)
+		b.stopTerm()
+		b.definitions = NewDefinitions(b.Machine, workflow.Options{ParseSubmission: parseSubmission}, 1)
 		b.configure = func(c *Config) { c.MaxTriggerBytes = d.Size() }
 		b.startTerm()
 		synctest.Wait()
 		runtime.GC()
-		if held, loaded := b.defs.cache.Get(versionKey{"w", 1}), b.defs.cache.Get(versionKey{"x", 1}); held == nil || loaded != nil {
+		if held, loaded := b.definitions.cache.Get(workflowVersionKey{"w", 1}), b.definitions.cache.Get(workflowVersionKey{"x", 1}); held == nil || loaded != nil {
 			b.t.Errorf("in memory: first %v, second %v; want only the first", held != nil, loaded != nil)
 		}
 		b.MustApply(&command.SetQueue{Queue: "q", Paused: true})
@@ -155,12 +155,12 @@ func TestTriggersWorkOnLeaderWithLessMemory(t *testing.T) {
 
 func TestStepPayloadsInFlightAreLimited(t *testing.T) {
 	source := "{workflow: w, steps: [{call: t, with: " + strings.Repeat("a", 2*uncountedPayloadBytes) + "}]}"
-	runTest(t, source, func(b *harness) {
+	runTestInBothModes(t, source, func(b *harness) {
 		pool, reply := memory.NewPool("", uncountedPayloadBytes), make(chan struct{})
-		b.stop()
+		b.stopTerm()
 		b.configure = func(c *Config) {
-			c.PayloadPool = pool
-			c.Call = func(context.Context, string, *workflow.Call) (job.JSON, *job.RunError) {
+			c.ActionPayloadPool = pool
+			c.CallAgent = func(context.Context, string, *workflow.Call) (job.JSON, *job.RunError) {
 				<-reply
 				return nil, nil
 			}
@@ -181,13 +181,13 @@ func TestStepPayloadsInFlightAreLimited(t *testing.T) {
 }
 
 func TestNumberOfStepsInFlightIsLimited(t *testing.T) {
-	runTest(t, "{workflow: w, steps: [{call: t}]}", func(b *harness) {
+	runTestInBothModes(t, "{workflow: w, steps: [{call: t}]}", func(b *harness) {
 		reply := make(chan struct{})
-		b.stop()
+		b.stopTerm()
 		var calls atomic.Int32
 		b.configure = func(c *Config) {
-			c.MaxActions = 1
-			c.Call = func(context.Context, string, *workflow.Call) (job.JSON, *job.RunError) {
+			c.MaxConcurrentActions = 1
+			c.CallAgent = func(context.Context, string, *workflow.Call) (job.JSON, *job.RunError) {
 				calls.Add(1)
 				<-reply
 				return nil, nil
@@ -215,8 +215,8 @@ func TestListCacheIsLimitedAndReleased(t *testing.T) {
 	const source = `{workflow: w, steps: [{job: t, foreach: "${{ range(2000) }}", limit: 1}]}`
 	runTestOnce(t, source, false, func(b *harness) {
 		const limit = 40 << 10
-		b.stop()
-		b.configure = func(c *Config) { c.ListCacheBytes = limit }
+		b.stopTerm()
+		b.configure = func(c *Config) { c.LoopListCacheBytes = limit }
 		b.startTerm()
 		var ids []job.ID
 		for range 5 {
@@ -224,17 +224,17 @@ func TestListCacheIsLimitedAndReleased(t *testing.T) {
 		}
 		b.executePendingJobs()
 		synctest.Wait()
-		lists := &b.service.term.Load().loopLists
-		if lists.bytes == 0 || lists.bytes > limit {
-			b.t.Errorf("%d bytes are cached, want 1 to %d", lists.bytes, limit)
+		lists := &b.service.activeTerm.Load().loopListCache
+		if lists.usedBytes == 0 || lists.usedBytes > limit {
+			b.t.Errorf("%d bytes are cached, want 1 to %d", lists.usedBytes, limit)
 		}
 		for _, id := range ids {
 			b.MustApply(&command.TellRun{Run: id, Message: job.RunMessage{Kind: job.RunCancel}})
 		}
 		b.executeAllJobs()
 		synctest.Wait()
-		if lists.bytes != 0 {
-			b.t.Errorf("finished runs take %d bytes", lists.bytes)
+		if lists.usedBytes != 0 {
+			b.t.Errorf("finished runs take %d bytes", lists.usedBytes)
 		}
 	})
 }

@@ -17,8 +17,8 @@ var errNeedsStorage = errors.New("more than memory")
 // Prepare runs on the proposer's serial path, so all transitions of an entry share a small budget:
 // about 1 ms, and 20 µs per item. A transition that exceeds it is left to the run's shard.
 const (
-	prepareSteps        = 10_000
-	prepareStepsPerItem = 200
+	prepareBaseCost    = 10_000
+	prepareCostPerItem = 200
 )
 
 // preparedTransition is a turn that is recorded together with what the run is told.
@@ -33,25 +33,25 @@ type preparedTransition struct {
 // applied, is left to the next turn. The function that it returns must be called once with the entry's
 // outcome.
 func (s *Service) Prepare(items []command.Item) func([]command.Result, error) {
-	t := s.term.Load()
+	t := s.activeTerm.Load()
 	if t == nil {
 		return func([]command.Result, error) {}
 	}
 	var prepared []preparedTransition
-	b := budget.WithLimit(prepareSteps + prepareStepsPerItem*len(items))
+	b := budget.WithLimit(prepareBaseCost + prepareCostPerItem*len(items))
 	size := 0
 	for i := range items {
 		var x *transition
 		switch c := items[i].Command.(type) {
 		case *command.StartRun:
-			if c.FirstTransition = nil; size < maxPreparedBytes {
+			if c.FirstTransition = nil; size < maxPreparedTransitionBytes {
 				x = t.firstTransition(items[i].Namespace, &c.Spec, b)
 			}
 			if x != nil {
 				c.FirstTransition = x.command
 			}
 		case *command.Finish:
-			if c.NextTransition = nil; size < maxPreparedBytes {
+			if c.NextTransition = nil; size < maxPreparedTransitionBytes {
 				x = t.transitionAfterJob(c, prepared, b)
 			}
 			if x != nil {
@@ -67,15 +67,15 @@ func (s *Service) Prepare(items []command.Item) func([]command.Result, error) {
 			return
 		}
 		for _, p := range prepared {
-			if x := p.transition; p.itemIndex < len(results) && results[p.itemIndex].Transitioned && (x.after.WakeAt != 0 || len(x.actions) > 0 || x.before.NeedsLeader) {
-				t.requestActionSync(x.before.Namespace, results[p.itemIndex].Run)
+			if x := p.transition; p.itemIndex < len(results) && results[p.itemIndex].Transitioned && (x.runAfter.WakeAt != 0 || len(x.leaderActions) > 0 || x.runBefore.NeedsLeader) {
+				t.requestActionSync(x.runBefore.Namespace, results[p.itemIndex].Run)
 			}
 		}
 	}
 }
 
 // firstTransition is the first turn of a run that is begun, nil when that has to wait.
-func (t *term) firstTransition(namespace string, spec *job.RunSpec, b *budget.Budget) *transition {
+func (t *leaderTerm) firstTransition(namespace string, spec *job.RunSpec, b *budget.Budget) *transition {
 	if spec.Key != "" {
 		return nil
 	}
@@ -83,11 +83,11 @@ func (t *term) firstTransition(namespace string, spec *job.RunSpec, b *budget.Bu
 	if t.Definitions.usesRunID(job.KeyOf(namespace, spec.Workflow), spec.Version) {
 		return nil // nobody knows its id yet
 	}
-	return t.inlineTransition(r, b)
+	return t.transitionFromMemory(r, b)
 }
 
 // transitionAfterJob is the turn that follows from the end of a job, nil when there is none, or when it has to wait.
-func (t *term) transitionAfterJob(c *command.Finish, prepared []preparedTransition, b *budget.Budget) *transition {
+func (t *leaderTerm) transitionAfterJob(c *command.Finish, prepared []preparedTransition, b *budget.Budget) *transition {
 	if !c.NextState.Terminal() {
 		return nil
 	}
@@ -96,7 +96,7 @@ func (t *term) transitionAfterJob(c *command.Finish, prepared []preparedTransiti
 		return nil
 	}
 	for _, p := range prepared {
-		if p.transition.before.ID == j.RunStep.Run {
+		if p.transition.runBefore.ID == j.RunStep.Run {
 			return nil // one at a time
 		}
 	}
@@ -110,11 +110,11 @@ func (t *term) transitionAfterJob(c *command.Finish, prepared []preparedTransiti
 	m := fsm.StepEndedMessage(ended)
 	m.At = t.wallNow()
 	r.Inbox = []job.RunMessage{*m}
-	return t.inlineTransition(r, b)
+	return t.transitionFromMemory(r, b)
 }
 
-// inlineTransition decides a turn from what is in memory, nil when that is not enough.
-func (t *term) inlineTransition(r *job.Run, b *budget.Budget) *transition {
+// transitionFromMemory decides a turn from what is in memory, nil when that is not enough.
+func (t *leaderTerm) transitionFromMemory(r *job.Run, b *budget.Budget) *transition {
 	if b.Err() != nil || !t.Definitions.isCached(job.KeyOf(r.Namespace, r.Workflow), r.Version) {
 		return nil
 	}

@@ -15,7 +15,7 @@ func TestPrepareLeavesExpensiveTransitionsToTheShard(t *testing.T) {
 		`{workflow: other}`:                           false,
 	} {
 		runTestOnce(t, "workflow: w\nsteps: ["+step+"]", false, func(b *harness) {
-			spec, err := b.defs.NewRunSpec(b.t.Context(), "", "w", 0, nil)
+			spec, err := b.definitions.NewRunSpec(b.t.Context(), "", "w", 0, nil)
 			if err != nil {
 				b.t.Fatal(err)
 			}

@@ -22,14 +22,14 @@ const singleKeyWorkflow = "workflow: w\nconcurrency: {key: x, limit: 1}\nsteps: 
 // TestKeyedRunReceivesMessages: a run that is told something else while it waits for its key begins all the same.
 func TestKeyedRunReceivesMessages(t *testing.T) {
 	runTestOnce(t, singleKeyWorkflow, false, func(b *harness) {
-		b.stop() // so that it has not heard it
+		b.stopTerm() // so that it has not heard it
 		id := b.startRun("{}")
 		b.MustApply(&command.TellRun{Run: id, Message: job.RunMessage{Kind: job.RunSignal, Name: "early"}})
 		if err := b.Machine.Flush(b.t.Context()); err != nil {
 			b.t.Fatal(err)
 		}
-		s := New(Config{Machine: b.Machine, Propose: b.Propose, Definitions: b.defs})
-		if err := (&term{Service: s}).admitRunsForKey(b.t.Context(), concurrencyKeyOf(b.getRun(id))); err != nil {
+		s := New(Config{Machine: b.Machine, Propose: b.Propose, Definitions: b.definitions})
+		if err := (&leaderTerm{Service: s}).admitRunsForKey(b.t.Context(), concurrencyKeyOf(b.getRun(id))); err != nil {
 			b.t.Fatal(err)
 		}
 		if !b.getRun(id).HasMessage(job.RunAdmit) {
@@ -43,7 +43,7 @@ func TestDeletedRunReleasesConcurrencyKey(t *testing.T) {
 	runTestOnce(t, singleKeyWorkflow, true, func(b *harness) {
 		first, second := b.startRun("{}"), b.startRun("{}")
 		synctest.Wait()
-		end := b.dispatch(b.getRun(first).Steps[0].Job)
+		end := b.dispatchAndBuildFinish(b.getRun(first).Steps[0].Job)
 		if r := b.MustApply(end, &command.DeleteRuns{Runs: []job.ID{first}}); r[1].AffectedCount != 1 {
 			b.t.Fatal("it had not ended yet")
 		}
@@ -57,8 +57,8 @@ func TestDeletedRunReleasesConcurrencyKey(t *testing.T) {
 // TestChildIsKeptWhileParentMayCompensate: a run stays while the one that has begun it may ask it to undo what it did.
 func TestChildIsKeptWhileParentMayCompensate(t *testing.T) {
 	source := "workflow: w\non_failure: compensate\nsteps:\n  - {id: a, foreach: [1], steps: [{job: one, compensate: {job: undo}}]}\n  - {id: b, job: two}\n"
-	runTest(t, source, func(b *harness) {
-		b.failingTypes["two"] = true
+	runTestInBothModes(t, source, func(b *harness) {
+		b.failingJobTypes["two"] = true
 		id := b.startRun("{}")
 		child := b.executePendingJobs()[0].RunStep.Run
 		synctest.Wait()
@@ -79,7 +79,7 @@ func TestChildIsKeptWhileParentMayCompensate(t *testing.T) {
 
 // TestRecreatedWorkflowInheritsNothing: another workflow with the name of one that was deleted has nothing of it.
 func TestRecreatedWorkflowInheritsNothing(t *testing.T) {
-	runTest(t, "workflow: w\nsteps: [{job: one}]\n", func(b *harness) {
+	runTestInBothModes(t, "workflow: w\nsteps: [{job: one}]\n", func(b *harness) {
 		old := b.startRun("{}")
 		b.executeAllJobs()
 		b.MustApply(&command.DeleteWorkflow{Name: "w"}, &command.SetWorkflow{Name: "w", Source: []byte("workflow: w\nsteps: [{job: two}]\n")})
@@ -97,18 +97,18 @@ func TestRecreatedWorkflowInheritsNothing(t *testing.T) {
 // TestRunIsRequeuedAfterError: a run that can't be looked at is looked at again.
 func TestRunIsRequeuedAfterError(t *testing.T) {
 	runTestOnce(t, "workflow: w\nsteps: [{id: a, job: one, agents: {match: x=y}}]\n", false, func(b *harness) {
-		b.stop()
+		b.stopTerm()
 		asked := 0
-		s := New(Config{Machine: b.Machine, Propose: b.Propose, Definitions: b.defs, SelectAgents: func(string, string) []string {
+		s := New(Config{Machine: b.Machine, Propose: b.Propose, Definitions: b.definitions, SelectAgents: func(string, string) []string {
 			if asked++; asked == 1 {
 				panic("not now")
 			}
 			return []string{"a"}
 		}})
-		b.stop = b.StartService(s.Lead)
+		b.stopTerm = b.StartService(s.Lead)
 		id := b.startRun("{}")
 		synctest.Wait()
-		time.Sleep(retryDelay)
+		time.Sleep(runRetryDelay)
 		b.executeAllJobs()
 		if r := b.getRun(id); r.State != job.RunCompleted {
 			b.t.Errorf("the run is %s", r.State)
@@ -119,14 +119,14 @@ func TestRunIsRequeuedAfterError(t *testing.T) {
 // TestWaitsAreReleasedWhenRunEnds: what a run waited for is forgotten with its end, also when that comes from elsewhere.
 func TestWaitsAreReleasedWhenRunEnds(t *testing.T) {
 	source := "workflow: w\nsteps:\n  - parallel:\n      x: [{id: a, wait: {event: {type: queue.paused}}}]\n      y: [{id: b, job: one}]\n"
-	runTest(t, source, func(b *harness) {
-		b.failingTypes["one"] = true
+	runTestInBothModes(t, source, func(b *harness) {
+		b.failingJobTypes["one"] = true
 		id := b.startRun("{}")
 		b.executeAllJobs()
 		if r := b.getRun(id); r.State != job.RunFailed {
 			b.t.Errorf("the run is %s", r.State)
 		}
-		if n := len(b.service.term.Load().waits.waits); n != 0 {
+		if n := len(b.service.activeTerm.Load().eventWaits.waitsByRun); n != 0 {
 			b.t.Errorf("%d runs wait for events", n)
 		}
 	})
@@ -136,9 +136,9 @@ func TestWaitsAreReleasedWhenRunEnds(t *testing.T) {
 func TestOnlyOneConcurrentTransitionCommits(t *testing.T) {
 	runTestOnce(t, "workflow: w\nsteps: [{id: a, job: one}]\n", false, func(b *harness) {
 		synctest.Wait()
-		b.stop()
+		b.stopTerm()
 		id := b.startRun("{}")
-		x := &term{Service: New(Config{Machine: b.Machine, Propose: b.Propose, Definitions: b.defs}), wakeups: newWakeupQueue()}
+		x := &leaderTerm{Service: New(Config{Machine: b.Machine, Propose: b.Propose, Definitions: b.definitions}), wakeups: newWakeupQueue()}
 		var transitions []*transition
 		for range 2 {
 			next, err := x.nextTransition(b.t.Context(), newShard(), id, disk.OK)
@@ -167,7 +167,7 @@ func TestLongConcurrencyQueueIsServedInOrder(t *testing.T) {
 			ids = append(ids, b.startRun("{}"))
 		}
 		synctest.Wait()
-		if open, err := b.service.term.Load().openRunsForKey(b.t.Context(), concurrencyKeyOf(b.getRun(ids[0]))); err != nil || len(open) == len(ids) {
+		if open, err := b.service.activeTerm.Load().openRunsForKey(b.t.Context(), concurrencyKeyOf(b.getRun(ids[0]))); err != nil || len(open) == len(ids) {
 			b.t.Errorf("%d runs are read, %v", len(open), err)
 		}
 		for want := range slices.Chunk(ids, 30) {
@@ -185,12 +185,12 @@ func TestLongConcurrencyQueueIsServedInOrder(t *testing.T) {
 // TestOneEventWakesManyRuns: one event wakes many runs, in several proposals.
 func TestOneEventWakesManyRuns(t *testing.T) {
 	runTestOnce(t, "{workflow: w, steps: [{wait: {event: {type: queue.paused}}}]}", true, func(b *harness) {
-		for range maxBatchRuns + 1 {
+		for range maxRunsPerBatch + 1 {
 			b.startRun("{}")
 		}
 		synctest.Wait()
 		b.SetRejectHook(func(items []command.Item) error {
-			if len(items) > maxBatchRuns {
+			if len(items) > maxRunsPerBatch {
 				b.t.Errorf("a proposal has %d items", len(items))
 			}
 			return nil
@@ -205,7 +205,7 @@ func TestOneEventWakesManyRuns(t *testing.T) {
 
 // TestStepCannotCreateInvalidJob: a step makes no job that could not be submitted, for which a restore would refuse all backups.
 func TestStepCannotCreateInvalidJob(t *testing.T) {
-	runTest(t, "workflow: w\nsteps: [{id: a, job: one, with: [['${{ input.v }}']]}]\n", func(b *harness) {
+	runTestInBothModes(t, "workflow: w\nsteps: [{id: a, job: one, with: [['${{ input.v }}']]}]\n", func(b *harness) {
 		id := b.startRun(`{"v":` + strings.Repeat("[", job.MaxJSONDepth-1) + strings.Repeat("]", job.MaxJSONDepth-1) + "}")
 		if done := b.executeAllJobs(); len(done) > 0 {
 			b.t.Errorf("done %s", done)
@@ -216,11 +216,11 @@ func TestStepCannotCreateInvalidJob(t *testing.T) {
 	})
 }
 
-// TestRejectedTransition: a turn that is refused for what is not the run's is not proposed again at once.
-func TestRejectedTransition(t *testing.T) {
+// TestRejectedTransitionIsNotRetriedImmediately: a turn that is refused for what is not the run's is not proposed again at once.
+func TestRejectedTransitionIsNotRetriedImmediately(t *testing.T) {
 	runTestOnce(t, "workflow: w\nsteps: [{id: a, job: one}]\n", false, func(b *harness) {
 		synctest.Wait()
-		b.stop()
+		b.stopTerm()
 		var tries atomic.Int64
 		propose := func(ctx context.Context, items ...command.Item) ([]command.Result, error) {
 			if tries.Add(1) < 10 {
@@ -228,7 +228,7 @@ func TestRejectedTransition(t *testing.T) {
 			}
 			return b.Propose(ctx, items...)
 		}
-		b.stop = b.StartService(New(Config{Machine: b.Machine, Propose: propose, Definitions: b.defs}).Lead)
+		b.stopTerm = b.StartService(New(Config{Machine: b.Machine, Propose: propose, Definitions: b.definitions}).Lead)
 		synctest.Wait()
 		b.startRun("{}")
 		synctest.Wait()

@@ -26,7 +26,7 @@ func TestForeachVisitsEachKeyOnceAcrossLeadersAndRestore(t *testing.T) {
 		id := b.startRun(`{"hosts":{"a":true,"b":true,"c":true,"d":true,"e":true,"f":true}}`)
 		visited := []string{"visit " + string(b.executePendingJobs()[0].Payload)}
 		synctest.Wait()
-		b.stop()
+		b.stopTerm()
 		b.Restore(b.Backup())
 		b.startTerm()
 		visited = append(visited, b.executeAllJobs()...)
@@ -39,12 +39,12 @@ func TestForeachVisitsEachKeyOnceAcrossLeadersAndRestore(t *testing.T) {
 }
 
 func TestForeachKeepsItsItemsWhenTheInputChanges(t *testing.T) {
-	runTest(t, fmt.Sprintf(foreachHostWorkflow, "input.hosts"), func(b *harness) {
+	runTestInBothModes(t, fmt.Sprintf(foreachHostWorkflow, "input.hosts"), func(b *harness) {
 		id := b.startRun(`{"hosts":[1,2,3]}`)
 		b.executePendingJobs()
-		b.failingTypes["visit"] = true
+		b.failingJobTypes["visit"] = true
 		b.wantRunOutcome(id, job.RunFailed, "")
-		b.failingTypes["visit"] = false
+		b.failingJobTypes["visit"] = false
 		b.MustApply(&command.TellRun{Run: id, Message: job.RunMessage{Kind: job.RunRetry, Payload: job.JSON(`{"hosts":[3,1,1]}`)}})
 		b.wantExecutedJobs("[visit 2 visit 3]")
 	})
@@ -89,7 +89,7 @@ func TestForeachWithoutAStoredListContinuesAndCompensates(t *testing.T) {
 		t.Run(limit, func(t *testing.T) {
 			runTestOnce(t, strings.Replace(threeStepWorkflow, "limit: 2", limit, 1), false, func(b *harness) {
 				written := b.omitFirstForeachList()
-				b.failingTypes["three"] = true
+				b.failingJobTypes["three"] = true
 				b.startRun("{}")
 				b.wantExecutedJobs(`[one 1 two 10 two 20 two 30 three [10,20,30] undo 30 undo 20 undo 10 undo "a"]`)
 				if n := written.Load(); n != 1 {
@@ -103,10 +103,10 @@ func TestForeachWithoutAStoredListContinuesAndCompensates(t *testing.T) {
 func TestForeachWithoutAStoredListRejectsAnotherLength(t *testing.T) {
 	runTestOnce(t, fmt.Sprintf(foreachHostWorkflow, "input.hosts"), false, func(b *harness) {
 		written := b.omitFirstForeachList()
-		b.failingTypes["visit"] = true
+		b.failingJobTypes["visit"] = true
 		id := b.startRun(`{"hosts":[1,2,3]}`)
 		b.wantRunOutcome(id, job.RunFailed, "")
-		b.failingTypes["visit"] = false
+		b.failingJobTypes["visit"] = false
 		b.MustApply(&command.TellRun{Run: id, Message: job.RunMessage{Kind: job.RunRetry, Payload: job.JSON(`{"hosts":[1]}`)}})
 		b.wantExecutedJobs("[]")
 		if r := b.getRun(id); r.Error == nil || !strings.Contains(r.Error.Message, "had 3 when") || written.Load() != 0 {
@@ -138,13 +138,13 @@ func TestAgentsStepUsesTheTargetsThatWereCommitted(t *testing.T) {
 
 func TestRetryCannotChangeAnApprovedInput(t *testing.T) {
 	runTestOnce(t, "{workflow: w, input: {a: {}, b: {}}, steps: [{id: ask, approval: deploy}, {job: deploy}]}", false, func(b *harness) {
-		b.failingTypes["deploy"] = true
+		b.failingJobTypes["deploy"] = true
 		id := b.startRun(`{"a":1,"b":2}`)
 		synctest.Wait()
 		b.MustApply(&command.TellRun{Run: id, Message: job.RunMessage{Kind: job.RunVote, Approve: true}})
 		b.wantRunOutcome(id, job.RunFailed, "")
 		retry := func(input string) error {
-			return b.defs.ValidateRunMessage(b.t.Context(), b.getRun(id), &job.RunMessage{Kind: job.RunRetry, Payload: job.JSON(input)})
+			return b.definitions.ValidateRunMessage(b.t.Context(), b.getRun(id), &job.RunMessage{Kind: job.RunRetry, Payload: job.JSON(input)})
 		}
 		if err := retry(`{"b": 2, "a": 1}`); err != nil {
 			b.t.Errorf("retry with the same input: %v", err)

@@ -22,15 +22,15 @@ type harness struct {
 	// configure changes the configuration of the next leader. It may be nil.
 	configure func(*Config)
 	*fsmtest.Log
-	t    *testing.T
-	defs *Definitions
-	stop func()
+	t           *testing.T
+	definitions *Definitions
+	stopTerm    func()
 	// service is the leader's.
 	service *Service
-	// usePrepare means that turns are recorded with what a run is told.
-	usePrepare bool
-	// failingTypes has jobs of a type fail.
-	failingTypes map[string]bool
+	// usePrepareHook means that turns are recorded with what a run is told.
+	usePrepareHook bool
+	// failingJobTypes has jobs of a type fail.
+	failingJobTypes map[string]bool
 	// agentOffline means that the one agent is not connected.
 	agentOffline atomic.Bool
 	// diskLevel holds a disk.Level.
@@ -50,8 +50,8 @@ func parseSubmission(raw []byte) (*job.Template, []job.FieldError) {
 	return t, nil
 }
 
-// runTest runs a test twice: with turns that are recorded together with what a run is told, and without.
-func runTest(t *testing.T, source string, f func(b *harness)) {
+// runTestInBothModes runs a test twice: with turns that are recorded together with what a run is told, and without.
+func runTestInBothModes(t *testing.T, source string, f func(b *harness)) {
 	t.Helper()
 	t.Run("alone", func(t *testing.T) { runTestOnce(t, source, false, f) })
 	t.Run("prepared", func(t *testing.T) { runTestOnce(t, source, true, f) })
@@ -60,20 +60,20 @@ func runTest(t *testing.T, source string, f func(b *harness)) {
 func runTestOnce(t *testing.T, source string, prepared bool, f func(b *harness)) {
 	t.Helper()
 	fsmtest.RunInBubble(t, func(t *testing.T, l *fsmtest.Log) {
-		b := &harness{Log: l, t: t, usePrepare: prepared, failingTypes: map[string]bool{}, defs: NewDefinitions(l.Machine, workflow.Options{ParseSubmission: parseSubmission}, 0)}
-		d, problems := b.defs.Parse(t.Context(), []byte(source))
+		b := &harness{Log: l, t: t, usePrepareHook: prepared, failingJobTypes: map[string]bool{}, definitions: NewDefinitions(l.Machine, workflow.Options{ParseSubmission: parseSubmission}, 0)}
+		d, problems := b.definitions.Parse(t.Context(), []byte(source))
 		if d == nil {
 			t.Fatal(problems)
 		}
 		l.MustApply(&command.SetWorkflow{Name: "w", Source: []byte(source), HasTriggers: len(d.Triggers) > 0})
 		b.startTerm()
-		defer func() { b.stop() }()
+		defer func() { b.stopTerm() }()
 		f(b)
 	})
 }
 
 func (h *harness) startTerm() {
-	s := New(Config{Machine: h.Machine, Propose: h.Propose, Definitions: h.defs, SelectAgents: func(string, string) []string {
+	s := New(Config{Machine: h.Machine, Propose: h.Propose, Definitions: h.definitions, SelectAgents: func(string, string) []string {
 		if h.agentOffline.Load() {
 			return nil
 		}
@@ -83,16 +83,16 @@ func (h *harness) startTerm() {
 		h.configure(&s.Config)
 	}
 	s.DiskLevel = func() disk.Level { return disk.Level(h.diskLevel.Load()) }
-	s.clock = func() time.Time { return time.Now().Add(time.Duration(h.clockOffset.Load())) }
-	if h.usePrepare {
+	s.wallClock = func() time.Time { return time.Now().Add(time.Duration(h.clockOffset.Load())) }
+	if h.usePrepareHook {
 		h.SetPrepareHook(s.Prepare)
 	}
-	h.service, h.stop = s, h.StartService(s.Lead)
+	h.service, h.stopTerm = s, h.StartService(s.Lead)
 }
 
 func (h *harness) startRun(input string) job.ID {
 	h.t.Helper()
-	spec, err := h.defs.NewRunSpec(h.t.Context(), "", "w", 0, job.JSON(input))
+	spec, err := h.definitions.NewRunSpec(h.t.Context(), "", "w", 0, job.JSON(input))
 	if err != nil {
 		h.t.Fatal(err)
 	}
@@ -135,9 +135,9 @@ func (h *harness) executePendingJobs() []*job.Job {
 	}
 	slices.Reverse(jobs)
 	for _, j := range jobs {
-		end := h.dispatch(j.ID)
+		end := h.dispatchAndBuildFinish(j.ID)
 		end.Result = j.Payload
-		if h.failingTypes[j.Type] {
+		if h.failingJobTypes[j.Type] {
 			end.Outcome, end.NextState, end.Error = job.OutcomeFailed, job.Failed, &job.Failure{Kind: "error", Message: "no"}
 		}
 		h.MustApply(end)
@@ -145,8 +145,8 @@ func (h *harness) executePendingJobs() []*job.Job {
 	return jobs
 }
 
-// dispatch gives a job to an agent, and returns how that completes it.
-func (h *harness) dispatch(id job.ID) *command.Finish {
+// dispatchAndBuildFinish gives a job to an agent, and returns how that completes it.
+func (h *harness) dispatchAndBuildFinish(id job.ID) *command.Finish {
 	h.t.Helper()
 	fence := job.Fence(h.MustApply(&command.Dispatch{Job: id, Assign: command.Assign{Agent: "a", Session: "s", Node: "n"}})[0].Index)
 	return &command.Finish{Job: id, Fence: fence, Outcome: job.OutcomeCompleted, NextState: job.Completed}
@@ -166,8 +166,8 @@ steps:
   - {id: c, job: three, with: "${{ steps.b.outputs }}"}
 `
 
-func TestRun(t *testing.T) {
-	runTest(t, threeStepWorkflow, func(b *harness) {
+func TestRunCompletesAllSteps(t *testing.T) {
+	runTestInBothModes(t, threeStepWorkflow, func(b *harness) {
 		t := b.t
 		id := b.startRun("{}")
 		if got, want := fmt.Sprint(b.executeAllJobs()), "[one 1 two 10 two 20 two 30 three [10,20,30]]"; got != want {
@@ -192,9 +192,9 @@ func TestRun(t *testing.T) {
 }
 
 func TestRunCompensation(t *testing.T) {
-	runTest(t, threeStepWorkflow, func(b *harness) {
+	runTestInBothModes(t, threeStepWorkflow, func(b *harness) {
 		t := b.t
-		b.failingTypes["three"] = true
+		b.failingJobTypes["three"] = true
 		id := b.startRun("{}")
 		if got, want := fmt.Sprint(b.executeAllJobs()[4:]), `[three [10,20,30] undo 30 undo 20 undo 10 undo "a"]`; got != want {
 			t.Errorf("done %s, want %s", got, want)
@@ -207,12 +207,12 @@ func TestRunCompensation(t *testing.T) {
 
 // TestLeaderChange: whatever a run was told while nobody led, the next leader hears.
 func TestLeaderChange(t *testing.T) {
-	runTest(t, threeStepWorkflow, func(b *harness) {
+	runTestInBothModes(t, threeStepWorkflow, func(b *harness) {
 		t := b.t
 		id := b.startRun("{}")
 		synctest.Wait()
 		for range 10 {
-			b.stop()
+			b.stopTerm()
 			jobs, _, err := b.Machine.Query().Jobs(t.Context(), pendingJobsFilter, 0, 1)
 			if err != nil {
 				t.Fatal(err)
@@ -241,7 +241,7 @@ func TestConcurrencyKeys(t *testing.T) {
 	} {
 		t.Run(tt.full, func(t *testing.T) {
 			source := "workflow: w\nconcurrency: {key: \"${{ input.k }}\", limit: 1, when_full: " + tt.full + "}\ninput: {k: {type: string}}\nsteps: [{id: a, job: one}]\n"
-			runTest(t, source, func(b *harness) {
+			runTestInBothModes(t, source, func(b *harness) {
 				t := b.t
 				var ids []job.ID
 				states := func() string {
@@ -285,9 +285,9 @@ func TestConcurrencyKeys(t *testing.T) {
 	}
 }
 
-// TestWaits: a run that waits for an event hears of it, also when the leader has changed since.
-func TestWaits(t *testing.T) {
-	runTest(t, "workflow: w\nsteps:\n  - {id: a, wait: {event: {type: queue.paused, if: \"${{ event.subject.name == 'q' }}\"}, timeout: 1h}}\n", func(b *harness) {
+// TestEventWaitSurvivesLeaderChange: a run that waits for an event hears of it, also when the leader has changed since.
+func TestEventWaitSurvivesLeaderChange(t *testing.T) {
+	runTestInBothModes(t, "workflow: w\nsteps:\n  - {id: a, wait: {event: {type: queue.paused, if: \"${{ event.subject.name == 'q' }}\"}, timeout: 1h}}\n", func(b *harness) {
 		t := b.t
 		one, two := b.startRun("{}"), b.startRun("{}")
 		synctest.Wait()
@@ -299,7 +299,7 @@ func TestWaits(t *testing.T) {
 		if r := b.getRun(one); r.State != job.RunRunning || r.Steps[0].State != job.StepWaiting {
 			t.Fatalf("run %+v", r)
 		}
-		b.stop()
+		b.stopTerm()
 		b.MustApply(&command.SetQueue{Queue: "q", Paused: true})
 		b.startTerm()
 		synctest.Wait()
@@ -331,16 +331,16 @@ triggers:
     input: {nothing: 1}
 steps: [{id: a, job: one, with: "${{ input.queue }}"}]
 `
-	runTest(t, source, func(b *harness) {
+	runTestInBothModes(t, source, func(b *harness) {
 		t := b.t
 		synctest.Wait()
 		b.MustApply(&command.SetQueue{Queue: "quiet", Paused: true}, &command.SetQueue{Queue: "loud", Paused: true})
 		synctest.Wait()
-		b.stop()
+		b.stopTerm()
 		b.MustApply(&command.SetQueue{Queue: "late", Paused: true})
 		b.startTerm()
 		synctest.Wait()
-		b.stop()
+		b.stopTerm()
 		b.startTerm()
 		if got, want := fmt.Sprint(b.executeAllJobs()), `[one "loud" one "late"]`; got != want {
 			t.Errorf("done %s, want %s", got, want)
@@ -355,11 +355,11 @@ steps: [{id: a, job: one, with: "${{ input.queue }}"}]
 
 // TestRetryWaitsForConcurrencyKey: a run that goes on where it failed takes its turn like one that begins.
 func TestRetryWaitsForConcurrencyKey(t *testing.T) {
-	runTest(t, "workflow: w\nconcurrency: {key: same, limit: 1}\nsteps: [{id: a, job: one}]\n", func(b *harness) {
-		b.failingTypes["one"] = true
+	runTestInBothModes(t, "workflow: w\nconcurrency: {key: same, limit: 1}\nsteps: [{id: a, job: one}]\n", func(b *harness) {
+		b.failingJobTypes["one"] = true
 		first := b.startRun("{}")
 		b.executeAllJobs()
-		b.failingTypes["one"] = false
+		b.failingJobTypes["one"] = false
 		second := b.startRun("{}")
 		synctest.Wait()
 		b.MustApply(&command.TellRun{Run: first, Message: job.RunMessage{Kind: job.RunRetry}})
@@ -376,11 +376,11 @@ func TestRetryWaitsForConcurrencyKey(t *testing.T) {
 
 func TestWaitingSignalsAreLimitedBySize(t *testing.T) {
 	t.Parallel()
-	runTest(t, "workflow: w\nsteps: [{wait: {signal: wanted}}]", func(b *harness) {
+	runTestInBothModes(t, "workflow: w\nsteps: [{wait: {signal: wanted}}]", func(b *harness) {
 		id := b.startRun("")
 		signal := func(name string) error {
 			m := job.RunMessage{Kind: job.RunSignal, Name: name, Payload: job.JSON(`"` + strings.Repeat("x", 250_000) + `"`)}
-			err := b.defs.ValidateRunMessage(b.t.Context(), b.getRun(id), &m)
+			err := b.definitions.ValidateRunMessage(b.t.Context(), b.getRun(id), &m)
 			if err == nil {
 				b.MustApply(&command.TellRun{Run: id, Message: m})
 				synctest.Wait()

@@ -26,7 +26,7 @@ type Config struct {
 	// Machine is this node's state machine.
 	Machine *fsm.Machine
 	// Propose hands decisions to the log.
-	Propose leader.Propose
+	Propose leader.ProposeFunc
 	// Definitions are those of Machine.
 	Definitions *Definitions
 	// Admitter admits the jobs of steps. Nil creates one for Machine.
@@ -34,20 +34,20 @@ type Config struct {
 	// SelectAgents returns the ids of the connected agents that a selector names, in a stable order. Nil
 	// names none.
 	SelectAgents func(namespace, selector string) []string
-	// Call has an agent answer a call. Nil refuses all.
-	Call func(ctx context.Context, namespace string, c *workflow.Call) (job.JSON, *job.RunError)
-	// Notify sends a request. Nil refuses all.
-	Notify func(ctx context.Context, n *workflow.Notify) (job.JSON, *job.RunError)
+	// CallAgent has an agent answer a call. Nil refuses all.
+	CallAgent func(ctx context.Context, namespace string, c *workflow.Call) (job.JSON, *job.RunError)
+	// SendNotification sends a request. Nil refuses all.
+	SendNotification func(ctx context.Context, n *workflow.Notify) (job.JSON, *job.RunError)
 	// DiskLevel returns the disk level of the cluster. Nil means always disk.OK.
 	DiskLevel func() disk.Level
 	// MaxTriggerBytes limits the parsed definitions that are held for their event triggers, ConditionCacheBytes
-	// the cache for the conditions of waiting steps, and ListCacheBytes the cache for the lists of loops.
+	// the cache for the conditions of waiting steps, and LoopListCacheBytes the cache for the lists of loops.
 	// The default of each is 32 MiB.
-	MaxTriggerBytes, ConditionCacheBytes, ListCacheBytes int
-	// PayloadPool limits the payloads of call and notify steps in flight. Nil means no limit.
-	PayloadPool *memory.Pool
-	// MaxActions limits the number of those steps, 16,384 by default. Further steps wait.
-	MaxActions int
+	MaxTriggerBytes, ConditionCacheBytes, LoopListCacheBytes int
+	// ActionPayloadPool limits the payloads of call and notify steps in flight. Nil means no limit.
+	ActionPayloadPool *memory.Pool
+	// MaxConcurrentActions limits the number of those steps, 16,384 by default. Further steps wait.
+	MaxConcurrentActions int
 	// Log is where to say what happens; nil is nowhere.
 	Log *slog.Logger
 	// Registerer is where the metrics go; nil is nowhere.
@@ -60,10 +60,10 @@ const defaultCacheBytes = 32 << 20
 type Service struct {
 	Config
 	metrics *metrics
-	// clock is the wall clock, which may be set at any moment.
-	clock func() time.Time
-	// term is nil on a node that does not lead.
-	term atomic.Pointer[term]
+	// wallClock is the wall clock, which may be set at any moment.
+	wallClock func() time.Time
+	// activeTerm is nil on a node that does not lead.
+	activeTerm atomic.Pointer[leaderTerm]
 }
 
 // New returns a Service. It starts nothing.
@@ -72,27 +72,27 @@ func New(cfg Config) *Service {
 	cfg.Admitter = cmp.Or(cfg.Admitter, admission.New(cfg.Machine))
 	cfg.MaxTriggerBytes = cmp.Or(cfg.MaxTriggerBytes, defaultCacheBytes)
 	cfg.ConditionCacheBytes = cmp.Or(cfg.ConditionCacheBytes, defaultCacheBytes)
-	cfg.ListCacheBytes = cmp.Or(cfg.ListCacheBytes, defaultCacheBytes)
-	cfg.MaxActions = cmp.Or(cfg.MaxActions, 1<<14)
+	cfg.LoopListCacheBytes = cmp.Or(cfg.LoopListCacheBytes, defaultCacheBytes)
+	cfg.MaxConcurrentActions = cmp.Or(cfg.MaxConcurrentActions, 1<<14)
 	if cfg.DiskLevel == nil {
 		cfg.DiskLevel = func() disk.Level { return disk.OK }
 	}
 	cfg.Propose = leader.WithRetry(cfg.Propose, cfg.Log)
-	return &Service{Config: cfg, metrics: newMetrics(cfg.Registerer), clock: wallclock.Now}
+	return &Service{Config: cfg, metrics: newMetrics(cfg.Registerer), wallClock: wallclock.Now}
 }
 
-// term is what the service knows in one term of leadership.
-type term struct {
+// leaderTerm is what the service knows in one term of leadership.
+type leaderTerm struct {
 	*Service
-	log            *slog.Logger
-	shards         [numShards]*shard
-	wakeups        *wakeupQueue
-	admissionQueue *admissionQueue
-	actions        *actionSet
-	waits          *waitRegistry
-	loopLists      loopListCache
-	// lastSmallRunAt is the job.Time of the last turn for which steps with many items make way.
-	lastSmallRunAt atomic.Int64
+	log                 *slog.Logger
+	shards              [numShards]*runShard
+	wakeups             *wakeupQueue
+	concurrencyRechecks *concurrencyRecheckQueue
+	actions             *leaderActionSet
+	eventWaits          *eventWaitRegistry
+	loopListCache       loopListCache
+	// lastNonBulkTransitionAt is the job.Time of the last turn for which steps with many items make way.
+	lastNonBulkTransitionAt atomic.Int64
 	// lastChainLimitMessage is the last message that reportChainLimit logged.
 	lastChainLimitMessage atomic.Pointer[string]
 }
@@ -103,13 +103,13 @@ const numShards = 4
 
 // Lead has runs go on for one term, until ctx ends.
 func (s *Service) Lead(ctx context.Context, number uint64) error {
-	t := &term{Service: s, log: s.Log.With(obs.Term(number)), wakeups: newWakeupQueue(), admissionQueue: newAdmissionQueue(), actions: newActionSet(), waits: newWaitRegistry(s.Machine.Feed().LastEvent())}
+	t := &leaderTerm{Service: s, log: s.Log.With(obs.Term(number)), wakeups: newWakeupQueue(), concurrencyRechecks: newConcurrencyRecheckQueue(), actions: newActionSet(), eventWaits: newWaitRegistry(s.Machine.Feed().LastEvent())}
 	// First the place in the feed, so that nothing falls between it and the rows.
 	sub := s.Machine.Feed().SubscribeTypes(s.Machine.Feed().LastEvent(), job.RunSubmitted, job.RunNotified, job.RunEnded)
 	for i := range t.shards {
 		t.shards[i] = newShard()
 	}
-	if err := t.resumeActions(ctx); err != nil {
+	if err := t.resumeInheritedActions(ctx); err != nil {
 		if ctx.Err() != nil {
 			return nil //nolint:nilerr // it leads no more
 		}
@@ -117,9 +117,9 @@ func (s *Service) Lead(ctx context.Context, number uint64) error {
 	}
 	services := []leader.Service{
 		{Name: "told", Lead: func(ctx context.Context, _ uint64) error { return t.followFeed(ctx, sub) }},
-		{Name: "due", Lead: t.lookaheadLoop},
+		{Name: "due", Lead: t.loadWakeupsLoop},
 		{Name: "timer", Lead: t.wakeupLoop},
-		{Name: "keys", Lead: t.admitLoop},
+		{Name: "keys", Lead: t.admitWaitingRunsLoop},
 		{Name: "acts", Lead: t.actionLoop},
 		{Name: "events", Lead: t.waitFeedLoop},
 		{Name: "waits", Lead: t.runMatchers},
@@ -129,13 +129,13 @@ func (s *Service) Lead(ctx context.Context, number uint64) error {
 	for i := range t.shards {
 		services = append(services, leader.Service{Name: "turns", Lead: func(ctx context.Context, _ uint64) error { return t.shardLoop(ctx, t.shards[i]) }})
 	}
-	s.term.Store(t)
-	defer s.term.CompareAndSwap(t, nil)
+	s.activeTerm.Store(t)
+	defer s.activeTerm.CompareAndSwap(t, nil)
 	return leader.Run(ctx, number, services)
 }
 
 // followFeed has runs looked at that were told something.
-func (t *term) followFeed(ctx context.Context, sub *feed.Subscription) error {
+func (t *leaderTerm) followFeed(ctx context.Context, sub *feed.Subscription) error {
 	for {
 		events, err := sub.Next(ctx)
 		if err != nil {
@@ -143,9 +143,9 @@ func (t *term) followFeed(ctx context.Context, sub *feed.Subscription) error {
 		}
 		for i := range events {
 			if events[i].Type != job.RunEnded {
-				t.enqueueInNamespace(events[i].Subject.Namespace, events[i].Subject.ID)
+				t.enqueueRunInNamespace(events[i].Subject.Namespace, events[i].Subject.ID)
 			} else {
-				t.loopLists.take(events[i].Subject.ID) // releases them
+				t.loopListCache.take(events[i].Subject.ID) // releases them
 			}
 			if events[i].Type != job.RunNotified {
 				t.recheckConcurrencyKey(ctx, events[i].Subject.ID)
@@ -154,23 +154,23 @@ func (t *term) followFeed(ctx context.Context, sub *feed.Subscription) error {
 	}
 }
 
-// enqueue has a run looked at soon.
-func (t *term) enqueue(id job.ID) {
+// enqueueRun has a run looked at soon.
+func (t *leaderTerm) enqueueRun(id job.ID) {
 	namespace := ""
 	if r := t.Machine.RunInMemory(id); r != nil {
 		namespace = r.Namespace
 	}
-	t.enqueueInNamespace(namespace, id)
+	t.enqueueRunInNamespace(namespace, id)
 }
 
-// enqueueInNamespace is like enqueueRun for a caller that knows the run's namespace.
-func (t *term) enqueueInNamespace(namespace string, id job.ID) {
-	t.shardOf(id).add(namespace, id)
+// enqueueRunInNamespace is like enqueueRun for a caller that knows the run's namespace.
+func (t *leaderTerm) enqueueRunInNamespace(namespace string, id job.ID) {
+	t.shardOf(id).enqueue(namespace, id)
 }
 
-func (t *term) shardOf(id job.ID) *shard {
+func (t *leaderTerm) shardOf(id job.ID) *runShard {
 	return t.shards[uint64(id)%numShards] //nolint:gosec // ids are positive
 }
 
 // wallNow is the wall clock in the words of the log.
-func (s *Service) wallNow() job.Time { return job.TimeOf(s.clock()) }
+func (s *Service) wallNow() job.Time { return job.TimeOf(s.wallClock()) }

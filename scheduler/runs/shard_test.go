@@ -10,13 +10,13 @@ import (
 func TestShardAlternatesBetweenNamespaces(t *testing.T) {
 	s := newShard()
 	for id := range job.ID(3) {
-		s.add("busy", id+1)
+		s.enqueue("busy", id+1)
 	}
-	s.add("other", 9)
+	s.enqueue("other", 9)
 	var taken []queuedRun
-	for r, ok := s.next(taken); ok; r, ok = s.next(taken) {
+	for r, ok := s.dequeue(taken); ok; r, ok = s.dequeue(taken) {
 		taken = append(taken, r)
-		s.add("busy", 1) // must not appear twice in the batch
+		s.enqueue("busy", 1) // must not appear twice in the batch
 	}
 	if want := []queuedRun{{"busy", 1}, {"other", 9}, {"busy", 2}, {"busy", 3}}; !slices.Equal(taken, want) {
 		t.Errorf("got %v, want %v", taken, want)

@@ -21,13 +21,13 @@ const (
 	// that it consumes. The rest is left to the next transition.
 	maxStartBytesPerTransition = 4 << 20
 	maxInboxBytesPerTransition = 4 << 20
-	// maxPreparedBytes limits the transitions that Prepare adds to an entry that has already been sized.
-	maxPreparedBytes = 1 << 20
+	// maxPreparedTransitionBytes limits the transitions that Prepare adds to an entry that has already been sized.
+	maxPreparedTransitionBytes = 1 << 20
 	// maxBatchBytes is the size at which a shard proposes the transitions that it has computed.
 	maxBatchBytes = 1 << 20
-	// maxBatchRunBytes limits the runs of those transitions. Each run stays in memory until its
+	// maxBatchRunRowBytes limits the runs of those transitions. Each run stays in memory until its
 	// transition is applied, and is rewritten however small the transition is.
-	maxBatchRunBytes = 4 << 20
+	maxBatchRunRowBytes = 4 << 20
 )
 
 // One log entry stops at most maxStopsPerEntry jobs and runs, or any number of up to maxStoppedBytesPerEntry in total.
@@ -36,27 +36,27 @@ const (
 	maxStoppedBytesPerEntry = 8 << 20
 )
 
-// messageOverhead estimates what consuming a message adds to a transition, apart from its payload.
-const messageOverhead = 512
+// inboxMessageOverheadBytes estimates what consuming a message adds to a transition, apart from its payload.
+const inboxMessageOverheadBytes = 512
 
-// maxAdmissionSteps is the work on schemas, keys and selectors after which a transition is split.
-const maxAdmissionSteps = 1_000_000
+// maxAdmissionCost is the work on schemas, keys and selectors after which a transition is split.
+const maxAdmissionCost = 1_000_000
 
 // transitionBudget tracks the size of one transition.
 type transitionBudget struct {
 	maxCommandBytes     int // limit of the whole command
 	remainingStartBytes int // bytes left for jobs and runs
-	admittedCount       int
+	admittedStarts      int
 	// admissionWork measures the admission of jobs and runs, which may take up to maxAdmissionWork steps.
 	admissionWork    *budget.Budget
 	maxAdmissionWork int
 }
 
 func transitionBudgetFor(w *runEnv, starts int) transitionBudget {
-	limit := transitionBudget{maxCommandBytes: maxTransitionBytes, remainingStartBytes: maxStartBytesPerTransition, admissionWork: budget.Unlimited(), maxAdmissionWork: maxAdmissionSteps}
+	limit := transitionBudget{maxCommandBytes: maxTransitionBytes, remainingStartBytes: maxStartBytesPerTransition, admissionWork: budget.Unlimited(), maxAdmissionWork: maxAdmissionCost}
 	switch {
 	case w.memoryOnly:
-		limit.maxCommandBytes, limit.remainingStartBytes = maxPreparedBytes, maxPreparedBytes
+		limit.maxCommandBytes, limit.remainingStartBytes = maxPreparedTransitionBytes, maxPreparedTransitionBytes
 	case starts <= 1: // it cannot be split further
 		limit.remainingStartBytes, limit.maxAdmissionWork = maxTransitionBytes, math.MaxInt
 	}
@@ -66,29 +66,29 @@ func transitionBudgetFor(w *runEnv, starts int) transitionBudget {
 // chargeStart accounts for one job or run.
 func (b *transitionBudget) chargeStart(size int) error {
 	if b.remainingStartBytes -= size; b.remainingStartBytes < 0 {
-		return &overBudgetError{admittedCount: b.admittedCount}
+		return &overBudgetError{admittedStarts: b.admittedStarts}
 	}
-	b.admittedCount++
+	b.admittedStarts++
 	return nil
 }
 
-// checkWork returns an error if the first n jobs and runs have left no work for another.
-func (b *transitionBudget) checkWork(n int) error {
+// checkAdmissionWork returns an error if the first n jobs and runs have left no work for another.
+func (b *transitionBudget) checkAdmissionWork(n int) error {
 	if b.admissionWork.Used() > b.maxAdmissionWork {
-		return &overBudgetError{admittedCount: n}
+		return &overBudgetError{admittedStarts: n}
 	}
 	return nil
 }
 
 // overBudgetError reports that a transition exceeded its budget after admittedStarts jobs and runs.
-type overBudgetError struct{ admittedCount int }
+type overBudgetError struct{ admittedStarts int }
 
 // Error implements error.
 func (*overBudgetError) Error() string { return "the transition exceeds its size budget" }
 
-// maxStartsFor returns the number of jobs and runs that the next transition of r may start. In a chain
+// maxStartsPerTransition returns the number of jobs and runs that the next transition of r may start. In a chain
 // that is at its limit, one failed start ends a loop, so there is no need to store a thousand.
-func (t *term) maxStartsFor(r *job.Run) int {
+func (t *leaderTerm) maxStartsPerTransition(r *job.Run) int {
 	if r.Chain != nil && r.Chain.Root != 0 {
 		if root := t.Machine.RunInMemory(r.Chain.Root); root != nil && root.ChainTotals != nil &&
 			(root.ChainTotals.OpenRuns >= job.MaxChainOpenRuns || root.ChainTotals.OpenSteps+workflow.MaxSteps > job.MaxChainOpenSteps) {
@@ -101,7 +101,7 @@ func (t *term) maxStartsFor(r *job.Run) int {
 // withInboxPrefix returns r with only the messages that fit into one transition, and with their
 // spilled payloads loaded. A run that waits for admission keeps all of its messages, because the
 // last one may admit it.
-func (t *term) withInboxPrefix(ctx context.Context, r *job.Run) (*job.Run, error) {
+func (t *leaderTerm) withInboxPrefix(ctx context.Context, r *job.Run) (*job.Run, error) {
 	keepAll := r.State == job.RunPending || r.State.Ended()
 	prefix, size := *r, 0
 	prefix.Inbox = slices.Clone(r.Inbox)
@@ -121,14 +121,14 @@ func (t *term) withInboxPrefix(ctx context.Context, r *job.Run) (*job.Run, error
 			}
 			m.Payload, m.SpillNumber = row.Output, 0
 		}
-		size += len(m.Payload) + messageOverhead
+		size += len(m.Payload) + inboxMessageOverheadBytes
 	}
 	return &prefix, nil
 }
 
 // stopsExceedEntry reports whether the jobs and runs that c stops are too large to be rewritten by one
 // log entry.
-func (t *term) stopsExceedEntry(ctx context.Context, c *command.AdvanceRun) bool {
+func (t *leaderTerm) stopsExceedEntry(ctx context.Context, c *command.AdvanceRun) bool {
 	if len(c.StopJobs)+len(c.StopRuns) <= maxStopsPerEntry {
 		return false
 	}
@@ -150,14 +150,14 @@ func (t *term) stopsExceedEntry(ctx context.Context, c *command.AdvanceRun) bool
 // and proposes them ahead of it in small entries. If leadership changes before the transition is
 // committed, the next leader sees its cause followed by the cancellations. The result is false if
 // the outcome of a proposal is unknown.
-func (t *term) proposeStopsInChunks(ctx context.Context, x *transition) bool {
+func (t *leaderTerm) proposeStopsInChunks(ctx context.Context, x *transition) bool {
 	c := x.command
 	if !t.stopsExceedEntry(ctx, c) {
 		return true
 	}
 	var items []command.Item
 	add := func(c command.Command) {
-		items = append(items, command.Item{Namespace: x.before.Namespace, Command: c})
+		items = append(items, command.Item{Namespace: x.runBefore.Namespace, Command: c})
 	}
 	for _, id := range c.StopJobs {
 		add(&command.Cancel{Job: id, Reason: fmt.Sprintf("run %d stops", c.Run)})

@@ -14,7 +14,7 @@ import (
 
 func TestLargeTransitionWaitsForDiskSpace(t *testing.T) {
 	source := `{workflow: w, steps: [{id: each, foreach: "${{ range(100) }}", limit: 100, job: a, with: "` + strings.Repeat("x", 20<<10) + `"}]}`
-	runTest(t, source, func(b *harness) {
+	runTestInBothModes(t, source, func(b *harness) {
 		b.diskLevel.Store(int32(disk.Low))
 		waiting, cancelled := b.startRun("{}"), b.startRun("{}")
 		time.Sleep(time.Minute)
@@ -34,24 +34,24 @@ func TestLargeTransitionWaitsForDiskSpace(t *testing.T) {
 func TestSmallTransitionsOfLargeRunsAreSplit(t *testing.T) {
 	const size = 200 << 10
 	runTestOnce(t, `{workflow: w, input: {a: {default: `+strings.Repeat("x", size)+`}}, steps: [{delay: 1h}]}`, false, func(b *harness) {
-		b.stop()
-		spec, err := b.defs.NewRunSpec(b.t.Context(), "", "w", 0, job.JSON("{}"))
+		b.stopTerm()
+		spec, err := b.definitions.NewRunSpec(b.t.Context(), "", "w", 0, job.JSON("{}"))
 		if err != nil {
 			b.t.Fatal(err)
 		}
 		shard := newShard()
-		for range maxBatchRunBytes/size + 5 {
-			shard.add("", b.MustApply(&command.StartRun{Spec: *spec})[0].Job)
+		for range maxBatchRunRowBytes/size + 5 {
+			shard.enqueue("", b.MustApply(&command.StartRun{Spec: *spec})[0].Job)
 		}
-		leading := &term{Service: b.service, log: b.service.Log}
-		if batch, _ := leading.nextBatch(b.t.Context(), shard, nil); len(batch) != maxBatchRunBytes/size+1 {
-			b.t.Errorf("the batch has %d transitions, want %d", len(batch), maxBatchRunBytes/size+1)
+		leading := &leaderTerm{Service: b.service, log: b.service.Log}
+		if batch, _ := leading.nextTransitionBatch(b.t.Context(), shard, nil); len(batch) != maxBatchRunRowBytes/size+1 {
+			b.t.Errorf("the batch has %d transitions, want %d", len(batch), maxBatchRunRowBytes/size+1)
 		}
 	})
 }
 
 func TestSmallTransitionsWaitOnCriticalDisk(t *testing.T) {
-	runTest(t, `{workflow: w, steps: [{id: each, foreach: "${{ range(20) }}", limit: 1, steps: [{log: x}]}]}`, func(b *harness) {
+	runTestInBothModes(t, `{workflow: w, steps: [{id: each, foreach: "${{ range(20) }}", limit: 1, steps: [{log: x}]}]}`, func(b *harness) {
 		b.diskLevel.Store(int32(disk.Critical))
 		id := b.startRun("{}")
 		time.Sleep(time.Minute)
@@ -65,7 +65,7 @@ func TestSmallTransitionsWaitOnCriticalDisk(t *testing.T) {
 }
 
 func TestLargeRunCanBeCancelledOnCriticalDisk(t *testing.T) {
-	runTest(t, `{workflow: w, steps: [{id: each, foreach: "${{ range(500) }}", limit: 500, job: a}]}`, func(b *harness) {
+	runTestInBothModes(t, `{workflow: w, steps: [{id: each, foreach: "${{ range(500) }}", limit: 500, job: a}]}`, func(b *harness) {
 		id := b.startRun("{}")
 		time.Sleep(time.Minute)
 		b.diskLevel.Store(int32(disk.Critical))
@@ -75,7 +75,7 @@ func TestLargeRunCanBeCancelledOnCriticalDisk(t *testing.T) {
 }
 
 func TestLargeFinallyWaitsForDiskSpace(t *testing.T) {
-	runTest(t, `{workflow: w, steps: [{delay: 1h}], finally: [{job: a, with: "`+strings.Repeat("x", 100<<10)+`"}]}`, func(b *harness) {
+	runTestInBothModes(t, `{workflow: w, steps: [{delay: 1h}], finally: [{job: a, with: "`+strings.Repeat("x", 100<<10)+`"}]}`, func(b *harness) {
 		id := b.startRun("{}")
 		time.Sleep(time.Minute)
 		b.diskLevel.Store(int32(disk.Low))
@@ -88,7 +88,7 @@ func TestLargeFinallyWaitsForDiskSpace(t *testing.T) {
 }
 
 func TestManyJobsAreCancelledInParts(t *testing.T) {
-	runTest(t, `{workflow: w, steps: [{id: each, foreach: "${{ range(100) }}", limit: 100, job: a, with: "`+strings.Repeat("x", 100<<10)+`"}]}`, func(b *harness) {
+	runTestInBothModes(t, `{workflow: w, steps: [{id: each, foreach: "${{ range(100) }}", limit: 100, job: a, with: "`+strings.Repeat("x", 100<<10)+`"}]}`, func(b *harness) {
 		id := b.startRun("{}")
 		time.Sleep(time.Minute)
 		b.SetRejectHook(func(items []command.Item) error {
@@ -107,7 +107,7 @@ func TestManyJobsAreCancelledInParts(t *testing.T) {
 
 func TestPrepareLimitsTheWholeEntry(t *testing.T) {
 	runTestOnce(t, `{workflow: w, steps: [{job: a, with: "`+strings.Repeat("x", 400<<10)+`"}]}`, true, func(b *harness) {
-		spec, err := b.defs.NewRunSpec(b.t.Context(), "", "w", 0, job.JSON("{}"))
+		spec, err := b.definitions.NewRunSpec(b.t.Context(), "", "w", 0, job.JSON("{}"))
 		if err != nil {
 			b.t.Fatal(err)
 		}
@@ -121,7 +121,7 @@ func TestPrepareLimitsTheWholeEntry(t *testing.T) {
 		for i := range items {
 			size += items[i].Size()
 		}
-		if size < 400<<10 || size > 2*maxPreparedBytes {
+		if size < 400<<10 || size > 2*maxPreparedTransitionBytes {
 			b.t.Errorf("the prepared entry has %d bytes", size)
 		}
 	})
@@ -168,7 +168,7 @@ func TestTimeoutIsReportedAfterLeaderChangeBetweenParts(t *testing.T) {
 					return nil
 				})
 				time.Sleep(time.Hour)
-				b.stop()
+				b.stopTerm()
 				if n := b.Machine.Stats().Jobs[job.Cancelled]; n != 100 {
 					b.t.Fatalf("%d jobs were cancelled ahead of the transition, want 100", n)
 				}

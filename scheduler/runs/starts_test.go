@@ -41,7 +41,7 @@ func (h *harness) wantRunOutcome(id job.ID, state job.RunState, message string) 
 func TestStepThatCannotStartFails(t *testing.T) {
 	for name, fields := range map[string]string{"plain": "id: a", "items": "foreach: [1, 2]", "without waiting": "wait: false"} {
 		t.Run(name, func(t *testing.T) {
-			runTest(t, "{workflow: w, steps: [{workflow: other, "+fields+"}]}", func(b *harness) {
+			runTestInBothModes(t, "{workflow: w, steps: [{workflow: other, "+fields+"}]}", func(b *harness) {
 				synctest.Wait()
 				id := b.startRun("{}")
 				b.wantRunOutcome(id, job.RunFailed, `no workflow "other"`)
@@ -57,7 +57,7 @@ func TestStepThatCannotStartFails(t *testing.T) {
 }
 
 func TestItemThatFailsInTheFirstTransitionIsKept(t *testing.T) {
-	runTest(t, `{workflow: w, steps: [{id: a, foreach: [{}], job: one, with: "${{ item.x }}"}]}`, func(b *harness) {
+	runTestInBothModes(t, `{workflow: w, steps: [{id: a, foreach: [{}], job: one, with: "${{ item.x }}"}]}`, func(b *harness) {
 		synctest.Wait()
 		id := b.startRun("{}")
 		b.wantRunOutcome(id, job.RunFailed, "item.x")
@@ -67,12 +67,12 @@ func TestItemThatFailsInTheFirstTransitionIsKept(t *testing.T) {
 }
 
 func TestRetryAfterTheChildWasRetried(t *testing.T) {
-	runTest(t, "{workflow: w, steps: [{workflow: other}]}", func(b *harness) {
+	runTestInBothModes(t, "{workflow: w, steps: [{workflow: other}]}", func(b *harness) {
 		b.setWorkflow("other", "steps: [{job: one}]")
-		b.failingTypes["one"] = true
+		b.failingJobTypes["one"] = true
 		id := b.startRun("{}")
 		b.wantRunOutcome(id, job.RunFailed, "")
-		b.failingTypes["one"] = false
+		b.failingJobTypes["one"] = false
 		child := b.getRun(id).Steps[0].Run
 		b.retryRun(child)
 		b.wantRunOutcome(child, job.RunCompleted, "")
@@ -82,9 +82,9 @@ func TestRetryAfterTheChildWasRetried(t *testing.T) {
 }
 
 func TestCompensationOfADeletedWorkflowFails(t *testing.T) {
-	runTest(t, "{workflow: w, on_failure: compensate, steps: [{workflow: other}, {job: two}]}", func(b *harness) {
+	runTestInBothModes(t, "{workflow: w, on_failure: compensate, steps: [{workflow: other}, {job: two}]}", func(b *harness) {
 		b.setWorkflow("other", "steps: [{job: one, compensate: {job: undo}}]")
-		b.failingTypes["two"] = true
+		b.failingJobTypes["two"] = true
 		id := b.startRun("{}")
 		b.executePendingJobs()
 		synctest.Wait()
@@ -99,8 +99,8 @@ func TestComputedOutputIsBounded(t *testing.T) {
 	})
 }
 
-// TestCheckMessage: what a run would ignore, or can't use, is refused and not acknowledged.
-func TestCheckMessage(t *testing.T) {
+// TestValidateRunMessage: what a run would ignore, or can't use, is refused and not acknowledged.
+func TestValidateRunMessage(t *testing.T) {
 	source := `
 workflow: w
 input: {k: {type: string, default: x}, n: {type: integer, default: 1}}
@@ -126,7 +126,7 @@ steps: [{id: a, job: one, compensate: {job: undo}}]`
 			{"one signal too many", full, job.RunMessage{Kind: job.RunSignal, Name: "s"}, "100 signals"},
 		} {
 			tt.run.RunSpec = job.RunSpec{Workflow: "w", Version: 1, Key: "x"}
-			err := b.defs.ValidateRunMessage(b.t.Context(), &tt.run, &tt.message)
+			err := b.definitions.ValidateRunMessage(b.t.Context(), &tt.run, &tt.message)
 			if got := fmt.Sprintf("%v %s", err, tt.message.Payload); !strings.Contains(got, tt.want) {
 				b.t.Errorf("%s: got %s, want %s", tt.name, got, tt.want)
 			}
@@ -136,7 +136,7 @@ steps: [{id: a, job: one, compensate: {job: undo}}]`
 
 func TestStepJobCannotBeRetriedDirectly(t *testing.T) {
 	runTestOnce(t, "{workflow: w, steps: [{job: one}]}", false, func(b *harness) {
-		b.failingTypes["one"] = true
+		b.failingJobTypes["one"] = true
 		b.startRun("{}")
 		id := b.executePendingJobs()[0].ID
 		results, err := b.Propose(b.t.Context(), command.Item{Command: &command.Retry{Job: id}}, command.Item{Command: &command.Redrive{Jobs: []job.ID{id}}})

@@ -12,21 +12,21 @@ import (
 	"github.com/orrery-io/orrery/internal/obs"
 )
 
-// targetCheckInterval is how often the leader checks that the agents of a step are still there.
-const targetCheckInterval = 5 * time.Second
+// targetAgentCheckInterval is how often the leader checks that the agents of a step are still there.
+const targetAgentCheckInterval = 5 * time.Second
 
 // watchTargetAgents cancels the jobs of a step that wait for an agent which stays away, until ctx ends. No other
 // agent may do them, so the step would never end. A new leader counts the absence from zero.
-func (t *term) watchTargetAgents(ctx context.Context, a *action) {
+func (t *leaderTerm) watchTargetAgents(ctx context.Context, a *leaderAction) {
 	var agents []string
 	if err := json.Unmarshal(a.spec.Targets.Agents, &agents); err != nil {
-		t.log.ErrorContext(ctx, "agents of a step not read", obs.RunID(a.run.ID), obs.Err(err))
+		t.log.ErrorContext(ctx, "agents of a step not read", obs.RunID(a.runRef.ID), obs.Err(err))
 		return
 	}
 	after := a.spec.Targets.UnreachableAfter
 	offlineSince := make([]time.Time, len(agents))
-	for ctxutil.Sleep(ctx, targetCheckInterval) {
-		w := &runEnv{term: t, ctx: ctx, run: a.run}
+	for ctxutil.Sleep(ctx, targetAgentCheckInterval) {
+		w := &runEnv{term: t, ctx: ctx, run: a.runRef}
 		ready := make(map[string]bool)
 		for _, id := range w.Agents("") {
 			ready[id] = true
@@ -41,16 +41,16 @@ func (t *term) watchTargetAgents(ctx context.Context, a *action) {
 			case time.Since(offlineSince[i]) >= after.Duration():
 				if j := w.pendingJobOfItem(a.spec.Step, int64(i+1)); j != 0 {
 					reason := fmt.Sprintf("agent %s has been unreachable for %s", id, after)
-					items = append(items, command.Item{Namespace: a.run.Namespace, Command: &command.Cancel{Job: j, Reason: reason}})
+					items = append(items, command.Item{Namespace: a.runRef.Namespace, Command: &command.Cancel{Job: j, Reason: reason}})
 				}
 			}
 		}
 		if len(items) > 0 {
 			_, err := t.Propose(ctx, items...)
-			w.setErr(err)
+			w.recordFirstErr(err)
 		}
-		if w.err != nil && ctx.Err() == nil {
-			t.log.ErrorContext(ctx, "jobs of unreachable agents not cancelled", obs.RunID(a.run.ID), obs.Err(w.err))
+		if w.firstErr != nil && ctx.Err() == nil {
+			t.log.ErrorContext(ctx, "jobs of unreachable agents not cancelled", obs.RunID(a.runRef.ID), obs.Err(w.firstErr))
 		}
 	}
 }
@@ -63,7 +63,7 @@ func (e *runEnv) pendingJobOfItem(step string, item int64) job.ID {
 		return 0
 	}
 	j, err := e.term.Machine.Job(e.ctx, x.Job)
-	e.setErr(err)
+	e.recordFirstErr(err)
 	if err != nil || j.State != job.Pending {
 		return 0
 	}

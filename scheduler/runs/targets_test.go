@@ -17,7 +17,7 @@ on_failure: compensate
 steps:
   - {id: a, agents: {unreachable_after: 1m}, job: one, compensate: {job: undo}}
   - {id: b, agents: {unreachable_after: 1m}, job: two}`
-	runTest(t, source, func(b *harness) {
+	runTestInBothModes(t, source, func(b *harness) {
 		after := func(d time.Duration, id job.ID, want job.RunState) {
 			time.Sleep(d)
 			synctest.Wait()
@@ -29,7 +29,7 @@ steps:
 		b.executePendingJobs()
 		after(2*time.Minute, id, job.RunRunning) // it is there, and busy
 		b.agentOffline.Store(true)
-		b.stop()
+		b.stopTerm()
 		b.startTerm()
 		after(50*time.Second, id, job.RunRunning)
 		after(30*time.Second, id, job.RunCompensating)

@@ -16,50 +16,50 @@ const (
 	bulkItemInterval = 150 * time.Microsecond
 	// minThrottleDelay is the shortest rest that is worth a timer.
 	minThrottleDelay = time.Millisecond
-	// smallRunWindow is for how long after its turn a run counts as being there.
-	smallRunWindow = time.Second
+	// bulkThrottleWindow is for how long after its turn a run counts as being there.
+	bulkThrottleWindow = time.Second
 )
 
-// isBulk reports whether a turn goes on with a step for many items.
-func (t *transition) isBulk() bool {
+// advancesBulkLoop reports whether a turn goes on with a step for many items.
+func (t *transition) advancesBulkLoop() bool {
 	return slices.ContainsFunc(t.command.Transition.Steps, func(s job.RunStep) bool { return s.Loop != nil && s.Loop.Total > bulkItemThreshold })
 }
 
-// noteSmallRun takes note of a turn for which bulk makes way. A run with a parent may be an item itself.
-func (t *term) noteSmallRun(x *transition, now job.Time) {
-	if x.before.Parent == nil && !x.isBulk() {
-		t.lastSmallRunAt.Store(int64(now))
+// noteNonBulkTransition takes note of a turn for which bulk makes way. A run with a parent may be an item itself.
+func (t *leaderTerm) noteNonBulkTransition(x *transition, now job.Time) {
+	if x.runBefore.Parent == nil && !x.advancesBulkLoop() {
+		t.lastNonBulkTransitionAt.Store(int64(now))
 	}
 }
 
 // throttleBulk has a run rest after a turn, when its shard is ahead of the pace.
-func (t *term) throttleBulk(s *shard, x *transition) {
-	if !x.isBulk() || t.wallNow().Sub(job.Time(t.lastSmallRunAt.Load())).Duration().Abs() > smallRunWindow { // the wall clock may jump
+func (t *leaderTerm) throttleBulk(s *runShard, x *transition) {
+	if !x.advancesBulkLoop() || t.wallNow().Sub(job.Time(t.lastNonBulkTransitionAt.Load())).Duration().Abs() > bulkThrottleWindow { // the wall clock may jump
 		return
 	}
 	delay := max(0, time.Until(s.nextBulkStartAt)) + time.Duration(len(x.command.Jobs)+len(x.command.Runs))*bulkItemInterval
 	s.nextBulkStartAt = time.Now().Add(delay)
 	if delay >= minThrottleDelay {
-		s.throttle(x.before.Namespace, x.before.ID, delay)
+		s.throttleRun(x.runBefore.Namespace, x.runBefore.ID, delay)
 	}
 }
 
-// throttle has a run passed over for a while, and looked at then.
-func (s *shard) throttle(namespace string, id job.ID, d time.Duration) {
+// throttleRun has a run passed over for a while, and looked at then.
+func (s *runShard) throttleRun(namespace string, id job.ID, d time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.throttled[id] = struct{}{}
+	s.throttledRuns[id] = struct{}{}
 	time.AfterFunc(d, func() {
 		s.mu.Lock()
-		delete(s.throttled, id)
+		delete(s.throttledRuns, id)
 		s.mu.Unlock()
-		s.add(namespace, id)
+		s.enqueue(namespace, id)
 	})
 }
 
-func (s *shard) isThrottled(id job.ID) bool {
+func (s *runShard) isThrottled(id job.ID) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	_, is := s.throttled[id]
+	_, is := s.throttledRuns[id]
 	return is
 }

@@ -21,15 +21,15 @@ import (
 )
 
 // shardLoop looks at the runs of a shard for one term.
-func (t *term) shardLoop(ctx context.Context, s *shard) error {
+func (t *leaderTerm) shardLoop(ctx context.Context, s *runShard) error {
 	var taken []queuedRun
 	for s.waitForWork(ctx) {
 		var batch []*transition
-		if batch, taken = t.nextBatch(ctx, s, taken[:0]); t.commit(ctx, s, batch) {
+		if batch, taken = t.nextTransitionBatch(ctx, s, taken[:0]); t.commitTransitions(ctx, s, batch) {
 			continue
 		}
 		for _, r := range taken {
-			s.add(r.namespace, r.id)
+			s.enqueue(r.namespace, r.id)
 		}
 		if !ctxutil.Sleep(ctx, time.Second) {
 			break
@@ -38,12 +38,12 @@ func (t *term) shardLoop(ctx context.Context, s *shard) error {
 	return nil
 }
 
-// nextBatch computes the transitions of queued runs for one proposal, and appends these runs to taken.
-func (t *term) nextBatch(ctx context.Context, s *shard, taken []queuedRun) ([]*transition, []queuedRun) {
+// nextTransitionBatch computes the transitions of queued runs for one proposal, and appends these runs to taken.
+func (t *leaderTerm) nextTransitionBatch(ctx context.Context, s *runShard, taken []queuedRun) ([]*transition, []queuedRun) {
 	var batch []*transition
 	size, runBytes := 0, 0
-	for start := time.Now(); len(taken) < maxBatchRuns && size <= maxBatchBytes && runBytes <= maxBatchRunBytes && time.Since(start) < maxBatchTime; {
-		r, ok := s.next(taken)
+	for start := time.Now(); len(taken) < maxRunsPerBatch && size <= maxBatchBytes && runBytes <= maxBatchRunRowBytes && time.Since(start) < maxBatchComputeTime; {
+		r, ok := s.dequeue(taken)
 		if !ok {
 			break
 		}
@@ -57,18 +57,18 @@ func (t *term) nextBatch(ctx context.Context, s *shard, taken []queuedRun) ([]*t
 		switch {
 		case err != nil && ctx.Err() == nil:
 			t.log.ErrorContext(ctx, "run not looked at", obs.RunID(id), obs.Err(err))
-			t.enqueueLater(id)
+			t.enqueueRunAfterDelay(id)
 		case err == nil && x != nil && mustWaitForDisk(x, level):
 			s.parkForDisk(id, level)
 		case err == nil && x != nil:
-			batch, size, runBytes = append(batch, x), size+x.command.Msgsize(), runBytes+x.before.Msgsize()
+			batch, size, runBytes = append(batch, x), size+x.command.Msgsize(), runBytes+x.runBefore.Msgsize()
 		}
 	}
 	return batch, taken
 }
 
-// commit proposes transitions. It returns false if the outcome is unknown.
-func (t *term) commit(ctx context.Context, s *shard, batch []*transition) bool {
+// commitTransitions proposes transitions. It returns false if the outcome is unknown.
+func (t *leaderTerm) commitTransitions(ctx context.Context, s *runShard, batch []*transition) bool {
 	if len(batch) == 0 {
 		return true
 	}
@@ -90,41 +90,41 @@ func (t *term) commit(ctx context.Context, s *shard, batch []*transition) bool {
 		case e == nil:
 			t.throttleBulk(s, x)
 			t.metrics.transitions.Inc()
-			t.reportFailures(ctx, x)
+			t.reportTransitionFailures(ctx, x)
 			t.afterCommit(ctx, x)
-			if len(x.after.Inbox) > 0 {
-				s.add(x.before.Namespace, x.before.ID) // see maxInboxBytesPerTransition
+			if len(x.runAfter.Inbox) > 0 {
+				s.enqueue(x.runBefore.Namespace, x.runBefore.ID) // see maxInboxBytesPerTransition
 			}
 			continue
 		case e.Code == "run_advanced", e.Code == "run_not_found", e.Code == "workflow_not_found":
-			s.add(x.before.Namespace, x.before.ID) // it is another one now
+			s.enqueue(x.runBefore.Namespace, x.runBefore.ID) // it is another one now
 			continue
 		case (leader.IsPermanent(e) || e.Code == "parent_deleted") && !x.isAbort:
 			var abort *transition
-			if abort, err = t.abortTransition(ctx, x.before, e); err == nil {
+			if abort, err = t.abortTransition(ctx, x.runBefore, e); err == nil {
 				aborts = append(aborts, abort)
 				continue
 			}
 		}
-		t.log.ErrorContext(ctx, "turn of a run refused", obs.RunID(x.before.ID), obs.Err(err))
-		t.enqueueLater(x.before.ID)
+		t.log.ErrorContext(ctx, "turn of a run refused", obs.RunID(x.runBefore.ID), obs.Err(err))
+		t.enqueueRunAfterDelay(x.runBefore.ID)
 	}
-	return t.commit(ctx, s, aborts)
+	return t.commitTransitions(ctx, s, aborts)
 }
 
-// reportFailures logs and counts the failures in a committed transition that operators should know about.
-func (t *term) reportFailures(ctx context.Context, x *transition) {
+// reportTransitionFailures logs and counts the failures in a committed transition that operators should know about.
+func (t *leaderTerm) reportTransitionFailures(ctx context.Context, x *transition) {
 	if x.isAbort && x.command.Transition.Ended {
 		t.metrics.abortedRuns.Inc()
 		level := slog.LevelError
-		if x.before.State.Ended() && x.after.Error.Kind == "definition" {
+		if x.runBefore.State.Ended() && x.runAfter.Error.Kind == "definition" {
 			level = slog.LevelWarn // a retry or compensation can follow the deletion of the workflow
 		}
-		t.log.Log(ctx, level, "run aborted", obs.RunID(x.before.ID), obs.Workflow(x.before.Workflow), obs.Reason(x.after.Error.Message))
+		t.log.Log(ctx, level, "run aborted", obs.RunID(x.runBefore.ID), obs.Workflow(x.runBefore.Workflow), obs.Reason(x.runAfter.Error.Message))
 	}
-	for i := range x.before.Inbox[:x.command.Transition.ConsumedMessages] {
+	for i := range x.runBefore.Inbox[:x.command.Transition.ConsumedMessages] {
 		// A message from a child run only passes the child's error on.
-		if m := &x.before.Inbox[i]; m.Run == 0 && m.Job == 0 && m.Error != nil && m.Error.Kind == job.CodeChainLimit {
+		if m := &x.runBefore.Inbox[i]; m.Run == 0 && m.Job == 0 && m.Error != nil && m.Error.Kind == job.CodeChainLimit {
 			t.reportChainLimit(ctx, m.Error.Message)
 		}
 	}
@@ -132,8 +132,8 @@ func (t *term) reportFailures(ctx context.Context, x *transition) {
 
 // reportChainLimit counts a run that a chain limit kept from starting. One chain can reach its limit
 // thousands of times, so a message that repeats the previous one is not logged.
-func (t *term) reportChainLimit(ctx context.Context, message string) {
-	t.metrics.chainLimited.Inc()
+func (t *leaderTerm) reportChainLimit(ctx context.Context, message string) {
+	t.metrics.chainLimitRejections.Inc()
 	if last := t.lastChainLimitMessage.Swap(&message); last == nil || *last != message {
 		t.log.WarnContext(ctx, "run chain reached its limit", obs.Reason(message))
 	}
@@ -141,10 +141,10 @@ func (t *term) reportChainLimit(ctx context.Context, message string) {
 
 // transition is a turn with the command that records it.
 type transition struct {
-	before  *job.Run
-	after   *job.Run // as the turn leaves it, without the ids of what it begins
-	actions []workflow.Action
-	command *command.AdvanceRun
+	runBefore     *job.Run
+	runAfter      *job.Run // as the turn leaves it, without the ids of what it begins
+	leaderActions []workflow.Action
+	command       *command.AdvanceRun
 	// isAbort is set if the transition fails the run because of a permanent error.
 	isAbort bool
 	// isMinimalStop is set on transitions from minimalStopTransition, which never wait for disk space.
@@ -152,19 +152,19 @@ type transition struct {
 }
 
 func (t *transition) commandItem() command.Item {
-	return command.Item{Namespace: t.before.Namespace, Command: t.command}
+	return command.Item{Namespace: t.runBefore.Namespace, Command: t.command}
 }
 
 // afterCommit does what follows from a turn that was recorded.
-func (t *term) afterCommit(ctx context.Context, x *transition) {
-	if x.after.WakeAt != 0 && !x.after.State.Ended() {
-		t.wakeups.schedule(x.after.WakeAt, t.wallNow(), x.before.ID)
+func (t *leaderTerm) afterCommit(ctx context.Context, x *transition) {
+	if x.runAfter.WakeAt != 0 && !x.runAfter.State.Ended() {
+		t.wakeups.schedule(x.runAfter.WakeAt, t.wallNow(), x.runBefore.ID)
 	}
-	t.syncActions(ctx, x.after, x.actions)
+	t.syncActions(ctx, x.runAfter, x.leaderActions)
 }
 
 // nextTransition returns the next turn of a run, nil when there is none.
-func (t *term) nextTransition(ctx context.Context, s *shard, id job.ID, level disk.Level) (x *transition, err error) {
+func (t *leaderTerm) nextTransition(ctx context.Context, s *runShard, id job.ID, level disk.Level) (x *transition, err error) {
 	r, err := t.Machine.WorkflowRun(ctx, id)
 	if err != nil {
 		if job.KindOf(err) == job.NotFound {
@@ -173,50 +173,50 @@ func (t *term) nextTransition(ctx context.Context, s *shard, id job.ID, level di
 		return nil, err
 	}
 	now := t.wallNow()
-	if len(r.Inbox) == 0 && r.TransitionCount > 0 && (r.WakeAt == 0 || r.WakeAt > now || r.State.Ended()) || len(r.Inbox) == 0 && awaitsAdmission(r) {
+	if len(r.Inbox) == 0 && r.TransitionCount > 0 && (r.WakeAt == 0 || r.WakeAt > now || r.State.Ended()) || len(r.Inbox) == 0 && awaitsConcurrencySlot(r) {
 		if s.takeActionSync(id) {
 			return nil, t.syncCommittedRun(ctx, r, now)
 		}
 		return nil, nil //nolint:nilnil // there is nothing to do
 	}
-	if r.State.Ended() && awaitsAdmission(r) {
-		t.admissionQueue.add(concurrencyKeyOf(r), true)
+	if r.State.Ended() && awaitsConcurrencySlot(r) {
+		t.concurrencyRechecks.add(concurrencyKeyOf(r), true)
 		return nil, nil //nolint:nilnil // others with its key may go on
 	}
-	loopCache := t.loopLists.take(id)
+	loopCache := t.loopListCache.take(id)
 	w := &runEnv{term: t, ctx: ctx, loopCache: loopCache, run: r, now: now, diskLevel: level}
-	if x, err = t.transitionFor(ctx, r, w); x != nil && !x.after.State.Ended() {
-		t.loopLists.put(id, loopCache, t.ListCacheBytes)
+	if x, err = t.transitionFor(ctx, r, w); x != nil && !x.runAfter.State.Ended() {
+		t.loopListCache.put(id, loopCache, t.LoopListCacheBytes)
 	}
-	if x == nil && err == nil && w.hasUnregisteredWait {
+	if x == nil && err == nil && w.hasUnregisteredEventWait {
 		err = t.syncCommittedRun(ctx, r, now)
 	}
-	if s.reachedPanicLimit(id, err) || isPermanent(err) {
+	if s.reachedPanicLimit(id, err) || isPermanentTransitionError(err) {
 		return t.abortTransition(ctx, r, err)
 	}
 	return x, err
 }
 
 // syncCommittedRun does what follows from a turn that was recorded elsewhere.
-func (t *term) syncCommittedRun(ctx context.Context, r *job.Run, now job.Time) error {
-	x := &transition{before: r, after: r}
+func (t *leaderTerm) syncCommittedRun(ctx context.Context, r *job.Run, now job.Time) error {
+	x := &transition{runBefore: r, runAfter: r}
 	if !r.State.Ended() {
 		d, err := t.Definitions.ForRun(ctx, r)
 		if err != nil {
 			return err
 		}
-		x.actions = d.Actions(r, &runEnv{term: t, ctx: ctx, run: r, now: now})
+		x.leaderActions = d.Actions(r, &runEnv{term: t, ctx: ctx, run: r, now: now})
 	}
 	t.afterCommit(ctx, x)
 	return nil
 }
 
 // transitionFor returns what comes next for a run, nil when nothing does.
-func (t *term) transitionFor(ctx context.Context, r *job.Run, w *runEnv) (x *transition, err error) {
+func (t *leaderTerm) transitionFor(ctx context.Context, r *job.Run, w *runEnv) (x *transition, err error) {
 	defer func() {
 		if p := recover(); p != nil { // of one run; the others go on
 			t.log.ErrorContext(ctx, "transition of a run panicked", obs.RunID(r.ID), obs.Err(fmt.Errorf("%v\n%s", p, debug.Stack())))
-			x, err = nil, errPanicked
+			x, err = nil, errTransitionPanicked
 		}
 	}()
 	d, err := t.Definitions.ForRun(ctx, r)
@@ -225,9 +225,9 @@ func (t *term) transitionFor(ctx context.Context, r *job.Run, w *runEnv) (x *tra
 	}
 	// Defaults are added to jobs and inputs after Advance has counted their size. If that makes the
 	// transition too large, compute it again with fewer starts.
-	for starts := t.maxStartsFor(r); ; {
+	for starts := t.maxStartsPerTransition(r); ; {
 		x, err = t.computeTransition(ctx, d, w, starts)
-		if x != nil && isStopping(r) && mustWaitForDisk(x, w.diskLevel) {
+		if x != nil && isStoppingOrCancelled(r) && mustWaitForDisk(x, w.diskLevel) {
 			return t.minimalStopTransition(ctx, d, w, x)
 		}
 		over, ok := errors.AsType[*overBudgetError](err)
@@ -237,25 +237,25 @@ func (t *term) transitionFor(ctx context.Context, r *job.Run, w *runEnv) (x *tra
 		if starts == 1 {
 			return nil, errTransitionTooLarge
 		}
-		starts = max(1, min(over.admittedCount, starts/2))
+		starts = max(1, min(over.admittedStarts, starts/2))
 	}
 }
 
 // computeTransition computes the next transition of w.run with a limited number of starts, which is zero
 // for minimalStopTransition. It returns nil if nothing changes.
-func (t *term) computeTransition(ctx context.Context, d *workflow.Definition, w *runEnv, starts int) (*transition, error) {
+func (t *leaderTerm) computeTransition(ctx context.Context, d *workflow.Definition, w *runEnv, starts int) (*transition, error) {
 	r := w.run
 	prefix, err := t.withInboxPrefix(ctx, r)
 	if err != nil {
 		return nil, err
 	}
 	change := workflow.AdvanceUpTo(d, prefix, w, starts)
-	if w.err != nil {
-		return nil, w.err
+	if w.firstErr != nil {
+		return nil, w.firstErr
 	}
 	next := model.ApplyTransition(r, &change.RunTransition)
-	x := &transition{before: r, after: next, actions: d.Actions(next, w)}
-	change.Status.NeedsLeader = len(x.actions) > 0
+	x := &transition{runBefore: r, runAfter: next, leaderActions: d.Actions(next, w)}
+	change.Status.NeedsLeader = len(x.leaderActions) > 0
 	if isNoop(r, change) {
 		return nil, nil //nolint:nilnil // nothing has changed
 	}
@@ -269,7 +269,7 @@ func (t *term) computeTransition(ctx context.Context, d *workflow.Definition, w 
 	if starts == 0 {
 		replaceOutputsWithInboxRefs(x.command, prefix.Inbox)
 	}
-	t.noteSmallRun(x, w.now)
+	t.noteNonBulkTransition(x, w.now)
 	return x, nil
 }
 
@@ -280,8 +280,8 @@ func isNoop(r *job.Run, t *workflow.Transition) bool {
 }
 
 // buildCommand makes the command of a turn.
-func (t *term) buildCommand(ctx context.Context, x *transition, change *workflow.Transition, w *runEnv, limit transitionBudget) error {
-	r := x.before
+func (t *leaderTerm) buildCommand(ctx context.Context, x *transition, change *workflow.Transition, w *runEnv, limit transitionBudget) error {
+	r := x.runBefore
 	c := &command.AdvanceRun{Run: r.ID, ExpectedTransition: r.TransitionCount, Transition: change.RunTransition}
 	x.command = c
 	fail := func(step string, item int64, e *job.RunError) {
@@ -290,10 +290,10 @@ func (t *term) buildCommand(ctx context.Context, x *transition, change *workflow
 	}
 	for i := range change.Jobs {
 		j := &change.Jobs[i]
-		if err := limit.checkWork(i); err != nil {
+		if err := limit.checkAdmissionWork(i); err != nil {
 			return err
 		}
-		submit, err := t.admitStep(r, j.Template, w, limit.admissionWork)
+		submit, err := t.admitStepJob(r, j.Template, w, limit.admissionWork)
 		if err != nil {
 			fail(j.Step, j.Item, &job.RunError{Kind: "invalid", Message: err.Error()})
 			continue
@@ -309,7 +309,7 @@ func (t *term) buildCommand(ctx context.Context, x *transition, change *workflow
 		if w.memoryOnly && child.Body == "" {
 			return errNeedsStorage // it parses another definition and evaluates its schema and key
 		}
-		if err := limit.checkWork(len(change.Jobs) + i); err != nil {
+		if err := limit.checkAdmissionWork(len(change.Jobs) + i); err != nil {
 			return err
 		}
 		spec, e := t.childRunSpec(ctx, r, child, limit.admissionWork)
@@ -337,15 +337,15 @@ func (t *term) buildCommand(ctx context.Context, x *transition, change *workflow
 		if change.Propagate == job.RunPause {
 			reason = fmt.Sprintf("run %d was paused", r.ID)
 		}
-		for _, id := range w.openChildren() {
+		for _, id := range w.runningChildRuns() {
 			c.StopRuns = append(c.StopRuns, command.ChildRunMessage{Run: id, Kind: change.Propagate, Text: reason})
 		}
 	}
-	return w.err
+	return w.firstErr
 }
 
 // addCancellation asks what does a step to end.
-func (t *term) addCancellation(c *command.AdvanceRun, x *workflow.Cancellation, w *runEnv) {
+func (t *leaderTerm) addCancellation(c *command.AdvanceRun, x *workflow.Cancellation, w *runEnv) {
 	add := func(id, run job.ID) {
 		if id != 0 {
 			c.StopJobs = append(c.StopJobs, id)
@@ -363,14 +363,14 @@ func (t *term) addCancellation(c *command.AdvanceRun, x *workflow.Cancellation, 
 	}
 }
 
-// admitStep returns the command that submits the job of a step. In the proposer, a job that needs a
+// admitStepJob returns the command that submits the job of a step. In the proposer, a job that needs a
 // schema, expression or selector evaluated defers the whole transition to the run's shard.
-func (t *term) admitStep(r *job.Run, template *job.Template, w *runEnv, work *budget.Budget) (*command.Submit, error) {
+func (t *leaderTerm) admitStepJob(r *job.Run, template *job.Template, w *runEnv, work *budget.Budget) (*command.Submit, error) {
 	if w.memoryOnly {
 		if c := t.Admitter.AdmitSimpleJob(r.Namespace, template, w.now); c != nil {
 			return c, nil
 		}
-		w.setErr(errNeedsStorage)
+		w.recordFirstErr(errNeedsStorage)
 		return nil, errNeedsStorage
 	}
 	c, rejection := t.Admitter.WithBudget(work).AdmitJob(r.Namespace, template, w.now)
@@ -381,7 +381,7 @@ func (t *term) admitStep(r *job.Run, template *job.Template, w *runEnv, work *bu
 }
 
 // childRunSpec is the spec of a run that a run begins.
-func (t *term) childRunSpec(ctx context.Context, r *job.Run, c *workflow.ChildRun, work *budget.Budget) (*job.RunSpec, *job.RunError) {
+func (t *leaderTerm) childRunSpec(ctx context.Context, r *job.Run, c *workflow.ChildRun, work *budget.Budget) (*job.RunSpec, *job.RunError) {
 	spec := &job.RunSpec{Workflow: r.Workflow, Version: r.Version, LoopStep: c.Body, Input: c.Input, Depth: r.Depth + 1, Tags: r.Tags, Retention: r.Retention}
 	if spec.Depth > job.MaxRunDepth {
 		return nil, &job.RunError{Kind: "run", Message: fmt.Sprintf("runs are nested %d levels deep, which is the limit", job.MaxRunDepth)}

@@ -11,9 +11,9 @@ import (
 
 // triggerFiring is one event that matched one trigger.
 type triggerFiring struct {
-	workflow job.Key
-	trigger  string
-	event    job.EventID
+	workflow    job.Key
+	triggerName string
+	eventID     job.EventID
 	// originRunID and afterTriggerError are as in command.StartRun.
 	originRunID       job.ID
 	afterTriggerError bool
@@ -21,25 +21,25 @@ type triggerFiring struct {
 
 // triggerBatch buffers the runs that triggers start, and their errors, until they are proposed.
 type triggerBatch struct {
-	term          *term
-	starts        []command.Item
+	term          *leaderTerm
+	startRunItems []command.Item
 	firings       []triggerFiring // of starts
 	triggerErrors []command.TriggerError
 	sizeBytes     int // of startRunItems and triggerErrors
-	// dirty is set if there was output since the position in the feed was last recorded.
-	dirty bool
+	// cursorNeedsSave is set if there was output since the position in the feed was last recorded.
+	cursorNeedsSave bool
 	// lastChainLimitMessages has the last chain limit that was reported for each workflow.
 	lastChainLimitMessages map[job.Key]string
 }
 
 func (b *triggerBatch) addStart(f triggerFiring, c *command.StartRun) {
 	namespace, _ := f.workflow.Split()
-	b.starts, b.firings = append(b.starts, command.Item{Namespace: namespace, Command: c}), append(b.firings, f)
-	b.sizeBytes, b.dirty = b.sizeBytes+c.Msgsize(), true
+	b.startRunItems, b.firings = append(b.startRunItems, command.Item{Namespace: namespace, Command: c}), append(b.firings, f)
+	b.sizeBytes, b.cursorNeedsSave = b.sizeBytes+c.Msgsize(), true
 }
 
 func (b *triggerBatch) addFiringError(f triggerFiring, err error) {
-	text := fmt.Sprintf("trigger %s, event %s: %.1000s", f.trigger, f.event, err)
+	text := fmt.Sprintf("trigger %s, event %s: %.1000s", f.triggerName, f.eventID, err)
 	b.addError(command.TriggerError{Workflow: f.workflow, Text: text, SuppressEvent: f.afterTriggerError})
 }
 
@@ -57,20 +57,20 @@ func (b *triggerBatch) handleRejectedStart(ctx context.Context, f triggerFiring,
 
 func (b *triggerBatch) addError(x command.TriggerError) {
 	b.triggerErrors = append(b.triggerErrors, x)
-	b.sizeBytes, b.dirty = b.sizeBytes+x.Msgsize(), true
+	b.sizeBytes, b.cursorNeedsSave = b.sizeBytes+x.Msgsize(), true
 }
 
 // reportFeedGap reports that the events after from, up to and including to, were deleted unprocessed.
-func (b *triggerBatch) reportFeedGap(ctx context.Context, list []trigger, from, to job.EventID) {
+func (b *triggerBatch) reportFeedGap(ctx context.Context, list []eventTrigger, from, to job.EventID) {
 	before := len(b.triggerErrors)
 	for _, x := range list {
-		if x.startIndex < to.Index {
+		if x.startLogIndex < to.Index {
 			b.addError(command.TriggerError{Workflow: x.workflow, Text: fmt.Sprintf(
 				"trigger %s fell behind and may have missed events between %d and %d; consider raising event_feed_size", x.name, from.Index, to.Index)})
 		}
 	}
 	if len(b.triggerErrors) > before {
-		b.term.metrics.triggerGaps.Inc()
+		b.term.metrics.triggerFeedGaps.Inc()
 		b.term.log.ErrorContext(ctx, "events were trimmed before triggers processed them", obs.LogIndex(to.Index))
 	}
 }
@@ -79,7 +79,7 @@ func (b *triggerBatch) reportFeedGap(ctx context.Context, list []trigger, from, 
 // the log index through. Zero leaves the position unchanged. It returns false if ctx ends first.
 func (b *triggerBatch) flush(ctx context.Context, through uint64) bool {
 	// Two proposals: an overloaded node rejects new runs, but would record the position.
-	results, ok := b.term.proposeIdempotent(ctx, b.starts...)
+	results, ok := b.term.proposeIdempotent(ctx, b.startRunItems...)
 	if !ok {
 		return false
 	}
@@ -91,6 +91,6 @@ func (b *triggerBatch) flush(ctx context.Context, through uint64) bool {
 	if through > 0 || len(b.triggerErrors) > 0 {
 		_, ok = b.term.proposeIdempotent(ctx, command.Item{Command: &command.SeenEvents{Through: through, Errors: b.triggerErrors}})
 	}
-	b.starts, b.firings, b.triggerErrors, b.sizeBytes, b.dirty = nil, nil, nil, 0, through == 0
+	b.startRunItems, b.firings, b.triggerErrors, b.sizeBytes, b.cursorNeedsSave = nil, nil, nil, 0, through == 0
 	return ok
 }

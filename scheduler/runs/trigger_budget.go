@@ -8,12 +8,12 @@ import (
 )
 
 // One loop serves all triggers, so each workflow has a limited share of it. The conditions of a
-// workflow's waiting steps have a separate reserve of the same size, and triggerStepsPerEvent each.
+// workflow's waiting steps have a separate reserve of the same size, and triggerCostPerEvent each.
 const (
-	// triggerStepsPerEvent is the work that the triggers of a workflow may always do for one event.
-	triggerStepsPerEvent = 5000
-	// triggerReserveSteps is the additional work that they may do for all events of one triggerReservePeriod.
-	triggerReserveSteps  = 5_000_000
+	// triggerCostPerEvent is the work that the triggers of a workflow may always do for one event.
+	triggerCostPerEvent = 5000
+	// triggerReserveCost is the additional work that they may do for all events of one triggerReservePeriod.
+	triggerReserveCost   = 5_000_000
 	triggerReservePeriod = 5 * job.Second
 )
 
@@ -26,39 +26,39 @@ const waitWorkLimitMessage = "the conditions of the workflow's waiting steps exc
 // triggerBudget tracks how much of its reserve each workflow has used. Periods follow the timestamps
 // of events, so catching up on a backlog does not count as a burst. The zero value is ready for use.
 type triggerBudget struct {
-	periodStart     job.Time
-	spentByWorkflow map[job.Key]int
+	periodStart            job.Time
+	reserveSpentByWorkflow map[job.Key]int
 
-	// current is the budget of currentWorkflow for currentEventID, and refundedCost the part that is
+	// currentBudget is the budget of currentWorkflow for currentEventID, and refundedCost the part that is
 	// not charged.
-	current       *budget.Budget
-	workflow      job.Key
-	event         job.EventID
-	refundedSteps int
+	currentBudget   *budget.Budget
+	currentWorkflow job.Key
+	currentEventID  job.EventID
+	refundedCost    int
 }
 
 // forEvent returns the budget that the triggers of a workflow share for an event. The calls for one
 // workflow and event must be consecutive.
 func (b *triggerBudget) forEvent(workflow job.Key, e *job.Event) *budget.Budget {
-	if b.current != nil && b.workflow == workflow && b.event == e.ID {
-		return b.current
+	if b.currentBudget != nil && b.currentWorkflow == workflow && b.currentEventID == e.ID {
+		return b.currentBudget
 	}
 	return b.newBudget(workflow, e)
 }
 
-// newBudget charges the previous budget to its workflow's reserve, and returns a new one with triggerStepsPerEvent
+// newBudget charges the previous budget to its workflow's reserve, and returns a new one with triggerCostPerEvent
 // and the rest of the reserve.
 func (b *triggerBudget) newBudget(workflow job.Key, e *job.Event) *budget.Budget {
-	if b.current != nil {
-		b.spentByWorkflow[b.workflow] += max(0, b.current.Used()-triggerStepsPerEvent-b.refundedSteps)
+	if b.currentBudget != nil {
+		b.reserveSpentByWorkflow[b.currentWorkflow] += max(0, b.currentBudget.Used()-triggerCostPerEvent-b.refundedCost)
 	}
-	if b.spentByWorkflow == nil || e.Time.Sub(b.periodStart) >= triggerReservePeriod {
-		b.periodStart, b.spentByWorkflow = e.Time, make(map[job.Key]int)
+	if b.reserveSpentByWorkflow == nil || e.Time.Sub(b.periodStart) >= triggerReservePeriod {
+		b.periodStart, b.reserveSpentByWorkflow = e.Time, make(map[job.Key]int)
 	}
-	b.current, b.workflow, b.event, b.refundedSteps = budget.WithLimit(triggerStepsPerEvent+triggerReserveSteps-b.spentByWorkflow[workflow]), workflow, e.ID, 0
-	return b.current
+	b.currentBudget, b.currentWorkflow, b.currentEventID, b.refundedCost = budget.WithLimit(triggerCostPerEvent+triggerReserveCost-b.reserveSpentByWorkflow[workflow]), workflow, e.ID, 0
+	return b.currentBudget
 }
 
-// refund exempts the work that is linear in the input of a started run, so that large inputs and
+// refundInputCost exempts the work that is linear in the input of a started run, so that large inputs and
 // defaults alone do not use up the reserve.
-func (b *triggerBudget) refund(spec *job.RunSpec) { b.refundedSteps += len(spec.Input) }
+func (b *triggerBudget) refundInputCost(spec *job.RunSpec) { b.refundedCost += len(spec.Input) }

@@ -23,23 +23,23 @@ import (
 // event. How far the feed was looked at is recorded now and then, and a new leader begins there.
 
 const (
-	// cursorSaveInterval is how often that is recorded while there are triggers.
-	cursorSaveInterval = 10 * time.Second
+	// triggerCursorSaveInterval is how often that is recorded while there are triggers.
+	triggerCursorSaveInterval = 10 * time.Second
 	// triggerRetryDelay is how long to wait after something could not be recorded.
 	triggerRetryDelay = time.Second
-	// minTriggeredRetention is for how long a run that a trigger has begun is kept, whatever its definition says. Its
+	// minTriggeredRunRetention is for how long a run that a trigger has begun is kept, whatever its definition says. Its
 	// idempotency key goes with it, and the signed time of a webhook is good for up to ten minutes.
-	minTriggeredRetention = 10 * job.Minute
+	minTriggeredRunRetention = 10 * job.Minute
 )
 
-// trigger is one that listens to events.
-type trigger struct {
-	workflow   job.Key
-	namespace  string
-	startIndex uint64
-	version    int
-	name       string
-	eventTypes []job.EventType
+// eventTrigger is one that listens to events.
+type eventTrigger struct {
+	workflow        job.Key
+	namespace       string
+	startLogIndex   uint64
+	workflowVersion int
+	name            string
+	eventTypes      []job.EventType
 	// definition is the parsed definition. It is nil beyond Config.MaxTriggerBytes, for example on a leader with
 	// less memory than the one that accepted the workflow. The definition is then loaded for each event.
 	definition *cachedDefinition
@@ -50,7 +50,7 @@ var triggerChangeEvents = []job.EventType{job.WorkflowSet, job.WorkflowDeleted}
 
 // loadTriggers returns the event triggers, the log index from which they need the feed, and their event
 // types. It records a fault on each workflow whose definition cannot be loaded.
-func (t *term) loadTriggers(ctx context.Context) (list []trigger, from uint64, types []job.EventType) {
+func (t *leaderTerm) loadTriggers(ctx context.Context) (list []eventTrigger, from uint64, types []job.EventType) {
 	types = slices.Clone(triggerChangeEvents)
 	from, _ = t.Machine.AppliedPosition()
 	heldBytes := 0
@@ -58,7 +58,7 @@ func (t *term) loadTriggers(ctx context.Context) (list []trigger, from uint64, t
 		if !w.HasTriggers {
 			continue
 		}
-		d, err := t.Definitions.load(ctx, w.Key(), w.Version)
+		d, err := t.Definitions.getCacheEntry(ctx, w.Key(), w.Version)
 		if err != nil {
 			t.log.ErrorContext(ctx, "triggers of a workflow not read", obs.Workflow(w.Name), obs.Err(err))
 			// The fault is quiet because it recurs whenever any workflow changes.
@@ -75,9 +75,9 @@ func (t *term) loadTriggers(ctx context.Context) (list []trigger, from uint64, t
 			if of.Event == nil {
 				continue
 			}
-			x := trigger{
-				workflow: w.Key(), namespace: cmp.Or(w.Namespace, job.DefaultNamespace), startIndex: t.triggerStartIndex(ctx, w, of),
-				version: w.Version, name: strings.Clone(of.Name), definition: held,
+			x := eventTrigger{
+				workflow: w.Key(), namespace: cmp.Or(w.Namespace, job.DefaultNamespace), startLogIndex: t.triggerStartIndex(ctx, w, of),
+				workflowVersion: w.Version, name: strings.Clone(of.Name), definition: held,
 			}
 			for _, name := range of.Event.Types {
 				typ, err := job.ParseEventType(name)
@@ -88,7 +88,7 @@ func (t *term) loadTriggers(ctx context.Context) (list []trigger, from uint64, t
 					types = append(types, typ)
 				}
 			}
-			list, from = append(list, x), min(from, x.startIndex)
+			list, from = append(list, x), min(from, x.startLogIndex)
 		}
 	}
 	return list, from, types
@@ -96,7 +96,7 @@ func (t *term) loadTriggers(ctx context.Context) (list []trigger, from uint64, t
 
 // triggerStartIndex returns the index of the log behind which a trigger listens. One that the newest version has added does
 // not see what happened before that.
-func (t *term) triggerStartIndex(ctx context.Context, w *job.Workflow, of *workflow.Trigger) uint64 {
+func (t *leaderTerm) triggerStartIndex(ctx context.Context, w *job.Workflow, of *workflow.Trigger) uint64 {
 	if w.TriggerCursor >= w.Rev {
 		return w.TriggerCursor
 	}
@@ -108,28 +108,28 @@ func (t *term) triggerStartIndex(ctx context.Context, w *job.Workflow, of *workf
 }
 
 // triggerLoop begins runs because of events.
-func (t *term) triggerLoop(ctx context.Context, _ uint64) error {
+func (t *leaderTerm) triggerLoop(ctx context.Context, _ uint64) error {
 	for ctx.Err() == nil {
-		if err := t.followTriggers(ctx); err != nil {
+		if err := t.runTriggersUntilChanged(ctx); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// followTriggers serves the triggers that there are, and returns when there may be others.
-func (t *term) followTriggers(ctx context.Context) error {
+// runTriggersUntilChanged serves the triggers that there are, and returns when there may be others.
+func (t *leaderTerm) runTriggersUntilChanged(ctx context.Context) error {
 	list, from, types := t.loadTriggers(ctx)
 	sub := t.Machine.Feed().SubscribeIncludingTrimmed(job.EventID{Index: from, N: 1<<32 - 1}, types...)
 	out := &triggerBatch{term: t, lastChainLimitMessages: make(map[job.Key]string)}
-	byNamespace := make(map[string][]trigger)
+	byNamespace := make(map[string][]eventTrigger)
 	for _, x := range list {
 		byNamespace[x.namespace] = append(byNamespace[x.namespace], x)
 	}
 	var work triggerBudget
 	for recorded := time.Now(); ; {
 		// The position must also advance while no event matches: it holds back trimming.
-		wait, cancel := context.WithTimeout(ctx, cursorSaveInterval)
+		wait, cancel := context.WithTimeout(ctx, triggerCursorSaveInterval)
 		events, err := sub.Next(wait)
 		timedOut := wait.Err() != nil
 		cancel()
@@ -154,7 +154,7 @@ func (t *term) followTriggers(ctx context.Context) error {
 			}
 			t.fireTriggers(ctx, byNamespace[e.Subject.Namespace], e, &work, out)
 		}
-		if out.dirty || (changed || time.Since(recorded) >= cursorSaveInterval) && t.Machine.MinTriggerCursor() < through {
+		if out.cursorNeedsSave || (changed || time.Since(recorded) >= triggerCursorSaveInterval) && t.Machine.MinTriggerCursor() < through {
 			if !out.flush(ctx, through) {
 				return nil
 			}
@@ -168,7 +168,7 @@ func (t *term) followTriggers(ctx context.Context) error {
 
 // proposeIdempotent proposes idempotent items until each is applied or rejected for a lasting reason. It
 // returns false if ctx ends first.
-func (t *term) proposeIdempotent(ctx context.Context, items ...command.Item) ([]command.Result, bool) {
+func (t *leaderTerm) proposeIdempotent(ctx context.Context, items ...command.Item) ([]command.Result, bool) {
 	transient := func(r command.Result) bool {
 		return r.Err != nil && (r.Err.Kind == job.Overloaded || r.Err.Kind == job.Unavailable)
 	}
@@ -185,7 +185,7 @@ func (t *term) proposeIdempotent(ctx context.Context, items ...command.Item) ([]
 
 // originRunOf returns the run that an event is about, or whose job it is about. It returns nil if there
 // is none.
-func (t *term) originRunOf(ctx context.Context, e *job.Event) *job.Run {
+func (t *leaderTerm) originRunOf(ctx context.Context, e *job.Event) *job.Run {
 	var of *job.StepRef
 	switch {
 	case e.Subject.Kind == job.KindRun:
@@ -201,7 +201,7 @@ func (t *term) originRunOf(ctx context.Context, e *job.Event) *job.Run {
 }
 
 // runOfStep returns the run of a step, or nil if of is nil or the run cannot be read.
-func (t *term) runOfStep(ctx context.Context, of *job.StepRef) *job.Run {
+func (t *leaderTerm) runOfStep(ctx context.Context, of *job.StepRef) *job.Run {
 	if of == nil {
 		return nil
 	}
@@ -214,7 +214,7 @@ func (t *term) runOfStep(ctx context.Context, of *job.StepRef) *job.Run {
 
 // causedByWorkflow reports whether an event is about a run of a workflow, about a job or run that does a step of one, or
 // about a fault of its triggers. A trigger that saw those would go on for ever.
-func (t *term) causedByWorkflow(ctx context.Context, e *job.Event, origin *job.Run, name string) bool {
+func (t *leaderTerm) causedByWorkflow(ctx context.Context, e *job.Event, origin *job.Run, name string) bool {
 	if e.Subject.Name == name && (e.Subject.Kind == job.KindRun || e.Type == job.WorkflowTriggerFailed) {
 		return true
 	}
@@ -228,7 +228,7 @@ func (t *term) causedByWorkflow(ctx context.Context, e *job.Event, origin *job.R
 
 // isItemRunEvent reports whether an event is about a run that does the steps of one item. It has the name of the whole
 // workflow, and is not what somebody means who waits for that.
-func (t *term) isItemRunEvent(ctx context.Context, e *job.Event) bool {
+func (t *leaderTerm) isItemRunEvent(ctx context.Context, e *job.Event) bool {
 	if e.Subject.Kind != job.KindRun {
 		return false
 	}
@@ -238,12 +238,12 @@ func (t *term) isItemRunEvent(ctx context.Context, e *job.Event) bool {
 
 // fireTriggers adds the runs that an event starts to out, or the reasons why they cannot start.
 // list has the triggers of the event's namespace.
-func (t *term) fireTriggers(ctx context.Context, list []trigger, e *job.Event, work *triggerBudget, out *triggerBatch) {
+func (t *leaderTerm) fireTriggers(ctx context.Context, list []eventTrigger, e *job.Event, work *triggerBudget, out *triggerBatch) {
 	var text job.JSON
 	var origin *job.Run
 	for _, x := range list {
 		_, name := x.workflow.Split()
-		if e.ID.Index <= x.startIndex || !slices.Contains(x.eventTypes, e.Type) {
+		if e.ID.Index <= x.startLogIndex || !slices.Contains(x.eventTypes, e.Type) {
 			continue
 		}
 		if text == nil {
@@ -256,7 +256,7 @@ func (t *term) fireTriggers(ctx context.Context, list []trigger, e *job.Event, w
 		if t.causedByWorkflow(ctx, e, origin, name) {
 			continue
 		}
-		f := triggerFiring{workflow: x.workflow, trigger: x.name, event: e.ID, afterTriggerError: e.Type == job.WorkflowTriggerFailed}
+		f := triggerFiring{workflow: x.workflow, triggerName: x.name, eventID: e.ID, afterTriggerError: e.Type == job.WorkflowTriggerFailed}
 		if origin != nil {
 			f.originRunID, f.afterTriggerError = origin.ID, origin.Chain != nil && origin.Chain.AfterTriggerError
 		}
@@ -270,7 +270,7 @@ func (t *term) fireTriggers(ctx context.Context, list []trigger, e *job.Event, w
 		case err != nil:
 			out.addFiringError(f, err)
 		case spec != nil:
-			work.refund(spec)
+			work.refundInputCost(spec)
 			spec.Cause = job.RunCause{Kind: "event", Name: x.name, ID: e.ID.String()}
 			out.addStart(f, &command.StartRun{
 				Spec: *spec, IdempotencyKey: "trigger/" + name + "/" + x.name + "/" + e.ID.String(), OriginRun: f.originRunID, AfterTriggerError: f.afterTriggerError,
@@ -283,11 +283,11 @@ func (t *term) fireTriggers(ctx context.Context, list []trigger, e *job.Event, w
 }
 
 // triggerRunSpec returns what a trigger begins because of an event, nil when it doesn't want it.
-func (t *term) triggerRunSpec(ctx context.Context, x *trigger, event job.JSON, b *budget.Budget) (*job.RunSpec, error) {
+func (t *leaderTerm) triggerRunSpec(ctx context.Context, x *eventTrigger, event job.JSON, b *budget.Budget) (*job.RunSpec, error) {
 	d := x.definition
 	if d == nil {
 		var err error
-		if d, err = t.Definitions.load(ctx, x.workflow, x.version); err != nil {
+		if d, err = t.Definitions.getCacheEntry(ctx, x.workflow, x.workflowVersion); err != nil {
 			return nil, err
 		}
 	}
@@ -316,7 +316,7 @@ func (d *Definitions) TriggeredRunSpec(ctx context.Context, namespace, name stri
 	}
 	spec, err := d.NewRunSpecWithin(ctx, namespace, name, 0, input, b)
 	if err == nil && spec.Retention > 0 {
-		spec.Retention = max(spec.Retention, minTriggeredRetention)
+		spec.Retention = max(spec.Retention, minTriggeredRunRetention)
 	}
 	return spec, err
 }

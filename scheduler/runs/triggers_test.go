@@ -17,7 +17,7 @@ import (
 const pauseTriggerYAML = "triggers: [{name: paused, event: {type: queue.paused}}], "
 
 func TestTriggerIgnoresEarlierEvents(t *testing.T) {
-	runTest(t, "{workflow: w, triggers: [{webhook: {name: h}}], steps: [{job: one}]}", func(b *harness) {
+	runTestInBothModes(t, "{workflow: w, triggers: [{webhook: {name: h}}], steps: [{job: one}]}", func(b *harness) {
 		b.MustApply(&command.SetQueue{Queue: "before", Paused: true})
 		b.setWorkflow("w", pauseTriggerYAML+"steps: [{job: one}]")
 		b.MustApply(&command.SetQueue{Queue: "after", Paused: true})
@@ -26,8 +26,8 @@ func TestTriggerIgnoresEarlierEvents(t *testing.T) {
 }
 
 func TestTriggerOutlivesAVersion(t *testing.T) {
-	runTest(t, "{workflow: w, "+pauseTriggerYAML+"steps: [{job: one}]}", func(b *harness) {
-		b.stop()
+	runTestInBothModes(t, "{workflow: w, "+pauseTriggerYAML+"steps: [{job: one}]}", func(b *harness) {
+		b.stopTerm()
 		b.MustApply(&command.SetQueue{Queue: "q", Paused: true})
 		b.setWorkflow("w", pauseTriggerYAML+"steps: [{job: two}]")
 		b.startTerm()
@@ -37,7 +37,7 @@ func TestTriggerOutlivesAVersion(t *testing.T) {
 
 // A new workflow and its first event are read from the feed together.
 func TestTriggerSetWhileTheLeaderIsBehind(t *testing.T) {
-	runTest(t, "{workflow: w, "+pauseTriggerYAML+"steps: [{log: x}]}", func(b *harness) {
+	runTestInBothModes(t, "{workflow: w, "+pauseTriggerYAML+"steps: [{log: x}]}", func(b *harness) {
 		synctest.Wait()
 		b.SetRejectHook(func(items []command.Item) error {
 			if _, ok := items[0].Command.(*command.StartRun); ok {
@@ -59,7 +59,7 @@ func TestTriggerSetWhileTheLeaderIsBehind(t *testing.T) {
 }
 
 func TestTriggerIgnoresItsOwnJobs(t *testing.T) {
-	runTest(t, "{workflow: w, triggers: [{event: {type: [job.completed, run.ended]}}], steps: [{workflow: other}]}", func(b *harness) {
+	runTestInBothModes(t, "{workflow: w, triggers: [{event: {type: [job.completed, run.ended]}}], steps: [{workflow: other}]}", func(b *harness) {
 		b.setWorkflow("other", "steps: [{job: one}]")
 		b.startRun("{}")
 		b.executePendingJobs()
@@ -70,7 +70,7 @@ func TestTriggerIgnoresItsOwnJobs(t *testing.T) {
 }
 
 func TestRunWithItemsEndsOnce(t *testing.T) {
-	runTest(t, "{workflow: w, steps: [{foreach: [1, 2], steps: [{log: x}]}]}", func(b *harness) {
+	runTestInBothModes(t, "{workflow: w, steps: [{foreach: [1, 2], steps: [{log: x}]}]}", func(b *harness) {
 		b.setWorkflow("other", `triggers: [{event: {type: run.ended, if: "${{ event.subject.name == 'w' && event.detail == 'completed' }}"}}], steps: [{job: after}]`)
 		synctest.Wait()
 		b.startRun("{}")
@@ -84,7 +84,7 @@ func TestTriggerBacklogSurvivesARestore(t *testing.T) {
 		waiter := b.MustApply(&command.StartRun{Spec: job.RunSpec{Workflow: "waiter", Version: 1, Depth: 1}})[0].Job
 		b.MustApply(&command.SetQueue{Queue: "processed", Paused: true})
 		b.wantExecutedJobs("[one ]")
-		b.stop()
+		b.stopTerm()
 		b.MustApply(&command.SetQueue{Queue: "a", Paused: true}, &command.SetQueue{Queue: "b", Paused: true}, &command.SetQueue{Queue: "b"})
 
 		// The second backup is made before any leader has seen the first restore.
@@ -97,7 +97,7 @@ func TestTriggerBacklogSurvivesARestore(t *testing.T) {
 		b.wantExecutedJobs("[one  one ]")
 		b.wantRunOutcome(waiter, job.RunCompleted, "")
 
-		b.stop()
+		b.stopTerm()
 		b.startTerm()
 		b.wantExecutedJobs("[]")
 		if triggerErr := b.Machine.Workflow("w").TriggerError; triggerErr != "" {
@@ -138,7 +138,7 @@ func TestFeedIsKeptForLaggingTriggers(t *testing.T) {
 	const limit = 1 << 20
 	lagging := func(t *testing.T, f func(b *harness)) {
 		runTestOnce(t, "{workflow: w, "+pauseTriggerYAML+"steps: [{job: one}]}", false, func(b *harness) {
-			b.stop()
+			b.stopTerm()
 			b.MustApply(&command.SetSettings{Set: []model.SettingValue{{Name: "event_feed_size", Value: limit}}}, &command.SetQueue{Queue: "q", Paused: true})
 			f(b)
 		})
@@ -155,7 +155,7 @@ func TestFeedIsKeptForLaggingTriggers(t *testing.T) {
 				b.wantExecutedJobs("[one ]")
 
 				b.growFeed(1)
-				time.Sleep(2 * cursorSaveInterval)
+				time.Sleep(2 * triggerCursorSaveInterval)
 				if size := b.trimFeed(math.MaxUint64); size > limit {
 					b.t.Errorf("the feed still has %d bytes after the trigger caught up", size)
 				}
@@ -187,7 +187,7 @@ func TestFeedIsKeptForWaitSteps(t *testing.T) {
 		b.MustApply(&command.SetSettings{Set: []model.SettingValue{{Name: "event_feed_size", Value: limit}}})
 		b.startRun("{}")
 		synctest.Wait()
-		b.stop()
+		b.stopTerm()
 		b.MustApply(&command.SetQueue{Queue: "q", Paused: true})
 		b.growFeed(limit + 1)
 		b.Restore(b.Backup()) // empties the in-memory feed
@@ -212,10 +212,10 @@ func TestTriggerLimitAppliesOnlyToNewDefinitions(t *testing.T) {
 	runTestOnce(t, source(20), false, func(b *harness) {
 		tooMany := []byte(source(21))
 		b.MustApply(&command.SetWorkflow{Name: "w", Source: tooMany, HasTriggers: true})
-		if d, err := b.defs.Get(b.t.Context(), "w", 2); err != nil || len(d.Triggers) != 21 {
+		if d, err := b.definitions.Get(b.t.Context(), "w", 2); err != nil || len(d.Triggers) != 21 {
 			b.t.Errorf("the stored definition did not load with all its triggers: %v", err)
 		}
-		_, problems := b.defs.Parse(b.t.Context(), tooMany)
+		_, problems := b.definitions.Parse(b.t.Context(), tooMany)
 		if len(problems) != 1 || !strings.Contains(problems[0].Message, "21 triggers, and the limit is 20") {
 			b.t.Errorf("problems = %v", problems)
 		}

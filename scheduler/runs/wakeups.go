@@ -21,19 +21,19 @@ const (
 	lookaheadInterval = 20 * time.Second
 	// wakeupPageSize is how many of them are read at once.
 	wakeupPageSize = 1000
-	// retryDelay is how long a run waits that could not be looked at.
-	retryDelay = 5 * time.Second
+	// runRetryDelay is how long a run waits that could not be looked at.
+	runRetryDelay = 5 * time.Second
 )
 
 // wakeupQueue has the runs whose time comes soon.
 type wakeupQueue struct {
-	mu      sync.Mutex
-	heap    wakeupHeap
-	horizon job.Time // all that come before it are there
-	kick    chan struct{}
+	mu            sync.Mutex
+	heap          wakeupHeap
+	loadedThrough job.Time // all that come before it are there
+	headChanged   chan struct{}
 }
 
-func newWakeupQueue() *wakeupQueue { return &wakeupQueue{kick: make(chan struct{}, 1)} }
+func newWakeupQueue() *wakeupQueue { return &wakeupQueue{headChanged: make(chan struct{}, 1)} }
 
 // wakeupHeap is a heap, the earliest first.
 type wakeupHeap []query.DueRun
@@ -56,14 +56,14 @@ func (w *wakeupHeap) Pop() any {
 func (q *wakeupQueue) schedule(when, now job.Time, id job.ID) {
 	q.mu.Lock()
 	first := false
-	if when < max(q.horizon, now.Add(wakeupLookahead)) {
+	if when < max(q.loadedThrough, now.Add(wakeupLookahead)) {
 		heap.Push(&q.heap, query.DueRun{ID: id, At: when})
 		first = q.heap[0].ID == id
 	}
 	q.mu.Unlock()
 	if first {
 		select {
-		case q.kick <- struct{}{}:
+		case q.headChanged <- struct{}{}:
 		default:
 		}
 	}
@@ -82,15 +82,17 @@ func (q *wakeupQueue) popDue(now job.Time) (id job.ID, wait time.Duration) {
 	return heap.Pop(&q.heap).(query.DueRun).ID, 0 //nolint:forcetypeassert // by this file only
 }
 
-// enqueueLater has a run looked at after retryDelay, by no clock that can be set.
-func (t *term) enqueueLater(id job.ID) { time.AfterFunc(retryDelay, func() { t.enqueue(id) }) }
+// enqueueRunAfterDelay has a run looked at after runRetryDelay, by no clock that can be set.
+func (t *leaderTerm) enqueueRunAfterDelay(id job.ID) {
+	time.AfterFunc(runRetryDelay, func() { t.enqueueRun(id) })
+}
 
 // wakeupLoop has runs looked at when their time comes.
-func (t *term) wakeupLoop(ctx context.Context, _ uint64) error {
+func (t *leaderTerm) wakeupLoop(ctx context.Context, _ uint64) error {
 	for {
 		id, wait := t.wakeups.popDue(t.wallNow())
 		if id != 0 {
-			t.enqueue(id)
+			t.enqueueRun(id)
 			continue
 		}
 		timer := time.NewTimer(wait)
@@ -98,16 +100,16 @@ func (t *term) wakeupLoop(ctx context.Context, _ uint64) error {
 		case <-ctx.Done():
 			timer.Stop()
 			return nil
-		case <-t.wakeups.kick:
+		case <-t.wakeups.headChanged:
 			timer.Stop()
 		case <-timer.C:
 		}
 	}
 }
 
-// lookaheadLoop finds the runs whose time comes soon. First it has those looked at that were told
+// loadWakeupsLoop finds the runs whose time comes soon. First it has those looked at that were told
 // something while nobody led.
-func (t *term) lookaheadLoop(ctx context.Context, _ uint64) error {
+func (t *leaderTerm) loadWakeupsLoop(ctx context.Context, _ uint64) error {
 	after := query.DueRun{}
 	for {
 		horizon := t.wallNow() + job.Time(wakeupLookahead)
@@ -126,9 +128,9 @@ func (t *term) lookaheadLoop(ctx context.Context, _ uint64) error {
 }
 
 // loadWakeups reads the runs that have to be looked at behind one, up to a time.
-func (t *term) loadWakeups(ctx context.Context, after *query.DueRun, horizon job.Time) error {
+func (t *leaderTerm) loadWakeups(ctx context.Context, after *query.DueRun, horizon job.Time) error {
 	t.wakeups.mu.Lock()
-	t.wakeups.horizon = horizon // whoever is recorded from now on comes by itself
+	t.wakeups.loadedThrough = horizon // whoever is recorded from now on comes by itself
 	t.wakeups.mu.Unlock()
 	if err := t.Machine.Flush(ctx); err != nil {
 		return err
@@ -141,7 +143,7 @@ func (t *term) loadWakeups(ctx context.Context, after *query.DueRun, horizon job
 		now := t.wallNow()
 		for _, x := range list {
 			if x.At <= now {
-				t.enqueue(x.ID)
+				t.enqueueRun(x.ID)
 			} else {
 				t.wakeups.schedule(x.At, now, x.ID)
 			}

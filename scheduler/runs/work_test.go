@@ -49,8 +49,8 @@ func TestCostlyTriggersLoseOnlyTheirOwnEvents(t *testing.T) {
 	})
 }
 
-// largestTransition returns a function that reports the maximum of size over all transitions.
-func (h *harness) largestTransition(size func(*command.AdvanceRun) int) func() int64 {
+// trackMaxTransitionMeasure returns a function that reports the maximum of size over all transitions.
+func (h *harness) trackMaxTransitionMeasure(size func(*command.AdvanceRun) int) func() int64 {
 	var largest atomic.Int64
 	h.SetRejectHook(func(items []command.Item) error {
 		for _, item := range items {
@@ -67,7 +67,7 @@ func TestCostlyOutputChecksAreSpreadOverTransitions(t *testing.T) {
 	runTestOnce(t, `{workflow: w, steps: [{foreach: "${{ range(100) }}", limit: 100, job: one, returns: {a: `+costlySchema+`}}]}`, false, func(b *harness) {
 		id := b.startRun("{}")
 		synctest.Wait()
-		b.stop()
+		b.stopTerm()
 		if err := b.Machine.Flush(b.t.Context()); err != nil {
 			b.t.Fatal(err)
 		}
@@ -76,11 +76,11 @@ func TestCostlyOutputChecksAreSpreadOverTransitions(t *testing.T) {
 			b.t.Fatal(len(jobs), err)
 		}
 		for _, j := range jobs {
-			end := b.dispatch(j.ID)
+			end := b.dispatchAndBuildFinish(j.ID)
 			end.Result = job.JSON(`{"a":"` + costlyValue + `"}`)
 			b.MustApply(end)
 		}
-		largest := b.largestTransition(func(c *command.AdvanceRun) int { return c.Transition.ConsumedMessages })
+		largest := b.trackMaxTransitionMeasure(func(c *command.AdvanceRun) int { return c.Transition.ConsumedMessages })
 		b.startTerm()
 		b.wantRunOutcome(id, job.RunCompleted, "")
 		if n := largest(); n == 0 || n == 100 {
@@ -92,7 +92,7 @@ func TestCostlyOutputChecksAreSpreadOverTransitions(t *testing.T) {
 func TestCostlyAdmissionIsSpreadOverTransitions(t *testing.T) {
 	runTestOnce(t, `{workflow: w, steps: [{foreach: "${{ range(100) }}", limit: 100, workflow: other, with: {a: `+costlyValue+`}}]}`, false, func(b *harness) {
 		b.setWorkflow("other", "input: {a: "+costlySchema+"}, steps: [{log: x}]")
-		largest := b.largestTransition(func(c *command.AdvanceRun) int { return len(c.Runs) })
+		largest := b.trackMaxTransitionMeasure(func(c *command.AdvanceRun) int { return len(c.Runs) })
 		b.wantRunOutcome(b.startRun("{}"), job.RunCompleted, "")
 		if n := largest(); n == 0 || n == 100 {
 			b.t.Errorf("one transition started %d runs", n)

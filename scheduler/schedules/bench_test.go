@@ -14,7 +14,7 @@ import (
 
 // newTermWithSchedules returns a term with schedules that fire every minute from start on. It decides
 // about them when the benchmark says so.
-func newTermWithSchedules(b *testing.B, n int) (t *term, start job.Time) {
+func newTermWithSchedules(b *testing.B, n int) (t *leaderTerm, start job.Time) {
 	b.Helper()
 	l, stop := fsmtest.Open(b, b.TempDir())
 	b.Cleanup(stop)
@@ -47,11 +47,11 @@ func BenchmarkTicks(b *testing.B) {
 	for b.Loop() {
 		at = at.Add(job.Minute)
 		for {
-			r, _ := t.nextBatch(b.Context(), at)
+			r, _ := t.nextTickBatch(b.Context(), at)
 			if len(r.entries) == 0 {
 				break
 			}
-			t.commit(b.Context(), r)
+			t.commitBatch(b.Context(), r)
 		}
 	}
 	b.ReportMetric(float64(b.N*n)/b.Elapsed().Seconds(), "ticks/s")
@@ -85,7 +85,7 @@ func BenchmarkDecide(b *testing.B) {
 	row.TickCursor = job.TimeOf(time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC))
 	b.ReportAllocs()
 	for b.Loop() {
-		d := tickDecider{row: row, rule: rule, now: row.TickCursor.Add(job.Minute)}
+		d := tickDecider{schedule: row, cronRule: rule, now: row.TickCursor.Add(job.Minute)}
 		if len(d.decide()) != 1 {
 			b.Fatal("it doesn't fire")
 		}

@@ -21,12 +21,12 @@ func cancelReason(row *job.Schedule) string {
 	return "the next tick of schedule " + row.Name + " has come"
 }
 
-// cancelBacklogs completes the policy cancel_running for schedules with more open jobs than their
+// cancelUnlistedJobsLoop completes the policy cancel_running for schedules with more open jobs than their
 // row lists, for example after a backfill. A tick cancels only the listed ones, because finding the
 // others takes queries that must not delay other schedules. queued receives the queued ticks.
-func (t *term) cancelBacklogs(ctx context.Context, queued *feed.Subscription) error {
+func (t *leaderTerm) cancelUnlistedJobsLoop(ctx context.Context, queued *feed.Subscription) error {
 	for _, row := range t.machine.Schedules() {
-		t.cancelBacklog(ctx, row.Key())
+		t.cancelUnlistedOpenJobs(ctx, row.Key())
 	}
 	for {
 		events, err := queued.Next(ctx)
@@ -34,14 +34,14 @@ func (t *term) cancelBacklogs(ctx context.Context, queued *feed.Subscription) er
 			return fmt.Errorf("feed: %w", err)
 		}
 		for i := range events {
-			t.cancelBacklog(ctx, events[i].Subject.Key())
+			t.cancelUnlistedOpenJobs(ctx, events[i].Subject.Key())
 		}
 	}
 }
 
-// cancelBacklog cancels all open jobs and runs of a schedule whose queued tick waits for them. After
+// cancelUnlistedOpenJobs cancels all open jobs and runs of a schedule whose queued tick waits for them. After
 // an error, the next tick tries again.
-func (t *term) cancelBacklog(ctx context.Context, key job.Key) {
+func (t *leaderTerm) cancelUnlistedOpenJobs(ctx context.Context, key job.Key) {
 	row, err := t.machine.Schedule(key)
 	if err != nil || row.Overlap != job.OverlapCancelRunning || row.Queued == 0 || row.Open <= int64(len(row.OpenJobs)) {
 		return
@@ -72,7 +72,7 @@ func (t *term) cancelBacklog(ctx context.Context, key job.Key) {
 // jobsToCancel returns the cancellations for one page of a schedule's open jobs, and the cursor of
 // the next page, which is zero at the end. IDs below the schedule's own belong to a deleted
 // schedule with the same name.
-func (t *term) jobsToCancel(ctx context.Context, row *job.Schedule, after job.ID) (cancels []command.Command, next job.ID, err error) {
+func (t *leaderTerm) jobsToCancel(ctx context.Context, row *job.Schedule, after job.ID) (cancels []command.Command, next job.ID, err error) {
 	open := []job.State{job.Scheduled, job.Pending, job.Dispatched, job.Running}
 	jobs, next, err := t.machine.Query().Jobs(ctx, model.Filter{Namespace: row.Namespace, States: open, Schedules: []string{row.Name}}, after, cancelPageSize)
 	for _, j := range jobs {
@@ -85,7 +85,7 @@ func (t *term) jobsToCancel(ctx context.Context, row *job.Schedule, after job.ID
 
 // runsToCancel is like jobsToCancel for runs. It does not filter by workflow, because an edit may
 // have changed it.
-func (t *term) runsToCancel(ctx context.Context, row *job.Schedule, after job.ID) (cancels []command.Command, next job.ID, err error) {
+func (t *leaderTerm) runsToCancel(ctx context.Context, row *job.Schedule, after job.ID) (cancels []command.Command, next job.ID, err error) {
 	open := []job.RunState{job.RunPending, job.RunRunning, job.RunPaused}
 	runs, next, err := t.machine.Query().Runs(ctx, query.RunFilter{Namespace: row.Namespace, States: open}, after, cancelPageSize)
 	for _, r := range runs {

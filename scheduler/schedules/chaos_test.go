@@ -20,13 +20,13 @@ func checkTicksFireExactlyOnce(b *harness, seed uint64) {
 	}
 	work := func() {
 		for b.firstPendingJob() != 0 {
-			b.complete(b.dispatchPendingJob())
+			b.completeJob(b.dispatchPendingJob())
 		}
 	}
 	for range 60 {
 		switch r.IntN(4) {
 		case 0:
-			b.stop()
+			b.stopTerm()
 			time.Sleep(time.Duration(r.IntN(5000)) * time.Millisecond)
 			b.startTerm()
 		case 1:
@@ -40,18 +40,18 @@ func checkTicksFireExactlyOnce(b *harness, seed uint64) {
 					return job.ErrOutcomeUnknown
 				}
 			})
-			b.advance(time.Duration(r.IntN(2000)) * time.Millisecond)
+			b.advanceClock(time.Duration(r.IntN(2000)) * time.Millisecond)
 			b.SetRejectHook(nil)
 		default:
-			b.advance(time.Duration(r.IntN(4000)) * time.Millisecond)
+			b.advanceClock(time.Duration(r.IntN(4000)) * time.Millisecond)
 		}
 		work()
 	}
-	b.advance(2 * time.Second)
+	b.advanceClock(2 * time.Second)
 	for name, p := range policies {
 		row := b.getSchedule(name)
 		var fired int64
-		for at, jobs := range b.createdJobs(name) {
+		for at, jobs := range b.jobsByTickTime(name) {
 			fired++
 			if len(jobs) != 1 || at%1000 != 0 {
 				b.t.Errorf("%s: tick %s has %d jobs", name, formatTimeOfDay(at), len(jobs))

@@ -12,21 +12,21 @@ import (
 
 // tickDecider decides about one schedule at one moment. It is a function of its fields.
 type tickDecider struct {
-	row  *job.Schedule
-	rule *cron.Rule
-	now  job.Time
+	schedule *job.Schedule
+	cronRule *cron.Rule
+	now      job.Time
 	// isCancelling reports whether a job was asked to stop already.
 	isCancelling func(job.ID) bool
 
 	commands []command.Command
-	// cursor is the schedule's cursor after the commands so far, or zero before the first tick.
-	cursor job.Time
+	// tickCursor is the schedule's cursor after the commands so far, or zero before the first tick.
+	tickCursor job.Time
 }
 
 // decide returns what is to be recorded, in order; nothing when nothing is due. Not
 // all that is due need be decided at once: the schedule is looked at again.
 func (d *tickDecider) decide() []command.Command {
-	row := d.row
+	row := d.schedule
 	if row.Paused {
 		if row.PausedUntil != 0 && row.PausedUntil <= d.now {
 			d.add(&command.PauseSchedule{Name: row.Name, Rev: row.Rev})
@@ -36,7 +36,7 @@ func (d *tickDecider) decide() []command.Command {
 	if row.Agent != "" {
 		return nil // its agent decides
 	}
-	for _, t := range due.DecideTicks(row, d.rule, d.now) {
+	for _, t := range due.DecideTicks(row, d.cronRule, d.now) {
 		exclusive := t.Action.Fires() && row.Overlap != job.OverlapAllow
 		if exclusive && row.Open > 0 {
 			d.applyOverlapPolicy(t.Planned)
@@ -52,7 +52,7 @@ func (d *tickDecider) decide() []command.Command {
 
 // applyOverlapPolicy decides a tick by the overlap policy, while jobs of the schedule have not ended.
 func (d *tickDecider) applyOverlapPolicy(planned job.Time) {
-	row := d.row
+	row := d.schedule
 	switch {
 	case row.Overlap == job.OverlapSkip:
 		d.addTick(&command.Tick{Planned: planned, Action: job.TickSkipped, Reason: d.describeOpenJobs() + " not ended"})
@@ -73,7 +73,7 @@ func (d *tickDecider) applyOverlapPolicy(planned job.Time) {
 
 // describeOpenJobs names the open jobs, up to the verb: "job 4 has", "jobs 4, 5 have".
 func (d *tickDecider) describeOpenJobs() string {
-	row := d.row
+	row := d.schedule
 	const most = 3
 	names := make([]string, 0, most)
 	for _, id := range row.OpenJobs[max(0, len(row.OpenJobs)-most):] {
@@ -96,9 +96,9 @@ func (d *tickDecider) describeOpenJobs() string {
 
 // addTick fills in the fields that all ticks have, and adds c to the commands.
 func (d *tickDecider) addTick(c *command.Tick) {
-	c.Schedule, c.Rev, c.Count = d.row.Name, d.row.Rev, max(1, c.Count)
-	c.After, d.cursor = d.cursor, max(c.Planned, c.Through)
-	c.Next = due.Next(d.rule, d.cursor)
+	c.Schedule, c.Rev, c.Count = d.schedule.Name, d.schedule.Rev, max(1, c.Count)
+	c.After, d.tickCursor = d.tickCursor, max(c.Planned, c.Through)
+	c.Next = due.Next(d.cronRule, d.tickCursor)
 	d.add(c)
 }
 

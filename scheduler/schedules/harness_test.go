@@ -16,9 +16,9 @@ import (
 // test. It lives in a bubble of virtual time.
 type harness struct {
 	*fsmtest.Log
-	t       *testing.T
-	service *Service
-	stop    func()
+	t        *testing.T
+	service  *Service
+	stopTerm func()
 }
 
 // runTest runs a test in a bubble, with a service that leads.
@@ -28,25 +28,25 @@ func runTest(t *testing.T, f func(b *harness)) {
 		t.Helper()
 		b := &harness{Log: l, t: t, service: New(Config{Machine: l.Machine, Propose: l.Propose})}
 		b.startTerm()
-		defer func() { b.stop() }()
+		defer func() { b.stopTerm() }()
 		f(b)
 	})
 }
 
 // startTerm begins a term.
 func (h *harness) startTerm() {
-	h.stop = h.StartService(h.service.Lead)
+	h.stopTerm = h.StartService(h.service.Lead)
 	synctest.Wait()
 }
 
 // restartTerm ends the term and begins the next, on the same node.
 func (h *harness) restartTerm() {
-	h.stop()
+	h.stopTerm()
 	h.startTerm()
 }
 
-// advance lets time go by.
-func (h *harness) advance(d time.Duration) {
+// advanceClock lets time go by.
+func (h *harness) advanceClock(d time.Duration) {
 	time.Sleep(d)
 	synctest.Wait()
 }
@@ -58,8 +58,8 @@ func (h *harness) applyCommands(commands ...command.Command) {
 	synctest.Wait()
 }
 
-// wantState fails the test unless the job is in this state.
-func (h *harness) wantState(id job.ID, want job.State) *job.Job {
+// wantJobState fails the test unless the job is in this state.
+func (h *harness) wantJobState(id job.ID, want job.State) *job.Job {
 	h.t.Helper()
 	j, err := h.Machine.Job(h.t.Context(), id)
 	if err != nil {
@@ -95,7 +95,7 @@ func (h *harness) dispatchPendingJob() *job.Job {
 		h.t.Fatal("no job waits")
 	}
 	h.applyCommands(&command.Dispatch{Job: id, Assign: command.Assign{Agent: "x", Session: "1", Node: "n1"}})
-	return h.wantState(id, job.Dispatched)
+	return h.wantJobState(id, job.Dispatched)
 }
 
 // finishAttempt records the end of an attempt.
@@ -104,7 +104,7 @@ func (h *harness) finishAttempt(j *job.Job, outcome job.Outcome, next job.State)
 	h.applyCommands(&command.Finish{Job: j.ID, Fence: j.Fence, Outcome: outcome, NextState: next})
 }
 
-func (h *harness) complete(j *job.Job) {
+func (h *harness) completeJob(j *job.Job) {
 	h.t.Helper()
 	h.finishAttempt(j, job.OutcomeCompleted, job.Completed)
 }

@@ -21,43 +21,43 @@ const (
 	maxSchedulesPerBatch = 1000
 	maxCommandsPerBatch  = 2000
 	maxBatchBytes        = 4 << 20
-	// maxQueuedInputBytes is the largest input, in bytes, of a run that is queued in its schedule's row
+	// maxQueuedRunInputBytes is the largest input, in bytes, of a run that is queued in its schedule's row
 	// while the memory for such rows is full.
-	maxQueuedInputBytes = 4 << 10
+	maxQueuedRunInputBytes = 4 << 10
 	// maxCachedRuleParts limits the expressions and exclusions of a rule that stays in memory between
 	// ticks. A parsed rule is much larger than its row, and only the row counts toward the memory budget.
 	maxCachedRuleParts = 4
-	// maxSleep bounds how long a loop sleeps: the wall clock may be set.
-	maxSleep = time.Second
+	// maxTickLoopSleep bounds how long a loop sleeps: the wall clock may be set.
+	maxTickLoopSleep = time.Second
 	// retryDelay is how long to wait after decisions were not recorded.
 	retryDelay = 50 * time.Millisecond
-	// diskRetryDelay is how long schedules wait after a rejection for lack of disk space.
-	diskRetryDelay = time.Second
+	// diskFullRetryDelay is how long schedules wait after a rejection for lack of disk space.
+	diskFullRetryDelay = time.Second
 )
 
 // loadSchedules takes in all schedules. Their rules are made when they are needed.
-func (t *term) loadSchedules() {
+func (t *leaderTerm) loadSchedules() {
 	for _, row := range t.machine.Schedules() {
-		t.queue.load(row)
+		t.queue.addUnsorted(row)
 	}
 	t.queue.heapify()
 }
 
 // tickLoop decides ticks as they come due, one batch at a time.
-func (t *term) tickLoop(ctx context.Context, _ uint64) error {
-	tm := time.NewTimer(maxSleep)
+func (t *leaderTerm) tickLoop(ctx context.Context, _ uint64) error {
+	tm := time.NewTimer(maxTickLoopSleep)
 	defer tm.Stop()
 	for ctx.Err() == nil {
-		r, wait := t.nextBatch(ctx, wallNow())
+		r, wait := t.nextTickBatch(ctx, wallNow())
 		if len(r.entries) > 0 {
-			t.commit(ctx, r)
+			t.commitBatch(ctx, r)
 			continue
 		}
-		tm.Reset(min(wait, maxSleep))
+		tm.Reset(min(wait, maxTickLoopSleep))
 		select {
 		case <-ctx.Done():
 		case <-tm.C:
-		case <-t.queue.kick:
+		case <-t.queue.wakeup:
 		}
 	}
 	return nil
@@ -65,26 +65,26 @@ func (t *term) tickLoop(ctx context.Context, _ uint64) error {
 
 // tickBatch holds the commands of one proposal.
 type tickBatch struct {
-	entries []*scheduleEntry
-	items   []command.Item
-	sources []commandSource // one for each item
-	bytes   int
+	entries   []*scheduleEntry
+	items     []command.Item
+	sources   []commandSource // one for each item
+	sizeBytes int
 }
 
 // commandSource describes where a command of a batch came from.
 type commandSource struct {
 	entry *scheduleEntry
-	// scheduledAt is when the tick should have fired, or zero if the command is not a punctual tick.
-	scheduledAt job.Time
+	// plannedFireAt is when the tick should have fired, or zero if the command is not a punctual tick.
+	plannedFireAt job.Time
 }
 
 func (b *tickBatch) full() bool {
-	return len(b.items) >= maxCommandsPerBatch || b.bytes >= maxBatchBytes
+	return len(b.items) >= maxCommandsPerBatch || b.sizeBytes >= maxBatchBytes
 }
 
-// nextBatch decides due schedules until the batch is full. If none is due, it returns an empty batch
+// nextTickBatch decides due schedules until the batch is full. If none is due, it returns an empty batch
 // and how long to wait.
-func (t *term) nextBatch(ctx context.Context, now job.Time) (*tickBatch, time.Duration) {
+func (t *leaderTerm) nextTickBatch(ctx context.Context, now job.Time) (*tickBatch, time.Duration) {
 	r := new(tickBatch)
 	for len(r.entries) < maxSchedulesPerBatch && !r.full() {
 		x, wait := t.queue.popDue(now)
@@ -97,8 +97,8 @@ func (t *term) nextBatch(ctx context.Context, now job.Time) (*tickBatch, time.Du
 	return r, 0
 }
 
-// commit proposes a batch, waits until it is applied, and puts its schedules back.
-func (t *term) commit(ctx context.Context, r *tickBatch) {
+// commitBatch proposes a batch, waits until it is applied, and puts its schedules back.
+func (t *leaderTerm) commitBatch(ctx context.Context, r *tickBatch) {
 	t.queue.wake() // the other loop takes the schedules that are due meanwhile
 	if len(r.items) > 0 {
 		results, err := t.propose(ctx, r.items...)
@@ -114,25 +114,25 @@ func (t *term) commit(ctx context.Context, r *tickBatch) {
 		}
 	}
 	for _, x := range r.entries {
-		t.reschedule(x)
+		t.updateDueTime(x)
 	}
 	t.queue.requeue(r.entries)
 }
 
 // addScheduleCommands adds the commands of one schedule to r, as far as they fit.
-func (t *term) addScheduleCommands(ctx context.Context, x *scheduleEntry, now job.Time, r *tickBatch) {
+func (t *leaderTerm) addScheduleCommands(ctx context.Context, x *scheduleEntry, now job.Time, r *tickBatch) {
 	row, err := t.machine.Schedule(x.key)
 	if err != nil {
 		return // updateDueTime handles the deleted schedule
 	}
-	rule, err := x.cachedRule(row)
+	rule, err := x.getOrCompileRule(row)
 	if err != nil {
 		// It was checked when it was recorded, by this version or another.
 		t.log.ErrorContext(ctx, "schedule can't be read, it doesn't fire", obs.Schedule(string(x.key)), obs.Err(err))
 		return
 	}
-	d := tickDecider{row: row, rule: rule, now: now, isCancelling: func(id job.ID) bool { return t.isCancelling(ctx, id) }}
-	var admitted *targetAdmission // shared by all ticks of this pass
+	d := tickDecider{schedule: row, cronRule: rule, now: now, isCancelling: func(id job.ID) bool { return t.isCancelling(ctx, id) }}
+	var admitted *jobOrRunAdmission // shared by all ticks of this pass
 	for _, c := range d.decide() {
 		at := job.Time(0)
 		switch v := c.(type) {
@@ -140,14 +140,14 @@ func (t *term) addScheduleCommands(ctx context.Context, x *scheduleEntry, now jo
 			if admitted != nil && admitted.rejectReason != "" {
 				continue // the tick was skipped, so nothing replaces the open jobs
 			}
-			c = t.cancelCommand(ctx, v)
+			c = t.cancelJobOrRunCommand(ctx, v)
 		case *command.Tick:
 			if r.full() {
 				return // the schedule is still due, so its next turn continues
 			}
 			if v.Action.Fires() || v.Action == job.TickQueued {
 				if admitted == nil {
-					admitted = t.admitTarget(ctx, row, now, v.Action == job.TickQueued)
+					admitted = t.admitJobOrRun(ctx, row, now, v.Action == job.TickQueued)
 				}
 				admitted.applyToTick(v)
 			}
@@ -157,13 +157,13 @@ func (t *term) addScheduleCommands(ctx context.Context, x *scheduleEntry, now jo
 		}
 		item := command.Item{Namespace: row.Namespace, Command: c}
 		r.items, r.sources = append(r.items, item), append(r.sources, commandSource{x, at})
-		r.bytes += item.Size() + t.machine.CostEstimator().ExpandedBytes(&item)
+		r.sizeBytes += item.Size() + t.machine.CostEstimator().ExpandedBytes(&item)
 	}
 }
 
 // isCancelling reports whether an open job or run of a schedule is already being canceled. After an
 // edit a schedule can have both, so its current definition does not determine which one id is.
-func (t *term) isCancelling(ctx context.Context, id job.ID) bool {
+func (t *leaderTerm) isCancelling(ctx context.Context, id job.ID) bool {
 	if j, err := t.machine.Job(ctx, id); err == nil {
 		return j.CancelRequested
 	}
@@ -171,49 +171,49 @@ func (t *term) isCancelling(ctx context.Context, id job.ID) bool {
 	return err == nil && r.State == job.RunStopping
 }
 
-// cancelCommand returns c, or the equivalent command for a run if c names one.
-func (t *term) cancelCommand(ctx context.Context, c *command.Cancel) command.Command {
+// cancelJobOrRunCommand returns c, or the equivalent command for a run if c names one.
+func (t *leaderTerm) cancelJobOrRunCommand(ctx context.Context, c *command.Cancel) command.Command {
 	if _, err := t.machine.WorkflowRun(ctx, c.Job); err != nil {
 		return c
 	}
 	return &command.TellRun{Run: c.Job, Message: job.RunMessage{Kind: job.RunCancel, Text: c.Reason}}
 }
 
-// targetAdmission is the result of admitting the job or run that a schedule starts.
-type targetAdmission struct {
-	run  *job.RunSpec
-	keys *command.TemplateKeys
+// jobOrRunAdmission is the result of admitting the job or run that a schedule starts.
+type jobOrRunAdmission struct {
+	runSpec      *job.RunSpec
+	templateKeys *command.TemplateKeys
 	// rejectReason is why the job or run was not admitted. It is empty if it was.
 	rejectReason string
 }
 
 // applyToTick completes a tick that fires or is queued, or turns it into a skipped one.
-func (a *targetAdmission) applyToTick(c *command.Tick) {
+func (a *jobOrRunAdmission) applyToTick(c *command.Tick) {
 	if a.rejectReason != "" {
 		c.Action, c.Reason = job.TickSkipped, a.rejectReason
 		return
 	}
-	c.Run, c.Keys = a.run, a.keys
+	c.Run, c.Keys = a.runSpec, a.templateKeys
 }
 
-// admitTarget admits a schedule's job or run. Its type or workflow may have changed since the schedule
+// admitJobOrRun admits a schedule's job or run. Its type or workflow may have changed since the schedule
 // was saved. A queued run is stored in the schedule's row, which always stays in memory.
-func (t *term) admitTarget(ctx context.Context, row *job.Schedule, now job.Time, queued bool) *targetAdmission {
-	x := new(targetAdmission)
+func (t *leaderTerm) admitJobOrRun(ctx context.Context, row *job.Schedule, now job.Time, queued bool) *jobOrRunAdmission {
+	x := new(jobOrRunAdmission)
 	if row.Workflow == "" {
 		template := row.Template
 		if rejection := t.admitter.AdmitTemplate(row.Namespace, &template, now); rejection != nil {
 			x.rejectReason = "the job was rejected: " + rejection.Error() + "; update the schedule's template or its job type"
 		}
-		x.keys = command.ChangedKeys(&row.Template, &template)
+		x.templateKeys = command.ChangedKeys(&row.Template, &template)
 	} else {
-		err := errNoWorkflows
+		err := errWorkflowsUnsupported
 		if t.newRunSpec != nil {
-			x.run, err = t.newRunSpec(ctx, row.Namespace, row.Workflow, row.Input)
+			x.runSpec, err = t.newRunSpec(ctx, row.Namespace, row.Workflow, row.Input)
 		}
 		if err != nil {
 			x.rejectReason = "workflow " + row.Workflow + " can't run: " + err.Error()
-		} else if queued && row.QueuedRun == nil && len(x.run.Input) > maxQueuedInputBytes && t.machine.CostEstimator().ResidentMemoryFull() {
+		} else if queued && row.QueuedRun == nil && len(x.runSpec.Input) > maxQueuedRunInputBytes && t.machine.CostEstimator().ResidentMemoryFull() {
 			x.rejectReason = "there is no memory left to queue the run's input; use a smaller input or raise --memory"
 		}
 	}
@@ -223,16 +223,16 @@ func (t *term) admitTarget(ctx context.Context, row *job.Schedule, now job.Time,
 	return x
 }
 
-var errNoWorkflows = errors.New("this node knows no workflows")
+var errWorkflowsUnsupported = errors.New("this node knows no workflows")
 
 // handleResults processes the results of a batch. It reports whether a tick was rejected because the
 // cluster is overloaded.
-func (t *term) handleResults(ctx context.Context, r *tickBatch, results []command.Result) (overloaded bool) {
+func (t *leaderTerm) handleResults(ctx context.Context, r *tickBatch, results []command.Result) (overloaded bool) {
 	now := wallNow()
 	for i, item := range r.items {
 		from := r.sources[i]
 		if leader.IsDiskFull(results[i].Error()) {
-			from.entry.diskFull = true
+			from.entry.rejectedForDiskFull = true
 			continue
 		}
 		c, ok := item.Command.(*command.Tick)
@@ -242,7 +242,7 @@ func (t *term) handleResults(ctx context.Context, r *tickBatch, results []comman
 		if err := results[i].Err; err != nil {
 			t.metrics.rejectedTicks.Inc()
 			if leader.IsPermanent(err) {
-				t.skipRejected(ctx, item.Namespace, c, err)
+				t.skipRejectedTick(ctx, item.Namespace, c, err)
 				continue
 			}
 			// The schedule or its jobs changed meanwhile: it is decided again.
@@ -250,20 +250,20 @@ func (t *term) handleResults(ctx context.Context, r *tickBatch, results []comman
 			t.log.DebugContext(ctx, "tick decided anew", obs.Schedule(c.Schedule), obs.Err(err))
 			continue
 		}
-		t.metrics.ticks[c.Action].Add(float64(c.Count))
+		t.metrics.ticksByAction[c.Action].Add(float64(c.Count))
 		if c.Action == job.TickMissed {
 			t.log.WarnContext(ctx, "ticks missed", obs.Schedule(string(from.entry.key)), obs.Count(c.Count), obs.Reason(c.Reason))
 		}
-		if from.scheduledAt != 0 {
-			t.metrics.tickLag.Observe(max(0, now.Sub(from.scheduledAt).Duration().Seconds()))
+		if from.plannedFireAt != 0 {
+			t.metrics.tickLag.Observe(max(0, now.Sub(from.plannedFireAt).Duration().Seconds()))
 		}
 	}
 	return overloaded
 }
 
-// skipRejected records a permanently rejected tick as skipped. Otherwise it would stay due and be
+// skipRejectedTick records a permanently rejected tick as skipped. Otherwise it would stay due and be
 // proposed again in a tight loop.
-func (t *term) skipRejected(ctx context.Context, namespace string, c *command.Tick, cause *job.Error) {
+func (t *leaderTerm) skipRejectedTick(ctx context.Context, namespace string, c *command.Tick, cause *job.Error) {
 	skip := *c
 	skip.Action, skip.Reason, skip.Run = job.TickSkipped, cause.Message, nil
 	t.log.WarnContext(ctx, "tick rejected and skipped", obs.Schedule(c.Schedule), obs.Err(cause))
@@ -271,11 +271,11 @@ func (t *term) skipRejected(ctx context.Context, namespace string, c *command.Ti
 		ctxutil.Sleep(ctx, retryDelay)
 		return
 	}
-	t.metrics.ticks[job.TickSkipped].Add(float64(c.Count))
+	t.metrics.ticksByAction[job.TickSkipped].Add(float64(c.Count))
 }
 
-// reschedule says when to look at a schedule next.
-func (t *term) reschedule(x *scheduleEntry) {
+// updateDueTime says when to look at a schedule next.
+func (t *leaderTerm) updateDueTime(x *scheduleEntry) {
 	row, err := t.machine.Schedule(x.key)
 	if err != nil {
 		x.deleted = true
@@ -285,7 +285,7 @@ func (t *term) reschedule(x *scheduleEntry) {
 		x.dueAt = nextDueTime(row)
 		return
 	}
-	rule, err := x.cachedRule(row)
+	rule, err := x.getOrCompileRule(row)
 	if err != nil {
 		x.dueAt = maxTime // addScheduleCommands has logged the error
 		return
@@ -301,18 +301,18 @@ func (t *term) reschedule(x *scheduleEntry) {
 	}
 }
 
-// cachedRule returns the rule of a row.
-func (e *scheduleEntry) cachedRule(row *job.Schedule) (*cron.Rule, error) {
-	if e.rule != nil && e.ruleRev == row.Rev {
-		return e.rule, nil
+// getOrCompileRule returns the rule of a row.
+func (e *scheduleEntry) getOrCompileRule(row *job.Schedule) (*cron.Rule, error) {
+	if e.compiledRule != nil && e.ruleRev == row.Rev {
+		return e.compiledRule, nil
 	}
 	rule, err := due.CompileRule(row)
 	if err != nil {
 		return nil, err
 	}
-	e.rule, e.ruleRev = nil, row.Rev
+	e.compiledRule, e.ruleRev = nil, row.Rev
 	if len(row.Expressions)+len(row.Exclude) <= maxCachedRuleParts {
-		e.rule = rule
+		e.compiledRule = rule
 	}
 	return rule, nil
 }

@@ -10,7 +10,7 @@ import (
 // decided ticks, too. The counters count what this node did while it led; on a node that
 // does not lead there are no schedules.
 type metrics struct {
-	ticks         [job.TickPaused + 1]prometheus.Counter
+	ticksByAction [job.TickPaused + 1]prometheus.Counter
 	rejectedTicks prometheus.Counter
 	tickLag       prometheus.Histogram
 }
@@ -28,7 +28,7 @@ func newMetrics(s *Service, reg prometheus.Registerer) *metrics {
 	}
 	ticks := f.NewCounterVec(prometheus.CounterOpts{Name: "orrery_scheduler_ticks_total", Help: "Ticks of schedules, by what became of them; one that waited counts as queued."}, []string{"action"})
 	for a := job.TickFired; a <= job.TickPaused; a++ {
-		m.ticks[a] = ticks.WithLabelValues(a.String())
+		m.ticksByAction[a] = ticks.WithLabelValues(a.String())
 	}
 	f.NewGaugeFunc(prometheus.GaugeOpts{Name: "orrery_scheduler_schedules", Help: "Schedules, paused ones included."}, func() float64 { return float64(s.scheduleCount()) })
 	return m
@@ -36,7 +36,7 @@ func newMetrics(s *Service, reg prometheus.Registerer) *metrics {
 
 // scheduleCount is how many schedules the leader knows; 0 on a node that does not lead.
 func (s *Service) scheduleCount() int {
-	if t := s.term.Load(); t != nil {
+	if t := s.activeTerm.Load(); t != nil {
 		return t.queue.count()
 	}
 	return 0

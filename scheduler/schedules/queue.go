@@ -17,16 +17,16 @@ type scheduleEntry struct {
 	dueAt job.Time
 	// heapIndex is the index in the heap plus one; 0 means that the entry is queued or a loop has it.
 	heapIndex int
-	// changed means that the schedule was changed while the entry was not in the heap.
-	changed bool
-	deleted bool
-	// diskFull means that a command of its latest turn was rejected for lack of disk space.
-	diskFull bool
+	// changedWhileDequeued means that the schedule was changed while the entry was not in the heap.
+	changedWhileDequeued bool
+	deleted              bool
+	// rejectedForDiskFull means that a command of its latest turn was rejected for lack of disk space.
+	rejectedForDiskFull bool
 
-	// rule is the compiled rule of revision ruleRev. It is nil until it is needed, and if it is too
+	// compiledRule is the compiled rule of revision ruleRev. It is nil until it is needed, and if it is too
 	// large to cache.
-	rule    *cron.Rule
-	ruleRev uint64
+	compiledRule *cron.Rule
+	ruleRev      uint64
 }
 
 // maxTime is later than every time, and maxDuration is longer than every duration.
@@ -38,36 +38,36 @@ const (
 // scheduleQueue are the schedules of a term, the one that is due first in front. They go by
 // the wall clock, because what is planned does; so they are no timers of the term.
 type scheduleQueue struct {
-	mu    sync.Mutex
-	byKey map[job.Key]*scheduleEntry
-	heap  entryHeap
-	kick  chan struct{} // capacity 1
+	mu     sync.Mutex
+	byKey  map[job.Key]*scheduleEntry
+	heap   entryHeap
+	wakeup chan struct{} // capacity 1
 
-	// ready holds the due entries in round-robin order. An entry that is still due after it was
+	// dueEntries holds the due entries in round-robin order. An entry that is still due after it was
 	// processed goes to the end, so a long catch-up does not starve other schedules.
-	ready []*scheduleEntry
-	// diskBlocked holds the entries that wait for disk space. From diskRetryAt on they alternate with
+	dueEntries []*scheduleEntry
+	// diskBlockedEntries holds the entries that wait for disk space. From diskRetryAt on they alternate with
 	// dueEntries, until there is another rejection.
-	diskBlocked   []*scheduleEntry
-	diskRetryAt   time.Time
-	blockedIsNext bool
+	diskBlockedEntries    []*scheduleEntry
+	diskRetryAt           time.Time
+	preferDiskBlockedNext bool
 }
 
 func newScheduleQueue() scheduleQueue {
-	return scheduleQueue{byKey: make(map[job.Key]*scheduleEntry), kick: make(chan struct{}, 1)}
+	return scheduleQueue{byKey: make(map[job.Key]*scheduleEntry), wakeup: make(chan struct{}, 1)}
 }
 
 // wake has a loop look at what is due.
 func (q *scheduleQueue) wake() {
 	select {
-	case q.kick <- struct{}{}:
+	case q.wakeup <- struct{}{}:
 	default:
 	}
 }
 
-// load takes in a row that the term begins with. The first moment to look at it is
+// addUnsorted takes in a row that the term begins with. The first moment to look at it is
 // known without its rule, which is expensive to make.
-func (q *scheduleQueue) load(row *job.Schedule) {
+func (q *scheduleQueue) addUnsorted(row *job.Schedule) {
 	x := &scheduleEntry{key: row.Key(), dueAt: nextDueTime(row)}
 	q.byKey[x.key] = x
 	q.heap = append(q.heap, x)
@@ -106,7 +106,7 @@ func (q *scheduleQueue) markChanged(key job.Key) {
 		q.byKey[key] = x
 		heap.Push(&q.heap, x)
 	case x.heapIndex == 0:
-		x.changed = true
+		x.changedWhileDequeued = true
 	default:
 		x.dueAt = 0
 		heap.Fix(&q.heap, x.heapIndex-1)
@@ -119,15 +119,15 @@ func (q *scheduleQueue) popDue(now job.Time) (x *scheduleEntry, wait time.Durati
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	for len(q.heap) > 0 && q.heap[0].dueAt <= now {
-		q.ready = append(q.ready, heap.Pop(&q.heap).(*scheduleEntry))
+		q.dueEntries = append(q.dueEntries, heap.Pop(&q.heap).(*scheduleEntry))
 	}
 	wait = maxDuration
-	if len(q.diskBlocked) > 0 {
+	if len(q.diskBlockedEntries) > 0 {
 		wait = time.Until(q.diskRetryAt)
 	}
-	queue := &q.ready
-	if q.blockedIsNext = !q.blockedIsNext; wait <= 0 && (q.blockedIsNext || len(q.ready) == 0) {
-		queue = &q.diskBlocked
+	queue := &q.dueEntries
+	if q.preferDiskBlockedNext = !q.preferDiskBlockedNext; wait <= 0 && (q.preferDiskBlockedNext || len(q.dueEntries) == 0) {
+		queue = &q.diskBlockedEntries
 	}
 	if len(*queue) > 0 {
 		x, (*queue)[0] = (*queue)[0], nil
@@ -145,18 +145,18 @@ func (q *scheduleQueue) requeue(entries []*scheduleEntry) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	for _, x := range entries {
-		noSpace := x.diskFull
-		x.diskFull = false
+		noSpace := x.rejectedForDiskFull
+		x.rejectedForDiskFull = false
 		switch {
-		case x.changed:
-			x.changed, x.deleted, x.dueAt = false, false, 0
+		case x.changedWhileDequeued:
+			x.changedWhileDequeued, x.deleted, x.dueAt = false, false, 0
 		case x.deleted:
 			delete(q.byKey, x.key)
 			continue
 		case noSpace:
-			q.diskBlocked = append(q.diskBlocked, x)
+			q.diskBlockedEntries = append(q.diskBlockedEntries, x)
 			if now := time.Now(); !q.diskRetryAt.After(now) {
-				q.diskRetryAt = now.Add(diskRetryDelay)
+				q.diskRetryAt = now.Add(diskFullRetryDelay)
 			}
 			continue
 		}

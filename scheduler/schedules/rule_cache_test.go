@@ -14,8 +14,8 @@ func TestOnlySmallRulesStayInMemory(t *testing.T) {
 		row := &job.Schedule{Rev: uint64(rev), ScheduleSpec: job.ScheduleSpec{
 			Expressions: []string{"* * * * *"}, Exclude: slices.Repeat([]string{"2030-01-01"}, exclusions),
 		}}
-		if rule, err := x.cachedRule(row); rule == nil || (x.rule != nil) != (exclusions == 1) {
-			t.Errorf("%d exclusions: cached %t, error %v", exclusions, x.rule != nil, err)
+		if rule, err := x.getOrCompileRule(row); rule == nil || (x.compiledRule != nil) != (exclusions == 1) {
+			t.Errorf("%d exclusions: cached %t, error %v", exclusions, x.compiledRule != nil, err)
 		}
 	}
 }

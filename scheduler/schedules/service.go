@@ -24,7 +24,7 @@ type Config struct {
 	// Admitter admits the jobs of ticks. Nil creates one for Machine.
 	Admitter *admission.Admitter
 	// Propose hands decisions to the log.
-	Propose leader.Propose
+	Propose leader.ProposeFunc
 	// NewRunSpec returns what a run of a workflow is begun with, or why none can be. Nil knows no workflows.
 	NewRunSpec func(ctx context.Context, namespace, workflow string, input job.JSON) (*job.RunSpec, error)
 	// Log is where to say what happens; nil is nowhere.
@@ -37,12 +37,12 @@ type Config struct {
 type Service struct {
 	machine    *fsm.Machine
 	admitter   *admission.Admitter
-	propose    leader.Propose
+	propose    leader.ProposeFunc
 	newRunSpec func(ctx context.Context, namespace, workflow string, input job.JSON) (*job.RunSpec, error)
 	log        *slog.Logger
 	metrics    *metrics
-	// term is nil on a node that does not lead.
-	term atomic.Pointer[term]
+	// activeTerm is nil on a node that does not lead.
+	activeTerm atomic.Pointer[leaderTerm]
 }
 
 // New returns a Service. It starts nothing.
@@ -54,15 +54,15 @@ func New(cfg Config) *Service {
 	return s
 }
 
-// term is what the service knows in one term of leadership.
-type term struct {
+// leaderTerm is what the service knows in one term of leadership.
+type leaderTerm struct {
 	*Service
 	log   *slog.Logger
 	queue scheduleQueue
 }
 
-func (s *Service) newTerm(number uint64) *term {
-	return &term{Service: s, log: s.log.With(obs.Term(number)), queue: newScheduleQueue()}
+func (s *Service) newTerm(number uint64) *leaderTerm {
+	return &leaderTerm{Service: s, log: s.log.With(obs.Term(number)), queue: newScheduleQueue()}
 }
 
 // Lead decides the ticks of one term, until ctx ends.
@@ -72,11 +72,11 @@ func (s *Service) Lead(ctx context.Context, number uint64) error {
 	changes := s.machine.Feed().SubscribeTypes(s.machine.Feed().LastEvent(), job.ScheduleSet, job.ScheduleDeleted, job.SchedulePaused, job.ScheduleResumed)
 	queued := s.machine.Feed().SubscribeTypes(s.machine.Feed().LastEvent(), job.ScheduleQueued)
 	t.loadSchedules()
-	s.term.Store(t)
-	defer s.term.CompareAndSwap(t, nil)
+	s.activeTerm.Store(t)
+	defer s.activeTerm.CompareAndSwap(t, nil)
 	return leader.Run(ctx, number, []leader.Service{
 		{Name: "changes", Lead: func(ctx context.Context, _ uint64) error { return t.followFeed(ctx, changes) }},
-		{Name: "backlogs", Lead: func(ctx context.Context, _ uint64) error { return t.cancelBacklogs(ctx, queued) }},
+		{Name: "backlogs", Lead: func(ctx context.Context, _ uint64) error { return t.cancelUnlistedJobsLoop(ctx, queued) }},
 		// Two: while one waits for its entry to be recorded, the other decides.
 		{Name: "ticks", Lead: t.tickLoop},
 		{Name: "ticks", Lead: t.tickLoop},
@@ -84,7 +84,7 @@ func (s *Service) Lead(ctx context.Context, number uint64) error {
 }
 
 // followFeed has schedules looked at that were made or changed.
-func (t *term) followFeed(ctx context.Context, changes *feed.Subscription) error {
+func (t *leaderTerm) followFeed(ctx context.Context, changes *feed.Subscription) error {
 	for {
 		events, err := changes.Next(ctx)
 		if err != nil {

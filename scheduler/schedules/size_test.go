@@ -15,18 +15,18 @@ import (
 	"github.com/orrery-io/orrery/scheduler/leader"
 )
 
-const largeSize = 500 << 10
+const largePayloadBytes = 500 << 10
 
-var largeJSON = job.JSON(`"` + strings.Repeat("x", largeSize) + `"`)
+var largeJSON = job.JSON(`"` + strings.Repeat("x", largePayloadBytes) + `"`)
 
 func setLargePayload(s *job.ScheduleSpec) { s.Template.Payload = largeJSON }
 
 func setCatchUpAll(s *job.ScheduleSpec) { s.CatchUp.Policy = job.CatchUpAll }
 
-// restartAfter stops the service for d, and then leads with another way to propose. Every run has
+// restartAfterOutage stops the service for d, and then leads with another way to propose. Every run has
 // a large input, as if from a default.
-func (h *harness) restartAfter(d time.Duration, propose leader.Propose) {
-	h.stop()
+func (h *harness) restartAfterOutage(d time.Duration, propose leader.ProposeFunc) {
+	h.stopTerm()
 	time.Sleep(d)
 	h.service = New(Config{Machine: h.Machine, Propose: propose, NewRunSpec: func(_ context.Context, _, name string, _ job.JSON) (*job.RunSpec, error) {
 		return &job.RunSpec{Workflow: name, Version: 1, Input: largeJSON}, nil
@@ -36,7 +36,7 @@ func (h *harness) restartAfter(d time.Duration, propose leader.Propose) {
 
 // proposeWithDiskFull returns a Propose that rejects the ticks for which noSpace is true, and records
 // the rest.
-func (h *harness) proposeWithDiskFull(noSpace func(*command.Tick) bool) leader.Propose {
+func (h *harness) proposeWithDiskFull(noSpace func(*command.Tick) bool) leader.ProposeFunc {
 	return func(ctx context.Context, items ...command.Item) ([]command.Result, error) {
 		var all []command.Result
 		for _, item := range items {
@@ -66,8 +66,8 @@ func TestSimultaneousLargeTicksAreSplit(t *testing.T) {
 					b.putSchedule(fmt.Sprint("s", i), "@every 10s", change)
 				}
 				var ticks atomic.Int64
-				b.restartAfter(11*time.Second, func(ctx context.Context, items ...command.Item) ([]command.Result, error) {
-					if len(items)*largeSize > maxBatchBytes+largeSize {
+				b.restartAfterOutage(11*time.Second, func(ctx context.Context, items ...command.Item) ([]command.Result, error) {
+					if len(items)*largePayloadBytes > maxBatchBytes+largePayloadBytes {
 						t.Errorf("%d large ticks were proposed together", len(items))
 					}
 					ticks.Add(int64(len(items)))
@@ -87,11 +87,11 @@ func TestLargeCatchUpsTakeTurnsWithOtherSchedules(t *testing.T) {
 			b.putSchedule(name, "@every 1s", func(s *job.ScheduleSpec) { setLargePayload(s); setCatchUpAll(s) })
 		}
 		b.putSchedule("small", "@every 10s", nil)
-		b.restartAfter(12*time.Second, func(ctx context.Context, items ...command.Item) ([]command.Result, error) {
+		b.restartAfterOutage(12*time.Second, func(ctx context.Context, items ...command.Item) ([]command.Result, error) {
 			ctxutil.Sleep(ctx, 10*time.Millisecond)
 			return b.Propose(ctx, items...)
 		})
-		b.advance(25 * time.Millisecond) // two rounds of each loop
+		b.advanceClock(25 * time.Millisecond) // two rounds of each loop
 		if small, large := b.getSchedule("small").Ticks, b.getSchedule("large1").Ticks; small.Fired != 1 || large.Fired == 12 {
 			t.Errorf("small: %+v, large: %+v; want the small one to fire during the catch-up", small, large)
 		}
@@ -107,14 +107,14 @@ func TestTicksWaitForDiskSpace(t *testing.T) {
 		b.putSchedule("small", "@every 10s", nil)
 		var space atomic.Bool
 		var rejected atomic.Int64
-		b.restartAfter(0, b.proposeWithDiskFull(func(c *command.Tick) bool {
+		b.restartAfterOutage(0, b.proposeWithDiskFull(func(c *command.Tick) bool {
 			if space.Load() || !slices.Contains(large, c.Schedule) {
 				return false
 			}
 			rejected.Add(1)
 			return true
 		}))
-		b.advance(31 * time.Second)
+		b.advanceClock(31 * time.Second)
 		if got := b.getSchedule("small").Ticks; got.Fired != 3 {
 			t.Errorf("the small schedule has %+v, want 3 fired ticks", got)
 		}
@@ -122,7 +122,7 @@ func TestTicksWaitForDiskSpace(t *testing.T) {
 			t.Errorf("%d ticks were rejected, want a few per second", n)
 		}
 		space.Store(true)
-		b.advance(6 * time.Second)
+		b.advanceClock(6 * time.Second)
 		for _, name := range large {
 			if got := b.getSchedule(name).Ticks; got.Fired != 3 || got.Missed+got.Skipped != 0 {
 				t.Errorf("%s has %+v, want 3 fired ticks", name, got)
@@ -136,12 +136,12 @@ func TestSmallTickDoesNotWaitWithItsBatch(t *testing.T) {
 		b.putSchedule("large", "@every 10s", func(s *job.ScheduleSpec) { s.Template, s.Workflow = job.Template{}, "w" })
 		b.putSchedule("small", "@every 10s", nil)
 		b.SetRejectHook(func(items []command.Item) error {
-			if slices.ContainsFunc(items, func(it command.Item) bool { return it.Size() > largeSize }) {
+			if slices.ContainsFunc(items, func(it command.Item) bool { return it.Size() > largePayloadBytes }) {
 				return command.ErrDiskFull
 			}
 			return nil
 		})
-		b.restartAfter(11*time.Second, b.Propose)
+		b.restartAfterOutage(11*time.Second, b.Propose)
 		if small, large := b.getSchedule("small").Ticks, b.getSchedule("large").Ticks; small.Fired != 1 || large != (job.Schedule{}).Ticks {
 			t.Errorf("small: %+v, large: %+v; want one fired and one undecided tick", small, large)
 		}
@@ -152,8 +152,8 @@ func TestTickDoesNotOvertakeRejectedTick(t *testing.T) {
 	runTest(t, func(b *harness) {
 		b.putSchedule("s", "@every 10s", setCatchUpAll)
 		var seen atomic.Int64
-		b.restartAfter(31*time.Second, b.proposeWithDiskFull(func(*command.Tick) bool { return seen.Add(1) == 2 }))
-		b.advance(5 * time.Second)
+		b.restartAfterOutage(31*time.Second, b.proposeWithDiskFull(func(*command.Tick) bool { return seen.Add(1) == 2 }))
+		b.advanceClock(5 * time.Second)
 		if got := b.getSchedule("s").Ticks; got.Fired != 3 {
 			t.Errorf("the schedule has %+v, want 3 fired ticks", got)
 		}

@@ -76,16 +76,16 @@ func (h *harness) tickHistory(name string) (all []string) {
 
 func formatTimeOfDay(t job.Time) string { return t.Time().Format("15:04:05") }
 
-// expectHistory fails the test unless the history of a schedule is this.
-func (h *harness) expectHistory(name string, want ...string) {
+// wantTickHistory fails the test unless the history of a schedule is this.
+func (h *harness) wantTickHistory(name string, want ...string) {
 	h.t.Helper()
 	if got := h.tickHistory(name); !slices.Equal(got, want) {
 		h.t.Errorf("the history of %s is\n\t%s\nwant\n\t%s", name, strings.Join(got, "\n\t"), strings.Join(want, "\n\t"))
 	}
 }
 
-// createdJobs returns the jobs that a schedule made, by the planned time.
-func (h *harness) createdJobs(name string) map[job.Time][]*job.Job {
+// jobsByTickTime returns the jobs that a schedule made, by the planned time.
+func (h *harness) jobsByTickTime(name string) map[job.Time][]*job.Job {
 	h.t.Helper()
 	all := make(map[job.Time][]*job.Job)
 	for id := job.ID(1); id <= h.getSchedule(name).LastJob; id++ {
@@ -101,17 +101,17 @@ func TestTicks(t *testing.T) {
 	t.Run("each makes one job, at its time", func(t *testing.T) {
 		runTest(t, func(b *harness) {
 			b.putSchedule("s", "*/5 * * * * *", nil)
-			b.advance(5*time.Second - time.Millisecond)
-			b.expectHistory("s")
-			b.advance(time.Millisecond)
-			b.expectHistory("s", "fired 00:00:05")
-			b.advance(10 * time.Second)
-			b.expectHistory("s", "fired 00:00:05", "fired 00:00:10", "fired 00:00:15")
+			b.advanceClock(5*time.Second - time.Millisecond)
+			b.wantTickHistory("s")
+			b.advanceClock(time.Millisecond)
+			b.wantTickHistory("s", "fired 00:00:05")
+			b.advanceClock(10 * time.Second)
+			b.wantTickHistory("s", "fired 00:00:05", "fired 00:00:10", "fired 00:00:15")
 			s := b.getSchedule("s")
 			if s.Ticks.Fired != 3 || s.Open != 3 || formatTimeOfDay(s.Next) != "00:00:20" || formatTimeOfDay(s.LastTick) != "00:00:15" {
 				t.Errorf("row %+v", s)
 			}
-			j := b.wantState(s.LastJob, job.Pending)
+			j := b.wantJobState(s.LastJob, job.Pending)
 			if j.Schedule != "s" || j.Tick != s.LastTick || j.CreatedAt != j.Tick {
 				t.Errorf("job %+v", j)
 			}
@@ -120,8 +120,8 @@ func TestTicks(t *testing.T) {
 	t.Run("a time that comes once", func(t *testing.T) {
 		runTest(t, func(b *harness) {
 			b.putSchedule("s", "@at 2000-01-01T00:01:00Z", nil)
-			b.advance(time.Hour)
-			b.expectHistory("s", "fired 00:01:00")
+			b.advanceClock(time.Hour)
+			b.wantTickHistory("s", "fired 00:01:00")
 			if s := b.getSchedule("s"); s.Next != 0 {
 				t.Errorf("next is %s", s.Next)
 			}
@@ -130,10 +130,10 @@ func TestTicks(t *testing.T) {
 	t.Run("jitter delays the job and not the planned time", func(t *testing.T) {
 		runTest(t, func(b *harness) {
 			b.putSchedule("s", "@every 10s", func(s *job.ScheduleSpec) { s.Jitter = 30 * job.Second })
-			b.advance(3 * time.Minute)
+			b.advanceClock(3 * time.Minute)
 			var last job.Time
 			late := false
-			ticks := b.createdJobs("s")
+			ticks := b.jobsByTickTime("s")
 			for at := b.getSchedule("s").IntervalAnchor + 10_000; at <= job.TimeOf(time.Now())-30_000; at += 10_000 {
 				if len(ticks[at]) != 1 {
 					t.Fatalf("tick %s has %d jobs", formatTimeOfDay(at), len(ticks[at]))
@@ -155,8 +155,8 @@ func TestTicks(t *testing.T) {
 			b.putSchedule("s", "@every 10s", func(s *job.ScheduleSpec) {
 				s.Template.Delay, s.Template.ExpiresIn = 3*job.Second, 7*job.Second
 			})
-			b.advance(10 * time.Second)
-			j := b.wantState(b.getSchedule("s").LastJob, job.Scheduled)
+			b.advanceClock(10 * time.Second)
+			j := b.wantJobState(b.getSchedule("s").LastJob, job.Scheduled)
 			if j.RunAt != j.Tick+3000 || j.ExpiresAt != j.Tick+7000 {
 				t.Errorf("runs at %s, expires at %s", j.RunAt, j.ExpiresAt)
 			}
@@ -165,24 +165,24 @@ func TestTicks(t *testing.T) {
 	t.Run("other times count from the change on", func(t *testing.T) {
 		runTest(t, func(b *harness) {
 			b.putSchedule("s", "0 30 * * * *", nil)
-			b.advance(20 * time.Minute)
+			b.advanceClock(20 * time.Minute)
 			b.putSchedule("s", "0 */10 * * * *", func(s *job.ScheduleSpec) { s.CatchUp.Policy = job.CatchUpAll })
-			b.advance(11 * time.Minute)
-			b.expectHistory("s", "fired 00:30:00")
+			b.advanceClock(11 * time.Minute)
+			b.wantTickHistory("s", "fired 00:30:00")
 			b.putSchedule("s", "0 0 12 * * *", nil)
-			b.advance(time.Hour)
-			b.expectHistory("s", "fired 00:30:00")
+			b.advanceClock(time.Hour)
+			b.wantTickHistory("s", "fired 00:30:00")
 		})
 	})
 	t.Run("one that was deleted doesn't fire", func(t *testing.T) {
 		runTest(t, func(b *harness) {
 			b.putSchedule("s", "@every 10s", nil)
-			b.advance(15 * time.Second)
+			b.advanceClock(15 * time.Second)
 			b.applyCommands(&command.DeleteSchedule{Name: "s"})
-			b.advance(time.Minute)
+			b.advanceClock(time.Minute)
 			b.putSchedule("s", "@every 1h", nil)
-			b.advance(time.Minute)
-			b.expectHistory("s")
+			b.advanceClock(time.Minute)
+			b.wantTickHistory("s")
 			if n := b.service.scheduleCount(); n != 1 {
 				t.Errorf("%d plans", n)
 			}
@@ -192,11 +192,11 @@ func TestTicks(t *testing.T) {
 		runTest(t, func(b *harness) {
 			b.applyCommands(&command.SetSchedule{Name: "bad", Cursor: 1, Next: 2, Spec: job.ScheduleSpec{Expressions: []string{"nonsense"}, Template: job.Template{Spec: normalizedSpec(job.Spec{})}}})
 			b.putSchedule("s", "@every 10s", nil)
-			b.advance(10 * time.Second)
-			b.expectHistory("s", "fired 00:00:10")
+			b.advanceClock(10 * time.Second)
+			b.wantTickHistory("s", "fired 00:00:10")
 			b.restartTerm()
-			b.advance(10 * time.Second)
-			b.expectHistory("s", "fired 00:00:10", "fired 00:00:20")
+			b.advanceClock(10 * time.Second)
+			b.wantTickHistory("s", "fired 00:00:10", "fired 00:00:20")
 		})
 	})
 }
@@ -242,12 +242,12 @@ func TestCatchUp(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			runTest(t, func(b *harness) {
 				b.putSchedule("s", "@every 10s", tt.change)
-				b.advance(11 * time.Second)
-				b.stop()
+				b.advanceClock(11 * time.Second)
+				b.stopTerm()
 				time.Sleep(tt.away)
 				b.startTerm()
-				b.advance(10 * time.Second)
-				b.expectHistory("s", tt.want...)
+				b.advanceClock(10 * time.Second)
+				b.wantTickHistory("s", tt.want...)
 			})
 		})
 	}
@@ -255,32 +255,32 @@ func TestCatchUp(t *testing.T) {
 	t.Run("none passes over a single one that is more than a minute late", func(t *testing.T) {
 		runTest(t, func(b *harness) {
 			b.putSchedule("s", "0 0 * * * *", func(s *job.ScheduleSpec) { s.CatchUp.Policy = job.CatchUpNone })
-			b.stop()
+			b.stopTerm()
 			time.Sleep(time.Hour + time.Minute)
 			b.startTerm()
-			b.expectHistory("s", "fired 01:00:00")
-			b.stop()
+			b.wantTickHistory("s", "fired 01:00:00")
+			b.stopTerm()
 			time.Sleep(time.Hour + time.Second)
 			b.startTerm()
-			b.expectHistory("s", "fired 01:00:00", "missed 02:00:00")
+			b.wantTickHistory("s", "fired 01:00:00", "missed 02:00:00")
 		})
 	})
 	t.Run("last catches up a single one within its window", func(t *testing.T) {
 		runTest(t, func(b *harness) {
 			b.putSchedule("s", "0 0 1 * * *", nil)
-			b.stop()
+			b.stopTerm()
 			time.Sleep(20 * time.Hour)
 			b.startTerm()
-			b.expectHistory("s", "caught_up 01:00:00")
-			b.stop()
+			b.wantTickHistory("s", "caught_up 01:00:00")
+			b.stopTerm()
 			time.Sleep(24 * time.Hour)
 			b.startTerm()
-			b.expectHistory("s", "caught_up 01:00:00", "caught_up 01:00:00")
+			b.wantTickHistory("s", "caught_up 01:00:00", "caught_up 01:00:00")
 			b.putSchedule("s", "0 0 1 * * *", func(s *job.ScheduleSpec) { s.CatchUp.Window = job.Hour })
-			b.stop()
+			b.stopTerm()
 			time.Sleep(24 * time.Hour)
 			b.startTerm()
-			b.expectHistory("s", "caught_up 01:00:00", "caught_up 01:00:00", "missed 01:00:00")
+			b.wantTickHistory("s", "caught_up 01:00:00", "caught_up 01:00:00", "missed 01:00:00")
 		})
 	})
 }
@@ -289,15 +289,15 @@ func TestPause(t *testing.T) {
 	t.Run("what falls into it is recorded when it ends, and never fires", func(t *testing.T) {
 		runTest(t, func(b *harness) {
 			b.putSchedule("s", "@every 10s", func(s *job.ScheduleSpec) { s.CatchUp.Policy = job.CatchUpAll })
-			b.advance(15 * time.Second)
+			b.advanceClock(15 * time.Second)
 			b.applyCommands(&command.PauseSchedule{Name: "s", Paused: true, Reason: "maintenance"})
-			b.advance(time.Minute)
-			b.expectHistory("s", "fired 00:00:10")
+			b.advanceClock(time.Minute)
+			b.wantTickHistory("s", "fired 00:00:10")
 			b.restartTerm()
-			b.advance(time.Minute)
+			b.advanceClock(time.Minute)
 			b.applyCommands(&command.PauseSchedule{Name: "s"})
-			b.advance(10 * time.Second)
-			b.expectHistory("s", "fired 00:00:10", "paused 00:00:20-00:02:10 12", "fired 00:02:20")
+			b.advanceClock(10 * time.Second)
+			b.wantTickHistory("s", "fired 00:00:10", "paused 00:00:20-00:02:10 12", "fired 00:02:20")
 			if s := b.getSchedule("s"); s.Ticks.Paused != 12 || s.Paused || s.PauseReason != "" {
 				t.Errorf("row %+v", s)
 			}
@@ -308,21 +308,21 @@ func TestPause(t *testing.T) {
 			b.putSchedule("s", "@every 10s", nil)
 			until := job.TimeOf(time.Now().Add(25 * time.Second))
 			b.applyCommands(&command.PauseSchedule{Name: "s", Paused: true, Until: until})
-			b.advance(5 * time.Second)
+			b.advanceClock(5 * time.Second)
 			b.restartTerm()
-			b.advance(26 * time.Second)
-			b.expectHistory("s", "paused 00:00:10-00:00:20 2", "fired 00:00:30")
+			b.advanceClock(26 * time.Second)
+			b.wantTickHistory("s", "paused 00:00:10-00:00:20 2", "fired 00:00:30")
 		})
 	})
 	t.Run("without a tick in it nothing is recorded", func(t *testing.T) {
 		runTest(t, func(b *harness) {
 			b.putSchedule("s", "@every 10s", nil)
 			b.applyCommands(&command.PauseSchedule{Name: "s", Paused: true})
-			b.advance(3 * time.Second)
+			b.advanceClock(3 * time.Second)
 			b.applyCommands(&command.PauseSchedule{Name: "s"})
 			b.restartTerm()
-			b.advance(8 * time.Second)
-			b.expectHistory("s", "fired 00:00:10")
+			b.advanceClock(8 * time.Second)
+			b.wantTickHistory("s", "fired 00:00:10")
 		})
 	})
 }
@@ -334,7 +334,7 @@ func TestOverlap(t *testing.T) {
 	t.Run("allow makes the job all the same", func(t *testing.T) {
 		runTest(t, func(b *harness) {
 			b.putSchedule("s", "@every 10s", policy(job.OverlapAllow))
-			b.advance(30 * time.Second)
+			b.advanceClock(30 * time.Second)
 			if s := b.getSchedule("s"); s.Open != 3 || len(s.OpenJobs) != 3 {
 				t.Errorf("row %+v", s)
 			}
@@ -343,14 +343,14 @@ func TestOverlap(t *testing.T) {
 	t.Run("skip makes none while one is open, also under another leader", func(t *testing.T) {
 		runTest(t, func(b *harness) {
 			b.putSchedule("s", "@every 10s", policy(job.OverlapSkip))
-			b.advance(10 * time.Second)
+			b.advanceClock(10 * time.Second)
 			d := b.dispatchPendingJob()
-			b.advance(10 * time.Second)
+			b.advanceClock(10 * time.Second)
 			b.restartTerm()
-			b.advance(10 * time.Second)
-			b.complete(d)
-			b.advance(10 * time.Second)
-			b.expectHistory("s", "fired 00:00:10", "skipped 00:00:20", "skipped 00:00:30", "fired 00:00:40")
+			b.advanceClock(10 * time.Second)
+			b.completeJob(d)
+			b.advanceClock(10 * time.Second)
+			b.wantTickHistory("s", "fired 00:00:10", "skipped 00:00:20", "skipped 00:00:30", "fired 00:00:40")
 			if s := b.getSchedule("s"); s.Ticks.Fired != 2 || s.Ticks.Skipped != 2 || s.Open != 1 {
 				t.Errorf("row %+v", s)
 			}
@@ -359,25 +359,25 @@ func TestOverlap(t *testing.T) {
 	t.Run("a failed attempt with another to come is open", func(t *testing.T) {
 		runTest(t, func(b *harness) {
 			b.putSchedule("s", "@every 10s", policy(job.OverlapSkip))
-			b.advance(10 * time.Second)
+			b.advanceClock(10 * time.Second)
 			b.finishAttempt(b.dispatchPendingJob(), job.OutcomeFailed, job.Pending)
-			b.advance(16 * time.Second)
-			b.complete(b.dispatchPendingJob())
-			b.advance(5 * time.Second)
-			b.expectHistory("s", "fired 00:00:10", "skipped 00:00:20", "fired 00:00:30")
+			b.advanceClock(16 * time.Second)
+			b.completeJob(b.dispatchPendingJob())
+			b.advanceClock(5 * time.Second)
+			b.wantTickHistory("s", "fired 00:00:10", "skipped 00:00:20", "fired 00:00:30")
 		})
 	})
 	t.Run("queue_one has one wait until the job has ended", func(t *testing.T) {
 		runTest(t, func(b *harness) {
 			b.putSchedule("s", "@every 10s", policy(job.OverlapQueueOne))
-			b.advance(10 * time.Second)
+			b.advanceClock(10 * time.Second)
 			d := b.dispatchPendingJob()
-			b.advance(25 * time.Second)
-			b.expectHistory("s", "fired 00:00:10", "queued 00:00:20", "skipped 00:00:30")
-			b.complete(d)
-			b.expectHistory("s", "fired 00:00:10", "queued 00:00:20", "skipped 00:00:30", "fired 00:00:20")
+			b.advanceClock(25 * time.Second)
+			b.wantTickHistory("s", "fired 00:00:10", "queued 00:00:20", "skipped 00:00:30")
+			b.completeJob(d)
+			b.wantTickHistory("s", "fired 00:00:10", "queued 00:00:20", "skipped 00:00:30", "fired 00:00:20")
 			d = b.dispatchPendingJob()
-			if j := b.wantState(d.ID, job.Dispatched); formatTimeOfDay(j.Tick) != "00:00:20" || formatTimeOfDay(j.CreatedAt) != "00:00:35" {
+			if j := b.wantJobState(d.ID, job.Dispatched); formatTimeOfDay(j.Tick) != "00:00:20" || formatTimeOfDay(j.CreatedAt) != "00:00:35" {
 				t.Errorf("job of %s, made at %s", formatTimeOfDay(j.Tick), formatTimeOfDay(j.CreatedAt))
 			}
 		})
@@ -385,24 +385,24 @@ func TestOverlap(t *testing.T) {
 	t.Run("cancel_running cancels, and fires when that has ended", func(t *testing.T) {
 		runTest(t, func(b *harness) {
 			b.putSchedule("s", "@every 10s", policy(job.OverlapCancelRunning))
-			b.advance(10 * time.Second)
+			b.advanceClock(10 * time.Second)
 			d := b.dispatchPendingJob()
-			b.advance(12 * time.Second)
-			b.expectHistory("s", "fired 00:00:10", "queued 00:00:20")
-			if j := b.wantState(d.ID, job.Dispatched); !j.CancelRequested || !strings.Contains(j.CancelReason, "schedule s") {
+			b.advanceClock(12 * time.Second)
+			b.wantTickHistory("s", "fired 00:00:10", "queued 00:00:20")
+			if j := b.wantJobState(d.ID, job.Dispatched); !j.CancelRequested || !strings.Contains(j.CancelReason, "schedule s") {
 				t.Errorf("job %+v", j)
 			}
 			b.finishAttempt(d, job.OutcomeCancelled, job.Cancelled)
-			b.wantState(d.ID, job.Cancelled)
-			b.expectHistory("s", "fired 00:00:10", "queued 00:00:20", "fired 00:00:20")
+			b.wantJobState(d.ID, job.Cancelled)
+			b.wantTickHistory("s", "fired 00:00:10", "queued 00:00:20", "fired 00:00:20")
 			b.dispatchPendingJob()
 		})
 	})
 	t.Run("cancel_running replaces a job that nobody has begun at once", func(t *testing.T) {
 		runTest(t, func(b *harness) {
 			b.putSchedule("s", "@every 10s", policy(job.OverlapCancelRunning))
-			b.advance(20 * time.Second)
-			b.expectHistory("s", "fired 00:00:10", "queued 00:00:20", "fired 00:00:20")
+			b.advanceClock(20 * time.Second)
+			b.wantTickHistory("s", "fired 00:00:10", "queued 00:00:20", "fired 00:00:20")
 			if s := b.getSchedule("s"); s.Open != 1 || s.Queued != 0 {
 				t.Errorf("row %+v", s)
 			}
@@ -413,22 +413,22 @@ func TestOverlap(t *testing.T) {
 			b.putSchedule("s", "@every 10s", func(s *job.ScheduleSpec) {
 				s.Overlap, s.CatchUp.Policy = job.OverlapQueueOne, job.CatchUpAll
 			})
-			b.stop()
+			b.stopTerm()
 			time.Sleep(40 * time.Second)
 			b.startTerm()
-			b.expectHistory("s", "caught_up 00:00:10", "queued 00:00:20", "skipped 00:00:30", "skipped 00:00:40")
+			b.wantTickHistory("s", "caught_up 00:00:10", "queued 00:00:20", "skipped 00:00:30", "skipped 00:00:40")
 		})
 	})
 	t.Run("a pause drops what waits", func(t *testing.T) {
 		runTest(t, func(b *harness) {
 			b.putSchedule("s", "@every 10s", policy(job.OverlapQueueOne))
-			b.advance(10 * time.Second)
+			b.advanceClock(10 * time.Second)
 			d := b.dispatchPendingJob()
-			b.advance(10 * time.Second)
+			b.advanceClock(10 * time.Second)
 			b.applyCommands(&command.PauseSchedule{Name: "s", Paused: true})
-			b.complete(d)
-			b.advance(time.Minute)
-			b.expectHistory("s", "fired 00:00:10", "queued 00:00:20", "paused 00:00:20")
+			b.completeJob(d)
+			b.advanceClock(time.Minute)
+			b.wantTickHistory("s", "fired 00:00:10", "queued 00:00:20", "paused 00:00:20")
 		})
 	})
 }
@@ -445,13 +445,13 @@ func TestTicksExactlyOnce(t *testing.T) {
 
 func TestCancelRunningAfterChangeToWorkflow(t *testing.T) {
 	runTest(t, func(b *harness) {
-		b.stop()
+		b.stopTerm()
 		b.service.newRunSpec = func(_ context.Context, _, workflow string, _ job.JSON) (*job.RunSpec, error) {
 			return &job.RunSpec{Workflow: workflow, Version: 1}, nil
 		}
 		b.startTerm()
 		b.putSchedule("s", "@every 10s", func(s *job.ScheduleSpec) { s.Overlap = job.OverlapCancelRunning })
-		b.advance(10 * time.Second)
+		b.advanceClock(10 * time.Second)
 		open := b.firstPendingJob()
 		row, err := b.Machine.Schedule("s")
 		if err != nil {
@@ -462,9 +462,9 @@ func TestCancelRunningAfterChangeToWorkflow(t *testing.T) {
 		b.applyCommands(&command.SetWorkflow{Name: "w", Source: []byte("workflow: w")})
 		b.applyCommands(&command.SetSchedule{Name: "s", Rev: row.Rev, Spec: spec})
 
-		b.advance(10 * time.Second)
-		b.wantState(open, job.Cancelled)
-		b.expectHistory("s", "fired 00:00:10", "queued 00:00:20", "fired 00:00:20")
+		b.advanceClock(10 * time.Second)
+		b.wantJobState(open, job.Cancelled)
+		b.wantTickHistory("s", "fired 00:00:10", "queued 00:00:20", "fired 00:00:20")
 	})
 }
 
@@ -480,7 +480,7 @@ func TestPermanentlyRejectedTickIsSkipped(t *testing.T) {
 		})
 		b.putSchedule("bad", "* * * * *", nil)
 		b.putSchedule("good", "* * * * *", nil)
-		b.advance(time.Minute + time.Second)
+		b.advanceClock(time.Minute + time.Second)
 		if bad, good := b.getSchedule("bad").Ticks, b.getSchedule("good").Ticks; bad.Skipped != 1 || good.Fired != 1 {
 			b.t.Errorf("bad: %+v, good: %+v", bad, good)
 		}
@@ -491,15 +491,15 @@ func TestRejectedTickIsSkipped(t *testing.T) {
 	runTest(t, func(b *harness) {
 		b.putSchedule("bad", "@every 10s", func(s *job.ScheduleSpec) { s.Overlap = job.OverlapCancelRunning })
 		b.putSchedule("good", "@every 10s", func(s *job.ScheduleSpec) { s.Template.Payload = job.JSON(`{}`) })
-		b.advance(10 * time.Second)
+		b.advanceClock(10 * time.Second)
 		b.applyCommands(&command.SetType{Name: "work", Spec: job.TypeSpec{Schema: job.JSON(`{"type":"object"}`)}})
-		b.advance(10 * time.Second)
-		b.wantState(b.getSchedule("bad").LastJob, job.Pending) // a skipped tick cancels nothing
+		b.advanceClock(10 * time.Second)
+		b.wantJobState(b.getSchedule("bad").LastJob, job.Pending) // a skipped tick cancels nothing
 		b.applyCommands(&command.Cancel{Job: b.getSchedule("bad").LastJob})
-		b.advance(10 * time.Second)
+		b.advanceClock(10 * time.Second)
 
-		b.expectHistory("good", "fired 00:00:10", "fired 00:00:20", "fired 00:00:30")
-		b.expectHistory("bad", "fired 00:00:10", "skipped 00:00:20", "skipped 00:00:30")
+		b.wantTickHistory("good", "fired 00:00:10", "fired 00:00:20", "fired 00:00:30")
+		b.wantTickHistory("bad", "fired 00:00:10", "skipped 00:00:20", "skipped 00:00:30")
 		if ticks, err := b.Machine.Query().Ticks(b.t.Context(), "bad", 0, 1); err != nil || !strings.Contains(ticks[0].Reason, "payload must be an object") {
 			b.t.Errorf("history %+v, %v", ticks, err)
 		}
@@ -511,8 +511,8 @@ func TestTickUsesLimitAddedToType(t *testing.T) {
 		b.putSchedule("s", "@every 10s", func(s *job.ScheduleSpec) { s.Template.OmittedFields = job.FieldConcurrency })
 		defaults := &job.Defaults{Concurrency: []job.Concurrency{{KeyFrom: `"in:" + queue`, Limit: 1}}}
 		b.applyCommands(&command.SetType{Name: "work", Spec: job.TypeSpec{Defaults: defaults}})
-		b.advance(10 * time.Second)
-		if got := b.wantState(b.getSchedule("s").LastJob, job.Pending).Concurrency; len(got) != 1 || got[0].Key != "in:default" {
+		b.advanceClock(10 * time.Second)
+		if got := b.wantJobState(b.getSchedule("s").LastJob, job.Pending).Concurrency; len(got) != 1 || got[0].Key != "in:default" {
 			b.t.Errorf("limits %+v", got)
 		}
 	})
@@ -521,7 +521,7 @@ func TestTickUsesLimitAddedToType(t *testing.T) {
 func TestSkippedTickExplainsAnInvalidSelector(t *testing.T) {
 	runTest(t, func(b *harness) {
 		b.putSchedule("s", "@every 10s", func(s *job.ScheduleSpec) { s.Template.Requires = `queues.filter(q, q == "a").size() > 0` })
-		b.advance(10 * time.Second)
+		b.advanceClock(10 * time.Second)
 		ticks, err := b.Machine.Query().Ticks(b.t.Context(), "s", 0, 1)
 		if err != nil || len(ticks) != 1 || !strings.Contains(ticks[0].Reason, "map and filter") || !strings.Contains(ticks[0].Reason, "update the schedule") {
 			b.t.Errorf("history %+v, %v", ticks, err)
@@ -535,7 +535,7 @@ func TestLargeCatchUpIsSplit(t *testing.T) {
 			s.CatchUp.Policy = job.CatchUpAll
 			s.Template.Payload = job.JSON(`"` + strings.Repeat("x", job.MaxPayloadBytes-2) + `"`)
 		})
-		b.stop()
+		b.stopTerm()
 		time.Sleep(125 * time.Second)
 		b.SetRejectHook(func(items []command.Item) error {
 			if len(items)*job.MaxPayloadBytes > maxBatchBytes+job.MaxPayloadBytes {
@@ -554,7 +554,7 @@ func TestLargeCatchUpIsSplit(t *testing.T) {
 func TestCancelRunningAfterALargeBackfill(t *testing.T) {
 	for _, workflow := range []string{"", "w"} {
 		runTest(t, func(b *harness) {
-			b.stop()
+			b.stopTerm()
 			b.service.newRunSpec = func(context.Context, string, string, job.JSON) (*job.RunSpec, error) {
 				return &job.RunSpec{Workflow: workflow, Version: 1}, nil
 			}
@@ -572,16 +572,16 @@ func TestCancelRunningAfterALargeBackfill(t *testing.T) {
 			}
 			b.applyCommands(backfill)
 			first := b.getSchedule("s").ID + 1
-			b.advance(11 * time.Second)
+			b.advanceClock(11 * time.Second)
 			for id := first; id < first+open; id++ {
 				if workflow == "" {
-					b.wantState(id, job.Cancelled)
+					b.wantJobState(id, job.Cancelled)
 				} else if r, err := b.Machine.WorkflowRun(b.t.Context(), id); err != nil || !r.HasMessage(job.RunCancel) {
 					b.t.Fatalf("run %d was not cancelled: %v", id, err)
 				}
 			}
 			if workflow == "" {
-				b.wantState(first+open, job.Pending) // the job of the tick
+				b.wantJobState(first+open, job.Pending) // the job of the tick
 			}
 		})
 	}

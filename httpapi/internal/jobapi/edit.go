@@ -109,7 +109,7 @@ func (h *Handler) patchJob(w *rest.Response, r *http.Request, _ *rest.Query) err
 	// A job's type never changes, so the result still holds when the command is applied.
 	j, err := h.Backend.FindJobWithCatchUp(r.Context(), w, id)
 	if err == nil {
-		err = submission.AdmitEdit(h.Admitter.NewEdit(&c), j)
+		err = submission.AdmitEdit(h.Admitter.NewEditAdmitter(&c), j)
 	}
 	if err != nil && !h.Backend.RequestAlreadyRecorded(w, r, 0, "") {
 		return backend.WrapJobNotFound(id, err)

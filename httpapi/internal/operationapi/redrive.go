@@ -30,7 +30,7 @@ type deadLetterRequest struct {
 	newPayload job.JSON
 	newQueue   string
 	// editAdmission admits the new payload for each selected job. It is nil if the payload is unchanged.
-	editAdmission *admission.Edit
+	editAdmission *admission.EditAdmitter
 }
 
 // admitEdit returns an error if the request may not be applied to j.
@@ -103,7 +103,7 @@ func (h *Handler) redriveDeadLetters(w *rest.Response, r *http.Request, q *rest.
 		return err
 	}
 	if c := (&job.Change{Payload: s.newPayload, Queue: s.newQueue}); c.MayChangeKeys() {
-		s.editAdmission = h.Admitter.NewEdit(c)
+		s.editAdmission = h.Admitter.NewEditAdmitter(c)
 	}
 	return h.updateDeadLetters(w, r, s, func(ids []job.ID) command.Command {
 		return &command.Redrive{Jobs: ids, Payload: s.newPayload, Queue: s.newQueue}

@@ -195,7 +195,7 @@ func (t *logTailer) handleLiveUpdate(ctx context.Context, j *job.Job, u agentcon
 			return j, finished, err
 		}
 	}
-	if u.Dropped > 0 {
+	if u.DroppedLines > 0 {
 		t.outOfOrderLines, t.outOfOrderBytes = nil, 0 // what was dropped comes from the kept log
 	}
 	for _, l := range u.Lines {

@@ -101,7 +101,7 @@ func (h *Handler) retryRun(w *rest.Response, r *http.Request, _ *rest.Query) err
 		return rest.Invalid("too_deep", "the input is nested more than %d levels deep", job.MaxJSONDepth)
 	}
 	err = h.sendRunMessage(w, r, m)
-	if inputErr, ok := errors.AsType[*runs.InputError](err); ok {
+	if inputErr, ok := errors.AsType[*runs.RunInputError](err); ok {
 		return rest.InvalidFields("invalid_input", rest.PrefixFieldErrorPointers(rest.FieldAt("", "input"), inputErr.Fields))
 	}
 	return err

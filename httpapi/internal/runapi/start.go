@@ -83,7 +83,7 @@ func (h *Handler) decodeStartRun(ctx context.Context, w *rest.Response, name str
 		return nil, err
 	}
 	spec, err := h.Definitions.NewRunSpecWithin(ctx, w.Namespace, name, version, input, w.AdmissionBudget)
-	if inputErr, ok := errors.AsType[*runs.InputError](err); ok {
+	if inputErr, ok := errors.AsType[*runs.RunInputError](err); ok {
 		return nil, rest.InvalidFields("invalid_input", rest.PrefixFieldErrorPointers(rest.FieldAt(parent, "input"), inputErr.Fields))
 	}
 	if err != nil {

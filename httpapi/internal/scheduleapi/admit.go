@@ -38,7 +38,7 @@ func (h *Handler) runSpecForSchedule(ctx context.Context, namespace string, s *j
 		return nil, nil //nolint:nilnil // it makes a job
 	}
 	spec, err := h.Definitions.NewRunSpec(ctx, namespace, s.Workflow, 0, s.Input)
-	if inputErr, ok := errors.AsType[*runs.InputError](err); ok {
+	if inputErr, ok := errors.AsType[*runs.RunInputError](err); ok {
 		return nil, rest.InvalidFields("invalid_input", rest.PrefixFieldErrorPointers(rest.FieldAt("", "input"), inputErr.Fields))
 	}
 	if job.KindOf(err) == job.NotFound {

@@ -17,7 +17,7 @@ func RejectionError(p rest.FieldPath, r *admission.Rejection) error {
 }
 
 // AdmitEdit admits a change to the stored job j.
-func AdmitEdit(edit *admission.Edit, j *job.Job) error {
+func AdmitEdit(edit *admission.EditAdmitter, j *job.Job) error {
 	r := edit.Admit(j)
 	if r == nil {
 		return nil

@@ -49,7 +49,7 @@ type selectorKey struct{ queue, jobType, selectorText string }
 // NewExpansionBudget returns the budget for one bulk request. It also sets w.AdmissionBudget, which ends
 // when ctx is canceled.
 func (h *Handler) NewExpansionBudget(ctx context.Context, w *rest.Response, noun string, bodyLimit int64) *ExpansionBudget {
-	w.AdmissionBudget = budget.New(ctx, admission.MaxRequestSteps)
+	w.AdmissionBudget = budget.New(ctx, admission.MaxRequestCost)
 	return &ExpansionBudget{h: h, w: w, itemNoun: noun, maxBytes: maxBodyExpansionFactor * bodyLimit}
 }
 
@@ -115,7 +115,7 @@ func (e *ExpansionBudget) chargeItem(size int, rejection error) error {
 	e.usedBytes += int64(size)
 	switch err := e.w.AdmissionBudget.Err(); {
 	case errors.Is(err, budget.ErrExceeded):
-		return e.tooLargeError(fmt.Sprintf("%d work units for one request", admission.MaxRequestSteps), "simplify their schemas, key expressions and selectors")
+		return e.tooLargeError(fmt.Sprintf("%d work units for one request", admission.MaxRequestCost), "simplify their schemas, key expressions and selectors")
 	case err != nil:
 		return err
 	case e.selectorMatchCount > MaxSelectorMatches:

@@ -3,11 +3,11 @@ package minheap
 // Position records where an element is in its heap. Embed it in the element's struct. The zero
 // value is in no heap.
 type Position struct {
-	index int // the slice index plus one
+	indexPlusOne int // the slice index plus one
 }
 
 // InHeap reports whether the element is in a heap.
-func (p *Position) InHeap() bool { return p.index > 0 }
+func (p *Position) InHeap() bool { return p.indexPlusOne > 0 }
 
 func (p *Position) position() *Position { return p }
 
@@ -18,11 +18,11 @@ type element interface{ position() *Position }
 // one heap must pass the same ordering.
 func Put[S ~[]E, E element](h *S, x E, less func(a, b E) bool) {
 	if p := x.position(); p.InHeap() {
-		down(*h, up(*h, p.index-1, less), less)
+		siftDown(*h, siftUp(*h, p.indexPlusOne-1, less), less)
 		return
 	}
 	*h = append(*h, x)
-	up(*h, len(*h)-1, less)
+	siftUp(*h, len(*h)-1, less)
 }
 
 // Remove deletes x. It does nothing if x is in no heap.
@@ -31,17 +31,17 @@ func Remove[S ~[]E, E element](h *S, x E, less func(a, b E) bool) {
 	if !p.InHeap() {
 		return
 	}
-	s, i, last := *h, p.index-1, len(*h)-1
-	p.index, s[i] = 0, s[last]
+	s, i, last := *h, p.indexPlusOne-1, len(*h)-1
+	p.indexPlusOne, s[i] = 0, s[last]
 	clear(s[last:])
 	*h = s[:last]
 	if i < last {
-		down(*h, up(*h, i, less), less)
+		siftDown(*h, siftUp(*h, i, less), less)
 	}
 }
 
-// up moves element i toward the root and returns its new index.
-func up[E element](s []E, i int, less func(a, b E) bool) int {
+// siftUp moves element i toward the root and returns its new index.
+func siftUp[E element](s []E, i int, less func(a, b E) bool) int {
 	x := s[i]
 	for i > 0 {
 		parent := (i - 1) / 2
@@ -49,15 +49,15 @@ func up[E element](s []E, i int, less func(a, b E) bool) int {
 			break
 		}
 		s[i] = s[parent]
-		s[i].position().index = i + 1
+		s[i].position().indexPlusOne = i + 1
 		i = parent
 	}
-	s[i], x.position().index = x, i+1
+	s[i], x.position().indexPlusOne = x, i+1
 	return i
 }
 
-// down moves element i toward the leaves.
-func down[E element](s []E, i int, less func(a, b E) bool) {
+// siftDown moves element i toward the leaves.
+func siftDown[E element](s []E, i int, less func(a, b E) bool) {
 	x := s[i]
 	for child := 2*i + 1; child < len(s); child = 2*i + 1 {
 		if right := child + 1; right < len(s) && less(s[right], s[child]) {
@@ -67,8 +67,8 @@ func down[E element](s []E, i int, less func(a, b E) bool) {
 			break
 		}
 		s[i] = s[child]
-		s[i].position().index = i + 1
+		s[i].position().indexPlusOne = i + 1
 		i = child
 	}
-	s[i], x.position().index = x, i+1
+	s[i], x.position().indexPlusOne = x, i+1
 }

@@ -6,15 +6,15 @@ import (
 	"github.com/orrery-io/orrery/scheduler/internal/minheap"
 )
 
-// never is later than every timer.
-const never = time.Duration(1<<63 - 1)
+// infiniteDuration is later than every timer.
+const infiniteDuration = time.Duration(1<<63 - 1)
 
 // Timer is one deadline. It is stored inside its owner, so setting it does not allocate. The zero
 // Timer is not set.
 type Timer struct {
 	minheap.Position
 
-	at time.Duration
+	deadline time.Duration
 	// Owner identifies what has expired when PopDue returns the timer.
 	Owner any
 }
@@ -24,24 +24,24 @@ type Queue struct {
 	heap []*Timer
 	// nextWakeAt is when the consumer will call PopDue next.
 	nextWakeAt time.Duration
-	wake       chan struct{}
+	wakeup     chan struct{}
 }
 
 // New returns an empty Queue. It signals Wake only after the first call to PrepareSleep.
-func New() *Queue { return &Queue{wake: make(chan struct{}, 1)} }
+func New() *Queue { return &Queue{wakeup: make(chan struct{}, 1)} }
 
 // Wake returns a channel that is signaled when a timer is set earlier than the last call to
 // PrepareSleep expected.
-func (q *Queue) Wake() <-chan struct{} { return q.wake }
+func (q *Queue) Wake() <-chan struct{} { return q.wakeup }
 
 // Set starts tm, or moves it if it is already set.
 func (q *Queue) Set(tm *Timer, at time.Duration) {
-	tm.at = at
+	tm.deadline = at
 	minheap.Put(&q.heap, tm, dueBefore)
 	if at < q.nextWakeAt {
 		q.nextWakeAt = at
 		select {
-		case q.wake <- struct{}{}:
+		case q.wakeup <- struct{}{}:
 		default:
 		}
 	}
@@ -52,7 +52,7 @@ func (q *Queue) Stop(tm *Timer) { minheap.Remove(&q.heap, tm, dueBefore) }
 
 // PopDue removes and returns the earliest timer that is not later than now, or returns nil.
 func (q *Queue) PopDue(now time.Duration) *Timer {
-	if len(q.heap) == 0 || q.heap[0].at > now {
+	if len(q.heap) == 0 || q.heap[0].deadline > now {
 		return nil
 	}
 	tm := q.heap[0]
@@ -61,13 +61,13 @@ func (q *Queue) PopDue(now time.Duration) *Timer {
 }
 
 // PrepareSleep returns how long the consumer may sleep, unless Wake is signaled.
-func (q *Queue) Rearm(now time.Duration) time.Duration {
+func (q *Queue) PrepareSleep(now time.Duration) time.Duration {
 	if len(q.heap) == 0 {
-		q.nextWakeAt = never
-		return never
+		q.nextWakeAt = infiniteDuration
+		return infiniteDuration
 	}
-	q.nextWakeAt = q.heap[0].at
+	q.nextWakeAt = q.heap[0].deadline
 	return q.nextWakeAt - now
 }
 
-func dueBefore(a, b *Timer) bool { return a.at < b.at }
+func dueBefore(a, b *Timer) bool { return a.deadline < b.deadline }

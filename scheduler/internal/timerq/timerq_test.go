@@ -54,7 +54,7 @@ func TestOnlyAnEarlierTimerWakesTheConsumer(t *testing.T) {
 	q := New()
 	var first, later, earlier Timer
 	q.Set(&first, 10)
-	if wait := q.Rearm(4); wait != 6 {
+	if wait := q.PrepareSleep(4); wait != 6 {
 		t.Errorf("Rearm = %d, want 6", wait)
 	}
 	if q.Set(&later, 20); len(q.Wake()) != 0 {

@@ -21,16 +21,16 @@ const (
 
 // Usage counts the jobs in all windows that share MaxTotalJobs.
 type Usage struct {
-	Jobs int
+	TotalJobs int
 }
 
 // Job is a pending job, reduced to 32 bytes.
 type Job struct {
 	ID      job.ID
 	ReadyAt job.Time
-	// Expires is the deadline for the first start, or zero.
-	Expires  job.Time
-	Priority int8
+	// StartDeadline is the deadline for the first start, or zero.
+	StartDeadline job.Time
+	Priority      int8
 	// SizeKiB is the memory that the job's row needs, rounded down.
 	SizeKiB uint32
 }
@@ -57,8 +57,8 @@ func (j Job) compare(o Job) int {
 	}
 }
 
-// KiB returns the size of the job, at least 1.
-func (j Job) KiB() int { return max(1, int(j.SizeKiB)) }
+// SizeKiBAtLeastOne returns the size of the job, at least 1.
+func (j Job) SizeKiBAtLeastOne() int { return max(1, int(j.SizeKiB)) }
 
 // sortPosition distinguishes the entries of one job by its ready time and priority.
 type sortPosition int64
@@ -74,11 +74,11 @@ var BeforeFirst = Job{Priority: job.MaxPriority + 1}
 // them if HoldsAllJobs is set. It is not safe for concurrent use.
 type Window struct {
 	heap []Job
-	// positions has the position of every job in the window. A heap entry with another position is
+	// sortPositionByJob has the position of every job in the window. A heap entry with another position is
 	// stale, and is skipped when it reaches the top.
-	positions map[job.ID]sortPosition
-	// Complete is set if the window holds all jobs of the group.
-	Complete bool
+	sortPositionByJob map[job.ID]sortPosition
+	// HoldsAllJobs is set if the window holds all jobs of the group.
+	HoldsAllJobs bool
 	// CoveredThrough is the last position that an incomplete window covers.
 	CoveredThrough Job
 	// Usage is shared with other windows. It may be nil.
@@ -86,7 +86,7 @@ type Window struct {
 }
 
 // Len returns the number of jobs in the window.
-func (w *Window) Len() int { return len(w.positions) }
+func (w *Window) Len() int { return len(w.sortPositionByJob) }
 
 // Capacity returns how many jobs the window may hold: half of the space that other windows leave.
 // A new window therefore gets a share, which the others give up as their jobs are dispatched.
@@ -94,69 +94,69 @@ func (w *Window) Capacity() int {
 	if w.Usage == nil {
 		return MaxCapacity
 	}
-	free := MaxTotalJobs - w.Usage.Jobs + len(w.positions)
+	free := MaxTotalJobs - w.Usage.TotalJobs + len(w.sortPositionByJob)
 	return min(MaxCapacity, max(minCapacity, free/2))
 }
 
 // OverBudget reports whether all windows together exceed MaxTotalJobs.
-func (w *Window) OverBudget() bool { return w.Usage != nil && w.Usage.Jobs > MaxTotalJobs }
+func (w *Window) OverBudget() bool { return w.Usage != nil && w.Usage.TotalJobs > MaxTotalJobs }
 
 // addUsage adds n jobs to the shared count.
 func (w *Window) addUsage(n int) {
 	if w.Usage != nil {
-		w.Usage.Jobs += n
+		w.Usage.TotalJobs += n
 	}
 }
 
 // covers reports whether e sorts into the part of the group that the window holds.
-func (w *Window) covers(e Job) bool { return w.Complete || !w.CoveredThrough.Before(e) }
+func (w *Window) covers(e Job) bool { return w.HoldsAllJobs || !w.CoveredThrough.Before(e) }
 
 // Add inserts e and returns true, unless e sorts after the end of the window.
 func (w *Window) Add(e Job) bool {
 	if !w.covers(e) {
 		return false
 	}
-	w.put(e)
+	w.insertOrUpdate(e)
 	maxLen := 2 * w.Capacity()
 	if w.OverBudget() {
 		maxLen = w.Capacity() * 5 / 4
 	}
-	if len(w.positions) > maxLen {
-		w.truncate()
+	if len(w.sortPositionByJob) > maxLen {
+		w.truncateToCapacity()
 	}
 	return true
 }
 
-func (w *Window) put(e Job) {
-	if at, ok := w.positions[e.ID]; ok && at == e.position() {
+func (w *Window) insertOrUpdate(e Job) {
+	if at, ok := w.sortPositionByJob[e.ID]; ok && at == e.position() {
 		return
 	}
-	if w.positions == nil {
-		w.positions = make(map[job.ID]sortPosition)
+	if w.sortPositionByJob == nil {
+		w.sortPositionByJob = make(map[job.ID]sortPosition)
 	}
-	before := len(w.positions)
-	w.positions[e.ID] = e.position()
-	w.addUsage(len(w.positions) - before)
+	before := len(w.sortPositionByJob)
+	w.sortPositionByJob[e.ID] = e.position()
+	w.addUsage(len(w.sortPositionByJob) - before)
 	w.heap = append(w.heap, e)
-	w.up(len(w.heap) - 1)
+	w.siftUp(len(w.heap) - 1)
 }
 
 // Remove deletes a job, if the window has it.
 func (w *Window) Remove(id job.ID) {
-	before := len(w.positions)
+	before := len(w.sortPositionByJob)
 	if before == 0 {
 		return
 	}
-	delete(w.positions, id)
-	w.addUsage(len(w.positions) - before)
-	if len(w.heap) > 2*len(w.positions)+64 {
+	delete(w.sortPositionByJob, id)
+	w.addUsage(len(w.sortPositionByJob) - before)
+	if len(w.heap) > 2*len(w.sortPositionByJob)+64 {
 		w.heap = slices.DeleteFunc(w.heap, func(e Job) bool { return !w.isLiveEntry(e) })
 		w.heapify()
 	}
 }
 
 func (w *Window) isLiveEntry(e Job) bool {
-	at, ok := w.positions[e.ID]
+	at, ok := w.sortPositionByJob[e.ID]
 	return ok && at == e.position()
 }
 
@@ -175,7 +175,7 @@ func (w *Window) Head() (Job, bool) {
 func (w *Window) Pop() (Job, bool) {
 	e, ok := w.Head()
 	if ok {
-		delete(w.positions, e.ID)
+		delete(w.sortPositionByJob, e.ID)
 		w.addUsage(-1)
 		w.dropHead()
 	}
@@ -185,7 +185,7 @@ func (w *Window) Pop() (Job, bool) {
 // HasJobAhead reports whether a new job with this priority would have to wait for others in its
 // group.
 func (w *Window) HasJobAhead(priority int) bool {
-	if !w.Complete && int(w.CoveredThrough.Priority) >= priority {
+	if !w.HoldsAllJobs && int(w.CoveredThrough.Priority) >= priority {
 		return true
 	}
 	e, ok := w.Head()
@@ -193,17 +193,19 @@ func (w *Window) HasJobAhead(priority int) bool {
 }
 
 // NeedsRefill reports whether more jobs should be read from the database.
-func (w *Window) NeedsRefill() bool { return !w.Complete && len(w.positions) <= w.Capacity()/2 }
+func (w *Window) NeedsRefill() bool {
+	return !w.HoldsAllJobs && len(w.sortPositionByJob) <= w.Capacity()/2
+}
 
 // Fill inserts jobs that were read from the database, and extends the window to reached, or to the
 // whole group if all is set. A job that is already in the window keeps its newer position.
 func (w *Window) Fill(rows []Job, reached Job, all bool) {
 	for _, e := range rows {
-		if _, ok := w.positions[e.ID]; !ok {
-			w.put(e)
+		if _, ok := w.sortPositionByJob[e.ID]; !ok {
+			w.insertOrUpdate(e)
 		}
 	}
-	w.Complete = all
+	w.HoldsAllJobs = all
 	if !all {
 		w.CoveredThrough = reached
 	}
@@ -211,22 +213,22 @@ func (w *Window) Fill(rows []Job, reached Job, all bool) {
 
 // Clear empties the window and leaves all jobs to the database.
 func (w *Window) Clear() {
-	w.addUsage(-len(w.positions))
+	w.addUsage(-len(w.sortPositionByJob))
 	*w = Window{CoveredThrough: BeforeFirst, Usage: w.Usage}
 }
 
-// truncate leaves the jobs beyond the capacity to the database.
-func (w *Window) truncate() {
+// truncateToCapacity leaves the jobs beyond the capacity to the database.
+func (w *Window) truncateToCapacity() {
 	w.heap = slices.DeleteFunc(w.heap, func(e Job) bool { return !w.isLiveEntry(e) })
 	slices.SortFunc(w.heap, Job.compare)
 	w.heap = slices.CompactFunc(w.heap, func(a, b Job) bool { return a.ID == b.ID })
 	size := w.Capacity()
 	for _, e := range w.heap[size:] {
-		delete(w.positions, e.ID)
+		delete(w.sortPositionByJob, e.ID)
 	}
 	w.addUsage(size - len(w.heap))
 	w.heap = slices.Clip(w.heap[:size])
-	w.CoveredThrough, w.Complete = w.heap[size-1], false
+	w.CoveredThrough, w.HoldsAllJobs = w.heap[size-1], false
 }
 
 func (w *Window) dropHead() {
@@ -234,19 +236,19 @@ func (w *Window) dropHead() {
 	w.heap[0] = w.heap[last]
 	w.heap = w.heap[:last]
 	if last > 0 {
-		w.down(0)
+		w.siftDown(0)
 	} else if cap(w.heap) > minCapacity {
-		w.heap, w.positions = nil, nil
+		w.heap, w.sortPositionByJob = nil, nil
 	}
 }
 
 func (w *Window) heapify() {
 	for i := len(w.heap)/2 - 1; i >= 0; i-- {
-		w.down(i)
+		w.siftDown(i)
 	}
 }
 
-func (w *Window) up(i int) {
+func (w *Window) siftUp(i int) {
 	e := w.heap[i]
 	for i > 0 {
 		parent := (i - 1) / 2
@@ -259,7 +261,7 @@ func (w *Window) up(i int) {
 	w.heap[i] = e
 }
 
-func (w *Window) down(i int) {
+func (w *Window) siftDown(i int) {
 	e := w.heap[i]
 	for {
 		child := 2*i + 1
@@ -279,4 +281,4 @@ func (w *Window) down(i int) {
 }
 
 // IDs returns the IDs of the jobs in the window, in ascending order.
-func (w *Window) IDs() []job.ID { return slices.Sorted(maps.Keys(w.positions)) }
+func (w *Window) IDs() []job.ID { return slices.Sorted(maps.Keys(w.sortPositionByJob)) }

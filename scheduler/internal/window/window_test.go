@@ -19,7 +19,7 @@ func drain(w *Window) []job.ID {
 func TestWindow(t *testing.T) {
 	t.Parallel()
 	t.Run("higher priority comes first, then longer waiting, then the smaller id", func(t *testing.T) {
-		w := Window{Complete: true}
+		w := Window{HoldsAllJobs: true}
 		for _, e := range []Job{
 			{ID: 1, ReadyAt: 10, Priority: 4},
 			{ID: 2, ReadyAt: 5, Priority: 4},
@@ -35,7 +35,7 @@ func TestWindow(t *testing.T) {
 	})
 
 	t.Run("a removed job does not come", func(t *testing.T) {
-		w := Window{Complete: true}
+		w := Window{HoldsAllJobs: true}
 		for id := range job.ID(300) {
 			w.Add(Job{ID: id + 1, ReadyAt: 1})
 		}
@@ -49,7 +49,7 @@ func TestWindow(t *testing.T) {
 	})
 
 	t.Run("a job that got another priority has its new place only", func(t *testing.T) {
-		w := Window{Complete: true}
+		w := Window{HoldsAllJobs: true}
 		w.Add(Job{ID: 1, ReadyAt: 1, Priority: 9})
 		w.Add(Job{ID: 2, ReadyAt: 1, Priority: 5})
 		w.Remove(1)
@@ -69,7 +69,7 @@ func TestWindow(t *testing.T) {
 	})
 
 	t.Run("a job that comes again has its new place only", func(t *testing.T) {
-		w := Window{Complete: true}
+		w := Window{HoldsAllJobs: true}
 		w.Add(Job{ID: 1, ReadyAt: 1})
 		w.Add(Job{ID: 2, ReadyAt: 2})
 		w.Add(Job{ID: 1, ReadyAt: 3})
@@ -80,13 +80,13 @@ func TestWindow(t *testing.T) {
 	})
 
 	t.Run("it is cut when it grows too large, and leaves the rest to the database", func(t *testing.T) {
-		w := Window{Complete: true}
+		w := Window{HoldsAllJobs: true}
 		perm := rand.New(rand.NewPCG(1, 2)).Perm(6 * MaxCapacity) //nolint:gosec // not a secret
 		for _, n := range perm {
 			w.Add(Job{ID: job.ID(n + 1), ReadyAt: job.Time(n + 1)})
 		}
-		if w.Complete || w.Len() > 2*MaxCapacity || w.Len() < MaxCapacity {
-			t.Fatalf("complete %v, len %d", w.Complete, w.Len())
+		if w.HoldsAllJobs || w.Len() > 2*MaxCapacity || w.Len() < MaxCapacity {
+			t.Fatalf("complete %v, len %d", w.HoldsAllJobs, w.Len())
 		}
 		if w.Add(Job{ID: 1 << 40, ReadyAt: w.CoveredThrough.ReadyAt + 1}) {
 			t.Error("took a job from behind its end")
@@ -105,20 +105,20 @@ func TestWindow(t *testing.T) {
 
 	t.Run("where others have much it holds less, but some", func(t *testing.T) {
 		for others, want := range map[int]int{0: MaxCapacity, MaxTotalJobs - MaxCapacity: MaxCapacity, MaxTotalJobs - 1000: 1000, 2 * MaxTotalJobs: minCapacity} {
-			usage := &Usage{Jobs: others}
-			w := Window{Complete: true, Usage: usage}
+			usage := &Usage{TotalJobs: others}
+			w := Window{HoldsAllJobs: true, Usage: usage}
 			for i := range 2*MaxCapacity + 1 {
 				w.Add(Job{ID: job.ID(i + 1), ReadyAt: job.Time(i + 1)})
 			}
-			if w.Complete || w.Len() > 2*want || w.Len() < want/2 || usage.Jobs != others+w.Len() {
-				t.Errorf("where others have %d it holds %d jobs, want about %d, and all have %d", others, w.Len(), want, usage.Jobs)
+			if w.HoldsAllJobs || w.Len() > 2*want || w.Len() < want/2 || usage.TotalJobs != others+w.Len() {
+				t.Errorf("where others have %d it holds %d jobs, want about %d, and all have %d", others, w.Len(), want, usage.TotalJobs)
 			}
 		}
 	})
 
 	t.Run("what leaves it makes room", func(t *testing.T) {
 		usage := new(Usage)
-		w := Window{Complete: true, Usage: usage}
+		w := Window{HoldsAllJobs: true, Usage: usage}
 		for i := range 10 {
 			w.Add(Job{ID: job.ID(i + 1), ReadyAt: job.Time(i + 1)})
 		}
@@ -126,12 +126,12 @@ func TestWindow(t *testing.T) {
 		w.Remove(2)
 		w.Remove(2)
 		w.Pop()
-		if usage.Jobs != 8 {
-			t.Errorf("counted %d", usage.Jobs)
+		if usage.TotalJobs != 8 {
+			t.Errorf("counted %d", usage.TotalJobs)
 		}
 		w.Clear()
-		if usage.Jobs != 0 {
-			t.Errorf("counted %d after clear", usage.Jobs)
+		if usage.TotalJobs != 0 {
+			t.Errorf("counted %d after clear", usage.TotalJobs)
 		}
 	})
 
@@ -157,9 +157,9 @@ func TestWindow(t *testing.T) {
 			priority int
 			want     bool
 		}{
-			{"nobody waits", Window{Complete: true}, nil, 0, false},
-			{"one of the same priority waits", Window{Complete: true}, []Job{{ID: 1, ReadyAt: 1, Priority: 4}}, 4, true},
-			{"one of a lower priority waits", Window{Complete: true}, []Job{{ID: 1, ReadyAt: 1, Priority: 3}}, 4, false},
+			{"nobody waits", Window{HoldsAllJobs: true}, nil, 0, false},
+			{"one of the same priority waits", Window{HoldsAllJobs: true}, []Job{{ID: 1, ReadyAt: 1, Priority: 4}}, 4, true},
+			{"one of a lower priority waits", Window{HoldsAllJobs: true}, []Job{{ID: 1, ReadyAt: 1, Priority: 3}}, 4, false},
 			{"more wait in the database", Window{CoveredThrough: Job{Priority: 4}}, nil, 4, true},
 			{"lower ones wait in the database", Window{CoveredThrough: Job{Priority: 4}}, nil, 5, false},
 			{"nothing is known", Window{CoveredThrough: BeforeFirst}, nil, job.MaxPriority, true},
@@ -167,7 +167,7 @@ func TestWindow(t *testing.T) {
 		for _, tt := range tests {
 			t.Run(tt.name, func(t *testing.T) {
 				for _, e := range tt.held {
-					tt.w.put(e)
+					tt.w.insertOrUpdate(e)
 				}
 				if got := tt.w.HasJobAhead(tt.priority); got != tt.want {
 					t.Errorf("got %v", got)
@@ -180,7 +180,7 @@ func TestWindow(t *testing.T) {
 func TestWindowAgreesWithSortedList(t *testing.T) {
 	t.Parallel()
 	rnd := rand.New(rand.NewPCG(3, 4)) //nolint:gosec // not a secret
-	w := Window{Complete: true}
+	w := Window{HoldsAllJobs: true}
 	model := map[job.ID]Job{}
 	for range 50_000 {
 		switch rnd.IntN(5) {
@@ -216,7 +216,7 @@ func TestWindowAgreesWithSortedList(t *testing.T) {
 
 func BenchmarkWindow(b *testing.B) {
 	b.Run("add and pop at 4000", func(b *testing.B) {
-		w := Window{Complete: true}
+		w := Window{HoldsAllJobs: true}
 		for n := range 4000 {
 			w.Add(Job{ID: job.ID(n + 1), ReadyAt: job.Time(n + 1), Priority: 4})
 		}

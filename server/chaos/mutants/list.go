@@ -132,7 +132,7 @@ var mutants = []mutant{
 	},
 	{
 		name: "confirm", removedSafeguard: "a heartbeat is acknowledged without confirming a quorum",
-		pkg: "./scheduler", testPrefix: "TestConfirm",
+		pkg: "./scheduler", testPrefix: "TestLeadershipConfirmation",
 		edits: []edit{{"scheduler/confirm.go", "			if err == nil {\n", "			if true {\n"}},
 	},
 	{
