@@ -33,7 +33,7 @@
 //   - A context that expires during any Read or Write closes the whole connection. A session
 //     therefore has one long-lived reader and one writer with a bounded queue, and uses socket
 //     deadlines for its timeouts.
-//   - The default read limit is only 32 SizeKiBAtLeastOne. The hub disables it and enforces Config.MaxFrameSize
+//   - The default read limit is only 32 KiB. The hub disables it and enforces Config.MaxFrameSize
 //     itself, so that it can report the error to the agent.
 //   - Ping only returns if another goroutine is reading from the connection.
 //   - Accept completes the upgrade, after which no HTTP error can be sent. Authenticate the request

@@ -65,7 +65,7 @@ func (u LogUpdate) ToWireMessage() wire.Message {
 
 // LogSubscriber gets what a job logs, live.
 type LogSubscriber struct {
-	// C carries the updates; up to 16 of at most about 16 SizeKiBAtLeastOne, or one line, wait in it. When it is
+	// C carries the updates; up to 16 of at most about 16 KiB, or one line, wait in it. When it is
 	// full the oldest is dropped and counted in a later LogUpdate.DroppedLines. It is closed by Close,
 	// and when the Hub ends.
 	C <-chan LogUpdate

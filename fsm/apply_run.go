@@ -37,7 +37,7 @@ func shouldSpillOutput(output, messages int) bool {
 }
 
 // shortenThresholdMessages is the number of messages from which further step results are shortened. A run can have
-// thousands of steps and items in flight, and each result can have 4 SizeKiBAtLeastOne of error text and 4 SizeKiBAtLeastOne of
+// thousands of steps and items in flight, and each result can have 4 KiB of error text and 4 KiB of
 // durable steps.
 const shortenThresholdMessages = 256
 

@@ -7,7 +7,7 @@ import (
 )
 
 // minDigestsKept is how many recent digests are kept for comparisons with nodes that lag. The history
-// holds at most twice as many, which is 384 SizeKiBAtLeastOne.
+// holds at most twice as many, which is 384 KiB.
 const minDigestsKept = 8192
 
 // digestHistory holds the digests of the most recent entries, oldest first. It has its own lock so

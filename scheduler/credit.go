@@ -131,7 +131,7 @@ func (cr *creditTracker) agentInflightBytesFull(a *agent) bool {
 	return a.reservedKiB+a.unackedKiB >= cr.maxInflightBytes>>12
 }
 
-// dispatchKiB returns the memory that a job's dispatch needs, at least 1 SizeKiBAtLeastOne.
+// dispatchKiB returns the memory that a job's dispatch needs, at least 1 KiB.
 func dispatchKiB(row *job.Job) int { return max(1, query.ReadyJobOf(row).Bytes>>10) }
 
 // chargeUnackedBytes counts a dispatch that was sent as in flight.

@@ -14,10 +14,10 @@
 //
 // # Components
 //
-// A term (term.go) wires these components together. Each owns its state and declares what it
+// A leaderTerm (term.go) wires these components together. Each owns its state and declares what it
 // depends on; none refers to the term. They share the term's mutex.
 //
-//   - matcher (match.go) pairs ready jobs with agents, using the next six components.
+//   - dispatchMatcher (match.go) pairs ready jobs with agents, using the next six components.
 //   - readyGroups (ready_groups.go, group.go, agent_class.go) groups pending jobs by queue, type
 //     and constraints, and links the groups to the classes of agents that serve them. Each group
 //     keeps only its first jobs in memory (internal/window).
@@ -30,14 +30,14 @@
 //   - rejectBackoffs (reject.go) keeps a job away from agents that failed to take it.
 //   - groupLoader (refill.go, spill.go) reads pending jobs from the database, and evicts groups
 //     that exceed the memory budget.
-//   - agentRegistry, leases, attemptTable and sequencer (agent_registry.go, lease.go,
+//   - agentRegistry, leaseManager, attemptTable and messageSequencer (agent_registry.go, lease.go,
 //     attempt_table.go, sequence.go) track agents and their attempts.
 //   - reportBuffer (report_buffer.go, logs.go) limits the logs and other reports that wait to be
 //     committed.
 //   - outcomePolicy (retry.go) and whenFullPolicy (when_full.go) decide on retries and on
 //     cancellations for full limits.
 //   - dueJobProcessor (due.go) makes delayed jobs ready and expires jobs.
-//   - explainer (explain.go, dry_run.go) reports why a job waits.
+//   - waitExplainer (explain.go, dry_run.go) reports why a job waits.
 //
 // The term itself handles feed events (feed.go), timers (timers.go) and agent messages (inbox.go,
 // session.go, heartbeat.go, attempt.go, result.go, cancel.go), and proposes dispatches

@@ -25,7 +25,7 @@ func wireResultBytes(res *wire.Result) int64 {
 	return int64(n)
 }
 
-// finishCommandBytes is like resultBytes for the command that records a result.
+// finishCommandBytes is like wireResultBytes for the command that records a result.
 func finishCommandBytes(fin *command.Finish) int64 {
 	n := len(fin.Result) + len(fin.ResultBytes)
 	if fin.Error != nil {
@@ -34,7 +34,7 @@ func finishCommandBytes(fin *command.Finish) int64 {
 	return int64(n)
 }
 
-// envelopeResultBytes returns the sum of resultBytes for an envelope.
+// envelopeResultBytes returns the sum of wireResultBytes for an envelope.
 func envelopeResultBytes(env *wire.Envelope) (n int64) {
 	for i := range env.Messages {
 		if res := env.Messages[i].Result; res != nil {

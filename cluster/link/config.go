@@ -36,7 +36,7 @@ type Config struct {
 	// MaxActiveRequestsPerPeer limits the requests and streams from one peer that are being served, and
 	// MaxActiveRequestBytes the total size of their bodies. The defaults are 16,384 and 128 MiB.
 	MaxActiveRequestsPerPeer, MaxActiveRequestBytes int
-	// StreamWindowBytes is how much of a stream may be sent before the reader consumes it; 256 SizeKiBAtLeastOne by
+	// StreamWindowBytes is how much of a stream may be sent before the reader consumes it; 256 KiB by
 	// default. One item may exceed it. The window of a fast reader grows up to eight times, as long
 	// as the growth of all windows stays within MaxExtraWindowBytes; 64 MiB by default.
 	StreamWindowBytes, MaxExtraWindowBytes int

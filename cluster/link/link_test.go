@@ -317,7 +317,7 @@ func TestQueuedMessagesAreBatched(t *testing.T) {
 		if count != 10000 {
 			t.Fatalf("%d of 10000 messages arrived", count)
 		}
-		// 164 bytes each in a queue, 128 SizeKiBAtLeastOne in a frame; and the first went alone.
+		// 164 bytes each in a queue, 128 KiB in a frame; and the first went alone.
 		if frames := metricValue(t, a.metrics.framesOut) - before; frames > 14 {
 			t.Errorf("they took %v frames", frames)
 		}

@@ -56,7 +56,7 @@ type tcpConn struct {
 }
 
 // maxHandshakeBytes limits the input from a peer until it proves that it has the cluster key. A
-// real handshake takes about 3 SizeKiBAtLeastOne, but crypto/tls would buffer messages of up to 256 SizeKiBAtLeastOne.
+// real handshake takes about 3 KiB, but crypto/tls would buffer messages of up to 256 KiB.
 const maxHandshakeBytes = 16 << 10
 
 var errHandshakeTooLarge = errors.New("the TLS handshake is larger than 16 KiB")

@@ -6,7 +6,7 @@
 // match its certificate, its cluster ID and its version. Nodes reject each other if they belong to
 // different clusters or have a different [NodeProtocol].
 //
-// Until a peer has authenticated, its connection is limited to five seconds and 16 SizeKiBAtLeastOne of input.
+// Until a peer has authenticated, its connection is limited to five seconds and 16 KiB of input.
 // When there are too many such connections, the oldest one from the host with the most is closed,
 // so a flood from one host does not lock out others.
 //

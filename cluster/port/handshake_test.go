@@ -46,7 +46,7 @@ func lengthPrefixed(body string) []byte {
 	return append(binary.BigEndian.AppendUint16(nil, uint16(len(body))), body...)
 }
 
-// oversizedHandshake returns the first 32 SizeKiBAtLeastOne of a 256 SizeKiBAtLeastOne TLS certificate message.
+// oversizedHandshake returns the first 32 KiB of a 256 KiB TLS certificate message.
 func oversizedHandshake() []byte {
 	record := append([]byte{22, 3, 1, 0x40, 0, 11, 4, 0, 0}, make([]byte, 16<<10-4)...)
 	return bytes.Repeat(record, 2)

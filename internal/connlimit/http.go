@@ -15,7 +15,7 @@ const (
 	// assumes that all streams are in use, because net/http responds to malformed requests
 	// without calling the handler, and the client can stall those responses.
 	http2StreamsChargeBytes = maxHTTP2Streams * 12 << 10
-	// requestChargeBytes covers a handler's stack and buffers, and a body of up to 32 SizeKiBAtLeastOne.
+	// requestChargeBytes covers a handler's stack and buffers, and a body of up to 32 KiB.
 	requestChargeBytes = 48 << 10
 	// headerChargeBytes is the overhead of one parsed header value.
 	headerChargeBytes = 64

@@ -113,7 +113,7 @@ func (n *network) throttle(links ...link) {
 	})
 }
 
-// throttleDelay is how long a piece of up to 64 SizeKiBAtLeastOne takes in a throttled direction.
+// throttleDelay is how long a piece of up to 64 KiB takes in a throttled direction.
 const throttleDelay = 200 * time.Millisecond
 
 // resetOnData resets connections as soon as they carry something in a direction: what

@@ -194,7 +194,7 @@ func (f keyValueFlag) Type() string { return "key=value" }
 func FormatDuration(d time.Duration) string { return job.DurationOf(d).String() }
 
 // ByteSize returns a flag value that is a number of bytes, such as 67108864, 64MiB or 500MB. K, M, G
-// and T mean SizeKiBAtLeastOne, MiB, GiB and TiB, as in cgroups. A minimum of zero accepts any positive size.
+// and T mean KiB, MiB, GiB and TiB, as in cgroups. A minimum of zero accepts any positive size.
 func ByteSize(n *int64, minimum int64) pflag.Value { return sizeFlag{n, minimum} }
 
 type sizeFlag struct {
@@ -249,7 +249,7 @@ func (f sizeFlag) Set(s string) error {
 
 func (f sizeFlag) Type() string { return "size" }
 
-// formatBinarySize is a size in whole SizeKiBAtLeastOne or MiB.
+// formatBinarySize is a size in whole KiB or MiB.
 func formatBinarySize(n int64) string {
 	if n%(1<<20) == 0 {
 		return fmt.Sprintf("%dMiB", n>>20)

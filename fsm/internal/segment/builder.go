@@ -169,7 +169,7 @@ func (b *builder) compress(plain []byte) (err error) {
 	at := len(b.encodedBuf)
 	b.encodedBuf, err = minlz.AppendEncoded(append(b.encodedBuf, make([]byte, blockHeaderBytes)...), plain, minlz.LevelFastest)
 	if err == nil {
-		binary.BigEndian.PutUint32(b.encodedBuf[at:], uint32(len(b.encodedBuf)-at-blockHeaderBytes)) //nolint:gosec // some SizeKiBAtLeastOne
+		binary.BigEndian.PutUint32(b.encodedBuf[at:], uint32(len(b.encodedBuf)-at-blockHeaderBytes)) //nolint:gosec // some KiB
 	}
 	return err
 }

@@ -24,7 +24,7 @@ type checkpointState struct {
 	acks chan *wire.CheckpointAck
 }
 
-// Checkpoint stores data, at most 256 SizeKiBAtLeastOne, for the job's next attempt, which has it in LastCheckpoint
+// Checkpoint stores data, at most 256 KiB, for the job's next attempt, which has it in LastCheckpoint
 // however this one ends: also when this process dies. It returns when the cluster has recorded
 // it. A checkpoint replaces the one before, and is forgotten when the job has completed.
 //

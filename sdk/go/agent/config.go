@@ -72,7 +72,7 @@ type Config struct {
 	// local schedules.
 	Outbox string
 	// OutboxSize is how many bytes the ticks of local schedules may take there until they are
-	// reported, 4 SizeKiBAtLeastOne each at least; beyond it none fires. Zero means 64 MiB.
+	// reported, 4 KiB each at least; beyond it none fires. Zero means 64 MiB.
 	OutboxSize int64
 	// DrainTimeout is how long Run waits, after it was told to end, for handlers to
 	// return and results to be acknowledged. Zero means 30 s; negative means not to

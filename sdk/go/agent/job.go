@@ -103,9 +103,9 @@ func (j *RawJob) Logf(format string, args ...any) { j.Line("info", fmt.Sprintf(f
 
 // Line adds text to the job's log as it is. Level is debug, info, warn or error,
 // and for the output of a process stdout or stderr. Text of several lines becomes
-// several; one of more than 32 SizeKiBAtLeastOne as well, each but the last marked as going on. When
+// several; one of more than 32 KiB as well, each but the last marked as going on. When
 // lines come faster than the connection takes them, Line waits a moment. They are kept
-// until the cluster has recorded them, 512 SizeKiBAtLeastOne that were sent and as much that was not;
+// until the cluster has recorded them, 512 KiB that were sent and as much that was not;
 // of more those in the middle are left out, and the log says how many.
 func (j *RawJob) Line(level, text string) {
 	if j.hasSink() {

@@ -78,7 +78,7 @@ func attemptFromContext(ctx context.Context) *attempt {
 // whose agent dies goes on behind its last step.
 //
 // A step is known by its name, which no other of the job may have: add a number in a loop. What it
-// returns is encoded by encoding/json; all steps of a job return 256 SizeKiBAtLeastOne at most. An error is not
+// returns is encoded by encoding/json; all steps of a job return 256 KiB at most. An error is not
 // recorded: returned by the handler it fails the attempt, and the next one calls fn again. So it
 // does when the agent dies while fn works, or before its result is recorded; whatever fn does
 // elsewhere should be able to happen twice there, such as by a key made of the job's id and the

@@ -17,7 +17,7 @@ import (
 
 // CallConn has agents answer over one connection, which is made with the first call, and again when it
 // is lost. Many goroutines may share it: a call costs a node much less than a request of its own.
-// Payloads and results have at most 32 SizeKiBAtLeastOne.
+// Payloads and results have at most 32 KiB.
 type CallConn struct {
 	client *Client
 

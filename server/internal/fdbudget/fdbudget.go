@@ -94,7 +94,7 @@ func maxAnonymousConnections(b *memory.Budget) int {
 	return int(b.ClampedShare(32, 8*mib, 64*mib)) / connlimit.ConnBytes
 }
 
-// maxNotifyRequests is how many requests of notify steps may be in flight, at 64 SizeKiBAtLeastOne per connection.
+// maxNotifyRequests is how many requests of notify steps may be in flight, at 64 KiB per connection.
 func maxNotifyRequests(b *memory.Budget) int {
 	return int(b.ClampedShare(16, 8*mib, 256*mib)) / (64 << 10)
 }

@@ -25,7 +25,7 @@ type ExecConfig struct {
 	// (10 s). It ends with the lease; when that is over there is none.
 	Grace time.Duration
 	// MaxOutput bounds how much of stdout, and of stderr, goes into the result, in
-	// bytes: the first and the last half of it are kept. Zero means 256 SizeKiBAtLeastOne. All of
+	// bytes: the first and the last half of it are kept. Zero means 256 KiB. All of
 	// it goes to the job's log.
 	MaxOutput int
 	// Users are those whom programs may run as: the first of them unless a job asks for another.

@@ -179,7 +179,7 @@ type FileList struct {
 }
 
 const (
-	// maxListEntries bounds one list. A name and a link have up to 4 SizeKiBAtLeastOne each, but a megabyte of
+	// maxListEntries bounds one list. A name and a link have up to 4 KiB each, but a megabyte of
 	// results is the bound that counts.
 	maxListEntries = 1000
 	maxListBytes   = job.MaxPayloadBytes / 4

@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// Size is a number of bytes. As text it has a unit: 512SizeKiBAtLeastOne, 64MiB, 2GiB, or the same with K, M
+// Size is a number of bytes. As text it has a unit: 512KiB, 64MiB, 2GiB, or the same with K, M
 // and G; a number alone are bytes.
 type Size int64
 
