@@ -7,7 +7,7 @@ import (
 	"github.com/orrery-io/orrery/server/internal/datadir"
 )
 
-// openDisk creates the disk budget. Its callbacks run only after New has built the whole node.
+// openDiskBudget creates the disk budget. Its callbacks run only after New has built the whole node.
 func (s *Server) openDisk(context.Context) (err error) {
 	s.disk, err = disk.New(disk.Config{
 		Dir:        s.dataDir.Path(),

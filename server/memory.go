@@ -22,7 +22,7 @@ import (
 
 const mib = 1 << 20
 
-// memoryShare is one part in so many of the node's memory, but at least and at most so many
+// memoryShareBytes is one part in so many of the node's memory, but at least and at most so many
 // MiB. The most is what serves best, however much there is.
 func memoryShare(b *memory.Budget, parts, minMiB, maxMiB int64) int {
 	return int(b.ClampedShare(parts, minMiB*mib, maxMiB*mib))

@@ -51,7 +51,7 @@ type Server struct {
 	relay         *relay.Relay
 	backups       *localbackup.Service
 	api           *httpapi.API
-	advertisedURL string // the advertised URL of the API
+	advertisedURL string
 	memory        *memory.Budget
 	apiMemory     httpapi.MemoryBudget
 	disk          *disk.Budget

@@ -38,7 +38,7 @@ func (s *Server) loadSecrets(ctx context.Context) (err error) {
 	return err
 }
 
-// openHTTP listens for clients and agents.
+// openHTTPListeners listens for clients and agents.
 func (s *Server) openHTTP(ctx context.Context) (err error) {
 	if s.listener, err = s.newListener(ctx); err != nil {
 		return err
@@ -76,7 +76,7 @@ func (s *Server) openStateMachine(ctx context.Context) (err error) {
 	return s.dataDir.ResetScratch()
 }
 
-// openNode creates the peer network, the relay, the leader's services and the Raft node.
+// openClusterComponents creates the peer network, the relay, the leader's services and the Raft node.
 func (s *Server) openNode(context.Context) (err error) {
 	if !s.standalone() {
 		if err = s.openNetwork(); err != nil {
@@ -121,7 +121,7 @@ func (s *Server) openNode(context.Context) (err error) {
 	return nil
 }
 
-// openNetwork opens the cluster port.
+// openPeerNetwork opens the cluster port.
 func (s *Server) openNetwork() (err error) {
 	s.peerNetwork, err = peers.Open(withLinkMemoryLimits(s.memory, peers.Config{
 		Listen:          s.cfg.Cluster,
@@ -197,7 +197,7 @@ func (s *Server) openAgentHub(context.Context) error {
 	return nil
 }
 
-// agentURLs returns the API URLs of all nodes that accept agents, starting with this node's.
+// nodeURLsForAgents returns the API URLs of all nodes that accept agents, starting with this node's.
 func (s *Server) agentURLs() (urls []string) {
 	if !s.draining.Load() {
 		urls = append(urls, s.advertisedURL)

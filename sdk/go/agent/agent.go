@@ -41,21 +41,21 @@ type Agent struct {
 	tokens       *tokenSource
 	// localSchedules is nil without Config.Outbox.
 	localSchedules *local.Runner
-	// outboxLock pins the lock file of Config.Outbox.
+	// outboxLockPins pins the lock file of Config.Outbox.
 	outboxLock atomicfs.Pins
-	// dial and leaderless are replaced by tests.
+	// dial and isLeaderless are replaced by tests.
 	dial         func(ctx context.Context, addr string) (frameConn, error)
 	isLeaderless func(ctx context.Context) bool
 	session      atomic.Pointer[session]
 	// byeSent is set when the goodbye has been sent.
 	byeSent atomic.Bool
-	// tickNow has room for one token; it has the next tick of runHeartbeats come at once.
+	// tickRequested makes runHeartbeats run its next tick immediately. Its capacity is 1.
 	tickNow chan struct{}
 
-	// closing is closed by Close, leaving when a node wants the agent to go, and
-	// done when Run has returned.
+	// closeRequested is closed by Close, drainRequested when a node asks the agent to drain, and
+	// runReturned when Run has returned.
 	closing, drainRequested, done chan struct{}
-	// restartRequested is set before leaving is closed.
+	// restartRequested is set before drainRequested is closed.
 	restartRequested     bool
 	closeOnce, drainOnce sync.Once
 
@@ -199,7 +199,7 @@ func (a *Agent) flushSpool(diskWriters *sync.WaitGroup) {
 	}
 }
 
-// markStarted ends the time in which handlers can be added.
+// finishSetup ends the time in which handlers can be added.
 func (a *Agent) markStarted() error {
 	a.setupMu.Lock()
 	defer a.setupMu.Unlock()
@@ -210,7 +210,7 @@ func (a *Agent) markStarted() error {
 	return nil
 }
 
-// buildHandlers fixes the handlers.
+// finalizeHandlers fixes the handlers.
 func (a *Agent) buildHandlers(ctx context.Context) error {
 	handlers := make(map[string]HandlerFunc, len(a.handlers))
 	for typ, h := range a.handlers {

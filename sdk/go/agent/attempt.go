@@ -35,7 +35,7 @@ type attempt struct {
 
 	// What follows is the executor's.
 	phase attemptPhase
-	// receivedAt is when the dispatch did, started when the handler was called.
+	// receivedAt is when the dispatch arrived, and startedAt is when the handler was called.
 	receivedAt, startedAt time.Time
 	// startDeadline is when it is too late for the handler to begin; zero is never.
 	startDeadline time.Time
@@ -44,8 +44,8 @@ type attempt struct {
 	// leaseLost means that the handler was told to stop because the lease has ended.
 	leaseLost bool
 	cancel    context.CancelCauseFunc
-	// olderAttempt is another attempt of the same job that is still here; successor waits
-	// for the end of this one.
+	// olderAttempt is an earlier attempt of the same job that the agent still holds.
+	// blockedSuccessor is a later attempt that cannot start until this one finishes.
 	olderAttempt, successor *attempt
 	resultDelivery
 	// revoked means that nothing more is reported about the attempt; revokedAt is since when.
@@ -64,12 +64,12 @@ type attempt struct {
 
 // resultDelivery is the way of an attempt's result.
 type resultDelivery struct {
-	// result is written once, before the attempt is given to outgoing. shelved means that it is on
-	// disk, or is being written there.
+	// result is written once, before the attempt is added to the send queue. spooled is set if the
+	// result is on disk or is being written there.
 	result  *wire.Result
 	spooled bool
-	// outboxSeq is the place in the outbox; sentAt is when the result was last given to a
-	// connection.
+	// outboxSeq is the result's position in the outbox. resultSentAt is when the result was last
+	// queued for sending.
 	outboxSeq uint64
 	sentAt    time.Time
 }

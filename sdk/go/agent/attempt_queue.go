@@ -27,7 +27,7 @@ func (q *attemptQueue) pushFront(at *attempt) {
 	q.items = slices.Insert(q.items, 0, at)
 }
 
-// takeFirst removes the first attempt that may begin; nil when there is none.
+// takeFirstStartable removes the first attempt that may begin; nil when there is none.
 func (q *attemptQueue) takeFirst(canStart func(*attempt) bool) *attempt {
 	for i := q.head; i < len(q.items); i++ {
 		if at := q.items[i]; canStart(at) {
@@ -64,7 +64,7 @@ func (q *attemptQueue) removeAt(i int) {
 	}
 }
 
-// recentAttempts remembers the attempts that were forgotten last, so that a dispatch that
+// recentlyRemoved remembers the attempts that were forgotten last, so that a dispatch that
 // comes twice doesn't run twice. The zero value is empty.
 type recentAttempts struct {
 	set  map[attemptKey]struct{}

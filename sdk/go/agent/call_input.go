@@ -25,8 +25,9 @@ type callInput struct {
 	// readMu is held by who reads.
 	readMu      sync.Mutex
 	unread      []byte // of the chunk that is being read
-	atLastChunk bool   // rest is of the last chunk
-	// grantedBytes is how much the node was allowed to send in all, read how much of it was read.
+	atLastChunk bool   // unread belongs to the final chunk
+	// grantedBytes is the total credit granted to the node, and consumedBytes is how much of it the
+	// handler has read.
 	grantedBytes, consumedBytes int64
 
 	mu     sync.Mutex

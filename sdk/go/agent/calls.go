@@ -19,8 +19,8 @@ type callRegistry struct {
 
 	mu   sync.Mutex
 	byID map[uint64]*activeCall
-	// running are those whose handlers have not returned, of former connections too; each has a
-	// channel that is closed then.
+	// handlerDoneByCall holds the calls whose handlers are still running, including those from
+	// earlier connections. Each channel is closed when its handler returns.
 	running map[*activeCall]chan struct{}
 }
 
@@ -87,7 +87,7 @@ func (cs *callRegistry) start(m *wire.Call) {
 	}()
 }
 
-// doneChannels returns a channel for each handler that runs, which is closed when it has returned.
+// handlerDoneChannels returns a channel for each handler that runs, which is closed when it has returned.
 func (cs *callRegistry) doneChannels() (all []<-chan struct{}) {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
@@ -185,22 +185,22 @@ func (c *activeCall) sendChunk(m *wire.Chunk) error {
 	}
 }
 
-// logLines implements told.
+// logLines implements handlerSink.
 func (c *activeCall) logLines(now time.Time, level, text string) {
 	for one := range splitLines(text) {
 		c.logFragment(now, level, one, false)
 	}
 }
 
-// logFragment implements told.
+// logFragment implements handlerSink.
 func (c *activeCall) logFragment(now time.Time, level, text string, more bool) {
 	for fragment, rest := range splitLongLine(text) {
 		_ = c.sendChunk(&wire.Chunk{Line: &wire.LogLine{Time: int64(job.TimeOf(now)), Level: level, Text: fragment, More: rest || more}})
 	}
 }
 
-// reportProgress implements told. Only the newest counts, so one for which there is no credit is left
-// out.
+// reportProgress implements handlerSink. Only the latest report matters, so it drops a report if
+// there is no credit.
 func (c *activeCall) reportProgress(p wire.Progress) {
 	c.mu.Lock()
 	free := c.creditBytes > 0
@@ -211,7 +211,7 @@ func (c *activeCall) reportProgress(p wire.Progress) {
 	}
 }
 
-// handleCredit gives a call new credit.
+// handleOutputCredit gives a call new credit.
 func (cs *callRegistry) handleCredit(m *wire.Credit) {
 	cs.mu.Lock()
 	c := cs.byID[m.Call]

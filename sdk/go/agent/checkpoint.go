@@ -11,7 +11,7 @@ import (
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
-// saveRetryInterval is after how long without an answer a checkpoint is sent again: it may have been
+// ackResendInterval is after how long without an answer a checkpoint is sent again: it may have been
 // lost with a connection or a leader.
 const saveRetryInterval = time.Second
 

@@ -11,12 +11,12 @@ import (
 type leaseClock struct {
 	// start has both readings, of the wall clock and of the monotonic one.
 	start time.Time
-	// totalSuspended returns for how long the machine has been suspended in all.
+	// readTotalSuspended returns for how long the machine has been suspended in all.
 	totalSuspended   func() time.Duration
 	suspendedAtStart time.Duration
 
-	// drift is how far the wall clock had moved against the monotonic one when slept
-	// was looked up, in nanoseconds.
+	// lastWallDriftNanos is the offset between the wall clock and the monotonic clock when
+	// suspendedNanos, the suspension time since createdAt, was last updated.
 	drift, suspendedSinceStart atomic.Int64
 }
 
@@ -25,7 +25,7 @@ func newLeaseClock(suspended func() time.Duration) *leaseClock {
 	return &leaseClock{start: time.Now(), totalSuspended: suspended, suspendedAtStart: totalSuspendedTime()}
 }
 
-// maxClockDrift is what the two clocks may move against each other before that can
+// suspendDriftThreshold is what the two clocks may move against each other before that can
 // mean a suspension.
 const maxClockDrift = 100 * time.Millisecond
 

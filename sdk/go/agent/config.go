@@ -120,7 +120,7 @@ const (
 	maxVersionBytes = 100 // bytes
 )
 
-// withDefaults returns the configuration as it will be used, and all that is
+// validateWithDefaults returns the configuration as it will be used, and all that is
 // wrong with it.
 func (c Config) withDefaults() (Config, error) {
 	var errs []error
@@ -201,7 +201,7 @@ func (c Config) withDefaults() (Config, error) {
 	return c, errors.Join(errs...)
 }
 
-// httpClient returns what connects. It follows no redirect: whoever has one must not get the
+// buildHTTPClient returns what connects. It follows no redirect: whoever has one must not get the
 // token.
 func (c *Config) httpClient() (*http.Client, error) {
 	if c.HTTP != nil {
@@ -223,7 +223,7 @@ func (c *Config) httpClient() (*http.Client, error) {
 	return trust.WithoutRedirects(&http.Client{Transport: t}), nil
 }
 
-// trustsAddr reports whether an address that a node told over a connection to another one
+// trustsAdvertisedAddr reports whether an address that a node told over a connection to another one
 // may be connected to. What was told over https is https, and in a cluster of which any
 // address is given as https nothing else is listened to: the scheme never falls. A token
 // goes over plain http only to this machine, or where that was allowed.

@@ -37,22 +37,23 @@ type executor struct {
 	attempts map[job.ID]*attempt
 	queue    attemptQueue
 	running  int
-	// lastStartAt is when a handler was last called.
+	// lastHandlerStartAt is when a handler was last called.
 	lastStartAt time.Time
 	outbox      resultOutbox
 	spool       resultSpool
-	// obsoleteFiles lists stored results that runSpool has yet to delete. It is guarded by mu.
+	// obsoleteSpoolFiles lists stored results that runSpool has yet to delete. It is guarded by mu.
 	obsoleteFiles  []string
 	recentAttempts recentAttempts
 	lease          sessionLease
 	// leaseChanged is closed when a lease may have changed; nil when nobody waits for that.
 	leaseChanged   chan struct{}
 	heartbeatState heartbeatState
-	// lastSeenSeq is the greatest number that a node has sent, over all connections.
+	// highestNodeMessageSeq is the greatest number that a node has sent, over all connections.
 	lastSeenSeq uint64
 	// connected is true between a welcome and the loss of that connection.
 	connected bool
-	// draining means that no dispatch is accepted, closed that no handler begins any more.
+	// draining is set when the executor rejects new dispatches, and startsDisabled when it starts
+	// no more handlers.
 	draining, closed bool
 	waiters          []conditionWaiter
 }
@@ -120,7 +121,7 @@ func (e *executor) startQueuedAttempts() {
 	}
 }
 
-// startNext takes the next attempt out of the queue and returns it, or nil when none may
+// claimNextAttempt takes the next attempt out of the queue and returns it, or nil when none may
 // begin. An attempt whose lease may have ended, as after a pause of the process or a lost
 // connection, stays in the queue until the answer to a heartbeat says that it is still
 // this agent's.
@@ -255,7 +256,7 @@ func (e *executor) handleCancel(c *wire.Cancel) {
 	}
 }
 
-// revokeAll revokes attempts that the leader has given to others.
+// revokeListed revokes attempts that the leader has given to others.
 func (e *executor) revokeAll(held []wire.HeldAttempt) {
 	for _, h := range held {
 		if at := e.find(h.Job, h.Fence); at != nil {
@@ -298,7 +299,7 @@ func (e *executor) removeFromQueue(at *attempt) {
 	}
 }
 
-// removeAttempt takes an attempt out of held.
+// removeAttempt removes an attempt from newestAttemptByJob and from the outbox.
 func (e *executor) removeAttempt(at *attempt) {
 	if at.result != nil {
 		e.outbox.remove(at)
@@ -380,7 +381,7 @@ func (e *executor) isDraining() bool {
 	return e.draining || e.closed
 }
 
-// whenIdle returns a channel that is closed as soon as no handler runs.
+// whenNoHandlersRun returns a channel that is closed as soon as no handler runs.
 func (e *executor) whenIdle() <-chan struct{} {
 	return e.notifyWhen(func() bool { return e.running == 0 })
 }

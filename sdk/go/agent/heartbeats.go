@@ -11,13 +11,13 @@ import (
 )
 
 const (
-	// reportStartAfter is how long an attempt runs before the cluster is told.
+	// startReportDelay is how long an attempt runs before the cluster is told.
 	reportStartAfter = time.Second
-	// rejectQueuedAfter is how long an attempt waits for a free slot before it is handed back, and
+	// maxSlotWait is how long an attempt waits for a free slot before it is handed back, and
 	// all of them once no handler has begun for so long. The cluster sends more than there are
 	// slots while jobs are short; when they turn out to be long, another agent may be idle.
 	rejectQueuedAfter = 2 * time.Second
-	// tickInterval is the time between two ticks while there is work.
+	// busyTickInterval is the time between two ticks while there is work.
 	tickInterval = 100 * time.Millisecond
 	// logResendInterval is the least time that sent lines wait for their acknowledgement before
 	// they are sent again.
@@ -37,11 +37,12 @@ const (
 
 // heartbeatState says when the next heartbeat and the next tick come.
 type heartbeatState struct {
-	// sendSoon asks for a heartbeat before its time, now for one at once.
+	// earlySendRequested requests a heartbeat after minHeartbeatInterval, and
+	// immediateSendRequested requests one on the next tick.
 	sendSoon, sendNow bool
 	// ticksPaused means that there are no ticks between heartbeats: new work wakes them.
 	ticksPaused bool
-	// idleTicks counts ticks without work.
+	// idleTickCount counts ticks without work.
 	idleTicks int
 	// ackOverdueSince is since when an answer is missing; zero while none is.
 	ackOverdueSince time.Time
@@ -211,7 +212,7 @@ func (e *executor) heartbeatTimedOut(now time.Time, missing bool) bool {
 	return now.Sub(e.heartbeatState.ackOverdueSince) >= heartbeatAckGrace
 }
 
-// sendHeartbeat sends one.
+// heartbeatDue sends one.
 func (e *executor) sendHeartbeat(gauges map[string]float64) {
 	e.mu.Lock()
 	defer e.mu.Unlock()

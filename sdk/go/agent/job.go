@@ -62,7 +62,8 @@ type RawJob struct {
 
 // handlerSink is where what a handler says goes: to its job, or to whoever has called it.
 type handlerSink interface {
-	// logLines adds text as lines; text one line, which goes on with the next when more is set.
+	// logLines splits text into lines and logs them. logFragment logs a single line, which the next
+	// fragment continues if more is set.
 	logLines(now time.Time, level, text string)
 	logFragment(now time.Time, level, text string, more bool)
 	reportProgress(p wire.Progress)

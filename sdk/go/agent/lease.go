@@ -7,7 +7,7 @@ import "time"
 // the leader can't have counted from an earlier one. All times are the agent's
 // monotonic clock.
 type sessionLease struct {
-	// duration, margin and heartbeat are what the welcome said.
+	// duration, safetyMargin and heartbeatInterval come from the latest welcome message.
 	duration, margin, heartbeatInterval time.Duration
 	// renewedAt is when the last heartbeat that was answered was sent; the zero Time
 	// before the first welcome.
@@ -15,7 +15,7 @@ type sessionLease struct {
 	// previousGrant is what was granted before, if a shorter lease has taken its place: it holds
 	// until it is over.
 	previousGrant leaseGrant
-	// heartbeatSeq is that of the last heartbeat; sent are those without an answer.
+	// heartbeatSeq is the sequence number of the last heartbeat sent.
 	heartbeatSeq      uint64
 	unackedHeartbeats []sentHeartbeat
 	lastSentAt        time.Time
@@ -39,8 +39,8 @@ type sentHeartbeat struct {
 	sentAt time.Time
 }
 
-// maxUnackedHeartbeats bounds lease.sent. An answer to one that was forgotten renews
-// nothing.
+// maxUnackedHeartbeats limits sessionLease.unackedHeartbeats. An acknowledgement of an evicted
+// heartbeat does not renew the lease.
 const maxUnackedHeartbeats = 64
 
 // startSession begins a session: the hello, sent at the given time, was answered.
@@ -78,7 +78,7 @@ func (l *sessionLease) handleAck(seq uint64) {
 	}
 }
 
-// oldestUnacked returns when the oldest heartbeat without an answer was sent.
+// oldestUnackedSentAt returns when the oldest heartbeat without an answer was sent.
 func (l *sessionLease) oldestUnacked() (time.Time, bool) {
 	if len(l.unackedHeartbeats) == 0 {
 		return time.Time{}, false

@@ -33,7 +33,7 @@ type lineWriter struct {
 	mu sync.Mutex
 	// partial is the beginning of a line that was not added.
 	partial []byte
-	// timer runs while there is a part; nil otherwise.
+	// partialFlushTimer is nil while partialLine is empty.
 	timer  *time.Timer
 	closed bool
 }

@@ -96,14 +96,15 @@ func (a *Agent) executeLocal(ctx context.Context, of *local.Attempt) {
 	returned = true
 }
 
-// logLines implements told.
+// logLines implements handlerSink.
 func (at *localAttempt) logLines(now time.Time, level, text string) {
 	for one := range splitLines(text) {
 		at.logFragment(now, level, one, false)
 	}
 }
 
-// logFragment implements told. Of too many lines the first and the newest are kept.
+// logFragment implements handlerSink. If the log is too large, it keeps the oldest and the newest
+// lines.
 func (at *localAttempt) logFragment(now time.Time, level, text string, more bool) {
 	b := &at.log
 	b.mu.Lock()
@@ -119,10 +120,11 @@ func (at *localAttempt) logFragment(now time.Time, level, text string, more bool
 	}
 }
 
-// reportProgress implements told. Nobody can follow a job that is not recorded yet.
+// reportProgress implements handlerSink. It does nothing, because clients cannot follow a job that
+// is not recorded yet.
 func (*localAttempt) reportProgress(wire.Progress) {}
 
-// sendChunk implements told, likewise.
+// sendChunk implements handlerSink. Like reportProgress, it does nothing.
 func (*localAttempt) sendChunk(*wire.Chunk) error { return nil }
 
 // IsLocal reports whether the job is that of a local schedule, which the agent has made itself. ID

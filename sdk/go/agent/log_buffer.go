@@ -35,22 +35,23 @@ const (
 // the newest are worth most.
 type logBuffer struct {
 	mu sync.Mutex
-	// lines are those that are not known to be recorded. The first of them, as many as sent
-	// says, have been sent. bytes is the size of all, unsent that of the others.
+	// retainedLines holds the unacknowledged lines, of which the first sentLineCount have been
+	// sent. totalBytes is the size of all of them, and unsentBytes is the size of the unsent ones.
 	lines                   []wire.LogLine
 	sentCount               int
 	totalBytes, unsentBytes int
-	// sentAt is when the first of them was sent.
+	// unackedSince is when the wait for the next acknowledgement started.
 	sentAt time.Time
 	// seq is that of the last line.
 	seq int64
-	// pendingProgress is the latest progress, not yet sent; reported is when one was.
+	// pendingProgress is the latest unsent progress report. progressSentAt is when the previous
+	// report was sent.
 	pendingProgress *wire.Progress
 	progressSentAt  time.Time
-	// queued means that the attempt is in outgoing.logging.
+	// inSendQueue is set while the attempt is in sendQueue.attemptsWithLogs.
 	queued bool
-	// closed means that no more lines are accepted: the handler has returned. detached means
-	// that no acknowledgement will come: lines are forgotten when they are sent.
+	// closed is set once the handler has returned, and no more lines are accepted. discardAfterSend
+	// is set when no acknowledgement can arrive, so lines are not retained after sending.
 	closed, detached bool
 	// spaceFreed, when not nil, is closed when lines were sent.
 	spaceFreed chan struct{}
@@ -217,7 +218,7 @@ func (at *attempt) reportProgress(p wire.Progress) {
 	}
 }
 
-// queueProgress queues a progress that waited for its pace.
+// queuePendingProgress queues a progress that waited for its pace.
 func (at *attempt) queueProgress() {
 	b := &at.log
 	b.mu.Lock()
@@ -237,9 +238,9 @@ func (b *logBuffer) close() {
 	b.signalSpace()
 }
 
-// detachLog is for an attempt that is being forgotten, so that no acknowledgement will reach
-// it: lines that were not sent are sent once, the others are forgotten. With again those
-// that are not known to be recorded are sent once more.
+// detachLog closes the log of an attempt that is being removed and can no longer receive
+// acknowledgements. Unsent lines are sent once. Unacknowledged lines are discarded, or sent once
+// more if resend is set.
 func (at *attempt) detachLog(resend bool) {
 	b := &at.log
 	b.mu.Lock()

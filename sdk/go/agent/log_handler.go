@@ -14,7 +14,7 @@ import (
 // the attributes as key=value, groups as prefixes with a dot.
 type jobLogHandler struct {
 	sink handlerSink
-	// attrs are those of WithAttrs, written out; prefix is that of WithGroup.
+	// formattedAttrs comes from WithAttrs, and groupPrefix from WithGroup.
 	attrs  string
 	prefix string
 }

@@ -11,8 +11,8 @@ import (
 // handlers that run: nothing begins beyond it.
 const maxOutboxBytes = 64 << 20
 
-// resultOutbox counts the attempts that have ended and whose results are not acknowledged. They
-// stay in executor.held.
+// resultOutbox counts the finished attempts whose results are unacknowledged. The attempts
+// themselves stay in executor.newestAttemptByJob.
 type resultOutbox struct {
 	count, bytes int
 	// lastSeq is the order of the newest result.
@@ -65,7 +65,7 @@ func (e *executor) handleResultAck(ack *wire.ResultAck) {
 	}
 }
 
-// removeResult returns the attempt whose result it was; nil when it is not here.
+// removeAckedResult returns the attempt whose result it was; nil when it is not here.
 func (e *executor) removeResult(ack *wire.ResultAck) *attempt {
 	e.mu.Lock()
 	defer e.mu.Unlock()

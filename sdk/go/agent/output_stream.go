@@ -17,7 +17,8 @@ type outputStream struct {
 	creditAdded chan struct{}
 	// offset is how long all parts so far are, in bytes.
 	offset int64
-	// creditBytes is how much may be sent over the connection that link names.
+	// creditBytes is how much may be sent over creditedConnection, which identifies a connection by
+	// its sendQueue.disconnectCh.
 	creditBytes        int64
 	creditDisconnectCh *chan struct{}
 	closed             bool
@@ -65,7 +66,7 @@ func (at *attempt) sendChunk(m *wire.Chunk) error {
 	}
 }
 
-// handleCredit gives an attempt new credit.
+// handleOutputCredit gives an attempt new credit.
 func (e *executor) handleCredit(m *wire.Credit) {
 	e.mu.Lock()
 	at := e.find(m.Job, m.Fence)

@@ -14,7 +14,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 )
 
-// probeTimeout bounds the question whether nodes are ready.
+// readinessProbeTimeout bounds the question whether nodes are ready.
 const probeTimeout = time.Second
 
 // closeIfUnresponsive ends a session whose heartbeats are not answered. While the cluster has no leader it stays: no other node

@@ -104,15 +104,15 @@ func (a *Agent) connect(ctx context.Context, addr string) (welcomed bool, err er
 	return a.runSession(ctx, addr, c)
 }
 
-// nextBackoff returns the pause that follows one of the given length: decorrelated
+// nextReconnectBackoff returns the pause that follows one of the given length: decorrelated
 // jitter, so that agents that lost the same node don't come back together.
 // (Marc Brooker, "Exponential Backoff And Jitter", AWS Architecture Blog, 2015.)
 func nextBackoff(last time.Duration) time.Duration {
 	return min(maxReconnectBackoff, minReconnectBackoff+rand.N(3*last-minReconnectBackoff))
 }
 
-// updateNodeAddrs takes the addresses of nodes that the node at over told, but for those that it
-// may not be believed.
+// learnNodeAddrs stores the addresses that the node at via advertised, except those that
+// Config.trustsAdvertisedAddr rejects.
 func (a *Agent) updateNodeAddrs(addrs []string, via string) {
 	trusted := make([]string, 0, len(addrs))
 	for _, raw := range addrs {
@@ -134,8 +134,8 @@ func (a *Agent) updateNodeAddrs(addrs []string, via string) {
 type nodeList struct {
 	mu         sync.Mutex
 	configured []string
-	// addrs is in an order of its own, so that the agents of a node that goes away don't
-	// all choose the same other one. at is the next.
+	// shuffledAddrs is in random order, so that the agents of a failed node do not all reconnect to
+	// the same node.
 	addrs     []string
 	nextIndex int
 }
@@ -176,9 +176,8 @@ func (n *nodeList) count() int {
 // maxNodeAddrs bounds the list; a cluster has a handful.
 const maxNodeAddrs = 100
 
-// update replaces what was learnt before. What is not an address is passed over. The
-// node that the agent is connected to, which next returned last, becomes the last to
-// be tried.
+// replaceLearnedAddrs replaces the addresses learned from nodes, skipping invalid ones. The current
+// node, which nextAddr returned last, moves to the end of the list.
 func (n *nodeList) update(addrs []string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -26,8 +26,8 @@ type sendQueue struct {
 	controlMessages []wire.Message
 	results         []*attempt
 	pendingLogs     []*attempt
-	// writing means that the writer is sending a frame. The channels of flushWaiters are closed
-	// when it isn't, and nothing is queued.
+	// writeInProgress is set while the writer sends a frame. The channels in flushWaiters are
+	// closed when it is unset and the queue is empty.
 	writing      bool
 	flushWaiters []chan struct{}
 }
@@ -99,8 +99,8 @@ func (q *sendQueue) queueResult(at *attempt) {
 	q.wakeWriter()
 }
 
-// queueLogs queues an attempt that has lines or progress. The caller makes sure, with
-// logBuffer.queued, that it is queued only once.
+// queueLogs queues an attempt that has log lines or progress. The caller uses logBuffer.inSendQueue
+// to queue it only once.
 func (q *sendQueue) queueLogs(at *attempt) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -156,7 +156,7 @@ func (f *frameBuilder) addLogLines(at *attempt) (more bool) {
 	return more
 }
 
-// nextFrame fills f and reports whether there is anything to write. The order matters:
+// fillNextFrame fills f and reports whether there is anything to write. The order matters:
 // control messages first, so that a heartbeat never waits for logs; then results,
 // each after the output and the log of its attempt; then lines and progress of running attempts.
 func (q *sendQueue) nextFrame(f *frameBuilder) bool {
@@ -203,8 +203,8 @@ func (q *sendQueue) nextFrame(f *frameBuilder) bool {
 	return q.writing
 }
 
-// hasQueuedOutput reports whether output of a result's job is still queued: the node takes none after
-// the result. o.mu is held.
+// hasQueuedOutput reports whether output of the result's job is still queued. The node rejects
+// output that arrives after the result. The caller holds q.mu.
 func (q *sendQueue) hasQueuedOutput(r *wire.Result) bool {
 	return r.Sent > 0 && slices.ContainsFunc(q.controlMessages, func(m wire.Message) bool { return m.Chunk != nil && m.Chunk.Job == r.Job })
 }
@@ -220,8 +220,8 @@ func (q *sendQueue) whenFlushed() <-chan struct{} {
 	return ch
 }
 
-// notifyIfFlushed closes the channels of flushWaiters if everything has been written; o.mu is
-// held.
+// notifyIfFlushed closes the channels in flushWaiters if everything has been written. The caller
+// holds q.mu.
 func (q *sendQueue) notifyIfFlushed() {
 	if !q.offline() && (q.writing || len(q.controlMessages)+len(q.results)+len(q.pendingLogs) > 0) {
 		return

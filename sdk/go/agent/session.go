@@ -27,7 +27,7 @@ type session struct {
 	unresponsive atomic.Bool
 
 	once sync.Once
-	// ended is closed when the session is; why is set before.
+	// ended is closed when the session ends, after endCause is set.
 	ended chan struct{}
 	err   error
 }

@@ -13,22 +13,22 @@ import (
 )
 
 // resultSpool has results on disk that could not be delivered: those of handlers that have returned while
-// there was no connection, and those that were not acknowledged within spoolAfter. So they
+// there was no connection, and those that were not acknowledged within unackedSpoolDelay. So they
 // outlive the process.
 //
 // A result is a file with one frame: the dispatch without its payload, the log lines that are not
 // recorded, and the result. The zero value keeps nothing.
 type resultSpool struct {
 	dir string
-	// writeKick has room for one token: a result has waited for spoolAfter.
+	// writeRequested has room for one token: a result has waited for unackedSpoolDelay.
 	writeKick chan struct{}
-	// cleanupKick has room for one token: executor.obsolete is not empty.
+	// cleanupRequested signals that executor.obsoleteSpoolFiles is not empty. Its capacity is 1.
 	cleanupKick chan struct{}
 }
 
 const (
 	spoolFileSuffix = ".result"
-	// spoolAfter is short, because it takes seconds to notice that a network has gone silent.
+	// unackedSpoolDelay is short, because it takes seconds to notice that a network has gone silent.
 	spoolAfter = 100 * time.Millisecond
 )
 
@@ -79,7 +79,7 @@ func (s resultSpool) read(name string, e *executor) (*attempt, error) {
 	return at, nil
 }
 
-// loadSpool puts what is on the shelf into the outbox. It is called before there is a connection.
+// loadSpool adds the spooled results to the outbox. It is called before the first connection.
 func (e *executor) loadSpool(dir string) error {
 	e.spool = resultSpool{dir: dir, writeKick: make(chan struct{}, 1), cleanupKick: make(chan struct{}, 1)}
 	files, err := atomicfs.ListCompleteFiles(dir, spoolFileSuffix)

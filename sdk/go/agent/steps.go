@@ -31,7 +31,8 @@ type stepState struct {
 	completed map[string]job.JSON
 	// acks are awaited by those who have a step recorded.
 	acks map[string]chan *wire.StepAck
-	// lastStep is the step that was called last, and counts how often each other kind of wait was.
+	// lastStepName is the step that the handler called last. waitCountsByLabel numbers the sleeps
+	// and signal waits that share a label.
 	lastStep   string
 	waitCounts map[string]int
 	// suspendErr is set when the handler is to return: the job waits.

@@ -25,8 +25,8 @@ type twinState struct {
 	sendQueue *sendQueue
 	// handler is the agent's handler, nil for none. It is fixed before Run.
 	handler func(ctx context.Context, desired job.JSON) (any, error)
-	// desiredChanged has room for one token: there is another desired state. So has welcomed: what was
-	// sent before may have been lost.
+	// desiredChanged signals a new desired state. reconnected signals that earlier reports may have
+	// been lost. Both have a capacity of 1.
 	desiredChanged, reconnected chan struct{}
 
 	reportMu sync.Mutex // one report is under way at a time

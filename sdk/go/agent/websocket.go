@@ -41,7 +41,7 @@ const (
 	failoverDialTimeout = 3 * time.Second
 )
 
-// webSocketConn is a conn over the network.
+// webSocketConn implements frameConn over a WebSocket.
 type webSocketConn struct {
 	ws         *websocket.Conn
 	coalescer  *coalesce.Transport
@@ -49,8 +49,8 @@ type webSocketConn struct {
 	readBuf    []byte
 }
 
-// dial connects to the node at addr. An error that wraps *RefusedError means that
-// the node doesn't want this agent.
+// dialWebSocket connects to the node at addr. The error wraps *RefusedError if the node rejects
+// this agent.
 func (a *Agent) dialWebSocket(ctx context.Context, addr string) (frameConn, error) {
 	secret, err := a.tokens.get(ctx, a.log)
 	if err != nil {
@@ -152,8 +152,8 @@ func handshakeError(addr string, resp *http.Response, err error) error {
 
 func (c *webSocketConn) format() wire.Format { return c.wireFormat }
 
-// read uses a context without end: one that ends would close the connection at a
-// moment nobody chose. cut ends a read.
+// read uses a context that is never cancelled, because cancellation would close the connection at
+// an arbitrary point. closeNow interrupts a read.
 func (c *webSocketConn) read() ([]byte, error) {
 	_, r, err := c.ws.Reader(context.Background())
 	if err != nil {

@@ -28,7 +28,7 @@ type CallConn struct {
 // NewCallConn returns a line for calls. The caller closes it.
 func (c *Client) NewCallConn() *CallConn { return &CallConn{client: c} }
 
-// callStream is one connection of a MultiplexedCall.
+// callStream is one connection of a CallConn.
 type callStream struct {
 	cancel context.CancelCauseFunc
 	wake   chan struct{} // capacity 1; there is something to send, or the end
@@ -160,7 +160,7 @@ func (s *callStream) startCall(c *api.MultiplexedCall, replyCh chan callReply) e
 	return nil
 }
 
-// send adds a line to what is sent next; x.mu is held.
+// queueCall appends a call to sendBuffer. The caller holds s.mu.
 func (s *callStream) send(c *api.MultiplexedCall) error {
 	line, err := encodeJSON(c)
 	if err != nil {

@@ -34,8 +34,8 @@ func Stream[P any](ctx context.Context, c *Client, typ string, args any, opts Ca
 	}
 }
 
-// BroadcastResult are what has come of a Broadcast. Each agent that was asked is in one of Results,
-// Failures and Silent, by its id.
+// BroadcastResult is the outcome of Broadcast. Results and Failures are keyed by agent ID. The
+// embedded CallEnd lists the agents that did not reply.
 type BroadcastResult[R any] struct {
 	Results map[string]R
 	// Failures are each a *CallError, or say why a result can't be decoded.

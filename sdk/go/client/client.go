@@ -57,7 +57,7 @@ type Client struct {
 	userAgent string
 	// namespace is sent with every request, unless it is empty.
 	namespace string
-	// currentAddrIndex is the index in addrs of the node that answered last.
+	// currentAddrIndex is the index in nodeAddrs of the node that responded last.
 	currentAddrIndex atomic.Int64
 	// batcher are the submissions under way.
 	batcher submitBatcher

@@ -162,7 +162,7 @@ func (e *Error) Kind() job.ErrorKind {
 	return job.Internal
 }
 
-// maxErrorBody bounds what is read of a refusal, in bytes.
+// maxErrorBodyBytes bounds what is read of a refusal, in bytes.
 const maxErrorBody = 1 << 20
 
 // errorFromResponse makes an Error of an answer that is not a success. It reads the body

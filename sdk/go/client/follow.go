@@ -9,17 +9,16 @@ import (
 	"time"
 )
 
-// errStreamDone ends a stream of which its reader wants no more.
+// errConsumerDone ends a stream of which its reader wants no more.
 var errStreamDone = errors.New("done")
 
 // minHealthyStreamAge is how long a connection without events must have lasted to be one that
 // was good, and that something on the way cut because nothing was said on it.
 const minHealthyStreamAge = time.Second
 
-// followSSE reads a stream of server-sent events and takes an interrupted one up
-// again with Last-Event-ID, until each reports that it wants no more (errStreamDone), or
-// a cause remains that does not pass. A stream that cannot even be begun is an
-// error at once.
+// followSSE reads a stream of server-sent events and resumes it with Last-Event-ID after an
+// interruption. It returns errConsumerDone when onEvent returns false, or else the first permanent
+// error. It does not retry if the first connection fails.
 func (c *Client) followSSE(ctx context.Context, r request, onEvent func(sseEvent) (more bool, err error)) error {
 	backoff := newReconnectBackoff()
 	lastID, connected := r.lastEventID, false

@@ -35,20 +35,20 @@ type request struct {
 	responseHeader *http.Header // gets those of the answer; may be nil
 	// body is encoded as JSON; nil sends none.
 	body any
-	// openBody returns a body of size bytes that is sent as it is, instead of body; nil
-	// sends none. It is called for each try.
+	// openBody, if set, replaces body. It is called for each try and returns bodySize bytes, which
+	// are sent unchanged. A bodySize of -1 means that the size is unknown.
 	openBody func() io.Reader
 	bodySize int64
-	// bodyConsumed reports whether what open returns was begun to be read, and can't be sent again; nil
-	// means never. A size of -1 is one that is not known.
+	// bodyConsumed reports whether reading from openBody's reader has started, so that the request
+	// cannot be retried. It may be nil.
 	bodyConsumed func() bool
 	// longPollWait is how long the node is asked to wait before it answers.
 	longPollWait time.Duration
 	// idempotent means that sending it a second time does no harm. It is implied by
 	// GET.
 	idempotent bool
-	// streamsResponse means that the answer is read for as long as it lasts; after is the id of the event
-	// that a followed one goes on after.
+	// streamsResponse disables the timeout once the response starts. lastEventID is the event after
+	// which an event stream resumes.
 	streamsResponse bool
 	lastEventID     string
 }

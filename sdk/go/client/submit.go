@@ -79,7 +79,7 @@ type BatchOptions struct {
 	Atomic bool
 }
 
-// decodeRows reads the answer of a batch of which each submission has made a new job.
+// decodeBatchResultRows reads the answer of a batch of which each submission has made a new job.
 func decodeRows(r *api.BatchResult, data []byte) error {
 	jobs, err := job.DecodeRows(data)
 	r.Items, r.Accepted = make([]api.BatchItem, len(jobs)), len(jobs)

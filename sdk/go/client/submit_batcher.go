@@ -14,14 +14,14 @@ import (
 
 const (
 	// What is submitted while a request is under way waits for it to return, and shares the next
-	// one: nobody waits for others to come. It leaves sooner when batchFlushCount wait or the first
+	// one: nobody waits for others to come. It leaves sooner when batchFlushThreshold wait or the first
 	// of them has waited for batchMaxDelay, as with a node that is far away. Up to
 	// maxInflightBatches are under way then.
 	batchFlushCount    = 128
 	batchMaxDelay      = 5 * time.Millisecond
 	maxInflightBatches = 4
 	// maxBatchJobs and maxBatchBytes bound what goes in one request. A submission of more than
-	// maxBatchedJobBytes goes alone.
+	// maxBatchableJobBytes goes alone.
 	maxBatchJobs       = 512
 	maxBatchBytes      = 512 << 10
 	maxBatchedJobBytes = 16 << 10
@@ -35,7 +35,8 @@ type submitBatcher struct {
 	mu               sync.Mutex
 	inflightRequests int // requests under way
 	waiting          []*pendingSubmit
-	// oldestAt is when the first of them came; patience calls another batchMaxDelay later.
+	// oldestQueuedAt is when the first of queuedSubmits arrived. flushTimer calls startSender
+	// batchMaxDelay later.
 	oldestAt   time.Time
 	flushTimer *time.Timer
 }
@@ -219,7 +220,7 @@ func (c *Client) submitCoalesced(ctx context.Context, batch []*pendingSubmit) (*
 	})
 }
 
-// mergedContext returns a context that ends when all callers have left. It watches one of them at a
+// contextUntilAllCancel returns a context that ends when all callers have left. It watches one of them at a
 // time: while that one stays, the others don't matter.
 func mergedContext(batch []*pendingSubmit) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(context.WithoutCancel(batch[0].ctx))

@@ -25,8 +25,8 @@ func withDefinitionBody(r request, source []byte) request {
 	return r
 }
 
-// PutWorkflow sets the definition of a workflow, in YAML or JSON. It becomes the next version; the same
-// text again changes nothing. What is wrong with it is in the Fields of the *Error.
+// PutWorkflow stores a definition, in YAML or JSON, as the next version of a workflow. Sending the
+// same text again has no effect. Validation errors are in the Errors field of the *Error.
 func (c *Client) PutWorkflow(ctx context.Context, name string, source []byte, when Precondition) (*api.Workflow, error) {
 	return fetch[api.Workflow](ctx, c, withDefinitionBody(request{method: http.MethodPut, path: workflowPath(name), header: when.header()}, source))
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/orrery-io/orrery/internal/workflow"
 )
 
-// maxEvents bounds what happens in a case: a run that never ends is found so.
+// maxEventsPerCase bounds what happens in a case: a run that never ends is found so.
 const maxEvents = 1_000_000
 
 // Run runs a case. others are workflows that steps can begin, by name.
@@ -57,7 +57,7 @@ type caseRunner struct {
 	sim              *Simulator
 	runID            job.ID
 	deferredCommands []*Command
-	// stubUses counts what each stub has played.
+	// stubUseCounts counts what each stub has played.
 	stubUses map[string]int
 }
 

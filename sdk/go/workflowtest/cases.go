@@ -114,7 +114,7 @@ type Result struct {
 
 // Options are what running a file takes.
 type Options struct {
-	// Submission is that of workflow.Options.
+	// Submission is passed on as workflow.Options.ParseSubmission.
 	Submission func(raw []byte) (*job.Template, []job.FieldError)
 }
 

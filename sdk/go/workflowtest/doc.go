@@ -10,5 +10,5 @@
 //	    want:
 //	      state: failed
 //
-// `orrery workflow test FILE` does the same from the command line. A Machine can also be driven by hand.
+// `orrery workflow test FILE` does the same from the command line. A Simulator can also be driven by hand.
 package workflowtest

@@ -87,7 +87,7 @@ type simulatedRun struct {
 	foreachLists map[string]job.JSON
 	loopCache    workflow.LoopCache
 	attempts     map[string]int
-	// openJobs are jobs that end when they are asked to.
+	// stepsByUnfinishedJob are jobs that end when they are asked to.
 	openJobs map[job.ID]job.StepRef
 	// performedActions are the tries that the machine has done itself.
 	performedActions map[string]bool

@@ -20,12 +20,13 @@ import (
 // mutant is a variant of the program that lacks one safeguard.
 type mutant struct {
 	name, removedSafeguard string
-	// invariants are the numbers of the chaos invariants that may detect the mutant in a run with
-	// the given faults and duration. They are empty if a package test detects it instead.
+	// detectingInvariants lists the numbers of the chaos invariants that may detect the mutant in a
+	// run with chaosFaults and chaosRunDuration. It is empty if a package test detects the mutant
+	// instead.
 	invariants, faults, duration string
-	// pkg and test name the package and the prefix of the tests that must fail.
+	// testPackage and testPrefix select the tests that must fail.
 	pkg, testPrefix string
-	// rootReason is the reason why the run requires root, or empty.
+	// needsRootReason is the reason why the run requires root, or empty.
 	rootReason string
 	edits      []edit
 }

@@ -31,16 +31,16 @@ const (
 // Dir is an open data directory, locked until Close. It is safe for concurrent use.
 type Dir struct {
 	path    string
-	version string // of the running program
+	version string
 	lock    *os.File
 	// created is set if the directory had no node before.
 	created bool
 	// pins holds every file that a restart needs.
 	pins atomicfs.Pins
 
-	mu             sync.Mutex   // guards unsaved and id
-	lastSaveFailed bool         // the last save failed
-	identity       nodeIdentity // Node never changes
+	mu             sync.Mutex // guards lastSaveFailed and identity
+	lastSaveFailed bool
+	identity       nodeIdentity // NodeID never changes
 }
 
 // Open creates the directory if it is missing, locks it, and reads or creates the node's
@@ -127,7 +127,7 @@ func (d *Dir) describeLockHolder() string {
 	return ""
 }
 
-// hasData reports whether a directory contains a node's database or log.
+// hasDatabaseOrLog reports whether a directory contains a node's database or log.
 func hasData(path string) bool {
 	return slices.ContainsFunc([]string{"db/CURRENT", "raft"}, func(name string) bool {
 		_, err := os.Stat(filepath.Join(path, name))

@@ -20,7 +20,7 @@ const (
 	reservedDescriptors = 160
 	// minSharedDescriptors is the smallest number that is divided among clients.
 	minSharedDescriptors = 64
-	// notifyDescriptors is the peak use of one notify request: an IPv4 and an IPv6 socket.
+	// descriptorsPerNotify is the peak use of one notify request: an IPv4 and an IPv6 socket.
 	notifyDescriptors = 2
 	// recommendedDescriptors is the limit that messages suggest.
 	recommendedDescriptors = 65536
@@ -84,7 +84,7 @@ const mib = 1 << 20
 // idleConnectionBytes is the memory that an idle connection needs.
 const idleConnectionBytes = 32 << 10
 
-// maxConnections is the number of connections that fit the memory budget.
+// maxConnectionsForMemory is the number of connections that fit the memory budget.
 func maxConnections(b *memory.Budget) int {
 	return int(min(max(b.Limit()/16/idleConnectionBytes, 256), 1<<16))
 }

@@ -35,7 +35,7 @@ type Config struct {
 	Data    *datadir.Dir
 	Machine *fsm.Machine
 	Disk    *disk.Budget
-	// Interval and Keep are server.Config.BackupEvery and BackupKeep.
+	// Interval and KeepCount are server.Config.BackupEvery and BackupKeep.
 	Interval time.Duration
 	Keep     int
 	// Version is the program's version, which is recorded in each backup.
@@ -150,7 +150,7 @@ func copyDurably(ctx context.Context, from, to string) error {
 	return errors.Join(dir.Sync(), dir.Close())
 }
 
-// requiredSpace returns the free space in bytes that an automatic backup needs.
+// requiredFreeBytes returns the free space in bytes that an automatic backup needs.
 func (s *Service) requiredSpace() int64 {
 	return s.cfg.Machine.Stats().DatabaseBytes + s.cfg.Disk.BackupHeadroom()
 }

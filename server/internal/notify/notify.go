@@ -22,7 +22,7 @@ const maxResponseHeaderBytes = 64 << 10
 // Sender sends the HTTP requests of notify steps. It is safe for concurrent use.
 type Sender struct {
 	dialer *net.Dialer
-	slots  chan struct{} // a semaphore for the requests in flight
+	slots  chan struct{}
 }
 
 // NewSender returns a Sender that connects only to public addresses and to the addresses and
@@ -58,7 +58,7 @@ func (s *Sender) Send(ctx context.Context, n *workflow.Notify) (job.JSON, *job.R
 	return nil, &job.RunError{Kind: kind, Message: err.Error()}
 }
 
-// newClient returns a client for one request, whose sockets are closed when ctx ends. A shared
+// newSingleUseClient returns a client for one request, whose sockets are closed when ctx ends. A shared
 // transport would keep dials, TLS handshakes and HTTP/2 connections open after their requests, so
 // the limit on requests would not limit file descriptors.
 func newClient(ctx context.Context, dial func(context.Context, string, string) (net.Conn, error)) *http.Client {

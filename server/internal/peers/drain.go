@@ -7,10 +7,10 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 )
 
-// methodDrain asks a node to start or stop draining itself.
+// drainRPCMethod asks a node to start or stop draining itself.
 const methodDrain = "server.drain"
 
-// drainRequest is the body of methodDrain.
+// drainRequest is the body of drainRPCMethod.
 type drainRequest struct {
 	On bool `json:"on"`
 }

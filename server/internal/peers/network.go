@@ -35,10 +35,10 @@ type Config struct {
 	Machine Machine
 	// HTTPURL returns the advertised URL of this node's API.
 	HTTPURL func() string
-	// Draining reports whether this node is being drained, and Drain changes that.
+	// IsDraining reports whether this node is being drained, and SetDraining changes that.
 	Draining func() bool
 	Drain    func(ctx context.Context, on bool) error
-	// OnSync is called after each pass of SyncMembers, when PeerURLs may have changed.
+	// OnMembersSynced is called after each pass of SyncMembers, when PeerURLs may have changed.
 	OnSync func()
 
 	// MaxHandshakes limits the unauthenticated connections on the cluster port.
@@ -66,8 +66,8 @@ type Node interface {
 // Network is the cluster port and the protocols that run over it.
 type Network struct {
 	cfg          Config
-	id           string // of this node
-	node         Node   // nil until Attach
+	id           string
+	node         Node // nil until AttachNode
 	keyring      *keyring.Ring
 	port         *port.Port
 	mesh         *link.Mesh
@@ -215,7 +215,7 @@ func (n *Network) storedClusterID() string {
 	return cmp.Or(n.cfg.Machine.ClusterID(), n.cfg.Data.ClusterID())
 }
 
-// clusterID returns the ID of the cluster that this node belongs to or is about to bootstrap, or
+// storedOrPendingClusterID returns the ID of the cluster that this node belongs to or is about to bootstrap, or
 // "".
 func (n *Network) clusterID() string {
 	id := n.storedClusterID()
@@ -280,8 +280,8 @@ func (n *Network) Configure(cfg *cluster.Config) {
 	cfg.Peers, cfg.RaftAddress, cfg.Conflicts = n.mesh, n.port.AdvertisedAddress(), n.conflicts
 }
 
-// AttachNode connects the Raft node that was created after Configure, and registers the RPC handlers.
-// Call it before Start.
+// AttachNode connects the Raft node that was created after ConfigureRaftNode, and registers the RPC
+// handlers. Call it before StartComponents.
 func (n *Network) AttachNode(node Node) {
 	n.node = node
 	for method, h := range node.Handlers() {
@@ -302,7 +302,7 @@ func (n *Network) Mesh() *link.Mesh { return n.mesh }
 // Join looks for a cluster at addr.
 func (n *Network) Join(ctx context.Context, addr string) error { return n.gossip.Join(ctx, addr) }
 
-// UpdateMeta gossips this node's current metadata, such as whether it is draining.
+// UpdateGossipMeta gossips this node's current metadata, such as whether it is draining.
 func (n *Network) UpdateMeta() { n.gossip.UpdateMeta() }
 
 // BootstrapStatus describes what this node is waiting for before it belongs to a cluster.

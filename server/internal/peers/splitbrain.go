@@ -45,7 +45,7 @@ func (c *addressClaim) get() (port.PeerMismatch, bool) {
 	return c.peer, !c.at.IsZero() && time.Since(c.at) < addressClaimTTL
 }
 
-// onMismatch handles a connection that the cluster port rejected although the peer has the key.
+// onPeerMismatch handles a connection that the cluster port rejected although the peer has the key.
 func (n *Network) onMismatch(peer port.PeerMismatch) {
 	ownClusterID := n.clusterID()
 	if peer.ClusterID == "" || peer.ClusterID == ownClusterID {

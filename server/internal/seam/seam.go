@@ -45,6 +45,6 @@ type Overrides struct {
 	Listener net.Listener
 	// NewNode replaces cluster.New.
 	NewNode func(cluster.Config) Node
-	// GroupBytes replaces the scheduler's share of the memory budget if it is not zero.
+	// SchedulerMaxGroupBytes replaces the scheduler's share of the memory budget if it is not zero.
 	GroupBytes int
 }

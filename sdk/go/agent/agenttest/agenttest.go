@@ -147,10 +147,10 @@ type Attempt struct {
 	t     testing.TB
 	agent *agent.Agent
 	node  *fakeNode
-	// handlerStarted is closed when the handler is called, returned when it has returned.
+	// handlerStarted is closed when the handler is called, and handlerReturned when it returns.
 	handlerStarted, handlerReturned chan struct{}
 	startedOnce, returnedOnce       sync.Once
-	// drain ends the agent's Run, which closes ended.
+	// requestDrain cancels the context of the agent's Run. agentDone is closed when Run returns.
 	drain     context.CancelFunc
 	agentDone chan struct{}
 }

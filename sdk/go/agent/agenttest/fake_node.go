@@ -20,11 +20,11 @@ import (
 type fakeNode struct {
 	dispatch *wire.Dispatch
 	lease    time.Duration
-	// isCall means that the job is given as a call; answered is closed when
-	// there is a result, or none will come.
+	// isCall is set if the job is sent as a call. resultReady is closed when the result has arrived
+	// or can no longer arrive.
 	isCall      bool
 	resultReady chan struct{}
-	// ctx ends with close; serving are the connections.
+	// ctx is cancelled by close. connWG tracks the goroutines that serve connections.
 	ctx       context.Context //nolint:containedctx // it is the node's own
 	cancelCtx context.CancelFunc
 	connWG    sync.WaitGroup
@@ -32,13 +32,14 @@ type fakeNode struct {
 	rejected chan struct{}
 
 	mu sync.Mutex
-	// ws is the connection; nil when there is none. Who writes holds writing.
+	// currentConn is nil while the agent is disconnected. writeMu serializes writes to it.
 	ws      *websocket.Conn
 	writeMu sync.Mutex
-	// partitioned refuses connections. linked is closed while there is one that was welcomed.
+	// partitioned makes the node reject connections. sessionReady is closed while a welcomed
+	// connection exists.
 	partitioned bool
 	connected   chan struct{}
-	// dispatched means that the job was dispatched; ended that its result came.
+	// jobDispatched is set once the job has been sent, and hasResult once its result has arrived.
 	dispatched, hasResult bool
 	rejectReason          string
 	lastLogSeq            int64
@@ -265,7 +266,7 @@ func (n *fakeNode) handleDisconnect(ws *websocket.Conn) {
 	}
 }
 
-// markDisconnected makes linked one that is not closed.
+// markDisconnected replaces sessionReady with an open channel.
 func (n *fakeNode) markDisconnected() {
 	select {
 	case <-n.connected:

@@ -66,7 +66,7 @@ type FileInfo struct {
 	Target string `json:"target,omitempty"`
 }
 
-// cleanPath cleans a path of a payload. "" and "." are the folder itself.
+// cleanRelativePath cleans a path of a payload. "" and "." are the folder itself.
 func cleanPath(name string) (string, error) {
 	if name = path.Clean(name); name == "." {
 		return name, nil
@@ -77,7 +77,7 @@ func cleanPath(name string) (string, error) {
 	return name, nil
 }
 
-// fileError is the failure for an error of the file system. What is not there, or not allowed, will not
+// fileHandlerError is the failure for an error of the file system. What is not there, or not allowed, will not
 // be another time.
 func fileError(name string, err error) error {
 	if _, ok := errors.AsType[*agent.Error](err); ok {
@@ -237,7 +237,7 @@ func (f *fileHandler) handleList(ctx context.Context, j *agent.Job[job.JSON]) (*
 	return l, nil
 }
 
-// sortsAfter reports whether a path comes after another in the order of a walk, folder by folder.
+// sortsAfterInWalk reports whether a path comes after another in the order of a walk, folder by folder.
 func sortsAfter(name, after string) bool {
 	return after == "" || slices.Compare(splitPath(name), splitPath(after)) > 0
 }

@@ -32,9 +32,9 @@ const (
 	defaultHTTPTimeout = time.Minute
 	// defaultMaxRedirects is how many redirects are followed unless the payload says otherwise.
 	defaultMaxRedirects = 10
-	// maxHeaderBytes bounds the headers of an answer, in bytes.
+	// maxResponseHeaderBytes bounds the headers of an answer, in bytes.
 	maxHeaderBytes = 64 << 10
-	// maxResponseBytes bounds its body in a result, which has to leave room for the rest.
+	// maxResponseBodyBytes bounds its body in a result, which has to leave room for the rest.
 	maxResponseBytes = job.MaxPayloadBytes / 2
 	// All requests together read no more than maxConcurrentLargeResponses bodies beyond smallResponseBytes bytes at once:
 	// 32 MiB. The others wait, and their servers with them.
@@ -266,7 +266,7 @@ func transportError(ctx context.Context, req *http.Request, err error) error {
 // redactURL is an address without what may be secret in it.
 func redactURL(u *url.URL) string { return u.Scheme + "://" + u.Host + u.EscapedPath() }
 
-// statusError is the failure by a status that was not expected. What may be different the next time is tried
+// unexpectedStatusError is the failure by a status that was not expected. What may be different the next time is tried
 // again, when the server says so.
 func statusError(resp *http.Response, body []byte) error {
 	text := strings.TrimSpace(toValidUTF8(string(body[:min(len(body), 1<<10)])))

@@ -58,8 +58,7 @@ func (l *Limits) validate() error {
 	return nil
 }
 
-// boundedBy returns the limits with those of most where there are none. It refuses what lies above
-// these.
+// boundedBy fills in unset limits from ceiling. It returns an error if a limit exceeds its ceiling.
 func (l Limits) boundedBy(ceiling Limits) (Limits, error) {
 	var err error
 	reject := func(name string, requested, allowed any) {

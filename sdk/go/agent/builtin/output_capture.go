@@ -30,8 +30,8 @@ func (w rawOutputWriter) Write(p []byte) (int, error) {
 // and the tail. One goroutine writes; the rest is called after it has ended.
 type outputCapture struct {
 	log io.WriteCloser
-	// head is the first half of what is kept, tail the rest so far, cut to the last
-	// half now and then. total counts everything.
+	// head holds the first maxBytesPerEnd bytes. tail holds the rest, and is periodically trimmed
+	// to the last maxBytesPerEnd bytes. totalBytes includes the discarded bytes.
 	head, tail []byte
 	halfLimit  int
 	totalBytes int

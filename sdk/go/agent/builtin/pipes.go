@@ -19,8 +19,8 @@ type stdioPipes struct {
 	drained chan struct{}
 }
 
-// connectStdio gives cmd its input, unless that is nil, and its output, and starts to read and to
-// write. close ends that.
+// connectStdio connects cmd to stdin, unless that is nil, and to stdout and stderr, and starts
+// copying. drainAndClose stops the copying.
 func connectStdio(cmd *supervise.Command, stdin io.Reader, stdout, stderr io.Writer) (*stdioPipes, error) {
 	p := &stdioPipes{drained: make(chan struct{})}
 	out, err := p.newOutputPipe()
@@ -87,8 +87,8 @@ func (p *stdioPipes) closeChildEnds() {
 	}
 }
 
-// drainAndClose waits for the rest of the output, and closes the pipes. Somebody who is no
-// child of the program may hold them: that is waited for no longer than most.
+// drainAndClose waits for the remaining output and closes the pipes. It waits at most timeout,
+// because a process other than the program's children may keep them open.
 func (p *stdioPipes) drainAndClose(timeout time.Duration) {
 	p.closeChildEnds()
 	timer := time.NewTimer(timeout)

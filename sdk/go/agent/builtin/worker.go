@@ -209,7 +209,7 @@ func (w *Worker) ensureIdleProcess() {
 	w.release(p)
 }
 
-// recordCrash returns how long the next start has to wait: up to half a minute when processes end at once.
+// recordCrashAndBackoff returns how long the next start has to wait: up to half a minute when processes end at once.
 func (w *Worker) recordCrash(crashedEarly bool) time.Duration {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -28,7 +28,7 @@ type workerProcess struct {
 	startedAt time.Time
 	jobTypes  []string
 	stdin     *os.File
-	// stderr keeps the last lines; read after ended.
+	// stderrCapture keeps the last lines. Read it only after exited is closed.
 	stderr *outputCapture
 	stop   chan struct{}
 	// exited is closed when nothing of the process is left, and exit is known.
@@ -36,8 +36,8 @@ type workerProcess struct {
 	exit   supervise.Exit
 
 	mu sync.Mutex
-	// job is what it is doing, nil for nothing. words get what it says meanwhile, and moved is closed
-	// when the job is another, because then another lease counts.
+	// assignedJob is nil while the process is idle. jobMessages receives the process's messages
+	// about it. jobChanged is closed when the job changes, because a different lease then applies.
 	job           *agent.RawJob
 	messages      chan workerMessage
 	jobChanged    chan struct{}
@@ -262,7 +262,7 @@ func (p *workerProcess) readStdout(stdout io.Reader, hello chan<- []string) {
 	_, _ = io.Copy(io.Discard, stdout)
 }
 
-// hasAttempt reports whether the process has an attempt.
+// hasJobWithFence reports whether the process has an attempt.
 func (p *workerProcess) hasAttempt(fence job.Fence) bool {
 	j := p.currentJob()
 	return j != nil && j.Fence == fence

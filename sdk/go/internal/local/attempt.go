@@ -20,7 +20,7 @@ type Attempt struct {
 	Schedule string
 	Planned  job.Time
 	Spec     *job.Spec
-	// Number counts from 1; Snoozed is how many attempts before it were put off.
+	// Number counts from 1. SnoozeCount is the number of earlier attempts that were snoozed.
 	Number, Snoozed int
 	// LastCheckpoint is the checkpoint of an earlier attempt.
 	LastCheckpoint []byte
@@ -130,7 +130,7 @@ func (r *Runner) finishAttempt(e *tickEntry, result *wire.Result) {
 	r.saveTickOrWarn(e)
 }
 
-// nextRetry counts an outcome, and returns whether there is another attempt, and after how long. Lost
+// countOutcomeAndPlanRetry counts an outcome, and returns whether there is another attempt, and after how long. Lost
 // and snoozed attempts are bounded as in a cluster with the default settings.
 func (e *tickEntry) nextRetry(result *wire.Result) (job.Duration, bool) {
 	bounds := (*model.SettingsRow)(nil).EffectiveSettings()

@@ -22,7 +22,7 @@ type tickReport struct {
 	schedule *schedule
 	sentAt   time.Time
 	backoff  time.Duration
-	// scheduleIndex is the place of the schedule that reported last.
+	// roundRobinIndex is the place of the schedule that reported last.
 	scheduleIndex int
 }
 

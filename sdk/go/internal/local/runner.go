@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	// maxSleep bounds how long Run waits while there are schedules: the clock may be set.
+	// maxLoopSleep bounds how long Run waits while there are schedules: the clock may be set.
 	maxSleep = time.Second
 	// scheduleRefreshInterval is how often the agent asks whether its schedules have changed. The leader says so
 	// by itself, but that may be lost.
@@ -24,12 +24,13 @@ const (
 
 // Config is what a Runner is made of. Everything must be set.
 type Config struct {
-	// Dir is a folder that this process has claimed. Size is how many bytes of ticks it takes.
+	// Dir is a directory that this process has locked. MaxTickBytes limits the size of the tick
+	// files in it.
 	Dir      string
 	MaxBytes int64
 	// Slots is how many attempts run at once.
 	Slots int
-	// Execute runs an attempt in the caller's goroutine, and calls its End.
+	// ExecuteAttempt runs an attempt in the caller's goroutine and calls its Finish method.
 	Execute func(context.Context, *Attempt)
 	// SupersededCause is the cause with which the context of an attempt ends when the next tick
 	// cancels it.
@@ -42,11 +43,11 @@ type Config struct {
 // Runner executes the local schedules of one agent.
 type Runner struct {
 	cfg Config
-	// loopFuncs are run by Run's goroutine, until done is closed.
+	// loopFuncs are run by Run's goroutine until loopExited is closed.
 	loopFuncs chan func()
 	done      chan struct{}
-	// The connection leaves the newest of each kind here, and a token in wake, which has room for
-	// one: it never waits for the disk.
+	// Receive stores the latest message of each kind here and signals loopWake, whose capacity is
+	// 1, so that the connection never waits for the disk.
 	pendingSchedules atomic.Pointer[wire.Schedules]
 	pendingAck       atomic.Pointer[wire.TicksAck]
 	welcomed         atomic.Bool
@@ -57,9 +58,10 @@ type Runner struct {
 	schedulesVersion     string
 	schedulesRequestedAt time.Time
 	openedAt             time.Time
-	usedBytes            int64 // bytes of ticks on disk
+	usedBytes            int64
 	running              map[*tickEntry]context.CancelCauseFunc
-	// draining means that nothing is decided or begun. idle is closed once nothing runs then.
+	// draining stops new ticks and attempts. drained is closed once the running attempts have
+	// finished.
 	draining bool
 	idle     chan struct{}
 	report   tickReport

@@ -21,7 +21,8 @@ type storedSchedule struct {
 	// ReceivedAt is when the folder got the schedule, by the leader's clock. Earlier ticks may have
 	// been executed from a folder that is lost, so none of them fires.
 	ReceivedAt job.Time `json:"adopted,omitzero"`
-	// ResumedAt is when a pause ended, Changed when the schedule got its times.
+	// ResumedAt is when the last pause ended. TimesChangedAt is when the schedule's tick times last
+	// changed.
 	ResumedAt      job.Time `json:"resumed,omitzero"`
 	TimesChangedAt job.Time `json:"changed,omitzero"`
 }
@@ -30,8 +31,8 @@ type storedSchedule struct {
 type schedule struct {
 	storedSchedule
 	rule *cron.Rule
-	// unackedTicks has the ticks that are not acknowledged, open those of them whose jobs have not
-	// ended; the oldest first.
+	// unackedTicks holds the unacknowledged ticks, oldest first. unfinishedTicks holds those of
+	// them whose jobs have not finished.
 	unackedTicks, unfinishedTicks []*tickEntry
 	// ackedRevision is the revision that the cluster knows to be here.
 	ackedRevision uint64

@@ -38,11 +38,11 @@ type storedTick struct {
 
 // tickEntry is a tick in the queue of its schedule.
 type tickEntry struct {
-	// record is nil once the tick has ended and is on disk: results don't wait in memory.
+	// storedTick is nil once the finished tick is on disk, so that results do not stay in memory.
 	*storedTick
 	schedule   *schedule
 	planned    job.Time
-	diskBytes  int64 // bytes on disk
+	diskBytes  int64
 	superseded bool
 }
 
@@ -151,7 +151,7 @@ func (r *Runner) load() error {
 	return nil
 }
 
-// loadQueue reads the ticks of a schedule, and ends the attempts that ran when a process ended.
+// loadTicks reads the ticks of a schedule, and ends the attempts that ran when a process ended.
 func (r *Runner) loadQueue(s *schedule) error {
 	names, err := atomicfs.ListCompleteFiles(r.cfg.Dir, tickFileSuffix)
 	if err != nil {
@@ -204,7 +204,7 @@ func writeChecksummed(name string, v any) (int, error) {
 	return len(data), atomicfs.WriteFile(name, data)
 }
 
-// readChecksummed is the reverse of write.
+// readChecksummed decodes a file written by writeChecksummed into v and returns the file's size.
 func readChecksummed(name string, v any) (int, error) {
 	data, err := os.ReadFile(name)
 	if err != nil {
