@@ -21,7 +21,7 @@ var _ httpapi.Cluster = clusterAdmin{}
 
 // Members implements httpapi.Cluster.
 func (a clusterAdmin) Members(ctx context.Context) ([]api.Member, error) {
-	return a.node.Members(ctx)
+	return a.raftNode.Members(ctx)
 }
 
 // Join implements httpapi.Cluster: this node looks for a cluster at addr.
@@ -37,7 +37,7 @@ func (a clusterAdmin) Remove(ctx context.Context, id string, force bool) error {
 	if a.peerNetwork == nil {
 		return httpapi.ErrStandalone
 	}
-	return a.node.Remove(ctx, id, force)
+	return a.raftNode.Remove(ctx, id, force)
 }
 
 // TransferLeadership implements httpapi.Cluster.
@@ -45,7 +45,7 @@ func (a clusterAdmin) TransferLeadership(ctx context.Context, to string) (string
 	if a.peerNetwork == nil {
 		return "", httpapi.ErrStandalone
 	}
-	return a.node.TransferLeadership(ctx, to)
+	return a.raftNode.TransferLeadership(ctx, to)
 }
 
 // Drain implements httpapi.Cluster.
@@ -54,24 +54,24 @@ func (a clusterAdmin) Drain(ctx context.Context, id string, on bool) error {
 		return httpapi.ErrStandalone
 	}
 	if id == a.dataDir.NodeID() {
-		return a.drain(ctx, on)
+		return a.setDraining(ctx, on)
 	}
 	return a.peerNetwork.DrainPeer(ctx, id, on)
 }
 
-// drain gives the agents and the leadership of this node away, and takes no agents
+// setDraining gives the agents and the leadership of this node away, and takes no agents
 // until it is called with false. It lasts until the process ends.
-func (s *Server) drain(ctx context.Context, on bool) error {
+func (s *Server) setDraining(ctx context.Context, on bool) error {
 	if s.draining.Swap(on) == on {
 		return nil
 	}
 	s.agentHub.Drain(on)
-	s.peerNetwork.UpdateMeta()
+	s.peerNetwork.UpdateGossipMeta()
 	s.log.InfoContext(ctx, "draining changed", obs.Node(s.dataDir.NodeID()), obs.Draining(on))
-	if !on || !s.node.IsLeader() {
+	if !on || !s.raftNode.IsLeader() {
 		return nil
 	}
-	if _, err := s.node.TransferLeadership(ctx, ""); err != nil {
+	if _, err := s.raftNode.TransferLeadership(ctx, ""); err != nil {
 		return fmt.Errorf("the agents leave this node, but it still leads: %w", err)
 	}
 	return nil
@@ -79,16 +79,16 @@ func (s *Server) drain(ctx context.Context, on bool) error {
 
 // Verify implements httpapi.Cluster.
 func (a clusterAdmin) Verify(ctx context.Context) (api.Verification, error) {
-	return a.node.Verify(ctx)
+	return a.raftNode.Verify(ctx)
 }
 
 // Snapshot implements httpapi.Cluster.
-func (a clusterAdmin) Snapshot(ctx context.Context) (uint64, error) { return a.node.Snapshot(ctx) }
+func (a clusterAdmin) Snapshot(ctx context.Context) (uint64, error) { return a.raftNode.Snapshot(ctx) }
 
 // Backup implements httpapi.Cluster.
 func (a clusterAdmin) Backup(ctx context.Context) (file *os.File, anomalies int, err error) {
-	path := a.dataDir.Join(datadir.ScratchDir) + "/backup-" + time.Now().UTC().Format("20060102T150405.000000000") + ".db"
-	info, err := a.node.Backup(ctx, path)
+	path := a.dataDir.EntryPath(datadir.ScratchDir) + "/backup-" + time.Now().UTC().Format("20060102T150405.000000000") + ".db"
+	info, err := a.raftNode.Backup(ctx, path)
 	if err != nil {
 		return nil, 0, err
 	}
@@ -101,5 +101,5 @@ func (a clusterAdmin) Backup(ctx context.Context) (file *os.File, anomalies int,
 
 // Restore implements httpapi.Cluster.
 func (a clusterAdmin) Restore(ctx context.Context, path string, opts cluster.RestoreOptions) (anomalies int, err error) {
-	return a.node.Restore(ctx, path, opts)
+	return a.raftNode.Restore(ctx, path, opts)
 }

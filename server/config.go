@@ -92,7 +92,7 @@ type Config struct {
 	// pipe, the program must handle SIGPIPE with signal.Notify.
 	Log *slog.Logger
 
-	overrides seam.Overrides // set by NewSimulated
+	simulationOverrides seam.Overrides // set by NewSimulated
 }
 
 // ErrConfig matches, with errors.Is, an error from New that is caused by an invalid Config rather

@@ -8,22 +8,22 @@ import (
 )
 
 // openDiskBudget creates the disk budget. Its callbacks run only after New has built the whole node.
-func (s *Server) openDisk(context.Context) (err error) {
-	s.disk, err = disk.New(disk.Config{
+func (s *Server) openDiskBudget(context.Context) (err error) {
+	s.diskBudget, err = disk.New(disk.Config{
 		Dir:        s.dataDir.Path(),
-		ScratchDir: s.dataDir.Join(datadir.ScratchDir),
+		ScratchDir: s.dataDir.EntryPath(datadir.ScratchDir),
 		Reserve:    s.cfg.DiskReserve,
-		Database:   func(ctx context.Context) (disk.DatabaseUsage, error) { return s.machine.DiskUsage(ctx) },
-		Shrink:     func() error { return s.machine.ShrinkDatabase() },
-		Reclaim:    func(ctx context.Context, target int64) { s.backups.Prune(ctx, target) },
+		Database:   func(ctx context.Context) (disk.DatabaseUsage, error) { return s.stateMachine.DiskUsage(ctx) },
+		Shrink:     func() error { return s.stateMachine.ShrinkDatabase() },
+		Reclaim:    func(ctx context.Context, target int64) { s.localBackups.Prune(ctx, target) },
 		Log:        s.log,
-		Registerer: s.metrics,
+		Registerer: s.metricsRegistry,
 	})
 	return err
 }
 
 // diskLow reports whether the cluster is low on disk space.
-func (s *Server) diskLow() bool { return s.node.DiskLevel() != disk.OK }
+func (s *Server) diskLow() bool { return s.raftNode.DiskLevel() != disk.OK }
 
 // diskCriticalFunc returns a function that reports whether disk space is critically low, or nil if the
 // disk budget is disabled.
@@ -31,7 +31,7 @@ func (s *Server) diskCriticalFunc() func() bool {
 	if s.cfg.DiskReserve < 0 {
 		return nil
 	}
-	return func() bool { return s.node.DiskLevel() >= disk.Critical }
+	return func() bool { return s.raftNode.DiskLevel() >= disk.Critical }
 }
 
 // snapshotThreshold returns the size of the Raft log that triggers a snapshot.
@@ -45,8 +45,8 @@ func (s *Server) snapshotThreshold(byMemory int64) int64 {
 // capToDiskReserve lowers a limit on data that is waiting to be written or truncated to an eighth of the
 // disk reserve, so that all such data fits into the reserve of a small disk.
 func (s *Server) capToDiskReserve(limit int64) int64 {
-	if s.disk.Reserve() == 0 {
+	if s.diskBudget.Reserve() == 0 {
 		return limit
 	}
-	return min(limit, max(s.disk.Reserve()/8, mib))
+	return min(limit, max(s.diskBudget.Reserve()/8, mib))
 }

@@ -26,23 +26,23 @@ import (
 // here.
 func (s *Server) leaderServices(workflows *runs.Service) []leader.Service {
 	return []leader.Service{
-		{Name: "scheduler", Lead: s.sched.Lead},
+		{Name: "scheduler", Lead: s.scheduler.Lead},
 		{Name: "ticks", Lead: schedules.New(schedules.Config{
-			Machine: s.machine, Admitter: s.admitter, Propose: s.proposeBackground, Log: s.cfg.Log, Registerer: s.metrics,
+			Machine: s.stateMachine, Admitter: s.admitter, Propose: s.proposeBackground, Log: s.cfg.Log, Registerer: s.metricsRegistry,
 			NewRunSpec: func(ctx context.Context, namespace, workflow string, input job.JSON) (*job.RunSpec, error) {
 				return workflows.Definitions.NewRunSpec(ctx, namespace, workflow, 0, input)
 			},
 		}).Lead},
 		{Name: "batches", Lead: batches.New(batches.Config{
-			Machine: s.machine, Propose: s.proposeBackground, Log: s.cfg.Log, Registerer: s.metrics,
+			Machine: s.stateMachine, Propose: s.proposeBackground, Log: s.cfg.Log, Registerer: s.metricsRegistry,
 		}).Lead},
-		{Name: "pauses", Lead: pauses.New(pauses.Config{Machine: s.machine, Propose: s.proposeBackground, Log: s.cfg.Log}).Lead},
+		{Name: "pauses", Lead: pauses.New(pauses.Config{Machine: s.stateMachine, Propose: s.proposeBackground, Log: s.cfg.Log}).Lead},
 		{Name: "retention", Lead: retention.New(retention.Config{
-			Machine: s.machine, Propose: s.proposeBackground, SchedulerFeedIndex: s.sched.FeedIndex, EventWaitIndex: workflows.EventWaitIndex, Log: s.cfg.Log, Registerer: s.metrics,
+			Machine: s.stateMachine, Propose: s.proposeBackground, SchedulerFeedIndex: s.scheduler.FeedIndex, EventWaitIndex: workflows.EventWaitIndex, Log: s.cfg.Log, Registerer: s.metricsRegistry,
 		}).Lead},
 		{Name: "runs", Lead: workflows.Lead},
 		{Name: "operations", Lead: operations.New(operations.Config{
-			Machine: s.machine, Admitter: s.admitter, Propose: s.proposeBackground, DiskLow: s.diskLow, Log: s.cfg.Log, Registerer: s.metrics,
+			Machine: s.stateMachine, Admitter: s.admitter, Propose: s.proposeBackground, DiskLow: s.diskLow, Log: s.cfg.Log, Registerer: s.metricsRegistry,
 		}).Lead},
 	}
 }
@@ -50,7 +50,7 @@ func (s *Server) leaderServices(workflows *runs.Service) []leader.Service {
 // runLeaderTerm runs one leadership term. A service that fails ends that, not the node: another
 // node leads then, or this one loads everything anew.
 func (s *Server) runLeaderTerm(ctx context.Context, term uint64) error {
-	if err := s.dataDir.SetClusterID(s.machine.ClusterID()); err != nil {
+	if err := s.dataDir.SetClusterID(s.stateMachine.ClusterID()); err != nil {
 		return err
 	}
 	for {
@@ -61,7 +61,7 @@ func (s *Server) runLeaderTerm(ctx context.Context, term uint64) error {
 		s.log.ErrorContext(ctx, "a service of the leader failed; all of them begin anew", obs.Term(term), obs.Err(err))
 		if s.peerNetwork != nil {
 			// Another node may be able to do what this one can't.
-			if _, err := s.node.TransferLeadership(ctx, ""); err != nil && ctx.Err() == nil {
+			if _, err := s.raftNode.TransferLeadership(ctx, ""); err != nil && ctx.Err() == nil {
 				s.log.WarnContext(ctx, "leadership not handed over", obs.Term(term), obs.Err(err))
 			}
 		}
@@ -77,43 +77,43 @@ const serviceRestartDelay = time.Second
 
 // runLeaderServices runs the leader's services until the term is over or one of them fails.
 func (s *Server) runLeaderServices(ctx context.Context, term uint64) error {
-	end := s.relay.BeginTerm(term)
+	end := s.agentRelay.BeginTerm(term)
 	defer end()
 	s.readyOnce.Do(func() { close(s.ready) })
-	return leader.Run(ctx, term, s.services)
+	return leader.Run(ctx, term, s.leaderServiceList)
 }
 
 // propose ties the leader's services to the node, which is built after them.
 func (s *Server) propose(ctx context.Context, items ...command.Item) ([]command.Result, error) {
-	return s.node.Propose(ctx, items...)
+	return s.raftNode.Propose(ctx, items...)
 }
 
 // proposeBackground is propose for every leader service except the scheduler, whose dispatches and
 // results must not wait behind bulk work.
 func (s *Server) proposeBackground(ctx context.Context, items ...command.Item) ([]command.Result, error) {
-	return s.node.Propose(cluster.WithBackgroundPriority(ctx), items...)
+	return s.raftNode.Propose(cluster.WithBackgroundPriority(ctx), items...)
 }
 
 // confirmLeadership makes sure that this node led in a term at a moment after the call.
 func (s *Server) confirmLeadership(ctx context.Context, term uint64) error {
-	return s.node.ConfirmLeadership(ctx, term)
+	return s.raftNode.ConfirmLeadership(ctx, term)
 }
 
 // newRunService creates the service that executes workflow runs. Its calls to agents go through the
 // HTTP API's code, which is created later.
 func (s *Server) newRunService() (*runs.Service, error) {
-	sender, err := notify.NewSender(s.cfg.NotifyAllow, s.socketLimits.Notify)
+	sender, err := notify.NewSender(s.cfg.NotifyAllow, s.socketLimits.MaxNotifyRequests)
 	if err != nil {
 		return nil, fmt.Errorf("%w: notify-allow: %w", ErrConfig, err)
 	}
-	return runs.New(withRunsMemoryLimits(s.memory, runs.Config{
-		Machine: s.machine, Propose: s.proposeBackground, Log: s.cfg.Log, Registerer: s.metrics,
+	return runs.New(withRunsMemoryLimits(s.memoryBudget, runs.Config{
+		Machine: s.stateMachine, Propose: s.proposeBackground, Log: s.cfg.Log, Registerer: s.metricsRegistry,
 		Definitions:  s.definitions,
 		Admitter:     s.admitter,
-		DiskLevel:    func() disk.Level { return s.node.DiskLevel() },
-		SelectAgents: func(namespace, selector string) []string { return s.api.ReadyAgentIDs(namespace, selector) },
+		DiskLevel:    func() disk.Level { return s.raftNode.DiskLevel() },
+		SelectAgents: func(namespace, selector string) []string { return s.httpAPI.ReadyAgentIDs(namespace, selector) },
 		CallAgent: func(ctx context.Context, namespace string, c *workflow.Call) (job.JSON, *job.RunError) {
-			return s.api.ExecuteCallStep(ctx, namespace, c)
+			return s.httpAPI.ExecuteCallStep(ctx, namespace, c)
 		},
 		SendNotification: sender.Send,
 	})), nil
@@ -123,7 +123,7 @@ func (s *Server) newRunService() (*runs.Service, error) {
 // next transitions of runs, and then assigns agents to the jobs that are ready.
 func (s *Server) prepareEntryFunc(workflows *runs.Service) func([]command.Item) func([]command.Result, error) {
 	return func(items []command.Item) func([]command.Result, error) {
-		runsDone, schedulerDone := workflows.Prepare(items), s.sched.Prepare(items)
+		runsDone, schedulerDone := workflows.Prepare(items), s.scheduler.Prepare(items)
 		return func(results []command.Result, err error) {
 			schedulerDone(results, err)
 			runsDone(results, err)

@@ -14,7 +14,7 @@ func TestFailedLeaderServiceDoesNotStopNode(t *testing.T) {
 	s := newNode(t, Config{})
 	var failures atomic.Int32
 	again := make(chan struct{})
-	s.services = append(s.services, leader.Service{Name: "bad", Lead: func(ctx context.Context, _ uint64) error {
+	s.leaderServiceList = append(s.leaderServiceList, leader.Service{Name: "bad", Lead: func(ctx context.Context, _ uint64) error {
 		if failures.Add(1) == 1 {
 			return errors.New("the disk is on fire")
 		}

@@ -30,13 +30,13 @@ func TestEmbeddedNodeWithBlockedHandler(t *testing.T) {
 		}
 		defer os.RemoveAll(dir)
 		path := filepath.Join(dir, "backup.db")
-		if _, err := s.backups.Write(ctx, path, time.Now()); err != nil {
+		if _, err := s.localBackups.Write(ctx, path, time.Now()); err != nil {
 			t.Fatal(err)
 		}
 		if _, err := backupfile.Check(ctx, path); err != nil {
 			t.Error(err)
 		}
-		if left, _ := os.ReadDir(s.dataDir.Join(datadir.ScratchDir)); len(left) > 0 {
+		if left, _ := os.ReadDir(s.dataDir.EntryPath(datadir.ScratchDir)); len(left) > 0 {
 			t.Errorf("left on the data disk: %v", left)
 		}
 	})

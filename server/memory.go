@@ -24,7 +24,7 @@ const mib = 1 << 20
 
 // memoryShareBytes is one part in so many of the node's memory, but at least and at most so many
 // MiB. The most is what serves best, however much there is.
-func memoryShare(b *memory.Budget, parts, minMiB, maxMiB int64) int {
+func memoryShareBytes(b *memory.Budget, parts, minMiB, maxMiB int64) int {
 	return int(b.ClampedShare(parts, minMiB*mib, maxMiB*mib))
 }
 
@@ -36,32 +36,32 @@ func memoryShare(b *memory.Budget, parts, minMiB, maxMiB int64) int {
 
 // withFSMMemoryLimits bounds the state machine.
 func withFSMMemoryLimits(b *memory.Budget, cfg fsm.Config) fsm.Config {
-	cfg.MaxJobCacheBytes = memoryShare(b, 16, 8, 256)
-	cfg.MaxDirtyBytes = memoryShare(b, 32, 4, 64)
-	cfg.MaxEventRingBytes = memoryShare(b, 32, 4, 32)
-	cfg.MaxLogCacheBytes = memoryShare(b, 64, 2, 32)
-	cfg.MaxResidentBytes = memoryShare(b, 8, 16, 1024)
+	cfg.MaxJobCacheBytes = memoryShareBytes(b, 16, 8, 256)
+	cfg.MaxDirtyBytes = memoryShareBytes(b, 32, 4, 64)
+	cfg.MaxEventRingBytes = memoryShareBytes(b, 32, 4, 32)
+	cfg.MaxLogCacheBytes = memoryShareBytes(b, 64, 2, 32)
+	cfg.MaxResidentBytes = memoryShareBytes(b, 8, 16, 1024)
 	cfg.MaxTriggerBytes = triggerMemoryLimit(b)
 	return cfg
 }
 
 // triggerMemoryLimit limits the parsed definitions of workflows with event triggers.
-func triggerMemoryLimit(b *memory.Budget) int { return memoryShare(b, 32, 4, 128) }
+func triggerMemoryLimit(b *memory.Budget) int { return memoryShareBytes(b, 32, 4, 128) }
 
 // withRunsMemoryLimits sets the memory limits of the workflow run service.
 func withRunsMemoryLimits(b *memory.Budget, cfg runs.Config) runs.Config {
 	cfg.MaxTriggerBytes = triggerMemoryLimit(b)
-	cfg.ConditionCacheBytes = memoryShare(b, 64, 2, 32)
-	cfg.LoopListCacheBytes = memoryShare(b, 64, 2, 64)
-	cfg.MaxConcurrentActions = memoryShare(b, 16, 8, 1024) / runs.BytesPerAction
+	cfg.ConditionCacheBytes = memoryShareBytes(b, 64, 2, 32)
+	cfg.LoopListCacheBytes = memoryShareBytes(b, 64, 2, 64)
+	cfg.MaxConcurrentActions = memoryShareBytes(b, 16, 8, 1024) / runs.BytesPerAction
 	cfg.ActionPayloadPool = memory.NewPool("step_payloads", b.ClampedShare(32, 4*mib, 128*mib))
 	return cfg
 }
 
 // createCaches creates the caches that the API and the leader's services share.
 func (s *Server) createCaches() {
-	s.admitter = admission.NewWithCacheSize(s.machine, 3*memoryShare(s.memory, 128, 1, 32))
-	s.definitions = runs.NewDefinitions(s.machine, workflow.Options{ParseSubmission: httpapi.DecodeStepTemplate}, memoryShare(s.memory, 32, 4, 128))
+	s.admitter = admission.NewWithCacheSize(s.stateMachine, 3*memoryShareBytes(s.memoryBudget, 128, 1, 32))
+	s.definitions = runs.NewDefinitions(s.stateMachine, workflow.Options{ParseSubmission: httpapi.DecodeStepTemplate}, memoryShareBytes(s.memoryBudget, 32, 4, 128))
 }
 
 // pruneCaches periodically releases the cached data of deleted workflows and job types, until ctx ends.
@@ -81,13 +81,13 @@ func (s *Server) pruneCaches(ctx context.Context) error {
 
 // withClusterMemoryLimits bounds consensus.
 func withClusterMemoryLimits(b *memory.Budget, cfg cluster.Config) cluster.Config {
-	cfg.MaxQueuedBytes = memoryShare(b, 16, 8, 64)
+	cfg.MaxQueuedBytes = memoryShareBytes(b, 16, 8, 64)
 	// Entries are read before it is known how large they are: one may have 2 MiB, as a
 	// rule.
 	cfg.MaxAppendEntries = int(min(max(b.Limit()/32/(2*mib), 4), 64))
-	cfg.MaxAppendBytes = memoryShare(b, 64, 2, 32)
-	cfg.MaxLogCacheBytes = memoryShare(b, 64, 2, 32)
-	cfg.MaxEntryTouchedRowBytes = memoryShare(b, 64, 2, 32)
+	cfg.MaxAppendBytes = memoryShareBytes(b, 64, 2, 32)
+	cfg.MaxLogCacheBytes = memoryShareBytes(b, 64, 2, 32)
+	cfg.MaxEntryTouchedRowBytes = memoryShareBytes(b, 64, 2, 32)
 	cfg.IsMemoryFull = b.Full
 	cfg.MemoryUsage = func() api.Memory { return api.Memory{Limit: b.Limit(), Used: b.LiveHeap(), Full: b.Full()} }
 	if cfg.SnapshotThresholdBytes == 0 {
@@ -111,38 +111,38 @@ func newAPIMemoryBudget(b *memory.Budget) httpapi.MemoryBudget {
 // withAgentMemoryLimits bounds what agents need.
 func withAgentMemoryLimits(b *memory.Budget, cfg agentconn.Config) agentconn.Config {
 	cfg.InboundMemory = b.NewPool("agents_in", b.ClampedShare(16, 8*mib, 256*mib))
-	cfg.MaxSendQueueBytes = memoryShare(b, 32, 4, 64)
-	cfg.MaxQueuedPayloadBytes = memoryShare(b, 16, 8, 256)
-	cfg.MaxRetainedOutputBytes = memoryShare(b, 16, 8, 64)
-	cfg.MaxUnreadReplyBytes = memoryShare(b, 4, 16, 2048)
+	cfg.MaxSendQueueBytes = memoryShareBytes(b, 32, 4, 64)
+	cfg.MaxQueuedPayloadBytes = memoryShareBytes(b, 16, 8, 256)
+	cfg.MaxRetainedOutputBytes = memoryShareBytes(b, 16, 8, 64)
+	cfg.MaxUnreadReplyBytes = memoryShareBytes(b, 4, 16, 2048)
 	return cfg
 }
 
 // connectionLimits bounds the connections and the unauthenticated traffic of the HTTP port.
 func connectionLimits(b *memory.Budget, sockets fdbudget.Limits) connlimit.Config {
-	return connlimit.Config{MaxConns: sockets.Clients, SpareConns: sockets.Spare, MaxAnonymous: sockets.Anonymous, MaxBytes: b.ClampedShare(16, 12*mib, 128*mib)}
+	return connlimit.Config{MaxConns: sockets.MaxClientConns, SpareConns: sockets.SpareHTTPConns, MaxAnonymous: sockets.MaxAnonymousConns, MaxBytes: b.ClampedShare(16, 12*mib, 128*mib)}
 }
 
 // resultsCongested reports whether more results are on their way to the log than agents should
 // add to at the moment.
 func (s *Server) resultsCongested() bool {
-	if limit := s.memory.ClampedShare(32, 4*mib, 64*mib); s.peerNetwork == nil || s.node.IsLeader() {
-		return s.sched.ResultBacklogBytes() > limit
+	if limit := s.memoryBudget.ClampedShare(32, 4*mib, 64*mib); s.peerNetwork == nil || s.raftNode.IsLeader() {
+		return s.scheduler.ResultBacklogBytes() > limit
 	}
-	return int64(s.peerNetwork.Mesh().QueuedBytes(s.node.Leader())) > s.memory.ClampedShare(64, 2*mib, 32*mib)
+	return int64(s.peerNetwork.Mesh().QueuedBytes(s.raftNode.Leader())) > s.memoryBudget.ClampedShare(64, 2*mib, 32*mib)
 }
 
 // withSchedulerMemoryLimits bounds the leader's decisions.
 func withSchedulerMemoryLimits(b *memory.Budget, cfg scheduler.Config) scheduler.Config {
-	cfg.MaxInflightBytes = memoryShare(b, 32, 4, 64)
-	cfg.MaxPendingLogBytes = memoryShare(b, 64, 2, 64)
-	cfg.MaxGroupBytes = cmp.Or(cfg.MaxGroupBytes, memoryShare(b, 8, 16, 1024))
+	cfg.MaxInflightBytes = memoryShareBytes(b, 32, 4, 64)
+	cfg.MaxPendingLogBytes = memoryShareBytes(b, 64, 2, 64)
+	cfg.MaxGroupBytes = cmp.Or(cfg.MaxGroupBytes, memoryShareBytes(b, 8, 16, 1024))
 	return cfg
 }
 
 // withLinkMemoryLimits bounds what nodes say to each other.
 func withLinkMemoryLimits(b *memory.Budget, cfg peers.Config) peers.Config {
-	cfg.LinkQueueBytes = memoryShare(b, 32, 8, 64)
-	cfg.LinkRequestBytes = memoryShare(b, 16, 16, 128)
+	cfg.LinkQueueBytes = memoryShareBytes(b, 32, 8, 64)
+	cfg.LinkRequestBytes = memoryShareBytes(b, 16, 16, 128)
 	return cfg
 }

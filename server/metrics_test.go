@@ -55,7 +55,7 @@ func TestMetricsDocument(t *testing.T) {
 		families[f.GetName()] = f
 	}
 	lintMetrics(t, families)
-	all := declaredMetrics(s.metrics, certificates)
+	all := declaredMetrics(s.metricsRegistry, certificates)
 	for name, f := range families {
 		m := all[name]
 		if m == nil {

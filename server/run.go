@@ -28,7 +28,7 @@ type component struct {
 	stopEarly bool
 	cancel    context.CancelFunc
 	done      chan struct{}
-	err       error
+	runErr    error
 }
 
 // startComponent runs a component until it is cancelled. If it returns earlier, fail is called with
@@ -38,12 +38,12 @@ func startComponent(name string, run func(context.Context) error, fail context.C
 	p := &component{name: name, cancel: stop, done: make(chan struct{})}
 	go func() {
 		defer close(p.done)
-		p.err = run(ctx)
+		p.runErr = run(ctx)
 		if ctx.Err() == nil {
-			if p.err == nil {
-				p.err = errors.New("ended unexpectedly")
+			if p.runErr == nil {
+				p.runErr = errors.New("ended unexpectedly")
 			}
-			fail(fmt.Errorf("%s: %w", p.name, p.err))
+			fail(fmt.Errorf("%s: %w", p.name, p.runErr))
 		}
 	}()
 	return p
@@ -53,7 +53,7 @@ func startComponent(name string, run func(context.Context) error, fail context.C
 func (c *component) stopAndWait() error {
 	c.cancel()
 	<-c.done
-	return c.err
+	return c.runErr
 }
 
 // Run runs the node until ctx ends or a component fails. It then stops accepting requests, tells
@@ -66,7 +66,7 @@ func (s *Server) Run(ctx context.Context) error {
 
 	// Components start in dependency order and stop in reverse, so that work in flight can still be
 	// finished and reported to the other nodes.
-	components := []*component{startComponent("memory", s.memory.WatchHeap, fail), startComponent("database", s.machine.Run, fail), startComponent("caches", s.pruneCaches, fail)}
+	components := []*component{startComponent("memory", s.memoryBudget.WatchHeap, fail), startComponent("database", s.stateMachine.Run, fail), startComponent("caches", s.pruneCaches, fail)}
 	start := func(name string, run func(context.Context) error) {
 		components = append(components, startComponent(name, run, fail))
 	}
@@ -74,36 +74,36 @@ func (s *Server) Run(ctx context.Context) error {
 		start(name, run)
 		components[len(components)-1].stopEarly = true
 	}
-	start("disk", s.disk.Run)
+	start("disk", s.diskBudget.Run)
 	start("data directory", s.dataDir.Pins().Watch)
 	if s.peerNetwork != nil {
 		s.peerNetwork.StartComponents(start)
 	}
-	start("consensus", s.node.Run)
+	start("consensus", s.raftNode.Run)
 	start("readiness", s.awaitReady)
-	start("relay", s.relay.Run)
+	start("relay", s.agentRelay.Run)
 	startFrontend("agents", s.agentHub.Run)
 	if s.peerNetwork != nil {
 		start("members", s.peerNetwork.SyncMembers)
 	}
-	startFrontend("backups", s.backups.Run)
+	startFrontend("backups", s.localBackups.Run)
 	if s.profileListener != nil {
 		startFrontend("profiles", func(ctx context.Context) error {
 			return httpserver.ServeProfile(ctx, s.profileListener, httpapi.BodyTimeout)
 		})
 	}
-	start("files", s.reloader.Run)
+	start("files", s.configReloader.Run)
 	startFrontend("http", s.serveHTTP)
 	s.log.InfoContext(ctx, "node started", obs.Node(s.dataDir.NodeID()), obs.Addr(s.Addr()), obs.Path(s.dataDir.Path()))
 
 	<-ctx.Done()
 	cause := context.Cause(ctx)
-	err := s.stop(context.WithoutCancel(ctx), components)
+	err := s.stopComponents(context.WithoutCancel(ctx), components)
 	if lost := s.dataDir.Pins().Check(); lost != nil {
 		ctx := context.WithoutCancel(ctx)
 		s.log.ErrorContext(ctx, "the data directory has lost a file; saving a backup of the open database", obs.Err(lost))
-		return s.dataDir.ExplainLostFiles(lost, s.standalone(), func(path string) error {
-			return s.machine.BackupFromWriter(ctx, path, time.Now(), s.cfg.Version)
+		return s.dataDir.ExplainLostFiles(lost, s.isStandalone(), func(path string) error {
+			return s.stateMachine.BackupFromWriter(ctx, path, time.Now(), s.cfg.Version)
 		})
 	}
 	if errors.Is(cause, context.Canceled) && err == nil {
@@ -115,11 +115,11 @@ func (s *Server) Run(ctx context.Context) error {
 	return cause
 }
 
-// stop stops the components in reverse order and returns their errors.
-func (s *Server) stop(ctx context.Context, components []*component) (err error) {
+// stopComponents stops the components in reverse order and returns their errors.
+func (s *Server) stopComponents(ctx context.Context, components []*component) (err error) {
 	start := time.Now()
 	s.stopping.Store(true)
-	s.api.Close()
+	s.httpAPI.Close()
 	for _, p := range components {
 		if p.stopEarly {
 			p.cancel()
@@ -143,21 +143,21 @@ const slowStopThreshold = time.Second
 // that the database is usable.
 func (s *Server) serveHTTP(ctx context.Context) error {
 	select {
-	case <-s.node.StartupChecked():
+	case <-s.raftNode.StartupChecked():
 	case <-ctx.Done():
 		return nil
 	}
-	cfg := httpserver.Config{Handler: s.api, ReadTimeout: httpapi.BodyTimeout, Log: s.log}
+	cfg := httpserver.Config{Handler: s.httpAPI, ReadTimeout: httpapi.BodyTimeout, Log: s.log}
 	if s.secrets.Certificate != nil {
 		cfg.TLS = s.secrets.Certificate.TLSConfig()
 	}
-	return httpserver.Serve(ctx, s.listener, cfg)
+	return httpserver.Serve(ctx, s.httpListener, cfg)
 }
 
 // onDatabaseDamage stops a node whose database is corrupt, if other nodes have its data.
 func (s *Server) onDatabaseDamage(err error) {
-	if s.node != nil {
-		go s.node.ReportCorruption(err) // the reader may hold what reading the log needs
+	if s.raftNode != nil {
+		go s.raftNode.ReportCorruption(err) // the reader may hold what reading the log needs
 	}
 }
 
@@ -167,7 +167,7 @@ func (s *Server) onDatabaseDamage(err error) {
 func (s *Server) awaitReady(ctx context.Context) error {
 	const pause = 100 * time.Millisecond
 	for {
-		_, err := s.node.ReadIndex(ctx)
+		_, err := s.raftNode.ReadIndex(ctx)
 		switch {
 		case err == nil:
 			if s.peerNetwork != nil {
@@ -175,7 +175,7 @@ func (s *Server) awaitReady(ctx context.Context) error {
 			}
 			s.readyOnce.Do(func() { close(s.ready) })
 			if s.peerNetwork != nil && len(s.peerNetwork.PeerIDs()) > 0 {
-				database.PruneQuarantine(ctx, s.dataDir.Join(datadir.DatabaseDir), s.log)
+				database.PruneQuarantine(ctx, s.dataDir.EntryPath(datadir.DatabaseDir), s.log)
 			}
 			<-ctx.Done()
 			return nil

@@ -26,7 +26,7 @@ func BenchmarkRestart(b *testing.B) {
 				for k := range items {
 					items[k].Command = &command.SetSchedule{Name: fmt.Sprint("schedule-", i+k), Spec: spec, Anchor: now, Cursor: now, Next: now.Add(300 * job.Day)}
 				}
-				if _, err := s.node.Propose(b.Context(), items...); err != nil {
+				if _, err := s.raftNode.Propose(b.Context(), items...); err != nil {
 					b.Fatal(err)
 				}
 			}
@@ -35,7 +35,7 @@ func BenchmarkRestart(b *testing.B) {
 				s = newNode(b, cfg)
 				stop = runNode(b, s)
 				b.StopTimer()
-				if got := len(s.machine.Schedules()); got != n {
+				if got := len(s.stateMachine.Schedules()); got != n {
 					b.Fatalf("%d schedules, want %d", got, n)
 				}
 				stop()

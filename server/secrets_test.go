@@ -112,34 +112,34 @@ func TestTLS(t *testing.T) {
 
 	// A certificate that can't be used changes nothing; another one is taken.
 	writeFile(t, certFile, "nonsense")
-	s.reloader.Poll(t.Context())
+	s.configReloader.Poll(t.Context())
 	if get(tokenA).TLS.PeerCertificates[0].SerialNumber.Int64() != 1 {
 		t.Error("the old certificate is gone")
 	}
 	writeCertificate(t, dir, 2, -time.Hour)
-	s.reloader.Poll(t.Context())
+	s.configReloader.Poll(t.Context())
 	if get(tokenA).TLS.PeerCertificates[0].SerialNumber.Int64() != 1 {
 		t.Error("an expired certificate is taken")
 	}
 	writeCertificate(t, dir, 3, time.Hour)
-	s.reloader.Poll(t.Context())
+	s.configReloader.Poll(t.Context())
 	if get(tokenA).TLS.PeerCertificates[0].SerialNumber.Int64() != 3 {
 		t.Error("the new certificate is not served")
 	}
 	// Tokens are exchanged without a moment at which nobody gets in, and what a withdrawn
 	// one had opened ends.
 	writeFile(t, tokens, "a: "+tokenA+"\nb: "+tokenB+"\n")
-	s.reloader.Poll(t.Context())
+	s.configReloader.Poll(t.Context())
 	if get(tokenA).StatusCode != 200 || get(tokenB).StatusCode != 200 || len(gone) != 0 {
 		t.Error("both tokens should be taken")
 	}
 	writeFile(t, tokens, "")
-	s.reloader.Poll(t.Context())
+	s.configReloader.Poll(t.Context())
 	if get(tokenA).StatusCode != 200 {
 		t.Error("an empty file takes the tokens away")
 	}
 	writeFile(t, tokens, "b: "+tokenB+"\n")
-	s.reloader.Poll(t.Context())
+	s.configReloader.Poll(t.Context())
 	<-gone
 	if get(tokenA).StatusCode != 401 || get(tokenB).StatusCode != 200 {
 		t.Error("the withdrawn token is taken still")
@@ -221,7 +221,7 @@ func TestRevokedTokenEndsStream(t *testing.T) {
 	defer stop()
 	defer body.Close()
 	writeFile(t, tokens, "b: "+tokenB+"\n")
-	s.reloader.Poll(t.Context())
+	s.configReloader.Poll(t.Context())
 	if _, err := io.Copy(io.Discard, body); err != nil { // it ends
 		t.Logf("the stream was cut: %v", err)
 	}
@@ -246,7 +246,7 @@ func TestRevokedTokenDisconnectsAgent(t *testing.T) {
 	t.Cleanup(func() { _ = ag.Close(); <-running })
 	<-connected
 	writeFile(t, tokens, "b: "+tokenB+"\n")
-	s.reloader.Poll(t.Context())
+	s.configReloader.Poll(t.Context())
 
 	for by := time.Now().Add(time.Minute); ; time.Sleep(10 * time.Millisecond) {
 		req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, s.URL()+"/metrics", nil)

@@ -36,33 +36,33 @@ type Server struct {
 	log             *slog.Logger
 	logQueue        *logqueue.Queue
 	dataDir         *datadir.Dir
-	listener        net.Listener
+	httpListener    net.Listener
 	secrets         *secrets.Secrets
 	profileListener net.Listener // nil unless Config.Profile is set
-	machine         *fsm.Machine
+	stateMachine    *fsm.Machine
 	admitter        *admission.Admitter
 	// definitions caches parsed workflows for the API and the runs service.
-	definitions   *runs.Definitions
-	peerNetwork   *peers.Network // nil on a standalone node
-	node          seam.Node
-	sched         *scheduler.Scheduler
-	services      []leader.Service
-	agentHub      *agentconn.Hub
-	relay         *relay.Relay
-	backups       *localbackup.Service
-	api           *httpapi.API
-	advertisedURL string
-	memory        *memory.Budget
-	apiMemory     httpapi.MemoryBudget
-	disk          *disk.Budget
-	socketLimits  fdbudget.Limits
-	metrics       *prometheus.Registry
-	draining      atomic.Bool
-	stopping      atomic.Bool // set when shutdown starts
-	ready         chan struct{}
-	reloader      *reload.Registry
-	readyOnce     sync.Once
-	closeOnce     sync.Once
+	definitions       *runs.Definitions
+	peerNetwork       *peers.Network // nil on a standalone node
+	raftNode          seam.Node
+	scheduler         *scheduler.Scheduler
+	leaderServiceList []leader.Service
+	agentHub          *agentconn.Hub
+	agentRelay        *relay.Relay
+	localBackups      *localbackup.Service
+	httpAPI           *httpapi.API
+	advertisedURL     string
+	memoryBudget      *memory.Budget
+	apiMemoryBudget   httpapi.MemoryBudget
+	diskBudget        *disk.Budget
+	socketLimits      fdbudget.Limits
+	metricsRegistry   *prometheus.Registry
+	draining          atomic.Bool
+	stopping          atomic.Bool // set when shutdown starts
+	ready             chan struct{}
+	configReloader    *reload.Registry
+	readyOnce         sync.Once
+	closeOnce         sync.Once
 }
 
 // New validates cfg, opens the data directory and the listeners, and builds the node. It starts
@@ -74,31 +74,31 @@ func New(cfg Config) (_ *Server, err error) {
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)
 	}
-	s := &Server{cfg: cfg, memory: memory.New(cfg.Memory), ready: make(chan struct{}), metrics: prometheus.NewRegistry()}
-	s.apiMemory = newAPIMemoryBudget(s.memory)
+	s := &Server{cfg: cfg, memoryBudget: memory.New(cfg.Memory), ready: make(chan struct{}), metricsRegistry: prometheus.NewRegistry()}
+	s.apiMemoryBudget = newAPIMemoryBudget(s.memoryBudget)
 	s.installLogQueue()
-	s.reloader = reload.NewRegistry(s.log)
+	s.configReloader = reload.NewRegistry(s.log)
 	defer func() {
 		if err != nil {
 			s.Close()
 		}
 	}()
 	ctx := context.Background()
-	for _, open := range []func(context.Context) error{s.computeSocketLimits, s.loadSecrets, s.openHTTP, s.openDataDir, s.openDisk, s.openStateMachine, s.openNode, s.openAgentHub, s.openBackups} {
+	for _, open := range []func(context.Context) error{s.computeSocketLimits, s.loadSecrets, s.openHTTPListeners, s.openDataDir, s.openDiskBudget, s.openStateMachine, s.openClusterComponents, s.openAgentHub, s.openBackups} {
 		if err = open(ctx); err != nil {
 			return nil, err
 		}
 	}
-	s.api = s.newAPI()
-	s.memory.RegisterMetrics(s.metrics)
+	s.httpAPI = s.newAPI()
+	s.memoryBudget.RegisterMetrics(s.metricsRegistry)
 	return s, nil
 }
 
-// standalone reports whether the node runs without a cluster port.
-func (s *Server) standalone() bool { return s.cfg.Cluster == "" }
+// isStandalone reports whether the node runs without a cluster port.
+func (s *Server) isStandalone() bool { return s.cfg.Cluster == "" }
 
 // Addr returns the address that the HTTP API listens on, with the actual port.
-func (s *Server) Addr() string { return s.listener.Addr().String() }
+func (s *Server) Addr() string { return s.httpListener.Addr().String() }
 
 // URL returns the URL of this node's API as seen from this machine.
 func (s *Server) URL() string {
@@ -125,26 +125,26 @@ func (s *Server) Ready() <-chan struct{} { return s.ready }
 
 // Reload reads the token file, the TLS certificate and the cluster key again, and logs the outcome
 // for each. A file that cannot be read keeps its previous value. It is safe for concurrent use.
-func (s *Server) Reload(ctx context.Context) { s.reloader.Reload(ctx) }
+func (s *Server) Reload(ctx context.Context) { s.configReloader.Reload(ctx) }
 
 // Close releases the resources that New opened and flushes the log. Run calls it before returning.
 func (s *Server) Close() {
 	s.closeOnce.Do(func() {
 		defer s.logQueue.Flush()
-		if s.listener != nil {
-			_ = s.listener.Close()
+		if s.httpListener != nil {
+			_ = s.httpListener.Close()
 		}
 		if s.profileListener != nil {
 			_ = s.profileListener.Close()
 		}
-		if s.node != nil {
-			s.node.Close()
+		if s.raftNode != nil {
+			s.raftNode.Close()
 		}
 		if s.peerNetwork != nil {
 			s.peerNetwork.Close()
 		}
-		if s.machine != nil {
-			if err := s.machine.Close(); err != nil {
+		if s.stateMachine != nil {
+			if err := s.stateMachine.Close(); err != nil {
 				s.log.Error("close database", obs.Err(err))
 			}
 		}

@@ -13,25 +13,25 @@ import (
 // NewSimulated is like New, but replaces Raft and the listener, and also returns the handler of the
 // HTTP API. It exists for package server/simulation and is not part of the supported API.
 func NewSimulated(cfg Config, parts seam.Overrides) (*Server, http.Handler, error) {
-	cfg.overrides = parts
+	cfg.simulationOverrides = parts
 	s, err := New(cfg)
 	if err != nil {
 		return nil, nil, err
 	}
-	return s, s.api, nil
+	return s, s.httpAPI, nil
 }
 
 // newListener opens the address of the HTTP API.
 func (s *Server) newListener(ctx context.Context) (net.Listener, error) {
-	if l := s.cfg.overrides.Listener; l != nil {
+	if l := s.cfg.simulationOverrides.HTTPListener; l != nil {
 		return l, nil
 	}
-	return httpserver.Listen(ctx, s.cfg.HTTP, httpserver.Security{RequiresToken: s.secrets.Tokens != nil, TLS: s.secrets.Certificate != nil, Insecure: s.cfg.Insecure})
+	return httpserver.Listen(ctx, s.cfg.HTTP, httpserver.Security{RequiresToken: s.secrets.Tokens != nil, UsesTLS: s.secrets.Certificate != nil, AllowPublicPlaintext: s.cfg.Insecure})
 }
 
 // newNode creates this server's member of the Raft cluster.
 func (s *Server) newNode(cfg cluster.Config) (seam.Node, error) {
-	if replace := s.cfg.overrides.NewNode; replace != nil {
+	if replace := s.cfg.simulationOverrides.NewNode; replace != nil {
 		return replace(cfg), nil
 	}
 	n, err := cluster.New(cfg)

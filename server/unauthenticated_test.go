@@ -108,7 +108,7 @@ func TestUnauthenticatedHTTP2StreamsAreBounded(t *testing.T) {
 				select {
 				case <-closed:
 				case <-time.After(30 * time.Second):
-					t.Fatalf("too few connections were evicted: %+v", s.listener.(*connlimit.Listener).Stats())
+					t.Fatalf("too few connections were evicted: %+v", s.httpListener.(*connlimit.Listener).Stats())
 				}
 			}
 			submitWithToken(t, s)

@@ -26,21 +26,21 @@ import (
 // that depends on a later one receives a function, which it calls only once the node runs.
 
 func (s *Server) computeSocketLimits(ctx context.Context) (err error) {
-	s.socketLimits, err = fdbudget.Compute(ctx, s.memory, s.cfg.MaxConnections, s.log)
+	s.socketLimits, err = fdbudget.Compute(ctx, s.memoryBudget, s.cfg.MaxConnections, s.log)
 	return err
 }
 
 func (s *Server) loadSecrets(ctx context.Context) (err error) {
 	s.secrets, err = secrets.Load(ctx, secrets.Config{
 		Token: s.cfg.Token, TokenFile: s.cfg.TokenFile, TLSCert: s.cfg.TLSCert, TLSKey: s.cfg.TLSKey,
-		Reloader: s.reloader, Log: s.log, Registerer: s.metrics,
+		Reloader: s.configReloader, Log: s.log, Registerer: s.metricsRegistry,
 	})
 	return err
 }
 
 // openHTTPListeners listens for clients and agents.
-func (s *Server) openHTTP(ctx context.Context) (err error) {
-	if s.listener, err = s.newListener(ctx); err != nil {
+func (s *Server) openHTTPListeners(ctx context.Context) (err error) {
+	if s.httpListener, err = s.newListener(ctx); err != nil {
 		return err
 	}
 	if s.cfg.Profile != "" {
@@ -48,7 +48,7 @@ func (s *Server) openHTTP(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	s.listener = httpserver.LimitConnections(s.listener, connectionLimits(s.memory, s.socketLimits), s.metrics)
+	s.httpListener = httpserver.LimitConnections(s.httpListener, connectionLimits(s.memoryBudget, s.socketLimits), s.metricsRegistry)
 	return nil
 }
 
@@ -64,89 +64,89 @@ func (s *Server) openDataDir(ctx context.Context) (err error) {
 func (s *Server) openStateMachine(ctx context.Context) (err error) {
 	// Unlike the heap in use, the live heap excludes the garbage collector's headroom.
 	live := collectors.GoRuntimeMetricsRule{Matcher: regexp.MustCompile("^/gc/heap/live:bytes$")}
-	s.metrics.MustRegister(collectors.NewGoCollector(collectors.WithGoCollectorRuntimeMetrics(live)), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
-	conf := withFSMMemoryLimits(s.memory, fsm.Config{Dir: s.dataDir.Join(datadir.DatabaseDir), PinnedFiles: s.dataDir.Pins(), OnDamage: s.onDatabaseDamage, DiskReserve: s.disk.Reserve, Log: s.log, Registerer: s.metrics})
+	s.metricsRegistry.MustRegister(collectors.NewGoCollector(collectors.WithGoCollectorRuntimeMetrics(live)), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	conf := withFSMMemoryLimits(s.memoryBudget, fsm.Config{Dir: s.dataDir.EntryPath(datadir.DatabaseDir), PinnedFiles: s.dataDir.Pins(), OnDamage: s.onDatabaseDamage, DiskReserve: s.diskBudget.Reserve, Log: s.log, Registerer: s.metricsRegistry})
 	conf.MaxDirtyBytes = int(s.capToDiskReserve(int64(conf.MaxDirtyBytes)))
-	if s.machine, err = cluster.OpenOrQuarantineMachine(ctx, conf, s.dataDir.Join(datadir.RaftDir), s.dataDir.NodeID(), s.standalone()); err != nil {
+	if s.stateMachine, err = cluster.OpenOrQuarantineMachine(ctx, conf, s.dataDir.EntryPath(datadir.RaftDir), s.dataDir.NodeID(), s.isStandalone()); err != nil {
 		return err
 	}
-	if err = s.dataDir.SetClusterID(s.machine.ClusterID()); err != nil {
+	if err = s.dataDir.SetClusterID(s.stateMachine.ClusterID()); err != nil {
 		return err
 	}
 	return s.dataDir.ResetScratch()
 }
 
 // openClusterComponents creates the peer network, the relay, the leader's services and the Raft node.
-func (s *Server) openNode(context.Context) (err error) {
-	if !s.standalone() {
-		if err = s.openNetwork(); err != nil {
+func (s *Server) openClusterComponents(context.Context) (err error) {
+	if !s.isStandalone() {
+		if err = s.openPeerNetwork(); err != nil {
 			return err
 		}
 	}
 	if s.advertisedURL, err = httpserver.AdvertisedURL(s.cfg.HTTPAdvertise, s.Addr(), s.ClusterAddr(), s.secrets.Certificate != nil); err != nil {
 		return err
 	}
-	s.relay = s.newRelay()
-	s.sched = scheduler.New(withSchedulerMemoryLimits(s.memory, scheduler.Config{
-		MaxGroupBytes:     s.cfg.overrides.GroupBytes,
-		Machine:           s.machine,
+	s.agentRelay = s.newRelay()
+	s.scheduler = scheduler.New(withSchedulerMemoryLimits(s.memoryBudget, scheduler.Config{
+		MaxGroupBytes:     s.cfg.simulationOverrides.SchedulerMaxGroupBytes,
+		Machine:           s.stateMachine,
 		Propose:           s.propose,
 		ConfirmLeadership: s.confirmLeadership,
-		SendToAgents:      s.relay.Deliver,
+		SendToAgents:      s.agentRelay.Deliver,
 		DiskCritical:      s.diskCriticalFunc(),
 		OnAuditRepair:     s.cfg.OnRepair,
 		MaxMetricLabels:   s.cfg.MetricNames,
 		Log:               s.log,
-		Registerer:        s.metrics,
+		Registerer:        s.metricsRegistry,
 	}))
 	s.createCaches()
 	workflows, err := s.newRunService()
 	if err != nil {
 		return err
 	}
-	s.services = s.leaderServices(workflows)
-	conf := withClusterMemoryLimits(s.memory, s.clusterConfig(s.prepareEntryFunc(workflows)))
-	conf.DiskReserveBytes, conf.DiskAllowance = s.disk.Reserve, s.disk.Allowance
+	s.leaderServiceList = s.leaderServices(workflows)
+	conf := withClusterMemoryLimits(s.memoryBudget, s.clusterConfig(s.prepareEntryFunc(workflows)))
+	conf.DiskReserveBytes, conf.DiskAllowance = s.diskBudget.Reserve, s.diskBudget.Allowance
 	if s.cfg.DiskReserve >= 0 { // a disabled budget measures too rarely
-		conf.CachedDiskFreeBytes = s.disk.Free
+		conf.CachedDiskFreeBytes = s.diskBudget.Free
 	}
-	conf.DiskLevel, conf.SnapshotThresholdBytes = s.disk.Level, s.snapshotThreshold(conf.SnapshotThresholdBytes)
-	if s.node, err = s.newNode(conf); err != nil {
+	conf.DiskLevel, conf.SnapshotThresholdBytes = s.diskBudget.Level, s.snapshotThreshold(conf.SnapshotThresholdBytes)
+	if s.raftNode, err = s.newNode(conf); err != nil {
 		return err
 	}
 	if s.peerNetwork != nil {
-		s.peerNetwork.AttachNode(s.node)
+		s.peerNetwork.AttachNode(s.raftNode)
 	}
-	s.node.OnLeaderChange(s.relay.LeaderChanged)
+	s.raftNode.OnLeaderChange(s.agentRelay.LeaderChanged)
 	return nil
 }
 
 // openPeerNetwork opens the cluster port.
-func (s *Server) openNetwork() (err error) {
-	s.peerNetwork, err = peers.Open(withLinkMemoryLimits(s.memory, peers.Config{
-		Listen:          s.cfg.Cluster,
-		Advertise:       s.cfg.Advertise,
-		Join:            s.cfg.Join,
+func (s *Server) openPeerNetwork() (err error) {
+	s.peerNetwork, err = peers.Open(withLinkMemoryLimits(s.memoryBudget, peers.Config{
+		ListenAddr:      s.cfg.Cluster,
+		AdvertiseAddr:   s.cfg.Advertise,
+		JoinAddrs:       s.cfg.Join,
 		BootstrapExpect: s.cfg.BootstrapExpect,
 		KeyFile:         s.cfg.KeyFile,
-		Version:         s.cfg.Version,
-		Data:            s.dataDir,
-		Machine:         s.machine,
+		ProgramVersion:  s.cfg.Version,
+		DataDir:         s.dataDir,
+		Machine:         s.stateMachine,
 		HTTPURL:         func() string { return s.advertisedURL },
-		Draining:        s.draining.Load,
-		Drain:           s.drain,
-		OnSync:          func() { s.agentHub.NodesChanged() },
-		MaxHandshakes:   s.socketLimits.Handshakes,
-		Reloader:        s.reloader,
+		IsDraining:      s.draining.Load,
+		SetDraining:     s.setDraining,
+		OnMembersSynced: func() { s.agentHub.NodesChanged() },
+		MaxHandshakes:   s.socketLimits.MaxClusterHandshakes,
+		Reloader:        s.configReloader,
 		Log:             s.log,
-		Registerer:      s.metrics,
+		Registerer:      s.metricsRegistry,
 	}))
 	return err
 }
 
 // newRelay creates the relay between agents and the leader.
 func (s *Server) newRelay() *relay.Relay {
-	cfg := relay.Config{NodeID: s.dataDir.NodeID(), IsResultBacklogFull: s.resultsCongested, StreamMemory: s.apiMemory.Streams, Log: s.log}
+	cfg := relay.Config{NodeID: s.dataDir.NodeID(), IsResultBacklogFull: s.resultsCongested, StreamMemory: s.apiMemoryBudget.Streams, Log: s.log}
 	if s.peerNetwork != nil {
 		cfg.Mesh, cfg.PeerIDs = s.peerNetwork.Mesh(), s.peerNetwork.PeerIDs
 	}
@@ -156,8 +156,8 @@ func (s *Server) newRelay() *relay.Relay {
 func (s *Server) clusterConfig(prepare func([]command.Item) func([]command.Result, error)) cluster.Config {
 	conf := cluster.Config{
 		ID:                     s.dataDir.NodeID(),
-		LogDir:                 s.dataDir.Join(datadir.RaftDir),
-		Machine:                s.machine,
+		LogDir:                 s.dataDir.EntryPath(datadir.RaftDir),
+		Machine:                s.stateMachine,
 		Version:                s.cfg.Version,
 		PrepareEntry:           prepare,
 		OnLeadership:           s.runLeaderTerm,
@@ -171,10 +171,10 @@ func (s *Server) clusterConfig(prepare func([]command.Item) func([]command.Resul
 		MinVotersAfterCleanup:  max(3, s.cfg.BootstrapExpect),
 		WatchdogTimeout:        s.cfg.Watchdog,
 		Log:                    s.log,
-		Registerer:             s.metrics,
+		Registerer:             s.metricsRegistry,
 	}
 	if s.peerNetwork != nil {
-		s.peerNetwork.Configure(&conf)
+		s.peerNetwork.ConfigureRaftNode(&conf)
 		conf.HTTPAddress, conf.IsDraining, conf.IsStopping = s.advertisedURL, s.draining.Load, s.stopping.Load
 	}
 	return conf
@@ -182,23 +182,23 @@ func (s *Server) clusterConfig(prepare func([]command.Item) func([]command.Resul
 
 // openAgentHub creates the hub for the agents that connect to this node, and binds the relay.
 func (s *Server) openAgentHub(context.Context) error {
-	s.agentHub = agentconn.New(withAgentMemoryLimits(s.memory, agentconn.Config{
+	s.agentHub = agentconn.New(withAgentMemoryLimits(s.memoryBudget, agentconn.Config{
 		NodeID:          s.dataDir.NodeID(),
-		ClusterID:       s.machine.ClusterID,
-		SendToLeader:    s.relay.SendToLeader,
+		ClusterID:       s.stateMachine.ClusterID,
+		SendToLeader:    s.agentRelay.SendToLeader,
 		LeaderCongested: s.resultsCongested,
 		// Leave a quarter of the connections for clients.
-		MaxSessions: min(20_000, s.socketLimits.Clients/4*3),
-		NodeURLs:    s.agentURLs,
+		MaxSessions: min(20_000, s.socketLimits.MaxClientConns/4*3),
+		NodeURLs:    s.nodeURLsForAgents,
 		Log:         s.log,
-		Registerer:  s.metrics,
+		Registerer:  s.metricsRegistry,
 	}))
-	s.relay.Bind(s.agentHub, s.sched)
+	s.agentRelay.Bind(s.agentHub, s.scheduler)
 	return nil
 }
 
 // nodeURLsForAgents returns the API URLs of all nodes that accept agents, starting with this node's.
-func (s *Server) agentURLs() (urls []string) {
+func (s *Server) nodeURLsForAgents() (urls []string) {
 	if !s.draining.Load() {
 		urls = append(urls, s.advertisedURL)
 	}
@@ -209,10 +209,10 @@ func (s *Server) agentURLs() (urls []string) {
 }
 
 func (s *Server) openBackups(context.Context) (err error) {
-	s.backups, err = localbackup.New(localbackup.Config{
-		Data: s.dataDir, Machine: s.machine, Disk: s.disk,
-		Interval: s.cfg.BackupEvery, Keep: s.cfg.BackupKeep, Version: s.cfg.Version,
-		Log: s.log, Registerer: s.metrics,
+	s.localBackups, err = localbackup.New(localbackup.Config{
+		DataDir: s.dataDir, Machine: s.stateMachine, DiskBudget: s.diskBudget,
+		Interval: s.cfg.BackupEvery, KeepCount: s.cfg.BackupKeep, ProgramVersion: s.cfg.Version,
+		Log: s.log, Registerer: s.metricsRegistry,
 	})
 	return err
 }
@@ -228,14 +228,14 @@ func (s *Server) newAPI() *httpapi.API {
 		expiry = s.secrets.Certificate.Expiry
 	}
 	return httpapi.New(httpapi.Config{
-		Machine:             s.machine,
-		Node:                s.node,
+		Machine:             s.stateMachine,
+		Node:                s.raftNode,
 		Admitter:            s.admitter,
 		WorkflowDefinitions: s.definitions,
 		Cluster:             clusterAdmin{s},
-		Scheduler:           s.relay,
-		Hub:                 s.relay,
-		Caller:              s.relay,
+		Scheduler:           s.agentRelay,
+		Hub:                 s.agentRelay,
+		Caller:              s.agentRelay,
 		Tokens:              s.secrets.Tokens,
 		WebhookSecret:       secrets.WebhookLookup(s.cfg.WebhookSecrets),
 		Version:             s.cfg.Version,
@@ -243,12 +243,12 @@ func (s *Server) newAPI() *httpapi.API {
 		BootstrapStatus:     bootstrapStatus,
 		CheckWritable:       readOnly,
 		CertificateExpiry:   expiry,
-		TempDir:             s.dataDir.Join(datadir.ScratchDir),
-		DiskReserveBytes:    s.disk.Reserve,
+		TempDir:             s.dataDir.EntryPath(datadir.ScratchDir),
+		DiskReserveBytes:    s.diskBudget.Reserve,
 		DiskLow:             s.diskLow,
-		MemoryBudget:        s.apiMemory,
-		MetricsGatherer:     s.metrics,
-		MetricsRegisterer:   s.metrics,
+		MemoryBudget:        s.apiMemoryBudget,
+		MetricsGatherer:     s.metricsRegistry,
+		MetricsRegisterer:   s.metricsRegistry,
 		Log:                 s.log,
 	})
 }

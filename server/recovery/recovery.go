@@ -38,12 +38,12 @@ type Recovery struct {
 	// LastCommandTime is the time of the newest command in the database. The log may have newer ones.
 	LastCommandTime job.Time
 
-	cfg           Config
-	data          *datadir.Dir
-	machine       *fsm.Machine
-	dbDir, logDir string // the live directories, or quarantined ones
-	lostIdentity  bool   // node.json is missing or damaged
-	foreignLog    bool   // the database comes from another cluster than the log
+	cfg                 Config
+	dataDir             *datadir.Dir
+	machine             *fsm.Machine
+	dbDir, raftLogDir   string // the live directories, or quarantined ones
+	identityFileLost    bool   // node.json is missing or damaged
+	logFromOtherCluster bool   // the database comes from another cluster than the log
 }
 
 // Open locks and inspects the data directory without changing its data. The caller must
@@ -59,23 +59,23 @@ func Open(ctx context.Context, cfg Config) (_ *Recovery, err error) {
 			_ = r.Close()
 		}
 	}()
-	if r.data, r.lostIdentity, err = datadir.OpenForRecovery(cfg.Data, cfg.Version, logstore.OwnerNodeID); err != nil {
+	if r.dataDir, r.identityFileLost, err = datadir.OpenForRecovery(cfg.Data, cfg.Version, logstore.OwnerNodeID); err != nil {
 		return nil, err
 	}
-	r.Node = r.data.NodeID()
+	r.Node = r.dataDir.NodeID()
 	if err := r.chooseDatabase(ctx); err != nil {
 		return nil, err
 	}
-	r.Cluster, r.LastCommandTime = cmp.Or(r.machine.ClusterID(), r.data.ClusterID()), r.machine.LastEntryTime()
-	if r.foreignLog = r.data.ClusterID() != "" && r.data.ClusterID() != r.Cluster; r.foreignLog {
+	r.Cluster, r.LastCommandTime = cmp.Or(r.machine.ClusterID(), r.dataDir.ClusterID()), r.machine.LastEntryTime()
+	if r.logFromOtherCluster = r.dataDir.ClusterID() != "" && r.dataDir.ClusterID() != r.Cluster; r.logFromOtherCluster {
 		// The terms and indexes of two clusters can match by chance, so the log is never replayed.
-		r.RecoveryInspection = cluster.RecoveryInspection{UnusableLogReason: r.data.ClusterMismatchMessage(r.Cluster), OtherServers: r.OtherServers}
+		r.RecoveryInspection = cluster.RecoveryInspection{UnusableLogReason: r.dataDir.ClusterMismatchMessage(r.Cluster), OtherServers: r.OtherServers}
 		r.LastUsableIndex, r.LastUsableTerm = r.machine.AppliedPosition()
 	}
-	if r.lostIdentity {
+	if r.identityFileLost {
 		r.Warnings = append(r.Warnings, "node.json is missing or damaged and will be written again.")
 	}
-	if r.dbDir != r.data.Join(datadir.DatabaseDir) {
+	if r.dbDir != r.dataDir.EntryPath(datadir.DatabaseDir) {
 		r.Warnings = append(r.Warnings, fmt.Sprintf("The recovery uses %s, which this node quarantined because it was damaged, outdated or different from the majority's. "+
 			"Run `orrery cluster verify` after the recovery.", r.dbDir))
 	}
@@ -85,8 +85,8 @@ func Open(ctx context.Context, cfg Config) (_ *Recovery, err error) {
 // chooseDatabase opens and inspects the live database. If that is empty because the node was waiting
 // for a copy from the leader, it uses the quarantined database, unless the log alone reaches further.
 func (r *Recovery) chooseDatabase(ctx context.Context) error {
-	live := r.data.Join(datadir.DatabaseDir)
-	err := r.inspect(ctx, live)
+	live := r.dataDir.EntryPath(datadir.DatabaseDir)
+	err := r.openDatabaseAndChooseLog(ctx, live)
 	if err != nil && !errors.Is(err, cluster.ErrNothingToRecover) {
 		return err
 	}
@@ -95,31 +95,31 @@ func (r *Recovery) chooseDatabase(ctx context.Context) error {
 		return err
 	}
 	if err != nil {
-		return r.inspect(ctx, quarantined)
+		return r.openDatabaseAndChooseLog(ctx, quarantined)
 	}
-	if fromLog := logPosition(r.RecoveryInspection); r.inspect(ctx, quarantined) == nil && fromLog.Before(logPosition(r.RecoveryInspection)) {
+	if fromLog := logPosition(r.RecoveryInspection); r.openDatabaseAndChooseLog(ctx, quarantined) == nil && fromLog.Before(logPosition(r.RecoveryInspection)) {
 		return nil
 	}
-	return r.inspect(ctx, live)
+	return r.openDatabaseAndChooseLog(ctx, live)
 }
 
-// inspect opens the database in dbDir and selects the log that continues it furthest: the live log
+// openDatabaseAndChooseLog opens the database in dbDir and selects the log that continues it furthest: the live log
 // or the quarantined one.
-func (r *Recovery) inspect(ctx context.Context, dbDir string) (err error) {
+func (r *Recovery) openDatabaseAndChooseLog(ctx context.Context, dbDir string) (err error) {
 	if err := r.closeMachine(); err != nil {
 		return err
 	}
 	if r.machine, err = fsm.Open(ctx, fsm.Config{Dir: dbDir, Log: r.cfg.Log}); err != nil {
 		return err
 	}
-	r.dbDir, r.logDir = dbDir, r.data.Join(datadir.RaftDir)
-	r.RecoveryInspection, err = cluster.InspectForRecovery(r.clusterConfig(r.logDir))
-	quarantined := filepath.Join(r.logDir, logstore.QuarantineDir)
+	r.dbDir, r.raftLogDir = dbDir, r.dataDir.EntryPath(datadir.RaftDir)
+	r.RecoveryInspection, err = cluster.InspectForRecovery(r.clusterConfig(r.raftLogDir))
+	quarantined := filepath.Join(r.raftLogDir, logstore.QuarantineDir)
 	if err != nil && !errors.Is(err, cluster.ErrNothingToRecover) || logstore.FileSize(quarantined) == 0 {
 		return err
 	}
 	if in, failed := cluster.InspectForRecovery(r.clusterConfig(quarantined)); failed == nil && logPosition(r.RecoveryInspection).Before(logPosition(in)) {
-		r.RecoveryInspection, r.logDir, err = in, quarantined, nil
+		r.RecoveryInspection, r.raftLogDir, err = in, quarantined, nil
 	}
 	return err
 }
@@ -141,19 +141,19 @@ func (r *Recovery) Run(ctx context.Context) (cluster.RecoveryResult, error) {
 	}
 	// Without a cluster ID, the directory adopts that of its database at the next start, so it stays
 	// consistent wherever the recovery is interrupted.
-	if err := r.data.LeaveCluster(); err != nil {
+	if err := r.dataDir.LeaveCluster(); err != nil {
 		return cluster.RecoveryResult{}, err
 	}
-	done, err := cluster.Recover(ctx, r.clusterConfig(r.data.Join(datadir.RaftDir)))
+	done, err := cluster.Recover(ctx, r.clusterConfig(r.dataDir.EntryPath(datadir.RaftDir)))
 	done.MovedAsidePaths = append(moved, done.MovedAsidePaths...)
 	if err != nil {
 		return done, err
 	}
 	// The bootstrap record refers to the former cluster and holds no user data.
-	if err := r.data.RemoveBootstrapFile(); err != nil {
+	if err := r.dataDir.RemoveBootstrapFile(); err != nil {
 		return done, err
 	}
-	return done, r.data.SetClusterID(done.ClusterID)
+	return done, r.dataDir.SetClusterID(done.ClusterID)
 }
 
 // moveFilesIntoPlace puts the selected database and log in place, and returns the paths that it moved aside.
@@ -164,27 +164,27 @@ func (r *Recovery) moveFilesIntoPlace(ctx context.Context) (moved []string, err 
 			return
 		}
 		var aside string
-		if aside, err = atomicfs.MoveAside(r.data.Join(name)); err != nil || aside == "" {
+		if aside, err = atomicfs.MoveAside(r.dataDir.EntryPath(name)); err != nil || aside == "" {
 			return
 		}
 		moved = append(moved, aside)
 		if from != "" {
-			err = errors.Join(os.Rename(filepath.Join(aside, filepath.Base(from)), r.data.Join(name)), atomicfs.SyncDir(r.data.Path()))
+			err = errors.Join(os.Rename(filepath.Join(aside, filepath.Base(from)), r.dataDir.EntryPath(name)), atomicfs.SyncDir(r.dataDir.Path()))
 		}
 	}
-	if live := r.data.Join(datadir.DatabaseDir); r.dbDir != live {
+	if live := r.dataDir.EntryPath(datadir.DatabaseDir); r.dbDir != live {
 		err = r.closeMachine()
 		if replace(datadir.DatabaseDir, r.dbDir); err == nil {
 			r.machine, err = fsm.Open(ctx, fsm.Config{Dir: live, Log: r.cfg.Log})
 		}
 	}
 	switch {
-	case r.foreignLog:
+	case r.logFromOtherCluster:
 		replace(datadir.RaftDir, "")
-	case r.logDir != r.data.Join(datadir.RaftDir):
-		replace(datadir.RaftDir, r.logDir)
+	case r.raftLogDir != r.dataDir.EntryPath(datadir.RaftDir):
+		replace(datadir.RaftDir, r.raftLogDir)
 	}
-	if r.lostIdentity {
+	if r.identityFileLost {
 		replace(datadir.IdentityFile, "")
 	}
 	return moved, err
@@ -201,9 +201,9 @@ func (r *Recovery) closeMachine() error {
 // Close closes the database and unlocks the data directory.
 func (r *Recovery) Close() error {
 	err := r.closeMachine()
-	if r.data != nil {
-		err = errors.Join(err, r.data.Close())
-		r.data = nil
+	if r.dataDir != nil {
+		err = errors.Join(err, r.dataDir.Close())
+		r.dataDir = nil
 	}
 	return err
 }

@@ -35,7 +35,7 @@ func (e *episode) startNode() {
 		Data: filepath.Join(e.dir, "node"), Memory: 8 << 30, BackupEvery: -1,
 		Log:      slog.New(failOnErrorHandler{e}),
 		OnRepair: func(description string) { e.failf("the scheduler's soft state was wrong: %s", description) },
-	}, seam.Overrides{Listener: n.listener, GroupBytes: e.groupBytes, NewNode: func(cfg cluster.Config) seam.Node {
+	}, seam.Overrides{HTTPListener: n.listener, SchedulerMaxGroupBytes: e.groupBytes, NewNode: func(cfg cluster.Config) seam.Node {
 		n.consensus, n.machine = newFakeConsensus(cfg, e.log), cfg.Machine.(*fsm.Machine)
 		return n.consensus
 	}})

@@ -33,43 +33,43 @@ type Agent struct {
 	cfg          Config
 	log          *slog.Logger
 	executor     *executor
-	calls        callRegistry
+	callRegistry callRegistry
 	messageInbox messageInbox
 	twin         twinState
 	nodeAddrs    *nodeList
 	logQueue     *logqueue.Queue
-	tokens       *tokenSource
+	tokenSource  *tokenSource
 	// localSchedules is nil without Config.Outbox.
 	localSchedules *local.Runner
 	// outboxLockPins pins the lock file of Config.Outbox.
-	outboxLock atomicfs.Pins
+	outboxLockPins atomicfs.Pins
 	// dial and isLeaderless are replaced by tests.
-	dial         func(ctx context.Context, addr string) (frameConn, error)
-	isLeaderless func(ctx context.Context) bool
-	session      atomic.Pointer[session]
+	dial           func(ctx context.Context, addr string) (frameConn, error)
+	isLeaderless   func(ctx context.Context) bool
+	currentSession atomic.Pointer[session]
 	// byeSent is set when the goodbye has been sent.
 	byeSent atomic.Bool
 	// tickRequested makes runHeartbeats run its next tick immediately. Its capacity is 1.
-	tickNow chan struct{}
+	tickRequested chan struct{}
 
 	// closeRequested is closed by Close, drainRequested when a node asks the agent to drain, and
 	// runReturned when Run has returned.
-	closing, drainRequested, done chan struct{}
+	closeRequested, drainRequested, runReturned chan struct{}
 	// restartRequested is set before drainRequested is closed.
 	restartRequested     bool
 	closeOnce, drainOnce sync.Once
 
-	setupMu      sync.Mutex
-	started      bool
-	handlers     map[string]HandlerFunc
-	middleware   []Middleware
-	capabilities []job.Capability
+	setupMu       sync.Mutex
+	setupFinished bool
+	handlers      map[string]HandlerFunc
+	middleware    []Middleware
+	capabilities  []job.Capability
 }
 
 // New checks the configuration and makes an agent. It starts nothing. The error
 // joins everything that is wrong.
 func New(cfg Config) (*Agent, error) {
-	cfg, err := cfg.withDefaults()
+	cfg, err := cfg.validateWithDefaults()
 	if err != nil {
 		return nil, err
 	}
@@ -78,20 +78,20 @@ func New(cfg Config) (*Agent, error) {
 		cfg:            cfg,
 		log:            log.With("agent", cfg.ID),
 		logQueue:       queue,
-		tokens:         newTokenSource(cfg.Token, cfg.TokenFile),
+		tokenSource:    newTokenSource(cfg.Token, cfg.TokenFile),
 		nodeAddrs:      newNodeList(cfg.Addrs),
-		tickNow:        make(chan struct{}, 1),
-		closing:        make(chan struct{}),
+		tickRequested:  make(chan struct{}, 1),
+		closeRequested: make(chan struct{}),
 		drainRequested: make(chan struct{}),
-		done:           make(chan struct{}),
+		runReturned:    make(chan struct{}),
 		handlers:       make(map[string]HandlerFunc),
 	}
 	a.dial, a.isLeaderless = a.dialWebSocket, a.probeLeaderless
 	a.executor = &executor{
-		slots: cfg.Slots, sendQueue: newSendQueue(), now: newLeaseClock(totalSuspendedTime).now, triggerTick: a.triggerTick, log: a.log,
-		hooks: cfg.Hooks, attempts: make(map[job.ID]*attempt),
+		slotCount: cfg.Slots, sendQueue: newSendQueue(), now: newLeaseClock(totalSuspendedTime).now, triggerTick: a.triggerTick, log: a.log,
+		hooks: cfg.Hooks, newestAttemptByJob: make(map[job.ID]*attempt),
 	}
-	a.calls.executor = a.executor
+	a.callRegistry.executor = a.executor
 	a.twin.sendQueue, a.twin.desiredChanged, a.twin.reconnected = a.executor.sendQueue, make(chan struct{}, 1), make(chan struct{}, 1)
 	return a, nil
 }
@@ -110,7 +110,7 @@ func (a *Agent) Addrs() []string { return slices.Clone(a.cfg.Addrs) }
 func (a *Agent) Use(mw ...Middleware) {
 	a.setupMu.Lock()
 	defer a.setupMu.Unlock()
-	if a.started {
+	if a.setupFinished {
 		panic("agent: Use after Run")
 	}
 	a.middleware = append(a.middleware, mw...)
@@ -126,12 +126,12 @@ func (a *Agent) Use(mw ...Middleware) {
 // the other. It returns a *RefusedError when a node says that trying again cannot
 // help, and another error when it is called a second time.
 func (a *Agent) Run(ctx context.Context) error {
-	if err := a.markStarted(); err != nil {
+	if err := a.finishSetup(); err != nil {
 		return err
 	}
-	defer close(a.done)
+	defer close(a.runReturned)
 	defer a.logQueue.Flush()
-	if err := a.buildHandlers(ctx); err != nil {
+	if err := a.finalizeHandlers(ctx); err != nil {
 		return err
 	}
 	if a.cfg.Outbox != "" {
@@ -163,7 +163,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	var err, reason error // reason is returned after a successful drain
 	select {
 	case err = <-refused:
-	case <-a.closing:
+	case <-a.closeRequested:
 	case <-a.drainRequested:
 		if err = a.drain(refused); a.restartRequested {
 			reason = ErrRestart
@@ -200,18 +200,18 @@ func (a *Agent) flushSpool(diskWriters *sync.WaitGroup) {
 }
 
 // finishSetup ends the time in which handlers can be added.
-func (a *Agent) markStarted() error {
+func (a *Agent) finishSetup() error {
 	a.setupMu.Lock()
 	defer a.setupMu.Unlock()
-	if a.started {
+	if a.setupFinished {
 		return errors.New("agent: Run was called a second time, or after Close")
 	}
-	a.started = true
+	a.setupFinished = true
 	return nil
 }
 
 // finalizeHandlers fixes the handlers.
-func (a *Agent) buildHandlers(ctx context.Context) error {
+func (a *Agent) finalizeHandlers(ctx context.Context) error {
 	handlers := make(map[string]HandlerFunc, len(a.handlers))
 	for typ, h := range a.handlers {
 		for _, mw := range slices.Backward(a.middleware) {
@@ -233,20 +233,20 @@ func (a *Agent) buildHandlers(ctx context.Context) error {
 
 // drain waits until nothing is held any more, but not longer than it may.
 func (a *Agent) drain(refused <-chan error) error {
-	a.executor.drain("the agent is stopping")
+	a.executor.startDraining("the agent is stopping")
 	timeout := time.NewTimer(a.cfg.DrainTimeout) // fires at once when negative
 	defer timeout.Stop()
-	awaited := append(a.calls.doneChannels(), a.executor.whenNoAttempts())
+	awaited := append(a.callRegistry.handlerDoneChannels(), a.executor.whenNoAttempts())
 	if a.localSchedules != nil {
 		go a.localSchedules.Drain() // it may be waiting for the disk
-		awaited = append(awaited, a.localSchedules.Idle())
+		awaited = append(awaited, a.localSchedules.Drained())
 	}
 	for _, done := range awaited {
 		select {
 		case <-done:
 		case <-timeout.C:
 			return nil
-		case <-a.closing:
+		case <-a.closeRequested:
 			return nil
 		case err := <-refused:
 			return err
@@ -257,22 +257,22 @@ func (a *Agent) drain(refused <-chan error) error {
 
 // stopHandlers tells all handlers to stop, and waits a little for them.
 func (a *Agent) stopHandlers() {
-	a.executor.drain("the agent is stopping")
+	a.executor.startDraining("the agent is stopping")
 	a.executor.cancelAll()
-	a.calls.cancelAll()
+	a.callRegistry.cancelAll()
 	grace := time.NewTimer(handlerStopTimeout)
 	defer grace.Stop()
-	awaited := append(a.calls.doneChannels(), a.executor.whenIdle())
+	awaited := append(a.callRegistry.handlerDoneChannels(), a.executor.whenNoHandlersRun())
 	if a.localSchedules != nil {
-		go a.localSchedules.Abort(&stopCause{err: ErrStopped}) // it may be waiting for the disk
-		awaited = append(awaited, a.localSchedules.Idle())
+		go a.localSchedules.Abort(&stopCause{sentinel: ErrStopped}) // it may be waiting for the disk
+		awaited = append(awaited, a.localSchedules.Drained())
 	}
 	for _, idle := range awaited {
 		select {
 		case <-idle:
 		case <-grace.C:
 			runs, _ := a.executor.countUnfinished()
-			a.log.Warn("handlers don't return and are left behind", "count", runs+len(a.calls.doneChannels()))
+			a.log.Warn("handlers don't return and are left behind", "count", runs+len(a.callRegistry.handlerDoneChannels()))
 			return
 		}
 	}
@@ -292,12 +292,12 @@ func (a *Agent) shutdown(graceful bool) {
 	case <-a.executor.whenResultsAcked():
 	case <-last.C:
 	}
-	s := a.session.Load()
+	s := a.currentSession.Load()
 	if s == nil {
 		return
 	}
 	a.executor.sendHeartbeat(nil)
-	a.executor.sendQueue.send(wire.Message{Bye: &wire.Bye{Reason: "the agent is stopping"}})
+	a.executor.sendQueue.queueControl(wire.Message{Bye: &wire.Bye{Reason: "the agent is stopping"}})
 	select {
 	case <-a.executor.sendQueue.whenFlushed():
 		a.byeSent.Store(true)
@@ -314,15 +314,15 @@ func (a *Agent) shutdown(graceful bool) {
 // be called at any time and more than once. An agent that was closed can't run.
 func (a *Agent) Close() error {
 	a.closeOnce.Do(func() {
-		close(a.closing)
+		close(a.closeRequested)
 		a.setupMu.Lock()
 		defer a.setupMu.Unlock()
-		if !a.started {
-			a.started = true
-			close(a.done)
+		if !a.setupFinished {
+			a.setupFinished = true
+			close(a.runReturned)
 		}
 	})
-	<-a.done
+	<-a.runReturned
 	return nil
 }
 
@@ -340,4 +340,4 @@ func (a *Agent) handleDrain(d *wire.Drain) {
 }
 
 // triggerTick has the next tick of runHeartbeats come at once.
-func (a *Agent) triggerTick() { notifyNonBlocking(a.tickNow) }
+func (a *Agent) triggerTick() { notifyNonBlocking(a.tickRequested) }

@@ -27,11 +27,11 @@ const (
 // attempt is one attempt that this agent holds.
 type attempt struct {
 	rawJob RawJob
-	// lease is the job's own; zero means the session's.
-	lease     time.Duration
-	executor  *executor
-	sendQueue *sendQueue
-	ack       wire.Ack
+	// leaseDuration is the job's own; zero means the session's.
+	leaseDuration time.Duration
+	executor      *executor
+	sendQueue     *sendQueue
+	dispatchAck   wire.Ack
 
 	// What follows is the executor's.
 	phase attemptPhase
@@ -42,11 +42,11 @@ type attempt struct {
 	// startSent is set when the cluster was told so in this session.
 	startSent bool
 	// leaseLost means that the handler was told to stop because the lease has ended.
-	leaseLost bool
-	cancel    context.CancelCauseFunc
+	leaseLost     bool
+	cancelHandler context.CancelCauseFunc
 	// olderAttempt is an earlier attempt of the same job that the agent still holds.
 	// blockedSuccessor is a later attempt that cannot start until this one finishes.
-	olderAttempt, successor *attempt
+	olderAttempt, blockedSuccessor *attempt
 	resultDelivery
 	// revoked means that nothing more is reported about the attempt; revokedAt is since when.
 	revoked   atomic.Bool
@@ -54,7 +54,7 @@ type attempt struct {
 
 	// ctx is that of the handler, written before it is called.
 	ctx          context.Context //nolint:containedctx // it is the attempt's own, and the log of the attempt has to end with it
-	log          logBuffer
+	logBuffer    logBuffer
 	checkpoints  checkpointState
 	outputStream outputStream
 	// handlerCtx is ctx as the handler gets it.
@@ -70,13 +70,13 @@ type resultDelivery struct {
 	spooled bool
 	// outboxSeq is the result's position in the outbox. resultSentAt is when the result was last
 	// queued for sending.
-	outboxSeq uint64
-	sentAt    time.Time
+	outboxSeq    uint64
+	resultSentAt time.Time
 }
 
 func newAttempt(d *wire.Dispatch, e *executor) *attempt {
-	at := &attempt{executor: e, sendQueue: e.sendQueue, lease: durationFromMillis(d.Lease), ack: wire.Ack{Job: d.Job, Fence: d.Fence}}
-	at.steps.priorSteps = d.Steps
+	at := &attempt{executor: e, sendQueue: e.sendQueue, leaseDuration: durationFromMillis(d.Lease), dispatchAck: wire.Ack{Job: d.Job, Fence: d.Fence}}
+	at.steps.dispatchedSteps = d.Steps
 	at.rawJob = newRawJob(d, at)
 	return at
 }
@@ -116,7 +116,7 @@ func (at *attempt) execute(h HandlerFunc) {
 		if r != nil {
 			r.Job, r.Fence = at.id(), at.fence()
 		}
-		at.executor.finish(at, r)
+		at.executor.finishAttempt(at, r)
 		at.executor.spoolIfOffline()
 	}()
 	at.handlerCtx = attemptContext{ctx, at}

@@ -10,26 +10,26 @@ import (
 // zero value is empty.
 type attemptQueue struct {
 	items []*attempt
-	// head is where the first one is; what is before it was taken.
-	head int
+	// headIndex is where the first one is; what is before it was taken.
+	headIndex int
 }
 
-func (q *attemptQueue) empty() bool { return q.head == len(q.items) }
+func (q *attemptQueue) empty() bool { return q.headIndex == len(q.items) }
 
 func (q *attemptQueue) push(at *attempt) { q.items = append(q.items, at) }
 
 func (q *attemptQueue) pushFront(at *attempt) {
-	if q.head > 0 {
-		q.head--
-		q.items[q.head] = at
+	if q.headIndex > 0 {
+		q.headIndex--
+		q.items[q.headIndex] = at
 		return
 	}
 	q.items = slices.Insert(q.items, 0, at)
 }
 
 // takeFirstStartable removes the first attempt that may begin; nil when there is none.
-func (q *attemptQueue) takeFirst(canStart func(*attempt) bool) *attempt {
-	for i := q.head; i < len(q.items); i++ {
+func (q *attemptQueue) takeFirstStartable(canStart func(*attempt) bool) *attempt {
+	for i := q.headIndex; i < len(q.items); i++ {
 		if at := q.items[i]; canStart(at) {
 			q.removeAt(i)
 			return at
@@ -38,38 +38,38 @@ func (q *attemptQueue) takeFirst(canStart func(*attempt) bool) *attempt {
 	return nil
 }
 
-func (q *attemptQueue) has(at *attempt) bool { return slices.Contains(q.items[q.head:], at) }
+func (q *attemptQueue) has(at *attempt) bool { return slices.Contains(q.items[q.headIndex:], at) }
 
 // remove takes one out, if it is there.
 func (q *attemptQueue) remove(at *attempt) {
-	if i := slices.Index(q.items[q.head:], at); i >= 0 {
-		q.removeAt(q.head + i)
+	if i := slices.Index(q.items[q.headIndex:], at); i >= 0 {
+		q.removeAt(q.headIndex + i)
 	}
 }
 
 func (q *attemptQueue) removeAt(i int) {
-	if i != q.head {
+	if i != q.headIndex {
 		q.items = slices.Delete(q.items, i, i+1)
 		return
 	}
 	q.items[i] = nil
-	q.head++
+	q.headIndex++
 	switch {
-	case q.head == len(q.items):
-		q.items, q.head = q.items[:0], 0
-	case q.head >= 1024 && q.head > len(q.items)/2:
-		n := copy(q.items, q.items[q.head:])
+	case q.headIndex == len(q.items):
+		q.items, q.headIndex = q.items[:0], 0
+	case q.headIndex >= 1024 && q.headIndex > len(q.items)/2:
+		n := copy(q.items, q.items[q.headIndex:])
 		clear(q.items[n:])
-		q.items, q.head = q.items[:n], 0
+		q.items, q.headIndex = q.items[:n], 0
 	}
 }
 
 // recentlyRemoved remembers the attempts that were forgotten last, so that a dispatch that
 // comes twice doesn't run twice. The zero value is empty.
 type recentAttempts struct {
-	set  map[attemptKey]struct{}
-	ring []attemptKey
-	next int
+	keySet         map[attemptKey]struct{}
+	evictionRing   []attemptKey
+	nextEvictIndex int
 }
 
 type attemptKey struct {
@@ -81,24 +81,24 @@ type attemptKey struct {
 const maxRecentAttempts = 4096
 
 func (r *recentAttempts) has(id job.ID, fence job.Fence) bool {
-	_, ok := r.set[attemptKey{id, fence}]
+	_, ok := r.keySet[attemptKey{id, fence}]
 	return ok
 }
 
 func (r *recentAttempts) add(id job.ID, fence job.Fence) {
 	k := attemptKey{id, fence}
-	if _, ok := r.set[k]; ok {
+	if _, ok := r.keySet[k]; ok {
 		return
 	}
-	if r.set == nil {
-		r.set = make(map[attemptKey]struct{})
+	if r.keySet == nil {
+		r.keySet = make(map[attemptKey]struct{})
 	}
-	if len(r.ring) < maxRecentAttempts {
-		r.ring = append(r.ring, k)
+	if len(r.evictionRing) < maxRecentAttempts {
+		r.evictionRing = append(r.evictionRing, k)
 	} else {
-		delete(r.set, r.ring[r.next])
-		r.ring[r.next] = k
-		r.next = (r.next + 1) % maxRecentAttempts
+		delete(r.keySet, r.evictionRing[r.nextEvictIndex])
+		r.evictionRing[r.nextEvictIndex] = k
+		r.nextEvictIndex = (r.nextEvictIndex + 1) % maxRecentAttempts
 	}
-	r.set[k] = struct{}{}
+	r.keySet[k] = struct{}{}
 }

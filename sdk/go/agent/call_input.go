@@ -30,8 +30,8 @@ type callInput struct {
 	// handler has read.
 	grantedBytes, consumedBytes int64
 
-	mu     sync.Mutex
-	chunks []*wire.Chunk
+	mu           sync.Mutex
+	queuedChunks []*wire.Chunk
 }
 
 // Read implements io.Reader.
@@ -80,14 +80,14 @@ func (in *callInput) waitForChunk() error {
 	if in.grantedBytes-in.consumedBytes <= inputWindowBytes/2 {
 		more := inputWindowBytes - (in.grantedBytes - in.consumedBytes)
 		in.grantedBytes += more
-		in.call.sendQueue.send(wire.Message{Credit: &wire.Credit{Call: in.call.id, Bytes: more}})
+		in.call.sendQueue.queueControl(wire.Message{Credit: &wire.Credit{Call: in.call.id, Bytes: more}})
 	}
 	for {
 		in.mu.Lock()
-		if len(in.chunks) > 0 {
-			c := in.chunks[0]
-			in.chunks[0] = nil
-			in.chunks = in.chunks[1:]
+		if len(in.queuedChunks) > 0 {
+			c := in.queuedChunks[0]
+			in.queuedChunks[0] = nil
+			in.queuedChunks = in.queuedChunks[1:]
 			in.mu.Unlock()
 			in.consumedBytes += c.CreditCost()
 			in.atLastChunk = c.End
@@ -105,10 +105,10 @@ func (in *callInput) waitForChunk() error {
 	}
 }
 
-// add takes a chunk from the node.
-func (in *callInput) add(c *wire.Chunk) {
+// addChunk takes a chunk from the node.
+func (in *callInput) addChunk(c *wire.Chunk) {
 	in.mu.Lock()
-	in.chunks = append(in.chunks, c)
+	in.queuedChunks = append(in.queuedChunks, c)
 	in.mu.Unlock()
 	select {
 	case in.chunkAdded <- struct{}{}:
@@ -119,10 +119,10 @@ func (in *callInput) add(c *wire.Chunk) {
 // handleChunk gives a call what its caller sends.
 func (cs *callRegistry) handleChunk(m *wire.Chunk) {
 	cs.mu.Lock()
-	c := cs.byID[m.Call]
+	c := cs.callsByID[m.Call]
 	cs.mu.Unlock()
 	if c != nil && c.input != nil {
-		c.input.add(m)
+		c.input.addChunk(m)
 	}
 }
 

@@ -17,31 +17,31 @@ import (
 type callRegistry struct {
 	executor *executor
 
-	mu   sync.Mutex
-	byID map[uint64]*activeCall
+	mu        sync.Mutex
+	callsByID map[uint64]*activeCall
 	// handlerDoneByCall holds the calls whose handlers are still running, including those from
 	// earlier connections. Each channel is closed when its handler returns.
-	running map[*activeCall]chan struct{}
+	handlerDoneByCall map[*activeCall]chan struct{}
 }
 
 // activeCall is one of them. What its handler says goes to whoever waits for the answer.
 type activeCall struct {
-	id          uint64
-	noReply     bool
-	sendQueue   *sendQueue
-	ctx         context.Context //nolint:containedctx // it is the handler's, and what it says has to end with it
-	cancel      context.CancelCauseFunc
-	creditAdded chan struct{} // capacity 1; there is new credit
-	input       *callInput    // nil when the caller sends nothing
+	id            uint64
+	fireAndForget bool
+	sendQueue     *sendQueue
+	ctx           context.Context //nolint:containedctx // it is the handler's, and what it says has to end with it
+	cancel        context.CancelCauseFunc
+	creditAdded   chan struct{} // capacity 1; there is new credit
+	input         *callInput    // nil when the caller sends nothing
 
 	mu          sync.Mutex
 	creditBytes int64
 	replied     bool
 }
 
-// start has the handler of a call's type answer it.
-func (cs *callRegistry) start(m *wire.Call) {
-	c := &activeCall{id: m.Call, noReply: m.Forget, sendQueue: cs.executor.sendQueue, creditBytes: m.Credit, creditAdded: make(chan struct{}, 1)}
+// startCall has the handler of a call's type answer it.
+func (cs *callRegistry) startCall(m *wire.Call) {
+	c := &activeCall{id: m.Call, fireAndForget: m.Forget, sendQueue: cs.executor.sendQueue, creditBytes: m.Credit, creditAdded: make(chan struct{}, 1)}
 	h := cs.executor.handlers[m.Type]
 	switch {
 	case h == nil:
@@ -62,10 +62,10 @@ func (cs *callRegistry) start(m *wire.Call) {
 		c.input = &callInput{call: c, chunkAdded: make(chan struct{}, 1)}
 	}
 	cs.mu.Lock()
-	if cs.byID == nil {
-		cs.byID, cs.running = make(map[uint64]*activeCall), make(map[*activeCall]chan struct{})
+	if cs.callsByID == nil {
+		cs.callsByID, cs.handlerDoneByCall = make(map[uint64]*activeCall), make(map[*activeCall]chan struct{})
 	}
-	cs.byID[m.Call], cs.running[c] = c, make(chan struct{})
+	cs.callsByID[m.Call], cs.handlerDoneByCall[c] = c, make(chan struct{})
 	cs.mu.Unlock()
 	raw := &RawJob{
 		Type: m.Type, Attempt: 1, MaxAttempts: 1, Payload: m.Payload, PayloadBytes: m.PayloadBytes,
@@ -77,10 +77,10 @@ func (cs *callRegistry) start(m *wire.Call) {
 			cancel(nil)
 			cs.mu.Lock()
 			defer cs.mu.Unlock()
-			close(cs.running[c])
-			delete(cs.running, c)
-			if cs.byID[m.Call] == c {
-				delete(cs.byID, m.Call)
+			close(cs.handlerDoneByCall[c])
+			delete(cs.handlerDoneByCall, c)
+			if cs.callsByID[m.Call] == c {
+				delete(cs.callsByID, m.Call)
 			}
 		}()
 		c.runHandler(h, raw)
@@ -88,10 +88,10 @@ func (cs *callRegistry) start(m *wire.Call) {
 }
 
 // handlerDoneChannels returns a channel for each handler that runs, which is closed when it has returned.
-func (cs *callRegistry) doneChannels() (all []<-chan struct{}) {
+func (cs *callRegistry) handlerDoneChannels() (all []<-chan struct{}) {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
-	for _, done := range cs.running {
+	for _, done := range cs.handlerDoneByCall {
 		all = append(all, done)
 	}
 	return all
@@ -101,8 +101,8 @@ func (cs *callRegistry) doneChannels() (all []<-chan struct{}) {
 func (cs *callRegistry) cancelAll() {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
-	for c := range cs.running {
-		c.cancel(&stopCause{err: ErrStopped})
+	for c := range cs.handlerDoneByCall {
+		c.cancel(&stopCause{sentinel: ErrStopped})
 	}
 }
 
@@ -152,15 +152,15 @@ func (c *activeCall) sendReply(r *wire.Reply) {
 		return
 	}
 	c.replied = true
-	if !c.noReply {
+	if !c.fireAndForget {
 		r.Call = c.id
-		c.sendQueue.send(wire.Message{Reply: r})
+		c.sendQueue.queueControl(wire.Message{Reply: r})
 	}
 }
 
 // sendChunk sends a chunk as soon as there is credit for it. The error is why nobody waits for it.
 func (c *activeCall) sendChunk(m *wire.Chunk) error {
-	if c.noReply {
+	if c.fireAndForget {
 		return nil
 	}
 	m.Call = c.id
@@ -172,7 +172,7 @@ func (c *activeCall) sendChunk(m *wire.Chunk) error {
 			return errors.New("agent: the call was answered")
 		case c.creditBytes > 0:
 			c.creditBytes -= m.CreditCost()
-			c.sendQueue.send(wire.Message{Chunk: m})
+			c.sendQueue.queueControl(wire.Message{Chunk: m})
 			c.mu.Unlock()
 			return nil
 		}
@@ -214,7 +214,7 @@ func (c *activeCall) reportProgress(p wire.Progress) {
 // handleOutputCredit gives a call new credit.
 func (cs *callRegistry) handleCredit(m *wire.Credit) {
 	cs.mu.Lock()
-	c := cs.byID[m.Call]
+	c := cs.callsByID[m.Call]
 	cs.mu.Unlock()
 	if c == nil {
 		return
@@ -232,8 +232,8 @@ func (cs *callRegistry) handleCredit(m *wire.Credit) {
 func (cs *callRegistry) handleHangup(m *wire.Hangup) {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
-	if c := cs.byID[m.Call]; c != nil {
-		c.cancel(&stopCause{err: ErrCancelled, reason: m.Reason})
+	if c := cs.callsByID[m.Call]; c != nil {
+		c.cancel(&stopCause{sentinel: ErrCancelled, reason: m.Reason})
 	}
 }
 
@@ -242,14 +242,14 @@ func (cs *callRegistry) handleHangup(m *wire.Hangup) {
 func (cs *callRegistry) handleDisconnect() {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
-	for id, c := range cs.byID {
-		if !c.noReply {
-			c.cancel(&stopCause{err: ErrCancelled, reason: "the connection to the caller is lost"})
+	for id, c := range cs.callsByID {
+		if !c.fireAndForget {
+			c.cancel(&stopCause{sentinel: ErrCancelled, reason: "the connection to the caller is lost"})
 			c.mu.Lock()
 			c.replied = true
 			c.mu.Unlock()
 		}
-		delete(cs.byID, id)
+		delete(cs.callsByID, id)
 	}
 }
 

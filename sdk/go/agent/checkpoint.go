@@ -13,15 +13,15 @@ import (
 
 // ackResendInterval is after how long without an answer a checkpoint is sent again: it may have been
 // lost with a connection or a leader.
-const saveRetryInterval = time.Second
+const ackResendInterval = time.Second
 
 // checkpointState are those of an attempt: one is under way at a time.
 type checkpointState struct {
 	saveMu sync.Mutex
 
-	mu   sync.Mutex // guards the fields below
-	seq  int64
-	acks chan *wire.CheckpointAck
+	mu          sync.Mutex // guards the fields below
+	lastSentSeq int64
+	awaitedAck  chan *wire.CheckpointAck
 }
 
 // Checkpoint stores data, at most 256 KiB, for the job's next attempt, which has it in LastCheckpoint
@@ -35,7 +35,7 @@ func (j *RawJob) Checkpoint(ctx context.Context, data []byte) error {
 		return fmt.Errorf("agent: the checkpoint has %d bytes; the limit is %d", len(data), job.MaxCheckpointBytes)
 	}
 	if at := j.asLocalAttempt(); at != nil {
-		return at.Checkpoint(data)
+		return at.SaveCheckpoint(data)
 	}
 	if !j.hasAttempt() {
 		return nil
@@ -46,14 +46,14 @@ func (j *RawJob) Checkpoint(ctx context.Context, data []byte) error {
 	defer c.saveMu.Unlock()
 	acks := make(chan *wire.CheckpointAck, 1)
 	c.mu.Lock()
-	c.seq++
-	c.acks = acks
-	m := wire.Message{Checkpoint: &wire.Checkpoint{Job: j.ID, Fence: j.Fence, Seq: c.seq, Data: data}}
+	c.lastSentSeq++
+	c.awaitedAck = acks
+	m := wire.Message{Checkpoint: &wire.Checkpoint{Job: j.ID, Fence: j.Fence, Seq: c.lastSentSeq, Data: data}}
 	c.mu.Unlock()
-	retry := time.NewTicker(saveRetryInterval)
+	retry := time.NewTicker(ackResendInterval)
 	defer retry.Stop()
 	for {
-		at.sendQueue.send(m)
+		at.sendQueue.queueControl(m)
 		select {
 		case ack := <-acks:
 			if ack.Reason != "" {
@@ -73,8 +73,8 @@ func (j *RawJob) Checkpoint(ctx context.Context, data []byte) error {
 func (c *checkpointState) handleAck(ack *wire.CheckpointAck) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.acks != nil && ack.Seq == c.seq {
-		c.acks <- ack
-		c.acks = nil
+	if c.awaitedAck != nil && ack.Seq == c.lastSentSeq {
+		c.awaitedAck <- ack
+		c.awaitedAck = nil
 	}
 }

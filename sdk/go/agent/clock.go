@@ -9,29 +9,29 @@ import (
 // during which the machine was suspended. The monotonic clock stands still then,
 // while the cluster gives the work away.
 type leaseClock struct {
-	// start has both readings, of the wall clock and of the monotonic one.
-	start time.Time
+	// createdAt has both readings, of the wall clock and of the monotonic one.
+	createdAt time.Time
 	// readTotalSuspended returns for how long the machine has been suspended in all.
-	totalSuspended   func() time.Duration
-	suspendedAtStart time.Duration
+	readTotalSuspended func() time.Duration
+	suspendedAtStart   time.Duration
 
 	// lastWallDriftNanos is the offset between the wall clock and the monotonic clock when
 	// suspendedNanos, the suspension time since createdAt, was last updated.
-	drift, suspendedSinceStart atomic.Int64
+	lastWallDriftNanos, suspendedNanos atomic.Int64
 }
 
 // newLeaseClock returns a clock that counts suspensions from now on.
 func newLeaseClock(suspended func() time.Duration) *leaseClock {
-	return &leaseClock{start: time.Now(), totalSuspended: suspended, suspendedAtStart: totalSuspendedTime()}
+	return &leaseClock{createdAt: time.Now(), readTotalSuspended: suspended, suspendedAtStart: totalSuspendedTime()}
 }
 
 // suspendDriftThreshold is what the two clocks may move against each other before that can
 // mean a suspension.
-const maxClockDrift = 100 * time.Millisecond
+const suspendDriftThreshold = 100 * time.Millisecond
 
 func (c *leaseClock) now() time.Time {
 	t := time.Now()
-	return t.Add(c.suspendedTime(t.Round(0).Sub(c.start.Round(0)), t.Sub(c.start)))
+	return t.Add(c.suspendedTime(t.Round(0).Sub(c.createdAt.Round(0)), t.Sub(c.createdAt)))
 }
 
 // suspendedTime returns for how long the machine was suspended, given what has passed by
@@ -39,9 +39,9 @@ func (c *leaseClock) now() time.Time {
 // after a suspension, and after somebody set the time.
 func (c *leaseClock) suspendedTime(wall, monotonic time.Duration) time.Duration {
 	drift := wall - monotonic
-	if moved := drift - time.Duration(c.drift.Load()); moved > maxClockDrift || moved < -maxClockDrift {
-		c.suspendedSinceStart.Store(int64(c.totalSuspended() - c.suspendedAtStart))
-		c.drift.Store(int64(drift))
+	if moved := drift - time.Duration(c.lastWallDriftNanos.Load()); moved > suspendDriftThreshold || moved < -suspendDriftThreshold {
+		c.suspendedNanos.Store(int64(c.readTotalSuspended() - c.suspendedAtStart))
+		c.lastWallDriftNanos.Store(int64(drift))
 	}
-	return time.Duration(c.suspendedSinceStart.Load())
+	return time.Duration(c.suspendedNanos.Load())
 }

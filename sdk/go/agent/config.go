@@ -122,7 +122,7 @@ const (
 
 // validateWithDefaults returns the configuration as it will be used, and all that is
 // wrong with it.
-func (c Config) withDefaults() (Config, error) {
+func (c Config) validateWithDefaults() (Config, error) {
 	var errs []error
 	bad := func(format string, args ...any) { errs = append(errs, fmt.Errorf("agent: "+format, args...)) }
 
@@ -147,7 +147,7 @@ func (c Config) withDefaults() (Config, error) {
 	}
 	c.Addrs = addrs
 
-	host := hostname()
+	host := sanitizedHostname()
 	c.ID = cmp.Or(c.ID, host+"-"+strings.ToLower(rand.Text()[:8]))
 	c.Name = cmp.Or(c.Name, host)
 	c.Queues = slices.Clone(c.Queues)
@@ -192,7 +192,7 @@ func (c Config) withDefaults() (Config, error) {
 		}
 	}
 	var err error
-	if c.HTTP, err = c.httpClient(); err != nil {
+	if c.HTTP, err = c.buildHTTPClient(); err != nil {
 		bad("%w", err)
 	}
 	if c.Log == nil {
@@ -203,7 +203,7 @@ func (c Config) withDefaults() (Config, error) {
 
 // buildHTTPClient returns what connects. It follows no redirect: whoever has one must not get the
 // token.
-func (c *Config) httpClient() (*http.Client, error) {
+func (c *Config) buildHTTPClient() (*http.Client, error) {
 	if c.HTTP != nil {
 		if c.CAFile != "" || len(c.Pins) > 0 {
 			return nil, errors.New("CAFile and Pins are for a nil HTTP; give its transport what they say")
@@ -227,7 +227,7 @@ func (c *Config) httpClient() (*http.Client, error) {
 // may be connected to. What was told over https is https, and in a cluster of which any
 // address is given as https nothing else is listened to: the scheme never falls. A token
 // goes over plain http only to this machine, or where that was allowed.
-func (c *Config) trustsAddr(advertised, via string) bool {
+func (c *Config) trustsAdvertisedAddr(advertised, via string) bool {
 	isTLS := func(addr string) bool { return strings.HasPrefix(addr, "https://") }
 	if isTLS(via) || slices.ContainsFunc(c.Addrs, isTLS) {
 		return isTLS(advertised) && isTLS(via)
@@ -264,8 +264,8 @@ func normalizeAddr(raw string) (string, error) {
 	return u.Scheme + "://" + u.Host + strings.TrimRight(u.EscapedPath(), "/"), nil
 }
 
-// hostname returns the host's name with only what a name may have.
-func hostname() string {
+// sanitizedHostname returns the host's name with only what a name may have.
+func sanitizedHostname() string {
 	host, err := os.Hostname()
 	if err != nil || host == "" {
 		return "agent"

@@ -19,7 +19,7 @@ func TestQueuedAttemptsAreRejected(t *testing.T) {
 		l.send(dispatchMessage(1, 10, "hold"), dispatchMessage(2, 11, "hold"), dispatchMessage(3, 12, "hold"))
 		expectAll(t, "messages", l.messageKinds(), "ack", "ack", "ack")
 		expect(t, "begun", len(h.startedJobs()), 2)
-		time.Sleep(rejectQueuedAfter - time.Second/2)
+		time.Sleep(maxSlotWait - time.Second/2)
 		for _, m := range l.takeMessages() {
 			if m.Reject != nil {
 				t.Fatalf("job %d was handed back before anything took long", m.Reject.Job)

@@ -33,18 +33,18 @@ var (
 
 // stopCause is one of the errors above with what the cluster said about it.
 type stopCause struct {
-	err    error
-	reason string
+	sentinel error
+	reason   string
 }
 
 func (s *stopCause) Error() string {
 	if s.reason == "" {
-		return s.err.Error()
+		return s.sentinel.Error()
 	}
-	return s.err.Error() + ": " + s.reason
+	return s.sentinel.Error() + ": " + s.reason
 }
 
-func (s *stopCause) Unwrap() error { return s.err }
+func (s *stopCause) Unwrap() error { return s.sentinel }
 
 // Error is a failure with details. A handler returns it (or an error that wraps
 // it) to say more than a message.

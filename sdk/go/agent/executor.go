@@ -20,7 +20,7 @@ import (
 // waits, so a busy agent starts none.
 type executor struct {
 	handlers  map[string]HandlerFunc
-	slots     int
+	slotCount int
 	sendQueue *sendQueue
 	// baseCtx is what the contexts of handlers come from. It has no end.
 	baseCtx context.Context //nolint:containedctx // handlers outlive the calls that start them
@@ -33,29 +33,29 @@ type executor struct {
 	log   *slog.Logger
 
 	mu sync.Mutex
-	// attempts is the newest attempt of each job, which links to the older ones.
-	attempts map[job.ID]*attempt
-	queue    attemptQueue
-	running  int
+	// newestAttemptByJob is the newest attempt of each job, which links to the older ones.
+	newestAttemptByJob  map[job.ID]*attempt
+	startQueue          attemptQueue
+	runningHandlerCount int
 	// lastHandlerStartAt is when a handler was last called.
-	lastStartAt time.Time
-	outbox      resultOutbox
-	spool       resultSpool
+	lastHandlerStartAt time.Time
+	outbox             resultOutbox
+	spool              resultSpool
 	// obsoleteSpoolFiles lists stored results that runSpool has yet to delete. It is guarded by mu.
-	obsoleteFiles  []string
-	recentAttempts recentAttempts
-	lease          sessionLease
+	obsoleteSpoolFiles []string
+	recentlyRemoved    recentAttempts
+	lease              sessionLease
 	// leaseChanged is closed when a lease may have changed; nil when nobody waits for that.
 	leaseChanged   chan struct{}
 	heartbeatState heartbeatState
 	// highestNodeMessageSeq is the greatest number that a node has sent, over all connections.
-	lastSeenSeq uint64
+	highestNodeMessageSeq uint64
 	// connected is true between a welcome and the loss of that connection.
 	connected bool
 	// draining is set when the executor rejects new dispatches, and startsDisabled when it starts
 	// no more handlers.
-	draining, closed bool
-	waiters          []conditionWaiter
+	draining, startsDisabled bool
+	conditionWaiters         []conditionWaiter
 }
 
 // handleDispatch takes a dispatch. One that is here already is acknowledged again and
@@ -63,16 +63,16 @@ type executor struct {
 func (e *executor) handleDispatch(d *wire.Dispatch) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.lastSeenSeq = max(e.lastSeenSeq, d.Number)
+	e.highestNodeMessageSeq = max(e.highestNodeMessageSeq, d.Number)
 	ack := wire.Message{Ack: &wire.Ack{Job: d.Job, Fence: d.Fence}}
-	newest := e.attempts[d.Job]
+	newest := e.newestAttemptByJob[d.Job]
 	switch {
-	case e.find(d.Job, d.Fence) != nil, e.recentAttempts.has(d.Job, d.Fence):
-		e.sendQueue.send(ack)
+	case e.findAttempt(d.Job, d.Fence) != nil, e.recentlyRemoved.has(d.Job, d.Fence):
+		e.sendQueue.queueControl(ack)
 		return
 	case newest != nil && newest.fence() > d.Fence:
 		return // overtaken by a newer attempt
-	case e.draining || e.closed:
+	case e.draining || e.startsDisabled:
 		e.sendReject(d.Job, d.Fence, "the agent is draining")
 		return
 	case e.handlers[d.Type] == nil:
@@ -99,21 +99,21 @@ func (e *executor) handleDispatch(d *wire.Dispatch) {
 		}
 		old = next
 	}
-	at.olderAttempt = e.attempts[d.Job]
-	e.attempts[d.Job] = at
-	e.sendQueue.send(wire.Message{Ack: &at.ack})
+	at.olderAttempt = e.newestAttemptByJob[d.Job]
+	e.newestAttemptByJob[d.Job] = at
+	e.sendQueue.queueControl(wire.Message{Ack: &at.dispatchAck})
 	if stillRunning != nil {
-		stillRunning.successor = at
+		stillRunning.blockedSuccessor = at
 		return
 	}
-	e.queue.push(at)
+	e.startQueue.push(at)
 	e.startQueuedAttempts()
 }
 
 // startQueuedAttempts begins what can be begun.
 func (e *executor) startQueuedAttempts() {
-	for e.running < e.slots {
-		at := e.startNext()
+	for e.runningHandlerCount < e.slotCount {
+		at := e.claimNextAttempt()
 		if at == nil {
 			return
 		}
@@ -125,14 +125,14 @@ func (e *executor) startQueuedAttempts() {
 // begin. An attempt whose lease may have ended, as after a pause of the process or a lost
 // connection, stays in the queue until the answer to a heartbeat says that it is still
 // this agent's.
-func (e *executor) startNext() *attempt {
-	if e.closed || e.queue.empty() || e.outbox.full() {
+func (e *executor) claimNextAttempt() *attempt {
+	if e.startsDisabled || e.startQueue.empty() || e.outbox.full() {
 		return nil
 	}
 	now := e.now()
 	late := func(at *attempt) bool { return !at.startDeadline.IsZero() && now.After(at.startDeadline) }
 	// What is late is handed back, which takes a connection.
-	at := e.queue.takeFirst(func(at *attempt) bool { return e.lease.valid(at.lease, now) && (e.connected || !late(at)) })
+	at := e.startQueue.takeFirstStartable(func(at *attempt) bool { return e.lease.validAt(at.leaseDuration, now) && (e.connected || !late(at)) })
 	if at == nil {
 		e.requestHeartbeat()
 		return nil
@@ -142,12 +142,12 @@ func (e *executor) startNext() *attempt {
 		// job since.
 		e.sendReject(at.id(), at.fence(), "it came too late for its rate")
 		e.revoke(at)
-		return e.startNext()
+		return e.claimNextAttempt()
 	}
 	at.phase, at.startedAt = phaseRunning, now
-	at.ctx, at.cancel = context.WithCancelCause(e.baseCtx)
-	e.lastStartAt = now
-	e.running++
+	at.ctx, at.cancelHandler = context.WithCancelCause(e.baseCtx)
+	e.lastHandlerStartAt = now
+	e.runningHandlerCount++
 	if e.heartbeatState.ticksPaused {
 		e.heartbeatState.ticksPaused = false
 		e.triggerTick()
@@ -160,10 +160,10 @@ func (e *executor) runWorker(at *attempt) {
 	next := func() *attempt {
 		e.mu.Lock()
 		defer e.mu.Unlock()
-		if e.running >= e.slots {
+		if e.runningHandlerCount >= e.slotCount {
 			return nil
 		}
-		return e.startNext()
+		return e.claimNextAttempt()
 	}
 	defer func() {
 		if at == nil {
@@ -180,22 +180,22 @@ func (e *executor) runWorker(at *attempt) {
 	}
 }
 
-// finish ends an attempt. A nil result means that there is nothing to report.
-func (e *executor) finish(at *attempt, result *wire.Result) {
-	at.log.close()
+// finishAttempt ends an attempt. A nil result means that there is nothing to report.
+func (e *executor) finishAttempt(at *attempt, result *wire.Result) {
+	at.logBuffer.close()
 	at.outputStream.close()
 	if result != nil {
-		result.LogSeq, result.Sent = at.log.seq, at.outputStream.offset
+		result.LogSeq, result.Sent = at.logBuffer.lastLineSeq, at.outputStream.nextByteOffset
 	}
-	at.cancel(nil)
+	at.cancelHandler(nil)
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.running--
-	next := at.successor
-	at.successor = nil
+	e.runningHandlerCount--
+	next := at.blockedSuccessor
+	at.blockedSuccessor = nil
 	e.addResultToOutbox(at, result)
 	if next != nil {
-		e.queue.pushFront(next)
+		e.startQueue.pushFront(next)
 		e.startQueuedAttempts()
 	}
 }
@@ -204,13 +204,13 @@ func (e *executor) finish(at *attempt, result *wire.Result) {
 func (e *executor) handleLogAck(ack *wire.LogAck) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	at := e.find(ack.Job, ack.Fence)
+	at := e.findAttempt(ack.Job, ack.Fence)
 	if at == nil {
 		return
 	}
 	at.ackLogLines(ack.Seq, ack.Resend)
 	if ack.Resend && e.connected && at.phase == phaseFinished && at.result != nil {
-		at.sentAt = e.now()
+		at.resultSentAt = e.now()
 		e.sendQueue.queueResult(at)
 	}
 }
@@ -218,7 +218,7 @@ func (e *executor) handleLogAck(ack *wire.LogAck) {
 // handleCheckpointAck passes on the answer to a checkpoint.
 func (e *executor) handleCheckpointAck(ack *wire.CheckpointAck) {
 	e.mu.Lock()
-	at := e.find(ack.Job, ack.Fence)
+	at := e.findAttempt(ack.Job, ack.Fence)
 	e.mu.Unlock()
 	if at != nil {
 		at.checkpoints.handleAck(ack)
@@ -228,7 +228,7 @@ func (e *executor) handleCheckpointAck(ack *wire.CheckpointAck) {
 // handleStepAck passes on the answer to a step.
 func (e *executor) handleStepAck(ack *wire.StepAck) {
 	e.mu.Lock()
-	at := e.find(ack.Job, ack.Fence)
+	at := e.findAttempt(ack.Job, ack.Fence)
 	e.mu.Unlock()
 	if at != nil {
 		at.steps.handleAck(ack)
@@ -239,27 +239,27 @@ func (e *executor) handleStepAck(ack *wire.StepAck) {
 func (e *executor) handleCancel(c *wire.Cancel) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	at := e.find(c.Job, c.Fence)
+	at := e.findAttempt(c.Job, c.Fence)
 	switch {
 	case at == nil:
 	case c.Drop:
 		e.revoke(at)
 		e.notifyWaiters()
 	case at.phase == phaseRunning:
-		at.cancel(&stopCause{err: ErrCancelled, reason: c.Reason})
+		at.cancelHandler(&stopCause{sentinel: ErrCancelled, reason: c.Reason})
 	case at.phase == phaseQueued:
 		e.removeFromQueue(at)
 		r := &wire.Result{Job: c.Job, Fence: c.Fence}
-		cause := &stopCause{err: ErrCancelled, reason: c.Reason}
+		cause := &stopCause{sentinel: ErrCancelled, reason: c.Reason}
 		setErrorOutcome(r, cause, cause)
 		e.addResultToOutbox(at, r)
 	}
 }
 
 // revokeListed revokes attempts that the leader has given to others.
-func (e *executor) revokeAll(held []wire.HeldAttempt) {
+func (e *executor) revokeListed(held []wire.HeldAttempt) {
 	for _, h := range held {
-		if at := e.find(h.Job, h.Fence); at != nil {
+		if at := e.findAttempt(h.Job, h.Fence); at != nil {
 			e.revoke(at)
 		}
 	}
@@ -275,7 +275,7 @@ func (e *executor) revoke(at *attempt) {
 	e.notifyLeaseChange()
 	switch at.phase {
 	case phaseRunning:
-		at.cancel(&stopCause{err: ErrDropped})
+		at.cancelHandler(&stopCause{sentinel: ErrDropped})
 		return
 	case phaseQueued:
 		e.removeFromQueue(at)
@@ -291,10 +291,10 @@ func (e *executor) revoke(at *attempt) {
 // removeFromQueue takes a waiting attempt out of the queue, or from behind the one that
 // has to end before it.
 func (e *executor) removeFromQueue(at *attempt) {
-	e.queue.remove(at)
+	e.startQueue.remove(at)
 	for old := at.olderAttempt; old != nil; old = old.olderAttempt {
-		if old.successor == at {
-			old.successor = nil
+		if old.blockedSuccessor == at {
+			old.blockedSuccessor = nil
 		}
 	}
 }
@@ -309,13 +309,13 @@ func (e *executor) removeAttempt(at *attempt) {
 	}
 	at.phase = phaseFinished
 	at.detachLog(false)
-	e.recentAttempts.add(at.id(), at.fence())
-	newest := e.attempts[at.id()]
+	e.recentlyRemoved.add(at.id(), at.fence())
+	newest := e.newestAttemptByJob[at.id()]
 	if newest == at {
 		if at.olderAttempt == nil {
-			delete(e.attempts, at.id())
+			delete(e.newestAttemptByJob, at.id())
 		} else {
-			e.attempts[at.id()] = at.olderAttempt
+			e.newestAttemptByJob[at.id()] = at.olderAttempt
 		}
 		return
 	}
@@ -327,9 +327,9 @@ func (e *executor) removeAttempt(at *attempt) {
 	}
 }
 
-// find returns the attempt, nil when it is not here.
-func (e *executor) find(id job.ID, fence job.Fence) *attempt {
-	for at := e.attempts[id]; at != nil; at = at.olderAttempt {
+// findAttempt returns the attempt, nil when it is not here.
+func (e *executor) findAttempt(id job.ID, fence job.Fence) *attempt {
+	for at := e.newestAttemptByJob[id]; at != nil; at = at.olderAttempt {
 		if at.fence() == fence {
 			return at
 		}
@@ -339,7 +339,7 @@ func (e *executor) find(id job.ID, fence job.Fence) *attempt {
 
 // forEachAttempt calls f for every attempt.
 func (e *executor) forEachAttempt(f func(*attempt)) {
-	for _, newest := range e.attempts {
+	for _, newest := range e.newestAttemptByJob {
 		for at := newest; at != nil; at = at.olderAttempt {
 			f(at)
 		}
@@ -356,7 +356,7 @@ func (e *executor) heldAttempts() (held, outbox []wire.HeldAttempt) {
 	now := e.now()
 	e.forEachAttempt(func(at *attempt) {
 		switch {
-		case at.revoked.Load() && (at.phase != phaseRunning || now.Sub(at.revokedAt) >= e.lease.margin):
+		case at.revoked.Load() && (at.phase != phaseRunning || now.Sub(at.revokedAt) >= e.lease.safetyMargin):
 		case at.phase == phaseFinished:
 			done = append(done, at)
 		default:
@@ -372,35 +372,35 @@ func (e *executor) heldAttempts() (held, outbox []wire.HeldAttempt) {
 
 // sendReject hands a dispatch back.
 func (e *executor) sendReject(id job.ID, fence job.Fence, reason string) {
-	e.sendQueue.send(wire.Message{Reject: &wire.Reject{Job: id, Fence: fence, Reason: reason}})
+	e.sendQueue.queueControl(wire.Message{Reject: &wire.Reject{Job: id, Fence: fence, Reason: reason}})
 }
 
 func (e *executor) isDraining() bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	return e.draining || e.closed
+	return e.draining || e.startsDisabled
 }
 
 // whenNoHandlersRun returns a channel that is closed as soon as no handler runs.
-func (e *executor) whenIdle() <-chan struct{} {
-	return e.notifyWhen(func() bool { return e.running == 0 })
+func (e *executor) whenNoHandlersRun() <-chan struct{} {
+	return e.notifyWhen(func() bool { return e.runningHandlerCount == 0 })
 }
 
 // whenNoAttempts returns a channel that is closed as soon as nothing is held.
 func (e *executor) whenNoAttempts() <-chan struct{} {
-	return e.notifyWhen(func() bool { return len(e.attempts) == 0 })
+	return e.notifyWhen(func() bool { return len(e.newestAttemptByJob) == 0 })
 }
 
 // whenResultsAcked returns a channel that is closed as soon as every result has been
 // acknowledged, or there is no connection.
 func (e *executor) whenResultsAcked() <-chan struct{} {
-	return e.notifyWhen(func() bool { return e.outbox.count == 0 || !e.connected })
+	return e.notifyWhen(func() bool { return e.outbox.resultCount == 0 || !e.connected })
 }
 
 // conditionWaiter is somebody who waits for a condition.
 type conditionWaiter struct {
 	condition func() bool
-	done      chan struct{} // closed when it holds
+	satisfied chan struct{} // closed when it holds
 }
 
 // notifyWhen returns a channel that is closed as soon as the condition holds.
@@ -408,21 +408,21 @@ func (e *executor) notifyWhen(condition func() bool) <-chan struct{} {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	w := conditionWaiter{condition, make(chan struct{})}
-	e.waiters = append(e.waiters, w)
+	e.conditionWaiters = append(e.conditionWaiters, w)
 	e.notifyWaiters()
-	return w.done
+	return w.satisfied
 }
 
 // notifyWaiters wakes those whose condition holds now.
 func (e *executor) notifyWaiters() {
-	if len(e.waiters) == 0 {
+	if len(e.conditionWaiters) == 0 {
 		return
 	}
-	e.waiters = slices.DeleteFunc(e.waiters, func(w conditionWaiter) bool {
+	e.conditionWaiters = slices.DeleteFunc(e.conditionWaiters, func(w conditionWaiter) bool {
 		if !w.condition() {
 			return false
 		}
-		close(w.done)
+		close(w.satisfied)
 		return true
 	})
 }

@@ -159,7 +159,7 @@ func TestOutbox(t *testing.T) {
 		for until := time.Now().Add(time.Minute); len(done)+rejected < given && time.Now().Before(until); time.Sleep(time.Second) {
 			b := n.agent.executor
 			b.mu.Lock()
-			peak = max(peak, b.outbox.bytes)
+			peak = max(peak, b.outbox.retainedBytes)
 			b.mu.Unlock()
 			var acks []wire.Message
 			for _, m := range l.takeMessages() {
@@ -182,6 +182,6 @@ func TestOutbox(t *testing.T) {
 			t.Errorf("%d results, %d handed back of %d", len(done), rejected, given)
 		}
 		synctest.Wait()
-		expect(t, "outbox in the end", n.agent.executor.outbox.bytes, 0)
+		expect(t, "outbox in the end", n.agent.executor.outbox.retainedBytes, 0)
 	})
 }

@@ -52,7 +52,7 @@ func (a *Agent) registerHandler(typ string, h HandlerFunc) {
 	}
 	a.setupMu.Lock()
 	defer a.setupMu.Unlock()
-	if a.started {
+	if a.setupFinished {
 		panic("agent: Handle after Run")
 	}
 	if _, ok := a.handlers[typ]; ok {

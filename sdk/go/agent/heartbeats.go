@@ -12,13 +12,13 @@ import (
 
 const (
 	// startReportDelay is how long an attempt runs before the cluster is told.
-	reportStartAfter = time.Second
+	startReportDelay = time.Second
 	// maxSlotWait is how long an attempt waits for a free slot before it is handed back, and
 	// all of them once no handler has begun for so long. The cluster sends more than there are
 	// slots while jobs are short; when they turn out to be long, another agent may be idle.
-	rejectQueuedAfter = 2 * time.Second
+	maxSlotWait = 2 * time.Second
 	// busyTickInterval is the time between two ticks while there is work.
-	tickInterval = 100 * time.Millisecond
+	busyTickInterval = 100 * time.Millisecond
 	// logResendInterval is the least time that sent lines wait for their acknowledgement before
 	// they are sent again.
 	logResendInterval = 5 * time.Second
@@ -39,19 +39,19 @@ const (
 type heartbeatState struct {
 	// earlySendRequested requests a heartbeat after minHeartbeatInterval, and
 	// immediateSendRequested requests one on the next tick.
-	sendSoon, sendNow bool
+	earlySendRequested, immediateSendRequested bool
 	// ticksPaused means that there are no ticks between heartbeats: new work wakes them.
 	ticksPaused bool
 	// idleTickCount counts ticks without work.
-	idleTicks int
+	idleTickCount int
 	// ackOverdueSince is since when an answer is missing; zero while none is.
 	ackOverdueSince time.Time
 }
 
 // requestHeartbeat asks for a heartbeat before its time.
 func (e *executor) requestHeartbeat() {
-	if !e.heartbeatState.sendSoon {
-		e.heartbeatState.sendSoon = true
+	if !e.heartbeatState.earlySendRequested {
+		e.heartbeatState.earlySendRequested = true
 		e.triggerTick()
 	}
 }
@@ -68,14 +68,14 @@ func (a *Agent) runHeartbeats(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-a.tickNow:
+		case <-a.tickRequested:
 		case <-timer.C:
 		}
-		s, t := a.session.Load(), a.executor.tick()
-		if t.sendHeartbeat {
+		s, t := a.currentSession.Load(), a.executor.runPeriodicChecks()
+		if t.heartbeatDue {
 			a.executor.sendHeartbeat(a.collectGauges())
 		}
-		if s != nil && !s.unresponsive.Swap(t.nodeUnresponsive) && t.nodeUnresponsive {
+		if s != nil && !s.heartbeatAckOverdue.Swap(t.nodeUnresponsive) && t.nodeUnresponsive {
 			closers.Go(func() { s.closeIfUnresponsive(ctx) })
 		}
 		timer.Reset(t.nextTickIn)
@@ -99,15 +99,15 @@ func (a *Agent) collectGauges() map[string]float64 {
 
 // tickResult is what a tick leaves to be done.
 type tickResult struct {
-	sendHeartbeat bool
+	heartbeatDue bool
 	// nodeUnresponsive means that the node seems to be gone.
 	nodeUnresponsive bool
 	// nextTickIn is the time to the next tick.
 	nextTickIn time.Duration
 }
 
-// tick does what is due for each attempt, and returns what else is.
-func (e *executor) tick() tickResult {
+// runPeriodicChecks does what is due for each attempt, and returns what else is.
+func (e *executor) runPeriodicChecks() tickResult {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.heartbeatState.ticksPaused = false
@@ -117,32 +117,32 @@ func (e *executor) tick() tickResult {
 		case phaseRunning:
 			e.checkRunningAttempt(at, now)
 		case phaseFinished:
-			if !at.spooled && now.Sub(at.sentAt) >= spoolAfter {
-				notifyNonBlocking(e.spool.writeKick)
+			if !at.spooled && now.Sub(at.resultSentAt) >= unackedSpoolDelay {
+				notifyNonBlocking(e.spool.writeRequested)
 			}
 			// The answer may have been lost with a leader. Because of the fence a result
 			// that is sent twice counts once.
-			if e.connected && now.Sub(at.sentAt) > max(2*e.lease.heartbeatInterval, time.Second) {
-				at.sentAt = now
+			if e.connected && now.Sub(at.resultSentAt) > max(2*e.lease.heartbeatInterval, time.Second) {
+				at.resultSentAt = now
 				at.resendLogLines(0)
 				e.sendQueue.queueResult(at)
 			}
 		case phaseQueued:
 		}
 	})
-	if e.connected && !e.queue.empty() {
+	if e.connected && !e.startQueue.empty() {
 		e.startQueuedAttempts()
-		if stuck := e.startBlockedReason(); stuck != "" && e.lease.valid(0, now) {
-			all := now.Sub(e.lastStartAt) >= rejectQueuedAfter
+		if stuck := e.startBlockedReason(); stuck != "" && e.lease.validAt(0, now) {
+			all := now.Sub(e.lastHandlerStartAt) >= maxSlotWait
 			e.rejectQueued(stuck, func(at *attempt) bool {
-				return (all || now.Sub(at.receivedAt) >= rejectQueuedAfter) && e.queue.has(at)
+				return (all || now.Sub(at.receivedAt) >= maxSlotWait) && e.startQueue.has(at)
 			})
 		}
 	}
-	if len(e.attempts) > 0 {
-		e.heartbeatState.idleTicks = 0
+	if len(e.newestAttemptByJob) > 0 {
+		e.heartbeatState.idleTickCount = 0
 	} else {
-		e.heartbeatState.idleTicks++
+		e.heartbeatState.idleTickCount++
 	}
 	return e.planNextTick(now)
 }
@@ -150,7 +150,7 @@ func (e *executor) tick() tickResult {
 // startBlockedReason returns why nothing can begin, "" when something can.
 func (e *executor) startBlockedReason() string {
 	switch {
-	case e.running >= e.slots:
+	case e.runningHandlerCount >= e.slotCount:
 		return "every slot has been taken for long"
 	case e.outbox.full():
 		return "too many results wait to be recorded"
@@ -160,17 +160,17 @@ func (e *executor) startBlockedReason() string {
 
 // checkRunningAttempt checks the lease of a running attempt, and reports its start, progress and logs.
 func (e *executor) checkRunningAttempt(at *attempt, now time.Time) {
-	if !at.leaseLost && !e.lease.valid(at.lease, now) {
+	if !at.leaseLost && !e.lease.validAt(at.leaseDuration, now) {
 		at.leaseLost = true
 		e.notifyLeaseChange()
-		at.cancel(&stopCause{err: ErrLeaseLost})
+		at.cancelHandler(&stopCause{sentinel: ErrLeaseLost})
 		e.log.Warn("lease lost; the attempt is told to stop", "job_id", int64(at.id()), "fence", uint64(at.fence()))
 	}
-	if ran := now.Sub(at.startedAt); e.connected && !at.startSent && ran >= reportStartAfter && !at.revoked.Load() {
+	if ran := now.Sub(at.startedAt); e.connected && !at.startSent && ran >= startReportDelay && !at.revoked.Load() {
 		at.startSent = true
-		e.sendQueue.send(wire.Message{Start: &wire.Start{Job: at.id(), Fence: at.fence(), Running: ran.Milliseconds()}})
+		e.sendQueue.queueControl(wire.Message{Start: &wire.Start{Job: at.id(), Fence: at.fence(), Running: ran.Milliseconds()}})
 	}
-	at.queueProgress()
+	at.queuePendingProgress()
 	if e.connected {
 		at.resendLogLines(max(2*e.lease.heartbeatInterval, logResendInterval))
 	}
@@ -182,17 +182,17 @@ func (e *executor) planNextTick(now time.Time) tickResult {
 	if e.connected {
 		interval := e.lease.heartbeatInterval
 		t.nextTickIn = interval
-		since := now.Sub(e.lease.lastSentAt)
-		t.sendHeartbeat = since >= interval || e.heartbeatState.sendSoon && since >= minHeartbeatInterval || e.heartbeatState.sendNow
-		if !t.sendHeartbeat {
+		since := now.Sub(e.lease.lastHeartbeatAt)
+		t.heartbeatDue = since >= interval || e.heartbeatState.earlySendRequested && since >= minHeartbeatInterval || e.heartbeatState.immediateSendRequested
+		if !t.heartbeatDue {
 			t.nextTickIn = interval - since
 		}
-		if sent, ok := e.lease.oldestUnacked(); ok {
+		if sent, ok := e.lease.oldestUnackedSentAt(); ok {
 			t.nodeUnresponsive = e.heartbeatTimedOut(now, now.Sub(sent) >= max(e.lease.heartbeatInterval, time.Second))
 		}
 	}
-	if e.heartbeatState.idleTicks < idleTicksBeforeSleep || e.heartbeatState.sendSoon || !e.heartbeatState.ackOverdueSince.IsZero() {
-		t.nextTickIn = min(t.nextTickIn, tickInterval, max(e.lease.margin/4, 10*time.Millisecond))
+	if e.heartbeatState.idleTickCount < idleTicksBeforeSleep || e.heartbeatState.earlySendRequested || !e.heartbeatState.ackOverdueSince.IsZero() {
+		t.nextTickIn = min(t.nextTickIn, busyTickInterval, max(e.lease.safetyMargin/4, 10*time.Millisecond))
 	} else {
 		e.heartbeatState.ticksPaused = true
 	}
@@ -219,22 +219,22 @@ func (e *executor) sendHeartbeat(gauges map[string]float64) {
 	if !e.connected {
 		return
 	}
-	e.heartbeatState.sendSoon, e.heartbeatState.sendNow = false, false
+	e.heartbeatState.earlySendRequested, e.heartbeatState.immediateSendRequested = false, false
 	// The time is taken before the message is sent: the lease may be longer than the agent
 	// believes, but never shorter.
 	seq := e.lease.recordHeartbeat(e.now())
 	held, outbox := e.heldAttempts()
-	e.sendQueue.send(wire.Message{Heartbeat: &wire.Heartbeat{Seq: seq, Held: held, Outbox: outbox, Seen: e.lastSeenSeq, Gauges: gauges}})
+	e.sendQueue.queueControl(wire.Message{Heartbeat: &wire.Heartbeat{Seq: seq, Held: held, Outbox: outbox, Seen: e.highestNodeMessageSeq, Gauges: gauges}})
 }
 
 // handleHeartbeatAck handles the leader's answer to a heartbeat.
 func (e *executor) handleHeartbeatAck(beat *wire.Beat) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.lastSeenSeq = max(e.lastSeenSeq, beat.Number)
-	e.revokeAll(beat.Drop) // before any of them can begin
-	if now := e.now(); !e.lease.valid(0, now) {
-		e.lastStartAt = now // nothing could begin until now, however many slots were free
+	e.highestNodeMessageSeq = max(e.highestNodeMessageSeq, beat.Number)
+	e.revokeListed(beat.Drop) // before any of them can begin
+	if now := e.now(); !e.lease.validAt(0, now) {
+		e.lastHandlerStartAt = now // nothing could begin until now, however many slots were free
 	}
 	e.lease.handleAck(beat.Seq)
 	e.notifyLeaseChange()
@@ -245,16 +245,16 @@ func (e *executor) handleHeartbeatAck(beat *wire.Beat) {
 func (e *executor) handleWelcome(w *wire.Welcome, sent time.Time) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.lastSeenSeq = max(e.lastSeenSeq, w.Number)
-	e.revokeAll(w.Drop)
+	e.highestNodeMessageSeq = max(e.highestNodeMessageSeq, w.Number)
+	e.revokeListed(w.Drop)
 	length, margin, heartbeat := leaseFromWelcome(w)
 	e.lease.startSession(length, margin, heartbeat, sent)
 	e.notifyLeaseChange()
-	e.connected, e.heartbeatState.sendSoon = true, false
-	e.heartbeatState.sendNow = true // the leader waits for what a heartbeat over this connection lists
+	e.connected, e.heartbeatState.earlySendRequested = true, false
+	e.heartbeatState.immediateSendRequested = true // the leader waits for what a heartbeat over this connection lists
 	e.sendQueue.startSession(e.prepareResend())
 	if e.draining {
-		e.sendQueue.send(wire.Message{Drain: &wire.Drain{}})
+		e.sendQueue.queueControl(wire.Message{Drain: &wire.Drain{}})
 	}
 	e.startQueuedAttempts()
 	e.triggerTick()
@@ -265,8 +265,8 @@ func (e *executor) handleWelcome(w *wire.Welcome, sent time.Time) {
 func (e *executor) handleNewLeader(w *wire.Welcome) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.lastSeenSeq = max(e.lastSeenSeq, w.Number)
-	e.revokeAll(w.Drop)
+	e.highestNodeMessageSeq = max(e.highestNodeMessageSeq, w.Number)
+	e.revokeListed(w.Drop)
 	e.lease.updateDurations(leaseFromWelcome(w))
 	e.notifyLeaseChange()
 	e.sendQueue.requeueResults(e.prepareResend())
@@ -278,7 +278,7 @@ func (e *executor) handleNewLeader(w *wire.Welcome) {
 // without a pause.
 func leaseFromWelcome(w *wire.Welcome) (length, margin, heartbeat time.Duration) {
 	length, margin = durationFromMillis(w.Lease), durationFromMillis(w.Margin)
-	return length, margin, cmp.Or(durationFromMillis(w.Heartbeat), max(length/3, tickInterval))
+	return length, margin, cmp.Or(durationFromMillis(w.Heartbeat), max(length/3, busyTickInterval))
 }
 
 // prepareResend has everything reported again that the leader may not know: it returns the
@@ -289,7 +289,7 @@ func (e *executor) prepareResend() (outbox []*attempt) {
 		at.startSent = false
 		at.resendLogLines(0)
 		if at.phase == phaseFinished && !at.revoked.Load() {
-			at.sentAt = now
+			at.resultSentAt = now
 			outbox = append(outbox, at)
 		}
 	})
@@ -307,15 +307,15 @@ func (e *executor) handleDisconnect() {
 	e.triggerTick()
 }
 
-// drain accepts no more dispatches, and hands back the attempts that have not begun.
-func (e *executor) drain(reason string) {
+// startDraining accepts no more dispatches, and hands back the attempts that have not begun.
+func (e *executor) startDraining(reason string) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if e.draining {
 		return
 	}
 	e.draining = true
-	e.sendQueue.send(wire.Message{Drain: &wire.Drain{Reason: reason}})
+	e.sendQueue.queueControl(wire.Message{Drain: &wire.Drain{Reason: reason}})
 	e.rejectQueued("the agent is draining", func(*attempt) bool { return true })
 	e.notifyWaiters()
 }
@@ -338,10 +338,10 @@ func (e *executor) rejectQueued(reason string, which func(*attempt) bool) {
 func (e *executor) cancelAll() {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.closed = true
+	e.startsDisabled = true
 	e.forEachAttempt(func(at *attempt) {
 		if at.phase == phaseRunning {
-			at.cancel(&stopCause{err: ErrStopped})
+			at.cancelHandler(&stopCause{sentinel: ErrStopped})
 		}
 	})
 }
@@ -350,5 +350,5 @@ func (e *executor) cancelAll() {
 func (e *executor) countUnfinished() (runs, results int) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	return e.running, e.outbox.count
+	return e.runningHandlerCount, e.outbox.resultCount
 }

@@ -8,7 +8,7 @@ import "time"
 // monotonic clock.
 type sessionLease struct {
 	// duration, safetyMargin and heartbeatInterval come from the latest welcome message.
-	duration, margin, heartbeatInterval time.Duration
+	duration, safetyMargin, heartbeatInterval time.Duration
 	// renewedAt is when the last heartbeat that was answered was sent; the zero Time
 	// before the first welcome.
 	renewedAt time.Time
@@ -18,20 +18,20 @@ type sessionLease struct {
 	// heartbeatSeq is the sequence number of the last heartbeat sent.
 	heartbeatSeq      uint64
 	unackedHeartbeats []sentHeartbeat
-	lastSentAt        time.Time
+	lastHeartbeatAt   time.Time
 }
 
 // leaseGrant is a lease that began at a moment.
 type leaseGrant struct {
-	start            time.Time
-	duration, margin time.Duration
+	grantedAt              time.Time
+	duration, safetyMargin time.Duration
 }
 
 // expiresAt returns when work must have stopped whose own lease is the given one: the longer
 // of that and the session's counts.
 func (g *leaseGrant) expiresAt(own time.Duration) time.Time {
 	length := max(own, g.duration)
-	return g.start.Add(length - min(g.margin, length/2))
+	return g.grantedAt.Add(length - min(g.safetyMargin, length/2))
 }
 
 type sentHeartbeat struct {
@@ -45,9 +45,9 @@ const maxUnackedHeartbeats = 64
 
 // startSession begins a session: the hello, sent at the given time, was answered.
 func (l *sessionLease) startSession(length, margin, heartbeat time.Duration, sent time.Time) {
-	l.duration, l.margin, l.heartbeatInterval = length, margin, heartbeat
+	l.duration, l.safetyMargin, l.heartbeatInterval = length, margin, heartbeat
 	l.unackedHeartbeats = l.unackedHeartbeats[:0]
-	l.lastSentAt = sent
+	l.lastHeartbeatAt = sent
 	if sent.After(l.renewedAt) {
 		l.renewedAt = sent
 	}
@@ -60,7 +60,7 @@ func (l *sessionLease) recordHeartbeat(now time.Time) uint64 {
 		l.unackedHeartbeats = l.unackedHeartbeats[:copy(l.unackedHeartbeats, l.unackedHeartbeats[1:])]
 	}
 	l.unackedHeartbeats = append(l.unackedHeartbeats, sentHeartbeat{l.heartbeatSeq, now})
-	l.lastSentAt = now
+	l.lastHeartbeatAt = now
 	return l.heartbeatSeq
 }
 
@@ -79,7 +79,7 @@ func (l *sessionLease) handleAck(seq uint64) {
 }
 
 // oldestUnackedSentAt returns when the oldest heartbeat without an answer was sent.
-func (l *sessionLease) oldestUnacked() (time.Time, bool) {
+func (l *sessionLease) oldestUnackedSentAt() (time.Time, bool) {
 	if len(l.unackedHeartbeats) == 0 {
 		return time.Time{}, false
 	}
@@ -93,27 +93,27 @@ func (l *sessionLease) updateDurations(length, margin, heartbeat time.Duration) 
 	if now := l.currentGrant(); length < l.duration && now.expiresAt(0).After(l.previousGrant.expiresAt(0)) {
 		l.previousGrant = now
 	}
-	l.duration, l.margin, l.heartbeatInterval = length, margin, heartbeat
+	l.duration, l.safetyMargin, l.heartbeatInterval = length, margin, heartbeat
 	l.unackedHeartbeats = l.unackedHeartbeats[:0]
 }
 
 // currentGrant is what was granted last.
 func (l *sessionLease) currentGrant() leaseGrant {
-	return leaseGrant{l.renewedAt, l.duration, l.margin}
+	return leaseGrant{l.renewedAt, l.duration, l.safetyMargin}
 }
 
 // expiresAt returns when work must have stopped whose own lease is the given one.
 func (l *sessionLease) expiresAt(own time.Duration) time.Time {
 	now := l.currentGrant()
 	end := now.expiresAt(own)
-	if was := l.previousGrant.expiresAt(own); !l.previousGrant.start.IsZero() && was.After(end) {
+	if was := l.previousGrant.expiresAt(own); !l.previousGrant.grantedAt.IsZero() && was.After(end) {
 		end = was
 	}
 	return end
 }
 
-// valid reports whether work with that lease may be begun or go on.
-func (l *sessionLease) valid(own time.Duration, now time.Time) bool {
+// validAt reports whether work with that lease may be begun or go on.
+func (l *sessionLease) validAt(own time.Duration, now time.Time) bool {
 	return !l.renewedAt.IsZero() && now.Before(l.expiresAt(own))
 }
 
@@ -128,7 +128,7 @@ func (e *executor) leaseRemaining(at *attempt) (time.Duration, <-chan struct{}) 
 	if at.leaseLost || at.revoked.Load() {
 		return 0, e.leaseChanged
 	}
-	return max(e.lease.expiresAt(at.lease).Sub(e.now()), 0), e.leaseChanged
+	return max(e.lease.expiresAt(at.leaseDuration).Sub(e.now()), 0), e.leaseChanged
 }
 
 // notifyLeaseChange tells those who wait for a change of a lease.

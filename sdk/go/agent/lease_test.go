@@ -141,7 +141,7 @@ func TestLease(t *testing.T) {
 				}
 				close(returns)
 				expect(t, "held after the handler's end", listed(), 0)
-				time.Sleep(minHeartbeatInterval + tickInterval) // the cluster hears of it before the next heartbeat is due
+				time.Sleep(minHeartbeatInterval + busyTickInterval) // the cluster hears of it before the next heartbeat is due
 				expect(t, "held as the cluster knows it", len(l.lastHeartbeat().Held), 0)
 			})
 		}
@@ -160,7 +160,7 @@ func TestLease(t *testing.T) {
 			if !errors.Is(cause, ErrLeaseLost) {
 				t.Fatalf("cause: %v", cause)
 			}
-			if after := time.Since(welcomed); after < testLease-testMargin || after > testLease-testMargin+tickInterval {
+			if after := time.Since(welcomed); after < testLease-testMargin || after > testLease-testMargin+busyTickInterval {
 				t.Errorf("told after %s", after)
 			}
 			expect(t, "what waited has begun", len(h.startedJobs()), 0)
@@ -198,10 +198,10 @@ func TestLease(t *testing.T) {
 		var l sessionLease
 		t0 := time.Now()
 		at := func(s int) time.Time { return t0.Add(time.Duration(s) * time.Second) }
-		expect(t, "valid before a welcome", l.valid(0, t0), false)
+		expect(t, "valid before a welcome", l.validAt(0, t0), false)
 		l.startSession(testLease, testMargin, testHeartbeat, t0)
-		expect(t, "valid", l.valid(0, at(11)), true)
-		expect(t, "valid at the end", l.valid(0, at(12)), false)
+		expect(t, "valid", l.validAt(0, at(11)), true)
+		expect(t, "valid at the end", l.validAt(0, at(12)), false)
 		first := l.recordHeartbeat(at(5))
 		second := l.recordHeartbeat(at(10))
 		l.handleAck(first)
@@ -225,7 +225,7 @@ func TestLease(t *testing.T) {
 		at := func(s int) time.Time { return t0.Add(time.Duration(s) * time.Second) }
 		l.startSession(15*time.Second, 3*time.Second, 5*time.Second, t0)
 		l.updateDurations(3*time.Second, 600*time.Millisecond, time.Second)
-		expect(t, "valid after four seconds", l.valid(0, at(4)), true)
+		expect(t, "valid after four seconds", l.validAt(0, at(4)), true)
 		expect(t, "end as it was granted", l.expiresAt(0), at(12))
 		expect(t, "end of a longer one of a job", l.expiresAt(time.Minute), at(60).Add(-600*time.Millisecond))
 		l.handleAck(l.recordHeartbeat(at(4)))
@@ -289,7 +289,7 @@ func TestLease(t *testing.T) {
 			h.release <- nil
 			expect(t, "begun with a lease that has ended", len(h.startedJobs()), 0)
 
-			time.Sleep(tickInterval)
+			time.Sleep(busyTickInterval)
 			hb := l.lastHeartbeat()
 			l.send(wire.Message{Beat: &wire.Beat{Seq: hb.Seq, Drop: []wire.HeldAttempt{{Job: 2, Fence: 11}}}})
 			expectAll(t, "begun after the answer", h.startedJobs(), 3)
@@ -307,7 +307,7 @@ func TestLease(t *testing.T) {
 			b.mu.Lock()
 			b.now = func() time.Time { return time.Now().Add(time.Minute) }
 			b.mu.Unlock()
-			time.Sleep(tickInterval)
+			time.Sleep(busyTickInterval)
 			expectCause(t, h, ErrLeaseLost)
 			for _, m := range l.takeMessages() {
 				if m.Result != nil {

@@ -31,11 +31,11 @@ type lineWriter struct {
 	emitLine func(text string, more bool)
 
 	mu sync.Mutex
-	// partial is the beginning of a line that was not added.
-	partial []byte
+	// partialLine is the beginning of a line that was not added.
+	partialLine []byte
 	// partialFlushTimer is nil while partialLine is empty.
-	timer  *time.Timer
-	closed bool
+	partialFlushTimer *time.Timer
+	closed            bool
 }
 
 // Write implements io.Writer.
@@ -45,40 +45,40 @@ func (w *lineWriter) Write(p []byte) (int, error) {
 	for rest := p; len(rest) > 0; {
 		i := bytes.IndexByte(rest, '\n')
 		if i < 0 {
-			w.partial = append(w.partial, rest...)
+			w.partialLine = append(w.partialLine, rest...)
 			break
 		}
-		w.partial = append(w.partial, rest[:i]...)
+		w.partialLine = append(w.partialLine, rest[:i]...)
 		rest = rest[i+1:]
-		w.emitLine(strings.TrimSuffix(string(w.partial), "\r"), false)
-		w.partial = w.partial[:0]
+		w.emitLine(strings.TrimSuffix(string(w.partialLine), "\r"), false)
+		w.partialLine = w.partialLine[:0]
 	}
-	for len(w.partial) > maxLogLineBytes {
+	for len(w.partialLine) > maxLogLineBytes {
 		w.emitPartial(maxLogLineBytes)
 	}
 	switch {
-	case len(w.partial) == 0 && w.timer != nil:
-		w.timer.Stop()
-		w.timer = nil
-	case len(w.partial) > 0 && w.timer == nil && !w.closed:
-		w.timer = time.AfterFunc(partialLineTimeout, w.flushPartial)
+	case len(w.partialLine) == 0 && w.partialFlushTimer != nil:
+		w.partialFlushTimer.Stop()
+		w.partialFlushTimer = nil
+	case len(w.partialLine) > 0 && w.partialFlushTimer == nil && !w.closed:
+		w.partialFlushTimer = time.AfterFunc(partialLineTimeout, w.flushPartial)
 	}
 	return len(p), nil
 }
 
 // emitPartial adds about the first n bytes of the part as a line that goes on.
 func (w *lineWriter) emitPartial(n int) {
-	n = completeRunesLen(w.partial, n)
-	w.emitLine(string(w.partial[:n]), true)
-	w.partial = append(w.partial[:0], w.partial[n:]...)
+	n = completeRunesLen(w.partialLine, n)
+	w.emitLine(string(w.partialLine[:n]), true)
+	w.partialLine = append(w.partialLine[:0], w.partialLine[n:]...)
 }
 
 // flushPartial adds the beginning of a line.
 func (w *lineWriter) flushPartial() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.timer = nil
-	if n := completeRunesLen(w.partial, len(w.partial)); n > 0 && !w.closed {
+	w.partialFlushTimer = nil
+	if n := completeRunesLen(w.partialLine, len(w.partialLine)); n > 0 && !w.closed {
 		w.emitPartial(n)
 	}
 }
@@ -89,13 +89,13 @@ func (w *lineWriter) Close() error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.closed = true
-	if w.timer != nil {
-		w.timer.Stop()
-		w.timer = nil
+	if w.partialFlushTimer != nil {
+		w.partialFlushTimer.Stop()
+		w.partialFlushTimer = nil
 	}
-	if len(w.partial) > 0 {
-		w.emitLine(string(w.partial), false)
-		w.partial = w.partial[:0]
+	if len(w.partialLine) > 0 {
+		w.emitLine(string(w.partialLine), false)
+		w.partialLine = w.partialLine[:0]
 	}
 	return nil
 }

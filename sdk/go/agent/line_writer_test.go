@@ -42,7 +42,7 @@ func TestOutput(t *testing.T) {
 			o, want := record()
 			write(o, "on", "e\ntwo\r\n\nth", "ree\n")
 			want(t, "written", added{"one", false}, added{"two", false}, added{"", false}, added{"three", false})
-			expect(t, "a timer is left", o.timer != nil, false)
+			expect(t, "a timer is left", o.partialFlushTimer != nil, false)
 		})
 	})
 	t.Run("a beginning is shown after a second, and goes on", func(t *testing.T) {

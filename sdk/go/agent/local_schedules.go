@@ -24,11 +24,11 @@ func (a *Agent) openOutboxDir() (io.Closer, error) {
 	if err != nil {
 		return nil, err
 	}
-	a.outboxLock.SetGroup("lock", atomicfs.LockPath(dir))
+	a.outboxLockPins.SetGroup("lock", atomicfs.LockPath(dir))
 	if err = a.executor.loadSpool(dir); err == nil {
 		a.localSchedules, err = local.Open(local.Config{
-			Dir: dir, MaxBytes: a.cfg.OutboxSize, Slots: a.cfg.Slots, Execute: a.executeLocal, Send: a.executor.sendQueue.send, Log: a.log,
-			SupersededCause: &stopCause{err: ErrCancelled, reason: "the next tick of its schedule has come"},
+			Dir: dir, MaxTickBytes: a.cfg.OutboxSize, MaxConcurrentAttempts: a.cfg.Slots, ExecuteAttempt: a.executeLocal, SendToNode: a.executor.sendQueue.queueControl, Log: a.log,
+			SupersededCause: &stopCause{sentinel: ErrCancelled, reason: "the next tick of its schedule has come"},
 		})
 	}
 	if err != nil {
@@ -41,7 +41,7 @@ func (a *Agent) openOutboxDir() (io.Closer, error) {
 // watchOutboxDir returns an error when the directory of Config.Outbox is no longer the one that the
 // agent has claimed, or nil when ctx is cancelled.
 func (a *Agent) watchOutboxDir(ctx context.Context) error {
-	if err := a.outboxLock.Watch(ctx); err != nil {
+	if err := a.outboxLockPins.Watch(ctx); err != nil {
 		return fmt.Errorf("agent: the outbox can no longer keep results and local schedules: %w; put the directory back if it still exists, and start the agent again", err)
 	}
 	return nil
@@ -57,7 +57,7 @@ func (a *Agent) forwardToLocalSchedules(m *wire.Message) {
 // localAttempt is an attempt of a local schedule. What its handler logs is reported with its end.
 type localAttempt struct {
 	*local.Attempt
-	log logBuffer
+	logBuffer logBuffer
 }
 
 // localAttemptContextKey marks the context of a localAttempt.
@@ -67,10 +67,10 @@ type localAttemptContextKey struct{}
 func (a *Agent) executeLocal(ctx context.Context, of *local.Attempt) {
 	at, spec := &localAttempt{Attempt: of}, of.Spec
 	raw := &RawJob{
-		Type: spec.Type, Queue: spec.Queue, Attempt: of.Number, MaxAttempts: spec.MaxAttempts, Snoozed: of.Snoozed, Priority: spec.Priority,
-		Payload: spec.Payload, PayloadBytes: spec.PayloadBytes, LastCheckpoint: of.LastCheckpoint, CreatedAt: of.Planned.Time(), Timeout: spec.Timeout.Duration(),
+		Type: spec.Type, Queue: spec.Queue, Attempt: of.Number, MaxAttempts: spec.MaxAttempts, Snoozed: of.SnoozeCount, Priority: spec.Priority,
+		Payload: spec.Payload, PayloadBytes: spec.PayloadBytes, LastCheckpoint: of.LastCheckpoint, CreatedAt: of.PlannedAt.Time(), Timeout: spec.Timeout.Duration(),
 		Metadata: spec.Metadata.Map(), Tags: spec.Tags, CorrelationID: spec.CorrelationID, Traceparent: spec.Traceparent,
-		Schedule: of.Schedule, Tick: of.Planned.Time(), sink: at,
+		Schedule: of.ScheduleName, Tick: of.PlannedAt.Time(), sink: at,
 	}
 	if raw.Timeout > 0 {
 		var stop context.CancelFunc
@@ -86,7 +86,7 @@ func (a *Agent) executeLocal(ctx context.Context, of *local.Attempt) {
 		if !returned {
 			err = errorFromPanic(recover())
 		}
-		of.Finish(buildResult(out, err, context.Cause(ctx)), at.log.unackedLines())
+		of.Finish(buildResult(out, err, context.Cause(ctx)), at.logBuffer.unackedLines())
 	}()
 	if h := a.executor.handlers[spec.Type]; h != nil {
 		out, err = h(context.WithValue(ctx, localAttemptContextKey{}, true), raw)
@@ -106,15 +106,15 @@ func (at *localAttempt) logLines(now time.Time, level, text string) {
 // logFragment implements handlerSink. If the log is too large, it keeps the oldest and the newest
 // lines.
 func (at *localAttempt) logFragment(now time.Time, level, text string, more bool) {
-	b := &at.log
+	b := &at.logBuffer
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for fragment, rest := range splitLongLine(text) {
-		b.seq++
-		l := wire.LogLine{Seq: b.seq, Time: int64(job.TimeOf(now)), Level: level, Text: fragment, More: rest || more}
-		b.lines = append(b.lines, l)
+		b.lastLineSeq++
+		l := wire.LogLine{Seq: b.lastLineSeq, Time: int64(job.TimeOf(now)), Level: level, Text: fragment, More: rest || more}
+		b.retainedLines = append(b.retainedLines, l)
 		if b.totalBytes += logLineSize(&l); b.totalBytes > maxLocalLogBytes {
-			_, freed := b.dropMiddleLines(0, len(b.lines), b.totalBytes-maxLocalLogBytes/4*3)
+			_, freed := b.dropMiddleLines(0, len(b.retainedLines), b.totalBytes-maxLocalLogBytes/4*3)
 			b.totalBytes -= freed
 		}
 	}

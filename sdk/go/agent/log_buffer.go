@@ -37,22 +37,22 @@ type logBuffer struct {
 	mu sync.Mutex
 	// retainedLines holds the unacknowledged lines, of which the first sentLineCount have been
 	// sent. totalBytes is the size of all of them, and unsentBytes is the size of the unsent ones.
-	lines                   []wire.LogLine
-	sentCount               int
+	retainedLines           []wire.LogLine
+	sentLineCount           int
 	totalBytes, unsentBytes int
 	// unackedSince is when the wait for the next acknowledgement started.
-	sentAt time.Time
-	// seq is that of the last line.
-	seq int64
+	unackedSince time.Time
+	// lastLineSeq is that of the last line.
+	lastLineSeq int64
 	// pendingProgress is the latest unsent progress report. progressSentAt is when the previous
 	// report was sent.
 	pendingProgress *wire.Progress
 	progressSentAt  time.Time
 	// inSendQueue is set while the attempt is in sendQueue.attemptsWithLogs.
-	queued bool
+	inSendQueue bool
 	// closed is set once the handler has returned, and no more lines are accepted. discardAfterSend
 	// is set when no acknowledgement can arrive, so lines are not retained after sending.
-	closed, detached bool
+	closed, discardAfterSend bool
 	// spaceFreed, when not nil, is closed when lines were sent.
 	spaceFreed chan struct{}
 }
@@ -99,7 +99,7 @@ func (at *attempt) logFragment(now time.Time, level, text string, more bool) {
 }
 
 func (at *attempt) appendLogLine(l wire.LogLine) {
-	b, cost := &at.log, logLineSize(&l)
+	b, cost := &at.logBuffer, logLineSize(&l)
 	b.mu.Lock()
 	for b.unsentBytes+cost > maxUnsentLogBytes && !b.closed && at.waitForLogSpace() {
 	}
@@ -107,14 +107,14 @@ func (at *attempt) appendLogLine(l wire.LogLine) {
 		b.mu.Unlock()
 		return
 	}
-	b.seq++
-	l.Seq = b.seq
-	b.lines = append(b.lines, l)
+	b.lastLineSeq++
+	l.Seq = b.lastLineSeq
+	b.retainedLines = append(b.retainedLines, l)
 	b.totalBytes += cost
 	b.unsentBytes += cost
 	freed := b.enforceLimits(at.sendQueue.bufferedLogBytes.Load()+int64(cost) > maxTotalLogBytes)
-	needsQueue := !b.queued
-	b.queued = true
+	needsQueue := !b.inSendQueue
+	b.inSendQueue = true
 	b.mu.Unlock()
 	at.sendQueue.bufferedLogBytes.Add(int64(cost - freed))
 	if needsQueue {
@@ -127,8 +127,8 @@ func logLineSize(l *wire.LogLine) int { return len(l.Text) + logLineOverhead }
 // waitForLogSpace releases the buffer's lock until lines were sent. It returns false when
 // waiting is useless: there is no connection, or the attempt was told to stop.
 func (at *attempt) waitForLogSpace() bool {
-	b := &at.log
-	disconnected := at.sendQueue.disconnected()
+	b := &at.logBuffer
+	disconnected := at.sendQueue.whenDisconnected()
 	if disconnected == nil || at.ctx.Err() != nil {
 		return false
 	}
@@ -156,12 +156,12 @@ func (b *logBuffer) enforceLimits(overTotalLimit bool) (freed int) {
 		sent, unsent = minAttemptLogBytes, minAttemptLogBytes
 	}
 	if b.totalBytes-b.unsentBytes > sent {
-		n, bytes := b.dropMiddleLines(0, b.sentCount, b.totalBytes-b.unsentBytes-sent/4*3)
-		b.sentCount -= n
+		n, bytes := b.dropMiddleLines(0, b.sentLineCount, b.totalBytes-b.unsentBytes-sent/4*3)
+		b.sentLineCount -= n
 		freed += bytes
 	}
 	if b.unsentBytes > unsent {
-		_, bytes := b.dropMiddleLines(b.sentCount, len(b.lines), b.unsentBytes-unsent/4*3)
+		_, bytes := b.dropMiddleLines(b.sentLineCount, len(b.retainedLines), b.unsentBytes-unsent/4*3)
 		b.unsentBytes -= bytes
 		freed += bytes
 	}
@@ -175,26 +175,26 @@ func (b *logBuffer) enforceLimits(overTotalLimit bool) (freed int) {
 func (b *logBuffer) dropMiddleLines(from, to, bytes int) (n, freed int) {
 	all := 0
 	for i := from; i < to; i++ {
-		all += logLineSize(&b.lines[i])
+		all += logLineSize(&b.retainedLines[i])
 	}
 	first, kept := from, 0
-	for first < to && kept+logLineSize(&b.lines[first]) <= (all-bytes)/2 {
-		kept += logLineSize(&b.lines[first])
+	for first < to && kept+logLineSize(&b.retainedLines[first]) <= (all-bytes)/2 {
+		kept += logLineSize(&b.retainedLines[first])
 		first++
 	}
 	next := first
 	var cut, text int64
 	for next < to-1 && freed < bytes {
-		l := &b.lines[next]
+		l := &b.retainedLines[next]
 		freed += logLineSize(l)
 		cut += l.Cut + 1
 		text += l.CutBytes + int64(len(l.Text))
 		next++
 	}
 	if n = next - first; n > 0 {
-		b.lines[next].Cut += cut
-		b.lines[next].CutBytes += text
-		b.lines = slices.Delete(b.lines, first, next)
+		b.retainedLines[next].Cut += cut
+		b.retainedLines[next].CutBytes += text
+		b.retainedLines = slices.Delete(b.retainedLines, first, next)
 	}
 	return n, freed
 }
@@ -203,15 +203,15 @@ func (b *logBuffer) dropMiddleLines(from, to, bytes int) (n, freed int) {
 func (at *attempt) reportProgress(p wire.Progress) {
 	p.Job, p.Fence = at.id(), at.fence()
 	p.Message = truncateText(p.Message, maxProgressMessageBytes)
-	b := &at.log
+	b := &at.logBuffer
 	b.mu.Lock()
 	if b.closed {
 		b.mu.Unlock()
 		return
 	}
 	b.pendingProgress = &p
-	needsQueue := !b.queued && time.Since(b.progressSentAt) >= progressInterval
-	b.queued = b.queued || needsQueue
+	needsQueue := !b.inSendQueue && time.Since(b.progressSentAt) >= progressInterval
+	b.inSendQueue = b.inSendQueue || needsQueue
 	b.mu.Unlock()
 	if needsQueue {
 		at.sendQueue.queueLogs(at)
@@ -219,11 +219,11 @@ func (at *attempt) reportProgress(p wire.Progress) {
 }
 
 // queuePendingProgress queues a progress that waited for its pace.
-func (at *attempt) queueProgress() {
-	b := &at.log
+func (at *attempt) queuePendingProgress() {
+	b := &at.logBuffer
 	b.mu.Lock()
-	needsQueue := b.pendingProgress != nil && !b.queued
-	b.queued = b.queued || needsQueue
+	needsQueue := b.pendingProgress != nil && !b.inSendQueue
+	b.inSendQueue = b.inSendQueue || needsQueue
 	b.mu.Unlock()
 	if needsQueue {
 		at.sendQueue.queueLogs(at)
@@ -242,15 +242,15 @@ func (b *logBuffer) close() {
 // acknowledgements. Unsent lines are sent once. Unacknowledged lines are discarded, or sent once
 // more if resend is set.
 func (at *attempt) detachLog(resend bool) {
-	b := &at.log
+	b := &at.logBuffer
 	b.mu.Lock()
-	b.closed, b.detached, b.pendingProgress = true, true, nil
+	b.closed, b.discardAfterSend, b.pendingProgress = true, true, nil
 	if resend {
 		b.markAllUnsent()
 	}
-	freed := b.removeSentLines(b.sentCount)
-	needsQueue := !b.queued && len(b.lines) > 0
-	b.queued = b.queued || needsQueue
+	freed := b.removeSentLines(b.sentLineCount)
+	needsQueue := !b.inSendQueue && len(b.retainedLines) > 0
+	b.inSendQueue = b.inSendQueue || needsQueue
 	b.signalSpace()
 	b.mu.Unlock()
 	if freed > 0 {
@@ -264,32 +264,32 @@ func (at *attempt) detachLog(resend bool) {
 // removeSentLines removes the first n lines, which were sent, and returns what they counted.
 func (b *logBuffer) removeSentLines(n int) (freed int) {
 	for i := range n {
-		freed += logLineSize(&b.lines[i])
+		freed += logLineSize(&b.retainedLines[i])
 	}
-	clear(b.lines[:n])
-	if b.lines = b.lines[n:]; len(b.lines) == 0 {
-		b.lines = nil
+	clear(b.retainedLines[:n])
+	if b.retainedLines = b.retainedLines[n:]; len(b.retainedLines) == 0 {
+		b.retainedLines = nil
 	}
-	b.sentCount -= n
+	b.sentLineCount -= n
 	b.totalBytes -= freed
 	return freed
 }
 
 // markAllUnsent makes everything unsent.
-func (b *logBuffer) markAllUnsent() { b.sentCount, b.unsentBytes = 0, b.totalBytes }
+func (b *logBuffer) markAllUnsent() { b.sentLineCount, b.unsentBytes = 0, b.totalBytes }
 
 // ackLogLines forgets the lines up to seq, and with resend has those after it sent
 // again.
 func (at *attempt) ackLogLines(seq int64, resend bool) {
-	b := &at.log
+	b := &at.logBuffer
 	b.mu.Lock()
 	n := 0
-	for n < b.sentCount && b.lines[n].Seq <= seq {
+	for n < b.sentLineCount && b.retainedLines[n].Seq <= seq {
 		n++
 	}
 	freed := b.removeSentLines(n)
 	if n > 0 {
-		b.sentAt = time.Now()
+		b.unackedSince = time.Now()
 	}
 	b.mu.Unlock()
 	at.sendQueue.bufferedLogBytes.Add(int64(-freed))
@@ -301,13 +301,13 @@ func (at *attempt) ackLogLines(seq int64, resend bool) {
 // resendLogLines sends the lines again that are not known to be recorded, if no acknowledgement
 // came for the given time.
 func (at *attempt) resendLogLines(after time.Duration) {
-	b := &at.log
+	b := &at.logBuffer
 	b.mu.Lock()
 	needsQueue := false
-	if b.sentCount > 0 && time.Since(b.sentAt) >= after {
+	if b.sentLineCount > 0 && time.Since(b.unackedSince) >= after {
 		b.markAllUnsent()
-		needsQueue = !b.queued
-		b.queued = true
+		needsQueue = !b.inSendQueue
+		b.inSendQueue = true
 	}
 	b.mu.Unlock()
 	if needsQueue {
@@ -327,46 +327,46 @@ func (b *logBuffer) signalSpace() {
 func (b *logBuffer) takeUnsent(budget int, logged *atomic.Int64) (lines []wire.LogLine, report *wire.Progress, more bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	n, size := b.sentCount, 0
-	for n < len(b.lines) && (n == b.sentCount || size < budget) {
-		size += logLineSize(&b.lines[n])
+	n, size := b.sentLineCount, 0
+	for n < len(b.retainedLines) && (n == b.sentLineCount || size < budget) {
+		size += logLineSize(&b.retainedLines[n])
 		n++
 	}
-	if n > b.sentCount {
-		if b.sentCount == 0 {
-			b.sentAt = time.Now()
+	if n > b.sentLineCount {
+		if b.sentLineCount == 0 {
+			b.unackedSince = time.Now()
 		}
 		// A copy: what is left out later changes the lines.
-		lines = slices.Clone(b.lines[b.sentCount:n])
-		b.sentCount = n
+		lines = slices.Clone(b.retainedLines[b.sentLineCount:n])
+		b.sentLineCount = n
 		b.unsentBytes -= size
 		b.signalSpace()
-		if b.detached {
+		if b.discardAfterSend {
 			logged.Add(int64(-b.removeSentLines(n)))
 		}
 	}
 	if report = b.pendingProgress; report != nil {
 		b.pendingProgress, b.progressSentAt = nil, time.Now()
 	}
-	b.queued = b.sentCount < len(b.lines)
-	return lines, report, b.queued
+	b.inSendQueue = b.sentLineCount < len(b.retainedLines)
+	return lines, report, b.inSendQueue
 }
 
 // unackedLines returns the lines that are not known to be recorded.
 func (b *logBuffer) unackedLines() []wire.LogLine {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return slices.Clone(b.lines)
+	return slices.Clone(b.retainedLines)
 }
 
 // loadSpooledLines gives the log of an attempt that has ended the lines that were not recorded.
 func (b *logBuffer) loadSpooledLines(lines []wire.LogLine, out *sendQueue) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.lines = lines
+	b.retainedLines = lines
 	for i := range lines {
 		b.totalBytes += logLineSize(&lines[i])
-		b.seq = lines[i].Seq
+		b.lastLineSeq = lines[i].Seq
 	}
 	b.unsentBytes = b.totalBytes
 	out.bufferedLogBytes.Add(int64(b.totalBytes))

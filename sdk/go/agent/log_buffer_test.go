@@ -215,7 +215,7 @@ func TestLog(t *testing.T) {
 			late.Logf("too late")
 			late.Progress(1, "too late")
 			expect(t, "messages", len(msgs), 1)
-			expect(t, "kept", len(late.attempt.log.lines), 0)
+			expect(t, "kept", len(late.attempt.logBuffer.retainedLines), 0)
 		})
 	})
 }
@@ -229,7 +229,7 @@ func TestLogHandler(t *testing.T) {
 	}, func(t *testing.T) map[string]any {
 		// What slogtest wants to see of a line: the message is one word there, and
 		// no value is quoted.
-		l := at.log.lines[0]
+		l := at.logBuffer.retainedLines[0]
 		words := strings.Fields(l.Text)
 		got := map[string]any{slog.LevelKey: l.Level, slog.MessageKey: words[0]}
 		// A line always has a time; the handler takes the present when a record

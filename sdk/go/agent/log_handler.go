@@ -15,8 +15,8 @@ import (
 type jobLogHandler struct {
 	sink handlerSink
 	// formattedAttrs comes from WithAttrs, and groupPrefix from WithGroup.
-	attrs  string
-	prefix string
+	formattedAttrs string
+	groupPrefix    string
 }
 
 // Enabled says yes to every level from debug on.
@@ -29,9 +29,9 @@ func (h *jobLogHandler) Enabled(_ context.Context, level slog.Level) bool {
 func (h *jobLogHandler) Handle(_ context.Context, r slog.Record) error {
 	b := make([]byte, 0, 128)
 	b = append(b, r.Message...)
-	b = append(b, h.attrs...)
+	b = append(b, h.formattedAttrs...)
 	r.Attrs(func(a slog.Attr) bool {
-		b = appendAttr(b, h.prefix, a)
+		b = appendAttr(b, h.groupPrefix, a)
 		return true
 	})
 	at := r.Time
@@ -45,11 +45,11 @@ func (h *jobLogHandler) Handle(_ context.Context, r slog.Record) error {
 // WithAttrs returns a handler that adds attrs to each record.
 func (h *jobLogHandler) WithAttrs(attrs []slog.Attr) slog.Handler {
 	c := *h
-	b := []byte(c.attrs)
+	b := []byte(c.formattedAttrs)
 	for _, a := range attrs {
-		b = appendAttr(b, c.prefix, a)
+		b = appendAttr(b, c.groupPrefix, a)
 	}
-	c.attrs = string(b)
+	c.formattedAttrs = string(b)
 	return &c
 }
 
@@ -60,7 +60,7 @@ func (h *jobLogHandler) WithGroup(name string) slog.Handler {
 		return h
 	}
 	c := *h
-	c.prefix += name + "."
+	c.groupPrefix += name + "."
 	return &c
 }
 

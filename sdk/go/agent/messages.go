@@ -32,7 +32,7 @@ type Message struct {
 func (a *Agent) OnMessage(do func(ctx context.Context, m Message)) {
 	a.setupMu.Lock()
 	defer a.setupMu.Unlock()
-	if a.started {
+	if a.setupFinished {
 		panic("agent: OnMessage after Run")
 	}
 	a.messageInbox.handler = do
@@ -52,7 +52,7 @@ func (a *Agent) Publish(topic string, part any) error {
 	if a.executor.sendQueue.offline() {
 		return ErrNotConnected
 	}
-	a.executor.sendQueue.send(wire.Message{Post: &wire.Post{Topic: topic, Data: r.Result, Bytes: r.ResultBytes}})
+	a.executor.sendQueue.queueControl(wire.Message{Post: &wire.Post{Topic: topic, Data: r.Result, Bytes: r.ResultBytes}})
 	return nil
 }
 
@@ -61,10 +61,10 @@ func (a *Agent) Publish(topic string, part any) error {
 type messageInbox struct {
 	handler func(ctx context.Context, m Message)
 
-	mu          sync.Mutex
-	messages    []*wire.Post
-	queuedBytes int
-	delivering  bool
+	mu                  sync.Mutex
+	messages            []*wire.Post
+	queuedBytes         int
+	deliveryLoopRunning bool
 }
 
 func (a *Agent) handleUserMessage(p *wire.Post) {
@@ -80,8 +80,8 @@ func (a *Agent) handleUserMessage(p *wire.Post) {
 		return
 	}
 	b.messages, b.queuedBytes = append(b.messages, p), b.queuedBytes+size
-	if !b.delivering {
-		b.delivering = true
+	if !b.deliveryLoopRunning {
+		b.deliveryLoopRunning = true
 		go a.deliverMessages()
 	}
 }
@@ -92,7 +92,7 @@ func (a *Agent) deliverMessages() {
 	defer cancel()
 	go func() {
 		select {
-		case <-a.done:
+		case <-a.runReturned:
 			cancel()
 		case <-ctx.Done():
 		}
@@ -100,7 +100,7 @@ func (a *Agent) deliverMessages() {
 	for {
 		b.mu.Lock()
 		if len(b.messages) == 0 || ctx.Err() != nil {
-			b.messages, b.queuedBytes, b.delivering = nil, 0, false
+			b.messages, b.queuedBytes, b.deliveryLoopRunning = nil, 0, false
 			b.mu.Unlock()
 			return
 		}

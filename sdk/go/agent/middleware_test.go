@@ -14,7 +14,7 @@ import (
 
 func TestObserve(t *testing.T) {
 	cancelled, cancel := context.WithCancelCause(t.Context())
-	cancel(&stopCause{err: ErrCancelled})
+	cancel(&stopCause{sentinel: ErrCancelled})
 	dropped, drop := context.WithCancelCause(t.Context())
 	drop(ErrDropped)
 	broken := errors.New("broken")

@@ -14,24 +14,24 @@ const maxOutboxBytes = 64 << 20
 // resultOutbox counts the finished attempts whose results are unacknowledged. The attempts
 // themselves stay in executor.newestAttemptByJob.
 type resultOutbox struct {
-	count, bytes int
+	resultCount, retainedBytes int
 	// lastSeq is the order of the newest result.
 	lastSeq uint64
 }
 
-func (o *resultOutbox) full() bool { return o.bytes >= maxOutboxBytes }
+func (o *resultOutbox) full() bool { return o.retainedBytes >= maxOutboxBytes }
 
 // add counts an attempt that has its result.
 func (o *resultOutbox) add(at *attempt) {
 	o.lastSeq++
 	at.outboxSeq = o.lastSeq
-	o.count++
-	o.bytes += at.retainedBytes()
+	o.resultCount++
+	o.retainedBytes += at.retainedBytes()
 }
 
 func (o *resultOutbox) remove(at *attempt) {
-	o.count--
-	o.bytes -= at.retainedBytes()
+	o.resultCount--
+	o.retainedBytes -= at.retainedBytes()
 }
 
 // sortByOutboxSeq sorts ended attempts as their results came.
@@ -51,7 +51,7 @@ func (e *executor) addResultToOutbox(at *attempt, result *wire.Result) {
 		e.removeAttempt(at)
 		e.requestHeartbeat() // it no longer lists the attempt
 	default:
-		at.result, at.sentAt = result, e.now()
+		at.result, at.resultSentAt = result, e.now()
 		e.outbox.add(at)
 		e.sendQueue.queueResult(at)
 	}
@@ -60,16 +60,16 @@ func (e *executor) addResultToOutbox(at *attempt, result *wire.Result) {
 
 // handleResultAck forgets a result that was recorded or refused.
 func (e *executor) handleResultAck(ack *wire.ResultAck) {
-	if at := e.removeResult(ack); at != nil && e.hooks.Recorded != nil {
+	if at := e.removeAckedResult(ack); at != nil && e.hooks.Recorded != nil {
 		e.hooks.Recorded(&at.rawJob, ack.Accepted)
 	}
 }
 
 // removeAckedResult returns the attempt whose result it was; nil when it is not here.
-func (e *executor) removeResult(ack *wire.ResultAck) *attempt {
+func (e *executor) removeAckedResult(ack *wire.ResultAck) *attempt {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	at := e.find(ack.Job, ack.Fence)
+	at := e.findAttempt(ack.Job, ack.Fence)
 	if at == nil || at.phase != phaseFinished {
 		return nil
 	}

@@ -15,12 +15,12 @@ type outputStream struct {
 	mu sync.Mutex
 	// creditAdded, which has room for one token, says that there is new credit; nil until somebody waits.
 	creditAdded chan struct{}
-	// offset is how long all parts so far are, in bytes.
-	offset int64
+	// nextByteOffset is how long all parts so far are, in bytes.
+	nextByteOffset int64
 	// creditBytes is how much may be sent over creditedConnection, which identifies a connection by
 	// its sendQueue.disconnectCh.
 	creditBytes        int64
-	creditDisconnectCh *chan struct{}
+	creditedConnection *chan struct{}
 	closed             bool
 }
 
@@ -28,26 +28,26 @@ type outputStream struct {
 // part is missing for who does later.
 func (at *attempt) sendChunk(m *wire.Chunk) error {
 	m.Job, m.Fence = at.id(), at.fence()
-	at.log.mu.Lock()
-	m.LogSeq = at.log.seq
-	at.log.mu.Unlock()
+	at.logBuffer.mu.Lock()
+	m.LogSeq = at.logBuffer.lastLineSeq
+	at.logBuffer.mu.Unlock()
 	p := &at.outputStream
 	for {
 		link := at.sendQueue.disconnectCh.Load()
 		p.mu.Lock()
-		if link != p.creditDisconnectCh {
-			p.creditDisconnectCh, p.creditBytes = link, wire.InitialOutputCredit
+		if link != p.creditedConnection {
+			p.creditedConnection, p.creditBytes = link, wire.InitialOutputCredit
 		}
 		switch {
 		case p.closed:
 			p.mu.Unlock()
 			return errHandlerReturned
 		case link == nil || p.creditBytes > 0:
-			m.At = p.offset
-			p.offset += m.OutputLength()
+			m.At = p.nextByteOffset
+			p.nextByteOffset += m.OutputLength()
 			p.creditBytes -= m.CreditCost()
 			if !at.revoked.Load() {
-				at.sendQueue.send(wire.Message{Chunk: m})
+				at.sendQueue.queueControl(wire.Message{Chunk: m})
 			}
 			p.mu.Unlock()
 			return nil
@@ -67,9 +67,9 @@ func (at *attempt) sendChunk(m *wire.Chunk) error {
 }
 
 // handleOutputCredit gives an attempt new credit.
-func (e *executor) handleCredit(m *wire.Credit) {
+func (e *executor) handleOutputCredit(m *wire.Credit) {
 	e.mu.Lock()
-	at := e.find(m.Job, m.Fence)
+	at := e.findAttempt(m.Job, m.Fence)
 	e.mu.Unlock()
 	if at == nil {
 		return

@@ -15,26 +15,26 @@ import (
 )
 
 // readinessProbeTimeout bounds the question whether nodes are ready.
-const probeTimeout = time.Second
+const readinessProbeTimeout = time.Second
 
 // closeIfUnresponsive ends a session whose heartbeats are not answered. While the cluster has no leader it stays: no other node
 // could welcome the agent, and this one still brings it calls.
 func (s *session) closeIfUnresponsive(ctx context.Context) {
-	for pause := minReconnectBackoff; s.unresponsive.Load() && s.agent.isLeaderless(ctx); pause = nextBackoff(pause) {
+	for pause := minReconnectBackoff; s.heartbeatAckOverdue.Load() && s.agent.isLeaderless(ctx); pause = nextReconnectBackoff(pause) {
 		select {
 		case <-s.ended:
 			return
 		case <-time.After(pause):
 		}
 	}
-	if s.unresponsive.Load() {
+	if s.heartbeatAckOverdue.Load() {
 		s.fail(errors.New("the node does not answer heartbeats"))
 	}
 }
 
 // probeLeaderless reports whether a node says that there is no leader, and none that it is ready.
 func (a *Agent) probeLeaderless(ctx context.Context) bool {
-	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	ctx, cancel := context.WithTimeout(ctx, readinessProbeTimeout)
 	defer cancel()
 	var ready, leaderless atomic.Bool
 	var probes sync.WaitGroup

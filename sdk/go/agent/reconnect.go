@@ -43,9 +43,9 @@ func (a *Agent) reconnectLoop(ctx context.Context) error {
 	rejections := 0 // in a row, by nodes that take no agents
 	duplicates := 0 // in a row, connections that another process has ended
 	for {
-		addr := a.nodeAddrs.next()
+		addr := a.nodeAddrs.nextAddr()
 		start := time.Now()
-		welcomed, err := a.connect(ctx, addr)
+		welcomed, err := a.dialAndRunSession(ctx, addr)
 		if ctx.Err() != nil || a.byeSent.Load() {
 			return nil //nolint:nilerr // the end was asked for, and err is only how it came
 		}
@@ -85,7 +85,7 @@ func (a *Agent) reconnectLoop(ctx context.Context) error {
 			a.log.Info("connecting to another node", "addr", addr, "error", err)
 			continue
 		}
-		pause = nextBackoff(pause)
+		pause = nextReconnectBackoff(pause)
 		a.log.Warn("not connected", "addr", addr, "error", err, "next_try", pause)
 		select {
 		case <-ctx.Done():
@@ -95,7 +95,7 @@ func (a *Agent) reconnectLoop(ctx context.Context) error {
 	}
 }
 
-func (a *Agent) connect(ctx context.Context, addr string) (welcomed bool, err error) {
+func (a *Agent) dialAndRunSession(ctx context.Context, addr string) (welcomed bool, err error) {
 	c, err := a.dial(ctx, addr)
 	if err != nil {
 		return false, err
@@ -107,56 +107,56 @@ func (a *Agent) connect(ctx context.Context, addr string) (welcomed bool, err er
 // nextReconnectBackoff returns the pause that follows one of the given length: decorrelated
 // jitter, so that agents that lost the same node don't come back together.
 // (Marc Brooker, "Exponential Backoff And Jitter", AWS Architecture Blog, 2015.)
-func nextBackoff(last time.Duration) time.Duration {
+func nextReconnectBackoff(last time.Duration) time.Duration {
 	return min(maxReconnectBackoff, minReconnectBackoff+rand.N(3*last-minReconnectBackoff))
 }
 
 // learnNodeAddrs stores the addresses that the node at via advertised, except those that
 // Config.trustsAdvertisedAddr rejects.
-func (a *Agent) updateNodeAddrs(addrs []string, via string) {
+func (a *Agent) learnNodeAddrs(addrs []string, via string) {
 	trusted := make([]string, 0, len(addrs))
 	for _, raw := range addrs {
 		addr, err := normalizeAddr(raw)
 		switch {
 		case err != nil:
-		case a.cfg.trustsAddr(addr, via):
+		case a.cfg.trustsAdvertisedAddr(addr, via):
 			trusted = append(trusted, addr)
 		default:
 			a.log.Debug("an address is passed over: the token would be less safe there", "addr", addr, "told_by", via)
 		}
 	}
 	if len(addrs) > 0 {
-		a.nodeAddrs.update(trusted)
+		a.nodeAddrs.replaceLearnedAddrs(trusted)
 	}
 }
 
 // nodeList is the list of addresses to try, in turn.
 type nodeList struct {
-	mu         sync.Mutex
-	configured []string
+	mu              sync.Mutex
+	configuredAddrs []string
 	// shuffledAddrs is in random order, so that the agents of a failed node do not all reconnect to
 	// the same node.
-	addrs     []string
-	nextIndex int
+	shuffledAddrs []string
+	nextIndex     int
 }
 
 func newNodeList(addrs []string) *nodeList {
-	n := &nodeList{configured: addrs, addrs: slices.Clone(addrs)}
+	n := &nodeList{configuredAddrs: addrs, shuffledAddrs: slices.Clone(addrs)}
 	n.shuffle()
 	return n
 }
 
 // shuffle makes a new order; n.mu is held, or n is new.
 func (n *nodeList) shuffle() {
-	rand.Shuffle(len(n.addrs), func(i, j int) { n.addrs[i], n.addrs[j] = n.addrs[j], n.addrs[i] })
+	rand.Shuffle(len(n.shuffledAddrs), func(i, j int) { n.shuffledAddrs[i], n.shuffledAddrs[j] = n.shuffledAddrs[j], n.shuffledAddrs[i] })
 	n.nextIndex = 0
 }
 
-func (n *nodeList) next() string {
+func (n *nodeList) nextAddr() string {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.nextIndex %= len(n.addrs)
-	addr := n.addrs[n.nextIndex]
+	n.nextIndex %= len(n.shuffledAddrs)
+	addr := n.shuffledAddrs[n.nextIndex]
 	n.nextIndex++
 	return addr
 }
@@ -164,13 +164,13 @@ func (n *nodeList) next() string {
 func (n *nodeList) list() []string {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return slices.Clone(n.addrs)
+	return slices.Clone(n.shuffledAddrs)
 }
 
 func (n *nodeList) count() int {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return len(n.addrs)
+	return len(n.shuffledAddrs)
 }
 
 // maxNodeAddrs bounds the list; a cluster has a handful.
@@ -178,26 +178,26 @@ const maxNodeAddrs = 100
 
 // replaceLearnedAddrs replaces the addresses learned from nodes, skipping invalid ones. The current
 // node, which nextAddr returned last, moves to the end of the list.
-func (n *nodeList) update(addrs []string) {
+func (n *nodeList) replaceLearnedAddrs(addrs []string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	all := slices.Clone(n.configured)
+	all := slices.Clone(n.configuredAddrs)
 	for _, raw := range addrs {
 		addr, err := normalizeAddr(raw)
 		if err == nil && !slices.Contains(all, addr) && len(all) < maxNodeAddrs {
 			all = append(all, addr)
 		}
 	}
-	if len(all) == len(n.addrs) && !slices.ContainsFunc(all, func(addr string) bool { return !slices.Contains(n.addrs, addr) }) {
+	if len(all) == len(n.shuffledAddrs) && !slices.ContainsFunc(all, func(addr string) bool { return !slices.Contains(n.shuffledAddrs, addr) }) {
 		return // the same; the order stays
 	}
 	current := ""
 	if n.nextIndex > 0 {
-		current = n.addrs[n.nextIndex-1]
+		current = n.shuffledAddrs[n.nextIndex-1]
 	}
-	n.addrs = all
+	n.shuffledAddrs = all
 	n.shuffle()
-	if i := slices.Index(n.addrs, current); i >= 0 {
-		n.addrs = append(slices.Delete(n.addrs, i, i+1), current)
+	if i := slices.Index(n.shuffledAddrs, current); i >= 0 {
+		n.shuffledAddrs = append(slices.Delete(n.shuffledAddrs, i, i+1), current)
 	}
 }

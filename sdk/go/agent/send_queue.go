@@ -15,31 +15,31 @@ import (
 // Control messages belong to a session and are dropped with it. Results and log lines stay
 // with their attempts until they are acknowledged, and are queued again for a new session.
 type sendQueue struct {
-	// wake has room for one token; the writer waits for it.
-	wake chan struct{}
+	// writerWake has room for one token; the writer waits for it.
+	writerWake chan struct{}
 	// bufferedLogBytes is how many bytes of log lines all attempts keep.
 	bufferedLogBytes atomic.Int64
 	// disconnectCh is closed when the present connection is gone; nil without one.
 	disconnectCh atomic.Pointer[chan struct{}]
 
-	mu              sync.Mutex
-	controlMessages []wire.Message
-	results         []*attempt
-	pendingLogs     []*attempt
+	mu                  sync.Mutex
+	controlMessages     []wire.Message
+	attemptsWithResults []*attempt
+	attemptsWithLogs    []*attempt
 	// writeInProgress is set while the writer sends a frame. The channels in flushWaiters are
 	// closed when it is unset and the queue is empty.
-	writing      bool
-	flushWaiters []chan struct{}
+	writeInProgress bool
+	flushWaiters    []chan struct{}
 }
 
-func newSendQueue() *sendQueue { return &sendQueue{wake: make(chan struct{}, 1)} }
+func newSendQueue() *sendQueue { return &sendQueue{writerWake: make(chan struct{}, 1)} }
 
 // offline reports whether there is no connection.
 func (q *sendQueue) offline() bool { return q.disconnectCh.Load() == nil }
 
-// disconnected returns a channel that is closed when the present connection is lost; nil
+// whenDisconnected returns a channel that is closed when the present connection is lost; nil
 // when there is none.
-func (q *sendQueue) disconnected() <-chan struct{} {
+func (q *sendQueue) whenDisconnected() <-chan struct{} {
 	if p := q.disconnectCh.Load(); p != nil {
 		return *p
 	}
@@ -52,7 +52,7 @@ func (q *sendQueue) startSession(results []*attempt) {
 	defer q.mu.Unlock()
 	link := make(chan struct{})
 	q.disconnectCh.Store(&link)
-	q.controlMessages, q.results = nil, results
+	q.controlMessages, q.attemptsWithResults = nil, results
 	q.wakeWriter()
 }
 
@@ -61,7 +61,7 @@ func (q *sendQueue) requeueResults(results []*attempt) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if !q.offline() {
-		q.results = results
+		q.attemptsWithResults = results
 		q.wakeWriter()
 	}
 }
@@ -73,12 +73,12 @@ func (q *sendQueue) endSession() {
 	if p := q.disconnectCh.Swap(nil); p != nil {
 		close(*p)
 	}
-	q.controlMessages, q.results, q.writing = nil, nil, false
+	q.controlMessages, q.attemptsWithResults, q.writeInProgress = nil, nil, false
 	q.notifyIfFlushed()
 }
 
-// send queues control messages. Without a connection they are dropped.
-func (q *sendQueue) send(msgs ...wire.Message) {
+// queueControl queues control messages. Without a connection they are dropped.
+func (q *sendQueue) queueControl(msgs ...wire.Message) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.offline() {
@@ -95,7 +95,7 @@ func (q *sendQueue) queueResult(at *attempt) {
 	if q.offline() {
 		return
 	}
-	q.results = append(q.results, at)
+	q.attemptsWithResults = append(q.attemptsWithResults, at)
 	q.wakeWriter()
 }
 
@@ -104,13 +104,13 @@ func (q *sendQueue) queueResult(at *attempt) {
 func (q *sendQueue) queueLogs(at *attempt) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.pendingLogs = append(q.pendingLogs, at)
+	q.attemptsWithLogs = append(q.attemptsWithLogs, at)
 	q.wakeWriter()
 }
 
 func (q *sendQueue) wakeWriter() {
 	select {
-	case q.wake <- struct{}{}:
+	case q.writerWake <- struct{}{}:
 	default:
 	}
 }
@@ -145,7 +145,7 @@ func (f *frameBuilder) addLogLines(at *attempt) (more bool) {
 	if f.wouldOverflow(1) {
 		return true
 	}
-	lines, report, more := at.log.takeUnsent(wire.TargetFrameSize-f.sizeBytes, &at.sendQueue.bufferedLogBytes)
+	lines, report, more := at.logBuffer.takeUnsent(wire.TargetFrameSize-f.sizeBytes, &at.sendQueue.bufferedLogBytes)
 	if len(lines) > 0 {
 		m := wire.Message{Log: &wire.Log{Job: at.id(), Fence: at.fence(), Lines: lines}}
 		f.add(m, m.Log.Msgsize())
@@ -159,7 +159,7 @@ func (f *frameBuilder) addLogLines(at *attempt) (more bool) {
 // fillNextFrame fills f and reports whether there is anything to write. The order matters:
 // control messages first, so that a heartbeat never waits for logs; then results,
 // each after the output and the log of its attempt; then lines and progress of running attempts.
-func (q *sendQueue) nextFrame(f *frameBuilder) bool {
+func (q *sendQueue) fillNextFrame(f *frameBuilder) bool {
 	f.reset()
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -177,7 +177,7 @@ func (q *sendQueue) nextFrame(f *frameBuilder) bool {
 	q.controlMessages = slices.Delete(q.controlMessages, 0, n)
 
 	n = 0
-	for _, at := range q.results {
+	for _, at := range q.attemptsWithResults {
 		size := at.result.Msgsize()
 		if q.hasQueuedOutput(at.result) || f.addLogLines(at) || f.wouldOverflow(size) {
 			break
@@ -187,20 +187,20 @@ func (q *sendQueue) nextFrame(f *frameBuilder) bool {
 		}
 		n++
 	}
-	q.results = slices.Delete(q.results, 0, n)
+	q.attemptsWithResults = slices.Delete(q.attemptsWithResults, 0, n)
 
-	logging := len(q.pendingLogs)
+	logging := len(q.attemptsWithLogs)
 	n = 0
 	for ; n < logging && !f.wouldOverflow(1); n++ {
-		if at := q.pendingLogs[n]; f.addLogLines(at) {
-			q.pendingLogs = append(q.pendingLogs, at) // behind the others
+		if at := q.attemptsWithLogs[n]; f.addLogLines(at) {
+			q.attemptsWithLogs = append(q.attemptsWithLogs, at) // behind the others
 		}
 	}
-	q.pendingLogs = slices.Delete(q.pendingLogs, 0, n)
-	if q.writing = len(f.msgs) > 0; !q.writing {
+	q.attemptsWithLogs = slices.Delete(q.attemptsWithLogs, 0, n)
+	if q.writeInProgress = len(f.msgs) > 0; !q.writeInProgress {
 		q.notifyIfFlushed()
 	}
-	return q.writing
+	return q.writeInProgress
 }
 
 // hasQueuedOutput reports whether output of the result's job is still queued. The node rejects
@@ -223,7 +223,7 @@ func (q *sendQueue) whenFlushed() <-chan struct{} {
 // notifyIfFlushed closes the channels in flushWaiters if everything has been written. The caller
 // holds q.mu.
 func (q *sendQueue) notifyIfFlushed() {
-	if !q.offline() && (q.writing || len(q.controlMessages)+len(q.results)+len(q.pendingLogs) > 0) {
+	if !q.offline() && (q.writeInProgress || len(q.controlMessages)+len(q.attemptsWithResults)+len(q.attemptsWithLogs) > 0) {
 		return
 	}
 	for _, ch := range q.flushWaiters {

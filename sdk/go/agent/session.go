@@ -20,22 +20,22 @@ const sdkName = "orrery-go"
 
 // session is one connection from the hello on.
 type session struct {
-	agent *Agent
-	conn  frameConn
-	addr  string
-	// unresponsive means that the answer to a heartbeat is overdue.
-	unresponsive atomic.Bool
+	agent    *Agent
+	conn     frameConn
+	nodeAddr string
+	// heartbeatAckOverdue means that the answer to a heartbeat is overdue.
+	heartbeatAckOverdue atomic.Bool
 
-	once sync.Once
+	failOnce sync.Once
 	// ended is closed when the session ends, after endCause is set.
-	ended chan struct{}
-	err   error
+	ended    chan struct{}
+	endCause error
 }
 
 // fail ends the session for the first reason given.
 func (s *session) fail(cause error) {
-	s.once.Do(func() {
-		s.err = cause
+	s.failOnce.Do(func() {
+		s.endCause = cause
 		close(s.ended)
 		s.conn.closeNow()
 	})
@@ -44,7 +44,7 @@ func (s *session) fail(cause error) {
 // runSession speaks with the node until the connection is lost or ctx ends, and returns
 // why. welcomed tells whether the node had taken the agent.
 func (a *Agent) runSession(ctx context.Context, addr string, c frameConn) (welcomed bool, err error) {
-	s := &session{agent: a, conn: c, addr: addr, ended: make(chan struct{})}
+	s := &session{agent: a, conn: c, nodeAddr: addr, ended: make(chan struct{})}
 	stop := context.AfterFunc(ctx, func() { s.fail(context.Cause(ctx)) })
 	defer stop()
 
@@ -52,10 +52,10 @@ func (a *Agent) runSession(ctx context.Context, addr string, c frameConn) (welco
 	welcome, rest, err := s.handshake()
 	if err != nil {
 		s.fail(err)
-		return false, s.err
+		return false, s.endCause
 	}
-	a.updateNodeAddrs(welcome.Nodes, addr)
-	a.session.Store(s)
+	a.learnNodeAddrs(welcome.Nodes, addr)
+	a.currentSession.Store(s)
 	a.executor.handleWelcome(welcome, sent)
 	notifyNonBlocking(a.twin.reconnected)
 	a.forwardToLocalSchedules(&wire.Message{Welcome: welcome})
@@ -76,14 +76,14 @@ func (a *Agent) runSession(ctx context.Context, addr string, c frameConn) (welco
 	}
 	s.fail(err)
 	writing.Wait()
-	a.session.Store(nil)
+	a.currentSession.Store(nil)
 	a.executor.handleDisconnect()
-	notifyNonBlocking(a.executor.spool.writeKick) // reconnecting must not wait for the disk
-	a.calls.handleDisconnect()
+	notifyNonBlocking(a.executor.spool.writeRequested) // reconnecting must not wait for the disk
+	a.callRegistry.handleDisconnect()
 	if hook := a.cfg.Hooks.Disconnected; hook != nil {
-		hook(addr, s.err)
+		hook(addr, s.endCause)
 	}
-	return true, s.err
+	return true, s.endCause
 }
 
 // handshake sends the hello and waits for the welcome. It returns the messages that
@@ -148,30 +148,30 @@ func (s *session) handleMessage(m *wire.Message) {
 	case m.TwinAck != nil:
 		s.agent.twin.handleAck(m.TwinAck)
 	case m.Call != nil:
-		s.agent.calls.start(m.Call)
+		s.agent.callRegistry.startCall(m.Call)
 	case m.Post != nil:
 		s.agent.handleUserMessage(m.Post)
 	case m.Chunk != nil:
-		s.agent.calls.handleChunk(m.Chunk)
+		s.agent.callRegistry.handleChunk(m.Chunk)
 	case m.Credit != nil && m.Credit.Job != 0:
-		b.handleCredit(m.Credit)
+		b.handleOutputCredit(m.Credit)
 	case m.Credit != nil:
-		s.agent.calls.handleCredit(m.Credit)
+		s.agent.callRegistry.handleCredit(m.Credit)
 	case m.Hangup != nil:
-		s.agent.calls.handleHangup(m.Hangup)
+		s.agent.callRegistry.handleHangup(m.Hangup)
 	case m.Beat != nil:
 		b.handleHeartbeatAck(m.Beat)
 	case m.Cancel != nil:
 		b.handleCancel(m.Cancel)
 	case m.Welcome != nil: // of a new leader
-		s.agent.updateNodeAddrs(m.Welcome.Nodes, s.addr)
+		s.agent.learnNodeAddrs(m.Welcome.Nodes, s.nodeAddr)
 		b.handleNewLeader(m.Welcome)
 		notifyNonBlocking(s.agent.twin.reconnected)
 		s.agent.forwardToLocalSchedules(m)
 	case m.Schedules != nil, m.TicksAck != nil:
 		s.agent.forwardToLocalSchedules(m)
 	case m.Nodes != nil:
-		s.agent.updateNodeAddrs(m.Nodes.Nodes, s.addr)
+		s.agent.learnNodeAddrs(m.Nodes.Nodes, s.nodeAddr)
 	case m.Drain != nil:
 		s.agent.handleDrain(m.Drain)
 	case m.Bye != nil:
@@ -188,7 +188,7 @@ func (s *session) handleMessage(m *wire.Message) {
 // errorFromNode turns the node's last word into an error.
 func (s *session) errorFromNode(e *wire.Error) error {
 	if e.Fatal {
-		return &RefusedError{Addr: s.addr, Code: e.Code, Message: e.Message}
+		return &RefusedError{Addr: s.nodeAddr, Code: e.Code, Message: e.Message}
 	}
 	err := fmt.Errorf("the node closed the connection: %s (%s)", e.Message, e.Code)
 	if e.Code == "replaced" {
@@ -219,9 +219,9 @@ func (s *session) writeLoop() {
 		select {
 		case <-s.ended:
 			return
-		case <-out.wake:
+		case <-out.writerWake:
 		}
-		for out.nextFrame(&f) {
+		for out.fillNextFrame(&f) {
 			if cap(buf) > 4*wire.TargetFrameSize {
 				buf = nil
 			}
@@ -265,6 +265,6 @@ func (a *Agent) buildHello() *wire.Hello {
 	a.executor.mu.Lock()
 	defer a.executor.mu.Unlock()
 	h.Held, h.Outbox = a.executor.heldAttempts()
-	h.Draining, h.Seen = a.executor.draining, a.executor.lastSeenSeq
+	h.Draining, h.Seen = a.executor.draining, a.executor.highestNodeMessageSeq
 	return h
 }

@@ -21,15 +21,15 @@ import (
 type resultSpool struct {
 	dir string
 	// writeRequested has room for one token: a result has waited for unackedSpoolDelay.
-	writeKick chan struct{}
+	writeRequested chan struct{}
 	// cleanupRequested signals that executor.obsoleteSpoolFiles is not empty. Its capacity is 1.
-	cleanupKick chan struct{}
+	cleanupRequested chan struct{}
 }
 
 const (
 	spoolFileSuffix = ".result"
 	// unackedSpoolDelay is short, because it takes seconds to notice that a network has gone silent.
-	spoolAfter = 100 * time.Millisecond
+	unackedSpoolDelay = 100 * time.Millisecond
 )
 
 // path is the name of an attempt's file. Their order is that of the attempts.
@@ -41,10 +41,10 @@ func (s resultSpool) path(at *attempt) string {
 func (s resultSpool) write(at *attempt) error {
 	d := wire.Dispatch{
 		Job: at.id(), Fence: at.fence(), Type: at.rawJob.Type, Queue: at.rawJob.Queue, Attempt: at.rawJob.Attempt, MaxAttempts: at.rawJob.MaxAttempts,
-		Lease: at.lease.Milliseconds(),
+		Lease: at.leaseDuration.Milliseconds(),
 	}
 	msgs := []wire.Message{{Dispatch: &d}, {Result: at.result}}
-	if lines := at.log.unackedLines(); len(lines) > 0 {
+	if lines := at.logBuffer.unackedLines(); len(lines) > 0 {
 		msgs = append(msgs, wire.Message{Log: &wire.Log{Job: d.Job, Fence: d.Fence, Lines: lines}})
 	}
 	b, err := wire.AppendFrame(nil, wire.Msgpack, msgs)
@@ -73,15 +73,15 @@ func (s resultSpool) read(name string, e *executor) (*attempt, error) {
 		return nil, errors.New("it has the result of another attempt")
 	}
 	if len(msgs) > 2 && msgs[2].Log != nil {
-		at.log.loadSpooledLines(msgs[2].Log.Lines, e.sendQueue)
+		at.logBuffer.loadSpooledLines(msgs[2].Log.Lines, e.sendQueue)
 	}
-	at.log.close()
+	at.logBuffer.close()
 	return at, nil
 }
 
 // loadSpool adds the spooled results to the outbox. It is called before the first connection.
 func (e *executor) loadSpool(dir string) error {
-	e.spool = resultSpool{dir: dir, writeKick: make(chan struct{}, 1), cleanupKick: make(chan struct{}, 1)}
+	e.spool = resultSpool{dir: dir, writeRequested: make(chan struct{}, 1), cleanupRequested: make(chan struct{}, 1)}
 	files, err := atomicfs.ListCompleteFiles(dir, spoolFileSuffix)
 	if err != nil {
 		return err
@@ -94,11 +94,11 @@ func (e *executor) loadSpool(dir string) error {
 			e.log.Warn("a result on disk can't be read, and is left there", "file", name, "error", err)
 			continue
 		}
-		at.olderAttempt = e.attempts[at.id()]
-		e.attempts[at.id()] = at
+		at.olderAttempt = e.newestAttemptByJob[at.id()]
+		e.newestAttemptByJob[at.id()] = at
 		e.outbox.add(at)
 	}
-	if n := e.outbox.count; n > 0 {
+	if n := e.outbox.resultCount; n > 0 {
 		e.log.Info("results of an earlier process wait to be delivered", "count", n)
 	}
 	return nil
@@ -114,15 +114,15 @@ func (e *executor) spoolIfOffline() {
 // markFileObsolete schedules the deletion of a stored result. The caller holds e.mu, which heartbeats
 // need, so it must not wait for the disk. A file that survives a crash is only delivered again.
 func (e *executor) markFileObsolete(at *attempt) {
-	e.obsoleteFiles = append(e.obsoleteFiles, e.spool.path(at))
-	notifyNonBlocking(e.spool.cleanupKick)
+	e.obsoleteSpoolFiles = append(e.obsoleteSpoolFiles, e.spool.path(at))
+	notifyNonBlocking(e.spool.cleanupRequested)
 }
 
 // removeObsoleteFiles deletes the files passed to markFileObsolete.
 func (e *executor) removeObsoleteFiles() {
 	e.mu.Lock()
-	files := e.obsoleteFiles
-	e.obsoleteFiles = nil
+	files := e.obsoleteSpoolFiles
+	e.obsoleteSpoolFiles = nil
 	e.mu.Unlock()
 	for _, file := range files {
 		_ = os.Remove(file)
@@ -136,10 +136,10 @@ func (e *executor) runSpool(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-e.spool.cleanupKick:
+		case <-e.spool.cleanupRequested:
 			e.removeObsoleteFiles()
 			continue
-		case <-e.spool.writeKick:
+		case <-e.spool.writeRequested:
 		}
 		if !e.spoolResults() {
 			select { // the disk is full, and will not have room at once
@@ -165,7 +165,7 @@ func (e *executor) spoolResults() bool {
 	for _, at := range unspooled {
 		err := e.spool.write(at)
 		e.mu.Lock()
-		if e.find(at.id(), at.fence()) != at {
+		if e.findAttempt(at.id(), at.fence()) != at {
 			e.markFileObsolete(at) // it was acknowledged in the meantime
 		}
 		if err != nil {

@@ -25,7 +25,7 @@ func TestResultSpool(t *testing.T) {
 		l := startAgent(t, Config{ID: "a", Outbox: dir}, handle).acceptAndWelcome()
 		l.send(dispatchMessage(1, 10, "hold"))
 		h.release <- nil
-		<-time.After(spoolAfter + 2*tickInterval)
+		<-time.After(unackedSpoolDelay + 2*busyTickInterval)
 		synctest.Wait()
 		if err := os.CopyFS(after, os.DirFS(dir)); err != nil {
 			t.Fatal(err)

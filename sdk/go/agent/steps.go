@@ -25,16 +25,16 @@ const maxInProcessSleep = time.Second
 
 // stepState are those of an attempt. The zero value has none.
 type stepState struct {
-	priorSteps []wire.CompletedStep // what came with the dispatch
+	dispatchedSteps []wire.CompletedStep // what came with the dispatch
 
-	mu        sync.Mutex // guards the fields below
-	completed map[string]job.JSON
-	// acks are awaited by those who have a step recorded.
-	acks map[string]chan *wire.StepAck
+	mu            sync.Mutex // guards the fields below
+	resultsByName map[string]job.JSON
+	// awaitedAcksByName are awaited by those who have a step recorded.
+	awaitedAcksByName map[string]chan *wire.StepAck
 	// lastStepName is the step that the handler called last. waitCountsByLabel numbers the sleeps
 	// and signal waits that share a label.
-	lastStep   string
-	waitCounts map[string]int
+	lastStepName      string
+	waitCountsByLabel map[string]int
 	// suspendErr is set when the handler is to return: the job waits.
 	suspendErr *suspendError
 }
@@ -98,7 +98,7 @@ func Step[T any](ctx context.Context, name string, fn func(ctx context.Context) 
 	if problem := model.ValidateStepName(name); problem != "" {
 		return out, Permanent(errors.New("agent: the name of a step " + problem))
 	}
-	result, done, err := at.steps.lookup(name)
+	result, done, err := at.steps.enterStep(name)
 	if err != nil {
 		return out, err
 	}
@@ -170,28 +170,28 @@ func WaitForTimeout(ctx context.Context, signal string, d time.Duration) (job.JS
 	return payload, err
 }
 
-// load takes what earlier attempts have done; s.mu is held.
-func (s *stepState) load() {
-	if s.completed != nil {
+// indexDispatchedSteps takes what earlier attempts have done; s.mu is held.
+func (s *stepState) indexDispatchedSteps() {
+	if s.resultsByName != nil {
 		return
 	}
-	s.completed, s.waitCounts = make(map[string]job.JSON, len(s.priorSteps)), make(map[string]int)
-	for _, d := range s.priorSteps {
-		s.completed[d.Name] = d.Result
+	s.resultsByName, s.waitCountsByLabel = make(map[string]job.JSON, len(s.dispatchedSteps)), make(map[string]int)
+	for _, d := range s.dispatchedSteps {
+		s.resultsByName[d.Name] = d.Result
 	}
 }
 
-// lookup returns the result of a step that is done. The error is that of a handler that should have
+// enterStep returns the result of a step that is done. The error is that of a handler that should have
 // returned.
-func (s *stepState) lookup(name string) (result job.JSON, ended bool, err error) {
+func (s *stepState) enterStep(name string) (result job.JSON, ended bool, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.load()
+	s.indexDispatchedSteps()
 	if s.suspendErr != nil {
 		return nil, false, s.suspendErr
 	}
-	s.lastStep = name
-	result, ended = s.completed[name]
+	s.lastStepName = name
+	result, ended = s.resultsByName[name]
 	return result, ended, nil
 }
 
@@ -199,16 +199,16 @@ func (s *stepState) lookup(name string) (result job.JSON, ended bool, err error)
 func (s *stepState) resultOrSuspend(label, signal string, d time.Duration) (job.JSON, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.load()
+	s.indexDispatchedSteps()
 	if s.suspendErr != nil {
 		return nil, s.suspendErr
 	}
-	if signal == "" && s.lastStep != "" {
-		label += " after " + s.lastStep
+	if signal == "" && s.lastStepName != "" {
+		label += " after " + s.lastStepName
 	}
-	s.waitCounts[label]++
-	name := waitStepName(label, s.waitCounts[label])
-	if result, ended := s.completed[name]; ended {
+	s.waitCountsByLabel[label]++
+	name := waitStepName(label, s.waitCountsByLabel[label])
+	if result, ended := s.resultsByName[name]; ended {
 		return result, nil
 	}
 	s.suspendErr = &suspendError{wait: wire.StepWait{Step: name, Signal: signal}, timeout: d}
@@ -231,23 +231,23 @@ func waitStepName(label string, n int) string {
 func (at *attempt) saveStep(ctx context.Context, name string, result job.JSON) error {
 	s := &at.steps
 	acks := make(chan *wire.StepAck, 1)
-	retry := time.NewTicker(saveRetryInterval)
+	retry := time.NewTicker(ackResendInterval)
 	defer retry.Stop()
 	for {
 		s.mu.Lock()
-		if s.acks == nil {
-			s.acks = make(map[string]chan *wire.StepAck)
+		if s.awaitedAcksByName == nil {
+			s.awaitedAcksByName = make(map[string]chan *wire.StepAck)
 		}
-		s.acks[name] = acks // also after a step of the same name has taken its place
+		s.awaitedAcksByName[name] = acks // also after a step of the same name has taken its place
 		s.mu.Unlock()
-		at.sendQueue.send(wire.Message{Step: &wire.Step{Job: at.id(), Fence: at.fence(), Name: name, Result: result}})
+		at.sendQueue.queueControl(wire.Message{Step: &wire.Step{Job: at.id(), Fence: at.fence(), Name: name, Result: result}})
 		select {
 		case ack := <-acks:
 			if ack.Reason != "" {
 				return Permanent(fmt.Errorf("agent: step %s was not recorded: %s", name, ack.Reason))
 			}
 			s.mu.Lock()
-			s.completed[name] = result
+			s.resultsByName[name] = result
 			s.mu.Unlock()
 			return nil
 		case <-ctx.Done():
@@ -263,12 +263,12 @@ func (at *attempt) saveStep(ctx context.Context, name string, result job.JSON) e
 func (s *stepState) handleAck(ack *wire.StepAck) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if acks := s.acks[ack.Name]; acks != nil {
+	if acks := s.awaitedAcksByName[ack.Name]; acks != nil {
 		select {
 		case acks <- ack:
 		default: // it has one
 		}
-		delete(s.acks, ack.Name)
+		delete(s.awaitedAcksByName, ack.Name)
 	}
 }
 

@@ -17,20 +17,20 @@ const tokenFileReadTimeout = 500 * time.Millisecond
 
 // tokenSource provides the token for each connection. It is safe for concurrent use.
 type tokenSource struct {
-	file      string // "" if the token is fixed
-	guard     *blocking.Guard
-	lastToken atomic.Pointer[string]
+	file             string // "" if the token is fixed
+	readTimeoutGuard *blocking.Guard
+	lastToken        atomic.Pointer[string]
 }
 
 func newTokenSource(initial, file string) *tokenSource {
-	s := &tokenSource{file: file, guard: blocking.NewGuard(tokenFileReadTimeout)}
+	s := &tokenSource{file: file, readTimeoutGuard: blocking.NewGuard(tokenFileReadTimeout)}
 	s.lastToken.Store(&initial)
 	return s
 }
 
-// get returns the token, or "" if there is none. If reading the file would block, it returns the
+// currentToken returns the token, or "" if there is none. If reading the file would block, it returns the
 // previous token.
-func (s *tokenSource) get(ctx context.Context, log *slog.Logger) (string, error) {
+func (s *tokenSource) currentToken(ctx context.Context, log *slog.Logger) (string, error) {
 	last := *s.lastToken.Load()
 	if s.file == "" {
 		return last, nil
@@ -43,9 +43,9 @@ func (s *tokenSource) get(ctx context.Context, log *slog.Logger) (string, error)
 		return secret, err
 	}
 	if last == "" {
-		return blocking.Call(ctx, s.guard, read)
+		return blocking.Call(ctx, s.readTimeoutGuard, read)
 	}
-	secret, err := blocking.Reread(ctx, s.guard, read, s.file)
+	secret, err := blocking.Reread(ctx, s.readTimeoutGuard, read, s.file)
 	if errors.Is(err, blocking.ErrTimeout) || errors.Is(err, blocking.ErrNamedPipe) {
 		log.Warn("cannot read the token file; using the previous token", "error", err)
 		return last, nil

@@ -16,7 +16,7 @@ func TestTokenFileReplacedByPipeKeepsPreviousToken(t *testing.T) {
 		t.Fatal(err)
 	}
 	s := newTokenSource(secret, file)
-	if got, err := s.get(t.Context(), slog.New(slog.DiscardHandler)); got != secret || err != nil {
+	if got, err := s.currentToken(t.Context(), slog.New(slog.DiscardHandler)); got != secret || err != nil {
 		t.Errorf("got %q, %v", got, err)
 	}
 }

@@ -34,8 +34,8 @@ func TestDiscoveredAddrsKeepHTTPS(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			a.updateNodeAddrs([]string{secure, plain, near, "ftp://x"}, tt.over)
-			got := slices.DeleteFunc(slices.Clone(a.nodeAddrs.addrs), func(s string) bool { return slices.Contains(tt.given, s) })
+			a.learnNodeAddrs([]string{secure, plain, near, "ftp://x"}, tt.over)
+			got := slices.DeleteFunc(slices.Clone(a.nodeAddrs.shuffledAddrs), func(s string) bool { return slices.Contains(tt.given, s) })
 			slices.Sort(got)
 			slices.Sort(tt.want)
 			if !slices.Equal(got, tt.want) {

@@ -31,11 +31,11 @@ type twinState struct {
 
 	reportMu sync.Mutex // one report is under way at a time
 
-	mu      sync.Mutex // guards the fields below
-	version uint64
-	desired job.JSON
-	seq     uint64
-	acks    chan *wire.TwinAck
+	mu             sync.Mutex // guards the fields below
+	desiredVersion uint64
+	desiredState   job.JSON
+	lastReportSeq  uint64
+	awaitedAck     chan *wire.TwinAck
 }
 
 // HandleTwin registers what makes the agent as it should be. fn gets all of the desired state, by
@@ -54,7 +54,7 @@ func HandleTwin[Desired, Reported any](a *Agent, fn func(ctx context.Context, de
 	switch {
 	case fn == nil:
 		panic("agent: Twin without a function")
-	case a.started:
+	case a.setupFinished:
 		panic("agent: Twin after Run")
 	case a.twin.handler != nil:
 		panic("agent: two functions for the twin")
@@ -77,13 +77,13 @@ func HandleTwin[Desired, Reported any](a *Agent, fn func(ctx context.Context, de
 func (a *Agent) Report(ctx context.Context, fields any) error {
 	m := wire.Twin{}
 	var err error
-	if m.Reported, err = encodeTwin(fields); err != nil {
+	if m.Reported, err = encodeReportedState(fields); err != nil {
 		return err
 	}
-	return a.twin.report(ctx, a.done, m)
+	return a.twin.reportUntilAcked(ctx, a.runReturned, m)
 }
 
-func encodeTwin(fields any) (job.JSON, error) {
+func encodeReportedState(fields any) (job.JSON, error) {
 	state, err := json.Marshal(fields)
 	if err != nil {
 		return nil, fmt.Errorf("agent: encode what the twin reports: %w", err)
@@ -94,19 +94,19 @@ func encodeTwin(fields any) (job.JSON, error) {
 	return state, nil
 }
 
-// report sends a report until it is answered for.
-func (t *twinState) report(ctx context.Context, done <-chan struct{}, m wire.Twin) error {
+// reportUntilAcked sends a report until it is answered for.
+func (t *twinState) reportUntilAcked(ctx context.Context, done <-chan struct{}, m wire.Twin) error {
 	t.reportMu.Lock()
 	defer t.reportMu.Unlock()
 	acks := make(chan *wire.TwinAck, 1)
 	t.mu.Lock()
-	t.seq++
-	t.acks, m.Seq = acks, t.seq
+	t.lastReportSeq++
+	t.awaitedAck, m.Seq = acks, t.lastReportSeq
 	t.mu.Unlock()
-	retry := time.NewTicker(saveRetryInterval)
+	retry := time.NewTicker(ackResendInterval)
 	defer retry.Stop()
 	for {
-		t.sendQueue.send(wire.Message{Twin: &m})
+		t.sendQueue.queueControl(wire.Message{Twin: &m})
 		select {
 		case ack := <-acks:
 			if ack.Reason != "" {
@@ -127,9 +127,9 @@ func (t *twinState) report(ctx context.Context, done <-chan struct{}, m wire.Twi
 func (t *twinState) handleAck(ack *wire.TwinAck) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.acks != nil && ack.Seq == t.seq {
-		t.acks <- ack
-		t.acks = nil
+	if t.awaitedAck != nil && ack.Seq == t.lastReportSeq {
+		t.awaitedAck <- ack
+		t.awaitedAck = nil
 	}
 }
 
@@ -139,9 +139,9 @@ func (t *twinState) handleDesired(m *wire.Twin) {
 		return
 	}
 	t.mu.Lock()
-	t.version, t.desired = m.Version, m.Desired
+	t.desiredVersion, t.desiredState = m.Version, m.Desired
 	t.mu.Unlock()
-	t.sendQueue.send(wire.Message{TwinAck: &wire.TwinAck{Version: m.Version}})
+	t.sendQueue.queueControl(wire.Message{TwinAck: &wire.TwinAck{Version: m.Version}})
 	notifyNonBlocking(t.desiredChanged)
 }
 
@@ -160,7 +160,7 @@ func (t *twinState) seenVersion() *wire.TwinVersion {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return &wire.TwinVersion{Version: t.version}
+	return &wire.TwinVersion{Version: t.desiredVersion}
 }
 
 // runTwin has the agent become what it should be, until ctx ends.
@@ -177,7 +177,7 @@ func (a *Agent) runTwin(ctx context.Context) {
 		}
 		retry = nil
 		t.mu.Lock()
-		version, desired := t.version, t.desired
+		version, desired := t.desiredVersion, t.desiredState
 		t.mu.Unlock()
 		if version == 0 {
 			continue // nothing is desired any more, so the agent stays as it is
@@ -185,7 +185,7 @@ func (a *Agent) runTwin(ctx context.Context) {
 		m := wire.Twin{Version: version}
 		fields, err := t.callHandler(ctx, desired)
 		if err == nil {
-			m.Reported, err = encodeTwin(fields)
+			m.Reported, err = encodeReportedState(fields)
 		}
 		if ctx.Err() != nil {
 			return
@@ -196,7 +196,7 @@ func (a *Agent) runTwin(ctx context.Context) {
 			retry = time.After(pause)
 			pause = min(2*pause, maxTwinBackoff)
 		}
-		if err := t.report(ctx, nil, m); err != nil && ctx.Err() == nil {
+		if err := t.reportUntilAcked(ctx, nil, m); err != nil && ctx.Err() == nil {
 			a.log.Error("report of the twin not recorded", "version", version, "error", err)
 		}
 	}

@@ -52,7 +52,7 @@ type webSocketConn struct {
 // dialWebSocket connects to the node at addr. The error wraps *RefusedError if the node rejects
 // this agent.
 func (a *Agent) dialWebSocket(ctx context.Context, addr string) (frameConn, error) {
-	secret, err := a.tokens.get(ctx, a.log)
+	secret, err := a.tokenSource.currentToken(ctx, a.log)
 	if err != nil {
 		return nil, err
 	}

@@ -27,7 +27,7 @@ func (c *Client) SelectAgents(ctx context.Context, selector string) ([]api.Agent
 
 // Agent returns one agent.
 func (c *Client) Agent(ctx context.Context, id string) (*api.Agent, error) {
-	return fetch[api.Agent](ctx, c, request{method: http.MethodGet, path: "/v1/agents/" + url.PathEscape(id)})
+	return requestAndDecodeNew[api.Agent](ctx, c, request{method: http.MethodGet, path: "/v1/agents/" + url.PathEscape(id)})
 }
 
 // AgentHistory returns what has happened to an agent, oldest first.
@@ -65,7 +65,7 @@ func (c *Client) OrderAgent(ctx context.Context, id string, to job.OrderAction, 
 
 func (c *Client) changeAgent(ctx context.Context, method, id, verb string, body any) (*api.Agent, error) {
 	r := request{method: method, path: "/v1/agents/" + url.PathEscape(id) + verb, body: body, idempotent: true}
-	return fetch[api.Agent](ctx, c, r)
+	return requestAndDecodeNew[api.Agent](ctx, c, r)
 }
 
 // SelectedAgents are those that a selector takes at the moment of a call; "id=*" takes all. Their
@@ -84,34 +84,34 @@ func (c *Client) AgentsBy(selector string) *SelectedAgents {
 
 // Label is LabelAgent for all of them.
 func (s *SelectedAgents) Label(ctx context.Context, labels map[string]*string) (*api.AgentActionResult, error) {
-	return s.change(ctx, http.MethodPatch, "", labelsBody(labels))
+	return s.applyAction(ctx, http.MethodPatch, "", labelsBody(labels))
 }
 
 // Cordon is CordonAgent for all of them.
 func (s *SelectedAgents) Cordon(ctx context.Context, reason string, until time.Time) (*api.AgentActionResult, error) {
-	return s.change(ctx, http.MethodPost, "/cordon", api.PauseRequest{Reason: reason, Until: until})
+	return s.applyAction(ctx, http.MethodPost, "/cordon", api.PauseRequest{Reason: reason, Until: until})
 }
 
 // Uncordon is UncordonAgent for all of them.
 func (s *SelectedAgents) Uncordon(ctx context.Context) (*api.AgentActionResult, error) {
-	return s.change(ctx, http.MethodPost, "/uncordon", nil)
+	return s.applyAction(ctx, http.MethodPost, "/uncordon", nil)
 }
 
 // Order is OrderAgent for all of them.
 func (s *SelectedAgents) Order(ctx context.Context, to job.OrderAction, o api.AgentStopRequest) (*api.AgentActionResult, error) {
-	return s.change(ctx, http.MethodPost, "/"+to.String(), o)
+	return s.applyAction(ctx, http.MethodPost, "/"+to.String(), o)
 }
 
-func (s *SelectedAgents) change(ctx context.Context, method, verb string, body any) (*api.AgentActionResult, error) {
-	return s.send(ctx, method, "/v1/agents"+verb, body)
+func (s *SelectedAgents) applyAction(ctx context.Context, method, verb string, body any) (*api.AgentActionResult, error) {
+	return s.sendWithSelector(ctx, method, "/v1/agents"+verb, body)
 }
 
-func (s *SelectedAgents) send(ctx context.Context, method, path string, body any) (*api.AgentActionResult, error) {
+func (s *SelectedAgents) sendWithSelector(ctx context.Context, method, path string, body any) (*api.AgentActionResult, error) {
 	r := request{method: method, path: path, query: url.Values{"selector": {s.selector}}, body: body, idempotent: true}
 	if s.DryRun {
 		r.query.Set("dry_run", "true")
 	}
-	return fetch[api.AgentActionResult](ctx, s.client, r)
+	return requestAndDecodeNew[api.AgentActionResult](ctx, s.client, r)
 }
 
 // DeleteAgent removes an agent that is gone, with what operators have said of it.

@@ -11,7 +11,7 @@ import (
 // reconnectBackoff says whether, and after which pause, something that was interrupted
 // is taken up again: for a minute, with pauses that grow to two seconds.
 type reconnectBackoff struct {
-	deadline  time.Time
+	giveUpAt  time.Time
 	nextDelay time.Duration
 }
 
@@ -23,15 +23,15 @@ const (
 
 func newReconnectBackoff() *reconnectBackoff { return &reconnectBackoff{} }
 
-// wait pauses and reports true when the failed call may be made again.
-func (b *reconnectBackoff) wait(ctx context.Context, err error) bool {
+// waitIfRetryable pauses and reports true when the failed call may be made again.
+func (b *reconnectBackoff) waitIfRetryable(ctx context.Context, err error) bool {
 	if ctx.Err() != nil || !isTransient(err) {
 		return false
 	}
-	if b.deadline.IsZero() {
-		b.deadline, b.nextDelay = time.Now().Add(reconnectTimeout), initialReconnectDelay
+	if b.giveUpAt.IsZero() {
+		b.giveUpAt, b.nextDelay = time.Now().Add(reconnectTimeout), initialReconnectDelay
 	}
-	if time.Now().After(b.deadline) {
+	if time.Now().After(b.giveUpAt) {
 		return false
 	}
 	d := b.nextDelay/2 + rand.N(b.nextDelay/2+1)

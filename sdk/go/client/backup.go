@@ -98,7 +98,7 @@ func (c *Client) BackupTo(ctx context.Context, w io.Writer, progress ProgressFun
 	}
 	defer resp.Body.Close()
 	info.Anomalies, _ = strconv.Atoi(resp.Header.Get("Orrery-Anomalies")) // a proxy may have removed it
-	stalled := time.AfterFunc(backupStallTimeout, func() { cancel(errTimeout) })
+	stalled := time.AfterFunc(backupStallTimeout, func() { cancel(errRequestTimeout) })
 	defer stalled.Stop()
 	sum := sha256.New()
 	from := &progressReader{r: resp.Body, totalBytes: resp.ContentLength, onProgress: func(done, total int64) {
@@ -112,8 +112,8 @@ func (c *Client) BackupTo(ctx context.Context, w io.Writer, progress ProgressFun
 	switch {
 	case to.err != nil:
 		return info, fmt.Errorf("back up: %w", to.err)
-	case errors.Is(context.Cause(ctx), errTimeout):
-		return info, interruptedBackupError(resp, info.Size, errTimeout)
+	case errors.Is(context.Cause(ctx), errRequestTimeout):
+		return info, interruptedBackupError(resp, info.Size, errRequestTimeout)
 	case ctx.Err() != nil:
 		return info, context.Cause(ctx)
 	case err != nil:
@@ -187,7 +187,7 @@ func (c *Client) Restore(ctx context.Context, path string, opts RestoreOptions) 
 			return &progressReader{r: io.NewSectionReader(file, 0, size), totalBytes: size, onProgress: opts.Progress}
 		},
 	}
-	return fetch[api.ClusterInfo](ctx, c, r)
+	return requestAndDecodeNew[api.ClusterInfo](ctx, c, r)
 }
 
 // progressReader tells how much of it was read.

@@ -37,7 +37,7 @@ func batchPath(id job.ID) string { return "/v1/batches/" + id.String() }
 func (c *Client) CreateBatch(ctx context.Context, d api.BatchDefinition, from Attempt) (*api.CreatedBatch, error) {
 	r := request{method: http.MethodPost, path: "/v1/batches", query: url.Values{}, body: d, idempotent: true}
 	from.addToQuery(r.query)
-	return fetch[api.CreatedBatch](ctx, c, r)
+	return requestAndDecodeNew[api.CreatedBatch](ctx, c, r)
 }
 
 // AddOptions says how jobs are added to a batch.
@@ -69,13 +69,13 @@ func (c *Client) AddToBatch(ctx context.Context, id job.ID, jobs []api.Submissio
 
 // CloseBatch has an open batch end with the last of its jobs.
 func (c *Client) CloseBatch(ctx context.Context, id job.ID) (*api.Batch, error) {
-	return fetch[api.Batch](ctx, c, request{method: http.MethodPost, path: batchPath(id) + "/close", idempotent: true})
+	return requestAndDecodeNew[api.Batch](ctx, c, request{method: http.MethodPost, path: batchPath(id) + "/close", idempotent: true})
 }
 
 // CancelBatch cancels what has not ended of a batch, nested batches included, which may take
 // a while: look at its State. The reason is kept and may be empty.
 func (c *Client) CancelBatch(ctx context.Context, id job.ID, reason string) (*api.Batch, error) {
-	return fetch[api.Batch](ctx, c, request{method: http.MethodPost, path: batchPath(id) + "/cancel", body: api.ReasonRequest{Reason: reason}, idempotent: true})
+	return requestAndDecodeNew[api.Batch](ctx, c, request{method: http.MethodPost, path: batchPath(id) + "/cancel", body: api.ReasonRequest{Reason: reason}, idempotent: true})
 }
 
 // DeleteBatch forgets a batch that has ended. Its jobs stay.
@@ -85,20 +85,20 @@ func (c *Client) DeleteBatch(ctx context.Context, id job.ID) error {
 
 // Batch returns a batch as it is now.
 func (c *Client) Batch(ctx context.Context, id job.ID) (*api.Batch, error) {
-	return fetch[api.Batch](ctx, c, request{method: http.MethodGet, path: batchPath(id)})
+	return requestAndDecodeNew[api.Batch](ctx, c, request{method: http.MethodGet, path: batchPath(id)})
 }
 
 // WaitBatch returns the batch once it has ended, well or badly; look at its State. It goes on
 // through the restart of a node as Wait does, and returns what that would.
 func (c *Client) WaitBatch(ctx context.Context, id job.ID) (*api.Batch, error) {
 	return pollUntilFinished(ctx, func(poll time.Duration) (*api.Batch, error) {
-		return fetch[api.Batch](ctx, c, request{method: http.MethodGet, path: batchPath(id), query: url.Values{"wait": {poll.String()}}, longPollWait: poll})
+		return requestAndDecodeNew[api.Batch](ctx, c, request{method: http.MethodGet, path: batchPath(id), query: url.Values{"wait": {poll.String()}}, longPollWait: poll})
 	}, func(b *api.Batch) bool { return b.State.Ended() })
 }
 
 // ExplainBatch says why a batch has not ended.
 func (c *Client) ExplainBatch(ctx context.Context, id job.ID) (*api.BatchExplanation, error) {
-	return fetch[api.BatchExplanation](ctx, c, request{method: http.MethodGet, path: batchPath(id) + "/explain"})
+	return requestAndDecodeNew[api.BatchExplanation](ctx, c, request{method: http.MethodGet, path: batchPath(id) + "/explain"})
 }
 
 // BatchListOptions says which batches to list. The zero value lists all.

@@ -30,21 +30,21 @@ func (c *Client) NewCallConn() *CallConn { return &CallConn{client: c} }
 
 // callStream is one connection of a CallConn.
 type callStream struct {
-	cancel context.CancelCauseFunc
-	wake   chan struct{} // capacity 1; there is something to send, or the end
+	cancel     context.CancelCauseFunc
+	writerWake chan struct{} // capacity 1; there is something to send, or the end
 
-	mu         sync.Mutex
-	lastID     uint64
-	pending    map[uint64]chan callReply
-	sendBuffer []byte
-	err        error // why the connection is no more
+	mu                 sync.Mutex
+	lastCallID         uint64
+	replyChansByCallID map[uint64]chan callReply
+	sendBuffer         []byte
+	closeCause         error // why the connection is no more
 }
 
 // callReply is what comes back; an error means that whether the agent has answered nobody knows.
 type callReply struct {
 	api.MultiplexedReply
 
-	err error
+	connErr error
 }
 
 // Ask has an agent answer with its handler for jobs of a type. args is as for Client.Call; a timeout of zero
@@ -67,8 +67,8 @@ func (c *CallConn) Ask(ctx context.Context, agent, typ string, args any, timeout
 	}
 	select {
 	case r := <-replyCh:
-		if r.err != nil {
-			return nil, r.err
+		if r.connErr != nil {
+			return nil, r.connErr
 		}
 		return &r.CallAnswer, nil
 	case <-ctx.Done():
@@ -95,7 +95,7 @@ func (c *CallConn) getOrOpenStream() *callStream {
 		return c.stream
 	}
 	ctx, cancel := context.WithCancelCause(context.Background())
-	conn := &callStream{cancel: cancel, wake: make(chan struct{}, 1), pending: make(map[uint64]chan callReply)}
+	conn := &callStream{cancel: cancel, writerWake: make(chan struct{}, 1), replyChansByCallID: make(map[uint64]chan callReply)}
 	c.stream = conn
 	go func() { conn.fail(conn.run(ctx, c.client)) }()
 	return conn
@@ -104,7 +104,7 @@ func (c *CallConn) getOrOpenStream() *callStream {
 func (s *callStream) alive() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.err == nil
+	return s.closeCause == nil
 }
 
 // run sends what is there, and passes on what comes, until the connection ends.
@@ -135,8 +135,8 @@ func (s *callStream) run(ctx context.Context, c *Client) error {
 			return &Error{Code: r.Error.Kind, Detail: r.Error.Message}
 		}
 		s.mu.Lock()
-		replyCh := s.pending[r.ID]
-		delete(s.pending, r.ID)
+		replyCh := s.replyChansByCallID[r.ID]
+		delete(s.replyChansByCallID, r.ID)
 		s.mu.Unlock()
 		if replyCh != nil {
 			replyCh <- r
@@ -148,20 +148,20 @@ func (s *callStream) run(ctx context.Context, c *Client) error {
 func (s *callStream) startCall(c *api.MultiplexedCall, replyCh chan callReply) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.err != nil {
-		return s.err
+	if s.closeCause != nil {
+		return s.closeCause
 	}
-	s.lastID++
-	c.ID = s.lastID
-	if err := s.send(c); err != nil {
+	s.lastCallID++
+	c.ID = s.lastCallID
+	if err := s.queueCall(c); err != nil {
 		return err
 	}
-	s.pending[c.ID] = replyCh
+	s.replyChansByCallID[c.ID] = replyCh
 	return nil
 }
 
 // queueCall appends a call to sendBuffer. The caller holds s.mu.
-func (s *callStream) send(c *api.MultiplexedCall) error {
+func (s *callStream) queueCall(c *api.MultiplexedCall) error {
 	line, err := encodeJSON(c)
 	if err != nil {
 		return err
@@ -175,9 +175,9 @@ func (s *callStream) send(c *api.MultiplexedCall) error {
 func (s *callStream) cancelCall(id uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.pending[id] != nil {
-		delete(s.pending, id)
-		_ = s.send(&api.MultiplexedCall{ID: id, Hangup: true})
+	if s.replyChansByCallID[id] != nil {
+		delete(s.replyChansByCallID, id)
+		_ = s.queueCall(&api.MultiplexedCall{ID: id, Hangup: true})
 	}
 }
 
@@ -185,21 +185,21 @@ func (s *callStream) cancelCall(id uint64) {
 func (s *callStream) fail(err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.err != nil {
+	if s.closeCause != nil {
 		return
 	}
-	s.err = err
+	s.closeCause = err
 	s.cancel(err)
-	for _, replyCh := range s.pending {
-		replyCh <- callReply{err: err}
+	for _, replyCh := range s.replyChansByCallID {
+		replyCh <- callReply{connErr: err}
 	}
-	s.pending = nil
+	s.replyChansByCallID = nil
 	s.wakeWriter()
 }
 
 func (s *callStream) wakeWriter() {
 	select {
-	case s.wake <- struct{}{}:
+	case s.writerWake <- struct{}{}:
 	default:
 	}
 }
@@ -209,14 +209,14 @@ type callStreamBody struct {
 	stream *callStream
 	unread []byte
 
-	mu      sync.Mutex
-	started bool
+	mu          sync.Mutex
+	readStarted bool
 }
 
 func (b *callStreamBody) hasStarted() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.started
+	return b.readStarted
 }
 
 // Read implements io.Reader.
@@ -224,7 +224,7 @@ func (b *callStreamBody) Read(p []byte) (int, error) {
 	for len(b.unread) == 0 {
 		b.stream.mu.Lock()
 		b.unread, b.stream.sendBuffer = b.stream.sendBuffer, nil
-		err := b.stream.err
+		err := b.stream.closeCause
 		b.stream.mu.Unlock()
 		if len(b.unread) > 0 {
 			break
@@ -232,11 +232,11 @@ func (b *callStreamBody) Read(p []byte) (int, error) {
 		if err != nil {
 			return 0, io.EOF
 		}
-		<-b.stream.wake
+		<-b.stream.writerWake
 		runtime.Gosched() // calls that are about to be made go into the same write
 	}
 	b.mu.Lock()
-	b.started = true
+	b.readStarted = true
 	b.mu.Unlock()
 	n := copy(p, b.unread)
 	b.unread = b.unread[n:]

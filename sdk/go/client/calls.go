@@ -46,26 +46,26 @@ type CallOptions struct {
 // Values returns the JSON of each value, a line each, as input for a call.
 func Values[T any](all iter.Seq[T]) io.Reader {
 	next, stop := iter.Pull(all)
-	return &jsonLinesReader{next: func() (any, bool) { return next() }, stop: stop}
+	return &jsonLinesReader{nextValue: func() (any, bool) { return next() }, stopIterator: stop}
 }
 
 // jsonLinesReader encodes what next returns.
 type jsonLinesReader struct {
-	next   func() (any, bool)
-	stop   func()
-	unread []byte
+	nextValue    func() (any, bool)
+	stopIterator func()
+	unread       []byte
 }
 
 // Read implements io.Reader.
 func (r *jsonLinesReader) Read(p []byte) (int, error) {
 	if len(r.unread) == 0 {
-		one, ok := r.next()
+		one, ok := r.nextValue()
 		if !ok {
 			return 0, io.EOF
 		}
 		b, err := encodeJSON(one)
 		if err != nil {
-			r.stop()
+			r.stopIterator()
 			return 0, err
 		}
 		r.unread = append(b, '\n')
@@ -78,12 +78,12 @@ func (r *jsonLinesReader) Read(p []byte) (int, error) {
 // readTracker is an input that was not read yet, so that a request can be sent once more.
 type readTracker struct {
 	io.Reader
-	started atomic.Bool
+	readStarted atomic.Bool
 }
 
 // Read implements io.Reader.
 func (t *readTracker) Read(p []byte) (int, error) {
-	t.started.Store(true)
+	t.readStarted.Store(true)
 	return t.Reader.Read(p)
 }
 
@@ -179,7 +179,7 @@ func withStreamingInput(r request, args any, input io.Reader) (request, error) {
 		r.header.Set("Content-Type", "application/x-ndjson")
 	}
 	body := &readTracker{Reader: input}
-	r.openBody, r.bodySize, r.bodyConsumed = func() io.Reader { return io.NopCloser(body) }, -1, body.started.Load
+	r.openBody, r.bodySize, r.bodyConsumed = func() io.Reader { return io.NopCloser(body) }, -1, body.readStarted.Load
 	return r, nil
 }
 

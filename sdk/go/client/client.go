@@ -50,11 +50,11 @@ type Config struct {
 
 // Client speaks with the nodes of one cluster.
 type Client struct {
-	addrs     []string
-	token     string
-	http      *http.Client
-	timeout   time.Duration
-	userAgent string
+	nodeAddrs      []string
+	token          string
+	httpClient     *http.Client
+	requestTimeout time.Duration
+	userAgent      string
 	// namespace is sent with every request, unless it is empty.
 	namespace string
 	// currentAddrIndex is the index in nodeAddrs of the node that responded last.
@@ -65,7 +65,7 @@ type Client struct {
 
 // New checks the configuration. It does not connect.
 func New(cfg Config) (*Client, error) {
-	c := &Client{token: cfg.Token, http: cfg.HTTP, timeout: cfg.Timeout, userAgent: cfg.UserAgent, namespace: cfg.Namespace}
+	c := &Client{token: cfg.Token, httpClient: cfg.HTTP, requestTimeout: cfg.Timeout, userAgent: cfg.UserAgent, namespace: cfg.Namespace}
 	c.batcher.client = c
 	for _, a := range slices.Concat([]string{cfg.Addr}, cfg.Addrs) {
 		if a == "" {
@@ -75,46 +75,46 @@ func New(cfg Config) (*Client, error) {
 		if err != nil {
 			return nil, err
 		}
-		if !slices.Contains(c.addrs, base) {
-			c.addrs = append(c.addrs, base)
+		if !slices.Contains(c.nodeAddrs, base) {
+			c.nodeAddrs = append(c.nodeAddrs, base)
 		}
 	}
-	if len(c.addrs) == 0 {
-		c.addrs = []string{DefaultAddr}
+	if len(c.nodeAddrs) == 0 {
+		c.nodeAddrs = []string{DefaultAddr}
 	}
 	if strings.ContainsFunc(cfg.Token, func(r rune) bool { return r <= ' ' || r >= 0x7f }) {
 		return nil, fmt.Errorf("the token holds a space or an unprintable character; it must be one word")
 	}
-	if c.timeout <= 0 {
-		c.timeout = 30 * time.Second
+	if c.requestTimeout <= 0 {
+		c.requestTimeout = 30 * time.Second
 	}
 	if c.userAgent == "" {
 		c.userAgent = "orrery-client"
 	}
 	if c.token != "" && !cfg.Insecure {
-		for _, addr := range c.addrs {
+		for _, addr := range c.nodeAddrs {
 			if err := trust.RejectRemotePlaintext(addr); err != nil {
 				return nil, err
 			}
 		}
 	}
-	if c.http != nil {
+	if c.httpClient != nil {
 		if cfg.CAFile != "" || len(cfg.Pins) > 0 {
 			return nil, fmt.Errorf("CAFile and Pins are for a client of our own; give HTTP a transport with them instead")
 		}
-		c.http = trust.WithoutRedirects(c.http)
+		c.httpClient = trust.WithoutRedirects(c.httpClient)
 		return c, nil
 	}
 	secure, err := trust.Config{CAFile: cfg.CAFile, Pins: cfg.Pins}.TLS()
 	if err != nil {
 		return nil, err
 	}
-	c.http = newHTTPClient(secure)
+	c.httpClient = newHTTPClient(secure)
 	return c, nil
 }
 
 // Addrs returns the addresses of the nodes, normalized.
-func (c *Client) Addrs() []string { return slices.Clone(c.addrs) }
+func (c *Client) Addrs() []string { return slices.Clone(c.nodeAddrs) }
 
 func newHTTPClient(secure *tls.Config) *http.Client {
 	dialer := &net.Dialer{Timeout: 5 * time.Second, KeepAlive: 15 * time.Second}

@@ -18,7 +18,7 @@ const (
 
 // Cluster returns the cluster as the node that answers sees it. It needs no leader.
 func (c *Client) Cluster(ctx context.Context) (*api.ClusterInfo, error) {
-	return fetch[api.ClusterInfo](ctx, c, request{method: http.MethodGet, path: "/v1/cluster"})
+	return requestAndDecodeNew[api.ClusterInfo](ctx, c, request{method: http.MethodGet, path: "/v1/cluster"})
 }
 
 // Members returns the members of the cluster as the leader sees them; without one, as
@@ -58,7 +58,7 @@ func (c *Client) Drain(ctx context.Context, id string, on bool) (*api.ClusterInf
 
 func (c *Client) changeMembership(ctx context.Context, verb string, body any, repeat bool) (*api.ClusterInfo, error) {
 	r := request{method: http.MethodPost, path: "/v1/cluster/" + verb, body: body, longPollWait: membershipChangeTimeout, idempotent: repeat}
-	return fetch[api.ClusterInfo](ctx, c, r)
+	return requestAndDecodeNew[api.ClusterInfo](ctx, c, r)
 }
 
 // TransferLeadership makes another server the leader, any when to is "", and
@@ -77,7 +77,7 @@ func (c *Client) TransferLeadership(ctx context.Context, to string) (leader stri
 // error.
 func (c *Client) Verify(ctx context.Context) (*api.Verification, error) {
 	r := request{method: http.MethodPost, path: "/v1/cluster/verify", longPollWait: verifyTimeout, idempotent: true}
-	return fetch[api.Verification](ctx, c, r)
+	return requestAndDecodeNew[api.Verification](ctx, c, r)
 }
 
 // Snapshot makes the node that answers sync its database and cut its log, and

@@ -163,13 +163,13 @@ func (e *Error) Kind() job.ErrorKind {
 }
 
 // maxErrorBodyBytes bounds what is read of a refusal, in bytes.
-const maxErrorBody = 1 << 20
+const maxErrorBodyBytes = 1 << 20
 
 // errorFromResponse makes an Error of an answer that is not a success. It reads the body
 // and does not close it.
 func errorFromResponse(addr string, resp *http.Response) *Error {
 	e := &Error{}
-	body, _ := io.ReadAll(io.LimitReader(resp.Body, maxErrorBody))
+	body, _ := io.ReadAll(io.LimitReader(resp.Body, maxErrorBodyBytes))
 	kind, _, _ := mime.ParseMediaType(resp.Header.Get("Content-Type"))
 	isProblem := kind == "application/problem+json" || kind == "application/json"
 	if trust.RequiresTLS(resp.StatusCode, body) {
@@ -207,7 +207,7 @@ func transportError(addr string, err error) *Error {
 	}
 	var cert *net.OpError
 	switch {
-	case errors.Is(err, errTimeout):
+	case errors.Is(err, errRequestTimeout):
 		e.Detail = fmt.Sprintf("%s did not answer in time", addr)
 		e.Hint = "the node may be overloaded or cut off; what was asked for may still happen"
 	case errors.Is(err, syscall.ECONNREFUSED):

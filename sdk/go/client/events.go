@@ -75,7 +75,7 @@ func (c *Client) Events(ctx context.Context, opts EventOptions) iter.Seq2[job.Ev
 		if opts.NoFollow && opts.After == nil {
 			return // nothing has happened after now
 		}
-		if err := c.followEvents(ctx, opts, yield); err != errStreamDone { //nolint:errorlint // it is never wrapped
+		if err := c.followEvents(ctx, opts, yield); err != errConsumerDone { //nolint:errorlint // it is never wrapped
 			yield(job.Event{}, err)
 		}
 	}
@@ -104,7 +104,7 @@ func (c *Client) followEvents(ctx context.Context, opts EventOptions, yield func
 		for _, e := range events {
 			last = e.ID
 			if !yield(e, nil) {
-				return errStreamDone
+				return errConsumerDone
 			}
 		}
 		q.Set("after", next)

@@ -10,7 +10,7 @@ import (
 )
 
 // errConsumerDone ends a stream of which its reader wants no more.
-var errStreamDone = errors.New("done")
+var errConsumerDone = errors.New("done")
 
 // minHealthyStreamAge is how long a connection without events must have lasted to be one that
 // was good, and that something on the way cut because nothing was said on it.
@@ -32,7 +32,7 @@ func (c *Client) followSSE(ctx context.Context, r request, onEvent func(sseEvent
 		case events > 0, answered && time.Since(start) >= minHealthyStreamAge:
 			backoff = newReconnectBackoff()
 		}
-		if !backoff.wait(ctx, err) {
+		if !backoff.waitIfRetryable(ctx, err) {
 			return err
 		}
 	}
@@ -72,7 +72,7 @@ func (c *Client) readSSEStream(ctx context.Context, r request, lastID *string, o
 		case err != nil:
 			return true, n, err
 		case !more:
-			return true, n, errStreamDone
+			return true, n, errConsumerDone
 		}
 	}
 }

@@ -50,7 +50,7 @@ func (c *Client) Watch(ctx context.Context, id job.ID, opts WatchOptions) iter.S
 			}
 			return yield(p, nil) && p.End == nil, nil
 		})
-		if err != nil && err != errStreamDone { //nolint:errorlint // it is never wrapped
+		if err != nil && err != errConsumerDone { //nolint:errorlint // it is never wrapped
 			yield(api.JobPart{}, err)
 		}
 	}

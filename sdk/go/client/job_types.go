@@ -12,7 +12,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 )
 
-func typePath(name, verb string) string {
+func jobTypePath(name, verb string) string {
 	path := "/v1/types/" + url.PathEscape(name)
 	if verb != "" {
 		path += "/" + verb
@@ -49,7 +49,7 @@ func (c *Client) Types(ctx context.Context, opts TypeOptions) iter.Seq2[*api.Job
 // Type returns what is said of a type of jobs. The error is job.ErrTypeNotFound when that is
 // nothing; there may be jobs of it all the same.
 func (c *Client) Type(ctx context.Context, name string) (*api.JobType, error) {
-	return fetch[api.JobType](ctx, c, request{method: http.MethodGet, path: typePath(name, "")})
+	return requestAndDecodeNew[api.JobType](ctx, c, request{method: http.MethodGet, path: jobTypePath(name, "")})
 }
 
 // PutType says something of a type of jobs, in place of what was said before. A pause stays.
@@ -60,24 +60,24 @@ func (c *Client) PutType(ctx context.Context, name string, d api.JobTypeDefiniti
 // PutTypeBody is PutType with a body of any kind that encodes as the JSON of a definition, such
 // as a json.RawMessage.
 func (c *Client) PutTypeBody(ctx context.Context, name string, body any, when Precondition) (*api.JobType, error) {
-	return fetch[api.JobType](ctx, c, request{method: http.MethodPut, path: typePath(name, ""), body: body, header: when.header(), idempotent: true})
+	return requestAndDecodeNew[api.JobType](ctx, c, request{method: http.MethodPut, path: jobTypePath(name, ""), body: body, header: when.header(), idempotent: true})
 }
 
 // DeleteType forgets what is said of a type, with its pause. Its jobs stay.
 func (c *Client) DeleteType(ctx context.Context, name string, when Precondition) error {
-	return c.doAndDecode(ctx, request{method: http.MethodDelete, path: typePath(name, ""), header: when.header(), idempotent: true}, nil)
+	return c.doAndDecode(ctx, request{method: http.MethodDelete, path: jobTypePath(name, ""), header: when.header(), idempotent: true}, nil)
 }
 
 // PauseType has no job of a type started until the type is resumed or, unless it is zero,
 // until a time; what runs goes on. The reason is kept and may be empty. Nothing need be said of
 // the type yet.
 func (c *Client) PauseType(ctx context.Context, name, reason string, until time.Time) (*api.JobType, error) {
-	return fetch[api.JobType](ctx, c, request{method: http.MethodPost, path: typePath(name, "pause"), body: api.PauseRequest{Reason: reason, Until: until}, idempotent: true})
+	return requestAndDecodeNew[api.JobType](ctx, c, request{method: http.MethodPost, path: jobTypePath(name, "pause"), body: api.PauseRequest{Reason: reason, Until: until}, idempotent: true})
 }
 
 // ResumeType undoes PauseType.
 func (c *Client) ResumeType(ctx context.Context, name string) (*api.JobType, error) {
-	return fetch[api.JobType](ctx, c, request{method: http.MethodPost, path: typePath(name, "resume"), idempotent: true})
+	return requestAndDecodeNew[api.JobType](ctx, c, request{method: http.MethodPost, path: jobTypePath(name, "resume"), idempotent: true})
 }
 
 // SystemLimits returns the limits that hold for everybody and that nobody can change, by name.

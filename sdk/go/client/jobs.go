@@ -20,7 +20,7 @@ func (c *Client) Get(ctx context.Context, id job.ID) (*job.Job, error) {
 
 // Explain says why a job is not running, as the leader knows at the moment.
 func (c *Client) Explain(ctx context.Context, id job.ID) (*api.Explanation, error) {
-	return fetch[api.Explanation](ctx, c, request{method: http.MethodGet, path: jobPath(id) + "/explain"})
+	return requestAndDecodeNew[api.Explanation](ctx, c, request{method: http.MethodGet, path: jobPath(id) + "/explain"})
 }
 
 // emptyJob is for an answer to be read into: whatever that leaves out, its fields can be read.
@@ -58,7 +58,7 @@ func pollUntilFinished[T any](ctx context.Context, get func(poll time.Duration) 
 			if time.Since(start) >= minPollWait && isProxyTimeout(err) {
 				poll = max(poll/2, minPollWait)
 			}
-			if !backoff.wait(ctx, err) {
+			if !backoff.waitIfRetryable(ctx, err) {
 				return last, err
 			}
 			continue

@@ -26,14 +26,14 @@ func (c *Client) Limits(ctx context.Context, prefix string) (limits []api.Limit,
 // Limit returns one key or pattern. The code of the error is limit_not_found when nothing
 // is declared for it and no job names it.
 func (c *Client) Limit(ctx context.Context, key string) (*api.Limit, error) {
-	return fetch[api.Limit](ctx, c, request{method: http.MethodGet, path: limitPath(key)})
+	return requestAndDecodeNew[api.Limit](ctx, c, request{method: http.MethodGet, path: limitPath(key)})
 }
 
 // SetLimit declares a limit: Key, Description, Concurrency, Rate and Weight of l count. It
 // replaces what was declared for the key, and is in force at once.
 func (c *Client) SetLimit(ctx context.Context, l job.Limit) (*api.Limit, error) {
 	body := api.LimitRequest{Description: l.Description, Concurrency: l.Concurrency, Rate: l.Rate, Weight: l.Weight}
-	return fetch[api.Limit](ctx, c, request{method: http.MethodPut, path: limitPath(l.Key), body: body, idempotent: true})
+	return requestAndDecodeNew[api.Limit](ctx, c, request{method: http.MethodPut, path: limitPath(l.Key), body: body, idempotent: true})
 }
 
 // LimitChange says what becomes different about a limit: fields that are nil stay as they
@@ -68,19 +68,19 @@ func addToPatch[T comparable](patch map[string]any, name string, to *T) {
 
 // ChangeLimit changes parts of what is declared for a key, and declares it when nothing is.
 func (c *Client) ChangeLimit(ctx context.Context, key string, change LimitChange) (*api.Limit, error) {
-	return fetch[api.Limit](ctx, c, request{method: http.MethodPatch, path: limitPath(key), body: change, idempotent: true})
+	return requestAndDecodeNew[api.Limit](ctx, c, request{method: http.MethodPatch, path: limitPath(key), body: change, idempotent: true})
 }
 
 // PauseLimit has nothing start that names a key, or one that fits a pattern, until the key is
 // resumed or, unless it is zero, until a time; what runs goes on. The reason is kept and may be
 // empty. Nothing need be declared for the key.
 func (c *Client) PauseLimit(ctx context.Context, key, reason string, until time.Time) (*api.Limit, error) {
-	return fetch[api.Limit](ctx, c, request{method: http.MethodPost, path: limitPath(key) + "/pause", body: api.PauseRequest{Reason: reason, Until: until}, idempotent: true})
+	return requestAndDecodeNew[api.Limit](ctx, c, request{method: http.MethodPost, path: limitPath(key) + "/pause", body: api.PauseRequest{Reason: reason, Until: until}, idempotent: true})
 }
 
 // ResumeLimit undoes PauseLimit.
 func (c *Client) ResumeLimit(ctx context.Context, key string) (*api.Limit, error) {
-	return fetch[api.Limit](ctx, c, request{method: http.MethodPost, path: limitPath(key) + "/resume", idempotent: true})
+	return requestAndDecodeNew[api.Limit](ctx, c, request{method: http.MethodPost, path: limitPath(key) + "/resume", idempotent: true})
 }
 
 // DeleteLimit takes back a declaration.

@@ -140,7 +140,7 @@ func (c *Client) followLog(ctx context.Context, id job.ID, opts LogOptions, yiel
 		return true, nil
 	}
 	r := request{method: http.MethodGet, path: jobPath(id) + "/logs", query: q, streamsResponse: true}
-	if err := c.followSSE(ctx, r, onEvent); err != nil && err != errStreamDone { //nolint:errorlint // it is never wrapped
+	if err := c.followSSE(ctx, r, onEvent); err != nil && err != errConsumerDone { //nolint:errorlint // it is never wrapped
 		yield(api.LogLine{}, err)
 	}
 }

@@ -36,7 +36,7 @@ func (c *Client) Messages(ctx context.Context, agent string) iter.Seq2[api.Agent
 			}
 			return yield(m, nil), nil
 		})
-		if err != nil && err != errStreamDone { //nolint:errorlint // it is never wrapped
+		if err != nil && err != errConsumerDone { //nolint:errorlint // it is never wrapped
 			yield(api.AgentMessage{}, err)
 		}
 	}

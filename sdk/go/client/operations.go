@@ -54,12 +54,12 @@ func (b *Bulk) body() api.OperationRequest {
 // nothing.
 func (c *Client) PreviewOperation(ctx context.Context, b Bulk) (*api.OperationPreview, error) {
 	r := request{method: http.MethodPost, path: "/v1/operations", query: url.Values{"dry_run": {"true"}}, body: b.body(), idempotent: true}
-	return fetch[api.OperationPreview](ctx, c, r)
+	return requestAndDecodeNew[api.OperationPreview](ctx, c, r)
 }
 
 // StartOperation has something done to all jobs that a filter selects, in the background.
 func (c *Client) StartOperation(ctx context.Context, b Bulk) (*api.Operation, error) {
-	return fetch[api.Operation](ctx, c, request{method: http.MethodPost, path: "/v1/operations", body: b.body(), idempotent: true})
+	return requestAndDecodeNew[api.Operation](ctx, c, request{method: http.MethodPost, path: "/v1/operations", body: b.body(), idempotent: true})
 }
 
 // Operations returns all operations, the newest first. Those that ended a week ago are gone.
@@ -76,12 +76,12 @@ func (c *Client) Operation(ctx context.Context, id job.ID, wait time.Duration) (
 	if wait > 0 {
 		r.query = url.Values{"wait": {job.DurationOf(wait).String()}}
 	}
-	return fetch[api.Operation](ctx, c, r)
+	return requestAndDecodeNew[api.Operation](ctx, c, r)
 }
 
 // CancelOperation stops an operation. What it has done stays done.
 func (c *Client) CancelOperation(ctx context.Context, id job.ID) (*api.Operation, error) {
-	return fetch[api.Operation](ctx, c, request{method: http.MethodPost, path: operationPath(id) + "/cancel", idempotent: true})
+	return requestAndDecodeNew[api.Operation](ctx, c, request{method: http.MethodPost, path: operationPath(id) + "/cancel", idempotent: true})
 }
 
 func operationPath(id job.ID) string { return "/v1/operations/" + strconv.FormatInt(int64(id), 10) }

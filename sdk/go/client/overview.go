@@ -15,7 +15,7 @@ import (
 
 // Overview returns how the namespace stands. It costs the same however many jobs there are.
 func (c *Client) Overview(ctx context.Context) (*api.Overview, error) {
-	return fetch[api.Overview](ctx, c, request{method: http.MethodGet, path: "/v1/overview"})
+	return requestAndDecodeNew[api.Overview](ctx, c, request{method: http.MethodGet, path: "/v1/overview"})
 }
 
 // Changes yields a message at once, then at most one in each period (100ms to 1m) while something happens in
@@ -34,7 +34,7 @@ func (c *Client) Changes(ctx context.Context, every time.Duration) iter.Seq2[api
 			}
 			return yield(m, nil), nil
 		})
-		if err != errStreamDone { //nolint:errorlint // it is never wrapped
+		if err != errConsumerDone { //nolint:errorlint // it is never wrapped
 			yield(api.Changes{}, err)
 		}
 	}

@@ -25,7 +25,7 @@ func (c *Client) Queue(ctx context.Context, name string, linearizable bool) (*ap
 	if linearizable {
 		r.query = url.Values{"consistency": {"linearizable"}}
 	}
-	return fetch[api.Queue](ctx, c, r)
+	return requestAndDecodeNew[api.Queue](ctx, c, r)
 }
 
 // PauseQueue stops dispatching jobs of a queue until it is resumed; what runs goes on. The
@@ -43,7 +43,7 @@ func (c *Client) PauseQueueUntil(ctx context.Context, name, reason string, until
 // have ended already; the zero value says nothing any more.
 func (c *Client) SetQueueRetention(ctx context.Context, name string, keep api.RetentionPolicy) (*api.Queue, error) {
 	r := request{method: http.MethodPut, path: "/v1/queues/" + url.PathEscape(name) + "/retention", body: keep, idempotent: true}
-	return fetch[api.Queue](ctx, c, r)
+	return requestAndDecodeNew[api.Queue](ctx, c, r)
 }
 
 // DeleteQueue removes a queue whose jobs have all ended and none is a dead letter, with
@@ -83,7 +83,7 @@ func (c *Client) DeadLetters(ctx context.Context, opts DeadLetterOptions) (*api.
 	if opts.Linearizable {
 		q.Set("consistency", "linearizable")
 	}
-	return fetch[api.DeadLetters](ctx, c, request{method: http.MethodGet, path: "/v1/dead-letters", query: q})
+	return requestAndDecodeNew[api.DeadLetters](ctx, c, request{method: http.MethodGet, path: "/v1/dead-letters", query: q})
 }
 
 // DeadLetterSelection names dead letters: by id, or by filter. An empty Filter selects all

@@ -25,14 +25,14 @@ import (
 // request, so that it happens once.
 const requestIDHeader = "Orrery-Request-Id"
 
-var errTimeout = errors.New("no answer in time")
+var errRequestTimeout = errors.New("no answer in time")
 
 // request is one call of the API.
 type request struct {
-	method, path   string
-	query          url.Values
-	header         http.Header
-	responseHeader *http.Header // gets those of the answer; may be nil
+	method, path      string
+	query             url.Values
+	header            http.Header
+	responseHeaderOut *http.Header // gets those of the answer; may be nil
 	// body is encoded as JSON; nil sends none.
 	body any
 	// openBody, if set, replaces body. It is called for each try and returns bodySize bytes, which
@@ -53,8 +53,8 @@ type request struct {
 	lastEventID     string
 }
 
-// fetch sends a request and decodes the response into a new T.
-func fetch[T any](ctx context.Context, c *Client, r request) (*T, error) {
+// requestAndDecodeNew sends a request and decodes the response into a new T.
+func requestAndDecodeNew[T any](ctx context.Context, c *Client, r request) (*T, error) {
 	out := new(T)
 	if err := c.doAndDecode(ctx, r, out); err != nil {
 		return nil, err
@@ -69,11 +69,11 @@ func (c *Client) doAndDecode(ctx context.Context, r request, out any) error {
 		return err
 	}
 	defer resp.Body.Close()
-	if r.responseHeader != nil {
-		*r.responseHeader = resp.Header
+	if r.responseHeaderOut != nil {
+		*r.responseHeaderOut = resp.Header
 	}
 	if out == nil {
-		_, _ = io.Copy(io.Discard, io.LimitReader(resp.Body, maxErrorBody))
+		_, _ = io.Copy(io.Discard, io.LimitReader(resp.Body, maxErrorBodyBytes))
 		return nil
 	}
 	data, err := readBody(ctx, resp)
@@ -93,7 +93,7 @@ func (c *Client) doAndDecode(ctx context.Context, r request, out any) error {
 // decodeResponse reads an answer of a media type into out.
 func decodeResponse(media string, data []byte, out any) error {
 	if res, ok := out.(*api.BatchResult); ok && media == job.RowsMediaType {
-		return decodeRows(res, data)
+		return decodeBatchResultRows(res, data)
 	}
 	return json.Unmarshal(data, out)
 }
@@ -109,7 +109,7 @@ func readBody(ctx context.Context, resp *http.Response) ([]byte, error) {
 	case ctx.Err() != nil:
 		return nil, context.Cause(ctx)
 	case errors.Is(err, context.Canceled):
-		return nil, transportError(responseNodeAddr(resp), errTimeout)
+		return nil, transportError(responseNodeAddr(resp), errRequestTimeout)
 	}
 	return nil, transportError(responseNodeAddr(resp), err)
 }
@@ -142,12 +142,12 @@ func (c *Client) doWithRetry(ctx context.Context, r request) (*http.Response, er
 	}
 	r.idempotent = r.idempotent || r.method == http.MethodGet
 	var outcome error // of the last try that has come through: it may have been recorded
-	tries := max(2, len(c.addrs))
+	tries := max(2, len(c.nodeAddrs))
 	start := time.Now()
 	unreachable := 0
 	for try := 1; ; try++ {
 		at := c.currentAddrIndex.Load()
-		resp, err := c.sendOnce(ctx, c.addrs[at], r, body)
+		resp, err := c.sendOnce(ctx, c.nodeAddrs[at], r, body)
 		if err == nil {
 			return resp, nil
 		}
@@ -162,7 +162,7 @@ func (c *Client) doWithRetry(ctx context.Context, r request) (*http.Response, er
 			// The cluster asks everybody to be slower: nothing was recorded, and
 			// another node would say the same.
 			d := overloadDelay(e.RetryAfter)
-			if time.Since(start)+d > c.timeout {
+			if time.Since(start)+d > c.requestTimeout {
 				return nil, cmp.Or(outcome, err)
 			}
 			if err := sleep(ctx, d); err != nil {
@@ -175,13 +175,13 @@ func (c *Client) doWithRetry(ctx context.Context, r request) (*http.Response, er
 			unreachable++
 		}
 		if try >= tries || !canRetry(e, r.idempotent) {
-			if n := len(c.addrs); n > 1 && unreachable == n {
-				e.Detail = fmt.Sprintf("none of %s can be reached: %s", strings.Join(c.addrs, ", "), e.Detail)
+			if n := len(c.nodeAddrs); n > 1 && unreachable == n {
+				e.Detail = fmt.Sprintf("none of %s can be reached: %s", strings.Join(c.nodeAddrs, ", "), e.Detail)
 			}
 			return nil, cmp.Or(outcome, err)
 		}
-		c.currentAddrIndex.CompareAndSwap(at, (at+1)%int64(len(c.addrs)))
-		if len(c.addrs) > 1 && (e.Status == 0 || e.Code == job.ErrClosed.Code) {
+		c.currentAddrIndex.CompareAndSwap(at, (at+1)%int64(len(c.nodeAddrs)))
+		if len(c.nodeAddrs) > 1 && (e.Status == 0 || e.Code == job.ErrClosed.Code) {
 			continue
 		}
 		if err := sleep(ctx, min(max(e.RetryAfter, 200*time.Millisecond), 2*time.Second)); err != nil {
@@ -233,14 +233,14 @@ func canRetry(e *Error, idempotent bool) bool {
 	case !idempotent:
 		return false
 	}
-	return e.Code == CodeNoResponse && !errors.Is(e, errTimeout) ||
+	return e.Code == CodeNoResponse && !errors.Is(e, errRequestTimeout) ||
 		e.Status == http.StatusServiceUnavailable || e.Code == job.ErrOutcomeUnknown.Code
 }
 
 // sendOnce does one try. The error is an *Error, or why ctx ended.
 func (c *Client) sendOnce(ctx context.Context, addr string, r request, body []byte) (*http.Response, error) {
 	inner, cancel := context.WithCancelCause(ctx)
-	timer := time.AfterFunc(c.timeout+r.longPollWait, func() { cancel(errTimeout) })
+	timer := time.AfterFunc(c.requestTimeout+r.longPollWait, func() { cancel(errRequestTimeout) })
 	stop := func() {
 		timer.Stop()
 		cancel(nil)
@@ -272,14 +272,14 @@ func (c *Client) sendOnce(ctx context.Context, addr string, r request, body []by
 	if c.token != "" {
 		req.Header.Set("Authorization", "Bearer "+c.token)
 	}
-	resp, err := c.http.Do(req)
+	resp, err := c.httpClient.Do(req)
 	if err != nil {
 		stop()
 		if ctx.Err() != nil {
 			return nil, context.Cause(ctx)
 		}
-		if errors.Is(context.Cause(inner), errTimeout) {
-			err = errTimeout
+		if errors.Is(context.Cause(inner), errRequestTimeout) {
+			err = errRequestTimeout
 		}
 		return nil, transportError(addr, err)
 	}

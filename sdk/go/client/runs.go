@@ -33,7 +33,7 @@ func (c *Client) StartRun(ctx context.Context, workflow string, input any, opts 
 	if opts.Key != "" {
 		r.header.Set("Idempotency-Key", opts.Key)
 	}
-	return fetch[api.Run](ctx, c, r)
+	return requestAndDecodeNew[api.Run](ctx, c, r)
 }
 
 // PlanRun says which steps a run would do if all of them succeed, without beginning one.
@@ -46,20 +46,20 @@ func (c *Client) PlanRun(ctx context.Context, workflow string, input any, versio
 
 // Run returns a run with its steps, and with the graph of its definition.
 func (c *Client) Run(ctx context.Context, id job.ID) (*api.Run, error) {
-	return fetch[api.Run](ctx, c, request{method: http.MethodGet, path: runPath(id), query: url.Values{"graph": {"true"}}})
+	return requestAndDecodeNew[api.Run](ctx, c, request{method: http.MethodGet, path: runPath(id), query: url.Values{"graph": {"true"}}})
 }
 
 // WaitRun returns the run once it has ended, well or badly; look at its State. It goes on through the
 // restart of a node as Wait does, and returns what that would.
 func (c *Client) WaitRun(ctx context.Context, id job.ID) (*api.Run, error) {
 	return pollUntilFinished(ctx, func(poll time.Duration) (*api.Run, error) {
-		return fetch[api.Run](ctx, c, request{method: http.MethodGet, path: runPath(id), query: url.Values{"wait": {poll.String()}}, longPollWait: poll})
+		return requestAndDecodeNew[api.Run](ctx, c, request{method: http.MethodGet, path: runPath(id), query: url.Values{"wait": {poll.String()}}, longPollWait: poll})
 	}, func(r *api.Run) bool { return r.State.Ended() })
 }
 
 // runAction says something to a run, and returns it as it stands once that was heard.
 func (c *Client) runAction(ctx context.Context, id job.ID, action string, body any) (*api.Run, error) {
-	return fetch[api.Run](ctx, c, request{method: http.MethodPost, path: runPath(id) + "/" + action, body: body, idempotent: true})
+	return requestAndDecodeNew[api.Run](ctx, c, request{method: http.MethodPost, path: runPath(id) + "/" + action, body: body, idempotent: true})
 }
 
 // PauseRun has a run begin no steps until it is resumed; what runs goes on.

@@ -56,7 +56,7 @@ func (c *Client) Schedules(ctx context.Context, opts ScheduleOptions) iter.Seq2[
 
 // Schedule returns a schedule as it is now.
 func (c *Client) Schedule(ctx context.Context, name string) (*api.Schedule, error) {
-	return fetch[api.Schedule](ctx, c, request{method: http.MethodGet, path: schedulePath(name, "")})
+	return requestAndDecodeNew[api.Schedule](ctx, c, request{method: http.MethodGet, path: schedulePath(name, "")})
 }
 
 // Precondition says of which revision a schedule must be to be changed. The zero value
@@ -91,13 +91,13 @@ func (c *Client) PutSchedule(ctx context.Context, name string, d api.ScheduleDef
 // PutScheduleBody is PutSchedule with a body of any kind that encodes as the JSON of a
 // definition, such as a json.RawMessage.
 func (c *Client) PutScheduleBody(ctx context.Context, name string, body any, when Precondition) (*api.Schedule, error) {
-	return fetch[api.Schedule](ctx, c, request{method: http.MethodPut, path: schedulePath(name, ""), body: body, header: when.header(), idempotent: true})
+	return requestAndDecodeNew[api.Schedule](ctx, c, request{method: http.MethodPut, path: schedulePath(name, ""), body: body, header: when.header(), idempotent: true})
 }
 
 // PatchSchedule changes some fields of a schedule: patch encodes as a JSON merge patch
 // (RFC 7396) on a ScheduleDefinition.
 func (c *Client) PatchSchedule(ctx context.Context, name string, patch any, when Precondition) (*api.Schedule, error) {
-	return fetch[api.Schedule](ctx, c, request{method: http.MethodPatch, path: schedulePath(name, ""), body: patch, header: when.header(), idempotent: true})
+	return requestAndDecodeNew[api.Schedule](ctx, c, request{method: http.MethodPatch, path: schedulePath(name, ""), body: patch, header: when.header(), idempotent: true})
 }
 
 // DeleteSchedule removes a schedule with its history. Jobs that it made stay.
@@ -119,19 +119,19 @@ func (c *Client) RunSchedule(ctx context.Context, name, reason string) (*job.Job
 // PauseSchedule has nothing fire until the schedule is resumed or, unless it is zero,
 // until a time. The reason is shown with the schedule and may be empty.
 func (c *Client) PauseSchedule(ctx context.Context, name, reason string, until time.Time) (*api.Schedule, error) {
-	return fetch[api.Schedule](ctx, c, request{method: http.MethodPost, path: schedulePath(name, "pause"), body: api.PauseRequest{Reason: reason, Until: until}, idempotent: true})
+	return requestAndDecodeNew[api.Schedule](ctx, c, request{method: http.MethodPost, path: schedulePath(name, "pause"), body: api.PauseRequest{Reason: reason, Until: until}, idempotent: true})
 }
 
 // ResumeSchedule undoes PauseSchedule. What was planned meanwhile does not fire.
 func (c *Client) ResumeSchedule(ctx context.Context, name string) (*api.Schedule, error) {
-	return fetch[api.Schedule](ctx, c, request{method: http.MethodPost, path: schedulePath(name, "resume"), idempotent: true})
+	return requestAndDecodeNew[api.Schedule](ctx, c, request{method: http.MethodPost, path: schedulePath(name, "resume"), idempotent: true})
 }
 
 // BackfillSchedule makes one job for each planned time of a range of the past, up to
 // job.MaxBackfillJobs, all of them or none.
 func (c *Client) BackfillSchedule(ctx context.Context, name string, b api.BackfillRequest) (*api.BackfillResult, error) {
 	r := request{method: http.MethodPost, path: schedulePath(name, "backfill"), body: b, idempotent: true}
-	return fetch[api.BackfillResult](ctx, c, r)
+	return requestAndDecodeNew[api.BackfillResult](ctx, c, r)
 }
 
 // NextTicks returns up to n planned times of a schedule, from a moment on; zero means
@@ -144,7 +144,7 @@ func (c *Client) NextTicks(ctx context.Context, name string, n int, from time.Ti
 	if !from.IsZero() {
 		q.Set("from", job.TimeOf(from).String())
 	}
-	return fetch[api.NextTicks](ctx, c, request{method: http.MethodGet, path: schedulePath(name, "next"), query: q})
+	return requestAndDecodeNew[api.NextTicks](ctx, c, request{method: http.MethodGet, path: schedulePath(name, "next"), query: q})
 }
 
 // PreviewOptions says what to look at in a preview.
@@ -169,7 +169,7 @@ func (c *Client) PreviewSchedule(ctx context.Context, d api.ScheduleDefinition, 
 // a definition and the fields name, n and from.
 func (c *Client) PreviewScheduleBody(ctx context.Context, body any) (*api.SchedulePreview, error) {
 	r := request{method: http.MethodPost, path: "/v1/schedules/preview", body: body, idempotent: true}
-	return fetch[api.SchedulePreview](ctx, c, r)
+	return requestAndDecodeNew[api.SchedulePreview](ctx, c, r)
 }
 
 // TickOptions says which entries of a history to list.

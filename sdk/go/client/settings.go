@@ -10,7 +10,7 @@ import (
 
 // Settings returns the settings of the cluster.
 func (c *Client) Settings(ctx context.Context) (*api.Settings, error) {
-	return fetch[api.Settings](ctx, c, request{method: http.MethodGet, path: "/v1/settings"})
+	return requestAndDecodeNew[api.Settings](ctx, c, request{method: http.MethodGet, path: "/v1/settings"})
 }
 
 // SettingsChange says what is to become of settings.
@@ -36,5 +36,5 @@ func (c *Client) ChangeSettings(ctx context.Context, change SettingsChange) (*ap
 	if change.Revision != nil {
 		h.Set("If-Match", `"`+strconv.FormatUint(*change.Revision, 10)+`"`)
 	}
-	return fetch[api.Settings](ctx, c, request{method: http.MethodPatch, path: "/v1/settings", body: patch, header: h, idempotent: true})
+	return requestAndDecodeNew[api.Settings](ctx, c, request{method: http.MethodPatch, path: "/v1/settings", body: patch, header: h, idempotent: true})
 }

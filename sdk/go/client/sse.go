@@ -38,7 +38,7 @@ type sseReader struct {
 	// afterCR means that a LF that follows belongs to the line before.
 	afterCR    bool
 	checkedBOM bool
-	line       []byte
+	lineBuf    []byte
 }
 
 func newSSEReader(r io.Reader) *sseReader {
@@ -91,11 +91,11 @@ func (s *sseReader) Next() (sseEvent, error) {
 // readLine returns the next line without its end. The slice is valid until the
 // next call.
 func (s *sseReader) readLine() ([]byte, error) {
-	s.line = s.line[:0]
+	s.lineBuf = s.lineBuf[:0]
 	for {
 		b, err := s.r.ReadByte()
 		if err != nil {
-			if errors.Is(err, io.EOF) && len(s.line) > 0 {
+			if errors.Is(err, io.EOF) && len(s.lineBuf) > 0 {
 				return nil, io.ErrUnexpectedEOF
 			}
 			return nil, err
@@ -108,12 +108,12 @@ func (s *sseReader) readLine() ([]byte, error) {
 		case b == '\n' || b == '\r':
 			if !s.checkedBOM {
 				s.checkedBOM = true
-				s.line = bytes.TrimPrefix(s.line, []byte("\ufeff"))
+				s.lineBuf = bytes.TrimPrefix(s.lineBuf, []byte("\ufeff"))
 			}
-			return s.line, nil
-		case len(s.line) >= s.maxEventBytes:
+			return s.lineBuf, nil
+		case len(s.lineBuf) >= s.maxEventBytes:
 			return nil, errEventTooLong
 		}
-		s.line = append(s.line, b)
+		s.lineBuf = append(s.lineBuf, b)
 	}
 }

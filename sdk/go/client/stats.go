@@ -9,5 +9,5 @@ import (
 
 // Stats returns how the jobs stand, by type. It costs the same however many there are.
 func (c *Client) Stats(ctx context.Context) (*api.Stats, error) {
-	return fetch[api.Stats](ctx, c, request{method: http.MethodGet, path: "/v1/stats"})
+	return requestAndDecodeNew[api.Stats](ctx, c, request{method: http.MethodGet, path: "/v1/stats"})
 }

@@ -37,7 +37,7 @@ func (c *Client) SubmitWithOutcome(ctx context.Context, s api.Submission) (*job.
 	var heads http.Header
 	var outcome job.DedupOutcome
 	j := emptyJob()
-	err := c.doAndDecode(ctx, request{method: http.MethodPost, path: "/v1/jobs", body: s, idempotent: true, responseHeader: &heads}, j)
+	err := c.doAndDecode(ctx, request{method: http.MethodPost, path: "/v1/jobs", body: s, idempotent: true, responseHeaderOut: &heads}, j)
 	if err != nil {
 		return nil, 0, err
 	}
@@ -80,7 +80,7 @@ type BatchOptions struct {
 }
 
 // decodeBatchResultRows reads the answer of a batch of which each submission has made a new job.
-func decodeRows(r *api.BatchResult, data []byte) error {
+func decodeBatchResultRows(r *api.BatchResult, data []byte) error {
 	jobs, err := job.DecodeRows(data)
 	r.Items, r.Accepted = make([]api.BatchItem, len(jobs)), len(jobs)
 	for i, j := range jobs {

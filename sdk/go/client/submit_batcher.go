@@ -17,14 +17,14 @@ const (
 	// one: nobody waits for others to come. It leaves sooner when batchFlushThreshold wait or the first
 	// of them has waited for batchMaxDelay, as with a node that is far away. Up to
 	// maxInflightBatches are under way then.
-	batchFlushCount    = 128
-	batchMaxDelay      = 5 * time.Millisecond
-	maxInflightBatches = 4
+	batchFlushThreshold = 128
+	batchMaxDelay       = 5 * time.Millisecond
+	maxInflightBatches  = 4
 	// maxBatchJobs and maxBatchBytes bound what goes in one request. A submission of more than
 	// maxBatchableJobBytes goes alone.
-	maxBatchJobs       = 512
-	maxBatchBytes      = 512 << 10
-	maxBatchedJobBytes = 16 << 10
+	maxBatchJobs         = 512
+	maxBatchBytes        = 512 << 10
+	maxBatchableJobBytes = 16 << 10
 )
 
 // submitBatcher brings submissions that are made at the same time into one request: for a node a
@@ -34,11 +34,11 @@ type submitBatcher struct {
 
 	mu               sync.Mutex
 	inflightRequests int // requests under way
-	waiting          []*pendingSubmit
+	queuedSubmits    []*pendingSubmit
 	// oldestQueuedAt is when the first of queuedSubmits arrived. flushTimer calls startSender
 	// batchMaxDelay later.
-	oldestAt   time.Time
-	flushTimer *time.Timer
+	oldestQueuedAt time.Time
+	flushTimer     *time.Timer
 }
 
 // pendingSubmit is a call of Submit that shares a request with others.
@@ -52,7 +52,7 @@ type pendingSubmit struct {
 
 // submit submits a job alone, or with others while other requests are under way.
 func (s *submitBatcher) submit(ctx context.Context, body rawJSONBody) (*job.Job, error) {
-	if len(body) > maxBatchedJobBytes {
+	if len(body) > maxBatchableJobBytes {
 		return s.client.submitUnbatched(ctx, body)
 	}
 	s.mu.Lock()
@@ -63,13 +63,13 @@ func (s *submitBatcher) submit(ctx context.Context, body rawJSONBody) (*job.Job,
 		return s.client.submitUnbatched(ctx, body)
 	}
 	x := &pendingSubmit{ctx: ctx, body: body, done: make(chan struct{})}
-	s.waiting = append(s.waiting, x)
-	n := len(s.waiting)
+	s.queuedSubmits = append(s.queuedSubmits, x)
+	n := len(s.queuedSubmits)
 	if n == 1 {
-		s.oldestAt, s.flushTimer = time.Now(), time.AfterFunc(batchMaxDelay, s.startSender)
+		s.oldestQueuedAt, s.flushTimer = time.Now(), time.AfterFunc(batchMaxDelay, s.startSender)
 	}
 	s.mu.Unlock()
-	if n%batchFlushCount == 0 {
+	if n%batchFlushThreshold == 0 {
 		s.startSender()
 	}
 	select {
@@ -84,7 +84,7 @@ func (s *submitBatcher) submit(ctx context.Context, body rawJSONBody) (*job.Job,
 func (s *submitBatcher) startSender() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if len(s.waiting) > 0 && s.inflightRequests < maxInflightBatches {
+	if len(s.queuedSubmits) > 0 && s.inflightRequests < maxInflightBatches {
 		s.inflightRequests++
 		go s.sendLoop()
 	}
@@ -94,7 +94,7 @@ func (s *submitBatcher) startSender() {
 func (s *submitBatcher) finishRequest() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if len(s.waiting) == 0 {
+	if len(s.queuedSubmits) == 0 {
 		s.inflightRequests--
 		return
 	}
@@ -104,7 +104,7 @@ func (s *submitBatcher) finishRequest() {
 // sendLoop makes one request after the other, until there is no need for it.
 func (s *submitBatcher) sendLoop() {
 	for batch := s.nextBatch(); len(batch) > 0; batch = s.nextBatch() {
-		s.send(batch)
+		s.sendBatch(batch)
 	}
 }
 
@@ -113,11 +113,11 @@ func (s *submitBatcher) sendLoop() {
 func (s *submitBatcher) yieldToSubmitters() {
 	const rounds = 8
 	for range rounds {
-		before := len(s.waiting)
+		before := len(s.queuedSubmits)
 		s.mu.Unlock()
 		runtime.Gosched()
 		s.mu.Lock()
-		if len(s.waiting) == before {
+		if len(s.queuedSubmits) == before {
 			return
 		}
 	}
@@ -128,22 +128,22 @@ func (s *submitBatcher) nextBatch() (batch []*pendingSubmit) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.yieldToSubmitters()
-	if s.inflightRequests > 1 && len(s.waiting) < batchFlushCount && time.Since(s.oldestAt) < batchMaxDelay {
+	if s.inflightRequests > 1 && len(s.queuedSubmits) < batchFlushThreshold && time.Since(s.oldestQueuedAt) < batchMaxDelay {
 		s.inflightRequests-- // another request is under way, and they can wait for it
 		return nil
 	}
-	batch = make([]*pendingSubmit, 0, min(len(s.waiting), maxBatchJobs))
+	batch = make([]*pendingSubmit, 0, min(len(s.queuedSubmits), maxBatchJobs))
 	size, n := 0, 0
-	for n < len(s.waiting) && len(batch) < maxBatchJobs && size < maxBatchBytes {
-		x := s.waiting[n]
+	for n < len(s.queuedSubmits) && len(batch) < maxBatchJobs && size < maxBatchBytes {
+		x := s.queuedSubmits[n]
 		if n++; x.ctx.Err() == nil {
 			batch = append(batch, x)
 			size += len(x.body)
 		}
 	}
-	clear(s.waiting[:n])
-	if s.waiting = s.waiting[n:]; len(s.waiting) == 0 {
-		s.waiting = nil
+	clear(s.queuedSubmits[:n])
+	if s.queuedSubmits = s.queuedSubmits[n:]; len(s.queuedSubmits) == 0 {
+		s.queuedSubmits = nil
 		s.flushTimer.Stop()
 	} else {
 		s.flushTimer.Reset(0) // the rest need not wait for this request
@@ -154,13 +154,13 @@ func (s *submitBatcher) nextBatch() (batch []*pendingSubmit) {
 	return batch
 }
 
-// send submits a batch, and answers everybody.
-func (s *submitBatcher) send(batch []*pendingSubmit) {
+// sendBatch submits a batch, and answers everybody.
+func (s *submitBatcher) sendBatch(batch []*pendingSubmit) {
 	if len(batch) == 1 {
 		s.sendUnbatched(batch[0], 0)
 		return
 	}
-	ctx, cancel := mergedContext(batch)
+	ctx, cancel := contextUntilAllCancel(batch)
 	defer cancel()
 	res, err := s.client.submitCoalesced(ctx, batch)
 	var rest sync.WaitGroup
@@ -222,7 +222,7 @@ func (c *Client) submitCoalesced(ctx context.Context, batch []*pendingSubmit) (*
 
 // contextUntilAllCancel returns a context that ends when all callers have left. It watches one of them at a
 // time: while that one stays, the others don't matter.
-func mergedContext(batch []*pendingSubmit) (context.Context, context.CancelFunc) {
+func contextUntilAllCancel(batch []*pendingSubmit) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(context.WithoutCancel(batch[0].ctx))
 	stop := context.AfterFunc(batch[0].ctx, func() {
 		defer cancel()

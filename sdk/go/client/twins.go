@@ -26,29 +26,29 @@ func (c *Client) Twins(ctx context.Context) ([]api.TwinSummary, error) {
 
 // PatchDesired is Client.PatchDesired for all of them, without a condition.
 func (s *SelectedAgents) PatchDesired(ctx context.Context, patch any) (*api.AgentActionResult, error) {
-	return s.send(ctx, http.MethodPatch, "/v1/twins", patch)
+	return s.sendWithSelector(ctx, http.MethodPatch, "/v1/twins", patch)
 }
 
 // Twin returns the twin of an agent. The code of the error is twin_not_found when nothing was
 // said of it.
 func (c *Client) Twin(ctx context.Context, agent string) (*api.Twin, error) {
-	return fetch[api.Twin](ctx, c, request{method: http.MethodGet, path: twinPath(agent)})
+	return requestAndDecodeNew[api.Twin](ctx, c, request{method: http.MethodGet, path: twinPath(agent)})
 }
 
 // PatchDesired changes parts of what an agent should be: patch encodes as a JSON merge patch
 // (RFC 7396). The condition is about the version of the desired state.
 func (c *Client) PatchDesired(ctx context.Context, agent string, patch any, when Precondition) (*api.Twin, error) {
-	return fetch[api.Twin](ctx, c, request{method: http.MethodPatch, path: twinPath(agent) + "/desired", body: patch, header: when.header(), idempotent: true})
+	return requestAndDecodeNew[api.Twin](ctx, c, request{method: http.MethodPatch, path: twinPath(agent) + "/desired", body: patch, header: when.header(), idempotent: true})
 }
 
 // PutDesired says anew what an agent should be: state encodes as a JSON object.
 func (c *Client) PutDesired(ctx context.Context, agent string, state any, when Precondition) (*api.Twin, error) {
-	return fetch[api.Twin](ctx, c, request{method: http.MethodPut, path: twinPath(agent) + "/desired", body: state, header: when.header(), idempotent: true})
+	return requestAndDecodeNew[api.Twin](ctx, c, request{method: http.MethodPut, path: twinPath(agent) + "/desired", body: state, header: when.header(), idempotent: true})
 }
 
 // PatchReported changes parts of what is known of an agent that has no connection of its own.
 func (c *Client) PatchReported(ctx context.Context, agent string, patch any, when Precondition) (*api.Twin, error) {
-	return fetch[api.Twin](ctx, c, request{method: http.MethodPatch, path: twinPath(agent) + "/reported", body: patch, header: when.header(), idempotent: true})
+	return requestAndDecodeNew[api.Twin](ctx, c, request{method: http.MethodPatch, path: twinPath(agent) + "/reported", body: patch, header: when.header(), idempotent: true})
 }
 
 // DeleteTwin forgets what an agent should be, and what it says it is.

@@ -28,12 +28,12 @@ func withDefinitionBody(r request, source []byte) request {
 // PutWorkflow stores a definition, in YAML or JSON, as the next version of a workflow. Sending the
 // same text again has no effect. Validation errors are in the Errors field of the *Error.
 func (c *Client) PutWorkflow(ctx context.Context, name string, source []byte, when Precondition) (*api.Workflow, error) {
-	return fetch[api.Workflow](ctx, c, withDefinitionBody(request{method: http.MethodPut, path: workflowPath(name), header: when.header()}, source))
+	return requestAndDecodeNew[api.Workflow](ctx, c, withDefinitionBody(request{method: http.MethodPut, path: workflowPath(name), header: when.header()}, source))
 }
 
 // CheckWorkflow says what is wrong with a definition, without setting it.
 func (c *Client) CheckWorkflow(ctx context.Context, source []byte) (*api.WorkflowCheck, error) {
-	return fetch[api.WorkflowCheck](ctx, c, withDefinitionBody(request{method: http.MethodPost, path: "/v1/workflows/validate"}, source))
+	return requestAndDecodeNew[api.WorkflowCheck](ctx, c, withDefinitionBody(request{method: http.MethodPost, path: "/v1/workflows/validate"}, source))
 }
 
 // Workflow returns a workflow with one of its definitions; version 0 is the newest.
@@ -42,7 +42,7 @@ func (c *Client) Workflow(ctx context.Context, name string, version int) (*api.W
 	if version != 0 {
 		r.query.Set("version", strconv.Itoa(version))
 	}
-	return fetch[api.Workflow](ctx, c, r)
+	return requestAndDecodeNew[api.Workflow](ctx, c, r)
 }
 
 // WorkflowVersions returns the definitions that a workflow has had, newest first, without their text.

@@ -14,7 +14,7 @@ import (
 )
 
 // maxEventsPerCase bounds what happens in a case: a run that never ends is found so.
-const maxEvents = 1_000_000
+const maxEventsPerCase = 1_000_000
 
 // Run runs a case. others are workflows that steps can begin, by name.
 func (c *Case) Run(d *workflow.Definition, others map[string]*workflow.Definition) Result {
@@ -40,8 +40,8 @@ func (c *Case) Run(d *workflow.Definition, others map[string]*workflow.Definitio
 			p.deferredCommands = append(p.deferredCommands, t)
 		}
 	}
-	if p.sim.RunEvents(maxEvents) == maxEvents {
-		failf("the run never ends: %d things have happened", maxEvents)
+	if p.sim.RunEvents(maxEventsPerCase) == maxEventsPerCase {
+		failf("the run never ends: %d things have happened", maxEventsPerCase)
 	}
 	res.Run, res.Started = p.sim.Run(p.runID), p.sim.Started()
 	for _, t := range p.deferredCommands {
@@ -58,7 +58,7 @@ type caseRunner struct {
 	runID            job.ID
 	deferredCommands []*Command
 	// stubUseCounts counts what each stub has played.
-	stubUses map[string]int
+	stubUseCounts map[string]int
 }
 
 func (r *caseRunner) executeStub(w Work) Outcome {
@@ -67,11 +67,11 @@ func (r *caseRunner) executeStub(w Work) Outcome {
 		if len(stubs) == 0 {
 			continue
 		}
-		if r.stubUses == nil {
-			r.stubUses = make(map[string]int)
+		if r.stubUseCounts == nil {
+			r.stubUseCounts = make(map[string]int)
 		}
-		s := stubs[min(r.stubUses[name], len(stubs)-1)]
-		r.stubUses[name]++
+		s := stubs[min(r.stubUseCounts[name], len(stubs)-1)]
+		r.stubUseCounts[name]++
 		o := Outcome{Output: toJSON(s.Output), Fail: s.Fail, Duration: s.Duration, Hangs: s.Hangs}
 		if s.Echo {
 			o.Output = w.Payload

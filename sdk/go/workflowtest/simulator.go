@@ -30,13 +30,13 @@ type Simulator struct {
 	// OnTransition is told every turn; nil is nobody.
 	OnTransition func(d *workflow.Definition, before, after *job.Run, t *workflow.Transition)
 
-	now         job.Time
-	lastID      job.ID
-	runs        map[job.ID]*simulatedRun
-	eventQueue  eventHeap
-	seq         int
-	started     []StartedStep
-	transitions int
+	now             job.Time
+	lastRunOrJobID  job.ID
+	runs            map[job.ID]*simulatedRun
+	eventQueue      eventHeap
+	lastEventSeq    int
+	startedSteps    []StartedStep
+	transitionCount int
 }
 
 // Work is what a stub plays.
@@ -80,31 +80,31 @@ func (s StartedStep) String() string {
 
 // simulatedRun is a run with what belongs to it.
 type simulatedRun struct {
-	sim          *Simulator
-	definition   *workflow.Definition
-	row          *job.Run
-	items        map[string]map[int64]*job.RunItem
-	foreachLists map[string]job.JSON
-	loopCache    workflow.LoopCache
-	attempts     map[string]int
+	sim           *Simulator
+	definition    *workflow.Definition
+	runRow        *job.Run
+	itemsByStep   map[string]map[int64]*job.RunItem
+	foreachLists  map[string]job.JSON
+	loopCache     workflow.LoopCache
+	attemptCounts map[string]int
 	// stepsByUnfinishedJob are jobs that end when they are asked to.
-	openJobs map[job.ID]job.StepRef
+	stepsByUnfinishedJob map[job.ID]job.StepRef
 	// performedActions are the tries that the machine has done itself.
 	performedActions map[string]bool
 }
 
 // timedEvent happens at a time.
 type timedEvent struct {
-	at       job.Time
-	seq      int
-	callback func()
+	dueAt        job.Time
+	insertionSeq int
+	callback     func()
 }
 
 type eventHeap []timedEvent
 
 func (e eventHeap) Len() int { return len(e) }
 func (e eventHeap) Less(i, j int) bool {
-	return cmp.Or(cmp.Compare(e[i].at, e[j].at), e[i].seq-e[j].seq) < 0
+	return cmp.Or(cmp.Compare(e[i].dueAt, e[j].dueAt), e[i].insertionSeq-e[j].insertionSeq) < 0
 }
 func (e eventHeap) Swap(i, j int) { e[i], e[j] = e[j], e[i] }
 func (e *eventHeap) Push(x any)   { *e = append(*e, x.(timedEvent)) }
@@ -120,8 +120,8 @@ func (si *Simulator) Now() job.Time { return cmp.Or(si.now, StartTime) }
 
 // ScheduleAt has something done at a time, after what was asked for before.
 func (si *Simulator) ScheduleAt(at job.Time, do func()) {
-	si.seq++
-	heap.Push(&si.eventQueue, timedEvent{max(at, si.Now()), si.seq, do})
+	si.lastEventSeq++
+	heap.Push(&si.eventQueue, timedEvent{max(at, si.Now()), si.lastEventSeq, do})
 }
 
 // Start begins a run. The input must have been checked by Definition.ValidateInput.
@@ -133,21 +133,21 @@ func (si *Simulator) start(d *workflow.Definition, spec job.RunSpec) job.ID {
 	if si.runs == nil {
 		si.runs = make(map[job.ID]*simulatedRun)
 	}
-	si.lastID++
-	r := &job.Run{ID: si.lastID, RunSpec: spec, CreatedAt: si.Now()}
+	si.lastRunOrJobID++
+	r := &job.Run{ID: si.lastRunOrJobID, RunSpec: spec, CreatedAt: si.Now()}
 	r.State = job.RunRunning
 	si.runs[r.ID] = &simulatedRun{
-		sim: si, definition: d, row: r, items: make(map[string]map[int64]*job.RunItem), attempts: make(map[string]int),
-		openJobs: make(map[job.ID]job.StepRef), performedActions: make(map[string]bool), foreachLists: make(map[string]job.JSON),
+		sim: si, definition: d, runRow: r, itemsByStep: make(map[string]map[int64]*job.RunItem), attemptCounts: make(map[string]int),
+		stepsByUnfinishedJob: make(map[job.ID]job.StepRef), performedActions: make(map[string]bool), foreachLists: make(map[string]job.JSON),
 	}
-	si.wake(r.ID)
+	si.scheduleAdvance(r.ID)
 	return r.ID
 }
 
 // Run returns a run as it stands, nil for none.
 func (si *Simulator) Run(id job.ID) *job.Run {
 	if r := si.runs[id]; r != nil {
-		return r.row
+		return r.runRow
 	}
 	return nil
 }
@@ -155,21 +155,21 @@ func (si *Simulator) Run(id job.ID) *job.Run {
 // Item returns the row of an item of a step, nil for none.
 func (si *Simulator) Item(id job.ID, step string, item int64) *job.RunItem {
 	if r := si.runs[id]; r != nil {
-		return r.items[step][item]
+		return r.itemsByStep[step][item]
 	}
 	return nil
 }
 
 // Started lists what all runs have begun, in order.
-func (si *Simulator) Started() []StartedStep { return si.started }
+func (si *Simulator) Started() []StartedStep { return si.startedSteps }
 
 // Transitions counts the turns that were made.
-func (si *Simulator) Transitions() int { return si.transitions }
+func (si *Simulator) Transitions() int { return si.transitionCount }
 
 // Explain says why a run has not ended.
 func (si *Simulator) Explain(id job.ID) []string {
 	r := si.runs[id]
-	return workflow.Explain(r.definition, r.row, r)
+	return workflow.Explain(r.definition, r.runRow, r)
 }
 
 // Send puts a message into the inbox of a run, which is looked at next.
@@ -186,17 +186,19 @@ func (si *Simulator) Send(id job.ID, msg job.RunMessage) {
 
 func (si *Simulator) appendToInbox(r *simulatedRun, msg job.RunMessage) {
 	msg.At = si.Now()
-	row := new(*r.row)
+	row := new(*r.runRow)
 	row.Inbox = append(slices.Clip(row.Inbox), msg)
-	r.row = row
-	si.wake(row.ID)
+	r.runRow = row
+	si.scheduleAdvance(row.ID)
 }
 
-func (si *Simulator) wake(id job.ID) { si.ScheduleAt(si.Now(), func() { si.advance(si.runs[id]) }) }
+func (si *Simulator) scheduleAdvance(id job.ID) {
+	si.ScheduleAt(si.Now(), func() { si.advance(si.runs[id]) })
+}
 
 // RunUntil lets time pass until a time has come.
 func (si *Simulator) RunUntil(end job.Time) {
-	for si.eventQueue.Len() > 0 && si.eventQueue[0].at <= end {
+	for si.eventQueue.Len() > 0 && si.eventQueue[0].dueAt <= end {
 		si.RunEvents(1)
 	}
 	si.now = max(si.Now(), end)
@@ -206,7 +208,7 @@ func (si *Simulator) RunUntil(end job.Time) {
 func (si *Simulator) RunEvents(limit int) (n int) {
 	for ; si.eventQueue.Len() > 0 && n < limit; n++ {
 		e := heap.Pop(&si.eventQueue).(timedEvent)
-		si.now = max(si.Now(), e.at)
+		si.now = max(si.Now(), e.dueAt)
 		e.callback()
 	}
 	return n
@@ -214,19 +216,19 @@ func (si *Simulator) RunEvents(limit int) (n int) {
 
 // advance makes one turn of a run, unless there is nothing to look at.
 func (si *Simulator) advance(r *simulatedRun) {
-	row := r.row
+	row := r.runRow
 	due := row.WakeAt > 0 && row.WakeAt <= si.Now()
 	if len(row.Inbox) == 0 && !due && (row.StartedAt != 0 || row.State != job.RunRunning) {
 		return
 	}
-	si.transitions++
+	si.transitionCount++
 	t := workflow.Advance(r.definition, row, r)
 	if si.LoseTransition != nil && si.LoseTransition() {
-		si.wake(row.ID)
+		si.scheduleAdvance(row.ID)
 		return
 	}
 	next := model.ApplyTransition(row, &t.RunTransition)
-	r.row = next
+	r.runRow = next
 	for i := range t.EndedItems {
 		r.setItem(t.EndedItems[i].Step, t.EndedItems[i].Item, &t.EndedItems[i])
 	}
@@ -235,17 +237,17 @@ func (si *Simulator) advance(r *simulatedRun) {
 	}
 	for _, s := range t.Steps {
 		if s.WaitIndex == 0 && s.State == job.StepWaiting {
-			next.Step(s.ID).WaitIndex = uint64(si.transitions)
+			next.Step(s.ID).WaitIndex = uint64(si.transitionCount)
 		}
 	}
 	r.applyEffects(t)
 	if si.OnTransition != nil {
-		si.OnTransition(r.definition, row, r.row, t)
+		si.OnTransition(r.definition, row, r.runRow, t)
 	}
 	if t.Ended {
 		r.notifyParent()
 	}
-	if w := r.row.WakeAt; w > 0 {
+	if w := r.runRow.WakeAt; w > 0 {
 		si.ScheduleAt(w, func() { si.advance(r) })
 	}
 	r.performActions()
@@ -254,8 +256,8 @@ func (si *Simulator) advance(r *simulatedRun) {
 // applyEffects does what a turn has decided besides the run's own part.
 func (r *simulatedRun) applyEffects(t *workflow.Transition) {
 	for _, j := range t.Jobs {
-		r.sim.lastID++
-		id := r.sim.lastID
+		r.sim.lastRunOrJobID++
+		id := r.sim.lastRunOrJobID
 		r.recordStart(j.Step, j.Item, id, 0)
 		r.executeWork(Work{Kind: "job", Type: j.Template.Type, Step: j.Step, Item: j.Item, Payload: j.Template.Payload}, job.RunMessage{Step: j.Step, Item: j.Item, Job: id})
 	}
@@ -278,28 +280,28 @@ func (r *simulatedRun) applyEffects(t *workflow.Transition) {
 
 // recordStart writes down what does a step, or an item of it.
 func (r *simulatedRun) recordStart(step string, item int64, id, child job.ID) {
-	r.sim.started = append(r.sim.started, StartedStep{r.sim.Now(), r.row.ID, step, item})
+	r.sim.startedSteps = append(r.sim.startedSteps, StartedStep{r.sim.Now(), r.runRow.ID, step, item})
 	if item > 0 {
-		r.setItem(step, item, &job.RunItem{StepRef: job.StepRef{Run: r.row.ID, Step: step, Item: item}, State: job.StepRunning, Job: id, Child: child})
+		r.setItem(step, item, &job.RunItem{StepRef: job.StepRef{Run: r.runRow.ID, Step: step, Item: item}, State: job.StepRunning, Job: id, Child: child})
 		return
 	}
-	s := r.row.Step(step)
+	s := r.runRow.Step(step)
 	s.Job, s.Run = id, child
 }
 
 func (r *simulatedRun) setItem(step string, n int64, it *job.RunItem) {
-	if r.items[step] == nil {
-		r.items[step] = make(map[int64]*job.RunItem)
+	if r.itemsByStep[step] == nil {
+		r.itemsByStep[step] = make(map[int64]*job.RunItem)
 	}
-	r.items[step][n] = it
+	r.itemsByStep[step][n] = it
 }
 
 // executeWork asks for the outcome of something, and tells the run when its time has come.
 func (r *simulatedRun) executeWork(w Work, end job.RunMessage) {
-	w.Run = r.row.ID
+	w.Run = r.runRow.ID
 	key := fmt.Sprint(w.Step, w.Item)
-	r.attempts[key]++
-	w.Attempt = r.attempts[key]
+	r.attemptCounts[key]++
+	w.Attempt = r.attemptCounts[key]
 	var o Outcome
 	if r.sim.Execute != nil {
 		o = r.sim.Execute(w)
@@ -309,26 +311,26 @@ func (r *simulatedRun) executeWork(w Work, end job.RunMessage) {
 		end.State, end.Payload, end.Error = job.StepFailed, nil, &job.RunError{Kind: "stub", Message: o.Fail}
 	}
 	if end.Job != 0 {
-		r.openJobs[end.Job] = job.StepRef{Step: end.Step, Item: end.Item}
+		r.stepsByUnfinishedJob[end.Job] = job.StepRef{Step: end.Step, Item: end.Item}
 	}
 	if o.Hangs {
 		return
 	}
 	r.sim.ScheduleAt(r.sim.Now().Add(o.Duration), func() {
 		if end.Job != 0 {
-			if _, open := r.openJobs[end.Job]; !open {
+			if _, open := r.stepsByUnfinishedJob[end.Job]; !open {
 				return // it was cancelled
 			}
-			delete(r.openJobs, end.Job)
+			delete(r.stepsByUnfinishedJob, end.Job)
 		}
-		r.sim.Send(r.row.ID, end)
+		r.sim.Send(r.runRow.ID, end)
 	})
 }
 
 // startChild begins another run.
 func (r *simulatedRun) startChild(c workflow.ChildRun) {
-	d, spec := r.definition.Body(c.Body), job.RunSpec{Workflow: c.Workflow, Version: max(c.Version, 1), LoopStep: c.Body, Input: c.Input, Depth: r.row.Depth + 1}
-	spec.Parent = &job.StepRef{Run: r.row.ID, Step: c.Step, Item: c.Item}
+	d, spec := r.definition.Body(c.Body), job.RunSpec{Workflow: c.Workflow, Version: max(c.Version, 1), LoopStep: c.Body, Input: c.Input, Depth: r.runRow.Depth + 1}
+	spec.Parent = &job.StepRef{Run: r.runRow.ID, Step: c.Step, Item: c.Item}
 	fail := ""
 	if c.Body == "" {
 		if d = r.sim.Workflows[c.Workflow]; d == nil {
@@ -345,24 +347,24 @@ func (r *simulatedRun) startChild(c workflow.ChildRun) {
 	if fail == "" {
 		id := r.sim.start(d, spec)
 		if c.Detached {
-			r.sim.Send(r.row.ID, job.RunMessage{Kind: job.RunStepEnded, Step: c.Step, State: job.StepCompleted})
+			r.sim.Send(r.runRow.ID, job.RunMessage{Kind: job.RunStepEnded, Step: c.Step, State: job.StepCompleted})
 		} else {
 			r.recordStart(c.Step, c.Item, 0, id)
 		}
 		return
 	}
 	r.recordStart(c.Step, c.Item, 0, 0)
-	r.sim.Send(r.row.ID, job.RunMessage{Kind: job.RunStepEnded, Step: c.Step, Item: c.Item, State: job.StepFailed, Error: &job.RunError{Kind: "run", Message: fail}})
+	r.sim.Send(r.runRow.ID, job.RunMessage{Kind: job.RunStepEnded, Step: c.Step, Item: c.Item, State: job.StepFailed, Error: &job.RunError{Kind: "run", Message: fail}})
 }
 
 // runningChildren are the runs under way for which this one waits.
 func (r *simulatedRun) runningChildren() (all []job.ID) {
-	for i := range r.row.Steps {
-		s := &r.row.Steps[i]
+	for i := range r.runRow.Steps {
+		s := &r.runRow.Steps[i]
 		if s.State == job.StepRunning && s.Run != 0 {
 			all = append(all, s.Run)
 		}
-		for _, it := range r.items[s.ID] {
+		for _, it := range r.itemsByStep[s.ID] {
 			if it.State == job.StepRunning && it.Child != 0 {
 				all = append(all, it.Child)
 			}
@@ -379,24 +381,24 @@ func (r *simulatedRun) cancel(s workflow.Cancellation) {
 		return
 	}
 	var ids []job.ID
-	for id, of := range r.openJobs {
+	for id, of := range r.stepsByUnfinishedJob {
 		if id == s.Job || s.Job == 0 && of.Step == s.Step {
 			ids = append(ids, id)
 		}
 	}
 	slices.Sort(ids)
 	for _, id := range ids {
-		of := r.openJobs[id]
-		delete(r.openJobs, id)
-		r.sim.Send(r.row.ID, job.RunMessage{
+		of := r.stepsByUnfinishedJob[id]
+		delete(r.stepsByUnfinishedJob, id)
+		r.sim.Send(r.runRow.ID, job.RunMessage{
 			Kind: job.RunStepEnded, Step: of.Step, Item: of.Item, Job: id, State: job.StepCancelled, Error: &job.RunError{Kind: "cancelled", Message: s.Reason},
 		})
 	}
 	if s.Job != 0 {
 		return
 	}
-	for _, n := range r.Items(s.Step, job.StepRunning, 0, len(r.items[s.Step])) {
-		if it := r.items[s.Step][n]; it.Child != 0 {
+	for _, n := range r.Items(s.Step, job.StepRunning, 0, len(r.itemsByStep[s.Step])) {
+		if it := r.itemsByStep[s.Step][n]; it.Child != 0 {
 			r.sim.Send(it.Child, job.RunMessage{Kind: job.RunCancel, Text: s.Reason})
 		}
 	}
@@ -404,7 +406,7 @@ func (r *simulatedRun) cancel(s workflow.Cancellation) {
 
 // notifyParent tells the run that waits for this one that it has ended.
 func (r *simulatedRun) notifyParent() {
-	p := r.row.Parent
+	p := r.runRow.Parent
 	if p == nil {
 		return
 	}
@@ -412,19 +414,19 @@ func (r *simulatedRun) notifyParent() {
 		job.RunCompleted: job.StepCompleted, job.RunFailed: job.StepFailed, job.RunCancelled: job.StepCancelled, job.RunTimedOut: job.StepTimedOut,
 	}
 	r.sim.Send(p.Run, job.RunMessage{
-		Kind: job.RunStepEnded, Step: p.Step, Item: p.Item, Run: r.row.ID, State: states[r.row.State], Payload: r.row.Output, Error: r.row.Error,
+		Kind: job.RunStepEnded, Step: p.Step, Item: p.Item, Run: r.runRow.ID, State: states[r.runRow.State], Payload: r.runRow.Output, Error: r.runRow.Error,
 	})
 }
 
 // performActions does what a node does itself: calls and requests.
 func (r *simulatedRun) performActions() {
-	for _, a := range r.definition.Actions(r.row, r) {
+	for _, a := range r.definition.Actions(r.runRow, r) {
 		key := fmt.Sprint(a.Step, "/", a.Attempt)
 		if a.Call == nil && a.Notify == nil || r.performedActions[key] {
 			continue
 		}
 		r.performedActions[key] = true
-		r.sim.started = append(r.sim.started, StartedStep{At: r.sim.Now(), Run: r.row.ID, Step: a.Step})
+		r.sim.startedSteps = append(r.sim.startedSteps, StartedStep{At: r.sim.Now(), Run: r.runRow.ID, Step: a.Step})
 		w := Work{Kind: "notify", Step: a.Step}
 		if a.Call != nil {
 			w.Kind, w.Type, w.Payload = "call", a.Call.Type, a.Call.Payload
@@ -444,7 +446,7 @@ func (si *Simulator) PublishEvent(e job.JSON) {
 	slices.Sort(ids)
 	for _, id := range ids {
 		r := si.runs[id]
-		for _, a := range r.definition.Actions(r.row, r) {
+		for _, a := range r.definition.Actions(r.runRow, r) {
 			if a.Event == nil {
 				continue
 			}
@@ -465,17 +467,17 @@ func (r *simulatedRun) LoopCache() *workflow.LoopCache { return &r.loopCache }
 
 // Parent implements workflow.Env.
 func (r *simulatedRun) Parent() (*workflow.Definition, *job.Run, workflow.Env) {
-	if r.row.Parent == nil || r.sim.runs[r.row.Parent.Run] == nil {
+	if r.runRow.Parent == nil || r.sim.runs[r.runRow.Parent.Run] == nil {
 		return nil, nil, nil
 	}
-	p := r.sim.runs[r.row.Parent.Run]
-	return p.definition, p.row, p
+	p := r.sim.runs[r.runRow.Parent.Run]
+	return p.definition, p.runRow, p
 }
 
 // Outputs implements workflow.Env.
 func (r *simulatedRun) Outputs(step string) (job.JSON, *job.RunError) {
-	numbers := make([]int64, 0, len(r.items[step]))
-	for n := range r.items[step] {
+	numbers := make([]int64, 0, len(r.itemsByStep[step]))
+	for n := range r.itemsByStep[step] {
 		numbers = append(numbers, n)
 	}
 	slices.Sort(numbers)
@@ -485,7 +487,7 @@ func (r *simulatedRun) Outputs(step string) (job.JSON, *job.RunError) {
 		if i > 0 {
 			b.WriteByte(',')
 		}
-		if out := r.items[step][n].Output; len(out) > 0 {
+		if out := r.itemsByStep[step][n].Output; len(out) > 0 {
 			b.Write(out)
 		} else {
 			b.WriteString("null")
@@ -500,7 +502,7 @@ func (r *simulatedRun) Outputs(step string) (job.JSON, *job.RunError) {
 
 // Items implements workflow.Env.
 func (r *simulatedRun) Items(step string, state job.RunStepState, from int64, n int) (found []int64) {
-	for i, it := range r.items[step] {
+	for i, it := range r.itemsByStep[step] {
 		if it.State == state && (n > 0 && i > from || n < 0 && i < from) {
 			found = append(found, i)
 		}
@@ -518,7 +520,7 @@ func (r *simulatedRun) Item(step string, item int64) *job.RunItem {
 	if list := r.foreachLists[step]; item == model.ItemListNumber && list != nil {
 		return &job.RunItem{Output: list}
 	}
-	return r.items[step][item]
+	return r.itemsByStep[step][item]
 }
 
 // Agents implements workflow.Env.

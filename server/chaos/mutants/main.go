@@ -23,21 +23,21 @@ type mutant struct {
 	// detectingInvariants lists the numbers of the chaos invariants that may detect the mutant in a
 	// run with chaosFaults and chaosRunDuration. It is empty if a package test detects the mutant
 	// instead.
-	invariants, faults, duration string
+	detectingInvariants, chaosFaults, chaosRunDuration string
 	// testPackage and testPrefix select the tests that must fail.
-	pkg, testPrefix string
+	testPackage, testPrefix string
 	// needsRootReason is the reason why the run requires root, or empty.
-	rootReason string
-	edits      []edit
+	needsRootReason string
+	sourceEdits     []edit
 }
 
 // edit replaces a fragment that must occur exactly once in a file.
-type edit struct{ file, old, new string }
+type edit struct{ file, oldText, newText string }
 
 // mutatedFiles returns the contents of the changed files, keyed by path relative to root.
 func (m *mutant) mutatedFiles(root string) (map[string]string, error) {
 	out := map[string]string{}
-	for _, e := range m.edits {
+	for _, e := range m.sourceEdits {
 		text, ok := out[e.file]
 		if !ok {
 			b, err := os.ReadFile(filepath.Join(root, e.file))
@@ -46,10 +46,10 @@ func (m *mutant) mutatedFiles(root string) (map[string]string, error) {
 			}
 			text = string(b)
 		}
-		if n := strings.Count(text, e.old); n != 1 {
-			return nil, fmt.Errorf("mutant %s: %s contains %q %d times, want exactly once; update the edit in server/chaos/mutants/list.go", m.name, e.file, e.old, n)
+		if n := strings.Count(text, e.oldText); n != 1 {
+			return nil, fmt.Errorf("mutant %s: %s contains %q %d times, want exactly once; update the edit in server/chaos/mutants/list.go", m.name, e.file, e.oldText, n)
 		}
-		out[e.file] = strings.Replace(text, e.old, e.new, 1)
+		out[e.file] = strings.Replace(text, e.oldText, e.newText, 1)
 	}
 	return out, nil
 }
@@ -81,7 +81,7 @@ func run(args []string) error {
 	case len(args) == 1 && args[0] == "list":
 		for i := range mutants {
 			m := &mutants[i]
-			fmt.Println(strings.Join([]string{m.name, m.removedSafeguard, m.invariants, m.faults, m.duration, m.pkg, m.testPrefix, m.rootReason}, "|"))
+			fmt.Println(strings.Join([]string{m.name, m.removedSafeguard, m.detectingInvariants, m.chaosFaults, m.chaosRunDuration, m.testPackage, m.testPrefix, m.needsRootReason}, "|"))
 		}
 		return nil
 	case len(args) == 3 && args[0] == "make":

@@ -24,7 +24,7 @@ func TestMutants(t *testing.T) {
 	typeChecked := testenv.ShortOrLong(1, len(mutants))
 	dirs := map[string]bool{}
 	for i := range typeChecked {
-		for _, e := range mutants[i].edits {
+		for _, e := range mutants[i].sourceEdits {
 			dirs["./"+filepath.Dir(e.file)] = true
 		}
 	}
@@ -37,11 +37,11 @@ func TestMutants(t *testing.T) {
 				t.Error("duplicate mutant name")
 			}
 			seen[m.name] = true
-			if (m.invariants == "") == (m.testPrefix == "") {
+			if (m.detectingInvariants == "") == (m.testPrefix == "") {
 				t.Error("set either invariants or test, but not both")
 			}
-			if m.testPrefix != "" && !hasTest(t, m.pkg, m.testPrefix) {
-				t.Errorf("%s has no test that starts with %s", m.pkg, m.testPrefix)
+			if m.testPrefix != "" && !hasTest(t, m.testPackage, m.testPrefix) {
+				t.Errorf("%s has no test that starts with %s", m.testPackage, m.testPrefix)
 			}
 			changed, err := m.mutatedFiles(repoRoot)
 			if err != nil {
@@ -63,7 +63,7 @@ func TestMutants(t *testing.T) {
 
 func TestEditMustMatchExactlyOnce(t *testing.T) {
 	for name, old := range map[string]string{"missing": "no such words", "ambiguous": "module"} {
-		m := mutant{name: "m", edits: []edit{{"server/chaos/mutants/testdata/twice.txt", old, ""}}}
+		m := mutant{name: "m", sourceEdits: []edit{{"server/chaos/mutants/testdata/twice.txt", old, ""}}}
 		if _, err := m.mutatedFiles(repoRoot); err == nil || !strings.Contains(err.Error(), "want exactly once") {
 			t.Errorf("%s: %v", name, err)
 		}

@@ -30,13 +30,13 @@ const (
 
 // Dir is an open data directory, locked until Close. It is safe for concurrent use.
 type Dir struct {
-	path    string
-	version string
-	lock    *os.File
-	// created is set if the directory had no node before.
-	created bool
-	// pins holds every file that a restart needs.
-	pins atomicfs.Pins
+	path           string
+	programVersion string
+	lockFile       *os.File
+	// isNewNode is set if the directory had no node before.
+	isNewNode bool
+	// pinnedFiles holds every file that a restart needs.
+	pinnedFiles atomicfs.Pins
 
 	mu             sync.Mutex // guards lastSaveFailed and identity
 	lastSaveFailed bool
@@ -54,8 +54,8 @@ func Open(path, version string) (*Dir, error) {
 		_ = d.Close()
 		return nil, err
 	}
-	d.pins.SetGroup("lock", d.lock.Name())
-	d.pins.SetGroup("identity", d.Join(IdentityFile))
+	d.pinnedFiles.SetGroup("lock", d.lockFile.Name())
+	d.pinnedFiles.SetGroup("identity", d.EntryPath(IdentityFile))
 	return d, nil
 }
 
@@ -71,7 +71,7 @@ func OpenForRecovery(path, version string, logOwner func(raftDir string) string)
 	}
 	err = d.loadIdentity()
 	if _, identityLost = errors.AsType[*identityError](err); identityLost {
-		d.identity = nodeIdentity{Layout: layoutVersion, Node: cmp.Or(logOwner(d.Join(RaftDir)), newNodeID()), Version: version}
+		d.identity = nodeIdentity{LayoutVersion: layoutVersion, NodeID: cmp.Or(logOwner(d.EntryPath(RaftDir)), newNodeID()), WriterVersion: version}
 	} else if err != nil {
 		_ = d.Close()
 		return nil, false, err
@@ -102,7 +102,7 @@ func lockDir(path, version string) (*Dir, error) {
 	if err != nil {
 		return nil, explainPathError(abs, err)
 	}
-	d := &Dir{path: abs, version: version, lock: lock}
+	d := &Dir{path: abs, programVersion: version, lockFile: lock}
 	if err := unix.Flock(int(lock.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
 		holder := d.describeLockHolder()
 		_ = lock.Close()
@@ -120,7 +120,7 @@ func lockDir(path, version string) (*Dir, error) {
 
 // describeLockHolder describes the process that holds the lock, for an error message.
 func (d *Dir) describeLockHolder() string {
-	b, err := os.ReadFile(d.lock.Name())
+	b, err := os.ReadFile(d.lockFile.Name())
 	if pid := strings.TrimSpace(string(b)); err == nil && pid != "" {
 		return " (process " + pid + ")"
 	}
@@ -128,7 +128,7 @@ func (d *Dir) describeLockHolder() string {
 }
 
 // hasDatabaseOrLog reports whether a directory contains a node's database or log.
-func hasData(path string) bool {
+func hasDatabaseOrLog(path string) bool {
 	return slices.ContainsFunc([]string{"db/CURRENT", "raft"}, func(name string) bool {
 		_, err := os.Stat(filepath.Join(path, name))
 		return err == nil
@@ -141,7 +141,7 @@ func checkEmptyOrDataDir(path string) error {
 	if err != nil {
 		return explainPathError(path, err)
 	}
-	if hasData(path) || slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return e.Name() == IdentityFile }) {
+	if hasDatabaseOrLog(path) || slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return e.Name() == IdentityFile }) {
 		return nil
 	}
 	for _, e := range entries {
@@ -156,7 +156,7 @@ func checkEmptyOrDataDir(path string) error {
 
 // ResetScratch creates or empties the scratch directory.
 func (d *Dir) ResetScratch() error {
-	path := d.Join(ScratchDir)
+	path := d.EntryPath(ScratchDir)
 	if err := os.RemoveAll(path); err != nil {
 		return explainPathError(path, err)
 	}
@@ -168,8 +168,8 @@ func (d *Dir) ResetScratch() error {
 
 // RemoveBootstrapFile deletes the bootstrap record, if there is one.
 func (d *Dir) RemoveBootstrapFile() error {
-	if err := os.Remove(d.Join(BootstrapFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return explainPathError(d.Join(BootstrapFile), err)
+	if err := os.Remove(d.EntryPath(BootstrapFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return explainPathError(d.EntryPath(BootstrapFile), err)
 	}
 	return nil
 }
@@ -177,18 +177,18 @@ func (d *Dir) RemoveBootstrapFile() error {
 // Path returns the absolute path of the directory.
 func (d *Dir) Path() string { return d.path }
 
-// Join returns the path of an entry in the directory.
-func (d *Dir) Join(name string) string { return filepath.Join(d.path, name) }
+// EntryPath returns the path of an entry in the directory.
+func (d *Dir) EntryPath(name string) string { return filepath.Join(d.path, name) }
 
 // IsNew reports whether Open found no node in the directory and created one.
-func (d *Dir) IsNew() bool { return d.created }
+func (d *Dir) IsNew() bool { return d.isNewNode }
 
 // Pins returns the set of files that a restart needs. The database and the Raft log add theirs,
 // and the node stops if one of them is deleted or replaced.
-func (d *Dir) Pins() *atomicfs.Pins { return &d.pins }
+func (d *Dir) Pins() *atomicfs.Pins { return &d.pinnedFiles }
 
 // Close releases the lock.
-func (d *Dir) Close() error { return d.lock.Close() }
+func (d *Dir) Close() error { return d.lockFile.Close() }
 
 // explainPathError adds advice to a file system error. The directory may hold data, so the advice must
 // not lead an existing node to start with an empty one.
@@ -217,7 +217,7 @@ func checkIsDataDir(path string) error {
 	}
 	_, err := os.Stat(filepath.Join(path, IdentityFile))
 	if errors.Is(err, fs.ErrNotExist) {
-		if hasData(path) {
+		if hasDatabaseOrLog(path) {
 			return nil
 		}
 		return fmt.Errorf("%s is not the data folder of a node: it has no node.json; name the right one with --data DIR", path)

@@ -33,7 +33,7 @@ func TestDataDir(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		first := d.identity.Node
+		first := d.identity.NodeID
 		if err := d.SetClusterID("c-1"); err != nil {
 			t.Fatal(err)
 		}
@@ -44,7 +44,7 @@ func TestDataDir(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer d.Close()
-		if d.identity.Node != first || d.identity.Cluster != "c-1" {
+		if d.identity.NodeID != first || d.identity.ClusterID != "c-1" {
 			t.Fatalf("got %+v, want node %s of cluster c-1", d.identity, first)
 		}
 	})

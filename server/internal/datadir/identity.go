@@ -21,18 +21,18 @@ const layoutVersion = 1
 
 // nodeIdentity is the content of node.json.
 type nodeIdentity struct {
-	Layout int `json:"layout"`
-	// Node is the node's ID. It never changes, even if the node's address does.
-	Node string `json:"node"`
-	// Cluster is the ID of the directory's cluster, or empty until it is known.
-	Cluster string `json:"cluster,omitempty"`
-	// Peers are the last known cluster addresses of the other members. The node uses them to find
+	LayoutVersion int `json:"layout"`
+	// NodeID is the node's ID. It never changes, even if the node's address does.
+	NodeID string `json:"node"`
+	// ClusterID is the ID of the directory's cluster, or empty until it is known.
+	ClusterID string `json:"cluster,omitempty"`
+	// PeerAddresses are the last known cluster addresses of the other members. The node uses them to find
 	// its cluster after a restart.
-	Peers []string `json:"peers,omitempty"`
-	// Members are the IDs of all other nodes that this node has seen as members, including former ones.
-	Members []string `json:"members,omitempty"`
-	// Version is the version of the program that wrote the file.
-	Version string `json:"version"`
+	PeerAddresses []string `json:"peers,omitempty"`
+	// SeenMemberIDs are the IDs of all other nodes that this node has seen as members, including former ones.
+	SeenMemberIDs []string `json:"members,omitempty"`
+	// WriterVersion is the version of the program that wrote the file.
+	WriterVersion string `json:"version"`
 }
 
 // identityError reports that a data directory has a damaged node.json, or data without a node.json.
@@ -44,20 +44,20 @@ func (d *Dir) loadIdentity() error {
 	file := filepath.Join(d.path, IdentityFile)
 	b, err := os.ReadFile(file)
 	switch {
-	case errors.Is(err, fs.ErrNotExist) && hasData(d.path):
+	case errors.Is(err, fs.ErrNotExist) && hasDatabaseOrLog(d.path):
 		return &identityError{fmt.Sprintf("the data directory %s has a db or raft directory but no node.json", d.path), d.path}
 	case errors.Is(err, fs.ErrNotExist):
-		d.identity = nodeIdentity{Layout: layoutVersion, Node: newNodeID(), Version: d.version}
-		d.created = true
+		d.identity = nodeIdentity{LayoutVersion: layoutVersion, NodeID: newNodeID(), WriterVersion: d.programVersion}
+		d.isNewNode = true
 		return d.saveIdentity()
 	case err != nil:
 		return explainPathError(file, err)
 	}
-	if err := json.Unmarshal(b, &d.identity); err != nil || d.identity.Node == "" || d.identity.Layout == 0 {
+	if err := json.Unmarshal(b, &d.identity); err != nil || d.identity.NodeID == "" || d.identity.LayoutVersion == 0 {
 		return &identityError{file + " is damaged", d.path}
 	}
-	if d.identity.Layout > layoutVersion {
-		return fmt.Errorf("the data folder %s was written by Orrery %s with layout %d, and this version (%s) knows only layout %d; start it with that version or a newer one", d.path, d.identity.Version, d.identity.Layout, d.version, layoutVersion)
+	if d.identity.LayoutVersion > layoutVersion {
+		return fmt.Errorf("the data folder %s was written by Orrery %s with layout %d, and this version (%s) knows only layout %d; start it with that version or a newer one", d.path, d.identity.WriterVersion, d.identity.LayoutVersion, d.programVersion, layoutVersion)
 	}
 	return nil
 }
@@ -65,13 +65,13 @@ func (d *Dir) loadIdentity() error {
 func newNodeID() string { return "n-" + strings.ToLower(rand.Text()[:10]) }
 
 // NodeID returns the ID of the node.
-func (d *Dir) NodeID() string { return d.identity.Node }
+func (d *Dir) NodeID() string { return d.identity.NodeID }
 
 // ClusterID returns the ID of the directory's cluster, or "" if it has none yet.
 func (d *Dir) ClusterID() string {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.identity.Cluster
+	return d.identity.ClusterID
 }
 
 // SetClusterID records the directory's cluster. It returns an error if the directory belongs to
@@ -79,29 +79,29 @@ func (d *Dir) ClusterID() string {
 func (d *Dir) SetClusterID(id string) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if id == "" || d.identity.Cluster == id {
+	if id == "" || d.identity.ClusterID == id {
 		if d.lastSaveFailed {
 			return d.saveIdentity()
 		}
 		return nil
 	}
-	if d.identity.Cluster != "" {
+	if d.identity.ClusterID != "" {
 		return fmt.Errorf("%s; put the original db directory back if you have it; %s", d.ClusterMismatchMessage(id), remedy.RejoinOrRecover(d.path))
 	}
-	d.identity.Cluster, d.identity.Version = id, d.version
+	d.identity.ClusterID, d.identity.WriterVersion = id, d.programVersion
 	return d.saveIdentity()
 }
 
 // ClusterMismatchMessage describes a database that belongs to another cluster than the data directory.
 func (d *Dir) ClusterMismatchMessage(database string) string {
-	return fmt.Sprintf("parts of two clusters were mixed: the data directory %s belongs to cluster %s, but its database belongs to cluster %s", d.path, d.identity.Cluster, database)
+	return fmt.Sprintf("parts of two clusters were mixed: the data directory %s belongs to cluster %s, but its database belongs to cluster %s", d.path, d.identity.ClusterID, database)
 }
 
 // LeaveCluster clears the cluster ID and the list of members.
 func (d *Dir) LeaveCluster() error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.identity.Cluster, d.identity.Peers, d.identity.Members = "", nil, nil
+	d.identity.ClusterID, d.identity.PeerAddresses, d.identity.SeenMemberIDs = "", nil, nil
 	return d.saveIdentity()
 }
 
@@ -110,11 +110,11 @@ func (d *Dir) SetPeers(ids, addrs []string) error {
 	addrs = slices.Sorted(slices.Values(addrs))
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	ids = slices.Compact(slices.Sorted(slices.Values(slices.Concat(ids, d.identity.Members))))
-	if slices.Equal(d.identity.Peers, addrs) && slices.Equal(d.identity.Members, ids) {
+	ids = slices.Compact(slices.Sorted(slices.Values(slices.Concat(ids, d.identity.SeenMemberIDs))))
+	if slices.Equal(d.identity.PeerAddresses, addrs) && slices.Equal(d.identity.SeenMemberIDs, ids) {
 		return nil
 	}
-	d.identity.Peers, d.identity.Members = addrs, ids
+	d.identity.PeerAddresses, d.identity.SeenMemberIDs = addrs, ids
 	return d.saveIdentity()
 }
 
@@ -122,14 +122,14 @@ func (d *Dir) SetPeers(ids, addrs []string) error {
 func (d *Dir) PeerAddresses() []string {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return slices.Clone(d.identity.Peers)
+	return slices.Clone(d.identity.PeerAddresses)
 }
 
 // HasSeenMember reports whether this node has ever seen the given one as a member.
 func (d *Dir) HasSeenMember(node string) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return slices.Contains(d.identity.Members, node)
+	return slices.Contains(d.identity.SeenMemberIDs, node)
 }
 
 // saveIdentity replaces node.json atomically. If it fails, the next call of SetClusterID retries.
@@ -139,12 +139,12 @@ func (d *Dir) saveIdentity() error {
 		return fmt.Errorf("encode node.json: %w", err)
 	}
 	file := filepath.Join(d.path, IdentityFile)
-	if err := d.pins.Check(); err != nil {
+	if err := d.pinnedFiles.Check(); err != nil {
 		return err // the path may now belong to another node
 	}
-	d.pins.SetGroup("identity")
+	d.pinnedFiles.SetGroup("identity")
 	err = atomicfs.WriteFile(file, append(b, '\n'))
-	d.pins.SetGroup("identity", file)
+	d.pinnedFiles.SetGroup("identity", file)
 	if d.lastSaveFailed = err != nil; err != nil {
 		return explainPathError(file, err)
 	}

@@ -21,19 +21,19 @@ const (
 	// minSharedDescriptors is the smallest number that is divided among clients.
 	minSharedDescriptors = 64
 	// descriptorsPerNotify is the peak use of one notify request: an IPv4 and an IPv6 socket.
-	notifyDescriptors = 2
+	descriptorsPerNotify = 2
 	// recommendedDescriptors is the limit that messages suggest.
 	recommendedDescriptors = 65536
 )
 
 // Limits bounds every kind of socket that a client can make the node open.
 type Limits struct {
-	Clients    int // authenticated connections of clients and agents
-	Spare      int // further HTTP connections, for health checks and rejections
-	Handshakes int // unauthenticated connections on the cluster port
-	Notify     int // notify requests in flight
-	// Anonymous is how many of the HTTP connections may be unauthenticated.
-	Anonymous int
+	MaxClientConns       int // authenticated connections of clients and agents
+	SpareHTTPConns       int // further HTTP connections, for health checks and rejections
+	MaxClusterHandshakes int // unauthenticated connections on the cluster port
+	MaxNotifyRequests    int // notify requests in flight
+	// MaxAnonymousConns is how many of the HTTP connections may be unauthenticated.
+	MaxAnonymousConns int
 }
 
 // allocateDescriptors derives the socket limits from the memory budget and from the open file
@@ -45,12 +45,12 @@ func allocateDescriptors(b *memory.Budget, limit, inUse, clients int) (Limits, e
 			limit, inUse+reservedDescriptors+minSharedDescriptors, recommendedDescriptors)
 	}
 	l := Limits{
-		Anonymous:  maxAnonymousConnections(b),
-		Spare:      min(maxAnonymousConnections(b), shared/5),
-		Handshakes: min(maxAnonymousConnections(b), shared/8),
-		Notify:     min(maxNotifyRequests(b), shared/8/notifyDescriptors),
+		MaxAnonymousConns:    maxAnonymousConnections(b),
+		SpareHTTPConns:       min(maxAnonymousConnections(b), shared/5),
+		MaxClusterHandshakes: min(maxAnonymousConnections(b), shared/8),
+		MaxNotifyRequests:    min(maxNotifyRequests(b), shared/8/descriptorsPerNotify),
 	}
-	l.Clients = min(clients, shared-l.Spare-l.Handshakes-l.Notify*notifyDescriptors)
+	l.MaxClientConns = min(clients, shared-l.SpareHTTPConns-l.MaxClusterHandshakes-l.MaxNotifyRequests*descriptorsPerNotify)
 	return l, nil
 }
 
@@ -64,16 +64,16 @@ func Compute(ctx context.Context, b *memory.Budget, requested int, log *slog.Log
 	}
 	limit := int(min(rlimit.Cur, 1<<30))
 	open, _ := os.ReadDir("/dev/fd") // inherited, or opened by a program that embeds the node
-	desired := cmp.Or(requested, maxConnections(b))
+	desired := cmp.Or(requested, maxConnectionsForMemory(b))
 	if l, err = allocateDescriptors(b, limit, len(open), desired); err != nil {
 		return l, err
 	}
-	attrs := []any{slog.Int("open_file_limit", limit), slog.Int("max_connections", l.Clients)}
+	attrs := []any{slog.Int("open_file_limit", limit), slog.Int("max_connections", l.MaxClientConns)}
 	switch {
-	case l.Clients < requested:
+	case l.MaxClientConns < requested:
 		log.WarnContext(ctx, "--max-connections was lowered to fit the limit on open files; raise that limit with `ulimit -n` or LimitNOFILE=",
 			append(attrs, slog.Int("requested", desired))...)
-	case l.Clients < desired:
+	case l.MaxClientConns < desired:
 		log.InfoContext(ctx, "the limit on open files determines the number of connections; raise it with `ulimit -n` or LimitNOFILE= to allow more", attrs...)
 	}
 	return l, nil
@@ -85,7 +85,7 @@ const mib = 1 << 20
 const idleConnectionBytes = 32 << 10
 
 // maxConnectionsForMemory is the number of connections that fit the memory budget.
-func maxConnections(b *memory.Budget) int {
+func maxConnectionsForMemory(b *memory.Budget) int {
 	return int(min(max(b.Limit()/16/idleConnectionBytes, 256), 1<<16))
 }
 

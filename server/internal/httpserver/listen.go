@@ -18,9 +18,9 @@ import (
 
 // Security describes how a listener is protected.
 type Security struct {
-	RequiresToken bool // requests need a token
-	TLS           bool
-	Insecure      bool // the operator allows plain HTTP on a public address
+	RequiresToken        bool // requests need a token
+	UsesTLS              bool
+	AllowPublicPlaintext bool // the operator allows plain HTTP on a public address
 }
 
 // Listen opens the address of the HTTP API. An address other than loopback requires a token, and
@@ -33,7 +33,7 @@ func Listen(ctx context.Context, addr string, a Security) (net.Listener, error) 
 	if !a.RequiresToken && !trust.IsLoopback(host) {
 		return nil, configerr.Errorf("--http %s can be reached from other machines, and no token is set: anyone could run jobs here. Make a token and name its file, for example: head -c 24 /dev/urandom | base64 > token && orrery server --http %s --token-file token --tls-cert FILE --tls-key FILE; or listen on 127.0.0.1 only", addr, addr)
 	}
-	if !a.TLS && !a.Insecure && !trust.IsLoopback(host) {
+	if !a.UsesTLS && !a.AllowPublicPlaintext && !trust.IsLoopback(host) {
 		return nil, configerr.Errorf("--http %s can be reached from other machines, and without TLS everybody on the way reads the token. Name a certificate and its key with --tls-cert FILE and --tls-key FILE; or listen on 127.0.0.1 behind a proxy that speaks https; or allow it with --insecure, in a network that nobody else is in", addr)
 	}
 	l, err := (&net.ListenConfig{}).Listen(ctx, "tcp", addr)

@@ -32,7 +32,7 @@ func TestListen(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			l, err := Listen(t.Context(), tt.addr, Security{RequiresToken: tt.token, TLS: tt.tls, Insecure: tt.insecure})
+			l, err := Listen(t.Context(), tt.addr, Security{RequiresToken: tt.token, UsesTLS: tt.tls, AllowPublicPlaintext: tt.insecure})
 			if tt.want == "" {
 				if err != nil {
 					t.Fatal(err)

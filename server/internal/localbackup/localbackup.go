@@ -32,34 +32,34 @@ const (
 
 // Config configures a Service.
 type Config struct {
-	Data    *datadir.Dir
-	Machine *fsm.Machine
-	Disk    *disk.Budget
+	DataDir    *datadir.Dir
+	Machine    *fsm.Machine
+	DiskBudget *disk.Budget
 	// Interval and KeepCount are server.Config.BackupEvery and BackupKeep.
-	Interval time.Duration
-	Keep     int
-	// Version is the program's version, which is recorded in each backup.
-	Version    string
-	Log        *slog.Logger
-	Registerer prometheus.Registerer
+	Interval  time.Duration
+	KeepCount int
+	// ProgramVersion is the program's version, which is recorded in each backup.
+	ProgramVersion string
+	Log            *slog.Logger
+	Registerer     prometheus.Registerer
 }
 
 // Service writes and prunes a node's automatic backups.
 type Service struct {
-	cfg        Config
-	backups    *backup.Service
-	pruneGuard *blocking.Guard
+	cfg               Config
+	periodicBackups   *backup.Service
+	pruneTimeoutGuard *blocking.Guard
 }
 
 // New returns a service that does nothing until Run is called.
 func New(cfg Config) (s *Service, err error) {
-	s = &Service{cfg: cfg, pruneGuard: blocking.NewGuard(pruneTimeout)}
-	s.backups, err = backup.New(backup.Config{
-		Dir:               s.cfg.Data.Join(datadir.BackupsDir),
+	s = &Service{cfg: cfg, pruneTimeoutGuard: blocking.NewGuard(pruneTimeout)}
+	s.periodicBackups, err = backup.New(backup.Config{
+		Dir:               s.cfg.DataDir.EntryPath(datadir.BackupsDir),
 		WriteBackup:       s.Write,
 		Interval:          s.cfg.Interval,
-		KeepCount:         s.cfg.Keep,
-		RequiredFreeBytes: s.requiredSpace,
+		KeepCount:         s.cfg.KeepCount,
+		RequiredFreeBytes: s.requiredFreeBytes,
 		Log:               s.cfg.Log,
 		Registerer:        cfg.Registerer,
 	})
@@ -70,9 +70,9 @@ func New(cfg Config) (s *Service, err error) {
 // without a database keeps its backups, because they may be the last copy.
 func (s *Service) Prune(ctx context.Context, target int64) {
 	// After a timeout, the next disk check finds the space that was freed in the meantime.
-	_, _ = blocking.Call(ctx, s.pruneGuard, func() (struct{}, error) {
+	_, _ = blocking.Call(ctx, s.pruneTimeoutGuard, func() (struct{}, error) {
 		if s.cfg.Machine.ClusterID() != "" {
-			s.backups.PruneToFreeSpace(ctx, target)
+			s.periodicBackups.PruneToFreeSpace(ctx, target)
 		}
 		return struct{}{}, nil
 	})
@@ -81,7 +81,7 @@ func (s *Service) Prune(ctx context.Context, target int64) {
 // Run runs the backup service, and abandons it if it does not stop in time.
 func (s *Service) Run(ctx context.Context) error {
 	done := make(chan error, 1)
-	go func() { done <- s.backups.Run(ctx) }()
+	go func() { done <- s.periodicBackups.Run(ctx) }()
 	select {
 	case err := <-done:
 		return err
@@ -91,7 +91,7 @@ func (s *Service) Run(ctx context.Context) error {
 	case err := <-done:
 		return err
 	case <-time.After(stopTimeout):
-		s.cfg.Log.WarnContext(ctx, "the backups directory is not responding; stopping without waiting for it", obs.Path(s.cfg.Data.Join(datadir.BackupsDir)))
+		s.cfg.Log.WarnContext(ctx, "the backups directory is not responding; stopping without waiting for it", obs.Path(s.cfg.DataDir.EntryPath(datadir.BackupsDir)))
 		return nil
 	}
 }
@@ -100,14 +100,14 @@ func (s *Service) Run(ctx context.Context) error {
 // installation and shutdown, so a backup for another file system is first written to the data
 // disk, if it fits there.
 func (s *Service) Write(ctx context.Context, path string, madeAt time.Time) (backupfile.Info, error) {
-	scratch := s.cfg.Data.Join(datadir.ScratchDir)
+	scratch := s.cfg.DataDir.EntryPath(datadir.ScratchDir)
 	staged := filepath.Join(scratch, filepath.Base(path))
-	if sameFileSystem(scratch, filepath.Dir(path)) || backupfile.CheckFreeSpace(staged, s.requiredSpace(), s.cfg.Disk.Reserve()) != nil {
-		return s.cfg.Machine.Backup(ctx, path, madeAt, s.cfg.Version)
+	if sameFileSystem(scratch, filepath.Dir(path)) || backupfile.CheckFreeSpace(staged, s.requiredFreeBytes(), s.cfg.DiskBudget.Reserve()) != nil {
+		return s.cfg.Machine.Backup(ctx, path, madeAt, s.cfg.ProgramVersion)
 	}
-	ctx, stop := disk.CancelWhenLow(ctx, scratch, s.cfg.Disk.Reserve)
+	ctx, stop := disk.CancelWhenLow(ctx, scratch, s.cfg.DiskBudget.Reserve)
 	defer stop()
-	info, err := s.cfg.Machine.Backup(ctx, staged, madeAt, s.cfg.Version)
+	info, err := s.cfg.Machine.Backup(ctx, staged, madeAt, s.cfg.ProgramVersion)
 	if err != nil {
 		return info, err
 	}
@@ -151,6 +151,6 @@ func copyDurably(ctx context.Context, from, to string) error {
 }
 
 // requiredFreeBytes returns the free space in bytes that an automatic backup needs.
-func (s *Service) requiredSpace() int64 {
-	return s.cfg.Machine.Stats().DatabaseBytes + s.cfg.Disk.BackupHeadroom()
+func (s *Service) requiredFreeBytes() int64 {
+	return s.cfg.Machine.Stats().DatabaseBytes + s.cfg.DiskBudget.BackupHeadroom()
 }

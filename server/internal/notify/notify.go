@@ -21,8 +21,8 @@ const maxResponseHeaderBytes = 64 << 10
 
 // Sender sends the HTTP requests of notify steps. It is safe for concurrent use.
 type Sender struct {
-	dialer *net.Dialer
-	slots  chan struct{}
+	restrictedDialer *net.Dialer
+	inflightSem      chan struct{}
 }
 
 // NewSender returns a Sender that connects only to public addresses and to the addresses and
@@ -32,27 +32,27 @@ func NewSender(allow []string, limit int) (*Sender, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Sender{dialer: dialer, slots: make(chan struct{}, limit)}, nil
+	return &Sender{restrictedDialer: dialer, inflightSem: make(chan struct{}, limit)}, nil
 }
 
 // Send sends one request and returns the step's output. If the limit is reached, it waits for up
 // to the step's timeout, and then has the full timeout for the request.
 func (s *Sender) Send(ctx context.Context, n *workflow.Notify) (job.JSON, *job.RunError) {
-	if !acquireSlot(ctx, s.slots, n.Timeout.Duration()) {
+	if !acquireSlot(ctx, s.inflightSem, n.Timeout.Duration()) {
 		return nil, &job.RunError{
 			Kind:    "memory_full",
-			Message: fmt.Sprintf("the request was not sent because %d other notify requests were in flight; retry the step, or raise --memory and the limit on open files", cap(s.slots)),
+			Message: fmt.Sprintf("the request was not sent because %d other notify requests were in flight; retry the step, or raise --memory and the limit on open files", cap(s.inflightSem)),
 		}
 	}
-	defer func() { <-s.slots }()
+	defer func() { <-s.inflightSem }()
 	ctx, cancel := context.WithTimeout(ctx, n.Timeout.Duration())
 	defer cancel()
-	output, err := roundTrip(ctx, newClient(ctx, s.dialer.DialContext), n)
+	output, err := roundTrip(ctx, newSingleUseClient(ctx, s.restrictedDialer.DialContext), n)
 	if err == nil {
 		return output, nil
 	}
 	kind := "unreachable"
-	if errors.Is(err, errRefused) {
+	if errors.Is(err, errNonSuccessStatus) {
 		kind = "refused"
 	}
 	return nil, &job.RunError{Kind: kind, Message: err.Error()}
@@ -61,7 +61,7 @@ func (s *Sender) Send(ctx context.Context, n *workflow.Notify) (job.JSON, *job.R
 // newSingleUseClient returns a client for one request, whose sockets are closed when ctx ends. A shared
 // transport would keep dials, TLS handshakes and HTTP/2 connections open after their requests, so
 // the limit on requests would not limit file descriptors.
-func newClient(ctx context.Context, dial func(context.Context, string, string) (net.Conn, error)) *http.Client {
+func newSingleUseClient(ctx context.Context, dial func(context.Context, string, string) (net.Conn, error)) *http.Client {
 	return &http.Client{
 		Transport: &http.Transport{
 			DialContext: func(_ context.Context, network, addr string) (net.Conn, error) {
@@ -90,7 +90,7 @@ func acquireSlot(ctx context.Context, slots chan<- struct{}, timeout time.Durati
 	}
 }
 
-var errRefused = errors.New("the request was refused")
+var errNonSuccessStatus = errors.New("the request was refused")
 
 // roundTrip sends one request, and returns the status and body of the response as JSON.
 func roundTrip(ctx context.Context, client *http.Client, n *workflow.Notify) (job.JSON, error) {
@@ -115,7 +115,7 @@ func roundTrip(ctx context.Context, client *http.Client, n *workflow.Notify) (jo
 		return nil, err
 	}
 	if resp.StatusCode < 200 || resp.StatusCode > 299 {
-		return nil, fmt.Errorf("%w with the status %s: %.200s", errRefused, resp.Status, body)
+		return nil, fmt.Errorf("%w with the status %s: %.200s", errNonSuccessStatus, resp.Status, body)
 	}
 	output := struct {
 		Status int `json:"status"`

@@ -8,7 +8,7 @@ import (
 )
 
 // drainRPCMethod asks a node to start or stop draining itself.
-const methodDrain = "server.drain"
+const drainRPCMethod = "server.drain"
 
 // drainRequest is the body of drainRPCMethod.
 type drainRequest struct {
@@ -18,7 +18,7 @@ type drainRequest struct {
 // DrainPeer asks another member to start or stop draining.
 func (n *Network) DrainPeer(ctx context.Context, id string, on bool) error {
 	known := false
-	for _, m := range n.node.Status().Servers {
+	for _, m := range n.raftNode.Status().Servers {
 		known = known || m.ID == id
 	}
 	if !known {
@@ -29,7 +29,7 @@ func (n *Network) DrainPeer(ctx context.Context, id string, on bool) error {
 	if err != nil {
 		return err
 	}
-	_, err = n.mesh.Call(ctx, id, methodDrain, body)
+	_, err = n.linkMesh.Call(ctx, id, drainRPCMethod, body)
 	return err
 }
 
@@ -39,5 +39,5 @@ func (n *Network) handleDrain(ctx context.Context, _ string, body []byte) ([]byt
 	if err := json.Unmarshal(body, &q); err != nil {
 		return nil, job.Errorf(job.Invalid, "malformed_request", "the request to drain cannot be read: %s", err)
 	}
-	return nil, n.cfg.Drain(ctx, q.On)
+	return nil, n.cfg.SetDraining(ctx, q.On)
 }

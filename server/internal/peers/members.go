@@ -13,8 +13,8 @@ import (
 // PeerIDs returns the IDs of the other members in the Raft configuration.
 func (n *Network) PeerIDs() []string {
 	var ids []string
-	for _, m := range n.node.Status().Servers {
-		if m.ID != n.cfg.Data.NodeID() {
+	for _, m := range n.raftNode.Status().Servers {
+		if m.ID != n.cfg.DataDir.NodeID() {
 			ids = append(ids, m.ID)
 		}
 	}
@@ -39,22 +39,22 @@ func (n *Network) SyncMembers(ctx context.Context) error {
 	var linked []string
 	warned := false
 	for {
-		if err := n.outdatedErr.Load(); err != nil {
+		if err := n.outdatedDataDirErr.Load(); err != nil {
 			return *err
 		}
 		nodes := n.PeerIDs()
 		for _, id := range nodes {
 			if !slices.Contains(linked, id) {
-				n.mesh.Connect(id)
+				n.linkMesh.Connect(id)
 			}
 		}
 		for _, id := range linked {
 			if !slices.Contains(nodes, id) {
-				n.mesh.Disconnect(id)
+				n.linkMesh.Disconnect(id)
 			}
 		}
 		linked = nodes
-		n.cfg.OnSync()
+		n.cfg.OnMembersSynced()
 		if len(nodes) > 0 && n.cfg.BootstrapExpect == 1 && !warned {
 			warned = true
 			n.cfg.Log.WarnContext(ctx, "replace --bootstrap-expect 1 with --join now that the cluster has other nodes; if this node loses its data while they are unreachable, it starts a second cluster")
@@ -84,11 +84,11 @@ func (n *Network) saveMembers(nodes []string) error {
 				addrs = append(addrs, a)
 			}
 		}
-		if err := n.cfg.Data.SetPeers(nodes, addrs); err != nil {
+		if err := n.cfg.DataDir.SetPeers(nodes, addrs); err != nil {
 			return err
 		}
 	}
-	return n.cfg.Data.SetClusterID(n.cfg.Machine.ClusterID())
+	return n.cfg.DataDir.SetClusterID(n.cfg.Machine.ClusterID())
 }
 
 // SaveMembers updates node.json without waiting for SyncMembers, and logs a failure. Until

@@ -28,26 +28,26 @@ const (
 
 // addressClaim is the latest node that connected to this address looking for a member of its cluster.
 type addressClaim struct {
-	mu   sync.Mutex
-	peer port.PeerMismatch
-	at   time.Time
+	mu         sync.Mutex
+	claimant   port.PeerMismatch
+	lastSeenAt time.Time
 }
 
 func (c *addressClaim) set(peer port.PeerMismatch) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.peer, c.at = peer, time.Now()
+	c.claimant, c.lastSeenAt = peer, time.Now()
 }
 
-func (c *addressClaim) get() (port.PeerMismatch, bool) {
+func (c *addressClaim) recentClaimant() (port.PeerMismatch, bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.peer, !c.at.IsZero() && time.Since(c.at) < addressClaimTTL
+	return c.claimant, !c.lastSeenAt.IsZero() && time.Since(c.lastSeenAt) < addressClaimTTL
 }
 
 // onPeerMismatch handles a connection that the cluster port rejected although the peer has the key.
-func (n *Network) onMismatch(peer port.PeerMismatch) {
-	ownClusterID := n.clusterID()
+func (n *Network) onPeerMismatch(peer port.PeerMismatch) {
+	ownClusterID := n.storedOrPendingClusterID()
 	if peer.ClusterID == "" || peer.ClusterID == ownClusterID {
 		return
 	}
@@ -58,38 +58,38 @@ func (n *Network) onMismatch(peer port.PeerMismatch) {
 		n.gossip.JoinInBackground(peer.Address)
 		return
 	}
-	n.conflicts.RecordForeignNode(peer.NodeID, peer.Address, peer.ClusterID)
+	n.identityConflicts.RecordForeignNode(peer.NodeID, peer.Address, peer.ClusterID)
 }
 
 func (n *Network) onClone(address string, older bool) {
-	n.conflicts.RecordClone(n.id, n.port.AdvertisedAddress(), address, older)
+	n.identityConflicts.RecordClone(n.localNodeID, n.clusterPort.AdvertisedAddress(), address, older)
 }
 
 // admitPeer rejects a node of this cluster if this node is the only member and has never seen it. The data
 // directory is then a copy from before that node joined. It would lead alone, reject the real members as
 // removed, and write entries that Raft cannot tell from theirs, so this node has to stop.
 func (n *Network) admitPeer(node, address string) bool {
-	if n.cfg.Data.HasSeenMember(node) {
+	if n.cfg.DataDir.HasSeenMember(node) {
 		return true
 	}
-	servers := n.node.Status().Servers
+	servers := n.raftNode.Status().Servers
 	if len(servers) == 0 { // Raft has not started, and the log may add members: let the peer retry
 		_, stored := n.cfg.Machine.Configuration()
 		return stored == nil || len(raft.DecodeConfiguration(stored).Servers) > 1
 	}
-	if len(servers) > 1 || servers[0].ID != n.id {
+	if len(servers) > 1 || servers[0].ID != n.localNodeID {
 		return true
 	}
 	err := fmt.Errorf("this data directory is a copy from before node %s at %s joined the cluster; "+
 		"any jobs that this node has accepted since it started exist only here; %s", node, address, remedy.Rejoin)
-	n.outdatedErr.Store(&err)
+	n.outdatedDataDirErr.Store(&err)
 	return false
 }
 
 // bootstrapDelayReason returns why this node may not bootstrap a cluster yet, or "" if it may. waited is the
 // time since it started looking for other nodes.
 func (n *Network) bootstrapDelayReason(waited time.Duration) string {
-	if peer, ok := n.addressClaim.get(); ok {
+	if peer, ok := n.addressClaim.recentClaimant(); ok {
 		return fmt.Sprintf("cluster %s has a member at this address; contacting node %s at %s to join it", peer.ClusterID, peer.NodeID, peer.Address)
 	}
 	switch {
@@ -107,10 +107,10 @@ func (n *Network) CheckSplitBrain() error {
 	if !n.gossip.TriedAllSeeds() && time.Since(n.openedAt) < cloneSearchTimeout && len(n.PeerIDs()) == 0 {
 		return job.Errorf(job.Unavailable, "joining", "this node is starting and has not tried its --join addresses yet").WithHint("try again in a few seconds")
 	}
-	if n.conflicts.HasOlderClone() && len(n.PeerIDs()) == 0 {
+	if n.identityConflicts.HasOlderClone() && len(n.PeerIDs()) == 0 {
 		return job.Errorf(job.Unavailable, "duplicate_node", "this node is a copy of another running node, and is about to stop").WithHint("use the other node")
 	}
-	if err := n.outdatedErr.Load(); err != nil {
+	if err := n.outdatedDataDirErr.Load(); err != nil {
 		return job.Errorf(job.Unavailable, "second_cluster", "%s", *err)
 	}
 	return n.checkSecondCluster()
@@ -119,11 +119,11 @@ func (n *Network) CheckSplitBrain() error {
 // checkSecondCluster returns an error if this node is a cluster of its own at the address of another cluster's
 // member. That happens if it started empty without --cluster, or while the other cluster was unreachable.
 func (n *Network) checkSecondCluster() error {
-	peer, ok := n.addressClaim.get()
+	peer, ok := n.addressClaim.recentClaimant()
 	if !ok {
 		return nil
 	}
-	if ownClusterID := n.clusterID(); ownClusterID == "" || ownClusterID == peer.ClusterID || len(n.PeerIDs()) > 0 {
+	if ownClusterID := n.storedOrPendingClusterID(); ownClusterID == "" || ownClusterID == peer.ClusterID || len(n.PeerIDs()) > 0 {
 		return nil
 	}
 	return job.Errorf(job.Unavailable, "second_cluster", "this node has started a new cluster, but node %s at %s expects member %s of cluster %s at this address",

@@ -13,10 +13,10 @@ import (
 // source is a part of the configuration that can be read again.
 type source struct {
 	name string
-	// read reports whether the source has changed. After an error, the old value stays in effect.
-	read      func(context.Context) (changed bool, err error)
-	polled    bool
-	lastError string // from the last poll, so that an error is logged only once
+	// reread reports whether the source has changed. After an error, the old value stays in effect.
+	reread        func(context.Context) (changed bool, err error)
+	polled        bool
+	lastPollError string // from the last poll, so that an error is logged only once
 }
 
 // Registry holds the reloadable parts of a node's configuration. Register all of them before
@@ -36,7 +36,7 @@ const ReadTimeout = 2 * time.Second
 // newSource wraps read, which reads the given files, so that it cannot block its caller for long.
 func newSource(name string, read func() (changed bool, err error), paths []string) source {
 	guard := blocking.NewGuard(ReadTimeout)
-	return source{name: name, read: func(ctx context.Context) (bool, error) {
+	return source{name: name, reread: func(ctx context.Context) (bool, error) {
 		return blocking.Reread(ctx, guard, read, paths...)
 	}}
 }
@@ -79,18 +79,18 @@ func (re *Registry) Poll(ctx context.Context) {
 		if !r.polled {
 			continue
 		}
-		changed, err := r.read(ctx)
+		changed, err := r.reread(ctx)
 		switch {
 		case ctx.Err() != nil:
 			return
-		case err != nil && err.Error() != r.lastError:
+		case err != nil && err.Error() != r.lastPollError:
 			re.log.ErrorContext(ctx, "a file has changed and is wrong; what it said before stays in force", obs.Component(r.name), obs.Err(err))
 		case changed:
 			re.log.InfoContext(ctx, "a file has changed and is in force", obs.Component(r.name))
 		}
-		r.lastError = ""
+		r.lastPollError = ""
 		if err != nil {
-			r.lastError = err.Error()
+			r.lastPollError = err.Error()
 		}
 	}
 }
@@ -100,7 +100,7 @@ func (re *Registry) Reload(ctx context.Context) {
 	re.mu.Lock()
 	defer re.mu.Unlock()
 	for _, r := range re.sources {
-		changed, err := r.read(ctx)
+		changed, err := r.reread(ctx)
 		switch {
 		case err != nil:
 			re.log.ErrorContext(ctx, "a part of the configuration could not be read again, and stays as it was", obs.Component(r.name), obs.Err(err))

@@ -41,10 +41,10 @@ type Node interface {
 
 // Overrides holds the replacements. A nil field selects the real implementation.
 type Overrides struct {
-	// Listener replaces the TCP listener of the HTTP API.
-	Listener net.Listener
+	// HTTPListener replaces the TCP listener of the HTTP API.
+	HTTPListener net.Listener
 	// NewNode replaces cluster.New.
 	NewNode func(cluster.Config) Node
 	// SchedulerMaxGroupBytes replaces the scheduler's share of the memory budget if it is not zero.
-	GroupBytes int
+	SchedulerMaxGroupBytes int
 }

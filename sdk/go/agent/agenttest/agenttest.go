@@ -151,8 +151,8 @@ type Attempt struct {
 	handlerStarted, handlerReturned chan struct{}
 	startedOnce, returnedOnce       sync.Once
 	// requestDrain cancels the context of the agent's Run. agentDone is closed when Run returns.
-	drain     context.CancelFunc
-	agentDone chan struct{}
+	requestDrain context.CancelFunc
+	agentDone    chan struct{}
 }
 
 // Start gives the job to fn and returns. The attempt has ended when the test has, at the
@@ -188,7 +188,7 @@ func StartAgent(t testing.TB, cfg agent.Config, register func(*agent.Agent), j J
 	at.agent.Use(at.trackHandler)
 	register(at.agent)
 	ctx, cancel := context.WithCancel(t.Context())
-	at.drain = cancel
+	at.requestDrain = cancel
 	go func() {
 		defer close(at.agentDone)
 		if err := at.agent.Run(ctx); err != nil && ctx.Err() == nil {
@@ -228,7 +228,7 @@ func (at *Attempt) Cancel(reason string) {
 func (at *Attempt) waitForStart() {
 	select {
 	case <-at.handlerStarted:
-	case <-at.node.rejected:
+	case <-at.node.jobRejected:
 	case <-at.agentDone:
 	}
 }
@@ -261,8 +261,8 @@ func (at *Attempt) Wait() Outcome {
 	at.t.Helper()
 	select {
 	case <-at.handlerReturned:
-	case <-at.node.rejected:
-		at.t.Fatalf("agenttest: the agent refuses the job: %s", at.node.rejection())
+	case <-at.node.jobRejected:
+		at.t.Fatalf("agenttest: the agent refuses the job: %s", at.node.getRejectReason())
 	case <-at.agentDone:
 	}
 	if at.node.isCall {
@@ -273,7 +273,7 @@ func (at *Attempt) Wait() Outcome {
 	}
 	select {
 	case <-at.node.allowConnections():
-		at.drain()
+		at.requestDrain()
 	case <-at.agentDone:
 	}
 	<-at.agentDone

@@ -18,8 +18,8 @@ import (
 // fakeNode is the cluster's side of the protocol, for one job. It is the transport of the
 // agent's HTTP client.
 type fakeNode struct {
-	dispatch *wire.Dispatch
-	lease    time.Duration
+	jobDispatch   *wire.Dispatch
+	leaseDuration time.Duration
 	// isCall is set if the job is sent as a call. resultReady is closed when the result has arrived
 	// or can no longer arrive.
 	isCall      bool
@@ -28,26 +28,26 @@ type fakeNode struct {
 	ctx       context.Context //nolint:containedctx // it is the node's own
 	cancelCtx context.CancelFunc
 	connWG    sync.WaitGroup
-	// rejected is closed when the agent hands the job back.
-	rejected chan struct{}
+	// jobRejected is closed when the agent hands the job back.
+	jobRejected chan struct{}
 
 	mu sync.Mutex
 	// currentConn is nil while the agent is disconnected. writeMu serializes writes to it.
-	ws      *websocket.Conn
-	writeMu sync.Mutex
+	currentConn *websocket.Conn
+	writeMu     sync.Mutex
 	// partitioned makes the node reject connections. sessionReady is closed while a welcomed
 	// connection exists.
-	partitioned bool
-	connected   chan struct{}
+	partitioned  bool
+	sessionReady chan struct{}
 	// jobDispatched is set once the job has been sent, and hasResult once its result has arrived.
-	dispatched, hasResult bool
-	rejectReason          string
-	lastLogSeq            int64
-	recordedOutcome       Outcome
+	jobDispatched, hasResult bool
+	rejectReason             string
+	lastLogSeq               int64
+	recordedOutcome          Outcome
 }
 
 func newFakeNode(d *wire.Dispatch, isCall bool, lease time.Duration) *fakeNode {
-	n := &fakeNode{dispatch: d, isCall: isCall, resultReady: make(chan struct{}), lease: lease, rejected: make(chan struct{}), connected: make(chan struct{})}
+	n := &fakeNode{jobDispatch: d, isCall: isCall, resultReady: make(chan struct{}), leaseDuration: lease, jobRejected: make(chan struct{}), sessionReady: make(chan struct{})}
 	n.ctx, n.cancelCtx = context.WithCancel(context.Background())
 	return n
 }
@@ -68,7 +68,7 @@ func (n *fakeNode) RoundTrip(r *http.Request) (*http.Response, error) {
 		return nil, err
 	}
 	ws.SetReadLimit(wire.MaxFrameSize)
-	n.ws = ws
+	n.currentConn = ws
 	n.connWG.Go(func() { n.serve(ws) })
 	return &http.Response{
 		StatusCode: w.status, Status: http.StatusText(w.status), Header: w.header,
@@ -141,13 +141,13 @@ func (n *fakeNode) handleMessage(replies []wire.Message, m *wire.Message) []wire
 	defer n.mu.Unlock()
 	switch {
 	case m.Hello != nil:
-		ms := n.lease.Milliseconds()
+		ms := n.leaseDuration.Milliseconds()
 		replies = append(replies, wire.Message{Welcome: &wire.Welcome{
 			Session: "agenttest", Node: "agenttest", Cluster: "agenttest",
 			Lease: ms, Margin: ms / 5, Heartbeat: max(ms/3, 1),
 		}})
-		if !n.dispatched {
-			n.dispatched = true
+		if !n.jobDispatched {
+			n.jobDispatched = true
 			replies = append(replies, n.dispatchOrCallMessage())
 		}
 	case m.Heartbeat != nil:
@@ -175,7 +175,7 @@ func (n *fakeNode) handleMessage(replies []wire.Message, m *wire.Message) []wire
 	case m.Reject != nil:
 		if n.rejectReason == "" {
 			n.rejectReason = m.Reject.Reason
-			close(n.rejected)
+			close(n.jobRejected)
 		}
 	}
 	return replies
@@ -184,11 +184,11 @@ func (n *fakeNode) handleMessage(replies []wire.Message, m *wire.Message) []wire
 // dispatchOrCallMessage is the message that gives the job to the agent.
 func (n *fakeNode) dispatchOrCallMessage() wire.Message {
 	if !n.isCall {
-		return wire.Message{Dispatch: n.dispatch}
+		return wire.Message{Dispatch: n.jobDispatch}
 	}
 	return wire.Message{Call: &wire.Call{
-		Call: 1, Type: n.dispatch.Type, Payload: n.dispatch.Payload, PayloadBytes: n.dispatch.PayloadBytes,
-		Timeout: n.dispatch.Timeout, Traceparent: n.dispatch.Traceparent, Credit: 256 << 10,
+		Call: 1, Type: n.jobDispatch.Type, Payload: n.jobDispatch.Payload, PayloadBytes: n.jobDispatch.PayloadBytes,
+		Timeout: n.jobDispatch.Timeout, Traceparent: n.jobDispatch.Traceparent, Credit: 256 << 10,
 	}}
 }
 
@@ -245,9 +245,9 @@ func (n *fakeNode) markConnected() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	select {
-	case <-n.connected:
+	case <-n.sessionReady:
 	default:
-		close(n.connected)
+		close(n.sessionReady)
 	}
 }
 
@@ -256,8 +256,8 @@ func (n *fakeNode) handleDisconnect(ws *websocket.Conn) {
 	_ = ws.CloseNow()
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.ws == ws {
-		n.ws = nil
+	if n.currentConn == ws {
+		n.currentConn = nil
 		n.markDisconnected()
 	}
 	if n.isCall && !n.hasResult { // a call ends with its connection
@@ -269,8 +269,8 @@ func (n *fakeNode) handleDisconnect(ws *websocket.Conn) {
 // markDisconnected replaces sessionReady with an open channel.
 func (n *fakeNode) markDisconnected() {
 	select {
-	case <-n.connected:
-		n.connected = make(chan struct{})
+	case <-n.sessionReady:
+		n.sessionReady = make(chan struct{})
 	default:
 	}
 }
@@ -283,22 +283,22 @@ func (n *fakeNode) sendCancel(reason string, drop bool) {
 		return
 	}
 	n.mu.Lock()
-	ws := n.ws
+	ws := n.currentConn
 	n.mu.Unlock()
 	switch {
 	case ws == nil:
 	case n.isCall:
 		n.send(ws, wire.Message{Hangup: &wire.Hangup{Call: 1, Reason: reason}})
 	default:
-		n.send(ws, wire.Message{Cancel: &wire.Cancel{Job: n.dispatch.Job, Fence: n.dispatch.Fence, Reason: reason, Drop: drop}})
+		n.send(ws, wire.Message{Cancel: &wire.Cancel{Job: n.jobDispatch.Job, Fence: n.jobDispatch.Fence, Reason: reason, Drop: drop}})
 	}
 }
 
 // partition ends the connection and refuses others.
 func (n *fakeNode) partition() {
 	n.mu.Lock()
-	ws := n.ws
-	n.partitioned, n.ws = true, nil
+	ws := n.currentConn
+	n.partitioned, n.currentConn = true, nil
 	n.markDisconnected()
 	n.mu.Unlock()
 	if ws != nil {
@@ -311,10 +311,10 @@ func (n *fakeNode) allowConnections() <-chan struct{} {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.partitioned = false
-	return n.connected
+	return n.sessionReady
 }
 
-func (n *fakeNode) rejection() string {
+func (n *fakeNode) getRejectReason() string {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.rejectReason

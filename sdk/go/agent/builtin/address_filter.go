@@ -12,8 +12,8 @@ import (
 
 // addressFilter decides which addresses may be connected with.
 type addressFilter struct {
-	networks  []netip.Prefix
-	addrPorts []netip.AddrPort
+	allowedNetworks  []netip.Prefix
+	allowedAddrPorts []netip.AddrPort
 }
 
 // PublicDialer returns a dialer that connects with public addresses and those that are allowed. It
@@ -24,11 +24,11 @@ func PublicDialer(allow []string) (*net.Dialer, error) {
 	for _, text := range allow {
 		text = strings.TrimSpace(text)
 		if service, err := netip.ParseAddrPort(text); err == nil {
-			g.addrPorts = append(g.addrPorts, service)
+			g.allowedAddrPorts = append(g.allowedAddrPorts, service)
 		} else if addr, err := netip.ParseAddr(text); err == nil {
-			g.networks = append(g.networks, netip.PrefixFrom(addr, addr.BitLen()))
+			g.allowedNetworks = append(g.allowedNetworks, netip.PrefixFrom(addr, addr.BitLen()))
 		} else if network, err := netip.ParsePrefix(text); err == nil {
-			g.networks = append(g.networks, network.Masked())
+			g.allowedNetworks = append(g.allowedNetworks, network.Masked())
 		} else {
 			return nil, fmt.Errorf("%q is no network such as 10.1.0.0/16, nor an address such as 127.0.0.1 or 127.0.0.1:9000", text)
 		}
@@ -49,8 +49,8 @@ func (f *addressFilter) dialControl(_, address string, _ syscall.RawConn) error 
 }
 
 func (f *addressFilter) allows(to netip.AddrPort) bool {
-	return slices.Contains(f.addrPorts, to) || isPublicAddr(to.Addr()) ||
-		slices.ContainsFunc(f.networks, func(n netip.Prefix) bool { return n.Contains(to.Addr()) })
+	return slices.Contains(f.allowedAddrPorts, to) || isPublicAddr(to.Addr()) ||
+		slices.ContainsFunc(f.allowedNetworks, func(n netip.Prefix) bool { return n.Contains(to.Addr()) })
 }
 
 var (

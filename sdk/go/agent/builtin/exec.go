@@ -158,11 +158,11 @@ func (h *execHandler) run(ctx context.Context, j *agent.Job[job.JSON]) (job.JSON
 	}
 	p := execProcess{job: j, stdout: newOutputCapture(h.cfg.MaxOutput, j.Output("stdout")), stderr: newOutputCapture(h.cfg.MaxOutput, j.Output("stderr"))}
 	defer p.cleanup()
-	if err := h.prepare(&c, &p); err != nil {
+	if err := h.prepareProcess(&c, &p); err != nil {
 		return nil, err
 	}
-	err := h.supervise(ctx, &c, &p)
-	if p.exit.DeadlineExceeded {
+	err := h.runSupervised(ctx, &c, &p)
+	if p.exitStatus.DeadlineExceeded {
 		return nil, fmt.Errorf("the program was stopped: %w", agent.ErrLeaseLost)
 	}
 	if err != nil {
@@ -174,46 +174,46 @@ func (h *execHandler) run(ctx context.Context, j *agent.Job[job.JSON]) (job.JSON
 // execProcess is one that was started.
 type execProcess struct {
 	job            *agent.Job[job.JSON]
-	user           *processUser // nil is the agent's user
+	runAsUser      *processUser // nil is the agent's user
 	workdir        *workdir     // nil for none of its own
-	cgroup         string       // its control group, "" for none
+	cgroupPath     string       // its control group, "" for none
 	stdout, stderr *outputCapture
-	exit           supervise.Exit
+	exitStatus     supervise.Exit
 }
 
 // cleanup removes what was made for the program.
 func (p *execProcess) cleanup() {
-	supervise.RemoveCgroup(p.cgroup)
+	supervise.RemoveCgroup(p.cgroupPath)
 	if p.workdir != nil {
 		p.workdir.remove()
 	}
 }
 
-// prepare finds out whom the program runs as, and makes its folder.
-func (h *execHandler) prepare(c *execPayload, p *execProcess) (err error) {
+// prepareProcess finds out whom the program runs as, and makes its folder.
+func (h *execHandler) prepareProcess(c *execPayload, p *execProcess) (err error) {
 	if c.Limits, err = c.Limits.boundedBy(h.cfg.Limits); err != nil {
 		return err
 	}
-	if p.user, err = resolveUser(c.User, c.Group, h.cfg.Users); err != nil || !c.needsWorkdir() {
+	if p.runAsUser, err = resolveUser(c.User, c.Group, h.cfg.Users); err != nil || !c.needsWorkdir() {
 		return err
 	}
-	if p.workdir, err = newWorkdir(c.Files, p.user); err != nil {
+	if p.workdir, err = newWorkdir(c.Files, p.runAsUser); err != nil {
 		return newHandlerError("not_started", "the program's folder cannot be made: %s", err)
 	}
 	return nil
 }
 
-// supervise runs the program and waits until nothing of it is left. The error says why
+// runSupervised runs the program and waits until nothing of it is left. The error says why
 // it was not started.
-func (h *execHandler) supervise(ctx context.Context, c *execPayload, p *execProcess) error {
+func (h *execHandler) runSupervised(ctx context.Context, c *execPayload, p *execProcess) error {
 	cmd, err := h.buildCommand(c, p)
 	if err != nil {
 		return err
 	}
-	if err := c.Limits.apply(cmd, h.cgroups, h.cgroupsErr); err != nil {
+	if err := c.Limits.applyToCommand(cmd, h.cgroups, h.cgroupsErr); err != nil {
 		return err
 	}
-	p.cgroup = cmd.Cgroup
+	p.cgroupPath = cmd.Cgroup
 	var stdin io.Reader
 	if c.Stdin != "" || p.job.IsCall() {
 		stdin = io.MultiReader(strings.NewReader(c.Stdin), p.job.Input())
@@ -226,7 +226,7 @@ func (h *execHandler) supervise(ctx context.Context, c *execPayload, p *execProc
 	if err != nil {
 		return err
 	}
-	p.exit, err = h.supervisorPool.Run(cmd, supervise.Lifetime{
+	p.exitStatus, err = h.supervisorPool.Run(cmd, supervise.Lifetime{
 		Deadline: func() (supervise.Time, <-chan struct{}) {
 			now := supervise.Now()
 			left, changed := p.job.Lease()
@@ -235,7 +235,7 @@ func (h *execHandler) supervise(ctx context.Context, c *execPayload, p *execProc
 		Stop:          ctx.Done(),
 		Grace:         func() time.Duration { return gracePeriodFor(context.Cause(ctx), h.cfg.Grace) },
 		OnStarted:     pipes.closeChildEnds,
-		OutputDrained: pipes.drained,
+		OutputDrained: pipes.outputDrained,
 		Linger:        h.cfg.Grace + time.Second,
 	})
 	pipes.drainAndClose(h.cfg.Grace + time.Second)
@@ -255,18 +255,18 @@ func gracePeriodFor(cause error, grace time.Duration) time.Duration {
 
 // buildResult makes the result or the failure.
 func (h *execHandler) buildResult(ctx context.Context, c *execPayload, p *execProcess) (job.JSON, error) {
-	if alive := p.exit.Survivors; len(alive) > 0 {
+	if alive := p.exitStatus.Survivors; len(alive) > 0 {
 		names := strings.Join(alive, ", ")
 		p.job.Line("error", "processes that the program started cannot be killed and live on: "+names)
 		h.cfg.Log.Error("processes of a program cannot be killed and live on", "processes", names, "job_id", int64(p.job.ID), "fence", uint64(p.job.Fence))
 	}
-	if p.exit.SupervisorLost {
+	if p.exitStatus.SupervisorLost {
 		text := "the process " + supervise.ProcessTitle + " that looked after the program has been killed; "
 		switch {
-		case p.exit.MayHaveOrphans:
+		case p.exitStatus.MayHaveOrphans:
 			text += "what the program had started may live on, and could not be looked for"
-		case len(p.exit.Survivors) > 0:
-			text += "what the agent could not kill lives on: " + strings.Join(p.exit.Survivors, ", ")
+		case len(p.exitStatus.Survivors) > 0:
+			text += "what the agent could not kill lives on: " + strings.Join(p.exitStatus.Survivors, ", ")
 		default:
 			text += "the agent has killed the program and all that it had started"
 		}
@@ -274,7 +274,7 @@ func (h *execHandler) buildResult(ctx context.Context, c *execPayload, p *execPr
 		return nil, &agent.Error{Kind: "unsupervised", Message: p.failureMessage(text)}
 	}
 	// A caller that is too slow for its timeout has not got all the output.
-	if cause := context.Cause(ctx); p.exit.Stopped || cause != nil && p.job.IsCall() {
+	if cause := context.Cause(ctx); p.exitStatus.Stopped || cause != nil && p.job.IsCall() {
 		switch {
 		case errors.Is(cause, errPayloadTimeout):
 			return nil, &agent.Error{Kind: "timeout", Message: p.failureMessage(errPayloadTimeout.Error())}
@@ -283,14 +283,14 @@ func (h *execHandler) buildResult(ctx context.Context, c *execPayload, p *execPr
 		}
 		return nil, fmt.Errorf("the program was stopped: %w", cause)
 	}
-	if p.exit.LeftChildren {
+	if p.exitStatus.LeftChildren {
 		p.job.Line("warn", "the program has ended, but left others behind; they were killed")
 	}
-	if p.exit.Code != 0 && supervise.OutOfMemory(p.cgroup) {
-		return nil, &agent.Error{Kind: "out_of_memory", Message: p.failureMessage("it was killed because it needs more memory than its limit of " + c.Limits.Memory.String()), ExitCode: &p.exit.Code}
+	if p.exitStatus.Code != 0 && supervise.OutOfMemory(p.cgroupPath) {
+		return nil, &agent.Error{Kind: "out_of_memory", Message: p.failureMessage("it was killed because it needs more memory than its limit of " + c.Limits.Memory.String()), ExitCode: &p.exitStatus.Code}
 	}
-	if p.exit.Code != 0 {
-		return nil, &agent.Error{Kind: "exit", Message: p.failureMessage(describeExit(p.exit)), ExitCode: &p.exit.Code}
+	if p.exitStatus.Code != 0 {
+		return nil, &agent.Error{Kind: "exit", Message: p.failureMessage(describeExit(p.exitStatus)), ExitCode: &p.exitStatus.Code}
 	}
 	out := execResult{}
 	if len(c.Outputs) > 0 {
@@ -300,7 +300,7 @@ func (h *execHandler) buildResult(ctx context.Context, c *execPayload, p *execPr
 		}
 		out.Files = files
 	}
-	return out.encode(h.cfg.MaxOutput, p.stdout, p.stderr)
+	return out.encodeToFit(h.cfg.MaxOutput, p.stdout, p.stderr)
 }
 
 // failureMessage is the message of one: the last words of the program, then how it ended.
@@ -311,9 +311,9 @@ func (p *execProcess) failureMessage(exitText string) string {
 	return exitText
 }
 
-// encode makes the result, with less output when it would become too large by the
+// encodeToFit makes the result, with less output when it would become too large by the
 // escapes of JSON, or by the files.
-func (r execResult) encode(maxBytes int, stdout, stderr *outputCapture) (job.JSON, error) {
+func (r execResult) encodeToFit(maxBytes int, stdout, stderr *outputCapture) (job.JSON, error) {
 	for {
 		var b bytes.Buffer
 		enc := json.NewEncoder(&b)

@@ -103,8 +103,8 @@ func (h *execHandler) buildCommand(c *execPayload, p *execProcess) (*supervise.C
 	switch {
 	case p.workdir != nil:
 		base = p.workdir.path
-	case dir == "" && p.user != nil:
-		base = p.user.defaultDir()
+	case dir == "" && p.runAsUser != nil:
+		base = p.runAsUser.defaultDir()
 	}
 	if !filepath.IsAbs(dir) {
 		dir = filepath.Join(base, dir)
@@ -126,9 +126,9 @@ func (h *execHandler) buildCommand(c *execPayload, p *execProcess) (*supervise.C
 	}
 	cmd := &supervise.Command{Path: path, Argv: argv, Dir: dir}
 	own := h.inheritedEnv(os.Environ())
-	if p.user != nil {
-		cmd.User = &p.user.User
-		own = append(own, "HOME="+p.user.home, "USER="+p.user.name, "LOGNAME="+p.user.name)
+	if p.runAsUser != nil {
+		cmd.User = &p.runAsUser.User
+		own = append(own, "HOME="+p.runAsUser.home, "USER="+p.runAsUser.name, "LOGNAME="+p.runAsUser.name)
 	}
 	cmd.Env = buildEnv(append(own, h.clusterEnv...), dir, c.Env, p.job.RawJob)
 	return cmd, nil

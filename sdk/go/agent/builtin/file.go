@@ -27,7 +27,7 @@ type FileConfig struct {
 
 // fileHandler is a folder that nothing leads out of.
 type fileHandler struct {
-	root    *os.Root
+	rootDir *os.Root
 	syncDir func(root *os.Root, name string) // replaced in tests
 	// putMu is held while something is added to a file that is being put.
 	putMu sync.Mutex
@@ -40,7 +40,7 @@ func RegisterFile(a *agent.Agent, cfg FileConfig) error {
 	if err != nil {
 		return err
 	}
-	f := &fileHandler{root: root, syncDir: syncDir}
+	f := &fileHandler{rootDir: root, syncDir: syncDir}
 	agent.Handle(a, "file.info", f.handleInfo)
 	agent.Handle(a, "file.list", f.handleList)
 	agent.Handle(a, "file.get", f.handleGet)
@@ -67,7 +67,7 @@ type FileInfo struct {
 }
 
 // cleanRelativePath cleans a path of a payload. "" and "." are the folder itself.
-func cleanPath(name string) (string, error) {
+func cleanRelativePath(name string) (string, error) {
 	if name = path.Clean(name); name == "." {
 		return name, nil
 	}
@@ -79,7 +79,7 @@ func cleanPath(name string) (string, error) {
 
 // fileHandlerError is the failure for an error of the file system. What is not there, or not allowed, will not
 // be another time.
-func fileError(name string, err error) error {
+func fileHandlerError(name string, err error) error {
 	if _, ok := errors.AsType[*agent.Error](err); ok {
 		return err
 	}
@@ -95,7 +95,7 @@ func fileError(name string, err error) error {
 
 // stat makes the answer for one file.
 func (f *fileHandler) stat(ctx context.Context, name string, sum bool) (*FileInfo, error) {
-	info, err := f.root.Lstat(name)
+	info, err := f.rootDir.Lstat(name)
 	if err != nil {
 		return nil, err
 	}
@@ -105,7 +105,7 @@ func (f *fileHandler) stat(ctx context.Context, name string, sum bool) (*FileInf
 		i.Type = "folder"
 	case info.Mode()&fs.ModeSymlink != 0:
 		i.Type = "link"
-		i.Target, err = f.root.Readlink(name)
+		i.Target, err = f.rootDir.Readlink(name)
 	case info.Mode().IsRegular():
 		i.Type, i.Size = "file", info.Size()
 		if sum {
@@ -117,7 +117,7 @@ func (f *fileHandler) stat(ctx context.Context, name string, sum bool) (*FileInf
 
 // openRegular opens a regular file; a pipe has nobody at its other end.
 func (f *fileHandler) openRegular(name string) (*os.File, error) {
-	file, err := f.root.OpenFile(name, os.O_RDONLY|openNonblockFlag, 0)
+	file, err := f.rootDir.OpenFile(name, os.O_RDONLY|openNonblockFlag, 0)
 	if err != nil {
 		return nil, err
 	}
@@ -135,10 +135,10 @@ func (f *fileHandler) fileChecksum(ctx context.Context, name string) (string, er
 		return "", err
 	}
 	defer file.Close()
-	return checksum(ctx, file)
+	return sha256Hex(ctx, file)
 }
 
-func checksum(ctx context.Context, r io.Reader) (string, error) {
+func sha256Hex(ctx context.Context, r io.Reader) (string, error) {
 	h := sha256.New()
 	for {
 		switch _, err := io.CopyN(h, r, 4<<20); {
@@ -160,13 +160,13 @@ func (f *fileHandler) handleInfo(ctx context.Context, j *agent.Job[job.JSON]) (*
 	if err := decodePayload(j, &p, `{"path":"logs/today.txt"}`); err != nil {
 		return nil, err
 	}
-	name, err := cleanPath(p.Path)
+	name, err := cleanRelativePath(p.Path)
 	if err != nil {
 		return nil, err
 	}
 	i, err := f.stat(ctx, name, p.Sum)
 	if err != nil {
-		return nil, fileError(name, err)
+		return nil, fileHandlerError(name, err)
 	}
 	return i, nil
 }
@@ -195,12 +195,12 @@ func (f *fileHandler) handleList(ctx context.Context, j *agent.Job[job.JSON]) (*
 	if err := decodePayload(j, &p, `{"path":"logs"}`); err != nil {
 		return nil, err
 	}
-	top, err := cleanPath(p.Path)
+	top, err := cleanRelativePath(p.Path)
 	if err != nil {
 		return nil, err
 	}
 	l, bytes := &FileList{Files: []*FileInfo{}}, 0
-	err = fs.WalkDir(f.root.FS(), top, func(name string, d fs.DirEntry, err error) error {
+	err = fs.WalkDir(f.rootDir.FS(), top, func(name string, d fs.DirEntry, err error) error {
 		switch {
 		case err != nil && name == top:
 			return err
@@ -213,7 +213,7 @@ func (f *fileHandler) handleList(ctx context.Context, j *agent.Job[job.JSON]) (*
 		if d.IsDir() && (!p.Recursive || err != nil) {
 			skip = fs.SkipDir
 		}
-		if !sortsAfter(name, p.After) {
+		if !sortsAfterInWalk(name, p.After) {
 			if d.IsDir() && name != p.After && !isInsideDir(p.After, name) {
 				return fs.SkipDir
 			}
@@ -232,13 +232,13 @@ func (f *fileHandler) handleList(ctx context.Context, j *agent.Job[job.JSON]) (*
 		return skip
 	})
 	if err != nil {
-		return nil, fileError(top, err)
+		return nil, fileHandlerError(top, err)
 	}
 	return l, nil
 }
 
 // sortsAfterInWalk reports whether a path comes after another in the order of a walk, folder by folder.
-func sortsAfter(name, after string) bool {
+func sortsAfterInWalk(name, after string) bool {
 	return after == "" || slices.Compare(splitPath(name), splitPath(after)) > 0
 }
 
@@ -261,7 +261,7 @@ func (f *fileHandler) handleGet(ctx context.Context, j *agent.Job[job.JSON]) ([]
 	if err := decodePayload(j, &p, `{"path":"logs/today.txt"}`); err != nil {
 		return nil, err
 	}
-	name, err := cleanPath(p.Path)
+	name, err := cleanRelativePath(p.Path)
 	if err != nil {
 		return nil, err
 	}
@@ -270,12 +270,12 @@ func (f *fileHandler) handleGet(ctx context.Context, j *agent.Job[job.JSON]) ([]
 	}
 	file, err := f.openRegular(name)
 	if err != nil {
-		return nil, fileError(name, err)
+		return nil, fileHandlerError(name, err)
 	}
 	defer file.Close()
 	info, err := file.Stat()
 	if err != nil {
-		return nil, fileError(name, err)
+		return nil, fileHandlerError(name, err)
 	}
 	left := max(info.Size()-p.Offset, 0)
 	if p.Size > 0 {
@@ -301,7 +301,7 @@ func (f *fileHandler) handleGet(ctx context.Context, j *agent.Job[job.JSON]) ([]
 		case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
 			return nil, nil
 		case err != nil:
-			return nil, fileError(name, err)
+			return nil, fileHandlerError(name, err)
 		case ctx.Err() != nil:
 			return nil, context.Cause(ctx)
 		}
@@ -316,7 +316,7 @@ func (f *fileHandler) handleDelete(_ context.Context, j *agent.Job[job.JSON]) (a
 	if err := decodePayload(j, &p, `{"path":"logs/today.txt"}`); err != nil {
 		return nil, err
 	}
-	name, err := cleanPath(p.Path)
+	name, err := cleanRelativePath(p.Path)
 	if err != nil {
 		return nil, err
 	}
@@ -324,12 +324,12 @@ func (f *fileHandler) handleDelete(_ context.Context, j *agent.Job[job.JSON]) (a
 		return nil, badPayloadError("must name a file in \"path\"")
 	}
 	if p.Recursive {
-		err = f.root.RemoveAll(name)
-	} else if err = f.root.Remove(name); errors.Is(err, fs.ErrNotExist) {
+		err = f.rootDir.RemoveAll(name)
+	} else if err = f.rootDir.Remove(name); errors.Is(err, fs.ErrNotExist) {
 		err = nil // an attempt before this one may have done it
 	}
 	if err != nil {
-		return nil, fileError(name, err)
+		return nil, fileHandlerError(name, err)
 	}
 	return map[string]string{"deleted": name}, nil
 }

@@ -74,14 +74,14 @@ func (f *fileHandler) handlePut(ctx context.Context, j *agent.Job[job.JSON]) (*F
 	defer f.putMu.Unlock()
 	r, err := f.writePart(ctx, &p, mode)
 	if err != nil {
-		return nil, fileError(p.Path, err)
+		return nil, fileHandlerError(p.Path, err)
 	}
 	return r, nil
 }
 
 // validate completes the payload. A file without size and checksum is whole.
 func (p *filePutPayload) validate() (fs.FileMode, error) {
-	name, err := cleanPath(p.Path)
+	name, err := cleanRelativePath(p.Path)
 	if err != nil {
 		return 0, err
 	}
@@ -135,7 +135,7 @@ func (f *fileHandler) writePart(ctx context.Context, p *filePutPayload, mode fs.
 		f.removeStaleParts(dir, partFilePrefixFor(p.Path), path.Base(name))
 	}
 	// It may be there, also as a link that others have made.
-	file, err := f.root.OpenFile(name, os.O_RDWR|os.O_CREATE|openNonblockFlag, 0o600)
+	file, err := f.rootDir.OpenFile(name, os.O_RDWR|os.O_CREATE|openNonblockFlag, 0o600)
 	if err != nil {
 		return nil, err
 	}
@@ -144,7 +144,7 @@ func (f *fileHandler) writePart(ctx context.Context, p *filePutPayload, mode fs.
 	if err != nil {
 		return nil, err
 	}
-	if named, err := f.root.Lstat(name); err != nil || !info.Mode().IsRegular() || !os.SameFile(info, named) {
+	if named, err := f.rootDir.Lstat(name); err != nil || !info.Mode().IsRegular() || !os.SameFile(info, named) {
 		return nil, newHandlerError("file", "%s is in the way", name)
 	}
 	r := &FilePutResult{Path: p.Path, Received: min(info.Size(), *p.Size)}
@@ -166,16 +166,16 @@ func (f *fileHandler) writePart(ctx context.Context, p *filePutPayload, mode fs.
 func (f *fileHandler) mkdirAll(dir string) error {
 	var missing []string
 	for d := dir; d != path.Dir(d); d = path.Dir(d) {
-		if _, err := f.root.Stat(d); !errors.Is(err, fs.ErrNotExist) {
+		if _, err := f.rootDir.Stat(d); !errors.Is(err, fs.ErrNotExist) {
 			break
 		}
 		missing = append(missing, d)
 	}
-	if err := f.root.MkdirAll(dir, 0o755); err != nil {
+	if err := f.rootDir.MkdirAll(dir, 0o755); err != nil {
 		return err
 	}
 	for _, d := range missing {
-		f.syncDir(f.root, path.Dir(d))
+		f.syncDir(f.rootDir, path.Dir(d))
 	}
 	return nil
 }
@@ -197,34 +197,34 @@ func (f *fileHandler) commitUpload(ctx context.Context, p *filePutPayload, file 
 	if _, err := file.Seek(0, 0); err != nil {
 		return err
 	}
-	sum, err := checksum(ctx, file)
+	sum, err := sha256Hex(ctx, file)
 	if err != nil {
 		return err
 	}
 	if sum != p.SHA256 {
-		_ = f.root.Remove(name)
+		_ = f.rootDir.Remove(name)
 		return newHandlerError("checksum", "%s has arrived with the checksum %s instead of %s; all of it has to be sent again", p.Path, sum, p.SHA256)
 	}
 	if mode == 0 {
 		mode = 0o644
-		if old, err := f.root.Stat(p.Path); err == nil && old.Mode().IsRegular() {
+		if old, err := f.rootDir.Stat(p.Path); err == nil && old.Mode().IsRegular() {
 			mode = old.Mode().Perm()
 		}
 	}
 	if err := errors.Join(file.Chmod(mode), file.Sync()); err != nil {
 		return err
 	}
-	if err := f.root.Rename(name, p.Path); err != nil {
+	if err := f.rootDir.Rename(name, p.Path); err != nil {
 		return err
 	}
-	f.syncDir(f.root, path.Dir(p.Path))
+	f.syncDir(f.rootDir, path.Dir(p.Path))
 	r.Done, r.SHA256 = true, sum
 	return nil
 }
 
 // removeStaleParts removes parts of other versions of a file that nobody goes on with.
 func (f *fileHandler) removeStaleParts(dir, prefix, except string) {
-	d, err := f.root.Open(dir)
+	d, err := f.rootDir.Open(dir)
 	if err != nil {
 		return
 	}
@@ -234,8 +234,8 @@ func (f *fileHandler) removeStaleParts(dir, prefix, except string) {
 		if !strings.HasPrefix(name, prefix) || name == except {
 			continue
 		}
-		if info, err := f.root.Lstat(path.Join(dir, name)); err == nil && time.Since(info.ModTime()) > partFileTTL {
-			_ = f.root.Remove(path.Join(dir, name))
+		if info, err := f.rootDir.Lstat(path.Join(dir, name)); err == nil && time.Since(info.ModTime()) > partFileTTL {
+			_ = f.rootDir.Remove(path.Join(dir, name))
 		}
 	}
 }

@@ -145,7 +145,7 @@ func TestFilePutSyncsNewDirectories(t *testing.T) {
 	}
 	defer root.Close()
 	var synced []string
-	f := &fileHandler{root: root, syncDir: func(_ *os.Root, name string) { synced = append(synced, name) }}
+	f := &fileHandler{rootDir: root, syncDir: func(_ *os.Root, name string) { synced = append(synced, name) }}
 	for _, tt := range []struct {
 		put  filePutPayload
 		want string

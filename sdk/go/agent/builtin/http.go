@@ -33,9 +33,9 @@ const (
 	// defaultMaxRedirects is how many redirects are followed unless the payload says otherwise.
 	defaultMaxRedirects = 10
 	// maxResponseHeaderBytes bounds the headers of an answer, in bytes.
-	maxHeaderBytes = 64 << 10
+	maxResponseHeaderBytes = 64 << 10
 	// maxResponseBodyBytes bounds its body in a result, which has to leave room for the rest.
-	maxResponseBytes = job.MaxPayloadBytes / 2
+	maxResponseBodyBytes = job.MaxPayloadBytes / 2
 	// All requests together read no more than maxConcurrentLargeResponses bodies beyond smallResponseBytes bytes at once:
 	// 32 MiB. The others wait, and their servers with them.
 	smallResponseBytes          = 16 << 10
@@ -54,7 +54,7 @@ func RegisterHTTP(a *agent.Agent, cfg HTTPConfig) error {
 	}
 	r := &httpHandler{largeBodySem: make(chan struct{}, maxConcurrentLargeResponses), transport: &http.Transport{
 		// No proxy: it would look up names itself, and reach what may not be reached.
-		DialContext: dial.DialContext, ForceAttemptHTTP2: true, MaxResponseHeaderBytes: maxHeaderBytes,
+		DialContext: dial.DialContext, ForceAttemptHTTP2: true, MaxResponseHeaderBytes: maxResponseHeaderBytes,
 		TLSHandshakeTimeout: 10 * time.Second, IdleConnTimeout: 30 * time.Second, MaxIdleConns: 100,
 		HTTP2: &http.HTTP2Config{MaxReceiveBufferPerStream: 64 << 10}, // instead of 4 MiB for each that waits
 	}}
@@ -100,8 +100,8 @@ func (h *httpHandler) run(ctx context.Context, j *agent.Job[job.JSON]) (*httpRes
 	if err != nil {
 		return nil, err
 	}
-	if p.MaxBody < 0 || p.MaxBody > maxResponseBytes {
-		return nil, badPayloadError("has %s as max_body; a result has room for %s", p.MaxBody, Size(maxResponseBytes))
+	if p.MaxBody < 0 || p.MaxBody > maxResponseBodyBytes {
+		return nil, badPayloadError("has %s as max_body; a result has room for %s", p.MaxBody, Size(maxResponseBodyBytes))
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, cmp.Or(p.Timeout.Duration(), defaultHTTPTimeout), errRequestTimeout)
 	defer cancel()
@@ -115,13 +115,13 @@ func (h *httpHandler) run(ctx context.Context, j *agent.Job[job.JSON]) (*httpRes
 		return nil, transportError(ctx, req, err)
 	}
 	defer resp.Body.Close()
-	maxBytes := cmp.Or(p.MaxBody, maxResponseBytes)
+	maxBytes := cmp.Or(p.MaxBody, maxResponseBodyBytes)
 	body, err := h.readBody(ctx, io.LimitReader(resp.Body, int64(maxBytes)+1))
 	if err != nil {
 		return nil, transportError(ctx, req, err)
 	}
 	if !expected(resp.StatusCode) {
-		return nil, statusError(resp, body)
+		return nil, unexpectedStatusError(resp, body)
 	}
 	if Size(len(body)) > maxBytes {
 		return nil, agent.Permanent(newHandlerError("too_large", "%s answers with more than %s", redactURL(resp.Request.URL), maxBytes))
@@ -268,7 +268,7 @@ func redactURL(u *url.URL) string { return u.Scheme + "://" + u.Host + u.Escaped
 
 // unexpectedStatusError is the failure by a status that was not expected. What may be different the next time is tried
 // again, when the server says so.
-func statusError(resp *http.Response, body []byte) error {
+func unexpectedStatusError(resp *http.Response, body []byte) error {
 	text := strings.TrimSpace(toValidUTF8(string(body[:min(len(body), 1<<10)])))
 	message := fmt.Sprintf("%s answers %s", redactURL(resp.Request.URL), resp.Status)
 	if text != "" {

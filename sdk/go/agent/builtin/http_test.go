@@ -162,7 +162,7 @@ func TestLargeResponsesAreLimited(t *testing.T) {
 		r := &httpHandler{largeBodySem: make(chan struct{}, 1)}
 		r.largeBodySem <- struct{}{}
 		read := make(chan int, 2)
-		for _, size := range []int{maxResponseBytes, 10} {
+		for _, size := range []int{maxResponseBodyBytes, 10} {
 			go func() {
 				body, _ := r.readBody(t.Context(), strings.NewReader(strings.Repeat("x", size)))
 				read <- len(body)
@@ -173,7 +173,7 @@ func TestLargeResponsesAreLimited(t *testing.T) {
 			t.Fatal("not the small one alone was read")
 		}
 		<-r.largeBodySem
-		if n := <-read; n != maxResponseBytes || len(r.largeBodySem) != 0 {
+		if n := <-read; n != maxResponseBodyBytes || len(r.largeBodySem) != 0 {
 			t.Errorf("%d bytes were read, and %d turns are taken", n, len(r.largeBodySem))
 		}
 	})

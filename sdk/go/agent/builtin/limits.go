@@ -83,9 +83,9 @@ func applyCeiling[T Size | float64 | int64 | job.Duration](requested *T, ceiling
 	}
 }
 
-// apply gives the command its limits, and a control group if there can be one. The group is to be
+// applyToCommand gives the command its limits, and a control group if there can be one. The group is to be
 // removed afterwards.
-func (l Limits) apply(c *supervise.Command, groups *supervise.Cgroups, cgroupsErr error) error {
+func (l Limits) applyToCommand(c *supervise.Command, groups *supervise.Cgroups, cgroupsErr error) error {
 	all := supervise.CgroupLimits{Memory: int64(l.Memory), CPUs: l.CPUs, Processes: l.Processes}
 	c.Limits = make(map[string]uint64)
 	setRlimit := func(name string, limit int64) {

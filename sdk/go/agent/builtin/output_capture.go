@@ -29,34 +29,34 @@ func (w rawOutputWriter) Write(p []byte) (int, error) {
 // outputCapture takes what a program writes: it passes it on to the log, and keeps the head
 // and the tail. One goroutine writes; the rest is called after it has ended.
 type outputCapture struct {
-	log io.WriteCloser
+	logWriter io.WriteCloser
 	// head holds the first maxBytesPerEnd bytes. tail holds the rest, and is periodically trimmed
 	// to the last maxBytesPerEnd bytes. totalBytes includes the discarded bytes.
-	head, tail []byte
-	halfLimit  int
-	totalBytes int
+	head, tail     []byte
+	maxBytesPerEnd int
+	totalBytes     int
 }
 
 func newOutputCapture(maxBytes int, log io.WriteCloser) *outputCapture {
-	return &outputCapture{log: log, halfLimit: maxBytes / 2}
+	return &outputCapture{logWriter: log, maxBytesPerEnd: maxBytes / 2}
 }
 
 // Write implements io.Writer; it never fails.
 func (c *outputCapture) Write(p []byte) (int, error) {
-	c.capture(p)
-	return c.log.Write(p)
+	c.keepHeadAndTail(p)
+	return c.logWriter.Write(p)
 }
 
 // flush passes on a line that has no end.
-func (c *outputCapture) flush() { _ = c.log.Close() }
+func (c *outputCapture) flush() { _ = c.logWriter.Close() }
 
-func (c *outputCapture) capture(p []byte) {
+func (c *outputCapture) keepHeadAndTail(p []byte) {
 	c.totalBytes += len(p)
-	n := min(len(p), c.halfLimit-len(c.head))
+	n := min(len(p), c.maxBytesPerEnd-len(c.head))
 	c.head = append(c.head, p[:n]...)
 	c.tail = append(c.tail, p[n:]...)
-	if len(c.tail) > 2*c.halfLimit {
-		n := copy(c.tail, c.tail[len(c.tail)-c.halfLimit:])
+	if len(c.tail) > 2*c.maxBytesPerEnd {
+		n := copy(c.tail, c.tail[len(c.tail)-c.maxBytesPerEnd:])
 		c.tail = c.tail[:n]
 	}
 }
@@ -64,7 +64,7 @@ func (c *outputCapture) capture(p []byte) {
 // truncatedText returns what was written, at most about so many bytes of it and saying what
 // was left out, as valid UTF-8.
 func (c *outputCapture) truncatedText(maxBytes int) string {
-	half := min(maxBytes/2, c.halfLimit)
+	half := min(maxBytes/2, c.maxBytesPerEnd)
 	if c.totalBytes <= 2*half {
 		return toValidUTF8(string(c.head) + string(c.tail))
 	}

@@ -85,7 +85,7 @@ func TestOutputCapture(t *testing.T) {
 	})
 	t.Run("output that grows when it is encoded is cut further", func(t *testing.T) {
 		s, _ := write(256<<10, strings.Repeat("\x01", 300<<10))
-		b, err := execResult{}.encode(256<<10, s, s)
+		b, err := execResult{}.encodeToFit(256<<10, s, s)
 		if err != nil || len(b) > job.MaxPayloadBytes || !strings.Contains(string(b), "bytes left out") {
 			t.Errorf("%d bytes, %v", len(b), err)
 		}

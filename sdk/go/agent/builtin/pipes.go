@@ -15,14 +15,14 @@ import (
 // stdioPipes connect a program with the agent.
 type stdioPipes struct {
 	childEnds, parentEnds []*os.File
-	// drained is closed when the program's output has ended.
-	drained chan struct{}
+	// outputDrained is closed when the program's output has ended.
+	outputDrained chan struct{}
 }
 
 // connectStdio connects cmd to stdin, unless that is nil, and to stdout and stderr, and starts
 // copying. drainAndClose stops the copying.
 func connectStdio(cmd *supervise.Command, stdin io.Reader, stdout, stderr io.Writer) (*stdioPipes, error) {
-	p := &stdioPipes{drained: make(chan struct{})}
+	p := &stdioPipes{outputDrained: make(chan struct{})}
 	out, err := p.newOutputPipe()
 	if err != nil {
 		return nil, err
@@ -50,7 +50,7 @@ func connectStdio(cmd *supervise.Command, stdin io.Reader, stdout, stderr io.Wri
 	reading.Go(func() { copyOutput(stderr, errs) })
 	go func() {
 		reading.Wait()
-		close(p.drained)
+		close(p.outputDrained)
 	}()
 	return p, nil
 }
@@ -94,7 +94,7 @@ func (p *stdioPipes) drainAndClose(timeout time.Duration) {
 	timer := time.NewTimer(timeout)
 	defer timer.Stop()
 	select {
-	case <-p.drained:
+	case <-p.outputDrained:
 	case <-timer.C:
 	}
 	for _, f := range p.parentEnds {
@@ -102,7 +102,7 @@ func (p *stdioPipes) drainAndClose(timeout time.Duration) {
 			_ = f.Close()
 		}
 	}
-	<-p.drained
+	<-p.outputDrained
 	p.closeAll()
 }
 

@@ -139,13 +139,13 @@ func handleSystemMetrics(ctx context.Context, j *agent.Job[job.JSON]) (*SystemMe
 		return nil, err
 	}
 	var busy cpuSampler
-	busy.sample()
+	busy.sampleBusyFraction()
 	select {
 	case <-time.After(cpuSampleDuration):
 	case <-ctx.Done():
 		return nil, context.Cause(ctx)
 	}
-	m := &SystemMetrics{CPU: busy.sample(), Disks: listDisks(ctx)}
+	m := &SystemMetrics{CPU: busy.sampleBusyFraction(), Disks: listDisks(ctx)}
 	if l, err := load.AvgWithContext(ctx); err == nil {
 		m.Load = []float64{l.Load1, l.Load5, l.Load15}
 	}
@@ -171,10 +171,10 @@ func handlePing(_ context.Context, j *agent.Job[job.JSON]) (pingResult, error) {
 }
 
 // cpuSampler measures how busy the processors are between two looks.
-type cpuSampler struct{ total, idle float64 }
+type cpuSampler struct{ lastTotalSeconds, lastIdleSeconds float64 }
 
-// sample returns the part of the time since the last call in which they were busy, 0 to 1.
-func (s *cpuSampler) sample() float64 {
+// sampleBusyFraction returns the part of the time since the last call in which they were busy, 0 to 1.
+func (s *cpuSampler) sampleBusyFraction() float64 {
 	times, err := cpu.Times(false)
 	if err != nil || len(times) == 0 {
 		return 0
@@ -182,8 +182,8 @@ func (s *cpuSampler) sample() float64 {
 	t := times[0]
 	idle := t.Idle + t.Iowait
 	total := t.User + t.System + t.Nice + t.Irq + t.Softirq + t.Steal + idle
-	spent, idleDelta := total-s.total, idle-s.idle
-	s.total, s.idle = total, idle
+	spent, idleDelta := total-s.lastTotalSeconds, idle-s.lastIdleSeconds
+	s.lastTotalSeconds, s.lastIdleSeconds = total, idle
 	if spent <= 0 {
 		return 0
 	}
@@ -197,11 +197,11 @@ func roundToHundredths(f float64) float64 { return math.Round(f*100) / 100 }
 func Gauges() func() map[string]float64 {
 	var mu sync.Mutex
 	var busy cpuSampler
-	busy.sample()
+	busy.sampleBusyFraction()
 	return func() map[string]float64 {
 		mu.Lock()
 		defer mu.Unlock()
-		g := map[string]float64{"cpu": busy.sample()}
+		g := map[string]float64{"cpu": busy.sampleBusyFraction()}
 		if m, err := mem.VirtualMemory(); err == nil && m.Total > 0 {
 			g["memory"] = roundToHundredths(float64(m.Total-m.Available) / float64(m.Total))
 		}

@@ -158,7 +158,7 @@ func (u *updateHandler) download(ctx context.Context, url string, maxBytes int64
 	case err != nil:
 		return nil, transportError(ctx, req, err)
 	case resp.StatusCode != http.StatusOK:
-		return nil, statusError(resp, data)
+		return nil, unexpectedStatusError(resp, data)
 	case int64(len(data)) > maxBytes:
 		return nil, agent.Permanent(newHandlerError("too_large", "%s has more than %s", req.URL.Redacted(), Size(maxBytes)))
 	}

@@ -41,13 +41,13 @@ const minStableUptime = 10 * time.Second
 // describes the lines.
 type Worker struct {
 	cfg            WorkerConfig
-	env            []string
+	clusterEnv     []string
 	supervisorPool supervise.Pool
-	slots          chan struct{} // one for each process that has a job; full when all have
+	busyProcessSem chan struct{} // one for each process that has a job; full when all have
 
-	mu     sync.Mutex
-	idle   []*workerProcess
-	closed bool
+	mu            sync.Mutex
+	idleProcesses []*workerProcess
+	closed        bool
 	// consecutiveCrashes counts processes in a row that have ended without having done anything; the next
 	// one starts at nextStartAt.
 	consecutiveCrashes int
@@ -63,7 +63,7 @@ func RegisterWorker(a *agent.Agent, cfg WorkerConfig) (w *Worker, err error) {
 	}
 	cfg.Processes, cfg.Grace = cmp.Or(cfg.Processes, runtime.NumCPU()), cmp.Or(cfg.Grace, 5*time.Second)
 	cfg.Log = cmp.Or(cfg.Log, slog.Default()).With("worker", filepath.Base(cfg.Argv[0]))
-	w = &Worker{cfg: cfg, env: clusterEnv(a), slots: make(chan struct{}, cfg.Processes)}
+	w = &Worker{cfg: cfg, clusterEnv: clusterEnv(a), busyProcessSem: make(chan struct{}, cfg.Processes)}
 	waitForPreviousAgent(a, &w.supervisorPool, cfg.Log)
 	ctx, cancel := context.WithTimeoutCause(context.Background(), workerHelloTimeout, errNoHello)
 	defer cancel()
@@ -71,7 +71,7 @@ func RegisterWorker(a *agent.Agent, cfg WorkerConfig) (w *Worker, err error) {
 	if err != nil {
 		return nil, err
 	}
-	w.release(p)
+	w.releaseProcess(p)
 	defer func() {
 		if v := recover(); v != nil { // a type that another handler has
 			w.Close()
@@ -83,7 +83,7 @@ func RegisterWorker(a *agent.Agent, cfg WorkerConfig) (w *Worker, err error) {
 			w.Close()
 			return nil, fmt.Errorf("it handles the type %q, which %s", typ, detail)
 		}
-		agent.Handle(a, typ, w.run)
+		agent.Handle(a, typ, w.handleJob)
 	}
 	return w, nil
 }
@@ -93,35 +93,35 @@ func (w *Worker) Close() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.closed = true
-	for _, p := range w.idle {
+	for _, p := range w.idleProcesses {
 		p.terminate()
 	}
-	w.idle = nil
+	w.idleProcesses = nil
 }
 
-// run has a process do the job.
-func (w *Worker) run(ctx context.Context, j *agent.Job[[]byte]) (any, error) {
+// handleJob has a process do the job.
+func (w *Worker) handleJob(ctx context.Context, j *agent.Job[[]byte]) (any, error) {
 	select {
-	case w.slots <- struct{}{}:
+	case w.busyProcessSem <- struct{}{}:
 	case <-ctx.Done():
 		return nil, context.Cause(ctx)
 	}
-	defer func() { <-w.slots }()
-	p, err := w.acquire(ctx)
+	defer func() { <-w.busyProcessSem }()
+	p, err := w.acquireProcess(ctx)
 	if err != nil {
 		return nil, err
 	}
-	defer w.release(p)
+	defer w.releaseProcess(p)
 	return p.runJob(ctx, j.RawJob)
 }
 
-// acquire returns a process without a job.
-func (w *Worker) acquire(ctx context.Context) (*workerProcess, error) {
+// acquireProcess returns a process without a job.
+func (w *Worker) acquireProcess(ctx context.Context) (*workerProcess, error) {
 	w.mu.Lock()
-	for n := len(w.idle); n > 0; n = len(w.idle) {
-		p := w.idle[n-1]
-		w.idle = w.idle[:n-1]
-		if p.alive() {
+	for n := len(w.idleProcesses); n > 0; n = len(w.idleProcesses) {
+		p := w.idleProcesses[n-1]
+		w.idleProcesses = w.idleProcesses[:n-1]
+		if p.canTakeJob() {
 			w.mu.Unlock()
 			return p, nil
 		}
@@ -139,24 +139,24 @@ func (w *Worker) acquire(ctx context.Context) (*workerProcess, error) {
 	defer cancel()
 	p, err := w.startProcess(ctx)
 	if err != nil {
-		w.recordCrash(true)
+		w.recordCrashAndBackoff(true)
 		return nil, newHandlerError("worker", "%s", err)
 	}
 	return p, nil
 }
 
-// release takes a process back. For one that has ended another is started.
-func (w *Worker) release(p *workerProcess) {
+// releaseProcess takes a process back. For one that has ended another is started.
+func (w *Worker) releaseProcess(p *workerProcess) {
 	w.mu.Lock()
 	switch {
 	case w.closed:
 		p.terminate()
-	case p.alive():
+	case p.canTakeJob():
 		w.consecutiveCrashes = 0
-		w.idle = append(w.idle, p)
+		w.idleProcesses = append(w.idleProcesses, p)
 	default:
 		defer func() {
-			time.AfterFunc(w.recordCrash(time.Since(p.startedAt) < minStableUptime), w.ensureIdleProcess)
+			time.AfterFunc(w.recordCrashAndBackoff(time.Since(p.startedAt) < minStableUptime), w.ensureIdleProcess)
 		}()
 	}
 	w.mu.Unlock()
@@ -166,10 +166,10 @@ func (w *Worker) release(p *workerProcess) {
 func (w *Worker) handleIdleExit(p *workerProcess) {
 	w.mu.Lock()
 	last := false
-	for i, x := range w.idle {
+	for i, x := range w.idleProcesses {
 		if x == p {
-			w.idle = append(w.idle[:i], w.idle[i+1:]...)
-			last = len(w.idle) == 0
+			w.idleProcesses = append(w.idleProcesses[:i], w.idleProcesses[i+1:]...)
+			last = len(w.idleProcesses) == 0
 			break
 		}
 	}
@@ -178,21 +178,21 @@ func (w *Worker) handleIdleExit(p *workerProcess) {
 	if closed || !last {
 		return
 	}
-	wait := w.recordCrash(time.Since(p.startedAt) < minStableUptime)
-	w.cfg.Log.Warn("the worker has ended and is started again", "exit", describeExit(p.exit), "wait", wait, "stderr", p.stderr.lastLines())
+	wait := w.recordCrashAndBackoff(time.Since(p.startedAt) < minStableUptime)
+	w.cfg.Log.Warn("the worker has ended and is started again", "exit", describeExit(p.exitStatus), "wait", wait, "stderr", p.stderrCapture.lastLines())
 	time.AfterFunc(wait, w.ensureIdleProcess)
 }
 
 // ensureIdleProcess starts a process when there is none.
 func (w *Worker) ensureIdleProcess() {
 	select {
-	case w.slots <- struct{}{}:
+	case w.busyProcessSem <- struct{}{}:
 	default:
 		return // all of them have jobs
 	}
-	defer func() { <-w.slots }()
+	defer func() { <-w.busyProcessSem }()
 	w.mu.Lock()
-	skip := w.closed || len(w.idle) > 0
+	skip := w.closed || len(w.idleProcesses) > 0
 	w.mu.Unlock()
 	if skip {
 		return
@@ -201,16 +201,16 @@ func (w *Worker) ensureIdleProcess() {
 	defer cancel()
 	p, err := w.startProcess(ctx)
 	if err != nil {
-		wait := w.recordCrash(true)
+		wait := w.recordCrashAndBackoff(true)
 		w.cfg.Log.Error("the worker cannot be started", "error", err, "wait", wait)
 		time.AfterFunc(wait, w.ensureIdleProcess)
 		return
 	}
-	w.release(p)
+	w.releaseProcess(p)
 }
 
 // recordCrashAndBackoff returns how long the next start has to wait: up to half a minute when processes end at once.
-func (w *Worker) recordCrash(crashedEarly bool) time.Duration {
+func (w *Worker) recordCrashAndBackoff(crashedEarly bool) time.Duration {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if !crashedEarly {

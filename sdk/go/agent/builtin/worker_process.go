@@ -29,17 +29,17 @@ type workerProcess struct {
 	jobTypes  []string
 	stdin     *os.File
 	// stderrCapture keeps the last lines. Read it only after exited is closed.
-	stderr *outputCapture
-	stop   chan struct{}
+	stderrCapture *outputCapture
+	stopSignal    chan struct{}
 	// exited is closed when nothing of the process is left, and exit is known.
-	exited chan struct{}
-	exit   supervise.Exit
+	exited     chan struct{}
+	exitStatus supervise.Exit
 
 	mu sync.Mutex
 	// assignedJob is nil while the process is idle. jobMessages receives the process's messages
 	// about it. jobChanged is closed when the job changes, because a different lease then applies.
-	job           *agent.RawJob
-	messages      chan workerMessage
+	assignedJob   *agent.RawJob
+	jobMessages   chan workerMessage
 	jobChanged    chan struct{}
 	stopRequested bool
 }
@@ -50,9 +50,9 @@ func (w *Worker) startProcess(ctx context.Context) (*workerProcess, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := &workerProcess{worker: w, startedAt: time.Now(), stop: make(chan struct{}), exited: make(chan struct{}), jobChanged: make(chan struct{}), messages: make(chan workerMessage)}
-	p.stderr = newOutputCapture(16<<10, &workerStderr{p})
-	pipes := &stdioPipes{drained: make(chan struct{})}
+	p := &workerProcess{worker: w, startedAt: time.Now(), stopSignal: make(chan struct{}), exited: make(chan struct{}), jobChanged: make(chan struct{}), jobMessages: make(chan workerMessage)}
+	p.stderrCapture = newOutputCapture(16<<10, &workerStderr{p})
+	pipes := &stdioPipes{outputDrained: make(chan struct{})}
 	stdout, err1 := pipes.newOutputPipe()
 	stderr, err2 := pipes.newOutputPipe()
 	stdin, in, err3 := os.Pipe()
@@ -64,19 +64,19 @@ func (w *Worker) startProcess(ctx context.Context) (*workerProcess, error) {
 	hello := make(chan []string, 1)
 	var reading sync.WaitGroup
 	reading.Go(func() { p.readStdout(stdout, hello) })
-	reading.Go(func() { _, _ = io.Copy(p.stderr, stderr) })
+	reading.Go(func() { _, _ = io.Copy(p.stderrCapture, stderr) })
 	go func() {
 		reading.Wait()
-		close(pipes.drained)
+		close(pipes.outputDrained)
 	}()
 	failed := make(chan error, 1)
 	go func() {
 		exit, err := w.supervisorPool.Run(cmd, supervise.Lifetime{
-			Deadline: p.leaseDeadline, Stop: p.stop, Grace: func() time.Duration { return sigtermGracePeriod },
-			OnStarted: pipes.closeChildEnds, OutputDrained: pipes.drained, Linger: time.Second,
+			Deadline: p.leaseDeadline, Stop: p.stopSignal, Grace: func() time.Duration { return sigtermGracePeriod },
+			OnStarted: pipes.closeChildEnds, OutputDrained: pipes.outputDrained, Linger: time.Second,
 		})
 		pipes.drainAndClose(time.Second)
-		p.exit = exit
+		p.exitStatus = exit
 		failed <- err
 		close(p.exited)
 		w.handleIdleExit(p)
@@ -88,7 +88,7 @@ func (w *Worker) startProcess(ctx context.Context) (*workerProcess, error) {
 		if err := <-failed; err != nil {
 			return nil, fmt.Errorf("%s cannot be started: %w", w.cfg.Argv[0], err)
 		}
-		return nil, fmt.Errorf("%s has ended before it said what it handles: %s", w.cfg.Argv[0], strings.TrimSpace(p.stderr.lastLines()+"\n"+describeExit(p.exit)))
+		return nil, fmt.Errorf("%s has ended before it said what it handles: %s", w.cfg.Argv[0], strings.TrimSpace(p.stderrCapture.lastLines()+"\n"+describeExit(p.exitStatus)))
 	case <-ctx.Done():
 		p.terminate()
 		return nil, context.Cause(ctx)
@@ -115,7 +115,7 @@ func (w *Worker) buildCommand() (*supervise.Command, error) {
 			cmd.Env = append(cmd.Env, kv)
 		}
 	}
-	cmd.Env = append(cmd.Env, w.env...)
+	cmd.Env = append(cmd.Env, w.clusterEnv...)
 	return cmd, nil
 }
 
@@ -125,7 +125,7 @@ func (p *workerProcess) terminate() {
 	defer p.mu.Unlock()
 	if !p.stopRequested {
 		p.stopRequested = true
-		close(p.stop)
+		close(p.stopSignal)
 	}
 }
 
@@ -134,10 +134,10 @@ func (p *workerProcess) leaseDeadline() (supervise.Time, <-chan struct{}) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	now := supervise.Now()
-	if p.job == nil {
+	if p.assignedJob == nil {
 		return now.Add(1<<63 - 1), p.jobChanged
 	}
-	left, changed := p.job.Lease()
+	left, changed := p.assignedJob.Lease()
 	return now.Add(left), eitherClosed(changed, p.jobChanged)
 }
 
@@ -158,14 +158,14 @@ func eitherClosed(a, b <-chan struct{}) <-chan struct{} {
 func (p *workerProcess) swapJob(j *agent.RawJob) (before *agent.RawJob) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	before, p.job = p.job, j
+	before, p.assignedJob = p.assignedJob, j
 	close(p.jobChanged)
 	p.jobChanged = make(chan struct{})
 	return before
 }
 
-// alive reports whether the process can have another job.
-func (p *workerProcess) alive() bool {
+// canTakeJob reports whether the process can have another job.
+func (p *workerProcess) canTakeJob() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	select {
@@ -179,7 +179,7 @@ func (p *workerProcess) alive() bool {
 func (p *workerProcess) currentJob() *agent.RawJob {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.job
+	return p.assignedJob
 }
 
 // runJob has the process do a job.
@@ -194,20 +194,20 @@ func (p *workerProcess) runJob(ctx context.Context, j *agent.RawJob) (any, error
 	done, graceExpired := ctx.Done(), (<-chan time.Time)(nil)
 	for {
 		select {
-		case msg := <-p.messages:
+		case msg := <-p.jobMessages:
 			if !msg.isFinal() {
 				msg.forwardTo(j)
 				continue
 			}
 			return msg.outcome()
 		case <-p.exited:
-			if p.exit.DeadlineExceeded {
+			if p.exitStatus.DeadlineExceeded {
 				return nil, fmt.Errorf("the worker was stopped: %w", agent.ErrLeaseLost)
 			}
 			if cause := context.Cause(ctx); cause != nil {
 				return nil, cause
 			}
-			return nil, newHandlerError("worker", "%s", strings.TrimSpace(p.stderr.lastLines()+"\nthe worker has ended: "+describeExit(p.exit)))
+			return nil, newHandlerError("worker", "%s", strings.TrimSpace(p.stderrCapture.lastLines()+"\nthe worker has ended: "+describeExit(p.exitStatus)))
 		case <-done:
 			done = nil
 			grace := gracePeriodFor(context.Cause(ctx), p.worker.cfg.Grace)
@@ -244,14 +244,14 @@ func (p *workerProcess) readStdout(stdout io.Reader, hello chan<- []string) {
 			case hello <- msg.Types:
 			default:
 			}
-		case msg.isFinal() && msg.Fence != 0 && !p.hasAttempt(msg.Fence):
+		case msg.isFinal() && msg.Fence != 0 && !p.hasJobWithFence(msg.Fence):
 			p.worker.cfg.Log.Warn("the worker answers a job that it has not, which doesn't count", "fence", msg.Fence)
 		case msg.isFinal() && p.swapJob(nil) == nil:
 			// It could be taken for the next job's.
 			p.worker.cfg.Log.Error("the worker answers without a job and is started again")
 			p.terminate()
 		case msg.isFinal() || p.currentJob() != nil:
-			p.messages <- msg
+			p.jobMessages <- msg
 		case msg.Log != nil:
 			p.worker.cfg.Log.Info("the worker says", "text", *msg.Log)
 		}
@@ -263,7 +263,7 @@ func (p *workerProcess) readStdout(stdout io.Reader, hello chan<- []string) {
 }
 
 // hasJobWithFence reports whether the process has an attempt.
-func (p *workerProcess) hasAttempt(fence job.Fence) bool {
+func (p *workerProcess) hasJobWithFence(fence job.Fence) bool {
 	j := p.currentJob()
 	return j != nil && j.Fence == fence
 }

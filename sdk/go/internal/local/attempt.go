@@ -17,26 +17,26 @@ const maxEarlierErrorBytes = 1 << 10
 
 // Attempt is one execution of a tick's job.
 type Attempt struct {
-	Schedule string
-	Planned  job.Time
-	Spec     *job.Spec
+	ScheduleName string
+	PlannedAt    job.Time
+	Spec         *job.Spec
 	// Number counts from 1. SnoozeCount is the number of earlier attempts that were snoozed.
-	Number, Snoozed int
+	Number, SnoozeCount int
 	// LastCheckpoint is the checkpoint of an earlier attempt.
 	LastCheckpoint []byte
 
-	runner   *Runner
-	entry    *tickEntry
-	finished bool // Run's goroutine owns it
+	runner    *Runner
+	tickEntry *tickEntry
+	finished  bool // Run's goroutine owns it
 }
 
-// Checkpoint writes data to disk for the job's next attempt.
-func (a *Attempt) Checkpoint(data []byte) error {
+// SaveCheckpoint writes data to disk for the job's next attempt.
+func (a *Attempt) SaveCheckpoint(data []byte) error {
 	err := errors.New("the attempt has ended")
 	a.runner.runOnLoop(func() {
 		if !a.finished {
-			a.entry.Checkpoint = slices.Clone(data)
-			err = a.runner.saveTick(a.entry)
+			a.tickEntry.Checkpoint = slices.Clone(data)
+			err = a.runner.saveTick(a.tickEntry)
 		}
 	})
 	return err
@@ -44,11 +44,11 @@ func (a *Attempt) Checkpoint(data []byte) error {
 
 // Finish ends the attempt. A nil result means that it was stopped before it had one.
 func (a *Attempt) Finish(result *wire.Result, lines []wire.LogLine) {
-	r, e := a.runner, a.entry
+	r, e := a.runner, a.tickEntry
 	r.runOnLoop(func() {
 		a.finished = true
-		r.running[e](nil)
-		delete(r.running, e)
+		r.cancelByRunningTick[e](nil)
+		delete(r.cancelByRunningTick, e)
 		e.Tick.Job.Lines = lines
 		r.finishAttempt(e, result)
 	})
@@ -56,10 +56,10 @@ func (a *Attempt) Finish(result *wire.Result, lines []wire.LogLine) {
 
 // fillSlots begins attempts while there are slots, that of the oldest tick first.
 func (r *Runner) fillSlots(ctx context.Context) error {
-	for len(r.running) < r.cfg.Slots {
+	for len(r.cancelByRunningTick) < r.cfg.MaxConcurrentAttempts {
 		var oldest *tickEntry
 		for _, s := range r.schedules {
-			if e := r.nextRunnable(s, now()); e != nil && (oldest == nil || e.planned < oldest.planned) {
+			if e := r.nextRunnable(s, now()); e != nil && (oldest == nil || e.plannedAt < oldest.plannedAt) {
 				oldest = e
 			}
 		}
@@ -77,7 +77,7 @@ func (r *Runner) fillSlots(ctx context.Context) error {
 // that is only the head of the queue, because nothing can be reported before it.
 func (r *Runner) nextRunnable(s *schedule, now job.Time) *tickEntry {
 	for _, e := range s.unfinishedTicks {
-		if r.running[e] == nil && e.NotBefore <= now && (!r.quotaExceeded() || e == s.unackedTicks[0]) {
+		if r.cancelByRunningTick[e] == nil && e.NotBefore <= now && (!r.diskQuotaExceeded() || e == s.unackedTicks[0]) {
 			return e
 		}
 		if s.Row.Overlap != job.OverlapAllow {
@@ -104,10 +104,10 @@ func (r *Runner) startAttempt(ctx context.Context, e *tickEntry) error {
 		*j = before
 		return err
 	}
-	ctx, r.running[e] = context.WithCancelCause(ctx)
-	go r.cfg.Execute(ctx, &Attempt{
-		Schedule: e.schedule.Row.Name, Planned: e.planned, Spec: e.Spec, Number: number, Snoozed: e.Snoozed, LastCheckpoint: e.Checkpoint,
-		runner: r, entry: e,
+	ctx, r.cancelByRunningTick[e] = context.WithCancelCause(ctx)
+	go r.cfg.ExecuteAttempt(ctx, &Attempt{
+		ScheduleName: e.schedule.Row.Name, PlannedAt: e.plannedAt, Spec: e.Spec, Number: number, SnoozeCount: e.Snoozed, LastCheckpoint: e.Checkpoint,
+		runner: r, tickEntry: e,
 	})
 	return nil
 }
@@ -122,7 +122,7 @@ func (r *Runner) finishAttempt(e *tickEntry, result *wire.Result) {
 	last := e.lastAttempt()
 	last.Finished, last.Outcome, last.Error = max(last.Started, int64(now())), result.Outcome, result.Error
 	e.Tick.Job.Result, e.Tick.Job.ResultBytes = result.Result, result.ResultBytes
-	if delay, again := e.nextRetry(result); again && !e.superseded {
+	if delay, again := e.countOutcomeAndPlanRetry(result); again && !e.superseded {
 		e.NotBefore = now().Add(delay)
 	} else {
 		e.markFinished()
@@ -132,7 +132,7 @@ func (r *Runner) finishAttempt(e *tickEntry, result *wire.Result) {
 
 // countOutcomeAndPlanRetry counts an outcome, and returns whether there is another attempt, and after how long. Lost
 // and snoozed attempts are bounded as in a cluster with the default settings.
-func (e *tickEntry) nextRetry(result *wire.Result) (job.Duration, bool) {
+func (e *tickEntry) countOutcomeAndPlanRetry(result *wire.Result) (job.Duration, bool) {
 	bounds := (*model.SettingsRow)(nil).EffectiveSettings()
 	switch outcome := result.Outcome; {
 	case outcome == job.OutcomeCompleted.String():
@@ -159,7 +159,7 @@ func (e *tickEntry) nextRetry(result *wire.Result) (job.Duration, bool) {
 
 // supersede has a job make way for a newer tick: it is stopped, and gets no further attempt.
 func (r *Runner) supersede(e *tickEntry) {
-	if cancel := r.running[e]; cancel != nil {
+	if cancel := r.cancelByRunningTick[e]; cancel != nil {
 		e.superseded = true
 		cancel(r.cfg.SupersededCause)
 		return

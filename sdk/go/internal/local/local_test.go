@@ -57,9 +57,9 @@ func (f *runnerFixture) start() {
 
 func (f *runnerFixture) execute(ctx context.Context, a *Attempt) {
 	f.mu.Lock()
-	f.executed = append(f.executed, fmt.Sprint(f.minutesSinceStart(int64(a.Planned)))+string(a.LastCheckpoint))
+	f.executed = append(f.executed, fmt.Sprint(f.minutesSinceStart(int64(a.PlannedAt)))+string(a.LastCheckpoint))
 	f.mu.Unlock()
-	_ = a.Checkpoint([]byte("+"))
+	_ = a.SaveCheckpoint([]byte("+"))
 	select {
 	case <-ctx.Done():
 		if !errors.Is(context.Cause(ctx), context.Canceled) {
@@ -191,7 +191,7 @@ func TestRunner(t *testing.T) {
 		{name: "overlap cancel_running", setup: overlap(job.OverlapCancelRunning), play: wait, executed: "1 2 3", reported: "1 cancelled, 2 cancelled, 3 completed"},
 		{
 			name:     "nothing fires while the folder is full",
-			setup:    func(b *runnerFixture) { b.cfg.MaxBytes = diskBlockSize },
+			setup:    func(b *runnerFixture) { b.cfg.MaxTickBytes = diskBlockSize },
 			play:     wait,
 			executed: "1 6", reported: "1 completed, 2-5 missed, 6 completed",
 		},
@@ -288,7 +288,7 @@ func TestRunner(t *testing.T) {
 				b.row.Expressions, b.row.Template.Type = []string{"* * * * *"}, "t"
 				model.NormalizeScheduleSpec(&b.row.ScheduleSpec)
 				b.cfg = Config{
-					Dir: t.TempDir(), MaxBytes: 1 << 20, Slots: 4, Execute: b.execute, Send: b.send,
+					Dir: t.TempDir(), MaxTickBytes: 1 << 20, MaxConcurrentAttempts: 4, ExecuteAttempt: b.execute, SendToNode: b.send,
 					SupersededCause: errors.New("superseded"), Log: slog.New(slog.DiscardHandler),
 				}
 				if tt.setup != nil {

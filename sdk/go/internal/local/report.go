@@ -16,31 +16,31 @@ const (
 
 // tickReport is the one that is under way, or was last.
 type tickReport struct {
-	seq uint64
-	// message is nil when it was answered.
-	message  *wire.Ticks
-	schedule *schedule
-	sentAt   time.Time
-	backoff  time.Duration
+	lastSeq uint64
+	// unackedMessage is nil when it was answered.
+	unackedMessage *wire.Ticks
+	schedule       *schedule
+	sentAt         time.Time
+	resendBackoff  time.Duration
 	// roundRobinIndex is the place of the schedule that reported last.
-	scheduleIndex int
+	roundRobinIndex int
 }
 
 // sendRequestsAndReports asks for the schedules and reports ticks, when it is time to.
 func (r *Runner) sendRequestsAndReports() {
 	if time.Since(r.schedulesRequestedAt) >= scheduleRefreshInterval {
 		r.schedulesRequestedAt = time.Now()
-		r.cfg.Send(wire.Message{Schedules: &wire.Schedules{Version: r.schedulesVersion}})
+		r.cfg.SendToNode(wire.Message{Schedules: &wire.Schedules{Version: r.schedulesVersion}})
 	}
-	p := &r.report
-	for i := 0; i < len(r.schedules) && p.message == nil; i++ {
-		p.scheduleIndex = (p.scheduleIndex + 1) % len(r.schedules)
-		p.schedule, p.backoff = r.schedules[p.scheduleIndex], 0
-		p.message = r.nextReport(p.schedule)
+	p := &r.currentReport
+	for i := 0; i < len(r.schedules) && p.unackedMessage == nil; i++ {
+		p.roundRobinIndex = (p.roundRobinIndex + 1) % len(r.schedules)
+		p.schedule, p.resendBackoff = r.schedules[p.roundRobinIndex], 0
+		p.unackedMessage = r.nextReport(p.schedule)
 	}
-	if p.message != nil && time.Since(p.sentAt) >= p.backoff {
-		p.sentAt, p.backoff = time.Now(), min(max(2*p.backoff, minReportBackoff), maxReportBackoff)
-		r.cfg.Send(wire.Message{Ticks: p.message})
+	if p.unackedMessage != nil && time.Since(p.sentAt) >= p.resendBackoff {
+		p.sentAt, p.resendBackoff = time.Now(), min(max(2*p.resendBackoff, minReportBackoff), maxReportBackoff)
+		r.cfg.SendToNode(wire.Message{Ticks: p.unackedMessage})
 	}
 }
 
@@ -69,22 +69,22 @@ func (r *Runner) nextReport(s *schedule) *wire.Ticks {
 	case n == 0 && s.ackedRevision == s.Row.Rev:
 		return nil
 	case n < len(s.unackedTicks):
-		m.Next = int64(s.unackedTicks[n].planned)
+		m.Next = int64(s.unackedTicks[n].plannedAt)
 	default:
-		m.Next = int64(due.Next(s.rule, s.decidedThrough()))
+		m.Next = int64(due.Next(s.cronRule, s.decidedThrough()))
 	}
-	r.report.seq++
-	m.Seq = r.report.seq
+	r.currentReport.lastSeq++
+	m.Seq = r.currentReport.lastSeq
 	return m
 }
 
 // handleAck forgets the ticks of a report.
 func (r *Runner) handleAck(ack *wire.TicksAck) {
-	m, s := r.report.message, r.report.schedule
+	m, s := r.currentReport.unackedMessage, r.currentReport.schedule
 	if m == nil || m.Seq != ack.Seq {
 		return
 	}
-	r.report.message = nil
+	r.currentReport.unackedMessage = nil
 	if ack.Reason != "" {
 		r.cfg.Log.Warn("ticks refused", "schedule", m.Schedule, "count", len(m.Ticks), "reason", ack.Reason)
 	}

@@ -13,7 +13,7 @@ import (
 
 const (
 	// maxLoopSleep bounds how long Run waits while there are schedules: the clock may be set.
-	maxSleep = time.Second
+	maxLoopSleep = time.Second
 	// scheduleRefreshInterval is how often the agent asks whether its schedules have changed. The leader says so
 	// by itself, but that may be lost.
 	scheduleRefreshInterval = 30 * time.Second
@@ -26,45 +26,45 @@ const (
 type Config struct {
 	// Dir is a directory that this process has locked. MaxTickBytes limits the size of the tick
 	// files in it.
-	Dir      string
-	MaxBytes int64
-	// Slots is how many attempts run at once.
-	Slots int
+	Dir          string
+	MaxTickBytes int64
+	// MaxConcurrentAttempts is how many attempts run at once.
+	MaxConcurrentAttempts int
 	// ExecuteAttempt runs an attempt in the caller's goroutine and calls its Finish method.
-	Execute func(context.Context, *Attempt)
+	ExecuteAttempt func(context.Context, *Attempt)
 	// SupersededCause is the cause with which the context of an attempt ends when the next tick
 	// cancels it.
 	SupersededCause error
-	// Send gives a message to the connection, if there is one. It doesn't block.
-	Send func(...wire.Message)
-	Log  *slog.Logger
+	// SendToNode gives a message to the connection, if there is one. It doesn't block.
+	SendToNode func(...wire.Message)
+	Log        *slog.Logger
 }
 
 // Runner executes the local schedules of one agent.
 type Runner struct {
 	cfg Config
 	// loopFuncs are run by Run's goroutine until loopExited is closed.
-	loopFuncs chan func()
-	done      chan struct{}
+	loopFuncs  chan func()
+	loopExited chan struct{}
 	// Receive stores the latest message of each kind here and signals loopWake, whose capacity is
 	// 1, so that the connection never waits for the disk.
-	pendingSchedules atomic.Pointer[wire.Schedules]
-	pendingAck       atomic.Pointer[wire.TicksAck]
-	welcomed         atomic.Bool
-	wake             chan struct{}
+	receivedSchedules atomic.Pointer[wire.Schedules]
+	receivedTicksAck  atomic.Pointer[wire.TicksAck]
+	welcomeReceived   atomic.Bool
+	loopWake          chan struct{}
 
 	schedules []*schedule
 	// schedulesVersion is that of the list that they are from; "" before this process has got one.
 	schedulesVersion     string
 	schedulesRequestedAt time.Time
 	openedAt             time.Time
-	usedBytes            int64
-	running              map[*tickEntry]context.CancelCauseFunc
+	tickBytesOnDisk      int64
+	cancelByRunningTick  map[*tickEntry]context.CancelCauseFunc
 	// draining stops new ticks and attempts. drained is closed once the running attempts have
 	// finished.
-	draining bool
-	idle     chan struct{}
-	report   tickReport
+	draining      bool
+	drained       chan struct{}
+	currentReport tickReport
 	// errorLogged means that the log has said why ticks wait.
 	errorLogged bool
 }
@@ -72,10 +72,10 @@ type Runner struct {
 // Open reads what an earlier process has left in the folder. It starts nothing.
 func Open(cfg Config) (*Runner, error) {
 	r := &Runner{
-		cfg: cfg, loopFuncs: make(chan func()), done: make(chan struct{}), wake: make(chan struct{}, 1),
-		running: make(map[*tickEntry]context.CancelCauseFunc), idle: make(chan struct{}), openedAt: time.Now(),
+		cfg: cfg, loopFuncs: make(chan func()), loopExited: make(chan struct{}), loopWake: make(chan struct{}, 1),
+		cancelByRunningTick: make(map[*tickEntry]context.CancelCauseFunc), drained: make(chan struct{}), openedAt: time.Now(),
 	}
-	if err := r.load(); err != nil {
+	if err := r.loadSchedules(); err != nil {
 		return nil, err
 	}
 	return r, nil
@@ -84,21 +84,21 @@ func Open(cfg Config) (*Runner, error) {
 // Run executes and reports ticks until ctx ends. Attempts that still run then are left behind,
 // and are lost to the next process.
 func (r *Runner) Run(ctx context.Context) {
-	defer close(r.done)
+	defer close(r.loopExited)
 	timer := time.NewTimer(0)
 	defer timer.Stop()
-	for idle := r.idle; ; {
+	for idle := r.drained; ; {
 		select {
 		case <-ctx.Done():
 			return
 		case f := <-r.loopFuncs:
 			f()
-		case <-r.wake:
+		case <-r.loopWake:
 		case <-timer.C:
 		}
 		r.logErrorOnce(errors.Join(r.processReceived(), r.processDueTicks(ctx)))
 		r.sendRequestsAndReports()
-		if r.draining && len(r.running) == 0 && idle != nil {
+		if r.draining && len(r.cancelByRunningTick) == 0 && idle != nil {
 			close(idle)
 			idle = nil
 		}
@@ -134,7 +134,7 @@ func (r *Runner) nextWakeIn() time.Duration {
 	if left := r.initialSyncRemaining(); left > 0 {
 		return left
 	}
-	wait, from := maxSleep, now()
+	wait, from := maxLoopSleep, now()
 	if r.draining || r.errorLogged {
 		return wait
 	}
@@ -164,55 +164,55 @@ func (r *Runner) runOnLoop(f func()) {
 	select {
 	case r.loopFuncs <- func() { f(); close(ran) }:
 		<-ran
-	case <-r.done:
+	case <-r.loopExited:
 	}
 }
 
 // Drain has nothing begin any more, and returns a channel that is closed when nothing runs.
 func (r *Runner) Drain() <-chan struct{} {
 	r.runOnLoop(func() { r.draining = true })
-	return r.idle
+	return r.drained
 }
 
-// Idle returns the channel that Drain and Abort return. Unlike them, it never blocks.
-func (r *Runner) Idle() <-chan struct{} { return r.idle }
+// Drained returns the channel that Drain and Abort return. Unlike them, it never blocks.
+func (r *Runner) Drained() <-chan struct{} { return r.drained }
 
 // Abort is Drain that also ends the contexts of the attempts.
 func (r *Runner) Abort(cause error) <-chan struct{} {
 	r.runOnLoop(func() {
 		r.draining = true
-		for _, cancel := range r.running {
+		for _, cancel := range r.cancelByRunningTick {
 			cancel(cause)
 		}
 	})
-	return r.idle
+	return r.drained
 }
 
 // Receive takes a welcome, a list of schedules, or the answer to a report. It doesn't block.
 func (r *Runner) Receive(m *wire.Message) {
 	switch {
 	case m.Welcome != nil:
-		r.welcomed.Store(true)
+		r.welcomeReceived.Store(true)
 	case m.Schedules != nil:
-		r.pendingSchedules.Store(m.Schedules)
+		r.receivedSchedules.Store(m.Schedules)
 	case m.TicksAck != nil:
-		r.pendingAck.Store(m.TicksAck)
+		r.receivedTicksAck.Store(m.TicksAck)
 	}
 	select {
-	case r.wake <- struct{}{}:
+	case r.loopWake <- struct{}{}:
 	default:
 	}
 }
 
 // processReceived handles what Receive has left.
 func (r *Runner) processReceived() error {
-	if r.welcomed.Swap(false) {
-		r.schedulesRequestedAt, r.report.backoff = time.Time{}, 0
+	if r.welcomeReceived.Swap(false) {
+		r.schedulesRequestedAt, r.currentReport.resendBackoff = time.Time{}, 0
 	}
-	if ack := r.pendingAck.Swap(nil); ack != nil {
+	if ack := r.receivedTicksAck.Swap(nil); ack != nil {
 		r.handleAck(ack)
 	}
-	if list := r.pendingSchedules.Swap(nil); list != nil {
+	if list := r.receivedSchedules.Swap(nil); list != nil {
 		return r.replaceSchedules(list)
 	}
 	return nil

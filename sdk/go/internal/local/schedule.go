@@ -30,7 +30,7 @@ type storedSchedule struct {
 // schedule is a local schedule with its queue.
 type schedule struct {
 	storedSchedule
-	rule *cron.Rule
+	cronRule *cron.Rule
 	// unackedTicks holds the unacknowledged ticks, oldest first. unfinishedTicks holds those of
 	// them whose jobs have not finished.
 	unackedTicks, unfinishedTicks []*tickEntry
@@ -47,7 +47,7 @@ func (s *schedule) nextFireTime() job.Time {
 	if s.Row.Paused {
 		return s.Row.PausedUntil
 	}
-	next := due.Next(s.rule, s.decidedThrough())
+	next := due.Next(s.cronRule, s.decidedThrough())
 	if next == 0 {
 		return 0
 	}
@@ -57,7 +57,7 @@ func (s *schedule) nextFireTime() job.Time {
 // dueTicks returns the ticks that can be decided now.
 func (s *schedule) dueTicks(now job.Time) []job.Tick {
 	const reason = "it was planned before the agent had the schedule in its present folder"
-	if before := due.SkippedRange(s.rule, s.decidedThrough(), s.ReceivedAt, job.TickUnknown, reason); before != nil {
+	if before := due.SkippedRange(s.cronRule, s.decidedThrough(), s.ReceivedAt, job.TickUnknown, reason); before != nil {
 		return before
 	}
 	if until := s.Row.PausedUntil; s.Row.Paused && until != 0 && until <= now {
@@ -68,14 +68,14 @@ func (s *schedule) dueTicks(now job.Time) []job.Tick {
 	}
 	row := s.Row
 	row.TickCursor, row.PausedThrough = s.decidedThrough(), s.ResumedAt
-	return due.DecideTicks(&row, s.rule, now)
+	return due.DecideTicks(&row, s.cronRule, now)
 }
 
 // enqueueDueTicks puts the ticks that are due into the queue.
 func (r *Runner) enqueueDueTicks(s *schedule, now job.Time) error {
 	for _, t := range s.dueTicks(now) {
-		if r.quotaExceeded() {
-			return fmt.Errorf("ticks that are not reported take the %d bytes that the folder has for them", r.cfg.MaxBytes)
+		if r.diskQuotaExceeded() {
+			return fmt.Errorf("ticks that are not reported take the %d bytes that the folder has for them", r.cfg.MaxTickBytes)
 		}
 		if t.Action.Fires() && len(s.unfinishedTicks) > 0 {
 			r.applyOverlapPolicy(s, &t)
@@ -89,7 +89,7 @@ func (r *Runner) enqueueDueTicks(s *schedule, now job.Time) error {
 
 // applyOverlapPolicy applies the policy to a tick that would fire while jobs have not ended.
 func (r *Runner) applyOverlapPolicy(s *schedule, t *job.Tick) {
-	newest := s.unfinishedTicks[len(s.unfinishedTicks)-1].planned.String()
+	newest := s.unfinishedTicks[len(s.unfinishedTicks)-1].plannedAt.String()
 	switch s.Row.Overlap {
 	case job.OverlapAllow:
 	case job.OverlapSkip:
@@ -107,7 +107,7 @@ func (r *Runner) applyOverlapPolicy(s *schedule, t *job.Tick) {
 
 // enqueueTick writes a tick to disk, which decides it.
 func (r *Runner) enqueueTick(s *schedule, t job.Tick) error {
-	e := &tickEntry{schedule: s, planned: t.Planned, storedTick: &storedTick{Tick: wire.Tick{
+	e := &tickEntry{schedule: s, plannedAt: t.Planned, storedTick: &storedTick{Tick: wire.Tick{
 		After: int64(s.Cursor), Planned: int64(t.Planned), Through: int64(t.Through), Count: t.Count, AtLeast: t.AtLeast,
 		Action: t.Action.String(), Reason: t.Reason,
 	}}}
@@ -169,11 +169,11 @@ func (r *Runner) upsertSchedule(row *job.Schedule, sent job.Time) error {
 	}
 	s := r.findSchedule(row.ID)
 	if s == nil {
-		s = &schedule{storedSchedule: storedSchedule{Row: *row, Cursor: row.TickCursor, ReceivedAt: sent}, rule: rule}
+		s = &schedule{storedSchedule: storedSchedule{Row: *row, Cursor: row.TickCursor, ReceivedAt: sent}, cronRule: rule}
 		if err := r.saveSchedule(&s.storedSchedule); err != nil {
 			return err
 		}
-		if err := r.loadQueue(s); err != nil { // it has one when its own file was damaged
+		if err := r.loadTicks(s); err != nil { // it has one when its own file was damaged
 			return err
 		}
 		r.schedules = append(r.schedules, s)
@@ -183,7 +183,7 @@ func (r *Runner) upsertSchedule(row *job.Schedule, sent job.Time) error {
 	s.Cursor = max(s.Cursor, row.TickCursor) // the folder may be an old copy
 	changed := !model.SameTickTimes(&s.Row.ScheduleSpec, &row.ScheduleSpec)
 	if changed {
-		for _, t := range due.SkippedRange(s.rule, s.decidedThrough(), sent, job.TickChanged, "the schedule got other times before it fired") {
+		for _, t := range due.SkippedRange(s.cronRule, s.decidedThrough(), sent, job.TickChanged, "the schedule got other times before it fired") {
 			if err := r.enqueueTick(s, t); err != nil {
 				return err
 			}
@@ -200,7 +200,7 @@ func (r *Runner) upsertSchedule(row *job.Schedule, sent job.Time) error {
 	if err := r.saveSchedule(&next); err != nil {
 		return err
 	}
-	s.storedSchedule, s.rule, s.ackedRevision = next, rule, 0
+	s.storedSchedule, s.cronRule, s.ackedRevision = next, rule, 0
 	if n := len(s.unfinishedTicks); row.Paused && row.Overlap == job.OverlapQueueOne && n > 1 && s.unfinishedTicks[n-1].lastAttempt() == nil {
 		r.finishWithoutRunning(s.unfinishedTicks[n-1], job.TickPaused, "the schedule was paused while it waited")
 	}

@@ -41,7 +41,7 @@ type tickEntry struct {
 	// storedTick is nil once the finished tick is on disk, so that results do not stay in memory.
 	*storedTick
 	schedule   *schedule
-	planned    job.Time
+	plannedAt  job.Time
 	diskBytes  int64
 	superseded bool
 }
@@ -61,7 +61,7 @@ func (e *tickEntry) lastAttempt() *wire.TickAttempt {
 	return nil
 }
 
-func (r *Runner) quotaExceeded() bool { return r.usedBytes >= r.cfg.MaxBytes }
+func (r *Runner) diskQuotaExceeded() bool { return r.tickBytesOnDisk >= r.cfg.MaxTickBytes }
 
 func (r *Runner) scheduleFile(id job.ID) string {
 	return filepath.Join(r.cfg.Dir, id.String()+scheduleFileSuffix)
@@ -69,7 +69,7 @@ func (r *Runner) scheduleFile(id job.ID) string {
 
 // tickFile returns a name that sorts by the planned time.
 func (r *Runner) tickFile(e *tickEntry) string {
-	return filepath.Join(r.cfg.Dir, fmt.Sprintf("%d-%015d%s", e.schedule.Row.ID, int64(e.planned), tickFileSuffix))
+	return filepath.Join(r.cfg.Dir, fmt.Sprintf("%d-%015d%s", e.schedule.Row.ID, int64(e.plannedAt), tickFileSuffix))
 }
 
 func (r *Runner) saveSchedule(d *storedSchedule) error {
@@ -98,9 +98,9 @@ func (r *Runner) saveTickOrWarn(e *tickEntry) {
 
 // accountTickFile counts the file of a tick.
 func (r *Runner) accountTickFile(e *tickEntry, size int) {
-	r.usedBytes -= e.diskBytes
+	r.tickBytesOnDisk -= e.diskBytes
 	e.diskBytes = int64(size+diskBlockSize-1) / diskBlockSize * diskBlockSize
-	r.usedBytes += e.diskBytes
+	r.tickBytesOnDisk += e.diskBytes
 	if e.finished() {
 		e.storedTick = nil
 	}
@@ -110,7 +110,7 @@ func (r *Runner) accountTickFile(e *tickEntry, size int) {
 // process, which does no harm.
 func (r *Runner) removeTicks(s *schedule, n int) {
 	for i, e := range s.unackedTicks[:n] {
-		r.usedBytes -= e.diskBytes
+		r.tickBytesOnDisk -= e.diskBytes
 		if s.removed || i < len(s.unackedTicks)-1 || r.saveSchedule(&s.storedSchedule) == nil {
 			_ = os.Remove(r.tickFile(e))
 		}
@@ -128,8 +128,8 @@ func (r *Runner) removeSchedule(s *schedule) {
 	}
 }
 
-// load reads the folder.
-func (r *Runner) load() error {
+// loadSchedules reads the folder.
+func (r *Runner) loadSchedules() error {
 	names, err := atomicfs.ListCompleteFiles(r.cfg.Dir, scheduleFileSuffix)
 	if err != nil {
 		return err
@@ -137,13 +137,13 @@ func (r *Runner) load() error {
 	for _, name := range names {
 		s := new(schedule)
 		if _, err = readChecksummed(name, &s.storedSchedule); err == nil {
-			s.rule, err = due.CompileRule(&s.Row)
+			s.cronRule, err = due.CompileRule(&s.Row)
 		}
 		if err != nil {
 			r.cfg.Log.Error("a local schedule can't be read; it goes on when there is a connection", "file", name, "error", err)
 			continue
 		}
-		if err := r.loadQueue(s); err != nil {
+		if err := r.loadTicks(s); err != nil {
 			return err
 		}
 		r.schedules = append(r.schedules, s)
@@ -152,7 +152,7 @@ func (r *Runner) load() error {
 }
 
 // loadTicks reads the ticks of a schedule, and ends the attempts that ran when a process ended.
-func (r *Runner) loadQueue(s *schedule) error {
+func (r *Runner) loadTicks(s *schedule) error {
 	names, err := atomicfs.ListCompleteFiles(r.cfg.Dir, tickFileSuffix)
 	if err != nil {
 		return err
@@ -162,7 +162,7 @@ func (r *Runner) loadQueue(s *schedule) error {
 		if _, err := fmt.Sscanf(filepath.Base(name), "%d-%d", &id, &planned); err != nil || job.ID(id) != s.Row.ID {
 			continue
 		}
-		e := &tickEntry{schedule: s, planned: job.Time(planned)}
+		e := &tickEntry{schedule: s, plannedAt: job.Time(planned)}
 		rec, size, err := r.readTick(e)
 		if err != nil {
 			return err
@@ -187,7 +187,7 @@ func (r *Runner) readTick(e *tickEntry) (*storedTick, int, error) {
 	}
 	if err != nil {
 		r.cfg.Log.Error("a tick can't be read, and is reported as unknown", "file", r.tickFile(e), "error", err)
-		rec = &storedTick{Tick: wire.Tick{Planned: int64(e.planned), Action: job.TickUnknown.String(), Reason: "its file on the agent can't be read"}}
+		rec = &storedTick{Tick: wire.Tick{Planned: int64(e.plannedAt), Action: job.TickUnknown.String(), Reason: "its file on the agent can't be read"}}
 	}
 	return rec, size, nil
 }
