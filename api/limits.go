@@ -32,13 +32,13 @@ type KeyUse struct {
 	Rate        *job.RateLimit `json:"rate,omitempty"`
 	// Running are the units that count against its concurrency.
 	Running int `json:"running,omitempty"`
-	// Waiting are jobs that wait because one of its limits is full; More means that there
-	// are others, which nobody has counted.
+	// Waiting counts the jobs that wait because one of the key's limits is full. WaitingIsLowerBound
+	// is set if not all of them were counted.
 	Waiting int  `json:"waiting,omitempty"`
 	More    bool `json:"more,omitempty"`
 	// StartsIn is when the next job may start, by its rate; zero is now.
 	StartsIn job.Duration `json:"starts_in,omitempty"`
-	// Turns has what there is to know of it as a fairness key, by queue.
+	// TenantUsageByQueue describes the key's use as a fairness key in each queue.
 	Turns []TenantUse `json:"turns,omitempty"`
 }
 

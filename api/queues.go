@@ -25,7 +25,8 @@ type Turn struct {
 	Weight int    `json:"weight"`
 	// Running is how many of its jobs agents have.
 	Running int `json:"running"`
-	// Waiting is how many others are ready; More means that there are more than that.
+	// Waiting is the number of the tenant's pending jobs. WaitingIsLowerBound is set if not all of
+	// them were counted.
 	Waiting int  `json:"waiting"`
 	More    bool `json:"more,omitempty"`
 }

@@ -57,10 +57,11 @@ type WorkflowStep struct {
 	Name string `json:"name,omitempty"`
 	// Needs are the steps for which it waits.
 	Needs []string `json:"needs,omitempty"`
-	// Within is the step that it is a part of, Branch which part; "" is none.
+	// ParentStep is the step that contains this one, and Branch is the branch of it. Both are "" for a
+	// top-level step.
 	Within string `json:"within,omitempty"`
 	Branch string `json:"branch,omitempty"`
-	// Each means that it is done for many items, Undo that it can be undone.
+	// IsLoop is set if the step runs for many items, and HasCompensation if it can be rolled back.
 	Each bool `json:"each,omitempty"`
 	Undo bool `json:"undo,omitempty"`
 	// Finally means that it is done last, whatever became of the run.

@@ -79,7 +79,7 @@ func TestCommittedRowsNeverBlockBackups(t *testing.T) {
 		t.Errorf("report %s", text)
 	}
 
-	// Follow the repairs. verify then fails the test if an anomaly is left.
+	// Follow the repairs. verifyAndHash then fails the test if an anomaly is left.
 	c.completeJob(tagged)
 	c.mustApply(&command.Cancel{Job: typeless})
 	c.mustApply(&command.Cancel{Job: ancient})

@@ -53,7 +53,7 @@ func (a *entryApplier) createBatch(c *command.CreateBatch, r *command.Result) er
 // keys stand for other jobs: the batch would not wait for them.
 func (a *entryApplier) checkBatchJobs(batch job.ID, jobs []command.Submit) error {
 	seen := make(map[string]bool)   // keys; only looked up
-	var dedupIndexes map[string]int // claims; only looked up
+	var dedupIndexes map[string]int // item index by deduplication key; never iterated
 	for i := range jobs {
 		s := &jobs[i]
 		s.Spec.Batch = batch

@@ -82,7 +82,7 @@ var commandHandlers = [...]commandHandler{
 	command.KindSeenEvents:       withoutResult((*entryApplier).advanceTriggerCursors),
 }
 
-// withResult makes an applier of a function that fills in the result.
+// handlerWithResult adapts a function that fills in the result to a commandHandler.
 func withResult[C command.Command](f func(*entryApplier, C, *command.Result) error) commandHandler {
 	return func(a *entryApplier, c command.Command, r *command.Result) error {
 		own, ok := c.(C)
@@ -93,7 +93,7 @@ func withResult[C command.Command](f func(*entryApplier, C, *command.Result) err
 	}
 }
 
-// withoutResult makes an applier of a function whose success says everything.
+// handlerWithoutResult adapts a function that returns only an error to a commandHandler.
 func withoutResult[C command.Command](f func(*entryApplier, C) error) commandHandler {
 	return withResult(func(a *entryApplier, c C, _ *command.Result) error { return f(a, c) })
 }

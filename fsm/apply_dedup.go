@@ -40,8 +40,8 @@ func (a *entryApplier) checkUniqueConflict(s *job.Spec) error {
 // duplicateMatch is a submission that meets a job which is there.
 type duplicateMatch struct {
 	id job.ID // zero when it meets none
-	// mergeKind says how it becomes a part of that job; zero when it becomes one that begins after
-	// the end of that one. old is the job, nil when nothing of it changes.
+	// outcome is how the submission is merged into the existing job. It is zero if the submission
+	// becomes a new job that waits for that one. existingJob is nil if that job does not change.
 	mergeKind job.DedupOutcome
 	existing  *job.Job
 }
@@ -69,8 +69,9 @@ func (a *entryApplier) findDuplicate(s *job.Spec) (m duplicateMatch, err error) 
 	return duplicateMatch{id, job.DedupReplaced, old}, nil
 }
 
-// mergeIntoDuplicate makes a submission that was not refused a part of the job that it meets. When r has
-// none afterwards it gets a job of its own, which begins after the end of behind.
+// mergeIntoDuplicate merges an accepted submission into its duplicate, if there is one. If it
+// leaves r.Existing false, the caller must create a job, which waits for predecessor unless that is
+// zero.
 func (a *entryApplier) mergeIntoDuplicate(c *command.Submit, r *command.Result) (predecessor job.ID, err error) {
 	m, err := a.findDuplicate(&c.Spec)
 	if err != nil || m.id == 0 {

@@ -72,7 +72,7 @@ func (d dedupKeys) conflictingJob(j *job.Job) (job.ID, error) {
 	return d.holder(j.Namespace, j.Spec)
 }
 
-// retainsDedupKey reports whether a job that has a claim keeps it in the state that it is in.
+// retainsDedupKey reports whether a job keeps its deduplication key in its current state.
 func retainsDedupKey(j *job.Job) bool {
 	if u := j.Unique; u != nil {
 		return u.Period > 0 || u.BlocksDuplicatesIn(j.State)

@@ -12,30 +12,29 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-// A job that depends on others is scheduled, without a time, until it waits for none of them
-// any more. Both sides know of it: WaitingFor lists the others, whose Ties list it in turn.
-// So the end of a job tells exactly those that wait for it, in the same entry.
+// A job with dependencies is scheduled, without a start time, until all of them are satisfied. Its
+// WaitingFor lists the dependencies, and their Relations list it as a dependent. A job that
+// finishes can therefore notify its dependents in the same log entry.
 
-// maxNotifiedPerEntry is how many jobs hear in one entry of the log that one which they wait for has
-// ended, when they are small: what an entry brings into memory is bounded, so a larger one
-// counts for one more with each bytesPerNotifyCost. When there are more, the leader has the rest told
-// (command.Release).
+// maxNotifyCostPerEntry bounds the memory that one log entry uses to notify dependents. Each
+// dependent costs 1, plus 1 for every bytesPerNotifyCost of its size. The leader proposes
+// command.Release to notify the rest.
 const (
 	maxNotifiedPerEntry = 500
 	bytesPerNotifyCost  = 16 << 10
 )
 
-// maxUnlinkedBytes limits pendingSideEffects.parted. It exceeds the dependencies of any one request, including
+// maxUnlinkedBytes limits pendingSideEffects.unlinkedBytes. It exceeds the dependencies of any one request, including
 // their in-memory overhead, so that dependents which share them can fail in the same entry.
 const maxUnlinkedBytes = cost.MaxRelatedBytes + 1<<20
 
 // pendingSideEffects are what a command has left to do for jobs that are tied to others.
 type pendingSideEffects struct {
-	finishedJobs       []job.ID // others wait for them
+	finishedJobs       []job.ID // their dependents must be notified
 	pendingUnlinks     []pendingUnlink
 	dedupKeyCandidates []job.ID // may claim their keys again
-	notifyCost         int      // jobs that heard of an end in this entry, see maxNotifiedPerEntry
-	notifyingJob       job.ID   // the one that they hear of
+	notifyCost         int      // spent so far; see maxNotifyCostPerEntry
+	notifyingJob       job.ID   // the finished job whose dependents are being notified
 
 	// unlinkedDependencies holds the dependencies that this entry rewrites because a dependent failed, and
 	// unlinkedBytes is their size.
@@ -46,7 +45,8 @@ type pendingSideEffects struct {
 	dependencyCacheBytes int
 }
 
-// pendingUnlink is a job that no longer waits for others; it is off the list of except already.
+// pendingUnlink is a job that no longer waits and must be removed from the Relations of its
+// dependencies. It has already been removed from skipDependencyID.
 type pendingUnlink struct {
 	job             job.ID
 	dependencies    []job.ID
@@ -127,7 +127,7 @@ func (a *entryApplier) unlinkDependent(x pendingUnlink) error {
 	return nil
 }
 
-// storeRelations stores the ties of a job, of which nothing else has changed.
+// storeRelations stores a new version of a job in which only Relations has changed.
 func (a *entryApplier) storeRelations(old *job.Job, relations job.Relations) {
 	j := new(*old)
 	model.SetRelations(j, relations)
@@ -279,10 +279,10 @@ func (a *entryApplier) failByDependency(j, on *job.Job) {
 	j.Error = &job.Failure{Kind: "dependency", Message: fmt.Sprintf("job %d, which it depends on, has ended as %s", on.ID, on.State)}
 }
 
-// loadDependency is like find, but keeps the rows that it loads until the end of the entry. A batch
+// loadDependency is like findJob, but keeps the rows that it loads until the end of the entry. A batch
 // whose dependencies exceed the row cache would otherwise load them again for each of its jobs.
 func (a *entryApplier) loadDependency(id job.ID) (*job.Job, error) {
-	// A row that this entry has changed or deleted stays in the cache, so a.read is never stale.
+	// A row that this entry has changed or deleted stays in the cache, so dependencyCache is never stale.
 	if j, ok := a.tables.Jobs.Peek(id); ok {
 		return j, nil
 	}
@@ -300,8 +300,8 @@ func (a *entryApplier) loadDependency(id job.ID) (*job.Job, error) {
 	return j, err
 }
 
-// pendingDependencies returns those of some jobs for whose end another one has to wait. lost is the first
-// of them that has ended and must have completed.
+// pendingDependencies returns the jobs in on that are not satisfied dependencies. failed is the
+// first of them whose failure makes the dependent fail, or nil.
 func (a *entryApplier) pendingDependencies(s *job.Spec, on []job.ID) (waits []*job.Job, failed *job.Job, err error) {
 	for _, id := range on {
 		x, err := a.loadDependency(id)
@@ -358,8 +358,9 @@ func jobIDs(jobs []*job.Job) (ids []job.ID) {
 	return ids
 }
 
-// linkNewJob binds a new job, which is not stored yet, to others: it may wait for the end of behind
-// and of those that it depends on but for done, hold a key, and collect.
+// linkNewJob sets up a job that is not stored yet. The job waits for predecessor and for its
+// dependencies except those in done, starts to debounce or collect, and acquires its deduplication
+// key.
 func (a *entryApplier) linkNewJob(j *job.Job, predecessor job.ID, done []job.ID) error {
 	if err := a.linkDependencies(j, record.JobsToWaitFor(j.Spec, predecessor, done), false); err != nil {
 		return err
@@ -381,8 +382,9 @@ func (a *entryApplier) startMergeWindow(j *job.Job) {
 	}
 }
 
-// checkDependencies refuses a submission that depends on what is not there. place is where it stands
-// in its batch, of which it may depend on earlier ones.
+// checkDependencies rejects a submission with an unknown dependency, or with one that has too many
+// dependents. itemIndex is the submission's position in its request; it may depend on earlier
+// items.
 func (a *entryApplier) checkDependencies(c *command.Submit, itemIndex int) error {
 	d := c.Spec.DependsOn
 	if d == nil {

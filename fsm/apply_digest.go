@@ -12,7 +12,7 @@ type Digest struct {
 }
 
 // extendDigest adds the entry's results, events and allocated IDs to the digest. It leaves out
-// payloads and messages to stay cheap; Hash covers those. Nodes compare digests across builds, so
+// payloads and messages to stay cheap; the state hash covers those. Nodes compare digests across builds, so
 // a change here needs a new cluster version.
 func (a *entryApplier) extendDigest(term uint64, results []command.Result) {
 	sum := digestSum(a.digest.Sum).add(a.index).add(uint64(a.lastID)).add(uint64(a.lastChunkID))

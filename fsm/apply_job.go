@@ -169,8 +169,8 @@ func (a *entryApplier) promoteJob(c *command.Promote, r *command.Result) error {
 	return nil
 }
 
-// redriveJobs takes jobs out of the dead letters. It passes over steps of runs: see errCannotRetryStepJob.
-// It also skips unadmitted jobs: see errUnvalidatedInput.
+// redriveJobs retries jobs in the dead-letter queue. It skips steps of runs (see
+// errCannotRetryStepJob) and jobs whose input was not validated (see errUnvalidatedInput).
 func (a *entryApplier) redriveJobs(c *command.Redrive, r *command.Result) error {
 	r.Jobs = c.Jobs // of use to a request that is repeated
 	for _, id := range c.Jobs {

@@ -11,7 +11,7 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-// setJob changes a job that waits. Count is 0 when it was like that already.
+// editWaitingJob changes a scheduled or pending job. AffectedCount is 0 if nothing changed.
 func (a *entryApplier) setJob(c *command.SetJob, r *command.Result) error {
 	old, err := a.requireJobAtRev(c.Job, c.Rev)
 	if err != nil {

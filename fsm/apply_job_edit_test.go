@@ -8,7 +8,6 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 )
 
-// newHarnessWithLatestSchema is a machine with the newest schema.
 func TestSetJob(t *testing.T) {
 	t.Parallel()
 	b := newHarnessWithLatestSchema(t)

@@ -75,7 +75,7 @@ type logWriter struct {
 	state      *state
 	head       *record.LogHead
 	fence      job.Fence
-	linesAdded int // added
+	linesAdded int
 
 	openChunk *model.LogChunk // the newest chunk, being written; nil when not loaded
 	openRef   *record.ChunkRef
@@ -91,7 +91,8 @@ func (w *logWriter) save(id job.ID) bool {
 	return true
 }
 
-// addLine stores a line that follows the last one, or a gap that its Cut explains.
+// addLine appends a line. It ignores a duplicate, and a line after a gap that is larger than the
+// line's DroppedLines.
 func (w *logWriter) addLine(line job.LogLine) error {
 	h := w.head
 	if line.Seq == 0 {

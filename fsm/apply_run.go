@@ -237,7 +237,7 @@ func shortenMessage(m job.RunMessage) *job.RunMessage {
 	return &m
 }
 
-// isRedundantMessage reports whether word is a cancellation or pause that is already in the inbox, with no
+// isRedundantMessage reports whether kind is a cancellation or pause that is already in the inbox, with no
 // later message that could resume the run.
 func isRedundantMessage(inbox []job.RunMessage, kind job.RunMessageKind) bool {
 	if kind != job.RunCancel && kind != job.RunPause {
@@ -393,7 +393,7 @@ func (a *entryApplier) advanceRun(c *command.AdvanceRun, r *command.Result) erro
 	return a.notifyParentRun(next)
 }
 
-// resolveOutputs copies the payloads that c.Outputs refers to into c.Change.
+// copyOutputsFromInbox copies the payloads that c.OutputRefs refers to into c.Transition.
 func (a *entryApplier) resolveOutputs(run *job.Run, c *command.AdvanceRun) error {
 	for _, ref := range c.Outputs {
 		var output *job.JSON

@@ -12,7 +12,7 @@ import (
 // in the root's row, so they survive leader changes and restores.
 type runChain struct {
 	origin *job.Run
-	// childPosition is the position of the runs that origin causes.
+	// childPosition is the position of the runs that causingRun causes.
 	childPosition *job.RunChain
 	totals        job.ChainTotals
 }
@@ -95,7 +95,7 @@ func (a *entryApplier) saveChain(c *runChain) {
 	}
 }
 
-// countOpenInChain maintains job.ChainTotals.Open and OpenSteps when a run changes. Either version may be nil.
+// countOpenInChain maintains job.ChainTotals.OpenRuns and OpenSteps when a run changes. Either version may be nil.
 func (a *entryApplier) countOpenInChain(old, next *job.Run) {
 	open := func(r *job.Run) bool {
 		return r != nil && r.Chain != nil && r.Chain.Root != 0 && !r.State.Ended()
@@ -154,7 +154,7 @@ func (a *entryApplier) joinChain(c *command.StartRun) (link *job.RunChain, err e
 }
 
 // newChildRuns creates, but does not store, the runs that a transition of parent starts. It returns
-// them with the updated chain and with c.Ended, in which a step fails if its run exceeds a limit or
+// them with the updated chain and with c.EndedSteps, in which a step fails if its run exceeds a limit or
 // its workflow was deleted after the leader computed c.
 func (a *entryApplier) newChildRuns(parent *job.Run, c *command.AdvanceRun) (ch *runChain, children []*job.Run, ended []job.RunMessage, err error) {
 	if len(c.Runs) == 0 {

@@ -37,8 +37,8 @@ func (a *entryApplier) checkSubmission(c *command.Submit) (first job.ID, err err
 	return 0, a.checkRelations(c, 0)
 }
 
-// checkRelations refuses a submission for what it says of other jobs. place is where it stands in
-// its batch.
+// checkDedupAndDependencies rejects a submission that conflicts with a unique job or has invalid
+// dependencies. itemIndex is its position in the request.
 func (a *entryApplier) checkRelations(c *command.Submit, itemIndex int) error {
 	if !c.Spec.Deduplicates() && !c.Spec.WaitsBeforeDispatch() {
 		return nil
@@ -73,7 +73,7 @@ func (a *entryApplier) submitAll(c *command.SubmitAll, r *command.Result) error 
 	}
 	ids := make([]job.ID, len(c.Jobs))
 	var keys map[string]int         // first job of this command with the key; only looked up
-	var dedupIndexes map[string]int // first job of this command with the claim; only looked up
+	var dedupIndexes map[string]int // index of the first job with each deduplication key; never iterated
 	for i := range c.Jobs {
 		s := &c.Jobs[i]
 		first, err := a.findByIdempotencyKey(s)
@@ -127,8 +127,8 @@ func (a *entryApplier) submitAll(c *command.SubmitAll, r *command.Result) error 
 	return nil
 }
 
-// checkDuplicateInBatch remembers the claim of a job of a batch, and refuses one that another job of it
-// would be in the way of.
+// checkDedupKeyWithinRequest records the deduplication key of item i. It rejects the item if an
+// earlier one has the same key and the conflict policy is reject.
 func checkDuplicateInBatch(dedupIndexes map[string]int, i int, s *job.Spec) (map[string]int, error) {
 	dedupKey := record.DedupKey(s)
 	if dedupKey == "" {
@@ -201,9 +201,9 @@ func (a *entryApplier) resolveDelays(c *command.Submit) {
 	model.ResolveDelays(&c.Spec, a.leaderClock, c.Delay, c.ExpiresIn)
 }
 
-// insertJob makes the row of a new job. With an assignment it is dispatched at once,
-// unless it has to wait, or its queue, its type or a limit is paused. It begins after the end of
-// behind, if that is not zero.
+// insertJob stores a new job, which waits for predecessor unless that is zero. A job with an
+// assignment is dispatched immediately, unless it must wait or its queue, type or a limit is
+// paused.
 func (a *entryApplier) insertJob(c *command.Submit, predecessor job.ID) (id job.ID, dispatched bool, err error) {
 	a.resolveDelays(c)
 	j := a.newJob(a.namespace, &c.Spec)

@@ -68,7 +68,7 @@ func (a *entryApplier) patchedTwin(key job.Key, c *command.ChangeTwin) (*job.Twi
 	if !same {
 		*side = job.TwinState{Version: a.index, State: state, UpdatedAt: a.now, UpdatedBy: a.actor}
 	}
-	if c.SeenVersion != 0 && c.SeenVersion <= a.index { // the agent supplies Seen, so ignore a version that was never issued
+	if c.SeenVersion != 0 && c.SeenVersion <= a.index { // the agent supplies the version, so ignore a version that was never issued
 		same = same && next.SeenVersion == c.SeenVersion && next.Error == c.Error
 		next.SeenVersion, next.Error = c.SeenVersion, c.Error
 	}

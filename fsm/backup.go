@@ -12,11 +12,10 @@ import (
 	"github.com/orrery-io/orrery/internal/obs"
 )
 
-// Backup writes everything that was applied before the call to one file, fsynced,
-// and checks its rows as a restore will (CodeInconsistent). One that is damaged is an error
-// of which Config.OnDamage is told. A file of that name is replaced once the backup is
-// whole; after an error nothing is left behind. Apply goes on meanwhile. madeAt and
-// version are kept in it.
+// Backup writes everything that was applied before the call to one file, fsyncs it and checks its
+// rows as a restore does (see integrity.CodeInconsistent). A damaged row is an error and is
+// reported to Config.OnDamage. An existing file is replaced only on success, and nothing is left
+// behind after an error. Apply continues meanwhile. createdAt and version are stored in the file.
 func (m *Machine) Backup(ctx context.Context, path string, createdAt time.Time, version string) (backupfile.Info, error) {
 	if err := m.checkBackupSpace(path); err != nil {
 		return backupfile.Info{}, err

@@ -143,7 +143,7 @@ func TestBackup(t *testing.T) {
 	})
 }
 
-// copyFile copies a file, because Install moves it away.
+// copyFile copies a file, because InstallSnapshot moves it away.
 func copyFile(t *testing.T, path string) string {
 	t.Helper()
 	b, err := os.ReadFile(path)

@@ -47,7 +47,7 @@ func (g *lifecycleGenerator) next(b testing.TB) []Entry {
 	return g.nextWithPayload(b, func() job.JSON { return payload200 })
 }
 
-// nextWithPayload is next for jobs with payloads of their own.
+// nextWithPayload is like nextLifecycleEntries, but calls payload for each job.
 func (g *lifecycleGenerator) nextWithPayload(b testing.TB, payload func() job.JSON) []Entry {
 	submit := make([]command.Item, jobsPerEntry)
 	dispatch := make([]command.Item, jobsPerEntry)
@@ -62,7 +62,7 @@ func (g *lifecycleGenerator) nextWithPayload(b testing.TB, payload func() job.JS
 	return []Entry{g.entry(b, submit), g.entry(b, dispatch), g.entry(b, finish)}
 }
 
-// benchMachine is a machine without the bundle's bookkeeping.
+// benchMachine returns a machine without the overhead of the harness.
 func benchMachine(b *testing.B) *Machine {
 	m, err := Open(b.Context(), Config{Dir: b.TempDir()})
 	if err != nil {

@@ -48,7 +48,7 @@ type Config struct {
 	OnDamage func(error)
 	// PinnedFiles receives the files of the database that is in use. It may be nil.
 	PinnedFiles *atomicfs.Pins
-	// DiskReserve returns the disk reserve in bytes; see SpaceNeeded. Nil means none.
+	// DiskReserve returns the disk reserve in bytes; see backupfile.FreeBytesNeeded. Nil means none.
 	DiskReserve func() int64
 
 	migrations         []schema.Migration // for tests; nil means those of this program

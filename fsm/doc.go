@@ -22,15 +22,15 @@
 // The local database is the Raft snapshot. These rules keep it consistent with the log:
 //
 //   - The [SnapshotMarker] is stored in SQLite, in the same transaction as the rows of a flush, and
-//     is fsynced. The rows may be newer than the marker, but never older; Open and Install reject a
+//     is fsynced. The rows may be newer than the marker, but never older; Open and InstallSnapshot reject a
 //     database whose applied index is below its marker.
 //   - Barriers and no-op entries advance Raft's index without reaching Apply, so MarkSnapshot raises
 //     the applied index to the marker's. For the same reason, nodes compare hashes only at a Verify
 //     command.
 //   - The Raft membership is stored in the database, so a node has it without replaying the log.
 //   - Terms never decrease. Apply stops at an entry whose term is below the previous one's.
-//   - Install rejects a snapshot that is behind this node's applied index.
-//   - A backup has no position in any log. Install assigns it one when the cluster restores it
+//   - InstallSnapshot rejects a snapshot that is behind this node's applied index.
+//   - A backup has no position in any log. InstallSnapshot assigns it one when the cluster restores it
 //     through Raft. Open rejects a backup that was copied into the data directory by hand, because
 //     the node would diverge from the others.
 //

@@ -11,9 +11,9 @@ import (
 
 // DryRunResult is what apply would make of a submission.
 type DryRunResult struct {
-	// ExistingJob is the job that the submission would be answered with instead of a new one; zero
-	// when there would be a new one. Joined says how it becomes a part of it, and is zero when
-	// its idempotency key stands for it.
+	// ExistingJob is the job that the submission would return instead of creating one, or zero.
+	// DedupOutcome is how the submission would be merged into it, and is zero if the idempotency key
+	// matched.
 	ExistingJob  job.ID
 	DedupOutcome job.DedupOutcome
 	// Job is the new one as it would be recorded, without an id; nil when there is none.
@@ -43,7 +43,7 @@ func (m *Machine) DryRunSubmit(ctx context.Context, namespace string, c *command
 	return p, nil
 }
 
-// dryRunSubmit does what submit does, but for storing anything.
+// dryRunSubmit is like submitJob, but stores nothing.
 func (a *entryApplier) dryRunSubmit(c *command.Submit) (*DryRunResult, error) {
 	first, err := a.checkSubmission(c)
 	if err != nil || first != 0 {

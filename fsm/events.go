@@ -21,9 +21,10 @@ func (m *Machine) JobEvents(ctx context.Context, id job.ID) ([]job.Event, error)
 // events that triggers or wait steps have not processed.
 const triggerBacklogFactor = 4
 
-// FeedTrimIndex tells the leader that the stored feed is over its bound, and up to
-// which entry it should be dropped (TrimFeed). Events that triggers have not processed, and
-// those after the log index eventWaitIndex, are kept within triggerBacklogFactor.
+// FeedTrimIndex reports whether the stored feed exceeds its size limit, and returns the log index
+// up to which the leader should trim it. Events that triggers have not processed, and those after
+// the log index waitCursor, are kept until the feed reaches maxFeedGrowthForTriggers times its
+// limit.
 func (m *Machine) FeedTrimIndex(waitCursor uint64) (through uint64, ok bool) {
 	trimPoint := func(limit int64) uint64 {
 		index, err := m.feed.TrimIndexForSize(limit)

@@ -39,9 +39,9 @@ const maxRowsForCompaction = 4096
 
 // flushOptions says what a flush is for, beyond writing what is dirty.
 type flushOptions struct {
-	marker *SnapshotMarker // to store
-	sync   bool            // and fsync
-	force  bool            // even when nothing changed
+	marker *SnapshotMarker // stored with the flush, unless it is nil
+	sync   bool
+	force  bool
 }
 
 // With more than busyRowsPerSecond changed rows a second there are busyFlushInterval between two flushes: most
@@ -231,7 +231,7 @@ type flushState struct {
 	flushedIndex atomic.Uint64 // entries up to this one are in SQLite
 	syncedIndex  atomic.Uint64 // entries up to this one have been fsynced
 
-	flushDone  notify.Broadcaster // flushed has advanced
+	flushDone  notify.Broadcaster // flushedIndex has advanced
 	wake       chan struct{}      // there are dirty rows
 	wakeUrgent chan struct{}      // there are so many that the flusher should not pause
 }

@@ -21,10 +21,10 @@ type harness struct {
 	now          job.Time
 	index        uint64
 	log          []Entry
-	results      [][]command.Result // what each entry of log gave
+	results      [][]command.Result
 	rowSnapshots []rowSnapshot
 	stop         func()
-	// allowAnomalies keeps verify from failing the test when it finds anomalies.
+	// allowAnomalies keeps verifyAndHash from failing the test when it finds anomalies.
 	allowAnomalies bool
 }
 

@@ -54,8 +54,7 @@ func (ha *harness) jobInState(s job.State) *job.Job {
 	return j
 }
 
-// attemptNot is what an action that needs the current attempt is refused with when
-// there is none: the fence is looked at before the state.
+// outcomeByAction maps each action that ends an attempt to the attempt's outcome.
 var outcomeByAction = map[model.Action]job.Outcome{
 	model.ActComplete:      job.OutcomeCompleted,
 	model.ActFail:          job.OutcomeFailed,

@@ -26,7 +26,7 @@ import (
 // concurrent use.
 //
 // Machine itself returns single rows and resident tables. Use Query for lists and searches, Feed
-// for events, and Cost to estimate what a command will cost.
+// for events, and CostEstimator to estimate what a command will cost.
 type Machine struct {
 	cfg        Config
 	log        *slog.Logger
@@ -34,16 +34,16 @@ type Machine struct {
 	generation database.Generation
 
 	live           tables.Live
-	state          *state         // replaced together with live.Tables; changed under live.ApplyMu
+	state          *state         // replaced together with live.Tables; changed under liveDB.ApplyMu
 	snapshotMarker SnapshotMarker // under live.ApplyMu
 
 	// Copies of parts of state, for readers that must not wait for apply.
-	appliedIndex   atomic.Uint64 // position's index
+	appliedIndex   atomic.Uint64 // the index of appliedPos
 	position       atomic.Pointer[logPosition]
 	clusterID      atomic.Pointer[string]
 	stateLoadCount atomic.Uint64
 	digests        digestHistory
-	appliedSignal  notify.Broadcaster // applied has advanced
+	appliedSignal  notify.Broadcaster // appliedIndex has advanced
 
 	eventBuf []job.Event // reused by apply for each entry
 
@@ -55,7 +55,7 @@ type Machine struct {
 	verifier        integrity.Verifier
 	corruptSnapshot atomic.Bool
 
-	stopped   chan struct{} // closed by fail
+	stopped   chan struct{} // closed by stopWithError
 	fatalErr  atomic.Pointer[error]
 	failMu    sync.Mutex
 	closeOnce sync.Once
@@ -166,7 +166,7 @@ func (m *Machine) fail(err error) {
 	}
 }
 
-// fatalError returns what fail was told.
+// fatalError returns the error that stopped the machine, or nil.
 func (m *Machine) fatalError() error {
 	if p := m.fatalErr.Load(); p != nil {
 		return *p
@@ -255,14 +255,14 @@ func (m *Machine) adoptConfiguration(x SnapshotMarker) {
 }
 
 // Configuration returns the newest configuration that StoreConfiguration, MarkSnapshot or
-// Install brought; 0 and nil when there was none.
+// InstallSnapshot brought; 0 and nil when there was none.
 func (m *Machine) Configuration() (index uint64, conf []byte) {
 	m.live.ApplyMu.Lock()
 	defer m.live.ApplyMu.Unlock()
 	return m.state.raftConfig.index, m.state.raftConfig.data
 }
 
-// pinFiles reports the files of the generation in use to Config.Pins.
+// pinFiles reports the files of the generation in use to Config.PinnedFiles.
 func (m *Machine) pinFiles() { m.cfg.PinnedFiles.SetGroup("database", m.generation.Files()...) }
 
 // unpinFiles must be called before the generation in use changes.

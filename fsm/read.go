@@ -98,8 +98,8 @@ func (m *Machine) LastLogLineSeq(ctx context.Context, id job.ID, fence job.Fence
 	}
 }
 
-// Settings returns the settings of the cluster as they were set; Settings of the row
-// are those in force.
+// Settings returns the stored cluster settings. The row's EffectiveSettings method adds the
+// defaults.
 func (m *Machine) Settings() *model.SettingsRow {
 	m.live.SwapMu.RLock()
 	defer m.live.SwapMu.RUnlock()
@@ -350,7 +350,7 @@ func (m *Machine) WorkflowVersion(ctx context.Context, workflow job.Key, version
 	return v, m.live.HandleReadError(err)
 }
 
-// WorkflowVersionInMemory is like Definition but never reads from disk. It returns nil if the version
+// WorkflowVersionInMemory is like WorkflowVersion but never reads from disk. It returns nil if the version
 // is not in memory.
 func (m *Machine) WorkflowVersionInMemory(workflow job.Key, version int) *job.WorkflowVersion {
 	m.live.SwapMu.RLock()

@@ -22,8 +22,8 @@ import (
 // doesn't work is an error of kind Invalid, and nothing was replaced by it. The caller
 // has checked the file with backupfile.Check, and that the disk has space for the copy.
 //
-// Anomalies do not fail the trial. Trial returns them and corrects wrong counters in the file, so
-// the caller must own the file.
+// Anomalies do not fail the dry run. DryRunRestore returns them and corrects wrong counters in the
+// file, so the caller must own the file.
 func DryRunRestore(ctx context.Context, path string, info backupfile.Info) (anomalies job.AnomalyReport, err error) {
 	workDir := path + ".trial"
 	if err := os.RemoveAll(workDir); err != nil {

@@ -107,7 +107,7 @@ func (c *segmentComparison) runWorkload(n int) {
 	c.waiting = c.waiting[:keep]
 }
 
-// countSegments counts those of the twin that has them, and the completed jobs outside.
+// countSegments counts the segments of withSegments, and its completed jobs that are still rows.
 func (c *segmentComparison) countSegments() (segments, loose int) {
 	c.t.Helper()
 	c.packed.flush()
@@ -118,7 +118,7 @@ func (c *segmentComparison) countSegments() (segments, loose int) {
 	return segments, loose
 }
 
-// compare asks both twins everything that can be asked about many jobs.
+// compareQueryResults runs every multi-job query on both machines and compares the results.
 func (c *segmentComparison) compare() {
 	c.t.Helper()
 	c.unpacked.flush()

@@ -13,10 +13,9 @@ import (
 	"github.com/orrery-io/orrery/internal/obs"
 )
 
-// MarkSnapshot makes the database stand for a snapshot: everything dirty and the marker
-// are written in one transaction and fsynced. Apply goes on meanwhile. Applied is
-// at least the marker's index afterwards, because a barrier or the like moves the
-// log without reaching apply.
+// MarkSnapshot turns the database into a snapshot: it writes all dirty rows and the marker in one
+// transaction and fsyncs it. Apply continues meanwhile. The applied index is at least the marker's
+// index afterwards, because entries such as barriers advance the log without reaching Apply.
 func (m *Machine) MarkSnapshot(ctx context.Context, marker SnapshotMarker) error {
 	if old, ok := m.LatestSnapshotMarker(); ok && marker.Index < old.Index {
 		return fmt.Errorf("marker %d is older than %d", marker.Index, old.Index)
@@ -48,7 +47,7 @@ func (m *Machine) CopyDatabaseTo(ctx context.Context, path string) (size int64, 
 
 // beginReadSnapshot flushes and starts a read transaction that sees everything applied so far.
 // Without one, a copy would restart after every flush. On success the caller holds live.SwapMu for
-// reading, which keeps Install waiting, and must release it.
+// reading, which blocks InstallSnapshot, and must release it.
 func (m *Machine) beginReadSnapshot(ctx context.Context) (*database.ReadSnapshot, error) {
 	m.flusher.mu.Lock()
 	defer m.flusher.mu.Unlock()

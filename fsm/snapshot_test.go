@@ -57,7 +57,7 @@ func (ha *harness) stateHashAt(index uint64) []byte {
 	return sum
 }
 
-// replay applies log entries from another bundle.
+// replay applies log entries from another harness.
 func (ha *harness) replay(log []Entry) {
 	ha.t.Helper()
 	if _, err := ha.m.Apply(log); err != nil {

@@ -24,7 +24,7 @@ func (ha *harness) copyDirAsAfterCrash() (dir string) {
 	return dir
 }
 
-// databasePathIn is the database of b in a copy of its folder.
+// databasePathIn returns the path of the harness's database in a copy of its directory.
 func (ha *harness) databasePathIn(dir string) string {
 	return filepath.Join(dir, ha.m.generation.Name(), database.FileName)
 }

@@ -41,7 +41,7 @@ type state struct {
 	pausedKeys     *model.PausedKeys // derived from the limits on demand; nil after a limit changes
 
 	unflushedFeed      []*feed.Entry // not collected by a flush yet
-	unflushedFeedBytes int           // memory that unflushedFeed uses
+	unflushedFeedBytes int           // memory that unflushedFeedEntries uses
 }
 
 // raftConfiguration is that of Raft, who the members are, and the entry that it came with.

@@ -8,7 +8,7 @@ type Stats struct {
 	Jobs [10]int64
 	// Queues and Agents count rows.
 	Queues, Agents int
-	// AppliedIndex, Flushed and Synced are log indexes.
+	// AppliedIndex, FlushedIndex and SyncedIndex are log indexes.
 	AppliedIndex, FlushedIndex, SyncedIndex uint64
 	// DirtyJobs and DirtyBytes are not in SQLite yet.
 	DirtyJobs, DirtyBytes int

@@ -45,7 +45,7 @@ func (m *Machine) WaitForStateHash(ctx context.Context, index uint64) ([]byte, e
 }
 
 // Anomalies returns the anomalies that were found while the rows were hashed at a log index. Call it
-// after Hash has succeeded for that index.
+// after WaitForStateHash has succeeded for that index.
 func (m *Machine) Anomalies(index uint64) job.AnomalyReport {
 	x := m.verifier.Find(index)
 	if x == nil {

@@ -35,9 +35,9 @@ const (
 type Relations struct {
 	// DedupKey is the key that the job holds, by which submissions meet it; "" is none.
 	DedupKey string `msg:"c,omitempty"`
-	// Dependents wait for the end of this job, oldest first. Those that know that it has
-	// ended badly, and wait for it to be run again, are in AwaitingRetry. Versions of a row share
-	// the arrays: only the newest one grows.
+	// Dependents wait for this job to finish, oldest first. DependentsAwaitingRetry have been notified
+	// of its failure and wait for it to be retried. Versions of a row share the arrays, and only the
+	// newest version appends to them.
 	Dependents    []ID `msg:"d,omitempty"`
 	AwaitingRetry []ID `msg:"p,omitempty"`
 }

@@ -21,7 +21,8 @@ type EnumError struct {
 // Error says which words there are.
 func (e *EnumError) Error() string { return e.MessageWithSuggestion("") }
 
-// MessageWithSuggestion names only the word that was probably meant; all when near is empty.
+// MessageWithSuggestion returns the error message with the value that was probably meant. If
+// suggestion is empty, it lists all known values.
 func (e *EnumError) MessageWithSuggestion(suggestion string) string {
 	text := fmt.Sprintf("%q is not %s; ", truncateForError([]byte(e.Value)), e.Description)
 	if suggestion != "" {

@@ -45,7 +45,7 @@ type Retry struct {
 	Max     Duration `json:"max,omitempty" msg:"m,omitempty"`
 	// Multiplier is that of BackoffExponential; zero means 2.
 	Multiplier float64 `json:"multiplier,omitempty" msg:"x,omitempty"`
-	// Delays are the delays for List; after the last one it stays the same.
+	// Delays are the delays for BackoffList; after the last one it stays the same.
 	Delays []Duration `json:"delays,omitempty" msg:"d,omitempty"`
 	// NoJitter switches the jitter (±25 %) off.
 	NoJitter bool `json:"no_jitter,omitempty" msg:"n,omitempty"`

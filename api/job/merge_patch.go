@@ -172,10 +172,10 @@ func (j JSON) number() (float64, bool) {
 // so the time must not grow with the depth of a value.
 type jsonNode struct {
 	raw JSON
-	// name and key are the name of a field and its text, with quotes.
+	// name is the name of an object field, and quotedName is its original text, with quotes.
 	name       string
 	quotedName JSON
-	// isObject or list is set if children has the value's fields or elements.
+	// isObject or isArray is set if children has the value's fields or elements.
 	isObject, isArray bool
 	children          []*jsonNode
 	byName            map[string]*jsonNode

@@ -113,9 +113,8 @@ const (
 	MaxFilterBytes = 8 << 10
 )
 
-// Operation is something that is done to all jobs that a filter selects. They are those
-// with an id up to Through that fit when the operation comes to them; it goes by id.
-// Rows are immutable.
+// Operation applies an action to all jobs that a filter selects. It visits the jobs up to MaxJobID
+// in ID order, and changes those that match when it reaches them. Rows are immutable.
 type Operation struct {
 	// ID is of the same sequence as those of jobs.
 	ID        ID         `json:"id" msg:"id"`

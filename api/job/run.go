@@ -64,7 +64,7 @@ type RunChain struct {
 
 // ChainTotals counts the runs of a chain, except its root.
 type ChainTotals struct {
-	// Runs and Recursive are compared with MaxChainRuns and MaxChainRecursion.
+	// Runs and RecursiveRuns are compared with MaxChainRuns and MaxChainRecursion.
 	Runs          int64 `msg:"n,omitempty"`
 	RecursiveRuns int64 `msg:"r,omitempty"`
 	// OpenRuns counts the runs that have not ended, and is compared with MaxChainOpenRuns. The root is not
@@ -135,12 +135,12 @@ type Run struct {
 	// TransitionCount counts the turns that were recorded: what a turn was made of has no other one since.
 	TransitionCount uint64 `json:"-" msg:"t,omitempty"`
 	// Steps are those that have begun or were skipped, in this order. Compensations are steps, too:
-	// see UndoOf.
+	// see CompensationPrefix.
 	Steps []RunStep `json:"steps" msg:"st,omitempty"`
 	// Inbox is what the run has been told since its last turn, oldest first.
 	Inbox []RunMessage `json:"-" msg:"in,omitempty"`
 
-	// Chain is set if another run caused this one. Caused is set on the root of a chain.
+	// Chain is set if another run caused this one. ChainTotals is set on the root of a chain.
 	Chain       *RunChain    `json:"-" msg:"ch,omitempty"`
 	ChainTotals *ChainTotals `json:"-" msg:"cd,omitempty"`
 
@@ -225,7 +225,7 @@ type RunStatus struct {
 	PausedBy string `json:"paused_by,omitempty" msg:"pb,omitempty"`
 	// Reason is why it is paused, or was cancelled.
 	Reason string `json:"reason,omitempty" msg:"r,omitempty"`
-	// EndedSteps is how many of its steps have, and gives each its Order.
+	// EndedStepCount is the number of steps that have ended. It determines each step's EndOrder.
 	EndedSteps int `json:"-" msg:"en,omitempty"`
 	// NeedsLeader is set while the leader itself does something for the run, or listens for it.
 	NeedsLeader bool `json:"-" msg:"ac,omitempty"`
@@ -299,8 +299,8 @@ type LoopProgress struct {
 	Running   int64 `json:"running" msg:"r,omitempty"`
 	Completed int64 `json:"completed" msg:"c,omitempty"`
 	Failed    int64 `json:"failed" msg:"f,omitempty"`
-	// Next is the item that is begun next, from 1; behind Total there is none. A compensation goes
-	// backwards: it undoes the next item that has completed below Next.
+	// NextItem is the next item to start, counted from 1; none is left when it exceeds Total. A
+	// compensation goes backwards and rolls back the next completed item below NextItem.
 	Next int64 `json:"-" msg:"n,omitempty"`
 	// RetryFrom is for a run that goes on where it failed: items from this one on that have ended badly
 	// are begun again. Zero means that none are.

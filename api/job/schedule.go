@@ -128,8 +128,7 @@ type Schedule struct {
 
 	// TickCursor is the planned time up to which every tick has been decided.
 	TickCursor Time `json:"-" msg:"cu"`
-	// Next is the planned time of the first tick after Cursor, as whoever moved the
-	// cursor computed it; zero means that there is none.
+	// Next is the planned time of the first tick after TickCursor, or zero if there is none.
 	Next Time `json:"next_at,omitempty,omitzero" msg:"nx,omitempty"`
 	// Queued is the planned time of the tick that waits for open jobs to end; zero
 	// means none.
@@ -206,7 +205,7 @@ type Tick struct {
 	Planned Time `json:"planned_at" msg:"p"`
 	// Through is the last one of several; zero for one.
 	Through Time `json:"through,omitempty,omitzero" msg:"t,omitempty"`
-	// Count is how many there are; AtLeast means that nobody counted further.
+	// Count is the number of ticks. CountIsLowerBound is set if not all of them were counted.
 	Count   int  `json:"count" msg:"c"`
 	AtLeast bool `json:"at_least,omitempty" msg:"l,omitempty"`
 	// At is when it was recorded, by the leader's clock.

@@ -53,7 +53,7 @@ type Signal struct {
 	By      string `json:"by,omitempty" msg:"b,omitempty"`
 }
 
-// HasFinished reports whether a step has.
+// HasFinished reports whether the named step has finished.
 func (s *Steps) HasFinished(name string) bool {
 	return slices.ContainsFunc(s.Done, func(x Step) bool { return x.Name == name })
 }

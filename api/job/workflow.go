@@ -26,7 +26,7 @@ type Workflow struct {
 	Namespace   string `json:"namespace,omitempty" msg:"ns,omitempty"`
 	Name        string `json:"name" msg:"n"`
 	Description string `json:"description,omitempty" msg:"d,omitempty"`
-	// Version is the newest version. All are kept. They count from 1, except for Gaps.
+	// Version is the newest version. All are kept. They count from 1, except for VersionGaps.
 	Version int `json:"version" msg:"v"`
 	// VersionGaps lists the numbers that were skipped because of a restore or recovery, in ascending order.
 	VersionGaps []VersionGap `json:"-" msg:"g,omitempty"`
@@ -59,7 +59,7 @@ type Workflow struct {
 // MaxWorkflowVersion is the highest workflow version that a request may name.
 const MaxWorkflowVersion = min(math.MaxInt, 1<<53-1)
 
-// VersionGap is a range of unused version numbers: those between After and Next, exclusive.
+// VersionGap is a range of unused version numbers: those between LastBefore and FirstAfter, exclusive.
 type VersionGap struct {
 	After int `msg:"a"`
 	Next  int `msg:"n"`

@@ -33,7 +33,7 @@ func convertToBackup(ctx context.Context, path string, createdAt time.Time, vers
 const backupHeadroomBytes = 32 << 20
 
 // CheckFreeSpace returns an error with the code "disk_full" if the disk that holds path lacks
-// SpaceNeeded bytes.
+// the space that FreeBytesNeeded returns.
 func CheckFreeSpace(path string, size, reserve int64) error {
 	free, err := disk.Free(filepath.Dir(path))
 	if err != nil {

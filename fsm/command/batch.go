@@ -11,8 +11,7 @@ import "github.com/orrery-io/orrery/api/job"
 // CreateBatch records a batch with its first jobs, or nothing of it when one is refused.
 type CreateBatch struct {
 	Spec job.BatchSpec `msg:"s"`
-	// Open means that jobs can be added until a CloseBatch, and that it does not end
-	// before.
+	// KeepOpen allows jobs to be added until CloseBatch. The batch does not end before then.
 	Open bool `msg:"o,omitempty"`
 	// Jobs belong to the batch, whatever their specs say of one.
 	Jobs []Submit `msg:"j,omitempty"`

@@ -64,8 +64,8 @@ type TrimFeed struct {
 // Kind implements Command.
 func (*TrimFeed) Kind() Kind { return KindTrimFeed }
 
-// Verify makes every node hash its logical rows as they are after this entry, while
-// it goes on. The hash is no result: fsm.Machine.Hash has it.
+// Verify makes every node hash its logical rows as of this entry, in the background. Use
+// fsm.Machine.WaitForStateHash to get the hash.
 type Verify struct{}
 
 // Kind implements Command.

@@ -64,7 +64,7 @@ var errTruncated = errors.New("entry: truncated or malformed")
 
 // Append encodes e at the end of b. The layout is the format byte, then in
 // MessagePack: time, version, number of items, and for each item its namespace and actor
-// (see Item.appendScope), its kind, its request (see Item.appendRequest), and its command
+// (see Item.appendNamespaceAndActor), its kind, its request (see Item.appendRequest), and its command
 // as a map.
 func (e *Entry) Append(b []byte) ([]byte, error) {
 	b = append(b, entryFormat)

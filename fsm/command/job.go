@@ -155,9 +155,8 @@ type SaveCheckpoint struct {
 // Kind implements Command.
 func (*SaveCheckpoint) Kind() Kind { return KindSaveCheckpoint }
 
-// AppendLog stores lines of an attempt's log that follow what is stored of it. Others
-// are passed over: those that came before, and those behind a gap that no line's Cut
-// explains.
+// AppendLog appends lines to an attempt's log. It ignores duplicates, and lines after a gap that
+// their DroppedLines does not account for.
 type AppendLog struct {
 	Job   job.ID        `msg:"j"`
 	Fence job.Fence     `msg:"f"`
@@ -192,8 +191,8 @@ type Finish struct {
 	// ErrorPattern is what the message of the error has in common with others, for a job that
 	// becomes a dead letter.
 	ErrorPattern string `msg:"pt,omitempty"`
-	// Wait is what a snoozed job waits for, nil when only for its time. Next is Scheduled then,
-	// and RunAt zero.
+	// StepWait is the signal or time that a snoozed job's step waits for, or nil. If it is set,
+	// NextState is Scheduled and RunAt is zero.
 	Wait *job.StepWait `msg:"w,omitempty"`
 	// NextTransition is the next turn of the run that the job does a step of, which counts when the run has heard
 	// everything else. Nil leaves it to another entry.
@@ -256,7 +255,7 @@ func (*Promote) Kind() Kind { return KindPromote }
 // in the Result.
 type Redrive struct {
 	Jobs []job.ID `msg:"j"`
-	// Payload and Queue replace the jobs' own when set.
+	// NewPayload and NewQueue, if set, replace the payload and queue of each job.
 	Payload job.JSON `msg:"p,omitempty,limit=67108864"`
 	Queue   string   `msg:"q,omitempty"`
 }

@@ -96,11 +96,11 @@ type kindInfo struct {
 	// Before the schema has it, the leader records no such command.
 	minSchemaVersion int
 	// fullDiskRule selects the commands of this kind that are accepted while the disk is full. Use
-	// never unless the command frees space or is needed to free space.
+	// allowNever unless the command frees space or is needed to free space.
 	fullDiskRule fullDiskRule
 }
 
-// What stands in the column creates.
+// Values of kindInfo.createsRows.
 const createsRows, changesRows = true, false
 
 // kindTable has a row for every kind. Rows name no fields, so that none can be left out.

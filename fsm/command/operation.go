@@ -35,14 +35,13 @@ type StartOperation struct {
 // Kind implements Command.
 func (*StartOperation) Kind() Kind { return KindStartOperation }
 
-// StepOperation does it to some of the jobs, and moves the operation's position together
-// with that. It is refused when the operation has another revision than Rev, so nothing is
-// done twice, whoever proposes it.
+// StepOperation applies an operation to some jobs and advances its position atomically. It is
+// rejected unless the operation's revision is ExpectedRev, so no step is applied twice.
 type StepOperation struct {
 	Operation job.ID `msg:"o"`
 	Rev       uint64 `msg:"v"`
-	// Jobs are those that fit, and Revs their revisions when the leader has looked. One that
-	// has another revision by now is to be looked at again.
+	// Jobs are the matching jobs, and JobRevs their revisions when the leader selected them. A job
+	// that has changed since then is revisited in a later step.
 	Jobs []job.ID `msg:"j,omitempty"`
 	Revs []uint64 `msg:"jv,omitempty"`
 	// Rejected are selected jobs for which the change was not admitted. They count as failed.

@@ -19,8 +19,8 @@ type Result struct {
 	Job job.ID `msg:"j,omitempty"`
 	// Jobs are those of a SubmitAll, in order.
 	Jobs []job.ID `msg:"js,omitempty"`
-	// Existing means that Job was there before, and Joined how the submission became a part
-	// of it; zero when its idempotency key has found it.
+	// Existing reports that Job already existed. DedupOutcome is how the submission was merged into
+	// it, and is zero if the idempotency key matched.
 	Existing     bool             `msg:"x,omitempty"`
 	DedupOutcome job.DedupOutcome `msg:"jn,omitempty"`
 	// Dispatched means that a Submit's Assign was carried out, by this entry: a repeated

@@ -76,16 +76,16 @@ type AdvanceRun struct {
 	// ExpectedTransition is how many the run had when this one was decided; with another number it is refused.
 	ExpectedTransition uint64              `msg:"t,omitempty"`
 	Transition         model.RunTransition `msg:"c"`
-	// Jobs and Runs do steps, which their Step and their Parent name.
+	// JobsToSubmit and RunsToStart execute the steps that their RunStep and Parent fields name.
 	Jobs []Submit      `msg:"j,omitempty"`
 	Runs []job.RunSpec `msg:"rs,omitempty"`
 	// EndedSteps are steps and items that end without a job or run to say so: what could not begin, and
 	// what has begun a run for which nobody waits. The run is told of them in the same entry.
 	EndedSteps []job.RunMessage `msg:"e,omitempty"`
-	// StopJobs are cancelled, and StopRuns are sent to child runs.
+	// JobsToCancel are cancelled, and ChildMessages are sent to child runs.
 	StopJobs []job.ID          `msg:"sj,omitempty"`
 	StopRuns []ChildRunMessage `msg:"sr,omitempty"`
-	// Outputs lists the outputs that were left out of Change to keep the log entry small.
+	// Outputs lists the outputs that were left out of Transition to keep the log entry small.
 	Outputs []InboxOutput `msg:"o,omitempty"`
 }
 
@@ -93,7 +93,8 @@ type AdvanceRun struct {
 type InboxOutput struct {
 	// Message is an index into the inbox.
 	Message int `msg:"m,omitempty"`
-	// Index is an index into Change.Items if Item is set, and into Change.Steps otherwise.
+	// TargetIndex is an index into Transition.EndedItems if TargetIsItem is set, and into
+	// Transition.Steps otherwise.
 	Index int  `msg:"i,omitempty"`
 	Item  bool `msg:"t,omitempty"`
 }

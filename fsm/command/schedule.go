@@ -82,8 +82,8 @@ type Tick struct {
 	// After is the cursor that the schedule must have reached. It keeps a tick from overtaking an
 	// earlier one that was rejected, which would then never be decided.
 	After job.Time `msg:"af,omitempty"`
-	// Through is the last one of several; zero for one. Count is how many there are,
-	// at least that many with AtLeast.
+	// LastPlanned is the last planned time of a range of ticks, or zero for a single tick. Count is
+	// the number of ticks, or a lower bound if CountIsLowerBound is set.
 	Through job.Time `msg:"t,omitempty"`
 	Count   int      `msg:"c"`
 	AtLeast bool     `msg:"l,omitempty"`
@@ -132,14 +132,14 @@ func (k *TemplateKeys) StoreIn(t *job.Template) {
 // policy are.
 type RunSchedule struct {
 	Schedule string `msg:"s"`
-	// Rev is the revision of the schedule that Times and Run were derived from. The command is
+	// Rev is the revision of the schedule that BackfillTimes and RunSpec were derived from. The command is
 	// rejected if the schedule has changed since. Zero accepts any revision.
 	Rev uint64 `msg:"v,omitempty"`
 	// Times are the planned times of the past to make jobs for, in order; none makes
 	// one job for no planned time.
 	Times  []job.Time `msg:"t,omitempty"`
 	Reason string     `msg:"r,omitempty"`
-	// Run and Keys are as in Tick.
+	// RunSpec and TemplateKeys are as in Tick.
 	Run  *job.RunSpec  `msg:"rn,omitempty"`
 	Keys *TemplateKeys `msg:"k,omitempty"`
 }
@@ -154,8 +154,8 @@ type ReportTicks struct {
 	Schedule string `msg:"s"`
 	ID       job.ID `msg:"i"`
 	Agent    string `msg:"a"`
-	// Rev is the revision that the agent has. Next, the first planned time after the ticks,
-	// counts when that is the newest.
+	// AgentRev is the schedule revision that the agent has. NextTickAt is the first planned time after
+	// the ticks, and is ignored unless AgentRev is current.
 	Rev   uint64      `msg:"v"`
 	Next  job.Time    `msg:"x,omitempty"`
 	Ticks []LocalTick `msg:"t,omitempty"`
@@ -170,7 +170,7 @@ type LocalTick struct {
 	After job.Time `msg:"af"`
 	Tick  job.Tick `msg:"k"`
 
-	// Attempts have all ended; without any there is no job. State is the job's end.
+	// Attempts have all finished. A tick without attempts has no job.
 	Attempts []job.Attempt `msg:"at,omitempty"`
 	State    job.State     `msg:"st,omitempty"`
 	// These take the place of the template's.

@@ -7,10 +7,10 @@ import "github.com/orrery-io/orrery/internal/model"
 // SetSettings changes settings of the cluster. Whether the values may be is for
 // whoever proposes it to check.
 type SetSettings struct {
-	// CheckRev means that it is refused unless Rev is the revision of the settings.
+	// CheckRev rejects the command unless ExpectedRev is the current revision of the settings.
 	CheckRev bool   `msg:"m,omitempty"`
 	Rev      uint64 `msg:"rv,omitempty"`
-	// Set gets these values, and Reset returns to the defaults.
+	// Set holds the new values, and ResetNames the settings that return to their defaults.
 	Set   []model.SettingValue `msg:"s,omitempty"`
 	Reset []string             `msg:"r,omitempty"`
 }
@@ -19,7 +19,7 @@ type SetSettings struct {
 func (*SetSettings) Kind() Kind { return KindSetSettings }
 
 // NarrowLease records that no agent holds a longer lease any more than the one in force.
-// It is passed over when the settings have another revision than Rev.
+// It is passed over when the settings have another revision than SettingsRev.
 type NarrowLease struct {
 	Rev uint64 `msg:"rv"`
 }

@@ -9,7 +9,7 @@ import "github.com/orrery-io/orrery/api/job"
 // Condition says what must be true of a row for a command to change it. The zero value
 // always is.
 type Condition struct {
-	// Exists means that there must be one, Absent that there must be none.
+	// MustExist requires that the row exists, and MustNotExist that it does not.
 	Exists bool `msg:"e,omitempty"`
 	Absent bool `msg:"a,omitempty"`
 	// Rev is the revision that it must have; zero takes any.

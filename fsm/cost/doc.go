@@ -1,6 +1,6 @@
 // Package cost estimates the memory and disk space that commands use when they are applied. The
 // leader uses the estimates to admit commands and to divide them into log entries. Get an
-// [Estimator] from fsm.Machine.Cost.
+// [Estimator] from fsm.Machine.CostEstimator.
 //
 // Estimates depend on what this node has cached, so apply must never use them.
 //

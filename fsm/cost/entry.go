@@ -28,7 +28,7 @@ type EntryCost struct {
 	dependencyCount int // of single submissions
 }
 
-// markCounted reports whether w has not counted the related job yet, and marks it as counted.
+// markCounted reports whether c has not counted the related job yet, and marks it as counted.
 func (c *EntryCost) markCounted(id job.ID) bool {
 	if _, ok := c.countedJobs[id]; ok {
 		return false

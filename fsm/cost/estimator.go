@@ -12,8 +12,8 @@ type Estimator struct {
 	maxTriggerBytes  int
 }
 
-// NewEstimator returns an estimator for live. maxResidentBytes limits the rows that always stay in
-// memory, and maxTriggerBytes limits the memory for the event triggers of all workflows.
+// NewEstimator returns an estimator for live. residentBytes limits the rows that always stay in
+// memory, and triggerBytes limits the memory for the event triggers of all workflows.
 func NewEstimator(live *tables.Live, residentBytes, triggerBytes int) *Estimator {
 	return &Estimator{live: live, maxResidentBytes: residentBytes, maxTriggerBytes: triggerBytes}
 }

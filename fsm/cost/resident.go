@@ -17,7 +17,7 @@ func (e *Estimator) ResidentMemoryFull() bool {
 	return e.live.Tables.ResidentBytes() >= int64(e.maxResidentBytes)
 }
 
-// CheckTriggerMemory returns an error if a command would raise the total of job.Workflow.TriggerBytes
+// CheckTriggerMemory returns an error if a command would raise the total of job.Workflow.TriggerMemoryBytes
 // above the limit. The limit depends on the node, so the leader checks it before proposing.
 func (e *Estimator) CheckTriggerMemory(it *command.Item) *job.Error {
 	if e == nil {

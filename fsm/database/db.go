@@ -26,15 +26,15 @@ import (
 type DB struct {
 	Path          string
 	migrations    []schema.Migration
-	schemaVersion atomic.Int64 // of the schema
+	schemaVersion atomic.Int64
 
 	writer             *sql.DB
 	writerConn         *sql.Conn // the writer's only connection
 	driverConn         driver.Conn
-	statements         map[string]*Statement // prepared on conn, by SQL text
+	statements         map[string]*Statement // prepared on writerConn, by SQL text
 	stamp              fileStamp             // of the last transaction
 	walCheckpointPages int                   // see setCheckpointThreshold
-	encodeBuf          []byte                // see Tx.Encode
+	encodeBuf          []byte                // see Tx.EncodeWithChecksum
 
 	// ScanPool serves scans and searches, which may take long.
 	ScanPool *sql.DB

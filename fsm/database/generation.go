@@ -109,7 +109,8 @@ func parseGeneration(name string) int {
 	return n
 }
 
-// removeLeftovers deletes what an interrupted Install left. The one in use has been opened.
+// removeOtherGenerations deletes the generations that an interrupted snapshot installation left
+// behind. Call it after g has been opened.
 func (g Generation) removeLeftovers() error {
 	found, err := g.listNumbers()
 	if err != nil {
@@ -127,7 +128,7 @@ func (g Generation) removeLeftovers() error {
 }
 
 // MoveIntoNextGeneration moves a database file into the next generation and returns that generation, which is not in
-// use until Commit.
+// use until MakeCurrent.
 func (g Generation) MoveIntoNextGeneration(file string) (Generation, error) {
 	next := Generation{Dir: g.Dir, Number: g.Number + 1}
 	dir := filepath.Join(next.Dir, next.Name())
@@ -200,7 +201,7 @@ func (g Generation) Remove() error {
 }
 
 // NewGeneration creates the directory of the first generation in dir. The caller stores a database
-// at Path and then calls Commit.
+// at DatabasePath and then calls MakeCurrent.
 func NewGeneration(dir string) (Generation, error) {
 	g := Generation{Dir: dir, Number: 1}
 	return g, os.MkdirAll(filepath.Join(dir, g.Name()), 0o700)

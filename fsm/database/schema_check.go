@@ -33,8 +33,8 @@ func readSchemaObjects(ctx context.Context, q Queryer) (list []schemaObject, err
 	return list, rows.Err()
 }
 
-// schemaObjectCache caches expectedObjects by its arguments. A process only ever sees a few schemas.
-var schemaObjectCache sync.Map // of string to []object
+// schemaObjectCache caches ExpectedSchemaObjects by its arguments. A process only ever sees a few schemas.
+var schemaObjectCache sync.Map // of string to []schemaObject
 
 // ExpectedObjects returns the tables and indexes of a schema version, plus those that the statements in
 // more create. The caller must not modify the result.
@@ -106,8 +106,7 @@ func CheckSchemaObjects(ctx context.Context, q Queryer, list []schema.Migration,
 	return "", nil
 }
 
-// Invariant is a condition on rows. Query returns the number of violations, and Violation describes
-// them.
+// Invariant is a condition that the rows of a database must satisfy.
 type Invariant struct{ Violation, Query string }
 
 // Invariants hold for every database.

@@ -53,7 +53,7 @@ func (d *DB) SyncWAL() error {
 	})
 }
 
-// withWriter calls f with exclusive use of s.raw.
+// withWriter calls f with exclusive use of writerDriverConn.
 func (d *DB) withWriter(f func() error) error {
 	return ExplainError(d.Path, d.writerConn.Raw(func(any) error { return f() }))
 }

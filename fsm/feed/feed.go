@@ -13,8 +13,9 @@ import (
 // Feed is the event feed of one node. Recent events are in a ring in memory, and all retained events
 // are in SQLite.
 //
-// Consumers use the Subscribe methods, FirstEvent, LastEvent and CheckCursor, which are safe for
-// concurrent use. Publish, Write, Committed, Reset and Wake are for the state machine.
+// Consumers use the Subscribe methods, OldestCursor, LastEvent and CheckCursorAfterRestore, which
+// are safe for concurrent use. Publish, Write, AfterCommit, Reset and WakeSubscribers are for the
+// state machine.
 type Feed struct {
 	live         *tables.Live
 	ring         eventRing
@@ -113,7 +114,7 @@ type Entry struct {
 	index          uint64
 	time           job.Time
 	events         []job.Event
-	bytes          int // that the batch keeps in memory, roughly
+	bytes          int // estimated memory that the entry keeps alive
 	ExclusiveBytes int // of those, without what the newest versions of the jobs keep as well
 }
 

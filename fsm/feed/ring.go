@@ -19,11 +19,11 @@ const (
 	maxEventsWithoutRows = 512
 )
 
-// eventRing holds the entries after the log index base. It drops an entry only after SQLite has it.
+// eventRing holds the entries after evictedThroughIndex. It drops an entry only after SQLite has it.
 type eventRing struct {
-	maxBytes    int // bytes
+	maxBytes    int
 	mu          sync.RWMutex
-	entries     []*Entry // oldest first, from head on
+	entries     []*Entry // oldest first, starting at oldestEntryPos
 	head        int
 	baseIndex   uint64
 	lastEventID job.EventID
@@ -65,9 +65,9 @@ func (r *eventRing) reset(base uint64) {
 	r.appended.Broadcast()
 }
 
-// eventsAfter returns events that follow the cursor, whole entries but perhaps the
-// first, up to most. ok is false when the ring no longer reaches back to the
-// cursor; base is where it begins.
+// eventsAfter returns about limit events after the cursor. Only the first entry may be partial. ok
+// is false if the ring no longer reaches back to the cursor; base is the log index after which it
+// starts.
 func (r *eventRing) eventsAfter(cursor job.EventID, limit int) (events []job.Event, base uint64, ok bool) {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
@@ -105,8 +105,8 @@ func (r *eventRing) entryAt(index uint64) *Entry {
 	return live[i]
 }
 
-// eventsOfTypes returns events of some types that follow the cursor, up to about most, and moves
-// the cursor over those that it has passed over. ok and base are as with after.
+// eventsOfTypes is like eventsAfter, but returns only events of the given types and advances the
+// cursor past the events that it has examined.
 func (r *eventRing) eventsOfTypes(cursor *job.EventID, types eventTypeSet, limit int) (events []job.Event, base uint64, ok bool) {
 	r.mu.RLock()
 	defer r.mu.RUnlock()

@@ -20,8 +20,8 @@ const (
 	sqlFeedBytesThrough  = "SELECT coalesce(sum(length(doc)), 0) FROM feed WHERE idx <= ?"
 )
 
-// storedEvents reads events after the cursor and up to entry last from SQLite:
-// whole entries, up to most.
+// storedEvents reads the events after the cursor and up to log index last from SQLite. It stops
+// after the entry with which it reaches limit events.
 func (f *Feed) storedEvents(ctx context.Context, cursor job.EventID, last uint64, limit int) ([]job.Event, error) {
 	var events []job.Event
 	err := f.eachStoredFeedEntry(ctx, cursor.Index, last, func(x *Entry) bool {
@@ -40,7 +40,8 @@ func (f *Feed) storesEventsThrough(ctx context.Context, index uint64) (found boo
 	return found, err
 }
 
-// eachStoredFeedEntry reads the stored batches of a range of entries, until f returns false.
+// eachStoredFeedEntry calls visit for the stored entries in a range of log indexes, until it
+// returns false.
 func (f *Feed) eachStoredFeedEntry(ctx context.Context, first, last uint64, visit func(*Entry) bool) error {
 	return f.live.QueryRows(ctx, sqlReadFeed, []any{int64(first), int64(min(last, 1<<63-1))}, func(r database.Row) (bool, error) { //nolint:gosec // log indexes
 		var index int64

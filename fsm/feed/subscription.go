@@ -13,12 +13,12 @@ type Subscription struct {
 	feed           *Feed
 	cursor         job.EventID
 	withoutRows    bool
-	buf            []job.Event // what a light one gave last
+	buf            []job.Event // reused for the results if omitJobRows is set
 	types          eventTypeSet
 	includeTrimmed bool // see SubscribeIncludingTrimmed
 }
 
-// Subscribe returns a subscription to the events after the given one. Pass FirstEvent for all
+// Subscribe returns a subscription to the events after the given one. Pass OldestCursor for all
 // retained events, or LastEvent for future events only. The zero EventID selects all events since
 // the cluster was created.
 func (f *Feed) Subscribe(after job.EventID) *Subscription {

@@ -9,7 +9,7 @@ import (
 	"modernc.org/sqlite"
 )
 
-// CodeInconsistent is the error code with which Hash and Backup report corruption that checksums do
+// CodeInconsistent is the error code with which verification and backups report corruption that checksums do
 // not cover, such as an index that disagrees with its rows. Config.OnDamage is not called: the cause
 // could be a bug, and then all nodes would discard their databases at the same time.
 const CodeInconsistent = "database_inconsistent"
@@ -17,7 +17,7 @@ const CodeInconsistent = "database_inconsistent"
 // dbView is a database that does not change, or a read transaction.
 type dbView struct {
 	database.Queryer
-	schemaVersion int // of the schema
+	schemaVersion int
 }
 
 // Inspect checks the rows of a database that nothing writes to, as of a log index. It returns their

@@ -133,7 +133,7 @@ func (h *rowHasher) writeRow() {
 	}
 }
 
-// writeNumber and bytes ignore errors: bufio keeps the first one for Flush.
+// writeNumber and writeBytes ignore errors: bufio keeps the first one for Flush.
 func (h *rowHasher) writeNumber(kind byte, n int64) {
 	var b [9]byte
 	b[0] = kind

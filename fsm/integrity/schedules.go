@@ -19,7 +19,7 @@ type scheduleOpenJobs struct {
 	scheduleID     job.ID
 	unmatchedCount int64
 	listed         []job.ID
-	found          []job.ID // those of listed that are open
+	found          []job.ID // the listedJobIDs that are open
 }
 
 func (c *checker) checkSchedules(ctx context.Context, s *dbView) error {

@@ -19,14 +19,14 @@ const maxVerifications = 8
 type Verifier struct {
 	mu            sync.Mutex
 	verifications []*Verification    // oldest first
-	started       notify.Broadcaster // list has grown
+	started       notify.Broadcaster // verifications has grown
 }
 
 // Verification is the result of hashing and checking a database. Read its fields only after Done is
 // closed.
 type Verification struct {
 	index     uint64
-	Done      chan struct{} // closed when sum or err is there
+	Done      chan struct{} // closed when StateHash or Err is set
 	Sum       []byte
 	Err       error
 	Anomalies job.AnomalyReport

@@ -20,11 +20,11 @@ type DeadLetterGroup struct {
 	ID        string
 	Type      string
 	ErrorKind string
-	// Message is that of the newest.
+	// NewestMessage is the error message of the newest job.
 	Message string
 	Count   int64
-	// Oldest and Newest are when the first and the last of them ended. Of those with an ID
-	// that includes some which are no dead letters any more.
+	// FirstFailedAt and LastFailedAt are when the group's first and last job failed. For a group with
+	// an ID, that includes jobs that have since left the dead-letter queue.
 	Oldest, Newest job.Time
 	// NewestJob is the newest of them.
 	NewestJob job.ID

@@ -27,7 +27,7 @@ type JobPage struct {
 }
 
 // ListJobs lists up to limit matching jobs, newest first, and fewer if they are large. after is 0
-// or the Next of the previous page. The search stops after the given duration unless that is zero,
+// or the NextAfterID of the previous page. The search stops after the given duration unless that is zero,
 // so a page that is not the last may be empty.
 func (rd *Reader) ListJobs(ctx context.Context, f model.Filter, after job.ID, limit int, timeout time.Duration) (*JobPage, error) {
 	limit = max(limit, 1)

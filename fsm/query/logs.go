@@ -12,8 +12,8 @@ import (
 type LogQuery struct {
 	// Attempt is the number of one attempt, 0 for the newest, -1 for all of them.
 	Attempt int
-	// After leaves out the lines up to this sequence number; Before, when positive,
-	// those from this one on.
+	// AfterSeq omits the lines up to this sequence number. BeforeSeq, if positive, omits the lines
+	// from this one on.
 	After, Before int64
 	// Tail, when positive, gives the newest that many lines only.
 	Tail int
@@ -28,8 +28,8 @@ type LogQuery struct {
 type LogRow struct {
 	Attempt int
 	Fence   job.Fence
-	// Cut and CutBytes of the line say what is missing before it, for whatever reason:
-	// because it never came, or because the log was longer than what is kept of it.
+	// DroppedLines and DroppedBytes include both the preceding lines that never arrived and those that
+	// were dropped because the log was too long.
 	job.LogLine
 }
 
@@ -61,7 +61,7 @@ func (rd *Reader) JobLog(ctx context.Context, id job.ID, q LogQuery) ([]LogRow, 
 	return rows, nil
 }
 
-// tailStart returns the value of After that leaves the last q.Tail lines of the query. It keeps only
+// tailStart returns the value of AfterSeq that leaves the last q.TailLines lines of the query. It keeps only
 // one chunk at a time.
 func (rd *Reader) tailStart(ctx context.Context, head *record.LogHead, q LogQuery) (int64, error) {
 	left := q.Tail

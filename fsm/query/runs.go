@@ -115,7 +115,7 @@ func (rd *Reader) Runs(ctx context.Context, f RunFilter, after job.ID, limit int
 	return list, next, nil
 }
 
-// RunItems lists up to limit items of a step after the given item, or before it if down is set. An
+// RunItems lists up to limit items of a step after the given item, or before it if descending is set. An
 // item of 0 starts at the beginning. If states is not empty, only items in those states are listed.
 // more reports whether another page may follow. It may miss changes since the last flush.
 func (rd *Reader) RunItems(ctx context.Context, run job.ID, step string, states []job.RunStepState, after int64, descending bool, limit int) (list []*job.RunItem, more bool, err error) {

@@ -23,13 +23,14 @@ import (
 type jobSearch struct {
 	filter    *model.Filter
 	ascending bool
-	// lowID and high bound the ids, both excluded. A high of zero is no bound.
+	// lowID and highID are exclusive bounds on the job IDs. A highID of zero means no upper bound.
 	lowID, highID job.ID
-	// maxJobs is how many jobs are wanted, and bytes about how large they may be.
+	// maxJobs is the number of jobs to return, and maxBytes their approximate total size.
 	maxJobs, maxBytes int
 	// deadline is when to stop; zero is never.
 	deadline time.Time
-	// pinCache means that the caller asks the overlay for the newest versions of jobs.
+	// pinJobCache is set if the caller passes the results to the row cache to get their latest
+	// versions.
 	pinCache bool
 
 	q               database.Queryer
@@ -49,22 +50,22 @@ type jobSearch struct {
 type sourceCursor struct {
 	indexSource
 	where     string // what is left of the filter for SQL
-	whereArgs []any  // its arguments
-	// position is up to where the source was read: what comes next is behind it. end is the last
-	// id that may be read.
+	whereArgs []any
+	// readThroughID is the ID up to which the source has been read. endID is the last ID that may be
+	// read.
 	position, end job.ID
 	done          bool
 	found         []*job.Job
-	segmentScan   *segment.Scan       // of a packed source
-	packed        []segment.PackedJob // of it, not looked at yet
-	// readLimit is how many jobs are read at a time, and each how many rows are looked at before
-	// the clock is.
+	segmentScan   *segment.Scan // of a packed source
+	packed        []segment.PackedJob
+	// maxMatchesPerRead limits the jobs that one read returns, and maxRowsPerScan the rows that it
+	// examines before the deadline is checked.
 	readLimit, scanLimit int
 	// uncheckedBytes counts the document bytes scanned since the deadline and context were checked.
 	uncheckedBytes int
 }
 
-// deadlineCheckBytes is how many document bytes a stream scans between checks of the deadline and context.
+// deadlineCheckBytes is how many document bytes a cursor scans between checks of the deadline and context.
 const deadlineCheckBytes = 1 << 20
 
 // How many rows are looked at in one go, where an index does not answer for all of the
@@ -98,7 +99,7 @@ func (rd *Reader) withSearch(ctx context.Context, x *jobSearch, f func() error) 
 	return nil
 }
 
-// openCursors makes the streams.
+// openCursors creates a cursor for each source.
 func (js *jobSearch) openCursors(ctx context.Context) error {
 	if js.highID == 0 {
 		js.highID = math.MaxInt64
@@ -129,8 +130,8 @@ func (js *jobSearch) openCursors(ctx context.Context) error {
 	return err
 }
 
-// openSegments has a stream read the segments that may have jobs which were created when the
-// filter says.
+// openSegments sets up a cursor on the segments that may hold jobs in the filter's range of
+// creation times.
 func (js *jobSearch) openSegments(ctx context.Context, s *sourceCursor) error {
 	low, high, err := js.idBoundsByCreation(ctx, sqlSearchSegmentsByCreationTime)
 	if err != nil {
@@ -205,7 +206,7 @@ func (js *jobSearch) readNext(ctx context.Context, s *sourceCursor) error {
 		return js.readRows(ctx, s)
 	}
 	if len(s.packed) > 0 {
-		return nil // unpack resumes the current block
+		return nil // scanPacked resumes the current block
 	}
 	if err := s.segmentScan.LoadNextRange(ctx); err != nil {
 		return err
@@ -235,8 +236,8 @@ func (js *jobSearch) skipByCreationTime(s *sourceCursor) (err error) {
 	return err
 }
 
-// scanPacked looks at the jobs of a segment until one is found.
-// It pauses after deadlineCheckBytes until read is called.
+// scanPacked examines the loaded segment jobs until one matches. After deadlineCheckBytes it pauses
+// until readNextChunk is called.
 func (js *jobSearch) scanPacked(s *sourceCursor) error {
 	for len(s.found) == 0 && len(s.packed) > 0 && s.uncheckedBytes < deadlineCheckBytes {
 		p := s.packed[0]
@@ -275,8 +276,8 @@ func (js *jobSearch) needsDocument() bool { return len(js.filter.Metadata) > 0 |
 // needsScan reports whether a source may have rows that the filter does not select.
 func (js *jobSearch) needsScan(s *sourceCursor) bool { return s.where != "" || js.needsDocument() }
 
-// rangeSQL is the condition for what lies between two ids on the way, the first excluded, and
-// way has it in order.
+// rangeSQL returns the condition for the IDs between two bounds in scan order. The first bound is
+// exclusive.
 func (js *jobSearch) rangeSQL() string {
 	if js.ascending {
 		return " AND id > ? AND id <= ?"
@@ -291,7 +292,8 @@ func (js *jobSearch) orderedRangeSQL() string {
 	return js.rangeSQL() + " ORDER BY id DESC"
 }
 
-// countIndexRange returns how many rows an index has between two ids, up to most, and the last of them.
+// countIndexRange counts up to limit index rows between two IDs, and returns the ID of the last
+// one.
 func (js *jobSearch) countIndexRange(ctx context.Context, s *sourceCursor, from, to job.ID, limit int) (n int64, last job.ID, err error) {
 	end := "min"
 	if js.ascending {

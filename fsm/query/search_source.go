@@ -225,7 +225,7 @@ func (js *jobSearch) listQueueTypeStates(ctx context.Context) (list []queueTypeS
 // queueTypeScanner finds places with a bounded number of seeks.
 type queueTypeScanner struct {
 	search    *jobSearch
-	ctx       context.Context //nolint:containedctx // of one call of places
+	ctx       context.Context //nolint:containedctx // of one call of listQueueTypeStates
 	seeksLeft int
 	found     []queueTypeState
 	err       error

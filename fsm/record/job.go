@@ -42,7 +42,7 @@ func CollectedPayload(c *job.Collected) job.JSON {
 	return append(b, ']')
 }
 
-// JobsToWaitFor returns the jobs that a new job may have to wait for: behind, unless it is zero,
+// JobsToWaitFor returns the jobs that a new job may have to wait for: predecessor, unless it is zero,
 // and its dependencies except those in done.
 func JobsToWaitFor(s *job.Spec, predecessor job.ID, done []job.ID) (on []job.ID) {
 	if predecessor != 0 {

@@ -98,7 +98,7 @@ func ConstraintKeyColumn(k model.ConstraintKey) any {
 	return []byte(k)
 }
 
-// AdaptToSchema rewrites a query on jobs for a schema before schema.Policies, which has neither
+// AdaptToSchema rewrites a query on jobs for a schema before schema.VersionPolicies, which has neither
 // place nor claims. The result is slower, but is needed only until all nodes are upgraded.
 func AdaptToSchema(version int, query string) string {
 	if version >= schema.VersionPolicies {

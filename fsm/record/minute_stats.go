@@ -6,10 +6,10 @@ import "github.com/orrery-io/orrery/api/job"
 type MinuteStats struct {
 	// Start is when it began.
 	Start job.Time
-	// Submitted and Completed count jobs, Failed attempts that failed or timed out.
+	// Submitted and Completed count jobs. FailedAttempts includes attempts that timed out.
 	Submitted, Completed, Failed int64
-	// Started counts attempts. Waited is how long their jobs have waited for them since they were ready, all
-	// together, and MaxWait the longest of that.
+	// TotalWait is the time that the jobs of the StartedAttempts were ready before they started, and
+	// MaxWait is the longest of those waits.
 	Started            int64
 	TotalWait, MaxWait job.Duration
 }

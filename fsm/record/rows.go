@@ -29,11 +29,11 @@ type TickKey struct {
 
 // LogHead describes the log of an attempt: its chunks, and how much was cut from the middle.
 type LogHead struct {
-	// Chunks are in the order of their lines: first Head of them, which are never
-	// cut, then those of the tail.
+	// Chunks are in line order. The first HeadChunkCount chunks are never dropped; the others form the
+	// tail.
 	Chunks         []ChunkRef `msg:"c"`
 	HeadChunkCount int        `msg:"h,omitempty"`
-	// HeadBytes and TailBytes count the text of the kept lines. HeadFull is set by
+	// HeadBytes and TailBytes count the text of the kept lines. HeadIsFull is set by
 	// the first line that no longer fitted.
 	HeadBytes int64 `msg:"hb,omitempty"`
 	TailBytes int64 `msg:"tb,omitempty"`
@@ -74,7 +74,8 @@ type TypeCounts struct {
 	Type      string `msg:"t"`
 	// Counts is indexed by job.State; index 0 is not used.
 	Counts [10]int64 `msg:"c"`
-	// RecentCompleted counts jobs, and Failed attempts that failed or timed out: each is a RecentCounts.
+	// RecentCompleted counts completed jobs, and RecentFailed counts attempts that failed or timed
+	// out. Both have the layout of RecentCounts.
 	RecentCompleted [7]uint64 `msg:"d"`
 	RecentFailed    [7]uint64 `msg:"f"`
 	// CountedAfterID is set in the row that has no queue: only jobs after it are counted.
@@ -88,11 +89,11 @@ type ErrorGroup struct {
 	ID        string `msg:"i"`
 	Type      string `msg:"t"`
 	Kind      string `msg:"k,omitempty"`
-	// Message is that of the newest.
+	// NewestMessage is the error message of the newest job.
 	Message string `msg:"m,omitempty"`
 	Count   int64  `msg:"c"`
-	// FirstFailedAt and Last are when the first and the last of them ended, those included that are
-	// no dead letters any more; Newest is the last one.
+	// FirstFailedAt and LastFailedAt are when the group's first and last job failed, including jobs
+	// that have since left the dead-letter queue. NewestJob is the last job.
 	FirstFailedAt job.Time `msg:"fa"`
 	LastFailedAt  job.Time `msg:"la"`
 	NewestJob     job.ID   `msg:"n"`

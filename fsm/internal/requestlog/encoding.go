@@ -32,13 +32,13 @@ func (k *requestKey) hash() uint32 { return binary.BigEndian.Uint32(k[:]) }
 type storedResult struct {
 	key       requestKey
 	digest    [16]byte
-	firstPart uint32         // the first part
-	partCount uint32         // parts, at least one
-	expiresAt job.Duration   // by the clock of the Log
-	result    command.Result // of the first part
+	firstPart uint32
+	partCount uint32       // parts, at least one
+	expiresAt job.Duration // by the clock of the Log
+	result    command.Result
 }
 
-// plain reports whether a result says no more than which job was made.
+// isJobOnlyResult reports whether a result contains only the ID of a new job.
 func isJobOnlyResult(r *command.Result) bool {
 	return r.Err == nil && len(r.Jobs) == 0 && r.AffectedCount == 0 && !r.Existing && r.DedupOutcome == 0 && !r.Replayed && r.LastLogLineSeq == 0
 }
@@ -158,7 +158,7 @@ func decodeResults(index int64, b []byte, f func(at requestTime, x *storedResult
 	return at, nil
 }
 
-// resultReader reads a row; bad is set by whatever is not there.
+// resultReader decodes a row. It sets malformed if the data is truncated or invalid.
 type resultReader struct {
 	buf       []byte
 	malformed bool

@@ -14,13 +14,13 @@ const generationSpan = 2 * job.Minute
 // expired goes at once.
 type requestIndex struct{ generations []*requestGeneration }
 
-// requestGeneration is a hash table with open addressing. A slot is 32 bits of a
-// request's key and, in the lower half, the place of the row: one more than its
-// distance from base, so that 0 is an empty slot.
+// requestGeneration is a hash table with open addressing. The upper half of a slot holds 32 bits of
+// a request's key. The lower half holds the row's offset from firstLogIndex plus one, so 0 is an
+// empty slot.
 type requestGeneration struct {
 	startedAt job.Duration // by the clock of the Log
-	firstRow  int64        // the first row
-	lastRow   int64        // the newest
+	firstRow  int64
+	lastRow   int64
 	slots     []uint64
 	usedSlots int
 }

@@ -46,7 +46,7 @@ type Log struct {
 	flushingRows           []requestRow   // being written by the flusher
 	flushingExpiredThrough int64          // rows up to this one are deleted by that flush; 0 for none
 	dirtyRows              []requestRow   // not taken by a flush yet
-	unflushed              []requestRow   // not in SQLite yet, oldest first; the last of them are pending
+	unflushed              []requestRow   // not in SQLite yet, oldest first; includes dirtyRows and flushingRows
 
 	rejectedCount, mismatchedCount int64 // for the metrics
 }
@@ -56,7 +56,7 @@ type requestRowSummary struct {
 	logIndex  int64
 	at        requestTime
 	expiresAt job.Duration // when the last of its answers expires
-	count     int32        // answers
+	count     int32
 	bytes     int32
 }
 
@@ -117,7 +117,7 @@ func (l *Log) clockAt(now job.Time) requestTime {
 	return requestTime{time: now, requestClock: l.lastTime.requestClock + min(step, MaxClockStep)}
 }
 
-// lookup makes asked the answers to an id.
+// loadLastLookup loads the stored results of a request ID into lastLookup.
 func (l *Log) lookup(id string, now requestTime) error {
 	if l.lastLookup.id == id {
 		return nil
@@ -154,7 +154,7 @@ func (l *Log) find(to []storedResult, key requestKey, clock job.Duration) ([]sto
 	return to, nil
 }
 
-// Add records the result of an item that was applied. Call it after Replay has returned false.
+// Add records the result of an item that was applied. Call it after ReplayOrReject has returned false.
 func (l *Log) Add(it *command.Item, r *command.Result, now job.Time) {
 	x := storedResult{
 		key: l.lastLookup.key, digest: it.Request.Digest, firstPart: it.RequestPart, partCount: 1,
@@ -226,13 +226,13 @@ func (l *Log) expire() {
 
 // Stats describes the contents of a Log.
 type Stats struct {
-	// Results is how many runs of parts are remembered: one for each request but for
-	// batches with refusals in them or of several log entries. Bytes is their room.
+	// ResultCount is the number of stored results: one for each request, or more for a batch that has
+	// rejections or spans several log entries. Bytes is their size.
 	Results, Bytes int64
 	// Age is that of the oldest, by the log's time.
 	Age job.Duration
-	// Rejected and Mismatched count, since the start, the requests that there was no room
-	// for, and those whose id belonged to another one.
+	// RejectedWhenFull counts the requests that were rejected because the log was full, and
+	// ReusedIDCount those whose ID belonged to another request. Both count from startup.
 	Rejected, Mismatched int64
 	// IndexGenerations is the number of hash tables in the index.
 	IndexGenerations int

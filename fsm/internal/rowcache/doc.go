@@ -9,7 +9,7 @@
 // # Concurrency
 //
 // One goroutine, the state machine's, writes. Any number of goroutines read. The flusher calls
-// TakeDirty while the writer is stopped, stores the changes in SQLite, and then calls Flushed.
+// TakeDirty while the writer is stopped, stores the changes in SQLite, and then calls MarkFlushed.
 //
 // # Compile time
 //

@@ -9,7 +9,7 @@ type shard[K comparable] struct {
 	mu        sync.Mutex
 	entries   map[K]*entry[K]
 	ring      []*entry[K] // all entries, for CLOCK eviction
-	clockHand int         // the next position in ring to consider for eviction
+	clockHand int         // the next position in evictionRing to consider for eviction
 	hits      int64
 }
 
@@ -18,10 +18,10 @@ type entry[K comparable] struct {
 	key            K
 	row            any
 	flushGen       uint64 // of the flush that writes this version
-	size           int    // of row, in bytes
-	ringIndex      int32  // in the shard's ring
-	recentlyUsed   bool   // read since the eviction hand last passed
-	mayExistOnDisk bool   // SQLite may have a version of the row
+	size           int
+	ringIndex      int32 // in the shard's evictionRing
+	recentlyUsed   bool  // read since the eviction hand last passed
+	mayExistOnDisk bool  // SQLite may have a version of the row
 }
 
 // add inserts an entry whose key is not present.

@@ -2,7 +2,7 @@ package rowcache
 
 import "context"
 
-// Config describes a table. Hash and Size are required.
+// Config describes a table. Hash and RowBytes are required.
 type Config[K comparable, V any] struct {
 	// Hash spreads keys over shards. A sequential ID can be its own hash.
 	Hash func(K) uint32
@@ -12,7 +12,7 @@ type Config[K comparable, V any] struct {
 	// exist. If Load is nil, a row that is not in memory does not exist.
 	Load func(context.Context, K) (*V, error)
 	// IsCold reports whether a row is unlikely to be read again. Cold rows are evicted as soon as
-	// they are flushed. If Cold is nil, no row is cold.
+	// they are flushed. If IsCold is nil, no row is cold.
 	IsCold func(*V) bool
 	// MaxRows limits the number of rows in memory. Zero disables eviction.
 	MaxRows int
@@ -44,8 +44,8 @@ type Table[K comparable, V any] struct {
 	// not use the table.
 	Each func(func(K, *V))
 	// Pin keeps rows that are flushed from now on in memory until unpin is called. Call it
-	// before a query whose results are passed to Fill. Otherwise the query could read a row, a
-	// newer version could be flushed and evicted, and Fill would bring the old version back.
+	// before a query whose results are passed to CacheIfAbsent. Otherwise the query could read a row, a
+	// newer version could be flushed and evicted, and CacheIfAbsent would bring the old version back.
 	Pin func() (unpin func())
 	// Fill caches a row that was read from SQLite, unless a version is already in memory. It
 	// returns the latest version, which is nil if the row has been deleted.

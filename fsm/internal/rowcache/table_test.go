@@ -24,7 +24,7 @@ type fixture struct {
 	duringLoad func() // runs after a load has read its version
 }
 
-// newFixture returns a table that keeps maxRowsPerShard clean rows. Negative values are cold.
+// newFixture returns a table that keeps maxRows clean rows. Negative values are cold.
 func newFixture(t *testing.T, maxRows int) *fixture {
 	f := &fixture{t: t, disk: make(map[int]*record)}
 	f.Table = New(Config[int, record]{

@@ -19,8 +19,8 @@ const (
 	// MinJobsPerSegment is how many jobs of a block must have completed since the last flush
 	// for a segment; fewer are written as rows, which are packed later.
 	MinJobsPerSegment = 32
-	// maxSegmentBytes bounds the documents of a segment: a job of it is read with all others.
-	// maxPackedJobBytes bounds the document of one job; a larger one is a row for ever.
+	// maxSegmentBytes limits the uncompressed documents of a segment. MaxPackedJobBytes limits the
+	// document of one job; a larger job always stays a row.
 	maxSegmentBytes   = 128 << 10
 	MaxPackedJobBytes = 4 << 10
 	// targetBlockBytes is how much of the documents is compressed together, as a fold: who reads a job
@@ -47,7 +47,7 @@ type builder struct {
 	jobCount   int
 	index      []byte // for each job how far its id is from the one before, and how long its document is
 	docs       []byte
-	blockEnds  []int // of the folds of docs that are full
+	blockEnds  []int // of the full blocks in uncompressedDocs
 	terms      searchTerms
 	headerBuf  []byte // buffers of encode
 	encodedBuf []byte

@@ -14,7 +14,7 @@ const maxCachedBlocks = 64
 // blockCache has the folds that were read last.
 type blockCache struct {
 	mu     sync.Mutex
-	epoch  uint64        // it was cleared
+	epoch  uint64        // lets put detect blocks that were read before a clear
 	blocks [][]PackedJob // the jobs of each, the newest last
 }
 

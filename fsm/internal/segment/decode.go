@@ -22,7 +22,7 @@ type PackedJob struct {
 type compressedBlock struct {
 	compressed       []byte
 	decompressed     []byte
-	decompressedSize int32 // of plain
+	decompressedSize int32
 }
 
 // blockHeaderBytes is how many bytes the length of a fold takes, which stands before it.

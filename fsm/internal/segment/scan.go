@@ -27,10 +27,10 @@ const (
 // Scan visits the jobs in segments in ID order, optionally merged with the rows of a query.
 type Scan struct {
 	DB             database.Queryer
-	Ascending      bool                           // from low ids to high ones, else from high to low
-	From           job.ID                         // behind which job it begins
-	Where          string                         // a condition on the columns of segments; others are passed over
-	Args           []any                          // of where
+	Ascending      bool // from low ids to high ones, else from high to low
+	From           job.ID
+	Where          string // a condition on the columns of segments; others are passed over
+	Args           []any
 	SkipSegments   bool                           // without segments
 	NoSegmentIndex bool                           // the schema has no index of segments
 	Visit          func(*PackedJob) (bool, error) // gets each job of a segment, until it returns false
@@ -92,7 +92,7 @@ func (s *Scan) visitPackedBefore(ctx context.Context, id job.ID) error {
 	return nil
 }
 
-// LoadNextRange reads the next ID range that has jobs to visit into Pending.
+// LoadNextRange reads the next ID range that has jobs to visit into UnvisitedJobs.
 func (s *Scan) LoadNextRange(ctx context.Context) error {
 	for {
 		query, args, order := sqlSegmentsDescending, []any{int64(s.From)}, " ORDER BY id DESC"

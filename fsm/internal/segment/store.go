@@ -28,8 +28,8 @@ const (
 )
 
 const (
-	// A block of which compactAtRows completed jobs are rows, or which has compactAtSegments
-	// segments, is packed anew when no more ids of it are given. Both count.
+	// An ID range is compacted when it has this many completed jobs in rows, or this many segments,
+	// and no more IDs are issued from it. Rows and segments add up toward the threshold.
 	compactAtRows     = 512
 	compactAtSegments = 16
 )
@@ -205,7 +205,7 @@ func (s *Store) compactRange(tx *database.Tx, block job.ID) error {
 // Store writes and compacts the segments of one database, and reads single jobs from them. The zero
 // value is ready to use.
 //
-// Cached and Read are safe for concurrent use. Only the flusher calls the other methods.
+// CachedJob and Read are safe for concurrent use. Only the flusher calls the other methods.
 type Store struct {
 	cache          blockCache
 	builder        builder        // the open segment
@@ -225,7 +225,7 @@ func (s *Store) AfterCommit() {
 // returns nil and the epoch to pass to Read.
 func (s *Store) CachedJob(id job.ID) (p *PackedJob, epoch uint64) { return s.cache.find(id) }
 
-// Read returns a job from its segment, or nil if it is in none. epoch comes from Cached.
+// Read returns a job from its segment, or nil if it is in none. epoch comes from CachedJob.
 func (s *Store) Read(ctx context.Context, db *database.DB, id job.ID, epoch uint64) (j *job.Job, err error) {
 	err = db.Lookup(ctx, sqlFindSegments, []any{int64(RangeStart(id)), int64(id), int64(id)}, func(r database.Row) (bool, error) {
 		var first job.ID

@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	// MaxErrorPatterns is from how many groups on messages no longer tell groups apart, and
-	// maxErrorGroups from how many on there are no new ones.
+	// MaxPatternErrorGroups is the number of groups from which new groups ignore the message pattern.
+	// MaxErrorGroups is the number from which no groups are created.
 	MaxErrorPatterns = 5_000
 	MaxErrorGroups   = 10_000
 )

@@ -11,8 +11,8 @@ import (
 // Spec describes a SQLite table and creates its counterpart in memory.
 type Spec struct {
 	Name string // of the table
-	// KeyColumns and value are its columns; those that are projected from a document are in
-	// neither. No value means one column, doc.
+	// KeyColumns and valueColumns list the table's columns, except those derived from a document. An
+	// empty valueColumns means the single column doc.
 	KeyColumns, valueColumns string
 	SinceVersion             int // the version of the schema that brought the table
 	// newTable makes the part of an empty state that has the rows in memory.

@@ -16,14 +16,14 @@ type stateTable interface {
 	spec() *Spec
 	// load reads the rows that are resident, none for other kinds.
 	load(ctx context.Context, st *database.DB) error
-	// dirtyBytes is roughly how many bytes the dirty rows have, and stays how many the rows
-	// that leave memory only when they are deleted.
+	// dirtyBytes estimates the size of the dirty rows, and residentBytes the size of the rows that
+	// stay in memory until they are deleted.
 	dirtyBytes() int
 	residentBytes() int64
 
-	// A flush calls these in order. take collects the dirty rows while apply is stopped, taken
-	// counts them, write stores them in SQLite, wrote marks them clean after the commit, and
-	// forget drops the references to them.
+	// A flush calls these in order. takeDirty collects the dirty rows while apply is stopped,
+	// flushingCount counts them, write stores them in SQLite, markFlushed marks them clean after the
+	// commit, and releaseFlushed drops the references to them.
 	takeDirty()
 	flushingCount() int
 	write(tx *database.Tx) error
@@ -144,7 +144,7 @@ func writeChanges[K comparable, V any](tx *database.Tx, k *Spec, w *rowWriter[K,
 	return nil
 }
 
-// textKey and integerKey are the key of a kind that has it in one column, with room for the
+// textKeyColumn and integerKeyColumn return a single-column key, with spare capacity for the
 // document.
 func textKey(k job.Key) []driver.Value  { return []driver.Value{string(k), nil}[:1] }
 func integerKey(k int64) []driver.Value { return []driver.Value{k, nil}[:1] }

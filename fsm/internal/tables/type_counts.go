@@ -143,7 +143,7 @@ func (t *TypeCountTable) Update(old, next *job.Job, now job.Time) {
 }
 
 // isCounted reports whether a job is among those that are counted.
-// A job with neither a queue nor a type is not, because its key is that of the row holding after.
+// A job with neither a queue nor a type is not, because its key is that of the row holding countedAfterID.
 func (t *TypeCountTable) isCounted(j *job.Job) bool {
 	return j.ID > t.countedAfterID && !j.ExcludedFromTypeCounts && (j.Type != "" || j.QueueKey() != "")
 }
