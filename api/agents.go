@@ -9,9 +9,9 @@ import (
 // Agent is an agent's stored record together with its current state and load.
 type Agent struct {
 	job.Agent
-	State  string         `json:"state" doc:"How it stands, in a word." enum:"ready,draining,cordoned,disconnected,lost,left"`
-	Behind []OutdatedType `json:"behind,omitempty" doc:"Types that other connected agents handle in a newer version."`
-	Load   *AgentLoad     `json:"load,omitempty" doc:"How busy the agent is; absent while it is not connected, or while there is no leader to ask."`
+	State         string         `json:"state" doc:"How it stands, in a word." enum:"ready,draining,cordoned,disconnected,lost,left"`
+	OutdatedTypes []OutdatedType `json:"behind,omitempty" doc:"Types that other connected agents handle in a newer version."`
+	Load          *AgentLoad     `json:"load,omitempty" doc:"How busy the agent is; absent while it is not connected, or while there is no leader to ask."`
 }
 
 // OutdatedType is a job type that an agent handles in an older version than other agents.
@@ -63,9 +63,9 @@ type AgentHistory struct {
 
 // AgentStopRequest is the body of a request to shut down, restart or drain agents.
 type AgentStopRequest struct {
-	Reason string        `json:"reason,omitempty" doc:"Why, in a sentence." maxLength:"500"`
-	Now    bool          `json:"now,omitempty" doc:"Don't wait until the agent's jobs have ended: they have as long as it gives them when it is stopped."`
-	Within time.Duration `json:"within,omitzero" doc:"Wait no longer than that. What has not ended by then is as with now, and what the agent doesn't finish goes to other agents."`
+	Reason    string        `json:"reason,omitempty" doc:"Why, in a sentence." maxLength:"500"`
+	Immediate bool          `json:"now,omitempty" doc:"Don't wait until the agent's jobs have ended: they have as long as it gives them when it is stopped."`
+	Within    time.Duration `json:"within,omitzero" doc:"Wait no longer than that. What has not ended by then is as with now, and what the agent doesn't finish goes to other agents."`
 }
 
 // AgentActionResult lists the agents that a selector matched.
@@ -77,22 +77,22 @@ type AgentActionResult struct {
 
 // AgentGroups summarizes a fleet. Its size does not depend on the number of agents.
 type AgentGroups struct {
-	Total      int           `json:"total" doc:"How many agents fit the selector."`
-	Groups     []*AgentGroup `json:"groups" doc:"The 50 largest groups, by name."`
-	MoreGroups int           `json:"more_groups,omitempty" doc:"How many groups are left out."`
-	Max        float64       `json:"max" doc:"The greatest value of an agent, at least 0."`
-	Labels     []string      `json:"labels" doc:"The keys of the agents' labels, 500 at most."`
-	Gauges     []string      `json:"gauges" doc:"The gauges that they report, 500 at most."`
-	Types      []string      `json:"types" doc:"The types that they handle, 500 at most."`
+	Total             int           `json:"total" doc:"How many agents fit the selector."`
+	Groups            []*AgentGroup `json:"groups" doc:"The 50 largest groups, by name."`
+	OmittedGroupCount int           `json:"more_groups,omitempty" doc:"How many groups are left out."`
+	Max               float64       `json:"max" doc:"The greatest value of an agent, at least 0."`
+	Labels            []string      `json:"labels" doc:"The keys of the agents' labels, 500 at most."`
+	Gauges            []string      `json:"gauges" doc:"The gauges that they report, 500 at most."`
+	Types             []string      `json:"types" doc:"The types that they handle, 500 at most."`
 }
 
 // AgentGroup is a set of agents that share a label value or another attribute.
 type AgentGroup struct {
-	Name   string       `json:"name" doc:"What they have in common; empty for those that lack it."`
-	Count  int          `json:"count" doc:"How many they are."`
-	Away   int          `json:"away" doc:"How many of them are not connected."`
-	Mean   float64      `json:"mean" doc:"The average of all of them that have a value."`
-	Agents []AgentValue `json:"agents" doc:"The first of them by id: all groups together show 1,000 at most."`
+	Name         string       `json:"name" doc:"What they have in common; empty for those that lack it."`
+	Count        int          `json:"count" doc:"How many they are."`
+	OfflineCount int          `json:"away" doc:"How many of them are not connected."`
+	Mean         float64      `json:"mean" doc:"The average of all of them that have a value."`
+	Agents       []AgentValue `json:"agents" doc:"The first of them by id: all groups together show 1,000 at most."`
 }
 
 // AgentValue is one agent in an AgentGroup.

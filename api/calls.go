@@ -19,9 +19,9 @@ type CallAnswer struct {
 
 // CallEnd describes how a call ended.
 type CallEnd struct {
-	Reason string   `json:"ended" doc:"answered: all have; enough: as many as were asked for; sentinel: one has said that value; timeout; stalled: nobody said anything for so long."`
-	Asked  int      `json:"asked" doc:"How many agents were asked."`
-	Silent []string `json:"silent,omitempty" doc:"Those that have not answered."`
+	Reason             string   `json:"ended" doc:"answered: all have; enough: as many as were asked for; sentinel: one has said that value; timeout; stalled: nobody said anything for so long."`
+	CalledAgentCount   int      `json:"asked" doc:"How many agents were asked."`
+	UnresponsiveAgents []string `json:"silent,omitempty" doc:"Those that have not answered."`
 }
 
 // CallResult is the response to a call that is not streamed.
@@ -85,8 +85,8 @@ func (p *CallPart) String() string {
 		text = p.Answer.Outcome + ": " + p.Answer.Error.Message
 	case p.Answer != nil:
 		text = string(p.Answer.Result) + string(p.Answer.ResultBytes)
-	case p.End != nil && len(p.End.Silent) > 0:
-		return p.End.Reason + "; silent: " + strings.Join(p.End.Silent, ", ")
+	case p.End != nil && len(p.End.UnresponsiveAgents) > 0:
+		return p.End.Reason + "; silent: " + strings.Join(p.End.UnresponsiveAgents, ", ")
 	case p.End != nil:
 		return p.End.Reason
 	default:

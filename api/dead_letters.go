@@ -4,13 +4,13 @@ import "github.com/orrery-io/orrery/api/job"
 
 // DeadLetters is a page of the dead-letter queue, with a summary of all matching jobs.
 type DeadLetters struct {
-	Total      int64             `json:"total" doc:"How many dead letters the filter selects."`
-	AtLeast    bool              `json:"at_least,omitempty" doc:"There are more: they could not all be counted within half a second."`
-	Groups     []DeadLetterGroup `json:"groups" doc:"All of them by type and error, the largest group first; 200 at most."`
-	MoreGroups int               `json:"more_groups,omitempty" doc:"How many smaller groups are left out."`
-	Jobs       []*job.Job        `json:"jobs" doc:"One page of them, newest first."`
-	NextCursor string            `json:"next_cursor,omitempty" doc:"Where the next page begins; absent on the last one."`
-	Scanned    int64             `json:"scanned,omitempty" doc:"How many dead letters were looked at one by one, because no index answers for all of the filter."`
+	Total             int64             `json:"total" doc:"How many dead letters the filter selects."`
+	TotalIsLowerBound bool              `json:"at_least,omitempty" doc:"There are more: they could not all be counted within half a second."`
+	Groups            []DeadLetterGroup `json:"groups" doc:"All of them by type and error, the largest group first; 200 at most."`
+	OmittedGroupCount int               `json:"more_groups,omitempty" doc:"How many smaller groups are left out."`
+	Jobs              []*job.Job        `json:"jobs" doc:"One page of them, newest first."`
+	NextCursor        string            `json:"next_cursor,omitempty" doc:"Where the next page begins; absent on the last one."`
+	Scanned           int64             `json:"scanned,omitempty" doc:"How many dead letters were looked at one by one, because no index answers for all of the filter."`
 }
 
 // DeadLetterGroup counts the dead letters of one type that have the same error kind and message

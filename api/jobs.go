@@ -59,7 +59,7 @@ type JobLog struct {
 	Attempt   int       `json:"attempt" doc:"Which attempt the lines are of; 0 when there was none yet."`
 	State     job.State `json:"state" doc:"Where the job stands."`
 	Lines     []LogLine `json:"lines" doc:"In order."`
-	Cut       *LogGap   `json:"cut,omitempty" doc:"What is missing between these lines and before them: all of it, and where the first gap is. The line after each gap has its own cut."`
+	Gap       *LogGap   `json:"cut,omitempty" doc:"What is missing between these lines and before them: all of it, and where the first gap is. The line after each gap has its own cut."`
 	NextAfter int64     `json:"next_after,omitempty" doc:"There is more: give it as after, together with attempt."`
 }
 

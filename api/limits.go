@@ -13,39 +13,39 @@ type LimitRequest struct {
 // Limit is the declaration and current usage of a concurrency, rate or fairness key.
 type Limit struct {
 	job.Limit
-	Declared bool    `json:"declared" doc:"This very key, or pattern, was declared; otherwise jobs name it."`
-	Use      *KeyUse `json:"use,omitempty" doc:"What is going on with the key, as the leader knows; absent for a pattern, for a key that no job names now, and while there is no leader."`
+	Declared bool      `json:"declared" doc:"This very key, or pattern, was declared; otherwise jobs name it."`
+	Usage    *KeyUsage `json:"use,omitempty" doc:"What is going on with the key, as the leader knows; absent for a pattern, for a key that no job names now, and while there is no leader."`
 }
 
 // LimitList lists declared limits and the keys that jobs currently use.
 type LimitList struct {
-	Limits []Limit `json:"limits"`
-	More   int     `json:"more,omitempty" doc:"How many keys in use are not listed; a longer prefix finds them."`
+	Limits          []Limit `json:"limits"`
+	OmittedKeyCount int     `json:"more,omitempty" doc:"How many keys in use are not listed; a longer prefix finds them."`
 }
 
-// KeyUse is the current usage of a limit key.
-type KeyUse struct {
+// KeyUsage is the current usage of a limit key.
+type KeyUsage struct {
 	Key string `json:"key"`
 	// Concurrency and Rate are in force: what is declared for the key, else what the newest
 	// jobs say. Zero and nil are none.
 	Concurrency int            `json:"concurrency,omitempty"`
 	Rate        *job.RateLimit `json:"rate,omitempty"`
-	// Running are the units that count against its concurrency.
-	Running int `json:"running,omitempty"`
+	// RunningUnits are the units that count against its concurrency.
+	RunningUnits int `json:"running,omitempty"`
 	// Waiting counts the jobs that wait because one of the key's limits is full. WaitingIsLowerBound
 	// is set if not all of them were counted.
-	Waiting int  `json:"waiting,omitempty"`
-	More    bool `json:"more,omitempty"`
+	Waiting             int  `json:"waiting,omitempty"`
+	WaitingIsLowerBound bool `json:"more,omitempty"`
 	// StartsIn is when the next job may start, by its rate; zero is now.
 	StartsIn job.Duration `json:"starts_in,omitempty"`
 	// TenantUsageByQueue describes the key's use as a fairness key in each queue.
-	Turns []TenantUse `json:"turns,omitempty"`
+	TenantUsageByQueue []TenantUsage `json:"turns,omitempty"`
 }
 
-// TenantUse is the usage of a fairness key in one queue.
-type TenantUse struct {
+// TenantUsage is the usage of a fairness key in one queue.
+type TenantUsage struct {
 	Queue  string `json:"queue"`
 	Weight int    `json:"weight"`
-	// Jobs is how many of its jobs agents have.
-	Jobs int `json:"jobs"`
+	// RunningJobs is how many of its jobs agents have.
+	RunningJobs int `json:"jobs"`
 }

@@ -25,11 +25,11 @@ type OperationList struct {
 
 // OperationPreview is the result of a dry run of a bulk operation.
 type OperationPreview struct {
-	DryRun  bool           `json:"dry_run" doc:"Always true: nothing was done."`
-	Action  job.BulkAction `json:"action" doc:"What would be done to each job."`
-	Filter  string         `json:"filter" doc:"The filter as it would be kept: with states, and with times that are moments."`
-	Matched int64          `json:"matched" doc:"How many jobs fit now."`
-	AtLeast bool           `json:"at_least" doc:"There are more: they could not all be counted within 2 seconds."`
+	DryRun              bool           `json:"dry_run" doc:"Always true: nothing was done."`
+	Action              job.BulkAction `json:"action" doc:"What would be done to each job."`
+	Filter              string         `json:"filter" doc:"The filter as it would be kept: with states, and with times that are moments."`
+	Matched             int64          `json:"matched" doc:"How many jobs fit now."`
+	MatchedIsLowerBound bool           `json:"at_least" doc:"There are more: they could not all be counted within 2 seconds."`
 }
 
 // JobFilter selects jobs with the query parameters of GET /v1/jobs. It is either a map from

@@ -57,10 +57,10 @@ type SchedulePreviewRequest struct {
 
 // SchedulePreview shows when a schedule would fire.
 type SchedulePreview struct {
-	Summary  string        `json:"summary" doc:"When it would fire, in plain words."`
-	Plain    []string      `json:"plain" doc:"The expressions with numbers for names, and in place of H what it stands for."`
-	Warnings []string      `json:"warnings" doc:"What you should know before you rely on it."`
-	Next     []PlannedTime `json:"next" doc:"In order. Fewer than were asked for means that there are no more."`
+	Summary             string        `json:"summary" doc:"When it would fire, in plain words."`
+	ExpandedExpressions []string      `json:"plain" doc:"The expressions with numbers for names, and in place of H what it stands for."`
+	Warnings            []string      `json:"warnings" doc:"What you should know before you rely on it."`
+	Next                []PlannedTime `json:"next" doc:"In order. Fewer than were asked for means that there are no more."`
 }
 
 // NextTicks lists the upcoming ticks of a schedule.

@@ -6,10 +6,10 @@ import "github.com/orrery-io/orrery/api/job"
 type Stats struct {
 	Counts map[job.State]int64 `json:"counts" doc:"How many jobs there are in each state; states without any are left out."`
 	QueueActivity
-	Queues    int         `json:"queues" doc:"How many queues there are."`
-	Types     []TypeStats `json:"types" doc:"By type, those first of which most are waiting or running; 100 at most."`
-	MoreTypes int         `json:"more_types,omitempty" doc:"How many types are left out."`
-	Uncounted int64       `json:"uncounted,omitempty" doc:"How many jobs are in counts and in no type: those from before types were counted, and those of types beyond the 20,000th."`
+	Queues           int         `json:"queues" doc:"How many queues there are."`
+	Types            []TypeStats `json:"types" doc:"By type, those first of which most are waiting or running; 100 at most."`
+	OmittedTypeCount int         `json:"more_types,omitempty" doc:"How many types are left out."`
+	Uncounted        int64       `json:"uncounted,omitempty" doc:"How many jobs are in counts and in no type: those from before types were counted, and those of types beyond the 20,000th."`
 }
 
 // TypeStats counts the jobs of one type.
@@ -40,7 +40,7 @@ type MinuteStats struct {
 	Completed   int64        `json:"completed" doc:"Jobs that have completed."`
 	Failed      int64        `json:"failed" doc:"Attempts that have failed or timed out."`
 	Started     int64        `json:"started" doc:"Attempts that were given to an agent."`
-	Waited      job.Duration `json:"waited,omitempty" doc:"How long their jobs had been ready then, on average."`
+	MeanWait    job.Duration `json:"waited,omitempty" doc:"How long their jobs had been ready then, on average."`
 	LongestWait job.Duration `json:"longest_wait,omitempty" doc:"The longest of these."`
 }
 
@@ -49,7 +49,7 @@ type AgentTotals struct {
 	Ready    int `json:"ready" doc:"Connected, and taking jobs."`
 	Cordoned int `json:"cordoned" doc:"Connected, and kept from beginning jobs."`
 	Draining int `json:"draining" doc:"Connected, and finishing what they have."`
-	Away     int `json:"away" doc:"Not connected, though they have not said goodbye."`
+	Offline  int `json:"away" doc:"Not connected, though they have not said goodbye."`
 	Slots    int `json:"slots" doc:"How many jobs those that are ready run at once."`
 }
 

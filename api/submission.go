@@ -122,24 +122,24 @@ type BatchResult struct {
 
 // BatchItem is the outcome of one submission in a BatchResult.
 type BatchItem struct {
-	Index    int              `json:"index" doc:"The place in the request, counted from 0."`
-	Status   int              `json:"status" doc:"The HTTP status that the job alone would have had." example:"201"`
-	ID       job.ID           `json:"id,omitempty"`
-	Existing bool             `json:"existing,omitempty" doc:"No new job was made: this is one that was there, because the idempotency key was used before, or as joined says."`
-	Joined   job.DedupOutcome `json:"joined,omitempty" doc:"How the submission became a part of a job that was there." enum:"returned,replaced,debounced,collected"`
-	Job      *job.Job         `json:"job,omitempty" doc:"The job, with Prefer: return=representation and unless the jobs are large."`
-	Problem  *Problem         `json:"problem,omitempty" doc:"Why the job was refused."`
+	Index        int              `json:"index" doc:"The place in the request, counted from 0."`
+	Status       int              `json:"status" doc:"The HTTP status that the job alone would have had." example:"201"`
+	ID           job.ID           `json:"id,omitempty"`
+	Existing     bool             `json:"existing,omitempty" doc:"No new job was made: this is one that was there, because the idempotency key was used before, or as joined says."`
+	DedupOutcome job.DedupOutcome `json:"joined,omitempty" doc:"How the submission became a part of a job that was there." enum:"returned,replaced,debounced,collected"`
+	Job          *job.Job         `json:"job,omitempty" doc:"The job, with Prefer: return=representation and unless the jobs are large."`
+	Problem      *Problem         `json:"problem,omitempty" doc:"Why the job was refused."`
 }
 
 // SubmissionDryRun predicts what would happen to a submission.
 type SubmissionDryRun struct {
-	Outcome    string           `json:"outcome" doc:"It would begin at once; wait; be answered with a job that is there, and make none; fail at once, because a job that it depends on has failed; or be refused." enum:"starts,waits,joins,fails,refused"`
-	Stuck      bool             `json:"stuck" doc:"Nothing would happen to the job until somebody acts, or an agent comes."`
-	Reasons    []string         `json:"reasons" doc:"Why that is so, a sentence each."`
-	Next       []string         `json:"next" doc:"What can be done, a sentence each; empty when there is nothing to do."`
-	Agent      string           `json:"agent,omitempty" doc:"Who would get it."`
-	Job        job.ID           `json:"job,omitempty" doc:"The job that is there."`
-	Joined     job.DedupOutcome `json:"joined,omitempty" doc:"How the submission would become a part of that; absent when its idempotency key was used before." enum:"returned,replaced,debounced,collected"`
-	Problem    *Problem         `json:"problem,omitempty" doc:"What POST /v1/jobs would answer with instead of a job."`
-	Submission *job.Spec        `json:"submission,omitempty" doc:"What would be recorded but for the payload, with what the job's type adds to it."`
+	Outcome      string           `json:"outcome" doc:"It would begin at once; wait; be answered with a job that is there, and make none; fail at once, because a job that it depends on has failed; or be refused." enum:"starts,waits,joins,fails,refused"`
+	Stuck        bool             `json:"stuck" doc:"Nothing would happen to the job until somebody acts, or an agent comes."`
+	Reasons      []string         `json:"reasons" doc:"Why that is so, a sentence each."`
+	Next         []string         `json:"next" doc:"What can be done, a sentence each; empty when there is nothing to do."`
+	Agent        string           `json:"agent,omitempty" doc:"Who would get it."`
+	Job          job.ID           `json:"job,omitempty" doc:"The job that is there."`
+	DedupOutcome job.DedupOutcome `json:"joined,omitempty" doc:"How the submission would become a part of that; absent when its idempotency key was used before." enum:"returned,replaced,debounced,collected"`
+	Problem      *Problem         `json:"problem,omitempty" doc:"What POST /v1/jobs would answer with instead of a job."`
+	Submission   *job.Spec        `json:"submission,omitempty" doc:"What would be recorded but for the payload, with what the job's type adds to it."`
 }

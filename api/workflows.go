@@ -59,11 +59,11 @@ type WorkflowStep struct {
 	Needs []string `json:"needs,omitempty"`
 	// ParentStep is the step that contains this one, and Branch is the branch of it. Both are "" for a
 	// top-level step.
-	Within string `json:"within,omitempty"`
-	Branch string `json:"branch,omitempty"`
+	ParentStep string `json:"within,omitempty"`
+	Branch     string `json:"branch,omitempty"`
 	// IsLoop is set if the step runs for many items, and HasCompensation if it can be rolled back.
-	Each bool `json:"each,omitempty"`
-	Undo bool `json:"undo,omitempty"`
+	IsLoop          bool `json:"each,omitempty"`
+	HasCompensation bool `json:"undo,omitempty"`
 	// Finally means that it is done last, whatever became of the run.
 	Finally bool `json:"finally,omitempty"`
 	// Signal is the one for which the step waits; "" for none.
@@ -94,8 +94,8 @@ type WorkflowPlan struct {
 // PlannedStep is the prediction for one step in a WorkflowPlan.
 type PlannedStep struct {
 	ID string `json:"id"`
-	// Will is "run", "skip", "fail", or "maybe" when that depends on what other steps give.
-	Will string `json:"will"`
+	// Prediction is "run", "skip", "fail", or "maybe" when that depends on what other steps give.
+	Prediction string `json:"will"`
 	// Reason says why, for all but those that run.
 	Reason string `json:"reason,omitempty"`
 	// Items is for how many items it is done; zero is unknown, or one that has none.

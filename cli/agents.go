@@ -94,7 +94,7 @@ func (a *app) listAgents(cmd *cobra.Command, selector string) error {
 func (a *app) warnOutdatedHandlers(agents []api.Agent) {
 	by := make(map[string][]string)
 	for i := range agents {
-		for _, b := range agents[i].Behind {
+		for _, b := range agents[i].OutdatedTypes {
 			text := fmt.Sprintf("%s is %s at", b.Type, b.Newest)
 			by[text] = append(by[text], fmt.Sprintf("%s (%s)", agents[i].ID, cmp.Or(b.Version, "no version")))
 		}
@@ -112,7 +112,7 @@ func (a *app) warnOutdatedHandlers(agents []api.Agent) {
 // outdatedHandlersText is what an agent handles in an older version than others.
 func outdatedHandlersText(ag api.Agent) string {
 	var parts []string
-	for _, b := range ag.Behind {
+	for _, b := range ag.OutdatedTypes {
 		parts = append(parts, fmt.Sprintf("%s %s, others have %s", b.Type, cmp.Or(b.Version, "without a version"), b.Newest))
 	}
 	return strings.Join(parts, "; ")

@@ -139,7 +139,7 @@ that is away is told when it comes back, unless its process has ended by then.` 
 		example: "  orrery agents " + action.String() + " web-1\n  orrery agents " + action.String() + " --select group=web",
 		addFlags: func(cmd *cobra.Command) {
 			cmd.Flags().StringVar(&o.Reason, "reason", "", "`why`, for people")
-			cmd.Flags().BoolVar(&o.Now, "now", false, "don't wait until its jobs have ended")
+			cmd.Flags().BoolVar(&o.Immediate, "now", false, "don't wait until its jobs have ended")
 			cmd.Flags().Var(flagtypes.Duration(&o.Within), "within", "wait no longer than this `duration` for the end of its jobs")
 		},
 		applyToOne: func(ctx context.Context, c *client.Client, id string) (*api.Agent, error) {

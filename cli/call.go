@@ -242,9 +242,9 @@ func (c *callPrinter) printLines(agent, text string, toStderr bool) {
 // reportFailures says what has gone wrong.
 func (c *callPrinter) reportFailures() error {
 	if !c.callEnd.TimedOut() {
-		c.callEnd.Silent = nil // they were not waited for
+		c.callEnd.UnresponsiveAgents = nil // they were not waited for
 	}
-	if len(c.failedReplies) == 0 && len(c.callEnd.Silent) == 0 {
+	if len(c.failedReplies) == 0 && len(c.callEnd.UnresponsiveAgents) == 0 {
 		return nil
 	}
 	if !c.multipleAgents && len(c.failedReplies) == 1 {
@@ -259,13 +259,13 @@ func (c *callPrinter) reportFailures() error {
 			c.a.out.Notef("%s\n", (&client.CallError{Answer: f}).Error())
 		}
 	}
-	if n := len(c.callEnd.Silent); n > 0 {
-		shown := c.callEnd.Silent[:min(n, 10)]
+	if n := len(c.callEnd.UnresponsiveAgents); n > 0 {
+		shown := c.callEnd.UnresponsiveAgents[:min(n, 10)]
 		more := ""
 		if n > len(shown) {
 			more = " and " + strconv.Itoa(n-len(shown)) + " others"
 		}
 		c.a.out.Notef("no answer (%s) of %s%s\n", c.callEnd.Reason, strings.Join(slices.Clone(shown), ", "), more)
 	}
-	return exit.Failuref("", "%d of %d agents have answered well", c.successCount, c.callEnd.Asked)
+	return exit.Failuref("", "%d of %d agents have answered well", c.successCount, c.callEnd.CalledAgentCount)
 }

@@ -69,11 +69,11 @@ func (a *app) showDeadLetters(d *api.DeadLetters, now time.Time) error {
 	if err := t.Flush(); err != nil {
 		return err
 	}
-	if d.MoreGroups > 0 {
-		a.out.Printf("and %s with fewer\n", textutil.Plural(d.MoreGroups, "group"))
+	if d.OmittedGroupCount > 0 {
+		a.out.Printf("and %s with fewer\n", textutil.Plural(d.OmittedGroupCount, "group"))
 	}
 	atLeast := ""
-	if d.AtLeast {
+	if d.TotalIsLowerBound {
 		atLeast = "at least "
 	}
 	a.out.Printf("\n%s%s; the newest:\n", atLeast, textutil.Plural(d.Total, "dead letter"))

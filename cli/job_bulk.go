@@ -98,7 +98,7 @@ func (a *app) runBulkOperation(ctx context.Context, f *bulkFlags, b client.Bulk,
 
 // matchedJobsText is how many jobs a preview has found, for people.
 func matchedJobsText(p *api.OperationPreview) string {
-	if p.AtLeast {
+	if p.MatchedIsLowerBound {
 		return "at least " + textutil.Plural(p.Matched, "job")
 	}
 	return textutil.Plural(p.Matched, "job")

@@ -42,8 +42,8 @@ func newLimitLsCmd(a *app) *cobra.Command {
 				Header: []string{"KEY", "AT ONCE", "RATE", "WEIGHT", "RUNNING", "WAITING", "DECLARED", "DESCRIPTION"},
 				RowCells: func(l api.Limit) []any {
 					running, waiting, declared := "", "", "no"
-					if l.Use != nil {
-						running, waiting = limitRunningText(l.Use), limitWaitingText(l.Use)
+					if l.Usage != nil {
+						running, waiting = limitRunningText(l.Usage), limitWaitingText(l.Usage)
 					}
 					if l.Declared {
 						declared = "yes"
@@ -64,8 +64,8 @@ func newLimitLsCmd(a *app) *cobra.Command {
 // effectiveLimits is what counts for a key.
 func effectiveLimits(l *api.Limit) (concurrency, rate string) {
 	n, rateLimit := l.Concurrency, l.Rate
-	if l.Use != nil {
-		n, rateLimit = l.Use.Concurrency, l.Use.Rate
+	if l.Usage != nil {
+		n, rateLimit = l.Usage.Concurrency, l.Usage.Rate
 	}
 	if rateLimit != nil {
 		rate = rateLimit.String()
@@ -75,21 +75,21 @@ func effectiveLimits(l *api.Limit) (concurrency, rate string) {
 
 // limitRunningText is how much of a limit is in use; of a tenant without one, how many of its jobs
 // agents have.
-func limitRunningText(u *api.KeyUse) string {
-	n := u.Running
+func limitRunningText(u *api.KeyUsage) string {
+	n := u.RunningUnits
 	if u.Concurrency == 0 {
-		for _, x := range u.Turns {
-			n += x.Jobs
+		for _, x := range u.TenantUsageByQueue {
+			n += x.RunningJobs
 		}
-		if len(u.Turns) == 0 && n == 0 {
+		if len(u.TenantUsageByQueue) == 0 && n == 0 {
 			return ""
 		}
 	}
 	return fmt.Sprint(n)
 }
 
-func limitWaitingText(u *api.KeyUse) string {
-	if u.More {
+func limitWaitingText(u *api.KeyUsage) string {
+	if u.WaitingIsLowerBound {
 		return fmt.Sprintf("%d+", u.Waiting)
 	}
 	return fmt.Sprint(u.Waiting)
@@ -154,10 +154,10 @@ func (a *app) showLimit(l *api.Limit, now time.Time) error {
 	}
 	concurrency, rate := effectiveLimits(l)
 	var turns []string
-	if u := l.Use; u != nil {
+	if u := l.Usage; u != nil {
 		running, waiting, next = limitRunningText(u), limitWaitingText(u), output.DurationOrEmpty(u.StartsIn)
-		for _, x := range u.Turns {
-			turns = append(turns, fmt.Sprintf("%s: %s with agents, weight %d", x.Queue, textutil.Plural(x.Jobs, "job"), x.Weight))
+		for _, x := range u.TenantUsageByQueue {
+			turns = append(turns, fmt.Sprintf("%s: %s with agents, weight %d", x.Queue, textutil.Plural(x.RunningJobs, "job"), x.Weight))
 		}
 	}
 	return a.out.PrintFields(

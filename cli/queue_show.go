@@ -61,21 +61,21 @@ func (a *app) showQueue(q *api.Queue, now time.Time) error {
 	}
 	if len(q.Types) > 0 {
 		a.out.Printf("\n")
-		if err := a.showTypeStats(q.Types, q.MoreTypes, nil, now); err != nil {
+		if err := a.showTypeStats(q.Types, q.OmittedTypeCount, nil, now); err != nil {
 			return err
 		}
 	}
-	if len(q.Turns) == 0 {
+	if len(q.Tenants) == 0 {
 		return nil
 	}
 	a.out.Printf("\n")
 	t := a.out.NewTable("TENANT", "WEIGHT", "ACTIVE", "PENDING")
-	for _, x := range q.Turns {
+	for _, x := range q.Tenants {
 		name, waiting := x.Tenant, fmt.Sprint(x.Waiting)
 		if name == "" {
 			name = "(none)"
 		}
-		if x.More {
+		if x.WaitingIsLowerBound {
 			waiting += "+"
 		}
 		t.AddRow(name, x.Weight, x.Running, waiting)
@@ -83,8 +83,8 @@ func (a *app) showQueue(q *api.Queue, now time.Time) error {
 	if err := t.Flush(); err != nil {
 		return err
 	}
-	if q.MoreTurns > 0 {
-		a.out.Notef("and %s whose turns come later\n", textutil.Plural(q.MoreTurns, "tenant"))
+	if q.OmittedTenantCount > 0 {
+		a.out.Notef("and %s whose turns come later\n", textutil.Plural(q.OmittedTenantCount, "tenant"))
 	}
 	return nil
 }

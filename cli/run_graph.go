@@ -28,10 +28,10 @@ func formatWorkflowGraph(steps []api.WorkflowStep, r *api.Run, now time.Time) st
 	maxWidth := 0
 	branches := map[string]bool{}
 	for _, s := range steps {
-		branchKey := s.Within + "\n" + s.Branch
+		branchKey := s.ParentStep + "\n" + s.Branch
 		d := 0
-		if s.Within != "" {
-			if d = depth[s.Within] + 1; s.Branch != "" {
+		if s.ParentStep != "" {
+			if d = depth[s.ParentStep] + 1; s.Branch != "" {
 				if !branches[branchKey] {
 					branches[branchKey] = true
 					lines = append(lines, line{left: strings.Repeat("  ", d) + "┌ " + s.Branch})
@@ -91,10 +91,10 @@ func stepKindText(s *api.WorkflowStep, before string) string {
 	if s.Name != "" {
 		text += " " + s.Name
 	}
-	if s.Each {
+	if s.IsLoop {
 		text += ", for each"
 	}
-	if s.Undo {
+	if s.HasCompensation {
 		text += ", can be undone"
 	}
 	if s.Finally {

@@ -93,9 +93,9 @@ func (a *app) showTicks(ticks []*api.Tick) error {
 	t := a.out.NewTable("PLANNED", "DID", "LATE", "JOB", "WHY")
 	for _, x := range ticks {
 		action, late, id := x.Action.String(), "", ""
-		if x.Count > 1 || x.AtLeast {
+		if x.Count > 1 || x.CountIsLowerBound {
 			action += fmt.Sprintf(" ×%d", x.Count)
-			if x.AtLeast {
+			if x.CountIsLowerBound {
 				action += "+"
 			}
 		}

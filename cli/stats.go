@@ -32,7 +32,7 @@ func newStatsCmd(a *app) *cobra.Command {
 
 func (a *app) showStats(s *api.Stats, now time.Time) error {
 	all := api.TypeStats{Type: "(all)", Counts: s.Counts, QueueActivity: s.QueueActivity}
-	return a.showTypeStats(s.Types, s.MoreTypes, &all, now)
+	return a.showTypeStats(s.Types, s.OmittedTypeCount, &all, now)
 }
 
 // showTypeStats shows how types of jobs stand, with their sum unless all is nil.

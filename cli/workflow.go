@@ -370,7 +370,7 @@ func (a *app) showRunPlan(ctx context.Context, c *client.Client, name string, in
 		if s.Items > 0 {
 			items = fmt.Sprintf("for %s", textutil.Plural(s.Items, "item"))
 		}
-		a.out.Printf("%-6s %-24s %s\n", s.Will, s.ID, s.Reason+items)
+		a.out.Printf("%-6s %-24s %s\n", s.Prediction, s.ID, s.Reason+items)
 	}
 	return nil
 }

@@ -34,7 +34,7 @@ func TestNewerCommandsAreRejectedWhileAnOlderNodeIsAMember(t *testing.T) {
 		c.submitJob(t, old, `"x"`)
 		c.verifyReplicasEqual(t)
 
-		settings := command.Item{Command: &command.SetSettings{Reset: []string{"lease"}}}
+		settings := command.Item{Command: &command.SetSettings{ResetNames: []string{"lease"}}}
 		for i := range known {
 			_, err := c.node(i).Propose(t.Context(), settings)
 			if e, ok := errors.AsType[*job.Error](err); !ok || e.Code != "schema_too_old" || e.Kind != job.Unavailable {
@@ -112,9 +112,9 @@ func TestLowDiskRejectsLargePayloads(t *testing.T) {
 	for _, size := range []int{maxPayloadBytesOnLowDisk, maxPayloadBytesOnLowDisk + 1} {
 		payload := make(job.JSON, size)
 		for _, c := range []command.Command{
-			&command.SetJob{Set: job.Change{Payload: payload}},
-			&command.StartOperation{Set: job.Change{PayloadBytes: payload}},
-			&command.Redrive{Jobs: []job.ID{1}, Payload: payload},
+			&command.SetJob{Change: job.Change{Payload: payload}},
+			&command.StartOperation{JobChange: job.Change{PayloadBytes: payload}},
+			&command.Redrive{Jobs: []job.ID{1}, NewPayload: payload},
 			&command.SignalJob{Payload: payload},
 			&command.TellRun{Message: job.RunMessage{Kind: job.RunSignal, Payload: payload}},
 		} {

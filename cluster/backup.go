@@ -87,7 +87,7 @@ func (n *Node) Restore(ctx context.Context, path string, opts RestoreOptions) (a
 				return err
 			}
 		}
-		localPath, err := n.restorer.copyBackupToSnapshotDir(ctx, path, info.Size)
+		localPath, err := n.restorer.copyBackupToSnapshotDir(ctx, path, info.SizeBytes)
 		if err != nil {
 			return err
 		}
@@ -126,7 +126,7 @@ type restoreRequest struct {
 func (re *restorer) restoreOnLeader(ctx context.Context, path string, opts RestoreOptions) (anomalies int, err error) {
 	info, err := backupfile.Check(ctx, path)
 	if err == nil {
-		err = re.checkDiskSpaceOnAllNodes(info.Size)
+		err = re.checkDiskSpaceOnAllNodes(info.SizeBytes)
 	}
 	if err == nil && opts.PauseSchedules {
 		_, err = backupfile.PauseSchedules(ctx, path, "restored from a backup")
@@ -197,7 +197,7 @@ func (re *restorer) runRestoreRequest(ctx context.Context, r *raft.Raft, req *re
 
 func (re *restorer) restoreThroughRaft(ctx context.Context, r *raft.Raft, req *restoreRequest, f *os.File) error {
 	before, _ := re.cfg.Machine.AppliedPosition()
-	base, err := re.cfg.logIndexAfterRestore(max(r.LastIndex(), req.backupInfo.Index, uint64(req.backupInfo.LastID))) //nolint:gosec // IDs are positive
+	base, err := re.cfg.logIndexAfterRestore(max(r.LastIndex(), req.backupInfo.AppliedIndex, uint64(req.backupInfo.LastID))) //nolint:gosec // IDs are positive
 	if err != nil {
 		return err
 	}
@@ -209,7 +209,7 @@ func (re *restorer) restoreThroughRaft(ctx context.Context, r *raft.Raft, req *r
 	}
 	re.log.InfoContext(ctx, "restoring a backup", obs.LogIndex(before))
 	// Raft installs the snapshot at the index after the given one.
-	err = r.Restore(&raft.SnapshotMeta{Version: raft.SnapshotVersionMax, Index: base - 1, Term: req.backupInfo.Term, Size: req.backupInfo.Size}, p, 0)
+	err = r.Restore(&raft.SnapshotMeta{Version: raft.SnapshotVersionMax, Index: base - 1, Term: req.backupInfo.AppliedTerm, Size: req.backupInfo.SizeBytes}, p, 0)
 	applied, _ := re.cfg.Machine.AppliedPosition()
 	switch {
 	case err == nil:

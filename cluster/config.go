@@ -167,7 +167,7 @@ type Config struct {
 	MaxEntryItems, MaxEntryBytes int
 	// MaxEntryTouchedRowBytes bounds the rows that applying one entry brings into memory; zero
 	// means 32 MiB. A single command that touches more gets an entry of its own, as do commands
-	// that share the rows; see cost.Estimator.FitEntry.
+	// that share the rows; see cost.Estimator.ItemsFittingInEntry.
 	MaxEntryTouchedRowBytes int
 	// MaxAppendEntries is how many entries are read from the log at once, to be sent to a
 	// follower or applied; zero means 64. MaxAppendBytes bounds one request to a

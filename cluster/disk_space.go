@@ -55,11 +55,11 @@ const maxPayloadBytesOnLowDisk = 1 << 10
 func attachedPayloadSize(c command.Command) int {
 	switch c := c.(type) {
 	case *command.SetJob:
-		return len(c.Set.Payload) + len(c.Set.PayloadBytes)
+		return len(c.Change.Payload) + len(c.Change.PayloadBytes)
 	case *command.StartOperation:
-		return len(c.Set.Payload) + len(c.Set.PayloadBytes)
+		return len(c.JobChange.Payload) + len(c.JobChange.PayloadBytes)
 	case *command.Redrive:
-		return len(c.Payload) * len(c.Jobs)
+		return len(c.NewPayload) * len(c.Jobs)
 	case *command.SignalJob:
 		return len(c.Payload)
 	case *command.TellRun:
@@ -135,7 +135,7 @@ func (w *unmeasuredWrites) addFinished(size int64) { w.finishedBytes.Add(size) }
 func (a *admissionControl) estimateWriteBytes(items []command.Item) (size int64) {
 	for i := range items {
 		if items[i].Command != nil {
-			size += int64(items[i].Size() + a.cfg.Machine.CostEstimator().ExpandedBytes(&items[i]))
+			size += int64(items[i].MaxEncodedSize() + a.cfg.Machine.CostEstimator().ExpandedBytes(&items[i]))
 		}
 	}
 	return size

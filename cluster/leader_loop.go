@@ -135,7 +135,7 @@ func (l *leaderLoop) initializeCluster(ctx context.Context, r *raft.Raft) error 
 	empty := l.cfg.Machine.ClusterID() == ""
 	single := len(r.GetConfiguration().Configuration().Servers) == 1
 	if l.cfg.Machine.SchemaVersion() < l.cfg.newestSchemaVersion && (empty || single) {
-		items = append(items, command.Item{Command: &command.Migrate{To: l.cfg.newestSchemaVersion}})
+		items = append(items, command.Item{Command: &command.Migrate{ToVersion: l.cfg.newestSchemaVersion}})
 	}
 	if empty {
 		id, err := l.node.startupChecker.initialClusterID()
@@ -147,7 +147,7 @@ func (l *leaderLoop) initializeCluster(ctx context.Context, r *raft.Raft) error 
 	if len(items) == 0 {
 		return nil
 	}
-	e := command.Entry{Time: job.TimeOf(wallclock.Now()), Version: l.cfg.Version, Items: items}
+	e := command.Entry{LeaderTime: job.TimeOf(wallclock.Now()), WriterVersion: l.cfg.Version, Items: items}
 	data, err := e.Append(nil)
 	if err != nil {
 		return err

@@ -132,7 +132,7 @@ func (a membershipAdapter) StatusReport() membership.StatusReport { return a.sta
 
 // MigrateSchema implements membership.Node.
 func (a membershipAdapter) MigrateSchema(ctx context.Context, to int) error {
-	results, err := a.proposer.Propose(ctx, []command.Item{{Command: &command.Migrate{To: to}}})
+	results, err := a.proposer.Propose(ctx, []command.Item{{Command: &command.Migrate{ToVersion: to}}})
 	if err == nil {
 		err = results[0].Error()
 	}

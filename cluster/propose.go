@@ -109,7 +109,7 @@ func splitBySize(items []command.Item, maxBytes int) iter.Seq[[]command.Item] {
 			if items[i].Command == nil {
 				continue // refused with its piece
 			}
-			n := items[i].Size()
+			n := items[i].MaxEncodedSize()
 			if i > start && size+n > maxBytes {
 				if !yield(items[start:i]) {
 					return

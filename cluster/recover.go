@@ -247,8 +247,8 @@ func (n *Node) initRecoveredCluster(ctx context.Context, rec *RecoveryResult) er
 		return err
 	}
 	conf := raft.EncodeConfiguration(raft.Configuration{Servers: []raft.Server{{Suffrage: raft.Voter, ID: raft.ServerID(n.cfg.ID), Address: address}}})
-	e := command.Entry{Time: job.TimeOf(wallclock.Now()), Version: n.cfg.Version, Items: []command.Item{
-		{Command: &command.Init{ClusterID: rec.ClusterID, PreviousClusterID: n.cfg.Machine.ClusterID(), Recovered: true}},
+	e := command.Entry{LeaderTime: job.TimeOf(wallclock.Now()), WriterVersion: n.cfg.Version, Items: []command.Item{
+		{Command: &command.Init{ClusterID: rec.ClusterID, PreviousClusterID: n.cfg.Machine.ClusterID(), AfterRecovery: true}},
 	}}
 	data, err := e.Append(nil)
 	if err != nil {

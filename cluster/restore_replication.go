@@ -26,7 +26,7 @@ import (
 func (re *restorer) checkDiskSpaceOnAllNodes(size int64) error {
 	var full []string
 	check := func(id string, free, reserve int64) {
-		if need := backupfile.SpaceNeeded(size, reserve); free < need {
+		if need := backupfile.FreeBytesNeeded(size, reserve); free < need {
 			full = append(full, fmt.Sprintf("%s (%d MiB free) needs %d MiB", id, free>>20, disk.CeilMiB(need)))
 		}
 	}

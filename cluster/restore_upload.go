@@ -75,7 +75,7 @@ func (re *restorer) uploadBackupToLeader(ctx context.Context, leader, path strin
 	}
 	defer f.Close()
 	sum := sha256.New()
-	p := uploadChunk{UploadID: rand.Text(), TotalBytes: info.Size, Data: make([]byte, uploadChunkBytes)}
+	p := uploadChunk{UploadID: rand.Text(), TotalBytes: info.SizeBytes, Data: make([]byte, uploadChunkBytes)}
 	buffer := p.Data
 	for p.Offset < p.TotalBytes {
 		k, err := io.ReadFull(f, buffer)

@@ -170,7 +170,7 @@ func TestIdleProposerWithQueuedCommandsIsStuck(t *testing.T) {
 		n, commit := &Node{}, make(blockedFuture)
 		d := &stallDetector{nodeDeps: nodeDeps{node: n, cfg: &cfg, log: cfg.Log}}
 		n.proposer = proposer.New(proposer.Config{
-			PrepareEntry: d.monitoredPrepare, ApplyToRaft: func([]byte) raft.ApplyFuture { return commit }, FitItemsInEntry: (*cost.Estimator)(nil).FitEntry,
+			PrepareEntry: d.monitoredPrepare, ApplyToRaft: func([]byte) raft.ApplyFuture { return commit }, FitItemsInEntry: (*cost.Estimator)(nil).ItemsFittingInEntry,
 			MaxEntryItems: 1, MaxEntryBytes: 1 << 20, MaxEntryTouchedRowBytes: 1 << 20, MaxQueuedItems: 10, MaxQueuedBytes: 1 << 20,
 		})
 		n.proposer.StartAccepting()

@@ -19,14 +19,14 @@ func TestAgentHistory(t *testing.T) {
 	here("1", "n1", "1.0", job.AgentReady) // nothing new
 	here("2", "n2", "1.0", job.AgentReady)
 	b.mustApply(&command.CordonAgents{IDs: []string{"a"}, Cordoned: true, Reason: "disk"})
-	b.mustApply(&command.AgentGone{ID: "a", Session: "2", Status: job.AgentLost})
+	b.mustApply(&command.AgentGone{AgentKey: "a", Session: "2", Status: job.AgentLost})
 	here("3", "n2", "1.1", job.AgentReady)
 	b.mustApply(&command.OrderAgents{IDs: []string{"a"}, Action: job.OrderDrain, Reason: "old"})
 	here("3", "n2", "1.1", job.AgentDraining)
-	b.mustApply(&command.AgentGone{ID: "a", Session: "3", Status: job.AgentLeft})
+	b.mustApply(&command.AgentGone{AgentKey: "a", Session: "3", Status: job.AgentLeft})
 	history := func() []job.AgentChange {
 		t.Helper()
-		row, err := b.m.Agent("a")
+		row, err := b.machine.Agent("a")
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -44,10 +44,10 @@ func restoreIntoNew(t *testing.T, path string) (*harness, job.AnomalyReport) {
 		t.Fatal(err)
 	}
 	b := newHarness(t, Config{})
-	if _, err := b.m.InstallSnapshot(t.Context(), path, SnapshotMarker{Index: info.Index + 1, Term: 1}); err != nil {
+	if _, err := b.machine.InstallSnapshot(t.Context(), path, SnapshotMarker{Index: info.AppliedIndex + 1, Term: 1}); err != nil {
 		t.Fatal(err)
 	}
-	b.index, b.now = info.Index+1, b.m.LastEntryTime()
+	b.lastIndex, b.now = info.AppliedIndex+1, b.machine.LastEntryTime()
 	return b, info.Anomalies
 }
 
@@ -64,10 +64,10 @@ func TestCommittedRowsNeverBlockBackups(t *testing.T) {
 	batch := b.mustApply(&command.CreateBatch{Spec: job.BatchSpec{Tags: []string{" b"}}}).Job
 	const want = 6
 
-	b.verify()
-	verified := b.m.Anomalies(b.index)
+	b.verifyAndHash()
+	verified := b.machine.Anomalies(b.lastIndex)
 	path := filepath.Join(t.TempDir(), "backup")
-	info, err := b.m.Backup(t.Context(), path, time.Now(), "v")
+	info, err := b.machine.Backup(t.Context(), path, time.Now(), "v")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -89,7 +89,7 @@ func TestCommittedRowsNeverBlockBackups(t *testing.T) {
 	c.mustApply(&command.DeleteBatches{Batches: []job.ID{batch}})
 	c.mustApply(submitCommand(nil))
 	c.reopen()
-	c.verify()
+	c.verifyAndHash()
 }
 
 func TestRestoreRecomputesCounters(t *testing.T) {
@@ -97,13 +97,13 @@ func TestRestoreRecomputesCounters(t *testing.T) {
 	b := harnessWithSchedule(t, job.OverlapSkip)
 	spec := b.scheduleRow("s").ScheduleSpec
 	model.NormalizeScheduleSpec(&spec)
-	b.mustApply(&command.SetSchedule{Name: "s", Rev: b.scheduleRow("s").Rev, Spec: spec})
+	b.mustApply(&command.SetSchedule{Name: "s", ExpectedRev: b.scheduleRow("s").Rev, Spec: spec})
 	b.mustApply(&command.SetWorkflow{Name: "w", Source: []byte("x")})
 	b.mustApply(&command.StartRun{Spec: job.RunSpec{Workflow: "w", Version: 1}})
 	b.mustApply(b.tickCommand("s", 10, job.TickFired))
 	id := b.mustApply(submitCommand(nil)).Job
 	b.mustApply(&command.Finish{Job: id, Fence: b.dispatch(id), Outcome: job.OutcomeFailed, NextState: job.Failed})
-	content, err := os.ReadFile(b.backup())
+	content, err := os.ReadFile(b.writeBackupFile())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -115,7 +115,7 @@ func TestRestoreRecomputesCounters(t *testing.T) {
 	if found.Count != 5 {
 		t.Errorf("report %+v", found)
 	}
-	c.verify()
+	c.verifyAndHash()
 	c.mustApply(c.tickCommand("s", 10, job.TickFired)) // the job that blocked this tick no longer exists
 }
 
@@ -125,12 +125,12 @@ func TestPauseSchedulesInNamespaces(t *testing.T) {
 	b.mustApply(&command.SetNamespace{Name: "shop"})
 	spec := b.scheduleRow("s").ScheduleSpec
 	b.applyItems(command.Item{Namespace: "shop", Command: &command.SetSchedule{Name: "s", Spec: spec}})
-	path := b.backup()
+	path := b.writeBackupFile()
 	if n, err := backupfile.PauseSchedules(t.Context(), path, "restored"); err != nil || n != 2 {
 		t.Fatalf("%d paused, %v", n, err)
 	}
 	c, _ := restoreIntoNew(t, path)
-	for _, s := range c.m.Schedules() {
+	for _, s := range c.machine.Schedules() {
 		if !s.Paused {
 			t.Errorf("%s is not paused", s.Key())
 		}

@@ -24,15 +24,15 @@ type entryApplier struct {
 	// the default namespace.
 	actor, namespace string
 
-	events  eventBuffer
-	batches batchEditor
-	dedup   dedupKeys
-	logs    jobLogs
+	events      eventBuffer
+	batches     batchEditor
+	dedup       dedupKeyStore
+	attemptLogs attemptLogStore
 
 	pendingSideEffects
 	schedulesReadyToFire []job.Key // schedules with a queued tick whose last open job has finished
 
-	fatalErr          error // a row could not be read, so the node must stop
+	deferredReadErr   error // a row could not be read, so the node must stop
 	verifyRequested   bool  // the entry contains a Verify command
 	replacedSpecBytes int   // size of the job specs that only the events still refer to
 }
@@ -40,13 +40,13 @@ type entryApplier struct {
 // newEntryApplier prepares to apply the entry at a log index. It collects events in eventBuf.
 func newEntryApplier(s *state, index uint64, leaderClock job.Time, eventBuf []job.Event) entryApplier {
 	// Recorded times never decrease, even if a leader's clock is behind or was set back.
-	now := max(leaderClock, s.lastTime)
+	now := max(leaderClock, s.lastEntryTime)
 	return entryApplier{
 		state: s, index: index, leaderClock: leaderClock, now: now,
-		events:  eventBuffer{index: index, now: now, list: eventBuf[:0]},
-		batches: batchEditor{table: s.tables.Batches},
-		dedup:   dedupKeys{table: s.tables.Keys, now: now},
-		logs:    jobLogs{s},
+		events:      eventBuffer{logIndex: index, now: now, events: eventBuf[:0]},
+		batches:     batchEditor{table: s.tables.Batches},
+		dedup:       dedupKeyStore{table: s.tables.IdempotencyAndDedupKeys, now: now},
+		attemptLogs: attemptLogStore{s},
 	}
 }
 
@@ -67,21 +67,21 @@ func (a *entryApplier) applyItems(items []command.Item) ([]command.Result, error
 			return nil, fmt.Errorf("apply entry %d, item %d: %w", a.index, i, err)
 		}
 	}
-	a.batches.store()
+	a.batches.storeEditedBatch()
 	return results, nil
 }
 
 // applyItem applies one command, or gives the first answer to a request again.
 func (a *entryApplier) applyItem(it *command.Item, r *command.Result) error {
 	if it.Request != nil {
-		if known, err := a.requestLog.Replay(it, r, a.index, a.now); known || err != nil {
+		if known, err := a.requestLog.ReplayOrReject(it, r, a.index, a.now); known || err != nil {
 			return err
 		}
 	}
 	r.Index = a.index
 	a.actor, a.namespace = it.Actor, it.Namespace
 	err := a.applyCommand(it, r)
-	if sideEffectErr := a.applySideEffects(); sideEffectErr != nil {
+	if sideEffectErr := a.applyCommandSideEffects(); sideEffectErr != nil {
 		return sideEffectErr
 	}
 	if err != nil {
@@ -97,16 +97,16 @@ func (a *entryApplier) applyItem(it *command.Item, r *command.Result) error {
 	return nil
 }
 
-// applySideEffects does what follows from a command: the end of a job may be what others wait for, a
+// applyCommandSideEffects does what follows from a command: the end of a job may be what others wait for, a
 // queued tick of its schedule, and the end of its batch, in this order.
-func (a *entryApplier) applySideEffects() error {
-	if err := a.drainSideEffects(); err != nil {
+func (a *entryApplier) applyCommandSideEffects() error {
+	if err := a.drainRelationUpdates(); err != nil {
 		return err
 	}
 	if err := a.fireQueuedTicks(); err != nil {
 		return err
 	}
-	return a.endBatches()
+	return a.endFinishedBatches()
 }
 
 // namespacedKey is the key of a name that the command gives.
@@ -151,8 +151,8 @@ func (a *entryApplier) storeJob(old, next *job.Job) {
 	}
 	if old.State != next.State || old.Queue != next.Queue {
 		a.assignErrorGroup(next, "")
-		a.updateCounters(old, next)
-		a.trackScheduleJob(old, next)
+		a.updateJobCounters(old, next)
+		a.trackScheduleOpenJob(old, next)
 		if next.Batch != 0 {
 			a.countJobInBatch(old, next)
 		}

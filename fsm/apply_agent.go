@@ -23,12 +23,12 @@ func (a *entryApplier) setAgent(c *command.SetAgent) error {
 		return err
 	}
 	next := c.Agent
-	next.SessionIndex = a.index
+	next.SessionLogIndex = a.index
 	model.CopyAgentOperatorSettings(&next, new(job.Agent)) // that is not the leader's to say
 	t := job.AgentConnected
 	if old != nil {
 		if old.Session == next.Session {
-			next.SessionIndex = old.SessionIndex
+			next.SessionLogIndex = old.SessionLogIndex
 		}
 		next.FirstSeenAt = old.FirstSeenAt
 		model.CopyAgentOperatorSettings(&next, old)
@@ -43,14 +43,14 @@ func (a *entryApplier) setAgent(c *command.SetAgent) error {
 	if next.FirstSeenAt == 0 {
 		next.FirstSeenAt = a.now
 	}
-	a.recordConnection(old, &next)
+	a.recordConnectionHistory(old, &next)
 	a.tables.Agents.Put(next.Key(), &next)
 	a.events.emit(t, next.Key(), next.Status.String())
 	return nil
 }
 
-// recordConnection remembers what is new with an agent that has said who it is.
-func (a *entryApplier) recordConnection(old, next *job.Agent) {
+// recordConnectionHistory remembers what is new with an agent that has said who it is.
+func (a *entryApplier) recordConnectionHistory(old, next *job.Agent) {
 	if old != nil && old.Version != next.Version {
 		a.appendAgentHistory(next, "upgraded", fmt.Sprintf("from version %s to %s", cmp.Or(old.Version, "unknown"), cmp.Or(next.Version, "unknown")))
 	}
@@ -82,9 +82,9 @@ var disconnectReasons = map[job.AgentStatus]string{
 	job.AgentLeft:         "it said goodbye",
 }
 
-// recordAgentDisconnect records that a session ended, unless there is a newer one.
-func (a *entryApplier) recordAgentDisconnect(c *command.AgentGone) error {
-	old, err := a.tables.Agents.Get(context.Background(), job.Key(c.ID))
+// recordAgentSessionEnd records that a session ended, unless there is a newer one.
+func (a *entryApplier) recordAgentSessionEnd(c *command.AgentGone) error {
+	old, err := a.tables.Agents.Get(context.Background(), job.Key(c.AgentKey))
 	if err != nil {
 		return err
 	}
@@ -117,7 +117,7 @@ func (a *entryApplier) deleteAgents(c *command.ForgetAgents, r *command.Result) 
 			continue
 		}
 		a.tables.Agents.Remove(key)
-		a.deleteUnconfiguredTwin(key)
+		a.deleteTwinUnlessDesired(key)
 		r.AffectedCount++
 	}
 	return nil

@@ -47,7 +47,7 @@ func (a *entryApplier) labelAgents(c *command.LabelAgents, r *command.Result) er
 		if m == nil {
 			m = make(map[string]string)
 		}
-		for _, key := range c.Reset {
+		for _, key := range c.RemoveKeys {
 			delete(m, key)
 		}
 		for _, l := range c.Set {
@@ -68,7 +68,7 @@ func (a *entryApplier) labelAgents(c *command.LabelAgents, r *command.Result) er
 	for _, l := range c.Set {
 		changes = append(changes, l.Key+"="+l.Value)
 	}
-	for _, key := range c.Reset {
+	for _, key := range c.RemoveKeys {
 		changes = append(changes, "!"+key)
 	}
 	detail := record.TruncateDetail("labels " + strings.Join(changes, ", "))
@@ -109,7 +109,7 @@ func (a *entryApplier) cordonAgents(c *command.CordonAgents, r *command.Result) 
 func (a *entryApplier) orderAgents(c *command.OrderAgents, r *command.Result) error {
 	if c.Action == 0 {
 		return a.updateAgents(c.IDs, r, job.AgentChanged, func(next *job.Agent) (string, bool) {
-			if next.Order == nil || next.Order.Index != c.CompletedIndex {
+			if next.Order == nil || next.Order.LogIndex != c.CompletedOrderIndex {
 				return "", false
 			}
 			detail := "has carried out: " + next.Order.Action.String()
@@ -130,7 +130,7 @@ func (a *entryApplier) orderAgents(c *command.OrderAgents, r *command.Result) er
 		if next.Status == job.AgentLeft {
 			return detail, changed // there is no process
 		}
-		next.Order = &job.Order{Action: c.Action, Immediate: c.Immediate, Deadline: c.Until, At: a.now, By: a.actor, Reason: c.Reason, Index: a.index}
+		next.Order = &job.Order{Action: c.Action, Immediate: c.Immediate, Deadline: c.Deadline, At: a.now, By: a.actor, Reason: c.Reason, LogIndex: a.index}
 		return detail, true
 	})
 }

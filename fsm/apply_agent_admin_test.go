@@ -13,7 +13,7 @@ import (
 func TestOperatorSettingsSurviveReconnect(t *testing.T) {
 	t.Parallel()
 	b := newHarness(t, Config{})
-	b.mustApply(&command.Migrate{To: schema.NewestVersion})
+	b.mustApply(&command.Migrate{ToVersion: schema.NewestVersion})
 	here := func(session string, status job.AgentStatus) *command.SetAgent {
 		return &command.SetAgent{Agent: job.Agent{
 			ID: "a", Slots: 1, Session: session, Status: status,
@@ -23,7 +23,7 @@ func TestOperatorSettingsSurviveReconnect(t *testing.T) {
 	}
 	row := func() *job.Agent {
 		t.Helper()
-		x, err := b.m.Agent("a")
+		x, err := b.machine.Agent("a")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -38,7 +38,7 @@ func TestOperatorSettingsSurviveReconnect(t *testing.T) {
 	}
 	b.mustApply(&command.CordonAgents{IDs: []string{"a"}, Cordoned: true, Reason: "disk", Until: 5})
 	b.mustApply(&command.OrderAgents{IDs: []string{"a"}, Action: job.OrderRestart})
-	b.mustApply(&command.AgentGone{ID: "a", Session: "1", Status: job.AgentLost})
+	b.mustApply(&command.AgentGone{AgentKey: "a", Session: "1", Status: job.AgentLost})
 	b.mustApply(here("2", job.AgentReady))
 	x := row()
 	if got := fmt.Sprint(x.AllLabels().Map()); got != "map[env:prod m:1 own:1 z:own]" || x.Cordoned == nil || x.Cordoned.Reason != "disk" || x.Order == nil {
@@ -51,7 +51,7 @@ func TestOperatorSettingsSurviveReconnect(t *testing.T) {
 	}
 	// The end of a cordon that has another one by now is passed over.
 	b.mustApply(&command.CordonAgents{IDs: []string{"a"}, Until: 4})
-	b.mustApply(&command.OrderAgents{IDs: []string{"a"}, CompletedIndex: x.Order.Index + 1})
+	b.mustApply(&command.OrderAgents{IDs: []string{"a"}, CompletedOrderIndex: x.Order.LogIndex + 1})
 	if x := row(); x.Cordoned == nil || x.Order == nil {
 		t.Errorf("%+v, %+v", x.Cordoned, x.Order)
 	}
@@ -59,11 +59,11 @@ func TestOperatorSettingsSurviveReconnect(t *testing.T) {
 	if x := row(); x.Cordoned != nil || x.Order == nil {
 		t.Errorf("after its end it is cordoned: %+v, and told %+v", x.Cordoned, x.Order)
 	}
-	b.mustApply(&command.AgentGone{ID: "a", Session: "2", Status: job.AgentLeft})
+	b.mustApply(&command.AgentGone{AgentKey: "a", Session: "2", Status: job.AgentLeft})
 	if r := b.mustApply(&command.OrderAgents{IDs: []string{"a"}, Action: job.OrderShutdown}); r.AffectedCount != 0 || row().Order != nil {
 		t.Error("an agent that has left is told to go")
 	}
-	b.mustApply(&command.LabelAgents{IDs: []string{"a"}, Reset: []string{"env", "m"}})
+	b.mustApply(&command.LabelAgents{IDs: []string{"a"}, RemoveKeys: []string{"env", "m"}})
 	if x := row(); x.HasOperatorSettings() {
 		t.Errorf("something is left: %+v", x)
 	}

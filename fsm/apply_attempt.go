@@ -25,7 +25,7 @@ func (a *entryApplier) dispatchJob(c *command.Dispatch, r *command.Result) error
 		return reject(job.Errorf(job.Conflict, "job_moved", "job %d is in queue %s now", old.ID, old.Queue))
 	}
 	if len(old.Attempts) >= job.MaxAttemptsKept {
-		if err := a.logs.delete(old.ID, &old.Attempts[0]); err != nil {
+		if err := a.attemptLogs.delete(old.ID, &old.Attempts[0]); err != nil {
 			return err
 		}
 	}
@@ -82,7 +82,7 @@ func (a *entryApplier) openAttempt(j *job.Job, to *command.Assign) {
 	j.StartedAt = a.now
 	j.Progress = nil
 	a.endStepWait(j)
-	for _, m := range to.Rates {
+	for _, m := range to.RateCharges {
 		a.chargeRate(m)
 	}
 	a.recordStickyAgent(j)
@@ -143,8 +143,8 @@ func (a *entryApplier) saveCheckpoint(c *command.SaveCheckpoint) error {
 	return nil
 }
 
-// outcomeActions are what the outcomes of an attempt do to its job.
-var outcomeActions = [...]model.Action{
+// actionByOutcome are what the outcomes of an attempt do to its job.
+var actionByOutcome = [...]model.Action{
 	job.OutcomeCompleted: model.ActComplete,
 	job.OutcomeFailed:    model.ActFail,
 	job.OutcomeTimedOut:  model.ActTimeOut,
@@ -160,10 +160,10 @@ func (a *entryApplier) finishAttempt(c *command.Finish, r *command.Result) error
 	if err != nil {
 		return err
 	}
-	if c.Outcome == 0 || int(c.Outcome) >= len(outcomeActions) {
+	if c.Outcome == 0 || int(c.Outcome) >= len(actionByOutcome) {
 		return reject(job.Errorf(job.Invalid, "unknown_outcome", "an attempt cannot end with outcome %d", c.Outcome))
 	}
-	action, next := outcomeActions[c.Outcome], c.NextState
+	action, next := actionByOutcome[c.Outcome], c.NextState
 	if old.CancelRequested && next.Waiting() {
 		// The request came after the leader had decided: there is no next attempt.
 		action, next = model.ActConfirmCancel, job.Cancelled
@@ -175,21 +175,21 @@ func (a *entryApplier) finishAttempt(c *command.Finish, r *command.Result) error
 	j.Attempts = slices.Clone(old.Attempts)
 	a.closeAttempt(j, c)
 	if c.LastLogLineSeq > 0 {
-		if err := a.logs.markMissingTail(j, c.LastLogLineSeq, a.now); err != nil {
+		if err := a.attemptLogs.markMissingTail(j, c.LastLogLineSeq, a.now); err != nil {
 			return err
 		}
 	}
 	j.State = next
 	switch {
 	case next.Waiting():
-		a.requeue(j, c)
+		a.setNextReadyTime(j, c)
 	default:
 		j.FinishedAt = a.now
 		if next == job.Completed {
 			j.Checkpoint, j.Steps = nil, model.StepsWithoutResults(j.Steps)
 		}
 	}
-	a.storeOutcome(j, c)
+	a.setResultOrError(j, c)
 	a.assignErrorGroup(j, c.ErrorPattern)
 	a.storeJob(old, j)
 	e := a.events.emitAttempt(finishEventType(c.Outcome, next), j)
@@ -210,8 +210,8 @@ func (a *entryApplier) closeAttempt(j *job.Job, c *command.Finish) {
 	last.Error = c.Error
 	last.OutputBytes = c.OutputBytes
 	shortenOldErrors(j.Attempts)
-	if c.Outcome != job.OutcomeSnoozed || c.Wait == nil {
-		countOutcome(j, c.Outcome)
+	if c.Outcome != job.OutcomeSnoozed || c.StepWait == nil {
+		incrementOutcomeCounter(j, c.Outcome)
 	}
 }
 
@@ -228,7 +228,7 @@ func shortenOldErrors(attempts []job.Attempt) {
 		if e == nil {
 			continue
 		}
-		if newer++; newer > maxAttemptsWithFullError && (e.Stack != "" || len(e.Message) > record.MaxDetailBytes+len("…")) {
+		if newer++; newer > maxAttemptsWithFullError && (e.Stack != "" || len(e.Message) > record.MaxEventDetailBytes+len("…")) {
 			short := *e
 			short.Message, short.Stack = record.TruncateDetail(e.Message), ""
 			attempts[i].Error = &short
@@ -236,7 +236,7 @@ func shortenOldErrors(attempts []job.Attempt) {
 	}
 }
 
-func countOutcome(j *job.Job, o job.Outcome) {
+func incrementOutcomeCounter(j *job.Job, o job.Outcome) {
 	switch o {
 	case job.OutcomeFailed, job.OutcomeTimedOut:
 		j.Failures++
@@ -248,12 +248,12 @@ func countOutcome(j *job.Job, o job.Outcome) {
 	}
 }
 
-// requeue puts a job back. One that was revoked or lost keeps its place in the
+// setNextReadyTime puts a job back. One that was revoked or lost keeps its place in the
 // queue: that was not its fault.
-func (a *entryApplier) requeue(j *job.Job, c *command.Finish) {
+func (a *entryApplier) setNextReadyTime(j *job.Job, c *command.Finish) {
 	switch {
-	case c.Wait != nil:
-		a.startStepWait(j, c.Wait)
+	case c.StepWait != nil:
+		a.startStepWait(j, c.StepWait)
 	case c.RunAt != 0:
 		j.ReadyAt = c.RunAt
 	case c.Outcome == job.OutcomeRevoked || c.Outcome == job.OutcomeLost:
@@ -262,8 +262,8 @@ func (a *entryApplier) requeue(j *job.Job, c *command.Finish) {
 	}
 }
 
-// storeOutcome stores what the attempt gave.
-func (a *entryApplier) storeOutcome(j *job.Job, c *command.Finish) {
+// setResultOrError stores what the attempt gave.
+func (a *entryApplier) setResultOrError(j *job.Job, c *command.Finish) {
 	if c.Outcome == job.OutcomeCompleted {
 		j.Result, j.ResultBytes, j.Error = c.Result, c.ResultBytes, nil
 	} else if c.Error != nil {

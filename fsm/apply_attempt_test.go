@@ -9,8 +9,8 @@ import (
 	"github.com/orrery-io/orrery/fsm/record"
 )
 
-// finish ends the current attempt of a job.
-func (ha *harness) finish(id job.ID, o job.Outcome, next job.State, change func(*command.Finish)) {
+// finishAttempt ends the current attempt of a job.
+func (ha *harness) finishAttempt(id job.ID, o job.Outcome, next job.State, change func(*command.Finish)) {
 	ha.t.Helper()
 	c := &command.Finish{Job: id, Fence: ha.job(id).Fence, Outcome: o, NextState: next}
 	if change != nil {
@@ -28,7 +28,7 @@ func (ha *harness) dispatch(id job.ID) job.Fence {
 // lastEvent is the newest event about a job.
 func (ha *harness) lastEvent(id job.ID) job.Event {
 	ha.t.Helper()
-	events, err := ha.m.JobEvents(ha.t.Context(), id)
+	events, err := ha.machine.JobEvents(ha.t.Context(), id)
 	if err != nil || len(events) == 0 {
 		ha.t.Fatalf("events %v, %v", events, err)
 	}
@@ -40,7 +40,7 @@ func TestStaleFenceIsRejected(t *testing.T) {
 	b := newHarnessWithLatestSchema(t)
 	id := b.mustApply(submitCommand(nil)).Job
 	old := b.dispatch(id)
-	b.finish(id, job.OutcomeLost, job.Pending, nil)
+	b.finishAttempt(id, job.OutcomeLost, job.Pending, nil)
 	if j := b.job(id); j.Fence != old {
 		t.Errorf("the fence is %d after the attempt's end, want %d", j.Fence, old)
 	}
@@ -64,7 +64,7 @@ func TestStaleFenceIsRejected(t *testing.T) {
 		b.mustReject(c, "stale_fence") // there is a newer one
 	}
 	b.mustReject(&command.Finish{Job: 99, Fence: now, Outcome: job.OutcomeCompleted, NextState: job.Completed}, "job_not_found")
-	b.finish(id, job.OutcomeCompleted, job.Completed, nil)
+	b.finishAttempt(id, job.OutcomeCompleted, job.Completed, nil)
 	b.mustReject(&command.Finish{Job: id, Fence: now, Outcome: job.OutcomeCompleted, NextState: job.Completed}, "stale_fence")
 }
 
@@ -84,19 +84,19 @@ func TestSaveCheckpoint(t *testing.T) {
 	if j := b.job(id); string(j.CheckpointData()) != "two" || j.Checkpoint.Bytes != 3 || j.Rev != before {
 		t.Errorf("%+v, revision %d after %d", j.Checkpoint, j.Rev, before)
 	}
-	b.finish(id, job.OutcomeFailed, job.Pending, nil)
+	b.finishAttempt(id, job.OutcomeFailed, job.Pending, nil)
 	b.dispatch(id)
 	if s := b.job(id).CheckpointData(); string(s) != "two" {
 		t.Errorf("the next attempt has %q", s)
 	}
 	save(1, "three") // each attempt counts anew
-	b.finish(id, job.OutcomeFailed, job.Failed, nil)
+	b.finishAttempt(id, job.OutcomeFailed, job.Failed, nil)
 	if s := b.job(id).CheckpointData(); string(s) != "three" {
 		t.Errorf("a dead letter has %q, for a retry", s)
 	}
 	b.mustApply(&command.Retry{Job: id})
 	b.dispatch(id)
-	b.finish(id, job.OutcomeCompleted, job.Completed, nil)
+	b.finishAttempt(id, job.OutcomeCompleted, job.Completed, nil)
 	if j := b.job(id); j.Checkpoint != nil {
 		t.Errorf("%+v was kept", j.Checkpoint)
 	}
@@ -110,7 +110,7 @@ func TestFinish(t *testing.T) {
 		id := b.mustApply(submitCommand(nil)).Job
 		b.dispatch(id)
 		at := b.now.Add(job.Minute)
-		b.finish(id, job.OutcomeFailed, job.Scheduled, func(c *command.Finish) { c.RunAt, c.Error = at, failure })
+		b.finishAttempt(id, job.OutcomeFailed, job.Scheduled, func(c *command.Finish) { c.RunAt, c.Error = at, failure })
 		j := b.job(id)
 		if j.State != job.Scheduled || j.ReadyAt != at || j.Failures != 1 || j.Lost != 0 || j.Error.Kind != "error" || j.FinishedAt != 0 {
 			t.Errorf("got %+v", j)
@@ -128,7 +128,7 @@ func TestFinish(t *testing.T) {
 		id := b.mustApply(submitCommand(nil)).Job
 		ready := b.job(id).ReadyAt
 		b.dispatch(id)
-		b.finish(id, job.OutcomeLost, job.Pending, nil)
+		b.finishAttempt(id, job.OutcomeLost, job.Pending, nil)
 		if j := b.job(id); j.Lost != 1 || j.Failures != 0 || j.ReadyAt != ready {
 			t.Errorf("got %+v", j)
 		}
@@ -140,7 +140,7 @@ func TestFinish(t *testing.T) {
 		b := newHarness(t, Config{})
 		id := b.mustApply(submitCommand(nil)).Job
 		b.dispatch(id)
-		b.finish(id, job.OutcomeRevoked, job.Pending, nil)
+		b.finishAttempt(id, job.OutcomeRevoked, job.Pending, nil)
 		if j := b.job(id); j.Lost != 0 || j.Failures != 0 || j.EverStarted() {
 			t.Errorf("got %+v", j)
 		}
@@ -153,12 +153,12 @@ func TestFinish(t *testing.T) {
 		id := b.mustApply(submitCommand(nil)).Job
 		b.dispatch(id)
 		b.mustApply(&command.Progress{Job: id, Fence: b.job(id).Fence, Progress: job.Progress{Percent: 10}})
-		b.finish(id, job.OutcomeFailed, job.Pending, func(c *command.Finish) { c.Error = failure })
+		b.finishAttempt(id, job.OutcomeFailed, job.Pending, func(c *command.Finish) { c.Error = failure })
 		b.dispatch(id)
 		if j := b.job(id); j.Progress != nil {
 			t.Error("the progress of the attempt before was kept")
 		}
-		b.finish(id, job.OutcomeCompleted, job.Completed, func(c *command.Finish) { c.ResultBytes = []byte{1} })
+		b.finishAttempt(id, job.OutcomeCompleted, job.Completed, func(c *command.Finish) { c.ResultBytes = []byte{1} })
 		if j := b.job(id); j.Error != nil || len(j.ResultBytes) != 1 || j.Failures != 1 || j.LatestAttemptNumber() != 2 {
 			t.Errorf("got %+v", j)
 		}
@@ -168,7 +168,7 @@ func TestFinish(t *testing.T) {
 		id := b.mustApply(submitCommand(nil)).Job
 		b.dispatch(id)
 		b.mustApply(&command.Cancel{Job: id, Reason: "not needed"})
-		b.finish(id, job.OutcomeFailed, job.Scheduled, func(c *command.Finish) { c.RunAt = b.now + 1000 })
+		b.finishAttempt(id, job.OutcomeFailed, job.Scheduled, func(c *command.Finish) { c.RunAt = b.now + 1000 })
 		j := b.job(id)
 		if j.State != job.Cancelled || j.CancelRequested || j.CancelReason != "not needed" || j.Attempts[0].Outcome != job.OutcomeFailed {
 			t.Errorf("got %+v", j)
@@ -182,7 +182,7 @@ func TestFinish(t *testing.T) {
 		id := b.mustApply(submitCommand(nil)).Job
 		b.dispatch(id)
 		b.mustApply(&command.Cancel{Job: id, Reason: "late"})
-		b.finish(id, job.OutcomeCompleted, job.Completed, nil)
+		b.finishAttempt(id, job.OutcomeCompleted, job.Completed, nil)
 		if j := b.job(id); j.State != job.Completed || j.CancelRequested || j.CancelReason != "" {
 			t.Errorf("got %+v", j)
 		}
@@ -200,8 +200,8 @@ func TestFinish(t *testing.T) {
 		id := b.mustApply(submitCommand(nil)).Job
 		b.dispatch(id)
 		long := strings.Repeat("é", 400)
-		b.finish(id, job.OutcomeFailed, job.Failed, func(c *command.Finish) { c.Error = &job.Failure{Kind: "error", Message: long} })
-		if d := b.lastEvent(id).Detail; len(d) > record.MaxDetailBytes+3 || !strings.HasPrefix(long, strings.TrimSuffix(d, "…")) {
+		b.finishAttempt(id, job.OutcomeFailed, job.Failed, func(c *command.Finish) { c.Error = &job.Failure{Kind: "error", Message: long} })
+		if d := b.lastEvent(id).Detail; len(d) > record.MaxEventDetailBytes+3 || !strings.HasPrefix(long, strings.TrimSuffix(d, "…")) {
 			t.Errorf("detail of %d bytes", len(d))
 		}
 		if b.job(id).Error.Message != long {
@@ -220,7 +220,7 @@ func TestAttemptsAreBounded(t *testing.T) {
 		if i == 0 {
 			b.mustApply(&command.AppendLog{Job: id, Fence: f, Lines: []job.LogLine{{Seq: 1, Text: "first"}}})
 		}
-		b.finish(id, job.OutcomeRevoked, job.Pending, nil)
+		b.finishAttempt(id, job.OutcomeRevoked, job.Pending, nil)
 	}
 	j := b.job(id)
 	if len(j.Attempts) != job.MaxAttemptsKept || j.AttemptsDropped != more || j.LatestAttemptNumber() != job.MaxAttemptsKept+more || j.Attempts[0].Number != more+1 {
@@ -231,7 +231,7 @@ func TestAttemptsAreBounded(t *testing.T) {
 	}
 	b.flush()
 	var n int
-	if err := b.m.live.DB.ScanPool.QueryRowContext(t.Context(), "SELECT (SELECT count(*) FROM log_heads) + (SELECT count(*) FROM log_chunks)").Scan(&n); err != nil || n != 0 {
+	if err := b.machine.live.DB.ScanPool.QueryRowContext(t.Context(), "SELECT (SELECT count(*) FROM log_heads) + (SELECT count(*) FROM log_chunks)").Scan(&n); err != nil || n != 0 {
 		t.Errorf("the log of a dropped attempt was kept: %d rows, %v", n, err)
 	}
 }
@@ -248,7 +248,7 @@ func TestOnlyTheLatestErrorsAreKeptInFull(t *testing.T) {
 	for i, at := range b.job(id).Attempts {
 		want := full
 		if i < shortened {
-			want.Message, want.Stack = full.Message[:record.MaxDetailBytes]+"…", ""
+			want.Message, want.Stack = full.Message[:record.MaxEventDetailBytes]+"…", ""
 		}
 		if *at.Error != want {
 			t.Errorf("attempt %d has a message of %d bytes and a stack of %d", at.Number, len(at.Error.Message), len(at.Error.Stack))

@@ -13,7 +13,7 @@ import (
 func (a *entryApplier) createBatch(c *command.CreateBatch, r *command.Result) error {
 	depth := 1
 	if c.Spec.Parent != 0 {
-		parent, err := a.requireAcceptingBatch(c.Spec.Parent, c.Caller)
+		parent, err := a.requireAcceptingBatch(c.Spec.Parent, c.CallerAttempt)
 		if err != nil {
 			return err
 		}
@@ -23,17 +23,17 @@ func (a *entryApplier) createBatch(c *command.CreateBatch, r *command.Result) er
 		}
 	}
 	b := &job.Batch{
-		ID: a.lastID + 1, Namespace: a.namespace, BatchSpec: c.Spec, State: job.BatchOpen,
+		ID: a.lastIssuedID + 1, Namespace: a.namespace, BatchSpec: c.Spec, State: job.BatchOpen,
 		CreatedAt: a.now, CreatedBy: a.actor, Depth: depth,
 	}
-	if !c.Open {
+	if !c.KeepOpen {
 		b.State, b.ClosedAt = job.BatchRunning, a.now
 	}
 	err := a.checkBatchJobs(b.ID, c.Jobs)
 	if err != nil {
 		return err
 	}
-	a.lastID++
+	a.lastIssuedID++
 	if err = a.insertBatch(b); err != nil {
 		return err
 	}
@@ -57,9 +57,9 @@ func (a *entryApplier) checkBatchJobs(batch job.ID, jobs []command.Submit) error
 	for i := range jobs {
 		s := &jobs[i]
 		s.Spec.Batch = batch
-		err := a.checkRelations(s, i)
+		err := a.checkDedupAndDependencies(s, i)
 		if err == nil {
-			dedupIndexes, err = checkDuplicateInBatch(dedupIndexes, i, &s.Spec)
+			dedupIndexes, err = checkDedupKeyWithinRequest(dedupIndexes, i, &s.Spec)
 		}
 		if err != nil {
 			return wrapBatchItemError(i, err)
@@ -80,8 +80,8 @@ func (a *entryApplier) checkBatchJobs(batch job.ID, jobs []command.Submit) error
 
 // insertBatch stores a batch that was not there, and has its parent wait for it.
 func (a *entryApplier) insertBatch(b *job.Batch) error {
-	a.batches.store()
-	a.batches.current = b
+	a.batches.storeEditedBatch()
+	a.batches.unstoredBatch = b
 	a.tables.Batches.AddToTotals(b, 1)
 	a.events.emitBatch(job.BatchSubmitted, b, b.Description)
 	a.batches.queueEndCheck(b)
@@ -144,13 +144,13 @@ func (a *entryApplier) checkBatchAccepts(c *command.Submit) error {
 	case a.schemaVersion < schema.VersionPolicies:
 		return reject(command.ErrTooNew(c.Kind()))
 	}
-	_, err := a.requireAcceptingBatch(c.Spec.Batch, c.Caller)
+	_, err := a.requireAcceptingBatch(c.Spec.Batch, c.CallerAttempt)
 	return err
 }
 
-// checkSameBatch refuses a submission to a batch whose idempotency key stands for a job that is
+// checkExistingJobInBatch refuses a submission to a batch whose idempotency key stands for a job that is
 // not in it: who believes that the batch waits for the job would be wrong.
-func (a *entryApplier) checkSameBatch(c *command.Submit, id job.ID) error {
+func (a *entryApplier) checkExistingJobInBatch(c *command.Submit, id job.ID) error {
 	if c.Spec.Batch == 0 {
 		return nil
 	}
@@ -216,7 +216,7 @@ func (a *entryApplier) cancelBatch(c *command.CancelBatch) error {
 
 // deleteBatches removes batches that have ended.
 func (a *entryApplier) deleteBatches(c *command.DeleteBatches, r *command.Result) error {
-	a.batches.store()
+	a.batches.storeEditedBatch()
 	for _, id := range c.Batches {
 		b, err := a.tables.Batches.Get(context.Background(), id)
 		if err != nil {

@@ -15,7 +15,7 @@ import (
 func (a *entryApplier) countJobInBatch(old, next *job.Job) {
 	b, err := a.batches.edit(next.Batch)
 	if err != nil {
-		a.fatalErr = err
+		a.deferredReadErr = err
 	}
 	if b == nil {
 		return
@@ -29,19 +29,19 @@ func (a *entryApplier) countJobInBatch(old, next *job.Job) {
 	}
 }
 
-// endBatches ends the batches of which everything has ended with a command. The end of one
+// endFinishedBatches ends the batches of which everything has ended with a command. The end of one
 // may be that of its parent, at most job.MaxBatchDepth of them in a row.
-func (a *entryApplier) endBatches() error {
-	for i := 0; i < len(a.batches.possiblyEnded) && a.fatalErr == nil; i++ {
-		a.fatalErr = a.endBatch(a.batches.possiblyEnded[i])
+func (a *entryApplier) endFinishedBatches() error {
+	for i := 0; i < len(a.batches.endCheckQueue) && a.deferredReadErr == nil; i++ {
+		a.deferredReadErr = a.endBatchIfFinished(a.batches.endCheckQueue[i])
 	}
-	a.batches.possiblyEnded = a.batches.possiblyEnded[:0]
-	return a.fatalErr
+	a.batches.endCheckQueue = a.batches.endCheckQueue[:0]
+	return a.deferredReadErr
 }
 
-// endBatch ends a batch, unless something of it has not ended after all. One that has failed
+// endBatchIfFinished ends a batch, unless something of it has not ended after all. One that has failed
 // succeeds when what had failed was retried, and has completed.
-func (a *entryApplier) endBatch(id job.ID) error {
+func (a *entryApplier) endBatchIfFinished(id job.ID) error {
 	old, err := a.batches.find(id)
 	if err != nil || old == nil || old.State == job.BatchOpen || old.Unfinished() > 0 {
 		return err
@@ -67,17 +67,17 @@ func (a *entryApplier) endBatch(id job.ID) error {
 	if first {
 		b.EndedAt = a.now
 	}
-	callbacks := a.dueCallbacks(b, first)
+	callbacks := a.reserveDueCallbacks(b, first)
 	a.events.emitBatch(job.BatchEnded, b, batchEndDetail(b))
 	for _, c := range callbacks {
 		a.createCallback(b, c)
 	}
-	return a.batches.countInParent(b, first)
+	return a.batches.countEndInParent(b, first)
 }
 
-// dueCallbacks returns the callbacks that the end of a batch makes, and notes in it which jobs they
+// reserveDueCallbacks returns the callbacks that the end of a batch makes, and notes in it which jobs they
 // will be: the next ones.
-func (a *entryApplier) dueCallbacks(b *job.Batch, first bool) (list []*job.Template) {
+func (a *entryApplier) reserveDueCallbacks(b *job.Batch, first bool) (list []*job.Template) {
 	succeeded := b.State == job.BatchSucceeded
 	for _, x := range [...]struct {
 		now  bool
@@ -90,7 +90,7 @@ func (a *entryApplier) dueCallbacks(b *job.Batch, first bool) (list []*job.Templ
 	} {
 		if x.now && x.what != nil {
 			list = append(list, x.what)
-			*x.id = a.lastID + job.ID(len(list))
+			*x.id = a.lastIssuedID + job.ID(len(list))
 		}
 	}
 	return list
@@ -101,7 +101,7 @@ func (a *entryApplier) dueCallbacks(b *job.Batch, first bool) (list []*job.Templ
 func (a *entryApplier) createCallback(b *job.Batch, c *job.Template) {
 	j := a.newJobFromTemplate(b.Namespace, c)
 	j.CallbackOf, j.MutableSpec().Batch = b.ID, b.Parent
-	a.updateCounters(nil, j)
+	a.updateJobCounters(nil, j)
 	if j.Batch != 0 {
 		a.countJobInBatch(nil, j)
 	}

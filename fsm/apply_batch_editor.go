@@ -12,15 +12,15 @@ import (
 // batch, so it keeps one batch open and stores a single new version of it.
 type batchEditor struct {
 	table         *tables.BatchTable
-	current       *job.Batch // not stored yet
-	possiblyEnded []job.ID   // batches that may have ended with the current command
-	notifyCost    int        // of the edited batches; it counts toward maxNotifiedPerEntry
+	unstoredBatch *job.Batch // not stored yet
+	endCheckQueue []job.ID   // batches that may have ended with the current command
+	notifyCost    int        // of the edited batches; it counts toward maxNotifyCostPerEntry
 }
 
 // find returns a batch for reading, or nil if it does not exist.
 func (e *batchEditor) find(id job.ID) (*job.Batch, error) {
-	if e.current != nil && e.current.ID == id {
-		return e.current, nil
+	if e.unstoredBatch != nil && e.unstoredBatch.ID == id {
+		return e.unstoredBatch, nil
 	}
 	return e.table.Get(context.Background(), id)
 }
@@ -28,24 +28,24 @@ func (e *batchEditor) find(id job.ID) (*job.Batch, error) {
 // edit returns a batch for changing, or nil if it does not exist. The result is valid until edit is
 // called for another batch.
 func (e *batchEditor) edit(id job.ID) (*job.Batch, error) {
-	if e.current != nil && e.current.ID == id {
-		return e.current, nil
+	if e.unstoredBatch != nil && e.unstoredBatch.ID == id {
+		return e.unstoredBatch, nil
 	}
 	old, err := e.table.Get(context.Background(), id)
 	if err != nil || old == nil {
 		return nil, err
 	}
-	e.store()
-	e.current = new(*old)
+	e.storeEditedBatch()
+	e.unstoredBatch = new(*old)
 	e.notifyCost += 2 * record.BatchSize(old) / bytesPerNotifyCost // the row and its callbacks
-	return e.current, nil
+	return e.unstoredBatch, nil
 }
 
-// store stores the open batch.
-func (e *batchEditor) store() {
-	if e.current != nil {
-		e.table.Put(e.current.ID, e.current)
-		e.current = nil
+// storeEditedBatch stores the open batch.
+func (e *batchEditor) storeEditedBatch() {
+	if e.unstoredBatch != nil {
+		e.table.Put(e.unstoredBatch.ID, e.unstoredBatch)
+		e.unstoredBatch = nil
 	}
 }
 
@@ -59,12 +59,12 @@ func (e *batchEditor) setState(b *job.Batch, next job.BatchState) {
 // queueEndCheck queues a batch that may have ended, to be checked after the current command.
 func (e *batchEditor) queueEndCheck(b *job.Batch) {
 	if b.State != job.BatchOpen && b.Unfinished() == 0 {
-		e.possiblyEnded = append(e.possiblyEnded, b.ID)
+		e.endCheckQueue = append(e.endCheckQueue, b.ID)
 	}
 }
 
-// countInParent counts the end of a batch in its parent, unless the parent has been deleted.
-func (e *batchEditor) countInParent(b *job.Batch, first bool) error {
+// countEndInParent counts the end of a batch in its parent, unless the parent has been deleted.
+func (e *batchEditor) countEndInParent(b *job.Batch, first bool) error {
 	if b.Parent == 0 {
 		return nil
 	}

@@ -29,7 +29,7 @@ func createBatchCommand(n int) *command.CreateBatch {
 
 func (ha *harness) batch(id job.ID) *job.Batch {
 	ha.t.Helper()
-	x, err := ha.m.Batch(ha.t.Context(), id)
+	x, err := ha.machine.Batch(ha.t.Context(), id)
 	if err != nil {
 		ha.t.Fatal(err)
 	}
@@ -46,8 +46,8 @@ func (ha *harness) failJob(id job.ID) {
 // callbackJobTypes returns the types of the jobs that batches have made at their end, in order.
 func (ha *harness) callbackJobTypes(of job.ID) (types []string) {
 	ha.t.Helper()
-	for id := job.ID(1); id <= ha.m.state.lastID; id++ {
-		if j, err := ha.m.Job(ha.t.Context(), id); err == nil && j.CallbackOf == of {
+	for id := job.ID(1); id <= ha.machine.state.lastIssuedID; id++ {
+		if j, err := ha.machine.Job(ha.t.Context(), id); err == nil && j.CallbackOf == of {
 			types = append(types, j.Type)
 		}
 	}
@@ -96,7 +96,7 @@ func TestBatch(t *testing.T) {
 		b := newHarnessWithLatestSchema(t)
 		b.wantBatch(b.mustApply(createBatchCommand(0)).Job, job.BatchSucceeded, "on-success", "on-complete")
 		c := createBatchCommand(0)
-		c.Open = true
+		c.KeepOpen = true
 		id := b.mustApply(c).Job
 		b.wantBatch(id, job.BatchOpen)
 		b.mustApply(&command.CloseBatch{Batch: id})
@@ -107,7 +107,7 @@ func TestBatch(t *testing.T) {
 	t.Run("that is open does not end before it is closed", func(t *testing.T) {
 		b := newHarnessWithLatestSchema(t)
 		c := createBatchCommand(1)
-		c.Open = true
+		c.KeepOpen = true
 		r := b.mustApply(c)
 		b.completeJob(r.Jobs[0])
 		b.wantBatch(r.Job, job.BatchOpen)
@@ -211,7 +211,7 @@ func TestBatchEndsAgainAfterRetry(t *testing.T) {
 		if n := b.mustApply(&command.DeleteBatches{Batches: []job.ID{r.Job, 99}}).AffectedCount; n != 1 {
 			t.Errorf("%d batches were deleted", n)
 		}
-		_, err := b.m.Batch(t.Context(), r.Job)
+		_, err := b.machine.Batch(t.Context(), r.Job)
 		wantCode(t, err, "batch_not_found")
 		b.mustApply(&command.Retry{Job: r.Jobs[1]})
 		b.completeJob(r.Jobs[1])
@@ -224,7 +224,7 @@ func TestAddJobsToBatch(t *testing.T) {
 	t.Parallel()
 	in := func(id job.ID, from *command.Attempt) *command.Submit {
 		c := submitCommand(func(s *job.Spec) { s.Batch = id })
-		c.Caller = from
+		c.CallerAttempt = from
 		return c
 	}
 	t.Run("a running job adds to its closed batch", func(t *testing.T) {
@@ -276,7 +276,7 @@ func TestAddJobsToBatch(t *testing.T) {
 			return submitCommand(func(s *job.Spec) { s.IdempotencyKey, s.Batch = "once", batch })
 		}
 		c := createBatchCommand(0)
-		c.Open, c.Jobs = true, []command.Submit{*keyed(0)}
+		c.KeepOpen, c.Jobs = true, []command.Submit{*keyed(0)}
 		r := b.mustApply(c)
 		if again := b.mustApply(keyed(r.Job)); again.Job != r.Jobs[0] || !again.Existing {
 			t.Errorf("the same job again is %+v", again)
@@ -287,7 +287,7 @@ func TestAddJobsToBatch(t *testing.T) {
 		}
 		b.mustReject(c, "idempotency_key_reused")
 		other := createBatchCommand(0)
-		other.Open = true
+		other.KeepOpen = true
 		b.mustReject(keyed(b.mustApply(other).Job), "idempotency_key_reused")
 		c = createBatchCommand(0)
 		c.Jobs = []command.Submit{*submitCommand(func(s *job.Spec) { s.IdempotencyKey = "x" }), *submitCommand(func(s *job.Spec) { s.IdempotencyKey = "x" })}
@@ -297,7 +297,7 @@ func TestAddJobsToBatch(t *testing.T) {
 		b := newHarnessWithLatestSchema(t)
 		b.mustApply(&command.SetNamespace{Name: "a"})
 		c := createBatchCommand(0)
-		c.Open = true
+		c.KeepOpen = true
 		id := b.applyInNamespace("a", c).Job
 		b.mustReject(in(id, nil), "batch_not_found")
 		b.mustReject(&command.CloseBatch{Batch: id}, "batch_not_found")
@@ -321,7 +321,7 @@ func TestBatch_nested(t *testing.T) {
 	t.Run("a batch waits for those in it, and for their callbacks", func(t *testing.T) {
 		b := newHarnessWithLatestSchema(t)
 		outer := createBatchCommand(0)
-		outer.Open = true
+		outer.KeepOpen = true
 		o := b.mustApply(outer).Job
 		first := b.mustApply(inside(createBatchCommand(1), o))
 		b.mustApply(&command.CloseBatch{Batch: o})
@@ -333,7 +333,7 @@ func TestBatch_nested(t *testing.T) {
 		created := b.batch(first.Job).Callbacks
 		fence := b.dispatch(created.Success)
 		next := inside(createBatchCommand(1), o)
-		next.Caller = &command.Attempt{Job: created.Success, Fence: fence}
+		next.CallerAttempt = &command.Attempt{Job: created.Success, Fence: fence}
 		second := b.mustApply(next)
 		b.mustApply(&command.Finish{Job: created.Success, Fence: fence, Outcome: job.OutcomeCompleted, NextState: job.Completed})
 		b.completeJob(created.Complete)
@@ -358,7 +358,7 @@ func TestBatch_nested(t *testing.T) {
 		b := newHarnessWithLatestSchema(t)
 		parent := job.ID(0)
 		for range job.MaxBatchDepth {
-			parent = b.mustApply(&command.CreateBatch{Open: true, Spec: job.BatchSpec{Parent: parent}}).Job
+			parent = b.mustApply(&command.CreateBatch{KeepOpen: true, Spec: job.BatchSpec{Parent: parent}}).Job
 		}
 		b.mustReject(&command.CreateBatch{Spec: job.BatchSpec{Parent: parent}}, "batch_too_deep")
 		// All of them end with the innermost one.
@@ -375,14 +375,14 @@ func TestCancelBatch(t *testing.T) {
 	t.Parallel()
 	b := newHarnessWithLatestSchema(t)
 	c := createBatchCommand(2)
-	c.Open = true
+	c.KeepOpen = true
 	r := b.mustApply(c)
 	b.mustApply(&command.CancelBatch{Batch: r.Job, Reason: "wrong file"})
 	b.mustApply(&command.CancelBatch{Batch: r.Job, Reason: "again"})
 	b.wantBatch(r.Job, job.BatchCancelling)
 	fence := b.dispatch(r.Jobs[0])
 	add := submitCommand(func(s *job.Spec) { s.Batch = r.Job })
-	add.Caller = &command.Attempt{Job: r.Jobs[0], Fence: fence}
+	add.CallerAttempt = &command.Attempt{Job: r.Jobs[0], Fence: fence}
 	b.mustReject(add, "batch_cancelled")
 	b.mustApply(&command.Finish{Job: r.Jobs[0], Fence: fence, Outcome: job.OutcomeCompleted, NextState: job.Completed})
 	b.mustApply(&command.Cancel{Job: r.Jobs[1]})
@@ -397,7 +397,7 @@ func TestCancelBatch(t *testing.T) {
 	b.wantBatch(r.Job, job.BatchCancelled, "on-failure", "on-complete")
 
 	empty := createBatchCommand(0)
-	empty.Open = true
+	empty.KeepOpen = true
 	id := b.mustApply(empty).Job
 	b.mustApply(&command.CancelBatch{Batch: id})
 	b.wantBatch(id, job.BatchCancelled, "on-failure", "on-complete")
@@ -407,15 +407,15 @@ func TestCancelBatch(t *testing.T) {
 func TestBatch_events(t *testing.T) {
 	t.Parallel()
 	b := newHarnessWithLatestSchema(t)
-	from := b.m.Feed().LastEvent()
+	from := b.machine.Feed().LastEvent()
 	c := createBatchCommand(1)
-	c.Spec.Description, c.Open = "import", true
+	c.Spec.Description, c.KeepOpen = "import", true
 	r := b.mustApply(c)
 	b.mustApply(&command.CloseBatch{Batch: r.Job})
 	b.failJob(r.Jobs[0])
 	b.mustApply(&command.DeleteBatches{Batches: []job.ID{r.Job}})
 	var got []string
-	for _, e := range allFeedEvents(t, b.m) {
+	for _, e := range allFeedEvents(t, b.machine) {
 		if from.Less(e.ID) {
 			got = append(got, e.Type.String()+" "+e.Detail)
 			if e.Subject.Kind == job.KindBatch && (e.Subject.ID != r.Job || e.Subject.Namespace != job.DefaultNamespace || e.Job != 0) {
@@ -444,10 +444,10 @@ func TestBatch_restart(t *testing.T) {
 	b.failJob(r.Jobs[3])
 	b.mustApply(&command.Retry{Job: r.Jobs[3]})
 	b.completeJob(r.Jobs[3])
-	want, log := b.batch(r.Job), b.log
+	want, log := b.batch(r.Job), b.appliedEntries
 	for n := 2; n < len(log); n++ {
 		replica := newHarness(t, Config{})
-		replica.stop()
+		replica.stopFlusher()
 		replica.kill()
 		replica.reopenAndReplay()
 		replica.replay(log[:n])
@@ -456,7 +456,7 @@ func TestBatch_restart(t *testing.T) {
 		}
 		replica.kill()
 		replica.reopenAndReplay()
-		replica.replay(log[replica.index:])
+		replica.replay(log[replica.lastIndex:])
 		if got := replica.batch(r.Job); !reflect.DeepEqual(got, want) {
 			t.Errorf("killed after entry %d it is %+v, want %+v", n, got, want)
 		}
@@ -480,7 +480,7 @@ func TestListBatches(t *testing.T) {
 		}
 	}
 	child := createBatchCommand(0)
-	child.Open = true
+	child.KeepOpen = true
 	parent := b.mustApply(child).Job
 	nested := createBatchCommand(0)
 	nested.Spec.Parent = parent
@@ -490,7 +490,7 @@ func TestListBatches(t *testing.T) {
 	list := func(f query.BatchFilter, limit int) (ids []job.ID) {
 		t.Helper()
 		for after := job.ID(0); ; {
-			rows, next, err := b.m.Query().Batches(t.Context(), f, after, limit)
+			rows, next, err := b.machine.Query().Batches(t.Context(), f, after, limit)
 			if err != nil || len(rows) > limit {
 				t.Fatalf("%d rows, %v", len(rows), err)
 			}
@@ -520,13 +520,13 @@ func TestListBatches(t *testing.T) {
 	if got := list(query.BatchFilter{Namespace: "a"}, 10); len(got) != 1 {
 		t.Errorf("in another namespace are %v", got)
 	}
-	jobs, _, err := b.m.Query().Jobs(t.Context(), model.Filter{Batches: []job.ID{open[0], open[1]}}, 0, 10)
+	jobs, _, err := b.machine.Query().Jobs(t.Context(), model.Filter{Batches: []job.ID{open[0], open[1]}}, 0, 10)
 	if err != nil || len(jobs) != 2 || jobs[0].Batch != open[1] {
 		t.Errorf("jobs %+v, %v", jobs, err)
 	}
-	counts := b.m.CountBatches()
+	counts := b.machine.CountBatches()
 	b.reopen()
-	if again := b.m.CountBatches(); again != counts || counts[job.BatchRunning] != int64(len(open)+1) || counts[job.BatchOpen] != 1 {
+	if again := b.machine.CountBatches(); again != counts || counts[job.BatchRunning] != int64(len(open)+1) || counts[job.BatchOpen] != 1 {
 		t.Errorf("counted are %v, and after opening again %v", counts, again)
 	}
 }
@@ -540,20 +540,20 @@ func TestBatchesAreEvictedFromCache(t *testing.T) {
 	for range n / 500 {
 		commands := make([]command.Command, 500)
 		for i := range commands {
-			commands[i] = &command.CreateBatch{Open: true, Spec: job.BatchSpec{Description: "one of many"}}
+			commands[i] = &command.CreateBatch{KeepOpen: true, Spec: job.BatchSpec{Description: "one of many"}}
 		}
 		b.apply(commands...)
 	}
 	b.flush()
 	held := 0
-	b.m.live.Tables.Batches.Each(func(job.ID, *job.Batch) { held++ })
+	b.machine.live.Tables.Batches.Each(func(job.ID, *job.Batch) { held++ })
 	if held > tables.MaxCachedBatches+tables.MaxCachedBatches/4 {
 		t.Errorf("%d of %d batches are in memory", held, n)
 	}
 	b.wantBatch(1, job.BatchOpen)
 	b.mustApply(&command.CloseBatch{Batch: 1})
 	b.wantBatch(1, job.BatchSucceeded)
-	if got := b.m.CountBatches(); got[job.BatchOpen] != n-1 || got[job.BatchSucceeded] != 1 {
+	if got := b.machine.CountBatches(); got[job.BatchOpen] != n-1 || got[job.BatchSucceeded] != 1 {
 		t.Errorf("counts %v", got)
 	}
 }

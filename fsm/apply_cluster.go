@@ -13,7 +13,7 @@ func (a *entryApplier) initCluster(c *command.Init) error {
 		return reject(job.Errorf(job.Conflict, "already_initialized", "this cluster has the id %s already", a.clusterID))
 	}
 	a.clusterID = c.ClusterID
-	if c.Recovered {
+	if c.AfterRecovery {
 		a.rebaseAfterRecovery()
 	}
 	return nil
@@ -23,22 +23,22 @@ func (a *entryApplier) initCluster(c *command.Init) error {
 // entry. Older versions are passed over; one that this program does not know
 // stops it.
 func (a *entryApplier) migrateSchema(c *command.Migrate) error {
-	if c.To <= a.schemaVersion {
+	if c.ToVersion <= a.schemaVersion {
 		return nil
 	}
-	if c.To > a.maxSchemaVersion {
-		return schema.ErrTooNew(c.To, a.maxSchemaVersion)
+	if c.ToVersion > a.maxSchemaVersion {
+		return schema.ErrTooNew(c.ToVersion, a.maxSchemaVersion)
 	}
-	if c.To >= schema.VersionPolicies && a.schemaVersion < schema.VersionPolicies {
-		a.tables.TypeCounts.StartCounting(a.lastID)
+	if c.ToVersion >= schema.VersionPolicies && a.schemaVersion < schema.VersionPolicies {
+		a.tables.TypeCounts.StartCounting(a.lastIssuedID)
 	}
-	a.schemaVersion, a.pendingMigration = c.To, c.To
+	a.schemaVersion, a.pendingSchemaVersion = c.ToVersion, c.ToVersion
 	return nil
 }
 
 // trimFeed drops stored events.
 func (a *entryApplier) trimFeed(c *command.TrimFeed) error {
-	a.feedTrimmedIndex = max(a.feedTrimmedIndex, min(c.Through, a.index-1))
+	a.feedTrimmedIndex = max(a.feedTrimmedIndex, min(c.ThroughIndex, a.index-1))
 	return nil
 }
 
@@ -51,7 +51,7 @@ func (a *entryApplier) requestVerification(*command.Verify) error {
 // rebaseAfterRecovery makes this entry's index the base. It does for a recovery what backupToSnapshot does
 // for a restore.
 func (a *entryApplier) rebaseAfterRecovery() {
-	a.lastID = max(a.lastID, job.ID(a.index)) //nolint:gosec // see maxRestorableID
+	a.lastIssuedID = max(a.lastIssuedID, job.ID(a.index)) //nolint:gosec // see maxRestorableID
 	a.feedTrimmedIndex = a.index
 	if a.schemaVersion < schema.VersionSettings {
 		return

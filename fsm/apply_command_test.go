@@ -30,7 +30,7 @@ func TestCommandsRequireTheirSchema(t *testing.T) {
 	for version := 1; version <= schema.NewestVersion; version++ {
 		b := newHarness(t, Config{})
 		if version > 1 {
-			b.mustApply(&command.Migrate{To: version})
+			b.mustApply(&command.Migrate{ToVersion: version})
 		}
 		for _, k := range command.Kinds() {
 			if k == command.KindMigrate || k.MinSchemaVersion() <= version {
@@ -59,7 +59,7 @@ func TestCommandNamespaceAndActor(t *testing.T) {
 				t.Errorf("it gave %+v", r)
 			}
 		}
-		if _, err := b.m.Queue("q"); err == nil {
+		if _, err := b.machine.Queue("q"); err == nil {
 			t.Error("there is a queue")
 		}
 	})
@@ -68,16 +68,16 @@ func TestCommandNamespaceAndActor(t *testing.T) {
 		// Every item has its own actor, whatever was applied before it.
 		b.applyItems(command.Item{Namespace: job.DefaultNamespace, Actor: "ci", Command: pause}, command.Item{Command: &command.SetQueue{Queue: "q2", Paused: true}})
 		for name, want := range map[string]string{"q": "ci", "q2": ""} {
-			if q, err := b.m.Queue(job.Key(name)); err != nil || !q.Paused || q.PausedBy != want {
+			if q, err := b.machine.Queue(job.Key(name)); err != nil || !q.Paused || q.PausedBy != want {
 				t.Errorf("queue %+v, %v", q, err)
 			}
 		}
 		b.reopen()
-		if q, _ := b.m.Queue("q"); q.PausedBy != "ci" {
+		if q, _ := b.machine.Queue("q"); q.PausedBy != "ci" {
 			t.Errorf("after a restart it is %+v", q)
 		}
 		one(command.Item{Actor: "ops", Command: &command.SetQueue{Queue: "q"}})
-		if q, _ := b.m.Queue("q"); q.Paused || q.PausedBy != "" {
+		if q, _ := b.machine.Queue("q"); q.Paused || q.PausedBy != "" {
 			t.Errorf("resumed it is %+v", q)
 		}
 	})
@@ -87,7 +87,7 @@ func TestCommandNamespaceAndActor(t *testing.T) {
 			if r := one(command.Item{Actor: "ci", Command: &command.PauseSchedule{Name: "s", Paused: paused}}); r.Err != nil {
 				t.Fatal(r.Err)
 			}
-			if s, err := b.m.Schedule("s"); err != nil || (s.PausedBy == "ci") != paused {
+			if s, err := b.machine.Schedule("s"); err != nil || (s.PausedBy == "ci") != paused {
 				t.Errorf("schedule %+v, %v", s, err)
 			}
 		}

@@ -16,13 +16,13 @@ func (a *entryApplier) assignErrorGroup(j *job.Job, pattern string) {
 	}
 }
 
-// updateCounters keeps the counters: a job was old and is next; either may be nil.
-func (a *entryApplier) updateCounters(old, next *job.Job) {
-	a.tables.Queues.Update(old, next)
+// updateJobCounters keeps the counters: a job was old and is next; either may be nil.
+func (a *entryApplier) updateJobCounters(old, next *job.Job) {
+	a.tables.Queues.UpdateJobCounts(old, next)
 	if a.schemaVersion < schema.VersionPolicies {
 		return
 	}
-	a.tables.TypeCounts.Update(old, next, a.now)
+	a.tables.TypeCounts.UpdateJobCounts(old, next, a.now)
 	if old != nil && old.ErrorGroup != "" || next != nil && next.ErrorGroup != "" {
 		a.tables.ErrorGroups.Update(old, next, a.now)
 	}

@@ -18,7 +18,7 @@ func errNotUnique(id job.ID, format string, args ...any) error {
 
 // checkUniqueConflict refuses a submission when a job that it can't join is in its way.
 func (a *entryApplier) checkUniqueConflict(s *job.Spec) error {
-	id, err := a.dedup.holder(a.namespace, s)
+	id, err := a.dedup.jobHoldingKey(a.namespace, s)
 	if err != nil || id == 0 || s.Unique == nil || s.Unique.OnConflict == job.ConflictReturn {
 		return err
 	}
@@ -39,21 +39,21 @@ func (a *entryApplier) checkUniqueConflict(s *job.Spec) error {
 
 // duplicateMatch is a submission that meets a job which is there.
 type duplicateMatch struct {
-	id job.ID // zero when it meets none
+	existingID job.ID // zero when it meets none
 	// outcome is how the submission is merged into the existing job. It is zero if the submission
 	// becomes a new job that waits for that one. existingJob is nil if that job does not change.
-	mergeKind job.DedupOutcome
-	existing  *job.Job
+	outcome     job.DedupOutcome
+	existingJob *job.Job
 }
 
 // findDuplicate says what becomes of a submission that was not refused. It changes nothing.
 func (a *entryApplier) findDuplicate(s *job.Spec) (m duplicateMatch, err error) {
-	id, err := a.dedup.holder(a.namespace, s)
+	id, err := a.dedup.jobHoldingKey(a.namespace, s)
 	if err != nil || id == 0 {
 		return m, err
 	}
 	if u := s.Unique; u != nil && u.OnConflict != job.ConflictReplace {
-		return duplicateMatch{id: id, mergeKind: job.DedupReturned}, nil
+		return duplicateMatch{existingID: id, outcome: job.DedupReturned}, nil
 	}
 	old, err := a.findJob(id)
 	switch {
@@ -62,7 +62,7 @@ func (a *entryApplier) findDuplicate(s *job.Spec) (m duplicateMatch, err error) 
 	case s.Collect != nil:
 		return duplicateMatch{id, job.DedupCollected, old}, nil
 	case !model.ActionAllowed(old.State, model.ActReplace):
-		return duplicateMatch{id: id, existing: old}, nil
+		return duplicateMatch{existingID: id, existingJob: old}, nil
 	case s.Debounce != nil:
 		return duplicateMatch{id, job.DedupDebounced, old}, nil
 	}
@@ -74,24 +74,24 @@ func (a *entryApplier) findDuplicate(s *job.Spec) (m duplicateMatch, err error) 
 // zero.
 func (a *entryApplier) mergeIntoDuplicate(c *command.Submit, r *command.Result) (predecessor job.ID, err error) {
 	m, err := a.findDuplicate(&c.Spec)
-	if err != nil || m.id == 0 {
+	if err != nil || m.existingID == 0 {
 		return 0, err
 	}
-	switch m.mergeKind {
+	switch m.outcome {
 	case job.DedupReturned:
 	case job.DedupCollected:
-		if !a.collectPayload(m.existing, c.Spec.Payload) {
+		if !a.collectPayload(m.existingJob, c.Spec.Payload) {
 			return 0, nil
 		}
 	case job.DedupReplaced, job.DedupDebounced:
-		a.replaceJob(m.existing, c)
+		a.replaceJob(m.existingJob, c)
 	default:
-		j := new(*m.existing)
+		j := new(*m.existingJob)
 		a.dedup.release(j) // its successor gets the key
 		a.tables.Jobs.Put(j.ID, j)
 		return j.ID, nil
 	}
-	r.Job, r.Existing, r.DedupOutcome = m.id, true, m.mergeKind
+	r.Job, r.Existing, r.DedupOutcome = m.existingID, true, m.outcome
 	return 0, nil
 }
 
@@ -119,7 +119,7 @@ func (a *entryApplier) replaceJob(old *job.Job, c *command.Submit) {
 	case j.RunAt > a.leaderClock:
 		j.State, j.ReadyAt = job.Scheduled, j.RunAt
 	case old.State != job.Pending || old.Priority != j.Priority:
-		a.makeReady(j)
+		a.makeReadyUnlessPaused(j)
 	}
 	a.storeJob(old, j)
 	e := a.events.emitJob(job.JobMerged, j)
@@ -142,7 +142,7 @@ func (a *entryApplier) collectPayload(old *job.Job, payload job.JSON) bool {
 	n := len(got.Payloads)
 	full := !fits || old.Collect == nil || n >= old.Collect.Max
 	if full {
-		if a.makeReady(j); j.Paused != nil { // it gathers no more
+		if a.makeReadyUnlessPaused(j); j.Paused != nil { // it gathers no more
 			a.dedup.release(j)
 			j.MutableSpec().Payload, j.Collected = record.CollectedPayload(j.Collected), nil
 		}

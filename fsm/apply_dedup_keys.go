@@ -10,49 +10,49 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-// dedupKeys maintains the keys by which a submission finds a unique, debounced or collecting job.
+// dedupKeyStore maintains the keys by which a submission finds a unique, debounced or collecting job.
 // They are stored next to the idempotency keys. A key exists exactly as long as a job holds it, and
 // the job's Relations name it.
-type dedupKeys struct {
+type dedupKeyStore struct {
 	table *rowcache.Table[job.Key, record.KeyRow]
 	now   job.Time
 }
 
 // acquire gives a job that is not stored yet its deduplication key.
-func (d dedupKeys) acquire(j *job.Job) {
+func (d dedupKeyStore) acquire(j *job.Job) {
 	relations := model.CopyRelations(j)
 	relations.DedupKey = record.DedupKey(j.Spec)
 	model.SetRelations(j, relations)
-	row := &record.KeyRow{Job: j.ID}
+	row := &record.KeyRow{JobOrRunID: j.ID}
 	if until := record.DedupKeyExpiry(j); until != 0 {
-		row.Hash = binary.BigEndian.AppendUint64(nil, uint64(until)) //nolint:gosec // not negative
+		row.BodyHashOrExpiry = binary.BigEndian.AppendUint64(nil, uint64(until)) //nolint:gosec // not negative
 	}
 	d.table.Put(job.KeyOf(j.Namespace, relations.DedupKey), row)
 }
 
 // release takes the key from a job that is not stored yet.
-func (d dedupKeys) release(j *job.Job) {
+func (d dedupKeyStore) release(j *job.Job) {
 	relations := model.CopyRelations(j)
 	d.table.Remove(job.KeyOf(j.Namespace, relations.DedupKey))
 	relations.DedupKey = ""
 	model.SetRelations(j, relations)
 }
 
-// delete frees the key of a deleted job, unless it has expired and another job holds it.
-func (d dedupKeys) delete(j *job.Job) error {
+// releaseForDeletedJob frees the key of a deleted job, unless it has expired and another job holds it.
+func (d dedupKeyStore) releaseForDeletedJob(j *job.Job) error {
 	if !hasDedupKey(j) {
 		return nil
 	}
 	key := job.KeyOf(j.Namespace, j.Relations.DedupKey)
 	row, err := d.table.Get(context.Background(), key)
-	if err == nil && row != nil && row.Job == j.ID {
+	if err == nil && row != nil && row.JobOrRunID == j.ID {
 		d.table.Remove(key)
 	}
 	return err
 }
 
-// holder returns the job that holds the key of a submission, or 0.
-func (d dedupKeys) holder(namespace string, s *job.Spec) (job.ID, error) {
+// jobHoldingKey returns the job that holds the key of a submission, or 0.
+func (d dedupKeyStore) jobHoldingKey(namespace string, s *job.Spec) (job.ID, error) {
 	dedupKey := record.DedupKey(s)
 	if dedupKey == "" {
 		return 0, nil
@@ -61,15 +61,15 @@ func (d dedupKeys) holder(namespace string, s *job.Spec) (job.ID, error) {
 	if err != nil || row == nil || row.ExpiresAt() != 0 && row.ExpiresAt() <= d.now {
 		return 0, err
 	}
-	return row.Job, nil
+	return row.JobOrRunID, nil
 }
 
-// conflictingJob returns the unique job that prevents a finished job from running again, or 0.
-func (d dedupKeys) conflictingJob(j *job.Job) (job.ID, error) {
+// jobBlockingRetry returns the unique job that prevents a finished job from running again, or 0.
+func (d dedupKeyStore) jobBlockingRetry(j *job.Job) (job.ID, error) {
 	if j.Unique == nil || j.Unique.Period > 0 || hasDedupKey(j) || !j.State.Terminal() {
 		return 0, nil
 	}
-	return d.holder(j.Namespace, j.Spec)
+	return d.jobHoldingKey(j.Namespace, j.Spec)
 }
 
 // retainsDedupKey reports whether a job keeps its deduplication key in its current state.

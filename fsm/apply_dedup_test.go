@@ -31,7 +31,7 @@ func onConflict(x job.OnConflict) func(*job.Unique) {
 func (ha *harness) checkConsistency() {
 	ha.t.Helper()
 	ha.flush()
-	if err := inspectStrictly(ha.t.Context(), ha.m.live.DB, ha.index); err != nil {
+	if err := inspectStrictly(ha.t.Context(), ha.machine.live.DB, ha.lastIndex); err != nil {
 		ha.t.Error(err)
 	}
 }
@@ -54,7 +54,7 @@ func TestUnique(t *testing.T) {
 		if r := b.mustApply(uniqueSubmit("a", nil)); r.Job != first {
 			t.Errorf("while it runs: %+v", r)
 		}
-		b.finish(first, job.OutcomeFailed, job.Scheduled, func(c *command.Finish) { c.RunAt = b.now + 1000 })
+		b.finishAttempt(first, job.OutcomeFailed, job.Scheduled, func(c *command.Finish) { c.RunAt = b.now + 1000 })
 		if r := b.mustApply(uniqueSubmit("a", nil)); r.Job != first {
 			t.Errorf("between two attempts: %+v", r)
 		}
@@ -91,13 +91,13 @@ func TestUnique(t *testing.T) {
 			t.Error("one that runs is in the way although it should not be")
 		}
 		// It comes back and finds its key taken.
-		b.finish(first, job.OutcomeFailed, job.Pending, nil)
+		b.finishAttempt(first, job.OutcomeFailed, job.Pending, nil)
 		if r := b.mustApply(uniqueSubmit("a", waiting)); r.Job != second.Job {
 			t.Errorf("there are jobs %d and %d, and a submission meets %d", first, second.Job, r.Job)
 		}
 		b.mustApply(&command.Cancel{Job: second.Job})
 		b.dispatch(first)
-		b.finish(first, job.OutcomeFailed, job.Pending, nil)
+		b.finishAttempt(first, job.OutcomeFailed, job.Pending, nil)
 		if r := b.mustApply(uniqueSubmit("a", waiting)); r.Job != first {
 			t.Errorf("the key is free, and %d waits again, but a submission gave %+v", first, r)
 		}
@@ -133,7 +133,7 @@ func TestUnique(t *testing.T) {
 			t.Errorf("within the hour: %+v", r)
 		}
 		b.checkConsistency()
-		rows, _, err := b.m.Query().FinishedJobs(t.Context(), query.FinishedJobsQuery{Limit: 10, Now: b.now})
+		rows, _, err := b.machine.Query().FinishedJobs(t.Context(), query.FinishedJobsQuery{Limit: 10, Now: b.now})
 		if err != nil || len(rows) != 1 || rows[0].UniqueUntil != b.job(first).CreatedAt.Add(job.Hour) || rows[0].HasIdempotencyKey {
 			t.Errorf("what retention hears: %+v, %v", rows, err)
 		}
@@ -168,7 +168,7 @@ func TestUnique(t *testing.T) {
 	})
 	t.Run("a tick is skipped while the same job is there", func(t *testing.T) {
 		b := newHarnessWithLatestSchema(t)
-		c := &command.SetSchedule{Name: "s", Anchor: 1000, Cursor: b.now, Next: b.now + 100, Spec: job.ScheduleSpec{
+		c := &command.SetSchedule{Name: "s", IntervalAnchor: 1000, TickCursor: b.now, NextTickAt: b.now + 100, Spec: job.ScheduleSpec{
 			Expressions: []string{"@daily"}, Template: job.Template{Spec: uniqueSubmit("a", nil).Spec},
 		}}
 		model.NormalizeScheduleSpec(&c.Spec)
@@ -241,7 +241,7 @@ func TestUnique_replace(t *testing.T) {
 			t.Errorf("the newest does not take the place of the one that waits: %+v, %+v", third, j)
 		}
 		b.checkConsistency()
-		b.finish(first, job.OutcomeFailed, job.Pending, nil)
+		b.finishAttempt(first, job.OutcomeFailed, job.Pending, nil)
 		if b.job(second.Job).State != job.Scheduled {
 			t.Error("both may run at once")
 		}
@@ -277,7 +277,7 @@ func TestUniqueKeyReturnsToRunningJobWhenSuccessorEnds(t *testing.T) {
 			if r := b.mustApply(uniqueSubmit("d", nil)); r.Job != first {
 				t.Errorf("job %d was made while job %d runs", r.Job, first)
 			}
-			b.finish(first, job.OutcomeCompleted, job.Completed, nil)
+			b.finishAttempt(first, job.OutcomeCompleted, job.Completed, nil)
 			if r := b.mustApply(uniqueSubmit("d", nil)); r.Existing {
 				t.Error("nobody can have the key any more")
 			}
@@ -306,10 +306,10 @@ func TestUniqueInAtomicSubmit(t *testing.T) {
 	if r.Jobs[0] != r.Jobs[2] || r.Jobs[0] == r.Jobs[1] || r.AffectedCount != 2 {
 		t.Errorf("got %+v", r)
 	}
-	before := b.m.Stats().Jobs[job.Pending]
+	before := b.machine.Stats().Jobs[job.Pending]
 	b.mustReject(all(submitCommand(nil), uniqueSubmit("c", nil), uniqueSubmit("c", onConflict(job.ConflictReject))), "not_unique")
 	b.mustReject(all(submitCommand(nil), uniqueSubmit("a", onConflict(job.ConflictReject))), "not_unique")
-	if n := b.m.Stats().Jobs[job.Pending]; n != before {
+	if n := b.machine.Stats().Jobs[job.Pending]; n != before {
 		t.Errorf("refused batches have left %d jobs", n-before)
 	}
 	b.checkConsistency()
@@ -345,7 +345,7 @@ func TestDebounce(t *testing.T) {
 	}
 	// Between two attempts it is not met any more.
 	b.dispatch(first)
-	b.finish(first, job.OutcomeFailed, job.Scheduled, func(c *command.Finish) { c.RunAt = b.now + 1000 })
+	b.finishAttempt(first, job.OutcomeFailed, job.Scheduled, func(c *command.Finish) { c.RunAt = b.now + 1000 })
 	if r := b.mustApply(debouncedSubmit(`10`)); r.Job == first {
 		t.Error("one that has begun is put off")
 	}

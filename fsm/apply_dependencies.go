@@ -20,8 +20,8 @@ import (
 // dependent costs 1, plus 1 for every bytesPerNotifyCost of its size. The leader proposes
 // command.Release to notify the rest.
 const (
-	maxNotifiedPerEntry = 500
-	bytesPerNotifyCost  = 16 << 10
+	maxNotifyCostPerEntry = 500
+	bytesPerNotifyCost    = 16 << 10
 )
 
 // maxUnlinkedBytes limits pendingSideEffects.unlinkedBytes. It exceeds the dependencies of any one request, including
@@ -30,11 +30,11 @@ const maxUnlinkedBytes = cost.MaxRelatedBytes + 1<<20
 
 // pendingSideEffects are what a command has left to do for jobs that are tied to others.
 type pendingSideEffects struct {
-	finishedJobs       []job.ID // their dependents must be notified
-	pendingUnlinks     []pendingUnlink
-	dedupKeyCandidates []job.ID // may claim their keys again
-	notifyCost         int      // spent so far; see maxNotifyCostPerEntry
-	notifyingJob       job.ID   // the finished job whose dependents are being notified
+	finishedWithDependents []job.ID // their dependents must be notified
+	pendingUnlinks         []pendingUnlink
+	dedupReacquireQueue    []job.ID // may claim their keys again
+	notifyCostInEntry      int      // spent so far; see maxNotifyCostPerEntry
+	notifyingDependencyID  job.ID   // the finished job whose dependents are being notified
 
 	// unlinkedDependencies holds the dependencies that this entry rewrites because a dependent failed, and
 	// unlinkedBytes is their size.
@@ -48,9 +48,9 @@ type pendingSideEffects struct {
 // pendingUnlink is a job that no longer waits and must be removed from the Relations of its
 // dependencies. It has already been removed from skipDependencyID.
 type pendingUnlink struct {
-	job             job.ID
-	dependencies    []job.ID
-	alreadyUnlinked job.ID
+	dependentID      job.ID
+	dependencies     []job.ID
+	skipDependencyID job.ID
 }
 
 // updateRelations keeps what binds a job to others when its state changes. next is not stored yet.
@@ -62,40 +62,40 @@ func (a *entryApplier) updateRelations(old, next *job.Job) {
 	case hasDedupKey(next) && !retainsDedupKey(next):
 		a.dedup.release(next)
 	case next.Unique != nil && next.Unique.Period == 0 && !hasDedupKey(next) && retainsDedupKey(next):
-		a.dedupKeyCandidates = append(a.dedupKeyCandidates, next.ID)
+		a.dedupReacquireQueue = append(a.dedupReacquireQueue, next.ID)
 	}
 	if len(old.WaitingFor) > 0 && old.State == job.Scheduled && next.State != job.Scheduled {
-		a.pendingUnlinks = append(a.pendingUnlinks, pendingUnlink{next.ID, old.WaitingFor, a.notifyingJob})
+		a.pendingUnlinks = append(a.pendingUnlinks, pendingUnlink{next.ID, old.WaitingFor, a.notifyingDependencyID})
 		if !next.State.Terminal() {
 			next.WaitingFor = nil
 		}
 	}
 	if next.HasDependents() && old.State.Terminal() != next.State.Terminal() {
 		if next.State.Terminal() {
-			a.finishedJobs = append(a.finishedJobs, next.ID)
+			a.finishedWithDependents = append(a.finishedWithDependents, next.ID)
 		} else { // those that know of its failure hear of the next end, too
 			relations := model.CopyRelations(next)
-			relations.Dependents, relations.AwaitingRetry = slices.Concat(relations.AwaitingRetry, relations.Dependents), nil
+			relations.Dependents, relations.DependentsAwaitingRetry = slices.Concat(relations.DependentsAwaitingRetry, relations.Dependents), nil
 			model.SetRelations(next, relations)
 		}
 	}
 }
 
-// drainSideEffects does what a command has left to do.
-func (a *entryApplier) drainSideEffects() (err error) {
+// drainRelationUpdates does what a command has left to do.
+func (a *entryApplier) drainRelationUpdates() (err error) {
 	for err == nil {
 		switch {
 		case len(a.pendingUnlinks) > 0:
 			x := a.pendingUnlinks[0]
 			a.pendingUnlinks = a.pendingUnlinks[1:]
 			err = a.unlinkDependent(x)
-		case len(a.dedupKeyCandidates) > 0:
-			id := a.dedupKeyCandidates[0]
-			a.dedupKeyCandidates = a.dedupKeyCandidates[1:]
+		case len(a.dedupReacquireQueue) > 0:
+			id := a.dedupReacquireQueue[0]
+			a.dedupReacquireQueue = a.dedupReacquireQueue[1:]
 			err = a.reacquireDedupKey(id)
-		case len(a.finishedJobs) > 0:
-			id := a.finishedJobs[0]
-			a.finishedJobs = a.finishedJobs[1:]
+		case len(a.finishedWithDependents) > 0:
+			id := a.finishedWithDependents[0]
+			a.finishedWithDependents = a.finishedWithDependents[1:]
 			err = a.notifyDependents(id)
 		default:
 			return nil
@@ -107,7 +107,7 @@ func (a *entryApplier) drainSideEffects() (err error) {
 // unlinkDependent takes a job off the lists of those that it has waited for.
 func (a *entryApplier) unlinkDependent(x pendingUnlink) error {
 	for _, id := range x.dependencies {
-		if id == x.alreadyUnlinked {
+		if id == x.skipDependencyID {
 			continue
 		}
 		old, err := a.findJob(id)
@@ -118,10 +118,10 @@ func (a *entryApplier) unlinkDependent(x pendingUnlink) error {
 			continue
 		}
 		relations := model.CopyRelations(old)
-		relations.Dependents, relations.AwaitingRetry = withoutID(relations.Dependents, x.job), withoutID(relations.AwaitingRetry, x.job)
+		relations.Dependents, relations.DependentsAwaitingRetry = withoutID(relations.Dependents, x.dependentID), withoutID(relations.DependentsAwaitingRetry, x.dependentID)
 		a.storeRelations(old, relations)
 		if old.Unique != nil {
-			a.dedupKeyCandidates = append(a.dedupKeyCandidates, id) // x was its successor, and had its key
+			a.dedupReacquireQueue = append(a.dedupReacquireQueue, id) // x was its successor, and had its key
 		}
 	}
 	return nil
@@ -140,7 +140,7 @@ func (a *entryApplier) reacquireDedupKey(id job.ID) error {
 	if err != nil || old == nil || hasDedupKey(old) || !retainsDedupKey(old) {
 		return err
 	}
-	if other, err := a.dedup.holder(old.Namespace, old.Spec); err != nil || other != 0 {
+	if other, err := a.dedup.jobHoldingKey(old.Namespace, old.Spec); err != nil || other != 0 {
 		return err
 	}
 	j := new(*old)
@@ -156,22 +156,22 @@ func (a *entryApplier) notifyDependents(id job.ID) error {
 		return err
 	}
 	relations := model.CopyRelations(done)
-	a.notifyingJob = id
-	for len(relations.Dependents) > 0 && a.notifyCost+a.batches.notifyCost < maxNotifiedPerEntry && a.unlinkedBytes <= maxUnlinkedBytes {
+	a.notifyingDependencyID = id
+	for len(relations.Dependents) > 0 && a.notifyCostInEntry+a.batches.notifyCost < maxNotifyCostPerEntry && a.unlinkedBytes <= maxUnlinkedBytes {
 		next := relations.Dependents[0]
 		relations.Dependents = relations.Dependents[1:]
 		waits, err := a.notifyDependent(next, done)
 		if err == nil {
-			err = a.endBatches() // now, so that the batches and their parents count toward maxNotifiedPerEntry
+			err = a.endFinishedBatches() // now, so that the batches and their parents count toward maxNotifyCostPerEntry
 		}
 		if err != nil {
 			return err
 		}
 		if waits {
-			relations.AwaitingRetry = append(relations.AwaitingRetry, next)
+			relations.DependentsAwaitingRetry = append(relations.DependentsAwaitingRetry, next)
 		}
 	}
-	a.notifyingJob = 0
+	a.notifyingDependencyID = 0
 	j := new(*done)
 	model.SetRelations(j, relations)
 	if rest := len(relations.Dependents); rest > 0 {
@@ -189,7 +189,7 @@ func (a *entryApplier) notifyDependent(id job.ID, done *job.Job) (waits bool, er
 	if err != nil || old == nil || !model.TransitionAllowed(old.State, model.ActMakeReady, job.Pending) || !slices.Contains(old.WaitingFor, done.ID) {
 		return false, err
 	}
-	a.notifyCost += 1 + record.JobSize(old)/bytesPerNotifyCost
+	a.notifyCostInEntry += 1 + record.JobSize(old)/bytesPerNotifyCost
 	j := new(*old)
 	event := job.JobWaiting
 	text := fmt.Sprintf("job %d has ended as %s", done.ID, done.State)
@@ -211,7 +211,7 @@ func (a *entryApplier) notifyDependent(id job.ID, done *job.Job) (waits bool, er
 			j.ReadyAt = j.RunAt
 			break
 		}
-		if a.makeReady(j); j.State == job.Pending {
+		if a.makeReadyUnlessPaused(j); j.State == job.Pending {
 			event = job.JobReady
 		}
 	}
@@ -341,7 +341,7 @@ func (a *entryApplier) linkDependencies(j *job.Job, on []job.ID, again bool) err
 	for _, x := range waits {
 		relations := model.CopyRelations(x)
 		if x.State.Terminal() {
-			relations.AwaitingRetry = append(relations.AwaitingRetry, j.ID)
+			relations.DependentsAwaitingRetry = append(relations.DependentsAwaitingRetry, j.ID)
 		} else {
 			relations.Dependents = append(relations.Dependents, j.ID)
 		}
@@ -365,15 +365,15 @@ func (a *entryApplier) linkNewJob(j *job.Job, predecessor job.ID, done []job.ID)
 	if err := a.linkDependencies(j, record.JobsToWaitFor(j.Spec, predecessor, done), false); err != nil {
 		return err
 	}
-	a.startMergeWindow(j)
+	a.startDebounceOrCollect(j)
 	if j.Deduplicates() && retainsDedupKey(j) {
 		a.dedup.acquire(j)
 	}
 	return nil
 }
 
-// startMergeWindow has a new job, which is not stored yet, wait for more submissions.
-func (a *entryApplier) startMergeWindow(j *job.Job) {
+// startDebounceOrCollect has a new job, which is not stored yet, wait for more submissions.
+func (a *entryApplier) startDebounceOrCollect(j *job.Job) {
 	switch {
 	case j.Collect != nil:
 		a.startCollecting(j)
@@ -406,7 +406,7 @@ func (a *entryApplier) checkDependencies(c *command.Submit, itemIndex int) error
 		case x == nil || x.Namespace != a.namespace:
 			return reject(job.Errorf(job.Invalid, "unknown_dependency", "depends_on names job %d, which is not there", id).
 				WithHint("submit the jobs that others depend on first, or all of them in one atomic batch; jobs are deleted some time after they ended"))
-		case x.Relations != nil && len(x.Relations.Dependents)+len(x.Relations.AwaitingRetry) >= job.MaxDependents:
+		case x.Relations != nil && len(x.Relations.Dependents)+len(x.Relations.DependentsAwaitingRetry) >= job.MaxDependents:
 			return reject(job.Errorf(job.Overloaded, "too_many_dependents", "%d jobs wait for job %d already, which is the limit", job.MaxDependents, id).
 				WithHint("have one job wait for it, and the others for that one"))
 		}
@@ -414,8 +414,8 @@ func (a *entryApplier) checkDependencies(c *command.Submit, itemIndex int) error
 	return nil
 }
 
-// releaseDependents tells more of the jobs that wait for one which has ended.
-func (a *entryApplier) releaseDependents(c *command.Release) error {
-	a.finishedJobs = append(a.finishedJobs, c.Job)
+// resumeNotifyingDependents tells more of the jobs that wait for one which has ended.
+func (a *entryApplier) resumeNotifyingDependents(c *command.Release) error {
+	a.finishedWithDependents = append(a.finishedWithDependents, c.Job)
 	return nil
 }

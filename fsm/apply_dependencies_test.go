@@ -110,10 +110,10 @@ func TestDependsOn(t *testing.T) {
 		late := b.mustApply(submitCommand(func(s *job.Spec) { s.RunAt = b.now + 1000 })).Job
 		for range 2 {
 			b.flush()
-			if due, next, err := b.m.Query().DueJobs(t.Context(), b.now, 10); err != nil || len(due) != 0 || next != b.job(late).ReadyAt {
+			if due, next, err := b.machine.Query().DueJobs(t.Context(), b.now, 10); err != nil || len(due) != 0 || next != b.job(late).ReadyAt {
 				t.Errorf("due are %v, next %d, %v", due, next-b.now, err)
 			}
-			if due, _, err := b.m.Query().DueJobs(t.Context(), b.now+5000, 10); err != nil || !slices.Equal(due, []job.ID{late}) {
+			if due, _, err := b.machine.Query().DueJobs(t.Context(), b.now+5000, 10); err != nil || !slices.Equal(due, []job.ID{late}) {
 				t.Errorf("later are due %v, %v", due, err)
 			}
 			b.reopen()
@@ -209,12 +209,12 @@ func TestDependsOnInAtomicSubmit(t *testing.T) {
 // longer: the leader is asked for the rest again and again.
 func TestManyDependentsAreNotifiedInSteps(t *testing.T) {
 	t.Parallel()
-	const n = 2*maxNotifiedPerEntry + 7
+	const n = 2*maxNotifyCostPerEntry + 7
 	rest := func(b *harness) (steps int) {
 		b.t.Helper()
 		for {
 			b.flush()
-			ids, _, err := b.m.Query().ExpiringJobs(t.Context(), b.now, 100)
+			ids, _, err := b.machine.Query().ExpiringJobs(t.Context(), b.now, 100)
 			if err != nil {
 				b.t.Fatal(err)
 			}
@@ -238,7 +238,7 @@ func TestManyDependentsAreNotifiedInSteps(t *testing.T) {
 		}
 		b.mustApply(all)
 		b.finishJobAs(x, job.OutcomeCompleted, job.Completed)
-		if got := b.m.Stats().Jobs[job.Pending]; got != maxNotifiedPerEntry {
+		if got := b.machine.Stats().Jobs[job.Pending]; got != maxNotifyCostPerEntry {
 			t.Errorf("one entry made %d jobs ready", got)
 		}
 		if r := b.mustApply(&command.Delete{Jobs: []job.ID{x}}); r.AffectedCount != 0 {
@@ -247,7 +247,7 @@ func TestManyDependentsAreNotifiedInSteps(t *testing.T) {
 		if steps := rest(b); steps != 2 {
 			t.Errorf("the rest took %d steps", steps)
 		}
-		if s := b.m.Stats(); s.Jobs[job.Pending] != n || s.Jobs[job.Scheduled] != 0 {
+		if s := b.machine.Stats(); s.Jobs[job.Pending] != n || s.Jobs[job.Scheduled] != 0 {
 			t.Errorf("in the end there are %v", s.Jobs)
 		}
 		b.checkConsistency()
@@ -260,11 +260,11 @@ func TestManyDependentsAreNotifiedInSteps(t *testing.T) {
 		}
 		first := b.mustApply(all).Jobs[0]
 		b.mustApply(&command.Cancel{Job: first})
-		if got := b.m.Stats().Jobs[job.Failed]; got != maxNotifiedPerEntry {
+		if got := b.machine.Stats().Jobs[job.Failed]; got != maxNotifyCostPerEntry {
 			t.Errorf("one entry failed %d jobs", got)
 		}
 		rest(b)
-		if s := b.m.Stats(); s.Jobs[job.Failed] != n || s.Jobs[job.Scheduled] != 0 {
+		if s := b.machine.Stats(); s.Jobs[job.Failed] != n || s.Jobs[job.Scheduled] != 0 {
 			t.Errorf("in the end there are %v", s.Jobs)
 		}
 		b.checkConsistency()
@@ -274,7 +274,7 @@ func TestManyDependentsAreNotifiedInSteps(t *testing.T) {
 // lastReleasingDependentsJob is the job of the newest event of that type.
 func (ha *harness) lastReleasingDependentsJob() (id job.ID) {
 	ha.t.Helper()
-	for _, e := range allFeedEvents(ha.t, ha.m) {
+	for _, e := range allFeedEvents(ha.t, ha.machine) {
 		if e.Type == job.JobReleasingDependents {
 			id = e.Job
 		}

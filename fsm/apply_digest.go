@@ -15,25 +15,25 @@ type Digest struct {
 // payloads and messages to stay cheap; the state hash covers those. Nodes compare digests across builds, so
 // a change here needs a new cluster version.
 func (a *entryApplier) extendDigest(term uint64, results []command.Result) {
-	sum := digestSum(a.digest.Sum).add(a.index).add(uint64(a.lastID)).add(uint64(a.lastChunkID))
+	sum := digestSum(a.digest.Sum).mix(a.index).mix(uint64(a.lastIssuedID)).mix(uint64(a.lastLogChunkID))
 	for i := range results {
 		r := &results[i]
-		sum = sum.add(r.Index).add(uint64(r.Job)).add(uint64(r.Run)).add(uint64(r.AffectedCount)).add(uint64(r.LastLogLineSeq))
-		sum = sum.add(uint64(r.DedupOutcome)<<4 | boolBit(r.Existing)<<3 | boolBit(r.Dispatched)<<2 | boolBit(r.Transitioned)<<1 | boolBit(r.Replayed))
+		sum = sum.mix(r.Index).mix(uint64(r.Job)).mix(uint64(r.Run)).mix(uint64(r.AffectedCount)).mix(uint64(r.LastLogLineSeq))
+		sum = sum.mix(uint64(r.DedupOutcome)<<4 | boolBit(r.Existing)<<3 | boolBit(r.Dispatched)<<2 | boolBit(r.Transitioned)<<1 | boolBit(r.Replayed))
 		for _, id := range r.Jobs {
-			sum = sum.add(uint64(id))
+			sum = sum.mix(uint64(id))
 		}
 		if r.Err != nil {
 			for _, c := range []byte(r.Err.Code) {
-				sum = sum.add(uint64(c))
+				sum = sum.mix(uint64(c))
 			}
 		}
 	}
-	for i := range a.events.list {
-		e := &a.events.list[i]
-		sum = sum.add(uint64(e.Type)<<8 | uint64(e.State)).add(uint64(e.Subject.ID)).add(uint64(e.Fence))
+	for i := range a.events.events {
+		e := &a.events.events[i]
+		sum = sum.mix(uint64(e.Type)<<8 | uint64(e.State)).mix(uint64(e.Subject.ID)).mix(uint64(e.Fence))
 		if e.Row != nil {
-			sum = sum.add(e.Row.Rev)
+			sum = sum.mix(e.Row.Rev)
 		}
 	}
 	a.digest = Digest{Index: a.index, Term: term, Sum: uint64(sum)}
@@ -42,9 +42,9 @@ func (a *entryApplier) extendDigest(term uint64, results []command.Result) {
 // digestSum is a non-cryptographic hash of a sequence of integers.
 type digestSum uint64
 
-// add is a bijection for each x, so two different checksums stay different while the same values
+// mix is a bijection for each x, so two different checksums stay different while the same values
 // are added to both.
-func (s digestSum) add(x uint64) digestSum {
+func (s digestSum) mix(x uint64) digestSum {
 	s = ((s ^ digestSum(x)) + 1) * 0x9e3779b97f4a7c15
 	return s ^ s>>32
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/schema"
 )
 
-func (ha *harness) digest() Digest { return ha.m.Digest(math.MaxUint64) }
+func (ha *harness) digest() Digest { return ha.machine.Digest(math.MaxUint64) }
 
 // See TestReplicasConverge for equal digests across flushes, restarts and snapshots.
 func TestDigest(t *testing.T) {
@@ -24,7 +24,7 @@ func TestDigest(t *testing.T) {
 		}
 		both(keyed)
 		damaged.close()
-		execFile(t, statePath(damaged.cfg.Dir), "UPDATE keys SET key = 'kex'")
+		execSQLOnFile(t, firstGenerationDBPath(damaged.cfg.Dir), "UPDATE keys SET key = 'kex'")
 		damaged.open()
 		if !both(submitCommand(nil)) {
 			t.Error("the digests differ before the key was used")
@@ -35,21 +35,21 @@ func TestDigest(t *testing.T) {
 	})
 	t.Run("it starts at the migration", func(t *testing.T) {
 		b := newHarness(t, Config{})
-		b.mustApply(&command.Migrate{To: schema.VersionDigest - 1})
+		b.mustApply(&command.Migrate{ToVersion: schema.VersionDigest - 1})
 		b.mustApply(keyed)
 		b.reopen()
 		if got := b.digest(); got != (Digest{}) {
 			t.Errorf("the digest before the migration is %+v", got)
 		}
-		b.mustApply(&command.Migrate{To: schema.VersionDigest})
-		if got := b.digest(); got.Index != b.index || got.Term != 1 {
-			t.Errorf("the digest after the migration at %d is %+v", b.index, got)
+		b.mustApply(&command.Migrate{ToVersion: schema.VersionDigest})
+		if got := b.digest(); got.Index != b.lastIndex || got.Term != 1 {
+			t.Errorf("the digest after the migration at %d is %+v", b.lastIndex, got)
 		}
 	})
 	t.Run("a marker does not move it", func(t *testing.T) {
 		b := newHarnessWithLatestSchema(t)
 		want := b.digest()
-		b.markSnapshot(b.index + 5)
+		b.markSnapshot(b.lastIndex + 5)
 		b.reopen()
 		if got := b.digest(); got != want {
 			t.Errorf("got %+v, want %+v", got, want)
@@ -58,7 +58,7 @@ func TestDigest(t *testing.T) {
 	t.Run("a restore clears it", func(t *testing.T) {
 		source, target := newHarnessWithLatestSchema(t), newHarnessWithLatestSchema(t)
 		source.mustApply(keyed)
-		if _, err := target.m.InstallSnapshot(t.Context(), source.backup(), SnapshotMarker{Index: 10, Term: 1}); err != nil {
+		if _, err := target.machine.InstallSnapshot(t.Context(), source.writeBackupFile(), SnapshotMarker{Index: 10, Term: 1}); err != nil {
 			t.Fatal(err)
 		}
 		if got := target.digest(); got != (Digest{}) {
@@ -84,11 +84,11 @@ func TestDigestHistory(t *testing.T) {
 
 // BenchmarkDigest measures the digest's share of BenchmarkApply: three results and three events per job.
 func BenchmarkDigest(b *testing.B) {
-	a := entryApplier{state: new(state), events: eventBuffer{list: make([]job.Event, 3*jobsPerEntry)}}
-	for i := range a.events.list {
-		a.events.list[i].Row = new(job.Job)
+	a := entryApplier{state: new(state), events: eventBuffer{events: make([]job.Event, 3*jobsPerEntry)}}
+	for i := range a.events.events {
+		a.events.events[i].Row = new(job.Job)
 	}
-	results := make([]command.Result, len(a.events.list))
+	results := make([]command.Result, len(a.events.events))
 	for b.Loop() {
 		a.extendDigest(1, results)
 	}

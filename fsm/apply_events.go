@@ -10,26 +10,26 @@ import (
 
 // eventBuffer collects the events of one log entry.
 type eventBuffer struct {
-	index uint64   // of the entry
-	now   job.Time // of the entry
-	list  []job.Event
+	logIndex uint64   // of the entry
+	now      job.Time // of the entry
+	events   []job.Event
 }
 
 // emit appends an event about a named resource, with a short description.
 func (buf *eventBuffer) emit(t job.EventType, key job.Key, text string) *job.Event {
-	buf.list = append(buf.list, job.Event{
+	buf.events = append(buf.events, job.Event{
 		ID:      buf.nextID(),
 		Time:    buf.now,
 		Type:    t,
 		Subject: eventSubject(t, key),
 		Detail:  record.TruncateDetail(text),
 	})
-	return &buf.list[len(buf.list)-1]
+	return &buf.events[len(buf.events)-1]
 }
 
 // emitJob appends an event about a job.
 func (buf *eventBuffer) emitJob(t job.EventType, j *job.Job) *job.Event {
-	buf.list = append(buf.list, job.Event{
+	buf.events = append(buf.events, job.Event{
 		ID:      buf.nextID(),
 		Time:    buf.now,
 		Type:    t,
@@ -40,7 +40,7 @@ func (buf *eventBuffer) emitJob(t job.EventType, j *job.Job) *job.Event {
 		State:   j.State,
 		Row:     j,
 	})
-	return &buf.list[len(buf.list)-1]
+	return &buf.events[len(buf.events)-1]
 }
 
 // emitAttempt appends an event about the newest attempt of a job.
@@ -67,7 +67,7 @@ func (buf *eventBuffer) emitOperation(t job.EventType, o *job.Operation, text st
 	e.Subject.ID = o.ID
 }
 
-func (buf *eventBuffer) emitFired(s *job.Schedule, j *job.Job) {
+func (buf *eventBuffer) emitScheduleFired(s *job.Schedule, j *job.Job) {
 	e := buf.emit(job.ScheduleFired, s.Key(), j.Tick.String())
 	e.Job, e.JobType, e.Queue, e.State, e.Row = j.ID, j.Type, j.Queue, j.State, j
 }
@@ -79,9 +79,9 @@ func (buf *eventBuffer) emitUnfiredTicks(t job.EventType, s *job.Schedule, x *jo
 		text += " to " + x.Through.String()
 	}
 	switch {
-	case x.AtLeast && x.Count == 1:
+	case x.CountIsLowerBound && x.Count == 1:
 		text += ", at least 1 tick"
-	case x.AtLeast:
+	case x.CountIsLowerBound:
 		text += fmt.Sprintf(", at least %d ticks", x.Count)
 	case x.Count > 1:
 		text += fmt.Sprintf(", %d ticks", x.Count)
@@ -93,7 +93,7 @@ func (buf *eventBuffer) emitUnfiredTicks(t job.EventType, s *job.Schedule, x *jo
 }
 
 func (buf *eventBuffer) nextID() job.EventID {
-	return job.EventID{Index: buf.index, N: uint32(len(buf.list))} //nolint:gosec // bounded by the entry
+	return job.EventID{Index: buf.logIndex, N: uint32(len(buf.events))} //nolint:gosec // bounded by the entry
 }
 
 // eventSubject is that of an event about something with a key.

@@ -48,7 +48,7 @@ func (a *entryApplier) requireJobAtRev(id job.ID, rev uint64) (*job.Job, error) 
 
 // cancelJob ends a waiting job, and asks an active one to stop.
 func (a *entryApplier) cancelJob(c *command.Cancel, r *command.Result) error {
-	old, err := a.requireJobAtRev(c.Job, c.Rev)
+	old, err := a.requireJobAtRev(c.Job, c.ExpectedRev)
 	if err != nil {
 		return err
 	}
@@ -95,7 +95,7 @@ func (a *entryApplier) expireJob(c *command.Expire, r *command.Result) error {
 
 // retryJob makes an ended job run again, or one between two attempts run now.
 func (a *entryApplier) retryJob(c *command.Retry, r *command.Result) error {
-	old, err := a.requireJobAtRev(c.Job, c.Rev)
+	old, err := a.requireJobAtRev(c.Job, c.ExpectedRev)
 	if err != nil {
 		return err
 	}
@@ -111,7 +111,7 @@ func (a *entryApplier) retryJob(c *command.Retry, r *command.Result) error {
 	if old.UnvalidatedInput {
 		return errUnvalidatedInput(old)
 	}
-	other, err := a.dedup.conflictingJob(old)
+	other, err := a.dedup.jobBlockingRetry(old)
 	if err == nil && other != 0 {
 		err = errNotUnique(other, "has taken the place of job %d", old.ID)
 	}
@@ -151,7 +151,7 @@ func (a *entryApplier) resetForRetry(old *job.Job) (*job.Job, error) {
 
 // promoteJob makes a delayed job run now.
 func (a *entryApplier) promoteJob(c *command.Promote, r *command.Result) error {
-	old, err := a.requireJobAtRev(c.Job, c.Rev)
+	old, err := a.requireJobAtRev(c.Job, c.ExpectedRev)
 	if err != nil {
 		return err
 	}
@@ -181,7 +181,7 @@ func (a *entryApplier) redriveJobs(c *command.Redrive, r *command.Result) error 
 		if old == nil || old.Namespace != a.namespace || old.RunStep != nil || old.UnvalidatedInput || !model.TransitionAllowed(old.State, model.ActRedrive, job.Pending) {
 			continue
 		}
-		if other, err := a.dedup.conflictingJob(old); err != nil || other != 0 {
+		if other, err := a.dedup.jobBlockingRetry(old); err != nil || other != 0 {
 			if err != nil {
 				return err
 			}
@@ -191,17 +191,17 @@ func (a *entryApplier) redriveJobs(c *command.Redrive, r *command.Result) error 
 		if err != nil {
 			return err
 		}
-		if len(c.Payload) > 0 {
+		if len(c.NewPayload) > 0 {
 			own := j.MutableSpec()
-			own.Payload, own.PayloadBytes = c.Payload, nil
+			own.Payload, own.PayloadBytes = c.NewPayload, nil
 		}
-		if c.Queue != "" {
-			j.MutableSpec().Queue = c.Queue
+		if c.NewQueue != "" {
+			j.MutableSpec().Queue = c.NewQueue
 		}
 		a.storeJob(old, j)
 		a.events.emitJob(job.JobRedriven, j)
 		r.AffectedCount++
-		if err := a.drainSideEffects(); err != nil { // the next one may be the same
+		if err := a.drainRelationUpdates(); err != nil { // the next one may be the same
 			return err
 		}
 	}
@@ -223,17 +223,17 @@ func (a *entryApplier) deleteJobs(c *command.Delete, r *command.Result) error {
 			continue // others wait until it has been run again
 		}
 		for i := range old.Attempts {
-			if err := a.logs.delete(id, &old.Attempts[i]); err != nil {
+			if err := a.attemptLogs.delete(id, &old.Attempts[i]); err != nil {
 				return err
 			}
 		}
-		if err := a.dedup.delete(old); err != nil {
+		if err := a.dedup.releaseForDeletedJob(old); err != nil {
 			return err
 		}
 		if old.IdempotencyKey != "" {
-			a.tables.Keys.Remove(job.KeyOf(old.Namespace, old.IdempotencyKey))
+			a.tables.IdempotencyAndDedupKeys.Remove(job.KeyOf(old.Namespace, old.IdempotencyKey))
 		}
-		a.updateCounters(old, nil)
+		a.updateJobCounters(old, nil)
 		a.tables.Jobs.Remove(id)
 		e := a.events.emitJob(job.JobDeleted, old)
 		e.State, e.Row = 0, nil

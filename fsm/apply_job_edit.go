@@ -12,21 +12,21 @@ import (
 )
 
 // editWaitingJob changes a scheduled or pending job. AffectedCount is 0 if nothing changed.
-func (a *entryApplier) setJob(c *command.SetJob, r *command.Result) error {
-	old, err := a.requireJobAtRev(c.Job, c.Rev)
+func (a *entryApplier) editWaitingJob(c *command.SetJob, r *command.Result) error {
+	old, err := a.requireJobAtRev(c.Job, c.ExpectedRev)
 	if err != nil {
 		return err
 	}
 	if !model.ActionAllowed(old.State, model.ActChange) {
 		return reject(model.WrongStateError(c.Job, old.State, model.ActChange).WithHint("only jobs that wait can be changed; cancel it, or wait until it has ended"))
 	}
-	if old.Collected != nil && c.Set.SetsPayload() {
+	if old.Collected != nil && c.Change.SetsPayload() {
 		return reject(job.Errorf(job.Conflict, "collecting", "job %d still collects its payload", c.Job).
 			WithHint("promote it first: then it has what it has collected"))
 	}
 	r.Job = old.ID
 	j := new(*old)
-	changes := a.editJob(j, &c.Set)
+	changes := a.applyJobChange(j, &c.Change)
 	if len(changes) == 0 {
 		return nil
 	}
@@ -44,8 +44,8 @@ func (a *entryApplier) setJob(c *command.SetJob, r *command.Result) error {
 	return nil
 }
 
-// editJob makes the changes in a new version of a waiting job, and says what is different.
-func (a *entryApplier) editJob(j *job.Job, c *job.Change) (changes []string) {
+// applyJobChange makes the changes in a new version of a waiting job, and says what is different.
+func (a *entryApplier) applyJobChange(j *job.Job, c *job.Change) (changes []string) {
 	addChange := func(format string, args ...any) { changes = append(changes, fmt.Sprintf(format, args...)) }
 	if c.Priority != nil && *c.Priority != j.Priority {
 		addChange("priority %d, was %d", *c.Priority, j.Priority)
@@ -77,7 +77,7 @@ func (a *entryApplier) editJob(j *job.Job, c *job.Change) (changes []string) {
 	case at <= a.leaderClock && j.State == job.Scheduled && (j.Paused == nil || j.ReadyAt > a.now):
 		addChange("runs now")
 		j.MutableSpec().RunAt = at
-		a.makeReady(j)
+		a.makeReadyUnlessPaused(j)
 	}
 	return changes
 }
@@ -85,5 +85,5 @@ func (a *entryApplier) editJob(j *job.Job, c *job.Change) (changes []string) {
 // movedToOtherQueue reports whether a job has been put into another queue than the one for which
 // the leader has chosen an agent.
 func movedToOtherQueue(j *job.Job, c *command.Dispatch) bool {
-	return j.QueueChanged && j.Queue != cmp.Or(c.Queue, job.DefaultQueue)
+	return j.QueueChanged && j.Queue != cmp.Or(c.ExpectedQueue, job.DefaultQueue)
 }

@@ -14,7 +14,7 @@ func TestSetJob(t *testing.T) {
 	submit := func(change func(*job.Spec)) job.ID { return b.mustApply(submitCommand(change)).Job }
 	set := func(id job.ID, c job.Change) *job.Job {
 		t.Helper()
-		b.mustApply(&command.SetJob{Job: id, Set: c})
+		b.mustApply(&command.SetJob{Job: id, Change: c})
 		return b.job(id)
 	}
 
@@ -29,7 +29,7 @@ func TestSetJob(t *testing.T) {
 		if e.Type != job.JobChanged || e.Queue != "mail" || e.FromQueue != "default" || e.Detail != "priority 0, was 4, queue mail, was default, another payload" {
 			t.Errorf("the event is %+v", e)
 		}
-		if q, err := b.m.Queue("mail"); err != nil || q.Counts[job.Pending] != 1 {
+		if q, err := b.machine.Queue("mail"); err != nil || q.CountsByState[job.Pending] != 1 {
 			t.Errorf("the new queue is %+v, %v", q, err)
 		}
 	})
@@ -40,7 +40,7 @@ func TestSetJob(t *testing.T) {
 			t.Errorf("it is %+v", j)
 		}
 		b.flush()
-		if _, next, err := b.m.Query().DueJobs(t.Context(), b.now, 10); next != at || err != nil {
+		if _, next, err := b.machine.Query().DueJobs(t.Context(), b.now, 10); next != at || err != nil {
 			t.Errorf("next is due at %s, %v", next, err)
 		}
 		if j := set(id, job.Change{RunAt: 1}); j.State != job.Pending || j.ReadyAt != b.now {
@@ -52,32 +52,32 @@ func TestSetJob(t *testing.T) {
 	})
 	t.Run("nothing new is no change", func(t *testing.T) {
 		id := submit(nil)
-		if r := b.mustApply(&command.SetJob{Job: id, Set: job.Change{Priority: new(job.DefaultPriority), Queue: "default"}}); r.AffectedCount != 0 || b.job(id).Rev != 1 {
+		if r := b.mustApply(&command.SetJob{Job: id, Change: job.Change{Priority: new(job.DefaultPriority), Queue: "default"}}); r.AffectedCount != 0 || b.job(id).Rev != 1 {
 			t.Errorf("counted %d, revision %d", r.AffectedCount, b.job(id).Rev)
 		}
 	})
 	t.Run("refused", func(t *testing.T) {
 		id := submit(nil)
-		b.mustReject(&command.SetJob{Job: id, Rev: 7, Set: job.Change{Priority: new(9)}}, "revision_conflict")
+		b.mustReject(&command.SetJob{Job: id, ExpectedRev: 7, Change: job.Change{Priority: new(9)}}, "revision_conflict")
 		b.dispatch(id)
-		if e := b.mustReject(&command.SetJob{Job: id, Set: job.Change{Priority: new(9)}}, "wrong_state"); !strings.Contains(e.Message, "is dispatched and cannot be changed") || e.Hint == "" {
+		if e := b.mustReject(&command.SetJob{Job: id, Change: job.Change{Priority: new(9)}}, "wrong_state"); !strings.Contains(e.Message, "is dispatched and cannot be changed") || e.Hint == "" {
 			t.Errorf("%+v", e)
 		}
-		b.mustReject(&command.SetJob{Job: 999, Set: job.Change{Priority: new(9)}}, "job_not_found")
+		b.mustReject(&command.SetJob{Job: 999, Change: job.Change{Priority: new(9)}}, "job_not_found")
 		expiring := submit(func(s *job.Spec) { s.ExpiresAt = b.now.Add(job.Hour) })
-		b.mustReject(&command.SetJob{Job: expiring, Set: job.Change{Delay: 2 * job.Hour}}, "expires_before")
+		b.mustReject(&command.SetJob{Job: expiring, Change: job.Change{Delay: 2 * job.Hour}}, "expires_before")
 		if j := b.job(expiring); j.Rev != 1 || j.State != job.Pending {
 			t.Errorf("a refused change has changed it: %+v", j)
 		}
 	})
 	t.Run("an agent that was chosen for the queue before does not get it", func(t *testing.T) {
 		id := submit(nil)
-		b.mustApply(&command.SetJob{Job: id, Set: job.Change{Queue: "mail"}})
+		b.mustApply(&command.SetJob{Job: id, Change: job.Change{Queue: "mail"}})
 		b.mustReject(&command.Dispatch{Job: id, Assign: testAssignment()}, "job_moved")
-		b.mustReject(&command.Dispatch{Job: id, Assign: testAssignment(), Queue: "other"}, "job_moved")
-		b.mustApply(&command.Dispatch{Job: id, Assign: testAssignment(), Queue: "mail"})
+		b.mustReject(&command.Dispatch{Job: id, Assign: testAssignment(), ExpectedQueue: "other"}, "job_moved")
+		b.mustApply(&command.Dispatch{Job: id, Assign: testAssignment(), ExpectedQueue: "mail"})
 		// From then on it is a job like any other.
-		b.finish(id, job.OutcomeRevoked, job.Pending, nil)
+		b.finishAttempt(id, job.OutcomeRevoked, job.Pending, nil)
 		b.mustApply(&command.Dispatch{Job: id, Assign: testAssignment()})
 	})
 }

@@ -43,7 +43,7 @@ func TestCancel(t *testing.T) {
 		if e.Type != job.JobCancelRequested || e.Fence != f || e.Agent != "agent-1" || e.Detail != "a" {
 			t.Errorf("event %+v", e)
 		}
-		if events, _ := b.m.JobEvents(t.Context(), id); len(events) != 3 {
+		if events, _ := b.machine.JobEvents(t.Context(), id); len(events) != 3 {
 			t.Errorf("%d events, want 3", len(events))
 		}
 	})
@@ -59,16 +59,16 @@ func TestJobRevision(t *testing.T) {
 	b := newHarness(t, Config{})
 	id := b.mustApply(submitCommand(func(x *job.Spec) { x.RunAt = b.now.Add(job.Hour) })).Job
 	rev := b.job(id).Rev
-	b.mustReject(&command.Promote{Job: id, Rev: rev + 1}, "revision_conflict")
-	b.mustApply(&command.Promote{Job: id, Rev: rev})
-	b.mustReject(&command.Cancel{Job: id, Rev: rev}, "revision_conflict")
-	b.mustApply(&command.Cancel{Job: id, Rev: rev + 1})
-	b.mustReject(&command.Retry{Job: id, Rev: rev + 1}, "revision_conflict")
-	b.mustReject(&command.Retry{Job: 99, Rev: 1}, "job_not_found")
+	b.mustReject(&command.Promote{Job: id, ExpectedRev: rev + 1}, "revision_conflict")
+	b.mustApply(&command.Promote{Job: id, ExpectedRev: rev})
+	b.mustReject(&command.Cancel{Job: id, ExpectedRev: rev}, "revision_conflict")
+	b.mustApply(&command.Cancel{Job: id, ExpectedRev: rev + 1})
+	b.mustReject(&command.Retry{Job: id, ExpectedRev: rev + 1}, "revision_conflict")
+	b.mustReject(&command.Retry{Job: 99, ExpectedRev: 1}, "job_not_found")
 	if j := b.job(id); j.State != job.Cancelled || j.Rev != rev+2 {
 		t.Errorf("it is %s at revision %d", j.State, j.Rev)
 	}
-	b.mustApply(&command.Retry{Job: id, Rev: rev + 2})
+	b.mustApply(&command.Retry{Job: id, ExpectedRev: rev + 2})
 }
 
 func TestExpire(t *testing.T) {
@@ -80,7 +80,7 @@ func TestExpire(t *testing.T) {
 	b.mustReject(&command.Expire{Job: soon}, "not_expired")
 	started := b.mustApply(submitCommand(func(x *job.Spec) { x.ExpiresAt = b.now + 5 })).Job
 	b.dispatch(started)
-	b.finish(started, job.OutcomeFailed, job.Pending, nil)
+	b.finishAttempt(started, job.OutcomeFailed, job.Pending, nil)
 	b.now += 10
 	b.mustReject(&command.Expire{Job: started}, "not_expired") // it was started in time
 	b.now = b.now.Add(job.Hour)
@@ -97,9 +97,9 @@ func TestRetry(t *testing.T) {
 		b := newHarness(t, Config{})
 		id := b.mustApply(submitCommand(nil)).Job
 		b.dispatch(id)
-		b.finish(id, job.OutcomeLost, job.Pending, nil)
+		b.finishAttempt(id, job.OutcomeLost, job.Pending, nil)
 		b.dispatch(id)
-		b.finish(id, job.OutcomeFailed, job.Failed, nil)
+		b.finishAttempt(id, job.OutcomeFailed, job.Failed, nil)
 		b.mustApply(&command.Retry{Job: id})
 		j := b.job(id)
 		if j.State != job.Pending || j.Failures != 0 || j.Lost != 0 || len(j.Attempts) != 2 || j.FinishedAt != 0 || j.ReadyAt != b.now {
@@ -114,7 +114,7 @@ func TestRetry(t *testing.T) {
 		b := newHarness(t, Config{})
 		id := b.mustApply(submitCommand(nil)).Job
 		b.dispatch(id)
-		b.finish(id, job.OutcomeFailed, job.Scheduled, func(c *command.Finish) { c.RunAt = b.now.Add(job.Hour) })
+		b.finishAttempt(id, job.OutcomeFailed, job.Scheduled, func(c *command.Finish) { c.RunAt = b.now.Add(job.Hour) })
 		b.mustApply(&command.Retry{Job: id})
 		if j := b.job(id); j.State != job.Pending || j.Failures != 1 || j.ReadyAt != b.now {
 			t.Errorf("got %+v", j)
@@ -128,7 +128,7 @@ func TestRedrive(t *testing.T) {
 	dead := b.jobInState(job.Failed).ID
 	timed := b.jobInState(job.TimedOut).ID
 	cancelled := b.jobInState(job.Cancelled).ID
-	r := b.mustApply(&command.Redrive{Jobs: []job.ID{dead, timed, cancelled, 99, dead}, Payload: job.JSON(`2`), Queue: "repaired"})
+	r := b.mustApply(&command.Redrive{Jobs: []job.ID{dead, timed, cancelled, 99, dead}, NewPayload: job.JSON(`2`), NewQueue: "repaired"})
 	if r.AffectedCount != 2 {
 		t.Errorf("counted %d", r.AffectedCount)
 	}
@@ -136,10 +136,10 @@ func TestRedrive(t *testing.T) {
 	if j.State != job.Pending || string(j.Payload) != "2" || j.Queue != "repaired" || j.Failures != 0 {
 		t.Errorf("got %+v", j)
 	}
-	from, _ := b.m.Queue("default")
-	to, _ := b.m.Queue("repaired")
-	if from.Counts[job.Failed] != 0 || from.Counts[job.TimedOut] != 0 || to.Counts[job.Pending] != 2 || from.Counts[job.Cancelled] != 1 {
-		t.Errorf("counters %v, %v", from.Counts, to.Counts)
+	from, _ := b.machine.Queue("default")
+	to, _ := b.machine.Queue("repaired")
+	if from.CountsByState[job.Failed] != 0 || from.CountsByState[job.TimedOut] != 0 || to.CountsByState[job.Pending] != 2 || from.CountsByState[job.Cancelled] != 1 {
+		t.Errorf("counters %v, %v", from.CountsByState, to.CountsByState)
 	}
 }
 
@@ -155,9 +155,9 @@ func TestDelete(t *testing.T) {
 	if r := b.mustApply(&command.Delete{Jobs: all, OnlyDeadLetters: true}); r.AffectedCount != 1 {
 		t.Errorf("counted %d dead letters", r.AffectedCount)
 	}
-	b.finish(waiting, job.OutcomeCompleted, job.Completed, nil)
+	b.finishAttempt(waiting, job.OutcomeCompleted, job.Completed, nil)
 	b.flush()
-	feed := b.m.Feed().Subscribe(b.m.Feed().LastEvent())
+	feed := b.machine.Feed().Subscribe(b.machine.Feed().LastEvent())
 	if r := b.mustApply(&command.Delete{Jobs: all}); r.AffectedCount != 2 {
 		t.Errorf("counted %d", r.AffectedCount)
 	}
@@ -167,19 +167,19 @@ func TestDelete(t *testing.T) {
 	}
 	for range 2 {
 		for _, id := range all {
-			if _, err := b.m.Job(t.Context(), id); err == nil {
+			if _, err := b.machine.Job(t.Context(), id); err == nil {
 				t.Errorf("job %d is still there", id)
 			}
 		}
 		b.reopen()
 		var n int
-		err := b.m.live.DB.ScanPool.QueryRowContext(t.Context(),
+		err := b.machine.live.DB.ScanPool.QueryRowContext(t.Context(),
 			"SELECT (SELECT count(*) FROM jobs) + (SELECT count(*) FROM log_heads) + (SELECT count(*) FROM log_chunks) + (SELECT count(*) FROM keys)").Scan(&n)
 		if err != nil || n != 0 {
 			t.Errorf("%d rows left, %v", n, err)
 		}
 	}
-	if s := b.m.Stats(); s.Jobs != [10]int64{} {
+	if s := b.machine.Stats(); s.Jobs != [10]int64{} {
 		t.Errorf("counters %v", s.Jobs)
 	}
 }
@@ -187,12 +187,12 @@ func TestDelete(t *testing.T) {
 func TestSetQueue(t *testing.T) {
 	t.Parallel()
 	b := newHarness(t, Config{})
-	feed := b.m.Feed().Subscribe(job.EventID{})
+	feed := b.machine.Feed().Subscribe(job.EventID{})
 	b.mustApply(&command.SetQueue{Queue: "q", Paused: true, Reason: "maintenance"})
 	at := b.now
 	b.mustApply(&command.SetQueue{Queue: "q", Paused: true, Reason: "longer"})
 	for range 2 {
-		q, err := b.m.Queue("q")
+		q, err := b.machine.Queue("q")
 		if err != nil || !q.Paused || q.Reason != "longer" || q.PausedAt != at {
 			t.Errorf("got %+v, %v", q, err)
 		}
@@ -202,10 +202,10 @@ func TestSetQueue(t *testing.T) {
 	b.mustReject(&command.Dispatch{Job: id, Assign: testAssignment()}, CodeDispatchPaused)
 	b.mustApply(&command.SetQueue{Queue: "q"})
 	b.dispatch(id)
-	if q, _ := b.m.Queue("q"); q.Paused || q.Reason != "" || q.PausedAt != 0 {
+	if q, _ := b.machine.Queue("q"); q.Paused || q.Reason != "" || q.PausedAt != 0 {
 		t.Errorf("got %+v", q)
 	}
-	feed = b.m.Feed().Subscribe(feed.Cursor())
+	feed = b.machine.Feed().Subscribe(feed.Cursor())
 	var got []job.EventType
 	for len(got) < 4 {
 		events, err := feed.Next(t.Context())
@@ -217,7 +217,7 @@ func TestSetQueue(t *testing.T) {
 	if !slices.Equal(got, []job.EventType{job.QueuePaused, job.JobSubmitted, job.QueueResumed, job.JobDispatched}) {
 		t.Errorf("events %v", got)
 	}
-	if _, err := b.m.Queue("none"); err == nil {
+	if _, err := b.machine.Queue("none"); err == nil {
 		t.Error("an unknown queue was found")
 	}
 }
@@ -233,25 +233,25 @@ func TestAgents(t *testing.T) {
 	b.mustApply(&command.SetAgent{Agent: row})
 	row.Status = job.AgentDraining
 	b.mustApply(&command.SetAgent{Agent: row})
-	b.mustApply(&command.AgentGone{ID: "a", Session: "s1", Status: job.AgentDisconnected}) // an old session
-	b.mustApply(&command.AgentGone{ID: "x", Session: "s1", Status: job.AgentDisconnected}) // nobody
+	b.mustApply(&command.AgentGone{AgentKey: "a", Session: "s1", Status: job.AgentDisconnected}) // an old session
+	b.mustApply(&command.AgentGone{AgentKey: "x", Session: "s1", Status: job.AgentDisconnected}) // nobody
 	if r := b.mustApply(&command.ForgetAgents{IDs: []string{"a", "x"}}); r.AffectedCount != 0 {
 		t.Errorf("forgot %d connected agents", r.AffectedCount)
 	}
-	b.mustApply(&command.AgentGone{ID: "a", Session: "s2", Status: job.AgentDisconnected})
+	b.mustApply(&command.AgentGone{AgentKey: "a", Session: "s2", Status: job.AgentDisconnected})
 	gone := b.now
-	b.mustApply(&command.AgentGone{ID: "a", Session: "s2", Status: job.AgentLost})
+	b.mustApply(&command.AgentGone{AgentKey: "a", Session: "s2", Status: job.AgentLost})
 	for range 2 {
-		a, err := b.m.Agent("a")
+		a, err := b.machine.Agent("a")
 		if err != nil || a.FirstSeenAt != seen || a.Session != "s2" || a.Status != job.AgentLost || a.DisconnectedAt != gone {
 			t.Errorf("got %+v, %v", a, err)
 		}
-		if list := b.m.Agents(); len(list) != 1 || list[0].ID != "a" {
+		if list := b.machine.Agents(); len(list) != 1 || list[0].ID != "a" {
 			t.Errorf("list %v", list)
 		}
 		b.reopen()
 	}
-	events, err := b.m.Feed().Subscribe(job.EventID{}).Next(t.Context())
+	events, err := b.machine.Feed().Subscribe(job.EventID{}).Next(t.Context())
 	if err != nil || !slices.Equal(eventTypes(events), []job.EventType{job.AgentConnected, job.AgentConnected, job.AgentChanged, job.AgentGone, job.AgentGone}) {
 		t.Errorf("events %v, %v", events, err)
 	}
@@ -259,7 +259,7 @@ func TestAgents(t *testing.T) {
 		t.Errorf("forgot %d", r.AffectedCount)
 	}
 	b.reopen()
-	if _, err := b.m.Agent("a"); err == nil || len(b.m.Agents()) != 0 {
+	if _, err := b.machine.Agent("a"); err == nil || len(b.machine.Agents()) != 0 {
 		t.Error("a forgotten agent is still there")
 	}
 }
@@ -270,7 +270,7 @@ func TestInit(t *testing.T) {
 	b.mustApply(&command.Init{ClusterID: "c1"})
 	b.mustReject(&command.Init{ClusterID: "c2"}, "already_initialized")
 	b.reopen()
-	if id := b.m.ClusterID(); id != "c1" {
+	if id := b.machine.ClusterID(); id != "c1" {
 		t.Errorf("cluster id %q", id)
 	}
 }

@@ -9,9 +9,9 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-// maxLimits bounds how many limits may be declared: their rows stay in memory, and each is
+// maxDeclaredLimits bounds how many limits may be declared: their rows stay in memory, and each is
 // looked at for a new key.
-const maxLimits = 10_000
+const maxDeclaredLimits = 10_000
 
 // chargeRate notes that something has started that names the key of a rate. Nodes of a version
 // before that schema pass over it.
@@ -27,7 +27,7 @@ func (a *entryApplier) chargeRate(m command.RateCharge) {
 
 // pruneRates removes rows that bound nothing any more.
 func (a *entryApplier) pruneRates(c *command.ForgetRates) error {
-	tables.RemoveWhere(a.tables.Rates, func(r *record.RateRow) bool { return r.NextStartMicros < c.Before })
+	tables.RemoveWhere(a.tables.Rates, func(r *record.RateRow) bool { return r.NextStartMicros < c.BeforeMicros })
 	return nil
 }
 
@@ -39,7 +39,7 @@ func (a *entryApplier) setLimit(c *command.SetLimit, r *command.Result) error {
 		return reject(job.Errorf(job.Invalid, "invalid_limit", "%s", fieldErrs[0].Error()))
 	}
 	old, _ := a.tables.Limits.Peek(next.ID())
-	if err := checkLimitRevision(old, c.Rev, next.Key); err != nil {
+	if err := checkLimitRevision(old, c.ExpectedRev, next.Key); err != nil {
 		return err
 	}
 	if err := a.checkLimitCount(old); err != nil {
@@ -50,7 +50,7 @@ func (a *entryApplier) setLimit(c *command.SetLimit, r *command.Result) error {
 		next.Paused = old.Paused
 	}
 	next.Rev, next.UpdatedAt, next.UpdatedBy = a.index, a.now, a.actor
-	a.putLimit(&next)
+	a.storeOrRemoveLimit(&next)
 	a.events.emit(job.LimitSet, next.ID(), next.Summary())
 	r.Existing = old != nil && old.Declared()
 	return nil
@@ -63,21 +63,21 @@ func (a *entryApplier) checkLimitCount(old *job.Limit) error {
 	}
 	n := 0
 	a.tables.Limits.Each(func(job.Key, *job.Limit) { n++ })
-	if n < maxLimits {
+	if n < maxDeclaredLimits {
 		return nil
 	}
 	return reject(job.Errorf(job.Overloaded, "too_many_limits", "%d limits are declared, and there can't be more", n).
 		WithHint("one with a pattern such as tenant:* stands for many"))
 }
 
-// putLimit stores a limit, or forgets one of which nothing is said any more.
-func (a *entryApplier) putLimit(l *job.Limit) {
+// storeOrRemoveLimit stores a limit, or forgets one of which nothing is said any more.
+func (a *entryApplier) storeOrRemoveLimit(l *job.Limit) {
 	if l.Declared() || l.Paused != nil {
 		a.tables.Limits.Put(l.ID(), l)
 	} else {
 		a.tables.Limits.Remove(l.ID())
 	}
-	a.pausedKeys = nil
+	a.pausedLimitKeys = nil
 }
 
 // pauseLimit has nothing start that names a key, or ends that.
@@ -87,7 +87,7 @@ func (a *entryApplier) pauseLimit(c *command.PauseLimit) error {
 		return reject(job.Errorf(job.Invalid, "invalid_limit", "%s", fieldErrs[0].Error()))
 	}
 	old, _ := a.tables.Limits.Peek(probe.ID())
-	if err := checkLimitRevision(old, c.Rev, c.Key); err != nil {
+	if err := checkLimitRevision(old, c.ExpectedRev, c.Key); err != nil {
 		return err
 	}
 	if !c.Paused && (old == nil || old.Paused == nil || c.Until != 0 && c.Until != old.Paused.Until) {
@@ -103,7 +103,7 @@ func (a *entryApplier) pauseLimit(c *command.PauseLimit) error {
 	next.Rev = a.index
 	if !c.Paused {
 		next.Paused = nil
-		a.putLimit(next)
+		a.storeOrRemoveLimit(next)
 		a.events.emit(job.LimitResumed, next.ID(), "")
 		return nil
 	}
@@ -111,7 +111,7 @@ func (a *entryApplier) pauseLimit(c *command.PauseLimit) error {
 	if old != nil && old.Paused != nil {
 		next.Paused.At = old.Paused.At
 	}
-	a.putLimit(next)
+	a.storeOrRemoveLimit(next)
 	a.events.emit(job.LimitPaused, next.ID(), c.Reason)
 	return nil
 }
@@ -122,10 +122,10 @@ func (a *entryApplier) pausedLimitFor(j *job.Job) *job.Limit {
 	if len(j.Concurrency)+len(j.Rate) == 0 && j.FairnessKey == "" {
 		return nil
 	}
-	if a.pausedKeys == nil {
-		a.pausedKeys = new(model.PausedKeysOf(a.tables.AllLimits()))
+	if a.pausedLimitKeys == nil {
+		a.pausedLimitKeys = new(model.PausedKeysOf(a.tables.AllLimits()))
 	}
-	return a.pausedKeys.ForSpec(j.Namespace, j.Spec)
+	return a.pausedLimitKeys.ForSpec(j.Namespace, j.Spec)
 }
 
 // deleteLimit takes back a declaration: what jobs carry counts again. A pause stays.
@@ -135,10 +135,10 @@ func (a *entryApplier) deleteLimit(c *command.DeleteLimit) error {
 	if old == nil || !old.Declared() {
 		return reject(ErrNoLimit(c.Key))
 	}
-	if err := checkLimitRevision(old, c.Rev, c.Key); err != nil {
+	if err := checkLimitRevision(old, c.ExpectedRev, c.Key); err != nil {
 		return err
 	}
-	a.putLimit(&job.Limit{Namespace: a.namespace, Key: c.Key, Paused: old.Paused, Rev: a.index})
+	a.storeOrRemoveLimit(&job.Limit{Namespace: a.namespace, Key: c.Key, Paused: old.Paused, Rev: a.index})
 	a.events.emit(job.LimitDeleted, id, "")
 	return nil
 }

@@ -37,11 +37,11 @@ func TestPauseLimit(t *testing.T) {
 			t.Errorf("%s holds up others", key)
 		}
 		b.mustApply(&command.PauseLimit{Key: key, Until: 7}) // decided for another end
-		if l, _ := b.m.Limit(job.Key(key)); l == nil || l.Paused == nil {
+		if l, _ := b.machine.Limit(job.Key(key)); l == nil || l.Paused == nil {
 			t.Errorf("%s goes on too early", key)
 		}
 		b.mustApply(&command.PauseLimit{Key: key})
-		if l, there := b.m.Limit(job.Key(key)); there {
+		if l, there := b.machine.Limit(job.Key(key)); there {
 			t.Errorf("of %s there is still %+v", key, l)
 		}
 		if r := b.mustApply(new(*jobs[0])); !r.Dispatched {

@@ -39,18 +39,18 @@ func (a *entryApplier) reportTicks(c *command.ReportTicks) error {
 	if err != nil {
 		return err
 	}
-	if old.ID != c.ID || old.Agent != c.Agent {
+	if old.ID != c.ScheduleID || old.Agent != c.Agent {
 		return reject(job.ErrScheduleNotFound)
 	}
 	s := new(*old)
-	s.AgentRev = max(s.AgentRev, min(c.Rev, s.Rev))
+	s.AgentRev = max(s.AgentRev, min(c.AgentRev, s.Rev))
 	for i := range c.Ticks {
 		if err := a.recordLocalTick(s, &c.Ticks[i]); err != nil {
 			return err
 		}
 	}
-	if c.Rev == s.Rev && (c.Next == 0 || c.Next > s.TickCursor) {
-		s.Next = c.Next
+	if c.AgentRev == s.Rev && (c.NextTickAt == 0 || c.NextTickAt > s.TickCursor) {
+		s.Next = c.NextTickAt
 	}
 	a.tables.Schedules.Put(s.Key(), s)
 	return nil
@@ -61,9 +61,9 @@ func (a *entryApplier) recordLocalTick(s *job.Schedule, c *command.LocalTick) er
 	if t.Planned <= s.TickCursor {
 		return nil
 	}
-	if c.After > s.TickCursor {
+	if c.PreviousCursor > s.TickCursor {
 		a.recordUnfiredTicks(s, job.Tick{
-			Planned: c.After, Count: 1, AtLeast: true, Action: job.TickUnknown,
+			Planned: c.PreviousCursor, Count: 1, CountIsLowerBound: true, Action: job.TickUnknown,
 			Reason: "the agent has decided ticks up to this one whose reports are lost",
 		})
 	}
@@ -83,7 +83,7 @@ func (a *entryApplier) recordLocalTick(s *job.Schedule, c *command.LocalTick) er
 
 	// No event shows the job waiting or dispatched: the scheduler would give it to an agent.
 	a.events.emitJob(job.JobSubmitted, j)
-	a.events.emitFired(s, j)
+	a.events.emitScheduleFired(s, j)
 	e := a.events.emitAttempt(finishEventType(0, j.State), j)
 	if j.Error != nil {
 		e.Detail = record.TruncateDetail(j.Error.Message)
@@ -96,31 +96,31 @@ func (a *entryApplier) insertLocalJob(s *job.Schedule, c *command.LocalTick) (*j
 	created := a.newScheduledJob(s, c.Tick.Planned)
 	created.UnvalidatedInput = c.Type != created.Type || !samePayload(c.Payload, created.Payload) || !bytes.Equal(c.PayloadBytes, created.PayloadBytes)
 	created.Type, created.Payload, created.PayloadBytes, created.MaxAttempts = c.Type, c.Payload, c.PayloadBytes, c.MaxAttempts
-	a.updateCounters(nil, created)
+	a.updateJobCounters(nil, created)
 
 	j := new(*created)
 	j.Attempts, j.AttemptsDropped = slices.Clone(c.Attempts), c.Attempts[len(c.Attempts)-1].Number-len(c.Attempts)
-	j.State, j.Agent, j.Fence, j.StartedAt, j.FinishedAt = c.State, s.Agent, job.Fence(a.index), a.now, a.now
+	j.State, j.Agent, j.Fence, j.StartedAt, j.FinishedAt = c.FinalJobState, s.Agent, job.Fence(a.index), a.now, a.now
 	// The last attempt has this entry's index as its fence, those before it the numbers below.
 	fence := j.Fence
 	for i := range slices.Backward(j.Attempts) {
 		at := &j.Attempts[i]
 		at.Agent, at.Fence = s.Agent, fence
 		fence = max(fence-1, 1)
-		countOutcome(j, at.Outcome)
+		incrementOutcomeCounter(j, at.Outcome)
 	}
 	shortenOldErrors(j.Attempts)
 	last := &j.Attempts[len(j.Attempts)-1]
 	j.Result, j.ResultBytes, j.Error = c.Result, c.ResultBytes, last.Error
-	w := logWriter{state: a.state, head: new(record.LogHead), fence: j.Fence}
-	for _, line := range c.Lines {
+	w := logWriter{state: a.state, head: new(record.LogHead), attemptFence: j.Fence}
+	for _, line := range c.LogLines {
 		if err := w.addLine(line); err != nil {
 			return nil, err
 		}
 	}
 	last.HasLog = w.save(j.ID)
 	a.assignErrorGroup(j, c.ErrorPattern)
-	a.updateCounters(created, j)
+	a.updateJobCounters(created, j)
 	a.tables.Jobs.Insert(j.ID, j)
 	return j, nil
 }

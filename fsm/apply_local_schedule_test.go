@@ -17,8 +17,8 @@ func executedTick(after, planned job.Time, end job.State) command.LocalTick {
 		last.Outcome, last.Error = job.OutcomeCompleted, nil
 	}
 	return command.LocalTick{
-		After: after, Tick: job.Tick{Planned: planned, Count: 1, Action: job.TickFired}, Type: "measure", MaxAttempts: 2,
-		State: end, Attempts: []job.Attempt{failed, last}, Lines: []job.LogLine{{Seq: 1, Level: "info", Text: "done"}},
+		PreviousCursor: after, Tick: job.Tick{Planned: planned, Count: 1, Action: job.TickFired}, Type: "measure", MaxAttempts: 2,
+		FinalJobState: end, Attempts: []job.Attempt{failed, last}, LogLines: []job.LogLine{{Seq: 1, Level: "info", Text: "done"}},
 	}
 }
 
@@ -26,15 +26,15 @@ func TestLocalSchedule(t *testing.T) {
 	t.Parallel()
 	b := newHarnessWithLatestSchema(t)
 	set := func(name, agent string, rev uint64, cursor job.Time) *command.SetSchedule {
-		c := &command.SetSchedule{Name: name, Rev: rev, Cursor: cursor, Spec: job.ScheduleSpec{Expressions: []string{"@daily"}, Agent: agent}}
+		c := &command.SetSchedule{Name: name, ExpectedRev: rev, TickCursor: cursor, Spec: job.ScheduleSpec{Expressions: []string{"@daily"}, Agent: agent}}
 		c.Spec.Template.Type = "other"
 		model.NormalizeScheduleSpec(&c.Spec)
 		return c
 	}
 	b.mustApply(set("s", "edge", 0, 10))
-	first, _ := b.m.Schedule("s")
+	first, _ := b.machine.Schedule("s")
 	report := func(agent string, ticks ...command.LocalTick) *command.ReportTicks {
-		return &command.ReportTicks{Schedule: "s", ID: first.ID, Agent: agent, Rev: first.Rev, Ticks: ticks}
+		return &command.ReportTicks{Schedule: "s", ScheduleID: first.ID, Agent: agent, AgentRev: first.Rev, Ticks: ticks}
 	}
 	b.mustReject(set("s", "", first.Rev, 0), "agent_fixed")
 	b.mustReject(report("stranger", executedTick(10, 20, job.Completed)), job.ErrScheduleNotFound.Code)
@@ -44,11 +44,11 @@ func TestLocalSchedule(t *testing.T) {
 	b.mustApply(report("edge", executedTick(10, 20, job.Completed)))
 	b.mustApply(report("edge", executedTick(10, 20, job.Completed), executedTick(20, 30, job.Completed)))
 	b.mustApply(report("edge", executedTick(40, 50, job.Failed)))
-	s, _ := b.m.Schedule("s")
+	s, _ := b.machine.Schedule("s")
 	if s.Ticks != (job.TickCounts{Fired: 3, Unknown: 1}) || s.Open != 0 || s.AgentRev != first.Rev {
 		t.Errorf("got %+v", s)
 	}
-	j, err := b.m.Job(t.Context(), s.LastJob)
+	j, err := b.machine.Job(t.Context(), s.LastJob)
 	if err != nil || j.Type != "measure" || j.Tick != 50 || j.Failures != 2 || j.ErrorGroup == "" || j.Requires != "id=edge" {
 		t.Errorf("got %+v, %v", j, err)
 	}
@@ -65,7 +65,7 @@ func TestLocalSchedule(t *testing.T) {
 func TestReportedJobMustMatchScheduleToRunAgain(t *testing.T) {
 	t.Parallel()
 	b := newHarnessWithLatestSchema(t)
-	set := &command.SetSchedule{Name: "s", Cursor: 10, Spec: job.ScheduleSpec{Expressions: []string{"@daily"}, Agent: "edge"}}
+	set := &command.SetSchedule{Name: "s", TickCursor: 10, Spec: job.ScheduleSpec{Expressions: []string{"@daily"}, Agent: "edge"}}
 	set.Spec.Template.Type, set.Spec.Template.Payload = "measure", job.JSON(`{"a": 1}`)
 	model.NormalizeScheduleSpec(&set.Spec)
 	b.mustApply(set)
@@ -79,13 +79,13 @@ func TestReportedJobMustMatchScheduleToRunAgain(t *testing.T) {
 		"binary":        {func(c *command.LocalTick) { c.Payload, c.PayloadBytes = nil, []byte("x") }, false},
 	} {
 		report := func() job.ID {
-			s, _ := b.m.Schedule("s")
+			s, _ := b.machine.Schedule("s")
 			tick := executedTick(s.TickCursor, s.TickCursor+10, job.Failed)
 			tick.Payload = job.JSON(`{"a":1}`)
 			tt.edit(&tick)
-			b.mustApply(&command.ReportTicks{Schedule: "s", ID: s.ID, Agent: "edge", Rev: s.Rev, Ticks: []command.LocalTick{tick}})
+			b.mustApply(&command.ReportTicks{Schedule: "s", ScheduleID: s.ID, Agent: "edge", AgentRev: s.Rev, Ticks: []command.LocalTick{tick}})
 			b.flush()
-			s, _ = b.m.Schedule("s")
+			s, _ = b.machine.Schedule("s")
 			return s.LastJob
 		}
 		if retry := (&command.Retry{Job: report()}); tt.allowed {

@@ -18,11 +18,11 @@ func (a *entryApplier) appendLog(c *command.AppendLog, r *command.Result) error 
 	if err != nil {
 		return err
 	}
-	head, err := a.logs.head(c.Job, at)
+	head, err := a.attemptLogs.copyOfHead(c.Job, at)
 	if err != nil {
 		return err
 	}
-	w := logWriter{state: a.state, head: head, fence: c.Fence}
+	w := logWriter{state: a.state, head: head, attemptFence: c.Fence}
 	for i := range c.Lines {
 		if err := w.addLine(c.Lines[i]); err != nil {
 			return err

@@ -63,10 +63,10 @@ func TestLogGaps(t *testing.T) {
 		b.mustApply(&command.AppendLog{Job: id, Fence: f, Lines: cut(logLines(3, 2, 10), 2)})
 		b.mustApply(&command.AppendLog{Job: id, Fence: f, Lines: cut(logLines(10, 1, 10), 8)})
 		want(t, b, id, "+2 3 4 +5 10 ")
-		if rows := b.readJobLog(id, query.LogQuery{Before: 10, Tail: 1}); len(rows) != 1 || rows[0].Seq != 4 {
+		if rows := b.readJobLog(id, query.LogQuery{BeforeSeq: 10, TailLines: 1}); len(rows) != 1 || rows[0].Seq != 4 {
 			t.Errorf("before the last line: %v", rows)
 		}
-		if rows := b.readJobLog(id, query.LogQuery{After: 4}); rows[0].DroppedBytes != 50 {
+		if rows := b.readJobLog(id, query.LogQuery{AfterSeq: 4}); rows[0].DroppedBytes != 50 {
 			t.Errorf("%d bytes are said to be missing", rows[0].DroppedBytes)
 		}
 	})
@@ -93,10 +93,10 @@ func TestLogGaps(t *testing.T) {
 	t.Run("an end that did not come is stated", func(t *testing.T) {
 		b, id, f := begin(t)
 		b.mustApply(&command.AppendLog{Job: id, Fence: f, Lines: logLines(1, 2, 10)})
-		b.finish(id, job.OutcomeFailed, job.Pending, func(c *command.Finish) { c.LastLogLineSeq = 5 })
+		b.finishAttempt(id, job.OutcomeFailed, job.Pending, func(c *command.Finish) { c.LastLogLineSeq = 5 })
 		want(t, b, id, "1 2 +3 6 ")
 		b.dispatch(id)
-		b.finish(id, job.OutcomeCompleted, job.Completed, func(c *command.Finish) { c.LastLogLineSeq = 2 })
+		b.finishAttempt(id, job.OutcomeCompleted, job.Completed, func(c *command.Finish) { c.LastLogLineSeq = 2 })
 		b.reopen()
 		want(t, b, id, "+2 3 ")
 		if b.job(id).Attempts[1].HasLog != true {
@@ -105,7 +105,7 @@ func TestLogGaps(t *testing.T) {
 	})
 	t.Run("lines of an attempt that has ended are taken for a minute, from its agent", func(t *testing.T) {
 		b, id, f := begin(t)
-		b.finish(id, job.OutcomeLost, job.Pending, nil)
+		b.finishAttempt(id, job.OutcomeLost, job.Pending, nil)
 		second := b.dispatch(id)
 		late := func(agent string, from int) *command.AppendLog {
 			return &command.AppendLog{Job: id, Fence: f, Agent: agent, Lines: logLines(from, 1, 10)}
@@ -118,7 +118,7 @@ func TestLogGaps(t *testing.T) {
 		b.mustApply(late("agent-1", 2))
 		b.now += 10
 		b.mustReject(late("agent-1", 3), job.ErrStaleFence.Code)
-		if got := formatLogGaps(b.readJobLog(id, query.LogQuery{Attempt: 1})); got != "1 2 " {
+		if got := formatLogGaps(b.readJobLog(id, query.LogQuery{AttemptNumber: 1})); got != "1 2 " {
 			t.Errorf("the first attempt has %q", got)
 		}
 		want(t, b, id, "1 2 ")

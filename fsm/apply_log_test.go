@@ -23,7 +23,7 @@ func logLines(from, n int, size int) []job.LogLine {
 
 func (ha *harness) readJobLog(id job.ID, q query.LogQuery) []query.LogRow {
 	ha.t.Helper()
-	rows, err := ha.m.Query().JobLog(ha.t.Context(), id, q)
+	rows, err := ha.machine.Query().JobLog(ha.t.Context(), id, q)
 	if err != nil {
 		ha.t.Fatal(err)
 	}
@@ -38,7 +38,7 @@ func lineSeqs(rows []query.LogRow) []int64 {
 	return list
 }
 
-func TestLog(t *testing.T) {
+func TestAttemptLog(t *testing.T) {
 	t.Parallel()
 	t.Run("lines are kept in order, and read before and after a flush", func(t *testing.T) {
 		b := newHarness(t, Config{})
@@ -116,12 +116,12 @@ func TestLog(t *testing.T) {
 		if gaps != 1 || rows[0].Seq != 1 || rows[len(rows)-1].Seq != total {
 			t.Errorf("%d gaps, lines %d to %d", gaps, rows[0].Seq, rows[len(rows)-1].Seq)
 		}
-		if kept > limit || kept < limit-2*maxChunkBytes {
+		if kept > limit || kept < limit-2*maxLogChunkBytes {
 			t.Errorf("%d bytes kept, the cap is %d", kept, limit)
 		}
 		b.flush()
 		var n int
-		if err := b.m.live.DB.ScanPool.QueryRowContext(t.Context(), "SELECT count(*) FROM log_chunks").Scan(&n); err != nil || n != len(b.logHead(id, f).Chunks) {
+		if err := b.machine.live.DB.ScanPool.QueryRowContext(t.Context(), "SELECT count(*) FROM log_chunks").Scan(&n); err != nil || n != len(b.logHead(id, f).Chunks) {
 			t.Errorf("%d chunks are stored, %v; the head knows %d", n, err, len(b.logHead(id, f).Chunks))
 		}
 	})
@@ -144,7 +144,7 @@ func TestLog(t *testing.T) {
 			if i != 1 {
 				b.mustApply(&command.AppendLog{Job: id, Fence: f, Lines: logLines(1, i+1, 20)})
 			}
-			b.finish(id, job.OutcomeFailed, job.Pending, nil)
+			b.finishAttempt(id, job.OutcomeFailed, job.Pending, nil)
 		}
 		for _, tt := range []struct {
 			name string
@@ -152,20 +152,20 @@ func TestLog(t *testing.T) {
 			want string
 		}{
 			{"newest", query.LogQuery{}, "[1 2 3]"},
-			{"first", query.LogQuery{Attempt: 1}, "[1]"},
-			{"one without a log", query.LogQuery{Attempt: 2}, "[]"},
-			{"one that never was", query.LogQuery{Attempt: 9}, "[]"},
-			{"all", query.LogQuery{Attempt: -1}, "[1 1 2 3]"},
-			{"after", query.LogQuery{After: 2}, "[3]"},
-			{"tail", query.LogQuery{Tail: 2}, "[2 3]"},
+			{"first", query.LogQuery{AttemptNumber: 1}, "[1]"},
+			{"one without a log", query.LogQuery{AttemptNumber: 2}, "[]"},
+			{"one that never was", query.LogQuery{AttemptNumber: 9}, "[]"},
+			{"all", query.LogQuery{AttemptNumber: -1}, "[1 1 2 3]"},
+			{"after", query.LogQuery{AfterSeq: 2}, "[3]"},
+			{"tail", query.LogQuery{TailLines: 2}, "[2 3]"},
 			{"limit", query.LogQuery{Limit: 2}, "[1 2]"},
-			{"tail and limit", query.LogQuery{Tail: 2, Limit: 1}, "[2]"},
+			{"tail and limit", query.LogQuery{TailLines: 2, Limit: 1}, "[2]"},
 		} {
 			if got := fmt.Sprint(lineSeqs(b.readJobLog(id, tt.q))); got != tt.want {
 				t.Errorf("%s: got %v, want %s", tt.name, got, tt.want)
 			}
 		}
-		if _, err := b.m.Query().JobLog(t.Context(), 77, query.LogQuery{}); err == nil {
+		if _, err := b.machine.Query().JobLog(t.Context(), 77, query.LogQuery{}); err == nil {
 			t.Error("the log of an unknown job was read")
 		}
 	})
@@ -173,7 +173,7 @@ func TestLog(t *testing.T) {
 
 func (ha *harness) logHead(id job.ID, f job.Fence) *record.LogHead {
 	ha.t.Helper()
-	h, err := ha.m.live.Tables.LogHeads.Get(ha.t.Context(), record.AttemptKey{Job: id, Fence: f})
+	h, err := ha.machine.live.Tables.LogHeads.Get(ha.t.Context(), record.AttemptKey{Job: id, Fence: f})
 	if err != nil || h == nil {
 		ha.t.Fatalf("head %v, %v", h, err)
 	}

@@ -10,11 +10,11 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-// jobLogs stores the logs of attempts.
-type jobLogs struct{ state *state }
+// attemptLogStore stores the logs of attempts.
+type attemptLogStore struct{ state *state }
 
-// head returns a copy of the head of an attempt's log, which is empty if there is no log yet.
-func (l jobLogs) head(id job.ID, at *job.Attempt) (*record.LogHead, error) {
+// copyOfHead returns a copy of the head of an attempt's log, which is empty if there is no log yet.
+func (l attemptLogStore) copyOfHead(id job.ID, at *job.Attempt) (*record.LogHead, error) {
 	if !at.HasLog {
 		return new(record.LogHead), nil
 	}
@@ -31,7 +31,7 @@ func (l jobLogs) head(id job.ID, at *job.Attempt) (*record.LogHead, error) {
 }
 
 // delete removes the log of an attempt.
-func (l jobLogs) delete(id job.ID, t *job.Attempt) error {
+func (l attemptLogStore) delete(id job.ID, t *job.Attempt) error {
 	if !t.HasLog {
 		return nil
 	}
@@ -49,13 +49,13 @@ func (l jobLogs) delete(id job.ID, t *job.Attempt) error {
 
 // markMissingTail appends a notice if the lines up to sequence number last have not arrived. j must
 // not be stored yet, and must own its Attempts.
-func (l jobLogs) markMissingTail(j *job.Job, last int64, now job.Time) error {
+func (l attemptLogStore) markMissingTail(j *job.Job, last int64, now job.Time) error {
 	at := &j.Attempts[len(j.Attempts)-1]
-	head, err := l.head(j.ID, at)
+	head, err := l.copyOfHead(j.ID, at)
 	if err != nil || head.LastSeq >= last {
 		return err
 	}
-	w := logWriter{state: l.state, head: head, fence: at.Fence}
+	w := logWriter{state: l.state, head: head, attemptFence: at.Fence}
 	err = w.addLine(job.LogLine{
 		Seq: last + 1, Time: now, Level: "warn", Text: "[the last lines did not arrive]", DroppedLines: last - head.LastSeq,
 	})
@@ -66,28 +66,28 @@ func (l jobLogs) markMissingTail(j *job.Job, last int64, now job.Time) error {
 	return nil
 }
 
-// maxChunkBytes is the size at which a chunk of log lines is full. Small additions
+// maxLogChunkBytes is the size at which a chunk of log lines is full. Small additions
 // go to the newest chunk until then.
-const maxChunkBytes = 16 << 10
+const maxLogChunkBytes = 16 << 10
 
 // logWriter adds lines to an attempt's log.
 type logWriter struct {
-	state      *state
-	head       *record.LogHead
-	fence      job.Fence
-	linesAdded int
+	state        *state
+	head         *record.LogHead
+	attemptFence job.Fence
+	linesAdded   int
 
-	openChunk *model.LogChunk // the newest chunk, being written; nil when not loaded
-	openRef   *record.ChunkRef
+	currentChunk    *model.LogChunk // the newest chunk, being written; nil when not loaded
+	currentChunkRef *record.ChunkRef
 }
 
 // save stores what was added, and reports whether anything was.
 func (w *logWriter) save(id job.ID) bool {
-	w.closeChunk()
+	w.storeCurrentChunk()
 	if w.linesAdded == 0 {
 		return false
 	}
-	w.state.tables.LogHeads.Put(record.AttemptKey{Job: id, Fence: w.fence}, w.head)
+	w.state.tables.LogHeads.Put(record.AttemptKey{Job: id, Fence: w.attemptFence}, w.head)
 	return true
 }
 
@@ -110,19 +110,19 @@ func (w *logWriter) addLine(line job.LogLine) error {
 	w.linesAdded++
 	size := int64(len(line.Text)) + record.LogLineOverhead
 	half := w.state.activeSettings.LogSize / 2
-	if !h.HeadFull && h.HeadBytes+size > half {
-		h.HeadFull = true
-		w.closeChunk()
+	if !h.HeadIsFull && h.HeadBytes+size > half {
+		h.HeadIsFull = true
+		w.storeCurrentChunk()
 	}
 	if err := w.ensureChunk(int(size)); err != nil {
 		return err
 	}
-	w.openChunk.Lines = append(w.openChunk.Lines, line)
-	w.openRef.Lines++
-	w.openRef.Bytes += int(size)
-	w.openRef.DroppedLines += line.DroppedLines
-	w.openRef.DroppedBytes += line.DroppedBytes
-	if !h.HeadFull {
+	w.currentChunk.Lines = append(w.currentChunk.Lines, line)
+	w.currentChunkRef.LineCount++
+	w.currentChunkRef.Bytes += int(size)
+	w.currentChunkRef.DroppedLines += line.DroppedLines
+	w.currentChunkRef.DroppedBytes += line.DroppedBytes
+	if !h.HeadIsFull {
 		h.HeadBytes += size
 		return nil
 	}
@@ -135,14 +135,14 @@ func (w *logWriter) addLine(line job.LogLine) error {
 
 // ensureChunk makes sure that there is a chunk that takes size more bytes.
 func (w *logWriter) ensureChunk(size int) error {
-	if w.openChunk != nil {
-		if w.openRef.Bytes+size <= maxChunkBytes {
+	if w.currentChunk != nil {
+		if w.currentChunkRef.Bytes+size <= maxLogChunkBytes {
 			return nil
 		}
-		w.closeChunk()
+		w.storeCurrentChunk()
 	}
 	h := w.head
-	if n := len(h.Chunks); n > 0 && n > w.frozenChunkCount() && h.Chunks[n-1].Bytes+size <= maxChunkBytes {
+	if n := len(h.Chunks); n > 0 && n > w.frozenChunkCount() && h.Chunks[n-1].Bytes+size <= maxLogChunkBytes {
 		old, err := w.state.tables.LogChunks.Get(context.Background(), h.Chunks[n-1].ID)
 		if err != nil {
 			return err
@@ -150,34 +150,34 @@ func (w *logWriter) ensureChunk(size int) error {
 		if old == nil {
 			return fmt.Errorf("log chunk %d is missing", h.Chunks[n-1].ID)
 		}
-		w.openChunk = &model.LogChunk{Fence: w.fence, Lines: slices.Clone(old.Lines)}
-		w.openRef = &h.Chunks[n-1]
+		w.currentChunk = &model.LogChunk{Fence: w.attemptFence, Lines: slices.Clone(old.Lines)}
+		w.currentChunkRef = &h.Chunks[n-1]
 		return nil
 	}
-	w.state.lastChunkID++
-	h.Chunks = append(h.Chunks, record.ChunkRef{ID: w.state.lastChunkID})
-	if !h.HeadFull {
+	w.state.lastLogChunkID++
+	h.Chunks = append(h.Chunks, record.ChunkRef{ID: w.state.lastLogChunkID})
+	if !h.HeadIsFull {
 		h.HeadChunkCount++
 	}
-	w.openChunk = &model.LogChunk{Fence: w.fence}
-	w.openRef = &h.Chunks[len(h.Chunks)-1]
+	w.currentChunk = &model.LogChunk{Fence: w.attemptFence}
+	w.currentChunkRef = &h.Chunks[len(h.Chunks)-1]
 	return nil
 }
 
 // frozenChunkCount is how many chunks take no more lines: those of the head, once the tail
 // has begun.
 func (w *logWriter) frozenChunkCount() int {
-	if w.head.HeadFull {
+	if w.head.HeadIsFull {
 		return w.head.HeadChunkCount
 	}
 	return 0
 }
 
-// closeChunk stores the chunk being written.
-func (w *logWriter) closeChunk() {
-	if w.openChunk != nil {
-		w.state.tables.LogChunks.Put(w.openRef.ID, w.openChunk)
-		w.openChunk, w.openRef = nil, nil
+// storeCurrentChunk stores the chunk being written.
+func (w *logWriter) storeCurrentChunk() {
+	if w.currentChunk != nil {
+		w.state.tables.LogChunks.Put(w.currentChunkRef.ID, w.currentChunk)
+		w.currentChunk, w.currentChunkRef = nil, nil
 	}
 }
 
@@ -185,12 +185,12 @@ func (w *logWriter) closeChunk() {
 func (w *logWriter) dropOldestTailChunk() {
 	h := w.head
 	old := h.Chunks[h.HeadChunkCount]
-	h.DroppedLines += int64(old.Lines) + old.DroppedLines
-	h.DroppedBytes += int64(old.Bytes) - record.LogLineOverhead*int64(old.Lines) + old.DroppedBytes
+	h.DroppedLines += int64(old.LineCount) + old.DroppedLines
+	h.DroppedBytes += int64(old.Bytes) - record.LogLineOverhead*int64(old.LineCount) + old.DroppedBytes
 	h.TailBytes -= int64(old.Bytes)
 	h.Chunks = slices.Delete(h.Chunks, h.HeadChunkCount, h.HeadChunkCount+1)
 	w.state.tables.LogChunks.Remove(old.ID)
-	if w.openRef != nil {
-		w.openRef = &h.Chunks[len(h.Chunks)-1]
+	if w.currentChunkRef != nil {
+		w.currentChunkRef = &h.Chunks[len(h.Chunks)-1]
 	}
 }

@@ -27,7 +27,7 @@ func countNamespaceResources(s *tables.Set, list []NamespaceInfo) {
 	byName[""] = byName[job.DefaultNamespace]
 	for _, q := range s.Queues.All() {
 		if n := byName[q.Namespace]; n != nil {
-			for state, count := range q.Counts {
+			for state, count := range q.CountsByState {
 				n.Jobs[state] += count
 			}
 		}
@@ -104,7 +104,7 @@ func (a *entryApplier) deleteNamespace(c *command.DeleteNamespace) error {
 	tables.RemoveWhere(a.tables.Operations, func(x *job.Operation) bool { return x.Namespace == c.Name })
 	tables.RemoveWhere(a.tables.Limits, func(x *job.Limit) bool { return x.Namespace == c.Name })
 	tables.RemoveWhere(a.tables.Twins, func(x *job.Twin) bool { return x.Namespace == c.Name })
-	a.pausedKeys = nil
+	a.pausedLimitKeys = nil
 	a.tables.Namespaces.Remove(key)
 	a.events.emit(job.NamespaceDeleted, key, "").Subject.Namespace = ""
 	return nil

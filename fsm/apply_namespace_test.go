@@ -11,7 +11,7 @@ import (
 )
 
 func nightlySchedule() *command.SetSchedule {
-	return &command.SetSchedule{Name: "nightly", Anchor: 1000, Spec: job.ScheduleSpec{
+	return &command.SetSchedule{Name: "nightly", IntervalAnchor: 1000, Spec: job.ScheduleSpec{
 		Expressions: []string{"@daily"}, Timezone: "UTC", CatchUp: job.CatchUp{Window: job.Day, Max: 1}, Template: job.Template{Spec: submitCommand(nil).Spec},
 	}}
 }
@@ -37,15 +37,15 @@ func TestNamespaces(t *testing.T) {
 	}
 	b.applyInNamespace("team-a", &command.SetQueue{Queue: "default", Paused: true})
 	for key, paused := range map[job.Key]bool{"default": false, job.KeyOf("team-a", "default"): true} {
-		q, err := b.m.Queue(key)
-		if err != nil || q.Paused != paused || q.Counts[job.Pending] != 1 || q.Name != "default" {
+		q, err := b.machine.Queue(key)
+		if err != nil || q.Paused != paused || q.CountsByState[job.Pending] != 1 || q.Name != "default" {
 			t.Errorf("queue %s: %+v, %v", key, q, err)
 		}
 	}
 	b.applyInNamespace("", nightlySchedule())
 	b.applyInNamespace("team-a", nightlySchedule())
 	b.applyInNamespace("", &command.DeleteSchedule{Name: "nightly"})
-	if _, err := b.m.Schedule(job.KeyOf("team-a", "nightly")); err != nil {
+	if _, err := b.machine.Schedule(job.KeyOf("team-a", "nightly")); err != nil {
 		t.Errorf("with the schedule of one namespace that of the other is gone: %v", err)
 	}
 
@@ -62,21 +62,21 @@ func TestNamespaces(t *testing.T) {
 	for range 2 {
 		for _, namespace := range []string{"", "team-a"} {
 			b.flush()
-			jobs, _, err := b.m.Query().Jobs(t.Context(), model.Filter{Namespace: namespace}, 0, 10)
+			jobs, _, err := b.machine.Query().Jobs(t.Context(), model.Filter{Namespace: namespace}, 0, 10)
 			if err != nil || len(jobs) != 1 || jobs[0].Namespace != namespace {
 				t.Errorf("%q lists %+v, %v", namespace, jobs, err)
 			}
-			if n, err := b.m.Query().CountJobs(t.Context(), model.Filter{Namespace: namespace}); n != 1 || err != nil {
+			if n, err := b.machine.Query().CountJobs(t.Context(), model.Filter{Namespace: namespace}); n != 1 || err != nil {
 				t.Errorf("%q counts %d jobs, %v", namespace, n, err)
 			}
-			jobs, _, err = b.m.Query().Jobs(t.Context(), model.Filter{Namespace: namespace, Queues: []string{"default"}, Types: []string{jobs[0].Type}}, 0, 10)
+			jobs, _, err = b.machine.Query().Jobs(t.Context(), model.Filter{Namespace: namespace, Queues: []string{"default"}, Types: []string{jobs[0].Type}}, 0, 10)
 			if err != nil || len(jobs) != 1 {
 				t.Errorf("%q lists %+v of the queue, %v", namespace, jobs, err)
 			}
 		}
 		b.reopen()
 	}
-	path := b.backup()
+	path := b.writeBackupFile()
 	info, err := backupfile.Check(t.Context(), path)
 	if err == nil {
 		err = strictDryRunRestore(t.Context(), path, info)
@@ -101,20 +101,20 @@ func TestDeleteNamespace(t *testing.T) {
 		}
 	}
 	b.applyInNamespace("a", &command.DeleteSchedule{Name: "nightly"})
-	b.mustApply(&command.AgentGone{ID: string(job.KeyOf("a", "x")), Session: "s", Status: job.AgentLeft})
+	b.mustApply(&command.AgentGone{AgentKey: string(job.KeyOf("a", "x")), Session: "s", Status: job.AgentLeft})
 	b.applyInNamespace("a", &command.Cancel{Job: id})
 	b.mustReject(&command.DeleteNamespace{Name: "a"}, "namespace_not_empty")
 	b.mustApply(&command.Delete{Jobs: []job.ID{id}})
 	b.mustApply(&command.DeleteNamespace{Name: "a"})
 	for range 2 {
-		if all := b.m.Namespaces(); len(all) != 1 || b.m.HasNamespace("a") || len(b.m.Agents()) != 0 || len(b.m.Queues()) != 0 || len(b.m.Limits()) != 0 {
-			t.Errorf("left are %+v, %d agents, %d queues", all, len(b.m.Agents()), len(b.m.Queues()))
+		if all := b.machine.Namespaces(); len(all) != 1 || b.machine.HasNamespace("a") || len(b.machine.Agents()) != 0 || len(b.machine.Queues()) != 0 || len(b.machine.Limits()) != 0 {
+			t.Errorf("left are %+v, %d agents, %d queues", all, len(b.machine.Agents()), len(b.machine.Queues()))
 		}
 		b.reopen()
 	}
 	// An agent that was about to connect.
 	b.mustReject(&command.SetAgent{Agent: job.Agent{Namespace: "a", ID: "x", Status: job.AgentReady}}, "namespace_not_found")
-	events := allFeedEvents(t, b.m)
+	events := allFeedEvents(t, b.machine)
 	if last := events[len(events)-1]; last.Type != job.NamespaceDeleted || last.Subject != (job.Subject{Kind: "namespace", Name: "a"}) {
 		t.Errorf("the last event is %+v", last)
 	}

@@ -27,10 +27,10 @@ func (a *entryApplier) startOperation(c *command.StartOperation, r *command.Resu
 		return reject(job.Errorf(job.Overloaded, "too_many_operations", "%d operations are under way, and there can't be more", running).
 			WithHint("wait until one has ended, or cancel one"))
 	}
-	a.lastID++
+	a.lastIssuedID++
 	o := &job.Operation{
-		ID: a.lastID, Namespace: a.namespace, Action: c.Action, Filter: c.Filter, Set: c.Set, Reason: c.Reason, PerSecond: c.PerSecond,
-		State: job.OperationRunning, Rev: 1, CreatedAt: a.now, CreatedBy: a.actor, MaxJobID: a.lastID - 1, Total: c.Total, TotalIsLowerBound: c.TotalIsLowerBound,
+		ID: a.lastIssuedID, Namespace: a.namespace, Action: c.Action, Filter: c.Filter, Set: c.JobChange, Reason: c.Reason, PerSecond: c.MaxJobsPerSecond,
+		State: job.OperationRunning, Rev: 1, CreatedAt: a.now, CreatedBy: a.actor, MaxJobID: a.lastIssuedID - 1, Total: c.MatchedJobCount, TotalIsLowerBound: c.TotalIsLowerBound,
 	}
 	a.tables.Operations.Put(o.Key(), o)
 	a.events.emitOperation(job.OperationStarted, o, fmt.Sprintf("%s %s", o.Action, o.Filter))
@@ -56,13 +56,13 @@ func (a *entryApplier) stepOperation(c *command.StepOperation, r *command.Result
 	if err != nil {
 		return err
 	}
-	if old.Rev != c.Rev || len(c.Jobs) != len(c.Revs) || len(c.Jobs) > job.MaxOperationStepJobs {
+	if old.Rev != c.ExpectedRev || len(c.Jobs) != len(c.JobRevs) || len(c.Jobs) > job.MaxOperationStepJobs {
 		return reject(job.Errorf(job.Conflict, "revision_conflict", "operation %d has gone on, its revision is %d", old.ID, old.Rev))
 	}
 	o := new(*old)
 	o.Rev = a.nextRev(o.ID, o.Rev)
-	o.Position, o.JobsToRevisit = min(max(old.Position, c.Position), old.MaxJobID), nil
-	for _, x := range c.Rejected {
+	o.Position, o.JobsToRevisit = min(max(old.Position, c.ScannedThroughID), old.MaxJobID), nil
+	for _, x := range c.RejectedJobs {
 		recordOperationFailure(o, x.Job, x.Message)
 	}
 	for i, id := range c.Jobs {
@@ -70,14 +70,14 @@ func (a *entryApplier) stepOperation(c *command.StepOperation, r *command.Result
 		if err != nil {
 			return err
 		}
-		if j != nil && j.Rev != c.Revs[i] {
+		if j != nil && j.Rev != c.JobRevs[i] {
 			o.JobsToRevisit = append(o.JobsToRevisit, id)
 			continue
 		}
 		if err := a.applyOperationToJob(o, id); err != nil {
 			return err
 		}
-		if err := a.drainSideEffects(); err != nil { // the next one may be the same, or wait for it
+		if err := a.drainRelationUpdates(); err != nil { // the next one may be the same, or wait for it
 			return err
 		}
 	}
@@ -96,20 +96,20 @@ func (a *entryApplier) applyOperationToJob(o *job.Operation, id job.ID) error {
 	var err error
 	switch o.Action {
 	case job.BulkCancel:
-		before := len(a.events.list)
+		before := len(a.events.events)
 		err = a.cancelJob(&command.Cancel{Job: id, Reason: model.TruncateReason(o.Reason)}, &r)
-		r.AffectedCount = len(a.events.list) - before // it may have been asked to stop already
+		r.AffectedCount = len(a.events.events) - before // it may have been asked to stop already
 	case job.BulkRetry:
 		err = a.retryJob(&command.Retry{Job: id}, &r)
 	case job.BulkRedrive:
 		r.AffectedCount = 0
-		err = a.redriveJobs(&command.Redrive{Jobs: []job.ID{id}, Payload: o.Set.Payload, Queue: o.Set.Queue}, &r)
+		err = a.redriveJobs(&command.Redrive{Jobs: []job.ID{id}, NewPayload: o.Set.Payload, NewQueue: o.Set.Queue}, &r)
 	case job.BulkDelete:
 		r.AffectedCount = 0
 		err = a.deleteJobs(&command.Delete{Jobs: []job.ID{id}}, &r)
 	case job.BulkSet:
 		r.AffectedCount = 0
-		err = a.setJob(&command.SetJob{Job: id, Set: o.Set}, &r)
+		err = a.editWaitingJob(&command.SetJob{Job: id, Change: o.Set}, &r)
 	}
 	no, rejected := errors.AsType[rejection](err)
 	switch {

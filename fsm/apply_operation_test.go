@@ -10,7 +10,7 @@ import (
 
 func (ha *harness) operation(id job.ID) *job.Operation {
 	ha.t.Helper()
-	o, err := ha.m.Operation(job.OperationKey("", id))
+	o, err := ha.machine.Operation(job.OperationKey("", id))
 	if err != nil {
 		ha.t.Fatal(err)
 	}
@@ -21,9 +21,9 @@ func (ha *harness) operation(id job.ID) *job.Operation {
 func (ha *harness) stepOperationCommand(id job.ID, jobs ...job.ID) *command.StepOperation {
 	ha.t.Helper()
 	o := ha.operation(id)
-	c := &command.StepOperation{Operation: id, Rev: o.Rev, Jobs: jobs, Position: o.Position}
+	c := &command.StepOperation{Operation: id, ExpectedRev: o.Rev, Jobs: jobs, ScannedThroughID: o.Position}
 	for _, j := range jobs {
-		c.Revs, c.Position = append(c.Revs, ha.job(j).Rev), max(c.Position, j)
+		c.JobRevs, c.ScannedThroughID = append(c.JobRevs, ha.job(j).Rev), max(c.ScannedThroughID, j)
 	}
 	return c
 }
@@ -35,7 +35,7 @@ func TestOperation(t *testing.T) {
 	for range 6 {
 		ids = append(ids, b.mustApply(submitCommand(nil)).Job)
 	}
-	r := b.applyItems(command.Item{Actor: "ops", Command: &command.StartOperation{Action: job.BulkCancel, Filter: "state=pending", Reason: "why", Total: 6}})[0]
+	r := b.applyItems(command.Item{Actor: "ops", Command: &command.StartOperation{Action: job.BulkCancel, Filter: "state=pending", Reason: "why", MatchedJobCount: 6}})[0]
 	id := r.Job
 	o := b.operation(id)
 	if o.ID != 7 || o.MaxJobID != 6 || o.State != job.OperationRunning || o.Rev != 1 || o.CreatedBy != "ops" || o.Total != 6 {
@@ -44,7 +44,7 @@ func TestOperation(t *testing.T) {
 
 	// One job was changed between the look and the step, and another one ended by itself.
 	step := b.stepOperationCommand(id, ids[0], ids[1], ids[2])
-	b.mustApply(&command.SetJob{Job: ids[1], Set: job.Change{Priority: new(9)}})
+	b.mustApply(&command.SetJob{Job: ids[1], Change: job.Change{Priority: new(9)}})
 	if r := b.mustApply(step); r.AffectedCount != 2 {
 		t.Errorf("the step has changed %d jobs", r.AffectedCount)
 	}
@@ -70,19 +70,19 @@ func TestOperation(t *testing.T) {
 	if o.State != job.OperationRunning || o.Done != 5 || len(o.JobsToRevisit) != 1 {
 		t.Errorf("with a job to be looked at again it is %+v", o)
 	}
-	b.mustApply(&command.StepOperation{Operation: id, Rev: o.Rev, Position: ids[5], IsLastStep: true})
+	b.mustApply(&command.StepOperation{Operation: id, ExpectedRev: o.Rev, ScannedThroughID: ids[5], IsLastStep: true})
 	o = b.operation(id)
 	if o.State != job.OperationCompleted || o.FinishedAt != b.now || o.Done != 5 || o.Skipped != 0 {
 		t.Errorf("it is %+v", o)
 	}
 	b.mustReject(&command.EndOperation{Operation: id}, "operation_ended")
-	b.mustReject(&command.StepOperation{Operation: id, Rev: o.Rev}, "operation_ended")
+	b.mustReject(&command.StepOperation{Operation: id, ExpectedRev: o.Rev}, "operation_ended")
 	b.reopen()
 	if again := b.operation(id); again.Done != 5 || again.State != job.OperationCompleted {
 		t.Errorf("after a restart it is %+v", again)
 	}
-	if r := b.mustApply(&command.ForgetOperations{Keys: []string{string(o.Key())}}); r.AffectedCount != 1 || len(b.m.Operations()) != 0 {
-		t.Errorf("%d were forgotten, there are %+v", r.AffectedCount, b.m.Operations())
+	if r := b.mustApply(&command.ForgetOperations{Keys: []string{string(o.Key())}}); r.AffectedCount != 1 || len(b.machine.Operations()) != 0 {
+		t.Errorf("%d were forgotten, there are %+v", r.AffectedCount, b.machine.Operations())
 	}
 }
 
@@ -116,13 +116,13 @@ func TestOperation_actions(t *testing.T) {
 			if tt.counts[2] > 0 {
 				j = b.job(b.mustApply(submitCommand(func(s *job.Spec) { s.ExpiresAt = b.now.Add(job.Hour) })).Job)
 			}
-			id := b.mustApply(&command.StartOperation{Action: tt.action, Set: tt.set}).Job
+			id := b.mustApply(&command.StartOperation{Action: tt.action, JobChange: tt.set}).Job
 			b.mustApply(b.stepOperationCommand(id, j.ID))
 			o := b.operation(id)
 			if got := [3]int64{o.Done, o.Skipped, o.Failed}; got != tt.counts || len(o.Errors) != int(o.Failed) {
 				t.Errorf("counted %v, %v", got, o.Errors)
 			}
-			now, err := b.m.Job(t.Context(), j.ID)
+			now, err := b.machine.Job(t.Context(), j.ID)
 			switch {
 			case tt.want == 0 && err == nil, tt.want != 0 && (err != nil || now.State != tt.want):
 				t.Errorf("the job is %+v, %v", now, err)
@@ -142,7 +142,7 @@ func TestOperationRejections(t *testing.T) {
 	id := b.applyInNamespace("team-a", &command.StartOperation{Action: job.BulkCancel}).Job
 	b.mustReject(&command.EndOperation{Operation: id}, "operation_not_found") // it is another namespace's
 	b.applyInNamespace("team-a", &command.EndOperation{Operation: id, Error: "no way"})
-	o, err := b.m.Operation(job.OperationKey("team-a", id))
+	o, err := b.machine.Operation(job.OperationKey("team-a", id))
 	if err != nil || o.State != job.OperationFailed || o.Error != "no way" {
 		t.Errorf("it is %+v, %v", o, err)
 	}
@@ -152,7 +152,7 @@ func TestOperationRejections(t *testing.T) {
 	b.mustReject(&command.StartOperation{Action: job.BulkCancel}, "too_many_operations")
 	// With the namespace they go.
 	b.mustApply(&command.DeleteNamespace{Name: "team-a"})
-	if _, err := b.m.Operation(job.OperationKey("team-a", id)); err == nil {
+	if _, err := b.machine.Operation(job.OperationKey("team-a", id)); err == nil {
 		t.Error("an operation outlives its namespace")
 	}
 }

@@ -12,7 +12,7 @@ import (
 
 // pauseJob keeps a waiting job from its dispatch, or ends that.
 func (a *entryApplier) pauseJob(c *command.PauseJob, r *command.Result) error {
-	old, err := a.requireJobAtRev(c.Job, c.Rev)
+	old, err := a.requireJobAtRev(c.Job, c.ExpectedRev)
 	if err != nil {
 		return err
 	}
@@ -57,9 +57,9 @@ func (a *entryApplier) resumeJob(old *job.Job, detail string) {
 	a.events.emitJob(job.JobResumed, j).Detail = detail
 }
 
-// makeReady makes a job that is not stored yet ready. One that is paused stays so, and is
+// makeReadyUnlessPaused makes a job that is not stored yet ready. One that is paused stays so, and is
 // ready when that ends.
-func (a *entryApplier) makeReady(j *job.Job) {
+func (a *entryApplier) makeReadyUnlessPaused(j *job.Job) {
 	j.ReadyAt = a.now
 	if j.Paused == nil {
 		j.State = job.Pending

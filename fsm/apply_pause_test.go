@@ -9,10 +9,10 @@ import (
 	"github.com/orrery-io/orrery/fsm/schema"
 )
 
-func (ha *harness) readyJobs() (ids []job.ID) {
+func (ha *harness) readyJobIDs() (ids []job.ID) {
 	ha.t.Helper()
 	ha.flush()
-	rows, err := ha.m.Query().ReadyJobs(ha.t.Context(), query.ReadyGroup{Queue: "default", Type: "email.send"}, query.ReadyPos{}, 10)
+	rows, err := ha.machine.Query().ReadyJobs(ha.t.Context(), query.ReadyGroup{Queue: "default", Type: "email.send"}, query.ReadyPos{}, 10)
 	if err != nil {
 		ha.t.Fatal(err)
 	}
@@ -25,7 +25,7 @@ func (ha *harness) readyJobs() (ids []job.ID) {
 func (ha *harness) dueJobs() (due []job.ID, next job.Time) {
 	ha.t.Helper()
 	ha.flush()
-	due, next, err := ha.m.Query().DueJobs(ha.t.Context(), ha.now, 10)
+	due, next, err := ha.machine.Query().DueJobs(ha.t.Context(), ha.now, 10)
 	if err != nil {
 		ha.t.Fatal(err)
 	}
@@ -38,7 +38,7 @@ func TestPauseJob(t *testing.T) {
 	begin := func(t *testing.T) (b *harness, first, second job.ID) {
 		t.Helper()
 		b = newHarness(t, Config{})
-		b.mustApply(&command.Migrate{To: schema.NewestVersion})
+		b.mustApply(&command.Migrate{ToVersion: schema.NewestVersion})
 		return b, b.mustApply(submitCommand(nil)).Job, b.mustApply(submitCommand(nil)).Job
 	}
 
@@ -48,7 +48,7 @@ func TestPauseJob(t *testing.T) {
 		if j := b.job(first); j.State != job.Scheduled || j.Paused == nil || j.Paused.Reason != "wait" || j.Paused.At != b.now {
 			t.Errorf("%+v", j)
 		}
-		if ids := b.readyJobs(); len(ids) != 1 || ids[0] != second {
+		if ids := b.readyJobIDs(); len(ids) != 1 || ids[0] != second {
 			t.Errorf("ready are %v", ids)
 		}
 		if due, next := b.dueJobs(); len(due) != 0 || next != 0 {
@@ -62,7 +62,7 @@ func TestPauseJob(t *testing.T) {
 			t.Error("it was made ready")
 		}
 		b.mustApply(&command.PauseJob{Job: first})
-		if ids := b.readyJobs(); len(ids) != 2 || ids[0] != first || b.job(first).Paused != nil {
+		if ids := b.readyJobIDs(); len(ids) != 2 || ids[0] != first || b.job(first).Paused != nil {
 			t.Errorf("ready are %v", ids)
 		}
 		b.mustApply(&command.PauseJob{Job: first}) // nothing to do

@@ -11,8 +11,8 @@ import (
 	"github.com/orrery-io/orrery/fsm/schema"
 )
 
-// setQueue pauses or resumes a queue.
-func (a *entryApplier) setQueue(c *command.SetQueue) error {
+// pauseOrResumeQueue pauses or resumes a queue.
+func (a *entryApplier) pauseOrResumeQueue(c *command.SetQueue) error {
 	key := a.namespacedKey(c.Queue)
 	// Before that schema a node may have a version that makes the queue.
 	if !c.Paused && a.schemaVersion >= schema.VersionSettings {
@@ -65,7 +65,7 @@ func checkQueueEmpty(q *record.QueueInfo) *job.Error {
 	var has []string
 	open, dead := false, false
 	for _, s := range job.States {
-		if n := q.Counts[s]; n != 0 && (!s.Terminal() || s.DeadLetter()) {
+		if n := q.CountsByState[s]; n != 0 && (!s.Terminal() || s.DeadLetter()) {
 			has = append(has, fmt.Sprintf("%d %s", n, s))
 			open, dead = open || !s.Terminal(), dead || s.DeadLetter()
 		}

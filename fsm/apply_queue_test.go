@@ -32,7 +32,7 @@ func (ha *harness) finishJobAs(id job.ID, outcome job.Outcome, next job.State) {
 func (ha *harness) queueRowCount() (n int) {
 	ha.t.Helper()
 	ha.flush()
-	if err := ha.m.live.DB.ScanPool.QueryRowContext(ha.t.Context(), "SELECT count(*) FROM queues").Scan(&n); err != nil {
+	if err := ha.machine.live.DB.ScanPool.QueryRowContext(ha.t.Context(), "SELECT count(*) FROM queues").Scan(&n); err != nil {
 		ha.t.Fatal(err)
 	}
 	return n
@@ -41,11 +41,11 @@ func (ha *harness) queueRowCount() (n int) {
 // wantNoQueue wants that there is no queue to be seen.
 func (ha *harness) wantNoQueue() {
 	ha.t.Helper()
-	if q, err := ha.m.Queue("mail"); err == nil {
+	if q, err := ha.machine.Queue("mail"); err == nil {
 		ha.t.Errorf("there is the queue %+v", q)
 	}
-	if n := len(ha.m.Queues()); n != 0 || ha.m.Stats().Queues != 0 {
-		ha.t.Errorf("%d queues are listed, and %d counted", n, ha.m.Stats().Queues)
+	if n := len(ha.machine.Queues()); n != 0 || ha.machine.Stats().Queues != 0 {
+		ha.t.Errorf("%d queues are listed, and %d counted", n, ha.machine.Stats().Queues)
 	}
 }
 
@@ -82,7 +82,7 @@ func TestDeleteQueue(t *testing.T) {
 				if e.Kind != job.Conflict || !strings.Contains(e.Message, tt.want) || !strings.Contains(e.Hint, tt.hint) {
 					t.Errorf("refused with %q, %q", e.Message, e.Hint)
 				}
-				if _, err := b.m.Queue("mail"); err != nil {
+				if _, err := b.machine.Queue("mail"); err != nil {
 					t.Error(err)
 				}
 				return
@@ -105,7 +105,7 @@ func TestDeleteQueue(t *testing.T) {
 		b := newHarnessWithLatestSchema(t)
 		b.mustApply(&command.SetQueue{Queue: "mail", Paused: true})
 		b.mustApply(&command.DeleteQueue{Queue: "mail"})
-		events := allFeedEvents(t, b.m)
+		events := allFeedEvents(t, b.machine)
 		if e := events[len(events)-1]; e.Type != job.QueueDeleted || e.Subject != (job.Subject{Kind: job.KindQueue, Namespace: job.DefaultNamespace, Name: "mail"}) || e.Time != b.now {
 			t.Errorf("got %+v", events)
 		}
@@ -133,8 +133,8 @@ func TestRemovedQueue(t *testing.T) {
 		b.mustApply(&command.Delete{Jobs: []job.ID{other}})
 		for range 2 {
 			b.wantNoQueue()
-			if n, err := b.m.Query().CountJobs(t.Context(), model.Filter{Queues: []string{"mail"}}); n != 1 || err != nil || b.m.Stats().Jobs[job.Completed] != 1 {
-				t.Errorf("%d jobs are counted, %v, and %v", n, err, b.m.Stats().Jobs)
+			if n, err := b.machine.Query().CountJobs(t.Context(), model.Filter{Queues: []string{"mail"}}); n != 1 || err != nil || b.machine.Stats().Jobs[job.Completed] != 1 {
+				t.Errorf("%d jobs are counted, %v, and %v", n, err, b.machine.Stats().Jobs)
 			}
 			if n := b.queueRowCount(); n != 1 {
 				t.Errorf("SQLite has %d rows", n)
@@ -144,8 +144,8 @@ func TestRemovedQueue(t *testing.T) {
 		b.mustApply(&command.Delete{Jobs: []job.ID{kept}})
 		for range 2 {
 			b.wantNoQueue()
-			if n := b.queueRowCount(); n != 0 || b.m.Stats().Jobs != [10]int64{} {
-				t.Errorf("SQLite has %d rows, counted are %v", n, b.m.Stats().Jobs)
+			if n := b.queueRowCount(); n != 0 || b.machine.Stats().Jobs != [10]int64{} {
+				t.Errorf("SQLite has %d rows, counted are %v", n, b.machine.Stats().Jobs)
 			}
 			b.reopen()
 		}
@@ -156,7 +156,7 @@ func TestRemovedQueue(t *testing.T) {
 		"a redrive": func(b *harness, _ job.ID) {
 			id := b.mustApply(submitCommand(nil)).Job
 			b.finishJobAs(id, job.OutcomeFailed, job.Failed)
-			b.mustApply(&command.Redrive{Jobs: []job.ID{id}, Queue: "mail"})
+			b.mustApply(&command.Redrive{Jobs: []job.ID{id}, NewQueue: "mail"})
 		},
 	}
 	for name, do := range revive {
@@ -168,8 +168,8 @@ func TestRemovedQueue(t *testing.T) {
 			b.mustApply(&command.DeleteQueue{Queue: "mail"})
 			do(b, id)
 			for range 2 {
-				q, err := b.m.Queue("mail")
-				if err != nil || q.Paused || q.Reason != "" || q.Removed || q.Counts[job.Pending] != 1 {
+				q, err := b.machine.Queue("mail")
+				if err != nil || q.Paused || q.Reason != "" || q.Removed || q.CountsByState[job.Pending] != 1 {
 					t.Errorf("got %+v, %v", q, err)
 				}
 				b.reopen()
@@ -181,7 +181,7 @@ func TestRemovedQueue(t *testing.T) {
 		b.mustApply(&command.Cancel{Job: b.submitToMailQueue(nil)})
 		b.mustApply(&command.DeleteQueue{Queue: "mail"})
 		b.mustApply(&command.SetQueue{Queue: "mail", Paused: true})
-		if q, err := b.m.Queue("mail"); err != nil || !q.Paused || q.Counts[job.Cancelled] != 1 {
+		if q, err := b.machine.Queue("mail"); err != nil || !q.Paused || q.CountsByState[job.Cancelled] != 1 {
 			t.Errorf("got %+v, %v", q, err)
 		}
 	})
@@ -198,7 +198,7 @@ func TestRemovedQueue(t *testing.T) {
 		}
 		b.apply(remove, submitCommand(func(x *job.Spec) { x.Queue = "mail" }))
 		b.reopen()
-		if q, err := b.m.Queue("mail"); err != nil || q.Paused || q.Counts[job.Pending] != 1 {
+		if q, err := b.machine.Queue("mail"); err != nil || q.Paused || q.CountsByState[job.Pending] != 1 {
 			t.Errorf("got %+v, %v", q, err)
 		}
 	})
@@ -209,11 +209,11 @@ func TestRemovedQueue(t *testing.T) {
 		b.flush()
 		b.mustApply(&command.DeleteQueue{Queue: "mail"})
 		b.mustApply(&command.DeleteQueue{Queue: "other"})
-		want := b.verify()
-		log := b.log
+		want := b.verifyAndHash()
+		log := b.appliedEntries
 		for _, flushed := range []bool{false, true} {
 			other := newHarness(t, Config{})
-			other.stop()
+			other.stopFlusher()
 			other.kill()
 			other.reopenAndReplay()
 			other.replay(log[:len(log)-2])
@@ -222,7 +222,7 @@ func TestRemovedQueue(t *testing.T) {
 			}
 			other.kill()
 			other.reopenAndReplay()
-			other.replay(log[other.index:])
+			other.replay(log[other.lastIndex:])
 			if got := other.stateHashAt(log[len(log)-1].Index); !bytes.Equal(got, want) {
 				t.Errorf("flushed %v: the hash is %x, want %x", flushed, got, want)
 			}
@@ -238,7 +238,7 @@ func TestResumeUnknownQueue(t *testing.T) {
 	if e.Message != `there is no queue "mail"` {
 		t.Errorf("refused with %q", e.Message)
 	}
-	if len(b.m.Queues()) != 0 || slices.Contains(eventTypes(allFeedEvents(t, b.m)), job.QueueResumed) {
-		t.Errorf("there are %+v", b.m.Queues())
+	if len(b.machine.Queues()) != 0 || slices.Contains(eventTypes(allFeedEvents(t, b.machine)), job.QueueResumed) {
+		t.Errorf("there are %+v", b.machine.Queues())
 	}
 }

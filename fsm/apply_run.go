@@ -23,23 +23,23 @@ import (
 const maxInboxMessages = 1000
 
 // The output of a step is spilled (see model.SpillRef) if it is larger than maxInlineOutputBytes bytes and
-// the inbox already has spillThresholdMessages messages, or larger than maxBacklogOutputBytes bytes and the inbox
-// already has backlogThresholdMessages messages.
+// the inbox already has minInboxLengthToSpill messages, or larger than maxBacklogOutputBytes bytes and the inbox
+// already has backlogInboxLength messages.
 const (
-	spillThresholdMessages   = 8
-	maxInlineOutputBytes     = 1 << 10
-	backlogThresholdMessages = 2048
-	maxBacklogOutputBytes    = 128
+	minInboxLengthToSpill = 8
+	maxInlineOutputBytes  = 1 << 10
+	backlogInboxLength    = 2048
+	maxBacklogOutputBytes = 128
 )
 
 func shouldSpillOutput(output, messages int) bool {
-	return output > maxInlineOutputBytes && messages >= spillThresholdMessages || output > maxBacklogOutputBytes && messages >= backlogThresholdMessages
+	return output > maxInlineOutputBytes && messages >= minInboxLengthToSpill || output > maxBacklogOutputBytes && messages >= backlogInboxLength
 }
 
-// shortenThresholdMessages is the number of messages from which further step results are shortened. A run can have
+// minInboxLengthToShorten is the number of messages from which further step results are shortened. A run can have
 // thousands of steps and items in flight, and each result can have 4 KiB of error text and 4 KiB of
 // durable steps.
-const shortenThresholdMessages = 256
+const minInboxLengthToShorten = 256
 
 // ErrNoRun says that there is no such run.
 func ErrNoRun(id job.ID) *job.Error {
@@ -59,15 +59,15 @@ func (a *entryApplier) requireRun(id job.ID) (*job.Run, error) {
 func (a *entryApplier) startRun(c *command.StartRun, r *command.Result) error {
 	key := record.RunIdempotencyKey(a.namespace, c.IdempotencyKey)
 	if c.IdempotencyKey != "" {
-		row, err := a.tables.Keys.Get(context.Background(), key)
+		row, err := a.tables.IdempotencyAndDedupKeys.Get(context.Background(), key)
 		if err != nil {
 			return err
 		}
 		if row != nil {
-			if !bytes.Equal(row.Hash, c.BodyHash) {
+			if !bytes.Equal(row.BodyHashOrExpiry, c.BodyHash) {
 				return reject(errIdempotencyKeyReused(c.IdempotencyKey))
 			}
-			r.Job, r.Existing = row.Job, true
+			r.Job, r.Existing = row.JobOrRunID, true
 			return nil
 		}
 	}
@@ -81,7 +81,7 @@ func (a *entryApplier) startRun(c *command.StartRun, r *command.Result) error {
 	run := a.newRun(&c.Spec, c.IdempotencyKey)
 	run.Chain = link
 	if c.IdempotencyKey != "" {
-		a.tables.Keys.Put(key, &record.KeyRow{Job: run.ID, Hash: c.BodyHash})
+		a.tables.IdempotencyAndDedupKeys.Put(key, &record.KeyRow{JobOrRunID: run.ID, BodyHashOrExpiry: c.BodyHash})
 	}
 	a.storeRun(nil, run)
 	a.events.emitRun(job.RunSubmitted, run, run.Workflow)
@@ -96,25 +96,25 @@ func (a *entryApplier) applyInlineTransition(c *command.AdvanceRun, id job.ID, r
 		return nil
 	}
 	run, err := a.tables.Runs.Get(context.Background(), id)
-	if err != nil || run == nil || run.TransitionCount != c.ExpectedTransition || len(run.Inbox) != c.Transition.ConsumedMessages || a.reopensOrphan(run, c) {
+	if err != nil || run == nil || run.TransitionCount != c.ExpectedTransitionCount || len(run.Inbox) != c.Transition.ConsumedMessages || a.reopensRunWithoutWorkflow(run, c) {
 		return err
 	}
 	c.Run = id
 	for i := range c.Transition.EndedItems {
 		c.Transition.EndedItems[i].Run = id
 	}
-	for i := range c.Jobs {
-		c.Jobs[i].Step.Run = id
+	for i := range c.JobsToSubmit {
+		c.JobsToSubmit[i].RunStep.Run = id
 	}
-	for i := range c.Runs {
-		if p := c.Runs[i].Parent; p != nil {
+	for i := range c.RunsToStart {
+		if p := c.RunsToStart[i].Parent; p != nil {
 			p.Run = id
 		} else {
-			c.Runs[i].Cause.ID = id.String()
+			c.RunsToStart[i].Cause.ID = id.String()
 		}
 	}
-	for i := range c.StopRuns {
-		if of := c.StopRuns[i].Step; of != nil {
+	for i := range c.ChildMessages {
+		if of := c.ChildMessages[i].NewParentStep; of != nil {
 			of.Run = id
 		}
 	}
@@ -128,13 +128,13 @@ func (a *entryApplier) applyInlineTransition(c *command.AdvanceRun, id job.ID, r
 
 // newRun makes a row that is not stored yet.
 func (a *entryApplier) newRun(spec *job.RunSpec, key string) *job.Run {
-	a.lastID++
+	a.lastIssuedID++
 	state := job.RunRunning
 	if spec.Key != "" {
 		state = job.RunPending
 	}
 	return &job.Run{
-		ID: a.lastID, Namespace: a.namespace, RunSpec: *spec, RunStatus: job.RunStatus{State: state},
+		ID: a.lastIssuedID, Namespace: a.namespace, RunSpec: *spec, RunStatus: job.RunStatus{State: state},
 		CreatedAt: a.now, CreatedBy: a.actor, IdempotencyKey: key,
 	}
 }
@@ -176,15 +176,15 @@ func (a *entryApplier) workflowOf(r *job.Run) *job.Workflow {
 	return nil
 }
 
-// reopensOrphan reports whether c would reopen a finished run whose workflow was deleted after the
+// reopensRunWithoutWorkflow reports whether c would reopen a finished run whose workflow was deleted after the
 // leader computed c.
-func (a *entryApplier) reopensOrphan(r *job.Run, c *command.AdvanceRun) bool {
+func (a *entryApplier) reopensRunWithoutWorkflow(r *job.Run, c *command.AdvanceRun) bool {
 	return r.State.Ended() && !c.Transition.Status.State.Ended() && a.workflowOf(r) == nil
 }
 
-// checkAncestors returns a rejection if an ancestor of r was deleted. Descendants are deleted in the
+// checkAncestorsExist returns a rejection if an ancestor of r was deleted. Descendants are deleted in the
 // background, and reopening one in the meantime would leave it without a parent.
-func (a *entryApplier) checkAncestors(r *job.Run) error {
+func (a *entryApplier) checkAncestorsExist(r *job.Run) error {
 	for ref := r.Parent; ref != nil; {
 		parent, err := a.tables.Runs.Get(context.Background(), ref.Run)
 		if err != nil {
@@ -218,7 +218,7 @@ func (a *entryApplier) appendToInbox(id job.ID, m *job.RunMessage, text string) 
 	if m.Kind == job.RunStepEnded && shouldSpillOutput(len(m.Payload), len(old.Inbox)) {
 		m = a.spillOutput(old, *m)
 	}
-	if m.Kind == job.RunStepEnded && len(old.Inbox) >= shortenThresholdMessages {
+	if m.Kind == job.RunStepEnded && len(old.Inbox) >= minInboxLengthToShorten {
 		m = shortenMessage(*m)
 	}
 	next.Inbox = append(old.Inbox, *m) //nolint:gocritic // versions share the array, of which each sees its own part
@@ -275,11 +275,11 @@ func inboxFull(inbox []job.RunMessage, size int) bool {
 
 // spillOutput stores the payload of m in a row of its own and returns a message that refers to it.
 func (a *entryApplier) spillOutput(run *job.Run, m job.RunMessage) *job.RunMessage {
-	m.SpillNumber = 1
-	for i := len(run.Inbox) - 1; i >= 0 && m.SpillNumber == 1; i-- {
-		m.SpillNumber = run.Inbox[i].SpillNumber + 1
+	m.SpilledPayloadRow = 1
+	for i := len(run.Inbox) - 1; i >= 0 && m.SpilledPayloadRow == 1; i-- {
+		m.SpilledPayloadRow = run.Inbox[i].SpilledPayloadRow + 1
 	}
-	ref := model.SpillRef(run.ID, m.SpillNumber)
+	ref := model.SpillRef(run.ID, m.SpilledPayloadRow)
 	a.tables.RunItems.Put(ref, &job.RunItem{StepRef: ref, State: job.StepCompleted, Output: m.Payload})
 	m.Payload = nil
 	return &m
@@ -292,7 +292,7 @@ func (a *entryApplier) sendRunMessage(c *command.TellRun, r *command.Result) err
 		return err
 	}
 	if c.Message.Kind == job.RunRetry {
-		if err := a.checkAncestors(old); err != nil {
+		if err := a.checkAncestorsExist(old); err != nil {
 			return err
 		}
 	}
@@ -312,29 +312,29 @@ func (a *entryApplier) advanceRun(c *command.AdvanceRun, r *command.Result) erro
 	if err != nil {
 		return err
 	}
-	if old.TransitionCount != c.ExpectedTransition {
+	if old.TransitionCount != c.ExpectedTransitionCount {
 		return reject(job.Errorf(job.Conflict, "run_advanced", "run %d has had another turn since", old.ID))
 	}
-	if a.reopensOrphan(old, c) {
+	if a.reopensRunWithoutWorkflow(old, c) {
 		return reject(ErrNoWorkflow(old.Workflow))
 	}
 	if old.State.Ended() && !c.Transition.Status.State.Ended() {
-		if err := a.checkAncestors(old); err != nil {
+		if err := a.checkAncestorsExist(old); err != nil {
 			return err
 		}
 	}
-	if err := a.resolveOutputs(old, c); err != nil {
+	if err := a.copyOutputsFromInbox(old, c); err != nil {
 		return err
 	}
 	next := model.ApplyTransition(old, &c.Transition)
 	for i := range len(old.Inbox) - len(next.Inbox) {
-		if n := old.Inbox[i].SpillNumber; n != 0 {
+		if n := old.Inbox[i].SpilledPayloadRow; n != 0 {
 			a.tables.RunItems.Remove(model.SpillRef(old.ID, n))
 		}
 	}
 	for i := range next.Steps {
-		if s := &next.Steps[i]; s.State == job.StepWaiting && s.WaitIndex == 0 {
-			s.WaitIndex = a.index
+		if s := &next.Steps[i]; s.State == job.StepWaiting && s.WaitStartLogIndex == 0 {
+			s.WaitStartLogIndex = a.index
 		}
 	}
 	for i := range c.Transition.EndedItems {
@@ -344,41 +344,41 @@ func (a *entryApplier) advanceRun(c *command.AdvanceRun, r *command.Result) erro
 		ref := job.StepRef{Run: next.ID, Step: list.Step, Item: model.ItemListNumber}
 		a.tables.RunItems.Put(ref, &job.RunItem{StepRef: ref, Output: list.Items})
 	}
-	r.Job, r.Dispatched = next.ID, len(c.Jobs) > 0
-	find := next.StepFinder(len(c.Jobs) + len(c.Runs) + len(c.StopRuns) + len(c.EndedSteps))
-	for i := range c.Jobs {
-		id, dispatched, err := a.insertJob(&c.Jobs[i], 0)
+	r.Job, r.Dispatched = next.ID, len(c.JobsToSubmit) > 0
+	find := next.StepFinder(len(c.JobsToSubmit) + len(c.RunsToStart) + len(c.ChildMessages) + len(c.EndedSteps))
+	for i := range c.JobsToSubmit {
+		id, dispatched, err := a.insertJob(&c.JobsToSubmit[i], 0)
 		if err != nil {
 			return err
 		}
-		r.Dispatched = r.Dispatched && dispatched == (c.Jobs[i].Assign != nil)
-		a.linkStep(find, c.Jobs[i].Step, id, 0)
+		r.Dispatched = r.Dispatched && dispatched == (c.JobsToSubmit[i].Assign != nil)
+		a.linkStepToJobOrRun(find, c.JobsToSubmit[i].RunStep, id, 0)
 	}
-	for i := range c.StopRuns {
-		a.linkStep(find, c.StopRuns[i].Step, 0, c.StopRuns[i].Run)
+	for i := range c.ChildMessages {
+		a.linkStepToJobOrRun(find, c.ChildMessages[i].NewParentStep, 0, c.ChildMessages[i].Run)
 	}
 	chain, children, ended, err := a.newChildRuns(next, c)
 	if err != nil {
 		return err
 	}
 	for _, child := range children {
-		a.linkStep(find, child.Parent, 0, child.ID)
+		a.linkStepToJobOrRun(find, child.Parent, 0, child.ID)
 	}
 	for i := range ended {
-		a.linkStep(find, &job.StepRef{Run: next.ID, Step: ended[i].Step, Item: ended[i].Item}, 0, 0)
+		a.linkStepToJobOrRun(find, &job.StepRef{Run: next.ID, Step: ended[i].Step, Item: ended[i].Item}, 0, 0)
 	}
 	// Store the run first: it may be the root of the chain, whose totals the children change.
 	a.storeRun(old, next)
 	for _, child := range children {
 		a.storeRun(nil, child)
 	}
-	a.saveChain(chain)
+	a.saveChainTotals(chain)
 	for i := range ended {
 		if err := a.appendToInbox(next.ID, &ended[i], stepEventDetail(&ended[i])); err != nil {
 			return err
 		}
 	}
-	if err := a.stopSteps(c); err != nil {
+	if err := a.stopStepJobsAndRuns(c); err != nil {
 		return err
 	}
 	if !c.Transition.Ended {
@@ -394,22 +394,22 @@ func (a *entryApplier) advanceRun(c *command.AdvanceRun, r *command.Result) erro
 }
 
 // copyOutputsFromInbox copies the payloads that c.OutputRefs refers to into c.Transition.
-func (a *entryApplier) resolveOutputs(run *job.Run, c *command.AdvanceRun) error {
-	for _, ref := range c.Outputs {
+func (a *entryApplier) copyOutputsFromInbox(run *job.Run, c *command.AdvanceRun) error {
+	for _, ref := range c.OutputRefs {
 		var output *job.JSON
 		switch {
-		case ref.Index < 0:
-		case ref.Item && ref.Index < len(c.Transition.EndedItems):
-			output = &c.Transition.EndedItems[ref.Index].Output
-		case !ref.Item && ref.Index < len(c.Transition.Steps):
-			output = &c.Transition.Steps[ref.Index].Output
+		case ref.TargetIndex < 0:
+		case ref.TargetIsItem && ref.TargetIndex < len(c.Transition.EndedItems):
+			output = &c.Transition.EndedItems[ref.TargetIndex].Output
+		case !ref.TargetIsItem && ref.TargetIndex < len(c.Transition.Steps):
+			output = &c.Transition.Steps[ref.TargetIndex].Output
 		}
-		if output == nil || ref.Message < 0 || ref.Message >= len(run.Inbox) {
+		if output == nil || ref.InboxIndex < 0 || ref.InboxIndex >= len(run.Inbox) {
 			return reject(job.Errorf(job.Invalid, "invalid_transition", "a transition of run %d has an invalid output reference: %+v", run.ID, ref))
 		}
-		m := &run.Inbox[ref.Message]
-		if *output = m.Payload; m.SpillNumber != 0 {
-			row, err := a.tables.RunItems.Get(context.Background(), model.SpillRef(run.ID, m.SpillNumber))
+		m := &run.Inbox[ref.InboxIndex]
+		if *output = m.Payload; m.SpilledPayloadRow != 0 {
+			row, err := a.tables.RunItems.Get(context.Background(), model.SpillRef(run.ID, m.SpilledPayloadRow))
 			if err != nil {
 				return err
 			}
@@ -421,8 +421,8 @@ func (a *entryApplier) resolveOutputs(run *job.Run, c *command.AdvanceRun) error
 	return nil
 }
 
-// linkStep notes which job or run does a step. The run is being stored: nobody else has seen it yet.
-func (a *entryApplier) linkStep(find func(string) *job.RunStep, ref *job.StepRef, id, child job.ID) {
+// linkStepToJobOrRun notes which job or run does a step. The run is being stored: nobody else has seen it yet.
+func (a *entryApplier) linkStepToJobOrRun(find func(string) *job.RunStep, ref *job.StepRef, id, child job.ID) {
 	if ref == nil {
 		return
 	}
@@ -435,17 +435,17 @@ func (a *entryApplier) linkStep(find func(string) *job.RunStep, ref *job.StepRef
 	}
 }
 
-// stopSteps asks what a run has begun to end, or to undo what it did. What has ended already has told
+// stopStepJobsAndRuns asks what a run has begun to end, or to undo what it did. What has ended already has told
 // the run so.
-func (a *entryApplier) stopSteps(c *command.AdvanceRun) error {
-	for _, id := range c.StopJobs {
+func (a *entryApplier) stopStepJobsAndRuns(c *command.AdvanceRun) error {
+	for _, id := range c.JobsToCancel {
 		err := a.cancelJob(&command.Cancel{Job: id, Reason: fmt.Sprintf("run %d stops", c.Run)}, new(command.Result))
 		if _, rejected := errors.AsType[rejection](err); err != nil && !rejected {
 			return err
 		}
 	}
-	for i := range c.StopRuns {
-		x := &c.StopRuns[i]
+	for i := range c.ChildMessages {
+		x := &c.ChildMessages[i]
 		if err := a.reparentRun(x); err != nil {
 			return err
 		}
@@ -458,7 +458,7 @@ func (a *entryApplier) stopSteps(c *command.AdvanceRun) error {
 
 // reparentRun has a run that has ended do a step again: it undoes what it did, or goes on where it failed.
 func (a *entryApplier) reparentRun(x *command.ChildRunMessage) error {
-	if x.Step == nil {
+	if x.NewParentStep == nil {
 		return nil
 	}
 	old, err := a.tables.Runs.Get(context.Background(), x.Run)
@@ -466,7 +466,7 @@ func (a *entryApplier) reparentRun(x *command.ChildRunMessage) error {
 		return err
 	}
 	next := new(*old)
-	next.Parent = x.Step
+	next.Parent = x.NewParentStep
 	a.storeRun(old, next)
 	return nil
 }
@@ -500,7 +500,7 @@ func transitionEventDetail(steps []job.RunStep, r *job.Run) string {
 		if i > 0 {
 			b.WriteString(", ")
 		}
-		if b.Len() > record.MaxDetailBytes {
+		if b.Len() > record.MaxEventDetailBytes {
 			break
 		}
 		b.WriteString(steps[i].ID)
@@ -532,7 +532,7 @@ func (a *entryApplier) deleteRuns(c *command.DeleteRuns, r *command.Result) erro
 			}
 		}
 		if run.IdempotencyKey != "" {
-			a.tables.Keys.Remove(record.RunIdempotencyKey(run.Namespace, run.IdempotencyKey))
+			a.tables.IdempotencyAndDedupKeys.Remove(record.RunIdempotencyKey(run.Namespace, run.IdempotencyKey))
 		}
 		for i := range run.Steps {
 			if run.Steps[i].Loop != nil {
@@ -541,7 +541,7 @@ func (a *entryApplier) deleteRuns(c *command.DeleteRuns, r *command.Result) erro
 			}
 		}
 		for i := range run.Inbox {
-			if n := run.Inbox[i].SpillNumber; n != 0 {
+			if n := run.Inbox[i].SpilledPayloadRow; n != 0 {
 				a.tables.RunItems.Remove(model.SpillRef(id, n))
 			}
 		}

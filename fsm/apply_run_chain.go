@@ -8,17 +8,17 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 )
 
-// runChain checks the runs that one run causes against the limits of its chain. The totals are stored
+// runChainLimiter checks the runs that one run causes against the limits of its chain. The totals are stored
 // in the root's row, so they survive leader changes and restores.
-type runChain struct {
-	origin *job.Run
+type runChainLimiter struct {
+	causingRun *job.Run
 	// childPosition is the position of the runs that causingRun causes.
 	childPosition *job.RunChain
 	totals        job.ChainTotals
 }
 
 // chainOf returns the chain of origin. If the root was deleted, origin takes its place.
-func (a *entryApplier) chainOf(origin *job.Run) (*runChain, error) {
+func (a *entryApplier) chainOf(origin *job.Run) (*runChainLimiter, error) {
 	root, link := origin, new(job.RunChain)
 	if origin.Chain != nil {
 		*link = *origin.Chain
@@ -36,7 +36,7 @@ func (a *entryApplier) chainOf(origin *job.Run) (*runChain, error) {
 	if !slices.Contains(link.AncestorWorkflows, origin.Workflow) {
 		link.AncestorWorkflows = append(slices.Clip(link.AncestorWorkflows), origin.Workflow)
 	}
-	c := &runChain{origin: origin, childPosition: link}
+	c := &runChainLimiter{causingRun: origin, childPosition: link}
 	if root.ChainTotals != nil {
 		c.totals = *root.ChainTotals
 	}
@@ -47,10 +47,10 @@ func (a *entryApplier) chainOf(origin *job.Run) (*runChain, error) {
 const cycleAdvice = "check for a cycle of steps and triggers; if the repetition is intended, use repeat or foreach within one run, or a schedule"
 
 // admit counts a new run and returns its position, or the limit that it would exceed.
-func (c *runChain) admit(spec *job.RunSpec, now job.Time) (*job.RunChain, *job.Error) {
+func (c *runChainLimiter) admit(spec *job.RunSpec, now job.Time) (*job.RunChain, *job.Error) {
 	if c.startsNewChain(spec, now) {
 		c.totals.RecursiveRuns++ // only one successor
-		return c.origin.Chain, nil
+		return c.causingRun.Chain, nil
 	}
 	exceeds := func(limit int, description string) *job.Error {
 		return job.Errorf(job.Conflict, job.CodeChainLimit, "workflow %s was not started: the chain caused by run %d reached its limit of %d %s",
@@ -80,16 +80,16 @@ func (c *runChain) admit(spec *job.RunSpec, now job.Time) (*job.RunChain, *job.E
 
 // startsNewChain reports whether spec succeeds a root run as the root of a new chain: see
 // job.ChainRestartAfter.
-func (c *runChain) startsNewChain(spec *job.RunSpec, now job.Time) bool {
-	return c.childPosition.Depth == 1 && c.totals.RecursiveRuns == 0 && spec.Cause.Kind == causeRun && spec.Workflow == c.origin.Workflow &&
-		now.Sub(c.origin.StartedAt) >= job.ChainRestartAfter
+func (c *runChainLimiter) startsNewChain(spec *job.RunSpec, now job.Time) bool {
+	return c.childPosition.Depth == 1 && c.totals.RecursiveRuns == 0 && spec.Cause.Kind == causeKindDetachedRun && spec.Workflow == c.causingRun.Workflow &&
+		now.Sub(c.causingRun.StartedAt) >= job.ChainRestartAfter
 }
 
-// causeRun is the kind of cause of a run that a step starts without waiting for it.
-const causeRun = "run"
+// causeKindDetachedRun is the kind of cause of a run that a step starts without waiting for it.
+const causeKindDetachedRun = "run"
 
-// saveChain stores what admit has counted. A nil chain has counted nothing.
-func (a *entryApplier) saveChain(c *runChain) {
+// saveChainTotals stores what admit has counted. A nil chain has counted nothing.
+func (a *entryApplier) saveChainTotals(c *runChainLimiter) {
 	if c != nil {
 		a.updateChainTotals(c.childPosition.Root, func(t *job.ChainTotals) { t.Runs, t.RecursiveRuns = c.totals.Runs, c.totals.RecursiveRuns })
 	}
@@ -112,7 +112,7 @@ func (a *entryApplier) countOpenInChain(old, next *job.Run) {
 func (a *entryApplier) updateChainTotals(root job.ID, change func(*job.ChainTotals)) {
 	old, err := a.tables.Runs.Get(context.Background(), root)
 	if err != nil {
-		a.fatalErr = err
+		a.deferredReadErr = err
 	}
 	if err != nil || old == nil {
 		return
@@ -149,23 +149,23 @@ func (a *entryApplier) joinChain(c *command.StartRun) (link *job.RunChain, err e
 	if limit != nil {
 		return nil, reject(limit)
 	}
-	a.saveChain(chain)
+	a.saveChainTotals(chain)
 	return link, nil
 }
 
 // newChildRuns creates, but does not store, the runs that a transition of parent starts. It returns
 // them with the updated chain and with c.EndedSteps, in which a step fails if its run exceeds a limit or
 // its workflow was deleted after the leader computed c.
-func (a *entryApplier) newChildRuns(parent *job.Run, c *command.AdvanceRun) (ch *runChain, children []*job.Run, ended []job.RunMessage, err error) {
-	if len(c.Runs) == 0 {
+func (a *entryApplier) newChildRuns(parent *job.Run, c *command.AdvanceRun) (ch *runChainLimiter, children []*job.Run, ended []job.RunMessage, err error) {
+	if len(c.RunsToStart) == 0 {
 		return nil, nil, c.EndedSteps, nil
 	}
 	if ch, err = a.chainOf(parent); err != nil {
 		return nil, nil, nil, err
 	}
 	ended = slices.Clone(c.EndedSteps)
-	for i := range c.Runs {
-		spec := &c.Runs[i]
+	for i := range c.RunsToStart {
+		spec := &c.RunsToStart[i]
 		if missing := a.checkWorkflowExists(parent.Namespace, spec); missing != nil {
 			ended = appendStartFailure(ended, spec, "run", missing.Message)
 			continue

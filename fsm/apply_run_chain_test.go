@@ -9,7 +9,7 @@ import (
 // Package runs tests the other limits end to end. This one is too large for that.
 func TestChainSizeIsBounded(t *testing.T) {
 	t.Parallel()
-	c := &runChain{origin: &job.Run{ID: 1}, childPosition: &job.RunChain{Root: 1, Depth: 2}, totals: job.ChainTotals{Runs: job.MaxChainRuns - 1}}
+	c := &runChainLimiter{causingRun: &job.Run{ID: 1}, childPosition: &job.RunChain{Root: 1, Depth: 2}, totals: job.ChainTotals{Runs: job.MaxChainRuns - 1}}
 	spec := &job.RunSpec{Workflow: "w", LoopStep: "each"}
 	if _, err := c.admit(spec, 0); err != nil {
 		t.Errorf("last run: %v", err)
@@ -21,7 +21,7 @@ func TestChainSizeIsBounded(t *testing.T) {
 
 func TestOpenRunsOfChainAreBounded(t *testing.T) {
 	t.Parallel()
-	c := &runChain{origin: &job.Run{ID: 1}, childPosition: &job.RunChain{Root: 1, Depth: 2}, totals: job.ChainTotals{OpenRuns: job.MaxChainOpenRuns - 1}}
+	c := &runChainLimiter{causingRun: &job.Run{ID: 1}, childPosition: &job.RunChain{Root: 1, Depth: 2}, totals: job.ChainTotals{OpenRuns: job.MaxChainOpenRuns - 1}}
 	spec := &job.RunSpec{Workflow: "w", LoopStep: "each"}
 	if _, err := c.admit(spec, 0); err != nil {
 		t.Errorf("last run: %v", err)
@@ -33,7 +33,7 @@ func TestOpenRunsOfChainAreBounded(t *testing.T) {
 
 func TestOpenStepsOfChainAreBounded(t *testing.T) {
 	t.Parallel()
-	c := &runChain{origin: &job.Run{ID: 1}, childPosition: &job.RunChain{Root: 1, Depth: 2}}
+	c := &runChainLimiter{causingRun: &job.Run{ID: 1}, childPosition: &job.RunChain{Root: 1, Depth: 2}}
 	spec := &job.RunSpec{Workflow: "w", LoopStep: "each", StepCount: job.MaxChainOpenSteps / 2}
 	for i := range 3 {
 		if _, err := c.admit(spec, 0); (err != nil) != (i == 2) {

@@ -14,7 +14,7 @@ import (
 func (a *entryApplier) notifyStepEnded(j *job.Job) {
 	m := StepEndedMessage(j)
 	if err := a.appendToInbox(j.RunStep.Run, m, stepEventDetail(m)); err != nil {
-		a.fatalErr = err
+		a.deferredReadErr = err
 	}
 }
 

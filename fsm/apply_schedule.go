@@ -40,21 +40,21 @@ func (a *entryApplier) setSchedule(c *command.SetSchedule, r *command.Result) er
 	}
 	var next *job.Schedule
 	if old == nil {
-		if c.Rev != 0 {
+		if c.ExpectedRev != 0 {
 			return reject(job.ErrScheduleNotFound)
 		}
-		a.lastID++
-		next = &job.Schedule{ID: a.lastID, Namespace: a.namespace, Name: c.Name, CreatedAt: a.now, IntervalAnchor: c.Anchor}
+		a.lastIssuedID++
+		next = &job.Schedule{ID: a.lastIssuedID, Namespace: a.namespace, Name: c.Name, CreatedAt: a.now, IntervalAnchor: c.IntervalAnchor}
 	} else {
-		if c.Rev != old.Rev {
+		if c.ExpectedRev != old.Rev {
 			return reject(errScheduleRevision(old))
 		}
-		if c.Cursor != 0 && c.Cursor < old.TickCursor {
+		if c.TickCursor != 0 && c.TickCursor < old.TickCursor {
 			// A tick came between: the next time was reckoned from before it, and what is
 			// due from now on would be told by nobody.
 			return reject(errScheduleRevision(old))
 		}
-		if c.Cursor == 0 && model.ScheduleSpecsEqual(&old.ScheduleSpec, &c.Spec) {
+		if c.TickCursor == 0 && model.ScheduleSpecsEqual(&old.ScheduleSpec, &c.Spec) {
 			r.Existing = true
 			return nil // recorded only for the sake of its request id
 		}
@@ -63,17 +63,17 @@ func (a *entryApplier) setSchedule(c *command.SetSchedule, r *command.Result) er
 	next.ScheduleSpec = c.Spec
 	next.Rev, next.UpdatedAt = a.index, a.now
 	if next.Queued != 0 {
-		next.QueuedRun = c.Run // a queued tick follows the new definition
+		next.QueuedRun = c.QueuedRunSpec // a queued tick follows the new definition
 	}
 	switch {
-	case c.Cursor == 0:
+	case c.TickCursor == 0:
 	case old != nil && old.Agent != "":
-		next.Next = c.Next // the cursor stays: the agent may have ticks of the old times to report
+		next.Next = c.NextTickAt // the cursor stays: the agent may have ticks of the old times to report
 	default:
-		if old != nil && old.Next > old.TickCursor && old.Next <= c.Cursor {
+		if old != nil && old.Next > old.TickCursor && old.Next <= c.TickCursor {
 			a.recordSupersededTicks(old, next)
 		}
-		next.TickCursor, next.Next = max(next.TickCursor, c.Cursor), c.Next
+		next.TickCursor, next.Next = max(next.TickCursor, c.TickCursor), c.NextTickAt
 	}
 	a.tables.Schedules.Put(next.Key(), next)
 	detail := "changed"
@@ -89,8 +89,8 @@ func (a *entryApplier) setSchedule(c *command.SetSchedule, r *command.Result) er
 // nobody had decided: it was paused, there was no leader, or the change came between.
 // Only a rule could count them.
 func (a *entryApplier) recordSupersededTicks(old, next *job.Schedule) {
-	t := job.Tick{Planned: old.Next, Count: 1, AtLeast: true, Action: job.TickChanged, Reason: "the schedule got other times before it fired"}
-	if old.Paused || old.Next <= old.PausedThrough {
+	t := job.Tick{Planned: old.Next, Count: 1, CountIsLowerBound: true, Action: job.TickChanged, Reason: "the schedule got other times before it fired"}
+	if old.Paused || old.Next <= old.LastResumedAt {
 		t.Action, t.Reason = job.TickPaused, "the schedule was paused, and then got other times"
 		next.Ticks.Paused++
 	}
@@ -100,7 +100,7 @@ func (a *entryApplier) recordSupersededTicks(old, next *job.Schedule) {
 
 // pauseSchedule pauses or resumes a schedule.
 func (a *entryApplier) pauseSchedule(c *command.PauseSchedule) error {
-	old, err := a.requireSchedule(c.Name, c.Rev)
+	old, err := a.requireSchedule(c.Name, c.ExpectedRev)
 	if err != nil {
 		return err
 	}
@@ -125,7 +125,7 @@ func (a *entryApplier) pauseSchedule(c *command.PauseSchedule) error {
 		}
 	} else {
 		next.PausedAt, next.PauseReason, next.PausedUntil, next.PausedBy = 0, "", 0, ""
-		next.PausedThrough = a.leaderClock
+		next.LastResumedAt = a.leaderClock
 	}
 	a.tables.Schedules.Put(next.Key(), next)
 	a.events.emit(t, next.Key(), c.Reason)
@@ -134,7 +134,7 @@ func (a *entryApplier) pauseSchedule(c *command.PauseSchedule) error {
 
 // deleteSchedule removes a schedule with its history.
 func (a *entryApplier) deleteSchedule(c *command.DeleteSchedule) error {
-	old, err := a.requireSchedule(c.Name, c.Rev)
+	old, err := a.requireSchedule(c.Name, c.ExpectedRev)
 	if err != nil {
 		return err
 	}
@@ -157,9 +157,9 @@ func (a *entryApplier) appendTickHistory(s *job.Schedule, t job.Tick) {
 	}
 }
 
-// trackScheduleJob keeps what a schedule knows of its open jobs: a job was old and is next.
+// trackScheduleOpenJob keeps what a schedule knows of its open jobs: a job was old and is next.
 // The last one to end makes way for the tick that waits.
-func (a *entryApplier) trackScheduleJob(old, next *job.Job) {
+func (a *entryApplier) trackScheduleOpenJob(old, next *job.Job) {
 	if next.Schedule == "" || old.State.Terminal() == next.State.Terminal() {
 		return
 	}
@@ -180,13 +180,13 @@ func (a *entryApplier) updateScheduleOpenJobs(key job.Key, id job.ID, ended bool
 			a.schedulesReadyToFire = append(a.schedulesReadyToFire, s.Key())
 		}
 	} else { // retried or redriven
-		addOpenJob(s, id)
+		addOpenJobToSchedule(s, id)
 	}
 	a.tables.Schedules.Put(s.Key(), s)
 }
 
-// addOpenJob counts a job that has not ended.
-func addOpenJob(s *job.Schedule, id job.ID) {
+// addOpenJobToSchedule counts a job that has not ended.
+func addOpenJobToSchedule(s *job.Schedule, id job.ID) {
 	s.Open++
 	keep := s.OpenJobs
 	if len(keep) >= job.MaxOpenJobs {

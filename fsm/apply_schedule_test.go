@@ -21,13 +21,13 @@ func harnessWithSchedule(t *testing.T, overlap job.OverlapPolicy) *harness {
 // setSchedule records a schedule, from what it is now.
 func (ha *harness) setSchedule(name string, overlap job.OverlapPolicy) *job.Schedule {
 	ha.t.Helper()
-	c := &command.SetSchedule{Name: name, Anchor: 1000, Spec: job.ScheduleSpec{
+	c := &command.SetSchedule{Name: name, IntervalAnchor: 1000, Spec: job.ScheduleSpec{
 		Expressions: []string{"@daily"}, Overlap: overlap, Template: job.Template{Spec: submitCommand(nil).Spec},
 	}}
-	if old, err := ha.m.Schedule(job.Key(name)); err == nil {
-		c.Rev = old.Rev
+	if old, err := ha.machine.Schedule(job.Key(name)); err == nil {
+		c.ExpectedRev = old.Rev
 	} else {
-		c.Cursor, c.Next = ha.now, ha.now+100
+		c.TickCursor, c.NextTickAt = ha.now, ha.now+100
 	}
 	ha.mustApply(c)
 	return ha.scheduleRow(name)
@@ -35,7 +35,7 @@ func (ha *harness) setSchedule(name string, overlap job.OverlapPolicy) *job.Sche
 
 func (ha *harness) scheduleRow(name string) *job.Schedule {
 	ha.t.Helper()
-	s, err := ha.m.Schedule(job.Key(name))
+	s, err := ha.machine.Schedule(job.Key(name))
 	if err != nil {
 		ha.t.Fatal(err)
 	}
@@ -47,7 +47,7 @@ func (ha *harness) scheduleRow(name string) *job.Schedule {
 func (ha *harness) tickCommand(name string, n job.Time, action job.TickAction) *command.Tick {
 	ha.t.Helper()
 	s := ha.scheduleRow(name)
-	return &command.Tick{Schedule: name, Rev: s.Rev, Planned: s.TickCursor + n, Count: 1, Action: action, Next: s.TickCursor + n + 50}
+	return &command.Tick{Schedule: name, ScheduleRev: s.Rev, Planned: s.TickCursor + n, Count: 1, Action: action, NextTickAt: s.TickCursor + n + 50}
 }
 
 // completeJob ends a job well.
@@ -61,7 +61,7 @@ func (ha *harness) completeJob(id job.ID) {
 func (ha *harness) tickActions(name string) (all []job.TickAction) {
 	ha.t.Helper()
 	ha.flush()
-	list, err := ha.m.Query().Ticks(ha.t.Context(), job.Key(name), 0, 1000)
+	list, err := ha.machine.Query().Ticks(ha.t.Context(), job.Key(name), 0, 1000)
 	if err != nil {
 		ha.t.Fatal(err)
 	}
@@ -78,7 +78,7 @@ func TestTick(t *testing.T) {
 		c := b.tickCommand("s", 10, job.TickFired)
 		r := b.mustApply(c)
 		s := b.scheduleRow("s")
-		if r.Job == 0 || s.LastJob != r.Job || s.TickCursor != c.Planned || s.Next != c.Next || s.Open != 1 || s.Ticks.Fired != 1 {
+		if r.Job == 0 || s.LastJob != r.Job || s.TickCursor != c.Planned || s.Next != c.NextTickAt || s.Open != 1 || s.Ticks.Fired != 1 {
 			t.Fatalf("result %+v, row %+v", r, s)
 		}
 		if j := b.job(r.Job); j.Schedule != "s" || j.Tick != c.Planned || j.Type != "email.send" || j.State != job.Pending {
@@ -172,12 +172,12 @@ func TestTick(t *testing.T) {
 	})
 	t.Run("tells the feed", func(t *testing.T) {
 		b := harnessWithSchedule(t, job.OverlapAllow)
-		from := b.m.Feed().LastEvent()
+		from := b.machine.Feed().LastEvent()
 		fired := b.tickCommand("s", 10, job.TickFired)
 		id := b.mustApply(fired).Job
 		b.mustApply(b.tickCommand("s", 10, job.TickMissed))
 		b.flush()
-		for _, sub := range []*feed.Subscription{b.m.Feed().Subscribe(from), b.m.Feed().Subscribe(from)} {
+		for _, sub := range []*feed.Subscription{b.machine.Feed().Subscribe(from), b.machine.Feed().Subscribe(from)} {
 			var got []job.Event
 			for len(got) < 3 {
 				events, err := sub.Next(t.Context())
@@ -208,15 +208,15 @@ func TestTicksEmitEvents(t *testing.T) {
 	}{
 		{"several that were missed", job.OverlapAllow, func(b *harness) []string {
 			c := b.tickCommand("s", 10, job.TickMissed)
-			c.Through, c.Count, c.Reason = c.Planned+20, 3, "late"
+			c.LastPlanned, c.Count, c.Reason = c.Planned+20, 3, "late"
 			b.mustApply(c)
-			return []string{"missed " + planned(c.Planned) + " to " + planned(c.Through) + ", 3 ticks: late"}
+			return []string{"missed " + planned(c.Planned) + " to " + planned(c.LastPlanned) + ", 3 ticks: late"}
 		}},
 		{"more than were counted", job.OverlapAllow, func(b *harness) []string {
 			c := b.tickCommand("s", 10, job.TickPaused)
-			c.Through, c.Count, c.AtLeast = c.Planned+20, 2, true
+			c.LastPlanned, c.Count, c.CountIsLowerBound = c.Planned+20, 2, true
 			b.mustApply(c)
-			return []string{"paused " + planned(c.Planned) + " to " + planned(c.Through) + ", at least 2 ticks"}
+			return []string{"paused " + planned(c.Planned) + " to " + planned(c.LastPlanned) + ", at least 2 ticks"}
 		}},
 		{"one that waits makes way for a newer one", job.OverlapCancelRunning, func(b *harness) []string {
 			b.mustApply(b.tickCommand("s", 10, job.TickFired))
@@ -238,13 +238,13 @@ func TestTicksEmitEvents(t *testing.T) {
 		}},
 		{"one that was due when the schedule gets other times", job.OverlapAllow, func(b *harness) []string {
 			s := b.scheduleRow("s")
-			b.mustApply(&command.SetSchedule{Name: "s", Rev: s.Rev, Spec: s.ScheduleSpec, Cursor: s.Next + 5, Next: s.Next + 20})
+			b.mustApply(&command.SetSchedule{Name: "s", ExpectedRev: s.Rev, Spec: s.ScheduleSpec, TickCursor: s.Next + 5, NextTickAt: s.Next + 20})
 			return []string{"changed " + planned(s.Next) + ", at least 1 tick: the schedule got other times before it fired"}
 		}},
 		{"one that was due in a pause, when the schedule gets other times", job.OverlapAllow, func(b *harness) []string {
 			b.mustApply(&command.PauseSchedule{Name: "s", Paused: true})
 			s := b.scheduleRow("s")
-			b.mustApply(&command.SetSchedule{Name: "s", Rev: s.Rev, Spec: s.ScheduleSpec, Cursor: s.Next + 5, Next: s.Next + 20})
+			b.mustApply(&command.SetSchedule{Name: "s", ExpectedRev: s.Rev, Spec: s.ScheduleSpec, TickCursor: s.Next + 5, NextTickAt: s.Next + 20})
 			return []string{"paused " + planned(s.Next) + ", at least 1 tick: the schedule was paused, and then got other times"}
 		}},
 	}
@@ -253,7 +253,7 @@ func TestTicksEmitEvents(t *testing.T) {
 			b := harnessWithSchedule(t, tt.overlap)
 			want := tt.do(b)
 			b.flush()
-			sub := b.m.Feed().Subscribe(job.EventID{})
+			sub := b.machine.Feed().Subscribe(job.EventID{})
 			var got []string
 			for n := len(want); len(got) < n; {
 				events, err := sub.Next(t.Context())
@@ -311,7 +311,7 @@ func TestScheduleTracksOpenJobs(t *testing.T) {
 	})
 	t.Run("the count is exact beyond the ids that are kept", func(t *testing.T) {
 		b := harnessWithSchedule(t, job.OverlapAllow)
-		r := b.mustApply(&command.RunSchedule{Schedule: "s", Times: make([]job.Time, job.MaxOpenJobs+50)})
+		r := b.mustApply(&command.RunSchedule{Schedule: "s", BackfillTimes: make([]job.Time, job.MaxOpenJobs+50)})
 		if s := b.scheduleRow("s"); s.Open != job.MaxOpenJobs+50 || len(s.OpenJobs) != job.MaxOpenJobs || s.OpenJobs[0] != r.Jobs[50] {
 			t.Errorf("open %d, ids %v", s.Open, s.OpenJobs)
 		}
@@ -335,12 +335,12 @@ func TestSetSchedule(t *testing.T) {
 		b := harnessWithSchedule(t, job.OverlapAllow)
 		rev := b.scheduleRow("s").Rev
 		b.mustReject(&command.SetSchedule{Name: "s"}, "revision_conflict")
-		b.mustReject(&command.SetSchedule{Name: "s", Rev: rev + 1}, "revision_conflict")
-		b.mustReject(&command.SetSchedule{Name: "other", Rev: rev}, "schedule_not_found")
-		b.mustReject(&command.PauseSchedule{Name: "s", Paused: true, Rev: rev - 1}, "revision_conflict")
-		b.mustReject(&command.DeleteSchedule{Name: "s", Rev: rev - 1}, "revision_conflict")
-		b.mustApply(&command.SetSchedule{Name: "s", Rev: rev})
-		b.mustReject(&command.SetSchedule{Name: "s", Rev: rev}, "revision_conflict")
+		b.mustReject(&command.SetSchedule{Name: "s", ExpectedRev: rev + 1}, "revision_conflict")
+		b.mustReject(&command.SetSchedule{Name: "other", ExpectedRev: rev}, "schedule_not_found")
+		b.mustReject(&command.PauseSchedule{Name: "s", Paused: true, ExpectedRev: rev - 1}, "revision_conflict")
+		b.mustReject(&command.DeleteSchedule{Name: "s", ExpectedRev: rev - 1}, "revision_conflict")
+		b.mustApply(&command.SetSchedule{Name: "s", ExpectedRev: rev})
+		b.mustReject(&command.SetSchedule{Name: "s", ExpectedRev: rev}, "revision_conflict")
 	})
 	t.Run("keeps what the ticks have done", func(t *testing.T) {
 		b := harnessWithSchedule(t, job.OverlapAllow)
@@ -354,7 +354,7 @@ func TestSetSchedule(t *testing.T) {
 	t.Run("a tick that was due under the old times is told", func(t *testing.T) {
 		b := harnessWithSchedule(t, job.OverlapAllow)
 		s := b.scheduleRow("s")
-		b.mustApply(&command.SetSchedule{Name: "s", Rev: s.Rev, Spec: s.ScheduleSpec, Cursor: s.Next + 5, Next: s.Next + 20})
+		b.mustApply(&command.SetSchedule{Name: "s", ExpectedRev: s.Rev, Spec: s.ScheduleSpec, TickCursor: s.Next + 5, NextTickAt: s.Next + 20})
 		if got, want := b.tickActions("s"), []job.TickAction{job.TickChanged}; !slices.Equal(got, want) {
 			t.Errorf("history %v, want %v", got, want)
 		}
@@ -363,7 +363,7 @@ func TestSetSchedule(t *testing.T) {
 		b := harnessWithSchedule(t, job.OverlapAllow)
 		old := b.scheduleRow("s")
 		tick := b.tickCommand("s", 10, job.TickFired)
-		late := &command.SetSchedule{Name: "s", Rev: old.Rev, Spec: old.ScheduleSpec, Cursor: tick.Planned - 1, Next: tick.Planned}
+		late := &command.SetSchedule{Name: "s", ExpectedRev: old.Rev, Spec: old.ScheduleSpec, TickCursor: tick.Planned - 1, NextTickAt: tick.Planned}
 		b.mustApply(tick)
 		b.mustReject(late, "revision_conflict")
 		if s := b.scheduleRow("s"); s.Next <= s.TickCursor {
@@ -372,9 +372,9 @@ func TestSetSchedule(t *testing.T) {
 	})
 	t.Run("a deleted one leaves nothing but its jobs", func(t *testing.T) {
 		b := harnessWithSchedule(t, job.OverlapAllow)
-		id := b.mustApply(&command.RunSchedule{Schedule: "s", Times: []job.Time{5, 7, 9}, Reason: "why"}).Jobs[0]
+		id := b.mustApply(&command.RunSchedule{Schedule: "s", BackfillTimes: []job.Time{5, 7, 9}, Reason: "why"}).Jobs[0]
 		b.flush()
-		history, err := b.m.Query().Ticks(t.Context(), "s", 0, 9)
+		history, err := b.machine.Query().Ticks(t.Context(), "s", 0, 9)
 		if err != nil || len(history) != 1 {
 			t.Fatalf("history %+v, %v", history, err)
 		}
@@ -387,7 +387,7 @@ func TestSetSchedule(t *testing.T) {
 		}
 		b.job(id)
 		b.reopen()
-		if list := b.m.Schedules(); len(list) != 0 {
+		if list := b.machine.Schedules(); len(list) != 0 {
 			t.Errorf("schedules %v", list)
 		}
 	})
@@ -401,28 +401,28 @@ func TestTickHistory(t *testing.T) {
 		b.mustApply(b.tickCommand("s", 1, job.TickMissed))
 	}
 	b.flush()
-	first, err := b.m.Query().Ticks(t.Context(), "s", 0, 50)
+	first, err := b.machine.Query().Ticks(t.Context(), "s", 0, 50)
 	if err != nil || len(first) != 50 || first[0].Seq != job.MaxTicksKept+extra {
 		t.Fatalf("%d entries, the first %+v, %v", len(first), first[0], err)
 	}
-	rest, err := b.m.Query().Ticks(t.Context(), "s", first[49].Seq, 1000)
+	rest, err := b.machine.Query().Ticks(t.Context(), "s", first[49].Seq, 1000)
 	if err != nil || len(rest) != job.MaxTicksKept-50 || rest[len(rest)-1].Seq != extra+1 {
 		t.Fatalf("%d more, the last %+v, %v", len(rest), rest[len(rest)-1], err)
 	}
 }
 
 // A schedule that names a workflow has no template, so it must never create a job.
-func TestScheduleChangedToWorkflow(t *testing.T) {
+func TestScheduleChangedToWorkflowCreatesNoJob(t *testing.T) {
 	t.Parallel()
 	b := harnessWithSchedule(t, job.OverlapQueueOne)
 	open := b.mustApply(b.tickCommand("s", 10, job.TickFired)).Job
 	b.mustApply(b.tickCommand("s", 10, job.TickQueued))
 	before := b.scheduleRow("s").Rev
-	b.mustApply(&command.SetSchedule{Name: "s", Rev: before, Spec: job.ScheduleSpec{Expressions: []string{"@daily"}, Overlap: job.OverlapQueueOne, Workflow: "w"}})
+	b.mustApply(&command.SetSchedule{Name: "s", ExpectedRev: before, Spec: job.ScheduleSpec{Expressions: []string{"@daily"}, Overlap: job.OverlapQueueOne, Workflow: "w"}})
 
 	b.mustReject(&command.RunSchedule{Schedule: "s"}, "revision_conflict")
-	b.mustReject(&command.RunSchedule{Schedule: "s", Times: []job.Time{5}, Run: &job.RunSpec{Workflow: "other"}}, "revision_conflict")
-	b.mustReject(&command.RunSchedule{Schedule: "s", Rev: before, Run: &job.RunSpec{Workflow: "w"}}, "revision_conflict")
+	b.mustReject(&command.RunSchedule{Schedule: "s", BackfillTimes: []job.Time{5}, RunSpec: &job.RunSpec{Workflow: "other"}}, "revision_conflict")
+	b.mustReject(&command.RunSchedule{Schedule: "s", ExpectedRev: before, RunSpec: &job.RunSpec{Workflow: "w"}}, "revision_conflict")
 
 	b.completeJob(open)
 	want := []job.TickAction{job.TickFired, job.TickQueued, job.TickSkipped}
@@ -436,19 +436,19 @@ func TestScheduleDoesNotStartDeletedWorkflow(t *testing.T) {
 	t.Parallel()
 	b := newHarnessWithLatestSchema(t)
 	b.mustApply(&command.SetWorkflow{Name: "w", Source: []byte("x")})
-	b.mustApply(&command.SetSchedule{Name: "s", Cursor: b.now, Spec: job.ScheduleSpec{Expressions: []string{"@daily"}, Overlap: job.OverlapQueueOne, Workflow: "w"}})
+	b.mustApply(&command.SetSchedule{Name: "s", TickCursor: b.now, Spec: job.ScheduleSpec{Expressions: []string{"@daily"}, Overlap: job.OverlapQueueOne, Workflow: "w"}})
 	b.mustApply(&command.DeleteWorkflow{Name: "w"})
 	run := &job.RunSpec{Workflow: "w", Version: 1}
 
 	for _, action := range []job.TickAction{job.TickFired, job.TickCaughtUp, job.TickQueued} {
 		c := b.tickCommand("s", 10, action)
-		c.Run = run
+		c.RunSpec = run
 		b.mustApply(c)
 	}
 	want := []job.TickAction{job.TickSkipped, job.TickSkipped, job.TickQueued, job.TickSkipped}
 	if s, got := b.scheduleRow("s"), b.tickActions("s"); s.Open != 0 || !slices.Equal(got, want) {
 		t.Errorf("history %v, want %v; row %+v", got, want, s)
 	}
-	b.mustReject(&command.RunSchedule{Schedule: "s", Run: run}, ErrNoWorkflow("w").Code)
-	b.mustReject(&command.RunSchedule{Schedule: "s", Run: run, Times: []job.Time{5}}, ErrNoWorkflow("w").Code)
+	b.mustReject(&command.RunSchedule{Schedule: "s", RunSpec: run}, ErrNoWorkflow("w").Code)
+	b.mustReject(&command.RunSchedule{Schedule: "s", RunSpec: run, BackfillTimes: []job.Time{5}}, ErrNoWorkflow("w").Code)
 }

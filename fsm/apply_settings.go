@@ -14,7 +14,7 @@ import (
 // out when nothing becomes different.
 func (a *entryApplier) setSettings(c *command.SetSettings) error {
 	old := a.tables.SettingsRow()
-	if c.CheckRev && c.Rev != old.Rev {
+	if c.CheckRev && c.ExpectedRev != old.Rev {
 		return reject(job.Errorf(job.Conflict, "revision_conflict", "the settings were changed meanwhile, their revision is %d", old.Rev).
 			WithHint("read them again, and repeat your change on what they are now"))
 	}
@@ -23,7 +23,7 @@ func (a *entryApplier) setSettings(c *command.SetSettings) error {
 	for _, v := range c.Set {
 		next.Set(v.Name, v.Value)
 	}
-	for _, name := range c.Reset {
+	for _, name := range c.ResetNames {
 		next.Reset(name)
 	}
 	if slices.Equal(old.Values, next.Values) {
@@ -41,7 +41,7 @@ func (a *entryApplier) setSettings(c *command.SetSettings) error {
 // resetLongestLease forgets that agents may hold a longer lease than the one in force.
 func (a *entryApplier) resetLongestLease(c *command.NarrowLease) error {
 	old := a.tables.SettingsRow()
-	if old.Rev != c.Rev || a.activeSettings.LongestLease == a.activeSettings.Lease {
+	if old.Rev != c.SettingsRev || a.activeSettings.LongestLease == a.activeSettings.Lease {
 		return nil
 	}
 	next := new(*old)

@@ -15,7 +15,7 @@ func TestSettings(t *testing.T) {
 	}
 	t.Run("defaults count until something is set", func(t *testing.T) {
 		b := newHarness(t, Config{})
-		if row := b.m.Settings(); row.Rev != 0 || len(row.Values) != 0 || row.EffectiveSettings().MaxLostAttempts != 5 {
+		if row := b.machine.Settings(); row.Rev != 0 || len(row.Values) != 0 || row.EffectiveSettings().MaxLostAttempts != 5 {
 			t.Errorf("got %+v", row)
 		}
 	})
@@ -23,16 +23,16 @@ func TestSettings(t *testing.T) {
 		b := newHarness(t, Config{})
 		b.setSetting("max_lost", 2)
 		b.mustApply(set("attempt_log_size", 1<<15))
-		rev := b.index
+		rev := b.lastIndex
 		b.reopen()
-		row := b.m.Settings()
+		row := b.machine.Settings()
 		if s := row.EffectiveSettings(); row.Rev != rev || row.UpdatedAt != b.now || s.MaxLostAttempts != 2 || s.LogSize != 1<<15 || s.FeedSize != 64<<20 {
 			t.Errorf("got %+v", row)
 		}
-		if b.m.state.activeSettings.LogSize != 1<<15 {
+		if b.machine.state.activeSettings.LogSize != 1<<15 {
 			t.Error("apply does not work by what was loaded")
 		}
-		events := allFeedEvents(t, b.m)
+		events := allFeedEvents(t, b.machine)
 		if e := events[len(events)-1]; e.Type != job.SettingsChanged || e.Detail != "attempt_log_size 1MiB (default) → 32KiB" || e.Job != 0 {
 			t.Errorf("got %+v", e)
 		}
@@ -40,32 +40,32 @@ func TestSettings(t *testing.T) {
 	t.Run("a reset returns to the default", func(t *testing.T) {
 		b := newHarness(t, Config{})
 		b.setSetting("max_lost", 2)
-		b.mustApply(&command.SetSettings{Reset: []string{"max_lost"}})
-		row := b.m.Settings()
-		if _, is := row.Value("max_lost"); is || row.Rev != b.index || row.EffectiveSettings().MaxLostAttempts != 5 {
+		b.mustApply(&command.SetSettings{ResetNames: []string{"max_lost"}})
+		row := b.machine.Settings()
+		if _, is := row.Value("max_lost"); is || row.Rev != b.lastIndex || row.EffectiveSettings().MaxLostAttempts != 5 {
 			t.Errorf("got %+v", row)
 		}
 	})
 	t.Run("what changes nothing leaves the revision and the feed alone", func(t *testing.T) {
 		b := newHarness(t, Config{})
 		b.setSetting("max_lost", 2)
-		rev, events := b.m.Settings().Rev, len(allFeedEvents(t, b.m))
+		rev, events := b.machine.Settings().Rev, len(allFeedEvents(t, b.machine))
 		b.mustApply(set("max_lost", 2))
-		b.mustApply(&command.SetSettings{Reset: []string{"ack_timeout"}})
-		if b.m.Settings().Rev != rev || len(allFeedEvents(t, b.m)) != events {
-			t.Errorf("got %+v", b.m.Settings())
+		b.mustApply(&command.SetSettings{ResetNames: []string{"ack_timeout"}})
+		if b.machine.Settings().Rev != rev || len(allFeedEvents(t, b.machine)) != events {
+			t.Errorf("got %+v", b.machine.Settings())
 		}
 	})
 	t.Run("another revision than the one that is meant is refused", func(t *testing.T) {
 		b := newHarness(t, Config{})
 		b.setSetting("max_lost", 2)
 		c := set("max_lost", 3)
-		c.CheckRev, c.Rev = true, b.index-1
+		c.CheckRev, c.ExpectedRev = true, b.lastIndex-1
 		b.mustReject(c, "revision_conflict")
-		c.Rev = b.m.Settings().Rev
+		c.ExpectedRev = b.machine.Settings().Rev
 		b.mustApply(c)
-		if b.m.Settings().EffectiveSettings().MaxLostAttempts != 3 {
-			t.Errorf("got %+v", b.m.Settings())
+		if b.machine.Settings().EffectiveSettings().MaxLostAttempts != 3 {
+			t.Errorf("got %+v", b.machine.Settings())
 		}
 	})
 	t.Run("a setting of a newer version is kept", func(t *testing.T) {
@@ -73,8 +73,8 @@ func TestSettings(t *testing.T) {
 		b.setSetting("from_the_future", 7)
 		b.mustApply(set("max_lost", 3))
 		b.reopen()
-		if v, is := b.m.Settings().Value("from_the_future"); !is || v != 7 {
-			t.Errorf("got %+v", b.m.Settings())
+		if v, is := b.machine.Settings().Value("from_the_future"); !is || v != 7 {
+			t.Errorf("got %+v", b.machine.Settings())
 		}
 	})
 	t.Run("a cluster whose nodes do not all know settings refuses", func(t *testing.T) {
@@ -86,24 +86,24 @@ func TestSettings(t *testing.T) {
 func TestLongestLease(t *testing.T) {
 	t.Parallel()
 	b := newHarness(t, Config{})
-	longest := func() job.Duration { return b.m.Settings().EffectiveSettings().LongestLease }
+	longest := func() job.Duration { return b.machine.Settings().EffectiveSettings().LongestLease }
 	b.setSetting("lease", int64(6*job.Second))
-	first := b.m.Settings().Rev
+	first := b.machine.Settings().Rev
 	b.setSetting("lease", int64(3*job.Second))
 	b.setSetting("max_lost", 2)
 	b.reopen()
 	if longest() != 15*job.Second {
 		t.Errorf("after two shorter leases an agent may hold one of %s", longest())
 	}
-	b.mustApply(&command.NarrowLease{Rev: first})
+	b.mustApply(&command.NarrowLease{SettingsRev: first})
 	if longest() != 15*job.Second {
 		t.Errorf("narrowed to %s for a revision that is out of date", longest())
 	}
-	rev, events := b.m.Settings().Rev, len(allFeedEvents(t, b.m))
-	b.mustApply(&command.NarrowLease{Rev: rev})
+	rev, events := b.machine.Settings().Rev, len(allFeedEvents(t, b.machine))
+	b.mustApply(&command.NarrowLease{SettingsRev: rev})
 	b.reopen()
-	if longest() != 3*job.Second || b.m.Settings().Rev != rev || len(allFeedEvents(t, b.m)) != events {
-		t.Errorf("narrowed to %s, %+v", longest(), b.m.Settings())
+	if longest() != 3*job.Second || b.machine.Settings().Rev != rev || len(allFeedEvents(t, b.machine)) != events {
+		t.Errorf("narrowed to %s, %+v", longest(), b.machine.Settings())
 	}
 	b.setSetting("lease", int64(job.Minute))
 	if longest() != job.Minute {

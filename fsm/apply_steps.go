@@ -8,9 +8,9 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-// saveStep keeps what a step has returned. Like a checkpoint it makes no event, nor another
+// saveDurableStep keeps what a step has returned. Like a checkpoint it makes no event, nor another
 // revision.
-func (a *entryApplier) saveStep(c *command.SaveStep) error {
+func (a *entryApplier) saveDurableStep(c *command.SaveStep) error {
 	old, err := a.requireAttempt(c.Job, c.Fence)
 	if err != nil {
 		return err
@@ -20,7 +20,7 @@ func (a *entryApplier) saveStep(c *command.SaveStep) error {
 		return nil // it was sent again
 	}
 	steps.Done = append(steps.Done, job.Step{Name: c.Name, Result: c.Result, At: a.now})
-	if err := checkStepLimits(steps); err != nil {
+	if err := checkDurableStepLimits(steps); err != nil {
 		return err
 	}
 	j := new(*old)
@@ -29,7 +29,7 @@ func (a *entryApplier) saveStep(c *command.SaveStep) error {
 	return nil
 }
 
-func checkStepLimits(s *job.Steps) error {
+func checkDurableStepLimits(s *job.Steps) error {
 	if len(s.Done) <= job.MaxSteps && len(s.Signals) <= job.MaxSignals && model.StepsSize(s) <= job.MaxStepsSize {
 		return nil
 	}
@@ -38,7 +38,7 @@ func checkStepLimits(s *job.Steps) error {
 
 // signalJob tells a job something. When it waits for that the step has ended, and the job goes on.
 func (a *entryApplier) signalJob(c *command.SignalJob, r *command.Result) error {
-	old, err := a.requireJobAtRev(c.Job, c.Rev)
+	old, err := a.requireJobAtRev(c.Job, c.ExpectedRev)
 	if err != nil {
 		return err
 	}
@@ -48,7 +48,7 @@ func (a *entryApplier) signalJob(c *command.SignalJob, r *command.Result) error 
 	j := new(*old)
 	j.Steps = model.CopySteps(old)
 	j.Steps.Signals = append(j.Steps.Signals, job.Signal{Name: c.Name, Payload: c.Payload, At: a.now, By: a.actor})
-	if err := checkStepLimits(j.Steps); err != nil {
+	if err := checkDurableStepLimits(j.Steps); err != nil {
 		return err
 	}
 	if old.State == job.Scheduled {

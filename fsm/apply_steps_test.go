@@ -8,13 +8,13 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-func TestSteps(t *testing.T) {
+func TestDurableSteps(t *testing.T) {
 	t.Parallel()
 	b := newHarnessWithLatestSchema(t)
 	id := b.mustApply(submitCommand(nil)).Job
 	suspend := func(w job.StepWait) {
 		t.Helper()
-		b.mustApply(&command.Finish{Job: id, Fence: b.job(id).Fence, Outcome: job.OutcomeSnoozed, NextState: job.Scheduled, Wait: &w})
+		b.mustApply(&command.Finish{Job: id, Fence: b.job(id).Fence, Outcome: job.OutcomeSnoozed, NextState: job.Scheduled, StepWait: &w})
 	}
 	again := func() {
 		t.Helper()
@@ -75,19 +75,19 @@ func TestTwins(t *testing.T) {
 		return &command.ChangeTwin{Agents: []job.Key{"a"}, Side: side, Patch: job.JSON(text), Precondition: when}
 	}
 	b.mustApply(patch(job.TwinDesired, `{"a":1,"b":null}`, command.Condition{}))
-	first := b.m.Twin("a").Desired.Version
-	b.mustApply(patch(job.TwinDesired, `{"b":{"c":2}}`, command.Condition{Rev: first}))
-	b.mustReject(patch(job.TwinDesired, `{"b":3}`, command.Condition{Rev: first}), "revision_conflict")
-	b.mustReject(patch(job.TwinReported, `{"b":3}`, command.Condition{Exists: true}), "twin_not_found")
-	now := b.m.Twin("a").Desired
+	first := b.machine.Twin("a").Desired.Version
+	b.mustApply(patch(job.TwinDesired, `{"b":{"c":2}}`, command.Condition{ExpectedRev: first}))
+	b.mustReject(patch(job.TwinDesired, `{"b":3}`, command.Condition{ExpectedRev: first}), "revision_conflict")
+	b.mustReject(patch(job.TwinReported, `{"b":3}`, command.Condition{MustExist: true}), "twin_not_found")
+	now := b.machine.Twin("a").Desired
 	b.mustApply(patch(job.TwinDesired, `{"a":1}`, command.Condition{}))
-	if x := b.m.Twin("a"); string(x.Desired.State) != `{"a":1,"b":{"c":2}}` || x.Desired.Version != now.Version {
+	if x := b.machine.Twin("a"); string(x.Desired.State) != `{"a":1,"b":{"c":2}}` || x.Desired.Version != now.Version {
 		t.Errorf("%s, version %d", x.Desired.State, x.Desired.Version)
 	}
 
 	for _, seen := range []uint64{now.Version, 1 << 32} {
-		b.mustApply(&command.ChangeTwin{Agents: []job.Key{"a"}, Side: job.TwinReported, Patch: job.JSON(`{"a":1}`), SeenVersion: seen})
-		if got := b.m.Twin("a").SeenVersion; got != now.Version {
+		b.mustApply(&command.ChangeTwin{Agents: []job.Key{"a"}, Side: job.TwinReported, Patch: job.JSON(`{"a":1}`), SeenDesiredVersion: seen})
+		if got := b.machine.Twin("a").SeenVersion; got != now.Version {
 			t.Errorf("after the agent reported version %d, Seen = %d, want %d", seen, got, now.Version)
 		}
 	}
@@ -96,11 +96,11 @@ func TestTwins(t *testing.T) {
 	b.mustApply(&command.ChangeTwin{Agents: []job.Key{"b"}, Side: job.TwinReported, Patch: job.JSON(`{"a":1}`)})
 	for _, id := range []string{"a", "b"} {
 		b.mustApply(&command.SetAgent{Agent: job.Agent{ID: id, Session: "s", Status: job.AgentReady}})
-		b.mustApply(&command.AgentGone{ID: id, Session: "s", Status: job.AgentLeft})
+		b.mustApply(&command.AgentGone{AgentKey: id, Session: "s", Status: job.AgentLeft})
 	}
 	b.mustApply(&command.ForgetAgents{IDs: []string{"a", "b"}})
-	if b.m.Twin("a") == nil || b.m.Twin("b") != nil {
-		t.Errorf("%d twins are left", len(b.m.Twins()))
+	if b.machine.Twin("a") == nil || b.machine.Twin("b") != nil {
+		t.Errorf("%d twins are left", len(b.machine.Twins()))
 	}
 	b.mustApply(&command.DeleteTwin{Agent: "a"})
 	b.mustReject(&command.DeleteTwin{Agent: "a"}, "twin_not_found")

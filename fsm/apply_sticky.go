@@ -29,6 +29,6 @@ func (a *entryApplier) recordStickyAgent(j *job.Job) {
 
 // pruneStickyKeys removes keys that were not used for long.
 func (a *entryApplier) pruneStickyKeys(c *command.ForgetSticky) error {
-	tables.RemoveWhere(a.tables.StickyKeys, func(r *record.StickyRow) bool { return r.UsedAt < c.Before })
+	tables.RemoveWhere(a.tables.StickyKeys, func(r *record.StickyRow) bool { return r.UsedAt < c.UnusedSince })
 	return nil
 }

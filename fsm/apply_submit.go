@@ -34,12 +34,12 @@ func (a *entryApplier) checkSubmission(c *command.Submit) (first job.ID, err err
 	if err := a.checkBatchAccepts(c); err != nil {
 		return 0, err
 	}
-	return 0, a.checkRelations(c, 0)
+	return 0, a.checkDedupAndDependencies(c, 0)
 }
 
 // checkDedupAndDependencies rejects a submission that conflicts with a unique job or has invalid
 // dependencies. itemIndex is its position in the request.
-func (a *entryApplier) checkRelations(c *command.Submit, itemIndex int) error {
+func (a *entryApplier) checkDedupAndDependencies(c *command.Submit, itemIndex int) error {
 	if !c.Spec.Deduplicates() && !c.Spec.WaitsBeforeDispatch() {
 		return nil
 	}
@@ -79,10 +79,10 @@ func (a *entryApplier) submitAll(c *command.SubmitAll, r *command.Result) error 
 		first, err := a.findByIdempotencyKey(s)
 		if err == nil && first == 0 {
 			if err = a.checkBatchAccepts(s); err == nil {
-				err = a.checkRelations(s, i)
+				err = a.checkDedupAndDependencies(s, i)
 			}
 			if err == nil {
-				dedupIndexes, err = checkDuplicateInBatch(dedupIndexes, i, &s.Spec)
+				dedupIndexes, err = checkDedupKeyWithinRequest(dedupIndexes, i, &s.Spec)
 			}
 		}
 		if err != nil {
@@ -129,7 +129,7 @@ func (a *entryApplier) submitAll(c *command.SubmitAll, r *command.Result) error 
 
 // checkDedupKeyWithinRequest records the deduplication key of item i. It rejects the item if an
 // earlier one has the same key and the conflict policy is reject.
-func checkDuplicateInBatch(dedupIndexes map[string]int, i int, s *job.Spec) (map[string]int, error) {
+func checkDedupKeyWithinRequest(dedupIndexes map[string]int, i int, s *job.Spec) (map[string]int, error) {
 	dedupKey := record.DedupKey(s)
 	if dedupKey == "" {
 		return dedupIndexes, nil
@@ -180,14 +180,14 @@ func (a *entryApplier) findByIdempotencyKey(c *command.Submit) (job.ID, error) {
 	if key == "" {
 		return 0, nil
 	}
-	row, err := a.tables.Keys.Get(context.Background(), a.namespacedKey(key))
+	row, err := a.tables.IdempotencyAndDedupKeys.Get(context.Background(), a.namespacedKey(key))
 	if err != nil || row == nil {
 		return 0, err
 	}
-	if !bytes.Equal(row.Hash, c.BodyHash) {
+	if !bytes.Equal(row.BodyHashOrExpiry, c.BodyHash) {
 		return 0, reject(errIdempotencyKeyReused(key))
 	}
-	return row.Job, a.checkSameBatch(c, row.Job)
+	return row.JobOrRunID, a.checkExistingJobInBatch(c, row.JobOrRunID)
 }
 
 func errIdempotencyKeyReused(key string) *job.Error {
@@ -212,9 +212,9 @@ func (a *entryApplier) insertJob(c *command.Submit, predecessor job.ID) (id job.
 			return 0, false, err
 		}
 	}
-	j.RunStep = c.Step
+	j.RunStep = c.RunStep
 	if j.IdempotencyKey != "" {
-		a.tables.Keys.Put(a.namespacedKey(j.IdempotencyKey), &record.KeyRow{Job: j.ID, Hash: c.BodyHash})
+		a.tables.IdempotencyAndDedupKeys.Put(a.namespacedKey(j.IdempotencyKey), &record.KeyRow{JobOrRunID: j.ID, BodyHashOrExpiry: c.BodyHash})
 	}
 	a.events.emitJob(job.JobSubmitted, j)
 	if c.Assign != nil && j.State == job.Pending && a.checkNotPaused(j) == nil {
@@ -223,7 +223,7 @@ func (a *entryApplier) insertJob(c *command.Submit, predecessor job.ID) (id job.
 		dispatched = true
 	}
 	a.assignErrorGroup(j, "")
-	a.updateCounters(nil, j)
+	a.updateJobCounters(nil, j)
 	if j.Batch != 0 {
 		a.countJobInBatch(nil, j)
 	}
@@ -239,9 +239,9 @@ func (a *entryApplier) insertJob(c *command.Submit, predecessor job.ID) (id job.
 
 // newJob makes a row that is not stored yet, with a copy of a spec.
 func (a *entryApplier) newJob(namespace string, spec *job.Spec) *job.Job {
-	a.lastID++
+	a.lastIssuedID++
 	j := a.newJobWithoutID(namespace, spec)
-	j.ID, j.EventIndexes = a.lastID, appendEventIndex(nil, a.index)
+	j.ID, j.EventIndexes = a.lastIssuedID, appendEventIndex(nil, a.index)
 	return j
 }
 

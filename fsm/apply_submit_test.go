@@ -51,13 +51,13 @@ func TestSubmit(t *testing.T) {
 	})
 	t.Run("an assignment dispatches in the same entry", func(t *testing.T) {
 		b := newHarness(t, Config{})
-		feed := b.m.Feed().Subscribe(job.EventID{})
+		feed := b.machine.Feed().Subscribe(job.EventID{})
 		s := submitCommand(nil)
 		a := testAssignment()
 		s.Assign = &a
 		r := b.mustApply(s)
 		j := b.job(r.Job)
-		if !r.Dispatched || j.State != job.Dispatched || j.Fence != job.Fence(b.index) || j.Agent != "agent-1" || j.Rev != 2 {
+		if !r.Dispatched || j.State != job.Dispatched || j.Fence != job.Fence(b.lastIndex) || j.Agent != "agent-1" || j.Rev != 2 {
 			t.Errorf("got %+v, %+v", r, j)
 		}
 		events, err := feed.Next(t.Context())
@@ -67,8 +67,8 @@ func TestSubmit(t *testing.T) {
 		if events[0].State != job.Pending || events[1].State != job.Dispatched || events[1].Row != j || events[1].Fence != j.Fence {
 			t.Errorf("events %+v", events)
 		}
-		if q, _ := b.m.Queue("default"); q.Counts[job.Dispatched] != 1 || q.Counts[job.Pending] != 0 {
-			t.Errorf("counters %v", q.Counts)
+		if q, _ := b.machine.Queue("default"); q.CountsByState[job.Dispatched] != 1 || q.CountsByState[job.Pending] != 0 {
+			t.Errorf("counters %v", q.CountsByState)
 		}
 	})
 	t.Run("an assignment is left out for a delayed job and a paused queue", func(t *testing.T) {
@@ -141,7 +141,7 @@ func TestSubmitAll(t *testing.T) {
 		if want := "job 2 of the batch: "; len(err.Message) < len(want) || err.Message[:len(want)] != want {
 			t.Errorf("message %q", err.Message)
 		}
-		if n := b.m.Stats().Jobs[job.Pending]; n != 1 {
+		if n := b.machine.Stats().Jobs[job.Pending]; n != 1 {
 			t.Errorf("%d jobs, want 1", n)
 		}
 		if r := b.mustApply(idempotentSubmit("new", "y")); r.Existing || r.Job != 2 {
@@ -163,7 +163,7 @@ func TestSubmitAll(t *testing.T) {
 	t.Run("refuses one key with two bodies in the same batch", func(t *testing.T) {
 		b := newHarness(t, Config{})
 		b.mustReject(all(idempotentSubmit("k", "1"), idempotentSubmit("k", "2")), "idempotency_key_reused")
-		if n := b.m.Stats().Queues; n != 0 {
+		if n := b.machine.Stats().Queues; n != 0 {
 			t.Errorf("%d queues, want none", n)
 		}
 	})
@@ -198,14 +198,14 @@ func TestDelayUsesLeaderClockWhenLogTimeIsAhead(t *testing.T) {
 	// A schedule that is resumed goes on now, not when the clock has reached the log.
 	b.mustApply(&command.PauseSchedule{Name: "s", Paused: true})
 	b.mustApply(&command.PauseSchedule{Name: "s"})
-	if s := b.scheduleRow("s"); s.PausedThrough > right+hour {
-		t.Errorf("paused through %d", s.PausedThrough-right)
+	if s := b.scheduleRow("s"); s.LastResumedAt > right+hour {
+		t.Errorf("paused through %d", s.LastResumedAt-right)
 	}
 	// So does the delay of what a schedule makes.
 	s := b.scheduleRow("s")
 	s = new(*s)
 	s.Template.Delay, s.Template.ExpiresIn = hour, 2*hour
-	b.mustApply(&command.SetSchedule{Name: "s", Rev: s.Rev, Spec: s.ScheduleSpec})
+	b.mustApply(&command.SetSchedule{Name: "s", ExpectedRev: s.Rev, Spec: s.ScheduleSpec})
 	created := b.job(b.mustApply(&command.RunSchedule{Schedule: "s"}).Job)
 	if created.State != job.Scheduled || created.RunAt > b.now+hour || created.ExpiresAt > b.now+2*hour {
 		t.Errorf("it made a job that is %s, to run at %d, by %d", created.State, created.RunAt-right, created.ExpiresAt-right)

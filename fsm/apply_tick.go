@@ -12,14 +12,14 @@ import (
 // recordTick records the outcome of one planned time, or of several consecutive ones. The cursor only
 // moves forward and leaves no gaps, so each is decided exactly once.
 func (a *entryApplier) recordTick(c *command.Tick, r *command.Result) error {
-	old, err := a.requireSchedule(c.Schedule, c.Rev)
+	old, err := a.requireSchedule(c.Schedule, c.ScheduleRev)
 	if err != nil {
 		return err
 	}
 	if c.Planned <= old.TickCursor {
 		return reject(job.Errorf(job.Conflict, "tick_decided", "schedule %s has decided its ticks up to %s", c.Schedule, old.TickCursor))
 	}
-	if c.After > old.TickCursor {
+	if c.RequiredCursor > old.TickCursor {
 		return reject(job.Errorf(job.Conflict, "tick_out_of_order", "schedule %s has undecided ticks before %s", c.Schedule, c.Planned))
 	}
 	fires := c.Action.Fires()
@@ -27,7 +27,7 @@ func (a *entryApplier) recordTick(c *command.Tick, r *command.Result) error {
 		return reject(job.Errorf(job.Conflict, "jobs_open", "schedule %s has %d open jobs", c.Schedule, old.Open))
 	}
 	if fires {
-		reason, err := a.tickSkipReason(old, c.Run)
+		reason, err := a.tickSkipReason(old, c.RunSpec)
 		if err != nil {
 			return err
 		}
@@ -37,17 +37,17 @@ func (a *entryApplier) recordTick(c *command.Tick, r *command.Result) error {
 		}
 	}
 	s := new(*old)
-	s.TickCursor, s.Next = max(c.Planned, c.Through), c.Next
-	c.Keys.StoreIn(&s.Template)
-	t := job.Tick{Planned: c.Planned, Through: c.Through, Count: max(1, c.Count), AtLeast: c.AtLeast, Action: c.Action, Reason: c.Reason}
+	s.TickCursor, s.Next = max(c.Planned, c.LastPlanned), c.NextTickAt
+	c.TemplateKeys.StoreIn(&s.Template)
+	t := job.Tick{Planned: c.Planned, Through: c.LastPlanned, Count: max(1, c.Count), CountIsLowerBound: c.CountIsLowerBound, Action: c.Action, Reason: c.Reason}
 	switch c.Action {
 	case job.TickFired, job.TickCaughtUp:
-		a.fireTick(s, &t, c.Run)
+		a.fireTick(s, &t, c.RunSpec)
 		r.Job, r.Run = t.Job, t.Run
 		a.appendTickHistory(s, t)
 	case job.TickQueued:
 		a.queueTick(s, c.Planned)
-		s.QueuedRun = c.Run
+		s.QueuedRun = c.RunSpec
 		a.events.emitUnfiredTicks(job.ScheduleQueued, s, &t)
 		a.appendTickHistory(s, t)
 	case job.TickSkipped, job.TickMissed, job.TickPaused:
@@ -87,7 +87,7 @@ func (a *entryApplier) tickSkipReason(s *job.Schedule, run *job.RunSpec) (string
 			return missing.Message, nil //nolint:nilerr // the tick is skipped, not rejected
 		}
 	}
-	other, err := a.dedup.holder(s.Namespace, &s.Template.Spec)
+	other, err := a.dedup.jobHoldingKey(s.Namespace, &s.Template.Spec)
 	if err != nil || other == 0 {
 		return "", err
 	}
@@ -169,7 +169,7 @@ func (a *entryApplier) startScheduledRun(s *job.Schedule, planned job.Time, spec
 	a.storeRun(nil, run)
 	a.events.emitRun(job.RunSubmitted, run, run.Workflow)
 	a.events.emit(job.ScheduleFired, s.Key(), planned.String())
-	addOpenJob(s, run.ID)
+	addOpenJobToSchedule(s, run.ID)
 	return run.ID
 }
 
@@ -179,11 +179,11 @@ func (a *entryApplier) insertScheduledJob(s *job.Schedule, planned job.Time) job
 	if j.Unique != nil {
 		a.dedup.acquire(j)
 	}
-	a.updateCounters(nil, j)
+	a.updateJobCounters(nil, j)
 	a.tables.Jobs.Insert(j.ID, j)
 	a.events.emitJob(job.JobSubmitted, j)
-	a.events.emitFired(s, j)
-	addOpenJob(s, j.ID)
+	a.events.emitScheduleFired(s, j)
+	addOpenJobToSchedule(s, j.ID)
 	s.LastJob = j.ID
 	return j.ID
 }
@@ -211,58 +211,58 @@ func (a *entryApplier) newJobFromTemplate(namespace string, t *job.Template) *jo
 
 // triggerScheduleManually makes jobs of a schedule by hand.
 func (a *entryApplier) triggerScheduleManually(c *command.RunSchedule, r *command.Result) error {
-	old, err := a.requireSchedule(c.Schedule, c.Rev)
+	old, err := a.requireSchedule(c.Schedule, c.ExpectedRev)
 	if err != nil {
 		return err
 	}
-	if !matchesScheduleTarget(old, c.Run) {
+	if !matchesScheduleTarget(old, c.RunSpec) {
 		return reject(errScheduleRevision(old))
 	}
-	if c.Run != nil {
-		if missing := a.checkWorkflowExists(old.Namespace, c.Run); missing != nil {
+	if c.RunSpec != nil {
+		if missing := a.checkWorkflowExists(old.Namespace, c.RunSpec); missing != nil {
 			return reject(missing)
 		}
 	}
-	if other, err := a.dedup.holder(old.Namespace, &old.Template.Spec); err != nil || other != 0 {
+	if other, err := a.dedup.jobHoldingKey(old.Namespace, &old.Template.Spec); err != nil || other != 0 {
 		if err == nil {
 			err = errNotUnique(other, "in the way")
 		}
 		return err
 	}
-	if len(c.Times) > 1 && old.Template.Unique != nil {
+	if len(c.BackfillTimes) > 1 && old.Template.Unique != nil {
 		return reject(job.Errorf(job.Conflict, "not_unique", "the jobs of schedule %s are unique, so only one can be made at a time", c.Schedule).
 			WithHint("backfill one time after the other, or take unique out of the template"))
 	}
 	s := new(*old)
-	c.Keys.StoreIn(&s.Template)
+	c.TemplateKeys.StoreIn(&s.Template)
 	make := func(planned job.Time) job.ID {
-		if c.Run != nil {
-			return a.startScheduledRun(s, planned, c.Run)
+		if c.RunSpec != nil {
+			return a.startScheduledRun(s, planned, c.RunSpec)
 		}
 		return a.insertScheduledJob(s, planned)
 	}
 	addHistory := func(t job.Tick, created job.ID) {
-		if c.Run != nil {
+		if c.RunSpec != nil {
 			t.Run = created
 		} else {
 			t.Job = created
 		}
 		a.appendTickHistory(s, t)
 	}
-	if len(c.Times) == 0 {
+	if len(c.BackfillTimes) == 0 {
 		r.Job = make(0)
 		addHistory(job.Tick{Planned: a.now, Count: 1, Action: job.TickManual, Reason: c.Reason}, r.Job)
 		r.Jobs, r.AffectedCount = []job.ID{r.Job}, 1
 	}
-	for _, planned := range c.Times {
+	for _, planned := range c.BackfillTimes {
 		r.Jobs = append(r.Jobs, make(planned))
 		r.AffectedCount++
 	}
-	if n := len(c.Times); n > 0 {
+	if n := len(c.BackfillTimes); n > 0 {
 		// One entry: thousands would take the place of everything else.
-		t := job.Tick{Planned: c.Times[0], Count: n, Action: job.TickBackfilled, Reason: c.Reason}
+		t := job.Tick{Planned: c.BackfillTimes[0], Count: n, Action: job.TickBackfilled, Reason: c.Reason}
 		if n > 1 {
-			t.Through = c.Times[n-1]
+			t.Through = c.BackfillTimes[n-1]
 		}
 		addHistory(t, r.Jobs[0])
 	}

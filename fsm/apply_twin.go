@@ -68,9 +68,9 @@ func (a *entryApplier) patchedTwin(key job.Key, c *command.ChangeTwin) (*job.Twi
 	if !same {
 		*side = job.TwinState{Version: a.index, State: state, UpdatedAt: a.now, UpdatedBy: a.actor}
 	}
-	if c.SeenVersion != 0 && c.SeenVersion <= a.index { // the agent supplies the version, so ignore a version that was never issued
-		same = same && next.SeenVersion == c.SeenVersion && next.Error == c.Error
-		next.SeenVersion, next.Error = c.SeenVersion, c.Error
+	if c.SeenDesiredVersion != 0 && c.SeenDesiredVersion <= a.index { // the agent supplies the version, so ignore a version that was never issued
+		same = same && next.SeenVersion == c.SeenDesiredVersion && next.Error == c.Error
+		next.SeenVersion, next.Error = c.SeenDesiredVersion, c.Error
 	}
 	if same || next.Desired.Version == 0 && next.Reported.Version == 0 {
 		return nil, nil //nolint:nilnil // nothing to store is no fault
@@ -90,9 +90,9 @@ func (a *entryApplier) deleteTwin(c *command.DeleteTwin) error {
 	return nil
 }
 
-// deleteUnconfiguredTwin removes the twin of an agent that is forgotten, unless somebody has said what the
+// deleteTwinUnlessDesired removes the twin of an agent that is forgotten, unless somebody has said what the
 // agent should be.
-func (a *entryApplier) deleteUnconfiguredTwin(key job.Key) {
+func (a *entryApplier) deleteTwinUnlessDesired(key job.Key) {
 	if old, _ := a.tables.Twins.Peek(key); old != nil && old.Desired.Version == 0 {
 		a.tables.Twins.Remove(key)
 	}

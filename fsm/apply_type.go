@@ -40,7 +40,7 @@ func (a *entryApplier) setType(c *command.SetType, r *command.Result) error {
 	if err != nil {
 		return err
 	}
-	next, detail := a.newTypeVersion(c.Name, old), "changed"
+	next, detail := a.newTypeRevision(c.Name, old), "changed"
 	r.Existing = old != nil
 	if old == nil {
 		detail = "created"
@@ -53,8 +53,8 @@ func (a *entryApplier) setType(c *command.SetType, r *command.Result) error {
 	return nil
 }
 
-// newTypeVersion is a version of a type that is not stored yet, of one that old is or of a new one.
-func (a *entryApplier) newTypeVersion(name string, old *job.Type) *job.Type {
+// newTypeRevision is a version of a type that is not stored yet, of one that old is or of a new one.
+func (a *entryApplier) newTypeRevision(name string, old *job.Type) *job.Type {
 	next := &job.Type{Namespace: a.namespace, Name: name, CreatedAt: a.now}
 	if old != nil {
 		*next = *old
@@ -66,7 +66,7 @@ func (a *entryApplier) newTypeVersion(name string, old *job.Type) *job.Type {
 // deleteType forgets what was said of a type.
 func (a *entryApplier) deleteType(c *command.DeleteType) error {
 	cond := c.Precondition
-	cond.Exists = true
+	cond.MustExist = true
 	old, err := a.typeIfMatch(c.Name, cond)
 	if err != nil {
 		return err
@@ -79,7 +79,7 @@ func (a *entryApplier) deleteType(c *command.DeleteType) error {
 // pauseType pauses or resumes a type.
 func (a *entryApplier) pauseType(c *command.PauseType) error {
 	cond := c.Precondition
-	cond.Exists = cond.Exists || !c.Paused
+	cond.MustExist = cond.MustExist || !c.Paused
 	old, err := a.typeIfMatch(c.Name, cond)
 	if err != nil {
 		return err
@@ -87,7 +87,7 @@ func (a *entryApplier) pauseType(c *command.PauseType) error {
 	if !c.Paused && (!old.Paused || c.Until != 0 && c.Until != old.PausedUntil) {
 		return nil
 	}
-	next, event := a.newTypeVersion(c.Name, old), job.TypeResumed
+	next, event := a.newTypeRevision(c.Name, old), job.TypeResumed
 	next.Paused, next.PauseReason, next.PausedUntil, next.PausedBy = c.Paused, c.Reason, c.Until, a.actor
 	if c.Paused {
 		event = job.TypePaused

@@ -15,39 +15,39 @@ func TestTypes(t *testing.T) {
 	if r := b.mustApply(set); r.Existing {
 		t.Error("it was there")
 	}
-	row := b.m.Type("email.send")
-	if row == nil || row.Description != "mail" || row.Rev != b.index || row.CreatedAt != b.now {
+	row := b.machine.Type("email.send")
+	if row == nil || row.Description != "mail" || row.Rev != b.lastIndex || row.CreatedAt != b.now {
 		t.Fatalf("%+v", row)
 	}
-	if r := b.mustApply(set); !r.Existing || b.m.Type("email.send") != row {
+	if r := b.mustApply(set); !r.Existing || b.machine.Type("email.send") != row {
 		t.Error("the same once more changes it")
 	}
-	set.Precondition = command.Condition{Rev: row.Rev + 1}
+	set.Precondition = command.Condition{ExpectedRev: row.Rev + 1}
 	b.mustReject(set, "revision_conflict")
-	set.Precondition = command.Condition{Absent: true}
+	set.Precondition = command.Condition{MustNotExist: true}
 	b.mustReject(set, "revision_conflict")
-	b.mustReject(&command.SetType{Name: "other", Precondition: command.Condition{Exists: true}}, "type_not_found")
+	b.mustReject(&command.SetType{Name: "other", Precondition: command.Condition{MustExist: true}}, "type_not_found")
 
 	b.mustApply(&command.PauseType{Name: "email.send", Paused: true, Reason: "wrong", Until: b.now + 1000})
 	b.mustApply(&command.SetType{Name: "email.send", Spec: job.TypeSpec{Description: "letters"}})
 	b.reopen()
-	if row = b.m.Type("email.send"); !row.Paused || row.PauseReason != "wrong" || row.Description != "letters" || row.PausedUntil == 0 {
+	if row = b.machine.Type("email.send"); !row.Paused || row.PauseReason != "wrong" || row.Description != "letters" || row.PausedUntil == 0 {
 		t.Errorf("described anew and after a restart it is %+v", row)
 	}
 	b.mustReject(&command.PauseType{Name: "other"}, "type_not_found")
 	b.mustApply(&command.PauseType{Name: "other", Paused: true})
-	if all := b.m.Types(); len(all) != 2 || all[0].Name != "email.send" || !all[1].Paused {
+	if all := b.machine.Types(); len(all) != 2 || all[0].Name != "email.send" || !all[1].Paused {
 		t.Errorf("%+v", all)
 	}
 	b.mustApply(&command.DeleteType{Name: "other"})
 	b.mustReject(&command.DeleteType{Name: "other"}, "type_not_found")
-	if b.m.Type("other") != nil {
+	if b.machine.Type("other") != nil {
 		t.Error("it is still there")
 	}
 
 	b.mustApply(&command.SetNamespace{Name: "team-a"})
 	b.applyInNamespace("team-a", &command.SetType{Name: "email.send"})
-	if b.m.Type("email.send").Description != "letters" {
+	if b.machine.Type("email.send").Description != "letters" {
 		t.Error("a type of another namespace was changed")
 	}
 	b.mustReject(&command.DeleteNamespace{Name: "team-a"}, "namespace_not_empty")
@@ -90,17 +90,17 @@ func TestQueuePausedUntil(t *testing.T) {
 	t.Parallel()
 	b := newHarness(t, Config{})
 	b.mustReject(&command.SetQueue{Queue: "mail", Paused: true, Until: 5}, "schema_too_old")
-	b.mustApply(&command.Migrate{To: schema.NewestVersion})
+	b.mustApply(&command.Migrate{ToVersion: schema.NewestVersion})
 	until := b.now + 1000
 	b.mustApply(&command.SetRetention{Queue: "mail", Retention: &job.Retention{Completed: job.Hour}})
 	b.mustApply(&command.SetQueue{Queue: "mail", Paused: true, Until: until})
 	b.mustApply(&command.SetQueue{Queue: "mail", Until: until + 1})
 	b.reopen()
-	if q, err := b.m.Queue("mail"); err != nil || !q.Paused || q.PausedUntil != until || q.Retention.ForState(job.Completed) != job.Hour {
+	if q, err := b.machine.Queue("mail"); err != nil || !q.Paused || q.PausedUntil != until || q.Retention.ForState(job.Completed) != job.Hour {
 		t.Errorf("%+v, %v", q, err)
 	}
 	b.mustApply(&command.SetQueue{Queue: "mail", Until: until})
-	if q, _ := b.m.Queue("mail"); q.Paused || q.PausedUntil != 0 || q.Retention == nil {
+	if q, _ := b.machine.Queue("mail"); q.Paused || q.PausedUntil != 0 || q.Retention == nil {
 		t.Errorf("resumed it is %+v", q)
 	}
 }
@@ -115,11 +115,11 @@ func TestSetRetention(t *testing.T) {
 	b.applyInNamespace("team-a", &command.SetRetention{Retention: keep})
 	b.mustApply(&command.SetNamespace{Name: "team-a", Description: "of team A"})
 	b.reopen()
-	if n := b.m.Namespaces()[1]; n.Retention.ForState(job.Failed) != job.Day || n.Description != "of team A" {
+	if n := b.machine.Namespaces()[1]; n.Retention.ForState(job.Failed) != job.Day || n.Description != "of team A" {
 		t.Errorf("%+v", n)
 	}
 	b.applyInNamespace("team-a", &command.SetRetention{Retention: &job.Retention{}})
-	if n := b.m.Namespaces()[1]; n.Retention != nil {
+	if n := b.machine.Namespaces()[1]; n.Retention != nil {
 		t.Errorf("it still says %+v", n.Retention)
 	}
 }

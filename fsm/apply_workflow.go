@@ -17,8 +17,8 @@ func ErrNoWorkflow(name string) *job.Error {
 		WithHint("GET /v1/workflows lists those that there are")
 }
 
-// ErrNoVersion returns the error for a version that a workflow does not have.
-func ErrNoVersion(w *job.Workflow, version int) *job.Error {
+// ErrNoWorkflowVersion returns the error for a version that a workflow does not have.
+func ErrNoWorkflowVersion(w *job.Workflow, version int) *job.Error {
 	return job.Errorf(job.NotFound, "version_not_found", "workflow %s has no version %d; the newest is %d", w.Name, version, w.Version)
 }
 
@@ -47,7 +47,7 @@ func (a *entryApplier) setWorkflow(c *command.SetWorkflow, r *command.Result) er
 	if err != nil {
 		return err
 	}
-	next := &job.Workflow{Namespace: a.namespace, Name: c.Name, CreatedAt: a.now, CreatedAfterID: a.lastID}
+	next := &job.Workflow{Namespace: a.namespace, Name: c.Name, CreatedAt: a.now, CreatedAfterID: a.lastIssuedID}
 	if r.Existing = old != nil; old != nil {
 		newest, err := a.tables.WorkflowVersions.Get(context.Background(), job.VersionKey(old.Key(), old.Version))
 		if err != nil {
@@ -82,12 +82,12 @@ func (a *entryApplier) countWorkflows() (n int) {
 // deleteWorkflow removes a workflow with all versions.
 func (a *entryApplier) deleteWorkflow(c *command.DeleteWorkflow) error {
 	cond := c.Precondition
-	cond.Exists = true
+	cond.MustExist = true
 	old, err := a.workflowIfMatch(c.Name, cond)
 	if err != nil {
 		return err
 	}
-	if n := old.Runs.Open() + old.OpenChildren; n > 0 {
+	if n := old.Runs.Open() + old.OpenChildRunCount; n > 0 {
 		return reject(job.Errorf(job.Conflict, "runs_open", "workflow %s has %d runs that have not ended", c.Name, n).
 			WithHint("cancel them or wait until they finish; the count includes child runs of other runs"))
 	}
@@ -103,13 +103,13 @@ func (a *entryApplier) deleteWorkflow(c *command.DeleteWorkflow) error {
 func (a *entryApplier) advanceTriggerCursors(c *command.SeenEvents) error {
 	var behind []*job.Workflow
 	a.tables.Workflows.Each(func(_ job.Key, w *job.Workflow) {
-		if w.HasTriggers && w.TriggerCursor < c.Through {
+		if w.HasTriggers && w.TriggerCursor < c.ThroughIndex {
 			behind = append(behind, w)
 		}
 	})
 	for _, w := range behind {
 		next := new(*w)
-		next.TriggerCursor = c.Through
+		next.TriggerCursor = c.ThroughIndex
 		a.tables.Workflows.Put(next.Key(), next)
 	}
 	for _, x := range c.Errors {

@@ -11,13 +11,13 @@ func TestTriggerMemoryIsLimitedAcrossWorkflows(t *testing.T) {
 	t.Parallel()
 	const half = 1 << 20
 	b := newHarness(t, Config{MaxTriggerBytes: 2 * half})
-	b.mustApply(&command.Migrate{To: schema.NewestVersion})
+	b.mustApply(&command.Migrate{ToVersion: schema.NewestVersion})
 	set := func(name, source string, bytes int) *command.SetWorkflow {
 		return &command.SetWorkflow{Name: name, Source: []byte(source), HasTriggers: bytes > 0, TriggerMemoryBytes: bytes}
 	}
 	want := func(fits bool, c *command.SetWorkflow) {
 		t.Helper()
-		if err := b.m.CostEstimator().CheckTriggerMemory(&command.Item{Command: c}); (err == nil) != fits {
+		if err := b.machine.CostEstimator().CheckTriggerMemory(&command.Item{Command: c}); (err == nil) != fits {
 			t.Errorf("%s with %d bytes: got %v, want accepted=%v", c.Name, c.TriggerMemoryBytes, err, fits)
 		}
 	}

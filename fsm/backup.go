@@ -50,7 +50,7 @@ func (m *Machine) writeBackup(ctx context.Context, path string, createdAt time.T
 		return info, err
 	}
 	integrity.LogAnomalies(ctx, m.log, info.Anomalies)
-	m.log.InfoContext(ctx, "backup made", obs.Path(path), obs.LogIndex(info.Index), obs.Elapsed(time.Since(start)))
+	m.log.InfoContext(ctx, "backup made", obs.Path(path), obs.LogIndex(info.AppliedIndex), obs.Elapsed(time.Since(start)))
 	return info, nil
 }
 
@@ -79,7 +79,7 @@ func (m *Machine) backupToSnapshot(ctx context.Context, path string, at Snapshot
 	s := m.state
 	target := backupfile.RestoreTarget{
 		Index: at.Index, Term: at.Term, ConfigurationIndex: at.ConfigurationIndex, Configuration: at.Configuration,
-		ClusterID: s.clusterID, SchemaVersion: s.schemaVersion, LastID: s.lastID, LastChunkID: s.lastChunkID, LastTime: s.lastTime,
+		ClusterID: s.clusterID, SchemaVersion: s.schemaVersion, LastID: s.lastIssuedID, LastLogChunkID: s.lastLogChunkID, LastEntryTime: s.lastEntryTime,
 		Now: now, LongestLease: s.activeSettings.LongestLease, RestoreHold: hold,
 	}
 	m.live.ApplyMu.Unlock()
@@ -95,7 +95,7 @@ func (m *Machine) longestActiveLease(ctx context.Context) (longest job.Duration,
 			longest = max(longest, j.Lease, lease)
 		}
 	})
-	err = m.reader.EachActive(ctx, func(j *job.Job) error {
+	err = m.queryReader.EachActive(ctx, func(j *job.Job) error {
 		longest = max(longest, j.Lease, lease)
 		return nil
 	})

@@ -29,7 +29,7 @@ func populatedHarness(t *testing.T, seed uint64) *harness {
 	b.mustApply(&command.Init{ClusterID: "c"})
 	b.setSetting("attempt_log_size", 16<<10)
 	a := newLogGenerator(seed, b)
-	a.generate(25)
+	a.applyRandomEntries(25)
 	b.flush()
 	b.completeJobs(segment.MinJobsPerSegment)
 	for i := range 3 {
@@ -37,10 +37,10 @@ func populatedHarness(t *testing.T, seed uint64) *harness {
 		b.mustApply(&command.SetQueue{Queue: b.job(id).Queue})
 		fence := b.dispatch(id)
 		for range i + 1 {
-			b.mustApply(&command.AppendLog{Job: id, Fence: fence, Lines: logLines(int(b.logSeq(id, fence))+1, 40, 200)})
+			b.mustApply(&command.AppendLog{Job: id, Fence: fence, Lines: logLines(int(b.lastLogLineSeq(id, fence))+1, 40, 200)})
 		}
 	}
-	schedule := &command.SetSchedule{Name: "every", Cursor: b.now, Next: b.now + 1, Spec: job.ScheduleSpec{
+	schedule := &command.SetSchedule{Name: "every", TickCursor: b.now, NextTickAt: b.now + 1, Spec: job.ScheduleSpec{
 		Expressions: []string{"@daily"}, Template: job.Template{Spec: job.Spec{Type: "x"}},
 	}}
 	model.NormalizeScheduleSpec(&schedule.Spec)
@@ -49,7 +49,7 @@ func populatedHarness(t *testing.T, seed uint64) *harness {
 	b.mustApply(&command.SetAgent{Agent: job.Agent{ID: "agent-1", Session: "s1", Status: job.AgentReady, Slots: 2, ConnectedAt: b.now}})
 	b.mustApply(createBatchCommand(2))
 	b.mustApply(&command.StartOperation{Action: job.BulkCancel, Filter: "type=none"})
-	b.markSnapshot(b.index)
+	b.markSnapshot(b.lastIndex)
 	return b
 }
 
@@ -73,9 +73,9 @@ func (ha *harness) completeJobs(n int) (ids []job.ID) {
 	return ids
 }
 
-func (ha *harness) logSeq(id job.ID, fence job.Fence) int64 {
+func (ha *harness) lastLogLineSeq(id job.ID, fence job.Fence) int64 {
 	ha.t.Helper()
-	n, err := ha.m.LastLogLineSeq(ha.t.Context(), id, fence)
+	n, err := ha.machine.LastLogLineSeq(ha.t.Context(), id, fence)
 	if err != nil {
 		ha.t.Fatal(err)
 	}
@@ -128,25 +128,25 @@ func restoreAndUseAlteredBackup(t *testing.T, path string, info backupfile.Info)
 	t.Helper()
 	b := newHarness(t, Config{})
 	b.allowAnomalies = info.Anomalies.Count > 0
-	if _, err := b.m.InstallSnapshot(t.Context(), path, SnapshotMarker{Index: info.Index + 1, Term: 1}); err != nil {
+	if _, err := b.machine.InstallSnapshot(t.Context(), path, SnapshotMarker{Index: info.AppliedIndex + 1, Term: 1}); err != nil {
 		t.Fatal(err)
 	}
-	b.index, b.now = info.Index+1, b.m.LastEntryTime()
+	b.lastIndex, b.now = info.AppliedIndex+1, b.machine.LastEntryTime()
 	b.mustApply(&command.SetQueue{Queue: "new", Paused: true}) // it may be, may not be, or may not be there
 	b.mustApply(&command.SetQueue{Queue: "new"})
 	id := b.mustApply(submitCommand(func(s *job.Spec) { s.Queue = "new" })).Job
 	fence := b.dispatch(id)
 	b.mustApply(&command.Finish{Job: id, Fence: fence, Outcome: job.OutcomeCompleted, NextState: job.Completed})
 	for i := range min(id, 1000) + 1 { // ids may go on from far away
-		j, err := b.m.Job(t.Context(), i)
+		j, err := b.machine.Job(t.Context(), i)
 		if err != nil {
 			continue
 		}
 		if j.State.Active() {
-			b.apply(&command.AppendLog{Job: i, Fence: j.Fence, Lines: logLines(int(b.logSeq(i, j.Fence))+1, 30, 400)})
-			b.apply(&command.Finish{Job: i, Fence: j.Fence, Outcome: job.OutcomeFailed, NextState: job.Failed, LastLogLineSeq: b.logSeq(i, j.Fence) + 2})
+			b.apply(&command.AppendLog{Job: i, Fence: j.Fence, Lines: logLines(int(b.lastLogLineSeq(i, j.Fence))+1, 30, 400)})
+			b.apply(&command.Finish{Job: i, Fence: j.Fence, Outcome: job.OutcomeFailed, NextState: job.Failed, LastLogLineSeq: b.lastLogLineSeq(i, j.Fence) + 2})
 		}
-		if _, err := b.m.Query().JobLog(t.Context(), i, query.LogQuery{Attempt: -1}); err != nil {
+		if _, err := b.machine.Query().JobLog(t.Context(), i, query.LogQuery{AttemptNumber: -1}); err != nil {
 			t.Fatal(err)
 		}
 		if j.IdempotencyKey != "" {
@@ -156,14 +156,14 @@ func restoreAndUseAlteredBackup(t *testing.T, path string, info backupfile.Info)
 	for i := range min(id, 1000) + 1 {
 		b.apply(&command.CloseBatch{Batch: i}, &command.CancelBatch{Batch: i})
 	}
-	for _, s := range b.m.Schedules() {
-		b.apply(&command.RunSchedule{Schedule: s.Name}, &command.PauseSchedule{Name: s.Name, Rev: s.Rev, Paused: true})
+	for _, s := range b.machine.Schedules() {
+		b.apply(&command.RunSchedule{Schedule: s.Name}, &command.PauseSchedule{Name: s.Name, ExpectedRev: s.Rev, Paused: true})
 	}
 	b.apply(&command.Retry{Job: 1}, &command.Delete{Jobs: []job.ID{1, 2, 3, 4, 5, 6, 7, 8, id}})
-	b.verify()
+	b.verifyAndHash()
 	b.reopen()
-	b.verify()
-	if found, err := integrity.Inspect(t.Context(), b.m.live.DB, b.index); err != nil || found.HasCorrections() {
+	b.verifyAndHash()
+	if found, err := integrity.Inspect(t.Context(), b.machine.live.DB, b.lastIndex); err != nil || found.HasCorrections() {
 		t.Errorf("afterwards %+v, %v", found, err)
 	}
 }
@@ -172,7 +172,7 @@ func TestAlteredBackups(t *testing.T) {
 	t.Parallel()
 	skipIfShort(t)
 	b := populatedHarness(t, 1)
-	content, err := os.ReadFile(b.backup())
+	content, err := os.ReadFile(b.writeBackupFile())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -317,7 +317,7 @@ func TestBackupWithNonTextKeysIsRejected(t *testing.T) {
 	t.Parallel()
 	skipIfShort(t)
 	b := populatedHarness(t, 1)
-	content, err := os.ReadFile(b.backup())
+	content, err := os.ReadFile(b.writeBackupFile())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -412,7 +412,7 @@ func putJob(t *testing.T, db *sql.DB, id int64, j *job.Job) {
 	}
 	columns := record.JobColumns(schema.NewestVersion)
 	bound := make([]driver.NamedValue, strings.Count(columns, ",")+1)
-	record.BindJob(bound, j, record.AppendChecksum(doc))
+	record.BindJobColumns(bound, j, record.AppendChecksum(doc))
 	args := make([]any, len(bound))
 	for i := range bound {
 		args[i] = bound[i].Value
@@ -426,7 +426,7 @@ func TestRestoreCheckWithPausedQueue(t *testing.T) {
 	t.Parallel()
 	b := newHarness(t, Config{})
 	b.mustApply(&command.SetQueue{Queue: "trial", Paused: true})
-	if _, err := validateBackup(t, b.backup()); err != nil {
+	if _, err := validateBackup(t, b.writeBackupFile()); err != nil {
 		t.Error(err)
 	}
 }

@@ -19,9 +19,9 @@ import (
 
 // rowMutator changes rows of a backup at random.
 type rowMutator struct {
-	t  *testing.T
-	r  *rand.Rand
-	db *sql.DB
+	t   *testing.T
+	rng *rand.Rand
+	db  *sql.DB
 }
 
 // mutableTables are the tables with their columns; a document is the last one.
@@ -51,21 +51,21 @@ var mutableTables = []struct {
 // boundaryNumber is one that is likely to be at a bound.
 func (m *rowMutator) boundaryNumber() int64 {
 	list := []int64{0, 1, -1, 2, 5, 9, 10, 200, 255, 1 << 31, 1<<32 - 1, 1 << 47, 1 << 62, 1<<63 - 1, -1 << 63}
-	if m.r.IntN(3) == 0 {
-		return m.r.Int64N(1000)
+	if m.rng.IntN(3) == 0 {
+		return m.rng.Int64N(1000)
 	}
-	return list[m.r.IntN(len(list))]
+	return list[m.rng.IntN(len(list))]
 }
 
 // randomColumnValue is what may stand in a column.
 func (m *rowMutator) randomColumnValue() any {
-	switch m.r.IntN(6) {
+	switch m.rng.IntN(6) {
 	case 0:
 		return nil
 	case 1:
 		return []byte("queue-1")
 	case 2:
-		return []string{"", "queue-1", "agent-1", "every", "k1", "x/../y", "\xff"}[m.r.IntN(7)]
+		return []string{"", "queue-1", "agent-1", "every", "k1", "x/../y", "\xff"}[m.rng.IntN(7)]
 	default:
 		return m.boundaryNumber()
 	}
@@ -74,15 +74,15 @@ func (m *rowMutator) randomColumnValue() any {
 // mutateRandomRow changes one row of one table, and says how. What SQLite doesn't allow (NULL, two
 // rows of one key) is left as it was.
 func (m *rowMutator) mutateRandomRow() string {
-	x := mutableTables[m.r.IntN(len(mutableTables))]
-	column := x.columns[m.r.IntN(len(x.columns))]
+	x := mutableTables[m.rng.IntN(len(mutableTables))]
+	column := x.columns[m.rng.IntN(len(x.columns))]
 	key := x.columns[0]
 	where := fmt.Sprintf("(%s) = (SELECT %[1]s FROM %s ORDER BY random() LIMIT 1)", key, x.table)
 	run := func(query string, args ...any) string {
 		_, err := m.db.ExecContext(m.t.Context(), query, args...)
 		return fmt.Sprintf("%s %v: %v", query, args, err)
 	}
-	switch kind := m.r.IntN(8); {
+	switch kind := m.rng.IntN(8); {
 	case kind == 0:
 		return run("DELETE FROM " + x.table + " WHERE " + where)
 	case kind == 1:
@@ -103,11 +103,11 @@ func (m *rowMutator) mutateRandomRow() string {
 
 // mutateDocument changes a document: a value of it, or some bytes.
 func (m *rowMutator) mutateDocument(doc []byte) []byte {
-	if tree, rest, err := msgp.ReadIntfBytes(doc); err == nil && len(rest) == 0 && m.r.IntN(4) > 0 {
+	if tree, rest, err := msgp.ReadIntfBytes(doc); err == nil && len(rest) == 0 && m.rng.IntN(4) > 0 {
 		leaves := 0
-		m.visit(tree, func(any) any { leaves++; return nil })
-		chosen := m.r.IntN(max(1, leaves))
-		tree = m.visit(tree, func(any) any {
+		m.replaceValues(tree, func(any) any { leaves++; return nil })
+		chosen := m.rng.IntN(max(1, leaves))
+		tree = m.replaceValues(tree, func(any) any {
 			if chosen--; chosen == -1 {
 				return m.randomColumnValue()
 			}
@@ -118,24 +118,24 @@ func (m *rowMutator) mutateDocument(doc []byte) []byte {
 		}
 	}
 	b := append([]byte(nil), doc...)
-	for range 1 + m.r.IntN(3) {
+	for range 1 + m.rng.IntN(3) {
 		if len(b) > 0 {
-			b[m.r.IntN(len(b))] ^= 1 << m.r.IntN(8)
+			b[m.rng.IntN(len(b))] ^= 1 << m.rng.IntN(8)
 		}
 	}
 	return b
 }
 
-// visit calls f for every value, which replaces it unless it returns nil.
-func (m *rowMutator) visit(x any, f func(any) any) any {
+// replaceValues calls f for every value, which replaces it unless it returns nil.
+func (m *rowMutator) replaceValues(x any, f func(any) any) any {
 	switch x := x.(type) {
 	case map[string]any:
 		for _, k := range slices.Sorted(maps.Keys(x)) {
-			x[k] = m.visit(x[k], f)
+			x[k] = m.replaceValues(x[k], f)
 		}
 	case []any:
 		for i := range x {
-			x[i] = m.visit(x[i], f)
+			x[i] = m.replaceValues(x[i], f)
 		}
 	}
 	if y := f(x); y != nil {
@@ -162,7 +162,7 @@ func TestRandomlyAlteredBackups(t *testing.T) {
 	s := uint64(time.Now().UnixNano())
 	t.Logf("seed %d", s)
 	b := populatedHarness(t, s)
-	content, err := os.ReadFile(b.backup())
+	content, err := os.ReadFile(b.writeBackupFile())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -171,7 +171,7 @@ func TestRandomlyAlteredBackups(t *testing.T) {
 	for i := range n {
 		var mutations []string
 		path := alteredBackup(t, content, func(db *sql.DB) {
-			a := &rowMutator{t: t, r: random, db: db}
+			a := &rowMutator{t: t, rng: random, db: db}
 			for range 1 + random.IntN(2) {
 				mutations = append(mutations, a.mutateRandomRow())
 			}

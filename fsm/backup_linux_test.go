@@ -21,7 +21,7 @@ func TestBackupReleasesPreallocatedSpace(t *testing.T) {
 	for range 100 {
 		b.mustApply(submitCommand(nil))
 	}
-	if size, given := allocation(b.backup()); given > size+1<<20 {
+	if size, given := allocation(b.writeBackupFile()); given > size+1<<20 {
 		t.Errorf("a backup of %d bytes keeps %d of the disk", size, given)
 	}
 }

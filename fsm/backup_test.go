@@ -20,10 +20,10 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-func (ha *harness) backup() string {
+func (ha *harness) writeBackupFile() string {
 	ha.t.Helper()
 	path := filepath.Join(ha.t.TempDir(), "backup.db")
-	if _, err := ha.m.Backup(ha.t.Context(), path, time.UnixMilli(int64(ha.now)), "v9"); err != nil {
+	if _, err := ha.machine.Backup(ha.t.Context(), path, time.UnixMilli(int64(ha.now)), "v9"); err != nil {
 		ha.t.Fatal(err)
 	}
 	return path
@@ -33,8 +33,8 @@ func (ha *harness) backup() string {
 func (ha *harness) logicalRows() (all []string) {
 	ha.t.Helper()
 	ha.flush()
-	for _, query := range integrity.ReplicatedRowQueries(ha.m.SchemaVersion())[2:] { // neither meta nor the feed
-		err := ha.m.live.DB.EachRow(ha.t.Context(), query, func(r database.Row) error {
+	for _, query := range integrity.ReplicatedRowQueries(ha.machine.SchemaVersion())[2:] { // neither meta nor the feed
+		err := ha.machine.live.DB.EachRow(ha.t.Context(), query, func(r database.Row) error {
 			cols, err := r.Columns()
 			if err != nil {
 				return err
@@ -63,42 +63,42 @@ func TestBackup(t *testing.T) {
 		b.dispatch(id)
 	}
 	b.mustApply(idempotentSubmit("k", "h"))
-	b.markSnapshot(b.index)
-	want, index := b.logicalRows(), b.index
-	path := b.backup()
+	b.markSnapshot(b.lastIndex)
+	want, index := b.logicalRows(), b.lastIndex
+	path := b.writeBackupFile()
 	info, err := backupfile.Check(t.Context(), path)
-	if err != nil || info.Index != index || info.Term != 1 || info.ClusterID != "old" || info.ProgramVersion != "v9" || info.CreatedAt != b.now {
+	if err != nil || info.AppliedIndex != index || info.AppliedTerm != 1 || info.ClusterID != "old" || info.ProgramVersion != "v9" || info.CreatedAt != b.now {
 		t.Fatalf("%+v, %v", info, err)
 	}
 	if left, err := filepath.Glob(path + "*"); err != nil || len(left) != 1 {
 		t.Errorf("there are %q, %v", left, err)
 	}
-	if _, err := b.m.InstallSnapshot(t.Context(), path, SnapshotMarker{}); err == nil {
+	if _, err := b.machine.InstallSnapshot(t.Context(), path, SnapshotMarker{}); err == nil {
 		t.Error("a backup was taken for a snapshot")
 	}
 
 	restore := func(t *testing.T, c *harness, at SnapshotMarker) {
 		t.Helper()
-		before := c.m.LastEntryTime()
-		feed := c.m.Feed().Subscribe(c.m.Feed().LastEvent())
-		got, err := c.m.InstallSnapshot(t.Context(), copyFile(t, path), at)
+		before := c.machine.LastEntryTime()
+		feed := c.machine.Feed().Subscribe(c.machine.Feed().LastEvent())
+		got, err := c.machine.InstallSnapshot(t.Context(), copyFile(t, path), at)
 		if err != nil || got.Index != at.Index || got.Term != at.Term || string(got.Configuration) != string(at.Configuration) {
 			t.Fatalf("%+v, %v", got, err)
 		}
-		c.index = at.Index
+		c.lastIndex = at.Index
 		if got := c.logicalRows(); !slices.Equal(got, want) {
 			t.Errorf("%d rows, want %d", len(got), len(want))
 		}
-		if index, term := c.m.AppliedPosition(); index != at.Index || term != at.Term {
+		if index, term := c.machine.AppliedPosition(); index != at.Index || term != at.Term {
 			t.Errorf("applied %d of term %d", index, term)
 		}
-		if m, ok := c.m.LatestSnapshotMarker(); !ok || m.Index != at.Index {
+		if m, ok := c.machine.LatestSnapshotMarker(); !ok || m.Index != at.Index {
 			t.Errorf("the marker is %+v", m)
 		}
-		if i, conf := c.m.Configuration(); i != at.ConfigurationIndex || string(conf) != string(at.Configuration) {
+		if i, conf := c.machine.Configuration(); i != at.ConfigurationIndex || string(conf) != string(at.Configuration) {
 			t.Errorf("configuration %d %q", i, conf)
 		}
-		if c.m.LastEntryTime() < before || c.m.LastEntryTime() < info.CreatedAt {
+		if c.machine.LastEntryTime() < before || c.machine.LastEntryTime() < info.CreatedAt {
 			t.Error("time went back")
 		}
 		_, err = feed.Next(t.Context())
@@ -110,11 +110,11 @@ func TestBackup(t *testing.T) {
 		lost := b.mustApply(submitCommand(nil)).Job
 		b.now += 1000
 		b.mustApply(&command.SetQueue{Queue: "gone"})
-		restore(t, b, SnapshotMarker{Index: b.index + 1, Term: 1, ConfigurationIndex: 3, Configuration: []byte("conf")})
-		if _, err := b.m.Job(t.Context(), lost); err == nil {
+		restore(t, b, SnapshotMarker{Index: b.lastIndex + 1, Term: 1, ConfigurationIndex: 3, Configuration: []byte("conf")})
+		if _, err := b.machine.Job(t.Context(), lost); err == nil {
 			t.Errorf("job %d is still there", lost)
 		}
-		sub := b.m.Feed().Subscribe(b.m.Feed().LastEvent())
+		sub := b.machine.Feed().Subscribe(b.machine.Feed().LastEvent())
 		next := b.mustApply(submitCommand(nil)).Job
 		if next <= lost {
 			t.Errorf("job %d got the id of another: %d", next, lost)
@@ -123,7 +123,7 @@ func TestBackup(t *testing.T) {
 			t.Errorf("events %v, %v", events, err)
 		}
 		b.reopen()
-		if b.m.ClusterID() != "old" {
+		if b.machine.ClusterID() != "old" {
 			t.Error("the cluster has another id")
 		}
 		b.mustApply(submitCommand(nil))
@@ -132,13 +132,13 @@ func TestBackup(t *testing.T) {
 	t.Run("into a new cluster", func(t *testing.T) {
 		c := newHarness(t, Config{})
 		c.mustApply(&command.Init{ClusterID: "new"})
-		restore(t, c, SnapshotMarker{Index: info.Index + 1, Term: 2, ConfigurationIndex: 1, Configuration: []byte("conf")})
-		if c.m.ClusterID() != "new" {
-			t.Errorf("its id is %q", c.m.ClusterID())
+		restore(t, c, SnapshotMarker{Index: info.AppliedIndex + 1, Term: 2, ConfigurationIndex: 1, Configuration: []byte("conf")})
+		if c.machine.ClusterID() != "new" {
+			t.Errorf("its id is %q", c.machine.ClusterID())
 		}
 		old := c.job(20)
-		if old.State != job.Dispatched || uint64(old.Fence) > c.index {
-			t.Errorf("job 20 is %s, fence %d, and the log at %d", old.State, old.Fence, c.index)
+		if old.State != job.Dispatched || uint64(old.Fence) > c.lastIndex {
+			t.Errorf("job 20 is %s, fence %d, and the log at %d", old.State, old.Fence, c.lastIndex)
 		}
 	})
 }
@@ -162,8 +162,8 @@ func TestBackupRejectsBadInput(t *testing.T) {
 		b.mustApply(submitCommand(nil))
 	}
 	b.applyItems(command.Item{Request: command.NewRequest("r"), Command: submitCommand(nil)})
-	b.markSnapshot(b.index)
-	good := b.backup()
+	b.markSnapshot(b.lastIndex)
+	good := b.writeBackupFile()
 	content, err := os.ReadFile(good)
 	if err != nil {
 		t.Fatal(err)
@@ -172,7 +172,7 @@ func TestBackupRejectsBadInput(t *testing.T) {
 		path := filepath.Join(t.TempDir(), "x")
 		writeFile(t, path, string(content))
 		if change != "" {
-			editBackupFile(t, path, func() { execFile(t, path, change) })
+			editBackupFile(t, path, func() { execSQLOnFile(t, path, change) })
 		}
 		return path
 	}
@@ -234,11 +234,11 @@ func TestBackupRejectsBadInput(t *testing.T) {
 
 	t.Run("no backup is made of a damaged row", func(t *testing.T) {
 		dir := databaseWithJob(t)
-		flipBit(t, statePath(dir), "jobs")
+		flipBit(t, firstGenerationDBPath(dir), "jobs")
 		var damageErrs []error
 		b := newHarness(t, Config{Dir: dir, OnDamage: func(err error) { damageErrs = append(damageErrs, err) }})
 		to := t.TempDir()
-		if _, err := b.m.Backup(t.Context(), filepath.Join(to, "b"), time.Now(), ""); !database.IsMissingOrDamaged(err) {
+		if _, err := b.machine.Backup(t.Context(), filepath.Join(to, "b"), time.Now(), ""); !database.IsMissingOrDamaged(err) {
 			t.Errorf("it says %v", err)
 		}
 		if len(damageErrs) != 1 {
@@ -252,7 +252,7 @@ func TestBackupRejectsBadInput(t *testing.T) {
 		dir := t.TempDir()
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
-		if _, err := b.m.Backup(ctx, filepath.Join(dir, "b"), time.Now(), ""); !errors.Is(err, context.Canceled) {
+		if _, err := b.machine.Backup(ctx, filepath.Join(dir, "b"), time.Now(), ""); !errors.Is(err, context.Canceled) {
 			t.Errorf("it says %v", err)
 		}
 		if left, err := os.ReadDir(dir); err != nil || len(left) > 0 {
@@ -260,7 +260,7 @@ func TestBackupRejectsBadInput(t *testing.T) {
 		}
 	})
 	t.Run("no folder, no room", func(t *testing.T) {
-		_, err := b.m.Backup(t.Context(), filepath.Join(t.TempDir(), "none", "b"), time.Now(), "")
+		_, err := b.machine.Backup(t.Context(), filepath.Join(t.TempDir(), "none", "b"), time.Now(), "")
 		wantCode(t, err, "backup_folder")
 		wantCode(t, backupfile.CheckFreeSpace(good, 1<<60, 0), "disk_full")
 	})
@@ -297,9 +297,9 @@ func TestDamagedBackups(t *testing.T) {
 	b.mustApply(idempotentSubmit("k", "h"))
 	b.applyItems(command.Item{Request: command.NewRequest("r"), Command: submitCommand(nil)})
 	b.mustApply(&command.SetQueue{Queue: "q", Paused: true})
-	b.markSnapshot(b.index)
+	b.markSnapshot(b.lastIndex)
 	want := b.logicalRows()
-	content, err := os.ReadFile(b.backup())
+	content, err := os.ReadFile(b.writeBackupFile())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -336,10 +336,10 @@ func TestDamagedBackups(t *testing.T) {
 		}
 		c := newHarness(t, Config{})
 		c.mustApply(&command.Init{ClusterID: "c"})
-		if _, err := c.m.InstallSnapshot(t.Context(), path, SnapshotMarker{Index: info.Index + 1, Term: 1}); err != nil {
+		if _, err := c.machine.InstallSnapshot(t.Context(), path, SnapshotMarker{Index: info.AppliedIndex + 1, Term: 1}); err != nil {
 			t.Fatal(err)
 		}
-		c.index = info.Index + 1
+		c.lastIndex = info.AppliedIndex + 1
 		if got := c.logicalRows(); !slices.Equal(got, want) && !fits {
 			t.Fatal("it has other rows")
 		}
@@ -359,7 +359,7 @@ func TestPauseSchedules(t *testing.T) {
 		b.mustApply(&command.SetSchedule{Name: name, Spec: spec})
 	}
 	b.mustApply(&command.PauseSchedule{Name: "paused", Paused: true, Reason: "by hand"})
-	path := b.backup()
+	path := b.writeBackupFile()
 	n, err := backupfile.PauseSchedules(t.Context(), path, "restored")
 	if err != nil || n != 1 {
 		t.Fatalf("%d paused, %v", n, err)
@@ -371,11 +371,11 @@ func TestPauseSchedules(t *testing.T) {
 	if err := strictDryRunRestore(t.Context(), path, info); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := b.m.InstallSnapshot(t.Context(), path, SnapshotMarker{Index: b.index + 1, Term: 1}); err != nil {
+	if _, err := b.machine.InstallSnapshot(t.Context(), path, SnapshotMarker{Index: b.lastIndex + 1, Term: 1}); err != nil {
 		t.Fatal(err)
 	}
 	for name, reason := range map[string]string{"active": "restored", "paused": "by hand"} {
-		s, err := b.m.Schedule(job.Key(name))
+		s, err := b.machine.Schedule(job.Key(name))
 		if err != nil || !s.Paused || s.PauseReason != reason || s.PausedAt == 0 {
 			t.Errorf("%s: %+v, %v", name, s, err)
 		}
@@ -388,14 +388,14 @@ func TestRestoreResetsTime(t *testing.T) {
 	from := newHarness(t, Config{})
 	from.now = job.TimeOf(time.Now().Add(24 * time.Hour))
 	from.mustApply(submitCommand(nil))
-	path := from.backup()
+	path := from.writeBackupFile()
 	b := newHarness(t, Config{})
 	b.now = from.now
 	b.mustApply(&command.Init{ClusterID: "new"})
-	if _, err := b.m.InstallSnapshot(t.Context(), path, SnapshotMarker{Index: 1000, Term: 2, Configuration: []byte("conf")}); err != nil {
+	if _, err := b.machine.InstallSnapshot(t.Context(), path, SnapshotMarker{Index: 1000, Term: 2, Configuration: []byte("conf")}); err != nil {
 		t.Fatal(err)
 	}
-	if got := b.m.LastEntryTime(); got > job.TimeOf(time.Now()) {
+	if got := b.machine.LastEntryTime(); got > job.TimeOf(time.Now()) {
 		t.Errorf("the log is still %d ms ahead", got-job.TimeOf(time.Now()))
 	}
 }
@@ -407,26 +407,26 @@ func TestRestoreKeepsLongestLease(t *testing.T) {
 	for name, version := range map[string]int{"a backup with settings": schema.NewestVersion, "one from before there were any": schema.VersionSettings - 1} {
 		t.Run(name, func(t *testing.T) {
 			from := newHarness(t, Config{})
-			from.mustApply(&command.Migrate{To: version})
+			from.mustApply(&command.Migrate{ToVersion: version})
 			if version >= schema.VersionSettings {
 				from.setSetting("lease", int64(3*job.Second))
-				from.mustApply(&command.NarrowLease{Rev: from.m.Settings().Rev})
+				from.mustApply(&command.NarrowLease{SettingsRev: from.machine.Settings().Rev})
 			}
 			from.mustApply(submitCommand(nil))
-			path := from.backup()
+			path := from.writeBackupFile()
 			b := newHarness(t, Config{})
-			b.mustApply(&command.Migrate{To: schema.NewestVersion})
+			b.mustApply(&command.Migrate{ToVersion: schema.NewestVersion})
 			b.setSetting("lease", int64(40*job.Second))
 			b.setSetting("lease", int64(20*job.Second))
-			if _, err := b.m.InstallSnapshot(t.Context(), path, SnapshotMarker{Index: 1000, Term: 1, Configuration: []byte("conf")}); err != nil {
+			if _, err := b.machine.InstallSnapshot(t.Context(), path, SnapshotMarker{Index: 1000, Term: 1, Configuration: []byte("conf")}); err != nil {
 				t.Fatal(err)
 			}
-			b.index = 1000
-			before := b.m.Settings().EffectiveSettings()
+			b.lastIndex = 1000
+			before := b.machine.Settings().EffectiveSettings()
 			if before.LongestLease != 40*job.Second || before.Lease > 15*job.Second {
 				t.Errorf("the lease is %s, and an agent may hold one of %s", before.Lease, before.LongestLease)
 			}
-			path = b.backup()
+			path = b.writeBackupFile()
 			info, err := backupfile.Check(t.Context(), path)
 			if err == nil {
 				err = strictDryRunRestore(t.Context(), path, info)
@@ -434,8 +434,8 @@ func TestRestoreKeepsLongestLease(t *testing.T) {
 			if err != nil {
 				t.Error(err)
 			}
-			b.mustApply(&command.NarrowLease{Rev: before.Rev})
-			if s := b.m.Settings().EffectiveSettings(); s.LongestLease != s.Lease {
+			b.mustApply(&command.NarrowLease{SettingsRev: before.Rev})
+			if s := b.machine.Settings().EffectiveSettings(); s.LongestLease != s.Lease {
 				t.Errorf("the longest lease stays at %s", s.LongestLease)
 			}
 		})
@@ -446,26 +446,26 @@ func TestRestoreKeepsLongestLease(t *testing.T) {
 func TestRestoreWaitsForActiveLeases(t *testing.T) {
 	t.Parallel()
 	b := newHarnessWithLatestSchema(t)
-	path := b.backup()
+	path := b.writeBackupFile()
 	silent := func() job.Duration {
 		t.Helper()
-		b.index += 1000
-		if _, err := b.m.InstallSnapshot(t.Context(), path, SnapshotMarker{Index: b.index, Term: 1, Configuration: []byte("conf")}); err != nil {
+		b.lastIndex += 1000
+		if _, err := b.machine.InstallSnapshot(t.Context(), path, SnapshotMarker{Index: b.lastIndex, Term: 1, Configuration: []byte("conf")}); err != nil {
 			t.Fatal(err)
 		}
-		return b.m.Settings().RestoreHold
+		return b.machine.Settings().RestoreHold
 	}
 	if got := silent(); got != 0 {
 		t.Errorf("nobody had anything, and agents may be silent for %s", got)
 	}
-	path = b.backup() // a copy is used up
+	path = b.writeBackupFile() // a copy is used up
 	id := b.mustApply(submitCommand(func(s *job.Spec) { s.Lease = job.Minute })).Job
 	b.mustApply(&command.Dispatch{Job: id, Assign: testAssignment()}) // a moment before
 	if got := silent(); got != job.Minute {
 		t.Errorf("an agent has a job for a minute, and may be silent for %s", got)
 	}
 	b.setSetting("cancel_grace", 20_000)
-	if got := b.m.Settings().RestoreHold; got != job.Minute {
+	if got := b.machine.Settings().RestoreHold; got != job.Minute {
 		t.Errorf("after a change of the settings agents may be silent for %s", got)
 	}
 }
@@ -479,16 +479,16 @@ func TestCopiesRespectDiskReserve(t *testing.T) {
 	}
 	reserve := 2 * free
 	b := newHarness(t, Config{DiskReserve: func() int64 { return reserve }})
-	if _, err := b.m.Backup(t.Context(), filepath.Join(dir, "backup"), time.Now(), ""); err != nil {
+	if _, err := b.machine.Backup(t.Context(), filepath.Join(dir, "backup"), time.Now(), ""); err != nil {
 		t.Errorf("backup with half of the reserve free: %v", err)
 	}
-	if _, err := b.m.CopyDatabaseTo(t.Context(), filepath.Join(dir, "snapshot")); err != nil {
+	if _, err := b.machine.CopyDatabaseTo(t.Context(), filepath.Join(dir, "snapshot")); err != nil {
 		t.Errorf("snapshot with half of the reserve free: %v", err)
 	}
 	reserve = 8 * free
-	_, err = b.m.Backup(t.Context(), filepath.Join(dir, "backup"), time.Now(), "")
+	_, err = b.machine.Backup(t.Context(), filepath.Join(dir, "backup"), time.Now(), "")
 	wantCode(t, err, "disk_full")
-	if _, err := b.m.CopyDatabaseTo(t.Context(), filepath.Join(dir, "snapshot")); err == nil {
+	if _, err := b.machine.CopyDatabaseTo(t.Context(), filepath.Join(dir, "snapshot")); err == nil {
 		t.Error("a snapshot may use the space of the Raft log")
 	}
 }

@@ -14,8 +14,8 @@ import (
 // jobsPerEntry is what the proposer puts into an entry under load.
 const jobsPerEntry = 500
 
-// payload200 is the 200-byte payload of the performance budget.
-var payload200 = func() job.JSON {
+// payloadOf200Bytes is the 200-byte payload of the performance budget.
+var payloadOf200Bytes = func() job.JSON {
 	p := make([]byte, 200)
 	for i := range p {
 		p[i] = 'x'
@@ -27,24 +27,24 @@ var payload200 = func() job.JSON {
 // lifecycleGenerator makes the three entries that take jobsPerEntry jobs from submission to
 // their end.
 type lifecycleGenerator struct {
-	index uint64
-	id    job.ID
-	now   job.Time
+	lastIndex uint64
+	lastJobID job.ID
+	now       job.Time
 }
 
-func (g *lifecycleGenerator) entry(b testing.TB, items []command.Item) Entry {
-	g.index++
+func (g *lifecycleGenerator) encodeEntry(b testing.TB, items []command.Item) Entry {
+	g.lastIndex++
 	g.now++
-	e := command.Entry{Time: g.now, Version: "test", Items: items}
+	e := command.Entry{LeaderTime: g.now, WriterVersion: "test", Items: items}
 	data, err := e.Append(nil)
 	if err != nil {
 		b.Fatal(err)
 	}
-	return Entry{Index: g.index, Term: 1, Data: data}
+	return Entry{Index: g.lastIndex, Term: 1, Data: data}
 }
 
-func (g *lifecycleGenerator) next(b testing.TB) []Entry {
-	return g.nextWithPayload(b, func() job.JSON { return payload200 })
+func (g *lifecycleGenerator) nextLifecycleEntries(b testing.TB) []Entry {
+	return g.nextWithPayload(b, func() job.JSON { return payloadOf200Bytes })
 }
 
 // nextWithPayload is like nextLifecycleEntries, but calls payload for each job.
@@ -53,13 +53,13 @@ func (g *lifecycleGenerator) nextWithPayload(b testing.TB, payload func() job.JS
 	dispatch := make([]command.Item, jobsPerEntry)
 	finish := make([]command.Item, jobsPerEntry)
 	for i := range submit {
-		id := g.id + job.ID(i) + 1
+		id := g.lastJobID + job.ID(i) + 1
 		submit[i].Command = &command.Submit{Spec: job.Spec{Type: "email.send", Queue: "default", Payload: payload(), Priority: 4, MaxAttempts: 5}}
 		dispatch[i].Command = &command.Dispatch{Job: id, Assign: command.Assign{Agent: "agent-1", Session: "01J9ZQ3", Node: "node-1"}}
-		finish[i].Command = &command.Finish{Job: id, Fence: job.Fence(g.index + 2), Outcome: job.OutcomeCompleted, NextState: job.Completed, Result: job.JSON("null")}
+		finish[i].Command = &command.Finish{Job: id, Fence: job.Fence(g.lastIndex + 2), Outcome: job.OutcomeCompleted, NextState: job.Completed, Result: job.JSON("null")}
 	}
-	g.id += jobsPerEntry
-	return []Entry{g.entry(b, submit), g.entry(b, dispatch), g.entry(b, finish)}
+	g.lastJobID += jobsPerEntry
+	return []Entry{g.encodeEntry(b, submit), g.encodeEntry(b, dispatch), g.encodeEntry(b, finish)}
 }
 
 // benchMachine returns a machine without the overhead of the harness.
@@ -69,7 +69,7 @@ func benchMachine(b *testing.B) *Machine {
 		b.Fatal(err)
 	}
 	b.Cleanup(func() { m.Close() })
-	e := command.Entry{Time: 1, Items: []command.Item{{Command: &command.Migrate{To: schema.NewestVersion}}}}
+	e := command.Entry{LeaderTime: 1, Items: []command.Item{{Command: &command.Migrate{ToVersion: schema.NewestVersion}}}}
 	data, err := e.Append(nil)
 	if err != nil {
 		b.Fatal(err)
@@ -82,10 +82,10 @@ func benchMachine(b *testing.B) *Machine {
 
 // benchTimer counts the time between start and stop, on the wall and on the cores.
 type benchTimer struct {
-	b          *testing.B
-	cpu        time.Duration
-	cpuAtStart time.Duration
-	jobs       int
+	b            *testing.B
+	totalCPUTime time.Duration
+	cpuAtStart   time.Duration
+	jobCount     int
 }
 
 func (t *benchTimer) start() {
@@ -95,14 +95,14 @@ func (t *benchTimer) start() {
 
 func (t *benchTimer) stop() {
 	t.b.StopTimer()
-	t.cpu += cpuTime() - t.cpuAtStart
+	t.totalCPUTime += cpuTime() - t.cpuAtStart
 }
 
 func (t *benchTimer) report() {
 	t.b.ReportMetric(0, "ns/op") // an op is many jobs
-	t.b.ReportMetric(float64(t.b.Elapsed().Nanoseconds())/float64(t.jobs), "ns/job")
-	t.b.ReportMetric(float64(t.cpu.Nanoseconds())/float64(t.jobs), "cpu-ns/job")
-	t.b.ReportMetric(float64(t.jobs)/t.b.Elapsed().Seconds(), "jobs/s")
+	t.b.ReportMetric(float64(t.b.Elapsed().Nanoseconds())/float64(t.jobCount), "ns/job")
+	t.b.ReportMetric(float64(t.totalCPUTime.Nanoseconds())/float64(t.jobCount), "cpu-ns/job")
+	t.b.ReportMetric(float64(t.jobCount)/t.b.Elapsed().Seconds(), "jobs/s")
 }
 
 // BenchmarkApply takes jobs from submission to their end while the flusher writes
@@ -112,18 +112,18 @@ func BenchmarkApply(b *testing.B) {
 	ctx, cancel := context.WithCancel(b.Context())
 	done := make(chan error, 1)
 	go func() { done <- m.Run(ctx) }()
-	c := &lifecycleGenerator{index: 1, now: 1_700_000_000_000}
+	c := &lifecycleGenerator{lastIndex: 1, now: 1_700_000_000_000}
 	t := &benchTimer{b: b}
 	b.ReportAllocs()
 	for b.Loop() {
 		b.StopTimer()
-		entries := slices.Concat(c.next(b), c.next(b), c.next(b), c.next(b))
+		entries := slices.Concat(c.nextLifecycleEntries(b), c.nextLifecycleEntries(b), c.nextLifecycleEntries(b), c.nextLifecycleEntries(b))
 		t.start()
 		if _, err := m.Apply(entries); err != nil {
 			b.Fatal(err)
 		}
 		t.stop()
-		t.jobs += 4 * jobsPerEntry
+		t.jobCount += 4 * jobsPerEntry
 		b.StartTimer()
 	}
 	t.report()
@@ -137,7 +137,7 @@ func BenchmarkApply(b *testing.B) {
 // timed.
 func BenchmarkApplyOnly(b *testing.B) {
 	m := benchMachine(b)
-	c := &lifecycleGenerator{index: 1, now: 1_700_000_000_000}
+	c := &lifecycleGenerator{lastIndex: 1, now: 1_700_000_000_000}
 	t := &benchTimer{b: b}
 	b.ReportAllocs()
 	for b.Loop() {
@@ -145,13 +145,13 @@ func BenchmarkApplyOnly(b *testing.B) {
 		if err := m.Flush(b.Context()); err != nil {
 			b.Fatal(err)
 		}
-		entries := c.next(b)
+		entries := c.nextLifecycleEntries(b)
 		t.start()
 		if _, err := m.Apply(entries); err != nil {
 			b.Fatal(err)
 		}
 		t.stop()
-		t.jobs += jobsPerEntry
+		t.jobCount += jobsPerEntry
 		b.StartTimer()
 	}
 	t.report()
@@ -160,12 +160,12 @@ func BenchmarkApplyOnly(b *testing.B) {
 // timeFlushes measures a flush of what prepare has applied to that many jobs.
 func timeFlushes(b *testing.B, prepare func(m *Machine, c *lifecycleGenerator) (jobs int)) {
 	m := benchMachine(b)
-	c := &lifecycleGenerator{index: 1, now: 1_700_000_000_000}
+	c := &lifecycleGenerator{lastIndex: 1, now: 1_700_000_000_000}
 	t := &benchTimer{b: b}
 	b.ReportAllocs()
 	for b.Loop() {
 		b.StopTimer()
-		t.jobs += prepare(m, c)
+		t.jobCount += prepare(m, c)
 		t.start()
 		if err := m.Flush(b.Context()); err != nil {
 			b.Fatal(err)
@@ -187,30 +187,30 @@ func applyAll(b *testing.B, m *Machine, entries []Entry) {
 func BenchmarkFlush(b *testing.B) {
 	timeFlushes(b, func(m *Machine, c *lifecycleGenerator) int {
 		for range 4 {
-			applyAll(b, m, c.next(b))
+			applyAll(b, m, c.nextLifecycleEntries(b))
 		}
 		return 4 * jobsPerEntry
 	})
 }
 
-// BenchmarkFlushWaiting writes jobs that are new and wait for an agent, and the end of those
+// BenchmarkFlushPendingJobs writes jobs that are new and wait for an agent, and the end of those
 // of the flush before.
-func BenchmarkFlushWaiting(b *testing.B) {
+func BenchmarkFlushPendingJobs(b *testing.B) {
 	var rest []Entry
 	timeFlushes(b, func(m *Machine, c *lifecycleGenerator) int {
 		applyAll(b, m, rest)
-		entries := c.next(b)
+		entries := c.nextLifecycleEntries(b)
 		applyAll(b, m, entries[:1])
 		rest = entries[1:]
 		return jobsPerEntry
 	})
 }
 
-// BenchmarkFlushWaited writes the end of jobs that have waited for longer than a flush, so
+// BenchmarkFlushCompletionOfStoredJobs writes the end of jobs that have waited for longer than a flush, so
 // that they have rows.
-func BenchmarkFlushWaited(b *testing.B) {
+func BenchmarkFlushCompletionOfStoredJobs(b *testing.B) {
 	timeFlushes(b, func(m *Machine, c *lifecycleGenerator) int {
-		entries := c.next(b)
+		entries := c.nextLifecycleEntries(b)
 		applyAll(b, m, entries[:1])
 		if err := m.Flush(b.Context()); err != nil {
 			b.Fatal(err)
@@ -220,12 +220,12 @@ func BenchmarkFlushWaited(b *testing.B) {
 	})
 }
 
-// BenchmarkJob reads jobs by id while apply works.
-func BenchmarkJob(b *testing.B) {
+// BenchmarkReadJobByID reads jobs by id while apply works.
+func BenchmarkReadJobByID(b *testing.B) {
 	m := benchMachine(b)
-	c := &lifecycleGenerator{index: 1, now: 1_700_000_000_000}
+	c := &lifecycleGenerator{lastIndex: 1, now: 1_700_000_000_000}
 	for range 8 {
-		if _, err := m.Apply(c.next(b)); err != nil {
+		if _, err := m.Apply(c.nextLifecycleEntries(b)); err != nil {
 			b.Fatal(err)
 		}
 		if err := m.Flush(b.Context()); err != nil {
@@ -242,11 +242,11 @@ func BenchmarkJob(b *testing.B) {
 	}
 }
 
-// BenchmarkLatency is one command until its events are read, as an idle system
+// BenchmarkCommandToEventLatency is one command until its events are read, as an idle system
 // sees it.
-func BenchmarkLatency(b *testing.B) {
+func BenchmarkCommandToEventLatency(b *testing.B) {
 	bb := newHarness(b, Config{MinFlushInterval: 20 * time.Millisecond})
-	s := bb.m.Feed().Subscribe(bb.m.Feed().LastEvent())
+	s := bb.machine.Feed().Subscribe(bb.machine.Feed().LastEvent())
 	b.ReportAllocs()
 	for b.Loop() {
 		bb.mustApply(submitCommand(nil))
@@ -260,23 +260,23 @@ func BenchmarkLatency(b *testing.B) {
 // does: their rows are no longer in memory.
 func BenchmarkDelete(b *testing.B) {
 	m := benchMachine(b)
-	c := &lifecycleGenerator{index: 1, now: 1_700_000_000_000}
+	c := &lifecycleGenerator{lastIndex: 1, now: 1_700_000_000_000}
 	t := &benchTimer{b: b}
 	b.ReportAllocs()
 	for b.Loop() {
 		b.StopTimer()
-		first := c.id + 1
-		if _, err := m.Apply(c.next(b)); err != nil {
+		first := c.lastJobID + 1
+		if _, err := m.Apply(c.nextLifecycleEntries(b)); err != nil {
 			b.Fatal(err)
 		}
 		if err := m.Flush(b.Context()); err != nil {
 			b.Fatal(err)
 		}
 		del := &command.Delete{}
-		for id := first; id <= c.id; id++ {
+		for id := first; id <= c.lastJobID; id++ {
 			del.Jobs = append(del.Jobs, id)
 		}
-		entry := c.entry(b, []command.Item{{Command: del}})
+		entry := c.encodeEntry(b, []command.Item{{Command: del}})
 		t.start()
 		results, err := m.Apply([]Entry{entry})
 		if err != nil || results[0][0].AffectedCount != jobsPerEntry {
@@ -286,7 +286,7 @@ func BenchmarkDelete(b *testing.B) {
 			b.Fatal(err)
 		}
 		t.stop()
-		t.jobs += jobsPerEntry
+		t.jobCount += jobsPerEntry
 		b.StartTimer()
 	}
 	t.report()
@@ -295,9 +295,9 @@ func BenchmarkDelete(b *testing.B) {
 // BenchmarkVerify hashes a database of 20,000 jobs.
 func BenchmarkVerify(b *testing.B) {
 	m := benchMachine(b)
-	c := &lifecycleGenerator{index: 1, now: 1_700_000_000_000}
+	c := &lifecycleGenerator{lastIndex: 1, now: 1_700_000_000_000}
 	for range 40 {
-		if _, err := m.Apply(c.next(b)); err != nil {
+		if _, err := m.Apply(c.nextLifecycleEntries(b)); err != nil {
 			b.Fatal(err)
 		}
 	}
@@ -315,7 +315,7 @@ func BenchmarkVerify(b *testing.B) {
 			b.Fatal(err)
 		}
 		t.stop()
-		t.jobs += 40 * jobsPerEntry
+		t.jobCount += 40 * jobsPerEntry
 		b.StartTimer()
 	}
 	t.report()

@@ -37,13 +37,13 @@ func TestRowChecksums(t *testing.T) {
 	t.Parallel()
 	t.Run("a bit that was turned in a job is noticed when it is read", func(t *testing.T) {
 		dir := databaseWithJob(t)
-		flipBit(t, statePath(dir), "jobs")
+		flipBit(t, firstGenerationDBPath(dir), "jobs")
 		var damageErrs []error
 		b := newHarness(t, Config{Dir: dir, OnDamage: func(err error) { damageErrs = append(damageErrs, err) }})
-		if _, err := b.m.Job(t.Context(), 1); !database.IsMissingOrDamaged(err) {
+		if _, err := b.machine.Job(t.Context(), 1); !database.IsMissingOrDamaged(err) {
 			t.Errorf("reading the job says %v", err)
 		}
-		if _, _, err := b.m.Query().Jobs(t.Context(), model.Filter{}, 0, 10); !database.IsMissingOrDamaged(err) {
+		if _, _, err := b.machine.Query().Jobs(t.Context(), model.Filter{}, 0, 10); !database.IsMissingOrDamaged(err) {
 			t.Errorf("listing jobs says %v", err)
 		}
 		if len(damageErrs) != 2 || !database.IsMissingOrDamaged(damageErrs[0]) {
@@ -56,8 +56,8 @@ func TestRowChecksums(t *testing.T) {
 		b.mustApply(submitCommand(nil))
 		b.flush()
 		// Whoever opens the database now looks for jobs that are pending in an index without them.
-		execFile(t, statePath(b.m.cfg.Dir), `PRAGMA writable_schema = on; UPDATE sqlite_schema SET sql = 'CREATE INDEX jobs_due ON jobs (ready_at) WHERE state = 2' WHERE name = 'jobs_due'`)
-		if _, err := b.m.WaitForStateHash(t.Context(), b.mustApply(&command.Verify{}).Index); !database.IsMissingOrDamaged(err) {
+		execSQLOnFile(t, firstGenerationDBPath(b.machine.cfg.Dir), `PRAGMA writable_schema = on; UPDATE sqlite_schema SET sql = 'CREATE INDEX jobs_due ON jobs (ready_at) WHERE state = 2' WHERE name = 'jobs_due'`)
+		if _, err := b.machine.WaitForStateHash(t.Context(), b.mustApply(&command.Verify{}).Index); !database.IsMissingOrDamaged(err) {
 			t.Errorf("the hash says %v", err)
 		}
 		if len(damageErrs) != 1 || !database.IsMissingOrDamaged(damageErrs[0]) {
@@ -66,11 +66,11 @@ func TestRowChecksums(t *testing.T) {
 	})
 	t.Run("and when the rows of all nodes are compared", func(t *testing.T) {
 		dir := databaseWithJob(t)
-		flipBit(t, statePath(dir), "jobs")
+		flipBit(t, firstGenerationDBPath(dir), "jobs")
 		var damageErrs []error
 		b := newHarness(t, Config{Dir: dir, OnDamage: func(err error) { damageErrs = append(damageErrs, err) }})
-		b.index, _ = b.m.AppliedPosition()
-		if _, err := b.m.WaitForStateHash(t.Context(), b.mustApply(&command.Verify{}).Index); !database.IsMissingOrDamaged(err) {
+		b.lastIndex, _ = b.machine.AppliedPosition()
+		if _, err := b.machine.WaitForStateHash(t.Context(), b.mustApply(&command.Verify{}).Index); !database.IsMissingOrDamaged(err) {
 			t.Errorf("the hash says %v", err)
 		}
 		if len(damageErrs) != 1 || !database.IsMissingOrDamaged(damageErrs[0]) {
@@ -79,33 +79,33 @@ func TestRowChecksums(t *testing.T) {
 	})
 	t.Run("and one in a segment", func(t *testing.T) {
 		b := newHarness(t, Config{})
-		b.mustApply(&command.Migrate{To: schema.NewestVersion})
+		b.mustApply(&command.Migrate{ToVersion: schema.NewestVersion})
 		id := b.completeJobs(segment.MinJobsPerSegment)[3]
 		b.close()
-		flipBit(t, statePath(b.cfg.Dir), "segments")
+		flipBit(t, firstGenerationDBPath(b.cfg.Dir), "segments")
 		b.open()
-		if _, err := b.m.Job(t.Context(), id); !database.IsMissingOrDamaged(err) {
+		if _, err := b.machine.Job(t.Context(), id); !database.IsMissingOrDamaged(err) {
 			t.Errorf("reading the job says %v", err)
 		}
-		if _, _, err := b.m.Query().Jobs(t.Context(), model.Filter{}, 0, 10); !database.IsMissingOrDamaged(err) {
+		if _, _, err := b.machine.Query().Jobs(t.Context(), model.Filter{}, 0, 10); !database.IsMissingOrDamaged(err) {
 			t.Errorf("listing jobs says %v", err)
 		}
-		if _, err := b.m.WaitForStateHash(t.Context(), b.mustApply(&command.Verify{}).Index); !database.IsMissingOrDamaged(err) {
+		if _, err := b.machine.WaitForStateHash(t.Context(), b.mustApply(&command.Verify{}).Index); !database.IsMissingOrDamaged(err) {
 			t.Errorf("the hash says %v", err)
 		}
 	})
 	t.Run("and one in an event", func(t *testing.T) {
 		dir := databaseWithJob(t)
-		flipBit(t, statePath(dir), "feed")
+		flipBit(t, firstGenerationDBPath(dir), "feed")
 		b := newHarness(t, Config{Dir: dir})
-		s := b.m.Feed().Subscribe(job.EventID{})
+		s := b.machine.Feed().Subscribe(job.EventID{})
 		if _, err := s.Next(t.Context()); !database.IsMissingOrDamaged(err) {
 			t.Errorf("the feed says %v", err)
 		}
 	})
 	t.Run("one in what is resident is noticed at the start", func(t *testing.T) {
 		dir := databaseWithJob(t)
-		flipBit(t, statePath(dir), "queues")
+		flipBit(t, firstGenerationDBPath(dir), "queues")
 		m, err := Open(t.Context(), Config{Dir: dir})
 		if err == nil {
 			_ = m.Close()
@@ -124,10 +124,10 @@ func TestRaftConfigurationChecksum(t *testing.T) {
 		t.Run(column, func(t *testing.T) {
 			b := newHarness(t, Config{Dir: t.TempDir()})
 			b.mustApply(submitCommand(nil))
-			b.m.StoreConfiguration(1, []byte("servers"))
-			b.markSnapshot(b.index)
+			b.machine.StoreConfiguration(1, []byte("servers"))
+			b.markSnapshot(b.lastIndex)
 			b.close()
-			execFile(t, statePath(b.cfg.Dir), "UPDATE meta SET "+column+" = x'736572766572730a0a0a0a'")
+			execSQLOnFile(t, firstGenerationDBPath(b.cfg.Dir), "UPDATE meta SET "+column+" = x'736572766572730a0a0a0a'")
 			_, err := Open(t.Context(), b.cfg)
 			wantCode(t, err, "database_damaged")
 			if !database.IsMissingOrDamaged(err) {
@@ -145,18 +145,18 @@ func TestGenerationsAreKeptUntilOneOpens(t *testing.T) {
 	if err := os.Mkdir(other, 0o700); err != nil {
 		t.Fatal(err)
 	}
-	good, err := os.ReadFile(statePath(dir))
+	good, err := os.ReadFile(firstGenerationDBPath(dir))
 	if err != nil {
 		t.Fatal(err)
 	}
-	writeFile(t, statePath(dir), "this is no database, and too short for one")
+	writeFile(t, firstGenerationDBPath(dir), "this is no database, and too short for one")
 	if _, err := Open(t.Context(), Config{Dir: dir}); !database.IsMissingOrDamaged(err) {
 		t.Fatalf("it says %v", err)
 	}
 	if _, err := os.Stat(other); err != nil {
 		t.Error("the other generation is gone although this one can't be opened")
 	}
-	writeFile(t, statePath(dir), string(good))
+	writeFile(t, firstGenerationDBPath(dir), string(good))
 	newHarness(t, Config{Dir: dir})
 	if _, err := os.Stat(other); err == nil {
 		t.Error("the other generation was left")

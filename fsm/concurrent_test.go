@@ -24,15 +24,15 @@ func TestConcurrentReaders(t *testing.T) {
 		for range n {
 			id := b.mustApply(submitCommand(nil)).Job
 			b.dispatch(id)
-			b.finish(id, job.OutcomeCompleted, job.Completed, nil)
+			b.finishAttempt(id, job.OutcomeCompleted, job.Completed, nil)
 		}
 	}
 	work(reference, 100)
-	reference.markSnapshot(reference.index)
+	reference.markSnapshot(reference.lastIndex)
 	snapshot := reference.copyDatabase()
 
 	b := newHarness(t, Config{MinFlushInterval: 1, MaxCachedJobs: 64, MaxDirtyJobs: 20})
-	b.replay(reference.log[:30])
+	b.replay(reference.appliedEntries[:30])
 	ctx, cancel := context.WithCancel(t.Context())
 	var wg sync.WaitGroup
 	runQuery := func(queryFn func() error) {
@@ -48,14 +48,14 @@ func TestConcurrentReaders(t *testing.T) {
 	last := job.ID(0)
 	runQuery(func() error {
 		last = last%150 + 1
-		j, err := b.m.Job(ctx, last)
+		j, err := b.machine.Job(ctx, last)
 		if err == nil && j.ID != last {
 			return errors.New("another job")
 		}
 		return err
 	})
 	runQuery(func() error {
-		jobs, _, err := b.m.Query().Jobs(ctx, model.Filter{States: []job.State{job.Pending, job.Completed}}, 0, 20)
+		jobs, _, err := b.machine.Query().Jobs(ctx, model.Filter{States: []job.State{job.Pending, job.Completed}}, 0, 20)
 		for i := 1; i < len(jobs); i++ {
 			if jobs[i].ID >= jobs[i-1].ID {
 				return errors.New("not in order")
@@ -64,29 +64,29 @@ func TestConcurrentReaders(t *testing.T) {
 		return err
 	})
 	runQuery(func() error {
-		_, err := b.m.Query().ReadyJobs(ctx, query.ReadyGroup{Queue: "default", Type: "email.send"}, query.ReadyPos{}, 20)
+		_, err := b.machine.Query().ReadyJobs(ctx, query.ReadyGroup{Queue: "default", Type: "email.send"}, query.ReadyPos{}, 20)
 		return err
 	})
 	runQuery(func() error {
-		_, err := b.m.reader.ActiveJobs(ctx, 0, 20)
+		_, err := b.machine.queryReader.ActiveJobs(ctx, 0, 20)
 		return err
 	})
 	runQuery(func() error {
-		index, _ := b.m.AppliedPosition()
-		if err := b.m.Flush(ctx); err != nil {
+		index, _ := b.machine.AppliedPosition()
+		if err := b.machine.Flush(ctx); err != nil {
 			return err
 		}
-		if s := b.m.Stats(); s.FlushedIndex < index || s.AppliedIndex < s.FlushedIndex {
+		if s := b.machine.Stats(); s.FlushedIndex < index || s.AppliedIndex < s.FlushedIndex {
 			return errors.New("indexes out of order")
 		}
-		b.m.Queues()
-		b.m.Agents()
-		b.m.SyncedIndex()
-		b.m.LatestSnapshotMarker()
-		b.m.FeedTrimIndex(math.MaxUint64)
-		return b.m.WaitApplied(ctx, index)
+		b.machine.Queues()
+		b.machine.Agents()
+		b.machine.SyncedIndex()
+		b.machine.LatestSnapshotMarker()
+		b.machine.FeedTrimIndex(math.MaxUint64)
+		return b.machine.WaitApplied(ctx, index)
 	})
-	feed := b.m.Feed().Subscribe(job.EventID{})
+	feed := b.machine.Feed().Subscribe(job.EventID{})
 	seen := job.EventID{}
 	runQuery(func() error {
 		events, err := feed.Next(ctx)
@@ -99,16 +99,16 @@ func TestConcurrentReaders(t *testing.T) {
 		}
 		return err
 	})
-	b.replay(reference.log[30:60])
-	if _, err := b.m.InstallSnapshot(t.Context(), snapshot, SnapshotMarker{}); err != nil {
+	b.replay(reference.appliedEntries[30:60])
+	if _, err := b.machine.InstallSnapshot(t.Context(), snapshot, SnapshotMarker{}); err != nil {
 		t.Fatal(err)
 	}
-	b.index = reference.index
+	b.lastIndex = reference.lastIndex
 	b.now = reference.now
 	for range 3 {
 		work(b, 30)
-		b.markSnapshot(b.index)
-		if _, err := b.m.CopyDatabaseTo(t.Context(), filepath.Join(t.TempDir(), "copy")); err != nil {
+		b.markSnapshot(b.lastIndex)
+		if _, err := b.machine.CopyDatabaseTo(t.Context(), filepath.Join(t.TempDir(), "copy")); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -123,12 +123,12 @@ func TestClusterIDDuringInit(t *testing.T) {
 	b := newHarness(t, Config{})
 	var wg sync.WaitGroup
 	wg.Go(func() {
-		for b.m.ClusterID() == "" && t.Context().Err() == nil {
+		for b.machine.ClusterID() == "" && t.Context().Err() == nil {
 		}
 	})
 	b.mustApply(&command.Init{ClusterID: "c1"})
 	wg.Wait()
-	if id := b.m.ClusterID(); id != "c1" {
+	if id := b.machine.ClusterID(); id != "c1" {
 		t.Errorf("the id is %q", id)
 	}
 }

@@ -74,7 +74,7 @@ func (c *Config) normalize() {
 	c.MaxEventRingBytes = cmp.Or(c.MaxEventRingBytes, 32<<20)
 	c.MaxResidentBytes = cmp.Or(c.MaxResidentBytes, 1<<30)
 	c.MaxTriggerBytes = cmp.Or(c.MaxTriggerBytes, 64<<20)
-	c.maxRequestLogBytes = cmp.Or(c.maxRequestLogBytes, requestlog.MaxBytes)
+	c.maxRequestLogBytes = cmp.Or(c.maxRequestLogBytes, requestlog.MaxStoredBytes)
 	if c.migrations == nil {
 		c.migrations = schema.Migrations()
 	}

@@ -16,9 +16,9 @@ const (
 	counterBaseEpochMillis = 1_767_225_600_000
 	// counterBasePerMilli is above the average rate at which a cluster can issue IDs or log indexes.
 	counterBasePerMilli = 250
-	// minCounterBaseGap is the least distance from the known numbers when the clock cannot be used. It is
+	// minCounterBaseJump is the least distance from the known numbers when the clock cannot be used. It is
 	// 19 hours at counterBasePerMilli.
-	minCounterBaseGap = 1 << 34
+	minCounterBaseJump = 1 << 34
 	// maxClockCounterBase is reached in 2052. A later clock is not used, so that a wrong one cannot
 	// exhaust the 48 bits of an ID.
 	maxClockCounterBase = 3 << 46
@@ -30,16 +30,16 @@ const (
 // is the highest log index or ID in the surviving state.
 //
 // With a correct clock, the result is above every number that any earlier history has issued. If the
-// clock is evidently wrong, the result is at least minCounterBaseGap above known.
+// clock is evidently wrong, the result is at least minCounterBaseJump above known.
 func NextCounterBase(known uint64, now time.Time) (uint64, error) {
 	if known > maxRestorableID {
 		return 0, job.Errorf(job.Invalid, "ids_exhausted", "the state has reached ID or log index %d, which leaves too few IDs to continue", known).
 			WithHint("use an earlier backup and a new cluster")
 	}
 	ticks := uint64(now.UnixMilli()-counterBaseEpochMillis) * counterBasePerMilli //nolint:gosec // a time before the epoch wraps to above maxClockCounterBase
-	if ticks > max(known, minCounterBaseGap) && ticks <= maxClockCounterBase {
+	if ticks > max(known, minCounterBaseJump) && ticks <= maxClockCounterBase {
 		return ticks, nil
 	}
 	// Even a wrong clock advances, which separates two restores of the same backup.
-	return known + minCounterBaseGap + ticks%minCounterBaseGap, nil
+	return known + minCounterBaseJump + ticks%minCounterBaseJump, nil
 }

@@ -21,7 +21,7 @@ func TestNextCounterBase(t *testing.T) {
 	for _, year := range []int{1970, 2000, 2027, 2051, 2060, 9999} {
 		now := time.Date(year, 6, 1, 0, 0, 0, 0, time.UTC)
 		first := next(1000, now)
-		if first < 1000+minCounterBaseGap {
+		if first < 1000+minCounterBaseJump {
 			t.Errorf("%d: base %d leaves no room for the lost history", year, first)
 		}
 		if second := next(1000, now.Add(time.Second)); second <= first+perSecond {
@@ -36,7 +36,7 @@ func TestNextCounterBase(t *testing.T) {
 	if old := next(1000, now.Add(2*time.Second)); old <= repeated+perSecond {
 		t.Errorf("an old backup starts at %d after a repeated recovery reached %d", old, repeated)
 	}
-	if behind := next(first, now.Add(-time.Hour)); behind < first+minCounterBaseGap {
+	if behind := next(first, now.Add(-time.Hour)); behind < first+minCounterBaseJump {
 		t.Errorf("a clock that is behind gives %d after %d", behind, first)
 	}
 	_, err := NextCounterBase(maxRestorableID+1, now)
@@ -47,20 +47,20 @@ func TestRecoveredInit(t *testing.T) {
 	b := newHarnessWithLatestSchema(t)
 	b.mustApply(&command.Init{ClusterID: "old"})
 	id := b.mustApply(submitCommand(nil)).Job
-	cursor := b.m.Feed().LastEvent()
+	cursor := b.machine.Feed().LastEvent()
 
 	const base = 1 << 42
-	b.index = base - 1
-	b.mustApply(&command.Init{ClusterID: "new", PreviousClusterID: "old", Recovered: true})
+	b.lastIndex = base - 1
+	b.mustApply(&command.Init{ClusterID: "new", PreviousClusterID: "old", AfterRecovery: true})
 	b.reopen()
 
-	_, err := b.m.Feed().Subscribe(cursor).Next(t.Context())
+	_, err := b.machine.Feed().Subscribe(cursor).Next(t.Context())
 	wantCode(t, err, "events_trimmed")
-	events, err := b.m.Feed().SubscribeIncludingTrimmed(job.EventID{}, job.JobSubmitted).Poll(t.Context())
+	events, err := b.machine.Feed().SubscribeIncludingTrimmed(job.EventID{}, job.JobSubmitted).Poll(t.Context())
 	if err != nil || len(events) != 1 || events[0].Job != id {
 		t.Errorf("triggers get %v, %v; want the submission of job %d", events, err, id)
 	}
-	if row := b.m.Settings(); row.RestoreHold != row.EffectiveSettings().Lease {
+	if row := b.machine.Settings(); row.RestoreHold != row.EffectiveSettings().Lease {
 		t.Errorf("dispatch is on hold for %s, want one lease", row.RestoreHold)
 	}
 	fresh := b.mustApply(submitCommand(nil)).Job
@@ -69,7 +69,7 @@ func TestRecoveredInit(t *testing.T) {
 	}
 	for id, want := range map[job.ID]uint64{id: base, fresh: 2} {
 		b.dispatch(id)
-		if j, err := b.m.Job(t.Context(), id); err != nil || j.Rev != want {
+		if j, err := b.machine.Job(t.Context(), id); err != nil || j.Rev != want {
 			t.Errorf("job %d: %+v, %v; want revision %d", id, j, err, want)
 		}
 	}

@@ -11,12 +11,12 @@ import (
 func (m *Machine) DiskUsage(ctx context.Context) (disk.DatabaseUsage, error) {
 	m.live.SwapMu.RLock()
 	defer m.live.SwapMu.RUnlock()
-	d := disk.DatabaseUsage{Projected: m.live.Tables.Batches.CallbackBytes.Load()}
+	d := disk.DatabaseUsage{Projected: m.live.Tables.Batches.PendingCallbackBytes.Load()}
 	var err error
-	d.Used, d.Reusable, err = m.live.DB.PageUsage(ctx)
+	d.Used, d.Reusable, err = m.live.DB.UsedAndFreeBytes(ctx)
 	m.live.ApplyMu.Lock()
 	defer m.live.ApplyMu.Unlock()
-	_, bytes := m.state.dirtyTotals()
+	_, bytes := m.state.dirtyJobsAndBytes()
 	d.Unflushed = int64(bytes)
 	return d, err
 }

@@ -11,7 +11,7 @@ import (
 
 func (ha *harness) diskUsage() disk.DatabaseUsage {
 	ha.t.Helper()
-	d, err := ha.m.DiskUsage(ha.t.Context())
+	d, err := ha.machine.DiskUsage(ha.t.Context())
 	if err != nil {
 		ha.t.Fatal(err)
 	}
@@ -36,19 +36,19 @@ func TestShrinkReturnsFreePages(t *testing.T) {
 		t.Fatalf("before shrinking: %+v", d)
 	}
 	for range 2 {
-		if err := b.m.ShrinkDatabase(); err != nil {
+		if err := b.machine.ShrinkDatabase(); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if d, size := b.diskUsage(), b.m.Stats().DatabaseBytes; d.Reusable != 0 || size != d.Used || size > 1<<20 {
+	if d, size := b.diskUsage(), b.machine.Stats().DatabaseBytes; d.Reusable != 0 || size != d.Used || size > 1<<20 {
 		t.Errorf("after shrinking, the files have %d bytes: %+v", size, d)
 	}
-	if info, err := os.Stat(b.backup()); err != nil || info.Size() > 1<<20 {
+	if info, err := os.Stat(b.writeBackupFile()); err != nil || info.Size() > 1<<20 {
 		t.Errorf("backup: %v, %v", info, err)
 	}
 	b.reopen()
 	b.job(kept)
-	b.verify()
+	b.verifyAndHash()
 }
 
 // createBatchesWithLargeCallbacks creates n batches whose only job depends on gate.
@@ -72,7 +72,7 @@ func TestCallbacksCountBeforeTheyAreCreated(t *testing.T) {
 	if promised < n*512<<10 {
 		t.Errorf("%d bytes are promised", promised)
 	}
-	if got := b.m.CostEstimator().JobCost(jobs[n-1]); got < 1<<20 {
+	if got := b.machine.CostEstimator().JobCost(jobs[n-1]); got < 1<<20 {
 		t.Errorf("the last job of a batch weighs %d bytes", got)
 	}
 	b.reopen()

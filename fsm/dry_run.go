@@ -54,14 +54,14 @@ func (a *entryApplier) dryRunSubmit(c *command.Submit) (*DryRunResult, error) {
 		switch m, err := a.findDuplicate(&c.Spec); {
 		case err != nil:
 			return nil, err
-		case m.mergeKind == job.DedupCollected:
-			if _, fits := collectedSize(m.existing, c.Spec.Payload); fits {
-				return &DryRunResult{ExistingJob: m.id, DedupOutcome: m.mergeKind}, nil
+		case m.outcome == job.DedupCollected:
+			if _, fits := collectedSize(m.existingJob, c.Spec.Payload); fits {
+				return &DryRunResult{ExistingJob: m.existingID, DedupOutcome: m.outcome}, nil
 			}
-		case m.mergeKind != 0:
-			return &DryRunResult{ExistingJob: m.id, DedupOutcome: m.mergeKind}, nil
+		case m.outcome != 0:
+			return &DryRunResult{ExistingJob: m.existingID, DedupOutcome: m.outcome}, nil
 		default:
-			predecessor = m.id
+			predecessor = m.existingID
 		}
 	}
 	a.resolveDelays(c)
@@ -76,6 +76,6 @@ func (a *entryApplier) dryRunSubmit(c *command.Submit) (*DryRunResult, error) {
 	case len(waits) > 0:
 		j.State, j.ReadyAt = job.Scheduled, 0
 	}
-	a.startMergeWindow(j)
+	a.startDebounceOrCollect(j)
 	return &DryRunResult{Job: j}, nil
 }

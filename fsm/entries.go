@@ -24,7 +24,7 @@ func (m *Machine) Apply(entries []Entry) ([][]command.Result, error) {
 	for i := range entries {
 		results, err := m.applyEntry(&entries[i])
 		if err != nil {
-			m.fail(err)
+			m.stopWithError(err)
 			return nil, m.fatalError()
 		}
 		all[i] = results
@@ -37,7 +37,7 @@ func (m *Machine) applyEntry(e *Entry) ([]command.Result, error) {
 		return nil, err
 	}
 	if e.Index <= m.appliedIndex.Load() {
-		m.metrics.skippedEntries.Inc()
+		m.metrics.alreadyAppliedEntries.Inc()
 		return nil, nil
 	}
 	decoded, err := command.Decode(e.Data)
@@ -47,7 +47,7 @@ func (m *Machine) applyEntry(e *Entry) ([]command.Result, error) {
 	if err := m.flushIfOverBudget(); err != nil {
 		return nil, err
 	}
-	a := newEntryApplier(m.state, e.Index, decoded.Time, m.eventBuf)
+	a := newEntryApplier(m.state, e.Index, decoded.LeaderTime, m.eventBuf)
 	results, events, jobs, err := m.applyLocked(e, &a, decoded.Items)
 	if err != nil {
 		return nil, err
@@ -56,8 +56,8 @@ func (m *Machine) applyEntry(e *Entry) ([]command.Result, error) {
 	decoded.Release()
 	m.feed.Publish(events, a.feedTrimmedIndex, m.flusher.flushedIndex.Load())
 	m.appliedSignal.Broadcast()
-	clear(a.events.list)
-	m.eventBuf = a.events.list[:0]
+	clear(a.events.events)
+	m.eventBuf = a.events.events[:0]
 	m.metrics.appliedEntries.Inc()
 	m.wakeFlusher(jobs)
 	if a.verifyRequested || m.state.schemaVersion != int(m.live.CurrentSchemaVersion.Load()) {
@@ -73,8 +73,8 @@ func (m *Machine) applyEntry(e *Entry) ([]command.Result, error) {
 func (m *Machine) applyLocked(e *Entry, a *entryApplier, items []command.Item) (_ []command.Result, events *feed.Entry, dirtyJobs int, _ error) {
 	m.live.ApplyMu.Lock()
 	defer m.live.ApplyMu.Unlock()
-	if e.Term < m.state.term {
-		return nil, nil, 0, fmt.Errorf("log entry %d has term %d, but term %d was applied before: the log does not belong to this database", e.Index, e.Term, m.state.term)
+	if e.Term < m.state.appliedTerm {
+		return nil, nil, 0, fmt.Errorf("log entry %d has term %d, but term %d was applied before: the log does not belong to this database", e.Index, e.Term, m.state.appliedTerm)
 	}
 	results, err := a.applyItems(items)
 	if err != nil {
@@ -83,7 +83,7 @@ func (m *Machine) applyLocked(e *Entry, a *entryApplier, items []command.Item) (
 	if err := m.state.requestLog.FinishEntry(e.Index, a.now); err != nil {
 		return nil, nil, 0, err
 	}
-	m.state.lastTime = a.now
+	m.state.lastEntryTime = a.now
 	if a.schemaVersion >= schema.VersionDigest {
 		a.extendDigest(e.Term, results)
 		m.digests.add(a.digest)
@@ -91,13 +91,13 @@ func (m *Machine) applyLocked(e *Entry, a *entryApplier, items []command.Item) (
 	if id := a.clusterID; id != *m.clusterID.Load() {
 		m.clusterID.Store(&id)
 	}
-	m.setPosition(e.Index, e.Term)
-	if len(a.events.list) > 0 {
-		events = feed.NewEntry(a.index, a.now, a.events.list, a.replacedSpecBytes)
-		m.state.unflushedFeed = append(m.state.unflushedFeed, events)
+	m.setAppliedPosition(e.Index, e.Term)
+	if len(a.events.events) > 0 {
+		events = feed.NewEntry(a.index, a.now, a.events.events, a.replacedSpecBytes)
+		m.state.unflushedFeedEntries = append(m.state.unflushedFeedEntries, events)
 		m.state.unflushedFeedBytes += events.ExclusiveBytes
 	}
-	jobs, bytes := m.state.dirtyTotals()
+	jobs, bytes := m.state.dirtyJobsAndBytes()
 	if bytes > m.cfg.MaxDirtyBytes/2 {
 		jobs = m.cfg.MaxDirtyJobs
 	}
@@ -107,14 +107,14 @@ func (m *Machine) applyLocked(e *Entry, a *entryApplier, items []command.Item) (
 // wakeFlusher tells the flusher that there is work.
 func (m *Machine) wakeFlusher(jobs int) {
 	select {
-	case m.flusher.wake <- struct{}{}:
+	case m.flusher.wakeCh <- struct{}{}:
 	default:
 	}
 	if jobs < m.cfg.MaxDirtyJobs/2 {
 		return
 	}
 	select {
-	case m.flusher.wakeUrgent <- struct{}{}:
+	case m.flusher.urgentWakeCh <- struct{}{}:
 	default:
 	}
 }
@@ -122,12 +122,12 @@ func (m *Machine) wakeFlusher(jobs int) {
 // flushIfOverBudget holds apply up while too much is dirty.
 func (m *Machine) flushIfOverBudget() error {
 	m.live.ApplyMu.Lock()
-	jobs, bytes := m.state.dirtyTotals()
+	jobs, bytes := m.state.dirtyJobsAndBytes()
 	m.live.ApplyMu.Unlock()
 	if jobs < m.cfg.MaxDirtyJobs && bytes < m.cfg.MaxDirtyBytes {
 		return nil
 	}
-	m.metrics.applyWaits.Inc()
+	m.metrics.backpressureFlushes.Inc()
 	return m.flushNow(flushOptions{})
 }
 

@@ -33,7 +33,7 @@ func TestFitEntry(t *testing.T) {
 		if k == command.KindAppendLog || k == command.KindDelete {
 			want = 0 // they leave no row of a job in memory
 		}
-		if _, got := b.m.CostEstimator().FitEntry([]command.Item{{Command: c}}, cost.MaxRelatedBytes); got < want || want == 0 && got != 0 {
+		if _, got := b.machine.CostEstimator().ItemsFittingInEntry([]command.Item{{Command: c}}, cost.MaxRelatedBytes); got < want || want == 0 && got != 0 {
 			t.Errorf("%s touches %d bytes, want %d or more", k, got, want)
 		}
 	}
@@ -56,7 +56,7 @@ func TestFitEntryCountsRelatedJobs(t *testing.T) {
 		"new batch":    &command.CreateBatch{Jobs: []command.Submit{*dependent(), *dependent()}},
 		"cancellation": &command.Cancel{Job: b.mustApply(dependent()).Job},
 	} {
-		if _, got := b.m.CostEstimator().FitEntry([]command.Item{{Command: c}}, cost.MaxRelatedBytes); got < size || got >= 2*size {
+		if _, got := b.machine.CostEstimator().ItemsFittingInEntry([]command.Item{{Command: c}}, cost.MaxRelatedBytes); got < size || got >= 2*size {
 			t.Errorf("%s touches %d bytes, want one row of about %d", name, got, size)
 		}
 	}
@@ -78,7 +78,7 @@ func TestFitEntryCountsSharedJobsOnce(t *testing.T) {
 	for name, items := range map[string][]command.Item{"submissions": submits, "cancellations": cancels} {
 		const limit, rounds = 2 << 20, 20
 		items = append(slices.Repeat(items[:fit], rounds), items[fit])
-		if got, _ := b.m.CostEstimator().FitEntry(items, limit); got != fit*rounds {
+		if got, _ := b.machine.CostEstimator().ItemsFittingInEntry(items, limit); got != fit*rounds {
 			t.Errorf("%d %s share an entry, want %d", got, name, fit*rounds)
 		}
 	}
@@ -98,7 +98,7 @@ func TestFailureCascadeCountsOtherDependencies(t *testing.T) {
 		}
 	}
 	b.mustApply(&command.Cancel{Job: root})
-	j, err := b.m.Job(t.Context(), root)
+	j, err := b.machine.Job(t.Context(), root)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -116,7 +116,7 @@ func TestEntryLoadsDependencyOnce(t *testing.T) {
 		ids = append(ids, b.mustApply(submitCommand(func(s *job.Spec) { s.Payload = payload })).Job)
 	}
 	b.reopen()
-	a := newEntryApplier(b.m.state, 0, 0, nil)
+	a := newEntryApplier(b.machine.state, 0, 0, nil)
 	loaded := map[*job.Job]bool{}
 	for _, id := range slices.Repeat(ids, 3) {
 		j, err := a.loadDependency(id)

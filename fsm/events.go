@@ -17,9 +17,9 @@ func (m *Machine) JobEvents(ctx context.Context, id job.ID) ([]job.Event, error)
 	return m.feed.JobEvents(ctx, j)
 }
 
-// triggerBacklogFactor is how many times its configured size the feed may reach while it keeps
+// maxFeedGrowthForTriggers is how many times its configured size the feed may reach while it keeps
 // events that triggers or wait steps have not processed.
-const triggerBacklogFactor = 4
+const maxFeedGrowthForTriggers = 4
 
 // FeedTrimIndex reports whether the stored feed exceeds its size limit, and returns the log index
 // up to which the leader should trim it. Events that triggers have not processed, and those after
@@ -36,7 +36,7 @@ func (m *Machine) FeedTrimIndex(waitCursor uint64) (through uint64, ok bool) {
 	limit := m.Settings().EffectiveSettings().FeedSize
 	through = trimPoint(limit)
 	if seen := min(m.MinTriggerCursor(), waitCursor); seen < through {
-		through = max(seen, trimPoint(triggerBacklogFactor*limit))
+		through = max(seen, trimPoint(maxFeedGrowthForTriggers*limit))
 	}
 	return through, through > m.feed.TrimmedIndex()
 }

@@ -28,13 +28,13 @@ func TestSmallCommandsCountAtExpandedSize(t *testing.T) {
 		"missed tick":      {&command.Tick{Schedule: "s", Action: job.TickMissed}, 1},
 		"unknown schedule": {&command.Tick{Schedule: "other", Action: job.TickFired}, 0},
 		"run now":          {&command.RunSchedule{Schedule: "s"}, 2},
-		"backfill":         {&command.RunSchedule{Schedule: "s", Times: make([]job.Time, 5)}, 6},
-		"backfill of runs": {&command.RunSchedule{Schedule: "s", Times: make([]job.Time, 5), Run: &job.RunSpec{Input: text}}, 5},
+		"backfill":         {&command.RunSchedule{Schedule: "s", BackfillTimes: make([]job.Time, 5)}, 6},
+		"backfill of runs": {&command.RunSchedule{Schedule: "s", BackfillTimes: make([]job.Time, 5), RunSpec: &job.RunSpec{Input: text}}, 5},
 		"local ticks":      {&command.ReportTicks{Schedule: "s", Ticks: []command.LocalTick{fired, {}, fired}}, 3},
 		"twins":            {&command.ChangeTwin{Agents: []job.Key{"a", "b"}, Patch: job.JSON("{}")}, 2},
-		"redrive":          {&command.Redrive{Jobs: make([]job.ID, 4), Payload: text}, 3},
+		"redrive":          {&command.Redrive{Jobs: make([]job.ID, 4), NewPayload: text}, 3},
 	} {
-		if _, got := b.m.CostEstimator().FitEntry([]command.Item{{Command: c.command}}, cost.MaxRelatedBytes); got/size != c.copies {
+		if _, got := b.machine.CostEstimator().ItemsFittingInEntry([]command.Item{{Command: c.command}}, cost.MaxRelatedBytes); got/size != c.copies {
 			t.Errorf("%s touches %d bytes, want %d copies of %d", name, got, c.copies, size)
 		}
 	}

@@ -32,8 +32,8 @@ func readEvents(t *testing.T, s *feed.Subscription, n int) []job.Event {
 	return all
 }
 
-// withoutRows takes away what is not stored.
-func withoutRows(events []job.Event) []job.Event {
+// eventsWithoutJobRows takes away what is not stored.
+func eventsWithoutJobRows(events []job.Event) []job.Event {
 	out := make([]job.Event, len(events))
 	for i, e := range events {
 		e.Row = nil
@@ -53,24 +53,24 @@ func TestFeed(t *testing.T) {
 	t.Run("the ring, SQLite and a restart tell the same", func(t *testing.T) {
 		b := newHarness(t, Config{})
 		fill(b, 50)
-		live := withoutRows(readEvents(t, b.m.Feed().Subscribe(job.EventID{}), 150))
+		live := eventsWithoutJobRows(readEvents(t, b.machine.Feed().Subscribe(job.EventID{}), 150))
 		for i := 1; i < len(live); i++ {
 			if !live[i-1].ID.Less(live[i].ID) {
 				t.Fatalf("%s before %s", live[i-1].ID, live[i].ID)
 			}
 		}
 		b.reopen()
-		if stored := readEvents(t, b.m.Feed().Subscribe(job.EventID{}), 150); !reflect.DeepEqual(live, stored) {
+		if stored := readEvents(t, b.machine.Feed().Subscribe(job.EventID{}), 150); !reflect.DeepEqual(live, stored) {
 			t.Errorf("stored events differ:\n%+v\n%+v", live[0], stored[0])
 		}
 	})
 	t.Run("a listener resumes anywhere without a gap or a repeat", func(t *testing.T) {
 		b := newHarness(t, Config{})
 		fill(b, 5)
-		all := withoutRows(readEvents(t, b.m.Feed().Subscribe(job.EventID{}), 15))
+		all := eventsWithoutJobRows(readEvents(t, b.machine.Feed().Subscribe(job.EventID{}), 15))
 		for range 2 {
 			for i, e := range all[:14] {
-				if got := withoutRows(readEvents(t, b.m.Feed().Subscribe(e.ID), 14-i)); !reflect.DeepEqual(got, all[i+1:]) {
+				if got := eventsWithoutJobRows(readEvents(t, b.machine.Feed().Subscribe(e.ID), 14-i)); !reflect.DeepEqual(got, all[i+1:]) {
 					t.Errorf("after %s: %v", e.ID, got)
 				}
 			}
@@ -82,7 +82,7 @@ func TestFeed(t *testing.T) {
 		fill(b, 30)
 		b.reopen()
 		fill(b, 30) // these are in the ring
-		all := readEvents(t, b.m.Feed().Subscribe(job.EventID{}), 180)
+		all := readEvents(t, b.machine.Feed().Subscribe(job.EventID{}), 180)
 		for i, e := range all {
 			if want := (job.EventID{Index: uint64(i/3 + 1), N: uint32(i % 3)}); e.ID != want {
 				t.Fatalf("event %d has id %s, want %s", i, e.ID, want)
@@ -95,7 +95,7 @@ func TestFeed(t *testing.T) {
 		for i := range batch {
 			batch[i] = submitCommand(nil)
 		}
-		slow := b.m.Feed().Subscribe(job.EventID{})
+		slow := b.machine.Feed().Subscribe(job.EventID{})
 		const entries = copyOfMaxRingEvents/1000 + 20
 		for range entries {
 			b.apply(batch...)
@@ -111,15 +111,15 @@ func TestFeed(t *testing.T) {
 	t.Run("events that exceed the ring are read from SQLite", func(t *testing.T) {
 		b := newHarness(t, Config{})
 		big := job.JSON(`"` + string(make([]byte, job.MaxPayloadBytes-2)) + `"`)
-		for range 2 * b.m.cfg.MaxEventRingBytes / job.MaxPayloadBytes {
+		for range 2 * b.machine.cfg.MaxEventRingBytes / job.MaxPayloadBytes {
 			b.mustApply(submitCommand(func(x *job.Spec) { x.Payload = big }))
 			b.flush()
 		}
-		readEvents(t, b.m.Feed().Subscribe(job.EventID{}), 2*b.m.cfg.MaxEventRingBytes/job.MaxPayloadBytes)
+		readEvents(t, b.machine.Feed().Subscribe(job.EventID{}), 2*b.machine.cfg.MaxEventRingBytes/job.MaxPayloadBytes)
 	})
 	t.Run("waits for the next event and for its context", func(t *testing.T) {
 		b := newHarness(t, Config{})
-		s := b.m.Feed().Subscribe(b.m.Feed().LastEvent())
+		s := b.machine.Feed().Subscribe(b.machine.Feed().LastEvent())
 		got := make(chan []job.Event)
 		go func() {
 			events, _ := s.Next(t.Context())
@@ -139,57 +139,57 @@ func TestFeed(t *testing.T) {
 	t.Run("what is trimmed is refused, what is kept is not", func(t *testing.T) {
 		b := newHarness(t, Config{})
 		fill(b, 10)
-		b.mustApply(&command.TrimFeed{Through: 4})
+		b.mustApply(&command.TrimFeed{ThroughIndex: 4})
 		for range 2 {
 			for _, after := range []job.EventID{{}, {Index: 2, N: math.MaxUint32}, {Index: 4, N: 1}} {
-				_, err := b.m.Feed().Subscribe(after).Next(t.Context())
+				_, err := b.machine.Feed().Subscribe(after).Next(t.Context())
 				wantCode(t, err, "events_trimmed")
 			}
-			if first := b.m.Feed().FirstEvent(); first != lastEventIDOfEntry(4) {
+			if first := b.machine.Feed().OldestCursor(); first != lastEventIDOfEntry(4) {
 				t.Errorf("first event %s", first)
 			}
-			events := readEvents(t, b.m.Feed().Subscribe(b.m.Feed().FirstEvent()), 18)
+			events := readEvents(t, b.machine.Feed().Subscribe(b.machine.Feed().OldestCursor()), 18)
 			if events[0].ID.Index != 5 {
 				t.Errorf("begins with %s", events[0].ID)
 			}
-			if events, err := b.m.JobEvents(t.Context(), 1); err != nil || len(events) > 1 {
+			if events, err := b.machine.JobEvents(t.Context(), 1); err != nil || len(events) > 1 {
 				t.Errorf("events of an old job: %v, %v", events, err)
 			}
 			b.reopen()
 		}
-		b.mustApply(&command.TrimFeed{Through: 2}) // backwards: nothing happens
-		b.mustApply(&command.TrimFeed{Through: math.MaxUint64})
+		b.mustApply(&command.TrimFeed{ThroughIndex: 2}) // backwards: nothing happens
+		b.mustApply(&command.TrimFeed{ThroughIndex: math.MaxUint64})
 		b.flush()
-		if got := b.m.Feed().FirstEvent(); got != lastEventIDOfEntry(b.index-1) {
+		if got := b.machine.Feed().OldestCursor(); got != lastEventIDOfEntry(b.lastIndex-1) {
 			t.Errorf("first event %s, a trim reaches up to the entry before its own", got)
 		}
-		if n := b.m.Stats().FeedBytes; n != 0 {
+		if n := b.machine.Stats().FeedBytes; n != 0 {
 			t.Errorf("%d bytes are said to be stored", n)
 		}
 	})
 	t.Run("the leader is asked to trim when it is over its size", func(t *testing.T) {
 		b := newHarness(t, Config{})
 		b.setSetting("event_feed_size", 2000)
-		if _, ok := b.m.FeedTrimIndex(math.MaxUint64); ok {
+		if _, ok := b.machine.FeedTrimIndex(math.MaxUint64); ok {
 			t.Error("an empty feed is to be trimmed")
 		}
 		fill(b, 200)
 		b.flush()
-		size := b.m.Stats().FeedBytes
-		through, ok := b.m.FeedTrimIndex(math.MaxUint64)
-		if !ok || through == 0 || through >= b.index {
+		size := b.machine.Stats().FeedBytes
+		through, ok := b.machine.FeedTrimIndex(math.MaxUint64)
+		if !ok || through == 0 || through >= b.lastIndex {
 			t.Fatalf("through %d, %v; the feed has %d bytes", through, ok, size)
 		}
-		b.mustApply(&command.TrimFeed{Through: through})
+		b.mustApply(&command.TrimFeed{ThroughIndex: through})
 		b.flush()
-		if n := b.m.Stats().FeedBytes; n > 2000 || n < 1000 {
+		if n := b.machine.Stats().FeedBytes; n > 2000 || n < 1000 {
 			t.Errorf("%d bytes are left", n)
 		}
 		var sum int64
-		if err := b.m.live.DB.ScanPool.QueryRowContext(t.Context(), "SELECT sum(length(doc)) FROM feed").Scan(&sum); err != nil || sum != b.m.Stats().FeedBytes {
-			t.Errorf("the size is kept as %d, and is %d, %v", b.m.Stats().FeedBytes, sum, err)
+		if err := b.machine.live.DB.ScanPool.QueryRowContext(t.Context(), "SELECT sum(length(doc)) FROM feed").Scan(&sum); err != nil || sum != b.machine.Stats().FeedBytes {
+			t.Errorf("the size is kept as %d, and is %d, %v", b.machine.Stats().FeedBytes, sum, err)
 		}
-		if _, ok := b.m.FeedTrimIndex(math.MaxUint64); ok {
+		if _, ok := b.machine.FeedTrimIndex(math.MaxUint64); ok {
 			t.Error("it is to be trimmed again")
 		}
 	})
@@ -203,7 +203,7 @@ func TestFeedFilteredByEventType(t *testing.T) {
 		b.mustApply(&command.SetQueue{Queue: "q"})
 	}
 	types := []job.EventType{job.QueuePaused, job.QueueResumed}
-	live := b.m.Feed().SubscribeTypes(b.m.Feed().LastEvent(), types...)
+	live := b.machine.Feed().SubscribeTypes(b.machine.Feed().LastEvent(), types...)
 	for range 3 {
 		b.apply(submitCommand(nil), submitCommand(nil))
 		changed()
@@ -216,9 +216,9 @@ func TestFeedFilteredByEventType(t *testing.T) {
 	}
 	// The same from the store, and what follows from the ring.
 	b.flush()
-	b.m.feed.Reset(b.index, 0, b.m.feed.Size())
-	late := b.m.Feed().SubscribeTypes(job.EventID{}, types...)
-	if again := readEvents(t, late, 6); !reflect.DeepEqual(withoutRows(got), withoutRows(again)) {
+	b.machine.feed.Reset(b.lastIndex, 0, b.machine.feed.SizeOnDisk())
+	late := b.machine.Feed().SubscribeTypes(job.EventID{}, types...)
+	if again := readEvents(t, late, 6); !reflect.DeepEqual(eventsWithoutJobRows(got), eventsWithoutJobRows(again)) {
 		t.Errorf("got %v, want %v", again, got)
 	}
 	b.apply(submitCommand(nil))

@@ -18,30 +18,30 @@ import (
 // flushBatch is everything that one transaction writes: the state between two entries,
 // as far as it changed since the flush before.
 type flushBatch struct {
-	index, term      uint64
-	lastTime         job.Time
-	lastID           job.ID
-	lastChunkID      int64
-	clusterID        string
-	feedTrimmedIndex uint64
-	restoreIndex     uint64
-	digest           Digest
-	raftConfig       raftConfiguration
-	marker           *SnapshotMarker
-	migrateTo        int
+	appliedIndex, appliedTerm uint64
+	lastEntryTime             job.Time
+	lastID                    job.ID
+	lastChunkID               int64
+	clusterID                 string
+	feedTrimmedIndex          uint64
+	restoreIndex              uint64
+	digest                    Digest
+	raftConfig                raftConfiguration
+	snapshotMarker            *SnapshotMarker
+	migrateToVersion          int
 
 	rowCount    int // how many are written
 	feedEntries []*feed.Entry
 }
 
-// maxRowsForCompaction is the size from which a flush has no time to compact segments.
-const maxRowsForCompaction = 4096
+// maxFlushRowsToCompact is the size from which a flush has no time to compact segments.
+const maxFlushRowsToCompact = 4096
 
 // flushOptions says what a flush is for, beyond writing what is dirty.
 type flushOptions struct {
-	marker *SnapshotMarker // stored with the flush, unless it is nil
-	sync   bool
-	force  bool
+	snapshotMarker  *SnapshotMarker // stored with the flush, unless it is nil
+	fsync           bool
+	evenIfUnchanged bool
 }
 
 // With more than busyRowsPerSecond changed rows a second there are busyFlushInterval between two flushes: most
@@ -61,25 +61,25 @@ func (m *Machine) Run(ctx context.Context) error {
 	for {
 		select {
 		case <-ctx.Done():
-			return m.flushNow(flushOptions{sync: true, force: true})
-		case <-m.stopped:
+			return m.flushNow(flushOptions{fsync: true, evenIfUnchanged: true})
+		case <-m.stoppedCh:
 			return m.fatalError()
-		case <-m.flusher.wake:
+		case <-m.flusher.wakeCh:
 		}
 		start := time.Now()
 		if err := m.flushNow(flushOptions{}); err != nil {
 			return err
 		}
 		every := m.cfg.MinFlushInterval
-		if m.flusher.busy.Load() {
+		if m.flusher.highLoad.Load() {
 			every = max(every, busyFlushInterval)
 		}
 		pace.Reset(max(0, every-time.Since(start)))
 		select {
 		case <-ctx.Done():
-		case <-m.stopped:
+		case <-m.stoppedCh:
 		case <-pace.C:
-		case <-m.flusher.wakeUrgent:
+		case <-m.flusher.urgentWakeCh:
 		}
 	}
 }
@@ -110,7 +110,7 @@ func (m *Machine) WaitFlushed(ctx context.Context) error {
 		}
 		select {
 		case <-flushed:
-		case <-m.stopped:
+		case <-m.stoppedCh:
 			return m.fatalError()
 		case <-ctx.Done():
 			return context.Cause(ctx)
@@ -119,7 +119,7 @@ func (m *Machine) WaitFlushed(ctx context.Context) error {
 }
 
 // Flushing reports whether a flush is writing to SQLite. It never waits.
-func (m *Machine) Flushing() bool { return m.flusher.writing.Load() }
+func (m *Machine) Flushing() bool { return m.flusher.writeInProgress.Load() }
 
 // flushNow writes what is dirty now. It waits for a flush under way.
 func (m *Machine) flushNow(opts flushOptions) error {
@@ -133,19 +133,19 @@ func (m *Machine) flushLocked(opts flushOptions) error {
 		return err
 	}
 	start := time.Now()
-	f := &m.flusher.batch
+	f := &m.flusher.reusableBatch
 	if !m.collectDirty(f, opts) {
 		return nil
 	}
-	m.flusher.busy.Store(float64(f.rowCount) > busyRowsPerSecond*start.Sub(m.flusher.lastFlushAt).Seconds())
+	m.flusher.highLoad.Store(float64(f.rowCount) > busyRowsPerSecond*start.Sub(m.flusher.lastFlushAt).Seconds())
 	m.flusher.lastFlushAt = start
-	m.flusher.writing.Store(true)
-	if f.migrateTo != 0 { // readers ask for the columns that there are
+	m.flusher.writeInProgress.Store(true)
+	if f.migrateToVersion != 0 { // readers ask for the columns that there are
 		m.live.SwapMu.Lock()
 		defer m.live.SwapMu.Unlock()
 	}
-	err := m.live.DB.Write(database.WriteOptions{Sync: opts.sync, HighLoad: m.flusher.busy.Load(), MigrateTo: f.migrateTo}, func(tx *database.Tx) error {
-		if err := m.live.Tables.Write(tx, f.rowCount < maxRowsForCompaction); err != nil {
+	err := m.live.DB.Write(database.WriteOptions{Sync: opts.fsync, HighLoad: m.flusher.highLoad.Load(), MigrateToVersion: f.migrateToVersion}, func(tx *database.Tx) error {
+		if err := m.live.Tables.Write(tx, f.rowCount < maxFlushRowsToCompact); err != nil {
 			return err
 		}
 		feedBytes, err := m.feed.Write(tx, f.feedEntries, f.feedTrimmedIndex, f.restoreIndex)
@@ -157,15 +157,15 @@ func (m *Machine) flushLocked(opts flushOptions) error {
 		}
 		return f.writeMeta(tx, feedBytes)
 	})
-	m.flusher.writing.Store(false)
+	m.flusher.writeInProgress.Store(false)
 	if err != nil {
-		err = fmt.Errorf("flush up to log index %d: %w", f.index, err)
-		m.fail(err)
+		err = fmt.Errorf("flush up to log index %d: %w", f.appliedIndex, err)
+		m.stopWithError(err)
 		m.log.Error("the database can't be written; this node stops", obs.Err(err))
 		return err
 	}
-	if f.migrateTo != 0 {
-		m.live.CurrentSchemaVersion.Store(int64(f.migrateTo))
+	if f.migrateToVersion != 0 {
+		m.live.CurrentSchemaVersion.Store(int64(f.migrateToVersion))
 	}
 	m.finishFlush(f, opts)
 	m.metrics.observeFlush(f.rowCount, time.Since(start))
@@ -179,41 +179,41 @@ func (m *Machine) collectDirty(f *flushBatch, opts flushOptions) bool {
 	m.live.ApplyMu.Lock()
 	defer m.live.ApplyMu.Unlock()
 	s := m.state
-	if opts.marker != nil {
-		m.snapshotMarker = *opts.marker
-		if opts.marker.Index > s.index {
+	if opts.snapshotMarker != nil {
+		m.snapshotMarker = *opts.snapshotMarker
+		if opts.snapshotMarker.Index > s.appliedIndex {
 			// Entries that never reach apply, such as a barrier, move the log too.
-			m.setPosition(opts.marker.Index, max(s.term, opts.marker.Term))
+			m.setAppliedPosition(opts.snapshotMarker.Index, max(s.appliedTerm, opts.snapshotMarker.Term))
 		}
-		m.adoptConfiguration(m.snapshotMarker)
+		m.adoptMarkerRaftConfig(m.snapshotMarker)
 	}
-	if s.index == m.flusher.flushedIndex.Load() && s.pendingMigration == 0 && !opts.force {
+	if s.appliedIndex == m.flusher.flushedIndex.Load() && s.pendingSchemaVersion == 0 && !opts.evenIfUnchanged {
 		return false
 	}
 	select {
-	case <-m.flusher.wakeUrgent: // this flush covers the rows that it was sent for
+	case <-m.flusher.urgentWakeCh: // this flush covers the rows that it was sent for
 	default:
 	}
-	f.index, f.term, f.lastTime = s.index, s.term, s.lastTime
-	f.lastID, f.lastChunkID, f.clusterID, f.feedTrimmedIndex = s.lastID, s.lastChunkID, s.clusterID, s.feedTrimmedIndex
+	f.appliedIndex, f.appliedTerm, f.lastEntryTime = s.appliedIndex, s.appliedTerm, s.lastEntryTime
+	f.lastID, f.lastChunkID, f.clusterID, f.feedTrimmedIndex = s.lastIssuedID, s.lastLogChunkID, s.clusterID, s.feedTrimmedIndex
 	f.raftConfig, f.digest, f.restoreIndex = s.raftConfig, s.digest, s.activeSettings.RestoreIndex
-	f.marker, f.migrateTo = opts.marker, s.pendingMigration
-	s.pendingMigration = 0
-	f.feedEntries, s.unflushedFeed, s.unflushedFeedBytes = s.unflushedFeed, f.feedEntries[:0], 0
-	f.rowCount = len(f.feedEntries) + s.requestLog.TakeDirty() + s.tables.TakeDirty(tables.FlushInfo{PreviousIndex: m.flusher.flushedIndex.Load(), LastID: s.lastID})
+	f.snapshotMarker, f.migrateToVersion = opts.snapshotMarker, s.pendingSchemaVersion
+	s.pendingSchemaVersion = 0
+	f.feedEntries, s.unflushedFeedEntries, s.unflushedFeedBytes = s.unflushedFeedEntries, f.feedEntries[:0], 0
+	f.rowCount = len(f.feedEntries) + s.requestLog.TakeDirty() + s.tables.TakeDirty(tables.FlushInfo{PreviousIndex: m.flusher.flushedIndex.Load(), LastID: s.lastIssuedID})
 	return true
 }
 
 // finishFlush tells everybody that SQLite has what the flush held.
 func (m *Machine) finishFlush(f *flushBatch, opts flushOptions) {
 	m.feed.AfterCommit()
-	m.flusher.flushedIndex.Store(f.index)
-	if opts.sync {
-		m.flusher.syncedIndex.Store(f.index)
+	m.flusher.flushedIndex.Store(f.appliedIndex)
+	if opts.fsync {
+		m.flusher.syncedIndex.Store(f.appliedIndex)
 	}
 	m.live.Tables.MarkFlushed()
 	m.live.ApplyMu.Lock()
-	m.state.requestLog.MarkFlushed(f.index)
+	m.state.requestLog.MarkFlushed(f.appliedIndex)
 	m.live.ApplyMu.Unlock()
 	m.flusher.flushDone.Broadcast()
 }
@@ -221,17 +221,17 @@ func (m *Machine) finishFlush(f *flushBatch, opts flushOptions) {
 // flushState is the progress of the flusher.
 type flushState struct {
 	// mu is held during a flush. Acquire it before the locks of tables.Live.
-	mu          sync.Mutex
-	batch       flushBatch  // reused for each flush
-	lastFlushAt time.Time   // when the last flush started
-	busy        atomic.Bool // so many rows change that flushes should be less frequent
-	writing     atomic.Bool // see Machine.Flushing
+	mu              sync.Mutex
+	reusableBatch   flushBatch  // reused for each flush
+	lastFlushAt     time.Time   // when the last flush started
+	highLoad        atomic.Bool // so many rows change that flushes should be less frequent
+	writeInProgress atomic.Bool // see Machine.Flushing
 
 	// Log indexes.
 	flushedIndex atomic.Uint64 // entries up to this one are in SQLite
 	syncedIndex  atomic.Uint64 // entries up to this one have been fsynced
 
-	flushDone  notify.Broadcaster // flushedIndex has advanced
-	wake       chan struct{}      // there are dirty rows
-	wakeUrgent chan struct{}      // there are so many that the flusher should not pause
+	flushDone    notify.Broadcaster // flushedIndex has advanced
+	wakeCh       chan struct{}      // there are dirty rows
+	urgentWakeCh chan struct{}      // there are so many that the flusher should not pause
 }

@@ -26,7 +26,7 @@ func TestFlushIntervalGrowsUnderLoad(t *testing.T) {
 			t.Helper()
 			time.Sleep(d)
 			synctest.Wait()
-			if got := b.m.flusher.flushedIndex.Load() == b.index; got != flushed {
+			if got := b.machine.flusher.flushedIndex.Load() == b.lastIndex; got != flushed {
 				t.Errorf("after %s, flushed is %t", d, got)
 			}
 		}

@@ -15,23 +15,23 @@ import (
 
 // harness is a machine with a running flusher and the log that it was fed.
 type harness struct {
-	t            testing.TB
-	cfg          Config
-	m            *Machine
-	now          job.Time
-	index        uint64
-	log          []Entry
-	results      [][]command.Result
-	rowSnapshots []rowSnapshot
-	stop         func()
+	t              testing.TB
+	cfg            Config
+	machine        *Machine
+	now            job.Time
+	lastIndex      uint64
+	appliedEntries []Entry
+	resultsByEntry [][]command.Result
+	rowSnapshots   []rowSnapshot
+	stopFlusher    func()
 	// allowAnomalies keeps verifyAndHash from failing the test when it finds anomalies.
 	allowAnomalies bool
 }
 
 // rowSnapshot is a version of a job as it was when it was made.
 type rowSnapshot struct {
-	row     *job.Job
-	encoded []byte
+	row               *job.Job
+	encodedAtCreation []byte
 }
 
 // maxRowSnapshots is how many rows a test remembers at most.
@@ -39,7 +39,7 @@ const maxRowSnapshots = 2000
 
 // snapshotRows keeps the rows that the newest entry has made.
 func (ha *harness) snapshotRows() {
-	events, err := ha.m.feed.SubscribeIncludingTrimmed(lastEventIDOfEntry(ha.index - 1)).Poll(context.Background())
+	events, err := ha.machine.feed.SubscribeIncludingTrimmed(lastEventIDOfEntry(ha.lastIndex - 1)).Poll(context.Background())
 	if err != nil {
 		ha.t.Fatal(err)
 	}
@@ -61,7 +61,7 @@ func (ha *harness) encodeJob(row *job.Job) []byte {
 // checkRowsImmutable proves that rows are immutable: whoever reads one does so without a lock.
 func (ha *harness) checkRowsImmutable() {
 	for _, x := range ha.rowSnapshots {
-		if !bytes.Equal(x.encoded, ha.encodeJob(x.row)) {
+		if !bytes.Equal(x.encodedAtCreation, ha.encodeJob(x.row)) {
 			ha.t.Errorf("job %d was changed after revision %d had been stored", x.row.ID, x.row.Rev)
 		}
 	}
@@ -91,7 +91,7 @@ func skipIfShort(t *testing.T) {
 func newHarnessWithLatestSchema(t testing.TB) *harness {
 	t.Helper()
 	b := newHarness(t, Config{})
-	b.mustApply(&command.Migrate{To: schema.NewestVersion})
+	b.mustApply(&command.Migrate{ToVersion: schema.NewestVersion})
 	return b
 }
 
@@ -104,8 +104,8 @@ func (ha *harness) open() {
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
 	go func() { done <- m.Run(ctx) }()
-	ha.m = m
-	ha.stop = func() {
+	ha.machine = m
+	ha.stopFlusher = func() {
 		cancel()
 		if err := <-done; err != nil {
 			ha.t.Errorf("run: %v", err)
@@ -114,15 +114,15 @@ func (ha *harness) open() {
 }
 
 func (ha *harness) close() {
-	if ha.m == nil {
+	if ha.machine == nil {
 		return
 	}
 	ha.checkRowsImmutable()
-	ha.stop()
-	if err := ha.m.Close(); err != nil {
+	ha.stopFlusher()
+	if err := ha.machine.Close(); err != nil {
 		ha.t.Error(err)
 	}
-	ha.m = nil
+	ha.machine = nil
 }
 
 // reopen stops the machine in good order and opens the database again.
@@ -145,19 +145,19 @@ func (ha *harness) apply(commands ...command.Command) []command.Result {
 func (ha *harness) applyItems(items ...command.Item) []command.Result {
 	ha.t.Helper()
 	ha.now++
-	ha.index++
-	e := command.Entry{Time: ha.now, Version: "test", Items: items}
+	ha.lastIndex++
+	e := command.Entry{LeaderTime: ha.now, WriterVersion: "test", Items: items}
 	data, err := e.Append(nil)
 	if err != nil {
 		ha.t.Fatal(err)
 	}
-	entry := Entry{Index: ha.index, Term: 1, Data: data}
-	ha.log = append(ha.log, entry)
-	all, err := ha.m.Apply([]Entry{entry})
+	entry := Entry{Index: ha.lastIndex, Term: 1, Data: data}
+	ha.appliedEntries = append(ha.appliedEntries, entry)
+	all, err := ha.machine.Apply([]Entry{entry})
 	if err != nil {
 		ha.t.Fatal(err)
 	}
-	ha.results = append(ha.results, all[0])
+	ha.resultsByEntry = append(ha.resultsByEntry, all[0])
 	ha.snapshotRows()
 	ha.checkRowsRoundTrip()
 	return all[0]
@@ -176,7 +176,7 @@ func (ha *harness) mustApply(c command.Command) command.Result {
 // setSetting sets a setting of the cluster.
 func (ha *harness) setSetting(name string, value int64) {
 	ha.t.Helper()
-	ha.mustApply(&command.Migrate{To: schema.NewestVersion})
+	ha.mustApply(&command.Migrate{ToVersion: schema.NewestVersion})
 	ha.mustApply(&command.SetSettings{Set: []model.SettingValue{{Name: name, Value: value}}})
 }
 
@@ -195,7 +195,7 @@ func (ha *harness) mustReject(c command.Command, code string) *job.Error {
 
 func (ha *harness) job(id job.ID) *job.Job {
 	ha.t.Helper()
-	j, err := ha.m.Job(ha.t.Context(), id)
+	j, err := ha.machine.Job(ha.t.Context(), id)
 	if err != nil {
 		ha.t.Fatal(err)
 	}
@@ -204,7 +204,7 @@ func (ha *harness) job(id job.ID) *job.Job {
 
 func (ha *harness) flush() {
 	ha.t.Helper()
-	if err := ha.m.Flush(ha.t.Context()); err != nil {
+	if err := ha.machine.Flush(ha.t.Context()); err != nil {
 		ha.t.Fatal(err)
 	}
 }

@@ -26,11 +26,11 @@ func TestInconsistentDatabaseIsReported(t *testing.T) {
 	} {
 		t.Run(change, func(t *testing.T) {
 			b := newHarnessWithLatestSchema(t)
-			b.m.cfg.OnDamage = func(err error) { t.Errorf("the node would give up its database: %v", err) }
+			b.machine.cfg.OnDamage = func(err error) { t.Errorf("the node would give up its database: %v", err) }
 			b.completeJobs(segment.MinJobsPerSegment)
 			b.mustApply(idempotentSubmit("k", "h"))
-			b.verify()
-			db, err := sql.Open("sqlite", b.m.live.DB.Path)
+			b.verifyAndHash()
+			db, err := sql.Open("sqlite", b.machine.live.DB.Path)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -38,8 +38,8 @@ func TestInconsistentDatabaseIsReported(t *testing.T) {
 			execMutation(t, db, change)
 
 			path := filepath.Join(t.TempDir(), "backup")
-			_, verified := b.m.WaitForStateHash(t.Context(), b.mustApply(&command.Verify{}).Index)
-			_, saved := b.m.Backup(t.Context(), path, time.Now(), "v")
+			_, verified := b.machine.WaitForStateHash(t.Context(), b.mustApply(&command.Verify{}).Index)
+			_, saved := b.machine.Backup(t.Context(), path, time.Now(), "v")
 			for _, err := range []error{verified, saved} {
 				if e, ok := errors.AsType[*job.Error](err); !ok || e.Code != integrity.CodeInconsistent {
 					t.Errorf("got %v", err)

@@ -95,7 +95,7 @@ func commandForAction(b *harness, a model.Action, j *job.Job, next job.State) co
 	case model.ActPause, model.ActResume:
 		return &command.PauseJob{Job: j.ID, Paused: a == model.ActPause}
 	case model.ActChange:
-		return &command.SetJob{Job: j.ID, Set: job.Change{Priority: new(9)}}
+		return &command.SetJob{Job: j.ID, Change: job.Change{Priority: new(9)}}
 	default:
 		b.t.Fatalf("no command for action %v", a)
 		return nil
@@ -156,7 +156,7 @@ func (ha *harness) checkTransition(s job.State, a model.Action, next job.State) 
 	if next != 0 {
 		allowed = model.TransitionAllowed(s, a, next)
 	}
-	after, err := ha.m.Job(ha.t.Context(), j.ID)
+	after, err := ha.machine.Job(ha.t.Context(), j.ID)
 	if !allowed {
 		if errors.Is(err, job.ErrJobNotFound) || after.State != s || after.Rev != j.Rev {
 			ha.t.Errorf("a refused action changed the job: %+v, %v", after, err)

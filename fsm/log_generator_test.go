@@ -16,37 +16,37 @@ import (
 // commands that come again. It looks at a model machine to find what fits. What it says is
 // what a node would let pass: everything else is refused before it gets into a log.
 type logGenerator struct {
-	r         *rand.Rand
-	b         *harness
-	lastJobID job.ID
-	// batches are those that were made.
-	batches []job.ID
+	rng          *rand.Rand
+	modelHarness *harness
+	lastJobID    job.ID
+	// createdBatches are those that were made.
+	createdBatches []job.ID
 	// rejectionsByCode counts the refusals by their codes.
 	rejectionsByCode map[string]int
 }
 
 func newLogGenerator(seed uint64, b *harness) *logGenerator {
-	return &logGenerator{r: rand.New(rand.NewPCG(seed, 42)), b: b, rejectionsByCode: make(map[string]int)}
+	return &logGenerator{rng: rand.New(rand.NewPCG(seed, 42)), modelHarness: b, rejectionsByCode: make(map[string]int)}
 }
 
 // oneIn reports whether something happens that does so once in n times.
-func (a *logGenerator) oneIn(n int) bool { return a.r.IntN(n) == 0 }
+func (a *logGenerator) oneIn(n int) bool { return a.rng.IntN(n) == 0 }
 
 // pick returns one of some values.
-func pick[T any](a *logGenerator, values ...T) T { return values[a.r.IntN(len(values))] }
+func pick[T any](a *logGenerator, values ...T) T { return values[a.rng.IntN(len(values))] }
 
 func (a *logGenerator) randomJobID() job.ID {
 	if a.lastJobID == 0 {
 		return 1
 	}
 	// Mostly new ones, now and then an old one or one that never was.
-	switch a.r.IntN(20) {
+	switch a.rng.IntN(20) {
 	case 0:
-		return job.ID(a.r.Int64N(int64(a.lastJobID))) + 1
+		return job.ID(a.rng.Int64N(int64(a.lastJobID))) + 1
 	case 1:
 		return a.lastJobID + 100
 	default:
-		return max(1, a.lastJobID-job.ID(a.r.Int64N(30)))
+		return max(1, a.lastJobID-job.ID(a.rng.Int64N(30)))
 	}
 }
 
@@ -54,7 +54,7 @@ func (a *logGenerator) randomJobID() job.ID {
 func (a *logGenerator) jobInState(states ...job.State) job.ID {
 	for range 8 {
 		id := a.randomJobID()
-		j, err := a.b.m.Job(context.Background(), id)
+		j, err := a.modelHarness.machine.Job(context.Background(), id)
 		if err == nil && (len(states) == 0 || slices.Contains(states, j.State)) {
 			return id
 		}
@@ -62,35 +62,35 @@ func (a *logGenerator) jobInState(states ...job.State) job.ID {
 	return a.randomJobID()
 }
 
-func (a *logGenerator) fence(id job.ID) job.Fence {
-	j, err := a.b.m.Job(context.Background(), id)
+func (a *logGenerator) randomFence(id job.ID) job.Fence {
+	j, err := a.modelHarness.machine.Job(context.Background(), id)
 	if err != nil || a.oneIn(15) {
-		return job.Fence(a.r.Uint64N(100))
+		return job.Fence(a.rng.Uint64N(100))
 	}
 	return j.Fence
 }
 
-func (a *logGenerator) nearFuture() job.Time         { return a.b.now + job.Time(a.r.IntN(30)) }
-func (a *logGenerator) randomDuration() job.Duration { return job.Duration(1 + a.r.IntN(20)) }
-func (a *logGenerator) queue() string                { return fmt.Sprint("queue-", a.r.IntN(3)) }
-func (a *logGenerator) typ() string                  { return fmt.Sprint("type-", a.r.IntN(2)) }
-func (a *logGenerator) key() string                  { return fmt.Sprint("key-", a.r.IntN(2)) }
-func (a *logGenerator) failure() *job.Failure {
-	return &job.Failure{Kind: pick(a, "exit", "smtp"), Message: a.key()}
+func (a *logGenerator) nearFuture() job.Time         { return a.modelHarness.now + job.Time(a.rng.IntN(30)) }
+func (a *logGenerator) randomDuration() job.Duration { return job.Duration(1 + a.rng.IntN(20)) }
+func (a *logGenerator) randomQueue() string          { return fmt.Sprint("queue-", a.rng.IntN(3)) }
+func (a *logGenerator) randomJobType() string        { return fmt.Sprint("type-", a.rng.IntN(2)) }
+func (a *logGenerator) randomKey() string            { return fmt.Sprint("key-", a.rng.IntN(2)) }
+func (a *logGenerator) randomFailure() *job.Failure {
+	return &job.Failure{Kind: pick(a, "exit", "smtp"), Message: a.randomKey()}
 }
 
 // rarelyUsedQueue is a queue that has few jobs or none.
-func (a *logGenerator) rarelyUsedQueue() string { return fmt.Sprint("quiet-", a.r.IntN(10)) }
+func (a *logGenerator) rarelyUsedQueue() string { return fmt.Sprint("quiet-", a.rng.IntN(10)) }
 
-func (a *logGenerator) payload() job.JSON {
-	return job.JSON(fmt.Sprintf(`{"n":%d,"pad":"%0*d"}`, a.r.IntN(1000), a.r.IntN(300), 0))
+func (a *logGenerator) randomPayload() job.JSON {
+	return job.JSON(fmt.Sprintf(`{"n":%d,"pad":"%0*d"}`, a.rng.IntN(1000), a.rng.IntN(300), 0))
 }
 
-// spec is all that a submission may say, in any combination that is allowed.
-func (a *logGenerator) spec() job.Spec {
+// randomSpec is all that a submission may say, in any combination that is allowed.
+func (a *logGenerator) randomSpec() job.Spec {
 	for {
 		s := submitCommand(nil).Spec
-		s.Type, s.Queue, s.Priority, s.Payload = a.typ(), a.queue(), a.r.IntN(10), a.payload()
+		s.Type, s.Queue, s.Priority, s.Payload = a.randomJobType(), a.randomQueue(), a.rng.IntN(10), a.randomPayload()
 		if a.oneIn(20) {
 			s.Queue = a.rarelyUsedQueue()
 		}
@@ -98,17 +98,17 @@ func (a *logGenerator) spec() job.Spec {
 			s.Payload, s.PayloadBytes = nil, []byte{1, 2, 3}
 		}
 		if a.oneIn(4) {
-			s.RunAt = a.b.now + job.Time(a.r.IntN(40)) - 10
+			s.RunAt = a.modelHarness.now + job.Time(a.rng.IntN(40)) - 10
 		}
 		if a.oneIn(5) {
-			s.ExpiresAt = a.b.now + job.Time(a.r.IntN(30))
+			s.ExpiresAt = a.modelHarness.now + job.Time(a.rng.IntN(30))
 		}
 		if a.oneIn(3) {
-			s.IdempotencyKey = fmt.Sprint("key-", a.r.IntN(60))
+			s.IdempotencyKey = fmt.Sprint("key-", a.rng.IntN(60))
 		}
 		if a.oneIn(3) {
-			s.Tags, s.CorrelationID, s.Traceparent = []string{"a", "b"}, a.key(), "00-1-2-3"
-			s.Metadata = job.Labels{{Key: "k", Value: fmt.Sprint(a.r.IntN(5))}}
+			s.Tags, s.CorrelationID, s.Traceparent = []string{"a", "b"}, a.randomKey(), "00-1-2-3"
+			s.Metadata = job.Labels{{Key: "k", Value: fmt.Sprint(a.rng.IntN(5))}}
 			s.Retry = job.Retry{Backoff: job.BackoffList, Delays: []job.Duration{1, 2}}
 			s.Timeout, s.Lease, s.Retention = a.randomDuration(), job.Minute, a.randomDuration()
 		}
@@ -119,13 +119,13 @@ func (a *logGenerator) spec() job.Spec {
 			a.addDedup(&s)
 		}
 		if a.oneIn(4) {
-			s.DependsOn = &job.DependsOn{Jobs: []job.ID{a.randomJobID()}, OnFailure: job.DependencyFailurePolicy(a.r.IntN(3))}
+			s.DependsOn = &job.DependsOn{Jobs: []job.ID{a.randomJobID()}, OnFailure: job.DependencyFailurePolicy(a.rng.IntN(3))}
 			if other := a.randomJobID(); other != s.DependsOn.Jobs[0] {
 				s.DependsOn.Jobs = append(s.DependsOn.Jobs, other)
 			}
 		}
 		if a.oneIn(4) {
-			s.Batch = a.batch()
+			s.Batch = a.randomRecentBatchID()
 		}
 		if len(model.ValidateSpec(&s)) == 0 {
 			return s
@@ -136,50 +136,50 @@ func (a *logGenerator) spec() job.Spec {
 // addLimitKeys has a job name keys of limits.
 func (a *logGenerator) addLimitKeys(s *job.Spec) {
 	if a.oneIn(2) {
-		s.Concurrency = []job.Concurrency{{Key: a.key(), Limit: a.r.IntN(3), WhenFull: job.WhenFull(a.r.IntN(4))}}
+		s.Concurrency = []job.Concurrency{{Key: a.randomKey(), Limit: a.rng.IntN(3), WhenFull: job.WhenFull(a.rng.IntN(4))}}
 	}
 	if a.oneIn(2) {
-		s.Rate = []job.Rate{{Key: a.key(), N: 1 + a.r.IntN(3), Per: a.randomDuration()}}
+		s.Rate = []job.Rate{{Key: a.randomKey(), N: 1 + a.rng.IntN(3), Per: a.randomDuration()}}
 	}
 	if a.oneIn(2) {
-		s.FairnessKey = a.key()
+		s.FairnessKey = a.randomKey()
 	}
 	if a.oneIn(4) {
-		s.Placement = "sticky " + a.key()
+		s.Placement = "sticky " + a.randomKey()
 	}
 }
 
 // addDedup has a submission meet others.
 func (a *logGenerator) addDedup(s *job.Spec) {
-	switch a.r.IntN(3) {
+	switch a.rng.IntN(3) {
 	case 0:
-		s.Unique = &job.Unique{Digest: fmt.Sprint(s.Type, a.r.IntN(2)), OnConflict: job.OnConflict(a.r.IntN(3))}
-		switch a.r.IntN(4) {
+		s.Unique = &job.Unique{Digest: fmt.Sprint(s.Type, a.rng.IntN(2)), OnConflict: job.OnConflict(a.rng.IntN(3))}
+		switch a.rng.IntN(4) {
 		case 0:
-			s.Unique.Period = job.Duration(1 + a.r.IntN(30))
+			s.Unique.Period = job.Duration(1 + a.rng.IntN(30))
 		case 1:
 			s.Unique.States = job.StatesOf(job.Scheduled, job.Pending)
 		case 2:
 			s.Unique.States = job.StatesOf(job.States...)
 		}
 	case 1:
-		s.Debounce = &job.Debounce{Key: a.key(), Wait: a.randomDuration(), MaxWait: 30}
+		s.Debounce = &job.Debounce{Key: a.randomKey(), Wait: a.randomDuration(), MaxWait: 30}
 	case 2:
-		s.Collect = &job.Collect{Key: a.key(), Max: 2 + a.r.IntN(4), Wait: a.randomDuration()}
+		s.Collect = &job.Collect{Key: a.randomKey(), Max: 2 + a.rng.IntN(4), Wait: a.randomDuration()}
 	}
 }
 
-// template is a job that is made later.
-func (a *logGenerator) template() job.Template {
-	t := job.Template{Spec: a.spec(), Delay: job.Duration(a.r.IntN(2)), ExpiresIn: job.Duration(a.r.IntN(2) * 20), OmittedFields: job.FieldSet(a.r.UintN(128))}
+// randomTemplate is a job that is made later.
+func (a *logGenerator) randomTemplate() job.Template {
+	t := job.Template{Spec: a.randomSpec(), Delay: job.Duration(a.rng.IntN(2)), ExpiresIn: job.Duration(a.rng.IntN(2) * 20), OmittedFields: job.FieldSet(a.rng.UintN(128))}
 	t.RunAt, t.ExpiresAt, t.IdempotencyKey, t.Batch, t.Debounce, t.Collect, t.DependsOn = 0, 0, "", 0, nil, nil, nil
 	return t
 }
 
-func (a *logGenerator) submit() *command.Submit {
-	c := &command.Submit{Spec: a.spec(), BodyHash: []byte{byte(a.r.IntN(2))}}
+func (a *logGenerator) randomSubmit() *command.Submit {
+	c := &command.Submit{Spec: a.randomSpec(), BodyHash: []byte{byte(a.rng.IntN(2))}}
 	if c.Spec.Batch != 0 && a.oneIn(2) {
-		c.Caller = &command.Attempt{Job: a.jobInState(job.Dispatched, job.Running)}
+		c.CallerAttempt = &command.Attempt{Job: a.jobInState(job.Dispatched, job.Running)}
 	}
 	if c.Spec.RunAt == 0 && c.Spec.Debounce == nil && c.Spec.Collect == nil && a.oneIn(6) {
 		c.Delay = a.randomDuration()
@@ -189,24 +189,24 @@ func (a *logGenerator) submit() *command.Submit {
 	}
 	if d := c.Spec.DependsOn; d != nil {
 		for _, id := range d.Jobs {
-			if j, err := a.b.m.Job(context.Background(), id); err == nil && j.State == job.Completed && a.oneIn(2) {
+			if j, err := a.modelHarness.machine.Job(context.Background(), id); err == nil && j.State == job.Completed && a.oneIn(2) {
 				c.CompletedDeps = append(c.CompletedDeps, id)
 			}
 		}
 	}
 	if a.oneIn(3) {
-		to := a.assign()
+		to := a.randomAssignment()
 		c.Assign = &to
 	}
 	return c
 }
 
-// submitGroup are submissions of one command, which may depend on each other.
-func (a *logGenerator) submitGroup() (list []command.Submit) {
-	for i := range a.r.IntN(5) {
-		c := a.submit()
+// randomSubmitGroup are submissions of one command, which may depend on each other.
+func (a *logGenerator) randomSubmitGroup() (list []command.Submit) {
+	for i := range a.rng.IntN(5) {
+		c := a.randomSubmit()
 		if i > 0 && a.oneIn(4) && c.Spec.Debounce == nil && c.Spec.Collect == nil {
-			c.Spec.DependsOn = &job.DependsOn{Items: []int{a.r.IntN(i)}, OnFailure: job.DependencyFailurePolicy(a.r.IntN(3))}
+			c.Spec.DependsOn = &job.DependsOn{Items: []int{a.rng.IntN(i)}, OnFailure: job.DependencyFailurePolicy(a.rng.IntN(3))}
 			if u := c.Spec.Unique; u != nil && u.OnConflict == job.ConflictReplace {
 				u.OnConflict = job.ConflictReturn
 			}
@@ -216,16 +216,16 @@ func (a *logGenerator) submitGroup() (list []command.Submit) {
 	return list
 }
 
-func (a *logGenerator) assign() command.Assign {
+func (a *logGenerator) randomAssignment() command.Assign {
 	to := testAssignment()
 	if a.oneIn(4) {
-		to.Rates = []command.RateCharge{{Key: job.Key(a.key()), DelayMicros: a.r.Int64N(1e9)}}
+		to.RateCharges = []command.RateCharge{{Key: job.Key(a.randomKey()), DelayMicros: a.rng.Int64N(1e9)}}
 	}
 	return to
 }
 
-func (a *logGenerator) command() command.Command {
-	switch a.r.IntN(32) {
+func (a *logGenerator) randomCommand() command.Command {
+	switch a.rng.IntN(32) {
 	case 0, 1, 2:
 		return a.scheduleCommand()
 	case 3, 4, 5, 6:
@@ -235,40 +235,40 @@ func (a *logGenerator) command() command.Command {
 	case 9:
 		return a.declarationCommand()
 	case 10, 11, 12, 13:
-		return a.submit()
+		return a.randomSubmit()
 	}
 	id := a.randomJobID()
-	switch a.r.IntN(27) {
+	switch a.rng.IntN(27) {
 	case 0, 1, 2, 3:
-		return a.submit()
+		return a.randomSubmit()
 	case 4:
-		return &command.SubmitAll{Jobs: a.submitGroup()}
+		return &command.SubmitAll{Jobs: a.randomSubmitGroup()}
 	case 5:
 		return &command.Ready{Jobs: []job.ID{a.jobInState(job.Scheduled), a.jobInState(job.Scheduled), a.jobInState(job.Scheduled)}}
 	case 6, 7, 8, 9:
-		c := &command.Dispatch{Job: a.jobInState(job.Pending), Assign: a.assign()}
-		if j, err := a.b.m.Job(context.Background(), c.Job); err == nil && !a.oneIn(5) {
-			c.Queue = j.Queue
+		c := &command.Dispatch{Job: a.jobInState(job.Pending), Assign: a.randomAssignment()}
+		if j, err := a.modelHarness.machine.Job(context.Background(), c.Job); err == nil && !a.oneIn(5) {
+			c.ExpectedQueue = j.Queue
 		}
 		return c
 	case 10:
 		id = a.jobInState(job.Dispatched)
-		return &command.Start{Job: id, Fence: a.fence(id)}
+		return &command.Start{Job: id, Fence: a.randomFence(id)}
 	case 11:
 		if a.oneIn(3) {
-			return &command.SaveCheckpoint{Job: id, Fence: a.fence(id), Seq: 1 + a.r.Int64N(3), Data: make([]byte, a.r.IntN(2000))}
+			return &command.SaveCheckpoint{Job: id, Fence: a.randomFence(id), Seq: 1 + a.rng.Int64N(3), Data: make([]byte, a.rng.IntN(2000))}
 		}
 		if a.oneIn(3) {
-			return &command.SaveStep{Job: id, Fence: a.fence(id), Name: a.key(), Result: a.payload()}
+			return &command.SaveStep{Job: id, Fence: a.randomFence(id), Name: a.randomKey(), Result: a.randomPayload()}
 		}
 		if a.oneIn(2) {
-			return &command.SignalJob{Job: id, Name: a.key(), Payload: a.payload()}
+			return &command.SignalJob{Job: id, Name: a.randomKey(), Payload: a.randomPayload()}
 		}
-		return &command.Progress{Job: id, Fence: a.fence(id), Progress: job.Progress{Percent: a.r.Float64(), Message: "on the way"}}
+		return &command.Progress{Job: id, Fence: a.randomFence(id), Progress: job.Progress{Percent: a.rng.Float64(), Message: "on the way"}}
 	case 12, 13:
-		return &command.AppendLog{Job: id, Fence: a.fence(id), Lines: logLines(1+a.r.IntN(50), a.r.IntN(30), a.r.IntN(400))}
+		return &command.AppendLog{Job: id, Fence: a.randomFence(id), Lines: logLines(1+a.rng.IntN(50), a.rng.IntN(30), a.rng.IntN(400))}
 	case 14, 15, 16, 17, 18:
-		return a.finish(a.jobInState(job.Dispatched, job.Running))
+		return a.randomFinish(a.jobInState(job.Dispatched, job.Running))
 	case 19:
 		return &command.Cancel{Job: id, Reason: "because"}
 	case 20:
@@ -280,7 +280,7 @@ func (a *logGenerator) command() command.Command {
 	case 23:
 		c := &command.Redrive{Jobs: []job.ID{a.jobInState(job.Failed, job.TimedOut), a.jobInState(job.Failed, job.TimedOut), a.randomJobID()}}
 		if a.oneIn(2) {
-			c.Queue, c.Payload = a.queue(), a.payload()
+			c.NewQueue, c.NewPayload = a.randomQueue(), a.randomPayload()
 		}
 		return c
 	case 24:
@@ -296,125 +296,125 @@ func (a *logGenerator) command() command.Command {
 	}
 }
 
-// finish ends an attempt in one of the ways that the leader may decide.
-func (a *logGenerator) finish(id job.ID) command.Command {
-	c := &command.Finish{Job: id, Fence: a.fence(id)}
+// randomFinish ends an attempt in one of the ways that the leader may decide.
+func (a *logGenerator) randomFinish(id job.ID) command.Command {
+	c := &command.Finish{Job: id, Fence: a.randomFence(id)}
 	if a.oneIn(2) {
 		c.Outcome, c.NextState, c.Result = job.OutcomeCompleted, job.Completed, job.JSON(`{"ok":true}`)
 		return c
 	}
-	c.Outcome, c.NextState = job.Outcome(1+a.r.IntN(7)), pick(a, job.States...)
+	c.Outcome, c.NextState = job.Outcome(1+a.rng.IntN(7)), pick(a, job.States...)
 	if !a.oneIn(3) {
 		c.Outcome = pick(a, job.OutcomeFailed, job.OutcomeTimedOut, job.OutcomeSnoozed)
 		c.NextState = pick(a, job.Scheduled, job.Pending, job.Failed, job.TimedOut)
 	}
 	if a.oneIn(2) {
-		c.Error, c.ErrorPattern = a.failure(), "key-#"
+		c.Error, c.ErrorPattern = a.randomFailure(), "key-#"
 		c.RunAt = a.nearFuture()
 	}
 	return c
 }
 
-// batch is one of the newest batches, zero for none.
-func (a *logGenerator) batch() job.ID {
-	if len(a.batches) == 0 {
+// randomRecentBatchID is one of the newest batches, zero for none.
+func (a *logGenerator) randomRecentBatchID() job.ID {
+	if len(a.createdBatches) == 0 {
 		return 0
 	}
-	return a.batches[max(0, len(a.batches)-1-a.r.IntN(6))]
+	return a.createdBatches[max(0, len(a.createdBatches)-1-a.rng.IntN(6))]
 }
 
 // batchCommand makes, closes, cancels and deletes batches.
 func (a *logGenerator) batchCommand() command.Command {
-	switch a.r.IntN(12) {
+	switch a.rng.IntN(12) {
 	case 0:
-		return &command.CancelBatch{Batch: a.batch(), Reason: "why"}
+		return &command.CancelBatch{Batch: a.randomRecentBatchID(), Reason: "why"}
 	case 1, 2:
-		return &command.DeleteBatches{Batches: []job.ID{a.batch(), a.batch()}, AllNamespaces: a.oneIn(2)}
+		return &command.DeleteBatches{Batches: []job.ID{a.randomRecentBatchID(), a.randomRecentBatchID()}, AllNamespaces: a.oneIn(2)}
 	case 3, 4, 5, 6:
-		return &command.CloseBatch{Batch: a.batch()}
+		return &command.CloseBatch{Batch: a.randomRecentBatchID()}
 	}
-	c := &command.CreateBatch{Open: !a.oneIn(3), Jobs: a.submitGroup()}
+	c := &command.CreateBatch{KeepOpen: !a.oneIn(3), Jobs: a.randomSubmitGroup()}
 	for i := range c.Jobs {
 		c.Jobs[i].Spec.Batch = 0
 	}
 	for _, at := range []**job.Template{&c.Spec.OnSuccess, &c.Spec.OnFailure, &c.Spec.OnComplete} {
 		if a.oneIn(2) {
-			t := a.template()
+			t := a.randomTemplate()
 			t.Unique = nil
 			*at = &t
 		}
 	}
 	if a.oneIn(2) {
-		c.Spec.Parent = a.batch()
-		c.Caller = &command.Attempt{Job: a.jobInState(job.Dispatched, job.Running)}
+		c.Spec.Parent = a.randomRecentBatchID()
+		c.CallerAttempt = &command.Attempt{Job: a.jobInState(job.Dispatched, job.Running)}
 	}
 	return c
 }
 
 // scheduleCommand writes about a few schedules, mostly from what they are now.
 func (a *logGenerator) scheduleCommand() command.Command {
-	name := fmt.Sprint("schedule-", a.r.IntN(4))
-	s, err := a.b.m.Schedule(job.Key(name))
+	name := fmt.Sprint("schedule-", a.rng.IntN(4))
+	s, err := a.modelHarness.machine.Schedule(job.Key(name))
 	if err != nil || a.oneIn(30) {
 		s = &job.Schedule{}
 	}
-	switch n := a.r.IntN(30); {
+	switch n := a.rng.IntN(30); {
 	case s.Rev == 0 || n < 3:
-		c := &command.SetSchedule{Name: name, Rev: s.Rev, Anchor: 1000, Spec: job.ScheduleSpec{
-			Expressions: []string{"@daily"}, Overlap: job.OverlapPolicy(a.r.IntN(4)), Template: a.template(),
+		c := &command.SetSchedule{Name: name, ExpectedRev: s.Rev, IntervalAnchor: 1000, Spec: job.ScheduleSpec{
+			Expressions: []string{"@daily"}, Overlap: job.OverlapPolicy(a.rng.IntN(4)), Template: a.randomTemplate(),
 		}}
 		if s.Agent != "" || s.Rev == 0 && a.oneIn(3) {
 			c.Spec.Agent, c.Spec.Template = "agent-0", job.Template{Spec: job.Spec{Type: "measure"}}
 		}
 		model.NormalizeScheduleSpec(&c.Spec)
 		if s.Rev == 0 || a.oneIn(2) {
-			c.Cursor, c.Next = a.b.now, a.nearFuture()
+			c.TickCursor, c.NextTickAt = a.modelHarness.now, a.nearFuture()
 		}
 		return c
 	case n < 6:
 		return &command.PauseSchedule{Name: name, Paused: n < 5, Reason: "why", Until: a.nearFuture()}
 	case n == 6:
-		return &command.DeleteSchedule{Name: name, Rev: s.Rev}
+		return &command.DeleteSchedule{Name: name, ExpectedRev: s.Rev}
 	case n == 7:
 		return &command.RunSchedule{Schedule: name, Reason: "by hand"}
 	case n == 8:
-		times := a.r.IntN(5)
+		times := a.rng.IntN(5)
 		if a.oneIn(20) {
 			times = 2 * job.MaxTicksKept
 		}
-		return &command.RunSchedule{Schedule: name, Times: make([]job.Time, times)}
+		return &command.RunSchedule{Schedule: name, BackfillTimes: make([]job.Time, times)}
 	case n < 20 && len(s.OpenJobs) > 0:
 		return &command.Cancel{Job: pick(a, s.OpenJobs...), Reason: "make way"}
 	case s.Agent != "":
-		after := s.TickCursor + job.Time(a.r.IntN(3)) - 1
+		after := s.TickCursor + job.Time(a.rng.IntN(3)) - 1
 		return &command.ReportTicks{
-			Schedule: name, ID: s.ID, Agent: s.Agent, Rev: s.Rev, Next: a.nearFuture(),
+			Schedule: name, ScheduleID: s.ID, Agent: s.Agent, AgentRev: s.Rev, NextTickAt: a.nearFuture(),
 			Ticks: []command.LocalTick{executedTick(after, after+1, pick(a, job.Completed, job.Failed))},
 		}
 	default:
 		return &command.Tick{
-			Schedule: name, Rev: s.Rev, Planned: max(s.TickCursor, a.b.now-5) + job.Time(a.r.IntN(4)), Count: 1 + a.r.IntN(3),
-			Action: job.TickAction(1 + a.r.IntN(7)), Reason: "so", Next: a.nearFuture(),
+			Schedule: name, ScheduleRev: s.Rev, Planned: max(s.TickCursor, a.modelHarness.now-5) + job.Time(a.rng.IntN(4)), Count: 1 + a.rng.IntN(3),
+			Action: job.TickAction(1 + a.rng.IntN(7)), Reason: "so", NextTickAt: a.nearFuture(),
 		}
 	}
 }
 
-// change is what becomes different about jobs that wait.
-func (a *logGenerator) change() (c job.Change) {
-	switch a.r.IntN(6) {
+// randomJobChange is what becomes different about jobs that wait.
+func (a *logGenerator) randomJobChange() (c job.Change) {
+	switch a.rng.IntN(6) {
 	case 0:
-		c.Priority = new(a.r.IntN(10))
+		c.Priority = new(a.rng.IntN(10))
 	case 1:
 		c.Delay = a.randomDuration()
 	case 2:
-		c.RunAt = a.b.now + job.Time(a.r.IntN(30)) - 15
+		c.RunAt = a.modelHarness.now + job.Time(a.rng.IntN(30)) - 15
 	case 3:
-		c.Payload = a.payload()
+		c.Payload = a.randomPayload()
 	case 4:
 		c.PayloadBytes = []byte{4, 5}
 	}
 	if a.oneIn(3) {
-		c.Queue = a.queue()
+		c.Queue = a.randomQueue()
 	}
 	return c
 }
@@ -422,18 +422,18 @@ func (a *logGenerator) change() (c job.Change) {
 // operationCommand writes about operations, mostly from where the newest one is, and about single
 // jobs that wait.
 func (a *logGenerator) operationCommand() command.Command {
-	all := a.b.m.Operations()
-	n := a.r.IntN(40)
+	all := a.modelHarness.machine.Operations()
+	n := a.rng.IntN(40)
 	switch {
 	case n < 15:
-		return &command.SetJob{Job: a.jobInState(job.Scheduled, job.Pending), Set: a.change()}
+		return &command.SetJob{Job: a.jobInState(job.Scheduled, job.Pending), Change: a.randomJobChange()}
 	case n < 18 || len(all) == 0:
-		c := &command.StartOperation{Action: job.BulkAction(1 + a.r.IntN(5)), Filter: "type=type-1", Total: 10}
+		c := &command.StartOperation{Action: job.BulkAction(1 + a.rng.IntN(5)), Filter: "type=type-1", MatchedJobCount: 10}
 		switch c.Action {
 		case job.BulkSet:
-			c.Set = a.change()
+			c.JobChange = a.randomJobChange()
 		case job.BulkRedrive:
-			c.Set = job.Change{Payload: a.payload(), Queue: a.queue()}
+			c.JobChange = job.Change{Payload: a.randomPayload(), Queue: a.randomQueue()}
 		case job.BulkCancel, job.BulkRetry, job.BulkDelete: // say nothing more
 		}
 		return c
@@ -443,80 +443,80 @@ func (a *logGenerator) operationCommand() command.Command {
 		return &command.ForgetOperations{Keys: []string{string(all[0].Key()), string(all[len(all)-1].Key())}}
 	}
 	o := all[0]
-	c := &command.StepOperation{Operation: o.ID, Rev: o.Rev, Position: o.Position + job.ID(a.r.IntN(50)), IsLastStep: a.oneIn(10)}
-	for range a.r.IntN(6) {
+	c := &command.StepOperation{Operation: o.ID, ExpectedRev: o.Rev, ScannedThroughID: o.Position + job.ID(a.rng.IntN(50)), IsLastStep: a.oneIn(10)}
+	for range a.rng.IntN(6) {
 		id := a.randomJobID()
-		rev := a.r.Uint64N(5)
-		if j, err := a.b.m.Job(context.Background(), id); err == nil && !a.oneIn(8) {
+		rev := a.rng.Uint64N(5)
+		if j, err := a.modelHarness.machine.Job(context.Background(), id); err == nil && !a.oneIn(8) {
 			rev = j.Rev
 		}
-		c.Jobs, c.Revs = append(c.Jobs, id), append(c.Revs, rev)
+		c.Jobs, c.JobRevs = append(c.Jobs, id), append(c.JobRevs, rev)
 	}
 	return c
 }
 
 // declarationCommand writes about types, limits, namespaces, and how long jobs are kept.
 func (a *logGenerator) declarationCommand() command.Command {
-	keep := &job.Retention{Failed: job.Duration(a.r.IntN(3)) * job.Hour}
-	switch a.r.IntN(21) {
+	keep := &job.Retention{Failed: job.Duration(a.rng.IntN(3)) * job.Hour}
+	switch a.rng.IntN(21) {
 	case 0, 1, 2:
-		return &command.SetType{Name: a.typ(), Spec: job.TypeSpec{
-			Defaults:  &job.Defaults{Queue: a.queue(), Priority: new(a.r.IntN(10)), Timeout: a.randomDuration(), Tags: []string{a.key()}},
+		return &command.SetType{Name: a.randomJobType(), Spec: job.TypeSpec{
+			Defaults:  &job.Defaults{Queue: a.randomQueue(), Priority: new(a.rng.IntN(10)), Timeout: a.randomDuration(), Tags: []string{a.randomKey()}},
 			Errors:    []job.ErrorPolicy{{Match: "smtp", Action: job.ErrorSnooze}},
 			Retention: keep,
 		}}
 	case 3:
-		return &command.DeleteType{Name: a.typ()}
+		return &command.DeleteType{Name: a.randomJobType()}
 	case 4, 5:
-		return &command.PauseType{Name: a.typ(), Paused: a.oneIn(3), Reason: "why", Until: a.nearFuture()}
+		return &command.PauseType{Name: a.randomJobType(), Paused: a.oneIn(3), Reason: "why", Until: a.nearFuture()}
 	case 6:
-		return &command.SetRetention{Queue: pick(a, "", a.queue(), a.rarelyUsedQueue()), Retention: keep}
+		return &command.SetRetention{Queue: pick(a, "", a.randomQueue(), a.rarelyUsedQueue()), Retention: keep}
 	case 7, 8, 9:
-		return &command.SetLimit{Limit: job.Limit{Key: pick(a, a.key(), "key-*"), Concurrency: a.r.IntN(4), Weight: a.r.IntN(3)}}
+		return &command.SetLimit{Limit: job.Limit{Key: pick(a, a.randomKey(), "key-*"), Concurrency: a.rng.IntN(4), Weight: a.rng.IntN(3)}}
 	case 10:
-		return &command.DeleteLimit{Key: a.key()}
+		return &command.DeleteLimit{Key: a.randomKey()}
 	case 11:
-		return &command.ForgetRates{Before: int64(a.b.now) * 1000}
+		return &command.ForgetRates{BeforeMicros: int64(a.modelHarness.now) * 1000}
 	case 12, 13:
-		return &command.PauseLimit{Key: pick(a, a.key(), "key-*"), Paused: a.oneIn(3), Reason: "why", Until: a.nearFuture()}
+		return &command.PauseLimit{Key: pick(a, a.randomKey(), "key-*"), Paused: a.oneIn(3), Reason: "why", Until: a.nearFuture()}
 	case 16, 17, 18:
 		return &command.ChangeTwin{
-			Agents: []job.Key{job.Key(a.key()), "agent-0"}, Side: job.TwinSide(a.r.IntN(2)), Patch: job.JSON(pick(a, `{"a":1}`, `{"a":null,"b":{"c":2}}`)),
-			Replace: a.oneIn(4), SeenVersion: a.r.Uint64N(2), Error: pick(a, "", "why"),
+			Agents: []job.Key{job.Key(a.randomKey()), "agent-0"}, Side: job.TwinSide(a.rng.IntN(2)), Patch: job.JSON(pick(a, `{"a":1}`, `{"a":null,"b":{"c":2}}`)),
+			Replace: a.oneIn(4), SeenDesiredVersion: a.rng.Uint64N(2), Error: pick(a, "", "why"),
 		}
 	case 19:
-		return &command.DeleteTwin{Agent: job.Key(a.key())}
+		return &command.DeleteTwin{Agent: job.Key(a.randomKey())}
 	case 20:
-		return &command.ForgetSticky{Before: a.b.now}
+		return &command.ForgetSticky{UnusedSince: a.modelHarness.now}
 	case 14:
 		return &command.DeleteNamespace{Name: pick(a, "team-a", "team-b")}
 	default:
-		return &command.SetNamespace{Name: pick(a, "team-a", "team-b"), Description: a.key()}
+		return &command.SetNamespace{Name: pick(a, "team-a", "team-b"), Description: a.randomKey()}
 	}
 }
 
 func (a *logGenerator) rareCommand() command.Command {
-	agent, session := fmt.Sprint("agent-", a.r.IntN(3)), fmt.Sprint("s", a.r.IntN(3))
-	switch a.r.IntN(30) {
+	agent, session := fmt.Sprint("agent-", a.rng.IntN(3)), fmt.Sprint("s", a.rng.IntN(3))
+	switch a.rng.IntN(30) {
 	case 0, 6, 7, 8:
-		c := &command.SetQueue{Queue: a.queue(), Paused: a.oneIn(3), Reason: "why"}
+		c := &command.SetQueue{Queue: a.randomQueue(), Paused: a.oneIn(3), Reason: "why"}
 		if a.oneIn(2) {
 			c.Until = a.nearFuture()
 		}
 		return c
 	case 1, 9, 10, 11, 12:
-		return &command.SetAgent{Agent: job.Agent{ID: agent, Session: session, Status: job.AgentReady, ConnectedAt: a.b.now}}
+		return &command.SetAgent{Agent: job.Agent{ID: agent, Session: session, Status: job.AgentReady, ConnectedAt: a.modelHarness.now}}
 	case 2, 13, 14, 15, 16:
-		return &command.AgentGone{ID: agent, Session: session, Status: job.AgentLost}
+		return &command.AgentGone{AgentKey: agent, Session: session, Status: job.AgentLost}
 	case 3:
 		return &command.ForgetAgents{IDs: []string{"agent-0", "agent-1"}}
 	case 4:
 		return &command.Verify{}
 	case 5:
-		return &command.TrimFeed{Through: a.b.index - min(a.b.index, a.r.Uint64N(200))}
+		return &command.TrimFeed{ThroughIndex: a.modelHarness.lastIndex - min(a.modelHarness.lastIndex, a.rng.Uint64N(200))}
 	case 17:
-		size := model.SettingValue{Name: "attempt_log_size", Value: int64(16+a.r.IntN(24)) << 10}
-		return &command.SetSettings{Set: []model.SettingValue{size}, CheckRev: a.oneIn(4), Rev: a.b.m.Settings().Rev}
+		size := model.SettingValue{Name: "attempt_log_size", Value: int64(16+a.rng.IntN(24)) << 10}
+		return &command.SetSettings{Set: []model.SettingValue{size}, CheckRev: a.oneIn(4), ExpectedRev: a.modelHarness.machine.Settings().Rev}
 	case 18, 19, 20, 21, 22:
 		return &command.DeleteQueue{Queue: a.rarelyUsedQueue()}
 	case 23, 24:
@@ -524,16 +524,16 @@ func (a *logGenerator) rareCommand() command.Command {
 	case 25, 26:
 		return &command.Release{Job: a.randomJobID()}
 	case 27:
-		return &command.NarrowLease{Rev: a.b.m.Settings().Rev}
+		return &command.NarrowLease{SettingsRev: a.modelHarness.machine.Settings().Rev}
 	case 28:
 		return pick[command.Command](a,
-			&command.LabelAgents{IDs: []string{agent}, Set: job.Labels{{Key: a.key(), Value: "v"}}, Reset: []string{a.key()}},
+			&command.LabelAgents{IDs: []string{agent}, Set: job.Labels{{Key: a.randomKey(), Value: "v"}}, RemoveKeys: []string{a.randomKey()}},
 			&command.CordonAgents{IDs: []string{agent}, Cordoned: a.oneIn(2), Reason: "why", Until: a.nearFuture()},
 			&command.OrderAgents{IDs: []string{agent}, Action: job.OrderRestart},
-			&command.OrderAgents{IDs: []string{agent}, CompletedIndex: a.b.index},
+			&command.OrderAgents{IDs: []string{agent}, CompletedOrderIndex: a.modelHarness.lastIndex},
 		)
 	default:
-		return &command.Init{ClusterID: fmt.Sprint("cluster-", a.r.IntN(3))}
+		return &command.Init{ClusterID: fmt.Sprint("cluster-", a.rng.IntN(3))}
 	}
 }
 
@@ -541,7 +541,7 @@ func (a *logGenerator) rareCommand() command.Command {
 func (a *logGenerator) namespaceFor(c command.Command) string {
 	if !a.oneIn(12) {
 		if f := reflect.ValueOf(c).Elem().FieldByName("Job"); f.IsValid() {
-			if j, err := a.b.m.Job(context.Background(), job.ID(f.Int())); err == nil {
+			if j, err := a.modelHarness.machine.Job(context.Background(), job.ID(f.Int())); err == nil {
 				return j.Namespace
 			}
 		}
@@ -552,27 +552,27 @@ func (a *logGenerator) namespaceFor(c command.Command) string {
 	return ""
 }
 
-// generate applies entries to the model, and so to the log.
-func (a *logGenerator) generate(entries int) {
+// applyRandomEntries applies entries to the model, and so to the log.
+func (a *logGenerator) applyRandomEntries(entries int) {
 	for range entries {
-		items := make([]command.Item, 1+a.r.IntN(12))
+		items := make([]command.Item, 1+a.rng.IntN(12))
 		for i := range items {
-			items[i].Command = a.command()
+			items[i].Command = a.randomCommand()
 			items[i].Namespace = a.namespaceFor(items[i].Command)
 			items[i].Actor = pick(a, "", "ops")
 			if a.oneIn(6) {
-				items[i].Request = command.NewRequest(fmt.Sprint("request-", a.r.IntN(400)), []byte{byte(a.r.IntN(2))})
-				items[i].Request.TTL = job.Duration(a.r.IntN(60))
-				items[i].RequestPart = uint32(a.r.IntN(4)) //nolint:gosec // small
+				items[i].Request = command.NewRequest(fmt.Sprint("request-", a.rng.IntN(400)), []byte{byte(a.rng.IntN(2))})
+				items[i].Request.TTL = job.Duration(a.rng.IntN(60))
+				items[i].RequestPart = uint32(a.rng.IntN(4)) //nolint:gosec // small
 			}
 		}
-		for i, r := range a.b.applyItems(items...) {
+		for i, r := range a.modelHarness.applyItems(items...) {
 			if r.Err != nil {
 				a.rejectionsByCode[r.Err.Code]++
 			} else if _, made := items[i].Command.(*command.CreateBatch); made && !r.Replayed {
-				a.batches = append(a.batches, r.Job)
+				a.createdBatches = append(a.createdBatches, r.Job)
 			}
 		}
-		a.lastJobID = a.b.m.state.lastID
+		a.lastJobID = a.modelHarness.machine.state.lastIssuedID
 	}
 }

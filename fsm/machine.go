@@ -28,10 +28,10 @@ import (
 // Machine itself returns single rows and resident tables. Use Query for lists and searches, Feed
 // for events, and CostEstimator to estimate what a command will cost.
 type Machine struct {
-	cfg        Config
-	log        *slog.Logger
-	metrics    *metrics
-	generation database.Generation
+	cfg          Config
+	log          *slog.Logger
+	metrics      *metrics
+	dbGeneration database.Generation
 
 	live           tables.Live
 	state          *state         // replaced together with live.Tables; changed under liveDB.ApplyMu
@@ -39,7 +39,7 @@ type Machine struct {
 
 	// Copies of parts of state, for readers that must not wait for apply.
 	appliedIndex   atomic.Uint64 // the index of appliedPos
-	position       atomic.Pointer[logPosition]
+	appliedPos     atomic.Pointer[logPosition]
 	clusterID      atomic.Pointer[string]
 	stateLoadCount atomic.Uint64
 	digests        digestHistory
@@ -47,22 +47,22 @@ type Machine struct {
 
 	eventBuf []job.Event // reused by apply for each entry
 
-	flusher   flushState
-	feed      *feed.Feed
-	reader    *query.Reader
-	estimator *cost.Estimator
+	flusher     flushState
+	feed        *feed.Feed
+	queryReader *query.Reader
+	estimator   *cost.Estimator
 
-	verifier        integrity.Verifier
-	corruptSnapshot atomic.Bool
+	verifier          integrity.Verifier
+	snapshotIsCorrupt atomic.Bool
 
-	stopped   chan struct{} // closed by stopWithError
+	stoppedCh chan struct{} // closed by stopWithError
 	fatalErr  atomic.Pointer[error]
 	failMu    sync.Mutex
 	closeOnce sync.Once
 }
 
 // Query returns the reader for lists, searches and the scheduler's indexes.
-func (m *Machine) Query() *query.Reader { return m.reader }
+func (m *Machine) Query() *query.Reader { return m.queryReader }
 
 // Feed returns the event feed.
 func (m *Machine) Feed() *feed.Feed { return m.feed }
@@ -77,27 +77,27 @@ func Open(ctx context.Context, cfg Config) (*Machine, error) {
 	cfg.normalize()
 	start := time.Now()
 	m := &Machine{
-		cfg:     cfg,
-		log:     cfg.Log,
-		flusher: flushState{wake: make(chan struct{}, 1), wakeUrgent: make(chan struct{}, 1)},
-		stopped: make(chan struct{}),
+		cfg:       cfg,
+		log:       cfg.Log,
+		flusher:   flushState{wakeCh: make(chan struct{}, 1), urgentWakeCh: make(chan struct{}, 1)},
+		stoppedCh: make(chan struct{}),
 	}
-	m.live.Err, m.live.OnDamage = m.fatalError, func(err error) { m.cfg.OnDamage(err) }
+	m.live.MachineErr, m.live.OnDamage = m.fatalError, func(err error) { m.cfg.OnDamage(err) }
 	m.feed = feed.New(&m.live, cfg.MaxEventRingBytes)
-	m.reader = query.NewReader(&m.live, m.Flush)
+	m.queryReader = query.NewReader(&m.live, m.Flush)
 	m.estimator = cost.NewEstimator(&m.live, cfg.MaxResidentBytes, cfg.MaxTriggerBytes)
 	var err error
-	if m.generation, err = database.CurrentGeneration(cfg.Dir); err != nil {
+	if m.dbGeneration, err = database.CurrentGeneration(cfg.Dir); err != nil {
 		return nil, err
 	}
 	if err := m.openGeneration(ctx); err != nil {
 		return nil, err
 	}
-	if err := m.generation.Activate(m.appliedIndex.Load() == 0); err != nil {
+	if err := m.dbGeneration.FinishStartup(m.appliedIndex.Load() == 0); err != nil {
 		m.live.DB.Close()
 		return nil, err
 	}
-	m.pinFiles()
+	m.pinDatabaseFiles()
 	m.metrics = newMetrics(m, cfg.Registerer)
 	m.log.InfoContext(ctx, "database opened", obs.Path(m.live.DB.Path), obs.LogIndex(m.appliedIndex.Load()), obs.Elapsed(time.Since(start)))
 	return m, nil
@@ -106,7 +106,7 @@ func Open(ctx context.Context, cfg Config) (*Machine, error) {
 // openGeneration opens the current generation and loads what is resident. The caller has
 // exclusive use of the machine.
 func (m *Machine) openGeneration(ctx context.Context) error {
-	st, err := database.Open(ctx, m.generation.Path(), m.cfg.migrations)
+	st, err := database.Open(ctx, m.dbGeneration.DatabasePath(), m.cfg.migrations)
 	if err != nil {
 		return err
 	}
@@ -120,19 +120,19 @@ func (m *Machine) openGeneration(ctx context.Context) error {
 	}
 	m.live.ApplyMu.Lock()
 	m.live.DB, m.live.Tables, m.state, m.snapshotMarker = st, s.tables, s, marker
-	m.adoptConfiguration(marker)
+	m.adoptMarkerRaftConfig(marker)
 	m.digests.reset(s.digest)
-	m.setPosition(s.index, s.term)
+	m.setAppliedPosition(s.appliedIndex, s.appliedTerm)
 	m.live.ApplyMu.Unlock()
-	m.corruptSnapshot.Store(m.generation.IsMarkedCorrupt())
-	m.flusher.batch = flushBatch{}
-	m.flusher.flushedIndex.Store(s.index)
-	m.flusher.syncedIndex.Store(s.index)
+	m.snapshotIsCorrupt.Store(m.dbGeneration.IsMarkedCorrupt())
+	m.flusher.reusableBatch = flushBatch{}
+	m.flusher.flushedIndex.Store(s.appliedIndex)
+	m.flusher.syncedIndex.Store(s.appliedIndex)
 	m.live.CurrentSchemaVersion.Store(int64(s.schemaVersion))
 	id := s.clusterID // apply writes to the state
 	m.clusterID.Store(&id)
 	m.stateLoadCount.Add(1)
-	m.feed.Reset(s.index, s.feedTrimmedIndex, feedBytes)
+	m.feed.Reset(s.appliedIndex, s.feedTrimmedIndex, feedBytes)
 	m.flusher.flushDone.Broadcast()
 	return nil
 }
@@ -143,7 +143,7 @@ func (m *Machine) Close() error {
 	m.closeOnce.Do(func() {
 		m.flusher.mu.Lock()
 		defer m.flusher.mu.Unlock()
-		m.fail(job.ErrClosed)
+		m.stopWithError(job.ErrClosed)
 		m.verifier.Stop()
 		m.live.SwapMu.Lock()
 		defer m.live.SwapMu.Unlock()
@@ -153,14 +153,14 @@ func (m *Machine) Close() error {
 	return nil
 }
 
-// fail makes err the end of the machine: Apply and Run return it. The first error
+// stopWithError makes err the end of the machine: Apply and Run return it. The first error
 // counts.
-func (m *Machine) fail(err error) {
+func (m *Machine) stopWithError(err error) {
 	m.failMu.Lock()
 	defer m.failMu.Unlock()
 	if m.fatalErr.Load() == nil {
 		m.fatalErr.Store(&err)
-		close(m.stopped)
+		close(m.stoppedCh)
 		m.appliedSignal.Broadcast()
 		m.feed.WakeSubscribers()
 	}
@@ -183,7 +183,7 @@ type logPosition struct {
 // AppliedPosition returns the newest log entry that was applied, in memory. It never
 // waits.
 func (m *Machine) AppliedPosition() (index, term uint64) {
-	p := m.position.Load()
+	p := m.appliedPos.Load()
 	return p.index, p.term
 }
 
@@ -191,10 +191,10 @@ func (m *Machine) AppliedPosition() (index, term uint64) {
 // installation and reset, so a cache of query results must be dropped when it changes.
 func (m *Machine) StateLoadCount() uint64 { return m.stateLoadCount.Load() }
 
-// setPosition says which entry was applied. The caller holds live.ApplyMu.
-func (m *Machine) setPosition(index, term uint64) {
-	m.state.index, m.state.term = index, term
-	m.position.Store(&logPosition{index, term, m.state.lastTime})
+// setAppliedPosition says which entry was applied. The caller holds live.ApplyMu.
+func (m *Machine) setAppliedPosition(index, term uint64) {
+	m.state.appliedIndex, m.state.appliedTerm = index, term
+	m.appliedPos.Store(&logPosition{index, term, m.state.lastEntryTime})
 	m.appliedIndex.Store(index)
 }
 
@@ -207,7 +207,7 @@ func (m *Machine) WaitApplied(ctx context.Context, index uint64) error {
 		}
 		select {
 		case <-moved:
-		case <-m.stopped:
+		case <-m.stoppedCh:
 			return m.fatalError()
 		case <-ctx.Done():
 			return fmt.Errorf("wait for log index %d: %w", index, context.Cause(ctx))
@@ -220,7 +220,7 @@ func (m *Machine) ClusterID() string { return *m.clusterID.Load() }
 
 // LastEntryTime is the time of the newest applied entry, zero when there was none. The
 // leader's clock never goes behind it. It never waits.
-func (m *Machine) LastEntryTime() job.Time { return m.position.Load().time }
+func (m *Machine) LastEntryTime() job.Time { return m.appliedPos.Load().time }
 
 // SchemaVersion is the version that the newest Migrate brought the schema to.
 func (m *Machine) SchemaVersion() int { return m.live.SchemaVersion() }
@@ -241,15 +241,15 @@ func (m *Machine) LatestSnapshotMarker() (SnapshotMarker, bool) {
 func (m *Machine) StoreConfiguration(index uint64, conf []byte) {
 	m.live.ApplyMu.Lock()
 	defer m.live.ApplyMu.Unlock()
-	if index >= m.state.raftConfig.index {
+	if index >= m.state.raftConfig.logIndex {
 		m.state.raftConfig = raftConfiguration{index, append([]byte(nil), conf...)}
 	}
 }
 
-// adoptConfiguration takes the configuration of a marker, when it is the newest. The caller
+// adoptMarkerRaftConfig takes the configuration of a marker, when it is the newest. The caller
 // holds live.ApplyMu.
-func (m *Machine) adoptConfiguration(x SnapshotMarker) {
-	if x.ConfigurationIndex > m.state.raftConfig.index {
+func (m *Machine) adoptMarkerRaftConfig(x SnapshotMarker) {
+	if x.ConfigurationIndex > m.state.raftConfig.logIndex {
 		m.state.raftConfig = raftConfiguration{x.ConfigurationIndex, x.Configuration}
 	}
 }
@@ -259,31 +259,33 @@ func (m *Machine) adoptConfiguration(x SnapshotMarker) {
 func (m *Machine) Configuration() (index uint64, conf []byte) {
 	m.live.ApplyMu.Lock()
 	defer m.live.ApplyMu.Unlock()
-	return m.state.raftConfig.index, m.state.raftConfig.data
+	return m.state.raftConfig.logIndex, m.state.raftConfig.encoded
 }
 
-// pinFiles reports the files of the generation in use to Config.PinnedFiles.
-func (m *Machine) pinFiles() { m.cfg.PinnedFiles.SetGroup("database", m.generation.Files()...) }
+// pinDatabaseFiles reports the files of the generation in use to Config.PinnedFiles.
+func (m *Machine) pinDatabaseFiles() {
+	m.cfg.PinnedFiles.SetGroup("database", m.dbGeneration.FilesToPin()...)
+}
 
-// unpinFiles must be called before the generation in use changes.
-func (m *Machine) unpinFiles() { m.cfg.PinnedFiles.SetGroup("database") }
+// unpinDatabaseFiles must be called before the generation in use changes.
+func (m *Machine) unpinDatabaseFiles() { m.cfg.PinnedFiles.SetGroup("database") }
 
 // RequestStats says what is remembered of requests.
 func (m *Machine) RequestStats() requestlog.Stats {
 	m.live.ApplyMu.Lock()
 	defer m.live.ApplyMu.Unlock()
-	return m.state.requestLog.Stats(m.state.lastTime)
+	return m.state.requestLog.Stats(m.state.lastEntryTime)
 }
 
-// RecordedResult returns the result of a part of a request that was recorded before, as far as
+// RecordedRequestResult returns the result of a part of a request that was recorded before, as far as
 // this node has applied; false when it is not remembered. The error is that the id
 // belongs to another request, or that the database can't be read.
-func (m *Machine) RecordedResult(r *command.Request, part uint32) (command.Result, bool, error) {
+func (m *Machine) RecordedRequestResult(r *command.Request, part uint32) (command.Result, bool, error) {
 	m.live.SwapMu.RLock()
 	defer m.live.SwapMu.RUnlock()
 	m.live.ApplyMu.Lock()
 	defer m.live.ApplyMu.Unlock()
-	result, ok, err := m.state.requestLog.Result(r, part, m.state.lastTime)
+	result, ok, err := m.state.requestLog.Result(r, part, m.state.lastEntryTime)
 	if err != nil {
 		err = m.live.HandleReadError(err)
 	}

@@ -22,8 +22,8 @@ func TestMachine(t *testing.T) {
 		a := testAssignment()
 		b.mustApply(&command.Dispatch{Job: id, Assign: a})
 		fence := b.job(id).Fence
-		if fence != job.Fence(b.index) {
-			t.Errorf("fence %d, want the log index %d", fence, b.index)
+		if fence != job.Fence(b.lastIndex) {
+			t.Errorf("fence %d, want the log index %d", fence, b.lastIndex)
 		}
 		b.mustApply(&command.Start{Job: id, Fence: fence})
 		b.mustApply(&command.Finish{Job: id, Fence: fence, Outcome: job.OutcomeCompleted, NextState: job.Completed, Result: job.JSON(`1`)})
@@ -32,11 +32,11 @@ func TestMachine(t *testing.T) {
 			if j.State != job.Completed || string(j.Result) != "1" || j.Rev != 4 || len(j.Attempts) != 1 || len(j.EventIndexes) != 4 {
 				t.Errorf("got %+v", j)
 			}
-			q, err := b.m.Queue("default")
-			if err != nil || q.Counts[job.Completed] != 1 || q.Counts[job.Pending] != 0 {
+			q, err := b.machine.Queue("default")
+			if err != nil || q.CountsByState[job.Completed] != 1 || q.CountsByState[job.Pending] != 0 {
 				t.Errorf("queue %+v, %v", q, err)
 			}
-			events, err := b.m.JobEvents(t.Context(), id)
+			events, err := b.machine.JobEvents(t.Context(), id)
 			if err != nil || len(events) != 4 {
 				t.Errorf("events %v, %v", events, err)
 			}
@@ -52,7 +52,7 @@ func TestBackPressure(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		b := &harness{t: t, m: m, now: 1, stop: func() {}}
+		b := &harness{t: t, machine: m, now: 1, stopFlusher: func() {}}
 		t.Cleanup(b.close)
 		for range 50 {
 			b.apply(submitCommand(nil), submitCommand(nil), submitCommand(nil))
@@ -66,9 +66,9 @@ func TestBackPressure(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		b := &harness{t: t, m: m, now: 1, stop: func() {}}
+		b := &harness{t: t, machine: m, now: 1, stopFlusher: func() {}}
 		t.Cleanup(b.close)
-		b.mustApply(&command.Migrate{To: schema.NewestVersion})
+		b.mustApply(&command.Migrate{ToVersion: schema.NewestVersion})
 		big := submitCommand(func(x *job.Spec) { x.Payload = make([]byte, 10_000) })
 		for range 50 {
 			b.mustApply(big)
@@ -78,7 +78,7 @@ func TestBackPressure(t *testing.T) {
 		}
 		id := b.mustApply(big).Job
 		for i := range 50 {
-			b.mustApply(&command.SetJob{Job: id, Set: job.Change{Payload: job.JSON(fmt.Sprintf("%10000d", i))}})
+			b.mustApply(&command.SetJob{Job: id, Change: job.Change{Payload: job.JSON(fmt.Sprintf("%10000d", i))}})
 			if x := m.Stats(); x.AppliedIndex-x.FlushedIndex > 12 { // each event keeps the payload of its time
 				t.Fatalf("%d payloads of one job are in memory", x.AppliedIndex-x.FlushedIndex)
 			}
@@ -87,7 +87,7 @@ func TestBackPressure(t *testing.T) {
 		id = b.mustApply(submitCommand(nil)).Job
 		before := dirtyJobBytes(m)
 		b.dispatch(id)
-		b.finish(id, job.OutcomeCompleted, job.Completed, nil)
+		b.finishAttempt(id, job.OutcomeCompleted, job.Completed, nil)
 		if after := dirtyJobBytes(m); after > 2*before {
 			t.Errorf("one job weighs %d bytes in its third version, %d in its first", after, before)
 		}
@@ -125,6 +125,6 @@ func TestMetrics(t *testing.T) {
 }
 
 func dirtyJobBytes(m *Machine) int {
-	_, bytes := m.live.Tables.Jobs.Stats.Dirty()
+	_, bytes := m.live.Tables.Jobs.Stats.DirtyRowsAndBytes()
 	return bytes
 }

@@ -26,8 +26,8 @@ func loadState(ctx context.Context, db *database.DB, cfg *Config) (s *state, mar
 	if marker, feedBytes, err = s.loadMeta(ctx, db); err != nil {
 		return nil, marker, 0, fmt.Errorf("load state: %w", database.ExplainError(db.Path, err))
 	}
-	if s.index < marker.Index {
-		return nil, marker, 0, database.DamagedError(db.Path, fmt.Sprintf("it ends at log index %d, before its own snapshot marker %d", s.index, marker.Index))
+	if s.appliedIndex < marker.Index {
+		return nil, marker, 0, database.DamagedError(db.Path, fmt.Sprintf("it ends at log index %d, before its own snapshot marker %d", s.appliedIndex, marker.Index))
 	}
 	if s.digest, err = loadDigest(ctx, db); err != nil {
 		return nil, marker, 0, fmt.Errorf("load digest: %w", database.ExplainError(db.Path, err))
@@ -46,15 +46,15 @@ func loadState(ctx context.Context, db *database.DB, cfg *Config) (s *state, mar
 func (s *state) loadMeta(ctx context.Context, db *database.DB) (marker SnapshotMarker, feedBytes int64, err error) {
 	var index, term, id, trimmed, conf, markerIndex, markerTerm, markerConf int64
 	err = db.LookupRow(ctx, sqlReadMeta, nil,
-		&index, &term, &s.lastTime, &id, &s.lastChunkID, &s.clusterID, &trimmed, &feedBytes, &conf, &s.raftConfig.data,
+		&index, &term, &s.lastEntryTime, &id, &s.lastLogChunkID, &s.clusterID, &trimmed, &feedBytes, &conf, &s.raftConfig.encoded,
 		&markerIndex, &markerTerm, &markerConf, &marker.Configuration,
 	)
 	if err != nil {
 		return marker, 0, err
 	}
-	s.index, s.term, s.lastID, s.feedTrimmedIndex, s.raftConfig.index = uint64(index), uint64(term), job.ID(id), uint64(trimmed), uint64(conf) //nolint:gosec // log indexes
-	marker.Index, marker.Term, marker.ConfigurationIndex = uint64(markerIndex), uint64(markerTerm), uint64(markerConf)                         //nolint:gosec // log indexes
-	if s.raftConfig.data, err = record.VerifyChecksum(s.raftConfig.data); err == nil {
+	s.appliedIndex, s.appliedTerm, s.lastIssuedID, s.feedTrimmedIndex, s.raftConfig.logIndex = uint64(index), uint64(term), job.ID(id), uint64(trimmed), uint64(conf) //nolint:gosec // log indexes
+	marker.Index, marker.Term, marker.ConfigurationIndex = uint64(markerIndex), uint64(markerTerm), uint64(markerConf)                                                //nolint:gosec // log indexes
+	if s.raftConfig.encoded, err = record.VerifyChecksum(s.raftConfig.encoded); err == nil {
 		marker.Configuration, err = record.VerifyChecksum(marker.Configuration)
 	}
 	return marker, feedBytes, err
@@ -62,7 +62,7 @@ func (s *state) loadMeta(ctx context.Context, db *database.DB) (marker SnapshotM
 
 // writeMeta stores the position, marker and digest of a flush, in the transaction of its rows.
 func (f *flushBatch) writeMeta(tx *database.Tx, feedBytes int64) error {
-	if m := f.marker; m != nil {
+	if m := f.snapshotMarker; m != nil {
 		if err := tx.Exec(sqlPutMarker, int64(m.Index), int64(m.Term), int64(m.ConfigurationIndex), record.CopyWithChecksum(m.Configuration)); err != nil { //nolint:gosec // log indexes
 			return err
 		}
@@ -70,8 +70,8 @@ func (f *flushBatch) writeMeta(tx *database.Tx, feedBytes int64) error {
 	if err := writeDigest(tx, f.digest); err != nil {
 		return err
 	}
-	return tx.Exec(sqlPutMeta, int64(f.index), int64(f.term), int64(f.lastTime), int64(f.lastID), f.lastChunkID, f.clusterID, //nolint:gosec // log indexes
-		int64(f.feedTrimmedIndex), feedBytes, int64(f.raftConfig.index), record.CopyWithChecksum(f.raftConfig.data)) //nolint:gosec // log indexes
+	return tx.Exec(sqlPutMeta, int64(f.appliedIndex), int64(f.appliedTerm), int64(f.lastEntryTime), int64(f.lastID), f.lastChunkID, f.clusterID, //nolint:gosec // log indexes
+		int64(f.feedTrimmedIndex), feedBytes, int64(f.raftConfig.logIndex), record.CopyWithChecksum(f.raftConfig.encoded)) //nolint:gosec // log indexes
 }
 
 // writeDigest stores the digest in the transaction of the rows that it describes.

@@ -9,12 +9,12 @@ import (
 
 // metrics are all that this package measures.
 type metrics struct {
-	appliedEntries  prometheus.Counter
-	skippedEntries  prometheus.Counter
-	appliedCommands prometheus.Counter
-	applyWaits      prometheus.Counter
-	flushDuration   prometheus.Histogram
-	flushRows       prometheus.Counter
+	appliedEntries        prometheus.Counter
+	alreadyAppliedEntries prometheus.Counter
+	appliedCommands       prometheus.Counter
+	backpressureFlushes   prometheus.Counter
+	flushDuration         prometheus.Histogram
+	flushedRows           prometheus.Counter
 
 	collectors []prometheus.Collector
 }
@@ -30,29 +30,29 @@ func newMetrics(m *Machine, r prometheus.Registerer) *metrics {
 		return prometheus.NewCounterFunc(prometheus.CounterOpts{Name: name, Help: help}, f)
 	}
 	x := &metrics{
-		appliedEntries:  counter("orrery_fsm_applied_entries_total", "Log entries applied."),
-		skippedEntries:  counter("orrery_fsm_skipped_entries_total", "Log entries that came again and were passed over."),
-		appliedCommands: counter("orrery_fsm_applied_commands_total", "Commands applied."),
-		applyWaits:      counter("orrery_fsm_apply_waits_total", "Times that apply waited for the flusher, because too much was dirty."),
+		appliedEntries:        counter("orrery_fsm_applied_entries_total", "Log entries applied."),
+		alreadyAppliedEntries: counter("orrery_fsm_skipped_entries_total", "Log entries that came again and were passed over."),
+		appliedCommands:       counter("orrery_fsm_applied_commands_total", "Commands applied."),
+		backpressureFlushes:   counter("orrery_fsm_apply_waits_total", "Times that apply waited for the flusher, because too much was dirty."),
 		flushDuration: prometheus.NewHistogram(prometheus.HistogramOpts{
 			Name:    "orrery_fsm_flush_duration_seconds",
 			Help:    "How long it took to write what had changed to SQLite.",
 			Buckets: prometheus.ExponentialBuckets(0.0005, 2, 14),
 		}),
-		flushRows: counter("orrery_fsm_flushed_rows_total", "Rows written to SQLite."),
+		flushedRows: counter("orrery_fsm_flushed_rows_total", "Rows written to SQLite."),
 	}
 	x.collectors = []prometheus.Collector{
-		x.appliedEntries, x.skippedEntries, x.appliedCommands, x.applyWaits, x.flushDuration, x.flushRows,
+		x.appliedEntries, x.alreadyAppliedEntries, x.appliedCommands, x.backpressureFlushes, x.flushDuration, x.flushedRows,
 		gauge("orrery_fsm_applied_index", "Log index of the newest entry applied.", func() float64 { return float64(m.appliedIndex.Load()) }),
 		gauge("orrery_fsm_flushed_index", "Log index up to which SQLite has everything.", func() float64 { return float64(m.flusher.flushedIndex.Load()) }),
-		gauge("orrery_fsm_feed_bytes", "Size of the stored event feed.", func() float64 { return float64(m.feed.Size()) }),
-		gauge("orrery_fsm_database_bytes", "Size of the database with its write-ahead log.", func() float64 { main, wal := m.fileSizes(); return float64(main + wal) }),
-		gauge("orrery_fsm_wal_bytes", "Size of the write-ahead log of the database alone.", func() float64 { _, wal := m.fileSizes(); return float64(wal) }),
-		gauge("orrery_fsm_request_answers", "Answers to requests with an id that are remembered; a batch is one.", func() float64 { return float64(m.RequestStats().Results) }),
+		gauge("orrery_fsm_feed_bytes", "Size of the stored event feed.", func() float64 { return float64(m.feed.SizeOnDisk()) }),
+		gauge("orrery_fsm_database_bytes", "Size of the database with its write-ahead log.", func() float64 { main, wal := m.databaseAndWALSizes(); return float64(main + wal) }),
+		gauge("orrery_fsm_wal_bytes", "Size of the write-ahead log of the database alone.", func() float64 { _, wal := m.databaseAndWALSizes(); return float64(wal) }),
+		gauge("orrery_fsm_request_answers", "Answers to requests with an id that are remembered; a batch is one.", func() float64 { return float64(m.RequestStats().ResultCount) }),
 		gauge("orrery_fsm_request_bytes", "Size of the remembered answers in the database; new ids are refused when it reaches 768 MiB.", func() float64 { return float64(m.RequestStats().Bytes) }),
-		gauge("orrery_fsm_request_age_seconds", "Age of the oldest remembered answer, by the log's time.", func() float64 { return m.RequestStats().Age.Duration().Seconds() }),
-		sum("orrery_fsm_requests_refused_total", "Commands refused because no more ids of requests can be remembered.", func() float64 { return float64(m.RequestStats().Rejected) }),
-		sum("orrery_fsm_requests_mismatched_total", "Commands refused because their request's id belonged to another request.", func() float64 { return float64(m.RequestStats().Mismatched) }),
+		gauge("orrery_fsm_request_age_seconds", "Age of the oldest remembered answer, by the log's time.", func() float64 { return m.RequestStats().OldestResultAge.Duration().Seconds() }),
+		sum("orrery_fsm_requests_refused_total", "Commands refused because no more ids of requests can be remembered.", func() float64 { return float64(m.RequestStats().RejectedWhenFull) }),
+		sum("orrery_fsm_requests_mismatched_total", "Commands refused because their request's id belonged to another request.", func() float64 { return float64(m.RequestStats().ReusedIDCount) }),
 		sum("orrery_fsm_job_cache_hits_total", "Jobs read from memory.", func() float64 { hits, _ := m.jobCacheLookups(); return float64(hits) }),
 		sum("orrery_fsm_job_cache_misses_total", "Jobs read from SQLite.", func() float64 { _, misses := m.jobCacheLookups(); return float64(misses) }),
 	}
@@ -69,7 +69,7 @@ func newMetrics(m *Machine, r prometheus.Registerer) *metrics {
 
 func (m *metrics) observeFlush(rows int, elapsed time.Duration) {
 	m.flushDuration.Observe(elapsed.Seconds())
-	m.flushRows.Add(float64(rows))
+	m.flushedRows.Add(float64(rows))
 }
 
 func (m *metrics) unregister(r prometheus.Registerer) {

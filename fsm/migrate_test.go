@@ -25,57 +25,57 @@ func futureMigrations() []schema.Migration {
 func TestMigrate(t *testing.T) {
 	t.Parallel()
 	version := func(b *harness) (v int) {
-		if err := b.m.live.DB.ScanPool.QueryRowContext(b.t.Context(), "PRAGMA user_version").Scan(&v); err != nil {
+		if err := b.machine.live.DB.ScanPool.QueryRowContext(b.t.Context(), "PRAGMA user_version").Scan(&v); err != nil {
 			b.t.Fatal(err)
 		}
 		return v
 	}
 	t.Run("an empty database begins with version 1", func(t *testing.T) {
 		b := newHarness(t, Config{migrations: futureMigrations()})
-		if b.m.SchemaVersion() != 1 || version(b) != 1 {
-			t.Errorf("version %d, stored %d", b.m.SchemaVersion(), version(b))
+		if b.machine.SchemaVersion() != 1 || version(b) != 1 {
+			t.Errorf("version %d, stored %d", b.machine.SchemaVersion(), version(b))
 		}
 	})
 	t.Run("the command migrates with the rows of its entry, in one transaction", func(t *testing.T) {
 		b := newHarness(t, Config{migrations: futureMigrations()})
 		first := b.mustApply(submitCommand(nil)).Job
-		r := b.apply(submitCommand(nil), &command.Migrate{To: schema.NewestVersion + 2}, submitCommand(nil))
-		if r[1].Err != nil || b.m.SchemaVersion() != schema.NewestVersion+2 {
-			t.Fatalf("%+v, version %d", r, b.m.SchemaVersion())
+		r := b.apply(submitCommand(nil), &command.Migrate{ToVersion: schema.NewestVersion + 2}, submitCommand(nil))
+		if r[1].Err != nil || b.machine.SchemaVersion() != schema.NewestVersion+2 {
+			t.Fatalf("%+v, version %d", r, b.machine.SchemaVersion())
 		}
 		for range 2 {
 			var name string
-			if err := b.m.live.DB.ScanPool.QueryRowContext(t.Context(), "SELECT name FROM two WHERE id = 7").Scan(&name); err != nil || name != "seven" {
+			if err := b.machine.live.DB.ScanPool.QueryRowContext(t.Context(), "SELECT name FROM two WHERE id = 7").Scan(&name); err != nil || name != "seven" {
 				t.Errorf("got %q, %v", name, err)
 			}
-			if version(b) != schema.NewestVersion+2 || b.m.SchemaVersion() != schema.NewestVersion+2 {
-				t.Errorf("version %d, stored %d", b.m.SchemaVersion(), version(b))
+			if version(b) != schema.NewestVersion+2 || b.machine.SchemaVersion() != schema.NewestVersion+2 {
+				t.Errorf("version %d, stored %d", b.machine.SchemaVersion(), version(b))
 			}
 			for id := first; id < first+3; id++ {
 				b.job(id)
 			}
 			b.reopen()
 		}
-		b.mustApply(&command.Migrate{To: schema.NewestVersion + 1}) // backwards: nothing happens
-		if b.m.SchemaVersion() != schema.NewestVersion+2 {
-			t.Errorf("version %d", b.m.SchemaVersion())
+		b.mustApply(&command.Migrate{ToVersion: schema.NewestVersion + 1}) // backwards: nothing happens
+		if b.machine.SchemaVersion() != schema.NewestVersion+2 {
+			t.Errorf("version %d", b.machine.SchemaVersion())
 		}
 		b.dispatch(first) // the statements still work
 		b.reopen()
 	})
 	t.Run("step by step", func(t *testing.T) {
 		b := newHarness(t, Config{migrations: futureMigrations()})
-		b.mustApply(&command.Migrate{To: schema.NewestVersion + 1})
+		b.mustApply(&command.Migrate{ToVersion: schema.NewestVersion + 1})
 		b.reopen()
-		b.mustApply(&command.Migrate{To: schema.NewestVersion + 2})
+		b.mustApply(&command.Migrate{ToVersion: schema.NewestVersion + 2})
 		b.reopen()
-		if b.m.SchemaVersion() != schema.NewestVersion+2 {
-			t.Errorf("version %d", b.m.SchemaVersion())
+		if b.machine.SchemaVersion() != schema.NewestVersion+2 {
+			t.Errorf("version %d", b.machine.SchemaVersion())
 		}
 	})
 	t.Run("a program that doesn't know the version refuses the database", func(t *testing.T) {
 		b := newHarness(t, Config{migrations: futureMigrations()})
-		b.mustApply(&command.Migrate{To: schema.NewestVersion + 2})
+		b.mustApply(&command.Migrate{ToVersion: schema.NewestVersion + 2})
 		b.close()
 		_, err := Open(t.Context(), Config{Dir: b.cfg.Dir})
 		wantCode(t, err, "schema_too_new")
@@ -90,10 +90,10 @@ func TestMigrate(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		b := &harness{t: t, m: m, now: 1}
+		b := &harness{t: t, machine: m, now: 1}
 		b.mustApply(submitCommand(nil))
 		b.flush()
-		e := command.Entry{Time: 5, Items: []command.Item{{Command: submitCommand(nil)}, {Command: &command.Migrate{To: schema.NewestVersion + 1}}}}
+		e := command.Entry{LeaderTime: 5, Items: []command.Item{{Command: submitCommand(nil)}, {Command: &command.Migrate{ToVersion: schema.NewestVersion + 1}}}}
 		data, err := e.Append(nil)
 		if err != nil {
 			t.Fatal(err)
@@ -108,8 +108,8 @@ func TestMigrate(t *testing.T) {
 			t.Error(err)
 		}
 		b = newHarness(t, Config{Dir: dir, migrations: list})
-		if index, _ := b.m.AppliedPosition(); index != 1 || version(b) != 1 || b.m.Stats().Jobs[job.Pending] != 1 {
-			t.Errorf("applied %d, version %d, %v", index, version(b), b.m.Stats().Jobs)
+		if index, _ := b.machine.AppliedPosition(); index != 1 || version(b) != 1 || b.machine.Stats().Jobs[job.Pending] != 1 {
+			t.Errorf("applied %d, version %d, %v", index, version(b), b.machine.Stats().Jobs)
 		}
 	})
 }
@@ -126,10 +126,10 @@ func TestMigrateWithConcurrentReaders(t *testing.T) {
 		go func() {
 			defer close(failed)
 			for {
-				_, _, jobs := b.m.Query().Jobs(t.Context(), model.Filter{Queues: []string{"default"}}, 0, 10)
-				_, ready := b.m.Query().ReadyJobs(t.Context(), group, query.ReadyPos{}, 10)
-				_, groups := readyGroups(t.Context(), b.m)
-				_, _, ended := b.m.Query().FinishedJobs(t.Context(), query.FinishedJobsQuery{Limit: 10, WithQueueAndType: true})
+				_, _, jobs := b.machine.Query().Jobs(t.Context(), model.Filter{Queues: []string{"default"}}, 0, 10)
+				_, ready := b.machine.Query().ReadyJobs(t.Context(), group, query.ReadyPos{}, 10)
+				_, groups := readyGroups(t.Context(), b.machine)
+				_, _, ended := b.machine.Query().FinishedJobs(t.Context(), query.FinishedJobsQuery{Limit: 10, WithQueueAndType: true})
 				if err := errors.Join(jobs, ready, groups, ended); err != nil {
 					failed <- err
 					return
@@ -141,7 +141,7 @@ func TestMigrateWithConcurrentReaders(t *testing.T) {
 				}
 			}
 		}()
-		b.mustApply(&command.Migrate{To: schema.NewestVersion})
+		b.mustApply(&command.Migrate{ToVersion: schema.NewestVersion})
 		close(done)
 		if err := <-failed; err != nil {
 			t.Fatal(err)

@@ -66,15 +66,15 @@ func TestEditCollectingJob(t *testing.T) {
 	b := newHarnessWithLatestSchema(t)
 	c := submitCommand(func(s *job.Spec) { s.Collect = &job.Collect{Max: 2, Wait: job.Hour} })
 	id := b.mustApply(c).Job
-	b.mustReject(&command.SetJob{Job: id, Set: job.Change{PayloadBytes: []byte{1}}}, "collecting")
-	b.mustApply(&command.SetJob{Job: id, Set: job.Change{Queue: "other"}})
+	b.mustReject(&command.SetJob{Job: id, Change: job.Change{PayloadBytes: []byte{1}}}, "collecting")
+	b.mustApply(&command.SetJob{Job: id, Change: job.Change{Queue: "other"}})
 	if r := b.mustApply(c); r.Job != id { // the key is that of the submissions
 		t.Errorf("the second payload made job %d", r.Job)
 	}
 	if j := b.job(id); j.State != job.Pending || j.Queue != "other" || !j.QueueChanged {
 		t.Errorf("it is %+v", j)
 	}
-	b.mustApply(&command.SetJob{Job: id, Set: job.Change{PayloadBytes: []byte{1}}})
+	b.mustApply(&command.SetJob{Job: id, Change: job.Change{PayloadBytes: []byte{1}}})
 	b.checkConsistency()
 }
 
@@ -82,7 +82,7 @@ func TestEditCollectingJob(t *testing.T) {
 func TestCallbackUsesTypeDefaults(t *testing.T) {
 	t.Parallel()
 	b := newHarnessWithLatestSchema(t)
-	c := &command.CreateBatch{Open: true, Spec: job.BatchSpec{OnComplete: callbackTemplate("report")}}
+	c := &command.CreateBatch{KeepOpen: true, Spec: job.BatchSpec{OnComplete: callbackTemplate("report")}}
 	c.Spec.OnComplete.OmittedFields = job.FieldQueue
 	id := b.mustApply(c).Job
 	b.mustApply(&command.SetType{Name: "report", Spec: job.TypeSpec{Defaults: &job.Defaults{Queue: "reports", Priority: new(9)}}})
@@ -108,14 +108,14 @@ func TestNotifyLargeDependents(t *testing.T) {
 	b.finishJobAs(on, job.OutcomeCompleted, job.Completed)
 	notified := 0
 	for b.job(on).NotifyingDependents() {
-		if now := b.m.Stats().Jobs[job.Pending]; now-int64(notified) < 1 || (now-int64(notified))*size > 2*maxNotifiedPerEntry*bytesPerNotifyCost {
+		if now := b.machine.Stats().Jobs[job.Pending]; now-int64(notified) < 1 || (now-int64(notified))*size > 2*maxNotifyCostPerEntry*bytesPerNotifyCost {
 			t.Fatalf("%d jobs have heard of it in one entry", now-int64(notified))
 		} else {
 			notified = int(now)
 		}
 		b.mustApply(&command.Release{Job: on})
 	}
-	if got := b.m.Stats().Jobs[job.Pending]; notified == 0 || got != n {
+	if got := b.machine.Stats().Jobs[job.Pending]; notified == 0 || got != n {
 		t.Errorf("%d are ready", got)
 	}
 	b.checkConsistency()
@@ -127,10 +127,10 @@ func TestRateChargesOnOldSchema(t *testing.T) {
 	b := newHarness(t, Config{})
 	id := b.mustApply(submitCommand(nil)).Job
 	to := testAssignment()
-	to.Rates = []command.RateCharge{{Key: "k", DelayMicros: 5}}
+	to.RateCharges = []command.RateCharge{{Key: "k", DelayMicros: 5}}
 	b.mustApply(&command.Dispatch{Job: id, Assign: to})
 	b.flush()
-	if b.m.NextRateStart("k") != 0 {
+	if b.machine.NextRateStartMicros("k") != 0 {
 		t.Error("there is a row that other nodes don't have")
 	}
 }

@@ -29,7 +29,7 @@ func TestQuarantine(t *testing.T) {
 			t.Errorf("it was not kept: %.20q, %v", b, err)
 		}
 		b := newHarness(t, Config{Dir: dir})
-		if index, _ := b.m.AppliedPosition(); index != 0 {
+		if index, _ := b.machine.AppliedPosition(); index != 0 {
 			t.Errorf("applied %d", index)
 		}
 		b.mustApply(submitCommand(nil))
@@ -68,7 +68,7 @@ func TestQuarantine(t *testing.T) {
 				t.Fatal(err)
 			}
 			b := newHarness(t, Config{Dir: dir})
-			if index, _ := b.m.AppliedPosition(); index != 0 {
+			if index, _ := b.machine.AppliedPosition(); index != 0 {
 				t.Errorf("after %q: applied %d", moved, index)
 			}
 		}
@@ -80,23 +80,23 @@ func TestReset(t *testing.T) {
 	b := newHarness(t, Config{})
 	b.mustApply(submitCommand(nil))
 	b.markSnapshot(1)
-	quarantined, err := b.m.Reset(t.Context())
+	quarantined, err := b.machine.Reset(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
 	if _, err := os.Stat(filepath.Join(quarantined, "gen-1", database.FileName)); err != nil {
 		t.Error(err)
 	}
-	if _, err := b.m.Job(t.Context(), 1); err == nil {
+	if _, err := b.machine.Job(t.Context(), 1); err == nil {
 		t.Error("the job is still there")
 	}
-	if _, ok := b.m.LatestSnapshotMarker(); ok {
+	if _, ok := b.machine.LatestSnapshotMarker(); ok {
 		t.Error("the marker is still there")
 	}
 	for range 2 {
-		b.index, b.log = 0, nil
+		b.lastIndex, b.appliedEntries = 0, nil
 		b.replay(nil)
-		if index, _ := b.m.AppliedPosition(); index != 0 {
+		if index, _ := b.machine.AppliedPosition(); index != 0 {
 			t.Errorf("applied %d", index)
 		}
 		b.reopen()
@@ -114,12 +114,12 @@ func TestTimeNeverGoesBack(t *testing.T) {
 	id := b.mustApply(submitCommand(nil)).Job
 	b.now -= 1000 // another leader's clock
 	again := b.mustApply(submitCommand(nil)).Job
-	if got := b.job(again).CreatedAt; got != first || b.m.LastEntryTime() != first {
+	if got := b.job(again).CreatedAt; got != first || b.machine.LastEntryTime() != first {
 		t.Errorf("job %d was made at %d, job %d before it at %d", again, got, id, first)
 	}
 	b.now += 5000
 	b.mustApply(&command.SetQueue{Queue: "q"})
-	if got := b.m.LastEntryTime(); got != b.now || got <= first {
+	if got := b.machine.LastEntryTime(); got != b.now || got <= first {
 		t.Errorf("the time is %v", got)
 	}
 }
@@ -135,7 +135,7 @@ func TestResetKeepsEveryQuarantine(t *testing.T) {
 	}
 	b.mustApply(submitCommand(nil))
 	for range 2 { // the second time, the database is empty
-		if _, err := b.m.Reset(t.Context()); err != nil {
+		if _, err := b.machine.Reset(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		got, _ := filepath.Glob(filepath.Join(dir, "quarantine-*"))

@@ -20,7 +20,7 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-func listIDs(jobs []*job.Job) []job.ID {
+func idsOfJobs(jobs []*job.Job) []job.ID {
 	list := make([]job.ID, len(jobs))
 	for i, j := range jobs {
 		list[i] = j.ID
@@ -45,7 +45,7 @@ func harnessWithMixedJobs(t *testing.T) *harness {
 		x.Payload = job.JSON(`{"title":"Quarterly Figures"}`)
 	})).Job
 	b.dispatch(id)
-	b.finish(id, job.OutcomeFailed, job.Failed, func(c *command.Finish) {
+	b.finishAttempt(id, job.OutcomeFailed, job.Failed, func(c *command.Finish) {
 		c.Error = &job.Failure{Kind: "exit", Message: "Printer on fire"}
 	})
 	b.flush()
@@ -103,14 +103,14 @@ func TestListJobs(t *testing.T) {
 				var got []job.ID
 				after := job.ID(0)
 				for pages := 0; ; pages++ {
-					jobs, next, err := b.m.Query().Jobs(t.Context(), tt.f, after, limit)
+					jobs, next, err := b.machine.Query().Jobs(t.Context(), tt.f, after, limit)
 					if err != nil {
 						t.Fatal(err)
 					}
 					if len(jobs) > limit || pages > last {
 						t.Fatalf("page %d has %d jobs, the limit is %d", pages, len(jobs), limit)
 					}
-					got = append(got, listIDs(jobs)...)
+					got = append(got, idsOfJobs(jobs)...)
 					if next == 0 {
 						break
 					}
@@ -120,7 +120,7 @@ func TestListJobs(t *testing.T) {
 					t.Errorf("limit %d: got %v, want %v", limit, got, want)
 				}
 			}
-			if n, err := b.m.Query().CountJobs(t.Context(), tt.f); err != nil || n != int64(len(want)) {
+			if n, err := b.machine.Query().CountJobs(t.Context(), tt.f); err != nil || n != int64(len(want)) {
 				t.Errorf("counted %d, %v; want %d", n, err, len(want))
 			}
 		})
@@ -129,7 +129,7 @@ func TestListJobs(t *testing.T) {
 		gone := errors.New("gone")
 		ctx, cancel := context.WithCancelCause(t.Context())
 		cancel(gone)
-		if _, _, err := b.m.Query().Jobs(ctx, model.Filter{}, 0, 10); err == nil {
+		if _, _, err := b.machine.Query().Jobs(ctx, model.Filter{}, 0, 10); err == nil {
 			t.Error("was answered")
 		}
 	})
@@ -141,20 +141,20 @@ func TestDeadLetterGroups(t *testing.T) {
 	for range 2 { // more of the same kind; the newest one's message is shown
 		j := b.jobInState(job.Pending)
 		b.dispatch(j.ID)
-		b.finish(j.ID, job.OutcomeFailed, job.Failed, func(c *command.Finish) {
+		b.finishAttempt(j.ID, job.OutcomeFailed, job.Failed, func(c *command.Finish) {
 			c.Error = &job.Failure{Kind: "error", Message: fmt.Sprint("message ", j.ID)}
 		})
 	}
 	b.flush()
-	all, err := b.m.Query().DeadLetterGroups(t.Context(), model.Filter{}, 0)
-	if err != nil || len(all.Groups) != 3 || all.Total != 9 || all.TotalIsLowerBound || all.Scanned != 9 {
+	all, err := b.machine.Query().DeadLetterGroups(t.Context(), model.Filter{}, 0)
+	if err != nil || len(all.Groups) != 3 || all.Total != 9 || all.TotalIsLowerBound || all.ScannedJobCount != 9 {
 		t.Fatalf("%+v, %v", all, err)
 	}
 	groups := all.Groups
-	if g := groups[0]; g.Type != "email.send" || g.ErrorKind != "" || g.Count != 6 || g.Oldest >= g.Newest {
+	if g := groups[0]; g.Type != "email.send" || g.ErrorKind != "" || g.Count != 6 || g.FirstFailedAt >= g.LastFailedAt {
 		t.Errorf("first %+v", g)
 	}
-	if g := groups[1]; g.ErrorKind != "error" || g.Count != 2 || g.Message != fmt.Sprint("message ", g.NewestJob) {
+	if g := groups[1]; g.ErrorKind != "error" || g.Count != 2 || g.NewestMessage != fmt.Sprint("message ", g.NewestJob) {
 		t.Errorf("second %+v", g)
 	}
 	for _, tt := range []struct {
@@ -167,7 +167,7 @@ func TestDeadLetterGroups(t *testing.T) {
 		{"timed out", model.Filter{States: []job.State{job.TimedOut, job.Pending}}, 3},
 		{"no dead letters", model.Filter{States: []job.State{job.Pending}}, 0},
 	} {
-		some, err := b.m.Query().DeadLetterGroups(t.Context(), tt.f, 0)
+		some, err := b.machine.Query().DeadLetterGroups(t.Context(), tt.f, 0)
 		var n int64
 		for _, g := range some.Groups {
 			n += g.Count
@@ -202,7 +202,7 @@ func TestReadyJobs(t *testing.T) {
 		slices.SortFunc(list, func(x, y *job.Job) int {
 			return cmp.Or(y.Priority-x.Priority, cmp.Compare(x.ReadyAt, y.ReadyAt), cmp.Compare(x.ID, y.ID))
 		})
-		return listIDs(list)
+		return idsOfJobs(list)
 	}
 	check := func(t *testing.T) {
 		t.Helper()
@@ -211,7 +211,7 @@ func TestReadyJobs(t *testing.T) {
 				var got []job.ID
 				var after query.ReadyPos
 				for {
-					jobs, err := b.m.Query().ReadyJobs(t.Context(), g, after, limit)
+					jobs, err := b.machine.Query().ReadyJobs(t.Context(), g, after, limit)
 					if err != nil || len(jobs) > limit {
 						t.Fatalf("%d jobs, %v", len(jobs), err)
 					}
@@ -231,14 +231,14 @@ func TestReadyJobs(t *testing.T) {
 	}
 	t.Run("in the order of priority, then age", check)
 	t.Run("the groups that wait", func(t *testing.T) {
-		groups, err := readyGroups(t.Context(), b.m)
+		groups, err := readyGroups(t.Context(), b.machine)
 		if err != nil || !slices.Equal(groups, []query.ReadyGroup{{Queue: "default", Type: "a"}, {Queue: "default", Type: "b"}, {Queue: "other", Type: "a"}, {Queue: "other", Type: "b"}}) {
 			t.Errorf("got %v, %v", groups, err)
 		}
 	})
 	t.Run("without those that were dispatched since the flush", func(t *testing.T) {
-		b.stop() // nothing is flushed from here on
-		b.stop = func() {}
+		b.stopFlusher() // nothing is flushed from here on
+		b.stopFlusher = func() {}
 		for id := job.ID(1); id < 40; id++ {
 			b.dispatch(id)
 		}
@@ -250,14 +250,14 @@ func TestReadyJobs(t *testing.T) {
 			b.mustApply(submitCommand(nil))
 		}
 		b.reopen()
-		if _, err := b.m.Query().ReadyJobs(t.Context(), query.ReadyGroup{Queue: "default", Type: "email.send"}, query.ReadyPos{}, 100); err != nil {
+		if _, err := b.machine.Query().ReadyJobs(t.Context(), query.ReadyGroup{Queue: "default", Type: "email.send"}, query.ReadyPos{}, 100); err != nil {
 			t.Fatal(err)
 		}
-		_, before := b.m.jobCacheLookups()
+		_, before := b.machine.jobCacheLookups()
 		for id := job.ID(1); id <= 100; id++ {
 			b.dispatch(id)
 		}
-		if _, after := b.m.jobCacheLookups(); after != before {
+		if _, after := b.machine.jobCacheLookups(); after != before {
 			t.Errorf("%d rows were read again", after-before)
 		}
 	})
@@ -271,24 +271,24 @@ func TestDueJobs(t *testing.T) {
 		b.mustApply(submitCommand(func(x *job.Spec) { x.RunAt = base + job.Time(10*((i*7)%10)) }))
 	}
 	b.flush()
-	due, next, err := b.m.Query().DueJobs(t.Context(), base+35, 100)
+	due, next, err := b.machine.Query().DueJobs(t.Context(), base+35, 100)
 	if err != nil || len(due) != 4 || next != base+40 {
 		t.Errorf("due %v, next %d, %v", due, next-base, err)
 	}
 	if !slices.IsSortedFunc(due, func(x, y job.ID) int { return cmp.Compare(b.job(x).ReadyAt, b.job(y).ReadyAt) }) {
 		t.Errorf("not in order: %v", due)
 	}
-	if due, next, _ := b.m.Query().DueJobs(t.Context(), base+35, 2); len(due) != 2 || next != base+20 {
+	if due, next, _ := b.machine.Query().DueJobs(t.Context(), base+35, 2); len(due) != 2 || next != base+20 {
 		t.Errorf("limited: due %v, next %d", due, next-base)
 	}
 	b.mustApply(&command.Promote{Job: due[0]}) // not flushed, perhaps
-	if again, _, _ := b.m.Query().DueJobs(t.Context(), base+35, 100); slices.Contains(again, due[0]) {
+	if again, _, _ := b.machine.Query().DueJobs(t.Context(), base+35, 100); slices.Contains(again, due[0]) {
 		t.Errorf("a promoted job is due: %v", again)
 	}
-	if due, next, err := b.m.Query().DueJobs(t.Context(), base+1000, 100); err != nil || len(due) != 9 || next != 0 {
+	if due, next, err := b.machine.Query().DueJobs(t.Context(), base+1000, 100); err != nil || len(due) != 9 || next != 0 {
 		t.Errorf("due %v, next %d, %v", due, next, err)
 	}
-	if _, next, _ := b.m.Query().DueJobs(t.Context(), 0, 100); next == 0 {
+	if _, next, _ := b.machine.Query().DueJobs(t.Context(), 0, 100); next == 0 {
 		t.Error("nothing is next")
 	}
 }
@@ -303,11 +303,11 @@ func TestExpiringJobs(t *testing.T) {
 	first, second, started, revoked, later := submit(at), submit(at+1), submit(at+2), submit(at+3), submit(at+100)
 	submit(0)
 	b.dispatch(started)
-	b.finish(started, job.OutcomeFailed, job.Pending, nil)
+	b.finishAttempt(started, job.OutcomeFailed, job.Pending, nil)
 	b.dispatch(revoked)
-	b.finish(revoked, job.OutcomeRevoked, job.Pending, nil)
+	b.finishAttempt(revoked, job.OutcomeRevoked, job.Pending, nil)
 	b.flush()
-	got, next, err := b.m.Query().ExpiringJobs(t.Context(), at+50, 100)
+	got, next, err := b.machine.Query().ExpiringJobs(t.Context(), at+50, 100)
 	if err != nil || !slices.Equal(got, []job.ID{first, second, revoked}) || next != at+100 {
 		t.Errorf("got %v, next %d, %v", got, next-at, err)
 	}
@@ -330,14 +330,14 @@ func TestActiveAndEndedJobs(t *testing.T) {
 		var got []job.ID
 		after := job.ID(0)
 		for {
-			jobs, err := b.m.reader.ActiveJobs(t.Context(), after, limit)
+			jobs, err := b.machine.queryReader.ActiveJobs(t.Context(), after, limit)
 			if err != nil {
 				t.Fatal(err)
 			}
 			if len(jobs) == 0 {
 				break
 			}
-			got = append(got, listIDs(jobs)...)
+			got = append(got, idsOfJobs(jobs)...)
 			after = got[len(got)-1]
 		}
 		if !slices.Equal(got, active) {
@@ -345,7 +345,7 @@ func TestActiveAndEndedJobs(t *testing.T) {
 		}
 		got, after = nil, 0
 		for {
-			rows, next, err := b.m.Query().FinishedJobs(t.Context(), query.FinishedJobsQuery{After: after, Limit: limit, Now: b.now})
+			rows, next, err := b.machine.Query().FinishedJobs(t.Context(), query.FinishedJobsQuery{AfterID: after, Limit: limit, Now: b.now})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -367,24 +367,24 @@ func TestActiveAndEndedJobs(t *testing.T) {
 	}
 }
 
-// TestCounters compares the maintained counters with a count of the rows.
-func TestCounters(t *testing.T) {
+// TestQueueCountersMatchRows compares the maintained counters with a count of the rows.
+func TestQueueCountersMatchRows(t *testing.T) {
 	t.Parallel()
 	b := harnessWithMixedJobs(t)
 	for range 2 {
-		for _, q := range b.m.Queues() {
+		for _, q := range b.machine.Queues() {
 			for _, s := range job.States {
 				var n int64
-				err := b.m.live.DB.ScanPool.QueryRowContext(t.Context(), "SELECT count(*) FROM jobs WHERE queue = ? AND state = ?", q.Name, s).Scan(&n)
-				if err != nil || n != q.Counts[s] {
-					t.Errorf("queue %s: %d jobs are %s, counted %d, %v", q.Name, n, s, q.Counts[s], err)
+				err := b.machine.live.DB.ScanPool.QueryRowContext(t.Context(), "SELECT count(*) FROM jobs WHERE queue = ? AND state = ?", q.Name, s).Scan(&n)
+				if err != nil || n != q.CountsByState[s] {
+					t.Errorf("queue %s: %d jobs are %s, counted %d, %v", q.Name, n, s, q.CountsByState[s], err)
 				}
 			}
 		}
 		b.reopen()
 	}
-	s := b.m.Stats()
-	if s.Queues != 2 || s.Jobs[job.Failed] != 4 || s.AppliedIndex != b.index || s.FlushedIndex != b.index || s.DatabaseBytes == 0 || s.SchemaVersion != 1 {
+	s := b.machine.Stats()
+	if s.Queues != 2 || s.Jobs[job.Failed] != 4 || s.AppliedIndex != b.lastIndex || s.FlushedIndex != b.lastIndex || s.DatabaseBytes == 0 || s.SchemaVersion != 1 {
 		t.Errorf("stats %+v", s)
 	}
 }
@@ -395,10 +395,10 @@ func TestColumnsMatchDocuments(t *testing.T) {
 	for _, version := range []int{1, schema.VersionSchedules, schema.NewestVersion} {
 		t.Run(fmt.Sprint("schema ", version), func(t *testing.T) {
 			b := harnessWithMixedJobs(t)
-			b.mustApply(&command.Migrate{To: version})
+			b.mustApply(&command.Migrate{ToVersion: version})
 			if version >= schema.VersionSchedules {
 				b.mustApply(&command.SetSchedule{Name: "nightly", Spec: job.ScheduleSpec{Expressions: []string{"@daily"}, Template: job.Template{Spec: submitCommand(nil).Spec}}})
-				b.mustApply(&command.RunSchedule{Schedule: "nightly", Times: []job.Time{5, 6}})
+				b.mustApply(&command.RunSchedule{Schedule: "nightly", BackfillTimes: []job.Time{5, 6}})
 				b.mustApply(&command.RunSchedule{Schedule: "nightly"})
 			}
 			b.flush()
@@ -409,8 +409,8 @@ func TestColumnsMatchDocuments(t *testing.T) {
 
 func checkColumnsMatchDocuments(t *testing.T, b *harness, rows int) {
 	t.Helper()
-	n, jobColumns := 0, strings.Count(record.JobColumns(b.m.SchemaVersion()), ",")+1
-	err := b.m.live.DB.EachRow(t.Context(), "SELECT * FROM jobs ORDER BY id", func(r database.Row) error {
+	n, jobColumns := 0, strings.Count(record.JobColumns(b.machine.SchemaVersion()), ",")+1
+	err := b.machine.live.DB.EachRow(t.Context(), "SELECT * FROM jobs ORDER BY id", func(r database.Row) error {
 		n++
 		got := make([]any, jobColumns)
 		to := make([]any, jobColumns)
@@ -426,7 +426,7 @@ func checkColumnsMatchDocuments(t *testing.T, b *harness, rows int) {
 			return err
 		}
 		want := make([]driver.NamedValue, jobColumns)
-		record.BindJob(want, j, doc)
+		record.BindJobColumns(want, j, doc)
 		for i := range want {
 			if !reflect.DeepEqual(any(want[i].Value), got[i]) {
 				t.Errorf("job %d, column %d: %v, want %v", j.ID, i, got[i], want[i].Value)
@@ -445,26 +445,26 @@ func TestListJobsBySchedule(t *testing.T) {
 	list := func(f model.Filter, after job.ID, limit int) ([]job.ID, job.ID) {
 		t.Helper()
 		b.flush()
-		jobs, next, err := b.m.Query().Jobs(t.Context(), f, after, limit)
+		jobs, next, err := b.machine.Query().Jobs(t.Context(), f, after, limit)
 		if err != nil {
 			t.Fatal(err)
 		}
-		return listIDs(jobs), next
+		return idsOfJobs(jobs), next
 	}
 	if got, _ := list(model.Filter{Schedules: []string{"a"}}, 0, 9); len(got) != 0 {
 		t.Errorf("before there were schedules: %v", got)
 	}
-	if n, err := b.m.Query().CountJobs(t.Context(), model.Filter{Schedules: []string{"a"}}); n != 0 || err != nil {
+	if n, err := b.machine.Query().CountJobs(t.Context(), model.Filter{Schedules: []string{"a"}}); n != 0 || err != nil {
 		t.Errorf("before there were schedules: %d, %v", n, err)
 	}
-	b.mustApply(&command.Migrate{To: schema.NewestVersion})
+	b.mustApply(&command.Migrate{ToVersion: schema.NewestVersion})
 	created := map[string][]job.ID{}
 	for _, name := range []string{"a", "b", "c"} {
 		b.mustApply(&command.SetSchedule{Name: name, Spec: job.ScheduleSpec{Expressions: []string{"@daily"}, Template: job.Template{Spec: submitCommand(nil).Spec}}})
 	}
 	for range 3 {
 		for _, name := range []string{"a", "b", "c"} {
-			created[name] = append(created[name], b.mustApply(&command.RunSchedule{Schedule: name, Times: []job.Time{5, 6}}).Jobs...)
+			created[name] = append(created[name], b.mustApply(&command.RunSchedule{Schedule: name, BackfillTimes: []job.Time{5, 6}}).Jobs...)
 		}
 		b.mustApply(submitCommand(nil))
 	}
@@ -501,7 +501,7 @@ func TestListJobsBySchedule(t *testing.T) {
 			if !slices.Equal(paged, tt.want) {
 				t.Errorf("in pages %v, want %v", paged, tt.want)
 			}
-			if n, err := b.m.Query().CountJobs(t.Context(), tt.filter); err != nil || n != int64(len(tt.want)) {
+			if n, err := b.machine.Query().CountJobs(t.Context(), tt.filter); err != nil || n != int64(len(tt.want)) {
 				t.Errorf("counted %d, %v, want %d", n, err, len(tt.want))
 			}
 		})

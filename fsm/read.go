@@ -14,11 +14,11 @@ import (
 
 // Queues returns every queue with its counters, in the order of their keys.
 func (m *Machine) Queues() []record.QueueInfo {
-	return slices.DeleteFunc(m.AllQueues(), func(q record.QueueInfo) bool { return q.Removed })
+	return slices.DeleteFunc(m.QueuesIncludingRemoved(), func(q record.QueueInfo) bool { return q.Removed })
 }
 
-// AllQueues is like Queues, but includes deleted queues that still count finished jobs.
-func (m *Machine) AllQueues() []record.QueueInfo {
+// QueuesIncludingRemoved is like Queues, but includes deleted queues that still count finished jobs.
+func (m *Machine) QueuesIncludingRemoved() []record.QueueInfo {
 	m.live.SwapMu.RLock()
 	defer m.live.SwapMu.RUnlock()
 	return m.live.Tables.Queues.All()
@@ -49,7 +49,7 @@ func (m *Machine) TypeCounts(namespace string) []record.TypeCounts {
 func (m *Machine) TypeTotals() []record.QueueInfo {
 	m.live.SwapMu.RLock()
 	defer m.live.SwapMu.RUnlock()
-	return m.live.Tables.TypeCounts.Totals()
+	return m.live.Tables.TypeCounts.TotalsByType()
 }
 
 // LastHourStats returns the last sixty minutes of a namespace, oldest first, the one that goes on last, as far as this node
@@ -75,7 +75,7 @@ func (m *Machine) JobInMemory(id job.ID) *job.Job {
 func (m *Machine) HasIdempotencyKey(ctx context.Context, key job.Key) (bool, error) {
 	m.live.SwapMu.RLock()
 	defer m.live.SwapMu.RUnlock()
-	row, err := m.live.Tables.Keys.Get(ctx, key)
+	row, err := m.live.Tables.IdempotencyAndDedupKeys.Get(ctx, key)
 	if err != nil {
 		return false, m.live.HandleReadError(err)
 	}
@@ -110,7 +110,7 @@ func (m *Machine) Settings() *model.SettingsRow {
 func (m *Machine) Agents() []*job.Agent {
 	m.live.SwapMu.RLock()
 	defer m.live.SwapMu.RUnlock()
-	return slices.Collect(m.live.Tables.Agents.From(""))
+	return slices.Collect(m.live.Tables.Agents.RowsFrom(""))
 }
 
 // Agent returns one agent, or job.ErrAgentNotFound.
@@ -152,8 +152,8 @@ func (m *Machine) StickyAgent(key job.Key) string {
 	return ""
 }
 
-// HasStickyKeysBefore reports whether command.ForgetSticky would find something.
-func (m *Machine) HasStickyKeysBefore(at job.Time) (found bool) {
+// HasPrunableStickyKeys reports whether command.ForgetSticky would find something.
+func (m *Machine) HasPrunableStickyKeys(at job.Time) (found bool) {
 	m.live.SwapMu.RLock()
 	defer m.live.SwapMu.RUnlock()
 	m.live.Tables.StickyKeys.Each(func(_ job.Key, r *record.StickyRow) { found = found || r.UsedAt < at })
@@ -193,9 +193,9 @@ func (m *Machine) Limit(id job.Key) (*job.Limit, bool) {
 	return l, l != nil
 }
 
-// NextRateStart returns from when on more may start of what names the key of a rate, in the
+// NextRateStartMicros returns from when on more may start of what names the key of a rate, in the
 // microseconds of the log's clock; zero is at any time.
-func (m *Machine) NextRateStart(key job.Key) int64 {
+func (m *Machine) NextRateStartMicros(key job.Key) int64 {
 	m.live.SwapMu.RLock()
 	defer m.live.SwapMu.RUnlock()
 	if r, _ := m.live.Tables.Rates.Peek(key); r != nil {
@@ -204,8 +204,8 @@ func (m *Machine) NextRateStart(key job.Key) int64 {
 	return 0
 }
 
-// HasRatesBefore reports whether command.ForgetRates would find something.
-func (m *Machine) HasRatesBefore(next int64) (found bool) {
+// HasPrunableRates reports whether command.ForgetRates would find something.
+func (m *Machine) HasPrunableRates(next int64) (found bool) {
 	m.live.SwapMu.RLock()
 	defer m.live.SwapMu.RUnlock()
 	m.live.Tables.Rates.Each(func(_ job.Key, r *record.RateRow) { found = found || r.NextStartMicros < next })
@@ -261,7 +261,7 @@ func (m *Machine) CountBatches() (n [job.BatchCancelled + 1]int64) {
 	m.live.SwapMu.RLock()
 	defer m.live.SwapMu.RUnlock()
 	for i := range n {
-		n[i] = m.live.Tables.Batches.Counts[i].Load()
+		n[i] = m.live.Tables.Batches.CountsByState[i].Load()
 	}
 	return n
 }
@@ -294,7 +294,7 @@ func (m *Machine) Schedules() []*job.Schedule { return slices.Collect(m.Schedule
 func (m *Machine) SchedulesFrom(key job.Key) iter.Seq[*job.Schedule] {
 	m.live.SwapMu.RLock()
 	defer m.live.SwapMu.RUnlock()
-	return m.live.Tables.Schedules.From(key)
+	return m.live.Tables.Schedules.RowsFrom(key)
 }
 
 // LocalSchedules returns those that name an agent, in no order.
@@ -396,5 +396,5 @@ func (m *Machine) RunItem(ctx context.Context, ref job.StepRef) (*job.RunItem, e
 func (m *Machine) LastID() job.ID {
 	m.live.ApplyMu.Lock()
 	defer m.live.ApplyMu.Unlock()
-	return m.state.lastID
+	return m.state.lastIssuedID
 }

@@ -23,11 +23,11 @@ import (
 // flushed.
 func (ha *harness) kill() {
 	ha.t.Helper()
-	if err := ha.m.Close(); err != nil {
+	if err := ha.machine.Close(); err != nil {
 		ha.t.Error(err)
 	}
-	ha.stop = func() {}
-	ha.m = nil
+	ha.stopFlusher = func() {}
+	ha.machine = nil
 }
 
 // reopenAndReplay opens the database again, and gives it what it has missed.
@@ -39,9 +39,9 @@ func (ha *harness) reopenAndReplay() {
 	}
 	done := make(chan error, 1)
 	go func() { done <- m.Run(context.Background()) }()
-	ha.m = m
-	ha.stop = func() {
-		if err := m.flushNow(flushOptions{sync: true, force: true}); err != nil {
+	ha.machine = m
+	ha.stopFlusher = func() {
+		if err := m.flushNow(flushOptions{fsync: true, evenIfUnchanged: true}); err != nil {
 			ha.t.Error(err)
 		}
 		if err := m.Close(); err != nil {
@@ -51,13 +51,13 @@ func (ha *harness) reopenAndReplay() {
 			ha.t.Errorf("run: %v", err)
 		}
 	}
-	ha.index, _ = m.AppliedPosition()
+	ha.lastIndex, _ = m.AppliedPosition()
 }
 
 // everything that is in a feed.
 func allFeedEvents(t testing.TB, m *Machine) []job.Event {
 	t.Helper()
-	s := m.Feed().Subscribe(m.Feed().FirstEvent())
+	s := m.Feed().Subscribe(m.Feed().OldestCursor())
 	var all []job.Event
 	for s.Cursor().Less(m.Feed().LastEvent()) {
 		before := s.Cursor()
@@ -68,7 +68,7 @@ func allFeedEvents(t testing.TB, m *Machine) []job.Event {
 		if s.Cursor() == before {
 			break
 		}
-		all = append(all, withoutRows(events)...)
+		all = append(all, eventsWithoutJobRows(events)...)
 	}
 	return all
 }
@@ -92,64 +92,64 @@ func TestReplicasConverge(t *testing.T) {
 			}
 			model := newHarness(t, cfg(1000))
 			replica := newHarness(t, cfg(40))
-			replica.stop()
+			replica.stopFlusher()
 			replica.kill()
 			replica.reopenAndReplay()
 			third := newHarness(t, cfg(10))
 			a := newLogGenerator(seed, model)
 			if seed%4 == 3 { // an upgrade in the middle
-				model.mustApply(&command.Migrate{To: schema.VersionPolicies - 1})
+				model.mustApply(&command.Migrate{ToVersion: schema.VersionPolicies - 1})
 			} else {
 				model.setSetting("attempt_log_size", 20<<10)
 			}
 			for round := range 8 {
 				if round == 2 {
-					model.mustApply(&command.Migrate{To: schema.NewestVersion})
+					model.mustApply(&command.Migrate{ToVersion: schema.NewestVersion})
 				}
-				a.generate(50)
+				a.applyRandomEntries(50)
 				// The replica gets the entries in pieces, dies in between, and gets what it
 				// had not flushed again.
 				for range 3 {
-					missing := model.log[replica.index:]
-					n := a.r.IntN(len(missing) + 1)
-					results, err := replica.m.Apply(missing[:n])
+					missing := model.appliedEntries[replica.lastIndex:]
+					n := a.rng.IntN(len(missing) + 1)
+					results, err := replica.machine.Apply(missing[:n])
 					if err != nil {
 						t.Fatal(err)
 					}
-					if want := model.results[replica.index:][:n]; n > 0 && !reflect.DeepEqual(results, want) {
-						t.Fatalf("entries after %d gave %+v, want %+v", replica.index, results, want)
+					if want := model.resultsByEntry[replica.lastIndex:][:n]; n > 0 && !reflect.DeepEqual(results, want) {
+						t.Fatalf("entries after %d gave %+v, want %+v", replica.lastIndex, results, want)
 					}
-					if a.r.IntN(2) == 0 {
+					if a.rng.IntN(2) == 0 {
 						replica.flush()
 					}
-					if a.r.IntN(2) == 0 {
+					if a.rng.IntN(2) == 0 {
 						replica.kill()
 						replica.reopenAndReplay()
 					} else {
-						replica.index, _ = replica.m.AppliedPosition()
+						replica.lastIndex, _ = replica.machine.AppliedPosition()
 					}
 				}
-				replica.replay(model.log[replica.index:])
+				replica.replay(model.appliedEntries[replica.lastIndex:])
 				// The third one lags behind, and gets a snapshot at times.
 				if round%4 == 3 {
-					model.m.StoreConfiguration(model.index, []byte("conf"))
-					model.markSnapshot(model.index)
+					model.machine.StoreConfiguration(model.lastIndex, []byte("conf"))
+					model.markSnapshot(model.lastIndex)
 					path := filepath.Join(t.TempDir(), "snapshot")
-					if _, err := model.m.CopyDatabaseTo(t.Context(), path); err != nil {
+					if _, err := model.machine.CopyDatabaseTo(t.Context(), path); err != nil {
 						t.Fatal(err)
 					}
-					if _, err := third.m.InstallSnapshot(t.Context(), path, SnapshotMarker{}); err != nil {
+					if _, err := third.machine.InstallSnapshot(t.Context(), path, SnapshotMarker{}); err != nil {
 						t.Fatal(err)
 					}
-					third.index = model.index
+					third.lastIndex = model.lastIndex
 				} else if round%4 != 2 {
-					third.replay(model.log[third.index:])
+					third.replay(model.appliedEntries[third.lastIndex:])
 				}
 				if round%4 == 2 {
 					continue
 				}
 				compareReplicas(t, model, replica, third)
-				if err := inspectStrictly(t.Context(), model.m.live.DB, model.index); err != nil {
+				if err := inspectStrictly(t.Context(), model.machine.live.DB, model.lastIndex); err != nil {
 					t.Fatalf("a backup of this would be refused: %v", err)
 				}
 			}
@@ -162,15 +162,15 @@ func TestReplicasConverge(t *testing.T) {
 func compareReplicas(t *testing.T, harnesses ...*harness) {
 	t.Helper()
 	first := harnesses[0]
-	want := first.verify()
-	entry := first.log[len(first.log)-1]
-	feed := allFeedEvents(t, first.m)
+	want := first.verifyAndHash()
+	entry := first.appliedEntries[len(first.appliedEntries)-1]
+	feed := allFeedEvents(t, first.machine)
 	for i, b := range harnesses[1:] {
 		b.now = first.now
-		if _, err := b.m.Apply([]Entry{entry}); err != nil {
+		if _, err := b.machine.Apply([]Entry{entry}); err != nil {
 			t.Fatal(err)
 		}
-		b.index = entry.Index
+		b.lastIndex = entry.Index
 		if got := b.stateHashAt(entry.Index); !bytes.Equal(got, want) {
 			t.Errorf("machine %d: hash %x, want %x", i+1, got, want)
 			diffTables(t, first, b)
@@ -179,24 +179,24 @@ func compareReplicas(t *testing.T, harnesses ...*harness) {
 		if got, want := b.digest(), first.digest(); got != want {
 			t.Errorf("machine %d: digest is %+v, want %+v", i+1, got, want)
 		}
-		if !reflect.DeepEqual(b.m.Queues(), first.m.Queues()) {
+		if !reflect.DeepEqual(b.machine.Queues(), first.machine.Queues()) {
 			t.Errorf("machine %d: queues differ", i+1)
 		}
-		if got, want := b.m.Schedules(), first.m.Schedules(); !reflect.DeepEqual(got, want) {
+		if got, want := b.machine.Schedules(), first.machine.Schedules(); !reflect.DeepEqual(got, want) {
 			t.Errorf("machine %d: schedules are %+v, want %+v", i+1, got, want)
 		}
-		if got, want := b.m.Settings(), first.m.Settings(); !reflect.DeepEqual(got, want) {
+		if got, want := b.machine.Settings(), first.machine.Settings(); !reflect.DeepEqual(got, want) {
 			t.Errorf("machine %d: settings are %+v, want %+v", i+1, got, want)
 		}
-		if got, want := b.m.CountBatches(), first.m.CountBatches(); got != want {
+		if got, want := b.machine.CountBatches(), first.machine.CountBatches(); got != want {
 			t.Errorf("machine %d: counts batches as %v, want %v", i+1, got, want)
 		}
-		if got := allFeedEvents(t, b.m); !reflect.DeepEqual(got, feed) {
+		if got := allFeedEvents(t, b.machine); !reflect.DeepEqual(got, feed) {
 			t.Errorf("machine %d: %d events, want %d", i+1, len(got), len(feed))
 		}
-		for id := job.ID(1); id <= first.m.state.lastID; id += 7 {
-			x, err1 := first.m.Job(t.Context(), id)
-			y, err2 := b.m.Job(t.Context(), id)
+		for id := job.ID(1); id <= first.machine.state.lastIssuedID; id += 7 {
+			x, err1 := first.machine.Job(t.Context(), id)
+			y, err2 := b.machine.Job(t.Context(), id)
 			if !errors.Is(err1, err2) || x != nil && (x.Rev != y.Rev || x.State != y.State) {
 				t.Errorf("machine %d: job %d is %+v (%v), want %+v (%v)", i+1, id, y, err2, x, err1)
 			}
@@ -207,9 +207,9 @@ func compareReplicas(t *testing.T, harnesses ...*harness) {
 // diffTables says in which tables two machines differ.
 func diffTables(t *testing.T, a, b *harness) {
 	t.Helper()
-	for _, query := range integrity.ReplicatedRowQueries(a.m.SchemaVersion()) {
+	for _, query := range integrity.ReplicatedRowQueries(a.machine.SchemaVersion()) {
 		dump := func(x *harness) (rows []string) {
-			err := x.m.live.DB.EachRow(t.Context(), query, func(r database.Row) error {
+			err := x.machine.live.DB.EachRow(t.Context(), query, func(r database.Row) error {
 				cols, err := r.Columns()
 				if err != nil {
 					return err

@@ -12,13 +12,13 @@ import (
 	"github.com/orrery-io/orrery/fsm/internal/requestlog"
 )
 
-// requestItem is a submission as a request with an id.
-func requestItem(id string) command.Item {
+// submitWithRequestID is a submission as a request with an id.
+func submitWithRequestID(id string) command.Item {
 	return command.Item{Request: command.NewRequest(id, []byte("submit")), Command: submitCommand(nil)}
 }
 
-// requestBatch are the jobs of one request.
-func requestBatch(id string, n int) []command.Item {
+// submitsSharingRequestID are the jobs of one request.
+func submitsSharingRequestID(id string, n int) []command.Item {
 	items := make([]command.Item, n)
 	r := command.NewRequest(id, []byte("batch"))
 	for i := range items {
@@ -31,7 +31,7 @@ func requestBatch(id string, n int) []command.Item {
 func (ha *harness) requestRowCount() (n int) {
 	ha.t.Helper()
 	ha.flush()
-	if err := ha.m.live.DB.ScanPool.QueryRowContext(ha.t.Context(), "SELECT count(*) FROM requests").Scan(&n); err != nil {
+	if err := ha.machine.live.DB.ScanPool.QueryRowContext(ha.t.Context(), "SELECT count(*) FROM requests").Scan(&n); err != nil {
 		ha.t.Fatal(err)
 	}
 	return n
@@ -43,7 +43,7 @@ func (ha *harness) advanceRequestClock(d job.Duration) {
 		step := min(d, requestlog.MaxClockStep)
 		ha.now += job.Time(step)
 		d -= step
-		ha.applyItems(requestItem(fmt.Sprint("at ", ha.now)))
+		ha.applyItems(submitWithRequestID(fmt.Sprint("at ", ha.now)))
 	}
 }
 
@@ -51,21 +51,21 @@ func TestRequestReplay(t *testing.T) {
 	t.Parallel()
 	t.Run("a repeated request gets the first answer", func(t *testing.T) {
 		b := newHarness(t, Config{})
-		first := b.applyItems(requestItem("a"))[0]
+		first := b.applyItems(submitWithRequestID("a"))[0]
 		for range 2 {
-			again := b.applyItems(requestItem("a"), requestItem("a"))
+			again := b.applyItems(submitWithRequestID("a"), submitWithRequestID("a"))
 			if again[0].Job != first.Job || again[1].Job != first.Job || again[0].Index != first.Index {
 				t.Errorf("got %+v, first %+v", again, first)
 			}
 			b.reopen()
 		}
-		if n := b.m.Stats().Jobs[job.Pending]; n != 1 {
+		if n := b.machine.Stats().Jobs[job.Pending]; n != 1 {
 			t.Errorf("%d jobs", n)
 		}
 	})
 	t.Run("twice in one entry as well", func(t *testing.T) {
 		b := newHarness(t, Config{})
-		r := b.applyItems(requestItem("a"), requestItem("b"), requestItem("a"))
+		r := b.applyItems(submitWithRequestID("a"), submitWithRequestID("b"), submitWithRequestID("a"))
 		if r[2].Job != r[0].Job || !r[2].Replayed || r[0].Replayed || r[1].Replayed {
 			t.Errorf("got %+v", r)
 		}
@@ -93,7 +93,7 @@ func TestRequestReplay(t *testing.T) {
 	})
 	t.Run("another request with its id is refused and does nothing", func(t *testing.T) {
 		b := newHarness(t, Config{})
-		b.applyItems(requestItem("a"))
+		b.applyItems(submitWithRequestID("a"))
 		other := command.Item{Request: command.NewRequest("a", []byte("cancel")), Command: &command.Cancel{Job: 1}}
 		for range 2 {
 			if r := b.applyItems(other)[0]; r.Err == nil || r.Err.Code != "request_id_reused" || r.Err.Kind != job.IdempotencyMismatch || r.Err.Hint == "" || r.Replayed {
@@ -104,10 +104,10 @@ func TestRequestReplay(t *testing.T) {
 			}
 			b.reopen()
 		}
-		if r := b.applyItems(requestItem("a"))[0]; r.Job != 1 || !r.Replayed {
+		if r := b.applyItems(submitWithRequestID("a"))[0]; r.Job != 1 || !r.Replayed {
 			t.Errorf("the first request got %+v", r)
 		}
-		if s := b.m.RequestStats(); s.Mismatched != 0 || s.Results != 1 {
+		if s := b.machine.RequestStats(); s.ReusedIDCount != 0 || s.ResultCount != 1 {
 			t.Errorf("after the restart %+v", s)
 		}
 	})
@@ -117,12 +117,12 @@ func TestRequestParts(t *testing.T) {
 	t.Parallel()
 	t.Run("a batch is remembered as one, and each of its jobs is found", func(t *testing.T) {
 		b := newHarness(t, Config{})
-		first := b.applyItems(requestBatch("a", 500)...)
-		if s := b.m.RequestStats(); s.Results != 1 || s.Bytes > 100 {
+		first := b.applyItems(submitsSharingRequestID("a", 500)...)
+		if s := b.machine.RequestStats(); s.ResultCount != 1 || s.Bytes > 100 {
 			t.Errorf("it takes %+v", s)
 		}
 		b.reopen()
-		again := b.applyItems(requestBatch("a", 500)...)
+		again := b.applyItems(submitsSharingRequestID("a", 500)...)
 		for i := range again {
 			if again[i].Job != first[i].Job || !again[i].Replayed {
 				t.Fatalf("job %d: %+v, first %+v", i, again[i], first[i])
@@ -131,21 +131,21 @@ func TestRequestParts(t *testing.T) {
 	})
 	t.Run("what of it was not recorded is recorded by the repeat", func(t *testing.T) {
 		b := newHarness(t, Config{})
-		first := b.applyItems(requestBatch("a", 10)[:4]...)
-		again := b.applyItems(requestBatch("a", 10)...)
+		first := b.applyItems(submitsSharingRequestID("a", 10)[:4]...)
+		again := b.applyItems(submitsSharingRequestID("a", 10)...)
 		for i := range again {
 			if again[i].Replayed != (i < 4) || i < 4 && again[i].Job != first[i].Job {
 				t.Errorf("job %d: %+v", i, again[i])
 			}
 		}
-		if n := b.m.Stats().Jobs[job.Pending]; n != 10 {
+		if n := b.machine.Stats().Jobs[job.Pending]; n != 10 {
 			t.Errorf("%d jobs", n)
 		}
 	})
 	t.Run("refusals and jobs that were there keep their places", func(t *testing.T) {
 		b := newHarness(t, Config{})
 		make := func() []command.Item {
-			items := requestBatch("a", 6)
+			items := submitsSharingRequestID("a", 6)
 			for i, key := range map[int]string{1: "k", 2: "k", 4: "k"} {
 				s := submitCommand(func(s *job.Spec) { s.IdempotencyKey = key })
 				s.BodyHash = []byte{byte(i / 4)} // the last one is another
@@ -168,8 +168,8 @@ func TestRequestParts(t *testing.T) {
 	})
 	t.Run("an id is not that of a part of another one", func(t *testing.T) {
 		b := newHarness(t, Config{})
-		b.applyItems(requestBatch("a", 3)...)
-		if r := b.applyItems(requestItem("a/1"))[0]; r.Replayed || r.Job != 4 {
+		b.applyItems(submitsSharingRequestID("a", 3)...)
+		if r := b.applyItems(submitWithRequestID("a/1"))[0]; r.Replayed || r.Job != 4 {
 			t.Errorf("got %+v", r)
 		}
 	})
@@ -177,7 +177,7 @@ func TestRequestParts(t *testing.T) {
 		b := newHarness(t, Config{})
 		it := command.Item{Request: command.NewRequest("a"), Command: &command.SubmitAll{Jobs: slices.Repeat([]command.Submit{*submitCommand(nil)}, 500)}}
 		first := b.applyItems(it)[0]
-		if s := b.m.RequestStats(); s.Bytes > 120 {
+		if s := b.machine.RequestStats(); s.Bytes > 120 {
 			t.Errorf("it takes %+v", s)
 		}
 		b.reopen()
@@ -192,45 +192,45 @@ func TestRequestsExpire(t *testing.T) {
 	t.Run("after a time, however many there are, the same after a restart", func(t *testing.T) {
 		b := newHarness(t, Config{})
 		for i := range 2000 {
-			b.applyItems(requestItem(fmt.Sprint("a", i)))
+			b.applyItems(submitWithRequestID(fmt.Sprint("a", i)))
 			if i == 1000 {
 				b.reopen()
 			}
 		}
 		b.advanceRequestClock(command.RequestTTL - 2500)
-		if r := b.applyItems(requestItem("a0"))[0]; !r.Replayed || r.Job != 1 {
+		if r := b.applyItems(submitWithRequestID("a0"))[0]; !r.Replayed || r.Job != 1 {
 			t.Errorf("just before: %+v", r)
 		}
 		b.advanceRequestClock(1000)
 		for range 2 {
 			b.apply(&command.Verify{})
-			if n, s := b.requestRowCount(), b.m.RequestStats(); n != int(s.Results) || n < 1480 || n > 1550 {
+			if n, s := b.requestRowCount(), b.machine.RequestStats(); n != int(s.ResultCount) || n < 1480 || n > 1550 {
 				t.Errorf("%d rows, %+v", n, s)
 			}
 			b.reopen()
 		}
-		if r := b.applyItems(requestItem("a0"))[0]; r.Replayed || r.Job <= 2000 {
+		if r := b.applyItems(submitWithRequestID("a0"))[0]; r.Replayed || r.Job <= 2000 {
 			t.Errorf("afterwards: %+v", r)
 		}
 		b.advanceRequestClock(2 * command.RequestTTL)
-		if n, s := b.requestRowCount(), b.m.RequestStats(); n > 25 || s.Results > 25 || s.IndexGenerations > 8 {
+		if n, s := b.requestRowCount(), b.machine.RequestStats(); n > 25 || s.ResultCount > 25 || s.IndexGenerations > 8 {
 			t.Errorf("%d rows, %+v, %d generations", n, s, s.IndexGenerations)
 		}
 	})
 	t.Run("not because a clock jumps", func(t *testing.T) {
 		b := newHarness(t, Config{})
-		b.applyItems(requestItem("a"))
+		b.applyItems(submitWithRequestID("a"))
 		b.now += job.Time(job.Day)
-		b.applyItems(requestItem("b"))
+		b.applyItems(submitWithRequestID("b"))
 		b.reopen()
 		b.now -= job.Time(2 * job.Day)
-		if r := b.applyItems(requestItem("a"))[0]; !r.Replayed {
+		if r := b.applyItems(submitWithRequestID("a"))[0]; !r.Replayed {
 			t.Errorf("got %+v", r)
 		}
 	})
 	t.Run("each when it says, whatever the others do", func(t *testing.T) {
 		b := newHarness(t, Config{})
-		long, short := requestItem("long"), requestItem("short")
+		long, short := submitWithRequestID("long"), submitWithRequestID("short")
 		short.Request.TTL = 10
 		b.applyItems(long)
 		b.applyItems(short)
@@ -245,20 +245,20 @@ func TestRequestsExpire(t *testing.T) {
 		var last command.Result
 		n := 0
 		for ; last.Err == nil; n++ {
-			last = b.applyItems(requestItem(fmt.Sprint("a", n)))[0]
+			last = b.applyItems(submitWithRequestID(fmt.Sprint("a", n)))[0]
 		}
 		if last.Err.Kind != job.Overloaded || last.Err.Code != "request_ids_full" || last.Err.Hint == "" || n < 10 {
 			t.Fatalf("number %d: %+v", n, last)
 		}
 		b.reopen()
-		r := b.applyItems(requestItem("a0"), requestItem(fmt.Sprint("a", n-1)), command.Item{Command: submitCommand(nil)})
+		r := b.applyItems(submitWithRequestID("a0"), submitWithRequestID(fmt.Sprint("a", n-1)), command.Item{Command: submitCommand(nil)})
 		if !r[0].Replayed || r[1].Err == nil || r[2].Err != nil {
 			t.Errorf("got %+v", r)
 		}
-		if s := b.m.RequestStats(); s.Rejected != 1 || s.Bytes < 1000 || s.Bytes > 1100 {
+		if s := b.machine.RequestStats(); s.RejectedWhenFull != 1 || s.Bytes < 1000 || s.Bytes > 1100 {
 			t.Errorf("%+v", s)
 		}
-		for elapsed := job.Duration(0); b.applyItems(requestItem(fmt.Sprint("a", n-1)))[0].Err != nil; elapsed += 10 * job.Second {
+		for elapsed := job.Duration(0); b.applyItems(submitWithRequestID(fmt.Sprint("a", n-1)))[0].Err != nil; elapsed += 10 * job.Second {
 			if b.now += 10_000; elapsed > command.RequestTTL {
 				t.Fatal("it is refused for ever")
 			}
@@ -272,18 +272,18 @@ func TestRequestsExpire(t *testing.T) {
 func TestRecordedResult(t *testing.T) {
 	t.Parallel()
 	b := newHarness(t, Config{})
-	b.applyItems(requestBatch("a", 3)...)
-	r := requestBatch("a", 1)[0].Request
-	if got, ok, err := b.m.RecordedResult(r, 2); err != nil || !ok || got.Job != 3 || !got.Replayed {
+	b.applyItems(submitsSharingRequestID("a", 3)...)
+	r := submitsSharingRequestID("a", 1)[0].Request
+	if got, ok, err := b.machine.RecordedRequestResult(r, 2); err != nil || !ok || got.Job != 3 || !got.Replayed {
 		t.Errorf("got %+v, %v, %v", got, ok, err)
 	}
-	if _, ok, err := b.m.RecordedResult(r, 3); ok || err != nil {
+	if _, ok, err := b.machine.RecordedRequestResult(r, 3); ok || err != nil {
 		t.Errorf("a part that there was not: %v, %v", ok, err)
 	}
-	if _, ok, err := b.m.RecordedResult(requestItem("b").Request, 0); ok || err != nil {
+	if _, ok, err := b.machine.RecordedRequestResult(submitWithRequestID("b").Request, 0); ok || err != nil {
 		t.Errorf("an id that there was not: %v, %v", ok, err)
 	}
-	_, _, err := b.m.RecordedResult(requestItem("a").Request, 0)
+	_, _, err := b.machine.RecordedRequestResult(submitWithRequestID("a").Request, 0)
 	wantCode(t, err, "request_id_reused")
 }
 
@@ -295,15 +295,15 @@ func BenchmarkRequests(b *testing.B) {
 			ctx, cancel := context.WithCancel(b.Context())
 			done := make(chan error, 1)
 			go func() { done <- m.Run(ctx) }()
-			c := &lifecycleGenerator{index: 1, now: 1_700_000_000_000}
+			c := &lifecycleGenerator{lastIndex: 1, now: 1_700_000_000_000}
 			t := &benchTimer{b: b}
 			n := 0
 			for b.Loop() {
 				b.StopTimer()
 				items := make([]command.Item, jobsPerEntry)
-				r := command.NewRequest(fmt.Sprint("batch-", c.index))
+				r := command.NewRequest(fmt.Sprint("batch-", c.lastIndex))
 				for i := range items {
-					items[i].Command = &command.Submit{Spec: job.Spec{Type: "email.send", Queue: "default", Payload: payload200, Priority: 4, MaxAttempts: 5}}
+					items[i].Command = &command.Submit{Spec: job.Spec{Type: "email.send", Queue: "default", Payload: payloadOf200Bytes, Priority: 4, MaxAttempts: 5}}
 					switch name {
 					case "single":
 						items[i].Request = command.NewRequest(fmt.Sprintf("single-request-of-%d", n))
@@ -312,13 +312,13 @@ func BenchmarkRequests(b *testing.B) {
 						items[i].Request, items[i].RequestPart = r, uint32(i) //nolint:gosec // small
 					}
 				}
-				entries := []Entry{c.entry(b, items)}
+				entries := []Entry{c.encodeEntry(b, items)}
 				t.start()
 				if _, err := m.Apply(entries); err != nil {
 					b.Fatal(err)
 				}
 				t.stop()
-				t.jobs += jobsPerEntry
+				t.jobCount += jobsPerEntry
 				b.StartTimer()
 			}
 			b.StopTimer()
@@ -333,8 +333,8 @@ func BenchmarkRequests(b *testing.B) {
 				b.Fatal(err)
 			}
 			s := m.RequestStats()
-			if s.Results > 0 {
-				b.ReportMetric(float64(s.Bytes)/float64(s.Results), "bytes/request")
+			if s.ResultCount > 0 {
+				b.ReportMetric(float64(s.Bytes)/float64(s.ResultCount), "bytes/request")
 			}
 		})
 	}

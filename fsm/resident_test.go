@@ -18,41 +18,41 @@ func TestResidentMemoryFull(t *testing.T) {
 	}
 	b.mustApply(agent("a", 9_000))
 	b.mustApply(&command.SetQueue{Queue: "q", Paused: true})
-	if b.m.CostEstimator().ResidentMemoryFull() {
+	if b.machine.CostEstimator().ResidentMemoryFull() {
 		t.Error("half of the room is too much")
 	}
 	b.mustApply(agent("b", 17_000))
-	if !b.m.CostEstimator().ResidentMemoryFull() {
+	if !b.machine.CostEstimator().ResidentMemoryFull() {
 		t.Error("more than the room is not too much")
 	}
 	for c, want := range map[command.Command]bool{
 		agent("a", 1): false, agent("c", 1): true,
 		&command.SetQueue{Queue: "q"}: false, &command.SetQueue{Queue: "new", Paused: true}: true,
 		&command.SetNamespace{Name: "new"}: true, &command.SetWorkflow{Name: "new"}: true,
-		&command.SetJob{Set: job.Change{Queue: "new"}}: true, &command.SetJob{Set: job.Change{Queue: "q"}}: false,
-		&command.StartOperation{Set: job.Change{Queue: "new"}}: true, &command.StartOperation{}: false,
-		&command.AdvanceRun{Jobs: []command.Submit{{Spec: job.Spec{Queue: "new"}}}}: true, &command.AdvanceRun{}: false,
-		&command.LabelAgents{Set: job.Labels{{Key: "k"}}}: true, &command.LabelAgents{Reset: []string{"k"}}: false,
+		&command.SetJob{Change: job.Change{Queue: "new"}}: true, &command.SetJob{Change: job.Change{Queue: "q"}}: false,
+		&command.StartOperation{JobChange: job.Change{Queue: "new"}}: true, &command.StartOperation{}: false,
+		&command.AdvanceRun{JobsToSubmit: []command.Submit{{Spec: job.Spec{Queue: "new"}}}}: true, &command.AdvanceRun{}: false,
+		&command.LabelAgents{Set: job.Labels{{Key: "k"}}}: true, &command.LabelAgents{RemoveKeys: []string{"k"}}: false,
 		&command.SetSchedule{}:                      true,
 		&command.Submit{Spec: job.Spec{Queue: "q"}}: false, &command.Submit{Spec: job.Spec{Queue: "new"}}: true,
 		&command.SubmitAll{Jobs: []command.Submit{{Spec: job.Spec{Queue: "q"}}, {Spec: job.Spec{Queue: "new"}}}}: true,
 		&command.Submit{Spec: job.Spec{Queue: job.DefaultQueue}}:                                                 false,
 		&command.CreateBatch{Jobs: []command.Submit{{Spec: job.Spec{Queue: "new"}}}}:                             true,
 	} {
-		if got := b.m.CostEstimator().GrowsResidentMemory(&command.Item{Command: c}); got != want {
+		if got := b.machine.CostEstimator().GrowsResidentMemory(&command.Item{Command: c}); got != want {
 			t.Errorf("%s: stays %v, want %v", c.Kind(), got, want)
 		}
 	}
 	b.mustApply(&command.ForgetAgents{IDs: []string{"a", "b"}})
 	b.flush()
-	if b.m.CostEstimator().ResidentMemoryFull() {
+	if b.machine.CostEstimator().ResidentMemoryFull() {
 		t.Error("what was forgotten counts")
 	}
-	b.mustApply(&command.Migrate{To: schema.NewestVersion})
+	b.mustApply(&command.Migrate{ToVersion: schema.NewestVersion})
 	for i := range 60 {
 		b.mustApply(&command.SetNamespace{Name: fmt.Sprint("n", i), Description: strings.Repeat("x", 200)})
 	}
-	if !b.m.CostEstimator().ResidentMemoryFull() {
+	if !b.machine.CostEstimator().ResidentMemoryFull() {
 		t.Error("namespaces do not count")
 	}
 }
@@ -60,10 +60,10 @@ func TestResidentMemoryFull(t *testing.T) {
 func TestOtherRowsCannotLockOutAgents(t *testing.T) {
 	t.Parallel()
 	b := newHarness(t, Config{MaxResidentBytes: 20 << 10})
-	for i := 0; !b.m.CostEstimator().ResidentMemoryFull(); i++ {
+	for i := 0; !b.machine.CostEstimator().ResidentMemoryFull(); i++ {
 		b.mustApply(&command.SetQueue{Queue: fmt.Sprint("q", i), Paused: true})
 	}
-	if b.m.CostEstimator().GrowsResidentMemory(&command.Item{Command: &command.SetAgent{Agent: job.Agent{ID: "first"}}}) {
+	if b.machine.CostEstimator().GrowsResidentMemory(&command.Item{Command: &command.SetAgent{Agent: job.Agent{ID: "first"}}}) {
 		t.Error("the first agent is rejected")
 	}
 }

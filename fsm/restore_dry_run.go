@@ -30,11 +30,11 @@ func DryRunRestore(ctx context.Context, path string, info backupfile.Info) (anom
 		return anomalies, err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(workDir)) }()
-	dir, err := database.NewGeneration(workDir)
+	dir, err := database.CreateFirstGeneration(workDir)
 	if err != nil {
 		return anomalies, err
 	}
-	if err := backupfile.CopyContents(ctx, path, dir.Path()); err != nil {
+	if err := backupfile.CopyWithoutTrailer(ctx, path, dir.DatabasePath()); err != nil {
 		return anomalies, err
 	}
 	found, err := restoreAndExercise(ctx, workDir, &dir, info)
@@ -51,11 +51,11 @@ func DryRunRestore(ctx context.Context, path string, info backupfile.Info) (anom
 
 // restoreAndExercise does it, in a folder that has the file as its first generation.
 func restoreAndExercise(ctx context.Context, workDir string, dir *database.Generation, info backupfile.Info) (found *integrity.Findings, err error) {
-	at := info.Index + 1
-	if err := backupfile.ConvertToStandalone(ctx, dir.Path(), at, info.Term); err != nil {
+	at := info.AppliedIndex + 1
+	if err := backupfile.ConvertToStandalone(ctx, dir.DatabasePath(), at, info.AppliedTerm); err != nil {
 		return nil, err
 	}
-	if err := errors.Join(database.AssignNewStamp(ctx, dir.Path()), dir.Commit()); err != nil {
+	if err := errors.Join(database.AssignNewStamp(ctx, dir.DatabasePath()), dir.MakeCurrent()); err != nil {
 		return nil, err
 	}
 	m, err := Open(ctx, Config{Dir: workDir, Log: slog.New(slog.DiscardHandler)})
@@ -63,7 +63,7 @@ func restoreAndExercise(ctx context.Context, workDir string, dir *database.Gener
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, m.Close()) }()
-	if found, err = integrity.Inspect(ctx, m.live.DB, info.Index); err != nil {
+	if found, err = integrity.Inspect(ctx, m.live.DB, info.AppliedIndex); err != nil {
 		return nil, err
 	}
 	run, cancel := context.WithCancel(ctx)
@@ -73,7 +73,7 @@ func restoreAndExercise(ctx context.Context, workDir string, dir *database.Gener
 		cancel()
 		err = errors.Join(err, <-done)
 	}()
-	return found, m.runSmokeTest(ctx, at, info.Term)
+	return found, m.runSmokeTest(ctx, at, info.AppliedTerm)
 }
 
 // smokeTestQueue is a name that no queue of a user can have: that may be paused.
@@ -85,7 +85,7 @@ func (m *Machine) runSmokeTest(ctx context.Context, index, term uint64) error {
 	apply := func(c command.Command) (command.Result, error) {
 		index++
 		now++
-		e := command.Entry{Time: now, Items: []command.Item{{Command: c}}}
+		e := command.Entry{LeaderTime: now, Items: []command.Item{{Command: c}}}
 		data, err := e.Append(nil)
 		if err != nil {
 			return command.Result{}, err

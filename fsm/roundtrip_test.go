@@ -181,8 +181,8 @@ func TestEmptyValuesHashEquallyAfterRestart(t *testing.T) {
 			b.reopen()
 		}
 		b.mustApply(&command.SignalJob{Job: running, Name: "x", Payload: job.JSON("1")})
-		b.finish(failed, job.OutcomeFailed, job.Failed, nil)
-		return b.verify()
+		b.finishAttempt(failed, job.OutcomeFailed, job.Failed, nil)
+		return b.verifyAndHash()
 	}
 	if with, without := hash(true), hash(false); !bytes.Equal(with, without) {
 		t.Errorf("hash is %x with a restart and %x without", with, without)

@@ -15,11 +15,11 @@ import (
 // checkRowsRoundTrip proves, after each entry of each test, that the newest rows are the same when they are read back. Else the
 // next version depends on whether a node had the row in memory. An empty list is read back as none, for one.
 func (ha *harness) checkRowsRoundTrip() {
-	ha.m.live.ApplyMu.Lock()
-	defer ha.m.live.ApplyMu.Unlock()
-	s := ha.m.live.Tables
+	ha.machine.live.ApplyMu.Lock()
+	defer ha.machine.live.ApplyMu.Unlock()
+	s := ha.machine.live.Tables
 	checkDirtyRowsRoundTrip(ha.t, "jobs", s.Jobs.Table)
-	checkDirtyRowsRoundTrip(ha.t, "keys", s.Keys)
+	checkDirtyRowsRoundTrip(ha.t, "keys", s.IdempotencyAndDedupKeys)
 	checkDirtyRowsRoundTrip(ha.t, "logHeads", s.LogHeads)
 	checkDirtyRowsRoundTrip(ha.t, "logChunks", s.LogChunks)
 	checkDirtyRowsRoundTrip(ha.t, "agents", s.Agents.Table)
@@ -42,7 +42,7 @@ func (ha *harness) checkRowsRoundTrip() {
 }
 
 func checkDirtyRowsRoundTrip[K comparable, V any](t testing.TB, name string, table *rowcache.Table[K, V]) {
-	skip, _ := table.Stats.Dirty()
+	skip, _ := table.Stats.DirtyRowsAndBytes()
 	skip -= 4
 	table.EachDirty(func(c rowcache.Change[K, V]) {
 		if skip--; skip >= 0 || c.Row == nil {
@@ -75,8 +75,8 @@ func TestRunRowIsIdenticalAfterRestart(t *testing.T) {
 			b.close()
 			b.open()
 		}
-		b.mustApply(&command.AdvanceRun{Run: id, ExpectedTransition: 1, Transition: model.RunTransition{Status: job.RunStatus{State: job.RunCancelled}, Ended: true}})
-		r, err := b.m.WorkflowRun(t.Context(), id)
+		b.mustApply(&command.AdvanceRun{Run: id, ExpectedTransitionCount: 1, Transition: model.RunTransition{Status: job.RunStatus{State: job.RunCancelled}, Ended: true}})
+		r, err := b.machine.WorkflowRun(t.Context(), id)
 		if err != nil {
 			t.Fatal(err)
 		}

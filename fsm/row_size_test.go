@@ -41,24 +41,24 @@ func TestSizesCountVariableFields(t *testing.T) {
 func TestLongInboxShortensStepResults(t *testing.T) {
 	t.Parallel()
 	b := newHarness(t, Config{})
-	b.mustApply(&command.Migrate{To: schema.VersionRuns})
+	b.mustApply(&command.Migrate{ToVersion: schema.VersionRuns})
 	b.mustApply(&command.SetWorkflow{Name: "w", Source: []byte("steps: []")})
 	id := b.mustApply(&command.StartRun{Spec: job.RunSpec{Workflow: "w", Version: 1, Depth: 1}}).Job
 	text := strings.Repeat("m", 4096)
-	for range shortenThresholdMessages + 1 {
+	for range minInboxLengthToShorten + 1 {
 		b.mustApply(&command.TellRun{Run: id, Message: job.RunMessage{
 			Kind: job.RunStepEnded, Step: "a", State: job.StepFailed,
 			Error: &job.RunError{Kind: "error", Message: text}, JobSteps: &job.Steps{Done: []job.Step{{Name: "s"}}},
 		}})
 	}
-	r, err := b.m.WorkflowRun(t.Context(), id)
+	r, err := b.machine.WorkflowRun(t.Context(), id)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if m := r.Inbox[shortenThresholdMessages-1]; m.Error.Message != text || m.JobSteps == nil {
+	if m := r.Inbox[minInboxLengthToShorten-1]; m.Error.Message != text || m.JobSteps == nil {
 		t.Error("a result was shortened before the inbox was long")
 	}
-	if m := r.Inbox[shortenThresholdMessages]; m.Error.Message != record.TruncateDetail(text) || m.Error.Kind != "error" || m.JobSteps != nil {
+	if m := r.Inbox[minInboxLengthToShorten]; m.Error.Message != record.TruncateDetail(text) || m.Error.Kind != "error" || m.JobSteps != nil {
 		t.Errorf("the last result has %d bytes", model.RunMessageSize(&m))
 	}
 }
@@ -66,18 +66,18 @@ func TestLongInboxShortensStepResults(t *testing.T) {
 func TestBacklogSpillsSmallOutputs(t *testing.T) {
 	t.Parallel()
 	b := newHarness(t, Config{})
-	b.mustApply(&command.Migrate{To: schema.VersionRuns})
+	b.mustApply(&command.Migrate{ToVersion: schema.VersionRuns})
 	b.mustApply(&command.SetWorkflow{Name: "w", Source: []byte("steps: []")})
 	id := b.mustApply(&command.StartRun{Spec: job.RunSpec{Workflow: "w", Version: 1, Depth: 1}}).Job
 	output := job.JSON(`"` + strings.Repeat("x", maxBacklogOutputBytes) + `"`)
-	for range backlogThresholdMessages + 1 {
+	for range backlogInboxLength + 1 {
 		b.mustApply(&command.TellRun{Run: id, Message: job.RunMessage{Kind: job.RunStepEnded, Step: "a", State: job.StepCompleted, Payload: output}})
 	}
-	r, err := b.m.WorkflowRun(t.Context(), id)
+	r, err := b.machine.WorkflowRun(t.Context(), id)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if before, last := r.Inbox[backlogThresholdMessages-1], r.Inbox[backlogThresholdMessages]; before.SpillNumber != 0 || last.SpillNumber == 0 || last.Payload != nil {
+	if before, last := r.Inbox[backlogInboxLength-1], r.Inbox[backlogInboxLength]; before.SpilledPayloadRow != 0 || last.SpilledPayloadRow == 0 || last.Payload != nil {
 		t.Errorf("only the last output should be spilled: %+v, %+v", before, last)
 	}
 }

@@ -21,11 +21,11 @@ func BenchmarkList(b *testing.B) {
 		n = 100_000
 	}
 	m := benchMachine(b)
-	c := lifecycleGenerator{index: 1}
+	c := lifecycleGenerator{lastIndex: 1}
 	for done := 0; done < n; done += jobsPerEntry {
 		items := make([]command.Item, jobsPerEntry)
 		for i := range items {
-			s := job.Spec{Type: "email.send", Queue: "default", Payload: payload200, Priority: 4, MaxAttempts: 5}
+			s := job.Spec{Type: "email.send", Queue: "default", Payload: payloadOf200Bytes, Priority: 4, MaxAttempts: 5}
 			if i%10 == 0 {
 				s.Type, s.Queue = fmt.Sprint("type", done/jobsPerEntry%20), "other"
 			}
@@ -34,7 +34,7 @@ func BenchmarkList(b *testing.B) {
 			}
 			items[i].Command = &command.Submit{Spec: s}
 		}
-		if _, err := m.Apply([]Entry{c.entry(b, items)}); err != nil {
+		if _, err := m.Apply([]Entry{c.encodeEntry(b, items)}); err != nil {
 			b.Fatal(err)
 		}
 	}
@@ -62,7 +62,7 @@ func BenchmarkList(b *testing.B) {
 					b.Fatal(err)
 				}
 			}
-			b.ReportMetric(float64(page.Scanned), "scanned")
+			b.ReportMetric(float64(page.ScannedJobCount), "scanned")
 		})
 	}
 }

@@ -127,11 +127,11 @@ func TestSearch(t *testing.T) {
 				t.Errorf("%q of %q in %s: %d jobs, want %d", f.String(), f.Namespace, timeout, len(got), len(want))
 			}
 		}
-		if n, err := b.m.Query().CountJobs(t.Context(), f); err != nil || n != int64(len(want)) {
+		if n, err := b.machine.Query().CountJobs(t.Context(), f); err != nil || n != int64(len(want)) {
 			t.Errorf("%q of %q: counted %d, %v, want %d", f.String(), f.Namespace, n, err, len(want))
 		}
 		slices.Reverse(want)
-		if got := b.selectAll(f); !slices.Equal(got, want) {
+		if got := b.selectAllJobIDs(f); !slices.Equal(got, want) {
 			t.Errorf("%q of %q upwards: %d jobs, want %d", f.String(), f.Namespace, len(got), len(want))
 		}
 	}
@@ -144,29 +144,29 @@ func TestSearch(t *testing.T) {
 func (ha *harness) listAllPages(f model.Filter, timeout time.Duration) (ids []job.ID) {
 	ha.t.Helper()
 	for after, pages := job.ID(0), 0; ; pages++ {
-		page, err := ha.m.Query().ListJobs(ha.t.Context(), f, after, 97, timeout)
+		page, err := ha.machine.Query().ListJobs(ha.t.Context(), f, after, 97, timeout)
 		if err != nil || len(page.Jobs) > 97 || pages > 10_000 {
 			ha.t.Fatalf("page %d has %d jobs, %v", pages, len(page.Jobs), err)
 		}
 		for _, j := range page.Jobs {
 			ids = append(ids, j.ID)
 		}
-		if page.Next == 0 {
+		if page.NextAfterID == 0 {
 			return ids
 		}
-		if after != 0 && page.Next >= after {
-			ha.t.Fatalf("after %d the list goes on at %d", after, page.Next)
+		if after != 0 && page.NextAfterID >= after {
+			ha.t.Fatalf("after %d the list goes on at %d", after, page.NextAfterID)
 		}
-		after = page.Next
+		after = page.NextAfterID
 	}
 }
 
-// selectAll selects jobs as an operation does.
-func (ha *harness) selectAll(f model.Filter) (ids []job.ID) {
+// selectAllJobIDs selects jobs as an operation does.
+func (ha *harness) selectAllJobIDs(f model.Filter) (ids []job.ID) {
 	ha.t.Helper()
-	through := ha.m.state.lastID
+	through := ha.machine.state.lastIssuedID
 	for after := job.ID(0); after < through; {
-		jobs, reached, err := ha.m.Query().SelectJobs(ha.t.Context(), f, after, through, 101, time.Millisecond)
+		jobs, reached, err := ha.machine.Query().SelectJobRevisions(ha.t.Context(), f, after, through, 101, time.Millisecond)
 		if err != nil || reached <= after {
 			ha.t.Fatalf("after %d it reached %d, %v", after, reached, err)
 		}
@@ -189,12 +189,12 @@ func TestSearchSeesUnflushedChanges(t *testing.T) {
 		b.mustApply(submitCommand(nil))
 	}
 	b.flush()
-	b.stop() // nothing is flushed from here on
-	b.stop = func() {}
+	b.stopFlusher() // nothing is flushed from here on
+	b.stopFlusher = func() {}
 	b.mustApply(&command.Cancel{Job: 3})
-	b.mustApply(&command.SetJob{Job: 4, Set: job.Change{Priority: new(9)}})
-	b.mustApply(&command.SetJob{Job: 5, Set: job.Change{Queue: "mail"}})
-	if got := b.selectAll(model.Filter{States: []job.State{job.Pending}, Queues: []string{"default"}}); !slices.Equal(got, []job.ID{1, 2, 4, 6, 7, 8, 9, 10}) {
+	b.mustApply(&command.SetJob{Job: 4, Change: job.Change{Priority: new(9)}})
+	b.mustApply(&command.SetJob{Job: 5, Change: job.Change{Queue: "mail"}})
+	if got := b.selectAllJobIDs(model.Filter{States: []job.State{job.Pending}, Queues: []string{"default"}}); !slices.Equal(got, []job.ID{1, 2, 4, 6, 7, 8, 9, 10}) {
 		t.Errorf("selected %v", got)
 	}
 }
@@ -215,9 +215,9 @@ func TestSearchReportsScannedCount(t *testing.T) {
 		{model.Filter{States: []job.State{job.Pending}, Tags: []string{"none"}}, true},
 		{model.Filter{Text: "nowhere"}, true},
 	} {
-		page, err := b.m.Query().ListJobs(t.Context(), tt.f, 0, 10, time.Minute)
-		if err != nil || (page.Scanned > 0) != tt.scans || page.Scanned > int64(len(all)) {
-			t.Errorf("%q has looked at %d jobs, %v", tt.f.String(), page.Scanned, err)
+		page, err := b.machine.Query().ListJobs(t.Context(), tt.f, 0, 10, time.Minute)
+		if err != nil || (page.ScannedJobCount > 0) != tt.scans || page.ScannedJobCount > int64(len(all)) {
+			t.Errorf("%q has looked at %d jobs, %v", tt.f.String(), page.ScannedJobCount, err)
 		}
 	}
 }
@@ -268,19 +268,19 @@ func TestSearchChecksDeadlineByBytes(t *testing.T) {
 		}
 		b.flush()
 
-		page, err := b.m.Query().ListJobs(t.Context(), f, 0, 10, time.Nanosecond)
+		page, err := b.machine.Query().ListJobs(t.Context(), f, 0, 10, time.Nanosecond)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if page.Next == 0 || page.Scanned*int64(tt.size) > 2*copyOfDeadlineCheckBytes {
-			t.Errorf("%s: scanned %d jobs after the deadline, next is %d", name, page.Scanned, page.Next)
+		if page.NextAfterID == 0 || page.ScannedJobCount*int64(tt.size) > 2*copyOfDeadlineCheckBytes {
+			t.Errorf("%s: scanned %d jobs after the deadline, next is %d", name, page.ScannedJobCount, page.NextAfterID)
 		}
-		for _, got := range [][]job.ID{b.listAllPages(f, time.Nanosecond), b.listAllPages(f, 0), b.selectAll(f)} {
+		for _, got := range [][]job.ID{b.listAllPages(f, time.Nanosecond), b.listAllPages(f, 0), b.selectAllJobIDs(f)} {
 			if !slices.Equal(got, []job.ID{1}) {
 				t.Errorf("%s: found %v, want job 1", name, got)
 			}
 		}
-		if n, err := b.m.Query().CountJobs(t.Context(), model.Filter{Text: "aa"}); n != int64(tt.jobs) || err != nil {
+		if n, err := b.machine.Query().CountJobs(t.Context(), model.Filter{Text: "aa"}); n != int64(tt.jobs) || err != nil {
 			t.Errorf("%s: counted %d jobs, %v", name, n, err)
 		}
 	}

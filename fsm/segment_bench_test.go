@@ -12,16 +12,16 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-// BenchmarkPacked reads completed jobs of segments: ORRERY_BENCH_JOBS of them, 100,000 by
+// BenchmarkReadSegmentJobs reads completed jobs of segments: ORRERY_BENCH_JOBS of them, 100,000 by
 // default, which all have another payload.
-func BenchmarkPacked(b *testing.B) {
+func BenchmarkReadSegmentJobs(b *testing.B) {
 	n, _ := strconv.Atoi(os.Getenv("ORRERY_BENCH_JOBS"))
 	if n == 0 {
 		n = 100_000
 	}
 	m := benchMachine(b)
 	r := rand.New(rand.NewPCG(1, 2)) //nolint:gosec // a benchmark
-	c := &lifecycleGenerator{index: 1, now: 1_700_000_000_000}
+	c := &lifecycleGenerator{lastIndex: 1, now: 1_700_000_000_000}
 	for done := 0; done < n; done += jobsPerEntry {
 		applyAll(b, m, c.nextWithPayload(b, func() job.JSON {
 			bytes := make([]byte, 148)

@@ -23,26 +23,26 @@ import (
 // segmentComparison are two machines that apply the same: one has every job in a row of its own, the
 // other has completed ones in segments.
 type segmentComparison struct {
-	t              *testing.T
-	r              *rand.Rand
-	unpacked       *harness
-	packed         *harness
-	activeAttempts map[job.ID]job.Fence // with an agent
-	lastID         job.ID
-	waiting        []job.ID
+	t               *testing.T
+	rng             *rand.Rand
+	withoutSegments *harness
+	withSegments    *harness
+	activeAttempts  map[job.ID]job.Fence // with an agent
+	lastID          job.ID
+	waitingJobs     []job.ID
 }
 
 func newSegmentComparison(t *testing.T) *segmentComparison {
 	t.Helper()
-	x := &segmentComparison{t: t, r: rand.New(rand.NewPCG(1, 2)), unpacked: newHarness(t, Config{}), packed: newHarness(t, Config{}), activeAttempts: map[job.ID]job.Fence{}}
-	x.unpacked.mustApply(&command.Migrate{To: schema.VersionSegments - 1})
-	x.packed.mustApply(&command.Migrate{To: schema.VersionSegments})
+	x := &segmentComparison{t: t, rng: rand.New(rand.NewPCG(1, 2)), withoutSegments: newHarness(t, Config{}), withSegments: newHarness(t, Config{}), activeAttempts: map[job.ID]job.Fence{}}
+	x.withoutSegments.mustApply(&command.Migrate{ToVersion: schema.VersionSegments - 1})
+	x.withSegments.mustApply(&command.Migrate{ToVersion: schema.VersionSegments})
 	return x
 }
 
 func (c *segmentComparison) apply(commands ...command.Command) []command.Result {
 	c.t.Helper()
-	a, b := c.unpacked.apply(commands...), c.packed.apply(commands...)
+	a, b := c.withoutSegments.apply(commands...), c.withSegments.apply(commands...)
 	if !reflect.DeepEqual(a, b) {
 		c.t.Fatalf("%+v\n%+v", a, b)
 	}
@@ -55,10 +55,10 @@ func (c *segmentComparison) runWorkload(n int) {
 	var submits []command.Command
 	for range n {
 		submits = append(submits, submitCommand(func(s *job.Spec) {
-			s.Type = fmt.Sprint("type", c.r.IntN(3))
-			s.Queue = []string{"default", "mail", "reports"}[c.r.IntN(3)]
+			s.Type = fmt.Sprint("type", c.rng.IntN(3))
+			s.Queue = []string{"default", "mail", "reports"}[c.rng.IntN(3)]
 			s.MaxAttempts = 1
-			switch c.r.IntN(20) {
+			switch c.rng.IntN(20) {
 			case 0:
 				s.Tags = []string{"red", "blue"}
 			case 1:
@@ -66,9 +66,9 @@ func (c *segmentComparison) runWorkload(n int) {
 			case 2:
 				s.Metadata = job.Labels{{Key: "env", Value: "prod"}}
 			case 3:
-				s.Retention = job.Duration(c.r.IntN(3000)) + 1
+				s.Retention = job.Duration(c.rng.IntN(3000)) + 1
 			case 4:
-				s.IdempotencyKey = fmt.Sprint("key", c.r.Int64())
+				s.IdempotencyKey = fmt.Sprint("key", c.rng.Int64())
 			case 5:
 				s.Payload = job.JSON(`"` + strings.Repeat("long", 2000) + `"`)
 			}
@@ -76,42 +76,42 @@ func (c *segmentComparison) runWorkload(n int) {
 	}
 	for _, r := range c.apply(submits...) {
 		c.lastID = r.Job
-		c.waiting = append(c.waiting, r.Job)
+		c.waitingJobs = append(c.waitingJobs, r.Job)
 	}
-	c.r.Shuffle(len(c.waiting), func(i, k int) { c.waiting[i], c.waiting[k] = c.waiting[k], c.waiting[i] })
-	keep := len(c.waiting) / 10
+	c.rng.Shuffle(len(c.waitingJobs), func(i, k int) { c.waitingJobs[i], c.waitingJobs[k] = c.waitingJobs[k], c.waitingJobs[i] })
+	keep := len(c.waitingJobs) / 10
 	var dispatches, ends []command.Command
-	for _, id := range c.waiting[keep:] {
+	for _, id := range c.waitingJobs[keep:] {
 		dispatches = append(dispatches, &command.Dispatch{Job: id, Assign: testAssignment()})
 	}
 	fence := job.Fence(c.apply(dispatches...)[0].Index)
-	for _, id := range c.waiting[keep:] {
-		if c.r.IntN(30) == 0 {
+	for _, id := range c.waitingJobs[keep:] {
+		if c.rng.IntN(30) == 0 {
 			c.apply(&command.AppendLog{Job: id, Fence: fence, Lines: []job.LogLine{{Seq: 1, Text: "line"}}})
 		}
 		outcome, next := job.OutcomeCompleted, job.Completed
-		if c.r.IntN(15) == 0 {
+		if c.rng.IntN(15) == 0 {
 			outcome, next = job.OutcomeFailed, job.Failed
 		}
 		ends = append(ends, &command.Finish{Job: id, Fence: fence, Outcome: outcome, NextState: next, Result: job.JSON(`{"n":1}`)})
 	}
 	c.apply(ends...)
-	if c.r.IntN(2) == 0 {
-		c.packed.flush()
+	if c.rng.IntN(2) == 0 {
+		c.withSegments.flush()
 	}
 	// Lines may come when a job has ended, and be the first of its log.
 	for range 5 {
-		id := c.waiting[keep+c.r.IntN(len(c.waiting)-keep)]
+		id := c.waitingJobs[keep+c.rng.IntN(len(c.waitingJobs)-keep)]
 		c.apply(&command.AppendLog{Job: id, Fence: fence, Agent: testAssignment().Agent, Lines: []job.LogLine{{Seq: 1, Text: "late"}}})
 	}
-	c.waiting = c.waiting[:keep]
+	c.waitingJobs = c.waitingJobs[:keep]
 }
 
 // countSegments counts the segments of withSegments, and its completed jobs that are still rows.
 func (c *segmentComparison) countSegments() (segments, loose int) {
 	c.t.Helper()
-	c.packed.flush()
-	err := c.packed.m.live.DB.ScanPool.QueryRowContext(c.t.Context(), "SELECT (SELECT count(*) FROM segments), (SELECT count(*) FROM jobs WHERE state = 5)").Scan(&segments, &loose)
+	c.withSegments.flush()
+	err := c.withSegments.machine.live.DB.ScanPool.QueryRowContext(c.t.Context(), "SELECT (SELECT count(*) FROM segments), (SELECT count(*) FROM jobs WHERE state = 5)").Scan(&segments, &loose)
 	if err != nil {
 		c.t.Fatal(err)
 	}
@@ -119,15 +119,15 @@ func (c *segmentComparison) countSegments() (segments, loose int) {
 }
 
 // compareQueryResults runs every multi-job query on both machines and compares the results.
-func (c *segmentComparison) compare() {
+func (c *segmentComparison) compareQueryResults() {
 	c.t.Helper()
-	c.unpacked.flush()
-	c.packed.flush()
+	c.withoutSegments.flush()
+	c.withSegments.flush()
 	index := c.apply(&command.Verify{})[0].Index
-	if !bytes.Equal(c.unpacked.stateHashAt(index), c.packed.stateHashAt(index)) {
+	if !bytes.Equal(c.withoutSegments.stateHashAt(index), c.withSegments.stateHashAt(index)) {
 		c.t.Error("their rows have different hashes")
 	}
-	mid := c.unpacked.now - 5
+	mid := c.withoutSegments.now - 5
 	for _, f := range []model.Filter{
 		{},
 		{States: []job.State{job.Completed}},
@@ -152,14 +152,14 @@ func (c *segmentComparison) compare() {
 		{Text: "LONGLONG"},
 		{Text: "type0", States: []job.State{job.Completed}},
 	} {
-		a, err := c.unpacked.m.Query().CountJobs(c.t.Context(), f)
-		b, err2 := c.packed.m.Query().CountJobs(c.t.Context(), f)
+		a, err := c.withoutSegments.machine.Query().CountJobs(c.t.Context(), f)
+		b, err2 := c.withSegments.machine.Query().CountJobs(c.t.Context(), f)
 		if a != b || err != nil || err2 != nil {
 			c.t.Errorf("%+v: %d and %d jobs, %v, %v", f, a, b, err, err2)
 		}
 		for after, page := job.ID(0), 0; page < 4; page++ {
-			a, nextA, err := c.unpacked.m.Query().Jobs(c.t.Context(), f, after, 300)
-			b, nextB, err2 := c.packed.m.Query().Jobs(c.t.Context(), f, after, 300)
+			a, nextA, err := c.withoutSegments.machine.Query().Jobs(c.t.Context(), f, after, 300)
+			b, nextB, err2 := c.withSegments.machine.Query().Jobs(c.t.Context(), f, after, 300)
 			if err != nil || err2 != nil || !reflect.DeepEqual(a, b) || nextA != nextB {
 				c.t.Errorf("%+v after %d: %d and %d jobs, then %d and %d, %v, %v", f, after, len(a), len(b), nextA, nextB, err, err2)
 			}
@@ -169,37 +169,37 @@ func (c *segmentComparison) compare() {
 		}
 	}
 	for range 20 {
-		after, through := job.ID(c.r.Int64N(int64(c.lastID))), 1+job.ID(c.r.Int64N(int64(c.lastID)))
-		f := model.Filter{CreatedAfter: 1 + job.Time(c.r.Int64N(int64(c.unpacked.now))), CreatedBefore: 1 + job.Time(c.r.Int64N(int64(c.unpacked.now)))}
-		if c.r.IntN(2) == 0 {
+		after, through := job.ID(c.rng.Int64N(int64(c.lastID))), 1+job.ID(c.rng.Int64N(int64(c.lastID)))
+		f := model.Filter{CreatedAfter: 1 + job.Time(c.rng.Int64N(int64(c.withoutSegments.now))), CreatedBefore: 1 + job.Time(c.rng.Int64N(int64(c.withoutSegments.now)))}
+		if c.rng.IntN(2) == 0 {
 			f.CreatedBefore = 0
 		}
-		a, _, err := c.unpacked.m.Query().SelectJobs(c.t.Context(), f, after, through, 300, time.Minute)
-		b, _, err2 := c.packed.m.Query().SelectJobs(c.t.Context(), f, after, through, 300, time.Minute)
+		a, _, err := c.withoutSegments.machine.Query().SelectJobRevisions(c.t.Context(), f, after, through, 300, time.Minute)
+		b, _, err2 := c.withSegments.machine.Query().SelectJobRevisions(c.t.Context(), f, after, through, 300, time.Minute)
 		if err != nil || err2 != nil || !slices.Equal(a, b) {
 			c.t.Errorf("%+v after %d through %d: %d and %d jobs, %v, %v", f, after, through, len(a), len(b), err, err2)
 		}
 	}
 	for _, keep := range []job.Duration{0, 10, 1e9} {
-		if a, b := expiredJobs(c.unpacked, keep), expiredJobs(c.packed, keep); !slices.Equal(a, b) {
+		if a, b := jobsPastRetention(c.withoutSegments, keep), jobsPastRetention(c.withSegments, keep); !slices.Equal(a, b) {
 			c.t.Errorf("kept for %d: %d and %d jobs are to be forgotten", keep, len(a), len(b))
 		}
 	}
 	for range 300 {
-		id := 1 + job.ID(c.r.Int64N(int64(c.lastID)))
-		a, err := c.unpacked.m.Job(c.t.Context(), id)
-		b, err2 := c.packed.m.Job(c.t.Context(), id)
+		id := 1 + job.ID(c.rng.Int64N(int64(c.lastID)))
+		a, err := c.withoutSegments.machine.Job(c.t.Context(), id)
+		b, err2 := c.withSegments.machine.Job(c.t.Context(), id)
 		if !reflect.DeepEqual(a, b) || (err == nil) != (err2 == nil) {
 			c.t.Errorf("job %d: %+v, %v\n%+v, %v", id, a, err, b, err2)
 		}
 	}
 }
 
-// expiredJobs lists the completed jobs that may be forgotten when they are kept for so long.
-func expiredJobs(b *harness, keep job.Duration) (ids []job.ID) {
+// jobsPastRetention lists the completed jobs that may be forgotten when they are kept for so long.
+func jobsPastRetention(b *harness, keep job.Duration) (ids []job.ID) {
 	b.t.Helper()
 	for after := job.ID(0); ; {
-		rows, next, err := b.m.Query().FinishedJobs(b.t.Context(), query.FinishedJobsQuery{After: after, Limit: 700, Now: b.now, MinRetention: keep})
+		rows, next, err := b.machine.Query().FinishedJobs(b.t.Context(), query.FinishedJobsQuery{AfterID: after, Limit: 700, Now: b.now, MinRetention: keep})
 		if err != nil {
 			b.t.Fatal(err)
 		}
@@ -225,7 +225,7 @@ func TestSegments(t *testing.T) {
 	for range testenv.ShortOrLong(2, 12) {
 		x.runWorkload(1000)
 	}
-	x.compare()
+	x.compareQueryResults()
 	if n, loose := x.countSegments(); n == 0 || loose > 2000 {
 		t.Fatalf("%d segments, and %d completed jobs outside", n, loose)
 	}
@@ -233,22 +233,22 @@ func TestSegments(t *testing.T) {
 	// Jobs are forgotten: some here and there, then all of one block.
 	var all []job.ID
 	for id := job.ID(1); id <= x.lastID; id++ {
-		if id < testenv.ShortOrLong[job.ID](1100, 5000) || x.r.IntN(50) == 0 {
+		if id < testenv.ShortOrLong[job.ID](1100, 5000) || x.rng.IntN(50) == 0 {
 			all = append(all, id)
 		}
 	}
-	x.r.Shuffle(len(all), func(i, k int) { all[i], all[k] = all[k], all[i] })
+	x.rng.Shuffle(len(all), func(i, k int) { all[i], all[k] = all[k], all[i] })
 	for ids := range slices.Chunk(all, 500) {
 		x.apply(&command.Delete{Jobs: ids})
-		if x.r.IntN(3) == 0 {
-			x.packed.flush()
+		if x.rng.IntN(3) == 0 {
+			x.withSegments.flush()
 		}
 	}
 	if testenv.IsLongRun() {
-		x.compare()
+		x.compareQueryResults()
 	}
-	x.packed.reopen()
-	x.compare()
+	x.withSegments.reopen()
+	x.compareQueryResults()
 
 	// Completed one by one they are rows at first, and packed when there are many.
 	before, _ := x.countSegments()
@@ -258,17 +258,17 @@ func TestSegments(t *testing.T) {
 		x.apply(&command.Finish{Job: id, Fence: job.Fence(fence), Outcome: job.OutcomeCompleted, NextState: job.Completed})
 		x.lastID = id
 		if i%20 == 0 {
-			x.packed.flush()
+			x.withSegments.flush()
 		}
 	}
 	if n, loose := x.countSegments(); n <= before || loose > testenv.ShortOrLong(1700, 5000) {
 		t.Errorf("%d segments after %d, and %d completed jobs outside", n, before, loose)
 	}
-	x.compare()
+	x.compareQueryResults()
 
 	// A backup is accepted, and has all of them.
 	path := filepath.Join(t.TempDir(), "backup")
-	if _, err := x.packed.m.Backup(t.Context(), path, time.Now(), "test"); err != nil {
+	if _, err := x.withSegments.machine.Backup(t.Context(), path, time.Now(), "test"); err != nil {
 		t.Fatal(err)
 	}
 	info, err := backupfile.Check(t.Context(), path)

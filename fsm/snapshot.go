@@ -21,7 +21,7 @@ func (m *Machine) MarkSnapshot(ctx context.Context, marker SnapshotMarker) error
 		return fmt.Errorf("marker %d is older than %d", marker.Index, old.Index)
 	}
 	start := time.Now()
-	if err := m.flushNow(flushOptions{marker: &marker, sync: true, force: true}); err != nil {
+	if err := m.flushNow(flushOptions{snapshotMarker: &marker, fsync: true, evenIfUnchanged: true}); err != nil {
 		return fmt.Errorf("mark snapshot %d: %w", marker.Index, err)
 	}
 	m.appliedSignal.Broadcast()
@@ -94,7 +94,7 @@ func (m *Machine) InstallSnapshot(ctx context.Context, path string, at SnapshotM
 	if err := database.AssignNewStamp(ctx, path); err != nil {
 		return SnapshotMarker{}, fmt.Errorf("install snapshot %d: %w", marker.Index, database.ExplainError(path, err))
 	}
-	next, err := m.generation.MoveIntoNextGeneration(path)
+	next, err := m.dbGeneration.MoveIntoNextGeneration(path)
 	if err == nil && !restoring { // a backup has been checked already
 		err = m.markIfCorrupt(ctx, next)
 	}
@@ -116,17 +116,17 @@ func (m *Machine) InstallSnapshot(ctx context.Context, path string, at SnapshotM
 // caller has exclusive use of the machine. What was there is deleted last: an error
 // before leaves it in use, and a crash leaves one of the two to the next start.
 func (m *Machine) switchGeneration(ctx context.Context, next database.Generation) error {
-	m.unpinFiles()
-	defer m.pinFiles()
-	old, before := m.generation, m.live.DB
-	m.generation = next
+	m.unpinDatabaseFiles()
+	defer m.pinDatabaseFiles()
+	old, before := m.dbGeneration, m.live.DB
+	m.dbGeneration = next
 	if err := m.openGeneration(ctx); err != nil {
-		m.generation = old
+		m.dbGeneration = old
 		return errors.Join(err, next.Remove())
 	}
 	before.Close()
-	if err := m.generation.Commit(); err != nil {
-		m.fail(fmt.Errorf("take the received database into use: %w", err))
+	if err := m.dbGeneration.MakeCurrent(); err != nil {
+		m.stopWithError(fmt.Errorf("take the received database into use: %w", err))
 		return err
 	}
 	return old.Remove()
@@ -171,14 +171,14 @@ func (m *Machine) Reset(ctx context.Context) (quarantined string, err error) {
 	m.verifier.Stop()
 	m.live.SwapMu.Lock()
 	defer m.live.SwapMu.Unlock()
-	m.unpinFiles()
+	m.unpinDatabaseFiles()
 	m.live.DB.Close()
 	if quarantined, err = m.replaceWithEmpty(ctx); err != nil {
 		err = fmt.Errorf("begin with an empty database: %w", err)
-		m.fail(err)
+		m.stopWithError(err)
 		return "", err
 	}
-	m.pinFiles()
+	m.pinDatabaseFiles()
 	m.appliedSignal.Broadcast()
 	m.log.InfoContext(ctx, "database quarantined, an empty one begun", obs.Path(quarantined))
 	return quarantined, nil
@@ -197,11 +197,11 @@ func (m *Machine) replaceWithEmpty(ctx context.Context) (quarantined string, err
 		}
 		quarantined = ""
 	}
-	if m.generation, err = database.CurrentGeneration(m.cfg.Dir); err != nil {
+	if m.dbGeneration, err = database.CurrentGeneration(m.cfg.Dir); err != nil {
 		return "", err
 	}
 	if err := m.openGeneration(ctx); err != nil {
 		return "", err
 	}
-	return quarantined, m.generation.Activate(m.appliedIndex.Load() == 0)
+	return quarantined, m.dbGeneration.FinishStartup(m.appliedIndex.Load() == 0)
 }

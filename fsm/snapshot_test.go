@@ -20,7 +20,7 @@ import (
 func (ha *harness) markSnapshot(index uint64) SnapshotMarker {
 	ha.t.Helper()
 	m := SnapshotMarker{Index: index, Term: 1, ConfigurationIndex: 1, Configuration: []byte("conf")}
-	if err := ha.m.MarkSnapshot(ha.t.Context(), m); err != nil {
+	if err := ha.machine.MarkSnapshot(ha.t.Context(), m); err != nil {
 		ha.t.Fatal(err)
 	}
 	return m
@@ -29,7 +29,7 @@ func (ha *harness) markSnapshot(index uint64) SnapshotMarker {
 func (ha *harness) copyDatabase() (path string) {
 	ha.t.Helper()
 	path = filepath.Join(ha.t.TempDir(), "copy.db")
-	size, err := ha.m.CopyDatabaseTo(ha.t.Context(), path)
+	size, err := ha.machine.CopyDatabaseTo(ha.t.Context(), path)
 	if err != nil {
 		ha.t.Fatal(err)
 	}
@@ -40,18 +40,18 @@ func (ha *harness) copyDatabase() (path string) {
 	return path
 }
 
-func (ha *harness) verify() []byte {
+func (ha *harness) verifyAndHash() []byte {
 	ha.t.Helper()
 	return ha.stateHashAt(ha.mustApply(&command.Verify{}).Index)
 }
 
 func (ha *harness) stateHashAt(index uint64) []byte {
 	ha.t.Helper()
-	sum, err := ha.m.WaitForStateHash(ha.t.Context(), index)
+	sum, err := ha.machine.WaitForStateHash(ha.t.Context(), index)
 	if err != nil || len(sum) == 0 {
 		ha.t.Fatalf("hash %x, %v", sum, err)
 	}
-	if found := ha.m.Anomalies(index); found.Count > 0 && !ha.allowAnomalies {
+	if found := ha.machine.Anomalies(index); found.Count > 0 && !ha.allowAnomalies {
 		ha.t.Fatalf("anomalies: %+v", found)
 	}
 	return sum
@@ -60,55 +60,55 @@ func (ha *harness) stateHashAt(index uint64) []byte {
 // replay applies log entries from another harness.
 func (ha *harness) replay(log []Entry) {
 	ha.t.Helper()
-	if _, err := ha.m.Apply(log); err != nil {
+	if _, err := ha.machine.Apply(log); err != nil {
 		ha.t.Fatal(err)
 	}
 	if len(log) > 0 {
-		ha.index = log[len(log)-1].Index
+		ha.lastIndex = log[len(log)-1].Index
 	}
 }
 
 func TestMarkSnapshot(t *testing.T) {
 	t.Parallel()
 	b := newHarness(t, Config{})
-	if _, ok := b.m.LatestSnapshotMarker(); ok {
+	if _, ok := b.machine.LatestSnapshotMarker(); ok {
 		t.Error("an empty database has a marker")
 	}
 	b.mustApply(submitCommand(nil))
-	synced := b.m.SyncedIndex()
+	synced := b.machine.SyncedIndex()
 	b.mustApply(submitCommand(nil))
 	b.flush()
-	if b.m.SyncedIndex() != synced {
+	if b.machine.SyncedIndex() != synced {
 		t.Error("a plain flush says that it synced")
 	}
-	b.m.StoreConfiguration(2, []byte("newer"))
+	b.machine.StoreConfiguration(2, []byte("newer"))
 	b.markSnapshot(5) // with a barrier before it
-	b.index = 5
+	b.lastIndex = 5
 	for range 2 {
-		m, ok := b.m.LatestSnapshotMarker()
+		m, ok := b.machine.LatestSnapshotMarker()
 		if !ok || m.Index != 5 || m.Term != 1 || m.ConfigurationIndex != 1 || string(m.Configuration) != "conf" {
 			t.Errorf("marker %+v, %v", m, ok)
 		}
-		if index, term := b.m.AppliedPosition(); index != 5 || term != 1 {
+		if index, term := b.machine.AppliedPosition(); index != 5 || term != 1 {
 			t.Errorf("applied %d, %d", index, term)
 		}
-		if b.m.SyncedIndex() != 5 {
-			t.Errorf("synced %d", b.m.SyncedIndex())
+		if b.machine.SyncedIndex() != 5 {
+			t.Errorf("synced %d", b.machine.SyncedIndex())
 		}
-		if i, conf := b.m.Configuration(); i != 2 || string(conf) != "newer" {
+		if i, conf := b.machine.Configuration(); i != 2 || string(conf) != "newer" {
 			t.Errorf("configuration %d %q", i, conf)
 		}
 		b.reopen()
 	}
-	if err := b.m.MarkSnapshot(t.Context(), SnapshotMarker{Index: 4}); err == nil {
+	if err := b.machine.MarkSnapshot(t.Context(), SnapshotMarker{Index: 4}); err == nil {
 		t.Error("a marker went back")
 	}
-	if err := b.m.WaitApplied(t.Context(), 5); err != nil {
+	if err := b.machine.WaitApplied(t.Context(), 5); err != nil {
 		t.Error(err)
 	}
 	b.mustApply(submitCommand(nil))
-	b.m.StoreConfiguration(1, []byte("old")) // passed over
-	if i, _ := b.m.Configuration(); i != 2 {
+	b.machine.StoreConfiguration(1, []byte("old")) // passed over
+	if i, _ := b.machine.Configuration(); i != 2 {
 		t.Errorf("configuration went back to %d", i)
 	}
 }
@@ -120,24 +120,24 @@ func TestCopyAndInstall(t *testing.T) {
 		for range n {
 			id := leader.mustApply(submitCommand(nil)).Job
 			leader.dispatch(id)
-			leader.finish(id, job.OutcomeCompleted, job.Completed, nil)
+			leader.finishAttempt(id, job.OutcomeCompleted, job.Completed, nil)
 		}
 	}
 	work(20)
-	marker := leader.markSnapshot(leader.index)
+	marker := leader.markSnapshot(leader.lastIndex)
 	work(20) // the copy may be newer than its marker
 	leader.mustApply(idempotentSubmit("k", "h"))
 	leader.applyItems(command.Item{Request: command.NewRequest("r"), Command: submitCommand(nil)})
 	leader.flush()
 	path := leader.copyDatabase()
 	work(5)
-	want := leader.verify()
+	want := leader.verifyAndHash()
 
 	follower := newHarness(t, Config{})
-	follower.replay(leader.log[:3]) // it was there before, and fell behind
+	follower.replay(leader.appliedEntries[:3]) // it was there before, and fell behind
 	old := follower.job(1)
-	feed := follower.m.Feed().Subscribe(follower.m.Feed().LastEvent())
-	got, err := follower.m.InstallSnapshot(t.Context(), path, SnapshotMarker{})
+	feed := follower.machine.Feed().Subscribe(follower.machine.Feed().LastEvent())
+	got, err := follower.machine.InstallSnapshot(t.Context(), path, SnapshotMarker{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -147,24 +147,24 @@ func TestCopyAndInstall(t *testing.T) {
 	if j := follower.job(1); old.State != job.Completed || j.State != job.Completed {
 		t.Errorf("job 1 is %s, was %s", j.State, old.State)
 	}
-	applied, _ := follower.m.AppliedPosition()
+	applied, _ := follower.machine.AppliedPosition()
 	if applied <= marker.Index {
 		t.Errorf("applied %d, the marker is %d", applied, marker.Index)
 	}
-	if id, conf := follower.m.Configuration(); id != 1 || string(conf) != "conf" {
+	if id, conf := follower.machine.Configuration(); id != 1 || string(conf) != "conf" {
 		t.Errorf("configuration %d %q", id, conf)
 	}
 	// The log goes on behind the marker; what the copy had is passed over.
-	follower.replay(leader.log[marker.Index : len(leader.log)-1])
-	if _, err := follower.m.Apply(leader.log[len(leader.log)-1:]); err != nil {
+	follower.replay(leader.appliedEntries[marker.Index : len(leader.appliedEntries)-1])
+	if _, err := follower.machine.Apply(leader.appliedEntries[len(leader.appliedEntries)-1:]); err != nil {
 		t.Fatal(err)
 	}
-	if got := follower.stateHashAt(leader.index); !bytes.Equal(got, want) {
+	if got := follower.stateHashAt(leader.lastIndex); !bytes.Equal(got, want) {
 		t.Errorf("the hash is %x, want %x", got, want)
 	}
 	// A subscription from before goes on without a gap.
 	var seen []job.EventID
-	for len(seen) == 0 || seen[len(seen)-1].Less(leader.m.Feed().LastEvent()) {
+	for len(seen) == 0 || seen[len(seen)-1].Less(leader.machine.Feed().LastEvent()) {
 		events, err := feed.Next(t.Context())
 		if err != nil {
 			t.Fatal(err)
@@ -173,7 +173,7 @@ func TestCopyAndInstall(t *testing.T) {
 			seen = append(seen, e.ID)
 		}
 	}
-	all := leader.m.Feed().Subscribe(job.EventID{Index: 3})
+	all := leader.machine.Feed().Subscribe(job.EventID{Index: 3})
 	for i := 0; i < len(seen); {
 		events, err := all.Next(t.Context())
 		if err != nil {
@@ -187,7 +187,7 @@ func TestCopyAndInstall(t *testing.T) {
 		}
 	}
 	follower.reopen()
-	if index, _ := follower.m.AppliedPosition(); index != leader.index {
+	if index, _ := follower.machine.AppliedPosition(); index != leader.lastIndex {
 		t.Errorf("applied %d after a restart", index)
 	}
 	entries, err := os.ReadDir(follower.cfg.Dir)
@@ -222,7 +222,7 @@ func TestInstallRejectsBadFiles(t *testing.T) {
 		}
 		writeFile(t, path, string(content))
 		if change != "" {
-			execFile(t, path, change)
+			execSQLOnFile(t, path, change)
 		}
 		return path
 	}
@@ -255,27 +255,27 @@ func TestInstallRejectsBadFiles(t *testing.T) {
 		}, "database_foreign"},
 	}
 	b := newHarness(t, Config{})
-	b.replay(leader.log[:2])
+	b.replay(leader.appliedEntries[:2])
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			_, err := b.m.InstallSnapshot(t.Context(), tt.path(t), SnapshotMarker{})
+			_, err := b.machine.InstallSnapshot(t.Context(), tt.path(t), SnapshotMarker{})
 			wantCode(t, err, tt.code)
-			if index, _ := b.m.AppliedPosition(); index != 2 {
+			if index, _ := b.machine.AppliedPosition(); index != 2 {
 				t.Errorf("applied %d", index)
 			}
-			if _, err := b.m.Job(t.Context(), 2); err != nil {
+			if _, err := b.machine.Job(t.Context(), 2); err != nil {
 				t.Error(err)
 			}
 		})
 	}
 	b.reopen()
-	if _, err := b.m.InstallSnapshot(t.Context(), filepath.Join(t.TempDir(), "none"), SnapshotMarker{}); err == nil {
+	if _, err := b.machine.InstallSnapshot(t.Context(), filepath.Join(t.TempDir(), "none"), SnapshotMarker{}); err == nil {
 		t.Error("a missing file was installed")
 	}
-	if _, err := b.m.InstallSnapshot(t.Context(), good, SnapshotMarker{}); err != nil {
+	if _, err := b.machine.InstallSnapshot(t.Context(), good, SnapshotMarker{}); err != nil {
 		t.Error(err)
 	}
-	if index, _ := b.m.AppliedPosition(); index != 3 {
+	if index, _ := b.machine.AppliedPosition(); index != 3 {
 		t.Errorf("applied %d", index)
 	}
 }
@@ -292,13 +292,13 @@ func TestInstallSnapshotWithDamagedIndex(t *testing.T) {
 		`REINDEX jobs_ready`,
 		`PRAGMA writable_schema = on; UPDATE sqlite_schema SET sql = replace(sql, 'state = 1', 'state = 2') WHERE name = 'jobs_ready'`,
 	} {
-		execFile(t, path, change)
+		execSQLOnFile(t, path, change)
 	}
 	b := newHarness(t, Config{})
-	if _, err := b.m.InstallSnapshot(t.Context(), path, SnapshotMarker{}); err != nil {
+	if _, err := b.machine.InstallSnapshot(t.Context(), path, SnapshotMarker{}); err != nil {
 		t.Fatal(err)
 	}
-	if jobs, err := b.m.Query().ReadyJobs(t.Context(), query.ReadyGroup{Queue: "default", Type: "email.send"}, query.ReadyPos{}, 10); err != nil || len(jobs) != 1 {
+	if jobs, err := b.machine.Query().ReadyJobs(t.Context(), query.ReadyGroup{Queue: "default", Type: "email.send"}, query.ReadyPos{}, 10); err != nil || len(jobs) != 1 {
 		t.Errorf("the index has %v, %v", jobs, err)
 	}
 }
@@ -338,7 +338,7 @@ func TestCopyWhileWriting(t *testing.T) {
 	t.Parallel()
 	b := newHarness(t, Config{MinFlushInterval: 1})
 	b.markSnapshot(1)
-	b.index = 1
+	b.lastIndex = 1
 	stop := make(chan struct{})
 	done := make(chan struct{})
 	go func() {
@@ -355,15 +355,15 @@ func TestCopyWhileWriting(t *testing.T) {
 	for range testenv.ShortOrLong(2, 5) { // each copy is larger than the last
 		path := b.copyDatabase()
 		f := newHarness(t, Config{})
-		if _, err := f.m.InstallSnapshot(t.Context(), path, SnapshotMarker{}); err != nil {
+		if _, err := f.machine.InstallSnapshot(t.Context(), path, SnapshotMarker{}); err != nil {
 			t.Fatal(err)
 		}
-		applied, _ := f.m.AppliedPosition()
-		if n, err := f.m.Query().CountJobs(t.Context(), model.Filter{Types: []string{"email.send"}}); err != nil || uint64(n) != 2*(applied-1) {
+		applied, _ := f.machine.AppliedPosition()
+		if n, err := f.machine.Query().CountJobs(t.Context(), model.Filter{Types: []string{"email.send"}}); err != nil || uint64(n) != 2*(applied-1) {
 			t.Errorf("the copy is at index %d and holds %d jobs, %v", applied, n, err)
 		}
-		if q, _ := f.m.Queue("default"); uint64(q.Counts[job.Pending]) != 2*(applied-1) {
-			t.Errorf("the copy is at index %d and counts %d jobs", applied, q.Counts[job.Pending])
+		if q, _ := f.machine.Queue("default"); uint64(q.CountsByState[job.Pending]) != 2*(applied-1) {
+			t.Errorf("the copy is at index %d and counts %d jobs", applied, q.CountsByState[job.Pending])
 		}
 		f.close()
 	}
@@ -372,7 +372,7 @@ func TestCopyWhileWriting(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	path := filepath.Join(t.TempDir(), "cancelled")
-	if _, err := b.m.CopyDatabaseTo(ctx, path); !errors.Is(err, context.Canceled) {
+	if _, err := b.machine.CopyDatabaseTo(ctx, path); !errors.Is(err, context.Canceled) {
 		t.Errorf("a cancelled copy: %v", err)
 	}
 	if _, err := os.Stat(path); !errors.Is(err, os.ErrNotExist) {
@@ -384,7 +384,7 @@ func TestClose(t *testing.T) {
 	t.Parallel()
 	b := newHarness(t, Config{})
 	b.mustApply(submitCommand(nil))
-	m := b.m
+	m := b.machine
 	b.close()
 	if err := m.Close(); err != nil {
 		t.Errorf("a second close: %v", err)
@@ -421,14 +421,14 @@ func TestInstallThatCannotBeOpenedChangesNothing(t *testing.T) {
 	leader := newHarness(t, Config{})
 	leader.mustApply(&command.SetAgent{Agent: job.Agent{ID: "a", Session: "s"}})
 	leader.mustApply(submitCommand(nil))
-	leader.markSnapshot(leader.index)
+	leader.markSnapshot(leader.lastIndex)
 	received := leader.copyDatabase()
 	flipBit(t, received, "agents")
 
 	b := newHarness(t, Config{})
 	first := b.mustApply(submitCommand(nil)).Job
 	want := b.logicalRows()
-	if _, err := b.m.InstallSnapshot(t.Context(), received, SnapshotMarker{}); !database.IsMissingOrDamaged(err) {
+	if _, err := b.machine.InstallSnapshot(t.Context(), received, SnapshotMarker{}); !database.IsMissingOrDamaged(err) {
 		t.Fatalf("it says %v", err)
 	}
 	if got := b.logicalRows(); !slices.Equal(got, want) {

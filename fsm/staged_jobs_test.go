@@ -21,15 +21,15 @@ func TestOpenPromotesStagedJobs(t *testing.T) {
 		}
 	}
 	b.close()
-	execFile(t, statePath(b.cfg.Dir), fmt.Sprintf("DELETE FROM jobs WHERE id > 2; INSERT INTO young (id, doc) VALUES (1, x'%x')", record.AppendChecksum(doc)))
+	execSQLOnFile(t, firstGenerationDBPath(b.cfg.Dir), fmt.Sprintf("DELETE FROM jobs WHERE id > 2; INSERT INTO young (id, doc) VALUES (1, x'%x')", record.AppendChecksum(doc)))
 
 	for range 2 {
 		b.open()
-		jobs, _, err := b.m.Query().Jobs(t.Context(), model.Filter{States: []job.State{job.Pending}}, 0, 10)
+		jobs, _, err := b.machine.Query().Jobs(t.Context(), model.Filter{States: []job.State{job.Pending}}, 0, 10)
 		if err != nil || len(jobs) != 5 {
 			t.Fatalf("listed %d jobs, %v; want 5", len(jobs), err)
 		}
-		b.verify() // fails if the table young is not empty
+		b.verifyAndHash() // fails if the table young is not empty
 		b.close()
 	}
 }

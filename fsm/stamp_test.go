@@ -26,7 +26,7 @@ func (ha *harness) copyDirAsAfterCrash() (dir string) {
 
 // databasePathIn returns the path of the harness's database in a copy of its directory.
 func (ha *harness) databasePathIn(dir string) string {
-	return filepath.Join(dir, ha.m.generation.Name(), database.FileName)
+	return filepath.Join(dir, ha.machine.dbGeneration.DirName(), database.FileName)
 }
 
 func fileContent(t *testing.T, path string) string {
@@ -38,9 +38,9 @@ func fileContent(t *testing.T, path string) string {
 	return string(b)
 }
 
-// TestSwappedDatabase puts another database beside the write-ahead log of a process
+// TestOpenDetectsMismatchedWAL puts another database beside the write-ahead log of a process
 // that was killed.
-func TestSwappedDatabase(t *testing.T) {
+func TestOpenDetectsMismatchedWAL(t *testing.T) {
 	t.Parallel()
 	b := newHarness(t, Config{Dir: t.TempDir()})
 	for range 60 {
@@ -50,29 +50,29 @@ func TestSwappedDatabase(t *testing.T) {
 	received := b.copyDatabase()
 	early := b.copyDirAsAfterCrash()
 	b.close()
-	older := fileContent(t, statePath(b.cfg.Dir))
+	older := fileContent(t, firstGenerationDBPath(b.cfg.Dir))
 	// In place, so that the pages look alike.
 	b.open()
 	for id := job.ID(1); id <= 30; id++ {
 		b.mustApply(&command.Cancel{Job: id})
 	}
 	b.reopen()
-	fits := fileContent(t, statePath(b.cfg.Dir))
+	fits := fileContent(t, firstGenerationDBPath(b.cfg.Dir))
 	b.mustApply(&command.SetQueue{Queue: "q", Paused: true})
-	want := b.verify()
-	index := b.index
+	want := b.verifyAndHash()
+	index := b.lastIndex
 	dir := b.copyDirAsAfterCrash()
-	log := fileContent(t, statePath(dir)+"-wal")
+	log := fileContent(t, firstGenerationDBPath(dir)+"-wal")
 	copied := fileContent(t, b.copyDatabase())
 	backup := filepath.Join(t.TempDir(), "backup.db")
-	if _, err := b.m.Backup(t.Context(), backup, b.now.Time(), "test"); err != nil {
+	if _, err := b.machine.Backup(t.Context(), backup, b.now.Time(), "test"); err != nil {
 		t.Fatal(err)
 	}
 	other := newHarness(t, Config{})
-	if _, err := other.m.InstallSnapshot(t.Context(), received, SnapshotMarker{}); err != nil {
+	if _, err := other.machine.InstallSnapshot(t.Context(), received, SnapshotMarker{}); err != nil {
 		t.Fatal(err)
 	}
-	other.replay(b.log[60:])
+	other.replay(b.appliedEntries[60:])
 	other.close()
 	b.close()
 
@@ -81,14 +81,14 @@ func TestSwappedDatabase(t *testing.T) {
 		file, log string
 		refused   bool
 	}{
-		{name: "nothing was swapped", file: fileContent(t, statePath(dir)), log: log},
+		{name: "nothing was swapped", file: fileContent(t, firstGenerationDBPath(dir)), log: log},
 		{name: "the file from when its log began", file: fits, log: log},
 		{name: "an older copy of itself", file: older, log: log, refused: true},
 		{name: "an older copy without a log", file: older},
 		{name: "a copy from another node", file: fileContent(t, filepath.Join(other.cfg.Dir, "gen-2", database.FileName)), log: log, refused: true},
 		{name: "a backup", file: fileContent(t, backup), log: log, refused: true},
 		{name: "a backup without a log", file: fileContent(t, backup), refused: true},
-		{name: "an older log of itself", file: copied, log: fileContent(t, statePath(early)+"-wal")},
+		{name: "an older log of itself", file: copied, log: fileContent(t, firstGenerationDBPath(early)+"-wal")},
 		{name: "a log of another database", file: copied, log: foreignWAL(t), refused: true},
 		{name: "another file", file: "x", log: log, refused: true},
 		{name: "a log that is none", file: copied, log: "garbage, longer than the header of a write-ahead log is"},
@@ -99,20 +99,20 @@ func TestSwappedDatabase(t *testing.T) {
 			if err := os.CopyFS(dir, os.DirFS(early)); err != nil { // with an old -shm
 				t.Fatal(err)
 			}
-			writeFile(t, statePath(dir), tt.file)
-			writeFile(t, statePath(dir)+"-wal", tt.log)
+			writeFile(t, firstGenerationDBPath(dir), tt.file)
+			writeFile(t, firstGenerationDBPath(dir)+"-wal", tt.log)
 			if tt.refused {
 				_, err := Open(t.Context(), Config{Dir: dir})
 				wantCode(t, err, "database_damaged")
-				if got := fileContent(t, statePath(dir)); got != tt.file && tt.log != "" {
+				if got := fileContent(t, firstGenerationDBPath(dir)); got != tt.file && tt.log != "" {
 					t.Error("the file was changed")
 				}
 				return
 			}
 			c := newHarness(t, Config{Dir: dir})
-			at, _ := c.m.AppliedPosition()
-			c.replay(b.log[at:])
-			if at, _ := c.m.AppliedPosition(); at != index {
+			at, _ := c.machine.AppliedPosition()
+			c.replay(b.appliedEntries[at:])
+			if at, _ := c.machine.AppliedPosition(); at != index {
 				t.Fatalf("applied %d, want %d", at, index)
 			}
 			if at < index {
@@ -136,7 +136,7 @@ func foreignWAL(t *testing.T) string {
 	b.mustApply(submitCommand(nil))
 	b.reopen()
 	b.mustApply(submitCommand(nil))
-	return fileContent(t, statePath(b.copyDirAsAfterCrash())+"-wal")
+	return fileContent(t, firstGenerationDBPath(b.copyDirAsAfterCrash())+"-wal")
 }
 
 // TestGenerationsHaveDistinctStamps looks for the write-ahead log of one generation in the next
@@ -150,16 +150,16 @@ func TestGenerationsHaveDistinctStamps(t *testing.T) {
 	source.markSnapshot(20)
 	fresh := func(t *testing.T) (b *harness, received string) {
 		b = newHarness(t, Config{Dir: t.TempDir()})
-		b.replay(source.log[:10])
+		b.replay(source.appliedEntries[:10])
 		return b, source.copyDatabase()
 	}
 	whole := func(t *testing.T, dir string, jobs uint64) {
 		t.Helper()
 		b := newHarness(t, Config{Dir: dir})
-		if at, _ := b.m.AppliedPosition(); at != jobs {
+		if at, _ := b.machine.AppliedPosition(); at != jobs {
 			t.Fatalf("applied %d, want %d", at, jobs)
 		}
-		b.replay(source.log[jobs:])
+		b.replay(source.appliedEntries[jobs:])
 		for id := job.ID(1); id <= 20; id++ {
 			b.job(id)
 		}
@@ -167,10 +167,10 @@ func TestGenerationsHaveDistinctStamps(t *testing.T) {
 	t.Run("an install that was killed before its commit", func(t *testing.T) {
 		b, received := fresh(t)
 		dir := b.copyDirAsAfterCrash()
-		if _, err := (database.Generation{Dir: dir, Number: 1}).MoveIntoNextGeneration(received); err != nil {
+		if _, err := (database.Generation{DataDir: dir, Number: 1}).MoveIntoNextGeneration(received); err != nil {
 			t.Fatal(err)
 		}
-		writeFile(t, filepath.Join(dir, "gen-2", database.FileName+"-wal"), fileContent(t, statePath(dir)+"-wal"))
+		writeFile(t, filepath.Join(dir, "gen-2", database.FileName+"-wal"), fileContent(t, firstGenerationDBPath(dir)+"-wal"))
 		whole(t, dir, 10)
 		if _, err := os.Stat(filepath.Join(dir, "gen-2")); err == nil {
 			t.Error("the other generation is still there")
@@ -178,12 +178,12 @@ func TestGenerationsHaveDistinctStamps(t *testing.T) {
 	})
 	t.Run("an install after one that was killed", func(t *testing.T) {
 		b, received := fresh(t)
-		log := fileContent(t, statePath(b.copyDirAsAfterCrash())+"-wal")
+		log := fileContent(t, firstGenerationDBPath(b.copyDirAsAfterCrash())+"-wal")
 		if err := os.Mkdir(filepath.Join(b.cfg.Dir, "gen-2"), 0o700); err != nil {
 			t.Fatal(err)
 		}
 		writeFile(t, filepath.Join(b.cfg.Dir, "gen-2", database.FileName+"-wal"), log)
-		if _, err := b.m.InstallSnapshot(t.Context(), received, SnapshotMarker{}); err != nil {
+		if _, err := b.machine.InstallSnapshot(t.Context(), received, SnapshotMarker{}); err != nil {
 			t.Fatal(err)
 		}
 		whole(t, b.copyDirAsAfterCrash(), 20)
@@ -191,11 +191,11 @@ func TestGenerationsHaveDistinctStamps(t *testing.T) {
 	t.Run("an install that was killed after its commit", func(t *testing.T) {
 		b, received := fresh(t)
 		dir := b.copyDirAsAfterCrash()
-		next, err := (database.Generation{Dir: dir, Number: 1}).MoveIntoNextGeneration(received)
+		next, err := (database.Generation{DataDir: dir, Number: 1}).MoveIntoNextGeneration(received)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := next.Commit(); err != nil {
+		if err := next.MakeCurrent(); err != nil {
 			t.Fatal(err)
 		}
 		whole(t, dir, 20)
@@ -203,7 +203,7 @@ func TestGenerationsHaveDistinctStamps(t *testing.T) {
 	t.Run("a received file beside a log", func(t *testing.T) {
 		b, received := fresh(t)
 		writeFile(t, received+"-wal", foreignWAL(t))
-		_, err := b.m.InstallSnapshot(t.Context(), received, SnapshotMarker{})
+		_, err := b.machine.InstallSnapshot(t.Context(), received, SnapshotMarker{})
 		wantCode(t, err, "database_damaged")
 	})
 	t.Run("quarantined with its log", func(t *testing.T) {
@@ -219,10 +219,10 @@ func TestGenerationsHaveDistinctStamps(t *testing.T) {
 	t.Run("reset and killed", func(t *testing.T) {
 		b, _ := fresh(t)
 		b.flush()
-		if _, err := b.m.Reset(t.Context()); err != nil {
+		if _, err := b.machine.Reset(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		b.replay(source.log[:5])
+		b.replay(source.appliedEntries[:5])
 		whole(t, b.copyDirAsAfterCrash(), 5)
 	})
 }

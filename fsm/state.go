@@ -21,37 +21,37 @@ type SnapshotMarker struct {
 
 // state is everything that apply reads and changes. Only apply changes it, while holding ApplyMu.
 type state struct {
-	index, term      uint64   // of the last applied entry
-	lastTime         job.Time // of the last applied entry
-	lastID           job.ID
-	lastChunkID      int64
-	clusterID        string
-	feedTrimmedIndex uint64 // the events up to this log index have been trimmed
-	digest           Digest // of the results of all applied entries
-	raftConfig       raftConfiguration
+	appliedIndex, appliedTerm uint64   // of the last applied entry
+	lastEntryTime             job.Time // of the last applied entry
+	lastIssuedID              job.ID
+	lastLogChunkID            int64
+	clusterID                 string
+	feedTrimmedIndex          uint64 // the events up to this log index have been trimmed
+	digest                    Digest // of the results of all applied entries
+	raftConfig                raftConfiguration
 
-	schemaVersion    int // the schema version in effect
-	pendingMigration int // the version that the next flush migrates to, or 0
-	maxSchemaVersion int // the highest version that this build supports
+	schemaVersion        int // the schema version in effect
+	pendingSchemaVersion int // the version that the next flush migrates to, or 0
+	maxSchemaVersion     int // the highest version that this build supports
 
 	tables     *tables.Set
 	requestLog *requestlog.Log
 
-	activeSettings *model.Settings   // derived from the settings row
-	pausedKeys     *model.PausedKeys // derived from the limits on demand; nil after a limit changes
+	activeSettings  *model.Settings   // derived from the settings row
+	pausedLimitKeys *model.PausedKeys // derived from the limits on demand; nil after a limit changes
 
-	unflushedFeed      []*feed.Entry // not collected by a flush yet
-	unflushedFeedBytes int           // memory that unflushedFeedEntries uses
+	unflushedFeedEntries []*feed.Entry // not collected by a flush yet
+	unflushedFeedBytes   int           // memory that unflushedFeedEntries uses
 }
 
 // raftConfiguration is that of Raft, who the members are, and the entry that it came with.
 type raftConfiguration struct {
-	index uint64
-	data  []byte
+	logIndex uint64
+	encoded  []byte
 }
 
-// dirtyTotals returns the number of jobs, and the size of all data, that no flush has collected yet.
-func (s *state) dirtyTotals() (jobs, bytes int) {
-	jobs, _ = s.tables.Jobs.Stats.Dirty()
+// dirtyJobsAndBytes returns the number of jobs, and the size of all data, that no flush has collected yet.
+func (s *state) dirtyJobsAndBytes() (jobs, bytes int) {
+	jobs, _ = s.tables.Jobs.Stats.DirtyRowsAndBytes()
 	return jobs, s.unflushedFeedBytes + s.tables.DirtyBytes()
 }

@@ -30,8 +30,8 @@ func (m *Machine) Stats() Stats {
 		FlushedIndex:  m.flusher.flushedIndex.Load(),
 		SyncedIndex:   m.flusher.syncedIndex.Load(),
 		DatabaseBytes: main + wal,
-		FeedBytes:     m.feed.Size(),
-		FirstEvent:    m.Feed().FirstEvent(),
+		FeedBytes:     m.feed.SizeOnDisk(),
+		FirstEvent:    m.Feed().OldestCursor(),
 		LastEvent:     m.Feed().LastEvent(),
 		SchemaVersion: m.SchemaVersion(),
 	}
@@ -39,13 +39,13 @@ func (m *Machine) Stats() Stats {
 		if !q.Removed {
 			s.Queues++
 		}
-		for i, n := range q.Counts {
+		for i, n := range q.CountsByState {
 			s.Jobs[i] += n
 		}
 	}
 	m.live.Tables.Agents.Each(func(job.Key, *job.Agent) { s.Agents++ })
 	m.live.ApplyMu.Lock()
-	s.DirtyJobs, s.DirtyBytes = m.state.dirtyTotals()
+	s.DirtyJobs, s.DirtyBytes = m.state.dirtyJobsAndBytes()
 	m.live.ApplyMu.Unlock()
 	return s
 }
@@ -53,11 +53,11 @@ func (m *Machine) Stats() Stats {
 func (m *Machine) jobCacheLookups() (hits, misses int64) {
 	m.live.SwapMu.RLock()
 	defer m.live.SwapMu.RUnlock()
-	return m.live.Tables.Jobs.Stats.Lookups()
+	return m.live.Tables.Jobs.Stats.HitsAndMisses()
 }
 
-// fileSizes returns the sizes of the database file and of its write-ahead log.
-func (m *Machine) fileSizes() (main, wal int64) {
+// databaseAndWALSizes returns the sizes of the database file and of its write-ahead log.
+func (m *Machine) databaseAndWALSizes() (main, wal int64) {
 	m.live.SwapMu.RLock()
 	defer m.live.SwapMu.RUnlock()
 	return m.live.DB.FileSizes()

@@ -24,8 +24,8 @@ func databaseWithJob(t *testing.T) (dir string) {
 	return dir
 }
 
-// execFile runs SQL on a database that no machine has open.
-func execFile(t *testing.T, path, query string) {
+// execSQLOnFile runs SQL on a database that no machine has open.
+func execSQLOnFile(t *testing.T, path, query string) {
 	t.Helper()
 	db, err := sql.Open("sqlite", path)
 	if err != nil {
@@ -37,7 +37,7 @@ func execFile(t *testing.T, path, query string) {
 	}
 }
 
-func statePath(dir string) string { return filepath.Join(dir, "gen-1", database.FileName) }
+func firstGenerationDBPath(dir string) string { return filepath.Join(dir, "gen-1", database.FileName) }
 
 func TestOpenRejectsBadDatabases(t *testing.T) {
 	t.Parallel()
@@ -47,40 +47,40 @@ func TestOpenRejectsBadDatabases(t *testing.T) {
 		code   string
 	}{
 		{"a file that is no database", func(t *testing.T, dir string) {
-			writeFile(t, statePath(dir), strings.Repeat("this is not a database\n", 1000))
+			writeFile(t, firstGenerationDBPath(dir), strings.Repeat("this is not a database\n", 1000))
 		}, "database_damaged"},
 		{"a database whose pages are damaged", func(t *testing.T, dir string) {
-			b, err := os.ReadFile(statePath(dir))
+			b, err := os.ReadFile(firstGenerationDBPath(dir))
 			if err != nil {
 				t.Fatal(err)
 			}
 			for i := 4096; i < len(b); i++ {
 				b[i] ^= 0x5a
 			}
-			writeFile(t, statePath(dir), string(b))
+			writeFile(t, firstGenerationDBPath(dir), string(b))
 		}, "database_damaged"},
 		{"a database that was cut short", func(t *testing.T, dir string) {
-			if err := os.Truncate(statePath(dir), 8192); err != nil {
+			if err := os.Truncate(firstGenerationDBPath(dir), 8192); err != nil {
 				t.Fatal(err)
 			}
 		}, "database_damaged"},
 		{"a database of another program", func(t *testing.T, dir string) {
-			execFile(t, statePath(dir), "PRAGMA application_id = 7")
+			execSQLOnFile(t, firstGenerationDBPath(dir), "PRAGMA application_id = 7")
 		}, "database_foreign"},
 		{"a trigger", func(t *testing.T, dir string) {
-			execFile(t, statePath(dir), "CREATE TRIGGER x AFTER INSERT ON jobs BEGIN DELETE FROM jobs; END")
+			execSQLOnFile(t, firstGenerationDBPath(dir), "CREATE TRIGGER x AFTER INSERT ON jobs BEGIN DELETE FROM jobs; END")
 		}, "database_damaged"},
 		{"a bit of the schema", func(t *testing.T, dir string) {
-			execFile(t, statePath(dir), "PRAGMA writable_schema = ON; UPDATE sqlite_schema SET sql = replace(sql, 'priority', 'pbiority') WHERE name = 'jobs'")
+			execSQLOnFile(t, firstGenerationDBPath(dir), "PRAGMA writable_schema = ON; UPDATE sqlite_schema SET sql = replace(sql, 'priority', 'pbiority') WHERE name = 'jobs'")
 		}, "database_damaged"},
 		{"rows behind the marker", func(t *testing.T, dir string) {
-			execFile(t, statePath(dir), "UPDATE meta SET marker_index = 50")
+			execSQLOnFile(t, firstGenerationDBPath(dir), "UPDATE meta SET marker_index = 50")
 		}, "database_damaged"},
 		{"a newer schema", func(t *testing.T, dir string) {
-			execFile(t, statePath(dir), "PRAGMA user_version = 99")
+			execSQLOnFile(t, firstGenerationDBPath(dir), "PRAGMA user_version = 99")
 		}, "schema_too_new"},
 		{"a database that vanished", func(t *testing.T, dir string) {
-			if err := os.Remove(statePath(dir)); err != nil {
+			if err := os.Remove(firstGenerationDBPath(dir)); err != nil {
 				t.Fatal(err)
 			}
 		}, "database_missing"},
@@ -101,7 +101,7 @@ func TestOpenRejectsBadDatabases(t *testing.T) {
 			writeFile(t, filepath.Join(dir, database.CurrentFileName), "")
 		}, "current_damaged"},
 		{"a folder in the place of the database", func(t *testing.T, dir string) {
-			if err := errors.Join(os.Remove(statePath(dir)), os.Mkdir(statePath(dir), 0o700)); err != nil {
+			if err := errors.Join(os.Remove(firstGenerationDBPath(dir)), os.Mkdir(firstGenerationDBPath(dir), 0o700)); err != nil {
 				t.Fatal(err)
 			}
 		}, "database_unreadable"},
@@ -139,7 +139,7 @@ func writeFile(t *testing.T, path, content string) {
 func TestOpenUnreadable(t *testing.T) {
 	t.Parallel()
 	dir := databaseWithJob(t)
-	path := statePath(dir)
+	path := firstGenerationDBPath(dir)
 	if err := os.Chmod(path, 0o400); err != nil {
 		t.Fatal(err)
 	}
@@ -178,7 +178,7 @@ func TestFullDisk(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	b := &harness{t: t, m: m, now: 1}
+	b := &harness{t: t, machine: m, now: 1}
 	b.mustApply(submitCommand(nil))
 	b.flush()
 	var pages int
@@ -192,7 +192,7 @@ func TestFullDisk(t *testing.T) {
 	done := make(chan error, 1)
 	go func() { done <- m.Run(t.Context()) }()
 	big := submitCommand(func(x *job.Spec) { x.Payload = job.JSON(`"` + strings.Repeat("x", 100_000) + `"`) })
-	e := command.Entry{Time: 5, Items: []command.Item{{Command: big}}}
+	e := command.Entry{LeaderTime: 5, Items: []command.Item{{Command: big}}}
 	data, err := e.Append(nil)
 	if err != nil {
 		t.Fatal(err)
@@ -215,10 +215,10 @@ func TestFullDisk(t *testing.T) {
 		t.Error(err)
 	}
 	b = newHarness(t, Config{Dir: dir})
-	if index, _ := b.m.AppliedPosition(); index != 1 {
+	if index, _ := b.machine.AppliedPosition(); index != 1 {
 		t.Errorf("applied %d after the restart, want 1: what was not written comes again", index)
 	}
-	if err := database.IntegrityCheck(t.Context(), b.m.live.DB.ScanPool, dir); err != nil {
+	if err := database.IntegrityCheck(t.Context(), b.machine.live.DB.ScanPool, dir); err != nil {
 		t.Error(err)
 	}
 }
@@ -230,15 +230,15 @@ func TestPathsWithOddCharacters(t *testing.T) {
 	id := b.mustApply(submitCommand(nil)).Job
 	b.reopen()
 	b.job(id)
-	if _, err := os.Stat(statePath(dir)); err != nil {
+	if _, err := os.Stat(firstGenerationDBPath(dir)); err != nil {
 		t.Error(err)
 	}
 }
 
-func TestApplyRefusesToDiverge(t *testing.T) {
+func TestApplyStopsInsteadOfDiverging(t *testing.T) {
 	t.Parallel()
 	entry := func(t *testing.T, index, term uint64, c command.Command) Entry {
-		e := command.Entry{Time: 1, Version: "v9", Items: []command.Item{{Command: c}}}
+		e := command.Entry{LeaderTime: 1, WriterVersion: "v9", Items: []command.Item{{Command: c}}}
 		data, err := e.Append(nil)
 		if err != nil {
 			t.Fatal(err)
@@ -258,7 +258,7 @@ func TestApplyRefusesToDiverge(t *testing.T) {
 		e := entry(t, 1, 1, &command.Verify{})
 		e.Data[len(e.Data)-3] = 99 // the kind: before an empty request id and an empty map
 		_, err := m.Apply([]Entry{e})
-		if unknown, ok := errors.AsType[*command.UnknownKindError](err); !ok || unknown.Kind != 99 || unknown.Version != "v9" {
+		if unknown, ok := errors.AsType[*command.UnknownKindError](err); !ok || unknown.Kind != 99 || unknown.WriterVersion != "v9" {
 			t.Errorf("got %v", err)
 		}
 		if _, again := m.Apply([]Entry{entry(t, 2, 1, &command.Verify{})}); !errors.Is(again, err) {
@@ -285,7 +285,7 @@ func TestApplyRefusesToDiverge(t *testing.T) {
 	})
 	t.Run("a schema from the future", func(t *testing.T) {
 		m := open(t)
-		_, err := m.Apply([]Entry{entry(t, 1, 1, &command.Migrate{To: 99})})
+		_, err := m.Apply([]Entry{entry(t, 1, 1, &command.Migrate{ToVersion: 99})})
 		wantCode(t, err, "schema_too_new")
 	})
 	t.Run("an entry that was applied is passed over", func(t *testing.T) {

@@ -14,13 +14,13 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-// compareCounters compares the counters of types and of groups of dead letters with all
+// checkCountersMatchJobs compares the counters of types and of groups of dead letters with all
 // jobs that there are.
-func (ha *harness) compareCounters() {
+func (ha *harness) checkCountersMatchJobs() {
 	ha.t.Helper()
 	ha.flush()
 	types, groups := map[record.QueueTypeKey]*[10]int64{}, map[job.Key]int64{}
-	err := integrity.EachJob(ha.t.Context(), ha.m.live.DB, func(j *job.Job) error {
+	err := integrity.EachJob(ha.t.Context(), ha.machine.live.DB, func(j *job.Job) error {
 		key := record.QueueTypeKey{Queue: j.QueueKey(), Type: j.Type}
 		if types[key] == nil {
 			types[key] = new([10]int64)
@@ -38,15 +38,15 @@ func (ha *harness) compareCounters() {
 		ha.t.Fatal(err)
 	}
 	n := 0
-	for _, namespace := range ha.m.Namespaces() {
+	for _, namespace := range ha.machine.Namespaces() {
 		name := namespace.Name
 		if name == job.DefaultNamespace {
 			name = ""
 		}
-		for _, x := range ha.m.TypeCounts(name) {
+		for _, x := range ha.machine.TypeCounts(name) {
 			n++
-			if want := types[record.QueueTypeKey{Queue: job.KeyOf(x.Namespace, x.Queue), Type: x.Type}]; want == nil || x.Counts != *want {
-				ha.t.Errorf("%s in %s counts %v, want %v", x.Type, x.Queue, x.Counts, want)
+			if want := types[record.QueueTypeKey{Queue: job.KeyOf(x.Namespace, x.Queue), Type: x.Type}]; want == nil || x.CountsByState != *want {
+				ha.t.Errorf("%s in %s counts %v, want %v", x.Type, x.Queue, x.CountsByState, want)
 			}
 		}
 	}
@@ -54,14 +54,14 @@ func (ha *harness) compareCounters() {
 		ha.t.Errorf("%d types are counted, there are %d", n, len(types))
 	}
 	n = 0
-	ha.m.live.Tables.ErrorGroups.Each(func(key job.Key, g *record.ErrorGroup) {
+	ha.machine.live.Tables.ErrorGroups.Each(func(key job.Key, g *record.ErrorGroup) {
 		n++
 		if g.Count != groups[key] {
 			ha.t.Errorf("group %s counts %d dead letters, there are %d", key, g.Count, groups[key])
 		}
 	})
-	if n != len(groups) || n != ha.m.live.Tables.ErrorGroups.GroupCount {
-		ha.t.Errorf("%d groups are counted, and %d kept in mind; there are %d", n, ha.m.live.Tables.ErrorGroups.GroupCount, len(groups))
+	if n != len(groups) || n != ha.machine.live.Tables.ErrorGroups.GroupCount {
+		ha.t.Errorf("%d groups are counted, and %d kept in mind; there are %d", n, ha.machine.live.Tables.ErrorGroups.GroupCount, len(groups))
 	}
 }
 
@@ -76,17 +76,17 @@ func TestTypeCounts(t *testing.T) {
 			all = append(all, b.jobInState(s).ID)
 		}
 	}
-	b.compareCounters()
+	b.checkCountersMatchJobs()
 	b.reopen()
-	b.compareCounters()
-	b.mustApply(&command.SetJob{Job: all[1], Set: job.Change{Queue: "mail"}})
-	b.mustApply(&command.Redrive{Jobs: all, Queue: "again"})
-	b.compareCounters()
+	b.checkCountersMatchJobs()
+	b.mustApply(&command.SetJob{Job: all[1], Change: job.Change{Queue: "mail"}})
+	b.mustApply(&command.Redrive{Jobs: all, NewQueue: "again"})
+	b.checkCountersMatchJobs()
 	b.mustApply(&command.Delete{Jobs: all})
-	b.compareCounters()
+	b.checkCountersMatchJobs()
 
 	t.Run("a backup whose counters are right is taken", func(t *testing.T) {
-		path := b.backup()
+		path := b.writeBackupFile()
 		info, err := backupfile.Check(t.Context(), path)
 		if err == nil {
 			err = strictDryRunRestore(t.Context(), path, info)
@@ -103,18 +103,18 @@ func TestTypeCountsAfterMigration(t *testing.T) {
 	b := newHarness(t, Config{})
 	old := b.jobInState(job.Pending)
 	dead := b.jobInState(job.Failed)
-	b.mustApply(&command.Migrate{To: schema.NewestVersion})
+	b.mustApply(&command.Migrate{ToVersion: schema.NewestVersion})
 	fresh := b.jobInState(job.Pending)
 	b.flush()
 	for range 2 {
-		if all := b.m.TypeCounts(""); len(all) != 1 || all[0].Counts[job.Pending] != 1 {
+		if all := b.machine.TypeCounts(""); len(all) != 1 || all[0].CountsByState[job.Pending] != 1 {
 			t.Errorf("counted %+v", all)
 		}
-		if n, err := b.m.Query().CountJobs(t.Context(), model.Filter{Types: []string{"email.send"}}); n != 3 || err != nil {
+		if n, err := b.machine.Query().CountJobs(t.Context(), model.Filter{Types: []string{"email.send"}}); n != 3 || err != nil {
 			t.Errorf("there are %d, %v", n, err) // by looking
 		}
-		groups, err := b.m.Query().DeadLetterGroups(t.Context(), model.Filter{}, 0)
-		if err != nil || groups.Total != 1 || groups.Scanned != 1 {
+		groups, err := b.machine.Query().DeadLetterGroups(t.Context(), model.Filter{}, 0)
+		if err != nil || groups.Total != 1 || groups.ScannedJobCount != 1 {
 			t.Errorf("dead letters %+v, %v", groups, err)
 		}
 		b.reopen()
@@ -122,10 +122,10 @@ func TestTypeCountsAfterMigration(t *testing.T) {
 	b.mustApply(&command.Cancel{Job: old.ID})
 	b.mustApply(&command.Redrive{Jobs: []job.ID{dead.ID}})
 	b.mustApply(&command.Cancel{Job: fresh.ID})
-	if all := b.m.TypeCounts(""); len(all) != 1 || all[0].Counts[job.Pending] != 0 || all[0].Counts[job.Cancelled] != 1 {
+	if all := b.machine.TypeCounts(""); len(all) != 1 || all[0].CountsByState[job.Pending] != 0 || all[0].CountsByState[job.Cancelled] != 1 {
 		t.Errorf("counted %+v", all)
 	}
-	path := b.backup()
+	path := b.writeBackupFile()
 	info, err := backupfile.Check(t.Context(), path)
 	if err == nil {
 		err = strictDryRunRestore(t.Context(), path, info)
@@ -143,12 +143,12 @@ func TestRecentCounts(t *testing.T) {
 		for range n {
 			id := b.mustApply(submitCommand(nil)).Job
 			b.dispatch(id)
-			b.finish(id, outcome, next, nil)
+			b.finishAttempt(id, outcome, next, nil)
 		}
 	}
 	is := func(completed, failed int64) {
 		t.Helper()
-		x := b.m.TypeCounts("")[0]
+		x := b.machine.TypeCounts("")[0]
 		if c, f := record.RecentCounts(x.RecentCompleted).LastMinute(b.now), record.RecentCounts(x.RecentFailed).LastMinute(b.now); c != completed || f != failed {
 			t.Errorf("%d completed and %d failed, want %d and %d", c, f, completed, failed)
 		}
@@ -177,7 +177,7 @@ func TestErrorGroups(t *testing.T) {
 	die := func(queue, kind, message string) job.ID {
 		id := b.mustApply(submitCommand(func(s *job.Spec) { s.Queue = queue })).Job
 		b.dispatch(id)
-		b.finish(id, job.OutcomeFailed, job.Failed, func(c *command.Finish) {
+		b.finishAttempt(id, job.OutcomeFailed, job.Failed, func(c *command.Finish) {
 			c.Error = &job.Failure{Kind: kind, Message: message}
 			c.ErrorPattern = model.ErrorPattern(message)
 		})
@@ -189,12 +189,12 @@ func TestErrorGroups(t *testing.T) {
 	last := die("reports", "smtp", "user 7 is unknown")
 	die("mail", "smtp", "mailbox is full")
 	die("mail", "panic", "user 7 is unknown")
-	groups, err := b.m.Query().DeadLetterGroups(t.Context(), model.Filter{}, 0)
-	if err != nil || groups.Total != 6 || len(groups.Groups) != 3 || groups.Scanned != 0 {
+	groups, err := b.machine.Query().DeadLetterGroups(t.Context(), model.Filter{}, 0)
+	if err != nil || groups.Total != 6 || len(groups.Groups) != 3 || groups.ScannedJobCount != 0 {
 		t.Fatalf("%+v, %v", groups, err)
 	}
 	g := groups.Groups[0]
-	if g.Count != 4 || g.ErrorKind != "smtp" || g.Message != "user 7 is unknown" || g.NewestJob != last || g.Newest != b.job(last).FinishedAt {
+	if g.Count != 4 || g.ErrorKind != "smtp" || g.NewestMessage != "user 7 is unknown" || g.NewestJob != last || g.LastFailedAt != b.job(last).FinishedAt {
 		t.Errorf("the largest is %+v", g)
 	}
 	for _, tt := range []struct {
@@ -208,24 +208,24 @@ func TestErrorGroups(t *testing.T) {
 		{model.Filter{ErrorGroup: g.ID, Text: "user 1"}, 1},
 	} {
 		b.flush()
-		jobs, _, err := b.m.Query().Jobs(t.Context(), tt.f, 0, 100)
+		jobs, _, err := b.machine.Query().Jobs(t.Context(), tt.f, 0, 100)
 		if err != nil || int64(len(jobs)) != tt.want {
 			t.Errorf("%s lists %d, %v, want %d", tt.f.String(), len(jobs), err, tt.want)
 		}
-		groups, err := b.m.Query().DeadLetterGroups(t.Context(), tt.f, 0)
+		groups, err := b.machine.Query().DeadLetterGroups(t.Context(), tt.f, 0)
 		if err != nil || groups.Total != tt.want {
 			t.Errorf("%s groups %+v, %v, want %d", tt.f.String(), groups, err, tt.want)
 		}
 	}
-	b.compareCounters()
+	b.checkCountersMatchJobs()
 
 	t.Run("there are only so many", func(t *testing.T) {
-		b.m.live.Tables.ErrorGroups.GroupCount = tables.MaxErrorPatterns
+		b.machine.live.Tables.ErrorGroups.GroupCount = tables.MaxPatternErrorGroups
 		a, c := b.job(die("mail", "smtp", "no route")), b.job(die("mail", "smtp", "no disk"))
 		if a.ErrorGroup != c.ErrorGroup || a.ErrorGroup == "" {
 			t.Errorf("their groups are %q and %q", a.ErrorGroup, c.ErrorGroup)
 		}
-		b.m.live.Tables.ErrorGroups.GroupCount = tables.MaxErrorGroups
+		b.machine.live.Tables.ErrorGroups.GroupCount = tables.MaxErrorGroups
 		if x := b.job(die("mail", "other", "x")); x.ErrorGroup != "" {
 			t.Errorf("its group is %q", x.ErrorGroup)
 		}

@@ -10,8 +10,8 @@ import (
 	"github.com/orrery-io/orrery/internal/obs"
 )
 
-// errNoHash is for a verification that this machine has not seen, or has forgotten.
-var errNoHash = job.Errorf(job.NotFound, "hash_not_found", "this node has no hash of its rows at that entry; verify again")
+// errStateHashNotFound is for a verification that this machine has not seen, or has forgotten.
+var errStateHashNotFound = job.Errorf(job.NotFound, "hash_not_found", "this node has no hash of its rows at that entry; verify again")
 
 // WaitForStateHash returns the SHA-256 of all logical rows as they were after the entry of a
 // Verify command, which must be one of the newest eight. It waits until the entry is
@@ -25,18 +25,18 @@ func (m *Machine) WaitForStateHash(ctx context.Context, index uint64) ([]byte, e
 		if x := m.verifier.Find(index); x != nil {
 			select {
 			case <-x.Done:
-				return x.Sum, x.Err
+				return x.StateHash, x.Err
 			case <-ctx.Done():
 				return nil, context.Cause(ctx)
 			}
 		}
 		// The list grows a moment after applied.
 		if applied > index {
-			return nil, errNoHash
+			return nil, errStateHashNotFound
 		}
 		select {
 		case <-more:
-		case <-m.stopped:
+		case <-m.stoppedCh:
 			return nil, m.fatalError()
 		case <-ctx.Done():
 			return nil, context.Cause(ctx)
@@ -62,8 +62,8 @@ func (m *Machine) startVerification(index uint64) error {
 			return m.live.HandleReadError(err)
 		}
 		integrity.LogAnomalies(ctx, m.log, anomalies)
-		if m.generation.ClearCorruptMark() {
-			m.corruptSnapshot.Store(false)
+		if m.dbGeneration.ClearCorruptMark() {
+			m.snapshotIsCorrupt.Store(false)
 		}
 		return nil
 	})
@@ -74,11 +74,11 @@ func (m *Machine) startVerification(index uint64) error {
 //
 // Such a snapshot is installed anyway. If a bug had corrupted every node, rejecting it would make
 // it impossible to replace any of them.
-func (m *Machine) HasCorruptSnapshot() bool { return m.corruptSnapshot.Load() }
+func (m *Machine) HasCorruptSnapshot() bool { return m.snapshotIsCorrupt.Load() }
 
 // markIfCorrupt checks the rows of a generation that is not in use yet.
 func (m *Machine) markIfCorrupt(ctx context.Context, g database.Generation) error {
-	err := database.RunFileChecks(ctx, g.Path(), func(ctx context.Context, tx database.Queryer) error {
+	err := database.RunFileChecks(ctx, g.DatabasePath(), func(ctx context.Context, tx database.Queryer) error {
 		var index uint64
 		if err := tx.QueryRowContext(ctx, "SELECT applied_index FROM meta").Scan(&index); err != nil {
 			return err

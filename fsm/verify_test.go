@@ -7,7 +7,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 )
 
-func TestHash(t *testing.T) {
+func TestStateHash(t *testing.T) {
 	t.Parallel()
 	b := newHarness(t, Config{})
 	for range 50 {
@@ -28,18 +28,18 @@ func TestHash(t *testing.T) {
 	}
 	// The same rows, applied one by one without anything at the same time.
 	c := newHarness(t, Config{})
-	c.replay(b.log[:first])
+	c.replay(b.appliedEntries[:first])
 	if !bytes.Equal(c.stateHashAt(first), a) {
 		t.Error("what was applied meanwhile is in the hash")
 	}
 	for _, index := range []uint64{1, second - 1} {
-		_, err := b.m.WaitForStateHash(t.Context(), index)
+		_, err := b.machine.WaitForStateHash(t.Context(), index)
 		wantCode(t, err, "hash_not_found")
 	}
 	for range copyOfMaxVerifications {
 		b.mustApply(&command.Verify{})
 	}
-	_, err := b.m.WaitForStateHash(t.Context(), first)
+	_, err := b.machine.WaitForStateHash(t.Context(), first)
 	wantCode(t, err, "hash_not_found")
 	b.mustApply(&command.Verify{}) // nobody asks for it
 }

@@ -46,8 +46,8 @@ func TestAgentGroupsOfLargeFleet(t *testing.T) {
 	if sum := groups("?gauge=cpu&selector=group=web"); sum.Total != 1090 || sum.Max != 7 || sum.Groups[0].Mean != 7 {
 		t.Errorf("by a gauge: %+v", sum)
 	}
-	if sum := groups("?by=host"); len(sum.Groups) != agentapi.MaxAgentGroups || sum.MoreGroups != size-agentapi.MaxAgentGroups {
-		t.Errorf("by a label: %d groups, and %d more", len(sum.Groups), sum.MoreGroups)
+	if sum := groups("?by=host"); len(sum.Groups) != agentapi.MaxAgentGroups || sum.OmittedGroupCount != size-agentapi.MaxAgentGroups {
+		t.Errorf("by a label: %d groups, and %d more", len(sum.Groups), sum.OmittedGroupCount)
 	}
 
 	var ids []string

@@ -74,7 +74,7 @@ type Config struct {
 	// TempDir holds request bodies that are too large for memory. It should be on the same disk as the
 	// data directory, and may be emptied at startup. Empty means the system default.
 	TempDir string
-	// DiskReserveBytes returns the disk space that must remain free; see backupfile.SpaceNeeded. Nil means
+	// DiskReserveBytes returns the disk space that must remain free; see backupfile.FreeBytesNeeded. Nil means
 	// none.
 	DiskReserveBytes func() int64
 	// DiskLow reports whether disk space is low. Nil means never.

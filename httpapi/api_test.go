@@ -49,7 +49,7 @@ func (n *testNode) Propose(_ context.Context, items ...command.Item) ([]command.
 	if n.successesBeforeFailure--; n.proposeErr != nil && n.successesBeforeFailure < 0 {
 		return nil, n.proposeErr
 	}
-	e := command.Entry{Time: job.TimeOf(time.Now()), Version: "test", Items: items}
+	e := command.Entry{LeaderTime: job.TimeOf(time.Now()), WriterVersion: "test", Items: items}
 	data, err := e.Append(nil)
 	if err != nil {
 		return nil, err
@@ -137,15 +137,15 @@ func (e fakeExplainer) DryRun(context.Context, string, *job.Spec) (scheduler.Dry
 
 // fakeKeyUsage are the keys that jobs name, in every namespace, and the tenants of every queue.
 type fakeKeyUsage struct {
-	keyUsages []api.KeyUse
-	tenants   []api.Turn
+	keyUsages []api.KeyUsage
+	tenants   []api.TenantStatus
 }
 
-func (k *fakeKeyUsage) Tenants(_ context.Context, _ job.Key, limit int) (tenants []api.Turn, all int, err error) {
+func (k *fakeKeyUsage) Tenants(_ context.Context, _ job.Key, limit int) (tenants []api.TenantStatus, all int, err error) {
 	return k.tenants[:min(len(k.tenants), limit)], len(k.tenants), nil
 }
 
-func (k *fakeKeyUsage) KeyUsage(_ context.Context, _, prefix string, limit int) (uses []api.KeyUse, all int, err error) {
+func (k *fakeKeyUsage) KeyUsage(_ context.Context, _, prefix string, limit int) (uses []api.KeyUsage, all int, err error) {
 	for _, u := range k.keyUsages {
 		if strings.HasPrefix(u.Key, prefix) {
 			uses = append(uses, u)
@@ -207,7 +207,7 @@ func newTestAPIWithMachine(t testing.TB, conf fsm.Config, change ...func(*Config
 	cfg.setDefaults()
 	b.API, b.cfg = New(cfg), cfg
 	t.Cleanup(func() { b.Close() })
-	b.propose(&command.Migrate{To: schema.NewestVersion}, &command.Init{ClusterID: "c1"})
+	b.propose(&command.Migrate{ToVersion: schema.NewestVersion}, &command.Init{ClusterID: "c1"})
 	b.node.proposedItemCount = 0
 	return b
 }
@@ -234,7 +234,7 @@ func (p *testAPI) propose(commands ...command.Command) []command.Result {
 		case *command.SetAgent:
 			c.Agent.ConnectedAt = cmp.Or(c.Agent.ConnectedAt, job.TimeOf(time.Now()))
 		case *command.SetSchedule:
-			c.Anchor = cmp.Or(c.Anchor, job.TimeOf(time.Now()))
+			c.IntervalAnchor = cmp.Or(c.IntervalAnchor, job.TimeOf(time.Now()))
 		}
 	}
 	results, err := p.node.Propose(p.t.Context(), items...)

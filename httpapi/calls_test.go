@@ -141,7 +141,7 @@ func TestCallAgents(t *testing.T) {
 		{"echo?target=one&selector=id=a1&sentinel=1", "a1", "sentinel"},
 	} {
 		res, agentIDs := call(tt.query)
-		if strings.Join(agentIDs, " ") != tt.who || res.Reason != tt.reason || len(res.Silent) != res.Asked-len(agentIDs) {
+		if strings.Join(agentIDs, " ") != tt.who || res.Reason != tt.reason || len(res.UnresponsiveAgents) != res.CalledAgentCount-len(agentIDs) {
 			t.Errorf("%s: %+v", tt.query, res)
 		}
 	}
@@ -149,7 +149,7 @@ func TestCallAgents(t *testing.T) {
 	if res, _ := call("gone"); len(res.Answers) != 1 || res.Answers[0].Error == nil || b.cfg.Caller.(*testCaller).callCount.Load() != before+1 {
 		t.Errorf("an agent has gone in the middle, and perhaps done it: %+v", res)
 	}
-	if res, agentIDs := call("echo?target=50%25"); res.Asked != 2 || len(agentIDs) != 2 {
+	if res, agentIDs := call("echo?target=50%25"); res.CalledAgentCount != 2 || len(agentIDs) != 2 {
 		t.Errorf("half of three: %+v", res)
 	}
 	r := b.sendRequest("POST", "/v1/call/parts?selector=id=a1", `3`, "Accept", "application/x-ndjson").wantStatus(200)

@@ -58,7 +58,7 @@ func collectChanges(next func() api.Changes, done func(sum *api.Changes) bool) *
 		for kind, names := range c.Changed {
 			sum.Changed[kind] = append(sum.Changed[kind], names...)
 		}
-		sum.Partial, sum.Leader, sum.Index = append(sum.Partial, c.Partial...), c.Leader, c.Index
+		sum.TruncatedKinds, sum.Leader, sum.Index = append(sum.TruncatedKinds, c.TruncatedKinds...), c.Leader, c.Index
 	}
 	return sum
 }

@@ -69,7 +69,7 @@ func TestSubmissionDryRun(t *testing.T) {
 					t.Errorf("%q, and foreseen was %q", p.Detail, x.Problem.Detail)
 				}
 			case x.Job != 0:
-				if j := r.job(); j.ID != x.Job || r.header.Get(submitapi.JoinedHeader) != x.Joined.String() {
+				if j := r.job(); j.ID != x.Job || r.header.Get(submitapi.JoinedHeader) != x.DedupOutcome.String() {
 					t.Errorf("job %d, %s", j.ID, r.header.Get(submitapi.JoinedHeader))
 				}
 			case (r.job().State == job.Failed) != (x.Outcome == "fails"):

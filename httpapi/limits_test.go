@@ -26,10 +26,10 @@ func TestLimits(t *testing.T) {
 	if l = limit(b.patch("/v1/limits/k", `{"concurrency":null,"rate":{"n":5,"per":"1s"}}`).wantStatus(http.StatusOK)); l.Concurrency != 0 || l.Rate.N != 5 || l.Weight != 3 {
 		t.Errorf("%+v", l)
 	}
-	b.keyUsage.keyUsages = []api.KeyUse{{Key: "k", Running: 1}, {Key: "named", Waiting: 2}}
+	b.keyUsage.keyUsages = []api.KeyUsage{{Key: "k", RunningUnits: 1}, {Key: "named", Waiting: 2}}
 	var list api.LimitList
 	b.get("/v1/limits").wantStatus(http.StatusOK).decode(&list)
-	if len(list.Limits) != 2 || list.Limits[0].Use.Running != 1 || list.Limits[1].Key != "named" || list.Limits[1].Declared {
+	if len(list.Limits) != 2 || list.Limits[0].Usage.RunningUnits != 1 || list.Limits[1].Key != "named" || list.Limits[1].Declared {
 		t.Errorf("%+v", list)
 	}
 	b.sendRequest("DELETE", "/v1/limits/k", "", "If-Match", `"1"`).wantProblem(http.StatusPreconditionFailed, "revision_conflict")

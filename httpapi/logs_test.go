@@ -96,13 +96,13 @@ func TestLogsReportGaps(t *testing.T) {
 	b.propose(&command.AppendLog{Job: id, Fence: fence, Lines: []job.LogLine{line(1, 0), line(5, 3), line(6, 0), line(9, 2)}})
 	var log api.JobLog
 	b.get(target).wantStatus(200).decode(&log)
-	if c := log.Cut; c == nil || c.Lines != 5 || c.Bytes != 50 || c.After != 1 || log.Lines[1].DroppedLines != 3 || log.Lines[3].DroppedBytes != 20 || !log.Lines[0].Continued {
-		t.Errorf("%+v, cut %+v", log, log.Cut)
+	if c := log.Gap; c == nil || c.Lines != 5 || c.Bytes != 50 || c.After != 1 || log.Lines[1].DroppedLines != 3 || log.Lines[3].DroppedBytes != 20 || !log.Lines[0].Continued {
+		t.Errorf("%+v, cut %+v", log, log.Gap)
 	}
 	log = api.JobLog{}
 	b.get(target + "?tail=2").wantStatus(200).decode(&log)
-	if c := log.Cut; c == nil || c.Lines != 2 || c.After != 6 || c.Attempt != 1 {
-		t.Errorf("the tail: %+v", log.Cut)
+	if c := log.Gap; c == nil || c.Lines != 2 || c.After != 6 || c.Attempt != 1 {
+		t.Errorf("the tail: %+v", log.Gap)
 	}
 	r := b.get(target, "Accept", "text/plain").wantStatus(200)
 	if s := string(r.body); !strings.Contains(s, "text …\n… 3 lines of 30 bytes are missing here\n2027-") || strings.Count(s, "missing") != 2 {

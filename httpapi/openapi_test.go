@@ -231,7 +231,7 @@ func TestOpenAPIMatchesResponses(t *testing.T) {
 	check("SubmissionDryRun", dryRun)
 	check("Spec", dryRun["submission"])
 	b.put("/v1/limits/k", `{"description":"d","concurrency":1,"rate":{"n":1,"per":"1s"},"weight":2}`).wantStatus(201)
-	b.keyUsage.keyUsages = []api.KeyUse{{Key: "k", Running: 1, Waiting: 2, Turns: []api.TenantUse{{Queue: "q", Weight: 2}}}}
+	b.keyUsage.keyUsages = []api.KeyUsage{{Key: "k", RunningUnits: 1, Waiting: 2, TenantUsageByQueue: []api.TenantUsage{{Queue: "q", Weight: 2}}}}
 	limit := get("/v1/limits/k")
 	check("Limit", limit)
 	check("KeyUse", limit["use"])
@@ -257,7 +257,7 @@ func TestOpenAPIMatchesResponses(t *testing.T) {
 	check("OperationList", get("/v1/operations"))
 	check("AgentList", get("/v1/agents"))
 	check("Agent", get("/v1/agents/a1"))
-	b.propose(&command.ChangeTwin{Agents: []job.Key{"a1"}, Side: job.TwinReported, Patch: job.JSON(`{"a":0}`), SeenVersion: 1, Error: "e"})
+	b.propose(&command.ChangeTwin{Agents: []job.Key{"a1"}, Side: job.TwinReported, Patch: job.JSON(`{"a":0}`), SeenDesiredVersion: 1, Error: "e"})
 	b.sendRequest("PATCH", "/v1/agents/a1/twin/desired", `{"a":1}`).wantStatus(200)
 	twin := get("/v1/agents/a1/twin")
 	check("Twin", twin)

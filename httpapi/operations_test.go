@@ -44,7 +44,7 @@ func TestOperations(t *testing.T) {
 
 	var p api.OperationPreview
 	b.post("/v1/operations?dry_run=true", body).wantStatus(200).decode(&p)
-	if !p.DryRun || p.Matched != 3 || p.AtLeast || p.Filter != "state=scheduled,pending,dispatched,running&type=mail" || b.node.proposedCount() != 4 {
+	if !p.DryRun || p.Matched != 3 || p.MatchedIsLowerBound || p.Filter != "state=scheduled,pending,dispatched,running&type=mail" || b.node.proposedCount() != 4 {
 		t.Errorf("%+v, and %d commands were proposed", p, b.node.proposedCount())
 	}
 
@@ -137,7 +137,7 @@ func TestLargeRedriveStartsOperation(t *testing.T) {
 	if o.State != job.OperationCompleted || o.Done != operationapi.MaxInlineDeadLetters+1 || b.machine.Stats().Jobs[job.Failed] != 0 {
 		t.Errorf("%+v", o)
 	}
-	if q, err := b.machine.Queue("again"); err != nil || q.Counts[job.Pending] != operationapi.MaxInlineDeadLetters+1 {
+	if q, err := b.machine.Queue("again"); err != nil || q.CountsByState[job.Pending] != operationapi.MaxInlineDeadLetters+1 {
 		t.Errorf("the queue is %+v, %v", q, err)
 	}
 	// Repeated when there are none any more, it is the same operation.
@@ -185,7 +185,7 @@ func TestPatchJob(t *testing.T) {
 			t.Errorf("%s: %+v", tt.body, p)
 		}
 	}
-	fence := job.Fence(b.propose(&command.Dispatch{Job: id, Assign: command.Assign{Agent: "a1"}, Queue: "mail"})[0].Index)
+	fence := job.Fence(b.propose(&command.Dispatch{Job: id, Assign: command.Assign{Agent: "a1"}, ExpectedQueue: "mail"})[0].Index)
 	if p := patch(`{"priority":1}`).wantProblem(409, "wrong_state"); !strings.Contains(p.Detail, "is dispatched and cannot be changed") || p.Hint == "" {
 		t.Errorf("%+v", p)
 	}

@@ -103,7 +103,7 @@ func TestRepeatedRequestReturnsFirstResult(t *testing.T) {
 		if r.header.Get("Orrery-Repeated") != "true" || again.Items[0].ID != first.Items[0].ID || again.Items[2].ID != first.Items[2].ID || again.Items[1].Status != 400 {
 			t.Errorf("%v %+v, first %+v", r.header, again, first)
 		}
-		if n := b.machine.RequestStats().Results; n != 2 {
+		if n := b.machine.RequestStats().ResultCount; n != 2 {
 			t.Errorf("%d answers", n)
 		}
 		lines := "{\"type\":\"echo\"}\n{\"type\":\"echo\"}\n"

@@ -59,7 +59,7 @@ func TestSchedulePagesCountWorkflowInputs(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		c.Run = &job.RunSpec{Workflow: "w", Version: 1}
+		c.QueuedRunSpec = &job.RunSpec{Workflow: "w", Version: 1}
 		b.propose(c)
 	}
 	var list api.ScheduleList

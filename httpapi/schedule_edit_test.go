@@ -48,7 +48,7 @@ func TestQueuedTickFollowsScheduleEdit(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			b.propose(&command.Tick{Schedule: "s", Rev: row.Rev, Planned: row.TickCursor + 1, Action: job.TickQueued, Run: run})
+			b.propose(&command.Tick{Schedule: "s", ScheduleRev: row.Rev, Planned: row.TickCursor + 1, Action: job.TickQueued, RunSpec: run})
 
 			b.sendRequest(http.MethodPut, "/v1/schedules/s", tt.after).wantStatus(200)
 			b.propose(&command.Cancel{Job: open})

@@ -33,13 +33,13 @@ func TestPreviewSchedule(t *testing.T) {
 	if len(got.Next) != 0 || len(got.Warnings) != 1 || !strings.HasPrefix(got.Warnings[0], "fires 0 times") {
 		t.Errorf("%+v", got)
 	}
-	if got = preview(`{"expressions":"0 9 * * MON-FRI","template":{"type":"x"},"n":1000}`); len(got.Next) != 1000 || got.Warnings == nil || got.Plain[0] != "0 9 * * 1-5" {
-		t.Errorf("%d times, warnings %q, plain %q", len(got.Next), got.Warnings, got.Plain)
+	if got = preview(`{"expressions":"0 9 * * MON-FRI","template":{"type":"x"},"n":1000}`); len(got.Next) != 1000 || got.Warnings == nil || got.ExpandedExpressions[0] != "0 9 * * 1-5" {
+		t.Errorf("%d times, warnings %q, plain %q", len(got.Next), got.Warnings, got.ExpandedExpressions)
 	}
 	// Hashed values and jitter are those of the name.
 	one := preview(`{"name":"one","expressions":"H H * * *","jitter":"1h","template":{"type":"x"}}`)
 	two := preview(`{"name":"two","expressions":"H H * * *","jitter":"1h","template":{"type":"x"}}`)
-	if one.Plain[0] == two.Plain[0] || strings.Contains(one.Plain[0], "H") || one.Next[0].FiresAt < one.Next[0].PlannedAt {
+	if one.ExpandedExpressions[0] == two.ExpandedExpressions[0] || strings.Contains(one.ExpandedExpressions[0], "H") || one.Next[0].FiresAt < one.Next[0].PlannedAt {
 		t.Errorf("%+v, %+v", one, two)
 	}
 	b.put("/v1/schedules/one", `{"expressions":"H H * * *","jitter":"1h","template":{"type":"x"}}`).wantStatus(201)
@@ -49,7 +49,7 @@ func TestPreviewSchedule(t *testing.T) {
 		t.Errorf("planned is\n%v, previewed was\n%v", next.Next, one.Next)
 	}
 	// An interval counts from where the schedule of that name counts from.
-	b.propose(&command.SetSchedule{Name: "old", Anchor: 1_500_000_000_000, Cursor: 1_500_000_000_000, Spec: job.ScheduleSpec{Expressions: []string{"@every 7d"}, Template: job.Template{Spec: job.Spec{Type: "x"}}}})
+	b.propose(&command.SetSchedule{Name: "old", IntervalAnchor: 1_500_000_000_000, TickCursor: 1_500_000_000_000, Spec: job.ScheduleSpec{Expressions: []string{"@every 7d"}, Template: job.Template{Spec: job.Spec{Type: "x"}}}})
 	if got = preview(`{"name":"old","expressions":"@every 7d","template":{"type":"x"}}`); (got.Next[0].PlannedAt-1_500_000_000_000)%job.Time(7*job.Day) != 0 {
 		t.Errorf("%+v", got.Next[0])
 	}

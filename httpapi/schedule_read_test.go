@@ -19,21 +19,21 @@ func TestTicks(t *testing.T) {
 	planned := row.Next
 	tick := func(c command.Tick) {
 		t.Helper()
-		c.Schedule, c.Rev, c.Planned = "s", row.Rev, planned
-		c.Next = max(c.Planned, c.Through).Add(job.Hour)
-		planned = c.Next
+		c.Schedule, c.ScheduleRev, c.Planned = "s", row.Rev, planned
+		c.NextTickAt = max(c.Planned, c.LastPlanned).Add(job.Hour)
+		planned = c.NextTickAt
 		b.propose(&c)
 	}
 	tick(command.Tick{Action: job.TickFired})
 	tick(command.Tick{Action: job.TickSkipped, Reason: "job 2 has not ended"})
-	tick(command.Tick{Action: job.TickMissed, Count: 3, AtLeast: true, Through: planned.Add(2 * job.Hour), Reason: "too late"})
+	tick(command.Tick{Action: job.TickMissed, Count: 3, CountIsLowerBound: true, LastPlanned: planned.Add(2 * job.Hour), Reason: "too late"})
 	b.post("/v1/schedules/s/run", "").wantStatus(201)
 
 	all := b.get("/v1/schedules/s/ticks?consistency=linearizable").wantStatus(200).ticks()
 	if len(all.Ticks) != 4 || all.NextCursor != "" {
 		t.Fatalf("%+v", all)
 	}
-	if x := all.Ticks[1]; x.Action != job.TickMissed || x.Count != 3 || !x.AtLeast || x.Through != x.Planned.Add(2*job.Hour) || x.Reason != "too late" || x.Late != 0 {
+	if x := all.Ticks[1]; x.Action != job.TickMissed || x.Count != 3 || !x.CountIsLowerBound || x.Through != x.Planned.Add(2*job.Hour) || x.Reason != "too late" || x.Late != 0 {
 		t.Errorf("%+v", x)
 	}
 	// Planned in the future, as this test has it, it was not late.
@@ -72,9 +72,9 @@ func TestTickLateness(t *testing.T) {
 	b.put("/v1/schedules/s", hourlySchedule).wantStatus(201)
 	row := *b.storedSchedule("s")
 	// A schedule that has counted for an hour.
-	b.propose(&command.DeleteSchedule{Name: "s"}, &command.SetSchedule{Name: "s", Spec: row.ScheduleSpec, Cursor: 1})
+	b.propose(&command.DeleteSchedule{Name: "s"}, &command.SetSchedule{Name: "s", Spec: row.ScheduleSpec, TickCursor: 1})
 	at := now().Add(-90 * job.Second)
-	b.propose(&command.Tick{Schedule: "s", Rev: b.storedSchedule("s").Rev, Planned: at, Action: job.TickCaughtUp})
+	b.propose(&command.Tick{Schedule: "s", ScheduleRev: b.storedSchedule("s").Rev, Planned: at, Action: job.TickCaughtUp})
 	x := b.get("/v1/schedules/s/ticks?consistency=linearizable").wantStatus(200).ticks().Ticks[0]
 	if x.Late < 90*job.Second || x.Late != x.At.Sub(at) {
 		t.Errorf("%+v", x)

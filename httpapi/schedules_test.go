@@ -176,7 +176,7 @@ func TestSetScheduleWithConcurrentChanges(t *testing.T) {
 	b := newTestAPI(t)
 	race := func(f func(try int) command.Command) { b.setNode(&racingNode{testNode: b.node, competingCommand: f}) }
 	set := func(change func(*job.ScheduleSpec)) command.Command {
-		c := &command.SetSchedule{Name: "s", Spec: b.storedSchedule("s").ScheduleSpec, Rev: b.storedSchedule("s").Rev}
+		c := &command.SetSchedule{Name: "s", Spec: b.storedSchedule("s").ScheduleSpec, ExpectedRev: b.storedSchedule("s").Rev}
 		change(&c.Spec)
 		return c
 	}
@@ -185,7 +185,7 @@ func TestSetScheduleWithConcurrentChanges(t *testing.T) {
 			if try > 0 {
 				return nil
 			}
-			return &command.SetSchedule{Name: "s", Anchor: 1000, Spec: job.ScheduleSpec{Expressions: []string{"@daily"}, Template: job.Template{Spec: job.Spec{Type: "x", Queue: "q"}}}}
+			return &command.SetSchedule{Name: "s", IntervalAnchor: 1000, Spec: job.ScheduleSpec{Expressions: []string{"@daily"}, Template: job.Template{Spec: job.Spec{Type: "x", Queue: "q"}}}}
 		})
 		b.put("/v1/schedules/s", nightlySchedule, "Orrery-Request-Id", "r1").wantStatus(200)
 		if row := b.storedSchedule("s"); row.Expressions[0] != "0 3 * * *" || row.Next == 0 {
@@ -249,16 +249,16 @@ func TestSetScheduleOnLaggingNode(t *testing.T) {
 			return nil
 		}
 	}
-	behind(&command.SetSchedule{Name: "s", Anchor: 1000, Spec: spec})
+	behind(&command.SetSchedule{Name: "s", IntervalAnchor: 1000, Spec: spec})
 	b.put("/v1/schedules/s", nightlySchedule, "If-Match", "*").wantStatus(200)
-	behind(&command.SetSchedule{Name: "t", Anchor: 1000, Spec: spec})
+	behind(&command.SetSchedule{Name: "t", IntervalAnchor: 1000, Spec: spec})
 	b.get("/v1/schedules/t").wantStatus(200)
-	behind(&command.SetSchedule{Name: "u", Anchor: 1000, Spec: spec})
+	behind(&command.SetSchedule{Name: "u", IntervalAnchor: 1000, Spec: spec})
 	b.patch("/v1/schedules/u", `{"overlap":"skip"}`).wantStatus(200)
 	// Here it is as the body says; at the leader it is not any more.
 	other := spec
 	other.Description = "changed meanwhile"
-	behind(&command.SetSchedule{Name: "s", Spec: other, Rev: b.storedSchedule("s").Rev})
+	behind(&command.SetSchedule{Name: "s", Spec: other, ExpectedRev: b.storedSchedule("s").Rev})
 	b.put("/v1/schedules/s", nightlySchedule).wantStatus(200)
 	if row := b.storedSchedule("s"); row.Description != "" || b.node.onReadIndex != nil {
 		t.Errorf("description %q", row.Description)

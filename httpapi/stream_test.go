@@ -154,7 +154,7 @@ func TestEventsTrimmed(t *testing.T) {
 	b := newTestAPI(t)
 	b.submitJob()
 	index := uint64(b.dispatchJob(b.submitJob()))
-	b.propose(&command.TrimFeed{Through: index - 1})
+	b.propose(&command.TrimFeed{ThroughIndex: index - 1})
 	p := b.get("/v1/events?after=1.0").wantProblem(404, "events_trimmed")
 	if p.Hint == "" {
 		t.Errorf("%+v", p)

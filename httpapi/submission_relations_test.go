@@ -33,7 +33,7 @@ func TestUniqueJobs(t *testing.T) {
 
 	var a api.BatchResult
 	b.post("/v1/jobs/batch", `[{"type":"echo","payload":{"a":1,"b":[2]},"unique":true},{"type":"echo","payload":{"a":1,"b":[2]},"unique":{"on_conflict":"reject"}}]`).wantStatus(http.StatusOK).decode(&a)
-	if x := a.Items[0]; x.Status != http.StatusOK || x.ID != first.ID || x.Joined != job.DedupReturned {
+	if x := a.Items[0]; x.Status != http.StatusOK || x.ID != first.ID || x.DedupOutcome != job.DedupReturned {
 		t.Errorf("%+v", x)
 	}
 	if x := a.Items[1]; x.Status != http.StatusConflict || x.Problem.Job != first.ID {

@@ -168,7 +168,7 @@ func TestSubmitWaits(t *testing.T) {
 				got <- b.post(tc.target, `{"type":"echo"}`, headers...)
 			}()
 			// The job is there as soon as its submission is in the feed.
-			sub := b.machine.Feed().Subscribe(b.machine.Feed().FirstEvent())
+			sub := b.machine.Feed().Subscribe(b.machine.Feed().OldestCursor())
 			var id job.ID
 			for id == 0 {
 				events, err := sub.Next(t.Context())

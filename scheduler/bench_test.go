@@ -73,7 +73,7 @@ func (p *benchProposer) run(ctx context.Context) {
 		}
 		done := p.scheduler.Prepare(items)
 		p.lastLogIndex++
-		e := command.Entry{Time: job.TimeOf(time.Now()), Version: "bench", Items: items}
+		e := command.Entry{LeaderTime: job.TimeOf(time.Now()), WriterVersion: "bench", Items: items}
 		var err error
 		if buf, err = e.Append(buf[:0]); err != nil {
 			p.tb.Error(err)
@@ -161,7 +161,7 @@ func BenchmarkJobThroughput(b *testing.B) {
 					}
 				}
 			})
-			if _, err := p.propose(ctx, command.Item{Command: &command.Migrate{To: schema.NewestVersion}}); err != nil {
+			if _, err := p.propose(ctx, command.Item{Command: &command.Migrate{ToVersion: schema.NewestVersion}}); err != nil {
 				b.Fatal(err)
 			}
 			leaderDone := make(chan struct{})

@@ -43,7 +43,7 @@ func (t *leaderTerm) loadOperatorStateOnConnect(a *agent, env *wire.Envelope, fx
 	t.loadOperatorState(a)
 	if o := a.registration.Order; o != nil && !env.Reannounced && env.SessionUp.Seen == 0 {
 		a.registration.Order = nil
-		fx.queueProposal(&command.OrderAgents{IDs: []string{string(a.key)}, CompletedIndex: o.Index}, nil)
+		fx.queueProposal(&command.OrderAgents{IDs: []string{string(a.key)}, CompletedOrderIndex: o.LogIndex}, nil)
 	}
 }
 
@@ -51,7 +51,7 @@ func (t *leaderTerm) loadOperatorStateOnConnect(a *agent, env *wire.Envelope, fx
 // waited for.
 func (t *leaderTerm) sendStopOrderIfDue(a *agent, fx *deferredEffects) {
 	o := a.registration.Order
-	if o == nil || !a.welcomeSent || a.sentStopOrderIndex == o.Index {
+	if o == nil || !a.welcomeSent || a.sentStopOrderIndex == o.LogIndex {
 		return
 	}
 	if !o.Immediate && a.inflightJobs()+a.finishingAttempts > 0 {
@@ -64,7 +64,7 @@ func (t *leaderTerm) sendStopOrderIfDue(a *agent, fx *deferredEffects) {
 			return
 		}
 	}
-	a.sentStopOrderIndex = o.Index
+	a.sentStopOrderIndex = o.LogIndex
 	fx.sendToAgent(a, wire.Message{Drain: &wire.Drain{Reason: o.Reason, Restart: o.Action == job.OrderRestart}})
 }
 

@@ -117,7 +117,7 @@ func TestStopAndRestartOrders(t *testing.T) {
 			a := b.connectAgent("a", 5)
 			first := b.submitJob(job.Spec{})
 			a.acceptOnlyDispatch()
-			b.mustApply(&command.OrderAgents{IDs: []string{"a"}, Action: job.OrderDrain, Until: job.TimeOf(time.Now().Add(time.Minute))})
+			b.mustApply(&command.OrderAgents{IDs: []string{"a"}, Action: job.OrderDrain, Deadline: job.TimeOf(time.Now().Add(time.Minute))})
 			b.advanceClock(50 * time.Second)
 			if a.lastDrainOrder() != nil {
 				t.Fatal("it is to go before the time is over")

@@ -132,7 +132,7 @@ func (cr *creditTracker) agentInflightBytesFull(a *agent) bool {
 }
 
 // dispatchKiB returns the memory that a job's dispatch needs, at least 1 KiB.
-func dispatchKiB(row *job.Job) int { return max(1, query.ReadyJobOf(row).Bytes>>10) }
+func dispatchKiB(row *job.Job) int { return max(1, query.ReadyJobOf(row).MemoryBytes>>10) }
 
 // chargeUnackedBytes counts a dispatch that was sent as in flight.
 func (cr *creditTracker) chargeUnackedBytes(att *attempt, row *job.Job) {

@@ -30,8 +30,8 @@ func (t *leaderTerm) dispatchLoop(ctx context.Context) error {
 		items = items[:0]
 		commands := make([]command.Dispatch, len(decisions))
 		for i, d := range decisions {
-			commands[i] = command.Dispatch{Job: d.job.ID, Assign: d.agent.toAssignCommand(), Queue: d.group.key.queueNameUnlessDefault()}
-			commands[i].Assign.Rates = d.rateCharges
+			commands[i] = command.Dispatch{Job: d.job.ID, Assign: d.agent.toAssignCommand(), ExpectedQueue: d.group.key.queueNameUnlessDefault()}
+			commands[i].Assign.RateCharges = d.rateCharges
 			items = append(items, command.Item{Command: &commands[i]})
 		}
 		t.mu.Unlock()

@@ -36,8 +36,8 @@ func TestDueAndExpiringJobs(t *testing.T) {
 				b.mustApply(batch...)
 			}
 			b.advanceClock(2 * time.Second)
-			if q, err := b.machine.Queue("default"); err != nil || q.Counts[job.Pending] != 12_000 {
-				t.Errorf("got %v, %v", q.Counts, err)
+			if q, err := b.machine.Queue("default"); err != nil || q.CountsByState[job.Pending] != 12_000 {
+				t.Errorf("got %v, %v", q.CountsByState, err)
 			}
 		})
 	})

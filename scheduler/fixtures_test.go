@@ -15,11 +15,11 @@ type fakeStore struct {
 	stickyAgents   map[job.Key]string
 }
 
-func (s *fakeStore) NextRateStart(key job.Key) int64 { return s.nextRateStarts[key] }
-func (s *fakeStore) StickyAgent(key job.Key) string  { return s.stickyAgents[key] }
-func (*fakeStore) Type(job.Key) *job.Type            { return nil }
-func (*fakeStore) LastEntryTime() job.Time           { return 0 }
-func (*fakeStore) SchemaVersion() int                { return snoozeSchemaVersion }
+func (s *fakeStore) NextRateStartMicros(key job.Key) int64 { return s.nextRateStarts[key] }
+func (s *fakeStore) StickyAgent(key job.Key) string        { return s.stickyAgents[key] }
+func (*fakeStore) Type(job.Key) *job.Type                  { return nil }
+func (*fakeStore) LastEntryTime() job.Time                 { return 0 }
+func (*fakeStore) SchemaVersion() int                      { return snoozeSchemaVersion }
 
 func (*fakeStore) Queue(job.Key) (record.QueueInfo, error) { return record.QueueInfo{}, nil }
 

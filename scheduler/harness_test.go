@@ -71,7 +71,7 @@ func runTestWithMachine(t *testing.T, cfg Config, wrap func(stateMachine) stateM
 			stopMachine()
 		}()
 		b.stopTerm = func() {}
-		b.mustApply(&command.Migrate{To: schema.NewestVersion}, &command.Init{ClusterID: "test"})
+		b.mustApply(&command.Migrate{ToVersion: schema.NewestVersion}, &command.Init{ClusterID: "test"})
 		b.startTerm()
 		f(b)
 	})

@@ -10,7 +10,7 @@ import (
 
 func TestEditedJobIsRescheduled(t *testing.T) {
 	t.Parallel()
-	set := func(b *harness, id job.ID, c job.Change) { b.mustApply(&command.SetJob{Job: id, Set: c}) }
+	set := func(b *harness, id job.ID, c job.Change) { b.mustApply(&command.SetJob{Job: id, Change: c}) }
 
 	t.Run("in another queue it goes to the agents of that one", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
@@ -76,7 +76,7 @@ func TestEditedJobIsRescheduled(t *testing.T) {
 				b.proposeHook = nil
 				b.logMu.Unlock()
 				defer b.logMu.Lock()
-				_, err := b.propose(t.Context(), command.Item{Command: &command.SetJob{Job: id, Set: job.Change{Queue: "other"}}})
+				_, err := b.propose(t.Context(), command.Item{Command: &command.SetJob{Job: id, Change: job.Change{Queue: "other"}}})
 				return err
 			})
 			a := b.connectAgent("a", 5)

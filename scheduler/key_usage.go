@@ -13,18 +13,18 @@ import (
 // KeyUsage returns up to limit keys of a namespace that start with prefix and that pending or running
 // jobs use. The keys with the most such jobs come first. all is the total number of keys. It returns
 // job.ErrNotLeader if this node is not the leader.
-func (s *Scheduler) KeyUsage(namespace, prefix string, limit int) (uses []api.KeyUse, all int, err error) {
+func (s *Scheduler) KeyUsage(namespace, prefix string, limit int) (uses []api.KeyUsage, all int, err error) {
 	t := s.loadedTerm()
 	if t == nil {
 		return nil, 0, job.ErrNotLeader
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	by := make(map[string]*api.KeyUse)
-	t.limiters.collectKeyUsage(namespace, prefix, func(name string) *api.KeyUse {
+	by := make(map[string]*api.KeyUsage)
+	t.limiters.collectKeyUsage(namespace, prefix, func(name string) *api.KeyUsage {
 		u := by[name]
 		if u == nil {
-			u = &api.KeyUse{Key: name}
+			u = &api.KeyUsage{Key: name}
 			by[name] = u
 		}
 		return u
@@ -32,17 +32,17 @@ func (s *Scheduler) KeyUsage(namespace, prefix string, limit int) (uses []api.Ke
 	for _, u := range by {
 		uses = append(uses, *u)
 	}
-	slices.SortFunc(uses, func(a, b api.KeyUse) int {
+	slices.SortFunc(uses, func(a, b api.KeyUsage) int {
 		if x, y := a.Key == prefix, b.Key == prefix; x != y {
 			return cmp.Compare(len(a.Key), len(b.Key)) // the very key
 		}
-		return cmp.Or(cmp.Compare(b.Waiting, a.Waiting), cmp.Compare(b.Running, a.Running), strings.Compare(a.Key, b.Key))
+		return cmp.Or(cmp.Compare(b.Waiting, a.Waiting), cmp.Compare(b.RunningUnits, a.RunningUnits), strings.Compare(a.Key, b.Key))
 	})
 	return uses[:min(len(uses), limit)], len(uses), nil
 }
 
-func (li *limiters) collectKeyUsage(namespace, prefix string, use func(name string) *api.KeyUse) {
-	find := func(key job.Key) *api.KeyUse {
+func (li *limiters) collectKeyUsage(namespace, prefix string, use func(name string) *api.KeyUsage) {
+	find := func(key job.Key) *api.KeyUsage {
 		if in, name := key.Split(); in == namespace && strings.HasPrefix(name, prefix) {
 			return use(name)
 		}
@@ -51,7 +51,7 @@ func (li *limiters) collectKeyUsage(namespace, prefix string, use func(name stri
 	for key, c := range li.semaphores {
 		if u := find(key); u != nil {
 			u.Concurrency = cmp.Or(c.declaredLimit, c.requestedLimit)
-			u.Running += c.runningUnits + c.reservedUnits
+			u.RunningUnits += c.runningUnits + c.reservedUnits
 			countWaitingJobs(u, &c.blockedGroups)
 		}
 	}
@@ -71,17 +71,17 @@ func (li *limiters) collectKeyUsage(namespace, prefix string, use func(name stri
 			continue
 		}
 		if u := find(job.KeyOf(namespace, key.fairnessKey)); u != nil {
-			u.Turns = append(u.Turns, api.TenantUse{Queue: nameWithoutNamespace(key.queue), Weight: a.weight, Jobs: a.inflightJobs})
+			u.TenantUsageByQueue = append(u.TenantUsageByQueue, api.TenantUsage{Queue: nameWithoutNamespace(key.queue), Weight: a.weight, RunningJobs: a.inflightJobs})
 		}
 	}
 }
 
 // countWaitingJobs adds the jobs of a line.
-func countWaitingJobs(u *api.KeyUse, r *fairQueue) {
+func countWaitingJobs(u *api.KeyUsage, r *fairQueue) {
 	for _, p := range r.lanes {
 		for _, m := range p.groupLinks {
 			u.Waiting += m.group.jobWindow.Len()
-			u.More = u.More || !m.group.jobWindow.HoldsAllJobs
+			u.WaitingIsLowerBound = u.WaitingIsLowerBound || !m.group.jobWindow.HoldsAllJobs
 		}
 	}
 }

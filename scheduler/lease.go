@@ -161,7 +161,7 @@ func (t *leaderTerm) lowerLongestLease(ctx context.Context) error {
 	if !ok {
 		return nil
 	}
-	_, err := t.scheduler.proposeWithRetry(ctx, command.Item{Command: &command.NarrowLease{Rev: rev}})
+	_, err := t.scheduler.proposeWithRetry(ctx, command.Item{Command: &command.NarrowLease{SettingsRev: rev}})
 	if err == nil {
 		t.mu.Lock()
 		t.setSettings(t.scheduler.machine.Settings())

@@ -45,7 +45,7 @@ type limiters struct {
 
 // rateStore is the part of the state machine that carries rate limits from one leader to the next.
 type rateStore interface {
-	NextRateStart(key job.Key) int64
+	NextRateStartMicros(key job.Key) int64
 	LastEntryTime() job.Time
 }
 
@@ -218,7 +218,7 @@ func (li *limiters) retainRateLimiter(key job.Key) *rateLimiter {
 	if m == nil {
 		next, ok := li.idleRateNextStarts[key]
 		if !ok {
-			next = li.store.NextRateStart(key) - li.updateLogClockSkew()
+			next = li.store.NextRateStartMicros(key) - li.updateLogClockSkew()
 		}
 		delete(li.idleRateNextStarts, key)
 		m = &rateLimiter{key: key, limiters: li, nextStartMicros: next}

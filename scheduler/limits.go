@@ -39,10 +39,10 @@ func (t *leaderTerm) pruneRatesLoop(ctx context.Context) error {
 		t.mu.Lock()
 		before := t.limiters.pruneIdleRates() - pruneRatesInterval.Microseconds()
 		t.mu.Unlock()
-		if !t.scheduler.machine.HasRatesBefore(before) {
+		if !t.scheduler.machine.HasPrunableRates(before) {
 			continue
 		}
-		if _, err := t.scheduler.proposeWithRetry(ctx, command.Item{Command: &command.ForgetRates{Before: before}}); err != nil && ctx.Err() == nil {
+		if _, err := t.scheduler.proposeWithRetry(ctx, command.Item{Command: &command.ForgetRates{BeforeMicros: before}}); err != nil && ctx.Err() == nil {
 			t.log.WarnContext(ctx, "old rates not forgotten", obs.Err(err))
 		}
 	}

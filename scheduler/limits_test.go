@@ -396,11 +396,11 @@ func TestRateLimits(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
 			b.connectAgent("a", 100)
 			b.submitJob(rate(1, job.Second, 0))
-			if b.machine.NextRateStart("r") == 0 {
+			if b.machine.NextRateStartMicros("r") == 0 {
 				t.Error("the log does not know of the rate")
 			}
 			b.advanceClock(time.Minute)
-			if b.machine.NextRateStart("r") != 0 {
+			if b.machine.NextRateStartMicros("r") != 0 {
 				t.Error("the log remembers the rate")
 			}
 		})

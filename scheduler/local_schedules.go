@@ -144,7 +144,7 @@ func (buf *reportBuffer) handleTicks(a *agent, m *wire.Ticks, fx *deferredEffect
 	if a.scheduleSync.savingTicks || buf.usedBytes > 0 && !buf.fits(m.Msgsize()) {
 		return
 	}
-	c := &command.ReportTicks{Schedule: m.Schedule, ID: m.ID, Agent: a.id, Rev: m.Revision, Next: job.Time(m.Next)}
+	c := &command.ReportTicks{Schedule: m.Schedule, ScheduleID: m.ID, Agent: a.id, AgentRev: m.Revision, NextTickAt: job.Time(m.Next)}
 	namespace, _ := a.key.Split()
 	item := command.Item{Namespace: namespace, Command: c}
 	for i := range m.Ticks {
@@ -172,8 +172,8 @@ func (buf *reportBuffer) handleTicks(a *agent, m *wire.Ticks, fx *deferredEffect
 // localTickFromWire converts a tick that the agent's node has checked.
 func localTickFromWire(m *wire.Tick) command.LocalTick {
 	c := command.LocalTick{
-		After: job.Time(m.After),
-		Tick:  job.Tick{Planned: job.Time(m.Planned), Through: job.Time(m.Through), Count: m.Count, AtLeast: m.AtLeast, Reason: m.Reason},
+		PreviousCursor: job.Time(m.After),
+		Tick:           job.Tick{Planned: job.Time(m.Planned), Through: job.Time(m.Through), Count: m.Count, CountIsLowerBound: m.AtLeast, Reason: m.Reason},
 	}
 	_ = c.Tick.Action.UnmarshalText([]byte(m.Action))
 	j := m.Job
@@ -191,19 +191,19 @@ func localTickFromWire(m *wire.Tick) command.LocalTick {
 	}
 	switch last.Outcome {
 	case job.OutcomeCompleted:
-		c.State = job.Completed
+		c.FinalJobState = job.Completed
 	case job.OutcomeTimedOut:
-		c.State = job.TimedOut
+		c.FinalJobState = job.TimedOut
 	case job.OutcomeCancelled:
-		c.State = job.Cancelled
+		c.FinalJobState = job.Cancelled
 	default:
-		c.State = job.Failed
+		c.FinalJobState = job.Failed
 	}
 	if last.Error != nil {
 		c.ErrorPattern = model.ErrorPattern(last.Error.Message)
 	}
 	for i := range j.Lines {
-		c.Lines = append(c.Lines, logLineFromWire(&j.Lines[i]))
+		c.LogLines = append(c.LogLines, logLineFromWire(&j.Lines[i]))
 	}
 	return c
 }

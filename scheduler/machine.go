@@ -33,8 +33,8 @@ type stateMachineReader interface {
 	Agent(key job.Key) (*job.Agent, error)
 	Settings() *model.SettingsRow
 	Limits() []*job.Limit
-	NextRateStart(key job.Key) int64
-	HasRatesBefore(next int64) bool
+	NextRateStartMicros(key job.Key) int64
+	HasPrunableRates(next int64) bool
 	StickyAgent(key job.Key) string
 	LastEntryTime() job.Time
 	Types() []*job.Type

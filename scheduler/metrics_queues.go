@@ -68,7 +68,7 @@ func (q *queueMetrics) Collect(c chan<- prometheus.Metric) {
 	var rest record.QueueInfo
 	for i := range others {
 		for s := job.Scheduled; s <= job.Running; s++ {
-			rest.Counts[s] += others[i].Counts[s]
+			rest.CountsByState[s] += others[i].CountsByState[s]
 		}
 	}
 	gauge(q.unlabeledQueueCountDesc, float64(len(others)))
@@ -79,11 +79,11 @@ func (q *queueMetrics) Collect(c chan<- prometheus.Metric) {
 	for i := range named {
 		info := &named[i]
 		for s := job.Scheduled; s <= job.Running; s++ {
-			gauge(q.jobCountDesc, float64(info.Counts[s]), string(info.Key()), s.String())
+			gauge(q.jobCountDesc, float64(info.CountsByState[s]), string(info.Key()), s.String())
 		}
 		if since, ok := q.oldestReadyAt[info.Key()]; ok {
 			age := 0.0
-			if since > 0 && info.Counts[job.Pending] > 0 {
+			if since > 0 && info.CountsByState[job.Pending] > 0 {
 				age = max(0, job.TimeOf(now).Sub(since).Duration().Seconds())
 			}
 			gauge(q.oldestAgeDesc, age, string(info.Key()))
@@ -99,7 +99,7 @@ func (q *queueMetrics) refreshOldestJobAges(named []record.QueueInfo, now time.T
 	q.oldestReadyAt, q.agesRefreshedAt = make(map[job.Key]job.Time, len(named)), now
 	for i := range named {
 		var since job.Time
-		if named[i].Counts[job.Pending] > 0 {
+		if named[i].CountsByState[job.Pending] > 0 {
 			var err error
 			if since, err = q.scheduler.machine.OldestReadyTime(ctx, named[i].Key(), maxSeeksPerJobAgeQuery); err != nil {
 				q.scheduler.cfg.Log.WarnContext(ctx, "age of waiting jobs not read", obs.Err(err))

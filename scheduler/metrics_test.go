@@ -120,7 +120,7 @@ func TestMetricsWithManyQueues(t *testing.T) {
 	manyQueues := &manyQueuesMachine{}
 	for i := range 5000 {
 		info := record.QueueInfo{Queue: job.Queue{Name: fmt.Sprintf("q%04d", i)}}
-		info.Counts[job.Running] = int64(i)
+		info.CountsByState[job.Running] = int64(i)
 		manyQueues.queues = append(manyQueues.queues, info)
 	}
 	runTestWithMachine(t, Config{Registerer: reg}, func(m stateMachine) stateMachine {

@@ -20,7 +20,7 @@ func (k *labeledKeySet) selectBusiest(all []record.QueueInfo, limit int) (named,
 			return -1 // it would have the series of the others
 		}
 		for s := job.Scheduled; s <= job.Running; s++ {
-			n += x.Counts[s]
+			n += x.CountsByState[s]
 		}
 		if _, ok := (*k)[x.Key()]; ok {
 			n *= 2
@@ -93,14 +93,14 @@ func (d *typeDepthCollector) Collect(c chan<- prometheus.Metric) {
 		rest := record.QueueInfo{Queue: job.Queue{Name: overflowMetricLabel}}
 		for i := range others {
 			for s := job.Scheduled; s <= job.Running; s++ {
-				rest.Counts[s] += others[i].Counts[s]
+				rest.CountsByState[s] += others[i].CountsByState[s]
 			}
 		}
 		named = append(named, rest)
 	}
 	for i := range named {
 		for s := job.Scheduled; s <= job.Running; s++ {
-			c <- prometheus.MustNewConstMetric(d.jobCountDesc, prometheus.GaugeValue, float64(named[i].Counts[s]), named[i].Name, s.String())
+			c <- prometheus.MustNewConstMetric(d.jobCountDesc, prometheus.GaugeValue, float64(named[i].CountsByState[s]), named[i].Name, s.String())
 		}
 	}
 }

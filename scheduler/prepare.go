@@ -68,8 +68,8 @@ func (s *Scheduler) Prepare(items []command.Item) func([]command.Result, error) 
 	}
 	prepareTransition := func(i int, c *command.AdvanceRun) {
 		if c != nil {
-			for k := range c.Jobs {
-				prepareSubmit(i, &c.Jobs[k])
+			for k := range c.JobsToSubmit {
+				prepareSubmit(i, &c.JobsToSubmit[k])
 			}
 		}
 	}
@@ -110,7 +110,7 @@ func (e *preparedDispatches) tryAssign(item int, namespace string, sub *command.
 			t.credits.reserveCredit(a, kib)
 			assign := a.toAssignCommand()
 			s, charges := t.limiters.reserveForDispatch(g.constraints, a)
-			assign.Rates = charges
+			assign.RateCharges = charges
 			sub.Assign = &assign
 			e.assignments = append(e.assignments, preparedAssignment{item, a, s})
 			t.placement.assignStickyKey(g, a)

@@ -34,7 +34,7 @@ func TestPrepareAssignsAgentsAtSubmit(t *testing.T) {
 	t.Run("one log entry carries a submission and its dispatch when an agent is free", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
-			index := b.logSequencer.Index
+			index := b.logSequencer.LastIndex
 			id := b.submitJob(job.Spec{})
 			if d := x.acceptOnlyDispatch(); d.Job != id || uint64(d.Fence) != index+1 {
 				t.Errorf("dispatched by entry %d, submitted by %d", d.Fence, index+1)

@@ -110,8 +110,8 @@ func TestDependsOn(t *testing.T) {
 			x := b.connectAgent("x", 1)
 			x.completeAttempt(x.acceptOnlyDispatch())
 			b.advanceClock(time.Second)
-			if q, err := b.machine.Queue("default"); err != nil || q.Counts[job.Pending] != 3000 {
-				t.Errorf("got %v, %v", q.Counts, err)
+			if q, err := b.machine.Queue("default"); err != nil || q.CountsByState[job.Pending] != 3000 {
+				t.Errorf("got %v, %v", q.CountsByState, err)
 			}
 		})
 	})
@@ -127,8 +127,8 @@ func TestDependsOn(t *testing.T) {
 			b.mustApply(&command.Cancel{Job: first})
 			b.startTerm()
 			b.advanceClock(time.Second)
-			if q, err := b.machine.Queue("default"); err != nil || q.Counts[job.Failed] != 3000 {
-				t.Errorf("got %v, %v", q.Counts, err)
+			if q, err := b.machine.Queue("default"); err != nil || q.CountsByState[job.Failed] != 3000 {
+				t.Errorf("got %v, %v", q.CountsByState, err)
 			}
 		})
 	})

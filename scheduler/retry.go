@@ -163,13 +163,13 @@ func (op *outcomePolicy) atStepLimit(att *attempt) bool {
 func finishForSuspendedStep(att *attempt, res *wire.Result) *command.Finish {
 	fin := &command.Finish{
 		Job: att.jobID, Fence: att.fence, Outcome: job.OutcomeSnoozed, NextState: job.Scheduled,
-		Wait: &job.StepWait{Step: res.Wait.Step, Signal: res.Wait.Signal},
+		StepWait: &job.StepWait{Step: res.Wait.Step, Signal: res.Wait.Signal},
 	}
 	if res.Snooze > 0 || res.Wait.Signal == "" {
-		fin.Wait.Until = wallNow().Add(job.Duration(res.Snooze))
+		fin.StepWait.Until = wallNow().Add(job.Duration(res.Snooze))
 	}
 	if att.cancelRequested {
-		fin.Wait = nil
+		fin.StepWait = nil
 		return asCancelled(fin)
 	}
 	return fin

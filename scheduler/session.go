@@ -130,7 +130,7 @@ func (t *leaderTerm) proposeAgentRegistration(a *agent, fx *deferredEffects, don
 			a.registrationRejected = true
 			// The stored row describes an earlier session, whose end nothing else would record.
 			if row, err := t.scheduler.machine.Agent(a.key); err == nil && !row.Status.Offline() {
-				fx.queueProposal(&command.AgentGone{ID: string(a.key), Session: row.Session, Status: job.AgentDisconnected}, nil)
+				fx.queueProposal(&command.AgentGone{AgentKey: string(a.key), Session: row.Session, Status: job.AgentDisconnected}, nil)
 			}
 		}
 		if a.sessionID == session && a.connected {
@@ -158,7 +158,7 @@ func (t *leaderTerm) retryRegistration(a *agent, fx *deferredEffects) {
 // proposeOffline records the end of the agent's newest session.
 func (a *agent) proposeOffline(status job.AgentStatus, fx *deferredEffects) {
 	if !a.registrationRejected {
-		fx.queueProposal(&command.AgentGone{ID: string(a.key), Session: a.sessionID, Status: status}, nil)
+		fx.queueProposal(&command.AgentGone{AgentKey: string(a.key), Session: a.sessionID, Status: status}, nil)
 	}
 }
 

@@ -13,7 +13,7 @@ import (
 // which they are served. Tenants without pending jobs come last. all is the total number of tenants,
 // or 0 if no job in the queue has a fairness key. It returns job.ErrNotLeader if this node is not the
 // leader.
-func (s *Scheduler) Tenants(queue job.Key, limit int) (turns []api.Turn, all int, err error) {
+func (s *Scheduler) Tenants(queue job.Key, limit int) (turns []api.TenantStatus, all int, err error) {
 	t := s.loadedTerm()
 	if t == nil {
 		return nil, 0, job.ErrNotLeader
@@ -23,19 +23,19 @@ func (s *Scheduler) Tenants(queue job.Key, limit int) (turns []api.Turn, all int
 	if _, fair := t.limiters.virtualTimeByFairQueue[queue]; !fair {
 		return nil, 0, nil
 	}
-	by := make(map[*tenant]*api.Turn)
+	by := make(map[*tenant]*api.TenantStatus)
 	for key, x := range t.limiters.tenants {
 		if key.queue == queue {
-			by[x] = &api.Turn{Tenant: x.fairnessKey, Weight: x.weight, Running: x.inflightJobs}
+			by[x] = &api.TenantStatus{Tenant: x.fairnessKey, Weight: x.weight, Running: x.inflightJobs}
 		}
 	}
 	for _, g := range t.readyGroups.groups {
 		if at := by[g.tenant()]; at != nil {
 			at.Waiting += g.jobWindow.Len()
-			at.More = at.More || !g.jobWindow.HoldsAllJobs
+			at.WaitingIsLowerBound = at.WaitingIsLowerBound || !g.jobWindow.HoldsAllJobs
 		}
 	}
-	maps.DeleteFunc(by, func(_ *tenant, at *api.Turn) bool { return at.Running == 0 && !tenantHasWaitingJobs(at) })
+	maps.DeleteFunc(by, func(_ *tenant, at *api.TenantStatus) bool { return at.Running == 0 && !tenantHasWaitingJobs(at) })
 	list := slices.SortedFunc(maps.Keys(by), func(a, b *tenant) int {
 		switch x, y := tenantHasWaitingJobs(by[a]), tenantHasWaitingJobs(by[b]); {
 		case x && !y, x == y && a.servedBefore(b):
@@ -54,4 +54,4 @@ func (s *Scheduler) Tenants(queue job.Key, limit int) (turns []api.Turn, all int
 	return turns, len(list), nil
 }
 
-func tenantHasWaitingJobs(x *api.Turn) bool { return x.Waiting > 0 || x.More }
+func tenantHasWaitingJobs(x *api.TenantStatus) bool { return x.Waiting > 0 || x.WaitingIsLowerBound }

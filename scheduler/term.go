@@ -223,7 +223,7 @@ func (t *leaderTerm) adoptAttempt(ctx context.Context, row *job.Job) (err error)
 		}
 		att.committedLogSeq = att.acceptedLogSeq
 	}
-	if uint64(att.fence) > a.registration.SessionIndex {
+	if uint64(att.fence) > a.registration.SessionLogIndex {
 		// If the agent is still on this connection, the dispatch may be on its way to it.
 		att.dispatchSessionID = a.sessionID
 	}

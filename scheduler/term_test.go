@@ -128,7 +128,7 @@ func TestLeaderTermChanges(t *testing.T) {
 				done += len(ds)
 				x.sendMessages(results...)
 			}
-			if q, err := b.machine.Queue("default"); err != nil || q.Counts[job.Completed] < int64(n) {
+			if q, err := b.machine.Queue("default"); err != nil || q.CountsByState[job.Completed] < int64(n) {
 				t.Errorf("got %+v, %v", q, err)
 			}
 		})

@@ -66,7 +66,7 @@ func (buf *reportBuffer) handleTwinReport(a *agent, m *wire.Twin, fx *deferredEf
 	if size == 0 {
 		m.Reported = job.JSON("{}") // only how it went with the desired state
 	}
-	c := &command.ChangeTwin{Agents: []job.Key{a.key}, Side: job.TwinReported, Patch: m.Reported, Replace: m.Replace, SeenVersion: m.Version, Error: m.Error}
+	c := &command.ChangeTwin{Agents: []job.Key{a.key}, Side: job.TwinReported, Patch: m.Reported, Replace: m.Replace, SeenDesiredVersion: m.Version, Error: m.Error}
 	fx.queueProposal(c, func(r command.Result, err error, fx *deferredEffects) {
 		buf.usedBytes -= size
 		if a.sessionID != session {

@@ -24,7 +24,7 @@ func BenchmarkRestart(b *testing.B) {
 			for i := 0; i < n; i += 500 {
 				items := make([]command.Item, 500)
 				for k := range items {
-					items[k].Command = &command.SetSchedule{Name: fmt.Sprint("schedule-", i+k), Spec: spec, Anchor: now, Cursor: now, Next: now.Add(300 * job.Day)}
+					items[k].Command = &command.SetSchedule{Name: fmt.Sprint("schedule-", i+k), Spec: spec, IntervalAnchor: now, TickCursor: now, NextTickAt: now.Add(300 * job.Day)}
 				}
 				if _, err := s.raftNode.Propose(b.Context(), items...); err != nil {
 					b.Fatal(err)

@@ -82,7 +82,7 @@ func runSimCluster(t *testing.T, n int, f func(w *simCluster)) {
 			time.Sleep(2 * time.Minute) // attempts to connect that nobody waits for any more
 			stopMachine()
 		}()
-		w.mustApply(&command.Migrate{To: schema.NewestVersion}, &command.Init{ClusterID: "sim"})
+		w.mustApply(&command.Migrate{ToVersion: schema.NewestVersion}, &command.Init{ClusterID: "sim"})
 		for _, x := range w.nodes {
 			x.run()
 		}

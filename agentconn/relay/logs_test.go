@@ -17,7 +17,7 @@ import (
 // in order, or said to be missing. It returns how many there are and how many not.
 func (s *simCluster) checkLogSequence(id job.ID, attempt int) (lines, missing int64) {
 	s.t.Helper()
-	rows, err := s.machine.Query().JobLog(s.t.Context(), id, query.LogQuery{Attempt: attempt})
+	rows, err := s.machine.Query().JobLog(s.t.Context(), id, query.LogQuery{AttemptNumber: attempt})
 	if err != nil {
 		s.t.Fatal(err)
 	}
@@ -132,7 +132,7 @@ func TestLogFloodWithoutLeaderIsTruncated(t *testing.T) {
 		if lines+missing != count || lines < 5000 {
 			t.Errorf("%d lines, %d missing", lines, missing)
 		}
-		if rows, err := w.machine.Query().JobLog(t.Context(), id, query.LogQuery{Tail: 1}); err != nil || rows[0].Seq != count {
+		if rows, err := w.machine.Query().JobLog(t.Context(), id, query.LogQuery{TailLines: 1}); err != nil || rows[0].Seq != count {
 			t.Errorf("the last line is %+v, %v", rows, err)
 		}
 	})

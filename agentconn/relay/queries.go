@@ -16,7 +16,7 @@ type (
 		Limit             int `json:"Most"`
 	}
 	keyUsageResponse struct {
-		Uses  []api.KeyUse
+		Uses  []api.KeyUsage
 		Total int `json:"All"`
 	}
 	tenantsRequest struct {
@@ -24,21 +24,21 @@ type (
 		Limit int `json:"Most"`
 	}
 	tenantsResponse struct {
-		Tenants []api.Turn `json:"Turns"`
-		Total   int        `json:"All"`
+		Tenants []api.TenantStatus `json:"Turns"`
+		Total   int                `json:"All"`
 	}
 )
 
 // KeyUsage returns the usage of up to limit keys with the given prefix, and the total number of such
 // keys. It queries the leader.
-func (r *Relay) KeyUsage(ctx context.Context, namespace, prefix string, limit int) ([]api.KeyUse, int, error) {
+func (r *Relay) KeyUsage(ctx context.Context, namespace, prefix string, limit int) ([]api.KeyUsage, int, error) {
 	a, err := queryLeader(ctx, r, methodKeyUsage, keyUsageRequest{namespace, prefix, limit}, r.keyUsageLocal)
 	return a.Uses, a.Total, err
 }
 
 // Tenants returns up to limit tenants of a queue, and the total number of tenants. It queries the
 // leader.
-func (r *Relay) Tenants(ctx context.Context, queue job.Key, limit int) ([]api.Turn, int, error) {
+func (r *Relay) Tenants(ctx context.Context, queue job.Key, limit int) ([]api.TenantStatus, int, error) {
 	a, err := queryLeader(ctx, r, methodTenants, tenantsRequest{queue, limit}, r.tenantsLocal)
 	return a.Tenants, a.Total, err
 }

@@ -60,8 +60,8 @@ type Scheduler interface {
 	AgentLoads() (map[job.Key]api.AgentLoad, bool)
 	Explain(ctx context.Context, id job.ID) ([]scheduler.Reason, error)
 	DryRun(ctx context.Context, namespace string, s *job.Spec) (scheduler.DryRunResult, error)
-	KeyUsage(namespace, prefix string, most int) (uses []api.KeyUse, all int, err error)
-	Tenants(queue job.Key, most int) (turns []api.Turn, all int, err error)
+	KeyUsage(namespace, prefix string, most int) (uses []api.KeyUsage, all int, err error)
+	Tenants(queue job.Key, most int) (turns []api.TenantStatus, all int, err error)
 }
 
 // Relay carries messages between agents and the leader, whichever node the agent is connected to.

@@ -59,9 +59,9 @@ type Agent struct {
 	// Session is the newest connection; Node is the node that holds it.
 	Session string `json:"session,omitempty" msg:"se,omitempty"`
 	Node    string `json:"node,omitempty" msg:"no,omitempty"`
-	// SessionIndex is the log index at which Session was recorded. Attempts with a
+	// SessionLogIndex is the log index at which Session was recorded. Attempts with a
 	// greater fence were dispatched while it was the newest.
-	SessionIndex uint64 `json:"-" msg:"si,omitempty"`
+	SessionLogIndex uint64 `json:"-" msg:"si,omitempty"`
 
 	// ServerLabels, Cordoned and Order are what operators have said of the agent. Only they change
 	// it, also while the agent is away. ServerLabels win over those that it has given itself.
@@ -165,8 +165,8 @@ type Order struct {
 	At     Time   `json:"at" msg:"a"`
 	By     string `json:"by,omitempty" msg:"b,omitempty"`
 	Reason string `json:"reason,omitempty" msg:"r,omitempty"`
-	// Index is that of the log entry, by which it is told from others.
-	Index uint64 `json:"-" msg:"i"`
+	// LogIndex is that of the log entry, by which it is told from others.
+	LogIndex uint64 `json:"-" msg:"i"`
 }
 
 // MaxAgentHistory bounds what is remembered of an agent.

@@ -33,7 +33,7 @@ func (z *Agent) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x800
 	}
-	if z.SessionIndex == 0 {
+	if z.SessionLogIndex == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x1000
 	}
@@ -138,7 +138,7 @@ func (z *Agent) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x1000) == 0 { // if not omitted
 			// string "si"
 			o = append(o, 0xa2, 0x73, 0x69)
-			o = msgp.AppendUint64(o, z.SessionIndex)
+			o = msgp.AppendUint64(o, z.SessionLogIndex)
 		}
 		// string "sl"
 		o = append(o, 0xa2, 0x73, 0x6c)
@@ -350,7 +350,7 @@ func (z *Agent) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "si":
-			z.SessionIndex, bts, err = msgp.ReadUint64Bytes(bts)
+			z.SessionLogIndex, bts, err = msgp.ReadUint64Bytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "SessionIndex")
 				return
@@ -765,7 +765,7 @@ func (z *Order) MarshalMsg(b []byte) (o []byte, err error) {
 		}
 		// string "i"
 		o = append(o, 0xa1, 0x69)
-		o = msgp.AppendUint64(o, z.Index)
+		o = msgp.AppendUint64(o, z.LogIndex)
 	}
 	return
 }
@@ -837,7 +837,7 @@ func (z *Order) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "i":
-			z.Index, bts, err = msgp.ReadUint64Bytes(bts)
+			z.LogIndex, bts, err = msgp.ReadUint64Bytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Index")
 				return

@@ -12,8 +12,8 @@ type Anomaly struct {
 	Repair string `json:"repair"`
 }
 
-// maxAnomalies is the maximum number of anomalies that a report lists.
-const maxAnomalies = 100
+// maxListedAnomalies is the maximum number of anomalies that a report lists.
+const maxListedAnomalies = 100
 
 // AnomalyReport holds the anomalies that were found in a database. The zero value has none.
 type AnomalyReport struct {
@@ -25,7 +25,7 @@ type AnomalyReport struct {
 
 // Add records an anomaly.
 func (r *AnomalyReport) Add(a Anomaly) {
-	if r.Count++; len(r.List) < maxAnomalies {
+	if r.Count++; len(r.List) < maxListedAnomalies {
 		r.List = append(r.List, a)
 	}
 }

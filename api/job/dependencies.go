@@ -38,8 +38,8 @@ type Relations struct {
 	// Dependents wait for this job to finish, oldest first. DependentsAwaitingRetry have been notified
 	// of its failure and wait for it to be retried. Versions of a row share the arrays, and only the
 	// newest version appends to them.
-	Dependents    []ID `msg:"d,omitempty"`
-	AwaitingRetry []ID `msg:"p,omitempty"`
+	Dependents              []ID `msg:"d,omitempty"`
+	DependentsAwaitingRetry []ID `msg:"p,omitempty"`
 }
 
 // Bounds of what depends on what.
@@ -71,5 +71,5 @@ func (j *Job) NotifyingDependents() bool {
 
 // HasDependents reports whether other jobs wait for this one.
 func (j *Job) HasDependents() bool {
-	return j.Relations != nil && (j.Relations.Dependents != nil || j.Relations.AwaitingRetry != nil)
+	return j.Relations != nil && (j.Relations.Dependents != nil || j.Relations.DependentsAwaitingRetry != nil)
 }

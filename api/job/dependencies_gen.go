@@ -186,7 +186,7 @@ func (z *Relations) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x2
 	}
-	if len(z.AwaitingRetry) == 0 {
+	if len(z.DependentsAwaitingRetry) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x4
 	}
@@ -211,9 +211,9 @@ func (z *Relations) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x4) == 0 { // if not omitted
 			// string "p"
 			o = append(o, 0xa1, 0x70)
-			o = msgp.AppendArrayHeader(o, uint32(len(z.AwaitingRetry)))
-			for za0002 := range z.AwaitingRetry {
-				o = msgp.AppendInt64(o, int64(z.AwaitingRetry[za0002]))
+			o = msgp.AppendArrayHeader(o, uint32(len(z.DependentsAwaitingRetry)))
+			for za0002 := range z.DependentsAwaitingRetry {
+				o = msgp.AppendInt64(o, int64(z.DependentsAwaitingRetry[za0002]))
 			}
 		}
 	}
@@ -274,12 +274,12 @@ func (z *Relations) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "AwaitingRetry")
 				return
 			}
-			if cap(z.AwaitingRetry) >= int(zb0004) {
-				z.AwaitingRetry = (z.AwaitingRetry)[:zb0004]
+			if cap(z.DependentsAwaitingRetry) >= int(zb0004) {
+				z.DependentsAwaitingRetry = (z.DependentsAwaitingRetry)[:zb0004]
 			} else {
-				z.AwaitingRetry = make([]ID, zb0004)
+				z.DependentsAwaitingRetry = make([]ID, zb0004)
 			}
-			for za0002 := range z.AwaitingRetry {
+			for za0002 := range z.DependentsAwaitingRetry {
 				{
 					var zb0005 int64
 					zb0005, bts, err = msgp.ReadInt64Bytes(bts)
@@ -287,7 +287,7 @@ func (z *Relations) UnmarshalMsg(bts []byte) (o []byte, err error) {
 						err = msgp.WrapError(err, "AwaitingRetry", za0002)
 						return
 					}
-					z.AwaitingRetry[za0002] = ID(zb0005)
+					z.DependentsAwaitingRetry[za0002] = ID(zb0005)
 				}
 			}
 		default:
@@ -304,6 +304,6 @@ func (z *Relations) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *Relations) Msgsize() (s int) {
-	s = 1 + 2 + msgp.StringPrefixSize + len(z.DedupKey) + 2 + msgp.ArrayHeaderSize + (len(z.Dependents) * (msgp.Int64Size)) + 2 + msgp.ArrayHeaderSize + (len(z.AwaitingRetry) * (msgp.Int64Size))
+	s = 1 + 2 + msgp.StringPrefixSize + len(z.DedupKey) + 2 + msgp.ArrayHeaderSize + (len(z.Dependents) * (msgp.Int64Size)) + 2 + msgp.ArrayHeaderSize + (len(z.DependentsAwaitingRetry) * (msgp.Int64Size))
 	return
 }

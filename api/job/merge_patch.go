@@ -60,10 +60,10 @@ func appendPatched(to JSON, target, patch *jsonNode) JSON {
 // Difference returns the merge patch that gives j what it lacks of want, or has otherwise; nil
 // when that is nothing. What only j has is no difference.
 func (j JSON) Difference(want JSON) JSON {
-	return difference(parseJSONTree(j, true), parseJSONTree(want, true))
+	return diffJSONNodes(parseJSONTree(j, true), parseJSONTree(want, true))
 }
 
-func difference(have, want *jsonNode) JSON {
+func diffJSONNodes(have, want *jsonNode) JSON {
 	if !want.isObject || !have.isObject {
 		if len(want.raw) == 0 || equalJSON(have, want) {
 			return nil
@@ -77,7 +77,7 @@ func difference(have, want *jsonNode) JSON {
 		}
 		part := f.raw
 		if value := have.field(f.name); value != nil {
-			part = difference(value, f)
+			part = diffJSONNodes(value, f)
 		}
 		if part == nil {
 			continue

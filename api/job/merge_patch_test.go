@@ -51,17 +51,17 @@ func FuzzMergePatch(f *testing.F) {
 			return // what a repeated name means is left to the decoder
 		}
 		var to, by, got any
-		unmarshal(t, target, &to)
-		unmarshal(t, patch, &by)
+		mustUnmarshalJSON(t, target, &to)
+		mustUnmarshalJSON(t, patch, &by)
 		merged := JSON(target).MergePatch(JSON(patch))
-		unmarshal(t, string(merged), &got)
+		mustUnmarshalJSON(t, string(merged), &got)
 		if want := referenceMergePatch(to, by); !reflect.DeepEqual(got, want) {
 			t.Errorf("%s and %s are %s, want %v", target, patch, merged, want)
 		}
 	})
 }
 
-func unmarshal(t *testing.T, text string, to *any) {
+func mustUnmarshalJSON(t *testing.T, text string, to *any) {
 	t.Helper()
 	d := json.NewDecoder(strings.NewReader(text))
 	d.UseNumber()
@@ -132,15 +132,15 @@ func TestDifference(t *testing.T) {
 			if string(got) != tt.difference {
 				t.Errorf("got %s, want %s", got, tt.difference)
 			}
-			if left := have.MergePatch(patchOf(got)).Difference(want); left != nil {
+			if left := have.MergePatch(patchForDifference(got)).Difference(want); left != nil {
 				t.Errorf("after the patch there is still %s", left)
 			}
 		})
 	}
 }
 
-// patchOf is the patch for a difference.
-func patchOf(difference JSON) JSON {
+// patchForDifference is the patch for a difference.
+func patchForDifference(difference JSON) JSON {
 	if difference == nil {
 		return JSON("{}")
 	}

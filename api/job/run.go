@@ -226,7 +226,7 @@ type RunStatus struct {
 	// Reason is why it is paused, or was cancelled.
 	Reason string `json:"reason,omitempty" msg:"r,omitempty"`
 	// EndedStepCount is the number of steps that have ended. It determines each step's EndOrder.
-	EndedSteps int `json:"-" msg:"en,omitempty"`
+	EndedStepCount int `json:"-" msg:"en,omitempty"`
 	// NeedsLeader is set while the leader itself does something for the run, or listens for it.
 	NeedsLeader bool `json:"-" msg:"ac,omitempty"`
 	// Signals are those that no step has waited for yet, oldest first.
@@ -283,8 +283,8 @@ type RunStep struct {
 	JobSteps *Steps `json:"steps,omitempty" msg:"in,omitempty"`
 	// Votes are the answers to a step that waits for an approval.
 	Votes []Vote `json:"votes,omitempty" msg:"v,omitempty"`
-	// WaitIndex is the index of the log at which a step began to wait for an event.
-	WaitIndex uint64 `json:"-" msg:"si,omitempty"`
+	// WaitStartLogIndex is the index of the log at which a step began to wait for an event.
+	WaitStartLogIndex uint64 `json:"-" msg:"si,omitempty"`
 }
 
 // Cleared reports whether the step is to be taken out of the run, because it is done anew.
@@ -301,10 +301,10 @@ type LoopProgress struct {
 	Failed    int64 `json:"failed" msg:"f,omitempty"`
 	// NextItem is the next item to start, counted from 1; none is left when it exceeds Total. A
 	// compensation goes backwards and rolls back the next completed item below NextItem.
-	Next int64 `json:"-" msg:"n,omitempty"`
-	// RetryFrom is for a run that goes on where it failed: items from this one on that have ended badly
+	NextItem int64 `json:"-" msg:"n,omitempty"`
+	// RetryFromItem is for a run that goes on where it failed: items from this one on that have ended badly
 	// are begun again. Zero means that none are.
-	RetryFrom int64 `json:"-" msg:"a,omitempty"`
+	RetryFromItem int64 `json:"-" msg:"a,omitempty"`
 	// Targets are the agents that the selector of an agents step matched when the step started. For
 	// the items of a foreach step, see ItemList.
 	Targets JSON `json:"targets,omitempty" msg:"g,omitempty"`
@@ -379,6 +379,6 @@ type RunMessage struct {
 	Error   *RunError `msg:"e,omitempty"`
 	// JobSteps are the steps in code of the job that has ended; nil for none.
 	JobSteps *Steps `msg:"in,omitempty"`
-	// SpillNumber is nonzero if Payload is stored in a row of its own: see [SpillRef].
-	SpillNumber int64 `msg:"sl,omitempty"`
+	// SpilledPayloadRow is nonzero if Payload is stored in a row of its own: see [SpillRef].
+	SpilledPayloadRow int64 `msg:"sl,omitempty"`
 }

@@ -137,11 +137,11 @@ func (z *LoopProgress) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x8
 	}
-	if z.Next == 0 {
+	if z.NextItem == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x10
 	}
-	if z.RetryFrom == 0 {
+	if z.RetryFromItem == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x20
 	}
@@ -175,12 +175,12 @@ func (z *LoopProgress) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x10) == 0 { // if not omitted
 			// string "n"
 			o = append(o, 0xa1, 0x6e)
-			o = msgp.AppendInt64(o, z.Next)
+			o = msgp.AppendInt64(o, z.NextItem)
 		}
 		if (zb0001Mask & 0x20) == 0 { // if not omitted
 			// string "a"
 			o = append(o, 0xa1, 0x61)
-			o = msgp.AppendInt64(o, z.RetryFrom)
+			o = msgp.AppendInt64(o, z.RetryFromItem)
 		}
 		if (zb0001Mask & 0x40) == 0 { // if not omitted
 			// string "g"
@@ -234,13 +234,13 @@ func (z *LoopProgress) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "n":
-			z.Next, bts, err = msgp.ReadInt64Bytes(bts)
+			z.NextItem, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Next")
 				return
 			}
 		case "a":
-			z.RetryFrom, bts, err = msgp.ReadInt64Bytes(bts)
+			z.RetryFromItem, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "RetryFrom")
 				return
@@ -1181,7 +1181,7 @@ func (z *RunMessage) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x4000
 	}
-	if z.SpillNumber == 0 {
+	if z.SpilledPayloadRow == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x8000
 	}
@@ -1280,7 +1280,7 @@ func (z *RunMessage) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x8000) == 0 { // if not omitted
 			// string "sl"
 			o = append(o, 0xa2, 0x73, 0x6c)
-			o = msgp.AppendInt64(o, z.SpillNumber)
+			o = msgp.AppendInt64(o, z.SpilledPayloadRow)
 		}
 	}
 	return
@@ -1441,7 +1441,7 @@ func (z *RunMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 			}
 		case "sl":
-			z.SpillNumber, bts, err = msgp.ReadInt64Bytes(bts)
+			z.SpilledPayloadRow, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "SpillNumber")
 				return
@@ -1902,7 +1902,7 @@ func (z *RunStatus) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x400
 	}
-	if z.EndedSteps == 0 {
+	if z.EndedStepCount == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x800
 	}
@@ -1995,7 +1995,7 @@ func (z *RunStatus) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x800) == 0 { // if not omitted
 			// string "en"
 			o = append(o, 0xa2, 0x65, 0x6e)
-			o = msgp.AppendInt(o, z.EndedSteps)
+			o = msgp.AppendInt(o, z.EndedStepCount)
 		}
 		if (zb0001Mask & 0x1000) == 0 { // if not omitted
 			// string "ac"
@@ -2161,7 +2161,7 @@ func (z *RunStatus) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "en":
-			z.EndedSteps, bts, err = msgp.ReadIntBytes(bts)
+			z.EndedStepCount, bts, err = msgp.ReadIntBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "EndedSteps")
 				return
@@ -2312,7 +2312,7 @@ func (z *RunStep) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x20000
 	}
-	if z.WaitIndex == 0 {
+	if z.WaitStartLogIndex == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x40000
 	}
@@ -2441,7 +2441,7 @@ func (z *RunStep) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x40000) == 0 { // if not omitted
 			// string "si"
 			o = append(o, 0xa2, 0x73, 0x69)
-			o = msgp.AppendUint64(o, z.WaitIndex)
+			o = msgp.AppendUint64(o, z.WaitStartLogIndex)
 		}
 	}
 	return
@@ -2652,7 +2652,7 @@ func (z *RunStep) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 			}
 		case "si":
-			z.WaitIndex, bts, err = msgp.ReadUint64Bytes(bts)
+			z.WaitStartLogIndex, bts, err = msgp.ReadUint64Bytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "WaitIndex")
 				return

@@ -55,13 +55,13 @@ func (r *Run) Step(id string) *RunStep {
 	return nil
 }
 
-// maxStepScans is the number of lookups above which an index of the steps is cheaper than scanning them.
-const maxStepScans = 16
+// maxLookupsWithoutIndex is the number of lookups above which an index of the steps is cheaper than scanning them.
+const maxLookupsWithoutIndex = 16
 
 // StepFinder returns a function like Step for a caller that makes about n lookups. It is valid until
 // steps are added or removed.
 func (r *Run) StepFinder(n int) func(id string) *RunStep {
-	if n <= maxStepScans {
+	if n <= maxLookupsWithoutIndex {
 		return r.Step
 	}
 	index := make(map[string]*RunStep, len(r.Steps))

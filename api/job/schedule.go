@@ -122,9 +122,9 @@ type Schedule struct {
 	PausedBy string `json:"paused_by,omitempty" msg:"pb,omitempty"`
 	// PausedUntil is when it goes on by itself; zero means never.
 	PausedUntil Time `json:"paused_until,omitempty,omitzero" msg:"pu,omitempty"`
-	// PausedThrough is when it was resumed last: what was planned up to then does not
+	// LastResumedAt is when it was resumed last: what was planned up to then does not
 	// fire.
-	PausedThrough Time `json:"-" msg:"pt,omitempty"`
+	LastResumedAt Time `json:"-" msg:"pt,omitempty"`
 
 	// TickCursor is the planned time up to which every tick has been decided.
 	TickCursor Time `json:"-" msg:"cu"`
@@ -206,8 +206,8 @@ type Tick struct {
 	// Through is the last one of several; zero for one.
 	Through Time `json:"through,omitempty,omitzero" msg:"t,omitempty"`
 	// Count is the number of ticks. CountIsLowerBound is set if not all of them were counted.
-	Count   int  `json:"count" msg:"c"`
-	AtLeast bool `json:"at_least,omitempty" msg:"l,omitempty"`
+	Count             int  `json:"count" msg:"c"`
+	CountIsLowerBound bool `json:"at_least,omitempty" msg:"l,omitempty"`
 	// At is when it was recorded, by the leader's clock.
 	At     Time       `json:"at" msg:"a"`
 	Action TickAction `json:"action" msg:"x"`

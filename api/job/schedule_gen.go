@@ -202,7 +202,7 @@ func (z *Schedule) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x2000
 	}
-	if z.PausedThrough == 0 {
+	if z.LastResumedAt == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x4000
 	}
@@ -306,7 +306,7 @@ func (z *Schedule) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x4000) == 0 { // if not omitted
 			// string "pt"
 			o = append(o, 0xa2, 0x70, 0x74)
-			o = msgp.AppendInt64(o, int64(z.PausedThrough))
+			o = msgp.AppendInt64(o, int64(z.LastResumedAt))
 		}
 		// string "cu"
 		o = append(o, 0xa2, 0x63, 0x75)
@@ -507,7 +507,7 @@ func (z *Schedule) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					err = msgp.WrapError(err, "PausedThrough")
 					return
 				}
-				z.PausedThrough = Time(zb0008)
+				z.LastResumedAt = Time(zb0008)
 			}
 		case "cu":
 			{
@@ -1080,7 +1080,7 @@ func (z *Tick) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x4
 	}
-	if z.AtLeast == false {
+	if z.CountIsLowerBound == false {
 		zb0001Len--
 		zb0001Mask |= 0x10
 	}
@@ -1118,7 +1118,7 @@ func (z *Tick) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x10) == 0 { // if not omitted
 			// string "l"
 			o = append(o, 0xa1, 0x6c)
-			o = msgp.AppendBool(o, z.AtLeast)
+			o = msgp.AppendBool(o, z.CountIsLowerBound)
 		}
 		// string "a"
 		o = append(o, 0xa1, 0x61)
@@ -1196,7 +1196,7 @@ func (z *Tick) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "l":
-			z.AtLeast, bts, err = msgp.ReadBoolBytes(bts)
+			z.CountIsLowerBound, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "AtLeast")
 				return

@@ -52,8 +52,8 @@ type Workflow struct {
 	CreatedAfterID ID `json:"-" msg:"si,omitempty"`
 	// Runs counts its runs by state, but for those that are a part of another one.
 	Runs RunCounts `json:"runs" msg:"r"`
-	// OpenChildren counts the open runs that Runs omits because they have a parent.
-	OpenChildren int64 `json:"-" msg:"oc,omitempty"`
+	// OpenChildRunCount counts the open runs that Runs omits because they have a parent.
+	OpenChildRunCount int64 `json:"-" msg:"oc,omitempty"`
 }
 
 // MaxWorkflowVersion is the highest workflow version that a request may name.
@@ -61,21 +61,21 @@ const MaxWorkflowVersion = min(math.MaxInt, 1<<53-1)
 
 // VersionGap is a range of unused version numbers: those between LastBefore and FirstAfter, exclusive.
 type VersionGap struct {
-	After int `msg:"a"`
-	Next  int `msg:"n"`
+	LastBefore int `msg:"a"`
+	FirstAfter int `msg:"n"`
 }
 
 // HasVersion reports whether the workflow has the given version.
 func (w *Workflow) HasVersion(version int) bool {
 	return version >= 1 && version <= w.Version &&
-		!slices.ContainsFunc(w.VersionGaps, func(g VersionGap) bool { return g.After < version && version < g.Next })
+		!slices.ContainsFunc(w.VersionGaps, func(g VersionGap) bool { return g.LastBefore < version && version < g.FirstAfter })
 }
 
 // VersionBefore returns the version that precedes the given one, or zero for the first.
 func (w *Workflow) VersionBefore(version int) int {
 	for _, g := range w.VersionGaps {
-		if g.After < version && version <= g.Next {
-			return g.After
+		if g.LastBefore < version && version <= g.FirstAfter {
+			return g.LastBefore
 		}
 	}
 	return version - 1

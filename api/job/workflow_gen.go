@@ -51,10 +51,10 @@ func (z VersionGap) MarshalMsg(b []byte) (o []byte, err error) {
 	// map header, size 2
 	// string "a"
 	o = append(o, 0x82, 0xa1, 0x61)
-	o = msgp.AppendInt(o, z.After)
+	o = msgp.AppendInt(o, z.LastBefore)
 	// string "n"
 	o = append(o, 0xa1, 0x6e)
-	o = msgp.AppendInt(o, z.Next)
+	o = msgp.AppendInt(o, z.FirstAfter)
 	return
 }
 
@@ -77,13 +77,13 @@ func (z *VersionGap) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		}
 		switch msgp.UnsafeString(field) {
 		case "a":
-			z.After, bts, err = msgp.ReadIntBytes(bts)
+			z.LastBefore, bts, err = msgp.ReadIntBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "After")
 				return
 			}
 		case "n":
-			z.Next, bts, err = msgp.ReadIntBytes(bts)
+			z.FirstAfter, bts, err = msgp.ReadIntBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Next")
 				return
@@ -153,7 +153,7 @@ func (z *Workflow) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x4000
 	}
-	if z.OpenChildren == 0 {
+	if z.OpenChildRunCount == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x10000
 	}
@@ -186,10 +186,10 @@ func (z *Workflow) MarshalMsg(b []byte) (o []byte, err error) {
 				// map header, size 2
 				// string "a"
 				o = append(o, 0x82, 0xa1, 0x61)
-				o = msgp.AppendInt(o, z.VersionGaps[za0001].After)
+				o = msgp.AppendInt(o, z.VersionGaps[za0001].LastBefore)
 				// string "n"
 				o = append(o, 0xa1, 0x6e)
-				o = msgp.AppendInt(o, z.VersionGaps[za0001].Next)
+				o = msgp.AppendInt(o, z.VersionGaps[za0001].FirstAfter)
 			}
 		}
 		// string "rv"
@@ -245,7 +245,7 @@ func (z *Workflow) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x10000) == 0 { // if not omitted
 			// string "oc"
 			o = append(o, 0xa2, 0x6f, 0x63)
-			o = msgp.AppendInt64(o, z.OpenChildren)
+			o = msgp.AppendInt64(o, z.OpenChildRunCount)
 		}
 	}
 	return
@@ -321,13 +321,13 @@ func (z *Workflow) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					}
 					switch msgp.UnsafeString(field) {
 					case "a":
-						z.VersionGaps[za0001].After, bts, err = msgp.ReadIntBytes(bts)
+						z.VersionGaps[za0001].LastBefore, bts, err = msgp.ReadIntBytes(bts)
 						if err != nil {
 							err = msgp.WrapError(err, "VersionGaps", za0001, "After")
 							return
 						}
 					case "n":
-						z.VersionGaps[za0001].Next, bts, err = msgp.ReadIntBytes(bts)
+						z.VersionGaps[za0001].FirstAfter, bts, err = msgp.ReadIntBytes(bts)
 						if err != nil {
 							err = msgp.WrapError(err, "VersionGaps", za0001, "Next")
 							return
@@ -436,7 +436,7 @@ func (z *Workflow) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 			}
 		case "oc":
-			z.OpenChildren, bts, err = msgp.ReadInt64Bytes(bts)
+			z.OpenChildRunCount, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "OpenChildren")
 				return

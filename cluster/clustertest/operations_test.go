@@ -42,7 +42,7 @@ func TestBulkOperationSurvivesFailovers(t *testing.T) {
 	if err := model.RestrictFilterStates(job.BulkRedrive, &f); err != nil {
 		t.Fatal(err)
 	}
-	id := x.Propose(x.Leader(), command.Item{Command: &command.StartOperation{Action: job.BulkRedrive, Filter: f.String(), Total: n}})[0].Job
+	id := x.Propose(x.Leader(), command.Item{Command: &command.StartOperation{Action: job.BulkRedrive, Filter: f.String(), MatchedJobCount: n}})[0].Job
 	for _, done := range []int64{2000, 6000} {
 		l := x.Leader()
 		for o := operationOnNode(t, l, id); o.Done < done; o = operationOnNode(t, l, id) {

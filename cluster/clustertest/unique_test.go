@@ -17,7 +17,7 @@ func TestConcurrentUniqueSubmissions(t *testing.T) {
 	t.Parallel()
 	const clients, digests = 64, 5
 	c := Start(t, Config{RealFSM: true})
-	c.Propose(c.Leader(), command.Item{Command: &command.Migrate{To: schema.NewestVersion}})
+	c.Propose(c.Leader(), command.Item{Command: &command.Migrate{ToVersion: schema.NewestVersion}})
 	created := make([]map[job.ID]int, digests) // by digest, how many clients were told that it is theirs
 	for i := range created {
 		created[i] = map[job.ID]int{}

@@ -36,14 +36,14 @@ func (p *Proposer) ProposeBackground(ctx context.Context, items []command.Item) 
 // nextBackgroundPartSize returns how many items fit into one entry, at least one, and their weight.
 func (p *Proposer) nextBackgroundPartSize(items []command.Item) (n int, weight int64) {
 	for size := 0; n < min(len(items), p.cfg.MaxEntryItems); n++ {
-		if size += items[n].Size(); size > p.cfg.MaxEntryBytes && n > 0 {
+		if size += items[n].MaxEncodedSize(); size > p.cfg.MaxEntryBytes && n > 0 {
 			break
 		}
 	}
 	n, touchedBytes := p.cfg.FitItemsInEntry(items[:n], p.cfg.MaxEntryTouchedRowBytes)
 	size := 0
 	for i := range n {
-		size += items[i].Size()
+		size += items[i].MaxEncodedSize()
 	}
 	return n, max(weightOf(n, p.cfg.MaxEntryItems), weightOf(size, p.cfg.MaxEntryBytes), weightOf(touchedBytes, p.cfg.MaxEntryTouchedRowBytes))
 }

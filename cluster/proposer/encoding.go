@@ -18,7 +18,7 @@ var errMalformedForward = errors.New("forwarded calls: truncated or malformed")
 
 // appendCalls encodes a request.
 func appendCalls(b []byte, calls []*proposeCall, version string) ([]byte, error) {
-	e := command.Entry{Version: version}
+	e := command.Entry{WriterVersion: version}
 	b = msgp.AppendArrayHeader(b, uint32(len(calls))) //nolint:gosec // bounded by maxForwardItems
 	for _, c := range calls {
 		b = msgp.AppendInt(b, len(c.items))
@@ -65,13 +65,13 @@ func decodeCalls(b []byte, version string) ([][]command.Item, error) {
 	if err != nil {
 		return nil, err
 	}
-	if e.Version != version {
+	if e.WriterVersion != version {
 		reencoded, err := e.Append(nil)
 		if err != nil {
 			return nil, err
 		}
 		if len(reencoded) < len(b) {
-			return nil, &unknownFieldsError{e.Version}
+			return nil, &unknownFieldsError{e.WriterVersion}
 		}
 	}
 	rest := e.Items

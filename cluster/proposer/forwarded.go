@@ -131,7 +131,7 @@ func isLeaderOutdated(err error) bool {
 func decodeFailureError(err error) error {
 	const code, hint = codeLeaderOutdated, "bring all nodes to the same version"
 	if e, ok := errors.AsType[*command.UnknownKindError](err); ok {
-		return job.Errorf(job.Unavailable, code, "the leader does not know commands of kind %d, which version %q has written", e.Kind, e.Version).WithHint(hint)
+		return job.Errorf(job.Unavailable, code, "the leader does not know commands of kind %d, which version %q has written", e.Kind, e.WriterVersion).WithHint(hint)
 	}
 	if e, ok := errors.AsType[*unknownFieldsError](err); ok {
 		return job.Errorf(job.Unavailable, code, "the leader does not know all options of this request, which version %q has forwarded", e.version).WithHint(hint)

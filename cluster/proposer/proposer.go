@@ -191,7 +191,7 @@ func validatedSize(items []command.Item) (int, error) {
 		case len(items[i].Namespace) > command.MaxNameBytes || len(items[i].Actor) > command.MaxNameBytes:
 			return 0, job.Errorf(job.Invalid, "name_too_long", "the name of a namespace or a token may have %d bytes", command.MaxNameBytes)
 		}
-		n := items[i].Size()
+		n := items[i].MaxEncodedSize()
 		if n > maxItemBytes {
 			return 0, job.Errorf(job.TooLarge, "command_too_large", "the request is recorded as one piece and may have %d MiB", maxItemBytes>>20)
 		}
@@ -227,7 +227,7 @@ func (p *Proposer) proposeLoop() {
 
 // encode returns a log entry of exactly the size needed: raft keeps it for a while.
 func (p *Proposer) encode(items []command.Item) ([]byte, error) {
-	e := command.Entry{Time: job.TimeOf(wallclock.Now()), Version: p.cfg.Version, Items: items}
+	e := command.Entry{LeaderTime: job.TimeOf(wallclock.Now()), WriterVersion: p.cfg.Version, Items: items}
 	b, err := e.Append(p.encodeBuf[:0])
 	if err != nil {
 		return nil, err

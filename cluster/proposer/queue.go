@@ -229,7 +229,7 @@ func (q *callQueue) fillEntry(e *inflightEntry) {
 func (q *callQueue) fitsInEntry(e *inflightEntry, c *proposeCall, small bool) bool {
 	n, size, touchedBytes := len(c.items), c.encodedBytesBound, c.currentSpan().touchedRowBytes
 	if !small {
-		n, size = 1, c.items[c.nextItemIndex].Size()
+		n, size = 1, c.items[c.nextItemIndex].MaxEncodedSize()
 	}
 	return len(e.items) == 0 || len(e.items)+n <= q.maxEntryItems && e.encodedBytesBound+size <= q.maxEntryBytes && e.touchedRowBytes+touchedBytes <= q.maxEntryTouchedRowBytes
 }
@@ -240,7 +240,7 @@ func (q *callQueue) fillPart(e *inflightEntry, c *proposeCall) {
 	s := c.currentSpan()
 	e.touchedRowBytes += s.touchedRowBytes
 	for c.nextItemIndex < s.endIndex && len(e.items) < q.maxEntryItems {
-		size := c.items[c.nextItemIndex].Size()
+		size := c.items[c.nextItemIndex].MaxEncodedSize()
 		if e.encodedBytesBound+size > q.maxEntryBytes && len(e.items) > 0 {
 			break
 		}

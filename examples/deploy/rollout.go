@@ -61,8 +61,8 @@ func fetchAppStates(ctx context.Context, c *client.Client, selector string) (map
 				return nil, err
 			}
 			all[part.Answer.Agent] = s
-		case part.End != nil && len(part.End.Silent) > 0:
-			return nil, fmt.Errorf("%v do not answer", part.End.Silent)
+		case part.End != nil && len(part.End.UnresponsiveAgents) > 0:
+			return nil, fmt.Errorf("%v do not answer", part.End.UnresponsiveAgents)
 		}
 	}
 	return all, nil

@@ -39,16 +39,16 @@ func CheckFreeSpace(path string, size, reserve int64) error {
 	if err != nil {
 		return job.Errorf(job.Invalid, "backup_folder", "the folder %s cannot be used (%v)", filepath.Dir(path), err)
 	}
-	if need := SpaceNeeded(size, reserve); free < need {
+	if need := FreeBytesNeeded(size, reserve); free < need {
 		return job.Errorf(job.Unavailable, "disk_full", "the disk that holds %s has %d MiB free, and %d MiB are needed; add disk space",
 			path, free>>20, disk.CeilMiB(need))
 	}
 	return nil
 }
 
-// SpaceNeeded returns the free bytes that a backup file of the given size needs. The file may use most
+// FreeBytesNeeded returns the free bytes that a backup file of the given size needs. The file may use most
 // of the disk reserve, because a backup must still fit when the cluster stops accepting work.
-func SpaceNeeded(size, reserve int64) int64 {
+func FreeBytesNeeded(size, reserve int64) int64 {
 	if reserve == 0 {
 		return size + backupHeadroomBytes
 	}
@@ -77,7 +77,7 @@ func Create(ctx context.Context, path string, createdAt time.Time, version strin
 		return info, err
 	}
 	consistent := func(ctx context.Context, tx database.Queryer) (err error) {
-		info.Anomalies, err = integrity.Check(ctx, tx, info.Index)
+		info.Anomalies, err = integrity.Check(ctx, tx, info.AppliedIndex)
 		return err
 	}
 	if err := database.RunFileChecks(ctx, part, integrity.CheckRowChecksums, consistent); err != nil {
@@ -86,7 +86,7 @@ func Create(ctx context.Context, path string, createdAt time.Time, version strin
 	if err := AddTrailer(ctx, part); err != nil {
 		return info, err
 	}
-	info.Size += TrailerSize
+	info.SizeBytes += TrailerSize
 	if err := database.SyncPath(part); err != nil {
 		return info, err
 	}

@@ -42,7 +42,7 @@ func pauseAllSchedules(ctx context.Context, tx *sql.Tx, reason string) (int, err
 	if err := tx.QueryRowContext(ctx, "SELECT (SELECT * FROM pragma_user_version), last_time FROM meta").Scan(&version, &now); err != nil || version < schema.VersionSchedules {
 		return 0, err
 	}
-	list, err := activeSchedules(ctx, tx)
+	list, err := unpausedSchedules(ctx, tx)
 	if err != nil {
 		return 0, err
 	}
@@ -63,7 +63,7 @@ func pauseAllSchedules(ctx context.Context, tx *sql.Tx, reason string) (int, err
 	return len(list), nil
 }
 
-func activeSchedules(ctx context.Context, tx *sql.Tx) (list []*job.Schedule, err error) {
+func unpausedSchedules(ctx context.Context, tx *sql.Tx) (list []*job.Schedule, err error) {
 	rows, err := tx.QueryContext(ctx, "SELECT doc FROM schedules ORDER BY name")
 	if err != nil {
 		return nil, err

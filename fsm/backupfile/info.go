@@ -21,13 +21,13 @@ type Info struct {
 	CreatedAt job.Time
 	// ClusterID is that of the cluster it was made in.
 	ClusterID string
-	// Index and Term are those of the last log entry that it holds.
-	Index, Term uint64
+	// AppliedIndex and Term are those of the last log entry that it holds.
+	AppliedIndex, AppliedTerm uint64
 	// LastID is the highest ID that had been issued.
 	LastID job.ID
 	// ProgramVersion is that of the program that made it.
 	ProgramVersion string
-	Size           int64
+	SizeBytes      int64
 	// Anomalies are those of the rows. Only Machine.Backup sets them.
 	Anomalies job.AnomalyReport
 }
@@ -61,7 +61,7 @@ func checkBackupHeader(path string) error {
 	header := make([]byte, 72)
 	if _, err := io.ReadFull(f, header); err != nil || !bytes.HasPrefix(header, []byte("SQLite format 3\x00")) ||
 		binary.BigEndian.Uint32(header[68:]) != schema.ApplicationID {
-		return errForeignBackup()
+		return errNotABackup()
 	}
 	if version := int(binary.BigEndian.Uint32(header[60:])); version > schema.NewestVersion && version < 1000 {
 		return errNewerBackup(version)
@@ -69,7 +69,7 @@ func checkBackupHeader(path string) error {
 	return nil
 }
 
-func errForeignBackup() error {
+func errNotABackup() error {
 	return job.Errorf(job.Invalid, "backup_foreign", "the file is not a backup of Orrery; give one that `orrery backup` has made")
 }
 
@@ -95,7 +95,7 @@ func readBackupInfo(ctx context.Context, path string) (info Info, err error) {
 	if err != nil {
 		return info, job.Errorf(job.Invalid, "backup_unreadable", "the file %s cannot be read (%s)", path, database.PathErrorReason(err))
 	}
-	info.Size = stat.Size()
+	info.SizeBytes = stat.Size()
 	db, err := database.OpenImmutable(path)
 	if err != nil {
 		return info, err
@@ -107,7 +107,7 @@ func readBackupInfo(ctx context.Context, path string) (info Info, err error) {
 		return info, bad(err)
 	}
 	if app != schema.ApplicationID || version < 1 {
-		return info, errForeignBackup()
+		return info, errNotABackup()
 	}
 	if int(version) > schema.NewestVersion {
 		return info, errNewerBackup(int(version))
@@ -132,13 +132,13 @@ func readBackupInfo(ctx context.Context, path string) (info Info, err error) {
 	if err := db.QueryRowContext(ctx, sqlReadBackup).Scan(&at, &info.ClusterID, &index, &term, &info.ProgramVersion, &info.LastID); err != nil {
 		return info, bad(err)
 	}
-	info.CreatedAt, info.Index, info.Term = job.Time(at), uint64(index), uint64(term) //nolint:gosec // log indexes
+	info.CreatedAt, info.AppliedIndex, info.AppliedTerm = job.Time(at), uint64(index), uint64(term) //nolint:gosec // log indexes
 	return info, nil
 }
 
 // backupInvariants are what must be true of a backup besides. Its log index is that of the
 // last entry that it holds, and stays far from where numbers end.
 var backupInvariants = append(slices.Clone(database.Invariants), []database.Invariant{
-	{Violation: "it does not say once when it was made", Query: "SELECT count(*) <> 1 FROM backup"},
-	{Violation: "its log index or term is none", Query: "SELECT count(*) FROM backup WHERE applied_index NOT BETWEEN 0 AND 1 << 53 OR applied_term NOT BETWEEN 0 AND 1 << 31"},
+	{ViolationMessage: "it does not say once when it was made", ViolationCountSQL: "SELECT count(*) <> 1 FROM backup"},
+	{ViolationMessage: "its log index or term is none", ViolationCountSQL: "SELECT count(*) FROM backup WHERE applied_index NOT BETWEEN 0 AND 1 << 53 OR applied_term NOT BETWEEN 0 AND 1 << 31"},
 }...)

@@ -40,10 +40,10 @@ type RestoreTarget struct {
 
 	ClusterID     string
 	SchemaVersion int
-	// LastID, LastChunkID and LastTime are the cluster's counters, which must not decrease.
-	LastID      job.ID
-	LastChunkID int64
-	LastTime    job.Time
+	// LastID, LastLogChunkID and LastEntryTime are the cluster's counters, which must not decrease.
+	LastID         job.ID
+	LastLogChunkID int64
+	LastEntryTime  job.Time
 	// Now is the time of the restore.
 	Now job.Time
 	// LongestLease is the longest lease that the cluster's agents may hold.
@@ -63,7 +63,7 @@ func ToSnapshot(ctx context.Context, path string, to RestoreTarget) error {
 			return err
 		}
 		_, err := tx.ExecContext(ctx, sqlRestoreBackup, int64(to.Index), int64(to.Term), int64(to.ConfigurationIndex), record.CopyWithChecksum(to.Configuration), //nolint:gosec // log indexes
-			to.ClusterID, int64(to.LastID), to.LastChunkID, int64(to.LastTime), int64(to.Now))
+			to.ClusterID, int64(to.LastID), to.LastLogChunkID, int64(to.LastEntryTime), int64(to.Now))
 		if err != nil {
 			return err
 		}
@@ -84,14 +84,14 @@ func ToSnapshot(ctx context.Context, path string, to RestoreTarget) error {
 	return nil
 }
 
-// ConvertToStandalone turns a copy that CopyContents has written into the database of a node that belongs to no
+// ConvertToStandalone turns a copy that CopyWithoutTrailer has written into the database of a node that belongs to no
 // cluster, positioned at the given log index and term.
 func ConvertToStandalone(ctx context.Context, path string, index, term uint64) error {
 	return database.ExecOnFile(ctx, path, sqlRestoreBackup, int64(index), int64(term), int64(0), nil, "", int64(0), int64(0), int64(0), int64(job.TimeOf(time.Now()))) //nolint:gosec // log indexes
 }
 
-// CopyContents verifies the trailer of a backup and copies the database without it to a new file.
-func CopyContents(ctx context.Context, from, to string) (err error) {
+// CopyWithoutTrailer verifies the trailer of a backup and copies the database without it to a new file.
+func CopyWithoutTrailer(ctx context.Context, from, to string) (err error) {
 	size, err := checkTrailer(ctx, from)
 	if err != nil {
 		return err

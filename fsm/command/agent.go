@@ -18,8 +18,8 @@ import (
 type LabelAgents struct {
 	IDs []string   `msg:"i"`
 	Set job.Labels `msg:"s,omitempty"`
-	// Reset are the keys of labels that the server no longer has.
-	Reset []string `msg:"r,omitempty"`
+	// RemoveKeys are the keys of labels that the server no longer has.
+	RemoveKeys []string `msg:"r,omitempty"`
 }
 
 // Kind implements Command.
@@ -42,12 +42,12 @@ func (*CordonAgents) Kind() Kind { return KindCordonAgents }
 // OrderAgents tells agents to stop or to restart. Those that have left are passed over.
 type OrderAgents struct {
 	IDs []string `msg:"i"`
-	// Action is zero for an order that has been carried out, of which CompletedIndex is the index.
-	Action         job.OrderAction `msg:"t,omitempty"`
-	Immediate      bool            `msg:"n,omitempty"`
-	Until          job.Time        `msg:"u,omitempty"` // see job.Order
-	Reason         string          `msg:"r,omitempty"`
-	CompletedIndex uint64          `msg:"d,omitempty"`
+	// Action is zero for an order that has been carried out, of which CompletedOrderIndex is the index.
+	Action              job.OrderAction `msg:"t,omitempty"`
+	Immediate           bool            `msg:"n,omitempty"`
+	Deadline            job.Time        `msg:"u,omitempty"` // see job.Order
+	Reason              string          `msg:"r,omitempty"`
+	CompletedOrderIndex uint64          `msg:"d,omitempty"`
 }
 
 // Kind implements Command.
@@ -55,5 +55,5 @@ func (*OrderAgents) Kind() Kind { return KindOrderAgents }
 
 // MinSchemaVersion implements Versioned.
 func (a *OrderAgents) MinSchemaVersion() int {
-	return schemaVersionIf(a.Action == job.OrderDrain || a.Until != 0, schema.VersionPlacement)
+	return schemaVersionIf(a.Action == job.OrderDrain || a.Deadline != 0, schema.VersionPlacement)
 }

@@ -161,7 +161,7 @@ func (z *LabelAgents) MarshalMsg(b []byte) (o []byte, err error) {
 	zb0001Len := uint32(3)
 	var zb0001Mask uint8 /* 3 bits */
 	_ = zb0001Mask
-	if len(z.Reset) == 0 {
+	if len(z.RemoveKeys) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x4
 	}
@@ -189,12 +189,12 @@ func (z *LabelAgents) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x4) == 0 { // if not omitted
 			// string "r"
 			o = append(o, 0xa1, 0x72)
-			o = msgp.AppendArrayHeader(o, uint32(len(z.Reset)))
-			if uint32(len(z.Reset)) > zb59d5b29limitArrays {
+			o = msgp.AppendArrayHeader(o, uint32(len(z.RemoveKeys)))
+			if uint32(len(z.RemoveKeys)) > zb59d5b29limitArrays {
 				return nil, msgp.ErrLimitExceeded
 			}
-			for za0002 := range z.Reset {
-				o = msgp.AppendString(o, z.Reset[za0002])
+			for za0002 := range z.RemoveKeys {
+				o = msgp.AppendString(o, z.RemoveKeys[za0002])
 			}
 		}
 	}
@@ -263,13 +263,13 @@ func (z *LabelAgents) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.ErrLimitExceeded
 				return
 			}
-			if cap(z.Reset) >= int(zb0003) {
-				z.Reset = (z.Reset)[:zb0003]
+			if cap(z.RemoveKeys) >= int(zb0003) {
+				z.RemoveKeys = (z.RemoveKeys)[:zb0003]
 			} else {
-				z.Reset = make([]string, zb0003)
+				z.RemoveKeys = make([]string, zb0003)
 			}
-			for za0002 := range z.Reset {
-				z.Reset[za0002], bts, err = msgp.ReadStringBytes(bts)
+			for za0002 := range z.RemoveKeys {
+				z.RemoveKeys[za0002], bts, err = msgp.ReadStringBytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Reset", za0002)
 					return
@@ -294,8 +294,8 @@ func (z *LabelAgents) Msgsize() (s int) {
 		s += msgp.StringPrefixSize + len(z.IDs[za0001])
 	}
 	s += 2 + z.Set.Msgsize() + 2 + msgp.ArrayHeaderSize
-	for za0002 := range z.Reset {
-		s += msgp.StringPrefixSize + len(z.Reset[za0002])
+	for za0002 := range z.RemoveKeys {
+		s += msgp.StringPrefixSize + len(z.RemoveKeys[za0002])
 	}
 	return
 }
@@ -315,7 +315,7 @@ func (z *OrderAgents) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x4
 	}
-	if z.Until == 0 {
+	if z.Deadline == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x8
 	}
@@ -323,7 +323,7 @@ func (z *OrderAgents) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x10
 	}
-	if z.CompletedIndex == 0 {
+	if z.CompletedOrderIndex == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x20
 	}
@@ -354,7 +354,7 @@ func (z *OrderAgents) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x8) == 0 { // if not omitted
 			// string "u"
 			o = append(o, 0xa1, 0x75)
-			o = msgp.AppendInt64(o, int64(z.Until))
+			o = msgp.AppendInt64(o, int64(z.Deadline))
 		}
 		if (zb0001Mask & 0x10) == 0 { // if not omitted
 			// string "r"
@@ -364,7 +364,7 @@ func (z *OrderAgents) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x20) == 0 { // if not omitted
 			// string "d"
 			o = append(o, 0xa1, 0x64)
-			o = msgp.AppendUint64(o, z.CompletedIndex)
+			o = msgp.AppendUint64(o, z.CompletedOrderIndex)
 		}
 	}
 	return
@@ -439,7 +439,7 @@ func (z *OrderAgents) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					err = msgp.WrapError(err, "Until")
 					return
 				}
-				z.Until = job.Time(zb0004)
+				z.Deadline = job.Time(zb0004)
 			}
 		case "r":
 			z.Reason, bts, err = msgp.ReadStringBytes(bts)
@@ -448,7 +448,7 @@ func (z *OrderAgents) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "d":
-			z.CompletedIndex, bts, err = msgp.ReadUint64Bytes(bts)
+			z.CompletedOrderIndex, bts, err = msgp.ReadUint64Bytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "CompletedIndex")
 				return

@@ -12,11 +12,11 @@ import "github.com/orrery-io/orrery/api/job"
 type CreateBatch struct {
 	Spec job.BatchSpec `msg:"s"`
 	// KeepOpen allows jobs to be added until CloseBatch. The batch does not end before then.
-	Open bool `msg:"o,omitempty"`
+	KeepOpen bool `msg:"o,omitempty"`
 	// Jobs belong to the batch, whatever their specs say of one.
 	Jobs []Submit `msg:"j,omitempty"`
-	// Caller is as in Submit, for a batch whose parent is closed.
-	Caller *Attempt `msg:"f,omitempty"`
+	// CallerAttempt is as in Submit, for a batch whose parent is closed.
+	CallerAttempt *Attempt `msg:"f,omitempty"`
 }
 
 // Kind implements Command.

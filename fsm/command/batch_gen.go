@@ -164,7 +164,7 @@ func (z *CreateBatch) MarshalMsg(b []byte) (o []byte, err error) {
 	zb0001Len := uint32(4)
 	var zb0001Mask uint8 /* 4 bits */
 	_ = zb0001Mask
-	if z.Open == false {
+	if z.KeepOpen == false {
 		zb0001Len--
 		zb0001Mask |= 0x2
 	}
@@ -172,7 +172,7 @@ func (z *CreateBatch) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x4
 	}
-	if z.Caller == nil {
+	if z.CallerAttempt == nil {
 		zb0001Len--
 		zb0001Mask |= 0x8
 	}
@@ -191,7 +191,7 @@ func (z *CreateBatch) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x2) == 0 { // if not omitted
 			// string "o"
 			o = append(o, 0xa1, 0x6f)
-			o = msgp.AppendBool(o, z.Open)
+			o = msgp.AppendBool(o, z.KeepOpen)
 		}
 		if (zb0001Mask & 0x4) == 0 { // if not omitted
 			// string "j"
@@ -211,10 +211,10 @@ func (z *CreateBatch) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x8) == 0 { // if not omitted
 			// string "f"
 			o = append(o, 0xa1, 0x66)
-			if z.Caller == nil {
+			if z.CallerAttempt == nil {
 				o = msgp.AppendNil(o)
 			} else {
-				o, err = z.Caller.MarshalMsg(o)
+				o, err = z.CallerAttempt.MarshalMsg(o)
 				if err != nil {
 					err = msgp.WrapError(err, "Caller")
 					return
@@ -254,7 +254,7 @@ func (z *CreateBatch) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "o":
-			z.Open, bts, err = msgp.ReadBoolBytes(bts)
+			z.KeepOpen, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Open")
 				return
@@ -288,12 +288,12 @@ func (z *CreateBatch) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				if err != nil {
 					return
 				}
-				z.Caller = nil
+				z.CallerAttempt = nil
 			} else {
-				if z.Caller == nil {
-					z.Caller = new(Attempt)
+				if z.CallerAttempt == nil {
+					z.CallerAttempt = new(Attempt)
 				}
-				bts, err = z.Caller.UnmarshalMsg(bts)
+				bts, err = z.CallerAttempt.UnmarshalMsg(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Caller")
 					return
@@ -318,10 +318,10 @@ func (z *CreateBatch) Msgsize() (s int) {
 		s += z.Jobs[za0001].Msgsize()
 	}
 	s += 2
-	if z.Caller == nil {
+	if z.CallerAttempt == nil {
 		s += msgp.NilSize
 	} else {
-		s += z.Caller.Msgsize()
+		s += z.CallerAttempt.Msgsize()
 	}
 	return
 }

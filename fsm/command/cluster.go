@@ -16,10 +16,10 @@ func (*SetAgent) Kind() Kind { return KindSetAgent }
 // AgentGone records that a session ended. It is passed over when the agent has a
 // newer session.
 type AgentGone struct {
-	// ID is the agent's key.
-	ID      string          `msg:"i"`
-	Session string          `msg:"s"`
-	Status  job.AgentStatus `msg:"t"`
+	// AgentKey is the agent's key.
+	AgentKey string          `msg:"i"`
+	Session  string          `msg:"s"`
+	Status   job.AgentStatus `msg:"t"`
 }
 
 // Kind implements Command.
@@ -41,8 +41,8 @@ type Init struct {
 	ClusterID string `msg:"c"`
 	// PreviousClusterID is the id before, "" for a new cluster.
 	PreviousClusterID string `msg:"r,omitempty"`
-	// Recovered marks the first entry after a recovery. Its index becomes the base of all counters.
-	Recovered bool `msg:"b,omitempty"`
+	// AfterRecovery marks the first entry after a recovery. Its index becomes the base of all counters.
+	AfterRecovery bool `msg:"b,omitempty"`
 }
 
 // Kind implements Command.
@@ -50,7 +50,7 @@ func (*Init) Kind() Kind { return KindInit }
 
 // Migrate brings the schema to a version, on every node at the same entry.
 type Migrate struct {
-	To int `msg:"t"`
+	ToVersion int `msg:"t"`
 }
 
 // Kind implements Command.
@@ -58,7 +58,7 @@ func (*Migrate) Kind() Kind { return KindMigrate }
 
 // TrimFeed drops the stored events up to and including those of an entry.
 type TrimFeed struct {
-	Through uint64 `msg:"t"`
+	ThroughIndex uint64 `msg:"t"`
 }
 
 // Kind implements Command.

@@ -18,7 +18,7 @@ func (z *AgentGone) MarshalMsg(b []byte) (o []byte, err error) {
 	// map header, size 3
 	// string "i"
 	o = append(o, 0x83, 0xa1, 0x69)
-	o = msgp.AppendString(o, z.ID)
+	o = msgp.AppendString(o, z.AgentKey)
 	// string "s"
 	o = append(o, 0xa1, 0x73)
 	o = msgp.AppendString(o, z.Session)
@@ -55,7 +55,7 @@ func (z *AgentGone) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		}
 		switch msgp.UnsafeString(field) {
 		case "i":
-			z.ID, bts, err = msgp.ReadStringBytes(bts)
+			z.AgentKey, bts, err = msgp.ReadStringBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "ID")
 				return
@@ -86,7 +86,7 @@ func (z *AgentGone) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *AgentGone) Msgsize() (s int) {
-	s = 1 + 2 + msgp.StringPrefixSize + len(z.ID) + 2 + msgp.StringPrefixSize + len(z.Session) + 2 + z.Status.Msgsize()
+	s = 1 + 2 + msgp.StringPrefixSize + len(z.AgentKey) + 2 + msgp.StringPrefixSize + len(z.Session) + 2 + z.Status.Msgsize()
 	return
 }
 
@@ -183,7 +183,7 @@ func (z Init) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x2
 	}
-	if z.Recovered == false {
+	if z.AfterRecovery == false {
 		zb0001Len--
 		zb0001Mask |= 0x4
 	}
@@ -203,7 +203,7 @@ func (z Init) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x4) == 0 { // if not omitted
 			// string "b"
 			o = append(o, 0xa1, 0x62)
-			o = msgp.AppendBool(o, z.Recovered)
+			o = msgp.AppendBool(o, z.AfterRecovery)
 		}
 	}
 	return
@@ -244,7 +244,7 @@ func (z *Init) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "b":
-			z.Recovered, bts, err = msgp.ReadBoolBytes(bts)
+			z.AfterRecovery, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Recovered")
 				return
@@ -273,7 +273,7 @@ func (z Migrate) MarshalMsg(b []byte) (o []byte, err error) {
 	// map header, size 1
 	// string "t"
 	o = append(o, 0x81, 0xa1, 0x74)
-	o = msgp.AppendInt(o, z.To)
+	o = msgp.AppendInt(o, z.ToVersion)
 	return
 }
 
@@ -300,7 +300,7 @@ func (z *Migrate) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		}
 		switch msgp.UnsafeString(field) {
 		case "t":
-			z.To, bts, err = msgp.ReadIntBytes(bts)
+			z.ToVersion, bts, err = msgp.ReadIntBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "To")
 				return
@@ -389,7 +389,7 @@ func (z TrimFeed) MarshalMsg(b []byte) (o []byte, err error) {
 	// map header, size 1
 	// string "t"
 	o = append(o, 0x81, 0xa1, 0x74)
-	o = msgp.AppendUint64(o, z.Through)
+	o = msgp.AppendUint64(o, z.ThroughIndex)
 	return
 }
 
@@ -416,7 +416,7 @@ func (z *TrimFeed) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		}
 		switch msgp.UnsafeString(field) {
 		case "t":
-			z.Through, bts, err = msgp.ReadUint64Bytes(bts)
+			z.ThroughIndex, bts, err = msgp.ReadUint64Bytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Through")
 				return

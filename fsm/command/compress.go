@@ -20,15 +20,15 @@ const (
 	maxCompressBytes = minlz.MaxBlockSize
 )
 
-// bufferPool has buffers for packing and unpacking.
-var bufferPool = sync.Pool{New: func() any { return new([]byte) }}
+// compressionBufferPool has buffers for packing and unpacking.
+var compressionBufferPool = sync.Pool{New: func() any { return new([]byte) }}
 
-// maxPooledBytes is how large a buffer may be that is used again.
-const maxPooledBytes = 4 << 20
+// maxPooledBufferBytes is how large a buffer may be that is used again.
+const maxPooledBufferBytes = 4 << 20
 
 func releaseBuffer(buffer *[]byte) {
-	if cap(*buffer) <= maxPooledBytes {
-		bufferPool.Put(buffer)
+	if cap(*buffer) <= maxPooledBufferBytes {
+		compressionBufferPool.Put(buffer)
 	}
 }
 
@@ -38,7 +38,7 @@ func Compress(entry []byte) []byte {
 	if len(entry) < minCompressBytes || len(entry) > maxCompressBytes {
 		return slices.Clone(entry)
 	}
-	buffer, _ := bufferPool.Get().(*[]byte)
+	buffer, _ := compressionBufferPool.Get().(*[]byte)
 	defer releaseBuffer(buffer)
 	b, err := minlz.AppendEncoded(append((*buffer)[:0], compressedFormat), entry, minlz.LevelFastest)
 	if err != nil || len(b) > len(entry)*7/8 {
@@ -51,9 +51,9 @@ func Compress(entry []byte) []byte {
 func decodeCompressed(b []byte) (*Entry, error) {
 	n, err := minlz.DecodedLen(b)
 	if err != nil || n > maxCompressBytes || n == 0 {
-		return nil, errTruncated
+		return nil, errMalformedEntry
 	}
-	buffer, _ := bufferPool.Get().(*[]byte)
+	buffer, _ := compressionBufferPool.Get().(*[]byte)
 	defer releaseBuffer(buffer)
 	plain, err := minlz.Decode(slices.Grow((*buffer)[:0], n), b)
 	if err != nil {
@@ -61,7 +61,7 @@ func decodeCompressed(b []byte) (*Entry, error) {
 	}
 	*buffer = plain
 	if len(plain) == 0 || plain[0] == compressedFormat {
-		return nil, errTruncated
+		return nil, errMalformedEntry
 	}
 	return Decode(plain)
 }

@@ -33,16 +33,16 @@ type Item struct {
 
 // Entry is what one log entry carries.
 type Entry struct {
-	// Time is the leader's clock when it proposed. The state machine takes the time
+	// LeaderTime is the leader's clock when it proposed. The state machine takes the time
 	// of the entry before when that is later.
-	Time job.Time
-	// Version is that of the program that wrote the entry.
-	Version string
-	Items   []Item
+	LeaderTime job.Time
+	// WriterVersion is that of the program that wrote the entry.
+	WriterVersion string
+	Items         []Item
 }
 
-// MaxItems bounds what the decoder takes, far above what the proposer makes.
-const MaxItems = 100_000
+// MaxItemsPerEntry bounds what the decoder takes, far above what the proposer makes.
+const MaxItemsPerEntry = 100_000
 
 // entryFormat is the first byte of an entry. A new layout gets a new number.
 const entryFormat = 3
@@ -51,16 +51,16 @@ const entryFormat = 3
 // program does not know. The node must stop: passing over it would let its state
 // diverge.
 type UnknownKindError struct {
-	Kind    Kind
-	Version string
+	Kind          Kind
+	WriterVersion string
 }
 
 // Error implements error.
 func (e *UnknownKindError) Error() string {
-	return fmt.Sprintf("the log holds a command of kind %d, written by version %q, that this version does not know; start this node with that version or a newer one", e.Kind, e.Version)
+	return fmt.Sprintf("the log holds a command of kind %d, written by version %q, that this version does not know; start this node with that version or a newer one", e.Kind, e.WriterVersion)
 }
 
-var errTruncated = errors.New("entry: truncated or malformed")
+var errMalformedEntry = errors.New("entry: truncated or malformed")
 
 // Append encodes e at the end of b. The layout is the format byte, then in
 // MessagePack: time, version, number of items, and for each item its namespace and actor
@@ -68,9 +68,9 @@ var errTruncated = errors.New("entry: truncated or malformed")
 // as a map.
 func (e *Entry) Append(b []byte) ([]byte, error) {
 	b = append(b, entryFormat)
-	b = msgp.AppendInt64(b, int64(e.Time))
-	b = msgp.AppendString(b, e.Version)
-	b = msgp.AppendArrayHeader(b, uint32(len(e.Items))) //nolint:gosec // bounded by MaxItems
+	b = msgp.AppendInt64(b, int64(e.LeaderTime))
+	b = msgp.AppendString(b, e.WriterVersion)
+	b = msgp.AppendArrayHeader(b, uint32(len(e.Items))) //nolint:gosec // bounded by MaxItemsPerEntry
 	var err error
 	var before *Item
 	for i := range e.Items {
@@ -83,7 +83,7 @@ func (e *Entry) Append(b []byte) ([]byte, error) {
 }
 
 func (it *Item) append(b []byte, before *Item) ([]byte, error) {
-	b, err := it.appendScope(b, before)
+	b, err := it.appendNamespaceAndActor(b, before)
 	if err != nil {
 		return nil, err
 	}
@@ -92,13 +92,15 @@ func (it *Item) append(b []byte, before *Item) ([]byte, error) {
 	return it.Command.MarshalMsg(b)
 }
 
-// Size is an upper bound for the encoded size of the item, in bytes.
-func (it *Item) Size() int { return it.scopeSize() + 2 + it.Request.size() + it.Command.Msgsize() }
+// MaxEncodedSize is an upper bound for the encoded size of the item, in bytes.
+func (it *Item) MaxEncodedSize() int {
+	return it.namespaceAndActorSize() + 2 + it.Request.maxEncodedSize() + it.Command.Msgsize()
+}
 
 // Decode reads an entry, packed or not. The result does not share memory with b.
 func Decode(b []byte) (*Entry, error) {
 	if len(b) == 0 {
-		return nil, errTruncated
+		return nil, errMalformedEntry
 	}
 	if b[0] == compressedFormat {
 		return decodeCompressed(b[1:])
@@ -110,33 +112,33 @@ func Decode(b []byte) (*Entry, error) {
 	if err != nil {
 		return nil, fmt.Errorf("entry time: %w", err)
 	}
-	e := &Entry{Time: job.Time(t)}
-	if e.Version, b, err = msgp.ReadStringBytes(b); err != nil {
+	e := &Entry{LeaderTime: job.Time(t)}
+	if e.WriterVersion, b, err = msgp.ReadStringBytes(b); err != nil {
 		return nil, fmt.Errorf("entry version: %w", err)
 	}
 	n, b, err := msgp.ReadArrayHeaderBytes(b)
 	if err != nil {
 		return nil, fmt.Errorf("entry size: %w", err)
 	}
-	if n > MaxItems || int(n) > len(b) {
-		return nil, errTruncated
+	if n > MaxItemsPerEntry || int(n) > len(b) {
+		return nil, errMalformedEntry
 	}
 	e.Items = make([]Item, n)
 	var before *Item
 	for i := range e.Items {
-		if b, err = e.Items[i].decode(b, before, e.Version); err != nil {
+		if b, err = e.Items[i].decode(b, before, e.WriterVersion); err != nil {
 			return nil, fmt.Errorf("entry item %d: %w", i, err)
 		}
 		before = &e.Items[i]
 	}
 	if len(b) != 0 {
-		return nil, errTruncated
+		return nil, errMalformedEntry
 	}
 	return e, nil
 }
 
 func (it *Item) decode(b []byte, before *Item, version string) ([]byte, error) {
-	b, err := it.decodeScope(b, before)
+	b, err := it.decodeNamespaceAndActor(b, before)
 	if err != nil {
 		return nil, err
 	}
@@ -148,7 +150,7 @@ func (it *Item) decode(b []byte, before *Item, version string) ([]byte, error) {
 		return nil, err
 	}
 	if it.Command = newPooled(Kind(k)); it.Command == nil {
-		return nil, &UnknownKindError{Kind: Kind(k), Version: version}
+		return nil, &UnknownKindError{Kind: Kind(k), WriterVersion: version}
 	}
 	return it.Command.UnmarshalMsg(b)
 }

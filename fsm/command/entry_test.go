@@ -38,65 +38,65 @@ func sampleCommands() []Command {
 		Collect:   &job.Collect{Key: "k", Max: 2, Wait: 1},
 		DependsOn: &job.DependsOn{Jobs: []job.ID{1}, Items: []int{2}, OnFailure: job.DependencyFailureWait},
 	}
-	assign := Assign{Agent: "a", Session: "s", Node: "n", Rates: []RateCharge{{Key: "k", DelayMicros: 1}}}
-	submit := Submit{Spec: spec, Delay: 12, ExpiresIn: 13, BodyHash: []byte{9}, Assign: &assign, CompletedDeps: []job.ID{1}, Caller: &Attempt{Job: 1, Fence: 2}, Step: &job.StepRef{Run: 1, Step: "s", Item: 2}}
+	assign := Assign{Agent: "a", Session: "s", Node: "n", RateCharges: []RateCharge{{Key: "k", DelayMicros: 1}}}
+	submit := Submit{Spec: spec, Delay: 12, ExpiresIn: 13, BodyHash: []byte{9}, Assign: &assign, CompletedDeps: []job.ID{1}, CallerAttempt: &Attempt{Job: 1, Fence: 2}, RunStep: &job.StepRef{Run: 1, Step: "s", Item: 2}}
 	return append(registeredSamples, []Command{
 		&submit,
 		&SubmitAll{Jobs: []Submit{submit, {Spec: job.Spec{Type: "x", Queue: "q", Metadata: job.Labels{{Key: "k", Value: "v"}}}}}},
 		&AdvanceRun{
-			Run: 1, ExpectedTransition: 2, Transition: model.RunTransition{ConsumedMessages: 1, Status: job.RunStatus{State: job.RunRunning}, Steps: []job.RunStep{{ID: "s", State: job.StepRunning}}}, Jobs: []Submit{submit},
-			Runs: []job.RunSpec{{Workflow: "w", Version: 1, Parent: &job.StepRef{Run: 1, Step: "s"}}}, EndedSteps: []job.RunMessage{{Kind: job.RunStepEnded, Step: "a"}}, StopJobs: []job.ID{3},
-			StopRuns: []ChildRunMessage{{Run: 4, Kind: job.RunCompensate, Text: "t", Step: &job.StepRef{Run: 1, Step: "~s"}}},
-			Outputs:  []InboxOutput{{Message: 1, Index: 2, Item: true}},
+			Run: 1, ExpectedTransitionCount: 2, Transition: model.RunTransition{ConsumedMessages: 1, Status: job.RunStatus{State: job.RunRunning}, Steps: []job.RunStep{{ID: "s", State: job.StepRunning}}}, JobsToSubmit: []Submit{submit},
+			RunsToStart: []job.RunSpec{{Workflow: "w", Version: 1, Parent: &job.StepRef{Run: 1, Step: "s"}}}, EndedSteps: []job.RunMessage{{Kind: job.RunStepEnded, Step: "a"}}, JobsToCancel: []job.ID{3},
+			ChildMessages: []ChildRunMessage{{Run: 4, Kind: job.RunCompensate, Text: "t", NewParentStep: &job.StepRef{Run: 1, Step: "~s"}}},
+			OutputRefs:    []InboxOutput{{InboxIndex: 1, TargetIndex: 2, TargetIsItem: true}},
 		},
 		&Ready{Jobs: []job.ID{1, 2}},
-		&Dispatch{Job: 1, Assign: assign, Queue: "q"},
+		&Dispatch{Job: 1, Assign: assign, ExpectedQueue: "q"},
 		&Start{Job: 1, Fence: 2},
 		&Progress{Job: 1, Fence: 2, Progress: job.Progress{Percent: 50.5, Step: 1, Steps: 2, Message: "m", At: 5}},
 		&SaveCheckpoint{Job: 1, Fence: 2, Seq: 3, Data: []byte{4}},
 		&AppendLog{Job: 1, Fence: 2, Lines: []job.LogLine{{Seq: 1, Time: 2, Level: "info", Text: "hello"}}, Agent: "a"},
-		&Finish{Job: 1, Fence: 2, Outcome: job.OutcomeFailed, NextState: job.Scheduled, RunAt: 5, Result: job.JSON(`1`), ResultBytes: []byte{1}, Error: failure, LastLogLineSeq: 3, OutputBytes: 4, ErrorPattern: "p", Wait: &job.StepWait{Step: "s", Signal: "n", Until: 5}, NextTransition: &AdvanceRun{Run: 1, Jobs: []Submit{submit}}},
-		&Cancel{Job: 1, Reason: "r", Rev: 3},
+		&Finish{Job: 1, Fence: 2, Outcome: job.OutcomeFailed, NextState: job.Scheduled, RunAt: 5, Result: job.JSON(`1`), ResultBytes: []byte{1}, Error: failure, LastLogLineSeq: 3, OutputBytes: 4, ErrorPattern: "p", StepWait: &job.StepWait{Step: "s", Signal: "n", Until: 5}, NextTransition: &AdvanceRun{Run: 1, JobsToSubmit: []Submit{submit}}},
+		&Cancel{Job: 1, Reason: "r", ExpectedRev: 3},
 		&Expire{Job: 1},
-		&Retry{Job: 1, Rev: 3},
-		&Promote{Job: 1, Rev: 3},
-		&Redrive{Jobs: []job.ID{1}, Payload: job.JSON(`2`), Queue: "q"},
+		&Retry{Job: 1, ExpectedRev: 3},
+		&Promote{Job: 1, ExpectedRev: 3},
+		&Redrive{Jobs: []job.ID{1}, NewPayload: job.JSON(`2`), NewQueue: "q"},
 		&Delete{Jobs: []job.ID{1}, OnlyDeadLetters: true},
 		&SetQueue{Queue: "q", Paused: true, Reason: "r", Until: 3},
 		&SetAgent{Agent: job.Agent{
 			ID: "a", Name: "n", Group: "g", Labels: job.Labels{{Key: "k", Value: "v"}}, Capabilities: []job.Capability{{Type: "t", Version: "1"}},
 			Queues: []string{"q"}, Slots: 4, Version: "v", Status: job.AgentDraining, Session: "s", Node: "n", FirstSeenAt: 1, ConnectedAt: 2, DisconnectedAt: 3,
 		}},
-		&AgentGone{ID: "a", Session: "s", Status: job.AgentLost},
+		&AgentGone{AgentKey: "a", Session: "s", Status: job.AgentLost},
 		&ForgetAgents{IDs: []string{"a"}},
-		&LabelAgents{IDs: []string{"a"}, Set: job.Labels{{Key: "k", Value: "v"}}, Reset: []string{"b"}},
+		&LabelAgents{IDs: []string{"a"}, Set: job.Labels{{Key: "k", Value: "v"}}, RemoveKeys: []string{"b"}},
 		&CordonAgents{IDs: []string{"a"}, Cordoned: true, Reason: "r", Until: 1},
-		&OrderAgents{IDs: []string{"a"}, Action: job.OrderRestart, Immediate: true, Until: 2, Reason: "r", CompletedIndex: 1},
-		&Init{ClusterID: "c", PreviousClusterID: "before", Recovered: true},
-		&Migrate{To: 2},
-		&TrimFeed{Through: 1 << 40},
+		&OrderAgents{IDs: []string{"a"}, Action: job.OrderRestart, Immediate: true, Deadline: 2, Reason: "r", CompletedOrderIndex: 1},
+		&Init{ClusterID: "c", PreviousClusterID: "before", AfterRecovery: true},
+		&Migrate{ToVersion: 2},
+		&TrimFeed{ThroughIndex: 1 << 40},
 		&Verify{},
 		&SetSchedule{
-			Name: "n", Rev: 4, Anchor: 5, Cursor: 6, Next: 7, Run: &job.RunSpec{Workflow: "w", Version: 1},
+			Name: "n", ExpectedRev: 4, IntervalAnchor: 5, TickCursor: 6, NextTickAt: 7, QueuedRunSpec: &job.RunSpec{Workflow: "w", Version: 1},
 			Spec: job.ScheduleSpec{
 				Description: "d", Expressions: []string{"@daily"}, Timezone: "UTC", Start: 1, End: 2, Exclude: []string{"12-25"}, Jitter: 3,
 				CatchUp: job.CatchUp{Policy: job.CatchUpAll, Window: 4, Max: 5}, Overlap: job.OverlapQueueOne,
 				Template: job.Template{Spec: spec, Delay: 6, ExpiresIn: 7, OmittedFields: job.FieldQueue},
 			},
 		},
-		&PauseSchedule{Name: "n", Paused: true, Reason: "r", Until: 5, Rev: 6},
-		&DeleteSchedule{Name: "n", Rev: 6},
-		&Tick{Schedule: "n", Keys: &TemplateKeys{Concurrency: []job.Concurrency{{Key: "c"}}, Rate: []job.Rate{{Key: "r"}}, FairnessKey: "f", FairnessKeyFrom: "queue"}, Rev: 1, After: 1, Planned: 2, Through: 3, Count: 4, AtLeast: true, Action: job.TickMissed, Reason: "r", Next: 5, Run: &job.RunSpec{Workflow: "w", Version: 1}},
-		&RunSchedule{Schedule: "n", Keys: &TemplateKeys{Concurrency: []job.Concurrency{{Key: "c"}}, Rate: []job.Rate{{Key: "r"}}, FairnessKey: "f", FairnessKeyFrom: "queue"}, Rev: 3, Times: []job.Time{1, 2}, Reason: "r", Run: &job.RunSpec{Workflow: "w", Version: 1}},
-		&ReportTicks{Schedule: "n", ID: 1, Agent: "a", Rev: 2, Next: 5, Ticks: []LocalTick{{After: 3, Tick: job.Tick{Planned: 4}, Attempts: []job.Attempt{{Number: 1}}}}},
-		&SetSettings{CheckRev: true, Rev: 1, Set: []model.SettingValue{{Name: "n", Value: 2}}, Reset: []string{"m"}},
-		&NarrowLease{Rev: 1},
+		&PauseSchedule{Name: "n", Paused: true, Reason: "r", Until: 5, ExpectedRev: 6},
+		&DeleteSchedule{Name: "n", ExpectedRev: 6},
+		&Tick{Schedule: "n", TemplateKeys: &TemplateKeys{Concurrency: []job.Concurrency{{Key: "c"}}, Rate: []job.Rate{{Key: "r"}}, FairnessKey: "f", FairnessKeyFrom: "queue"}, ScheduleRev: 1, RequiredCursor: 1, Planned: 2, LastPlanned: 3, Count: 4, CountIsLowerBound: true, Action: job.TickMissed, Reason: "r", NextTickAt: 5, RunSpec: &job.RunSpec{Workflow: "w", Version: 1}},
+		&RunSchedule{Schedule: "n", TemplateKeys: &TemplateKeys{Concurrency: []job.Concurrency{{Key: "c"}}, Rate: []job.Rate{{Key: "r"}}, FairnessKey: "f", FairnessKeyFrom: "queue"}, ExpectedRev: 3, BackfillTimes: []job.Time{1, 2}, Reason: "r", RunSpec: &job.RunSpec{Workflow: "w", Version: 1}},
+		&ReportTicks{Schedule: "n", ScheduleID: 1, Agent: "a", AgentRev: 2, NextTickAt: 5, Ticks: []LocalTick{{PreviousCursor: 3, Tick: job.Tick{Planned: 4}, Attempts: []job.Attempt{{Number: 1}}}}},
+		&SetSettings{CheckRev: true, ExpectedRev: 1, Set: []model.SettingValue{{Name: "n", Value: 2}}, ResetNames: []string{"m"}},
+		&NarrowLease{SettingsRev: 1},
 		&DeleteQueue{Queue: "q"},
 		&Release{Job: 1},
 	}...)
 }
 
-func encode(t testing.TB, e *Entry) []byte {
+func mustEncodeEntry(t testing.TB, e *Entry) []byte {
 	t.Helper()
 	b, err := e.Append(nil)
 	if err != nil {
@@ -107,20 +107,20 @@ func encode(t testing.TB, e *Entry) []byte {
 
 func TestEntry(t *testing.T) {
 	t.Run("every kind comes back as it was", func(t *testing.T) {
-		e := &Entry{Time: 1_700_000_000_000, Version: "v1.2.3"}
+		e := &Entry{LeaderTime: 1_700_000_000_000, WriterVersion: "v1.2.3"}
 		for i, c := range sampleCommands() {
 			e.Items = append(e.Items, Item{Request: NewRequest(fmt.Sprint("request-", i)), RequestPart: uint32(i), Command: c}, //nolint:gosec // small
 				Item{Request: NewRequest(fmt.Sprint("request-", i)), RequestPart: uint32(i + 1), Command: c}, Item{Command: c}) //nolint:gosec // small
 		}
-		b := encode(t, e)
+		b := mustEncodeEntry(t, e)
 		got, err := Decode(b)
 		if err != nil || !reflect.DeepEqual(got, e) {
 			t.Errorf("got %+v, %v", got, err)
 		}
 	})
 	t.Run("the result shares no memory with the input", func(t *testing.T) {
-		e := &Entry{Time: 1, Version: "v", Items: []Item{{Request: NewRequest("r"), Command: sampleCommands()[0]}}}
-		b := encode(t, e)
+		e := &Entry{LeaderTime: 1, WriterVersion: "v", Items: []Item{{Request: NewRequest("r"), Command: sampleCommands()[0]}}}
+		b := mustEncodeEntry(t, e)
 		got, err := Decode(b)
 		if err != nil {
 			t.Fatal(err)
@@ -133,8 +133,8 @@ func TestEntry(t *testing.T) {
 		}
 	})
 	t.Run("an entry without items", func(t *testing.T) {
-		got, err := Decode(encode(t, &Entry{Time: 5}))
-		if err != nil || got.Time != 5 || len(got.Items) != 0 {
+		got, err := Decode(mustEncodeEntry(t, &Entry{LeaderTime: 5}))
+		if err != nil || got.LeaderTime != 5 || len(got.Items) != 0 {
 			t.Errorf("got %+v, %v", got, err)
 		}
 	})
@@ -142,13 +142,13 @@ func TestEntry(t *testing.T) {
 		for _, c := range sampleCommands() {
 			it := Item{Request: NewRequest(strings.Repeat("r", MaxRequestIDBytes)), RequestPart: math.MaxUint32, Command: c}
 			b, err := it.append(nil, nil)
-			if err != nil || len(b) > it.Size() {
-				t.Errorf("%T: %d bytes, Size says %d, %v", c, len(b), it.Size(), err)
+			if err != nil || len(b) > it.MaxEncodedSize() {
+				t.Errorf("%T: %d bytes, Size says %d, %v", c, len(b), it.MaxEncodedSize(), err)
 			}
 		}
 	})
 	t.Run("unknown fields are skipped", func(t *testing.T) {
-		b := encode(t, &Entry{Items: []Item{{Command: &Expire{Job: 7}}}})
+		b := mustEncodeEntry(t, &Entry{Items: []Item{{Command: &Expire{Job: 7}}}})
 		// {"j":7} becomes {"j":7,"zz":[1,"x"]}.
 		i := bytes.LastIndexByte(b, 0x81)
 		b[i] = 0x82
@@ -169,7 +169,7 @@ func TestEverythingEncodableDecodes(t *testing.T) {
 	for _, n := range testenv.ShortOrLong([]int{100_001}, []int{100_000, 100_001, job.MaxPayloadBytes, 5 << 20}) {
 		seen := make(map[string]bool)
 		for i, c := range sampleCommands() {
-			for _, f := range slicesOf(reflect.ValueOf(c), seen) {
+			for _, f := range sliceFieldsOf(reflect.ValueOf(c), seen) {
 				name := fmt.Sprintf("%T: a %s of %d", c, f.Type(), n)
 				if f.Type().Elem().Size() > 64 && n > 100_001 {
 					continue // heavy, and said already
@@ -190,14 +190,14 @@ func TestEverythingEncodableDecodes(t *testing.T) {
 	}
 }
 
-// slicesOf returns all slices below v, but those inside other slices, and those fields of a
+// sliceFieldsOf returns all slices below v, but those inside other slices, and those fields of a
 // type that were seen: a type is encoded by the same code wherever it stands.
-func slicesOf(v reflect.Value, seen map[string]bool) []reflect.Value {
+func sliceFieldsOf(v reflect.Value, seen map[string]bool) []reflect.Value {
 	switch v.Kind() {
 	case reflect.Slice:
 		return []reflect.Value{v}
 	case reflect.Pointer:
-		return slicesOf(v.Elem(), seen)
+		return sliceFieldsOf(v.Elem(), seen)
 	case reflect.Struct:
 		var all []reflect.Value
 		for at, field := range v.Fields() {
@@ -206,7 +206,7 @@ func slicesOf(v reflect.Value, seen map[string]bool) []reflect.Value {
 				continue
 			}
 			seen[name] = true
-			all = append(all, slicesOf(field, seen)...)
+			all = append(all, sliceFieldsOf(field, seen)...)
 		}
 		return all
 	default:
@@ -215,13 +215,13 @@ func slicesOf(v reflect.Value, seen map[string]bool) []reflect.Value {
 }
 
 func TestDecodeRejectsMalformedEntries(t *testing.T) {
-	good := encode(t, &Entry{Time: 1, Version: "v7", Items: []Item{{Request: NewRequest("r"), Command: &Expire{Job: 7}}}})
+	good := mustEncodeEntry(t, &Entry{LeaderTime: 1, WriterVersion: "v7", Items: []Item{{Request: NewRequest("r"), Command: &Expire{Job: 7}}}})
 	t.Run("an unknown kind, with the version that wrote it", func(t *testing.T) {
-		b := encode(t, &Entry{Version: "v7", Items: []Item{{Command: &Verify{}}}})
+		b := mustEncodeEntry(t, &Entry{WriterVersion: "v7", Items: []Item{{Command: &Verify{}}}})
 		b[len(b)-3] = 100
 		_, err := Decode(b)
 		unknown, ok := errors.AsType[*UnknownKindError](err)
-		if !ok || unknown.Kind != 100 || unknown.Version != "v7" || !strings.Contains(err.Error(), `"v7"`) {
+		if !ok || unknown.Kind != 100 || unknown.WriterVersion != "v7" || !strings.Contains(err.Error(), `"v7"`) {
 			t.Errorf("got %v", err)
 		}
 	})
@@ -260,14 +260,14 @@ func TestDecodeRejectsMalformedEntries(t *testing.T) {
 		}
 	})
 	t.Run("the next part of no request", func(t *testing.T) {
-		b := encode(t, &Entry{Items: []Item{{Command: &Verify{}}}})
+		b := mustEncodeEntry(t, &Entry{Items: []Item{{Command: &Verify{}}}})
 		b[len(b)-2] = 0xc3
 		if _, err := Decode(b); err == nil {
 			t.Error("was decoded")
 		}
 	})
 	t.Run("a request id that is too long", func(t *testing.T) {
-		b := encode(t, &Entry{Items: []Item{{Request: NewRequest(strings.Repeat("x", MaxRequestIDBytes+1)), Command: &Verify{}}}})
+		b := mustEncodeEntry(t, &Entry{Items: []Item{{Request: NewRequest(strings.Repeat("x", MaxRequestIDBytes+1)), Command: &Verify{}}}})
 		if _, err := Decode(b); err == nil {
 			t.Error("was decoded")
 		}
@@ -275,13 +275,13 @@ func TestDecodeRejectsMalformedEntries(t *testing.T) {
 }
 
 func FuzzDecode(f *testing.F) {
-	all := &Entry{Time: 5, Version: "v"}
+	all := &Entry{LeaderTime: 5, WriterVersion: "v"}
 	for i, c := range sampleCommands() {
-		f.Add(encode(f, &Entry{Time: job.Time(i), Items: []Item{{Request: NewRequest("r"), Command: c}}}))
+		f.Add(mustEncodeEntry(f, &Entry{LeaderTime: job.Time(i), Items: []Item{{Request: NewRequest("r"), Command: c}}}))
 		all.Items = append(all.Items, Item{Command: c}, Item{Request: NewRequest("q"), RequestPart: uint32(i), Command: c}) //nolint:gosec // small
 	}
-	f.Add(encode(f, all))
-	f.Add(encode(f, scopedEntry()))
+	f.Add(mustEncodeEntry(f, all))
+	f.Add(mustEncodeEntry(f, scopedEntry()))
 	f.Add([]byte{})
 	f.Add([]byte{entryFormat, 0, 0xa0, 0xdd, 0, 1, 0, 0})
 	f.Fuzz(func(t *testing.T, b []byte) {
@@ -291,12 +291,12 @@ func FuzzDecode(f *testing.F) {
 		}
 		// What was decoded once is stable: replicas that read it back from their rows
 		// encode the same bytes.
-		once := encode(t, e)
+		once := mustEncodeEntry(t, e)
 		again, err := Decode(once)
 		if err != nil {
 			t.Fatalf("%+v is not decoded again: %v", e, err)
 		}
-		if twice := encode(t, again); !bytes.Equal(once, twice) {
+		if twice := mustEncodeEntry(t, again); !bytes.Equal(once, twice) {
 			t.Errorf("%x became %x", once, twice)
 		}
 	})
@@ -304,7 +304,7 @@ func FuzzDecode(f *testing.F) {
 
 // entryWith500Commands is what the proposer makes under load.
 func entryWith500Commands() *Entry {
-	e := &Entry{Time: 1_700_000_000_000, Version: "v1.0.0"}
+	e := &Entry{LeaderTime: 1_700_000_000_000, WriterVersion: "v1.0.0"}
 	payload := job.JSON(`"` + strings.Repeat("x", 198) + `"`)
 	for range 500 {
 		e.Items = append(e.Items, Item{Command: &Submit{Spec: job.Spec{Type: "email.send", Queue: "default", Payload: payload, Priority: 4, MaxAttempts: 5}}})
@@ -327,7 +327,7 @@ func BenchmarkAppend(b *testing.B) {
 }
 
 func BenchmarkDecode(b *testing.B) {
-	buf := encode(b, entryWith500Commands())
+	buf := mustEncodeEntry(b, entryWith500Commands())
 	b.ReportAllocs()
 	for b.Loop() {
 		if _, err := Decode(buf); err != nil {
@@ -341,8 +341,8 @@ func BenchmarkDecode(b *testing.B) {
 func BenchmarkCommands(b *testing.B) {
 	for _, c := range sampleCommands() {
 		b.Run(strings.TrimPrefix(fmt.Sprintf("%T", c), "*command."), func(b *testing.B) {
-			e := &Entry{Time: 1_700_000_000_000, Version: "v1.0.0", Items: []Item{{Command: c}}}
-			buf := encode(b, e)
+			e := &Entry{LeaderTime: 1_700_000_000_000, WriterVersion: "v1.0.0", Items: []Item{{Command: c}}}
+			buf := mustEncodeEntry(b, e)
 			b.Run("encode", func(b *testing.B) {
 				b.ReportAllocs()
 				for b.Loop() {

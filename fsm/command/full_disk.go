@@ -39,7 +39,7 @@ func ConfiguresCleanup(c Command) bool {
 	case *SetType:
 		return c.Spec.Retention != nil
 	case *SetWorkflow:
-		return c.Precondition.Exists && !c.HasTriggers
+		return c.Precondition.MustExist && !c.HasTriggers
 	case *StartOperation:
 		return c.Action == job.BulkDelete
 	}
@@ -84,7 +84,7 @@ func allowClientCancel(c Command, from Origin) bool {
 	return !from.FromLeaderService && size <= job.MaxShortReasonBytes
 }
 
-func allowCleanup(c Command, _ Origin) bool { return ConfiguresCleanup(c) }
+func allowCleanupConfig(c Command, _ Origin) bool { return ConfiguresCleanup(c) }
 
 func allowBulkDelete(_ Command, from Origin) bool { return from.BulkAction == job.BulkDelete }
 
@@ -92,11 +92,11 @@ func allowBulkDelete(_ Command, from Origin) bool { return from.BulkAction == jo
 // and must not cascade to child runs.
 func allowSmallRunStop(c Command, _ Origin) bool {
 	a, ok := c.(*AdvanceRun)
-	return ok && len(a.Jobs)+len(a.Runs)+len(a.StopRuns) == 0 && len(a.StopJobs) <= maxCancelledJobsOnFullDisk && a.Msgsize() <= maxRunStopBytesOnFullDisk
+	return ok && len(a.JobsToSubmit)+len(a.RunsToStart)+len(a.ChildMessages) == 0 && len(a.JobsToCancel) <= maxCancelledJobsOnFullDisk && a.Msgsize() <= maxRunStopBytesOnFullDisk
 }
 
-// allowBookkeeping lets the leader advance a position that it overwrites in place.
-func allowBookkeeping(c Command, from Origin) bool {
+// allowLeaderCursorUpdate lets the leader advance a position that it overwrites in place.
+func allowLeaderCursorUpdate(c Command, from Origin) bool {
 	seen, ok := c.(*SeenEvents)
 	return from.FromLeaderService && (!ok || len(seen.Errors) == 0)
 }

@@ -30,8 +30,8 @@ func TestFullDiskAllowList(t *testing.T) {
 	}{
 		{&Finish{Result: make(job.JSON, maxResultBytesOnFullDisk+1)}, Origin{}, false},
 		{&Finish{Error: &job.Failure{Message: strings.Repeat("x", maxResultBytesOnFullDisk)}}, Origin{}, false},
-		{&SetWorkflow{Precondition: Condition{Exists: true}}, Origin{}, true},
-		{&SetWorkflow{Precondition: Condition{Exists: true}, HasTriggers: true}, Origin{}, false},
+		{&SetWorkflow{Precondition: Condition{MustExist: true}}, Origin{}, true},
+		{&SetWorkflow{Precondition: Condition{MustExist: true}, HasTriggers: true}, Origin{}, false},
 		{&SetAgent{}, Origin{FromLeaderService: true}, false},
 		{&Cancel{}, Origin{FromLeaderService: true}, false},
 		{&Cancel{Reason: long}, Origin{}, false},
@@ -40,8 +40,8 @@ func TestFullDiskAllowList(t *testing.T) {
 		{&StartOperation{Action: job.BulkDelete}, Origin{}, true},
 		{&StepOperation{}, Origin{FromLeaderService: true, BulkAction: job.BulkDelete}, true},
 		{&StepOperation{}, Origin{FromLeaderService: true, BulkAction: job.BulkCancel}, false},
-		{&AdvanceRun{Jobs: []Submit{{}}}, Origin{FromLeaderService: true}, false},
-		{&AdvanceRun{StopRuns: []ChildRunMessage{{}}}, Origin{FromLeaderService: true}, false},
+		{&AdvanceRun{JobsToSubmit: []Submit{{}}}, Origin{FromLeaderService: true}, false},
+		{&AdvanceRun{ChildMessages: []ChildRunMessage{{}}}, Origin{FromLeaderService: true}, false},
 	} {
 		if got := AllowedOnFullDisk(c.command, c.from); got != c.want {
 			t.Errorf("case %d (%s): allowed = %v", i, c.command.Kind(), got)

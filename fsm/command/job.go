@@ -33,11 +33,11 @@ type Submit struct {
 	// CompletedDeps are those of Spec.DependsOn that had completed when the submission was taken.
 	// That is final, so apply need not read them.
 	CompletedDeps []job.ID `msg:"dn,omitempty"`
-	// Caller is the attempt that submits it: one of a job of the same batch may do so after
+	// CallerAttempt is the attempt that submits it: one of a job of the same batch may do so after
 	// the batch was closed. Nil is anybody.
-	Caller *Attempt `msg:"f,omitempty"`
-	// Step is the step of a run that the job does; nil for one of its own.
-	Step *job.StepRef `msg:"of,omitempty"`
+	CallerAttempt *Attempt `msg:"f,omitempty"`
+	// RunStep is the step of a run that the job does; nil for one of its own.
+	RunStep *job.StepRef `msg:"of,omitempty"`
 }
 
 // Kind implements Command.
@@ -84,8 +84,8 @@ type Assign struct {
 	Agent   string `msg:"a"`
 	Session string `msg:"s"`
 	Node    string `msg:"n"`
-	// Rates say from when on more may start of what shares a rate with the job.
-	Rates []RateCharge `msg:"r,omitempty"`
+	// RateCharges say from when on more may start of what shares a rate with the job.
+	RateCharges []RateCharge `msg:"r,omitempty"`
 }
 
 // RateCharge moves the moment from which more may start of what names a key: to so long after the
@@ -116,9 +116,9 @@ func (*Ready) Kind() Kind { return KindReady }
 type Dispatch struct {
 	Job    job.ID `msg:"j"`
 	Assign Assign `msg:"a"`
-	// Queue is the one for which the agent was chosen; "" means "default". A job that has
+	// ExpectedQueue is the one for which the agent was chosen; "" means "default". A job that has
 	// moved to another one meanwhile is not dispatched.
-	Queue string `msg:"q,omitempty"`
+	ExpectedQueue string `msg:"q,omitempty"`
 }
 
 // Kind implements Command.
@@ -193,7 +193,7 @@ type Finish struct {
 	ErrorPattern string `msg:"pt,omitempty"`
 	// StepWait is the signal or time that a snoozed job's step waits for, or nil. If it is set,
 	// NextState is Scheduled and RunAt is zero.
-	Wait *job.StepWait `msg:"w,omitempty"`
+	StepWait *job.StepWait `msg:"w,omitempty"`
 	// NextTransition is the next turn of the run that the job does a step of, which counts when the run has heard
 	// everything else. Nil leaves it to another entry.
 	NextTransition *AdvanceRun `msg:"th,omitempty"`
@@ -207,15 +207,15 @@ func (f *Finish) Unassign() { f.NextTransition = nil }
 
 // MinSchemaVersion implements Versioned.
 func (f *Finish) MinSchemaVersion() int {
-	return max(schemaVersionIf(f.Outcome == job.OutcomeSnoozed, schema.VersionPolicies), schemaVersionIf(f.Wait != nil, schema.VersionSteps))
+	return max(schemaVersionIf(f.Outcome == job.OutcomeSnoozed, schema.VersionPolicies), schemaVersionIf(f.StepWait != nil, schema.VersionDurableSteps))
 }
 
 // Cancel ends a waiting job, and asks an active one to stop.
 type Cancel struct {
 	Job    job.ID `msg:"j"`
 	Reason string `msg:"r,omitempty"`
-	// Rev has the command refused when the job has another revision; zero takes any.
-	Rev uint64 `msg:"v,omitempty"`
+	// ExpectedRev has the command refused when the job has another revision; zero takes any.
+	ExpectedRev uint64 `msg:"v,omitempty"`
 }
 
 // Kind implements Command.
@@ -233,8 +233,8 @@ func (*Expire) Kind() Kind { return KindExpire }
 // gets a full set of attempts again when it had none left.
 type Retry struct {
 	Job job.ID `msg:"j"`
-	// Rev has the command refused when the job has another revision; zero takes any.
-	Rev uint64 `msg:"v,omitempty"`
+	// ExpectedRev has the command refused when the job has another revision; zero takes any.
+	ExpectedRev uint64 `msg:"v,omitempty"`
 }
 
 // Kind implements Command.
@@ -243,8 +243,8 @@ func (*Retry) Kind() Kind { return KindRetry }
 // Promote makes a delayed job run now.
 type Promote struct {
 	Job job.ID `msg:"j"`
-	// Rev has the command refused when the job has another revision; zero takes any.
-	Rev uint64 `msg:"v,omitempty"`
+	// ExpectedRev has the command refused when the job has another revision; zero takes any.
+	ExpectedRev uint64 `msg:"v,omitempty"`
 }
 
 // Kind implements Command.
@@ -256,8 +256,8 @@ func (*Promote) Kind() Kind { return KindPromote }
 type Redrive struct {
 	Jobs []job.ID `msg:"j"`
 	// NewPayload and NewQueue, if set, replace the payload and queue of each job.
-	Payload job.JSON `msg:"p,omitempty,limit=67108864"`
-	Queue   string   `msg:"q,omitempty"`
+	NewPayload job.JSON `msg:"p,omitempty,limit=67108864"`
+	NewQueue   string   `msg:"q,omitempty"`
 }
 
 // Kind implements Command.

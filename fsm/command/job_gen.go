@@ -157,7 +157,7 @@ func (z *Assign) MarshalMsg(b []byte) (o []byte, err error) {
 	zb0001Len := uint32(4)
 	var zb0001Mask uint8 /* 4 bits */
 	_ = zb0001Mask
-	if len(z.Rates) == 0 {
+	if len(z.RateCharges) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x8
 	}
@@ -178,18 +178,18 @@ func (z *Assign) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x8) == 0 { // if not omitted
 			// string "r"
 			o = append(o, 0xa1, 0x72)
-			o = msgp.AppendArrayHeader(o, uint32(len(z.Rates)))
-			if uint32(len(z.Rates)) > zbb7e218elimitArrays {
+			o = msgp.AppendArrayHeader(o, uint32(len(z.RateCharges)))
+			if uint32(len(z.RateCharges)) > zbb7e218elimitArrays {
 				return nil, msgp.ErrLimitExceeded
 			}
-			for za0001 := range z.Rates {
+			for za0001 := range z.RateCharges {
 				// map header, size 2
 				// string "k"
 				o = append(o, 0x82, 0xa1, 0x6b)
-				o = msgp.AppendString(o, string(z.Rates[za0001].Key))
+				o = msgp.AppendString(o, string(z.RateCharges[za0001].Key))
 				// string "n"
 				o = append(o, 0xa1, 0x6e)
-				o = msgp.AppendInt64(o, z.Rates[za0001].DelayMicros)
+				o = msgp.AppendInt64(o, z.RateCharges[za0001].DelayMicros)
 			}
 		}
 	}
@@ -247,12 +247,12 @@ func (z *Assign) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.ErrLimitExceeded
 				return
 			}
-			if cap(z.Rates) >= int(zb0002) {
-				z.Rates = (z.Rates)[:zb0002]
+			if cap(z.RateCharges) >= int(zb0002) {
+				z.RateCharges = (z.RateCharges)[:zb0002]
 			} else {
-				z.Rates = make([]RateCharge, zb0002)
+				z.RateCharges = make([]RateCharge, zb0002)
 			}
-			for za0001 := range z.Rates {
+			for za0001 := range z.RateCharges {
 				var zb0003 uint32
 				zb0003, bts, err = msgp.ReadMapHeaderBytes(bts)
 				if err != nil {
@@ -279,10 +279,10 @@ func (z *Assign) UnmarshalMsg(bts []byte) (o []byte, err error) {
 								err = msgp.WrapError(err, "Rates", za0001, "Key")
 								return
 							}
-							z.Rates[za0001].Key = job.Key(zb0004)
+							z.RateCharges[za0001].Key = job.Key(zb0004)
 						}
 					case "n":
-						z.Rates[za0001].DelayMicros, bts, err = msgp.ReadInt64Bytes(bts)
+						z.RateCharges[za0001].DelayMicros, bts, err = msgp.ReadInt64Bytes(bts)
 						if err != nil {
 							err = msgp.WrapError(err, "Rates", za0001, "DelayMicros")
 							return
@@ -311,8 +311,8 @@ func (z *Assign) UnmarshalMsg(bts []byte) (o []byte, err error) {
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *Assign) Msgsize() (s int) {
 	s = 1 + 2 + msgp.StringPrefixSize + len(z.Agent) + 2 + msgp.StringPrefixSize + len(z.Session) + 2 + msgp.StringPrefixSize + len(z.Node) + 2 + msgp.ArrayHeaderSize
-	for za0001 := range z.Rates {
-		s += 1 + 2 + msgp.StringPrefixSize + len(string(z.Rates[za0001].Key)) + 2 + msgp.Int64Size
+	for za0001 := range z.RateCharges {
+		s += 1 + 2 + msgp.StringPrefixSize + len(string(z.RateCharges[za0001].Key)) + 2 + msgp.Int64Size
 	}
 	return
 }
@@ -416,7 +416,7 @@ func (z Cancel) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x2
 	}
-	if z.Rev == 0 {
+	if z.ExpectedRev == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x4
 	}
@@ -436,7 +436,7 @@ func (z Cancel) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x4) == 0 { // if not omitted
 			// string "v"
 			o = append(o, 0xa1, 0x76)
-			o = msgp.AppendUint64(o, z.Rev)
+			o = msgp.AppendUint64(o, z.ExpectedRev)
 		}
 	}
 	return
@@ -481,7 +481,7 @@ func (z *Cancel) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "v":
-			z.Rev, bts, err = msgp.ReadUint64Bytes(bts)
+			z.ExpectedRev, bts, err = msgp.ReadUint64Bytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Rev")
 				return
@@ -674,7 +674,7 @@ func (z *Dispatch) MarshalMsg(b []byte) (o []byte, err error) {
 	zb0001Len := uint32(3)
 	var zb0001Mask uint8 /* 3 bits */
 	_ = zb0001Mask
-	if z.Queue == "" {
+	if z.ExpectedQueue == "" {
 		zb0001Len--
 		zb0001Mask |= 0x4
 	}
@@ -696,7 +696,7 @@ func (z *Dispatch) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x4) == 0 { // if not omitted
 			// string "q"
 			o = append(o, 0xa1, 0x71)
-			o = msgp.AppendString(o, z.Queue)
+			o = msgp.AppendString(o, z.ExpectedQueue)
 		}
 	}
 	return
@@ -741,7 +741,7 @@ func (z *Dispatch) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "q":
-			z.Queue, bts, err = msgp.ReadStringBytes(bts)
+			z.ExpectedQueue, bts, err = msgp.ReadStringBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Queue")
 				return
@@ -760,7 +760,7 @@ func (z *Dispatch) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *Dispatch) Msgsize() (s int) {
-	s = 1 + 2 + msgp.Int64Size + 2 + z.Assign.Msgsize() + 2 + msgp.StringPrefixSize + len(z.Queue)
+	s = 1 + 2 + msgp.Int64Size + 2 + z.Assign.Msgsize() + 2 + msgp.StringPrefixSize + len(z.ExpectedQueue)
 	return
 }
 
@@ -859,7 +859,7 @@ func (z *Finish) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x400
 	}
-	if z.Wait == nil {
+	if z.StepWait == nil {
 		zb0001Len--
 		zb0001Mask |= 0x800
 	}
@@ -930,10 +930,10 @@ func (z *Finish) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x800) == 0 { // if not omitted
 			// string "w"
 			o = append(o, 0xa1, 0x77)
-			if z.Wait == nil {
+			if z.StepWait == nil {
 				o = msgp.AppendNil(o)
 			} else {
-				o, err = z.Wait.MarshalMsg(o)
+				o, err = z.StepWait.MarshalMsg(o)
 				if err != nil {
 					err = msgp.WrapError(err, "Wait")
 					return
@@ -1119,12 +1119,12 @@ func (z *Finish) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				if err != nil {
 					return
 				}
-				z.Wait = nil
+				z.StepWait = nil
 			} else {
-				if z.Wait == nil {
-					z.Wait = new(job.StepWait)
+				if z.StepWait == nil {
+					z.StepWait = new(job.StepWait)
 				}
-				bts, err = z.Wait.UnmarshalMsg(bts)
+				bts, err = z.StepWait.UnmarshalMsg(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Wait")
 					return
@@ -1168,10 +1168,10 @@ func (z *Finish) Msgsize() (s int) {
 		s += z.Error.Msgsize()
 	}
 	s += 3 + msgp.Int64Size + 2 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.ErrorPattern) + 2
-	if z.Wait == nil {
+	if z.StepWait == nil {
 		s += msgp.NilSize
 	} else {
-		s += z.Wait.Msgsize()
+		s += z.StepWait.Msgsize()
 	}
 	s += 3
 	if z.NextTransition == nil {
@@ -1275,7 +1275,7 @@ func (z Promote) MarshalMsg(b []byte) (o []byte, err error) {
 	zb0001Len := uint32(2)
 	var zb0001Mask uint8 /* 2 bits */
 	_ = zb0001Mask
-	if z.Rev == 0 {
+	if z.ExpectedRev == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x2
 	}
@@ -1290,7 +1290,7 @@ func (z Promote) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x2) == 0 { // if not omitted
 			// string "v"
 			o = append(o, 0xa1, 0x76)
-			o = msgp.AppendUint64(o, z.Rev)
+			o = msgp.AppendUint64(o, z.ExpectedRev)
 		}
 	}
 	return
@@ -1329,7 +1329,7 @@ func (z *Promote) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				z.Job = job.ID(zb0002)
 			}
 		case "v":
-			z.Rev, bts, err = msgp.ReadUint64Bytes(bts)
+			z.ExpectedRev, bts, err = msgp.ReadUint64Bytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Rev")
 				return
@@ -1511,11 +1511,11 @@ func (z *Redrive) MarshalMsg(b []byte) (o []byte, err error) {
 	zb0001Len := uint32(3)
 	var zb0001Mask uint8 /* 3 bits */
 	_ = zb0001Mask
-	if len(z.Payload) == 0 {
+	if len(z.NewPayload) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x2
 	}
-	if z.Queue == "" {
+	if z.NewQueue == "" {
 		zb0001Len--
 		zb0001Mask |= 0x4
 	}
@@ -1536,12 +1536,12 @@ func (z *Redrive) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x2) == 0 { // if not omitted
 			// string "p"
 			o = append(o, 0xa1, 0x70)
-			o = msgp.AppendBytes(o, []byte(z.Payload))
+			o = msgp.AppendBytes(o, []byte(z.NewPayload))
 		}
 		if (zb0001Mask & 0x4) == 0 { // if not omitted
 			// string "q"
 			o = append(o, 0xa1, 0x71)
-			o = msgp.AppendString(o, z.Queue)
+			o = msgp.AppendString(o, z.NewQueue)
 		}
 	}
 	return
@@ -1609,7 +1609,7 @@ func (z *Redrive) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					err = msgp.ErrLimitExceeded
 					return
 				}
-				zb0004 = []byte(z.Payload)
+				zb0004 = []byte(z.NewPayload)
 				if zb0004 == nil || uint32(cap(zb0004)) < zb0005 {
 					zb0004 = make([]byte, zb0005)
 				} else {
@@ -1621,10 +1621,10 @@ func (z *Redrive) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 				copy(zb0004, bts[:zb0005])
 				bts = bts[zb0005:]
-				z.Payload = job.JSON(zb0004)
+				z.NewPayload = job.JSON(zb0004)
 			}
 		case "q":
-			z.Queue, bts, err = msgp.ReadStringBytes(bts)
+			z.NewQueue, bts, err = msgp.ReadStringBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Queue")
 				return
@@ -1643,7 +1643,7 @@ func (z *Redrive) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *Redrive) Msgsize() (s int) {
-	s = 1 + 2 + msgp.ArrayHeaderSize + (len(z.Jobs) * (msgp.Int64Size)) + 2 + msgp.BytesPrefixSize + len([]byte(z.Payload)) + 2 + msgp.StringPrefixSize + len(z.Queue)
+	s = 1 + 2 + msgp.ArrayHeaderSize + (len(z.Jobs) * (msgp.Int64Size)) + 2 + msgp.BytesPrefixSize + len([]byte(z.NewPayload)) + 2 + msgp.StringPrefixSize + len(z.NewQueue)
 	return
 }
 
@@ -1714,7 +1714,7 @@ func (z Retry) MarshalMsg(b []byte) (o []byte, err error) {
 	zb0001Len := uint32(2)
 	var zb0001Mask uint8 /* 2 bits */
 	_ = zb0001Mask
-	if z.Rev == 0 {
+	if z.ExpectedRev == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x2
 	}
@@ -1729,7 +1729,7 @@ func (z Retry) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x2) == 0 { // if not omitted
 			// string "v"
 			o = append(o, 0xa1, 0x76)
-			o = msgp.AppendUint64(o, z.Rev)
+			o = msgp.AppendUint64(o, z.ExpectedRev)
 		}
 	}
 	return
@@ -1768,7 +1768,7 @@ func (z *Retry) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				z.Job = job.ID(zb0002)
 			}
 		case "v":
-			z.Rev, bts, err = msgp.ReadUint64Bytes(bts)
+			z.ExpectedRev, bts, err = msgp.ReadUint64Bytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Rev")
 				return
@@ -2127,11 +2127,11 @@ func (z *Submit) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x20
 	}
-	if z.Caller == nil {
+	if z.CallerAttempt == nil {
 		zb0001Len--
 		zb0001Mask |= 0x40
 	}
-	if z.Step == nil {
+	if z.RunStep == nil {
 		zb0001Len--
 		zb0001Mask |= 0x80
 	}
@@ -2189,14 +2189,14 @@ func (z *Submit) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x40) == 0 { // if not omitted
 			// string "f"
 			o = append(o, 0xa1, 0x66)
-			if z.Caller == nil {
+			if z.CallerAttempt == nil {
 				o = msgp.AppendNil(o)
 			} else {
 				// check for omitted fields
 				zb0002Len := uint32(2)
 				var zb0002Mask uint8 /* 2 bits */
 				_ = zb0002Mask
-				if z.Caller.Fence == 0 {
+				if z.CallerAttempt.Fence == 0 {
 					zb0002Len--
 					zb0002Mask |= 0x2
 				}
@@ -2207,11 +2207,11 @@ func (z *Submit) MarshalMsg(b []byte) (o []byte, err error) {
 				if zb0002Len != 0 {
 					// string "j"
 					o = append(o, 0xa1, 0x6a)
-					o = msgp.AppendInt64(o, int64(z.Caller.Job))
+					o = msgp.AppendInt64(o, int64(z.CallerAttempt.Job))
 					if (zb0002Mask & 0x2) == 0 { // if not omitted
 						// string "f"
 						o = append(o, 0xa1, 0x66)
-						o = msgp.AppendUint64(o, uint64(z.Caller.Fence))
+						o = msgp.AppendUint64(o, uint64(z.CallerAttempt.Fence))
 					}
 				}
 			}
@@ -2219,10 +2219,10 @@ func (z *Submit) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x80) == 0 { // if not omitted
 			// string "of"
 			o = append(o, 0xa2, 0x6f, 0x66)
-			if z.Step == nil {
+			if z.RunStep == nil {
 				o = msgp.AppendNil(o)
 			} else {
-				o, err = z.Step.MarshalMsg(o)
+				o, err = z.RunStep.MarshalMsg(o)
 				if err != nil {
 					err = msgp.WrapError(err, "Step")
 					return
@@ -2353,10 +2353,10 @@ func (z *Submit) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				if err != nil {
 					return
 				}
-				z.Caller = nil
+				z.CallerAttempt = nil
 			} else {
-				if z.Caller == nil {
-					z.Caller = new(Attempt)
+				if z.CallerAttempt == nil {
+					z.CallerAttempt = new(Attempt)
 				}
 				var zb0007 uint32
 				zb0007, bts, err = msgp.ReadMapHeaderBytes(bts)
@@ -2384,7 +2384,7 @@ func (z *Submit) UnmarshalMsg(bts []byte) (o []byte, err error) {
 								err = msgp.WrapError(err, "Caller", "Job")
 								return
 							}
-							z.Caller.Job = job.ID(zb0008)
+							z.CallerAttempt.Job = job.ID(zb0008)
 						}
 					case "f":
 						{
@@ -2394,7 +2394,7 @@ func (z *Submit) UnmarshalMsg(bts []byte) (o []byte, err error) {
 								err = msgp.WrapError(err, "Caller", "Fence")
 								return
 							}
-							z.Caller.Fence = job.Fence(zb0009)
+							z.CallerAttempt.Fence = job.Fence(zb0009)
 						}
 					default:
 						bts, err = msgp.Skip(bts)
@@ -2411,12 +2411,12 @@ func (z *Submit) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				if err != nil {
 					return
 				}
-				z.Step = nil
+				z.RunStep = nil
 			} else {
-				if z.Step == nil {
-					z.Step = new(job.StepRef)
+				if z.RunStep == nil {
+					z.RunStep = new(job.StepRef)
 				}
-				bts, err = z.Step.UnmarshalMsg(bts)
+				bts, err = z.RunStep.UnmarshalMsg(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Step")
 					return
@@ -2443,16 +2443,16 @@ func (z *Submit) Msgsize() (s int) {
 		s += z.Assign.Msgsize()
 	}
 	s += 3 + msgp.ArrayHeaderSize + (len(z.CompletedDeps) * (msgp.Int64Size)) + 2
-	if z.Caller == nil {
+	if z.CallerAttempt == nil {
 		s += msgp.NilSize
 	} else {
 		s += 1 + 2 + msgp.Int64Size + 2 + msgp.Uint64Size
 	}
 	s += 3
-	if z.Step == nil {
+	if z.RunStep == nil {
 		s += msgp.NilSize
 	} else {
-		s += z.Step.Msgsize()
+		s += z.RunStep.Msgsize()
 	}
 	return
 }

@@ -10,8 +10,8 @@ import "github.com/orrery-io/orrery/api/job"
 type SetLimit struct {
 	// Limit is all of it but what apply fills in: its revision, when and by whom it was set.
 	Limit job.Limit `msg:"l"`
-	// Rev has the command refused when the limit has another revision; zero takes any.
-	Rev uint64 `msg:"v,omitempty"`
+	// ExpectedRev has the command refused when the limit has another revision; zero takes any.
+	ExpectedRev uint64 `msg:"v,omitempty"`
 }
 
 // Kind implements Command.
@@ -20,8 +20,8 @@ func (*SetLimit) Kind() Kind { return KindSetLimit }
 // DeleteLimit takes back a declaration.
 type DeleteLimit struct {
 	Key string `msg:"k"`
-	// Rev has the command refused when the limit has another revision; zero takes any.
-	Rev uint64 `msg:"v,omitempty"`
+	// ExpectedRev has the command refused when the limit has another revision; zero takes any.
+	ExpectedRev uint64 `msg:"v,omitempty"`
 }
 
 // Kind implements Command.
@@ -35,8 +35,8 @@ type PauseLimit struct {
 	Reason string `msg:"r,omitempty"`
 	// Until is as in SetQueue.
 	Until job.Time `msg:"u,omitempty"`
-	// Rev has the command refused when the limit has another revision; zero takes any.
-	Rev uint64 `msg:"v,omitempty"`
+	// ExpectedRev has the command refused when the limit has another revision; zero takes any.
+	ExpectedRev uint64 `msg:"v,omitempty"`
 }
 
 // Kind implements Command.
@@ -44,8 +44,8 @@ func (*PauseLimit) Kind() Kind { return KindPauseLimit }
 
 // ForgetRates removes what is known of rates that has not bounded anything since a moment.
 type ForgetRates struct {
-	// Before is in microseconds of the log's clock.
-	Before int64 `msg:"b"`
+	// BeforeMicros is in microseconds of the log's clock.
+	BeforeMicros int64 `msg:"b"`
 }
 
 // Kind implements Command.

@@ -14,7 +14,7 @@ func (z DeleteLimit) MarshalMsg(b []byte) (o []byte, err error) {
 	zb0001Len := uint32(2)
 	var zb0001Mask uint8 /* 2 bits */
 	_ = zb0001Mask
-	if z.Rev == 0 {
+	if z.ExpectedRev == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x2
 	}
@@ -29,7 +29,7 @@ func (z DeleteLimit) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x2) == 0 { // if not omitted
 			// string "v"
 			o = append(o, 0xa1, 0x76)
-			o = msgp.AppendUint64(o, z.Rev)
+			o = msgp.AppendUint64(o, z.ExpectedRev)
 		}
 	}
 	return
@@ -60,7 +60,7 @@ func (z *DeleteLimit) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "v":
-			z.Rev, bts, err = msgp.ReadUint64Bytes(bts)
+			z.ExpectedRev, bts, err = msgp.ReadUint64Bytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Rev")
 				return
@@ -89,7 +89,7 @@ func (z ForgetRates) MarshalMsg(b []byte) (o []byte, err error) {
 	// map header, size 1
 	// string "b"
 	o = append(o, 0x81, 0xa1, 0x62)
-	o = msgp.AppendInt64(o, z.Before)
+	o = msgp.AppendInt64(o, z.BeforeMicros)
 	return
 }
 
@@ -112,7 +112,7 @@ func (z *ForgetRates) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		}
 		switch msgp.UnsafeString(field) {
 		case "b":
-			z.Before, bts, err = msgp.ReadInt64Bytes(bts)
+			z.BeforeMicros, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Before")
 				return
@@ -154,7 +154,7 @@ func (z *PauseLimit) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x8
 	}
-	if z.Rev == 0 {
+	if z.ExpectedRev == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x10
 	}
@@ -184,7 +184,7 @@ func (z *PauseLimit) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x10) == 0 { // if not omitted
 			// string "v"
 			o = append(o, 0xa1, 0x76)
-			o = msgp.AppendUint64(o, z.Rev)
+			o = msgp.AppendUint64(o, z.ExpectedRev)
 		}
 	}
 	return
@@ -237,7 +237,7 @@ func (z *PauseLimit) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				z.Until = job.Time(zb0002)
 			}
 		case "v":
-			z.Rev, bts, err = msgp.ReadUint64Bytes(bts)
+			z.ExpectedRev, bts, err = msgp.ReadUint64Bytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Rev")
 				return
@@ -267,7 +267,7 @@ func (z *SetLimit) MarshalMsg(b []byte) (o []byte, err error) {
 	zb0001Len := uint32(2)
 	var zb0001Mask uint8 /* 2 bits */
 	_ = zb0001Mask
-	if z.Rev == 0 {
+	if z.ExpectedRev == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x2
 	}
@@ -286,7 +286,7 @@ func (z *SetLimit) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x2) == 0 { // if not omitted
 			// string "v"
 			o = append(o, 0xa1, 0x76)
-			o = msgp.AppendUint64(o, z.Rev)
+			o = msgp.AppendUint64(o, z.ExpectedRev)
 		}
 	}
 	return
@@ -317,7 +317,7 @@ func (z *SetLimit) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "v":
-			z.Rev, bts, err = msgp.ReadUint64Bytes(bts)
+			z.ExpectedRev, bts, err = msgp.ReadUint64Bytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Rev")
 				return

@@ -12,9 +12,9 @@ import "github.com/orrery-io/orrery/api/job"
 // SetJob changes a job that waits.
 type SetJob struct {
 	Job job.ID `msg:"j"`
-	// Rev has the command refused when the job has another revision; zero takes any.
-	Rev uint64     `msg:"v,omitempty"`
-	Set job.Change `msg:"s"`
+	// ExpectedRev has the command refused when the job has another revision; zero takes any.
+	ExpectedRev uint64     `msg:"v,omitempty"`
+	Change      job.Change `msg:"s"`
 }
 
 // Kind implements Command.
@@ -25,10 +25,10 @@ func (*SetJob) Kind() Kind { return KindSetJob }
 type StartOperation struct {
 	Action            job.BulkAction `msg:"a"`
 	Filter            string         `msg:"f,omitempty"`
-	Set               job.Change     `msg:"s"`
+	JobChange         job.Change     `msg:"s"`
 	Reason            string         `msg:"r,omitempty"`
-	PerSecond         int            `msg:"ps,omitempty"`
-	Total             int64          `msg:"n,omitempty"`
+	MaxJobsPerSecond  int            `msg:"ps,omitempty"`
+	MatchedJobCount   int64          `msg:"n,omitempty"`
 	TotalIsLowerBound bool           `msg:"al,omitempty"`
 }
 
@@ -38,16 +38,16 @@ func (*StartOperation) Kind() Kind { return KindStartOperation }
 // StepOperation applies an operation to some jobs and advances its position atomically. It is
 // rejected unless the operation's revision is ExpectedRev, so no step is applied twice.
 type StepOperation struct {
-	Operation job.ID `msg:"o"`
-	Rev       uint64 `msg:"v"`
+	Operation   job.ID `msg:"o"`
+	ExpectedRev uint64 `msg:"v"`
 	// Jobs are the matching jobs, and JobRevs their revisions when the leader selected them. A job
 	// that has changed since then is revisited in a later step.
-	Jobs []job.ID `msg:"j,omitempty"`
-	Revs []uint64 `msg:"jv,omitempty"`
-	// Rejected are selected jobs for which the change was not admitted. They count as failed.
-	Rejected []job.JobError `msg:"rj,omitempty"`
-	// Position is up to where the leader has looked at all jobs.
-	Position job.ID `msg:"p"`
+	Jobs    []job.ID `msg:"j,omitempty"`
+	JobRevs []uint64 `msg:"jv,omitempty"`
+	// RejectedJobs are selected jobs for which the change was not admitted. They count as failed.
+	RejectedJobs []job.JobError `msg:"rj,omitempty"`
+	// ScannedThroughID is up to where the leader has looked at all jobs.
+	ScannedThroughID job.ID `msg:"p"`
 	// IsLastStep means that there are no more.
 	IsLastStep bool `msg:"l,omitempty"`
 }

@@ -186,7 +186,7 @@ func (z *SetJob) MarshalMsg(b []byte) (o []byte, err error) {
 	zb0001Len := uint32(3)
 	var zb0001Mask uint8 /* 3 bits */
 	_ = zb0001Mask
-	if z.Rev == 0 {
+	if z.ExpectedRev == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x2
 	}
@@ -201,11 +201,11 @@ func (z *SetJob) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x2) == 0 { // if not omitted
 			// string "v"
 			o = append(o, 0xa1, 0x76)
-			o = msgp.AppendUint64(o, z.Rev)
+			o = msgp.AppendUint64(o, z.ExpectedRev)
 		}
 		// string "s"
 		o = append(o, 0xa1, 0x73)
-		o, err = z.Set.MarshalMsg(o)
+		o, err = z.Change.MarshalMsg(o)
 		if err != nil {
 			err = msgp.WrapError(err, "Set")
 			return
@@ -247,13 +247,13 @@ func (z *SetJob) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				z.Job = job.ID(zb0002)
 			}
 		case "v":
-			z.Rev, bts, err = msgp.ReadUint64Bytes(bts)
+			z.ExpectedRev, bts, err = msgp.ReadUint64Bytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Rev")
 				return
 			}
 		case "s":
-			bts, err = z.Set.UnmarshalMsg(bts)
+			bts, err = z.Change.UnmarshalMsg(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Set")
 				return
@@ -272,7 +272,7 @@ func (z *SetJob) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *SetJob) Msgsize() (s int) {
-	s = 1 + 2 + msgp.Int64Size + 2 + msgp.Uint64Size + 2 + z.Set.Msgsize()
+	s = 1 + 2 + msgp.Int64Size + 2 + msgp.Uint64Size + 2 + z.Change.Msgsize()
 	return
 }
 
@@ -291,11 +291,11 @@ func (z *StartOperation) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x8
 	}
-	if z.PerSecond == 0 {
+	if z.MaxJobsPerSecond == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x10
 	}
-	if z.Total == 0 {
+	if z.MatchedJobCount == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x20
 	}
@@ -318,7 +318,7 @@ func (z *StartOperation) MarshalMsg(b []byte) (o []byte, err error) {
 		}
 		// string "s"
 		o = append(o, 0xa1, 0x73)
-		o, err = z.Set.MarshalMsg(o)
+		o, err = z.JobChange.MarshalMsg(o)
 		if err != nil {
 			err = msgp.WrapError(err, "Set")
 			return
@@ -331,12 +331,12 @@ func (z *StartOperation) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x10) == 0 { // if not omitted
 			// string "ps"
 			o = append(o, 0xa2, 0x70, 0x73)
-			o = msgp.AppendInt(o, z.PerSecond)
+			o = msgp.AppendInt(o, z.MaxJobsPerSecond)
 		}
 		if (zb0001Mask & 0x20) == 0 { // if not omitted
 			// string "n"
 			o = append(o, 0xa1, 0x6e)
-			o = msgp.AppendInt64(o, z.Total)
+			o = msgp.AppendInt64(o, z.MatchedJobCount)
 		}
 		if (zb0001Mask & 0x40) == 0 { // if not omitted
 			// string "al"
@@ -386,7 +386,7 @@ func (z *StartOperation) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "s":
-			bts, err = z.Set.UnmarshalMsg(bts)
+			bts, err = z.JobChange.UnmarshalMsg(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Set")
 				return
@@ -398,13 +398,13 @@ func (z *StartOperation) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "ps":
-			z.PerSecond, bts, err = msgp.ReadIntBytes(bts)
+			z.MaxJobsPerSecond, bts, err = msgp.ReadIntBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "PerSecond")
 				return
 			}
 		case "n":
-			z.Total, bts, err = msgp.ReadInt64Bytes(bts)
+			z.MatchedJobCount, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Total")
 				return
@@ -429,7 +429,7 @@ func (z *StartOperation) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *StartOperation) Msgsize() (s int) {
-	s = 1 + 2 + msgp.Uint8Size + 2 + msgp.StringPrefixSize + len(z.Filter) + 2 + z.Set.Msgsize() + 2 + msgp.StringPrefixSize + len(z.Reason) + 3 + msgp.IntSize + 2 + msgp.Int64Size + 3 + msgp.BoolSize
+	s = 1 + 2 + msgp.Uint8Size + 2 + msgp.StringPrefixSize + len(z.Filter) + 2 + z.JobChange.Msgsize() + 2 + msgp.StringPrefixSize + len(z.Reason) + 3 + msgp.IntSize + 2 + msgp.Int64Size + 3 + msgp.BoolSize
 	return
 }
 
@@ -444,11 +444,11 @@ func (z *StepOperation) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x4
 	}
-	if len(z.Revs) == 0 {
+	if len(z.JobRevs) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x8
 	}
-	if len(z.Rejected) == 0 {
+	if len(z.RejectedJobs) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x10
 	}
@@ -466,7 +466,7 @@ func (z *StepOperation) MarshalMsg(b []byte) (o []byte, err error) {
 		o = msgp.AppendInt64(o, int64(z.Operation))
 		// string "v"
 		o = append(o, 0xa1, 0x76)
-		o = msgp.AppendUint64(o, z.Rev)
+		o = msgp.AppendUint64(o, z.ExpectedRev)
 		if (zb0001Mask & 0x4) == 0 { // if not omitted
 			// string "j"
 			o = append(o, 0xa1, 0x6a)
@@ -481,23 +481,23 @@ func (z *StepOperation) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x8) == 0 { // if not omitted
 			// string "jv"
 			o = append(o, 0xa2, 0x6a, 0x76)
-			o = msgp.AppendArrayHeader(o, uint32(len(z.Revs)))
-			if uint32(len(z.Revs)) > z96fab56dlimitArrays {
+			o = msgp.AppendArrayHeader(o, uint32(len(z.JobRevs)))
+			if uint32(len(z.JobRevs)) > z96fab56dlimitArrays {
 				return nil, msgp.ErrLimitExceeded
 			}
-			for za0002 := range z.Revs {
-				o = msgp.AppendUint64(o, z.Revs[za0002])
+			for za0002 := range z.JobRevs {
+				o = msgp.AppendUint64(o, z.JobRevs[za0002])
 			}
 		}
 		if (zb0001Mask & 0x10) == 0 { // if not omitted
 			// string "rj"
 			o = append(o, 0xa2, 0x72, 0x6a)
-			o = msgp.AppendArrayHeader(o, uint32(len(z.Rejected)))
-			if uint32(len(z.Rejected)) > z96fab56dlimitArrays {
+			o = msgp.AppendArrayHeader(o, uint32(len(z.RejectedJobs)))
+			if uint32(len(z.RejectedJobs)) > z96fab56dlimitArrays {
 				return nil, msgp.ErrLimitExceeded
 			}
-			for za0003 := range z.Rejected {
-				o, err = z.Rejected[za0003].MarshalMsg(o)
+			for za0003 := range z.RejectedJobs {
+				o, err = z.RejectedJobs[za0003].MarshalMsg(o)
 				if err != nil {
 					err = msgp.WrapError(err, "Rejected", za0003)
 					return
@@ -506,7 +506,7 @@ func (z *StepOperation) MarshalMsg(b []byte) (o []byte, err error) {
 		}
 		// string "p"
 		o = append(o, 0xa1, 0x70)
-		o = msgp.AppendInt64(o, int64(z.Position))
+		o = msgp.AppendInt64(o, int64(z.ScannedThroughID))
 		if (zb0001Mask & 0x40) == 0 { // if not omitted
 			// string "l"
 			o = append(o, 0xa1, 0x6c)
@@ -549,7 +549,7 @@ func (z *StepOperation) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				z.Operation = job.ID(zb0002)
 			}
 		case "v":
-			z.Rev, bts, err = msgp.ReadUint64Bytes(bts)
+			z.ExpectedRev, bts, err = msgp.ReadUint64Bytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Rev")
 				return
@@ -592,13 +592,13 @@ func (z *StepOperation) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.ErrLimitExceeded
 				return
 			}
-			if cap(z.Revs) >= int(zb0005) {
-				z.Revs = (z.Revs)[:zb0005]
+			if cap(z.JobRevs) >= int(zb0005) {
+				z.JobRevs = (z.JobRevs)[:zb0005]
 			} else {
-				z.Revs = make([]uint64, zb0005)
+				z.JobRevs = make([]uint64, zb0005)
 			}
-			for za0002 := range z.Revs {
-				z.Revs[za0002], bts, err = msgp.ReadUint64Bytes(bts)
+			for za0002 := range z.JobRevs {
+				z.JobRevs[za0002], bts, err = msgp.ReadUint64Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Revs", za0002)
 					return
@@ -615,13 +615,13 @@ func (z *StepOperation) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.ErrLimitExceeded
 				return
 			}
-			if cap(z.Rejected) >= int(zb0006) {
-				z.Rejected = (z.Rejected)[:zb0006]
+			if cap(z.RejectedJobs) >= int(zb0006) {
+				z.RejectedJobs = (z.RejectedJobs)[:zb0006]
 			} else {
-				z.Rejected = make([]job.JobError, zb0006)
+				z.RejectedJobs = make([]job.JobError, zb0006)
 			}
-			for za0003 := range z.Rejected {
-				bts, err = z.Rejected[za0003].UnmarshalMsg(bts)
+			for za0003 := range z.RejectedJobs {
+				bts, err = z.RejectedJobs[za0003].UnmarshalMsg(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Rejected", za0003)
 					return
@@ -635,7 +635,7 @@ func (z *StepOperation) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					err = msgp.WrapError(err, "Position")
 					return
 				}
-				z.Position = job.ID(zb0007)
+				z.ScannedThroughID = job.ID(zb0007)
 			}
 		case "l":
 			z.IsLastStep, bts, err = msgp.ReadBoolBytes(bts)
@@ -657,9 +657,9 @@ func (z *StepOperation) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *StepOperation) Msgsize() (s int) {
-	s = 1 + 2 + msgp.Int64Size + 2 + msgp.Uint64Size + 2 + msgp.ArrayHeaderSize + (len(z.Jobs) * (msgp.Int64Size)) + 3 + msgp.ArrayHeaderSize + (len(z.Revs) * (msgp.Uint64Size)) + 3 + msgp.ArrayHeaderSize
-	for za0003 := range z.Rejected {
-		s += z.Rejected[za0003].Msgsize()
+	s = 1 + 2 + msgp.Int64Size + 2 + msgp.Uint64Size + 2 + msgp.ArrayHeaderSize + (len(z.Jobs) * (msgp.Int64Size)) + 3 + msgp.ArrayHeaderSize + (len(z.JobRevs) * (msgp.Uint64Size)) + 3 + msgp.ArrayHeaderSize
+	for za0003 := range z.RejectedJobs {
+		s += z.RejectedJobs[za0003].Msgsize()
 	}
 	s += 2 + msgp.Int64Size + 2 + msgp.BoolSize
 	return

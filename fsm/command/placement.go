@@ -8,7 +8,7 @@ import "github.com/orrery-io/orrery/api/job"
 
 // ForgetSticky forgets which agents have the sticky keys that were not used since a moment.
 type ForgetSticky struct {
-	Before job.Time `msg:"b"`
+	UnusedSince job.Time `msg:"b"`
 }
 
 // Kind implements Command.

@@ -13,7 +13,7 @@ func (z ForgetSticky) MarshalMsg(b []byte) (o []byte, err error) {
 	// map header, size 1
 	// string "b"
 	o = append(o, 0x81, 0xa1, 0x62)
-	o = msgp.AppendInt64(o, int64(z.Before))
+	o = msgp.AppendInt64(o, int64(z.UnusedSince))
 	return
 }
 
@@ -43,7 +43,7 @@ func (z *ForgetSticky) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					err = msgp.WrapError(err, "Before")
 					return
 				}
-				z.Before = job.Time(zb0002)
+				z.UnusedSince = job.Time(zb0002)
 			}
 		default:
 			bts, err = msgp.Skip(bts)

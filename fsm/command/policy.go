@@ -14,8 +14,8 @@ type PauseJob struct {
 	Reason string `msg:"r,omitempty"`
 	// Until is when a paused one goes on by itself; zero means never.
 	Until job.Time `msg:"u,omitempty"`
-	// Rev has the command refused when the job has another revision; zero takes any.
-	Rev uint64 `msg:"v,omitempty"`
+	// ExpectedRev has the command refused when the job has another revision; zero takes any.
+	ExpectedRev uint64 `msg:"v,omitempty"`
 }
 
 // Kind implements Command.

@@ -39,8 +39,8 @@ func NewRequest(id string, parts ...[]byte) *Request {
 	return r
 }
 
-// size is an upper bound of the encoded size.
-func (r *Request) size() int {
+// maxEncodedSize is an upper bound of the encoded size.
+func (r *Request) maxEncodedSize() int {
 	if r == nil {
 		return 1
 	}
@@ -72,14 +72,14 @@ func (it *Item) decodeRequest(b []byte, before *Item) ([]byte, error) {
 	if next == msgp.BoolType {
 		same, b, err := msgp.ReadBoolBytes(b)
 		if err != nil || !same || before == nil || before.Request == nil || before.RequestPart+1 == 0 {
-			return nil, errTruncated
+			return nil, errMalformedEntry
 		}
 		it.Request, it.RequestPart = before.Request, before.RequestPart+1
 		return b, nil
 	}
 	n, b, err := msgp.ReadArrayHeaderBytes(b)
 	if err != nil || n != 4 {
-		return nil, errTruncated
+		return nil, errMalformedEntry
 	}
 	r := &Request{}
 	if r.ID, b, err = msgp.ReadStringBytes(b); err != nil {
@@ -90,7 +90,7 @@ func (it *Item) decodeRequest(b []byte, before *Item) ([]byte, error) {
 		return nil, err
 	}
 	if r.ID == "" || len(r.ID) > MaxRequestIDBytes || len(digest) != len(r.Digest) {
-		return nil, errTruncated
+		return nil, errMalformedEntry
 	}
 	copy(r.Digest[:], digest)
 	if it.RequestPart, b, err = msgp.ReadUint32Bytes(b); err != nil {

@@ -73,30 +73,30 @@ func (*TellRun) Kind() Kind { return KindTellRun }
 // AdvanceRun records a turn of a run with all that it begins and stops.
 type AdvanceRun struct {
 	Run job.ID `msg:"r"`
-	// ExpectedTransition is how many the run had when this one was decided; with another number it is refused.
-	ExpectedTransition uint64              `msg:"t,omitempty"`
-	Transition         model.RunTransition `msg:"c"`
+	// ExpectedTransitionCount is how many the run had when this one was decided; with another number it is refused.
+	ExpectedTransitionCount uint64              `msg:"t,omitempty"`
+	Transition              model.RunTransition `msg:"c"`
 	// JobsToSubmit and RunsToStart execute the steps that their RunStep and Parent fields name.
-	Jobs []Submit      `msg:"j,omitempty"`
-	Runs []job.RunSpec `msg:"rs,omitempty"`
+	JobsToSubmit []Submit      `msg:"j,omitempty"`
+	RunsToStart  []job.RunSpec `msg:"rs,omitempty"`
 	// EndedSteps are steps and items that end without a job or run to say so: what could not begin, and
 	// what has begun a run for which nobody waits. The run is told of them in the same entry.
 	EndedSteps []job.RunMessage `msg:"e,omitempty"`
 	// JobsToCancel are cancelled, and ChildMessages are sent to child runs.
-	StopJobs []job.ID          `msg:"sj,omitempty"`
-	StopRuns []ChildRunMessage `msg:"sr,omitempty"`
-	// Outputs lists the outputs that were left out of Transition to keep the log entry small.
-	Outputs []InboxOutput `msg:"o,omitempty"`
+	JobsToCancel  []job.ID          `msg:"sj,omitempty"`
+	ChildMessages []ChildRunMessage `msg:"sr,omitempty"`
+	// OutputRefs lists the outputs that were left out of Transition to keep the log entry small.
+	OutputRefs []InboxOutput `msg:"o,omitempty"`
 }
 
 // InboxOutput specifies that the output of a step or item is the payload of a message in the run's inbox.
 type InboxOutput struct {
-	// Message is an index into the inbox.
-	Message int `msg:"m,omitempty"`
+	// InboxIndex is an index into the inbox.
+	InboxIndex int `msg:"m,omitempty"`
 	// TargetIndex is an index into Transition.EndedItems if TargetIsItem is set, and into
 	// Transition.Steps otherwise.
-	Index int  `msg:"i,omitempty"`
-	Item  bool `msg:"t,omitempty"`
+	TargetIndex  int  `msg:"i,omitempty"`
+	TargetIsItem bool `msg:"t,omitempty"`
 }
 
 // ChildRunMessage is what a run says to one that it has begun: to end, or to undo what it did.
@@ -104,8 +104,8 @@ type ChildRunMessage struct {
 	Run  job.ID             `msg:"r"`
 	Kind job.RunMessageKind `msg:"w"`
 	Text string             `msg:"t,omitempty"`
-	// Step is the step that the run does from now on, when it has ended and is to go on; nil leaves that.
-	Step *job.StepRef `msg:"of,omitempty"`
+	// NewParentStep is the step that the run does from now on, when it has ended and is to go on; nil leaves that.
+	NewParentStep *job.StepRef `msg:"of,omitempty"`
 }
 
 // Kind implements Command.
@@ -113,8 +113,8 @@ func (*AdvanceRun) Kind() Kind { return KindAdvanceRun }
 
 // Unassign implements Assignable.
 func (r *AdvanceRun) Unassign() {
-	for i := range r.Jobs {
-		r.Jobs[i].Unassign()
+	for i := range r.JobsToSubmit {
+		r.JobsToSubmit[i].Unassign()
 	}
 }
 
@@ -132,9 +132,9 @@ func (*DeleteRuns) Kind() Kind { return KindDeleteRuns }
 // SeenEvents says how far the triggers of workflows have come in the feed, and which could not begin a
 // run.
 type SeenEvents struct {
-	// Through is the index of the last entry whose events were looked at.
-	Through uint64         `msg:"t"`
-	Errors  []TriggerError `msg:"f,omitempty"`
+	// ThroughIndex is the index of the last entry whose events were looked at.
+	ThroughIndex uint64         `msg:"t"`
+	Errors       []TriggerError `msg:"f,omitempty"`
 }
 
 // TriggerError is a trigger that should have begun a run and could not.

@@ -14,15 +14,15 @@ func (z *AdvanceRun) MarshalMsg(b []byte) (o []byte, err error) {
 	zb0001Len := uint32(9)
 	var zb0001Mask uint16 /* 9 bits */
 	_ = zb0001Mask
-	if z.ExpectedTransition == 0 {
+	if z.ExpectedTransitionCount == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x2
 	}
-	if len(z.Jobs) == 0 {
+	if len(z.JobsToSubmit) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x8
 	}
-	if len(z.Runs) == 0 {
+	if len(z.RunsToStart) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x10
 	}
@@ -30,15 +30,15 @@ func (z *AdvanceRun) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x20
 	}
-	if len(z.StopJobs) == 0 {
+	if len(z.JobsToCancel) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x40
 	}
-	if len(z.StopRuns) == 0 {
+	if len(z.ChildMessages) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x80
 	}
-	if len(z.Outputs) == 0 {
+	if len(z.OutputRefs) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x100
 	}
@@ -53,7 +53,7 @@ func (z *AdvanceRun) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x2) == 0 { // if not omitted
 			// string "t"
 			o = append(o, 0xa1, 0x74)
-			o = msgp.AppendUint64(o, z.ExpectedTransition)
+			o = msgp.AppendUint64(o, z.ExpectedTransitionCount)
 		}
 		// string "c"
 		o = append(o, 0xa1, 0x63)
@@ -65,9 +65,9 @@ func (z *AdvanceRun) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x8) == 0 { // if not omitted
 			// string "j"
 			o = append(o, 0xa1, 0x6a)
-			o = msgp.AppendArrayHeader(o, uint32(len(z.Jobs)))
-			for za0001 := range z.Jobs {
-				o, err = z.Jobs[za0001].MarshalMsg(o)
+			o = msgp.AppendArrayHeader(o, uint32(len(z.JobsToSubmit)))
+			for za0001 := range z.JobsToSubmit {
+				o, err = z.JobsToSubmit[za0001].MarshalMsg(o)
 				if err != nil {
 					err = msgp.WrapError(err, "Jobs", za0001)
 					return
@@ -77,9 +77,9 @@ func (z *AdvanceRun) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x10) == 0 { // if not omitted
 			// string "rs"
 			o = append(o, 0xa2, 0x72, 0x73)
-			o = msgp.AppendArrayHeader(o, uint32(len(z.Runs)))
-			for za0002 := range z.Runs {
-				o, err = z.Runs[za0002].MarshalMsg(o)
+			o = msgp.AppendArrayHeader(o, uint32(len(z.RunsToStart)))
+			for za0002 := range z.RunsToStart {
+				o, err = z.RunsToStart[za0002].MarshalMsg(o)
 				if err != nil {
 					err = msgp.WrapError(err, "Runs", za0002)
 					return
@@ -101,17 +101,17 @@ func (z *AdvanceRun) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x40) == 0 { // if not omitted
 			// string "sj"
 			o = append(o, 0xa2, 0x73, 0x6a)
-			o = msgp.AppendArrayHeader(o, uint32(len(z.StopJobs)))
-			for za0004 := range z.StopJobs {
-				o = msgp.AppendInt64(o, int64(z.StopJobs[za0004]))
+			o = msgp.AppendArrayHeader(o, uint32(len(z.JobsToCancel)))
+			for za0004 := range z.JobsToCancel {
+				o = msgp.AppendInt64(o, int64(z.JobsToCancel[za0004]))
 			}
 		}
 		if (zb0001Mask & 0x80) == 0 { // if not omitted
 			// string "sr"
 			o = append(o, 0xa2, 0x73, 0x72)
-			o = msgp.AppendArrayHeader(o, uint32(len(z.StopRuns)))
-			for za0005 := range z.StopRuns {
-				o, err = z.StopRuns[za0005].MarshalMsg(o)
+			o = msgp.AppendArrayHeader(o, uint32(len(z.ChildMessages)))
+			for za0005 := range z.ChildMessages {
+				o, err = z.ChildMessages[za0005].MarshalMsg(o)
 				if err != nil {
 					err = msgp.WrapError(err, "StopRuns", za0005)
 					return
@@ -121,21 +121,21 @@ func (z *AdvanceRun) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x100) == 0 { // if not omitted
 			// string "o"
 			o = append(o, 0xa1, 0x6f)
-			o = msgp.AppendArrayHeader(o, uint32(len(z.Outputs)))
-			for za0006 := range z.Outputs {
+			o = msgp.AppendArrayHeader(o, uint32(len(z.OutputRefs)))
+			for za0006 := range z.OutputRefs {
 				// check for omitted fields
 				zb0002Len := uint32(3)
 				var zb0002Mask uint8 /* 3 bits */
 				_ = zb0002Mask
-				if z.Outputs[za0006].Message == 0 {
+				if z.OutputRefs[za0006].InboxIndex == 0 {
 					zb0002Len--
 					zb0002Mask |= 0x1
 				}
-				if z.Outputs[za0006].Index == 0 {
+				if z.OutputRefs[za0006].TargetIndex == 0 {
 					zb0002Len--
 					zb0002Mask |= 0x2
 				}
-				if z.Outputs[za0006].Item == false {
+				if z.OutputRefs[za0006].TargetIsItem == false {
 					zb0002Len--
 					zb0002Mask |= 0x4
 				}
@@ -147,17 +147,17 @@ func (z *AdvanceRun) MarshalMsg(b []byte) (o []byte, err error) {
 					if (zb0002Mask & 0x1) == 0 { // if not omitted
 						// string "m"
 						o = append(o, 0xa1, 0x6d)
-						o = msgp.AppendInt(o, z.Outputs[za0006].Message)
+						o = msgp.AppendInt(o, z.OutputRefs[za0006].InboxIndex)
 					}
 					if (zb0002Mask & 0x2) == 0 { // if not omitted
 						// string "i"
 						o = append(o, 0xa1, 0x69)
-						o = msgp.AppendInt(o, z.Outputs[za0006].Index)
+						o = msgp.AppendInt(o, z.OutputRefs[za0006].TargetIndex)
 					}
 					if (zb0002Mask & 0x4) == 0 { // if not omitted
 						// string "t"
 						o = append(o, 0xa1, 0x74)
-						o = msgp.AppendBool(o, z.Outputs[za0006].Item)
+						o = msgp.AppendBool(o, z.OutputRefs[za0006].TargetIsItem)
 					}
 				}
 			}
@@ -195,7 +195,7 @@ func (z *AdvanceRun) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				z.Run = job.ID(zb0002)
 			}
 		case "t":
-			z.ExpectedTransition, bts, err = msgp.ReadUint64Bytes(bts)
+			z.ExpectedTransitionCount, bts, err = msgp.ReadUint64Bytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "ExpectedTransition")
 				return
@@ -213,13 +213,13 @@ func (z *AdvanceRun) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "Jobs")
 				return
 			}
-			if cap(z.Jobs) >= int(zb0003) {
-				z.Jobs = (z.Jobs)[:zb0003]
+			if cap(z.JobsToSubmit) >= int(zb0003) {
+				z.JobsToSubmit = (z.JobsToSubmit)[:zb0003]
 			} else {
-				z.Jobs = make([]Submit, zb0003)
+				z.JobsToSubmit = make([]Submit, zb0003)
 			}
-			for za0001 := range z.Jobs {
-				bts, err = z.Jobs[za0001].UnmarshalMsg(bts)
+			for za0001 := range z.JobsToSubmit {
+				bts, err = z.JobsToSubmit[za0001].UnmarshalMsg(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Jobs", za0001)
 					return
@@ -232,13 +232,13 @@ func (z *AdvanceRun) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "Runs")
 				return
 			}
-			if cap(z.Runs) >= int(zb0004) {
-				z.Runs = (z.Runs)[:zb0004]
+			if cap(z.RunsToStart) >= int(zb0004) {
+				z.RunsToStart = (z.RunsToStart)[:zb0004]
 			} else {
-				z.Runs = make([]job.RunSpec, zb0004)
+				z.RunsToStart = make([]job.RunSpec, zb0004)
 			}
-			for za0002 := range z.Runs {
-				bts, err = z.Runs[za0002].UnmarshalMsg(bts)
+			for za0002 := range z.RunsToStart {
+				bts, err = z.RunsToStart[za0002].UnmarshalMsg(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Runs", za0002)
 					return
@@ -270,12 +270,12 @@ func (z *AdvanceRun) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "StopJobs")
 				return
 			}
-			if cap(z.StopJobs) >= int(zb0006) {
-				z.StopJobs = (z.StopJobs)[:zb0006]
+			if cap(z.JobsToCancel) >= int(zb0006) {
+				z.JobsToCancel = (z.JobsToCancel)[:zb0006]
 			} else {
-				z.StopJobs = make([]job.ID, zb0006)
+				z.JobsToCancel = make([]job.ID, zb0006)
 			}
-			for za0004 := range z.StopJobs {
+			for za0004 := range z.JobsToCancel {
 				{
 					var zb0007 int64
 					zb0007, bts, err = msgp.ReadInt64Bytes(bts)
@@ -283,7 +283,7 @@ func (z *AdvanceRun) UnmarshalMsg(bts []byte) (o []byte, err error) {
 						err = msgp.WrapError(err, "StopJobs", za0004)
 						return
 					}
-					z.StopJobs[za0004] = job.ID(zb0007)
+					z.JobsToCancel[za0004] = job.ID(zb0007)
 				}
 			}
 		case "sr":
@@ -293,13 +293,13 @@ func (z *AdvanceRun) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "StopRuns")
 				return
 			}
-			if cap(z.StopRuns) >= int(zb0008) {
-				z.StopRuns = (z.StopRuns)[:zb0008]
+			if cap(z.ChildMessages) >= int(zb0008) {
+				z.ChildMessages = (z.ChildMessages)[:zb0008]
 			} else {
-				z.StopRuns = make([]ChildRunMessage, zb0008)
+				z.ChildMessages = make([]ChildRunMessage, zb0008)
 			}
-			for za0005 := range z.StopRuns {
-				bts, err = z.StopRuns[za0005].UnmarshalMsg(bts)
+			for za0005 := range z.ChildMessages {
+				bts, err = z.ChildMessages[za0005].UnmarshalMsg(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "StopRuns", za0005)
 					return
@@ -312,12 +312,12 @@ func (z *AdvanceRun) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "Outputs")
 				return
 			}
-			if cap(z.Outputs) >= int(zb0009) {
-				z.Outputs = (z.Outputs)[:zb0009]
+			if cap(z.OutputRefs) >= int(zb0009) {
+				z.OutputRefs = (z.OutputRefs)[:zb0009]
 			} else {
-				z.Outputs = make([]InboxOutput, zb0009)
+				z.OutputRefs = make([]InboxOutput, zb0009)
 			}
-			for za0006 := range z.Outputs {
+			for za0006 := range z.OutputRefs {
 				var zb0010 uint32
 				zb0010, bts, err = msgp.ReadMapHeaderBytes(bts)
 				if err != nil {
@@ -333,19 +333,19 @@ func (z *AdvanceRun) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					}
 					switch msgp.UnsafeString(field) {
 					case "m":
-						z.Outputs[za0006].Message, bts, err = msgp.ReadIntBytes(bts)
+						z.OutputRefs[za0006].InboxIndex, bts, err = msgp.ReadIntBytes(bts)
 						if err != nil {
 							err = msgp.WrapError(err, "Outputs", za0006, "Message")
 							return
 						}
 					case "i":
-						z.Outputs[za0006].Index, bts, err = msgp.ReadIntBytes(bts)
+						z.OutputRefs[za0006].TargetIndex, bts, err = msgp.ReadIntBytes(bts)
 						if err != nil {
 							err = msgp.WrapError(err, "Outputs", za0006, "Index")
 							return
 						}
 					case "t":
-						z.Outputs[za0006].Item, bts, err = msgp.ReadBoolBytes(bts)
+						z.OutputRefs[za0006].TargetIsItem, bts, err = msgp.ReadBoolBytes(bts)
 						if err != nil {
 							err = msgp.WrapError(err, "Outputs", za0006, "Item")
 							return
@@ -374,22 +374,22 @@ func (z *AdvanceRun) UnmarshalMsg(bts []byte) (o []byte, err error) {
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *AdvanceRun) Msgsize() (s int) {
 	s = 1 + 2 + msgp.Int64Size + 2 + msgp.Uint64Size + 2 + z.Transition.Msgsize() + 2 + msgp.ArrayHeaderSize
-	for za0001 := range z.Jobs {
-		s += z.Jobs[za0001].Msgsize()
+	for za0001 := range z.JobsToSubmit {
+		s += z.JobsToSubmit[za0001].Msgsize()
 	}
 	s += 3 + msgp.ArrayHeaderSize
-	for za0002 := range z.Runs {
-		s += z.Runs[za0002].Msgsize()
+	for za0002 := range z.RunsToStart {
+		s += z.RunsToStart[za0002].Msgsize()
 	}
 	s += 2 + msgp.ArrayHeaderSize
 	for za0003 := range z.EndedSteps {
 		s += z.EndedSteps[za0003].Msgsize()
 	}
-	s += 3 + msgp.ArrayHeaderSize + (len(z.StopJobs) * (msgp.Int64Size)) + 3 + msgp.ArrayHeaderSize
-	for za0005 := range z.StopRuns {
-		s += z.StopRuns[za0005].Msgsize()
+	s += 3 + msgp.ArrayHeaderSize + (len(z.JobsToCancel) * (msgp.Int64Size)) + 3 + msgp.ArrayHeaderSize
+	for za0005 := range z.ChildMessages {
+		s += z.ChildMessages[za0005].Msgsize()
 	}
-	s += 2 + msgp.ArrayHeaderSize + (len(z.Outputs) * (7 + msgp.IntSize + msgp.IntSize + msgp.BoolSize))
+	s += 2 + msgp.ArrayHeaderSize + (len(z.OutputRefs) * (7 + msgp.IntSize + msgp.IntSize + msgp.BoolSize))
 	return
 }
 
@@ -404,7 +404,7 @@ func (z *ChildRunMessage) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x4
 	}
-	if z.Step == nil {
+	if z.NewParentStep == nil {
 		zb0001Len--
 		zb0001Mask |= 0x8
 	}
@@ -427,10 +427,10 @@ func (z *ChildRunMessage) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x8) == 0 { // if not omitted
 			// string "of"
 			o = append(o, 0xa2, 0x6f, 0x66)
-			if z.Step == nil {
+			if z.NewParentStep == nil {
 				o = msgp.AppendNil(o)
 			} else {
-				o, err = z.Step.MarshalMsg(o)
+				o, err = z.NewParentStep.MarshalMsg(o)
 				if err != nil {
 					err = msgp.WrapError(err, "Step")
 					return
@@ -491,12 +491,12 @@ func (z *ChildRunMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				if err != nil {
 					return
 				}
-				z.Step = nil
+				z.NewParentStep = nil
 			} else {
-				if z.Step == nil {
-					z.Step = new(job.StepRef)
+				if z.NewParentStep == nil {
+					z.NewParentStep = new(job.StepRef)
 				}
-				bts, err = z.Step.UnmarshalMsg(bts)
+				bts, err = z.NewParentStep.UnmarshalMsg(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Step")
 					return
@@ -517,10 +517,10 @@ func (z *ChildRunMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *ChildRunMessage) Msgsize() (s int) {
 	s = 1 + 2 + msgp.Int64Size + 2 + msgp.Uint8Size + 2 + msgp.StringPrefixSize + len(z.Text) + 3
-	if z.Step == nil {
+	if z.NewParentStep == nil {
 		s += msgp.NilSize
 	} else {
-		s += z.Step.Msgsize()
+		s += z.NewParentStep.Msgsize()
 	}
 	return
 }
@@ -702,15 +702,15 @@ func (z InboxOutput) MarshalMsg(b []byte) (o []byte, err error) {
 	zb0001Len := uint32(3)
 	var zb0001Mask uint8 /* 3 bits */
 	_ = zb0001Mask
-	if z.Message == 0 {
+	if z.InboxIndex == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x1
 	}
-	if z.Index == 0 {
+	if z.TargetIndex == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x2
 	}
-	if z.Item == false {
+	if z.TargetIsItem == false {
 		zb0001Len--
 		zb0001Mask |= 0x4
 	}
@@ -722,17 +722,17 @@ func (z InboxOutput) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x1) == 0 { // if not omitted
 			// string "m"
 			o = append(o, 0xa1, 0x6d)
-			o = msgp.AppendInt(o, z.Message)
+			o = msgp.AppendInt(o, z.InboxIndex)
 		}
 		if (zb0001Mask & 0x2) == 0 { // if not omitted
 			// string "i"
 			o = append(o, 0xa1, 0x69)
-			o = msgp.AppendInt(o, z.Index)
+			o = msgp.AppendInt(o, z.TargetIndex)
 		}
 		if (zb0001Mask & 0x4) == 0 { // if not omitted
 			// string "t"
 			o = append(o, 0xa1, 0x74)
-			o = msgp.AppendBool(o, z.Item)
+			o = msgp.AppendBool(o, z.TargetIsItem)
 		}
 	}
 	return
@@ -757,19 +757,19 @@ func (z *InboxOutput) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		}
 		switch msgp.UnsafeString(field) {
 		case "m":
-			z.Message, bts, err = msgp.ReadIntBytes(bts)
+			z.InboxIndex, bts, err = msgp.ReadIntBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Message")
 				return
 			}
 		case "i":
-			z.Index, bts, err = msgp.ReadIntBytes(bts)
+			z.TargetIndex, bts, err = msgp.ReadIntBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Index")
 				return
 			}
 		case "t":
-			z.Item, bts, err = msgp.ReadBoolBytes(bts)
+			z.TargetIsItem, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Item")
 				return
@@ -810,7 +810,7 @@ func (z *SeenEvents) MarshalMsg(b []byte) (o []byte, err error) {
 	if zb0001Len != 0 {
 		// string "t"
 		o = append(o, 0xa1, 0x74)
-		o = msgp.AppendUint64(o, z.Through)
+		o = msgp.AppendUint64(o, z.ThroughIndex)
 		if (zb0001Mask & 0x2) == 0 { // if not omitted
 			// string "f"
 			o = append(o, 0xa1, 0x66)
@@ -866,7 +866,7 @@ func (z *SeenEvents) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		}
 		switch msgp.UnsafeString(field) {
 		case "t":
-			z.Through, bts, err = msgp.ReadUint64Bytes(bts)
+			z.ThroughIndex, bts, err = msgp.ReadUint64Bytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Through")
 				return

@@ -20,20 +20,20 @@ import (
 type SetSchedule struct {
 	Name string           `msg:"n"`
 	Spec job.ScheduleSpec `msg:"s"`
-	// Rev is the revision that the definition was made from, zero when there was no
+	// ExpectedRev is the revision that the definition was made from, zero when there was no
 	// such schedule; with another one it is refused.
-	Rev uint64 `msg:"r,omitempty"`
-	// Anchor is where intervals count from; it is only looked at for a new schedule.
-	Anchor job.Time `msg:"a"`
-	// Cursor is the moment up to which nothing fires (any more): now for a new
+	ExpectedRev uint64 `msg:"r,omitempty"`
+	// IntervalAnchor is where intervals count from; it is only looked at for a new schedule.
+	IntervalAnchor job.Time `msg:"a"`
+	// TickCursor is the moment up to which nothing fires (any more): now for a new
 	// schedule or one that has got other times, zero to leave it. One before that of
 	// the schedule is refused.
-	Cursor job.Time `msg:"c,omitempty"`
-	// Next is the first planned time behind the cursor, zero for none.
-	Next job.Time `msg:"x,omitempty"`
-	// Run is the run that a queued tick starts under the new definition. It is nil if the
+	TickCursor job.Time `msg:"c,omitempty"`
+	// NextTickAt is the first planned time behind the cursor, zero for none.
+	NextTickAt job.Time `msg:"x,omitempty"`
+	// QueuedRunSpec is the run that a queued tick starts under the new definition. It is nil if the
 	// definition creates jobs.
-	Run *job.RunSpec `msg:"rn,omitempty"`
+	QueuedRunSpec *job.RunSpec `msg:"rn,omitempty"`
 }
 
 // Kind implements Command.
@@ -52,9 +52,9 @@ type PauseSchedule struct {
 	Reason string `msg:"r,omitempty"`
 	// Until is when a paused one goes on by itself; zero means never.
 	Until job.Time `msg:"u,omitempty"`
-	// Rev has the command refused when the schedule has another revision; zero takes
+	// ExpectedRev has the command refused when the schedule has another revision; zero takes
 	// any.
-	Rev uint64 `msg:"v,omitempty"`
+	ExpectedRev uint64 `msg:"v,omitempty"`
 }
 
 // Kind implements Command.
@@ -63,9 +63,9 @@ func (*PauseSchedule) Kind() Kind { return KindPauseSchedule }
 // DeleteSchedule removes a schedule with its history. Its jobs stay.
 type DeleteSchedule struct {
 	Name string `msg:"n"`
-	// Rev has the command refused when the schedule has another revision; zero takes
+	// ExpectedRev has the command refused when the schedule has another revision; zero takes
 	// any.
-	Rev uint64 `msg:"v,omitempty"`
+	ExpectedRev uint64 `msg:"v,omitempty"`
 }
 
 // Kind implements Command.
@@ -76,28 +76,28 @@ func (*DeleteSchedule) Kind() Kind { return KindDeleteSchedule }
 // moves: so each is decided once.
 type Tick struct {
 	Schedule string `msg:"s"`
-	// Rev is the revision for which it was decided; with another one it is refused.
-	Rev     uint64   `msg:"v"`
-	Planned job.Time `msg:"p"`
-	// After is the cursor that the schedule must have reached. It keeps a tick from overtaking an
+	// ScheduleRev is the revision for which it was decided; with another one it is refused.
+	ScheduleRev uint64   `msg:"v"`
+	Planned     job.Time `msg:"p"`
+	// RequiredCursor is the cursor that the schedule must have reached. It keeps a tick from overtaking an
 	// earlier one that was rejected, which would then never be decided.
-	After job.Time `msg:"af,omitempty"`
+	RequiredCursor job.Time `msg:"af,omitempty"`
 	// LastPlanned is the last planned time of a range of ticks, or zero for a single tick. Count is
 	// the number of ticks, or a lower bound if CountIsLowerBound is set.
-	Through job.Time `msg:"t,omitempty"`
-	Count   int      `msg:"c"`
-	AtLeast bool     `msg:"l,omitempty"`
+	LastPlanned       job.Time `msg:"t,omitempty"`
+	Count             int      `msg:"c"`
+	CountIsLowerBound bool     `msg:"l,omitempty"`
 	// Action is TickFired or TickCaughtUp, which make the job and are refused while
 	// jobs are open that may not be; TickQueued; or TickMissed, TickSkipped,
 	// TickPaused.
 	Action job.TickAction `msg:"a"`
 	Reason string         `msg:"r,omitempty"`
-	// Next is the first planned time behind this, zero for none.
-	Next job.Time `msg:"x,omitempty"`
-	// Run is begun instead of a job, by a schedule that names a workflow.
-	Run *job.RunSpec `msg:"rn,omitempty"`
-	// Keys replace the computed keys of the schedule's template. Nil leaves them unchanged.
-	Keys *TemplateKeys `msg:"k,omitempty"`
+	// NextTickAt is the first planned time behind this, zero for none.
+	NextTickAt job.Time `msg:"x,omitempty"`
+	// RunSpec is begun instead of a job, by a schedule that names a workflow.
+	RunSpec *job.RunSpec `msg:"rn,omitempty"`
+	// TemplateKeys replace the computed keys of the schedule's template. Nil leaves them unchanged.
+	TemplateKeys *TemplateKeys `msg:"k,omitempty"`
 }
 
 // Kind implements Command.
@@ -132,16 +132,16 @@ func (k *TemplateKeys) StoreIn(t *job.Template) {
 // policy are.
 type RunSchedule struct {
 	Schedule string `msg:"s"`
-	// Rev is the revision of the schedule that BackfillTimes and RunSpec were derived from. The command is
+	// ExpectedRev is the revision of the schedule that BackfillTimes and RunSpec were derived from. The command is
 	// rejected if the schedule has changed since. Zero accepts any revision.
-	Rev uint64 `msg:"v,omitempty"`
-	// Times are the planned times of the past to make jobs for, in order; none makes
+	ExpectedRev uint64 `msg:"v,omitempty"`
+	// BackfillTimes are the planned times of the past to make jobs for, in order; none makes
 	// one job for no planned time.
-	Times  []job.Time `msg:"t,omitempty"`
-	Reason string     `msg:"r,omitempty"`
+	BackfillTimes []job.Time `msg:"t,omitempty"`
+	Reason        string     `msg:"r,omitempty"`
 	// RunSpec and TemplateKeys are as in Tick.
-	Run  *job.RunSpec  `msg:"rn,omitempty"`
-	Keys *TemplateKeys `msg:"k,omitempty"`
+	RunSpec      *job.RunSpec  `msg:"rn,omitempty"`
+	TemplateKeys *TemplateKeys `msg:"k,omitempty"`
 }
 
 // Kind implements Command.
@@ -151,14 +151,14 @@ func (*RunSchedule) Kind() Kind { return KindRunSchedule }
 // as Tick does, and passes over ticks that are not after it: so each is recorded once.
 type ReportTicks struct {
 	// It is refused unless the schedule has this name, id and agent.
-	Schedule string `msg:"s"`
-	ID       job.ID `msg:"i"`
-	Agent    string `msg:"a"`
+	Schedule   string `msg:"s"`
+	ScheduleID job.ID `msg:"i"`
+	Agent      string `msg:"a"`
 	// AgentRev is the schedule revision that the agent has. NextTickAt is the first planned time after
 	// the ticks, and is ignored unless AgentRev is current.
-	Rev   uint64      `msg:"v"`
-	Next  job.Time    `msg:"x,omitempty"`
-	Ticks []LocalTick `msg:"t,omitempty"`
+	AgentRev   uint64      `msg:"v"`
+	NextTickAt job.Time    `msg:"x,omitempty"`
+	Ticks      []LocalTick `msg:"t,omitempty"`
 }
 
 // Kind implements Command.
@@ -166,13 +166,13 @@ func (*ReportTicks) Kind() Kind { return KindReportTicks }
 
 // LocalTick is an entry of a local schedule's history, with the job if it has fired.
 type LocalTick struct {
-	// After is where the agent's cursor stood before.
-	After job.Time `msg:"af"`
-	Tick  job.Tick `msg:"k"`
+	// PreviousCursor is where the agent's cursor stood before.
+	PreviousCursor job.Time `msg:"af"`
+	Tick           job.Tick `msg:"k"`
 
 	// Attempts have all finished. A tick without attempts has no job.
-	Attempts []job.Attempt `msg:"at,omitempty"`
-	State    job.State     `msg:"st,omitempty"`
+	Attempts      []job.Attempt `msg:"at,omitempty"`
+	FinalJobState job.State     `msg:"st,omitempty"`
 	// These take the place of the template's.
 	Type         string   `msg:"t,omitempty"`
 	Payload      job.JSON `msg:"p,omitempty"`
@@ -182,5 +182,5 @@ type LocalTick struct {
 	Result       job.JSON      `msg:"re,omitempty,limit=67108864"`
 	ResultBytes  []byte        `msg:"rb,omitempty,limit=67108864"`
 	ErrorPattern string        `msg:"pt,omitempty"`
-	Lines        []job.LogLine `msg:"l,omitempty"`
+	LogLines     []job.LogLine `msg:"l,omitempty"`
 }

@@ -20,7 +20,7 @@ func (z DeleteSchedule) MarshalMsg(b []byte) (o []byte, err error) {
 	zb0001Len := uint32(2)
 	var zb0001Mask uint8 /* 2 bits */
 	_ = zb0001Mask
-	if z.Rev == 0 {
+	if z.ExpectedRev == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x2
 	}
@@ -35,7 +35,7 @@ func (z DeleteSchedule) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x2) == 0 { // if not omitted
 			// string "v"
 			o = append(o, 0xa1, 0x76)
-			o = msgp.AppendUint64(o, z.Rev)
+			o = msgp.AppendUint64(o, z.ExpectedRev)
 		}
 	}
 	return
@@ -70,7 +70,7 @@ func (z *DeleteSchedule) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "v":
-			z.Rev, bts, err = msgp.ReadUint64Bytes(bts)
+			z.ExpectedRev, bts, err = msgp.ReadUint64Bytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Rev")
 				return
@@ -104,7 +104,7 @@ func (z *LocalTick) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x4
 	}
-	if z.State == 0 {
+	if z.FinalJobState == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x8
 	}
@@ -136,7 +136,7 @@ func (z *LocalTick) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x400
 	}
-	if len(z.Lines) == 0 {
+	if len(z.LogLines) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x800
 	}
@@ -147,7 +147,7 @@ func (z *LocalTick) MarshalMsg(b []byte) (o []byte, err error) {
 	if zb0001Len != 0 {
 		// string "af"
 		o = append(o, 0xa2, 0x61, 0x66)
-		o = msgp.AppendInt64(o, int64(z.After))
+		o = msgp.AppendInt64(o, int64(z.PreviousCursor))
 		// string "k"
 		o = append(o, 0xa1, 0x6b)
 		o, err = z.Tick.MarshalMsg(o)
@@ -173,7 +173,7 @@ func (z *LocalTick) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x8) == 0 { // if not omitted
 			// string "st"
 			o = append(o, 0xa2, 0x73, 0x74)
-			o = msgp.AppendUint8(o, uint8(z.State))
+			o = msgp.AppendUint8(o, uint8(z.FinalJobState))
 		}
 		if (zb0001Mask & 0x10) == 0 { // if not omitted
 			// string "t"
@@ -213,12 +213,12 @@ func (z *LocalTick) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x800) == 0 { // if not omitted
 			// string "l"
 			o = append(o, 0xa1, 0x6c)
-			o = msgp.AppendArrayHeader(o, uint32(len(z.Lines)))
-			if uint32(len(z.Lines)) > z895b4810limitArrays {
+			o = msgp.AppendArrayHeader(o, uint32(len(z.LogLines)))
+			if uint32(len(z.LogLines)) > z895b4810limitArrays {
 				return nil, msgp.ErrLimitExceeded
 			}
-			for za0002 := range z.Lines {
-				o, err = z.Lines[za0002].MarshalMsg(o)
+			for za0002 := range z.LogLines {
+				o, err = z.LogLines[za0002].MarshalMsg(o)
 				if err != nil {
 					err = msgp.WrapError(err, "Lines", za0002)
 					return
@@ -259,7 +259,7 @@ func (z *LocalTick) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					err = msgp.WrapError(err, "After")
 					return
 				}
-				z.After = job.Time(zb0002)
+				z.PreviousCursor = job.Time(zb0002)
 			}
 		case "k":
 			bts, err = z.Tick.UnmarshalMsg(bts)
@@ -298,7 +298,7 @@ func (z *LocalTick) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					err = msgp.WrapError(err, "State")
 					return
 				}
-				z.State = job.State(zb0004)
+				z.FinalJobState = job.State(zb0004)
 			}
 		case "t":
 			z.Type, bts, err = msgp.ReadStringBytes(bts)
@@ -427,13 +427,13 @@ func (z *LocalTick) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.ErrLimitExceeded
 				return
 			}
-			if cap(z.Lines) >= int(zb0011) {
-				z.Lines = (z.Lines)[:zb0011]
+			if cap(z.LogLines) >= int(zb0011) {
+				z.LogLines = (z.LogLines)[:zb0011]
 			} else {
-				z.Lines = make([]job.LogLine, zb0011)
+				z.LogLines = make([]job.LogLine, zb0011)
 			}
-			for za0002 := range z.Lines {
-				bts, err = z.Lines[za0002].UnmarshalMsg(bts)
+			for za0002 := range z.LogLines {
+				bts, err = z.LogLines[za0002].UnmarshalMsg(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Lines", za0002)
 					return
@@ -458,8 +458,8 @@ func (z *LocalTick) Msgsize() (s int) {
 		s += z.Attempts[za0001].Msgsize()
 	}
 	s += 3 + msgp.Uint8Size + 2 + msgp.StringPrefixSize + len(z.Type) + 2 + msgp.BytesPrefixSize + len([]byte(z.Payload)) + 3 + msgp.BytesPrefixSize + len(z.PayloadBytes) + 3 + msgp.IntSize + 3 + msgp.BytesPrefixSize + len([]byte(z.Result)) + 3 + msgp.BytesPrefixSize + len(z.ResultBytes) + 3 + msgp.StringPrefixSize + len(z.ErrorPattern) + 2 + msgp.ArrayHeaderSize
-	for za0002 := range z.Lines {
-		s += z.Lines[za0002].Msgsize()
+	for za0002 := range z.LogLines {
+		s += z.LogLines[za0002].Msgsize()
 	}
 	return
 }
@@ -483,7 +483,7 @@ func (z *PauseSchedule) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x8
 	}
-	if z.Rev == 0 {
+	if z.ExpectedRev == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x10
 	}
@@ -513,7 +513,7 @@ func (z *PauseSchedule) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x10) == 0 { // if not omitted
 			// string "v"
 			o = append(o, 0xa1, 0x76)
-			o = msgp.AppendUint64(o, z.Rev)
+			o = msgp.AppendUint64(o, z.ExpectedRev)
 		}
 	}
 	return
@@ -570,7 +570,7 @@ func (z *PauseSchedule) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				z.Until = job.Time(zb0002)
 			}
 		case "v":
-			z.Rev, bts, err = msgp.ReadUint64Bytes(bts)
+			z.ExpectedRev, bts, err = msgp.ReadUint64Bytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Rev")
 				return
@@ -600,7 +600,7 @@ func (z *ReportTicks) MarshalMsg(b []byte) (o []byte, err error) {
 	zb0001Len := uint32(6)
 	var zb0001Mask uint8 /* 6 bits */
 	_ = zb0001Mask
-	if z.Next == 0 {
+	if z.NextTickAt == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x10
 	}
@@ -618,17 +618,17 @@ func (z *ReportTicks) MarshalMsg(b []byte) (o []byte, err error) {
 		o = msgp.AppendString(o, z.Schedule)
 		// string "i"
 		o = append(o, 0xa1, 0x69)
-		o = msgp.AppendInt64(o, int64(z.ID))
+		o = msgp.AppendInt64(o, int64(z.ScheduleID))
 		// string "a"
 		o = append(o, 0xa1, 0x61)
 		o = msgp.AppendString(o, z.Agent)
 		// string "v"
 		o = append(o, 0xa1, 0x76)
-		o = msgp.AppendUint64(o, z.Rev)
+		o = msgp.AppendUint64(o, z.AgentRev)
 		if (zb0001Mask & 0x10) == 0 { // if not omitted
 			// string "x"
 			o = append(o, 0xa1, 0x78)
-			o = msgp.AppendInt64(o, int64(z.Next))
+			o = msgp.AppendInt64(o, int64(z.NextTickAt))
 		}
 		if (zb0001Mask & 0x20) == 0 { // if not omitted
 			// string "t"
@@ -685,7 +685,7 @@ func (z *ReportTicks) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					err = msgp.WrapError(err, "ID")
 					return
 				}
-				z.ID = job.ID(zb0002)
+				z.ScheduleID = job.ID(zb0002)
 			}
 		case "a":
 			z.Agent, bts, err = msgp.ReadStringBytes(bts)
@@ -694,7 +694,7 @@ func (z *ReportTicks) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "v":
-			z.Rev, bts, err = msgp.ReadUint64Bytes(bts)
+			z.AgentRev, bts, err = msgp.ReadUint64Bytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Rev")
 				return
@@ -707,7 +707,7 @@ func (z *ReportTicks) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					err = msgp.WrapError(err, "Next")
 					return
 				}
-				z.Next = job.Time(zb0003)
+				z.NextTickAt = job.Time(zb0003)
 			}
 		case "t":
 			var zb0004 uint32
@@ -760,11 +760,11 @@ func (z *RunSchedule) MarshalMsg(b []byte) (o []byte, err error) {
 	zb0001Len := uint32(6)
 	var zb0001Mask uint8 /* 6 bits */
 	_ = zb0001Mask
-	if z.Rev == 0 {
+	if z.ExpectedRev == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x2
 	}
-	if len(z.Times) == 0 {
+	if len(z.BackfillTimes) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x4
 	}
@@ -772,11 +772,11 @@ func (z *RunSchedule) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x8
 	}
-	if z.Run == nil {
+	if z.RunSpec == nil {
 		zb0001Len--
 		zb0001Mask |= 0x10
 	}
-	if z.Keys == nil {
+	if z.TemplateKeys == nil {
 		zb0001Len--
 		zb0001Mask |= 0x20
 	}
@@ -791,17 +791,17 @@ func (z *RunSchedule) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x2) == 0 { // if not omitted
 			// string "v"
 			o = append(o, 0xa1, 0x76)
-			o = msgp.AppendUint64(o, z.Rev)
+			o = msgp.AppendUint64(o, z.ExpectedRev)
 		}
 		if (zb0001Mask & 0x4) == 0 { // if not omitted
 			// string "t"
 			o = append(o, 0xa1, 0x74)
-			o = msgp.AppendArrayHeader(o, uint32(len(z.Times)))
-			if uint32(len(z.Times)) > z895b4810limitArrays {
+			o = msgp.AppendArrayHeader(o, uint32(len(z.BackfillTimes)))
+			if uint32(len(z.BackfillTimes)) > z895b4810limitArrays {
 				return nil, msgp.ErrLimitExceeded
 			}
-			for za0001 := range z.Times {
-				o = msgp.AppendInt64(o, int64(z.Times[za0001]))
+			for za0001 := range z.BackfillTimes {
+				o = msgp.AppendInt64(o, int64(z.BackfillTimes[za0001]))
 			}
 		}
 		if (zb0001Mask & 0x8) == 0 { // if not omitted
@@ -812,10 +812,10 @@ func (z *RunSchedule) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x10) == 0 { // if not omitted
 			// string "rn"
 			o = append(o, 0xa2, 0x72, 0x6e)
-			if z.Run == nil {
+			if z.RunSpec == nil {
 				o = msgp.AppendNil(o)
 			} else {
-				o, err = z.Run.MarshalMsg(o)
+				o, err = z.RunSpec.MarshalMsg(o)
 				if err != nil {
 					err = msgp.WrapError(err, "Run")
 					return
@@ -825,10 +825,10 @@ func (z *RunSchedule) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x20) == 0 { // if not omitted
 			// string "k"
 			o = append(o, 0xa1, 0x6b)
-			if z.Keys == nil {
+			if z.TemplateKeys == nil {
 				o = msgp.AppendNil(o)
 			} else {
-				o, err = z.Keys.MarshalMsg(o)
+				o, err = z.TemplateKeys.MarshalMsg(o)
 				if err != nil {
 					err = msgp.WrapError(err, "Keys")
 					return
@@ -868,7 +868,7 @@ func (z *RunSchedule) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "v":
-			z.Rev, bts, err = msgp.ReadUint64Bytes(bts)
+			z.ExpectedRev, bts, err = msgp.ReadUint64Bytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Rev")
 				return
@@ -884,12 +884,12 @@ func (z *RunSchedule) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.ErrLimitExceeded
 				return
 			}
-			if cap(z.Times) >= int(zb0002) {
-				z.Times = (z.Times)[:zb0002]
+			if cap(z.BackfillTimes) >= int(zb0002) {
+				z.BackfillTimes = (z.BackfillTimes)[:zb0002]
 			} else {
-				z.Times = make([]job.Time, zb0002)
+				z.BackfillTimes = make([]job.Time, zb0002)
 			}
-			for za0001 := range z.Times {
+			for za0001 := range z.BackfillTimes {
 				{
 					var zb0003 int64
 					zb0003, bts, err = msgp.ReadInt64Bytes(bts)
@@ -897,7 +897,7 @@ func (z *RunSchedule) UnmarshalMsg(bts []byte) (o []byte, err error) {
 						err = msgp.WrapError(err, "Times", za0001)
 						return
 					}
-					z.Times[za0001] = job.Time(zb0003)
+					z.BackfillTimes[za0001] = job.Time(zb0003)
 				}
 			}
 		case "r":
@@ -912,12 +912,12 @@ func (z *RunSchedule) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				if err != nil {
 					return
 				}
-				z.Run = nil
+				z.RunSpec = nil
 			} else {
-				if z.Run == nil {
-					z.Run = new(job.RunSpec)
+				if z.RunSpec == nil {
+					z.RunSpec = new(job.RunSpec)
 				}
-				bts, err = z.Run.UnmarshalMsg(bts)
+				bts, err = z.RunSpec.UnmarshalMsg(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Run")
 					return
@@ -929,12 +929,12 @@ func (z *RunSchedule) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				if err != nil {
 					return
 				}
-				z.Keys = nil
+				z.TemplateKeys = nil
 			} else {
-				if z.Keys == nil {
-					z.Keys = new(TemplateKeys)
+				if z.TemplateKeys == nil {
+					z.TemplateKeys = new(TemplateKeys)
 				}
-				bts, err = z.Keys.UnmarshalMsg(bts)
+				bts, err = z.TemplateKeys.UnmarshalMsg(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Keys")
 					return
@@ -954,17 +954,17 @@ func (z *RunSchedule) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *RunSchedule) Msgsize() (s int) {
-	s = 1 + 2 + msgp.StringPrefixSize + len(z.Schedule) + 2 + msgp.Uint64Size + 2 + msgp.ArrayHeaderSize + (len(z.Times) * (msgp.Int64Size)) + 2 + msgp.StringPrefixSize + len(z.Reason) + 3
-	if z.Run == nil {
+	s = 1 + 2 + msgp.StringPrefixSize + len(z.Schedule) + 2 + msgp.Uint64Size + 2 + msgp.ArrayHeaderSize + (len(z.BackfillTimes) * (msgp.Int64Size)) + 2 + msgp.StringPrefixSize + len(z.Reason) + 3
+	if z.RunSpec == nil {
 		s += msgp.NilSize
 	} else {
-		s += z.Run.Msgsize()
+		s += z.RunSpec.Msgsize()
 	}
 	s += 2
-	if z.Keys == nil {
+	if z.TemplateKeys == nil {
 		s += msgp.NilSize
 	} else {
-		s += z.Keys.Msgsize()
+		s += z.TemplateKeys.Msgsize()
 	}
 	return
 }
@@ -976,19 +976,19 @@ func (z *SetSchedule) MarshalMsg(b []byte) (o []byte, err error) {
 	zb0001Len := uint32(7)
 	var zb0001Mask uint8 /* 7 bits */
 	_ = zb0001Mask
-	if z.Rev == 0 {
+	if z.ExpectedRev == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x4
 	}
-	if z.Cursor == 0 {
+	if z.TickCursor == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x10
 	}
-	if z.Next == 0 {
+	if z.NextTickAt == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x20
 	}
-	if z.Run == nil {
+	if z.QueuedRunSpec == nil {
 		zb0001Len--
 		zb0001Mask |= 0x40
 	}
@@ -1010,28 +1010,28 @@ func (z *SetSchedule) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x4) == 0 { // if not omitted
 			// string "r"
 			o = append(o, 0xa1, 0x72)
-			o = msgp.AppendUint64(o, z.Rev)
+			o = msgp.AppendUint64(o, z.ExpectedRev)
 		}
 		// string "a"
 		o = append(o, 0xa1, 0x61)
-		o = msgp.AppendInt64(o, int64(z.Anchor))
+		o = msgp.AppendInt64(o, int64(z.IntervalAnchor))
 		if (zb0001Mask & 0x10) == 0 { // if not omitted
 			// string "c"
 			o = append(o, 0xa1, 0x63)
-			o = msgp.AppendInt64(o, int64(z.Cursor))
+			o = msgp.AppendInt64(o, int64(z.TickCursor))
 		}
 		if (zb0001Mask & 0x20) == 0 { // if not omitted
 			// string "x"
 			o = append(o, 0xa1, 0x78)
-			o = msgp.AppendInt64(o, int64(z.Next))
+			o = msgp.AppendInt64(o, int64(z.NextTickAt))
 		}
 		if (zb0001Mask & 0x40) == 0 { // if not omitted
 			// string "rn"
 			o = append(o, 0xa2, 0x72, 0x6e)
-			if z.Run == nil {
+			if z.QueuedRunSpec == nil {
 				o = msgp.AppendNil(o)
 			} else {
-				o, err = z.Run.MarshalMsg(o)
+				o, err = z.QueuedRunSpec.MarshalMsg(o)
 				if err != nil {
 					err = msgp.WrapError(err, "Run")
 					return
@@ -1077,7 +1077,7 @@ func (z *SetSchedule) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "r":
-			z.Rev, bts, err = msgp.ReadUint64Bytes(bts)
+			z.ExpectedRev, bts, err = msgp.ReadUint64Bytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Rev")
 				return
@@ -1090,7 +1090,7 @@ func (z *SetSchedule) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					err = msgp.WrapError(err, "Anchor")
 					return
 				}
-				z.Anchor = job.Time(zb0002)
+				z.IntervalAnchor = job.Time(zb0002)
 			}
 		case "c":
 			{
@@ -1100,7 +1100,7 @@ func (z *SetSchedule) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					err = msgp.WrapError(err, "Cursor")
 					return
 				}
-				z.Cursor = job.Time(zb0003)
+				z.TickCursor = job.Time(zb0003)
 			}
 		case "x":
 			{
@@ -1110,7 +1110,7 @@ func (z *SetSchedule) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					err = msgp.WrapError(err, "Next")
 					return
 				}
-				z.Next = job.Time(zb0004)
+				z.NextTickAt = job.Time(zb0004)
 			}
 		case "rn":
 			if msgp.IsNil(bts) {
@@ -1118,12 +1118,12 @@ func (z *SetSchedule) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				if err != nil {
 					return
 				}
-				z.Run = nil
+				z.QueuedRunSpec = nil
 			} else {
-				if z.Run == nil {
-					z.Run = new(job.RunSpec)
+				if z.QueuedRunSpec == nil {
+					z.QueuedRunSpec = new(job.RunSpec)
 				}
-				bts, err = z.Run.UnmarshalMsg(bts)
+				bts, err = z.QueuedRunSpec.UnmarshalMsg(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Run")
 					return
@@ -1144,10 +1144,10 @@ func (z *SetSchedule) UnmarshalMsg(bts []byte) (o []byte, err error) {
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *SetSchedule) Msgsize() (s int) {
 	s = 1 + 2 + msgp.StringPrefixSize + len(z.Name) + 2 + z.Spec.Msgsize() + 2 + msgp.Uint64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 3
-	if z.Run == nil {
+	if z.QueuedRunSpec == nil {
 		s += msgp.NilSize
 	} else {
-		s += z.Run.Msgsize()
+		s += z.QueuedRunSpec.Msgsize()
 	}
 	return
 }
@@ -1337,15 +1337,15 @@ func (z *Tick) MarshalMsg(b []byte) (o []byte, err error) {
 	zb0001Len := uint32(12)
 	var zb0001Mask uint16 /* 12 bits */
 	_ = zb0001Mask
-	if z.After == 0 {
+	if z.RequiredCursor == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x8
 	}
-	if z.Through == 0 {
+	if z.LastPlanned == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x10
 	}
-	if z.AtLeast == false {
+	if z.CountIsLowerBound == false {
 		zb0001Len--
 		zb0001Mask |= 0x40
 	}
@@ -1353,15 +1353,15 @@ func (z *Tick) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x100
 	}
-	if z.Next == 0 {
+	if z.NextTickAt == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x200
 	}
-	if z.Run == nil {
+	if z.RunSpec == nil {
 		zb0001Len--
 		zb0001Mask |= 0x400
 	}
-	if z.Keys == nil {
+	if z.TemplateKeys == nil {
 		zb0001Len--
 		zb0001Mask |= 0x800
 	}
@@ -1375,19 +1375,19 @@ func (z *Tick) MarshalMsg(b []byte) (o []byte, err error) {
 		o = msgp.AppendString(o, z.Schedule)
 		// string "v"
 		o = append(o, 0xa1, 0x76)
-		o = msgp.AppendUint64(o, z.Rev)
+		o = msgp.AppendUint64(o, z.ScheduleRev)
 		// string "p"
 		o = append(o, 0xa1, 0x70)
 		o = msgp.AppendInt64(o, int64(z.Planned))
 		if (zb0001Mask & 0x8) == 0 { // if not omitted
 			// string "af"
 			o = append(o, 0xa2, 0x61, 0x66)
-			o = msgp.AppendInt64(o, int64(z.After))
+			o = msgp.AppendInt64(o, int64(z.RequiredCursor))
 		}
 		if (zb0001Mask & 0x10) == 0 { // if not omitted
 			// string "t"
 			o = append(o, 0xa1, 0x74)
-			o = msgp.AppendInt64(o, int64(z.Through))
+			o = msgp.AppendInt64(o, int64(z.LastPlanned))
 		}
 		// string "c"
 		o = append(o, 0xa1, 0x63)
@@ -1395,7 +1395,7 @@ func (z *Tick) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x40) == 0 { // if not omitted
 			// string "l"
 			o = append(o, 0xa1, 0x6c)
-			o = msgp.AppendBool(o, z.AtLeast)
+			o = msgp.AppendBool(o, z.CountIsLowerBound)
 		}
 		// string "a"
 		o = append(o, 0xa1, 0x61)
@@ -1408,15 +1408,15 @@ func (z *Tick) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x200) == 0 { // if not omitted
 			// string "x"
 			o = append(o, 0xa1, 0x78)
-			o = msgp.AppendInt64(o, int64(z.Next))
+			o = msgp.AppendInt64(o, int64(z.NextTickAt))
 		}
 		if (zb0001Mask & 0x400) == 0 { // if not omitted
 			// string "rn"
 			o = append(o, 0xa2, 0x72, 0x6e)
-			if z.Run == nil {
+			if z.RunSpec == nil {
 				o = msgp.AppendNil(o)
 			} else {
-				o, err = z.Run.MarshalMsg(o)
+				o, err = z.RunSpec.MarshalMsg(o)
 				if err != nil {
 					err = msgp.WrapError(err, "Run")
 					return
@@ -1426,10 +1426,10 @@ func (z *Tick) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x800) == 0 { // if not omitted
 			// string "k"
 			o = append(o, 0xa1, 0x6b)
-			if z.Keys == nil {
+			if z.TemplateKeys == nil {
 				o = msgp.AppendNil(o)
 			} else {
-				o, err = z.Keys.MarshalMsg(o)
+				o, err = z.TemplateKeys.MarshalMsg(o)
 				if err != nil {
 					err = msgp.WrapError(err, "Keys")
 					return
@@ -1469,7 +1469,7 @@ func (z *Tick) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "v":
-			z.Rev, bts, err = msgp.ReadUint64Bytes(bts)
+			z.ScheduleRev, bts, err = msgp.ReadUint64Bytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Rev")
 				return
@@ -1492,7 +1492,7 @@ func (z *Tick) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					err = msgp.WrapError(err, "After")
 					return
 				}
-				z.After = job.Time(zb0003)
+				z.RequiredCursor = job.Time(zb0003)
 			}
 		case "t":
 			{
@@ -1502,7 +1502,7 @@ func (z *Tick) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					err = msgp.WrapError(err, "Through")
 					return
 				}
-				z.Through = job.Time(zb0004)
+				z.LastPlanned = job.Time(zb0004)
 			}
 		case "c":
 			z.Count, bts, err = msgp.ReadIntBytes(bts)
@@ -1511,7 +1511,7 @@ func (z *Tick) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "l":
-			z.AtLeast, bts, err = msgp.ReadBoolBytes(bts)
+			z.CountIsLowerBound, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "AtLeast")
 				return
@@ -1540,7 +1540,7 @@ func (z *Tick) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					err = msgp.WrapError(err, "Next")
 					return
 				}
-				z.Next = job.Time(zb0006)
+				z.NextTickAt = job.Time(zb0006)
 			}
 		case "rn":
 			if msgp.IsNil(bts) {
@@ -1548,12 +1548,12 @@ func (z *Tick) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				if err != nil {
 					return
 				}
-				z.Run = nil
+				z.RunSpec = nil
 			} else {
-				if z.Run == nil {
-					z.Run = new(job.RunSpec)
+				if z.RunSpec == nil {
+					z.RunSpec = new(job.RunSpec)
 				}
-				bts, err = z.Run.UnmarshalMsg(bts)
+				bts, err = z.RunSpec.UnmarshalMsg(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Run")
 					return
@@ -1565,12 +1565,12 @@ func (z *Tick) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				if err != nil {
 					return
 				}
-				z.Keys = nil
+				z.TemplateKeys = nil
 			} else {
-				if z.Keys == nil {
-					z.Keys = new(TemplateKeys)
+				if z.TemplateKeys == nil {
+					z.TemplateKeys = new(TemplateKeys)
 				}
-				bts, err = z.Keys.UnmarshalMsg(bts)
+				bts, err = z.TemplateKeys.UnmarshalMsg(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Keys")
 					return
@@ -1591,16 +1591,16 @@ func (z *Tick) UnmarshalMsg(bts []byte) (o []byte, err error) {
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *Tick) Msgsize() (s int) {
 	s = 1 + 2 + msgp.StringPrefixSize + len(z.Schedule) + 2 + msgp.Uint64Size + 2 + msgp.Int64Size + 3 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.IntSize + 2 + msgp.BoolSize + 2 + msgp.Uint8Size + 2 + msgp.StringPrefixSize + len(z.Reason) + 2 + msgp.Int64Size + 3
-	if z.Run == nil {
+	if z.RunSpec == nil {
 		s += msgp.NilSize
 	} else {
-		s += z.Run.Msgsize()
+		s += z.RunSpec.Msgsize()
 	}
 	s += 2
-	if z.Keys == nil {
+	if z.TemplateKeys == nil {
 		s += msgp.NilSize
 	} else {
-		s += z.Keys.Msgsize()
+		s += z.TemplateKeys.Msgsize()
 	}
 	return
 }

@@ -10,26 +10,26 @@ import (
 // MaxNameBytes is how long the name of a namespace or an actor may be, in bytes.
 const MaxNameBytes = 128
 
-// namespace is the namespace as it is encoded: the default one as none.
-func (it *Item) namespace() string {
+// encodedNamespace is the namespace as it is encoded: the default one as none.
+func (it *Item) encodedNamespace() string {
 	if it.Namespace == job.DefaultNamespace {
 		return ""
 	}
 	return it.Namespace
 }
 
-// scopeSize is an upper bound of what appendScope appends.
-func (it *Item) scopeSize() int { return 1 + 2*(2+2) + len(it.Namespace) + len(it.Actor) }
+// namespaceAndActorSize is an upper bound of what appendNamespaceAndActor appends.
+func (it *Item) namespaceAndActorSize() int { return 1 + 2*(2+2) + len(it.Namespace) + len(it.Actor) }
 
-// appendScope encodes the namespace and the actor of an item, as a map in front of its
+// appendNamespaceAndActor encodes the namespace and the actor of an item, as a map in front of its
 // kind: nothing when both are those of the item before, and for a first item when it has
 // neither. So a log without them is not longer for them.
-func (it *Item) appendScope(b []byte, before *Item) ([]byte, error) {
+func (it *Item) appendNamespaceAndActor(b []byte, before *Item) ([]byte, error) {
 	if before == nil {
 		before = &Item{}
 	}
-	name := it.namespace()
-	if it.Actor == before.Actor && name == before.namespace() {
+	name := it.encodedNamespace()
+	if it.Actor == before.Actor && name == before.encodedNamespace() {
 		return b, nil
 	}
 	if len(name) > MaxNameBytes || len(it.Actor) > MaxNameBytes {
@@ -54,9 +54,9 @@ func (it *Item) appendScope(b []byte, before *Item) ([]byte, error) {
 	return b, nil
 }
 
-// decodeScope reads what appendScope has written, and passes over fields that it does not
+// decodeNamespaceAndActor reads what appendNamespaceAndActor has written, and passes over fields that it does not
 // know.
-func (it *Item) decodeScope(b []byte, before *Item) ([]byte, error) {
+func (it *Item) decodeNamespaceAndActor(b []byte, before *Item) ([]byte, error) {
 	if msgp.NextType(b) != msgp.MapType {
 		if before != nil {
 			it.Namespace, it.Actor = before.Namespace, before.Actor
@@ -75,7 +75,7 @@ func (it *Item) decodeScope(b []byte, before *Item) ([]byte, error) {
 		switch string(key) {
 		case "n":
 			it.Namespace, b, err = readName(b)
-			it.Namespace = it.namespace()
+			it.Namespace = it.encodedNamespace()
 		case "a":
 			it.Actor, b, err = readName(b)
 		default:
@@ -91,7 +91,7 @@ func (it *Item) decodeScope(b []byte, before *Item) ([]byte, error) {
 func readName(b []byte) (string, []byte, error) {
 	name, b, err := msgp.ReadStringBytes(b)
 	if err == nil && len(name) > MaxNameBytes {
-		err = errTruncated
+		err = errMalformedEntry
 	}
 	return name, b, err
 }

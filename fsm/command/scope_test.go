@@ -12,7 +12,7 @@ import (
 
 // scopedEntry is an entry in which the namespace and the actor change.
 func scopedEntry() *Entry {
-	e := &Entry{Time: 1, Version: "v"}
+	e := &Entry{LeaderTime: 1, WriterVersion: "v"}
 	for _, x := range []Item{
 		{}, {}, {Actor: "ci"}, {Actor: "ci"}, {Namespace: "n", Actor: "ci"}, {Namespace: "n"}, {Namespace: "n", Request: NewRequest("r")}, {Actor: "ops"}, {}, {},
 	} {
@@ -22,28 +22,28 @@ func scopedEntry() *Entry {
 	return e
 }
 
-func TestScope(t *testing.T) {
+func TestNamespaceAndActorEncoding(t *testing.T) {
 	t.Run("comes back as it was", func(t *testing.T) {
 		e := scopedEntry()
-		got, err := Decode(encode(t, e))
+		got, err := Decode(mustEncodeEntry(t, e))
 		if err != nil || !reflect.DeepEqual(got, e) {
 			t.Errorf("got %+v, %v", got, err)
 		}
 	})
 	t.Run("costs nothing when there is none, and one byte or none when it is that of the item before", func(t *testing.T) {
 		verify := Item{Command: &Verify{}}
-		plain := len(encode(t, &Entry{Items: []Item{verify, verify, verify}}))
+		plain := len(mustEncodeEntry(t, &Entry{Items: []Item{verify, verify, verify}}))
 		verify.Namespace = job.DefaultNamespace
-		if n := len(encode(t, &Entry{Items: []Item{verify, verify, verify}})); n != plain {
+		if n := len(mustEncodeEntry(t, &Entry{Items: []Item{verify, verify, verify}})); n != plain {
 			t.Errorf("the default namespace costs %d bytes", n-plain)
 		}
 		verify.Actor = "ci"
-		if n := len(encode(t, &Entry{Items: []Item{verify, verify, verify}})); n != plain+6 {
+		if n := len(mustEncodeEntry(t, &Entry{Items: []Item{verify, verify, verify}})); n != plain+6 {
 			t.Errorf("one actor of three items costs %d bytes", n-plain)
 		}
 	})
 	t.Run("the default namespace is none", func(t *testing.T) {
-		got, err := Decode(encode(t, &Entry{Items: []Item{{Namespace: job.DefaultNamespace, Command: &Verify{}}, {Command: &Verify{}}}}))
+		got, err := Decode(mustEncodeEntry(t, &Entry{Items: []Item{{Namespace: job.DefaultNamespace, Command: &Verify{}}, {Command: &Verify{}}}}))
 		if err != nil || got.Items[0].Namespace != "" {
 			t.Errorf("got %+v, %v", got, err)
 		}
@@ -53,8 +53,8 @@ func TestScope(t *testing.T) {
 		before := Item{Namespace: "n", Actor: "a"}
 		for _, it := range []Item{{}, {Namespace: long}, {Actor: long}, {Namespace: long, Actor: long}} {
 			it.Command = &Verify{}
-			if b, err := it.append(nil, &before); err != nil || len(b) > it.Size() {
-				t.Errorf("%d bytes, Size says %d, %v", len(b), it.Size(), err)
+			if b, err := it.append(nil, &before); err != nil || len(b) > it.MaxEncodedSize() {
+				t.Errorf("%d bytes, Size says %d, %v", len(b), it.MaxEncodedSize(), err)
 			}
 		}
 	})
@@ -62,7 +62,7 @@ func TestScope(t *testing.T) {
 		long := strings.Repeat("x", MaxNameBytes)
 		for _, it := range []Item{{Namespace: long}, {Actor: long}} {
 			it.Command = &Verify{}
-			b := encode(t, &Entry{Items: []Item{it}})
+			b := mustEncodeEntry(t, &Entry{Items: []Item{it}})
 			at := bytes.Index(b, []byte(long))
 			b[at-1]++
 			if _, err := Decode(append(bytes.Clone(b[:at]), append([]byte("x"), b[at:]...)...)); err == nil {
@@ -75,7 +75,7 @@ func TestScope(t *testing.T) {
 		}
 	})
 	t.Run("unknown fields are skipped", func(t *testing.T) {
-		b := encode(t, &Entry{Items: []Item{{Actor: "ci", Command: &Verify{}}}})
+		b := mustEncodeEntry(t, &Entry{Items: []Item{{Actor: "ci", Command: &Verify{}}}})
 		i := bytes.Index(b, []byte{0x81, 0xa1, 'a'})
 		b[i] = 0x82
 		field := msgp.AppendString(msgp.AppendString(nil, "zz"), "new")

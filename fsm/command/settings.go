@@ -8,11 +8,11 @@ import "github.com/orrery-io/orrery/internal/model"
 // whoever proposes it to check.
 type SetSettings struct {
 	// CheckRev rejects the command unless ExpectedRev is the current revision of the settings.
-	CheckRev bool   `msg:"m,omitempty"`
-	Rev      uint64 `msg:"rv,omitempty"`
+	CheckRev    bool   `msg:"m,omitempty"`
+	ExpectedRev uint64 `msg:"rv,omitempty"`
 	// Set holds the new values, and ResetNames the settings that return to their defaults.
-	Set   []model.SettingValue `msg:"s,omitempty"`
-	Reset []string             `msg:"r,omitempty"`
+	Set        []model.SettingValue `msg:"s,omitempty"`
+	ResetNames []string             `msg:"r,omitempty"`
 }
 
 // Kind implements Command.
@@ -21,7 +21,7 @@ func (*SetSettings) Kind() Kind { return KindSetSettings }
 // NarrowLease records that no agent holds a longer lease any more than the one in force.
 // It is passed over when the settings have another revision than SettingsRev.
 type NarrowLease struct {
-	Rev uint64 `msg:"rv"`
+	SettingsRev uint64 `msg:"rv"`
 }
 
 // Kind implements Command.

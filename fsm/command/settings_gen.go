@@ -19,7 +19,7 @@ func (z NarrowLease) MarshalMsg(b []byte) (o []byte, err error) {
 	// map header, size 1
 	// string "rv"
 	o = append(o, 0x81, 0xa2, 0x72, 0x76)
-	o = msgp.AppendUint64(o, z.Rev)
+	o = msgp.AppendUint64(o, z.SettingsRev)
 	return
 }
 
@@ -46,7 +46,7 @@ func (z *NarrowLease) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		}
 		switch msgp.UnsafeString(field) {
 		case "rv":
-			z.Rev, bts, err = msgp.ReadUint64Bytes(bts)
+			z.SettingsRev, bts, err = msgp.ReadUint64Bytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Rev")
 				return
@@ -80,7 +80,7 @@ func (z *SetSettings) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x1
 	}
-	if z.Rev == 0 {
+	if z.ExpectedRev == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x2
 	}
@@ -88,7 +88,7 @@ func (z *SetSettings) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x4
 	}
-	if len(z.Reset) == 0 {
+	if len(z.ResetNames) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x8
 	}
@@ -105,7 +105,7 @@ func (z *SetSettings) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x2) == 0 { // if not omitted
 			// string "rv"
 			o = append(o, 0xa2, 0x72, 0x76)
-			o = msgp.AppendUint64(o, z.Rev)
+			o = msgp.AppendUint64(o, z.ExpectedRev)
 		}
 		if (zb0001Mask & 0x4) == 0 { // if not omitted
 			// string "s"
@@ -125,12 +125,12 @@ func (z *SetSettings) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x8) == 0 { // if not omitted
 			// string "r"
 			o = append(o, 0xa1, 0x72)
-			o = msgp.AppendArrayHeader(o, uint32(len(z.Reset)))
-			if uint32(len(z.Reset)) > ze4c22c7dlimitArrays {
+			o = msgp.AppendArrayHeader(o, uint32(len(z.ResetNames)))
+			if uint32(len(z.ResetNames)) > ze4c22c7dlimitArrays {
 				return nil, msgp.ErrLimitExceeded
 			}
-			for za0002 := range z.Reset {
-				o = msgp.AppendString(o, z.Reset[za0002])
+			for za0002 := range z.ResetNames {
+				o = msgp.AppendString(o, z.ResetNames[za0002])
 			}
 		}
 	}
@@ -166,7 +166,7 @@ func (z *SetSettings) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "rv":
-			z.Rev, bts, err = msgp.ReadUint64Bytes(bts)
+			z.ExpectedRev, bts, err = msgp.ReadUint64Bytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Rev")
 				return
@@ -205,13 +205,13 @@ func (z *SetSettings) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.ErrLimitExceeded
 				return
 			}
-			if cap(z.Reset) >= int(zb0003) {
-				z.Reset = (z.Reset)[:zb0003]
+			if cap(z.ResetNames) >= int(zb0003) {
+				z.ResetNames = (z.ResetNames)[:zb0003]
 			} else {
-				z.Reset = make([]string, zb0003)
+				z.ResetNames = make([]string, zb0003)
 			}
-			for za0002 := range z.Reset {
-				z.Reset[za0002], bts, err = msgp.ReadStringBytes(bts)
+			for za0002 := range z.ResetNames {
+				z.ResetNames[za0002], bts, err = msgp.ReadStringBytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Reset", za0002)
 					return
@@ -236,8 +236,8 @@ func (z *SetSettings) Msgsize() (s int) {
 		s += z.Set[za0001].Msgsize()
 	}
 	s += 2 + msgp.ArrayHeaderSize
-	for za0002 := range z.Reset {
-		s += msgp.StringPrefixSize + len(z.Reset[za0002])
+	for za0002 := range z.ResetNames {
+		s += msgp.StringPrefixSize + len(z.ResetNames[za0002])
 	}
 	return
 }

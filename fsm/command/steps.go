@@ -25,8 +25,8 @@ type SignalJob struct {
 	Job     job.ID   `msg:"j"`
 	Name    string   `msg:"n"`
 	Payload job.JSON `msg:"p"`
-	// Rev has the command refused when the job has another revision; zero takes any.
-	Rev uint64 `msg:"v,omitempty"`
+	// ExpectedRev has the command refused when the job has another revision; zero takes any.
+	ExpectedRev uint64 `msg:"v,omitempty"`
 }
 
 // Kind implements Command.

@@ -105,7 +105,7 @@ func (z *SignalJob) MarshalMsg(b []byte) (o []byte, err error) {
 	zb0001Len := uint32(4)
 	var zb0001Mask uint8 /* 4 bits */
 	_ = zb0001Mask
-	if z.Rev == 0 {
+	if z.ExpectedRev == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x8
 	}
@@ -126,7 +126,7 @@ func (z *SignalJob) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x8) == 0 { // if not omitted
 			// string "v"
 			o = append(o, 0xa1, 0x76)
-			o = msgp.AppendUint64(o, z.Rev)
+			o = msgp.AppendUint64(o, z.ExpectedRev)
 		}
 	}
 	return
@@ -177,7 +177,7 @@ func (z *SignalJob) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				z.Payload = job.JSON(zb0003)
 			}
 		case "v":
-			z.Rev, bts, err = msgp.ReadUint64Bytes(bts)
+			z.ExpectedRev, bts, err = msgp.ReadUint64Bytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Rev")
 				return

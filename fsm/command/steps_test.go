@@ -4,5 +4,5 @@ import "github.com/orrery-io/orrery/api/job"
 
 var _ = registerSamples(
 	&SaveStep{Job: 1, Fence: 2, Name: "n", Result: job.JSON(`{"a":1}`)},
-	&SignalJob{Job: 1, Name: "n", Payload: job.JSON(`1`), Rev: 2},
+	&SignalJob{Job: 1, Name: "n", Payload: job.JSON(`1`), ExpectedRev: 2},
 )

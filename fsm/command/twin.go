@@ -19,9 +19,9 @@ type ChangeTwin struct {
 	Replace bool     `msg:"r,omitempty"`
 	// Precondition is about the version of the document.
 	Precondition Condition `msg:"w"`
-	// SeenVersion and Error come with what an agent reports: see job.Twin.
-	SeenVersion uint64 `msg:"s,omitempty"`
-	Error       string `msg:"e,omitempty"`
+	// SeenDesiredVersion and Error come with what an agent reports: see job.Twin.
+	SeenDesiredVersion uint64 `msg:"s,omitempty"`
+	Error              string `msg:"e,omitempty"`
 }
 
 // Kind implements Command.

@@ -22,7 +22,7 @@ func (z *ChangeTwin) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x8
 	}
-	if z.SeenVersion == 0 {
+	if z.SeenDesiredVersion == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x20
 	}
@@ -64,7 +64,7 @@ func (z *ChangeTwin) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x20) == 0 { // if not omitted
 			// string "s"
 			o = append(o, 0xa1, 0x73)
-			o = msgp.AppendUint64(o, z.SeenVersion)
+			o = msgp.AppendUint64(o, z.SeenDesiredVersion)
 		}
 		if (zb0001Mask & 0x40) == 0 { // if not omitted
 			// string "e"
@@ -149,7 +149,7 @@ func (z *ChangeTwin) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "s":
-			z.SeenVersion, bts, err = msgp.ReadUint64Bytes(bts)
+			z.SeenDesiredVersion, bts, err = msgp.ReadUint64Bytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "SeenVersion")
 				return

@@ -10,18 +10,18 @@ import "github.com/orrery-io/orrery/api/job"
 // always is.
 type Condition struct {
 	// MustExist requires that the row exists, and MustNotExist that it does not.
-	Exists bool `msg:"e,omitempty"`
-	Absent bool `msg:"a,omitempty"`
-	// Rev is the revision that it must have; zero takes any.
-	Rev uint64 `msg:"r,omitempty"`
+	MustExist    bool `msg:"e,omitempty"`
+	MustNotExist bool `msg:"a,omitempty"`
+	// ExpectedRev is the revision that it must have; zero takes any.
+	ExpectedRev uint64 `msg:"r,omitempty"`
 }
 
 // Holds reports whether the condition is true of a row with a revision; zero is no row.
 func (c Condition) Holds(rev uint64) bool {
 	if rev == 0 {
-		return !c.Exists && c.Rev == 0
+		return !c.MustExist && c.ExpectedRev == 0
 	}
-	return !c.Absent && (c.Rev == 0 || c.Rev == rev)
+	return !c.MustNotExist && (c.ExpectedRev == 0 || c.ExpectedRev == rev)
 }
 
 // SetType gives a type of jobs a definition. A pause stays.

@@ -14,15 +14,15 @@ func (z Condition) MarshalMsg(b []byte) (o []byte, err error) {
 	zb0001Len := uint32(3)
 	var zb0001Mask uint8 /* 3 bits */
 	_ = zb0001Mask
-	if z.Exists == false {
+	if z.MustExist == false {
 		zb0001Len--
 		zb0001Mask |= 0x1
 	}
-	if z.Absent == false {
+	if z.MustNotExist == false {
 		zb0001Len--
 		zb0001Mask |= 0x2
 	}
-	if z.Rev == 0 {
+	if z.ExpectedRev == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x4
 	}
@@ -34,17 +34,17 @@ func (z Condition) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x1) == 0 { // if not omitted
 			// string "e"
 			o = append(o, 0xa1, 0x65)
-			o = msgp.AppendBool(o, z.Exists)
+			o = msgp.AppendBool(o, z.MustExist)
 		}
 		if (zb0001Mask & 0x2) == 0 { // if not omitted
 			// string "a"
 			o = append(o, 0xa1, 0x61)
-			o = msgp.AppendBool(o, z.Absent)
+			o = msgp.AppendBool(o, z.MustNotExist)
 		}
 		if (zb0001Mask & 0x4) == 0 { // if not omitted
 			// string "r"
 			o = append(o, 0xa1, 0x72)
-			o = msgp.AppendUint64(o, z.Rev)
+			o = msgp.AppendUint64(o, z.ExpectedRev)
 		}
 	}
 	return
@@ -69,19 +69,19 @@ func (z *Condition) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		}
 		switch msgp.UnsafeString(field) {
 		case "e":
-			z.Exists, bts, err = msgp.ReadBoolBytes(bts)
+			z.MustExist, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Exists")
 				return
 			}
 		case "a":
-			z.Absent, bts, err = msgp.ReadBoolBytes(bts)
+			z.MustNotExist, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Absent")
 				return
 			}
 		case "r":
-			z.Rev, bts, err = msgp.ReadUint64Bytes(bts)
+			z.ExpectedRev, bts, err = msgp.ReadUint64Bytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Rev")
 				return
@@ -117,15 +117,15 @@ func (z *DeleteType) MarshalMsg(b []byte) (o []byte, err error) {
 	zb0002Len := uint32(3)
 	var zb0002Mask uint8 /* 3 bits */
 	_ = zb0002Mask
-	if z.Precondition.Exists == false {
+	if z.Precondition.MustExist == false {
 		zb0002Len--
 		zb0002Mask |= 0x1
 	}
-	if z.Precondition.Absent == false {
+	if z.Precondition.MustNotExist == false {
 		zb0002Len--
 		zb0002Mask |= 0x2
 	}
-	if z.Precondition.Rev == 0 {
+	if z.Precondition.ExpectedRev == 0 {
 		zb0002Len--
 		zb0002Mask |= 0x4
 	}
@@ -137,17 +137,17 @@ func (z *DeleteType) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0002Mask & 0x1) == 0 { // if not omitted
 			// string "e"
 			o = append(o, 0xa1, 0x65)
-			o = msgp.AppendBool(o, z.Precondition.Exists)
+			o = msgp.AppendBool(o, z.Precondition.MustExist)
 		}
 		if (zb0002Mask & 0x2) == 0 { // if not omitted
 			// string "a"
 			o = append(o, 0xa1, 0x61)
-			o = msgp.AppendBool(o, z.Precondition.Absent)
+			o = msgp.AppendBool(o, z.Precondition.MustNotExist)
 		}
 		if (zb0002Mask & 0x4) == 0 { // if not omitted
 			// string "r"
 			o = append(o, 0xa1, 0x72)
-			o = msgp.AppendUint64(o, z.Precondition.Rev)
+			o = msgp.AppendUint64(o, z.Precondition.ExpectedRev)
 		}
 	}
 	return
@@ -193,19 +193,19 @@ func (z *DeleteType) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 				switch msgp.UnsafeString(field) {
 				case "e":
-					z.Precondition.Exists, bts, err = msgp.ReadBoolBytes(bts)
+					z.Precondition.MustExist, bts, err = msgp.ReadBoolBytes(bts)
 					if err != nil {
 						err = msgp.WrapError(err, "Precondition", "Exists")
 						return
 					}
 				case "a":
-					z.Precondition.Absent, bts, err = msgp.ReadBoolBytes(bts)
+					z.Precondition.MustNotExist, bts, err = msgp.ReadBoolBytes(bts)
 					if err != nil {
 						err = msgp.WrapError(err, "Precondition", "Absent")
 						return
 					}
 				case "r":
-					z.Precondition.Rev, bts, err = msgp.ReadUint64Bytes(bts)
+					z.Precondition.ExpectedRev, bts, err = msgp.ReadUint64Bytes(bts)
 					if err != nil {
 						err = msgp.WrapError(err, "Precondition", "Rev")
 						return
@@ -284,15 +284,15 @@ func (z *PauseType) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0002Len := uint32(3)
 		var zb0002Mask uint8 /* 3 bits */
 		_ = zb0002Mask
-		if z.Precondition.Exists == false {
+		if z.Precondition.MustExist == false {
 			zb0002Len--
 			zb0002Mask |= 0x1
 		}
-		if z.Precondition.Absent == false {
+		if z.Precondition.MustNotExist == false {
 			zb0002Len--
 			zb0002Mask |= 0x2
 		}
-		if z.Precondition.Rev == 0 {
+		if z.Precondition.ExpectedRev == 0 {
 			zb0002Len--
 			zb0002Mask |= 0x4
 		}
@@ -304,17 +304,17 @@ func (z *PauseType) MarshalMsg(b []byte) (o []byte, err error) {
 			if (zb0002Mask & 0x1) == 0 { // if not omitted
 				// string "e"
 				o = append(o, 0xa1, 0x65)
-				o = msgp.AppendBool(o, z.Precondition.Exists)
+				o = msgp.AppendBool(o, z.Precondition.MustExist)
 			}
 			if (zb0002Mask & 0x2) == 0 { // if not omitted
 				// string "a"
 				o = append(o, 0xa1, 0x61)
-				o = msgp.AppendBool(o, z.Precondition.Absent)
+				o = msgp.AppendBool(o, z.Precondition.MustNotExist)
 			}
 			if (zb0002Mask & 0x4) == 0 { // if not omitted
 				// string "r"
 				o = append(o, 0xa1, 0x72)
-				o = msgp.AppendUint64(o, z.Precondition.Rev)
+				o = msgp.AppendUint64(o, z.Precondition.ExpectedRev)
 			}
 		}
 	}
@@ -383,19 +383,19 @@ func (z *PauseType) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 				switch msgp.UnsafeString(field) {
 				case "e":
-					z.Precondition.Exists, bts, err = msgp.ReadBoolBytes(bts)
+					z.Precondition.MustExist, bts, err = msgp.ReadBoolBytes(bts)
 					if err != nil {
 						err = msgp.WrapError(err, "Precondition", "Exists")
 						return
 					}
 				case "a":
-					z.Precondition.Absent, bts, err = msgp.ReadBoolBytes(bts)
+					z.Precondition.MustNotExist, bts, err = msgp.ReadBoolBytes(bts)
 					if err != nil {
 						err = msgp.WrapError(err, "Precondition", "Absent")
 						return
 					}
 				case "r":
-					z.Precondition.Rev, bts, err = msgp.ReadUint64Bytes(bts)
+					z.Precondition.ExpectedRev, bts, err = msgp.ReadUint64Bytes(bts)
 					if err != nil {
 						err = msgp.WrapError(err, "Precondition", "Rev")
 						return
@@ -446,15 +446,15 @@ func (z *SetType) MarshalMsg(b []byte) (o []byte, err error) {
 	zb0002Len := uint32(3)
 	var zb0002Mask uint8 /* 3 bits */
 	_ = zb0002Mask
-	if z.Precondition.Exists == false {
+	if z.Precondition.MustExist == false {
 		zb0002Len--
 		zb0002Mask |= 0x1
 	}
-	if z.Precondition.Absent == false {
+	if z.Precondition.MustNotExist == false {
 		zb0002Len--
 		zb0002Mask |= 0x2
 	}
-	if z.Precondition.Rev == 0 {
+	if z.Precondition.ExpectedRev == 0 {
 		zb0002Len--
 		zb0002Mask |= 0x4
 	}
@@ -466,17 +466,17 @@ func (z *SetType) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0002Mask & 0x1) == 0 { // if not omitted
 			// string "e"
 			o = append(o, 0xa1, 0x65)
-			o = msgp.AppendBool(o, z.Precondition.Exists)
+			o = msgp.AppendBool(o, z.Precondition.MustExist)
 		}
 		if (zb0002Mask & 0x2) == 0 { // if not omitted
 			// string "a"
 			o = append(o, 0xa1, 0x61)
-			o = msgp.AppendBool(o, z.Precondition.Absent)
+			o = msgp.AppendBool(o, z.Precondition.MustNotExist)
 		}
 		if (zb0002Mask & 0x4) == 0 { // if not omitted
 			// string "r"
 			o = append(o, 0xa1, 0x72)
-			o = msgp.AppendUint64(o, z.Precondition.Rev)
+			o = msgp.AppendUint64(o, z.Precondition.ExpectedRev)
 		}
 	}
 	return
@@ -528,19 +528,19 @@ func (z *SetType) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 				switch msgp.UnsafeString(field) {
 				case "e":
-					z.Precondition.Exists, bts, err = msgp.ReadBoolBytes(bts)
+					z.Precondition.MustExist, bts, err = msgp.ReadBoolBytes(bts)
 					if err != nil {
 						err = msgp.WrapError(err, "Precondition", "Exists")
 						return
 					}
 				case "a":
-					z.Precondition.Absent, bts, err = msgp.ReadBoolBytes(bts)
+					z.Precondition.MustNotExist, bts, err = msgp.ReadBoolBytes(bts)
 					if err != nil {
 						err = msgp.WrapError(err, "Precondition", "Absent")
 						return
 					}
 				case "r":
-					z.Precondition.Rev, bts, err = msgp.ReadUint64Bytes(bts)
+					z.Precondition.ExpectedRev, bts, err = msgp.ReadUint64Bytes(bts)
 					if err != nil {
 						err = msgp.WrapError(err, "Precondition", "Rev")
 						return

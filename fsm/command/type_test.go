@@ -20,11 +20,11 @@ var (
 				},
 				Errors: []job.ErrorPolicy{{Match: "smtp*", Action: job.ErrorSnooze, Delay: 8}},
 			},
-			Precondition: Condition{Exists: true, Rev: 9},
+			Precondition: Condition{MustExist: true, ExpectedRev: 9},
 		},
-		&DeleteType{Name: "email.send", Precondition: Condition{Exists: true}},
-		&PauseType{Name: "email.send", Paused: true, Reason: "r", Until: 10, Precondition: Condition{Absent: true}},
-		&PauseJob{Job: 11, Paused: true, Reason: "r", Until: 12, Rev: 13},
+		&DeleteType{Name: "email.send", Precondition: Condition{MustExist: true}},
+		&PauseType{Name: "email.send", Paused: true, Reason: "r", Until: 10, Precondition: Condition{MustNotExist: true}},
+		&PauseJob{Job: 11, Paused: true, Reason: "r", Until: 12, ExpectedRev: 13},
 		&SetRetention{Queue: "mail", Retention: sampleRetention},
 	)
 )
@@ -37,9 +37,9 @@ func TestCondition(t *testing.T) {
 		is8       bool
 	}{
 		{"none", Condition{}, true, true, true},
-		{"there must be one", Condition{Exists: true}, false, true, true},
-		{"there must be none", Condition{Absent: true}, true, false, false},
-		{"a revision", Condition{Rev: 7}, false, true, false},
+		{"there must be one", Condition{MustExist: true}, false, true, true},
+		{"there must be none", Condition{MustNotExist: true}, true, false, false},
+		{"a revision", Condition{ExpectedRev: 7}, false, true, false},
 	}
 	for _, tt := range tests {
 		if a, b, c := tt.when.Holds(0), tt.when.Holds(7), tt.when.Holds(8); a != tt.none || b != tt.is7 || c != tt.is8 {

@@ -12,8 +12,8 @@ import (
 // largeRowBytes is from when on a row is worth asking how large it is, in bytes.
 const largeRowBytes = 64 << 10
 
-// callbackCostThreshold is the total size of callbacks above which they count toward a job's weight.
-const callbackCostThreshold = 8 << 20
+// minCallbackBytesToCount is the total size of callbacks above which they count toward a job's weight.
+const minCallbackBytesToCount = 8 << 20
 
 // EntryCost estimates the bytes that the commands of one log entry load into memory. The zero value is
 // the cost of no commands.
@@ -24,19 +24,19 @@ type EntryCost struct {
 	// counts once: commands that share them must share an entry, or every entry rewrites them.
 	RelatedBytes int
 
-	countedJobs     map[job.ID]struct{}
-	dependencyCount int // of single submissions
+	countedRelatedJobs map[job.ID]struct{}
+	dependencyCount    int // of single submissions
 }
 
-// markCounted reports whether c has not counted the related job yet, and marks it as counted.
-func (c *EntryCost) markCounted(id job.ID) bool {
-	if _, ok := c.countedJobs[id]; ok {
+// markCountedIfNew reports whether c has not counted the related job yet, and marks it as counted.
+func (c *EntryCost) markCountedIfNew(id job.ID) bool {
+	if _, ok := c.countedRelatedJobs[id]; ok {
 		return false
 	}
-	if c.countedJobs == nil {
-		c.countedJobs = map[job.ID]struct{}{}
+	if c.countedRelatedJobs == nil {
+		c.countedRelatedJobs = map[job.ID]struct{}{}
 	}
-	c.countedJobs[id] = struct{}{}
+	c.countedRelatedJobs[id] = struct{}{}
 	return true
 }
 
@@ -60,7 +60,7 @@ func (e *Estimator) addOneJobCost(w *EntryCost, id job.ID) {
 	e.live.SwapMu.RLock()
 	defer e.live.SwapMu.RUnlock()
 	w.DirectBytes += e.batchCostShare(id)
-	if e.live.Tables.Jobs.Stats.LargestRow() <= largeRowBytes {
+	if e.live.Tables.Jobs.Stats.LargestRowBytes() <= largeRowBytes {
 		return
 	}
 	n := e.live.Tables.Jobs.RowSize(id)
@@ -71,7 +71,7 @@ func (e *Estimator) addOneJobCost(w *EntryCost, id job.ID) {
 	}
 	if j != nil {
 		for _, other := range j.WaitingFor {
-			if w.markCounted(other) {
+			if w.markCountedIfNew(other) {
 				w.RelatedBytes += e.live.Tables.Jobs.RowSize(other)
 			}
 		}
@@ -80,7 +80,7 @@ func (e *Estimator) addOneJobCost(w *EntryCost, id job.ID) {
 
 // batchCostShare returns a job's share of the batches that may end with it, and of their callbacks.
 func (e *Estimator) batchCostShare(id job.ID) (n int) {
-	if e.live.Tables.Batches.CallbackBytes.Load() <= callbackCostThreshold {
+	if e.live.Tables.Batches.PendingCallbackBytes.Load() <= minCallbackBytesToCount {
 		return 0
 	}
 	j, _ := e.live.Tables.Jobs.Peek(id)
@@ -99,12 +99,12 @@ func (e *Estimator) batchCostShare(id job.ID) (n int) {
 	return n
 }
 
-// FitEntry returns how many leading items fit into one log entry, at least one, and roughly how many
+// ItemsFittingInEntry returns how many leading items fit into one log entry, at least one, and roughly how many
 // bytes of rows they load or copy (see ExpandedBytes). Those rows stay in memory until the entry is flushed.
 //
 // Every entry rewrites its related jobs, so splitting items that share them multiplies the work.
 // Those jobs may therefore total MaxRelatedBytes whatever the limit, as in an atomic batch.
-func (e *Estimator) FitEntry(items []command.Item, limit int) (n, bytes int) {
+func (e *Estimator) ItemsFittingInEntry(items []command.Item, limit int) (n, bytes int) {
 	if e == nil {
 		return len(items), 0
 	}
@@ -113,11 +113,11 @@ func (e *Estimator) FitEntry(items []command.Item, limit int) (n, bytes int) {
 		related := w.RelatedBytes
 		e.addCommandCost(&w, items[n].Namespace, items[n].Command)
 		w.DirectBytes += e.ExpandedBytes(&items[n])
-		work := w.DirectBytes + max(0, w.dependencyCount*costPerDependency-entrySplitCostFactor*w.RelatedBytes)
+		work := w.DirectBytes + max(0, w.dependencyCount*costBytesPerDependency-entrySplitCostFactor*w.RelatedBytes)
 		if n > 0 && (work > limit || w.RelatedBytes > max(MaxRelatedBytes, related)) {
 			break
 		}
-		bytes = w.DirectBytes + w.RelatedBytes + w.dependencyCount*costPerDependency
+		bytes = w.DirectBytes + w.RelatedBytes + w.dependencyCount*costBytesPerDependency
 	}
 	return n, bytes
 }
@@ -125,7 +125,7 @@ func (e *Estimator) FitEntry(items []command.Item, limit int) (n, bytes int) {
 // entrySplitCostFactor is how much each byte of related jobs extends an entry's allowance for dependencies.
 // With this value, splitting a request by its number of dependencies rewrites at most another
 // MaxRelatedBytes.
-const entrySplitCostFactor = job.MaxBatchJobs*costPerDependency/MaxRelatedBytes + 1
+const entrySplitCostFactor = job.MaxBatchJobs*costBytesPerDependency/MaxRelatedBytes + 1
 
 func (e *Estimator) addCommandCost(w *EntryCost, namespace string, c command.Command) {
 	switch c := c.(type) {
@@ -173,9 +173,9 @@ func (e *Estimator) addCommandCost(w *EntryCost, namespace string, c command.Com
 	case *command.SetJob:
 		e.addOneJobCost(w, c.Job)
 	case *command.AdvanceRun:
-		w.DirectBytes += e.runCost(c.Run)
+		w.DirectBytes += e.cachedRunBytes(c.Run)
 	case *command.TellRun:
-		w.DirectBytes += e.runCost(c.Run)
+		w.DirectBytes += e.cachedRunBytes(c.Run)
 	case *command.StepOperation:
 		e.AddJobCost(w, c.Jobs...)
 	}
@@ -209,20 +209,20 @@ func (e *Estimator) addRelatedCost(w *EntryCost, namespace string, c *command.Su
 	defer e.live.SwapMu.RUnlock()
 	ids := record.JobsToWaitFor(s, 0, c.CompletedDeps)
 	if merges {
-		if row, err := e.live.Tables.Keys.Get(context.Background(), job.KeyOf(namespace, record.DedupKey(s))); err == nil && row != nil {
-			ids = append(ids, row.Job)
+		if row, err := e.live.Tables.IdempotencyAndDedupKeys.Get(context.Background(), job.KeyOf(namespace, record.DedupKey(s))); err == nil && row != nil {
+			ids = append(ids, row.JobOrRunID)
 		}
 	}
 	for _, id := range ids {
-		if w.markCounted(id) {
+		if w.markCountedIfNew(id) {
 			w.RelatedBytes += e.live.Tables.Jobs.RowSize(id)
 		}
 	}
 }
 
-// costPerDependency is what a dependency counts for: it is less, but each takes as long as a
+// costBytesPerDependency is what a dependency counts for: it is less, but each takes as long as a
 // submission, and so what one entry may touch bounds how many it has.
-const costPerDependency = 32 << 10
+const costBytesPerDependency = 32 << 10
 
 func dependencyCount(s *job.Spec) int {
 	if s.DependsOn == nil {
@@ -231,8 +231,8 @@ func dependencyCount(s *job.Spec) int {
 	return len(s.DependsOn.Jobs)
 }
 
-// runCost returns the size of a run that is in memory. Every transition copies and rewrites the whole row.
-func (e *Estimator) runCost(id job.ID) int {
+// cachedRunBytes returns the size of a run that is in memory. Every transition copies and rewrites the whole row.
+func (e *Estimator) cachedRunBytes(id job.ID) int {
 	e.live.SwapMu.RLock()
 	defer e.live.SwapMu.RUnlock()
 	n, _ := e.live.Tables.Runs.SizeOf(id)

@@ -4,7 +4,7 @@ import "github.com/orrery-io/orrery/fsm/internal/tables"
 
 // Estimator estimates what commands cost, given the current state. It is safe for concurrent use.
 //
-// The methods that admit proposals (CheckTriggerMemory, ExpandedBytes, FitEntry, GrowsResidentMemory and
+// The methods that admit proposals (CheckTriggerMemory, ExpandedBytes, ItemsFittingInEntry, GrowsResidentMemory and
 // ResidentMemoryFull) accept a nil Estimator, and then report no cost.
 type Estimator struct {
 	live             *tables.Live

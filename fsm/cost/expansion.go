@@ -19,20 +19,20 @@ func (e *Estimator) ExpandedBytes(it *command.Item) int {
 	}
 	switch c := it.Command.(type) {
 	case *command.Tick:
-		row, template := e.scheduleSizes(it.Namespace, c.Schedule)
-		if c.Run == nil && (c.Action.Fires() || c.Action == job.TickQueued) {
+		row, template := e.scheduleAndTemplateBytes(it.Namespace, c.Schedule)
+		if c.RunSpec == nil && (c.Action.Fires() || c.Action == job.TickQueued) {
 			return row + template
 		}
 		return row
 	case *command.RunSchedule:
-		row, template := e.scheduleSizes(it.Namespace, c.Schedule)
-		n := max(1, len(c.Times))
-		if c.Run != nil {
-			return row + (n-1)*c.Run.Msgsize()
+		row, template := e.scheduleAndTemplateBytes(it.Namespace, c.Schedule)
+		n := max(1, len(c.BackfillTimes))
+		if c.RunSpec != nil {
+			return row + (n-1)*c.RunSpec.Msgsize()
 		}
 		return row + n*template
 	case *command.ReportTicks:
-		size, template := e.scheduleSizes(it.Namespace, c.Schedule)
+		size, template := e.scheduleAndTemplateBytes(it.Namespace, c.Schedule)
 		for i := range c.Ticks {
 			if len(c.Ticks[i].Attempts) > 0 {
 				size += template
@@ -50,7 +50,7 @@ func (e *Estimator) ExpandedBytes(it *command.Item) int {
 	case *command.LabelAgents:
 		return len(c.IDs) * c.Set.Msgsize()
 	case *command.Redrive:
-		return max(0, len(c.Jobs)-1) * len(c.Payload)
+		return max(0, len(c.Jobs)-1) * len(c.NewPayload)
 	case *command.StepOperation:
 		if o, _ := e.live.Tables.Operations.Peek(job.OperationKey(it.Namespace, c.Operation)); o != nil {
 			return len(c.Jobs) * (len(o.Set.Payload) + len(o.Set.PayloadBytes))
@@ -59,9 +59,9 @@ func (e *Estimator) ExpandedBytes(it *command.Item) int {
 	return 0
 }
 
-// scheduleSizes returns the size of a schedule's row, and of its job template with the defaults of
+// scheduleAndTemplateBytes returns the size of a schedule's row, and of its job template with the defaults of
 // the job's type. Both are zero if the schedule does not exist.
-func (e *Estimator) scheduleSizes(namespace, name string) (row, template int) {
+func (e *Estimator) scheduleAndTemplateBytes(namespace, name string) (row, template int) {
 	s, _ := e.live.Tables.Schedules.Peek(job.KeyOf(namespace, name))
 	if s == nil {
 		return 0, 0

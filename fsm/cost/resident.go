@@ -68,14 +68,14 @@ func (e *Estimator) GrowsResidentMemory(it *command.Item) bool {
 	case *command.LabelAgents:
 		return len(c.Set) > 0
 	case *command.AdvanceRun:
-		return e.createsQueue(it.Namespace, c.Jobs...)
+		return e.createsQueue(it.Namespace, c.JobsToSubmit...)
 	case *command.SetJob:
-		return e.isNewQueue(it.Namespace, c.Set.Queue)
+		return e.isNewQueue(it.Namespace, c.Change.Queue)
 	case *command.SetWorkflow:
 		old, _ := t.Workflows.Peek(job.KeyOf(it.Namespace, c.Name))
 		return old == nil || len(c.Description) > len(old.Description)
 	case *command.StartOperation:
-		return len(c.Set.Payload)+len(c.Set.PayloadBytes) > 0 || e.isNewQueue(it.Namespace, c.Set.Queue)
+		return len(c.JobChange.Payload)+len(c.JobChange.PayloadBytes) > 0 || e.isNewQueue(it.Namespace, c.JobChange.Queue)
 	case *command.PauseType:
 		return t.TypeOf(job.KeyOf(it.Namespace, c.Name)) == nil
 	case *command.SetRetention:

@@ -16,8 +16,8 @@ import (
 // was when the transaction started, while the writer continues.
 type ReadSnapshot struct {
 	*sql.Conn
-	pool *sql.DB
-	path string
+	pool         *sql.DB
+	databasePath string
 }
 
 // BeginSnapshot starts a ReadSnapshot. It does not use the pools, so it never waits for a query.
@@ -26,7 +26,7 @@ func (d *DB) BeginSnapshot(ctx context.Context) (*ReadSnapshot, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := &ReadSnapshot{path: d.Path}
+	r := &ReadSnapshot{databasePath: d.Path}
 	if r.pool, err = sql.Open("sqlite", dsn); err != nil {
 		return nil, err
 	}
@@ -53,7 +53,7 @@ func (r *ReadSnapshot) Close() error {
 // CopyTo writes the snapshot to a new file, fsyncs it and returns its size. It fails without
 // writing if the copy would not leave enough of the disk reserve, which is given in bytes.
 func (r *ReadSnapshot) CopyTo(ctx context.Context, path string, reserve int64) (size int64, err error) {
-	before, err := os.Stat(r.path)
+	before, err := os.Stat(r.databasePath)
 	if err != nil {
 		return 0, err
 	}

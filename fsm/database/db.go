@@ -28,11 +28,11 @@ type DB struct {
 	migrations    []schema.Migration
 	schemaVersion atomic.Int64
 
-	writer             *sql.DB
+	writerPool         *sql.DB
 	writerConn         *sql.Conn // the writer's only connection
-	driverConn         driver.Conn
-	statements         map[string]*Statement // prepared on writerConn, by SQL text
-	stamp              fileStamp             // of the last transaction
+	writerDriverConn   driver.Conn
+	writerStatements   map[string]*Statement // prepared on writerConn, by SQL text
+	lastCommitStamp    fileStamp             // of the last transaction
 	walCheckpointPages int                   // see setCheckpointThreshold
 	encodeBuf          []byte                // see Tx.EncodeWithChecksum
 
@@ -49,8 +49,8 @@ func (d *DB) SchemaVersion() int { return int(d.schemaVersion.Load()) }
 // The shape of the pools. Lists may take long; they must not keep apply from
 // reading a row.
 const (
-	lookupConns = 2
-	scanConns   = 4
+	lookupPoolSize = 2
+	scanPoolSize   = 4
 )
 
 // fileDSN is the address of a database file for the driver. PRAGMAs belong here: as
@@ -97,7 +97,7 @@ func Open(ctx context.Context, path string, list []schema.Migration) (_ *DB, err
 	if err := CheckWALMatches(path); err != nil {
 		return nil, err
 	}
-	s := &DB{Path: path, migrations: list, statements: map[string]*Statement{}}
+	s := &DB{Path: path, migrations: list, writerStatements: map[string]*Statement{}}
 	defer func() {
 		if err != nil {
 			s.Close()
@@ -111,34 +111,34 @@ func Open(ctx context.Context, path string, list []schema.Migration) (_ *DB, err
 	if err != nil {
 		return nil, err
 	}
-	if s.writer, err = sql.Open("sqlite", wdsn); err != nil {
+	if s.writerPool, err = sql.Open("sqlite", wdsn); err != nil {
 		return nil, err
 	}
-	s.writer.SetMaxOpenConns(1)
-	if s.writerConn, err = s.writer.Conn(ctx); err != nil {
+	s.writerPool.SetMaxOpenConns(1)
+	if s.writerConn, err = s.writerPool.Conn(ctx); err != nil {
 		return nil, ExplainError(path, err)
 	}
-	version, err := s.checkSchema(ctx, list)
+	version, err := s.initOrCheckSchema(ctx, list)
 	if err != nil {
 		return nil, ExplainError(path, err)
 	}
 	s.schemaVersion.Store(int64(version))
-	if err = s.checkPages(ctx); err != nil {
+	if err = s.checkIntegrityIfSmall(ctx); err != nil {
 		return nil, ExplainError(path, err)
 	}
 	if err = s.readStamp(ctx); err != nil {
 		return nil, ExplainError(path, err)
 	}
 	if err = s.writerConn.Raw(func(c any) error {
-		s.driverConn = c.(driver.Conn)
+		s.writerDriverConn = c.(driver.Conn)
 		return nil
 	}); err != nil {
 		return nil, ExplainError(path, err)
 	}
-	if s.lookupPool, err = openReaderPool(rdsn, lookupConns); err != nil {
+	if s.lookupPool, err = openReaderPool(rdsn, lookupPoolSize); err != nil {
 		return nil, err
 	}
-	if s.ScanPool, err = openReaderPool(rdsn, scanConns); err != nil {
+	if s.ScanPool, err = openReaderPool(rdsn, scanPoolSize); err != nil {
 		return nil, err
 	}
 	return s, nil
@@ -168,8 +168,8 @@ func checkOpenable(path string) error {
 	return f.Close()
 }
 
-// checkSchema makes an empty database ours, and returns the version of its schema.
-func (d *DB) checkSchema(ctx context.Context, list []schema.Migration) (int, error) {
+// initOrCheckSchema makes an empty database ours, and returns the version of its schema.
+func (d *DB) initOrCheckSchema(ctx context.Context, list []schema.Migration) (int, error) {
 	var app, version, objects int
 	for _, q := range []struct {
 		sql string
@@ -184,7 +184,7 @@ func (d *DB) checkSchema(ctx context.Context, list []schema.Migration) (int, err
 		}
 	}
 	if objects == 0 && version == 0 {
-		return 1, d.create(ctx, list)
+		return 1, d.createInitialSchema(ctx, list)
 	}
 	if app != schema.ApplicationID {
 		return 0, job.Errorf(job.Unavailable, "database_foreign",
@@ -203,8 +203,8 @@ func (d *DB) checkSchema(ctx context.Context, list []schema.Migration) (int, err
 	return 0, DamagedError(d.Path, detail)
 }
 
-// create creates the tables of schema version 1 in one transaction.
-func (d *DB) create(ctx context.Context, list []schema.Migration) error {
+// createInitialSchema creates the tables of schema version 1 in one transaction.
+func (d *DB) createInitialSchema(ctx context.Context, list []schema.Migration) error {
 	exec := func(query string) error {
 		_, err := d.writerConn.ExecContext(ctx, query)
 		return err
@@ -233,7 +233,7 @@ func (d *DB) create(ctx context.Context, list []schema.Migration) error {
 // opened. Beyond it the check would delay the start by more than it is worth.
 const maxCheckOnOpenBytes = 16 << 20
 
-func (d *DB) checkPages(ctx context.Context) error {
+func (d *DB) checkIntegrityIfSmall(ctx context.Context) error {
 	info, err := os.Stat(d.Path)
 	if err != nil || info.Size() > maxCheckOnOpenBytes {
 		return err
@@ -258,10 +258,10 @@ func IntegrityCheck(ctx context.Context, c Queryer, path string) error {
 func (d *DB) Close() {
 	if d.writerConn != nil {
 		_ = d.writerConn.Raw(func(any) error {
-			for _, x := range d.statements {
+			for _, x := range d.writerStatements {
 				_ = x.stmt.Close()
 			}
-			clear(d.statements)
+			clear(d.writerStatements)
 			return nil
 		})
 		_ = d.writerConn.Close()
@@ -269,7 +269,7 @@ func (d *DB) Close() {
 	for _, stmt := range d.lookupStatements.Range {
 		_ = stmt.(*sql.Stmt).Close()
 	}
-	for _, db := range []*sql.DB{d.lookupPool, d.ScanPool, d.writer} {
+	for _, db := range []*sql.DB{d.lookupPool, d.ScanPool, d.writerPool} {
 		if db != nil {
 			_ = db.Close()
 		}

@@ -75,13 +75,13 @@ func errDiskFull(path string) *job.Error {
 		"the disk that holds %s is full; free some space and start this node again, nothing was damaged", path)
 }
 
-// minFreeBytes is what SQLite needs to open a database, in bytes.
-const minFreeBytes = 256 << 10
+// minFreeBytesToOpen is what SQLite needs to open a database, in bytes.
+const minFreeBytesToOpen = 256 << 10
 
 // isDiskFull reports whether the file system that holds path has hardly any room.
 func isDiskFull(path string) bool {
 	free, err := disk.Free(filepath.Dir(path))
-	return err == nil && free < minFreeBytes
+	return err == nil && free < minFreeBytesToOpen
 }
 
 // IsOpenError reports whether err is a failure to open a file, which says nothing about its contents.

@@ -18,9 +18,9 @@ import (
 // Generation is one database in the data directory, at gen-N/state.db. The file CURRENT names the
 // generation in use.
 type Generation struct {
-	Dir         string
-	Number      int
-	uncommitted bool // CURRENT has not been written yet
+	DataDir              string
+	Number               int
+	currentFileUnwritten bool // CURRENT has not been written yet
 }
 
 const (
@@ -29,21 +29,21 @@ const (
 	GenerationPrefix = "gen-"
 )
 
-// Name returns the name of the generation's directory.
-func (g Generation) Name() string { return GenerationPrefix + strconv.Itoa(g.Number) }
+// DirName returns the name of the generation's directory.
+func (g Generation) DirName() string { return GenerationPrefix + strconv.Itoa(g.Number) }
 
-// Path returns the path of the database file.
-func (g Generation) Path() string { return filepath.Join(g.Dir, g.Name(), FileName) }
+// DatabasePath returns the path of the database file.
+func (g Generation) DatabasePath() string { return filepath.Join(g.DataDir, g.DirName(), FileName) }
 
 // CurrentGeneration returns the generation in use in a directory, or prepares the first one if
 // there is none.
 func CurrentGeneration(dir string) (Generation, error) {
-	g := Generation{Dir: dir}
+	g := Generation{DataDir: dir}
 	if err := durable.MkdirAll(dir); err != nil {
 		return g, job.Errorf(job.Unavailable, "data_unreadable",
 			"the directory %s cannot be created (%s); make the data directory writable for the user that runs this node, and move aside any file of that name", dir, PathErrorReason(err))
 	}
-	found, err := g.listNumbers()
+	found, err := g.listGenerationNumbers()
 	if err != nil {
 		return g, err
 	}
@@ -54,8 +54,8 @@ func CurrentGeneration(dir string) (Generation, error) {
 			return g, job.Errorf(job.Unavailable, "current_missing",
 				"the file %s is missing; %s", filepath.Join(dir, CurrentFileName), g.adviceForBadCurrentFile(found))
 		}
-		g.Number, g.uncommitted = 1, true
-		return g, durable.MkdirAll(filepath.Join(dir, g.Name()))
+		g.Number, g.currentFileUnwritten = 1, true
+		return g, durable.MkdirAll(filepath.Join(dir, g.DirName()))
 	case err != nil:
 		return g, job.Errorf(job.Unavailable, "data_unreadable",
 			"the file %s cannot be read (%s); make the data folder readable for the user that runs this node", filepath.Join(dir, CurrentFileName), PathErrorReason(err))
@@ -64,9 +64,9 @@ func CurrentGeneration(dir string) (Generation, error) {
 		return g, job.Errorf(job.Unavailable, "current_damaged",
 			"the file %s holds %.40q instead of the name of a gen- directory; %s", filepath.Join(dir, CurrentFileName), current, g.adviceForBadCurrentFile(found))
 	}
-	if _, err := os.Stat(g.Path()); errors.Is(err, fs.ErrNotExist) {
+	if _, err := os.Stat(g.DatabasePath()); errors.Is(err, fs.ErrNotExist) {
 		return g, job.Errorf(job.Unavailable, "database_missing",
-			"the database %s is missing; %s", g.Path(), g.adviceForBadCurrentFile(found))
+			"the database %s is missing; %s", g.DatabasePath(), g.adviceForBadCurrentFile(found))
 	}
 	return g, nil
 }
@@ -75,19 +75,19 @@ func CurrentGeneration(dir string) (Generation, error) {
 // newest generation that has one.
 func (g Generation) adviceForBadCurrentFile(found []int) string {
 	for _, g.Number = range slices.Backward(found) {
-		if _, err := os.Stat(g.Path()); err == nil {
-			return fmt.Sprintf("write %s into %s and try again", g.Name(), filepath.Join(g.Dir, CurrentFileName))
+		if _, err := os.Stat(g.DatabasePath()); err == nil {
+			return fmt.Sprintf("write %s into %s and try again", g.DirName(), filepath.Join(g.DataDir, CurrentFileName))
 		}
 	}
 	return remedy.LostDatabase
 }
 
-// listNumbers returns the numbers of the gen- folders.
-func (g Generation) listNumbers() ([]int, error) {
-	entries, err := os.ReadDir(g.Dir)
+// listGenerationNumbers returns the numbers of the gen- folders.
+func (g Generation) listGenerationNumbers() ([]int, error) {
+	entries, err := os.ReadDir(g.DataDir)
 	if err != nil {
 		return nil, job.Errorf(job.Unavailable, "data_unreadable",
-			"the folder %s cannot be read (%s); make it readable for the user that runs this node", g.Dir, PathErrorReason(err))
+			"the folder %s cannot be read (%s); make it readable for the user that runs this node", g.DataDir, PathErrorReason(err))
 	}
 	var found []int
 	for _, e := range entries {
@@ -111,8 +111,8 @@ func parseGeneration(name string) int {
 
 // removeOtherGenerations deletes the generations that an interrupted snapshot installation left
 // behind. Call it after g has been opened.
-func (g Generation) removeLeftovers() error {
-	found, err := g.listNumbers()
+func (g Generation) removeOtherGenerations() error {
+	found, err := g.listGenerationNumbers()
 	if err != nil {
 		return err
 	}
@@ -120,7 +120,7 @@ func (g Generation) removeLeftovers() error {
 		if n == g.Number {
 			continue
 		}
-		if err := (Generation{Dir: g.Dir, Number: n}).Remove(); err != nil {
+		if err := (Generation{DataDir: g.DataDir, Number: n}).Remove(); err != nil {
 			return err
 		}
 	}
@@ -130,63 +130,63 @@ func (g Generation) removeLeftovers() error {
 // MoveIntoNextGeneration moves a database file into the next generation and returns that generation, which is not in
 // use until MakeCurrent.
 func (g Generation) MoveIntoNextGeneration(file string) (Generation, error) {
-	next := Generation{Dir: g.Dir, Number: g.Number + 1}
-	dir := filepath.Join(next.Dir, next.Name())
+	next := Generation{DataDir: g.DataDir, Number: g.Number + 1}
+	dir := filepath.Join(next.DataDir, next.DirName())
 	if err := os.RemoveAll(dir); err != nil {
 		return next, err
 	}
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		return next, err
 	}
-	if err := os.Rename(file, next.Path()); err != nil {
+	if err := os.Rename(file, next.DatabasePath()); err != nil {
 		return next, err
 	}
-	return next, errors.Join(SyncPath(next.Path()), SyncPath(dir), SyncPath(next.Dir))
+	return next, errors.Join(SyncPath(next.DatabasePath()), SyncPath(dir), SyncPath(next.DataDir))
 }
 
-// Commit atomically and durably makes g the generation in use.
-func (g *Generation) Commit() error {
-	current := filepath.Join(g.Dir, CurrentFileName)
+// MakeCurrent atomically and durably makes g the generation in use.
+func (g *Generation) MakeCurrent() error {
+	current := filepath.Join(g.DataDir, CurrentFileName)
 	f, err := os.OpenFile(current+".new", os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
 	if err != nil {
 		return err
 	}
-	_, err = f.WriteString(g.Name() + "\n")
+	_, err = f.WriteString(g.DirName() + "\n")
 	if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
 		return err
 	}
 	if err := os.Rename(current+".new", current); err != nil {
 		return err
 	}
-	g.uncommitted = false
-	return SyncPath(g.Dir)
+	g.currentFileUnwritten = false
+	return SyncPath(g.DataDir)
 }
 
 // corruptMarkerFile exists next to a database that was already corrupt when it arrived as a snapshot.
 const corruptMarkerFile = "CORRUPT"
 
 func (g Generation) corruptMarkerPath() string {
-	return filepath.Join(g.Dir, g.Name(), corruptMarkerFile)
+	return filepath.Join(g.DataDir, g.DirName(), corruptMarkerFile)
 }
 
-// Files returns the files that must not be deleted while the generation is in use.
-func (g Generation) Files() []string {
-	db := g.Path()
-	return []string{db, db + "-wal", db + "-shm", filepath.Join(g.Dir, CurrentFileName)}
+// FilesToPin returns the files that must not be deleted while the generation is in use.
+func (g Generation) FilesToPin() []string {
+	db := g.DatabasePath()
+	return []string{db, db + "-wal", db + "-shm", filepath.Join(g.DataDir, CurrentFileName)}
 }
 
-// Activate completes startup, after the generation's database has been opened. It writes CURRENT for
+// FinishStartup completes startup, after the generation's database has been opened. It writes CURRENT for
 // the first generation, and otherwise removes what an interrupted installation left behind. empty
 // reports whether the database has applied no log entry.
-func (g *Generation) Activate(empty bool) error {
+func (g *Generation) FinishStartup(empty bool) error {
 	switch {
-	case !g.uncommitted:
-		return g.removeLeftovers()
+	case !g.currentFileUnwritten:
+		return g.removeOtherGenerations()
 	case !empty:
 		return job.Errorf(job.Unavailable, "current_missing",
-			"the file %s/%s is missing, but there is a database; %s", g.Dir, CurrentFileName, g.adviceForBadCurrentFile([]int{g.Number}))
+			"the file %s/%s is missing, but there is a database; %s", g.DataDir, CurrentFileName, g.adviceForBadCurrentFile([]int{g.Number}))
 	}
-	if err := g.Commit(); err != nil {
+	if err := g.MakeCurrent(); err != nil {
 		return fmt.Errorf("write %s: %w", CurrentFileName, err)
 	}
 	return nil
@@ -194,17 +194,17 @@ func (g *Generation) Activate(empty bool) error {
 
 // Remove deletes a generation that is not in use.
 func (g Generation) Remove() error {
-	if err := os.RemoveAll(filepath.Join(g.Dir, g.Name())); err != nil {
+	if err := os.RemoveAll(filepath.Join(g.DataDir, g.DirName())); err != nil {
 		return fmt.Errorf("remove old generation: %w", err)
 	}
 	return nil
 }
 
-// NewGeneration creates the directory of the first generation in dir. The caller stores a database
+// CreateFirstGeneration creates the directory of the first generation in dir. The caller stores a database
 // at DatabasePath and then calls MakeCurrent.
-func NewGeneration(dir string) (Generation, error) {
-	g := Generation{Dir: dir, Number: 1}
-	return g, os.MkdirAll(filepath.Join(dir, g.Name()), 0o700)
+func CreateFirstGeneration(dir string) (Generation, error) {
+	g := Generation{DataDir: dir, Number: 1}
+	return g, os.MkdirAll(filepath.Join(dir, g.DirName()), 0o700)
 }
 
 // MarkCorrupt durably records that the database was already corrupt when it arrived as a snapshot.

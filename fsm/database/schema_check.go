@@ -36,9 +36,9 @@ func readSchemaObjects(ctx context.Context, q Queryer) (list []schemaObject, err
 // schemaObjectCache caches ExpectedSchemaObjects by its arguments. A process only ever sees a few schemas.
 var schemaObjectCache sync.Map // of string to []schemaObject
 
-// ExpectedObjects returns the tables and indexes of a schema version, plus those that the statements in
+// ExpectedSchemaObjects returns the tables and indexes of a schema version, plus those that the statements in
 // more create. The caller must not modify the result.
-func ExpectedObjects(ctx context.Context, list []schema.Migration, version int, more ...string) ([]schemaObject, error) {
+func ExpectedSchemaObjects(ctx context.Context, list []schema.Migration, version int, more ...string) ([]schemaObject, error) {
 	key := fmt.Sprint(list, version, more)
 	if objects, ok := schemaObjectCache.Load(key); ok {
 		return objects.([]schemaObject), nil
@@ -81,7 +81,7 @@ func CheckSchemaObjects(ctx context.Context, q Queryer, list []schema.Migration,
 	if err := q.QueryRowContext(ctx, "PRAGMA user_version").Scan(&version); err != nil {
 		return "", err
 	}
-	want, err := ExpectedObjects(ctx, list, version, more...)
+	want, err := ExpectedSchemaObjects(ctx, list, version, more...)
 	if err != nil {
 		return "", err
 	}
@@ -107,7 +107,7 @@ func CheckSchemaObjects(ctx context.Context, q Queryer, list []schema.Migration,
 }
 
 // Invariant is a condition that the rows of a database must satisfy.
-type Invariant struct{ Violation, Query string }
+type Invariant struct{ ViolationMessage, ViolationCountSQL string }
 
 // Invariants hold for every database.
 var Invariants = []Invariant{
@@ -125,11 +125,11 @@ var Invariants = []Invariant{
 func CheckInvariants(ctx context.Context, q Queryer, list []Invariant) (detail string, err error) {
 	for _, r := range list {
 		var n int64
-		if err := q.QueryRowContext(ctx, r.Query).Scan(&n); err != nil {
-			return "", fmt.Errorf("%s: %w", strings.TrimSpace(r.Query), err)
+		if err := q.QueryRowContext(ctx, r.ViolationCountSQL).Scan(&n); err != nil {
+			return "", fmt.Errorf("%s: %w", strings.TrimSpace(r.ViolationCountSQL), err)
 		}
 		if n != 0 {
-			return r.Violation, nil
+			return r.ViolationMessage, nil
 		}
 	}
 	return "", nil

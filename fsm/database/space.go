@@ -44,7 +44,7 @@ func (d *DB) Shrink() error {
 			return nil
 		})
 		if err == nil && pages > 0 {
-			err = d.transaction(WriteOptions{}, func(tx *Tx) error {
+			err = d.runStampedTransaction(WriteOptions{}, func(tx *Tx) error {
 				// The pragma releases one page for each row that is read.
 				return tx.Query(fmt.Sprintf("PRAGMA incremental_vacuum(%d)", pagesPerShrink), nil, func([]driver.Value) error { return nil })
 			})
@@ -57,8 +57,8 @@ func (d *DB) Shrink() error {
 	})
 }
 
-// PageUsage returns the bytes in used pages and in free pages.
-func (d *DB) PageUsage(ctx context.Context) (used, free int64, err error) {
+// UsedAndFreeBytes returns the bytes in used pages and in free pages.
+func (d *DB) UsedAndFreeBytes(ctx context.Context) (used, free int64, err error) {
 	err = d.lookupPool.QueryRowContext(ctx, `SELECT (page_count - freelist_count) * page_size, freelist_count * page_size
 FROM pragma_page_count, pragma_freelist_count, pragma_page_size`).Scan(&used, &free)
 	return used, free, err

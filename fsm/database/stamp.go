@@ -63,7 +63,7 @@ func (d *DB) readStamp(ctx context.Context) error {
 	if len(b) != stampSize {
 		return errBackupAsDatabase(d.Path)
 	}
-	d.stamp = fileStamp(b)
+	d.lastCommitStamp = fileStamp(b)
 	return nil
 }
 
@@ -90,7 +90,7 @@ func CheckWALMatches(path string) error {
 	case !ok, first.transactionCount() == 0 && first != fileStamp{}:
 		return nil // there is nothing in it; or all of the database is
 	}
-	have, err := readFileStamp(path)
+	have, err := readStampIgnoringWAL(path)
 	if err != nil {
 		return errUnreadableWAL(path, err)
 	}
@@ -106,8 +106,8 @@ func errUnreadableWAL(path string, err error) error {
 		"the database %s and its write-ahead log cannot be read (%s); check the disk, and make the data folder readable for the user that runs this node", path, PathErrorReason(err))
 }
 
-// readFileStamp is the stamp in the file itself, without its log; zero when it has none.
-func readFileStamp(path string) (fileStamp, error) {
+// readStampIgnoringWAL is the stamp in the file itself, without its log; zero when it has none.
+func readStampIgnoringWAL(path string) (fileStamp, error) {
 	f, err := os.Open(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return fileStamp{}, nil
@@ -129,7 +129,7 @@ func readFileStamp(path string) (fileStamp, error) {
 		if _, err := f.ReadAt(page, (n-1)*size); err != nil {
 			return fileStamp{}, ignoreEOF(err)
 		}
-		if s := pageStamp(page); s != (fileStamp{}) {
+		if s := stampFromMetaPage(page); s != (fileStamp{}) {
 			return s, nil
 		}
 	}
@@ -164,9 +164,9 @@ func readWALStamps(path string) (first, last fileStamp, ok bool, err error) {
 	}
 	const magic = 0x377f0682 // or one more
 	word, size := binary.BigEndian.Uint32(header), binary.BigEndian.Uint32(header[8:])
-	sum := walChecksum{order: binary.LittleEndian}
+	sum := walChecksum{byteOrder: binary.LittleEndian}
 	if word&1 == 1 {
-		sum.order = binary.BigEndian
+		sum.byteOrder = binary.BigEndian
 	}
 	if sum.add(header[:24]); word&^1 != magic || size < 512 || size > 1<<16 || !sum.matches(header[24:]) {
 		return first, last, false, nil
@@ -183,7 +183,7 @@ func readWALStamps(path string) (first, last fileStamp, ok bool, err error) {
 			return first, last, ok, nil
 		}
 		if n := binary.BigEndian.Uint32(frame); n >= firstMetaPage && n <= lastMetaPage {
-			current = cmp.Or(pageStamp(frame[24:]), current)
+			current = cmp.Or(stampFromMetaPage(frame[24:]), current)
 		}
 		if binary.BigEndian.Uint32(frame[4:]) == 0 {
 			continue
@@ -197,14 +197,14 @@ func readWALStamps(path string) (first, last fileStamp, ok bool, err error) {
 
 // walChecksum is that of write-ahead logs.
 type walChecksum struct {
-	order  binary.ByteOrder
-	s0, s1 uint32
+	byteOrder binary.ByteOrder
+	s0, s1    uint32
 }
 
 func (c *walChecksum) add(b []byte) {
 	for p := range slices.Chunk(b, 8) {
-		c.s0 += c.order.Uint32(p) + c.s1
-		c.s1 += c.order.Uint32(p[4:]) + c.s0
+		c.s0 += c.byteOrder.Uint32(p) + c.s1
+		c.s1 += c.byteOrder.Uint32(p[4:]) + c.s0
 	}
 }
 
@@ -212,9 +212,9 @@ func (c *walChecksum) matches(b []byte) bool {
 	return c.s0 == binary.BigEndian.Uint32(b) && c.s1 == binary.BigEndian.Uint32(b[4:])
 }
 
-// pageStamp reads the stamp from the page of meta: a leaf with one row, whose first
+// stampFromMetaPage reads the stamp from the page of meta: a leaf with one row, whose first
 // value in the record is the stamp. It is zero when the page is another one.
-func pageStamp(page []byte) (s fileStamp) {
+func stampFromMetaPage(page []byte) (s fileStamp) {
 	const leaf, blob = 0x0d, 12 + 2*stampSize
 	if page[0] != leaf || binary.BigEndian.Uint16(page[3:]) != 1 {
 		return s

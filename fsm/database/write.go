@@ -19,9 +19,9 @@ type WriteOptions struct {
 	Sync bool
 	// HighLoad selects larger and less frequent checkpoints of the write-ahead log.
 	HighLoad bool
-	// MigrateTo raises the schema to this version at the start of the transaction, unless the
+	// MigrateToVersion raises the schema to this version at the start of the transaction, unless the
 	// schema has reached it already.
-	MigrateTo int
+	MigrateToVersion int
 }
 
 // Tx is a write transaction. It is valid only during the call of Write that created it.
@@ -41,7 +41,7 @@ func (d *DB) Write(o WriteOptions, f func(*Tx) error) error {
 		if err := d.setCheckpointThreshold(o.HighLoad); err != nil {
 			return err
 		}
-		return d.transaction(o, f)
+		return d.runStampedTransaction(o, f)
 	})
 }
 
@@ -49,7 +49,7 @@ func (d *DB) Write(o WriteOptions, f func(*Tx) error) error {
 // with synchronous=FULL syncs the whole write-ahead log.
 func (d *DB) SyncWAL() error {
 	return d.withWriter(func() error {
-		return d.transaction(WriteOptions{Sync: true}, func(*Tx) error { return nil })
+		return d.runStampedTransaction(WriteOptions{Sync: true}, func(*Tx) error { return nil })
 	})
 }
 
@@ -58,8 +58,8 @@ func (d *DB) withWriter(f func() error) error {
 	return ExplainError(d.Path, d.writerConn.Raw(func(any) error { return f() }))
 }
 
-// transaction runs f in a transaction that also advances the stamp. Call it inside withWriter.
-func (d *DB) transaction(o WriteOptions, f func(*Tx) error) (err error) {
+// runStampedTransaction runs f in a transaction that also advances the stamp. Call it inside withWriter.
+func (d *DB) runStampedTransaction(o WriteOptions, f func(*Tx) error) (err error) {
 	if o.Sync {
 		if err := d.setSynchronous("FULL"); err != nil {
 			return err
@@ -70,7 +70,7 @@ func (d *DB) transaction(o WriteOptions, f func(*Tx) error) (err error) {
 			}
 		}()
 	}
-	tx := &Tx{db: d, SchemaVersion: max(d.SchemaVersion(), o.MigrateTo)}
+	tx := &Tx{db: d, SchemaVersion: max(d.SchemaVersion(), o.MigrateToVersion)}
 	if err := tx.Exec("BEGIN IMMEDIATE"); err != nil {
 		return err
 	}
@@ -80,7 +80,7 @@ func (d *DB) transaction(o WriteOptions, f func(*Tx) error) (err error) {
 	if err == nil {
 		err = f(tx)
 	}
-	next := d.stamp.next()
+	next := d.lastCommitStamp.next()
 	if err == nil {
 		err = tx.Exec(sqlWriteStamp, next[:])
 	}
@@ -91,7 +91,7 @@ func (d *DB) transaction(o WriteOptions, f func(*Tx) error) (err error) {
 		_ = tx.Exec("ROLLBACK") // SQLite may have rolled back already
 		return err
 	}
-	d.stamp = next
+	d.lastCommitStamp = next
 	d.schemaVersion.Store(int64(tx.SchemaVersion))
 	if cap(d.encodeBuf) > 1<<20 {
 		d.encodeBuf = nil
@@ -102,20 +102,20 @@ func (d *DB) transaction(o WriteOptions, f func(*Tx) error) (err error) {
 // Exec runs a statement, which is prepared on first use. Values must be int64, string, []byte or
 // nil. Never pass a time.Time: its text differs between nodes.
 func (tx *Tx) Exec(query string, values ...driver.Value) error {
-	_, err := tx.run(query, values)
+	_, err := tx.execPrepared(query, values)
 	return err
 }
 
 // ExecCount is like Exec, and returns the number of changed rows.
 func (tx *Tx) ExecCount(query string, values ...driver.Value) (int64, error) {
-	result, err := tx.run(query, values)
+	result, err := tx.execPrepared(query, values)
 	if err != nil {
 		return 0, err
 	}
 	return result.RowsAffected()
 }
 
-func (tx *Tx) run(query string, values []driver.Value) (driver.Result, error) {
+func (tx *Tx) execPrepared(query string, values []driver.Value) (driver.Result, error) {
 	s, err := tx.Prepare(query)
 	if err != nil {
 		return nil, err
@@ -131,8 +131,8 @@ func (tx *Tx) Query(query string, args []int64, f func([]driver.Value) error) er
 	return tx.db.queryRaw(query, args, f)
 }
 
-// Encode returns v as a document with its checksum. The next call overwrites the result.
-func (tx *Tx) Encode(v msgp.Marshaler) ([]byte, error) {
+// EncodeWithChecksum returns v as a document with its checksum. The next call overwrites the result.
+func (tx *Tx) EncodeWithChecksum(v msgp.Marshaler) ([]byte, error) {
 	doc, err := v.MarshalMsg(tx.db.encodeBuf[:0])
 	if err != nil {
 		return nil, err
@@ -157,12 +157,12 @@ type driverStatement interface {
 
 // Prepare returns the prepared statement for query. It stays valid until the database is closed.
 func (tx *Tx) Prepare(query string) (*Statement, error) {
-	if s := tx.db.statements[query]; s != nil {
+	if s := tx.db.writerStatements[query]; s != nil {
 		return s, nil
 	}
-	c, ok := tx.db.driverConn.(driver.ConnPrepareContext)
+	c, ok := tx.db.writerDriverConn.(driver.ConnPrepareContext)
 	if !ok {
-		return nil, fmt.Errorf("the SQLite driver's %T cannot prepare", tx.db.driverConn)
+		return nil, fmt.Errorf("the SQLite driver's %T cannot prepare", tx.db.writerDriverConn)
 	}
 	stmt, err := c.PrepareContext(context.Background(), query)
 	if err != nil {
@@ -175,7 +175,7 @@ func (tx *Tx) Prepare(query string) (*Statement, error) {
 	for i := range s.Args {
 		s.Args[i].Ordinal = i + 1
 	}
-	tx.db.statements[query] = s
+	tx.db.writerStatements[query] = s
 	return s, nil
 }
 
@@ -191,9 +191,9 @@ func (d *DB) setSynchronous(level string) error { return d.execRaw("PRAGMA synch
 
 // execRaw runs one or more statements. Call it inside withWriter.
 func (d *DB) execRaw(query string) error {
-	x, ok := d.driverConn.(driver.ExecerContext)
+	x, ok := d.writerDriverConn.(driver.ExecerContext)
 	if !ok {
-		return fmt.Errorf("the SQLite driver's %T cannot execute", d.driverConn)
+		return fmt.Errorf("the SQLite driver's %T cannot execute", d.writerDriverConn)
 	}
 	_, err := x.ExecContext(context.Background(), query, nil)
 	return err
@@ -201,9 +201,9 @@ func (d *DB) execRaw(query string) error {
 
 // queryRaw calls f for each row of a query. f may keep the values. Call it inside withWriter.
 func (d *DB) queryRaw(query string, args []int64, f func([]driver.Value) error) error {
-	q, ok := d.driverConn.(driver.QueryerContext)
+	q, ok := d.writerDriverConn.(driver.QueryerContext)
 	if !ok {
-		return fmt.Errorf("the SQLite driver's %T cannot query", d.driverConn)
+		return fmt.Errorf("the SQLite driver's %T cannot query", d.writerDriverConn)
 	}
 	named := make([]driver.NamedValue, len(args))
 	for i, x := range args {

@@ -20,7 +20,7 @@ func TestSynchronousPragma(t *testing.T) {
 	defer s.Close()
 	level := func() (n int64) {
 		t.Helper()
-		rows, err := s.driverConn.(driver.QueryerContext).QueryContext(context.WithoutCancel(t.Context()), "PRAGMA synchronous", nil)
+		rows, err := s.writerDriverConn.(driver.QueryerContext).QueryContext(context.WithoutCancel(t.Context()), "PRAGMA synchronous", nil)
 		if err != nil {
 			t.Fatal(err)
 		}

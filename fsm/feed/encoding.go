@@ -17,9 +17,9 @@ const (
 	fieldJob     = 1 << iota // job, as the difference to the event before, state, type, queue
 	fieldAttempt             // fence, number, agent
 	fieldDetail
-	fieldName      // of the subject
-	fieldID        // of the subject, when it is not the job's
-	fieldNamespace // when it is another one than that of the event before
+	fieldSubjectName // of the subject
+	fieldSubjectID   // of the subject, when it is not the job's
+	fieldNamespace   // when it is another one than that of the event before
 	fieldFromQueue
 	fieldsEnd
 )
@@ -55,10 +55,10 @@ func appendEntry(b []byte, x *Entry) []byte {
 		if fields&fieldDetail != 0 {
 			b = w.appendString(b, e.Detail)
 		}
-		if fields&fieldName != 0 {
+		if fields&fieldSubjectName != 0 {
 			b = w.appendString(b, e.Subject.Name)
 		}
-		if fields&fieldID != 0 {
+		if fields&fieldSubjectID != 0 {
 			b = msgp.AppendInt64(b, int64(e.Subject.ID))
 		}
 		if fields&fieldNamespace != 0 {
@@ -84,10 +84,10 @@ func presentFields(e *job.Event, namespace string) (fields uint8) {
 		fields |= fieldDetail
 	}
 	if e.Subject.Name != "" {
-		fields |= fieldName
+		fields |= fieldSubjectName
 	}
 	if e.Subject.ID != e.Job {
-		fields |= fieldID
+		fields |= fieldSubjectID
 	}
 	if e.Subject.Namespace != namespace {
 		fields |= fieldNamespace
@@ -100,17 +100,17 @@ func presentFields(e *job.Event, namespace string) (fields uint8) {
 
 // stringTable are the strings of a batch. Only the newest few are looked through, so
 // that encoding stays linear.
-type stringTable struct{ seen []string }
+type stringTable struct{ seenStrings []string }
 
-const stringLookback = 8
+const maxStringsSearched = 8
 
 func (t *stringTable) appendString(b []byte, s string) []byte {
-	for i := len(t.seen) - 1; i >= max(0, len(t.seen)-stringLookback); i-- {
-		if t.seen[i] == s {
+	for i := len(t.seenStrings) - 1; i >= max(0, len(t.seenStrings)-maxStringsSearched); i-- {
+		if t.seenStrings[i] == s {
 			return msgp.AppendInt(b, i)
 		}
 	}
-	t.seen = append(t.seen, s)
+	t.seenStrings = append(t.seenStrings, s)
 	return msgp.AppendString(msgp.AppendArrayHeader(b, 1), s)
 }
 
@@ -121,14 +121,14 @@ func (t *stringTable) readString(b []byte) (string, []byte, error) {
 			return "", nil, errors.Join(errMalformedFeedRow, err)
 		}
 		s, b, err := msgp.ReadStringBytes(b)
-		t.seen = append(t.seen, s)
+		t.seenStrings = append(t.seenStrings, s)
 		return s, b, err
 	}
 	i, b, err := msgp.ReadIntBytes(b)
-	if err != nil || i < 0 || i >= len(t.seen) {
+	if err != nil || i < 0 || i >= len(t.seenStrings) {
 		return "", nil, errors.Join(errMalformedFeedRow, err)
 	}
-	return t.seen[i], b, nil
+	return t.seenStrings[i], b, nil
 }
 
 var errMalformedFeedRow = errors.New("feed: malformed row")
@@ -146,8 +146,8 @@ func decodeEntry(index uint64, b []byte) (*Entry, error) {
 	if err != nil || n < 0 || n > len(b) {
 		return nil, errors.Join(errMalformedFeedRow, err)
 	}
-	x := &Entry{index: index, time: job.Time(t), events: make([]job.Event, n)}
-	r := eventReader{namespace: job.DefaultNamespace}
+	x := &Entry{logIndex: index, time: job.Time(t), events: make([]job.Event, n)}
+	r := eventReader{previousNamespace: job.DefaultNamespace}
 	for i := range x.events {
 		e := &x.events[i]
 		e.ID = job.EventID{Index: index, N: uint32(i)} //nolint:gosec // below len(b)
@@ -165,8 +165,8 @@ func decodeEntry(index uint64, b []byte) (*Entry, error) {
 // eventReader reads the events of a batch, with what they have from those before them.
 type eventReader struct {
 	stringTable
-	previousJobID job.ID
-	namespace     string
+	previousJobID     job.ID
+	previousNamespace string
 }
 
 func (r *eventReader) read(e *job.Event, b []byte) (_ []byte, err error) {
@@ -232,13 +232,13 @@ func (r *eventReader) readAttempt(e *job.Event, b []byte) (_ []byte, err error) 
 }
 
 func (r *eventReader) readSubject(e *job.Event, b []byte, fields uint8) (_ []byte, err error) {
-	if fields&fieldName != 0 {
+	if fields&fieldSubjectName != 0 {
 		if e.Subject.Name, b, err = r.readString(b); err != nil {
 			return nil, err
 		}
 	}
 	e.Subject.ID = e.Job
-	if fields&fieldID != 0 {
+	if fields&fieldSubjectID != 0 {
 		var id int64
 		if id, b, err = msgp.ReadInt64Bytes(b); err != nil {
 			return nil, err
@@ -246,11 +246,11 @@ func (r *eventReader) readSubject(e *job.Event, b []byte, fields uint8) (_ []byt
 		e.Subject.ID = job.ID(id)
 	}
 	if fields&fieldNamespace != 0 {
-		if r.namespace, b, err = r.readString(b); err != nil {
+		if r.previousNamespace, b, err = r.readString(b); err != nil {
 			return nil, err
 		}
 	}
-	e.Subject.Namespace = r.namespace
+	e.Subject.Namespace = r.previousNamespace
 	if fields&fieldFromQueue != 0 {
 		e.FromQueue, b, err = r.readString(b)
 	}

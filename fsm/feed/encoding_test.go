@@ -11,7 +11,7 @@ import (
 
 func TestFeedEntryEncoding(t *testing.T) {
 	t.Parallel()
-	x := &Entry{index: 77, time: 123456, events: []job.Event{
+	x := &Entry{logIndex: 77, time: 123456, events: []job.Event{
 		{Type: job.JobSubmitted, Job: 5, JobType: "a", Queue: "default", State: job.Pending},
 		{Type: job.JobDispatched, Job: 5, JobType: "a", Queue: "default", State: job.Dispatched, Fence: 77, Attempt: 1, Agent: "g"},
 		{Type: job.JobFailed, Job: 2, JobType: "b", Queue: "default", State: job.Failed, Fence: 9, Attempt: 300, Agent: "g", Detail: "no"},

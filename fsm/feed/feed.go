@@ -17,13 +17,13 @@ import (
 // are safe for concurrent use. Publish, Write, AfterCommit, Reset and WakeSubscribers are for the
 // state machine.
 type Feed struct {
-	live         *tables.Live
-	ring         eventRing
-	trimmedIndex atomic.Uint64 // events up to this log index are hidden from clients
-	storedBytes  atomic.Int64  // bytes in SQLite
+	live                *tables.Live
+	ring                eventRing
+	trimmedThroughIndex atomic.Uint64 // events up to this log index are hidden from clients
+	storedBytes         atomic.Int64  // bytes in SQLite
 
 	// These belong to the flusher.
-	deletedIndex          uint64 // events up to this log index are gone from SQLite
+	deletedThroughIndex   uint64 // events up to this log index are gone from SQLite
 	storedBytesAfterFlush int64  // the size after the current flush
 }
 
@@ -35,8 +35,8 @@ func New(live *tables.Live, ringBytes int) *Feed {
 // Reset empties the ring after a database has been opened. The database has the events after the
 // log index trimmed and up to the log index applied, and they take size bytes.
 func (f *Feed) Reset(applied, trimmed uint64, size int64) {
-	f.trimmedIndex.Store(trimmed)
-	f.deletedIndex = trimmed
+	f.trimmedThroughIndex.Store(trimmed)
+	f.deletedThroughIndex = trimmed
 	f.storedBytes.Store(size)
 	f.ring.reset(applied)
 }
@@ -45,8 +45,8 @@ func (f *Feed) Reset(applied, trimmed uint64, size int64) {
 // trimmed is the log index up to which events are trimmed, and stored is the one up to which SQLite
 // has them.
 func (f *Feed) Publish(x *Entry, trimmed, stored uint64) {
-	if trimmed != f.trimmedIndex.Load() {
-		f.trimmedIndex.Store(trimmed)
+	if trimmed != f.trimmedThroughIndex.Load() {
+		f.trimmedThroughIndex.Store(trimmed)
 	}
 	if x != nil {
 		f.ring.add(x, stored)
@@ -54,22 +54,22 @@ func (f *Feed) Publish(x *Entry, trimmed, stored uint64) {
 }
 
 // WakeSubscribers makes waiting subscribers check whether the state machine has stopped.
-func (f *Feed) WakeSubscribers() { f.ring.appended.Broadcast() }
+func (f *Feed) WakeSubscribers() { f.ring.appendSignal.Broadcast() }
 
 // TrimmedIndex returns the log index up to which events have been trimmed.
-func (f *Feed) TrimmedIndex() uint64 { return f.trimmedIndex.Load() }
+func (f *Feed) TrimmedIndex() uint64 { return f.trimmedThroughIndex.Load() }
 
-// Size returns the bytes that the feed takes in SQLite.
-func (f *Feed) Size() int64 { return f.storedBytes.Load() }
+// SizeOnDisk returns the bytes that the feed takes in SQLite.
+func (f *Feed) SizeOnDisk() int64 { return f.storedBytes.Load() }
 
 // lastEventIDOfEntry is after all events of an entry.
 func lastEventIDOfEntry(index uint64) job.EventID {
 	return job.EventID{Index: index, N: math.MaxUint32}
 }
 
-// FirstEvent returns the position before the oldest retained event.
-func (f *Feed) FirstEvent() job.EventID {
-	if t := f.trimmedIndex.Load(); t > 0 {
+// OldestCursor returns the position before the oldest retained event.
+func (f *Feed) OldestCursor() job.EventID {
+	if t := f.trimmedThroughIndex.Load(); t > 0 {
 		return lastEventIDOfEntry(t)
 	}
 	return job.EventID{}
@@ -83,9 +83,9 @@ func (f *Feed) LastEvent() job.EventID {
 	return f.ring.lastEventID
 }
 
-// CheckCursor returns an "events_trimmed" error if an event ID is from before the last restore or
+// CheckCursorAfterRestore returns an "events_trimmed" error if an event ID is from before the last restore or
 // recovery.
-func (f *Feed) CheckCursor(after job.EventID) error {
+func (f *Feed) CheckCursorAfterRestore(after job.EventID) error {
 	f.live.SwapMu.RLock()
 	base := f.live.Tables.SettingsRow().RestoreIndex
 	f.live.SwapMu.RUnlock()
@@ -93,7 +93,7 @@ func (f *Feed) CheckCursor(after job.EventID) error {
 		return nil
 	}
 	return job.Errorf(job.NotFound, codeTrimmed, "the events after %s are no longer kept: the cluster was restored or recovered, and earlier events may have been rolled back", after).
-		WithHint("read the current state, and begin again after event %d", f.FirstEvent().Index)
+		WithHint("read the current state, and begin again after event %d", f.OldestCursor().Index)
 }
 
 const codeTrimmed = "events_trimmed"
@@ -111,23 +111,23 @@ func errTrimmed(after job.EventID, trimmed uint64) error {
 
 // Entry holds the events of one log entry.
 type Entry struct {
-	index          uint64
+	logIndex       uint64
 	time           job.Time
 	events         []job.Event
-	bytes          int // estimated memory that the entry keeps alive
+	retainedBytes  int // estimated memory that the entry keeps alive
 	ExclusiveBytes int // of those, without what the newest versions of the jobs keep as well
 }
 
 // NewEntry copies the events of a log entry, so that the result takes no more memory than necessary.
 // replacedBytes is the size of the job specs that only these events still refer to.
 func NewEntry(index uint64, now job.Time, events []job.Event, replacedBytes int) *Entry {
-	x := &Entry{index: index, time: now, events: make([]job.Event, len(events))}
-	x.bytes = 200 * len(events)
-	x.ExclusiveBytes = x.bytes + replacedBytes
+	x := &Entry{logIndex: index, time: now, events: make([]job.Event, len(events))}
+	x.retainedBytes = 200 * len(events)
+	x.ExclusiveBytes = x.retainedBytes + replacedBytes
 	copy(x.events, events)
 	for i := range events {
 		if j := events[i].Row; j != nil {
-			x.bytes += record.JobSize(j)
+			x.retainedBytes += record.JobSize(j)
 			x.ExclusiveBytes += record.JobVersionSize(j)
 		}
 	}

@@ -15,21 +15,21 @@ const (
 	maxRingEvents = 16_384
 	// maxEventsPerRead is how many events Next gives at most, but for one whole entry.
 	maxEventsPerRead = 4096
-	// maxEventsWithoutRows is the same for SubscribeWithoutRows.
-	maxEventsWithoutRows = 512
+	// maxRowlessEventsPerRead is the same for SubscribeWithoutRows.
+	maxRowlessEventsPerRead = 512
 )
 
 // eventRing holds the entries after evictedThroughIndex. It drops an entry only after SQLite has it.
 type eventRing struct {
-	maxBytes    int
-	mu          sync.RWMutex
-	entries     []*Entry // oldest first, starting at oldestEntryPos
-	head        int
-	baseIndex   uint64
-	lastEventID job.EventID
-	eventCount  int
-	bytes       int
-	appended    notify.Broadcaster
+	maxBytes            int
+	mu                  sync.RWMutex
+	entries             []*Entry // oldest first, starting at oldestEntryPos
+	oldestEntryPos      int
+	evictedThroughIndex uint64
+	lastEventID         job.EventID
+	eventCount          int
+	retainedBytes       int
+	appendSignal        notify.Broadcaster
 }
 
 // add appends a batch and drops old ones that SQLite has.
@@ -37,32 +37,32 @@ func (r *eventRing) add(x *Entry, flushed uint64) {
 	r.mu.Lock()
 	r.entries = append(r.entries, x)
 	r.eventCount += len(x.events)
-	r.bytes += x.bytes
+	r.retainedBytes += x.retainedBytes
 	r.lastEventID = x.events[len(x.events)-1].ID
-	for r.head < len(r.entries)-1 && (r.eventCount > maxRingEvents || r.bytes > r.maxBytes) && r.entries[r.head].index <= flushed {
-		old := r.entries[r.head]
-		r.entries[r.head] = nil
-		r.head++
+	for r.oldestEntryPos < len(r.entries)-1 && (r.eventCount > maxRingEvents || r.retainedBytes > r.maxBytes) && r.entries[r.oldestEntryPos].logIndex <= flushed {
+		old := r.entries[r.oldestEntryPos]
+		r.entries[r.oldestEntryPos] = nil
+		r.oldestEntryPos++
 		r.eventCount -= len(old.events)
-		r.bytes -= old.bytes
-		r.baseIndex = old.index
+		r.retainedBytes -= old.retainedBytes
+		r.evictedThroughIndex = old.logIndex
 	}
-	if r.head > 1024 && r.head > len(r.entries)/2 {
-		n := copy(r.entries, r.entries[r.head:])
+	if r.oldestEntryPos > 1024 && r.oldestEntryPos > len(r.entries)/2 {
+		n := copy(r.entries, r.entries[r.oldestEntryPos:])
 		clear(r.entries[n:])
-		r.entries, r.head = r.entries[:n], 0
+		r.entries, r.oldestEntryPos = r.entries[:n], 0
 	}
 	r.mu.Unlock()
-	r.appended.Broadcast()
+	r.appendSignal.Broadcast()
 }
 
 // reset empties the ring: everything up to base is in SQLite.
 func (r *eventRing) reset(base uint64) {
 	r.mu.Lock()
-	r.entries, r.head, r.eventCount, r.bytes = nil, 0, 0, 0
-	r.baseIndex, r.lastEventID = base, lastEventIDOfEntry(base)
+	r.entries, r.oldestEntryPos, r.eventCount, r.retainedBytes = nil, 0, 0, 0
+	r.evictedThroughIndex, r.lastEventID = base, lastEventIDOfEntry(base)
 	r.mu.Unlock()
-	r.appended.Broadcast()
+	r.appendSignal.Broadcast()
 }
 
 // eventsAfter returns about limit events after the cursor. Only the first entry may be partial. ok
@@ -71,35 +71,35 @@ func (r *eventRing) reset(base uint64) {
 func (r *eventRing) eventsAfter(cursor job.EventID, limit int) (events []job.Event, base uint64, ok bool) {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
-	if !r.covers(cursor) {
-		return nil, r.baseIndex, false
+	if !r.hasAllEventsAfter(cursor) {
+		return nil, r.evictedThroughIndex, false
 	}
-	live := r.entries[r.head:]
-	i := sort.Search(len(live), func(i int) bool { return live[i].index >= cursor.Index })
+	live := r.entries[r.oldestEntryPos:]
+	i := sort.Search(len(live), func(i int) bool { return live[i].logIndex >= cursor.Index })
 	if i < len(live) && len(eventsAfterCursor(live[i], cursor)) == 0 {
 		i++ // the cursor is at its end
 	}
 	if i == len(live) {
-		return nil, r.baseIndex, true
+		return nil, r.evictedThroughIndex, true
 	}
 	events = eventsAfterCursor(live[i], cursor)
 	if i == len(live)-1 || len(events) >= limit {
-		return events, r.baseIndex, true // shared with other subscriptions, and never changed
+		return events, r.evictedThroughIndex, true // shared with other subscriptions, and never changed
 	}
 	events = slices.Clone(events)
 	for i++; i < len(live) && len(events) < limit; i++ {
 		events = append(events, live[i].events...)
 	}
-	return events, r.baseIndex, true
+	return events, r.evictedThroughIndex, true
 }
 
 // entryAt returns the batch of an entry, nil when the ring does not have it.
 func (r *eventRing) entryAt(index uint64) *Entry {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
-	live := r.entries[r.head:]
-	i := sort.Search(len(live), func(i int) bool { return live[i].index >= index })
-	if i == len(live) || live[i].index != index {
+	live := r.entries[r.oldestEntryPos:]
+	i := sort.Search(len(live), func(i int) bool { return live[i].logIndex >= index })
+	if i == len(live) || live[i].logIndex != index {
 		return nil
 	}
 	return live[i]
@@ -110,23 +110,23 @@ func (r *eventRing) entryAt(index uint64) *Entry {
 func (r *eventRing) eventsOfTypes(cursor *job.EventID, types eventTypeSet, limit int) (events []job.Event, base uint64, ok bool) {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
-	if !r.covers(*cursor) {
-		return nil, r.baseIndex, false
+	if !r.hasAllEventsAfter(*cursor) {
+		return nil, r.evictedThroughIndex, false
 	}
-	live := r.entries[r.head:]
-	i := sort.Search(len(live), func(i int) bool { return live[i].index >= cursor.Index })
+	live := r.entries[r.oldestEntryPos:]
+	i := sort.Search(len(live), func(i int) bool { return live[i].logIndex >= cursor.Index })
 	for ; i < len(live) && len(events) < limit; i++ {
 		if rest := eventsAfterCursor(live[i], *cursor); len(rest) > 0 {
 			events = types.appendMatching(events, rest)
 			*cursor = rest[len(rest)-1].ID
 		}
 	}
-	return events, r.baseIndex, true
+	return events, r.evictedThroughIndex, true
 }
 
-// covers reports whether the ring has all that follows the cursor.
-func (r *eventRing) covers(cursor job.EventID) bool {
-	return cursor.Index > r.baseIndex || cursor.Index == r.baseIndex && (cursor.N == math.MaxUint32 || r.baseIndex == 0)
+// hasAllEventsAfter reports whether the ring has all that follows the cursor.
+func (r *eventRing) hasAllEventsAfter(cursor job.EventID) bool {
+	return cursor.Index > r.evictedThroughIndex || cursor.Index == r.evictedThroughIndex && (cursor.N == math.MaxUint32 || r.evictedThroughIndex == 0)
 }
 
 // eventTypeSet has a bit for each type of event; the zero one is all.
@@ -152,9 +152,9 @@ func (s eventTypeSet) appendMatching(events, from []job.Event) []job.Event {
 // eventsAfterCursor are the events of a batch after the cursor.
 func eventsAfterCursor(x *Entry, cursor job.EventID) []job.Event {
 	switch {
-	case x.index > cursor.Index:
+	case x.logIndex > cursor.Index:
 		return x.events
-	case x.index < cursor.Index || uint64(cursor.N)+1 >= uint64(len(x.events)):
+	case x.logIndex < cursor.Index || uint64(cursor.N)+1 >= uint64(len(x.events)):
 		return nil
 	default:
 		return x.events[cursor.N+1:]

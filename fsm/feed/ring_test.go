@@ -19,13 +19,13 @@ func TestRingIsBounded(t *testing.T) {
 		return r
 	}
 	previous := func(index uint64) uint64 { return index - 1 }
-	if r := fill(maxRingEvents/1000+20, 1000, nil, previous); r.eventCount > maxRingEvents || r.baseIndex == 0 {
-		t.Errorf("the ring holds %d events, and its base is %d", r.eventCount, r.baseIndex)
+	if r := fill(maxRingEvents/1000+20, 1000, nil, previous); r.eventCount > maxRingEvents || r.evictedThroughIndex == 0 {
+		t.Errorf("the ring holds %d events, and its base is %d", r.eventCount, r.evictedThroughIndex)
 	}
 	large := &job.Job{Spec: &job.Spec{Payload: make(job.JSON, job.MaxPayloadBytes)}}
 	const count = 2 * maxBytes / job.MaxPayloadBytes
-	if r := fill(count, 1, large, previous); r.bytes > maxBytes || r.baseIndex == 0 {
-		t.Errorf("the ring holds %d bytes, and its base is %d", r.bytes, r.baseIndex)
+	if r := fill(count, 1, large, previous); r.retainedBytes > maxBytes || r.evictedThroughIndex == 0 {
+		t.Errorf("the ring holds %d bytes, and its base is %d", r.retainedBytes, r.evictedThroughIndex)
 	}
 	if r := fill(count, 1, large, func(uint64) uint64 { return 0 }); r.eventCount != count {
 		t.Errorf("the ring holds %d of %d events that are not in SQLite yet", r.eventCount, count)

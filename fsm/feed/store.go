@@ -78,7 +78,7 @@ func (f *Feed) TrimIndexForSize(limit int64) (through uint64, err error) {
 		return 0, err
 	}
 	// Restored events already count as trimmed. Only a later cut deletes them.
-	return max(through, f.trimmedIndex.Load()+1), nil
+	return max(through, f.trimmedThroughIndex.Load()+1), nil
 }
 
 // Write stores entries and deletes the events up to the log index trimmed. It returns the new size
@@ -89,12 +89,12 @@ func (f *Feed) Write(tx *database.Tx, entries []*Entry, trimmed, restoreIndex ui
 	for _, x := range entries {
 		doc = record.AppendChecksum(appendEntry(doc[:0], x))
 		f.storedBytesAfterFlush += int64(len(doc))
-		if err := tx.Exec(sqlPutFeed, int64(x.index), doc); err != nil { //nolint:gosec // a log index
+		if err := tx.Exec(sqlPutFeed, int64(x.logIndex), doc); err != nil { //nolint:gosec // a log index
 			return 0, err
 		}
 	}
 	// A recovery hides the stored events but keeps them until the next trim: see SubscribeIncludingTrimmed.
-	if trimmed <= max(f.deletedIndex, restoreIndex) {
+	if trimmed <= max(f.deletedThroughIndex, restoreIndex) {
 		return f.storedBytesAfterFlush, nil
 	}
 	through := int64(trimmed) //nolint:gosec // a log index
@@ -106,7 +106,7 @@ func (f *Feed) Write(tx *database.Tx, entries []*Entry, trimmed, restoreIndex ui
 	if err != nil {
 		return 0, err
 	}
-	f.deletedIndex = trimmed
+	f.deletedThroughIndex = trimmed
 	return f.storedBytesAfterFlush, tx.Exec(sqlTrimFeed, through)
 }
 
@@ -123,7 +123,7 @@ func (f *Feed) JobEvents(ctx context.Context, j *job.Job) ([]job.Event, error) {
 	}
 	indexes := slices.Compact(slices.Clone(j.EventIndexes))
 	for _, index := range indexes {
-		if index <= f.trimmedIndex.Load() {
+		if index <= f.trimmedThroughIndex.Load() {
 			continue
 		}
 		if x := f.ring.entryAt(index); x != nil {

@@ -10,12 +10,12 @@ import (
 // Subscription is a cursor in the feed. It reads from the ring, or from SQLite when it lags, and
 // uses no resources between calls. It is not safe for concurrent use.
 type Subscription struct {
-	feed           *Feed
-	cursor         job.EventID
-	withoutRows    bool
-	buf            []job.Event // reused for the results if omitJobRows is set
-	types          eventTypeSet
-	includeTrimmed bool // see SubscribeIncludingTrimmed
+	feed            *Feed
+	cursor          job.EventID
+	omitJobRows     bool
+	rowlessEventBuf []job.Event // reused for the results if omitJobRows is set
+	typeFilter      eventTypeSet
+	includeTrimmed  bool // see SubscribeIncludingTrimmed
 }
 
 // Subscribe returns a subscription to the events after the given one. Pass OldestCursor for all
@@ -28,19 +28,19 @@ func (f *Feed) Subscribe(after job.EventID) *Subscription {
 // SubscribeWithoutRows is like Subscribe, for a slow consumer. Next returns fewer events and omits
 // their job rows, so they hold little memory. The slice is valid until the next call.
 func (f *Feed) SubscribeWithoutRows(after job.EventID) *Subscription {
-	return &Subscription{feed: f, cursor: after, withoutRows: true}
+	return &Subscription{feed: f, cursor: after, omitJobRows: true}
 }
 
 // SubscribeTypes is like Subscribe, but cheaply skips events of other types.
 func (f *Feed) SubscribeTypes(after job.EventID, types ...job.EventType) *Subscription {
-	return &Subscription{feed: f, cursor: after, types: newEventTypeSet(types)}
+	return &Subscription{feed: f, cursor: after, typeFilter: newEventTypeSet(types)}
 }
 
 // SubscribeIncludingTrimmed is like SubscribeTypes, but also returns trimmed events that are still stored. A
 // restore hides the backup's events from clients. Triggers and waiting steps must still process
 // them, because the restored state includes the jobs and runs that those events describe.
 func (f *Feed) SubscribeIncludingTrimmed(after job.EventID, types ...job.EventType) *Subscription {
-	return &Subscription{feed: f, cursor: after, types: newEventTypeSet(types), includeTrimmed: true}
+	return &Subscription{feed: f, cursor: after, typeFilter: newEventTypeSet(types), includeTrimmed: true}
 }
 
 // Cursor returns the position after which Next continues.
@@ -57,7 +57,7 @@ func (s *Subscription) Next(ctx context.Context) ([]job.Event, error) {
 		if err := ctx.Err(); err != nil {
 			return nil, context.Cause(ctx)
 		}
-		arrival := s.feed.ring.appended.Wait()
+		arrival := s.feed.ring.appendSignal.Wait()
 		before := s.cursor
 		if events, err := s.Poll(ctx); err != nil || len(events) > 0 {
 			return events, err
@@ -65,7 +65,7 @@ func (s *Subscription) Next(ctx context.Context) ([]job.Event, error) {
 		if s.cursor != before {
 			continue
 		}
-		if err := s.feed.live.Err(); err != nil {
+		if err := s.feed.live.MachineErr(); err != nil {
 			return nil, err
 		}
 		select {
@@ -78,35 +78,35 @@ func (s *Subscription) Next(ctx context.Context) ([]job.Event, error) {
 // Poll is like Next, but reads only one part of the feed and does not wait. It may return no events
 // and still advance the cursor. If the cursor does not move, it is at the end of the feed.
 func (s *Subscription) Poll(ctx context.Context) ([]job.Event, error) {
-	if trimmed := s.feed.trimmedIndex.Load(); !s.includeTrimmed && s.isBehindTrim(trimmed) {
-		return nil, cmp.Or(s.feed.CheckCursor(s.cursor), errTrimmed(s.cursor, trimmed))
+	if trimmed := s.feed.trimmedThroughIndex.Load(); !s.includeTrimmed && s.isBehindTrim(trimmed) {
+		return nil, cmp.Or(s.feed.CheckCursorAfterRestore(s.cursor), errTrimmed(s.cursor, trimmed))
 	}
 	limit := maxEventsPerRead
-	if s.withoutRows {
-		limit = maxEventsWithoutRows
+	if s.omitJobRows {
+		limit = maxRowlessEventsPerRead
 	}
-	events, base, ok := s.fromRing(limit)
+	events, base, ok := s.readFromRing(limit)
 	if !ok {
 		var err error
-		if events, err = s.fromStore(ctx, base, limit); err != nil {
+		if events, err = s.readFromDatabase(ctx, base, limit); err != nil {
 			return nil, err
 		}
 		if len(events) == 0 {
 			s.cursor = lastEventIDOfEntry(base) // nothing happened in between
 			return nil, nil
 		}
-		if s.types != (eventTypeSet{}) {
+		if s.typeFilter != (eventTypeSet{}) {
 			s.cursor = events[len(events)-1].ID
-			events = s.types.appendMatching(nil, events)
+			events = s.typeFilter.appendMatching(nil, events)
 		}
 	}
 	if len(events) == 0 {
 		return nil, nil
 	}
 	s.cursor = events[len(events)-1].ID
-	if s.withoutRows && ok {
-		s.buf = append(s.buf[:0], events...)
-		events = s.buf
+	if s.omitJobRows && ok {
+		s.rowlessEventBuf = append(s.rowlessEventBuf[:0], events...)
+		events = s.rowlessEventBuf
 		for i := range events {
 			events[i].Row = nil
 		}
@@ -119,12 +119,12 @@ func (s *Subscription) isBehindTrim(trimmed uint64) bool {
 	return trimmed > 0 && s.cursor.Less(lastEventIDOfEntry(trimmed))
 }
 
-// fromStore reads the next events from SQLite, up to entry last.
-func (s *Subscription) fromStore(ctx context.Context, last uint64, limit int) ([]job.Event, error) {
+// readFromDatabase reads the next events from SQLite, up to entry last.
+func (s *Subscription) readFromDatabase(ctx context.Context, last uint64, limit int) ([]job.Event, error) {
 	events, err := s.feed.storedEvents(ctx, s.cursor, last, limit)
 	// Check after reading, because a flush may delete trimmed events at any time. It deletes all of
 	// them together. Trimmed events that cannot be read count as deleted.
-	if trimmed := s.feed.trimmedIndex.Load(); s.isBehindTrim(trimmed) {
+	if trimmed := s.feed.trimmedThroughIndex.Load(); s.isBehindTrim(trimmed) {
 		kept := false
 		if err == nil {
 			kept, err = s.feed.storesEventsThrough(ctx, trimmed)
@@ -136,9 +136,9 @@ func (s *Subscription) fromStore(ctx context.Context, last uint64, limit int) ([
 	return events, err
 }
 
-func (s *Subscription) fromRing(limit int) (events []job.Event, base uint64, ok bool) {
-	if s.types != (eventTypeSet{}) {
-		return s.feed.ring.eventsOfTypes(&s.cursor, s.types, limit)
+func (s *Subscription) readFromRing(limit int) (events []job.Event, base uint64, ok bool) {
+	if s.typeFilter != (eventTypeSet{}) {
+		return s.feed.ring.eventsOfTypes(&s.cursor, s.typeFilter, limit)
 	}
 	return s.feed.ring.eventsAfter(s.cursor, limit)
 }

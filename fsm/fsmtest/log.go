@@ -19,7 +19,7 @@ type Log struct {
 	t       testing.TB
 
 	mu         sync.Mutex
-	entries    Sequencer
+	sequencer  Sequencer
 	rejectHook func(items []command.Item) error
 	// prepareHook is asked for each entry, as by the proposer; nil is not.
 	prepareHook PrepareFunc
@@ -30,13 +30,13 @@ type Log struct {
 func Open(t testing.TB, dir string) (l *Log, stop func()) {
 	t.Helper()
 	m, stop := StartMachine(t, dir)
-	l = &Log{Machine: m, t: t, entries: Sequencer{Term: 1}}
-	l.MustApply(&command.Migrate{To: schema.NewestVersion}, &command.Init{ClusterID: "test"})
+	l = &Log{Machine: m, t: t, sequencer: Sequencer{Term: 1}}
+	l.MustApply(&command.Migrate{ToVersion: schema.NewestVersion}, &command.Init{ClusterID: "test"})
 	return l, stop
 }
 
-// RunInBubble runs a test in a bubble of virtual time.
-func RunInBubble(t *testing.T, f func(t *testing.T, l *Log)) {
+// RunInVirtualTime runs a test in a bubble of virtual time.
+func RunInVirtualTime(t *testing.T, f func(t *testing.T, l *Log)) {
 	t.Helper()
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
@@ -72,7 +72,7 @@ func (l *Log) Propose(ctx context.Context, items ...command.Item) ([]command.Res
 			return nil, err
 		}
 	}
-	return l.entries.Apply(l.t, l.Machine, l.prepareHook, items)
+	return l.sequencer.Apply(l.t, l.Machine, l.prepareHook, items)
 }
 
 // MustApply has commands applied, each of which must succeed.
@@ -97,14 +97,14 @@ func (l *Log) Restore(path string) {
 	l.t.Helper()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.entries.Index++
-	if _, err := l.Machine.InstallSnapshot(l.t.Context(), path, fsm.SnapshotMarker{Index: l.entries.Index, Term: 1}); err != nil {
+	l.sequencer.LastIndex++
+	if _, err := l.Machine.InstallSnapshot(l.t.Context(), path, fsm.SnapshotMarker{Index: l.sequencer.LastIndex, Term: 1}); err != nil {
 		l.t.Fatal(err)
 	}
 }
 
-// StartService has a service lead until stop is called; it must not fail.
-func (l *Log) StartService(lead func(ctx context.Context, term uint64) error) (stop func()) {
+// StartLeaderService has a service lead until stop is called; it must not fail.
+func (l *Log) StartLeaderService(lead func(ctx context.Context, term uint64) error) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background()) //nolint:usetesting // stopped before the machine
 	done := make(chan struct{})
 	go func() {

@@ -40,9 +40,9 @@ type PrepareFunc func(items []command.Item) func([]command.Result, error)
 
 // Sequencer gives entries their index and time in place of Raft. It is not safe for concurrent use.
 type Sequencer struct {
-	// Index is the index of the last entry, and Term the term of the next one.
-	Index, Term uint64
-	now         job.Time
+	// LastIndex is the index of the last entry, and Term the term of the next one.
+	LastIndex, Term uint64
+	lastEntryTime   job.Time
 }
 
 // Apply applies items to m as the next entry. prepare may be nil.
@@ -51,14 +51,14 @@ func (s *Sequencer) Apply(t testing.TB, m *fsm.Machine, prepare PrepareFunc, ite
 		done := prepare(items)
 		defer func() { done(results, err) }()
 	}
-	s.Index++
-	s.now = max(s.now, job.TimeOf(time.Now()))
-	e := command.Entry{Time: s.now, Version: "test", Items: items}
+	s.LastIndex++
+	s.lastEntryTime = max(s.lastEntryTime, job.TimeOf(time.Now()))
+	e := command.Entry{LeaderTime: s.lastEntryTime, WriterVersion: "test", Items: items}
 	data, err := e.Append(nil)
 	if err != nil {
 		return nil, err
 	}
-	all, err := m.Apply([]fsm.Entry{{Index: s.Index, Term: s.Term, Data: data}})
+	all, err := m.Apply([]fsm.Entry{{Index: s.LastIndex, Term: s.Term, Data: data}})
 	if err != nil {
 		t.Error(err)
 		return nil, err

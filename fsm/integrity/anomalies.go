@@ -23,7 +23,7 @@ type Findings struct {
 // restoreRepairAdvice is the repair for data that is derived from other rows.
 const restoreRepairAdvice = "stop submitting work, then run `orrery backup FILE` and `orrery restore FILE`; a restore recomputes it"
 
-func (f *Findings) report(resource, problem, repair string) {
+func (f *Findings) reportAnomaly(resource, problem, repair string) {
 	f.Add(job.Anomaly{Resource: resource, Problem: record.TruncateDetail(problem), Repair: repair})
 }
 
@@ -31,7 +31,7 @@ func (f *Findings) report(resource, problem, repair string) {
 func (f *Findings) reportByKey(kind string, key job.Key, problem, repair string) {
 	if problem != "" {
 		namespace, name := key.Split()
-		f.report(withNamespace(fmt.Sprintf("%s %.200q", kind, name), namespace), problem, repair)
+		f.reportAnomaly(withNamespace(fmt.Sprintf("%s %.200q", kind, name), namespace), problem, repair)
 	}
 }
 
@@ -45,7 +45,7 @@ func (f *Findings) reportByID(kind, remove, namespace string, id job.ID, problem
 	if namespace != "" {
 		flag = " --namespace " + namespace
 	}
-	f.report(withNamespace(fmt.Sprintf("%s %d", kind, id), namespace), problem,
+	f.reportAnomaly(withNamespace(fmt.Sprintf("%s %d", kind, id), namespace), problem,
 		fmt.Sprintf("if it has not finished, wait or run `orrery %s cancel %d%s`; then run `orrery %[1]s %[4]s %[2]d%[3]s`", kind, id, flag, remove))
 }
 
@@ -58,8 +58,8 @@ func withNamespace(resource, namespace string) string {
 
 // The problems that many kinds of rows can have.
 const (
-	problemTimestamp = "has a timestamp that is out of range"
-	problemName      = "has a name that is no longer valid"
+	problemBadTimestamp = "has a timestamp that is out of range"
+	problemInvalidName  = "has a name that is no longer valid"
 )
 
 // validationProblem describes the first validation error of a stored row, or returns "".
@@ -130,8 +130,8 @@ func LogAnomalies(ctx context.Context, log *slog.Logger, r job.AnomalyReport) {
 	}
 }
 
-// validTimes reports whether all are moments, or not set.
-func validTimes(list ...job.Time) bool {
+// allTimesInRange reports whether all are moments, or not set.
+func allTimesInRange(list ...job.Time) bool {
 	for _, t := range list {
 		if t < 0 || t > record.MaxTimestamp {
 			return false

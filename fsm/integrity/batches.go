@@ -19,7 +19,7 @@ func (c *checker) checkBatches(ctx context.Context, s *dbView) error {
 		return nil
 	}
 	unfinished := make(map[job.ID]int64)
-	err := s.each(ctx, "SELECT id, namespace, state, coalesce(parent, 0), doc FROM batches ORDER BY id", func(r database.Row) error {
+	err := s.forEachRow(ctx, "SELECT id, namespace, state, coalesce(parent, 0), doc FROM batches ORDER BY id", func(r database.Row) error {
 		var id, parent job.ID
 		var namespace string
 		var state job.BatchState
@@ -35,7 +35,7 @@ func (c *checker) checkBatches(ctx context.Context, s *dbView) error {
 		}
 		c.reportByID("batch", "rm", b.Namespace, id, batchAnomaly(b))
 		jobs := b.Jobs
-		c.batches[id] = &jobs
+		c.unmatchedBatchCounts[id] = &jobs
 		unfinished[id] += b.Batches.Unfinished
 		if !b.State.Ended() {
 			unfinished[parent]--
@@ -46,8 +46,8 @@ func (c *checker) checkBatches(ctx context.Context, s *dbView) error {
 		return err
 	}
 	for _, id := range slices.Sorted(maps.Keys(unfinished)) {
-		if excess := unfinished[id]; excess != 0 && c.batches[id] != nil {
-			c.report("batch "+id.String(), "has a wrong count of unfinished child batches", restoreRepairAdvice)
+		if excess := unfinished[id]; excess != 0 && c.unmatchedBatchCounts[id] != nil {
+			c.reportAnomaly("batch "+id.String(), "has a wrong count of unfinished child batches", restoreRepairAdvice)
 			addCorrection(&c.Findings, "batches", "id", []any{id}, func(b *job.Batch) bool {
 				b.Batches.Unfinished -= excess
 				return true
@@ -82,13 +82,13 @@ func batchAnomaly(b *job.Batch) string {
 		problemIf(b.Depth < 1 || b.Depth > job.MaxBatchDepth, "is nested too deeply"),
 		problemIf(min(b.Batches.Succeeded, b.Batches.Failed) < 0, "has a negative count of child batches"),
 		problemIf(contradicts, "is "+b.State.String()+", which contradicts its counts"),
-		problemIf(!validTimes(b.CreatedAt, b.ClosedAt, b.EndedAt), problemTimestamp),
+		problemIf(!allTimesInRange(b.CreatedAt, b.ClosedAt, b.EndedAt), problemBadTimestamp),
 	)
 }
 
 // subtractFromBatch takes a job off those that its batch counts.
 func (c *checker) subtractFromBatch(j *job.Job) {
-	if counts := c.batches[j.Batch]; counts != nil {
+	if counts := c.unmatchedBatchCounts[j.Batch]; counts != nil {
 		counts[j.State]--
 	}
 }
@@ -96,8 +96,8 @@ func (c *checker) subtractFromBatch(j *job.Job) {
 // reconcileBatches reports batches with wrong job counts. Finished jobs stay counted after they are
 // deleted, so only a shortfall is wrong for those.
 func (c *checker) reconcileBatches() {
-	for _, id := range slices.Sorted(maps.Keys(c.batches)) {
-		excess := *c.batches[id]
+	for _, id := range slices.Sorted(maps.Keys(c.unmatchedBatchCounts)) {
+		excess := *c.unmatchedBatchCounts[id]
 		for _, state := range job.States {
 			if state.Terminal() {
 				excess[state] = min(excess[state], 0)
@@ -106,7 +106,7 @@ func (c *checker) reconcileBatches() {
 		if excess == (job.StateCounts{}) {
 			continue
 		}
-		c.report("batch "+id.String(), "has wrong job counts", restoreRepairAdvice)
+		c.reportAnomaly("batch "+id.String(), "has wrong job counts", restoreRepairAdvice)
 		addCorrection(&c.Findings, "batches", "id", []any{id}, func(b *job.Batch) bool {
 			for state, n := range excess {
 				b.Jobs[state] -= n

@@ -32,8 +32,8 @@ func EachJob(ctx context.Context, db *database.DB, f func(*job.Job) error) error
 	return (&dbView{db.ScanPool, db.SchemaVersion()}).checkJobColumns(ctx, f)
 }
 
-// each calls f for every row of a query.
-func (v *dbView) each(ctx context.Context, query string, f func(database.Row) error) error {
+// forEachRow calls f for every row of a query.
+func (v *dbView) forEachRow(ctx context.Context, query string, f func(database.Row) error) error {
 	return database.ForEachRow(ctx, v, query, f)
 }
 

@@ -20,14 +20,14 @@ type checker struct {
 	lastLogIndex uint64 // of the newest log entry that the rows can know
 	lastID       job.ID
 
-	jobCountsByQueue map[job.Key]*[10]int64 // jobs by state
-	schedules        map[job.Key]*scheduleOpenJobs
-	batches          map[job.ID]*job.StateCounts // what each counts
-	workflows        map[job.Key]*job.Workflow   // with what they count and was not found yet
-	keysHash         multisetHash                // of the jobs that have one, and the table
-	dependenciesHash multisetHash                // of the jobs that others wait for, and those others
-	logHeadsHash     multisetHash                // of the attempts that have a log, and the table
-	logChunksHash    multisetHash                // of the heads, and the table
+	jobCountsByQueue     map[job.Key]*[10]int64 // jobs by state
+	openJobsBySchedule   map[job.Key]*scheduleOpenJobs
+	unmatchedBatchCounts map[job.ID]*job.StateCounts // what each counts
+	unmatchedRunCounts   map[job.Key]*job.Workflow   // with what they count and was not found yet
+	jobKeyBalance        multisetHash                // of the jobs that have one, and the table
+	dependencyBalance    multisetHash                // of the jobs that others wait for, and those others
+	logHeadBalance       multisetHash                // of the attempts that have a log, and the table
+	logChunkBalance      multisetHash                // of the heads, and the table
 	counterCheck
 	Findings
 }
@@ -60,24 +60,24 @@ type jobKeyPair struct {
 // inspect checks the rows as of a log index. It returns their anomalies, or an error if they are
 // corrupt.
 func (v *dbView) inspect(ctx context.Context, index uint64) (*Findings, error) {
-	c := &checker{lastLogIndex: index, jobCountsByQueue: make(map[job.Key]*[10]int64), schedules: make(map[job.Key]*scheduleOpenJobs), batches: make(map[job.ID]*job.StateCounts)}
-	if err := c.run(ctx, v); err != nil {
+	c := &checker{lastLogIndex: index, jobCountsByQueue: make(map[job.Key]*[10]int64), openJobsBySchedule: make(map[job.Key]*scheduleOpenJobs), unmatchedBatchCounts: make(map[job.ID]*job.StateCounts)}
+	if err := c.runAllChecks(ctx, v); err != nil {
 		return nil, err
 	}
 	return new(c.Findings), nil
 }
 
-func (c *checker) run(ctx context.Context, s *dbView) error {
+func (c *checker) runAllChecks(ctx context.Context, s *dbView) error {
 	if err := s.QueryRowContext(ctx, "SELECT last_id FROM meta").Scan(&c.lastID); err != nil {
 		return err
 	}
 	if c.lastID.RaftGroup() != 0 {
 		return fmt.Errorf("the newest id is %d, which is of another group of nodes", c.lastID)
 	}
-	if err := s.checkKeyTypes(ctx); err != nil {
+	if err := s.checkKeyColumnsAreText(ctx); err != nil {
 		return err
 	}
-	if err := s.checkNoStagedJobs(ctx); err != nil {
+	if err := s.checkYoungTableEmpty(ctx); err != nil {
 		return err
 	}
 	for _, read := range []func(context.Context, *dbView) error{
@@ -88,15 +88,15 @@ func (c *checker) run(ctx context.Context, s *dbView) error {
 			return err
 		}
 	}
-	return c.reconcile()
+	return c.reportImbalances()
 }
 
-// checkKeyTypes refuses rows whose key should be a text and is none. SQLite takes it for another
+// checkKeyColumnsAreText refuses rows whose key should be a text and is none. SQLite takes it for another
 // one, and Go for the same: such a row could neither be replaced nor deleted.
-func (v *dbView) checkKeyTypes(ctx context.Context) error {
+func (v *dbView) checkKeyColumnsAreText(ctx context.Context) error {
 	for i := range tables.Specs {
 		k := &tables.Specs[i]
-		if k.SinceVersion > v.schemaVersion {
+		if k.SinceSchemaVersion > v.schemaVersion {
 			continue
 		}
 		for column := range strings.SplitSeq(k.KeyColumns, ", ") {
@@ -114,22 +114,22 @@ func (v *dbView) checkKeyTypes(ctx context.Context) error {
 	return nil
 }
 
-// reconcile says what was added on one side only.
-func (c *checker) reconcile() error {
+// reportImbalances says what was added on one side only.
+func (c *checker) reportImbalances() error {
 	for _, x := range []struct {
 		tally multisetHash
 		text  string
 	}{
-		{c.keysHash, "the idempotency keys are not those of the jobs"},
-		{c.logHeadsHash, "the logs are not those of the attempts"},
-		{c.logChunksHash, "the chunks of the logs are not those that the logs name"},
+		{c.jobKeyBalance, "the idempotency keys are not those of the jobs"},
+		{c.logHeadBalance, "the logs are not those of the attempts"},
+		{c.logChunkBalance, "the chunks of the logs are not those that the logs name"},
 	} {
 		if x.tally != (multisetHash{}) {
 			return errors.New(x.text)
 		}
 	}
-	if c.dependenciesHash != (multisetHash{}) {
-		c.report("job dependencies", "are not recorded on both jobs, so a job may wait forever",
+	if c.dependencyBalance != (multisetHash{}) {
+		c.reportAnomaly("job dependencies", "are not recorded on both jobs, so a job may wait forever",
 			"find waiting jobs with `orrery job ls --state scheduled`, and promote or cancel those whose dependencies have finished")
 	}
 	c.reconcileCounters()
@@ -141,7 +141,7 @@ func (c *checker) reconcile() error {
 
 // eachNamedDoc calls f for the rows of a table whose key is a text, and its document.
 func eachNamedDoc[T any, P record.Document[T]](ctx context.Context, s *dbView, query string, f func(job.Key, *T) error) error {
-	return s.each(ctx, query, func(r database.Row) error {
+	return s.forEachRow(ctx, query, func(r database.Row) error {
 		var key job.Key
 		x, err := database.DecodeRow[T, P](r, &key)
 		if err != nil {

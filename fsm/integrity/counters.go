@@ -17,19 +17,19 @@ import (
 
 // counterCheck compares what is counted by type and by group with the jobs of a backup.
 type counterCheck struct {
-	countedAfterID   job.ID
-	typeCounts       map[record.QueueTypeKey]*[10]int64
-	errorGroupCounts map[job.Key]int64
+	countedAfterID       job.ID
+	unmatchedTypeCounts  map[record.QueueTypeKey]*[10]int64
+	unmatchedGroupCounts map[job.Key]int64
 }
 
 // loadCounters reads the counters of a backup, before its jobs.
 func (c *checker) loadCounters(ctx context.Context, s *dbView) error {
-	c.counterCheck = counterCheck{countedAfterID: math.MaxInt64, typeCounts: make(map[record.QueueTypeKey]*[10]int64), errorGroupCounts: make(map[job.Key]int64)}
+	c.counterCheck = counterCheck{countedAfterID: math.MaxInt64, unmatchedTypeCounts: make(map[record.QueueTypeKey]*[10]int64), unmatchedGroupCounts: make(map[job.Key]int64)}
 	if s.schemaVersion < schema.VersionPolicies {
 		return nil
 	}
 	c.counterCheck.countedAfterID = 0 // as in TypeCountTable.load, if the row that holds it is missing
-	err := s.each(ctx, "SELECT queue, type, doc FROM type_counts", func(r database.Row) error {
+	err := s.forEachRow(ctx, "SELECT queue, type, doc FROM type_counts", func(r database.Row) error {
 		var key record.QueueTypeKey
 		x, err := database.DecodeRow[record.TypeCounts](r, &key.Queue, &key.Type)
 		if err != nil {
@@ -38,7 +38,7 @@ func (c *checker) loadCounters(ctx context.Context, s *dbView) error {
 		if key == (record.QueueTypeKey{}) {
 			c.counterCheck.countedAfterID = x.CountedAfterID
 		} else {
-			c.counterCheck.typeCounts[key] = &x.Counts
+			c.counterCheck.unmatchedTypeCounts[key] = &x.CountsByState
 		}
 		return nil
 	})
@@ -46,11 +46,11 @@ func (c *checker) loadCounters(ctx context.Context, s *dbView) error {
 		return err
 	}
 	return eachNamedDoc(ctx, s, "SELECT name, doc FROM error_groups", func(key job.Key, g *record.ErrorGroup) error {
-		c.counterCheck.errorGroupCounts[key] = g.Count
+		c.counterCheck.unmatchedGroupCounts[key] = g.Count
 		if record.ErrorGroupKey(job.KeyOf(g.Namespace, g.Queue), g.ID) != key {
 			return fmt.Errorf("dead-letter group %.40q has another name", key)
 		}
-		invalid := g.Count < 1 || !validTimes(g.FirstFailedAt, g.LastFailedAt) || g.NewestJob > c.lastID
+		invalid := g.Count < 1 || !allTimesInRange(g.FirstFailedAt, g.LastFailedAt) || g.NewestJob > c.lastID
 		c.reportByKey("dead-letter group", key, problemIf(invalid, "has a count, timestamp or job ID that is out of range"), "redrive or purge its jobs with `orrery dead`")
 		return nil
 	})
@@ -59,13 +59,13 @@ func (c *checker) loadCounters(ctx context.Context, s *dbView) error {
 // subtractJob takes a job off what is counted.
 func (c *counterCheck) subtractJob(j *job.Job) {
 	if key := (record.QueueTypeKey{Queue: j.QueueKey(), Type: j.Type}); j.ID > c.countedAfterID && !j.ExcludedFromTypeCounts && key != (record.QueueTypeKey{}) {
-		if c.typeCounts[key] == nil {
-			c.typeCounts[key] = new([10]int64)
+		if c.unmatchedTypeCounts[key] == nil {
+			c.unmatchedTypeCounts[key] = new([10]int64)
 		}
-		c.typeCounts[key][j.State]--
+		c.unmatchedTypeCounts[key][j.State]--
 	}
 	if j.ErrorGroup != "" {
-		c.errorGroupCounts[record.ErrorGroupKey(j.QueueKey(), j.ErrorGroup)]--
+		c.unmatchedGroupCounts[record.ErrorGroupKey(j.QueueKey(), j.ErrorGroup)]--
 	}
 }
 
@@ -75,8 +75,8 @@ func (c *checker) reconcileCounters() {
 	byName := func(a, b record.QueueTypeKey) int {
 		return cmp.Or(cmp.Compare(a.Queue, b.Queue), cmp.Compare(a.Type, b.Type))
 	}
-	for _, key := range slices.SortedFunc(maps.Keys(c.typeCounts), byName) {
-		excess := *c.typeCounts[key]
+	for _, key := range slices.SortedFunc(maps.Keys(c.unmatchedTypeCounts), byName) {
+		excess := *c.unmatchedTypeCounts[key]
 		if excess == [10]int64{} {
 			continue
 		}
@@ -85,13 +85,13 @@ func (c *checker) reconcileCounters() {
 			x.Namespace, x.Queue = key.Queue.Split()
 			x.Type = key.Type
 			for state, n := range excess {
-				x.Counts[state] -= n
+				x.CountsByState[state] -= n
 			}
-			return x.Counts != [10]int64{}
+			return x.CountsByState != [10]int64{}
 		})
 	}
-	for _, key := range slices.Sorted(maps.Keys(c.errorGroupCounts)) {
-		excess := c.errorGroupCounts[key]
+	for _, key := range slices.Sorted(maps.Keys(c.unmatchedGroupCounts)) {
+		excess := c.unmatchedGroupCounts[key]
 		if excess == 0 {
 			continue
 		}

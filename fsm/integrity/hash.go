@@ -28,7 +28,7 @@ func ReplicatedRowQueries(version int) []string {
 		"SELECT idx, doc FROM requests ORDER BY idx",
 	}
 	for i := range tables.Specs {
-		if tables.Specs[i].SinceVersion <= version {
+		if tables.Specs[i].SinceSchemaVersion <= version {
 			all = append(all, tables.Specs[i].SelectAllSQL())
 		}
 	}
@@ -54,7 +54,7 @@ func (h *rowHasher) hashAll(ctx context.Context, tx database.Queryer) error {
 			return fmt.Errorf("%s: %w", query, err)
 		}
 	}
-	return h.w.Flush()
+	return h.hashWriter.Flush()
 }
 
 func (h *rowHasher) hashTable(ctx context.Context, tx database.Queryer, query string) error {
@@ -75,47 +75,47 @@ func (h *rowHasher) hashJobs(ctx context.Context, tx database.Queryer, query str
 		return true, nil
 	}}
 	return x.MergeWithRows(ctx, query, nil, func(r database.Row) (job.ID, func() (bool, error), error) {
-		if err := h.scan(r); err != nil {
+		if err := h.scanAndVerifyRow(r); err != nil {
 			return 0, nil, err
 		}
-		id, err := strconv.ParseInt(string(h.values[0]), 10, 64)
+		id, err := strconv.ParseInt(string(h.columnValues[0]), 10, 64)
 		return job.ID(id), func() (bool, error) { h.writeRow(); return true, nil }, err
 	})
 }
 
 // rowHasher feeds rows to a hash, every value with its length.
 type rowHasher struct {
-	w           *bufio.Writer
-	values      []sql.RawBytes
-	scanTargets []any
-	docColumn   int // which of them is the document, -1 for none
+	hashWriter     *bufio.Writer
+	columnValues   []sql.RawBytes
+	scanTargets    []any
+	docColumnIndex int // which of them is the document, -1 for none
 }
 
 func (h *rowHasher) hashRow(r database.Row) error {
-	err := h.scan(r)
+	err := h.scanAndVerifyRow(r)
 	if err == nil {
 		h.writeRow()
 	}
 	return err
 }
 
-// scan reads a row, and checks its document.
-func (h *rowHasher) scan(r database.Row) error {
+// scanAndVerifyRow reads a row, and checks its document.
+func (h *rowHasher) scanAndVerifyRow(r database.Row) error {
 	if len(h.scanTargets) == 0 {
 		cols, err := r.Columns()
 		if err != nil {
 			return err
 		}
-		h.values, h.docColumn = make([]sql.RawBytes, len(cols)), slices.Index(cols, "doc")
-		for i := range h.values {
-			h.scanTargets = append(h.scanTargets, &h.values[i])
+		h.columnValues, h.docColumnIndex = make([]sql.RawBytes, len(cols)), slices.Index(cols, "doc")
+		for i := range h.columnValues {
+			h.scanTargets = append(h.scanTargets, &h.columnValues[i])
 		}
 	}
 	if err := r.Scan(h.scanTargets...); err != nil {
 		return err
 	}
-	if h.docColumn >= 0 {
-		if _, err := record.VerifyChecksum(h.values[h.docColumn]); err != nil {
+	if h.docColumnIndex >= 0 {
+		if _, err := record.VerifyChecksum(h.columnValues[h.docColumnIndex]); err != nil {
 			return err
 		}
 	}
@@ -124,7 +124,7 @@ func (h *rowHasher) scan(r database.Row) error {
 
 // writeRow feeds the row that was read to the hash.
 func (h *rowHasher) writeRow() {
-	for _, v := range h.values {
+	for _, v := range h.columnValues {
 		if v == nil {
 			h.writeNumber('n', 0)
 		} else {
@@ -138,16 +138,16 @@ func (h *rowHasher) writeNumber(kind byte, n int64) {
 	var b [9]byte
 	b[0] = kind
 	binary.BigEndian.PutUint64(b[1:], uint64(n)) //nolint:gosec // the bits count
-	_, _ = h.w.Write(b[:])
+	_, _ = h.hashWriter.Write(b[:])
 }
 
 func (h *rowHasher) writeBytes(kind byte, b []byte) {
 	h.writeNumber(kind, int64(len(b)))
-	_, _ = h.w.Write(b)
+	_, _ = h.hashWriter.Write(b)
 }
 
 // CheckRowChecksums reads every row and verifies its checksum.
 func CheckRowChecksums(ctx context.Context, tx database.Queryer) error {
-	h := &rowHasher{w: bufio.NewWriter(io.Discard)}
+	h := &rowHasher{hashWriter: bufio.NewWriter(io.Discard)}
 	return h.hashAll(ctx, tx)
 }

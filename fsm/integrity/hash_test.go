@@ -17,7 +17,7 @@ func TestTableSpecs(t *testing.T) {
 	partOfJobs := []string{"segments", "young"}
 	tablesOf := func(version int) (names []string) {
 		t.Helper()
-		objects, err := database.ExpectedObjects(t.Context(), schema.Migrations(), version)
+		objects, err := database.ExpectedSchemaObjects(t.Context(), schema.Migrations(), version)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -31,7 +31,7 @@ func TestTableSpecs(t *testing.T) {
 	for version := 1; version <= schema.NewestVersion; version++ {
 		var want []string
 		for i := range tables.Specs {
-			if tables.Specs[i].SinceVersion <= version {
+			if tables.Specs[i].SinceSchemaVersion <= version {
 				want = append(want, tables.Specs[i].Name)
 			}
 		}

@@ -53,15 +53,15 @@ func jobAnomaly(j *job.Job) string {
 	switch problem := validationProblem(model.ValidateSpec(&spec)); {
 	case problem != "":
 		return problem
-	case !validTimes(j.RunAt, j.ExpiresAt, j.CreatedAt, j.ReadyAt, j.StartedAt, j.FinishedAt, j.Tick):
-		return problemTimestamp
+	case !allTimesInRange(j.RunAt, j.ExpiresAt, j.CreatedAt, j.ReadyAt, j.StartedAt, j.FinishedAt, j.Tick):
+		return problemBadTimestamp
 	case j.Collected != nil && (j.State != job.Scheduled || j.Collect == nil):
 		return "holds collected payloads but is not collecting"
 	case len(j.Attempts) > job.MaxAttemptsKept || len(j.EventIndexes) > job.MaxEventIndexes:
 		return "has more history than is normally kept"
 	case j.State == job.Scheduled && j.ReadyAt == 0 && len(j.WaitingFor) == 0 && !j.Steps.Waiting():
 		return "is scheduled but has no start time or dependency"
-	case j.Paused != nil && (j.State != job.Scheduled || !validTimes(j.Paused.At, j.Paused.Until)):
+	case j.Paused != nil && (j.State != job.Scheduled || !allTimesInRange(j.Paused.At, j.Paused.Until)):
 		return "has an invalid pause"
 	}
 	return attemptsAnomaly(j)
@@ -81,8 +81,8 @@ func attemptsAnomaly(j *job.Job) string {
 			return fmt.Sprintf("is %s, which contradicts its attempt %d", j.State, at.Number)
 		case open && at.Agent != j.Agent:
 			return "names a different agent than its current attempt"
-		case !validTimes(at.DispatchedAt, at.FinishedAt):
-			return problemTimestamp
+		case !allTimesInRange(at.DispatchedAt, at.FinishedAt):
+			return problemBadTimestamp
 		}
 	}
 	return ""
@@ -103,41 +103,41 @@ func (c *checker) checkJobs(ctx context.Context, s *dbView) error {
 		c.subtractFromBatch(j)
 		c.counterCheck.subtractJob(j)
 		if j.IdempotencyKey != "" {
-			addToHash(&c.keysHash, jobKeyPair{job.KeyOf(j.Namespace, j.IdempotencyKey), j.ID})
+			addToHash(&c.jobKeyBalance, jobKeyPair{job.KeyOf(j.Namespace, j.IdempotencyKey), j.ID})
 		}
-		c.tallyRelations(j)
+		c.addRelationsToBalances(j)
 		for i := range j.Attempts {
 			if j.Attempts[i].HasLog {
-				addToHash(&c.logHeadsHash, record.AttemptKey{Job: j.ID, Fence: j.Attempts[i].Fence})
+				addToHash(&c.logHeadBalance, record.AttemptKey{Job: j.ID, Fence: j.Attempts[i].Fence})
 			}
 		}
 		// A schedule that was deleted and made anew does not count the jobs of the one before.
-		if s := c.schedules[j.ScheduleKey()]; s != nil && j.ID > s.scheduleID && !j.State.Terminal() {
+		if s := c.openJobsBySchedule[j.ScheduleKey()]; s != nil && j.ID > s.scheduleID && !j.State.Terminal() {
 			s.unmatchedCount--
-			if slices.Contains(s.listed, j.ID) {
-				s.found = append(s.found, j.ID)
+			if slices.Contains(s.listedJobIDs, j.ID) {
+				s.confirmedOpenIDs = append(s.confirmedOpenIDs, j.ID)
 			}
 		}
 		return nil
 	})
 }
 
-// tallyRelations adds what a job and others must agree on.
-func (c *checker) tallyRelations(j *job.Job) {
+// addRelationsToBalances adds what a job and others must agree on.
+func (c *checker) addRelationsToBalances(j *job.Job) {
 	type tie struct{ on, job job.ID }
 	if j.State == job.Scheduled {
 		for _, id := range j.WaitingFor {
-			subtractFromHash(&c.dependenciesHash, tie{id, j.ID})
+			subtractFromHash(&c.dependencyBalance, tie{id, j.ID})
 		}
 	}
 	if j.Relations == nil {
 		return
 	}
-	for _, id := range slices.Concat(j.Relations.Dependents, j.Relations.AwaitingRetry) {
-		addToHash(&c.dependenciesHash, tie{j.ID, id})
+	for _, id := range slices.Concat(j.Relations.Dependents, j.Relations.DependentsAwaitingRetry) {
+		addToHash(&c.dependencyBalance, tie{j.ID, id})
 	}
 	if j.Relations.DedupKey != "" && record.DedupKeyExpiry(j) == 0 {
-		addToHash(&c.keysHash, jobKeyPair{job.KeyOf(j.Namespace, j.Relations.DedupKey), j.ID})
+		addToHash(&c.jobKeyBalance, jobKeyPair{job.KeyOf(j.Namespace, j.Relations.DedupKey), j.ID})
 	}
 }
 
@@ -149,7 +149,7 @@ func (v *dbView) checkJobColumns(ctx context.Context, f func(*job.Job) error) er
 	if err := segment.Check(ctx, v, v.schemaVersion, f); err != nil {
 		return err
 	}
-	return v.each(ctx, "SELECT "+record.JobColumns(v.schemaVersion)+" FROM jobs", func(r database.Row) error {
+	return v.forEachRow(ctx, "SELECT "+record.JobColumns(v.schemaVersion)+" FROM jobs", func(r database.Row) error {
 		have, to := make([]any, len(args)), make([]any, len(args))
 		var doc sql.RawBytes
 		for i := range have {
@@ -167,7 +167,7 @@ func (v *dbView) checkJobColumns(ctx context.Context, f func(*job.Job) error) er
 		if err != nil {
 			return err
 		}
-		record.BindJob(args, j, nil)
+		record.BindJobColumns(args, j, nil)
 		for i := range args {
 			if i != record.DocColumnIndex && !reflect.DeepEqual(have[i], args[i].Value) {
 				return fmt.Errorf("column %s of job %d says %v, and the job %v", names[i], j.ID, have[i], args[i].Value)
@@ -177,28 +177,28 @@ func (v *dbView) checkJobColumns(ctx context.Context, f func(*job.Job) error) er
 	})
 }
 
-// checkNoStagedJobs refuses a backup with young jobs: none is made with them.
-func (v *dbView) checkNoStagedJobs(ctx context.Context) error {
-	if v.schemaVersion < schema.VersionStagedJobs {
+// checkYoungTableEmpty refuses a backup with young jobs: none is made with them.
+func (v *dbView) checkYoungTableEmpty(ctx context.Context) error {
+	if v.schemaVersion < schema.VersionLegacyYoungTable {
 		return nil
 	}
-	return v.each(ctx, "SELECT id FROM young", func(database.Row) error {
+	return v.forEachRow(ctx, "SELECT id FROM young", func(database.Row) error {
 		return errors.New("it has jobs outside of their table")
 	})
 }
 
 func (c *checker) checkIdempotencyKeys(ctx context.Context, s *dbView) error {
-	return s.each(ctx, "SELECT key, job, hash FROM keys", func(r database.Row) error {
+	return s.forEachRow(ctx, "SELECT key, job, hash FROM keys", func(r database.Row) error {
 		var key any // text, which a string could be read from a number as well
 		var row record.KeyRow
-		if err := r.Scan(&key, &row.Job, &row.Hash); err != nil {
+		if err := r.Scan(&key, &row.JobOrRunID, &row.BodyHashOrExpiry); err != nil {
 			return err
 		}
 		text, _ := key.(string)
 		if _, name := job.Key(text).Split(); name != "" && name[0] == record.DedupKeyPrefix && row.ExpiresAt() != 0 {
 			return nil // a job that had it before may still name it
 		}
-		subtractFromHash(&c.keysHash, jobKeyPair{job.Key(text), row.Job})
+		subtractFromHash(&c.jobKeyBalance, jobKeyPair{job.Key(text), row.JobOrRunID})
 		return nil
 	})
 }

@@ -12,24 +12,24 @@ import (
 
 // chunkSummary is what a log's head says of a chunk, and what the chunk shows.
 type chunkSummary struct {
-	id           int64
-	fence        job.Fence
-	lines        int
-	bytes        int
-	droppedLines int64
-	droppedBytes int64
-	linesBefore  int64 // lines, cut ones included
-	lastSeq      int64 // line's number
+	id                 int64
+	fence              job.Fence
+	lineCount          int
+	bytes              int
+	droppedLines       int64
+	droppedBytes       int64
+	seqBeforeFirstLine int64 // lines, cut ones included
+	lastSeq            int64 // line's number
 }
 
 func (c *checker) checkLogHeads(ctx context.Context, s *dbView) error {
-	return s.each(ctx, "SELECT job, fence, doc FROM log_heads", func(r database.Row) error {
+	return s.forEachRow(ctx, "SELECT job, fence, doc FROM log_heads", func(r database.Row) error {
 		var k record.AttemptKey
 		h, err := database.DecodeRow[record.LogHead](r, &k.Job, &k.Fence)
 		if err != nil {
 			return err
 		}
-		subtractFromHash(&c.logHeadsHash, k)
+		subtractFromHash(&c.logHeadBalance, k)
 		if !c.checkLogHead(h, k.Fence) {
 			return fmt.Errorf("the log of job %d does not count its own lines", k.Job)
 		}
@@ -39,7 +39,7 @@ func (c *checker) checkLogHeads(ctx context.Context, s *dbView) error {
 
 // checkLogHead reports whether a log's numbers agree with each other, and adds its chunks.
 func (c *checker) checkLogHead(h *record.LogHead, fence job.Fence) bool {
-	if h.HeadChunkCount < 0 || h.HeadChunkCount > len(h.Chunks) || !h.HeadFull && h.HeadChunkCount != len(h.Chunks) || h.DroppedLines < 0 ||
+	if h.HeadChunkCount < 0 || h.HeadChunkCount > len(h.Chunks) || !h.HeadIsFull && h.HeadChunkCount != len(h.Chunks) || h.DroppedLines < 0 ||
 		h.DroppedLines > 0 && h.HeadChunkCount == len(h.Chunks) {
 		return false
 	}
@@ -54,27 +54,27 @@ func (c *checker) checkLogHead(h *record.LogHead, fence job.Fence) bool {
 			last += h.DroppedLines
 		}
 		before := last
-		last += int64(x.Lines) + x.DroppedLines
-		if x.Lines < 1 || x.DroppedLines < 0 || last <= before {
+		last += int64(x.LineCount) + x.DroppedLines
+		if x.LineCount < 1 || x.DroppedLines < 0 || last <= before {
 			return false
 		}
-		addToHash(&c.logChunksHash, chunkSummary{x.ID, fence, x.Lines, x.Bytes, x.DroppedLines, x.DroppedBytes, before, last})
+		addToHash(&c.logChunkBalance, chunkSummary{x.ID, fence, x.LineCount, x.Bytes, x.DroppedLines, x.DroppedBytes, before, last})
 	}
 	return last == h.LastSeq && sizes[0] == h.HeadBytes && sizes[1] == h.TailBytes
 }
 
 func (c *checker) checkLogChunks(ctx context.Context, s *dbView) error {
-	return s.each(ctx, "SELECT id, doc FROM log_chunks", func(r database.Row) error {
+	return s.forEachRow(ctx, "SELECT id, doc FROM log_chunks", func(r database.Row) error {
 		var id int64
 		x, err := database.DecodeRow[model.LogChunk](r, &id)
 		if err != nil {
 			return err
 		}
-		sum := chunkSummary{id: id, fence: x.Fence, lines: len(x.Lines)}
+		sum := chunkSummary{id: id, fence: x.Fence, lineCount: len(x.Lines)}
 		for i := range x.Lines {
 			line := &x.Lines[i]
 			if i == 0 {
-				sum.linesBefore = line.Seq - 1 - line.DroppedLines
+				sum.seqBeforeFirstLine = line.Seq - 1 - line.DroppedLines
 			} else if line.Seq != sum.lastSeq+1+line.DroppedLines {
 				return fmt.Errorf("chunk %d of a log lacks lines before line %d", id, line.Seq)
 			}
@@ -83,7 +83,7 @@ func (c *checker) checkLogChunks(ctx context.Context, s *dbView) error {
 			sum.droppedLines += line.DroppedLines
 			sum.droppedBytes += line.DroppedBytes
 		}
-		subtractFromHash(&c.logChunksHash, sum)
+		subtractFromHash(&c.logChunkBalance, sum)
 		return nil
 	})
 }

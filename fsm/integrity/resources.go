@@ -23,7 +23,7 @@ func (c *checker) checkNamespaces(ctx context.Context, s *dbView) error {
 		if job.Key(x.Name) != key || x.Name == "" || x.Name == job.DefaultNamespace {
 			return fmt.Errorf("namespace %.40q has another name", key)
 		}
-		problem := cmp.Or(problemIf(model.ValidateNamespace(x.Name) != "", problemName), problemIf(!validTimes(x.CreatedAt), problemTimestamp))
+		problem := cmp.Or(problemIf(model.ValidateNamespace(x.Name) != "", problemInvalidName), problemIf(!allTimesInRange(x.CreatedAt), problemBadTimestamp))
 		c.reportByKey("namespace", key, problem, "move its work to another namespace and run `orrery namespace rm`")
 		c.reportByKey("namespace", key, validationProblem(model.ValidateRetention(x.Retention, "/retention")), "set it again with `orrery namespace retention`")
 		return nil
@@ -45,7 +45,7 @@ func (c *checker) checkOperations(ctx context.Context, s *dbView) error {
 			o.Set.Priority != nil && (*o.Set.Priority < 0 || *o.Set.Priority > job.MaxPriority):
 			return fmt.Errorf("operation %.40q is none that can be", key)
 		}
-		problem := cmp.Or(problemIf(err != nil, "has a filter that is no longer valid"), validationProblem(model.ValidateChange(&o.Set)), problemIf(!validTimes(o.CreatedAt, o.FinishedAt), problemTimestamp))
+		problem := cmp.Or(problemIf(err != nil, "has a filter that is no longer valid"), validationProblem(model.ValidateChange(&o.Set)), problemIf(!allTimesInRange(o.CreatedAt, o.FinishedAt), problemBadTimestamp))
 		c.reportByKey("operation", key, problem, "if it is running, run `orrery operation cancel`; it is deleted a week after it finishes")
 		return nil
 	})
@@ -60,7 +60,7 @@ func (c *checker) checkLimits(ctx context.Context, s *dbView) error {
 		if l.ID() != id || l.Rev > c.lastLogIndex {
 			return fmt.Errorf("limit %.40q has another key or a revision from the future", id)
 		}
-		problem := cmp.Or(validationProblem(model.ValidateLimit(l)), problemIf(!validTimes(l.UpdatedAt) || l.Paused != nil && !validTimes(l.Paused.At, l.Paused.Until), problemTimestamp))
+		problem := cmp.Or(validationProblem(model.ValidateLimit(l)), problemIf(!allTimesInRange(l.UpdatedAt) || l.Paused != nil && !allTimesInRange(l.Paused.At, l.Paused.Until), problemBadTimestamp))
 		c.reportByKey("limit", id, problem, "delete it with `orrery limit rm` and set it again")
 		return nil
 	})
@@ -69,7 +69,7 @@ func (c *checker) checkLimits(ctx context.Context, s *dbView) error {
 	}
 	return eachNamedDoc(ctx, s, "SELECT key, doc FROM rates", func(key job.Key, r *record.RateRow) error {
 		if r.NextStartMicros < 0 || r.NextStartMicros/1000 > int64(record.MaxTimestamp) {
-			c.reportByKey("rate limiter", key, problemTimestamp, restoreRepairAdvice)
+			c.reportByKey("rate limiter", key, problemBadTimestamp, restoreRepairAdvice)
 			addCorrection(&c.Findings, "rates", "key", []any{key}, func(*record.RateRow) bool { return false })
 		}
 		return nil
@@ -82,7 +82,7 @@ func (c *checker) checkStickyKeys(ctx context.Context, s *dbView) error {
 		return nil
 	}
 	return eachNamedDoc(ctx, s, "SELECT name, doc FROM sticky", func(key job.Key, r *record.StickyRow) error {
-		if job.ValidateName(r.Agent) != "" || !validTimes(r.UsedAt) {
+		if job.ValidateName(r.Agent) != "" || !allTimesInRange(r.UsedAt) {
 			c.reportByKey("sticky key", key, "has an invalid agent or timestamp", restoreRepairAdvice)
 			addCorrection(&c.Findings, "sticky", "name", []any{key}, func(*record.StickyRow) bool { return false })
 		}
@@ -101,7 +101,7 @@ func (c *checker) checkTwins(ctx context.Context, s *dbView) error {
 			if t.Key() != key || side.Version > c.lastLogIndex || len(side.State) > 0 && !side.State.Valid() {
 				return fmt.Errorf("twin %.40q has another name, a version from the future or a state that is not JSON", key)
 			}
-			invalid = invalid || !validTimes(side.UpdatedAt) || (side.Version == 0) != (len(side.State) == 0) ||
+			invalid = invalid || !allTimesInRange(side.UpdatedAt) || (side.Version == 0) != (len(side.State) == 0) ||
 				side.Version != 0 && model.ValidateTwinState(side.State) != ""
 		}
 		c.reportByKey("twin", key, problemIf(invalid, "has an invalid name, version, timestamp or state"), "delete it with `orrery twin rm` and set it again")
@@ -125,8 +125,8 @@ func (c *checker) checkTypes(ctx context.Context, s *dbView) error {
 		case x.Rev > c.lastLogIndex:
 			return fmt.Errorf("type %.40q was changed after the backup was made", key)
 		}
-		problem := cmp.Or(validationProblem(model.ValidateTypeSpec(&x.TypeSpec)), problemIf(job.ValidateName(x.Name) != "", problemName),
-			problemIf(!validTimes(x.CreatedAt, x.UpdatedAt, x.PausedAt, x.PausedUntil), problemTimestamp))
+		problem := cmp.Or(validationProblem(model.ValidateTypeSpec(&x.TypeSpec)), problemIf(job.ValidateName(x.Name) != "", problemInvalidName),
+			problemIf(!allTimesInRange(x.CreatedAt, x.UpdatedAt, x.PausedAt, x.PausedUntil), problemBadTimestamp))
 		c.reportByKey("type", key, problem, "replace it with `orrery type apply`, or delete it with `orrery type rm`")
 		return nil
 	})
@@ -137,7 +137,7 @@ func (c *checker) checkQueues(ctx context.Context, s *dbView) error {
 		c.reportByKey("queue", key, "has wrong job counts", restoreRepairAdvice)
 		addCorrection(&c.Findings, "queues", "name", []any{key}, func(q *record.QueueInfo) bool {
 			q.Namespace, q.Name = key.Split()
-			q.Counts = counts
+			q.CountsByState = counts
 			return true
 		})
 	}
@@ -146,8 +146,8 @@ func (c *checker) checkQueues(ctx context.Context, s *dbView) error {
 			return fmt.Errorf("queue %.40q has another name", key)
 		}
 		c.reportByKey("queue", key, validationProblem(model.ValidateRetention(q.Retention, "/retention")), "set it again with `orrery queue retention`")
-		c.reportByKey("queue", key, problemIf(!validTimes(q.PausedAt, q.PausedUntil), problemTimestamp), "run `orrery queue resume`")
-		if counts := cmp.Or(c.jobCountsByQueue[key], new([10]int64)); q.Counts != *counts {
+		c.reportByKey("queue", key, problemIf(!allTimesInRange(q.PausedAt, q.PausedUntil), problemBadTimestamp), "run `orrery queue resume`")
+		if counts := cmp.Or(c.jobCountsByQueue[key], new([10]int64)); q.CountsByState != *counts {
 			recount(key, *counts)
 		}
 		delete(c.jobCountsByQueue, key)
@@ -168,10 +168,10 @@ func (c *checker) checkAgents(ctx context.Context, s *dbView) error {
 			return fmt.Errorf("agent %.40q is in no status that there is", id)
 		case a.Slots < 0 || a.Slots > job.MaxSlots:
 			return fmt.Errorf("agent %.40q has more slots than an agent can have", id)
-		case a.SessionIndex > c.lastLogIndex:
+		case a.SessionLogIndex > c.lastLogIndex:
 			return fmt.Errorf("agent %.40q connected after the backup was made", id)
 		}
-		problem := cmp.Or(problemIf(job.ValidateName(a.ID) != "", problemName), problemIf(!validTimes(a.FirstSeenAt, a.ConnectedAt, a.DisconnectedAt), problemTimestamp))
+		problem := cmp.Or(problemIf(job.ValidateName(a.ID) != "", problemInvalidName), problemIf(!allTimesInRange(a.FirstSeenAt, a.ConnectedAt, a.DisconnectedAt), problemBadTimestamp))
 		c.reportByKey("agent", id, problem, "stop the agent and run `orrery agents rm`")
 		return nil
 	})
@@ -189,7 +189,7 @@ func (c *checker) checkSettings(ctx context.Context, s *dbView) error {
 			return fmt.Errorf("the settings are those of %.40q, changed at %d", name, x.Rev)
 		}
 		if problem := x.DescribeOutOfRange(); problem != "" {
-			c.report("settings", "have "+problem, "store an allowed value with `orrery settings set` or `orrery settings reset`")
+			c.reportAnomaly("settings", "have "+problem, "store an allowed value with `orrery settings set` or `orrery settings reset`")
 		}
 		return nil
 	})

@@ -19,14 +19,14 @@ func (c *checker) checkWorkflows(ctx context.Context, s *dbView) error {
 	if s.schemaVersion < schema.VersionRuns {
 		return nil
 	}
-	c.workflows = make(map[job.Key]*job.Workflow)
+	c.unmatchedRunCounts = make(map[job.Key]*job.Workflow)
 	const repair = "delete it with `orrery workflow rm` and apply it again"
 	versions := make(map[job.Key]int)
 	err := eachNamedDoc(ctx, s, "SELECT name, doc FROM workflow_versions", func(key job.Key, v *job.WorkflowVersion) error {
 		if v.Key() != key || v.Version < 1 {
 			return fmt.Errorf("workflow version %.40q has another name or number", key)
 		}
-		problem := cmp.Or(problemIf(len(v.Source) > job.MaxDefinitionBytes, "has a version that is too large"), problemIf(!validTimes(v.CreatedAt), problemTimestamp))
+		problem := cmp.Or(problemIf(len(v.Source) > job.MaxDefinitionBytes, "has a version that is too large"), problemIf(!allTimesInRange(v.CreatedAt), problemBadTimestamp))
 		c.reportByKey("workflow", job.KeyOf(v.Namespace, v.Name), problem, repair)
 		versions[job.KeyOf(v.Namespace, v.Name)]++
 		return nil
@@ -40,17 +40,17 @@ func (c *checker) checkWorkflows(ctx context.Context, s *dbView) error {
 		}
 		want, last := w.Version, 0
 		for _, g := range w.VersionGaps {
-			if g.After < last || g.Next <= g.After || g.Next > w.Version {
+			if g.LastBefore < last || g.FirstAfter <= g.LastBefore || g.FirstAfter > w.Version {
 				return fmt.Errorf("workflow %.40q has invalid version numbers", key)
 			}
-			want, last = want-(g.Next-g.After-1), g.Next
+			want, last = want-(g.FirstAfter-g.LastBefore-1), g.FirstAfter
 		}
 		if versions[key] != want {
 			return fmt.Errorf("of the %d definitions of workflow %.40q there are %d", want, key, versions[key])
 		}
-		c.reportByKey("workflow", key, cmp.Or(problemIf(job.ValidateName(w.Name) != "", problemName), problemIf(!validTimes(w.CreatedAt, w.UpdatedAt), problemTimestamp)), repair)
+		c.reportByKey("workflow", key, cmp.Or(problemIf(job.ValidateName(w.Name) != "", problemInvalidName), problemIf(!allTimesInRange(w.CreatedAt, w.UpdatedAt), problemBadTimestamp)), repair)
 		own := *w
-		c.workflows[key] = &own
+		c.unmatchedRunCounts[key] = &own
 		return nil
 	})
 }
@@ -60,7 +60,7 @@ func (c *checker) checkRuns(ctx context.Context, s *dbView) error {
 	if s.schemaVersion < schema.VersionRuns {
 		return nil
 	}
-	err := s.each(ctx, "SELECT id, namespace, workflow, state, coalesce(parent, 0), coalesce(wake, 0), doc FROM runs ORDER BY id", func(r database.Row) error {
+	err := s.forEachRow(ctx, "SELECT id, namespace, workflow, state, coalesce(parent, 0), coalesce(wake, 0), doc FROM runs ORDER BY id", func(r database.Row) error {
 		var id, parent job.ID
 		var wake job.Time
 		var namespace, workflow string
@@ -77,15 +77,15 @@ func (c *checker) checkRuns(ctx context.Context, s *dbView) error {
 		}
 		c.reportByID("run", "rm", namespace, id, c.runAnomaly(run))
 		if run.IdempotencyKey != "" {
-			addToHash(&c.keysHash, jobKeyPair{record.RunIdempotencyKey(run.Namespace, run.IdempotencyKey), run.ID})
+			addToHash(&c.jobKeyBalance, jobKeyPair{record.RunIdempotencyKey(run.Namespace, run.IdempotencyKey), run.ID})
 		}
-		if s := c.schedules[job.KeyOf(namespace, run.Cause.Name)]; s != nil && run.Cause.Kind == record.CauseSchedule && run.ID > s.scheduleID && !run.State.Ended() {
+		if s := c.openJobsBySchedule[job.KeyOf(namespace, run.Cause.Name)]; s != nil && run.Cause.Kind == record.CauseSchedule && run.ID > s.scheduleID && !run.State.Ended() {
 			s.unmatchedCount--
-			if slices.Contains(s.listed, run.ID) {
-				s.found = append(s.found, run.ID)
+			if slices.Contains(s.listedJobIDs, run.ID) {
+				s.confirmedOpenIDs = append(s.confirmedOpenIDs, run.ID)
 			}
 		}
-		if w := c.workflows[job.KeyOf(namespace, workflow)]; w != nil && w.OwnsRun(run) {
+		if w := c.unmatchedRunCounts[job.KeyOf(namespace, workflow)]; w != nil && w.OwnsRun(run) {
 			model.AdjustRunCount(w, run, -1)
 		}
 		return nil
@@ -93,7 +93,7 @@ func (c *checker) checkRuns(ctx context.Context, s *dbView) error {
 	if err != nil {
 		return err
 	}
-	return s.each(ctx, "SELECT run, step, item, state, doc FROM run_items", func(r database.Row) error {
+	return s.forEachRow(ctx, "SELECT run, step, item, state, doc FROM run_items", func(r database.Row) error {
 		var ref job.StepRef
 		var state job.RunStepState
 		x, err := database.DecodeRow[job.RunItem](r, &ref.Run, &ref.Step, &ref.Item, &state)
@@ -102,7 +102,7 @@ func (c *checker) checkRuns(ctx context.Context, s *dbView) error {
 			return err
 		case x.StepRef != ref || x.State != state:
 			return fmt.Errorf("item %d of a step of run %d differs from its columns", ref.Item, ref.Run)
-		case ref.Item < model.ItemListNumber || x.Job > c.lastID || x.Child > c.lastID || !validTimes(x.EndedAt):
+		case ref.Item < model.ItemListNumber || x.Job > c.lastID || x.Child > c.lastID || !allTimesInRange(x.EndedAt):
 			c.reportByID("run", "rm", "", ref.Run, fmt.Sprintf("has an ID or timestamp that is out of range in item %d of step %.200q", ref.Item, ref.Step))
 		}
 		return nil
@@ -125,11 +125,11 @@ func (c *checker) runAnomaly(r *job.Run) string {
 	switch {
 	case r.Depth < 0 || r.Depth > job.MaxRunDepth:
 		return "is nested too deeply"
-	case !validTimes(r.CreatedAt, r.StartedAt, r.EndedAt, r.Deadline, r.PausedAt):
-		return problemTimestamp
+	case !allTimesInRange(r.CreatedAt, r.StartedAt, r.EndedAt, r.Deadline, r.PausedAt):
+		return problemBadTimestamp
 	}
 	for i := range r.Steps {
-		if s := &r.Steps[i]; s.State < job.StepRunning || s.State > job.StepTimedOut || s.Job > c.lastID || s.Run > c.lastID || !validTimes(s.StartedAt, s.EndedAt, s.Until) {
+		if s := &r.Steps[i]; s.State < job.StepRunning || s.State > job.StepTimedOut || s.Job > c.lastID || s.Run > c.lastID || !allTimesInRange(s.StartedAt, s.EndedAt, s.Until) {
 			return "has a step with a state, ID or timestamp that is out of range"
 		}
 	}
@@ -138,9 +138,9 @@ func (c *checker) runAnomaly(r *job.Run) string {
 
 // reconcileRuns reports workflows with wrong run counts.
 func (c *checker) reconcileRuns() {
-	for _, key := range slices.Sorted(maps.Keys(c.workflows)) {
-		excess := c.workflows[key]
-		if excess.Runs == (job.RunCounts{}) && excess.OpenChildren == 0 {
+	for _, key := range slices.Sorted(maps.Keys(c.unmatchedRunCounts)) {
+		excess := c.unmatchedRunCounts[key]
+		if excess.Runs == (job.RunCounts{}) && excess.OpenChildRunCount == 0 {
 			continue
 		}
 		c.reportByKey("workflow", key, "has wrong run counts", restoreRepairAdvice)
@@ -148,7 +148,7 @@ func (c *checker) reconcileRuns() {
 			for state, n := range excess.Runs {
 				w.Runs[state] -= n
 			}
-			w.OpenChildren -= excess.OpenChildren
+			w.OpenChildRunCount -= excess.OpenChildRunCount
 			return true
 		})
 	}

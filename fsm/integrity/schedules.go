@@ -16,10 +16,10 @@ import (
 
 // scheduleOpenJobs is what a schedule says of its open jobs that was not found yet.
 type scheduleOpenJobs struct {
-	scheduleID     job.ID
-	unmatchedCount int64
-	listed         []job.ID
-	found          []job.ID // the listedJobIDs that are open
+	scheduleID       job.ID
+	unmatchedCount   int64
+	listedJobIDs     []job.ID
+	confirmedOpenIDs []job.ID // the listedJobIDs that are open
 }
 
 func (c *checker) checkSchedules(ctx context.Context, s *dbView) error {
@@ -31,7 +31,7 @@ func (c *checker) checkSchedules(ctx context.Context, s *dbView) error {
 			return fmt.Errorf("schedule %.40q %s", key, problem)
 		}
 		c.reportByKey("schedule", key, scheduleAnomaly(x), scheduleRepairAdvice)
-		c.schedules[key] = &scheduleOpenJobs{scheduleID: x.ID, unmatchedCount: x.Open, listed: x.OpenJobs}
+		c.openJobsBySchedule[key] = &scheduleOpenJobs{scheduleID: x.ID, unmatchedCount: x.Open, listedJobIDs: x.OpenJobs}
 		return nil
 	})
 }
@@ -63,9 +63,9 @@ func scheduleAnomaly(x *job.Schedule) string {
 	t := &x.Template
 	return cmp.Or(
 		validationProblem(model.ValidateScheduleSpec(&x.ScheduleSpec)),
-		problemIf(job.ValidateName(x.Name) != "", problemName),
+		problemIf(job.ValidateName(x.Name) != "", problemInvalidName),
 		problemIf(min(t.Delay, t.ExpiresIn) < 0 || max(t.Delay, t.ExpiresIn) > job.MaxDuration, "has a delay that is out of range"),
-		problemIf(!validTimes(x.Start, x.End, x.CreatedAt, x.UpdatedAt, x.IntervalAnchor, x.PausedAt, x.PausedUntil, x.PausedThrough, x.TickCursor, x.Next, x.Queued, x.LastTick), problemTimestamp),
+		problemIf(!allTimesInRange(x.Start, x.End, x.CreatedAt, x.UpdatedAt, x.IntervalAnchor, x.PausedAt, x.PausedUntil, x.LastResumedAt, x.TickCursor, x.Next, x.Queued, x.LastTick), problemBadTimestamp),
 	)
 }
 
@@ -80,14 +80,14 @@ func (c *checker) checkTicks(ctx context.Context, s *dbView) error {
 	case err != nil:
 		return err
 	case stray > 0:
-		c.report("schedule history", fmt.Sprintf("has %d entries of deleted schedules", stray), restoreRepairAdvice)
+		c.reportAnomaly("schedule history", fmt.Sprintf("has %d entries of deleted schedules", stray), restoreRepairAdvice)
 		c.corrections = append(c.corrections, func(ctx context.Context, tx *sql.Tx) error {
 			_, err := tx.ExecContext(ctx, "DELETE"+strays)
 			return err
 		})
 	}
 	newest := make(map[job.Key]int64)
-	err := s.each(ctx, sqlTickRows, func(r database.Row) error {
+	err := s.forEachRow(ctx, sqlTickRows, func(r database.Row) error {
 		var key job.Key
 		var seq int64
 		t, err := database.DecodeRow[job.Tick](r, &key, &seq)
@@ -98,7 +98,7 @@ func (c *checker) checkTicks(ctx context.Context, s *dbView) error {
 		if t.Seq != seq || t.Action < job.TickFired || t.Action > job.TickUnknown {
 			return fmt.Errorf("history entry %d of schedule %.40q has the wrong number or an unknown action", seq, key)
 		}
-		if again && seq != last+1 || t.Job > c.lastID || !validTimes(t.Planned, t.Through, t.At) {
+		if again && seq != last+1 || t.Job > c.lastID || !allTimesInRange(t.Planned, t.Through, t.At) {
 			c.reportByKey("schedule", key, fmt.Sprintf("has a gap or an invalid value at history entry %d", seq), scheduleRepairAdvice)
 		}
 		newest[key] = seq
@@ -116,11 +116,11 @@ func (c *checker) checkTicks(ctx context.Context, s *dbView) error {
 const sqlTickRows = "SELECT schedule, seq, doc FROM ticks ORDER BY schedule, seq"
 
 func (c *checker) reconcileSchedules() {
-	for _, key := range slices.Sorted(maps.Keys(c.schedules)) {
-		if s := c.schedules[key]; s.unmatchedCount != 0 || len(s.found) != len(s.listed) {
+	for _, key := range slices.Sorted(maps.Keys(c.openJobsBySchedule)) {
+		if s := c.openJobsBySchedule[key]; s.unmatchedCount != 0 || len(s.confirmedOpenIDs) != len(s.listedJobIDs) {
 			c.reportByKey("schedule", key, "has the wrong count or list of open jobs", restoreRepairAdvice)
 			addCorrection(&c.Findings, "schedules", "name", []any{key}, func(x *job.Schedule) bool {
-				x.Open, x.OpenJobs = x.Open-s.unmatchedCount, slices.Sorted(slices.Values(s.found))
+				x.Open, x.OpenJobs = x.Open-s.unmatchedCount, slices.Sorted(slices.Values(s.confirmedOpenIDs))
 				return true
 			})
 		}

@@ -12,22 +12,22 @@ import (
 	"github.com/orrery-io/orrery/fsm/internal/notify"
 )
 
-// maxVerifications is how many verifications are remembered.
-const maxVerifications = 8
+// maxVerificationsKept is how many verifications are remembered.
+const maxVerificationsKept = 8
 
 // Verifier runs verifications and keeps the most recent ones. The zero value is ready to use.
 type Verifier struct {
 	mu            sync.Mutex
 	verifications []*Verification    // oldest first
-	started       notify.Broadcaster // verifications has grown
+	startSignal   notify.Broadcaster // verifications has grown
 }
 
 // Verification is the result of hashing and checking a database. Read its fields only after Done is
 // closed.
 type Verification struct {
-	index     uint64
+	logIndex  uint64
 	Done      chan struct{} // closed when StateHash or Err is set
-	Sum       []byte
+	StateHash []byte
 	Err       error
 	Anomalies job.AnomalyReport
 	cancel    context.CancelFunc
@@ -49,7 +49,7 @@ func (v *Verifier) Find(index uint64) *Verification {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	for _, x := range v.verifications {
-		if x.index == index {
+		if x.logIndex == index {
 			return x
 		}
 	}
@@ -62,22 +62,22 @@ func (v *Verifier) Find(index uint64) *Verification {
 // finish is called with the outcome, and returns the error to store in the Verification.
 func (v *Verifier) Start(db *database.DB, index uint64, finish func(context.Context, job.AnomalyReport, error) error) error {
 	sum := sha256.New()
-	w := &rowHasher{w: bufio.NewWriterSize(sum, 64<<10)}
+	w := &rowHasher{hashWriter: bufio.NewWriterSize(sum, 64<<10)}
 	ctx, cancel := context.WithCancel(context.Background())
 	tx, err := db.BeginSnapshot(ctx)
 	if err != nil {
 		cancel()
 		return err
 	}
-	x := &Verification{index: index, Done: make(chan struct{}), cancel: cancel}
+	x := &Verification{logIndex: index, Done: make(chan struct{}), cancel: cancel}
 	v.mu.Lock()
-	if len(v.verifications) == maxVerifications {
+	if len(v.verifications) == maxVerificationsKept {
 		v.verifications[0].cancel()
 		v.verifications = v.verifications[1:]
 	}
 	v.verifications = append(v.verifications, x)
 	v.mu.Unlock()
-	v.started.Broadcast()
+	v.startSignal.Broadcast()
 	go func() {
 		defer close(x.Done)
 		defer cancel()
@@ -90,11 +90,11 @@ func (v *Verifier) Start(db *database.DB, index uint64, finish func(context.Cont
 			x.Anomalies, err = Check(ctx, tx, index)
 		}
 		if x.Err = finish(ctx, x.Anomalies, database.ExplainError(db.Path, err)); x.Err == nil {
-			x.Sum = sum.Sum(nil)
+			x.StateHash = sum.Sum(nil)
 		}
 	}()
 	return nil
 }
 
 // NextStarted returns a channel that is closed when the next verification starts.
-func (v *Verifier) NextStarted() <-chan struct{} { return v.started.Wait() }
+func (v *Verifier) NextStarted() <-chan struct{} { return v.startSignal.Wait() }

@@ -19,8 +19,8 @@ type BatchFilter struct {
 	States    []job.BatchState
 	Parent    job.ID
 	Tags      []string // all of them
-	// Text occurs in the description, without regard to case.
-	Text string
+	// DescriptionContains occurs in the description, without regard to case.
+	DescriptionContains string
 }
 
 // matches decides by the newest version of a row.
@@ -28,7 +28,7 @@ func (f *BatchFilter) matches(b *job.Batch) bool {
 	return b.Namespace == f.Namespace && (len(f.States) == 0 || slices.Contains(f.States, b.State)) &&
 		(f.Parent == 0 || b.Parent == f.Parent) &&
 		!slices.ContainsFunc(f.Tags, func(t string) bool { return !slices.Contains(b.Tags, t) }) &&
-		(f.Text == "" || strings.Contains(strings.ToLower(b.Description), strings.ToLower(f.Text)))
+		(f.DescriptionContains == "" || strings.Contains(strings.ToLower(b.Description), strings.ToLower(f.DescriptionContains)))
 }
 
 // The parts of the queries for lists of batches, which walk an index: of those in a state, or
@@ -114,7 +114,7 @@ func (rd *Reader) Batches(ctx context.Context, f BatchFilter, after job.ID, limi
 // first if there are any.
 func (rd *Reader) CancellingBatches(ctx context.Context) (ids []job.ID, err error) {
 	rd.live.SwapMu.RLock()
-	cancelling := rd.live.Tables.Batches.Counts[job.BatchCancelling].Load()
+	cancelling := rd.live.Tables.Batches.CountsByState[job.BatchCancelling].Load()
 	rd.live.SwapMu.RUnlock()
 	if rd.live.SchemaVersion() < schema.VersionPolicies || cancelling == 0 {
 		return nil, nil

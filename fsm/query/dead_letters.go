@@ -21,11 +21,11 @@ type DeadLetterGroup struct {
 	Type      string
 	ErrorKind string
 	// NewestMessage is the error message of the newest job.
-	Message string
-	Count   int64
+	NewestMessage string
+	Count         int64
 	// FirstFailedAt and LastFailedAt are when the group's first and last job failed. For a group with
 	// an ID, that includes jobs that have since left the dead-letter queue.
-	Oldest, Newest job.Time
+	FirstFailedAt, LastFailedAt job.Time
 	// NewestJob is the newest of them.
 	NewestJob job.ID
 }
@@ -36,9 +36,9 @@ type DeadLetterSummary struct {
 	Total  int64
 	// TotalIsLowerBound means that there was no time to count all.
 	TotalIsLowerBound bool
-	// Scanned is how many were looked at one by one, because the maintained counters don't
+	// ScannedJobCount is how many were looked at one by one, because the maintained counters don't
 	// answer for the filter.
-	Scanned int64
+	ScannedJobCount int64
 }
 
 // DeadLetterGroups groups the matching dead letters. Filters on queue, type, error kind and error
@@ -52,7 +52,7 @@ func (rd *Reader) DeadLetterGroups(ctx context.Context, f model.Filter, timeout 
 			f.States = append(f.States, s)
 		}
 	}
-	g := &deadLetterGrouper{byID: make(map[deadLetterKey]*DeadLetterGroup)}
+	g := &deadLetterGrouper{groupsByKey: make(map[deadLetterKey]*DeadLetterGroup)}
 	if len(f.States) == 0 {
 		return &g.DeadLetterSummary, nil
 	}
@@ -61,7 +61,7 @@ func (rd *Reader) DeadLetterGroups(ctx context.Context, f model.Filter, timeout 
 			return nil, err
 		}
 	}
-	for _, x := range g.byID {
+	for _, x := range g.groupsByKey {
 		g.Groups = append(g.Groups, *x)
 	}
 	slices.SortFunc(g.Groups, func(a, b DeadLetterGroup) int {
@@ -75,22 +75,22 @@ type deadLetterKey struct{ id, typ, kind string }
 
 type deadLetterGrouper struct {
 	DeadLetterSummary
-	byID map[deadLetterKey]*DeadLetterGroup
+	groupsByKey map[deadLetterKey]*DeadLetterGroup
 }
 
 // add merges x into the group that it belongs to.
 func (g *deadLetterGrouper) add(x DeadLetterGroup) {
 	g.Total += x.Count
 	key := deadLetterKey{x.ID, x.Type, x.ErrorKind}
-	old := g.byID[key]
+	old := g.groupsByKey[key]
 	if old == nil {
-		g.byID[key] = &x
+		g.groupsByKey[key] = &x
 		return
 	}
 	old.Count += x.Count
-	old.Oldest = min(old.Oldest, x.Oldest)
-	if x.Newest > old.Newest || x.Newest == old.Newest && x.NewestJob > old.NewestJob {
-		old.Newest, old.NewestJob, old.Message = x.Newest, x.NewestJob, x.Message
+	old.FirstFailedAt = min(old.FirstFailedAt, x.FirstFailedAt)
+	if x.LastFailedAt > old.LastFailedAt || x.LastFailedAt == old.LastFailedAt && x.NewestJob > old.NewestJob {
+		old.LastFailedAt, old.NewestJob, old.NewestMessage = x.LastFailedAt, x.NewestJob, x.NewestMessage
 	}
 }
 
@@ -113,14 +113,14 @@ func (rd *Reader) groupsFromCounters(f *model.Filter, g *deadLetterGrouper) bool
 	rd.live.Tables.ErrorGroups.Each(func(_ job.Key, x *record.ErrorGroup) {
 		ungrouped -= x.Count
 		if x.Namespace == f.Namespace && matchesAny(f.Queues, x.Queue) && matchesAny(f.Types, x.Type) &&
-			matchesAny(f.ErrorKinds, x.Kind) && (f.ErrorGroup == "" || f.ErrorGroup == x.ID) {
+			matchesAny(f.ErrorKinds, x.ErrorKind) && (f.ErrorGroup == "" || f.ErrorGroup == x.ID) {
 			g.add(DeadLetterGroup{
-				ID: x.ID, Type: x.Type, ErrorKind: x.Kind, Message: x.Message, Count: x.Count, Oldest: x.FirstFailedAt, Newest: x.LastFailedAt, NewestJob: x.NewestJob,
+				ID: x.ID, Type: x.Type, ErrorKind: x.ErrorKind, NewestMessage: x.NewestMessage, Count: x.Count, FirstFailedAt: x.FirstFailedAt, LastFailedAt: x.LastFailedAt, NewestJob: x.NewestJob,
 			})
 		}
 	})
 	if ungrouped != 0 {
-		*g = deadLetterGrouper{byID: make(map[deadLetterKey]*DeadLetterGroup)}
+		*g = deadLetterGrouper{groupsByKey: make(map[deadLetterKey]*DeadLetterGroup)}
 	}
 	return ungrouped == 0
 }
@@ -129,21 +129,21 @@ func matchesAny(list []string, s string) bool { return len(list) == 0 || slices.
 
 // scanGroups looks at the dead letters one by one.
 func (rd *Reader) scanGroups(ctx context.Context, f *model.Filter, g *deadLetterGrouper, timeout time.Duration) error {
-	x := &jobSearch{filter: f, maxJobs: 1000, maxBytes: maxPageBytes}
+	x := &jobSearch{filter: f, maxJobs: 1000, maxBytes: maxJobPageBytes}
 	if timeout > 0 {
 		x.deadline = time.Now().Add(timeout)
 	}
 	return rd.withSearch(ctx, x, func() error {
 		for {
-			j, _, more, err := x.next(ctx)
+			j, _, more, err := x.nextMatch(ctx)
 			if err != nil || !more {
 				return err
 			}
 			if j != nil {
-				g.Scanned++
-				one := DeadLetterGroup{ID: j.ErrorGroup, Type: j.Type, Count: 1, Oldest: j.FinishedAt, Newest: j.FinishedAt, NewestJob: j.ID}
+				g.ScannedJobCount++
+				one := DeadLetterGroup{ID: j.ErrorGroup, Type: j.Type, Count: 1, FirstFailedAt: j.FinishedAt, LastFailedAt: j.FinishedAt, NewestJob: j.ID}
 				if j.Error != nil {
-					one.ErrorKind, one.Message = j.Error.Kind, record.TruncateDetail(j.Error.Message)
+					one.ErrorKind, one.NewestMessage = j.Error.Kind, record.TruncateDetail(j.Error.Message)
 				}
 				g.add(one)
 			}

@@ -132,7 +132,7 @@ func (rd *Reader) ActiveJobs(ctx context.Context, after job.ID, limit int) ([]*j
 		after = merged[len(merged)-1].ID
 		jobs := merged[:0]
 		for _, j := range merged {
-			if j = t.Fill(j.ID, j); j != nil && j.State.Active() {
+			if j = t.CacheIfAbsent(j.ID, j); j != nil && j.State.Active() {
 				jobs = append(jobs, j)
 			}
 		}

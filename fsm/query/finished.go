@@ -43,9 +43,9 @@ func (j *FinishedJob) IDRangeStart() job.ID { return segment.RangeStart(j.ID) }
 
 // FinishedJobsQuery holds the parameters of FinishedJobs.
 type FinishedJobsQuery struct {
-	// After is the job behind which they are, by id; Limit bounds how many.
-	After job.ID
-	Limit int
+	// AfterID is the job behind which they are, by id; Limit bounds how many.
+	AfterID job.ID
+	Limit   int
 	// Now and MinRetention have completed jobs left out that need not be forgotten by now, when such
 	// are kept for so long at least.
 	Now          job.Time
@@ -74,8 +74,8 @@ func (rd *Reader) FinishedJobs(ctx context.Context, q FinishedJobsQuery) (rows [
 		return len(rows) < q.Limit
 	}
 	err = s.InReadTx(ctx, func(db database.Queryer) error {
-		x := segment.Scan{DB: db, Ascending: true, From: q.After, SkipSegments: s.SchemaVersion() < schema.VersionSegments, NoSegmentIndex: s.SchemaVersion() < schema.VersionSegmentIndex, SkipRange: q.SkipRange}
-		x.Where, x.Args = " AND (finished_from <= ? OR due <= ?)", []any{int64(q.Now.Add(-q.MinRetention)), int64(q.Now)}
+		x := segment.Scan{DB: db, Ascending: true, StartAfterID: q.AfterID, SkipSegments: s.SchemaVersion() < schema.VersionSegments, NoSegmentIndex: s.SchemaVersion() < schema.VersionSegmentIndex, SkipRange: q.SkipRange}
+		x.SegmentWhereSQL, x.SegmentWhereArgs = " AND (finished_from <= ? OR due <= ?)", []any{int64(q.Now.Add(-q.MinRetention)), int64(q.Now)}
 		x.Visit = func(p *segment.PackedJob) (bool, error) {
 			j, err := p.Decode()
 			if err != nil {
@@ -85,7 +85,7 @@ func (rd *Reader) FinishedJobs(ctx context.Context, q FinishedJobsQuery) (rows [
 			e.decodeKeyedColumn(record.KeyRetentionColumn(j))
 			return add(e), nil
 		}
-		return x.MergeWithRows(ctx, query, []any{int64(q.After), q.Limit}, func(r database.Row) (job.ID, func() (bool, error), error) {
+		return x.MergeWithRows(ctx, query, []any{int64(q.AfterID), q.Limit}, func(r database.Row) (job.ID, func() (bool, error), error) {
 			var e FinishedJob
 			var keyed int64
 			var queueType string

@@ -12,18 +12,18 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-// maxPageBytes ends a list of jobs early: whoever asks for many must not get them all at
+// maxJobPageBytes ends a list of jobs early: whoever asks for many must not get them all at
 // once when they are large.
-const maxPageBytes = 1 << 20
+const maxJobPageBytes = 1 << 20
 
 // JobPage is one page of a list of jobs, newest first.
 type JobPage struct {
 	Jobs []*job.Job
-	// Next is where to go on, 0 at the end.
-	Next job.ID
-	// Scanned is how many jobs were looked at one by one, because no index answers for all
+	// NextAfterID is where to go on, 0 at the end.
+	NextAfterID job.ID
+	// ScannedJobCount is how many jobs were looked at one by one, because no index answers for all
 	// of the filter.
-	Scanned int64
+	ScannedJobCount int64
 }
 
 // ListJobs lists up to limit matching jobs, newest first, and fewer if they are large. after is 0
@@ -31,33 +31,33 @@ type JobPage struct {
 // so a page that is not the last may be empty.
 func (rd *Reader) ListJobs(ctx context.Context, f model.Filter, after job.ID, limit int, timeout time.Duration) (*JobPage, error) {
 	limit = max(limit, 1)
-	x := &jobSearch{filter: &f, highID: max(after, 0), maxJobs: limit + 1, maxBytes: maxPageBytes}
+	x := &jobSearch{filter: &f, highID: max(after, 0), maxJobs: limit + 1, maxBytes: maxJobPageBytes}
 	if timeout > 0 {
 		x.deadline = time.Now().Add(timeout)
 	}
 	page := &JobPage{}
 	err := rd.withSearch(ctx, x, func() error {
 		for size := 0; ; {
-			if n := len(page.Jobs); n > 0 && timeout > 0 && x.scannedCount > 0 && (n == limit || size >= maxPageBytes) {
-				page.Next = page.Jobs[n-1].ID // whether there is another one may take long to find out
+			if n := len(page.Jobs); n > 0 && timeout > 0 && x.scannedCount > 0 && (n == limit || size >= maxJobPageBytes) {
+				page.NextAfterID = page.Jobs[n-1].ID // whether there is another one may take long to find out
 				return nil
 			}
-			j, at, more, err := x.next(ctx)
+			j, at, more, err := x.nextMatch(ctx)
 			switch n := len(page.Jobs); {
 			case err != nil || !more:
 				return err
 			case j == nil:
-				page.Next = at
+				page.NextAfterID = at
 				return nil
-			case n > 0 && (n == limit || size >= maxPageBytes):
-				page.Next = page.Jobs[n-1].ID
+			case n > 0 && (n == limit || size >= maxJobPageBytes):
+				page.NextAfterID = page.Jobs[n-1].ID
 				return nil
 			}
 			page.Jobs = append(page.Jobs, j)
 			size += record.JobSize(j)
 		}
 	})
-	page.Scanned = x.scannedCount
+	page.ScannedJobCount = x.scannedCount
 	if err != nil {
 		return nil, err
 	}
@@ -70,7 +70,7 @@ func (rd *Reader) Jobs(ctx context.Context, f model.Filter, after job.ID, limit 
 	if err != nil {
 		return nil, 0, err
 	}
-	return page.Jobs, page.Next, nil
+	return page.Jobs, page.NextAfterID, nil
 }
 
 // JobRevision identifies a version of a job.
@@ -79,14 +79,14 @@ type JobRevision struct {
 	Rev uint64
 }
 
-// SelectJobs returns the current revisions of up to limit matching jobs with IDs in (after,
+// SelectJobRevisions returns the current revisions of up to limit matching jobs with IDs in (after,
 // through], oldest first. It may miss a job that matches only since the last flush. It stops after
 // the given duration; reached is the ID up to which the result is complete.
-func (rd *Reader) SelectJobs(ctx context.Context, f model.Filter, after, through job.ID, limit int, timeout time.Duration) (jobs []JobRevision, reached job.ID, err error) {
-	x := &jobSearch{filter: &f, ascending: true, lowID: after, highID: through + 1, maxJobs: limit, maxBytes: maxPageBytes, deadline: time.Now().Add(timeout), pinCache: true}
+func (rd *Reader) SelectJobRevisions(ctx context.Context, f model.Filter, after, through job.ID, limit int, timeout time.Duration) (jobs []JobRevision, reached job.ID, err error) {
+	x := &jobSearch{filter: &f, ascending: true, lowID: after, highID: through + 1, maxJobs: limit, maxBytes: maxJobPageBytes, deadline: time.Now().Add(timeout), pinJobCache: true}
 	err = rd.withSearch(ctx, x, func() error {
 		for {
-			j, at, more, err := x.next(ctx)
+			j, at, more, err := x.nextMatch(ctx)
 			switch {
 			case err != nil:
 				return err
@@ -98,7 +98,7 @@ func (rd *Reader) SelectJobs(ctx context.Context, f model.Filter, after, through
 				return nil
 			}
 			reached = j.ID
-			if j = rd.live.Tables.Jobs.Fill(j.ID, j); j != nil && f.Matches(j) {
+			if j = rd.live.Tables.Jobs.CacheIfAbsent(j.ID, j); j != nil && f.Matches(j) {
 				jobs = append(jobs, JobRevision{j.ID, j.Rev})
 			}
 			if len(jobs) == limit {
@@ -131,17 +131,17 @@ func (rd *Reader) CountJobsWithin(ctx context.Context, f model.Filter, timeout t
 	if n, ok := rd.countFromTypeCounters(f); ok {
 		return n, true, nil
 	}
-	x := &jobSearch{filter: &f, maxJobs: math.MaxInt, maxBytes: 4 * maxPageBytes}
+	x := &jobSearch{filter: &f, maxJobs: math.MaxInt, maxBytes: 4 * maxJobPageBytes}
 	if timeout > 0 {
 		x.deadline = time.Now().Add(timeout)
 	}
 	err = rd.withSearch(ctx, x, func() error {
 		for _, s := range x.cursors {
-			for !s.done || len(s.packed) > 0 {
+			for !s.exhausted || len(s.unscannedSegmentJobs) > 0 {
 				if x.pastDeadline() {
 					return nil
 				}
-				count, err := x.count(ctx, s)
+				count, err := x.countNextChunk(ctx, s)
 				if err != nil {
 					return err
 				}
@@ -154,26 +154,26 @@ func (rd *Reader) CountJobsWithin(ctx context.Context, f model.Filter, timeout t
 	return n, all, err
 }
 
-// count counts the next part of a source.
-func (js *jobSearch) count(ctx context.Context, s *sourceCursor) (n int64, err error) {
+// countNextChunk counts the next part of a source.
+func (js *jobSearch) countNextChunk(ctx context.Context, s *sourceCursor) (n int64, err error) {
 	if s.segmentScan != nil || js.needsDocument() {
-		if err = js.readNext(ctx, s); err == nil {
+		if err = js.readNextChunk(ctx, s); err == nil {
 			err = js.scanPacked(s)
 		}
-		n, s.found = int64(len(s.found)), nil
+		n, s.bufferedMatches = int64(len(s.bufferedMatches)), nil
 		return n, err
 	}
 	start := time.Now()
-	n, last, err := js.countIndexRange(ctx, s, s.position, s.end, s.scanLimit)
-	all := n < int64(s.scanLimit)
+	n, last, err := js.countIndexRange(ctx, s, s.readThroughID, s.endID, s.maxRowsPerScan)
+	all := n < int64(s.maxRowsPerScan)
 	if all {
-		last = s.end
+		last = s.endID
 	}
-	if err == nil && s.where != "" {
-		query := "SELECT count(*)" + s.sql + s.where + js.rangeSQL()
-		err = js.q.QueryRowContext(ctx, query, slices.Concat(s.args, s.whereArgs, []any{int64(s.position), int64(last)})...).Scan(&n)
+	if err == nil && s.residualWhereSQL != "" {
+		query := "SELECT count(*)" + s.fromWhereSQL + s.residualWhereSQL + js.rangeSQL()
+		err = js.readTx.QueryRowContext(ctx, query, slices.Concat(s.args, s.residualWhereArgs, []any{int64(s.readThroughID), int64(last)})...).Scan(&n)
 	}
-	s.position, s.done = last, all
+	s.readThroughID, s.exhausted = last, all
 	s.adjustScanLimit(time.Since(start))
 	return n, err
 }
@@ -183,7 +183,7 @@ func (rd *Reader) countFromQueueCounters(f *model.Filter) (n int64) {
 	defer rd.live.SwapMu.RUnlock()
 	for _, q := range rd.live.Tables.Queues.All() {
 		if q.Namespace == f.Namespace && (len(f.Queues) == 0 || slices.Contains(f.Queues, q.Name)) {
-			n += sumStates(&q.Counts, f.States)
+			n += sumStates(&q.CountsByState, f.States)
 		}
 	}
 	return n

@@ -10,13 +10,13 @@ import (
 
 // LogQuery selects lines of a job's log.
 type LogQuery struct {
-	// Attempt is the number of one attempt, 0 for the newest, -1 for all of them.
-	Attempt int
+	// AttemptNumber is the number of one attempt, 0 for the newest, -1 for all of them.
+	AttemptNumber int
 	// AfterSeq omits the lines up to this sequence number. BeforeSeq, if positive, omits the lines
 	// from this one on.
-	After, Before int64
-	// Tail, when positive, gives the newest that many lines only.
-	Tail int
+	AfterSeq, BeforeSeq int64
+	// TailLines, when positive, gives the newest that many lines only.
+	TailLines int
 	// Limit, when positive, bounds how many lines are given.
 	Limit int
 	// MaxBytes, when positive, ends an attempt's lines one line after their text exceeds it, so that
@@ -46,14 +46,14 @@ func (rd *Reader) JobLog(ctx context.Context, id job.ID, q LogQuery) ([]LogRow, 
 		a := &j.Attempts[i]
 		switch {
 		case !a.HasLog:
-		case q.Attempt < 0, q.Attempt == a.Number, q.Attempt == 0 && i == len(j.Attempts)-1:
-			if rows, err = rd.attemptLog(ctx, rows, j.ID, a, q); err != nil {
+		case q.AttemptNumber < 0, q.AttemptNumber == a.Number, q.AttemptNumber == 0 && i == len(j.Attempts)-1:
+			if rows, err = rd.appendAttemptLog(ctx, rows, j.ID, a, q); err != nil {
 				return nil, rd.live.HandleReadError(err)
 			}
 		}
 	}
-	if q.Tail > 0 && len(rows) > q.Tail {
-		rows = rows[len(rows)-q.Tail:]
+	if q.TailLines > 0 && len(rows) > q.TailLines {
+		rows = rows[len(rows)-q.TailLines:]
 	}
 	if q.Limit > 0 && len(rows) > q.Limit {
 		rows = rows[:q.Limit]
@@ -61,10 +61,10 @@ func (rd *Reader) JobLog(ctx context.Context, id job.ID, q LogQuery) ([]LogRow, 
 	return rows, nil
 }
 
-// tailStart returns the value of AfterSeq that leaves the last q.TailLines lines of the query. It keeps only
+// seqBeforeTail returns the value of AfterSeq that leaves the last q.TailLines lines of the query. It keeps only
 // one chunk at a time.
-func (rd *Reader) tailStart(ctx context.Context, head *record.LogHead, q LogQuery) (int64, error) {
-	left := q.Tail
+func (rd *Reader) seqBeforeTail(ctx context.Context, head *record.LogHead, q LogQuery) (int64, error) {
+	left := q.TailLines
 	for _, c := range slices.Backward(head.Chunks) {
 		chunk, err := rd.live.Tables.LogChunks.Get(ctx, c.ID)
 		if err != nil {
@@ -74,25 +74,25 @@ func (rd *Reader) tailStart(ctx context.Context, head *record.LogHead, q LogQuer
 			continue // cut since the head was read
 		}
 		for _, line := range slices.Backward(chunk.Lines) {
-			if q.Before > 0 && line.Seq >= q.Before {
+			if q.BeforeSeq > 0 && line.Seq >= q.BeforeSeq {
 				continue
 			}
 			if left--; left == 0 {
-				return max(q.After, line.Seq-1), nil
+				return max(q.AfterSeq, line.Seq-1), nil
 			}
 		}
 	}
-	return q.After, nil
+	return q.AfterSeq, nil
 }
 
-// attemptLog appends the lines of one attempt.
-func (rd *Reader) attemptLog(ctx context.Context, rows []LogRow, id job.ID, a *job.Attempt, q LogQuery) ([]LogRow, error) {
+// appendAttemptLog appends the lines of one attempt.
+func (rd *Reader) appendAttemptLog(ctx context.Context, rows []LogRow, id job.ID, a *job.Attempt, q LogQuery) ([]LogRow, error) {
 	head, err := rd.live.Tables.LogHeads.Get(ctx, record.AttemptKey{Job: id, Fence: a.Fence})
 	if err != nil || head == nil {
 		return rows, err
 	}
-	if q.Tail > 0 {
-		if q.After, err = rd.tailStart(ctx, head, q); err != nil {
+	if q.TailLines > 0 {
+		if q.AfterSeq, err = rd.seqBeforeTail(ctx, head, q); err != nil {
 			return nil, err
 		}
 	}
@@ -106,7 +106,7 @@ func (rd *Reader) attemptLog(ctx context.Context, rows []LogRow, id job.ID, a *j
 			continue // cut since the head was read
 		}
 		for n, line := range chunk.Lines {
-			if line.Seq <= q.After || q.Before > 0 && line.Seq >= q.Before {
+			if line.Seq <= q.AfterSeq || q.BeforeSeq > 0 && line.Seq >= q.BeforeSeq {
 				continue
 			}
 			r := LogRow{Attempt: a.Number, Fence: a.Fence, LogLine: line}
@@ -120,7 +120,7 @@ func (rd *Reader) attemptLog(ctx context.Context, rows []LogRow, id job.ID, a *j
 			}
 			size += len(line.Text)
 		}
-		if q.Limit > 0 && q.Tail == 0 && len(rows) >= q.Limit {
+		if q.Limit > 0 && q.TailLines == 0 && len(rows) >= q.Limit {
 			break
 		}
 	}

@@ -23,7 +23,7 @@ func TestQueryPlans(t *testing.T) {
 			t.Fatal(err)
 		}
 		s := x.cursors[0]
-		return "SELECT id, doc" + s.sql + s.where + x.orderedRangeSQL(), "SELECT count(*), min(id) FROM (SELECT id" + s.sql + x.orderedRangeSQL() + " LIMIT ?)"
+		return "SELECT id, doc" + s.fromWhereSQL + s.residualWhereSQL + x.orderedRangeSQL(), "SELECT count(*), min(id) FROM (SELECT id" + s.fromWhereSQL + x.orderedRangeSQL() + " LIMIT ?)"
 	}
 	byState := func(states ...job.State) func(*model.Filter) { return func(f *model.Filter) { f.States = states } }
 	all, allParts := list(byState(), false)

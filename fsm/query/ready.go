@@ -51,8 +51,8 @@ func ReadyGroupOf(j *job.Job) ReadyGroup {
 	return ReadyGroup{j.QueueKey(), j.Type, model.ConstraintKeyOf(j.Spec)}
 }
 
-// args begins the arguments of a query about the group.
-func (g *ReadyGroup) args(more ...any) []any {
+// queryArgs begins the arguments of a query about the group.
+func (g *ReadyGroup) queryArgs(more ...any) []any {
 	return append([]any{record.QueueTypeColumn(g.Queue, g.Type), record.ConstraintKeyColumn(g.ConstraintKey)}, more...)
 }
 
@@ -108,7 +108,7 @@ func (rd *Reader) OldestReadyTime(ctx context.Context, queue job.Key, seeks int)
 		if err != nil || !found {
 			return oldest, err
 		}
-		first, err := rd.oldestInGroup(ctx, &group, &seeks)
+		first, err := rd.oldestReadyTimeInGroup(ctx, &group, &seeks)
 		if err != nil {
 			return 0, err
 		}
@@ -123,7 +123,7 @@ func (rd *Reader) OldestReadyTime(ctx context.Context, queue job.Key, seeks int)
 func (rd *Reader) OldestReadyTimeOfType(ctx context.Context, queue job.Key, typ string, seeks int) (oldest job.Time, err error) {
 	group := ReadyGroup{Queue: queue, Type: typ}
 	for found := true; found && seeks > 0; seeks-- {
-		first, err := rd.oldestInGroup(ctx, &group, &seeks)
+		first, err := rd.oldestReadyTimeInGroup(ctx, &group, &seeks)
 		if err != nil {
 			return 0, err
 		}
@@ -137,12 +137,12 @@ func (rd *Reader) OldestReadyTimeOfType(ctx context.Context, queue job.Key, typ 
 	return oldest, nil
 }
 
-// oldestInGroup does it for one group, and takes off seeks what it took.
-func (rd *Reader) oldestInGroup(ctx context.Context, g *ReadyGroup, seeks *int) (oldest job.Time, err error) {
+// oldestReadyTimeInGroup does it for one group, and takes off seeks what it took.
+func (rd *Reader) oldestReadyTimeInGroup(ctx context.Context, g *ReadyGroup, seeks *int) (oldest job.Time, err error) {
 	found := true
 	for priority := job.MaxPriority + 1; found && *seeks > 0; *seeks-- {
 		found = false
-		err = rd.queryReady(ctx, sqlOldestReady, g.args(priority), func(r database.Row) (bool, error) {
+		err = rd.queryReady(ctx, sqlOldestReady, g.queryArgs(priority), func(r database.Row) (bool, error) {
 			found = true
 			var at job.Time
 			err := r.Scan(&priority, &at)
@@ -159,10 +159,10 @@ func (rd *Reader) oldestInGroup(ctx context.Context, g *ReadyGroup, seeks *int) 
 // ReadyJob is the part of a pending job that the scheduler keeps in memory.
 type ReadyJob struct {
 	ReadyPos
-	// Expires is the deadline for the first start; 0 means none.
-	Expires job.Time
-	// Bytes is roughly what the job keeps in memory.
-	Bytes int
+	// StartDeadline is the deadline for the first start; 0 means none.
+	StartDeadline job.Time
+	// MemoryBytes is roughly what the job keeps in memory.
+	MemoryBytes int
 }
 
 // ReadyJobOf returns the ReadyJob for a job.
@@ -188,7 +188,7 @@ func (rd *Reader) ReadyJobs(ctx context.Context, group ReadyGroup, after ReadyPo
 		}
 		last = ReadyPosOf(j)
 		scanned++
-		j = t.Fill(j.ID, j)
+		j = t.CacheIfAbsent(j.ID, j)
 		if j != nil && j.State == job.Pending && ReadyGroupOf(j) == group && ReadyPosOf(j) == last {
 			jobs = append(jobs, ReadyJobOf(j))
 		}
@@ -206,9 +206,9 @@ func (rd *Reader) ReadyJobs(ctx context.Context, group ReadyGroup, after ReadyPo
 			query string
 			args  []any
 		}{
-			{sqlReadyAtSameTime, group.args(last.Priority, int64(last.ReadyAt), int64(last.ID), limit)},
-			{sqlReadyAtLaterTime, group.args(last.Priority, int64(last.ReadyAt), limit)},
-			{sqlReadyAtLowerPriority, group.args(last.Priority, limit)},
+			{sqlReadyAtSameTime, group.queryArgs(last.Priority, int64(last.ReadyAt), int64(last.ID), limit)},
+			{sqlReadyAtLaterTime, group.queryArgs(last.Priority, int64(last.ReadyAt), limit)},
+			{sqlReadyAtLowerPriority, group.queryArgs(last.Priority, limit)},
 		} {
 			if err := rd.live.DB.QueryRows(ctx, record.AdaptToSchema(rd.live.DB.SchemaVersion(), step.query), step.args, collect); err != nil {
 				return nil, rd.live.HandleReadError(err)

@@ -41,8 +41,8 @@ func (rd *Reader) DeletedParents(ctx context.Context, after job.ID, limit int) (
 
 // ChildRun is the ID and stored size of a child run.
 type ChildRun struct {
-	ID    job.ID
-	Bytes int
+	ID          job.ID
+	StoredBytes int
 }
 
 // ChildRuns lists up to limit direct children of a run, in ID order after the given ID. Only flushed
@@ -51,7 +51,7 @@ func (rd *Reader) ChildRuns(ctx context.Context, parent, after job.ID, limit int
 	err = rd.live.QueryRows(ctx, sqlChildRuns, []any{int64(parent), int64(after), limit}, func(r database.Row) (bool, error) {
 		var id, size int64
 		err := r.Scan(&id, &size)
-		list = append(list, ChildRun{ID: job.ID(id), Bytes: int(size)})
+		list = append(list, ChildRun{ID: job.ID(id), StoredBytes: int(size)})
 		return true, err
 	})
 	return list, err

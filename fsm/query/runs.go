@@ -154,8 +154,8 @@ func (rd *Reader) RunItems(ctx context.Context, run job.ID, step string, states 
 
 // DueRun is a run with the time at which the leader must advance it.
 type DueRun struct {
-	ID job.ID
-	At job.Time // 1 is at once
+	ID     job.ID
+	WakeAt job.Time // 1 is at once
 }
 
 // DueRuns lists up to limit runs of all namespaces that are due by until, after the given one. It
@@ -164,10 +164,10 @@ func (rd *Reader) DueRuns(ctx context.Context, until job.Time, after DueRun, lim
 	if rd.live.SchemaVersion() < schema.VersionRuns {
 		return nil, nil
 	}
-	err = rd.live.QueryRows(ctx, sqlDueRuns, []any{int64(until), int64(after.At), int64(after.ID), limit}, func(r database.Row) (bool, error) {
+	err = rd.live.QueryRows(ctx, sqlDueRuns, []any{int64(until), int64(after.WakeAt), int64(after.ID), limit}, func(r database.Row) (bool, error) {
 		list = append(list, DueRun{})
 		x := &list[len(list)-1]
-		return true, r.Scan(&x.ID, &x.At)
+		return true, r.Scan(&x.ID, &x.WakeAt)
 	})
 	return list, err
 }

@@ -31,9 +31,9 @@ type jobSearch struct {
 	deadline time.Time
 	// pinJobCache is set if the caller passes the results to the row cache to get their latest
 	// versions.
-	pinCache bool
+	pinJobCache bool
 
-	q               database.Queryer
+	readTx          database.Queryer
 	schemaVersion   int
 	singleNamespace bool // the default namespace is the only one
 	// filtersBeyondState means that the filter asks for more than states: then jobs in segments are
@@ -42,27 +42,27 @@ type jobSearch struct {
 	cursors            []*sourceCursor
 	// scannedCount counts the jobs that were looked at one by one.
 	scannedCount int64
-	// lowerBuf is a reusable buffer for containsFold.
-	lowerBuf []byte
+	// lowercaseBuf is a reusable buffer for containsFold.
+	lowercaseBuf []byte
 }
 
 // sourceCursor is one source being read.
 type sourceCursor struct {
 	indexSource
-	where     string // what is left of the filter for SQL
-	whereArgs []any
+	residualWhereSQL  string // what is left of the filter for SQL
+	residualWhereArgs []any
 	// readThroughID is the ID up to which the source has been read. endID is the last ID that may be
 	// read.
-	position, end job.ID
-	done          bool
-	found         []*job.Job
-	segmentScan   *segment.Scan // of a packed source
-	packed        []segment.PackedJob
+	readThroughID, endID job.ID
+	exhausted            bool
+	bufferedMatches      []*job.Job
+	segmentScan          *segment.Scan // of a packed source
+	unscannedSegmentJobs []segment.PackedJob
 	// maxMatchesPerRead limits the jobs that one read returns, and maxRowsPerScan the rows that it
 	// examines before the deadline is checked.
-	readLimit, scanLimit int
-	// uncheckedBytes counts the document bytes scanned since the deadline and context were checked.
-	uncheckedBytes int
+	maxMatchesPerRead, maxRowsPerScan int
+	// bytesSinceDeadlineCheck counts the document bytes scanned since the deadline and context were checked.
+	bytesSinceDeadlineCheck int
 }
 
 // deadlineCheckBytes is how many document bytes a cursor scans between checks of the deadline and context.
@@ -82,12 +82,12 @@ func (rd *Reader) withSearch(ctx context.Context, x *jobSearch, f func() error) 
 	defer rd.live.SwapMu.RUnlock()
 	x.schemaVersion, x.singleNamespace = rd.live.SchemaVersion(), true
 	rd.live.Tables.Namespaces.Each(func(job.Key, *job.Namespace) { x.singleNamespace = false })
-	if t := rd.live.Tables.Jobs; x.pinCache {
+	if t := rd.live.Tables.Jobs; x.pinJobCache {
 		unpin := t.Pin()
 		defer unpin()
 	}
 	err := rd.live.DB.InReadTx(ctx, func(q database.Queryer) error {
-		x.q = q
+		x.readTx = q
 		if err := x.openCursors(ctx); err != nil {
 			return err
 		}
@@ -111,18 +111,18 @@ func (js *jobSearch) openCursors(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	sources, err := js.sources(ctx)
+	sources, err := js.chooseIndexSources(ctx)
 	for _, from := range sources {
-		s := &sourceCursor{indexSource: from, position: high, end: low + 1, readLimit: js.maxJobs/len(sources) + 1, scanLimit: minScanRows}
+		s := &sourceCursor{indexSource: from, readThroughID: high, endID: low + 1, maxMatchesPerRead: js.maxJobs/len(sources) + 1, maxRowsPerScan: minScanRows}
 		if js.ascending {
-			s.position, s.end = low, high-1
+			s.readThroughID, s.endID = low, high-1
 		}
 		if from.isSegments {
 			if err := js.openSegments(ctx, s); err != nil {
 				return err
 			}
 		} else {
-			s.where, s.whereArgs = js.remainingConditionsSQL(&from)
+			s.residualWhereSQL, s.residualWhereArgs = js.remainingConditionsSQL(&from)
 		}
 		js.cursors = append(js.cursors, s)
 	}
@@ -137,14 +137,14 @@ func (js *jobSearch) openSegments(ctx context.Context, s *sourceCursor) error {
 	if err != nil {
 		return err
 	}
-	s.position = high
+	s.readThroughID = high
 	if js.ascending {
-		s.position = low
+		s.readThroughID = low
 	}
-	s.segmentScan = &segment.Scan{DB: js.q, Ascending: js.ascending, From: s.position, NoSegmentIndex: js.schemaVersion < schema.VersionSegmentIndex}
-	s.segmentScan.Where, s.segmentScan.Args = segment.FilterSQL(js.filter, js.schemaVersion)
-	s.segmentScan.Where += " AND id >= ? AND id < ?"
-	s.segmentScan.Args = append(s.segmentScan.Args, int64(segment.RangeStart(low+1)), int64(high))
+	s.segmentScan = &segment.Scan{DB: js.readTx, Ascending: js.ascending, StartAfterID: s.readThroughID, NoSegmentIndex: js.schemaVersion < schema.VersionSegmentIndex}
+	s.segmentScan.SegmentWhereSQL, s.segmentScan.SegmentWhereArgs = segment.FilterSQL(js.filter, js.schemaVersion)
+	s.segmentScan.SegmentWhereSQL += " AND id >= ? AND id < ?"
+	s.segmentScan.SegmentWhereArgs = append(s.segmentScan.SegmentWhereArgs, int64(segment.RangeStart(low+1)), int64(high))
 	return nil
 }
 
@@ -159,9 +159,9 @@ func (js *jobSearch) startID() job.ID {
 // precedes reports whether a comes before b on the way.
 func (js *jobSearch) precedes(a, b job.ID) bool { return a != b && (a < b) == js.ascending }
 
-// next returns the next job. Without one it is the end, or with more, the time is over: then
+// nextMatch returns the next job. Without one it is the end, or with more, the time is over: then
 // at is up to where everything was found.
-func (js *jobSearch) next(ctx context.Context) (j *job.Job, at job.ID, more bool, err error) {
+func (js *jobSearch) nextMatch(ctx context.Context) (j *job.Job, at job.ID, more bool, err error) {
 	for {
 		var first, lagging *sourceCursor
 		for _, s := range js.cursors {
@@ -169,24 +169,24 @@ func (js *jobSearch) next(ctx context.Context) (j *job.Job, at job.ID, more bool
 				return nil, 0, false, err
 			}
 			switch {
-			case len(s.found) > 0:
-				if first == nil || js.precedes(s.found[0].ID, first.found[0].ID) {
+			case len(s.bufferedMatches) > 0:
+				if first == nil || js.precedes(s.bufferedMatches[0].ID, first.bufferedMatches[0].ID) {
 					first = s
 				}
-			case !s.done && (lagging == nil || js.precedes(s.position, lagging.position)):
+			case !s.exhausted && (lagging == nil || js.precedes(s.readThroughID, lagging.readThroughID)):
 				lagging = s
 			}
 		}
 		switch {
 		case lagging == nil && first == nil:
 			return nil, 0, false, nil
-		case lagging == nil || first != nil && !js.precedes(lagging.position, first.found[0].ID):
-			j, first.found = first.found[0], first.found[1:]
+		case lagging == nil || first != nil && !js.precedes(lagging.readThroughID, first.bufferedMatches[0].ID):
+			j, first.bufferedMatches = first.bufferedMatches[0], first.bufferedMatches[1:]
 			return j, j.ID, true, nil
-		case js.pastDeadline() && js.precedes(js.startID(), lagging.position):
-			return nil, lagging.position, true, nil
+		case js.pastDeadline() && js.precedes(js.startID(), lagging.readThroughID):
+			return nil, lagging.readThroughID, true, nil
 		}
-		if err := js.readNext(ctx, lagging); err != nil {
+		if err := js.readNextChunk(ctx, lagging); err != nil {
 			return nil, 0, false, err
 		}
 	}
@@ -196,23 +196,23 @@ func (js *jobSearch) pastDeadline() bool {
 	return !js.deadline.IsZero() && !time.Now().Before(js.deadline)
 }
 
-// readNext reads the next part of a source.
-func (js *jobSearch) readNext(ctx context.Context, s *sourceCursor) error {
+// readNextChunk reads the next part of a source.
+func (js *jobSearch) readNextChunk(ctx context.Context, s *sourceCursor) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
-	s.uncheckedBytes = 0
+	s.bytesSinceDeadlineCheck = 0
 	if s.segmentScan == nil {
 		return js.readRows(ctx, s)
 	}
-	if len(s.packed) > 0 {
+	if len(s.unscannedSegmentJobs) > 0 {
 		return nil // scanPacked resumes the current block
 	}
 	if err := s.segmentScan.LoadNextRange(ctx); err != nil {
 		return err
 	}
-	s.packed, s.segmentScan.Pending = s.segmentScan.Pending, nil
-	s.position, s.done = s.segmentScan.From, len(s.packed) == 0
+	s.unscannedSegmentJobs, s.segmentScan.UnvisitedJobs = s.segmentScan.UnvisitedJobs, nil
+	s.readThroughID, s.exhausted = s.segmentScan.StartAfterID, len(s.unscannedSegmentJobs) == 0
 	return js.skipByCreationTime(s)
 }
 
@@ -220,7 +220,7 @@ func (js *jobSearch) readNext(ctx context.Context, s *sourceCursor) error {
 // filter says, without a look at each.
 func (js *jobSearch) skipByCreationTime(s *sourceCursor) (err error) {
 	outside := func(i int) bool {
-		j, bad := s.packed[i].Decode()
+		j, bad := s.unscannedSegmentJobs[i].Decode()
 		if bad != nil {
 			err = bad
 			return false
@@ -230,8 +230,8 @@ func (js *jobSearch) skipByCreationTime(s *sourceCursor) (err error) {
 		}
 		return js.filter.CreatedBefore != 0 && j.CreatedAt >= js.filter.CreatedBefore
 	}
-	if len(s.packed) > 0 && outside(0) {
-		s.packed = s.packed[sort.Search(len(s.packed), func(i int) bool { return !outside(i) }):]
+	if len(s.unscannedSegmentJobs) > 0 && outside(0) {
+		s.unscannedSegmentJobs = s.unscannedSegmentJobs[sort.Search(len(s.unscannedSegmentJobs), func(i int) bool { return !outside(i) }):]
 	}
 	return err
 }
@@ -239,11 +239,11 @@ func (js *jobSearch) skipByCreationTime(s *sourceCursor) (err error) {
 // scanPacked examines the loaded segment jobs until one matches. After deadlineCheckBytes it pauses
 // until readNextChunk is called.
 func (js *jobSearch) scanPacked(s *sourceCursor) error {
-	for len(s.found) == 0 && len(s.packed) > 0 && s.uncheckedBytes < deadlineCheckBytes {
-		p := s.packed[0]
-		s.packed, s.position = s.packed[1:], p.ID
-		if len(s.packed) == 0 {
-			s.position = s.segmentScan.From
+	for len(s.bufferedMatches) == 0 && len(s.unscannedSegmentJobs) > 0 && s.bytesSinceDeadlineCheck < deadlineCheckBytes {
+		p := s.unscannedSegmentJobs[0]
+		s.unscannedSegmentJobs, s.readThroughID = s.unscannedSegmentJobs[1:], p.ID
+		if len(s.unscannedSegmentJobs) == 0 {
+			s.readThroughID = s.segmentScan.StartAfterID
 		}
 		if p.ID <= js.lowID || p.ID >= js.highID {
 			continue
@@ -255,8 +255,8 @@ func (js *jobSearch) scanPacked(s *sourceCursor) error {
 		if err != nil {
 			return err
 		}
-		s.uncheckedBytes += len(doc)
-		if !js.mayMatch(doc) {
+		s.bytesSinceDeadlineCheck += len(doc)
+		if !js.rawDocMayMatch(doc) {
 			continue
 		}
 		j, err := record.DecodeDoc[job.Job](doc)
@@ -264,7 +264,7 @@ func (js *jobSearch) scanPacked(s *sourceCursor) error {
 			return err
 		}
 		if js.filter.Matches(j) {
-			s.found = append(s.found, j)
+			s.bufferedMatches = append(s.bufferedMatches, j)
 		}
 	}
 	return nil
@@ -274,7 +274,9 @@ func (js *jobSearch) scanPacked(s *sourceCursor) error {
 func (js *jobSearch) needsDocument() bool { return len(js.filter.Metadata) > 0 || js.filter.Text != "" }
 
 // needsScan reports whether a source may have rows that the filter does not select.
-func (js *jobSearch) needsScan(s *sourceCursor) bool { return s.where != "" || js.needsDocument() }
+func (js *jobSearch) needsScan(s *sourceCursor) bool {
+	return s.residualWhereSQL != "" || js.needsDocument()
+}
 
 // rangeSQL returns the condition for the IDs between two bounds in scan order. The first bound is
 // exclusive.
@@ -299,20 +301,20 @@ func (js *jobSearch) countIndexRange(ctx context.Context, s *sourceCursor, from,
 	if js.ascending {
 		end = "max"
 	}
-	query := "SELECT count(*), coalesce(" + end + "(id), 0) FROM (SELECT id" + s.sql + js.orderedRangeSQL() + " LIMIT ?)"
-	err = js.q.QueryRowContext(ctx, query, slices.Concat(s.args, []any{int64(from), int64(to), limit})...).Scan(&n, &last)
+	query := "SELECT count(*), coalesce(" + end + "(id), 0) FROM (SELECT id" + s.fromWhereSQL + js.orderedRangeSQL() + " LIMIT ?)"
+	err = js.readTx.QueryRowContext(ctx, query, slices.Concat(s.args, []any{int64(from), int64(to), limit})...).Scan(&n, &last)
 	return n, last, err
 }
 
 // nextChunkEnd returns up to where a source is to be read in one go. all means that it ends there.
 func (js *jobSearch) nextChunkEnd(ctx context.Context, s *sourceCursor) (end job.ID, all bool, err error) {
 	if !js.needsScan(s) {
-		return s.end, true, nil
+		return s.endID, true, nil
 	}
-	n, last, err := js.countIndexRange(ctx, s, s.position, s.end, s.scanLimit)
+	n, last, err := js.countIndexRange(ctx, s, s.readThroughID, s.endID, s.maxRowsPerScan)
 	js.scannedCount += n
-	if err != nil || n < int64(s.scanLimit) {
-		return s.end, true, err
+	if err != nil || n < int64(s.maxRowsPerScan) {
+		return s.endID, true, err
 	}
 	return last, false, nil
 }
@@ -326,42 +328,42 @@ func (js *jobSearch) readRows(ctx context.Context, s *sourceCursor) error {
 	}
 	size, stopped := 0, false
 	var id job.ID // the last row scanned
-	query := "SELECT id, doc" + s.sql + s.where + js.orderedRangeSQL()
-	err = database.SelectRows(ctx, js.q, query, slices.Concat(s.args, s.whereArgs, []any{int64(s.position), int64(end)}), func(r database.Row) (bool, error) {
-		if s.uncheckedBytes >= deadlineCheckBytes {
-			s.uncheckedBytes = 0
+	query := "SELECT id, doc" + s.fromWhereSQL + s.residualWhereSQL + js.orderedRangeSQL()
+	err = database.SelectRows(ctx, js.readTx, query, slices.Concat(s.args, s.residualWhereArgs, []any{int64(s.readThroughID), int64(end)}), func(r database.Row) (bool, error) {
+		if s.bytesSinceDeadlineCheck >= deadlineCheckBytes {
+			s.bytesSinceDeadlineCheck = 0
 			if stopped = js.pastDeadline() || ctx.Err() != nil; stopped {
 				return false, context.Cause(ctx)
 			}
 		}
 		doc, err := r.ScanDoc(&id)
-		s.uncheckedBytes += len(doc)
-		if err != nil || !js.mayMatch(doc) {
+		s.bytesSinceDeadlineCheck += len(doc)
+		if err != nil || !js.rawDocMayMatch(doc) {
 			return true, err
 		}
 		j, err := record.DecodeDoc[job.Job](doc)
 		if err != nil || js.needsDocument() && !js.filter.Matches(j) {
 			return true, err
 		}
-		s.found = append(s.found, j)
+		s.bufferedMatches = append(s.bufferedMatches, j)
 		size += record.JobSize(j)
-		stopped = len(s.found) >= s.readLimit || size >= js.maxBytes
+		stopped = len(s.bufferedMatches) >= s.maxMatchesPerRead || size >= js.maxBytes
 		return !stopped, nil
 	})
 	if err != nil {
 		return err
 	}
-	if s.readLimit < js.maxJobs/2 {
-		s.readLimit *= 2
+	if s.maxMatchesPerRead < js.maxJobs/2 {
+		s.maxMatchesPerRead *= 2
 	}
 	if !stopped {
-		s.position, s.done = end, all
+		s.readThroughID, s.exhausted = end, all
 		s.adjustScanLimit(time.Since(start))
 		return nil
 	}
-	s.position = id
+	s.readThroughID = id
 	if js.needsScan(s) { // the rest of the chunk was not looked at
-		left, _, err := js.countIndexRange(ctx, s, s.position, end, math.MaxInt32)
+		left, _, err := js.countIndexRange(ctx, s, s.readThroughID, end, math.MaxInt32)
 		js.scannedCount -= left
 		return err
 	}
@@ -372,15 +374,15 @@ func (js *jobSearch) readRows(ctx context.Context, s *sourceCursor) error {
 func (s *sourceCursor) adjustScanLimit(elapsed time.Duration) {
 	switch {
 	case elapsed < targetScanTime:
-		s.scanLimit = min(2*s.scanLimit, maxScanRows)
+		s.maxRowsPerScan = min(2*s.maxRowsPerScan, maxScanRows)
 	case elapsed > 4*targetScanTime:
-		s.scanLimit = max(s.scanLimit/2, minScanRows)
+		s.maxRowsPerScan = max(s.maxRowsPerScan/2, minScanRows)
 	}
 }
 
-// mayMatch reports whether a document may be that of a job that the filter selects. Texts
+// rawDocMayMatch reports whether a document may be that of a job that the filter selects. Texts
 // stand in it as they are, so most others need not be decoded.
-func (js *jobSearch) mayMatch(doc []byte) bool {
+func (js *jobSearch) rawDocMayMatch(doc []byte) bool {
 	f := js.filter
 	has := func(text string) bool { return bytes.Contains(doc, []byte(text)) }
 	if !has(f.CorrelationID) || !js.containsFold(doc, f.Text) {
@@ -413,11 +415,11 @@ func (js *jobSearch) containsFold(doc []byte, text string) bool {
 	if text == "" {
 		return true
 	}
-	b := append(append(js.lowerBuf[:0], text...), doc...)
+	b := append(append(js.lowercaseBuf[:0], text...), doc...)
 	for i, c := range b {
 		b[i] = lowerASCII(c)
 	}
-	js.lowerBuf = b
+	js.lowercaseBuf = b
 	return bytes.Contains(b[len(text):], b[:len(text)])
 }
 

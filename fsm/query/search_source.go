@@ -57,10 +57,10 @@ const (
 
 // indexSource is the part of a query that says where the filter's jobs are looked for.
 type indexSource struct {
-	sql  string
-	args []any
-	// covers are the parts of the filter that hold for all that is found there.
-	covers filterFields
+	fromWhereSQL string
+	args         []any
+	// coveredFilterFields are the parts of the filter that hold for all that is found there.
+	coveredFilterFields filterFields
 	// isSegments stands for the jobs in segments: they have completed, no schedule has made
 	// them, and no batch counts them.
 	isSegments bool
@@ -72,8 +72,8 @@ const (
 	maxIndexSeeks        = 400
 )
 
-// sources are where the filter's jobs are looked for.
-func (js *jobSearch) sources(ctx context.Context) ([]indexSource, error) {
+// chooseIndexSources are where the filter's jobs are looked for.
+func (js *jobSearch) chooseIndexSources(ctx context.Context) ([]indexSource, error) {
 	f := js.filter
 	switch {
 	case len(f.Schedules) > 0:
@@ -84,13 +84,13 @@ func (js *jobSearch) sources(ctx context.Context) ([]indexSource, error) {
 		if js.schemaVersion < schema.VersionPolicies {
 			return nil, nil
 		}
-		return []indexSource{{sql: sqlFromErrorGroup, args: []any{string(job.KeyOf(f.Namespace, f.ErrorGroup))}, covers: coversNamespace}}, nil
+		return []indexSource{{fromWhereSQL: sqlFromErrorGroup, args: []any{string(job.KeyOf(f.Namespace, f.ErrorGroup))}, coveredFilterFields: coversNamespace}}, nil
 	}
 	packed := js.schemaVersion >= schema.VersionSegments && matchesAnyState(f.States, job.Completed)
 	var list []indexSource
 	switch {
 	case f.CorrelationID != "" && js.schemaVersion >= schema.VersionPolicies:
-		list = []indexSource{{sql: sqlFromCorrelation, args: []any{f.CorrelationID}, covers: coversCorrelationID}}
+		list = []indexSource{{fromWhereSQL: sqlFromCorrelation, args: []any{f.CorrelationID}, coveredFilterFields: coversCorrelationID}}
 	case js.schemaVersion >= schema.VersionPolicies && (len(f.Queues)+len(f.Types) > 0 || f.Namespace != "" || !js.singleNamespace || slices.Contains(f.States, job.Pending) || slices.Contains(f.States, job.Completed)):
 		var err error
 		if list, err = js.queueTypeSources(ctx); err != nil {
@@ -117,7 +117,7 @@ func (js *jobSearch) scheduleSources() (list []indexSource) {
 	names := record.KeyStrings(job.KeysOf(js.filter.Namespace, js.filter.Schedules))
 	slices.Sort(names)
 	for _, name := range slices.Compact(names) {
-		list = append(list, indexSource{sql: sqlFromSchedule, args: []any{name}, covers: coversNamespace})
+		list = append(list, indexSource{fromWhereSQL: sqlFromSchedule, args: []any{name}, coveredFilterFields: coversNamespace})
 	}
 	return list
 }
@@ -130,7 +130,7 @@ func (js *jobSearch) batchSources() (list []indexSource) {
 	ids := slices.Clone(js.filter.Batches)
 	slices.Sort(ids)
 	for _, id := range slices.Compact(ids) {
-		list = append(list, indexSource{sql: sqlFromBatch, args: []any{int64(id)}})
+		list = append(list, indexSource{fromWhereSQL: sqlFromBatch, args: []any{int64(id)}})
 	}
 	return list
 }
@@ -156,7 +156,7 @@ func (js *jobSearch) queueTypeSources(ctx context.Context) (list []indexSource, 
 		return js.stateSources(), err
 	}
 	for _, p := range ranges {
-		list = append(list, indexSource{sql: sqlFromQueueType + strconv.Itoa(int(p.state)), args: []any{record.QueueTypeColumn(p.queue, p.typ)}, covers: coversQueueTypeState})
+		list = append(list, indexSource{fromWhereSQL: sqlFromQueueType + strconv.Itoa(int(p.state)), args: []any{record.QueueTypeColumn(p.queue, p.typ)}, coveredFilterFields: coversQueueTypeState})
 	}
 	return list, nil
 }
@@ -165,7 +165,7 @@ func (js *jobSearch) queueTypeSources(ctx context.Context) (list []indexSource, 
 func (js *jobSearch) stateSources() (list []indexSource) {
 	states := job.StatesOf(js.filter.States...)
 	if states == 0 || states.Has(job.Completed) || states.Has(job.Pending) && js.schemaVersion >= schema.VersionPolicies {
-		return []indexSource{{sql: sqlFromTable}}
+		return []indexSource{{fromWhereSQL: sqlFromTable}}
 	}
 	for _, s := range states.List() {
 		list = append(list, js.stateSource(s))
@@ -175,9 +175,9 @@ func (js *jobSearch) stateSources() (list []indexSource) {
 
 func (js *jobSearch) stateSource(s job.State) indexSource {
 	if s == job.Pending {
-		return indexSource{sql: sqlFromPending, covers: coversState}
+		return indexSource{fromWhereSQL: sqlFromPending, coveredFilterFields: coversState}
 	}
-	return indexSource{sql: sqlFromState + strconv.Itoa(int(s)), covers: coversState}
+	return indexSource{fromWhereSQL: sqlFromState + strconv.Itoa(int(s)), coveredFilterFields: coversState}
 }
 
 // queueTypeState is what jobs_place orders by.
@@ -198,7 +198,7 @@ func (js *jobSearch) listQueueTypeStates(ctx context.Context) (list []queueTypeS
 		for _, q := range slices.Compact(queues) {
 			w.walkQueue(q)
 		}
-		return w.found, w.withinBudget(), w.err
+		return w.matchingRanges, w.withinBudget(), w.err
 	}
 	// Names of other namespaces stand between those of the default one.
 	at, prefix := job.Key(""), ""
@@ -211,7 +211,7 @@ func (js *jobSearch) listQueueTypeStates(ctx context.Context) (list []queueTypeS
 		namespace, _ := p.queue.Split()
 		switch {
 		case !found || prefix != "" && !strings.HasPrefix(string(p.queue), prefix):
-			return w.found, w.withinBudget(), w.err
+			return w.matchingRanges, w.withinBudget(), w.err
 		case namespace != f.Namespace:
 			at = job.Key(namespace + "\x7f")
 			continue
@@ -224,15 +224,15 @@ func (js *jobSearch) listQueueTypeStates(ctx context.Context) (list []queueTypeS
 
 // queueTypeScanner finds places with a bounded number of seeks.
 type queueTypeScanner struct {
-	search    *jobSearch
-	ctx       context.Context //nolint:containedctx // of one call of listQueueTypeStates
-	seeksLeft int
-	found     []queueTypeState
-	err       error
+	search         *jobSearch
+	ctx            context.Context //nolint:containedctx // of one call of listQueueTypeStates
+	seeksLeft      int
+	matchingRanges []queueTypeState
+	err            error
 }
 
 func (s *queueTypeScanner) withinBudget() bool {
-	return s.err == nil && s.seeksLeft > 0 && len(s.found) <= maxMergedIndexRanges
+	return s.err == nil && s.seeksLeft > 0 && len(s.matchingRanges) <= maxMergedIndexRanges
 }
 
 func (s *queueTypeScanner) seek(query string, args ...any) (p queueTypeState, found bool) {
@@ -240,7 +240,7 @@ func (s *queueTypeScanner) seek(query string, args ...any) (p queueTypeState, fo
 		return p, false
 	}
 	s.seeksLeft--
-	s.err = database.SelectRows(s.ctx, s.search.q, query, args, func(r database.Row) (bool, error) {
+	s.err = database.SelectRows(s.ctx, s.search.readTx, query, args, func(r database.Row) (bool, error) {
 		found = true
 		var at string
 		err := r.Scan(&at, &p.state)
@@ -280,7 +280,7 @@ func (s *queueTypeScanner) walkStates(p queueTypeState) {
 
 func (s *queueTypeScanner) add(p queueTypeState) {
 	if matchesAnyState(s.search.filter.States, p.state) {
-		s.found = append(s.found, p)
+		s.matchingRanges = append(s.matchingRanges, p)
 	}
 }
 
@@ -290,7 +290,7 @@ func (js *jobSearch) idBoundsByCreation(ctx context.Context, query string) (low,
 	low, high = js.lowID, js.highID
 	around := func(t job.Time) (before, next job.ID) {
 		if t != 0 && err == nil {
-			err = js.q.QueryRowContext(ctx, query, int64(t)).Scan(&before, &next)
+			err = js.readTx.QueryRowContext(ctx, query, int64(t)).Scan(&before, &next)
 			return before, next
 		}
 		return low, high
@@ -316,17 +316,17 @@ func (js *jobSearch) remainingConditionsSQL(s *indexSource) (text string, args [
 			cond(true, column+" IN ("+strings.Repeat("?, ", len(values)-1)+"?)", toAnySlice(values)...)
 		}
 	}
-	if s.covers&coversNamespace == 0 {
+	if s.coveredFilterFields&coversNamespace == 0 {
 		cond(f.Namespace == "" && !js.singleNamespace, "instr(place, '~') = 0") // see job.Key
 		cond(f.Namespace != "", "place >= ? || '~' AND place < ? || x'7f'", f.Namespace, f.Namespace)
 	}
-	if s.covers&coversQueue == 0 {
+	if s.coveredFilterFields&coversQueue == 0 {
 		in("substr(place, 1, instr(place, ' ') - 1)", record.KeyStrings(job.KeysOf(f.Namespace, f.Queues)))
 	}
-	if s.covers&coversType == 0 {
+	if s.coveredFilterFields&coversType == 0 {
 		in("type", f.Types)
 	}
-	cond(s.covers&coversState == 0 && len(f.States) > 0, stateInSQL(f.States))
+	cond(s.coveredFilterFields&coversState == 0 && len(f.States) > 0, stateInSQL(f.States))
 	if len(f.Batches) > 0 && len(f.Schedules) > 0 { // else the source says it
 		ids := make([]string, len(f.Batches))
 		for i, id := range f.Batches {
@@ -339,7 +339,7 @@ func (js *jobSearch) remainingConditionsSQL(s *indexSource) (text string, args [
 	for _, t := range f.Tags {
 		cond(true, "instr(tags, ?) > 0", "|"+t+"|")
 	}
-	cond(f.CorrelationID != "" && s.covers&coversCorrelationID == 0, "correlation_id = ?", f.CorrelationID)
+	cond(f.CorrelationID != "" && s.coveredFilterFields&coversCorrelationID == 0, "correlation_id = ?", f.CorrelationID)
 	cond(f.FinishedAfter != 0, "finished_at >= ?", int64(f.FinishedAfter))
 	cond(f.FinishedBefore != 0, "finished_at < ?", int64(f.FinishedBefore))
 	return record.AdaptToSchema(js.schemaVersion, b.String()), args

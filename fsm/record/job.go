@@ -9,17 +9,17 @@ import (
 // LogLineOverhead is the number of bytes that a log line counts in addition to its text.
 const LogLineOverhead = 16
 
-// MaxDetailBytes limits the text of an event. The row has the full text.
-const MaxDetailBytes = 256
+// MaxEventDetailBytes limits the text of an event. The row has the full text.
+const MaxEventDetailBytes = 256
 
-// TruncateDetail shortens s to MaxDetailBytes at a rune boundary, and appends an ellipsis if it was
+// TruncateDetail shortens s to MaxEventDetailBytes at a rune boundary, and appends an ellipsis if it was
 // longer.
 func TruncateDetail(s string) string {
-	if len(s) <= MaxDetailBytes {
+	if len(s) <= MaxEventDetailBytes {
 		return s
 	}
-	n := MaxDetailBytes
-	for n > MaxDetailBytes-4 && s[n]&0xc0 == 0x80 {
+	n := MaxEventDetailBytes
+	for n > MaxEventDetailBytes-4 && s[n]&0xc0 == 0x80 {
 		n--
 	}
 	return s[:n] + "…"

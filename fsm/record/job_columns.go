@@ -12,10 +12,10 @@ import (
 // baseJobColumns are the columns of jobs in schema version 1.
 const baseJobColumns = "id, state, queue, type, priority, ready_at, created_at, finished_at, expires_at, retention, agent, error_kind, tags, correlation_id, doc"
 
-// DocColumnIndex is the position of the document among the values of BindJob.
+// DocColumnIndex is the position of the document among the values of BindJobColumns.
 const DocColumnIndex = 14
 
-// JobColumns returns the columns of the table jobs in a schema version, in the order of BindJob.
+// JobColumns returns the columns of the table jobs in a schema version, in the order of BindJobColumns.
 func JobColumns(version int) string {
 	columns := baseJobColumns
 	if version >= schema.VersionPolicies {
@@ -33,9 +33,9 @@ func JobColumns(version int) string {
 	return columns
 }
 
-// BindJob sets args to the column values of a job. args must have one element for each of
+// BindJobColumns sets args to the column values of a job. args must have one element for each of
 // JobColumns.
-func BindJob(args []driver.NamedValue, j *job.Job, doc []byte) {
+func BindJobColumns(args []driver.NamedValue, j *job.Job, doc []byte) {
 	args[0].Value = int64(j.ID)
 	args[1].Value = int64(j.State)
 	args[2].Value = string(j.QueueKey())

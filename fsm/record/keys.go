@@ -28,10 +28,10 @@ func DedupKey(s *job.Spec) string {
 
 // ExpiresAt returns when a deduplication key expires, or 0 if it ends with a state of its job.
 func (k *KeyRow) ExpiresAt() job.Time {
-	if len(k.Hash) != 8 {
+	if len(k.BodyHashOrExpiry) != 8 {
 		return 0
 	}
-	return job.Time(binary.BigEndian.Uint64(k.Hash)) //nolint:gosec // as it was written
+	return job.Time(binary.BigEndian.Uint64(k.BodyHashOrExpiry)) //nolint:gosec // as it was written
 }
 
 // DedupKeyExpiry returns when the deduplication key of a job that is unique for a period expires,

@@ -7,9 +7,9 @@ type MinuteStats struct {
 	// Start is when it began.
 	Start job.Time
 	// Submitted and Completed count jobs. FailedAttempts includes attempts that timed out.
-	Submitted, Completed, Failed int64
+	Submitted, Completed, FailedAttempts int64
 	// TotalWait is the time that the jobs of the StartedAttempts were ready before they started, and
 	// MaxWait is the longest of those waits.
-	Started            int64
+	StartedAttempts    int64
 	TotalWait, MaxWait job.Duration
 }

@@ -7,8 +7,8 @@ import "github.com/orrery-io/orrery/api/job"
 
 // KeyRow maps an idempotency or deduplication key to its job or run.
 type KeyRow struct {
-	Job  job.ID `msg:"j"`
-	Hash []byte `msg:"h,omitempty"`
+	JobOrRunID       job.ID `msg:"j"`
+	BodyHashOrExpiry []byte `msg:"h,omitempty"`
 }
 
 // AttemptKey identifies an attempt of a job.
@@ -35,9 +35,9 @@ type LogHead struct {
 	HeadChunkCount int        `msg:"h,omitempty"`
 	// HeadBytes and TailBytes count the text of the kept lines. HeadIsFull is set by
 	// the first line that no longer fitted.
-	HeadBytes int64 `msg:"hb,omitempty"`
-	TailBytes int64 `msg:"tb,omitempty"`
-	HeadFull  bool  `msg:"hf,omitempty"`
+	HeadBytes  int64 `msg:"hb,omitempty"`
+	TailBytes  int64 `msg:"tb,omitempty"`
+	HeadIsFull bool  `msg:"hf,omitempty"`
 	// LastSeq is the newest line's; lines up to it that come again are dropped. All
 	// lines up to it are kept, or counted as missing here or by the line after them.
 	LastSeq int64 `msg:"s,omitempty"`
@@ -48,9 +48,9 @@ type LogHead struct {
 
 // ChunkRef summarizes one chunk of a log.
 type ChunkRef struct {
-	ID    int64 `msg:"i"`
-	Lines int   `msg:"l"`
-	Bytes int   `msg:"b"`
+	ID        int64 `msg:"i"`
+	LineCount int   `msg:"l"`
+	Bytes     int   `msg:"b"`
 	// DroppedLines and DroppedBytes are what is missing between its lines and before them.
 	DroppedLines int64 `msg:"c,omitempty"`
 	DroppedBytes int64 `msg:"cb,omitempty"`
@@ -59,8 +59,8 @@ type ChunkRef struct {
 // QueueInfo is a queue with its number of jobs in each state.
 type QueueInfo struct {
 	job.Queue `msg:"q"`
-	// Counts is indexed by job.State; index 0 is not used.
-	Counts [10]int64 `msg:"c"`
+	// CountsByState is indexed by job.State; index 0 is not used.
+	CountsByState [10]int64 `msg:"c"`
 	// Removed is a queue that is there no more but for the ended jobs that it counts. It
 	// goes with the last of them, and is a queue again with the next job.
 	Removed bool `msg:"r,omitempty"`
@@ -72,8 +72,8 @@ type TypeCounts struct {
 	Namespace string `msg:"ns,omitempty"`
 	Queue     string `msg:"q"`
 	Type      string `msg:"t"`
-	// Counts is indexed by job.State; index 0 is not used.
-	Counts [10]int64 `msg:"c"`
+	// CountsByState is indexed by job.State; index 0 is not used.
+	CountsByState [10]int64 `msg:"c"`
 	// RecentCompleted counts completed jobs, and RecentFailed counts attempts that failed or timed
 	// out. Both have the layout of RecentCounts.
 	RecentCompleted [7]uint64 `msg:"d"`
@@ -88,10 +88,10 @@ type ErrorGroup struct {
 	Queue     string `msg:"q"`
 	ID        string `msg:"i"`
 	Type      string `msg:"t"`
-	Kind      string `msg:"k,omitempty"`
+	ErrorKind string `msg:"k,omitempty"`
 	// NewestMessage is the error message of the newest job.
-	Message string `msg:"m,omitempty"`
-	Count   int64  `msg:"c"`
+	NewestMessage string `msg:"m,omitempty"`
+	Count         int64  `msg:"c"`
 	// FirstFailedAt and LastFailedAt are when the group's first and last job failed, including jobs
 	// that have since left the dead-letter queue. NewestJob is the last job.
 	FirstFailedAt job.Time `msg:"fa"`
@@ -100,7 +100,7 @@ type ErrorGroup struct {
 }
 
 // PendingCount returns the number of pending jobs.
-func (q QueueInfo) PendingCount() int64 { return q.Counts[job.Pending] }
+func (q QueueInfo) PendingCount() int64 { return q.CountsByState[job.Pending] }
 
 // RateRow holds the earliest time at which the next job with a rate limit key may start.
 type RateRow struct {

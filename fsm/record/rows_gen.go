@@ -32,7 +32,7 @@ func (z *ChunkRef) MarshalMsg(b []byte) (o []byte, err error) {
 		o = msgp.AppendInt64(o, z.ID)
 		// string "l"
 		o = append(o, 0xa1, 0x6c)
-		o = msgp.AppendInt(o, z.Lines)
+		o = msgp.AppendInt(o, z.LineCount)
 		// string "b"
 		o = append(o, 0xa1, 0x62)
 		o = msgp.AppendInt(o, z.Bytes)
@@ -75,7 +75,7 @@ func (z *ChunkRef) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "l":
-			z.Lines, bts, err = msgp.ReadIntBytes(bts)
+			z.LineCount, bts, err = msgp.ReadIntBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Lines")
 				return
@@ -127,11 +127,11 @@ func (z *ErrorGroup) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x1
 	}
-	if z.Kind == "" {
+	if z.ErrorKind == "" {
 		zb0001Len--
 		zb0001Mask |= 0x10
 	}
-	if z.Message == "" {
+	if z.NewestMessage == "" {
 		zb0001Len--
 		zb0001Mask |= 0x20
 	}
@@ -157,12 +157,12 @@ func (z *ErrorGroup) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x10) == 0 { // if not omitted
 			// string "k"
 			o = append(o, 0xa1, 0x6b)
-			o = msgp.AppendString(o, z.Kind)
+			o = msgp.AppendString(o, z.ErrorKind)
 		}
 		if (zb0001Mask & 0x20) == 0 { // if not omitted
 			// string "m"
 			o = append(o, 0xa1, 0x6d)
-			o = msgp.AppendString(o, z.Message)
+			o = msgp.AppendString(o, z.NewestMessage)
 		}
 		// string "c"
 		o = append(o, 0xa1, 0x63)
@@ -223,13 +223,13 @@ func (z *ErrorGroup) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "k":
-			z.Kind, bts, err = msgp.ReadStringBytes(bts)
+			z.ErrorKind, bts, err = msgp.ReadStringBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Kind")
 				return
 			}
 		case "m":
-			z.Message, bts, err = msgp.ReadStringBytes(bts)
+			z.NewestMessage, bts, err = msgp.ReadStringBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Message")
 				return
@@ -284,7 +284,7 @@ func (z *ErrorGroup) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *ErrorGroup) Msgsize() (s int) {
-	s = 1 + 3 + msgp.StringPrefixSize + len(z.Namespace) + 2 + msgp.StringPrefixSize + len(z.Queue) + 2 + msgp.StringPrefixSize + len(z.ID) + 2 + msgp.StringPrefixSize + len(z.Type) + 2 + msgp.StringPrefixSize + len(z.Kind) + 2 + msgp.StringPrefixSize + len(z.Message) + 2 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 2 + msgp.Int64Size
+	s = 1 + 3 + msgp.StringPrefixSize + len(z.Namespace) + 2 + msgp.StringPrefixSize + len(z.Queue) + 2 + msgp.StringPrefixSize + len(z.ID) + 2 + msgp.StringPrefixSize + len(z.Type) + 2 + msgp.StringPrefixSize + len(z.ErrorKind) + 2 + msgp.StringPrefixSize + len(z.NewestMessage) + 2 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 2 + msgp.Int64Size
 	return
 }
 
@@ -295,7 +295,7 @@ func (z *KeyRow) MarshalMsg(b []byte) (o []byte, err error) {
 	zb0001Len := uint32(2)
 	var zb0001Mask uint8 /* 2 bits */
 	_ = zb0001Mask
-	if len(z.Hash) == 0 {
+	if len(z.BodyHashOrExpiry) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x2
 	}
@@ -306,11 +306,11 @@ func (z *KeyRow) MarshalMsg(b []byte) (o []byte, err error) {
 	if zb0001Len != 0 {
 		// string "j"
 		o = append(o, 0xa1, 0x6a)
-		o = msgp.AppendInt64(o, int64(z.Job))
+		o = msgp.AppendInt64(o, int64(z.JobOrRunID))
 		if (zb0001Mask & 0x2) == 0 { // if not omitted
 			// string "h"
 			o = append(o, 0xa1, 0x68)
-			o = msgp.AppendBytes(o, z.Hash)
+			o = msgp.AppendBytes(o, z.BodyHashOrExpiry)
 		}
 	}
 	return
@@ -342,10 +342,10 @@ func (z *KeyRow) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					err = msgp.WrapError(err, "Job")
 					return
 				}
-				z.Job = job.ID(zb0002)
+				z.JobOrRunID = job.ID(zb0002)
 			}
 		case "h":
-			z.Hash, bts, err = msgp.ReadBytesBytes(bts, z.Hash)
+			z.BodyHashOrExpiry, bts, err = msgp.ReadBytesBytes(bts, z.BodyHashOrExpiry)
 			if err != nil {
 				err = msgp.WrapError(err, "Hash")
 				return
@@ -364,7 +364,7 @@ func (z *KeyRow) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *KeyRow) Msgsize() (s int) {
-	s = 1 + 2 + msgp.Int64Size + 2 + msgp.BytesPrefixSize + len(z.Hash)
+	s = 1 + 2 + msgp.Int64Size + 2 + msgp.BytesPrefixSize + len(z.BodyHashOrExpiry)
 	return
 }
 
@@ -387,7 +387,7 @@ func (z *LogHead) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x8
 	}
-	if z.HeadFull == false {
+	if z.HeadIsFull == false {
 		zb0001Len--
 		zb0001Mask |= 0x10
 	}
@@ -436,7 +436,7 @@ func (z *LogHead) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x10) == 0 { // if not omitted
 			// string "hf"
 			o = append(o, 0xa2, 0x68, 0x66)
-			o = msgp.AppendBool(o, z.HeadFull)
+			o = msgp.AppendBool(o, z.HeadIsFull)
 		}
 		if (zb0001Mask & 0x20) == 0 { // if not omitted
 			// string "s"
@@ -513,7 +513,7 @@ func (z *LogHead) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "hf":
-			z.HeadFull, bts, err = msgp.ReadBoolBytes(bts)
+			z.HeadIsFull, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "HeadFull")
 				return
@@ -584,8 +584,8 @@ func (z *QueueInfo) MarshalMsg(b []byte) (o []byte, err error) {
 		// string "c"
 		o = append(o, 0xa1, 0x63)
 		o = msgp.AppendArrayHeader(o, uint32(10))
-		for za0001 := range z.Counts {
-			o = msgp.AppendInt64(o, z.Counts[za0001])
+		for za0001 := range z.CountsByState {
+			o = msgp.AppendInt64(o, z.CountsByState[za0001])
 		}
 		if (zb0001Mask & 0x4) == 0 { // if not omitted
 			// string "r"
@@ -631,8 +631,8 @@ func (z *QueueInfo) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.ArrayError{Wanted: uint32(10), Got: zb0002}
 				return
 			}
-			for za0001 := range z.Counts {
-				z.Counts[za0001], bts, err = msgp.ReadInt64Bytes(bts)
+			for za0001 := range z.CountsByState {
+				z.CountsByState[za0001], bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Counts", za0001)
 					return
@@ -813,8 +813,8 @@ func (z *TypeCounts) MarshalMsg(b []byte) (o []byte, err error) {
 		// string "c"
 		o = append(o, 0xa1, 0x63)
 		o = msgp.AppendArrayHeader(o, uint32(10))
-		for za0001 := range z.Counts {
-			o = msgp.AppendInt64(o, z.Counts[za0001])
+		for za0001 := range z.CountsByState {
+			o = msgp.AppendInt64(o, z.CountsByState[za0001])
 		}
 		// string "d"
 		o = append(o, 0xa1, 0x64)
@@ -884,8 +884,8 @@ func (z *TypeCounts) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.ArrayError{Wanted: uint32(10), Got: zb0002}
 				return
 			}
-			for za0001 := range z.Counts {
-				z.Counts[za0001], bts, err = msgp.ReadInt64Bytes(bts)
+			for za0001 := range z.CountsByState {
+				z.CountsByState[za0001], bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Counts", za0001)
 					return

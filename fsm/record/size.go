@@ -18,7 +18,7 @@ func JobVersionSize(j *job.Job) int {
 		n += 100 + len(j.Checkpoint.Data)
 	}
 	if j.Relations != nil {
-		n += 100 + 8*(len(j.Relations.Dependents)+len(j.Relations.AwaitingRetry))
+		n += 100 + 8*(len(j.Relations.Dependents)+len(j.Relations.DependentsAwaitingRetry))
 	}
 	return n
 }

@@ -16,11 +16,11 @@ const maxCountedTicks = 1000
 // be due once the cursor has moved past these.
 func DecideTicks(row *job.Schedule, rule *cron.Rule, now job.Time) []job.Tick {
 	from := row.TickCursor
-	if row.PausedThrough > from {
-		if paused := SkippedRange(rule, from, row.PausedThrough, job.TickPaused, "the schedule was paused"); paused != nil {
+	if row.LastResumedAt > from {
+		if paused := SkippedRange(rule, from, row.LastResumedAt, job.TickPaused, "the schedule was paused"); paused != nil {
 			return paused
 		}
-		from = row.PausedThrough
+		from = row.LastResumedAt
 	}
 	next := Next(rule, from)
 	if next == 0 || FireAt(row, next) > now {
@@ -56,7 +56,7 @@ func SkippedRange(rule *cron.Rule, from, through job.Time, action job.TickAction
 	span := job.Tick{Planned: first, Count: 1, Action: action, Reason: reason}
 	for t := Next(rule, first); t != 0 && t <= through; t = Next(rule, t) {
 		if span.Through = t; span.Count == maxCountedTicks {
-			span.AtLeast = true
+			span.CountIsLowerBound = true
 			span.Through = newestTicks(rule, t-1, through, 1)[0]
 			break
 		}

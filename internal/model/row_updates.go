@@ -20,10 +20,10 @@ func SetRelations(j *job.Job, t job.Relations) {
 	if len(t.Dependents) == 0 {
 		t.Dependents = nil
 	}
-	if len(t.AwaitingRetry) == 0 {
-		t.AwaitingRetry = nil
+	if len(t.DependentsAwaitingRetry) == 0 {
+		t.DependentsAwaitingRetry = nil
 	}
-	if j.Relations = nil; t.DedupKey != "" || t.Dependents != nil || t.AwaitingRetry != nil {
+	if j.Relations = nil; t.DedupKey != "" || t.Dependents != nil || t.DependentsAwaitingRetry != nil {
 		j.Relations = &t
 	}
 }
@@ -88,7 +88,7 @@ func AppendAgentHistory(history []job.AgentChange, c job.AgentChange) []job.Agen
 func AddWorkflowVersion(w *job.Workflow, base int) {
 	next := max(w.Version+1, base)
 	if next > w.Version+1 {
-		w.VersionGaps = append(slices.Clip(w.VersionGaps), job.VersionGap{After: w.Version, Next: next})
+		w.VersionGaps = append(slices.Clip(w.VersionGaps), job.VersionGap{LastBefore: w.Version, FirstAfter: next})
 	}
 	w.Version = next
 }
@@ -99,7 +99,7 @@ func AdjustRunCount(w *job.Workflow, r *job.Run, n int64) {
 	case r.Parent == nil:
 		w.Runs[r.State] += n
 	case !r.State.Ended():
-		w.OpenChildren += n
+		w.OpenChildRunCount += n
 	}
 }
 

@@ -59,9 +59,9 @@ func (d *Definition) Graph() []api.WorkflowStep {
 	var list func(b *branch, within *step, last bool)
 	list = func(b *branch, within *step, last bool) {
 		for _, s := range b.steps {
-			n := api.WorkflowStep{ID: s.id, Kind: s.kind, Name: s.title(), Branch: b.name, Each: s.loop != nil, Undo: s.compensation != nil, Finally: last}
+			n := api.WorkflowStep{ID: s.id, Kind: s.kind, Name: s.title(), Branch: b.name, IsLoop: s.loop != nil, HasCompensation: s.compensation != nil, Finally: last}
 			if within != nil {
-				n.Within = within.id
+				n.ParentStep = within.id
 				if n.Branch == "" && len(within.branches) > 1 {
 					n.Branch = strconv.Itoa(s.branchIndex + 1)
 				}

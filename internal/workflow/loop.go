@@ -55,10 +55,10 @@ func (ev *evaluator) startLoop(s *step, st *job.RunStep) {
 	fail := func(kind, message string) {
 		ev.endStep(s, st, job.StepFailed, &job.RunError{Step: s.id, Kind: kind, Message: message})
 	}
-	st.Loop = &job.LoopProgress{Next: 1}
+	st.Loop = &job.LoopProgress{NextItem: 1}
 	if s.compensates != nil {
 		of := ev.stepStates[s.compensates.index].Loop
-		st.Loop.Total, st.Loop.Next = of.Completed, of.Total+1
+		st.Loop.Total, st.Loop.NextItem = of.Completed, of.Total+1
 		ev.advanceLoop(s, st)
 		return
 	}
@@ -222,7 +222,7 @@ func (s *step) hasUnstartedItems(l *job.LoopProgress) bool {
 	if s.compensates != nil {
 		return l.Completed+l.Failed+l.Running < l.Total
 	}
-	return l.Next <= l.Total || l.RetryFrom > 0
+	return l.NextItem <= l.Total || l.RetryFromItem > 0
 }
 
 // itemsEndedInTransition reports whether items of a step have ended in this turn.
@@ -275,22 +275,22 @@ func (ev *evaluator) nextItem(s *step, l *job.LoopProgress, batch int64) (n int6
 	if n = ev.nextRetryItem(s, l); n > 0 {
 		return n, true
 	}
-	if l.Next > l.Total || batch > 0 && l.Running > 0 && (l.Next-1)%batch == 0 {
+	if l.NextItem > l.Total || batch > 0 && l.Running > 0 && (l.NextItem-1)%batch == 0 {
 		return 0, false
 	}
-	l.Next++
-	return l.Next - 1, false
+	l.NextItem++
+	return l.NextItem - 1, false
 }
 
 // nextRetryItem takes the next item that has ended badly and is to be done again; zero is none.
 func (ev *evaluator) nextRetryItem(s *step, l *job.LoopProgress) (n int64) {
-	if l.RetryFrom == 0 {
+	if l.RetryFromItem == 0 {
 		return 0
 	}
-	if n = ev.findItem(s.id, l.RetryFrom-1, false, job.StepFailed, job.StepCancelled); n == 0 {
-		l.RetryFrom = 0
+	if n = ev.findItem(s.id, l.RetryFromItem-1, false, job.StepFailed, job.StepCancelled); n == 0 {
+		l.RetryFromItem = 0
 	} else {
-		l.RetryFrom = n + 1
+		l.RetryFromItem = n + 1
 	}
 	return n
 }
@@ -349,7 +349,7 @@ func (ev *evaluator) compensateItems(s *step, st *job.RunStep, items *jsonArray,
 			ev.startItem(s, st, &scope{runView: ev.runView, item: items.value(int(n - 1)), index: n - 1, output: done.Output})
 		}
 	}
-	for l.RetryFrom > 0 && l.Running < limit {
+	for l.RetryFromItem > 0 && l.Running < limit {
 		if ev.atStartLimit() {
 			return
 		}
@@ -358,12 +358,12 @@ func (ev *evaluator) compensateItems(s *step, st *job.RunStep, items *jsonArray,
 		}
 	}
 	for l.Running < limit && !ev.atStartLimit() {
-		n := ev.findItem(s.compensates.id, l.Next, true, job.StepCompleted)
+		n := ev.findItem(s.compensates.id, l.NextItem, true, job.StepCompleted)
 		if n == 0 { // there are no others
 			l.Total = l.Completed + l.Failed + l.Running
 			return
 		}
-		l.Next = n
+		l.NextItem = n
 		compensate(n)
 	}
 }

@@ -36,15 +36,15 @@ type planner struct {
 // planBranch plans steps whose group has a verdict.
 func (p *planner) planBranch(b *branch, verdict, inheritedReason string) {
 	for _, s := range b.steps {
-		x := api.PlannedStep{ID: s.id, Will: verdict, Reason: inheritedReason}
+		x := api.PlannedStep{ID: s.id, Prediction: verdict, Reason: inheritedReason}
 		if verdict == verdictRun || verdict == verdictMaybe {
 			if ownVerdict, reason := p.planCondition(s.cond); ownVerdict != verdictRun {
-				x.Will, x.Reason = ownVerdict, reason
+				x.Prediction, x.Reason = ownVerdict, reason
 			}
 		}
-		if s.loop != nil && s.loop.items != nil && x.Will == verdictRun && s.loop.items.readsOnlyInput() {
+		if s.loop != nil && s.loop.items != nil && x.Prediction == verdictRun && s.loop.items.readsOnlyInput() {
 			if raw, evalErr := s.loop.items.render(p.scope); evalErr != nil {
-				x.Will, x.Reason = p.verdictForError(evalErr)
+				x.Prediction, x.Reason = p.verdictForError(evalErr)
 			} else if l, ok := parseArray(raw); ok {
 				x.Items = int64(len(l.offsets))
 			}
@@ -58,13 +58,13 @@ func (p *planner) planBranch(b *branch, verdict, inheritedReason string) {
 // planChildren plans the steps of a step.
 func (p *planner) planChildren(s *step, x api.PlannedStep) {
 	if a, ok := s.handler.(*bodyStep); ok {
-		p.planBranch(&a.body.main, x.Will, x.Reason)
+		p.planBranch(&a.body.main, x.Prediction, x.Reason)
 	}
 	a, ok := s.handler.(*groupStep)
-	undecided := x.Will == verdictRun || x.Will == verdictMaybe // a branch can still be chosen
+	undecided := x.Prediction == verdictRun || x.Prediction == verdictMaybe // a branch can still be chosen
 	for i := range s.branches {
-		verdict, branchReason := x.Will, x.Reason
-		if ok && a.isSwitch && (x.Will == verdictRun || x.Will == verdictMaybe) {
+		verdict, branchReason := x.Prediction, x.Reason
+		if ok && a.isSwitch && (x.Prediction == verdictRun || x.Prediction == verdictMaybe) {
 			ownVerdict, reason := p.planCondition(s.branches[i].cond)
 			switch {
 			case !undecided:
@@ -76,8 +76,8 @@ func (p *planner) planChildren(s *step, x api.PlannedStep) {
 			}
 		}
 		p.planBranch(&s.branches[i], verdict, branchReason)
-		if verdict == verdictMaybe && x.Will == verdictRun && undecided {
-			x.Will, x.Reason = verdictMaybe, branchReason // so do the branches behind it
+		if verdict == verdictMaybe && x.Prediction == verdictRun && undecided {
+			x.Prediction, x.Reason = verdictMaybe, branchReason // so do the branches behind it
 		}
 	}
 }

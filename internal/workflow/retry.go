@@ -108,7 +108,7 @@ func (ev *evaluator) retryStep(s *step) {
 		st.State = job.StepRunning // in the branch that was chosen
 	case s.loop != nil && st.Loop != nil && st.Loop.Total > 0:
 		st.State = job.StepRunning
-		st.Loop.Failed, st.Loop.RetryFrom = 0, 1
+		st.Loop.Failed, st.Loop.RetryFromItem = 0, 1
 	case (runs || body) && st.Run != 0:
 		st.State = job.StepRunning
 		st.StartCount++

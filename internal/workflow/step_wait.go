@@ -72,7 +72,7 @@ type waitStep struct {
 }
 
 func (w *waitStep) start(t *evaluator, _ *step, _ *scope, st *job.RunStep) *evalError {
-	st.State, st.WaitIndex = job.StepWaiting, 0
+	st.State, st.WaitStartLogIndex = job.StepWaiting, 0
 	if w.timeout > 0 {
 		st.Until = t.now.Add(w.timeout)
 	}

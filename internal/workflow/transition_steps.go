@@ -123,8 +123,8 @@ func (ev *evaluator) startStep(s *step) {
 func (ev *evaluator) endStep(s *step, st *job.RunStep, state job.RunStepState, runErr *job.RunError) {
 	st.State, st.Error, st.Stopping = state, truncateErrorTo(runErr, maxTextBytes), 0
 	st.EndedAt, st.Until = ev.now, 0
-	ev.status.EndedSteps++
-	st.EndOrder = ev.status.EndedSteps
+	ev.status.EndedStepCount++
+	st.EndOrder = ev.status.EndedStepCount
 	if state.Unsuccessful() {
 		ev.propagateFailure(s, st)
 	}

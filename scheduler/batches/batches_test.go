@@ -20,7 +20,7 @@ func submitCommand(batch job.ID) *command.Submit {
 
 // createBatchWithJobs makes a batch with n jobs.
 func createBatchWithJobs(l *fsmtest.Log, n int, parent job.ID) command.Result {
-	c := &command.CreateBatch{Open: n == 0, Spec: job.BatchSpec{Parent: parent}}
+	c := &command.CreateBatch{KeepOpen: n == 0, Spec: job.BatchSpec{Parent: parent}}
 	for range n {
 		c.Jobs = append(c.Jobs, *submitCommand(0))
 	}
@@ -37,11 +37,11 @@ func getBatch(t *testing.T, l *fsmtest.Log, id job.ID) *job.Batch {
 }
 
 func startService(l *fsmtest.Log) (stop func()) {
-	return l.StartService(New(Config{Machine: l.Machine, Propose: l.Propose}).Lead)
+	return l.StartLeaderService(New(Config{Machine: l.Machine, Propose: l.Propose}).Lead)
 }
 
 func TestCancel(t *testing.T) {
-	fsmtest.RunInBubble(t, func(t *testing.T, l *fsmtest.Log) {
+	fsmtest.RunInVirtualTime(t, func(t *testing.T, l *fsmtest.Log) {
 		defer startService(l)()
 		const n = 2*cancelPageSize + 10
 		r := createBatchWithJobs(l, n, 0)
@@ -69,7 +69,7 @@ func TestCancel(t *testing.T) {
 
 // TestCancel_nested: what is in a batch is cancelled with it, but for its callbacks.
 func TestCancel_nested(t *testing.T) {
-	fsmtest.RunInBubble(t, func(t *testing.T, l *fsmtest.Log) {
+	fsmtest.RunInVirtualTime(t, func(t *testing.T, l *fsmtest.Log) {
 		defer startService(l)()
 		outer := createBatchWithJobs(l, 0, 0).Job
 		clean := &job.Template{Spec: job.Spec{Type: "clean", Priority: job.DefaultPriority}}
@@ -95,7 +95,7 @@ func TestCancel_nested(t *testing.T) {
 
 // A job that is retried after the cancellation has passed it is cancelled by the next scan.
 func TestCancelFindsRetriedJobs(t *testing.T) {
-	fsmtest.RunInBubble(t, func(t *testing.T, l *fsmtest.Log) {
+	fsmtest.RunInVirtualTime(t, func(t *testing.T, l *fsmtest.Log) {
 		defer startService(l)()
 		r := createBatchWithJobs(l, 2, 0)
 		l.MustApply(&command.Dispatch{Job: r.Jobs[0], Assign: command.Assign{Agent: "x", Session: "1", Node: "n1"}})
@@ -115,7 +115,7 @@ func TestCancelFindsRetriedJobs(t *testing.T) {
 
 // TestCancelResumesLater: a leader that fails leaves the rest to itself, or to the next one.
 func TestCancelResumesLater(t *testing.T) {
-	fsmtest.RunInBubble(t, func(t *testing.T, l *fsmtest.Log) {
+	fsmtest.RunInVirtualTime(t, func(t *testing.T, l *fsmtest.Log) {
 		r := createBatchWithJobs(l, cancelPageSize+1, 0)
 		l.MustApply(&command.CancelBatch{Batch: r.Job})
 		fails := errors.New("the disk is on fire")
@@ -142,7 +142,7 @@ func TestCancelResumesLater(t *testing.T) {
 
 // A service that returns an error restarts all services of the leader; Lead fails the test then.
 func TestCancelSurvivesFeedTrim(t *testing.T) {
-	fsmtest.RunInBubble(t, func(t *testing.T, l *fsmtest.Log) {
+	fsmtest.RunInVirtualTime(t, func(t *testing.T, l *fsmtest.Log) {
 		first, second := createBatchWithJobs(l, 1, 0), createBatchWithJobs(l, 1, 0)
 		defer startService(l)()
 		synctest.Wait()
@@ -154,7 +154,7 @@ func TestCancelSurvivesFeedTrim(t *testing.T) {
 		})
 		l.MustApply(&command.CancelBatch{Batch: first.Job})
 		synctest.Wait()
-		l.MustApply(&command.TrimFeed{Through: l.MustApply(&command.CancelBatch{Batch: second.Job})[0].Index})
+		l.MustApply(&command.TrimFeed{ThroughIndex: l.MustApply(&command.CancelBatch{Batch: second.Job})[0].Index})
 		l.SetRejectHook(nil)
 		time.Sleep(2 * rescanInterval)
 		if b := getBatch(t, l, second.Job); b.State != job.BatchCancelled {

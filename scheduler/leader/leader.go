@@ -158,7 +158,7 @@ const minDiskFullSplitBytes = 64 << 10
 // exceedsEncodedSize reports whether the encoded size of items exceeds limit.
 func exceedsEncodedSize(items []command.Item, limit int) bool {
 	for i := range items {
-		if limit -= items[i].Size(); limit < 0 {
+		if limit -= items[i].MaxEncodedSize(); limit < 0 {
 			return true
 		}
 	}

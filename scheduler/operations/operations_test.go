@@ -19,7 +19,7 @@ import (
 // runTest runs a test in a bubble, with a service that leads.
 func runTest(t *testing.T, f func(t *testing.T, l *fsmtest.Log)) {
 	t.Helper()
-	fsmtest.RunInBubble(t, func(t *testing.T, l *fsmtest.Log) {
+	fsmtest.RunInVirtualTime(t, func(t *testing.T, l *fsmtest.Log) {
 		t.Helper()
 		defer startService(l)()
 		f(t, l)
@@ -27,7 +27,7 @@ func runTest(t *testing.T, f func(t *testing.T, l *fsmtest.Log)) {
 }
 
 func startService(l *fsmtest.Log) (stop func()) {
-	return l.StartService(New(Config{Machine: l.Machine, Propose: l.Propose}).Lead)
+	return l.StartLeaderService(New(Config{Machine: l.Machine, Propose: l.Propose}).Lead)
 }
 
 func submitCommand(change func(*job.Spec)) *command.Submit {
@@ -111,7 +111,7 @@ func TestRedriveCoversAllJobs(t *testing.T) {
 		const n = 10_050
 		ids := createDeadLetters(l, n)
 		submitJobs(l, 7, nil)
-		id := startOperation(t, l, command.StartOperation{Action: job.BulkRedrive, Total: n}, model.Filter{})
+		id := startOperation(t, l, command.StartOperation{Action: job.BulkRedrive, MatchedJobCount: n}, model.Filter{})
 		later := createDeadLetters(l, 3) // it is not about them
 		o := waitForOperation(t, l, id)
 		if o.State != job.OperationCompleted || o.Done != n || o.Skipped != 0 || o.Failed != 0 {
@@ -134,10 +134,10 @@ func TestRedriveCoversAllJobs(t *testing.T) {
 // TestOperationSurvivesLeaderChanges ends the leader again and again, and has the outcome of proposals be
 // unknown: recorded or not.
 func TestOperationSurvivesLeaderChanges(t *testing.T) {
-	fsmtest.RunInBubble(t, func(t *testing.T, l *fsmtest.Log) {
+	fsmtest.RunInVirtualTime(t, func(t *testing.T, l *fsmtest.Log) {
 		const n = 3000
 		ids := submitJobs(l, n, nil)
-		id := startOperation(t, l, command.StartOperation{Action: job.BulkSet, Set: job.Change{Priority: new(9)}, Total: n}, model.Filter{})
+		id := startOperation(t, l, command.StartOperation{Action: job.BulkSet, JobChange: job.Change{Priority: new(9)}, MatchedJobCount: n}, model.Filter{})
 		var proposals atomic.Int32
 		for terms := 0; getOperation(t, l, id).State == job.OperationRunning; terms++ {
 			if terms > 1000 {
@@ -155,7 +155,7 @@ func TestOperationSurvivesLeaderChanges(t *testing.T) {
 				}
 				return results, err
 			}
-			stop := l.StartService(New(Config{Machine: l.Machine, Propose: propose}).Lead)
+			stop := l.StartLeaderService(New(Config{Machine: l.Machine, Propose: propose}).Lead)
 			for proposals.Load() < end && getOperation(t, l, id).State == job.OperationRunning {
 				time.Sleep(10 * time.Millisecond)
 				synctest.Wait()
@@ -175,25 +175,25 @@ func TestOperationSurvivesLeaderChanges(t *testing.T) {
 
 // TestConcurrentlyChangedJob has somebody else change jobs between each look and its step.
 func TestConcurrentlyChangedJob(t *testing.T) {
-	fsmtest.RunInBubble(t, func(t *testing.T, l *fsmtest.Log) {
+	fsmtest.RunInVirtualTime(t, func(t *testing.T, l *fsmtest.Log) {
 		const n = 500
 		ids := submitJobs(l, n, nil)
-		id := startOperation(t, l, command.StartOperation{Action: job.BulkCancel, Total: n}, model.Filter{States: []job.State{job.Pending}, Queues: []string{"default"}})
+		id := startOperation(t, l, command.StartOperation{Action: job.BulkCancel, MatchedJobCount: n}, model.Filter{States: []job.State{job.Pending}, Queues: []string{"default"}})
 		round := 0
 		propose := func(ctx context.Context, items ...command.Item) ([]command.Result, error) {
 			if c, ok := items[0].Command.(*command.StepOperation); ok {
 				for i, j := range c.Jobs {
 					switch round++; {
 					case round%5 == 0 && i < 50: // it still fits
-						l.MustApply(&command.SetJob{Job: j, Set: job.Change{Priority: new(round % 10)}})
+						l.MustApply(&command.SetJob{Job: j, Change: job.Change{Priority: new(round % 10)}})
 					case round%7 == 0: // it does not any more
-						l.MustApply(&command.SetJob{Job: j, Set: job.Change{Queue: "other"}})
+						l.MustApply(&command.SetJob{Job: j, Change: job.Change{Queue: "other"}})
 					}
 				}
 			}
 			return l.Propose(ctx, items...)
 		}
-		defer l.StartService(New(Config{Machine: l.Machine, Propose: propose}).Lead)()
+		defer l.StartLeaderService(New(Config{Machine: l.Machine, Propose: propose}).Lead)()
 		o := waitForOperation(t, l, id)
 		moved, cancelled := 0, 0
 		for _, id := range ids {
@@ -216,7 +216,7 @@ func TestCancelOperation(t *testing.T) {
 	runTest(t, func(t *testing.T, l *fsmtest.Log) {
 		const n = 1000
 		submitJobs(l, n, nil)
-		id := startOperation(t, l, command.StartOperation{Action: job.BulkCancel, PerSecond: 100}, model.Filter{})
+		id := startOperation(t, l, command.StartOperation{Action: job.BulkCancel, MaxJobsPerSecond: 100}, model.Filter{})
 		time.Sleep(3 * time.Second)
 		synctest.Wait()
 		l.MustApply(&command.EndOperation{Operation: id})
@@ -233,7 +233,7 @@ func TestOperationsAlternate(t *testing.T) {
 	runTest(t, func(t *testing.T, l *fsmtest.Log) {
 		submitJobs(l, 20_000, nil)
 		submitJobs(l, 10, func(s *job.Spec) { s.Type = "few" })
-		slow := startOperation(t, l, command.StartOperation{Action: job.BulkCancel, PerSecond: 10}, model.Filter{Types: []string{"work"}})
+		slow := startOperation(t, l, command.StartOperation{Action: job.BulkCancel, MaxJobsPerSecond: 10}, model.Filter{Types: []string{"work"}})
 		quick := startOperation(t, l, command.StartOperation{Action: job.BulkCancel}, model.Filter{Types: []string{"few"}})
 		if o := waitForOperation(t, l, quick); o.Done != 10 {
 			t.Errorf("it is %+v", o)
@@ -255,7 +255,7 @@ func TestUnknownFilter(t *testing.T) {
 }
 
 func TestErrorsDoNotBlockOtherOperations(t *testing.T) {
-	fsmtest.RunInBubble(t, func(t *testing.T, l *fsmtest.Log) {
+	fsmtest.RunInVirtualTime(t, func(t *testing.T, l *fsmtest.Log) {
 		submitJobs(l, 300, nil)
 		id := startOperation(t, l, command.StartOperation{Action: job.BulkCancel}, model.Filter{})
 		failures := 0
@@ -265,7 +265,7 @@ func TestErrorsDoNotBlockOtherOperations(t *testing.T) {
 			}
 			return l.Propose(ctx, items...)
 		}
-		defer l.StartService(New(Config{Machine: l.Machine, Propose: propose}).Lead)()
+		defer l.StartLeaderService(New(Config{Machine: l.Machine, Propose: propose}).Lead)()
 		if o := waitForOperation(t, l, id); o.Done != 300 {
 			t.Errorf("it is %+v", o)
 		}
@@ -307,13 +307,13 @@ func TestPermanentErrorFailsTheOperation(t *testing.T) {
 }
 
 func TestPayloadEditWaitsForDiskSpace(t *testing.T) {
-	fsmtest.RunInBubble(t, func(t *testing.T, l *fsmtest.Log) {
+	fsmtest.RunInVirtualTime(t, func(t *testing.T, l *fsmtest.Log) {
 		var low atomic.Bool
 		low.Store(true)
-		defer l.StartService(New(Config{Machine: l.Machine, Propose: l.Propose, DiskLow: low.Load}).Lead)()
+		defer l.StartLeaderService(New(Config{Machine: l.Machine, Propose: l.Propose, DiskLow: low.Load}).Lead)()
 		submitJobs(l, 3, nil)
 		submitJobs(l, 2, func(s *job.Spec) { s.Type = "other" })
-		edit := startOperation(t, l, command.StartOperation{Action: job.BulkSet, Set: job.Change{Payload: job.JSON(`1`)}}, model.Filter{Types: []string{"work"}})
+		edit := startOperation(t, l, command.StartOperation{Action: job.BulkSet, JobChange: job.Change{Payload: job.JSON(`1`)}}, model.Filter{Types: []string{"work"}})
 		cancel := startOperation(t, l, command.StartOperation{Action: job.BulkCancel}, model.Filter{Types: []string{"other"}})
 		if o := waitForOperation(t, l, cancel); o.Done != 2 {
 			t.Errorf("cancellation = %+v", o)

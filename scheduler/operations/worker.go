@@ -127,7 +127,7 @@ func (w *operationWorker) selectJobs(ctx context.Context, o *job.Operation) (err
 	if err := w.service.machine.Flush(ctx); err != nil {
 		return err
 	}
-	w.selectedJobs, w.scannedThroughJobID, err = w.service.machine.Query().SelectJobs(ctx, *w.jobFilter, w.scannedThroughJobID, o.MaxJobID, jobSelectionPageSize, jobSelectionTimeout)
+	w.selectedJobs, w.scannedThroughJobID, err = w.service.machine.Query().SelectJobRevisions(ctx, *w.jobFilter, w.scannedThroughJobID, o.MaxJobID, jobSelectionPageSize, jobSelectionTimeout)
 	return err
 }
 
@@ -152,12 +152,12 @@ func (w *operationWorker) reselectChangedJobs(ctx context.Context, o *job.Operat
 // proposeStep proposes a step: the jobs that were looked at again, and the next ones.
 func (w *operationWorker) proposeStep(ctx context.Context, o *job.Operation, reselected []query.JobRevision) (minDuration time.Duration, err error) {
 	n := w.jobsInNextStep(o, len(reselected))
-	c := &command.StepOperation{Operation: o.ID, Rev: o.Rev, Position: w.scannedThroughJobID}
+	c := &command.StepOperation{Operation: o.ID, ExpectedRev: o.Rev, ScannedThroughID: w.scannedThroughJobID}
 	if err := w.admitIntoStep(ctx, o, append(reselected, w.selectedJobs[:n]...), c); err != nil {
 		return 0, err
 	}
 	if n < len(w.selectedJobs) {
-		c.Position = max(o.Position, w.selectedJobs[n].ID-1)
+		c.ScannedThroughID = max(o.Position, w.selectedJobs[n].ID-1)
 	} else {
 		c.IsLastStep = w.scannedThroughJobID >= o.MaxJobID
 	}
@@ -198,12 +198,12 @@ func (w *operationWorker) admitIntoStep(ctx context.Context, o *job.Operation, s
 				return err
 			default:
 				if rejection := edit.Admit(j); rejection != nil {
-					c.Rejected = append(c.Rejected, job.JobError{Job: x.ID, Message: rejection.Error()})
+					c.RejectedJobs = append(c.RejectedJobs, job.JobError{Job: x.ID, Message: rejection.Error()})
 					continue
 				}
 			}
 		}
-		c.Jobs, c.Revs = append(c.Jobs, x.ID), append(c.Revs, x.Rev)
+		c.Jobs, c.JobRevs = append(c.Jobs, x.ID), append(c.JobRevs, x.Rev)
 	}
 	return nil
 }

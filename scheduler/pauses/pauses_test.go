@@ -27,8 +27,8 @@ func pauseStates(t *testing.T, l *fsmtest.Log) (queue, typ bool) {
 }
 
 func TestPausesExpire(t *testing.T) {
-	fsmtest.RunInBubble(t, func(t *testing.T, l *fsmtest.Log) {
-		stop := l.StartService(New(Config{Machine: l.Machine, Propose: l.Propose}).Lead)
+	fsmtest.RunInVirtualTime(t, func(t *testing.T, l *fsmtest.Log) {
+		stop := l.StartLeaderService(New(Config{Machine: l.Machine, Propose: l.Propose}).Lead)
 		l.MustApply(
 			&command.SetQueue{Queue: "mail", Paused: true, Until: timeFromNow(time.Hour)},
 			&command.PauseType{Name: "email.send", Paused: true, Until: timeFromNow(2 * time.Hour)},
@@ -47,7 +47,7 @@ func TestPausesExpire(t *testing.T) {
 		if _, typ := pauseStates(t, l); !typ {
 			t.Error("the type went on although nobody leads")
 		}
-		defer l.StartService(New(Config{Machine: l.Machine, Propose: l.Propose}).Lead)()
+		defer l.StartLeaderService(New(Config{Machine: l.Machine, Propose: l.Propose}).Lead)()
 		advanceClock(time.Second)
 		if _, typ := pauseStates(t, l); typ {
 			t.Error("the next leader does not end the pause")
@@ -56,7 +56,7 @@ func TestPausesExpire(t *testing.T) {
 }
 
 func TestExtendedPauseContinues(t *testing.T) {
-	fsmtest.RunInBubble(t, func(t *testing.T, l *fsmtest.Log) {
+	fsmtest.RunInVirtualTime(t, func(t *testing.T, l *fsmtest.Log) {
 		first, later := timeFromNow(time.Hour), timeFromNow(3*time.Hour)
 		l.MustApply(
 			&command.SetQueue{Queue: "mail", Paused: true, Until: first},
@@ -70,7 +70,7 @@ func TestExtendedPauseContinues(t *testing.T) {
 		if q, typ := pauseStates(t, l); !q || !typ {
 			t.Errorf("it has ended: queue %t, type %t", !q, !typ)
 		}
-		defer l.StartService(New(Config{Machine: l.Machine, Propose: l.Propose}).Lead)()
+		defer l.StartLeaderService(New(Config{Machine: l.Machine, Propose: l.Propose}).Lead)()
 		advanceClock(2 * time.Hour)
 		if q, typ := pauseStates(t, l); !q || !typ {
 			t.Errorf("after two hours it has ended: queue %t, type %t", !q, !typ)
@@ -85,8 +85,8 @@ func TestExtendedPauseContinues(t *testing.T) {
 }
 
 func TestLimitPauseExpires(t *testing.T) {
-	fsmtest.RunInBubble(t, func(t *testing.T, l *fsmtest.Log) {
-		defer l.StartService(New(Config{Machine: l.Machine, Propose: l.Propose}).Lead)()
+	fsmtest.RunInVirtualTime(t, func(t *testing.T, l *fsmtest.Log) {
+		defer l.StartLeaderService(New(Config{Machine: l.Machine, Propose: l.Propose}).Lead)()
 		l.MustApply(&command.PauseLimit{Key: "tenant:a", Paused: true, Until: timeFromNow(time.Hour)})
 		advanceClock(59 * time.Minute)
 		if x, _ := l.Machine.Limit("tenant:a"); x == nil || x.Paused == nil {
@@ -100,8 +100,8 @@ func TestLimitPauseExpires(t *testing.T) {
 }
 
 func TestCordonExpires(t *testing.T) {
-	fsmtest.RunInBubble(t, func(t *testing.T, l *fsmtest.Log) {
-		defer l.StartService(New(Config{Machine: l.Machine, Propose: l.Propose}).Lead)()
+	fsmtest.RunInVirtualTime(t, func(t *testing.T, l *fsmtest.Log) {
+		defer l.StartLeaderService(New(Config{Machine: l.Machine, Propose: l.Propose}).Lead)()
 		l.MustApply(&command.SetAgent{Agent: job.Agent{ID: "a", Slots: 1, Session: "s", Status: job.AgentReady}})
 		l.MustApply(&command.CordonAgents{IDs: []string{"a"}, Cordoned: true, Until: timeFromNow(time.Hour)})
 		for _, tt := range []struct {

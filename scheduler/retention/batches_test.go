@@ -18,11 +18,11 @@ func TestFinishedBatchesExpire(t *testing.T) {
 			return err == nil
 		}
 		empty := l.MustApply(&command.CreateBatch{})[0].Job
-		open := l.MustApply(&command.CreateBatch{Open: true})[0].Job
+		open := l.MustApply(&command.CreateBatch{KeepOpen: true})[0].Job
 		r := l.MustApply(&command.CreateBatch{Jobs: []command.Submit{*submitCommand(job.Spec{})}})[0]
 		l.MustApply(&command.Cancel{Job: r.Jobs[0]})
 		l.MustApply(&command.SetNamespace{Name: "a"})
-		results, err := l.Propose(t.Context(), command.Item{Namespace: "a", Command: &command.CreateBatch{Open: true}})
+		results, err := l.Propose(t.Context(), command.Item{Namespace: "a", Command: &command.CreateBatch{KeepOpen: true}})
 		if err != nil || results[0].Err != nil {
 			t.Fatal(results, err)
 		}

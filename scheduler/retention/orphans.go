@@ -113,7 +113,7 @@ func (s *Service) deleteChildRuns(ctx context.Context, parents []job.ID) (skippe
 			}
 			more = len(children) == maxDeletesPerCommand
 			for _, child := range children {
-				ids, size, after = append(ids, child.ID), size+child.Bytes, child.ID
+				ids, size, after = append(ids, child.ID), size+child.StoredBytes, child.ID
 				if len(ids) < maxDeletesPerCommand && size < maxDeletedRunBytesPerEntry {
 					continue
 				}

@@ -52,9 +52,9 @@ func wantStoredRuns(t *testing.T, l *fsmtest.Log, want int) {
 func TestDeletingRunDeletesDescendants(t *testing.T) {
 	for _, mode := range []string{"while leading", "interrupted and restored"} {
 		t.Run(mode, func(t *testing.T) {
-			fsmtest.RunInBubble(t, func(t *testing.T, l *fsmtest.Log) {
+			fsmtest.RunInVirtualTime(t, func(t *testing.T, l *fsmtest.Log) {
 				lead := New(Config{Machine: l.Machine, Propose: l.Propose, SchedulerFeedIndex: func() uint64 { return 0 }}).Lead
-				stop := l.StartService(lead)
+				stop := l.StartLeaderService(lead)
 				defer func() { stop() }()
 				l.MustApply(&command.SetWorkflow{Name: "w", Source: []byte("steps: []")})
 				roots := startChildRuns(l, 0, 0)
@@ -74,7 +74,7 @@ func TestDeletingRunDeletesDescendants(t *testing.T) {
 					advanceClock(pauseBetweenSweepPages + time.Millisecond)
 					stop()
 					l.Restore(l.Backup())
-					stop = l.StartService(lead)
+					stop = l.StartLeaderService(lead)
 				}
 				advanceClock(time.Duration(rounds) * time.Second)
 				wantStoredRuns(t, l, 2)
@@ -99,7 +99,7 @@ func TestOpenOrphanIsDeletedAfterItEnds(t *testing.T) {
 }
 
 func TestLargeOrphansAreDeletedInSeveralEntries(t *testing.T) {
-	fsmtest.RunInBubble(t, func(t *testing.T, l *fsmtest.Log) {
+	fsmtest.RunInVirtualTime(t, func(t *testing.T, l *fsmtest.Log) {
 		l.MustApply(&command.SetWorkflow{Name: "w", Source: []byte("steps: []")})
 		root := startChildRuns(l, 0)
 		input := job.JSON(`"` + string(bytes.Repeat([]byte("x"), maxDeletedRunBytesPerEntry/16)) + `"`)

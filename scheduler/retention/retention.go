@@ -76,7 +76,7 @@ func (s *Service) sweepJobs(ctx context.Context, cache *expiryBlockCache) (read,
 		if err != nil || next == 0 {
 			return read, removed, err
 		}
-		q.After = next
+		q.AfterID = next
 		if !ctxutil.Sleep(ctx, pauseBetweenSweepPages) {
 			return read, removed, nil
 		}
@@ -140,10 +140,10 @@ func (s *Service) pruneStickyKeys(ctx context.Context) error {
 		keep = 2 * job.Hour
 	}
 	before := job.TimeOf(wallclock.Now()).Add(-keep)
-	if !s.machine.HasStickyKeysBefore(before) {
+	if !s.machine.HasPrunableStickyKeys(before) {
 		return nil
 	}
-	_, err := s.propose(ctx, command.Item{Command: &command.ForgetSticky{Before: before}})
+	_, err := s.propose(ctx, command.Item{Command: &command.ForgetSticky{UnusedSince: before}})
 	return err
 }
 
@@ -156,7 +156,7 @@ func (s *Service) trimFeedLoop(ctx context.Context, _ uint64) error {
 		if !ok || through == 0 {
 			continue
 		}
-		if _, err := s.propose(ctx, command.Item{Command: &command.TrimFeed{Through: through}}); err != nil && ctx.Err() == nil {
+		if _, err := s.propose(ctx, command.Item{Command: &command.TrimFeed{ThroughIndex: through}}); err != nil && ctx.Err() == nil {
 			s.log.ErrorContext(ctx, "feed not trimmed", obs.Err(err))
 		}
 	}

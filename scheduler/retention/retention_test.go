@@ -17,9 +17,9 @@ import (
 // runTest runs a test in a bubble, with a service that leads.
 func runTest(t *testing.T, f func(t *testing.T, l *fsmtest.Log)) {
 	t.Helper()
-	fsmtest.RunInBubble(t, func(t *testing.T, l *fsmtest.Log) {
+	fsmtest.RunInVirtualTime(t, func(t *testing.T, l *fsmtest.Log) {
 		t.Helper()
-		defer l.StartService(New(Config{Machine: l.Machine, Propose: l.Propose, SchedulerFeedIndex: func() uint64 { return 0 }}).Lead)()
+		defer l.StartLeaderService(New(Config{Machine: l.Machine, Propose: l.Propose, SchedulerFeedIndex: func() uint64 { return 0 }}).Lead)()
 		f(t, l)
 	})
 }
@@ -101,7 +101,7 @@ func TestSweepsSoonerWithBacklog(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			return q.Counts[job.Cancelled]
+			return q.CountsByState[job.Cancelled]
 		}
 		end(sweepPageSize)
 		advanceClock(35 * time.Second)
@@ -127,7 +127,7 @@ func TestAgentIsPrunedAfterADay(t *testing.T) {
 		for _, id := range []string{"gone", "here"} {
 			l.MustApply(&command.SetAgent{Agent: job.Agent{ID: id, Name: id, Slots: 1, Status: job.AgentReady, Session: id, Node: "n1"}})
 		}
-		l.MustApply(&command.AgentGone{ID: "gone", Session: "gone", Status: job.AgentDisconnected})
+		l.MustApply(&command.AgentGone{AgentKey: "gone", Session: "gone", Status: job.AgentDisconnected})
 		advanceClock(23 * time.Hour)
 		if n := len(l.Machine.Agents()); n != 2 {
 			t.Errorf("%d agents are known after 23 hours", n)
@@ -145,17 +145,17 @@ type largeFeedMachine struct{ *fsm.Machine }
 func (largeFeedMachine) FeedTrimIndex(uint64) (uint64, bool) { return 1000, true }
 
 func TestFeedIsNotTrimmedPastTheLeader(t *testing.T) {
-	fsmtest.RunInBubble(t, func(t *testing.T, l *fsmtest.Log) {
+	fsmtest.RunInVirtualTime(t, func(t *testing.T, l *fsmtest.Log) {
 		last := l.MustApply(submitCommand(job.Spec{}))[0].Index
 		var feedIndex atomic.Uint64
-		defer l.StartService(New(Config{Machine: largeFeedMachine{l.Machine}, Propose: l.Propose, SchedulerFeedIndex: feedIndex.Load}).Lead)()
+		defer l.StartLeaderService(New(Config{Machine: largeFeedMachine{l.Machine}, Propose: l.Propose, SchedulerFeedIndex: feedIndex.Load}).Lead)()
 		advanceClock(20 * time.Second)
-		if first := l.Machine.Feed().FirstEvent(); first.Index != 0 {
+		if first := l.Machine.Feed().OldestCursor(); first.Index != 0 {
 			t.Errorf("the feed begins after %s, and the leader has heard of nothing", first)
 		}
 		feedIndex.Store(last)
 		advanceClock(20 * time.Second)
-		if first := l.Machine.Feed().FirstEvent(); first.Index != last-1 {
+		if first := l.Machine.Feed().OldestCursor(); first.Index != last-1 {
 			t.Errorf("the feed begins after %s, want %d", first, last-1)
 		}
 	})

@@ -82,7 +82,7 @@ func TestMostSpecificRuleWins(t *testing.T) {
 // TestLongRetainedJobsAreNotReread keeps jobs of one queue for longer than others: a sweep
 // must not read all of them every minute.
 func TestLongRetainedJobsAreNotReread(t *testing.T) {
-	fsmtest.RunInBubble(t, func(t *testing.T, l *fsmtest.Log) {
+	fsmtest.RunInVirtualTime(t, func(t *testing.T, l *fsmtest.Log) {
 		var read atomic.Int64
 		s := New(Config{Machine: l.Machine, Propose: l.Propose, SchedulerFeedIndex: func() uint64 { return 0 }})
 		s.queryFinishedJobs = func(ctx context.Context, q query.FinishedJobsQuery) ([]query.FinishedJob, job.ID, error) {
@@ -90,7 +90,7 @@ func TestLongRetainedJobsAreNotReread(t *testing.T) {
 			read.Add(int64(len(rows)))
 			return rows, next, err
 		}
-		defer l.StartService(s.Lead)()
+		defer l.StartLeaderService(s.Lead)()
 		l.MustApply(&command.SetRetention{Queue: "kept", Retention: completedRetention(4 * job.Hour)})
 		setDurationSetting(l, "retention_completed", job.Minute)
 		const n = 3000 // enough for segments
@@ -113,8 +113,8 @@ func TestLongRetainedJobsAreNotReread(t *testing.T) {
 			t.Errorf("in an hour %d jobs were read, of which there are %d and none is to be forgotten", got, n)
 		}
 		advanceClock(3 * time.Hour)
-		if q, err := l.Machine.Queue("kept"); err != nil || q.Counts[job.Completed] != 0 {
-			t.Errorf("after four hours there are %+v, %v", q.Counts, err)
+		if q, err := l.Machine.Queue("kept"); err != nil || q.CountsByState[job.Completed] != 0 {
+			t.Errorf("after four hours there are %+v, %v", q.CountsByState, err)
 		}
 		// Others of the same blocks are still found in time.
 		id := submitAndFinish(l, "", job.Spec{})

@@ -49,7 +49,7 @@ func TestFinishedRunsExpire(t *testing.T) {
 }
 
 func TestUnexpiredRunsAreNotReread(t *testing.T) {
-	fsmtest.RunInBubble(t, func(t *testing.T, l *fsmtest.Log) {
+	fsmtest.RunInVirtualTime(t, func(t *testing.T, l *fsmtest.Log) {
 		const all = 2*maxDeletesPerCommand + 7
 		l.MustApply(&command.SetWorkflow{Name: "w", Source: []byte("steps: []")})
 		var starts []command.Command

@@ -29,7 +29,7 @@ type Machine interface {
 	Queues() []record.QueueInfo
 	Namespaces() []fsm.NamespaceInfo
 	FeedTrimIndex(waitsSeen uint64) (through uint64, ok bool)
-	HasStickyKeysBefore(at job.Time) bool
+	HasPrunableStickyKeys(at job.Time) bool
 	Query() *query.Reader
 	Feed() *feed.Feed
 	CostEstimator() *cost.Estimator

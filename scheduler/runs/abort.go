@@ -51,7 +51,7 @@ func isDefinitionError(err error) bool {
 // It does not use the definition, so compensation and finally steps do not run. A run that has
 // ended fails again only if it was asked to resume, because its parent may be waiting for that.
 func (t *leaderTerm) abortTransition(ctx context.Context, r *job.Run, cause error) (*transition, error) {
-	c := &command.AdvanceRun{Run: r.ID, ExpectedTransition: r.TransitionCount, Transition: model.RunTransition{ConsumedMessages: len(r.Inbox), Status: r.RunStatus}}
+	c := &command.AdvanceRun{Run: r.ID, ExpectedTransitionCount: r.TransitionCount, Transition: model.RunTransition{ConsumedMessages: len(r.Inbox), Status: r.RunStatus}}
 	w := &runEnv{term: t, ctx: ctx, run: r, now: t.wallNow()}
 	if h := &c.Transition.Status; !h.State.Ended() || r.HasMessage(job.RunCompensate) || r.HasMessage(job.RunRetry) {
 		h.State, h.Outcome, h.EndedAt, h.Error = job.RunFailed, job.RunFailed, w.now, runErrorForAbort(cause)
@@ -84,10 +84,10 @@ func runErrorForAbort(cause error) *job.RunError {
 func (t *leaderTerm) abortStep(c *command.AdvanceRun, open *job.RunStep, w *runEnv) {
 	const reason = "the run was aborted"
 	runErr := &job.RunError{Step: open.ID, Kind: "stopped", Message: reason}
-	c.Transition.Status.EndedSteps++
+	c.Transition.Status.EndedStepCount++
 	step := job.RunStep{
 		ID: open.ID, State: job.StepCancelled, Job: open.Job, Run: open.Run, StartCount: open.StartCount, Branch: open.Branch,
-		StartedAt: open.StartedAt, EndedAt: w.now, EndOrder: c.Transition.Status.EndedSteps, Error: runErr,
+		StartedAt: open.StartedAt, EndedAt: w.now, EndOrder: c.Transition.Status.EndedStepCount, Error: runErr,
 	}
 	if open.Job != 0 || open.Run != 0 {
 		t.addCancellation(c, &workflow.Cancellation{Job: open.Job, Run: open.Run, Reason: reason}, w)

@@ -17,7 +17,7 @@ func (h *harness) trackLargestTransition() *int {
 	h.SetRejectHook(func(items []command.Item) error {
 		for i := range items {
 			if _, ok := items[i].Command.(*command.AdvanceRun); ok {
-				*largest = max(*largest, items[i].Size())
+				*largest = max(*largest, items[i].MaxEncodedSize())
 			}
 		}
 		return nil
@@ -95,7 +95,7 @@ func TestRejectedTransitionFailsOnlyItsRun(t *testing.T) {
 		bad := ids[numShards]
 		b.SetRejectHook(func(items []command.Item) error {
 			for _, it := range items {
-				if c, ok := it.Command.(*command.AdvanceRun); ok && c.Run == bad && len(c.Jobs) > 0 {
+				if c, ok := it.Command.(*command.AdvanceRun); ok && c.Run == bad && len(c.JobsToSubmit) > 0 {
 					return job.Errorf(job.TooLarge, "command_too_large", "too large")
 				}
 			}

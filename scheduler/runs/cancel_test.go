@@ -61,7 +61,7 @@ func TestCancellationBehindLargeResults(t *testing.T) {
 				var written atomic.Int64
 				b.SetRejectHook(func(items []command.Item) error {
 					for i := range items {
-						written.Add(int64(items[i].Size()))
+						written.Add(int64(items[i].MaxEncodedSize()))
 					}
 					return nil
 				})

@@ -186,7 +186,7 @@ func (d *Definitions) NewRunSpecWithin(ctx context.Context, namespace, name stri
 		version = row.Version
 	}
 	if !row.HasVersion(version) {
-		return nil, fsm.ErrNoVersion(row, version)
+		return nil, fsm.ErrNoWorkflowVersion(row, version)
 	}
 	def, err := d.Get(ctx, key, version)
 	if err != nil {

@@ -31,8 +31,8 @@ func TestOpenChildRunPreventsWorkflowDeletion(t *testing.T) {
 		b.stopTerm()
 		b.Restore(b.Backup())
 		b.startTerm()
-		if w := b.Machine.Workflow("other"); w.Runs != (job.RunCounts{}) || w.OpenChildren != 2 {
-			b.t.Errorf("runs = %v, open children = %d; want none and 2", w.Runs, w.OpenChildren)
+		if w := b.Machine.Workflow("other"); w.Runs != (job.RunCounts{}) || w.OpenChildRunCount != 2 {
+			b.t.Errorf("runs = %v, open children = %d; want none and 2", w.Runs, w.OpenChildRunCount)
 		}
 		b.wantRunOutcome(id, job.RunCompleted, "")
 		b.MustApply(&command.DeleteWorkflow{Name: "other"})
@@ -49,7 +49,7 @@ func TestRetryOfChildOfDeletedWorkflowFailsStep(t *testing.T) {
 
 		// A transition that was computed before the deletion cannot reopen the child.
 		child := b.getRun(b.getRun(id).Step("a").Run)
-		reopen := &command.AdvanceRun{Run: child.ID, ExpectedTransition: child.TransitionCount, Transition: model.RunTransition{Status: job.RunStatus{State: job.RunRunning}}}
+		reopen := &command.AdvanceRun{Run: child.ID, ExpectedTransitionCount: child.TransitionCount, Transition: model.RunTransition{Status: job.RunStatus{State: job.RunRunning}}}
 		b.wantRejected(reopen, "workflow_not_found")
 
 		b.retryRun(id)

@@ -33,8 +33,8 @@ func mustWaitForDisk(x *transition, level disk.Level) bool {
 	if level == disk.OK || level == disk.Low && c.Msgsize() <= maxLowDiskTransitionBytes || x.isAbort || x.isMinimalStop {
 		return false
 	}
-	rows := len(c.Transition.Steps) + len(c.Transition.EndedItems) + len(c.StopJobs) + len(c.StopRuns)
-	return !isStoppingOrCancelled(x.runBefore) || len(c.Jobs)+len(c.Runs) > 0 || c.Msgsize() > stopTransitionBaseBytes+rows*stopTransitionBytesPerRow
+	rows := len(c.Transition.Steps) + len(c.Transition.EndedItems) + len(c.JobsToCancel) + len(c.ChildMessages)
+	return !isStoppingOrCancelled(x.runBefore) || len(c.JobsToSubmit)+len(c.RunsToStart) > 0 || c.Msgsize() > stopTransitionBaseBytes+rows*stopTransitionBytesPerRow
 }
 
 // isStoppingOrCancelled reports whether r is stopping or has a cancellation in its inbox. Compensation and finally
@@ -75,15 +75,15 @@ func replaceOutputsWithInboxRefs(c *command.AdvanceRun, inbox []job.RunMessage) 
 			return
 		}
 		if i, ok := messages[&(*output)[0]]; ok && len(*output) == len(inbox[i].Payload) {
-			ref.Message, *output = i, nil
-			c.Outputs = append(c.Outputs, ref)
+			ref.InboxIndex, *output = i, nil
+			c.OutputRefs = append(c.OutputRefs, ref)
 		}
 	}
 	for i := range c.Transition.Steps {
-		refer(&c.Transition.Steps[i].Output, command.InboxOutput{Index: i})
+		refer(&c.Transition.Steps[i].Output, command.InboxOutput{TargetIndex: i})
 	}
 	for i := range c.Transition.EndedItems {
-		refer(&c.Transition.EndedItems[i].Output, command.InboxOutput{Index: i, Item: true})
+		refer(&c.Transition.EndedItems[i].Output, command.InboxOutput{TargetIndex: i, TargetIsItem: true})
 	}
 }
 

@@ -163,7 +163,7 @@ func (t *leaderTerm) matchNextEvents(ctx context.Context, m *eventMatcher, from 
 	events, err := sub.Poll(ctx)
 	at := sub.Cursor()
 	if feed.IsTrimmed(err) {
-		at, err = t.Machine.Feed().FirstEvent(), nil
+		at, err = t.Machine.Feed().OldestCursor(), nil
 		t.failWaitsAfterFeedGap(ctx, m, types, at)
 	}
 	lists := make(map[job.EventType][]*eventWait)

@@ -100,7 +100,7 @@ func (w *eventWaitRegistry) setRunWaits(r *job.Run, want []workflow.Action, inhe
 		st := find(want[i].Step)
 		x := w.find(r.ID, st)
 		if x == nil {
-			x = &eventWait{run: waitingRun{r.ID, r.Namespace, r.Workflow, r.Version}, stepID: st.ID, stepAttempt: st.StartCount, startLogIndex: st.WaitIndex, fromEarlierLeader: inherited}
+			x = &eventWait{run: waitingRun{r.ID, r.Namespace, r.Workflow, r.Version}, stepID: st.ID, stepAttempt: st.StartCount, startLogIndex: st.WaitStartLogIndex, fromEarlierLeader: inherited}
 			w.add(x, want[i].Event.Types)
 		}
 		next = append(next, x)
@@ -118,7 +118,7 @@ func (w *eventWaitRegistry) setRunWaits(r *job.Run, want []workflow.Action, inhe
 // find returns the wait of a step, or nil. The caller holds w.mu.
 func (w *eventWaitRegistry) find(run job.ID, st *job.RunStep) *eventWait {
 	for _, x := range w.waitsByRun[run] {
-		if x.stepID == st.ID && x.stepAttempt == st.StartCount && x.startLogIndex == st.WaitIndex {
+		if x.stepID == st.ID && x.stepAttempt == st.StartCount && x.startLogIndex == st.WaitStartLogIndex {
 			return x
 		}
 	}

@@ -120,7 +120,7 @@ func (t *leaderTerm) transitionFromMemory(r *job.Run, b *budget.Budget) *transit
 	}
 	ctx := context.Background()
 	x, err := t.transitionFor(ctx, r, &runEnv{term: t, ctx: ctx, run: r, now: t.wallNow(), memoryOnly: true, inlineBudget: b})
-	if err != nil || b.Err() != nil || x == nil || mustWaitForDisk(x, t.DiskLevel()) || len(x.command.StopJobs)+len(x.command.StopRuns) > maxStopsPerEntry {
+	if err != nil || b.Err() != nil || x == nil || mustWaitForDisk(x, t.DiskLevel()) || len(x.command.JobsToCancel)+len(x.command.ChildMessages) > maxStopsPerEntry {
 		return nil
 	}
 	return x

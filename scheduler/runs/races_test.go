@@ -105,7 +105,7 @@ func TestRunIsRequeuedAfterError(t *testing.T) {
 			}
 			return []string{"a"}
 		}})
-		b.stopTerm = b.StartService(s.Lead)
+		b.stopTerm = b.StartLeaderService(s.Lead)
 		id := b.startRun("{}")
 		synctest.Wait()
 		time.Sleep(runRetryDelay)
@@ -228,7 +228,7 @@ func TestRejectedTransitionIsNotRetriedImmediately(t *testing.T) {
 			}
 			return b.Propose(ctx, items...)
 		}
-		b.stopTerm = b.StartService(New(Config{Machine: b.Machine, Propose: propose, Definitions: b.definitions}).Lead)
+		b.stopTerm = b.StartLeaderService(New(Config{Machine: b.Machine, Propose: propose, Definitions: b.definitions}).Lead)
 		synctest.Wait()
 		b.startRun("{}")
 		synctest.Wait()

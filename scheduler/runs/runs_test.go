@@ -59,7 +59,7 @@ func runTestInBothModes(t *testing.T, source string, f func(b *harness)) {
 
 func runTestOnce(t *testing.T, source string, prepared bool, f func(b *harness)) {
 	t.Helper()
-	fsmtest.RunInBubble(t, func(t *testing.T, l *fsmtest.Log) {
+	fsmtest.RunInVirtualTime(t, func(t *testing.T, l *fsmtest.Log) {
 		b := &harness{Log: l, t: t, usePrepareHook: prepared, failingJobTypes: map[string]bool{}, definitions: NewDefinitions(l.Machine, workflow.Options{ParseSubmission: parseSubmission}, 0)}
 		d, problems := b.definitions.Parse(t.Context(), []byte(source))
 		if d == nil {
@@ -87,7 +87,7 @@ func (h *harness) startTerm() {
 	if h.usePrepareHook {
 		h.SetPrepareHook(s.Prepare)
 	}
-	h.service, h.stopTerm = s, h.StartService(s.Lead)
+	h.service, h.stopTerm = s, h.StartLeaderService(s.Lead)
 }
 
 func (h *harness) startRun(input string) job.ID {

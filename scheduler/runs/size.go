@@ -111,15 +111,15 @@ func (t *leaderTerm) withInboxPrefix(ctx context.Context, r *job.Run) (*job.Run,
 			break
 		}
 		m := &prefix.Inbox[i]
-		if m.SpillNumber != 0 {
-			row, err := t.Machine.RunItem(ctx, model.SpillRef(r.ID, m.SpillNumber))
+		if m.SpilledPayloadRow != 0 {
+			row, err := t.Machine.RunItem(ctx, model.SpillRef(r.ID, m.SpilledPayloadRow))
 			if err != nil {
 				return nil, err
 			}
 			if row == nil { // an earlier leader's transition has consumed the message since r was read
 				return nil, fmt.Errorf("the output of step %s is no longer in the inbox", m.Step)
 			}
-			m.Payload, m.SpillNumber = row.Output, 0
+			m.Payload, m.SpilledPayloadRow = row.Output, 0
 		}
 		size += len(m.Payload) + inboxMessageOverheadBytes
 	}
@@ -129,17 +129,17 @@ func (t *leaderTerm) withInboxPrefix(ctx context.Context, r *job.Run) (*job.Run,
 // stopsExceedEntry reports whether the jobs and runs that c stops are too large to be rewritten by one
 // log entry.
 func (t *leaderTerm) stopsExceedEntry(ctx context.Context, c *command.AdvanceRun) bool {
-	if len(c.StopJobs)+len(c.StopRuns) <= maxStopsPerEntry {
+	if len(c.JobsToCancel)+len(c.ChildMessages) <= maxStopsPerEntry {
 		return false
 	}
 	size := 0
-	for i := 0; i < len(c.StopJobs) && size <= maxStoppedBytesPerEntry; i++ {
-		if j, err := t.Machine.Job(ctx, c.StopJobs[i]); err == nil {
+	for i := 0; i < len(c.JobsToCancel) && size <= maxStoppedBytesPerEntry; i++ {
+		if j, err := t.Machine.Job(ctx, c.JobsToCancel[i]); err == nil {
 			size += j.Msgsize()
 		}
 	}
-	for i := 0; i < len(c.StopRuns) && size <= maxStoppedBytesPerEntry; i++ {
-		if r, err := t.Machine.WorkflowRun(ctx, c.StopRuns[i].Run); err == nil {
+	for i := 0; i < len(c.ChildMessages) && size <= maxStoppedBytesPerEntry; i++ {
+		if r, err := t.Machine.WorkflowRun(ctx, c.ChildMessages[i].Run); err == nil {
 			size += r.Msgsize()
 		}
 	}
@@ -159,15 +159,15 @@ func (t *leaderTerm) proposeStopsInChunks(ctx context.Context, x *transition) bo
 	add := func(c command.Command) {
 		items = append(items, command.Item{Namespace: x.runBefore.Namespace, Command: c})
 	}
-	for _, id := range c.StopJobs {
+	for _, id := range c.JobsToCancel {
 		add(&command.Cancel{Job: id, Reason: fmt.Sprintf("run %d stops", c.Run)})
 	}
-	c.StopJobs = nil
-	c.StopRuns = slices.DeleteFunc(c.StopRuns, func(s command.ChildRunMessage) bool {
-		if s.Step == nil { // others become the child of a step, atomically with the transition
+	c.JobsToCancel = nil
+	c.ChildMessages = slices.DeleteFunc(c.ChildMessages, func(s command.ChildRunMessage) bool {
+		if s.NewParentStep == nil { // others become the child of a step, atomically with the transition
 			add(&command.TellRun{Run: s.Run, Message: job.RunMessage{Kind: s.Kind, Text: s.Text}})
 		}
-		return s.Step == nil
+		return s.NewParentStep == nil
 	})
 	for part := range slices.Chunk(items, maxStopsPerEntry) {
 		results, err := t.Propose(ctx, part...)

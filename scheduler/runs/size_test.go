@@ -92,7 +92,7 @@ func TestManyJobsAreCancelledInParts(t *testing.T) {
 		id := b.startRun("{}")
 		time.Sleep(time.Minute)
 		b.SetRejectHook(func(items []command.Item) error {
-			if c, ok := items[0].Command.(*command.AdvanceRun); len(items) > maxStopsPerEntry || ok && len(c.StopJobs) > maxStopsPerEntry {
+			if c, ok := items[0].Command.(*command.AdvanceRun); len(items) > maxStopsPerEntry || ok && len(c.JobsToCancel) > maxStopsPerEntry {
 				b.t.Errorf("too many jobs are cancelled in one entry")
 			}
 			return nil
@@ -119,7 +119,7 @@ func TestPrepareLimitsTheWholeEntry(t *testing.T) {
 		b.service.Prepare(items)
 		size := 0
 		for i := range items {
-			size += items[i].Size()
+			size += items[i].MaxEncodedSize()
 		}
 		if size < 400<<10 || size > 2*maxPreparedTransitionBytes {
 			b.t.Errorf("the prepared entry has %d bytes", size)

@@ -37,7 +37,7 @@ func (t *leaderTerm) throttleBulk(s *runShard, x *transition) {
 	if !x.advancesBulkLoop() || t.wallNow().Sub(job.Time(t.lastNonBulkTransitionAt.Load())).Duration().Abs() > bulkThrottleWindow { // the wall clock may jump
 		return
 	}
-	delay := max(0, time.Until(s.nextBulkStartAt)) + time.Duration(len(x.command.Jobs)+len(x.command.Runs))*bulkItemInterval
+	delay := max(0, time.Until(s.nextBulkStartAt)) + time.Duration(len(x.command.JobsToSubmit)+len(x.command.RunsToStart))*bulkItemInterval
 	s.nextBulkStartAt = time.Now().Add(delay)
 	if delay >= minThrottleDelay {
 		s.throttleRun(x.runBefore.Namespace, x.runBefore.ID, delay)

@@ -282,7 +282,7 @@ func isNoop(r *job.Run, t *workflow.Transition) bool {
 // buildCommand makes the command of a turn.
 func (t *leaderTerm) buildCommand(ctx context.Context, x *transition, change *workflow.Transition, w *runEnv, limit transitionBudget) error {
 	r := x.runBefore
-	c := &command.AdvanceRun{Run: r.ID, ExpectedTransition: r.TransitionCount, Transition: change.RunTransition}
+	c := &command.AdvanceRun{Run: r.ID, ExpectedTransitionCount: r.TransitionCount, Transition: change.RunTransition}
 	x.command = c
 	fail := func(step string, item int64, e *job.RunError) {
 		e.Step, e.Item = step, item
@@ -298,9 +298,9 @@ func (t *leaderTerm) buildCommand(ctx context.Context, x *transition, change *wo
 			fail(j.Step, j.Item, &job.RunError{Kind: "invalid", Message: err.Error()})
 			continue
 		}
-		submit.Step = &job.StepRef{Run: r.ID, Step: j.Step, Item: j.Item}
-		c.Jobs = append(c.Jobs, *submit)
-		if err := limit.chargeStart(c.Jobs[len(c.Jobs)-1].Msgsize()); err != nil {
+		submit.RunStep = &job.StepRef{Run: r.ID, Step: j.Step, Item: j.Item}
+		c.JobsToSubmit = append(c.JobsToSubmit, *submit)
+		if err := limit.chargeStart(c.JobsToSubmit[len(c.JobsToSubmit)-1].Msgsize()); err != nil {
 			return err
 		}
 	}
@@ -317,7 +317,7 @@ func (t *leaderTerm) buildCommand(ctx context.Context, x *transition, change *wo
 			fail(child.Step, child.Item, e)
 			continue
 		}
-		c.Runs = append(c.Runs, *spec)
+		c.RunsToStart = append(c.RunsToStart, *spec)
 		if err := limit.chargeStart(spec.Msgsize()); err != nil {
 			return err
 		}
@@ -327,7 +327,7 @@ func (t *leaderTerm) buildCommand(ctx context.Context, x *transition, change *wo
 	}
 	for _, reopen := range change.Reopen {
 		of := &job.StepRef{Run: r.ID, Step: reopen.Step, Item: reopen.Item}
-		c.StopRuns = append(c.StopRuns, command.ChildRunMessage{Run: reopen.Run, Kind: reopen.MessageKind, Step: of})
+		c.ChildMessages = append(c.ChildMessages, command.ChildRunMessage{Run: reopen.Run, Kind: reopen.MessageKind, NewParentStep: of})
 	}
 	for i := range change.Cancel {
 		t.addCancellation(c, &change.Cancel[i], w)
@@ -338,7 +338,7 @@ func (t *leaderTerm) buildCommand(ctx context.Context, x *transition, change *wo
 			reason = fmt.Sprintf("run %d was paused", r.ID)
 		}
 		for _, id := range w.runningChildRuns() {
-			c.StopRuns = append(c.StopRuns, command.ChildRunMessage{Run: id, Kind: change.Propagate, Text: reason})
+			c.ChildMessages = append(c.ChildMessages, command.ChildRunMessage{Run: id, Kind: change.Propagate, Text: reason})
 		}
 	}
 	return w.firstErr
@@ -348,10 +348,10 @@ func (t *leaderTerm) buildCommand(ctx context.Context, x *transition, change *wo
 func (t *leaderTerm) addCancellation(c *command.AdvanceRun, x *workflow.Cancellation, w *runEnv) {
 	add := func(id, run job.ID) {
 		if id != 0 {
-			c.StopJobs = append(c.StopJobs, id)
+			c.JobsToCancel = append(c.JobsToCancel, id)
 		}
 		if run != 0 {
-			c.StopRuns = append(c.StopRuns, command.ChildRunMessage{Run: run, Kind: job.RunCancel, Text: x.Reason})
+			c.ChildMessages = append(c.ChildMessages, command.ChildRunMessage{Run: run, Kind: job.RunCancel, Text: x.Reason})
 		}
 	}
 	if x.Job != 0 || x.Run != 0 {

@@ -89,7 +89,7 @@ func (b *triggerBatch) flush(ctx context.Context, through uint64) bool {
 		}
 	}
 	if through > 0 || len(b.triggerErrors) > 0 {
-		_, ok = b.term.proposeIdempotent(ctx, command.Item{Command: &command.SeenEvents{Through: through, Errors: b.triggerErrors}})
+		_, ok = b.term.proposeIdempotent(ctx, command.Item{Command: &command.SeenEvents{ThroughIndex: through, Errors: b.triggerErrors}})
 	}
 	b.startRunItems, b.firings, b.triggerErrors, b.sizeBytes, b.cursorNeedsSave = nil, nil, nil, 0, through == 0
 	return ok

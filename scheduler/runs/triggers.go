@@ -137,7 +137,7 @@ func (t *leaderTerm) runTriggersUntilChanged(ctx context.Context) error {
 		case ctx.Err() != nil:
 			return nil //nolint:nilerr // the term is over
 		case feed.IsTrimmed(err):
-			first := t.Machine.Feed().FirstEvent()
+			first := t.Machine.Feed().OldestCursor()
 			out.reportFeedGap(ctx, list, sub.Cursor(), first)
 			sub = t.Machine.Feed().SubscribeIncludingTrimmed(first, types...)
 		case err != nil && !timedOut:

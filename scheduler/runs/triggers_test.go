@@ -126,7 +126,7 @@ func (h *harness) growFeed(size int64) {
 func (h *harness) trimFeed(waitsSeen uint64) int64 {
 	h.t.Helper()
 	if through, ok := h.Machine.FeedTrimIndex(waitsSeen); ok {
-		h.MustApply(&command.TrimFeed{Through: through})
+		h.MustApply(&command.TrimFeed{ThroughIndex: through})
 	}
 	if err := h.Machine.Flush(h.t.Context()); err != nil {
 		h.t.Fatal(err)

@@ -39,7 +39,7 @@ func newWakeupQueue() *wakeupQueue { return &wakeupQueue{headChanged: make(chan 
 type wakeupHeap []query.DueRun
 
 func (w wakeupHeap) Len() int           { return len(w) }
-func (w wakeupHeap) Less(i, j int) bool { return w[i].At < w[j].At }
+func (w wakeupHeap) Less(i, j int) bool { return w[i].WakeAt < w[j].WakeAt }
 func (w wakeupHeap) Swap(i, j int)      { w[i], w[j] = w[j], w[i] }
 
 // Push and Pop implement heap.Interface.
@@ -57,7 +57,7 @@ func (q *wakeupQueue) schedule(when, now job.Time, id job.ID) {
 	q.mu.Lock()
 	first := false
 	if when < max(q.loadedThrough, now.Add(wakeupLookahead)) {
-		heap.Push(&q.heap, query.DueRun{ID: id, At: when})
+		heap.Push(&q.heap, query.DueRun{ID: id, WakeAt: when})
 		first = q.heap[0].ID == id
 	}
 	q.mu.Unlock()
@@ -76,7 +76,7 @@ func (q *wakeupQueue) popDue(now job.Time) (id job.ID, wait time.Duration) {
 	if len(q.heap) == 0 {
 		return 0, time.Hour
 	}
-	if left := q.heap[0].At.Sub(now); left > 0 {
+	if left := q.heap[0].WakeAt.Sub(now); left > 0 {
 		return 0, min(left.Duration(), time.Second) // the wall clock may jump
 	}
 	return heap.Pop(&q.heap).(query.DueRun).ID, 0 //nolint:forcetypeassert // by this file only
@@ -142,17 +142,17 @@ func (t *leaderTerm) loadWakeups(ctx context.Context, after *query.DueRun, horiz
 		}
 		now := t.wallNow()
 		for _, x := range list {
-			if x.At <= now {
+			if x.WakeAt <= now {
 				t.enqueueRun(x.ID)
 			} else {
-				t.wakeups.schedule(x.At, now, x.ID)
+				t.wakeups.schedule(x.WakeAt, now, x.ID)
 			}
 			*after = x
 		}
 		if len(list) < wakeupPageSize {
 			// All that wait for a time are read again, also those whose time has come: by a clock
 			// that is set back it hasn't. Those that had their turn are not among them.
-			*after = query.DueRun{At: model.WakeImmediately, ID: math.MaxInt64}
+			*after = query.DueRun{WakeAt: model.WakeImmediately, ID: math.MaxInt64}
 			return nil
 		}
 	}

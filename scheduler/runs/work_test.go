@@ -92,7 +92,7 @@ func TestCostlyOutputChecksAreSpreadOverTransitions(t *testing.T) {
 func TestCostlyAdmissionIsSpreadOverTransitions(t *testing.T) {
 	runTestOnce(t, `{workflow: w, steps: [{foreach: "${{ range(100) }}", limit: 100, workflow: other, with: {a: `+costlyValue+`}}]}`, false, func(b *harness) {
 		b.setWorkflow("other", "input: {a: "+costlySchema+"}, steps: [{log: x}]")
-		largest := b.trackMaxTransitionMeasure(func(c *command.AdvanceRun) int { return len(c.Runs) })
+		largest := b.trackMaxTransitionMeasure(func(c *command.AdvanceRun) int { return len(c.RunsToStart) })
 		b.wantRunOutcome(b.startRun("{}"), job.RunCompleted, "")
 		if n := largest(); n == 0 || n == 100 {
 			b.t.Errorf("one transition started %d runs", n)

@@ -28,7 +28,7 @@ func newTermWithSchedules(b *testing.B, n int) (t *leaderTerm, start job.Time) {
 		}
 		model.NormalizeScheduleSpec(&s)
 		commands = append(commands, &command.SetSchedule{
-			Name: fmt.Sprint("schedule-", i), Spec: s, Anchor: start, Cursor: start, Next: start.Add(job.Minute),
+			Name: fmt.Sprint("schedule-", i), Spec: s, IntervalAnchor: start, TickCursor: start, NextTickAt: start.Add(job.Minute),
 		})
 		if len(commands) == cap(commands) || i == n-1 {
 			l.MustApply(commands...)

@@ -29,7 +29,7 @@ func (d *tickDecider) decide() []command.Command {
 	row := d.schedule
 	if row.Paused {
 		if row.PausedUntil != 0 && row.PausedUntil <= d.now {
-			d.add(&command.PauseSchedule{Name: row.Name, Rev: row.Rev})
+			d.add(&command.PauseSchedule{Name: row.Name, ExpectedRev: row.Rev})
 		}
 		return d.commands
 	}
@@ -41,7 +41,7 @@ func (d *tickDecider) decide() []command.Command {
 		if exclusive && row.Open > 0 {
 			d.applyOverlapPolicy(t.Planned)
 		} else {
-			d.addTick(&command.Tick{Planned: t.Planned, Through: t.Through, Count: t.Count, AtLeast: t.AtLeast, Action: t.Action, Reason: t.Reason})
+			d.addTick(&command.Tick{Planned: t.Planned, LastPlanned: t.Through, Count: t.Count, CountIsLowerBound: t.CountIsLowerBound, Action: t.Action, Reason: t.Reason})
 		}
 		if exclusive {
 			break // what follows depends on what this one does
@@ -96,9 +96,9 @@ func (d *tickDecider) describeOpenJobs() string {
 
 // addTick fills in the fields that all ticks have, and adds c to the commands.
 func (d *tickDecider) addTick(c *command.Tick) {
-	c.Schedule, c.Rev, c.Count = d.schedule.Name, d.schedule.Rev, max(1, c.Count)
-	c.After, d.tickCursor = d.tickCursor, max(c.Planned, c.Through)
-	c.Next = due.Next(d.cronRule, d.tickCursor)
+	c.Schedule, c.ScheduleRev, c.Count = d.schedule.Name, d.schedule.Rev, max(1, c.Count)
+	c.RequiredCursor, d.tickCursor = d.tickCursor, max(c.Planned, c.LastPlanned)
+	c.NextTickAt = due.Next(d.cronRule, d.tickCursor)
 	d.add(c)
 }
 

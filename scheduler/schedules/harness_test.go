@@ -24,7 +24,7 @@ type harness struct {
 // runTest runs a test in a bubble, with a service that leads.
 func runTest(t *testing.T, f func(b *harness)) {
 	t.Helper()
-	fsmtest.RunInBubble(t, func(t *testing.T, l *fsmtest.Log) {
+	fsmtest.RunInVirtualTime(t, func(t *testing.T, l *fsmtest.Log) {
 		t.Helper()
 		b := &harness{Log: l, t: t, service: New(Config{Machine: l.Machine, Propose: l.Propose})}
 		b.startTerm()
@@ -35,7 +35,7 @@ func runTest(t *testing.T, f func(b *harness)) {
 
 // startTerm begins a term.
 func (h *harness) startTerm() {
-	h.stopTerm = h.StartService(h.service.Lead)
+	h.stopTerm = h.StartLeaderService(h.service.Lead)
 	synctest.Wait()
 }
 

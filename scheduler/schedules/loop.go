@@ -157,7 +157,7 @@ func (t *leaderTerm) addScheduleCommands(ctx context.Context, x *scheduleEntry, 
 		}
 		item := command.Item{Namespace: row.Namespace, Command: c}
 		r.items, r.sources = append(r.items, item), append(r.sources, commandSource{x, at})
-		r.sizeBytes += item.Size() + t.machine.CostEstimator().ExpandedBytes(&item)
+		r.sizeBytes += item.MaxEncodedSize() + t.machine.CostEstimator().ExpandedBytes(&item)
 	}
 }
 
@@ -193,7 +193,7 @@ func (a *jobOrRunAdmission) applyToTick(c *command.Tick) {
 		c.Action, c.Reason = job.TickSkipped, a.rejectReason
 		return
 	}
-	c.Run, c.Keys = a.runSpec, a.templateKeys
+	c.RunSpec, c.TemplateKeys = a.runSpec, a.templateKeys
 }
 
 // admitJobOrRun admits a schedule's job or run. Its type or workflow may have changed since the schedule
@@ -265,7 +265,7 @@ func (t *leaderTerm) handleResults(ctx context.Context, r *tickBatch, results []
 // proposed again in a tight loop.
 func (t *leaderTerm) skipRejectedTick(ctx context.Context, namespace string, c *command.Tick, cause *job.Error) {
 	skip := *c
-	skip.Action, skip.Reason, skip.Run = job.TickSkipped, cause.Message, nil
+	skip.Action, skip.Reason, skip.RunSpec = job.TickSkipped, cause.Message, nil
 	t.log.WarnContext(ctx, "tick rejected and skipped", obs.Schedule(c.Schedule), obs.Err(cause))
 	if results, err := t.propose(ctx, command.Item{Namespace: namespace, Command: &skip}); err != nil || results[0].Err != nil {
 		ctxutil.Sleep(ctx, retryDelay)
@@ -290,9 +290,9 @@ func (t *leaderTerm) updateDueTime(x *scheduleEntry) {
 		x.dueAt = maxTime // addScheduleCommands has logged the error
 		return
 	}
-	next := due.Next(rule, max(row.TickCursor, row.PausedThrough))
+	next := due.Next(rule, max(row.TickCursor, row.LastResumedAt))
 	switch {
-	case row.PausedThrough > row.TickCursor && due.Next(rule, row.TickCursor) != next:
+	case row.LastResumedAt > row.TickCursor && due.Next(rule, row.TickCursor) != next:
 		x.dueAt = 0 // what fell into the pause is to be recorded
 	case next == 0:
 		x.dueAt = maxTime

@@ -86,7 +86,7 @@ func nextDueTime(row *job.Schedule) job.Time {
 		return row.PausedUntil
 	case row.Agent != "":
 		return maxTime
-	case row.PausedThrough > row.TickCursor && row.Next != 0 && row.Next <= row.PausedThrough:
+	case row.LastResumedAt > row.TickCursor && row.Next != 0 && row.Next <= row.LastResumedAt:
 		return 0
 	case row.Next == 0:
 		return maxTime

@@ -136,7 +136,7 @@ func TestSmallTickDoesNotWaitWithItsBatch(t *testing.T) {
 		b.putSchedule("large", "@every 10s", func(s *job.ScheduleSpec) { s.Template, s.Workflow = job.Template{}, "w" })
 		b.putSchedule("small", "@every 10s", nil)
 		b.SetRejectHook(func(items []command.Item) error {
-			if slices.ContainsFunc(items, func(it command.Item) bool { return it.Size() > largePayloadBytes }) {
+			if slices.ContainsFunc(items, func(it command.Item) bool { return it.MaxEncodedSize() > largePayloadBytes }) {
 				return command.ErrDiskFull
 			}
 			return nil

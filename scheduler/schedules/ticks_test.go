@@ -33,7 +33,7 @@ func (h *harness) putSchedule(name, expression string, change func(*job.Schedule
 	if err != nil {
 		h.t.Fatal(err)
 	}
-	h.applyCommands(&command.SetSchedule{Name: name, Spec: s, Rev: row.Rev, Anchor: now, Cursor: now, Next: due.Next(rule, now)})
+	h.applyCommands(&command.SetSchedule{Name: name, Spec: s, ExpectedRev: row.Rev, IntervalAnchor: now, TickCursor: now, NextTickAt: due.Next(rule, now)})
 	return h.getSchedule(name)
 }
 
@@ -66,7 +66,7 @@ func (h *harness) tickHistory(name string) (all []string) {
 		if x.Count > 1 {
 			text += fmt.Sprint(" ", x.Count)
 		}
-		if x.AtLeast {
+		if x.CountIsLowerBound {
 			text += "+"
 		}
 		all = append(all, text)
@@ -190,7 +190,7 @@ func TestTicks(t *testing.T) {
 	})
 	t.Run("one whose expressions no node can read leaves the others alone", func(t *testing.T) {
 		runTest(t, func(b *harness) {
-			b.applyCommands(&command.SetSchedule{Name: "bad", Cursor: 1, Next: 2, Spec: job.ScheduleSpec{Expressions: []string{"nonsense"}, Template: job.Template{Spec: normalizedSpec(job.Spec{})}}})
+			b.applyCommands(&command.SetSchedule{Name: "bad", TickCursor: 1, NextTickAt: 2, Spec: job.ScheduleSpec{Expressions: []string{"nonsense"}, Template: job.Template{Spec: normalizedSpec(job.Spec{})}}})
 			b.putSchedule("s", "@every 10s", nil)
 			b.advanceClock(10 * time.Second)
 			b.wantTickHistory("s", "fired 00:00:10")
@@ -460,7 +460,7 @@ func TestCancelRunningAfterChangeToWorkflow(t *testing.T) {
 		spec := row.ScheduleSpec
 		spec.Template, spec.Workflow = job.Template{}, "w"
 		b.applyCommands(&command.SetWorkflow{Name: "w", Source: []byte("workflow: w")})
-		b.applyCommands(&command.SetSchedule{Name: "s", Rev: row.Rev, Spec: spec})
+		b.applyCommands(&command.SetSchedule{Name: "s", ExpectedRev: row.Rev, Spec: spec})
 
 		b.advanceClock(10 * time.Second)
 		b.wantJobState(open, job.Cancelled)
@@ -563,12 +563,12 @@ func TestCancelRunningAfterALargeBackfill(t *testing.T) {
 			backfill := &command.RunSchedule{Schedule: "s"}
 			b.putSchedule("s", "@every 10s", func(s *job.ScheduleSpec) {
 				if s.Overlap = job.OverlapCancelRunning; workflow != "" {
-					s.Template, s.Workflow, backfill.Run = job.Template{}, workflow, &job.RunSpec{Workflow: workflow, Version: 1}
+					s.Template, s.Workflow, backfill.RunSpec = job.Template{}, workflow, &job.RunSpec{Workflow: workflow, Version: 1}
 				}
 			})
 			const open = job.MaxOpenJobs + cancelPageSize + 1
 			for i := range open {
-				backfill.Times = append(backfill.Times, job.Time(1000*(i+1)))
+				backfill.BackfillTimes = append(backfill.BackfillTimes, job.Time(1000*(i+1)))
 			}
 			b.applyCommands(backfill)
 			first := b.getSchedule("s").ID + 1

@@ -157,7 +157,7 @@ func (w *callWorkload) callPlain(ctx context.Context, r *rand.Rand, x *callRecor
 	}
 	if resp.StatusCode == http.StatusOK {
 		x.answers = []api.CallAnswer{{Agent: x.agent, Outcome: job.Completed.String(), Result: text}}
-		x.end = &api.CallEnd{Reason: "answered", Asked: 1}
+		x.end = &api.CallEnd{Reason: "answered", CalledAgentCount: 1}
 		return
 	}
 	var p struct {

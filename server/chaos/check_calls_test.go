@@ -123,19 +123,19 @@ func (r *callRecord) endProblems() (problems []string) {
 	ok := false
 	switch r.end.Reason {
 	case "answered":
-		ok = len(r.end.Silent) == 0
+		ok = len(r.end.UnresponsiveAgents) == 0
 	case "enough":
 		ok = r.opts.Enough > 0 && len(r.answers) >= r.opts.Enough
 	case "timeout":
-		ok = r.elapsed >= r.opts.Timeout && len(r.end.Silent) > 0
+		ok = r.elapsed >= r.opts.Timeout && len(r.end.UnresponsiveAgents) > 0
 	case "stalled":
-		ok = r.opts.IdleTimeout > 0 && r.elapsed >= r.opts.IdleTimeout && len(r.end.Silent) > 0
+		ok = r.opts.IdleTimeout > 0 && r.elapsed >= r.opts.IdleTimeout && len(r.end.UnresponsiveAgents) > 0
 	}
-	if !ok || len(r.answers)+len(r.end.Silent) != r.end.Asked {
+	if !ok || len(r.answers)+len(r.end.UnresponsiveAgents) != r.end.CalledAgentCount {
 		problems = append(problems, fmt.Sprintf("it is said to have ended like this: %+v; there were %d answers", *r.end, len(r.answers)))
 	}
 	for _, a := range r.answers {
-		if slices.Contains(r.end.Silent, a.Agent) {
+		if slices.Contains(r.end.UnresponsiveAgents, a.Agent) {
 			problems = append(problems, fmt.Sprintf("agent %s has answered, and is said to be silent", a.Agent))
 		}
 	}

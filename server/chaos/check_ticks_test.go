@@ -345,5 +345,5 @@ func sameTick(h *job.Tick, t tickEvent) bool {
 	if action == job.TickCaughtUp {
 		action = job.TickFired
 	}
-	return action == t.action && h.Planned == t.from && to == t.to && int64(h.Count) == t.count && h.AtLeast == t.atLeast && h.At == t.at
+	return action == t.action && h.Planned == t.from && to == t.to && int64(h.Count) == t.count && h.CountIsLowerBound == t.atLeast && h.At == t.at
 }

@@ -22,7 +22,7 @@ func TestCheckCalls(t *testing.T) {
 		}
 		return out
 	}
-	answered := &api.CallEnd{Reason: "answered", Asked: 1}
+	answered := &api.CallEnd{Reason: "answered", CalledAgentCount: 1}
 	none := []api.CallAnswer{}
 	tests := []struct {
 		name  string
@@ -35,15 +35,15 @@ func TestCheckCalls(t *testing.T) {
 		{"of another agent", callRecord{agent: "a2", answers: []api.CallAnswer{answer("a1", "t")}, end: answered}, activity("a1", "begin", "end"), "17 17"},
 		{"one that nobody gave", callRecord{answers: []api.CallAnswer{answer("a1", "t")}, end: answered}, nil, "17"},
 		{"begun by two", callRecord{answers: []api.CallAnswer{answer("a1", "t")}, end: answered}, append(activity("a2", "begin", "end"), activity("a1", "begin", "end")...), "17"},
-		{"all were asked", callRecord{broadcast: true, answers: []api.CallAnswer{answer("a1", "t"), answer("a2", "t")}, end: &api.CallEnd{Reason: "answered", Asked: 2}}, append(activity("a2", "begin", "end"), activity("a1", "begin", "end")...), ""},
+		{"all were asked", callRecord{broadcast: true, answers: []api.CallAnswer{answer("a1", "t"), answer("a2", "t")}, end: &api.CallEnd{Reason: "answered", CalledAgentCount: 2}}, append(activity("a2", "begin", "end"), activity("a1", "begin", "end")...), ""},
 		{"one of all has begun it twice", callRecord{broadcast: true, answers: []api.CallAnswer{answer("a1", "t")}, end: answered}, activity("a1", "begin", "begin", "end"), "17"},
 		{"refused, and begun", callRecord{errorCode: "agent_busy"}, activity("a1", "begin", "end"), "17"},
 		{"no answer, and begun", callRecord{errorCode: client.CodeNoResponse}, activity("a1", "begin", "end"), ""},
 		{"nobody waits", callRecord{errorCode: client.CodeNoResponse}, activity("a1", "begin"), "17"},
 		{"no end", callRecord{answers: []api.CallAnswer{answer("a1", "t")}}, activity("a1", "begin", "end"), "17"},
-		{"answered, and somebody silent", callRecord{answers: none, end: &api.CallEnd{Reason: "answered", Asked: 1, Silent: []string{"a1"}}}, nil, "17"},
-		{"out of time", callRecord{elapsed: 2 * time.Second, end: &api.CallEnd{Reason: "timeout", Asked: 1, Silent: []string{"a1"}}}, nil, ""},
-		{"out of time too early", callRecord{elapsed: time.Millisecond, end: &api.CallEnd{Reason: "timeout", Asked: 1, Silent: []string{"a1"}}}, nil, "17"},
+		{"answered, and somebody silent", callRecord{answers: none, end: &api.CallEnd{Reason: "answered", CalledAgentCount: 1, UnresponsiveAgents: []string{"a1"}}}, nil, "17"},
+		{"out of time", callRecord{elapsed: 2 * time.Second, end: &api.CallEnd{Reason: "timeout", CalledAgentCount: 1, UnresponsiveAgents: []string{"a1"}}}, nil, ""},
+		{"out of time too early", callRecord{elapsed: time.Millisecond, end: &api.CallEnd{Reason: "timeout", CalledAgentCount: 1, UnresponsiveAgents: []string{"a1"}}}, nil, "17"},
 		{"a part is missing", callRecord{wantParts: 2, receivedParts: []callPart{{"t", "a1", 2}}, answers: []api.CallAnswer{answer("a1", "t")}, end: answered}, activity("a1", "begin", "end"), "17 17"},
 		{"all parts", callRecord{wantParts: 2, receivedParts: []callPart{{"t", "a1", 1}, {"t", "a1", 2}}, answers: []api.CallAnswer{answer("a1", "t")}, end: answered}, activity("a1", "begin", "end"), ""},
 	}

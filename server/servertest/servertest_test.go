@@ -57,7 +57,7 @@ func TestTypedCalls(t *testing.T) {
 		}
 	}
 	all, err := client.Broadcast[int](t.Context(), node.Client, "count", nil, client.CallOptions{})
-	if err != nil || all.Asked != 2 || all.Results["good"] != 3 || all.Failures["bad"] == nil {
+	if err != nil || all.CalledAgentCount != 2 || all.Results["good"] != 3 || all.Failures["bad"] == nil {
 		t.Errorf("got %+v, %v", all, err)
 	}
 }

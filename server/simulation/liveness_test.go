@@ -234,7 +234,7 @@ func (v *namespaceView) jobCauses(j *job.Job) (causes []string) {
 		}
 		// A job waits for a failed dependency to be retried if its policy is "wait", or if it was
 		// retried itself. The API does not show the latter.
-		awaitingRetry := slices.Contains(model.CopyRelations(dependency).AwaitingRetry, j.ID)
+		awaitingRetry := slices.Contains(model.CopyRelations(dependency).DependentsAwaitingRetry, j.ID)
 		if !dependency.State.Terminal() || awaitingRetry && dependency.State != job.Completed {
 			causes = append(causes, id.String())
 		}
@@ -254,7 +254,7 @@ func (v *namespaceView) pendingCauses(j *job.Job) (causes []string) {
 	}
 	for _, r := range j.Rate {
 		pausablePaths = append(pausablePaths, "/v1/limits/"+url.PathEscape(r.Key))
-		if v.node.Load().machine.NextRateStart(job.KeyOf(j.Namespace, r.Key)) > time.Now().Add(time.Minute).UnixMicro() {
+		if v.node.Load().machine.NextRateStartMicros(job.KeyOf(j.Namespace, r.Key)) > time.Now().Add(time.Minute).UnixMicro() {
 			causes = append(causes, r.Key)
 		}
 	}

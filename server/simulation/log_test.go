@@ -152,7 +152,7 @@ func (l *recordedLog) checkCounters(m *fsm.Machine, index uint64) {
 func (l *recordedLog) restore(ctx context.Context, m cluster.Machine, path string, info backupfile.Info) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	base, err := fsm.NextCounterBase(max(l.index, info.Index, uint64(max(info.LastID, m.LastID()))), time.Now())
+	base, err := fsm.NextCounterBase(max(l.index, info.AppliedIndex, uint64(max(info.LastID, m.LastID()))), time.Now())
 	if err != nil {
 		return err
 	}
@@ -276,8 +276,8 @@ func (c *fakeConsensus) bootstrap() error {
 	if c.cfg.Machine.ClusterID() != "" {
 		return nil
 	}
-	e := command.Entry{Time: job.TimeOf(time.Now()), Version: c.cfg.Version, Items: []command.Item{
-		{Command: &command.Migrate{To: schema.NewestVersion}}, {Command: &command.Init{ClusterID: "simulation"}},
+	e := command.Entry{LeaderTime: job.TimeOf(time.Now()), WriterVersion: c.cfg.Version, Items: []command.Item{
+		{Command: &command.Migrate{ToVersion: schema.NewestVersion}}, {Command: &command.Init{ClusterID: "simulation"}},
 	}}
 	data, err := e.Append(nil)
 	if err == nil {

@@ -80,7 +80,7 @@ func (v *view) statusLine(now time.Time) styledLine {
 		return styledLine{text, tcell.StyleDefault.Foreground(color.Red).Reverse(true)}
 	}
 	text := fmt.Sprintf("q quit   s sort (%s)   ↑↓ scroll (%d of %s)   %s",
-		typeSortOrders[v.sortOrderIndex].name, v.visibleTypeRowCount, textutil.Plural(len(v.Stats.Types)+v.Stats.MoreTypes, "type"), v.FetchedAt.Format(time.TimeOnly))
+		typeSortOrders[v.sortOrderIndex].name, v.visibleTypeRowCount, textutil.Plural(len(v.Stats.Types)+v.Stats.OmittedTypeCount, "type"), v.FetchedAt.Format(time.TimeOnly))
 	return styledLine{text, tcell.StyleDefault.Dim(true)}
 }
 
@@ -93,7 +93,7 @@ func (v *view) summaryLines(width, maxItems int) (all []styledLine) {
 	agents, jobs := v.Overview.Agents, v.Stats.Counts
 	nodes, textColor := nodeSummaryText(v.Cluster)
 	add(textColor, "nodes      %s", nodes)
-	add(color.Default, "agents     %d ready with %s, %d cordoned, %d draining, %d away", agents.Ready, textutil.Plural(agents.Slots, "slot"), agents.Cordoned, agents.Draining, agents.Away)
+	add(color.Default, "agents     %d ready with %s, %d cordoned, %d draining, %d away", agents.Ready, textutil.Plural(agents.Slots, "slot"), agents.Cordoned, agents.Draining, agents.Offline)
 	add(color.Default, "jobs       %s active, %s pending, %s scheduled",
 		output.FormatThousands(jobs[job.Dispatched]+jobs[job.Running]), output.FormatThousands(jobs[job.Pending]), output.FormatThousands(jobs[job.Scheduled]))
 	all = append(all, styledLine{})

@@ -109,16 +109,16 @@ func (m *Machine) Apply(entries []fsm.Entry) ([][]command.Result, error) {
 		if err != nil {
 			return nil, fmt.Errorf("log entry %d: %w", e.Index, err)
 		}
-		if d.Time < m.State.LastEntryTime || e.Term < m.State.AppliedTerm {
+		if d.LeaderTime < m.State.LastEntryTime || e.Term < m.State.AppliedTerm {
 			return nil, errors.New("time or term went back")
 		}
 		for _, it := range d.Items {
 			if m.shouldReject != nil && m.shouldReject(it.Command) {
-				return nil, fmt.Errorf("log entry %d: %w", e.Index, &command.UnknownKindError{Kind: it.Command.Kind(), Version: d.Version})
+				return nil, fmt.Errorf("log entry %d: %w", e.Index, &command.UnknownKindError{Kind: it.Command.Kind(), WriterVersion: d.WriterVersion})
 			}
 		}
 		out[i] = m.State.apply(e.Index, d.Items)
-		m.State.AppliedIndex, m.State.AppliedTerm, m.State.LastEntryTime = e.Index, e.Term, d.Time
+		m.State.AppliedIndex, m.State.AppliedTerm, m.State.LastEntryTime = e.Index, e.Term, d.LeaderTime
 	}
 	close(m.appliedSignal)
 	m.appliedSignal = make(chan struct{})
@@ -145,7 +145,7 @@ func (s *State) apply(index uint64, items []command.Item) []command.Result {
 		case *command.Init:
 			s.ClusterID = c.ClusterID
 		case *command.Migrate:
-			s.SchemaVersion = c.To
+			s.SchemaVersion = c.ToVersion
 		}
 		if id != "" {
 			if s.ResultByRequestID == nil {

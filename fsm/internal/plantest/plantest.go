@@ -12,7 +12,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/schema"
 )
 
-var update = flag.Bool("update", false, "rewrite the golden files")
+var updateGolden = flag.Bool("update", false, "rewrite the golden files")
 
 const goldenPath = "testdata/plans.txt"
 
@@ -27,7 +27,7 @@ func OpenDB(t testing.TB) *database.DB {
 		t.Fatal(err)
 	}
 	t.Cleanup(db.Close)
-	if err := db.Write(database.WriteOptions{MigrateTo: schema.NewestVersion}, func(*database.Tx) error { return nil }); err != nil {
+	if err := db.Write(database.WriteOptions{MigrateToVersion: schema.NewestVersion}, func(*database.Tx) error { return nil }); err != nil {
 		t.Fatal(err)
 	}
 	return db
@@ -57,7 +57,7 @@ func Check(t *testing.T, queries []Query) {
 			t.Fatalf("%s: %v", q.SQL, err)
 		}
 	}
-	if *update {
+	if *updateGolden {
 		if err := os.WriteFile(goldenPath, []byte(out.String()), 0o600); err != nil {
 			t.Fatal(err)
 		}

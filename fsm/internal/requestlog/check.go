@@ -22,15 +22,15 @@ func Check(ctx context.Context, q database.Queryer, lastIndex uint64, lastID job
 		}
 		good := index > 0 && uint64(index) <= lastIndex //nolint:gosec // positive
 		at, err := decodeResults(index, doc, func(at requestTime, x *storedResult) {
-			good = good && x.expiresAt >= at.requestClock && x.expiresAt-at.requestClock <= maxRequestTTL && idsWereIssued(lastID, &x.result, x.partCount)
+			good = good && x.expiresAt >= at.expiryClock && x.expiresAt-at.expiryClock <= maxRequestTTL && idsWereIssued(lastID, &x.firstPartResult, x.partCount)
 		})
 		if err != nil {
 			return err
 		}
-		if !good || at.requestClock < before || at.requestClock > job.Duration(at.time) || at.time < 0 || at.time > record.MaxTimestamp {
+		if !good || at.expiryClock < before || at.expiryClock > job.Duration(at.entryTime) || at.entryTime < 0 || at.entryTime > record.MaxTimestamp {
 			return fmt.Errorf("the request ids of log entry %d are none that were recorded", index)
 		}
-		before = at.requestClock
+		before = at.expiryClock
 		return nil
 	})
 }

@@ -12,8 +12,8 @@ import (
 // requestTime is when an entry with requests was recorded: by its own time, and by the
 // clock of the Log.
 type requestTime struct {
-	time         job.Time
-	requestClock job.Duration
+	entryTime   job.Time
+	expiryClock job.Duration
 }
 
 // requestKey stands for the id of a request: half of its SHA-256.
@@ -30,12 +30,12 @@ func (k *requestKey) hash() uint32 { return binary.BigEndian.Uint32(k[:]) }
 // storedResult is what is remembered of a request: the result of one of its parts, or of
 // many in a row of which each made the job after the one before.
 type storedResult struct {
-	key       requestKey
-	digest    [16]byte
-	firstPart uint32
-	partCount uint32       // parts, at least one
-	expiresAt job.Duration // by the clock of the Log
-	result    command.Result
+	key             requestKey
+	requestDigest   [16]byte
+	firstPart       uint32
+	partCount       uint32       // parts, at least one
+	expiresAt       job.Duration // by the clock of the Log
+	firstPartResult command.Result
 }
 
 // isJobOnlyResult reports whether a result contains only the ID of a new job.
@@ -43,14 +43,14 @@ func isJobOnlyResult(r *command.Result) bool {
 	return r.Err == nil && len(r.Jobs) == 0 && r.AffectedCount == 0 && !r.Existing && r.DedupOutcome == 0 && !r.Replayed && r.LastLogLineSeq == 0
 }
 
-// covers reports whether the answer is one to a part.
-func (s *storedResult) covers(part uint32) bool {
+// coversPart reports whether the answer is one to a part.
+func (s *storedResult) coversPart(part uint32) bool {
 	return part >= s.firstPart && part-s.firstPart < s.partCount
 }
 
 // resultFor returns the answer to a part that it has.
 func (s *storedResult) resultFor(part uint32) command.Result {
-	r := s.result
+	r := s.firstPartResult
 	if part != s.firstPart {
 		r.Job += job.ID(part - s.firstPart)
 	}
@@ -58,13 +58,13 @@ func (s *storedResult) resultFor(part uint32) command.Result {
 	return r
 }
 
-// appendResult adds an answer to a list, as a part of the last one when it follows it.
-func appendResult(list []storedResult, x *storedResult) []storedResult {
+// appendOrMergeResult adds an answer to a list, as a part of the last one when it follows it.
+func appendOrMergeResult(list []storedResult, x *storedResult) []storedResult {
 	if n := len(list); n > 0 {
 		last := &list[n-1]
-		if last.key == x.key && last.firstPart+last.partCount == x.firstPart && last.expiresAt == x.expiresAt && last.digest == x.digest &&
-			last.result.Index == x.result.Index && last.result.Job != 0 && last.result.Job+job.ID(last.partCount) == x.result.Job &&
-			isJobOnlyResult(&last.result) && isJobOnlyResult(&x.result) {
+		if last.key == x.key && last.firstPart+last.partCount == x.firstPart && last.expiresAt == x.expiresAt && last.requestDigest == x.requestDigest &&
+			last.firstPartResult.Index == x.firstPartResult.Index && last.firstPartResult.Job != 0 && last.firstPartResult.Job+job.ID(last.partCount) == x.firstPartResult.Job &&
+			isJobOnlyResult(&last.firstPartResult) && isJobOnlyResult(&x.firstPartResult) {
 			last.partCount++
 			return list
 		}
@@ -72,8 +72,8 @@ func appendResult(list []storedResult, x *storedResult) []storedResult {
 	return append(list, *x)
 }
 
-// requestFormat is the first byte of a stored row of answers.
-const requestFormat = 1
+// rowFormatVersion is the first byte of a stored row of answers.
+const rowFormatVersion = 1
 
 // What the result of an answer is stored as.
 const (
@@ -88,16 +88,16 @@ var errMalformedRequestRow = errors.New("a row of request ids is malformed")
 // times come, for each: key, digest, first part, parts, how long it is kept, and the
 // result.
 func encodeResults(at requestTime, list []storedResult) ([]byte, error) {
-	b := binary.AppendVarint([]byte{requestFormat}, int64(at.time))
-	b = binary.AppendVarint(b, int64(at.requestClock))
+	b := binary.AppendVarint([]byte{rowFormatVersion}, int64(at.entryTime))
+	b = binary.AppendVarint(b, int64(at.expiryClock))
 	for i := range list {
 		x := &list[i]
 		b = append(b, x.key[:]...)
-		b = append(b, x.digest[:]...)
+		b = append(b, x.requestDigest[:]...)
 		b = binary.AppendUvarint(b, uint64(x.firstPart))
 		b = binary.AppendUvarint(b, uint64(x.partCount))
-		b = binary.AppendVarint(b, int64(x.expiresAt-at.requestClock))
-		r := x.result
+		b = binary.AppendVarint(b, int64(x.expiresAt-at.expiryClock))
+		r := x.firstPartResult
 		r.Index, r.Dispatched, r.Run, r.Transitioned = 0, false, 0, false // the row's; see command.Result
 		switch {
 		case isJobOnlyResult(&r):
@@ -133,20 +133,20 @@ func areConsecutive(jobs []job.ID) bool {
 // decodeResults calls f with every answer of a row, which is another one after f has
 // returned. It returns when the row was recorded.
 func decodeResults(index int64, b []byte, f func(at requestTime, x *storedResult)) (at requestTime, _ error) {
-	r := resultReader{buf: b}
-	if r.byte() != requestFormat {
+	r := resultReader{unread: b}
+	if r.byte() != rowFormatVersion {
 		return at, errMalformedRequestRow
 	}
-	at = requestTime{time: job.Time(r.varint()), requestClock: job.Duration(r.varint())}
+	at = requestTime{entryTime: job.Time(r.varint()), expiryClock: job.Duration(r.varint())}
 	var x storedResult
-	for len(r.buf) > 0 && !r.malformed {
+	for len(r.unread) > 0 && !r.malformed {
 		x = storedResult{}
 		copy(x.key[:], r.bytes(len(x.key)))
-		copy(x.digest[:], r.bytes(len(x.digest)))
+		copy(x.requestDigest[:], r.bytes(len(x.requestDigest)))
 		x.firstPart, x.partCount = r.uint32(), r.uint32()
-		x.expiresAt = at.requestClock + job.Duration(r.varint())
-		r.result(&x.result)
-		x.result.Index = uint64(index) //nolint:gosec // a log index
+		x.expiresAt = at.expiryClock + job.Duration(r.varint())
+		r.readResult(&x.firstPartResult)
+		x.firstPartResult.Index = uint64(index) //nolint:gosec // a log index
 		if r.malformed || x.partCount == 0 {
 			break
 		}
@@ -160,17 +160,17 @@ func decodeResults(index int64, b []byte, f func(at requestTime, x *storedResult
 
 // resultReader decodes a row. It sets malformed if the data is truncated or invalid.
 type resultReader struct {
-	buf       []byte
+	unread    []byte
 	malformed bool
 }
 
 func (r *resultReader) bytes(n int) []byte {
-	if len(r.buf) < n {
-		r.malformed, r.buf = true, nil
+	if len(r.unread) < n {
+		r.malformed, r.unread = true, nil
 		return nil
 	}
-	x := r.buf[:n]
-	r.buf = r.buf[n:]
+	x := r.unread[:n]
+	r.unread = r.unread[n:]
 	return x
 }
 
@@ -182,22 +182,22 @@ func (r *resultReader) byte() byte {
 }
 
 func (r *resultReader) uvarint() uint64 {
-	x, n := binary.Uvarint(r.buf)
+	x, n := binary.Uvarint(r.unread)
 	if n <= 0 {
-		r.malformed, r.buf = true, nil
+		r.malformed, r.unread = true, nil
 		return 0
 	}
-	r.buf = r.buf[n:]
+	r.unread = r.unread[n:]
 	return x
 }
 
 func (r *resultReader) varint() int64 {
-	x, n := binary.Varint(r.buf)
+	x, n := binary.Varint(r.unread)
 	if n <= 0 {
-		r.malformed, r.buf = true, nil
+		r.malformed, r.unread = true, nil
 		return 0
 	}
-	r.buf = r.buf[n:]
+	r.unread = r.unread[n:]
 	return x
 }
 
@@ -207,24 +207,24 @@ func (r *resultReader) uint32() uint32 {
 	return uint32(x) //nolint:gosec // checked
 }
 
-func (r *resultReader) result(to *command.Result) {
+func (r *resultReader) readResult(to *command.Result) {
 	switch kind := r.byte(); kind {
 	case encodingJobID:
 		to.Job = job.ID(r.uvarint()) //nolint:gosec // what was an id is one
 	case encodingJobRange, encodingFullResult:
 		var first, n uint64
 		if kind == encodingJobRange {
-			if first, n = r.uvarint(), r.uvarint(); n > command.MaxItems {
+			if first, n = r.uvarint(), r.uvarint(); n > command.MaxItemsPerEntry {
 				r.malformed = true
 				return
 			}
 		}
-		rest, err := to.UnmarshalMsg(r.buf)
+		rest, err := to.UnmarshalMsg(r.unread)
 		if err != nil {
-			r.malformed, r.buf = true, nil
+			r.malformed, r.unread = true, nil
 			return
 		}
-		r.buf = rest
+		r.unread = rest
 		for i := range n {
 			to.Jobs = append(to.Jobs, job.ID(first+i)) //nolint:gosec // what was an id is one
 		}

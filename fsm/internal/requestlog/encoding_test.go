@@ -23,13 +23,13 @@ func TestResultEncodingKeepsAllFields(t *testing.T) {
 		}
 		var want command.Result
 		reflect.ValueOf(&want).Elem().FieldByIndex(f.Index).Set(reflect.ValueOf(set[f.Name]))
-		b, err := encodeResults(requestTime{}, []storedResult{{partCount: 1, result: want}})
+		b, err := encodeResults(requestTime{}, []storedResult{{partCount: 1, firstPartResult: want}})
 		if err != nil {
 			t.Fatal(err)
 		}
 		if _, err := decodeResults(0, b, func(_ requestTime, x *storedResult) {
-			if !reflect.DeepEqual(x.result, want) {
-				t.Errorf("%s: %+v became %+v", f.Name, want, x.result)
+			if !reflect.DeepEqual(x.firstPartResult, want) {
+				t.Errorf("%s: %+v became %+v", f.Name, want, x.firstPartResult)
 			}
 		}); err != nil {
 			t.Errorf("%s: %v", f.Name, err)
@@ -45,9 +45,9 @@ func FuzzDecodeResults(f *testing.F) {
 		}
 		f.Add(b)
 	}
-	add(storedResult{partCount: 1, expiresAt: 1_200_000, result: command.Result{Job: 7}})
-	add(storedResult{firstPart: 3, partCount: 500, result: command.Result{Job: math.MaxInt64 / 2}}, storedResult{partCount: 1, result: command.Result{Jobs: []job.ID{5, 6, 7}, AffectedCount: 3}})
-	add(storedResult{partCount: 1, result: command.Result{Jobs: []job.ID{5, 9}, Existing: true}}, storedResult{partCount: 1, result: command.Result{Err: job.ErrJobNotFound}})
+	add(storedResult{partCount: 1, expiresAt: 1_200_000, firstPartResult: command.Result{Job: 7}})
+	add(storedResult{firstPart: 3, partCount: 500, firstPartResult: command.Result{Job: math.MaxInt64 / 2}}, storedResult{partCount: 1, firstPartResult: command.Result{Jobs: []job.ID{5, 6, 7}, AffectedCount: 3}})
+	add(storedResult{partCount: 1, firstPartResult: command.Result{Jobs: []job.ID{5, 9}, Existing: true}}, storedResult{partCount: 1, firstPartResult: command.Result{Err: job.ErrJobNotFound}})
 	f.Add([]byte{})
 	f.Fuzz(func(t *testing.T, b []byte) {
 		decode := func(b []byte) (now requestTime, list []storedResult, err error) {

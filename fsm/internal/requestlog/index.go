@@ -18,27 +18,27 @@ type requestIndex struct{ generations []*requestGeneration }
 // a request's key. The lower half holds the row's offset from firstLogIndex plus one, so 0 is an
 // empty slot.
 type requestGeneration struct {
-	startedAt job.Duration // by the clock of the Log
-	firstRow  int64
-	lastRow   int64
-	slots     []uint64
-	usedSlots int
+	startedAt     job.Duration // by the clock of the Log
+	firstLogIndex int64
+	lastLogIndex  int64
+	slots         []uint64
+	usedSlots     int
 }
 
 // add takes note that a row holds a request.
 func (r *requestIndex) add(key requestKey, row int64, now job.Duration) {
 	n := len(r.generations)
-	if n == 0 || now-r.generations[n-1].startedAt >= generationSpan || row-r.generations[n-1].firstRow >= math.MaxUint32-1 {
-		r.generations = append(r.generations, &requestGeneration{startedAt: now, firstRow: row, slots: make([]uint64, 16)})
+	if n == 0 || now-r.generations[n-1].startedAt >= generationSpan || row-r.generations[n-1].firstLogIndex >= math.MaxUint32-1 {
+		r.generations = append(r.generations, &requestGeneration{startedAt: now, firstLogIndex: row, slots: make([]uint64, 16)})
 		n++
 	}
 	g := r.generations[n-1]
 	if g.usedSlots >= len(g.slots)/8*7 {
 		g.grow()
 	}
-	g.put(uint64(key.hash())<<32 | uint64(row-g.firstRow+1)) //nolint:gosec // rows only grow
+	g.put(uint64(key.hash())<<32 | uint64(row-g.firstLogIndex+1)) //nolint:gosec // rows only grow
 	g.usedSlots++
-	g.lastRow = row
+	g.lastLogIndex = row
 }
 
 // homeSlot is where a key's slots begin: in the order of the keys, so that growing reads
@@ -73,7 +73,7 @@ func (r *requestIndex) candidateRows(to []int64, key requestKey, dropped int64) 
 		hash := key.hash()
 		for i := g.homeSlot(hash); g.slots[i] != 0; {
 			if slot := g.slots[i]; uint32(slot>>32) == hash {
-				row := g.firstRow + int64(uint32(slot)) - 1
+				row := g.firstLogIndex + int64(uint32(slot)) - 1
 				if n := len(to); row > dropped && (n == 0 || to[n-1] != row) {
 					to = append(to, row)
 				}
@@ -86,9 +86,9 @@ func (r *requestIndex) candidateRows(to []int64, key requestKey, dropped int64) 
 	return to
 }
 
-// drop forgets generations whose rows are all gone.
-func (r *requestIndex) drop(dropped int64) {
-	for len(r.generations) > 0 && r.generations[0].lastRow <= dropped {
+// dropExpiredGenerations forgets generations whose rows are all gone.
+func (r *requestIndex) dropExpiredGenerations(dropped int64) {
+	for len(r.generations) > 0 && r.generations[0].lastLogIndex <= dropped {
 		r.generations[0] = nil
 		r.generations = r.generations[1:]
 	}

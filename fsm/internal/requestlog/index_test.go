@@ -38,7 +38,7 @@ func TestRequestIndex(t *testing.T) {
 	if false1 > 20 {
 		t.Errorf("%d rows for keys that are not there", false1)
 	}
-	x.drop(n/10 - 1)
+	x.dropExpiredGenerations(n/10 - 1)
 	if len(x.generations) != 0 {
 		t.Errorf("%d generations are left", len(x.generations))
 	}

@@ -9,9 +9,9 @@ import (
 	"github.com/orrery-io/orrery/fsm/record"
 )
 
-// MaxBytes limits the size of the stored results, and must be the same on every node. A request for
+// MaxStoredBytes limits the size of the stored results, and must be the same on every node. A request for
 // one job or one batch takes about 45 bytes, so it allows 29,000 requests per second.
-const MaxBytes = 768 << 20
+const MaxStoredBytes = 768 << 20
 
 // sqliteRowOverhead is what a row of SQLite takes besides its document, roughly.
 const sqliteRowOverhead = 16
@@ -20,8 +20,8 @@ const sqliteRowOverhead = 16
 // wall clock cannot expire all requests. It must be the same on every node.
 const MaxClockStep = job.Minute
 
-// idleClockStep is how far apart the rows are that only let the clock go on.
-const idleClockStep = job.Second
+// minClockStepWhenFull is how far apart the rows are that only let the clock go on.
+const minClockStepWhenFull = job.Second
 
 // Log stores the results of requests until they expire. Except for Write, its methods must be
 // called while holding the lock that apply holds.
@@ -30,34 +30,34 @@ type Log struct {
 	db       *database.DB
 	index    requestIndex
 
-	// lastTime is the newest entry with requests that were carried out. How long a request is
+	// lastRecordedAt is the newest entry with requests that were carried out. How long a request is
 	// remembered goes by the time that has passed between such entries.
-	lastTime requestTime
+	lastRecordedAt requestTime
 
-	rowSummaries   []requestRowSummary // remembered, oldest first
-	resultCount    int64               // in them
-	bytes          int64
-	expiredThrough int64 // rows up to this one are forgotten
-	deletedThrough int64 // the same, as SQLite knows it
+	rowSummaries        []requestRowSummary // remembered, oldest first
+	resultCount         int64               // in them
+	storedBytes         int64
+	expiredThroughIndex int64 // rows up to this one are forgotten
+	deletedThroughIndex int64 // the same, as SQLite knows it
 
-	entryResults           []storedResult // by the entry that is applied
+	currentEntryResults    []storedResult // by the entry that is applied
 	rejectedInEntry        bool           // it held a request that was refused
 	lastLookup             requestLookup  // the one that apply looked for last
 	flushingRows           []requestRow   // being written by the flusher
 	flushingExpiredThrough int64          // rows up to this one are deleted by that flush; 0 for none
 	dirtyRows              []requestRow   // not taken by a flush yet
-	unflushed              []requestRow   // not in SQLite yet, oldest first; includes dirtyRows and flushingRows
+	uncommittedRows        []requestRow   // not in SQLite yet, oldest first; includes dirtyRows and flushingRows
 
 	rejectedCount, mismatchedCount int64 // for the metrics
 }
 
 // requestRowSummary is what is known of a row without reading it.
 type requestRowSummary struct {
-	logIndex  int64
-	at        requestTime
-	expiresAt job.Duration // when the last of its answers expires
-	count     int32
-	bytes     int32
+	logIndex    int64
+	recordedAt  requestTime
+	expiresAt   job.Duration // when the last of its answers expires
+	resultCount int32
+	bytes       int32
 }
 
 // requestRow is a row to be written: the answers of one entry.
@@ -73,25 +73,25 @@ type requestLookup struct {
 	results []storedResult
 }
 
-// Replay reports whether an item must not be applied, and then sets its result. That is the case if
+// ReplayOrReject reports whether an item must not be applied, and then sets its result. That is the case if
 // it was applied before, if its ID belongs to a different request, or if the log is full.
-func (l *Log) Replay(it *command.Item, r *command.Result, index uint64, now job.Time) (bool, error) {
-	if err := l.lookup(it.Request.ID, l.clockAt(now)); err != nil {
+func (l *Log) ReplayOrReject(it *command.Item, r *command.Result, index uint64, now job.Time) (bool, error) {
+	if err := l.loadLastLookup(it.Request.ID, l.clockAt(now)); err != nil {
 		return false, err
 	}
 	for i := range l.lastLookup.results {
 		x := &l.lastLookup.results[i]
-		if x.digest != it.Request.Digest {
+		if x.requestDigest != it.Request.Digest {
 			l.mismatchedCount++
 			*r = command.Result{Index: index, Err: errRequestReused(it.Request.ID)}
 			return true, nil
 		}
-		if x.covers(it.RequestPart) {
+		if x.coversPart(it.RequestPart) {
 			*r = x.resultFor(it.RequestPart)
 			return true, nil
 		}
 	}
-	if len(l.lastLookup.results) == 0 && l.bytes >= l.maxBytes {
+	if len(l.lastLookup.results) == 0 && l.storedBytes >= l.maxBytes {
 		l.rejectedCount++
 		l.rejectedInEntry = true
 		*r = command.Result{Index: index, Err: errRequestsFull(l.maxBytes)}
@@ -113,33 +113,33 @@ func errRequestsFull(limit int64) *job.Error {
 
 // clockAt is the time of the entry that is applied.
 func (l *Log) clockAt(now job.Time) requestTime {
-	step := max(0, job.Duration(now-l.lastTime.time))
-	return requestTime{time: now, requestClock: l.lastTime.requestClock + min(step, MaxClockStep)}
+	step := max(0, job.Duration(now-l.lastRecordedAt.entryTime))
+	return requestTime{entryTime: now, expiryClock: l.lastRecordedAt.expiryClock + min(step, MaxClockStep)}
 }
 
 // loadLastLookup loads the stored results of a request ID into lastLookup.
-func (l *Log) lookup(id string, now requestTime) error {
+func (l *Log) loadLastLookup(id string, now requestTime) error {
 	if l.lastLookup.id == id {
 		return nil
 	}
 	l.lastLookup.id, l.lastLookup.key, l.lastLookup.results = "", keyOfRequest(id), l.lastLookup.results[:0]
 	var err error
-	if l.lastLookup.results, err = l.find(l.lastLookup.results, l.lastLookup.key, now.requestClock); err != nil {
+	if l.lastLookup.results, err = l.findStoredResults(l.lastLookup.results, l.lastLookup.key, now.expiryClock); err != nil {
 		return err
 	}
-	for i := range l.entryResults {
-		if l.entryResults[i].key == l.lastLookup.key {
-			l.lastLookup.results = append(l.lastLookup.results, l.entryResults[i])
+	for i := range l.currentEntryResults {
+		if l.currentEntryResults[i].key == l.lastLookup.key {
+			l.lastLookup.results = append(l.lastLookup.results, l.currentEntryResults[i])
 		}
 	}
 	l.lastLookup.id = id
 	return nil
 }
 
-// find appends the answers of earlier entries to a key.
-func (l *Log) find(to []storedResult, key requestKey, clock job.Duration) ([]storedResult, error) {
-	for _, row := range l.index.candidateRows(nil, key, l.expiredThrough) {
-		doc, err := l.read(row)
+// findStoredResults appends the answers of earlier entries to a key.
+func (l *Log) findStoredResults(to []storedResult, key requestKey, clock job.Duration) ([]storedResult, error) {
+	for _, row := range l.index.candidateRows(nil, key, l.expiredThroughIndex) {
+		doc, err := l.readRow(row)
 		if err == nil {
 			_, err = decodeResults(row, doc, func(_ requestTime, x *storedResult) {
 				if x.key == key && x.expiresAt > clock {
@@ -157,11 +157,11 @@ func (l *Log) find(to []storedResult, key requestKey, clock job.Duration) ([]sto
 // Add records the result of an item that was applied. Call it after ReplayOrReject has returned false.
 func (l *Log) Add(it *command.Item, r *command.Result, now job.Time) {
 	x := storedResult{
-		key: l.lastLookup.key, digest: it.Request.Digest, firstPart: it.RequestPart, partCount: 1,
-		expiresAt: l.clockAt(now).requestClock + it.Request.TTL, result: *r,
+		key: l.lastLookup.key, requestDigest: it.Request.Digest, firstPart: it.RequestPart, partCount: 1,
+		expiresAt: l.clockAt(now).expiryClock + it.Request.TTL, firstPartResult: *r,
 	}
-	l.entryResults = appendResult(l.entryResults, &x)
-	l.lastLookup.results = appendResult(l.lastLookup.results, &x)
+	l.currentEntryResults = appendOrMergeResult(l.currentEntryResults, &x)
+	l.lastLookup.results = appendOrMergeResult(l.lastLookup.results, &x)
 }
 
 // FinishEntry queues the results of a log entry for the next flush, and drops expired ones. The
@@ -170,49 +170,49 @@ func (l *Log) Add(it *command.Item, r *command.Result, now job.Time) {
 func (l *Log) FinishEntry(index uint64, now job.Time) error {
 	next, full := l.clockAt(now), l.rejectedInEntry
 	l.lastLookup.id, l.rejectedInEntry = "", false
-	if len(l.entryResults) == 0 && (!full || next.requestClock < l.lastTime.requestClock+idleClockStep) {
+	if len(l.currentEntryResults) == 0 && (!full || next.expiryClock < l.lastRecordedAt.expiryClock+minClockStepWhenFull) {
 		return nil
 	}
-	l.lastTime = next
-	l.expire()
-	doc, err := encodeResults(l.lastTime, l.entryResults)
+	l.lastRecordedAt = next
+	l.dropExpiredRows()
+	doc, err := encodeResults(l.lastRecordedAt, l.currentEntryResults)
 	if err != nil {
 		return err
 	}
 	row := requestRow{logIndex: int64(index), doc: doc} //nolint:gosec // a log index
 	l.dirtyRows = append(l.dirtyRows, row)
-	l.unflushed = append(l.unflushed, row)
-	sum := requestRowSummary{logIndex: row.logIndex, at: l.lastTime, bytes: int32(len(doc) + record.ChecksumSize + sqliteRowOverhead)} //nolint:gosec // an entry's
-	for i := range l.entryResults {
-		l.indexResult(&sum, &l.entryResults[i])
+	l.uncommittedRows = append(l.uncommittedRows, row)
+	sum := requestRowSummary{logIndex: row.logIndex, recordedAt: l.lastRecordedAt, bytes: int32(len(doc) + record.ChecksumSize + sqliteRowOverhead)} //nolint:gosec // an entry's
+	for i := range l.currentEntryResults {
+		l.indexResult(&sum, &l.currentEntryResults[i])
 	}
 	l.appendSummary(sum)
-	clear(l.entryResults)
-	l.entryResults = l.entryResults[:0]
+	clear(l.currentEntryResults)
+	l.currentEntryResults = l.currentEntryResults[:0]
 	return nil
 }
 
 // indexResult takes an answer of a row into the index.
 func (l *Log) indexResult(sum *requestRowSummary, x *storedResult) {
-	sum.count++
+	sum.resultCount++
 	sum.expiresAt = max(sum.expiresAt, x.expiresAt)
-	l.index.add(x.key, sum.logIndex, sum.at.requestClock)
+	l.index.add(x.key, sum.logIndex, sum.recordedAt.expiryClock)
 }
 
 func (l *Log) appendSummary(sum requestRowSummary) {
 	l.rowSummaries = append(l.rowSummaries, sum)
-	l.resultCount += int64(sum.count)
-	l.bytes += int64(sum.bytes)
+	l.resultCount += int64(sum.resultCount)
+	l.storedBytes += int64(sum.bytes)
 }
 
-// expire forgets rows, the oldest first, as long as everything in them has expired. All
+// dropExpiredRows forgets rows, the oldest first, as long as everything in them has expired. All
 // nodes forget the same ones at the same entry.
-func (l *Log) expire() {
+func (l *Log) dropExpiredRows() {
 	n := 0
-	for n < len(l.rowSummaries) && l.rowSummaries[n].expiresAt <= l.lastTime.requestClock {
-		l.resultCount -= int64(l.rowSummaries[n].count)
-		l.bytes -= int64(l.rowSummaries[n].bytes)
-		l.expiredThrough = l.rowSummaries[n].logIndex
+	for n < len(l.rowSummaries) && l.rowSummaries[n].expiresAt <= l.lastRecordedAt.expiryClock {
+		l.resultCount -= int64(l.rowSummaries[n].resultCount)
+		l.storedBytes -= int64(l.rowSummaries[n].bytes)
+		l.expiredThroughIndex = l.rowSummaries[n].logIndex
 		n++
 	}
 	if n == 0 {
@@ -221,28 +221,28 @@ func (l *Log) expire() {
 	if l.rowSummaries = l.rowSummaries[n:]; len(l.rowSummaries) == 0 {
 		l.rowSummaries = nil
 	}
-	l.index.drop(l.expiredThrough)
+	l.index.dropExpiredGenerations(l.expiredThroughIndex)
 }
 
 // Stats describes the contents of a Log.
 type Stats struct {
 	// ResultCount is the number of stored results: one for each request, or more for a batch that has
 	// rejections or spans several log entries. Bytes is their size.
-	Results, Bytes int64
-	// Age is that of the oldest, by the log's time.
-	Age job.Duration
+	ResultCount, Bytes int64
+	// OldestResultAge is that of the oldest, by the log's time.
+	OldestResultAge job.Duration
 	// RejectedWhenFull counts the requests that were rejected because the log was full, and
 	// ReusedIDCount those whose ID belonged to another request. Both count from startup.
-	Rejected, Mismatched int64
+	RejectedWhenFull, ReusedIDCount int64
 	// IndexGenerations is the number of hash tables in the index.
 	IndexGenerations int
 }
 
 // Stats returns statistics. now is the time of the last applied entry.
 func (l *Log) Stats(now job.Time) Stats {
-	s := Stats{Results: l.resultCount, Bytes: l.bytes, Rejected: l.rejectedCount, Mismatched: l.mismatchedCount, IndexGenerations: len(l.index.generations)}
+	s := Stats{ResultCount: l.resultCount, Bytes: l.storedBytes, RejectedWhenFull: l.rejectedCount, ReusedIDCount: l.mismatchedCount, IndexGenerations: len(l.index.generations)}
 	if len(l.rowSummaries) > 0 {
-		s.Age = max(0, job.Duration(now-l.rowSummaries[0].at.time))
+		s.OldestResultAge = max(0, job.Duration(now-l.rowSummaries[0].recordedAt.entryTime))
 	}
 	return s
 }
@@ -250,15 +250,15 @@ func (l *Log) Stats(now job.Time) Stats {
 // Result returns the stored result of one part of a request, and whether there is one. now is the
 // time of the last applied entry. It returns an error if the ID belongs to a different request.
 func (l *Log) Result(r *command.Request, part uint32, now job.Time) (command.Result, bool, error) {
-	found, err := l.find(nil, keyOfRequest(r.ID), l.clockAt(now).requestClock)
+	found, err := l.findStoredResults(nil, keyOfRequest(r.ID), l.clockAt(now).expiryClock)
 	if err != nil {
 		return command.Result{}, false, err
 	}
 	for i := range found {
 		switch x := &found[i]; {
-		case x.digest != r.Digest:
+		case x.requestDigest != r.Digest:
 			return command.Result{}, false, errRequestReused(r.ID)
-		case x.covers(part):
+		case x.coversPart(part):
 			return x.resultFor(part), true, nil
 		}
 	}

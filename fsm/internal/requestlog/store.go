@@ -20,8 +20,8 @@ const (
 func (l *Log) TakeDirty() int {
 	l.flushingRows, l.dirtyRows = l.dirtyRows, l.flushingRows[:0]
 	l.flushingExpiredThrough = 0
-	if l.expiredThrough != l.deletedThrough {
-		l.flushingExpiredThrough, l.deletedThrough = l.expiredThrough, l.expiredThrough
+	if l.expiredThroughIndex != l.deletedThroughIndex {
+		l.flushingExpiredThrough, l.deletedThroughIndex = l.expiredThroughIndex, l.expiredThroughIndex
 	}
 	return len(l.flushingRows)
 }
@@ -45,12 +45,12 @@ func (l *Log) Write(tx *database.Tx) error {
 func (l *Log) MarkFlushed(index uint64) {
 	clear(l.flushingRows)
 	n := 0
-	for n < len(l.unflushed) && l.unflushed[n].logIndex <= int64(index) { //nolint:gosec // a log index
+	for n < len(l.uncommittedRows) && l.uncommittedRows[n].logIndex <= int64(index) { //nolint:gosec // a log index
 		n++
 	}
-	clear(l.unflushed[:n])
-	if l.unflushed = l.unflushed[n:]; len(l.unflushed) == 0 {
-		l.unflushed = nil
+	clear(l.uncommittedRows[:n])
+	if l.uncommittedRows = l.uncommittedRows[n:]; len(l.uncommittedRows) == 0 {
+		l.uncommittedRows = nil
 	}
 }
 
@@ -75,21 +75,21 @@ func Load(ctx context.Context, db *database.DB, maxBytes int64) (*Log, error) {
 func (l *Log) loadRow(row int64, doc []byte) error {
 	sum := requestRowSummary{logIndex: row, bytes: int32(len(doc) + record.ChecksumSize + sqliteRowOverhead)} //nolint:gosec // an entry's
 	at, err := decodeResults(row, doc, func(at requestTime, x *storedResult) {
-		sum.at = at
+		sum.recordedAt = at
 		l.indexResult(&sum, x)
 	})
 	if err != nil {
 		return fmt.Errorf("of log entry %d: %w", row, err)
 	}
-	sum.at, l.lastTime = at, at
+	sum.recordedAt, l.lastRecordedAt = at, at
 	l.appendSummary(sum)
 	return nil
 }
 
-// read returns a row, which may not be in SQLite yet.
-func (l *Log) read(row int64) ([]byte, error) {
-	if i, ok := slices.BinarySearchFunc(l.unflushed, row, func(x requestRow, row int64) int { return int(x.logIndex - row) }); ok {
-		return l.unflushed[i].doc, nil
+// readRow returns a row, which may not be in SQLite yet.
+func (l *Log) readRow(row int64) ([]byte, error) {
+	if i, ok := slices.BinarySearchFunc(l.uncommittedRows, row, func(x requestRow, row int64) int { return int(x.logIndex - row) }); ok {
+		return l.uncommittedRows[i].doc, nil
 	}
 	var doc []byte
 	err := l.db.LookupRow(context.Background(), sqlGetRequests, []any{row}, &doc)

@@ -15,25 +15,25 @@ import (
 type cache[K comparable] struct {
 	Stats
 
-	hash            func(K) uint32
+	hashKey         func(K) uint32
 	maxRowsPerShard int   // per shard; 0 disables eviction
 	maxBytes        int64 // for the whole table; 0 means no limit
 	shards          [shardCount]shard[K]
 
 	// Owned by the writer.
-	dirty        []*entry[K]
+	dirtyEntries []*entry[K]
 	nextFlushGen uint64 // of the next flush
 
 	committedGen atomic.Uint64 // latest generation that is in SQLite
-	pins         pinSet
+	readerPins   pinSet
 }
 
 // Stats reports a table's memory use and hit rate.
 type Stats struct {
-	bytes      atomic.Int64
-	largestRow atomic.Int64
-	misses     atomic.Int64
-	hits       func() int64
+	bytes           atomic.Int64
+	largestRowBytes atomic.Int64
+	misses          atomic.Int64
+	sumShardHits    func() int64
 
 	dirtyRows, dirtyBytes int
 }
@@ -41,32 +41,32 @@ type Stats struct {
 // Bytes returns the total size of the rows in memory. It is safe for concurrent use.
 func (s *Stats) Bytes() int64 { return s.bytes.Load() }
 
-// LargestRow returns the size in bytes of the largest row that has ever been in memory. It is
+// LargestRowBytes returns the size in bytes of the largest row that has ever been in memory. It is
 // safe for concurrent use.
-func (s *Stats) LargestRow() int64 { return s.largestRow.Load() }
+func (s *Stats) LargestRowBytes() int64 { return s.largestRowBytes.Load() }
 
-// Lookups returns how many calls of Get and Peek found the row in memory and how many did not.
+// HitsAndMisses returns how many calls of Get and Peek found the row in memory and how many did not.
 // It is safe for concurrent use.
-func (s *Stats) Lookups() (hits, misses int64) { return s.hits(), s.misses.Load() }
+func (s *Stats) HitsAndMisses() (hits, misses int64) { return s.sumShardHits(), s.misses.Load() }
 
-// Dirty returns the number and total size in bytes of the rows that the next flush will write.
+// DirtyRowsAndBytes returns the number and total size in bytes of the rows that the next flush will write.
 // Call it from the writer or while the writer is stopped.
-func (s *Stats) Dirty() (rows, bytes int) { return s.dirtyRows, s.dirtyBytes }
+func (s *Stats) DirtyRowsAndBytes() (rows, bytes int) { return s.dirtyRows, s.dirtyBytes }
 
-// resize records that a row's size changed from old to size bytes.
-func (s *Stats) resize(old, size int) {
+// recordRowResize records that a row's size changed from old to size bytes.
+func (s *Stats) recordRowResize(old, size int) {
 	s.bytes.Add(int64(size - old))
 	for {
-		largest := s.largestRow.Load()
-		if int64(size) <= largest || s.largestRow.CompareAndSwap(largest, int64(size)) {
+		largest := s.largestRowBytes.Load()
+		if int64(size) <= largest || s.largestRowBytes.CompareAndSwap(largest, int64(size)) {
 			return
 		}
 	}
 }
 
 func newCache[K comparable](hash func(K) uint32, maxRows int, maxBytes int64) *cache[K] {
-	c := &cache[K]{hash: hash, maxBytes: maxBytes, nextFlushGen: 1}
-	c.hits = c.countHits
+	c := &cache[K]{hashKey: hash, maxBytes: maxBytes, nextFlushGen: 1}
+	c.sumShardHits = c.countHits
 	if maxRows > 0 {
 		c.maxRowsPerShard = max(1, maxRows/shardCount)
 	}
@@ -75,7 +75,7 @@ func newCache[K comparable](hash func(K) uint32, maxRows int, maxBytes int64) *c
 
 // lockShard locks and returns the shard that holds key.
 func (c *cache[K]) lockShard(key K) *shard[K] {
-	s := &c.shards[c.hash(key)%shardCount]
+	s := &c.shards[c.hashKey(key)%shardCount]
 	s.mu.Lock()
 	return s
 }
@@ -112,7 +112,7 @@ func (c *cache[K]) sizeOf(key K) (int, bool) {
 	s := c.lockShard(key)
 	defer s.mu.Unlock()
 	if e := s.entries[key]; e != nil {
-		return e.size, true
+		return e.rowBytes, true
 	}
 	return 0, false
 }
@@ -122,42 +122,42 @@ func (c *cache[K]) each(f func(*entry[K])) {
 	for i := range c.shards {
 		s := &c.shards[i]
 		s.mu.Lock()
-		for _, e := range s.ring {
+		for _, e := range s.evictionRing {
 			f(e)
 		}
 		s.mu.Unlock()
 	}
 }
 
-// fill adds a clean row unless the key is present, and returns the latest version.
-func (c *cache[K]) fill(key K, row any, size int) any {
+// addCleanIfAbsent adds a clean row unless the key is present, and returns the latest version.
+func (c *cache[K]) addCleanIfAbsent(key K, row any, size int) any {
 	s := c.lockShard(key)
 	defer s.mu.Unlock()
 	if e := s.entries[key]; e != nil {
 		return e.row
 	}
-	s.add(&entry[K]{key: key, row: row, size: size, mayExistOnDisk: true})
-	c.resize(0, size)
-	if c.maxRowsPerShard > 0 && (len(s.ring) > c.maxRowsPerShard+c.maxRowsPerShard/8 || c.overBudget()) {
-		c.evict(s)
+	s.add(&entry[K]{key: key, row: row, rowBytes: size, mayExistOnDisk: true})
+	c.recordRowResize(0, size)
+	if c.maxRowsPerShard > 0 && (len(s.evictionRing) > c.maxRowsPerShard+c.maxRowsPerShard/8 || c.overBudget()) {
+		c.evictFromShard(s)
 	}
 	return row
 }
 
-// set makes row the latest version and marks it dirty.
-func (c *cache[K]) set(key K, row any, size int, stored bool) {
+// putDirty makes row the latest version and marks it dirty.
+func (c *cache[K]) putDirty(key K, row any, size int, stored bool) {
 	s := c.lockShard(key)
 	e := s.entries[key]
 	if e == nil {
 		e = &entry[K]{key: key, mayExistOnDisk: stored}
 		s.add(e)
 	}
-	old, wasClean := e.size, e.flushGen != c.nextFlushGen
-	e.row, e.flushGen, e.size = row, c.nextFlushGen, size
+	old, wasClean := e.rowBytes, e.flushGen != c.nextFlushGen
+	e.row, e.flushGen, e.rowBytes = row, c.nextFlushGen, size
 	s.mu.Unlock()
-	c.resize(old, size)
+	c.recordRowResize(old, size)
 	if wasClean {
-		c.dirty = append(c.dirty, e)
+		c.dirtyEntries = append(c.dirtyEntries, e)
 		c.dirtyRows++
 		old = 0
 	}
@@ -166,23 +166,25 @@ func (c *cache[K]) set(key K, row any, size int, stored bool) {
 
 // takeDirty calls visit for every dirty entry and starts the next generation.
 func (c *cache[K]) takeDirty(visit func(*entry[K])) {
-	for _, e := range c.dirty {
+	for _, e := range c.dirtyEntries {
 		visit(e)
 		e.mayExistOnDisk = true
 	}
-	clear(c.dirty)
-	c.dirty, c.dirtyRows, c.dirtyBytes = c.dirty[:0], 0, 0
+	clear(c.dirtyEntries)
+	c.dirtyEntries, c.dirtyRows, c.dirtyBytes = c.dirtyEntries[:0], 0, 0
 	c.nextFlushGen++
 }
 
-// commit records that SQLite has one more generation, and returns the latest generation that
+// markGenerationCommitted records that SQLite has one more generation, and returns the latest generation that
 // may be evicted.
-func (c *cache[K]) commit() uint64 {
+func (c *cache[K]) markGenerationCommitted() uint64 {
 	c.committedGen.Add(1)
 	return c.maxEvictableGen()
 }
 
-func (c *cache[K]) maxEvictableGen() uint64 { return min(c.committedGen.Load(), c.pins.oldest()) }
+func (c *cache[K]) maxEvictableGen() uint64 {
+	return min(c.committedGen.Load(), c.readerPins.oldestPinnedGen())
+}
 
 func (c *cache[K]) overBudget() bool { return c.maxBytes > 0 && c.Bytes() > c.maxBytes }
 
@@ -190,13 +192,13 @@ func (c *cache[K]) overBudget() bool { return c.maxBytes > 0 && c.Bytes() > c.ma
 func (c *cache[K]) evictKey(key K, evictable uint64) {
 	s := c.lockShard(key)
 	if e := s.entries[key]; e != nil && e.flushGen <= evictable {
-		c.drop(s, e)
+		c.removeEntry(s, e)
 	}
 	s.mu.Unlock()
 }
 
-// shrink evicts clean rows from every shard until the table is within its limits.
-func (c *cache[K]) shrink() {
+// evictToLimits evicts clean rows from every shard until the table is within its limits.
+func (c *cache[K]) evictToLimits() {
 	if c.maxRowsPerShard == 0 {
 		return
 	}
@@ -204,22 +206,22 @@ func (c *cache[K]) shrink() {
 	for i := range uint64(shardCount) {
 		s := &c.shards[(first+i)%shardCount]
 		s.mu.Lock()
-		if len(s.ring) > c.maxRowsPerShard || c.overBudget() {
-			c.evict(s)
+		if len(s.evictionRing) > c.maxRowsPerShard || c.overBudget() {
+			c.evictFromShard(s)
 		}
 		s.mu.Unlock()
 	}
 }
 
-// evict runs the CLOCK algorithm on a locked shard until the limits are met or no row can be
+// evictFromShard runs the CLOCK algorithm on a locked shard until the limits are met or no row can be
 // evicted.
-func (c *cache[K]) evict(s *shard[K]) {
+func (c *cache[K]) evictFromShard(s *shard[K]) {
 	evictable := c.maxEvictableGen()
-	for tries := 2 * len(s.ring); tries > 0 && len(s.ring) > 0 && (len(s.ring) > c.maxRowsPerShard || c.overBudget()); tries-- {
-		if s.clockHand >= len(s.ring) {
+	for tries := 2 * len(s.evictionRing); tries > 0 && len(s.evictionRing) > 0 && (len(s.evictionRing) > c.maxRowsPerShard || c.overBudget()); tries-- {
+		if s.clockHand >= len(s.evictionRing) {
 			s.clockHand = 0
 		}
-		e := s.ring[s.clockHand]
+		e := s.evictionRing[s.clockHand]
 		switch {
 		case e.flushGen > evictable:
 			s.clockHand++
@@ -227,46 +229,46 @@ func (c *cache[K]) evict(s *shard[K]) {
 			e.recentlyUsed = false
 			s.clockHand++
 		default:
-			c.drop(s, e)
+			c.removeEntry(s, e)
 		}
 	}
 }
 
-func (c *cache[K]) drop(s *shard[K], e *entry[K]) {
-	c.bytes.Add(-int64(e.size))
+func (c *cache[K]) removeEntry(s *shard[K], e *entry[K]) {
+	c.bytes.Add(-int64(e.rowBytes))
 	s.remove(e)
 }
 
-func (c *cache[K]) pin() (unpin func()) { return c.pins.add(c.committedGen.Load()) }
+func (c *cache[K]) pinCommittedGen() (unpin func()) { return c.readerPins.add(c.committedGen.Load()) }
 
 // pinSet tracks the active SQLite readers by the generation that was committed when each started.
 type pinSet struct {
-	mu      sync.Mutex
-	readers map[uint64]int
+	mu               sync.Mutex
+	readerCountByGen map[uint64]int
 }
 
 func (p *pinSet) add(gen uint64) (remove func()) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.readers == nil {
-		p.readers = make(map[uint64]int)
+	if p.readerCountByGen == nil {
+		p.readerCountByGen = make(map[uint64]int)
 	}
-	p.readers[gen]++
+	p.readerCountByGen[gen]++
 	return func() {
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		if p.readers[gen]--; p.readers[gen] == 0 {
-			delete(p.readers, gen)
+		if p.readerCountByGen[gen]--; p.readerCountByGen[gen] == 0 {
+			delete(p.readerCountByGen, gen)
 		}
 	}
 }
 
-// oldest returns the oldest pinned generation, or math.MaxUint64 if there are no readers.
-func (p *pinSet) oldest() uint64 {
+// oldestPinnedGen returns the oldest pinned generation, or math.MaxUint64 if there are no readers.
+func (p *pinSet) oldestPinnedGen() uint64 {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	oldest := uint64(math.MaxUint64)
-	for gen := range p.readers {
+	for gen := range p.readerCountByGen {
 		oldest = min(oldest, gen)
 	}
 	return oldest

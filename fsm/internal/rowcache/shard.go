@@ -6,11 +6,11 @@ const shardCount = 64
 
 // shard is a part of a table with its own lock.
 type shard[K comparable] struct {
-	mu        sync.Mutex
-	entries   map[K]*entry[K]
-	ring      []*entry[K] // all entries, for CLOCK eviction
-	clockHand int         // the next position in evictionRing to consider for eviction
-	hits      int64
+	mu           sync.Mutex
+	entries      map[K]*entry[K]
+	evictionRing []*entry[K] // all entries, for CLOCK eviction
+	clockHand    int         // the next position in evictionRing to consider for eviction
+	hits         int64
 }
 
 // entry holds the latest version of a row.
@@ -18,7 +18,7 @@ type entry[K comparable] struct {
 	key            K
 	row            any
 	flushGen       uint64 // of the flush that writes this version
-	size           int
+	rowBytes       int
 	ringIndex      int32 // in the shard's evictionRing
 	recentlyUsed   bool  // read since the eviction hand last passed
 	mayExistOnDisk bool  // SQLite may have a version of the row
@@ -30,16 +30,16 @@ func (s *shard[K]) add(e *entry[K]) {
 		s.entries = make(map[K]*entry[K])
 	}
 	s.entries[e.key] = e
-	e.ringIndex = int32(len(s.ring))
-	s.ring = append(s.ring, e)
+	e.ringIndex = int32(len(s.evictionRing))
+	s.evictionRing = append(s.evictionRing, e)
 }
 
 // remove deletes an entry that is present.
 func (s *shard[K]) remove(e *entry[K]) {
 	delete(s.entries, e.key)
-	end := len(s.ring) - 1
-	last := s.ring[end]
-	s.ring[e.ringIndex], last.ringIndex = last, e.ringIndex
-	s.ring[end] = nil
-	s.ring = s.ring[:end]
+	end := len(s.evictionRing) - 1
+	last := s.evictionRing[end]
+	s.evictionRing[e.ringIndex], last.ringIndex = last, e.ringIndex
+	s.evictionRing[end] = nil
+	s.evictionRing = s.evictionRing[:end]
 }

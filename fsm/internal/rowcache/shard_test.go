@@ -12,8 +12,8 @@ func TestShardBehavesLikeAMap(t *testing.T) {
 	for range 20_000 {
 		key := random.Uint32N(2000)
 		e := s.entries[key]
-		if e != want[key] || len(s.ring) != len(want) {
-			t.Fatalf("key %d has %+v among %d, want %+v among %d", key, e, len(s.ring), want[key], len(want))
+		if e != want[key] || len(s.evictionRing) != len(want) {
+			t.Fatalf("key %d has %+v among %d, want %+v among %d", key, e, len(s.evictionRing), want[key], len(want))
 		}
 		if e == nil {
 			want[key] = &entry[uint32]{key: key}

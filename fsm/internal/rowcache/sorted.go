@@ -11,16 +11,16 @@ import (
 // entirely in memory and too large to sort for each request.
 type SortedTable[K comparable, V any] struct {
 	*Table[K, V]
-	// From returns the rows whose keys are at least key, as they are at the time of the call. It
+	// RowsFrom returns the rows whose keys are at least key, as they are at the time of the call. It
 	// is safe for concurrent use, and a slow consumer does not block the writer.
-	From func(key K) iter.Seq[*V]
+	RowsFrom func(key K) iter.Seq[*V]
 }
 
 // Sorted adds an index to t, which must be empty and must never evict rows. It replaces t's
 // functions, so changes made through t update the index too.
 func Sorted[K comparable, V any](t *Table[K, V], compare func(a, b K) int) SortedTable[K, V] {
 	const degree = 16
-	x := &index[K]{tree: btree.NewG(degree, func(a, b indexItem[K]) bool { return compare(a.key, b.key) < 0 })}
+	x := &sortedIndex[K]{tree: btree.NewG(degree, func(a, b indexItem[K]) bool { return compare(a.key, b.key) < 0 })}
 	update := func(key K, row *V) {
 		if row == nil {
 			x.delete(key)
@@ -32,12 +32,12 @@ func Sorted[K comparable, V any](t *Table[K, V], compare func(a, b K) int) Sorte
 	t.Put = func(key K, row *V) { base.Put(key, row); update(key, row) }
 	t.Insert = func(key K, row *V) { base.Insert(key, row); update(key, row) }
 	t.Remove = func(key K) { t.Put(key, nil) }
-	t.Fill = func(key K, row *V) *V {
-		row = base.Fill(key, row)
+	t.CacheIfAbsent = func(key K, row *V) *V {
+		row = base.CacheIfAbsent(key, row)
 		update(key, row)
 		return row
 	}
-	return SortedTable[K, V]{Table: t, From: func(key K) iter.Seq[*V] {
+	return SortedTable[K, V]{Table: t, RowsFrom: func(key K) iter.Seq[*V] {
 		tree := x.snapshot()
 		return func(yield func(*V) bool) {
 			tree.AscendGreaterOrEqual(indexItem[K]{key: key}, func(item indexItem[K]) bool { return yield(item.row.(*V)) })
@@ -45,8 +45,8 @@ func Sorted[K comparable, V any](t *Table[K, V], compare func(a, b K) int) Sorte
 	}}
 }
 
-// index is a copy-on-write B-tree of rows.
-type index[K comparable] struct {
+// sortedIndex is a copy-on-write B-tree of rows.
+type sortedIndex[K comparable] struct {
 	mu   sync.Mutex
 	tree *btree.BTreeG[indexItem[K]]
 }
@@ -56,19 +56,19 @@ type indexItem[K comparable] struct {
 	row any
 }
 
-func (i *index[K]) set(key K, row any) {
+func (i *sortedIndex[K]) set(key K, row any) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	i.tree.ReplaceOrInsert(indexItem[K]{key, row})
 }
 
-func (i *index[K]) delete(key K) {
+func (i *sortedIndex[K]) delete(key K) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	i.tree.Delete(indexItem[K]{key: key})
 }
 
-func (i *index[K]) snapshot() *btree.BTreeG[indexItem[K]] {
+func (i *sortedIndex[K]) snapshot() *btree.BTreeG[indexItem[K]] {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	return i.tree.Clone()

@@ -6,8 +6,8 @@ import "context"
 type Config[K comparable, V any] struct {
 	// Hash spreads keys over shards. A sequential ID can be its own hash.
 	Hash func(K) uint32
-	// Size estimates the memory that a row uses, in bytes.
-	Size func(*V) int
+	// RowBytes estimates the memory that a row uses, in bytes.
+	RowBytes func(*V) int
 	// Load reads a row from SQLite after a cache miss. It returns nil, nil if the row does not
 	// exist. If Load is nil, a row that is not in memory does not exist.
 	Load func(context.Context, K) (*V, error)
@@ -47,9 +47,9 @@ type Table[K comparable, V any] struct {
 	// before a query whose results are passed to CacheIfAbsent. Otherwise the query could read a row, a
 	// newer version could be flushed and evicted, and CacheIfAbsent would bring the old version back.
 	Pin func() (unpin func())
-	// Fill caches a row that was read from SQLite, unless a version is already in memory. It
+	// CacheIfAbsent caches a row that was read from SQLite, unless a version is already in memory. It
 	// returns the latest version, which is nil if the row has been deleted.
-	Fill func(K, *V) *V
+	CacheIfAbsent func(K, *V) *V
 	// SizeOf returns the size of a row in bytes, if the row is in memory.
 	SizeOf func(K) (size int, ok bool)
 	// Stats reports the table's memory use and hit rate.
@@ -79,18 +79,18 @@ func New[K comparable, V any](cfg Config[K, V]) *Table[K, V] {
 	set := func(key K, row *V, stored bool) {
 		size := 0
 		if row != nil {
-			size = cfg.Size(row)
+			size = cfg.RowBytes(row)
 		}
-		c.set(key, row, size, stored)
+		c.putDirty(key, row, size, stored)
 	}
 	t := &Table[K, V]{
-		Stats:  &c.Stats,
-		Pin:    c.pin,
-		SizeOf: c.sizeOf,
-		Put:    func(key K, row *V) { set(key, row, true) },
-		Insert: func(key K, row *V) { set(key, row, false) },
-		Remove: func(key K) { set(key, nil, true) },
-		Fill:   func(key K, row *V) *V { return c.fill(key, row, cfg.Size(row)).(*V) },
+		Stats:         &c.Stats,
+		Pin:           c.pinCommittedGen,
+		SizeOf:        c.sizeOf,
+		Put:           func(key K, row *V) { set(key, row, true) },
+		Insert:        func(key K, row *V) { set(key, row, false) },
+		Remove:        func(key K) { set(key, nil, true) },
+		CacheIfAbsent: func(key K, row *V) *V { return c.addCleanIfAbsent(key, row, cfg.RowBytes(row)).(*V) },
 	}
 	t.Peek = func(key K) (*V, bool) {
 		row, ok := c.peek(key).(*V)
@@ -100,13 +100,13 @@ func New[K comparable, V any](cfg Config[K, V]) *Table[K, V] {
 		if row, ok := c.peek(key).(*V); ok || cfg.Load == nil {
 			return row, nil
 		}
-		unpin := c.pin()
+		unpin := c.pinCommittedGen()
 		defer unpin()
 		row, err := cfg.Load(ctx, key)
 		if err != nil || row == nil {
 			return nil, err
 		}
-		return t.Fill(key, row), nil
+		return t.CacheIfAbsent(key, row), nil
 	}
 	t.Each = func(f func(K, *V)) {
 		c.each(func(e *entry[K]) {
@@ -116,7 +116,7 @@ func New[K comparable, V any](cfg Config[K, V]) *Table[K, V] {
 		})
 	}
 	t.EachDirty = func(f func(Change[K, V])) {
-		for _, e := range c.dirty {
+		for _, e := range c.dirtyEntries {
 			f(Change[K, V]{Key: e.key, Row: e.row.(*V), MayExistOnDisk: e.mayExistOnDisk})
 		}
 	}
@@ -127,13 +127,13 @@ func New[K comparable, V any](cfg Config[K, V]) *Table[K, V] {
 		return into
 	}
 	t.MarkFlushed = func(changes []Change[K, V]) {
-		evictable := c.commit()
+		evictable := c.markGenerationCommitted()
 		for _, x := range changes {
 			if x.Row == nil || cfg.IsCold != nil && cfg.IsCold(x.Row) {
 				c.evictKey(x.Key, evictable)
 			}
 		}
-		c.shrink()
+		c.evictToLimits()
 	}
 	return t
 }

@@ -18,29 +18,29 @@ type fixture struct {
 	t *testing.T
 
 	mu         sync.Mutex
-	disk       map[int]*record
-	loads      int
+	storedRows map[int]*record
+	loadCount  int
 	loadErr    error
 	duringLoad func() // runs after a load has read its version
 }
 
 // newFixture returns a table that keeps maxRows clean rows. Negative values are cold.
 func newFixture(t *testing.T, maxRows int) *fixture {
-	f := &fixture{t: t, disk: make(map[int]*record)}
+	f := &fixture{t: t, storedRows: make(map[int]*record)}
 	f.Table = New(Config[int, record]{
-		Hash:    func(int) uint32 { return 0 },
-		Size:    func(*record) int { return 1 },
-		IsCold:  func(r *record) bool { return r.value < 0 },
-		Load:    f.load,
-		MaxRows: maxRows * shardCount,
+		Hash:     func(int) uint32 { return 0 },
+		RowBytes: func(*record) int { return 1 },
+		IsCold:   func(r *record) bool { return r.value < 0 },
+		Load:     f.load,
+		MaxRows:  maxRows * shardCount,
 	})
 	return f
 }
 
 func (f *fixture) load(_ context.Context, key int) (*record, error) {
 	f.mu.Lock()
-	row, err, hook := f.disk[key], f.loadErr, f.duringLoad
-	f.loads++
+	row, err, hook := f.storedRows[key], f.loadErr, f.duringLoad
+	f.loadCount++
 	f.mu.Unlock()
 	if hook != nil {
 		hook()
@@ -54,9 +54,9 @@ func (f *fixture) write(changes []Change[int, record]) {
 	f.mu.Lock()
 	for _, c := range changes {
 		if c.Row == nil {
-			delete(f.disk, c.Key)
+			delete(f.storedRows, c.Key)
 		} else {
-			f.disk[c.Key] = c.Row
+			f.storedRows[c.Key] = c.Row
 		}
 	}
 	f.mu.Unlock()
@@ -72,7 +72,7 @@ func (f *fixture) get(key int) *record {
 	return row
 }
 
-func (f *fixture) expect(key, value int) {
+func (f *fixture) wantValue(key, value int) {
 	f.t.Helper()
 	if got := f.get(key); got == nil || got.value != value {
 		f.t.Errorf("row %d is %v, want %d", key, got, value)
@@ -83,20 +83,20 @@ func TestLatestVersionSurvivesFlush(t *testing.T) {
 	f := newFixture(t, 1)
 	f.Put(1, &record{1})
 	f.Put(1, &record{2})
-	f.expect(1, 2)
+	f.wantValue(1, 2)
 	changes := f.TakeDirty(nil)
 	if len(changes) != 1 || changes[0].Row.value != 2 {
 		t.Errorf("changes are %+v, want only version 2", changes)
 	}
 	f.Put(1, &record{3})
-	f.expect(1, 3)
+	f.wantValue(1, 3)
 	f.write(changes)
 	for i := 2; i < 100; i++ { // would evict row 1 if it were clean
-		f.Fill(i, &record{i})
+		f.CacheIfAbsent(i, &record{i})
 	}
-	f.expect(1, 3)
+	f.wantValue(1, 3)
 	f.flush()
-	if got := f.disk[1]; got.value != 3 {
+	if got := f.storedRows[1]; got.value != 3 {
 		t.Errorf("the disk has version %d, want 3", got.value)
 	}
 }
@@ -111,10 +111,10 @@ func TestEvictedRowsAreLoadedAgain(t *testing.T) {
 		t.Errorf("%d rows are in memory, want 10", n)
 	}
 	for i := range 100 {
-		f.expect(i, i)
+		f.wantValue(i, i)
 	}
-	if f.loads < 90 {
-		t.Errorf("%d rows were loaded, want at least 90", f.loads)
+	if f.loadCount < 90 {
+		t.Errorf("%d rows were loaded, want at least 90", f.loadCount)
 	}
 }
 
@@ -127,8 +127,8 @@ func TestDeletedRowStaysDeleted(t *testing.T) {
 		t.Errorf("got %v before the flush", got)
 	}
 	f.flush()
-	if got := f.get(1); got != nil || len(f.disk) != 0 {
-		t.Errorf("got %v after the flush, and the disk has %v", got, f.disk)
+	if got := f.get(1); got != nil || len(f.storedRows) != 0 {
+		t.Errorf("got %v after the flush, and the disk has %v", got, f.storedRows)
 	}
 }
 
@@ -145,13 +145,13 @@ func TestColdRowIsEvictedByItsFlush(t *testing.T) {
 			t.Errorf("row %d in memory: %v", i, inMemory)
 		}
 	}
-	f.expect(0, -2)
+	f.wantValue(0, -2)
 }
 
 func TestSlowReaderDoesNotRestoreOldVersion(t *testing.T) {
 	for _, latest := range []*record{{2}, nil} {
 		f := newFixture(t, 1)
-		f.disk[1] = &record{1}
+		f.storedRows[1] = &record{1}
 		f.duringLoad = func() { // the reader holds version 1
 			f.duringLoad = nil
 			f.Put(1, latest)
@@ -177,12 +177,12 @@ func TestSlowReaderDoesNotRestoreOldVersion(t *testing.T) {
 
 func TestLoadErrorIsNotCached(t *testing.T) {
 	f := newFixture(t, 1)
-	f.disk[1], f.loadErr = &record{1}, errors.New("disk on fire")
+	f.storedRows[1], f.loadErr = &record{1}, errors.New("disk on fire")
 	if _, err := f.Get(t.Context(), 1); !errors.Is(err, f.loadErr) {
 		t.Errorf("got error %v", err)
 	}
 	f.loadErr = nil
-	f.expect(1, 1)
+	f.wantValue(1, 1)
 	f.Put(2, &record{-1})
 	f.flush()
 	if _, inMemory := f.Peek(2); inMemory {
@@ -192,11 +192,11 @@ func TestLoadErrorIsNotCached(t *testing.T) {
 
 func TestLookupsAreCounted(t *testing.T) {
 	f := newFixture(t, 10)
-	f.disk[1] = &record{1}
+	f.storedRows[1] = &record{1}
 	for range 3 {
-		f.expect(1, 1)
+		f.wantValue(1, 1)
 	}
-	if hits, misses := f.Stats.Lookups(); hits != 2 || misses != 1 {
+	if hits, misses := f.Stats.HitsAndMisses(); hits != 2 || misses != 1 {
 		t.Errorf("got %d hits and %d misses, want 2 and 1", hits, misses)
 	}
 }
@@ -237,12 +237,12 @@ func TestConcurrentReadsAreMonotonic(t *testing.T) {
 func TestSortedListsASnapshotInKeyOrder(t *testing.T) {
 	f := newFixture(t, 0)
 	sorted := Sorted(f.Table, cmp.Compare[int])
-	f.Fill(4, &record{4})
+	f.CacheIfAbsent(4, &record{4})
 	f.Insert(1, &record{1})
 	f.Put(3, &record{3})
 	f.Put(2, &record{2})
 	f.Remove(3)
-	rows := sorted.From(2)
+	rows := sorted.RowsFrom(2)
 	f.Put(5, &record{5})
 	var got []int
 	for r := range rows {

@@ -44,13 +44,13 @@ func IsPackable(j *job.Job) bool {
 // builder collects the jobs of one segment. The zero value is empty.
 type builder struct {
 	summary
-	jobCount   int
-	index      []byte // for each job how far its id is from the one before, and how long its document is
-	docs       []byte
-	blockEnds  []int // of the full blocks in uncompressedDocs
-	terms      searchTerms
-	headerBuf  []byte // buffers of encode
-	encodedBuf []byte
+	jobCount         int
+	encodedJobIndex  []byte // for each job how far its id is from the one before, and how long its document is
+	uncompressedDocs []byte
+	blockEndOffsets  []int // of the full blocks in uncompressedDocs
+	searchTermHashes searchTerms
+	headerBuf        []byte // buffers of encode
+	encodedBuf       []byte
 }
 
 // summary is what the columns of a segment say of its jobs.
@@ -64,45 +64,45 @@ type summary struct {
 
 // nameSet are a small set of names.
 type nameSet struct {
-	list       []string
+	names      []string
 	overflowed bool
 }
 
 func (n *nameSet) add(name string) {
-	if n.overflowed || len(n.list) > 0 && n.list[len(n.list)-1] == name || slices.Contains(n.list, name) {
+	if n.overflowed || len(n.names) > 0 && n.names[len(n.names)-1] == name || slices.Contains(n.names, name) {
 		return
 	}
-	n.list = append(n.list, name)
-	n.overflowed = len(n.list) > maxNamesPerSegment
+	n.names = append(n.names, name)
+	n.overflowed = len(n.names) > maxNamesPerSegment
 }
 
-// column is the set as it is stored, nil for many names.
-func (n *nameSet) column() any {
+// columnValue is the set as it is stored, nil for many names.
+func (n *nameSet) columnValue() any {
 	if n.overflowed {
 		return nil
 	}
-	return "|" + strings.Join(n.list, "|") + "|"
+	return "|" + strings.Join(n.names, "|") + "|"
 }
 
 // add takes a job whose id is higher than those before; false means that its document is
 // too large.
 func (b *builder) add(j *job.Job) (bool, error) {
-	was := len(b.docs)
-	docs, err := j.MarshalMsg(b.docs)
+	was := len(b.uncompressedDocs)
+	docs, err := j.MarshalMsg(b.uncompressedDocs)
 	if err != nil {
 		return false, fmt.Errorf("encode job %d: %w", j.ID, err)
 	}
 	if len(docs)-was > MaxPackedJobBytes {
 		return false, nil
 	}
-	b.docs = docs
+	b.uncompressedDocs = docs
 	b.indexJob(j, len(docs)-was)
 	return true, nil
 }
 
 // addDoc takes a job that was encoded before.
 func (b *builder) addDoc(j *job.Job, doc []byte) {
-	b.docs = append(b.docs, doc...)
+	b.uncompressedDocs = append(b.uncompressedDocs, doc...)
 	b.indexJob(j, len(doc))
 }
 
@@ -112,14 +112,14 @@ func (b *builder) indexJob(j *job.Job, size int) {
 		b.summary = summary{
 			firstID: j.ID, lastID: j.ID, createdFrom: j.CreatedAt, createdTo: j.CreatedAt,
 			finishedFrom: j.FinishedAt, finishedTo: j.FinishedAt,
-			queues: nameSet{list: b.queues.list[:0]}, types: nameSet{list: b.types.list[:0]},
+			queues: nameSet{names: b.queues.names[:0]}, types: nameSet{names: b.types.names[:0]},
 		}
 	}
-	b.index = binary.AppendUvarint(b.index, uint64(j.ID-b.lastID)) //nolint:gosec // ids grow
-	b.index = binary.AppendUvarint(b.index, uint64(size))          //nolint:gosec // a length
+	b.encodedJobIndex = binary.AppendUvarint(b.encodedJobIndex, uint64(j.ID-b.lastID)) //nolint:gosec // ids grow
+	b.encodedJobIndex = binary.AppendUvarint(b.encodedJobIndex, uint64(size))          //nolint:gosec // a length
 	b.jobCount++
-	if from := b.lastBlockEnd(); len(b.docs)-from >= targetBlockBytes {
-		b.blockEnds = append(b.blockEnds, len(b.docs))
+	if from := b.lastBlockEnd(); len(b.uncompressedDocs)-from >= targetBlockBytes {
+		b.blockEndOffsets = append(b.blockEndOffsets, len(b.uncompressedDocs))
 	}
 	b.lastID = j.ID
 	b.createdFrom, b.createdTo = min(b.createdFrom, j.CreatedAt), max(b.createdTo, j.CreatedAt)
@@ -131,31 +131,31 @@ func (b *builder) indexJob(j *job.Job, size int) {
 	}
 	b.queues.add(string(j.QueueKey()))
 	b.types.add(j.Type)
-	b.terms.add(j)
+	b.searchTermHashes.add(j)
 }
 
 // lastBlockEnd is where the last full fold ends.
 func (b *builder) lastBlockEnd() int {
-	if len(b.blockEnds) == 0 {
+	if len(b.blockEndOffsets) == 0 {
 		return 0
 	}
-	return b.blockEnds[len(b.blockEnds)-1]
+	return b.blockEndOffsets[len(b.blockEndOffsets)-1]
 }
 
 // encode returns the document of the row, valid until the next call: how many jobs there
 // are and the index, and then the folds of their documents.
 func (b *builder) encode() ([]byte, error) {
 	b.headerBuf = binary.AppendUvarint(b.headerBuf[:0], uint64(b.jobCount)) //nolint:gosec // a count
-	b.headerBuf = append(b.headerBuf, b.index...)
+	b.headerBuf = append(b.headerBuf, b.encodedJobIndex...)
 	b.encodedBuf = b.encodedBuf[:0]
-	err := b.compress(b.headerBuf)
+	err := b.appendCompressedBlock(b.headerBuf)
 	from := 0
-	for _, end := range b.blockEnds {
-		err = cmp.Or(err, b.compress(b.docs[from:end]))
+	for _, end := range b.blockEndOffsets {
+		err = cmp.Or(err, b.appendCompressedBlock(b.uncompressedDocs[from:end]))
 		from = end
 	}
-	if from < len(b.docs) {
-		err = cmp.Or(err, b.compress(b.docs[from:]))
+	if from < len(b.uncompressedDocs) {
+		err = cmp.Or(err, b.appendCompressedBlock(b.uncompressedDocs[from:]))
 	}
 	if err != nil {
 		return nil, fmt.Errorf("compress %d jobs: %w", b.jobCount, err)
@@ -164,8 +164,8 @@ func (b *builder) encode() ([]byte, error) {
 	return b.encodedBuf, nil
 }
 
-// compress appends a fold to the document, with its length in front.
-func (b *builder) compress(plain []byte) (err error) {
+// appendCompressedBlock appends a fold to the document, with its length in front.
+func (b *builder) appendCompressedBlock(plain []byte) (err error) {
 	at := len(b.encodedBuf)
 	b.encodedBuf, err = minlz.AppendEncoded(append(b.encodedBuf, make([]byte, blockHeaderBytes)...), plain, minlz.LevelFastest)
 	if err == nil {
@@ -177,15 +177,15 @@ func (b *builder) compress(plain []byte) (err error) {
 // segmentColumnCount is how many columns a segment has; the document is the last.
 const segmentColumnCount = 10
 
-// columns are those of the row, without the document.
-func (b *builder) columns() [segmentColumnCount]driver.Value {
+// summaryColumnValues are those of the row, without the document.
+func (b *builder) summaryColumnValues() [segmentColumnCount]driver.Value {
 	return [segmentColumnCount]driver.Value{
 		int64(b.firstID), int64(b.lastID), int64(b.createdFrom), int64(b.createdTo), int64(b.finishedFrom), int64(b.finishedTo),
-		record.NullIfZero(int64(b.earliestExpiry)), b.queues.column(), b.types.column(), nil,
+		record.NullIfZero(int64(b.earliestExpiry)), b.queues.columnValue(), b.types.columnValue(), nil,
 	}
 }
 
 // reset empties the segment, and keeps its room.
 func (b *builder) reset() {
-	b.jobCount, b.index, b.docs, b.blockEnds, b.terms = 0, b.index[:0], b.docs[:0], b.blockEnds[:0], b.terms[:0]
+	b.jobCount, b.encodedJobIndex, b.uncompressedDocs, b.blockEndOffsets, b.searchTermHashes = 0, b.encodedJobIndex[:0], b.uncompressedDocs[:0], b.blockEndOffsets[:0], b.searchTermHashes[:0]
 }

@@ -13,16 +13,16 @@ const maxCachedBlocks = 64
 
 // blockCache has the folds that were read last.
 type blockCache struct {
-	mu     sync.Mutex
-	epoch  uint64        // lets put detect blocks that were read before a clear
-	blocks [][]PackedJob // the jobs of each, the newest last
+	mu         sync.Mutex
+	clearCount uint64        // lets put detect blocks that were read before a clear
+	blocks     [][]PackedJob // the jobs of each, the newest last
 }
 
 // clear forgets all, when segments were written anew.
 func (c *blockCache) clear() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.epoch++
+	c.clearCount++
 	clear(c.blocks)
 	c.blocks = c.blocks[:0]
 }
@@ -36,10 +36,10 @@ func (c *blockCache) find(id job.ID) (p *PackedJob, epoch uint64) {
 			continue
 		}
 		if p := findPacked(jobs, id); p != nil {
-			return p, c.epoch
+			return p, c.clearCount
 		}
 	}
-	return nil, c.epoch
+	return nil, c.clearCount
 }
 
 // put keeps the jobs of a fold that was read after find, unless it may have been written anew
@@ -47,7 +47,7 @@ func (c *blockCache) find(id job.ID) (p *PackedJob, epoch uint64) {
 func (c *blockCache) put(jobs []PackedJob, epoch uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if epoch != c.epoch {
+	if epoch != c.clearCount {
 		return
 	}
 	if len(c.blocks) == maxCachedBlocks {

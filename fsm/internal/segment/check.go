@@ -57,10 +57,10 @@ func Check(ctx context.Context, q database.Queryer, version int, f func(*job.Job
 				return err
 			}
 		}
-		if w, ok := have[segmentColumnCount].([]byte); ok && !bytes.Equal(w, rebuilt.terms) {
+		if w, ok := have[segmentColumnCount].([]byte); ok && !bytes.Equal(w, rebuilt.searchTermHashes) {
 			return fmt.Errorf("segment %d has other words than its jobs", id)
 		}
-		columns := rebuilt.columns()
+		columns := rebuilt.summaryColumnValues()
 		for i, want := range columns[:segmentColumnCount-1] {
 			if have[i] != want {
 				return fmt.Errorf("column %d of segment %d says %v, and its jobs %v", i, id, have[i], want)

@@ -12,9 +12,9 @@ import (
 
 // PackedJob is a job in a segment, which is decompressed and decoded on demand.
 type PackedJob struct {
-	ID         job.ID
-	block      *compressedBlock
-	start, end int32 // where its document is in that
+	ID               job.ID
+	block            *compressedBlock
+	docStart, docEnd int32 // where its document is in that
 }
 
 // compressedBlock are documents that were compressed together. They are unfolded when the first of them is
@@ -39,7 +39,7 @@ func (p *PackedJob) Doc() ([]byte, error) {
 	if err := p.block.decompress(); err != nil {
 		return nil, err
 	}
-	return p.block.decompressed[p.start:p.end:p.end], nil
+	return p.block.decompressed[p.docStart:p.docEnd:p.docEnd], nil
 }
 
 // Decode returns the job.

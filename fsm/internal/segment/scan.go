@@ -26,20 +26,20 @@ const (
 
 // Scan visits the jobs in segments in ID order, optionally merged with the rows of a query.
 type Scan struct {
-	DB             database.Queryer
-	Ascending      bool // from low ids to high ones, else from high to low
-	From           job.ID
-	Where          string // a condition on the columns of segments; others are passed over
-	Args           []any
-	SkipSegments   bool                           // without segments
-	NoSegmentIndex bool                           // the schema has no index of segments
-	Visit          func(*PackedJob) (bool, error) // gets each job of a segment, until it returns false
+	DB               database.Queryer
+	Ascending        bool // from low ids to high ones, else from high to low
+	StartAfterID     job.ID
+	SegmentWhereSQL  string // a condition on the columns of segments; others are passed over
+	SegmentWhereArgs []any
+	SkipSegments     bool                           // without segments
+	NoSegmentIndex   bool                           // the schema has no index of segments
+	Visit            func(*PackedJob) (bool, error) // gets each job of a segment, until it returns false
 	// SkipRange reports whether to pass over a block, by its first id, of which a segment has no
 	// job that ended later; nil passes over none.
 	SkipRange func(job.ID, job.Time) bool
 
-	Pending []PackedJob // what is left of a block, the next one first
-	stopped bool
+	UnvisitedJobs []PackedJob // what is left of a block, the next one first
+	stopped       bool
 }
 
 // MergeWithRows runs a query on jobs, which must be sorted like the scan, and visits the packed
@@ -70,16 +70,16 @@ func (s *Scan) MergeWithRows(ctx context.Context, query string, args []any, f fu
 // visitPackedBefore visits the jobs of segments that come before id.
 func (s *Scan) visitPackedBefore(ctx context.Context, id job.ID) error {
 	for !s.SkipSegments && !s.stopped {
-		if len(s.Pending) == 0 {
+		if len(s.UnvisitedJobs) == 0 {
 			if err := s.LoadNextRange(ctx); err != nil {
 				return err
 			}
-			if len(s.Pending) == 0 {
+			if len(s.UnvisitedJobs) == 0 {
 				s.SkipSegments = true // that was the last one
 				return nil
 			}
 		}
-		next := &s.Pending[0]
+		next := &s.UnvisitedJobs[0]
 		if s.Ascending && next.ID > id || !s.Ascending && next.ID < id {
 			return nil
 		}
@@ -87,7 +87,7 @@ func (s *Scan) visitPackedBefore(ctx context.Context, id job.ID) error {
 		if err != nil {
 			return err
 		}
-		s.Pending, s.stopped = s.Pending[1:], !more
+		s.UnvisitedJobs, s.stopped = s.UnvisitedJobs[1:], !more
 	}
 	return nil
 }
@@ -95,15 +95,15 @@ func (s *Scan) visitPackedBefore(ctx context.Context, id job.ID) error {
 // LoadNextRange reads the next ID range that has jobs to visit into UnvisitedJobs.
 func (s *Scan) LoadNextRange(ctx context.Context) error {
 	for {
-		query, args, order := sqlSegmentsDescending, []any{int64(s.From)}, " ORDER BY id DESC"
+		query, args, order := sqlSegmentsDescending, []any{int64(s.StartAfterID)}, " ORDER BY id DESC"
 		if s.Ascending {
-			query, args, order = sqlSegmentsAscending, []any{int64(RangeStart(s.From + 1)), int64(s.From)}, " ORDER BY id"
+			query, args, order = sqlSegmentsAscending, []any{int64(RangeStart(s.StartAfterID + 1)), int64(s.StartAfterID)}, " ORDER BY id"
 		}
 		if s.NoSegmentIndex {
 			query = strings.Replace(query, "INDEXED BY segments_brief ", "", 1)
 		}
 		found := job.ID(-1)
-		err := database.SelectRows(ctx, s.DB, query+s.Where+order, slices.Concat(args, s.Args), func(r database.Row) (bool, error) {
+		err := database.SelectRows(ctx, s.DB, query+s.SegmentWhereSQL+order, slices.Concat(args, s.SegmentWhereArgs), func(r database.Row) (bool, error) {
 			var id job.ID
 			var newest job.Time
 			err := r.Scan(&id, &newest)
@@ -118,29 +118,29 @@ func (s *Scan) LoadNextRange(ctx context.Context) error {
 		}
 		block := RangeStart(found)
 		end := block + 1<<idRangeBits
-		err = database.SelectRows(ctx, s.DB, sqlSegmentsInRange+s.Where, slices.Concat([]any{int64(block), int64(end)}, s.Args), func(r database.Row) (bool, error) {
+		err = database.SelectRows(ctx, s.DB, sqlSegmentsInRange+s.SegmentWhereSQL, slices.Concat([]any{int64(block), int64(end)}, s.SegmentWhereArgs), func(r database.Row) (bool, error) {
 			var id job.ID
 			var doc []byte
 			if err := r.Scan(&id, &doc); err != nil {
 				return false, err
 			}
 			jobs, err := decodeSegment(id, doc)
-			s.Pending = append(s.Pending, jobs...)
+			s.UnvisitedJobs = append(s.UnvisitedJobs, jobs...)
 			return true, err
 		})
 		if err != nil {
 			return err
 		}
 		if s.Ascending {
-			s.Pending = slices.DeleteFunc(s.Pending, func(p PackedJob) bool { return p.ID <= s.From })
-			sortPackedByID(s.Pending)
-			s.From = end - 1
+			s.UnvisitedJobs = slices.DeleteFunc(s.UnvisitedJobs, func(p PackedJob) bool { return p.ID <= s.StartAfterID })
+			sortPackedByID(s.UnvisitedJobs)
+			s.StartAfterID = end - 1
 		} else {
-			s.Pending = slices.DeleteFunc(s.Pending, func(p PackedJob) bool { return p.ID >= s.From })
-			slices.SortFunc(s.Pending, func(a, b PackedJob) int { return cmp.Compare(b.ID, a.ID) })
-			s.From = block
+			s.UnvisitedJobs = slices.DeleteFunc(s.UnvisitedJobs, func(p PackedJob) bool { return p.ID >= s.StartAfterID })
+			slices.SortFunc(s.UnvisitedJobs, func(a, b PackedJob) int { return cmp.Compare(b.ID, a.ID) })
+			s.StartAfterID = block
 		}
-		if len(s.Pending) > 0 {
+		if len(s.UnvisitedJobs) > 0 {
 			return nil
 		}
 	}

@@ -30,15 +30,15 @@ const (
 const (
 	// An ID range is compacted when it has this many completed jobs in rows, or this many segments,
 	// and no more IDs are issued from it. Rows and segments add up toward the threshold.
-	compactAtRows     = 512
-	compactAtSegments = 16
+	rowsToTriggerCompaction     = 512
+	segmentsToTriggerCompaction = 16
 )
 
 // AddCompactionDebt records that a flush has written a number of packable jobs in the ID range that
 // starts at block.
 func (s *Store) AddCompactionDebt(block job.ID, jobs int) {
 	if jobs >= MinJobsPerSegment {
-		jobs = compactAtRows / compactAtSegments
+		jobs = rowsToTriggerCompaction / segmentsToTriggerCompaction
 	}
 	if s.compactionDebt == nil {
 		s.compactionDebt = make(map[job.ID]int)
@@ -64,15 +64,15 @@ func DeleteJobRows(tx *database.Tx, ids []job.ID) (n int, err error) {
 // Add adds a job to the open segment. IDs must ascend within one range. It returns false if the job
 // is too large and must be stored as a row.
 func (s *Store) Add(tx *database.Tx, j *job.Job) (bool, error) {
-	if err := s.finishIfFull(tx); err != nil {
+	if err := s.writeSegmentIfFull(tx); err != nil {
 		return false, err
 	}
-	return s.builder.add(j)
+	return s.pendingSegment.add(j)
 }
 
-// finishIfFull writes the open segment if it is full.
-func (s *Store) finishIfFull(tx *database.Tx) error {
-	if len(s.builder.docs) < maxSegmentBytes {
+// writeSegmentIfFull writes the open segment if it is full.
+func (s *Store) writeSegmentIfFull(tx *database.Tx) error {
+	if len(s.pendingSegment.uncompressedDocs) < maxSegmentBytes {
 		return nil
 	}
 	return s.WriteOpenSegment(tx)
@@ -80,7 +80,7 @@ func (s *Store) finishIfFull(tx *database.Tx) error {
 
 // WriteOpenSegment writes the open segment.
 func (s *Store) WriteOpenSegment(tx *database.Tx) error {
-	g := &s.builder
+	g := &s.pendingSegment
 	if g.jobCount == 0 {
 		return nil
 	}
@@ -89,10 +89,10 @@ func (s *Store) WriteOpenSegment(tx *database.Tx) error {
 	if err != nil {
 		return err
 	}
-	columns := g.columns()
+	columns := g.summaryColumnValues()
 	columns[segmentColumnCount-1] = doc
 	if tx.SchemaVersion >= schema.VersionPolicies {
-		return tx.Exec(sqlPutSegmentWithTerms, append(columns[:], g.terms.column())...)
+		return tx.Exec(sqlPutSegmentWithTerms, append(columns[:], g.searchTermHashes.columnValue())...)
 	}
 	return tx.Exec(sqlPutSegment, columns[:]...)
 }
@@ -130,7 +130,7 @@ func readSegments(tx *database.Tx, first, last job.ID) (list [][]PackedJob, err 
 // rewriteSegments puts segments with these jobs, in order, in the place of those that begin with
 // the others.
 func (s *Store) rewriteSegments(tx *database.Tx, old, jobs []PackedJob) error {
-	s.rewritten = true
+	s.cacheIsStale = true
 	for _, p := range old {
 		if err := tx.Exec(sqlDeleteSegment, int64(p.ID)); err != nil {
 			return err
@@ -141,20 +141,20 @@ func (s *Store) rewriteSegments(tx *database.Tx, old, jobs []PackedJob) error {
 		if err != nil {
 			return err
 		}
-		if err := s.finishIfFull(tx); err != nil {
+		if err := s.writeSegmentIfFull(tx); err != nil {
 			return err
 		}
 		doc, _ := p.Doc() // as for the job
-		s.builder.addDoc(j, doc)
+		s.pendingSegment.addDoc(j, doc)
 	}
 	return s.WriteOpenSegment(tx)
 }
 
-// CompactOne merges the rows and small segments of one ID range, if a range below lastID has many
+// CompactOneRange merges the rows and small segments of one ID range, if a range below lastID has many
 // of them.
-func (s *Store) CompactOne(tx *database.Tx, lastID job.ID) error {
+func (s *Store) CompactOneRange(tx *database.Tx, lastID job.ID) error {
 	for block, n := range s.compactionDebt {
-		if n >= compactAtRows && block < RangeStart(lastID) {
+		if n >= rowsToTriggerCompaction && block < RangeStart(lastID) {
 			delete(s.compactionDebt, block)
 			return s.compactRange(tx, block)
 		}
@@ -208,15 +208,15 @@ func (s *Store) compactRange(tx *database.Tx, block job.ID) error {
 // CachedJob and Read are safe for concurrent use. Only the flusher calls the other methods.
 type Store struct {
 	cache          blockCache
-	builder        builder        // the open segment
-	rewritten      bool           // the current transaction has replaced a segment
+	pendingSegment builder        // the open segment
+	cacheIsStale   bool           // the current transaction has replaced a segment
 	compactionDebt map[job.ID]int // by ID range: how much there is to compact, since startup
 }
 
 // AfterCommit must be called after each commit. It drops cached blocks that may be out of date.
 func (s *Store) AfterCommit() {
-	if s.rewritten {
-		s.rewritten = false
+	if s.cacheIsStale {
+		s.cacheIsStale = false
 		s.cache.clear()
 	}
 }

@@ -45,8 +45,8 @@ func (s *searchTerms) add(j *job.Job) {
 	}
 }
 
-// column is what is stored: nil for too many, and otherwise never nil.
-func (s searchTerms) column() any {
+// columnValue is what is stored: nil for too many, and otherwise never nil.
+func (s searchTerms) columnValue() any {
 	if len(s) > maxTermsBytes {
 		return nil
 	}

@@ -20,22 +20,22 @@ const MaxCachedBatches = 4096
 type BatchTable struct {
 	*rowcache.Table[job.ID, job.Batch]
 	stateTable
-	Counts [job.BatchCancelled + 1]atomic.Int64
-	// CallbackBytes estimates the jobs that the callbacks of all batches may still create.
-	CallbackBytes atomic.Int64
+	CountsByState [job.BatchCancelled + 1]atomic.Int64
+	// PendingCallbackBytes estimates the jobs that the callbacks of all batches may still create.
+	PendingCallbackBytes atomic.Int64
 }
 
-// callbackOverhead allows for the defaults of a callback's type, which its template does not include.
-const callbackOverhead = 4 << 10
+// callbackOverheadBytes allows for the defaults of a callback's type, which its template does not include.
+const callbackOverheadBytes = 4 << 10
 
-// callbackBytes estimates the jobs that b may still create. A failed batch can succeed later.
-func callbackBytes(b *job.Batch) (n int64) {
+// pendingCallbackBytes estimates the jobs that b may still create. A failed batch can succeed later.
+func pendingCallbackBytes(b *job.Batch) (n int64) {
 	if b.State == job.BatchSucceeded || b.State == job.BatchCancelled {
 		return 0
 	}
 	for _, c := range [...]*job.Template{b.OnSuccess, b.OnFailure, b.OnComplete} {
 		if c != nil && (b.State != job.BatchFailed || c == b.OnSuccess) {
-			n += int64(c.Msgsize()) + callbackOverhead
+			n += int64(c.Msgsize()) + callbackOverheadBytes
 		}
 	}
 	return n
@@ -43,19 +43,19 @@ func callbackBytes(b *job.Batch) (n int64) {
 
 // AddToTotals adds b to the totals if sign is 1, and subtracts it if sign is -1.
 func (t *BatchTable) AddToTotals(b *job.Batch, sign int64) {
-	t.Counts[b.State].Add(sign)
-	t.CallbackBytes.Add(sign * callbackBytes(b))
+	t.CountsByState[b.State].Add(sign)
+	t.PendingCallbackBytes.Add(sign * pendingCallbackBytes(b))
 }
 
 func newBatchTable(s *Set, k *Spec, m *tableEnv) stateTable {
 	t := rowcache.New(rowcache.Config[job.ID, job.Batch]{
-		Hash: hashID[job.ID], Size: record.BatchSize, Load: m.loadBatch,
+		Hash: hashID[job.ID], RowBytes: record.BatchSize, Load: m.loadBatch,
 		MaxRows: MaxCachedBatches, MaxBytes: int64(m.cfg.MaxJobCacheBytes) / 16,
 	})
 	s.Batches = &BatchTable{Table: t, stateTable: newCachedTable(k, t, rowWriter[job.ID, job.Batch]{
-		key: func(id job.ID) []driver.Value { return []driver.Value{int64(id), nil, nil, nil, nil}[:1] },
-		value: func(tx *database.Tx, columns []driver.Value, row *job.Batch) ([]driver.Value, error) {
-			doc, err := tx.Encode(row)
+		keyColumns: func(id job.ID) []driver.Value { return []driver.Value{int64(id), nil, nil, nil, nil}[:1] },
+		appendValueColumns: func(tx *database.Tx, columns []driver.Value, row *job.Batch) ([]driver.Value, error) {
+			doc, err := tx.EncodeWithChecksum(row)
 			return append(columns, row.Namespace, int64(row.State), record.NullIfZero(int64(row.Parent)), doc), err
 		},
 	})}
@@ -72,7 +72,7 @@ func (t *BatchTable) load(ctx context.Context, st *database.DB) error {
 		}
 		b, err := record.DecodeDoc[job.Batch](doc)
 		if err == nil {
-			t.CallbackBytes.Add(callbackBytes(b))
+			t.PendingCallbackBytes.Add(pendingCallbackBytes(b))
 		}
 		return err
 	})
@@ -83,8 +83,8 @@ func (t *BatchTable) load(ctx context.Context, st *database.DB) error {
 		var state job.BatchState
 		var n int64
 		err := x.Scan(&state, &n)
-		if err == nil && int(state) < len(t.Counts) {
-			t.Counts[state].Add(n)
+		if err == nil && int(state) < len(t.CountsByState) {
+			t.CountsByState[state].Add(n)
 		}
 		return err
 	})

@@ -13,11 +13,11 @@ import (
 const (
 	// MaxPatternErrorGroups is the number of groups from which new groups ignore the message pattern.
 	// MaxErrorGroups is the number from which no groups are created.
-	MaxErrorPatterns = 5_000
-	MaxErrorGroups   = 10_000
+	MaxPatternErrorGroups = 5_000
+	MaxErrorGroups        = 10_000
 )
 
-func errorGroupSize(g *record.ErrorGroup) int { return 400 + len(g.Message) }
+func errorGroupSize(g *record.ErrorGroup) int { return 400 + len(g.NewestMessage) }
 
 // ErrorGroupTable counts dead letters by group as they come and go, so that listing the groups
 // needs no scan.
@@ -49,7 +49,7 @@ func (t *ErrorGroupTable) Assign(j *job.Job, pattern string) {
 	for _, group := range []struct {
 		id   string
 		most int
-	}{{model.ErrorGroupOf(j.Type, kind, pattern), MaxErrorPatterns}, {model.ErrorGroupOf(j.Type, kind, ""), MaxErrorGroups}} {
+	}{{model.ErrorGroupOf(j.Type, kind, pattern), MaxPatternErrorGroups}, {model.ErrorGroupOf(j.Type, kind, ""), MaxErrorGroups}} {
 		row, _ := t.Peek(record.ErrorGroupKey(j.QueueKey(), group.id))
 		if row != nil || t.GroupCount < group.most {
 			j.ErrorGroup = group.id
@@ -84,7 +84,7 @@ func (t *ErrorGroupTable) Update(old, next *job.Job, now job.Time) {
 	g.Count++
 	g.LastFailedAt, g.NewestJob = now, next.ID
 	if e := next.Error; e != nil {
-		g.Kind, g.Message = e.Kind, record.TruncateDetail(e.Message)
+		g.ErrorKind, g.NewestMessage = e.Kind, record.TruncateDetail(e.Message)
 	}
 	t.Put(key, g)
 }

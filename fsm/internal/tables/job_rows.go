@@ -11,7 +11,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/record"
 )
 
-var commonColumns = []int{0, 1, 2, 3, 4, 5, 6, record.DocColumnIndex}
+var commonColumnIndexes = []int{0, 1, 2, 3, 4, 5, 6, record.DocColumnIndex}
 
 func insertJobsSQL(columns []string, rows int) string {
 	row := "(" + strings.Repeat("?, ", len(columns)-1) + "?)"
@@ -22,29 +22,29 @@ func insertJobsSQL(columns []string, rows int) string {
 type jobWriter struct {
 	schemaVersion                   int // of the schema that the statements were prepared for
 	allColumnsBuf, commonColumnsBuf jobInsertBuffer
-	row                             []driver.NamedValue // scratch space for record.BindJob
+	scratchRow                      []driver.NamedValue // scratch space for record.BindJobColumns
 }
 
 // jobInsertBuffer is for rows of the same columns: all of them, or those that every job has. SQLite
 // takes as long to bind a NULL as a number.
 type jobInsertBuffer struct {
 	insertOne, insertMany *database.Statement
-	columns               []int // what the statement has of those of record.BindJob; nil for all
-	count                 int
-	docs                  [jobsPerInsert][]byte // buffers, used again
+	columnIndexes         []int // what the statement has of those of record.BindJobColumns; nil for all
+	bufferedRowCount      int
+	docBuffers            [jobsPerInsert][]byte // buffers, used again
 }
 
-// begin prepares the statements, unless the schema is the same as in the previous flush.
-func (w *jobWriter) begin(tx *database.Tx) error {
+// prepareStatements prepares the statements, unless the schema is the same as in the previous flush.
+func (w *jobWriter) prepareStatements(tx *database.Tx) error {
 	if w.schemaVersion == tx.SchemaVersion {
 		return nil
 	}
 	all := strings.Split(record.JobColumns(tx.SchemaVersion), ", ")
-	plain := make([]string, len(commonColumns))
-	for i, column := range commonColumns {
+	plain := make([]string, len(commonColumnIndexes))
+	for i, column := range commonColumnIndexes {
 		plain[i] = all[column]
 	}
-	w.schemaVersion, w.row, w.commonColumnsBuf.columns = tx.SchemaVersion, make([]driver.NamedValue, len(all)), commonColumns
+	w.schemaVersion, w.scratchRow, w.commonColumnsBuf.columnIndexes = tx.SchemaVersion, make([]driver.NamedValue, len(all)), commonColumnIndexes
 	if err := w.allColumnsBuf.prepare(tx, all); err != nil {
 		return err
 	}
@@ -60,25 +60,25 @@ func (b *jobInsertBuffer) prepare(tx *database.Tx, columns []string) (err error)
 }
 
 func (w *jobWriter) put(j *job.Job) error {
-	record.BindJob(w.row, j, nil)
+	record.BindJobColumns(w.scratchRow, j, nil)
 	b := &w.allColumnsBuf
-	if hasOnlyCommonColumns(w.row) {
+	if hasOnlyCommonColumns(w.scratchRow) {
 		b = &w.commonColumnsBuf
 	}
-	doc, err := j.MarshalMsg(b.docs[b.count][:0])
+	doc, err := j.MarshalMsg(b.docBuffers[b.bufferedRowCount][:0])
 	if err != nil {
 		return fmt.Errorf("encode job %d: %w", j.ID, err)
 	}
 	doc = record.AppendChecksum(doc)
-	b.docs[b.count] = doc
-	w.row[record.DocColumnIndex].Value = doc
-	return b.put(w.row)
+	b.docBuffers[b.bufferedRowCount] = doc
+	w.scratchRow[record.DocColumnIndex].Value = doc
+	return b.put(w.scratchRow)
 }
 
 // hasOnlyCommonColumns reports whether a row has no more than what every job has.
 func hasOnlyCommonColumns(row []driver.NamedValue) bool {
 	for i := range row {
-		if row[i].Value != nil && !slices.Contains(commonColumns, i) {
+		if row[i].Value != nil && !slices.Contains(commonColumnIndexes, i) {
 			return false
 		}
 	}
@@ -88,31 +88,31 @@ func hasOnlyCommonColumns(row []driver.NamedValue) bool {
 // put adds a row, and writes those that there are when they are enough.
 func (b *jobInsertBuffer) put(row []driver.NamedValue) error {
 	width := len(b.insertOne.Args)
-	for i, to := 0, b.insertMany.Args[b.count*width:][:width]; i < width; i++ {
+	for i, to := 0, b.insertMany.Args[b.bufferedRowCount*width:][:width]; i < width; i++ {
 		from := i
-		if b.columns != nil {
-			from = b.columns[i]
+		if b.columnIndexes != nil {
+			from = b.columnIndexes[i]
 		}
 		to[i].Value = row[from].Value
 	}
-	if b.count++; b.count < jobsPerInsert {
+	if b.bufferedRowCount++; b.bufferedRowCount < jobsPerInsert {
 		return nil
 	}
-	b.count = 0
+	b.bufferedRowCount = 0
 	return b.insertMany.Exec()
 }
 
-// finish writes what is left.
-func (w *jobWriter) finish() error {
-	if err := w.allColumnsBuf.finish(); err != nil {
+// insertBufferedRows writes what is left.
+func (w *jobWriter) insertBufferedRows() error {
+	if err := w.allColumnsBuf.insertBufferedRows(); err != nil {
 		return err
 	}
-	return w.commonColumnsBuf.finish()
+	return w.commonColumnsBuf.insertBufferedRows()
 }
 
-func (b *jobInsertBuffer) finish() error {
+func (b *jobInsertBuffer) insertBufferedRows() error {
 	width := len(b.insertOne.Args)
-	for i := range b.count {
+	for i := range b.bufferedRowCount {
 		for k, from := range b.insertMany.Args[i*width:][:width] {
 			b.insertOne.Args[k].Value = from.Value
 		}
@@ -120,10 +120,10 @@ func (b *jobInsertBuffer) finish() error {
 			return err
 		}
 	}
-	b.count = 0
-	for i, doc := range b.docs {
+	b.bufferedRowCount = 0
+	for i, doc := range b.docBuffers {
 		if cap(doc) > 64<<10 {
-			b.docs[i] = nil
+			b.docBuffers[i] = nil
 		}
 	}
 	return nil

@@ -23,12 +23,12 @@ type JobTable struct {
 	segments  segment.Store
 
 	// The remaining fields belong to the flusher.
-	flush     FlushInfo
-	changes   []jobChange // collected by the current flush
-	rowWriter jobWriter
+	currentFlush    FlushInfo
+	flushingChanges []jobChange // collected by the current flush
+	rowWriter       jobWriter
 
 	// Scratch space for writeRange.
-	movedToSegment, deleted, staleInSegment []job.ID
+	movedToSegmentIDs, deletedIDs, staleInSegmentIDs []job.ID
 }
 
 type jobChange = rowcache.Change[job.ID, job.Job]
@@ -36,7 +36,7 @@ type jobChange = rowcache.Change[job.ID, job.Job]
 func newJobTable(s *Set, k *Spec, m *tableEnv) stateTable {
 	t := &JobTable{tableSpec: k, db: m.db}
 	t.Table = rowcache.New(rowcache.Config[job.ID, job.Job]{
-		Hash: hashID[job.ID], Size: record.JobSize, Load: t.ReadStored,
+		Hash: hashID[job.ID], RowBytes: record.JobSize, Load: t.ReadStored,
 		IsCold:  func(j *job.Job) bool { return j.State.Terminal() },
 		MaxRows: m.cfg.MaxCachedJobs, MaxBytes: int64(m.cfg.MaxJobCacheBytes),
 	})
@@ -78,27 +78,27 @@ func (t *JobTable) RowSize(id job.ID) int {
 func (t *JobTable) spec() *Spec                              { return t.tableSpec }
 func (t *JobTable) load(context.Context, *database.DB) error { return nil }
 func (t *JobTable) residentBytes() int64                     { return 0 }
-func (t *JobTable) flushingCount() int                       { return len(t.changes) }
-func (t *JobTable) releaseFlushed()                          { clear(t.changes) }
+func (t *JobTable) flushingCount() int                       { return len(t.flushingChanges) }
+func (t *JobTable) releaseFlushed()                          { clear(t.flushingChanges) }
 
 func (t *JobTable) dirtyBytes() int {
-	_, bytes := t.Stats.Dirty()
+	_, bytes := t.Stats.DirtyRowsAndBytes()
 	return bytes
 }
 
-func (t *JobTable) takeDirty() { t.changes = t.TakeDirty(t.changes[:0]) }
+func (t *JobTable) takeDirty() { t.flushingChanges = t.TakeDirty(t.flushingChanges[:0]) }
 
 func (t *JobTable) markFlushed() {
 	t.segments.AfterCommit()
-	t.MarkFlushed(t.changes)
+	t.MarkFlushed(t.flushingChanges)
 }
 
 // write stores completed jobs in segments if there are enough of them, and all others as rows.
 func (t *JobTable) write(tx *database.Tx) error {
 	// In ID order, SQLite walks its B-tree only once.
-	changes := t.changes
+	changes := t.flushingChanges
 	slices.SortFunc(changes, func(a, b jobChange) int { return int(a.Key - b.Key) })
-	if err := t.rowWriter.begin(tx); err != nil {
+	if err := t.rowWriter.prepareStatements(tx); err != nil {
 		return err
 	}
 	for len(changes) > 0 {
@@ -118,23 +118,23 @@ func (t *JobTable) write(tx *database.Tx) error {
 		}
 		changes = changes[n:]
 	}
-	return t.rowWriter.finish()
+	return t.rowWriter.insertBufferedRows()
 }
 
 // writeRange writes the changes of one ID range. If pack is set, completed jobs go into segments.
 func (t *JobTable) writeRange(tx *database.Tx, changes []jobChange, pack bool) error {
 	hasSegments := tx.SchemaVersion >= schema.VersionSegments
-	t.movedToSegment, t.deleted, t.staleInSegment = t.movedToSegment[:0], t.deleted[:0], t.staleInSegment[:0]
+	t.movedToSegmentIDs, t.deletedIDs, t.staleInSegmentIDs = t.movedToSegmentIDs[:0], t.deletedIDs[:0], t.staleInSegmentIDs[:0]
 	for i := range changes {
 		c := &changes[i]
 		if c.Row == nil {
 			if c.MayExistOnDisk {
-				t.deleted = append(t.deleted, c.Key)
+				t.deletedIDs = append(t.deletedIDs, c.Key)
 			}
 			continue
 		}
 		if hasSegments && t.completedBeforeFlush(c.Row) {
-			t.staleInSegment = append(t.staleInSegment, c.Key) // a segment may have an older version
+			t.staleInSegmentIDs = append(t.staleInSegmentIDs, c.Key) // a segment may have an older version
 		} else if pack && segment.IsPackable(c.Row) {
 			packed, err := t.segments.Add(tx, c.Row)
 			if err != nil {
@@ -142,7 +142,7 @@ func (t *JobTable) writeRange(tx *database.Tx, changes []jobChange, pack bool) e
 			}
 			if packed {
 				if c.MayExistOnDisk {
-					t.movedToSegment = append(t.movedToSegment, c.Key)
+					t.movedToSegmentIDs = append(t.movedToSegmentIDs, c.Key)
 				}
 				continue
 			}
@@ -151,26 +151,26 @@ func (t *JobTable) writeRange(tx *database.Tx, changes []jobChange, pack bool) e
 			return err
 		}
 	}
-	if _, err := segment.DeleteJobRows(tx, t.movedToSegment); err != nil {
+	if _, err := segment.DeleteJobRows(tx, t.movedToSegmentIDs); err != nil {
 		return err
 	}
-	n, err := segment.DeleteJobRows(tx, t.deleted)
+	n, err := segment.DeleteJobRows(tx, t.deletedIDs)
 	if err != nil {
 		return err
 	}
-	if n < len(t.deleted) && hasSegments { // some of the deleted jobs had no row
-		t.staleInSegment = append(t.staleInSegment, t.deleted...)
-		slices.Sort(t.staleInSegment)
+	if n < len(t.deletedIDs) && hasSegments { // some of the deleted jobs had no row
+		t.staleInSegmentIDs = append(t.staleInSegmentIDs, t.deletedIDs...)
+		slices.Sort(t.staleInSegmentIDs)
 	}
-	if err := t.segments.WriteOpenSegment(tx); err != nil || len(t.staleInSegment) == 0 {
+	if err := t.segments.WriteOpenSegment(tx); err != nil || len(t.staleInSegmentIDs) == 0 {
 		return err
 	}
-	return t.segments.Delete(tx, t.staleInSegment)
+	return t.segments.Delete(tx, t.staleInSegmentIDs)
 }
 
 // completedBeforeFlush reports whether a job had completed before this flush. It changes again if its
 // first log lines arrive late, and is stored as a row from then on.
 func (t *JobTable) completedBeforeFlush(j *job.Job) bool {
 	n := len(j.EventIndexes)
-	return j.State == job.Completed && (n == 0 || j.EventIndexes[n-1] <= t.flush.PreviousIndex)
+	return j.State == job.Completed && (n == 0 || j.EventIndexes[n-1] <= t.currentFlush.PreviousIndex)
 }

@@ -27,8 +27,8 @@ type Live struct {
 	// CurrentSchemaVersion is the version of DB's schema. Reading it needs no lock.
 	CurrentSchemaVersion atomic.Int64
 
-	// Err returns the error that stopped the state machine, or nil while it runs.
-	Err func() error
+	// MachineErr returns the error that stopped the state machine, or nil while it runs.
+	MachineErr func() error
 	// OnDamage is called with every read error that indicates a damaged database.
 	OnDamage func(error)
 }
@@ -39,7 +39,7 @@ func (l *Live) SchemaVersion() int { return int(l.CurrentSchemaVersion.Load()) }
 // HandleReadError returns the error to report for a failed read, which is job.ErrClosed after the state
 // machine has been closed. It passes damage to OnDamage.
 func (l *Live) HandleReadError(err error) error {
-	if errors.Is(l.Err(), job.ErrClosed) {
+	if errors.Is(l.MachineErr(), job.ErrClosed) {
 		return job.ErrClosed
 	}
 	if database.IsMissingOrDamaged(err) {

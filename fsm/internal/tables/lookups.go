@@ -28,14 +28,14 @@ const (
 func (e *tableEnv) loadKey(ctx context.Context, key job.Key) (*record.KeyRow, error) {
 	var row record.KeyRow
 	var id int64
-	err := e.db.LookupRow(ctx, sqlGetKey, []any{string(key)}, &id, &row.Hash)
+	err := e.db.LookupRow(ctx, sqlGetKey, []any{string(key)}, &id, &row.BodyHashOrExpiry)
 	if errors.Is(err, sql.ErrNoRows) {
 		return nil, nil
 	}
 	if err != nil {
 		return nil, fmt.Errorf("read idempotency key: %w", err)
 	}
-	row.Job = job.ID(id)
+	row.JobOrRunID = job.ID(id)
 	return &row, nil
 }
 

@@ -17,8 +17,8 @@ type MinuteHistory struct {
 	byNamespace map[string]*[minutesKept]record.MinuteStats
 }
 
-// add counts that a job was old and is next; old is nil for a new one.
-func (m *MinuteHistory) add(old, next *job.Job, now job.Time) {
+// recordJobChange counts that a job was old and is next; old is nil for a new one.
+func (m *MinuteHistory) recordJobChange(old, next *job.Job, now job.Time) {
 	started := next.State == job.Dispatched && (old == nil || old.Fence != next.Fence)
 	completed := next.State == job.Completed && (old == nil || old.State != job.Completed)
 	failed := old != nil && next.Failures > old.Failures
@@ -35,11 +35,11 @@ func (m *MinuteHistory) add(old, next *job.Job, now job.Time) {
 		at.Completed++
 	}
 	if failed {
-		at.Failed++
+		at.FailedAttempts++
 	}
 	if started {
 		waited := max(0, job.Duration(next.StartedAt-next.ReadyAt))
-		at.Started++
+		at.StartedAttempts++
 		at.TotalWait += waited
 		at.MaxWait = max(at.MaxWait, waited)
 	}

@@ -14,11 +14,11 @@ func TestMinuteStats(t *testing.T) {
 	submitted := &job.Job{State: job.Pending, ReadyAt: start}
 	started := &job.Job{State: job.Dispatched, ReadyAt: start, StartedAt: start + 30, Fence: 7}
 	running := &job.Job{State: job.Running, ReadyAt: start, StartedAt: start + 30, Fence: 7}
-	m.add(nil, submitted, start)
-	m.add(submitted, started, start+30)
-	m.add(started, running, start+40)
-	m.add(running, &job.Job{State: job.Completed, Fence: 7}, start+job.Time(60*job.Second))
-	if at := *m.bucket("", start+59_999); at != (record.MinuteStats{Start: start, Submitted: 1, Started: 1, TotalWait: 30, MaxWait: 30}) {
+	m.recordJobChange(nil, submitted, start)
+	m.recordJobChange(submitted, started, start+30)
+	m.recordJobChange(started, running, start+40)
+	m.recordJobChange(running, &job.Job{State: job.Completed, Fence: 7}, start+job.Time(60*job.Second))
+	if at := *m.bucket("", start+59_999); at != (record.MinuteStats{Start: start, Submitted: 1, StartedAttempts: 1, TotalWait: 30, MaxWait: 30}) {
 		t.Errorf("the first minute has %+v", at)
 	}
 	if at := *m.bucket("", start+60_000); at != (record.MinuteStats{Start: start + 60_000, Completed: 1}) {
@@ -26,7 +26,7 @@ func TestMinuteStats(t *testing.T) {
 	}
 	// An hour later the place of a minute is another one's, and who was idle meanwhile is forgotten.
 	later := start + 2*job.Time(minutesKept*60*job.Second)
-	m.add(nil, &job.Job{Namespace: "team-a", State: job.Pending}, later)
+	m.recordJobChange(nil, &job.Job{Namespace: "team-a", State: job.Pending}, later)
 	if len(m.byNamespace) != 1 {
 		t.Errorf("%d namespaces are remembered", len(m.byNamespace))
 	}

@@ -16,21 +16,21 @@ import (
 // concurrent use.
 type QueueTable struct {
 	*Spec
-	writer  rowWriter[job.Key, record.QueueInfo]
-	changes []rowcache.Change[job.Key, record.QueueInfo] // taken by a flush
+	writer          rowWriter[job.Key, record.QueueInfo]
+	flushingChanges []rowcache.Change[job.Key, record.QueueInfo] // taken by a flush
 
-	mu       sync.RWMutex // guards the map, not what it points to
-	byKey    map[job.Key]*queueRow
-	lastUsed *queueRow // most commands are for the same queue as the one before
+	mu            sync.RWMutex // guards the map, not what it points to
+	byKey         map[job.Key]*queueRow
+	lastEditedRow *queueRow // most commands are for the same queue as the one before
 
-	dirty    []*queueRow
-	flushGen uint64
+	dirtyRows    []*queueRow
+	nextFlushGen uint64
 }
 
 type queueRow struct {
-	key    job.Key
-	info   atomic.Pointer[job.Queue]
-	counts [10]atomic.Int64
+	key              job.Key
+	settings         atomic.Pointer[job.Queue]
+	jobCountsByState [10]atomic.Int64
 	// removed is as in QueueInfo.
 	removed  atomic.Bool
 	flushGen uint64 // of the flush that writes it
@@ -44,26 +44,26 @@ func EmptyQueue(key job.Key) (q job.Queue) {
 
 func newQueueTable(k *Spec) *QueueTable {
 	return &QueueTable{
-		Spec:     k,
-		writer:   documentWriter[job.Key, record.QueueInfo](textKey),
-		byKey:    make(map[job.Key]*queueRow),
-		flushGen: 1,
+		Spec:         k,
+		writer:       documentWriter[job.Key, record.QueueInfo](textKeyColumn),
+		byKey:        make(map[job.Key]*queueRow),
+		nextFlushGen: 1,
 	}
 }
 
-// edit returns a queue for a change, and makes it when it is new. Only apply calls
+// rowForUpdate returns a queue for a change, and makes it when it is new. Only apply calls
 // it.
-func (t *QueueTable) edit(key job.Key) *queueRow {
-	q := t.lastUsed
+func (t *QueueTable) rowForUpdate(key job.Key) *queueRow {
+	q := t.lastEditedRow
 	if q == nil || q.key != key {
 		if q = t.byKey[key]; q == nil {
 			q = t.add(record.QueueInfo{Queue: EmptyQueue(key)})
 		}
-		t.lastUsed = q
+		t.lastEditedRow = q
 	}
-	if q.flushGen != t.flushGen {
-		q.flushGen = t.flushGen
-		t.dirty = append(t.dirty, q)
+	if q.flushGen != t.nextFlushGen {
+		q.flushGen = t.nextFlushGen
+		t.dirtyRows = append(t.dirtyRows, q)
 	}
 	return q
 }
@@ -71,38 +71,38 @@ func (t *QueueTable) edit(key job.Key) *queueRow {
 // Remove deletes an existing queue and its pause. The row stays while it counts finished jobs. Only
 // apply calls it.
 func (t *QueueTable) Remove(key job.Key) {
-	q := t.edit(key)
+	q := t.rowForUpdate(key)
 	fresh := EmptyQueue(key)
-	q.info.Store(&fresh)
+	q.settings.Store(&fresh)
 	q.removed.Store(true)
 	t.dropIfEmpty(q)
 }
 
 // dropIfEmpty drops the row of a removed queue that counts no job any more.
 func (t *QueueTable) dropIfEmpty(q *queueRow) {
-	for i := range q.counts {
-		if q.counts[i].Load() != 0 {
+	for i := range q.jobCountsByState {
+		if q.jobCountsByState[i].Load() != 0 {
 			return
 		}
 	}
 	t.mu.Lock()
 	delete(t.byKey, q.key)
 	t.mu.Unlock()
-	t.lastUsed = nil
+	t.lastEditedRow = nil
 }
 
 // IsPaused reports whether a queue is paused. Only apply calls it.
 func (t *QueueTable) IsPaused(key job.Key) bool {
 	q := t.byKey[key]
-	return q != nil && q.info.Load().Paused
+	return q != nil && q.settings.Load().Paused
 }
 
 func (t *QueueTable) add(x record.QueueInfo) *queueRow {
 	q := &queueRow{key: x.Key()}
-	q.info.Store(&x.Queue)
+	q.settings.Store(&x.Queue)
 	q.removed.Store(x.Removed)
-	for i, n := range x.Counts {
-		q.counts[i].Store(n)
+	for i, n := range x.CountsByState {
+		q.jobCountsByState[i].Store(n)
 	}
 	t.mu.Lock()
 	t.byKey[q.key] = q
@@ -111,9 +111,9 @@ func (t *QueueTable) add(x record.QueueInfo) *queueRow {
 }
 
 func (q *queueRow) snapshot() record.QueueInfo {
-	x := record.QueueInfo{Queue: *q.info.Load(), Removed: q.removed.Load()}
-	for i := range x.Counts {
-		x.Counts[i] = q.counts[i].Load()
+	x := record.QueueInfo{Queue: *q.settings.Load(), Removed: q.removed.Load()}
+	for i := range x.CountsByState {
+		x.CountsByState[i] = q.jobCountsByState[i].Load()
 	}
 	return x
 }
@@ -124,31 +124,31 @@ func (t *QueueTable) load(ctx context.Context, s *database.DB) error {
 
 // takeDirty takes what is dirty for a flush. The caller excludes apply.
 func (t *QueueTable) takeDirty() {
-	t.changes = t.changes[:0]
-	for _, q := range t.dirty {
+	t.flushingChanges = t.flushingChanges[:0]
+	for _, q := range t.dirtyRows {
 		switch t.byKey[q.key] {
 		case q:
 			x := q.snapshot()
-			t.changes = append(t.changes, rowcache.Change[job.Key, record.QueueInfo]{Key: q.key, Row: &x, MayExistOnDisk: true})
+			t.flushingChanges = append(t.flushingChanges, rowcache.Change[job.Key, record.QueueInfo]{Key: q.key, Row: &x, MayExistOnDisk: true})
 		case nil:
-			t.changes = append(t.changes, rowcache.Change[job.Key, record.QueueInfo]{Key: q.key, MayExistOnDisk: true})
+			t.flushingChanges = append(t.flushingChanges, rowcache.Change[job.Key, record.QueueInfo]{Key: q.key, MayExistOnDisk: true})
 		default: // made anew since, and dirty as well
 		}
 	}
-	clear(t.dirty)
-	t.dirty = t.dirty[:0]
-	t.flushGen++
+	clear(t.dirtyRows)
+	t.dirtyRows = t.dirtyRows[:0]
+	t.nextFlushGen++
 }
 
 func (t *QueueTable) write(tx *database.Tx) error {
-	return writeChanges(tx, t.Spec, &t.writer, t.changes)
+	return writeChanges(tx, t.Spec, &t.writer, t.flushingChanges)
 }
 
-func (t *QueueTable) dirtyBytes() int      { return 300 * len(t.dirty) }
+func (t *QueueTable) dirtyBytes() int      { return 300 * len(t.dirtyRows) }
 func (t *QueueTable) residentBytes() int64 { return queueRowSize * int64(t.count()) }
-func (t *QueueTable) flushingCount() int   { return len(t.changes) }
+func (t *QueueTable) flushingCount() int   { return len(t.flushingChanges) }
 func (t *QueueTable) markFlushed()         {}
-func (t *QueueTable) releaseFlushed()      { clear(t.changes) }
+func (t *QueueTable) releaseFlushed()      { clear(t.flushingChanges) }
 
 // Get returns a queue, and whether it exists.
 func (t *QueueTable) Get(key job.Key) (record.QueueInfo, bool) {
@@ -180,18 +180,18 @@ func (t *QueueTable) count() int {
 	return len(t.byKey)
 }
 
-// Update adjusts the counts for a job that changed from old to next. Either may be nil.
-func (t *QueueTable) Update(old, next *job.Job) {
+// UpdateJobCounts adjusts the counts for a job that changed from old to next. Either may be nil.
+func (t *QueueTable) UpdateJobCounts(old, next *job.Job) {
 	if old != nil {
-		q := t.edit(old.QueueKey())
-		q.counts[old.State].Add(-1)
+		q := t.rowForUpdate(old.QueueKey())
+		q.jobCountsByState[old.State].Add(-1)
 		if next == nil && q.removed.Load() {
 			t.dropIfEmpty(q)
 		}
 	}
 	if next != nil {
-		q := t.edit(next.QueueKey())
-		q.counts[next.State].Add(1)
+		q := t.rowForUpdate(next.QueueKey())
+		q.jobCountsByState[next.State].Add(1)
 		if q.removed.Load() {
 			q.removed.Store(false)
 		}
@@ -204,17 +204,17 @@ const queueRowSize = 400
 // Ensure returns a queue's pause and retention, creating or reviving the queue if necessary. Only
 // apply calls it.
 func (t *QueueTable) Ensure(key job.Key) *job.Queue {
-	q := t.edit(key)
+	q := t.rowForUpdate(key)
 	q.removed.Store(false)
-	return q.info.Load()
+	return q.settings.Load()
 }
 
 // Put replaces the pause and retention of a queue. Only apply calls it, after Ensure.
-func (t *QueueTable) Put(key job.Key, info *job.Queue) { t.edit(key).info.Store(info) }
+func (t *QueueTable) Put(key job.Key, info *job.Queue) { t.rowForUpdate(key).settings.Store(info) }
 
 // EachCount calls f with the job counts of every queue. Apply must be stopped.
 func (t *QueueTable) EachCount(f func(job.Key, *[10]atomic.Int64)) {
 	for key, q := range t.byKey {
-		f(key, &q.counts)
+		f(key, &q.jobCountsByState)
 	}
 }

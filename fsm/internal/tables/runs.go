@@ -20,16 +20,16 @@ const (
 
 func newRunTable(s *Set, k *Spec, m *tableEnv) stateTable {
 	s.Runs = rowcache.New(rowcache.Config[job.ID, job.Run]{
-		Hash: hashID[job.ID], Size: record.RunSize, Load: m.loadRun,
+		Hash: hashID[job.ID], RowBytes: record.RunSize, Load: m.loadRun,
 		IsCold:  func(r *job.Run) bool { return r.State.Ended() },
 		MaxRows: maxCachedRuns, MaxBytes: int64(m.cfg.MaxJobCacheBytes) / 8,
 	})
 	return newCachedTable(k, s.Runs, rowWriter[job.ID, job.Run]{
-		key: func(id job.ID) []driver.Value {
+		keyColumns: func(id job.ID) []driver.Value {
 			return []driver.Value{int64(id), nil, nil, nil, nil, nil, nil, nil, nil}[:1]
 		},
-		value: func(tx *database.Tx, columns []driver.Value, r *job.Run) ([]driver.Value, error) {
-			doc, err := tx.Encode(r)
+		appendValueColumns: func(tx *database.Tx, columns []driver.Value, r *job.Run) ([]driver.Value, error) {
+			doc, err := tx.EncodeWithChecksum(r)
 			return append(columns, r.Namespace, r.Workflow, int64(r.State), record.NullIfZero(int64(record.ParentRunID(r))), record.NullIfZero(int64(record.RunWakeTime(r))), record.RunKeyColumn(r), record.NullIfZero(record.NeedsLeaderColumn(r)), doc), err
 		},
 	})
@@ -38,17 +38,17 @@ func newRunTable(s *Set, k *Spec, m *tableEnv) stateTable {
 func newWorkflowVersionTable(s *Set, k *Spec, m *tableEnv) stateTable {
 	s.WorkflowVersions = rowcache.New(rowcache.Config[job.Key, job.WorkflowVersion]{
 		Hash: m.hashKey, Load: m.loadWorkflowVersion,
-		Size:    func(v *job.WorkflowVersion) int { return 300 + len(v.Source) },
-		MaxRows: maxCachedWorkflowVersions, MaxBytes: int64(m.cfg.MaxJobCacheBytes) / 16,
+		RowBytes: func(v *job.WorkflowVersion) int { return 300 + len(v.Source) },
+		MaxRows:  maxCachedWorkflowVersions, MaxBytes: int64(m.cfg.MaxJobCacheBytes) / 16,
 	})
-	return newCachedTable(k, s.WorkflowVersions, documentWriter[job.Key, job.WorkflowVersion](textKey))
+	return newCachedTable(k, s.WorkflowVersions, documentWriter[job.Key, job.WorkflowVersion](textKeyColumn))
 }
 
 // RunItemTable is the table of loop items. Deleting a run deletes all its items with one statement.
 type RunItemTable struct {
 	*rowcache.Table[job.StepRef, job.RunItem]
 	stateTable
-	deletedRuns, flushingRuns []job.ID // runs deleted since the last flush, and those of the current flush
+	deletedRuns, flushingDeletedRuns []job.ID // runs deleted since the last flush, and those of the current flush
 }
 
 func newRunItemTable(s *Set, k *Spec, m *tableEnv) stateTable {
@@ -56,17 +56,17 @@ func newRunItemTable(s *Set, k *Spec, m *tableEnv) stateTable {
 		Hash: func(ref job.StepRef) uint32 {
 			return m.hashKey(job.Key(ref.Step)) + hashID(ref.Run)*0x9e3779b1 + uint32(ref.Item) //nolint:gosec // only a hash
 		},
-		Size:    func(x *job.RunItem) int { return 300 + len(x.Output) + model.RunErrorSize(x.Error) },
-		IsCold:  func(x *job.RunItem) bool { return x.State.Ended() },
-		Load:    m.loadRunItem,
-		MaxRows: maxCachedRunItems, MaxBytes: int64(m.cfg.MaxJobCacheBytes) / 16,
+		RowBytes: func(x *job.RunItem) int { return 300 + len(x.Output) + model.RunErrorSize(x.Error) },
+		IsCold:   func(x *job.RunItem) bool { return x.State.Ended() },
+		Load:     m.loadRunItem,
+		MaxRows:  maxCachedRunItems, MaxBytes: int64(m.cfg.MaxJobCacheBytes) / 16,
 	})
 	s.RunItems = &RunItemTable{Table: t, stateTable: newCachedTable(k, t, rowWriter[job.StepRef, job.RunItem]{
-		key: func(ref job.StepRef) []driver.Value {
+		keyColumns: func(ref job.StepRef) []driver.Value {
 			return []driver.Value{int64(ref.Run), ref.Step, ref.Item, nil, nil}[:3]
 		},
-		value: func(tx *database.Tx, columns []driver.Value, x *job.RunItem) ([]driver.Value, error) {
-			doc, err := tx.Encode(x)
+		appendValueColumns: func(tx *database.Tx, columns []driver.Value, x *job.RunItem) ([]driver.Value, error) {
+			doc, err := tx.EncodeWithChecksum(x)
 			return append(columns, int64(x.State), doc), err
 		},
 	})}
@@ -89,13 +89,15 @@ func (r *RunItemTable) RemoveRun(id job.ID) {
 
 func (r *RunItemTable) takeDirty() {
 	r.stateTable.takeDirty()
-	r.deletedRuns, r.flushingRuns = r.flushingRuns[:0], r.deletedRuns
+	r.deletedRuns, r.flushingDeletedRuns = r.flushingDeletedRuns[:0], r.deletedRuns
 }
 
-func (r *RunItemTable) flushingCount() int { return r.stateTable.flushingCount() + len(r.flushingRuns) }
+func (r *RunItemTable) flushingCount() int {
+	return r.stateTable.flushingCount() + len(r.flushingDeletedRuns)
+}
 
 func (r *RunItemTable) write(tx *database.Tx) error {
-	for _, id := range r.flushingRuns {
+	for _, id := range r.flushingDeletedRuns {
 		if err := tx.Exec("DELETE FROM run_items WHERE run = ?", int64(id)); err != nil {
 			return err
 		}

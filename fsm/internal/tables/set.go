@@ -16,31 +16,31 @@ import (
 
 // Set holds every table of one database.
 type Set struct {
-	Jobs             *JobTable
-	Keys             *rowcache.Table[job.Key, record.KeyRow]
-	LogHeads         *rowcache.Table[record.AttemptKey, record.LogHead]
-	LogChunks        *rowcache.Table[int64, model.LogChunk]
-	Queues           *QueueTable
-	Agents           rowcache.SortedTable[job.Key, job.Agent]
-	Schedules        rowcache.SortedTable[job.Key, job.Schedule]
-	Ticks            *rowcache.Table[record.TickKey, job.Tick] // only what is not flushed yet
-	Namespaces       *rowcache.Table[job.Key, job.Namespace]
-	Limits           *rowcache.Table[job.Key, job.Limit]
-	Twins            *rowcache.Table[job.Key, job.Twin]
-	Workflows        *rowcache.Table[job.Key, job.Workflow]
-	WorkflowVersions *rowcache.Table[job.Key, job.WorkflowVersion]
-	Runs             *rowcache.Table[job.ID, job.Run]
-	RunItems         *RunItemTable
-	Rates            *rowcache.Table[job.Key, record.RateRow]
-	StickyKeys       *rowcache.Table[job.Key, record.StickyRow]
-	Types            *rowcache.Table[job.Key, job.Type]
-	Settings         *rowcache.Table[job.Key, model.SettingsRow]
-	Operations       *rowcache.Table[job.Key, job.Operation]
-	TypeCounts       *TypeCountTable
-	ErrorGroups      *ErrorGroupTable
-	Batches          *BatchTable
+	Jobs                    *JobTable
+	IdempotencyAndDedupKeys *rowcache.Table[job.Key, record.KeyRow]
+	LogHeads                *rowcache.Table[record.AttemptKey, record.LogHead]
+	LogChunks               *rowcache.Table[int64, model.LogChunk]
+	Queues                  *QueueTable
+	Agents                  rowcache.SortedTable[job.Key, job.Agent]
+	Schedules               rowcache.SortedTable[job.Key, job.Schedule]
+	Ticks                   *rowcache.Table[record.TickKey, job.Tick] // only what is not flushed yet
+	Namespaces              *rowcache.Table[job.Key, job.Namespace]
+	Limits                  *rowcache.Table[job.Key, job.Limit]
+	Twins                   *rowcache.Table[job.Key, job.Twin]
+	Workflows               *rowcache.Table[job.Key, job.Workflow]
+	WorkflowVersions        *rowcache.Table[job.Key, job.WorkflowVersion]
+	Runs                    *rowcache.Table[job.ID, job.Run]
+	RunItems                *RunItemTable
+	Rates                   *rowcache.Table[job.Key, record.RateRow]
+	StickyKeys              *rowcache.Table[job.Key, record.StickyRow]
+	Types                   *rowcache.Table[job.Key, job.Type]
+	Settings                *rowcache.Table[job.Key, model.SettingsRow]
+	Operations              *rowcache.Table[job.Key, job.Operation]
+	TypeCounts              *TypeCountTable
+	ErrorGroups             *ErrorGroupTable
+	Batches                 *BatchTable
 
-	all []stateTable // in the order of Specs
+	allTables []stateTable // in the order of Specs
 }
 
 // Config limits the rows that stay in memory after they have been flushed.
@@ -61,15 +61,15 @@ func Load(ctx context.Context, db *database.DB, cfg Config) (*Set, error) {
 	for i := range Specs {
 		spec := &Specs[i]
 		t := spec.newTable(s, spec, env)
-		s.all = append(s.all, t)
-		if spec.SinceVersion > db.SchemaVersion() {
+		s.allTables = append(s.allTables, t)
+		if spec.SinceSchemaVersion > db.SchemaVersion() {
 			continue
 		}
 		if err := t.load(ctx, db); err != nil {
 			return nil, fmt.Errorf("load %s: %w", spec.Name, err)
 		}
 	}
-	if err := s.promoteStagedJobs(ctx, db); err != nil {
+	if err := s.migrateLegacyYoungJobs(ctx, db); err != nil {
 		return nil, fmt.Errorf("load young jobs: %w", err)
 	}
 	return s, nil
@@ -78,7 +78,7 @@ func Load(ctx context.Context, db *database.DB, cfg Config) (*Set, error) {
 // DirtyBytes returns the size of the rows that no flush has collected yet. Call it from apply or
 // while apply is stopped.
 func (s *Set) DirtyBytes() (n int) {
-	for _, t := range s.all {
+	for _, t := range s.allTables {
 		n += t.dirtyBytes()
 	}
 	return n
@@ -86,7 +86,7 @@ func (s *Set) DirtyBytes() (n int) {
 
 // ResidentBytes returns the size of the rows that stay in memory until they are deleted.
 func (s *Set) ResidentBytes() (n int64) {
-	for _, t := range s.all {
+	for _, t := range s.allTables {
 		n += t.residentBytes()
 	}
 	return n
@@ -102,8 +102,8 @@ type FlushInfo struct {
 
 // TakeDirty collects the dirty rows for Write and returns their number. Apply must be stopped.
 func (s *Set) TakeDirty(f FlushInfo) (rows int) {
-	s.Jobs.flush = f
-	for _, t := range s.all {
+	s.Jobs.currentFlush = f
+	for _, t := range s.allTables {
 		t.takeDirty()
 		rows += t.flushingCount()
 	}
@@ -112,7 +112,7 @@ func (s *Set) TakeDirty(f FlushInfo) (rows int) {
 
 // Write stores the collected rows. If compact is set, it also compacts one range of completed jobs.
 func (s *Set) Write(tx *database.Tx, compact bool) error {
-	for _, t := range s.all {
+	for _, t := range s.allTables {
 		if err := t.write(tx); err != nil {
 			return err
 		}
@@ -120,12 +120,12 @@ func (s *Set) Write(tx *database.Tx, compact bool) error {
 	if !compact || tx.SchemaVersion < schema.VersionSegments {
 		return nil
 	}
-	return s.Jobs.segments.CompactOne(tx, s.Jobs.flush.LastID)
+	return s.Jobs.segments.CompactOneRange(tx, s.Jobs.currentFlush.LastID)
 }
 
 // MarkFlushed must be called after the commit. It makes the collected rows evictable.
 func (s *Set) MarkFlushed() {
-	for _, t := range s.all {
+	for _, t := range s.allTables {
 		t.markFlushed()
 		t.releaseFlushed()
 	}

@@ -14,7 +14,7 @@ type Spec struct {
 	// KeyColumns and valueColumns list the table's columns, except those derived from a document. An
 	// empty valueColumns means the single column doc.
 	KeyColumns, valueColumns string
-	SinceVersion             int // the version of the schema that brought the table
+	SinceSchemaVersion       int // the version of the schema that brought the table
 	// newTable makes the part of an empty state that has the rows in memory.
 	newTable func(*Set, *Spec, *tableEnv) stateTable
 }

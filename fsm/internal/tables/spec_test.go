@@ -38,7 +38,7 @@ func TestSpecsMatchSchemaAndSet(t *testing.T) {
 		if err != nil || strings.Join(key, ", ") != k.KeyColumns {
 			t.Errorf("the key of %s is %q, and the kind says %q; %v", k.Name, key, k.KeyColumns, err)
 		}
-		if set.all[i].spec() != k {
+		if set.allTables[i].spec() != k {
 			t.Errorf("the rows of %s are at another place than their kind", k.Name)
 		}
 	}

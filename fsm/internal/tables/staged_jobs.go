@@ -12,9 +12,9 @@ import (
 // Earlier builds stored some new jobs in the table young, many to a row, and gave them a row of
 // their own with the next flush. A database can still hold such jobs if that build crashed.
 
-// promoteStagedJobs moves the jobs in the table young to the table jobs.
-func (s *Set) promoteStagedJobs(ctx context.Context, db *database.DB) error {
-	if db.SchemaVersion() < schema.VersionStagedJobs {
+// migrateLegacyYoungJobs moves the jobs in the table young to the table jobs.
+func (s *Set) migrateLegacyYoungJobs(ctx context.Context, db *database.DB) error {
+	if db.SchemaVersion() < schema.VersionLegacyYoungTable {
 		return nil
 	}
 	found := false

@@ -36,22 +36,22 @@ type stateTable interface {
 // Keep this type behind the stateTable interface. If a field of Machine could reach it, every
 // importer of this package would compile its methods again (see package rowcache).
 type cachedTable[K comparable, V any] struct {
-	tableSpec *Spec
-	table     *rowcache.Table[K, V]
-	writer    rowWriter[K, V]
-	changes   []rowcache.Change[K, V] // taken by the current flush
+	tableSpec       *Spec
+	table           *rowcache.Table[K, V]
+	writer          rowWriter[K, V]
+	flushingChanges []rowcache.Change[K, V] // taken by the current flush
 	// loadAll reads the whole table at startup. It is nil if rows are loaded on demand.
 	loadAll func(context.Context, *database.DB) error
 }
 
 func (t *cachedTable[K, V]) spec() *Spec        { return t.tableSpec }
-func (t *cachedTable[K, V]) takeDirty()         { t.changes = t.table.TakeDirty(t.changes[:0]) }
-func (t *cachedTable[K, V]) flushingCount() int { return len(t.changes) }
-func (t *cachedTable[K, V]) markFlushed()       { t.table.MarkFlushed(t.changes) }
-func (t *cachedTable[K, V]) releaseFlushed()    { clear(t.changes) }
+func (t *cachedTable[K, V]) takeDirty()         { t.flushingChanges = t.table.TakeDirty(t.flushingChanges[:0]) }
+func (t *cachedTable[K, V]) flushingCount() int { return len(t.flushingChanges) }
+func (t *cachedTable[K, V]) markFlushed()       { t.table.MarkFlushed(t.flushingChanges) }
+func (t *cachedTable[K, V]) releaseFlushed()    { clear(t.flushingChanges) }
 
 func (t *cachedTable[K, V]) write(tx *database.Tx) error {
-	return writeChanges(tx, t.tableSpec, &t.writer, t.changes)
+	return writeChanges(tx, t.tableSpec, &t.writer, t.flushingChanges)
 }
 
 func (t *cachedTable[K, V]) load(ctx context.Context, st *database.DB) error {
@@ -62,7 +62,7 @@ func (t *cachedTable[K, V]) load(ctx context.Context, st *database.DB) error {
 }
 
 func (t *cachedTable[K, V]) dirtyBytes() int {
-	_, bytes := t.table.Stats.Dirty()
+	_, bytes := t.table.Stats.DirtyRowsAndBytes()
 	return bytes
 }
 
@@ -81,12 +81,12 @@ func newCachedTable[K comparable, V any](k *Spec, t *rowcache.Table[K, V], w row
 // newResidentTable creates a table of named documents that is entirely in memory, stores it in *table
 // and returns its stateTable.
 func newResidentTable[V any, P record.Document[V]](table **rowcache.Table[job.Key, V], k *Spec, m *tableEnv, size func(*V) int) stateTable {
-	t := rowcache.New(rowcache.Config[job.Key, V]{Hash: m.hashKey, Size: size})
+	t := rowcache.New(rowcache.Config[job.Key, V]{Hash: m.hashKey, RowBytes: size})
 	*table = t
 	return &cachedTable[job.Key, V]{
-		tableSpec: k, table: t, writer: documentWriter[job.Key, V, P](textKey),
+		tableSpec: k, table: t, writer: documentWriter[job.Key, V, P](textKeyColumn),
 		loadAll: func(ctx context.Context, st *database.DB) error {
-			return loadDocs[V, P](ctx, st, k, func(key job.Key, row *V) { t.Fill(key, row) })
+			return loadDocs[V, P](ctx, st, k, func(key job.Key, row *V) { t.CacheIfAbsent(key, row) })
 		},
 	}
 }
@@ -105,16 +105,16 @@ func loadDocs[V any, P record.Document[V]](ctx context.Context, st *database.DB,
 
 // rowWriter converts rows to SQL values for writeChanges.
 type rowWriter[K comparable, V any] struct {
-	// key returns the primary key columns.
-	key func(K) []driver.Value
-	// value appends the remaining columns.
-	value func(tx *database.Tx, columns []driver.Value, row *V) ([]driver.Value, error)
+	// keyColumns returns the primary key columns.
+	keyColumns func(K) []driver.Value
+	// appendValueColumns appends the remaining columns.
+	appendValueColumns func(tx *database.Tx, columns []driver.Value, row *V) ([]driver.Value, error)
 }
 
 // documentWriter returns the writer for rows that consist of a key and a document.
 func documentWriter[K comparable, V any, P record.Document[V]](key func(K) []driver.Value) rowWriter[K, V] {
-	return rowWriter[K, V]{key: key, value: func(tx *database.Tx, columns []driver.Value, row *V) ([]driver.Value, error) {
-		doc, err := tx.Encode(P(row))
+	return rowWriter[K, V]{keyColumns: key, appendValueColumns: func(tx *database.Tx, columns []driver.Value, row *V) ([]driver.Value, error) {
+		doc, err := tx.EncodeWithChecksum(P(row))
 		return append(columns, doc), err
 	}}
 }
@@ -126,14 +126,14 @@ func writeChanges[K comparable, V any](tx *database.Tx, k *Spec, w *rowWriter[K,
 	}
 	putSQL, deleteSQL := k.putSQL(), k.deleteSQL()
 	for _, c := range changes {
-		columns := w.key(c.Key)
+		columns := w.keyColumns(c.Key)
 		if c.Row == nil {
 			if err := tx.Exec(deleteSQL, columns...); err != nil {
 				return err
 			}
 			continue
 		}
-		columns, err := w.value(tx, columns, c.Row)
+		columns, err := w.appendValueColumns(tx, columns, c.Row)
 		if err != nil {
 			return fmt.Errorf("encode a row of %s: %w", k.Name, err)
 		}
@@ -146,8 +146,8 @@ func writeChanges[K comparable, V any](tx *database.Tx, k *Spec, w *rowWriter[K,
 
 // textKeyColumn and integerKeyColumn return a single-column key, with spare capacity for the
 // document.
-func textKey(k job.Key) []driver.Value  { return []driver.Value{string(k), nil}[:1] }
-func integerKey(k int64) []driver.Value { return []driver.Value{k, nil}[:1] }
+func textKeyColumn(k job.Key) []driver.Value  { return []driver.Value{string(k), nil}[:1] }
+func integerKeyColumn(k int64) []driver.Value { return []driver.Value{k, nil}[:1] }
 
 // hashID hashes a sequential ID for a row cache.
 func hashID[T ~int64 | ~uint64](id T) uint32 { return uint32(id) }

@@ -18,26 +18,26 @@ import (
 // for concurrent use.
 type TypeCountTable struct {
 	*Spec
-	writer  rowWriter[record.QueueTypeKey, record.TypeCounts]
-	changes []rowcache.Change[record.QueueTypeKey, record.TypeCounts] // taken by a flush
+	writer          rowWriter[record.QueueTypeKey, record.TypeCounts]
+	flushingChanges []rowcache.Change[record.QueueTypeKey, record.TypeCounts] // taken by a flush
 
-	mu       sync.RWMutex // guards the map, not what it points to
-	byKey    map[record.QueueTypeKey]*typeCountRow
-	lastUsed *typeCountRow // most commands are for the same type as the one before
+	mu            sync.RWMutex // guards the map, not what it points to
+	byKey         map[record.QueueTypeKey]*typeCountRow
+	lastEditedRow *typeCountRow // most commands are for the same type as the one before
 
 	MinuteHistory MinuteHistory
 
 	// countedAfterID is the newest job that is not counted: the table began then.
 	countedAfterID job.ID
-	dirty          []*typeCountRow
-	flushGen       uint64
+	dirtyRows      []*typeCountRow
+	nextFlushGen   uint64
 }
 
 type typeCountRow struct {
-	key               record.QueueTypeKey
-	counts            [10]atomic.Int64
-	completed, failed slidingCounter
-	flushGen          uint64 // of the flush that writes it
+	key                           record.QueueTypeKey
+	jobCountsByState              [10]atomic.Int64
+	recentCompleted, recentFailed slidingCounter
+	flushGen                      uint64 // of the flush that writes it
 }
 
 const (
@@ -49,11 +49,11 @@ const (
 )
 
 // slidingCounter is RecentCounts while it is counted.
-type slidingCounter [record.RecentSlots]atomic.Uint64
+type slidingCounter [record.RecentSlotCount]atomic.Uint64
 
 func (c *slidingCounter) add(now job.Time) {
 	slot := uint64(now / job.Time(record.RecentSlotWidth)) //nolint:gosec // a time since 1970
-	at := &c[slot%record.RecentSlots]
+	at := &c[slot%record.RecentSlotCount]
 	n := at.Load()
 	if n>>32 != slot {
 		n = slot << 32
@@ -70,7 +70,7 @@ func (c *slidingCounter) load() (x record.RecentCounts) {
 
 func newTypeCountTable(s *Set, k *Spec, _ *tableEnv) stateTable {
 	s.TypeCounts = &TypeCountTable{
-		Spec: k, byKey: make(map[record.QueueTypeKey]*typeCountRow), flushGen: 1,
+		Spec: k, byKey: make(map[record.QueueTypeKey]*typeCountRow), nextFlushGen: 1,
 		writer: documentWriter[record.QueueTypeKey, record.TypeCounts](func(k record.QueueTypeKey) []driver.Value {
 			return []driver.Value{string(k.Queue), k.Type, nil}[:2]
 		}),
@@ -81,33 +81,33 @@ func newTypeCountTable(s *Set, k *Spec, _ *tableEnv) stateTable {
 // StartCounting starts to count the jobs with IDs above after.
 func (t *TypeCountTable) StartCounting(after job.ID) {
 	t.countedAfterID = after
-	t.edit(record.QueueTypeKey{})
+	t.rowForUpdate(record.QueueTypeKey{})
 }
 
-// edit returns the row of a type for a change, and makes it when it is new.
-func (t *TypeCountTable) edit(key record.QueueTypeKey) *typeCountRow {
-	r := t.lastUsed
+// rowForUpdate returns the row of a type for a change, and makes it when it is new.
+func (t *TypeCountTable) rowForUpdate(key record.QueueTypeKey) *typeCountRow {
+	r := t.lastEditedRow
 	if r == nil || r.key != key {
 		if r = t.byKey[key]; r == nil {
 			r = t.add(key, &record.TypeCounts{})
 		}
-		t.lastUsed = r
+		t.lastEditedRow = r
 	}
-	if r.flushGen != t.flushGen {
-		r.flushGen = t.flushGen
-		t.dirty = append(t.dirty, r)
+	if r.flushGen != t.nextFlushGen {
+		r.flushGen = t.nextFlushGen
+		t.dirtyRows = append(t.dirtyRows, r)
 	}
 	return r
 }
 
 func (t *TypeCountTable) add(key record.QueueTypeKey, x *record.TypeCounts) *typeCountRow {
 	r := &typeCountRow{key: key}
-	for i, n := range x.Counts {
-		r.counts[i].Store(n)
+	for i, n := range x.CountsByState {
+		r.jobCountsByState[i].Store(n)
 	}
 	for i := range x.RecentCompleted {
-		r.completed[i].Store(x.RecentCompleted[i])
-		r.failed[i].Store(x.RecentFailed[i])
+		r.recentCompleted[i].Store(x.RecentCompleted[i])
+		r.recentFailed[i].Store(x.RecentFailed[i])
 	}
 	t.mu.Lock()
 	t.byKey[key] = r
@@ -115,27 +115,27 @@ func (t *TypeCountTable) add(key record.QueueTypeKey, x *record.TypeCounts) *typ
 	return r
 }
 
-// Update adjusts the counts for a job that changed from old to next. Either may be nil.
-func (t *TypeCountTable) Update(old, next *job.Job, now job.Time) {
+// UpdateJobCounts adjusts the counts for a job that changed from old to next. Either may be nil.
+func (t *TypeCountTable) UpdateJobCounts(old, next *job.Job, now job.Time) {
 	if next != nil {
-		t.MinuteHistory.add(old, next, now)
+		t.MinuteHistory.recordJobChange(old, next, now)
 	}
 	if next != nil && (old == nil || old.Queue != next.Queue) {
 		next.ExcludedFromTypeCounts = len(t.byKey) >= MaxCountedTypes && t.byKey[record.QueueTypeKey{Queue: next.QueueKey(), Type: next.Type}] == nil
 	}
 	if next != nil && t.isCounted(next) {
-		r := t.edit(record.QueueTypeKey{Queue: next.QueueKey(), Type: next.Type})
-		r.counts[next.State].Add(1)
+		r := t.rowForUpdate(record.QueueTypeKey{Queue: next.QueueKey(), Type: next.Type})
+		r.jobCountsByState[next.State].Add(1)
 		switch {
 		case next.State == job.Completed:
-			r.completed.add(now)
+			r.recentCompleted.add(now)
 		case old != nil && next.Failures > old.Failures:
-			r.failed.add(now)
+			r.recentFailed.add(now)
 		}
 	}
 	if old != nil && t.isCounted(old) {
-		r := t.edit(record.QueueTypeKey{Queue: old.QueueKey(), Type: old.Type})
-		r.counts[old.State].Add(-1)
+		r := t.rowForUpdate(record.QueueTypeKey{Queue: old.QueueKey(), Type: old.Type})
+		r.jobCountsByState[old.State].Add(-1)
 		if next == nil || next.Queue != old.Queue {
 			t.dropIfEmpty(r)
 		}
@@ -150,22 +150,22 @@ func (t *TypeCountTable) isCounted(j *job.Job) bool {
 
 // dropIfEmpty drops a row that counts no job any more.
 func (t *TypeCountTable) dropIfEmpty(r *typeCountRow) {
-	for i := range r.counts {
-		if r.counts[i].Load() != 0 {
+	for i := range r.jobCountsByState {
+		if r.jobCountsByState[i].Load() != 0 {
 			return
 		}
 	}
 	t.mu.Lock()
 	delete(t.byKey, r.key)
 	t.mu.Unlock()
-	t.lastUsed = nil
+	t.lastEditedRow = nil
 }
 
 func (r *typeCountRow) snapshot() record.TypeCounts {
-	x := record.TypeCounts{Type: r.key.Type, RecentCompleted: r.completed.load(), RecentFailed: r.failed.load()}
+	x := record.TypeCounts{Type: r.key.Type, RecentCompleted: r.recentCompleted.load(), RecentFailed: r.recentFailed.load()}
 	x.Namespace, x.Queue = r.key.Queue.Split()
-	for i := range x.Counts {
-		x.Counts[i] = r.counts[i].Load()
+	for i := range x.CountsByState {
+		x.CountsByState[i] = r.jobCountsByState[i].Load()
 	}
 	return x
 }
@@ -187,32 +187,32 @@ func (t *TypeCountTable) load(ctx context.Context, s *database.DB) error {
 
 // takeDirty takes what is dirty for a flush. The caller excludes apply.
 func (t *TypeCountTable) takeDirty() {
-	t.changes = t.changes[:0]
-	for _, r := range t.dirty {
+	t.flushingChanges = t.flushingChanges[:0]
+	for _, r := range t.dirtyRows {
 		switch t.byKey[r.key] {
 		case r:
 			x := r.snapshot()
 			if r.key == (record.QueueTypeKey{}) {
 				x.CountedAfterID = t.countedAfterID
 			}
-			t.changes = append(t.changes, rowcache.Change[record.QueueTypeKey, record.TypeCounts]{Key: r.key, Row: &x, MayExistOnDisk: true})
+			t.flushingChanges = append(t.flushingChanges, rowcache.Change[record.QueueTypeKey, record.TypeCounts]{Key: r.key, Row: &x, MayExistOnDisk: true})
 		case nil:
-			t.changes = append(t.changes, rowcache.Change[record.QueueTypeKey, record.TypeCounts]{Key: r.key, MayExistOnDisk: true})
+			t.flushingChanges = append(t.flushingChanges, rowcache.Change[record.QueueTypeKey, record.TypeCounts]{Key: r.key, MayExistOnDisk: true})
 		default: // made anew since, and dirty as well
 		}
 	}
-	clear(t.dirty)
-	t.dirty = t.dirty[:0]
-	t.flushGen++
+	clear(t.dirtyRows)
+	t.dirtyRows = t.dirtyRows[:0]
+	t.nextFlushGen++
 }
 
 func (t *TypeCountTable) write(tx *database.Tx) error {
-	return writeChanges(tx, t.Spec, &t.writer, t.changes)
+	return writeChanges(tx, t.Spec, &t.writer, t.flushingChanges)
 }
-func (t *TypeCountTable) dirtyBytes() int    { return 300 * len(t.dirty) }
-func (t *TypeCountTable) flushingCount() int { return len(t.changes) }
+func (t *TypeCountTable) dirtyBytes() int    { return 300 * len(t.dirtyRows) }
+func (t *TypeCountTable) flushingCount() int { return len(t.flushingChanges) }
 func (t *TypeCountTable) markFlushed()       {}
-func (t *TypeCountTable) releaseFlushed()    { clear(t.changes) }
+func (t *TypeCountTable) releaseFlushed()    { clear(t.flushingChanges) }
 
 func (t *TypeCountTable) residentBytes() int64 {
 	t.mu.RLock()
@@ -223,7 +223,7 @@ func (t *TypeCountTable) residentBytes() int64 {
 // EachCount calls f with the job counts of every type in every queue. Apply must be stopped.
 func (t *TypeCountTable) EachCount(f func(record.QueueTypeKey, *[10]atomic.Int64)) {
 	for key, r := range t.byKey {
-		f(key, &r.counts)
+		f(key, &r.jobCountsByState)
 	}
 }
 
@@ -246,9 +246,9 @@ func (t *TypeCountTable) InNamespace(namespace string) []record.TypeCounts {
 	return list
 }
 
-// Totals returns the counts of each type over all queues, each as a queue with the name of the
+// TotalsByType returns the counts of each type over all queues, each as a queue with the name of the
 // type.
-func (t *TypeCountTable) Totals() []record.QueueInfo {
+func (t *TypeCountTable) TotalsByType() []record.QueueInfo {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
 	indexByType := make(map[string]int)
@@ -263,8 +263,8 @@ func (t *TypeCountTable) Totals() []record.QueueInfo {
 			indexByType[key.Type] = i
 			list = append(list, record.QueueInfo{Queue: job.Queue{Name: key.Type}})
 		}
-		for s := range r.counts {
-			list[i].Counts[s] += r.counts[s].Load()
+		for s := range r.jobCountsByState {
+			list[i].CountsByState[s] += r.jobCountsByState[s].Load()
 		}
 	}
 	return list

@@ -116,7 +116,7 @@ func (h *Handler) decodeLabelPatch(w *rest.Response, r *http.Request) (func(ids 
 		for key, value := range jsonscan.Members(value) {
 			name, _ := jsonscan.Unquote(key)
 			if string(value) == "null" {
-				c.Reset = append(c.Reset, name)
+				c.RemoveKeys = append(c.RemoveKeys, name)
 			} else {
 				set[name] = d.String(rest.FieldAt(at.String(), name), value)
 			}
@@ -126,7 +126,7 @@ func (h *Handler) decodeLabelPatch(w *rest.Response, r *http.Request) (func(ids 
 	for _, e := range model.ValidateLabels("/server_labels", c.Set) {
 		d.AddError("invalid_value", e)
 	}
-	slices.Sort(c.Reset)
+	slices.Sort(c.RemoveKeys)
 	return func(ids []string) command.Command {
 		x := c
 		x.IDs = ids
@@ -151,7 +151,7 @@ func (h *Handler) stopRequestDecoder(to job.OrderAction) agentActionDecoder {
 			case "now":
 				c.Immediate = d.Boolean(p, value)
 			case "within":
-				c.Until = job.TimeOf(time.Now()).Add(d.Duration(p, value, false))
+				c.Deadline = job.TimeOf(time.Now()).Add(d.Duration(p, value, false))
 			default:
 				c.Reason = rest.DecodeReason(d, p, value)
 			}

@@ -127,7 +127,7 @@ func (h *Handler) agentViewWithOutdatedTypes(agent *job.Agent, newest map[string
 	}
 	for _, c := range agent.Capabilities {
 		if n := newest[c.Type]; n != "" && selector.CompareVersions(c.Version, n) < 0 {
-			info.Behind = append(info.Behind, api.OutdatedType{Type: c.Type, Version: c.Version, Newest: n})
+			info.OutdatedTypes = append(info.OutdatedTypes, api.OutdatedType{Type: c.Type, Version: c.Version, Newest: n})
 		}
 	}
 	if load, ok := h.Scheduler.AgentLoad(agent.Key()); ok {

@@ -73,7 +73,7 @@ func (h *Handler) buildAgentGroups(agents []*job.Agent, by, gauge string) *api.A
 			types.add(c.Type)
 		}
 	}
-	sum.Groups, sum.MoreGroups = trimToLargestGroups(groups), max(0, len(groups)-MaxAgentGroups)
+	sum.Groups, sum.OmittedGroupCount = trimToLargestGroups(groups), max(0, len(groups)-MaxAgentGroups)
 	sum.Labels, sum.Gauges, sum.Types = labels.sorted(), gauges.sorted(), types.sorted()
 	return sum
 }
@@ -87,7 +87,7 @@ type agentGroupBuilder struct {
 func (g *agentGroupBuilder) addAgent(x *job.Agent, value *float64) {
 	g.Count++
 	if x.Status.Offline() {
-		g.Away++
+		g.OfflineCount++
 	}
 	if value != nil { // without a sum, which huge gauges would make infinite
 		g.meanSampleCount++

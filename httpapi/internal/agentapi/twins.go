@@ -211,7 +211,7 @@ func (h *Handler) twinUpdateHandler(side job.TwinSide, replace bool) rest.Handle
 			return err
 		}
 		res, err := h.Backend.ProposeCommand(w, r, c)
-		if rest.IsRevisionConflict(err) || precondition.Exists && job.KindOf(err) == job.NotFound {
+		if rest.IsRevisionConflict(err) || precondition.MustExist && job.KindOf(err) == job.NotFound {
 			if err := h.Machine.WaitApplied(r.Context(), res.Index); err != nil {
 				return err
 			}

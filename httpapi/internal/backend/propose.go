@@ -129,7 +129,7 @@ func (b *Backend) RequestAlreadyRecorded(w *rest.Response, r *http.Request, part
 	}
 	if q != nil {
 		// The error may be that the id belongs to another request: that is said then.
-		if _, found, err := b.machine.RecordedResult(q, part); found || err != nil {
+		if _, found, err := b.machine.RecordedRequestResult(q, part); found || err != nil {
 			return true
 		}
 	}

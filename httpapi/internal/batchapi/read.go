@@ -67,7 +67,7 @@ func batchResponses() []rest.ResponseSpec {
 
 func (h *Handler) listBatches(w *rest.Response, r *http.Request, q *rest.Query) error {
 	f := query.BatchFilter{
-		Namespace: w.Namespace, Parent: job.ID(q.Integer("parent", 0, 1, 1<<62)), Tags: q.List("tag"), Text: q.NonEmptyString("text", rest.MaxSearchTextBytes),
+		Namespace: w.Namespace, Parent: job.ID(q.Integer("parent", 0, 1, 1<<62)), Tags: q.List("tag"), DescriptionContains: q.NonEmptyString("text", rest.MaxSearchTextBytes),
 	}
 	f.States = rest.EnumList[job.BatchState](q, "state")
 	p := q.ParsePage("batches")

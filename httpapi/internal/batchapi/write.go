@@ -115,7 +115,7 @@ func (h *Handler) createBatch(w *rest.Response, r *http.Request, q *rest.Query) 
 	if err != nil && (c == nil || !h.Backend.RequestAlreadyRecorded(w, r, 0, "")) {
 		return err
 	}
-	c.Caller = from
+	c.CallerAttempt = from
 	res, err := h.Backend.ProposeCommand(w, r, c)
 	if err != nil {
 		return err
@@ -150,7 +150,7 @@ func (h *Handler) decodeBatch(ctx context.Context, w *rest.Response, raw []byte,
 		case "parent":
 			s.Parent = job.ID(d.Integer(p, value, 1, 1<<62))
 		case "open":
-			c.Open = d.Boolean(p, value)
+			c.KeepOpen = d.Boolean(p, value)
 		case "jobs":
 			c.Jobs, deadlineErr, err = h.decodeBatchJobs(ctx, w, &d, p, value, now)
 		case "on_success":

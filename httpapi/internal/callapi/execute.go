@@ -61,7 +61,7 @@ func (h *Handler) executeCall(ctx context.Context, stop context.CancelCauseFunc,
 			c.targetAgents, c.fallbackAgents = c.fallbackAgents[:1], c.fallbackAgents[1:]
 		}
 	}
-	end := api.CallEnd{Reason: "answered", Asked: len(c.targetAgents), Silent: unansweredAgentIDs(c.targetAgents, answered)}
+	end := api.CallEnd{Reason: "answered", CalledAgentCount: len(c.targetAgents), UnresponsiveAgents: unansweredAgentIDs(c.targetAgents, answered)}
 	switch {
 	case errors.Is(err, errEnoughReplies):
 		end.Reason = "enough"
@@ -124,7 +124,7 @@ func callPartFromMessage(agent job.Key, m *wire.Message, start time.Time) *api.C
 // errorFromCallReply returns why there is no answer, nil when there is one.
 func errorFromCallReply(x *api.CallAnswer, end api.CallEnd) error {
 	if x == nil {
-		return &rest.HTTPError{Cause: job.Errorf(job.Unknown, "call_timed_out", "agent %s has not answered in time", strings.Join(end.Silent, ", ")), StatusOverride: http.StatusGatewayTimeout}
+		return &rest.HTTPError{Cause: job.Errorf(job.Unknown, "call_timed_out", "agent %s has not answered in time", strings.Join(end.UnresponsiveAgents, ", ")), StatusOverride: http.StatusGatewayTimeout}
 	}
 	if x.Outcome == job.OutcomeCompleted.String() {
 		return nil

@@ -316,7 +316,7 @@ func (h *Handler) checkDiskSpace(more int64, hint string) error {
 		return err
 	}
 	more = max(more, 0)
-	if need := backupfile.SpaceNeeded(more, h.DiskReserveBytes()); free < need {
+	if need := backupfile.FreeBytesNeeded(more, h.DiskReserveBytes()); free < need {
 		return errDiskFull(hint, "the disk of this node has %s free and needs %s: %s for the file, and %s that must remain free",
 			textutil.FormatBytes(free), textutil.FormatBytes(need), textutil.FormatBytes(more), textutil.FormatBytes(need-more))
 	}

@@ -219,10 +219,10 @@ func (c *changeAggregator) takeChanges() *api.Changes {
 	for kind, set := range c.changedByKind {
 		m.Changed[kind] = set.orderedKeys
 		if set.truncated {
-			m.Partial = append(m.Partial, kind)
+			m.TruncatedKinds = append(m.TruncatedKinds, kind)
 		}
 	}
-	slices.Sort(m.Partial)
+	slices.Sort(m.TruncatedKinds)
 	*c = changeAggregator{namespaceFilter: c.namespaceFilter, sub: c.sub, hasBacklog: c.hasBacklog}
 	return m
 }

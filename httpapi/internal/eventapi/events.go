@@ -102,12 +102,12 @@ func (h *Handler) parseStartEventID(r *http.Request, q *rest.Query, follow bool)
 	case "latest":
 		return h.Machine.Feed().LastEvent(), nil
 	case "oldest":
-		return h.Machine.Feed().FirstEvent(), nil
+		return h.Machine.Feed().OldestCursor(), nil
 	case "":
 		if follow {
 			return h.Machine.Feed().LastEvent(), nil
 		}
-		return h.Machine.Feed().FirstEvent(), nil
+		return h.Machine.Feed().OldestCursor(), nil
 	}
 	id, err := job.ParseEventID(text)
 	if err != nil {

@@ -27,8 +27,8 @@ func TestChangesAreTruncated(t *testing.T) {
 	if !slices.Equal(m.Changed["queue"], []string{"mail"}) || !slices.Equal(m.Changed["run"], []string{"7"}) {
 		t.Errorf("changed are %v and %v", m.Changed["queue"], m.Changed["run"])
 	}
-	if len(m.Changed["job"]) != maxChangedPerKind || !slices.Equal(m.Partial, []string{"job"}) || m.Events["job.submitted"] != 3*maxChangedPerKind {
-		t.Errorf("%d jobs are named, partial is %v, events are %v", len(m.Changed["job"]), m.Partial, m.Events)
+	if len(m.Changed["job"]) != maxChangedPerKind || !slices.Equal(m.TruncatedKinds, []string{"job"}) || m.Events["job.submitted"] != 3*maxChangedPerKind {
+		t.Errorf("%d jobs are named, partial is %v, events are %v", len(m.Changed["job"]), m.TruncatedKinds, m.Events)
 	}
 	if c.hasChanges() {
 		t.Error("what was taken is there still")

@@ -23,7 +23,7 @@ func parseJobIfMatch(r *http.Request) (uint64, error) {
 		return 0, rest.InvalidHeader("If-None-Match", "makes no sense here")
 	}
 	precondition, err := rest.ReadPrecondition(r)
-	return precondition.Rev, err
+	return precondition.ExpectedRev, err
 }
 
 // jobActionHandler answers requests that do one thing to one job and have no body.
@@ -42,7 +42,7 @@ func (h *Handler) cancelJob(w *rest.Response, r *http.Request, _ *rest.Query) er
 		return err
 	}
 	return h.proposeJobAction(w, r, func(id job.ID, rev uint64) command.Command {
-		return &command.Cancel{Job: id, Reason: reason, Rev: rev}
+		return &command.Cancel{Job: id, Reason: reason, ExpectedRev: rev}
 	})
 }
 
@@ -112,7 +112,7 @@ func (h *Handler) jobPauseRoutes() []rest.Route {
 
 func (h *Handler) setJobPaused(w *rest.Response, r *http.Request, p backend.PauseRequest) error {
 	return h.proposeJobAction(w, r, func(id job.ID, rev uint64) command.Command {
-		return &command.PauseJob{Job: id, Paused: p.Paused, Reason: p.Reason, Until: p.Until, Rev: rev}
+		return &command.PauseJob{Job: id, Paused: p.Paused, Reason: p.Reason, Until: p.Until, ExpectedRev: rev}
 	})
 }
 
@@ -140,6 +140,6 @@ func (h *Handler) signalJob(w *rest.Response, r *http.Request, _ *rest.Query) er
 		return err
 	}
 	return h.proposeJobAction(w, r, func(id job.ID, rev uint64) command.Command {
-		return &command.SignalJob{Job: id, Name: name, Payload: payload, Rev: rev}
+		return &command.SignalJob{Job: id, Name: name, Payload: payload, ExpectedRev: rev}
 	})
 }

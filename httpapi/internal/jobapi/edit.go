@@ -114,7 +114,9 @@ func (h *Handler) patchJob(w *rest.Response, r *http.Request, _ *rest.Query) err
 	if err != nil && !h.Backend.RequestAlreadyRecorded(w, r, 0, "") {
 		return backend.WrapJobNotFound(id, err)
 	}
-	return h.proposeJobAction(w, r, func(id job.ID, rev uint64) command.Command { return &command.SetJob{Job: id, Rev: rev, Set: c} })
+	return h.proposeJobAction(w, r, func(id job.ID, rev uint64) command.Command {
+		return &command.SetJob{Job: id, ExpectedRev: rev, Change: c}
+	})
 }
 
 func (h *Handler) deleteJob(w *rest.Response, r *http.Request, _ *rest.Query) error {

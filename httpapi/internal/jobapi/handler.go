@@ -102,7 +102,7 @@ func (h *Handler) jobRoutes() []rest.Route {
 			Params:           []rest.Param{jobIfMatchParam(), rest.RequestIDParam()},
 			SuccessResponses: oneJob, ErrorStatuses: actionErrorStatuses,
 			CurlExample: `-X POST $ORRERY/v1/jobs/42/retry`,
-			Handle:      h.jobActionHandler(func(id job.ID, rev uint64) command.Command { return &command.Retry{Job: id, Rev: rev} }),
+			Handle:      h.jobActionHandler(func(id job.ID, rev uint64) command.Command { return &command.Retry{Job: id, ExpectedRev: rev} }),
 		},
 		{
 			Method: http.MethodPost, Path: "/v1/jobs/{id}/promote", OperationID: "promoteJob", Tag: "jobs", Permission: access.Submit,
@@ -110,7 +110,7 @@ func (h *Handler) jobRoutes() []rest.Route {
 			Params:           []rest.Param{jobIfMatchParam(), rest.RequestIDParam()},
 			SuccessResponses: oneJob, ErrorStatuses: actionErrorStatuses,
 			CurlExample: `-X POST $ORRERY/v1/jobs/42/promote`,
-			Handle:      h.jobActionHandler(func(id job.ID, rev uint64) command.Command { return &command.Promote{Job: id, Rev: rev} }),
+			Handle:      h.jobActionHandler(func(id job.ID, rev uint64) command.Command { return &command.Promote{Job: id, ExpectedRev: rev} }),
 		},
 	}
 }

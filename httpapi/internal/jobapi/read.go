@@ -67,14 +67,14 @@ func (h *Handler) listJobs(w *rest.Response, r *http.Request, q *rest.Query) err
 		return err
 	}
 	rest.SetSearchTiming(w, start)
-	list := api.JobList{Jobs: append([]*job.Job{}, found.Jobs...), Scanned: found.Scanned}
+	list := api.JobList{Jobs: append([]*job.Job{}, found.Jobs...), Scanned: found.ScannedJobCount}
 	if brief {
 		for i, j := range list.Jobs {
 			list.Jobs[i] = withoutLargeFields(j)
 		}
 	}
-	if found.Next != 0 {
-		list.NextCursor = w.LinkNextPage(r, found.Next, p.CursorScope)
+	if found.NextAfterID != 0 {
+		list.NextCursor = w.LinkNextPage(r, found.NextAfterID, p.CursorScope)
 	}
 	return w.WriteJSON(http.StatusOK, &list)
 }

@@ -24,7 +24,7 @@ import (
 type Scheduler interface {
 	// KeyUsage returns the usage of a limited number of keys with the given prefix, and the total number of
 	// such keys.
-	KeyUsage(ctx context.Context, namespace, prefix string, most int) (uses []api.KeyUse, all int, err error)
+	KeyUsage(ctx context.Context, namespace, prefix string, most int) (uses []api.KeyUsage, all int, err error)
 }
 
 // Handler serves /v1/limits.
@@ -164,7 +164,7 @@ func (h *Handler) listLimits(w *rest.Response, r *http.Request, q *rest.Query) e
 	if err != nil && !errors.Is(err, job.ErrNotLeader) {
 		return err // without a leader nothing runs or waits for a limit
 	}
-	list.More = all - len(uses)
+	list.OmittedKeyCount = all - len(uses)
 	var declared []*job.Limit
 	size := 0
 	for _, l := range h.Machine.Limits() {
@@ -177,14 +177,14 @@ func (h *Handler) listLimits(w *rest.Response, r *http.Request, q *rest.Query) e
 	}
 	for _, l := range declared {
 		view := api.Limit{Limit: *l, Declared: l.Declared()}
-		if i := slices.IndexFunc(uses, func(u api.KeyUse) bool { return u.Key == l.Key }); i >= 0 {
-			view.Use = new(uses[i])
+		if i := slices.IndexFunc(uses, func(u api.KeyUsage) bool { return u.Key == l.Key }); i >= 0 {
+			view.Usage = new(uses[i])
 			uses = slices.Delete(uses, i, i+1)
 		}
 		list.Limits = append(list.Limits, view)
 	}
 	for _, u := range uses {
-		list.Limits = append(list.Limits, api.Limit{Limit: job.Limit{Namespace: w.Namespace, Key: u.Key}, Use: &u})
+		list.Limits = append(list.Limits, api.Limit{Limit: job.Limit{Namespace: w.Namespace, Key: u.Key}, Usage: &u})
 	}
 	slices.SortFunc(list.Limits, func(a, b api.Limit) int { return strings.Compare(a.Key, b.Key) })
 	return w.WriteJSON(http.StatusOK, &list)
@@ -218,7 +218,7 @@ func (h *Handler) writeLimit(ctx context.Context, w *rest.Response, status int, 
 	if err != nil {
 		return err
 	}
-	if !view.Declared && view.Paused == nil && view.Use == nil {
+	if !view.Declared && view.Paused == nil && view.Usage == nil {
 		return fsm.ErrNoLimit(key)
 	}
 	w.SetETagRevision(view.Rev)
@@ -235,8 +235,8 @@ func (h *Handler) limitView(ctx context.Context, w *rest.Response, key string) (
 	if err != nil && !errors.Is(err, job.ErrNotLeader) {
 		return nil, err
 	}
-	if i := slices.IndexFunc(uses, func(u api.KeyUse) bool { return u.Key == key }); i >= 0 {
-		view.Use = &uses[i]
+	if i := slices.IndexFunc(uses, func(u api.KeyUsage) bool { return u.Key == key }); i >= 0 {
+		view.Usage = &uses[i]
 	}
 	return view, nil
 }
@@ -260,7 +260,7 @@ func (h *Handler) putLimit(w *rest.Response, r *http.Request, _ *rest.Query) err
 		return err
 	}
 	c := &command.SetLimit{Limit: job.Limit{Key: key}}
-	if c.Rev, err = parseLimitIfMatch(r); err != nil {
+	if c.ExpectedRev, err = parseLimitIfMatch(r); err != nil {
 		return err
 	}
 	err = w.DecodeBody(r, rest.MaxSmallBodyBytes, false, limitFields, func(d *rest.Decoder, p rest.FieldPath, name string, value []byte) {
@@ -269,7 +269,7 @@ func (h *Handler) putLimit(w *rest.Response, r *http.Request, _ *rest.Query) err
 	if err != nil {
 		return err
 	}
-	return h.proposeAndWriteLimit(w, r, c, c.Rev)
+	return h.proposeAndWriteLimit(w, r, c, c.ExpectedRev)
 }
 
 // limitFields are the names of what is declared.
@@ -314,10 +314,10 @@ func (h *Handler) deleteLimit(w *rest.Response, r *http.Request, _ *rest.Query) 
 		return err
 	}
 	c := &command.DeleteLimit{Key: key}
-	if c.Rev, err = parseLimitIfMatch(r); err != nil {
+	if c.ExpectedRev, err = parseLimitIfMatch(r); err != nil {
 		return err
 	}
-	if _, err := h.proposeLimitChange(r, w, c, c.Rev); err != nil {
+	if _, err := h.proposeLimitChange(r, w, c, c.ExpectedRev); err != nil {
 		return err
 	}
 	w.WriteHeader(http.StatusNoContent)

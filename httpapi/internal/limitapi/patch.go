@@ -55,7 +55,7 @@ func (h *Handler) patchLimit(w *rest.Response, r *http.Request, _ *rest.Query) e
 		if err != nil {
 			return err
 		}
-		c.Rev = cmp.Or(rev, c.Rev)
+		c.ExpectedRev = cmp.Or(rev, c.ExpectedRev)
 		if err := h.proposeAndWriteLimit(w, r, c, rev); !rest.IsRevisionConflict(err) || rev != 0 || attempt == maxPatchAttempts {
 			return err
 		}
@@ -75,7 +75,7 @@ func (h *Handler) commandFromLimitPatch(id job.Key, key string, patch []byte) (*
 		if current, err = json.Marshal(api.LimitRequest{Description: l.Description, Concurrency: l.Concurrency, Rate: l.Rate, Weight: l.Weight}); err != nil {
 			return nil, err
 		}
-		c.Rev = l.Rev
+		c.ExpectedRev = l.Rev
 	}
 	d.ForEachField(rest.FieldPath{}, job.JSON(current).MergePatch(patch), limitFields, func(p rest.FieldPath, value []byte) {
 		decodeLimitField(&d, p, p.Name, value, &c.Limit)

@@ -42,10 +42,10 @@ func (h *Handler) setLimitPaused(w *rest.Response, r *http.Request, p backend.Pa
 	if c.Key, err = pathLimitKey(r); err != nil {
 		return err
 	}
-	if c.Rev, err = parseLimitIfMatch(r); err != nil {
+	if c.ExpectedRev, err = parseLimitIfMatch(r); err != nil {
 		return err
 	}
-	if _, err := h.proposeLimitChange(r, w, c, c.Rev); err != nil {
+	if _, err := h.proposeLimitChange(r, w, c, c.ExpectedRev); err != nil {
 		return err
 	}
 	view, err := h.limitView(r.Context(), w, c.Key)

@@ -86,12 +86,12 @@ func (h *Handler) listDeadLetters(w *rest.Response, r *http.Request, q *rest.Que
 	if err != nil {
 		return err
 	}
-	list := api.DeadLetters{Total: groups.Total, AtLeast: groups.TotalIsLowerBound, Groups: []api.DeadLetterGroup{}, Scanned: groups.Scanned}
+	list := api.DeadLetters{Total: groups.Total, TotalIsLowerBound: groups.TotalIsLowerBound, Groups: []api.DeadLetterGroup{}, Scanned: groups.ScannedJobCount}
 	shown := groups.Groups[:min(len(groups.Groups), maxDeadLetterGroups)]
-	list.MoreGroups = len(groups.Groups) - len(shown)
+	list.OmittedGroupCount = len(groups.Groups) - len(shown)
 	for _, g := range shown {
 		list.Groups = append(list.Groups, api.DeadLetterGroup{
-			ErrorGroup: g.ID, Type: g.Type, ErrorKind: g.ErrorKind, Message: g.Message, Count: g.Count, Oldest: g.Oldest, Newest: g.Newest,
+			ErrorGroup: g.ID, Type: g.Type, ErrorKind: g.ErrorKind, Message: g.NewestMessage, Count: g.Count, Oldest: g.FirstFailedAt, Newest: g.LastFailedAt,
 		})
 	}
 	found, err := h.Machine.Query().ListJobs(r.Context(), f, p.AfterID, p.Limit, rest.MaxUnindexedScanTime)
@@ -99,9 +99,9 @@ func (h *Handler) listDeadLetters(w *rest.Response, r *http.Request, q *rest.Que
 		return err
 	}
 	rest.SetSearchTiming(w, start)
-	list.Jobs, list.Scanned = append([]*job.Job{}, found.Jobs...), max(list.Scanned, found.Scanned)
-	if found.Next != 0 {
-		list.NextCursor = w.LinkNextPage(r, found.Next, p.CursorScope)
+	list.Jobs, list.Scanned = append([]*job.Job{}, found.Jobs...), max(list.Scanned, found.ScannedJobCount)
+	if found.NextAfterID != 0 {
+		list.NextCursor = w.LinkNextPage(r, found.NextAfterID, p.CursorScope)
 	}
 	return w.WriteJSON(http.StatusOK, &list)
 }

@@ -239,12 +239,12 @@ func (h *Handler) countAndStartOperation(w *rest.Response, r *http.Request, c *c
 	if err != nil {
 		return err
 	}
-	c.Filter, c.Total, c.TotalIsLowerBound = f.String(), n, !all
+	c.Filter, c.MatchedJobCount, c.TotalIsLowerBound = f.String(), n, !all
 	if len(c.Filter) > job.MaxFilterBytes {
 		return rest.TooLarge("/filter", fmt.Sprintf("is %d bytes long; the limit is %d", len(c.Filter), job.MaxFilterBytes))
 	}
 	if dryRun {
-		return w.WriteJSON(http.StatusOK, &api.OperationPreview{DryRun: true, Action: c.Action, Filter: c.Filter, Matched: n, AtLeast: !all})
+		return w.WriteJSON(http.StatusOK, &api.OperationPreview{DryRun: true, Action: c.Action, Filter: c.Filter, Matched: n, MatchedIsLowerBound: !all})
 	}
 	o, err := h.proposeOperation(w, r, c)
 	if err != nil {
@@ -283,11 +283,11 @@ func (h *Handler) readOperationRequest(w *rest.Response, r *http.Request, q *res
 		case "filter":
 			f = new(jobapi.DecodeFilter(d, p, value, now))
 		case "set":
-			c.Set = jobapi.DecodeJobPatch(d, p, value)
+			c.JobChange = jobapi.DecodeJobPatch(d, p, value)
 		case "reason":
 			c.Reason = rest.DecodeReason(d, p, value)
 		case "per_second":
-			c.PerSecond = int(d.Integer(p, value, 1, job.MaxOperationRate))
+			c.MaxJobsPerSecond = int(d.Integer(p, value, 1, job.MaxOperationRate))
 		case "dry_run":
 			dryRun = d.Boolean(p, value) || dryRun
 		}
@@ -307,18 +307,18 @@ func validateAndRestrictOperation(c *command.StartOperation, f *model.Filter, na
 	bad := func(pointer, format string, args ...any) error {
 		return rest.InvalidField("invalid_value", pointer, fmt.Sprintf(format, args...))
 	}
-	redriven := c.Set
+	redriven := c.JobChange
 	redriven.Queue, redriven.Payload = "", nil
 	switch {
 	case c.Action == 0:
 		return bad("/action", "is required: cancel, retry, redrive, delete or set")
 	case f == nil:
 		return bad("/filter", "is required; {} selects all jobs")
-	case c.Action == job.BulkSet && c.Set.IsZero():
+	case c.Action == job.BulkSet && c.JobChange.IsZero():
 		return bad("/set", "is required: it says what changes")
 	case c.Action == job.BulkRedrive && !redriven.IsZero():
 		return bad("/set", "may have payload and queue for dead letters that are redriven, and nothing else")
-	case c.Action != job.BulkSet && c.Action != job.BulkRedrive && !c.Set.IsZero():
+	case c.Action != job.BulkSet && c.Action != job.BulkRedrive && !c.JobChange.IsZero():
 		return bad("/set", "makes no sense with %s", c.Action)
 	}
 	f.Namespace = namespace

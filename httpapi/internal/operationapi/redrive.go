@@ -106,7 +106,7 @@ func (h *Handler) redriveDeadLetters(w *rest.Response, r *http.Request, q *rest.
 		s.editAdmission = h.Admitter.NewEditAdmitter(c)
 	}
 	return h.updateDeadLetters(w, r, s, func(ids []job.ID) command.Command {
-		return &command.Redrive{Jobs: ids, Payload: s.newPayload, Queue: s.newQueue}
+		return &command.Redrive{Jobs: ids, NewPayload: s.newPayload, NewQueue: s.newQueue}
 	})
 }
 
@@ -185,7 +185,7 @@ func (h *Handler) updateDeadLetters(w *rest.Response, r *http.Request, s *deadLe
 // was everything.
 func (h *Handler) resumeDeadLetterUpdate(c *deadLetterUpdate) (done bool, err error) {
 	for c.dedupKey != nil && !c.selection.dryRun {
-		res, found, err := h.Machine.RecordedResult(c.dedupKey, c.nextRequestPart)
+		res, found, err := h.Machine.RecordedRequestResult(c.dedupKey, c.nextRequestPart)
 		if err == nil {
 			err = res.Error()
 		}
@@ -345,7 +345,7 @@ func (h *Handler) startOperationIfLarge(w *rest.Response, r *http.Request, s *de
 	}
 	if q != nil {
 		// What a request has begun it goes on with, whatever there is by now.
-		if first, found, err := h.Machine.RecordedResult(q, 0); err == nil && found {
+		if first, found, err := h.Machine.RecordedRequestResult(q, 0); err == nil && found {
 			if first.Job == 0 {
 				return false, nil
 			}
@@ -356,7 +356,7 @@ func (h *Handler) startOperationIfLarge(w *rest.Response, r *http.Request, s *de
 		return false, nil
 	}
 	o, err := h.proposeOperation(w, r, &command.StartOperation{
-		Action: action, Filter: s.filter.String(), Set: job.Change{Payload: s.newPayload, Queue: s.newQueue}, Total: n, TotalIsLowerBound: !all,
+		Action: action, Filter: s.filter.String(), JobChange: job.Change{Payload: s.newPayload, Queue: s.newQueue}, MatchedJobCount: n, TotalIsLowerBound: !all,
 	})
 	if err != nil {
 		return false, err

@@ -42,7 +42,7 @@ func (h *Handler) getJobEvents(w *rest.Response, r *http.Request, q *rest.Query)
 		return backend.WrapJobNotFound(id, err)
 	}
 	if last != (job.EventID{}) {
-		if err := h.Machine.Feed().CheckCursor(last); err != nil {
+		if err := h.Machine.Feed().CheckCursorAfterRestore(last); err != nil {
 			return err
 		}
 	}

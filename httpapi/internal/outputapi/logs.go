@@ -243,7 +243,7 @@ func (h *Handler) readLogPage(ctx context.Context, j *job.Job, req logRequest, m
 		return page, nil
 	}
 	rows, err := h.Machine.Query().JobLog(ctx, j.ID, query.LogQuery{
-		Attempt: page.Attempt, After: req.afterSeq, Before: req.beforeSeq, Tail: req.tailLineCount, Limit: req.maxLines + 1, MaxBytes: maxBytes,
+		AttemptNumber: page.Attempt, AfterSeq: req.afterSeq, BeforeSeq: req.beforeSeq, TailLines: req.tailLineCount, Limit: req.maxLines + 1, MaxBytes: maxBytes,
 	})
 	if err != nil {
 		return nil, err
@@ -260,11 +260,11 @@ func (h *Handler) readLogPage(ctx context.Context, j *job.Job, req logRequest, m
 		l := api.LogLine{Attempt: row.Attempt, Fence: row.Fence, LogLine: row.LogLine}
 		switch gap := l.GapBefore(); {
 		case gap == nil:
-		case page.Cut == nil:
-			page.Cut = gap
+		case page.Gap == nil:
+			page.Gap = gap
 		default:
-			page.Cut.Lines += gap.Lines
-			page.Cut.Bytes += gap.Bytes
+			page.Gap.Lines += gap.Lines
+			page.Gap.Bytes += gap.Bytes
 		}
 		page.Lines = append(page.Lines, l)
 	}

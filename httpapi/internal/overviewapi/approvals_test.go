@@ -57,8 +57,8 @@ func openMachine(t *testing.T) *fsm.Machine {
 			t.Error(err)
 		}
 	})
-	e := command.Entry{Time: job.TimeOf(time.Now()), Version: "test", Items: []command.Item{
-		{Command: &command.Migrate{To: schema.NewestVersion}}, {Command: &command.Init{ClusterID: "c1"}},
+	e := command.Entry{LeaderTime: job.TimeOf(time.Now()), WriterVersion: "test", Items: []command.Item{
+		{Command: &command.Migrate{ToVersion: schema.NewestVersion}}, {Command: &command.Init{ClusterID: "c1"}},
 	}}
 	data, err := e.Append(nil)
 	if err != nil {

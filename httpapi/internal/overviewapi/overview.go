@@ -52,16 +52,16 @@ func (h *Handler) getOverview(w *rest.Response, r *http.Request, q *rest.Query) 
 	}
 	o := api.Overview{Attention: []api.AttentionItem{}}
 	for _, m := range h.Machine.LastHourStats(w.Namespace, job.TimeOf(time.Now())) {
-		minute := api.MinuteStats{At: m.Start, Submitted: m.Submitted, Completed: m.Completed, Failed: m.Failed, Started: m.Started, LongestWait: m.MaxWait}
-		if m.Started > 0 {
-			minute.Waited = m.TotalWait / job.Duration(m.Started)
+		minute := api.MinuteStats{At: m.Start, Submitted: m.Submitted, Completed: m.Completed, Failed: m.FailedAttempts, Started: m.StartedAttempts, LongestWait: m.MaxWait}
+		if m.StartedAttempts > 0 {
+			minute.MeanWait = m.TotalWait / job.Duration(m.StartedAttempts)
 		}
 		o.Minutes = append(o.Minutes, minute)
 	}
 	agents := h.Backend.AgentsInNamespace(w.Namespace)
 	o.Agents = agentTotals(agents)
-	if o.Agents.Away > 0 {
-		o.Attention = append(o.Attention, api.AttentionItem{Kind: "agents_away", Count: int64(o.Agents.Away)})
+	if o.Agents.Offline > 0 {
+		o.Attention = append(o.Attention, api.AttentionItem{Kind: "agents_away", Count: int64(o.Agents.Offline)})
 	}
 	o.Attention = append(o.Attention, h.blockedJobAttentionItems(w.Namespace, agents)...)
 	approvals, err := h.pendingApprovalItems(r.Context(), w.Namespace)
@@ -92,7 +92,7 @@ func agentTotals(agents []*job.Agent) (t api.AgentTotals) {
 		case job.AgentDraining:
 			t.Draining++
 		case job.AgentDisconnected, job.AgentLost:
-			t.Away++
+			t.Offline++
 		case job.AgentLeft:
 		}
 	}
@@ -108,7 +108,7 @@ func (h *Handler) blockedJobAttentionItems(namespace string, agents []*job.Agent
 		if info.Namespace != namespace {
 			continue
 		}
-		dead += info.Counts[job.Failed] + info.Counts[job.TimedOut]
+		dead += info.CountsByState[job.Failed] + info.CountsByState[job.TimedOut]
 		if paused[info.Name] = info.Paused; info.Paused && info.PendingCount() > 0 {
 			list = append(list, api.AttentionItem{Kind: "queue_paused", Queue: info.Name, Count: info.PendingCount(), Since: info.PausedAt})
 		}
@@ -118,7 +118,7 @@ func (h *Handler) blockedJobAttentionItems(namespace string, agents []*job.Agent
 	}
 	waiting := map[queueAndType]int64{}
 	for _, x := range h.Machine.TypeCounts(namespace) {
-		if n := x.Counts[job.Pending]; n > 0 && !paused[x.Queue] {
+		if n := x.CountsByState[job.Pending]; n > 0 && !paused[x.Queue] {
 			waiting[queueAndType{x.Queue, x.Type}] = n
 		}
 	}

@@ -23,7 +23,7 @@ import (
 type Scheduler interface {
 	// Tenants returns a limited number of a queue's tenants in dispatch order, and the total number of
 	// tenants.
-	Tenants(ctx context.Context, queue job.Key, most int) (turns []api.Turn, all int, err error)
+	Tenants(ctx context.Context, queue job.Key, most int) (turns []api.TenantStatus, all int, err error)
 }
 
 // Handler serves /v1/queues and /v1/stats.
@@ -102,7 +102,7 @@ func (h *Handler) queueRoutes() []rest.Route {
 }
 
 func queueView(info *record.QueueInfo) api.Queue {
-	return api.Queue{Queue: info.Queue, Counts: countsByState(&info.Counts)}
+	return api.Queue{Queue: info.Queue, Counts: countsByState(&info.CountsByState)}
 }
 
 // queueDetailView shows a queue with its types, its tenants, and how much gets done.
@@ -111,10 +111,10 @@ func (h *Handler) queueDetailView(ctx context.Context, info *record.QueueInfo) (
 	finder := &oldestPendingJobFinder{h: h, lookupsLeft: maxOldestJobLookups}
 	q.OldestWaitingAt = finder.oldestReadyTimeInQueue(ctx, info)
 	types := slices.DeleteFunc(h.Machine.TypeCounts(info.Namespace), func(x record.TypeCounts) bool { return x.Queue != info.Name })
-	q.Types, q.MoreTypes, q.QueueActivity = h.typeStats(ctx, types, finder, q.QueueActivity)
+	q.Types, q.OmittedTypeCount, q.QueueActivity = h.typeStats(ctx, types, finder, q.QueueActivity)
 	// Without a leader nobody has a turn.
 	if tenants, all, err := h.Scheduler.Tenants(ctx, job.KeyOf(info.Namespace, info.Name), maxTenantsInResponse); err == nil {
-		q.Turns, q.MoreTurns = tenants, all-len(tenants)
+		q.Tenants, q.OmittedTenantCount = tenants, all-len(tenants)
 	}
 	return q, finder.firstErr
 }

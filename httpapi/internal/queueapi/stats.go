@@ -60,14 +60,14 @@ func (h *Handler) getStats(w *rest.Response, r *http.Request, q *rest.Query) err
 	var counts [10]int64
 	var s api.Stats
 	finder := &oldestPendingJobFinder{h: h, lookupsLeft: maxOldestJobLookups}
-	for _, info := range h.Machine.AllQueues() {
+	for _, info := range h.Machine.QueuesIncludingRemoved() {
 		if info.Namespace != w.Namespace {
 			continue
 		}
 		if !info.Removed {
 			s.Queues++
 		}
-		for state, n := range info.Counts {
+		for state, n := range info.CountsByState {
 			counts[state] += n
 			s.Uncounted += n
 		}
@@ -76,13 +76,13 @@ func (h *Handler) getStats(w *rest.Response, r *http.Request, q *rest.Query) err
 	s.Counts = countsByState(&counts)
 	types := h.Machine.TypeCounts(w.Namespace)
 	for i := range types {
-		for _, n := range types[i].Counts {
+		for _, n := range types[i].CountsByState {
 			s.Uncounted -= n
 		}
 	}
 	// Both were read one after the other, while jobs came and went.
 	s.Uncounted = max(0, s.Uncounted)
-	s.Types, s.MoreTypes, s.QueueActivity = h.typeStats(r.Context(), types, finder, s.QueueActivity)
+	s.Types, s.OmittedTypeCount, s.QueueActivity = h.typeStats(r.Context(), types, finder, s.QueueActivity)
 	if finder.firstErr != nil {
 		return finder.firstErr
 	}
@@ -107,7 +107,7 @@ func (h *Handler) typeStats(ctx context.Context, types []record.TypeCounts, find
 		}
 		t := &totals[len(totals)-1]
 		t.from = append(t.from, *x)
-		for state, n := range x.Counts {
+		for state, n := range x.CountsByState {
 			t.counts[state] += n
 			if !job.State(state).Terminal() { //nolint:gosec // an index of ten
 				t.open += n
@@ -165,7 +165,7 @@ func (j *oldestPendingJobFinder) oldestReadyTimeInQueue(ctx context.Context, q *
 }
 
 func (j *oldestPendingJobFinder) oldestReadyTimeOfType(ctx context.Context, x *record.TypeCounts) job.Time {
-	return j.lookupWithinBudget(x.Counts[job.Pending], func() (job.Time, error) {
+	return j.lookupWithinBudget(x.CountsByState[job.Pending], func() (job.Time, error) {
 		return j.h.Machine.Query().OldestReadyTimeOfType(ctx, job.KeyOf(x.Namespace, x.Queue), x.Type, maxSeeksPerLookup)
 	})
 }

@@ -60,19 +60,19 @@ func ReadPrecondition(r *http.Request) (command.Condition, error) {
 	case len(match) > 0 && len(none) > 0:
 		return c, InvalidHeader("If-None-Match", "cannot go with If-Match")
 	case len(none) > 0:
-		if c.Absent = len(none) == 1 && strings.TrimSpace(none[0]) == "*"; !c.Absent {
+		if c.MustNotExist = len(none) == 1 && strings.TrimSpace(none[0]) == "*"; !c.MustNotExist {
 			return c, InvalidHeader("If-None-Match", "must be *, which means: only when there is none yet")
 		}
 	case len(match) > 0:
 		text := strings.TrimSpace(match[0])
-		if c.Exists = len(match) == 1 && text == "*"; c.Exists {
+		if c.MustExist = len(match) == 1 && text == "*"; c.MustExist {
 			return c, nil
 		}
 		rev, ok := ParseETag(text)
 		if !ok || rev == 0 || len(match) > 1 {
 			return c, InvalidHeader("If-Match", `must be * or one revision as in an ETag, such as "1234" with its quotes`)
 		}
-		c.Rev, c.Exists = rev, true
+		c.ExpectedRev, c.MustExist = rev, true
 	}
 	return c, nil
 }

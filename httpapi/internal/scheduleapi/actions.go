@@ -126,7 +126,7 @@ func (h *Handler) runSchedule(w *rest.Response, r *http.Request, q *rest.Query) 
 
 func (h *Handler) setSchedulePaused(w *rest.Response, r *http.Request, p backend.PauseRequest) error {
 	name, err := h.proposeScheduleChange(w, r, func(name string, rev uint64) command.Command {
-		return &command.PauseSchedule{Name: name, Rev: rev, Paused: p.Paused, Reason: p.Reason, Until: p.Until}
+		return &command.PauseSchedule{Name: name, ExpectedRev: rev, Paused: p.Paused, Reason: p.Reason, Until: p.Until}
 	})
 	if err != nil {
 		return err

@@ -52,8 +52,8 @@ func (h *Handler) backfillSchedule(w *rest.Response, r *http.Request, _ *rest.Qu
 		return err
 	}
 	size := row.Template.Msgsize()
-	if c.Run != nil {
-		size = c.Run.Msgsize()
+	if c.RunSpec != nil {
+		size = c.RunSpec.Msgsize()
 	} else if defaults := h.typeDefaults(w.Namespace, row.Template.Type); defaults != nil {
 		size += defaults.Msgsize()
 	}
@@ -66,7 +66,7 @@ func (h *Handler) backfillSchedule(w *rest.Response, r *http.Request, _ *rest.Qu
 		resp.First, resp.Last = times[0], times[len(times)-1]
 	}
 	if !b.dryRun && len(times) > 0 {
-		c.Times = times
+		c.BackfillTimes = times
 		res, err := h.Backend.ProposeCommand(w, r, c)
 		if err != nil {
 			return wrapScheduleNotFound(name, err)
@@ -83,7 +83,7 @@ func (h *Handler) replayRecordedBackfill(w *rest.Response, r *http.Request, b *b
 	if request == nil || err != nil || b.dryRun {
 		return false, err
 	}
-	res, found, err := h.Machine.RecordedResult(request, 0)
+	res, found, err := h.Machine.RecordedRequestResult(request, 0)
 	if err == nil {
 		err = res.Error()
 	}

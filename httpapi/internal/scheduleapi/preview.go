@@ -39,7 +39,7 @@ func (h *Handler) previewSchedule(w *rest.Response, r *http.Request, _ *rest.Que
 	if p.from != 0 {
 		after = p.from - 1 // a tick at this very time counts
 	}
-	resp := api.SchedulePreview{Summary: rule.Describe(), Plain: rule.Expressions(), Warnings: h.scheduleWarnings(rule, preview, now)}
+	resp := api.SchedulePreview{Summary: rule.Describe(), ExpandedExpressions: rule.Expressions(), Warnings: h.scheduleWarnings(rule, preview, now)}
 	if resp.Warnings == nil {
 		resp.Warnings = []string{}
 	}

@@ -125,7 +125,7 @@ func (h *Handler) setSchedule(w *rest.Response, r *http.Request, buildSpec sched
 		if err != nil {
 			return err
 		}
-		c.Run, part.Command = run, c
+		c.QueuedRunSpec, part.Command = run, c
 		done, err := h.trySetSchedule(w, r, name, part)
 		if done || err != nil {
 			return err
@@ -163,7 +163,7 @@ func (h *Handler) replayRecordedSetSchedule(w *rest.Response, r *http.Request, n
 	if part.Request == nil {
 		return false, false, nil
 	}
-	res, known, err := h.Machine.RecordedResult(part.Request, part.RequestPart)
+	res, known, err := h.Machine.RecordedRequestResult(part.Request, part.RequestPart)
 	if err != nil || !known {
 		return false, err != nil, err
 	}
@@ -186,20 +186,20 @@ func scheduleURLPath(name string) string { return "/v1/schedules/" + url.PathEsc
 // NewSetScheduleCommand returns the command that creates or replaces a schedule. A new schedule, or
 // one whose times change, starts counting at now.
 func NewSetScheduleCommand(name string, old *job.Schedule, spec *job.ScheduleSpec, now job.Time) (*command.SetSchedule, error) {
-	c := &command.SetSchedule{Name: name, Spec: *spec, Anchor: now - now%job.Time(job.Second)}
+	c := &command.SetSchedule{Name: name, Spec: *spec, IntervalAnchor: now - now%job.Time(job.Second)}
 	if old != nil {
-		c.Rev, c.Anchor = old.Rev, old.IntervalAnchor
+		c.ExpectedRev, c.IntervalAnchor = old.Rev, old.IntervalAnchor
 	}
-	rule, err := compileCronRule(&job.Schedule{Name: name, IntervalAnchor: c.Anchor, ScheduleSpec: *spec})
+	rule, err := compileCronRule(&job.Schedule{Name: name, IntervalAnchor: c.IntervalAnchor, ScheduleSpec: *spec})
 	if err != nil {
 		return nil, err
 	}
 	if old == nil || !model.SameTickTimes(&old.ScheduleSpec, spec) {
-		c.Cursor = now
+		c.TickCursor = now
 		if old != nil {
-			c.Cursor = max(now, old.TickCursor)
+			c.TickCursor = max(now, old.TickCursor)
 		}
-		c.Next = due.Next(rule, c.Cursor)
+		c.NextTickAt = due.Next(rule, c.TickCursor)
 	}
 	return c, nil
 }
@@ -209,11 +209,11 @@ func NewSetScheduleCommand(name string, old *job.Schedule, spec *job.ScheduleSpe
 func preconditionHolds(precondition command.Condition, row *job.Schedule) bool {
 	switch {
 	case row == nil:
-		return !precondition.Exists
-	case precondition.Rev != 0 && precondition.Rev != row.Rev:
+		return !precondition.MustExist
+	case precondition.ExpectedRev != 0 && precondition.ExpectedRev != row.Rev:
 		return false
 	}
-	return !precondition.Absent
+	return !precondition.MustNotExist
 }
 
 // preconditionError returns the 412 error for a schedule that does not satisfy precondition.
@@ -222,10 +222,10 @@ func preconditionError(precondition command.Condition, name string, row *job.Sch
 	switch {
 	case row == nil:
 		e = job.Errorf(job.Conflict, "precondition_failed", "there is no schedule %q", name).WithHint("leave If-Match out to create it")
-	case precondition.Absent:
+	case precondition.MustNotExist:
 		e = job.Errorf(job.Conflict, "precondition_failed", "schedule %s is there already", name).WithHint("leave If-None-Match out to replace it")
 	default:
-		e = job.Errorf(job.Conflict, "precondition_failed", "schedule %s was changed meanwhile: its revision is %d, not %d", name, row.Rev, precondition.Rev).
+		e = job.Errorf(job.Conflict, "precondition_failed", "schedule %s was changed meanwhile: its revision is %d, not %d", name, row.Rev, precondition.ExpectedRev).
 			WithHint("read it again, and repeat your change on what it is now")
 	}
 	f := &rest.HTTPError{Cause: e, StatusOverride: http.StatusPreconditionFailed}
@@ -266,10 +266,10 @@ func (h *Handler) proposeScheduleChange(w *rest.Response, r *http.Request, newCo
 	if err != nil {
 		return "", err
 	}
-	if precondition.Absent {
+	if precondition.MustNotExist {
 		return "", rest.InvalidHeader("If-None-Match", "makes no sense here")
 	}
-	res, err := h.Backend.ProposeCommand(w, r, newCommand(name, precondition.Rev))
+	res, err := h.Backend.ProposeCommand(w, r, newCommand(name, precondition.ExpectedRev))
 	if !rest.IsRevisionConflict(err) {
 		return name, wrapScheduleNotFound(name, err)
 	}
@@ -289,7 +289,7 @@ func (h *Handler) deleteSchedule(w *rest.Response, r *http.Request, _ *rest.Quer
 		return err
 	}
 	_, err = h.proposeScheduleChange(w, r, func(name string, rev uint64) command.Command {
-		return &command.DeleteSchedule{Name: name, Rev: rev}
+		return &command.DeleteSchedule{Name: name, ExpectedRev: rev}
 	})
 	if err != nil {
 		return err

@@ -135,7 +135,7 @@ func (h *Handler) patchSettings(w *rest.Response, r *http.Request, _ *rest.Query
 	}
 	_, err = h.Backend.ProposeCommand(w, r, c)
 	if rest.IsRevisionConflict(err) && c.CheckRev {
-		e := job.Errorf(job.Conflict, "precondition_failed", "the settings were changed meanwhile: their revision is not %d any more", c.Rev).
+		e := job.Errorf(job.Conflict, "precondition_failed", "the settings were changed meanwhile: their revision is not %d any more", c.ExpectedRev).
 			WithHint("read them again, and repeat your change on what they are now")
 		return &rest.HTTPError{Cause: e, StatusOverride: http.StatusPreconditionFailed, CurrentRevision: h.Machine.Settings().Rev}
 	}
@@ -159,7 +159,7 @@ func newSetSettingsCommand(r *http.Request) (*command.SetSettings, error) {
 	if !ok || len(match) > 1 {
 		return nil, rest.InvalidHeader("If-Match", `must be * or one revision as in an ETag, such as "1234" with its quotes`)
 	}
-	c.CheckRev, c.Rev = true, rev
+	c.CheckRev, c.ExpectedRev = true, rev
 	return c, nil
 }
 
@@ -189,7 +189,7 @@ func decodeSettingsPatch(c *command.SetSettings, patch []byte) error {
 	}
 	for key, value := range jsonscan.Members(jsonscan.Trim(patch)) {
 		if name, err := jsonscan.Unquote(key); err == nil && rest.IsNull(value) && slices.Contains(names, name) {
-			c.Reset = append(c.Reset, name)
+			c.ResetNames = append(c.ResetNames, name)
 		}
 	}
 	return nil

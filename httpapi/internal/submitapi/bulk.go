@@ -230,7 +230,7 @@ func (h *Handler) decodeBulkItem(w *rest.Response, b *bulkSubmission, p rest.Fie
 	}
 	c, err := h.AdmitSubmission(w, s, p, now)
 	if c != nil {
-		c.Caller = to.CallerAttempt
+		c.CallerAttempt = to.CallerAttempt
 	}
 	return c, err
 }
@@ -342,7 +342,7 @@ func (h *Handler) proposeEach(ctx context.Context, w *rest.Response, b *bulkSubm
 			item.Status = http.StatusOK
 		}
 		if res.DedupOutcome != 0 {
-			item.Joined = res.DedupOutcome
+			item.DedupOutcome = res.DedupOutcome
 		}
 		b.response.Items[index] = item
 		b.response.Accepted++

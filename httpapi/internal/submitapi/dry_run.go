@@ -63,7 +63,7 @@ func (h *Handler) dryRunSubmission(r *http.Request, w *rest.Response, body []byt
 		return x, nil
 	}
 	if p.DedupOutcome != 0 {
-		x.Joined = p.DedupOutcome
+		x.DedupOutcome = p.DedupOutcome
 	}
 	x.Reasons = append(x.Reasons, describeDeduplication(p.ExistingJob, p.DedupOutcome))
 	x.Next = append(x.Next, "GET /v1/jobs/"+p.ExistingJob.String()+"/explain says where that one stands")

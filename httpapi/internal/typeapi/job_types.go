@@ -255,7 +255,7 @@ func (h *Handler) proposeTypeChange(w *rest.Response, r *http.Request, newComman
 		return res, name, err
 	}
 	res, err = h.Backend.ProposeCommand(w, r, newCommand(name, precondition))
-	if rest.IsRevisionConflict(err) || precondition.Exists && errors.Is(err, job.ErrTypeNotFound) {
+	if rest.IsRevisionConflict(err) || precondition.MustExist && errors.Is(err, job.ErrTypeNotFound) {
 		if err := h.Machine.WaitApplied(r.Context(), res.Index); err != nil {
 			return res, name, err
 		}
@@ -271,10 +271,10 @@ func typePreconditionError(name string, row *job.Type, precondition command.Cond
 	case row == nil:
 		f.Cause = job.Errorf(job.Conflict, "precondition_failed", "nothing is said of the type %q", name).WithHint("leave If-Match out to describe it")
 		return f
-	case precondition.Absent:
+	case precondition.MustNotExist:
 		f.Cause = job.Errorf(job.Conflict, "precondition_failed", "something is said of the type %s already", name).WithHint("leave If-None-Match out to replace it")
 	default:
-		f.Cause = job.Errorf(job.Conflict, "precondition_failed", "type %s was changed meanwhile: its revision is %d, not %d", name, row.Rev, precondition.Rev).
+		f.Cause = job.Errorf(job.Conflict, "precondition_failed", "type %s was changed meanwhile: its revision is %d, not %d", name, row.Rev, precondition.ExpectedRev).
 			WithHint("read it again, and repeat your change on what it is now")
 	}
 	f.CurrentRevision = row.Rev

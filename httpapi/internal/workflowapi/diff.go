@@ -71,7 +71,7 @@ func (h *Handler) diffVersions(r *http.Request, row *job.Workflow, from, to int)
 func (h *Handler) workflowVersion(r *http.Request, row *job.Workflow, version int) (*job.WorkflowVersion, error) {
 	v, err := h.Machine.WorkflowVersion(r.Context(), row.Key(), version)
 	if err == nil && v == nil {
-		err = fsm.ErrNoVersion(row, version)
+		err = fsm.ErrNoWorkflowVersion(row, version)
 	}
 	return v, err
 }

@@ -344,10 +344,10 @@ func (h *Handler) putWorkflow(w *rest.Response, r *http.Request, _ *rest.Query) 
 		Precondition: precondition,
 	}
 	res, err := h.proposeWorkflowChange(w, r, name, precondition, new(set))
-	if errors.Is(err, command.ErrDiskFull) && !set.HasTriggers && !precondition.Exists && !precondition.Absent {
+	if errors.Is(err, command.ErrDiskFull) && !set.HasTriggers && !precondition.MustExist && !precondition.MustNotExist {
 		// Removing triggers is allowed at every disk level, if the command cannot create a workflow.
 		if old := h.Machine.Workflow(w.NamespacedKey(name)); old != nil && old.HasTriggers {
-			set.Precondition.Exists = true
+			set.Precondition.MustExist = true
 			res, err = h.proposeWorkflowChange(w, r, name, precondition, &set)
 		}
 	}
@@ -418,7 +418,7 @@ func (h *Handler) addOpenRunsHint(ctx context.Context, e *job.Error, workflow jo
 func (h *Handler) proposeWorkflowChange(w *rest.Response, r *http.Request, name string, precondition command.Condition, c command.Command) (command.Result, error) {
 	res, err := h.Backend.ProposeCommand(w, r, c)
 	e, ok := rest.PublicProblem(err)
-	if !ok || e.Code != "revision_conflict" && !(precondition.Exists && e.Code == "workflow_not_found") {
+	if !ok || e.Code != "revision_conflict" && !(precondition.MustExist && e.Code == "workflow_not_found") {
 		return res, err
 	}
 	if err := h.Machine.WaitApplied(r.Context(), res.Index); err != nil {

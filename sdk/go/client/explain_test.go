@@ -12,7 +12,7 @@ func TestExplainSubmission(t *testing.T) {
 	b := newFakeServer(t, respondWith(200, `{"outcome":"joins","reasons":["job 7 is the same"],"next":[],"job":7,"joined":"returned"}`),
 		respondWith(200, `{"outcome":"refused","reasons":["no"],"next":[],"problem":{"status":400,"code":"invalid_value","detail":"no"}}`))
 	x, err := b.client.ExplainSubmission(t.Context(), api.Submission{Type: "a", Delay: time.Second, Unique: &api.UniquePolicy{}})
-	if err != nil || x.Outcome != "joins" || x.Job != 7 || x.Joined != job.DedupReturned {
+	if err != nil || x.Outcome != "joins" || x.Job != 7 || x.DedupOutcome != job.DedupReturned {
 		t.Errorf("got %+v, %v", x, err)
 	}
 	if c := b.requests()[0]; c.path != "/v1/explain" || c.body != `{"type":"a","delay":"1s","unique":{}}` {

@@ -20,7 +20,7 @@ func (c *Client) Limits(ctx context.Context, prefix string) (limits []api.Limit,
 		r.query = url.Values{"prefix": {prefix}}
 	}
 	err = c.doAndDecode(ctx, r, &page)
-	return page.Limits, page.More, err
+	return page.Limits, page.OmittedKeyCount, err
 }
 
 // Limit returns one key or pattern. The code of the error is limit_not_found when nothing

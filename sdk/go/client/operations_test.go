@@ -39,7 +39,7 @@ func TestOperations(t *testing.T) {
 		respondWith(200, `{"id":9,"action":"redrive","state":"cancelled"}`),
 	)
 	bulk := client.Bulk{Action: job.BulkRedrive, Filter: client.Filter{States: []job.State{job.Failed}}, Set: api.JobPatch{Queue: "again"}, PerSecond: 100}
-	if p, err := b.client.PreviewOperation(t.Context(), bulk); err != nil || p.Matched != 12 || !p.AtLeast {
+	if p, err := b.client.PreviewOperation(t.Context(), bulk); err != nil || p.Matched != 12 || !p.MatchedIsLowerBound {
 		t.Fatalf("preview %+v, %v", p, err)
 	}
 	if o, err := b.client.StartOperation(t.Context(), bulk); err != nil || o.ID != 9 || o.State != job.OperationRunning || o.Total != 12 {

@@ -159,7 +159,7 @@ func TestNextTicksAndPreview(t *testing.T) {
 		t.Errorf("%+v, %v", next, err)
 	}
 	p, err := b.client.PreviewSchedule(t.Context(), api.ScheduleDefinition{Expressions: []string{"@daily"}, Template: api.ScheduleTemplate{Type: "x"}}, client.PreviewOptions{Name: "s", N: 1})
-	if err != nil || p.Summary != "s" || p.Plain[0] != "0 3 * * *" || len(p.Next) != 1 || p.Warnings[0] != "w" {
+	if err != nil || p.Summary != "s" || p.ExpandedExpressions[0] != "0 3 * * *" || len(p.Next) != 1 || p.Warnings[0] != "w" {
 		t.Errorf("%+v, %v", p, err)
 	}
 	calls := b.requests()
@@ -186,7 +186,7 @@ func TestTicks(t *testing.T) {
 		}
 		ticks = append(ticks, x)
 	}
-	if len(ticks) != 2 || ticks[0].Action != job.TickMissed || ticks[0].Count != 3 || !ticks[0].AtLeast || ticks[1].Late != 90*job.Second || ticks[1].Job != 4 {
+	if len(ticks) != 2 || ticks[0].Action != job.TickMissed || ticks[0].Count != 3 || !ticks[0].CountIsLowerBound || ticks[1].Late != 90*job.Second || ticks[1].Job != 4 {
 		t.Errorf("%+v", ticks)
 	}
 	if got := b.requests()[1].query.Encode(); got != "consistency=linearizable&cursor=c&limit=1" || b.requests()[1].path != "/v1/schedules/s/ticks" {

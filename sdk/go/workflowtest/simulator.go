@@ -236,8 +236,8 @@ func (si *Simulator) advance(r *simulatedRun) {
 		r.foreachLists[l.Step] = l.Items
 	}
 	for _, s := range t.Steps {
-		if s.WaitIndex == 0 && s.State == job.StepWaiting {
-			next.Step(s.ID).WaitIndex = uint64(si.transitionCount)
+		if s.WaitStartLogIndex == 0 && s.State == job.StepWaiting {
+			next.Step(s.ID).WaitStartLogIndex = uint64(si.transitionCount)
 		}
 	}
 	r.applyEffects(t)

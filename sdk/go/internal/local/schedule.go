@@ -67,7 +67,7 @@ func (s *schedule) dueTicks(now job.Time) []job.Tick {
 		return nil
 	}
 	row := s.Row
-	row.TickCursor, row.PausedThrough = s.decidedThrough(), s.ResumedAt
+	row.TickCursor, row.LastResumedAt = s.decidedThrough(), s.ResumedAt
 	return due.DecideTicks(&row, s.cronRule, now)
 }
 
@@ -108,7 +108,7 @@ func (r *Runner) applyOverlapPolicy(s *schedule, t *job.Tick) {
 // enqueueTick writes a tick to disk, which decides it.
 func (r *Runner) enqueueTick(s *schedule, t job.Tick) error {
 	e := &tickEntry{schedule: s, plannedAt: t.Planned, storedTick: &storedTick{Tick: wire.Tick{
-		After: int64(s.Cursor), Planned: int64(t.Planned), Through: int64(t.Through), Count: t.Count, AtLeast: t.AtLeast,
+		After: int64(s.Cursor), Planned: int64(t.Planned), Through: int64(t.Through), Count: t.Count, AtLeast: t.CountIsLowerBound,
 		Action: t.Action.String(), Reason: t.Reason,
 	}}}
 	if t.Action.Fires() {
