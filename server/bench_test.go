@@ -14,7 +14,7 @@ import (
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
-// benchNode runs a node in this process, with its data on a real disk, and an
+// startBenchNodeAndAgent runs a node in this process, with its data on a real disk, and an
 // agent with one handler over a real WebSocket.
 func benchNode(b *testing.B, slots int, handler func(j *agent.RawJob)) *client.Client {
 	b.Helper()

@@ -51,7 +51,7 @@ func (c *childProcess) limitMemory(limit int64) {
 	c.t.Logf("no control group can be made here: the test goes by what the node has used at most")
 }
 
-// anonymousMemory is the memory that the process has of its own, in bytes: pages of files do
+// anonymousRSSBytes is the memory that the process has of its own, in bytes: pages of files do
 // not count.
 func (c *childProcess) anonymousMemory() (n int64) {
 	c.t.Helper()
@@ -71,7 +71,7 @@ func (c *childProcess) anonymousMemory() (n int64) {
 	return n
 }
 
-// watchMemory samples the memory of the process until the function that it returns is
+// trackPeakMemory samples the memory of the process until the function that it returns is
 // called, which returns the most.
 func (c *childProcess) watchMemory() (peak func() int64) {
 	stop, done := make(chan struct{}), make(chan int64)

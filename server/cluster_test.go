@@ -192,7 +192,7 @@ func TestOutdatedDatabaseIsNeverServed(t *testing.T) {
 	submitToEach(t, list...)
 }
 
-// clusterStatus is what a node says of the cluster at this moment.
+// fetchClusterInfoOnce is what a node says of the cluster at this moment.
 func clusterStatus(t *testing.T, v *testNode) (*api.ClusterInfo, error) {
 	t.Helper()
 	req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+v.httpAddr+"/v1/cluster", http.NoBody)

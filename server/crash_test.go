@@ -156,7 +156,7 @@ func TestNodeKilled(t *testing.T) {
 	t.Logf("%d jobs acknowledged, %d executions; restart until ready: median %s, worst %s", len(acked), executions.Load(), restarts[len(restarts)/2], restarts[len(restarts)-1])
 }
 
-// checkDatabase opens the stopped node's database from outside.
+// checkDatabaseIntegrity opens the stopped node's database from outside.
 func checkDatabase(t *testing.T, data string) {
 	t.Helper()
 	files, err := filepath.Glob(filepath.Join(data, "db", "gen-*", "state.db"))

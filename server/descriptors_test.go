@@ -21,7 +21,7 @@ func TestOpenFileLimitTooLow(t *testing.T) {
 	}
 }
 
-// roundTrip sends one request with a body of size bytes on conn, and returns the response and its body.
+// sendRawHTTPRequest sends one request with a body of size bytes on conn, and returns the response and its body.
 func roundTrip(t *testing.T, conn net.Conn, method, path, token string, size int64) (*http.Response, string) {
 	t.Helper()
 	_ = conn.SetDeadline(time.Now().Add(testTimeout))

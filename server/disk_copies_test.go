@@ -48,7 +48,7 @@ func smallDiskCluster(t *testing.T, n, size int) (*testCluster, []*testNode) {
 	return f, nodes
 }
 
-// fillUntilLow submits large jobs until one is rejected with disk_low, and returns the last
+// submitUntilDiskLow submits large jobs until one is rejected with disk_low, and returns the last
 // accepted job. It uses plain HTTP because the client would retry the rejection.
 func fillUntilLow(t *testing.T, v *testNode) (last job.ID) {
 	t.Helper()

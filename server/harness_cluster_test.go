@@ -27,7 +27,7 @@ type testNode struct {
 	*childProcess
 	testCluster           *testCluster
 	dataDir               string
-	httpAddr, clusterAddr string // addresses
+	httpAddr, clusterAddr string
 	client                *client.Client
 }
 

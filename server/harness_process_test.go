@@ -43,18 +43,18 @@ const (
 	bootstrapExpectEnv = "ORRERY_TEST_EXPECT"
 	joinEnv            = "ORRERY_TEST_JOIN"
 	clusterKeyEnv      = "ORRERY_TEST_KEY"
-	// memoryEnv is Config.Memory.
+	// memoryBytesEnv is Config.Memory.
 	memoryEnv = "ORRERY_TEST_MEMORY"
-	// noReserveEnv disables the disk reserve, so that a test can fill the disk completely.
+	// noDiskReserveEnv disables the disk reserve, so that a test can fill the disk completely.
 	noReserveEnv = "ORRERY_TEST_NO_RESERVE"
-	// openFilesEnv is the node's limit on open files, and maxConnectionsEnv is Config.MaxConnections.
+	// openFileLimitEnv is the node's limit on open files, and maxConnectionsEnv is Config.MaxConnections.
 	openFilesEnv      = "ORRERY_TEST_OPEN_FILES"
 	maxConnectionsEnv = "ORRERY_TEST_MAX_CONNECTIONS"
-	// configEnv is a JSON object with further fields of Config.
+	// configJSONEnv is a JSON object with further fields of Config.
 	configEnv = "ORRERY_TEST_CONFIG"
-	// userEnv is the ID of the user that the node runs as. Only root can set it.
+	// runAsUIDEnv is the ID of the user that the node runs as. Only root can set it.
 	userEnv = "ORRERY_TEST_USER"
-	// programEnv is the path of another build of the test binary, which the child runs instead.
+	// alternateBinaryEnv is the path of another build of the test binary, which the child runs instead.
 	programEnv = "ORRERY_TEST_PROGRAM"
 	// logLevelEnv is from where on the node logs; warnings when it is not set.
 	logLevelEnv = "ORRERY_TEST_LEVEL"
@@ -223,13 +223,13 @@ func waitForFile(ctx context.Context, file string) error {
 type childProcess struct {
 	t   *testing.T
 	cmd *exec.Cmd
-	// exited is closed once the process is gone; err is how.
+	// exited is closed once the process has exited and exitErr is set.
 	exited    chan struct{}
 	err       error
 	stderr    *syncBuffer
 	startedAt time.Time
-	// readySignal gets a value when the process says that it is ready; ready is how long that
-	// took.
+	// readySignal receives a value when the process reports that it is ready. startupTime is how
+	// long that took.
 	readySignal chan bool
 	startupTime time.Duration
 }

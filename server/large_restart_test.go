@@ -87,7 +87,7 @@ func TestLargeRestart(t *testing.T) {
 	checkDatabase(t, data)
 }
 
-// databaseSize is that of the database's files, in bytes.
+// databaseSizeBytes is that of the database's files, in bytes.
 func databaseSize(t *testing.T, data string) (size int64) {
 	t.Helper()
 	err := filepath.WalkDir(filepath.Join(data, "db"), func(_ string, e fs.DirEntry, err error) error {

@@ -23,7 +23,7 @@ import (
 type lowMemoryCluster struct {
 	*testCluster
 	all []*lowMemoryNode
-	// leaderNode leads, near follows, and late is a follower that will be stopped.
+	// laggingFollower is the follower that the test pauses.
 	leaderNode, follower, laggingFollower *lowMemoryNode
 }
 

@@ -192,7 +192,7 @@ func randomPayload(n int) string {
 	return `"` + base64.RawURLEncoding.EncodeToString(random)[:n-2] + `"`
 }
 
-// submission of a job with a payload of so many bytes.
+// submissionJSON returns a submission whose payload has n bytes.
 func submissionJSON(typ string, n int) string {
 	return `{"type":"` + typ + `","payload":` + randomPayload(n) + `}`
 }

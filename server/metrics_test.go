@@ -89,7 +89,7 @@ func TestMetricsDocument(t *testing.T) {
 	}
 }
 
-// exerciseNode has a node do what its metrics tell of.
+// generateMetricActivity has a node do what its metrics tell of.
 func exerciseNode(ctx context.Context, t *testing.T, s *Server) {
 	t.Helper()
 	a, err := agent.New(agent.Config{Addrs: []string{s.URL()}, ID: "metrics", Slots: 1})

@@ -262,7 +262,7 @@ func provokeRootOwnedFile(name string) func(*incident) string {
 	})
 }
 
-// copyData makes the stopped first node use a copy of its data directory.
+// switchToDataCopy makes the stopped first node use a copy of its data directory.
 func (in *incident) copyData(to string) {
 	in.runCommand("cp", "-a", in.nodes[0].dataDir, to)
 	in.nodes[0].dataDir = to
@@ -375,7 +375,7 @@ func provokeUnmountedVolume(in *incident) string {
 	return string(out)
 }
 
-// withSavedCopy saves a copy of name before the damage, for undo to put back.
+// withSavedCopy saves a copy of name before the damage, which removeCause puts back.
 func withSavedCopy(name string, d damageFunc) damageFunc {
 	return func(in *incident, dir string) {
 		path, saved := filepath.Join(dir, name), filepath.Join(in.t.TempDir(), "saved")

@@ -206,7 +206,7 @@ type incident struct {
 	env    []string          // overrides the flags of every node
 	caFile string            // the certificate of the nodes, if they use TLS
 	token  string            // the API token, if the nodes require one
-	undo   func()            // removes the cause of the error, if provoke has set it
+	undo   func()            // set by provokeError, if the cause can be removed
 }
 
 const incidentBackupPath = "backups/orrery-20200101T000000Z.db"
@@ -573,6 +573,6 @@ var (
 		}
 		return log.StoreLog(&raft.Log{Index: last + 1, Term: l.Term, Type: raft.LogCommand, Data: []byte("damaged"), Extensions: logstore.CommandChecksum(nil)})
 	})
-	// markDiscarded has the effect of reading a damaged row.
+	// markDatabaseDiscarded has the effect of reading a damaged row.
 	markDiscarded = editLog(func(log logstore.Backend) error { return log.SetUint64(logstore.KeyDiscardDatabase, 1) })
 )

@@ -92,7 +92,7 @@ func TestSuggestionForOtherProtocol(t *testing.T) {
 	}}}})
 }
 
-// buildVariant builds this test binary with one source file added or replaced, and returns its path.
+// buildPatchedTestBinary builds this test binary with one source file added or replaced, and returns its path.
 func buildVariant(t *testing.T, file, content string) string {
 	t.Helper()
 	dir := t.TempDir()

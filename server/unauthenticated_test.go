@@ -61,7 +61,7 @@ func http2Frame(kind, flags byte, stream uint32, payload []byte) []byte {
 	return append(binary.BigEndian.AppendUint32(append(head, flags), stream), payload...)
 }
 
-// stalledStreams returns HTTP/2 input that opens 100 streams with the given header names and
+// stalledHTTP2Input returns HTTP/2 input that opens 100 streams with the given header names and
 // values, sends no body, and gives the server no window for its responses.
 func stalledStreams(fields ...string) []byte {
 	const headers, settings, endHeaders, initialWindowSize = 1, 4, 4, 4

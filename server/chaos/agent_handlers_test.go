@@ -26,7 +26,8 @@ const (
 // callPayload is the payload of a call.
 type callPayload struct {
 	Token string `json:"token"`
-	// Parts is how many parts the answer has besides its end, Steps how many steps of 50 ms it takes.
+	// PartCount is the number of parts before the result. SleepSteps is the handler's duration in
+	// units of stepDuration.
 	Parts int `json:"parts,omitempty"`
 	Steps int `json:"steps,omitempty"`
 }

@@ -316,7 +316,7 @@ type agentProcess struct {
 	pauses []timeRange // by the monotonic clock, in which it was stopped
 }
 
-// timeRange is a time on the monotonic clock, in nanoseconds.
+// monotonicRange is a time on the monotonic clock, in nanoseconds.
 type timeRange struct{ from, to int64 }
 
 func newAgentProcess(c *cluster, i, slots int, resource int, addrs []string) (*agentProcess, error) {

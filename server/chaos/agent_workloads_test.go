@@ -23,8 +23,8 @@ func newAgentWorkloads(load *jobWorkload, workers []*agentProcess, f *violationL
 	}
 }
 
-// startAgentWorkloads has agents called, followed and told what to be until ctx ends. Streams are read until
-// watching ends.
+// startAgentWorkloads runs the call, output and twin workloads until ctx ends. Streams are read
+// until streamCtx ends.
 func (ha *harness) startAgentWorkloads(ctx, streamCtx context.Context, all *sync.WaitGroup) {
 	for workerID := range uint64(5) {
 		all.Go(func() { ha.calls.run(ctx, ha.seed, workerID) })
@@ -35,7 +35,7 @@ func (ha *harness) startAgentWorkloads(ctx, streamCtx context.Context, all *sync
 	all.Go(func() { ha.outputs.submit(ctx, streamCtx, ha.seed) })
 }
 
-// streamTimeout is how long streams may take to end after their jobs.
+// streamEndTimeout is how long streams may take to end after their jobs.
 const streamTimeout = 30 * time.Second
 
 // settleAgentWorkloads waits until all streams have ended, and all agents are as desired.

@@ -34,7 +34,7 @@ type callWorkload struct {
 // callRecord is a call and what came of it.
 type callRecord struct {
 	token string
-	// agent is the one that was asked; "" for any one, and with all for all of them.
+	// targetAgentID is empty if any one agent may reply, or if broadcast is set.
 	agent     string
 	broadcast bool
 	opts      client.CallOptions

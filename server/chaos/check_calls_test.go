@@ -19,7 +19,7 @@ func asClientError(err error) (*client.Error, bool) { return errors.AsType[*clie
 
 // callExecutions is what the agents say they did of one call.
 type callExecutions struct {
-	started, finished map[string]int // by agent
+	started, finished map[string]int
 	// unfinishedByPID are the processes that have not ended it.
 	unfinishedByPID map[int]string
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
-// creditTimeout is how long after the last job an agent may be short of credit: what is in
+// creditRecoveryTimeout is how long after the last job an agent may be short of credit: what is in
 // doubt needs a heartbeat or two.
 const creditTimeout = 20 * time.Second
 

@@ -15,10 +15,10 @@ import (
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
-// drainTimeout is how long all jobs may take to end once nothing is broken any more.
+// allWorkFinishTimeout is how long all jobs may take to end once nothing is broken any more.
 const drainTimeout = 3 * time.Minute
 
-// quietPeriod is for how long nothing begins after drain: rows are compared meanwhile.
+// noJobStartWindow is for how long nothing begins after drain: rows are compared meanwhile.
 const quietPeriod = time.Minute
 
 // activeStates are the states of a job that has not ended.
@@ -69,7 +69,7 @@ type submissions struct {
 	unknown map[string]bool
 }
 
-// checkJobs compares what was acknowledged with what a node has: invariant 1.
+// checkAckedJobsExist compares what was acknowledged with what a node has: invariant 1.
 func checkJobs(node string, s submissions, jobs []*job.Job, f *violationLog) {
 	has := map[string][]job.ID{}
 	for _, j := range jobs {
@@ -186,7 +186,7 @@ type attemptKey struct {
 	fence uint64
 }
 
-// checkFeed replays all events: leases don't overlap, fences rise, one end per life
+// checkJobLifecycles replays all events: leases don't overlap, fences rise, one end per life
 // of a job. It returns all dispatches.
 func checkFeed(events []job.Event, f *violationLog) map[attemptKey]dispatchRecord {
 	lifecycles := map[job.ID]*jobLifecycle{}

@@ -17,7 +17,7 @@ func expectedLogLine(fence uint64, n int) string {
 	return fmt.Sprintf("line %d of attempt %d", n, fence)
 }
 
-// logReaders is how many logs are read at once.
+// logReaderCount is how many logs are read at once.
 const logReaders = 4
 
 // checkLogs reads the kept logs of the jobs that logged for long, and of every eighth

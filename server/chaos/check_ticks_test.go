@@ -30,7 +30,7 @@ type tickEvent struct {
 
 var tickDetailPattern = regexp.MustCompile(`^(\w+) (\S+?)(?: to (\S+?))?(?:, (at least )?(\d+) ticks?)?(?:: .*)?$`)
 
-// parseTickEvent reads the detail of a schedule's event. The zero from is a job by hand.
+// parseTickEvent parses the detail of a schedule event. firstPlannedAt is zero for a manual run.
 func parseTickEvent(ev job.Event) (t tickEvent, err error) {
 	t = tickEvent{count: 1, job: ev.Job, at: ev.Time, logIndex: ev.ID.Index, description: fmt.Sprintf("event %s %s (%s)", ev.ID, ev.Type, ev.Detail)}
 	if ev.Type == job.ScheduleFired {
@@ -68,14 +68,14 @@ type tickReplay struct {
 	earliestClock   func(at job.Time) job.Time // the earliest that a clock showed then
 
 	nextUndecided job.Time // the first planned time without a decision
-	// changedAt is when the schedule got other times while a tick was due: up to the
+	// unresolvedTimesChangeAt is when the schedule got other times while a tick was due: up to the
 	// first tick behind that nothing more need be said. Zero when nothing is open.
 	changedAt   job.Time
 	queuedTick  job.Time // waits; zero for none
 	paused      bool
 	pausedUntil job.Time // the end of the newest pause
-	// pauseLogIndex is the log entry that took away the tick that waited, because it pauses
-	// the schedule; zero when nothing is open.
+	// expectedPauseEventIndex is the index of a log entry that dropped the queued tick because of a
+	// pause. The next event must be the pause, in the same entry. It is zero if none is expected.
 	pauseLogIndex   uint64
 	counts          job.TickCounts
 	expectedHistory []tickEvent // what the history must say, oldest first
@@ -270,7 +270,7 @@ func checkTicks(events []job.Event, instances []*scheduleInstance, jumps []clock
 			if ev.Type == job.ScheduleFired {
 				owner[ev.Job] = s
 				m := &scheduledJob{schedule: ev.Subject.Name}
-				_ = m.planned.UnmarshalText([]byte(ev.Detail)) // take has complained
+				_ = m.planned.UnmarshalText([]byte(ev.Detail)) // applyEvent has reported any error
 				seen.jobs[ev.Job] = m
 			}
 		case ev.EndsJob() && owner[ev.Job] != nil:

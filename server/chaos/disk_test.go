@@ -16,11 +16,11 @@ import (
 // nodeDisk is where one node keeps its data: as root a small ext4 of its own in a file,
 // else a plain folder.
 type nodeDisk struct {
-	dir, image string // image is "" for a plain folder
+	dir, image string // ext4ImagePath is "" for a plain directory
 	fillerFile string
 }
 
-// diskSize is how large the file system of a node is, in MiB. The file is sparse.
+// diskSizeMiB is how large the file system of a node is, in MiB. The file is sparse.
 const diskSize = 1024
 
 func newDisk(dir, name string) (*nodeDisk, error) {
@@ -108,7 +108,7 @@ func (d *nodeDisk) powerOn() error {
 	return d.mount()
 }
 
-// fill leaves no room on the disk; free makes room again.
+// fill uses up all free space, until removeFiller is called.
 func (d *nodeDisk) fill() error {
 	f, err := os.Create(d.fillerFile)
 	if err != nil {

@@ -19,13 +19,13 @@ type fault struct {
 	name string
 	// baseDuration is how long it lasts at least; up to twice as long is drawn.
 	baseDuration time.Duration
-	// minNodes is how many there must be; disk means that the node's disk must be its
-	// own, which takes root.
+	// minNodes is the smallest cluster that the fault needs. needsOwnDisk is set if each node needs
+	// its own file system, which requires root.
 	minNodes     int
 	needsOwnDisk bool
 	// needsRoot means that it breaks commands, which only root's agents have here.
 	needsRoot bool
-	// scalesWithLease means that hold is meant for a lease of 3 s and grows with it.
+	// scalesWithLease is set if baseDuration assumes defaultLease and grows with a longer lease.
 	scalesWithLease bool
 	run             func(ctx context.Context, e *harness, r *rand.Rand, hold time.Duration) error
 }
@@ -47,7 +47,7 @@ func (f *fault) minDuration(lease time.Duration) time.Duration {
 type plannedFault struct {
 	fault    fault
 	duration time.Duration
-	delay    time.Duration // before it
+	delay    time.Duration
 	seed     uint64
 }
 
@@ -74,8 +74,8 @@ func planFaults(o options, possible []fault) []plannedFault {
 	return out
 }
 
-// availableFaults are the faults that this run can do; left are those that it can't, and
-// why.
+// availableFaults returns the faults that this run can inject, and the skipped ones with the reason
+// for each.
 func availableFaults(o options) (available []fault, skipped []string) {
 	for _, f := range allFaults() {
 		switch {

@@ -26,7 +26,7 @@ type options struct {
 	duration        time.Duration
 	nodes           int
 	leaderKillCount int
-	// schedules and workers are how many the mode schedules has.
+	// scheduleCount and agentCount apply to the mode "schedules".
 	schedules, workers int
 	onlyFaults         []string
 	binary             string
@@ -93,10 +93,10 @@ type harness struct {
 	violations     *violationLog
 	journal        *journal
 
-	stopWorkloads func() // ends the load; set by load
+	stopWorkloads func() // set by startWorkloads
 
-	undetectedCorruptions int            // damage that only verify found
-	clockJumps            []clockJump    // of clocks
+	undetectedCorruptions int // damage that only verify found
+	clockJumps            []clockJump
 	faultCounts           map[string]int // faults by name
 	leaderKills           []leaderKill   // of leaders, for the failover figure
 	recoveryTimes         []time.Duration

@@ -23,14 +23,14 @@ type jobWorkload struct {
 	interval time.Duration // between two submissions of one submitter
 
 	mu               sync.Mutex
-	acked            map[string]job.ID // by token
-	unknownOutcomes  map[string]bool   // tokens without an answer
+	acked            map[string]job.ID
+	unknownOutcomes  map[string]bool // tokens without an answer
 	latencies        []time.Duration
 	cancelRequested  map[string]bool // tokens whose cancellation was asked for
 	retryRequested   map[string]bool
 	count            atomic.Int64
-	inRollingRestart atomic.Bool  // failures count: a client that retries once must see none
-	failures         atomic.Int64 // while rolling
+	inRollingRestart atomic.Bool // failures count: a client that retries once must see none
+	failures         atomic.Int64
 	failureMessages  []string
 }
 

@@ -22,8 +22,8 @@ import (
 // that are open as well as the first ones of new ones. It needs root.
 type netNamespaces struct {
 	mu    sync.Mutex
-	fds   map[string]*os.File // namespaces by party
-	rules map[string]bool     // those in force
+	fds   map[string]*os.File
+	rules map[string]bool
 }
 
 // newNetNamespaces prepares the router. Its error says why there can be none here.

@@ -24,8 +24,8 @@ type node struct {
 	name    string
 	disk    *nodeDisk
 	logFile string
-	// httpAddr and cluster are where it listens; proxyHTTPAddr and proxyClusterAddr where all others
-	// reach it.
+	// The node listens on httpAddr and clusterAddr. Others reach it at proxyHTTPAddr and
+	// proxyClusterAddr.
 	httpAddr, clusterAddr           string
 	proxyHTTPAddr, proxyClusterAddr string
 	agentAddr                       string   // like proxyHTTPAddr, as agents see it

@@ -20,8 +20,8 @@ import (
 // outputPayload is the payload of a job that sends output.
 type outputPayload struct {
 	Lines            int `json:"lines"`
-	MaxLinesPerChunk int `json:"at_once"`         // the most lines in one part
-	Pause            int `json:"pause,omitempty"` // milliseconds after each part
+	MaxLinesPerChunk int `json:"at_once"` // the most lines in one part
+	Pause            int `json:"pause,omitempty"`
 }
 
 // outputLineBytes is how long each line is, in bytes.
@@ -48,7 +48,7 @@ type outputWorkload struct {
 	bytesMissing  int64
 }
 
-// submit goes on until ctx ends; the jobs are followed until watching ends.
+// submitAndFollowLoop submits jobs until ctx ends, and reads their streams until streamCtx ends.
 func (w *outputWorkload) submit(ctx, streamCtx context.Context, seed uint64) {
 	r := rand.New(rand.NewPCG(seed, 9100))
 	c := w.jobs.client(r)
@@ -98,7 +98,7 @@ type streamChecker struct {
 	linesPerAttempt int // that each attempt sends
 	attempt         int
 	offset          int64
-	lastID          string // id of the last part
+	lastID          string
 	finished        bool
 
 	bytesRead, bytesMissing int64

@@ -19,17 +19,16 @@ const clientsHostName = "clients"
 // link is one direction between two parties: a node, an agent, the clients.
 type link struct{ from, to string }
 
-// network is what lies between all parties. Nodes and agents have namespaces of their
-// own (spaces), or meet through proxies like the clients always do. Each service is reached through a
-// proxy of its own, which knows who connects: by the process that owns the socket
-// (TCP), or by the port that the packet comes from (UDP). So each direction of each
-// pair can be cut on its own. What is sent over a cut TCP connection waits, as for
-// a retransmission; packets are lost.
+// network connects all hosts. Nodes and agents either have their own network namespaces or connect
+// through proxies, as clients always do. Each service has its own proxy, which identifies the
+// sender by the process that owns the socket (TCP) or by the source port (UDP). Each direction of
+// each pair can therefore be blocked separately. Data on a blocked TCP connection is delayed, as
+// during retransmission; UDP packets are dropped.
 type network struct {
 	mu            sync.Mutex
 	blocked       map[link]bool
 	blockedUDP    map[link]bool
-	throttled     map[link]bool // by crawl; proxies only
+	throttled     map[link]bool // proxies only
 	dropResponses map[link]bool // connections are reset when this direction carries something
 	changed       chan struct{} // closed with every change
 	hostByPort    map[int]string
@@ -37,7 +36,7 @@ type network struct {
 	done          chan struct{}
 	wg            sync.WaitGroup
 	namespaces    *netNamespaces // what nodes and agents have among themselves; nil: proxies too
-	namespaceErr  error          // of spaces
+	namespaceErr  error          // the first error from applying rules to namespaces
 }
 
 func newNetwork() *network {

@@ -92,8 +92,8 @@ type response struct {
 	err      error
 }
 
-// succeeded: it happened. refused: the state machine said no. nothing: it certainly did
-// not happen. What is none of the three is unknown.
+// A request either succeeded, conflicted (the state machine rejected it) or was certainly not
+// applied. If none of these methods returns true, its outcome is unknown.
 func (r response) succeeded() bool  { return r.err == nil && r.status/100 == 2 }
 func (r response) conflicted() bool { return r.err == nil && r.status == http.StatusConflict }
 func (r response) notApplied() bool {

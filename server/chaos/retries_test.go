@@ -27,7 +27,7 @@ const maxRetryAge = 4 * time.Minute
 // retryWorkload sends requests with ids of its own, and again: the same ones late and on other
 // nodes, and other ones with the ids of those.
 type retryWorkload struct {
-	sender     *registerWorkload // sends
+	sender     *registerWorkload
 	violations *violationLog
 
 	mu              sync.Mutex

@@ -45,11 +45,11 @@ type scheduleCase struct {
 type scheduleAction uint8
 
 const (
-	actionNone        scheduleAction = iota // nothing
-	actionRunManually                       // a job by hand now and then
-	actionPause                             // it is paused and resumed
-	actionReplace                           // it gets other times, which are the same in other words
-	actionRecreate                          // it is deleted, and made anew with the same name
+	actionNone        scheduleAction = iota
+	actionRunManually                // a job by hand now and then
+	actionPause                      // it is paused and resumed
+	actionReplace                    // it gets other times, which are the same in other words
+	actionRecreate                   // it is deleted, and made anew with the same name
 )
 
 // scheduleCases are the schedules of every run. The jobs of those that must not overlap
@@ -89,8 +89,8 @@ type scheduleInstance struct {
 	id job.ID
 	// anchor is the second in which it was made: the next one is its first tick.
 	anchor job.Time
-	// finalState is the schedule at the end of the run, and at is when it was asked for;
-	// nil when it was deleted before.
+	// finalState is the schedule at the end of the run, or nil if it was deleted earlier.
+	// finalStateReadAt is when it was requested.
 	finalState       *api.Schedule
 	finalStateReadAt job.Time
 	// ticks is its history then, newest first.
@@ -235,7 +235,7 @@ func (w *scheduleWorkload) resume(ctx context.Context, r *rand.Rand, t scheduleC
 	})
 }
 
-// liveInstances are the schedules that were not deleted, by routine.
+// liveInstances returns the newest instance of each scheduleCase.
 func (w *scheduleWorkload) liveInstances() (out []*scheduleInstance) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -251,7 +251,7 @@ func (w *scheduleWorkload) liveInstances() (out []*scheduleInstance) {
 	return out
 }
 
-// settleTime is how long all is well before the schedules are stopped.
+// scheduleSettleTime is how long all is well before the schedules are stopped.
 const settleTime = 2 * time.Second
 
 // stopSchedules stops the schedules, which nobody uses any more, and notes how they stand.

@@ -25,7 +25,7 @@ import (
 // noopJobType is the type of jobs that take no time.
 const noopJobType = "idle"
 
-// lagMetric is the histogram that the leader keeps.
+// tickLagMetricName is the histogram that the leader keeps.
 const lagMetric = "orrery_scheduler_tick_lag_seconds"
 
 // runWithoutFaults measures where nothing is broken.

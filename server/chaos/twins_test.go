@@ -23,17 +23,17 @@ type twinWorkload struct {
 	agents []string
 
 	mu sync.Mutex
-	// perWriterCounters are those that one writer alone sets, to 1, 2, 3 and so on; sums are counters that all of them add to, on
-	// condition that nobody was faster. By agent and name.
+	// Each of perWriterCounters has one writer, which sets it to 1, 2, 3 and so on. All writers
+	// increment sharedCounters with conditional updates. Both are keyed by agent and field name.
 	perWriterCounters map[[2]string]*counterBounds
 	sharedCounters    map[[2]string]*counterBounds
-	conflicts         int // times that somebody was
+	conflicts         int
 }
 
-// counterBounds is how far a number has come: done is acknowledged, and up to open more may have happened.
+// counterBounds is the range of a counter's valid values: from ackedValue to ackedValue +
+// unknownWriteCount.
 type counterBounds struct{ acked, unknown int }
 
-// sumField is the counter.
 const sumField = "sum"
 
 // run changes twins until ctx ends.
@@ -59,7 +59,7 @@ func (w *twinWorkload) run(ctx context.Context, seed, workerID uint64) {
 	}
 }
 
-// boundsFor returns what is known of a number; l.mu is held.
+// boundsFor returns the bounds of a counter. The caller holds twinWorkload.mu.
 func boundsFor(all map[[2]string]*counterBounds, agent, name string) *counterBounds {
 	k := [2]string{agent, name}
 	if all[k] == nil {
@@ -123,7 +123,7 @@ func (ha *harness) changeTwinWhileOffline(ctx context.Context) error {
 	return w.start()
 }
 
-// twinTimeout is how long agents may take to become as desired when nothing is broken any more.
+// twinConvergenceTimeout is how long agents may take to become as desired when nothing is broken any more.
 const twinTimeout = 30 * time.Second
 
 // settleTwins waits until all agents are as desired, on all nodes.

@@ -15,11 +15,11 @@ const workflowJobType = "flow"
 
 // stepPayload is the payload of such a job. Its result is the value.
 type stepPayload struct {
-	// Token is that of the run, At says which step it is, and which item.
+	// RunToken identifies the run, and StepLabel the step and item.
 	Token     string `json:"token"`
 	StepLabel string `json:"at"`
 	Value     string `json:"value"`
-	// Fail means that it fails for good, Steps how many times 50 ms it takes.
+	// Fail makes the job fail permanently. SleepSteps is its duration in units of stepDuration.
 	Fail  bool `json:"fail"`
 	Steps int  `json:"steps,omitempty"`
 }
@@ -51,8 +51,8 @@ type runOutcome struct {
 	state job.RunState
 	// output is JSON; "" is not looked at.
 	output string
-	// completed and failed are the jobs that have completed, and failed, by what they are, in order; undone those
-	// that undid something, as it happened.
+	// completedSteps and failedSteps hold the labels of completed and failed jobs.
+	// compensationSteps holds those of compensation jobs, in execution order.
 	completed, failed, compensated []string
 }
 

@@ -129,7 +129,7 @@ type jobScript struct {
 	// End is the outcome: "fail", "flaky", "permanent", "snooze", "panic", or anything else to complete.
 	End string `json:"end"`
 
-	// Send and Result are for rawAgent: messages without their job and fence fields.
+	// RawMessages and RawResult are sent by rawAgent, which adds the job and fence fields.
 	Send   []map[string]map[string]any `json:"send"`
 	Result map[string]any              `json:"result"`
 }

@@ -46,11 +46,11 @@ type operation struct {
 // The operations that are not requests.
 const (
 	doSleep      = "sleep"      // let time pass
-	doFailover   = "failover"   // change the leader; the election takes For
+	doFailover   = "failover"   // change the leader; the election takes Duration
 	doRestart    = "restart"    // restart the server while the agents keep running
-	doOutage     = "outage"     // stop the server and the agents for For, which costs no CPU time
+	doOutage     = "outage"     // stop the server and the agents for Duration, which costs no CPU time
 	doAudit      = "audit"      // check the invariants and take a backup
-	doRestore    = "restore"    // restore the Nth most recent backup; Path is the query string
+	doRestore    = "restore"    // restore the backup that BackupsAgo selects; Path is the query string
 	doStartAgent = "start"      // start Agent unless it is running
 	doStopAgent  = "stop"       // stop Agent gracefully
 	doKillAgent  = "kill"       // stop Agent without letting it notify the server
@@ -64,8 +64,8 @@ type episode struct {
 	log     *recordedLog
 	node    atomic.Pointer[node]
 	agents  map[string]*agentProcess
-	backups []string // paths, oldest first
-	// checkedRuns holds the runs that checkDefinition is done with.
+	backups []string // oldest first
+	// definitionCheckedRuns holds the runs that checkDefinition is done with.
 	checkedRuns    map[job.ID]bool
 	groupBytes     int // the scheduler's budget for groups of pending jobs, or zero for the default
 	asyncRequests  sync.WaitGroup

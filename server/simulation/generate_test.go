@@ -39,7 +39,7 @@ type opBuilder struct {
 	burstNameIndex int // positive during a burst
 	// mutationDisabled turns off the random changes to requests. Scenarios use it.
 	mutationDisabled bool
-	// mustSucceed marks requests as required to succeed. The tour uses it.
+	// mustSucceed marks requests as required to succeed. allScenarioOps sets it.
 	mustSucceed bool
 	nameCounter int
 }
@@ -229,7 +229,7 @@ func withFields(o jsonObject, more ...jsonObject) jsonObject {
 	return o
 }
 
-// randomList returns between 1 and most results of f.
+// randomList returns between 1 and maxItems results of f.
 func (b *opBuilder) randomList(maxItems int, f func() jsonObject) []any {
 	items := make([]any, 1+b.IntN(maxItems))
 	for i := range items {

@@ -80,7 +80,7 @@ type namespaceView struct {
 	operations []*job.Operation
 	// pausedPaths holds the API paths of the paused queues, types and limits.
 	pausedPaths []string
-	agents      map[string][]agentSummary // by selector
+	agents      map[string][]agentSummary
 }
 
 type agentSummary struct {
@@ -242,7 +242,7 @@ func (v *namespaceView) jobCauses(j *job.Job) (causes []string) {
 	return causes
 }
 
-// pendingCauses returns why a job that is ready cannot be dispatched. A full concurrency limit or
+// pendingJobWaitCauses returns why a job that is ready cannot be dispatched. A full concurrency limit or
 // a busy agent is not a cause, because the jobs that are running must finish.
 func (v *namespaceView) pendingCauses(j *job.Job) (causes []string) {
 	pausablePaths := []string{"/v1/queues/" + url.PathEscape(j.Queue), "/v1/types/" + url.PathEscape(j.Type)}
@@ -311,7 +311,7 @@ func (v *namespaceView) runCauses(r *job.Run) (causes []string) {
 	return causes
 }
 
-// keyHeld reports whether a started run has the same workflow and concurrency key as r.
+// concurrencyKeyHeld reports whether a started run has the same workflow and concurrency key as r.
 func (v *namespaceView) keyHeld(r *job.Run) bool {
 	return slices.ContainsFunc(v.runs, func(o *job.Run) bool {
 		return o.Workflow == r.Workflow && o.Key == r.Key && o.State != job.RunPending

@@ -95,7 +95,7 @@ type recordedLog struct {
 	rand        *rand.Rand
 	index, term uint64
 	records     []*logRecord
-	// lastID is the highest ID, and revisions the highest revision of each job, in any history.
+	// highestIssuedID and highestRevisionByJob include histories that a restore discarded.
 	lastID    job.ID
 	revisions map[job.ID]uint64
 }

@@ -56,7 +56,7 @@ func (b *opBuilder) randomRetention() jsonObject {
 	return b.randomFields(50, "completed", b.randomDuration(), "failed", b.randomDuration(), "cancelled", b.randomDuration())
 }
 
-// randomPayload returns a payload for a job of the given type; see task.
+// randomPayload returns a payload for a job of the given type; see jobScript.
 func (b *opBuilder) randomPayload(typ string) any {
 	millis := pick(b, 0, 0, 0, 5, 200, 1500, 4000, 12_000)
 	switch {
@@ -323,7 +323,7 @@ var clusterRequests = []weightedGenerator{
 }
 
 var readRequests = []weightedGenerator{
-	// These find the jobs and runs that the cluster created itself; see episode.remember.
+	// These find the jobs and runs that the cluster created itself; see episode.collectIDs.
 	{8, func(g *opBuilder) {
 		g.get("/v1/jobs?limit=3&state=" + pick(g, "scheduled", "pending", "running", "failed,timed_out", "cancelled,expired"))
 	}},

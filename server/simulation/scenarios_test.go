@@ -8,7 +8,7 @@ import (
 
 // scenarios are generators of fixed sequences. On a healthy cluster, together they produce every
 // kind of command; see TestEveryCommandKind. They also occur in random episodes, where their
-// requests may fail. The expensive ones have no weight and run only in the tour.
+// requests may fail. The expensive ones have no weight and run only in allScenarioOps.
 //
 // A scenario must sleep long enough for everything that it expects from agents and from the
 // leader's services. Time is virtual, so that does not depend on the speed of the machine.

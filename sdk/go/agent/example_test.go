@@ -110,7 +110,7 @@ func ExampleError() {
 	// Output: the mailbox is full
 }
 
-// exampleNode stands for a cluster in which one job waits.
+// startFakeNodeWithJob stands for a cluster in which one job waits.
 func exampleNode(typ, payload string) *httptest.Server {
 	return httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		ws, err := websocket.Accept(w, r, &websocket.AcceptOptions{Subprotocols: wire.Subprotocols()})

@@ -30,7 +30,7 @@ type fakeNode struct {
 	// conns gets each connection that an agent makes.
 	conns chan *fakeConn
 	mu    sync.Mutex
-	// dialErr, when not nil, answers attempts to connect; tries are when they came.
+	// dialErr, if set, is returned for every connection attempt. dialTimes records the attempts.
 	dialErr   error
 	dialTimes []time.Time
 	// runResult gets what Run returned.
@@ -38,8 +38,7 @@ type fakeNode struct {
 	stop      context.CancelFunc
 }
 
-// fakeConn is one connection, seen from the node. It implements conn for the
-// agent.
+// fakeConn is the node's end of one connection. It implements frameConn for the agent.
 type fakeConn struct {
 	t                *testing.T
 	addr             string
@@ -124,7 +123,7 @@ func (c *fakeConn) takeMessages() []wire.Message {
 	return msgs
 }
 
-// messageKinds is all, as words.
+// takeMessageKinds is like takeMessages, but returns only the kinds.
 func (c *fakeConn) messageKinds() []string {
 	var kinds []string
 	for _, m := range c.takeMessages() {
@@ -306,7 +305,7 @@ func (h *blockingHandler) run(ctx context.Context, j *Job[job.JSON]) (string, er
 	}
 }
 
-// startedJobs returns the ids of the handlers that have begun since the last call.
+// takeStartedJobIDs returns the ids of the handlers that have begun since the last call.
 func (h *blockingHandler) startedJobs() []job.ID {
 	synctest.Wait()
 	var ids []job.ID

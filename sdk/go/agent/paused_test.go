@@ -16,7 +16,7 @@ import (
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
-// pausedNode names the node to the process that TestPausedProcess starts.
+// nodeAddrEnv names the node to the process that TestPausedProcess starts.
 const pausedNode = "ORRERY_TEST_NODE"
 
 // TestPausedProcess stops a real agent process for longer than its lease. When it

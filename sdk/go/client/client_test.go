@@ -37,8 +37,8 @@ func (s *fakeServer) requests() []recordedRequest {
 	return s.calls
 }
 
-// newFakeServer starts a node that answers the nth request with answers[n], and every
-// further one with the last.
+// newFakeServer starts a server that handles the nth request with responses[n], and all further
+// requests with the last handler.
 func newFakeServer(t *testing.T, responses ...http.HandlerFunc) *fakeServer {
 	t.Helper()
 	b := &fakeServer{}

@@ -23,7 +23,7 @@ type agentProcess struct {
 	argvMarker string
 }
 
-// startAgent runs an agent with a lease of 5 s, which it counts as 2 s.
+// startAgentProcess runs an agent with a lease of 5 s, which it counts as 2 s.
 func startAgent(t *testing.T, change func(*exec.Cmd)) *agentProcess {
 	t.Helper()
 	n, url := newFakeNode(t)
@@ -205,7 +205,7 @@ func TestExecAfterAStopReportsNothing(t *testing.T) {
 	}
 }
 
-// killSupervisorScript are programs that leave nobody to look after them. What they start
+// supervisorKillingScripts are programs that leave nobody to look after them. What they start
 // before and after is nowhere near them any more.
 var killSupervisorScript = map[string]string{
 	"at once":             `kill -9 $PPID; sleep MARK; :`,

@@ -93,7 +93,7 @@ func runHelperAgent(url string) {
 	}
 }
 
-// helperPayload makes the payload that plays a part.
+// helperProcessPayload makes the payload that plays a part.
 func helperPayload(part string, args ...string) string {
 	b, _ := json.Marshal(map[string]any{"argv": append([]string{os.Args[0], "play", part}, args...)})
 	return string(b)
@@ -280,7 +280,7 @@ func collectPIDs(count int, then func()) (*[]int, func(wire.Message)) {
 	}
 }
 
-// expectDead fails when a process lives. It may take the system a moment to end
+// expectProcessesDead fails when a process lives. It may take the system a moment to end
 // one that was killed.
 func expectDead(t *testing.T, ids []int) {
 	t.Helper()

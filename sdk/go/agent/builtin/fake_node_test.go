@@ -26,8 +26,8 @@ type fakeNode struct {
 	welcome   wire.Welcome
 
 	mu sync.Mutex
-	// ignoreHeartbeats lets heartbeats go without an answer; renewed is when the last one came that
-	// was answered.
+	// ignoreHeartbeats stops heartbeat acknowledgements. leaseRenewedAt is when the last
+	// acknowledged heartbeat arrived.
 	ignoreHeartbeats bool
 	leaseRenewedAt   time.Time
 }
@@ -44,7 +44,7 @@ func newFakeNode(t testing.TB) (n *fakeNode, url string) {
 	return n, server.URL
 }
 
-// handleHeartbeat answers a heartbeat, unless the node is mute.
+// handleHeartbeat acknowledges a heartbeat unless ignoreHeartbeats is set.
 func (n *fakeNode) handleHeartbeat(hb *wire.Heartbeat) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -221,7 +221,7 @@ func assertFailure(t *testing.T, o jobOutcome, kind, substring string) {
 	}
 }
 
-// runJob is submit and wait.
+// runJob dispatches a job and waits for its outcome.
 func (n *fakeNode) runJob(typ, payload string, mods ...func(*wire.Dispatch)) jobOutcome {
 	n.t.Helper()
 	n.submit(typ, payload, mods...)

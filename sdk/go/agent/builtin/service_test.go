@@ -19,7 +19,7 @@ import (
 type fakeSystemd struct {
 	mu    sync.Mutex
 	conns []*dbus.Conn
-	state map[string]string // of units
+	state map[string]string
 }
 
 // newFakeSystemd listens where the library looks for the system's bus.

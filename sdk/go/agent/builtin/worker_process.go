@@ -31,7 +31,7 @@ type workerProcess struct {
 	// stderrCapture keeps the last lines. Read it only after exited is closed.
 	stderrCapture *outputCapture
 	stopSignal    chan struct{}
-	// exited is closed when nothing of the process is left, and exit is known.
+	// exited is closed when the process and its children have exited and exitStatus is set.
 	exited     chan struct{}
 	exitStatus supervise.Exit
 

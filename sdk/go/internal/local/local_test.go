@@ -46,7 +46,7 @@ func (f *runnerFixture) must(err error) {
 
 func (f *runnerFixture) minutesSinceStart(ms int64) int64 { return (ms - int64(f.startedAt)) / 60_000 }
 
-// start runs a process. Nothing that it does after kill reaches the disk.
+// startRunner starts a Runner. Nothing that it does after killRunner reaches the disk.
 func (f *runnerFixture) start() {
 	r, err := Open(f.cfg)
 	f.must(err)
@@ -95,7 +95,7 @@ func (f *runnerFixture) sendSchedules() {
 	f.receive(wire.Message{Schedules: &wire.Schedules{Now: int64(now()), List: []wire.LocalSchedule{{Schedule: text, Cursor: int64(f.startedAt)}}}})
 }
 
-// advanceTo moves the bubble's clock to half past a minute.
+// advancePastMinute moves the bubble's clock to half past a minute.
 func (f *runnerFixture) advanceTo(minute time.Duration) {
 	<-time.After(time.Until(f.startedAt.Time().Add(minute*time.Minute + 30*time.Second)))
 	synctest.Wait()
