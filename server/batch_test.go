@@ -20,7 +20,7 @@ func TestBatchCallbacksFireOnceAcrossFailovers(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 3*testTimeout)
 	defer cancel()
 	f := newTestCluster(t)
-	nodes := f.bootstrap(3)
+	nodes := f.startAndBootstrap(3)
 	var urls []string
 	for _, v := range nodes {
 		urls = append(urls, "http://"+v.httpAddr)
@@ -79,7 +79,7 @@ func TestBatchCallbacksFireOnceAcrossFailovers(t *testing.T) {
 		}
 		leader := f.waitForAgreement(3, nodes...).Leader
 		for _, v := range nodes {
-			if v.id() == leader {
+			if v.fetchNodeID() == leader {
 				v.kill()
 				v.spawn(joinEnvFor(nodes...), bootstrapExpectEnvFor(3))
 				mustBeReady(t, v)

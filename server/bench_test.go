@@ -16,7 +16,7 @@ import (
 
 // startBenchNodeAndAgent runs a node in this process, with its data on a real disk, and an
 // agent with one handler over a real WebSocket.
-func benchNode(b *testing.B, slots int, handler func(j *agent.RawJob)) *client.Client {
+func startBenchNodeAndAgent(b *testing.B, slots int, handler func(j *agent.RawJob)) *client.Client {
 	b.Helper()
 	s := startNode(b, Config{Version: "bench"})
 	a, err := agent.New(agent.Config{Addrs: []string{s.URL()}, ID: "bench", Slots: slots})
@@ -53,7 +53,7 @@ func benchNode(b *testing.B, slots int, handler func(j *agent.RawJob)) *client.C
 //	go test -run '^$' -bench IdleLatency -benchtime 3000x ./server
 func BenchmarkIdleLatency(b *testing.B) {
 	started := make(chan time.Time, 1)
-	c := benchNode(b, 4, func(*agent.RawJob) { started <- time.Now() })
+	c := startBenchNodeAndAgent(b, 4, func(*agent.RawJob) { started <- time.Now() })
 	ctx := b.Context()
 	payload := job.JSON(`"` + string(slices.Repeat([]byte("x"), 198)) + `"`)
 	one := func() time.Duration {
@@ -93,7 +93,7 @@ func BenchmarkIdleLatency(b *testing.B) {
 func BenchmarkEndToEnd(b *testing.B) {
 	const batch = 500
 	var arrived atomic.Int64
-	c := benchNode(b, 64, func(*agent.RawJob) { arrived.Add(1) })
+	c := startBenchNodeAndAgent(b, 64, func(*agent.RawJob) { arrived.Add(1) })
 	jobs := make([]api.Submission, batch)
 	for i := range jobs {
 		jobs[i] = api.Submission{Type: "noop", Payload: job.JSON(`"` + string(slices.Repeat([]byte("x"), 198)) + `"`)}
@@ -135,7 +135,7 @@ func BenchmarkEndToEnd(b *testing.B) {
 func BenchmarkLogLines(b *testing.B) {
 	const count, batch = 100, 10
 	text := string(slices.Repeat([]byte("x"), 100))
-	c := benchNode(b, 4, func(j *agent.RawJob) {
+	c := startBenchNodeAndAgent(b, 4, func(j *agent.RawJob) {
 		for range count {
 			j.Line("stdout", text)
 		}

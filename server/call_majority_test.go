@@ -18,7 +18,7 @@ import (
 func TestCallsWorkWithoutQuorum(t *testing.T) {
 	t.Parallel()
 	f := newTestCluster(t)
-	nodes := f.bootstrap(3)
+	nodes := f.startAndBootstrap(3)
 	c := nodes[0].client
 	a, err := agent.New(agent.Config{Addrs: []string{"http://" + nodes[0].httpAddr}, ID: "stays", Log: slog.New(slog.DiscardHandler)})
 	if err != nil {

@@ -53,7 +53,7 @@ func (c *childProcess) limitMemory(limit int64) {
 
 // anonymousRSSBytes is the memory that the process has of its own, in bytes: pages of files do
 // not count.
-func (c *childProcess) anonymousMemory() (n int64) {
+func (c *childProcess) anonymousRSSBytes() (n int64) {
 	c.t.Helper()
 	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", c.cmd.Process.Pid))
 	if err != nil {
@@ -73,14 +73,14 @@ func (c *childProcess) anonymousMemory() (n int64) {
 
 // trackPeakMemory samples the memory of the process until the function that it returns is
 // called, which returns the most.
-func (c *childProcess) watchMemory() (peak func() int64) {
+func (c *childProcess) trackPeakMemory() (peak func() int64) {
 	stop, done := make(chan struct{}), make(chan int64)
 	go func() {
 		tick := time.NewTicker(20 * time.Millisecond)
 		defer tick.Stop()
 		peakBytes := int64(0)
 		for {
-			peakBytes = max(peakBytes, c.anonymousMemory())
+			peakBytes = max(peakBytes, c.anonymousRSSBytes())
 			select {
 			case <-stop:
 				done <- peakBytes

@@ -83,7 +83,7 @@ func TestNodesKilledDuringBootstrap(t *testing.T) {
 func TestKilledNodeRejoinsAtNewAddress(t *testing.T) {
 	t.Parallel()
 	f := newTestCluster(t)
-	list := f.bootstrap(3)
+	list := f.startAndBootstrap(3)
 	submitToEach(t, list...)
 	for _, v := range list { // the leader too
 		v.kill()
@@ -98,7 +98,7 @@ func TestKilledNodeRejoinsAtNewAddress(t *testing.T) {
 func TestFourthNodeJoins(t *testing.T) {
 	t.Parallel()
 	f := newTestCluster(t)
-	list := f.bootstrap(3)
+	list := f.startAndBootstrap(3)
 	submitToEach(t, list...)
 	fourth := f.addNodes(1)[0]
 	fourth.spawn(joinEnvFor(list[1]))
@@ -111,10 +111,10 @@ func TestFourthNodeJoins(t *testing.T) {
 func TestNodeIsRemovedAndReplaced(t *testing.T) {
 	t.Parallel()
 	f := newTestCluster(t)
-	list := f.bootstrap(3)
+	list := f.startAndBootstrap(3)
 	submitToEach(t, list...)
 	gone := list[2]
-	id := gone.id()
+	id := gone.fetchNodeID()
 	gone.kill()
 	unknown := false
 	f.eventually("removed", func() (bool, string) {
@@ -145,7 +145,7 @@ func TestNodeIsRemovedAndReplaced(t *testing.T) {
 	case <-time.After(testTimeout):
 		t.Fatalf("a removed node goes on:\n%s", gone.stderr)
 	}
-	if text := gone.stderr.String(); gone.childProcess.err == nil || !strings.Contains(text, "removed") {
+	if text := gone.stderr.String(); gone.childProcess.exitErr == nil || !strings.Contains(text, "removed") {
 		t.Errorf("a removed node says:\n%s", text)
 	}
 	f.waitForAgreement(3, now...)
@@ -156,7 +156,7 @@ func TestNodeIsRemovedAndReplaced(t *testing.T) {
 func TestOutdatedDatabaseIsNeverServed(t *testing.T) {
 	t.Parallel()
 	f := newTestCluster(t)
-	list := f.bootstrap(3)
+	list := f.startAndBootstrap(3)
 	submitToEach(t, list...)
 	stale, db := list[2], filepath.Join(list[2].dataDir, "db")
 	stale.stop()
@@ -176,7 +176,7 @@ func TestOutdatedDatabaseIsNeverServed(t *testing.T) {
 	f.eventually("it has a database again", func() (bool, string) {
 		// Much more often than eventually looks.
 		for end := time.Now().Add(time.Second); time.Now().Before(end); {
-			c, err := clusterStatus(t, stale)
+			c, err := fetchClusterInfoOnce(t, stale)
 			if err != nil {
 				continue
 			}
@@ -193,7 +193,7 @@ func TestOutdatedDatabaseIsNeverServed(t *testing.T) {
 }
 
 // fetchClusterInfoOnce is what a node says of the cluster at this moment.
-func clusterStatus(t *testing.T, v *testNode) (*api.ClusterInfo, error) {
+func fetchClusterInfoOnce(t *testing.T, v *testNode) (*api.ClusterInfo, error) {
 	t.Helper()
 	req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+v.httpAddr+"/v1/cluster", http.NoBody)
 	if err != nil {
@@ -213,7 +213,7 @@ func TestStandaloneNodeGrowsIntoCluster(t *testing.T) {
 	f := newTestCluster(t)
 	first := f.addNodes(1)[0]
 	// It has worked alone, without a cluster port.
-	first.spawn(clusterEnv+"=", clusterKeyEnv+"=")
+	first.spawn(clusterAddrEnv+"=", clusterKeyFileEnv+"=")
 	mustBeReady(t, first)
 	j, err := first.client.Submit(timeoutContext(t), api.Submission{Type: "none", Payload: "alone"})
 	if err != nil {
@@ -231,7 +231,7 @@ func TestStandaloneNodeGrowsIntoCluster(t *testing.T) {
 
 	// And alone again it can't be: the other half of the votes is elsewhere.
 	first.stop()
-	if text := runUntilStartupError(timeoutContext(t), t, dataEnv+"="+first.dataDir, httpEnv+"="+first.httpAddr); !strings.Contains(text, "--cluster") {
+	if text := runUntilStartupError(timeoutContext(t), t, dataDirEnv+"="+first.dataDir, httpAddrEnv+"="+first.httpAddr); !strings.Contains(text, "--cluster") {
 		t.Errorf("a member without its cluster port says:\n%s", text)
 	}
 }
@@ -239,7 +239,7 @@ func TestStandaloneNodeGrowsIntoCluster(t *testing.T) {
 func TestForeignNodesAreRejected(t *testing.T) {
 	t.Parallel()
 	f := newTestCluster(t)
-	list := f.bootstrap(1)
+	list := f.startAndBootstrap(1)
 	t.Run("with another key", func(t *testing.T) {
 		g := &testCluster{t: t, keyFile: newKeyFile(t)}
 		v := g.addNodes(1)[0]
@@ -248,7 +248,7 @@ func TestForeignNodesAreRejected(t *testing.T) {
 	})
 	t.Run("of another cluster", func(t *testing.T) {
 		g := &testCluster{t: t, keyFile: f.keyFile}
-		v := g.bootstrap(1)[0]
+		v := g.startAndBootstrap(1)[0]
 		v.stop()
 		v.spawn(joinEnvFor(list[0]))
 		mustBeReady(t, v)
@@ -271,7 +271,7 @@ func TestSplitGroupsDoNotBootstrap(t *testing.T) {
 		v.waitForOutput("waiting for 3 nodes to begin the cluster, 2 seen")
 	}
 	for _, v := range four {
-		if c, err := v.status(); err == nil && (c.ClusterID != "" || len(c.Servers) > 0) {
+		if c, err := v.fetchClusterInfo(); err == nil && (c.ClusterID != "" || len(c.Servers) > 0) {
 			t.Errorf("a half has begun: %+v", c)
 		}
 	}

@@ -31,7 +31,7 @@ func TestNodeKilled(t *testing.T) {
 	data, addr := newDataDir(t), freeAddr(t)
 	// The lease is longer than the agent takes to come back: no job counts as lost
 	// because the node was killed, and the agent resumes what it has.
-	env := []string{dataEnv + "=" + data, httpEnv + "=" + addr, leaseEnv + "=1m"}
+	env := []string{dataDirEnv + "=" + data, httpAddrEnv + "=" + addr, leaseEnv + "=1m"}
 	node := startChild(t, "node", env...)
 
 	// One agent, which outlives every node.
@@ -151,13 +151,13 @@ func TestNodeKilled(t *testing.T) {
 	stopAgent()
 	background.Wait()
 	node.stop()
-	checkDatabase(t, data)
+	checkDatabaseIntegrity(t, data)
 	slices.Sort(restarts)
 	t.Logf("%d jobs acknowledged, %d executions; restart until ready: median %s, worst %s", len(acked), executions.Load(), restarts[len(restarts)/2], restarts[len(restarts)-1])
 }
 
 // checkDatabaseIntegrity opens the stopped node's database from outside.
-func checkDatabase(t *testing.T, data string) {
+func checkDatabaseIntegrity(t *testing.T, data string) {
 	t.Helper()
 	files, err := filepath.Glob(filepath.Join(data, "db", "gen-*", "state.db"))
 	if err != nil || len(files) != 1 {
@@ -179,18 +179,18 @@ func TestAgentKilled(t *testing.T) {
 	t.Parallel()
 	ctx := timeoutContext(t)
 	addr := freeAddr(t)
-	startChild(t, "node", dataEnv+"="+newDataDir(t), httpEnv+"="+addr)
+	startChild(t, "node", dataDirEnv+"="+newDataDir(t), httpAddrEnv+"="+addr)
 	c := newClient(t, addr)
 	file := filepath.Join(t.TempDir(), "go-on")
 
-	first := startChild(t, "agent", httpEnv+"="+addr, agentIDEnv+"=first")
+	first := startChild(t, "agent", httpAddrEnv+"="+addr, agentIDEnv+"=first")
 	j, err := c.Submit(ctx, api.Submission{Type: "hold", Payload: holdPayload{file}})
 	if err != nil {
 		t.Fatal(err)
 	}
 	waitForEvent(ctx, t, c, j.ID, job.JobStarted)
 	first.kill()
-	startChild(t, "agent", httpEnv+"="+addr, agentIDEnv+"=second")
+	startChild(t, "agent", httpAddrEnv+"="+addr, agentIDEnv+"=second")
 	waitForEvent(ctx, t, c, j.ID, job.JobLost)
 	writeFile(t, file, "")
 	if j, err = c.Wait(ctx, j.ID); err != nil {
@@ -207,18 +207,18 @@ func TestAgentPaused(t *testing.T) {
 	t.Parallel()
 	ctx := timeoutContext(t)
 	addr := freeAddr(t)
-	startChild(t, "node", dataEnv+"="+newDataDir(t), httpEnv+"="+addr)
+	startChild(t, "node", dataDirEnv+"="+newDataDir(t), httpAddrEnv+"="+addr)
 	c := newClient(t, addr)
 	file := filepath.Join(t.TempDir(), "go-on")
 
-	paused := startChild(t, "agent", httpEnv+"="+addr, agentIDEnv+"=paused")
+	paused := startChild(t, "agent", httpAddrEnv+"="+addr, agentIDEnv+"=paused")
 	j, err := c.Submit(ctx, api.Submission{Type: "hold", Payload: holdPayload{file}})
 	if err != nil {
 		t.Fatal(err)
 	}
 	waitForEvent(ctx, t, c, j.ID, job.JobStarted)
 	paused.signal(sigstop)
-	startChild(t, "agent", httpEnv+"="+addr, agentIDEnv+"=healthy")
+	startChild(t, "agent", httpAddrEnv+"="+addr, agentIDEnv+"=healthy")
 	waitForEvent(ctx, t, c, j.ID, job.JobLost)
 	writeFile(t, file, "")
 	ended, err := c.Wait(ctx, j.ID)
@@ -287,7 +287,7 @@ func TestFullDisk(t *testing.T) {
 		t.Skipf("no small file system can be mounted here: %v", err)
 	}
 	addr := freeAddr(t)
-	env := []string{dataEnv + "=" + filepath.Join(disk, "data"), httpEnv + "=" + addr, noReserveEnv + "=1"}
+	env := []string{dataDirEnv + "=" + filepath.Join(disk, "data"), httpAddrEnv + "=" + addr, noDiskReserveEnv + "=1"}
 	node := startChild(t, "node", env...)
 	c := newClient(t, addr)
 	var acked []job.ID
@@ -306,8 +306,8 @@ func TestFullDisk(t *testing.T) {
 	case <-ctx.Done():
 		t.Fatalf("the node goes on with a full disk after %d jobs; it said:\n%s", len(acked), node.stderr)
 	}
-	if node.err == nil || !containsAll(node.stderr.String(), "full", "space") {
-		t.Fatalf("ended with %v; it does not say that the disk is full:\n%s", node.err, node.stderr)
+	if node.exitErr == nil || !containsAll(node.stderr.String(), "full", "space") {
+		t.Fatalf("ended with %v; it does not say that the disk is full:\n%s", node.exitErr, node.stderr)
 	}
 	if testenv.IsLongRun() {
 		acked = append(acked, startOnFullDisk(ctx, t, disk, addr, env, payload)...)
@@ -322,7 +322,7 @@ func TestFullDisk(t *testing.T) {
 		}
 	}
 	node.stop()
-	checkDatabase(t, filepath.Join(disk, "data"))
+	checkDatabaseIntegrity(t, filepath.Join(disk, "data"))
 	t.Logf("%d jobs of 256 KiB were acknowledged before the disk was full; all are there", len(acked))
 }
 
@@ -335,7 +335,7 @@ func startOnFullDisk(ctx context.Context, t *testing.T, disk, addr string, env [
 	if err := os.WriteFile(filler, make([]byte, 64<<20), 0o600); err == nil {
 		t.Fatal("the disk is not full")
 	}
-	empty := []string{dataEnv + "=" + filepath.Join(disk, "new"), httpEnv + "=" + addr}
+	empty := []string{dataDirEnv + "=" + filepath.Join(disk, "new"), httpAddrEnv + "=" + addr}
 	if output := runUntilStartupError(ctx, t, empty...); !containsAll(output, "full", "space") {
 		t.Errorf("started in an empty folder of a full disk it says:\n%s", output)
 	}

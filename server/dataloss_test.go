@@ -46,7 +46,7 @@ func TestNodeStopsWhenItLosesFiles(t *testing.T) {
 			}
 			t.Parallel()
 			data, addr := newDataDir(t), freeAddr(t)
-			env := []string{dataEnv + "=" + data, httpEnv + "=" + addr}
+			env := []string{dataDirEnv + "=" + data, httpAddrEnv + "=" + addr}
 			node, cl := startChild(t, "node", env...), newClient(t, addr)
 			before, err := cl.Submit(timeoutContext(t), api.Submission{Type: "before"})
 			if err != nil {
@@ -69,8 +69,8 @@ func TestNodeStopsWhenItLosesFiles(t *testing.T) {
 				t.Fatal("the node is still running")
 			}
 			backup := regexp.MustCompile("`orrery restore (.+)`").FindStringSubmatch(node.stderr.String())
-			if node.err == nil || backup == nil || !strings.Contains(node.stderr.String(), "can no longer keep its data: "+data) {
-				t.Fatalf("exit: %v\n%s", node.err, node.stderr)
+			if node.exitErr == nil || backup == nil || !strings.Contains(node.stderr.String(), "can no longer keep its data: "+data) {
+				t.Fatalf("exit: %v\n%s", node.exitErr, node.stderr)
 			}
 
 			if err := os.Rename(data, data+".aside"); err != nil && !errors.Is(err, syscall.ENOENT) {

@@ -15,14 +15,14 @@ import (
 
 func TestOpenFileLimitTooLow(t *testing.T) {
 	t.Parallel()
-	out := runUntilStartupError(timeoutContext(t), t, dataEnv+"="+newDataDir(t), httpEnv+"="+freeAddr(t), openFilesEnv+"=100")
+	out := runUntilStartupError(timeoutContext(t), t, dataDirEnv+"="+newDataDir(t), httpAddrEnv+"="+freeAddr(t), openFileLimitEnv+"=100")
 	if !strings.Contains(out, "the limit on open files is 100") || !strings.Contains(out, "ulimit -n") {
 		t.Error(out)
 	}
 }
 
 // sendRawHTTPRequest sends one request with a body of size bytes on conn, and returns the response and its body.
-func roundTrip(t *testing.T, conn net.Conn, method, path, token string, size int64) (*http.Response, string) {
+func sendRawHTTPRequest(t *testing.T, conn net.Conn, method, path, token string, size int64) (*http.Response, string) {
 	t.Helper()
 	_ = conn.SetDeadline(time.Now().Add(testTimeout))
 	if token != "" {
@@ -72,7 +72,7 @@ func TestHealthChecksAtTheConnectionLimit(t *testing.T) {
 			}
 			expect := func(conn net.Conn, path, token string, want int) string {
 				t.Helper()
-				resp, body := roundTrip(t, conn, "GET", path, token, 0)
+				resp, body := sendRawHTTPRequest(t, conn, "GET", path, token, 0)
 				if resp.StatusCode != want {
 					t.Fatalf("%s: %s: %s", path, resp.Status, body)
 				}
@@ -88,7 +88,7 @@ func TestHealthChecksAtTheConnectionLimit(t *testing.T) {
 				expect(dial(), "/readyz", token, http.StatusOK)
 			}
 			// A client that writes its whole request before it reads still receives the rejection.
-			resp, body := roundTrip(t, dial(), "POST", "/v1/jobs", cfg.Token, 8*mib)
+			resp, body := sendRawHTTPRequest(t, dial(), "POST", "/v1/jobs", cfg.Token, 8*mib)
 			if resp.StatusCode != http.StatusServiceUnavailable || !resp.Close || resp.Header.Get("Retry-After") == "" || !strings.Contains(body, "too_many_connections") {
 				t.Errorf("%s, %v: %s", resp.Status, resp.Header, body)
 			}
@@ -99,7 +99,7 @@ func TestHealthChecksAtTheConnectionLimit(t *testing.T) {
 
 			_ = held.Close()
 			newTestCluster(t).eventually("a closed connection frees its slot", func() (bool, string) {
-				resp, body := roundTrip(t, dial(), "GET", "/v1/jobs", cfg.Token, 0)
+				resp, body := sendRawHTTPRequest(t, dial(), "GET", "/v1/jobs", cfg.Token, 0)
 				return resp.StatusCode == http.StatusOK, body
 			})
 		})
@@ -111,20 +111,20 @@ func TestFollowerRejoinsWhileClientsHoldEveryConnection(t *testing.T) {
 	const limit = 256
 	f := newTestCluster(t)
 	list := f.addNodes(3)
-	env := []string{joinEnvFor(list...), bootstrapExpectEnvFor(3), fmt.Sprint(openFilesEnv, "=", limit), maxConnectionsEnv + "=5000"}
+	env := []string{joinEnvFor(list...), bootstrapExpectEnvFor(3), fmt.Sprint(openFileLimitEnv, "=", limit), maxConnectionsEnv + "=5000"}
 	for _, v := range list {
 		v.spawn(env...)
 	}
 	mustBeReady(t, list...)
 	restarted := list[0]
-	if f.waitForAgreement(3, list...).Leader == restarted.id() {
+	if f.waitForAgreement(3, list...).Leader == restarted.fetchNodeID() {
 		restarted = list[1]
 	}
 	restarted.waitForOutput("--max-connections was lowered")
 	restarted.kill()
 	for _, v := range list {
 		for i := 0; v != restarted && i < limit; i++ {
-			roundTrip(t, dialIdle(t, v.httpAddr), "GET", "/healthz", "", 0)
+			sendRawHTTPRequest(t, dialIdle(t, v.httpAddr), "GET", "/healthz", "", 0)
 		}
 		for i := 0; v != restarted && i < limit; i++ {
 			dialIdle(t, v.httpAddr)
@@ -135,7 +135,7 @@ func TestFollowerRejoinsWhileClientsHoldEveryConnection(t *testing.T) {
 	mustBeReady(t, restarted)
 	for _, v := range list {
 		f.eventually("the node is ready", func() (bool, string) {
-			resp, body := roundTrip(t, dialIdle(t, v.httpAddr), "GET", "/readyz", "", 0)
+			resp, body := sendRawHTTPRequest(t, dialIdle(t, v.httpAddr), "GET", "/readyz", "", 0)
 			return resp.StatusCode == http.StatusOK, body
 		})
 		if log := v.stderr.String(); strings.Contains(log, "too many open files") {

@@ -39,7 +39,7 @@ func smallDiskCluster(t *testing.T, n, size int) (*testCluster, []*testNode) {
 	}
 	for _, v := range nodes {
 		if n == 1 {
-			v.spawn(clusterEnv+"=", clusterKeyEnv+"=")
+			v.spawn(clusterAddrEnv+"=", clusterKeyFileEnv+"=")
 		} else {
 			v.spawn(joinEnvFor(nodes...), bootstrapExpectEnvFor(n))
 		}
@@ -50,7 +50,7 @@ func smallDiskCluster(t *testing.T, n, size int) (*testCluster, []*testNode) {
 
 // submitUntilDiskLow submits large jobs until one is rejected with disk_low, and returns the last
 // accepted job. It uses plain HTTP because the client would retry the rejection.
-func fillUntilLow(t *testing.T, v *testNode) (last job.ID) {
+func submitUntilDiskLow(t *testing.T, v *testNode) (last job.ID) {
 	t.Helper()
 	random, payload := rand.NewChaCha8([32]byte{}), make([]byte, 128<<10)
 	for {
@@ -83,7 +83,7 @@ func TestBackupAtLowDiskRestoresOnSameSizeDisks(t *testing.T) {
 	t.Parallel()
 	size := testenv.ShortOrLong(96, 256)
 	_, source := smallDiskCluster(t, 1, size)
-	last := fillUntilLow(t, source[0])
+	last := submitUntilDiskLow(t, source[0])
 	path := filepath.Join(t.TempDir(), "backup.db")
 	written, err := source[0].client.Backup(timeoutContext(t), path, nil)
 	if err != nil {
@@ -102,7 +102,7 @@ func TestBackupAtLowDiskRestoresOnSameSizeDisks(t *testing.T) {
 			f, nodes := smallDiskCluster(t, n, size)
 			target := nodes[0]
 			if n > 1 {
-				leader := f.leader(nodes...)
+				leader := f.waitForLeader(nodes...)
 				target = nodes[slices.IndexFunc(nodes, func(v *testNode) bool { return (v == leader) == (via == "leader") })]
 			}
 			if _, err := target.client.Restore(timeoutContext(t), path, client.RestoreOptions{}); err != nil {
@@ -119,11 +119,11 @@ func TestStatusExplainsSnapshotThatDoesNotFit(t *testing.T) {
 	t.Parallel()
 	testenv.RequireLong(t, "fills the disks of three nodes")
 	f, nodes := smallDiskCluster(t, 3, 128)
-	leader := f.leader(nodes...)
+	leader := f.waitForLeader(nodes...)
 	follower := nodes[slices.IndexFunc(nodes, func(v *testNode) bool { return v != leader })]
-	followerID := follower.id()
+	followerID := follower.fetchNodeID()
 	follower.stop()
-	last := fillUntilLow(t, leader)
+	last := submitUntilDiskLow(t, leader)
 
 	// occupy leaves too little space for a snapshot, but enough for the Raft log.
 	occupy := func(v *testNode) (release func()) {
@@ -143,7 +143,7 @@ func TestStatusExplainsSnapshotThatDoesNotFit(t *testing.T) {
 	}
 	reports := func(id, text string) {
 		f.eventually("cluster status reports that "+text, func() (bool, string) {
-			c, err := leader.status()
+			c, err := leader.fetchClusterInfo()
 			if err != nil {
 				return false, err.Error()
 			}
@@ -154,7 +154,7 @@ func TestStatusExplainsSnapshotThatDoesNotFit(t *testing.T) {
 	}
 	releaseLeader, releaseFollower := occupy(leader), occupy(follower)
 	follower.spawn()
-	reports(leader.id(), "a follower cannot catch up")
+	reports(leader.fetchNodeID(), "a follower cannot catch up")
 	releaseLeader()
 	reports(followerID, "this node cannot catch up")
 	releaseFollower()

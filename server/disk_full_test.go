@@ -35,7 +35,7 @@ func TestFullDiskWithholdsResults(t *testing.T) {
 	f := newTestCluster(t)
 	v := f.addNodes(1)[0]
 	v.dataDir = filepath.Join(mount, "data")
-	v.spawn(clusterEnv+"=", clusterKeyEnv+"=")
+	v.spawn(clusterAddrEnv+"=", clusterKeyFileEnv+"=")
 	mustBeReady(t, v)
 
 	a, err := agent.New(agent.Config{Addrs: []string{"http://" + v.httpAddr}, ID: "worker", Slots: jobs})
@@ -81,7 +81,7 @@ func TestFullDiskWithholdsResults(t *testing.T) {
 		return strings.Contains(v.stderr.String(), "the disk is almost full"), v.stderr.String()
 	})
 	v.stop()
-	v.spawn(clusterEnv+"=", clusterKeyEnv+"=")
+	v.spawn(clusterAddrEnv+"=", clusterKeyFileEnv+"=")
 	mustBeReady(t, v)
 
 	var withheld []job.ID
@@ -131,5 +131,5 @@ func TestFullDiskWithholdsResults(t *testing.T) {
 	}
 	stopAgent()
 	v.stop()
-	checkDatabase(t, v.dataDir)
+	checkDatabaseIntegrity(t, v.dataDir)
 }

@@ -33,7 +33,7 @@ func TestDiskBudget(t *testing.T) {
 	f := newTestCluster(t)
 	v := f.addNodes(1)[0]
 	v.dataDir = filepath.Join(mount, "data")
-	v.spawn(clusterEnv+"=", clusterKeyEnv+"=")
+	v.spawn(clusterAddrEnv+"=", clusterKeyFileEnv+"=")
 	mustBeReady(t, v)
 	requested := filepath.Join(t.TempDir(), "backup.db")
 	if _, err := v.client.Backup(ctx, requested, nil); err != nil {
@@ -48,7 +48,7 @@ func TestDiskBudget(t *testing.T) {
 	}
 
 	release := filepath.Join(t.TempDir(), "release")
-	startChild(t, "agent", httpEnv+"="+v.httpAddr, agentIDEnv+"=worker")
+	startChild(t, "agent", httpAddrEnv+"="+v.httpAddr, agentIDEnv+"=worker")
 	running, err := v.client.Submit(ctx, api.Submission{Type: "hold", Payload: holdPayload{release}})
 	if err != nil {
 		t.Fatal(err)
@@ -133,5 +133,5 @@ func TestDiskBudget(t *testing.T) {
 		}
 	}
 	v.stop()
-	checkDatabase(t, v.dataDir)
+	checkDatabaseIntegrity(t, v.dataDir)
 }

@@ -60,7 +60,7 @@ func (n *testNode) spawn(env ...string) {
 	n.testCluster.t.Helper()
 	n.client = newClient(n.testCluster.t, "http://"+n.httpAddr)
 	n.childProcess = spawnChild(n.testCluster.t, "node", slices.Concat([]string{
-		dataEnv + "=" + n.dataDir, httpEnv + "=" + n.httpAddr, clusterEnv + "=" + n.clusterAddr, clusterKeyEnv + "=" + n.testCluster.keyFile, logLevelEnv + "=info",
+		dataDirEnv + "=" + n.dataDir, httpAddrEnv + "=" + n.httpAddr, clusterAddrEnv + "=" + n.clusterAddr, clusterKeyFileEnv + "=" + n.testCluster.keyFile, logLevelEnv + "=info",
 	}, env)...)
 }
 
@@ -79,13 +79,13 @@ func joinEnvFor(list ...*testNode) string {
 	for _, v := range list {
 		addrs = append(addrs, v.clusterAddr)
 	}
-	return joinEnv + "=" + strings.Join(addrs, ",")
+	return joinAddrsEnv + "=" + strings.Join(addrs, ",")
 }
 
 func bootstrapExpectEnvFor(n int) string { return fmt.Sprintf("%s=%d", bootstrapExpectEnv, n) }
 
-// bootstrap starts n nodes, each with the same command, and waits until they are a cluster.
-func (t *testCluster) bootstrap(n int) []*testNode {
+// startAndBootstrap starts n nodes, each with the same command, and waits until they are a cluster.
+func (t *testCluster) startAndBootstrap(n int) []*testNode {
 	t.t.Helper()
 	list := t.addNodes(n)
 	for _, v := range list {
@@ -122,15 +122,15 @@ func (t *testCluster) eventually(description string, ok func() (bool, string)) {
 	}
 }
 
-// status is how a node sees the cluster.
-func (n *testNode) status() (*api.ClusterInfo, error) {
+// fetchClusterInfo is how a node sees the cluster.
+func (n *testNode) fetchClusterInfo() (*api.ClusterInfo, error) {
 	return n.client.Cluster(timeoutContext(n.testCluster.t))
 }
 
-// id of the node, which must answer.
-func (n *testNode) id() string {
+// fetchNodeID of the node, which must answer.
+func (n *testNode) fetchNodeID() string {
 	n.testCluster.t.Helper()
-	c, err := n.status()
+	c, err := n.fetchClusterInfo()
 	if err != nil {
 		n.testCluster.t.Fatal(err)
 	}
@@ -145,7 +145,7 @@ func (t *testCluster) waitForAgreement(voters int, list ...*testNode) *api.Clust
 	t.eventually(fmt.Sprintf("%d voters", voters), func() (bool, string) {
 		seen = nil
 		for _, v := range list {
-			c, err := v.status()
+			c, err := v.fetchClusterInfo()
 			if err != nil {
 				return false, err.Error()
 			}
@@ -199,12 +199,12 @@ func (n *testNode) waitForOutput(text string) {
 	n.testCluster.eventually(n.httpAddr+" says "+text, func() (bool, string) { return strings.Contains(n.stderr.String(), text), "" })
 }
 
-// leader is the one of these nodes that leads now.
-func (t *testCluster) leader(list ...*testNode) *testNode {
+// waitForLeader is the one of these nodes that leads now.
+func (t *testCluster) waitForLeader(list ...*testNode) *testNode {
 	t.t.Helper()
 	c := t.waitForAgreement(len(list), list...)
 	for _, v := range list {
-		if v.id() == c.Leader {
+		if v.fetchNodeID() == c.Leader {
 			return v
 		}
 	}

@@ -31,31 +31,31 @@ import (
 // The tests of this package kill real processes: the test binary starts itself
 // again as a node or as an agent. What a child is told comes by environment.
 const (
-	roleEnv    = "ORRERY_TEST_ROLE" // node, agent or worker
-	dataEnv    = "ORRERY_TEST_DATA"
-	httpEnv    = "ORRERY_TEST_HTTP"
-	agentIDEnv = "ORRERY_TEST_AGENT"
+	roleEnv     = "ORRERY_TEST_ROLE" // node, agent or worker
+	dataDirEnv  = "ORRERY_TEST_DATA"
+	httpAddrEnv = "ORRERY_TEST_HTTP"
+	agentIDEnv  = "ORRERY_TEST_AGENT"
 	// leaseEnv is the node's lease; testLease when it is not set.
 	leaseEnv = "ORRERY_TEST_LEASE"
 	// These make the node one of several: its cluster port, how many begin, whom to
 	// join, and the key.
-	clusterEnv         = "ORRERY_TEST_CLUSTER"
+	clusterAddrEnv     = "ORRERY_TEST_CLUSTER"
 	bootstrapExpectEnv = "ORRERY_TEST_EXPECT"
-	joinEnv            = "ORRERY_TEST_JOIN"
-	clusterKeyEnv      = "ORRERY_TEST_KEY"
+	joinAddrsEnv       = "ORRERY_TEST_JOIN"
+	clusterKeyFileEnv  = "ORRERY_TEST_KEY"
 	// memoryBytesEnv is Config.Memory.
-	memoryEnv = "ORRERY_TEST_MEMORY"
+	memoryBytesEnv = "ORRERY_TEST_MEMORY"
 	// noDiskReserveEnv disables the disk reserve, so that a test can fill the disk completely.
-	noReserveEnv = "ORRERY_TEST_NO_RESERVE"
+	noDiskReserveEnv = "ORRERY_TEST_NO_RESERVE"
 	// openFileLimitEnv is the node's limit on open files, and maxConnectionsEnv is Config.MaxConnections.
-	openFilesEnv      = "ORRERY_TEST_OPEN_FILES"
+	openFileLimitEnv  = "ORRERY_TEST_OPEN_FILES"
 	maxConnectionsEnv = "ORRERY_TEST_MAX_CONNECTIONS"
 	// configJSONEnv is a JSON object with further fields of Config.
-	configEnv = "ORRERY_TEST_CONFIG"
+	configJSONEnv = "ORRERY_TEST_CONFIG"
 	// runAsUIDEnv is the ID of the user that the node runs as. Only root can set it.
-	userEnv = "ORRERY_TEST_USER"
+	runAsUIDEnv = "ORRERY_TEST_USER"
 	// alternateBinaryEnv is the path of another build of the test binary, which the child runs instead.
-	programEnv = "ORRERY_TEST_PROGRAM"
+	alternateBinaryEnv = "ORRERY_TEST_PROGRAM"
 	// logLevelEnv is from where on the node logs; warnings when it is not set.
 	logLevelEnv = "ORRERY_TEST_LEVEL"
 )
@@ -74,7 +74,7 @@ func TestMain(m *testing.M) {
 	if role == "" {
 		os.Exit(testenv.RunParallel(m, 6))
 	}
-	if program := os.Getenv(programEnv); program != "" && program != os.Args[0] {
+	if program := os.Getenv(alternateBinaryEnv); program != "" && program != os.Args[0] {
 		panic(syscall.Exec(program, []string{program}, os.Environ())) // only returns an error
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM, os.Interrupt)
@@ -101,10 +101,10 @@ func runChildNode(ctx context.Context) error {
 		}
 	}
 	cfg := Config{
-		Data:    os.Getenv(dataEnv),
-		HTTP:    os.Getenv(httpEnv),
-		Cluster: os.Getenv(clusterEnv),
-		KeyFile: os.Getenv(clusterKeyEnv),
+		Data:    os.Getenv(dataDirEnv),
+		HTTP:    os.Getenv(httpAddrEnv),
+		Cluster: os.Getenv(clusterAddrEnv),
+		KeyFile: os.Getenv(clusterKeyFileEnv),
 		Version: "test",
 		// No test is about it, so the process ends with it.
 		OnRepair: func(description string) { panic("the leader had counted wrong: " + description) },
@@ -115,18 +115,18 @@ func runChildNode(ctx context.Context) error {
 		os.Exit(1)
 	}
 	cfg.MaxConnections, _ = strconv.Atoi(os.Getenv(maxConnectionsEnv))
-	if n, err := strconv.ParseUint(os.Getenv(openFilesEnv), 10, 64); err == nil {
+	if n, err := strconv.ParseUint(os.Getenv(openFileLimitEnv), 10, 64); err == nil {
 		if err := syscall.Setrlimit(syscall.RLIMIT_NOFILE, &syscall.Rlimit{Cur: n, Max: n}); err != nil {
 			return err
 		}
 	}
-	if os.Getenv(noReserveEnv) != "" {
+	if os.Getenv(noDiskReserveEnv) != "" {
 		cfg.DiskReserve = -1
 	}
-	if text := os.Getenv(joinEnv); text != "" {
+	if text := os.Getenv(joinAddrsEnv); text != "" {
 		cfg.Join = strings.Split(text, ",")
 	}
-	if text := os.Getenv(memoryEnv); text != "" {
+	if text := os.Getenv(memoryBytesEnv); text != "" {
 		var err error
 		if cfg.Memory, err = strconv.ParseInt(text, 10, 64); err != nil {
 			return err
@@ -139,12 +139,12 @@ func runChildNode(ctx context.Context) error {
 			return err
 		}
 	}
-	if text := os.Getenv(configEnv); text != "" {
+	if text := os.Getenv(configJSONEnv); text != "" {
 		if err := json.Unmarshal([]byte(text), &cfg); err != nil {
 			return err
 		}
 	}
-	if uid, err := strconv.Atoi(os.Getenv(userEnv)); err == nil {
+	if uid, err := strconv.Atoi(os.Getenv(runAsUIDEnv)); err == nil {
 		if err := syscall.Setuid(uid); err != nil {
 			return err
 		}
@@ -174,18 +174,18 @@ func setLease(ctx context.Context, cfg client.Config, lease time.Duration) error
 
 // holdPayload is the payload of the handler "hold": it ends once the file exists.
 type holdPayload struct {
-	File string `json:"file"`
+	ReleaseFile string `json:"file"`
 }
 
 func runChildAgent(ctx context.Context) error {
 	id := os.Getenv(agentIDEnv)
-	a, err := agent.New(agent.Config{Addrs: []string{"http://" + os.Getenv(httpEnv)}, ID: id, Slots: 1})
+	a, err := agent.New(agent.Config{Addrs: []string{"http://" + os.Getenv(httpAddrEnv)}, ID: id, Slots: 1})
 	if err != nil {
 		return err
 	}
 	agent.Handle(a, "hold", func(ctx context.Context, j *agent.Job[holdPayload]) (string, error) {
 		j.Logf("held by %s", id)
-		return id, waitForFile(ctx, j.Args.File)
+		return id, waitForFile(ctx, j.Args.ReleaseFile)
 	})
 	fmt.Println("ready")
 	return a.Run(ctx)
@@ -193,7 +193,7 @@ func runChildAgent(ctx context.Context) error {
 
 // runChildExecAgent is an agent that runs programs.
 func runChildExecAgent(ctx context.Context) error {
-	a, err := agent.New(agent.Config{Addrs: []string{"http://" + os.Getenv(httpEnv)}, ID: os.Getenv(agentIDEnv), Slots: 1})
+	a, err := agent.New(agent.Config{Addrs: []string{"http://" + os.Getenv(httpAddrEnv)}, ID: os.Getenv(agentIDEnv), Slots: 1})
 	if err != nil {
 		return err
 	}
@@ -225,7 +225,7 @@ type childProcess struct {
 	cmd *exec.Cmd
 	// exited is closed once the process has exited and exitErr is set.
 	exited    chan struct{}
-	err       error
+	exitErr   error
 	stderr    *syncBuffer
 	startedAt time.Time
 	// readySignal receives a value when the process reports that it is ready. startupTime is how
@@ -294,7 +294,7 @@ func spawnChild(t *testing.T, role string, env ...string) *childProcess {
 				c.readySignal <- true
 			}
 		}
-		c.err = c.cmd.Wait()
+		c.exitErr = c.cmd.Wait()
 		close(c.exited)
 	}()
 	t.Cleanup(c.kill)
@@ -310,7 +310,7 @@ func (c *childProcess) waitReady() bool {
 		c.startupTime = time.Since(c.startedAt)
 		return true
 	case <-c.exited:
-		c.t.Errorf("a process ended before it was ready: %v\n%s", c.err, c.stderr)
+		c.t.Errorf("a process ended before it was ready: %v\n%s", c.exitErr, c.stderr)
 	case <-time.After(testTimeout):
 		c.t.Errorf("a process was not ready in %s\n%s", testTimeout, c.stderr)
 	}
@@ -352,7 +352,7 @@ func (c *childProcess) stop() {
 	case <-time.After(testTimeout):
 		c.t.Fatal("the process did not end")
 	}
-	if exit, ok := errors.AsType[*exec.ExitError](c.err); ok {
+	if exit, ok := errors.AsType[*exec.ExitError](c.exitErr); ok {
 		c.t.Fatalf("ended with %v\n%s", exit, c.stderr)
 	}
 }

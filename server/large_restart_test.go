@@ -31,7 +31,7 @@ func TestLargeRestart(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 5*testTimeout)
 	defer cancel()
 	data, addr := newDataDir(t), freeAddr(t)
-	env := []string{dataEnv + "=" + data, httpEnv + "=" + addr}
+	env := []string{dataDirEnv + "=" + data, httpAddrEnv + "=" + addr}
 	node := startChild(t, "node", env...)
 	c := newClient(t, addr)
 
@@ -51,7 +51,7 @@ func TestLargeRestart(t *testing.T) {
 		last = res.Items[len(res.Items)-1].ID
 		return nil
 	}
-	for databaseSize(t, data) < largeDatabase {
+	for databaseSizeBytes(t, data) < largeDatabase {
 		if err := submit(); err != nil {
 			t.Fatal(err)
 		}
@@ -79,16 +79,16 @@ func TestLargeRestart(t *testing.T) {
 	}
 	slices.Sort(took)
 	median := took[len(took)/2]
-	t.Logf("database of %d MB, %d jobs; start after kill -9 until ready: median %s, worst %s", databaseSize(t, data)>>20, last, median, took[len(took)-1])
+	t.Logf("database of %d MB, %d jobs; start after kill -9 until ready: median %s, worst %s", databaseSizeBytes(t, data)>>20, last, median, took[len(took)-1])
 	if median > 20*time.Second {
 		t.Errorf("the median start took %s", median)
 	}
 	node.stop()
-	checkDatabase(t, data)
+	checkDatabaseIntegrity(t, data)
 }
 
 // databaseSizeBytes is that of the database's files, in bytes.
-func databaseSize(t *testing.T, data string) (size int64) {
+func databaseSizeBytes(t *testing.T, data string) (size int64) {
 	t.Helper()
 	err := filepath.WalkDir(filepath.Join(data, "db"), func(_ string, e fs.DirEntry, err error) error {
 		if err != nil || e.IsDir() {

@@ -46,7 +46,7 @@ func TestGrantedLeaseSurvivesShorterSettingAndRestart(t *testing.T) {
 			return len(files) == n, ""
 		}
 	}
-	first := startChild(t, "worker", httpEnv+"="+list[0].httpAddr, agentIDEnv+"=first")
+	first := startChild(t, "worker", httpAddrEnv+"="+list[0].httpAddr, agentIDEnv+"=first")
 	j, err := list[0].client.Submit(ctx, api.Submission{
 		Type: "exec", Payload: map[string]any{"argv": []string{"sh", "-c", overlapDetectorScript, "sh", dir}},
 	})
@@ -64,7 +64,7 @@ func TestGrantedLeaseSurvivesShorterSettingAndRestart(t *testing.T) {
 	for _, v := range list {
 		v.spawn()
 	}
-	startChild(t, "worker", httpEnv+"="+list[1].httpAddr, agentIDEnv+"=second")
+	startChild(t, "worker", httpAddrEnv+"="+list[1].httpAddr, agentIDEnv+"=second")
 	f.eventually("the program has ended with its agent's lease", func() (bool, string) {
 		files, err := filepath.Glob(filepath.Join(dir, "attempt-*[0-9]"))
 		if err != nil || len(files) != 1 {

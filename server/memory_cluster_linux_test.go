@@ -22,7 +22,7 @@ import (
 // lowMemoryCluster is three nodes with little memory, each with a limit of its own.
 type lowMemoryCluster struct {
 	*testCluster
-	all []*lowMemoryNode
+	lowMemoryNodes []*lowMemoryNode
 	// laggingFollower is the follower that the test pauses.
 	leaderNode, follower, laggingFollower *lowMemoryNode
 }
@@ -36,16 +36,16 @@ func newLowMemoryCluster(t *testing.T) *lowMemoryCluster {
 	list := c.addNodes(3)
 	for _, v := range list {
 		v.client = newClient(t, "http://"+v.httpAddr)
-		n := &lowMemoryNode{testNode: v, rejections: map[string]int{}, env: []string{
-			clusterEnv + "=" + v.clusterAddr, clusterKeyEnv + "=" + c.keyFile, joinEnvFor(list...), bootstrapExpectEnvFor(len(list)),
+		n := &lowMemoryNode{testNode: v, rejectionCountByCode: map[string]int{}, extraEnv: []string{
+			clusterAddrEnv + "=" + v.clusterAddr, clusterKeyFileEnv + "=" + c.keyFile, joinEnvFor(list...), bootstrapExpectEnvFor(len(list)),
 		}}
-		c.all = append(c.all, n)
-		n.launch()
+		c.lowMemoryNodes = append(c.lowMemoryNodes, n)
+		n.spawnWithMemoryLimit()
 	}
 	mustBeReady(t, list...)
 	seen := c.waitForAgreement(len(list), list...)
-	for _, n := range c.all {
-		switch id := n.id(); {
+	for _, n := range c.lowMemoryNodes {
+		switch id := n.fetchNodeID(); {
 		case id == seen.Leader:
 			c.leaderNode = n
 		case c.follower == nil:
@@ -59,7 +59,7 @@ func newLowMemoryCluster(t *testing.T) *lowMemoryCluster {
 
 // ackedJobIDs are all jobs that were acknowledged.
 func (c *lowMemoryCluster) ackedJobIDs() (ids []job.ID) {
-	for _, n := range c.all {
+	for _, n := range c.lowMemoryNodes {
 		ids = append(ids, n.ackedJobIDs...)
 	}
 	return ids
@@ -95,7 +95,7 @@ func (c *lowMemoryCluster) startSlowReaders(ctx context.Context, all *sync.WaitG
 			"GET /v1/jobs?limit=500",
 			fmt.Sprintf("GET /v1/jobs/%d?min_index=%d&wait=60s", id, 1<<40),
 		}[i%5]
-		for _, n := range c.all {
+		for _, n := range c.lowMemoryNodes {
 			all.Go(func() { n.readSlowly(ctx, request) })
 		}
 	}
@@ -115,8 +115,8 @@ func (c *lowMemoryCluster) startAgents(ctx context.Context, t *testing.T, all *s
 	for i := range largeJobCount / 4 {
 		name := fmt.Sprintf("%04d%s", i, strings.Repeat("n", job.MaxNameBytes-4))
 		cfg := agent.Config{ID: name, Name: name, Group: name, Labels: labels, Slots: 10_000, Log: slog.New(slog.DiscardHandler)}
-		for j := range c.all {
-			cfg.Addrs = append(cfg.Addrs, "http://"+c.all[(i+j)%len(c.all)].httpAddr)
+		for j := range c.lowMemoryNodes {
+			cfg.Addrs = append(cfg.Addrs, "http://"+c.lowMemoryNodes[(i+j)%len(c.lowMemoryNodes)].httpAddr)
 		}
 		a, err := agent.New(cfg)
 		if err != nil {
@@ -143,9 +143,9 @@ func (c *lowMemoryCluster) submitLargeJobs(ctx context.Context, count int, nodes
 	runConcurrently(count, 16, func(i int) {
 		n := nodes[i%len(nodes)]
 		if i%30 == 0 {
-			n.post(ctx, "/v1/jobs/batch", batch)
+			n.postAndRecordOutcome(ctx, "/v1/jobs/batch", batch)
 		} else {
-			n.post(ctx, "/v1/jobs", one[i%2])
+			n.postAndRecordOutcome(ctx, "/v1/jobs", one[i%2])
 		}
 	})
 }
@@ -153,14 +153,14 @@ func (c *lowMemoryCluster) submitLargeJobs(ctx context.Context, count int, nodes
 // requireAlive ends the test when a node has died.
 func (c *lowMemoryCluster) requireAlive(phase string) {
 	c.t.Helper()
-	for _, n := range c.all {
+	for _, n := range c.lowMemoryNodes {
 		n.requireAlive(phase)
 	}
 }
 
 // clusterView is how a node sees the cluster.
 func (n *lowMemoryNode) clusterView() *api.ClusterInfo {
-	if s, err := n.status(); err == nil {
+	if s, err := n.fetchClusterInfo(); err == nil {
 		return s
 	}
 	return &api.ClusterInfo{}
@@ -174,10 +174,10 @@ func TestLowMemoryCluster(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	var all sync.WaitGroup
-	c.submitLargeJobs(t.Context(), largeJobCount/8, c.all...)
+	c.submitLargeJobs(t.Context(), largeJobCount/8, c.lowMemoryNodes...)
 	c.startAgents(ctx, t, &all)
 	c.startSlowReaders(ctx, &all, c.ackedJobIDs())
-	c.submitLargeJobs(t.Context(), largeJobCount/2, c.all...)
+	c.submitLargeJobs(t.Context(), largeJobCount/2, c.lowMemoryNodes...)
 
 	c.requireAlive("filled")
 	before := c.laggingFollower.clusterView().Applied
@@ -207,23 +207,23 @@ func TestLowMemoryCluster(t *testing.T) {
 func (c *lowMemoryCluster) checkSurvived() {
 	c.t.Helper()
 	http.DefaultClient.CloseIdleConnections()
-	for _, n := range c.all {
+	for _, n := range c.lowMemoryNodes {
 		n.checkWithinMemory("at the end")
 	}
-	for _, n := range c.all {
+	for _, n := range c.lowMemoryNodes {
 		n.stop()
 	}
-	for _, n := range c.all {
-		n.launch()
+	for _, n := range c.lowMemoryNodes {
+		n.spawnWithMemoryLimit()
 	}
-	for _, n := range c.all {
+	for _, n := range c.lowMemoryNodes {
 		mustBeReady(c.t, n.testNode)
 	}
 	ids := c.ackedJobIDs()
 	if len(ids) < largeJobCount/2 {
 		c.t.Errorf("only %d were taken", len(ids))
 	}
-	for _, n := range c.all {
+	for _, n := range c.lowMemoryNodes {
 		n.checkHasJobs(slices.Clone(ids))
 		n.checkWithinMemory("after a start")
 		n.checkRejectionCodes("node_overloaded", "no_leader", "outcome_unknown", "node_unreachable")

@@ -35,12 +35,12 @@ var largeJobCount = testenv.ShortOrLong(96, 800)
 // lowMemoryNode is a node with little memory, and what it has acknowledged.
 type lowMemoryNode struct {
 	*testNode
-	env        []string // beyond that of a node alone
-	peakMemory func() int64
+	extraEnv            []string // beyond that of a node alone
+	stopAndGetPeakBytes func() int64
 
-	mu          sync.Mutex
-	ackedJobIDs []job.ID
-	rejections  map[string]int
+	mu                   sync.Mutex
+	ackedJobIDs          []job.ID
+	rejectionCountByCode map[string]int
 }
 
 func newLowMemoryNode(t *testing.T) *lowMemoryNode {
@@ -50,22 +50,22 @@ func newLowMemoryNode(t *testing.T) *lowMemoryNode {
 	}
 	v := newTestCluster(t).addNodes(1)[0]
 	v.client = newClient(t, "http://"+v.httpAddr)
-	n := &lowMemoryNode{testNode: v, rejections: map[string]int{}}
+	n := &lowMemoryNode{testNode: v, rejectionCountByCode: map[string]int{}}
 	n.start()
 	return n
 }
 
-// launch starts the node with its limit, and does not wait for it.
-func (n *lowMemoryNode) launch() {
+// spawnWithMemoryLimit starts the node with its limit, and does not wait for it.
+func (n *lowMemoryNode) spawnWithMemoryLimit() {
 	n.childProcess = spawnChild(n.testCluster.t, "node", append([]string{
-		dataEnv + "=" + n.dataDir, httpEnv + "=" + n.httpAddr, memoryEnv + "=" + strconv.Itoa(smallMemoryBytes), leaseEnv + "=15s", logLevelEnv + "=error",
-	}, n.env...)...)
+		dataDirEnv + "=" + n.dataDir, httpAddrEnv + "=" + n.httpAddr, memoryBytesEnv + "=" + strconv.Itoa(smallMemoryBytes), leaseEnv + "=15s", logLevelEnv + "=error",
+	}, n.extraEnv...)...)
 	n.limitMemory(smallMemoryBytes)
-	n.peakMemory = n.watchMemory()
+	n.stopAndGetPeakBytes = n.trackPeakMemory()
 }
 
 func (n *lowMemoryNode) start() {
-	n.launch()
+	n.spawnWithMemoryLimit()
 	mustBeReady(n.testCluster.t, n.testNode)
 }
 
@@ -86,10 +86,10 @@ func (n *lowMemoryNode) checkWithinMemory(phase string) {
 	t := n.testCluster.t
 	t.Helper()
 	n.requireAlive(phase)
-	if peak := n.peakMemory(); peak > smallMemoryBytes {
+	if peak := n.stopAndGetPeakBytes(); peak > smallMemoryBytes {
 		t.Errorf("%s: the node has used %d MiB", phase, peak>>20)
 	} else {
-		t.Logf("%s: the node has used %d MiB; %d jobs taken, refusals %v", phase, peak>>20, len(n.ackedJobIDs), n.rejections)
+		t.Logf("%s: the node has used %d MiB; %d jobs taken, refusals %v", phase, peak>>20, len(n.ackedJobIDs), n.rejectionCountByCode)
 	}
 }
 
@@ -98,7 +98,7 @@ func (n *lowMemoryNode) requireAlive(phase string) {
 	n.testCluster.t.Helper()
 	select {
 	case <-n.exited:
-		n.testCluster.t.Fatalf("%s: the node has died, having used %d MiB: %v\n%s", phase, n.peakMemory()>>20, n.err, n.stderr)
+		n.testCluster.t.Fatalf("%s: the node has died, having used %d MiB: %v\n%s", phase, n.stopAndGetPeakBytes()>>20, n.exitErr, n.stderr)
 	default:
 	}
 }
@@ -117,15 +117,15 @@ func (n *lowMemoryNode) checkHasJobs(ids []job.ID) {
 // these.
 func (n *lowMemoryNode) checkRejectionCodes(extraCodes ...string) {
 	n.testCluster.t.Helper()
-	for code := range n.rejections {
+	for code := range n.rejectionCountByCode {
 		if !slices.Contains(append(extraCodes, "memory_full", "too_many_streams", "overloaded", "too_many_connections"), code) {
 			n.testCluster.t.Errorf("refused with %q", code)
 		}
 	}
 }
 
-// post sends a body and notes what became of it.
-func (n *lowMemoryNode) post(ctx context.Context, path, body string) {
+// postAndRecordOutcome sends a body and notes what became of it.
+func (n *lowMemoryNode) postAndRecordOutcome(ctx context.Context, path, body string) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+n.httpAddr+path, strings.NewReader(body))
 	if err != nil {
 		n.testCluster.t.Error(err)
@@ -157,12 +157,12 @@ func (n *lowMemoryNode) post(ctx context.Context, path, body string) {
 		if x.ID != 0 {
 			n.ackedJobIDs = append(n.ackedJobIDs, x.ID)
 		} else {
-			n.rejections[x.Problem.Code]++
+			n.rejectionCountByCode[x.Problem.Code]++
 		}
 	}
 	switch {
 	case res.StatusCode >= 400:
-		n.rejections[response.Code]++
+		n.rejectionCountByCode[response.Code]++
 		if res.Header.Get("Retry-After") == "" && res.StatusCode != http.StatusGatewayTimeout { // an unknown outcome is no refusal
 			n.testCluster.t.Errorf("%d %s without Retry-After", res.StatusCode, response.Code)
 		}
@@ -201,9 +201,9 @@ func TestLowMemoryLargeSubmissions(t *testing.T) {
 	t.Parallel()
 	n := newLowMemoryNode(t)
 	one := submissionJSON("none", job.MaxPayloadBytes)
-	runConcurrently(largeJobCount, 16, func(int) { n.post(t.Context(), "/v1/jobs", one) })
+	runConcurrently(largeJobCount, 16, func(int) { n.postAndRecordOutcome(t.Context(), "/v1/jobs", one) })
 	batch := "[" + strings.Repeat(one+",", 14) + one + "]"
-	runConcurrently(largeJobCount/25, 8, func(int) { n.post(t.Context(), "/v1/jobs/batch", batch) })
+	runConcurrently(largeJobCount/25, 8, func(int) { n.postAndRecordOutcome(t.Context(), "/v1/jobs/batch", batch) })
 	if len(n.ackedJobIDs) < largeJobCount/4 {
 		t.Errorf("only %d were taken", len(n.ackedJobIDs))
 	}
@@ -214,7 +214,7 @@ func TestLowMemorySlowReaders(t *testing.T) {
 	t.Parallel()
 	n := newLowMemoryNode(t)
 	one := submissionJSON("none", job.MaxPayloadBytes)
-	runConcurrently(largeJobCount/8, 4, func(int) { n.post(t.Context(), "/v1/jobs", one) })
+	runConcurrently(largeJobCount/8, 4, func(int) { n.postAndRecordOutcome(t.Context(), "/v1/jobs", one) })
 	ctx, cancel := context.WithCancel(t.Context())
 	var slow sync.WaitGroup
 	// Those who ask and do not read, who announce and do not send, and who do nothing.
@@ -238,7 +238,7 @@ func TestLowMemorySlowReaders(t *testing.T) {
 			<-ctx.Done()
 		})
 	}
-	runConcurrently(largeJobCount/3, 8, func(int) { n.post(t.Context(), "/v1/jobs", one) })
+	runConcurrently(largeJobCount/3, 8, func(int) { n.postAndRecordOutcome(t.Context(), "/v1/jobs", one) })
 	cancel()
 	slow.Wait()
 	n.checkSurvived()
@@ -248,7 +248,7 @@ func TestLowMemoryManyAgents(t *testing.T) {
 	t.Parallel()
 	n := newLowMemoryNode(t)
 	one := submissionJSON("echo", job.MaxPayloadBytes)
-	runConcurrently(largeJobCount/4, 8, func(int) { n.post(t.Context(), "/v1/jobs", one) })
+	runConcurrently(largeJobCount/4, 8, func(int) { n.postAndRecordOutcome(t.Context(), "/v1/jobs", one) })
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	var all sync.WaitGroup
@@ -265,7 +265,7 @@ func TestLowMemoryManyAgents(t *testing.T) {
 		})
 		all.Go(func() { _ = a.Run(ctx) })
 	}
-	runConcurrently(largeJobCount/8, 8, func(int) { n.post(t.Context(), "/v1/jobs", one) })
+	runConcurrently(largeJobCount/8, 8, func(int) { n.postAndRecordOutcome(t.Context(), "/v1/jobs", one) })
 	open := slices.Clone(n.ackedJobIDs)
 	n.testCluster.eventually("all jobs have ended", func() (bool, string) {
 		for len(open) > 0 {

@@ -28,12 +28,12 @@ import (
 
 var updateDocs = flag.Bool("update", false, "rewrite docs/metrics.md")
 
-const metricsDocument = "../docs/metrics.md"
+const metricsDocumentPath = "../docs/metrics.md"
 
 // metricDoc is what the document says of one.
 type metricDoc struct {
-	name, kind, help string
-	labels           []string
+	name, metricType, help string
+	labels                 []string
 }
 
 // TestMetricsDocument compares what a node that works exposes with docs/metrics.md, which
@@ -42,7 +42,7 @@ func TestMetricsDocument(t *testing.T) {
 	t.Parallel()
 	s := startNode(t, Config{Cluster: "127.0.0.1:0", KeyFile: newKeyFile(t), BootstrapExpect: 1})
 	ctx := t.Context()
-	exerciseNode(ctx, t, s)
+	generateMetricActivity(ctx, t, s)
 	families := scrapeNode(ctx, t, s)
 	// This node has no certificate.
 	certificates := prometheus.NewRegistry()
@@ -64,7 +64,7 @@ func TestMetricsDocument(t *testing.T) {
 			}
 			continue
 		}
-		m.kind = strings.ToLower(f.GetType().String())
+		m.metricType = strings.ToLower(f.GetType().String())
 		if f.GetHelp() != m.help {
 			t.Errorf("%s says %q, was described as %q", name, f.GetHelp(), m.help)
 		}
@@ -76,11 +76,11 @@ func TestMetricsDocument(t *testing.T) {
 	}
 	text := renderMetricsDocument(t, all)
 	if *updateDocs {
-		if err := os.WriteFile(metricsDocument, text, 0o644); err != nil { //nolint:gosec // a document
+		if err := os.WriteFile(metricsDocumentPath, text, 0o644); err != nil { //nolint:gosec // a document
 			t.Fatal(err)
 		}
 	}
-	want, err := os.ReadFile(metricsDocument)
+	want, err := os.ReadFile(metricsDocumentPath)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -90,7 +90,7 @@ func TestMetricsDocument(t *testing.T) {
 }
 
 // generateMetricActivity has a node do what its metrics tell of.
-func exerciseNode(ctx context.Context, t *testing.T, s *Server) {
+func generateMetricActivity(ctx context.Context, t *testing.T, s *Server) {
 	t.Helper()
 	a, err := agent.New(agent.Config{Addrs: []string{s.URL()}, ID: "metrics", Slots: 1})
 	if err != nil {
@@ -191,7 +191,7 @@ func declaredMetrics(registries ...*prometheus.Registry) map[string]*metricDoc {
 		}
 		slices.Sort(m.labels)
 		if strings.HasSuffix(m.name, "_total") {
-			m.kind = "counter"
+			m.metricType = "counter"
 		}
 		all[m.name] = m
 	}
@@ -242,10 +242,10 @@ another wants it, and starts again from 0 when it comes back.
 			}
 			done++
 			m := all[name]
-			if m.kind == "" {
+			if m.metricType == "" {
 				t.Errorf("the type of %s is not known: have the test set it", name)
 			}
-			fmt.Fprintf(&b, "| `%s` | %s | %s | %s | %s |\n", name, m.kind, unitOf(name), cmp.Or(strings.Join(m.labels, ", "), "–"), m.help)
+			fmt.Fprintf(&b, "| `%s` | %s | %s | %s | %s |\n", name, m.metricType, unitOf(name), cmp.Or(strings.Join(m.labels, ", "), "–"), m.help)
 		}
 	}
 	if done != len(all) {

@@ -28,16 +28,16 @@ func TestCountersIncreaseAfterRestoreAndRecovery(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	nodes := f.bootstrap(3)
+	nodes := f.startAndBootstrap(3)
 	lagging, node := nodes[0], nodes[1]
-	held, err := lagging.client.Submit(ctx, api.Submission{Type: "hold", Payload: holdPayload{File: filepath.Join(t.TempDir(), "never")}})
+	held, err := lagging.client.Submit(ctx, api.Submission{Type: "hold", Payload: holdPayload{ReleaseFile: filepath.Join(t.TempDir(), "never")}})
 	must(held, err)
 	definition := func(name string) []byte { return fmt.Appendf(nil, "{workflow: w, steps: [{job: %s}]}", name) }
 	must(lagging.client.PutWorkflow(ctx, "w", definition("first"), client.Precondition{}))
 	backup := filepath.Join(t.TempDir(), "backup.db")
 	must(lagging.client.Backup(ctx, backup, nil))
 	lagging.stop()
-	startChild(t, "agent", httpEnv+"="+node.httpAddr, agentIDEnv+"=survivor")
+	startChild(t, "agent", httpAddrEnv+"="+node.httpAddr, agentIDEnv+"=survivor")
 
 	get := func(path, lastEventID string) string {
 		t.Helper()

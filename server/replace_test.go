@@ -21,8 +21,8 @@ import (
 	"github.com/orrery-io/orrery/server/recovery"
 )
 
-// readyz returns the node's response to GET /readyz, and whether it is ready.
-func (n *testNode) readyz() (bool, string) {
+// probeReadyz returns the node's response to GET /readyz, and whether it is ready.
+func (n *testNode) probeReadyz() (bool, string) {
 	req, err := http.NewRequestWithContext(timeoutContext(n.testCluster.t), http.MethodGet, "http://"+n.httpAddr+"/readyz", nil)
 	if err != nil {
 		n.testCluster.t.Fatal(err)
@@ -40,7 +40,7 @@ func (n *testNode) readyz() (bool, string) {
 func (n *testNode) waitUntilUnready(text string) {
 	n.testCluster.t.Helper()
 	n.testCluster.eventually("/readyz reports "+text, func() (bool, string) {
-		ready, body := n.readyz()
+		ready, body := n.probeReadyz()
 		return !ready && strings.Contains(body, text), body
 	})
 }
@@ -49,7 +49,7 @@ func (n *testNode) waitUntilUnready(text string) {
 func (n *testNode) waitForConflict(text string) {
 	n.testCluster.t.Helper()
 	n.testCluster.eventually("the status reports "+text, func() (bool, string) {
-		c, err := n.status()
+		c, err := n.fetchClusterInfo()
 		if err != nil {
 			return false, err.Error()
 		}
@@ -59,8 +59,8 @@ func (n *testNode) waitForConflict(text string) {
 	})
 }
 
-// wipe kills the node and gives it an empty data directory.
-func (n *testNode) wipe() {
+// killAndWipeData kills the node and gives it an empty data directory.
+func (n *testNode) killAndWipeData() {
 	n.kill()
 	n.dataDir = newDataDir(n.testCluster.t)
 }
@@ -112,7 +112,7 @@ func TestRollingReplacement(t *testing.T) {
 		}},
 		{"grow a single node", true, func(nodes []*testNode, i int) []string {
 			if i == 0 {
-				startChild(nodes[0].testCluster.t, "node", dataEnv+"="+nodes[0].dataDir, httpEnv+"="+nodes[0].httpAddr).stop()
+				startChild(nodes[0].testCluster.t, "node", dataDirEnv+"="+nodes[0].dataDir, httpAddrEnv+"="+nodes[0].httpAddr).stop()
 			}
 			return []string{joinEnvFor(nodes...)}
 		}},
@@ -136,14 +136,14 @@ func TestRollingReplacement(t *testing.T) {
 				v.spawn(flags[i]...)
 			}
 			for _, v := range nodes {
-				f.eventually("ready", v.readyz)
+				f.eventually("ready", v.probeReadyz)
 			}
 			before := f.waitForAgreement(3, nodes...)
 			stop := submitContinuously(t, nodes)
 			for i, v := range nodes {
-				v.wipe()
+				v.killAndWipeData()
 				v.spawn(flags[i]...)
-				f.eventually("ready after the replacement", v.readyz)
+				f.eventually("ready after the replacement", v.probeReadyz)
 			}
 			acked := stop()
 			if after := f.waitForAgreement(3, nodes...); after.ClusterID != before.ClusterID {
@@ -165,16 +165,16 @@ func TestRollingReplacement(t *testing.T) {
 func TestReplacementAtNewAddressWaitsForRemoval(t *testing.T) {
 	t.Parallel()
 	f := newTestCluster(t)
-	nodes := f.bootstrap(3)
-	v, old := nodes[2], nodes[2].id()
-	v.wipe()
+	nodes := f.startAndBootstrap(3)
+	v, old := nodes[2], nodes[2].fetchNodeID()
+	v.killAndWipeData()
 	v.clusterAddr = freeAddr(t)
 	v.spawn(joinEnvFor(nodes[0]))
 	v.waitUntilUnready("orrery cluster remove " + old)
 	if _, err := v.client.RemoveMember(timeoutContext(t), old, false); err != nil {
 		t.Fatal(err)
 	}
-	f.eventually("ready", v.readyz)
+	f.eventually("ready", v.probeReadyz)
 	f.waitForAgreement(3, nodes...)
 }
 
@@ -182,13 +182,13 @@ func TestReplacementAtNewAddressWaitsForRemoval(t *testing.T) {
 func TestSecondClusterIsReportedAndRejectsWrites(t *testing.T) {
 	t.Parallel()
 	f := newTestCluster(t)
-	nodes := f.bootstrap(3)
+	nodes := f.startAndBootstrap(3)
 	submitToEach(t, nodes...)
 	for _, v := range nodes[1:] {
 		v.kill()
 	}
 	bootstrapNode := nodes[0]
-	bootstrapNode.wipe()
+	bootstrapNode.killAndWipeData()
 	bootstrapNode.spawn(bootstrapExpectEnvFor(1))
 	mustBeReady(t, bootstrapNode)
 	for _, v := range nodes[1:] {
@@ -212,9 +212,9 @@ func TestSecondClusterIsReportedAndRejectsWrites(t *testing.T) {
 	}
 
 	// Follow the hint.
-	bootstrapNode.wipe()
+	bootstrapNode.killAndWipeData()
 	bootstrapNode.spawn(joinEnvFor(nodes[1]))
-	f.eventually("ready", bootstrapNode.readyz)
+	f.eventually("ready", bootstrapNode.probeReadyz)
 	f.waitForAgreement(3, nodes...)
 	bootstrapNode.waitForJob(1)
 }
@@ -222,9 +222,9 @@ func TestSecondClusterIsReportedAndRejectsWrites(t *testing.T) {
 func TestClonedDataDirectory(t *testing.T) {
 	t.Parallel()
 	f := newTestCluster(t)
-	nodes := f.bootstrap(3)
+	nodes := f.startAndBootstrap(3)
 	original, clone := nodes[0], f.addNodes(1)[0]
-	id := original.id()
+	id := original.fetchNodeID()
 	original.stop()
 	if err := os.CopyFS(clone.dataDir, os.DirFS(original.dataDir)); err != nil {
 		t.Fatal(err)
@@ -248,7 +248,7 @@ func TestClonedDataDirectory(t *testing.T) {
 	original.spawn()
 
 	// Follow the hint.
-	clone.wipe()
+	clone.killAndWipeData()
 	clone.spawn(joinEnvFor(nodes...))
 	f.waitForAgreement(4, f.nodes...)
 }
@@ -259,19 +259,19 @@ func TestCloneOfSingleNode(t *testing.T) {
 	f := newTestCluster(t)
 	nodes := f.addNodes(2)
 	original, clone := nodes[0], nodes[1]
-	startChild(t, "node", dataEnv+"="+original.dataDir, httpEnv+"="+original.httpAddr).stop()
+	startChild(t, "node", dataDirEnv+"="+original.dataDir, httpAddrEnv+"="+original.httpAddr).stop()
 	if err := os.CopyFS(clone.dataDir, os.DirFS(original.dataDir)); err != nil {
 		t.Fatal(err)
 	}
 	original.spawn(joinEnvFor(nodes...))
-	f.eventually("ready", original.readyz)
+	f.eventually("ready", original.probeReadyz)
 	clone.spawn(joinEnvFor(nodes...))
 	clone.waitForOutput("this data directory is a copy")
 	<-clone.exited
 	original.waitForConflict("duplicate node ID")
 
 	// Follow the hint.
-	clone.wipe()
+	clone.killAndWipeData()
 	clone.spawn(joinEnvFor(nodes...))
 	f.waitForAgreement(2, nodes...)
 }
@@ -281,7 +281,7 @@ func TestCloneOfSingleNode(t *testing.T) {
 func TestRolledBackMajority(t *testing.T) {
 	t.Parallel()
 	f := newTestCluster(t)
-	nodes := f.bootstrap(3)
+	nodes := f.startAndBootstrap(3)
 	rolledBack, lagging, intact := nodes[0], nodes[1], nodes[2]
 	rolledBack.stop()
 	old := newDataDir(t)
@@ -354,7 +354,7 @@ func TestNewMemberThatLosesItsDirectoryIsToldToRejoin(t *testing.T) {
 func TestRestoreEndsOpenJobStreams(t *testing.T) {
 	t.Parallel()
 	addr := freeAddr(t)
-	startChild(t, "node", dataEnv+"="+newDataDir(t), httpEnv+"="+addr)
+	startChild(t, "node", dataDirEnv+"="+newDataDir(t), httpAddrEnv+"="+addr)
 	c, ctx := newClient(t, addr), timeoutContext(t)
 	j, err := c.Submit(ctx, api.Submission{Type: "none"})
 	if err != nil {
@@ -401,9 +401,9 @@ func TestRestoreEndsOpenJobStreams(t *testing.T) {
 func TestCopyFromBeforeTheClusterGrew(t *testing.T) {
 	t.Parallel()
 	f := newTestCluster(t)
-	pair := f.bootstrap(2)
+	pair := f.startAndBootstrap(2)
 	first, removed, old := pair[0], pair[1], newDataDir(t)
-	removedID := removed.id()
+	removedID := removed.fetchNodeID()
 	f.eventually("the member is recorded", func() (bool, string) {
 		b, err := os.ReadFile(filepath.Join(first.dataDir, "node.json"))
 		return strings.Contains(string(b), removedID), fmt.Sprint(string(b), err)
@@ -427,7 +427,7 @@ func TestCopyFromBeforeTheClusterGrew(t *testing.T) {
 	}
 	first.dataDir = old
 	first.spawn(joinEnvFor(nodes...))
-	f.eventually("ready", first.readyz) // it cannot know while the others are down
+	f.eventually("ready", first.probeReadyz) // it cannot know while the others are down
 	for _, v := range nodes[1:] {
 		v.spawn(joinEnvFor(nodes...))
 	}
@@ -435,9 +435,9 @@ func TestCopyFromBeforeTheClusterGrew(t *testing.T) {
 	<-first.exited
 
 	// Follow the hint.
-	first.wipe()
+	first.killAndWipeData()
 	first.spawn(joinEnvFor(nodes...))
-	f.eventually("ready", first.readyz)
+	f.eventually("ready", first.probeReadyz)
 	f.waitForAgreement(3, nodes...)
 	first.waitForJob(3)
 }
@@ -449,7 +449,7 @@ func TestOldCopyDoesNotEvictUnknownMembers(t *testing.T) {
 	f := newTestCluster(t)
 	nodes := f.addNodes(3)
 	first, member, late, old := nodes[0], nodes[1], nodes[2], newDataDir(t)
-	startChild(t, "node", dataEnv+"="+first.dataDir, httpEnv+"="+first.httpAddr).stop()
+	startChild(t, "node", dataDirEnv+"="+first.dataDir, httpAddrEnv+"="+first.httpAddr).stop()
 	if err := os.CopyFS(old, os.DirFS(first.dataDir)); err != nil {
 		t.Fatal(err)
 	}

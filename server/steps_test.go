@@ -23,7 +23,7 @@ const testStepCount = 30
 // runChildStepAgent is an agent whose handler writes down when it begins a step, and when the step
 // has returned.
 func runChildStepAgent(ctx context.Context) error {
-	a, err := agent.New(agent.Config{Addrs: strings.Split(os.Getenv(httpEnv), ","), ID: os.Getenv(agentIDEnv), Slots: 1})
+	a, err := agent.New(agent.Config{Addrs: strings.Split(os.Getenv(httpAddrEnv), ","), ID: os.Getenv(agentIDEnv), Slots: 1})
 	if err != nil {
 		return err
 	}
@@ -68,7 +68,7 @@ func runChildStepAgent(ctx context.Context) error {
 func TestCompletedStepsAreNotRepeated(t *testing.T) {
 	t.Parallel()
 	f := newTestCluster(t)
-	nodes := f.bootstrap(3)
+	nodes := f.startAndBootstrap(3)
 	var urls []string
 	for _, v := range nodes {
 		urls = append(urls, "http://"+v.httpAddr)
@@ -92,7 +92,7 @@ func TestCompletedStepsAreNotRepeated(t *testing.T) {
 		return strings.Split(strings.TrimSpace(string(b)), "\n")
 	}
 	for kills := range testenv.ShortOrLong(2, 3) {
-		worker := startChild(t, "stepper", httpEnv+"="+strings.Join(urls, ","), agentIDEnv+"="+fmt.Sprint("w", kills))
+		worker := startChild(t, "stepper", httpAddrEnv+"="+strings.Join(urls, ","), agentIDEnv+"="+fmt.Sprint("w", kills))
 		// Dead after some more steps, wherever it is then.
 		until := len(lines()) + 2 + rand.IntN(16)
 		f.eventually("more steps", func() (bool, string) {
@@ -101,10 +101,10 @@ func TestCompletedStepsAreNotRepeated(t *testing.T) {
 		})
 		worker.kill()
 		if kills == 1 {
-			f.leader(nodes...).kill()
+			f.waitForLeader(nodes...).kill()
 		}
 	}
-	startChild(t, "stepper", httpEnv+"="+strings.Join(urls, ","), agentIDEnv+"=last")
+	startChild(t, "stepper", httpAddrEnv+"="+strings.Join(urls, ","), agentIDEnv+"=last")
 	f.eventually("the job ends", func() (bool, string) {
 		j, err = c.Get(ctx, j.ID)
 		return err == nil && j.State.Terminal(), fmt.Sprint(err)

@@ -29,16 +29,16 @@ func TestSuggestionsForConfiguration(t *testing.T) {
 		in.stop(in.nodes[0])
 		l, err := (&net.ListenConfig{}).Listen(in.t.Context(), "tcp", in.nodes[0].httpAddr)
 		in.must(err)
-		in.undo = func() { _ = l.Close() }
-		in.t.Cleanup(in.undo)
+		in.removeCause = func() { _ = l.Close() }
+		in.t.Cleanup(in.removeCause)
 		return in.startupError(in.nodes[0])
 	}
 	const token = "0123456789abcdef0123456789abcdef"
 	onAllAddresses := func(in *incident) string {
-		return httpEnv + "=" + strings.Replace(in.nodes[0].httpAddr, "127.0.0.1", "", 1)
+		return httpAddrEnv + "=" + strings.Replace(in.nodes[0].httpAddr, "127.0.0.1", "", 1)
 	}
 	public := func(config string) func(*incident) string {
-		return func(in *incident) string { return startWithBadFlags(onAllAddresses(in), configEnv+"="+config)(in) }
+		return func(in *incident) string { return startWithBadFlags(onAllAddresses(in), configJSONEnv+"="+config)(in) }
 	}
 	withToken := func(pattern string, useTLS bool) suggestion {
 		return suggestion{pattern, func(in *incident, _ []string) {
@@ -49,7 +49,7 @@ func TestSuggestionsForConfiguration(t *testing.T) {
 			}
 			b, err := json.Marshal(config)
 			in.must(err)
-			in.token, in.env = token, []string{onAllAddresses(in), configEnv + "=" + string(b)}
+			in.token, in.envOverrides = token, []string{onAllAddresses(in), configJSONEnv + "=" + string(b)}
 			in.start(in.nodes[0])
 		}}
 	}
@@ -61,7 +61,7 @@ func TestSuggestionsForConfiguration(t *testing.T) {
 			in.requireRoot("create a network namespace")
 			v := in.nodes[0]
 			in.stop(v)
-			in.env = []string{clusterEnv + "=" + strings.Replace(v.clusterAddr, "127.0.0.1", "", 1)}
+			in.envOverrides = []string{clusterAddrEnv + "=" + strings.Replace(v.clusterAddr, "127.0.0.1", "", 1)}
 			if out, err := exec.CommandContext(timeoutContext(in.t), "unshare", "-n", "ip", "link", "set", "lo", "up").CombinedOutput(); err != nil {
 				in.t.Skipf("cannot create a network namespace: %v: %s", err, out)
 			}
@@ -70,53 +70,53 @@ func TestSuggestionsForConfiguration(t *testing.T) {
 			out, _ := cmd.CombinedOutput()
 			return string(out)
 		}, "has no private one", suggestion{`with --advertise HOST:PORT`, func(in *incident, _ []string) {
-			in.env = append(in.env, configEnv+`={"Advertise":"127.0.0.1"}`)
+			in.envOverrides = append(in.envOverrides, configJSONEnv+`={"Advertise":"127.0.0.1"}`)
 			in.start(in.nodes[0])
-			in.env = nil // the other nodes keep their own ports
+			in.envOverrides = nil // the other nodes keep their own ports
 		}}},
-		{"no data directory", 1, true, startWithBadFlags(dataEnv + "="), "no data folder", restartWith(`name one with --data DIR`)},
+		{"no data directory", 1, true, startWithBadFlags(dataDirEnv + "="), "no data folder", restartWith(`name one with --data DIR`)},
 		{"data directory is a file", 1, true, func(in *incident) string {
-			return startWithBadFlags(dataEnv + "=" + filepath.Join(in.nodes[0].dataDir, "node.json"))(in)
+			return startWithBadFlags(dataDirEnv + "=" + filepath.Join(in.nodes[0].dataDir, "node.json"))(in)
 		}, "is not a folder", restartWith(`name one with --data DIR`)},
 		{"parent of the data directory", 1, true, func(in *incident) string {
-			return startWithBadFlags(dataEnv + "=" + filepath.Dir(in.nodes[0].dataDir))(in)
+			return startWithBadFlags(dataDirEnv + "=" + filepath.Dir(in.nodes[0].dataDir))(in)
 		}, "not empty", restartWith(`name the node's data directory with --data DIR`)},
 		{"new node in a directory that is not empty", 3, true, func(in *incident) string {
-			return startWithBadFlags(dataEnv + "=" + filepath.Dir(in.nodes[0].dataDir))(in)
+			return startWithBadFlags(dataDirEnv + "=" + filepath.Dir(in.nodes[0].dataDir))(in)
 		}, "not empty", suggestion{`or an empty directory for a new node`, restartInEmptyDirectory}},
 		{"data directory of another running node", 3, true, func(in *incident) string {
-			return startWithBadFlags(dataEnv + "=" + in.nodes[1].dataDir)(in)
+			return startWithBadFlags(dataDirEnv + "=" + in.nodes[1].dataDir)(in)
 		}, "in use by another node", suggestion{`give this one another folder with --data DIR`, restartInEmptyDirectory}},
 		{
-			"open file limit too low", 1, true, startWithBadFlags(openFilesEnv + "=100"), "limit on open files is 100",
+			"open file limit too low", 1, true, startWithBadFlags(openFileLimitEnv + "=100"), "limit on open files is 100",
 			suggestion{"needs at least (\\d+); raise it with `ulimit -n \\d+`", func(in *incident, m []string) {
-				in.env = []string{openFilesEnv + "=" + m[1]} // the hard limit may not allow the recommended value
+				in.envOverrides = []string{openFileLimitEnv + "=" + m[1]} // the hard limit may not allow the recommended value
 				in.start(in.nodes[0])
 			}},
 		},
 
-		{"malformed HTTP address", 1, true, startWithBadFlags(httpEnv + "=7700"), "is not an address", restartWith(`give one with --http`)},
-		{"public address without a token", 1, true, startWithBadFlags(httpEnv + "=192.0.2.1:7700"), "no token is set", restartWith(`listen on 127.0.0.1 only`)},
+		{"malformed HTTP address", 1, true, startWithBadFlags(httpAddrEnv + "=7700"), "is not an address", restartWith(`give one with --http`)},
+		{"public address without a token", 1, true, startWithBadFlags(httpAddrEnv + "=192.0.2.1:7700"), "no token is set", restartWith(`listen on 127.0.0.1 only`)},
 		{
-			"public address without TLS", 1, true, startWithBadFlags(httpEnv+"=192.0.2.1:7700", configEnv+`={"Token":"0123456789abcdef0123456789abcdef"}`),
+			"public address without TLS", 1, true, startWithBadFlags(httpAddrEnv+"=192.0.2.1:7700", configJSONEnv+`={"Token":"0123456789abcdef0123456789abcdef"}`),
 			"without TLS", restartWith(`listen on 127.0.0.1 behind a proxy`),
 		},
 		{
-			"address of another machine", 1, true, startWithBadFlags(httpEnv+"=192.0.2.1:7700", configEnv+`={"Token":"0123456789abcdef0123456789abcdef","Insecure":true}`),
+			"address of another machine", 1, true, startWithBadFlags(httpAddrEnv+"=192.0.2.1:7700", configJSONEnv+`={"Token":"0123456789abcdef0123456789abcdef","Insecure":true}`),
 			"has no address", otherAddress,
 		},
 		{"address in use, another chosen", 1, true, busyAddress, "is in use", otherAddress},
 		{"address in use, the program stopped", 1, true, busyAddress, "is in use", undoAndRestart(`stop the program that has it`)},
 		{
-			"public profiling address", 1, true, startWithBadFlags(configEnv + `={"Profile":"192.0.2.1:6060"}`), "--profile",
-			restartWith(`loopback address such as 127.0.0.1`, configEnv+`={"Profile":"127.0.0.1:0"}`),
+			"public profiling address", 1, true, startWithBadFlags(configJSONEnv + `={"Profile":"192.0.2.1:6060"}`), "--profile",
+			restartWith(`loopback address such as 127.0.0.1`, configJSONEnv+`={"Profile":"127.0.0.1:0"}`),
 		},
 		{
-			"malformed advertised URL", 1, true, startWithBadFlags(configEnv + `={"HTTPAdvertise":"node1"}`), "is no URL",
-			restartWith(`give one with --http-advertise`, configEnv+`={"HTTPAdvertise":"http://127.0.0.1:7700"}`),
+			"malformed advertised URL", 1, true, startWithBadFlags(configJSONEnv + `={"HTTPAdvertise":"node1"}`), "is no URL",
+			restartWith(`give one with --http-advertise`, configJSONEnv+`={"HTTPAdvertise":"http://127.0.0.1:7700"}`),
 		},
 		{
-			"certificate without its key", 1, true, startWithBadFlags(configEnv + `={"TLSCert":"cert.pem"}`), "needs its key",
+			"certificate without its key", 1, true, startWithBadFlags(configJSONEnv + `={"TLSCert":"cert.pem"}`), "needs its key",
 			suggestion{`give both --tls-cert FILE and --tls-key FILE`, func(in *incident, _ []string) {
 				in.useTLS("")
 				in.start(in.nodes[0])
@@ -135,10 +135,10 @@ func TestSuggestionsForConfiguration(t *testing.T) {
 			restartWith(`--join, if the cluster already exists`, bootstrapExpectEnv+"="),
 		},
 		{"negative --bootstrap-expect", 3, true, startWithBadFlags(bootstrapExpectEnvFor(-1)), "no number of nodes", restartWith(`such as 3`, bootstrapExpectEnvFor(3))},
-		{"--join without a port", 3, true, startWithBadFlags(joinEnv + "=127.0.0.1"), "no address of a cluster port", restartWith(`such as 10.0.0.1:7701`)},
+		{"--join without a port", 3, true, startWithBadFlags(joinAddrsEnv + "=127.0.0.1"), "no address of a cluster port", restartWith(`such as 10.0.0.1:7701`)},
 		{
-			"unspecified advertised address", 3, true, startWithBadFlags(configEnv + `={"Advertise":"0.0.0.0:7701"}`), "can't be advertised",
-			restartWith(`need an address of this machine that they can reach`, configEnv+`={"Advertise":"127.0.0.1"}`),
+			"unspecified advertised address", 3, true, startWithBadFlags(configJSONEnv + `={"Advertise":"0.0.0.0:7701"}`), "can't be advertised",
+			restartWith(`need an address of this machine that they can reach`, configJSONEnv+`={"Advertise":"127.0.0.1"}`),
 		},
 		{"key file missing on one node", 3, true, startWithKeyFile(nil), "does not exist", undoAndRestart(`copy it from another node`)},
 		{"key file empty on one node", 3, true, startWithKeyFile([]byte("\n")), "there is no key", undoAndRestart(`copy the file from another node`)},
@@ -161,13 +161,13 @@ func TestSuggestionsForConfiguration(t *testing.T) {
 		{"wrong key", 3, true, func(in *incident) string {
 			v := in.nodes[0]
 			in.stop(v)
-			v.spawn(clusterKeyEnv+"="+newKeyFile(in.t), joinEnvFor(in.nodes...))
+			v.spawn(clusterKeyFileEnv+"="+newKeyFile(in.t), joinEnvFor(in.nodes...))
 			v.waitForOutput("another cluster key")
 			in.stop(v)
 			return v.stderr.String()
 		}, "another cluster key", restartWith(`all nodes need the same key file`)},
 		{"member of another cluster", 3, true, func(in *incident) string {
-			v := in.nodes[0].testCluster.bootstrap(1)[0]
+			v := in.nodes[0].testCluster.startAndBootstrap(1)[0]
 			in.stop(v)
 			v.spawn(joinEnvFor(in.nodes...))
 			in.nodes = append(in.nodes, v)
@@ -195,8 +195,8 @@ func startWithKeyFile(content []byte) func(*incident) string {
 		if content != nil {
 			writeFile(in.t, file, string(content))
 		}
-		in.env = []string{clusterKeyEnv + "=" + file}
-		in.undo = func() { in.runCommand("cp", in.nodes[0].testCluster.keyFile, file) }
+		in.envOverrides = []string{clusterKeyFileEnv + "=" + file}
+		in.removeCause = func() { in.runCommand("cp", in.nodes[0].testCluster.keyFile, file) }
 		return startWithBadFlags()(in)
 	}
 }
@@ -204,7 +204,7 @@ func startWithKeyFile(content []byte) func(*incident) string {
 // restartWith starts the first node with its original flags and env.
 func restartWith(pattern string, env ...string) suggestion {
 	return suggestion{pattern, func(in *incident, _ []string) {
-		in.env = append(in.env, env...)
+		in.envOverrides = append(in.envOverrides, env...)
 		in.start(in.nodes[0])
 	}}
 }
@@ -212,7 +212,7 @@ func restartWith(pattern string, env ...string) suggestion {
 // undoAndRestart removes the cause of the error and starts the first node.
 func undoAndRestart(pattern string) suggestion {
 	return suggestion{pattern, func(in *incident, _ []string) {
-		in.undo()
+		in.removeCause()
 		in.start(in.nodes[0])
 	}}
 }
@@ -227,7 +227,7 @@ func (in *incident) useTLS(advertise string) {
 	cert, key := writeCertificate(in.t, in.t.TempDir(), 1, time.Hour)
 	b, err := json.Marshal(map[string]string{"TLSCert": cert, "TLSKey": key, "HTTPAdvertise": advertise})
 	in.must(err)
-	in.caFile, in.env = cert, []string{configEnv + "=" + string(b)}
+	in.caFile, in.envOverrides = cert, []string{configJSONEnv + "=" + string(b)}
 }
 
 // TestSuggestionsForBootstrap follows the advice of nodes that cannot form their first cluster.
@@ -284,7 +284,7 @@ func TestSuggestionsForBootstrap(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			in := &incident{t: t, nodes: newTestCluster(t).addNodes(3), jobs: map[job.ID]string{}}
+			in := &incident{t: t, nodes: newTestCluster(t).addNodes(3), ackedJobTypes: map[job.ID]string{}}
 			follow(in)
 			in.start(in.nodes...)
 			in.checkRecovered()

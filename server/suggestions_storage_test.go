@@ -63,12 +63,12 @@ func TestSuggestionsForStorage(t *testing.T) {
 			in.must(err)
 			tx, err := db.BeginTx(in.t.Context(), nil)
 			in.must(err)
-			in.undo = func() { in.must(errors.Join(tx.Rollback(), db.Close())) }
+			in.removeCause = func() { in.must(errors.Join(tx.Rollback(), db.Close())) }
 		}), "in use by another program", undoAndRestart(`stop that one first`)},
 		{"file in place of db", 3, true, damageFirstNode(func(in *incident, dir string) {
 			removeFiles("db")(in, dir)
 			overwriteFiles("db")(in, dir)
-			in.undo = func() { in.moveAside(filepath.Join(dir, "db")) }
+			in.removeCause = func() { in.moveAside(filepath.Join(dir, "db")) }
 		}), "cannot be created", undoAndRestart(`move aside any file of that name`)},
 		{"journal lost after a crash", 3, true, afterCrash(damageFirstNode(removeFiles("raft/journal-0"))), "is missing or truncated", suggestRejoin},
 		{"privileged port", 1, true, func(in *incident) string {
@@ -76,14 +76,14 @@ func TestSuggestionsForStorage(t *testing.T) {
 				in.t.Skip("low ports need no privileges on this system")
 			}
 			provokeRootOwnedFile(".")(in)
-			in.undo()
-			return in.startupError(in.nodes[0], httpEnv+"=127.0.0.1:1")
+			in.removeCause()
+			return in.startupError(in.nodes[0], httpAddrEnv+"=127.0.0.1:1")
 		}, "no permission to listen", restartWith(`choose another with --http`)},
 		{"read-only disk, remounted", 1, true, provokeReadOnlyDisk, "is read-only", undoAndRestart(`remount it read-write`)},
 		{
 			"read-only disk, copied", 1, true, provokeReadOnlyDisk, "is read-only",
 			suggestion{`copy the data directory to a writable file system and name the copy with --data DIR`, func(in *incident, _ []string) {
-				in.copyData(newDataDir(in.t))
+				in.switchToDataCopy(newDataDir(in.t))
 				in.start(in.nodes[0])
 			}},
 		},
@@ -98,7 +98,7 @@ func TestSuggestionsForStorage(t *testing.T) {
 		{"log in use", 1, true, damageAllNodes(func(in *incident, dir string) {
 			log, err := logstore.Open(filepath.Join(dir, "raft"))
 			in.must(err)
-			in.undo = func() { in.must(log.Close()) }
+			in.removeCause = func() { in.must(log.Close()) }
 		}), "another process uses the log", undoAndRestart(`stop that process first`)},
 
 		// These cases show that the refusal leaves the data usable for a version that knows the
@@ -114,7 +114,7 @@ func TestSuggestionsForStorage(t *testing.T) {
 			func(in *incident) string {
 				in.stop(in.nodes...) // the first write-ahead log holds the whole database
 				in.start(in.nodes...)
-				in.snapshot()
+				in.snapshotAllNodes()
 				return afterCrash(damageAllNodes(withSavedCopy(stateDatabasePath, replaceDatabaseWithBackup)))(in)
 			},
 			"belongs to another database", undoAndRestart(`put the original back if you have it`),
@@ -129,7 +129,7 @@ func TestSuggestionsForStorage(t *testing.T) {
 		{"log moved at run time, put back", 1, true, provokeMovedLogDir, "can no longer keep its data", undoAndRestart(`put them back or mount the volume, and start the node again`)},
 		{
 			"log moved at run time on one node", 3, true, provokeMovedLogDir, "can no longer keep its data",
-			suggestion{`move the rest of the directory aside and let the node join again`, suggestRejoin.apply},
+			suggestion{`move the rest of the directory aside and let the node join again`, suggestRejoin.followAdvice},
 		},
 		{
 			"log moved at run time, the other nodes lost", 3, true, provokeMovedLogDir, "can no longer keep its data",
@@ -179,12 +179,12 @@ func TestSuggestionsForStorage(t *testing.T) {
 			mount := in.moveToOwnVolume()
 			in.start(in.nodes[0])
 			in.runCommand("fallocate", "-l", "240M", filepath.Join(mount, "filler"))
-			in.undo = func() {
+			in.removeCause = func() {
 				in.runCommand("mount", "-o", "remount,size=1g", mount)
 				in.must(in.restoreFile(backup))
 			}
 			return fmt.Sprint(in.restoreFile(backup))
-		}, "disk", suggestion{`add (disk )?space`, func(in *incident, _ []string) { in.undo() }}},
+		}, "disk", suggestion{`add (disk )?space`, func(in *incident, _ []string) { in.removeCause() }}},
 		{"restore a backup that contradicts itself", 1, true, provokeInconsistentBackup, "no state that a cluster can go on from", goodBackup(`give another backup`)},
 		{"restore a truncated backup", 1, true, provokeBadBackup(func(b []byte) []byte { return b[:len(b)/2] }), "cut off", goodBackup("give one that `orrery backup` has made")},
 		{"restore a damaged backup", 1, true, provokeBadBackup(func(b []byte) []byte {
@@ -253,9 +253,9 @@ func afterCrash(provoke func(*incident) string) func(*incident) string {
 func provokeRootOwnedFile(name string) func(*incident) string {
 	return damageAllNodes(func(in *incident, dir string) {
 		in.requireRoot("run the node as another user")
-		in.env = []string{userEnv + "=65534"}
-		in.undo = func() { in.runCommand("chown", "-R", "65534", dir) }
-		in.undo()
+		in.envOverrides = []string{runAsUIDEnv + "=65534"}
+		in.removeCause = func() { in.runCommand("chown", "-R", "65534", dir) }
+		in.removeCause()
 		in.runCommand("chmod", "755", filepath.Dir(dir), filepath.Dir(filepath.Dir(dir)))
 		in.runCommand("chown", "0", filepath.Join(dir, name))
 		in.runCommand("chmod", "go=", filepath.Join(dir, name))
@@ -263,7 +263,7 @@ func provokeRootOwnedFile(name string) func(*incident) string {
 }
 
 // switchToDataCopy makes the stopped first node use a copy of its data directory.
-func (in *incident) copyData(to string) {
+func (in *incident) switchToDataCopy(to string) {
 	in.runCommand("cp", "-a", in.nodes[0].dataDir, to)
 	in.nodes[0].dataDir = to
 }
@@ -276,7 +276,7 @@ func (in *incident) moveToOwnVolume() string {
 	if err := mountSmallDisk(in.t.Context(), in.t, mount, "256m"); err != nil {
 		in.t.Skipf("cannot mount a file system: %v", err)
 	}
-	in.copyData(filepath.Join(mount, "data"))
+	in.switchToDataCopy(filepath.Join(mount, "data"))
 	return mount
 }
 
@@ -291,7 +291,7 @@ func (in *incident) moveToExt4() (image, mount string) {
 	}
 	in.t.Cleanup(func() { in.runCommand("umount", mount) })
 	in.stop(in.nodes[0])
-	in.copyData(filepath.Join(mount, "data"))
+	in.switchToDataCopy(filepath.Join(mount, "data"))
 	in.runCommand("sync", "-f", mount)
 	in.start(in.nodes[0])
 	in.submit(in.nodes[0])
@@ -315,7 +315,7 @@ func provokeHungDisk(in *incident) string {
 	defer in.runCommand("fsfreeze", "--unfreeze", mount)
 	in.submitToBrokenDisk()
 	v.waitForOutput("the disk has held up")
-	in.undo = func() { <-v.exited } // the kernel keeps the process until its writes return
+	in.removeCause = func() { <-v.exited } // the kernel keeps the process until its writes return
 	return v.stderr.String()
 }
 
@@ -328,7 +328,7 @@ func provokeFailedDisk(in *incident) string {
 	in.must(errors.Join(unix.IoctlSetPointerInt(int(root.Fd()), ext4Shutdown, withoutFlush), root.Close()))
 	in.submitToBrokenDisk()
 	<-in.nodes[0].exited
-	in.undo = func() {
+	in.removeCause = func() {
 		in.runCommand("umount", mount)
 		in.runCommand("mount", "-o", "loop", image, mount) // replays the file system's journal
 	}
@@ -338,7 +338,7 @@ func provokeFailedDisk(in *incident) string {
 func provokeReadOnlyDisk(in *incident) string {
 	mount := in.moveToOwnVolume()
 	in.runCommand("mount", "-o", "remount,ro", mount)
-	in.undo = func() { in.runCommand("mount", "-o", "remount,rw", mount) }
+	in.removeCause = func() { in.runCommand("mount", "-o", "remount,rw", mount) }
 	return in.startupError(in.nodes[0])
 }
 
@@ -352,7 +352,7 @@ func provokeFullDisk(in *incident) string {
 	if !errors.Is(err, syscall.ENOSPC) {
 		in.t.Fatal(err)
 	}
-	in.undo = func() { in.must(os.Remove(f.Name())) }
+	in.removeCause = func() { in.must(os.Remove(f.Name())) }
 	return in.startupError(in.nodes[0])
 }
 
@@ -365,7 +365,7 @@ func provokeUnmountedVolume(in *incident) string {
 		in.t.Skipf("cannot replace /etc/fstab in a mount namespace: %v: %s", err, out)
 	}
 	in.nodes[0].dataDir = filepath.Join(point, "data")
-	in.undo = func() {
+	in.removeCause = func() {
 		in.runCommand("mount", "--bind", volume, point)
 		in.t.Cleanup(func() { in.runCommand("umount", point) })
 	}
@@ -380,7 +380,7 @@ func withSavedCopy(name string, d damageFunc) damageFunc {
 	return func(in *incident, dir string) {
 		path, saved := filepath.Join(dir, name), filepath.Join(in.t.TempDir(), "saved")
 		in.runCommand("cp", "-a", path, saved)
-		in.undo = func() {
+		in.removeCause = func() {
 			in.must(os.RemoveAll(path))
 			in.runCommand("cp", "-a", saved, path)
 		}
@@ -396,12 +396,12 @@ func replaceText(name, from, to string) damageFunc {
 			writeFile(in.t, filepath.Join(dir, name), strings.Replace(string(b), from, to, 1))
 		}
 		replace(from, to)
-		in.undo = func() { replace(to, from) }
+		in.removeCause = func() { replace(to, from) }
 	}
 }
 
-// query runs a statement on the database of a stopped node and returns the first value, if any.
-func (in *incident) query(dir, statement string) (value string) {
+// queryStoppedDatabase runs a statement on the database of a stopped node and returns the first value, if any.
+func (in *incident) queryStoppedDatabase(dir, statement string) (value string) {
 	in.t.Helper()
 	db, err := sql.Open("sqlite", filepath.Join(dir, stateDatabasePath))
 	in.must(err)
@@ -415,7 +415,7 @@ func (in *incident) query(dir, statement string) (value string) {
 func installForeignDatabase(in *incident, dir string) {
 	withSavedCopy(stateDatabasePath, func(in *incident, dir string) {
 		removeFiles(stateDatabasePath)(in, dir)
-		in.query(dir, "CREATE TABLE other (id INTEGER)")
+		in.queryStoppedDatabase(dir, "CREATE TABLE other (id INTEGER)")
 	})(in, dir)
 }
 
@@ -424,7 +424,7 @@ func provokeMovedLogDir(in *incident) string {
 	v := in.nodes[0]
 	path := filepath.Join(v.dataDir, "raft")
 	in.moveAside(path)
-	in.undo = func() { in.must(os.Rename(path+".old", path)) }
+	in.removeCause = func() { in.must(os.Rename(path+".old", path)) }
 	v.waitForOutput("can no longer keep its data")
 	<-v.exited
 	return v.stderr.String()
@@ -438,7 +438,7 @@ func provokeDamagedRow(in *incident) string {
 	_, err = v.client.Cancel(timeoutContext(in.t), j.ID, "")
 	in.must(err)
 	in.stop(v)
-	if in.query(v.dataDir, "UPDATE jobs SET doc = zeroblob(length(doc)) WHERE id = (SELECT max(id) FROM jobs) RETURNING id") != fmt.Sprint(j.ID) {
+	if in.queryStoppedDatabase(v.dataDir, "UPDATE jobs SET doc = zeroblob(length(doc)) WHERE id = (SELECT max(id) FROM jobs) RETURNING id") != fmt.Sprint(j.ID) {
 		in.t.Fatalf("job %d is not the last row", j.ID)
 	}
 	in.start(v)
@@ -481,7 +481,7 @@ func provokeInconsistentBackup(in *incident) string {
 		path := filepath.Join(dir, stateDatabasePath)
 		in.must(os.MkdirAll(filepath.Dir(path), 0o700))
 		writeFile(in.t, path, string(b[:size]))
-		in.query(dir, "UPDATE jobs SET state = 5")
+		in.queryStoppedDatabase(dir, "UPDATE jobs SET state = 5")
 		edited, err := os.ReadFile(path)
 		in.must(err)
 		newSum := sha256.Sum256(edited)

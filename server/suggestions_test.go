@@ -26,8 +26,8 @@ import (
 // suggestion is the expected text of a piece of advice, with a function that does what it says.
 // The function receives the submatches of the pattern.
 type suggestion struct {
-	pattern string
-	apply   func(in *incident, match []string)
+	advicePattern string
+	followAdvice  func(in *incident, match []string)
 }
 
 var (
@@ -41,7 +41,7 @@ var (
 		func(in *incident, _ []string) { in.rejoin(in.nodes[0], in.nodes[1]) },
 	}
 	suggestRestoreBackup = suggestion{"move the data directory of every node aside, start the nodes again and run `orrery restore` with the latest backup " +
-		`\(automatic backups are in backups/ in the old directories\)`, (*incident).restore}
+		`\(automatic backups are in backups/ in the old directories\)`, (*incident).restoreOntoEmptyNodes}
 	suggestWriteCurrentFile = suggestion{`write (gen-\d+) into (\S+) and try again`, func(in *incident, m []string) {
 		writeFile(in.t, m[2], m[1])
 		in.start(in.nodes...)
@@ -49,13 +49,13 @@ var (
 )
 
 type suggestionCase struct {
-	name  string
-	nodes int  // 1 is a node without --cluster
-	long  bool // only with the long tests
-	// provoke damages the running cluster and returns the message that the operator sees.
-	provoke     func(in *incident) string
-	wantProblem string
-	fix         suggestion
+	name        string
+	nodeCount   int  // 1 is a node without --cluster
+	longRunOnly bool // only with the long tests
+	// provokeError damages the running cluster and returns the message that the operator sees.
+	provokeError func(in *incident) string
+	wantProblem  string
+	fix          suggestion
 }
 
 // TestSuggestions provokes each startup or recovery error that suggests a fix, follows the
@@ -82,12 +82,12 @@ func TestSuggestions(t *testing.T) {
 		{"single node, write-ahead log of another database", 1, true, func(in *incident) string {
 			in.stop(in.nodes...) // the first write-ahead log holds the whole database
 			in.start(in.nodes...)
-			in.snapshot()
+			in.snapshotAllNodes()
 			in.nodes[0].kill()
 			return damageAllNodes(replaceDatabaseWithBackup)(in)
 		}, "belongs to another database", suggestRestoreBackup},
 		{"single node, entry damaged", 1, true, func(in *incident) string {
-			in.snapshot()
+			in.snapshotAllNodes()
 			return damageAllNodes(appendDamagedEntry)(in)
 		}, "the disk has changed it", suggestRecoverAnyNode},
 		{"single node, log and database missing", 1, true, damageAllNodes(removeFiles("raft", "db")), "log of this node is missing", suggestRestoreBackup},
@@ -101,7 +101,7 @@ func TestSuggestions(t *testing.T) {
 			return in.recoveryError(in.nodes[0])
 		}, "no usable database", suggestRestoreBackup},
 		{"single node, data directory in use", 1, true, func(in *incident) string {
-			return runUntilStartupError(timeoutContext(in.t), in.t, dataEnv+"="+in.nodes[0].dataDir, httpEnv+"=127.0.0.1:0")
+			return runUntilStartupError(timeoutContext(in.t), in.t, dataDirEnv+"="+in.nodes[0].dataDir, httpAddrEnv+"=127.0.0.1:0")
 		}, "in use by another node", suggestion{`\(process (\d+)\); stop that one`, func(in *incident, m []string) {
 			if pid := strconv.Itoa(in.nodes[0].cmd.Process.Pid); m[1] != pid {
 				in.t.Fatalf("the error names process %s, want %s", m[1], pid)
@@ -119,12 +119,12 @@ func TestSuggestions(t *testing.T) {
 		}, "log of this node is missing", suggestRecoverAnyNode},
 		{"every database missing", 3, true, damageAllDatabasesAndReadReadyz(removeFiles("db")), "database_lost", suggestRecoverQuarantined},
 		{"every database damaged", 3, true, damageAllDatabasesAndReadReadyz(overwriteFiles("db/gen-1/state.db", "db/gen-1/state.db-wal")), "database_lost", suggestRecoverQuarantined},
-		{"every database quarantined and the logs compacted", 3, true, afterCompaction(damageAllDatabasesAndReadReadyz(markDiscarded)), "database_lost", suggestRecoverQuarantined},
+		{"every database quarantined and the logs compacted", 3, true, afterCompaction(damageAllDatabasesAndReadReadyz(markDatabaseDiscarded)), "database_lost", suggestRecoverQuarantined},
 		{"every CURRENT missing and the logs compacted", 3, true, func(in *incident) string {
 			afterCompaction(damageAllDatabasesAndReadReadyz(removeFiles("db/CURRENT")))(in)
 			in.stop(in.nodes...)
 			return in.recoveryError(in.nodes[0])
-		}, "CURRENT is missing", suggestion{suggestWriteCurrentFile.pattern, func(in *incident, m []string) {
+		}, "CURRENT is missing", suggestion{suggestWriteCurrentFile.advicePattern, func(in *incident, m []string) {
 			writeFile(in.t, m[2], m[1])
 			in.recoverNode(in.nodes[0])
 		}}},
@@ -144,14 +144,14 @@ func TestSuggestions(t *testing.T) {
 		},
 		{"node removed", 3, true, func(in *incident) string {
 			v := in.nodes[0]
-			_, err := in.nodes[1].client.RemoveMember(timeoutContext(in.t), v.id(), false)
+			_, err := in.nodes[1].client.RemoveMember(timeoutContext(in.t), v.fetchNodeID(), false)
 			in.must(err)
 			<-v.exited
 			return in.startupError(v)
 		}, "removed from its cluster", suggestRejoin},
 		{"member started without the key", 3, true, func(in *incident) string {
 			in.stop(in.nodes[0])
-			return in.startupError(in.nodes[0], clusterKeyEnv+"=")
+			return in.startupError(in.nodes[0], clusterKeyFileEnv+"=")
 		}, "needs the cluster key", suggestion{
 			`give the same file to every node, and name it with --cluster-key-file`,
 			func(in *incident, _ []string) { in.start(in.nodes[0]) },
@@ -159,7 +159,7 @@ func TestSuggestions(t *testing.T) {
 		{"new disk without --join", 3, true, func(in *incident) string {
 			in.stop(in.nodes[0])
 			in.moveAside(in.nodes[0].dataDir)
-			return in.startupError(in.nodes[0], joinEnv+"=", bootstrapExpectEnv+"=")
+			return in.startupError(in.nodes[0], joinAddrsEnv+"=", bootstrapExpectEnv+"=")
 		}, "knows no other", suggestion{`name one with --join HOST:PORT`, func(in *incident, _ []string) {
 			in.nodes[0].spawn(joinEnvFor(in.nodes[1]))
 			mustBeReady(in.t, in.nodes[0])
@@ -182,17 +182,17 @@ func followSuggestions(t *testing.T, tests []suggestionCase) {
 	t.Helper()
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			if tt.long {
+			if tt.longRunOnly {
 				testenv.RequireLong(t, "starts many processes")
 			}
 			t.Parallel()
-			in := newIncident(t, tt.nodes)
-			message := tt.provoke(in)
-			match := regexp.MustCompile(tt.fix.pattern).FindStringSubmatch(message)
+			in := newIncident(t, tt.nodeCount)
+			message := tt.provokeError(in)
+			match := regexp.MustCompile(tt.fix.advicePattern).FindStringSubmatch(message)
 			if match == nil || !strings.Contains(message, tt.wantProblem) {
-				t.Fatalf("want the problem %q and the suggestion %q, got:\n%s", tt.wantProblem, tt.fix.pattern, message)
+				t.Fatalf("want the problem %q and the suggestion %q, got:\n%s", tt.wantProblem, tt.fix.advicePattern, message)
 			}
-			tt.fix.apply(in, match)
+			tt.fix.followAdvice(in, match)
 			in.checkRecovered()
 		})
 	}
@@ -200,24 +200,24 @@ func followSuggestions(t *testing.T, tests []suggestionCase) {
 
 // incident is a cluster of processes with acknowledged jobs and a backup of them.
 type incident struct {
-	t      *testing.T
-	nodes  []*testNode
-	jobs   map[job.ID]string // the type of each acknowledged job
-	env    []string          // overrides the flags of every node
-	caFile string            // the certificate of the nodes, if they use TLS
-	token  string            // the API token, if the nodes require one
-	undo   func()            // set by provokeError, if the cause can be removed
+	t             *testing.T
+	nodes         []*testNode
+	ackedJobTypes map[job.ID]string // the type of each acknowledged job
+	envOverrides  []string          // overrides the flags of every node
+	caFile        string            // the certificate of the nodes, if they use TLS
+	token         string            // the API token, if the nodes require one
+	removeCause   func()            // set by provokeError, if the cause can be removed
 }
 
 const incidentBackupPath = "backups/orrery-20200101T000000Z.db"
 
 func newIncident(t *testing.T, nodes int) *incident {
 	t.Helper()
-	in := &incident{t: t, nodes: newTestCluster(t).addNodes(nodes), jobs: map[job.ID]string{}}
+	in := &incident{t: t, nodes: newTestCluster(t).addNodes(nodes), ackedJobTypes: map[job.ID]string{}}
 	in.start(in.nodes...)
 	first := in.nodes[0]
 	in.submit(first)
-	in.snapshot()
+	in.snapshotAllNodes()
 	in.submit(first)
 	in.must(os.MkdirAll(filepath.Join(first.dataDir, "backups"), 0o700))
 	_, err := first.client.Backup(timeoutContext(t), filepath.Join(first.dataDir, incidentBackupPath), nil)
@@ -234,14 +234,14 @@ func (in *incident) must(err error) {
 
 func (in *incident) submit(v *testNode) {
 	in.t.Helper()
-	kind := "job" + strconv.Itoa(len(in.jobs))
+	kind := "job" + strconv.Itoa(len(in.ackedJobTypes))
 	j, err := v.client.Submit(timeoutContext(in.t), api.Submission{Type: kind})
 	in.must(err)
-	in.jobs[j.ID] = kind
+	in.ackedJobTypes[j.ID] = kind
 }
 
-// snapshot makes every node record in its log that it has a database.
-func (in *incident) snapshot() {
+// snapshotAllNodes makes every node record in its log that it has a database.
+func (in *incident) snapshotAllNodes() {
 	in.t.Helper()
 	in.checkJobs()
 	for _, v := range in.nodes {
@@ -267,7 +267,7 @@ func (in *incident) checkRecovered() {
 func (in *incident) checkJobs() {
 	in.t.Helper()
 	for _, v := range in.nodes {
-		for id, kind := range in.jobs {
+		for id, kind := range in.ackedJobTypes {
 			if j, err := v.client.Get(timeoutContext(in.t), id); err != nil || j.Type != kind {
 				in.t.Fatalf("job %d on %s: got %+v, %v; want type %s", id, v.httpAddr, j, err, kind)
 			}
@@ -277,11 +277,11 @@ func (in *incident) checkJobs() {
 
 // nodeEnv returns the configuration with which a node is started.
 func (in *incident) nodeEnv(v *testNode) []string {
-	env := []string{dataEnv + "=" + v.dataDir, httpEnv + "=" + v.httpAddr}
+	env := []string{dataDirEnv + "=" + v.dataDir, httpAddrEnv + "=" + v.httpAddr}
 	if len(in.nodes) > 1 {
-		env = append(env, clusterEnv+"="+v.clusterAddr, clusterKeyEnv+"="+v.testCluster.keyFile, joinEnvFor(in.nodes...), bootstrapExpectEnvFor(len(in.nodes)))
+		env = append(env, clusterAddrEnv+"="+v.clusterAddr, clusterKeyFileEnv+"="+v.testCluster.keyFile, joinEnvFor(in.nodes...), bootstrapExpectEnvFor(len(in.nodes)))
 	}
-	return append(env, in.env...)
+	return append(env, in.envOverrides...)
 }
 
 func (in *incident) spawn(nodes ...*testNode) {
@@ -311,7 +311,7 @@ func (in *incident) awaitVoters(nodes ...*testNode) {
 	in.t.Helper()
 	for _, v := range nodes {
 		v.testCluster.eventually("a voter", func() (bool, string) {
-			c, err := v.status()
+			c, err := v.fetchClusterInfo()
 			return err == nil && slices.ContainsFunc(c.Servers, func(m api.Server) bool { return m.ID == c.Node && m.Voter }), v.httpAddr
 		})
 	}
@@ -357,7 +357,7 @@ func (in *incident) rejoin(v, healthy *testNode) {
 	in.awaitVoters(v)
 }
 
-func (in *incident) restore([]string) {
+func (in *incident) restoreOntoEmptyNodes([]string) {
 	in.t.Helper()
 	for _, v := range in.nodes {
 		in.moveAside(v.dataDir)
@@ -473,12 +473,12 @@ func damageAllDatabasesAndReadReadyz(d damageFunc) func(*incident) string {
 // afterCompaction first restores the backup, after which the logs no longer start at the first entry.
 func afterCompaction(provoke func(*incident) string) func(*incident) string {
 	return func(in *incident) string {
-		in.compact()
+		in.compactLogsByRestore()
 		return provoke(in)
 	}
 }
 
-func (in *incident) compact() {
+func (in *incident) compactLogsByRestore() {
 	in.t.Helper()
 	first := in.nodes[0]
 	_, err := first.client.Restore(timeoutContext(in.t), filepath.Join(first.dataDir, incidentBackupPath), client.RestoreOptions{})
@@ -501,10 +501,10 @@ func provokeOutdatedDatabase(compact bool) func(*incident) string {
 		in.must(os.CopyFS(old, os.DirFS(filepath.Join(v.dataDir, "db"))))
 		in.start(v)
 		if compact {
-			in.compact()
+			in.compactLogsByRestore()
 		} else {
 			in.submit(v)
-			in.snapshot()
+			in.snapshotAllNodes()
 		}
 		return damageAllNodes(func(in *incident, dir string) {
 			removeFiles("db")(in, dir)
@@ -515,7 +515,7 @@ func provokeOutdatedDatabase(compact bool) func(*incident) string {
 
 func startWithoutClusterFlag(in *incident) string {
 	in.stop(in.nodes...)
-	return runUntilStartupError(timeoutContext(in.t), in.t, dataEnv+"="+in.nodes[0].dataDir, httpEnv+"="+in.nodes[0].httpAddr)
+	return runUntilStartupError(timeoutContext(in.t), in.t, dataDirEnv+"="+in.nodes[0].dataDir, httpAddrEnv+"="+in.nodes[0].httpAddr)
 }
 
 func removeFiles(names ...string) damageFunc {
@@ -574,5 +574,5 @@ var (
 		return log.StoreLog(&raft.Log{Index: last + 1, Term: l.Term, Type: raft.LogCommand, Data: []byte("damaged"), Extensions: logstore.CommandChecksum(nil)})
 	})
 	// markDatabaseDiscarded has the effect of reading a damaged row.
-	markDiscarded = editLog(func(log logstore.Backend) error { return log.SetUint64(logstore.KeyDiscardDatabase, 1) })
+	markDatabaseDiscarded = editLog(func(log logstore.Backend) error { return log.SetUint64(logstore.KeyDiscardDatabase, 1) })
 )

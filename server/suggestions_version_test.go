@@ -22,10 +22,10 @@ func TestSuggestionsForOtherSchema(t *testing.T) {
 	t.Parallel()
 	testenv.RequireLong(t, "builds a second binary")
 	migration := fmt.Sprintf("../fsm/schema/migrations/%04d.sql", schema.NewestVersion+1)
-	newer := programEnv + "=" + buildVariant(t, migration, "CREATE TABLE added (id INTEGER PRIMARY KEY) STRICT;")
+	newer := alternateBinaryEnv + "=" + buildPatchedTestBinary(t, migration, "CREATE TABLE added (id INTEGER PRIMARY KEY) STRICT;")
 	upgrade := func(in *incident) {
 		in.stop(in.nodes...)
-		in.env = []string{newer, logLevelEnv + "=info"}
+		in.envOverrides = []string{newer, logLevelEnv + "=info"}
 		in.start(in.nodes...)
 		in.nodes[0].testCluster.eventually("the schema is migrated", func() (bool, string) {
 			// A single node migrates before it is ready.
@@ -39,14 +39,14 @@ func TestSuggestionsForOtherSchema(t *testing.T) {
 	followSuggestions(t, []suggestionCase{
 		{"database of a newer version", 1, true, func(in *incident) string {
 			upgrade(in)
-			return startWithBadFlags(programEnv + "=")(in)
+			return startWithBadFlags(alternateBinaryEnv + "=")(in)
 		}, "schema version", restartWith(`with the version of Orrery that wrote it`)},
 		{"joining a newer cluster", 3, true, func(in *incident) string {
 			upgrade(in)
 			v := in.nodes[0]
 			in.stop(v)
 			in.moveAside(v.dataDir)
-			return in.startupError(v, programEnv+"=")
+			return in.startupError(v, alternateBinaryEnv+"=")
 		}, "schema version", restartWith(`start it with the version of Orrery that the cluster runs`)},
 		{"backup of a newer version", 1, true, func(in *incident) string {
 			upgrade(in)
@@ -56,12 +56,12 @@ func TestSuggestionsForOtherSchema(t *testing.T) {
 			in.must(err)
 			in.stop(v)
 			in.moveAside(v.dataDir)
-			in.env = nil
+			in.envOverrides = nil
 			in.start(v)
 			return fmt.Sprint(in.restoreFile(backup))
 		}, "schema version", suggestion{`restore it with the version of Orrery that made it`, func(in *incident, _ []string) {
 			in.stop(in.nodes...)
-			in.env = []string{newer}
+			in.envOverrides = []string{newer}
 			in.start(in.nodes...)
 			in.must(in.restoreFile(backup))
 		}}},
@@ -77,12 +77,12 @@ func TestSuggestionForOtherProtocol(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	newer := programEnv + "=" + buildVariant(t, file,
+	newer := alternateBinaryEnv + "=" + buildPatchedTestBinary(t, file,
 		strings.Replace(string(source), fmt.Sprintf(declaration, port.NodeProtocol), fmt.Sprintf(declaration, port.NodeProtocol+1), 1))
 	followSuggestions(t, []suggestionCase{{"one node upgraded", 3, true, func(in *incident) string {
 		v := in.nodes[0]
 		in.stop(v)
-		in.env = []string{newer}
+		in.envOverrides = []string{newer}
 		in.spawn(v)
 		v.waitForOutput("node protocol")
 		return v.stderr.String()
@@ -93,7 +93,7 @@ func TestSuggestionForOtherProtocol(t *testing.T) {
 }
 
 // buildPatchedTestBinary builds this test binary with one source file added or replaced, and returns its path.
-func buildVariant(t *testing.T, file, content string) string {
+func buildPatchedTestBinary(t *testing.T, file, content string) string {
 	t.Helper()
 	dir := t.TempDir()
 	replacement, overlay, binary := filepath.Join(dir, "replacement"), filepath.Join(dir, "overlay.json"), filepath.Join(dir, "server.test")
@@ -117,14 +117,14 @@ func TestSuggestionForLegacyJournal(t *testing.T) {
 	if exec.CommandContext(t.Context(), "git", "cat-file", "-e", commit).Run() != nil {
 		t.Skip("needs the git history")
 	}
-	in := &incident{t: t, nodes: newTestCluster(t).addNodes(1), jobs: map[job.ID]string{}}
+	in := &incident{t: t, nodes: newTestCluster(t).addNodes(1), ackedJobTypes: map[job.ID]string{}}
 	source, v := t.TempDir(), in.nodes[0]
 	in.runCommand("sh", "-c", `git -C .. archive "$0" | tar -x -C "$1" && go -C "$1" build -o orrery .`, commit, source)
 	runOld := func(stop syscall.Signal) {
 		cmd := exec.CommandContext(t.Context(), filepath.Join(source, "orrery"), "server", "--data", v.dataDir, "--http", v.httpAddr)
 		in.must(cmd.Start())
 		v.client = newClient(t, "http://"+v.httpAddr)
-		v.testCluster.eventually("the old version is ready", v.readyz)
+		v.testCluster.eventually("the old version is ready", v.probeReadyz)
 		in.submit(v)
 		in.must(cmd.Process.Signal(stop))
 		_ = cmd.Wait()

@@ -31,7 +31,7 @@ func TestConcurrentTwinUpdatesSurviveFailover(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 3*testTimeout)
 	defer cancel()
 	f := newTestCluster(t)
-	nodes := f.bootstrap(3)
+	nodes := f.startAndBootstrap(3)
 	var urls []string
 	for _, v := range nodes {
 		urls = append(urls, "http://"+v.httpAddr)
@@ -82,7 +82,7 @@ func TestConcurrentTwinUpdatesSurviveFailover(t *testing.T) {
 	for range writers / 2 {
 		<-half
 	}
-	leader := f.leader(nodes...)
+	leader := f.waitForLeader(nodes...)
 	leader.kill()
 	writing.Wait()
 

@@ -63,7 +63,7 @@ func http2Frame(kind, flags byte, stream uint32, payload []byte) []byte {
 
 // stalledHTTP2Input returns HTTP/2 input that opens 100 streams with the given header names and
 // values, sends no body, and gives the server no window for its responses.
-func stalledStreams(fields ...string) []byte {
+func stalledHTTP2Input(fields ...string) []byte {
 	const headers, settings, endHeaders, initialWindowSize = 1, 4, 4, 4
 	var block []byte
 	for i, field := range append([]string{":scheme", "https", ":authority", "x"}, fields...) {
@@ -82,9 +82,9 @@ func stalledStreams(fields ...string) []byte {
 func TestUnauthenticatedHTTP2StreamsAreBounded(t *testing.T) {
 	t.Parallel()
 	for name, input := range map[string][]byte{
-		"unsent body":       stalledStreams(":method", "PUT", ":path", "/dashboard/session", "content-type", "application/json", "content-length", "32000"),
-		"unread response":   stalledStreams(":method", "GET", ":path", "/healthz"),
-		"malformed request": stalledStreams(":method", "GET", ":path", "/", "te", "x"), // never reaches the handler
+		"unsent body":       stalledHTTP2Input(":method", "PUT", ":path", "/dashboard/session", "content-type", "application/json", "content-length", "32000"),
+		"unread response":   stalledHTTP2Input(":method", "GET", ":path", "/healthz"),
+		"malformed request": stalledHTTP2Input(":method", "GET", ":path", "/", "te", "x"), // never reaches the handler
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -28,15 +28,15 @@ type callPayload struct {
 	Token string `json:"token"`
 	// PartCount is the number of parts before the result. SleepSteps is the handler's duration in
 	// units of stepDuration.
-	Parts int `json:"parts,omitempty"`
-	Steps int `json:"steps,omitempty"`
+	PartCount  int `json:"parts,omitempty"`
+	SleepSteps int `json:"steps,omitempty"`
 }
 
 // callPart is a part of an answer, from 1 on, or its end.
 type callPart struct {
-	Token string `json:"token"`
-	Agent string `json:"agent"`
-	N     int    `json:"n,omitempty"`
+	Token      string `json:"token"`
+	Agent      string `json:"agent"`
+	PartNumber int    `json:"n,omitempty"`
 }
 
 // activityRecord is a line of what an agent did besides its jobs.
@@ -45,21 +45,21 @@ type activityRecord struct {
 	PID   int    `json:"r"` // the process
 	// Kind is begin or end of a call, twin for a desired state that it has taken on, or told for a
 	// number that the cluster has recorded in its twin.
-	Kind    string   `json:"w"`
-	Token   string   `json:"c,omitempty"`
-	Desired job.JSON `json:"d,omitempty"`
-	Number  int      `json:"n,omitempty"`
+	Kind            string   `json:"w"`
+	Token           string   `json:"c,omitempty"`
+	Desired         job.JSON `json:"d,omitempty"`
+	ReportedCounter int      `json:"n,omitempty"`
 }
 
 // activityLog appends notes to a file, whole lines at a time.
 type activityLog struct {
-	agent string
-	mu    sync.Mutex
-	f     *os.File
+	agentID string
+	mu      sync.Mutex
+	f       *os.File
 }
 
 func (l *activityLog) write(n activityRecord) {
-	n.Agent, n.PID = l.agent, os.Getpid()
+	n.Agent, n.PID = l.agentID, os.Getpid()
 	line, err := json.Marshal(n)
 	if err != nil {
 		panic(err)
@@ -77,25 +77,25 @@ func (l *activityLog) registerHandlers(a *agent.Agent) {
 		q := j.Args
 		l.write(activityRecord{Kind: "begin", Token: q.Token})
 		defer l.write(activityRecord{Kind: "end", Token: q.Token})
-		for n := range q.Parts {
-			if err := j.Send(callPart{Token: q.Token, Agent: l.agent, N: n + 1}); err != nil {
+		for n := range q.PartCount {
+			if err := j.Send(callPart{Token: q.Token, Agent: l.agentID, PartNumber: n + 1}); err != nil {
 				return callPart{}, err
 			}
 		}
-		for range q.Steps {
+		for range q.SleepSteps {
 			if !ctxutil.Sleep(ctx, stepDuration) {
 				return callPart{}, context.Cause(ctx)
 			}
 		}
-		return callPart{Token: q.Token, Agent: l.agent}, nil
+		return callPart{Token: q.Token, Agent: l.agentID}, nil
 	})
 	agent.Handle(a, outputJobType, func(ctx context.Context, j *agent.Job[outputPayload]) (struct{}, error) {
-		for line := 0; line < j.Args.Lines; {
-			n := min(1+rand.IntN(j.Args.MaxLinesPerChunk), j.Args.Lines-line)
+		for line := 0; line < j.Args.LineCount; {
+			n := min(1+rand.IntN(j.Args.MaxLinesPerChunk), j.Args.LineCount-line)
 			if err := j.Send(expectedOutput(j.ID, j.Attempt, int64(line)*outputLineBytes, n*outputLineBytes)); err != nil {
 				return struct{}{}, err
 			}
-			if line += n; !ctxutil.Sleep(ctx, time.Duration(j.Args.Pause)*time.Millisecond) {
+			if line += n; !ctxutil.Sleep(ctx, time.Duration(j.Args.ChunkPauseMillis)*time.Millisecond) {
 				return struct{}{}, context.Cause(ctx)
 			}
 		}
@@ -107,7 +107,7 @@ func (l *activityLog) registerHandlers(a *agent.Agent) {
 		if err := a.Report(ctx, map[string]int{fmt.Sprint("told-", os.Getpid()): recordedNumber}); err != nil {
 			return nil, err
 		}
-		l.write(activityRecord{Kind: "told", Number: recordedNumber})
+		l.write(activityRecord{Kind: "told", ReportedCounter: recordedNumber})
 		l.write(activityRecord{Kind: "twin", Desired: desired})
 		return desired, nil
 	})
@@ -116,7 +116,7 @@ func (l *activityLog) registerHandlers(a *agent.Agent) {
 // readActivity reads what the agents did besides their jobs.
 func (ha *harness) readActivity() (out []activityRecord, err error) {
 	for _, w := range ha.agents {
-		f, err := os.Open(w.config.ActivityLog)
+		f, err := os.Open(w.config.ActivityLogPath)
 		if err != nil {
 			return nil, err
 		}

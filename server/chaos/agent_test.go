@@ -26,13 +26,13 @@ import (
 
 // agentConfig is what an agent's process is told.
 type agentConfig struct {
-	ID           string   `json:"id"`
-	Addrs        []string `json:"addrs"`
-	ExecutionLog string   `json:"record"` // file for what it executes
-	ActivityLog  string   `json:"notes"`  // and for what else it does
-	ResourceAddr string   `json:"resource"`
-	Token        string   `json:"token"`
-	Slots        int      `json:"slots"`
+	ID                 string   `json:"id"`
+	Addrs              []string `json:"addrs"`
+	ExecutionLogPath   string   `json:"record"` // file for what it executes
+	ActivityLogPath    string   `json:"notes"`  // and for what else it does
+	FencedResourceAddr string   `json:"resource"`
+	Token              string   `json:"token"`
+	Slots              int      `json:"slots"`
 	// RunsCommands means that it runs commands. Its process hides then, and only root can
 	// see whose its sockets are.
 	RunsCommands bool `json:"commands"`
@@ -40,13 +40,13 @@ type agentConfig struct {
 
 // workPayload is the payload of the jobs that agents execute.
 type workPayload struct {
-	Token string `json:"token"`
-	// Kind is quick, slow, flaky (every other attempt fails), late (the first attempt puts it
+	SubmissionToken string `json:"token"`
+	// Behavior is quick, slow, flaky (every other attempt fails), late (the first attempt puts it
 	// off), bad (fails until the job was retried by hand) or stubborn: a handler that does not care whether it shall
 	// stop, nor for the resource, and reports a result however late.
-	Kind string `json:"kind"`
-	// Steps is how many steps of 50 ms a slow job has.
-	Steps int `json:"steps,omitempty"`
+	Behavior string `json:"kind"`
+	// SleepSteps is how many steps of 50 ms a slow job has.
+	SleepSteps int `json:"steps,omitempty"`
 }
 
 const kindIgnoresCancel = "stubborn"
@@ -66,11 +66,11 @@ type executionRecord struct {
 	Agent string `json:"a"`
 	// Phase is begin, step, end (the handler is about to return a result) or quit
 	// (it was told to stop).
-	Phase string `json:"w"`
-	At    int64  `json:"t"`
-	PID   int    `json:"r"` // the process
-	// Lines is how many the attempt had logged by then.
-	Lines int `json:"l,omitempty"`
+	Phase          string `json:"w"`
+	MonotonicNanos int64  `json:"t"`
+	PID            int    `json:"r"` // the process
+	// LoggedLineCount is how many the attempt had logged by then.
+	LoggedLineCount int `json:"l,omitempty"`
 }
 
 func monotonicNow() int64 {
@@ -84,10 +84,10 @@ func monotonicNow() int64 {
 // executionRecorder appends stamps to a file, whole lines at a time: what was written stays
 // when the process is killed.
 type executionRecorder struct {
-	mu    sync.Mutex
-	f     *os.File
-	name  string
-	lines map[attemptKey]int
+	mu               sync.Mutex
+	f                *os.File
+	agentID          string
+	loggedLineCounts map[attemptKey]int
 }
 
 // logLinesPerRecord is how many lines a handler logs before each stamp.
@@ -96,17 +96,17 @@ const logLinesPerRecord = 3
 func (r *executionRecorder) record(j *agent.RawJob, phase string) {
 	key := attemptKey{int64(j.ID), uint64(j.Fence)}
 	r.mu.Lock()
-	logged := r.lines[key]
-	r.lines[key] = logged + logLinesPerRecord
+	logged := r.loggedLineCounts[key]
+	r.loggedLineCounts[key] = logged + logLinesPerRecord
 	if phase == "end" || phase == "quit" {
-		delete(r.lines, key)
+		delete(r.loggedLineCounts, key)
 	}
 	r.mu.Unlock()
 	for range logLinesPerRecord {
 		logged++
 		j.Line("info", expectedLogLine(uint64(j.Fence), logged))
 	}
-	line, err := json.Marshal(executionRecord{Job: int64(j.ID), Fence: uint64(j.Fence), Agent: r.name, Phase: phase, At: monotonicNow(), PID: os.Getpid(), Lines: logged})
+	line, err := json.Marshal(executionRecord{Job: int64(j.ID), Fence: uint64(j.Fence), Agent: r.agentID, Phase: phase, MonotonicNanos: monotonicNow(), PID: os.Getpid(), LoggedLineCount: logged})
 	if err != nil {
 		panic(err)
 	}
@@ -120,15 +120,15 @@ func (r *executionRecorder) record(j *agent.RawJob, phase string) {
 // runAgent is the process of an agent.
 func runAgent(ctx context.Context) error {
 	var s agentConfig
-	if err := json.Unmarshal([]byte(os.Getenv(agentEnv)), &s); err != nil {
+	if err := json.Unmarshal([]byte(os.Getenv(agentConfigEnv)), &s); err != nil {
 		return err
 	}
-	f, err := os.OpenFile(s.ExecutionLog, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
+	f, err := os.OpenFile(s.ExecutionLogPath, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
 		return err
 	}
 	defer f.Close()
-	rec := &executionRecorder{f: f, name: s.ID, lines: map[attemptKey]int{}}
+	rec := &executionRecorder{f: f, agentID: s.ID, loggedLineCounts: map[attemptKey]int{}}
 	log := slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelInfo}))
 	a, err := agent.New(agent.Config{Insecure: true, Addrs: s.Addrs, ID: s.ID, Token: s.Token, Slots: s.Slots, Log: log, DrainTimeout: 5 * time.Second})
 	if err != nil {
@@ -140,8 +140,8 @@ func runAgent(ctx context.Context) error {
 	agent.Handle(a, tickJobType, func(ctx context.Context, j *agent.Job[workPayload]) (workResult, error) {
 		// All jobs of a schedule have the same payload: how long one takes is up to its
 		// id, and what it is for the agent is told beside it.
-		j.Args.Token = tickToken(j.Schedule, job.TimeOf(j.Tick))
-		j.Args.Steps = int(int64(j.ID) % int64(j.Args.Steps+1))
+		j.Args.SubmissionToken = tickToken(j.Schedule, job.TimeOf(j.Tick))
+		j.Args.SleepSteps = int(int64(j.ID) % int64(j.Args.SleepSteps+1))
 		return rec.runJob(ctx, j, s)
 	})
 	if s.RunsCommands {
@@ -151,22 +151,22 @@ func runAgent(ctx context.Context) error {
 		agent.Handle(a, typ, func(ctx context.Context, j *agent.Job[workPayload]) (workResult, error) { return rec.runJob(ctx, j, s) })
 	}
 	agent.Handle(a, workflowJobType, func(ctx context.Context, j *agent.Job[stepPayload]) (string, error) {
-		if !ctxutil.Sleep(ctx, time.Duration(j.Args.Steps)*stepDuration) {
+		if !ctxutil.Sleep(ctx, time.Duration(j.Args.SleepSteps)*stepDuration) {
 			return "", context.Cause(ctx)
 		}
 		if j.Args.Fail {
 			return "", agent.Permanent(errors.New("it is one that fails"))
 		}
-		return j.Args.Value, nil
+		return j.Args.ResultValue, nil
 	})
 	agent.Handle(a, callbackJobType, func(context.Context, *agent.Job[struct{}]) (struct{}, error) { return struct{}{}, nil })
 	agent.Handle(a, noopJobType, func(context.Context, *agent.Job[struct{}]) (struct{}, error) { return struct{}{}, nil })
-	activityFile, err := os.OpenFile(s.ActivityLog, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
+	activityFile, err := os.OpenFile(s.ActivityLogPath, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
 		return err
 	}
 	defer activityFile.Close()
-	(&activityLog{agent: s.ID, f: activityFile}).registerHandlers(a)
+	(&activityLog{agentID: s.ID, f: activityFile}).registerHandlers(a)
 	return a.Run(ctx)
 }
 
@@ -175,15 +175,15 @@ const stepDuration = 50 * time.Millisecond
 
 func (r *executionRecorder) runJob(ctx context.Context, j *agent.Job[workPayload], s agentConfig) (workResult, error) {
 	r.record(j.RawJob, "begin")
-	if j.Args.Kind == kindIgnoresCancel {
-		time.Sleep(time.Duration(j.Args.Steps) * stepDuration)
-		return workResult{Token: j.Args.Token, Agent: s.ID, Fence: uint64(j.Fence)}, nil
+	if j.Args.Behavior == kindIgnoresCancel {
+		time.Sleep(time.Duration(j.Args.SleepSteps) * stepDuration)
+		return workResult{Token: j.Args.SubmissionToken, Agent: s.ID, Fence: uint64(j.Fence)}, nil
 	}
-	if err := writeFencedResource(s.ResourceAddr, j.ID.String(), uint64(j.Fence)); err != nil {
+	if err := writeFencedResource(s.FencedResourceAddr, j.ID.String(), uint64(j.Fence)); err != nil {
 		r.record(j.RawJob, "quit")
 		return workResult{}, err
 	}
-	for range j.Args.Steps {
+	for range j.Args.SleepSteps {
 		select {
 		case <-ctx.Done():
 			r.record(j.RawJob, "quit")
@@ -194,7 +194,7 @@ func (r *executionRecorder) runJob(ctx context.Context, j *agent.Job[workPayload
 			}
 		}
 	}
-	switch j.Args.Kind {
+	switch j.Args.Behavior {
 	case "flaky":
 		if j.Attempt%2 == 1 {
 			r.record(j.RawJob, "quit")
@@ -211,12 +211,12 @@ func (r *executionRecorder) runJob(ctx context.Context, j *agent.Job[workPayload
 			return workResult{}, agent.Permanent(errors.New("the first attempt fails for good"))
 		}
 	}
-	if err := writeFencedResource(s.ResourceAddr, j.ID.String(), uint64(j.Fence)); err != nil {
+	if err := writeFencedResource(s.FencedResourceAddr, j.ID.String(), uint64(j.Fence)); err != nil {
 		r.record(j.RawJob, "quit")
 		return workResult{}, err
 	}
 	r.record(j.RawJob, "end")
-	return workResult{Token: j.Args.Token, Agent: s.ID, Fence: uint64(j.Fence)}, nil
+	return workResult{Token: j.Args.SubmissionToken, Agent: s.ID, Fence: uint64(j.Fence)}, nil
 }
 
 // writeFencedResource writes to the fake resource, which refuses a fence older than one
@@ -247,10 +247,10 @@ type fencedResource struct {
 	listener net.Listener
 	wg       sync.WaitGroup
 
-	mu           sync.Mutex
-	highestFence map[int64]uint64
-	writes       map[int64][]uint64 // accepted
-	staleWrites  int
+	mu                  sync.Mutex
+	highestFence        map[int64]uint64
+	acceptedFencesByJob map[int64][]uint64 // accepted
+	rejectedWriteCount  int
 }
 
 func newFencedResource() (*fencedResource, error) {
@@ -258,7 +258,7 @@ func newFencedResource() (*fencedResource, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := &fencedResource{listener: l, highestFence: map[int64]uint64{}, writes: map[int64][]uint64{}}
+	r := &fencedResource{listener: l, highestFence: map[int64]uint64{}, acceptedFencesByJob: map[int64][]uint64{}}
 	r.wg.Go(func() {
 		for {
 			c, err := l.Accept()
@@ -293,9 +293,9 @@ func (r *fencedResource) serveConn(c net.Conn) {
 	ok := f >= r.highestFence[j]
 	if ok {
 		r.highestFence[j] = f
-		r.writes[j] = append(r.writes[j], f)
+		r.acceptedFencesByJob[j] = append(r.acceptedFencesByJob[j], f)
 	} else {
-		r.staleWrites++
+		r.rejectedWriteCount++
 	}
 	r.mu.Unlock()
 	if ok {
@@ -311,29 +311,29 @@ type agentProcess struct {
 	logFile string
 	netns   *os.File
 
-	mu     sync.Mutex
-	proc   *process
-	pauses []timeRange // by the monotonic clock, in which it was stopped
+	mu              sync.Mutex
+	proc            *process
+	pausedIntervals []monotonicRange // by the monotonic clock, in which it was stopped
 }
 
 // monotonicRange is a time on the monotonic clock, in nanoseconds.
-type timeRange struct{ from, to int64 }
+type monotonicRange struct{ from, to int64 }
 
 func newAgentProcess(c *cluster, i, slots int, resource int, addrs []string) (*agentProcess, error) {
 	id := "a" + strconv.Itoa(i+1)
 	w := &agentProcess{
 		logFile: filepath.Join(c.dir, id+".log"),
 		config: agentConfig{
-			ID: id, Addrs: addrs, ExecutionLog: filepath.Join(c.dir, id+".executions.jsonl"), ActivityLog: filepath.Join(c.dir, id+".notes.jsonl"),
-			ResourceAddr: loopback(resource), Slots: slots, Token: apiToken, RunsCommands: inSandbox(),
+			ID: id, Addrs: addrs, ExecutionLogPath: filepath.Join(c.dir, id+".executions.jsonl"), ActivityLogPath: filepath.Join(c.dir, id+".notes.jsonl"),
+			FencedResourceAddr: loopback(resource), Slots: slots, Token: apiToken, RunsCommands: inSandbox(),
 		},
 	}
 	if s := c.net.namespaces; s != nil {
 		if err := s.add(id); err != nil {
 			return nil, err
 		}
-		w.netns = s.fds[id]
-		w.config.ResourceAddr = fmt.Sprintf("%s:%d", routerAddressFor(id), resource)
+		w.netns = s.namespaceByHost[id]
+		w.config.FencedResourceAddr = fmt.Sprintf("%s:%d", routerAddressFor(id), resource)
 	}
 	return w, nil
 }
@@ -343,7 +343,7 @@ func (a *agentProcess) start() error {
 	if err != nil {
 		return err
 	}
-	p, err := spawn(a.netns, a.config.ID, a.logFile, []string{roleEnv + "=agent", agentEnv + "=" + string(text)}, os.Args[0])
+	p, err := spawn(a.netns, a.config.ID, a.logFile, []string{roleEnv + "=agent", agentConfigEnv + "=" + string(text)}, os.Args[0])
 	if err != nil {
 		return err
 	}
@@ -363,7 +363,7 @@ func (a *agentProcess) process() *process {
 func (a *agentProcess) pause() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.pauses = append(a.pauses, timeRange{from: monotonicNow()})
+	a.pausedIntervals = append(a.pausedIntervals, monotonicRange{from: monotonicNow()})
 	a.proc.pause()
 }
 
@@ -371,5 +371,5 @@ func (a *agentProcess) resume() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.proc.resume()
-	a.pauses[len(a.pauses)-1].to = monotonicNow()
+	a.pausedIntervals[len(a.pausedIntervals)-1].to = monotonicNow()
 }

@@ -17,9 +17,9 @@ func newAgentWorkloads(load *jobWorkload, workers []*agentProcess, f *violationL
 	}
 	h := &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 8, DialContext: (&net.Dialer{Timeout: 2 * time.Second}).DialContext}}
 	return agentWorkloads{
-		calls:   &callWorkload{jobs: load, http: h, agents: agents},
-		outputs: &outputWorkload{jobs: load, violations: f},
-		twins:   &twinWorkload{jobs: load, agents: agents, perWriterCounters: map[[2]string]*counterBounds{}, sharedCounters: map[[2]string]*counterBounds{}},
+		callWorkload:   &callWorkload{jobWorkload: load, http: h, agentIDs: agents},
+		outputWorkload: &outputWorkload{jobWorkload: load, violations: f},
+		twinWorkload:   &twinWorkload{jobWorkload: load, agentIDs: agents, perWriterCounters: map[[2]string]*counterBounds{}, sharedCounters: map[[2]string]*counterBounds{}},
 	}
 }
 
@@ -27,27 +27,27 @@ func newAgentWorkloads(load *jobWorkload, workers []*agentProcess, f *violationL
 // until streamCtx ends.
 func (ha *harness) startAgentWorkloads(ctx, streamCtx context.Context, all *sync.WaitGroup) {
 	for workerID := range uint64(5) {
-		all.Go(func() { ha.calls.run(ctx, ha.seed, workerID) })
+		all.Go(func() { ha.callWorkload.run(ctx, ha.seed, workerID) })
 	}
 	for workerID := range uint64(3) {
-		all.Go(func() { ha.twins.run(ctx, ha.seed, workerID) })
+		all.Go(func() { ha.twinWorkload.run(ctx, ha.seed, workerID) })
 	}
-	all.Go(func() { ha.outputs.submit(ctx, streamCtx, ha.seed) })
+	all.Go(func() { ha.outputWorkload.submitAndFollowLoop(ctx, streamCtx, ha.seed) })
 }
 
 // streamEndTimeout is how long streams may take to end after their jobs.
-const streamTimeout = 30 * time.Second
+const streamEndTimeout = 30 * time.Second
 
 // settleAgentWorkloads waits until all streams have ended, and all agents are as desired.
 func (ha *harness) settleAgentWorkloads(ctx context.Context) {
 	done := make(chan struct{})
 	go func() {
-		ha.outputs.streamReaders.Wait()
+		ha.outputWorkload.streamReaders.Wait()
 		close(done)
 	}()
 	select {
 	case <-done:
-	case <-time.After(streamTimeout): // whoever still reads says so when it is ended
+	case <-time.After(streamEndTimeout): // whoever still reads says so when it is ended
 	case <-ctx.Done():
 	}
 	if ha.mode == "failover" {
@@ -74,7 +74,7 @@ func (ha *harness) checkAgentWorkloads(ctx context.Context) {
 	for _, w := range ha.agents {
 		live[w.process().pid()] = true
 	}
-	answers := checkCalls(ha.calls.calls, activity, live, ha.violations)
-	ha.logf("%d calls with %d answers; %d streams, %d KiB read and %d KiB missing", len(ha.calls.calls), answers, ha.outputs.streams, ha.outputs.bytesRead>>10, ha.outputs.bytesMissing>>10)
+	answers := checkCalls(ha.callWorkload.callRecords, activity, live, ha.violations)
+	ha.logf("%d calls with %d answers; %d streams, %d KiB read and %d KiB missing", len(ha.callWorkload.callRecords), answers, ha.outputWorkload.finishedStreamCount, ha.outputWorkload.bytesRead>>10, ha.outputWorkload.bytesMissing>>10)
 	ha.checkTwins(ctx, activity)
 }

@@ -23,22 +23,22 @@ import (
 
 // callWorkload has agents answer calls, and remembers what came of each.
 type callWorkload struct {
-	jobs   *jobWorkload
-	http   *http.Client
-	agents []string
+	jobWorkload *jobWorkload
+	http        *http.Client
+	agentIDs    []string
 
-	mu    sync.Mutex
-	calls []*callRecord
+	mu          sync.Mutex
+	callRecords []*callRecord
 }
 
 // callRecord is a call and what came of it.
 type callRecord struct {
 	token string
 	// targetAgentID is empty if any one agent may reply, or if broadcast is set.
-	agent     string
-	broadcast bool
-	opts      client.CallOptions
-	wantParts int
+	targetAgentID string
+	broadcast     bool
+	opts          client.CallOptions
+	wantPartCount int
 
 	elapsed time.Duration
 	answers []api.CallAnswer
@@ -55,23 +55,23 @@ const callTimeout = 12 * time.Second
 // run makes one call after the other until ctx ends.
 func (w *callWorkload) run(ctx context.Context, seed, workerID uint64) {
 	r := rand.New(rand.NewPCG(seed, 9000+workerID))
-	c := w.jobs.client(r)
+	c := w.jobWorkload.newShuffledClient(r)
 	for n := 0; ctxutil.Sleep(ctx, time.Duration(40+r.IntN(80))*time.Millisecond); n++ {
 		if n%50 == 49 {
-			c = w.jobs.client(r)
+			c = w.jobWorkload.newShuffledClient(r)
 		}
 		x := w.randomCall(r, fmt.Sprintf("%d-%d", workerID, n))
-		q := callPayload{Token: x.token, Parts: x.wantParts}
+		q := callPayload{Token: x.token, PartCount: x.wantPartCount}
 		limit := callTimeout
 		switch k := r.IntN(20); {
 		case k == 0: // the caller leaves, and the handler would go on for ever
-			q.Steps, x.opts.Timeout, limit = 1<<30, 24*time.Hour, 300*time.Millisecond
-		case k < 6, k < 12 && x.agent == "" && !x.broadcast:
-			q.Steps = r.IntN(30)
+			q.SleepSteps, x.opts.Timeout, limit = 1<<30, 24*time.Hour, 300*time.Millisecond
+		case k < 6, k < 12 && x.targetAgentID == "" && !x.broadcast:
+			q.SleepSteps = r.IntN(30)
 		}
 		roundCtx, cancel := context.WithTimeout(ctx, limit)
 		start := time.Now()
-		if x.agent != "" && x.wantParts == 0 && r.IntN(2) == 0 {
+		if x.targetAgentID != "" && x.wantPartCount == 0 && r.IntN(2) == 0 {
 			w.callPlain(roundCtx, r, x, q)
 		} else {
 			w.callStreaming(roundCtx, c, x, q)
@@ -79,7 +79,7 @@ func (w *callWorkload) run(ctx context.Context, seed, workerID uint64) {
 		x.elapsed = time.Since(start)
 		cancel()
 		w.mu.Lock()
-		w.calls = append(w.calls, x)
+		w.callRecords = append(w.callRecords, x)
 		w.mu.Unlock()
 	}
 }
@@ -89,14 +89,14 @@ func (w *callWorkload) randomCall(r *rand.Rand, token string) *callRecord {
 	x := &callRecord{token: token, opts: client.CallOptions{Timeout: time.Duration(300+r.IntN(1500)) * time.Millisecond}}
 	switch r.IntN(5) {
 	case 0, 1:
-		x.agent = w.agents[r.IntN(len(w.agents))]
-		x.opts.Agent = x.agent
+		x.targetAgentID = w.agentIDs[r.IntN(len(w.agentIDs))]
+		x.opts.Agent = x.targetAgentID
 	case 2:
 		x.broadcast, x.opts.Target, x.opts.Enough = true, "all", r.IntN(2)
 	default:
 	}
 	if r.IntN(3) == 0 {
-		x.wantParts = 1 + r.IntN(20)
+		x.wantPartCount = 1 + r.IntN(20)
 	}
 	if r.IntN(4) == 0 {
 		x.opts.IdleTimeout = 250 * time.Millisecond
@@ -135,7 +135,7 @@ func (w *callWorkload) callPlain(ctx context.Context, r *rand.Rand, x *callRecor
 	if err != nil {
 		panic(err)
 	}
-	url := w.jobs.addrs[r.IntN(len(w.jobs.addrs))] + "/v1/agents/" + x.agent + "/call/" + callJobType + "?timeout=" + strconv.FormatInt(x.opts.Timeout.Milliseconds(), 10) + "ms"
+	url := w.jobWorkload.addrs[r.IntN(len(w.jobWorkload.addrs))] + "/v1/agents/" + x.targetAgentID + "/call/" + callJobType + "?timeout=" + strconv.FormatInt(x.opts.Timeout.Milliseconds(), 10) + "ms"
 	x.opts.IdleTimeout = 0
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, url, bytes.NewReader(body))
 	if err != nil {
@@ -156,7 +156,7 @@ func (w *callWorkload) callPlain(ctx context.Context, r *rand.Rand, x *callRecor
 		return
 	}
 	if resp.StatusCode == http.StatusOK {
-		x.answers = []api.CallAnswer{{Agent: x.agent, Outcome: job.Completed.String(), Result: text}}
+		x.answers = []api.CallAnswer{{Agent: x.targetAgentID, Outcome: job.Completed.String(), Result: text}}
 		x.end = &api.CallEnd{Reason: "answered", CalledAgentCount: 1}
 		return
 	}

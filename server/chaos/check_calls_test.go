@@ -19,7 +19,7 @@ func asClientError(err error) (*client.Error, bool) { return errors.AsType[*clie
 
 // callExecutions is what the agents say they did of one call.
 type callExecutions struct {
-	started, finished map[string]int
+	startCountByAgent, finishCountByAgent map[string]int
 	// unfinishedByPID are the processes that have not ended it.
 	unfinishedByPID map[int]string
 }
@@ -34,14 +34,14 @@ func checkCalls(all []*callRecord, activity []activityRecord, live map[int]bool,
 		}
 		x := executions[n.Token]
 		if x == nil {
-			x = &callExecutions{started: map[string]int{}, finished: map[string]int{}, unfinishedByPID: map[int]string{}}
+			x = &callExecutions{startCountByAgent: map[string]int{}, finishCountByAgent: map[string]int{}, unfinishedByPID: map[int]string{}}
 			executions[n.Token] = x
 		}
 		if n.Kind == "begin" {
-			x.started[n.Agent]++
+			x.startCountByAgent[n.Agent]++
 			x.unfinishedByPID[n.PID] = n.Agent
 		} else {
-			x.finished[n.Agent]++
+			x.finishCountByAgent[n.Agent]++
 			delete(x.unfinishedByPID, n.PID)
 		}
 	}
@@ -52,7 +52,7 @@ func checkCalls(all []*callRecord, activity []activityRecord, live map[int]bool,
 			d = &callExecutions{}
 		}
 		for _, problem := range slices.Concat(x.executionProblems(d, live), x.answerProblems(d), x.endProblems()) {
-			f.add(17, "call %s (agent %q, all %t, %+v, took %s): %s", x.token, x.agent, x.broadcast, x.opts, x.elapsed, problem)
+			f.add(17, "call %s (agent %q, all %t, %+v, took %s): %s", x.token, x.targetAgentID, x.broadcast, x.opts, x.elapsed, problem)
 		}
 	}
 	return answers
@@ -61,17 +61,17 @@ func checkCalls(all []*callRecord, activity []activityRecord, live map[int]bool,
 // executionProblems says what of the handlers' work was not asked for.
 func (r *callRecord) executionProblems(d *callExecutions, live map[int]bool) (problems []string) {
 	started := 0
-	for agent, n := range d.started {
+	for agent, n := range d.startCountByAgent {
 		started += n
-		if n > 1 || r.agent != "" && agent != r.agent {
+		if n > 1 || r.targetAgentID != "" && agent != r.targetAgentID {
 			problems = append(problems, fmt.Sprintf("agent %s has begun it %d times", agent, n))
 		}
 	}
 	if started > 1 && !r.broadcast {
-		problems = append(problems, fmt.Sprintf("%d agents have begun it: %v", started, d.started))
+		problems = append(problems, fmt.Sprintf("%d agents have begun it: %v", started, d.startCountByAgent))
 	}
 	if started > 0 && slices.Contains(undeliveredCodes, r.errorCode) {
-		problems = append(problems, fmt.Sprintf("it was refused with %s, and %v have begun it", r.errorCode, d.started))
+		problems = append(problems, fmt.Sprintf("it was refused with %s, and %v have begun it", r.errorCode, d.startCountByAgent))
 	}
 	for run, agent := range d.unfinishedByPID {
 		if live[run] {
@@ -85,18 +85,18 @@ func (r *callRecord) executionProblems(d *callExecutions, live map[int]bool) (pr
 func (r *callRecord) answerProblems(d *callExecutions) (problems []string) {
 	parts := map[string]int{}
 	for _, s := range r.receivedParts {
-		if parts[s.Agent]++; s.Token != r.token || s.N != parts[s.Agent] {
+		if parts[s.Agent]++; s.Token != r.token || s.PartNumber != parts[s.Agent] {
 			problems = append(problems, fmt.Sprintf("part %d of %s is %+v", parts[s.Agent], s.Agent, s))
 		}
 	}
 	received := map[string]bool{}
 	for _, a := range r.answers {
-		if received[a.Agent] || r.agent != "" && a.Agent != r.agent {
+		if received[a.Agent] || r.targetAgentID != "" && a.Agent != r.targetAgentID {
 			problems = append(problems, fmt.Sprintf("agent %s has answered, once more or unasked", a.Agent))
 		}
 		received[a.Agent] = true
 		if a.Outcome != job.Completed.String() {
-			if a.Error != nil && slices.Contains(undeliveredCodes, a.Error.Kind) && d.started[a.Agent] > 0 {
+			if a.Error != nil && slices.Contains(undeliveredCodes, a.Error.Kind) && d.startCountByAgent[a.Agent] > 0 {
 				problems = append(problems, fmt.Sprintf("agent %s is said not to have got it (%s), and has begun it", a.Agent, a.Error.Kind))
 			}
 			continue
@@ -105,8 +105,8 @@ func (r *callRecord) answerProblems(d *callExecutions) (problems []string) {
 		if err := json.Unmarshal(a.Result, &s); err != nil || s != (callPart{Token: r.token, Agent: a.Agent}) {
 			problems = append(problems, fmt.Sprintf("the answer of %s is %s", a.Agent, a.Result))
 		}
-		if d.finished[a.Agent] != 1 || parts[a.Agent] != r.wantParts {
-			problems = append(problems, fmt.Sprintf("agent %s has completed it with %d of %d parts, and ended it %d times", a.Agent, parts[a.Agent], r.wantParts, d.finished[a.Agent]))
+		if d.finishCountByAgent[a.Agent] != 1 || parts[a.Agent] != r.wantPartCount {
+			problems = append(problems, fmt.Sprintf("agent %s has completed it with %d of %d parts, and ended it %d times", a.Agent, parts[a.Agent], r.wantPartCount, d.finishCountByAgent[a.Agent]))
 		}
 	}
 	return problems

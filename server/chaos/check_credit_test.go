@@ -16,17 +16,17 @@ import (
 
 // creditRecoveryTimeout is how long after the last job an agent may be short of credit: what is in
 // doubt needs a heartbeat or two.
-const creditTimeout = 20 * time.Second
+const creditRecoveryTimeout = 20 * time.Second
 
 // checkCredit looks at what the leader counts for the agents when nothing is left to do:
 // each has all of its slots, and no node has found that it had counted wrong.
 func (ha *harness) checkCredit(ctx context.Context) {
 	shortfall := "no agents could be listed"
-	for end := time.Now().Add(creditTimeout); shortfall != "" && time.Now().Before(end) && ctx.Err() == nil; ctxutil.Sleep(ctx, 200*time.Millisecond) {
+	for end := time.Now().Add(creditRecoveryTimeout); shortfall != "" && time.Now().Before(end) && ctx.Err() == nil; ctxutil.Sleep(ctx, 200*time.Millisecond) {
 		shortfall = ha.creditShortfall(ctx)
 	}
 	if shortfall != "" {
-		ha.violations.add(11, "%s after the last job: %s", creditTimeout, shortfall)
+		ha.violations.add(11, "%s after the last job: %s", creditRecoveryTimeout, shortfall)
 	}
 	// Not the metric: leaders are killed all the time, and it with them.
 	for _, n := range ha.nodes {

@@ -16,10 +16,10 @@ import (
 )
 
 // allWorkFinishTimeout is how long all jobs may take to end once nothing is broken any more.
-const drainTimeout = 3 * time.Minute
+const allWorkFinishTimeout = 3 * time.Minute
 
 // noJobStartWindow is for how long nothing begins after drain: rows are compared meanwhile.
-const quietPeriod = time.Minute
+const noJobStartWindow = time.Minute
 
 // activeStates are the states of a job that has not ended.
 var activeStates = []job.State{job.Scheduled, job.Pending, job.Dispatched, job.Running}
@@ -28,13 +28,13 @@ var activeStates = []job.State{job.Scheduled, job.Pending, job.Dispatched, job.R
 func (ha *harness) waitForJobs(ctx context.Context) time.Duration {
 	start := time.Now()
 	var left []*job.Job
-	limited, cancel := context.WithTimeout(ctx, drainTimeout)
+	limited, cancel := context.WithTimeout(ctx, allWorkFinishTimeout)
 	defer cancel()
-	for time.Since(start) < drainTimeout && ctx.Err() == nil {
+	for time.Since(start) < allWorkFinishTimeout && ctx.Err() == nil {
 		var err error
 		left, err = ha.listJobs(limited, ha.nodes[0], client.Filter{Types: []string{"work", tickJobType, "exec", concurrencyLimitedType, rateLimitedType, outputJobType}, States: activeStates})
 		left = slices.DeleteFunc(left, func(j *job.Job) bool {
-			return j.State == job.Scheduled && j.ReadyAt > job.TimeOf(time.Now().Add(quietPeriod)) && isInForwardJump(ha.clockJumps, j.ReadyAt)
+			return j.State == job.Scheduled && j.ReadyAt > job.TimeOf(time.Now().Add(noJobStartWindow)) && isInForwardJump(ha.clockJumps, j.ReadyAt)
 		})
 		if err == nil && len(left) == 0 {
 			return time.Since(start)
@@ -42,10 +42,10 @@ func (ha *harness) waitForJobs(ctx context.Context) time.Duration {
 		ctxutil.Sleep(ctx, 200*time.Millisecond)
 	}
 	for _, j := range left {
-		ha.violations.add(2, "job %d (%s) is still %s after %s", j.ID, j.Metadata, j.State, drainTimeout)
+		ha.violations.add(2, "job %d (%s) is still %s after %s", j.ID, j.Metadata, j.State, allWorkFinishTimeout)
 	}
 	if len(left) == 0 && ctx.Err() == nil {
-		ha.violations.add(2, "the jobs could not be listed for %s", drainTimeout)
+		ha.violations.add(2, "the jobs could not be listed for %s", allWorkFinishTimeout)
 	}
 	return time.Since(start)
 }
@@ -63,20 +63,20 @@ func (ha *harness) listJobs(ctx context.Context, n *node, f client.Filter) ([]*j
 	return out, nil
 }
 
-// submissions is what was asked for, by token.
-type submissions struct {
-	acked   map[string]job.ID
-	unknown map[string]bool
+// submissionOutcomes is what was asked for, by token.
+type submissionOutcomes struct {
+	ackedIDsByToken      map[string]job.ID
+	unknownOutcomeTokens map[string]bool
 }
 
 // checkAckedJobsExist compares what was acknowledged with what a node has: invariant 1.
-func checkJobs(node string, s submissions, jobs []*job.Job, f *violationLog) {
+func checkAckedJobsExist(node string, s submissionOutcomes, jobs []*job.Job, f *violationLog) {
 	has := map[string][]job.ID{}
 	for _, j := range jobs {
 		token := tokenOf(j)
 		has[token] = append(has[token], j.ID)
 	}
-	for token, id := range s.acked {
+	for token, id := range s.ackedIDsByToken {
 		switch ids := has[token]; {
 		case len(ids) == 0:
 			f.add(1, "%s does not have job %d (%s), which was acknowledged", node, id, token)
@@ -86,13 +86,13 @@ func checkJobs(node string, s submissions, jobs []*job.Job, f *violationLog) {
 			f.add(1, "%s has job %d for %s, which was acknowledged as %d", node, ids[0], token, id)
 		}
 	}
-	for token := range s.unknown {
+	for token := range s.unknownOutcomeTokens {
 		if ids := has[token]; len(ids) > 1 {
 			f.add(1, "%s has the jobs %v for one submission with an unknown outcome (%s)", node, ids, token)
 		}
 	}
 	for token, ids := range has {
-		if _, ok := s.acked[token]; !ok && !s.unknown[token] {
+		if _, ok := s.ackedIDsByToken[token]; !ok && !s.unknownOutcomeTokens[token] {
 			f.add(1, "%s has job %d, which nobody submitted", node, ids[0])
 		}
 	}
@@ -162,22 +162,22 @@ func checkResults(jobs []*job.Job, res map[int64][]uint64, f *violationLog) {
 
 func ignoresCancel(j *job.Job) bool {
 	var w workPayload
-	return json.Unmarshal(j.Payload, &w) == nil && w.Kind == kindIgnoresCancel
+	return json.Unmarshal(j.Payload, &w) == nil && w.Behavior == kindIgnoresCancel
 }
 
 // jobLifecycle is what the feed says of one job, replayed.
 type jobLifecycle struct {
-	fence     job.Fence // of the open attempt, 0 for none
-	lastFence job.Fence
-	ended     bool
-	submitted bool
-	deleted   bool
+	openAttemptFence job.Fence // of the open attempt, 0 for none
+	lastFence        job.Fence
+	ended            bool
+	submitted        bool
+	deleted          bool
 }
 
 // dispatchRecord is an attempt as the feed has it.
 type dispatchRecord struct {
-	agent string
-	at    time.Time
+	agent        string
+	dispatchedAt time.Time
 }
 
 // attemptKey is one attempt of a job.
@@ -188,7 +188,7 @@ type attemptKey struct {
 
 // checkJobLifecycles replays all events: leases don't overlap, fences rise, one end per life
 // of a job. It returns all dispatches.
-func checkFeed(events []job.Event, f *violationLog) map[attemptKey]dispatchRecord {
+func checkJobLifecycles(events []job.Event, f *violationLog) map[attemptKey]dispatchRecord {
 	lifecycles := map[job.ID]*jobLifecycle{}
 	dispatches := map[attemptKey]dispatchRecord{}
 	for _, ev := range events {
@@ -236,31 +236,31 @@ func (l *jobLifecycle) apply(ev job.Event) string {
 		switch {
 		case l.ended:
 			return "it has ended"
-		case l.fence != 0:
-			return fmt.Sprintf("attempt %d still has the lease", l.fence)
+		case l.openAttemptFence != 0:
+			return fmt.Sprintf("attempt %d still has the lease", l.openAttemptFence)
 		case ev.Fence <= l.lastFence:
 			return fmt.Sprintf("fence %d does not rise above %d", ev.Fence, l.lastFence)
 		}
-		l.fence, l.lastFence = ev.Fence, ev.Fence
+		l.openAttemptFence, l.lastFence = ev.Fence, ev.Fence
 	case job.JobStarted, job.JobProgressed, job.JobCancelRequested:
-		if l.fence == 0 || ev.Fence != l.fence {
-			return fmt.Sprintf("fence %d, but the open attempt is %d", ev.Fence, l.fence)
+		if l.openAttemptFence == 0 || ev.Fence != l.openAttemptFence {
+			return fmt.Sprintf("fence %d, but the open attempt is %d", ev.Fence, l.openAttemptFence)
 		}
 	case job.JobLost, job.JobRevoked, job.JobRetrying, job.JobSnoozed:
-		if l.fence == 0 || ev.Fence != l.fence {
-			return fmt.Sprintf("fence %d, but the open attempt is %d", ev.Fence, l.fence)
+		if l.openAttemptFence == 0 || ev.Fence != l.openAttemptFence {
+			return fmt.Sprintf("fence %d, but the open attempt is %d", ev.Fence, l.openAttemptFence)
 		}
-		l.fence = 0
+		l.openAttemptFence = 0
 	case job.JobCompleted, job.JobFailed, job.JobTimedOut, job.JobCancelled, job.JobExpired:
 		if l.ended {
 			return "it has ended before"
 		}
-		if l.fence != 0 && ev.Fence != l.fence {
-			return fmt.Sprintf("fence %d, but the open attempt is %d", ev.Fence, l.fence)
+		if l.openAttemptFence != 0 && ev.Fence != l.openAttemptFence {
+			return fmt.Sprintf("fence %d, but the open attempt is %d", ev.Fence, l.openAttemptFence)
 		}
-		l.ended, l.fence = true, 0
+		l.ended, l.openAttemptFence = true, 0
 	case job.JobRetried, job.JobRedriven:
-		if l.fence != 0 {
+		if l.openAttemptFence != 0 {
 			return "an attempt is open"
 		}
 		l.ended = false
@@ -297,19 +297,19 @@ func checkFeedsMatch(name string, got, want []job.Event, f *violationLog) {
 
 // execution is what one process did of one attempt.
 type execution struct {
-	key          attemptKey
-	agent        string
-	pid          int
-	startedAt    int64
-	lastActiveAt int64 // the last sign of work
-	steps        []int64
+	key           attemptKey
+	agent         string
+	pid           int
+	startedAt     int64
+	lastActiveAt  int64 // the last sign of work
+	activityTimes []int64
 }
 
 // checkExecutions compares what the agents did with what was decided, and with each
 // other: nobody works on what another has. pauses are when an agent was stopped: it
 // cannot know that its lease is over until it goes on, so what it does in that
 // moment is the resource's to refuse.
-func checkExecutions(records []executionRecord, dispatches map[attemptKey]dispatchRecord, pauses map[string][]timeRange, f *violationLog) (executions, late int) {
+func checkExecutions(records []executionRecord, dispatches map[attemptKey]dispatchRecord, pauses map[string][]monotonicRange, f *violationLog) (executions, late int) {
 	type id struct {
 		attemptKey
 		run int
@@ -322,7 +322,7 @@ func checkExecutions(records []executionRecord, dispatches map[attemptKey]dispat
 			if x != nil {
 				f.add(3, "agent %s began attempt %d of job %d twice", s.Agent, s.Fence, s.Job)
 			}
-			x = &execution{key: k.attemptKey, agent: s.Agent, pid: s.PID, startedAt: s.At}
+			x = &execution{key: k.attemptKey, agent: s.Agent, pid: s.PID, startedAt: s.MonotonicNanos}
 			all[k] = x
 			if d, ok := dispatches[k.attemptKey]; !ok || d.agent != s.Agent {
 				f.add(3, "agent %s began attempt %d of job %d, which the log does not give it", s.Agent, s.Fence, s.Job)
@@ -331,9 +331,9 @@ func checkExecutions(records []executionRecord, dispatches map[attemptKey]dispat
 		if x == nil {
 			continue
 		}
-		x.lastActiveAt = max(x.lastActiveAt, s.At)
+		x.lastActiveAt = max(x.lastActiveAt, s.MonotonicNanos)
 		if s.Phase != "quit" { // a handler may notice its end as late as it likes
-			x.steps = append(x.steps, s.At)
+			x.activityTimes = append(x.activityTimes, s.MonotonicNanos)
 		}
 	}
 	byJob := map[int64][]*execution{}
@@ -350,7 +350,7 @@ func checkExecutions(records []executionRecord, dispatches map[attemptKey]dispat
 				if y.key.fence < x.key.fence && !wasPaused(pauses[y.agent], x.startedAt, y.startedAt) {
 					f.add(3, "agent %s began attempt %d of job %d after attempt %d had begun", y.agent, y.key.fence, y.key.job, x.key.fence)
 				}
-				for _, at := range x.steps {
+				for _, at := range x.activityTimes {
 					if at <= y.startedAt {
 						continue
 					}
@@ -368,13 +368,13 @@ func checkExecutions(records []executionRecord, dispatches map[attemptKey]dispat
 }
 
 // wasPaused reports whether an agent was stopped at some time in between.
-func wasPaused(pauses []timeRange, from, to int64) bool {
-	return slices.ContainsFunc(pauses, func(p timeRange) bool { return p.from < to && (p.to == 0 || p.to > from) })
+func wasPaused(pauses []monotonicRange, from, to int64) bool {
+	return slices.ContainsFunc(pauses, func(p monotonicRange) bool { return p.from < to && (p.to == 0 || p.to > from) })
 }
 
-// snapshot is what has been asked for up to now.
-func (jw *jobWorkload) snapshot() submissions {
+// copyOutcomes is what has been asked for up to now.
+func (jw *jobWorkload) copyOutcomes() submissionOutcomes {
 	jw.mu.Lock()
 	defer jw.mu.Unlock()
-	return submissions{acked: maps.Clone(jw.acked), unknown: maps.Clone(jw.unknownOutcomes)}
+	return submissionOutcomes{ackedIDsByToken: maps.Clone(jw.ackedIDsByToken), unknownOutcomeTokens: maps.Clone(jw.unknownOutcomeTokens)}
 }

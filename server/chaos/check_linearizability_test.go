@@ -34,7 +34,7 @@ var registerModel = porcupine.Model{
 		case opCancel, opRetry:
 			// A pending job can be cancelled, a cancelled one retried.
 			possible := s.cancelled == (o.Kind == opRetry)
-			if !o.Unknown && o.OK != possible {
+			if !o.OutcomeUnknown && o.Succeeded != possible {
 				return false, s
 			}
 			if possible {
@@ -49,10 +49,10 @@ var registerModel = porcupine.Model{
 		what := [...]string{"read", "cancel", "retry"}[o.Kind]
 		switch {
 		case o.Kind == opRead:
-			return fmt.Sprintf("read n%d → %s, revision %d", o.Node+1, o.State, o.Rev)
-		case o.Unknown:
+			return fmt.Sprintf("read n%d → %s, revision %d", o.NodeIndex+1, o.State, o.Rev)
+		case o.OutcomeUnknown:
 			return what + " → ?"
-		case o.OK:
+		case o.Succeeded:
 			return what + " → done"
 		default:
 			return what + " → refused"
@@ -70,7 +70,7 @@ func toPorcupineOps(ops []registerOp) []porcupine.Operation {
 	out := make([]porcupine.Operation, 0, len(ops))
 	for _, o := range ops {
 		end := o.ReturnedAt
-		if o.Unknown {
+		if o.OutcomeUnknown {
 			end = math.MaxInt64
 		}
 		out = append(out, porcupine.Operation{ClientId: o.Client, Input: o, Call: o.CalledAt, Return: end})
@@ -81,16 +81,16 @@ func toPorcupineOps(ops []registerOp) []porcupine.Operation {
 // checkLinearizable checks all histories. "Unknown" is a violation: nothing was proved.
 func checkLinearizable(all []*register, f *violationLog, dir string) {
 	for _, x := range all {
-		result, info := porcupine.CheckOperationsVerbose(registerModel, toPorcupineOps(x.ops), 30*time.Second)
+		result, info := porcupine.CheckOperationsVerbose(registerModel, toPorcupineOps(x.opHistory), 30*time.Second)
 		if result == porcupine.Ok {
 			continue
 		}
-		htmlFile := filepath.Join(dir, fmt.Sprintf("register-%d.html", x.id))
+		htmlFile := filepath.Join(dir, fmt.Sprintf("register-%d.html", x.jobID))
 		if out, err := os.Create(htmlFile); err == nil {
 			_ = porcupine.Visualize(registerModel, info, out)
 			_ = out.Close()
 		}
 		f.add(5, "the history of register %d with %d operations, %d of them open: the checker says %s (picture in %s)",
-			x.id, len(x.ops), x.unknownWrites, result, filepath.Base(htmlFile))
+			x.jobID, len(x.opHistory), x.unknownWriteCount, result, filepath.Base(htmlFile))
 	}
 }

@@ -18,7 +18,7 @@ func expectedLogLine(fence uint64, n int) string {
 }
 
 // logReaderCount is how many logs are read at once.
-const logReaders = 4
+const logReaderCount = 4
 
 // checkLogs reads the kept logs of the jobs that logged for long, and of every eighth
 // other, and compares them with what the agents say they logged: invariant 10.
@@ -26,14 +26,14 @@ func (ha *harness) checkLogs(ctx context.Context, jobs []*job.Job, records []exe
 	logged := map[attemptKey]int{}
 	for _, s := range records {
 		k := attemptKey{s.Job, s.Fence}
-		logged[k] = max(logged[k], s.Lines)
+		logged[k] = max(logged[k], s.LoggedLineCount)
 	}
 	c := newClient(client.Config{Addr: ha.nodes[0].httpAddr})
 	work := make(chan *job.Job)
 	var wg sync.WaitGroup
 	var mu sync.Mutex
 	attempts, lines := 0, 0
-	for range logReaders {
+	for range logReaderCount {
 		wg.Go(func() {
 			for j := range work {
 				for i := range j.Attempts {

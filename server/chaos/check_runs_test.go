@@ -20,7 +20,7 @@ func (ha *harness) waitForRuns(ctx context.Context) {
 	c := newClient(client.Config{Addr: ha.nodes[0].httpAddr})
 	var open []*api.Run
 	var last error
-	for start := time.Now(); time.Since(start) < drainTimeout && ctx.Err() == nil; ctxutil.Sleep(ctx, 200*time.Millisecond) {
+	for start := time.Now(); time.Since(start) < allWorkFinishTimeout && ctx.Err() == nil; ctxutil.Sleep(ctx, 200*time.Millisecond) {
 		open, last = nil, nil
 		for r, err := range c.Runs(ctx, client.RunListOptions{States: openRunStates, Linearizable: true, PageSize: 500}) {
 			if err != nil {
@@ -36,11 +36,11 @@ func (ha *harness) waitForRuns(ctx context.Context) {
 		}
 	}
 	if last != nil {
-		ha.violations.add(20, "the runs could not be listed for %s: %v", drainTimeout, last)
+		ha.violations.add(20, "the runs could not be listed for %s: %v", allWorkFinishTimeout, last)
 	}
 	for _, r := range open {
 		reason, err := c.ExplainRun(ctx, r.ID)
-		ha.violations.add(20, "run %d of %s is still %s after %s: %s %v", r.ID, r.Workflow, r.State, drainTimeout, strings.Join(reason, "; "), err)
+		ha.violations.add(20, "run %d of %s is still %s after %s: %s %v", r.ID, r.Workflow, r.State, allWorkFinishTimeout, strings.Join(reason, "; "), err)
 	}
 }
 
@@ -51,34 +51,34 @@ func (ha *harness) delayedByClockJump(ctx context.Context, r *api.Run) bool {
 		return false
 	}
 	late := func(at job.Time) bool {
-		return at > job.TimeOf(time.Now().Add(quietPeriod)) && isInForwardJump(ha.clockJumps, at)
+		return at > job.TimeOf(time.Now().Add(noJobStartWindow)) && isInForwardJump(ha.clockJumps, at)
 	}
-	ha.workflows.mu.Lock()
-	defer ha.workflows.mu.Unlock()
-	if ha.workflows.delayed == nil {
-		ha.workflows.delayed = map[string]bool{}
+	ha.workflowWorkload.mu.Lock()
+	defer ha.workflowWorkload.mu.Unlock()
+	if ha.workflowWorkload.delayedByClockJump == nil {
+		ha.workflowWorkload.delayedByClockJump = map[string]bool{}
 		jobs, err := ha.listJobs(ctx, ha.nodes[0], client.Filter{Types: []string{workflowJobType}, States: []job.State{job.Scheduled}})
 		if err != nil {
-			ha.workflows.delayed = nil
+			ha.workflowWorkload.delayedByClockJump = nil
 			return false
 		}
 		for _, j := range jobs {
 			var w stepPayload
 			if late(j.ReadyAt) && json.Unmarshal(j.Payload, &w) == nil {
-				ha.workflows.delayed[w.Token] = true
+				ha.workflowWorkload.delayedByClockJump[w.RunToken] = true
 			}
 		}
 	}
 	if slices.ContainsFunc(r.Steps, func(s job.RunStep) bool { return late(s.Until) }) {
-		ha.workflows.delayed[r.IdempotencyKey] = true
+		ha.workflowWorkload.delayedByClockJump[r.IdempotencyKey] = true
 	}
-	if ha.workflows.delayed[r.IdempotencyKey] && r.Key != "" {
-		ha.workflows.delayed[r.Workflow] = true
+	if ha.workflowWorkload.delayedByClockJump[r.IdempotencyKey] && r.Key != "" {
+		ha.workflowWorkload.delayedByClockJump[r.Workflow] = true
 	}
-	if r.Key != "" && ha.workflows.delayed[r.Workflow] {
-		ha.workflows.delayed[r.IdempotencyKey] = true
+	if r.Key != "" && ha.workflowWorkload.delayedByClockJump[r.Workflow] {
+		ha.workflowWorkload.delayedByClockJump[r.IdempotencyKey] = true
 	}
-	return ha.workflows.delayed[r.IdempotencyKey]
+	return ha.workflowWorkload.delayedByClockJump[r.IdempotencyKey]
 }
 
 var openRunStates = slices.DeleteFunc(slices.Clone(job.RunStates[:]), job.RunState.Ended)
@@ -112,17 +112,17 @@ func (ha *harness) checkRuns(ctx context.Context) {
 		ha.violations.add(21, "%v", err)
 		return
 	}
-	ha.workflows.mu.Lock()
-	defer ha.workflows.mu.Unlock()
-	outcomes := jobsByRun(jobs, ha.workflows.delayed, ha.violations)
+	ha.workflowWorkload.mu.Lock()
+	defer ha.workflowWorkload.mu.Unlock()
+	outcomes := jobsByRun(jobs, ha.workflowWorkload.delayedByClockJump, ha.violations)
 	ended := map[job.RunState]int{}
-	for _, x := range ha.workflows.runs {
+	for _, x := range ha.workflowWorkload.runs {
 		list := has[x.input.Token]
 		if delete(has, x.input.Token); len(list) != 1 || list[0].ID != x.id {
 			ha.violations.add(22, "there are %d runs with the key %s, which was answered with run %d", len(list), x.input.Token, x.id)
 			continue
 		}
-		if ha.workflows.delayed[x.input.Token] {
+		if ha.workflowWorkload.delayedByClockJump[x.input.Token] {
 			continue // it still waits
 		}
 		ended[list[0].State]++
@@ -133,7 +133,7 @@ func (ha *harness) checkRuns(ctx context.Context) {
 	for key := range has {
 		ha.violations.add(22, "there is a run with the key %q, for which nobody has asked", key)
 	}
-	ha.logf("%d runs of %d workflows with %d jobs: %d completed, %d failed, %d cancelled", len(ha.workflows.runs), len(ha.workflows.cases), len(jobs),
+	ha.logf("%d runs of %d workflows with %d jobs: %d completed, %d failed, %d cancelled", len(ha.workflowWorkload.runs), len(ha.workflowWorkload.cases), len(jobs),
 		ended[job.RunCompleted], ended[job.RunFailed], ended[job.RunCancelled])
 }
 
@@ -147,18 +147,18 @@ func jobsByRun(jobs []*job.Job, late map[string]bool, f *violationLog) map[strin
 			f.add(21, "job %d has the payload %s, and is of no run", j.ID, j.Payload)
 			continue
 		}
-		x := outcomes[w.Token]
+		x := outcomes[w.RunToken]
 		switch {
 		case j.State == job.Completed && strings.HasPrefix(w.StepLabel, "~"):
-			x.compensated = append(x.compensated, w.StepLabel)
+			x.compensationSteps = append(x.compensationSteps, w.StepLabel)
 		case j.State == job.Completed:
-			x.completed = append(x.completed, w.StepLabel)
+			x.completedSteps = append(x.completedSteps, w.StepLabel)
 		case j.State == job.Failed:
-			x.failed = append(x.failed, w.StepLabel)
-		case !j.State.Terminal() && !late[w.Token]:
-			f.add(21, "job %d, which does %s of run %s, is %s after the end of the run", j.ID, w.StepLabel, w.Token, j.State)
+			x.failedSteps = append(x.failedSteps, w.StepLabel)
+		case !j.State.Terminal() && !late[w.RunToken]:
+			f.add(21, "job %d, which does %s of run %s, is %s after the end of the run", j.ID, w.StepLabel, w.RunToken, j.State)
 		}
-		outcomes[w.Token] = x
+		outcomes[w.RunToken] = x
 	}
 	return outcomes
 }
@@ -170,13 +170,13 @@ func checkRun(x *workflowRun, id job.ID, seen runOutcome, f *violationLog) {
 	if seen.state != want.state || want.output != "" && seen.output != want.output {
 		f.add(20, "run %d of %s with %+v is %s with the output %s; it should be %s with %s", id, x.name, x.input, seen.state, seen.output, want.state, want.output)
 	}
-	for _, list := range [][]string{seen.completed, seen.failed, want.completed, want.failed} {
+	for _, list := range [][]string{seen.completedSteps, seen.failedSteps, want.completedSteps, want.failedSteps} {
 		slices.Sort(list)
 	}
-	if !slices.Equal(seen.completed, want.completed) || !slices.Equal(seen.failed, want.failed) {
-		f.add(21, "run %d of %s with %+v has done %v, and %v failed; it should be %v and %v", id, x.name, x.input, seen.completed, seen.failed, want.completed, want.failed)
+	if !slices.Equal(seen.completedSteps, want.completedSteps) || !slices.Equal(seen.failedSteps, want.failedSteps) {
+		f.add(21, "run %d of %s with %+v has done %v, and %v failed; it should be %v and %v", id, x.name, x.input, seen.completedSteps, seen.failedSteps, want.completedSteps, want.failedSteps)
 	}
-	if !slices.Equal(seen.compensated, want.compensated) {
-		f.add(21, "run %d of %s with %+v has undone %v; it should be %v", id, x.name, x.input, seen.compensated, want.compensated)
+	if !slices.Equal(seen.compensationSteps, want.compensationSteps) {
+		f.add(21, "run %d of %s with %+v has undone %v; it should be %v", id, x.name, x.input, seen.compensationSteps, want.compensationSteps)
 	}
 }

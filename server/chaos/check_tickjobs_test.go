@@ -10,9 +10,9 @@ import (
 
 // scheduledJob says which tick of which schedule made a job, by the feed.
 type scheduledJob struct {
-	schedule string
-	planned  job.Time // zero for a job by hand
-	deleted  bool
+	schedule  string
+	plannedAt job.Time // zero for a job by hand
+	deleted   bool
 }
 
 // tickToken is what the agent says in the result of such a job, from what it was told.
@@ -28,8 +28,8 @@ func checkTickJobs(node string, jobs []*job.Job, scheduledJobs map[job.ID]*sched
 		switch {
 		case m == nil:
 			f.add(8, "%s has job %d of schedule %s (%s), of which the feed says nothing", node, j.ID, j.Schedule, j.Tick)
-		case m.schedule != j.Schedule || m.planned != j.Tick:
-			f.add(8, "%s has job %d of schedule %s (%s), and by the feed it is of %s (%s)", node, j.ID, j.Schedule, j.Tick, m.schedule, m.planned)
+		case m.schedule != j.Schedule || m.plannedAt != j.Tick:
+			f.add(8, "%s has job %d of schedule %s (%s), and by the feed it is of %s (%s)", node, j.ID, j.Schedule, j.Tick, m.schedule, m.plannedAt)
 		case j.State == job.Completed:
 			var o workResult
 			if err := json.Unmarshal(j.Result, &o); err != nil || o.Token != tickToken(j.Schedule, j.Tick) {
@@ -39,7 +39,7 @@ func checkTickJobs(node string, jobs []*job.Job, scheduledJobs map[job.ID]*sched
 	}
 	for id, m := range scheduledJobs {
 		if !has[id] && !m.deleted {
-			f.add(8, "%s does not have job %d of schedule %s (%s)", node, id, m.schedule, m.planned)
+			f.add(8, "%s does not have job %d of schedule %s (%s)", node, id, m.schedule, m.plannedAt)
 		}
 	}
 }

@@ -18,25 +18,25 @@ const maxUndecidedAge = 5 * job.Second
 // tickEvent is what an event says of planned times: the first and the last one, and
 // how many there are.
 type tickEvent struct {
-	action      job.TickAction
-	from, to    job.Time
-	count       int64
-	atLeast     bool // nobody counted further
-	job         job.ID
-	at          job.Time
-	logIndex    uint64 // of the log
-	description string
+	action                        job.TickAction
+	firstPlannedAt, lastPlannedAt job.Time
+	tickCount                     int64
+	countIsLowerBound             bool // nobody counted further
+	job                           job.ID
+	recordedAt                    job.Time
+	logIndex                      uint64 // of the log
+	description                   string
 }
 
 var tickDetailPattern = regexp.MustCompile(`^(\w+) (\S+?)(?: to (\S+?))?(?:, (at least )?(\d+) ticks?)?(?:: .*)?$`)
 
 // parseTickEvent parses the detail of a schedule event. firstPlannedAt is zero for a manual run.
 func parseTickEvent(ev job.Event) (t tickEvent, err error) {
-	t = tickEvent{count: 1, job: ev.Job, at: ev.Time, logIndex: ev.ID.Index, description: fmt.Sprintf("event %s %s (%s)", ev.ID, ev.Type, ev.Detail)}
+	t = tickEvent{tickCount: 1, job: ev.Job, recordedAt: ev.Time, logIndex: ev.ID.Index, description: fmt.Sprintf("event %s %s (%s)", ev.ID, ev.Type, ev.Detail)}
 	if ev.Type == job.ScheduleFired {
 		t.action = job.TickFired
-		err = t.from.UnmarshalText([]byte(ev.Detail))
-		t.to = t.from
+		err = t.firstPlannedAt.UnmarshalText([]byte(ev.Detail))
+		t.lastPlannedAt = t.firstPlannedAt
 		return t, err
 	}
 	m := tickDetailPattern.FindStringSubmatch(ev.Detail)
@@ -46,16 +46,16 @@ func parseTickEvent(ev job.Event) (t tickEvent, err error) {
 	if err := t.action.UnmarshalText([]byte(m[1])); err != nil {
 		return t, err
 	}
-	if err := t.from.UnmarshalText([]byte(m[2])); err != nil {
+	if err := t.firstPlannedAt.UnmarshalText([]byte(m[2])); err != nil {
 		return t, err
 	}
-	if t.to = t.from; m[3] != "" {
-		if err := t.to.UnmarshalText([]byte(m[3])); err != nil {
+	if t.lastPlannedAt = t.firstPlannedAt; m[3] != "" {
+		if err := t.lastPlannedAt.UnmarshalText([]byte(m[3])); err != nil {
 			return t, err
 		}
 	}
-	if t.atLeast = m[4] != ""; m[5] != "" {
-		t.count, err = strconv.ParseInt(m[5], 10, 64)
+	if t.countIsLowerBound = m[4] != ""; m[5] != "" {
+		t.tickCount, err = strconv.ParseInt(m[5], 10, 64)
 	}
 	return t, err
 }
@@ -64,23 +64,23 @@ func parseTickEvent(ev job.Event) (t tickEvent, err error) {
 type tickReplay struct {
 	schedule        *scheduleInstance
 	reportViolation func(format string, args ...any)
-	clockSlack      func(at job.Time) job.Time
-	earliestClock   func(at job.Time) job.Time // the earliest that a clock showed then
+	maxClockLagAt   func(at job.Time) job.Time
+	earliestClockAt func(at job.Time) job.Time // the earliest that a clock showed then
 
-	nextUndecided job.Time // the first planned time without a decision
+	nextUndecidedTick job.Time // the first planned time without a decision
 	// unresolvedTimesChangeAt is when the schedule got other times while a tick was due: up to the
 	// first tick behind that nothing more need be said. Zero when nothing is open.
-	changedAt   job.Time
-	queuedTick  job.Time // waits; zero for none
-	paused      bool
-	pausedUntil job.Time // the end of the newest pause
+	unresolvedTimesChangeAt job.Time
+	queuedTick              job.Time // waits; zero for none
+	paused                  bool
+	lastResumedAt           job.Time // the end of the newest pause
 	// expectedPauseEventIndex is the index of a log entry that dropped the queued tick because of a
 	// pause. The next event must be the pause, in the same entry. It is zero if none is expected.
-	pauseLogIndex   uint64
-	counts          job.TickCounts
-	expectedHistory []tickEvent // what the history must say, oldest first
+	expectedPauseEventIndex uint64
+	expectedTickCounts      job.TickCounts
+	expectedHistory         []tickEvent // what the history must say, oldest first
 
-	fired map[job.Time]job.ID
+	jobByFiredTick map[job.Time]job.ID
 	// openJobs are its jobs that have not ended, also those made by hand; lastJobEndedAt is when
 	// one ended last.
 	openJobs       map[job.ID]bool
@@ -89,30 +89,30 @@ type tickReplay struct {
 
 // applyDecision takes a decision about planned times that nobody had decided.
 func (r *tickReplay) applyDecision(t tickEvent) {
-	counted := r.changedAt
-	r.changedAt = 0
+	counted := r.unresolvedTimesChangeAt
+	r.unresolvedTimesChangeAt = 0
 	switch {
-	case t.from < r.nextUndecided:
-		r.reportViolation("%s: what is planned up to %s was decided before", t.description, r.nextUndecided-tickInterval)
+	case t.firstPlannedAt < r.nextUndecidedTick:
+		r.reportViolation("%s: what is planned up to %s was decided before", t.description, r.nextUndecidedTick-tickInterval)
 		return
-	case counted != 0 && t.from <= floorToTick(counted+r.clockSlack(counted))+tickInterval:
-	case t.from > r.nextUndecided:
-		r.reportViolation("%s: nothing was said of what was planned from %s on", t.description, r.nextUndecided)
+	case counted != 0 && t.firstPlannedAt <= floorToTick(counted+r.maxClockLagAt(counted))+tickInterval:
+	case t.firstPlannedAt > r.nextUndecidedTick:
+		r.reportViolation("%s: nothing was said of what was planned from %s on", t.description, r.nextUndecidedTick)
 	}
-	if n := int64((t.to-t.from)/tickInterval) + 1; n != t.count && (!t.atLeast || n < t.count) {
-		r.reportViolation("%s: it counts %d planned times, and there are %d", t.description, t.count, n)
+	if n := int64((t.lastPlannedAt-t.firstPlannedAt)/tickInterval) + 1; n != t.tickCount && (!t.countIsLowerBound || n < t.tickCount) {
+		r.reportViolation("%s: it counts %d planned times, and there are %d", t.description, t.tickCount, n)
 	}
-	r.nextUndecided = t.to + tickInterval
+	r.nextUndecidedTick = t.lastPlannedAt + tickInterval
 }
 
 // applyFired takes a job that a tick made.
 func (r *tickReplay) applyFired(t tickEvent) {
-	if before, ok := r.fired[t.from]; ok {
+	if before, ok := r.jobByFiredTick[t.firstPlannedAt]; ok {
 		r.reportViolation("%s made job %d, and job %d was made for the same tick", t.description, t.job, before)
 	}
-	r.fired[t.from] = t.job
-	r.counts.Fired++
-	if t.from == r.queuedTick && r.queuedTick != 0 {
+	r.jobByFiredTick[t.firstPlannedAt] = t.job
+	r.expectedTickCounts.Fired++
+	if t.firstPlannedAt == r.queuedTick && r.queuedTick != 0 {
 		r.queuedTick = 0
 	} else {
 		r.applyDecision(t)
@@ -120,11 +120,11 @@ func (r *tickReplay) applyFired(t tickEvent) {
 	if r.paused {
 		r.reportViolation("%s made job %d while the schedule is paused", t.description, t.job)
 	}
-	if t.from <= r.earliestClock(r.pausedUntil) {
-		r.reportViolation("%s made job %d for a time of the pause that ended at %s", t.description, t.job, r.pausedUntil)
+	if t.firstPlannedAt <= r.earliestClockAt(r.lastResumedAt) {
+		r.reportViolation("%s made job %d for a time of the pause that ended at %s", t.description, t.job, r.lastResumedAt)
 	}
-	if t.from > t.at+r.clockSlack(t.at) {
-		r.reportViolation("%s made job %d at %s, before its time", t.description, t.job, t.at)
+	if t.firstPlannedAt > t.recordedAt+r.maxClockLagAt(t.recordedAt) {
+		r.reportViolation("%s made job %d at %s, before its time", t.description, t.job, t.recordedAt)
 	}
 	if r.schedule.overlap != job.OverlapAllow && len(r.openJobs) > 0 {
 		r.reportViolation("%s made job %d while %v were open, and overlap is %s", t.description, t.job, keysOf(r.openJobs), r.schedule.overlap)
@@ -141,45 +141,45 @@ func keysOf(m map[job.ID]bool) (out []job.ID) {
 
 // applyNotFired takes planned times of which nothing comes.
 func (r *tickReplay) applyNotFired(t tickEvent) {
-	if t.from == r.queuedTick && r.queuedTick != 0 {
+	if t.firstPlannedAt == r.queuedTick && r.queuedTick != 0 {
 		r.queuedTick = 0
 		if t.action == job.TickPaused {
-			r.counts.Paused++
-			r.pauseLogIndex = t.logIndex
+			r.expectedTickCounts.Paused++
+			r.expectedPauseEventIndex = t.logIndex
 			return
 		}
 	} else {
 		r.applyDecision(t)
 	}
-	late := t.at + r.clockSlack(t.at)
+	late := t.recordedAt + r.maxClockLagAt(t.recordedAt)
 	switch c := r.schedule.catchUp; t.action {
 	case job.TickMissed:
-		r.counts.Missed += t.count
+		r.expectedTickCounts.Missed += t.tickCount
 		newer := 1 // ticks after it that were due, too, and were chosen
 		if c.Policy == job.CatchUpAll {
 			newer = c.Max
 		}
-		if t.to+job.Time(newer)*tickInterval > late {
-			r.reportViolation("%s: recorded at %s, and catch_up is %s", t.description, t.at, c.Policy)
+		if t.lastPlannedAt+job.Time(newer)*tickInterval > late {
+			r.reportViolation("%s: recorded at %s, and catch_up is %s", t.description, t.recordedAt, c.Policy)
 		}
 	case job.TickSkipped:
-		r.counts.Skipped += t.count
+		r.expectedTickCounts.Skipped += t.tickCount
 		switch {
 		case r.schedule.overlap == job.OverlapAllow:
 			r.reportViolation("%s, and overlap is allow", t.description)
-		case len(r.openJobs) == 0 && r.lastJobEndedAt+maxDecisionDelay+r.clockSlack(t.at) < t.from:
+		case len(r.openJobs) == 0 && r.lastJobEndedAt+maxDecisionDelay+r.maxClockLagAt(t.recordedAt) < t.firstPlannedAt:
 			r.reportViolation("%s, and no job was open, the last one ended at %s", t.description, r.lastJobEndedAt)
 		}
 	case job.TickPaused:
-		r.counts.Paused += t.count
-		if !r.paused && t.to > r.pausedUntil {
-			r.reportViolation("%s, and the newest pause ended at %s", t.description, r.pausedUntil)
+		r.expectedTickCounts.Paused += t.tickCount
+		if !r.paused && t.lastPlannedAt > r.lastResumedAt {
+			r.reportViolation("%s, and the newest pause ended at %s", t.description, r.lastResumedAt)
 		}
 	case job.TickChanged:
-		if r.schedule.action != actionReplace {
+		if r.schedule.periodicAction != actionReplace {
 			r.reportViolation("%s, and nobody changed the schedule", t.description)
 		}
-		r.changedAt = t.at
+		r.unresolvedTimesChangeAt = t.recordedAt
 	default:
 		r.reportViolation("%s is no decision to make no job", t.description)
 	}
@@ -190,16 +190,16 @@ func floorToTick(t job.Time) job.Time { return t - t%tickInterval }
 
 // applyEvent takes an event of this life.
 func (r *tickReplay) applyEvent(ev job.Event) {
-	if r.pauseLogIndex != 0 && (ev.Type != job.SchedulePaused || ev.ID.Index != r.pauseLogIndex) {
-		r.reportViolation("entry %d took the tick that waited away for a pause, and none began", r.pauseLogIndex)
+	if r.expectedPauseEventIndex != 0 && (ev.Type != job.SchedulePaused || ev.ID.Index != r.expectedPauseEventIndex) {
+		r.reportViolation("entry %d took the tick that waited away for a pause, and none began", r.expectedPauseEventIndex)
 	}
-	r.pauseLogIndex = 0
+	r.expectedPauseEventIndex = 0
 	switch ev.Type {
 	case job.SchedulePaused:
 		r.paused = true
 		return
 	case job.ScheduleResumed:
-		r.paused, r.pausedUntil = false, ev.Time
+		r.paused, r.lastResumedAt = false, ev.Time
 		return
 	default:
 	}
@@ -210,7 +210,7 @@ func (r *tickReplay) applyEvent(ev job.Event) {
 	}
 	r.expectedHistory = append(r.expectedHistory, t)
 	switch {
-	case ev.Type == job.ScheduleFired && t.from == 0: // by hand
+	case ev.Type == job.ScheduleFired && t.firstPlannedAt == 0: // by hand
 		r.openJobs[t.job] = true
 	case ev.Type == job.ScheduleFired:
 		r.applyFired(t)
@@ -219,7 +219,7 @@ func (r *tickReplay) applyEvent(ev job.Event) {
 		if r.queuedTick != 0 {
 			r.reportViolation("%s, and the tick of %s waited already", t.description, r.queuedTick)
 		}
-		r.queuedTick = t.from
+		r.queuedTick = t.firstPlannedAt
 	default:
 		r.applyNotFired(t)
 	}
@@ -227,9 +227,9 @@ func (r *tickReplay) applyEvent(ev job.Event) {
 
 // tickSummary is what checkTicks has seen.
 type tickSummary struct {
-	counts job.TickCounts
-	jobs   map[job.ID]*scheduledJob
-	pauses int
+	counts        job.TickCounts
+	scheduledJobs map[job.ID]*scheduledJob
+	pauseCount    int
 }
 
 // checkTicks replays what the feed says of schedules: invariant 8.
@@ -238,7 +238,7 @@ func checkTicks(events []job.Event, instances []*scheduleInstance, jumps []clock
 	for _, x := range instances {
 		instancesByName[x.name] = append(instancesByName[x.name], x)
 	}
-	seen := tickSummary{jobs: map[job.ID]*scheduledJob{}}
+	seen := tickSummary{scheduledJobs: map[job.ID]*scheduledJob{}}
 	var all []*tickReplay
 	now, owner := map[string]*tickReplay{}, map[job.ID]*tickReplay{}
 	for _, ev := range events {
@@ -264,21 +264,21 @@ func checkTicks(events []job.Event, instances []*scheduleInstance, jumps []clock
 			case ev.Type == job.ScheduleSet:
 				continue
 			case ev.Type == job.SchedulePaused:
-				seen.pauses++
+				seen.pauseCount++
 			}
 			s.applyEvent(ev)
 			if ev.Type == job.ScheduleFired {
 				owner[ev.Job] = s
 				m := &scheduledJob{schedule: ev.Subject.Name}
-				_ = m.planned.UnmarshalText([]byte(ev.Detail)) // applyEvent has reported any error
-				seen.jobs[ev.Job] = m
+				_ = m.plannedAt.UnmarshalText([]byte(ev.Detail)) // applyEvent has reported any error
+				seen.scheduledJobs[ev.Job] = m
 			}
 		case ev.EndsJob() && owner[ev.Job] != nil:
 			s := owner[ev.Job]
 			delete(s.openJobs, ev.Job)
 			s.lastJobEndedAt = ev.Time
-		case ev.Type == job.JobDeleted && seen.jobs[ev.Job] != nil:
-			seen.jobs[ev.Job].deleted = true
+		case ev.Type == job.JobDeleted && seen.scheduledJobs[ev.Job] != nil:
+			seen.scheduledJobs[ev.Job].deleted = true
 		}
 	}
 	for name, left := range instancesByName {
@@ -288,18 +288,18 @@ func checkTicks(events []job.Event, instances []*scheduleInstance, jumps []clock
 	}
 	for _, s := range all {
 		s.checkFinalState()
-		seen.counts.Fired += s.counts.Fired
-		seen.counts.Missed += s.counts.Missed
-		seen.counts.Skipped += s.counts.Skipped
-		seen.counts.Paused += s.counts.Paused
+		seen.counts.Fired += s.expectedTickCounts.Fired
+		seen.counts.Missed += s.expectedTickCounts.Missed
+		seen.counts.Skipped += s.expectedTickCounts.Skipped
+		seen.counts.Paused += s.expectedTickCounts.Paused
 	}
 	return seen
 }
 
 func newTickReplay(x *scheduleInstance, jumps []clockJump, f *violationLog) *tickReplay {
 	return &tickReplay{
-		schedule: x, nextUndecided: x.anchor + tickInterval, clockSlack: clockSlackFunc(jumps), earliestClock: earliestClockFunc(jumps),
-		fired: map[job.Time]job.ID{}, openJobs: map[job.ID]bool{},
+		schedule: x, nextUndecidedTick: x.intervalAnchor + tickInterval, maxClockLagAt: clockSlackFunc(jumps), earliestClockAt: earliestClockFunc(jumps),
+		jobByFiredTick: map[job.Time]job.ID{}, openJobs: map[job.ID]bool{},
 		reportViolation: func(format string, args ...any) {
 			f.add(8, "schedule %s (%d): %s", x.name, x.id, fmt.Sprintf(format, args...))
 		},
@@ -315,21 +315,21 @@ func (r *tickReplay) checkFinalState() {
 	if x.finalState.ID != x.id {
 		r.reportViolation("its id is %d at the end", x.finalState.ID)
 	}
-	if x.finalState.Ticks != r.counts {
-		r.reportViolation("it counts %+v, and the feed has %+v", x.finalState.Ticks, r.counts)
+	if x.finalState.Ticks != r.expectedTickCounts {
+		r.reportViolation("it counts %+v, and the feed has %+v", x.finalState.Ticks, r.expectedTickCounts)
 	}
 	if x.finalState.Queued != r.queuedTick {
 		r.reportViolation("%q waits, and by the feed %q", x.finalState.Queued, r.queuedTick)
 	}
-	if last := r.nextUndecided - tickInterval; x.finalStateReadAt.Sub(last) > maxUndecidedAge {
+	if last := r.nextUndecidedTick - tickInterval; x.finalStateReadAt.Sub(last) > maxUndecidedAge {
 		r.reportViolation("at %s nothing was said of what was planned after %s", x.finalStateReadAt, last)
 	}
-	n := min(len(x.ticks), len(r.expectedHistory))
-	if len(x.ticks) != min(len(r.expectedHistory), job.MaxTicksKept) {
-		r.reportViolation("its history has %d entries, and the feed %d", len(x.ticks), len(r.expectedHistory))
+	n := min(len(x.finalTickHistory), len(r.expectedHistory))
+	if len(x.finalTickHistory) != min(len(r.expectedHistory), job.MaxTicksKept) {
+		r.reportViolation("its history has %d entries, and the feed %d", len(x.finalTickHistory), len(r.expectedHistory))
 	}
 	for i := range n {
-		if h, t := x.ticks[i], r.expectedHistory[len(r.expectedHistory)-1-i]; !sameTick(&h.Tick, t) {
+		if h, t := x.finalTickHistory[i], r.expectedHistory[len(r.expectedHistory)-1-i]; !sameTick(&h.Tick, t) {
 			r.reportViolation("its history says %+v, and the feed: %s", h.Tick, t.description)
 			return
 		}
@@ -338,12 +338,12 @@ func (r *tickReplay) checkFinalState() {
 
 // sameTick reports whether an entry of a history says what an event said.
 func sameTick(h *job.Tick, t tickEvent) bool {
-	if h.Job != t.job || t.job != 0 && t.from == 0 {
+	if h.Job != t.job || t.job != 0 && t.firstPlannedAt == 0 {
 		return h.Job == t.job && h.Action == job.TickManual
 	}
 	to, action := cmp.Or(h.Through, h.Planned), h.Action
 	if action == job.TickCaughtUp {
 		action = job.TickFired
 	}
-	return action == t.action && h.Planned == t.from && to == t.to && int64(h.Count) == t.count && h.CountIsLowerBound == t.atLeast && h.At == t.at
+	return action == t.action && h.Planned == t.firstPlannedAt && to == t.lastPlannedAt && int64(h.Count) == t.tickCount && h.CountIsLowerBound == t.countIsLowerBound && h.At == t.recordedAt
 }

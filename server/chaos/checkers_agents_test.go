@@ -32,7 +32,7 @@ func TestCheckCalls(t *testing.T) {
 	}{
 		{"one answer", callRecord{answers: []api.CallAnswer{answer("a1", "t")}, end: answered}, activity("a1", "begin", "end"), ""},
 		{"that of another call", callRecord{answers: []api.CallAnswer{answer("a1", "x")}, end: answered}, activity("a1", "begin", "end"), "17"},
-		{"of another agent", callRecord{agent: "a2", answers: []api.CallAnswer{answer("a1", "t")}, end: answered}, activity("a1", "begin", "end"), "17 17"},
+		{"of another agent", callRecord{targetAgentID: "a2", answers: []api.CallAnswer{answer("a1", "t")}, end: answered}, activity("a1", "begin", "end"), "17 17"},
 		{"one that nobody gave", callRecord{answers: []api.CallAnswer{answer("a1", "t")}, end: answered}, nil, "17"},
 		{"begun by two", callRecord{answers: []api.CallAnswer{answer("a1", "t")}, end: answered}, append(activity("a2", "begin", "end"), activity("a1", "begin", "end")...), "17"},
 		{"all were asked", callRecord{broadcast: true, answers: []api.CallAnswer{answer("a1", "t"), answer("a2", "t")}, end: &api.CallEnd{Reason: "answered", CalledAgentCount: 2}}, append(activity("a2", "begin", "end"), activity("a1", "begin", "end")...), ""},
@@ -44,8 +44,8 @@ func TestCheckCalls(t *testing.T) {
 		{"answered, and somebody silent", callRecord{answers: none, end: &api.CallEnd{Reason: "answered", CalledAgentCount: 1, UnresponsiveAgents: []string{"a1"}}}, nil, "17"},
 		{"out of time", callRecord{elapsed: 2 * time.Second, end: &api.CallEnd{Reason: "timeout", CalledAgentCount: 1, UnresponsiveAgents: []string{"a1"}}}, nil, ""},
 		{"out of time too early", callRecord{elapsed: time.Millisecond, end: &api.CallEnd{Reason: "timeout", CalledAgentCount: 1, UnresponsiveAgents: []string{"a1"}}}, nil, "17"},
-		{"a part is missing", callRecord{wantParts: 2, receivedParts: []callPart{{"t", "a1", 2}}, answers: []api.CallAnswer{answer("a1", "t")}, end: answered}, activity("a1", "begin", "end"), "17 17"},
-		{"all parts", callRecord{wantParts: 2, receivedParts: []callPart{{"t", "a1", 1}, {"t", "a1", 2}}, answers: []api.CallAnswer{answer("a1", "t")}, end: answered}, activity("a1", "begin", "end"), ""},
+		{"a part is missing", callRecord{wantPartCount: 2, receivedParts: []callPart{{"t", "a1", 2}}, answers: []api.CallAnswer{answer("a1", "t")}, end: answered}, activity("a1", "begin", "end"), "17 17"},
+		{"all parts", callRecord{wantPartCount: 2, receivedParts: []callPart{{"t", "a1", 1}, {"t", "a1", 2}}, answers: []api.CallAnswer{answer("a1", "t")}, end: answered}, activity("a1", "begin", "end"), ""},
 	}
 	for _, tt := range tests {
 		tt.call.token, tt.call.opts.Timeout = "t", time.Second
@@ -78,7 +78,7 @@ func TestStreamChecker(t *testing.T) {
 		{"the attempt before", []api.JobPart{part(2, 0, 40), part(1, 0, 40)}, false},
 		{"the end is not there", []api.JobPart{part(1, 0, 40), end(1, 40)}, false},
 	} {
-		x, problem := streamChecker{id: 7, linesPerAttempt: 2}, ""
+		x, problem := streamChecker{jobID: 7, linesPerAttempt: 2}, ""
 		for i := range tt.parts {
 			if problem == "" {
 				problem = x.checkPart(&tt.parts[i])
@@ -94,8 +94,8 @@ func TestCheckTwin(t *testing.T) {
 	twin := func(desired, reported string) *api.Twin {
 		return &api.Twin{Twin: job.Twin{Desired: job.TwinState{State: job.JSON(desired)}, Reported: job.TwinState{State: job.JSON(reported)}}}
 	}
-	l := &twinWorkload{perWriterCounters: map[[2]string]*counterBounds{{"a1", "w"}: {acked: 3, unknown: 1}}, sharedCounters: map[[2]string]*counterBounds{{"a1", "sum"}: {acked: 5}}}
-	taken := []activityRecord{{Agent: "a1", Kind: "told", PID: 9, Number: 2}, {Agent: "a1", Kind: "twin", Desired: job.JSON(`{"w":3,"sum":5}`)}}
+	l := &twinWorkload{perWriterCounters: map[[2]string]*counterBounds{{"a1", "w"}: {ackedValue: 3, unknownWriteCount: 1}}, sharedCounters: map[[2]string]*counterBounds{{"a1", "sum"}: {ackedValue: 5}}}
+	taken := []activityRecord{{Agent: "a1", Kind: "told", PID: 9, ReportedCounter: 2}, {Agent: "a1", Kind: "twin", Desired: job.JSON(`{"w":3,"sum":5}`)}}
 	for _, tt := range []struct {
 		name string
 		twin *api.Twin

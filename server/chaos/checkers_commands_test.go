@@ -13,7 +13,7 @@ import (
 
 func TestCheckCommandOverlap(t *testing.T) {
 	at := func(fence uint64, run int, phase string, at int64) executionRecord {
-		return executionRecord{Job: 1, Fence: fence, PID: run, Phase: phase, At: at}
+		return executionRecord{Job: 1, Fence: fence, PID: run, Phase: phase, MonotonicNanos: at}
 	}
 	for _, tt := range []struct {
 		name   string
@@ -23,7 +23,7 @@ func TestCheckCommandOverlap(t *testing.T) {
 		{"one after the other", []executionRecord{at(1, 10, "begin", 0), at(1, 10, "alive", 5), at(2, 11, "begin", 6), at(2, 11, "end", 9)}, 0},
 		{"one beside the other", []executionRecord{at(1, 10, "begin", 0), at(2, 11, "begin", 6), at(1, 10, "alive", 7)}, 1},
 		{"one attempt twice", []executionRecord{at(1, 10, "begin", 0), at(1, 11, "begin", 6), at(1, 10, "alive", 7)}, 1},
-		{"another job", []executionRecord{at(1, 10, "begin", 0), {Job: 2, Fence: 1, PID: 11, Phase: "begin", At: 6}, at(1, 10, "end", 7)}, 0},
+		{"another job", []executionRecord{at(1, 10, "begin", 0), {Job: 2, Fence: 1, PID: 11, Phase: "begin", MonotonicNanos: 6}, at(1, 10, "end", 7)}, 0},
 		{"one of three lives on", []executionRecord{at(1, 10, "begin", 0), at(2, 11, "begin", 2), at(2, 11, "end", 3), at(3, 12, "begin", 4), at(1, 10, "alive", 5)}, 2},
 	} {
 		t.Run(tt.name, func(t *testing.T) {

@@ -10,22 +10,24 @@ import (
 
 func TestCheckConcurrencyLimit(t *testing.T) {
 	at := func(j int64, phase string, at int64) executionRecord {
-		return executionRecord{Job: j, Fence: 1, Agent: "a", Phase: phase, At: at, PID: 1}
+		return executionRecord{Job: j, Fence: 1, Agent: "a", Phase: phase, MonotonicNanos: at, PID: 1}
 	}
 	tests := []struct {
 		name   string
 		stamps []executionRecord
-		pauses []timeRange
+		pauses []monotonicRange
 		want   string
 	}{
 		{"one after the other", []executionRecord{at(1, "begin", 1), at(1, "end", 5), at(2, "begin", 5), at(2, "end", 9)}, nil, ""},
 		{"at once", []executionRecord{at(1, "begin", 1), at(1, "step", 5), at(2, "begin", 4), at(2, "end", 9)}, nil, "14"},
 		{"the first only notices its end late", []executionRecord{at(1, "begin", 1), at(1, "quit", 5), at(2, "begin", 4), at(2, "end", 9)}, nil, ""},
-		{"the first was stopped before", []executionRecord{at(1, "begin", 1), at(1, "step", 5), at(2, "begin", 4), at(2, "end", 9)}, []timeRange{{2, 3}}, ""},
-		{"the first was stopped after", []executionRecord{at(1, "begin", 1), at(1, "step", 8), at(2, "begin", 4), at(2, "end", 9)}, []timeRange{{6, 7}}, "14"},
+		{"the first was stopped before", []executionRecord{at(1, "begin", 1), at(1, "step", 5), at(2, "begin", 4), at(2, "end", 9)}, []monotonicRange{{2, 3}}, ""},
+		{"the first was stopped after", []executionRecord{at(1, "begin", 1), at(1, "step", 8), at(2, "begin", 4), at(2, "end", 9)}, []monotonicRange{{6, 7}}, "14"},
 	}
 	for _, tt := range tests {
-		if got := violatedInvariants(func(f *violationLog) { checkConcurrencyLimit(tt.stamps, map[string][]timeRange{"a": tt.pauses}, 1, f) }); got != tt.want {
+		if got := violatedInvariants(func(f *violationLog) {
+			checkConcurrencyLimit(tt.stamps, map[string][]monotonicRange{"a": tt.pauses}, 1, f)
+		}); got != tt.want {
 			t.Errorf("%s: saw %q, want %q", tt.name, got, tt.want)
 		}
 	}

@@ -21,20 +21,20 @@ func TestWorkflowCasesParse(t *testing.T) {
 func TestCheckRun(t *testing.T) {
 	all := allWorkflows()
 	f := &all[slices.IndexFunc(all, func(f workflowCase) bool { return f.name == "flow-undone" })]
-	failed := runOutcome{state: job.RunFailed, completed: []string{"a", "b"}, failed: []string{"c"}, compensated: []string{"~b", "~a"}}
+	failed := runOutcome{state: job.RunFailed, completedSteps: []string{"a", "b"}, failedSteps: []string{"c"}, compensationSteps: []string{"~b", "~a"}}
 	for _, tt := range []struct {
 		name   string
 		change func(*runOutcome)
 		want   string
 	}{
 		{"as it should be", func(*runOutcome) {}, ""},
-		{"a step was done twice", func(x *runOutcome) { x.completed = []string{"a", "a", "b"} }, "21"},
-		{"something is left", func(x *runOutcome) { x.compensated = []string{"~b"} }, "21"},
-		{"undone in the wrong order", func(x *runOutcome) { x.compensated = []string{"~a", "~b"} }, "21"},
+		{"a step was done twice", func(x *runOutcome) { x.completedSteps = []string{"a", "a", "b"} }, "21"},
+		{"something is left", func(x *runOutcome) { x.compensationSteps = []string{"~b"} }, "21"},
+		{"undone in the wrong order", func(x *runOutcome) { x.compensationSteps = []string{"~a", "~b"} }, "21"},
 		{"it has ended otherwise", func(x *runOutcome) { x.state = job.RunCompleted }, "20"},
 	} {
 		x := failed
-		x.completed = slices.Clone(failed.completed)
+		x.completedSteps = slices.Clone(failed.completedSteps)
 		tt.change(&x)
 		if got := violatedInvariants(func(found *violationLog) {
 			checkRun(&workflowRun{workflowCase: f, input: runInput{FailingSteps: []int{3}}}, 1, x, found)

@@ -32,7 +32,7 @@ func jobWithToken(id job.ID, token string) *job.Job {
 }
 
 func TestCheckJobs(t *testing.T) {
-	s := submissions{acked: map[string]job.ID{"a": 1, "b": 2}, unknown: map[string]bool{"c": true}}
+	s := submissionOutcomes{ackedIDsByToken: map[string]job.ID{"a": 1, "b": 2}, unknownOutcomeTokens: map[string]bool{"c": true}}
 	tests := []struct {
 		name string
 		jobs []*job.Job
@@ -48,7 +48,7 @@ func TestCheckJobs(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			if got := violatedInvariants(func(f *violationLog) { checkJobs("n1", s, tt.jobs, f) }); got != tt.want {
+			if got := violatedInvariants(func(f *violationLog) { checkAckedJobsExist("n1", s, tt.jobs, f) }); got != tt.want {
 				t.Errorf("saw %q, want %q", got, tt.want)
 			}
 		})
@@ -78,7 +78,7 @@ func TestCheckFeed(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			if got := violatedInvariants(func(f *violationLog) { checkFeed(append([]job.Event{begin}, tt.rest...), f) }); got != tt.want {
+			if got := violatedInvariants(func(f *violationLog) { checkJobLifecycles(append([]job.Event{begin}, tt.rest...), f) }); got != tt.want {
 				t.Errorf("saw %q, want %q", got, tt.want)
 			}
 		})
@@ -114,19 +114,19 @@ func TestCheckFeedsMatch(t *testing.T) {
 
 func TestCheckExecutions(t *testing.T) {
 	at := func(agent string, run int, fence uint64, phase string, at int64) executionRecord {
-		return executionRecord{Job: 1, Fence: fence, Agent: agent, Phase: phase, At: at, PID: run}
+		return executionRecord{Job: 1, Fence: fence, Agent: agent, Phase: phase, MonotonicNanos: at, PID: run}
 	}
 	given := map[attemptKey]dispatchRecord{{1, 5}: {agent: "a"}, {1, 9}: {agent: "b"}}
 	tests := []struct {
 		name   string
 		stamps []executionRecord
-		pauses map[string][]timeRange
+		pauses map[string][]monotonicRange
 		want   string
 	}{
 		{"one after the other", []executionRecord{at("a", 1, 5, "begin", 10), at("a", 1, 5, "step", 20), at("b", 2, 9, "begin", 30), at("b", 2, 9, "end", 40)}, nil, ""},
 		{"the first notices its end late, without working", []executionRecord{at("a", 1, 5, "begin", 10), at("b", 2, 9, "begin", 30), at("a", 1, 5, "quit", 35), at("b", 2, 9, "end", 40)}, nil, ""},
 		{"both at once", []executionRecord{at("a", 1, 5, "begin", 10), at("b", 2, 9, "begin", 30), at("a", 1, 5, "step", 35)}, nil, "3"},
-		{"both at once, but the first was stopped", []executionRecord{at("a", 1, 5, "begin", 10), at("b", 2, 9, "begin", 30), at("a", 1, 5, "step", 35)}, map[string][]timeRange{"a": {{12, 34}}}, ""},
+		{"both at once, but the first was stopped", []executionRecord{at("a", 1, 5, "begin", 10), at("b", 2, 9, "begin", 30), at("a", 1, 5, "step", 35)}, map[string][]monotonicRange{"a": {{12, 34}}}, ""},
 		{"begun twice", []executionRecord{at("a", 1, 5, "begin", 10), at("a", 1, 5, "end", 11), at("a", 1, 5, "begin", 20)}, nil, "3"},
 		{"begun by two processes", []executionRecord{at("a", 1, 5, "begin", 10), at("a", 2, 5, "begin", 20)}, nil, "3"},
 		{"not dispatched", []executionRecord{at("a", 1, 6, "begin", 10)}, nil, "3"},
@@ -165,12 +165,12 @@ func TestCheckResults(t *testing.T) {
 
 func TestCheckLinearizable(t *testing.T) {
 	read := func(c int, call, end int64, rev uint64, state string) registerOp {
-		return registerOp{Client: c, Kind: opRead, CalledAt: call, ReturnedAt: end, OK: true, Rev: rev, State: state}
+		return registerOp{Client: c, Kind: opRead, CalledAt: call, ReturnedAt: end, Succeeded: true, Rev: rev, State: state}
 	}
 	write := func(c, kind int, call, end int64, ok bool) registerOp {
-		return registerOp{Client: c, Kind: kind, CalledAt: call, ReturnedAt: end, OK: ok}
+		return registerOp{Client: c, Kind: kind, CalledAt: call, ReturnedAt: end, Succeeded: ok}
 	}
-	open := registerOp{Client: 5, Kind: opCancel, CalledAt: 10, Unknown: true}
+	open := registerOp{Client: 5, Kind: opCancel, CalledAt: 10, OutcomeUnknown: true}
 	tests := []struct {
 		name string
 		ops  []registerOp
@@ -189,7 +189,7 @@ func TestCheckLinearizable(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			x := &register{id: 1, ops: tt.ops}
+			x := &register{jobID: 1, opHistory: tt.ops}
 			dir := t.TempDir()
 			if got := violatedInvariants(func(f *violationLog) { checkLinearizable([]*register{x}, f, dir) }); got != tt.want {
 				t.Errorf("saw %q, want %q", got, tt.want)
@@ -200,7 +200,7 @@ func TestCheckLinearizable(t *testing.T) {
 
 func TestFaultPlanIsDeterministic(t *testing.T) {
 	names := func(seed uint64) (out []string) {
-		for _, p := range planFaults(options{seed: seed, duration: time.Minute}, allFaults()) {
+		for _, p := range planFaults(runOptions{seed: seed, faultPhaseDuration: time.Minute}, allFaults()) {
 			out = append(out, p.fault.name+p.duration.String())
 		}
 		return out
@@ -230,7 +230,7 @@ func TestProxyCutsOneDirection(t *testing.T) {
 	if err := writeFencedResource(addr, "1", 5); err != nil {
 		t.Fatal(err)
 	}
-	n.resetOnData(link{"resource", clientsHostName})
+	n.resetOnData(directedLink{"resource", clientsHostName})
 	if err := writeFencedResource(addr, "1", 6); err == nil {
 		t.Error("an answer came although answers are lost")
 	}
@@ -241,7 +241,7 @@ func TestProxyCutsOneDirection(t *testing.T) {
 		t.Errorf("the resource has fence %d; what was asked for must happen although its answer is lost", highest)
 	}
 	n.heal()
-	n.block(link{clientsHostName, "resource"})
+	n.block(directedLink{clientsHostName, "resource"})
 	done := make(chan error, 1)
 	go func() { done <- writeFencedResource(addr, "1", 7) }()
 	select {
@@ -271,7 +271,7 @@ func TestCheckUniqueJobs(t *testing.T) {
 	} {
 		f := &violationLog{}
 		if checkUniqueJobs("n1", tt.jobs, f); f.countByInvariant[13] != tt.found {
-			t.Errorf("%s: found %v", tt.name, f.list)
+			t.Errorf("%s: found %v", tt.name, f.messages)
 		}
 	}
 }

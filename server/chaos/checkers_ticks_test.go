@@ -94,7 +94,7 @@ func TestCheckTicks(t *testing.T) {
 	skip := scheduleCase{name: "s", overlap: job.OverlapSkip}
 	queue := scheduleCase{name: "s", overlap: job.OverlapQueueOne}
 	cancel := scheduleCase{name: "s", overlap: job.OverlapCancelRunning}
-	replaced := scheduleCase{name: "s", action: actionReplace}
+	replaced := scheduleCase{name: "s", periodicAction: actionReplace}
 	tests := []struct {
 		name   string
 		of     scheduleCase
@@ -153,7 +153,7 @@ func TestCheckTicks(t *testing.T) {
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			events := eventsFromScript(t, "s", tt.script)
-			instances := []*scheduleInstance{{scheduleCase: tt.of, id: 7, anchor: scheduleEpoch}}
+			instances := []*scheduleInstance{{scheduleCase: tt.of, id: 7, intervalAnchor: scheduleEpoch}}
 			if got := violatedInvariants(func(f *violationLog) { checkTicks(events, instances, nil, f) }); got != tt.want {
 				t.Errorf("saw %q, want %q", got, tt.want)
 			}
@@ -162,8 +162,8 @@ func TestCheckTicks(t *testing.T) {
 }
 
 func TestCheckTicksOfRecreatedSchedule(t *testing.T) {
-	of := scheduleCase{name: "s", action: actionRecreate}
-	instances := []*scheduleInstance{{scheduleCase: of, id: 7, anchor: scheduleEpoch}, {scheduleCase: of, id: 9, anchor: plannedAt(3)}}
+	of := scheduleCase{name: "s", periodicAction: actionRecreate}
+	instances := []*scheduleInstance{{scheduleCase: of, id: 7, intervalAnchor: scheduleEpoch}, {scheduleCase: of, id: 9, intervalAnchor: plannedAt(3)}}
 	tests := []struct {
 		name, script string
 		want         string
@@ -185,7 +185,7 @@ func TestCheckTicksOfRecreatedSchedule(t *testing.T) {
 // time; that is no violation near such a moment, and one elsewhere.
 func TestCheckTicksNearClockJump(t *testing.T) {
 	events := eventsFromScript(t, "s", "fired 1, early 2")
-	instances := []*scheduleInstance{{scheduleCase: scheduleCase{name: "s"}, id: 7, anchor: scheduleEpoch}}
+	instances := []*scheduleInstance{{scheduleCase: scheduleCase{name: "s"}, id: 7, intervalAnchor: scheduleEpoch}}
 	for _, tt := range []struct {
 		name string
 		at   job.Time
@@ -196,7 +196,7 @@ func TestCheckTicksNearClockJump(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			if got := violatedInvariants(func(f *violationLog) {
-				checkTicks(events, instances, []clockJump{{at: tt.at, forward: 5 * job.Second}}, f)
+				checkTicks(events, instances, []clockJump{{jumpedAt: tt.at, forwardBy: 5 * job.Second}}, f)
 			}); got != tt.want {
 				t.Errorf("saw %q, want %q", got, tt.want)
 			}
@@ -208,16 +208,16 @@ func TestCheckTicksNearClockJump(t *testing.T) {
 // log's time says no more when that was.
 func TestCheckTicksResumedAfterClockJump(t *testing.T) {
 	events := eventsFromScript(t, "s", "fired 1, pause, paused 2, at 20, resume, fired 3")
-	instances := []*scheduleInstance{{scheduleCase: scheduleCase{name: "s"}, id: 7, anchor: scheduleEpoch}}
+	instances := []*scheduleInstance{{scheduleCase: scheduleCase{name: "s"}, id: 7, intervalAnchor: scheduleEpoch}}
 	for _, tt := range []struct {
 		name  string
 		jumps []clockJump
 		want  string
 	}{
 		{"no jump", nil, "8"},
-		{"forth", []clockJump{{at: plannedAt(2), forward: 60 * job.Second}}, ""},
-		{"forth, long ago", []clockJump{{at: plannedAt(2), forward: 5 * job.Second}}, "8"},
-		{"back", []clockJump{{at: plannedAt(20), forward: 5 * job.Second, backward: 20 * job.Second}}, ""},
+		{"forth", []clockJump{{jumpedAt: plannedAt(2), forwardBy: 60 * job.Second}}, ""},
+		{"forth, long ago", []clockJump{{jumpedAt: plannedAt(2), forwardBy: 5 * job.Second}}, "8"},
+		{"back", []clockJump{{jumpedAt: plannedAt(20), forwardBy: 5 * job.Second, backwardBy: 20 * job.Second}}, ""},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			if got := violatedInvariants(func(f *violationLog) { checkTicks(events, instances, tt.jumps, f) }); got != tt.want {
@@ -228,7 +228,7 @@ func TestCheckTicksResumedAfterClockJump(t *testing.T) {
 }
 
 func TestIsInForwardJump(t *testing.T) {
-	jumps := []clockJump{{at: scheduleEpoch, forward: 10 * job.Minute}}
+	jumps := []clockJump{{jumpedAt: scheduleEpoch, forwardBy: 10 * job.Minute}}
 	for at, want := range map[job.Time]bool{scheduleEpoch - 1: false, scheduleEpoch + 1: true, scheduleEpoch + job.Time(10*job.Minute) + 1: true, scheduleEpoch + job.Time(12*job.Minute): false} {
 		if got := isInForwardJump(jumps, at); got != want {
 			t.Errorf("%s was reckoned ahead: %t, want %t", at, got, want)
@@ -249,15 +249,15 @@ func TestCheckTicksFinalState(t *testing.T) {
 		{"another one waits", func(x *scheduleInstance) { x.finalState.Queued = plannedAt(5) }, "8"},
 		{"another schedule", func(x *scheduleInstance) { x.finalState.ID = 8 }, "8"},
 		{"nothing was decided for long", func(x *scheduleInstance) { x.finalStateReadAt = plannedAt(11) }, "8"},
-		{"an entry is missing", func(x *scheduleInstance) { x.ticks = x.ticks[1:] }, "8 8"},
-		{"an entry has another action", func(x *scheduleInstance) { x.ticks[0].Action = job.TickMissed }, "8"},
-		{"an entry has another job", func(x *scheduleInstance) { x.ticks[len(x.ticks)-1].Job++ }, "8"},
+		{"an entry is missing", func(x *scheduleInstance) { x.finalTickHistory = x.finalTickHistory[1:] }, "8 8"},
+		{"an entry has another action", func(x *scheduleInstance) { x.finalTickHistory[0].Action = job.TickMissed }, "8"},
+		{"an entry has another job", func(x *scheduleInstance) { x.finalTickHistory[len(x.finalTickHistory)-1].Job++ }, "8"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			events := eventsFromScript(t, "s", script)
 			row := &api.Schedule{Schedule: job.Schedule{ID: 7, Queued: plannedAt(4), Ticks: job.TickCounts{Fired: 2, Skipped: 2}}}
-			x := &scheduleInstance{scheduleCase: scheduleCase{name: "s", overlap: job.OverlapQueueOne}, id: 7, anchor: scheduleEpoch, finalState: row, finalStateReadAt: plannedAt(7)}
+			x := &scheduleInstance{scheduleCase: scheduleCase{name: "s", overlap: job.OverlapQueueOne}, id: 7, intervalAnchor: scheduleEpoch, finalState: row, finalStateReadAt: plannedAt(7)}
 			for _, ev := range events {
 				if ev.Subject.Kind != job.KindSchedule || ev.Type == job.ScheduleSet {
 					continue
@@ -266,7 +266,7 @@ func TestCheckTicksFinalState(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				x.ticks = append([]*api.Tick{{Tick: job.Tick{Planned: te.from, Count: 1, At: ev.Time, Action: te.action, Job: ev.Job}}}, x.ticks...)
+				x.finalTickHistory = append([]*api.Tick{{Tick: job.Tick{Planned: te.firstPlannedAt, Count: 1, At: ev.Time, Action: te.action, Job: ev.Job}}}, x.finalTickHistory...)
 			}
 			tt.change(x)
 			if got := violatedInvariants(func(f *violationLog) { checkTicks(events, []*scheduleInstance{x}, nil, f) }); got != tt.want {
@@ -277,7 +277,7 @@ func TestCheckTicksFinalState(t *testing.T) {
 }
 
 func TestCheckTickJobs(t *testing.T) {
-	scheduledJobs := map[job.ID]*scheduledJob{1: {schedule: "s", planned: plannedAt(1)}, 2: {schedule: "s"}, 3: {schedule: "s", planned: plannedAt(2), deleted: true}}
+	scheduledJobs := map[job.ID]*scheduledJob{1: {schedule: "s", plannedAt: plannedAt(1)}, 2: {schedule: "s"}, 3: {schedule: "s", plannedAt: plannedAt(2), deleted: true}}
 	of := func(id job.ID, planned job.Time) *job.Job {
 		return &job.Job{ID: id, Schedule: "s", Tick: planned}
 	}
@@ -328,11 +328,11 @@ func TestParseTickEvent(t *testing.T) {
 		got := "error"
 		switch {
 		case err != nil:
-		case te.from == 0:
+		case te.firstPlannedAt == 0:
 			got = te.action.String() + " by hand"
 		default:
-			got = fmt.Sprintf("%s %d-%d %d", te.action, (te.from-scheduleEpoch)/tickInterval, (te.to-scheduleEpoch)/tickInterval, te.count)
-			if te.atLeast {
+			got = fmt.Sprintf("%s %d-%d %d", te.action, (te.firstPlannedAt-scheduleEpoch)/tickInterval, (te.lastPlannedAt-scheduleEpoch)/tickInterval, te.tickCount)
+			if te.countIsLowerBound {
 				got += "+"
 			}
 		}

@@ -13,11 +13,11 @@ import (
 // decision that was on its way then may have been recorded with a time that lies
 // before its planned one by so much.
 type clockJump struct {
-	at      job.Time
-	forward job.Duration
-	// backward is how far the clock was set back; until it has come as far again the log's
+	jumpedAt  job.Time
+	forwardBy job.Duration
+	// backwardBy is how far the clock was set back; until it has come as far again the log's
 	// time stands still.
-	backward job.Duration
+	backwardBy job.Duration
 }
 
 // earliestClockFunc returns the earliest that a clock can have shown when the log's time was at:
@@ -26,10 +26,10 @@ func earliestClockFunc(jumps []clockJump) func(at job.Time) job.Time {
 	return func(at job.Time) job.Time {
 		earliest := at
 		for _, j := range jumps {
-			if at < j.at-maxDecisionDelay || at > j.at+job.Time(j.forward)+maxDecisionDelay {
+			if at < j.jumpedAt-maxDecisionDelay || at > j.jumpedAt+job.Time(j.forwardBy)+maxDecisionDelay {
 				continue
 			}
-			earliest = min(earliest, j.at-maxDecisionDelay, at-job.Time(j.backward))
+			earliest = min(earliest, j.jumpedAt-maxDecisionDelay, at-job.Time(j.backwardBy))
 		}
 		return earliest
 	}
@@ -38,7 +38,9 @@ func earliestClockFunc(jumps []clockJump) func(at job.Time) job.Time {
 // isInForwardJump reports whether a moment was reckoned from a clock that had been set forward:
 // whoever waits for it does so for as long as the clock was ahead.
 func isInForwardJump(jumps []clockJump, at job.Time) bool {
-	return slices.ContainsFunc(jumps, func(j clockJump) bool { return at > j.at && at <= j.at+job.Time(j.forward)+forwardJumpMargin })
+	return slices.ContainsFunc(jumps, func(j clockJump) bool {
+		return at > j.jumpedAt && at <= j.jumpedAt+job.Time(j.forwardBy)+forwardJumpMargin
+	})
 }
 
 // forwardJumpMargin bounds for how long the clock stayed ahead, and what was delayed from it.
@@ -52,8 +54,8 @@ const maxDecisionDelay = job.Time(5 * job.Second)
 func clockSlackFunc(jumps []clockJump) func(at job.Time) job.Time {
 	return func(at job.Time) (slack job.Time) {
 		for _, j := range jumps {
-			if d := at - j.at; d < maxDecisionDelay && d > -maxDecisionDelay {
-				slack = max(slack, job.Time(j.forward))
+			if d := at - j.jumpedAt; d < maxDecisionDelay && d > -maxDecisionDelay {
+				slack = max(slack, job.Time(j.forwardBy))
 			}
 		}
 		return slack

@@ -73,7 +73,7 @@ func runCommand(role string) error {
 		case steps:
 			phase = "end"
 		}
-		line, err := json.Marshal(executionRecord{Job: id, Fence: fence, Phase: phase, At: monotonicNow(), PID: os.Getpid()})
+		line, err := json.Marshal(executionRecord{Job: id, Fence: fence, Phase: phase, MonotonicNanos: monotonicNow(), PID: os.Getpid()})
 		if err != nil {
 			return err
 		}
@@ -86,7 +86,7 @@ func runCommand(role string) error {
 }
 
 // commandRecordFile is the file to which all commands of a run write.
-func (ha *harness) commandRecordFile() string { return filepath.Join(ha.dir, "commands.jsonl") }
+func (ha *harness) commandRecordFile() string { return filepath.Join(ha.workDir, "commands.jsonl") }
 
 // commandSubmission returns a job whose command runs for the given number of steps.
 func (ha *harness) commandSubmission(steps int) api.Submission {
@@ -104,7 +104,7 @@ func (ha *harness) commandSubmission(steps int) api.Submission {
 func (ha *harness) startOverdueCommand(ctx context.Context, r *rand.Rand) *agentProcess {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
-	s, c := ha.commandSubmission(300), ha.jobs.client(r)
+	s, c := ha.commandSubmission(300), ha.jobWorkload.newShuffledClient(r)
 	s.Lease, s.Timeout, s.MaxAttempts = 8*time.Second, time.Second, 4
 	j, err := c.Submit(ctx, s)
 	for err == nil && j.State != job.Running && ctxutil.Sleep(ctx, 50*time.Millisecond) {
@@ -124,7 +124,7 @@ func (ha *harness) startOverdueCommand(ctx context.Context, r *rand.Rand) *agent
 // submitCommands goes on until ctx ends.
 func (ha *harness) submitCommands(ctx context.Context) {
 	r := rand.New(rand.NewPCG(ha.seed, 8000))
-	c := ha.jobs.client(r)
+	c := ha.jobWorkload.newShuffledClient(r)
 	var retries sync.WaitGroup
 	defer retries.Wait()
 	for ctxutil.Sleep(ctx, time.Second) {
@@ -202,11 +202,11 @@ func checkCommandOverlap(records []executionRecord, f *violationLog) (commands, 
 		all[k].last = s
 	}
 	for _, lifetimes := range jobs {
-		slices.SortFunc(lifetimes, func(a, b *life) int { return cmp.Compare(a.first.At, b.first.At) })
+		slices.SortFunc(lifetimes, func(a, b *life) int { return cmp.Compare(a.first.MonotonicNanos, b.first.MonotonicNanos) })
 		for i, x := range lifetimes {
 			for _, y := range lifetimes[i+1:] {
 				reruns++
-				if overlap := x.last.At - y.first.At; overlap > 0 {
+				if overlap := x.last.MonotonicNanos - y.first.MonotonicNanos; overlap > 0 {
 					f.add(12, "the command of attempt %d of job %d lived for %s after that of attempt %d had begun", x.first.Fence, x.first.Job, time.Duration(overlap), y.first.Fence)
 				}
 			}

@@ -45,7 +45,7 @@ func (ha *harness) saveDatabases(ctx context.Context) {
 	for _, n := range ha.nodes {
 		db, err := openDatabase(n.dataDir())
 		if err == nil {
-			_, err = db.ExecContext(ctx, "VACUUM INTO ?", filepath.Join(ha.dir, n.name+".db"))
+			_, err = db.ExecContext(ctx, "VACUUM INTO ?", filepath.Join(ha.workDir, n.name+".db"))
 			err = errors.Join(err, db.Close())
 		}
 		if err != nil {

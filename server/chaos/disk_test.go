@@ -16,16 +16,16 @@ import (
 // nodeDisk is where one node keeps its data: as root a small ext4 of its own in a file,
 // else a plain folder.
 type nodeDisk struct {
-	dir, image string // ext4ImagePath is "" for a plain directory
-	fillerFile string
+	mountDir, ext4ImagePath string // ext4ImagePath is "" for a plain directory
+	fillerFile              string
 }
 
 // diskSizeMiB is how large the file system of a node is, in MiB. The file is sparse.
-const diskSize = 1024
+const diskSizeMiB = 1024
 
 func newDisk(dir, name string) (*nodeDisk, error) {
-	d := &nodeDisk{dir: filepath.Join(dir, name)}
-	if err := os.MkdirAll(d.dir, 0o700); err != nil {
+	d := &nodeDisk{mountDir: filepath.Join(dir, name)}
+	if err := os.MkdirAll(d.mountDir, 0o700); err != nil {
 		return nil, err
 	}
 	if !inSandbox() {
@@ -35,7 +35,7 @@ func newDisk(dir, name string) (*nodeDisk, error) {
 	if err := os.WriteFile(image, nil, 0o600); err != nil {
 		return nil, err
 	}
-	if err := os.Truncate(image, diskSize<<20); err != nil {
+	if err := os.Truncate(image, diskSizeMiB<<20); err != nil {
 		return nil, err
 	}
 	// Lazy initialization would write in the background for a while.
@@ -43,17 +43,17 @@ func newDisk(dir, name string) (*nodeDisk, error) {
 	if err != nil {
 		return nil, fmt.Errorf("mkfs.ext4: %w: %s", err, out)
 	}
-	d.image = image
-	d.fillerFile = filepath.Join(d.dir, "filler")
+	d.ext4ImagePath = image
+	d.fillerFile = filepath.Join(d.mountDir, "filler")
 	return d, d.mount()
 }
 
 // hasOwnFilesystem reports whether the disk can be broken.
-func (d *nodeDisk) hasOwnFilesystem() bool { return d.image != "" }
+func (d *nodeDisk) hasOwnFilesystem() bool { return d.ext4ImagePath != "" }
 
 func (d *nodeDisk) mount() error {
-	if out, err := exec.Command("mount", "-o", "loop", d.image, d.dir).CombinedOutput(); err != nil {
-		return fmt.Errorf("mount %s: %w: %s", d.image, err, out)
+	if out, err := exec.Command("mount", "-o", "loop", d.ext4ImagePath, d.mountDir).CombinedOutput(); err != nil {
+		return fmt.Errorf("mount %s: %w: %s", d.ext4ImagePath, err, out)
 	}
 	return nil
 }
@@ -61,12 +61,12 @@ func (d *nodeDisk) mount() error {
 func (d *nodeDisk) unmount() error {
 	var err error
 	for range 100 { // a process that was killed lets go a moment later
-		if err = syscall.Unmount(d.dir, 0); err == nil {
+		if err = syscall.Unmount(d.mountDir, 0); err == nil {
 			return nil
 		}
 		time.Sleep(50 * time.Millisecond)
 	}
-	return fmt.Errorf("unmount %s: %w", d.dir, err)
+	return fmt.Errorf("unmount %s: %w", d.mountDir, err)
 }
 
 // The requests of ioctl_fs(2); the last one is what xfstests simulates a loss of
@@ -79,13 +79,13 @@ const (
 )
 
 func (d *nodeDisk) ioctl(request uintptr, arg *uint32) error {
-	f, err := os.Open(d.dir)
+	f, err := os.Open(d.mountDir)
 	if err != nil {
 		return err
 	}
 	defer f.Close()
 	if _, _, errno := syscall.Syscall(syscall.SYS_IOCTL, f.Fd(), request, uintptr(unsafe.Pointer(arg))); errno != 0 {
-		return fmt.Errorf("ioctl %#x of %s: %w", request, d.dir, errno)
+		return fmt.Errorf("ioctl %#x of %s: %w", request, d.mountDir, errno)
 	}
 	return nil
 }

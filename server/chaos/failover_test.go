@@ -16,13 +16,13 @@ func (ha *harness) runFailovers(ctx context.Context) error {
 		if !ctxutil.Sleep(ctx, 2*time.Second) {
 			return context.Cause(ctx)
 		}
-		n, err := ha.leader(ctx)
+		n, err := ha.waitForLeader(ctx)
 		if err != nil {
 			return err
 		}
 		ha.faultCounts["kill-leader"]++
 		ha.recordLeaderKill()
-		ha.kill(n)
+		ha.killNode(n)
 		ha.journal.write("killed", n.name)
 		if !ctxutil.Sleep(ctx, 4*time.Second) {
 			return context.Cause(ctx)
@@ -46,8 +46,8 @@ func (ha *harness) reportFailoverTimes(events []job.Event, records []executionRe
 	startTimes := map[attemptKey]int64{}
 	for _, s := range records {
 		k := attemptKey{s.Job, s.Fence}
-		if at, ok := startTimes[k]; s.Phase == "begin" && (!ok || s.At < at) {
-			startTimes[k] = s.At
+		if at, ok := startTimes[k]; s.Phase == "begin" && (!ok || s.MonotonicNanos < at) {
+			startTimes[k] = s.MonotonicNanos
 		}
 	}
 	var took []time.Duration

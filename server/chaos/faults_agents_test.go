@@ -25,13 +25,13 @@ const maxPauseDuration = 20 * time.Second
 // leaseFaults are about what the leader knows of agents, and what they know of it.
 func leaseFaults() []fault {
 	return []fault{
-		{name: "delay-heartbeats", baseDuration: 3 * time.Second, scalesWithLease: true, run: func(ctx context.Context, e *harness, r *rand.Rand, duration time.Duration) error {
+		{name: "delay-heartbeats", baseDuration: 3 * time.Second, scalesWithLease: true, inject: func(ctx context.Context, e *harness, r *rand.Rand, duration time.Duration) error {
 			// What agents say waits on its way and comes within their lease, while what they
 			// are told arrives: lists are older than the dispatches behind them.
-			var links []link
+			var links []directedLink
 			for _, w := range e.agents {
 				for _, n := range e.nodes {
-					links = append(links, link{w.config.ID, n.name})
+					links = append(links, directedLink{w.config.ID, n.name})
 				}
 			}
 			for end := time.Now().Add(duration); time.Now().Before(end) && ctx.Err() == nil; {
@@ -42,10 +42,10 @@ func leaseFaults() []fault {
 			}
 			return nil
 		}},
-		{name: "pause-leader-lease", baseDuration: 2500 * time.Millisecond, minNodes: 3, scalesWithLease: true, run: func(ctx context.Context, e *harness, _ *rand.Rand, duration time.Duration) error {
+		{name: "pause-leader-lease", baseDuration: 2500 * time.Millisecond, minNodes: 3, scalesWithLease: true, inject: func(ctx context.Context, e *harness, _ *rand.Rand, duration time.Duration) error {
 			// For about as long as a lease: the heartbeats that wait at the leader when it goes
 			// on are of agents whose work is about to be given away.
-			n, err := e.leader(ctx)
+			n, err := e.waitForLeader(ctx)
 			if err != nil {
 				return err
 			}
@@ -54,20 +54,20 @@ func leaseFaults() []fault {
 			ctxutil.Sleep(ctx, min(duration, maxPauseDuration))
 			return nil
 		}},
-		{name: "bad-agents", baseDuration: 4 * time.Second, run: func(ctx context.Context, e *harness, r *rand.Rand, duration time.Duration) error {
+		{name: "bad-agents", baseDuration: 4 * time.Second, inject: func(ctx context.Context, e *harness, r *rand.Rand, duration time.Duration) error {
 			ctx, cancel := context.WithTimeout(ctx, duration)
 			defer cancel()
 			var wg sync.WaitGroup
 			for i, fault := range []string{"silent", "rejects", "invents"} {
-				l := &misbehavingAgent{id: fmt.Sprintf("bad-agent-%d", i+1), misbehavior: fault, addr: e.nodes[r.IntN(len(e.nodes))].proxyHTTPAddr}
+				l := &misbehavingAgent{id: fmt.Sprintf("bad-agent-%d", i+1), misbehavior: fault, nodeAddr: e.nodes[r.IntN(len(e.nodes))].proxyHTTPAddr}
 				wg.Go(func() { l.run(ctx) })
 			}
 			wg.Wait()
 			return nil
 		}},
-		{name: "repeat-requests", baseDuration: 1500 * time.Millisecond, run: func(ctx context.Context, e *harness, r *rand.Rand, duration time.Duration) error {
+		{name: "repeat-requests", baseDuration: 1500 * time.Millisecond, inject: func(ctx context.Context, e *harness, r *rand.Rand, duration time.Duration) error {
 			for end := time.Now().Add(duration); time.Now().Before(end) && ctx.Err() == nil; ctxutil.Sleep(ctx, 50*time.Millisecond) {
-				e.jobs.submitRepeatedly(ctx, e.shuffledAddrs(r), fmt.Sprintf("repeated-%x", r.Uint64()))
+				e.jobWorkload.submitRepeatedly(ctx, e.shuffledAddrs(r), fmt.Sprintf("repeated-%x", r.Uint64()))
 			}
 			return nil
 		}},
@@ -77,7 +77,7 @@ func leaseFaults() []fault {
 // submitRepeatedly submits one job again and again under one request id, on all nodes.
 func (jw *jobWorkload) submitRepeatedly(ctx context.Context, addrs []string, name string) {
 	body, err := json.Marshal(map[string]any{
-		"type": "work", "payload": workPayload{Token: name, Kind: "quick"}, "metadata": map[string]string{"token": name},
+		"type": "work", "payload": workPayload{SubmissionToken: name, Behavior: "quick"}, "metadata": map[string]string{"token": name},
 		"max_attempts": 20, "retry": map[string]any{"backoff": "fixed", "initial": "50ms"},
 	})
 	if err != nil {
@@ -116,15 +116,15 @@ func (jw *jobWorkload) submitRepeatedly(ctx context.Context, addrs []string, nam
 
 // misbehavingAgent is an agent that obeys the protocol in nothing but its heartbeats.
 type misbehavingAgent struct {
-	id, addr string
+	id, nodeAddr string
 	// misbehavior is silent (it never acknowledges), rejects (everything), or invents (it lists
 	// what it does not have).
 	misbehavior string
 
-	conn *websocket.Conn
-	mu   sync.Mutex
-	seen uint64
-	seq  uint64
+	conn                  *websocket.Conn
+	mu                    sync.Mutex
+	highestNodeMessageSeq uint64
+	heartbeatSeq          uint64
 }
 
 // run connects until ctx ends.
@@ -138,7 +138,7 @@ func (a *misbehavingAgent) run(ctx context.Context) {
 func (a *misbehavingAgent) connect(ctx context.Context) {
 	// An expired context closes the connection, and there is something to say at the end.
 	var err error
-	a.conn, _, err = websocket.Dial(ctx, "http://"+a.addr+wire.ConnectPath, &websocket.DialOptions{
+	a.conn, _, err = websocket.Dial(ctx, "http://"+a.nodeAddr+wire.ConnectPath, &websocket.DialOptions{
 		Subprotocols: []string{wire.SubprotocolMsgpack}, HTTPHeader: http.Header{"Authorization": {"Bearer " + apiToken}},
 	})
 	if err != nil {
@@ -147,7 +147,7 @@ func (a *misbehavingAgent) connect(ctx context.Context) {
 	defer a.conn.CloseNow()
 	a.conn.SetReadLimit(wire.MaxFrameSize)
 	a.mu.Lock()
-	hello := &wire.Hello{Protocol: wire.ProtocolVersion, ID: a.id, Slots: 200, Capabilities: []job.Capability{{Type: "work"}}, Seen: a.seen}
+	hello := &wire.Hello{Protocol: wire.ProtocolVersion, ID: a.id, Slots: 200, Capabilities: []job.Capability{{Type: "work"}}, Seen: a.highestNodeMessageSeq}
 	a.mu.Unlock()
 	a.send(wire.Message{Hello: hello})
 	reading := make(chan struct{})
@@ -198,12 +198,12 @@ func (a *misbehavingAgent) read(welcomed chan struct{}) {
 		for _, m := range msgs {
 			switch {
 			case m.Welcome != nil:
-				a.seen = max(a.seen, m.Welcome.Number)
+				a.highestNodeMessageSeq = max(a.highestNodeMessageSeq, m.Welcome.Number)
 				first()
 			case m.Beat != nil:
-				a.seen = max(a.seen, m.Beat.Number)
+				a.highestNodeMessageSeq = max(a.highestNodeMessageSeq, m.Beat.Number)
 			case m.Dispatch != nil:
-				a.seen = max(a.seen, m.Dispatch.Number)
+				a.highestNodeMessageSeq = max(a.highestNodeMessageSeq, m.Dispatch.Number)
 				if a.misbehavior == "rejects" {
 					out = append(out, wire.Message{Reject: &wire.Reject{Job: m.Dispatch.Job, Fence: m.Dispatch.Fence, Reason: "I would rather not"}})
 				}
@@ -216,8 +216,8 @@ func (a *misbehavingAgent) read(welcomed chan struct{}) {
 
 func (a *misbehavingAgent) sendHeartbeat() {
 	a.mu.Lock()
-	a.seq++
-	hb := &wire.Heartbeat{Seq: a.seq, Seen: a.seen}
+	a.heartbeatSeq++
+	hb := &wire.Heartbeat{Seq: a.heartbeatSeq, Seen: a.highestNodeMessageSeq}
 	a.mu.Unlock()
 	if a.misbehavior == "invents" {
 		for i := range 20 {

@@ -19,8 +19,8 @@ import (
 
 func clusterFaults() []fault {
 	return []fault{
-		{name: "rolling-restart", baseDuration: time.Second, minNodes: 3, run: rollingRestart},
-		{name: "transfer", baseDuration: 200 * time.Millisecond, minNodes: 3, run: func(ctx context.Context, e *harness, r *rand.Rand, duration time.Duration) error {
+		{name: "rolling-restart", baseDuration: time.Second, minNodes: 3, inject: rollingRestart},
+		{name: "transfer", baseDuration: 200 * time.Millisecond, minNodes: 3, inject: func(ctx context.Context, e *harness, r *rand.Rand, duration time.Duration) error {
 			c := newClient(client.Config{Addrs: e.shuffledAddrs(r)})
 			if _, err := c.TransferLeadership(ctx, ""); err != nil {
 				e.logf("  not transferred: %v", err)
@@ -28,11 +28,11 @@ func clusterFaults() []fault {
 			ctxutil.Sleep(ctx, duration)
 			return nil
 		}},
-		{name: "install", baseDuration: 2 * time.Second, minNodes: 3, run: forceSnapshotInstall},
-		{name: "install-frozen-leader", baseDuration: 1500 * time.Millisecond, minNodes: 3, run: freezeLeaderDuringInstall},
-		{name: "wipe", baseDuration: 500 * time.Millisecond, minNodes: 3, run: wipeNode},
-		{name: "replace", baseDuration: time.Second, minNodes: 3, run: func(ctx context.Context, e *harness, r *rand.Rand, duration time.Duration) error {
-			n, err := e.follower(ctx, r)
+		{name: "install", baseDuration: 2 * time.Second, minNodes: 3, inject: forceSnapshotInstall},
+		{name: "install-frozen-leader", baseDuration: 1500 * time.Millisecond, minNodes: 3, inject: freezeLeaderDuringInstall},
+		{name: "wipe", baseDuration: 500 * time.Millisecond, minNodes: 3, inject: wipeNode},
+		{name: "replace", baseDuration: time.Second, minNodes: 3, inject: func(ctx context.Context, e *harness, r *rand.Rand, duration time.Duration) error {
+			n, err := e.randomFollower(ctx, r)
 			if err != nil {
 				return err
 			}
@@ -40,7 +40,7 @@ func clusterFaults() []fault {
 			if err != nil {
 				return err
 			}
-			e.kill(n)
+			e.killNode(n)
 			ctxutil.Sleep(ctx, duration)
 			return e.replaceNode(ctx, n, st.Node)
 		}},
@@ -56,12 +56,12 @@ func wipeNode(ctx context.Context, e *harness, r *rand.Rand, duration time.Durat
 			return err
 		}
 	}
-	e.kill(n)
+	e.killNode(n)
 	ctxutil.Sleep(ctx, duration)
 	if err := os.RemoveAll(n.dataDir()); err != nil {
 		return err
 	}
-	if err := e.start(n); err != nil {
+	if err := e.startNode(n); err != nil {
 		return err
 	}
 	if err := e.cluster.waitReady(ctx, n, 60*time.Second); err != nil {
@@ -80,16 +80,16 @@ func wipeNode(ctx context.Context, e *harness, r *rand.Rand, duration time.Durat
 // rollingRestart restarts every node as an operator would: one after the other, each once
 // the one before is ready. Clients that retry once must not notice.
 func rollingRestart(ctx context.Context, e *harness, r *rand.Rand, _ time.Duration) error {
-	failed := e.jobs.failures.Load()
-	e.jobs.inRollingRestart.Store(true)
-	defer e.jobs.inRollingRestart.Store(false)
+	failed := e.jobWorkload.rollingRestartFailures.Load()
+	e.jobWorkload.inRollingRestart.Store(true)
+	defer e.jobWorkload.inRollingRestart.Store(false)
 	for _, i := range r.Perm(len(e.nodes)) {
 		n := e.nodes[i]
 		n.allowExit()
 		if err := n.process().stop(40 * time.Second); err != nil {
 			e.violations.add(0, "rolling restart: %v", err)
 		}
-		if err := e.start(n); err != nil {
+		if err := e.startNode(n); err != nil {
 			return err
 		}
 		if err := e.cluster.waitReady(ctx, n, 30*time.Second); err != nil {
@@ -98,10 +98,10 @@ func rollingRestart(ctx context.Context, e *harness, r *rand.Rand, _ time.Durati
 		}
 		ctxutil.Sleep(ctx, 500*time.Millisecond)
 	}
-	if k := e.jobs.failures.Load() - failed; k > 0 {
-		e.jobs.mu.Lock()
-		messages := slices.Clone(e.jobs.failureMessages)
-		e.jobs.mu.Unlock()
+	if k := e.jobWorkload.rollingRestartFailures.Load() - failed; k > 0 {
+		e.jobWorkload.mu.Lock()
+		messages := slices.Clone(e.jobWorkload.failureMessages)
+		e.jobWorkload.mu.Unlock()
 		e.violations.add(7, "rolling restart: %d requests failed, although their clients tried again: %v", k, messages)
 	}
 	return nil
@@ -114,7 +114,7 @@ func forceSnapshotInstall(ctx context.Context, e *harness, r *rand.Rand, duratio
 	if err != nil {
 		return err
 	}
-	if err := e.start(n); err != nil {
+	if err := e.startNode(n); err != nil {
 		return err
 	}
 	return e.waitCaughtUp(ctx, n, 45*time.Second)
@@ -122,11 +122,11 @@ func forceSnapshotInstall(ctx context.Context, e *harness, r *rand.Rand, duratio
 
 // makeFollowerLag kills a follower and waits until the log that it would need is cut.
 func (ha *harness) makeFollowerLag(ctx context.Context, r *rand.Rand, duration time.Duration) (*node, error) {
-	n, err := ha.follower(ctx, r)
+	n, err := ha.randomFollower(ctx, r)
 	if err != nil {
 		return nil, err
 	}
-	ha.kill(n)
+	ha.killNode(n)
 	ctxutil.Sleep(ctx, duration)
 	for _, o := range ha.nodes {
 		if o == n {
@@ -156,16 +156,16 @@ func freezeLeaderDuringInstall(ctx context.Context, e *harness, r *rand.Rand, du
 	if err != nil {
 		return err
 	}
-	l, err := e.leader(ctx)
+	l, err := e.waitForLeader(ctx)
 	if err != nil {
 		return err
 	}
-	e.net.throttle(link{l.name, n.name})
+	e.net.throttle(directedLink{l.name, n.name})
 	before, err := os.ReadFile(l.logFile)
 	if err != nil {
 		return err
 	}
-	if err := e.start(n); err != nil {
+	if err := e.startNode(n); err != nil {
 		return err
 	}
 	for end := time.Now().Add(4 * time.Second); time.Now().Before(end) && ctx.Err() == nil; ctxutil.Sleep(ctx, 5*time.Millisecond) {
@@ -185,7 +185,7 @@ func freezeLeaderDuringInstall(ctx context.Context, e *harness, r *rand.Rand, du
 
 // waitCaughtUp waits until a node has applied what the leader had committed.
 func (ha *harness) waitCaughtUp(ctx context.Context, n *node, limit time.Duration) error {
-	l, err := ha.leader(ctx)
+	l, err := ha.waitForLeader(ctx)
 	if err != nil {
 		return err
 	}
@@ -210,7 +210,7 @@ func (ha *harness) waitCaughtUp(ctx context.Context, n *node, limit time.Duratio
 
 // replaceNode takes a node out of the cluster and lets an empty one come in its place.
 func (ha *harness) replaceNode(ctx context.Context, n *node, id string) error {
-	ha.kill(n)
+	ha.killNode(n)
 	r := rand.New(rand.NewPCG(ha.seed, uint64(n.dataDirGeneration)))
 	var last error
 	for range 20 {
@@ -224,7 +224,7 @@ func (ha *harness) replaceNode(ctx context.Context, n *node, id string) error {
 		return last
 	}
 	n.dataDirGeneration++
-	if err := ha.start(n); err != nil {
+	if err := ha.startNode(n); err != nil {
 		return err
 	}
 	for end := time.Now().Add(60 * time.Second); time.Now().Before(end) && ctx.Err() == nil; ctxutil.Sleep(ctx, 100*time.Millisecond) {
@@ -265,7 +265,7 @@ func (ha *harness) checkEqualAfterCorruption(ctx context.Context, n *node, id, d
 			break
 		}
 		ha.logf("  %s ends: %s", n.name, lastLines(n.logFile, 1))
-		if err := ha.start(n); err != nil {
+		if err := ha.startNode(n); err != nil {
 			return err
 		}
 		n.allowExit()

@@ -23,7 +23,7 @@ import (
 const lowOpenFileLimit = 512
 
 func descriptorFaults() []fault {
-	return []fault{{name: "exhaust-descriptors", baseDuration: time.Second, minNodes: 3, run: func(ctx context.Context, e *harness, r *rand.Rand, duration time.Duration) error {
+	return []fault{{name: "exhaust-descriptors", baseDuration: time.Second, minNodes: 3, inject: func(ctx context.Context, e *harness, r *rand.Rand, duration time.Duration) error {
 		if err := e.floodConnections(ctx, r); err != nil {
 			return err
 		}
@@ -36,9 +36,9 @@ func descriptorFaults() []fault {
 // and every node must answer health checks.
 func (ha *harness) floodConnections(ctx context.Context, r *rand.Rand) error {
 	for _, n := range ha.nodes {
-		ha.kill(n)
+		ha.killNode(n)
 		n.openFileLimit = lowOpenFileLimit
-		err := ha.start(n)
+		err := ha.startNode(n)
 		n.openFileLimit = 0
 		if err == nil {
 			err = ha.cluster.waitReady(ctx, n, 30*time.Second)
@@ -47,12 +47,12 @@ func (ha *harness) floodConnections(ctx context.Context, r *rand.Rand) error {
 			return err
 		}
 	}
-	follower, err := ha.follower(ctx, r)
+	follower, err := ha.randomFollower(ctx, r)
 	if err != nil {
 		return err
 	}
 	ha.logf("  flooding all nodes but %s", follower.name)
-	ha.kill(follower)
+	ha.killNode(follower)
 	const request = "GET /healthz HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer " + apiToken + "\r\n\r\n"
 	flood, release := context.WithCancel(ctx)
 	defer release()
@@ -78,7 +78,7 @@ func (ha *harness) floodConnections(ctx context.Context, r *rand.Rand) error {
 		return *err
 	}
 	ha.logf("  restarting %s", follower.name)
-	if err := ha.start(follower); err != nil {
+	if err := ha.startNode(follower); err != nil {
 		return err
 	}
 	// A health checker opens a new connection for every probe.
@@ -104,8 +104,8 @@ func (ha *harness) failFileOpens(ctx context.Context, n *node, duration time.Dur
 		return err
 	}
 	ctxutil.Sleep(ctx, duration)
-	ha.kill(n)
-	if err := ha.start(n); err != nil {
+	ha.killNode(n)
+	if err := ha.startNode(n); err != nil {
 		return err
 	}
 	notReady := ha.cluster.waitReady(ctx, n, 30*time.Second)

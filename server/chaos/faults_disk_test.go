@@ -20,7 +20,7 @@ const diskHangTimeout = 12 * time.Second
 
 func diskFaults() []fault {
 	return []fault{
-		{name: "slow-disk", baseDuration: 1500 * time.Millisecond, needsOwnDisk: true, run: func(ctx context.Context, e *harness, r *rand.Rand, duration time.Duration) error {
+		{name: "slow-disk", baseDuration: 1500 * time.Millisecond, needsOwnDisk: true, inject: func(ctx context.Context, e *harness, r *rand.Rand, duration time.Duration) error {
 			n := e.nodes[r.IntN(len(e.nodes))]
 			for end := time.Now().Add(duration); time.Now().Before(end) && ctx.Err() == nil; {
 				if err := n.disk.freeze(); err != nil {
@@ -34,24 +34,24 @@ func diskFaults() []fault {
 			}
 			return nil
 		}},
-		{name: "hung-disk", baseDuration: time.Second, needsOwnDisk: true, run: hangDisk},
-		{name: "full-disk", baseDuration: time.Second, needsOwnDisk: true, run: fillDisk},
-		{name: "power", baseDuration: 500 * time.Millisecond, needsOwnDisk: true, run: func(ctx context.Context, e *harness, r *rand.Rand, duration time.Duration) error {
+		{name: "hung-disk", baseDuration: time.Second, needsOwnDisk: true, inject: hangDisk},
+		{name: "full-disk", baseDuration: time.Second, needsOwnDisk: true, inject: fillDisk},
+		{name: "power", baseDuration: 500 * time.Millisecond, needsOwnDisk: true, inject: func(ctx context.Context, e *harness, r *rand.Rand, duration time.Duration) error {
 			return cutPower(ctx, e, duration, e.nodes[r.IntN(len(e.nodes))])
 		}},
-		{name: "power-all", baseDuration: 500 * time.Millisecond, needsOwnDisk: true, run: func(ctx context.Context, e *harness, _ *rand.Rand, duration time.Duration) error {
+		{name: "power-all", baseDuration: 500 * time.Millisecond, needsOwnDisk: true, inject: func(ctx context.Context, e *harness, _ *rand.Rand, duration time.Duration) error {
 			return cutPower(ctx, e, duration, e.nodes...)
 		}},
-		{name: "damage-log", baseDuration: time.Second, minNodes: 3, run: corruptFileFault("raft/raft.db")},
-		{name: "damage-database", baseDuration: time.Second, minNodes: 3, run: corruptFileFault("db/gen-*/state.db")},
-		{name: "damage-wal", baseDuration: time.Second, minNodes: 3, run: corruptFileFault("db/gen-*/state.db-wal")},
+		{name: "damage-log", baseDuration: time.Second, minNodes: 3, inject: corruptFileFault("raft/raft.db")},
+		{name: "damage-database", baseDuration: time.Second, minNodes: 3, inject: corruptFileFault("db/gen-*/state.db")},
+		{name: "damage-wal", baseDuration: time.Second, minNodes: 3, inject: corruptFileFault("db/gen-*/state.db-wal")},
 	}
 }
 
 // hangDisk freezes the leader's disk until another node leads: a leader that cannot
 // write would still answer heartbeats, so it must end itself.
 func hangDisk(ctx context.Context, e *harness, _ *rand.Rand, duration time.Duration) error {
-	n, err := e.leader(ctx)
+	n, err := e.waitForLeader(ctx)
 	if err != nil {
 		return err
 	}
@@ -124,7 +124,7 @@ func fillDisk(ctx context.Context, e *harness, r *rand.Rand, duration time.Durat
 		}
 	case <-time.After(duration + 6*time.Second):
 		e.logf("  %s still had room in its files", n.name)
-		e.kill(n)
+		e.killNode(n)
 	case <-ctx.Done():
 	}
 	return nil
@@ -143,7 +143,7 @@ func cutPower(ctx context.Context, e *harness, duration time.Duration, nodes ...
 		}
 	}
 	for _, n := range nodes {
-		e.kill(n)
+		e.killNode(n)
 	}
 	ctxutil.Sleep(ctx, duration)
 	for _, n := range nodes {
@@ -159,7 +159,7 @@ func cutPower(ctx context.Context, e *harness, duration time.Duration, nodes ...
 // an operator would do.
 func corruptFileFault(pattern string) func(context.Context, *harness, *rand.Rand, time.Duration) error {
 	return func(ctx context.Context, e *harness, r *rand.Rand, _ time.Duration) error {
-		n, err := e.follower(ctx, r)
+		n, err := e.randomFollower(ctx, r)
 		if err != nil {
 			return err
 		}
@@ -167,7 +167,7 @@ func corruptFileFault(pattern string) func(context.Context, *harness, *rand.Rand
 		if err != nil {
 			return err
 		}
-		e.kill(n)
+		e.killNode(n)
 		files, err := filepath.Glob(filepath.Join(n.dataDir(), pattern))
 		if err != nil || len(files) == 0 {
 			e.logf("  %s has no %s", n.name, pattern)
@@ -179,7 +179,7 @@ func corruptFileFault(pattern string) func(context.Context, *harness, *rand.Rand
 			return err
 		}
 		e.logf("  %s: %s of %s", n.name, description, filepath.Base(file))
-		if err := e.start(n); err != nil {
+		if err := e.startNode(n); err != nil {
 			return err
 		}
 		n.allowExit()
@@ -189,7 +189,7 @@ func corruptFileFault(pattern string) func(context.Context, *harness, *rand.Rand
 		}
 		if n.process().alive() {
 			e.logf("  %s runs and is not ready: %s", n.name, lastLines(n.logFile, 2))
-			e.kill(n)
+			e.killNode(n)
 		} else {
 			e.logf("  %s refuses: %s", n.name, lastLines(n.logFile, 1))
 		}

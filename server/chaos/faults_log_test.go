@@ -15,8 +15,8 @@ import (
 
 // logPipe carries a node's output to its log file, as a log collector would.
 type logPipe struct {
-	w      *os.File
-	copied chan struct{} // closed when all output is in the file
+	writeEnd     *os.File
+	copyFinished chan struct{} // closed when all output is in the file
 
 	mu      sync.Mutex
 	resumed chan struct{} // nil unless the reader is stalled
@@ -28,9 +28,9 @@ func newLogPipe(file *os.File) (*logPipe, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := &logPipe{w: w, copied: make(chan struct{})}
+	p := &logPipe{writeEnd: w, copyFinished: make(chan struct{})}
 	go func() {
-		defer close(p.copied)
+		defer close(p.copyFinished)
 		defer file.Close()
 		defer r.Close()
 		buf := make([]byte, 32<<10)
@@ -56,7 +56,7 @@ func (p *logPipe) stall() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.resumed = make(chan struct{})
-	go func() { _, _ = p.w.Write(make([]byte, 2<<20)) }() // more than a pipe holds
+	go func() { _, _ = p.writeEnd.Write(make([]byte, 2<<20)) }() // more than a pipe holds
 }
 
 func (p *logPipe) resume() {
@@ -71,23 +71,23 @@ func (p *logPipe) resume() {
 // close waits until the output of the exited process is in the file.
 func (p *logPipe) close() {
 	p.resume()
-	_ = p.w.Close()
-	<-p.copied
+	_ = p.writeEnd.Close()
+	<-p.copyFinished
 }
 
 func logFaults() []fault {
-	return []fault{{name: "blocked-log", baseDuration: 2 * time.Second, minNodes: 3, run: blockLogs}}
+	return []fault{{name: "blocked-log", baseDuration: 2 * time.Second, minNodes: 3, inject: blockLogs}}
 }
 
 // blockLogs stalls the log reader of every node, and isolates a follower so that Raft has something
 // to log. The cluster must keep accepting jobs, and the leader must still stop on SIGTERM.
 func blockLogs(ctx context.Context, e *harness, r *rand.Rand, duration time.Duration) error {
-	follower, err := e.follower(ctx, r)
+	follower, err := e.randomFollower(ctx, r)
 	if err != nil {
 		return err
 	}
 	for _, n := range e.nodes {
-		output := n.process().output
+		output := n.process().logPipe
 		output.stall()
 		defer output.resume()
 	}
@@ -98,7 +98,7 @@ func blockLogs(ctx context.Context, e *harness, r *rand.Rand, duration time.Dura
 	}
 	e.net.heal()
 	ctxutil.Sleep(ctx, duration)
-	leader, err := e.leader(ctx)
+	leader, err := e.waitForLeader(ctx)
 	if err != nil {
 		return err
 	}

@@ -14,16 +14,16 @@ import (
 // Limits of what stopping may take here, where a busy machine breaks things all the time;
 // a node by itself needs less than two seconds.
 const (
-	stopTimeout = 6 * time.Second
+	nodeStopTimeout = 6 * time.Second
 	// maxUnavailability is for how long nobody may be able to submit while one node stops.
 	maxUnavailability = 6 * time.Second
 )
 
 func stopFaults() []fault {
-	leader := func(ctx context.Context, e *harness, _ *rand.Rand) (*node, error) { return e.leader(ctx) }
-	follower := func(ctx context.Context, e *harness, r *rand.Rand) (*node, error) { return e.follower(ctx, r) }
+	leader := func(ctx context.Context, e *harness, _ *rand.Rand) (*node, error) { return e.waitForLeader(ctx) }
+	follower := func(ctx context.Context, e *harness, r *rand.Rand) (*node, error) { return e.randomFollower(ctx, r) }
 	stop := func(name string, heals bool, target func(ctx context.Context, e *harness, r *rand.Rand) (*node, error)) fault {
-		return fault{name: name, baseDuration: 2 * time.Second, minNodes: 3, run: func(ctx context.Context, e *harness, r *rand.Rand, duration time.Duration) error {
+		return fault{name: name, baseDuration: 2 * time.Second, minNodes: 3, inject: func(ctx context.Context, e *harness, r *rand.Rand, duration time.Duration) error {
 			n, err := target(ctx, e, r)
 			if err != nil {
 				return err
@@ -64,7 +64,7 @@ func (ha *harness) stopUnderLoad(ctx context.Context, n *node) {
 			ctxutil.Sleep(stopped, 20*time.Millisecond)
 		}
 	})
-	if err := n.process().stop(stopTimeout); err != nil {
+	if err := n.process().stop(nodeStopTimeout); err != nil {
 		ha.violations.add(0, "stopping: %v; its log says: %s", err, lastLines(n.logFile, 3))
 	}
 	took := time.Since(start)

@@ -27,7 +27,7 @@ type fault struct {
 	needsRoot bool
 	// scalesWithLease is set if baseDuration assumes defaultLease and grows with a longer lease.
 	scalesWithLease bool
-	run             func(ctx context.Context, e *harness, r *rand.Rand, hold time.Duration) error
+	inject          func(ctx context.Context, e *harness, r *rand.Rand, hold time.Duration) error
 }
 
 // allFaults are all faults.
@@ -45,28 +45,28 @@ func (f *fault) minDuration(lease time.Duration) time.Duration {
 
 // plannedFault is one fault of a schedule.
 type plannedFault struct {
-	fault    fault
-	duration time.Duration
-	delay    time.Duration
-	seed     uint64
+	fault       fault
+	duration    time.Duration
+	delayBefore time.Duration
+	seed        uint64
 }
 
 // planFaults draws faults until their time is used up: every one that is possible
 // here once, in random order, then again.
-func planFaults(o options, possible []fault) []plannedFault {
+func planFaults(o runOptions, possible []fault) []plannedFault {
 	r := rand.New(rand.NewPCG(o.seed, 1))
 	var out []plannedFault
-	for total := time.Duration(0); total < o.duration && len(possible) > 0; {
+	for total := time.Duration(0); total < o.faultPhaseDuration && len(possible) > 0; {
 		for _, i := range r.Perm(len(possible)) {
 			f := possible[i]
 			p := plannedFault{
-				fault:    f,
-				duration: f.minDuration(o.lease) + time.Duration(r.Int64N(int64(f.minDuration(o.lease))+1)),
-				delay:    time.Duration(500+r.IntN(1500)) * time.Millisecond,
-				seed:     r.Uint64(),
+				fault:       f,
+				duration:    f.minDuration(o.lease) + time.Duration(r.Int64N(int64(f.minDuration(o.lease))+1)),
+				delayBefore: time.Duration(500+r.IntN(1500)) * time.Millisecond,
+				seed:        r.Uint64(),
 			}
 			out = append(out, p)
-			if total += p.duration + p.delay + time.Second; total >= o.duration {
+			if total += p.duration + p.delayBefore + time.Second; total >= o.faultPhaseDuration {
 				break
 			}
 		}
@@ -76,11 +76,11 @@ func planFaults(o options, possible []fault) []plannedFault {
 
 // availableFaults returns the faults that this run can inject, and the skipped ones with the reason
 // for each.
-func availableFaults(o options) (available []fault, skipped []string) {
+func availableFaults(o runOptions) (available []fault, skipped []string) {
 	for _, f := range allFaults() {
 		switch {
 		case len(o.onlyFaults) > 0 && !slices.Contains(o.onlyFaults, f.name):
-		case f.minNodes > o.nodes:
+		case f.minNodes > o.nodeCount:
 			skipped = append(skipped, fmt.Sprintf("%s (needs %d nodes)", f.name, f.minNodes))
 		case f.needsOwnDisk && !inSandbox():
 			skipped = append(skipped, f.name+" (needs root, for a disk of its own)")
@@ -97,18 +97,18 @@ func availableFaults(o options) (available []fault, skipped []string) {
 
 func processFaults() []fault {
 	return []fault{
-		{name: "kill-leader", baseDuration: 300 * time.Millisecond, run: func(ctx context.Context, e *harness, _ *rand.Rand, duration time.Duration) error {
-			n, err := e.leader(ctx)
+		{name: "kill-leader", baseDuration: 300 * time.Millisecond, inject: func(ctx context.Context, e *harness, _ *rand.Rand, duration time.Duration) error {
+			n, err := e.waitForLeader(ctx)
 			if err != nil {
 				return err
 			}
 			e.recordLeaderKill()
-			e.kill(n)
+			e.killNode(n)
 			ctxutil.Sleep(ctx, duration)
 			return nil
 		}},
-		{name: "lease-change", baseDuration: 300 * time.Millisecond, run: func(ctx context.Context, e *harness, r *rand.Rand, duration time.Duration) error {
-			n, err := e.leader(ctx)
+		{name: "lease-change", baseDuration: 300 * time.Millisecond, inject: func(ctx context.Context, e *harness, r *rand.Rand, duration time.Duration) error {
+			n, err := e.waitForLeader(ctx)
 			if err != nil {
 				return err
 			}
@@ -118,28 +118,28 @@ func processFaults() []fault {
 			}
 			// Whoever leads next knows only what is recorded of what agents were granted.
 			e.recordLeaderKill()
-			e.kill(n)
+			e.killNode(n)
 			ctxutil.Sleep(ctx, duration)
 			return nil
 		}},
-		{name: "kill-follower", baseDuration: time.Second, minNodes: 3, run: func(ctx context.Context, e *harness, r *rand.Rand, duration time.Duration) error {
-			n, err := e.follower(ctx, r)
+		{name: "kill-follower", baseDuration: time.Second, minNodes: 3, inject: func(ctx context.Context, e *harness, r *rand.Rand, duration time.Duration) error {
+			n, err := e.randomFollower(ctx, r)
 			if err != nil {
 				return err
 			}
-			e.kill(n)
+			e.killNode(n)
 			ctxutil.Sleep(ctx, duration)
 			return nil
 		}},
-		{name: "kill-all", baseDuration: 300 * time.Millisecond, minNodes: 3, run: func(ctx context.Context, e *harness, _ *rand.Rand, duration time.Duration) error {
+		{name: "kill-all", baseDuration: 300 * time.Millisecond, minNodes: 3, inject: func(ctx context.Context, e *harness, _ *rand.Rand, duration time.Duration) error {
 			for _, n := range e.nodes {
-				e.kill(n)
+				e.killNode(n)
 			}
 			ctxutil.Sleep(ctx, duration)
 			return nil
 		}},
-		{name: "pause-leader", baseDuration: 2 * time.Second, run: func(ctx context.Context, e *harness, r *rand.Rand, duration time.Duration) error {
-			n, err := e.leader(ctx)
+		{name: "pause-leader", baseDuration: 2 * time.Second, inject: func(ctx context.Context, e *harness, r *rand.Rand, duration time.Duration) error {
+			n, err := e.waitForLeader(ctx)
 			if err != nil {
 				return err
 			}
@@ -148,8 +148,8 @@ func processFaults() []fault {
 			e.readFromPausedNode(ctx, n, duration)
 			return nil
 		}},
-		{name: "pause-follower", baseDuration: time.Second, minNodes: 3, run: func(ctx context.Context, e *harness, r *rand.Rand, duration time.Duration) error {
-			n, err := e.follower(ctx, r)
+		{name: "pause-follower", baseDuration: time.Second, minNodes: 3, inject: func(ctx context.Context, e *harness, r *rand.Rand, duration time.Duration) error {
+			n, err := e.randomFollower(ctx, r)
 			if err != nil {
 				return err
 			}
@@ -158,8 +158,8 @@ func processFaults() []fault {
 			ctxutil.Sleep(ctx, duration)
 			return nil
 		}},
-		{name: "clock-jump", baseDuration: 1500 * time.Millisecond, run: func(ctx context.Context, e *harness, r *rand.Rand, duration time.Duration) error {
-			n, err := e.leader(ctx)
+		{name: "clock-jump", baseDuration: 1500 * time.Millisecond, inject: func(ctx context.Context, e *harness, r *rand.Rand, duration time.Duration) error {
+			n, err := e.waitForLeader(ctx)
 			if err != nil {
 				return err
 			}
@@ -181,7 +181,7 @@ func (ha *harness) jumpClock(ctx context.Context, n *node, by, duration time.Dur
 	ha.logf("  clock of %s jumps by %s", n.name, by)
 	set := func(d time.Duration) error {
 		now := job.TimeOf(time.Now())
-		ha.clockJumps = append(ha.clockJumps, clockJump{at: now, forward: job.DurationOf(max(by, time.Duration(maxDecisionDelay)*time.Millisecond)), backward: job.DurationOf(max(0, -by))})
+		ha.clockJumps = append(ha.clockJumps, clockJump{jumpedAt: now, forwardBy: job.DurationOf(max(by, time.Duration(maxDecisionDelay)*time.Millisecond)), backwardBy: job.DurationOf(max(0, -by))})
 		return n.setClockOffset(d)
 	}
 	if err := set(by); err != nil {
@@ -200,22 +200,22 @@ func (ha *harness) recordLeaderKill() {
 // there when it goes on: then it must notice that it leads no longer.
 func (ha *harness) readFromPausedNode(ctx context.Context, n *node, duration time.Duration) {
 	ctxutil.Sleep(ctx, duration/2)
-	ha.registers.mu.Lock()
-	hot := slices.Clone(ha.registers.registers)
-	ha.registers.mu.Unlock()
+	ha.registerWorkload.mu.Lock()
+	hot := slices.Clone(ha.registerWorkload.registers)
+	ha.registerWorkload.mu.Unlock()
 	hot = hot[max(0, len(hot)-8):]
 	at := slices.Index(ha.nodes, n)
 	for end := time.Now().Add(duration / 2); time.Now().Before(end); {
 		for _, x := range hot {
-			go ha.registers.readFromNode(ctx, x, at, 10+int(nextReaderID.Add(1)))
+			go ha.registerWorkload.readFromNode(ctx, x, at, 10+int(nextReaderID.Add(1)))
 		}
 		ctxutil.Sleep(ctx, 100*time.Millisecond)
 	}
 }
 
 func networkFaults() []fault {
-	cut := func(name string, duration time.Duration, nodes int, links func(e *harness, n *node) []link, target func(ctx context.Context, e *harness, r *rand.Rand) (*node, error)) fault {
-		return fault{name: name, baseDuration: duration, minNodes: nodes, run: func(ctx context.Context, e *harness, r *rand.Rand, duration time.Duration) error {
+	cut := func(name string, duration time.Duration, nodes int, links func(e *harness, n *node) []directedLink, target func(ctx context.Context, e *harness, r *rand.Rand) (*node, error)) fault {
+		return fault{name: name, baseDuration: duration, minNodes: nodes, inject: func(ctx context.Context, e *harness, r *rand.Rand, duration time.Duration) error {
 			n, err := target(ctx, e, r)
 			if err != nil {
 				return err
@@ -225,25 +225,25 @@ func networkFaults() []fault {
 			return nil
 		}}
 	}
-	leader := func(ctx context.Context, e *harness, _ *rand.Rand) (*node, error) { return e.leader(ctx) }
-	follower := func(ctx context.Context, e *harness, r *rand.Rand) (*node, error) { return e.follower(ctx, r) }
-	fromNodes := func(e *harness, n *node) []link { return linksBetween([]string{n.name}, e.otherNodeNames(n)) }
-	allLinks := func(e *harness, n *node) []link {
+	leader := func(ctx context.Context, e *harness, _ *rand.Rand) (*node, error) { return e.waitForLeader(ctx) }
+	follower := func(ctx context.Context, e *harness, r *rand.Rand) (*node, error) { return e.randomFollower(ctx, r) }
+	fromNodes := func(e *harness, n *node) []directedLink { return linksBetween([]string{n.name}, e.otherNodeNames(n)) }
+	allLinks := func(e *harness, n *node) []directedLink {
 		all := append(e.otherNodeNames(n), clientsHostName)
 		for _, w := range e.agents {
 			all = append(all, w.config.ID)
 		}
 		return linksBetween([]string{n.name}, all)
 	}
-	outgoingLinks := func(e *harness, n *node) (out []link) {
+	outgoingLinks := func(e *harness, n *node) (out []directedLink) {
 		for _, o := range e.otherNodeNames(n) {
-			out = append(out, link{n.name, o})
+			out = append(out, directedLink{n.name, o})
 		}
 		return out
 	}
-	incomingLinks := func(e *harness, n *node) (out []link) {
+	incomingLinks := func(e *harness, n *node) (out []directedLink) {
 		for _, o := range e.otherNodeNames(n) {
-			out = append(out, link{o, n.name})
+			out = append(out, directedLink{o, n.name})
 		}
 		return out
 	}
@@ -255,10 +255,12 @@ func networkFaults() []fault {
 		cut("deaf-leader", 1500*time.Millisecond, 3, incomingLinks, leader),
 		cut("mute-follower", 1500*time.Millisecond, 3, outgoingLinks, follower),
 		cut("deaf-follower", 1500*time.Millisecond, 3, incomingLinks, follower),
-		cut("cut-clients", 1500*time.Millisecond, 1, func(_ *harness, n *node) []link { return linksBetween([]string{n.name}, []string{clientsHostName}) }, leader),
-		{name: "cut-one-link", baseDuration: 2 * time.Second, minNodes: 3, run: func(ctx context.Context, e *harness, r *rand.Rand, duration time.Duration) error {
+		cut("cut-clients", 1500*time.Millisecond, 1, func(_ *harness, n *node) []directedLink {
+			return linksBetween([]string{n.name}, []string{clientsHostName})
+		}, leader),
+		{name: "cut-one-link", baseDuration: 2 * time.Second, minNodes: 3, inject: func(ctx context.Context, e *harness, r *rand.Rand, duration time.Duration) error {
 			// The leader and one follower don't hear each other; both hear the third.
-			l, err := e.leader(ctx)
+			l, err := e.waitForLeader(ctx)
 			if err != nil {
 				return err
 			}
@@ -266,12 +268,12 @@ func networkFaults() []fault {
 			ctxutil.Sleep(ctx, duration)
 			return nil
 		}},
-		{name: "shatter", baseDuration: 2 * time.Second, minNodes: 3, run: func(ctx context.Context, e *harness, _ *rand.Rand, duration time.Duration) error {
+		{name: "shatter", baseDuration: 2 * time.Second, minNodes: 3, inject: func(ctx context.Context, e *harness, _ *rand.Rand, duration time.Duration) error {
 			e.net.block(linksBetween(e.nodeNames(), e.nodeNames())...)
 			ctxutil.Sleep(ctx, duration)
 			return nil
 		}},
-		{name: "flap", baseDuration: 2 * time.Second, minNodes: 3, run: func(ctx context.Context, e *harness, r *rand.Rand, duration time.Duration) error {
+		{name: "flap", baseDuration: 2 * time.Second, minNodes: 3, inject: func(ctx context.Context, e *harness, r *rand.Rand, duration time.Duration) error {
 			for end := time.Now().Add(duration); time.Now().Before(end) && ctx.Err() == nil; {
 				n := e.nodes[r.IntN(len(e.nodes))]
 				e.net.block(fromNodes(e, n)...)
@@ -281,7 +283,7 @@ func networkFaults() []fault {
 			}
 			return nil
 		}},
-		{name: "cut-gossip", baseDuration: 3 * time.Second, minNodes: 3, run: func(ctx context.Context, e *harness, r *rand.Rand, duration time.Duration) error {
+		{name: "cut-gossip", baseDuration: 3 * time.Second, minNodes: 3, inject: func(ctx context.Context, e *harness, r *rand.Rand, duration time.Duration) error {
 			// Only packets: the log goes on, and nothing may follow from what gossip thinks.
 			n := e.nodes[r.IntN(len(e.nodes))]
 			e.net.blockUDP(linksBetween([]string{n.name}, e.otherNodeNames(n))...)
@@ -297,10 +299,10 @@ func networkFaults() []fault {
 			}
 			return nil
 		}},
-		{name: "lose-answers", baseDuration: 1500 * time.Millisecond, run: func(ctx context.Context, e *harness, _ *rand.Rand, duration time.Duration) error {
+		{name: "lose-answers", baseDuration: 1500 * time.Millisecond, inject: func(ctx context.Context, e *harness, _ *rand.Rand, duration time.Duration) error {
 			for end := time.Now().Add(duration); time.Now().Before(end) && ctx.Err() == nil; {
 				for _, n := range e.nodes {
-					e.net.resetOnData(link{n.name, clientsHostName})
+					e.net.resetOnData(directedLink{n.name, clientsHostName})
 				}
 				ctxutil.Sleep(ctx, 30*time.Millisecond)
 				e.net.heal()
@@ -314,18 +316,18 @@ func networkFaults() []fault {
 func agentFaults() []fault {
 	pick := func(e *harness, r *rand.Rand) *agentProcess { return e.agents[r.IntN(len(e.agents))] }
 	return []fault{
-		{name: "agent-kill", baseDuration: time.Second, run: func(ctx context.Context, e *harness, r *rand.Rand, duration time.Duration) error {
+		{name: "agent-kill", baseDuration: time.Second, inject: func(ctx context.Context, e *harness, r *rand.Rand, duration time.Duration) error {
 			w := pick(e, r)
 			w.process().kill()
 			ctxutil.Sleep(ctx, duration)
 			return w.start()
 		}},
-		{name: "supervisor-kill", baseDuration: time.Second, needsRoot: true, run: func(ctx context.Context, e *harness, r *rand.Rand, duration time.Duration) error {
+		{name: "supervisor-kill", baseDuration: time.Second, needsRoot: true, inject: func(ctx context.Context, e *harness, r *rand.Rand, duration time.Duration) error {
 			e.killSupervisors(pick(e, r))
 			ctxutil.Sleep(ctx, duration)
 			return nil
 		}},
-		{name: "agent-pause", baseDuration: 5 * time.Second, scalesWithLease: true, run: func(ctx context.Context, e *harness, r *rand.Rand, duration time.Duration) error {
+		{name: "agent-pause", baseDuration: 5 * time.Second, scalesWithLease: true, inject: func(ctx context.Context, e *harness, r *rand.Rand, duration time.Duration) error {
 			// For longer than its lease: its work is given away meanwhile.
 			w := pick(e, r)
 			if inSandbox() {
@@ -336,13 +338,13 @@ func agentFaults() []fault {
 			ctxutil.Sleep(ctx, duration)
 			return nil
 		}},
-		{name: "agent-cut", baseDuration: 4 * time.Second, scalesWithLease: true, run: func(ctx context.Context, e *harness, r *rand.Rand, duration time.Duration) error {
+		{name: "agent-cut", baseDuration: 4 * time.Second, scalesWithLease: true, inject: func(ctx context.Context, e *harness, r *rand.Rand, duration time.Duration) error {
 			// From all nodes, past its lease: it must stop its work by itself.
 			e.net.block(linksBetween([]string{pick(e, r).config.ID}, e.nodeNames())...)
 			ctxutil.Sleep(ctx, duration)
 			return nil
 		}},
-		{name: "agent-cut-from-one", baseDuration: 2 * time.Second, minNodes: 3, run: func(ctx context.Context, e *harness, r *rand.Rand, duration time.Duration) error {
+		{name: "agent-cut-from-one", baseDuration: 2 * time.Second, minNodes: 3, inject: func(ctx context.Context, e *harness, r *rand.Rand, duration time.Duration) error {
 			n := e.nodes[r.IntN(len(e.nodes))]
 			for _, w := range e.agents {
 				e.net.block(linksBetween([]string{w.config.ID}, []string{n.name})...)

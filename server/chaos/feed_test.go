@@ -19,12 +19,12 @@ import (
 // feedListener follows the event feed from its beginning, each connection on another
 // node, and notes every event.
 type feedListener struct {
-	jobs       *jobWorkload
-	violations *violationLog
+	jobWorkload *jobWorkload
+	violations  *violationLog
 
-	mu         sync.Mutex
-	events     []job.Event
-	reconnects int
+	mu             sync.Mutex
+	events         []job.Event
+	reconnectCount int
 }
 
 // eventHash is a fingerprint of all that an event says.
@@ -43,7 +43,7 @@ func (l *feedListener) follow(ctx context.Context, seed uint64) {
 	r := rand.New(rand.NewPCG(seed, 777))
 	var last job.EventID
 	for ctx.Err() == nil {
-		c := l.jobs.client(r)
+		c := l.jobWorkload.newShuffledClient(r)
 		// A connection is given up after a while, to resume on another node.
 		roundCtx, cancel := context.WithTimeout(ctx, time.Duration(2+r.IntN(6))*time.Second)
 		for e, err := range c.Events(roundCtx, client.EventOptions{After: new(last)}) {
@@ -60,7 +60,7 @@ func (l *feedListener) follow(ctx context.Context, seed uint64) {
 		}
 		cancel()
 		l.mu.Lock()
-		l.reconnects++
+		l.reconnectCount++
 		l.mu.Unlock()
 		ctxutil.Sleep(ctx, 50*time.Millisecond)
 	}

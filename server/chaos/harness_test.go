@@ -19,28 +19,28 @@ import (
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
-// options say what a run is.
-type options struct {
-	mode            string
-	seed            uint64
-	duration        time.Duration
-	nodes           int
-	leaderKillCount int
+// runOptions say what a run is.
+type runOptions struct {
+	mode               string
+	seed               uint64
+	faultPhaseDuration time.Duration
+	nodeCount          int
+	leaderKillCount    int
 	// scheduleCount and agentCount apply to the mode "schedules".
-	schedules, workers int
-	onlyFaults         []string
-	binary             string
-	historyDir         string
-	network            string // proxies, spaces (network namespaces), or either by the seed
-	lease              time.Duration
-	fixedLease         bool // the lease stays as it is
+	scheduleCount, agentCount int
+	onlyFaults                []string
+	orreryBinary              string
+	historyDir                string
+	networkKind               string // proxies, spaces (network namespaces), or either by the seed
+	lease                     time.Duration
+	fixedLease                bool // the lease stays as it is
 }
 
 // defaultLease is that of the agents if nothing else is said, in which much can happen in a
 // short run.
 const defaultLease = 3 * time.Second
 
-func (o *options) applyDefaults() error {
+func (o *runOptions) applyDefaults() error {
 	type size struct {
 		nodes    int
 		duration time.Duration
@@ -50,13 +50,13 @@ func (o *options) applyDefaults() error {
 	if !ok {
 		return fmt.Errorf("-chaos=%s: it must be quick, soak, failover, single or schedules", o.mode)
 	}
-	if o.nodes == 0 {
-		o.nodes = s.nodes
+	if o.nodeCount == 0 {
+		o.nodeCount = s.nodes
 	}
-	if o.duration == 0 {
-		o.duration = s.duration
+	if o.faultPhaseDuration == 0 {
+		o.faultPhaseDuration = s.duration
 	}
-	if o.binary == "" {
+	if o.orreryBinary == "" {
 		return errors.New("-binary is missing; scripts/chaos.sh builds it")
 	}
 	o.fixedLease = o.lease != 0
@@ -64,34 +64,34 @@ func (o *options) applyDefaults() error {
 		o.lease = defaultLease
 	}
 	switch {
-	case o.network == "" && (o.seed%2 == 1 && o.mode != "schedules" || o.nodes == 1):
-		o.network = "proxies"
-	case o.network != "" && o.network != "proxies" && o.network != "spaces":
-		return fmt.Errorf("-net=%s: it must be proxies or spaces", o.network)
+	case o.networkKind == "" && (o.seed%2 == 1 && o.mode != "schedules" || o.nodeCount == 1):
+		o.networkKind = "proxies"
+	case o.networkKind != "" && o.networkKind != "proxies" && o.networkKind != "spaces":
+		return fmt.Errorf("-net=%s: it must be proxies or spaces", o.networkKind)
 	}
 	return nil
 }
 
 // harness is a run: the system under test, who works with it, and what was seen.
 type harness struct {
-	options
-	dir              string
+	runOptions
+	workDir          string
 	log              *log.Logger
 	cluster          *cluster
 	net              *network
 	nodes            []*node
 	agents           []*agentProcess
-	jobs             *jobWorkload
-	registers        *registerWorkload
-	retries          *retryWorkload
+	jobWorkload      *jobWorkload
+	registerWorkload *registerWorkload
+	retryWorkload    *retryWorkload
 	scheduleWorkload *scheduleWorkload
 	agentWorkloads
-	workflows      *workflowWorkload
-	feed           *feedListener
-	watcher        *clusterWatcher
-	fencedResource *fencedResource
-	violations     *violationLog
-	journal        *journal
+	workflowWorkload *workflowWorkload
+	feedListener     *feedListener
+	watcher          *clusterWatcher
+	fencedResource   *fencedResource
+	violations       *violationLog
+	journal          *journal
 
 	stopWorkloads func() // set by startWorkloads
 
@@ -104,9 +104,9 @@ type harness struct {
 
 // agentWorkloads is what agents do besides their jobs.
 type agentWorkloads struct {
-	calls   *callWorkload
-	outputs *outputWorkload
-	twins   *twinWorkload
+	callWorkload   *callWorkload
+	outputWorkload *outputWorkload
+	twinWorkload   *twinWorkload
 }
 
 // leaderKill is a leader's death.
@@ -131,11 +131,11 @@ func (ha *harness) nodeNames() []string {
 }
 
 // linksBetween are all links of one group with another, both ways.
-func linksBetween(a, b []string) (out []link) {
+func linksBetween(a, b []string) (out []directedLink) {
 	for _, x := range a {
 		for _, y := range b {
 			if x != y {
-				out = append(out, link{x, y}, link{y, x})
+				out = append(out, directedLink{x, y}, directedLink{y, x})
 			}
 		}
 	}
@@ -152,14 +152,14 @@ func (ha *harness) otherNodeNames(n *node) (out []string) {
 	return out
 }
 
-// leader waits for one, because a fault before may have left none.
-func (ha *harness) leader(ctx context.Context) (*node, error) {
+// waitForLeader waits for one, because a fault before may have left none.
+func (ha *harness) waitForLeader(ctx context.Context) (*node, error) {
 	return ha.cluster.awaitLeader(ctx, 20*time.Second)
 }
 
-// follower is a random node that does not lead; the only node when there is one.
-func (ha *harness) follower(ctx context.Context, r *rand.Rand) (*node, error) {
-	l, err := ha.leader(ctx)
+// randomFollower is a random node that does not lead; the only node when there is one.
+func (ha *harness) randomFollower(ctx context.Context, r *rand.Rand) (*node, error) {
+	l, err := ha.waitForLeader(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -170,16 +170,16 @@ func (ha *harness) follower(ctx context.Context, r *rand.Rand) (*node, error) {
 	return rest[r.IntN(len(rest))], nil
 }
 
-// kill is kill -9 of a node.
-func (ha *harness) kill(n *node) {
+// killNode is kill -9 of a node.
+func (ha *harness) killNode(n *node) {
 	n.mu.Lock()
 	n.exitAllowed = true
 	n.mu.Unlock()
 	n.process().kill()
 }
 
-// start starts a node again, and watches over its end.
-func (ha *harness) start(n *node) error {
+// startNode starts a node again, and watches over its end.
+func (ha *harness) startNode(n *node) error {
 	if err := ha.cluster.start(n); err != nil {
 		return err
 	}
@@ -190,7 +190,7 @@ func (ha *harness) start(n *node) error {
 		unexpected := n.proc == p && !n.exitAllowed
 		n.mu.Unlock()
 		if unexpected {
-			ha.violations.add(0, "%s ended by itself: %v; its log says: %s", n.name, p.err, lastLines(n.logFile, 3))
+			ha.violations.add(0, "%s ended by itself: %v; its log says: %s", n.name, p.exitErr, lastLines(n.logFile, 3))
 		}
 	}()
 	return nil
@@ -207,7 +207,7 @@ func (n *node) allowExit() {
 func (ha *harness) startAll() error {
 	for _, n := range ha.nodes {
 		if !n.process().alive() {
-			if err := ha.start(n); err != nil {
+			if err := ha.startNode(n); err != nil {
 				return err
 			}
 		}
@@ -225,8 +225,8 @@ func (ha *harness) startAll() error {
 // Limits of invariant 7: how long until a commit after the network is whole again,
 // and when processes must start first, which a busy machine takes its time for.
 const (
-	healTimeout    = 5 * time.Second
-	restartTimeout = 15 * time.Second
+	commitAfterHealTimeout    = 5 * time.Second
+	commitAfterRestartTimeout = 15 * time.Second
 )
 
 // waitForCommit submits until somebody acknowledges it, and returns how long that took.
@@ -260,10 +260,10 @@ func (ha *harness) shuffledAddrs(r *rand.Rand) []string {
 
 // healAndCheckRecovery heals everything, and checks that the cluster commits again in time.
 func (ha *harness) healAndCheckRecovery(ctx context.Context, after string) error {
-	limit := healTimeout
+	limit := commitAfterHealTimeout
 	for _, n := range ha.nodes {
 		if !n.process().alive() {
-			limit = restartTimeout
+			limit = commitAfterRestartTimeout
 		}
 	}
 	ha.net.heal()
@@ -312,7 +312,7 @@ func (ha *harness) saveHistory() (string, error) {
 		return "", err
 	}
 	for _, pattern := range []string{"*.log", "*.jsonl", "*.html", "*.db"} {
-		files, err := filepath.Glob(filepath.Join(ha.dir, pattern))
+		files, err := filepath.Glob(filepath.Join(ha.workDir, pattern))
 		if err != nil {
 			return "", err
 		}

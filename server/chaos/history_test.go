@@ -20,16 +20,16 @@ func elapsedNanos() int64 { return int64(time.Since(processStart)) }
 
 // violationLog are the violations of a run.
 type violationLog struct {
-	// abandoned is set when the cluster did not recover from a fault. Clients then stop retrying.
-	abandoned atomic.Bool
+	// runAbandoned is set when the cluster did not recover from a fault. Clients then stop retrying.
+	runAbandoned atomic.Bool
 
 	mu               sync.Mutex
-	list             []string
+	messages         []string
 	countByInvariant map[int]int
 }
 
-// invariants are what the run checks, by number.
-var invariants = [...]string{
+// invariantDescriptions are what the run checks, by number.
+var invariantDescriptions = [...]string{
 	0:  "no process ends or sticks by itself, and one that must end says why",
 	1:  "every acknowledged job is on every node, an unknown one at most once",
 	2:  "one end per job, all ended within the drain time",
@@ -66,7 +66,7 @@ func (l *violationLog) add(invariant int, format string, args ...any) {
 		l.countByInvariant = map[int]int{}
 	}
 	if l.countByInvariant[invariant]++; l.countByInvariant[invariant] <= maxReportedViolations {
-		l.list = append(l.list, fmt.Sprintf("violated %d (%s): %s", invariant, invariants[invariant], fmt.Sprintf(format, args...)))
+		l.messages = append(l.messages, fmt.Sprintf("violated %d (%s): %s", invariant, invariantDescriptions[invariant], fmt.Sprintf(format, args...)))
 	}
 }
 
@@ -82,7 +82,7 @@ func (l *violationLog) all() (list []string, summary string) {
 	for _, i := range numbers {
 		summary += fmt.Sprintf(" %d(%d×)", i, l.countByInvariant[i])
 	}
-	return slices.Clone(l.list), summary
+	return slices.Clone(l.messages), summary
 }
 
 // journal is a file of JSON lines: what the suite did, for whoever looks for the
@@ -99,13 +99,13 @@ func newJournal(dir string) (*journal, error) {
 
 // journalEntry is a line of the journal.
 type journalEntry struct {
-	At   float64 `json:"at"` // seconds
-	Kind string  `json:"what"`
-	Data any     `json:"data,omitempty"`
+	ElapsedSeconds float64 `json:"at"` // seconds
+	Kind           string  `json:"what"`
+	Data           any     `json:"data,omitempty"`
 }
 
 func (j *journal) write(kind string, data any) {
-	line, err := json.Marshal(journalEntry{At: float64(elapsedNanos()/1e6) / 1e3, Kind: kind, Data: data})
+	line, err := json.Marshal(journalEntry{ElapsedSeconds: float64(elapsedNanos()/1e6) / 1e3, Kind: kind, Data: data})
 	if err != nil {
 		panic(err)
 	}

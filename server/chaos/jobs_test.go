@@ -19,38 +19,38 @@ import (
 
 // jobWorkload submits work through the Go client, and remembers what was acknowledged.
 type jobWorkload struct {
-	addrs    []string
-	interval time.Duration // between two submissions of one submitter
+	addrs          []string
+	submitInterval time.Duration // between two submissions of one submitter
 
-	mu               sync.Mutex
-	acked            map[string]job.ID
-	unknownOutcomes  map[string]bool // tokens without an answer
-	latencies        []time.Duration
-	cancelRequested  map[string]bool // tokens whose cancellation was asked for
-	retryRequested   map[string]bool
-	count            atomic.Int64
-	inRollingRestart atomic.Bool // failures count: a client that retries once must see none
-	failures         atomic.Int64
-	failureMessages  []string
+	mu                     sync.Mutex
+	ackedIDsByToken        map[string]job.ID
+	unknownOutcomeTokens   map[string]bool // tokens without an answer
+	submitLatencies        []time.Duration
+	cancelRequested        map[string]bool // tokens whose cancellation was asked for
+	retryRequested         map[string]bool
+	submissionCount        atomic.Int64
+	inRollingRestart       atomic.Bool // failures count: a client that retries once must see none
+	rollingRestartFailures atomic.Int64
+	failureMessages        []string
 }
 
 func newJobWorkload(addrs []string, pause time.Duration) *jobWorkload {
-	return &jobWorkload{addrs: addrs, interval: pause, acked: map[string]job.ID{}, unknownOutcomes: map[string]bool{}, cancelRequested: map[string]bool{}, retryRequested: map[string]bool{}}
+	return &jobWorkload{addrs: addrs, submitInterval: pause, ackedIDsByToken: map[string]job.ID{}, unknownOutcomeTokens: map[string]bool{}, cancelRequested: map[string]bool{}, retryRequested: map[string]bool{}}
 }
 
-// client returns a client that begins with a random node.
-func (jw *jobWorkload) client(r *rand.Rand) *client.Client {
+// newShuffledClient returns a client that begins with a random node.
+func (jw *jobWorkload) newShuffledClient(r *rand.Rand) *client.Client {
 	addrs := append([]string(nil), jw.addrs...)
 	r.Shuffle(len(addrs), func(i, k int) { addrs[i], addrs[k] = addrs[k], addrs[i] })
 	c := newClient(client.Config{Addrs: addrs, Timeout: 10 * time.Second, HTTP: pooledClient})
 	return c
 }
 
-// submit goes on until ctx ends.
-func (jw *jobWorkload) submit(ctx context.Context, seed, workerID uint64) {
+// submitLoop goes on until ctx ends.
+func (jw *jobWorkload) submitLoop(ctx context.Context, seed, workerID uint64) {
 	r := rand.New(rand.NewPCG(seed, workerID))
-	c := jw.client(r)
-	tick := time.NewTicker(jw.interval)
+	c := jw.newShuffledClient(r)
+	tick := time.NewTicker(jw.submitInterval)
 	defer tick.Stop()
 	for n := 0; ; n++ {
 		select {
@@ -59,7 +59,7 @@ func (jw *jobWorkload) submit(ctx context.Context, seed, workerID uint64) {
 		case <-tick.C:
 		}
 		if n%50 == 49 {
-			c = jw.client(r)
+			c = jw.newShuffledClient(r)
 		}
 		jw.submitOne(ctx, c, r, fmt.Sprintf("%d-%d", workerID, n))
 	}
@@ -67,19 +67,19 @@ func (jw *jobWorkload) submit(ctx context.Context, seed, workerID uint64) {
 
 // submitOne submits a job, and cancels or retries it at times.
 func (jw *jobWorkload) submitOne(ctx context.Context, c *client.Client, r *rand.Rand, token string) {
-	w := workPayload{Token: token, Kind: "quick"}
+	w := workPayload{SubmissionToken: token, Behavior: "quick"}
 	s := api.Submission{Type: "work", Metadata: map[string]string{"token": token}, Retry: api.RetryPolicy{Backoff: job.BackoffFixed, Initial: 50 * time.Millisecond}, MaxAttempts: 20}
 	switch k := r.IntN(100); {
 	case k < 10:
-		w.Kind, w.Steps = "slow", 10+r.IntN(60)
+		w.Behavior, w.SleepSteps = "slow", 10+r.IntN(60)
 	case k < 12:
-		w.Kind, w.Steps = kindIgnoresCancel, 60+r.IntN(120)
+		w.Behavior, w.SleepSteps = kindIgnoresCancel, 60+r.IntN(120)
 	case k < 20:
-		w.Kind = "flaky"
+		w.Behavior = "flaky"
 	case k < 22:
-		w.Kind = "late"
+		w.Behavior = "late"
 	case k < 25:
-		w.Kind = "bad"
+		w.Behavior = "bad"
 	case k < 30:
 		s.Delay = time.Duration(200+r.IntN(2000)) * time.Millisecond
 	}
@@ -91,7 +91,7 @@ func (jw *jobWorkload) submitOne(ctx context.Context, c *client.Client, r *rand.
 	cancel := r.IntN(20) == 0
 	start := time.Now()
 	rolling := jw.inRollingRestart.Load()
-	jw.count.Add(1)
+	jw.submissionCount.Add(1)
 	j, err := c.Submit(ctx, s)
 	jw.recordSubmission(ctx, token, j, err, time.Since(start), rolling)
 	if err != nil {
@@ -103,7 +103,7 @@ func (jw *jobWorkload) submitOne(ctx context.Context, c *client.Client, r *rand.
 		jw.cancelRequested[token] = true
 		jw.mu.Unlock()
 		_, _ = c.Cancel(ctx, j.ID, "chaos")
-	case w.Kind == "bad":
+	case w.Behavior == "bad":
 		jw.mu.Lock()
 		jw.retryRequested[token] = true
 		jw.mu.Unlock()
@@ -114,26 +114,26 @@ func (jw *jobWorkload) recordSubmission(ctx context.Context, token string, j *jo
 	jw.mu.Lock()
 	defer jw.mu.Unlock()
 	if err == nil {
-		jw.acked[token] = j.ID
-		jw.latencies = append(jw.latencies, took)
+		jw.ackedIDsByToken[token] = j.ID
+		jw.submitLatencies = append(jw.submitLatencies, took)
 		return
 	}
 	// Whether an error means that nothing happened is for the registers to check;
 	// here any error leaves it open.
-	jw.unknownOutcomes[token] = true
+	jw.unknownOutcomeTokens[token] = true
 	if rolling && jw.inRollingRestart.Load() && ctx.Err() == nil {
-		jw.failures.Add(1)
+		jw.rollingRestartFailures.Add(1)
 		if len(jw.failureMessages) < 10 {
 			jw.failureMessages = append(jw.failureMessages, err.Error())
 		}
 	}
 }
 
-// redrive retries the jobs that have failed for good, now and then, until ctx ends.
-func (jw *jobWorkload) redrive(ctx context.Context, seed uint64) {
+// retryFailedJobsLoop retries the jobs that have failed for good, now and then, until ctx ends.
+func (jw *jobWorkload) retryFailedJobsLoop(ctx context.Context, seed uint64) {
 	r := rand.New(rand.NewPCG(seed, 999))
 	for ctxutil.Sleep(ctx, time.Second) {
-		c := jw.client(r)
+		c := jw.newShuffledClient(r)
 		for j, err := range c.List(ctx, client.ListOptions{Filter: client.Filter{States: []job.State{job.Failed}, Types: []string{"work"}}, Limit: 20}) {
 			if err != nil {
 				break

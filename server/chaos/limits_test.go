@@ -34,21 +34,21 @@ var rateLimit = job.Rate{Key: "slow", N: 6, Per: job.Minute, Burst: 20, WhenFull
 func (ha *harness) submitLimited(ctx context.Context) {
 	r := rand.New(rand.NewPCG(ha.seed, 600))
 	for ctxutil.Sleep(ctx, time.Duration(100+r.IntN(200))*time.Millisecond) {
-		c := ha.jobs.client(r)
+		c := ha.jobWorkload.newShuffledClient(r)
 		jobs := make([]api.Submission, 1+r.IntN(3))
 		for i := range jobs {
 			jobs[i] = api.Submission{
-				Type: concurrencyLimitedType, Payload: workPayload{Kind: "slow", Steps: r.IntN(6)},
+				Type: concurrencyLimitedType, Payload: workPayload{Behavior: "slow", SleepSteps: r.IntN(6)},
 				Concurrency: []job.Concurrency{{Key: "few", Limit: concurrencyLimit}}, MaxAttempts: 20,
 			}
 		}
 		_, _ = c.CreateBatch(ctx, api.BatchDefinition{Jobs: jobs, OnComplete: &api.ScheduleTemplate{Type: callbackJobType}}, client.Attempt{})
-		_, _ = c.Submit(ctx, api.Submission{Type: rateLimitedType, Payload: workPayload{Kind: "quick"}, Rate: []job.Rate{rateLimit}})
+		_, _ = c.Submit(ctx, api.Submission{Type: rateLimitedType, Payload: workPayload{Behavior: "quick"}, Rate: []job.Rate{rateLimit}})
 	}
 }
 
 // checkLimits looks at what the agents executed of them, and at what the feed says.
-func (ha *harness) checkLimits(ctx context.Context, events []job.Event, records []executionRecord, pauses map[string][]timeRange) {
+func (ha *harness) checkLimits(ctx context.Context, events []job.Event, records []executionRecord, pauses map[string][]monotonicRange) {
 	limited := map[int64]bool{}
 	callbacks := map[job.ID]int{}
 	jobs, err := ha.listJobs(ctx, ha.nodes[0], client.Filter{Types: []string{concurrencyLimitedType, callbackJobType}})
@@ -99,7 +99,7 @@ func (ha *harness) checkBatches(ctx context.Context, callbacks map[job.ID]int) (
 // checkConcurrencyLimit counts how many attempts the agents worked on at once, by their own clocks:
 // invariant 14. Of an attempt whose agent was stopped only the time before counts, because it
 // can't know of the end of its lease until it goes on.
-func checkConcurrencyLimit(records []executionRecord, pauses map[string][]timeRange, limit int, f *violationLog) (peak int) {
+func checkConcurrencyLimit(records []executionRecord, pauses map[string][]monotonicRange, limit int, f *violationLog) (peak int) {
 	type edge struct {
 		at int64
 		by int
@@ -116,21 +116,21 @@ func checkConcurrencyLimit(records []executionRecord, pauses map[string][]timeRa
 			first[k] = s
 		}
 		if s.Phase != "quit" {
-			last[k] = max(last[k], s.At)
+			last[k] = max(last[k], s.MonotonicNanos)
 		}
 	}
 	var edges []edge
 	for k, s := range first {
 		end := last[k]
 		for _, p := range pauses[s.Agent] {
-			if p.from > s.At {
+			if p.from > s.MonotonicNanos {
 				end = min(end, p.from)
-			} else if p.to == 0 || p.to > s.At {
-				end = s.At
+			} else if p.to == 0 || p.to > s.MonotonicNanos {
+				end = s.MonotonicNanos
 			}
 		}
-		if end > s.At {
-			edges = append(edges, edge{s.At, 1, s}, edge{end, -1, s})
+		if end > s.MonotonicNanos {
+			edges = append(edges, edge{s.MonotonicNanos, 1, s}, edge{end, -1, s})
 		}
 	}
 	slices.SortFunc(edges, func(a, b edge) int { return cmp.Or(cmp.Compare(a.at, b.at), cmp.Compare(a.by, b.by)) })

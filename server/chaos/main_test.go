@@ -19,25 +19,25 @@ import (
 
 // What scripts/chaos.sh and scripts/mutants.sh choose.
 var (
-	flagMode      = flag.String("chaos", "", "what to run: quick, soak, failover, single (one node), or schedules (nothing is broken); empty runs only the checkers' own tests")
-	flagSeed      = flag.Uint64("seed", 0, "seed of the schedule of faults; 0 takes one from the clock")
-	flagDuration  = flag.Duration("duration", 0, "how long faults go on; 0 is the mode's own")
-	flagBinary    = flag.String("binary", "", "the orrery program; it must be built with the tag chaos")
-	flagKeep      = flag.String("keep", "", "folder for the history of a failed run")
-	flagFaults    = flag.String("faults", "", "only these faults, divided by commas")
-	flagNodes     = flag.Int("nodes", 0, "how many nodes; 0 is the mode's own")
-	flagKills     = flag.Int("kills", 30, "how many leaders the mode failover kills")
-	flagSchedules = flag.Int("schedules", 10_000, "how many schedules the mode schedules makes")
-	flagWorkers   = flag.Int("workers", 3, "how many agents execute the jobs of the mode schedules")
-	flagNet       = flag.String("net", "", "what lies between nodes: proxies or spaces (network namespaces); empty chooses by the seed")
-	flagLease     = flag.Duration("lease", 0, "the lease of the agents; 0 is 3s")
-	flagDir       = flag.String("folder", "", "folder for the nodes' data and logs; empty is a new one below the temporary folder")
+	flagMode        = flag.String("chaos", "", "what to run: quick, soak, failover, single (one node), or schedules (nothing is broken); empty runs only the checkers' own tests")
+	flagSeed        = flag.Uint64("seed", 0, "seed of the schedule of faults; 0 takes one from the clock")
+	flagDuration    = flag.Duration("duration", 0, "how long faults go on; 0 is the mode's own")
+	flagBinary      = flag.String("binary", "", "the orrery program; it must be built with the tag chaos")
+	flagHistoryDir  = flag.String("keep", "", "folder for the history of a failed run")
+	flagFaults      = flag.String("faults", "", "only these faults, divided by commas")
+	flagNodes       = flag.Int("nodes", 0, "how many nodes; 0 is the mode's own")
+	flagLeaderKills = flag.Int("kills", 30, "how many leaders the mode failover kills")
+	flagSchedules   = flag.Int("schedules", 10_000, "how many schedules the mode schedules makes")
+	flagAgentCount  = flag.Int("workers", 3, "how many agents execute the jobs of the mode schedules")
+	flagNet         = flag.String("net", "", "what lies between nodes: proxies or spaces (network namespaces); empty chooses by the seed")
+	flagLease       = flag.Duration("lease", 0, "the lease of the agents; 0 is 3s")
+	flagDir         = flag.String("folder", "", "folder for the nodes' data and logs; empty is a new one below the temporary folder")
 )
 
 const (
-	roleEnv     = "ORRERY_CHAOS_ROLE" // agent, or inside
-	sandboxRole = "inside"
-	agentEnv    = "ORRERY_CHAOS_AGENT"
+	roleEnv        = "ORRERY_CHAOS_ROLE" // agent, or inside
+	sandboxRole    = "inside"
+	agentConfigEnv = "ORRERY_CHAOS_AGENT"
 )
 
 // TestMain runs this program as an agent, or moves it into namespaces of its own
@@ -113,7 +113,7 @@ func TestChaos(t *testing.T) {
 	if *flagFaults != "" {
 		only = strings.Split(*flagFaults, ",")
 	}
-	opts := options{mode: *flagMode, seed: seed, duration: *flagDuration, nodes: *flagNodes, leaderKillCount: *flagKills, schedules: *flagSchedules, workers: *flagWorkers, onlyFaults: only, binary: *flagBinary, historyDir: *flagKeep, network: *flagNet, lease: *flagLease}
+	opts := runOptions{mode: *flagMode, seed: seed, faultPhaseDuration: *flagDuration, nodeCount: *flagNodes, leaderKillCount: *flagLeaderKills, scheduleCount: *flagSchedules, agentCount: *flagAgentCount, onlyFaults: only, orreryBinary: *flagBinary, historyDir: *flagHistoryDir, networkKind: *flagNet, lease: *flagLease}
 	if err := opts.applyDefaults(); err != nil {
 		t.Fatal(err)
 	}

@@ -21,9 +21,9 @@ import (
 // cut with a routing rule that drops silently, which takes packets out of connections
 // that are open as well as the first ones of new ones. It needs root.
 type netNamespaces struct {
-	mu    sync.Mutex
-	fds   map[string]*os.File
-	rules map[string]bool
+	mu                 sync.Mutex
+	namespaceByHost    map[string]*os.File
+	activeRoutingRules map[string]bool
 }
 
 // newNetNamespaces prepares the router. Its error says why there can be none here.
@@ -39,7 +39,7 @@ func newNetNamespaces() (*netNamespaces, error) {
 			return nil, err
 		}
 	}
-	s := &netNamespaces{fds: map[string]*os.File{}, rules: map[string]bool{}}
+	s := &netNamespaces{namespaceByHost: map[string]*os.File{}, activeRoutingRules: map[string]bool{}}
 	// Whether rules of this kind exist in this kernel is seen by trying.
 	if err := runIP("rule add pref 99 from 10.77.250.2 to 10.77.251.2 ipproto udp blackhole\nrule del pref 99"); err != nil {
 		return nil, err
@@ -124,7 +124,7 @@ func (n *netNamespaces) add(host string) error {
 	if err != nil {
 		return fmt.Errorf("namespace for %s: %w", host, err)
 	}
-	n.fds[host] = ns
+	n.namespaceByHost[host] = ns
 	dev := "veth-" + host
 	path := fmt.Sprintf("/proc/%d/fd/%d", os.Getpid(), ns.Fd())
 	if err := runIP(fmt.Sprintf("link add %s type veth peer name eth0\nlink set eth0 netns %s\naddr add %s/24 dev %s\nlink set %s up",
@@ -134,14 +134,14 @@ func (n *netNamespaces) add(host string) error {
 	return runIPInNamespace(ns, fmt.Sprintf("link set lo up\naddr add %s/24 dev eth0\nlink set eth0 up\nroute add default via %s", addressOf(host), routerAddressFor(host)))
 }
 
-// apply puts the rules in force that the cuts ask for, and no others. Those with the
+// applyBlockedLinks puts the rules in force that the cuts ask for, and no others. Those with the
 // clients are the proxies' affair.
-func (n *netNamespaces) apply(cut, cutUDP map[link]bool) error {
+func (n *netNamespaces) applyBlockedLinks(cut, cutUDP map[directedLink]bool) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	want := map[string]bool{}
-	rule := func(l link, more string) {
-		if n.fds[l.from] != nil && n.fds[l.to] != nil {
+	rule := func(l directedLink, more string) {
+		if n.namespaceByHost[l.from] != nil && n.namespaceByHost[l.to] != nil {
 			want[fmt.Sprintf("pref 100 from %s to %s%s blackhole", addressOf(l.from), addressOf(l.to), more)] = true
 		}
 	}
@@ -152,17 +152,17 @@ func (n *netNamespaces) apply(cut, cutUDP map[link]bool) error {
 		rule(l, " ipproto udp")
 	}
 	var lines []string
-	for r := range n.rules {
+	for r := range n.activeRoutingRules {
 		if !want[r] {
 			lines = append(lines, "rule del "+r)
 		}
 	}
 	for r := range want {
-		if !n.rules[r] {
+		if !n.activeRoutingRules[r] {
 			lines = append(lines, "rule add "+r)
 		}
 	}
-	n.rules = want
+	n.activeRoutingRules = want
 	if len(lines) == 0 {
 		return nil
 	}

@@ -28,7 +28,7 @@ type node struct {
 	// proxyClusterAddr.
 	httpAddr, clusterAddr           string
 	proxyHTTPAddr, proxyClusterAddr string
-	agentAddr                       string   // like proxyHTTPAddr, as agents see it
+	httpAddrForAgents               string   // like proxyHTTPAddr, as agents see it
 	netns                           *os.File // its network namespace, nil for none
 	clockOffsetFile                 string   // file with what the proposer's clock is ahead
 	openFileLimit                   int      // limit on open files of the next process; zero inherits it
@@ -40,7 +40,7 @@ type node struct {
 }
 
 func (n *node) dataDir() string {
-	return filepath.Join(n.disk.dir, "data"+strconv.Itoa(n.dataDirGeneration))
+	return filepath.Join(n.disk.mountDir, "data"+strconv.Itoa(n.dataDirGeneration))
 }
 
 // process is the newest one, alive or not.
@@ -52,21 +52,21 @@ func (n *node) process() *process {
 
 // cluster is the system under test.
 type cluster struct {
-	dir             string
-	net             *network
-	nodes           []*node
-	binary          string
-	lease           time.Duration
-	defaultSettings bool   // with the settings of a user
-	keyFile         string // file
-	tokenFile       string // file
-	httpClient      *http.Client
+	dir                string
+	net                *network
+	nodes              []*node
+	orreryBinary       string
+	lease              time.Duration
+	useDefaultSettings bool   // with the settings of a user
+	clusterKeyFile     string // file
+	tokenFile          string // file
+	httpClient         *http.Client
 }
 
 // start starts a node's process.
 func (c *cluster) start(n *node) error {
 	argv := []string{
-		c.binary, "server", "--data", n.dataDir(), "--http", n.httpAddr, "--log-level", "info",
+		c.orreryBinary, "server", "--data", n.dataDir(), "--http", n.httpAddr, "--log-level", "info",
 		"--token-file", c.tokenFile,
 	}
 	if len(c.nodes) > 1 {
@@ -76,9 +76,9 @@ func (c *cluster) start(n *node) error {
 				join = append(join, o.proxyClusterAddr)
 			}
 		}
-		argv = append(argv, "--http-advertise", "http://"+n.agentAddr, "--cluster", n.clusterAddr, "--advertise", n.proxyClusterAddr,
-			"--join", strings.Join(join, ","), "--bootstrap-expect", strconv.Itoa(len(c.nodes)), "--cluster-key-file", c.keyFile)
-		if !c.defaultSettings {
+		argv = append(argv, "--http-advertise", "http://"+n.httpAddrForAgents, "--cluster", n.clusterAddr, "--advertise", n.proxyClusterAddr,
+			"--join", strings.Join(join, ","), "--bootstrap-expect", strconv.Itoa(len(c.nodes)), "--cluster-key-file", c.clusterKeyFile)
+		if !c.useDefaultSettings {
 			argv = append(argv, "--snapshot-threshold", "32768") // tiny: logs are cut all the time
 		}
 	}
@@ -97,7 +97,7 @@ func (c *cluster) start(n *node) error {
 
 // newCluster prepares n nodes. None is started.
 func newCluster(ctx context.Context, dir, binary string, n int, lease time.Duration, s *netNamespaces) (*cluster, error) {
-	c := &cluster{dir: dir, net: newNetwork(), binary: binary, lease: lease, keyFile: filepath.Join(dir, "cluster.key"), tokenFile: filepath.Join(dir, "token")}
+	c := &cluster{dir: dir, net: newNetwork(), orreryBinary: binary, lease: lease, clusterKeyFile: filepath.Join(dir, "cluster.key"), tokenFile: filepath.Join(dir, "token")}
 	c.net.namespaces = s
 	c.httpClient = &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 4}, Timeout: 3 * time.Second}
 	if err := os.WriteFile(c.tokenFile, []byte(apiToken+"\n"), 0o600); err != nil {
@@ -129,9 +129,9 @@ func (c *cluster) attachToNetwork(x *node) (err error) {
 		if err := s.add(x.name); err != nil {
 			return err
 		}
-		x.netns = s.fds[x.name]
+		x.netns = s.namespaceByHost[x.name]
 		x.httpAddr, x.clusterAddr = addressOf(x.name)+":7700", addressOf(x.name)+":7701"
-		x.agentAddr, x.proxyClusterAddr = x.httpAddr, x.clusterAddr
+		x.httpAddrForAgents, x.proxyClusterAddr = x.httpAddr, x.clusterAddr
 		x.proxyHTTPAddr, err = c.net.proxyTCP(x.name, x.httpAddr)
 		return err
 	}
@@ -148,7 +148,7 @@ func (c *cluster) attachToNetwork(x *node) (err error) {
 	if x.proxyHTTPAddr, err = c.net.proxyTCP(x.name, x.httpAddr); err != nil {
 		return err
 	}
-	x.agentAddr = x.proxyHTTPAddr
+	x.httpAddrForAgents = x.proxyHTTPAddr
 	x.proxyClusterAddr, err = c.net.proxyTCPAndUDP(x.name, x.clusterAddr)
 	return err
 }
@@ -157,7 +157,7 @@ func (c *cluster) attachToNetwork(x *node) (err error) {
 const apiToken = "a-word-for-the-chaos-suite"
 
 func (c *cluster) generateKeyFile(ctx context.Context) error {
-	p, err := spawn(nil, "key", c.keyFile, nil, c.binary, "cluster", "key")
+	p, err := spawn(nil, "key", c.clusterKeyFile, nil, c.orreryBinary, "cluster", "key")
 	if err != nil {
 		return err
 	}
@@ -166,15 +166,15 @@ func (c *cluster) generateKeyFile(ctx context.Context) error {
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
-	if p.err != nil {
-		return fmt.Errorf("orrery cluster key: %w", p.err)
+	if p.exitErr != nil {
+		return fmt.Errorf("orrery cluster key: %w", p.exitErr)
 	}
 	// The first line is spawn's own; the key file knows comments.
-	text, err := os.ReadFile(c.keyFile)
+	text, err := os.ReadFile(c.clusterKeyFile)
 	if err != nil {
 		return err
 	}
-	return os.WriteFile(c.keyFile, []byte("# "+string(text)), 0o600)
+	return os.WriteFile(c.clusterKeyFile, []byte("# "+string(text)), 0o600)
 }
 
 // clusterStatus is what a node says of the cluster.
@@ -306,7 +306,7 @@ func (c *cluster) waitReady(ctx context.Context, n *node, limit time.Duration) e
 	var last error
 	for time.Now().Before(end) && ctx.Err() == nil {
 		if !n.process().alive() {
-			return fmt.Errorf("%s ended: %w", n.name, n.process().err)
+			return fmt.Errorf("%s ended: %w", n.name, n.process().exitErr)
 		}
 		quick, cancel := context.WithTimeout(ctx, time.Second)
 		last = c.requestDirect(quick, n, http.MethodGet, "/readyz", nil)

@@ -19,9 +19,9 @@ import (
 
 // outputPayload is the payload of a job that sends output.
 type outputPayload struct {
-	Lines            int `json:"lines"`
+	LineCount        int `json:"lines"`
 	MaxLinesPerChunk int `json:"at_once"` // the most lines in one part
-	Pause            int `json:"pause,omitempty"`
+	ChunkPauseMillis int `json:"pause,omitempty"`
 }
 
 // outputLineBytes is how long each line is, in bytes.
@@ -38,31 +38,31 @@ func expectedOutput(id job.ID, attempt int, from int64, n int) []byte {
 
 // outputWorkload submits jobs that send output, and follows each on one node after the other.
 type outputWorkload struct {
-	jobs       *jobWorkload
-	violations *violationLog
+	jobWorkload *jobWorkload
+	violations  *violationLog
 
-	streamReaders sync.WaitGroup
-	mu            sync.Mutex
-	streams       int
-	bytesRead     int64
-	bytesMissing  int64
+	streamReaders       sync.WaitGroup
+	mu                  sync.Mutex
+	finishedStreamCount int
+	bytesRead           int64
+	bytesMissing        int64
 }
 
 // submitAndFollowLoop submits jobs until ctx ends, and reads their streams until streamCtx ends.
-func (w *outputWorkload) submit(ctx, streamCtx context.Context, seed uint64) {
+func (w *outputWorkload) submitAndFollowLoop(ctx, streamCtx context.Context, seed uint64) {
 	r := rand.New(rand.NewPCG(seed, 9100))
-	c := w.jobs.client(r)
+	c := w.jobWorkload.newShuffledClient(r)
 	for n := uint64(0); ctxutil.Sleep(ctx, time.Duration(300+r.IntN(900))*time.Millisecond); n++ {
-		s := outputPayload{Lines: 1 + r.IntN(2000), MaxLinesPerChunk: 100, Pause: 20 + r.IntN(80)}
+		s := outputPayload{LineCount: 1 + r.IntN(2000), MaxLinesPerChunk: 100, ChunkPauseMillis: 20 + r.IntN(80)}
 		if r.IntN(4) == 0 { // more than is kept for who comes late
-			s = outputPayload{Lines: 20_000 + r.IntN(50_000), MaxLinesPerChunk: 4000, Pause: 1}
+			s = outputPayload{LineCount: 20_000 + r.IntN(50_000), MaxLinesPerChunk: 4000, ChunkPauseMillis: 1}
 		}
 		j, err := c.Submit(ctx, api.Submission{Type: outputJobType, Payload: s, MaxAttempts: 20, Retry: api.RetryPolicy{Backoff: job.BackoffFixed, Initial: 50 * time.Millisecond}})
 		if err != nil {
 			continue // whether it is there or not, nobody follows it
 		}
 		w.streamReaders.Go(func() {
-			w.readStream(streamCtx, rand.New(rand.NewPCG(seed, 9200+n)), &streamChecker{id: j.ID, linesPerAttempt: s.Lines})
+			w.readStream(streamCtx, rand.New(rand.NewPCG(seed, 9200+n)), &streamChecker{jobID: j.ID, linesPerAttempt: s.LineCount})
 		})
 	}
 }
@@ -71,12 +71,12 @@ func (w *outputWorkload) submit(ctx, streamCtx context.Context, seed uint64) {
 func (w *outputWorkload) readStream(ctx context.Context, r *rand.Rand, x *streamChecker) {
 	for !x.finished && ctx.Err() == nil {
 		roundCtx, cancel := context.WithTimeout(ctx, time.Duration(300+r.IntN(3000))*time.Millisecond)
-		for p, err := range w.jobs.client(r).Watch(roundCtx, x.id, client.WatchOptions{After: x.lastID}) {
+		for p, err := range w.jobWorkload.newShuffledClient(r).Watch(roundCtx, x.jobID, client.WatchOptions{After: x.lastPartID}) {
 			if err != nil {
 				break
 			}
 			if problem := x.checkPart(&p); problem != "" {
-				w.violations.add(18, "job %d, after %q: %s", x.id, x.lastID, problem)
+				w.violations.add(18, "job %d, after %q: %s", x.jobID, x.lastPartID, problem)
 				cancel()
 				return
 			}
@@ -85,20 +85,20 @@ func (w *outputWorkload) readStream(ctx context.Context, r *rand.Rand, x *stream
 		ctxutil.Sleep(ctx, 10*time.Millisecond)
 	}
 	if !x.finished {
-		w.violations.add(18, "the stream of job %d has not ended", x.id)
+		w.violations.add(18, "the stream of job %d has not ended", x.jobID)
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.streams, w.bytesRead, w.bytesMissing = w.streams+1, w.bytesRead+x.bytesRead, w.bytesMissing+x.bytesMissing
+	w.finishedStreamCount, w.bytesRead, w.bytesMissing = w.finishedStreamCount+1, w.bytesRead+x.bytesRead, w.bytesMissing+x.bytesMissing
 }
 
 // streamChecker is what a reader has of the stream of a job.
 type streamChecker struct {
-	id              job.ID
+	jobID           job.ID
 	linesPerAttempt int // that each attempt sends
 	attempt         int
-	offset          int64
-	lastID          string
+	nextByteOffset  int64
+	lastPartID      string
 	finished        bool
 
 	bytesRead, bytesMissing int64
@@ -111,27 +111,27 @@ func (c *streamChecker) checkPart(p *api.JobPart) (problem string) {
 		return fmt.Sprintf("attempt %d comes after attempt %d", p.Attempt, c.attempt)
 	}
 	if p.Attempt > c.attempt {
-		c.attempt, c.offset = p.Attempt, 0
+		c.attempt, c.nextByteOffset = p.Attempt, 0
 	}
-	c.offset += p.Missing
+	c.nextByteOffset += p.Missing
 	c.bytesMissing += p.Missing
 	if n := len(p.DataBytes); n > 0 {
-		if want := expectedOutput(c.id, c.attempt, c.offset, n); !bytes.Equal(want, p.DataBytes) {
-			return fmt.Sprintf("at byte %d of attempt %d come %d bytes that begin with %q, not with %q", c.offset, c.attempt, n, p.DataBytes[:min(n, outputLineBytes)], want[:min(n, outputLineBytes)])
+		if want := expectedOutput(c.jobID, c.attempt, c.nextByteOffset, n); !bytes.Equal(want, p.DataBytes) {
+			return fmt.Sprintf("at byte %d of attempt %d come %d bytes that begin with %q, not with %q", c.nextByteOffset, c.attempt, n, p.DataBytes[:min(n, outputLineBytes)], want[:min(n, outputLineBytes)])
 		}
-		c.offset += int64(n)
+		c.nextByteOffset += int64(n)
 		c.bytesRead += int64(n)
 	}
-	if !strings.HasSuffix(p.ID, fmt.Sprintf(".%d", c.offset)) {
-		return fmt.Sprintf("the id %s does not say that %d bytes were there", p.ID, c.offset)
+	if !strings.HasSuffix(p.ID, fmt.Sprintf(".%d", c.nextByteOffset)) {
+		return fmt.Sprintf("the id %s does not say that %d bytes were there", p.ID, c.nextByteOffset)
 	}
-	c.lastID = p.ID
+	c.lastPartID = p.ID
 	if p.End == nil {
 		return ""
 	}
 	c.finished = true
-	if whole := int64(c.linesPerAttempt) * outputLineBytes; p.End.State == job.Completed && c.offset != whole {
-		return fmt.Sprintf("it ends after %d of %d bytes", c.offset, whole)
+	if whole := int64(c.linesPerAttempt) * outputLineBytes; p.End.State == job.Completed && c.nextByteOffset != whole {
+		return fmt.Sprintf("it ends after %d of %d bytes", c.nextByteOffset, whole)
 	}
 	return ""
 }

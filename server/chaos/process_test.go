@@ -17,9 +17,9 @@ type process struct {
 	name      string
 	cmd       *exec.Cmd
 	exited    chan struct{}
-	err       error // how it ended, once exited is closed
+	exitErr   error // how it ended, once exited is closed
 	startedAt time.Time
-	output    *logPipe // nil except for nodes
+	logPipe   *logPipe // nil except for nodes
 }
 
 // spawn starts a program in a network namespace (nil: this one's) and appends its output to a file.
@@ -37,11 +37,11 @@ func spawnWith(piped bool, ns *os.File, name, log string, env []string, argv ...
 	p := &process{name: name, exited: make(chan struct{}), startedAt: time.Now()}
 	closeOutput := func() { _ = out.Close() }
 	if piped {
-		if p.output, err = newLogPipe(out); err != nil {
+		if p.logPipe, err = newLogPipe(out); err != nil {
 			closeOutput()
 			return nil, err
 		}
-		out, closeOutput = p.output.w, p.output.close
+		out, closeOutput = p.logPipe.writeEnd, p.logPipe.close
 	}
 	p.cmd = exec.Command(argv[0], argv[1:]...)
 	p.cmd.Env = append(append(os.Environ(), "ORRERY_INSECURE=true"), env...) // in namespaces, which nobody else is in
@@ -52,7 +52,7 @@ func spawnWith(piped bool, ns *os.File, name, log string, env []string, argv ...
 	}
 	processes.add(name, p.pid())
 	go func() {
-		p.err = p.cmd.Wait()
+		p.exitErr = p.cmd.Wait()
 		processes.remove(p.pid())
 		closeOutput()
 		close(p.exited)
@@ -100,8 +100,8 @@ func (p *process) stop(limit time.Duration) error {
 	_ = p.cmd.Process.Signal(syscall.SIGTERM)
 	select {
 	case <-p.exited:
-		if p.err != nil {
-			return fmt.Errorf("%s was told to stop and ended with %w", p.name, p.err)
+		if p.exitErr != nil {
+			return fmt.Errorf("%s was told to stop and ended with %w", p.name, p.exitErr)
 		}
 		return nil
 	case <-time.After(limit):
@@ -118,26 +118,26 @@ func (p *process) stop(limit time.Duration) error {
 // processRegistry are the processes of the run by name, for the proxies, which must know
 // who connects.
 type processRegistry struct {
-	mu   sync.Mutex
-	pids map[int]string
+	mu         sync.Mutex
+	namesByPID map[int]string
 }
 
-var processes = processRegistry{pids: map[int]string{}}
+var processes = processRegistry{namesByPID: map[int]string{}}
 
 func (r *processRegistry) add(name string, pid int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.pids[pid] = name
+	r.namesByPID[pid] = name
 }
 
 func (r *processRegistry) remove(pid int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	delete(r.pids, pid)
+	delete(r.namesByPID, pid)
 }
 
 func (r *processRegistry) all() map[int]string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return maps.Clone(r.pids)
+	return maps.Clone(r.namesByPID)
 }

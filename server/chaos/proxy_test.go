@@ -16,8 +16,8 @@ import (
 // clientsHostName is the name of this process in the network: its clients.
 const clientsHostName = "clients"
 
-// link is one direction between two parties: a node, an agent, the clients.
-type link struct{ from, to string }
+// directedLink is one direction between two parties: a node, an agent, the clients.
+type directedLink struct{ from, to string }
 
 // network connects all hosts. Nodes and agents either have their own network namespaces or connect
 // through proxies, as clients always do. Each service has its own proxy, which identifies the
@@ -25,24 +25,24 @@ type link struct{ from, to string }
 // each pair can therefore be blocked separately. Data on a blocked TCP connection is delayed, as
 // during retransmission; UDP packets are dropped.
 type network struct {
-	mu            sync.Mutex
-	blocked       map[link]bool
-	blockedUDP    map[link]bool
-	throttled     map[link]bool // proxies only
-	dropResponses map[link]bool // connections are reset when this direction carries something
-	changed       chan struct{} // closed with every change
-	hostByPort    map[int]string
-	closers       []io.Closer
-	done          chan struct{}
-	wg            sync.WaitGroup
-	namespaces    *netNamespaces // what nodes and agents have among themselves; nil: proxies too
-	namespaceErr  error          // the first error from applying rules to namespaces
+	mu               sync.Mutex
+	blockedLinks     map[directedLink]bool
+	blockedUDP       map[directedLink]bool
+	throttledLinks   map[directedLink]bool // proxies only
+	resetOnDataLinks map[directedLink]bool // connections are reset when this direction carries something
+	rulesChanged     chan struct{}         // closed with every change
+	hostByPort       map[int]string
+	closers          []io.Closer
+	done             chan struct{}
+	wg               sync.WaitGroup
+	namespaces       *netNamespaces // what nodes and agents have among themselves; nil: proxies too
+	namespaceErr     error          // the first error from applying rules to namespaces
 }
 
 func newNetwork() *network {
 	return &network{
-		blocked: map[link]bool{}, blockedUDP: map[link]bool{}, throttled: map[link]bool{}, dropResponses: map[link]bool{},
-		changed: make(chan struct{}), hostByPort: map[int]string{}, done: make(chan struct{}),
+		blockedLinks: map[directedLink]bool{}, blockedUDP: map[directedLink]bool{}, throttledLinks: map[directedLink]bool{}, resetOnDataLinks: map[directedLink]bool{},
+		rulesChanged: make(chan struct{}), hostByPort: map[int]string{}, done: make(chan struct{}),
 	}
 }
 
@@ -77,25 +77,25 @@ func (n *network) updateRules(f func()) {
 	defer n.mu.Unlock()
 	f()
 	if n.namespaces != nil {
-		if err := n.namespaces.apply(n.blocked, n.blockedUDP); err != nil && n.namespaceErr == nil {
+		if err := n.namespaces.applyBlockedLinks(n.blockedLinks, n.blockedUDP); err != nil && n.namespaceErr == nil {
 			n.namespaceErr = err
 		}
 	}
-	close(n.changed)
-	n.changed = make(chan struct{})
+	close(n.rulesChanged)
+	n.rulesChanged = make(chan struct{})
 }
 
 // block cuts directions.
-func (n *network) block(links ...link) {
+func (n *network) block(links ...directedLink) {
 	n.updateRules(func() {
 		for _, l := range links {
-			n.blocked[l] = true
+			n.blockedLinks[l] = true
 		}
 	})
 }
 
 // blockUDP cuts directions for UDP only.
-func (n *network) blockUDP(links ...link) {
+func (n *network) blockUDP(links ...directedLink) {
 	n.updateRules(func() {
 		for _, l := range links {
 			n.blockedUDP[l] = true
@@ -104,10 +104,10 @@ func (n *network) blockUDP(links ...link) {
 }
 
 // throttle lets a direction carry only a little at a time.
-func (n *network) throttle(links ...link) {
+func (n *network) throttle(links ...directedLink) {
 	n.updateRules(func() {
 		for _, l := range links {
-			n.throttled[l] = true
+			n.throttledLinks[l] = true
 		}
 	})
 }
@@ -117,10 +117,10 @@ const throttleDelay = 200 * time.Millisecond
 
 // resetOnData resets connections as soon as they carry something in a direction: what
 // was asked for happens, and its answer is lost.
-func (n *network) resetOnData(links ...link) {
+func (n *network) resetOnData(links ...directedLink) {
 	n.updateRules(func() {
 		for _, l := range links {
-			n.dropResponses[l] = true
+			n.resetOnDataLinks[l] = true
 		}
 	})
 }
@@ -128,18 +128,18 @@ func (n *network) resetOnData(links ...link) {
 // heal ends all cuts.
 func (n *network) heal() {
 	n.updateRules(func() {
-		clear(n.blocked)
+		clear(n.blockedLinks)
 		clear(n.blockedUDP)
-		clear(n.throttled)
-		clear(n.dropResponses)
+		clear(n.throttledLinks)
+		clear(n.resetOnDataLinks)
 	})
 }
 
 // linkState says whether a direction is open, and when to ask again.
-func (n *network) linkState(l link) (open bool, changed <-chan struct{}) {
+func (n *network) linkState(l directedLink) (open bool, changed <-chan struct{}) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return !n.blocked[l], n.changed
+	return !n.blockedLinks[l], n.rulesChanged
 }
 
 func (n *network) closeOnShutdown(c io.Closer) {
@@ -203,7 +203,7 @@ func (n *network) proxyConn(c net.Conn, to, target string) {
 	if from == "" {
 		return // it is gone already
 	}
-	there, back := link{from, to}, link{to, from}
+	there, back := directedLink{from, to}, directedLink{to, from}
 	// A connection that is opened over a cut link waits like one whose SYN is lost.
 	if !n.waitUntilOpen(there) || !n.waitUntilOpen(back) {
 		return
@@ -223,7 +223,7 @@ func (n *network) proxyConn(c net.Conn, to, target string) {
 
 // waitUntilOpen waits until a direction is open. It reports false when the run ends, or
 // after so long that no peer still waits.
-func (n *network) waitUntilOpen(l link) bool {
+func (n *network) waitUntilOpen(l directedLink) bool {
 	limit := time.NewTimer(30 * time.Second)
 	defer limit.Stop()
 	for {
@@ -242,7 +242,7 @@ func (n *network) waitUntilOpen(l link) bool {
 }
 
 // copyDirection copies one direction, and closes both ends when it is over.
-func (n *network) copyDirection(to, from net.Conn, l link) {
+func (n *network) copyDirection(to, from net.Conn, l directedLink) {
 	defer to.Close()
 	defer from.Close()
 	buf := make([]byte, 64<<10)
@@ -253,7 +253,7 @@ func (n *network) copyDirection(to, from net.Conn, l link) {
 				return
 			}
 			n.mu.Lock()
-			silent, slow := n.dropResponses[l], n.throttled[l]
+			silent, slow := n.resetOnDataLinks[l], n.throttledLinks[l]
 			n.mu.Unlock()
 			if slow {
 				time.Sleep(throttleDelay)
@@ -295,7 +295,7 @@ func (n *network) proxyPackets(u net.PacketConn, to, target string) {
 		}
 		n.mu.Lock()
 		from := n.hostByPort[src.(*net.UDPAddr).Port]
-		drop := n.blocked[link{from, to}] || n.blockedUDP[link{from, to}]
+		drop := n.blockedLinks[directedLink{from, to}] || n.blockedUDP[directedLink{from, to}]
 		n.mu.Unlock()
 		if drop {
 			continue
@@ -305,7 +305,7 @@ func (n *network) proxyPackets(u net.PacketConn, to, target string) {
 		if f == nil {
 			if f, err = net.DialUDP("udp", nil, addr); err == nil {
 				flows[src.String()] = f
-				n.wg.Go(func() { n.proxyReplyPackets(f, u, src, link{to, from}) })
+				n.wg.Go(func() { n.proxyReplyPackets(f, u, src, directedLink{to, from}) })
 			}
 		}
 		mu.Unlock()
@@ -315,7 +315,7 @@ func (n *network) proxyPackets(u net.PacketConn, to, target string) {
 	}
 }
 
-func (n *network) proxyReplyPackets(f *net.UDPConn, u net.PacketConn, src net.Addr, l link) {
+func (n *network) proxyReplyPackets(f *net.UDPConn, u net.PacketConn, src net.Addr, l directedLink) {
 	buf := make([]byte, 64<<10)
 	for {
 		k, err := f.Read(buf)
@@ -331,7 +331,7 @@ func (n *network) proxyReplyPackets(f *net.UDPConn, u net.PacketConn, src net.Ad
 			}
 		}
 		n.mu.Lock()
-		drop := n.blocked[l] || n.blockedUDP[l]
+		drop := n.blockedLinks[l] || n.blockedUDP[l]
 		n.mu.Unlock()
 		if !drop {
 			_, _ = u.WriteTo(buf[:k], src)

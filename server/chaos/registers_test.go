@@ -30,21 +30,21 @@ type registerWorkload struct {
 	http       *http.Client
 	violations *violationLog
 
-	mu              sync.Mutex
-	registers       []*register
-	ops             atomic.Int64
-	unknownOutcomes atomic.Int64
+	mu                sync.Mutex
+	registers         []*register
+	opCount           atomic.Int64
+	unknownWriteCount atomic.Int64
 }
 
 // register is one job and its history.
 type register struct {
 	token string
-	id    int64
+	jobID int64
 
-	mu            sync.Mutex
-	ops           []registerOp
-	unknownWrites int // writes with an open outcome
-	index         uint64
+	mu                sync.Mutex
+	opHistory         []registerOp
+	unknownWriteCount int // writes with an open outcome
+	lastWriteLogIndex uint64
 }
 
 // What an op is.
@@ -56,16 +56,16 @@ const (
 
 // registerOp is one operation on a register. Times are nanoseconds of the run.
 type registerOp struct {
-	Client     int    `json:"c"`
-	Kind       int    `json:"k"`
-	CalledAt   int64  `json:"b"`
-	ReturnedAt int64  `json:"e"`    // 0: never
-	OK         bool   `json:"ok"`   // a write was done
-	Unknown    bool   `json:"open"` // whether a write was done is not known
-	Rev        uint64 `json:"rev,omitempty"`
-	State      string `json:"st,omitempty"`
-	Node       int    `json:"n"`
-	Note       string `json:"note,omitempty"`
+	Client         int    `json:"c"`
+	Kind           int    `json:"k"`
+	CalledAt       int64  `json:"b"`
+	ReturnedAt     int64  `json:"e"`    // 0: never
+	Succeeded      bool   `json:"ok"`   // a write was done
+	OutcomeUnknown bool   `json:"open"` // whether a write was done is not known
+	Rev            uint64 `json:"rev,omitempty"`
+	State          string `json:"st,omitempty"`
+	NodeIndex      int    `json:"n"`
+	Note           string `json:"note,omitempty"`
 }
 
 func newRegisterWorkload(addrs []string, f *violationLog) *registerWorkload {
@@ -77,10 +77,10 @@ func newRegisterWorkload(addrs []string, f *violationLog) *registerWorkload {
 
 // response is what came of one try of a request.
 type response struct {
-	status int
-	code   string
-	index  uint64
-	job    struct {
+	status      int
+	errorCode   string
+	logIndex    uint64
+	decodedBody struct {
 		ID    int64  `json:"id"`
 		State string `json:"state"`
 		Rev   uint64 `json:"revision"`
@@ -132,19 +132,19 @@ func (rw *registerWorkload) requestOnce(ctx context.Context, node int, method, p
 	}
 	defer resp.Body.Close()
 	a := response{status: resp.StatusCode, replayed: resp.Header.Get("Orrery-Repeated") == "true"}
-	a.index, _ = strconv.ParseUint(resp.Header.Get("Orrery-Index"), 10, 64)
+	a.logIndex, _ = strconv.ParseUint(resp.Header.Get("Orrery-Index"), 10, 64)
 	text, err = io.ReadAll(resp.Body)
 	if err != nil {
 		return response{err: err}
 	}
 	if a.succeeded() {
-		a.err = json.Unmarshal(text, &a.job)
+		a.err = json.Unmarshal(text, &a.decodedBody)
 	} else {
 		var p struct {
 			Code string `json:"code"`
 		}
 		_ = json.Unmarshal(text, &p)
-		a.code = p.Code
+		a.errorCode = p.Code
 	}
 	return a
 }
@@ -177,7 +177,7 @@ func (rw *registerWorkload) create(ctx context.Context, r *mrand.Rand) (*registe
 	for range 200 {
 		a, _, _ := rw.requestWithRetry(ctx, r, http.MethodPost, "/v1/jobs", body)
 		if a.succeeded() {
-			x := &register{token: token, id: a.job.ID, index: a.index}
+			x := &register{token: token, jobID: a.decodedBody.ID, lastWriteLogIndex: a.logIndex}
 			rw.mu.Lock()
 			rw.registers = append(rw.registers, x)
 			rw.mu.Unlock()
@@ -192,8 +192,8 @@ func (rw *registerWorkload) create(ctx context.Context, r *mrand.Rand) (*registe
 
 // Bounds on a history, so that the checker can decide about it.
 const (
-	maxRegisterOps     = 400
-	maxRegisterUnknown = 4
+	maxRegisterOps   = 400
+	maxUnknownWrites = 4
 )
 
 // run runs writers and readers on one slot until ctx ends, each register until its
@@ -217,7 +217,7 @@ func (rw *registerWorkload) run(ctx context.Context, seed uint64, slot int, inte
 						rw.read(ctx, x, rr, workerID)
 					}
 					x.mu.Lock()
-					if len(x.ops) >= maxRegisterOps || x.unknownWrites >= maxRegisterUnknown {
+					if len(x.opHistory) >= maxRegisterOps || x.unknownWriteCount >= maxUnknownWrites {
 						cancel()
 					}
 					x.mu.Unlock()
@@ -229,15 +229,15 @@ func (rw *registerWorkload) run(ctx context.Context, seed uint64, slot int, inte
 	}
 }
 
-func (r *register) path() string { return "/v1/jobs/" + strconv.FormatInt(r.id, 10) }
+func (r *register) path() string { return "/v1/jobs/" + strconv.FormatInt(r.jobID, 10) }
 
 func (r *register) record(o registerOp) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if o.Unknown {
-		r.unknownWrites++
+	if o.OutcomeUnknown {
+		r.unknownWriteCount++
 	}
-	r.ops = append(r.ops, o)
+	r.opHistory = append(r.opHistory, o)
 }
 
 func (rw *registerWorkload) write(ctx context.Context, x *register, r *mrand.Rand, workerID int) {
@@ -248,19 +248,19 @@ func (rw *registerWorkload) write(ctx context.Context, x *register, r *mrand.Ran
 	call := elapsedNanos()
 	a, open, node := rw.requestWithRetry(ctx, r, http.MethodPost, x.path()+verb, nil)
 	end := elapsedNanos()
-	rw.ops.Add(1)
+	rw.opCount.Add(1)
 	switch {
 	case a.succeeded(), a.conflicted():
-		x.record(registerOp{Client: workerID, Kind: kind, CalledAt: call, ReturnedAt: end, OK: a.succeeded(), Node: node})
+		x.record(registerOp{Client: workerID, Kind: kind, CalledAt: call, ReturnedAt: end, Succeeded: a.succeeded(), NodeIndex: node})
 		if a.succeeded() {
 			x.mu.Lock()
-			x.index = max(x.index, a.index)
+			x.lastWriteLogIndex = max(x.lastWriteLogIndex, a.logIndex)
 			x.mu.Unlock()
 			rw.checkReadYourWrite(ctx, x, r, a)
 		}
 	case open:
-		rw.unknownOutcomes.Add(1)
-		x.record(registerOp{Client: workerID, Kind: kind, CalledAt: call, Unknown: true, Node: node, Note: a.describe()})
+		rw.unknownWriteCount.Add(1)
+		x.record(registerOp{Client: workerID, Kind: kind, CalledAt: call, OutcomeUnknown: true, NodeIndex: node, Note: a.describe()})
 	}
 }
 
@@ -268,20 +268,20 @@ func (r response) describe() string {
 	if r.err != nil {
 		return r.err.Error()
 	}
-	return fmt.Sprintf("%d %s", r.status, r.code)
+	return fmt.Sprintf("%d %s", r.status, r.errorCode)
 }
 
 // checkReadYourWrite reads one's own write on another node, with min_index.
 func (rw *registerWorkload) checkReadYourWrite(ctx context.Context, x *register, r *mrand.Rand, w response) {
-	if w.index == 0 || r.IntN(4) > 0 {
+	if w.logIndex == 0 || r.IntN(4) > 0 {
 		return
 	}
 	node := r.IntN(len(rw.addrs))
-	a := rw.requestOnce(ctx, node, http.MethodGet, x.path()+"?min_index="+strconv.FormatUint(w.index, 10), "", nil)
+	a := rw.requestOnce(ctx, node, http.MethodGet, x.path()+"?min_index="+strconv.FormatUint(w.logIndex, 10), "", nil)
 	// What the answer to the write has shown is included too, though it may be newer.
-	if a.succeeded() && (a.index < w.index || a.job.Rev < w.job.Rev) {
+	if a.succeeded() && (a.logIndex < w.logIndex || a.decodedBody.Rev < w.decodedBody.Rev) {
 		rw.violations.add(5, "register %d: after revision %d at index %d, node %d answered min_index=%d with revision %d at %d",
-			x.id, w.job.Rev, w.index, node+1, w.index, a.job.Rev, a.index)
+			x.jobID, w.decodedBody.Rev, w.logIndex, node+1, w.logIndex, a.decodedBody.Rev, a.logIndex)
 	}
 }
 
@@ -295,10 +295,10 @@ func (rw *registerWorkload) readFromNode(ctx context.Context, x *register, node,
 	call := elapsedNanos()
 	a := rw.requestOnce(ctx, node, http.MethodGet, x.path()+"?consistency=linearizable", "", nil)
 	end := elapsedNanos()
-	rw.ops.Add(1)
+	rw.opCount.Add(1)
 	if a.succeeded() {
-		x.record(registerOp{Client: workerID, Kind: opRead, CalledAt: call, ReturnedAt: end, OK: true, Rev: a.job.Rev, State: a.job.State, Node: node})
+		x.record(registerOp{Client: workerID, Kind: opRead, CalledAt: call, ReturnedAt: end, Succeeded: true, Rev: a.decodedBody.Rev, State: a.decodedBody.State, NodeIndex: node})
 	} else if a.err == nil && a.status == http.StatusNotFound {
-		x.record(registerOp{Client: workerID, Kind: opRead, CalledAt: call, ReturnedAt: end, OK: true, State: "missing", Node: node})
+		x.record(registerOp{Client: workerID, Kind: opRead, CalledAt: call, ReturnedAt: end, Succeeded: true, State: "missing", NodeIndex: node})
 	}
 }

@@ -30,12 +30,12 @@ type retryWorkload struct {
 	sender     *registerWorkload
 	violations *violationLog
 
-	mu              sync.Mutex
-	requests        []*sentRequest
-	jobCountByToken map[string]int  // how many jobs a request asks for, by the token of them
-	forbiddenTokens map[string]bool // tokens of jobs of requests that must be refused
-	replays         int             // repetitions that were answered
-	mismatches      int             // other requests that were answered
+	mu                     sync.Mutex
+	requests               []*sentRequest
+	jobCountByToken        map[string]int  // how many jobs a request asks for, by the token of them
+	forbiddenTokens        map[string]bool // tokens of jobs of requests that must be refused
+	replayCount            int             // repetitions that were answered
+	mismatchedRequestCount int             // other requests that were answered
 }
 
 // sentRequest is a request with an id.
@@ -43,12 +43,12 @@ type sentRequest struct {
 	id, method, path string
 	body             any
 	token            string
-	at               time.Time
+	firstSentAt      time.Time
 
 	// Set once an answer came.
-	answered bool
-	status   int
-	jobs     []int64
+	answered            bool
+	firstStatus         int
+	firstResponseJobIDs []int64
 }
 
 func newRetryWorkload(regs *registerWorkload, f *violationLog) *retryWorkload {
@@ -84,7 +84,7 @@ func (w *retryWorkload) pick(r *mrand.Rand) *sentRequest {
 	if r.IntN(2) == 0 {
 		back = r.IntN(min(n, 10))
 	}
-	if x := w.requests[n-1-back]; time.Since(x.at) < maxRetryAge {
+	if x := w.requests[n-1-back]; time.Since(x.firstSentAt) < maxRetryAge {
 		return x
 	}
 	return w.requests[n-1]
@@ -96,7 +96,7 @@ func retriedJobBody(token string) map[string]any {
 
 // sendNew sends a request that was not sent before.
 func (w *retryWorkload) sendNew(ctx context.Context, r *mrand.Rand) {
-	x := &sentRequest{id: rand.Text(), method: http.MethodPost, path: "/v1/jobs", token: rand.Text(), at: time.Now()}
+	x := &sentRequest{id: rand.Text(), method: http.MethodPost, path: "/v1/jobs", token: rand.Text(), firstSentAt: time.Now()}
 	n := 1
 	switch k := r.IntN(4); k {
 	case 0, 1:
@@ -128,21 +128,21 @@ func (w *retryWorkload) send(ctx context.Context, r *mrand.Rand, x *sentRequest)
 	case !a.succeeded():
 		w.violations.add(9, "%s %s with the id %s was answered with %s", x.method, x.path, x.id, a.describe())
 	case !x.answered:
-		x.answered, x.status, x.jobs = true, a.status, jobs
-	case a.status != x.status || !slices.Equal(jobs, x.jobs) || !a.replayed:
+		x.answered, x.firstStatus, x.firstResponseJobIDs = true, a.status, jobs
+	case a.status != x.firstStatus || !slices.Equal(jobs, x.firstResponseJobIDs) || !a.replayed:
 		w.violations.add(9, "%s %s with the id %s was answered with %d and the jobs %v, and %s later with %d and %v (repeated: %t)",
-			x.method, x.path, x.id, x.status, x.jobs, time.Since(x.at).Round(time.Millisecond), a.status, jobs, a.replayed)
+			x.method, x.path, x.id, x.firstStatus, x.firstResponseJobIDs, time.Since(x.firstSentAt).Round(time.Millisecond), a.status, jobs, a.replayed)
 	default:
-		w.replays++
+		w.replayCount++
 	}
 }
 
 // jobIDs are those that an answer tells of.
 func (r response) jobIDs() (ids []int64) {
-	if r.job.ID != 0 {
-		ids = append(ids, r.job.ID)
+	if r.decodedBody.ID != 0 {
+		ids = append(ids, r.decodedBody.ID)
 	}
-	for _, it := range r.job.Items {
+	for _, it := range r.decodedBody.Items {
 		ids = append(ids, it.ID)
 	}
 	return ids
@@ -157,7 +157,7 @@ func (w *retryWorkload) sendMismatched(ctx context.Context, r *mrand.Rand, x *se
 	path, body := "/v1/jobs", any(retriedJobBody(token))
 	switch r.IntN(4) {
 	case 0:
-		path, body = "/v1/jobs/"+strconv.FormatInt(x.jobs[0], 10)+"/cancel", nil
+		path, body = "/v1/jobs/"+strconv.FormatInt(x.firstResponseJobIDs[0], 10)+"/cancel", nil
 	case 1:
 		path, body = "/v1/jobs/batch", []map[string]any{retriedJobBody(token), retriedJobBody(token)}
 	case 2:
@@ -170,7 +170,7 @@ func (w *retryWorkload) sendMismatched(ctx context.Context, r *mrand.Rand, x *se
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.mismatches++; a.status != http.StatusUnprocessableEntity {
+	if w.mismatchedRequestCount++; a.status != http.StatusUnprocessableEntity {
 		w.violations.add(9, "POST %s with the id %s of %s %s was answered with %s, not refused", path, x.id, x.method, x.path, a.describe())
 	}
 }
@@ -195,8 +195,8 @@ func (w *retryWorkload) check(node string, jobs []*job.Job) {
 	for _, x := range w.requests {
 		ids := has[x.token]
 		slices.Sort(ids)
-		if x.answered && !slices.Equal(ids, slices.Sorted(slices.Values(x.jobs))) || len(ids) > w.jobCountByToken[x.token] {
-			w.violations.add(9, "%s has the jobs %v for %s %s with the id %s, which was answered with %v", node, ids, x.method, x.path, x.id, x.jobs)
+		if x.answered && !slices.Equal(ids, slices.Sorted(slices.Values(x.firstResponseJobIDs))) || len(ids) > w.jobCountByToken[x.token] {
+			w.violations.add(9, "%s has the jobs %v for %s %s with the id %s, which was answered with %v", node, ids, x.method, x.path, x.id, x.firstResponseJobIDs)
 		}
 	}
 }
@@ -209,9 +209,9 @@ func (ha *harness) checkRetriedRequests(ctx context.Context) {
 			ha.violations.add(9, "%v", err)
 			continue
 		}
-		ha.retries.check(n.name, jobs)
+		ha.retryWorkload.check(n.name, jobs)
 	}
-	ha.retries.mu.Lock()
-	defer ha.retries.mu.Unlock()
-	ha.logf("%d requests with an id, repeated %d times, and %d others with the ids of those", len(ha.retries.requests), ha.retries.replays, ha.retries.mismatches)
+	ha.retryWorkload.mu.Lock()
+	defer ha.retryWorkload.mu.Unlock()
+	ha.logf("%d requests with an id, repeated %d times, and %d others with the ids of those", len(ha.retryWorkload.requests), ha.retryWorkload.replayCount, ha.retryWorkload.mismatchedRequestCount)
 }

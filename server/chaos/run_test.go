@@ -30,14 +30,14 @@ import (
 var nextReaderID atomic.Int64
 
 // runChaos is one run of the suite, from the first start to the last check.
-func runChaos(t *testing.T, o options) {
+func runChaos(t *testing.T, o runOptions) {
 	e := newHarness(t, o)
 	available, skipped := availableFaults(o)
 	var plan []plannedFault
 	if o.mode != "failover" {
 		plan = planFaults(o, available)
 	}
-	e.logf("mode %s, seed %d, %d nodes, %d faults, network of %s, folder %s", o.mode, o.seed, o.nodes, len(plan), e.net.kind(), e.dir)
+	e.logf("mode %s, seed %d, %d nodes, %d faults, network of %s, folder %s", o.mode, o.seed, o.nodeCount, len(plan), e.net.kind(), e.workDir)
 	if len(skipped) > 0 {
 		e.logf("left out: %s", strings.Join(skipped, ", "))
 	}
@@ -45,7 +45,7 @@ func runChaos(t *testing.T, o options) {
 		e.journal.write("planned", map[string]any{"fault": p.fault.name, "hold": p.duration.String(), "seed": p.seed})
 	}
 	defer e.reportViolations(t)
-	ctx, cancel := context.WithTimeoutCause(t.Context(), 3*o.duration+10*time.Minute, errors.New("the run sticks: it took too long"))
+	ctx, cancel := context.WithTimeoutCause(t.Context(), 3*o.faultPhaseDuration+10*time.Minute, errors.New("the run sticks: it took too long"))
 	defer cancel()
 	defer e.tearDown()
 	if err := e.setUp(ctx); err != nil {
@@ -85,13 +85,13 @@ func (ha *harness) reportViolations(t *testing.T) {
 	t.Errorf("RED: seed %d, invariants%s; history in %s", ha.seed, summary, to)
 }
 
-func newHarness(t *testing.T, o options) *harness {
+func newHarness(t *testing.T, o runOptions) *harness {
 	t.Helper()
 	dir := *flagDir
 	if dir == "" {
 		dir = t.TempDir()
 	}
-	e := &harness{options: o, dir: dir, violations: &violationLog{}, faultCounts: map[string]int{}}
+	e := &harness{runOptions: o, workDir: dir, violations: &violationLog{}, faultCounts: map[string]int{}}
 	e.log = log.New(os.Stdout, "", log.Ltime|log.Lmicroseconds)
 	var err error
 	if e.journal, err = newJournal(dir); err != nil {
@@ -101,21 +101,21 @@ func newHarness(t *testing.T, o options) *harness {
 		t.Fatal(err)
 	}
 	var s *netNamespaces
-	if o.network != "proxies" {
-		if s, err = newNetNamespaces(); err != nil && o.network == "spaces" {
+	if o.networkKind != "proxies" {
+		if s, err = newNetNamespaces(); err != nil && o.networkKind == "spaces" {
 			t.Fatalf("no network namespaces: %v", err)
 		} else if err != nil {
 			e.logf("SKIPPED: network namespaces (%v); proxies instead", err)
 		}
 	}
-	if e.cluster, err = newCluster(t.Context(), dir, o.binary, o.nodes, o.lease, s); err != nil {
+	if e.cluster, err = newCluster(t.Context(), dir, o.orreryBinary, o.nodeCount, o.lease, s); err != nil {
 		t.Fatal(err)
 	}
 	e.nodes, e.net = e.cluster.nodes, e.cluster.net
 	var addrs, forAgents []string
 	for _, n := range e.nodes {
 		addrs = append(addrs, "http://"+n.proxyHTTPAddr)
-		forAgents = append(forAgents, "http://"+n.agentAddr)
+		forAgents = append(forAgents, "http://"+n.httpAddrForAgents)
 	}
 	for i, slots := range []int{8, 8, 3} { // the last would miss each one
 		first := i % len(forAgents)
@@ -129,13 +129,13 @@ func newHarness(t *testing.T, o options) *harness {
 	if o.mode == "soak" {
 		pause = 150 * time.Millisecond
 	}
-	e.jobs = newJobWorkload(addrs, pause)
-	e.registers = newRegisterWorkload(addrs, e.violations)
-	e.retries = newRetryWorkload(e.registers, e.violations)
-	e.scheduleWorkload = &scheduleWorkload{jobs: e.jobs, violations: e.violations}
-	e.workflows = &workflowWorkload{jobs: e.jobs, violations: e.violations, cases: allWorkflows()}
-	e.feed = &feedListener{jobs: e.jobs, violations: e.violations}
-	e.agentWorkloads = newAgentWorkloads(e.jobs, e.agents, e.violations)
+	e.jobWorkload = newJobWorkload(addrs, pause)
+	e.registerWorkload = newRegisterWorkload(addrs, e.violations)
+	e.retryWorkload = newRetryWorkload(e.registerWorkload, e.violations)
+	e.scheduleWorkload = &scheduleWorkload{jobWorkload: e.jobWorkload, violations: e.violations}
+	e.workflowWorkload = &workflowWorkload{jobWorkload: e.jobWorkload, violations: e.violations, cases: allWorkflows()}
+	e.feedListener = &feedListener{jobWorkload: e.jobWorkload, violations: e.violations}
+	e.agentWorkloads = newAgentWorkloads(e.jobWorkload, e.agents, e.violations)
 	e.watcher = &clusterWatcher{cluster: e.cluster, violations: e.violations}
 	return e
 }
@@ -161,7 +161,7 @@ func (ha *harness) setUp(ctx context.Context) error {
 func (ha *harness) tearDown() {
 	for _, n := range ha.nodes {
 		if n.process().alive() {
-			ha.kill(n)
+			ha.killNode(n)
 		}
 	}
 	for _, w := range ha.agents {
@@ -182,30 +182,30 @@ func (ha *harness) startWorkloads(ctx context.Context) (stop func()) {
 	streamCtx, cancelStreams := context.WithCancel(context.WithoutCancel(ctx))
 	var wg, watchers sync.WaitGroup
 	for workerID := range uint64(4) {
-		wg.Go(func() { ha.jobs.submit(ctx, ha.seed, workerID) })
+		wg.Go(func() { ha.jobWorkload.submitLoop(ctx, ha.seed, workerID) })
 	}
-	wg.Go(func() { ha.jobs.redrive(ctx, ha.seed) })
+	wg.Go(func() { ha.jobWorkload.retryFailedJobsLoop(ctx, ha.seed) })
 	if ha.mode != "failover" {
 		for slot := range 3 {
-			wg.Go(func() { ha.registers.run(ctx, ha.seed, slot, 25*time.Millisecond) })
+			wg.Go(func() { ha.registerWorkload.run(ctx, ha.seed, slot, 25*time.Millisecond) })
 		}
 		if inSandbox() {
 			wg.Go(func() { ha.submitCommands(ctx) })
 		}
-		wg.Go(func() { ha.retries.run(ctx, ha.seed, 50*time.Millisecond) })
+		wg.Go(func() { ha.retryWorkload.run(ctx, ha.seed, 50*time.Millisecond) })
 		for workerID := range uint64(4) {
 			wg.Go(func() { ha.submitDuplicates(ctx, workerID) })
 		}
 		wg.Go(func() { ha.submitLimited(ctx) })
 		ha.startAgentWorkloads(ctx, streamCtx, &wg)
 		for workerID := range uint64(2) {
-			wg.Go(func() { ha.workflows.run(ctx, ha.seed, workerID, 250*time.Millisecond) })
+			wg.Go(func() { ha.workflowWorkload.run(ctx, ha.seed, workerID, 250*time.Millisecond) })
 		}
 	}
 	for i, t := range scheduleCases() {
 		wg.Go(func() { ha.scheduleWorkload.run(ctx, ha.seed, t, uint64(i)) })
 	}
-	watchers.Go(func() { ha.feed.follow(streamCtx, ha.seed) })
+	watchers.Go(func() { ha.feedListener.follow(streamCtx, ha.seed) })
 	for _, n := range ha.nodes {
 		watchers.Go(func() { ha.watcher.pollNode(streamCtx, n) })
 	}
@@ -221,19 +221,19 @@ func (ha *harness) startWorkloads(ctx context.Context) (stop func()) {
 // injectFaults carries out the schedule. Its error means that going on is useless.
 func (ha *harness) injectFaults(ctx context.Context, plan []plannedFault) (err error) {
 	defer func() {
-		ha.violations.abandoned.Store(err != nil)
+		ha.violations.runAbandoned.Store(err != nil)
 		ha.stopWorkloads()
 	}()
 	if ha.mode == "failover" {
 		return ha.runFailovers(ctx)
 	}
 	for i, p := range plan {
-		if !ctxutil.Sleep(ctx, p.delay) {
+		if !ctxutil.Sleep(ctx, p.delayBefore) {
 			return context.Cause(ctx)
 		}
 		ha.logf("%d/%d %s for %s", i+1, len(plan), p.fault.name, p.duration.Round(time.Millisecond))
 		ha.faultCounts[p.fault.name]++
-		if err := p.fault.run(ctx, ha, rand.New(rand.NewPCG(p.seed, 2)), p.duration); err != nil {
+		if err := p.fault.inject(ctx, ha, rand.New(rand.NewPCG(p.seed, 2)), p.duration); err != nil {
 			return fmt.Errorf("%s: %w", p.fault.name, err)
 		}
 		if err := ha.healAndCheckRecovery(ctx, p.fault.name); err != nil {
@@ -246,7 +246,7 @@ func (ha *harness) injectFaults(ctx context.Context, plan []plannedFault) (err e
 // checkInvariants looks at everything from outside, while the nodes run and after.
 func (ha *harness) checkInvariants(ctx context.Context) {
 	ha.logf("checking")
-	submitted := ha.jobs.snapshot()
+	submitted := ha.jobWorkload.copyOutcomes()
 	var first []*job.Job
 	for i, n := range ha.nodes {
 		jobs, err := ha.listJobs(ctx, n, client.Filter{Types: []string{"work"}})
@@ -254,7 +254,7 @@ func (ha *harness) checkInvariants(ctx context.Context) {
 			ha.violations.add(1, "%v", err)
 			continue
 		}
-		checkJobs(n.name, submitted, jobs, ha.violations)
+		checkAckedJobsExist(n.name, submitted, jobs, ha.violations)
 		if i == 0 {
 			first = jobs
 		} else {
@@ -262,12 +262,12 @@ func (ha *harness) checkInvariants(ctx context.Context) {
 		}
 	}
 	ha.fencedResource.mu.Lock()
-	checkResults(first, ha.fencedResource.writes, ha.violations)
+	checkResults(first, ha.fencedResource.acceptedFencesByJob, ha.violations)
 	ha.fencedResource.mu.Unlock()
 
-	ha.feed.mu.Lock()
-	seen := slices.Clone(ha.feed.events)
-	ha.feed.mu.Unlock()
+	ha.feedListener.mu.Lock()
+	seen := slices.Clone(ha.feedListener.events)
+	ha.feedListener.mu.Unlock()
 	for _, n := range ha.nodes {
 		feed, err := readFeed(ctx, n)
 		if err != nil {
@@ -279,14 +279,14 @@ func (ha *harness) checkInvariants(ctx context.Context) {
 			seen = feed // the longest
 		}
 	}
-	dispatches := checkFeed(seen, ha.violations)
+	dispatches := checkJobLifecycles(seen, ha.violations)
 	records, err := ha.readExecutionRecords()
 	if err != nil {
 		ha.violations.add(3, "%v", err)
 	}
-	pauses := map[string][]timeRange{}
+	pauses := map[string][]monotonicRange{}
 	for _, w := range ha.agents {
-		pauses[w.config.ID] = w.pauses
+		pauses[w.config.ID] = w.pausedIntervals
 	}
 	executions, late := checkExecutions(records, dispatches, pauses, ha.violations)
 	ha.checkSchedules(ctx, seen)
@@ -299,11 +299,11 @@ func (ha *harness) checkInvariants(ctx context.Context) {
 	ha.checkCredit(ctx)
 	ha.checkAgentWorkloads(ctx)
 	ha.logf("%d events, %d dispatches, %d executions, %d steps of paused agents after another had begun, %d stale writes refused by the resource",
-		len(seen), len(dispatches), executions, late, ha.fencedResource.staleWrites)
+		len(seen), len(dispatches), executions, late, ha.fencedResource.rejectedWriteCount)
 	ha.verifyReplicas(ctx)
-	ha.registers.mu.Lock()
-	checkLinearizable(ha.registers.registers, ha.violations, ha.dir)
-	ha.registers.mu.Unlock()
+	ha.registerWorkload.mu.Lock()
+	checkLinearizable(ha.registerWorkload.registers, ha.violations, ha.workDir)
+	ha.registerWorkload.mu.Unlock()
 	ha.reportFailoverTimes(seen, records)
 	ha.stopAll(ctx)
 	ha.logf("%d terms, %d databases installed", checkOneLeaderPerTerm(ha.nodes, ha.violations), countSnapshotInstalls(ha.nodes))
@@ -312,7 +312,7 @@ func (ha *harness) checkInvariants(ctx context.Context) {
 // readExecutionRecords reads what the agents executed.
 func (ha *harness) readExecutionRecords() (out []executionRecord, err error) {
 	for _, w := range ha.agents {
-		f, err := os.Open(w.config.ExecutionLog)
+		f, err := os.Open(w.config.ExecutionLogPath)
 		if err != nil {
 			return nil, err
 		}
@@ -378,13 +378,13 @@ func (ha *harness) printSummary() {
 		total += k
 	}
 	slices.Sort(names)
-	ha.jobs.mu.Lock()
-	acked, unknown := len(ha.jobs.acked), len(ha.jobs.unknownOutcomes)
-	p50, p99 := medianAndP99(ha.jobs.latencies)
-	ha.jobs.mu.Unlock()
+	ha.jobWorkload.mu.Lock()
+	acked, unknown := len(ha.jobWorkload.ackedIDsByToken), len(ha.jobWorkload.unknownOutcomeTokens)
+	p50, p99 := medianAndP99(ha.jobWorkload.submitLatencies)
+	ha.jobWorkload.mu.Unlock()
 	ha.logf("%d faults: %s", total, strings.Join(names, ", "))
 	ha.logf("%d jobs acknowledged (p50 %s, p99 %s), %d without an answer; %d operations on %d registers, %d of them open",
-		acked, p50, p99, unknown, ha.registers.ops.Load(), len(ha.registers.registers), ha.registers.unknownOutcomes.Load())
+		acked, p50, p99, unknown, ha.registerWorkload.opCount.Load(), len(ha.registerWorkload.registers), ha.registerWorkload.unknownWriteCount.Load())
 	if ha.undetectedCorruptions > 0 {
 		ha.logf("%d times one bit of a database was wrong, and only verify found it", ha.undetectedCorruptions)
 	}

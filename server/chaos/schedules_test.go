@@ -33,12 +33,12 @@ const tickJobType = "tick"
 
 // scheduleCase is what the suite does with one schedule, and what the schedule must do.
 type scheduleCase struct {
-	name       string
-	expression string
-	catchUp    job.CatchUp
-	overlap    job.OverlapPolicy
-	payload    workPayload
-	action     scheduleAction
+	name           string
+	expression     string
+	catchUp        job.CatchUp
+	overlap        job.OverlapPolicy
+	payload        workPayload
+	periodicAction scheduleAction
 }
 
 // scheduleAction is what is done to a schedule while things are broken, besides making it.
@@ -55,15 +55,15 @@ const (
 // scheduleCases are the schedules of every run. The jobs of those that must not overlap
 // take longer than a second now and then.
 func scheduleCases() []scheduleCase {
-	quick := workPayload{Kind: "quick"}
-	slow := workPayload{Kind: "slow", Steps: 50}
+	quick := workPayload{Behavior: "quick"}
+	slow := workPayload{Behavior: "slow", SleepSteps: 50}
 	all := job.CatchUp{Policy: job.CatchUpAll, Window: job.Day, Max: 200}
 	none, last := job.CatchUp{Policy: job.CatchUpNone}, job.CatchUp{}
 	return []scheduleCase{
 		{"last", everySecondCron, last, job.OverlapAllow, quick, actionNone},
 		{"none", everySecondInterval, none, job.OverlapAllow, quick, actionNone},
 		{"all", everySecondCron, all, job.OverlapAllow, quick, actionNone},
-		{"skip", everySecondInterval, last, job.OverlapSkip, workPayload{Kind: "flaky", Steps: 30}, actionRunManually},
+		{"skip", everySecondInterval, last, job.OverlapSkip, workPayload{Behavior: "flaky", SleepSteps: 30}, actionRunManually},
 		{"queue-one", everySecondCron, all, job.OverlapQueueOne, slow, actionNone},
 		{"cancel-running", everySecondInterval, last, job.OverlapCancelRunning, slow, actionNone},
 		{"paused", everySecondCron, all, job.OverlapAllow, quick, actionPause},
@@ -87,20 +87,20 @@ func (c scheduleCase) definition() api.ScheduleDefinition {
 type scheduleInstance struct {
 	scheduleCase
 	id job.ID
-	// anchor is the second in which it was made: the next one is its first tick.
-	anchor job.Time
+	// intervalAnchor is the second in which it was made: the next one is its first tick.
+	intervalAnchor job.Time
 	// finalState is the schedule at the end of the run, or nil if it was deleted earlier.
 	// finalStateReadAt is when it was requested.
 	finalState       *api.Schedule
 	finalStateReadAt job.Time
-	// ticks is its history then, newest first.
-	ticks []*api.Tick
+	// finalTickHistory is its history then, newest first.
+	finalTickHistory []*api.Tick
 }
 
 // scheduleWorkload makes and changes schedules, and remembers which there were.
 type scheduleWorkload struct {
-	jobs       *jobWorkload
-	violations *violationLog
+	jobWorkload *jobWorkload
+	violations  *violationLog
 
 	mu        sync.Mutex
 	instances []*scheduleInstance // in the order of their making
@@ -115,7 +115,7 @@ func (w *scheduleWorkload) retryUntilDone(ctx context.Context, r *rand.Rand, des
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), operationTimeout)
 	defer cancel()
 	for {
-		err := do(ctx, w.jobs.client(r))
+		err := do(ctx, w.jobWorkload.newShuffledClient(r))
 		e, known := errors.AsType[*client.Error](err)
 		switch {
 		case err == nil:
@@ -123,7 +123,7 @@ func (w *scheduleWorkload) retryUntilDone(ctx context.Context, r *rand.Rand, des
 		case known && e.Status >= 400 && e.Status < 500 && e.Status != http.StatusTooManyRequests && e.Status != http.StatusConflict:
 			w.violations.add(8, "%s was refused: %v", description, err)
 			return false
-		case w.violations.abandoned.Load():
+		case w.violations.runAbandoned.Load():
 			return false
 		}
 		if !ctxutil.Sleep(ctx, 100*time.Millisecond) {
@@ -138,7 +138,7 @@ func (w *scheduleWorkload) create(ctx context.Context, r *rand.Rand, t scheduleC
 	w.retryUntilDone(ctx, r, "making schedule "+t.name, func(ctx context.Context, c *client.Client) error {
 		row, err := c.PutSchedule(ctx, t.name, t.definition(), client.Precondition{})
 		if err == nil {
-			x = &scheduleInstance{scheduleCase: t, id: row.ID, anchor: row.IntervalAnchor}
+			x = &scheduleInstance{scheduleCase: t, id: row.ID, intervalAnchor: row.IntervalAnchor}
 		}
 		return err
 	})
@@ -173,7 +173,7 @@ func (w *scheduleWorkload) run(ctx context.Context, seed uint64, t scheduleCase,
 	r := rand.New(rand.NewPCG(seed, 500+number))
 	x := w.create(ctx, r, t)
 	for x != nil && sleepUntilNearTick(ctx, r) {
-		switch t.action {
+		switch t.periodicAction {
 		case actionNone:
 		case actionRunManually:
 			w.retryUntilDone(ctx, r, "a job by hand of "+t.name, func(ctx context.Context, c *client.Client) error {
@@ -195,7 +195,7 @@ func (w *scheduleWorkload) run(ctx context.Context, seed uint64, t scheduleCase,
 		case actionRecreate:
 			x = w.recreate(ctx, r, t)
 		}
-		row, err := w.jobs.client(r).Schedule(ctx, t.name)
+		row, err := w.jobWorkload.newShuffledClient(r).Schedule(ctx, t.name)
 		if err == nil && row.NextAt.Sub(job.TimeOf(time.Now())) > job.DurationOf(maxNextTickDistance) {
 			x = w.recreate(ctx, r, t)
 		}
@@ -252,7 +252,7 @@ func (w *scheduleWorkload) liveInstances() (out []*scheduleInstance) {
 }
 
 // scheduleSettleTime is how long all is well before the schedules are stopped.
-const settleTime = 2 * time.Second
+const scheduleSettleTime = 2 * time.Second
 
 // stopSchedules stops the schedules, which nobody uses any more, and notes how they stand.
 func (w *scheduleWorkload) stopSchedules(ctx context.Context, seed uint64) {
@@ -260,7 +260,7 @@ func (w *scheduleWorkload) stopSchedules(ctx context.Context, seed uint64) {
 	for _, x := range w.liveInstances() {
 		w.resume(ctx, r, x.scheduleCase)
 	}
-	ctxutil.Sleep(ctx, settleTime)
+	ctxutil.Sleep(ctx, scheduleSettleTime)
 	for _, x := range w.liveInstances() {
 		x.finalStateReadAt = job.TimeOf(time.Now())
 		w.retryUntilDone(ctx, r, "pausing schedule "+x.name, func(ctx context.Context, c *client.Client) (err error) {
@@ -268,12 +268,12 @@ func (w *scheduleWorkload) stopSchedules(ctx context.Context, seed uint64) {
 			return err
 		})
 		w.retryUntilDone(ctx, r, "reading the history of schedule "+x.name, func(ctx context.Context, c *client.Client) error {
-			x.ticks = nil
+			x.finalTickHistory = nil
 			for t, err := range c.Ticks(ctx, x.name, client.TickOptions{PageSize: job.MaxTicksKept, Linearizable: true}) {
 				if err != nil {
 					return err
 				}
-				x.ticks = append(x.ticks, t)
+				x.finalTickHistory = append(x.finalTickHistory, t)
 			}
 			return nil
 		})
@@ -311,7 +311,7 @@ func (ha *harness) checkSchedules(ctx context.Context, feed []job.Event) {
 			ha.violations.add(8, "%v", err)
 			continue
 		}
-		checkTickJobs(n.name, jobs, seen.jobs, ha.violations)
+		checkTickJobs(n.name, jobs, seen.scheduledJobs, ha.violations)
 		got, err := listSchedules(ctx, n)
 		if err != nil {
 			ha.violations.add(8, "%v", err)
@@ -327,5 +327,5 @@ func (ha *harness) checkSchedules(ctx context.Context, feed []job.Event) {
 		}
 	}
 	ha.logf("%d schedules, %d pauses: %d ticks fired, %d missed, %d skipped, %d paused",
-		len(instances), seen.pauses, seen.counts.Fired, seen.counts.Missed, seen.counts.Skipped, seen.counts.Paused)
+		len(instances), seen.pauseCount, seen.counts.Fired, seen.counts.Missed, seen.counts.Skipped, seen.counts.Paused)
 }

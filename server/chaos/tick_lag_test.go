@@ -26,14 +26,14 @@ import (
 const noopJobType = "idle"
 
 // tickLagMetricName is the histogram that the leader keeps.
-const lagMetric = "orrery_scheduler_tick_lag_seconds"
+const tickLagMetricName = "orrery_scheduler_tick_lag_seconds"
 
 // runWithoutFaults measures where nothing is broken.
-func runWithoutFaults(t *testing.T, o options) {
+func runWithoutFaults(t *testing.T, o runOptions) {
 	e := newHarness(t, o)
-	e.cluster.defaultSettings = true
-	e.agents = e.agents[:min(len(e.agents), o.workers)]
-	e.logf("mode %s, %d nodes, %d agents, network of %s, folder %s", o.mode, o.nodes, len(e.agents), e.net.kind(), e.dir)
+	e.cluster.useDefaultSettings = true
+	e.agents = e.agents[:min(len(e.agents), o.agentCount)]
+	e.logf("mode %s, %d nodes, %d agents, network of %s, folder %s", o.mode, o.nodeCount, len(e.agents), e.net.kind(), e.workDir)
 	defer e.reportViolations(t)
 	defer e.tearDown()
 	if err := e.setUp(t.Context()); err != nil {
@@ -46,7 +46,7 @@ func runWithoutFaults(t *testing.T, o options) {
 // runLagBenchmark measures, in a cluster in which nothing is broken, how late ticks become jobs:
 // first with all schedules spread over the minute, then with all in one second of it.
 func (ha *harness) runLagBenchmark(ctx context.Context) {
-	minutes := max(1, int(ha.duration/time.Minute))
+	minutes := max(1, int(ha.faultPhaseDuration/time.Minute))
 	for _, round := range []struct{ name, expression string }{
 		{"spread over the minute", "H * * * * *"},
 		{"all in the same second", "0 * * * * *"},
@@ -56,7 +56,7 @@ func (ha *harness) runLagBenchmark(ctx context.Context) {
 			ha.violations.add(8, "%v", err)
 			return
 		}
-		ha.logf("%d schedules, %s (%s): put in %s", ha.schedules, round.name, round.expression, time.Since(start).Round(time.Millisecond))
+		ha.logf("%d schedules, %s (%s): put in %s", ha.scheduleCount, round.name, round.expression, time.Since(start).Round(time.Millisecond))
 		if err := ha.measureLag(ctx, minutes); err != nil {
 			ha.violations.add(8, "%s: %v", round.name, err)
 			return
@@ -84,7 +84,7 @@ func (ha *harness) putSchedules(ctx context.Context, expression string) error {
 			}
 		})
 	}
-	for i := range ha.schedules {
+	for i := range ha.scheduleCount {
 		select {
 		case names <- fmt.Sprintf("s-%05d", i):
 		case <-ctx.Done():
@@ -97,15 +97,15 @@ func (ha *harness) putSchedules(ctx context.Context, expression string) error {
 
 // tickLag is one tick as a listener saw it.
 type tickLag struct {
-	schedule string
-	planned  job.Time
-	recorded time.Duration // its time in the log, after the planned one
-	observed time.Duration // until a listener at a follower knew
+	schedule         string
+	plannedAt        job.Time
+	commitLag        time.Duration // its time in the log, after the planned one
+	followerEventLag time.Duration // until a listener at a follower knew
 }
 
 // measureLag watches some minutes, from a second in which nothing fires yet.
 func (ha *harness) measureLag(ctx context.Context, minutes int) error {
-	l, err := ha.leader(ctx)
+	l, err := ha.waitForLeader(ctx)
 	if err != nil {
 		return err
 	}
@@ -119,7 +119,7 @@ func (ha *harness) measureLag(ctx context.Context, minutes int) error {
 	defer stopListening()
 	var ticks []tickLag
 	var wg sync.WaitGroup
-	want := ha.schedules * minutes
+	want := ha.scheduleCount * minutes
 	wg.Go(func() { ticks = collectTicks(listenCtx, follower, job.TimeOf(from), job.TimeOf(to), want) })
 	ctxutil.Sleep(ctx, time.Until(from))
 	before, err := ha.fetchLagHistogram(ctx, l)
@@ -136,7 +136,7 @@ func (ha *harness) measureLag(ctx context.Context, minutes int) error {
 	if err != nil {
 		return err
 	}
-	if now, err := ha.leader(ctx); err != nil || now != l {
+	if now, err := ha.waitForLeader(ctx); err != nil || now != l {
 		return fmt.Errorf("the leader changed from %s while nothing was broken", l.name)
 	}
 	ha.reportLag(ticks, after.minus(before), want)
@@ -153,19 +153,19 @@ func (ha *harness) reportLag(ticks []tickLag, h histogram, want int) {
 	once := map[key]bool{}
 	var recorded, received []time.Duration
 	for _, t := range ticks {
-		if k := (key{t.schedule, t.planned}); once[k] {
-			ha.violations.add(8, "the tick %s of %s was heard of twice", t.planned, t.schedule)
+		if k := (key{t.schedule, t.plannedAt}); once[k] {
+			ha.violations.add(8, "the tick %s of %s was heard of twice", t.plannedAt, t.schedule)
 		} else {
 			once[k] = true
 		}
-		recorded, received = append(recorded, t.recorded), append(received, t.observed)
+		recorded, received = append(recorded, t.commitLag), append(received, t.followerEventLag)
 	}
 	if len(once) != want {
 		ha.violations.add(8, "%d ticks made jobs, and %d were planned", len(once), want)
 	}
 	ha.logf("  %d ticks; planned → created_at: %s", len(ticks), formatPercentiles(recorded))
 	ha.logf("  planned → heard of at a follower: %s", formatPercentiles(received))
-	ha.logf("  %s: p50 %s, p99 %s, p99.9 %s, %d ticks, %.2f%% within 50 ms", lagMetric, h.quantile(.5), h.quantile(.99), h.quantile(.999), h.total(), 100*h.fractionWithin(.05))
+	ha.logf("  %s: p50 %s, p99 %s, p99.9 %s, %d ticks, %.2f%% within 50 ms", tickLagMetricName, h.quantile(.5), h.quantile(.99), h.quantile(.999), h.total(), 100*h.fractionWithin(.05))
 }
 
 func formatPercentiles(d []time.Duration) string {
@@ -203,8 +203,8 @@ func collectTicks(ctx context.Context, n *node, from, to job.Time, want int) (ti
 // histogram is one of Prometheus: how many observations were at most each bound, in
 // seconds, ascending; the last bound is infinite.
 type histogram struct {
-	bounds []float64
-	counts []float64
+	upperBoundsSeconds []float64
+	cumulativeCounts   []float64
 }
 
 // fetchLagHistogram reads the lag from a node.
@@ -219,7 +219,7 @@ func (ha *harness) fetchLagHistogram(ctx context.Context, n *node) (h histogram,
 		return h, err
 	}
 	defer resp.Body.Close()
-	return readHistogram(resp.Body, lagMetric)
+	return readHistogram(resp.Body, tickLagMetricName)
 }
 
 func readHistogram(r io.Reader, name string) (h histogram, err error) {
@@ -234,44 +234,44 @@ func readHistogram(r io.Reader, name string) (h histogram, err error) {
 		if !ok || err1 != nil || err2 != nil {
 			return h, fmt.Errorf("a line of %s can't be read: %s", name, lines.Text())
 		}
-		h.bounds, h.counts = append(h.bounds, le), append(h.counts, n)
+		h.upperBoundsSeconds, h.cumulativeCounts = append(h.upperBoundsSeconds, le), append(h.cumulativeCounts, n)
 	}
-	if len(h.bounds) == 0 {
+	if len(h.upperBoundsSeconds) == 0 {
 		return h, fmt.Errorf("there is no metric %s", name)
 	}
 	return h, nil
 }
 
 func (h histogram) minus(before histogram) histogram {
-	out := histogram{bounds: h.bounds, counts: slices.Clone(h.counts)}
-	for i := range before.counts {
-		out.counts[i] -= before.counts[i]
+	out := histogram{upperBoundsSeconds: h.upperBoundsSeconds, cumulativeCounts: slices.Clone(h.cumulativeCounts)}
+	for i := range before.cumulativeCounts {
+		out.cumulativeCounts[i] -= before.cumulativeCounts[i]
 	}
 	return out
 }
 
-func (h histogram) total() int { return int(h.counts[len(h.counts)-1]) }
+func (h histogram) total() int { return int(h.cumulativeCounts[len(h.cumulativeCounts)-1]) }
 
 // fractionWithin is the share of what was at most so many seconds, which must be a bound.
 func (h histogram) fractionWithin(seconds float64) float64 {
-	i := slices.Index(h.bounds, seconds)
+	i := slices.Index(h.upperBoundsSeconds, seconds)
 	if i < 0 || h.total() == 0 {
 		return math.NaN()
 	}
-	return h.counts[i] / float64(h.total())
+	return h.cumulativeCounts[i] / float64(h.total())
 }
 
 // quantile estimates as Prometheus does: evenly within a bucket.
 func (h histogram) quantile(q float64) time.Duration {
 	rank, low, below := q*float64(h.total()), 0.0, 0.0
-	for i, n := range h.counts {
+	for i, n := range h.cumulativeCounts {
 		if n >= rank && n > below {
-			if math.IsInf(h.bounds[i], 1) {
+			if math.IsInf(h.upperBoundsSeconds[i], 1) {
 				break
 			}
-			return time.Duration((low + (h.bounds[i]-low)*(rank-below)/(n-below)) * 1e9).Round(100 * time.Microsecond)
+			return time.Duration((low + (h.upperBoundsSeconds[i]-low)*(rank-below)/(n-below)) * 1e9).Round(100 * time.Microsecond)
 		}
-		low, below = h.bounds[i], n
+		low, below = h.upperBoundsSeconds[i], n
 	}
 	return time.Duration(low * 1e9)
 }

@@ -19,41 +19,41 @@ import (
 
 // twinWorkload changes what agents should be, and remembers what was acknowledged.
 type twinWorkload struct {
-	jobs   *jobWorkload
-	agents []string
+	jobWorkload *jobWorkload
+	agentIDs    []string
 
 	mu sync.Mutex
 	// Each of perWriterCounters has one writer, which sets it to 1, 2, 3 and so on. All writers
 	// increment sharedCounters with conditional updates. Both are keyed by agent and field name.
-	perWriterCounters map[[2]string]*counterBounds
-	sharedCounters    map[[2]string]*counterBounds
-	conflicts         int
+	perWriterCounters    map[[2]string]*counterBounds
+	sharedCounters       map[[2]string]*counterBounds
+	preconditionFailures int
 }
 
 // counterBounds is the range of a counter's valid values: from ackedValue to ackedValue +
 // unknownWriteCount.
-type counterBounds struct{ acked, unknown int }
+type counterBounds struct{ ackedValue, unknownWriteCount int }
 
-const sumField = "sum"
+const sharedCounterField = "sum"
 
 // run changes twins until ctx ends.
 func (w *twinWorkload) run(ctx context.Context, seed, workerID uint64) {
 	r := rand.New(rand.NewPCG(seed, 9300+workerID))
 	fieldGeneration := map[string]int{}
-	c := w.jobs.client(r)
+	c := w.jobWorkload.newShuffledClient(r)
 	for n := 0; ctxutil.Sleep(ctx, time.Duration(50+r.IntN(150))*time.Millisecond); n++ {
 		if n%50 == 49 {
-			c = w.jobs.client(r)
+			c = w.jobWorkload.newShuffledClient(r)
 		}
-		agent := w.agents[r.IntN(len(w.agents))]
+		agent := w.agentIDs[r.IntN(len(w.agentIDs))]
 		if r.IntN(3) == 0 {
-			w.increment(ctx, c, agent)
+			w.incrementSharedCounter(ctx, c, agent)
 			continue
 		}
 		// After a change whose outcome is not known the writer goes on with another field: that
 		// change may still be on its way.
 		name := fmt.Sprintf("w%d-%d", workerID, fieldGeneration[agent])
-		if !w.set(ctx, c, agent, name) {
+		if !w.setOwnCounter(ctx, c, agent, name) {
 			fieldGeneration[agent]++
 		}
 	}
@@ -68,24 +68,24 @@ func boundsFor(all map[[2]string]*counterBounds, agent, name string) *counterBou
 	return all[k]
 }
 
-// set sets a field to its next number. It reports whether that was acknowledged.
-func (w *twinWorkload) set(ctx context.Context, c *client.Client, agent, name string) bool {
+// setOwnCounter sets a field to its next number. It reports whether that was acknowledged.
+func (w *twinWorkload) setOwnCounter(ctx context.Context, c *client.Client, agent, name string) bool {
 	w.mu.Lock()
 	x := boundsFor(w.perWriterCounters, agent, name)
-	x.unknown = 1
-	n := x.acked + 1
+	x.unknownWriteCount = 1
+	n := x.ackedValue + 1
 	w.mu.Unlock()
 	if _, err := c.PatchDesired(ctx, agent, map[string]int{name: n}, client.Precondition{}); err != nil {
 		return false
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	x.acked, x.unknown = n, 0
+	x.ackedValue, x.unknownWriteCount = n, 0
 	return true
 }
 
-// increment adds one to the counter, unless somebody was faster.
-func (w *twinWorkload) increment(ctx context.Context, c *client.Client, agent string) {
+// incrementSharedCounter adds one to the counter, unless somebody was faster.
+func (w *twinWorkload) incrementSharedCounter(ctx context.Context, c *client.Client, agent string) {
 	t, err := c.Twin(ctx, agent)
 	if err != nil || t.Desired.Version == 0 {
 		return
@@ -95,18 +95,18 @@ func (w *twinWorkload) increment(ctx context.Context, c *client.Client, agent st
 		return
 	}
 	w.mu.Lock()
-	x := boundsFor(w.sharedCounters, agent, sumField)
-	x.unknown++
+	x := boundsFor(w.sharedCounters, agent, sharedCounterField)
+	x.unknownWriteCount++
 	w.mu.Unlock()
-	_, err = c.PatchDesired(ctx, agent, map[string]int{sumField: state[sumField] + 1}, client.Precondition{Revision: t.Desired.Version})
+	_, err = c.PatchDesired(ctx, agent, map[string]int{sharedCounterField: state[sharedCounterField] + 1}, client.Precondition{Revision: t.Desired.Version})
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if err == nil {
-		x.unknown--
-		x.acked++
+		x.unknownWriteCount--
+		x.ackedValue++
 	} else if e, ok := asClientError(err); ok && e.Status == http.StatusPreconditionFailed {
-		x.unknown--
-		w.conflicts++
+		x.unknownWriteCount--
+		w.preconditionFailures++
 	}
 }
 
@@ -116,24 +116,24 @@ func (ha *harness) changeTwinWhileOffline(ctx context.Context) error {
 	w.process().kill()
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
-	c := ha.jobs.client(rand.New(rand.NewPCG(ha.seed, 9400)))
-	if !ha.twins.set(ctx, c, w.config.ID, "away") {
+	c := ha.jobWorkload.newShuffledClient(rand.New(rand.NewPCG(ha.seed, 9400)))
+	if !ha.twinWorkload.setOwnCounter(ctx, c, w.config.ID, "away") {
 		return fmt.Errorf("the twin of %s could not be changed although nothing is broken", w.config.ID)
 	}
 	return w.start()
 }
 
 // twinConvergenceTimeout is how long agents may take to become as desired when nothing is broken any more.
-const twinTimeout = 30 * time.Second
+const twinConvergenceTimeout = 30 * time.Second
 
 // settleTwins waits until all agents are as desired, on all nodes.
 func (ha *harness) settleTwins(ctx context.Context) {
 	reason := "nobody was asked"
-	for end := time.Now().Add(twinTimeout); reason != "" && time.Now().Before(end) && ctx.Err() == nil; ctxutil.Sleep(ctx, 100*time.Millisecond) {
+	for end := time.Now().Add(twinConvergenceTimeout); reason != "" && time.Now().Before(end) && ctx.Err() == nil; ctxutil.Sleep(ctx, 100*time.Millisecond) {
 		reason = ha.unconvergedTwin(ctx)
 	}
 	if reason != "" {
-		ha.violations.add(19, "%s after the last change: %s", twinTimeout, reason)
+		ha.violations.add(19, "%s after the last change: %s", twinConvergenceTimeout, reason)
 	}
 }
 
@@ -158,22 +158,22 @@ func (ha *harness) unconvergedTwin(ctx context.Context) string {
 func (ha *harness) checkTwins(ctx context.Context, activity []activityRecord) {
 	for _, n := range ha.nodes {
 		c := newClient(client.Config{Addr: n.httpAddr})
-		for _, agent := range ha.twins.agents {
+		for _, agent := range ha.twinWorkload.agentIDs {
 			t, err := c.Twin(ctx, agent)
 			if err != nil {
 				ha.violations.add(19, "the twin of %s on %s: %v", agent, n.name, err)
 				continue
 			}
-			ha.twins.check(n.name, agent, t, activity, ha.violations)
+			ha.twinWorkload.check(n.name, agent, t, activity, ha.violations)
 		}
 	}
 	changes := 0
-	for _, all := range []map[[2]string]*counterBounds{ha.twins.perWriterCounters, ha.twins.sharedCounters} {
+	for _, all := range []map[[2]string]*counterBounds{ha.twinWorkload.perWriterCounters, ha.twinWorkload.sharedCounters} {
 		for _, x := range all {
-			changes += x.acked
+			changes += x.ackedValue
 		}
 	}
-	ha.logf("%d changes of %d twins, %d more refused because somebody was faster", changes, len(ha.twins.agents), ha.twins.conflicts)
+	ha.logf("%d changes of %d twins, %d more refused because somebody was faster", changes, len(ha.twinWorkload.agentIDs), ha.twinWorkload.preconditionFailures)
 }
 
 // check compares a twin with what was acknowledged, and with what its agent did: invariant 19.
@@ -189,8 +189,8 @@ func (w *twinWorkload) check(node, agent string, t *api.Twin, activity []activit
 	}
 	for _, all := range []map[[2]string]*counterBounds{w.perWriterCounters, w.sharedCounters} {
 		for k, x := range all {
-			if got := desired[k[1]]; k[0] == agent && (got < x.acked || got > x.acked+x.unknown) {
-				f.add(19, "%s: %s of agent %s is %d, and %d was acknowledged (%d more are open)", node, k[1], agent, got, x.acked, x.unknown)
+			if got := desired[k[1]]; k[0] == agent && (got < x.ackedValue || got > x.ackedValue+x.unknownWriteCount) {
+				f.add(19, "%s: %s of agent %s is %d, and %d was acknowledged (%d more are open)", node, k[1], agent, got, x.ackedValue, x.unknownWriteCount)
 			}
 		}
 	}
@@ -203,8 +203,8 @@ func (w *twinWorkload) check(node, agent string, t *api.Twin, activity []activit
 				f.add(19, "agent %s was given %s", agent, n.Desired)
 			}
 		case n.Kind == "told":
-			if got := reported[fmt.Sprint("told-", n.PID)]; got < n.Number {
-				f.add(19, "%s: of agent %s, process %d, %d is reported, and %d was recorded", node, agent, n.PID, got, n.Number)
+			if got := reported[fmt.Sprint("told-", n.PID)]; got < n.ReportedCounter {
+				f.add(19, "%s: of agent %s, process %d, %d is reported, and %d was recorded", node, agent, n.PID, got, n.ReportedCounter)
 			}
 		}
 	}

@@ -18,9 +18,9 @@ type clusterWatcher struct {
 	cluster    *cluster
 	violations *violationLog
 
-	mu      sync.Mutex
-	maxTerm uint64
-	polls   int
+	mu        sync.Mutex
+	maxTerm   uint64
+	pollCount int
 }
 
 func (w *clusterWatcher) highestTerm() uint64 {
@@ -46,7 +46,7 @@ func (w *clusterWatcher) pollNode(ctx context.Context, n *node) {
 			continue
 		}
 		w.mu.Lock()
-		w.polls++
+		w.pollCount++
 		w.maxTerm = max(w.maxTerm, st.Term)
 		w.mu.Unlock()
 		if st.Applied < applied {

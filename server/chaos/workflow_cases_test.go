@@ -16,19 +16,19 @@ const workflowJobType = "flow"
 // stepPayload is the payload of such a job. Its result is the value.
 type stepPayload struct {
 	// RunToken identifies the run, and StepLabel the step and item.
-	Token     string `json:"token"`
-	StepLabel string `json:"at"`
-	Value     string `json:"value"`
+	RunToken    string `json:"token"`
+	StepLabel   string `json:"at"`
+	ResultValue string `json:"value"`
 	// Fail makes the job fail permanently. SleepSteps is its duration in units of stepDuration.
-	Fail  bool `json:"fail"`
-	Steps int  `json:"steps,omitempty"`
+	Fail       bool `json:"fail"`
+	SleepSteps int  `json:"steps,omitempty"`
 }
 
 // runInput is the input of every run.
 type runInput struct {
-	Token string   `json:"token"`
-	N     int      `json:"n"`
-	Items []string `json:"items"`
+	Token          string   `json:"token"`
+	BranchSelector int      `json:"n"`
+	Items          []string `json:"items"`
 	// FailingSteps are the numbers of the steps, or items, that fail.
 	FailingSteps []int `json:"bad"`
 }
@@ -38,9 +38,9 @@ func (in *runInput) fails(n int) bool { return slices.Contains(in.FailingSteps, 
 // workflowCase is a workflow, with a model of what becomes of its runs.
 type workflowCase struct {
 	name string
-	// source is the definition without what all have. In it does(AT, VALUE, N) is a job which fails when N
+	// sourceTemplate is the definition without what all have. In it does(AT, VALUE, N) is a job which fails when N
 	// is among the bad ones, and undoes(AT) one that undoes something.
-	source string
+	sourceTemplate string
 	// driver is what somebody does to a run while it goes on; nil is nothing.
 	driver          runDriver
 	expectedOutcome func(in *runInput, seen *runOutcome) runOutcome
@@ -53,7 +53,7 @@ type runOutcome struct {
 	output string
 	// completedSteps and failedSteps hold the labels of completed and failed jobs.
 	// compensationSteps holds those of compensation jobs, in execution order.
-	completed, failed, compensated []string
+	completedSteps, failedSteps, compensationSteps []string
 }
 
 // workflowHeader begins every definition. Steps go before other jobs: faults leave a backlog of half a
@@ -69,7 +69,7 @@ defaults: {priority: 9, max_attempts: 20, retry: {backoff: fixed, initial: 50ms}
 
 // definition is the whole text of a workflow.
 func (c *workflowCase) definition() string {
-	text := fmt.Sprintf(workflowHeader, c.name) + c.source
+	text := fmt.Sprintf(workflowHeader, c.name) + c.sourceTemplate
 	for {
 		before, rest, found := strings.Cut(text, "does(")
 		if !found {
@@ -92,11 +92,11 @@ func sequentialModel(in *runInput, names ...string) (x runOutcome) {
 	var value strings.Builder
 	for i, name := range names {
 		if in.fails(i + 1) {
-			x.state, x.failed = job.RunFailed, []string{name}
+			x.state, x.failedSteps = job.RunFailed, []string{name}
 			return x
 		}
 		value.WriteString(name)
-		x.completed = append(x.completed, name)
+		x.completedSteps = append(x.completedSteps, name)
 	}
 	x.state, x.output = job.RunCompleted, `"`+value.String()+`"`
 	return x
@@ -136,9 +136,9 @@ func allWorkflows() []workflowCase {
 // plainWorkflows go their way alone.
 func plainWorkflows() []workflowCase {
 	return []workflowCase{
-		{name: "flow-steps", source: threeStepSource, expectedOutcome: threeStepModel},
-		{name: "flow-turns", source: "concurrency: {key: all, limit: 1}\n" + threeStepSource, expectedOutcome: threeStepModel},
-		{name: "flow-parallel", source: `on_failure: continue
+		{name: "flow-steps", sourceTemplate: threeStepSource, expectedOutcome: threeStepModel},
+		{name: "flow-turns", sourceTemplate: "concurrency: {key: all, limit: 1}\n" + threeStepSource, expectedOutcome: threeStepModel},
+		{name: "flow-parallel", sourceTemplate: `on_failure: continue
 steps:
   - id: both
     parallel:
@@ -148,19 +148,19 @@ steps:
 `, expectedOutcome: func(in *runInput, _ *runOutcome) runOutcome {
 			x := sequentialModel(in, "a", "b")
 			if in.fails(3) {
-				x.state, x.output, x.failed = job.RunFailed, "", append(x.failed, "c")
+				x.state, x.output, x.failedSteps = job.RunFailed, "", append(x.failedSteps, "c")
 			} else {
-				x.completed = append(x.completed, "c")
+				x.completedSteps = append(x.completedSteps, "c")
 			}
 			if x.state == job.RunFailed {
 				return x
 			}
 			if in.fails(4) {
-				return runOutcome{state: job.RunFailed, completed: x.completed, failed: []string{"d"}}
+				return runOutcome{state: job.RunFailed, completedSteps: x.completedSteps, failedSteps: []string{"d"}}
 			}
-			return runOutcome{state: job.RunCompleted, output: `"abcd"`, completed: append(x.completed, "d")}
+			return runOutcome{state: job.RunCompleted, output: `"abcd"`, completedSteps: append(x.completedSteps, "d")}
 		}},
-		{name: "flow-each", source: `output: "${{ steps.all.outputs }}"
+		{name: "flow-each", sourceTemplate: `output: "${{ steps.all.outputs }}"
 steps:
   - {id: all, foreach: "${{ input.items }}", limit: 3, tolerate: 3, does(${{ item }}, ${{ item }}${{ index }}, index + 1)}
 `, expectedOutcome: func(in *runInput, _ *runOutcome) runOutcome {
@@ -168,15 +168,15 @@ steps:
 			var out []string
 			for i, item := range in.Items {
 				if in.fails(i + 1) {
-					x.failed, out = append(x.failed, item), append(out, "null")
+					x.failedSteps, out = append(x.failedSteps, item), append(out, "null")
 				} else {
-					x.completed, out = append(x.completed, item), append(out, fmt.Sprintf("%q", item+fmt.Sprint(i)))
+					x.completedSteps, out = append(x.completedSteps, item), append(out, fmt.Sprintf("%q", item+fmt.Sprint(i)))
 				}
 			}
 			x.output = "[" + strings.Join(out, ",") + "]"
 			return x
 		}},
-		{name: "flow-bodies", source: `output: "${{ steps.all.outputs }}"
+		{name: "flow-bodies", sourceTemplate: `output: "${{ steps.all.outputs }}"
 steps:
   - id: all
     foreach: "${{ input.items }}"
@@ -188,12 +188,12 @@ steps:
 			x := runOutcome{state: job.RunCompleted}
 			var out []string
 			for _, item := range in.Items {
-				x.completed, out = append(x.completed, item+"x", item+"y"), append(out, `"`+item+`y"`)
+				x.completedSteps, out = append(x.completedSteps, item+"x", item+"y"), append(out, `"`+item+`y"`)
 			}
 			x.output = "[" + strings.Join(out, ",") + "]"
 			return x
 		}},
-		{name: "flow-choice", source: `steps:
+		{name: "flow-choice", sourceTemplate: `steps:
   - {id: a, if: "${{ input.n > 5 }}", does(a, a, 100)}
   - id: which
     switch:
@@ -202,34 +202,34 @@ steps:
       - {else: [{id: d, does(d, d, 100)}]}
   - {id: e, does(e, ${{ steps.a.state }}, 100)}
 `, expectedOutcome: func(in *runInput, _ *runOutcome) runOutcome {
-			x := runOutcome{state: job.RunCompleted, output: `"skipped"`, completed: []string{"d", "e"}}
-			if in.N > 3 {
-				x.completed = []string{"c", "e"}
+			x := runOutcome{state: job.RunCompleted, output: `"skipped"`, completedSteps: []string{"d", "e"}}
+			if in.BranchSelector > 3 {
+				x.completedSteps = []string{"c", "e"}
 			}
-			if in.N > 7 {
-				x.completed = []string{"b", "e"}
+			if in.BranchSelector > 7 {
+				x.completedSteps = []string{"b", "e"}
 			}
-			if in.N > 5 {
-				x.completed, x.output = append(x.completed, "a"), `"completed"`
+			if in.BranchSelector > 5 {
+				x.completedSteps, x.output = append(x.completedSteps, "a"), `"completed"`
 			}
 			return x
 		}},
-		{name: "flow-repeat", source: `steps:
+		{name: "flow-repeat", sourceTemplate: `steps:
   - id: again
     repeat: {until: "${{ output == 'x3' }}", delay: 50ms, max: 9}
     steps: [{id: x, does(x${{ index }}, x${{ index }}, 100)}]
 `, expectedOutcome: func(*runInput, *runOutcome) runOutcome {
-			return runOutcome{state: job.RunCompleted, output: `"x3"`, completed: []string{"x0", "x1", "x2", "x3"}}
+			return runOutcome{state: job.RunCompleted, output: `"x3"`, completedSteps: []string{"x0", "x1", "x2", "x3"}}
 		}},
-		{name: "flow-outer", source: `steps:
+		{name: "flow-outer", sourceTemplate: `steps:
   - {id: s, workflow: flow-steps, with: {token: "${{ input.token }}", n: 0, items: [], bad: "${{ input.bad }}"}}
   - {id: d, does(d, ${{ steps.s.output }}d, 4)}
 `, expectedOutcome: func(in *runInput, _ *runOutcome) runOutcome { return sequentialModel(in, "a", "b", "c", "d") }},
-		{name: "flow-finally", source: threeStepSource + `finally:
+		{name: "flow-finally", sourceTemplate: threeStepSource + `finally:
   - {id: last, does(last, ${{ run.state }}, 100)}
 `, expectedOutcome: func(in *runInput, _ *runOutcome) runOutcome {
 			x := sequentialModel(in, "a", "b", "c")
-			x.completed = append(x.completed, "last")
+			x.completedSteps = append(x.completedSteps, "last")
 			return x
 		}},
 	}
@@ -238,42 +238,42 @@ steps:
 // interactiveWorkflows wait for somebody, or are told something.
 func interactiveWorkflows() []workflowCase {
 	answered := func(in *runInput, _ *runOutcome) runOutcome {
-		return runOutcome{state: job.RunCompleted, output: `"` + in.Token + `"`, completed: []string{"a"}}
+		return runOutcome{state: job.RunCompleted, output: `"` + in.Token + `"`, completedSteps: []string{"a"}}
 	}
 	return []workflowCase{
-		{name: "flow-signal", driver: driveSignal, expectedOutcome: answered, source: `steps:
+		{name: "flow-signal", driver: driveSignal, expectedOutcome: answered, sourceTemplate: `steps:
   - {id: w, wait: {signal: go}}
   - {id: a, does(a, ${{ steps.w.output }}, 100)}
 `},
-		{name: "flow-event", driver: driveEvent, expectedOutcome: answered, source: `steps:
+		{name: "flow-event", driver: driveEvent, expectedOutcome: answered, sourceTemplate: `steps:
   - {id: w, wait: {event: {type: queue.paused, if: "${{ event.subject.name == input.token }}"}}}
   - {id: a, does(a, ${{ steps.w.output.subject.name }}, 100)}
 `},
-		{name: "flow-approval", driver: driveApproval, source: `steps:
+		{name: "flow-approval", driver: driveApproval, sourceTemplate: `steps:
   - {id: ok, approval: {message: Go on}}
   - {id: a, does(a, a, 100)}
 `, expectedOutcome: func(in *runInput, _ *runOutcome) runOutcome {
-			if in.N%3 == 0 {
+			if in.BranchSelector%3 == 0 {
 				return runOutcome{state: job.RunFailed}
 			}
-			return runOutcome{state: job.RunCompleted, output: `"a"`, completed: []string{"a"}}
+			return runOutcome{state: job.RunCompleted, output: `"a"`, completedSteps: []string{"a"}}
 		}},
-		{name: "flow-paused", driver: drivePause, source: threeStepSource, expectedOutcome: threeStepModel},
-		{name: "flow-retried", driver: driveRetry, source: `output: "${{ steps.c.output }}"
+		{name: "flow-paused", driver: drivePause, sourceTemplate: threeStepSource, expectedOutcome: threeStepModel},
+		{name: "flow-retried", driver: driveRetry, sourceTemplate: `output: "${{ steps.c.output }}"
 steps:
   - {id: a, does(a, a, 1)}
   - {id: all, foreach: "${{ input.items }}", limit: 2, does(${{ item }}, ${{ item }}, index + 10)}
   - {id: c, does(c, ${{ steps.a.output }}c, 3)}
 `, expectedOutcome: func(in *runInput, _ *runOutcome) runOutcome {
-			x := runOutcome{state: job.RunCompleted, output: `"ac"`, completed: append([]string{"a", "c"}, in.Items...)}
+			x := runOutcome{state: job.RunCompleted, output: `"ac"`, completedSteps: append([]string{"a", "c"}, in.Items...)}
 			for i, name := range []string{"a", "", "c"} { // one of them has failed, once
 				if in.fails(i + 1) {
-					x.failed = []string{name}
+					x.failedSteps = []string{name}
 				}
 			}
 			for i := range in.Items {
 				if in.fails(i + 10) {
-					x.failed = []string{in.Items[i]}
+					x.failedSteps = []string{in.Items[i]}
 				}
 			}
 			return x
@@ -284,50 +284,50 @@ steps:
 // compensatingWorkflows undo what they did when they fail, or are cancelled.
 func compensatingWorkflows() []workflowCase {
 	return []workflowCase{
-		{name: "flow-undone", source: threeCompensatedStepSource, expectedOutcome: func(in *runInput, _ *runOutcome) runOutcome {
+		{name: "flow-undone", sourceTemplate: threeCompensatedStepSource, expectedOutcome: func(in *runInput, _ *runOutcome) runOutcome {
 			x := sequentialModel(in, "a", "b", "c")
 			if x.state == job.RunFailed {
-				x.compensated = compensationNames(x.completed)
+				x.compensationSteps = compensationNames(x.completedSteps)
 			}
 			return x
 		}},
-		{name: "flow-cancelled", driver: driveCancel, source: threeCompensatedStepSource, expectedOutcome: func(in *runInput, seen *runOutcome) runOutcome {
+		{name: "flow-cancelled", driver: driveCancel, sourceTemplate: threeCompensatedStepSource, expectedOutcome: func(in *runInput, seen *runOutcome) runOutcome {
 			// It goes its way as far as it comes, which may be to its end.
 			x := sequentialModel(in, "a", "b", "c")
 			if seen.state == job.RunCancelled {
 				x.state, x.output = job.RunCancelled, ""
-				if len(seen.failed) == 0 {
-					x.completed, x.failed = x.completed[:min(len(seen.completed), len(x.completed))], nil
+				if len(seen.failedSteps) == 0 {
+					x.completedSteps, x.failedSteps = x.completedSteps[:min(len(seen.completedSteps), len(x.completedSteps))], nil
 				}
 			}
 			if x.state != job.RunCompleted {
-				x.compensated = compensationNames(x.completed)
+				x.compensationSteps = compensationNames(x.completedSteps)
 			}
 			return x
 		}},
-		{name: "flow-deep", source: `on_failure: compensate
+		{name: "flow-deep", sourceTemplate: `on_failure: compensate
 steps:
   - {id: a, does(a, a, 100), compensate: {undoes(~a, x)}}
   - {id: all, foreach: "${{ input.items }}", limit: 1, does(${{ item }}, ${{ item }}, 100), compensate: {undoes(~${{ item }}, x)}}
   - {id: s, workflow: flow-inner, with: {token: "${{ input.token }}", n: 0, items: [], bad: []}}
   - {id: d, does(d, d, 1)}
 `, expectedOutcome: func(in *runInput, _ *runOutcome) runOutcome {
-			x := runOutcome{state: job.RunCompleted, output: `"d"`, completed: slices.Concat([]string{"a"}, in.Items, []string{"x", "y"})}
+			x := runOutcome{state: job.RunCompleted, output: `"d"`, completedSteps: slices.Concat([]string{"a"}, in.Items, []string{"x", "y"})}
 			if in.fails(1) {
-				x.state, x.output, x.failed, x.compensated = job.RunFailed, "", []string{"d"}, compensationNames(x.completed)
+				x.state, x.output, x.failedSteps, x.compensationSteps = job.RunFailed, "", []string{"d"}, compensationNames(x.completedSteps)
 			} else {
-				x.completed = append(x.completed, "d")
+				x.completedSteps = append(x.completedSteps, "d")
 			}
 			return x
 		}},
-		{name: "flow-inner", source: `on_failure: compensate
+		{name: "flow-inner", sourceTemplate: `on_failure: compensate
 steps:
   - {id: x, does(x, x, 1), compensate: {undoes(~x, x)}}
   - {id: y, does(y, ${{ steps.x.output }}y, 2), compensate: {undoes(~y, x)}}
 `, expectedOutcome: func(in *runInput, _ *runOutcome) runOutcome {
 			x := sequentialModel(in, "x", "y")
 			if x.state == job.RunFailed {
-				x.compensated = compensationNames(x.completed)
+				x.compensationSteps = compensationNames(x.completedSteps)
 			}
 			return x
 		}},

@@ -20,15 +20,15 @@ import (
 
 // workflowWorkload begins runs of workflows, does to them what they need, and remembers which there must be.
 type workflowWorkload struct {
-	jobs       *jobWorkload
-	violations *violationLog
-	cases      []workflowCase
+	jobWorkload *jobWorkload
+	violations  *violationLog
+	cases       []workflowCase
 
 	mu   sync.Mutex
 	runs []*workflowRun
-	// delayed are the tokens of those that a clock keeps waiting which was set forward, and the workflows whose runs
+	// delayedByClockJump are the tokens of those that a clock keeps waiting which was set forward, and the workflows whose runs
 	// wait for such a one; nil until somebody has looked.
-	delayed map[string]bool
+	delayedByClockJump map[string]bool
 }
 
 // workflowRun is a run that was asked for.
@@ -44,14 +44,14 @@ func (w *workflowWorkload) retryUntilDone(ctx context.Context, r *rand.Rand, des
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), operationTimeout)
 	defer cancel()
 	for {
-		err := do(ctx, w.jobs.client(r))
+		err := do(ctx, w.jobWorkload.newShuffledClient(r))
 		if err == nil {
 			return
 		}
 		if e, ok := errors.AsType[*client.Error](err); ok && e.Status == http.StatusConflict {
 			return
 		}
-		if w.violations.abandoned.Load() {
+		if w.violations.runAbandoned.Load() {
 			return
 		}
 		if !ctxutil.Sleep(ctx, 100*time.Millisecond) {
@@ -87,7 +87,7 @@ func (w *workflowWorkload) run(ctx context.Context, seed, workerID uint64, inter
 }
 
 func randomRunInput(r *rand.Rand, token string) runInput {
-	in := runInput{Token: token, N: r.IntN(10), Items: []string{"i", "j", "k", "l", "m"}[:2+r.IntN(4)], FailingSteps: []int{}}
+	in := runInput{Token: token, BranchSelector: r.IntN(10), Items: []string{"i", "j", "k", "l", "m"}[:2+r.IntN(4)], FailingSteps: []int{}}
 	if r.IntN(3) == 0 {
 		in.FailingSteps = append(in.FailingSteps, 1+r.IntN(4))
 	}
@@ -160,7 +160,7 @@ func driveEvent(ctx context.Context, l *workflowWorkload, r *rand.Rand, x *workf
 func driveApproval(ctx context.Context, l *workflowWorkload, r *rand.Rand, x *workflowRun) {
 	l.waitForRun(ctx, r, x, "the question", isWaitingOrEnded)
 	l.retryUntilDone(ctx, r, "an answer", func(ctx context.Context, c *client.Client) (err error) {
-		if x.input.N%3 == 0 {
+		if x.input.BranchSelector%3 == 0 {
 			_, err = c.Reject(ctx, x.id, "ok", api.VoteRequest{Reason: "chaos"})
 		} else {
 			_, err = c.Approve(ctx, x.id, "ok", api.VoteRequest{})

@@ -67,7 +67,7 @@ func (e *episode) startAgent(name string) {
 }
 
 func (p *agentProcess) dial(ctx context.Context, _, _ string) (net.Conn, error) {
-	conn, err := p.episode.node.Load().listener.dial(ctx)
+	conn, err := p.episode.currentNode.Load().listener.dial(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -121,29 +121,29 @@ func (e *episode) newAgent(name string, client *http.Client) *agent.Agent {
 
 // jobScript is the payload of a job, which controls the handler. Any other payload completes.
 type jobScript struct {
-	Do string `json:"do"`
-	// Millis is how long the handler runs after the action.
-	Millis int `json:"ms"`
-	// Size is that of the checkpoint, log line or result.
-	Size int `json:"size"`
-	// End is the outcome: "fail", "flaky", "permanent", "snooze", "panic", or anything else to complete.
-	End string `json:"end"`
+	Action string `json:"do"`
+	// RunMillis is how long the handler runs after the action.
+	RunMillis int `json:"ms"`
+	// OutputBytes is that of the checkpoint, log line or result.
+	OutputBytes int `json:"size"`
+	// Outcome is the outcome: "fail", "flaky", "permanent", "snooze", "panic", or anything else to complete.
+	Outcome string `json:"end"`
 
 	// RawMessages and RawResult are sent by rawAgent, which adds the job and fence fields.
-	Send   []map[string]map[string]any `json:"send"`
-	Result map[string]any              `json:"result"`
+	RawMessages []map[string]map[string]any `json:"send"`
+	RawResult   map[string]any              `json:"result"`
 }
 
 func parseJobScript(payload []byte) (t jobScript) {
 	_ = json.Unmarshal(payload, &t) // the fields that have the right type are enough
-	t.Millis, t.Size = min(max(t.Millis, 0), 20_000), min(max(t.Size, 0), job.MaxPayloadBytes)
+	t.RunMillis, t.OutputBytes = min(max(t.RunMillis, 0), 20_000), min(max(t.OutputBytes, 0), job.MaxPayloadBytes)
 	return t
 }
 
 func runJobScript(ctx context.Context, j *agent.Job[job.JSON]) (result any, err error) {
 	t := parseJobScript(j.Payload)
-	text := strings.Repeat("x", t.Size)
-	switch t.Do {
+	text := strings.Repeat("x", t.OutputBytes)
+	switch t.Action {
 	case "checkpoint":
 		err = j.Checkpoint(ctx, []byte(text))
 	case "log":
@@ -166,18 +166,18 @@ func runJobScript(ctx context.Context, j *agent.Job[job.JSON]) (result any, err 
 		return nil, err
 	}
 	select {
-	case <-time.After(time.Duration(t.Millis) * time.Millisecond):
+	case <-time.After(time.Duration(t.RunMillis) * time.Millisecond):
 	case <-ctx.Done():
 		return nil, context.Cause(ctx)
 	}
 	switch {
-	case t.End == "fail", t.End == "flaky" && j.Attempt == 1:
+	case t.Outcome == "fail", t.Outcome == "flaky" && j.Attempt == 1:
 		return nil, errors.New("planned failure")
-	case t.End == "permanent":
+	case t.Outcome == "permanent":
 		return nil, agent.Permanent(errors.New("planned permanent failure"))
-	case t.End == "snooze" && j.Snoozed < 2:
+	case t.Outcome == "snooze" && j.Snoozed < 2:
 		return nil, agent.Snooze(time.Second)
-	case t.End == "panic":
+	case t.Outcome == "panic":
 		panic("planned panic")
 	}
 	return result, nil
@@ -190,7 +190,7 @@ func runRawAgent(ctx context.Context, client *http.Client) {
 		opts := &websocket.DialOptions{HTTPClient: client, Subprotocols: []string{wire.SubprotocolJSON}}
 		if conn, _, err := websocket.Dial(ctx, nodeURL+"/v1/agents/connect", opts); err == nil {
 			conn.SetReadLimit(-1)
-			(&rawSession{conn: conn, attempts: map[wire.HeldAttempt]map[string]any{}}).run(ctx)
+			(&rawSession{conn: conn, unackedResults: map[wire.HeldAttempt]map[string]any{}}).run(ctx)
 		}
 		select {
 		case <-ctx.Done():
@@ -201,19 +201,19 @@ func runRawAgent(ctx context.Context, client *http.Client) {
 
 type rawSession struct {
 	conn *websocket.Conn
-	// attempts maps each attempt to its unacknowledged result, or to nil while it runs.
-	attempts        map[wire.HeldAttempt]map[string]any
-	seq, seen       uint64
-	heartbeatTicker *time.Ticker
-	events          chan func() // executed by run, which owns the session
-	pendingMessages []any
+	// unackedResults maps each attempt to its unacknowledged result, or to nil while it runs.
+	unackedResults                      map[wire.HeldAttempt]map[string]any
+	heartbeatSeq, highestNodeMessageSeq uint64
+	heartbeatTicker                     *time.Ticker
+	loopFuncs                           chan func() // executed by run, which owns the session
+	pendingMessages                     []any
 }
 
 func (s *rawSession) run(ctx context.Context) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer s.conn.CloseNow()
-	s.heartbeatTicker, s.events = time.NewTicker(time.Hour), make(chan func(), 1024)
+	s.heartbeatTicker, s.loopFuncs = time.NewTicker(time.Hour), make(chan func(), 1024)
 	defer s.heartbeatTicker.Stop()
 	go func() {
 		defer cancel()
@@ -223,7 +223,7 @@ func (s *rawSession) run(ctx context.Context) {
 				return
 			}
 			for _, m := range messages {
-				s.enqueueEvent(ctx, func() { s.receive(ctx, &m) })
+				s.runOnLoop(ctx, func() { s.receive(ctx, &m) })
 			}
 		}
 	}()
@@ -241,17 +241,17 @@ func (s *rawSession) run(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case f := <-s.events:
+		case f := <-s.loopFuncs:
 			f()
 		case <-s.heartbeatTicker.C:
-			s.heartbeat()
+			s.queueHeartbeat()
 		}
 	}
 }
 
-func (s *rawSession) enqueueEvent(ctx context.Context, f func()) {
+func (s *rawSession) runOnLoop(ctx context.Context, f func()) {
 	select {
-	case s.events <- f:
+	case s.loopFuncs <- f:
 	case <-ctx.Done():
 	}
 }
@@ -260,75 +260,75 @@ func (s *rawSession) receive(ctx context.Context, m *wire.Message) {
 	var drop []wire.HeldAttempt
 	switch {
 	case m.Welcome != nil:
-		s.seen, drop = max(s.seen, m.Welcome.Number), m.Welcome.Drop
+		s.highestNodeMessageSeq, drop = max(s.highestNodeMessageSeq, m.Welcome.Number), m.Welcome.Drop
 		s.heartbeatTicker.Reset(time.Duration(m.Welcome.Heartbeat) * time.Millisecond)
-		for at, result := range s.attempts {
+		for at, result := range s.unackedResults {
 			if result != nil {
-				s.send(at, "result", result)
+				s.queueAttemptMessage(at, "result", result)
 			}
 		}
-		s.heartbeat()
+		s.queueHeartbeat()
 	case m.Beat != nil:
-		s.seen, drop = max(s.seen, m.Beat.Number), m.Beat.Drop
+		s.highestNodeMessageSeq, drop = max(s.highestNodeMessageSeq, m.Beat.Number), m.Beat.Drop
 	case m.Dispatch != nil:
-		s.seen = max(s.seen, m.Dispatch.Number)
-		s.start(ctx, m.Dispatch)
+		s.highestNodeMessageSeq = max(s.highestNodeMessageSeq, m.Dispatch.Number)
+		s.startAttempt(ctx, m.Dispatch)
 	case m.Cancel != nil && m.Cancel.Drop:
 		drop = []wire.HeldAttempt{{Job: m.Cancel.Job, Fence: m.Cancel.Fence}}
 	case m.Cancel != nil:
-		s.finish(wire.HeldAttempt{Job: m.Cancel.Job, Fence: m.Cancel.Fence}, jsonObject{"outcome": "cancelled"})
+		s.finishAttempt(wire.HeldAttempt{Job: m.Cancel.Job, Fence: m.Cancel.Fence}, jsonObject{"outcome": "cancelled"})
 	case m.ResultAck != nil:
 		drop = []wire.HeldAttempt{{Job: m.ResultAck.Job, Fence: m.ResultAck.Fence}}
 	}
 	for _, at := range drop {
-		delete(s.attempts, at)
+		delete(s.unackedResults, at)
 	}
 }
 
-func (s *rawSession) start(ctx context.Context, d *wire.Dispatch) {
+func (s *rawSession) startAttempt(ctx context.Context, d *wire.Dispatch) {
 	at := wire.HeldAttempt{Job: d.Job, Fence: d.Fence}
-	s.send(at, "ack", nil)
-	if _, repeated := s.attempts[at]; repeated {
+	s.queueAttemptMessage(at, "ack", nil)
+	if _, repeated := s.unackedResults[at]; repeated {
 		return
 	}
-	s.attempts[at] = nil
+	s.unackedResults[at] = nil
 	t := parseJobScript(d.Payload)
 	if d.Attempt > 2 {
 		t = jobScript{} // so that every job ends
 	}
-	for _, m := range t.Send {
+	for _, m := range t.RawMessages {
 		for kind, fields := range m {
-			s.send(at, kind, fields)
+			s.queueAttemptMessage(at, kind, fields)
 		}
 	}
 	result := jsonObject{"outcome": "completed"}
-	maps.Copy(result, t.Result)
-	time.AfterFunc(time.Duration(t.Millis)*time.Millisecond, func() { s.enqueueEvent(ctx, func() { s.finish(at, result) }) })
+	maps.Copy(result, t.RawResult)
+	time.AfterFunc(time.Duration(t.RunMillis)*time.Millisecond, func() { s.runOnLoop(ctx, func() { s.finishAttempt(at, result) }) })
 	// The server ignores an invalid result. Forgetting it makes the attempt count as lost.
-	time.AfterFunc(time.Minute, func() { s.enqueueEvent(ctx, func() { delete(s.attempts, at) }) })
+	time.AfterFunc(time.Minute, func() { s.runOnLoop(ctx, func() { delete(s.unackedResults, at) }) })
 }
 
-func (s *rawSession) finish(at wire.HeldAttempt, result jsonObject) {
-	if sent, held := s.attempts[at]; held && sent == nil {
-		s.attempts[at] = result
-		s.send(at, "result", result)
+func (s *rawSession) finishAttempt(at wire.HeldAttempt, result jsonObject) {
+	if sent, held := s.unackedResults[at]; held && sent == nil {
+		s.unackedResults[at] = result
+		s.queueAttemptMessage(at, "result", result)
 	}
 }
 
-func (s *rawSession) heartbeat() {
+func (s *rawSession) queueHeartbeat() {
 	held, outbox := []wire.HeldAttempt{}, []wire.HeldAttempt{}
-	for at, result := range s.attempts {
+	for at, result := range s.unackedResults {
 		if result == nil {
 			held = append(held, at)
 		} else {
 			outbox = append(outbox, at)
 		}
 	}
-	s.seq++
-	s.pendingMessages = append(s.pendingMessages, jsonObject{"heartbeat": jsonObject{"seq": s.seq, "seen": s.seen, "held": held, "outbox": outbox}})
+	s.heartbeatSeq++
+	s.pendingMessages = append(s.pendingMessages, jsonObject{"heartbeat": jsonObject{"seq": s.heartbeatSeq, "seen": s.highestNodeMessageSeq, "held": held, "outbox": outbox}})
 }
 
-func (s *rawSession) send(at wire.HeldAttempt, kind string, fields jsonObject) {
+func (s *rawSession) queueAttemptMessage(at wire.HeldAttempt, kind string, fields jsonObject) {
 	m := jsonObject{"job": at.Job, "fence": at.Fence}
 	maps.Copy(m, fields)
 	s.pendingMessages = append(s.pendingMessages, jsonObject{kind: m})

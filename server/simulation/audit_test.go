@@ -15,14 +15,14 @@ import (
 	"github.com/orrery-io/orrery/fsm/backupfile"
 )
 
-// audit checks the state, takes a backup, and checks that the backup can be restored.
-func (e *episode) audit() {
+// checkStateAndBackUp checks the state, takes a backup, and checks that the backup can be restored.
+func (e *episode) checkStateAndBackUp() {
 	e.checkState()
-	w := e.send(operation{Do: http.MethodPost, Path: "/v1/cluster/backup", MustSucceed: true})
+	w := e.send(operation{MethodOrAction: http.MethodPost, Path: "/v1/cluster/backup", MustSucceed: true})
 	if w.Code != http.StatusOK {
 		return
 	}
-	path := filepath.Join(e.dir, fmt.Sprintf("backup-%d.db", len(e.backups)))
+	path := filepath.Join(e.dir, fmt.Sprintf("backup-%d.db", len(e.backupPaths)))
 	if err := os.WriteFile(path, w.Body.Bytes(), 0o600); err != nil {
 		e.t.Fatal(err)
 	}
@@ -35,21 +35,21 @@ func (e *episode) audit() {
 	} else if info.Anomalies.Count > 0 {
 		e.failf("the backup has anomalies: %+v", info.Anomalies)
 	}
-	e.backups = append(e.backups, path)
+	e.backupPaths = append(e.backupPaths, path)
 }
 
 // restore replaces the state with the nth most recent backup.
 func (e *episode) restore(n int, query string) {
-	if len(e.backups) == 0 {
+	if len(e.backupPaths) == 0 {
 		return
 	}
 	e.checkState() // the restore would hide any damage
-	backup, err := os.ReadFile(e.backups[len(e.backups)-1-n%len(e.backups)])
+	backup, err := os.ReadFile(e.backupPaths[len(e.backupPaths)-1-n%len(e.backupPaths)])
 	if err != nil {
 		e.t.Fatal(err)
 	}
-	e.send(operation{Do: http.MethodPost, Path: "/v1/cluster/restore?confirm=true" + query, Body: string(backup), MustSucceed: true})
-	clear(e.checkedRuns)
+	e.send(operation{MethodOrAction: http.MethodPost, Path: "/v1/cluster/restore?confirm=true" + query, Body: string(backup), MustSucceed: true})
+	clear(e.definitionCheckedRuns)
 	synctest.Wait()
 }
 
@@ -57,7 +57,7 @@ func (e *episode) restore(n int, query string) {
 // It then checks the counters and runs of each namespace.
 func (e *episode) checkState() {
 	e.asyncRequests.Wait()
-	e.send(operation{Do: http.MethodPost, Path: "/v1/cluster/verify", MustSucceed: true})
+	e.send(operation{MethodOrAction: http.MethodPost, Path: "/v1/cluster/verify", MustSucceed: true})
 	synctest.Wait() // nothing is committed until this goroutine lets time pass
 	for _, ns := range e.namespaces() {
 		jobs := listAll[jobSummary](e, ns.Name, "/v1/jobs?limit=500", "jobs")
@@ -90,10 +90,10 @@ type workflowSummary struct {
 }
 
 type runSummary struct {
-	ID                    job.ID
-	Workflow, Body, State string
-	Version               int
-	CreatedAt             job.Time `json:"created_at"`
+	ID                            job.ID
+	Workflow, LoopBodyStep, State string
+	Version                       int
+	CreatedAt                     job.Time `json:"created_at"`
 }
 
 func (e *episode) namespaces() []namespaceSummary {
@@ -158,14 +158,14 @@ func (e *episode) checkRuns(namespace string, w workflowSummary, runs []runSumma
 	want, ambiguous := stateCounts{}, false
 	for _, r := range runs {
 		switch {
-		case r.Workflow != w.Name, r.Body != "": // a run with a body executes one item of a loop
+		case r.Workflow != w.Name, r.LoopBodyStep != "": // a run with a body executes one item of a loop
 		case r.CreatedAt < w.CreatedAt: // it belongs to a deleted workflow of the same name
 		case r.CreatedAt == w.CreatedAt:
 			ambiguous = true
 		default:
 			want[r.State]++
-			if !e.checkedRuns[r.ID] {
-				e.checkedRuns[r.ID] = e.checkDefinition(namespace, r)
+			if !e.definitionCheckedRuns[r.ID] {
+				e.definitionCheckedRuns[r.ID] = e.checkDefinition(namespace, r)
 			}
 		}
 	}

@@ -13,9 +13,9 @@ import (
 // testCase is everything needed to replay an episode. Goroutine scheduling is not deterministic,
 // so the same operations can produce different logs. A saved case therefore contains both.
 type testCase struct {
-	seed uint64
-	ops  []operation
-	log  []*logRecord
+	seed       uint64
+	ops        []operation
+	logRecords []*logRecord
 }
 
 // The files of a saved case. The first two contain one JSON object per line.
@@ -42,20 +42,20 @@ func (c *testCase) saveAndPrintReplay(t *testing.T) {
 }
 
 func (c *testCase) save(dir string) error {
-	for _, r := range c.log {
-		if r.Snapshot == "" {
+	for _, r := range c.logRecords {
+		if r.SnapshotPath == "" {
 			continue
 		}
-		name := filepath.Base(r.Snapshot)
-		if err := copyFile(r.Snapshot, filepath.Join(dir, name)); err != nil {
+		name := filepath.Base(r.SnapshotPath)
+		if err := copyFile(r.SnapshotPath, filepath.Join(dir, name)); err != nil {
 			return err
 		}
-		r.Snapshot = name
+		r.SnapshotPath = name
 	}
 	return errors.Join(
 		writeLines(filepath.Join(dir, seedFile), []uint64{c.seed}),
 		writeLines(filepath.Join(dir, opsFile), c.ops),
-		writeLines(filepath.Join(dir, logFile), c.log),
+		writeLines(filepath.Join(dir, logFile), c.logRecords),
 	)
 }
 
@@ -68,12 +68,12 @@ func loadCase(dir string) (*testCase, error) {
 	if c.ops, err = readLines[operation](filepath.Join(dir, opsFile)); err != nil {
 		return nil, err
 	}
-	if c.log, err = readLines[*logRecord](filepath.Join(dir, logFile)); err != nil {
+	if c.logRecords, err = readLines[*logRecord](filepath.Join(dir, logFile)); err != nil {
 		return nil, err
 	}
-	for _, r := range c.log {
-		if r.Snapshot != "" {
-			r.Snapshot = filepath.Join(dir, r.Snapshot)
+	for _, r := range c.logRecords {
+		if r.SnapshotPath != "" {
+			r.SnapshotPath = filepath.Join(dir, r.SnapshotPath)
 		}
 	}
 	return c, nil

@@ -27,20 +27,20 @@ import (
 //	@time:N                                 the time N seconds from now
 //	@fill:N                                 N bytes of text
 type operation struct {
-	// Do is an HTTP method or one of the actions below.
-	Do        string `json:"do"`
-	Path      string `json:"path,omitempty"`
-	Body      string `json:"body,omitempty"`
-	Namespace string `json:"namespace,omitempty"`
-	RequestID string `json:"request_id,omitempty"`
+	// MethodOrAction is an HTTP method or one of the actions below.
+	MethodOrAction string `json:"do"`
+	Path           string `json:"path,omitempty"`
+	Body           string `json:"body,omitempty"`
+	Namespace      string `json:"namespace,omitempty"`
+	RequestID      string `json:"request_id,omitempty"`
 	// Async makes the episode continue without waiting for the response.
 	Async bool `json:"async,omitempty"`
 	// MustSucceed makes a response other than 2xx fail the test.
 	MustSucceed bool `json:"must,omitempty"`
 
-	Agent string        `json:"agent,omitempty"`
-	For   time.Duration `json:"for,omitempty"`
-	N     int           `json:"n,omitempty"`
+	Agent      string        `json:"agent,omitempty"`
+	Duration   time.Duration `json:"for,omitempty"`
+	BackupsAgo int           `json:"n,omitempty"`
 }
 
 // The operations that are not requests.
@@ -59,30 +59,30 @@ const (
 
 // episode executes operations against one cluster. It runs in a synctest bubble.
 type episode struct {
-	t       *testing.T
-	dir     string
-	log     *recordedLog
-	node    atomic.Pointer[node]
-	agents  map[string]*agentProcess
-	backups []string // oldest first
+	t           *testing.T
+	dir         string
+	raftLog     *recordedLog
+	currentNode atomic.Pointer[node]
+	agents      map[string]*agentProcess
+	backupPaths []string // oldest first
 	// definitionCheckedRuns holds the runs that checkDefinition is done with.
-	checkedRuns    map[job.ID]bool
-	groupBytes     int // the scheduler's budget for groups of pending jobs, or zero for the default
-	asyncRequests  sync.WaitGroup
-	operationIndex atomic.Int64 // line of the current operation in the saved case
-	failureCount   atomic.Int64
+	definitionCheckedRuns  map[job.ID]bool
+	schedulerMaxGroupBytes int // the scheduler's budget for groups of pending jobs, or zero for the default
+	asyncRequests          sync.WaitGroup
+	operationIndex         atomic.Int64 // line of the current operation in the saved case
+	failureCount           atomic.Int64
 
-	mu  sync.Mutex
-	ids map[idKind][]job.ID // in the order in which responses returned them
+	mu      sync.Mutex
+	seenIDs map[namespacedKind][]job.ID // in the order in which responses returned them
 }
 
-type idKind struct{ namespace, kind string }
+type namespacedKind struct{ namespace, kind string }
 
 func newEpisode(t *testing.T, dir string, seed uint64) *episode {
-	e := &episode{t: t, dir: dir, agents: map[string]*agentProcess{}, checkedRuns: map[job.ID]bool{}, ids: map[idKind][]job.ID{}}
-	e.log = &recordedLog{dir: dir, fail: e.failf, revisions: map[job.ID]uint64{}, rand: rand.New(rand.NewPCG(seed, 1))}
+	e := &episode{t: t, dir: dir, agents: map[string]*agentProcess{}, definitionCheckedRuns: map[job.ID]bool{}, seenIDs: map[namespacedKind][]job.ID{}}
+	e.raftLog = &recordedLog{dir: dir, failTest: e.failf, highestRevisionByJob: map[job.ID]uint64{}, rand: rand.New(rand.NewPCG(seed, 1))}
 	if seed%2 == 1 {
-		e.groupBytes = 8 << 10 // so small that most groups are spilled to the database
+		e.schedulerMaxGroupBytes = 8 << 10 // so small that most groups are spilled to the database
 	}
 	return e
 }
@@ -110,7 +110,7 @@ func (e *episode) run(ops []operation) {
 			return
 		}
 	}
-	e.audit()
+	e.checkStateAndBackUp()
 	if e.failureCount.Load() == 0 {
 		e.checkLiveness()
 	}
@@ -124,34 +124,34 @@ func (e *episode) stopAll() {
 	for _, w := range e.agents {
 		w.stop()
 	}
-	e.node.Load().stop()
+	e.currentNode.Load().stop()
 }
 
 func (e *episode) execute(o operation) {
-	switch o.Do {
+	switch o.MethodOrAction {
 	case doSleep:
-		time.Sleep(o.For)
+		time.Sleep(o.Duration)
 	case doFailover:
-		e.node.Load().consensus.failover(o.For)
+		e.currentNode.Load().consensus.failover(o.Duration)
 		synctest.Wait()
 	case doRestart:
 		e.asyncRequests.Wait()
-		e.node.Load().stop()
-		time.Sleep(o.For)
+		e.currentNode.Load().stop()
+		time.Sleep(o.Duration)
 		e.startNode()
 	case doOutage:
 		e.stopAll()
-		time.Sleep(o.For)
+		time.Sleep(o.Duration)
 		e.startNode()
 	case doAudit:
-		e.audit()
+		e.checkStateAndBackUp()
 	case doRestore:
-		e.restore(o.N, o.Path)
+		e.restore(o.BackupsAgo, o.Path)
 	case doStartAgent:
 		e.startAgent(o.Agent)
 	case doStopAgent, doKillAgent, doDisconnect:
 		if w := e.agents[o.Agent]; w != nil {
-			w.injectFault(o.Do)
+			w.injectFault(o.MethodOrAction)
 		}
 	default:
 		o.Path, o.Body = e.expandPlaceholders(o.Namespace, o.Path), e.expandPlaceholders(o.Namespace, o.Body)
@@ -165,7 +165,7 @@ func (e *episode) execute(o operation) {
 
 // send executes a request whose placeholders have been expanded.
 func (e *episode) send(o operation) *httptest.ResponseRecorder {
-	r, err := http.NewRequest(o.Do, nodeURL+o.Path, strings.NewReader(o.Body))
+	r, err := http.NewRequest(o.MethodOrAction, nodeURL+o.Path, strings.NewReader(o.Body))
 	if err != nil {
 		panic(err)
 	}
@@ -183,19 +183,19 @@ func (e *episode) send(o operation) *httptest.ResponseRecorder {
 		r.Header.Set("Orrery-Request-Id", o.RequestID)
 	}
 	w := httptest.NewRecorder()
-	e.node.Load().api.ServeHTTP(w, r)
+	e.currentNode.Load().api.ServeHTTP(w, r)
 	if *traceOutput {
-		fmt.Printf("    %s %.100s: %d %.300q\n", o.Do, o.Path, w.Code, w.Body)
+		fmt.Printf("    %s %.100s: %d %.300q\n", o.MethodOrAction, o.Path, w.Code, w.Body)
 	}
 	if w.Code == http.StatusInternalServerError || o.MustSucceed && w.Code/100 != 2 {
-		e.failf("%s %.200s returned %d: %s", o.Do, o.Path, w.Code, w.Body)
+		e.failf("%s %.200s returned %d: %s", o.MethodOrAction, o.Path, w.Code, w.Body)
 	}
 	return w
 }
 
 // get decodes the response to a GET request that must succeed.
 func (e *episode) get(namespace, path string, into any) {
-	w := e.send(operation{Do: http.MethodGet, Namespace: namespace, Path: path, MustSucceed: true})
+	w := e.send(operation{MethodOrAction: http.MethodGet, Namespace: namespace, Path: path, MustSucceed: true})
 	if w.Code != http.StatusOK {
 		return
 	}
@@ -240,7 +240,7 @@ func (e *episode) expandPlaceholders(namespace, s string) string {
 		}
 		e.mu.Lock()
 		defer e.mu.Unlock()
-		ids := e.ids[idKind{namespace, kind}]
+		ids := e.seenIDs[namespacedKind{namespace, kind}]
 		if len(ids) == 0 {
 			return "1"
 		}
@@ -269,12 +269,12 @@ func (e *episode) collectIDs(o operation, w *httptest.ResponseRecorder) {
 	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	key := idKind{o.Namespace, kind}
+	key := namespacedKind{o.Namespace, kind}
 	// Scanning is much faster than decoding. Payloads and metadata have no numeric "id" field.
 	for rest, found := w.Body.Bytes(), true; found; {
 		if _, rest, found = bytes.Cut(rest, []byte(`"id":`)); found {
 			if id, err := strconv.ParseInt(string(rest[:max(0, bytes.IndexAny(rest, ",}"))]), 10, 64); err == nil {
-				e.ids[key] = append(e.ids[key], job.ID(id))
+				e.seenIDs[key] = append(e.seenIDs[key], job.ID(id))
 			}
 		}
 	}

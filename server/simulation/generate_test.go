@@ -56,18 +56,18 @@ func generateOperations(seed uint64, n int) []operation {
 	for audit, restore := opsPerAudit, g.IntN(opsPerAudit); len(g.ops) < n; {
 		if len(g.ops) >= audit {
 			audit += opsPerAudit
-			g.add(operation{Do: doAudit})
+			g.add(operation{MethodOrAction: doAudit})
 		}
 		if len(g.ops) >= restore {
 			restore += opsPerAudit/2 + g.IntN(2*opsPerAudit)
-			g.add(operation{Do: doRestore, N: pick(g, 0, 0, 1), Path: pick(g, "", "", "&pause_schedules=true")})
+			g.add(operation{MethodOrAction: doRestore, BackupsAgo: pick(g, 0, 0, 1), Path: pick(g, "", "", "&pause_schedules=true")})
 			// State in memory that outlived the restore shows when the resources are used again.
 			for _, family := range longLivedResourceFamilies {
-				g.burst(family)
+				g.emitBurstOnResource(family)
 			}
 		}
 		if g.chance(2) {
-			g.burst(pick(g, longLivedResourceFamilies...))
+			g.emitBurstOnResource(pick(g, longLivedResourceFamilies...))
 		}
 		g.namespace = ""
 		if g.chance(8) {
@@ -86,9 +86,9 @@ func expandWeights(family []weightedGenerator) (generators []func(*opBuilder)) {
 	return generators
 }
 
-// burst emits a series of operations on one resource, with time for each to take effect. Edits then
+// emitBurstOnResource emits a series of operations on one resource, with time for each to take effect. Edits then
 // hit the states that the previous ones caused, which independent operations rarely do.
-func (b *opBuilder) burst(family []weightedGenerator) {
+func (b *opBuilder) emitBurstOnResource(family []weightedGenerator) {
 	b.namespace, b.burstNameIndex = "", 1+b.IntN(60)
 	generators := expandWeights(family)
 	for range 12 {
@@ -113,10 +113,10 @@ func (b *opBuilder) setUp() {
 		g.put("/v1/namespaces/"+teamNamespace, nil)
 		g.startAgents()
 		for i := range slices.Backward(workflowNames) {
-			g.put("/v1/workflows/"+workflowNames[i], g.definition(workflowNames[i], jsonObject{"job": "work"}))
+			g.put("/v1/workflows/"+workflowNames[i], g.stampedWorkflow(workflowNames[i], jsonObject{"job": "work"}))
 		}
 		g.sleep(time.Second)
-		g.add(operation{Do: doAudit})
+		g.add(operation{MethodOrAction: doAudit})
 	})
 }
 
@@ -128,7 +128,7 @@ func (b *opBuilder) emitVerbatim(f func(*opBuilder)) {
 }
 
 func (b *opBuilder) add(o operation)             { b.ops = append(b.ops, o) }
-func (b *opBuilder) sleep(d time.Duration)       { b.add(operation{Do: doSleep, For: d}) }
+func (b *opBuilder) sleep(d time.Duration)       { b.add(operation{MethodOrAction: doSleep, Duration: d}) }
 func (b *opBuilder) get(path string)             { b.request(http.MethodGet, path, nil) }
 func (b *opBuilder) post(path string, body any)  { b.request(http.MethodPost, path, body) }
 func (b *opBuilder) put(path string, body any)   { b.request(http.MethodPut, path, body) }
@@ -145,14 +145,14 @@ func (b *opBuilder) uniqueName(prefix string) string {
 
 // request appends a request. Some get an edge value, run concurrently, or are sent twice.
 func (b *opBuilder) request(method, path string, body any) {
-	o := operation{Do: method, Path: path, Namespace: b.namespace, MustSucceed: b.mustSucceed}
+	o := operation{MethodOrAction: method, Path: path, Namespace: b.namespace, MustSucceed: b.mustSucceed}
 	if b.mutationDisabled {
 		o.Body = encodeJSON(body)
 		b.add(o)
 		return
 	}
 	if body != nil && b.chance(10) {
-		body = b.mutate(body)
+		body = b.injectEdgeValue(body)
 	}
 	o.Body, o.Async = encodeJSON(body), b.chance(25)
 	if method != http.MethodGet && b.chance(10) {
@@ -177,20 +177,20 @@ func encodeJSON(v any) string {
 	return strings.TrimSpace(b.String())
 }
 
-// mutate replaces one value somewhere in v with an edge value, usually one of the same type.
-func (b *opBuilder) mutate(v any) any {
+// injectEdgeValue replaces one value somewhere in v with an edge value, usually one of the same type.
+func (b *opBuilder) injectEdgeValue(v any) any {
 	if b.chance(85) {
 		switch v := v.(type) {
 		case jsonObject:
 			if len(v) > 0 {
 				key := pick(b, slices.Sorted(maps.Keys(v))...)
-				v[key] = b.mutate(v[key])
+				v[key] = b.injectEdgeValue(v[key])
 				return v
 			}
 		case []any:
 			if len(v) > 0 {
 				i := b.IntN(len(v))
-				v[i] = b.mutate(v[i])
+				v[i] = b.injectEdgeValue(v[i])
 				return v
 			}
 		}

@@ -26,7 +26,7 @@ const settleTimeout = time.Hour
 func (e *episode) checkLiveness() {
 	for _, ns := range e.namespaces() {
 		for _, s := range listAll[struct{ Name string }](e, ns.Name, "/v1/schedules?limit=500", "schedules") {
-			e.send(operation{Do: http.MethodDelete, Namespace: ns.Name, Path: "/v1/schedules/" + s.Name, MustSucceed: true})
+			e.send(operation{MethodOrAction: http.MethodDelete, Namespace: ns.Name, Path: "/v1/schedules/" + s.Name, MustSucceed: true})
 		}
 	}
 	for _, problem := range []string{"has no reason to wait", "has no reason to wait after all pauses ended"} {
@@ -72,15 +72,15 @@ func (e *episode) waitUntilSettled(problem string, outstanding func(*namespaceVi
 type namespaceView struct {
 	*episode
 
-	namespace  string
-	now        job.Time
-	jobs       []*job.Job
-	runs       []*job.Run
-	batches    []*job.Batch
-	operations []*job.Operation
+	namespace         string
+	now               job.Time
+	unfinishedJobs    []*job.Job
+	unfinishedRuns    []*job.Run
+	unfinishedBatches []*job.Batch
+	runningOperations []*job.Operation
 	// pausedPaths holds the API paths of the paused queues, types and limits.
-	pausedPaths []string
-	agents      map[string][]agentSummary
+	pausedPaths      []string
+	agentsBySelector map[string][]agentSummary
 }
 
 type agentSummary struct {
@@ -92,11 +92,11 @@ type agentSummary struct {
 func (e *episode) loadNamespaceView(namespace string) *namespaceView {
 	synctest.Wait()
 	const query = "?consistency=linearizable&limit=500&state="
-	v := &namespaceView{episode: e, namespace: namespace, now: job.TimeOf(time.Now()), agents: map[string][]agentSummary{}}
-	v.jobs = listAll[*job.Job](e, namespace, "/v1/jobs"+query+"scheduled,pending,dispatched,running", "jobs")
-	v.batches = listAll[*job.Batch](e, namespace, "/v1/batches"+query+"open,running,cancelling", "batches")
-	v.runs = e.openRuns(namespace)
-	v.operations = slices.DeleteFunc(listAll[*job.Operation](e, namespace, "/v1/operations?", "operations"),
+	v := &namespaceView{episode: e, namespace: namespace, now: job.TimeOf(time.Now()), agentsBySelector: map[string][]agentSummary{}}
+	v.unfinishedJobs = listAll[*job.Job](e, namespace, "/v1/jobs"+query+"scheduled,pending,dispatched,running", "jobs")
+	v.unfinishedBatches = listAll[*job.Batch](e, namespace, "/v1/batches"+query+"open,running,cancelling", "batches")
+	v.unfinishedRuns = e.openRuns(namespace)
+	v.runningOperations = slices.DeleteFunc(listAll[*job.Operation](e, namespace, "/v1/operations?", "operations"),
 		func(o *job.Operation) bool { return o.State != job.OperationRunning })
 	type pausable struct {
 		Name, Key string
@@ -116,7 +116,7 @@ func (e *episode) loadNamespaceView(namespace string) *namespaceView {
 // would hide a run that outlived its parent.
 func (e *episode) openRuns(namespace string) (open []*job.Run) {
 	for after := job.ID(0); ; {
-		runs, err := e.node.Load().machine.Query().AllRuns(e.t.Context(), after, 500)
+		runs, err := e.currentNode.Load().machine.Query().AllRuns(e.t.Context(), after, 500)
 		if err != nil {
 			e.failf("list all runs: %v", err)
 		}
@@ -132,23 +132,23 @@ func (e *episode) openRuns(namespace string) (open []*job.Run) {
 }
 
 func (v *namespaceView) post(path string) {
-	v.send(operation{Do: http.MethodPost, Namespace: v.namespace, Path: path})
+	v.send(operation{MethodOrAction: http.MethodPost, Namespace: v.namespace, Path: path})
 }
 
 func (v *namespaceView) getBody(path string) string {
-	return v.send(operation{Do: http.MethodGet, Namespace: v.namespace, Path: path}).Body.String()
+	return v.send(operation{MethodOrAction: http.MethodGet, Namespace: v.namespace, Path: path}).Body.String()
 }
 
 func (v *namespaceView) resumeAll() {
 	for _, path := range v.pausedPaths {
 		v.post(path + "/resume")
 	}
-	for _, j := range v.jobs {
+	for _, j := range v.unfinishedJobs {
 		if j.Paused != nil {
 			v.post(fmt.Sprintf("/v1/jobs/%d/resume", j.ID))
 		}
 	}
-	for _, r := range v.runs {
+	for _, r := range v.unfinishedRuns {
 		if r.PausedAt != 0 {
 			v.post(fmt.Sprintf("/v1/runs/%d/resume", r.ID))
 		}
@@ -190,29 +190,29 @@ func (v *namespaceView) checkExplanations() {
 // waitCauses yields the API path of each piece of unfinished work, with the causes for which it may
 // wait. A cause is represented by a word or value that an explanation of it must contain.
 func (v *namespaceView) waitCauses(yield func(path string, causes []string) bool) {
-	for _, r := range v.runs {
-		if !yield(fmt.Sprintf("/v1/runs/%d", r.ID), v.runCauses(r)) {
+	for _, r := range v.unfinishedRuns {
+		if !yield(fmt.Sprintf("/v1/runs/%d", r.ID), v.runWaitCauses(r)) {
 			return
 		}
 	}
-	for _, b := range v.batches {
-		if !yield(fmt.Sprintf("/v1/batches/%d", b.ID), v.batchCauses(b)) {
+	for _, b := range v.unfinishedBatches {
+		if !yield(fmt.Sprintf("/v1/batches/%d", b.ID), v.batchWaitCauses(b)) {
 			return
 		}
 	}
-	for _, j := range v.jobs {
-		if !yield(fmt.Sprintf("/v1/jobs/%d", j.ID), v.jobCauses(j)) {
+	for _, j := range v.unfinishedJobs {
+		if !yield(fmt.Sprintf("/v1/jobs/%d", j.ID), v.jobWaitCauses(j)) {
 			return
 		}
 	}
-	for _, o := range v.operations {
+	for _, o := range v.runningOperations {
 		if !yield(fmt.Sprintf("/v1/operations/%d", o.ID), nil) {
 			return
 		}
 	}
 }
 
-func (v *namespaceView) jobCauses(j *job.Job) (causes []string) {
+func (v *namespaceView) jobWaitCauses(j *job.Job) (causes []string) {
 	switch {
 	case j.State.Active():
 		return nil
@@ -221,14 +221,14 @@ func (v *namespaceView) jobCauses(j *job.Job) (causes []string) {
 	case j.Paused != nil && (j.Paused.Until == 0 || j.Paused.Until > v.now):
 		return []string{"paused"}
 	case j.State == job.Pending:
-		return v.pendingCauses(j)
+		return v.pendingJobWaitCauses(j)
 	case j.Steps.Waiting() && j.ReadyAt == 0:
 		return []string{j.Steps.Wait.Signal}
 	case j.ReadyAt > v.now:
 		return []string{j.ReadyAt.String()}
 	}
 	for _, id := range j.WaitingFor {
-		dependency, err := v.node.Load().machine.Job(v.t.Context(), id)
+		dependency, err := v.currentNode.Load().machine.Job(v.t.Context(), id)
 		if err != nil {
 			continue
 		}
@@ -244,7 +244,7 @@ func (v *namespaceView) jobCauses(j *job.Job) (causes []string) {
 
 // pendingJobWaitCauses returns why a job that is ready cannot be dispatched. A full concurrency limit or
 // a busy agent is not a cause, because the jobs that are running must finish.
-func (v *namespaceView) pendingCauses(j *job.Job) (causes []string) {
+func (v *namespaceView) pendingJobWaitCauses(j *job.Job) (causes []string) {
 	pausablePaths := []string{"/v1/queues/" + url.PathEscape(j.Queue), "/v1/types/" + url.PathEscape(j.Type)}
 	if j.FairnessKey != "" {
 		pausablePaths = append(pausablePaths, "/v1/limits/"+url.PathEscape(j.FairnessKey))
@@ -254,21 +254,21 @@ func (v *namespaceView) pendingCauses(j *job.Job) (causes []string) {
 	}
 	for _, r := range j.Rate {
 		pausablePaths = append(pausablePaths, "/v1/limits/"+url.PathEscape(r.Key))
-		if v.node.Load().machine.NextRateStartMicros(job.KeyOf(j.Namespace, r.Key)) > time.Now().Add(time.Minute).UnixMicro() {
+		if v.currentNode.Load().machine.NextRateStartMicros(job.KeyOf(j.Namespace, r.Key)) > time.Now().Add(time.Minute).UnixMicro() {
 			causes = append(causes, r.Key)
 		}
 	}
 	if slices.ContainsFunc(pausablePaths, func(path string) bool { return slices.Contains(v.pausedPaths, path) }) {
 		causes = append(causes, "paused")
 	}
-	if _, ok := v.agents[j.Requires]; !ok {
+	if _, ok := v.agentsBySelector[j.Requires]; !ok {
 		query := "?"
 		if j.Requires != "" {
 			query += "selector=" + url.QueryEscape(j.Requires)
 		}
-		v.agents[j.Requires] = listAll[agentSummary](v.episode, v.namespace, "/v1/agents"+query, "agents")
+		v.agentsBySelector[j.Requires] = listAll[agentSummary](v.episode, v.namespace, "/v1/agents"+query, "agents")
 	}
-	if !slices.ContainsFunc(v.agents[j.Requires], func(a agentSummary) bool {
+	if !slices.ContainsFunc(v.agentsBySelector[j.Requires], func(a agentSummary) bool {
 		return a.State == "ready" && slices.Contains(a.Queues, j.Queue) &&
 			slices.ContainsFunc(a.Capabilities, func(c job.Capability) bool { return c.Type == j.Type })
 	}) {
@@ -277,9 +277,9 @@ func (v *namespaceView) pendingCauses(j *job.Job) (causes []string) {
 	return causes
 }
 
-func (v *namespaceView) runCauses(r *job.Run) (causes []string) {
+func (v *namespaceView) runWaitCauses(r *job.Run) (causes []string) {
 	if r.State == job.RunPending {
-		if v.keyHeld(r) {
+		if v.concurrencyKeyHeld(r) {
 			return []string{"key"}
 		}
 		return nil
@@ -298,12 +298,12 @@ func (v *namespaceView) runCauses(r *job.Run) (causes []string) {
 			causes = append(causes, s.ID)
 		}
 	}
-	for _, j := range v.jobs {
+	for _, j := range v.unfinishedJobs {
 		if j.RunStep != nil && j.RunStep.Run == r.ID {
 			causes = append(causes, j.RunStep.Step)
 		}
 	}
-	for _, child := range v.runs {
+	for _, child := range v.unfinishedRuns {
 		if child.Parent != nil && child.Parent.Run == r.ID {
 			causes = append(causes, child.Parent.Step)
 		}
@@ -312,8 +312,8 @@ func (v *namespaceView) runCauses(r *job.Run) (causes []string) {
 }
 
 // concurrencyKeyHeld reports whether a started run has the same workflow and concurrency key as r.
-func (v *namespaceView) keyHeld(r *job.Run) bool {
-	return slices.ContainsFunc(v.runs, func(o *job.Run) bool {
+func (v *namespaceView) concurrencyKeyHeld(r *job.Run) bool {
+	return slices.ContainsFunc(v.unfinishedRuns, func(o *job.Run) bool {
 		return o.Workflow == r.Workflow && o.Key == r.Key && o.State != job.RunPending
 	})
 }
@@ -321,26 +321,26 @@ func (v *namespaceView) keyHeld(r *job.Run) bool {
 // retryWaitsForKey reports whether a run was retried and waits for its concurrency key. Such a run
 // stays in its final state until it gets the key.
 func (v *namespaceView) retryWaitsForKey(id job.ID) bool {
-	r, err := v.node.Load().machine.WorkflowRun(v.t.Context(), id)
-	return err == nil && r.State.Ended() && r.Key != "" && r.HasMessage(job.RunRetry) && !model.RetryCancelled(r) && v.keyHeld(r)
+	r, err := v.currentNode.Load().machine.WorkflowRun(v.t.Context(), id)
+	return err == nil && r.State.Ended() && r.Key != "" && r.HasMessage(job.RunRetry) && !model.RetryCancelled(r) && v.concurrencyKeyHeld(r)
 }
 
-func (v *namespaceView) batchCauses(b *job.Batch) (causes []string) {
+func (v *namespaceView) batchWaitCauses(b *job.Batch) (causes []string) {
 	if b.State == job.BatchOpen {
 		causes = append(causes, "open")
 	}
-	if b.State != job.BatchCancelling && slices.ContainsFunc(v.jobs, func(j *job.Job) bool { return j.Batch == b.ID }) {
+	if b.State != job.BatchCancelling && slices.ContainsFunc(v.unfinishedJobs, func(j *job.Job) bool { return j.Batch == b.ID }) {
 		causes = append(causes, "jobs")
 	}
 	// Cancellation spares the callbacks of nested batches. They are a cause only if no other job is left.
-	if b.State == job.BatchCancelling && !slices.ContainsFunc(v.jobs, func(j *job.Job) bool { return j.Batch == b.ID && j.CallbackOf == 0 }) {
-		for _, j := range v.jobs {
+	if b.State == job.BatchCancelling && !slices.ContainsFunc(v.unfinishedJobs, func(j *job.Job) bool { return j.Batch == b.ID && j.CallbackOf == 0 }) {
+		for _, j := range v.unfinishedJobs {
 			if j.Batch == b.ID {
 				causes = append(causes, fmt.Sprintf("job %d is a callback of batch %d", j.ID, j.CallbackOf))
 			}
 		}
 	}
-	if slices.ContainsFunc(v.batches, func(o *job.Batch) bool { return o.Parent == b.ID }) {
+	if slices.ContainsFunc(v.unfinishedBatches, func(o *job.Batch) bool { return o.Parent == b.ID }) {
 		causes = append(causes, "batches")
 	}
 	return causes

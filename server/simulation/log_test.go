@@ -33,11 +33,11 @@ type logRecord struct {
 	Index uint64 `json:"index"`
 	Term  uint64 `json:"term"`
 	Data  []byte `json:"data,omitempty"`
-	// Snapshot is the path of the leader's database just after a restore. Followers install it.
-	Snapshot string `json:"snapshot,omitempty"`
+	// SnapshotPath is the path of the leader's database just after a restore. Followers install it.
+	SnapshotPath string `json:"snapshot,omitempty"`
 
-	applyOutcome        // on the leader
-	hash         []byte // of all the leader's rows, if the entry is a verification
+	applyOutcome           // on the leader
+	leaderStateHash []byte // of all the leader's rows, if the entry is a verification
 }
 
 // applyOutcome is the effect of an entry. It must be the same on every node.
@@ -88,16 +88,16 @@ func applyRecord(m *fsm.Machine, r *logRecord) (out applyOutcome, err error) {
 
 // recordedLog replaces the Raft log. It outlives restarts of the server.
 type recordedLog struct {
-	dir  string
-	fail func(format string, args ...any)
+	dir      string
+	failTest func(format string, args ...any)
 
-	mu          sync.Mutex
-	rand        *rand.Rand
-	index, term uint64
-	records     []*logRecord
+	mu                     sync.Mutex
+	rand                   *rand.Rand
+	lastIndex, currentTerm uint64
+	records                []*logRecord
 	// highestIssuedID and highestRevisionByJob include histories that a restore discarded.
-	lastID    job.ID
-	revisions map[job.ID]uint64
+	highestIssuedID      job.ID
+	highestRevisionByJob map[job.ID]uint64
 }
 
 // commitLatency is the virtual time that committing an entry takes. Proposals that arrive in the
@@ -108,11 +108,11 @@ const commitLatency = time.Millisecond
 func (l *recordedLog) commit(m cluster.Machine, data []byte) (results []command.Result, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.index++
-	r := &logRecord{Index: l.index, Term: l.term, Data: data}
+	l.lastIndex++
+	r := &logRecord{Index: l.lastIndex, Term: l.currentTerm, Data: data}
 	l.records = append(l.records, r)
 	if r.applyOutcome, err = applyRecord(m.(*fsm.Machine), r); err != nil {
-		l.fail("apply entry %d on the leader: %v", r.Index, err)
+		l.failTest("apply entry %d on the leader: %v", r.Index, err)
 		return nil, err
 	}
 	l.checkCounters(m.(*fsm.Machine), r.Index)
@@ -127,12 +127,12 @@ func (l *recordedLog) commit(m cluster.Machine, data []byte) (results []command.
 func (l *recordedLog) checkCounters(m *fsm.Machine, index uint64) {
 	events, err := m.Feed().Subscribe(job.EventID{Index: index - 1, N: math.MaxUint32}).Poll(context.Background())
 	if err != nil {
-		l.fail("read the events of entry %d: %v", index, err)
+		l.failTest("read the events of entry %d: %v", index, err)
 	}
 	seen := map[job.ID]uint64{}
 	for _, e := range events {
-		if e.Type == job.JobSubmitted && e.Job <= l.lastID {
-			l.fail("entry %d issues ID %d after %d", index, e.Job, l.lastID)
+		if e.Type == job.JobSubmitted && e.Job <= l.highestIssuedID {
+			l.failTest("entry %d issues ID %d after %d", index, e.Job, l.highestIssuedID)
 		}
 		if e.Row != nil {
 			seen[e.Job] = max(seen[e.Job], e.Row.Rev)
@@ -140,28 +140,28 @@ func (l *recordedLog) checkCounters(m *fsm.Machine, index uint64) {
 	}
 	for id, rev := range seen {
 		// An event need not change the row, so it may show the revision from the backup.
-		if j, err := m.Job(context.Background(), id); err == nil && slices.Contains(j.EventIndexes, index) && rev < l.revisions[id] {
-			l.fail("entry %d gives job %d revision %d after %d", index, id, rev, l.revisions[id])
+		if j, err := m.Job(context.Background(), id); err == nil && slices.Contains(j.EventIndexes, index) && rev < l.highestRevisionByJob[id] {
+			l.failTest("entry %d gives job %d revision %d after %d", index, id, rev, l.highestRevisionByJob[id])
 		}
-		l.revisions[id] = max(l.revisions[id], rev)
+		l.highestRevisionByJob[id] = max(l.highestRevisionByJob[id], rev)
 	}
-	l.lastID = max(l.lastID, m.LastID())
+	l.highestIssuedID = max(l.highestIssuedID, m.LastID())
 }
 
 // restore installs a backup, and records the snapshot that the leader would send to its followers.
 func (l *recordedLog) restore(ctx context.Context, m cluster.Machine, path string, info backupfile.Info) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	base, err := fsm.NextCounterBase(max(l.index, info.AppliedIndex, uint64(max(info.LastID, m.LastID()))), time.Now())
+	base, err := fsm.NextCounterBase(max(l.lastIndex, info.AppliedIndex, uint64(max(info.LastID, m.LastID()))), time.Now())
 	if err != nil {
 		return err
 	}
-	l.index = base
-	if _, err := m.InstallSnapshot(ctx, path, fsm.SnapshotMarker{Index: l.index, Term: l.term}); err != nil {
+	l.lastIndex = base
+	if _, err := m.InstallSnapshot(ctx, path, fsm.SnapshotMarker{Index: l.lastIndex, Term: l.currentTerm}); err != nil {
 		return err
 	}
-	r := &logRecord{Index: l.index, Term: l.term, Snapshot: filepath.Join(l.dir, fmt.Sprintf("snapshot-%d.db", l.index))}
-	if _, err := m.CopyDatabaseTo(ctx, r.Snapshot); err != nil {
+	r := &logRecord{Index: l.lastIndex, Term: l.currentTerm, SnapshotPath: filepath.Join(l.dir, fmt.Sprintf("snapshot-%d.db", l.lastIndex))}
+	if _, err := m.CopyDatabaseTo(ctx, r.SnapshotPath); err != nil {
 		return err
 	}
 	l.records = append(l.records, r)
@@ -173,7 +173,7 @@ func (l *recordedLog) setHash(index uint64, hash []byte) {
 	defer l.mu.Unlock()
 	for _, r := range slices.Backward(l.records) {
 		if r.Index == index {
-			r.hash = hash
+			r.leaderStateHash = hash
 			return
 		}
 	}
@@ -182,8 +182,8 @@ func (l *recordedLog) setHash(index uint64, hash []byte) {
 func (l *recordedLog) nextTerm() uint64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.term++
-	return l.term
+	l.currentTerm++
+	return l.currentTerm
 }
 
 func (l *recordedLog) coinFlip() bool {
@@ -200,22 +200,22 @@ type fakeConsensus struct {
 	cfg            cluster.Config
 	log            *recordedLog
 	proposer       *proposer.Proposer
-	onLeader       func(id string)
+	onLeaderChange func(id string)
 	startupChecked chan struct{}
 	// betweenTerms carries functions for Run to call between two terms.
 	betweenTerms chan func(next func())
-	term         atomic.Uint64 // zero while there is no leader
-	// truncated is set once an entry in flight was lost. Later entries of the term are lost too.
-	truncated atomic.Bool
+	leadingTerm  atomic.Uint64 // zero while there is no leader
+	// inflightEntryLost is set once an entry in flight was lost. Later entries of the term are lost too.
+	inflightEntryLost atomic.Bool
 }
 
 func newFakeConsensus(cfg cluster.Config, log *recordedLog) *fakeConsensus {
 	c := &fakeConsensus{cfg: cfg, log: log, startupChecked: make(chan struct{}), betweenTerms: make(chan func(func()))}
 	c.proposer = proposer.New(proposer.Config{
 		Version: cfg.Version, PrepareEntry: cfg.PrepareEntry,
-		ApplyToRaft:     func(data []byte) raft.ApplyFuture { return &commitFuture{c: c, data: data} },
+		ApplyToRaft:     func(data []byte) raft.ApplyFuture { return &commitFuture{consensus: c, data: data} },
 		OnCommit:        func() {},
-		Fail:            func(err error) { log.fail("proposer: %v", err) },
+		Fail:            func(err error) { log.failTest("proposer: %v", err) },
 		FitItemsInEntry: func(items []command.Item, _ int) (int, int) { return len(items), 0 },
 		MaxEntryItems:   4000, MaxEntryBytes: 1 << 20, MaxEntryTouchedRowBytes: 32 << 20,
 		MaxQueuedItems: 1 << 16, MaxQueuedBytes: 64 << 20,
@@ -225,20 +225,20 @@ func newFakeConsensus(cfg cluster.Config, log *recordedLog) *fakeConsensus {
 
 // commitFuture commits an entry when the proposer waits for it, which it does in log order.
 type commitFuture struct {
-	c       *fakeConsensus
-	data    []byte
-	results []command.Result
+	consensus *fakeConsensus
+	data      []byte
+	results   []command.Result
 }
 
 func (f *commitFuture) Index() uint64 { return 0 }
 func (f *commitFuture) Response() any { return f.results }
 
 func (f *commitFuture) Error() (err error) {
-	c := f.c
+	c := f.consensus
 	time.Sleep(commitLatency)
-	deposed := c.term.Load() == 0
-	if deposed && (c.truncated.Load() || c.log.coinFlip()) {
-		c.truncated.Store(true)
+	deposed := c.leadingTerm.Load() == 0
+	if deposed && (c.inflightEntryLost.Load() || c.log.coinFlip()) {
+		c.inflightEntryLost.Store(true)
 		return raft.ErrLeadershipLost
 	}
 	f.results, err = c.log.commit(c.cfg.Machine, f.data)
@@ -289,19 +289,19 @@ func (c *fakeConsensus) bootstrap() error {
 // lead starts the leader's services, and returns a function that stops them.
 func (c *fakeConsensus) lead(ctx context.Context, term uint64) (end func()) {
 	ctx, cancel := context.WithCancelCause(ctx)
-	c.truncated.Store(false)
-	c.term.Store(term)
+	c.inflightEntryLost.Store(false)
+	c.leadingTerm.Store(term)
 	c.proposer.StartAccepting()
-	c.onLeader(c.cfg.ID)
+	c.onLeaderChange(c.cfg.ID)
 	var leading sync.WaitGroup
 	leading.Go(func() {
 		if err := c.cfg.OnLeadership(ctx, term); err != nil && ctx.Err() == nil {
-			c.log.fail("lead term %d: %v", term, err)
+			c.log.failTest("lead term %d: %v", term, err)
 		}
 	})
 	return func() {
 		cancel(job.ErrNotLeader)
-		c.term.Store(0)
+		c.leadingTerm.Store(0)
 		c.proposer.StopAccepting(job.ErrNotLeader)
 		leading.Wait()
 		c.proposer.Drain(context.WithoutCancel(ctx))
@@ -313,7 +313,7 @@ func (c *fakeConsensus) failover(election time.Duration) {
 	done := make(chan struct{})
 	c.betweenTerms <- func(nextTerm func()) {
 		defer close(done)
-		c.onLeader("")
+		c.onLeaderChange("")
 		time.Sleep(election)
 		nextTerm()
 	}
@@ -355,7 +355,7 @@ func (c *fakeConsensus) Verify(ctx context.Context) (api.Verification, error) {
 		return api.Verification{}, err
 	}
 	if found := c.cfg.Machine.Anomalies(index); found.Count > 0 {
-		c.log.fail("verification found anomalies: %+v", found)
+		c.log.failTest("verification found anomalies: %+v", found)
 	}
 	c.log.setHash(index, hash)
 	return api.Verification{Index: index, Equal: true, Hashes: map[string]string{c.cfg.ID: hex.EncodeToString(hash)}}, nil
@@ -374,14 +374,14 @@ func (c *fakeConsensus) ReadIndex(context.Context) (uint64, error) {
 }
 
 func (c *fakeConsensus) ConfirmLeadership(_ context.Context, term uint64) error {
-	if c.term.Load() != term {
+	if c.leadingTerm.Load() != term {
 		return job.ErrNotLeader
 	}
 	return nil
 }
 
 func (c *fakeConsensus) Status() cluster.Status {
-	st := cluster.Status{ID: c.cfg.ID, ClusterID: c.cfg.Machine.ClusterID(), State: "candidate", Leader: c.Leader(), Term: c.term.Load()}
+	st := cluster.Status{ID: c.cfg.ID, ClusterID: c.cfg.Machine.ClusterID(), State: "candidate", Leader: c.Leader(), Term: c.leadingTerm.Load()}
 	if st.Leader != "" {
 		st.State = "leader"
 	}
@@ -397,13 +397,15 @@ func (c *fakeConsensus) Leader() string {
 	return ""
 }
 
-func (c *fakeConsensus) IsLeader() bool                                { return c.term.Load() != 0 }
-func (c *fakeConsensus) OnLeaderChange(f func(id string))              { c.onLeader = f }
+func (c *fakeConsensus) IsLeader() bool                                { return c.leadingTerm.Load() != 0 }
+func (c *fakeConsensus) OnLeaderChange(f func(id string))              { c.onLeaderChange = f }
 func (c *fakeConsensus) StartupChecked() <-chan struct{}               { return c.startupChecked }
 func (c *fakeConsensus) Members(context.Context) ([]api.Member, error) { return nil, nil }
-func (c *fakeConsensus) ReportCorruption(err error)                    { c.log.fail("the database is damaged: %v", err) }
-func (c *fakeConsensus) DiskLevel() disk.Level                         { return c.cfg.DiskLevel() }
-func (c *fakeConsensus) Close()                                        {}
+func (c *fakeConsensus) ReportCorruption(err error) {
+	c.log.failTest("the database is damaged: %v", err)
+}
+func (c *fakeConsensus) DiskLevel() disk.Level { return c.cfg.DiskLevel() }
+func (c *fakeConsensus) Close()                {}
 
 // describeRecord summarizes the commands of an entry and their results on the leader.
 func describeRecord(r *logRecord) string {

@@ -35,8 +35,8 @@ func (e *episode) startNode() {
 		Data: filepath.Join(e.dir, "node"), Memory: 8 << 30, BackupEvery: -1,
 		Log:      slog.New(failOnErrorHandler{e}),
 		OnRepair: func(description string) { e.failf("the scheduler's soft state was wrong: %s", description) },
-	}, seam.Overrides{HTTPListener: n.listener, SchedulerMaxGroupBytes: e.groupBytes, NewNode: func(cfg cluster.Config) seam.Node {
-		n.consensus, n.machine = newFakeConsensus(cfg, e.log), cfg.Machine.(*fsm.Machine)
+	}, seam.Overrides{HTTPListener: n.listener, SchedulerMaxGroupBytes: e.schedulerMaxGroupBytes, NewNode: func(cfg cluster.Config) seam.Node {
+		n.consensus, n.machine = newFakeConsensus(cfg, e.raftLog), cfg.Machine.(*fsm.Machine)
 		return n.consensus
 	}})
 	if err != nil {
@@ -50,7 +50,7 @@ func (e *episode) startNode() {
 		}
 	})
 	n.api, n.stop = api, func() { cancel(); running.Wait() }
-	e.node.Store(n)
+	e.currentNode.Store(n)
 	synctest.Wait()
 }
 

@@ -23,8 +23,8 @@ type replica struct {
 	cfg     fsm.Config
 	machine *fsm.Machine
 	log     []*logRecord
-	// next is the position in log of the next record to apply.
-	next int
+	// nextRecordIndex is the position in log of the next record to apply.
+	nextRecordIndex int
 }
 
 func newReplica(t *testing.T, name string, cfg fsm.Config, log []*logRecord) *replica {
@@ -85,7 +85,7 @@ func recomputeOutcomes(t *testing.T, log []*logRecord) {
 		entry, err := command.Decode(rec.Data)
 		r.must(err)
 		if slices.ContainsFunc(entry.Items, func(it command.Item) bool { return it.Command.Kind() == command.KindVerify }) {
-			rec.hash = r.hash(rec.Index)
+			rec.leaderStateHash = r.stateHashAt(rec.Index)
 		}
 	}
 }
@@ -107,7 +107,7 @@ func (r *replica) open() {
 
 func (r *replica) seekToApplied() {
 	applied, _ := r.machine.AppliedPosition()
-	r.next, _ = slices.BinarySearchFunc(r.log, applied+1, func(rec *logRecord, index uint64) int { return int(rec.Index) - int(index) })
+	r.nextRecordIndex, _ = slices.BinarySearchFunc(r.log, applied+1, func(rec *logRecord, index uint64) int { return int(rec.Index) - int(index) })
 }
 
 func (r *replica) close() { r.must(r.machine.Close()) }
@@ -120,7 +120,7 @@ func (r *replica) crash() {
 
 // installFrom replaces the database with a snapshot of a replica that is further ahead.
 func (r *replica) installFrom(source *replica) {
-	if source.next <= r.next {
+	if source.nextRecordIndex <= r.nextRecordIndex {
 		return
 	}
 	index, term := source.machine.AppliedPosition()
@@ -135,27 +135,27 @@ func (r *replica) installFrom(source *replica) {
 
 // applyUntil applies the records before position end, and compares the outcome with the leader's.
 func (r *replica) applyUntil(end int) {
-	for ; r.next < end; r.next++ {
-		rec := r.log[r.next]
+	for ; r.nextRecordIndex < end; r.nextRecordIndex++ {
+		rec := r.log[r.nextRecordIndex]
 		got := r.apply(rec)
 		if !reflect.DeepEqual(got.results, rec.results) {
 			r.t.Fatalf("entry %d returned\n%+v on the %s replica, but\n%+v on the leader\nentry: %s\n%s",
-				rec.Index, got.results, r.name, rec.results, describeRecord(rec), r.differences())
+				rec.Index, got.results, r.name, rec.results, describeRecord(rec), r.describeRowDifferences())
 		}
 		if got.changeDigest != rec.changeDigest {
 			r.t.Fatalf("entry %d produced different events or rows on the %s replica than on the leader\nentry: %s\n%s",
-				rec.Index, r.name, describeRecord(rec), r.differences())
+				rec.Index, r.name, describeRecord(rec), r.describeRowDifferences())
 		}
-		if rec.hash != nil && !bytes.Equal(r.hash(rec.Index), rec.hash) {
-			r.t.Fatalf("after entry %d the rows of the %s replica differ from the leader's\n%s", rec.Index, r.name, r.differences())
+		if rec.leaderStateHash != nil && !bytes.Equal(r.stateHashAt(rec.Index), rec.leaderStateHash) {
+			r.t.Fatalf("after entry %d the rows of the %s replica differ from the leader's\n%s", rec.Index, r.name, r.describeRowDifferences())
 		}
 	}
 }
 
 func (r *replica) apply(rec *logRecord) applyOutcome {
-	if rec.Snapshot != "" {
+	if rec.SnapshotPath != "" {
 		path := filepath.Join(r.cfg.Dir, "received.db")
-		r.must(copyFile(rec.Snapshot, path))
+		r.must(copyFile(rec.SnapshotPath, path))
 		_, err := r.machine.InstallSnapshot(r.t.Context(), path, fsm.SnapshotMarker{})
 		r.must(err)
 		return applyOutcome{}
@@ -167,7 +167,7 @@ func (r *replica) apply(rec *logRecord) applyOutcome {
 	return out
 }
 
-func (r *replica) hash(index uint64) []byte {
+func (r *replica) stateHashAt(index uint64) []byte {
 	hash, err := r.machine.WaitForStateHash(r.t.Context(), index)
 	if err != nil {
 		r.t.Fatalf("verify the %s replica after entry %d: %v", r.name, index, err)
@@ -175,16 +175,16 @@ func (r *replica) hash(index uint64) []byte {
 	return hash
 }
 
-// differences helps to diagnose a divergence. It lists the first jobs, runs and batches whose
+// describeRowDifferences helps to diagnose a divergence. It lists the first jobs, runs and batches whose
 // encoding differs from that on a replica that applied the same entries without interruption.
-func (r *replica) differences() string {
+func (r *replica) describeRowDifferences() string {
 	reference := newReplica(r.t, "reference", fsm.Config{}, r.log)
 	defer reference.close()
 	var ids []job.ID
-	for _, rec := range r.log[:r.next+1] {
+	for _, rec := range r.log[:r.nextRecordIndex+1] {
 		before := reference.machine.LastID()
 		reference.apply(rec)
-		for id := before + 1; rec.Snapshot == "" && id <= reference.machine.LastID(); id++ { // a restore skips IDs
+		for id := before + 1; rec.SnapshotPath == "" && id <= reference.machine.LastID(); id++ { // a restore skips IDs
 			ids = append(ids, id)
 		}
 	}

@@ -348,23 +348,25 @@ var faultOperations = []weightedGenerator{
 	{50, func(g *opBuilder) {
 		g.sleep(pick(g, time.Millisecond, 30*time.Millisecond, 500*time.Millisecond, 2*time.Second))
 	}},
-	{3, func(g *opBuilder) { g.add(operation{Do: doFailover, For: pick(g, 0, 0, time.Second, 20*time.Second)}) }},
+	{3, func(g *opBuilder) {
+		g.add(operation{MethodOrAction: doFailover, Duration: pick(g, 0, 0, time.Second, 20*time.Second)})
+	}},
 	{1, func(g *opBuilder) {
 		if g.chance(75) {
-			g.add(operation{Do: doRestart, For: pick(g, 0, 3*time.Second)})
+			g.add(operation{MethodOrAction: doRestart, Duration: pick(g, 0, 3*time.Second)})
 			return
 		}
-		g.add(operation{Do: doOutage, For: pick(g, time.Minute, 2*time.Hour, 8*24*time.Hour)})
+		g.add(operation{MethodOrAction: doOutage, Duration: pick(g, time.Minute, 2*time.Hour, 8*24*time.Hour)})
 		g.startAgents()
 	}},
 	{3, func(g *opBuilder) {
-		g.add(operation{Do: pick(g, doStopAgent, doKillAgent, doDisconnect), Agent: g.randomAgent()})
+		g.add(operation{MethodOrAction: pick(g, doStopAgent, doKillAgent, doDisconnect), Agent: g.randomAgent()})
 	}},
-	{12, func(g *opBuilder) { g.add(operation{Do: doStartAgent, Agent: g.randomAgent()}) }},
+	{12, func(g *opBuilder) { g.add(operation{MethodOrAction: doStartAgent, Agent: g.randomAgent()}) }},
 }
 
 func (b *opBuilder) startAgents() {
 	for _, name := range agentNames {
-		b.add(operation{Do: doStartAgent, Agent: name})
+		b.add(operation{MethodOrAction: doStartAgent, Agent: name})
 	}
 }

@@ -73,7 +73,7 @@ var scenarios = []weightedGenerator{
 	}},
 	{1, func(g *opBuilder) { // a triggered run and a signalled run
 		trigger := jsonObject{"name": "spare", "event": jsonObject{"type": "limit.set"}}
-		g.put("/v1/workflows/spare", withFields(g.definition("spare", jsonObject{"wait": jsonObject{"signal": "go", "timeout": "2s"}}), jsonObject{"triggers": []jsonObject{trigger}}))
+		g.put("/v1/workflows/spare", withFields(g.stampedWorkflow("spare", jsonObject{"wait": jsonObject{"signal": "go", "timeout": "2s"}}), jsonObject{"triggers": []jsonObject{trigger}}))
 		g.put("/v1/limits/trigger", jsonObject{"concurrency": 1})
 		g.post("/v1/workflows/spare/runs", nil)
 		g.post("/v1/runs/@run:0/signals/go", jsonObject{})
@@ -83,7 +83,7 @@ var scenarios = []weightedGenerator{
 		g.delete("/v1/workflows/spare")
 	}},
 	{1, func(g *opBuilder) { // a workflow that starts itself until its chain reaches the limit
-		g.put("/v1/workflows/endless", g.definition("endless", jsonObject{"workflow": "endless", "wait": false}))
+		g.put("/v1/workflows/endless", g.stampedWorkflow("endless", jsonObject{"workflow": "endless", "wait": false}))
 		g.post("/v1/workflows/endless/runs", nil)
 	}},
 	{1, func(g *opBuilder) { // an agent and its twin
@@ -95,7 +95,7 @@ var scenarios = []weightedGenerator{
 		g.sleep(5 * time.Second)
 		g.delete(path + "/twin")
 		g.delete(path)
-		g.add(operation{Do: doStartAgent, Agent: jsonAgent})
+		g.add(operation{MethodOrAction: doStartAgent, Agent: jsonAgent})
 	}},
 	{1, func(g *opBuilder) { // a namespace
 		g.put("/v1/namespaces/spare", nil)
@@ -118,7 +118,7 @@ var scenarios = []weightedGenerator{
 		g.post("/v1/jobs", jsonObject{"type": "work", "placement": "sticky spare", "rate": []jsonObject{{"key": "spare", "n": 1, "per": "1s"}}})
 		g.patch("/v1/settings", jsonObject{"lease": "10s"})
 		g.sleep(time.Minute)
-		g.add(operation{Do: doOutage, For: 8 * 24 * time.Hour})
+		g.add(operation{MethodOrAction: doOutage, Duration: 8 * 24 * time.Hour})
 		g.startAgents()
 		g.sleep(70 * time.Second)
 	}},

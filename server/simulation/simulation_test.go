@@ -60,7 +60,7 @@ func TestEveryCommandKind(t *testing.T) {
 	if t.Failed() {
 		return
 	}
-	applied := appliedKinds(t, c.log)
+	applied := appliedKinds(t, c.logRecords)
 	for _, k := range command.Kinds() {
 		if !applied[k] {
 			t.Errorf("no generator produced a successful %s command; add a scenario for it to scenarios_test.go", k)
@@ -80,7 +80,7 @@ func TestGenerateIsDeterministic(t *testing.T) {
 // differ from the original run, so use -count for failures that depend on timing.
 func TestReplayOperations(t *testing.T) {
 	c := savedCase(t)
-	c.log = nil
+	c.logRecords = nil
 	simulate(t, c)
 }
 
@@ -88,8 +88,8 @@ func TestReplayOperations(t *testing.T) {
 func TestReplayLog(t *testing.T) {
 	c := savedCase(t)
 	synctest.Test(t, func(t *testing.T) {
-		recomputeOutcomes(t, c.log)
-		checkReplicas(t, c.seed, c.log)
+		recomputeOutcomes(t, c.logRecords)
+		checkReplicas(t, c.seed, c.logRecords)
 	})
 }
 
@@ -113,13 +113,13 @@ func simulate(t *testing.T, c *testCase) {
 	synctest.Test(t, func(t *testing.T) {
 		e := newEpisode(t, dir, c.seed)
 		defer func() {
-			if c.log = e.log.records; t.Failed() {
+			if c.logRecords = e.raftLog.records; t.Failed() {
 				c.saveAndPrintReplay(t)
 			}
 		}()
 		e.run(c.ops)
 		if !t.Failed() {
-			checkReplicas(t, c.seed, e.log.records)
+			checkReplicas(t, c.seed, e.raftLog.records)
 		}
 	})
 }

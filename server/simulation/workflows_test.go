@@ -11,9 +11,9 @@ var workflowNames = []string{"w1", "w2", "w3"}
 
 func (b *opBuilder) randomWorkflowName() string { return b.pickName(workflowNames...) }
 
-// definition returns a workflow whose first step outputs a value that identifies the definition;
+// stampedWorkflow returns a workflow whose first step outputs a value that identifies the definition;
 // see episode.checkRuns.
-func (b *opBuilder) definition(name string, steps ...any) jsonObject {
+func (b *opBuilder) stampedWorkflow(name string, steps ...any) jsonObject {
 	return jsonObject{
 		"workflow": name,
 		"input":    jsonObject{"key": jsonObject{"type": "string", "default": "k"}, "items": jsonObject{"type": "array", "default": []any{1, 2}}},
@@ -27,7 +27,7 @@ func (b *opBuilder) randomRunInput() jsonObject {
 
 func (b *opBuilder) randomDefinition(name string) jsonObject {
 	callees := workflowNames[slices.Index(workflowNames, name)+1:]
-	return withFields(b.definition(name, b.randomSteps(callees, 0)...), b.randomFields(20,
+	return withFields(b.stampedWorkflow(name, b.randomSteps(callees, 0)...), b.randomFields(20,
 		"timeout", pick(b, "3s", "20s"), "retention", "1s", "output", b.randomJSONValue(1000),
 		"on_failure", pick(b, "continue", "compensate", "compensate"),
 		"finally", b.finallySteps(callees, 0),

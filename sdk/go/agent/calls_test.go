@@ -33,9 +33,9 @@ func TestCallAfterReconnect(t *testing.T) {
 		synctest.Wait()
 		free <- "the first" // the older handler waits at the channel for longer
 		synctest.Wait()
-		expect(t, "messages of a call that nobody waits for", len(l.takeMessages()), 0)
+		expectEqual(t, "messages of a call that nobody waits for", len(l.takeMessages()), 0)
 		free <- "the second"
-		expectAll(t, "messages of the other", l.messageKinds(), "chunk", "chunk", "reply")
+		expectSliceEqual(t, "messages of the other", l.takeMessageKinds(), "chunk", "chunk", "reply")
 	})
 }
 
@@ -48,12 +48,12 @@ func TestCallWhileDraining(t *testing.T) {
 				l := n.acceptAndWelcome()
 				l.send(wire.Message{Call: &wire.Call{Call: 1, Type: "hold"}})
 				synctest.Wait()
-				n.stop()
-				expectAll(t, "messages", l.messageKinds(), "drain")
+				n.requestDrain()
+				expectSliceEqual(t, "messages", l.takeMessageKinds(), "drain")
 				if finishes {
-					h.release <- nil
+					h.releaseWithErr <- nil
 				}
-				expect(t, "Run", n.waitForRun(), nil)
+				expectEqual(t, "Run", n.waitForRun(), nil)
 				last := l.takeMessages()
 				if len(last) != 2 || last[0].Reply == nil || (last[0].Reply.Outcome == "completed") != finishes || last[1].Bye == nil {
 					t.Errorf("last words: %+v", last)

@@ -9,7 +9,7 @@ func TestLeaseClock(t *testing.T) {
 	var slept time.Duration
 	asked := 0
 	c := newLeaseClock(func() time.Duration { asked++; return time.Hour + slept })
-	expect(t, "asked by New", asked, 1)
+	expectEqual(t, "asked by New", asked, 1)
 	for _, tt := range []struct {
 		name            string
 		wall, monotonic time.Duration
@@ -28,8 +28,8 @@ func TestLeaseClock(t *testing.T) {
 	} {
 		slept = tt.slept
 		before := asked
-		expect(t, tt.name, c.suspendedTime(tt.wall, tt.monotonic), tt.want)
-		expect(t, tt.name+": asked", asked > before, tt.asked)
+		expectEqual(t, tt.name, c.suspendedTime(tt.wall, tt.monotonic), tt.want)
+		expectEqual(t, tt.name+": asked", asked > before, tt.asked)
 	}
 	if d := time.Until(newLeaseClock(totalSuspendedTime).now()); d > time.Second || d < -time.Second {
 		t.Errorf("a new clock differs by %s", d)

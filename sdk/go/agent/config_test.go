@@ -16,9 +16,9 @@ func TestNew(t *testing.T) {
 			t.Fatal(err)
 		}
 		b, _ := New(Config{Addrs: []string{"http://x"}})
-		expectAll(t, "addresses", a.cfg.Addrs, "http://localhost:7700")
-		expectAll(t, "queues", a.cfg.Queues, "default")
-		expect(t, "drain", a.cfg.DrainTimeout, defaultDrainTimeout)
+		expectSliceEqual(t, "addresses", a.cfg.Addrs, "http://localhost:7700")
+		expectSliceEqual(t, "queues", a.cfg.Queues, "default")
+		expectEqual(t, "drain", a.cfg.DrainTimeout, defaultDrainTimeout)
 		if a.cfg.Slots < 1 || a.ID() == b.ID() || !strings.HasPrefix(a.ID(), a.cfg.Name+"-") || job.ValidateName(a.ID()) != "" {
 			t.Errorf("slots %d, ids %s and %s", a.cfg.Slots, a.ID(), b.ID())
 		}
@@ -84,10 +84,10 @@ func TestErrorWrappers(t *testing.T) {
 	if len(f.Kind) > maxErrorKindBytes || len(f.Message) > maxErrorMessageBytes || !strings.HasPrefix(f.Message, "m\uFFFDx") {
 		t.Errorf("kind of %d bytes, message of %d bytes: %.20q", len(f.Kind), len(f.Message), f.Message)
 	}
-	expect(t, "permanent", f.Permanent, true)
-	expect(t, "delay", f.RetryAfter, 1)
-	expect(t, "an empty error", toWireFailure(&Error{}).Message, "failed")
-	expect(t, "only a cause", toWireFailure(&Error{Err: context.Canceled}).Message, "context canceled")
+	expectEqual(t, "permanent", f.Permanent, true)
+	expectEqual(t, "delay", f.RetryAfter, 1)
+	expectEqual(t, "an empty error", toWireFailure(&Error{}).Message, "failed")
+	expectEqual(t, "only a cause", toWireFailure(&Error{Err: context.Canceled}).Message, "context canceled")
 }
 
 func TestSanitizeName(t *testing.T) {

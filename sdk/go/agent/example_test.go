@@ -24,7 +24,7 @@ type (
 )
 
 func Example() {
-	node := exampleNode("email.send", `{"To":"ann@example.com","Subject":"Hello"}`)
+	node := startFakeNodeWithJob("email.send", `{"To":"ann@example.com","Subject":"Hello"}`)
 	defer node.Close()
 
 	a, err := agent.New(agent.Config{
@@ -71,7 +71,7 @@ func logOutcome(next agent.HandlerFunc) agent.HandlerFunc {
 // Middleware is around every handler, the first one outermost. This one goes on with the trace in which
 // the job was submitted; with OpenTelemetry it would begin a span with the same header.
 func ExampleAgent_Use() {
-	node := exampleNode("email.send", `{"To":"ann@example.com"}`)
+	node := startFakeNodeWithJob("email.send", `{"To":"ann@example.com"}`)
 	defer node.Close()
 	a, err := agent.New(agent.Config{Addrs: []string{node.URL}, Log: slog.New(slog.DiscardHandler)})
 	if err != nil {
@@ -111,7 +111,7 @@ func ExampleError() {
 }
 
 // startFakeNodeWithJob stands for a cluster in which one job waits.
-func exampleNode(typ, payload string) *httptest.Server {
+func startFakeNodeWithJob(typ, payload string) *httptest.Server {
 	return httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		ws, err := websocket.Accept(w, r, &websocket.AcceptOptions{Subprotocols: wire.Subprotocols()})
 		if err != nil {

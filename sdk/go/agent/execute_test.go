@@ -68,7 +68,7 @@ func TestAttempt(t *testing.T) {
 			mods:    []func(*wire.Dispatch){func(d *wire.Dispatch) { d.PayloadBytes = []byte{0, 255} }},
 			outcome: "completed",
 			check: func(t *testing.T, r *wire.Result) {
-				expect(t, "bytes", string(r.ResultBytes), "\x00\xff")
+				expectEqual(t, "bytes", string(r.ResultBytes), "\x00\xff")
 			},
 		},
 		{
@@ -104,9 +104,9 @@ func TestAttempt(t *testing.T) {
 			},
 			outcome: "failed", kind: "exit", message: "run: went wrong",
 			check: func(t *testing.T, r *wire.Result) {
-				expect(t, "exit code", *r.Error.ExitCode, 3)
-				expect(t, "delay", r.Error.RetryAfter, 2)
-				expect(t, "permanent", r.Error.Permanent, false)
+				expectEqual(t, "exit code", *r.Error.ExitCode, 3)
+				expectEqual(t, "delay", r.Error.RetryAfter, 2)
+				expectEqual(t, "permanent", r.Error.Permanent, false)
 			},
 		},
 		{
@@ -117,7 +117,7 @@ func TestAttempt(t *testing.T) {
 				})
 			},
 			outcome: "snoozed", kind: "snoozed", message: "not there yet: put off for 1.5ms",
-			check: func(t *testing.T, r *wire.Result) { expect(t, "wait", r.Snooze, 2) },
+			check: func(t *testing.T, r *wire.Result) { expectEqual(t, "wait", r.Snooze, 2) },
 		},
 		{
 			name: "a job that is put off for good has failed",
@@ -220,19 +220,19 @@ func TestAttempt(t *testing.T) {
 				for id := job.ID(1); id <= 2; id++ {
 					l.send(dispatchMessage(id, 10, "t", tt.mods...))
 					time.Sleep(2500 * time.Millisecond)
-					r := l.result()
+					r := l.takeOnlyResult()
 					l.send(wire.Message{ResultAck: &wire.ResultAck{Job: id, Fence: 10, Accepted: true}})
-					expect(t, "job", r.Job, id)
-					expect(t, "fence", r.Fence, 10)
+					expectEqual(t, "job", r.Job, id)
+					expectEqual(t, "fence", r.Fence, 10)
 					if r.Error != nil {
 						t.Logf("failure: %s: %s", r.Error.Kind, r.Error.Message)
-						expect(t, "kind", r.Error.Kind, tt.kind)
+						expectEqual(t, "kind", r.Error.Kind, tt.kind)
 						if !strings.Contains(r.Error.Message, tt.message) {
 							t.Errorf("message: got %q, want %q in it", r.Error.Message, tt.message)
 						}
 					}
-					expect(t, "outcome", r.Outcome, tt.outcome)
-					expect(t, "result", string(r.Result), tt.result)
+					expectEqual(t, "outcome", r.Outcome, tt.outcome)
+					expectEqual(t, "result", string(r.Result), tt.result)
 					if tt.check != nil {
 						tt.check(t, r)
 					}
@@ -244,7 +244,7 @@ func TestAttempt(t *testing.T) {
 
 func assertPermanent(t *testing.T, r *wire.Result) {
 	t.Helper()
-	expect(t, "permanent", r.Error.Permanent, true)
+	expectEqual(t, "permanent", r.Error.Permanent, true)
 }
 
 type panickingMarshaler struct{}
@@ -258,12 +258,12 @@ func TestDispatch(t *testing.T) {
 			n := startAgent(t, Config{Slots: 2}, func(a *Agent) { Handle(a, "hold", h.run) })
 			l := n.acceptAndWelcome()
 			l.send(dispatchMessage(5, 1, "hold"), dispatchMessage(3, 2, "hold"), dispatchMessage(4, 3, "hold"), dispatchMessage(1, 4, "hold"))
-			expectAll(t, "messages", l.messageKinds(), "ack", "ack", "ack", "ack")
-			expect(t, "running", len(h.startedJobs()), 2)
-			h.release <- nil
-			expectAll(t, "next", h.startedJobs(), 4)
-			h.release <- nil
-			expectAll(t, "next", h.startedJobs(), 1)
+			expectSliceEqual(t, "messages", l.takeMessageKinds(), "ack", "ack", "ack", "ack")
+			expectEqual(t, "running", len(h.takeStartedJobIDs()), 2)
+			h.releaseWithErr <- nil
+			expectSliceEqual(t, "next", h.takeStartedJobIDs(), 4)
+			h.releaseWithErr <- nil
+			expectSliceEqual(t, "next", h.takeStartedJobIDs(), 1)
 		})
 	})
 	t.Run("a dispatch that comes twice runs once and is acknowledged twice", func(t *testing.T) {
@@ -272,16 +272,16 @@ func TestDispatch(t *testing.T) {
 			n := startAgent(t, Config{Slots: 4}, func(a *Agent) { Handle(a, "hold", h.run) })
 			l := n.acceptAndWelcome()
 			l.send(dispatchMessage(1, 7, "hold"), dispatchMessage(1, 7, "hold"))
-			expectAll(t, "messages", l.messageKinds(), "ack", "ack")
-			expectAll(t, "begun", h.startedJobs(), 1)
-			h.release <- nil
-			expectAll(t, "messages", l.messageKinds(), "result")
+			expectSliceEqual(t, "messages", l.takeMessageKinds(), "ack", "ack")
+			expectSliceEqual(t, "begun", h.takeStartedJobIDs(), 1)
+			h.releaseWithErr <- nil
+			expectSliceEqual(t, "messages", l.takeMessageKinds(), "result")
 			l.send(dispatchMessage(1, 7, "hold"))
-			expectAll(t, "before the result is acknowledged", l.messageKinds(), "ack")
+			expectSliceEqual(t, "before the result is acknowledged", l.takeMessageKinds(), "ack")
 			l.send(wire.Message{ResultAck: &wire.ResultAck{Job: 1, Fence: 7, Accepted: true}})
 			l.send(dispatchMessage(1, 7, "hold"))
-			expectAll(t, "after it", l.messageKinds(), "ack")
-			expect(t, "begun again", len(h.startedJobs()), 0)
+			expectSliceEqual(t, "after it", l.takeMessageKinds(), "ack")
+			expectEqual(t, "begun again", len(h.takeStartedJobIDs()), 0)
 		})
 	})
 	t.Run("an unknown type is handed back with the reason", func(t *testing.T) {
@@ -302,16 +302,16 @@ func TestDispatch(t *testing.T) {
 			n := startAgent(t, Config{Slots: 4}, func(a *Agent) { Handle(a, "hold", h.run) })
 			l := n.acceptAndWelcome()
 			l.send(dispatchMessage(1, 7, "hold"))
-			expectAll(t, "begun", h.startedJobs(), 1)
+			expectSliceEqual(t, "begun", h.takeStartedJobIDs(), 1)
 			l.send(dispatchMessage(1, 8, "hold"), dispatchMessage(1, 9, "hold"), dispatchMessage(1, 6, "hold"))
-			expect(t, "begun beside the older one", len(h.startedJobs()), 0)
-			expectAll(t, "messages", l.messageKinds(), "ack", "ack", "ack")
-			h.release <- nil
-			expectAll(t, "begun after it", h.startedJobs(), 1)
-			expect(t, "messages of the older one", len(l.takeMessages()), 0)
-			h.release <- nil
-			expect(t, "fence", l.result().Fence, 9)
-			expect(t, "begun in the end", len(h.startedJobs()), 0)
+			expectEqual(t, "begun beside the older one", len(h.takeStartedJobIDs()), 0)
+			expectSliceEqual(t, "messages", l.takeMessageKinds(), "ack", "ack", "ack")
+			h.releaseWithErr <- nil
+			expectSliceEqual(t, "begun after it", h.takeStartedJobIDs(), 1)
+			expectEqual(t, "messages of the older one", len(l.takeMessages()), 0)
+			h.releaseWithErr <- nil
+			expectEqual(t, "fence", l.takeOnlyResult().Fence, 9)
+			expectEqual(t, "begun in the end", len(h.takeStartedJobIDs()), 0)
 		})
 	})
 	t.Run("a start is told after a second, and never of short work", func(t *testing.T) {
@@ -321,8 +321,8 @@ func TestDispatch(t *testing.T) {
 			l := n.acceptAndWelcome()
 			l.send(dispatchMessage(1, 7, "hold"))
 			time.Sleep(900 * time.Millisecond)
-			h.release <- nil
-			expectAll(t, "short work", l.messageKinds(), "ack", "result")
+			h.releaseWithErr <- nil
+			expectSliceEqual(t, "short work", l.takeMessageKinds(), "ack", "result")
 			l.send(wire.Message{ResultAck: &wire.ResultAck{Job: 1, Fence: 7, Accepted: true}})
 			l.send(dispatchMessage(2, 8, "hold"))
 			time.Sleep(1500 * time.Millisecond)
@@ -331,7 +331,7 @@ func TestDispatch(t *testing.T) {
 				t.Fatalf("got %+v", msgs)
 			}
 			time.Sleep(10 * time.Second)
-			expect(t, "told again", len(l.takeMessages()), 0)
+			expectEqual(t, "told again", len(l.takeMessages()), 0)
 		})
 	})
 }
@@ -342,8 +342,8 @@ func TestCancel(t *testing.T) {
 		n := startAgent(t, Config{Slots: 1}, func(a *Agent) { Handle(a, "hold", h.run) })
 		l := n.acceptAndWelcome()
 		l.send(dispatchMessage(1, 7, "hold"), dispatchMessage(2, 8, "hold"))
-		expectAll(t, "begun", h.startedJobs(), 1)
-		expectAll(t, "messages", l.messageKinds(), "ack", "ack")
+		expectSliceEqual(t, "begun", h.takeStartedJobIDs(), 1)
+		expectSliceEqual(t, "messages", l.takeMessageKinds(), "ack", "ack")
 		return h, l
 	}
 	cancel := func(id job.ID, fence job.Fence, drop bool) wire.Message {
@@ -353,38 +353,38 @@ func TestCancel(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			h, l := setup(t)
 			l.send(cancel(1, 7, false))
-			expectCause(t, h, ErrCancelled)
-			r := l.result()
-			expect(t, "outcome", r.Outcome, "cancelled")
-			expect(t, "message", r.Error.Message, "the job was cancelled: not needed")
-			expectAll(t, "next", h.startedJobs(), 2)
+			expectStopCause(t, h, ErrCancelled)
+			r := l.takeOnlyResult()
+			expectEqual(t, "outcome", r.Outcome, "cancelled")
+			expectEqual(t, "message", r.Error.Message, "the job was cancelled: not needed")
+			expectSliceEqual(t, "next", h.takeStartedJobIDs(), 2)
 		})
 	})
 	t.Run("waiting work is reported as cancelled and never begins", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			h, l := setup(t)
 			l.send(cancel(2, 8, false))
-			expect(t, "outcome", l.result().Outcome, "cancelled")
-			h.release <- nil
-			expect(t, "begun", len(h.startedJobs()), 0)
+			expectEqual(t, "outcome", l.takeOnlyResult().Outcome, "cancelled")
+			h.releaseWithErr <- nil
+			expectEqual(t, "begun", len(h.takeStartedJobIDs()), 0)
 		})
 	})
 	t.Run("dropped work is stopped and nothing is reported", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			h, l := setup(t)
 			l.send(cancel(2, 8, true), cancel(1, 7, true))
-			expectCause(t, h, ErrDropped)
-			expect(t, "messages", len(l.takeMessages()), 0)
-			expect(t, "begun", len(h.startedJobs()), 0)
+			expectStopCause(t, h, ErrDropped)
+			expectEqual(t, "messages", len(l.takeMessages()), 0)
+			expectEqual(t, "begun", len(h.takeStartedJobIDs()), 0)
 			time.Sleep(testHeartbeat)
-			expect(t, "held", len(l.lastHeartbeat().Held), 0)
+			expectEqual(t, "held", len(l.lastHeartbeat().Held), 0)
 		})
 	})
 	t.Run("an old fence cancels nothing", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			_, l := setup(t)
 			l.send(cancel(1, 6, false), cancel(99, 7, false))
-			expect(t, "messages", len(l.takeMessages()), 0)
+			expectEqual(t, "messages", len(l.takeMessages()), 0)
 		})
 	})
 }
@@ -408,7 +408,7 @@ func TestMiddleware(t *testing.T) {
 		})
 		l := n.acceptAndWelcome()
 		l.send(dispatchMessage(1, 7, "t"))
-		expect(t, "result", string(l.result().Result), `"outer(inner(1))"`)
-		expectAll(t, "trace", trace, "outer before t", "inner before t", "inner after", "outer after")
+		expectEqual(t, "result", string(l.takeOnlyResult().Result), `"outer(inner(1))"`)
+		expectSliceEqual(t, "trace", trace, "outer before t", "inner before t", "inner after", "outer after")
 	})
 }

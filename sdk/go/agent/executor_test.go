@@ -182,6 +182,6 @@ func TestOutbox(t *testing.T) {
 			t.Errorf("%d results, %d handed back of %d", len(done), rejected, given)
 		}
 		synctest.Wait()
-		expect(t, "outbox in the end", n.agent.executor.outbox.retainedBytes, 0)
+		expectEqual(t, "outbox in the end", n.agent.executor.outbox.retainedBytes, 0)
 	})
 }

@@ -27,30 +27,30 @@ const (
 type fakeNode struct {
 	t     *testing.T
 	agent *Agent
-	// conns gets each connection that an agent makes.
-	conns chan *fakeConn
-	mu    sync.Mutex
+	// dialedConns gets each connection that an agent makes.
+	dialedConns chan *fakeConn
+	mu          sync.Mutex
 	// dialErr, if set, is returned for every connection attempt. dialTimes records the attempts.
 	dialErr   error
 	dialTimes []time.Time
 	// runResult gets what Run returned.
-	runResult chan error
-	stop      context.CancelFunc
+	runResult    chan error
+	requestDrain context.CancelFunc
 }
 
 // fakeConn is the node's end of one connection. It implements frameConn for the agent.
 type fakeConn struct {
-	t                *testing.T
-	addr             string
-	toAgent          chan []byte
-	closed           chan struct{}
-	once             sync.Once
-	mu               sync.Mutex
-	received         []wire.Message
-	ignoreHeartbeats bool // don't answer heartbeats
-	heartbeats       []wire.Heartbeat
-	frames           int
-	closedGracefully bool
+	t                  *testing.T
+	addr               string
+	toAgent            chan []byte
+	closed             chan struct{}
+	closeOnce          sync.Once
+	mu                 sync.Mutex
+	receivedMessages   []wire.Message
+	ignoreHeartbeats   bool // don't answer heartbeats
+	receivedHeartbeats []wire.Heartbeat
+	receivedFrameCount int
+	closedGracefully   bool
 }
 
 func (c *fakeConn) read() ([]byte, error) {
@@ -75,23 +75,23 @@ func (c *fakeConn) write(frame []byte) error {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.frames++
+	c.receivedFrameCount++
 	for _, m := range msgs {
 		if m.Heartbeat != nil {
-			c.heartbeats = append(c.heartbeats, *m.Heartbeat)
+			c.receivedHeartbeats = append(c.receivedHeartbeats, *m.Heartbeat)
 			if !c.ignoreHeartbeats {
 				c.sendLocked(wire.Message{Beat: &wire.Beat{Seq: m.Heartbeat.Seq}})
 			}
 			continue
 		}
-		c.received = append(c.received, m)
+		c.receivedMessages = append(c.receivedMessages, m)
 	}
 	return nil
 }
 
 func (c *fakeConn) format() wire.Format { return wire.Msgpack }
 func (c *fakeConn) closeGracefully()    { c.closedGracefully = true; c.closeNow() }
-func (c *fakeConn) closeNow()           { c.once.Do(func() { close(c.closed) }) }
+func (c *fakeConn) closeNow()           { c.closeOnce.Do(func() { close(c.closed) }) }
 
 // send gives the agent messages in one frame.
 func (c *fakeConn) send(msgs ...wire.Message) {
@@ -118,13 +118,13 @@ func (c *fakeConn) takeMessages() []wire.Message {
 	synctest.Wait()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	msgs := c.received
-	c.received = nil
+	msgs := c.receivedMessages
+	c.receivedMessages = nil
 	return msgs
 }
 
 // takeMessageKinds is like takeMessages, but returns only the kinds.
-func (c *fakeConn) messageKinds() []string {
+func (c *fakeConn) takeMessageKinds() []string {
 	var kinds []string
 	for _, m := range c.takeMessages() {
 		kinds = append(kinds, m.Kind().String())
@@ -138,10 +138,10 @@ func (c *fakeConn) lastHeartbeat() wire.Heartbeat {
 	synctest.Wait()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if len(c.heartbeats) == 0 {
+	if len(c.receivedHeartbeats) == 0 {
 		c.t.Fatal("no heartbeat came")
 	}
-	return c.heartbeats[len(c.heartbeats)-1]
+	return c.receivedHeartbeats[len(c.receivedHeartbeats)-1]
 }
 
 func (c *fakeConn) setIgnoreHeartbeats(ignore bool) {
@@ -150,8 +150,8 @@ func (c *fakeConn) setIgnoreHeartbeats(ignore bool) {
 	c.ignoreHeartbeats = ignore
 }
 
-// result waits for quiet and returns the only result that came, without the acks.
-func (c *fakeConn) result() *wire.Result {
+// takeOnlyResult waits for quiet and returns the only result that came, without the acks.
+func (c *fakeConn) takeOnlyResult() *wire.Result {
 	c.t.Helper()
 	var found *wire.Result
 	for _, m := range c.takeMessages() {
@@ -192,10 +192,10 @@ func startAgent(t *testing.T, cfg Config, begin func(*Agent)) *fakeNode {
 		t.Fatal(err)
 	}
 	begin(a)
-	n := &fakeNode{t: t, agent: a, conns: make(chan *fakeConn, 100), runResult: make(chan error, 1)}
+	n := &fakeNode{t: t, agent: a, dialedConns: make(chan *fakeConn, 100), runResult: make(chan error, 1)}
 	a.dial, a.isLeaderless = n.dial, func(context.Context) bool { return false }
 	ctx, cancel := context.WithCancel(t.Context())
-	n.stop = cancel
+	n.requestDrain = cancel
 	go func() { n.runResult <- a.Run(ctx) }()
 	t.Cleanup(func() {
 		if err := a.Close(); err != nil {
@@ -213,7 +213,7 @@ func (n *fakeNode) dial(_ context.Context, addr string) (frameConn, error) {
 		return nil, n.dialErr
 	}
 	l := &fakeConn{t: n.t, addr: addr, toAgent: make(chan []byte, 10_000), closed: make(chan struct{})}
-	n.conns <- l
+	n.dialedConns <- l
 	return l, nil
 }
 
@@ -234,7 +234,7 @@ func (n *fakeNode) recordedDialTimes() []time.Time {
 // nextConn waits for a connection and returns it with its hello.
 func (n *fakeNode) nextConn() (*fakeConn, *wire.Hello) {
 	n.t.Helper()
-	l := <-n.conns
+	l := <-n.dialedConns
 	msgs := l.takeMessages()
 	if len(msgs) != 1 || msgs[0].Hello == nil {
 		n.t.Fatalf("the first frame is %+v", msgs)
@@ -278,8 +278,8 @@ func withPayload(json string) func(*wire.Dispatch) {
 
 // blockingHandler is a handler that runs until the test lets it go or its context ends.
 type blockingHandler struct {
-	started chan *Job[job.JSON]
-	release chan error
+	startedJobCh   chan *Job[job.JSON]
+	releaseWithErr chan error
 	// stopCauses gets the cause of the context's end.
 	stopCauses chan error
 	// ignoreCancel doesn't look at the context.
@@ -287,17 +287,17 @@ type blockingHandler struct {
 }
 
 func newBlockingHandler() *blockingHandler {
-	return &blockingHandler{started: make(chan *Job[job.JSON], 100), release: make(chan error), stopCauses: make(chan error, 100)}
+	return &blockingHandler{startedJobCh: make(chan *Job[job.JSON], 100), releaseWithErr: make(chan error), stopCauses: make(chan error, 100)}
 }
 
 func (h *blockingHandler) run(ctx context.Context, j *Job[job.JSON]) (string, error) {
-	h.started <- j
+	h.startedJobCh <- j
 	done := ctx.Done()
 	if h.ignoreCancel {
 		done = nil
 	}
 	select {
-	case err := <-h.release:
+	case err := <-h.releaseWithErr:
 		return "done", err
 	case <-done:
 		h.stopCauses <- context.Cause(ctx)
@@ -306,12 +306,12 @@ func (h *blockingHandler) run(ctx context.Context, j *Job[job.JSON]) (string, er
 }
 
 // takeStartedJobIDs returns the ids of the handlers that have begun since the last call.
-func (h *blockingHandler) startedJobs() []job.ID {
+func (h *blockingHandler) takeStartedJobIDs() []job.ID {
 	synctest.Wait()
 	var ids []job.ID
 	for {
 		select {
-		case j := <-h.started:
+		case j := <-h.startedJobCh:
 			ids = append(ids, j.ID)
 		default:
 			return ids
@@ -319,21 +319,21 @@ func (h *blockingHandler) startedJobs() []job.ID {
 	}
 }
 
-func expect[T comparable](t *testing.T, description string, got, want T) {
+func expectEqual[T comparable](t *testing.T, description string, got, want T) {
 	t.Helper()
 	if got != want {
 		t.Fatalf("%s: got %v, want %v", description, got, want)
 	}
 }
 
-func expectAll[T comparable](t *testing.T, description string, got []T, want ...T) {
+func expectSliceEqual[T comparable](t *testing.T, description string, got []T, want ...T) {
 	t.Helper()
 	if !slices.Equal(got, want) {
 		t.Fatalf("%s: got %v, want %v", description, got, want)
 	}
 }
 
-func expectCause(t *testing.T, h *blockingHandler, want error) {
+func expectStopCause(t *testing.T, h *blockingHandler, want error) {
 	t.Helper()
 	synctest.Wait()
 	select {

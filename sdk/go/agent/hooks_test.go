@@ -25,12 +25,12 @@ func TestHooks(t *testing.T) {
 		}}, func(a *Agent) { Handle(a, "hold", h.run) })
 		l, _ := n.nextConn()
 		synctest.Wait()
-		expectAll(t, "told before the welcome", calls)
+		expectSliceEqual(t, "told before the welcome", calls)
 		l.send(wire.Message{Welcome: newWelcome()})
 		l.send(dispatchMessage(1, 10, "hold", withPayload(`"a"`)), dispatchMessage(2, 11, "hold"))
 		synctest.Wait()
-		h.release <- nil
-		h.release <- nil
+		h.releaseWithErr <- nil
+		h.releaseWithErr <- nil
 		synctest.Wait()
 		l.send(resultAckMessage(1, 10))
 		l.send(resultAckMessage(1, 10)) // once more, which changes nothing
@@ -40,7 +40,7 @@ func TestHooks(t *testing.T) {
 		// is no result to speak of.
 		l.send(dispatchMessage(3, 12, "hold"))
 		synctest.Wait()
-		h.release <- nil
+		h.releaseWithErr <- nil
 		synctest.Wait()
 		l.send(dispatchMessage(4, 13, "hold"))
 		synctest.Wait()
@@ -49,7 +49,7 @@ func TestHooks(t *testing.T) {
 		l.closeNow()
 		n.acceptAndWelcome()
 		synctest.Wait()
-		expectAll(t, "told", calls, "connected", `job 1 with "\"a\"": true`, `job 2 with "": false`,
+		expectSliceEqual(t, "told", calls, "connected", `job 1 with "\"a\"": true`, `job 2 with "": false`,
 			"job 3 is dropped", "disconnected, as expected: true", "connected")
 	})
 }

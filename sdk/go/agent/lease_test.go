@@ -22,15 +22,15 @@ func TestLease(t *testing.T) {
 			l.send(dispatchMessage(1, 10, "hold"), dispatchMessage(2, 11, "hold"))
 			time.Sleep(time.Second + time.Millisecond)
 			hb := l.lastHeartbeat()
-			expect(t, "held", len(hb.Held), 2)
+			expectEqual(t, "held", len(hb.Held), 2)
 			for _, held := range hb.Held {
-				expect(t, "waiting", held.Waiting, held.Job == 2)
+				expectEqual(t, "waiting", held.Waiting, held.Job == 2)
 			}
 			time.Sleep(9 * testHeartbeat)
-			expect(t, "gauge", hb.Gauges["cpu"], 0.5)
+			expectEqual(t, "gauge", hb.Gauges["cpu"], 0.5)
 			l.mu.Lock()
 			defer l.mu.Unlock()
-			if got := len(l.heartbeats); got < 9 || got > 11 {
+			if got := len(l.receivedHeartbeats); got < 9 || got > 11 {
 				t.Errorf("%d heartbeats in ten times their distance", got)
 			}
 		})
@@ -50,7 +50,7 @@ func TestLease(t *testing.T) {
 			})
 			l := n.acceptAndWelcome()
 			l.send(dispatchMessage(1, 10, "hold"))
-			expectAll(t, "begun", h.startedJobs(), 1)
+			expectSliceEqual(t, "begun", h.takeStartedJobIDs(), 1)
 			for range 3 {
 				left, changed := raw.Lease()
 				if left <= 0 || left > testLease-testMargin {
@@ -62,12 +62,12 @@ func TestLease(t *testing.T) {
 			left, _ := raw.Lease()
 			time.Sleep(left - time.Millisecond)
 			again, _ := raw.Lease()
-			expect(t, "left at the end", again, time.Millisecond)
+			expectEqual(t, "left at the end", again, time.Millisecond)
 			time.Sleep(time.Millisecond)
 			// Whatever the context has ended for, a cancellation perhaps.
 			over, _ := raw.Lease()
-			expect(t, "left after the end", over, 0)
-			expectCause(t, h, ErrLeaseLost)
+			expectEqual(t, "left after the end", over, 0)
+			expectStopCause(t, h, ErrLeaseLost)
 		})
 	})
 	t.Run("it is over for what was dropped, also when it had been told to stop before", func(t *testing.T) {
@@ -94,7 +94,7 @@ func TestLease(t *testing.T) {
 			l.send(wire.Message{Cancel: &wire.Cancel{Job: 1, Fence: 10}})
 			synctest.Wait()
 			l.send(wire.Message{Cancel: &wire.Cancel{Job: 1, Fence: 10, Drop: true}})
-			expect(t, "cause", errors.Is(<-stopped, ErrCancelled), true)
+			expectEqual(t, "cause", errors.Is(<-stopped, ErrCancelled), true)
 		})
 	})
 	t.Run("a handler that says it was over reports nothing", func(t *testing.T) {
@@ -105,8 +105,8 @@ func TestLease(t *testing.T) {
 			l := n.acceptAndWelcome()
 			l.send(dispatchMessage(1, 10, "late"))
 			time.Sleep(testHeartbeat)
-			expect(t, "held", len(l.lastHeartbeat().Held), 0)
-			expect(t, "messages", strings.Contains(strings.Join(l.messageKinds(), " "), "result"), false)
+			expectEqual(t, "held", len(l.lastHeartbeat().Held), 0)
+			expectEqual(t, "messages", strings.Contains(strings.Join(l.takeMessageKinds(), " "), "result"), false)
 		})
 	})
 	t.Run("what was dropped is listed until its handler has returned, for the margin at most", func(t *testing.T) {
@@ -132,17 +132,17 @@ func TestLease(t *testing.T) {
 					held, _ := b.heldAttempts()
 					return len(held)
 				}
-				expect(t, "held while the handler ends", listed(), 1)
+				expectEqual(t, "held while the handler ends", listed(), 1)
 				if ignoreHeartbeats {
 					time.Sleep(testMargin)
-					expect(t, "held after the margin", listed(), 0)
+					expectEqual(t, "held after the margin", listed(), 0)
 					close(returns)
 					return
 				}
 				close(returns)
-				expect(t, "held after the handler's end", listed(), 0)
+				expectEqual(t, "held after the handler's end", listed(), 0)
 				time.Sleep(minHeartbeatInterval + busyTickInterval) // the cluster hears of it before the next heartbeat is due
-				expect(t, "held as the cluster knows it", len(l.lastHeartbeat().Held), 0)
+				expectEqual(t, "held as the cluster knows it", len(l.lastHeartbeat().Held), 0)
 			})
 		}
 	})
@@ -153,7 +153,7 @@ func TestLease(t *testing.T) {
 			l := n.acceptAndWelcome()
 			welcomed := time.Now()
 			l.send(dispatchMessage(1, 10, "hold"), dispatchMessage(2, 11, "hold"))
-			expectAll(t, "begun", h.startedJobs(), 1)
+			expectSliceEqual(t, "begun", h.takeStartedJobIDs(), 1)
 			l.closeNow()
 			n.failDialsWith(errors.New("no route"))
 			cause := <-h.stopCauses
@@ -163,16 +163,16 @@ func TestLease(t *testing.T) {
 			if after := time.Since(welcomed); after < testLease-testMargin || after > testLease-testMargin+busyTickInterval {
 				t.Errorf("told after %s", after)
 			}
-			expect(t, "what waited has begun", len(h.startedJobs()), 0)
+			expectEqual(t, "what waited has begun", len(h.takeStartedJobIDs()), 0)
 			n.failDialsWith(nil)
 
 			// The one that was stopped is gone; the other is still there and begins
 			// once the node has said that it is ours.
 			l2, hello := n.nextConn()
-			expect(t, "held", fmt.Sprint(hello.Held), "[{2 11 true}]")
-			expect(t, "begun before the welcome", len(h.startedJobs()), 0)
+			expectEqual(t, "held", fmt.Sprint(hello.Held), "[{2 11 true}]")
+			expectEqual(t, "begun before the welcome", len(h.takeStartedJobIDs()), 0)
 			l2.send(wire.Message{Welcome: newWelcome()})
-			expectAll(t, "begun after it", h.startedJobs(), 2)
+			expectSliceEqual(t, "begun after it", h.takeStartedJobIDs(), 2)
 		})
 	})
 	t.Run("work that ends in spite of a lost lease is reported, for the fence to decide", func(t *testing.T) {
@@ -188,36 +188,36 @@ func TestLease(t *testing.T) {
 			time.Sleep(2 * testLease)
 			n.failDialsWith(nil)
 			l2, hello := n.nextConn()
-			expect(t, "held while it runs", len(hello.Held), 1)
+			expectEqual(t, "held while it runs", len(hello.Held), 1)
 			l2.send(wire.Message{Welcome: newWelcome()})
-			h.release <- nil
-			expect(t, "outcome", l2.result().Outcome, "completed")
+			h.releaseWithErr <- nil
+			expectEqual(t, "outcome", l2.takeOnlyResult().Outcome, "completed")
 		})
 	})
 	t.Run("an answer renews from when the heartbeat was sent", func(t *testing.T) {
 		var l sessionLease
 		t0 := time.Now()
 		at := func(s int) time.Time { return t0.Add(time.Duration(s) * time.Second) }
-		expect(t, "valid before a welcome", l.validAt(0, t0), false)
+		expectEqual(t, "valid before a welcome", l.validAt(0, t0), false)
 		l.startSession(testLease, testMargin, testHeartbeat, t0)
-		expect(t, "valid", l.validAt(0, at(11)), true)
-		expect(t, "valid at the end", l.validAt(0, at(12)), false)
+		expectEqual(t, "valid", l.validAt(0, at(11)), true)
+		expectEqual(t, "valid at the end", l.validAt(0, at(12)), false)
 		first := l.recordHeartbeat(at(5))
 		second := l.recordHeartbeat(at(10))
 		l.handleAck(first)
-		expect(t, "end after the first answer", l.expiresAt(0), at(17))
+		expectEqual(t, "end after the first answer", l.expiresAt(0), at(17))
 		l.handleAck(first - 100)
-		expect(t, "end after a wrong answer", l.expiresAt(0), at(17))
+		expectEqual(t, "end after a wrong answer", l.expiresAt(0), at(17))
 		l.handleAck(second)
-		expect(t, "end after the second answer", l.expiresAt(0), at(22))
-		expect(t, "end of a longer lease", l.expiresAt(time.Minute), at(10+57))
-		expect(t, "end of a shorter lease", l.expiresAt(time.Second), at(22))
+		expectEqual(t, "end after the second answer", l.expiresAt(0), at(22))
+		expectEqual(t, "end of a longer lease", l.expiresAt(time.Minute), at(10+57))
+		expectEqual(t, "end of a shorter lease", l.expiresAt(time.Second), at(22))
 		late := l.recordHeartbeat(at(15))
 		l.updateDurations(testLease, testMargin, testHeartbeat)
 		l.handleAck(late)
-		expect(t, "end after an old leader's answer", l.expiresAt(0), at(22))
+		expectEqual(t, "end after an old leader's answer", l.expiresAt(0), at(22))
 		l.startSession(testLease, testMargin, testHeartbeat, at(1))
-		expect(t, "end after an older hello", l.expiresAt(0), at(22))
+		expectEqual(t, "end after an older hello", l.expiresAt(0), at(22))
 	})
 	t.Run("a shorter lease counts from the next answer on", func(t *testing.T) {
 		var l sessionLease
@@ -225,15 +225,15 @@ func TestLease(t *testing.T) {
 		at := func(s int) time.Time { return t0.Add(time.Duration(s) * time.Second) }
 		l.startSession(15*time.Second, 3*time.Second, 5*time.Second, t0)
 		l.updateDurations(3*time.Second, 600*time.Millisecond, time.Second)
-		expect(t, "valid after four seconds", l.validAt(0, at(4)), true)
-		expect(t, "end as it was granted", l.expiresAt(0), at(12))
-		expect(t, "end of a longer one of a job", l.expiresAt(time.Minute), at(60).Add(-600*time.Millisecond))
+		expectEqual(t, "valid after four seconds", l.validAt(0, at(4)), true)
+		expectEqual(t, "end as it was granted", l.expiresAt(0), at(12))
+		expectEqual(t, "end of a longer one of a job", l.expiresAt(time.Minute), at(60).Add(-600*time.Millisecond))
 		l.handleAck(l.recordHeartbeat(at(4)))
-		expect(t, "end after the answer", l.expiresAt(0), at(12))
+		expectEqual(t, "end after the answer", l.expiresAt(0), at(12))
 		l.handleAck(l.recordHeartbeat(at(11)))
-		expect(t, "end by the new one", l.expiresAt(0), at(14).Add(-600*time.Millisecond))
+		expectEqual(t, "end by the new one", l.expiresAt(0), at(14).Add(-600*time.Millisecond))
 		l.updateDurations(15*time.Second, 3*time.Second, 5*time.Second)
-		expect(t, "end of a longer one", l.expiresAt(0), at(23))
+		expectEqual(t, "end of a longer one", l.expiresAt(0), at(23))
 	})
 	t.Run("a shorter lease in the same session ends no work", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
@@ -246,8 +246,8 @@ func TestLease(t *testing.T) {
 			shorter.Lease, shorter.Margin, shorter.Heartbeat = 3000, 600, 1000
 			l.send(wire.Message{Welcome: shorter})
 			time.Sleep(time.Minute)
-			h.release <- nil
-			expect(t, "outcome", l.result().Outcome, "completed")
+			h.releaseWithErr <- nil
+			expectEqual(t, "outcome", l.takeOnlyResult().Outcome, "completed")
 		})
 	})
 	t.Run("a job's longer lease is honoured", func(t *testing.T) {
@@ -276,7 +276,7 @@ func TestLease(t *testing.T) {
 			n := startAgent(t, Config{Slots: 1}, func(a *Agent) { Handle(a, "hold", h.run) })
 			l := n.acceptAndWelcome()
 			l.send(dispatchMessage(1, 10, "hold"), dispatchMessage(2, 11, "hold"), dispatchMessage(3, 12, "hold"))
-			expectAll(t, "begun", h.startedJobs(), 1)
+			expectSliceEqual(t, "begun", h.takeStartedJobIDs(), 1)
 			l.setIgnoreHeartbeats(true)
 
 			// The clock jumps; then the handler, the queue and the reader are all
@@ -286,13 +286,13 @@ func TestLease(t *testing.T) {
 			b.now = func() time.Time { return time.Now().Add(time.Minute) }
 			b.mu.Unlock()
 			l.send(dispatchMessage(4, 13, "hold"))
-			h.release <- nil
-			expect(t, "begun with a lease that has ended", len(h.startedJobs()), 0)
+			h.releaseWithErr <- nil
+			expectEqual(t, "begun with a lease that has ended", len(h.takeStartedJobIDs()), 0)
 
 			time.Sleep(busyTickInterval)
 			hb := l.lastHeartbeat()
 			l.send(wire.Message{Beat: &wire.Beat{Seq: hb.Seq, Drop: []wire.HeldAttempt{{Job: 2, Fence: 11}}}})
-			expectAll(t, "begun after the answer", h.startedJobs(), 3)
+			expectSliceEqual(t, "begun after the answer", h.takeStartedJobIDs(), 3)
 		})
 	})
 	t.Run("after a pause of the process running work is told to stop", func(t *testing.T) {
@@ -308,7 +308,7 @@ func TestLease(t *testing.T) {
 			b.now = func() time.Time { return time.Now().Add(time.Minute) }
 			b.mu.Unlock()
 			time.Sleep(busyTickInterval)
-			expectCause(t, h, ErrLeaseLost)
+			expectStopCause(t, h, ErrLeaseLost)
 			for _, m := range l.takeMessages() {
 				if m.Result != nil {
 					t.Errorf("it was reported: %+v", m.Result)
@@ -324,9 +324,9 @@ func TestLease(t *testing.T) {
 			l.send(dispatchMessage(1, 10, "hold"), dispatchMessage(2, 11, "hold"))
 			synctest.Wait()
 			l.send(wire.Message{Beat: &wire.Beat{Drop: []wire.HeldAttempt{{Job: 1, Fence: 10}, {Job: 9, Fence: 9}}}})
-			expectCause(t, h, ErrDropped)
-			expectAll(t, "messages", l.messageKinds(), "ack", "ack")
-			expectAll(t, "begun", h.startedJobs(), 1, 2)
+			expectStopCause(t, h, ErrDropped)
+			expectSliceEqual(t, "messages", l.takeMessageKinds(), "ack", "ack")
+			expectSliceEqual(t, "begun", h.takeStartedJobIDs(), 1, 2)
 		})
 	})
 }

@@ -25,9 +25,9 @@ func TestOutput(t *testing.T) {
 			synctest.Wait()
 			o.mu.Lock()
 			defer o.mu.Unlock()
-			expect(t, when+": lines", len(got), len(want))
+			expectEqual(t, when+": lines", len(got), len(want))
 			for i := range min(len(got), len(want)) {
-				expect(t, when, got[i], want[i])
+				expectEqual(t, when, got[i], want[i])
 			}
 			got = nil
 		}
@@ -42,7 +42,7 @@ func TestOutput(t *testing.T) {
 			o, want := record()
 			write(o, "on", "e\ntwo\r\n\nth", "ree\n")
 			want(t, "written", added{"one", false}, added{"two", false}, added{"", false}, added{"three", false})
-			expect(t, "a timer is left", o.partialFlushTimer != nil, false)
+			expectEqual(t, "a timer is left", o.partialFlushTimer != nil, false)
 		})
 	})
 	t.Run("a beginning is shown after a second, and goes on", func(t *testing.T) {
@@ -85,7 +85,7 @@ func TestOutput(t *testing.T) {
 					t.Errorf("line %d: %d bytes, more %v", i, len(l.Text), l.More)
 				}
 			}
-			expect(t, "joined", joined.String() == long, true)
+			expectEqual(t, "joined", joined.String() == long, true)
 		})
 	})
 }

@@ -73,13 +73,13 @@ func TestLog(t *testing.T) {
 				{"stdout", ""},
 			}
 			lines := extractLogLines(msgs)
-			expect(t, "lines", len(lines), len(want))
+			expectEqual(t, "lines", len(lines), len(want))
 			for i, l := range lines {
-				expect(t, "seq", l.Seq, int64(i+1))
-				expect(t, "level", l.Level, want[i].level)
-				expect(t, "text", l.Text, want[i].text)
+				expectEqual(t, "seq", l.Seq, int64(i+1))
+				expectEqual(t, "level", l.Level, want[i].level)
+				expectEqual(t, "text", l.Text, want[i].text)
 			}
-			expect(t, "time", lines[2].Time, start.Add(time.Second).UnixMilli())
+			expectEqual(t, "time", lines[2].Time, start.Add(time.Second).UnixMilli())
 		})
 	})
 	t.Run("a long line goes on in the next, and bytes that are not text are replaced", func(t *testing.T) {
@@ -98,8 +98,8 @@ func TestLog(t *testing.T) {
 				}
 				joined.WriteString(l.Text)
 			}
-			expect(t, "joined", joined.String() == long, true)
-			expect(t, "text", lines[last].Text, "a\uFFFDb")
+			expectEqual(t, "joined", joined.String() == long, true)
+			expectEqual(t, "text", lines[last].Text, "a\uFFFDb")
 		})
 	})
 	t.Run("a flood arrives whole, in frames of a good size", func(t *testing.T) {
@@ -112,8 +112,8 @@ func TestLog(t *testing.T) {
 				return 0, nil
 			})
 			lines := extractLogLines(msgs)
-			expect(t, "lines", len(lines), count)
-			expect(t, "last number", lines[count-1].Seq, count)
+			expectEqual(t, "lines", len(lines), count)
+			expectEqual(t, "last number", lines[count-1].Seq, count)
 			for _, m := range msgs {
 				if m.Log != nil && m.Log.Msgsize() > 2*wire.TargetFrameSize {
 					t.Errorf("a message of %d bytes", m.Log.Msgsize())
@@ -146,13 +146,13 @@ func TestLog(t *testing.T) {
 			lines := extractLogLines(msgs)
 			last, cut := int64(0), int64(0)
 			for _, l := range lines {
-				expect(t, "seq", l.Seq, last+l.Cut+1)
+				expectEqual(t, "seq", l.Seq, last+l.Cut+1)
 				if last, cut = l.Seq, cut+l.Cut; l.Cut > 0 {
-					expect(t, "bytes of the gap", l.CutBytes, 200*l.Cut)
+					expectEqual(t, "bytes of the gap", l.CutBytes, 200*l.Cut)
 				}
 			}
-			expect(t, "the last line", last, count+1)
-			expect(t, "lines and those left out", int64(len(lines))+cut, count+1)
+			expectEqual(t, "the last line", last, count+1)
+			expectEqual(t, "lines and those left out", int64(len(lines))+cut, count+1)
 			if len(lines) < 1500 || cut == 0 {
 				t.Errorf("%d lines were kept", len(lines))
 			}
@@ -161,7 +161,7 @@ func TestLog(t *testing.T) {
 			}
 			l2.send(wire.Message{ResultAck: &wire.ResultAck{Job: 1, Fence: 7, Accepted: true}})
 			synctest.Wait()
-			expect(t, "budget in the end", n.agent.executor.sendQueue.bufferedLogBytes.Load(), 0)
+			expectEqual(t, "budget in the end", n.agent.executor.sendQueue.bufferedLogBytes.Load(), 0)
 		})
 	})
 	t.Run("lines are said again until they are acknowledged", func(t *testing.T) {
@@ -205,7 +205,7 @@ func TestLog(t *testing.T) {
 			// Line 5 may have been sent before the handler's end has all of them said again.
 			dropped := numbers(l)
 			want("dropped", dropped[max(len(dropped)-2, 0):], 4, 5)
-			expect(t, "budget in the end", n.agent.executor.sendQueue.bufferedLogBytes.Load(), 0)
+			expectEqual(t, "budget in the end", n.agent.executor.sendQueue.bufferedLogBytes.Load(), 0)
 		})
 	})
 	t.Run("nothing is taken after the handler has returned", func(t *testing.T) {
@@ -214,8 +214,8 @@ func TestLog(t *testing.T) {
 			msgs := runAndCollectMessages(t, func(_ context.Context, j *Job[job.JSON]) (int, error) { late = j; return 0, nil })
 			late.Logf("too late")
 			late.Progress(1, "too late")
-			expect(t, "messages", len(msgs), 1)
-			expect(t, "kept", len(late.attempt.logBuffer.retainedLines), 0)
+			expectEqual(t, "messages", len(msgs), 1)
+			expectEqual(t, "kept", len(late.attempt.logBuffer.retainedLines), 0)
 		})
 	})
 }
@@ -280,11 +280,11 @@ func TestProgress(t *testing.T) {
 				j.Step(-3, 0, "")
 				return 0, nil
 			})
-			expect(t, "percent", msgs[0].Progress.Percent, 100)
+			expectEqual(t, "percent", msgs[0].Progress.Percent, 100)
 			if n := len(msgs[0].Progress.Message); n > maxProgressMessageBytes {
 				t.Errorf("a message of %d bytes", n)
 			}
-			expect(t, "step", msgs[1].Progress.Step, 0)
+			expectEqual(t, "step", msgs[1].Progress.Step, 0)
 		})
 	})
 }

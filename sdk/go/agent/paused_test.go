@@ -17,18 +17,18 @@ import (
 )
 
 // nodeAddrEnv names the node to the process that TestPausedProcess starts.
-const pausedNode = "ORRERY_TEST_NODE"
+const nodeAddrEnv = "ORRERY_TEST_NODE"
 
 // TestPausedProcess stops a real agent process for longer than its lease. When it
 // goes on it must tell running work to stop and begin nothing that waits.
 func TestPausedProcess(t *testing.T) {
-	if addr := os.Getenv(pausedNode); addr != "" {
+	if addr := os.Getenv(nodeAddrEnv); addr != "" {
 		runPausedAgent(t, addr)
 		return
 	}
 	n := newWSNode(t, httptest.NewServer)
 	cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestPausedProcess$", "-test.v")
-	cmd.Env = append(os.Environ(), pausedNode+"="+n.URL)
+	cmd.Env = append(os.Environ(), nodeAddrEnv+"="+n.URL)
 	var out strings.Builder
 	cmd.Stdout, cmd.Stderr = &out, &out
 	if err := cmd.Start(); err != nil {
@@ -44,15 +44,15 @@ func TestPausedProcess(t *testing.T) {
 
 	short := newWelcome()
 	short.Lease, short.Margin, short.Heartbeat = 1500, 300, 300
-	l := <-n.conns
+	l := <-n.acceptedConns
 	defer l.closeNow()
-	if l.next().Hello == nil {
+	if l.nextMessage().Hello == nil {
 		t.Fatal("the first message is no hello")
 	}
 	l.send(wire.Message{Welcome: short})
 	l.send(dispatchMessage(1, 10, "hold"), dispatchMessage(2, 11, "hold"))
 	for started := false; !started; {
-		m := l.next()
+		m := l.nextMessage()
 		if m.Heartbeat != nil {
 			l.send(wire.Message{Beat: &wire.Beat{Seq: m.Heartbeat.Seq}})
 		}
@@ -75,7 +75,7 @@ func TestPausedProcess(t *testing.T) {
 	// Heartbeats get no answer until the handler has been told.
 	notified := false
 	for {
-		switch m := l.next(); {
+		switch m := l.nextMessage(); {
 		case m.Log != nil && m.Log.Job == 1:
 			if text := m.Log.Lines[0].Text; text != "ended: "+ErrLeaseLost.Error() {
 				t.Errorf("the handler logged %q", text)

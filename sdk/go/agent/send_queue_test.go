@@ -23,5 +23,5 @@ func TestResultIsSentAfterJobOutput(t *testing.T) {
 			kinds = append(kinds, m.Kind().String())
 		}
 	}
-	expectAll(t, "messages", kinds, "chunk", "result", "chunk", "chunk", "result")
+	expectSliceEqual(t, "messages", kinds, "chunk", "result", "chunk", "chunk", "result")
 }

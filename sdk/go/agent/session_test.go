@@ -27,28 +27,28 @@ func TestReconnect(t *testing.T) {
 			n := startAgent(t, Config{Slots: 2}, func(a *Agent) { Handle(a, "hold", h.run) })
 			l := n.acceptAndWelcome()
 			l.send(dispatchMessage(1, 10, "hold"), dispatchMessage(2, 11, "hold"), dispatchMessage(3, 12, "hold"))
-			expect(t, "running", len(h.startedJobs()), 2)
-			h.release <- nil // one of them; its result goes out and is not acknowledged
-			sent := l.result()
-			expectAll(t, "begun", h.startedJobs(), 3)
+			expectEqual(t, "running", len(h.takeStartedJobIDs()), 2)
+			h.releaseWithErr <- nil // one of them; its result goes out and is not acknowledged
+			sent := l.takeOnlyResult()
+			expectSliceEqual(t, "begun", h.takeStartedJobIDs(), 3)
 			l.closeNow()
 
 			l2, hello := n.nextConn()
-			expect(t, "outbox", fmt.Sprint(hello.Outbox), fmt.Sprintf("[{%d %d false}]", sent.Job, sent.Fence))
-			expect(t, "held", len(hello.Held), 2)
-			expect(t, "the handlers were told to stop", len(h.stopCauses), 0)
-			h.release <- nil // ends before the welcome
-			expect(t, "messages before the welcome", len(l2.takeMessages()), 0)
+			expectEqual(t, "outbox", fmt.Sprint(hello.Outbox), fmt.Sprintf("[{%d %d false}]", sent.Job, sent.Fence))
+			expectEqual(t, "held", len(hello.Held), 2)
+			expectEqual(t, "the handlers were told to stop", len(h.stopCauses), 0)
+			h.releaseWithErr <- nil // ends before the welcome
+			expectEqual(t, "messages before the welcome", len(l2.takeMessages()), 0)
 			l2.send(wire.Message{Welcome: newWelcome()})
-			expectAll(t, "messages after it", l2.messageKinds(), "result", "result")
+			expectSliceEqual(t, "messages after it", l2.takeMessageKinds(), "result", "result")
 			l2.send(resultAckMessage(sent.Job, sent.Fence))
-			h.release <- nil
-			expectAll(t, "the last", l2.messageKinds(), "result")
+			h.releaseWithErr <- nil
+			expectSliceEqual(t, "the last", l2.takeMessageKinds(), "result")
 			l2.closeNow()
 
 			_, hello = n.nextConn()
-			expect(t, "held in the end", len(hello.Held), 0)
-			expect(t, "outbox in the end", len(hello.Outbox), 2)
+			expectEqual(t, "held in the end", len(hello.Held), 0)
+			expectEqual(t, "outbox in the end", len(hello.Outbox), 2)
 		})
 	})
 	t.Run("what the welcome drops is stopped and not reported", func(t *testing.T) {
@@ -58,19 +58,19 @@ func TestReconnect(t *testing.T) {
 			l := n.acceptAndWelcome()
 			l.send(dispatchMessage(1, 10, "hold"), dispatchMessage(2, 11, "hold"), dispatchMessage(3, 12, "hold"))
 			synctest.Wait()
-			h.release <- nil
-			done := l.result()
+			h.releaseWithErr <- nil
+			done := l.takeOnlyResult()
 			l.closeNow()
 			l2, hello := n.nextConn()
 			w := newWelcome()
 			w.Drop = append(hello.Held, hello.Outbox...)
 			l2.send(wire.Message{Welcome: w})
-			expectCause(t, h, ErrDropped)
-			expectCause(t, h, ErrDropped)
-			expect(t, "messages", len(l2.takeMessages()), 0)
+			expectStopCause(t, h, ErrDropped)
+			expectStopCause(t, h, ErrDropped)
+			expectEqual(t, "messages", len(l2.takeMessages()), 0)
 			l2.send(resultAckMessage(done.Job, done.Fence)) // comes too late and changes nothing
 			time.Sleep(testHeartbeat)
-			expect(t, "held", len(l2.lastHeartbeat().Held), 0)
+			expectEqual(t, "held", len(l2.lastHeartbeat().Held), 0)
 		})
 	})
 	t.Run("a result without an answer is sent again on the same connection", func(t *testing.T) {
@@ -80,15 +80,15 @@ func TestReconnect(t *testing.T) {
 			l := n.acceptAndWelcome()
 			l.send(dispatchMessage(1, 10, "hold"))
 			synctest.Wait()
-			h.release <- nil
-			expectAll(t, "messages", l.messageKinds(), "ack", "result")
+			h.releaseWithErr <- nil
+			expectSliceEqual(t, "messages", l.takeMessageKinds(), "ack", "result")
 			time.Sleep(testHeartbeat)
-			expect(t, "listed", len(l.lastHeartbeat().Outbox), 1)
+			expectEqual(t, "listed", len(l.lastHeartbeat().Outbox), 1)
 			time.Sleep(2 * testHeartbeat)
-			expectAll(t, "messages", l.messageKinds(), "result")
+			expectSliceEqual(t, "messages", l.takeMessageKinds(), "result")
 			l.send(resultAckMessage(1, 10))
 			time.Sleep(5 * testHeartbeat)
-			expect(t, "after the answer", len(l.takeMessages()), 0)
+			expectEqual(t, "after the answer", len(l.takeMessages()), 0)
 		})
 	})
 	t.Run("a new leader's welcome on the same connection gets results and starts again", func(t *testing.T) {
@@ -98,16 +98,16 @@ func TestReconnect(t *testing.T) {
 			l := n.acceptAndWelcome()
 			l.send(dispatchMessage(1, 10, "hold"), dispatchMessage(2, 11, "hold"), dispatchMessage(3, 12, "hold"))
 			synctest.Wait()
-			h.release <- nil
+			h.releaseWithErr <- nil
 			time.Sleep(1100 * time.Millisecond)
-			expectAll(t, "messages", l.messageKinds(), "ack", "ack", "ack", "result", "start", "start")
+			expectSliceEqual(t, "messages", l.takeMessageKinds(), "ack", "ack", "ack", "result", "start", "start")
 			w := newWelcome()
 			w.Drop = []wire.HeldAttempt{{Job: 3, Fence: 12}}
 			l.send(wire.Message{Welcome: w})
-			expectCause(t, h, ErrDropped)
+			expectStopCause(t, h, ErrDropped)
 			time.Sleep(time.Second)
 			// They are about different jobs, and nothing promises their order.
-			expectAll(t, "messages", slices.Sorted(slices.Values(l.messageKinds())), "result", "start")
+			expectSliceEqual(t, "messages", slices.Sorted(slices.Values(l.takeMessageKinds())), "result", "start")
 		})
 	})
 	t.Run("addresses are tried in turn, those learnt from nodes too", func(t *testing.T) {
@@ -120,7 +120,7 @@ func TestReconnect(t *testing.T) {
 				l.closeNow()
 			}
 			for _, addr := range []string{"http://one", "http://two:1", "http://three/base"} {
-				expect(t, addr, seen[addr], 1)
+				expectEqual(t, addr, seen[addr], 1)
 			}
 			l, _ := n.nextConn()
 			w := newWelcome()
@@ -132,8 +132,8 @@ func TestReconnect(t *testing.T) {
 				seen[l.addr]++
 				l.closeNow()
 			}
-			expect(t, "tries of the learnt one", seen["http://four"], 1)
-			expect(t, "addresses", len(seen), 4)
+			expectEqual(t, "tries of the learnt one", seen["http://four"], 1)
+			expectEqual(t, "addresses", len(seen), 4)
 		})
 	})
 	t.Run("two processes with one id do not take turns for ever, and the log says so", func(t *testing.T) {
@@ -161,8 +161,8 @@ func TestReconnect(t *testing.T) {
 			n := startAgent(t, Config{}, func(*Agent) {})
 			n.failDialsWith(errors.New("no route"))
 			time.Sleep(10 * time.Minute)
-			for len(n.conns) > 0 {
-				<-n.conns // the agent may have been faster than the refusal
+			for len(n.dialedConns) > 0 {
+				<-n.dialedConns // the agent may have been faster than the refusal
 			}
 			n.failDialsWith(nil)
 			l := n.acceptAndWelcome()
@@ -200,11 +200,11 @@ func TestReconnect(t *testing.T) {
 			n := startAgent(t, Config{}, func(a *Agent) { Handle(a, "hold", h.run) })
 			l := n.acceptAndWelcome()
 			l.send(dispatchMessage(1, 10, "hold"))
-			expect(t, "running", len(h.startedJobs()), 1)
+			expectEqual(t, "running", len(h.takeStartedJobIDs()), 1)
 			l.setIgnoreHeartbeats(true)
 			_, hello := n.nextConn()
-			expect(t, "held", len(hello.Held), 1)
-			expect(t, "told to stop", len(h.stopCauses), 0)
+			expectEqual(t, "held", len(hello.Held), 1)
+			expectEqual(t, "told to stop", len(h.stopCauses), 0)
 		})
 	})
 }
@@ -248,7 +248,7 @@ func TestNodeRejectsAgent(t *testing.T) {
 			n := startAgent(t, Config{}, func(a *Agent) { Handle(a, "echo", func(context.Context, *Job[int]) (int, error) { return 1, nil }) })
 			l := n.acceptAndWelcome()
 			l.send(wire.Message{Error: &wire.Error{Code: "unexpected_message", Message: "what is that?", Ignored: "twin"}}, dispatchMessage(1, 10, "echo"))
-			if got := l.messageKinds(); !slices.Contains(got, "result") {
+			if got := l.takeMessageKinds(); !slices.Contains(got, "result") {
 				t.Errorf("the agent answered %q", got)
 			}
 		})

@@ -24,14 +24,14 @@ func TestResultSpool(t *testing.T) {
 		handle := func(a *Agent) { Handle(a, "hold", h.run) }
 		l := startAgent(t, Config{ID: "a", Outbox: dir}, handle).acceptAndWelcome()
 		l.send(dispatchMessage(1, 10, "hold"))
-		h.release <- nil
+		h.releaseWithErr <- nil
 		<-time.After(unackedSpoolDelay + 2*busyTickInterval)
 		synctest.Wait()
 		if err := os.CopyFS(after, os.DirFS(dir)); err != nil {
 			t.Fatal(err)
 		}
 		_, hello := startAgent(t, Config{ID: "a", Outbox: after}, handle).nextConn()
-		expectAll(t, "outbox", hello.Outbox, wire.HeldAttempt{Job: 1, Fence: 10})
+		expectSliceEqual(t, "outbox", hello.Outbox, wire.HeldAttempt{Job: 1, Fence: 10})
 	})
 }
 

@@ -22,23 +22,23 @@ import (
 // wsNode is a node over real connections. A test gets each of them and speaks.
 type wsNode struct {
 	*httptest.Server
-	t     *testing.T
-	conns chan *wsConn
-	// intercept, when set, answers the handshake; false means that it has.
-	intercept func(http.ResponseWriter, *http.Request) bool
+	t             *testing.T
+	acceptedConns chan *wsConn
+	// interceptHandshake, when set, answers the handshake; false means that it has.
+	interceptHandshake func(http.ResponseWriter, *http.Request) bool
 }
 
 type wsConn struct {
-	t        *testing.T
-	ws       *websocket.Conn
-	format   wire.Format
-	buffered []wire.Message
-	done     chan struct{}
+	t              *testing.T
+	ws             *websocket.Conn
+	format         wire.Format
+	unreadMessages []wire.Message
+	closeRequested chan struct{}
 }
 
 func newWSNode(t *testing.T, serve func(http.Handler) *httptest.Server) *wsNode {
 	t.Helper()
-	n := &wsNode{t: t, conns: make(chan *wsConn, 10)}
+	n := &wsNode{t: t, acceptedConns: make(chan *wsConn, 10)}
 	n.Server = serve(http.HandlerFunc(n.handle))
 	t.Cleanup(n.Close)
 	return n
@@ -48,7 +48,7 @@ func (n *wsNode) handle(w http.ResponseWriter, r *http.Request) {
 	if r.URL.Path != wire.ConnectPath {
 		n.t.Errorf("the agent asks for %s", r.URL.Path)
 	}
-	if n.intercept != nil && !n.intercept(w, r) {
+	if n.interceptHandshake != nil && !n.interceptHandshake(w, r) {
 		return
 	}
 	ws, err := websocket.Accept(w, r, &websocket.AcceptOptions{Subprotocols: wire.Subprotocols()})
@@ -58,9 +58,9 @@ func (n *wsNode) handle(w http.ResponseWriter, r *http.Request) {
 	}
 	ws.SetReadLimit(wire.MaxFrameSize)
 	format, _ := wire.FormatForSubprotocol(ws.Subprotocol())
-	l := &wsConn{t: n.t, ws: ws, format: format, done: make(chan struct{})}
-	n.conns <- l
-	<-l.done
+	l := &wsConn{t: n.t, ws: ws, format: format, closeRequested: make(chan struct{})}
+	n.acceptedConns <- l
+	<-l.closeRequested
 	_ = ws.CloseNow()
 }
 
@@ -68,18 +68,18 @@ func (n *wsNode) handle(w http.ResponseWriter, r *http.Request) {
 func (c *wsConn) nextNonHeartbeat() wire.Message {
 	c.t.Helper()
 	for {
-		if m := c.next(); m.Heartbeat == nil {
+		if m := c.nextMessage(); m.Heartbeat == nil {
 			return m
 		}
 	}
 }
 
-// next returns the next message.
-func (c *wsConn) next() wire.Message {
+// nextMessage returns the next message.
+func (c *wsConn) nextMessage() wire.Message {
 	c.t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second) //nolint:usetesting // used in cleanups
 	defer cancel()
-	for len(c.buffered) == 0 {
+	for len(c.unreadMessages) == 0 {
 		typ, b, err := c.ws.Read(ctx)
 		if err != nil {
 			c.t.Fatalf("read: %v", err)
@@ -87,20 +87,20 @@ func (c *wsConn) next() wire.Message {
 		if (typ == websocket.MessageBinary) != c.format.IsBinary() {
 			c.t.Errorf("a frame of %s is a %s message", c.format, typ)
 		}
-		if c.buffered, err = wire.DecodeFrame(c.format, b, wire.DecodeLimits{}); err != nil {
+		if c.unreadMessages, err = wire.DecodeFrame(c.format, b, wire.DecodeLimits{}); err != nil {
 			c.t.Fatalf("decode: %v", err)
 		}
 	}
-	m := c.buffered[0]
-	c.buffered = c.buffered[1:]
+	m := c.unreadMessages[0]
+	c.unreadMessages = c.unreadMessages[1:]
 	return m
 }
 
-// result returns the next result.
-func (c *wsConn) result() *wire.Result {
+// nextResult returns the next result.
+func (c *wsConn) nextResult() *wire.Result {
 	c.t.Helper()
 	for {
-		if m := c.next(); m.Result != nil {
+		if m := c.nextMessage(); m.Result != nil {
 			return m.Result
 		}
 	}
@@ -124,8 +124,8 @@ func (c *wsConn) send(msgs ...wire.Message) {
 // acceptAndWelcome waits for a connection and welcomes it.
 func (n *wsNode) acceptAndWelcome() (*wsConn, *wire.Hello) {
 	n.t.Helper()
-	l := <-n.conns
-	hello := l.next().Hello
+	l := <-n.acceptedConns
+	hello := l.nextMessage().Hello
 	if hello == nil {
 		n.t.Fatal("the first message is no hello")
 	}
@@ -134,7 +134,7 @@ func (n *wsNode) acceptAndWelcome() (*wsConn, *wire.Hello) {
 }
 
 // closeNow breaks the connection.
-func (c *wsConn) closeNow() { close(c.done) }
+func (c *wsConn) closeNow() { close(c.closeRequested) }
 
 // runAgent runs an agent until the test ends, and returns what Run will return.
 func runAgent(t *testing.T, cfg Config, begin func(*Agent)) <-chan error {
@@ -153,7 +153,7 @@ func runAgent(t *testing.T, cfg Config, begin func(*Agent)) <-chan error {
 	return ended
 }
 
-func echoHandler(a *Agent) {
+func registerEchoHandler(a *Agent) {
 	Handle(a, "echo", func(_ context.Context, j *Job[[]byte]) (any, error) {
 		if j.PayloadBytes != nil {
 			return j.PayloadBytes, nil
@@ -166,7 +166,7 @@ func TestWebSocket(t *testing.T) {
 	for _, format := range []wire.Format{wire.Msgpack, wire.JSON} {
 		t.Run("a job in "+format.String(), func(t *testing.T) {
 			n := newWSNode(t, httptest.NewServer)
-			n.intercept = func(_ http.ResponseWriter, r *http.Request) bool {
+			n.interceptHandshake = func(_ http.ResponseWriter, r *http.Request) bool {
 				if got := r.Header.Get("Authorization"); got != "Bearer tok" {
 					t.Errorf("Authorization: %q", got)
 				}
@@ -175,52 +175,52 @@ func TestWebSocket(t *testing.T) {
 			runAgent(t, Config{
 				Addrs: []string{n.URL}, Token: "tok", ID: "a1", Name: "box", Group: "g", Slots: 3, Format: format,
 				Labels: map[string]string{"gpu": "a100"}, Queues: []string{"q1", "q2"}, Version: "1.2",
-			}, echoHandler)
+			}, registerEchoHandler)
 			l, hello := n.acceptAndWelcome()
 			defer l.closeNow()
 			got, _ := json.Marshal(hello)
 			want := `{"protocol":1,"id":"a1","name":"box","group":"g","labels":{"gpu":"a100"},"capabilities":[{"type":"echo"}],"queues":["q1","q2"],"slots":3,"version":"1.2","sdk":"orrery-go"}`
-			expect(t, "hello", string(got), want)
+			expectEqual(t, "hello", string(got), want)
 			l.send(dispatchMessage(1, 7, "echo", withPayload(`{"a":"<é>"}`)))
-			expect(t, "ack", l.nextNonHeartbeat().Ack.Job, 1)
-			expect(t, "result", string(l.result().Result), `{"a":"<é>"}`)
+			expectEqual(t, "ack", l.nextNonHeartbeat().Ack.Job, 1)
+			expectEqual(t, "result", string(l.nextResult().Result), `{"a":"<é>"}`)
 			l.send(dispatchMessage(2, 8, "echo", func(d *wire.Dispatch) { d.PayloadBytes = []byte{0, 255} }))
-			expect(t, "bytes", string(l.result().ResultBytes), "\x00\xff")
+			expectEqual(t, "bytes", string(l.nextResult().ResultBytes), "\x00\xff")
 		})
 		t.Run("payloads and results of the largest size in "+format.String(), func(t *testing.T) {
 			n := newWSNode(t, httptest.NewServer)
-			runAgent(t, Config{Addrs: []string{n.URL}, Format: format}, echoHandler)
+			runAgent(t, Config{Addrs: []string{n.URL}, Format: format}, registerEchoHandler)
 			l, _ := n.acceptAndWelcome()
 			defer l.closeNow()
 			raw := bytes.Repeat([]byte{0xff}, job.MaxPayloadBytes)
 			l.send(dispatchMessage(1, 7, "echo", func(d *wire.Dispatch) { d.PayloadBytes = raw }))
-			if r := l.result(); !bytes.Equal(r.ResultBytes, raw) {
+			if r := l.nextResult(); !bytes.Equal(r.ResultBytes, raw) {
 				t.Errorf("%d bytes came back", len(r.ResultBytes))
 			}
 			text := `"` + strings.Repeat("x", job.MaxPayloadBytes-2) + `"`
 			l.send(dispatchMessage(2, 8, "echo", withPayload(text)))
-			if r := l.result(); string(r.Result) != text {
+			if r := l.nextResult(); string(r.Result) != text {
 				t.Errorf("%d bytes came back", len(r.Result))
 			}
 		})
 	}
 	t.Run("TLS", func(t *testing.T) {
 		n := newWSNode(t, httptest.NewTLSServer)
-		runAgent(t, Config{Addrs: []string{"wss" + strings.TrimPrefix(n.URL, "https")}, HTTP: n.Client()}, echoHandler)
+		runAgent(t, Config{Addrs: []string{"wss" + strings.TrimPrefix(n.URL, "https")}, HTTP: n.Client()}, registerEchoHandler)
 		l, _ := n.acceptAndWelcome()
 		l.closeNow()
 	})
 	t.Run("a result survives the connection on which it was lost", func(t *testing.T) {
 		n := newWSNode(t, httptest.NewServer)
-		runAgent(t, Config{Addrs: []string{n.URL}}, echoHandler)
+		runAgent(t, Config{Addrs: []string{n.URL}}, registerEchoHandler)
 		l, _ := n.acceptAndWelcome()
 		l.send(dispatchMessage(1, 7, "echo", withPayload(`1`)))
-		l.result()
+		l.nextResult()
 		l.closeNow()
 		l2, hello := n.acceptAndWelcome()
 		defer l2.closeNow()
-		expectAll(t, "outbox", hello.Outbox, wire.HeldAttempt{Job: 1, Fence: 7})
-		expect(t, "again", string(l2.result().Result), "1")
+		expectSliceEqual(t, "outbox", hello.Outbox, wire.HeldAttempt{Job: 1, Fence: 7})
+		expectEqual(t, "again", string(l2.nextResult().Result), "1")
 	})
 	t.Run("a node that is down is passed over", func(t *testing.T) {
 		n := newWSNode(t, httptest.NewServer)
@@ -230,7 +230,7 @@ func TestWebSocket(t *testing.T) {
 		}
 		addr := dead.Addr().String()
 		_ = dead.Close()
-		runAgent(t, Config{Addrs: []string{addr, n.URL}}, echoHandler)
+		runAgent(t, Config{Addrs: []string{addr, n.URL}}, registerEchoHandler)
 		l, _ := n.acceptAndWelcome()
 		l.closeNow()
 		l2, _ := n.acceptAndWelcome()
@@ -238,7 +238,7 @@ func TestWebSocket(t *testing.T) {
 	})
 	t.Run("frames that are no frames end the connection", func(t *testing.T) {
 		n := newWSNode(t, httptest.NewServer)
-		runAgent(t, Config{Addrs: []string{n.URL}}, echoHandler)
+		runAgent(t, Config{Addrs: []string{n.URL}}, registerEchoHandler)
 		l, _ := n.acceptAndWelcome()
 		_ = l.ws.Write(t.Context(), websocket.MessageBinary, []byte("\xc1nonsense"))
 		l2, _ := n.acceptAndWelcome()
@@ -263,8 +263,8 @@ func TestHandshakeRefused(t *testing.T) {
 	}
 	t.Run("a wrong token ends Run with the node's words", func(t *testing.T) {
 		n := newWSNode(t, httptest.NewServer)
-		n.intercept = func(w http.ResponseWriter, _ *http.Request) bool { problem(w, http.StatusUnauthorized); return false }
-		err := <-runAgent(t, Config{Addrs: []string{n.URL}}, echoHandler)
+		n.interceptHandshake = func(w http.ResponseWriter, _ *http.Request) bool { problem(w, http.StatusUnauthorized); return false }
+		err := <-runAgent(t, Config{Addrs: []string{n.URL}}, registerEchoHandler)
 		refused, ok := errors.AsType[*RefusedError](err)
 		if !ok || refused.Code != "bad_token" || refused.Message != "Unauthorized: the token is not known; look at --token-file" {
 			t.Errorf("Run returned %v", err)
@@ -272,8 +272,8 @@ func TestHandshakeRefused(t *testing.T) {
 	})
 	t.Run("so does one without words", func(t *testing.T) {
 		n := newWSNode(t, httptest.NewServer)
-		n.intercept = func(w http.ResponseWriter, _ *http.Request) bool { w.WriteHeader(http.StatusForbidden); return false }
-		err := <-runAgent(t, Config{Addrs: []string{n.URL}}, echoHandler)
+		n.interceptHandshake = func(w http.ResponseWriter, _ *http.Request) bool { w.WriteHeader(http.StatusForbidden); return false }
+		err := <-runAgent(t, Config{Addrs: []string{n.URL}}, registerEchoHandler)
 		if err == nil || err.Error() != "agent: "+n.URL+" refuses the agent: 403 Forbidden (forbidden)" {
 			t.Errorf("Run returned %v", err)
 		}
@@ -281,14 +281,14 @@ func TestHandshakeRefused(t *testing.T) {
 	t.Run("a token that is refused after a welcome is tried again", func(t *testing.T) {
 		n := newWSNode(t, httptest.NewServer)
 		var tries atomic.Int32
-		n.intercept = func(w http.ResponseWriter, _ *http.Request) bool {
+		n.interceptHandshake = func(w http.ResponseWriter, _ *http.Request) bool {
 			if tries.Add(1) == 2 {
 				problem(w, http.StatusUnauthorized)
 				return false
 			}
 			return true
 		}
-		runAgent(t, Config{Addrs: []string{n.URL}}, echoHandler)
+		runAgent(t, Config{Addrs: []string{n.URL}}, registerEchoHandler)
 		l, _ := n.acceptAndWelcome()
 		l.closeNow()
 		l2, _ := n.acceptAndWelcome()
@@ -297,7 +297,7 @@ func TestHandshakeRefused(t *testing.T) {
 	t.Run("a node that is busy is tried again", func(t *testing.T) {
 		n := newWSNode(t, httptest.NewServer)
 		var tries atomic.Int32
-		n.intercept = func(w http.ResponseWriter, _ *http.Request) bool {
+		n.interceptHandshake = func(w http.ResponseWriter, _ *http.Request) bool {
 			if tries.Add(1) == 1 {
 				problem(w, http.StatusServiceUnavailable)
 				return false
@@ -305,7 +305,7 @@ func TestHandshakeRefused(t *testing.T) {
 			return true
 		}
 		log := make(lineChanWriter, 100)
-		runAgent(t, Config{Addrs: []string{n.URL}, Log: slog.New(slog.NewTextHandler(log, nil))}, echoHandler)
+		runAgent(t, Config{Addrs: []string{n.URL}, Log: slog.New(slog.NewTextHandler(log, nil))}, registerEchoHandler)
 		l, _ := n.acceptAndWelcome()
 		defer l.closeNow()
 		if line := <-log; !strings.Contains(line, "the answer is 503, Unauthorized: the token is not known") {

@@ -27,14 +27,14 @@ type fakeServer struct {
 	client *client.Client
 	server *httptest.Server
 
-	mu    sync.Mutex
-	calls []recordedRequest
+	mu               sync.Mutex
+	recordedRequests []recordedRequest
 }
 
 func (s *fakeServer) requests() []recordedRequest {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.calls
+	return s.recordedRequests
 }
 
 // newFakeServer starts a server that handles the nth request with responses[n], and all further
@@ -45,8 +45,8 @@ func newFakeServer(t *testing.T, responses ...http.HandlerFunc) *fakeServer {
 	b.server = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
 		b.mu.Lock()
-		n := len(b.calls)
-		b.calls = append(b.calls, recordedRequest{r.Method, r.URL.EscapedPath(), r.URL.Query(), r.Header.Clone(), string(body)})
+		n := len(b.recordedRequests)
+		b.recordedRequests = append(b.recordedRequests, recordedRequest{r.Method, r.URL.EscapedPath(), r.URL.Query(), r.Header.Clone(), string(body)})
 		b.mu.Unlock()
 		responses[min(n, len(responses)-1)](w, r)
 	}))
@@ -78,7 +78,7 @@ func dropConnection(w http.ResponseWriter, _ *http.Request) {
 	}
 }
 
-func closedAddr(t *testing.T) string {
+func unusedLoopbackURL(t *testing.T) string {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

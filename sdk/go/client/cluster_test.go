@@ -18,12 +18,12 @@ import (
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
-const clusterResponse = `{"cluster_id":"c1","version":"v1","node":"n2","leader":"n1","term":3,"servers":[{"id":"n1","voter":true}],` +
+const clusterInfoJSON = `{"cluster_id":"c1","version":"v1","node":"n2","leader":"n1","term":3,"servers":[{"id":"n1","voter":true}],` +
 	`"members":[{"id":"n1","address":"10.0.0.1:7701","voter":true,"leader":true,"http":"http://10.0.0.1:7700","version":"v1","alive":true,"applied":9,"lag":0},` +
 	`{"id":"n2","alive":true,"lag":4,"last_contact":"2027-01-31T08:00:00Z","installing":{"bytes":1,"size":4},"draining":true}]}`
 
 func TestCluster(t *testing.T) {
-	b := newFakeServer(t, respondWith(200, clusterResponse))
+	b := newFakeServer(t, respondWith(200, clusterInfoJSON))
 	cl, err := b.client.Cluster(t.Context())
 	if err != nil || cl.Leader != "n1" || cl.Term != 3 || !cl.Servers[0].Voter || len(cl.Members) != 2 {
 		t.Fatalf("cluster %+v, %v", cl, err)
@@ -43,7 +43,7 @@ func TestCluster(t *testing.T) {
 
 func TestMembershipChanges(t *testing.T) {
 	b := newFakeServer(t,
-		respondWith(200, clusterResponse), respondWith(200, clusterResponse), respondWith(200, clusterResponse), respondWith(200, clusterResponse),
+		respondWith(200, clusterInfoJSON), respondWith(200, clusterInfoJSON), respondWith(200, clusterInfoJSON), respondWith(200, clusterInfoJSON),
 		respondWith(200, `{"leader":"n2"}`), respondWith(200, `{"leader":"n3"}`),
 		respondWith(200, `{"index":7,"equal":false,"hashes":{"n1":"a","n2":"b"},"missing":["n3"]}`), respondWith(200, `{"index":8}`),
 	)
@@ -180,7 +180,7 @@ func TestRestore(t *testing.T) {
 	if err := os.WriteFile(path, content, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	b := newFakeServer(t, respondWith(200, clusterResponse))
+	b := newFakeServer(t, respondWith(200, clusterInfoJSON))
 	last := int64(0)
 	cl, err := b.client.Restore(t.Context(), path, client.RestoreOptions{PauseSchedules: true, Progress: func(done, _ int64) { last = done }})
 	if err != nil || cl.ClusterID != "c1" || last != int64(len(content)) {

@@ -79,7 +79,7 @@ func TestRetriesIdempotentRequests(t *testing.T) {
 
 func TestFailsOverToNextNode(t *testing.T) {
 	b := newFakeServer(t, respondWith(200, `{"id":7,"state":"cancelled"}`))
-	c, err := client.New(client.Config{Addrs: []string{closedAddr(t), closedAddr(t), b.server.URL}})
+	c, err := client.New(client.Config{Addrs: []string{unusedLoopbackURL(t), unusedLoopbackURL(t), b.server.URL}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -241,7 +241,7 @@ func TestShuttingDown(t *testing.T) {
 }
 
 func TestConnectionRefused(t *testing.T) {
-	addr := closedAddr(t)
+	addr := unusedLoopbackURL(t)
 	c, err := client.New(client.Config{Addr: addr})
 	if err != nil {
 		t.Fatal(err)

@@ -19,9 +19,9 @@ import (
 // idleTimeoutListener is the listener of a node behind a proxy that cuts a connection on which
 // nothing was said for some time.
 type idleTimeoutListener struct {
-	conns  chan net.Conn
-	closed chan struct{}
-	idle   time.Duration
+	conns       chan net.Conn
+	closed      chan struct{}
+	idleTimeout time.Duration
 }
 
 func (l *idleTimeoutListener) Accept() (net.Conn, error) {
@@ -42,25 +42,25 @@ func (l *idleTimeoutListener) Addr() net.Addr { return &net.TCPAddr{} }
 
 func (l *idleTimeoutListener) dial(context.Context, string, string) (net.Conn, error) {
 	near, far := net.Pipe()
-	l.conns <- &idleTimeoutConn{far, time.AfterFunc(l.idle, func() { _ = far.Close() }), l.idle}
+	l.conns <- &idleTimeoutConn{far, time.AfterFunc(l.idleTimeout, func() { _ = far.Close() }), l.idleTimeout}
 	return near, nil
 }
 
 // idleTimeoutConn is a connection that is closed when it is idle.
 type idleTimeoutConn struct {
 	net.Conn
-	timer *time.Timer
-	idle  time.Duration
+	idleCloseTimer *time.Timer
+	idleTimeout    time.Duration
 }
 
 func (c *idleTimeoutConn) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)
-	c.timer.Reset(c.idle)
+	c.idleCloseTimer.Reset(c.idleTimeout)
 	return n, err
 }
 
 func (c *idleTimeoutConn) Write(b []byte) (int, error) {
-	c.timer.Reset(c.idle)
+	c.idleCloseTimer.Reset(c.idleTimeout)
 	return c.Conn.Write(b)
 }
 
@@ -68,7 +68,7 @@ func (c *idleTimeoutConn) Write(b []byte) (int, error) {
 func runBehindProxy(t *testing.T, idle time.Duration, node http.Handler, body func(*testing.T, *client.Client)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		l := &idleTimeoutListener{conns: make(chan net.Conn), closed: make(chan struct{}), idle: idle}
+		l := &idleTimeoutListener{conns: make(chan net.Conn), closed: make(chan struct{}), idleTimeout: idle}
 		srv := &http.Server{Handler: node}
 		var wg sync.WaitGroup
 		wg.Go(func() { _ = srv.Serve(l) })

@@ -137,7 +137,7 @@ func TestEvents_errorEvent(t *testing.T) {
 }
 
 func TestEventsInitialConnectionFails(t *testing.T) {
-	c, err := client.New(client.Config{Addr: closedAddr(t)})
+	c, err := client.New(client.Config{Addr: unusedLoopbackURL(t)})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -153,7 +153,7 @@ func TestEventsInitialConnectionFails(t *testing.T) {
 	}
 }
 
-func sseLogLine(attempt, fence, seq int) string {
+func logLineJSON(attempt, fence, seq int) string {
 	return fmt.Sprintf(`{"attempt":%d,"fence":%d,"seq":%d,"time":"2027-01-31T08:00:00.000Z","level":"info","text":"l%d"}`, attempt, fence, seq, seq)
 }
 
@@ -164,8 +164,8 @@ func withDroppedLines(line string, n int) string {
 
 func TestLogs_follow(t *testing.T) {
 	b := newFakeServer(t,
-		respondWithSSE("event: cut\ndata: {\"lines\":3}\n\nevent: log\ndata: "+withDroppedLines(sseLogLine(1, 10, 4), 3)+"\n\nevent: progress\ndata: {\"percent\":50}\n\n"),
-		respondWithSSE("event: log\ndata: "+sseLogLine(1, 10, 4)+"\n\nevent: log\ndata: "+sseLogLine(2, 20, 1)+"\n\nevent: end\ndata: {}\n\n"),
+		respondWithSSE("event: cut\ndata: {\"lines\":3}\n\nevent: log\ndata: "+withDroppedLines(logLineJSON(1, 10, 4), 3)+"\n\nevent: progress\ndata: {\"percent\":50}\n\n"),
+		respondWithSSE("event: log\ndata: "+logLineJSON(1, 10, 4)+"\n\nevent: log\ndata: "+logLineJSON(2, 20, 1)+"\n\nevent: end\ndata: {}\n\n"),
 	)
 	var got []string
 	var percent float64
@@ -190,7 +190,7 @@ func TestLogs_follow(t *testing.T) {
 }
 
 func TestLogs_read(t *testing.T) {
-	b := newFakeServer(t, respondWith(200, `{"lines":[`+sseLogLine(2, 20, 1)+`,`+withDroppedLines(sseLogLine(2, 20, 11), 9)+`],"cut":{"lines":9},"attempt":2}`))
+	b := newFakeServer(t, respondWith(200, `{"lines":[`+logLineJSON(2, 20, 1)+`,`+withDroppedLines(logLineJSON(2, 20, 11), 9)+`],"cut":{"lines":9},"attempt":2}`))
 	n, cut := 0, int64(0)
 	for l, err := range b.client.Logs(t.Context(), 7, client.LogOptions{Attempt: 2, OnGap: func(c api.LogGap) { cut = c.Lines + c.After }}) {
 		if err != nil || l.Attempt != 2 || l.Level != "info" {
@@ -205,8 +205,8 @@ func TestLogs_read(t *testing.T) {
 
 func TestLogs_pages(t *testing.T) {
 	b := newFakeServer(t,
-		respondWith(200, `{"attempt":2,"lines":[`+sseLogLine(2, 20, 5)+`],"next_after":5}`),
-		respondWith(200, `{"attempt":2,"lines":[`+sseLogLine(2, 20, 6)+`]}`),
+		respondWith(200, `{"attempt":2,"lines":[`+logLineJSON(2, 20, 5)+`],"next_after":5}`),
+		respondWith(200, `{"attempt":2,"lines":[`+logLineJSON(2, 20, 6)+`]}`),
 	)
 	n := 0
 	for _, err := range b.client.Logs(t.Context(), 7, client.LogOptions{Tail: 2}) {

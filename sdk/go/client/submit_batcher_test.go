@@ -22,22 +22,22 @@ import (
 
 // batchingServer answers submissions in this process, the first ones only when it is let.
 type batchingServer struct {
-	t             *testing.T
-	release       chan struct{} // closed when it may answer
-	requests      atomic.Int64
-	ids           atomic.Int64
-	rejectBatches bool // it refuses batches as a whole
+	t                *testing.T
+	responsesAllowed chan struct{} // closed when it may answer
+	requestCount     atomic.Int64
+	lastJobID        atomic.Int64
+	rejectBatches    bool // it refuses batches as a whole
 }
 
 // RoundTrip implements http.RoundTripper.
 func (b *batchingServer) RoundTrip(r *http.Request) (*http.Response, error) {
-	b.requests.Add(1)
+	b.requestCount.Add(1)
 	body, err := io.ReadAll(r.Body)
 	if err != nil {
 		return nil, err
 	}
 	select {
-	case <-b.release:
+	case <-b.responsesAllowed:
 	case <-r.Context().Done():
 		return nil, r.Context().Err()
 	}
@@ -92,7 +92,7 @@ func (b *batchingServer) itemFor(raw []byte, shared bool) api.BatchItem {
 	case strings.HasPrefix(s.Type, "busy") && shared:
 		return api.BatchItem{Status: 429, Problem: &api.Problem{Status: 429, Code: "overloaded"}}
 	}
-	j := &job.Job{ID: job.ID(b.ids.Add(1)), Spec: &job.Spec{Type: s.Type}, State: job.Pending}
+	j := &job.Job{ID: job.ID(b.lastJobID.Add(1)), Spec: &job.Spec{Type: s.Type}, State: job.Pending}
 	return api.BatchItem{Status: 201, ID: j.ID, Job: j}
 }
 
@@ -114,8 +114,8 @@ func TestConcurrentSubmitsAreBatched(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				n := &batchingServer{t: t, release: make(chan struct{}), rejectBatches: tt.whole}
-				c := n.client()
+				n := &batchingServer{t: t, responsesAllowed: make(chan struct{}), rejectBatches: tt.whole}
+				c := n.newClient()
 				var wg sync.WaitGroup
 				for i := range callers {
 					typ := fmt.Sprint(tt.typ, i)
@@ -128,9 +128,9 @@ func TestConcurrentSubmitsAreBatched(t *testing.T) {
 					})
 				}
 				synctest.Wait()
-				close(n.release)
+				close(n.responsesAllowed)
 				wg.Wait()
-				if got := n.requests.Load(); got > tt.most {
+				if got := n.requestCount.Load(); got > tt.most {
 					t.Errorf("%d requests, want %d at most", got, tt.most)
 				}
 			})
@@ -138,14 +138,14 @@ func TestConcurrentSubmitsAreBatched(t *testing.T) {
 	}
 	t.Run("a slow request holds others up for a moment only, and ends when all have left", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
-			n := &batchingServer{t: t, release: make(chan struct{})}
-			c := n.client()
+			n := &batchingServer{t: t, responsesAllowed: make(chan struct{})}
+			c := n.newClient()
 			for round := range int64(3) {
 				for range 5 {
 					go func() { _, _ = c.Submit(t.Context(), api.Submission{Type: "a"}) }()
 				}
 				<-time.After(10 * time.Millisecond)
-				if got := n.requests.Load(); got != round+2 {
+				if got := n.requestCount.Load(); got != round+2 {
 					t.Errorf("%d requests are under way, want %d", got, round+2)
 				}
 			}
@@ -154,8 +154,8 @@ func TestConcurrentSubmitsAreBatched(t *testing.T) {
 	})
 	t.Run("who leaves does not take the others along", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
-			n := &batchingServer{t: t, release: make(chan struct{})}
-			c := n.client()
+			n := &batchingServer{t: t, responsesAllowed: make(chan struct{})}
+			c := n.newClient()
 			cancelCtx, leave := context.WithCancel(t.Context())
 			var wg sync.WaitGroup
 			for i := range callers {
@@ -172,13 +172,13 @@ func TestConcurrentSubmitsAreBatched(t *testing.T) {
 			synctest.Wait()
 			leave()
 			synctest.Wait()
-			close(n.release)
+			close(n.responsesAllowed)
 			wg.Wait()
 		})
 	})
 }
 
-func (b *batchingServer) client() *client.Client {
+func (b *batchingServer) newClient() *client.Client {
 	c, err := client.New(client.Config{HTTP: &http.Client{Transport: b}})
 	if err != nil {
 		b.t.Fatal(err)

@@ -26,16 +26,16 @@ import (
 
 // testCA signs certificates for a test.
 type testCA struct {
-	cert *x509.Certificate
-	key  *ecdsa.PrivateKey
-	file string
+	cert        *x509.Certificate
+	key         *ecdsa.PrivateKey
+	certPEMFile string
 }
 
 func newTestCA(t *testing.T) *testCA {
 	t.Helper()
-	a := &testCA{file: filepath.Join(t.TempDir(), "ca.pem")}
+	a := &testCA{certPEMFile: filepath.Join(t.TempDir(), "ca.pem")}
 	a.cert, a.key = issueCertificate(t, nil, &x509.Certificate{IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign}, time.Hour)
-	if err := os.WriteFile(a.file, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: a.cert.Raw}), 0o600); err != nil {
+	if err := os.WriteFile(a.certPEMFile, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: a.cert.Raw}), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	return a
@@ -97,19 +97,19 @@ func TestTLSVerification(t *testing.T) {
 		cfg        client.Config
 		says       []string // nothing means that the request succeeds
 	}{
-		{"the authority", good, client.Config{CAFile: ca.file}, nil},
-		{"the authority and the key", good, client.Config{CAFile: ca.file, Pins: []string{trust.PublicKeyPin(cert)}}, nil},
+		{"the authority", good, client.Config{CAFile: ca.certPEMFile}, nil},
+		{"the authority and the key", good, client.Config{CAFile: ca.certPEMFile, Pins: []string{trust.PublicKeyPin(cert)}}, nil},
 		{"the key", good, client.Config{Pins: []string{trust.PublicKeyPin(cert)}}, nil},
 		{"one of two keys", good, client.Config{Pins: []string{trust.PublicKeyPin(other.cert), trust.PublicKeyPin(cert)}}, nil},
 		{"the authority's key", named(good), client.Config{Pins: []string{trust.PublicKeyPin(ca.cert)}}, nil},
 		{"the key, whatever the name", misnamed, client.Config{Pins: []string{trust.PublicKeyPin(misnamedCert)}}, nil},
-		{"another authority", good, client.Config{CAFile: other.file}, []string{"not known here", "--ca-file", "--pin sha256/"}},
+		{"another authority", good, client.Config{CAFile: other.certPEMFile}, []string{"not known here", "--ca-file", "--pin sha256/"}},
 		{"another key", good, client.Config{Pins: []string{trust.PublicKeyPin(other.cert)}}, []string{"not pinned", "somebody else"}},
-		{"the authority and another key", good, client.Config{CAFile: ca.file, Pins: []string{trust.PublicKeyPin(other.cert)}}, []string{"not pinned"}},
+		{"the authority and another key", good, client.Config{CAFile: ca.certPEMFile, Pins: []string{trust.PublicKeyPin(other.cert)}}, []string{"not pinned"}},
 		{"the authority's key for an address", good, client.Config{Pins: []string{trust.PublicKeyPin(ca.cert)}}, []string{"use its name"}},
 		{"the authority's key for another name", named(misnamed), client.Config{Pins: []string{trust.PublicKeyPin(ca.cert)}}, []string{"other names: there.example"}},
-		{"expired", expired, client.Config{CAFile: ca.file}, []string{"expired at", "renew"}},
-		{"another name", misnamed, client.Config{CAFile: ca.file}, []string{"other names: there.example", "subjectAltName"}},
+		{"expired", expired, client.Config{CAFile: ca.certPEMFile}, []string{"expired at", "renew"}},
+		{"another name", misnamed, client.Config{CAFile: ca.certPEMFile}, []string{"other names: there.example", "subjectAltName"}},
 		{"plain to TLS", "http" + strings.TrimPrefix(good, "https"), client.Config{}, []string{"speaks https", "use " + good}},
 		{"plain to TLS that answers with an alert", startRawServer(t, "\x15\x03\x01\x00\x02\x02\x28"), client.Config{}, []string{"speaks https", "use https://"}},
 		{
@@ -164,9 +164,9 @@ func TestTLSVerificationFailures(t *testing.T) {
 	ca := newTestCA(t)
 	for name, cfg := range map[string]client.Config{
 		"a token for all to read": {Addr: "http://10.0.0.1:7700", Token: "secret"},
-		"no file":                 {CAFile: ca.file + "x"},
+		"no file":                 {CAFile: ca.certPEMFile + "x"},
 		"no pin":                  {Pins: []string{"sha256/abc"}},
-		"a client of its own":     {CAFile: ca.file, HTTP: &http.Client{}},
+		"a client of its own":     {CAFile: ca.certPEMFile, HTTP: &http.Client{}},
 	} {
 		if _, err := client.New(cfg); err == nil {
 			t.Errorf("%s: it is taken", name)

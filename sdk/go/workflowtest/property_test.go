@@ -17,102 +17,102 @@ import (
 // workflowGenerator makes random definitions.
 type workflowGenerator struct {
 	*rand.Rand
-	b strings.Builder
-	n int
+	yamlText  strings.Builder
+	stepCount int
 }
 
 func (w *workflowGenerator) chance(percent int) bool { return w.IntN(100) < percent }
 
-func (w *workflowGenerator) line(indent int, format string, args ...any) {
-	fmt.Fprintf(&w.b, strings.Repeat(" ", indent)+format+"\n", args...)
+func (w *workflowGenerator) writeLine(indent int, format string, args ...any) {
+	fmt.Fprintf(&w.yamlText, strings.Repeat(" ", indent)+format+"\n", args...)
 }
 
-// steps writes a list of steps. loops says whether they are done for items.
-func (w *workflowGenerator) steps(indent, depth int, loops bool) {
+// writeRandomSteps writes a list of steps. loops says whether they are done for items.
+func (w *workflowGenerator) writeRandomSteps(indent, depth int, loops bool) {
 	var before []string
 	for range 1 + w.IntN(4) {
-		w.n++
-		id := fmt.Sprintf("s%d", w.n)
-		w.line(indent, "- id: %s", id)
+		w.stepCount++
+		id := fmt.Sprintf("s%d", w.stepCount)
+		w.writeLine(indent, "- id: %s", id)
 		in := indent + 2
 		if len(before) > 0 && w.chance(25) {
-			w.line(in, "needs: [%s]", before[w.IntN(len(before))])
+			w.writeLine(in, "needs: [%s]", before[w.IntN(len(before))])
 		}
 		if w.chance(15) {
-			w.line(in, "on_error: continue")
+			w.writeLine(in, "on_error: continue")
 		}
 		if w.chance(15) {
-			w.line(in, `if: "${{ input.n > %d }}"`, w.IntN(10))
+			w.writeLine(in, `if: "${{ input.n > %d }}"`, w.IntN(10))
 		}
-		w.step(in, depth, loops)
+		w.writeRandomStep(in, depth, loops)
 		before = append(before, id)
 	}
 }
 
-func (w *workflowGenerator) step(in, depth int, loops bool) {
+func (w *workflowGenerator) writeRandomStep(in, depth int, loops bool) {
 	kind := w.IntN(12)
 	if depth > 2 && kind > 7 {
 		kind = 0
 	}
 	switch kind {
 	case 0, 1, 2:
-		w.line(in, "job: work")
+		w.writeLine(in, "job: work")
 		if w.chance(60) {
-			w.line(in, "compensate: {job: undo}")
+			w.writeLine(in, "compensate: {job: undo}")
 		}
 	case 3:
-		w.line(in, "foreach: ${{ range(%d) }}", w.IntN(8))
-		w.line(in, "limit: %d", 1+w.IntN(4))
-		w.line(in, "tolerate: %d%%", w.IntN(3)*30)
-		w.line(in, `job: work`)
+		w.writeLine(in, "foreach: ${{ range(%d) }}", w.IntN(8))
+		w.writeLine(in, "limit: %d", 1+w.IntN(4))
+		w.writeLine(in, "tolerate: %d%%", w.IntN(3)*30)
+		w.writeLine(in, `job: work`)
 		if w.chance(60) {
-			w.line(in, `compensate: {job: undo, with: "${{ item }}"}`)
+			w.writeLine(in, `compensate: {job: undo, with: "${{ item }}"}`)
 		}
 	case 4:
-		w.line(in, "delay: %ds", 1+w.IntN(9))
+		w.writeLine(in, "delay: %ds", 1+w.IntN(9))
 	case 5:
-		w.line(in, "wait: {signal: go, timeout: 30s, on_timeout: %s}", []string{"fail", "continue"}[w.IntN(2)])
+		w.writeLine(in, "wait: {signal: go, timeout: 30s, on_timeout: %s}", []string{"fail", "continue"}[w.IntN(2)])
 	case 6:
-		w.line(in, "approval: {timeout: 30s, on_timeout: %s}", []string{"fail", "approve", "reject"}[w.IntN(3)])
+		w.writeLine(in, "approval: {timeout: 30s, on_timeout: %s}", []string{"fail", "approve", "reject"}[w.IntN(3)])
 	case 7:
-		w.line(in, "set: {n: \"${{ input.n + %d }}\"}", w.IntN(9))
+		w.writeLine(in, "set: {n: \"${{ input.n + %d }}\"}", w.IntN(9))
 	case 8:
-		w.line(in, "parallel:")
+		w.writeLine(in, "parallel:")
 		for i := range 2 + w.IntN(2) {
-			w.line(in+2, "b%d:", i)
-			w.steps(in+4, depth+1, loops)
+			w.writeLine(in+2, "b%d:", i)
+			w.writeRandomSteps(in+4, depth+1, loops)
 		}
 	case 9:
-		w.line(in, "switch:")
-		w.line(in+2, `- if: "${{ input.n == %d }}"`, w.IntN(10))
-		w.line(in+4, "steps:")
-		w.steps(in+6, depth+1, loops)
-		w.line(in+2, "- else:")
-		w.steps(in+6, depth+1, loops)
+		w.writeLine(in, "switch:")
+		w.writeLine(in+2, `- if: "${{ input.n == %d }}"`, w.IntN(10))
+		w.writeLine(in+4, "steps:")
+		w.writeRandomSteps(in+6, depth+1, loops)
+		w.writeLine(in+2, "- else:")
+		w.writeRandomSteps(in+6, depth+1, loops)
 	case 10:
-		w.line(in, "foreach: ${{ range(%d) }}", 1+w.IntN(4))
-		w.line(in, "limit: %d", 1+w.IntN(3))
-		w.line(in, "steps:")
-		w.steps(in+2, depth+1, true)
+		w.writeLine(in, "foreach: ${{ range(%d) }}", 1+w.IntN(4))
+		w.writeLine(in, "limit: %d", 1+w.IntN(3))
+		w.writeLine(in, "steps:")
+		w.writeRandomSteps(in+2, depth+1, true)
 	case 11:
-		w.line(in, "timeout: %ds", 5+w.IntN(60))
-		w.line(in, "steps:")
-		w.steps(in+2, depth+1, loops)
+		w.writeLine(in, "timeout: %ds", 5+w.IntN(60))
+		w.writeLine(in, "steps:")
+		w.writeRandomSteps(in+2, depth+1, loops)
 	}
 }
 
-func (w *workflowGenerator) definition() string {
-	w.line(0, "workflow: random")
-	w.line(0, "input: {n: {type: integer}}")
-	w.line(0, "on_failure: %s", []string{"stop", "continue", "compensate", "compensate"}[w.IntN(4)])
+func (w *workflowGenerator) generateDefinition() string {
+	w.writeLine(0, "workflow: random")
+	w.writeLine(0, "input: {n: {type: integer}}")
+	w.writeLine(0, "on_failure: %s", []string{"stop", "continue", "compensate", "compensate"}[w.IntN(4)])
 	if w.chance(30) {
-		w.line(0, "timeout: %ds", 10+w.IntN(100))
+		w.writeLine(0, "timeout: %ds", 10+w.IntN(100))
 	}
-	w.line(0, "steps:")
-	w.steps(2, 0, false)
-	w.line(0, "finally:")
-	w.line(2, "- {id: last, job: work}")
-	return w.b.String()
+	w.writeLine(0, "steps:")
+	w.writeRandomSteps(2, 0, false)
+	w.writeLine(0, "finally:")
+	w.writeLine(2, "- {id: last, job: work}")
+	return w.yamlText.String()
 }
 
 // TestRandomRuns runs random definitions with random failures, pauses and cancels, and messages that come twice.
@@ -122,7 +122,7 @@ func TestRandomRuns(t *testing.T) {
 	states := make(map[job.RunState]int)
 	compensated := 0
 	for seed := range uint64(count) {
-		state, n := runRandom(t, seed)
+		state, n := runRandomWorkflow(t, seed)
 		states[state]++
 		compensated += n
 		if t.Failed() {
@@ -137,11 +137,11 @@ func TestRandomRuns(t *testing.T) {
 	}
 }
 
-func runRandom(t *testing.T, seed uint64) (job.RunState, int) {
+func runRandomWorkflow(t *testing.T, seed uint64) (job.RunState, int) {
 	t.Helper()
 	random := rand.New(rand.NewPCG(seed, 1))
 	w := &workflowGenerator{Rand: random}
-	text := w.definition()
+	text := w.generateDefinition()
 	d, problems := workflow.Parse([]byte(text), workflow.Options{})
 	if d == nil {
 		t.Fatalf("seed %d: %+v\n%s", seed, problems, text)

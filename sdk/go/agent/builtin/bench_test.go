@@ -6,10 +6,10 @@ import "testing"
 func BenchmarkExec(b *testing.B) {
 	n := startDefaultAgent(b)
 	for range 4 {
-		n.submit("exec", `{"argv":["true"]}`)
+		n.dispatchJob("exec", `{"argv":["true"]}`)
 	}
 	done := func() {
-		for m := range n.received {
+		for m := range n.fromAgent {
 			if m.Result != nil {
 				if m.Result.Error != nil {
 					b.Fatal(m.Result.Error)
@@ -20,7 +20,7 @@ func BenchmarkExec(b *testing.B) {
 	}
 	for b.Loop() {
 		done()
-		n.submit("exec", `{"argv":["true"]}`)
+		n.dispatchJob("exec", `{"argv":["true"]}`)
 	}
 	for range 4 {
 		done()

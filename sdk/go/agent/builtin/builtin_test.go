@@ -73,20 +73,20 @@ func TestHandlers(t *testing.T) {
 func TestSleepReportsProgressAndStops(t *testing.T) {
 	t.Parallel()
 	n := startDefaultAgent(t)
-	id := n.submit("sleep", `{"for":"1h"}`)
+	id := n.dispatchJob("sleep", `{"for":"1h"}`)
 	requested := false
 	// An hour's progress comes every 36 s; the start is told after one second.
 	o := n.waitForOutcome(func(m wire.Message) {
 		if m.Ack != nil && !requested {
 			requested = true
-			n.cancel(id)
+			n.sendCancel(id)
 		}
 	})
 	if o.Outcome != "cancelled" || o.Error.Message != "the job was cancelled: enough" {
 		t.Errorf("got %s, %+v", o.Outcome, o.Error)
 	}
 	o = n.runJob("sleep", `{"for":"250ms"}`)
-	if len(o.progress) == 0 || o.progress[len(o.progress)-1].Percent != 100 {
-		t.Errorf("progress: %+v", o.progress)
+	if len(o.progressReports) == 0 || o.progressReports[len(o.progressReports)-1].Percent != 100 {
+		t.Errorf("progress: %+v", o.progressReports)
 	}
 }

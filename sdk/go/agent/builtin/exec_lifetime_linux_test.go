@@ -24,7 +24,7 @@ type agentProcess struct {
 }
 
 // startAgentProcess runs an agent with a lease of 5 s, which it counts as 2 s.
-func startAgent(t *testing.T, change func(*exec.Cmd)) *agentProcess {
+func startAgentProcess(t *testing.T, change func(*exec.Cmd)) *agentProcess {
 	t.Helper()
 	n, url := newFakeNode(t)
 	n.mu.Lock()
@@ -47,13 +47,13 @@ func startAgent(t *testing.T, change func(*exec.Cmd)) *agentProcess {
 			_ = syscall.Kill(pid, syscall.SIGKILL)
 		}
 	})
-	<-n.received // the hello; it would not hear what came before
+	<-n.fromAgent // the hello; it would not hear what came before
 	return p
 }
 
-// script makes the payload of a shell script, in which MARK is a number of seconds, and $0
+// shellScriptPayload makes the payload of a shell script, in which MARK is a number of seconds, and $0
 // the script itself.
-func (p *agentProcess) script(text string) string {
+func (p *agentProcess) shellScriptPayload(text string) string {
 	text = strings.ReplaceAll(text, "MARK", p.argvMarker)
 	return fmt.Sprintf(`{"argv":["sh","-c",%q,%q]}`, text, text)
 }
@@ -117,11 +117,11 @@ func TestExecStopsWithAgentBeforeLeaseExpires(t *testing.T) {
 		{"when the agent's whole process group is stopped", runawayScript, 6, func(p *agentProcess) { _ = syscall.Kill(-p.cmd.Process.Pid, syscall.SIGSTOP) }},
 		{"when the cluster doesn't answer", runawayScript, 6, func(p *agentProcess) { p.stopHeartbeatAcks() }},
 		{"when the cluster doesn't answer and the job was cancelled before", runawayScript, 6, func(p *agentProcess) {
-			p.cancel(1)
+			p.sendCancel(1)
 			p.stopHeartbeatAcks()
 		}},
 		{"when the cluster has dropped the job that was cancelled before", runawayScript, 6, func(p *agentProcess) {
-			p.cancel(1)
+			p.sendCancel(1)
 			p.toAgent <- wire.Message{Cancel: &wire.Cancel{Job: 1, Fence: 5, Drop: true}}
 		}},
 		{"when the agent is killed and there are many", forkBombScript, 127, func(p *agentProcess) { _ = p.cmd.Process.Kill() }},
@@ -129,8 +129,8 @@ func TestExecStopsWithAgentBeforeLeaseExpires(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
-			p := startAgent(t, nil)
-			p.submit("exec", p.script(tt.script))
+			p := startAgentProcess(t, nil)
+			p.dispatchJob("exec", p.shellScriptPayload(tt.script))
 			p.waitForProcesses(tt.processes)
 			tt.end(p)
 			p.waitForProcesses(0)
@@ -150,13 +150,13 @@ func TestExecCannotReadAgentSecrets(t *testing.T) {
 	}
 	defer inherited.Close()
 	run := func(t *testing.T, user *syscall.Credential, script string) execResult {
-		p := startAgent(t, func(cmd *exec.Cmd) {
+		p := startAgentProcess(t, func(cmd *exec.Cmd) {
 			cmd.Env = append(os.Environ(), "ORRERY_TOKEN="+secret)
 			cmd.ExtraFiles = []*os.File{inherited, inherited, inherited}
 			cmd.SysProcAttr.Credential = user
 			cmd.Dir = "/"
 		})
-		return execResultOf(t, p.runJob("exec", strings.Replace(p.script(script), "{", fmt.Sprintf(`{"env":{"AGENT":"%d"},`, p.cmd.Process.Pid), 1)))
+		return execResultOf(t, p.runJob("exec", strings.Replace(p.shellScriptPayload(script), "{", fmt.Sprintf(`{"env":{"AGENT":"%d"},`, p.cmd.Process.Pid), 1)))
 	}
 	users := map[string]*syscall.Credential{"as the test's user": nil}
 	if os.Geteuid() == 0 {
@@ -186,16 +186,16 @@ done; :`)
 
 func TestExecAfterAStopReportsNothing(t *testing.T) {
 	t.Parallel()
-	p := startAgent(t, nil)
-	p.submit("exec", p.script("sleep MARK"))
+	p := startAgentProcess(t, nil)
+	p.dispatchJob("exec", p.shellScriptPayload("sleep MARK"))
 	p.waitForProcesses(1)
 	_ = p.cmd.Process.Signal(syscall.SIGSTOP)
 	p.waitForProcesses(0)
 	_ = p.cmd.Process.Signal(syscall.SIGCONT)
 	// The lease may be thought good again before the end of the program is seen, but its
 	// end says nothing about the job: others decide about that.
-	for p.submit("echo", `1`); ; {
-		m := <-p.received
+	for p.dispatchJob("echo", `1`); ; {
+		m := <-p.fromAgent
 		if m.Result != nil && m.Result.Job == 2 {
 			break
 		}
@@ -207,7 +207,7 @@ func TestExecAfterAStopReportsNothing(t *testing.T) {
 
 // supervisorKillingScripts are programs that leave nobody to look after them. What they start
 // before and after is nowhere near them any more.
-var killSupervisorScript = map[string]string{
+var supervisorKillingScripts = map[string]string{
 	"at once":             `kill -9 $PPID; sleep MARK; :`,
 	"after what it hides": strings.Replace(runawayScript, "exec >&-", "kill -9 $PPID\nexec >&-", 1),
 	"among many":          `[ -n "$1" ] || kill -9 $PPID` + "\n" + forkBombScript,
@@ -216,11 +216,11 @@ var killSupervisorScript = map[string]string{
 func TestExecEndsWhenItsSupervisorIsKilled(t *testing.T) {
 	testenv.RequireProgram(t, "setsid")
 	t.Parallel()
-	for name, script := range killSupervisorScript {
+	for name, script := range supervisorKillingScripts {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			p := startAgent(t, nil)
-			if o := p.runJob("exec", p.script(script)); o.Error == nil || o.Error.Kind != "unsupervised" || strings.Contains(o.Error.Message, "may live on") {
+			p := startAgentProcess(t, nil)
+			if o := p.runJob("exec", p.shellScriptPayload(script)); o.Error == nil || o.Error.Kind != "unsupervised" || strings.Contains(o.Error.Message, "may live on") {
 				t.Errorf("got %+v", o.Error)
 			}
 			if left := p.livePIDs(); len(left) > 0 {
@@ -236,8 +236,8 @@ func TestExecEndsWhenItsSupervisorIsKilled(t *testing.T) {
 func TestExecWaitsForPreviousAgentProcesses(t *testing.T) {
 	testenv.RequireProgram(t, "setsid")
 	t.Parallel()
-	p := startAgent(t, nil)
-	p.submit("exec", p.script(forkBombScript))
+	p := startAgentProcess(t, nil)
+	p.dispatchJob("exec", p.shellScriptPayload(forkBombScript))
 	p.waitForProcesses(20)
 	_ = p.cmd.Process.Kill()
 	_ = p.cmd.Wait()
@@ -250,7 +250,7 @@ func TestExecWaitsForPreviousAgentProcesses(t *testing.T) {
 		_ = again.Process.Kill()
 		_ = again.Wait()
 	}()
-	for m := range p.received {
+	for m := range p.fromAgent {
 		if m.Hello != nil {
 			break
 		}

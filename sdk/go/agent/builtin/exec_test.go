@@ -94,7 +94,7 @@ func runHelperAgent(url string) {
 }
 
 // helperProcessPayload makes the payload that plays a part.
-func helperPayload(part string, args ...string) string {
+func helperProcessPayload(part string, args ...string) string {
 	b, _ := json.Marshal(map[string]any{"argv": append([]string{os.Args[0], "play", part}, args...)})
 	return string(b)
 }
@@ -114,7 +114,7 @@ func TestExec(t *testing.T) {
 			t.Errorf("got %+v", out)
 		}
 		got := map[string]int{}
-		for _, l := range o.lines {
+		for _, l := range o.logLines {
 			got[l.Level+" "+l.Text]++
 		}
 		for _, want := range []string{"stdout out", "stderr err", "stdout in", "stdout put"} {
@@ -125,7 +125,7 @@ func TestExec(t *testing.T) {
 	})
 	t.Run("arguments are given to no shell", func(t *testing.T) {
 		n.t = t
-		out := execResultOf(t, n.runJob("exec", helperPayload("args", "$HOME; `id` *", "", `"'`)))
+		out := execResultOf(t, n.runJob("exec", helperProcessPayload("args", "$HOME; `id` *", "", `"'`)))
 		if out.Stdout != `["$HOME; `+"`id`"+` *","","\"'"]`+"\n" {
 			t.Errorf("got %s", out.Stdout)
 		}
@@ -136,7 +136,7 @@ func TestExec(t *testing.T) {
 		t.Setenv("LC_TIME", "de_DE")
 		t.Setenv("PASSED_ON", "yes")
 		n.t = t
-		payload := strings.Replace(helperPayload("env"), "{", `{"env":{"ADDED":"a=b","HOME":"/nowhere"},`, 1)
+		payload := strings.Replace(helperProcessPayload("env"), "{", `{"env":{"ADDED":"a=b","HOME":"/nowhere"},`, 1)
 		out := execResultOf(t, n.runJob("exec", payload, withAttempt(2)))
 		for _, want := range []string{"LC_TIME=de_DE\n", "PASSED_ON=yes\n", "ADDED=a=b\n", "HOME=/nowhere\n", "ORRERY_ATTEMPT=2\n", "ORRERY_FENCE=5\n", fmt.Sprintf("ORRERY_JOB_ID=%d\n", n.lastJobID)} {
 			if !strings.Contains("\n"+out.Stdout, "\n"+want) {
@@ -172,10 +172,10 @@ func TestExec(t *testing.T) {
 			t.Fatal(err)
 		}
 		for payload, want := range map[string]string{
-			helperPayload("env"): wd,
-			strings.Replace(helperPayload("env"), "{", fmt.Sprintf(`{"dir":%q,`, dir), 1):                                      dir,
-			strings.Replace(helperPayload("env"), "{", `{"dir":"..",`, 1):                                                      filepath.Dir(wd),
-			strings.Replace(helperPayload("env"), "{", fmt.Sprintf(`{"dir":%q,"env":{"PWD":"/as/the/payload/says"},`, dir), 1): "/as/the/payload/says",
+			helperProcessPayload("env"): wd,
+			strings.Replace(helperProcessPayload("env"), "{", fmt.Sprintf(`{"dir":%q,`, dir), 1):                                      dir,
+			strings.Replace(helperProcessPayload("env"), "{", `{"dir":"..",`, 1):                                                      filepath.Dir(wd),
+			strings.Replace(helperProcessPayload("env"), "{", fmt.Sprintf(`{"dir":%q,"env":{"PWD":"/as/the/payload/says"},`, dir), 1): "/as/the/payload/says",
 		} {
 			out := execResultOf(t, n.runJob("exec", payload))
 			if !strings.Contains("\n"+out.Stdout, "\nPWD="+want+"\n") || strings.Count("\n"+out.Stdout, "\nPWD=") != 1 || strings.Contains(out.Stdout, "OLDPWD") {
@@ -220,10 +220,10 @@ func TestExec(t *testing.T) {
 		n.t = t
 		o := n.runJob("exec", `{"argv":["sh","-c","i=0; while [ $i -lt 10000 ]; do echo line $i of a rather long output that goes on; i=$((i+1)); done"]}`)
 		out := execResultOf(t, o)
-		if len(o.lines) != 10_000 || len(out.Stdout) > 257<<10 || !strings.Contains(out.Stdout, "bytes left out") {
-			t.Errorf("%d lines, %d bytes", len(o.lines), len(out.Stdout))
+		if len(o.logLines) != 10_000 || len(out.Stdout) > 257<<10 || !strings.Contains(out.Stdout, "bytes left out") {
+			t.Errorf("%d lines, %d bytes", len(o.logLines), len(out.Stdout))
 		}
-		for i, l := range o.lines {
+		for i, l := range o.logLines {
 			if l.Seq != int64(i+1) {
 				t.Fatalf("line %d has number %d", i+1, l.Seq)
 			}
@@ -282,7 +282,7 @@ func collectPIDs(count int, then func()) (*[]int, func(wire.Message)) {
 
 // expectProcessesDead fails when a process lives. It may take the system a moment to end
 // one that was killed.
-func expectDead(t *testing.T, ids []int) {
+func expectProcessesDead(t *testing.T, ids []int) {
 	t.Helper()
 	for _, id := range ids {
 		for try := 0; ; try++ {
@@ -317,56 +317,56 @@ func TestExecKillsProcessGroup(t *testing.T) {
 	t.Parallel()
 	t.Run("on cancel, with children that ignore SIGTERM", func(t *testing.T) {
 		n := startDefaultAgent(t)
-		id := n.submit("exec", helperPayload("parent", "2"))
-		ids, seen := collectPIDs(3, func() { n.cancel(id) })
+		id := n.dispatchJob("exec", helperProcessPayload("parent", "2"))
+		ids, seen := collectPIDs(3, func() { n.sendCancel(id) })
 		o := n.waitForOutcome(seen)
 		if o.Outcome != "cancelled" {
 			t.Errorf("got %s, %+v", o.Outcome, o.Error)
 		}
-		expectDead(t, *ids)
+		expectProcessesDead(t, *ids)
 	})
 	t.Run("on the payload's timeout", func(t *testing.T) {
 		n := startDefaultAgent(t)
-		n.submit("exec", strings.Replace(helperPayload("parent", "1"), "{", `{"timeout":"500ms",`, 1))
+		n.dispatchJob("exec", strings.Replace(helperProcessPayload("parent", "1"), "{", `{"timeout":"500ms",`, 1))
 		ids, seen := collectPIDs(2, func() {})
 		o := n.waitForOutcome(seen)
 		if o.Outcome != "failed" || o.Error.Kind != "timeout" {
 			t.Errorf("got %s, %+v", o.Outcome, o.Error)
 		}
-		expectDead(t, *ids)
+		expectProcessesDead(t, *ids)
 	})
 	t.Run("on the job's timeout", func(t *testing.T) {
 		n := startDefaultAgent(t)
-		n.submit("exec", helperPayload("parent", "1"), func(d *wire.Dispatch) { d.Timeout = 500 })
+		n.dispatchJob("exec", helperProcessPayload("parent", "1"), func(d *wire.Dispatch) { d.Timeout = 500 })
 		ids, seen := collectPIDs(2, func() {})
 		o := n.waitForOutcome(seen)
 		if o.Outcome != "timed_out" || o.Error.Kind != "timeout" {
 			t.Errorf("got %s, %+v", o.Outcome, o.Error)
 		}
-		expectDead(t, *ids)
+		expectProcessesDead(t, *ids)
 	})
 	t.Run("after its own good end, when it leaves a child that holds the output", func(t *testing.T) {
 		n := startDefaultAgent(t)
-		n.submit("exec", helperPayload("leave"))
+		n.dispatchJob("exec", helperProcessPayload("leave"))
 		ids, seen := collectPIDs(1, func() {})
 		o := n.waitForOutcome(seen)
 		if out := execResultOf(t, o); !strings.Contains(out.Stdout, "done\n") {
 			t.Errorf("got %+v", out)
 		}
-		if last := o.lines[len(o.lines)-1]; last.Level != "warn" || !strings.Contains(last.Text, "left others behind") {
+		if last := o.logLines[len(o.logLines)-1]; last.Level != "warn" || !strings.Contains(last.Text, "left others behind") {
 			t.Errorf("the last line is %+v", last)
 		}
-		expectDead(t, *ids)
+		expectProcessesDead(t, *ids)
 	})
 	t.Run("a program that obeys SIGTERM may finish", func(t *testing.T) {
 		n := startDefaultAgent(t)
-		id := n.submit("exec", helperPayload("polite"))
-		ids, seen := collectPIDs(1, func() { n.cancel(id) })
+		id := n.dispatchJob("exec", helperProcessPayload("polite"))
+		ids, seen := collectPIDs(1, func() { n.sendCancel(id) })
 		o := n.waitForOutcome(seen)
-		if o.Outcome != "cancelled" || o.lines[len(o.lines)-1].Text != "bye" {
-			t.Errorf("got %s, %+v", o.Outcome, o.lines)
+		if o.Outcome != "cancelled" || o.logLines[len(o.logLines)-1].Text != "bye" {
+			t.Errorf("got %s, %+v", o.Outcome, o.logLines)
 		}
-		expectDead(t, *ids)
+		expectProcessesDead(t, *ids)
 	})
 }
 

@@ -21,7 +21,7 @@ import (
 type fakeNode struct {
 	t         testing.TB
 	toAgent   chan wire.Message
-	received  chan wire.Message
+	fromAgent chan wire.Message
 	lastJobID job.ID
 	welcome   wire.Welcome
 
@@ -36,7 +36,7 @@ type fakeNode struct {
 func newFakeNode(t testing.TB) (n *fakeNode, url string) {
 	t.Helper()
 	n = &fakeNode{
-		t: t, toAgent: make(chan wire.Message, 100), received: make(chan wire.Message, 10_000),
+		t: t, toAgent: make(chan wire.Message, 100), fromAgent: make(chan wire.Message, 10_000),
 		welcome: wire.Welcome{Session: "s", Lease: 60_000, Margin: 1000, Heartbeat: 20_000},
 	}
 	server := httptest.NewServer(n)
@@ -95,7 +95,7 @@ func startAgentWithHandlers(t testing.TB, register func(*agent.Agent)) *fakeNode
 			t.Errorf("Run: %v", err)
 		}
 	})
-	if m := <-n.received; m.Hello == nil {
+	if m := <-n.fromAgent; m.Hello == nil {
 		t.Fatalf("the first message is %+v", m)
 	}
 	return n
@@ -150,13 +150,13 @@ func (n *fakeNode) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			case m.Result != nil:
 				n.toAgent <- wire.Message{ResultAck: &wire.ResultAck{Job: m.Result.Job, Fence: m.Result.Fence, Accepted: true}}
 			}
-			n.received <- m
+			n.fromAgent <- m
 		}
 	}
 }
 
-// submit gives the agent a job.
-func (n *fakeNode) submit(typ, payload string, mods ...func(*wire.Dispatch)) job.ID {
+// dispatchJob gives the agent a job.
+func (n *fakeNode) dispatchJob(typ, payload string, mods ...func(*wire.Dispatch)) job.ID {
 	n.lastJobID++
 	d := &wire.Dispatch{Job: n.lastJobID, Fence: 5, Type: typ, Queue: "default", Attempt: 1, MaxAttempts: 5, Payload: job.JSON(payload)}
 	for _, m := range mods {
@@ -169,8 +169,8 @@ func (n *fakeNode) submit(typ, payload string, mods ...func(*wire.Dispatch)) job
 // jobOutcome is what became of a job.
 type jobOutcome struct {
 	*wire.Result
-	lines    []wire.LogLine
-	progress []wire.Progress
+	logLines        []wire.LogLine
+	progressReports []wire.Progress
 }
 
 // waitForOutcome collects what the agent says until the result comes. Seen, when not nil, is
@@ -180,12 +180,12 @@ func (n *fakeNode) waitForOutcome(seen func(wire.Message)) jobOutcome {
 	var o jobOutcome
 	for {
 		select {
-		case m := <-n.received:
+		case m := <-n.fromAgent:
 			switch {
 			case m.Log != nil:
-				o.lines = append(o.lines, m.Log.Lines...)
+				o.logLines = append(o.logLines, m.Log.Lines...)
 			case m.Progress != nil:
-				o.progress = append(o.progress, *m.Progress)
+				o.progressReports = append(o.progressReports, *m.Progress)
 			case m.Result != nil:
 				o.Result = m.Result
 			}
@@ -224,10 +224,10 @@ func assertFailure(t *testing.T, o jobOutcome, kind, substring string) {
 // runJob dispatches a job and waits for its outcome.
 func (n *fakeNode) runJob(typ, payload string, mods ...func(*wire.Dispatch)) jobOutcome {
 	n.t.Helper()
-	n.submit(typ, payload, mods...)
+	n.dispatchJob(typ, payload, mods...)
 	return n.waitForOutcome(nil)
 }
 
-func (n *fakeNode) cancel(id job.ID) {
+func (n *fakeNode) sendCancel(id job.ID) {
 	n.toAgent <- wire.Message{Cancel: &wire.Cancel{Job: id, Fence: 5, Reason: "enough"}}
 }

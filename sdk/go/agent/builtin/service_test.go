@@ -17,15 +17,15 @@ import (
 
 // fakeSystemd plays the bus and systemd on it, for the library that speaks with the real ones.
 type fakeSystemd struct {
-	mu    sync.Mutex
-	conns []*dbus.Conn
-	state map[string]string
+	mu                sync.Mutex
+	conns             []*dbus.Conn
+	activeStateByUnit map[string]string
 }
 
 // newFakeSystemd listens where the library looks for the system's bus.
 func newFakeSystemd(t *testing.T) *fakeSystemd {
 	t.Helper()
-	s := &fakeSystemd{state: map[string]string{"nginx.service": "inactive", "broken.service": "inactive", "ssh.service": "active"}}
+	s := &fakeSystemd{activeStateByUnit: map[string]string{"nginx.service": "inactive", "broken.service": "inactive", "ssh.service": "active"}}
 	path := filepath.Join(t.TempDir(), "bus")
 	l, err := net.Listen("unix", path)
 	if err != nil {
@@ -113,12 +113,12 @@ func (s *fakeSystemd) AddMatch(string) *dbus.Error { return nil }
 
 // StartUnit begins a job, and ends it at once.
 func (s *fakeSystemd) StartUnit(unit, _ string) (dbus.ObjectPath, *dbus.Error) {
-	return s.job(unit, "active")
+	return s.runUnitJob(unit, "active")
 }
 
 // StopUnit does so.
 func (s *fakeSystemd) StopUnit(unit, _ string) (dbus.ObjectPath, *dbus.Error) {
-	return s.job(unit, "inactive")
+	return s.runUnitJob(unit, "inactive")
 }
 
 // ReloadUnit is what this user may not do.
@@ -126,17 +126,17 @@ func (s *fakeSystemd) ReloadUnit(string, string) (dbus.ObjectPath, *dbus.Error) 
 	return "", dbus.NewError("org.freedesktop.DBus.Error.InteractiveAuthorizationRequired", nil)
 }
 
-func (s *fakeSystemd) job(unit, state string) (dbus.ObjectPath, *dbus.Error) {
+func (s *fakeSystemd) runUnitJob(unit, state string) (dbus.ObjectPath, *dbus.Error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.state[unit] == "" {
+	if s.activeStateByUnit[unit] == "" {
 		return "", dbus.NewError("org.freedesktop.systemd1.NoSuchUnit", nil)
 	}
 	result := "done"
 	if unit == "broken.service" {
 		state, result = "failed", "failed"
 	}
-	s.state[unit] = state
+	s.activeStateByUnit[unit] = state
 	const job = dbus.ObjectPath("/org/freedesktop/systemd1/job/7")
 	for _, c := range s.conns {
 		_ = c.Emit("/org/freedesktop/systemd1", "org.freedesktop.systemd1.Manager.JobRemoved", uint32(7), job, unit, result)
@@ -150,7 +150,7 @@ func (s *fakeSystemd) GetAll(m dbus.Message, kind string) (map[string]dbus.Varia
 	unit := strings.NewReplacer("_2e", ".", "_2d", "-").Replace(filepath.Base(string(path)))
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	state := s.state[unit]
+	state := s.activeStateByUnit[unit]
 	if strings.HasSuffix(kind, ".Service") {
 		return map[string]dbus.Variant{"MainPID": dbus.MakeVariant(uint32(42)), "Result": dbus.MakeVariant("exit-code")}, nil
 	}

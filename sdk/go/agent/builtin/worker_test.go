@@ -69,8 +69,8 @@ func TestWorker(t *testing.T) {
 	t.Run("says what it does, and the result", func(t *testing.T) {
 		n.t = t
 		o := n.runJob("play", workerOutputPayload(`{"log":"careful","level":"warn"}`, "printed for people", `{"progress":50,"message":"half"}`, `{"result":{"a":[1]}}`))
-		if o.Error != nil || string(o.Result.Result) != `{"a":[1]}` || len(o.lines) != 2 || o.lines[0].Level != "warn" || o.lines[1].Text != "printed for people" || o.lines[1].Level != "stdout" {
-			t.Errorf("got %s %+v, lines %+v", o.Result.Result, o.Error, o.lines)
+		if o.Error != nil || string(o.Result.Result) != `{"a":[1]}` || len(o.logLines) != 2 || o.logLines[0].Level != "warn" || o.logLines[1].Text != "printed for people" || o.logLines[1].Level != "stdout" {
+			t.Errorf("got %s %+v, lines %+v", o.Result.Result, o.Error, o.logLines)
 		}
 	})
 	t.Run("fails", func(t *testing.T) {
@@ -96,10 +96,10 @@ func TestWorker(t *testing.T) {
 	})
 	t.Run("is killed when it doesn't stop", func(t *testing.T) {
 		n.t = t
-		id := n.submit("play", workerOutputPayload(`{"log":"begun"}`))
+		id := n.dispatchJob("play", workerOutputPayload(`{"log":"begun"}`))
 		o := n.waitForOutcome(func(m wire.Message) {
 			if m.Log != nil {
-				n.cancel(id)
+				n.sendCancel(id)
 			}
 		})
 		if o.Outcome != "cancelled" {

@@ -22,19 +22,19 @@ import (
 // runnerFixture is an agent with one schedule, which fires every minute of a bubble's clock. Ticks are
 // named by their minute.
 type runnerFixture struct {
-	t         *testing.T
-	cfg       Config
-	row       job.Schedule
-	startedAt job.Time
-	runner    *Runner
-	kill      func()
+	t           *testing.T
+	cfg         Config
+	scheduleRow job.Schedule
+	startedAt   job.Time
+	runner      *Runner
+	killRunner  func()
 	// An attempt takes so long, and the first ones of each job fail.
 	jobDuration    time.Duration
 	failuresPerJob int
 
-	mu         sync.Mutex
-	executed   []string
-	lastReport *wire.Ticks
+	mu                 sync.Mutex
+	executedTickLabels []string
+	lastReport         *wire.Ticks
 }
 
 func (f *runnerFixture) must(err error) {
@@ -47,17 +47,17 @@ func (f *runnerFixture) must(err error) {
 func (f *runnerFixture) minutesSinceStart(ms int64) int64 { return (ms - int64(f.startedAt)) / 60_000 }
 
 // startRunner starts a Runner. Nothing that it does after killRunner reaches the disk.
-func (f *runnerFixture) start() {
+func (f *runnerFixture) startRunner() {
 	r, err := Open(f.cfg)
 	f.must(err)
 	ctx, cancel := context.WithCancel(f.t.Context())
-	f.runner, f.kill = r, func() { cancel(); synctest.Wait() }
+	f.runner, f.killRunner = r, func() { cancel(); synctest.Wait() }
 	go r.Run(ctx)
 }
 
 func (f *runnerFixture) execute(ctx context.Context, a *Attempt) {
 	f.mu.Lock()
-	f.executed = append(f.executed, fmt.Sprint(f.minutesSinceStart(int64(a.PlannedAt)))+string(a.LastCheckpoint))
+	f.executedTickLabels = append(f.executedTickLabels, fmt.Sprint(f.minutesSinceStart(int64(a.PlannedAt)))+string(a.LastCheckpoint))
 	f.mu.Unlock()
 	_ = a.SaveCheckpoint([]byte("+"))
 	select {
@@ -74,7 +74,7 @@ func (f *runnerFixture) execute(ctx context.Context, a *Attempt) {
 	}
 }
 
-func (f *runnerFixture) send(msgs ...wire.Message) {
+func (f *runnerFixture) captureReport(msgs ...wire.Message) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if m := msgs[0].Ticks; m != nil {
@@ -82,21 +82,21 @@ func (f *runnerFixture) send(msgs ...wire.Message) {
 	}
 }
 
-func (f *runnerFixture) receive(m wire.Message) {
+func (f *runnerFixture) deliverToRunner(m wire.Message) {
 	f.runner.Receive(&m)
 	synctest.Wait()
 }
 
 // sendSchedules sends the schedule as a leader that has recorded nothing of it.
 func (f *runnerFixture) sendSchedules() {
-	f.row.Rev++
-	text, err := json.Marshal(&f.row)
+	f.scheduleRow.Rev++
+	text, err := json.Marshal(&f.scheduleRow)
 	f.must(err)
-	f.receive(wire.Message{Schedules: &wire.Schedules{Now: int64(now()), List: []wire.LocalSchedule{{Schedule: text, Cursor: int64(f.startedAt)}}}})
+	f.deliverToRunner(wire.Message{Schedules: &wire.Schedules{Now: int64(now()), List: []wire.LocalSchedule{{Schedule: text, Cursor: int64(f.startedAt)}}}})
 }
 
 // advancePastMinute moves the bubble's clock to half past a minute.
-func (f *runnerFixture) advanceTo(minute time.Duration) {
+func (f *runnerFixture) advancePastMinute(minute time.Duration) {
 	<-time.After(time.Until(f.startedAt.Time().Add(minute*time.Minute + 30*time.Second)))
 	synctest.Wait()
 }
@@ -105,7 +105,7 @@ func (f *runnerFixture) advanceTo(minute time.Duration) {
 func (f *runnerFixture) expectReports(want string) {
 	f.t.Helper()
 	var got []string
-	f.receive(wire.Message{Welcome: new(wire.Welcome)})
+	f.deliverToRunner(wire.Message{Welcome: new(wire.Welcome)})
 	for {
 		f.mu.Lock()
 		m := f.lastReport
@@ -127,27 +127,32 @@ func (f *runnerFixture) expectReports(want string) {
 			}
 			got = append(got, strings.Join(fields, " "))
 		}
-		f.receive(wire.Message{TicksAck: &wire.TicksAck{Seq: m.Seq}})
+		f.deliverToRunner(wire.Message{TicksAck: &wire.TicksAck{Seq: m.Seq}})
 	}
 	if got := strings.Join(got, ", "); got != want {
 		f.t.Errorf("reported %q, want %q", got, want)
 	}
 }
 
-func (f *runnerFixture) files(suffix string) []string {
+func (f *runnerFixture) filesWithSuffix(suffix string) []string {
 	names, err := filepath.Glob(filepath.Join(f.cfg.Dir, "*"+suffix))
 	f.must(err)
 	return names
 }
 
 func TestRunner(t *testing.T) {
-	killedInTheFirst := func(b *runnerFixture) { b.advanceTo(1); b.kill(); b.start(); b.advanceTo(2) }
+	killedInTheFirst := func(b *runnerFixture) {
+		b.advancePastMinute(1)
+		b.killRunner()
+		b.startRunner()
+		b.advancePastMinute(2)
+	}
 	overlap := func(p job.OverlapPolicy) func(*runnerFixture) {
 		return func(b *runnerFixture) {
-			b.row.Overlap, b.row.End, b.jobDuration = p, b.startedAt.Add(4*job.Minute), 130*time.Second
+			b.scheduleRow.Overlap, b.scheduleRow.End, b.jobDuration = p, b.startedAt.Add(4*job.Minute), 130*time.Second
 		}
 	}
-	wait := func(b *runnerFixture) { b.advanceTo(6) }
+	wait := func(b *runnerFixture) { b.advancePastMinute(6) }
 	for _, tt := range []struct {
 		name        string
 		setup, play func(*runnerFixture)
@@ -155,18 +160,24 @@ func TestRunner(t *testing.T) {
 		executed, reported string
 	}{
 		{
-			name:     "a process goes on without a connection, and catches up",
-			play:     func(b *runnerFixture) { b.advanceTo(1); b.kill(); b.advanceTo(4); b.start(); b.advanceTo(5) },
+			name: "a process goes on without a connection, and catches up",
+			play: func(b *runnerFixture) {
+				b.advancePastMinute(1)
+				b.killRunner()
+				b.advancePastMinute(4)
+				b.startRunner()
+				b.advancePastMinute(5)
+			},
 			executed: "1 4 5", reported: "1 completed, 2-3 missed, 4 completed, 5 completed",
 		},
 		{
 			name: "what was acknowledged does not fire again",
 			play: func(b *runnerFixture) {
-				b.advanceTo(1)
+				b.advancePastMinute(1)
 				b.expectReports("1 completed")
-				b.kill()
-				b.start()
-				b.advanceTo(2)
+				b.killRunner()
+				b.startRunner()
+				b.advancePastMinute(2)
 			},
 			executed: "1 2", reported: "2 completed",
 		},
@@ -177,12 +188,12 @@ func TestRunner(t *testing.T) {
 		},
 		{
 			name:  "but not when there may be only one",
-			setup: func(b *runnerFixture) { b.jobDuration, b.row.Template.MaxAttempts = 40*time.Second, 1 }, play: killedInTheFirst,
+			setup: func(b *runnerFixture) { b.jobDuration, b.scheduleRow.Template.MaxAttempts = 40*time.Second, 1 }, play: killedInTheFirst,
 			executed: "1 2", reported: "1 lost",
 		},
 		{
 			name:  "failures are tried again up to max_attempts",
-			setup: func(b *runnerFixture) { b.failuresPerJob, b.row.Template.MaxAttempts = 9, 2 }, play: func(b *runnerFixture) { b.advanceTo(1) },
+			setup: func(b *runnerFixture) { b.failuresPerJob, b.scheduleRow.Template.MaxAttempts = 9, 2 }, play: func(b *runnerFixture) { b.advancePastMinute(1) },
 			executed: "1 1+", reported: "1 failed failed",
 		},
 		{name: "overlap allow", setup: overlap(job.OverlapAllow), play: wait, executed: "1 2 3", reported: "1 completed, 2 completed, 3 completed"},
@@ -199,31 +210,31 @@ func TestRunner(t *testing.T) {
 			name: "nor while it can't be written",
 			play: func(b *runnerFixture) {
 				b.must(os.Rename(b.cfg.Dir, b.cfg.Dir+"-away"))
-				b.advanceTo(3)
+				b.advancePastMinute(3)
 				b.must(os.Rename(b.cfg.Dir+"-away", b.cfg.Dir))
-				b.advanceTo(4)
+				b.advancePastMinute(4)
 			},
 			executed: "3 4", reported: "1-2 missed, 3 completed, 4 completed",
 		},
 		{
 			name: "a new folder executes nothing that the lost one may have",
 			play: func(b *runnerFixture) {
-				b.advanceTo(2)
-				b.kill()
+				b.advancePastMinute(2)
+				b.killRunner()
 				b.cfg.Dir = b.t.TempDir()
-				b.start()
+				b.startRunner()
 				b.sendSchedules()
-				b.advanceTo(3)
+				b.advancePastMinute(3)
 			},
 			executed: "1 2 3", reported: "1-2 unknown, 3 completed",
 		},
 		{
 			name: "damaged files cost only what was in them",
 			play: func(b *runnerFixture) {
-				b.advanceTo(2)
-				b.kill()
-				b.must(errors.Join(os.Truncate(b.files(tickFileSuffix)[1], 30), os.Truncate(b.files(scheduleFileSuffix)[0], 0)))
-				b.start()
+				b.advancePastMinute(2)
+				b.killRunner()
+				b.must(errors.Join(os.Truncate(b.filesWithSuffix(tickFileSuffix)[1], 30), os.Truncate(b.filesWithSuffix(scheduleFileSuffix)[0], 0)))
+				b.startRunner()
 				b.sendSchedules()
 			},
 			executed: "1 2", reported: "1 completed, 2 unknown",
@@ -231,51 +242,56 @@ func TestRunner(t *testing.T) {
 		{
 			name: "a pause counts from when the agent hears of it, and ends by itself",
 			play: func(b *runnerFixture) {
-				b.advanceTo(1)
-				b.row.Paused, b.row.PausedUntil = true, now().Add(2*job.Minute)
+				b.advancePastMinute(1)
+				b.scheduleRow.Paused, b.scheduleRow.PausedUntil = true, now().Add(2*job.Minute)
 				b.sendSchedules()
-				b.advanceTo(4)
+				b.advancePastMinute(4)
 			},
 			executed: "1 4", reported: "1 completed, 2-3 paused, 4 completed",
 		},
 		{
-			name:     "a pause gives up the tick that waits for another one",
-			setup:    overlap(job.OverlapQueueOne),
-			play:     func(b *runnerFixture) { b.advanceTo(2); b.row.Paused = true; b.sendSchedules(); b.advanceTo(6) },
+			name:  "a pause gives up the tick that waits for another one",
+			setup: overlap(job.OverlapQueueOne),
+			play: func(b *runnerFixture) {
+				b.advancePastMinute(2)
+				b.scheduleRow.Paused = true
+				b.sendSchedules()
+				b.advancePastMinute(6)
+			},
 			executed: "1", reported: "1 completed, 2 paused",
 		},
 		{
 			name: "a process hears what has changed before it catches up",
 			play: func(b *runnerFixture) {
-				b.advanceTo(1)
-				b.kill()
-				b.advanceTo(4)
-				b.start()
+				b.advancePastMinute(1)
+				b.killRunner()
+				b.advancePastMinute(4)
+				b.startRunner()
 				synctest.Wait()
-				b.row.Paused = true
+				b.scheduleRow.Paused = true
 				b.sendSchedules()
-				b.advanceTo(5)
+				b.advancePastMinute(5)
 			},
 			executed: "1", reported: "1 completed",
 		},
 		{
 			name:  "new times plan nothing in the past",
-			setup: func(b *runnerFixture) { b.row.Expressions = []string{"@daily"} },
+			setup: func(b *runnerFixture) { b.scheduleRow.Expressions = []string{"@daily"} },
 			play: func(b *runnerFixture) {
-				b.advanceTo(3)
-				b.row.Expressions = []string{"* * * * *"}
+				b.advancePastMinute(3)
+				b.scheduleRow.Expressions = []string{"* * * * *"}
 				b.sendSchedules()
-				b.advanceTo(4)
+				b.advancePastMinute(4)
 			},
 			executed: "4", reported: "4 completed",
 		},
 		{
 			name: "a removed schedule leaves nothing",
 			play: func(b *runnerFixture) {
-				b.advanceTo(1)
-				b.receive(wire.Message{Schedules: new(wire.Schedules)})
-				b.advanceTo(3)
-				if left := b.files(""); len(left) > 0 {
+				b.advancePastMinute(1)
+				b.deliverToRunner(wire.Message{Schedules: new(wire.Schedules)})
+				b.advancePastMinute(3)
+				if left := b.filesWithSuffix(""); len(left) > 0 {
 					b.t.Errorf("left: %v", left)
 				}
 			},
@@ -284,22 +300,22 @@ func TestRunner(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				b := &runnerFixture{t: t, startedAt: now(), row: job.Schedule{ID: 7, Name: "s"}}
-				b.row.Expressions, b.row.Template.Type = []string{"* * * * *"}, "t"
-				model.NormalizeScheduleSpec(&b.row.ScheduleSpec)
+				b := &runnerFixture{t: t, startedAt: now(), scheduleRow: job.Schedule{ID: 7, Name: "s"}}
+				b.scheduleRow.Expressions, b.scheduleRow.Template.Type = []string{"* * * * *"}, "t"
+				model.NormalizeScheduleSpec(&b.scheduleRow.ScheduleSpec)
 				b.cfg = Config{
-					Dir: t.TempDir(), MaxTickBytes: 1 << 20, MaxConcurrentAttempts: 4, ExecuteAttempt: b.execute, SendToNode: b.send,
+					Dir: t.TempDir(), MaxTickBytes: 1 << 20, MaxConcurrentAttempts: 4, ExecuteAttempt: b.execute, SendToNode: b.captureReport,
 					SupersededCause: errors.New("superseded"), Log: slog.New(slog.DiscardHandler),
 				}
 				if tt.setup != nil {
 					tt.setup(b)
 				}
-				b.start()
+				b.startRunner()
 				b.sendSchedules()
 				tt.play(b)
 				b.expectReports(tt.reported)
-				b.kill()
-				if got := strings.Join(b.executed, " "); got != tt.executed {
+				b.killRunner()
+				if got := strings.Join(b.executedTickLabels, " "); got != tt.executed {
 					t.Errorf("executed %q, want %q", got, tt.executed)
 				}
 			})
