@@ -26,8 +26,9 @@ type selfUpdateConfig struct {
 	supervisor *updater.Client // nil when they may not
 }
 
-// superviseAgent makes this process the keeper of an agent that can be updated, until that has ended. In the agent
-// itself it returns at once, with a context that ends when the keeper says so.
+// runUpdaterIfEnabled runs this process as the updater of a child agent if --update-key is set, and
+// returns when the updater ends. In the child it returns immediately, with a context that is
+// canceled when the updater requests a stop.
 func (a *app) superviseAgent(ctx context.Context, u *selfUpdateConfig, log *slog.Logger) (_ context.Context, ended bool, err error) {
 	if u.keyFile == "" {
 		return ctx, false, nil

@@ -24,7 +24,7 @@ type app struct {
 	getenv func(string) string
 	hangup *HangupHandler
 
-	// Both are nil unless the command has called daemonize.
+	// Both are nil unless the command has called initDaemonOutput.
 	daemonOutput atomic.Pointer[daemonOutput]
 	endStartup   func()
 
@@ -94,7 +94,7 @@ func (a *app) token() (string, error) {
 	return strings.TrimSpace(a.getenv("ORRERY_TOKEN")), nil
 }
 
-// nodeToken is like token, but explains how to create a missing token file. It is for commands that
+// loadNodeToken is like loadToken, but explains how to create a missing token file. It is for commands that
 // run a node.
 func (a *app) nodeToken() (string, error) {
 	file := a.tokenPath()

@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// readDefinitions reads the schedules or job types in files and rejects duplicate names. what is
+// readDefinitions reads the schedules or job types in files and rejects duplicate names. kind is
 // "schedule" or "type".
 func (a *app) readDefinitions(files []string, kind string) ([]definitions.Definition, error) {
 	if len(files) == 0 {
@@ -63,7 +63,7 @@ func applyDefinitions[T any](a *app, kind string, list []definitions.Definition,
 	return nil
 }
 
-// registerFileFlag adds the repeatable -f flag. what describes its value in the help.
+// registerFileFlag adds the repeatable -f flag. usage describes its value in the help.
 func registerFileFlag(cmd *cobra.Command, files *[]string, usage string) {
 	cmd.Flags().StringArrayVarP(files, "file", "f", nil, usage+", - for stdin; may be repeated")
 	_ = cmd.MarkFlagFilename("file", "yaml", "yml", "json")

@@ -10,8 +10,8 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// requireArgCount accepts from least to most arguments; a negative most is unlimited. usage describes the
-// arguments in the error.
+// requireArgCount accepts minArgs to maxArgs arguments; a negative maxArgs is unlimited. usage
+// describes the arguments in the error.
 func requireArgCount(minArgs, maxArgs int, usage string) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
 		if len(args) >= minArgs && (maxArgs < 0 || len(args) <= maxArgs) {

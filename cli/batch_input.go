@@ -77,7 +77,7 @@ const (
 	maxJobBytesPerRequest = 2 << 20
 )
 
-// nextChunk reads as many jobs as one request has.
+// readJobsForOneRequest reads as many jobs as one request has.
 func (r *submissionReader) nextChunk() (jobs []api.Submission, err error) {
 	for size := 0; !r.eof && len(jobs) < maxJobsPerRequest && size < maxJobBytesPerRequest; {
 		text, err := r.reader.ReadBytes('\n')

@@ -221,7 +221,7 @@ func (c *callPrinter) printData(agent string, text job.JSON, raw []byte) {
 	c.printLines(agent, string(text)+string(raw), false)
 }
 
-// printLines shows lines of an agent; aside means that they are not what was asked for.
+// printLines prints an agent's lines to stdout, or to stderr if toStderr is set.
 func (c *callPrinter) printLines(agent, text string, toStderr bool) {
 	if c.a.out.JSONMode || text == "" {
 		return

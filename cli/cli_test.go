@@ -31,7 +31,7 @@ type fixture struct {
 
 	mu         sync.Mutex
 	requestLog []string
-	interrupt  atomic.Value // func(), of interrupted
+	interrupt  atomic.Value // func(), set by runInterrupted
 }
 
 func newFixture(t *testing.T) *fixture {
@@ -50,7 +50,7 @@ func newFixture(t *testing.T) *fixture {
 	return b
 }
 
-// requests are the requests so far; forget begins anew.
+// requests returns the requests received since the last resetRequests.
 func (f *fixture) requests() []string {
 	f.mu.Lock()
 	defer f.mu.Unlock()

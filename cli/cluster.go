@@ -90,7 +90,7 @@ func (a *app) showCluster(cl *api.ClusterInfo, now time.Time) error {
 	return nil
 }
 
-// knownMembers are the members, or what is known of them without the leader.
+// membersOrLocalView are the members, or what is known of them without the leader.
 func knownMembers(cl *api.ClusterInfo) []api.Member {
 	if len(cl.Members) > 0 {
 		return cl.Members
@@ -156,7 +156,7 @@ func snapshotProgressText(in *api.SnapshotProgress) string {
 	return fmt.Sprintf("%d%%", 100*in.Bytes/in.Size)
 }
 
-// lagWarningEntries is from which lag on a node is worth a sentence, in entries of the log.
+// lagWarningThreshold is from which lag on a node is worth a sentence, in entries of the log.
 const lagWarningEntries = 1000
 
 // clusterWarnings are sentences about what is wrong with the cluster, the worst first.

@@ -206,7 +206,6 @@ func TestClusterAdminCommands(t *testing.T) {
 	}
 }
 
-// lastRequest is the last request.
 func lastRequest(b *fixture) string {
 	all := b.requests()
 	if len(all) == 0 {

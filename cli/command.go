@@ -70,7 +70,7 @@ func (a *app) withID(kind string, run func(ctx context.Context, c *client.Client
 	}
 }
 
-// idAndClient parses arg as an ID of the given kind and creates a client.
+// parseIDAndNewClient parses arg as an ID of the given kind and creates a client.
 func (a *app) idAndClient(kind, arg string) (job.ID, *client.Client, error) {
 	ids, err := parseIDs(kind, []string{arg})
 	if err != nil {
@@ -80,7 +80,7 @@ func (a *app) idAndClient(kind, arg string) (job.ID, *client.Client, error) {
 	return ids[0], c, err
 }
 
-// showByName returns a RunE that fetches the resource named by the first argument and prints it
+// runEShowByName returns a RunE that fetches the resource named by the first argument and prints it
 // with show, or as JSON.
 func showByName[T any](a *app, get func(*client.Client, context.Context, string) (T, error), show func(T, time.Time) error) runFunc {
 	return a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
@@ -95,7 +95,7 @@ func showByName[T any](a *app, get func(*client.Client, context.Context, string)
 	})
 }
 
-// forEachName returns a RunE that calls action for each argument and confirms it with doneFormat,
+// runEForEachName returns a RunE that calls action for each argument and confirms it with doneFormat,
 // in which %s is the argument. It stops at the first error.
 func (a *app) forEachName(doneFormat string, action func(*client.Client, context.Context, string) error) runFunc {
 	return func(cmd *cobra.Command, args []string) error {

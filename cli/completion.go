@@ -21,8 +21,8 @@ const completionTimeout = 2 * time.Second
 // are filtered out.
 type completer func(ctx context.Context, c *client.Client, prefix string) ([]cobra.Completion, error)
 
-// completionFunc completes arguments with what a node knows, up to most of them on one command
-// line; negative is no bound. When no node answers, nothing is completed.
+// completionFunc completes up to maxArgs arguments with names from a node; a negative maxArgs is
+// unlimited. It completes nothing if no node responds.
 func (a *app) completionFunc(maxArgs int, list completer) cobra.CompletionFunc {
 	return func(cmd *cobra.Command, args []string, prefix string) ([]cobra.Completion, cobra.ShellCompDirective) {
 		if maxArgs >= 0 && len(args) >= maxArgs {

@@ -13,12 +13,12 @@ import (
 	"github.com/orrery-io/orrery/internal/logqueue"
 )
 
-// startupGrace is how long a node or an agent may keep starting after it was told to stop.
+// startupInterruptGrace is how long a node or an agent may keep starting after it was told to stop.
 const startupGrace = 5 * time.Second
 
 // daemonOutput is the queued output of a node or an agent.
 type daemonOutput struct {
-	// stdout and stderr are the unqueued streams, for child processes.
+	// The unqueued streams are for child processes.
 	stdout, stderr io.Writer
 	// The streams have separate queues, so that one cannot block the other.
 	outQueue, errQueue *logqueue.Queue
@@ -27,8 +27,8 @@ type daemonOutput struct {
 // daemonize prepares a long-running command and returns its logger. From then on, a blocked or
 // closed stdout or stderr can neither stall nor kill the process.
 //
-// The command must call a.started once it responds to ctx. Until then it may be stuck reading a
-// file, so the process exits startupGrace after ctx ends.
+// The command must call a.markStarted once it responds to ctx. Until then it may be stuck reading a
+// file, so the process exits startupInterruptGrace after ctx ends.
 func (a *app) daemonize(ctx context.Context, logs *logFlags) *slog.Logger {
 	// Unlike an ignored signal, a handled one is reset to its default in child processes.
 	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)
@@ -50,7 +50,7 @@ func (a *app) daemonize(ctx context.Context, logs *logFlags) *slog.Logger {
 	return log
 }
 
-// markStarted ends the startup phase described at daemonize.
+// markStarted ends the startup phase described at initDaemonOutput.
 func (a *app) markStarted() {
 	if a.endStartup != nil {
 		a.endStartup()

@@ -89,7 +89,7 @@ type deadLetterFlags struct {
 	filter                client.Filter
 	all, skipConfirmation bool
 	dryRun                bool
-	// newPayload and queue are for those that run again.
+	// newPayload and targetQueue apply only to redrive.
 	newPayload, targetQueue string
 	// bulk has the filter in the grammar of lists.
 	bulk   bulkFlags

@@ -13,7 +13,7 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// devDrainTimeout is how long running jobs get to finish on exit.
+// devAgentDrainTimeout is how long running jobs get to finish on exit.
 const devDrainTimeout = 5 * time.Second
 
 // devOptions are the flags of dev that are not about the node.

@@ -50,7 +50,7 @@ func rewriteRequestsAsCommands(text string) string {
 	return text
 }
 
-// rewriteHint replaces API requests in text with the equivalent commands, and adds --namespace to
+// rewriteHintForCLI replaces API requests in text with the equivalent commands, and adds --namespace to
 // them if that flag was given.
 func (a *app) rewriteHint(text string) string {
 	text = rewriteRequestsAsCommands(text)

@@ -16,7 +16,7 @@ import (
 )
 
 // resolveInputArg resolves a flag value such as --payload: "-" reads stdin, "@name" reads a file, and
-// anything else is returned as is. It rejects files and stdin longer than most bytes.
+// anything else is returned as is. It rejects files and stdin longer than maxBytes.
 func (a *app) resolveInputArg(text string, maxBytes int64) ([]byte, error) {
 	var from io.Reader
 	switch {

@@ -104,7 +104,7 @@ func matchedJobsText(p *api.OperationPreview) string {
 	return textutil.Plural(p.Matched, "job")
 }
 
-// operationPollWait is how long a node is asked to wait for the end of an operation, and between
+// operationLongPollTimeout is how long a node is asked to wait for the end of an operation, and between
 // two signs of life.
 const operationPollWait = 2 * time.Second
 
@@ -134,7 +134,7 @@ func (a *app) followOperation(ctx context.Context, c *client.Client, o *api.Oper
 	return operationError(o)
 }
 
-// skippedJobsText says what an operation did not change.
+// skippedAndFailedSuffix says what an operation did not change.
 func skippedJobsText(o *api.Operation) (text string) {
 	if o.Skipped > 0 {
 		text += fmt.Sprintf(", %d passed over that had changed meanwhile", o.Skipped)

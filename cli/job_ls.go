@@ -94,7 +94,7 @@ func (a *app) listJobs(cmd *cobra.Command, opts client.ListOptions) error {
 	}.Print(a.out, c.List(cmd.Context(), opts))
 }
 
-// attemptCountText is attempts made of those that failing may use up.
+// attemptsOfMaxText is attempts made of those that failing may use up.
 func attemptCountText(j *job.Job) string {
 	return fmt.Sprintf("%d/%d", j.LatestAttemptNumber(), j.MaxAttempts)
 }

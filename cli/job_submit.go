@@ -176,7 +176,7 @@ func (a *app) warnStuckJob(ctx context.Context, c *client.Client, j *job.Job) {
 	}
 }
 
-// warnBlockingReasons tells reasons for which something waits: all when nothing happens to it by itself, or
+// warnWhyBlocked tells reasons for which something waits: all when nothing happens to it by itself, or
 // all agents are cordoned, and pauses also when they have an end.
 func (a *app) warnBlockingReasons(stuck bool, reasons []string) {
 	cordoned := func(reason string) bool { return strings.Contains(reason, " is cordoned ") }

@@ -61,7 +61,7 @@ func newLimitLsCmd(a *app) *cobra.Command {
 	}
 }
 
-// effectiveLimits is what counts for a key.
+// effectiveLimitTexts is what counts for a key.
 func effectiveLimits(l *api.Limit) (concurrency, rate string) {
 	n, rateLimit := l.Concurrency, l.Rate
 	if l.Usage != nil {

@@ -12,7 +12,7 @@ import (
 	"github.com/orrery-io/orrery/server"
 )
 
-// TestRunWithRestart runs a node that has to begin anew as often as times says, after so long each.
+// TestRunWithRestart simulates a node that requests a given number of restarts.
 func TestRunWithRestart(t *testing.T) {
 	restartErr := fmt.Errorf("consensus: %w", server.ErrRestartRequired)
 	for _, tt := range []struct {

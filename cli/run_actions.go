@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// runActionCmds are the commands that tell runs something.
+// newRunActionCmds are the commands that tell runs something.
 func (a *app) runActionCmds() []*cobra.Command {
 	return []*cobra.Command{
 		a.newRunActionCmd("pause ID...", "Have runs begin no steps until they are resumed", "is paused", func(ctx context.Context, c *client.Client, id job.ID, reason string) error {

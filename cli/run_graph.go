@@ -85,7 +85,7 @@ func durableStepLines(s *job.Steps, now time.Time) (lines []string) {
 	return lines
 }
 
-// stepKindText is what a step does, and for what it waits besides the step before it.
+// stepDescriptionText is what a step does, and for what it waits besides the step before it.
 func stepKindText(s *api.WorkflowStep, before string) string {
 	text := s.Kind
 	if s.Name != "" {

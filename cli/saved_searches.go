@@ -25,7 +25,7 @@ import (
 // Saved searches are filters by name, in a file of the user: a YAML mapping of names to the
 // text of a filter. `orrery job ls @NAME` and --filter @NAME use them.
 
-// searchesFile is where they are.
+// savedSearchesPath is where they are.
 func (a *app) searchesFile() (string, error) {
 	dir := a.getenv("XDG_CONFIG_HOME")
 	if home := a.getenv("HOME"); dir == "" && home != "" {

@@ -99,7 +99,7 @@ func (a *app) createSchedule(ctx context.Context, name string, d api.ScheduleDef
 	return a.reportScheduleSaved(ctx, c, s, "is set")
 }
 
-// upcomingTicksShown is how many planned times are shown along with a change.
+// upcomingTickCount is how many planned times are shown along with a change.
 const upcomingTicksShown = 3
 
 // reportScheduleSaved tells what has become of a schedule: when it fires, and what to know.
@@ -143,7 +143,7 @@ func (a *app) printWarnings(warnings []string) {
 	}
 }
 
-// showPlannedTimes shows planned times under a head.
+// showUpcomingTicks shows planned times under a head.
 func (a *app) showPlannedTimes(head string, list []api.PlannedTime, now time.Time) error {
 	if len(list) == 0 {
 		return nil

@@ -14,7 +14,7 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// recentTicksShown is how many entries of the history are shown with a schedule.
+// recentTickCount is how many entries of the history are shown with a schedule.
 const recentTicksShown = 5
 
 func newScheduleShowCmd(a *app) *cobra.Command {

@@ -10,10 +10,9 @@ import (
 	"github.com/orrery-io/orrery/cli/internal/exit"
 )
 
-// HangupHandler is what SIGHUP means. To a command that goes on for long it means to read again
-// what can be read again, once it has said how; to any other one, that its terminal is
-// gone, which is as good as Ctrl-C. Its methods may be called by any goroutine, and a nil
-// Hangup is one that nothing comes to.
+// HangupHandler decides what SIGHUP does. After OnReload, it reloads a long-running command's
+// files. Otherwise it means that the terminal is gone, and interrupts the command like Ctrl-C. Its
+// methods are safe for concurrent use. OnReload does nothing on a nil *HangupHandler.
 type HangupHandler struct {
 	mu         sync.Mutex
 	reloadFunc func()

@@ -23,7 +23,7 @@ var flagSynonyms = map[string]string{
 	"args": "payload", "data": "payload", "label": "meta", "metadata": "meta", "count": "limit", "lines": "tail", "force": "yes",
 }
 
-// flagError says what is wrong with a flag, and which one, or which value, was probably
+// explainFlagError says what is wrong with a flag, and which one, or which value, was probably
 // meant.
 func flagError(cmd *cobra.Command, err error) error {
 	e := &exit.Error{Code: exit.Usage, Message: err.Error(), Hint: fmt.Sprintf("`%s --help` lists the flags", cmd.CommandPath())}
@@ -184,7 +184,7 @@ func registerSuggestions(root *cobra.Command) {
 	}
 }
 
-// commandAt returns a command by its path below root.
+// mustFindCommand returns a command by its path below root.
 func commandAt(root *cobra.Command, path string) *cobra.Command {
 	cmd, _, err := root.Find(strings.Fields(path))
 	if err != nil || cmd.CommandPath() != root.Name()+" "+path {

@@ -9,7 +9,7 @@ import (
 )
 
 // releaseVersion is the version that a build was given, with
-// -ldflags "-X github.com/orrery-io/orrery/cli.release=$(git describe --tags)".
+// -ldflags "-X github.com/orrery-io/orrery/cli.releaseVersion=$(git describe --tags)".
 var releaseVersion string
 
 // version is the one that the build was given, else that of the module, as the go

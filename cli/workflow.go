@@ -91,7 +91,7 @@ func declaredWorkflowName(source []byte) string {
 	return ""
 }
 
-// checkWorkflow says what is wrong with a definition.
+// validateWorkflowFile says what is wrong with a definition.
 func (a *app) checkWorkflow(ctx context.Context, c *client.Client, f *workflowFile) (*api.WorkflowCheck, error) {
 	check, err := c.CheckWorkflow(ctx, f.source)
 	if err != nil || check.Valid {

@@ -28,7 +28,7 @@ type pin struct {
 }
 
 // SetGroup replaces the files of a group with those that are now at paths. Before deliberately
-// replacing a file, clear its group by calling Set without paths.
+// replacing a file, clear its group by calling SetGroup without paths.
 func (p *Pins) SetGroup(group string, paths ...string) {
 	if p == nil {
 		return

@@ -9,7 +9,7 @@ import (
 // ErrExceeded is the error of a budget that has run out of steps.
 var ErrExceeded = errors.New("work limit exceeded")
 
-// cancelCheckSteps is the number of steps between two checks for cancellation.
+// stepsPerCancelCheck is the number of steps between two checks for cancellation.
 const cancelCheckSteps = 1000
 
 // Budget is a number of steps that may be spent. It is not safe for concurrent use. A nil Budget is
@@ -59,7 +59,7 @@ func (b *Budget) Spend(steps int) bool {
 	return b.err == nil
 }
 
-// SpendLocal takes steps from b but not from its parent, and reports whether b had them. It is for
+// SpendWithoutParent takes steps from b but not from its parent, and reports whether b had them. It is for
 // cached work, so that whether b suffices does not depend on the state of the cache.
 func (b *Budget) SpendLocal(steps int) bool {
 	b.limit = max(b.limit-steps, b.used-1)

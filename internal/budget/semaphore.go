@@ -10,22 +10,22 @@ type Semaphore struct {
 	slots atomic.Pointer[chan struct{}]
 }
 
-// The gates are global because the heap is. They are separate so that a flood of one kind of work
-// does not delay the others. A goroutine inside a gate may enter only those declared after it, and
-// must not wait for a client.
+// The semaphores are global because the heap is. They are separate so that a flood of one kind of
+// work does not delay the others. A goroutine that holds one may acquire only those declared after
+// it, and must not wait for a client.
 var (
 	// ClientParsing is for parsing, planning and comparing definitions on behalf of a client.
 	ClientParsing = newSemaphore()
 	// StoredParsing is for parsing stored definitions and schemas that are not cached.
 	StoredParsing = newSemaphore()
-	// valueDecoding is for decoding large JSON values; see AcquireForValue.
+	// valueDecodingSemaphore is for decoding large JSON values; see AcquireForValue.
 	valueDecoding = newSemaphore()
 )
 
 const (
-	// heapBytesPerSlot is the heap per concurrent operation of each gate.
+	// heapBytesPerSlot is the heap per concurrent operation of each semaphore.
 	heapBytesPerSlot = 512 << 20
-	// maxSlots is the number of concurrent operations per gate on a node with a large heap.
+	// maxSlots is the number of concurrent operations per semaphore on a node with a large heap.
 	maxSlots = 16
 	// largeValueBytes is the size above which decoding a JSON value can take more than a megabyte.
 	largeValueBytes = 8 << 10
@@ -39,7 +39,7 @@ func newSemaphore() *Semaphore {
 
 func (s *Semaphore) resize(slots int64) { s.slots.Store(new(make(chan struct{}, slots))) }
 
-// ResizeSemaphoresForHeap sizes the gates for a heap of the given number of bytes. Like debug.SetMemoryLimit, it
+// ResizeSemaphoresForHeap sizes the semaphores for a heap of the given number of bytes. Like debug.SetMemoryLimit, it
 // affects the whole process.
 func ResizeSemaphoresForHeap(heap int64) {
 	for _, g := range []*Semaphore{ClientParsing, StoredParsing, valueDecoding} {
@@ -47,7 +47,7 @@ func ResizeSemaphoresForHeap(heap int64) {
 	}
 }
 
-// Acquire waits for a slot. The caller must call leave once.
+// Acquire waits for a slot. The caller must call release once.
 func (s *Semaphore) Acquire() (release func()) {
 	slots := *s.slots.Load()
 	slots <- struct{}{}
@@ -55,7 +55,7 @@ func (s *Semaphore) Acquire() (release func()) {
 }
 
 // AcquireForValue waits until a JSON value of the given size in bytes may be decoded. It returns
-// immediately for a small value. The caller must call leave once, when it has dropped the result.
+// immediately for a small value. The caller must call release once, when it has dropped the result.
 func AcquireForValue(size int) (release func()) {
 	if !IsLargeValue(size) {
 		return func() {}

@@ -15,10 +15,10 @@ const (
 	bufferSize = 256 << 10
 )
 
-// bufferPool are shared, so that an idle connection has none.
+// bufferPool shares write buffers, so that an idle connection holds none.
 var bufferPool = sync.Pool{New: func() any { return bufio.NewWriterSize(nil, bufferSize) }}
 
-// Transport is an http.RoundTripper for one request to switch protocols. Batch buffers writes to the connection that
+// Transport is an http.RoundTripper for one request to switch protocols. BatchWrites buffers writes to the connection that
 // comes of it.
 type Transport struct {
 	base http.RoundTripper
@@ -61,7 +61,7 @@ type bufferedConn struct {
 	io.ReadWriteCloser
 
 	mu  sync.Mutex
-	buf *bufio.Writer // nil outside of Batch
+	buf *bufio.Writer // nil outside of BatchWrites
 }
 
 // Write implements io.Writer.

@@ -2,7 +2,7 @@
 // traffic one small budget, so that it can neither exhaust memory nor lock out other clients.
 //
 // A connection is anonymous from the moment it is accepted until the handler calls
-// [Authenticated] for one of its requests. The handler calls [Begin] for every other request.
+// [MarkAuthenticated] for one of its requests. The handler calls [ReserveRequest] for every other request.
 // Two limits apply: the number of anonymous connections, and the estimated memory held by their
 // input, their HTTP/2 streams, their socket buffers (on Linux) and all unauthenticated requests.
 // When a limit is reached, an anonymous connection is closed to make room. Authenticated

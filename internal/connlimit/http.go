@@ -81,7 +81,7 @@ func onConnState(nc net.Conn, state http.ConnState) {
 }
 
 // MarkAuthenticated reports that r has valid credentials, which exempts its connection from the
-// budget and from eviction. It returns false if Config.MaxConns connections are already
+// budget and from eviction. It returns false if Config.MaxAuthenticatedConns connections are already
 // authenticated; the handler must then treat r as unauthenticated and close the connection.
 // It returns true if r did not arrive through a Listener.
 func MarkAuthenticated(r *http.Request) bool {
@@ -105,7 +105,7 @@ func MarkAuthenticated(r *http.Request) bool {
 	return true
 }
 
-// CountRejection adds the connection of r to Stats.Rejected.
+// CountRejection adds the connection of r to Stats.RejectedConns.
 func CountRejection(r *http.Request) {
 	if c, _ := r.Context().Value(connKey{}).(*conn); c != nil {
 		c.listener.mu.Lock()
@@ -121,7 +121,7 @@ type RequestReservation struct {
 }
 
 // ReserveRequest charges an unauthenticated request to the budget and reports whether it fits. If it does
-// not, the handler should return without waiting for the client. Call End in either case.
+// not, the handler should return without waiting for the client. Call Release in either case.
 func ReserveRequest(r *http.Request) (_ *RequestReservation, ok bool) {
 	c, _ := r.Context().Value(connKey{}).(*conn)
 	req := &RequestReservation{conn: c}
@@ -139,7 +139,7 @@ func ReserveRequest(r *http.Request) (_ *RequestReservation, ok bool) {
 	return req, req.Grow(RequestSize(r))
 }
 
-// RequestSize estimates the bytes that a request holds while it is served, apart from a large body.
+// EstimateRequestBytes estimates the bytes that a request holds while it is served, apart from a large body.
 func RequestSize(r *http.Request) int64 {
 	size := requestChargeBytes + 2*len(r.RequestURI) + len(r.Host) + len(r.Method)
 	for name, values := range r.Header {

@@ -12,7 +12,7 @@ import (
 
 // A connection is protected from eviction for minEvictionGrace after it is accepted. While other
 // connections keep authenticating, the protection is extended up to maxEvictionGrace. An HTTP/2
-// connection that opens a stream within 2*maxEvictionGrace is not evicted for memory for streamGrace,
+// connection that opens a stream within 2*maxEvictionGrace is not evicted for memory for firstStreamGrace,
 // so that its first request can reach the handler.
 const (
 	minEvictionGrace = 250 * time.Millisecond
@@ -20,8 +20,8 @@ const (
 	streamGrace      = 100 * time.Millisecond
 )
 
-// ConnBytes estimates the memory of one anonymous connection: goroutines, buffers, TLS state and
-// its first unchargedInputBytes bytes of input. Config.MaxAnonymous bounds it; Config.MaxBytes does not.
+// AnonymousConnBytes estimates the memory of one anonymous connection: goroutines, buffers, TLS state and
+// its first unchargedInputBytes bytes of input. Config.MaxAnonymousConns bounds it; Config.MaxAnonymousBytes does not.
 const ConnBytes = 64 << 10
 
 // Input beyond unchargedInputBytes is charged at inputChargeFactor times its size until the connection is idle,
@@ -35,12 +35,12 @@ const (
 
 // Config holds the limits of a Listener. All limits except SpareConns must be positive.
 type Config struct {
-	// MaxConns is the maximum number of authenticated connections, including hijacked ones.
+	// MaxAuthenticatedConns is the maximum number of authenticated connections, including hijacked ones.
 	MaxConns int
-	// SpareConns is how many connections may be open beyond MaxConns. They cannot authenticate, so a
+	// SpareConns is how many connections may be open beyond MaxAuthenticatedConns. They cannot authenticate, so a
 	// full server can still answer health checks and explain its rejections.
 	SpareConns int
-	// MaxAnonymous is the maximum number of connections that have not authenticated.
+	// MaxAnonymousConns is the maximum number of connections that have not authenticated.
 	MaxAnonymous int
 	// MaxBytes is the memory budget for unauthenticated input, requests and socket buffers. An
 	// HTTP/2 server needs at least 8 MiB.
@@ -49,14 +49,15 @@ type Config struct {
 
 // Stats is a snapshot of a Listener's usage.
 type Stats struct {
-	// Open and Anonymous count connections. Bytes is the used part of Config.MaxBytes.
+	// OpenConns and AnonymousConns are current counts. ChargedBytes is the used part of
+	// Config.MaxAnonymousBytes.
 	Open, Anonymous int
 	Bytes           int64
-	// Rejected and Evicted count connections since the Listener was created.
+	// RejectedConns and EvictedConns are totals since the Listener was created.
 	Rejected, Evicted int64
 }
 
-// Listener is a net.Listener that enforces a Config. Call Configure on the server that uses it.
+// Listener is a net.Listener that enforces a Config. Call ConfigureServer on the server that uses it.
 // It is safe for concurrent use.
 type Listener struct {
 	net.Listener
@@ -117,7 +118,7 @@ func (l *Listener) admit(inner net.Conn) *conn {
 	return c
 }
 
-// sourceOf identifies a client by its IPv4 address or its IPv6 /64 prefix.
+// clientAddrOf identifies a client by its IPv4 address or its IPv6 /64 prefix.
 func sourceOf(addr net.Addr) netip.Addr {
 	tcp, ok := addr.(*net.TCPAddr)
 	if !ok {
@@ -190,7 +191,7 @@ func (l *Listener) evict(c *conn) {
 	c.discard()
 }
 
-// wakeWaiters wakes the callers of wait. The caller holds mu.
+// wakeWaiters wakes the callers of waitForCapacity. The caller holds mu.
 func (l *Listener) wakeWaiters() {
 	if l.capacityReleased != nil {
 		close(l.capacityReleased)
@@ -213,13 +214,13 @@ type conn struct {
 	closed         bool
 	inputBytes     int64     // bytes read since the connection was last idle
 	servingHTTP1   bool      // an HTTP/1 request is in progress, and its handler accounts for the input
-	streamsCharged bool      // bufferCharge includes http2StreamsChargeBytes
+	streamsCharged bool      // bufferChargeBytes includes http2StreamsChargeBytes
 	bufferCharge   int64     // for input and HTTP/2 streams
 	requestCharge  int64     // for unauthenticated requests
 	socketCharge   int64     // for kernel buffers, as last measured
 	drainDeadline  time.Time // set if the server has closed the connection and only its output remains
-	closingCharge  int64     // this connection's part of closingBytes
-	streamOpenedAt time.Time // the start of streamGrace
+	closingCharge  int64     // this connection's part of closingConnBytes
+	streamOpenedAt time.Time // the start of firstStreamGrace
 }
 
 func (c *conn) chargedBytes() int64 { return c.bufferCharge + c.requestCharge + c.socketCharge }

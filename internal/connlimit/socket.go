@@ -5,14 +5,14 @@ import (
 	"time"
 )
 
-// The kernel buffers of anonymous sockets are measured and charged to Config.MaxBytes. They are not
+// The kernel buffers of anonymous sockets are measured and charged to Config.MaxAnonymousBytes. They are not
 // capped with SO_SNDBUF or SO_RCVBUF, because those options permanently turn off autotuning, which
 // a connection needs after it authenticates.
 const (
 	// maxUnsentBytes is the amount of unsent output at which writes to an anonymous socket block. It
 	// limits how much a send buffer can grow between two measurements.
 	maxUnsentBytes = 16 << 10
-	// measureInterval is the interval between measurements while there are anonymous sockets.
+	// socketMeasureInterval is the interval between measurements while there are anonymous sockets.
 	measureInterval = 250 * time.Millisecond
 	// maxOrphanedSendBytes is the largest send buffer that a closed anonymous socket may leave to the kernel.
 	maxOrphanedSendBytes = 8 << 10

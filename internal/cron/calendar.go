@@ -4,7 +4,7 @@ import "math/bits"
 
 // calendar is a cron expression: a set of civil times.
 type calendar struct {
-	seconds, minutes uint64 // a bit for each value, as in all sets here
+	seconds, minutes uint64 // one bit per value
 	// secondStep and minuteStep are n where the field was written as */n, 1
 	// for *, 0 for anything else.
 	secondStep, minuteStep int
@@ -24,7 +24,7 @@ type calendar struct {
 type dayOfMonthField struct {
 	wildcard     bool   // "*" or "?": says nothing about the day
 	days         uint32 // bits 1 to 31
-	explicitDays uint32 // those of days that were written one by one
+	explicitDays uint32 // the days that were listed individually
 	// offsetsFromLastDay has a bit for each n of L-n, the lowest for L.
 	offsetsFromLastDay uint32
 	// nearestWorkdays has a bit for each n of nW.
@@ -37,9 +37,9 @@ type dayOfMonthField struct {
 type dayOfWeekField struct {
 	wildcard bool // "*" or "?"
 	days     weekdaySet
-	// nthOfMonth has a bit for each weekday and number of d#n, at 8*d+n.
+	// nthWeekdayBits has a bit for each weekday and number of d#n, at 8*d+n.
 	nthOfMonth uint64
-	// lastOfMonth has a bit for each d of dL.
+	// lastWeekdaysOfMonth has a bit for each d of dL.
 	lastOfMonth weekdaySet
 }
 
@@ -123,7 +123,7 @@ func (f *dayOfWeekField) bits(n, first int) uint32 {
 	return set & (1<<(n+1) - 2)
 }
 
-// weekdayBits has a bit for each day 1 to 31 that falls on one of the weekdays.
+// dayBitsForWeekdays has a bit for each day 1 to 31 that falls on one of the weekdays.
 func weekdayBits(days weekdaySet, first int) uint32 {
 	if days == 0 {
 		return 0
@@ -182,7 +182,7 @@ func (c *calendar) precompute() {
 	}
 }
 
-// hasAnyDay reports whether any month of any year has a day for it, exclusions
+// matchesAnyDate reports whether any month of any year has a day for it, exclusions
 // aside.
 func (c *calendar) hasAnyDay() bool {
 	for month := 1; month <= 12; month++ {

@@ -31,8 +31,8 @@ func (c *calendar) nextByWallClock(after int64) (tick, planned int64, ok bool) {
 	return c.zone.firstInstantFrom(planned, after+1, s), planned, true
 }
 
-// nextByElapsedTime goes through the stretches after after. It knows that no civil
-// time of the set is in [low, planned).
+// nextByElapsedTime searches the zone's offset periods that follow after. Its invariant is that no
+// matching civil time is in [low, planned).
 func (c *calendar) nextByElapsedTime(after int64) (tick, planned int64, ok bool) {
 	t := after + 1
 	s := c.zone.periodAt(t)

@@ -131,7 +131,7 @@ func (c *calendar) describeTimeList() string {
 	return "at " + joinWithAnd(times)
 }
 
-// describeSteps says the common patterns: every so many seconds, minutes or
+// describeStepPattern says the common patterns: every so many seconds, minutes or
 // hours, all day or from one hour to another. It returns "" for all else.
 func (c *calendar) describeSteps() string {
 	var every string
@@ -161,7 +161,7 @@ func (c *calendar) describeSteps() string {
 	return every + " from " + formatTimeOfDay(c.nextTimeOfDay(0)) + " to " + formatTimeOfDay(c.lastTimeOfDay())
 }
 
-// describeHours is describeSteps for a single minute.
+// describeHourlyPattern is describeStepPattern for a single minute.
 func (c *calendar) describeHours() string {
 	minute := bits.TrailingZeros64(c.minutes)
 	if c.coversAllHours() {
@@ -216,7 +216,7 @@ func describeNumbers(noun string, set uint64) string {
 	return noun + " " + describeValues(set, strconv.Itoa)
 }
 
-// describeValues lists a set, rows of it as "a to b".
+// describeBitSet lists a set, rows of it as "a to b".
 func describeValues(set uint64, name func(int) string) string {
 	var words []string
 	for _, r := range valueRanges(set) {

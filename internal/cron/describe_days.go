@@ -49,7 +49,7 @@ func (c *calendar) describeInMonths(days, months string) string {
 	return days + " in " + months
 }
 
-// onlyNumbers reports whether the field has numbers of days only.
+// hasOnlyPlainDays reports whether the field has numbers of days only.
 func (f *dayOfMonthField) onlyNumbers() bool {
 	return f.offsetsFromLastDay == 0 && f.nearestWorkdays == 0 && f.nearestWorkdaysFromLast == 0
 }

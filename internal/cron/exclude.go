@@ -34,8 +34,8 @@ type exclusion struct {
 	yearly *[2]monthDay
 	// days are the weekdays on which a window begins.
 	days weekdaySet
-	// from and to are minutes of the day; to is later than from, and more than a
-	// day when the window goes on after midnight.
+	// startMinute and endMinute are minutes since midnight. endMinute is greater than startMinute,
+	// and exceeds one day if the window continues past midnight.
 	from, to int
 }
 
@@ -73,7 +73,7 @@ func compileExclusions(parts []exclusion) exclusions {
 	return x
 }
 
-// addYearly sets the bits from one day to another, around the end of the year
+// addYearlyRange sets the bits from one day to another, around the end of the year
 // when they are in that order.
 func (e *exclusions) addYearly(from, to monthDay) {
 	for at := from; ; {

@@ -5,9 +5,9 @@ import (
 	"time"
 )
 
-// interval is "@every": anchor, anchor+every, anchor+2*every and so on.
+// interval is an "@every" expression. It fires at the anchor and then once per period.
 type interval struct {
-	anchor, periodSeconds int64 // seconds
+	anchor, periodSeconds int64
 	// explicitAnchor is set when the expression named the anchor itself.
 	explicitAnchor bool
 
@@ -16,8 +16,8 @@ type interval struct {
 	searchCache *searchCache
 }
 
-// searchCache caches the last search of a term. A search may skip a century of months or up to
-// patience ticks, and a rule asks each of its terms again for every tick of any other term.
+// searchCache caches the last search of a tickSource. A search may skip a century of months or up
+// to maxConsecutiveExcludedTicks ticks, and a rule queries all of its sources for every tick.
 type searchCache struct {
 	mu                   sync.Mutex
 	after, tick, planned int64
@@ -38,7 +38,7 @@ func (c *searchCache) next(after int64, search func(int64) (int64, int64, bool))
 // maxIntervalSeconds bounds the seconds between two ticks to a hundred years.
 const maxIntervalSeconds = 36525 * secondsPerDay
 
-// maxExcludedTicks is how many ticks in a row may be excluded, each by something that
+// maxConsecutiveExcludedTicks is how many ticks in a row may be excluded, each by something that
 // doesn't touch what excluded the one before, until there is never another.
 const maxExcludedTicks = 100_000
 

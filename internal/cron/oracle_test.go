@@ -19,14 +19,14 @@ import (
 // oracleRule is a rule as the oracle understands it.
 type oracleRule struct {
 	cfg Config
-	// matchesTime and date say whether a time of the day (in seconds) and a date match.
+	// matchesTime and matchesDate report whether a time of day and a date match.
 	matchesTime func(hour, minute, second int) bool
 	matchesDate func(d time.Time) bool
 	// excluded says which of them are left out; nil for none.
 	excluded        func(d time.Time, hour, minute int) bool
 	usesElapsedTime bool
 
-	// timeCache are the times of a day that were asked about: 0 unknown, 1 no, 2 yes.
+	// timeMatchCache are the times of a day that were asked about: 0 unknown, 1 no, 2 yes.
 	timeCache [86400]byte
 	// cachedDay is the day last asked about, and its answer.
 	cachedDay   int64
@@ -60,12 +60,12 @@ type wallClockTrace struct {
 	offset      func(t int64) int64
 }
 
-// oracleLeadIn is how long before a stretch of interest the oracle begins to walk: longer
+// oracleLeadInSeconds is how long before a stretch of interest the oracle begins to walk: longer
 // than any clock was ever put back.
 const oracleLeadIn = 50 * 3600
 
-// traceWallClock makes a track from lead before from up to to, minute by minute, or second
-// by second where a change or an offset is not in whole minutes.
+// traceWallClock records the wall clock from oracleLeadInSeconds before from until to. It samples
+// every minute, or every second if a transition or an offset is not in whole minutes.
 func traceWallClock(loc *time.Location, from, to int64) wallClockTrace {
 	offset := func(t int64) int64 {
 		_, o := time.Unix(t, 0).In(loc).Zone()
@@ -87,7 +87,7 @@ func traceWallClock(loc *time.Location, from, to int64) wallClockTrace {
 
 func mod60(t int64) int64 { return (t%60 + 60) % 60 }
 
-// ticks returns what the pattern fires at within the track, without its lead.
+// ticks returns the instants in the trace at which p fires, excluding the lead-in.
 func (tr wallClockTrace) ticks(p *oracleRule) (list []int64) {
 	highest := tr.wallTimes[0]
 	for i, wall := range tr.wallTimes[1:] {

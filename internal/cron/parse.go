@@ -19,7 +19,7 @@ type parser struct {
 	errors     []FieldError
 }
 
-// fail notes a fault at a place in the text.
+// addError records an error at a byte offset in the expression.
 func (p *parser) fail(offset int, format string, args ...any) {
 	p.errors = append(p.errors, FieldError{
 		Field: FieldExpressions, Index: p.expressionIndex, Offset: min(offset, len(p.text)),

@@ -32,8 +32,7 @@ func parseExclusions(texts []string) (exclusions, []FieldError) {
 // excludeParser reads one exclusion.
 type excludeParser struct {
 	text string
-	// offset and message are the first fault; the message is "" while there is
-	// none.
+	// errorOffset and errorMessage describe the first error. errorMessage is "" if there is none.
 	offset  int
 	message string
 }
@@ -181,7 +180,7 @@ func (p *excludeParser) parseWindow(e *exclusion, t token) {
 	}
 }
 
-// parseTimeOfDay reads a time of the day as minutes, at most most.
+// parseTimeOfDay parses HH:MM as minutes since midnight, up to maxValue.
 func (p *excludeParser) parseTimeOfDay(t token, maxValue int) int {
 	h, m, ok := strings.Cut(t.text, ":")
 	hour, _ := strconv.Atoi(h)

@@ -12,7 +12,7 @@ type fieldSpec struct {
 	lo, hi      int
 	// maxLiteral is the highest number that may be written, 7 for Sunday.
 	maxLiteral int
-	// maxHashed is the highest value that H takes by itself.
+	// maxHashedValue is the highest value that H takes by itself.
 	maxHashed int
 	names     []string
 	// salt makes H differ between fields. It never changes.
@@ -31,7 +31,7 @@ var (
 	weekdayField = fieldSpec{displayName: "day of the week", hi: 6, maxLiteral: 7, maxHashed: 6, names: weekdayNames, salt: 'w'}
 )
 
-// eachItem splits a field at its commas and hands them over one by one; it refuses
+// forEachListItem splits a field at its commas and hands them over one by one; it refuses
 // empty ones.
 func (p *parser) eachItem(t token, each func(token)) {
 	for more := true; more; {
@@ -45,7 +45,7 @@ func (p *parser) eachItem(t token, each func(token)) {
 	}
 }
 
-// parseSet reads a field without special forms.
+// parseFieldBits reads a field without special forms.
 func (p *parser) parseSet(f *fieldSpec, t token) (set uint64) {
 	p.eachItem(t, func(item token) { set |= p.parseItem(f, item) })
 	return set
@@ -150,7 +150,7 @@ func (p *parser) parseItem(f *fieldSpec, t token) uint64 {
 	return set
 }
 
-// parseSpan reads the part of an item before its step.
+// parseItemRange reads the part of an item before its step.
 func (p *parser) parseSpan(f *fieldSpec, t token, stepped bool) (lo, hi int, hashed, ok bool) {
 	if t.text == "*" {
 		return f.lo, f.hi, false, true

@@ -33,7 +33,7 @@ type Config struct {
 const (
 	MaxExpressions = 64
 	MaxExclusions  = 1000
-	// MaxLength is in bytes and counts for each expression and exclusion.
+	// MaxExpressionBytes is in bytes and counts for each expression and exclusion.
 	MaxLength = 1024
 )
 
@@ -43,7 +43,7 @@ type Rule struct {
 	sources    []tickSource
 	zone       zone
 	exclusions exclusions
-	// startUnix and end bound the ticks: first <= t < end, in Unix seconds.
+	// startUnix and endUnix bound the ticks: startUnix <= t < endUnix.
 	startUnix, endUnix int64
 	config             Config
 }
@@ -90,7 +90,7 @@ func New(cfg Config) (*Rule, error) {
 	return r, nil
 }
 
-// setBounds sets first and end.
+// setBounds sets startUnix and endUnix, and validates the bounds and the anchor.
 func (r *Rule) setBounds(cfg Config) (fieldErrs []FieldError) {
 	if !cfg.Start.IsZero() {
 		r.startUnix = max(r.startUnix, ceilUnix(cfg.Start))
@@ -172,8 +172,7 @@ func (r *Rule) Expressions() []string {
 	return list
 }
 
-// floorUnix and ceil are the whole seconds around t, kept within what a tick can be
-// compared with.
+// floorUnix and ceilUnix round t to Unix seconds, clamped to just outside the range of valid ticks.
 func floorUnix(t time.Time) int64 { return min(max(t.Unix(), minUnixTime-1), maxUnixTime+1) }
 
 func ceilUnix(t time.Time) int64 {

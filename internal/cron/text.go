@@ -26,8 +26,8 @@ func joinWithAnd(words []string) string {
 	}
 }
 
-// didYouMean ends a sentence that refuses word with the known one that is
-// nearest, or with otherwise when none is near.
+// didYouMean returns an error suffix that suggests the known word closest to word, or fallback if
+// none is close.
 func didYouMean(word string, known []string, fallback string) string {
 	lower := strings.ToLower(word)
 	best, bestDistance := "", 1+max(1, len(word)/3)

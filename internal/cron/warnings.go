@@ -59,7 +59,7 @@ func (r *Rule) warnNeverFires(now int64) string {
 	return text
 }
 
-// withExclusions is a term with other exclusions than its own.
+// withExclusions returns a copy of t that uses the exclusions x.
 func withExclusions(t tickSource, x *exclusions) tickSource {
 	switch t := t.(type) {
 	case *calendar:
@@ -88,7 +88,7 @@ func (c *calendar) warnBothDayFields(text string) []string {
 		text, c.dom.describe(), c.dow.describe())}
 }
 
-// skippedMonthsLookahead is over how many months warnSkippedMonths counts.
+// lookaheadMonths is over how many months warnSkippedMonths counts.
 const skippedMonthsLookahead = 12
 
 // warnSkippedMonths counts the months that lack the days of the expression.
@@ -140,11 +140,10 @@ func (c *calendar) describeMissingDays() string {
 	return c.dom.describe() + " (L is the last day of any month)"
 }
 
-// dstLookahead is how far changes of the clock are looked for: a year and a month.
+// dstLookaheadSeconds is how far changes of the clock are looked for: a year and a month.
 const dstLookahead = 396 * secondsPerDay
 
-// warnClockChanges says what a term that doesn't name all hours does where the clock
-// changes.
+// warnClockChanges describes how t behaves at clock changes, unless it matches all hours.
 func (r *Rule) warnClockChanges(t tickSource, now int64) (warnings []string) {
 	elapsed := false
 	switch t := t.(type) {
@@ -196,12 +195,11 @@ func (r *Rule) warnClockChanges(t tickSource, now int64) (warnings []string) {
 	return warnings
 }
 
-// maxCountedTicks is how many times planned counts to.
+// maxCountedTicks is the highest count that countPlannedBetween returns.
 const maxCountedTicks = 60
 
-// countPlannedBetween returns the first civil time from low to before high that a term plans
-// and that becomes a tick of the rule later than now, and how many there are, at
-// most many.
+// countPlannedBetween returns the first civil time in [low, high) that t plans and that becomes a
+// tick later than now, and the number of such times, up to maxCountedTicks.
 func (r *Rule) countPlannedBetween(t tickSource, low, high, now int64) (first int64, n int) {
 	each := func(c, tick int64) {
 		if tick <= now || tick < r.startUnix || tick >= r.endUnix {

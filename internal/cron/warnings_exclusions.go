@@ -20,12 +20,12 @@ func (r *Rule) warnUnusedExclusions(now int64) (warnings []string) {
 	return warnings
 }
 
-// maxExclusionProbes is how often warnUnusedExclusions asks a term for its next tick, in all: some tens of
-// milliseconds. It says nothing of what it had no time to look at.
+// maxExclusionProbes limits the tick lookups of warnUnusedExclusions, to some tens of milliseconds.
+// Exclusions that it does not reach get no warning.
 const maxExclusionProbes = 200_000
 
-// excludesAnyTick reports whether x removes any of what t plans after now, or whether left
-// is used up.
+// excludesAnyTick reports whether x excludes a tick of t after now. It also returns true once
+// *remaining lookups are used up.
 func (r *Rule) excludesAnyTick(t tickSource, x *exclusions, now int64, remaining *int) bool {
 	removed := func(tick, planned int64, ok bool) bool {
 		*remaining--

@@ -50,9 +50,9 @@ var zoneCache sync.Map
 // beginning of 1970, instants in UTC.
 type zone struct{ loc *time.Location }
 
-// maxOffsetSpread is more than any two offsets from UTC are apart, in seconds. The
-// widest in the data are -15:56:08 (Manila before 1844) and +15:13:42 (Metlakatla
-// before 1867). So W(s) < W(t) whenever s < t-spread, and |W(t)-t| < spread/2.
+// maxOffsetSpreadSeconds exceeds the difference between any two UTC offsets. The extremes in the
+// zone data are -15:56:08 (Manila before 1844) and +15:13:42 (Metlakatla before 1867). With this
+// spread d, W(s) < W(t) whenever s < t-d, and W(t) differs from t by less than d/2.
 const maxOffsetSpread = 32 * 3600
 
 // offsetPeriod is a time in which the offset stays what it is.
@@ -63,7 +63,7 @@ type offsetPeriod struct {
 	end int64
 }
 
-// periodAt returns the stretch that t is in.
+// periodAt returns the offset period that contains t.
 func (z zone) periodAt(t int64) offsetPeriod {
 	if z.loc == time.UTC {
 		return offsetPeriod{end: math.MaxInt64}
@@ -84,8 +84,8 @@ func (z zone) periodAt(t int64) offsetPeriod {
 	return s
 }
 
-// maxWallTime returns the highest civil time that the clock has shown up to t, and
-// the stretch that t is in.
+// maxWallTime returns the highest civil time that the clock has shown up to t, and the offset
+// period that contains t.
 func (z zone) maxWallTime(t int64) (int64, offsetPeriod) {
 	wall := int64(math.MinInt64)
 	s := z.periodAt(t - maxOffsetSpread)
@@ -96,8 +96,8 @@ func (z zone) maxWallTime(t int64) (int64, offsetPeriod) {
 	return max(wall, t+s.offset), s
 }
 
-// firstInstantFrom returns the first instant at which the clock has reached c. Before t,
-// which is in the stretch s or where it ends, it had not.
+// firstInstantFrom returns the first instant at which the clock has reached c. The clock must not
+// have reached c before t, which is in the period s or at its end.
 func (z zone) firstInstantFrom(c, t int64, s offsetPeriod) int64 {
 	for {
 		if u := max(t, c-s.offset); u < s.end {

@@ -75,7 +75,7 @@ func oracleRules() []*oracleRule {
 	}
 }
 
-// compileOracleRules are patterns with their rules in one zone.
+// compileOracleRules returns the oracle rules and the corresponding compiled rules for one zone.
 func compileOracleRules(t *testing.T, p testZone) ([]*oracleRule, []*Rule) {
 	list := oracleRules()
 	rules := make([]*Rule, len(list))

@@ -48,7 +48,8 @@ func Free(dir string) (int64, error) {
 
 // DatabaseUsage describes the space that the database needs, in bytes.
 type DatabaseUsage struct {
-	// Used is the size of the pages that hold data, and Reusable the size of the free pages.
+	// UsedBytes is the size of the pages that hold data, and FreePageBytes that of the reusable
+	// pages.
 	Used, Reusable int64
 	// Unflushed estimates the rows that are about to be written.
 	Unflushed int64
@@ -64,16 +65,16 @@ func (d DatabaseUsage) headroom() int64 { return d.Used + d.Unflushed + 2*d.Proj
 // Allowance is the total size, in bytes, of the commands that can be written safely before the level is
 // measured again. Without this limit, a burst could fill the disk between two measurements.
 type Allowance struct {
-	// NewWork applies to commands that are rejected at the Low level.
+	// NewWorkBytes applies to commands that are rejected at the Low level.
 	NewWork int64 `json:"new_work"`
 	// Writes applies to commands that are rejected at the Full level.
 	Writes int64 `json:"writes"`
 }
 
-// Unlimited is the room of a disk without a budget.
+// UnlimitedAllowance is the allowance of a disk without a budget.
 var Unlimited = Allowance{NewWork: math.MaxInt64, Writes: math.MaxInt64}
 
-// allowanceFor returns the room for the given space. Each limit extends a little into the level that it
+// allowanceFor returns the allowance for the given space. Each limit extends a little into the level that it
 // protects, so that a steady stream of small writes reaches that level.
 func allowanceFor(free, available, needed, reserve int64) Allowance {
 	if reserve == 0 {
@@ -92,7 +93,7 @@ type Config struct {
 	// Dir is the data directory.
 	Dir string
 	// ScratchDir is the directory of temporary copies that are deleted when space runs out (see
-	// Watch). They count as available, so that a backup does not stop other work. It may be empty.
+	// CancelWhenLow). They count as available, so that a backup does not stop other work. It may be empty.
 	ScratchDir string
 	// Reserve is the reserved space in bytes. Zero means a quarter of the file system, but at
 	// most 512 MiB. A negative value disables the budget.
@@ -121,8 +122,8 @@ type Budget struct {
 	level             atomic.Int32
 	allowance         atomic.Pointer[Allowance]
 	checkedLevel      Level         // the result of the latest full check; used only by Run
-	scratchBytes      int64         // the size of Config.TempDir at the latest check; used only by Run
-	usageAtLastShrink DatabaseUsage // the database at the latest call of Shrink; used only by Run
+	scratchBytes      int64         // the size of Config.ScratchDir at the latest check; used only by Run
+	usageAtLastShrink DatabaseUsage // the database at the latest call of ShrinkDatabase; used only by Run
 }
 
 // New returns a budget whose level reflects the free space of the file system, so that no work
@@ -159,7 +160,7 @@ func (b *Budget) Level() Level { return Level(b.level.Load()) }
 // Free returns the free space in bytes as of the latest check.
 func (b *Budget) Free() int64 { return b.free.Load() }
 
-// Allowance returns the room as of the latest check.
+// Allowance returns the allowance as of the latest check.
 func (b *Budget) Allowance() Allowance { return *b.allowance.Load() }
 
 // Reserve returns the reserved space in bytes, or zero if the budget is disabled.
@@ -250,7 +251,7 @@ func (b *Budget) updateLevel(ctx context.Context) {
 	}
 }
 
-// shrink calls Shrink if that is worthwhile, and reports whether it did. While the reserve is in
+// shrink calls ShrinkDatabase if that is worthwhile, and reports whether it did. While the reserve is in
 // use, truncating the write-ahead log is worthwhile even without free pages.
 func (b *Budget) shrink(ctx context.Context, db DatabaseUsage, free int64) bool {
 	if b.cfg.Shrink == nil || db == b.usageAtLastShrink || db.Reusable < b.Reserve()/16 && free >= b.Reserve() {

@@ -13,8 +13,8 @@ import (
 // SpaceError reports that a temporary copy of the database does not fit. All sizes are in bytes.
 type SpaceError struct {
 	Dir string
-	// Free is the free space, Size the amount that was about to be written, and Keep the space
-	// that must remain free.
+	// FreeBytes is the free space, WriteBytes the amount that was about to be written, and
+	// MinFreeBytes the space that must remain free.
 	Free, Size, MinFree int64
 }
 

@@ -125,7 +125,7 @@ func newestTicks(r tickIterator, after, through job.Time, n int) []job.Time {
 	return list
 }
 
-// FireAt is when a planned time fires.
+// JitteredFireTime is when a planned time fires.
 func FireAt(row *job.Schedule, planned job.Time) job.Time {
 	if row.Jitter == 0 {
 		return planned

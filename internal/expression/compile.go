@@ -21,11 +21,11 @@ import (
 
 // Limits of a single expression.
 const (
-	// MaxLength is the maximum length in bytes.
+	// MaxExpressionBytes is the maximum length in bytes.
 	MaxLength = 16 << 10
-	// MaxNodes is the maximum number of literals, names and operations after macros are expanded.
+	// MaxSyntaxNodes is the maximum number of literals, names and operations after macros are expanded.
 	MaxNodes = 4000
-	// MaxDepth is the maximum nesting depth.
+	// MaxNestingDepth is the maximum nesting depth.
 	MaxDepth = 32
 )
 
@@ -33,7 +33,7 @@ const (
 const (
 	expressionCost = 150
 	nodeCost       = 60
-	// comparisonCost is added for <, <=, > and >=, which have many overloads to check.
+	// comparisonCompileCost is added for <, <=, > and >=, which have many overloads to check.
 	comparisonCost = 80
 )
 
@@ -146,7 +146,7 @@ func errorAt(l common.Location, message string) *Error {
 	return &Error{Line: l.Line(), Column: max(l.Column(), 0) + 1, Message: message}
 }
 
-// Tree is a parsed expression. Callers may inspect its AST before and after Env.Check.
+// Tree is a parsed expression. Callers may inspect its AST before and after Env.TypeCheck.
 type Tree struct {
 	*ast.AST
 	// NodeCount is the number of nodes as parsed.
@@ -278,7 +278,7 @@ func (e *Env) Check(t *Tree) *Error {
 	return nil
 }
 
-// eraseTypes keeps static types small by wrapping in dyn() everything that would nest one computed
+// eraseNestedTypes keeps static types small by wrapping in dyn() everything that would nest one computed
 // type inside another. Otherwise each .map(a, {a: a}) doubles the size of the type, and the checker
 // can neither be interrupted nor limited. Empty literals are wrapped too, because their type
 // variables can be bound to each other with the same effect.

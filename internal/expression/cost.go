@@ -39,7 +39,7 @@ var constantTimeFunctions = map[string]bool{
 func callCost(function string, args []ref.Val, limit int) int {
 	first, last := args[0], args[len(args)-1]
 	switch function {
-	case overloads.Size, operators.Add: // copyList has paid for lists
+	case overloads.Size, operators.Add: // flattenListOperand has paid for lists
 		cost := 0
 		for _, arg := range args {
 			cost += byteLength(arg) / bytesPerStep
@@ -94,7 +94,7 @@ func callCost(function string, args []ref.Val, limit int) int {
 	return cost
 }
 
-// searchCost is the cost of a substring search. Rabin-Karp, which Go uses for long needles, is
+// substringSearchCost is the cost of a substring search. Rabin-Karp, which Go uses for long needles, is
 // quadratic when the hashes are made to collide.
 func searchCost(text, needle ref.Val) int {
 	n := byteLength(text)
@@ -184,7 +184,7 @@ func length(v ref.Val) int {
 	return int(v.(traits.Sizer).Size().(types.Int))
 }
 
-// copyList flattens an operand of +. CEL concatenates lists lazily, so each concatenation would
+// flattenListOperand flattens an operand of +. CEL concatenates lists lazily, so each concatenation would
 // otherwise slow down every later access to an element.
 func copyList(s *evalState, v ref.Val) ref.Val {
 	if _, ok := v.(traits.Lister); !ok {
@@ -204,7 +204,7 @@ func checkMapKey(s *evalState, key ref.Val) ref.Val {
 	return types.NewErr("a map key must be a string, an integer or a boolean, not %s", key.Type().TypeName())
 }
 
-// sortKeys is the hook for the range of a loop. It replaces a map with the sorted list of its keys.
+// sortedKeysIfMap is the hook for the range of a loop. It replaces a map with the sorted list of its keys.
 func sortKeys(s *evalState, v ref.Val) ref.Val {
 	if _, ok := v.(traits.Mapper); !ok {
 		return v

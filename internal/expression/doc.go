@@ -2,7 +2,7 @@
 // selectors, limit keys and workflow expressions. No other package creates a CEL program.
 //
 // CEL's own cost limit is not used, because it is charged after an operation and counts a list that
-// is shared eight times only once. Instead, Env.Plan inserts a meter around the arguments of every
+// is shared eight times only once. Instead, Env.BuildProgram inserts a meter around the arguments of every
 // operation whose cost depends on their size, and into every loop. A meter measures the expanded
 // size of the values and spends that from a budget.Budget before the operation runs. An exhausted
 // budget aborts the evaluation; || and && cannot absorb that error.

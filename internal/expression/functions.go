@@ -15,7 +15,7 @@ import (
 // maxListLength limits the lists that split, range and flatten return.
 const maxListLength = 100_000
 
-// libraryFunctions declares the functions of Language.Library. callCost has their costs.
+// libraryFunctions declares the functions of Language.EnableLibrary. callCost has their costs.
 func libraryFunctions() []cel.EnvOption {
 	text, dyn := cel.StringType, cel.DynType
 	texts, values, object := cel.ListType(text), cel.ListType(dyn), cel.MapType(text, dyn)

@@ -28,7 +28,7 @@ const (
 	maxJSONDepth = 64
 )
 
-// DecodeCost returns the number of steps to spend before calling Decode.
+// DecodeCost returns the number of steps to spend before calling DecodeJSON.
 func DecodeCost(raw []byte) int {
 	count := func(c byte) int { return bytes.Count(raw, []byte{c}) }
 	return 5 + len(raw)/16 + count(',')/2 + count('[') + count(':') + 6*count('{')

@@ -20,7 +20,7 @@ type KeyVars struct {
 	Payload  []byte
 	Tags     []string
 	Metadata map[string]string
-	// values are all of them once the first expression has asked.
+	// cachedValues holds the variables after the first lookup.
 	values map[string]any
 }
 
@@ -31,7 +31,7 @@ const (
 	maxKeySteps = 5000
 )
 
-// CompiledBytes estimates the heap bytes of an expression without patterns once it is compiled.
+// EstimateCompiledBytes estimates the heap bytes of an expression without patterns once it is compiled.
 func CompiledBytes(text string) int { return 2<<10 + 256*len(text) }
 
 // KeyCache has expressions as they are compiled. The zero value is ready for use, by several
@@ -146,7 +146,7 @@ func evaluationError(text string, err error) *FieldError {
 	return e.FieldError(text, "can't be computed")
 }
 
-// lookup implements Variables. Decoding the payload is not charged: it happens once per job and
+// lookup implements VariableResolver. Decoding the payload is not charged: it happens once per job and
 // takes linear time.
 func (v *KeyVars) lookup(name string) (any, bool) {
 	if v.values == nil {

@@ -28,7 +28,7 @@ type Program struct {
 	positions *ast.SourceInfo
 	// baseCost is the cost of the nodes outside of loops.
 	baseCost int
-	// argumentSlots is the number of arguments that an evaluation holds at the same time.
+	// argumentSlotCount is the number of arguments that an evaluation holds at the same time.
 	argumentSlots int
 }
 
@@ -50,7 +50,7 @@ type VariableResolver func(name string) (any, bool)
 
 // Eval evaluates the program within b, which must not be nil. The error is b.Err() or an *Error.
 //
-// The result may share memory and so be far larger than the budget. Use JSON to traverse it.
+// The result may share memory and so be far larger than the budget. Use EncodeJSON to traverse it.
 func (p *Program) Eval(b *budget.Budget, variables VariableResolver) (ref.Val, error) {
 	if !b.Spend(p.baseCost) {
 		return nil, b.Err()
@@ -74,8 +74,8 @@ type evalState struct {
 	budget    *budget.Budget
 	variables VariableResolver
 	arguments []ref.Val
-	// The inlineBindings variables that were resolved are in first[:count], which saves most evaluations
-	// from allocating a map. The value is nil for a variable without one.
+	// The first resolved variables are stored in inlineBindings[:inlineBindingCount], which saves
+	// most evaluations from allocating a map. The value is nil for an undefined variable.
 	inlineBindings     [4]binding
 	inlineBindingCount int
 	overflowBindings   map[string]ref.Val

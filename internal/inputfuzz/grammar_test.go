@@ -164,7 +164,7 @@ func (g generator) input() string {
 	return fmt.Sprintf(`{"s":"%s","x":%s}`, repeatItem(g.pick("a", "a,", "<é"), "", n), g.value(job.MaxPayloadBytes-n-1000))
 }
 
-// yamlValue returns a YAML value in flow style that may use aliases and merge keys.
+// randomYAML returns a YAML value in flow style that may use aliases and merge keys.
 func (g generator) yamlValue(limit int) string {
 	n := g.size(limit)
 	switch g.IntN(7) {

@@ -54,7 +54,7 @@ func readRuntimeMetric(name string) uint64 {
 	return sample[0].Value.Uint64()
 }
 
-// peakHeap returns by how much the live heap grows while f runs. The collector measures it whenever
+// peakHeapGrowth returns by how much the live heap grows while f runs. The collector measures it whenever
 // the heap has grown by a quarter.
 func peakHeap(f func()) uint64 {
 	const live = "/gc/heap/live:bytes"

@@ -106,7 +106,7 @@ type structField struct {
 	typ    reflect.Type
 }
 
-// fieldCache maps a struct type to its []*field.
+// fieldCache maps a struct type to its []*structField.
 var fieldCache sync.Map
 
 // fieldsOf returns the fields of a struct type, including those of embedded structs, in order of

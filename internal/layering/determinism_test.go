@@ -19,20 +19,20 @@ import (
 // go and select statements. Neither detects a dependency on map order; code review and the tests
 // that compare replicas must catch that.
 
-// applyPackages contain code that apply runs. All their files are checked, except for ioFiles.
+// applyPackages contain code that apply runs. All their files are checked, except for filesOutsideApply.
 var applyPackages = []string{
 	"api/job", "internal/model", "internal/textutil",
 	"fsm", "fsm/command", "fsm/cost", "fsm/feed", "fsm/record", "fsm/schema",
 	"fsm/internal/notify", "fsm/internal/requestlog", "fsm/internal/rowcache", "fsm/internal/segment", "fsm/internal/tables",
 }
 
-// ioFiles run around apply and do not compute replicated state.
+// filesOutsideApply run around apply and do not compute replicated state.
 var ioFiles = []string{
 	"fsm/backup.go", "fsm/config.go", "fsm/disk.go", "fsm/entries.go", "fsm/events.go", "fsm/flush.go", "fsm/machine.go",
 	"fsm/restore_dry_run.go", "fsm/snapshot.go", "fsm/verify.go", "fsm/feed/subscription.go",
 }
 
-// allowedImports lists the exceptions to the import rules, by file or by package.
+// applyImportExceptions lists the exceptions to the import rules, by file or by package.
 var allowedImports = map[string][]string{
 	"internal/model/filter.go":   {"net/url"},      // only escapes and parses strings
 	"fsm/internal/tables/set.go": {"hash/maphash"}, // the seed affects only the layout in memory

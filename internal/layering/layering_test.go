@@ -26,7 +26,7 @@ const (
 // layers lists the top-level directories from top to bottom. Each may import only those below it.
 var layers = []string{"examples", ".", "cli", "server", "httpapi", "agentconn", "scheduler", "cluster", "fsm", "sdk", "internal", "api"}
 
-// sdkUsers are the directories that may import the Go SDK.
+// sdkImporterDirs are the directories that may import the Go SDK.
 var sdkUsers = []string{"examples", "cli", "server", "sdk"}
 
 // leaderServices run side by side on the leader and communicate only through the log.

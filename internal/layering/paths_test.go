@@ -11,10 +11,10 @@ import (
 )
 
 var (
-	// repoPath matches a relative path or glob with a directory. Routes, commands and import paths
+	// repoPathPattern matches a relative path or glob with a directory. Routes, commands and import paths
 	// do not match.
 	repoPath = regexp.MustCompile(`^\.?[\w-]+/[\w./*-]*$`)
-	// bareFile matches the name of a source file without a directory.
+	// bareFileNamePattern matches the name of a source file without a directory.
 	bareFile = regexp.MustCompile(`^[\w.*-]+\.(go|py|ts|js|json|sh|sql|md|mod|txtar|yml)$`)
 )
 

@@ -9,13 +9,13 @@ import (
 )
 
 const (
-	// maxBytes limits the memory used by queued lines. A single larger line is still accepted.
+	// maxQueuedBytes limits the memory used by queued lines. A single larger line is still accepted.
 	maxBytes = 1 << 20
-	// lineOverhead estimates the memory used by a queued line apart from its text.
+	// lineOverheadBytes estimates the memory used by a queued line apart from its text.
 	lineOverhead = 256
 	// flushTimeout limits how long Flush waits.
 	flushTimeout = time.Second
-	// urgentTimeout limits how long the caller waits for an urgent line to be written. A panic in
+	// urgentLineWait limits how long the caller waits for an urgent line to be written. A panic in
 	// another goroutine cannot be intercepted, so this wait is what saves the error before it.
 	urgentTimeout = 5 * time.Millisecond
 	// dropReportInterval is the minimum time between reports of dropped lines while there is a backlog.

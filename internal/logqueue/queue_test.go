@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// blockingWriter is a destination that blocks until open is closed, and fails while err is set.
+// blockingWriter is a destination that blocks until unblocked is closed, and fails while err is set.
 type blockingWriter struct {
 	unblocked chan struct{}
 	err       error

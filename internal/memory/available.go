@@ -25,7 +25,7 @@ func availableBytesUnder(root string) int64 {
 	return machine / 4 * 3
 }
 
-// totalMemory is how much memory the machine has.
+// machineMemoryBytes is how much memory the machine has.
 func totalMemory(root string) int64 {
 	b, err := os.ReadFile(filepath.Join(root, "proc/meminfo"))
 	if err != nil {
@@ -42,7 +42,7 @@ func totalMemory(root string) int64 {
 	return defaultAvailableBytes
 }
 
-// cgroupLimit is the least limit of the control groups that this process is in, of
+// cgroupMemoryLimit is the least limit of the control groups that this process is in, of
 // version 2 or 1; math.MaxInt64 for none.
 func cgroupLimit(root string) int64 {
 	b, err := os.ReadFile(filepath.Join(root, "proc/self/cgroup"))

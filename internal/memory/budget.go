@@ -11,15 +11,15 @@ import (
 )
 
 const (
-	// MinBudget is the smallest budget that a node can work with, in bytes.
+	// MinBudgetBytes is the smallest budget that a node can work with, in bytes.
 	MinBudget = 128 << 20
-	// A process needs memory outside of Go's heap: SQLite's pages and the rows in its hands,
-	// of which a node under the worst input had 60 MiB, what the kernel counts, and a little
-	// because the heap may pass its limit for a moment. minNonHeapBytes is the least, and reserve
-	// what it is when that is no more than three eighths.
+	// A process needs memory outside the Go heap: SQLite's pages and rows (60 MiB under the worst
+	// measured input), kernel memory, and slack because the heap can briefly exceed its limit.
+	// minNonHeapBytes is the minimum that is set aside. typicalNonHeapBytes applies if it is at
+	// most three eighths of the budget.
 	minNonHeapBytes, nonHeapBytes = 48 << 20, 96 << 20
-	// heapCheckInterval is how often Watch looks at the heap, forceGCAfter after how long without a
-	// collection it asks for one while the budget is exhausted.
+	// heapCheckInterval is how often WatchHeap samples the heap. While the budget is full, it
+	// forces a garbage collection if there was none for forceGCAfter.
 	heapCheckInterval = 100 * time.Millisecond
 	forceGCAfter      = time.Second
 )
@@ -34,7 +34,7 @@ type Budget struct {
 	timesFull atomic.Int64 // times that it became full
 }
 
-// New makes a budget of so many bytes; zero means what Available returns.
+// New returns a budget of the given number of bytes. Zero means AvailableBytes().
 func New(bytes int64) *Budget {
 	if bytes <= 0 {
 		bytes = AvailableBytes()
@@ -67,8 +67,8 @@ func (b *Budget) NewPool(name string, bytes int64) *Pool {
 // refused.
 func (b *Budget) Full() bool { return b.full.Load() }
 
-// LiveHeap is the heap in use after the newest collection, in bytes, as Watch has seen it; all
-// of the heap before the first one.
+// LiveHeap returns the bytes in use after the latest garbage collection that WatchHeap observed, or
+// the whole heap before the first one.
 func (b *Budget) LiveHeap() int64 { return b.liveHeap.Load() }
 
 // WatchHeap looks at the heap until ctx ends.

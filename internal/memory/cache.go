@@ -40,7 +40,7 @@ func (c *Cache[K, V]) Get(key K) *V {
 	return v
 }
 
-// Peek is like Get but ignores values that the garbage collector may free at any time.
+// GetIfRetained is like Get but ignores values that the garbage collector may free at any time.
 func (c *Cache[K, V]) Peek(key K) *V {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -10,16 +10,16 @@ import "github.com/orrery-io/orrery/api/job"
 type Constraints struct {
 	Concurrency []job.Concurrency `msg:"c,omitempty"`
 	Rate        []job.Rate        `msg:"r,omitempty"`
-	// Fairness is the tenant whose turns the job takes.
+	// FairnessKey identifies the job's tenant for fair queuing.
 	Fairness string `msg:"f,omitempty"`
-	// Requires selects the agents that may have the job; "" is all.
+	// AgentSelector selects the agents that may run the job. "" selects all.
 	Requires string `msg:"q,omitempty"`
 	// Placement says which of them gets it; "" is the least loaded.
 	Placement string `msg:"p,omitempty"`
 }
 
-// ConstraintKey is claims as one text, by which jobs are grouped: those with equal claims, of
-// one queue and type, wait in one line. "" is none.
+// ConstraintKey is the encoded form of Constraints. Jobs with the same key, queue and type wait in
+// one group. "" means no constraints.
 type ConstraintKey string
 
 // ConstraintKeyOf returns the encoded scheduling constraints of a job, or "" if it has none.
@@ -32,7 +32,7 @@ func ConstraintKeyOf(s *job.Spec) ConstraintKey {
 	return ConstraintKey(b)
 }
 
-// Constraints is the reverse of Spec.ConstraintKey.
+// Constraints decodes a result of ConstraintKeyOf.
 func (k ConstraintKey) Constraints() (c Constraints, err error) {
 	if k != "" {
 		_, err = c.UnmarshalMsg([]byte(k))

@@ -28,7 +28,7 @@ type Filter struct {
 	CreatedAfter, CreatedBefore   job.Time
 	FinishedAfter, FinishedBefore job.Time
 	ErrorKinds                    []string
-	// ErrorGroup is that of dead letters, see Job.ErrorGroup.
+	// ErrorGroup is that of dead letters, see job.Job.ErrorGroup.
 	ErrorGroup string
 	// Schedules are the names of those that made the jobs, Batches those that count them.
 	Schedules []string
@@ -38,7 +38,7 @@ type Filter struct {
 	Text string
 }
 
-// MetaPrefix leads the names of the grammar that select by metadata.
+// MetadataParamPrefix leads the names of the grammar that select by metadata.
 const MetaPrefix = "meta."
 
 // filterField is a name of the grammar with the field of a filter that it sets: a *[]State,

@@ -34,7 +34,7 @@ func PausedKeysOf(limits []*job.Limit) (p PausedKeys) {
 // Empty reports whether nothing is paused.
 func (p *PausedKeys) Empty() bool { return len(p.exact)+len(p.patterns) == 0 }
 
-// ForKey returns the limit by which a key is paused, nil when it isn't.
+// PausingLimitForKey returns the limit by which a key is paused, nil when it isn't.
 func (p *PausedKeys) ForKey(key job.Key) *job.Limit {
 	if l := p.exact[key]; l != nil || len(p.patterns) == 0 {
 		return l
@@ -48,7 +48,7 @@ func (p *PausedKeys) ForKey(key job.Key) *job.Limit {
 	return nil
 }
 
-// ForSpec returns a limit by which a job is paused that names its key, nil when there is none.
+// PausingLimitForSpec returns a limit by which a job is paused that names its key, nil when there is none.
 func (p *PausedKeys) ForSpec(namespace string, s *job.Spec) *job.Limit {
 	if p.Empty() {
 		return nil

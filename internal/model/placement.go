@@ -11,7 +11,7 @@ import (
 // free slot.
 type PlacementStrategy string
 
-// The ways. All but LeastLoaded, RoundRobin and Pack go by something, see Placement.By.
+// The strategies. All except LeastLoaded, RoundRobin and Pack need a Placement.Argument.
 const (
 	// LeastLoaded takes the agent that has the fewest jobs for its slots.
 	LeastLoaded PlacementStrategy = "least_loaded"
@@ -37,8 +37,8 @@ type Placement struct {
 
 const placementSyntax = `least_loaded, round_robin, pack, "lowest GAUGE", "highest GAUGE", "spread LABEL" or "sticky KEY"`
 
-// ParsePlacement reads a placement, as it stands in a Spec. wrong says in a clause what is wrong
-// with it; "" is nothing.
+// ParsePlacement parses the Placement field of a job.Spec. problem describes why text is invalid,
+// and is "" if it is valid.
 func ParsePlacement(text string) (p Placement, problem string) {
 	strategy, by, _ := strings.Cut(text, " ")
 	p = Placement{PlacementStrategy(strategy), by}

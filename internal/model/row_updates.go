@@ -52,9 +52,10 @@ func StepsWithoutResults(s *job.Steps) *job.Steps {
 }
 
 const (
-	// maxSummaryBytes limits the size of a Summary, in bytes. A run has one for each of its jobs.
+	// maxStepSummaryBytes limits the result of SummarizeSteps. A run stores one for each of its
+	// jobs.
 	maxSummaryBytes = 4 << 10
-	// stepOverhead is the approximate size of a step in JSON, apart from its name and result.
+	// stepOverheadBytes is the approximate size of a step in JSON, apart from its name and result.
 	stepOverhead = 48
 )
 
@@ -84,7 +85,7 @@ func AppendAgentHistory(history []job.AgentChange, c job.AgentChange) []job.Agen
 	return append(append(make([]job.AgentChange, 0, len(kept)+1), kept...), c)
 }
 
-// AddWorkflowVersion advances w.Version to the next number that is at least base.
+// AdvanceWorkflowVersion advances w.Version to the next number that is at least base.
 func AddWorkflowVersion(w *job.Workflow, base int) {
 	next := max(w.Version+1, base)
 	if next > w.Version+1 {

@@ -13,17 +13,18 @@ import (
 // RunTransition is what was decided for a run after it had been looked at: its part of what changes.
 // What it begins and stops stands beside it.
 type RunTransition struct {
-	// ConsumedMessages is how many messages of the inbox the turn has taken.
+	// ConsumedMessageCount is the number of inbox messages that the transition consumed.
 	ConsumedMessages int           `msg:"n,omitempty"`
 	Status           job.RunStatus `msg:"h"`
-	// Steps are those that are new or changed, and replace those of the same id. One without a
-	// state is forgotten.
+	// ChangedSteps are new or changed steps. They replace those with the same ID. A step without a
+	// state is removed.
 	Steps []job.RunStep `msg:"s,omitempty"`
 	// EndedItems are those that have ended.
 	EndedItems []job.RunItem `msg:"i,omitempty"`
 	// ItemLists holds one item list for each foreach step that starts in this transition or had none stored.
 	ItemLists []ItemList `msg:"l,omitempty"`
-	// Ended means that the run has ended with this turn, maybe once more: whoever waits for it is told.
+	// RunEnded reports that the transition ended the run, possibly not for the first time. Waiters
+	// are notified.
 	Ended bool `msg:"e,omitempty"`
 }
 
@@ -49,8 +50,9 @@ func ApplyTransition(r *job.Run, t *RunTransition) *job.Run {
 	return next
 }
 
-// WakeImmediately is the Wake of a run that waits for nothing. It has passed by every clock, which the time of its
-// last turn may not have: the clock may have been set back since, or be another leader's.
+// WakeImmediately is the WakeAt of a run that can advance now. It is in the past on every clock,
+// unlike the time of the last transition: the clock may have been set back, or the leader may have
+// changed.
 const WakeImmediately job.Time = 1
 
 // ItemList is the JSON array that the expression of a foreach step produced when the step started.
@@ -65,7 +67,7 @@ type ItemList struct {
 // ItemListNumber is the number of the RunItem that stores an ItemList. Real items count from 1.
 const ItemListNumber = 0
 
-// SpillRef identifies the RunItem whose Output is the payload of a spilled inbox message. A run
+// SpilledMessageRef identifies the RunItem whose Output is the payload of a spilled inbox message. A run
 // is stored as one row, so it cannot hold the outputs of thousands of steps that finish together.
 // The row is deleted when the message is consumed.
 func SpillRef(run job.ID, spilled int64) job.StepRef { return job.StepRef{Run: run, Item: spilled} }

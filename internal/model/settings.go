@@ -21,7 +21,7 @@ type Settings struct {
 	// Lease is how long an agent may be silent before its work is given to another. An
 	// agent may still hold a longer one, up to LongestLease, that it was granted before.
 	Lease, LongestLease job.Duration
-	// AckTimeout is how long an agent has to acknowledge a dispatch.
+	// DispatchAckTimeout is how long an agent has to acknowledge a dispatch.
 	AckTimeout job.Duration
 	// CancelGrace is how long a handler has to end after it was asked to, and how long
 	// after an attempt's timeout the leader waits for the agent's own report.
@@ -38,14 +38,14 @@ type Settings struct {
 	IdempotencyKeyLifetime job.Duration
 	// AgentRetention is how long the row of an agent that is gone is kept.
 	AgentRetention job.Duration
-	// LogSize is how many bytes of an attempt's log are kept, half of them from its
+	// AttemptLogBytes is how many bytes of an attempt's log are kept, half of them from its
 	// beginning and half from its end. Apply reads it: its default may change only
 	// together with the schema.
 	LogSize int64
-	// FeedSize is how many bytes of the event feed are stored.
+	// EventFeedBytes is how many bytes of the event feed are stored.
 	FeedSize int64
-	// RemoveDeadNodeAfter is how long a node may be silent before the leader removes it; Off
-	// means never.
+	// RemoveDeadNodeAfter is how long a node may be unreachable before the leader removes it.
+	// SettingOff means never.
 	RemoveDeadNodeAfter job.Duration
 }
 
@@ -58,9 +58,9 @@ type Setting struct {
 	Unit job.SettingUnit
 	// Default, Min and Max are numbers of the unit.
 	Default, Min, Max int64
-	// CanBeOff means that Off is a value, too.
+	// CanBeOff reports whether SettingOff is a valid value.
 	CanBeOff bool
-	// Doc is a sentence.
+	// Description is one or more complete sentences.
 	Doc string
 
 	field func(*Settings) *int64
@@ -199,7 +199,7 @@ func (r *SettingsRow) find(name string) (int, bool) {
 	return slices.BinarySearchFunc(r.Values, name, func(v SettingValue, name string) int { return strings.Compare(v.Name, name) })
 }
 
-// Set sets a setting. The row must be the caller's own, Values included.
+// Set overrides a setting. The caller must own the row and its Overrides slice.
 func (r *SettingsRow) Set(name string, value int64) {
 	i, ok := r.find(name)
 	if !ok {
@@ -262,8 +262,8 @@ func (s *Setting) allows(v int64) bool {
 	return v >= s.Min && v <= s.Max || s.CanBeOff && v == SettingOff
 }
 
-// Validate says what the row has that cannot have been set, after "the settings have"; ""
-// means nothing. What a newer version knows is passed over, as Settings does.
+// Validate describes an impossible value in the row, as a phrase that follows "the settings have",
+// or returns "". Like EffectiveSettings, it ignores settings that only a newer version knows.
 func (r *SettingsRow) Validate() string {
 	for i, v := range r.Values {
 		if i > 0 && v.Name <= r.Values[i-1].Name {

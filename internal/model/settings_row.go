@@ -22,15 +22,15 @@ type SettingsRow struct {
 	// RestoreIndex is the log index of the last restore or recovery, or zero if there was none. Every
 	// number that was issued before it is lower.
 	RestoreIndex uint64 `msg:"b,omitempty"`
-	// RestoredAt is the time of that restore or recovery. For RestoreHold after it, agents may still
+	// RestoredAt is the time of that restore or recovery. For RestoreHoldDuration after it, agents may still
 	// run attempts from the discarded history.
 	RestoredAt  job.Time     `msg:"ra,omitempty"`
 	RestoreHold job.Duration `msg:"sf,omitempty"`
-	// Values are what is not left to its default, by name.
+	// Overrides are the settings that do not use their default, sorted by name.
 	Values []SettingValue `msg:"v,omitempty"`
 }
 
-// RestoreHoldRemaining returns how much of RestoreHold remains at now. It is at most RestoreHold, even if the
+// RestoreHoldRemaining returns how much of RestoreHoldDuration remains at now. It is at most RestoreHoldDuration, even if the
 // clock was set back.
 func (r *SettingsRow) RestoreHoldRemaining(now job.Time) job.Duration {
 	return max(0, min(r.RestoredAt.Add(r.RestoreHold).Sub(now), r.RestoreHold))

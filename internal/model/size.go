@@ -2,7 +2,7 @@ package model
 
 import "github.com/orrery-io/orrery/api/job"
 
-// stringOverhead is the size of a string header, which is also about what a list entry needs in JSON.
+// stringOverheadBytes is the size of a string header, which is also about what a list entry needs in JSON.
 const stringOverhead = 16
 
 func stringsSize(list []string) (n int) {
@@ -92,7 +92,7 @@ func RunStepSize(s *job.RunStep) int {
 	return n
 }
 
-// SignalBytes returns the size of the payloads of the signals that no step has waited for yet.
+// BufferedSignalBytes returns the size of the payloads of the signals that no step has waited for yet.
 func SignalBytes(h *job.RunStatus) (n int) {
 	for i := range h.Signals {
 		n += len(h.Signals[i].Payload)

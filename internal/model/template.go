@@ -36,7 +36,7 @@ func moveKeyExpression(s *job.Spec, text *string) {
 	}
 }
 
-// ResolveDelays sets s.RunAt and s.ExpiresAt relative to now. A zero duration leaves its field
+// ResolveRelativeTimes sets s.RunAt and s.ExpiresAt relative to now. A zero duration leaves its field
 // unchanged.
 func ResolveDelays(s *job.Spec, now job.Time, delay, expiresIn job.Duration) {
 	if delay > 0 {

@@ -80,7 +80,7 @@ func (a Action) String() string {
 	return fmt.Sprintf("action(%d)", uint8(a))
 }
 
-// waitingStates are the states of a job that waits: for the next attempt after one that did not
+// scheduledOrPending are the states of a job that waits: for the next attempt after one that did not
 // end well, or once more for its dependencies.
 var waitingStates = job.StatesOf(job.Scheduled, job.Pending)
 

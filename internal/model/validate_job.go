@@ -290,7 +290,7 @@ func validateUnique(u *job.Unique, bad func(pointer, format string, args ...any)
 	}
 }
 
-// UniqueParts are the words that Unique.By may have besides JSON pointers.
+// UniqueByKeywords are the words that Unique.By may have besides JSON pointers.
 func UniqueParts() []string { return []string{"payload", "queue", "tags", "type"} }
 
 // ValidateChange returns the validation errors of an edit to a job.

@@ -86,7 +86,7 @@ func Previous(s string) slog.Attr { return slog.String("was", s) }
 // Draining is whether a node gives its agents away.
 func Draining(on bool) slog.Attr { return slog.Bool("draining", on) }
 
-// Stacks are those of all goroutines.
+// GoroutineStacks is a stack dump of all goroutines.
 func Stacks(s string) slog.Attr { return slog.String("stacks", s) }
 
 // TokenName is the name of a token, never the token.
@@ -98,5 +98,5 @@ func TokenNames(names []string) slog.Attr { return slog.Any("tokens", names) }
 // CertificatePin is the hash of a certificate's key.
 func CertificatePin(p string) slog.Attr { return slog.String("pin", p) }
 
-// Expires is when a certificate does.
+// CertificateExpiry is the time at which a certificate expires.
 func Expires(t time.Time) slog.Attr { return slog.Time("expires", t) }

@@ -12,7 +12,7 @@ const Rejoin = "if the other nodes are healthy and have a leader, move this node
 const Restore = "move the data directory of every node aside, start the nodes again and run `orrery restore` with the latest backup " +
 	"(automatic backups are in backups/ in the old directories)"
 
-// LostDatabase is the advice for a node whose database is unusable.
+// LostDatabaseAdvice is the advice for a node whose database is unusable.
 const LostDatabase = Rejoin + "; if no node has an intact database, " + Restore
 
 // RecoverCommand returns the recovery command for a data directory, in backquotes.
@@ -23,12 +23,12 @@ func RecoverCommand(dataDir string) string {
 	return "`orrery cluster recover --data " + dataDir + "`"
 }
 
-// RecoverStandalone is the advice for a single node that cannot start although its database is intact.
+// RecoverStandaloneAdvice is the advice for a single node that cannot start although its database is intact.
 func RecoverStandalone(dataDir string) string {
 	return "run " + RecoverCommand(dataDir) + " to continue from the database; it reports what may be missing and deletes nothing"
 }
 
-// RejoinOrRecover is the advice for a node that cannot start although its database is intact, and
+// RejoinOrRecoverAdvice is the advice for a node that cannot start although its database is intact, and
 // that may belong to a cluster.
 func RejoinOrRecover(dataDir string) string {
 	return Rejoin + "; otherwise keep the directory, which may be the last copy: stop all nodes and run " + RecoverCommand(dataDir) +

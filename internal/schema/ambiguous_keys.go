@@ -27,7 +27,7 @@ type propertyNames struct {
 	exact map[string]bool
 	// byFoldedCase maps the case-folded form of a name to the name.
 	byFoldedCase map[string]string
-	// maxLength is the length of the longest name, in bytes.
+	// longestNameBytes is the length of the longest name, in bytes.
 	maxLength int
 }
 

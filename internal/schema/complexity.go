@@ -21,16 +21,16 @@ const (
 
 // complexity measures a schema document.
 type complexity struct {
-	// subschemas counts objects and booleans, refs the references.
+	// subschemaCount counts objects and booleans, and refCount counts references.
 	subschemas, refs int
 	depth, steps     int
-	// irregularRefs counts the references that do not match regularRefPattern.
+	// irregularRefCount counts the references that do not match simpleRefPattern.
 	irregularRefs int
 	// metaschemaCost is the cost of validating the document against the metaschema once.
 	metaschemaCost int
 }
 
-// regularRefPattern matches references to an anchor, to a top-level definition, or to a location that
+// simpleRefPattern matches references to an anchor, to a top-level definition, or to a location that
 // holds a subschema in every draft. The compiler validates any other target separately, including
 // the targets inside it that it has already validated.
 var regularRefPattern = regexp.MustCompile(`^[^#]*(#([^/%]*|/\$defs/[^/%]*|(/items|/additionalProperties|/(properties|definitions|allOf|anyOf|oneOf)/[^/%]*)+))?$`)
@@ -141,7 +141,7 @@ func numberCost(n json.Number) int {
 	return 8 + digits/2
 }
 
-// hasCycle reports whether a subschema applies itself to the same value again. The specification
+// hasRefCycle reports whether a subschema applies itself to the same value again. The specification
 // leaves that undefined.
 func hasCycle(all []*jsonschema.Schema) bool {
 	const visiting, done = 1, 2

@@ -118,7 +118,7 @@ func describeBound(e jsonschema.ErrorKind) string {
 	return ""
 }
 
-// closestAlternative are the faults of the form that has the fewest of them.
+// closestAlternativeErrors are the faults of the form that has the fewest of them.
 func closestAlternative(forms []*jsonschema.ValidationError) (best []FieldError) {
 	for i, form := range forms {
 		if list := collectErrors(nil, form); i == 0 || len(list) > 0 && len(list) < len(best) {
@@ -146,11 +146,11 @@ func describeTypes(types ...string) string {
 	return strings.Join(words, " or ")
 }
 
-// maxListedValues is how many values a sentence names.
+// maxListedEnumValues is how many values a sentence names.
 const maxListedValues = 10
 
 func describeValueError(k *kind.Format) string {
-	switch err := k.Err.(type) { //nolint:errorlint // made by meteredSchema.checkValue, never wrapped
+	switch err := k.Err.(type) { //nolint:errorlint // made by meteredSchema.checkTypeEnumAndFormat, never wrapped
 	case formatError:
 		return "must have the format " + err.name
 	case enumError:

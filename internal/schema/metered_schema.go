@@ -18,13 +18,13 @@ import (
 	"github.com/santhosh-tekuri/jsonschema/v6/kind"
 )
 
-// The validator has no limits of its own. So every compiled subschema is replaced by an empty one
-// with an extension, a part, that spends the cost of the original before it applies it. The part
-// also implements the keywords whose cost the library does not bound: const, enum and uniqueItems,
-// and the common ones that it checks slowly: type and the bounds of numbers.
+// The validator has no limits of its own. Every compiled subschema is therefore replaced by an
+// empty one with a meteredSchema extension, which spends the cost of the original before applying
+// it. The extension also implements the keywords whose cost the library does not bound (const, enum
+// and uniqueItems) and the common ones that it checks slowly (type and numeric bounds).
 
 const (
-	// maxNesting limits the subschemas that are being applied at the same time.
+	// maxActiveSubschemas limits the subschemas that are being applied at the same time.
 	maxNesting = 1000
 	// maxErrorWeight limits the weight of the errors that a check keeps. Further errors are not described.
 	maxErrorWeight = 1000
@@ -41,21 +41,23 @@ type meteredSchema struct {
 	union             *taggedUnion
 	types             []string
 	format            *jsonschema.Format
-	// requiredNameCount is the number of property names that rest lists as required or as dependencies.
+	// requiredNamesCost is the cost of looking up the property names that remainingKeywords lists
+	// as required or as dependencies.
 	requiredNameCount int
 	bounds            []numberBound
 	uniqueItems       bool
-	// enumStrings and others are the values that there may be; nil for all.
+	// enumStrings and nonStringEnumValues are the allowed values if hasEnum is set.
 	enumStrings map[string]bool
 	enumValues  []any
 	hasEnum     bool
 	// describeAllowed returns the fault for a value that is not one of them.
 	describeAllowed func() string
-	// properties are the names that keys must not resemble; see caseVariant.
+	// propertyNames are the names from which keys must not differ only in case; see
+	// findCaseVariant.
 	properties propertyNames
 }
 
-// instrument replaces all subschemas by parts.
+// meterSubschemas replaces every subschema with a meteredSchema.
 func (s *Schema) instrument() *FieldError {
 	seen := map[*jsonschema.Schema]bool{s.root: true}
 	all := []*jsonschema.Schema{s.root}
@@ -284,7 +286,7 @@ func (m *meteredSchema) checkBounds(ctx *jsonschema.ValidatorContext, n json.Num
 
 func ratCost(r *big.Rat) int { return (r.Num().BitLen() + r.Denom().BitLen()) / 64 }
 
-// checkValue checks type, const, enum and format.
+// checkTypeEnumAndFormat checks type, const, enum and format.
 func (m *meteredSchema) checkValue(v any) jsonschema.ErrorKind {
 	if got := typeName(v); len(m.types) > 0 && !slices.Contains(m.types, got) && !(slices.Contains(m.types, "integer") && m.isInteger(v)) {
 		return &kind.Type{Got: got, Want: m.types}
@@ -354,7 +356,7 @@ func length(v any) int {
 	return 0
 }
 
-// cost returns the cost of applying rest to v, without that of its subschemas.
+// cost returns the cost of applying remainingKeywords to v, without that of its subschemas.
 func (m *meteredSchema) cost(v any) int {
 	x, steps := m.remainingKeywords, 3
 	switch v := v.(type) {
@@ -373,7 +375,7 @@ func (m *meteredSchema) cost(v any) int {
 		size := 0
 		for key := range v {
 			size += len(key) + 1
-			if len(m.properties.exact) > 0 && !m.properties.exact[key] { // caseVariant folds it
+			if len(m.properties.exact) > 0 && !m.properties.exact[key] { // findCaseVariant folds it
 				steps += 4 + min(len(key), 3*m.properties.maxLength)/3
 			}
 		}
@@ -400,7 +402,7 @@ func (m *meteredSchema) findDuplicateItems(items []any) jsonschema.ErrorKind {
 	return nil
 }
 
-// appendKey appends an encoding that is the same for two values only if they are equal.
+// appendEqualityKey appends an encoding that is the same for two values only if they are equal.
 func (m *meteredSchema) appendKey(key []byte, v any) []byte {
 	m.owner.spend(2)
 	switch v := v.(type) {

@@ -27,14 +27,14 @@ type FieldError struct {
 type Schema struct {
 	mu   sync.Mutex
 	root *jsonschema.Schema
-	// tracksEvaluated is set if the schema uses unevaluatedItems or unevaluatedProperties.
+	// usesUnevaluatedKeywords is set if the schema uses unevaluatedItems or unevaluatedProperties.
 	tracksEvaluated bool
 
 	// The state of the check in progress.
 	budget *budget.Budget
 	// nesting is the number of subschemas that are being applied.
 	nesting int
-	// errorWeight is the weight of the validation errors that are held in memory.
+	// heldErrorWeight is the weight of the validation errors that are held in memory.
 	errorWeight int
 	// caseVariantDetail describes an ambiguous key that the current check has found.
 	caseVariantDetail string
@@ -47,10 +47,10 @@ const (
 	stepsPerByte = 4
 )
 
-// maxObjects limits the non-empty objects in a value. Each takes over 300 bytes once it is decoded.
+// maxObjectsPerValue limits the non-empty objects in a value. Each takes over 300 bytes once it is decoded.
 const maxObjects = 160_000
 
-// budgetExhausted is panicked with when a check has taken its steps.
+// budgetExhaustedPanic is panicked with when a check has taken its steps.
 type budgetExhausted struct{}
 
 // defaultSchemaURL is the address of a schema that has none.
@@ -62,7 +62,8 @@ type rejectingLoader struct{}
 // Load implements jsonschema.URLLoader.
 func (rejectingLoader) Load(string) (any, error) { return nil, errors.New("nothing is loaded") }
 
-// New compiles a schema, which must be valid JSON. Faults are what is wrong with it.
+// New compiles a schema, which must be valid JSON. It returns validation errors if the schema is
+// invalid.
 func New(text []byte) (*Schema, []FieldError) {
 	defer budget.ClientParsing.Acquire()()
 	return NewWithin(text, nil)
@@ -124,7 +125,7 @@ func (s *Schema) CheckWithin(value []byte, b *budget.Budget) []FieldError {
 	return s.check(value, b, true)
 }
 
-// TryCheck is like CheckWithin, but exhausts b instead of waiting for another check: one with the
+// CheckWithoutWaiting is like CheckWithin, but exhausts b instead of waiting for another check: one with the
 // same schema, or any if the value is large. b must not be nil.
 func (s *Schema) TryCheck(value []byte, b *budget.Budget) []FieldError {
 	return s.check(value, b, false)
@@ -182,7 +183,7 @@ func budgetExceededErrors() []FieldError {
 // validator reckons with all digits that it stands for.
 const (
 	maxNumberLength   = 400
-	maxExponentDigits = 3 // digits
+	maxExponentDigits = 3
 )
 
 // decode reads JSON with its numbers as they are written.
@@ -232,10 +233,10 @@ func escapePointerToken(key string) string {
 	return strings.ReplaceAll(strings.ReplaceAll(key, "~", "~0"), "/", "~1")
 }
 
-// maxPatternSteps limits compiling all patterns of a schema.
+// maxPatternCompileCost limits compiling all patterns of a schema.
 const maxPatternSteps = 500_000
 
-// patternCompiler are those of a schema that is being compiled.
+// patternCompiler compiles and caches the regular expressions of one schema.
 type patternCompiler struct {
 	compiled map[string]*pattern.Pattern
 	budget   *budget.Budget

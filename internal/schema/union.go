@@ -22,7 +22,7 @@ type taggedUnion struct {
 }
 
 // taggedUnionOf returns the tagged union in x, or nil. The subschemas of x must not have been
-// replaced by parts yet.
+// metered yet.
 func taggedUnionOf(x *jsonschema.Schema) *taggedUnion {
 	alternatives := x.OneOf
 	if len(alternatives) == 0 {
@@ -51,7 +51,7 @@ func taggedUnionOf(x *jsonschema.Schema) *taggedUnion {
 	return nil
 }
 
-// tagPositions maps the constant of each alternative to its index. It returns nil unless every
+// alternativeIndexByTag maps the constant of each alternative to its index. It returns nil unless every
 // alternative has a different constant for the property.
 func tagPositions(alternatives []*jsonschema.Schema, name string) map[any]int {
 	if len(name) > maxTagBytes {

@@ -15,7 +15,7 @@ import (
 	"github.com/orrery-io/orrery/internal/textutil"
 )
 
-// assumedCollectionSize is the number of labels, gauges, queues or capabilities that estimate assumes.
+// assumedCollectionSize is the number of labels, gauges, queues or capabilities that estimateCost assumes.
 const assumedCollectionSize = 100
 
 // celVariableNames are what an expression may name.
@@ -89,7 +89,7 @@ func (s *Selector) compileCEL(b *budget.Budget) error {
 	return nil
 }
 
-// rejectConstructors rejects expressions that build maps, or lists of anything but literals. That includes
+// rejectComputedCollections rejects expressions that build maps, or lists of anything but literals. That includes
 // the macros map and filter.
 func rejectConstructors(tree *expression.Tree) (err *expression.Error) {
 	computed := func(e ast.Expr) bool { return e.Kind() != ast.LiteralKind }
@@ -101,7 +101,7 @@ func rejectConstructors(tree *expression.Tree) (err *expression.Error) {
 	return err
 }
 
-// estimateSteps returns about how many nodes are evaluated for a large agent, up to just above maxSteps.
+// estimateCost returns about how many nodes are evaluated for a large agent, up to just above maxCostPerAgent.
 // It lets Parse reject nested loops with a clear error. The evaluator enforces the actual limit.
 func estimateSteps(e ast.NavigableExpr) int {
 	n, children := 1, e.Children()
@@ -119,7 +119,7 @@ func estimateSteps(e ast.NavigableExpr) int {
 	return min(n, maxSteps+1)
 }
 
-// undeclaredPattern is what CEL says of a name that it doesn't know.
+// undeclaredNamePattern is what CEL says of a name that it doesn't know.
 var undeclaredPattern = regexp.MustCompile(`^undeclared reference to '([^']*)'`)
 
 // rewriteCELError makes of what CEL says what a person can follow.
@@ -137,7 +137,7 @@ func rewriteCELError(message string) string {
 	return message
 }
 
-// collectNames finds the names of labels and gauges, and what would not do what was meant.
+// collectLabelAndGaugeNames finds the names of labels and gauges, and what would not do what was meant.
 func (s *Selector) collectNames(tree *ast.AST) (err error) {
 	ast.PreOrderVisit(tree.Expr(), ast.NewExprVisitor(func(e ast.Expr) {
 		if group, name := parseMapAccess(e); group == "labels" {

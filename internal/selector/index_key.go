@@ -6,8 +6,8 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 )
 
-// IndexKey is something that an agent is, such as the label env being prod. Agents that are kept by
-// their facts need not all be looked at to find those that a selector takes.
+// IndexKey is an attribute of an agent, such as the label env with the value prod. Indexing agents
+// by these keys avoids evaluating a selector for every agent.
 type IndexKey struct {
 	// Field is "id", "name", "group" or, with a dot, "labels.env".
 	Field, Value string
@@ -23,7 +23,7 @@ func (s *Selector) IndexKeys() []IndexKey {
 	return s.indexKeys
 }
 
-// EachIndexKey calls f for each fact of an agent that a selector may name.
+// EachIndexKey calls f for each index key of an agent.
 func EachIndexKey(a *job.Agent, f func(IndexKey)) {
 	f(IndexKey{"id", a.ID})
 	f(IndexKey{"name", a.Name})

@@ -53,7 +53,7 @@ func (s *Selector) DescribeMismatches(agents []Agent) string {
 	return strings.Join(parts, "; ")
 }
 
-// describeActual says what an agent has where the term asks for something else.
+// describeAgentValue says what an agent has where the term asks for something else.
 func (t *term) describeActual(a Agent) string {
 	switch t.source {
 	case sourceQueue:
@@ -81,7 +81,8 @@ func (t *term) describeActual(a Agent) string {
 	return name + " is not there"
 }
 
-// firstMismatch says which fact of an expression is not one of an agent; "" is none.
+// describeIndexKeyMismatch describes the first index key of the selector that the agent lacks, or
+// returns "".
 func (s *Selector) firstMismatch(a Agent) string {
 	has := make(map[string]string)
 	EachIndexKey(a.Agent, func(f IndexKey) { has[f.Field] = f.Value })

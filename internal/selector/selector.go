@@ -14,16 +14,16 @@ import (
 	"github.com/orrery-io/orrery/internal/textutil"
 )
 
-// MaxLength is how long a selector may be, in bytes.
+// MaxSelectorBytes is how long a selector may be, in bytes.
 const MaxLength = 2000
 
 const (
-	// maxSteps limits the evaluation of a selector for one agent. An agent for which the selector
+	// maxCostPerAgent limits the evaluation of a selector for one agent. An agent for which the selector
 	// needs more does not match.
 	maxSteps = 20_000
-	// maxSelectSteps limits the evaluation of a selector for all agents in one call of Select.
+	// maxCostPerSelect limits the evaluation of a selector for all agents in one call of Select.
 	maxSelectSteps = 4_000_000
-	// maxSimpleLength is the maximum length of a simple selector, in bytes.
+	// maxSimpleSelectorBytes is the maximum length of a simple selector, in bytes.
 	maxSimpleLength = 256
 )
 
@@ -42,7 +42,7 @@ type Selector struct {
 	text  string
 	terms []term
 	cel   *expression.Program // nil for the short form
-	// labelNames and gauges are the names that it looks at.
+	// labelNames and gaugeNames are the labels and gauges that the selector reads.
 	labelNames, gaugeNames []string
 	indexKeys              []IndexKey
 	// readsAllGauges means that it goes through them.

@@ -94,7 +94,7 @@ func (v globValue) matches(s string) bool {
 	return false
 }
 
-// cost returns the number of steps that fits needs at most.
+// cost returns an upper bound of the work units that matches needs.
 func (t *term) cost(a Agent) int {
 	const bytesPerStep = 32
 	strs, size := 1, 0
@@ -153,7 +153,7 @@ func (t *term) matches(a Agent) bool {
 	}
 }
 
-// stringValue returns what the agent has as text, if it has it.
+// agentStringValue returns what the agent has as text, if it has it.
 func (t *term) stringValue(a *job.Agent) (string, bool) {
 	switch t.source {
 	case sourceID:
@@ -279,7 +279,8 @@ func (p *termParser) skipSpaces() {
 	}
 }
 
-// readUntil returns what comes before one of the characters in stops, without blanks at the end.
+// readUntil consumes and returns the text before the first of the delimiters, without trailing
+// white space.
 func (p *termParser) readUntil(delimiters string) string {
 	n := strings.IndexAny(p.text[p.offset:], delimiters)
 	if n < 0 {

@@ -150,7 +150,7 @@ func (cg *Cgroups) MissingController(l CgroupLimits) string {
 	return ""
 }
 
-// New makes a group with these limits, for Command.Cgroup. RemoveCgroup removes it.
+// New makes a group with these limits, for Command.CgroupDir. RemoveCgroup removes it.
 func (cg *Cgroups) New(l CgroupLimits) (string, error) {
 	dir, err := os.MkdirTemp(cg.dir, cgroupPrefix)
 	if err != nil {
@@ -231,7 +231,7 @@ func killCgroup(group string) {
 	}
 }
 
-// enterCgroup has the process begin in a group. leave is to be called after the fork.
+// enterCgroup has the process begin in a group. Call cleanup after the fork.
 func enterCgroup(attr *syscall.SysProcAttr, group string) (cleanup func(), err error) {
 	if group == "" {
 		return func() {}, nil

@@ -11,12 +11,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// heldLockSockets are the names that this process has, each with the socket that holds it.
+// lockSocketsByName are the names that this process has, each with the socket that holds it.
 var heldLockSockets sync.Map // string → *os.File
 
-// Claim takes a name that this process and its supervisors have until the last of them has
-// ended, and waits for that if another process had it. It reports false when that takes
-// longer than most.
+// Claim acquires a named lock that is held until this process and all its supervisors have exited.
+// If another process holds the lock, Claim waits, and returns false after timeout.
 func (p *Pool) Claim(name string, timeout time.Duration) bool {
 	if f, ok := heldLockSockets.Load(name); ok {
 		p.lockSocket = f.(*os.File) //nolint:forcetypeassert // nothing else is in there

@@ -11,7 +11,8 @@ type runningCommand struct {
 	lifetime   Lifetime
 	// deadlineChanged is closed when the deadline may have changed.
 	deadlineChanged <-chan struct{}
-	// exited means that its own process has; stopped that it was told to before.
+	// mainProcessExited is set once the command's own process has exited. stopRequested is set if
+	// it was asked to stop before that.
 	exited, stopRequested bool
 	exit                  Exit
 }

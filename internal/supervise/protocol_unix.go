@@ -77,7 +77,7 @@ func encodeStart(c *Command, deadline Time) []byte {
 	return joinNUL(append(parts, c.Env...)...)
 }
 
-// startHeaderFields are the parts of cmdStart before the arguments.
+// startHeaderFieldCount are the parts of cmdStart before the arguments.
 const startHeaderFields = 8
 
 func decodeStart(body []byte) (c Command, stdin bool, deadline Time, err error) {

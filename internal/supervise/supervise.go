@@ -52,7 +52,7 @@ type Exit struct {
 	Code int
 	// Signal is that signal; zero for none.
 	Signal int
-	// LeftChildren means that it left processes behind, which had to be killed.
+	// KilledLeftoverChildren means that it left processes behind, which had to be killed.
 	LeftChildren bool
 	// DeadlineExceeded means that it was killed because the deadline had passed.
 	DeadlineExceeded bool
@@ -71,14 +71,14 @@ type Lifetime struct {
 	// Deadline returns the deadline, and a channel that is closed when it may have changed.
 	// The time must not be later than what is true: read Now first.
 	Deadline func() (Time, <-chan struct{})
-	// Stop is closed when the command shall end. Grace then says how long it has after
-	// SIGTERM; zero means that it is killed at once. The deadline counts nevertheless.
+	// Stop is closed when the command should end. StopGrace then returns how long it has after
+	// SIGTERM; zero kills it immediately. The deadline still applies.
 	Stop  <-chan struct{}
 	Grace func() time.Duration
 	// OnStarted is called when the files of the command may be closed here.
 	OnStarted func()
-	// OutputDrained is closed when nobody holds the command's output any more. What the command
-	// leaves behind is killed then, or when Linger has passed since its end.
+	// OutputDrained is closed when no process holds the command's output open. Leftover processes
+	// are killed then, or OutputDrainTimeout after the command has exited.
 	OutputDrained <-chan struct{}
 	Linger        time.Duration
 }

@@ -57,8 +57,7 @@ func startScript(t *testing.T, p *Pool, grace time.Duration, deadline Time, scri
 	return r
 }
 
-// readLine returns the next line that it writes, and rest all of them up to the end, which
-// comes when nobody of it lives.
+// readLine returns the next line of the script's output.
 func (r *runningScript) readLine() string {
 	r.t.Helper()
 	text, err := r.stdout.ReadString('\n')

@@ -25,7 +25,8 @@ const (
 // thread while a command runs: the command may have used up the user's limit of processes.
 type supervisor struct {
 	alarm alarm
-	// pendingInput has received bytes that are not a whole frame yet, files the received descriptors.
+	// pendingInput holds the bytes of an incomplete frame, and receivedFDs the descriptors for the
+	// next command.
 	pendingInput []byte
 	receivedFDs  []int
 	buf          [64 << 10]byte
@@ -42,16 +43,16 @@ type supervisedCommand struct {
 	deadline Time
 	// cgroup is its control group, "" for none of its own.
 	cgroup string
-	// killAt is when the grace ends; zero for no grace.
+	// graceEndsAt is when the grace ends; zero for no grace.
 	killAt Time
 	// killingSince is since when it is being killed; zero for not.
 	killingSince Time
 	killPasses   int
-	// exited means that the command's own process was waited for; reported that the agent
-	// was told.
+	// mainProcessExited is set once the command's own process was reaped, and exitReported once the
+	// agent was notified.
 	exited, exitReported bool
-	// exitedBeforeKill means that it had ended before the killing began; left that others had to be
-	// killed then.
+	// exitedBeforeKill is set if the command's own process exited before the killing started.
+	// killedLeftoverChildren is set if other processes had to be killed then.
 	exitedBeforeKill, leftChildren bool
 	exit                           Exit
 }

@@ -12,7 +12,7 @@ import (
 // IsLongRun reports whether the full-size tests were requested.
 func IsLongRun() bool { return os.Getenv("ORRERY_TEST_LONG") != "" }
 
-// ShortOrLong returns long if the full-size tests were requested, and normal otherwise.
+// NormalOrLong returns long if the full-size tests were requested, and normal otherwise.
 func ShortOrLong[T any](normal, long T) T {
 	if IsLongRun() {
 		return long

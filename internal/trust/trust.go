@@ -201,10 +201,10 @@ func isTLSAlert(err error) bool {
 	return ok && (strings.HasPrefix(response, `\x15\x03`) || strings.HasPrefix(response, `\x16\x03`))
 }
 
-// maxSummaryBytes bounds what is shown of what a stranger says, in bytes.
+// maxResponseSummaryBytes bounds what is shown of what a stranger says, in bytes.
 const maxSummaryBytes = 200
 
-// ResponseSummary returns the first line of an answer in plain text, for what answers is no node and
+// PlainTextFirstLine returns the first line of an answer in plain text, for what answers is no node and
 // may say what it is; "" for any other answer.
 func ResponseSummary(contentType string, body []byte) string {
 	kind, _, _ := strings.Cut(contentType, ";")
@@ -215,7 +215,7 @@ func ResponseSummary(contentType string, body []byte) string {
 	return strings.TrimSpace(line)
 }
 
-// RequiresTLS reports whether the answer to a plain request is that of a port for https.
+// IsHTTPSRequiredResponse reports whether the answer to a plain request is that of a port for https.
 func RequiresTLS(status int, body []byte) bool {
 	text := strings.ToLower(string(body[:min(len(body), 1024)]))
 	return status == http.StatusBadRequest && strings.Contains(text, "http request") && strings.Contains(text, "to") &&

@@ -6,15 +6,16 @@ import (
 	"os"
 )
 
-// Client is this process as the child of a updater.
+// Client is the connection from a child process to its updater.
 type Client struct {
 	// Path is the file that an update replaces.
 	Path        string
 	messagePipe *os.File
 }
 
-// Connect returns nil when this process has no updater. Otherwise stop is called when it shall end, and
-// gone when the updater has ended. Programs that it starts are to get neither the variable nor the files.
+// Connect returns nil if this process has no updater. Otherwise it calls stop when the process
+// should exit, and onUpdaterExit when the updater has exited. Child processes inherit neither the
+// environment variable nor the pipes.
 func Connect(stop, onUpdaterExit func()) *Client {
 	path := os.Getenv(childEnvVar)
 	if path == "" {
@@ -35,7 +36,7 @@ func Connect(stop, onUpdaterExit func()) *Client {
 // ReportReady says that this version does what it should.
 func (c *Client) ReportReady() { _, _ = io.WriteString(c.messagePipe, "ready\n") }
 
-// RequestUpdate has the updater start the version in NextVersionPath(Path), when this one has ended.
+// RequestUpdate has the updater start the version in NextVersionPath(ExecutablePath), when this one has ended.
 func (c *Client) RequestUpdate() error {
 	_, err := io.WriteString(c.messagePipe, "update\n")
 	return err

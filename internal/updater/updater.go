@@ -20,10 +20,10 @@ const (
 	messageFD = 4
 )
 
-// childEnvVar tells the child that it is one, and which file is to be replaced.
+// executablePathEnvVar tells the child that it is one, and which file is to be replaced.
 const childEnvVar = "ORRERY_KEPT"
 
-// Config says what is kept.
+// Config describes the program that Run supervises.
 type Config struct {
 	// Path is the program's file, Args are its arguments without its name.
 	Path string

@@ -9,17 +9,17 @@ type Envelope struct {
 	Node string `msg:"n"`
 	// Agent is the agent's id.
 	Agent string `msg:"a"`
-	// SessionUp opens the session at the leader. It is set in the first envelope of a session, and
+	// OpenSession opens the session at the leader. It is set in the first envelope of a session, and
 	// whenever the session is announced again, with the attempts that the agent holds at that time.
 	SessionUp *Hello `msg:"u,omitempty"`
-	// Reannounced is set with SessionUp if the agent has already been welcomed to this session, and
-	// with SessionDown if the node no longer knows what it dispatched to the agent.
+	// Reannounced is set with OpenSession if the agent has already been welcomed to this session, and
+	// with CloseSession if the node no longer knows what it dispatched to the agent.
 	Reannounced bool `msg:"g,omitempty"`
-	// UnackedDispatches accompanies SessionUp and SessionDown. It lists the dispatches that the node
-	// has written to the agent (or, with SessionUp, has queued) and that the agent has not
+	// UnackedDispatches accompanies OpenSession and CloseSession. It lists the dispatches that the node
+	// has written to the agent (or, with OpenSession, has queued) and that the agent has not
 	// acknowledged. Any other unacknowledged dispatch will never reach the agent.
 	UnackedDispatches []HeldAttempt `msg:"t,omitempty"`
-	// SessionDown ends the session. From a node, it means that the connection is gone. From the
+	// CloseSession ends the session. From a node, it means that the connection is gone. From the
 	// leader, it tells the node to send this error to the agent and close the connection.
 	SessionDown *Error `msg:"d,omitempty"`
 	// Messages are the agent's, or for the agent.

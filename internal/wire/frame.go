@@ -23,15 +23,14 @@ const TargetFrameSize = 128 << 10
 // DecodeLimits bounds what a decoder takes. They are checked before memory is given out
 // in proportion to what the sender claims. Zero fields mean the defaults.
 type DecodeLimits struct {
-	// Bytes of the whole frame; MaxFrameSize by default.
+	// MaxBytes limits the size of the frame. The default is MaxFrameSize.
 	Bytes int
-	// Messages in the frame; 10,000 by default.
+	// MaxMessages limits the messages in the frame. The default is 10,000.
 	Messages int
-	// Values bounds what a frame is made of: about one for every map, array, key and
-	// scalar, those inside a payload or result not counted. 262,144 by default.
+	// MaxValues limits the maps, arrays, keys and scalars in the frame, excluding those in payloads
+	// and results. The default is 262,144.
 	Values int
-	// Depth of nesting, likewise without payloads and results; 32 by default, which
-	// is the most that can be asked for.
+	// MaxDepth limits nesting, excluding payloads and results. The default and maximum is 32.
 	Depth int
 }
 
@@ -182,8 +181,8 @@ func AppendEnvelopes(b []byte, envs []Envelope) ([]byte, error) {
 	return out, nil
 }
 
-// DecodeEnvelopes reads what AppendEnvelopes wrote, with the care that DecodeFrame
-// takes: Limits.Messages bounds the messages of each envelope, and the envelopes.
+// DecodeEnvelopes decodes the output of AppendEnvelopes with the same checks as DecodeFrame.
+// limits.MaxMessages limits both the envelopes and the messages in each.
 func DecodeEnvelopes(b []byte, limits DecodeLimits) ([]Envelope, error) {
 	l := limits.withDefaults()
 	if len(b) > l.Bytes {

@@ -9,16 +9,16 @@ import "github.com/orrery-io/orrery/api/job"
 
 // Bounds of a report of ticks.
 const (
-	// MaxTicks is how many ticks one report has.
+	// MaxTicksPerReport is how many ticks one report has.
 	MaxTicks = 100
 	// MaxTickAttempts is how many attempts of a tick's job are reported: the newest.
 	MaxTickAttempts = 10
-	// MaxTickLines is how many lines of its log.
+	// MaxTickLogLines is the maximum number of log lines reported for a tick's job.
 	MaxTickLines = 2000
 )
 
-// Schedules, from the agent: it executes local schedules, and has this Version of its list. From
-// a node: the whole list, in place of the one before.
+// Schedules, from the agent, announces that it runs local schedules and has ListVersion of its
+// list. From a node, it replaces the whole list.
 type Schedules struct {
 	Version string `json:"version,omitempty" msg:"version,omitempty"`
 	// Now is the leader's clock.
@@ -71,7 +71,7 @@ type TickJob struct {
 	PayloadBytes []byte        `json:"payload_bytes,omitempty" msg:"payload_bytes,omitempty"`
 	MaxAttempts  int           `json:"max_attempts" msg:"max_attempts"`
 	Attempts     []TickAttempt `json:"attempts" msg:"attempts"`
-	// The result and Lines are those of the last attempt.
+	// Result, ResultBytes and LogLines belong to the last attempt.
 	Result      job.JSON  `json:"result,omitempty" msg:"result,omitempty"`
 	ResultBytes []byte    `json:"result_bytes,omitempty" msg:"result_bytes,omitempty"`
 	Lines       []LogLine `json:"lines,omitempty" msg:"lines,omitempty"`
@@ -87,7 +87,7 @@ type TickAttempt struct {
 	Error   *Failure `json:"error,omitempty" msg:"error,omitempty"`
 }
 
-// TicksAck says that report Seq is recorded or, with a Reason, that it never will be.
+// TicksAck confirms that a report is stored or, if RejectionReason is set, permanently rejected.
 type TicksAck struct {
 	Seq    uint64 `json:"seq" msg:"seq"`
 	Reason string `json:"reason,omitempty" msg:"reason,omitempty"`

@@ -73,8 +73,8 @@ type Message struct {
 type HeldAttempt struct {
 	Job   job.ID    `json:"job" msg:"job"`
 	Fence job.Fence `json:"fence" msg:"fence"`
-	// Waiting means that the attempt is in the agent's own queue and its handler
-	// has not begun.
+	// NotStarted reports that the attempt is in the agent's local queue and its handler has not
+	// started.
 	Waiting bool `json:"waiting,omitempty" msg:"waiting,omitempty"`
 }
 
@@ -91,19 +91,19 @@ type Hello struct {
 	Queues []string `json:"queues,omitempty" msg:"queues,omitempty"`
 	// Slots is how many jobs run at once; at least 1.
 	Slots int `json:"slots" msg:"slots"`
-	// Version is that of the agent's program, SDK that of the library it uses.
+	// AgentVersion is the version of the agent's program, and SDKVersion that of its library.
 	Version string `json:"version,omitempty" msg:"version,omitempty"`
 	SDK     string `json:"sdk,omitempty" msg:"sdk,omitempty"`
-	// Held are the attempts that the agent still has; Outbox those whose results
-	// it will send again, because they were not acknowledged.
+	// HeldAttempts are the attempts that the agent still has. UnackedResults are the attempts whose
+	// results it will resend.
 	Held   []HeldAttempt `json:"held,omitempty" msg:"held,omitempty"`
 	Outbox []HeldAttempt `json:"outbox,omitempty" msg:"outbox,omitempty"`
 	// Draining means that the agent wants nothing new.
 	Draining bool `json:"draining,omitempty" msg:"draining,omitempty"`
-	// Posts means that the agent takes posts.
+	// AcceptsPosts reports that the agent accepts Post messages.
 	Posts bool `json:"posts,omitempty" msg:"posts,omitempty"`
-	// Seen is the greatest number that the agent has seen, on whatever connection; 0
-	// for a process that was never welcomed.
+	// HighestDispatchSeq is the highest DispatchSeq that the agent has received on any connection,
+	// or 0 if this process has never received a Welcome.
 	Seen uint64 `json:"seen,omitempty" msg:"seen,omitempty"`
 	// Twin asks for the agent's desired state, and says what it has of it. Without it none is
 	// sent.
@@ -120,15 +120,15 @@ type Welcome struct {
 	Session string `json:"session" msg:"session"`
 	Node    string `json:"node" msg:"node"`
 	Cluster string `json:"cluster" msg:"cluster"`
-	// Lease is how long the agent may be without a Beat before its work is given
-	// away. It must have stopped everything Margin before that.
+	// LeaseMillis is how long the agent may go without a Beat before its jobs are reassigned. It
+	// must stop all attempts LeaseMarginMillis before that.
 	Lease  int64 `json:"lease_ms" msg:"lease_ms"`
 	Margin int64 `json:"margin_ms" msg:"margin_ms"`
-	// Heartbeat is how often to send one.
+	// HeartbeatIntervalMillis is the time between heartbeats.
 	Heartbeat int64    `json:"heartbeat_ms" msg:"heartbeat_ms"`
 	Nodes     []string `json:"nodes,omitempty" msg:"nodes,omitempty"`
-	// Drop are attempts of Hello.Held that the agent no longer owns: it stops them
-	// and reports nothing.
+	// RevokedAttempts are the entries of Hello.HeldAttempts that the agent no longer owns. It stops
+	// them without reporting a result.
 	Drop []HeldAttempt `json:"drop,omitempty" msg:"drop,omitempty"`
 	// Number is greater than that of every dispatch before it: see Dispatch.
 	Number uint64 `json:"number,omitempty" msg:"number,omitempty"`
@@ -153,19 +153,19 @@ type Dispatch struct {
 	Tags          []string          `json:"tags,omitempty" msg:"tags,omitempty"`
 	CorrelationID string            `json:"correlation_id,omitempty" msg:"correlation_id,omitempty"`
 	Traceparent   string            `json:"traceparent,omitempty" msg:"traceparent,omitempty"`
-	// Schedule is the name of the schedule that made the job, Tick the planned time
-	// that it stands for, in milliseconds; zero for one made by hand.
+	// Schedule is the name of the schedule that created the job. PlannedTickMillis is the tick's
+	// planned Unix time, or zero for a manual run.
 	Schedule string `json:"schedule,omitempty" msg:"schedule,omitempty"`
 	Tick     int64  `json:"tick_ms,omitempty" msg:"tick_ms,omitempty"`
-	// Batch is the batch that counts the job, CallbackOf the one whose end has made it;
-	// zero is none.
+	// Batch is the batch that contains the job. CallbackOfBatch is the batch whose end created it.
+	// Zero means none.
 	Batch      job.ID `json:"batch,omitempty" msg:"batch,omitempty"`
 	CallbackOf job.ID `json:"callback_of,omitempty" msg:"callback_of,omitempty"`
-	// Snoozed is how many attempts before this one were put off.
+	// SnoozeCount is the number of earlier attempts that were snoozed.
 	Snoozed int `json:"snoozed,omitempty" msg:"snoozed,omitempty"`
-	// StartWithin, if it is not 0, is when the handler must have begun, or the agent hands the
-	// attempt back: so many milliseconds after the agent has sent the heartbeat that was
-	// answered last before this message. It is for jobs whose starts have a rate.
+	// StartWithinMillis, if not 0, is the deadline for starting the handler, measured from when the
+	// agent sent the last heartbeat that was answered before this message. After the deadline, the
+	// agent rejects the attempt. It is set for rate-limited jobs.
 	StartWithin int64 `json:"start_within_ms,omitempty" msg:"start_within_ms,omitempty"`
 	// Checkpoint is what an earlier attempt has stored last.
 	Checkpoint []byte `json:"checkpoint,omitempty" msg:"checkpoint,omitempty"`
@@ -195,7 +195,7 @@ type Reject struct {
 type Start struct {
 	Job   job.ID    `json:"job" msg:"job"`
 	Fence job.Fence `json:"fence" msg:"fence"`
-	// Running is for how long already, in milliseconds.
+	// ElapsedMillis is how long the handler has been running.
 	Running int64 `json:"running_ms" msg:"running_ms"`
 }
 
@@ -216,11 +216,10 @@ type LogLine struct {
 	Time  int64  `json:"time_ms" msg:"time_ms"`
 	Level string `json:"level" msg:"level"`
 	Text  string `json:"text" msg:"text"`
-	// More means that Text goes on in the next line of the same level: there is no
-	// newline between them.
+	// Continued reports that Text continues, without a newline, in the next line of the same level.
 	More bool `json:"more,omitempty" msg:"more,omitempty"`
-	// Cut is how many lines right before this one were left out and will not come,
-	// CutBytes how long they were.
+	// DroppedLinesBefore is the number of lines dropped immediately before this one, and
+	// DroppedBytesBefore their total size.
 	Cut      int64 `json:"cut,omitempty" msg:"cut,omitempty"`
 	CutBytes int64 `json:"cut_bytes,omitempty" msg:"cut_bytes,omitempty"`
 }
@@ -242,7 +241,8 @@ type Checkpoint struct {
 	Data []byte `json:"data,omitempty" msg:"data,omitempty"`
 }
 
-// CheckpointAck says that a checkpoint is recorded or, with a Reason, that it never will be.
+// CheckpointAck confirms that a checkpoint is stored or, if RejectionReason is set, permanently
+// rejected.
 type CheckpointAck struct {
 	Job    job.ID    `json:"job" msg:"job"`
 	Fence  job.Fence `json:"fence" msg:"fence"`
@@ -266,7 +266,7 @@ type Step struct {
 	Result job.JSON  `json:"result" msg:"result"`
 }
 
-// StepAck says that a step is recorded or, with a Reason, that it never will be.
+// StepAck confirms that a step is stored or, if RejectionReason is set, permanently rejected.
 type StepAck struct {
 	Job    job.ID    `json:"job" msg:"job"`
 	Fence  job.Fence `json:"fence" msg:"fence"`
@@ -285,7 +285,7 @@ type StepWait struct {
 // Call has the agent's handler of a type answer somebody who waits for it. It is no job:
 // nothing of it is recorded, it takes no slot, and it ends with the connection.
 type Call struct {
-	// Call names it on this connection.
+	// CallID identifies the call on this connection.
 	Call uint64 `json:"call" msg:"call"`
 	Type string `json:"type" msg:"type"`
 	// Payload is JSON, PayloadBytes raw bytes; at most one is there.
@@ -298,12 +298,12 @@ type Call struct {
 	Credit int64 `json:"credit,omitempty" msg:"credit,omitempty"`
 	// Forget means that nobody waits: the agent sends nothing back.
 	Forget bool `json:"forget,omitempty" msg:"forget,omitempty"`
-	// Input means that the caller goes on sending: the node passes it on in chunks, for which
-	// the agent gives credit, and whose last one has End.
+	// StreamsInput reports that the caller sends more input. The node forwards it in chunks as the
+	// agent grants credit, and sets EndOfInput on the last one.
 	Input bool `json:"input,omitempty" msg:"input,omitempty"`
 }
 
-// ChunkOverhead is what a chunk takes of its call's credit besides its text and data, in bytes.
+// ChunkOverheadBytes is what a chunk takes of its call's credit besides its text and data, in bytes.
 const ChunkOverhead = 64
 
 // Chunk is what a handler says before it answers a call, in order, or to the agent what the
@@ -313,11 +313,11 @@ type Chunk struct {
 	Call  uint64    `json:"call,omitempty" msg:"call,omitempty"`
 	Job   job.ID    `json:"job,omitempty" msg:"job,omitempty"`
 	Fence job.Fence `json:"fence,omitempty" msg:"fence,omitempty"`
-	// At is how long the attempt's output is before this chunk, in bytes; data counts with the
-	// newline that follows it. LogSeq is the number of the last line of its log before it.
+	// OutputOffset is the number of bytes of the attempt's output before this chunk, including the
+	// newline after each Data. PrecedingLogSeq is the Seq of the last log line before it.
 	At     int64 `json:"at,omitempty" msg:"at,omitempty"`
 	LogSeq int64 `json:"log_seq,omitempty" msg:"log_seq,omitempty"`
-	// Line is one of its log; its Seq is zero.
+	// LogLine is a line that the handler logged. Its Seq is zero.
 	Line     *LogLine  `json:"line,omitempty" msg:"line,omitempty"`
 	Progress *Progress `json:"progress,omitempty" msg:"progress,omitempty"`
 	// Data is a part of the answer, JSON or raw bytes.
@@ -370,7 +370,8 @@ type Post struct {
 // Credit lets the other side send more chunks of a call: what was read of those before. It may
 // send as long as some is left, whatever the next chunk costs.
 type Credit struct {
-	// Call names a call, Job and Fence an attempt whose output it is for.
+	// The credit is for the call CallID, or for the output of the attempt that Job and Fence
+	// identify.
 	Call  uint64    `json:"call,omitempty" msg:"call,omitempty"`
 	Job   job.ID    `json:"job,omitempty" msg:"job,omitempty"`
 	Fence job.Fence `json:"fence,omitempty" msg:"fence,omitempty"`
@@ -394,13 +395,13 @@ type Result struct {
 	Error       *Failure `json:"error,omitempty" msg:"error,omitempty"`
 	// Snooze is how long a snoozed job waits for its next attempt, in milliseconds.
 	Snooze int64 `json:"snooze_ms,omitempty" msg:"snooze_ms,omitempty"`
-	// Wait is set when a step of the job waits: for so long at most, or without an end when
-	// Snooze is zero.
+	// StepWait is set if a step of the job waits. SnoozeMillis limits the wait; zero means no
+	// limit.
 	Wait *StepWait `json:"wait,omitempty" msg:"wait,omitempty"`
 	// LogSeq is the number of the attempt's last line: the result is not recorded
 	// before it. Zero waits for none.
 	LogSeq int64 `json:"log_seq,omitempty" msg:"log_seq,omitempty"`
-	// Sent is how long all of the attempt's output was, in bytes; see Chunk.At.
+	// TotalOutputBytes is the size of all of the attempt's output; see Chunk.OutputOffset.
 	Sent int64 `json:"sent,omitempty" msg:"sent,omitempty"`
 }
 
@@ -411,7 +412,7 @@ type Failure struct {
 	Stack     string `json:"stack,omitempty" msg:"stack,omitempty"`
 	ExitCode  *int   `json:"exit_code,omitempty" msg:"exit_code,omitempty"`
 	Permanent bool   `json:"permanent,omitempty" msg:"permanent,omitempty"`
-	// RetryAfter asks for this delay before the next attempt instead of the
+	// RetryAfterMillis asks for this delay before the next attempt instead of the
 	// policy's, in milliseconds.
 	RetryAfter int64 `json:"retry_after_ms,omitempty" msg:"retry_after_ms,omitempty"`
 }
@@ -425,14 +426,14 @@ type ResultAck struct {
 	Reason   string    `json:"reason,omitempty" msg:"reason,omitempty"`
 }
 
-// LogAck says that an attempt's lines up to Seq are recorded, or will never be; the
-// agent forgets them. None comes for lines that a ResultAck answers for.
+// LogAck confirms that an attempt's lines up to AckedThroughSeq are stored or permanently rejected,
+// so the agent can discard them. It is not sent for lines that a ResultAck covers.
 type LogAck struct {
 	Job   job.ID    `json:"job" msg:"job"`
 	Fence job.Fence `json:"fence" msg:"fence"`
 	Seq   int64     `json:"seq" msg:"seq"`
-	// Resend means that lines after Seq are missing: the agent sends all of them
-	// again, and the result after them.
+	// Resend reports that lines after AckedThroughSeq are missing. The agent resends them all,
+	// followed by the result.
 	Resend bool `json:"resend,omitempty" msg:"resend,omitempty"`
 }
 
@@ -452,18 +453,19 @@ type Cancel struct {
 type Heartbeat struct {
 	// Seq comes back in the Beat that answers it.
 	Seq uint64 `json:"seq" msg:"seq"`
-	// Held are the attempts that the agent has; Outbox those whose results were not
-	// acknowledged. Together they are everything.
+	// HeldAttempts are the attempts that the agent has, and UnackedResults those whose results were
+	// not acknowledged. Together they cover all of its attempts.
 	Held   []HeldAttempt `json:"held,omitempty" msg:"held,omitempty"`
 	Outbox []HeldAttempt `json:"outbox,omitempty" msg:"outbox,omitempty"`
-	// Seen is the greatest number that the agent had seen when it made the lists.
+	// HighestDispatchSeq is the highest DispatchSeq that the agent had received when it built the
+	// lists.
 	Seen uint64 `json:"seen,omitempty" msg:"seen,omitempty"`
 	// Gauges are whatever the agent wants to report, such as "cpu" or "queue".
 	Gauges map[string]float64 `json:"gauges,omitempty" msg:"gauges,omitempty"`
 }
 
-// Beat is the leader's answer to a Heartbeat: the lease runs anew from the moment
-// at which the agent sent heartbeat Seq.
+// Beat is the leader's response to a Heartbeat. It renews the lease from the time at which the
+// agent sent that heartbeat.
 type Beat struct {
 	Seq uint64 `json:"seq" msg:"seq"`
 	// Drop are attempts that the agent lists as held and no longer owns.
@@ -501,25 +503,26 @@ type Twin struct {
 	Desired    job.JSON `json:"desired,omitempty" msg:"desired,omitempty"`
 	Difference job.JSON `json:"difference,omitempty" msg:"difference,omitempty"`
 
-	// Seq counts what this process of the agent has reported, from 1.
+	// ReportSeq numbers the reports of this agent process, starting at 1.
 	Seq uint64 `json:"seq,omitempty" msg:"seq,omitempty"`
-	// Reported is a merge patch on what was reported before; with Replace it takes its place.
+	// Reported is a merge patch for the reported state, or the whole state if ReplaceReported is
+	// set.
 	Reported job.JSON `json:"reported,omitempty" msg:"reported,omitempty"`
 	Replace  bool     `json:"replace,omitempty" msg:"replace,omitempty"`
-	// Error says why the agent could not do what Version asks for.
+	// Error describes why the agent could not apply DesiredVersion.
 	Error string `json:"error,omitempty" msg:"error,omitempty"`
 }
 
-// TwinAck, from the agent: it has the desired state of this version. From a node: report Seq is
-// recorded or, with a Reason, never will be.
+// TwinAck, from the agent, confirms that it has received DesiredVersion. From a node, it confirms
+// that a report is stored or, if RejectionReason is set, permanently rejected.
 type TwinAck struct {
 	Version uint64 `json:"version,omitempty" msg:"version,omitempty"`
 	Seq     uint64 `json:"seq,omitempty" msg:"seq,omitempty"`
 	Reason  string `json:"reason,omitempty" msg:"reason,omitempty"`
 }
 
-// Error says why the node closes the connection or, with Ignored, that it goes on without
-// a message.
+// Error reports why the node closes the connection or, if IgnoredMessageKind is set, that it
+// ignored a message.
 type Error struct {
 	Code    string `json:"code" msg:"code"`
 	Message string `json:"message" msg:"message"`

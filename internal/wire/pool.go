@@ -20,7 +20,7 @@ func listSizeClass(n int) (size, capacity int) {
 	return size, 1 << (2 * size)
 }
 
-// AppendPooled is append for a list that has one owner, who gives it to ReleaseList in the end. When the
+// AppendPooled is append for a list that has one owner, who gives it to ReleasePooled in the end. When the
 // list has no room it is released, so nothing may point into it.
 func AppendPooled(list []Message, m *Message) []Message {
 	if len(list) == cap(list) {
@@ -29,7 +29,7 @@ func AppendPooled(list []Message, m *Message) []Message {
 	return append(list, *m)
 }
 
-// growList moves a full list into one of the next size, if there is such a size.
+// growPooled moves a full list into one of the next size, if there is such a size.
 func growList(list []Message) []Message {
 	size, capacity := listSizeClass(len(list) + 1)
 	if size >= listSizeClassCount {
@@ -42,7 +42,7 @@ func growList(list []Message) []Message {
 	return append(make([]Message, 0, capacity), list...)
 }
 
-// ReleaseList ends the use of a list that AppendPooled has returned. What its messages point to may be kept.
+// ReleasePooled ends the use of a list that AppendPooled has returned. What its messages point to may be kept.
 // It is safe for concurrent use, and a list that is never released is simply collected.
 func ReleaseList(list []Message) {
 	if size, capacity := listSizeClass(max(1, cap(list))); size < listSizeClassCount && capacity == cap(list) {

@@ -6,8 +6,8 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-// Advance returns what comes next for a run that was told something, that has begun, or whose Wake has
-// come. It takes the messages that are there, up to its work limit. A turn that changes nothing is one, too: it takes them.
+// Advance computes the next transition of a run that has started, received a message or reached its
+// WakeAt. It consumes inbox messages up to its work limit, even if they change nothing.
 func Advance(d *Definition, r *job.Run, w Env) *Transition { return AdvanceUpTo(d, r, w, MaxStarts) }
 
 // AdvanceUpTo is like Advance, but leaves further steps and items to the next transition once it has

@@ -25,7 +25,7 @@ func mustParseText(t testing.TB, text string) *workflow.Definition {
 	return d
 }
 
-// emptyEnv is a world in which nothing is found.
+// emptyEnv is a workflow.Env in which every lookup is empty.
 type emptyEnv struct{ now job.Time }
 
 func (e emptyEnv) Now() job.Time                                        { return e.now }
@@ -118,7 +118,7 @@ func BenchmarkLoop(b *testing.B) {
 	}
 }
 
-// singleItemEnv is a world in which every item is the same.
+// singleItemEnv is a workflow.Env that returns the same item for every lookup.
 type singleItemEnv struct {
 	emptyEnv
 	item  *job.RunItem

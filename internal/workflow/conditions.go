@@ -20,7 +20,8 @@ const (
 // Size estimates the heap bytes of a whole workflow's definition.
 func (d *Definition) Size() int { return d.size }
 
-// TriggerBytes returns Size if the workflow has an event trigger, and zero otherwise.
+// HeapBytesIfEventTriggered returns EstimatedHeapBytes if the workflow has an event trigger, and
+// zero otherwise.
 func (d *Definition) TriggerBytes() int {
 	for i := range d.Triggers {
 		if d.Triggers[i].Event != nil {
@@ -32,7 +33,7 @@ func (d *Definition) TriggerBytes() int {
 
 // Conditions holds the data that the conditions of waiting steps read, and tracks its size. The
 // iterations of a loop share their parent's row and decoded values. Nothing is evicted: to free the
-// memory, drop the Conditions and all of its Condition values. The zero value is ready for use. It is
+// memory, drop the cache and all of its EventCondition values. The zero value is ready for use. It is
 // not safe for concurrent use.
 type Conditions struct {
 	definitions map[*Definition]struct{}
@@ -55,7 +56,7 @@ type Condition struct {
 // Size estimates the heap bytes that c and its conditions retain.
 func (c *Conditions) Size() int { return c.size }
 
-// DecodeSteps returns the total work of decoding the values that c has cached.
+// DecodeCost returns the total work of decoding the values that c has cached.
 func (c *Conditions) DecodeSteps() int { return c.decodeSteps }
 
 // Add returns the condition of a step of the whole workflow d, or nil if the step does not wait for an

@@ -18,18 +18,20 @@ type Definition struct {
 	output         *template
 	concurrencyKey *template
 	onFailure      failurePolicy
-	// main and last are the steps, and those that are done last.
+	// mainSteps and finallySteps are the top-level lists under steps and finally.
 	main, finally branch
-	// steps are all of its runs, with those that undo others behind; order is how a turn looks at them.
+	// steps lists the steps of a run, followed by their compensation steps. visitOrder is the order
+	// in which a transition visits them.
 	steps      []*step
 	visitOrder []stepVisit
-	// byID has all steps, also those of what is done again and again.
+	// stepsByID has all steps, also those of what is done again and again.
 	byID map[string]*step
-	// ownerStep is the step that does this again and again; nil for the whole workflow.
+	// enclosingLoopStep is the loop or repeat step whose body this is. It is nil for a whole
+	// workflow.
 	ownerStep *step
 	// hasCompensation means that a run of it has something to undo, as far as that is known.
 	hasCompensation bool
-	// hasActions means that the engine does something for it, or waits for an event.
+	// hasEngineActions means that the engine does something for it, or waits for an event.
 	hasActions bool
 	// actionTemplateCount is the number of templates with expressions in call and notify steps.
 	actionTemplateCount int

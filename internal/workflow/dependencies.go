@@ -69,7 +69,7 @@ func (p *parser) explainBadNeed(b *branch, s *step, id string) string {
 	return "the step \"" + id + "\" stands in another list; a step needs steps of its own list, and what its group needs has been done before"
 }
 
-// parent is the step that this one is a part of, also when that does it again and again.
+// enclosingStep returns the group or loop step that contains s, or nil.
 func (s *step) parent() *step {
 	if s.parentGroup != nil {
 		return s.parentGroup
@@ -77,7 +77,7 @@ func (s *step) parent() *step {
 	return s.definition.ownerStep
 }
 
-// inFinally reports whether s is under finally at any depth. Unlike s.last, it includes the bodies of
+// inFinally reports whether s is under finally at any depth. Unlike s.isFinally, it includes the bodies of
 // loops, whose steps are the ordinary steps of a child run.
 func (s *step) inFinally() bool {
 	for s.definition.ownerStep != nil {
@@ -206,7 +206,7 @@ func checkVisibility(at exprContext, s *step, b *budget.Budget) string {
 	return "the step \"" + s.id + "\" belongs to another branch and may not have ended then"
 }
 
-// belongsTo reports whether the runs that have the step are of a definition, or of a part of it.
+// isWithinDefinition reports whether the runs that have the step are of a definition, or of a part of it.
 func (s *step) belongsTo(d *Definition) bool {
 	for in := s.definition; in != nil; in = in.ownerStep.definition {
 		if in == d {
@@ -219,7 +219,7 @@ func (s *step) belongsTo(d *Definition) bool {
 	return false
 }
 
-// sortSteps puts the steps of a definition into the order in which a turn looks at them.
+// buildVisitOrder computes the order in which a transition visits the steps.
 func (d *Definition) sortSteps() {
 	var lists func(b *branch)
 	lists = func(b *branch) {

@@ -22,7 +22,7 @@ import (
 type expression struct {
 	text string
 	typ  *cel.Type
-	// variable and path are those of one that only names something; nil for others.
+	// pathRoot and pathSegments are set for a simple path expression, and nil for CEL.
 	variable *variable
 	path     []pathSegment
 	program  *celProgram
@@ -74,7 +74,8 @@ type pendingExpression struct {
 	node       *yaml.Node
 	offset     int
 	sourcePath string
-	// wantType is what it must give; nil is anything. in says so: "if".
+	// wantType is the required result type, or nil for any. fieldLabel names the field in errors,
+	// such as "if".
 	wantType *cel.Type
 	field    string
 }
@@ -192,7 +193,7 @@ func (p *parser) errorAt(e *pendingExpression, line, column int, format string, 
 	p.addProblem(startLine+line-1, column+1, e.sourcePath, format, args...)
 }
 
-// compileError reports a compilation error.
+// reportCompileError reports a compilation error.
 func (p *parser) compileError(e *pendingExpression, err *expr.Error) {
 	p.spend(0) // an exhausted budget is a problem of the whole definition
 	p.errorAt(e, err.Line, err.Column-1, "%s", rewriteCELError(err.Message))

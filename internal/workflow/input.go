@@ -19,7 +19,8 @@ type inputSchema struct {
 	text   job.JSON
 	schema *schema.Schema
 	typ    *cel.Type
-	// names are those of its fields, types and defaults stand beside them. No default is nil.
+	// fieldNames, fieldTypes and fieldDefaults are parallel slices. A field without a default has
+	// nil.
 	names    []string
 	types    []*cel.Type
 	defaults []job.JSON
@@ -37,7 +38,7 @@ func (in *inputSchema) has(name string) bool {
 	return ok
 }
 
-// typeOf is what a field is, as far as that is declared.
+// fieldType is what a field is, as far as that is declared.
 func (in *inputSchema) typeOf(name string) *cel.Type {
 	if in != nil {
 		if i, ok := in.index[name]; ok {
@@ -47,7 +48,7 @@ func (in *inputSchema) typeOf(name string) *cel.Type {
 	return cel.DynType
 }
 
-// readInput reads the short form, in which each field has its schema, or a whole JSON Schema. With open there may
+// readInputSchema reads the short form, in which each field has its schema, or a whole JSON Schema. With open there may
 // be fields that nobody has declared, and that expressions can't name.
 func (p *parser) readInput(n *yaml.Node, path string, open bool) *inputSchema {
 	if n.Kind != yaml.MappingNode {
@@ -186,7 +187,7 @@ func celType(s job.JSON) *cel.Type {
 	return cel.DynType
 }
 
-// maxSuggestions is the number of unknown fields of an input for which a similar name is looked up.
+// maxInputFieldSuggestions is the number of unknown fields of an input for which a similar name is looked up.
 const maxSuggestions = 10
 
 // ValidateInput returns the input of a run with its defaults, and what is wrong with it. The pointers are
@@ -195,7 +196,7 @@ func (d *Definition) ValidateInput(input job.JSON) (job.JSON, []job.FieldError) 
 	return d.ValidateInputWithin(input, nil)
 }
 
-// ValidateInputWithin is like Input and spends the work from b, which may be nil.
+// ValidateInputWithin is like ValidateInput and spends the work from b, which may be nil.
 func (d *Definition) ValidateInputWithin(input job.JSON, b *budget.Budget) (job.JSON, []job.FieldError) {
 	if len(input) > job.MaxPayloadBytes {
 		return nil, []job.FieldError{{Detail: "is larger than 1 MiB"}}

@@ -11,19 +11,19 @@ import (
 	"github.com/orrery-io/orrery/internal/selector"
 )
 
-// Work limits, in the steps of package budget. docs/input-limits.md describes them for users.
+// Work limits, in the work units of package budget. docs/input-limits.md describes them for users.
 const (
-	// maxParseSteps limits reading and compiling one definition.
+	// maxParseCost limits reading and compiling one definition.
 	maxParseSteps = 5_000_000
-	// maxValueSteps limits all expressions of one condition or template together.
+	// maxValueCost limits all expressions of one condition or template together.
 	maxValueSteps = 500_000
-	// maxTriggerSteps limits the condition of a trigger, which runs for every event of its type.
+	// maxTriggerCost limits the condition of a trigger, which runs for every event of its type.
 	maxTriggerSteps = 20_000
-	// yieldSteps is the work after which a transition leaves further messages, steps and items to the next one.
+	// yieldAfterCost is the work after which a transition leaves further messages, steps and items to the next one.
 	yieldSteps = 1_000_000
-	// maxTransitionSteps limits a transition or a plan. Expressions beyond it fail.
+	// maxTransitionCost limits a transition or a plan. Expressions beyond it fail.
 	maxTransitionSteps = 3_000_000
-	// maxActionSteps is divided among the templates of all call and notify steps, because Actions may
+	// maxActionCost is divided among the templates of all call and notify steps, because EngineActions may
 	// evaluate all of them after every transition.
 	maxActionSteps = 3_000_000
 )
@@ -35,16 +35,16 @@ const maxOutputDepth = 2 * job.MaxJSONDepth
 // maxTriggers limits the triggers of a new definition. Every event is compared with each of them.
 const maxTriggers = 20
 
-// The number of bytes of JSON that one step pays for.
+// The number of bytes of JSON that one work unit pays for.
 const (
 	scannedBytesPerStep = 64
 	copiedBytesPerStep  = 10
 )
 
-// InlineEnv is a Env for a caller that must not be delayed, such as the proposer.
+// InlineEnv is an Env for a caller that must not be delayed, such as the proposer.
 type InlineEnv interface {
 	Env
-	// InlineBudget returns the budget for all expressions and schemas that Advance and Actions evaluate,
+	// InlineBudget returns the budget for all expressions and schemas that Advance and EngineActions evaluate,
 	// or nil for the usual limits. If it is exceeded, the caller must discard their results.
 	InlineBudget() *budget.Budget
 }
@@ -76,7 +76,7 @@ func (e *expression) overBudgetError(sc *scope) *evalError {
 	return &evalError{text: e.shortText() + ": " + problem + " the work limit; use fewer loops or smaller values, or move the work to a job", overBudget: true}
 }
 
-// parseAborted is the panic that ends Parse when its budget is exhausted.
+// parseAbortedPanic is the panic that ends Parse when its budget is exhausted.
 type parseAborted struct{}
 
 // spend aborts Parse if the budget does not have the steps.
@@ -86,7 +86,7 @@ func (s *source) spend(steps int) {
 	}
 }
 
-// abortProblems returns the problems of a definition whose parsing was aborted.
+// problemsAfterAbort returns the problems of a definition whose parsing was aborted.
 func (s *source) abortProblems() []api.WorkflowProblem {
 	switch {
 	case !errors.Is(s.budget.Err(), budget.ErrExceeded):

@@ -134,7 +134,7 @@ func (ev *evaluator) loopItems(s *step, st *job.RunStep) (*jsonArray, *evalError
 	return &l, nil
 }
 
-// recordedItems returns the JSON array of a step's items as it was when the step started.
+// recordedItemList returns the JSON array of a step's items as it was when the step started.
 func (ev *evaluator) recordedItems(s *step, st *job.RunStep) (job.JSON, *evalError) {
 	if st.Loop.Targets != nil {
 		return st.Loop.Targets, nil
@@ -153,7 +153,7 @@ func (ev *evaluator) recordedItems(s *step, st *job.RunStep) (job.JSON, *evalErr
 	return ev.recordMissingItems(s, st)
 }
 
-// recordMissingItems evaluates and records the list of a step that an earlier version of Orrery
+// recordLegacyItemList evaluates and records the list of a step that an earlier version of Orrery
 // started. Those versions stored only the number of items.
 func (ev *evaluator) recordMissingItems(s *step, st *job.RunStep) (job.JSON, *evalError) {
 	raw, evalErr := s.loop.items.render(&scope{runView: ev.runView})
@@ -170,7 +170,7 @@ func (ev *evaluator) recordMissingItems(s *step, st *job.RunStep) (job.JSON, *ev
 	return raw, nil
 }
 
-// recordItems stores the list of a foreach step with this transition.
+// recordItemList stores the list of a foreach step with this transition.
 func (ev *evaluator) recordItems(s *step, raw job.JSON) {
 	ev.transition.ItemLists = append(ev.transition.ItemLists, model.ItemList{Step: s.id, Items: raw})
 	ev.bytesLeft -= len(raw)
@@ -295,13 +295,14 @@ func (ev *evaluator) nextRetryItem(s *step, l *job.LoopProgress) (n int64) {
 	return n
 }
 
-// itemPage are numbers of items behind from, or before it, in that order.
+// itemPage caches the item numbers that follow startExclusive in the direction of the query.
 type itemPage struct {
 	from        int64
 	itemNumbers []int64
 }
 
-// findItem returns the next item of a step behind from that is in one of the states, or with down before from; zero is none.
+// findItem returns the number of the step's first item after from, or before from if descending is
+// set, that is in one of the states. It returns zero if there is none.
 func (ev *evaluator) findItem(id string, from int64, descending bool, states ...job.RunStepState) int64 {
 	m := ev.env.LoopCache()
 	if m == nil {
@@ -379,7 +380,7 @@ func (ev *evaluator) startItem(s *step, st *job.RunStep, sc *scope) {
 	st.Loop.Running++
 }
 
-// recordItem writes down how an item has ended.
+// recordEndedItem writes down how an item has ended.
 func (ev *evaluator) recordItem(s *step, st *job.RunStep, it job.RunItem, n int64) {
 	it.StepRef = job.StepRef{Run: ev.run.ID, Step: s.id, Item: n}
 	it.EndedAt, it.Error = ev.now, truncateErrorTo(it.Error, maxTextBytes)

@@ -21,7 +21,7 @@ type parser struct {
 	*source
 	options Options
 	baseEnv *expr.Env
-	// rootDef is the whole workflow, d the part at hand.
+	// rootDef is the whole workflow. currentDef is the workflow or loop body being parsed.
 	rootDef, def       *Definition
 	input              *inputSchema
 	stepsByID          map[string]*step
@@ -34,8 +34,8 @@ type parser struct {
 	// jobDefaults are the fields that all jobs have unless they say otherwise.
 	jobDefaults *yaml.Node
 	nesting     int
-	// loopBodies are the definitions of what is done again and again, outer ones first. last means that
-	// what is read belongs to what is done last.
+	// loopBodies are the bodies of loop and repeat steps, outermost first. inFinally is set while
+	// the finally steps are parsed.
 	loopBodies     []*Definition
 	inFinally      bool
 	deferredChecks []func() // what is looked at when all steps are known
@@ -252,7 +252,7 @@ func (s *source) readEnum(n *yaml.Node, path, subject string, words ...string) i
 	return max(i, 0)
 }
 
-// readQuantity reads a number or a percentage.
+// readCountOrPercent reads a number or a percentage.
 func (s *source) readQuantity(n *yaml.Node, path string) countOrPercent {
 	if before, ok := strings.CutSuffix(n.Value, "%"); ok {
 		if f, err := strconv.ParseFloat(before, 64); err == nil && f >= 0 && f <= 100 {

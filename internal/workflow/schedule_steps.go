@@ -96,7 +96,7 @@ func (ev *evaluator) startOrSkipPendingStep(s *step) {
 	ev.startStep(s)
 }
 
-// failedAncestor returns a group around a step in which nothing more begins; nil for none.
+// failedEnclosingGroup returns a group around a step in which nothing more begins; nil for none.
 func (ev *evaluator) failedAncestor(s *step) *step {
 	for in := s.parentGroup; in != nil; in = in.parentGroup {
 		if ev.failedGroups[in.index] && ev.def.onFailure != continueOnFailure {
@@ -106,7 +106,7 @@ func (ev *evaluator) failedAncestor(s *step) *step {
 	return nil
 }
 
-// willReachPending reports whether the run will still get to steps that have not begun.
+// mayStillStartSteps reports whether the run will still get to steps that have not begun.
 func (ev *evaluator) willReachPending() bool {
 	return ev.status.State == job.RunRunning && (ev.failedStep == nil || ev.def.onFailure == continueOnFailure) || ev.status.State == job.RunPaused || ev.status.State == job.RunFinishing
 }

@@ -22,15 +22,15 @@ type runView struct {
 	parent     *runView
 	// decodedValues are what expressions have named, for the turn.
 	decodedValues map[*variable]decodedValue
-	// valuesCost is the cost of decoding all of them, which also measures their memory.
+	// decodedValuesCost is the cost of decoding all of them, which also measures their memory.
 	valuesCost int
-	// inputFields has the fields of indexed, a large input.
+	// inputFields indexes the fields of indexedInput, a large input.
 	inputFields  map[string]job.JSON
 	indexedInput job.JSON
-	// cachedOutputs is the last result of Env.Outputs, which was for cachedOutputsStep.
+	// cachedOutputs is the last result of Env.ItemOutputs, which was for cachedOutputsStep.
 	cachedOutputs     job.JSON
 	cachedOutputsStep *step
-	// totalBudget is the budget of all expressions together. It is nil if only each has its limit.
+	// transitionBudget is the budget of all expressions together. It is nil if only each has its limit.
 	totalBudget *budget.Budget
 	// conditions is set if the view outlives a transition, and counts the data that it caches.
 	conditions *Conditions
@@ -58,7 +58,7 @@ func newRunView(d *Definition, r *job.Run, w Env) *runView {
 func (v *runView) parentView() *runView {
 	if v.parent == nil && v.def.ownerStep != nil && v.env != nil {
 		if d, r, w := v.env.Parent(); d != nil && r != nil {
-			// d may come from another parse of the same source, whose steps v.d does not refer to.
+			// d may come from another parse of the same source, whose steps v.def does not refer to.
 			if d = v.def.ownerStep.definition; v.conditions != nil {
 				v.parent = v.conditions.sharedView(d, r, w)
 			} else {
@@ -88,17 +88,20 @@ func (v *runView) rootView() *runView {
 // scope is a view from one step, or one item of it.
 type scope struct {
 	*runView
-	// item is the one at hand, and index its place from 0; nil is none, and that of the run counts.
+	// loopItem is the current item and loopIndex its position, from 0. If loopItem is nil, the item
+	// of the enclosing run applies.
 	item  job.JSON
 	index int64
-	// output is that of the step itself, cause the event or the body that has begun the run.
+	// ownOutput is the output of the step itself. triggerPayload is the event or webhook body being
+	// evaluated.
 	output         job.JSON
 	triggerPayload job.JSON
-	// triggerBudget replaces view.total in the scope of a trigger, which has no view, or of an event condition.
+	// triggerBudget replaces runView.transitionBudget for a trigger, which has no view, and for an
+	// event condition.
 	triggerBudget *budget.Budget
-	// budget is that of the condition or template being evaluated; see metered.
+	// expressionBudget is the budget of the condition or template being evaluated; see withBudget.
 	budget *budget.Budget
-	// decoded has the variables that it has paid for.
+	// chargedValues holds the variables whose decoding expressionBudget has paid for.
 	decoded map[*variable]any
 }
 
@@ -317,7 +320,7 @@ func (v *runView) stepField(s *step, field string) (job.JSON, *evalError) {
 	return orNull(v.outputOf(s, 0)), nil
 }
 
-// stepObject is an object for has(): it has an output only when there is one.
+// stepSummaryJSON is an object for has(): it has an output only when there is one.
 func (v *runView) stepObject(s *step, state job.RunStepState) job.JSON {
 	b := append(appendQuoted([]byte(`{"state":`), state.String()), `,"error":`...)
 	st := v.stepStates[s.index]

@@ -25,7 +25,7 @@ const (
 	MaxSteps = 5000
 	// MaxNesting bounds how deep steps are within others.
 	MaxNesting = 16
-	// maxProblems is how many are told at once.
+	// maxReportedProblems is how many are told at once.
 	maxProblems = 50
 )
 

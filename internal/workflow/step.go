@@ -9,11 +9,12 @@ import (
 // step is one step of a definition. Those that undo others are steps, too.
 type step struct {
 	id, kind, name string
-	// definition is the definition whose runs have the step, and index its place in them.
+	// definition is the workflow or loop body that contains the step, and indexInDefinition its
+	// position in definition.steps.
 	definition *Definition
 	index      int
-	// list is the list that the step stands in, at its place there; within is the step that has the list, as its
-	// branch, nil for none.
+	// containingList is the list that contains the step, at listIndex. That list is branch
+	// branchIndex of parentGroup, which is nil at the top level.
 	list        *branch
 	listIndex   int
 	parentGroup *step
@@ -35,7 +36,8 @@ type step struct {
 	handler  stepHandler
 	// outputSchema is what its output, or that of each item, has to be; nil is anything.
 	outputSchema *inputSchema
-	// compensation is the step that undoes this one, and undoes the other way; nil for none.
+	// compensation is the step that compensates this one. compensatedStep is the inverse. Either
+	// may be nil.
 	compensation, compensates *step
 	// isFinally is set for the finally steps of the step's own definition. See also inFinally.
 	isFinally bool
@@ -66,13 +68,13 @@ type repeatSpec struct {
 
 // loopSpec has a step done for many items.
 type loopSpec struct {
-	// items are a list, agents a selector; one of them is set.
+	// Exactly one of items and agentSelector is set.
 	items, agents     *template
 	target, batch     countOrPercent
 	maxParallel       int64
 	toleratedFailures countOrPercent
-	// perAgent means that the items are agents, each of which does its own job. It fails when its agent has been
-	// away for unreachable.
+	// perAgent reports that the items are agents, each of which runs its own job. An item fails
+	// once its agent has been disconnected for unreachableAfter.
 	perAgent         bool
 	unreachableAfter job.Duration
 }
@@ -83,7 +85,7 @@ type countOrPercent struct {
 	percent float64
 }
 
-// floorOf and up return the number for a total, rounded.
+// floorOf and ceilOf resolve the value against a total, rounding down and up.
 func (p countOrPercent) floorOf(total int64) int64 {
 	if p.percent > 0 {
 		return int64(float64(total) * p.percent / 100)

@@ -16,7 +16,7 @@ type callStep struct {
 	timeout              job.Duration
 }
 
-// start leaves the call to the engine, which asks Actions.
+// start leaves the call to the engine, which calls EngineActions.
 func (s *callStep) start(_ *evaluator, _ *step, sc *scope, _ *job.RunStep) *evalError {
 	_, evalErr := s.buildCall(sc)
 	return evalErr

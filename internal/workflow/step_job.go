@@ -18,7 +18,8 @@ type jobStep struct {
 	// staticTemplate is the job without its payload, or with it when that is always the same.
 	staticTemplate *job.Template
 	payload        *template
-	// dynamicSubmission is the submission when more of it than the payload is computed; it is read by read then.
+	// dynamicSubmission is set if fields other than the payload are computed. parseSubmission then
+	// parses the rendered submission for each job.
 	dynamicSubmission *template
 	parseSubmission   func(raw []byte) (*job.Template, []job.FieldError)
 }
@@ -66,7 +67,8 @@ func (p *parser) readJob(s *step, n, v *yaml.Node, path string) stepHandler {
 	return p.readSubmission(n, v, path, stepFieldNames, exprContext{step: s, hasItem: s.loop != nil})
 }
 
-// readSubmission reads a submission: all fields of n that are not mine, with the type v and the payload "with".
+// readSubmission parses a job submission from the fields of n that are not in stepFieldNames. v is
+// the job type, and "with" is the payload.
 func (p *parser) readSubmission(n, v *yaml.Node, path string, stepFieldNames []string, at exprContext) stepHandler {
 	fields := []*yaml.Node{{Kind: yaml.ScalarNode, Tag: "!!str", Value: "type", Line: v.Line, Column: v.Column}, v}
 	add := func(key, value *yaml.Node) {

@@ -96,11 +96,11 @@ func (s *step) waitsForEvent() bool {
 	return ok && a.event != nil
 }
 
-// EventEnv is a Env in which events reach waiting steps asynchronously.
+// EventEnv is an Env in which events reach waiting steps asynchronously.
 type EventEnv interface {
 	Env
 	// MayTimeOut reports whether it is certain that no event matched a waiting step before st.Until,
-	// which has passed. If not, the world must later send the event or advance the run again.
+	// which has passed. If not, the Env must later send the event or advance the run again.
 	MayTimeOut(st *job.RunStep) bool
 }
 

@@ -47,7 +47,7 @@ func (p *parser) readWorkflow(s *step, n, v *yaml.Node, path string) stepHandler
 	return a
 }
 
-// bodyStep is a step that does others again and again, each time in a run of its own.
+// loopBodyStep is a step that does others again and again, each time in a run of its own.
 type bodyStep struct{ body *Definition }
 
 func (b *bodyStep) start(t *evaluator, s *step, sc *scope, st *job.RunStep) *evalError {

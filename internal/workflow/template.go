@@ -16,14 +16,14 @@ import (
 // template is a JSON value with expressions in it. One without any is written once.
 type template struct {
 	parts []templatePart
-	// budgetOwner is the definition whose maxActionSteps the template shares, or nil.
+	// actionBudgetOwner is the definition whose maxActionCost the template shares, or nil.
 	budgetOwner *Definition
 }
 
 // templatePart is JSON text, or an expression behind it.
 type templatePart struct {
 	text []byte
-	// expr is nil at the end. within means that it stands in a text and becomes a part of it.
+	// expr is nil in the last part. interpolated reports that the result is inserted into a string.
 	expr         *expression
 	interpolated bool
 }
@@ -226,7 +226,7 @@ func (b *templateBuilder) appendNumber(n *yaml.Node, path string) {
 	b.text = append(b.text, text...)
 }
 
-// textPiece is a part of a text: an expression without its marks when code.
+// textPiece is literal text or, if isExpression is set, an expression without its delimiters.
 type textPiece struct {
 	text         string
 	isExpression bool
@@ -306,7 +306,7 @@ func (p *parser) readExpression(n *yaml.Node, x textPiece, at exprContext, path 
 	return e
 }
 
-// readCondition reads a value that has to be an expression, as that of if.
+// readRequiredExpression reads a value that has to be an expression, as that of if.
 func (p *parser) readCondition(n *yaml.Node, at exprContext, path, in string, want *cel.Type) *expression {
 	if n.Kind != yaml.ScalarNode {
 		p.errorf(n, path, "%s must be an expression, as in \"${{ input.ready }}\"", in)

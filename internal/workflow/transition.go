@@ -10,16 +10,17 @@ import (
 type Env interface {
 	// Now is the leader's clock.
 	Now() job.Time
-	// Parent returns the run that a body of a step belongs to (Run.Body is not ""), with its definition
-	// and its world. It isn't asked for other runs.
+	// Parent returns the parent of a loop body's run (Run.Body is not ""), with its definition and
+	// Env. It is not called for other runs.
 	Parent() (*Definition, *job.Run, Env)
-	// Outputs returns a JSON array of what the items of a step have given, in their order; null
-	// for one that has given nothing. More than job.MaxOutput is an error (see OutputTooLargeError).
+	// ItemOutputs returns a JSON array of the outputs of a step's items, in order, with null for an
+	// item without output. More than job.MaxStepOutputBytes is an error; see OutputTooLargeError.
 	Outputs(step string) (job.JSON, *job.RunError)
 	// Items returns the numbers of items of a step that are in a state. With n > 0 they are the first
 	// n behind from, ascending; with n < 0 the last -n before from, descending.
 	Items(step string, state job.RunStepState, from int64, n int) []int64
-	// Item returns one of them, nil when it has not begun. Item model.ItemListNumber has the step's model.ItemList.
+	// Item returns an item of a step, or nil if it has not started. Item model.ItemListNumber holds
+	// the step's model.ItemList.
 	Item(step string, item int64) *job.RunItem
 	// Agents returns the ids of the agents that a selector names and that are connected, in a
 	// stable order.
@@ -38,13 +39,11 @@ type Env interface {
 // or RunStep.Run.
 type Transition struct {
 	model.RunTransition
-	// Jobs are submitted.
 	Jobs []StepJob
-	// Runs are begun.
 	Runs []ChildRun
-	// Reopen are runs that have ended and go on.
+	// RunsToReopen are finished child runs that continue.
 	Reopen []Reopen
-	// Cancel are asked to stop.
+	// Cancellations are the jobs and runs that are asked to stop.
 	Cancel []Cancellation
 	// Propagate is job.RunPause or job.RunResume when all runs under way that this one waits for are to be
 	// told the same; zero is nothing.
@@ -64,12 +63,12 @@ type StepJob struct {
 type ChildRun struct {
 	Step string
 	Item int64
-	// Body is a step whose steps are done, by the workflow and version of the run itself. When it is ""
-	// Workflow is another one, in its newest version when Version is zero.
+	// LoopBodyStepID names the step whose body the child runs, in the parent's workflow and
+	// version. If it is "", the child runs Workflow, in the latest version if Version is zero.
 	Body     string
 	Workflow string
 	Version  int
-	// StepCount is the number of steps in Body.
+	// StepCount is the number of steps in the loop body.
 	StepCount int64
 	// Input has not been checked yet when it is for another workflow. If that can't begin, for whatever
 	// reason, the step is told that it has failed.
@@ -143,8 +142,8 @@ type Notify struct {
 	Timeout job.Duration
 }
 
-// OutputTooLargeError is the error of a step whose output, or those of its items together, is larger than
-// job.MaxOutput.
+// OutputTooLargeError returns the error for a step whose output, or the combined output of its
+// items, exceeds job.MaxStepOutputBytes.
 func OutputTooLargeError(step string) *job.RunError {
 	return &job.RunError{Step: step, Kind: "output_too_large", Message: "it has given more than 256 KiB; keep such data elsewhere and hand on its address"}
 }

@@ -15,7 +15,7 @@ const expressionErrorKind = "expression"
 // Bounds of what one turn begins, so that what is recorded of it stays small; the next turn begins at once.
 const (
 	maxStartBytes = 256 << 10
-	// MaxStarts is how many jobs and runs Advance starts in one transition.
+	// MaxStartsPerTransition is how many jobs and runs Advance starts in one transition.
 	MaxStarts = 1000
 )
 
@@ -24,16 +24,19 @@ type evaluator struct {
 	*runView
 	transition *Transition
 	now        job.Time
-	// stepCopied says which steps are copies that may be changed; changed lists them in order.
+	// stepIsMutable marks the steps that were copied and may be modified. changedSteps lists them
+	// in order.
 	stepCopied   []bool
 	changedSteps []*step
 	// endedItems are the items that have ended in this turn.
 	endedItems map[job.StepRef]bool
-	// failedGroups says in which groups nothing more begins because something in them has failed. cause is the
-	// first step that has failed and for which the run has to, failedFinallyStep the first in finally.
+	// failedGroups marks the groups in which a failure prevents further starts. firstFailedStep is
+	// the first step whose failure fails the run, and failedFinallyStep the first such step in
+	// finally.
 	failedGroups                  []bool
 	failedStep, failedFinallyStep *job.RunStep
-	// bytesLeft and left are what may still be begun. again means that there is more to do at once.
+	// startBytesLeft and startsLeft limit what this transition may still start. needsNextTransition
+	// is set if work remains that can be done immediately.
 	bytesLeft, startsLeft int
 	hasMore               bool
 }
@@ -99,7 +102,7 @@ func (ev *evaluator) startStep(s *step) {
 	if s.loop != nil {
 		ev.startLoop(s, st)
 		if s.loop.agents != nil {
-			ev.totalBudget.Spend(yieldSteps / 4) // Env.Agents has evaluated a selector for every agent
+			ev.totalBudget.Spend(yieldSteps / 4) // Env.ConnectedAgentIDs has evaluated a selector for every agent
 		}
 		return
 	}
@@ -130,7 +133,7 @@ func (ev *evaluator) endStep(s *step, st *job.RunStep, state job.RunStepState, r
 	}
 }
 
-// skipStep ends a step that is not done. why is the error for which it isn't, nil when that is in order.
+// skipStep ends a step without running it. runErr is the failure that caused the skip, or nil.
 func (ev *evaluator) skipStep(s *step, reason string, runErr *job.RunError) {
 	st := ev.mutableStep(s)
 	ev.endStep(s, st, job.StepSkipped, runErr)
@@ -212,7 +215,7 @@ func (v *runView) checkOutputSize(s *step, output job.JSON, growth int) *job.Run
 	return nil
 }
 
-// checkOutput says what is wrong with an output, as far as that is declared; "" is nothing.
+// checkOutputSchema says what is wrong with an output, as far as that is declared; "" is nothing.
 func (ev *evaluator) checkOutput(s *step, output job.JSON) string {
 	if s.outputSchema == nil {
 		return ""
@@ -259,7 +262,7 @@ func (ev *evaluator) propagateFailure(s *step, st *job.RunStep) {
 	}
 }
 
-// stopStep asks a step to stop, with all within it. how is how it will have ended.
+// stopStep asks a step and its nested steps to stop. The step will end in finalState.
 func (ev *evaluator) stopStep(s *step, st *job.RunStep, finalState job.RunStepState, runErr *job.RunError, reason string) {
 	if st.Stopping != 0 {
 		return
@@ -291,7 +294,7 @@ func (ev *evaluator) stopStep(s *step, st *job.RunStep, finalState job.RunStepSt
 	st.Stopping, st.Error, st.Until = finalState, runErr, 0
 }
 
-// discardStarts leaves out what this very turn was to begin for a step that is asked to stop.
+// discardUncommittedStarts leaves out what this very turn was to begin for a step that is asked to stop.
 func (ev *evaluator) discardStarts(s *step, st *job.RunStep) {
 	var items []int64
 	discard := func(step string, item int64) bool {

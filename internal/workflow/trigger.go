@@ -113,7 +113,7 @@ func (p *parser) readTriggers(n *yaml.Node, path string) {
 	}
 }
 
-// dropDeletions removes the events about deleted jobs and runs from a trigger, and rejects them in a
+// dropDeletionEventTypes removes the events about deleted jobs and runs from a trigger, and rejects them in a
 // new definition. Such an event cannot be traced to its run chain, and retention emits it without
 // any client, so a cycle of triggers would escape the chain limits and never end.
 func (p *parser) dropDeletions(e *Event, n *yaml.Node, path string) {

@@ -7,7 +7,7 @@ import (
 )
 
 // Limits of a step's reason and of its error message, in bytes. Both can quote user input, and are
-// stored with the run. maxShortTextBytes applies once the run has reached job.MaxRunSize.
+// stored with the run. maxShortStepMessageBytes applies once the run has reached job.MaxRunSize.
 const maxTextBytes, maxShortTextBytes = 4096, 256
 
 func truncateText(text string) string { return truncateTo(text, maxTextBytes) }
@@ -51,7 +51,7 @@ func truncateErrorTo(e *job.RunError, limit int) *job.RunError {
 	return &short
 }
 
-// truncateSteps applies the limits to the steps that the transition has changed.
+// truncateStepMessages applies the limits to the steps that the transition has changed.
 func (ev *evaluator) truncateSteps() {
 	clip := func(limit int) {
 		for _, s := range ev.changedSteps {

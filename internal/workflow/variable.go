@@ -25,7 +25,7 @@ type variable struct {
 	root variableRoot
 	// name is the field of the input, of the run, or of an output that is declared; "" is all of it.
 	name string
-	// step is the one that is meant, field what of it; "" is all of it.
+	// step is the referenced step. stepField is its referenced field, or "" for the whole step.
 	step  *step
 	field string
 	typ   *cel.Type
@@ -39,8 +39,8 @@ type exprContext struct {
 	triggerVariable string
 	// beforeStart means that the run has not begun: only its input is known.
 	beforeStart bool
-	// hasItem means that the step has an item of its own, output that its output is known: in repeat, and in
-	// compensate.
+	// hasItem is set if the step has its own loop item. hasOutput is set in repeat and compensate,
+	// where the step's output is available.
 	hasItem, hasOutput bool
 	// afterAllSteps means after everything: any step can be named, and how the run has ended.
 	afterAllSteps bool

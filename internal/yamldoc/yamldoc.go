@@ -15,7 +15,7 @@ import (
 const (
 	// MaxDepth is the maximum nesting depth of a document.
 	MaxDepth = 100
-	// maxKeys limits the mappings that Unmarshal accepts. The decoder compares every pair of keys.
+	// maxMappingKeys limits the mappings that Unmarshal accepts. The decoder compares every pair of keys.
 	maxKeys = 1000
 )
 
@@ -31,7 +31,7 @@ type Limits struct {
 // DefaultLimits returns the limits for workflow definitions and configuration files.
 func DefaultLimits() Limits { return Limits{Values: 200_000, Bytes: 4 << 20} }
 
-// tagDirective matches %TAG. The parser copies the directive's prefix into every node that uses it.
+// tagDirectivePattern matches %TAG. The parser copies the directive's prefix into every node that uses it.
 var tagDirective = regexp.MustCompile(`%TAG[ \t]+!`)
 
 // Read parses all documents in text and returns their document nodes. Aliases are left in place,
@@ -89,7 +89,7 @@ func Unmarshal(text []byte, v any) error {
 
 func trimPrefix(err error) error { return errors.New(strings.TrimPrefix(err.Error(), "yaml: ")) }
 
-// maxNodes returns an upper bound of the number of nodes that the parser would allocate. It does
+// nodeCountUpperBound returns an upper bound of the number of nodes that the parser would allocate. It does
 // not know whether a character is inside a string.
 func maxNodes(text []byte) int {
 	n := 1
@@ -104,7 +104,7 @@ func maxNodes(text []byte) int {
 	return n
 }
 
-// maxIndentation returns the length of the longest run of characters that can indent a block, which
+// longestIndentationRun returns the length of the longest run of characters that can indent a block, which
 // bounds the number of open blocks. It does not know whether a character is inside a string.
 func maxIndentation(text []byte) int {
 	longest, run := 0, 0
@@ -173,7 +173,7 @@ func checkKeys(n *yaml.Node) error {
 	return nil
 }
 
-// largeExponent matches the end of a number such as 5e-324, which can take 70 µs to parse.
+// largeExponentPattern matches the end of a number such as 5e-324, which can take 70 µs to parse.
 var largeExponent = regexp.MustCompile(`[eE][-+_0]*[1-9]_*\d_*\d_*([^\w-]|$)`)
 
 const maxLargeExponents = 2000
