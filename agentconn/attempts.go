@@ -98,14 +98,14 @@ func (t *attemptTracker) updateFromMessage(m *wire.Message) {
 				t.states[a] = attemptUnlisted // until the leader has drawn its conclusions
 			}
 		}
-		for _, h := range m.Heartbeat.Held {
+		for _, h := range m.Heartbeat.HeldAttempts {
 			t.markUnverified(attemptKey{h.Job, h.Fence})
 		}
-		t.markHeld(m.Heartbeat.Held)
-		t.markResultsPending(m.Heartbeat.Outbox)
+		t.markHeld(m.Heartbeat.HeldAttempts)
+		t.markResultsPending(m.Heartbeat.UnackedResults)
 	case m.Hello != nil:
-		t.markHeld(m.Hello.Held)
-		t.markResultsPending(m.Hello.Outbox)
+		t.markHeld(m.Hello.HeldAttempts)
+		t.markResultsPending(m.Hello.UnackedResults)
 	}
 }
 
@@ -153,7 +153,7 @@ func (t *attemptTracker) markHeld(list []wire.HeldAttempt) {
 		a := attemptKey{h.Job, h.Fence}
 		switch {
 		case t.states[a] == attemptResultPending:
-		case h.Waiting:
+		case h.NotStarted:
 			t.states[a] = attemptQueued
 		default:
 			t.states[a] = attemptRunning
@@ -198,7 +198,7 @@ func (s *session) snapshotAttempts() (all attemptSnapshot) {
 	s.mu.Lock()
 	all.welcomed, all.highestDispatchNumber = s.welcomeSent, s.heartbeats.highestDispatchNumber
 	for a, h := range s.attempts.states {
-		x := wire.HeldAttempt{Job: a.jobID, Fence: a.fence, Waiting: h == attemptQueued}
+		x := wire.HeldAttempt{Job: a.jobID, Fence: a.fence, NotStarted: h == attemptQueued}
 		switch h {
 		case attemptResultPending:
 			all.pendingResults = append(all.pendingResults, x)

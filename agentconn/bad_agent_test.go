@@ -16,10 +16,10 @@ func (hf *hubFixture) connectWelcomed(t *testing.T, id string) *fakeAgent {
 	t.Helper()
 	p := hf.dial(t, wire.Msgpack)
 	h := newHello(id)
-	h.Held, h.Posts = []wire.HeldAttempt{{Job: 1, Fence: 2}}, true
+	h.HeldAttempts, h.AcceptsPosts = []wire.HeldAttempt{{Job: 1, Fence: 2}}, true
 	p.send(t, wire.Message{Hello: h})
 	up := hf.leader.waitSessionUp(t)
-	hf.hub.Deliver([]wire.Envelope{{Session: up.Session, Messages: []wire.Message{{Welcome: &wire.Welcome{Lease: 15000, Heartbeat: 60000}}}}})
+	hf.hub.Deliver([]wire.Envelope{{Session: up.Session, Messages: []wire.Message{{Welcome: &wire.Welcome{LeaseMillis: 15000, HeartbeatIntervalMillis: 60000}}}}})
 	if got := p.receive(t); len(got) != 1 || got[0].Welcome == nil {
 		t.Fatalf("got %s, want a welcome", formatAsJSON(got))
 	}
@@ -33,7 +33,7 @@ func (hf *hubFixture) startCall(t *testing.T, p *fakeAgent, id job.Key) (*Active
 	if err != nil {
 		t.Fatal(err)
 	}
-	return x, p.receive(t)[0].Call.Call
+	return x, p.receive(t)[0].Call.CallID
 }
 
 // waitUntilRead waits until the node has read all that an agent has sent.
@@ -51,16 +51,16 @@ func TestAgentCannotAnswerOtherAgentsCalls(t *testing.T) {
 	good, bad := b.connectWelcomed(t, "good"), b.connectWelcomed(t, "bad")
 	x, call := b.startCall(t, good, "good")
 	defer x.Close("")
-	bad.send(t, wire.Message{Chunk: &wire.Chunk{Call: call, Bytes: []byte("forged")}}, wire.Message{Credit: &wire.Credit{Call: call, Bytes: 1 << 60}},
-		wire.Message{Reply: &wire.Reply{Call: call, Outcome: "completed", Result: job.JSON(`"forged"`)}})
+	bad.send(t, wire.Message{Chunk: &wire.Chunk{CallID: call, Bytes: []byte("forged")}}, wire.Message{Credit: &wire.Credit{CallID: call, Bytes: 1 << 60}},
+		wire.Message{Reply: &wire.Reply{CallID: call, Outcome: "completed", Result: job.JSON(`"forged"`)}})
 	b.waitUntilRead(t, bad)
 	own, callID := b.startCall(t, bad, "bad")
 	defer own.Close("")
-	bad.send(t, wire.Message{Reply: &wire.Reply{Call: callID, Outcome: "completed"}})
+	bad.send(t, wire.Message{Reply: &wire.Reply{CallID: callID, Outcome: "completed"}})
 	if m, err := own.Next(t.Context()); err != nil || m.Reply == nil {
 		t.Fatalf("%s, %v", formatAsJSON(m), err)
 	}
-	good.send(t, wire.Message{Reply: &wire.Reply{Call: call, Outcome: "completed", Result: job.JSON(`"true"`)}})
+	good.send(t, wire.Message{Reply: &wire.Reply{CallID: call, Outcome: "completed", Result: job.JSON(`"true"`)}})
 	if m, err := x.Next(t.Context()); err != nil || m.Reply == nil || string(m.Reply.Result) != `"true"` {
 		t.Errorf("the caller got %s, %v", formatAsJSON(m), err)
 	}
@@ -74,7 +74,7 @@ func TestAgentCannotAnswerOtherAgentsCalls(t *testing.T) {
 func TestAgentExceedingCreditIsDisconnected(t *testing.T) {
 	part := make([]byte, 100_000)
 	for name, flood := range map[string]func(call uint64) *wire.Chunk{
-		"of a call": func(call uint64) *wire.Chunk { return &wire.Chunk{Call: call, Bytes: part} },
+		"of a call": func(call uint64) *wire.Chunk { return &wire.Chunk{CallID: call, Bytes: part} },
 		"of a job":  func(uint64) *wire.Chunk { return &wire.Chunk{Job: 1, Fence: 2, Bytes: part} },
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -95,7 +95,7 @@ func TestAgentExceedingCreditIsDisconnected(t *testing.T) {
 			}
 			y, callID := b.startCall(t, good, "good")
 			defer y.Close("")
-			good.send(t, wire.Message{Reply: &wire.Reply{Call: callID, Outcome: "completed"}})
+			good.send(t, wire.Message{Reply: &wire.Reply{CallID: callID, Outcome: "completed"}})
 			if m, err := y.Next(t.Context()); err != nil || m.Reply == nil {
 				t.Errorf("the other agent's caller got %s, %v", formatAsJSON(m), err)
 			}
@@ -120,7 +120,7 @@ func TestUnreadOutputIsBounded(t *testing.T) {
 	part, credit, sent := make([]byte, 50_000), int64(wire.InitialOutputCredit), int64(0)
 	write := func(n int) {
 		for range n {
-			c := &wire.Chunk{Job: 1, Fence: 2, At: sent, Bytes: part}
+			c := &wire.Chunk{Job: 1, Fence: 2, OutputOffset: sent, Bytes: part}
 			for credit <= 0 {
 				for _, m := range p.receive(t) {
 					credit += m.Credit.Bytes
@@ -149,7 +149,7 @@ func TestUnreadOutputIsBounded(t *testing.T) {
 				return first, length
 			}
 			if first < 0 {
-				first = c.At
+				first = c.OutputOffset
 			}
 			length += c.OutputLength()
 		}
@@ -169,7 +169,7 @@ func TestUnreadOutputIsBounded(t *testing.T) {
 		defer stop()
 		for range 100 {
 			c, err := out.Next(ctx)
-			if err != nil || c.At != at {
+			if err != nil || c.OutputOffset != at {
 				break
 			}
 			at += c.OutputLength()

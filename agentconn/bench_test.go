@@ -38,7 +38,7 @@ func benchmarkJobRoundTrip(b *testing.B, f wire.Format, inFlight int) {
 					n++
 				}
 			}
-			if envs[i].SessionUp != nil {
+			if envs[i].OpenSession != nil {
 				n = -1
 			}
 		}
@@ -78,7 +78,7 @@ func benchmarkJobRoundTrip(b *testing.B, f wire.Format, inFlight int) {
 			}
 			next++
 			msgs = append(msgs, wire.Message{Dispatch: &wire.Dispatch{
-				Job: next, Fence: 1, Type: "echo", Queue: "default", Attempt: 1, MaxAttempts: 5, Payload: payload, CreatedAt: 1,
+				Job: next, Fence: 1, Type: "echo", Queue: "default", Attempt: 1, MaxAttempts: 5, Payload: payload, CreatedUnixMillis: 1,
 			}})
 		}
 		hub.Deliver([]wire.Envelope{{Session: session, Messages: msgs}})
@@ -157,7 +157,7 @@ func BenchmarkIdleAgent(b *testing.B) {
 	all := make(chan struct{})
 	hub := New(Config{NodeID: "n1", SendToLeader: func(envs []wire.Envelope) {
 		for i := range envs {
-			if envs[i].SessionUp != nil && ups.Add(1) == agents {
+			if envs[i].OpenSession != nil && ups.Add(1) == agents {
 				close(all)
 			}
 		}
@@ -188,7 +188,7 @@ func BenchmarkIdleAgent(b *testing.B) {
 	}
 	<-all
 	for _, s := range hub.listSessions() {
-		s.sendToAgent([]wire.Message{{Welcome: &wire.Welcome{Lease: 15000, Margin: 3000, Heartbeat: 5000}}})
+		s.sendToAgent([]wire.Message{{Welcome: &wire.Welcome{LeaseMillis: 15000, LeaseMarginMillis: 3000, HeartbeatIntervalMillis: 5000}}})
 	}
 	buf := make([]byte, 200)
 	for _, c := range conns {

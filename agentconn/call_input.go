@@ -175,7 +175,7 @@ func (a *ActiveCall) SendInput(ctx context.Context, r *CallInputReader) {
 	for a.waitForInputCredit(ctx) {
 		c, err := r.Next(ctx)
 		if err == io.EOF { //nolint:errorlint // Next returns io.EOF itself
-			c.End = true
+			c.EndOfInput = true
 		} else if err != nil {
 			return
 		}
@@ -186,9 +186,9 @@ func (a *ActiveCall) SendInput(ctx context.Context, r *CallInputReader) {
 		if finished {
 			return
 		}
-		c.Call = a.id
+		c.CallID = a.id
 		a.session.sendToAgent([]wire.Message{{Chunk: &c}})
-		if c.End {
+		if c.EndOfInput {
 			return
 		}
 	}

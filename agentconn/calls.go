@@ -83,18 +83,18 @@ func (h *Hub) Call(ctx context.Context, agent job.Key, c wire.Call) (_ *ActiveCa
 		return nil, errPayloadBudgetFull
 	}
 	s.calls.lastCallID++
-	c.Call = s.calls.lastCallID
-	if x.id = c.Call; !c.Forget {
-		c.Credit = callFlowWindowBytes
+	c.CallID = s.calls.lastCallID
+	if x.id = c.CallID; !c.FireAndForget {
+		c.InitialCreditBytes = callFlowWindowBytes
 		if s.calls.openCalls == nil {
 			s.calls.openCalls = make(map[uint64]*ActiveCall)
 		}
-		s.calls.openCalls[c.Call] = x
+		s.calls.openCalls[c.CallID] = x
 	}
 	s.mu.Unlock()
 	h.metrics.callsSent.Inc()
 	s.sendToAgent([]wire.Message{{Call: &c}})
-	if c.Forget {
+	if c.FireAndForget {
 		return nil, nil //nolint:nilnil // there is nothing to wait for
 	}
 	return x, nil
@@ -139,7 +139,7 @@ func (a *ActiveCall) grantReplyCredit(m *wire.Message) {
 		return
 	}
 	if a.bytesReadSinceCredit += m.Chunk.CreditCost(); a.bytesReadSinceCredit >= callFlowWindowBytes/2 {
-		a.session.sendToAgent([]wire.Message{{Credit: &wire.Credit{Call: a.id, Bytes: a.bytesReadSinceCredit}}})
+		a.session.sendToAgent([]wire.Message{{Credit: &wire.Credit{CallID: a.id, Bytes: a.bytesReadSinceCredit}}})
 		a.bytesReadSinceCredit = 0
 	}
 }
@@ -157,7 +157,7 @@ func (a *ActiveCall) Close(reason string) {
 	a.wakeWaiters()
 	a.mu.Unlock()
 	if !finished {
-		a.session.sendToAgent([]wire.Message{{Hangup: &wire.Hangup{Call: a.id, Reason: reason}}})
+		a.session.sendToAgent([]wire.Message{{Hangup: &wire.Hangup{CallID: a.id, Reason: reason}}})
 	}
 }
 
@@ -169,11 +169,11 @@ func (s *session) handleCallMessage(m *wire.Message) *closeReason {
 	var call uint64
 	switch {
 	case m.Chunk != nil:
-		call = m.Chunk.Call
+		call = m.Chunk.CallID
 	case m.Credit != nil:
-		call = m.Credit.Call
+		call = m.Credit.CallID
 	default:
-		call = m.Reply.Call
+		call = m.Reply.CallID
 		sanitizeReply(m.Reply)
 	}
 	s.mu.Lock()
@@ -262,11 +262,11 @@ func sanitizeReply(r *wire.Reply) {
 
 func sanitizeChunk(c *wire.Chunk) {
 	switch {
-	case c.Line != nil:
-		lines := []wire.LogLine{*c.Line}
+	case c.LogLine != nil:
+		lines := []wire.LogLine{*c.LogLine}
 		lines[0].Seq = 0
 		sanitizeLogLines(lines)
-		c.Line = &lines[0]
+		c.LogLine = &lines[0]
 	case c.Progress != nil:
 		sanitizeProgress(c.Progress)
 	case len(c.Data) > 0 && !c.Data.Valid():

@@ -42,6 +42,6 @@ func (h *Hub) NodesChanged() {
 		return
 	}
 	for _, s := range h.listSessions() {
-		s.sendToAgent([]wire.Message{{Nodes: &wire.Nodes{Nodes: nodes}}})
+		s.sendToAgent([]wire.Message{{Nodes: &wire.Nodes{URLs: nodes}}})
 	}
 }

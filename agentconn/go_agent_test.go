@@ -50,7 +50,7 @@ func TestGoAgent(t *testing.T) {
 			return false
 		}
 	}
-	isUp := func(e *wire.Envelope) bool { return e.SessionUp != nil }
+	isUp := func(e *wire.Envelope) bool { return e.OpenSession != nil }
 	isResult := has(func(m *wire.Message) bool { return m.Result != nil })
 
 	a, err := agent.New(agent.Config{Addrs: []string{server.URL}, ID: "a1", Slots: 2, Log: slog.New(slog.DiscardHandler)})
@@ -71,9 +71,9 @@ func TestGoAgent(t *testing.T) {
 	run := make(chan error, 1)
 	go func() { run <- a.Run(context.Background()) }() //nolint:usetesting // Close ends it
 	t.Cleanup(func() { _ = a.Close() })
-	welcome := wire.Message{Welcome: &wire.Welcome{Session: "s", Node: "n1", Cluster: "c", Lease: 15_000, Margin: 3000, Heartbeat: 5000}}
+	welcome := wire.Message{Welcome: &wire.Welcome{Session: "s", Node: "n1", Cluster: "c", LeaseMillis: 15_000, LeaseMarginMillis: 3000, HeartbeatIntervalMillis: 5000}}
 	dispatch := func(id job.ID) wire.Message {
-		return wire.Message{Dispatch: &wire.Dispatch{Job: id, Fence: 5, Type: "hold", Queue: "default", Attempt: 1, MaxAttempts: 5, CreatedAt: 1}}
+		return wire.Message{Dispatch: &wire.Dispatch{Job: id, Fence: 5, Type: "hold", Queue: "default", Attempt: 1, MaxAttempts: 5, CreatedUnixMillis: 1}}
 	}
 	up := next("hello", isUp)
 	deliver := func(msgs ...wire.Message) {
@@ -90,8 +90,8 @@ func TestGoAgent(t *testing.T) {
 	// Another leader: it learns what there is, and hears the result again.
 	hub.LeaderChanged()
 	again := next("hello of the session", isUp)
-	if len(again.SessionUp.Held) != 1 || len(again.SessionUp.Outbox) != 1 || again.Session != up.Session {
-		t.Errorf("the new leader hears %+v", again.SessionUp)
+	if len(again.OpenSession.HeldAttempts) != 1 || len(again.OpenSession.UnackedResults) != 1 || again.Session != up.Session {
+		t.Errorf("the new leader hears %+v", again.OpenSession)
 	}
 	deliver(welcome)
 	next("result again", isResult)
@@ -100,15 +100,15 @@ func TestGoAgent(t *testing.T) {
 			deliver(wire.Message{ResultAck: &wire.ResultAck{Job: m.Result.Job, Fence: m.Result.Fence, Accepted: true}})
 		}
 	}
-	next("heartbeat", has(func(m *wire.Message) bool { return m.Heartbeat != nil && len(m.Heartbeat.Held) == 1 }))
+	next("heartbeat", has(func(m *wire.Message) bool { return m.Heartbeat != nil && len(m.Heartbeat.HeldAttempts) == 1 }))
 
 	// The node goes down and says so; the agent holds on to its work.
 	cancel()
 	if err := <-ended; err != nil {
 		t.Errorf("hub: %v", err)
 	}
-	down := next("end of the session", func(e *wire.Envelope) bool { return e.SessionDown != nil })
-	if code := down.SessionDown.Code; code != "shutdown" {
+	down := next("end of the session", func(e *wire.Envelope) bool { return e.CloseSession != nil })
+	if code := down.CloseSession.Code; code != "shutdown" {
 		t.Errorf("the session ended with %q, want shutdown", code)
 	}
 	if len(stopped) != 0 || len(run) != 0 {

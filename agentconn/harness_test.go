@@ -101,24 +101,24 @@ func (l *fakeLeader) nextEnvelope(t testing.TB) wire.Envelope {
 func (l *fakeLeader) waitSessionUp(t testing.TB) wire.Envelope {
 	t.Helper()
 	env := l.nextEnvelope(t)
-	for env.SessionUp == nil && len(env.Messages) == 1 && env.Messages[0].Heartbeat != nil {
+	for env.OpenSession == nil && len(env.Messages) == 1 && env.Messages[0].Heartbeat != nil {
 		env = l.nextEnvelope(t)
 	}
-	if env.SessionUp == nil {
+	if env.OpenSession == nil {
 		t.Fatalf("got %s, want Up", formatAsJSON(env))
 	}
 	return env
 }
 
-// waitSessionDown waits for the session's SessionDown and returns its code.
+// waitSessionDown waits for the session's CloseSession and returns its code.
 func (l *fakeLeader) waitSessionDown(t testing.TB) string {
 	t.Helper()
 	for {
-		if env := l.nextEnvelope(t); env.SessionDown != nil {
-			if env.SessionDown.Message == "" {
+		if env := l.nextEnvelope(t); env.CloseSession != nil {
+			if env.CloseSession.Message == "" {
 				t.Error("Down without a reason")
 			}
-			return env.SessionDown.Code
+			return env.CloseSession.Code
 		}
 	}
 }
@@ -149,7 +149,7 @@ func (hf *hubFixture) connect(t testing.TB, f wire.Format, id string) (*fakeAgen
 }
 
 func newHello(id string) *wire.Hello {
-	return &wire.Hello{Protocol: 1, ID: id, Capabilities: []job.Capability{{Type: "echo"}}, Slots: 2}
+	return &wire.Hello{ProtocolVersion: 1, ID: id, Capabilities: []job.Capability{{Type: "echo"}}, Slots: 2}
 }
 
 func (a *fakeAgent) send(t testing.TB, msgs ...wire.Message) {
@@ -235,7 +235,7 @@ func forEachFormat(t *testing.T, run func(t *testing.T, f wire.Format)) {
 // has them.
 func (hf *hubFixture) assignAttempts(t testing.TB, p *fakeAgent, env wire.Envelope, attempts ...wire.HeldAttempt) {
 	t.Helper()
-	msgs := []wire.Message{{Welcome: &wire.Welcome{Lease: 15000, Margin: 3000, Heartbeat: 5000}}}
+	msgs := []wire.Message{{Welcome: &wire.Welcome{LeaseMillis: 15000, LeaseMarginMillis: 3000, HeartbeatIntervalMillis: 5000}}}
 	for _, a := range attempts {
 		msgs = append(msgs, wire.Message{Dispatch: &wire.Dispatch{Job: a.Job, Fence: a.Fence, Type: "echo", Queue: "default", Attempt: 1}})
 	}

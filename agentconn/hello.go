@@ -23,8 +23,8 @@ const (
 // validateHello returns how to end a session whose hello cannot be taken, nil when it
 // can; then its defaults are filled in.
 func validateHello(h *wire.Hello) *closeReason {
-	if h.Protocol != wire.ProtocolVersion {
-		return protocolViolation("protocol_version", fmt.Sprintf("this node speaks version %d of the agents' protocol, not %d; use a fitting version of the agent", wire.ProtocolVersion, h.Protocol),
+	if h.ProtocolVersion != wire.ProtocolVersion {
+		return protocolViolation("protocol_version", fmt.Sprintf("this node speaks version %d of the agents' protocol, not %d; use a fitting version of the agent", wire.ProtocolVersion, h.ProtocolVersion),
 			websocket.StatusPolicyViolation, true)
 	}
 	if h.Name == "" {
@@ -77,10 +77,10 @@ func describeHelloError(h *wire.Hello) string {
 	if n := helloIdentityBytes(h); n > maxHelloIdentityBytes {
 		return fmt.Sprintf("id, name, group, labels, capabilities and queues have %d bytes together; the limit is %d; name fewer, or shorter ones", n, maxHelloIdentityBytes)
 	}
-	if !isValidVersion(h.Version) || !isValidVersion(h.SDK) {
+	if !isValidVersion(h.AgentVersion) || !isValidVersion(h.SDKVersion) {
 		return fmt.Sprintf("version and sdk must be at most %d printable bytes", maxVersionBytes)
 	}
-	if !areValidAttempts(h.Held) || !areValidAttempts(h.Outbox) {
+	if !areValidAttempts(h.HeldAttempts) || !areValidAttempts(h.UnackedResults) {
 		return "held and outbox must name a job and a fence in each entry"
 	}
 	return ""

@@ -13,7 +13,7 @@ import (
 // TestOversizedHelloIsRejected has an agent say more of itself than is kept.
 func TestOversizedHelloIsRejected(t *testing.T) {
 	t.Parallel()
-	h := &wire.Hello{Protocol: wire.ProtocolVersion, ID: "a", Slots: 1}
+	h := &wire.Hello{ProtocolVersion: wire.ProtocolVersion, ID: "a", Slots: 1}
 	for i := range maxCapabilities {
 		h.Capabilities = append(h.Capabilities, job.Capability{Type: fmt.Sprintf("t%d", i), Version: strings.Repeat("v", 60)})
 	}
@@ -35,7 +35,7 @@ func TestLargeFrameBeforeHelloReservesMemory(t *testing.T) {
 	if _, err := s.readFrameBytes(t.Context(), strings.NewReader(strings.Repeat(" ", 1<<20)), nil); err != nil {
 		t.Fatal(err)
 	}
-	if pool.Used() < 1<<20 {
-		t.Errorf("a frame of 1 MiB is charged %d bytes", pool.Used())
+	if pool.UsedBytes() < 1<<20 {
+		t.Errorf("a frame of 1 MiB is charged %d bytes", pool.UsedBytes())
 	}
 }

@@ -178,7 +178,7 @@ func (h *Hub) Run(ctx context.Context) error {
 }
 
 // Deliver passes envelopes of the leader on to the agents. It does not block, and keeps no
-// list of messages. A dispatch to a session that is no more is answered with its SessionDown.
+// list of messages. A dispatch to a session that is no more is answered with its CloseSession.
 func (h *Hub) Deliver(envs []wire.Envelope) {
 	for i := range envs {
 		env := &envs[i]
@@ -192,17 +192,17 @@ func (h *Hub) Deliver(envs []wire.Envelope) {
 		if len(env.Messages) > 0 {
 			s.sendToAgent(env.Messages)
 		}
-		if env.SessionDown != nil {
+		if env.CloseSession != nil {
 			s.beginClose(closeReason{
-				code: cmp.Or(env.SessionDown.Code, "closed_by_leader"), reason: env.SessionDown.Message,
-				webSocketStatus: websocket.StatusPolicyViolation, finalMessage: wire.Message{Error: env.SessionDown},
+				code: cmp.Or(env.CloseSession.Code, "closed_by_leader"), reason: env.CloseSession.Message,
+				webSocketStatus: websocket.StatusPolicyViolation, finalMessage: wire.Message{Error: env.CloseSession},
 			})
 		}
 	}
 }
 
 // LeaderChanged announces every session to the leader again, with the attempts that its agent
-// has now, and repeats the SessionDown of those that have ended lately.
+// has now, and repeats the CloseSession of those that have ended lately.
 func (h *Hub) LeaderChanged() {
 	if downs := h.closedSessions.finalEnvelopes(time.Now()); len(downs) > 0 {
 		h.cfg.SendToLeader(downs)

@@ -116,13 +116,13 @@ func TestSessionLifecycle(t *testing.T) {
 		}
 		want := newHello("a1")
 		want.Name, want.Queues = "a1", []string{"default"}
-		assertJSONEqual(t, "hello with its defaults", up.SessionUp, want)
+		assertJSONEqual(t, "hello with its defaults", up.OpenSession, want)
 
-		given := &wire.Welcome{Lease: 15000, Margin: 2000, Heartbeat: 5000, Drop: []wire.HeldAttempt{{Job: 1, Fence: 2}}}
+		given := &wire.Welcome{LeaseMillis: 15000, LeaseMarginMillis: 2000, HeartbeatIntervalMillis: 5000, RevokedAttempts: []wire.HeldAttempt{{Job: 1, Fence: 2}}}
 		b.deliverTo(up, wire.Message{Welcome: given})
 		assertJSONEqual(t, "welcome", p.receive(t), []wire.Message{{Welcome: &wire.Welcome{
-			Session: up.Session, Node: "n1", Cluster: "c1", Lease: 15000, Margin: 2000, Heartbeat: 5000,
-			Nodes: []string{"http://127.0.0.1:7700"}, Drop: given.Drop,
+			Session: up.Session, Node: "n1", Cluster: "c1", LeaseMillis: 15000, LeaseMarginMillis: 2000, HeartbeatIntervalMillis: 5000,
+			NodeURLs: []string{"http://127.0.0.1:7700"}, RevokedAttempts: given.RevokedAttempts,
 		}}})
 		if given.Session != "" {
 			t.Error("the leader's own message was changed")
@@ -132,8 +132,8 @@ func TestSessionLifecycle(t *testing.T) {
 		down := []wire.Message{
 			{Dispatch: &wire.Dispatch{Job: 1, Fence: 7, Type: "echo", Queue: "default", Attempt: 1, MaxAttempts: 5, Payload: job.JSON(`{"a":"<b>"}`)}},
 			{Dispatch: &wire.Dispatch{Job: 2, Fence: 7, Type: "echo", Queue: "default", Attempt: 1, MaxAttempts: 5, PayloadBytes: []byte{0, 255}}},
-			{Beat: &wire.Beat{Seq: 1}},
-			{Cancel: &wire.Cancel{Job: 1, Fence: 7, Grace: 10}},
+			{Beat: &wire.Beat{HeartbeatSeq: 1}},
+			{Cancel: &wire.Cancel{Job: 1, Fence: 7, GraceMillis: 10}},
 		}
 		b.deliverTo(up, down...)
 		assertJSONEqual(t, "frame", p.receive(t), down)
@@ -142,7 +142,7 @@ func TestSessionLifecycle(t *testing.T) {
 		sent := []wire.Message{
 			{Ack: &wire.Ack{Job: 1, Fence: 7}},
 			{Ack: &wire.Ack{Job: 2, Fence: 7}},
-			{Start: &wire.Start{Job: 1, Fence: 7, Running: 1000}},
+			{Start: &wire.Start{Job: 1, Fence: 7, ElapsedMillis: 1000}},
 			{Result: &wire.Result{Job: 1, Fence: 7, Outcome: "completed", Result: job.JSON(`{"b":1}`)}},
 			{Reject: &wire.Reject{Job: 2, Fence: 7, Reason: "no"}},
 			{Heartbeat: &wire.Heartbeat{Seq: 2, Gauges: map[string]float64{"cpu": 0.5}}},
@@ -183,7 +183,7 @@ func TestSessionLifecycle(t *testing.T) {
 	t.Run("of_an_agent_that_falls_silent_ends", func(t *testing.T) {
 		b := newHubFixture(t)
 		p, up := b.connect(t, wire.JSON, "a1")
-		b.deliverTo(up, wire.Message{Welcome: &wire.Welcome{Heartbeat: 5}})
+		b.deliverTo(up, wire.Message{Welcome: &wire.Welcome{HeartbeatIntervalMillis: 5}})
 		if e, _ := p.waitForError(t); e == nil || e.Code != "silent" || e.Fatal {
 			t.Errorf("got %s", formatAsJSON(e))
 		}
@@ -218,7 +218,7 @@ func TestReplacedSession(t *testing.T) {
 		t.Fatal("two connections have one session")
 	}
 	why := &wire.Error{Code: "replaced", Message: "the agent connected again", Fatal: true}
-	b.hub.Deliver([]wire.Envelope{{Session: first.Session, Messages: []wire.Message{{Beat: &wire.Beat{Seq: 3}}}, SessionDown: why}})
+	b.hub.Deliver([]wire.Envelope{{Session: first.Session, Messages: []wire.Message{{Beat: &wire.Beat{HeartbeatSeq: 3}}}, CloseSession: why}})
 	if msgs := old.receive(t); len(msgs) != 2 || msgs[0].Beat == nil {
 		t.Errorf("got %s before the end", formatAsJSON(msgs))
 	} else {
@@ -230,9 +230,9 @@ func TestReplacedSession(t *testing.T) {
 	if code := b.leader.waitSessionDown(t); code != "replaced" {
 		t.Errorf("down with %s", code)
 	}
-	b.deliverTo(second, wire.Message{Beat: &wire.Beat{Seq: 4}})
-	assertJSONEqual(t, "the new connection", now.receive(t), []wire.Message{{Beat: &wire.Beat{Seq: 4}}})
-	b.deliverTo(first, wire.Message{Beat: &wire.Beat{Seq: 5}}) // to nobody
+	b.deliverTo(second, wire.Message{Beat: &wire.Beat{HeartbeatSeq: 4}})
+	assertJSONEqual(t, "the new connection", now.receive(t), []wire.Message{{Beat: &wire.Beat{HeartbeatSeq: 4}}})
+	b.deliverTo(first, wire.Message{Beat: &wire.Beat{HeartbeatSeq: 5}}) // to nobody
 }
 
 func TestShutdown(t *testing.T) {
@@ -241,7 +241,7 @@ func TestShutdown(t *testing.T) {
 	var peers []*fakeAgent
 	for i := range 20 {
 		p, up := b.connect(t, wire.Format(i%2), fmt.Sprintf("a%d", i))
-		b.deliverTo(up, wire.Message{Welcome: &wire.Welcome{Heartbeat: 5000}})
+		b.deliverTo(up, wire.Message{Welcome: &wire.Welcome{HeartbeatIntervalMillis: 5000}})
 		p.receive(t) // or it may share its frame with the last words
 		peers = append(peers, p)
 	}
@@ -265,10 +265,10 @@ func TestShutdown(t *testing.T) {
 	results, downs := 0, 0
 	for range 2 * len(peers) {
 		env := b.leader.nextEnvelope(t)
-		if env.SessionDown != nil {
+		if env.CloseSession != nil {
 			downs++
-			if env.SessionDown.Code != "shutdown" {
-				t.Errorf("down with %s", env.SessionDown.Code)
+			if env.CloseSession.Code != "shutdown" {
+				t.Errorf("down with %s", env.CloseSession.Code)
 			}
 		}
 		results += len(env.Messages)
@@ -332,7 +332,7 @@ func TestLargeFrameExtendsReadDeadline(t *testing.T) {
 	t.Parallel()
 	b := newHubFixture(t)
 	p, up := b.connect(t, wire.Msgpack, "a1")
-	b.deliverTo(up, wire.Message{Welcome: &wire.Welcome{Heartbeat: 400}})
+	b.deliverTo(up, wire.Message{Welcome: &wire.Welcome{HeartbeatIntervalMillis: 400}})
 	p.receive(t)
 	frame, err := wire.AppendFrame(nil, wire.Msgpack, []wire.Message{{Result: &wire.Result{
 		Job: 1, Fence: 2, Outcome: "completed", ResultBytes: make([]byte, job.MaxPayloadBytes),
@@ -401,7 +401,7 @@ func TestSlowAgentIsDisconnected(t *testing.T) {
 		for range 100 {
 			b.deliverTo(up, big)
 		}
-		b.deliverTo(up, wire.Message{Beat: &wire.Beat{Seq: 9}})
+		b.deliverTo(up, wire.Message{Beat: &wire.Beat{HeartbeatSeq: 9}})
 		got := 0
 		for {
 			msgs := p.receive(t)

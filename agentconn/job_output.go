@@ -101,9 +101,9 @@ func (s *session) handleOutputChunk(c *wire.Chunk) *closeReason {
 		return protocolViolation("credit_exceeded", "the agent has sent more of a job's output than it had credit for", websocket.StatusPolicyViolation, true)
 	}
 	if n := len(o.chunks); n > 0 {
-		c.At = max(c.At, o.chunks[n-1].At+o.chunks[n-1].OutputLength())
+		c.OutputOffset = max(c.OutputOffset, o.chunks[n-1].OutputOffset+o.chunks[n-1].OutputLength())
 	}
-	c.Call, c.Line, c.Progress, c.At = 0, nil, nil, max(c.At, 0)
+	c.CallID, c.LogLine, c.Progress, c.OutputOffset = 0, nil, nil, max(c.OutputOffset, 0)
 	cost := c.CreditCost()
 	o.creditUsedBytes += cost
 	o.chunks = append(o.chunks, *c)
@@ -256,7 +256,7 @@ func (h *Hub) NewOutputReader(opts OutputOptions) *OutputReader {
 	o := l.getOrCreate(attemptKey{opts.Job, opts.Fence})
 	r := &OutputReader{registry: l, output: o, nextChunkIndex: o.firstChunkIndex, byteOffset: opts.Offset, lossy: opts.Lossy, attemptEnded: opts.AttemptEnded}
 	for r.nextChunkIndex < o.endChunkIndex() { // the one part in which At is, or what follows it
-		if c := &o.chunks[r.nextChunkIndex-o.firstChunkIndex]; c.At+c.OutputLength() > opts.Offset {
+		if c := &o.chunks[r.nextChunkIndex-o.firstChunkIndex]; c.OutputOffset+c.OutputLength() > opts.Offset {
 			break
 		}
 		r.nextChunkIndex++
@@ -294,13 +294,13 @@ func (r *OutputReader) Next(ctx context.Context) (wire.Chunk, error) {
 				l.grantCreditAndTrim(o)
 			}
 			l.mu.Unlock()
-			if skip := r.byteOffset - c.At; skip > 0 { // it was read up to the middle of the part
+			if skip := r.byteOffset - c.OutputOffset; skip > 0 { // it was read up to the middle of the part
 				if skip >= c.OutputLength() {
 					continue
 				}
 				c = trimChunkPrefix(c, skip)
 			}
-			r.byteOffset = c.At + c.OutputLength()
+			r.byteOffset = c.OutputOffset + c.OutputLength()
 			return c, nil
 		}
 		ended, gone, changed := o.attemptEnded || r.attemptEnded, o.session == nil && o.endChunkIndex() > 0, o.stateChanged
@@ -326,7 +326,7 @@ func trimChunkPrefix(c wire.Chunk, n int64) wire.Chunk {
 	} else {
 		c.Bytes = c.Bytes[n:]
 	}
-	c.At += n
+	c.OutputOffset += n
 	return c
 }
 

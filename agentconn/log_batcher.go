@@ -123,8 +123,8 @@ func (s *session) dropOldestLogLines(g *logBuffer) {
 	for g.bufferedBytes > throttledLogTailBytes && len(g.lines) > 1 {
 		old, next := &g.lines[0], &g.lines[1]
 		size := len(old.Text) + logLineOverheadBytes
-		next.Cut += old.Cut + 1
-		next.CutBytes += old.CutBytes + int64(len(old.Text))
+		next.DroppedLinesBefore += old.DroppedLinesBefore + 1
+		next.DroppedBytesBefore += old.DroppedBytesBefore + int64(len(old.Text))
 		g.lines = g.lines[1:]
 		g.bufferedBytes -= size
 		s.bufferedLogBytes -= size

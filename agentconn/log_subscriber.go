@@ -34,13 +34,13 @@ type LogUpdate struct {
 func LogUpdateFromMessage(m *wire.Message) LogUpdate {
 	if p := m.Progress; p != nil {
 		return LogUpdate{Job: p.Job, Fence: p.Fence, Progress: &job.Progress{
-			Percent: p.Percent, Step: p.Step, Steps: p.Steps, Message: p.Message,
+			Percent: p.Percent, Step: p.CurrentStep, Steps: p.TotalSteps, Message: p.Message,
 		}}
 	}
 	u := LogUpdate{Job: m.Log.Job, Fence: m.Log.Fence, Lines: make([]job.LogLine, len(m.Log.Lines))}
 	for i, x := range m.Log.Lines {
 		u.Lines[i] = job.LogLine{
-			Seq: x.Seq, Time: job.Time(x.Time), Level: x.Level, Text: x.Text, Continued: x.More, DroppedLines: x.Cut, DroppedBytes: x.CutBytes,
+			Seq: x.Seq, Time: job.Time(x.UnixMillis), Level: x.Level, Text: x.Text, Continued: x.Continued, DroppedLines: x.DroppedLinesBefore, DroppedBytes: x.DroppedBytesBefore,
 		}
 	}
 	return u
@@ -51,13 +51,13 @@ func LogUpdateFromMessage(m *wire.Message) LogUpdate {
 func (u LogUpdate) ToWireMessage() wire.Message {
 	if p := u.Progress; p != nil {
 		return wire.Message{Progress: &wire.Progress{
-			Job: u.Job, Fence: u.Fence, Percent: p.Percent, Step: p.Step, Steps: p.Steps, Message: p.Message,
+			Job: u.Job, Fence: u.Fence, Percent: p.Percent, CurrentStep: p.Step, TotalSteps: p.Steps, Message: p.Message,
 		}}
 	}
 	l := &wire.Log{Job: u.Job, Fence: u.Fence, Lines: make([]wire.LogLine, len(u.Lines))}
 	for i, x := range u.Lines {
 		l.Lines[i] = wire.LogLine{
-			Seq: x.Seq, Time: int64(x.Time), Level: x.Level, Text: x.Text, More: x.Continued, Cut: x.DroppedLines, CutBytes: x.DroppedBytes,
+			Seq: x.Seq, UnixMillis: int64(x.Time), Level: x.Level, Text: x.Text, Continued: x.Continued, DroppedLinesBefore: x.DroppedLines, DroppedBytesBefore: x.DroppedBytes,
 		}
 	}
 	return wire.Message{Log: l}

@@ -20,7 +20,7 @@ func TestQueuedPayloadsAreLimitedAcrossAgents(t *testing.T) {
 	h.sessionsByAgent["a"], h.sessionsByAgent["b"] = a, b
 	call := func(agent job.Key, payload []byte, accepted bool) {
 		t.Helper()
-		if _, err := h.Call(t.Context(), agent, wire.Call{Type: "t", PayloadBytes: payload, Forget: true}); (err == nil) != accepted {
+		if _, err := h.Call(t.Context(), agent, wire.Call{Type: "t", PayloadBytes: payload, FireAndForget: true}); (err == nil) != accepted {
 			t.Errorf("%d bytes for %s: got %v, want accepted=%v", len(payload), agent, err, accepted)
 		}
 	}
@@ -47,7 +47,7 @@ func TestBroadcastWaitsForSlowAgents(t *testing.T) {
 		b.hub, a.welcomeSent, b.welcomeSent = h, true, true
 		h.sessionsByAgent["a"], h.sessionsByAgent["b"] = a, b
 		call := func(agent job.Key) error {
-			_, err := h.Call(t.Context(), agent, wire.Call{Type: "t", PayloadBytes: payload, Forget: true})
+			_, err := h.Call(t.Context(), agent, wire.Call{Type: "t", PayloadBytes: payload, FireAndForget: true})
 			return err
 		}
 		if call("absent") == nil || call("a") != nil {

@@ -24,8 +24,8 @@ func TestInvalidHelloIsRejected(t *testing.T) {
 			code   string
 			says   string
 		}{
-			{"of_another_version", func(h *wire.Hello) { h.Protocol = 2 }, "protocol_version", "speaks version 1 of the agents' protocol, not 2"},
-			{"without_a_version", func(h *wire.Hello) { h.Protocol = 0 }, "protocol_version", "not 0"},
+			{"of_another_version", func(h *wire.Hello) { h.ProtocolVersion = 2 }, "protocol_version", "speaks version 1 of the agents' protocol, not 2"},
+			{"without_a_version", func(h *wire.Hello) { h.ProtocolVersion = 0 }, "protocol_version", "not 0"},
 			{"without_an_id", func(h *wire.Hello) { h.ID = "" }, "invalid_hello", "hello.id is required"},
 			{"with_a_bad_id", func(h *wire.Hello) { h.ID = "a b" }, "invalid_hello", `hello.id has the character ' '`},
 			{"with_a_long_id", func(h *wire.Hello) { h.ID = strings.Repeat("a", 201) }, "invalid_hello", "the limit is 200"},
@@ -41,9 +41,9 @@ func TestInvalidHelloIsRejected(t *testing.T) {
 			{"with_a_bad_version", func(h *wire.Hello) { h.Capabilities[0].Version = "\n" }, "invalid_hello", "hello.capabilities[0].version"},
 			{"with_too_many_queues", func(h *wire.Hello) { h.Queues = make([]string, 101) }, "invalid_hello", "hello.queues has 101 entries"},
 			{"with_a_bad_queue", func(h *wire.Hello) { h.Queues = []string{"a", ""} }, "invalid_hello", "hello.queues[1] is required"},
-			{"with_a_long_version", func(h *wire.Hello) { h.SDK = strings.Repeat("1", 101) }, "invalid_hello", "hello.version and sdk"},
-			{"that_holds_nothing_by_name", func(h *wire.Hello) { h.Held = make([]wire.HeldAttempt, 1) }, "invalid_hello", "hello.held"},
-			{"that_has_results_of_nothing", func(h *wire.Hello) { h.Outbox = []wire.HeldAttempt{{Job: 1}} }, "invalid_hello", "outbox"},
+			{"with_a_long_version", func(h *wire.Hello) { h.SDKVersion = strings.Repeat("1", 101) }, "invalid_hello", "hello.version and sdk"},
+			{"that_holds_nothing_by_name", func(h *wire.Hello) { h.HeldAttempts = make([]wire.HeldAttempt, 1) }, "invalid_hello", "hello.held"},
+			{"that_has_results_of_nothing", func(h *wire.Hello) { h.UnackedResults = []wire.HeldAttempt{{Job: 1}} }, "invalid_hello", "outbox"},
 		} {
 			t.Run(tt.name, func(t *testing.T) {
 				t.Parallel()

@@ -20,9 +20,9 @@ func TestUnreadRepliesAreLimited(t *testing.T) {
 			t.Fatal(err)
 		}
 		if m.Reply != nil {
-			m.Reply.Call = x.id
+			m.Reply.CallID = x.id
 		} else {
-			m.Chunk.Call = x.id
+			m.Chunk.CallID = x.id
 		}
 		s.handleCallMessage(&m)
 		if _, err := x.Next(t.Context()); !errors.Is(err, want) {
@@ -64,7 +64,7 @@ func TestAgentCannotReplyWithNodeErrorKinds(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		s.handleCallMessage(&wire.Message{Reply: &wire.Reply{Call: x.id, Outcome: "failed", Error: &wire.Failure{Kind: sent}}})
+		s.handleCallMessage(&wire.Message{Reply: &wire.Reply{CallID: x.id, Outcome: "failed", Error: &wire.Failure{Kind: sent}}})
 		if m, err := x.Next(t.Context()); err != nil || m.Reply.Error.Kind != want {
 			t.Errorf("kind %q: got %+v, %v, want %q", sent, m.Reply.Error, err, want)
 		}

@@ -75,7 +75,7 @@ func (s *session) ignoreUnexpected(kind wire.Kind) {
 	}
 	s.reportedUnexpectedKinds |= 1 << kind
 	s.sendToAgent([]wire.Message{{Error: &wire.Error{
-		Code: "unexpected_message", Message: "an agent does not send " + name + " here; the node has ignored it", Ignored: name,
+		Code: "unexpected_message", Message: "an agent does not send " + name + " here; the node has ignored it", IgnoredMessageKind: name,
 	}}})
 }
 

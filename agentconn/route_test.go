@@ -26,7 +26,7 @@ func messagesOfEveryKind() []wire.Message {
 			m.Log.Lines = []wire.LogLine{{Seq: 1, Text: "x"}}
 		}
 		if m.Ticks != nil {
-			m.Ticks.Schedule = "x"
+			m.Ticks.ScheduleName = "x"
 		}
 		if m.Step != nil {
 			m.Step.Name, m.Step.Result = "x", job.JSON("1")
@@ -76,7 +76,7 @@ func TestEveryMessageKindIsRouted(t *testing.T) {
 				if !forwarded && kind.Route()&(wire.ToCaller|wire.ToMessageSubscribers) == 0 {
 					ignored = 2
 					responses = []wire.Message{{Error: &wire.Error{
-						Code: "unexpected_message", Ignored: kind.String(),
+						Code: "unexpected_message", IgnoredMessageKind: kind.String(),
 						Message: "an agent does not send " + kind.String() + " here; the node has ignored it",
 					}}}
 				}
@@ -102,7 +102,7 @@ func TestIgnoredMessageKeepsRestOfFrame(t *testing.T) {
 		before, after := wire.Message{Ack: &wire.Ack{Job: 1, Fence: 2}}, wire.Message{Ack: &wire.Ack{Job: 3, Fence: 4}}
 		p.send(t, before, wire.Message{Hello: newHello("a2")}, after)
 		assertJSONEqual(t, "to the leader", b.leader.nextEnvelope(t).Messages, []wire.Message{before, after})
-		if got := p.receive(t); len(got) != 1 || got[0].Error == nil || got[0].Error.Ignored != "hello" {
+		if got := p.receive(t); len(got) != 1 || got[0].Error == nil || got[0].Error.IgnoredMessageKind != "hello" {
 			t.Errorf("the agent was told %s", formatAsJSON(got))
 		}
 		p.send(t, after)

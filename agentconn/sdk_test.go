@@ -39,13 +39,13 @@ func TestGoSDK(t *testing.T) {
 		go func() { ran <- a.Run(ctx) }()
 
 		up := b.leader.waitSessionUp(t)
-		if up.Agent != "sdk" || up.SessionUp.Capabilities[0].Type != "greet" || up.SessionUp.Slots != 2 {
-			t.Errorf("up: %s", formatAsJSON(up.SessionUp))
+		if up.Agent != "sdk" || up.OpenSession.Capabilities[0].Type != "greet" || up.OpenSession.Slots != 2 {
+			t.Errorf("up: %s", formatAsJSON(up.OpenSession))
 		}
-		welcome := wire.Message{Welcome: &wire.Welcome{Lease: 15000, Margin: 3000, Heartbeat: 5000}}
+		welcome := wire.Message{Welcome: &wire.Welcome{LeaseMillis: 15000, LeaseMarginMillis: 3000, HeartbeatIntervalMillis: 5000}}
 		b.deliverTo(up, welcome, wire.Message{Dispatch: &wire.Dispatch{
 			Job: 7, Fence: 9, Type: "greet", Queue: "default", Attempt: 1, MaxAttempts: 1, Payload: job.JSON(`{"Name":"you"}`),
-			Schedule: "nightly", Tick: 1798761600000,
+			Schedule: "nightly", PlannedTickMillis: 1798761600000,
 		}})
 		// until returns the message that is awaited, and the kinds that came before it.
 		until := func(is func(wire.Message) bool) (wire.Message, map[string]bool) {
@@ -61,14 +61,14 @@ func TestGoSDK(t *testing.T) {
 		}
 		isResult := func(m wire.Message) bool { return m.Result != nil }
 		m, before := until(isResult)
-		assertJSONEqual(t, "result", m.Result, &wire.Result{Job: 7, Fence: 9, Outcome: "completed", Result: job.JSON(`"hello you at 2027-01-01T00:00:00Z by nightly"`), LogSeq: 1})
+		assertJSONEqual(t, "result", m.Result, &wire.Result{Job: 7, Fence: 9, Outcome: "completed", Result: job.JSON(`"hello you at 2027-01-01T00:00:00Z by nightly"`), LastLogSeq: 1})
 		if !before["ack"] || !before["log"] || !before["progress"] || before["start"] {
 			t.Errorf("before the result came %v", before)
 		}
 
 		b.hub.LeaderChanged()
 		again := b.leader.waitSessionUp(t)
-		assertJSONEqual(t, "outbox", again.SessionUp.Outbox, []wire.HeldAttempt{{Job: 7, Fence: 9}})
+		assertJSONEqual(t, "outbox", again.OpenSession.UnackedResults, []wire.HeldAttempt{{Job: 7, Fence: 9}})
 		b.deliverTo(up, welcome)
 		m, _ = until(isResult)
 		b.deliverTo(up, wire.Message{ResultAck: &wire.ResultAck{Job: m.Result.Job, Fence: m.Result.Fence, Accepted: true}})

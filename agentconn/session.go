@@ -41,7 +41,7 @@ type session struct {
 	// upstreamMu is held while anything is sent to the leader, which keeps the order.
 	upstreamMu      sync.Mutex
 	announcedHello  *wire.Hello // as last announced, never changed in place; nil before
-	sessionDownSent bool        // SessionDown was sent; nothing may follow
+	sessionDownSent bool        // CloseSession was sent; nothing may follow
 	logBatcher
 	unackedRejects rejectTracker
 
@@ -94,7 +94,7 @@ type heartbeatState struct {
 
 // closeReason is why a session ends, and how.
 type closeReason struct {
-	// code and reason are for the log, the metrics and the leader's SessionDown.
+	// code and reason are for the log, the metrics and the leader's CloseSession.
 	code, reason string
 	// webSocketStatus is that of the WebSocket's close.
 	webSocketStatus websocket.StatusCode
@@ -212,9 +212,9 @@ func (s *session) announceToLeader() {
 	}
 	s.takeAndTrackQueuedRejects()
 	hello, snapshot := *s.announcedHello, s.snapshotAttempts()
-	hello.Held, hello.Outbox = snapshot.held, snapshot.pendingResults
-	hello.Seen = max(hello.Seen, snapshot.highestDispatchNumber) // a new leader must continue above it
-	s.sendToLeader(wire.Envelope{SessionUp: &hello, Reannounced: snapshot.welcomed, UnackedDispatches: snapshot.unackedDispatches, Messages: s.unackedRejects.unackedMessages()})
+	hello.HeldAttempts, hello.UnackedResults = snapshot.held, snapshot.pendingResults
+	hello.HighestDispatchSeq = max(hello.HighestDispatchSeq, snapshot.highestDispatchNumber) // a new leader must continue above it
+	s.sendToLeader(wire.Envelope{OpenSession: &hello, Reannounced: snapshot.welcomed, UnackedDispatches: snapshot.unackedDispatches, Messages: s.unackedRejects.unackedMessages()})
 }
 
 // sendToLeader sends an envelope; s.upstreamMu is held.
@@ -244,7 +244,7 @@ func (s *session) readFrame(ctx context.Context) ([]wire.Message, *closeReason) 
 	s.currentFrame.frameBytes = len(*buf)
 	s.hub.metrics.framesIn.Inc()
 	s.hub.metrics.bytesIn.Add(float64(len(*buf)))
-	msgs, err := wire.DecodeFrame(s.wireFormat, *buf, wire.DecodeLimits{Bytes: s.hub.cfg.MaxFrameSize})
+	msgs, err := wire.DecodeFrame(s.wireFormat, *buf, wire.DecodeLimits{MaxBytes: s.hub.cfg.MaxFrameSize})
 	switch {
 	case errors.Is(err, wire.ErrTooLarge):
 		return nil, protocolViolation("frame_too_large", err.Error(), websocket.StatusMessageTooBig, true)
@@ -323,7 +323,7 @@ func (s *session) cleanUp(ctx context.Context) {
 		s.takeAndTrackQueuedRejects()
 		last := wire.Envelope{
 			Session: s.id, Node: s.hub.cfg.NodeID, Agent: s.agentKey,
-			Messages: s.unackedRejects.unackedMessages(), SessionDown: &wire.Error{Code: e.code, Message: e.reason}, UnackedDispatches: s.deliveredAttempts(),
+			Messages: s.unackedRejects.unackedMessages(), CloseSession: &wire.Error{Code: e.code, Message: e.reason}, UnackedDispatches: s.deliveredAttempts(),
 		}
 		s.hub.closedSessions.add(last, time.Now())
 		s.sendToLeader(last)

@@ -49,7 +49,7 @@ func logMessage(id job.ID, fence job.Fence, texts ...string) wire.Message {
 func logMessageFrom(id job.ID, fence job.Fence, first int, texts ...string) wire.Message {
 	m := &wire.Log{Job: id, Fence: fence}
 	for i, t := range texts {
-		m.Lines = append(m.Lines, wire.LogLine{Seq: int64(first + i), Time: 1, Level: "info", Text: t})
+		m.Lines = append(m.Lines, wire.LogLine{Seq: int64(first + i), UnixMillis: 1, Level: "info", Text: t})
 	}
 	return wire.Message{Log: m}
 }
@@ -157,11 +157,11 @@ func TestLogBatching(t *testing.T) {
 							continue
 						}
 						for _, line := range m.Log.Lines {
-							if line.Seq != last+line.Cut+1 {
-								t.Errorf("%s: line %d after %d, cut %d", when, line.Seq, last, line.Cut)
+							if line.Seq != last+line.DroppedLinesBefore+1 {
+								t.Errorf("%s: line %d after %d, cut %d", when, line.Seq, last, line.DroppedLinesBefore)
 							}
-							if missing := int64(1024 - logLineOverheadBytes); line.CutBytes != missing*line.Cut {
-								t.Errorf("%s: %d lines cut, of %d bytes", when, line.Cut, line.CutBytes)
+							if missing := int64(1024 - logLineOverheadBytes); line.DroppedBytesBefore != missing*line.DroppedLinesBefore {
+								t.Errorf("%s: %d lines cut, of %d bytes", when, line.DroppedLinesBefore, line.DroppedBytesBefore)
 							}
 							last = line.Seq
 							size += len(line.Text) + logLineOverheadBytes
@@ -249,7 +249,7 @@ func TestLogBatching(t *testing.T) {
 		if env := b.leader.nextEnvelope(t); len(env.Messages) != 1 || env.Messages[0].Log == nil {
 			t.Errorf("got %s", formatAsJSON(env))
 		}
-		if env := b.leader.nextEnvelope(t); env.SessionDown == nil {
+		if env := b.leader.nextEnvelope(t); env.CloseSession == nil {
 			t.Errorf("got %s", formatAsJSON(env))
 		}
 	})
@@ -261,8 +261,8 @@ func TestLeaderChangeReannouncesSessions(t *testing.T) {
 		b := newHubFixture(t)
 		p := b.dial(t, f)
 		h := newHello("a1")
-		h.Held = []wire.HeldAttempt{{Job: 1, Fence: 2}, {Job: 2, Fence: 2, Waiting: true}}
-		h.Outbox = []wire.HeldAttempt{{Job: 3, Fence: 2}}
+		h.HeldAttempts = []wire.HeldAttempt{{Job: 1, Fence: 2}, {Job: 2, Fence: 2, NotStarted: true}}
+		h.UnackedResults = []wire.HeldAttempt{{Job: 3, Fence: 2}}
 		p.send(t, wire.Message{Hello: h})
 		up := b.leader.waitSessionUp(t)
 		send := func(msgs ...wire.Message) {
@@ -277,31 +277,31 @@ func TestLeaderChangeReannouncesSessions(t *testing.T) {
 			if env.Session != up.Session {
 				t.Errorf("%s: another session", when)
 			}
-			assertJSONEqual(t, when+": held", env.SessionUp.Held, held)
-			assertJSONEqual(t, when+": outbox", env.SessionUp.Outbox, outbox)
+			assertJSONEqual(t, when+": held", env.OpenSession.HeldAttempts, held)
+			assertJSONEqual(t, when+": outbox", env.OpenSession.UnackedResults, outbox)
 		}
-		expect("hello", h.Held, h.Outbox)
+		expect("hello", h.HeldAttempts, h.UnackedResults)
 
 		send(
 			wire.Message{Ack: &wire.Ack{Job: 4, Fence: 5}}, wire.Message{Ack: &wire.Ack{Job: 5, Fence: 5}}, wire.Message{Ack: &wire.Ack{Job: 6, Fence: 5}},
 			wire.Message{Start: &wire.Start{Job: 4, Fence: 5}}, wire.Message{Reject: &wire.Reject{Job: 5, Fence: 5}}, resultMessage(1, 2),
 		)
 		expect("acks, start, reject, result",
-			[]wire.HeldAttempt{{Job: 2, Fence: 2, Waiting: true}, {Job: 4, Fence: 5}, {Job: 6, Fence: 5, Waiting: true}},
+			[]wire.HeldAttempt{{Job: 2, Fence: 2, NotStarted: true}, {Job: 4, Fence: 5}, {Job: 6, Fence: 5, NotStarted: true}},
 			[]wire.HeldAttempt{{Job: 1, Fence: 2}, {Job: 3, Fence: 2}})
 
 		b.deliverTo(up, wire.Message{ResultAck: &wire.ResultAck{Job: 1, Fence: 2, Accepted: true}})
 		p.receive(t)
-		send(wire.Message{Heartbeat: &wire.Heartbeat{Seq: 1, Held: []wire.HeldAttempt{{Job: 2, Fence: 2}, {Job: 3, Fence: 2}}}})
+		send(wire.Message{Heartbeat: &wire.Heartbeat{Seq: 1, HeldAttempts: []wire.HeldAttempt{{Job: 2, Fence: 2}, {Job: 3, Fence: 2}}}})
 		expect("heartbeat and acknowledgement", []wire.HeldAttempt{{Job: 2, Fence: 2}}, []wire.HeldAttempt{{Job: 3, Fence: 2}})
 
-		b.deliverTo(up, wire.Message{Beat: &wire.Beat{Seq: 1, Drop: []wire.HeldAttempt{{Job: 3, Fence: 2}}}}, wire.Message{Cancel: &wire.Cancel{Job: 2, Fence: 2, Drop: true}})
+		b.deliverTo(up, wire.Message{Beat: &wire.Beat{HeartbeatSeq: 1, RevokedAttempts: []wire.HeldAttempt{{Job: 3, Fence: 2}}}}, wire.Message{Cancel: &wire.Cancel{Job: 2, Fence: 2, Revoked: true}})
 		p.receive(t)
 		expect("drops", nil, nil)
 
 		send(wire.Message{Drain: &wire.Drain{}})
 		b.hub.LeaderChanged()
-		if env := b.leader.waitSessionUp(t); !env.SessionUp.Draining {
+		if env := b.leader.waitSessionUp(t); !env.OpenSession.Draining {
 			t.Error("the new leader is not told that the agent drains")
 		}
 	})
@@ -348,8 +348,8 @@ func TestMessageSanitizing(t *testing.T) {
 		},
 		{
 			"a failure stays",
-			wire.Result{Outcome: "failed", Error: &wire.Failure{Kind: "exit", Message: "m", ExitCode: &code, RetryAfter: 5}},
-			wire.Result{Outcome: "failed", Error: &wire.Failure{Kind: "exit", Message: "m", ExitCode: &code, RetryAfter: 5}},
+			wire.Result{Outcome: "failed", Error: &wire.Failure{Kind: "exit", Message: "m", ExitCode: &code, RetryAfterMillis: 5}},
+			wire.Result{Outcome: "failed", Error: &wire.Failure{Kind: "exit", Message: "m", ExitCode: &code, RetryAfterMillis: 5}},
 		},
 		{
 			"a larger one fails",
@@ -391,7 +391,7 @@ func TestMessageSanitizing(t *testing.T) {
 		},
 		{
 			"a reason gets a kind",
-			wire.Result{Outcome: "timed_out", Error: &wire.Failure{RetryAfter: -1}},
+			wire.Result{Outcome: "timed_out", Error: &wire.Failure{RetryAfterMillis: -1}},
 			wire.Result{Outcome: "timed_out", Error: &wire.Failure{Kind: "error"}},
 		},
 		{
@@ -429,9 +429,9 @@ func TestMessageSanitizing(t *testing.T) {
 
 	t.Run("progress_is_a_percentage", func(t *testing.T) {
 		for in, want := range map[float64]float64{-1: 0, 50.5: 50.5, 101: 100, math.Inf(1): 100} {
-			p := &wire.Progress{Percent: in, Step: -1, Message: strings.Repeat("x", 5000)}
+			p := &wire.Progress{Percent: in, CurrentStep: -1, Message: strings.Repeat("x", 5000)}
 			sanitizeProgress(p)
-			if p.Percent != want || p.Step != 0 || len(p.Message) > 1100 {
+			if p.Percent != want || p.CurrentStep != 0 || len(p.Message) > 1100 {
 				t.Errorf("%v became %v", in, p)
 			}
 		}
@@ -484,18 +484,18 @@ func TestLogSubscriber(t *testing.T) {
 		b := newHubFixture(t)
 		p := b.dial(t, wire.JSON)
 		h := newHello("a1")
-		h.Held = []wire.HeldAttempt{{Job: 1, Fence: 2}, {Job: 1, Fence: 3}}
-		h.Outbox = []wire.HeldAttempt{{Job: 1, Fence: 8}}
+		h.HeldAttempts = []wire.HeldAttempt{{Job: 1, Fence: 2}, {Job: 1, Fence: 3}}
+		h.UnackedResults = []wire.HeldAttempt{{Job: 1, Fence: 8}}
 		p.send(t, wire.Message{Hello: h})
 		env := b.leader.waitSessionUp(t)
 		f := b.hub.SubscribeLog(1)
 		defer f.Close()
-		b.deliverTo(env, wire.Message{Welcome: &wire.Welcome{Lease: 15000, Margin: 3000, Heartbeat: 5000, Drop: []wire.HeldAttempt{{Job: 1, Fence: 3}}}})
+		b.deliverTo(env, wire.Message{Welcome: &wire.Welcome{LeaseMillis: 15000, LeaseMarginMillis: 3000, HeartbeatIntervalMillis: 5000, RevokedAttempts: []wire.HeldAttempt{{Job: 1, Fence: 3}}}})
 		p.receive(t)
 		p.send(
 			t, logMessage(1, 3, "dropped"), progressMessage(1, 3, 3), logMessage(1, 4, "never given"), progressMessage(1, 4, 4),
 			wire.Message{Ack: &wire.Ack{Job: 1, Fence: 5}}, wire.Message{Start: &wire.Start{Job: 1, Fence: 6}},
-			wire.Message{Heartbeat: &wire.Heartbeat{Seq: 1, Held: []wire.HeldAttempt{{Job: 1, Fence: 2}, {Job: 1, Fence: 7}}, Outbox: []wire.HeldAttempt{{Job: 1, Fence: 9}}}},
+			wire.Message{Heartbeat: &wire.Heartbeat{Seq: 1, HeldAttempts: []wire.HeldAttempt{{Job: 1, Fence: 2}, {Job: 1, Fence: 7}}, UnackedResults: []wire.HeldAttempt{{Job: 1, Fence: 9}}}},
 		)
 		p.send(t, logMessage(1, 8, "claimed"), logMessage(1, 9, "claimed"), logMessage(1, 5, "claimed"), logMessage(1, 6, "claimed"), progressMessage(1, 7, 7), logMessage(1, 2, "its own"))
 		assertJSONEqual(t, "shown", (<-f.C).Lines[0].Text, "its own")

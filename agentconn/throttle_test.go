@@ -66,7 +66,7 @@ func TestFloodingAgentIsThrottled(t *testing.T) {
 			return wire.Message{Result: &wire.Result{Job: job.ID(100 + i), Fence: 7, Outcome: "completed"}}
 		},
 		"answers to no call": func(i int) wire.Message {
-			return wire.Message{Reply: &wire.Reply{Call: uint64(i), Outcome: "completed"}}
+			return wire.Message{Reply: &wire.Reply{CallID: uint64(i), Outcome: "completed"}}
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -140,13 +140,13 @@ func (r *transcriptReplay) agentSends(t *testing.T, msgs []wire.Message) {
 	t.Helper()
 	r.agent.send(t, msgs...)
 	if h := msgs[0].Hello; h != nil {
-		if h.Protocol != wire.ProtocolVersion {
+		if h.ProtocolVersion != wire.ProtocolVersion {
 			r.hubSendsNext = true
 			return
 		}
 		r.sessionUp = r.leader.waitSessionUp(t)
-		assertJSONEqual(t, "held", r.sessionUp.SessionUp.Held, h.Held)
-		assertJSONEqual(t, "outbox", r.sessionUp.SessionUp.Outbox, h.Outbox)
+		assertJSONEqual(t, "held", r.sessionUp.OpenSession.HeldAttempts, h.HeldAttempts)
+		assertJSONEqual(t, "outbox", r.sessionUp.OpenSession.UnackedResults, h.UnackedResults)
 		return
 	}
 	msgs = slices.DeleteFunc(msgs, func(m wire.Message) bool { return m.Kind().Route()&wire.ToLeader == 0 })
@@ -169,14 +169,14 @@ func (r *transcriptReplay) nodeSends(t *testing.T, want []wire.Message) {
 	t.Helper()
 	switch {
 	case r.leaderEndsSession:
-		r.hub.Deliver([]wire.Envelope{{Session: r.sessionUp.Session, SessionDown: want[0].Error}})
-	case want[0].Error != nil && want[0].Error.Ignored != "": // the hub says so by itself
+		r.hub.Deliver([]wire.Envelope{{Session: r.sessionUp.Session, CloseSession: want[0].Error}})
+	case want[0].Error != nil && want[0].Error.IgnoredMessageKind != "": // the hub says so by itself
 	case !r.hubSendsNext:
 		msgs := make([]wire.Message, len(want))
 		for i, m := range want {
 			if m.Welcome != nil { // the node fills it in
 				w := *m.Welcome
-				w.Session, w.Node, w.Cluster, w.Nodes = "", "", "", nil
+				w.Session, w.Node, w.Cluster, w.NodeURLs = "", "", "", nil
 				m.Welcome = &w
 			}
 			msgs[i] = m

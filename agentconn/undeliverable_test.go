@@ -54,7 +54,7 @@ func TestDispatchIsRejectedWhenQueueIsFull(t *testing.T) {
 	beat := func(seq uint64) wire.Message { return wire.Message{Heartbeat: &wire.Heartbeat{Seq: seq}} }
 	s.handleMessages([]wire.Message{beat(1)})
 	assertJSONEqual(t, "repeated", receivedRejects(l), []string{"2 of 5", "3 of 5"})
-	s.sendToAgent([]wire.Message{{Beat: &wire.Beat{Seq: 1}}})
+	s.sendToAgent([]wire.Message{{Beat: &wire.Beat{HeartbeatSeq: 1}}})
 	s.handleMessages([]wire.Message{beat(2)})
 	assertJSONEqual(t, "answered", receivedRejects(l), nil)
 	if len(s.undeliverableDispatches.heartbeatSeqAtReject) != 0 {
@@ -68,7 +68,7 @@ func TestUnencodableDispatchIsRejected(t *testing.T) {
 	b := newHubFixture(t)
 	p, up := b.connect(t, wire.JSON, "a1")
 	b.deliverTo(up, wire.Message{Welcome: &wire.Welcome{}},
-		wire.Message{Dispatch: &wire.Dispatch{Job: 7, Fence: 5, Payload: job.JSON("{")}}, wire.Message{Beat: &wire.Beat{Seq: 1}})
+		wire.Message{Dispatch: &wire.Dispatch{Job: 7, Fence: 5, Payload: job.JSON("{")}}, wire.Message{Beat: &wire.Beat{HeartbeatSeq: 1}})
 	for got := 0; got < 2; {
 		got += len(p.receive(t))
 	}
@@ -88,7 +88,7 @@ func TestClosedSessionsAreReannounced(t *testing.T) {
 	ended := func(label string) wire.Envelope {
 		t.Helper()
 		env := b.leader.nextEnvelope(t)
-		if env.Session != up.Session || env.SessionDown == nil {
+		if env.Session != up.Session || env.CloseSession == nil {
 			t.Fatalf("%s: the leader was told %s", label, formatAsJSON(env))
 		}
 		return env
@@ -98,7 +98,7 @@ func TestClosedSessionsAreReannounced(t *testing.T) {
 	assertJSONEqual(t, "a new leader", ended("a new leader"), first)
 	b.deliverTo(up, dispatchMessage(2, 6, 10))
 	assertJSONEqual(t, "a dispatch", ended("a dispatch"), first)
-	b.deliverTo(up, wire.Message{Beat: &wire.Beat{Seq: 1}}) // crosses with the end
+	b.deliverTo(up, wire.Message{Beat: &wire.Beat{HeartbeatSeq: 1}}) // crosses with the end
 
 	b.hub.closedSessions.sessions[0].closedAt = time.Now().Add(-2 * closedSessionTTL)
 	b.hub.LeaderChanged()

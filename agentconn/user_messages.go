@@ -37,7 +37,7 @@ func (h *Hub) SendUserMessage(ctx context.Context, agent job.Key, p *wire.Post) 
 		return job.Errorf(job.Unavailable, "agent_not_connected", "agent %q is not connected", id)
 	}
 	s.upstreamMu.Lock()
-	acceptsMessages := s.announcedHello != nil && s.announcedHello.Posts
+	acceptsMessages := s.announcedHello != nil && s.announcedHello.AcceptsPosts
 	s.upstreamMu.Unlock()
 	if !acceptsMessages {
 		return job.Errorf(job.Conflict, "takes_no_messages", "agent %q has nothing that takes messages", id)
@@ -105,7 +105,7 @@ func (l *UserMessageListener) add(p *wire.Post) (dropped int) {
 }
 
 func userMessageSize(p *wire.Post) int {
-	return len(p.Topic) + len(p.Data) + len(p.Bytes) + wire.ChunkOverhead
+	return len(p.Topic) + len(p.Data) + len(p.Bytes) + wire.ChunkOverheadBytes
 }
 
 // userMessageRegistry are all of a Hub, by agent.

@@ -48,7 +48,7 @@ func (s *session) validateMessage(kind wire.Kind, m *wire.Message) *closeReason 
 		id, fence = m.Ack.Job, m.Ack.Fence
 	case wire.KindStart:
 		id, fence = m.Start.Job, m.Start.Fence
-		m.Start.Running = max(m.Start.Running, 0)
+		m.Start.ElapsedMillis = max(m.Start.ElapsedMillis, 0)
 	case wire.KindReject:
 		id, fence = m.Reject.Job, m.Reject.Fence
 		m.Reject.Reason = sanitizeText(m.Reject.Reason, maxReasonBytes)
@@ -77,12 +77,12 @@ func (s *session) validateMessage(kind wire.Kind, m *wire.Message) *closeReason 
 	case wire.KindTwin:
 		return validateTwin(m.Twin)
 	case wire.KindSchedules:
-		*m.Schedules = wire.Schedules{Version: sanitizeText(m.Schedules.Version, maxErrorKindBytes)}
+		*m.Schedules = wire.Schedules{ListVersion: sanitizeText(m.Schedules.ListVersion, maxErrorKindBytes)}
 		return nil
 	case wire.KindTicks:
 		return validateTicks(m.Ticks)
 	case wire.KindTwinAck:
-		s.recordTwinVersion(m.TwinAck.Version)
+		s.recordTwinVersion(m.TwinAck.DesiredVersion)
 		return nil
 	case wire.KindBye:
 		m.Bye.Reason = sanitizeText(m.Bye.Reason, maxReasonBytes)
@@ -98,10 +98,10 @@ func (s *session) validateMessage(kind wire.Kind, m *wire.Message) *closeReason 
 
 func (s *session) validateHeartbeat(h *wire.Heartbeat) *closeReason {
 	sanitizeGauges(h)
-	if !areValidAttempts(h.Held) || !areValidAttempts(h.Outbox) {
+	if !areValidAttempts(h.HeldAttempts) || !areValidAttempts(h.UnackedResults) {
 		return protocolViolation("invalid_message", "heartbeat.held and outbox must name a job and a fence in each entry", websocket.StatusPolicyViolation, true)
 	}
-	if h.Seen == 0 && s.usesDispatchNumbers() {
+	if h.HighestDispatchSeq == 0 && s.usesDispatchNumbers() {
 		return protocolViolation("invalid_message", "heartbeat.seen must be the greatest number that the agent was sent; use a fitting version of the agent", websocket.StatusPolicyViolation, true)
 	}
 	return nil
@@ -145,9 +145,9 @@ func validateTwin(m *wire.Twin) *closeReason {
 func (s *session) recordTwinVersion(version uint64) {
 	s.upstreamMu.Lock()
 	defer s.upstreamMu.Unlock()
-	if s.announcedHello.Twin != nil {
+	if s.announcedHello.TwinVersion != nil {
 		hello := *s.announcedHello
-		hello.Twin = &wire.TwinVersion{Version: version}
+		hello.TwinVersion = &wire.TwinVersion{Version: version}
 		s.announcedHello = &hello
 	}
 }
@@ -155,19 +155,19 @@ func (s *session) recordTwinVersion(version uint64) {
 // sanitizeResult turns a result that cannot be recorded into a failure and returns
 // the rule that it broke, "" for a good one.
 func sanitizeResult(r *wire.Result) string {
-	if w := r.Wait; w != nil && (r.Outcome != job.OutcomeSnoozed.String() || model.ValidateStepName(w.Step) != "" || w.Signal != "" && job.ValidateName(w.Signal) != "") {
+	if w := r.StepWait; w != nil && (r.Outcome != job.OutcomeSnoozed.String() || model.ValidateStepName(w.Step) != "" || w.Signal != "" && job.ValidateName(w.Signal) != "") {
 		replaceWithPermanentFailure(r, errorKindResultInvalid, "the agent gave a wait without a step, or with an outcome that is not snoozed")
-		r.Wait = nil
+		r.StepWait = nil
 		return errorKindResultInvalid
 	}
-	r.LogSeq, r.Snooze = min(max(r.LogSeq, 0), maxLogSeq), min(max(r.Snooze, 0), int64(job.MaxDuration))
-	r.Sent = min(max(r.Sent, 0), maxLogSeq)
+	r.LastLogSeq, r.SnoozeMillis = min(max(r.LastLogSeq, 0), maxLogSeq), min(max(r.SnoozeMillis, 0), int64(job.MaxDuration))
+	r.TotalOutputBytes = min(max(r.TotalOutputBytes, 0), maxLogSeq)
 	switch r.Outcome {
 	case job.OutcomeCompleted.String():
 		r.Error = nil
 	case job.OutcomeFailed.String(), job.OutcomeTimedOut.String(), job.OutcomeCancelled.String(), job.OutcomeSnoozed.String():
 	default:
-		replaceWithPermanentFailure(r, errorKindResultInvalid, "the agent reported the outcome %q, which is none of completed, failed, timed_out, cancelled, snoozed", textutil.Prefix(r.Outcome, maxErrorKindBytes))
+		replaceWithPermanentFailure(r, errorKindResultInvalid, "the agent reported the outcome %q, which is none of completed, failed, timed_out, cancelled, snoozed", textutil.ValidUTF8Prefix(r.Outcome, maxErrorKindBytes))
 		return errorKindResultInvalid
 	}
 	switch size := len(r.Result) + len(r.ResultBytes); {
@@ -194,7 +194,7 @@ func sanitizeResult(r *wire.Result) string {
 		f.Kind = sanitizeText(f.Kind, maxErrorKindBytes)
 		f.Message = sanitizeText(f.Message, maxErrorMessageBytes)
 		f.Stack = sanitizeText(f.Stack, maxStackBytes)
-		f.RetryAfter = min(max(f.RetryAfter, 0), int64(job.MaxDuration))
+		f.RetryAfterMillis = min(max(f.RetryAfterMillis, 0), int64(job.MaxDuration))
 	}
 	return ""
 }
@@ -210,8 +210,8 @@ func sanitizeLogLines(lines []wire.LogLine) {
 	for i := range lines {
 		l := &lines[i]
 		l.Text = sanitizeText(l.Text, maxLogLineBytes)
-		l.Cut = min(max(l.Cut, 0), max(l.Seq-1, 0))
-		l.CutBytes = max(l.CutBytes, 0)
+		l.DroppedLinesBefore = min(max(l.DroppedLinesBefore, 0), max(l.Seq-1, 0))
+		l.DroppedBytesBefore = max(l.DroppedBytesBefore, 0)
 		switch l.Level {
 		case "debug", "info", "warn", "error", "stdout", "stderr":
 		default:
@@ -225,8 +225,8 @@ func sanitizeProgress(p *wire.Progress) {
 		p.Percent = 0
 	}
 	p.Percent = min(max(p.Percent, 0), 100)
-	p.Step = min(max(p.Step, 0), maxProgressSteps)
-	p.Steps = min(max(p.Steps, 0), maxProgressSteps)
+	p.CurrentStep = min(max(p.CurrentStep, 0), maxProgressSteps)
+	p.TotalSteps = min(max(p.TotalSteps, 0), maxProgressSteps)
 	p.Message = sanitizeText(p.Message, maxReasonBytes)
 }
 

@@ -18,8 +18,8 @@ func isValidTimestamp(ms int64) bool { return ms >= 0 && ms <= maxTimestampMilli
 // validateTicks bounds a report of ticks, and returns how to end the session when it is none.
 func validateTicks(m *wire.Ticks) *closeReason {
 	problem := ""
-	if len(m.Ticks) > wire.MaxTicks || job.ValidateName(m.Schedule) != "" || !isValidTimestamp(m.Next) {
-		problem = fmt.Sprintf("must name a schedule, and have a time in next_ms and at most %d ticks", wire.MaxTicks)
+	if len(m.Ticks) > wire.MaxTicksPerReport || job.ValidateName(m.ScheduleName) != "" || !isValidTimestamp(m.NextPlannedMillis) {
+		problem = fmt.Sprintf("must name a schedule, and have a time in next_ms and at most %d ticks", wire.MaxTicksPerReport)
 	}
 	for i := 0; i < len(m.Ticks) && problem == ""; i++ {
 		problem = validateTick(&m.Ticks[i])
@@ -37,7 +37,7 @@ func validateTick(t *wire.Tick) string {
 	switch err := action.UnmarshalText([]byte(t.Action)); {
 	case err != nil, action == 0, action == job.TickQueued, action == job.TickManual, action == job.TickBackfilled:
 		return "has an action that is not an agent's"
-	case !isValidTimestamp(t.After), !isValidTimestamp(t.Planned), !isValidTimestamp(t.Through), t.After >= t.Planned, t.Through != 0 && t.Through < t.Planned:
+	case !isValidTimestamp(t.PreviousPlannedMillis), !isValidTimestamp(t.PlannedMillis), !isValidTimestamp(t.LastPlannedMillis), t.PreviousPlannedMillis >= t.PlannedMillis, t.LastPlannedMillis != 0 && t.LastPlannedMillis < t.PlannedMillis:
 		return "has times that are not in order"
 	case action.Fires() != (t.Job != nil):
 		return "must have a job for each tick that has fired, and for no other"
@@ -57,15 +57,15 @@ func validateTickJob(j *wire.TickJob) string {
 	if len(j.Attempts) == 0 || len(j.Attempts) > wire.MaxTickAttempts {
 		return fmt.Sprintf("must have 1 to %d attempts of a job", wire.MaxTickAttempts)
 	}
-	if len(j.Lines) > wire.MaxTickLines {
-		return fmt.Sprintf("has more than %d lines of a job", wire.MaxTickLines)
+	if len(j.LogLines) > wire.MaxTickLogLines {
+		return fmt.Sprintf("has more than %d lines of a job", wire.MaxTickLogLines)
 	}
-	sanitizeLogLines(j.Lines)
+	sanitizeLogLines(j.LogLines)
 	var r wire.Result
 	number := 0
 	for i := range j.Attempts {
 		at := &j.Attempts[i]
-		if at.Number <= number || at.Number > math.MaxInt32 || !isValidTimestamp(at.Started) || !isValidTimestamp(at.Finished) {
+		if at.Number <= number || at.Number > math.MaxInt32 || !isValidTimestamp(at.StartedUnixMillis) || !isValidTimestamp(at.FinishedUnixMillis) {
 			return "has attempts whose numbers or times are none"
 		}
 		number = at.Number

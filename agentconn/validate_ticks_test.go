@@ -26,12 +26,12 @@ func TestValidateTicks(t *testing.T) {
 		{"no job", func(x *wire.Tick) { x.Job = nil }, refused},
 		{"no attempt", func(x *wire.Tick) { x.Job.Attempts = nil }, refused},
 		{"an attempt without a number", func(x *wire.Tick) { x.Job.Attempts[0].Number = 0 }, refused},
-		{"a time in no year", func(x *wire.Tick) { x.Planned = math.MaxInt64 }, refused},
+		{"a time in no year", func(x *wire.Tick) { x.PlannedMillis = math.MaxInt64 }, refused},
 		{"an action of the leader", func(x *wire.Tick) { x.Action, x.Job = "queued", nil }, refused},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			j := &wire.TickJob{Type: "t", Attempts: []wire.TickAttempt{{Number: 1, Outcome: "completed"}}}
-			m := &wire.Ticks{Schedule: "s", Ticks: []wire.Tick{{Planned: 1000, Action: "fired", Job: j}}}
+			m := &wire.Ticks{ScheduleName: "s", Ticks: []wire.Tick{{PlannedMillis: 1000, Action: "fired", Job: j}}}
 			tt.change(&m.Ticks[0])
 			got := refused
 			if validateTicks(m) == nil {

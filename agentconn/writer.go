@@ -46,22 +46,22 @@ func (s *session) enqueue(msgs []wire.Message) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.closeReason != nil {
-		return false // SessionDown reports what the agent received
+		return false // CloseSession reports what the agent received
 	}
 	var queued map[attemptKey]bool // once there is no room
 	for _, m := range msgs {
 		switch {
 		case m.Welcome != nil:
-			s.welcomeSent, s.heartbeats.dispatchNumbersRequired = true, m.Welcome.Number != 0
+			s.welcomeSent, s.heartbeats.dispatchNumbersRequired = true, m.Welcome.DispatchSeq != 0
 			m.Welcome = s.addNodeInfoToWelcome(*m.Welcome)
-			s.attempts.release(m.Welcome.Drop...)
+			s.attempts.release(m.Welcome.RevokedAttempts...)
 		case m.Beat != nil:
-			s.heartbeats.lastAckedSeq = max(s.heartbeats.lastAckedSeq, m.Beat.Seq)
-			s.undeliverableDispatches.pruneBeforeHeartbeat(m.Beat.Seq)
-			s.attempts.release(m.Beat.Drop...)
+			s.heartbeats.lastAckedSeq = max(s.heartbeats.lastAckedSeq, m.Beat.HeartbeatSeq)
+			s.undeliverableDispatches.pruneBeforeHeartbeat(m.Beat.HeartbeatSeq)
+			s.attempts.release(m.Beat.RevokedAttempts...)
 		case m.ResultAck != nil:
 			s.attempts.release(wire.HeldAttempt{Job: m.ResultAck.Job, Fence: m.ResultAck.Fence})
-		case m.Cancel != nil && m.Cancel.Drop:
+		case m.Cancel != nil && m.Cancel.Revoked:
 			s.attempts.release(wire.HeldAttempt{Job: m.Cancel.Job, Fence: m.Cancel.Fence})
 		case m.Nodes != nil && !s.welcomeSent:
 			continue // the welcome has them
@@ -102,20 +102,20 @@ func (s *session) enqueue(msgs []wire.Message) bool {
 func dispatchNumberOf(m *wire.Message) uint64 {
 	switch {
 	case m.Dispatch != nil:
-		return m.Dispatch.Number
+		return m.Dispatch.DispatchSeq
 	case m.Beat != nil:
-		return m.Beat.Number
+		return m.Beat.DispatchSeq
 	case m.Welcome != nil:
-		return m.Welcome.Number
+		return m.Welcome.DispatchSeq
 	}
 	return 0
 }
 
 // addNodeInfoToWelcome fills in what only this node knows, and takes note of the heartbeat.
 func (s *session) addNodeInfoToWelcome(w wire.Welcome) *wire.Welcome {
-	w.Session, w.Node, w.Cluster, w.Nodes = s.id, s.hub.cfg.NodeID, s.hub.cfg.ClusterID(), s.hub.cfg.NodeURLs()
-	if w.Heartbeat > 0 {
-		s.heartbeats.silenceTimeout = time.Duration(s.hub.cfg.MaxMissedHeartbeats) * time.Duration(w.Heartbeat) * time.Millisecond
+	w.Session, w.Node, w.Cluster, w.NodeURLs = s.id, s.hub.cfg.NodeID, s.hub.cfg.ClusterID(), s.hub.cfg.NodeURLs()
+	if w.HeartbeatIntervalMillis > 0 {
+		s.heartbeats.silenceTimeout = time.Duration(s.hub.cfg.MaxMissedHeartbeats) * time.Duration(w.HeartbeatIntervalMillis) * time.Millisecond
 		_ = s.socket.SetReadDeadline(time.Now().Add(s.heartbeats.silenceTimeout))
 	}
 	return &w
@@ -163,7 +163,7 @@ func (s *session) writeLoop(ctx context.Context) {
 			close(s.writerDone)
 			return
 		}
-		wire.ReleaseList(msgs)
+		wire.ReleasePooled(msgs)
 		s.mu.Lock()
 		s.hub.payloadBudget.release(&s.writingPayloads)
 		if more = len(s.sendQueue.msgs) > 0 || s.closeReason != nil; !more {
@@ -206,7 +206,7 @@ func (s *session) closeGracefully(e *closeReason) {
 	_ = s.socket.SetDeadline(time.Now().Add(s.hub.cfg.CloseTimeout))
 	// An agent that sends too large a frame may not read the reason before it has sent all of it.
 	s.socket.discardingInput.Store(e.finalMessage.Error != nil && e.webSocketStatus != websocket.StatusMessageTooBig)
-	_ = s.conn.Close(e.webSocketStatus, textutil.Prefix(e.reason, 120))
+	_ = s.conn.Close(e.webSocketStatus, textutil.ValidUTF8Prefix(e.reason, 120))
 	_ = s.socket.SetDeadline(time.Unix(1, 0))
 }
 

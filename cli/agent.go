@@ -60,12 +60,12 @@ func newAgentCmd(a *app) *cobra.Command {
 			return err
 		},
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			cfg.Log = a.daemonize(cmd.Context(), &logs)
-			ctx, ended, err := a.superviseAgent(cmd.Context(), &builtins.selfUpdate, cfg.Log)
+			cfg.Log = a.initDaemonOutput(cmd.Context(), &logs)
+			ctx, ended, err := a.runUpdaterIfEnabled(cmd.Context(), &builtins.selfUpdate, cfg.Log)
 			if ended || err != nil {
 				return err
 			}
-			if cfg.Token, err = a.token(); err != nil {
+			if cfg.Token, err = a.loadToken(); err != nil {
 				return err
 			}
 			cfg.TokenFile, cfg.CAFile, cfg.Pins, cfg.Insecure = a.tokenPath(), a.caFilePath(), a.keyPins(), a.isInsecure()
@@ -79,8 +79,8 @@ func newAgentCmd(a *app) *cobra.Command {
 			switch {
 			case !errors.Is(err, agent.ErrRestart):
 				return err
-			case builtins.selfUpdate.supervisor != nil:
-				return builtins.selfUpdate.supervisor.RequestRestart()
+			case builtins.selfUpdate.updaterClient != nil:
+				return builtins.selfUpdate.updaterClient.RequestRestart()
 			}
 			a.flushOutput()
 			return reexec()

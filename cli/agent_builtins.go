@@ -42,7 +42,7 @@ func (b *builtinHandlerFlags) register(cmd *cobra.Command) {
 	flags.BoolVar(&b.enableSystem, "system", false, "let jobs ask what this machine is and how busy it is")
 	flags.StringSliceVar(&b.serviceConfig.Units, "service", nil, "`units` of systemd that jobs may start and stop, as in nginx,app-*")
 	flags.StringArrayVar(&b.workerPrograms, "worker", nil, "`program` that handles jobs by lines on its stdin and stdout; may be repeated")
-	flags.StringVar(&b.selfUpdate.keyFile, "update-key", "", "`file` with the public key (Ed25519, PEM) of those whose versions jobs may replace this program with")
+	flags.StringVar(&b.selfUpdate.publicKeyFile, "update-key", "", "`file` with the public key (Ed25519, PEM) of those whose versions jobs may replace this program with")
 }
 
 // addHandlers gives an agent the handlers.
@@ -74,8 +74,8 @@ func (b *builtinHandlerFlags) addHandlers(ag *agent.Agent, cfg *agent.Config) er
 			return exit.Usagef("--service: %s", err)
 		}
 	}
-	if b.selfUpdate.supervisor != nil {
-		if err := builtin.RegisterUpdate(ag, builtin.UpdateConfig{Key: b.selfUpdate.publicKey, Path: b.selfUpdate.supervisor.Path, Restart: b.selfUpdate.supervisor.RequestUpdate, Allow: b.httpConfig.Allow, CheckDowngrade: rejectDowngrade}); err != nil {
+	if b.selfUpdate.updaterClient != nil {
+		if err := builtin.RegisterUpdate(ag, builtin.UpdateConfig{Key: b.selfUpdate.publicKey, Path: b.selfUpdate.updaterClient.ExecutablePath, Restart: b.selfUpdate.updaterClient.RequestUpdate, Allow: b.httpConfig.Allow, CheckDowngrade: rejectDowngrade}); err != nil {
 			return exit.Usagef("--http-allow: %s", err)
 		}
 	}
@@ -104,8 +104,8 @@ func (b *builtinHandlerFlags) addWorkers(ag *agent.Agent, cfg *agent.Config) err
 // newBuiltinAgent makes an agent with the handlers that come with Orrery.
 func (a *app) newBuiltinAgent(cfg agent.Config, builtins builtinHandlerFlags) (*agent.Agent, error) {
 	cfg.Gauges = builtin.Gauges()
-	if builtins.selfUpdate.supervisor != nil {
-		cfg.Hooks.Connected = func(string) { builtins.selfUpdate.supervisor.ReportReady() }
+	if builtins.selfUpdate.updaterClient != nil {
+		cfg.Hooks.Connected = func(string) { builtins.selfUpdate.updaterClient.ReportReady() }
 	}
 	ag, err := agent.New(cfg)
 	if err != nil {

@@ -21,30 +21,30 @@ import (
 
 // selfUpdateConfig says whether jobs may replace the agent's program.
 type selfUpdateConfig struct {
-	keyFile    string
-	publicKey  ed25519.PublicKey
-	supervisor *updater.Client // nil when they may not
+	publicKeyFile string
+	publicKey     ed25519.PublicKey
+	updaterClient *updater.Client // nil when they may not
 }
 
 // runUpdaterIfEnabled runs this process as the updater of a child agent if --update-key is set, and
 // returns when the updater ends. In the child it returns immediately, with a context that is
 // canceled when the updater requests a stop.
-func (a *app) superviseAgent(ctx context.Context, u *selfUpdateConfig, log *slog.Logger) (_ context.Context, ended bool, err error) {
-	if u.keyFile == "" {
+func (a *app) runUpdaterIfEnabled(ctx context.Context, u *selfUpdateConfig, log *slog.Logger) (_ context.Context, ended bool, err error) {
+	if u.publicKeyFile == "" {
 		return ctx, false, nil
 	}
-	text, err := os.ReadFile(u.keyFile)
+	text, err := os.ReadFile(u.publicKeyFile)
 	if err != nil {
 		return ctx, false, exit.Usagef("--update-key: %s", err)
 	}
 	if u.publicKey, err = builtin.ParseUpdateKey(text); err != nil {
-		return ctx, false, exit.Usagef("--update-key %s: %s; `openssl pkey -in key.pem -pubout` writes one", u.keyFile, err)
+		return ctx, false, exit.Usagef("--update-key %s: %s; `openssl pkey -in key.pem -pubout` writes one", u.publicKeyFile, err)
 	}
 	if runtime.GOOS == "windows" {
 		return ctx, false, exit.Usagef("--update-key doesn't work on Windows")
 	}
 	agentCtx, cancel := context.WithCancelCause(ctx)
-	if u.supervisor = updater.Connect(func() { cancel(exit.ErrInterrupted) }, func() { a.exit(exit.Failure) }); u.supervisor != nil {
+	if u.updaterClient = updater.Connect(func() { cancel(exit.ErrInterrupted) }, func() { a.flushAndExit(exit.Failure) }); u.updaterClient != nil {
 		return agentCtx, false, nil
 	}
 	cancel(nil)
@@ -61,7 +61,7 @@ func (a *app) superviseAgent(ctx context.Context, u *selfUpdateConfig, log *slog
 	}
 	a.markStarted()
 	streams := a.daemonOutput.Load()
-	code, err := updater.Run(ctx, updater.Config{Path: path, Args: os.Args[1:], Log: log, Stdout: streams.stdout, Stderr: streams.stderr})
+	code, err := updater.Run(ctx, updater.Config{ExecutablePath: path, Args: os.Args[1:], Log: log, Stdout: streams.unqueuedStdout, Stderr: streams.unqueuedStderr})
 	if err == nil && code != 0 {
 		err = &exit.Error{Code: code} // the agent has said why
 	}

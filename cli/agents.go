@@ -123,7 +123,7 @@ func newAgentsShowCmd(a *app) *cobra.Command {
 		Use:   "show ID",
 		Short: "Show an agent",
 		Args:  requireArgCount(1, 1, "the id of an agent"),
-		RunE:  showByName(a, (*client.Client).Agent, a.showAgent),
+		RunE:  runEShowByName(a, (*client.Client).Agent, a.showAgent),
 	}
 }
 
@@ -170,7 +170,7 @@ func cordonText(p *job.Pause) string {
 	if p == nil {
 		return ""
 	}
-	return withActorAndReason("since "+p.At.String()+untilText(p.Until), p.By, p.Reason)
+	return withActorAndReason("since "+p.At.String()+untilSuffix(p.Until), p.By, p.Reason)
 }
 
 func agentStopRequestText(o *job.Order) string {

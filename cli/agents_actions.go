@@ -16,10 +16,10 @@ import (
 
 // agentAction is what is done to agents, for those that are named or for all that a selector takes.
 type agentAction struct {
-	use, short, long, example string
-	addFlags                  func(cmd *cobra.Command)
-	applyToOne                func(ctx context.Context, c *client.Client, id string) (*api.Agent, error)
-	applyToSelected           func(ctx context.Context, s *client.SelectedAgents) (*api.AgentActionResult, error)
+	use, shortHelp, longHelp, example string
+	addFlags                          func(cmd *cobra.Command)
+	applyToOne                        func(ctx context.Context, c *client.Client, id string) (*api.Agent, error)
+	applyToSelected                   func(ctx context.Context, s *client.SelectedAgents) (*api.AgentActionResult, error)
 	// resultText says what has become of an agent.
 	resultText func(ag *api.Agent) string
 }
@@ -28,7 +28,7 @@ func newAgentActionCmd(a *app, v agentAction) *cobra.Command {
 	var selector string
 	var dryRun bool
 	cmd := &cobra.Command{
-		Use: v.use, Short: v.short, Long: v.long, Example: v.example,
+		Use: v.use, Short: v.shortHelp, Long: v.longHelp, Example: v.example,
 		RunE: a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			if (selector == "") == (len(args) == 0) {
 				return exit.Usagef("name agents, or choose them with --select")
@@ -82,7 +82,7 @@ func newAgentsCordonCmd(a *app) *cobra.Command {
 	var f pauseFlags
 	until := func() (time.Time, error) { return f.resumeTime() }
 	return newAgentActionCmd(a, agentAction{
-		use: "cordon [ID...]", short: "Give agents no more jobs; what runs goes on",
+		use: "cordon [ID...]", shortHelp: "Give agents no more jobs; what runs goes on",
 		example: `  orrery agents cordon web-1 --reason "new disk" --for 2h
   orrery agents cordon --select 'version<2.1'`,
 		addFlags: func(cmd *cobra.Command) { f.register(cmd, "agent") },
@@ -103,7 +103,7 @@ func newAgentsCordonCmd(a *app) *cobra.Command {
 		resultText: func(ag *api.Agent) string {
 			text := "is cordoned"
 			if ag.Cordoned != nil {
-				text += untilText(ag.Cordoned.Until)
+				text += untilSuffix(ag.Cordoned.Until)
 			}
 			if ag.Load != nil && ag.Load.Held > 0 {
 				text += "; it has " + textutil.Plural(ag.Load.Held, "job") + " left"
@@ -115,8 +115,8 @@ func newAgentsCordonCmd(a *app) *cobra.Command {
 
 func newAgentsUncordonCmd(a *app) *cobra.Command {
 	return newAgentActionCmd(a, agentAction{
-		use: "uncordon [ID...]", short: "Give agents jobs again",
-		long: `Give agents jobs again. A shutdown or restart that was not carried out yet is called off.`,
+		use: "uncordon [ID...]", shortHelp: "Give agents jobs again",
+		longHelp: `Give agents jobs again. A shutdown or restart that was not carried out yet is called off.`,
 		applyToOne: func(ctx context.Context, c *client.Client, id string) (*api.Agent, error) {
 			return c.UncordonAgent(ctx, id)
 		},
@@ -130,8 +130,8 @@ func newAgentsUncordonCmd(a *app) *cobra.Command {
 func newAgentsStopCmd(a *app, action job.OrderAction, short, extraHelp string) *cobra.Command {
 	var o api.AgentStopRequest
 	return newAgentActionCmd(a, agentAction{
-		use: action.String() + " [ID...]", short: short,
-		long: short + `.
+		use: action.String() + " [ID...]", shortHelp: short,
+		longHelp: short + `.
 
 It gets no more jobs, and goes when those that it has have ended, however long that
 takes; with --now they have as long as the agent gives them when it is stopped. An agent
@@ -165,8 +165,8 @@ that is away is told when it comes back, unless its process has ended by then.` 
 func newAgentsLabelCmd(a *app) *cobra.Command {
 	labels := make(map[string]*string)
 	cmd := newAgentActionCmd(a, agentAction{
-		use: "label [ID...] KEY=VALUE... KEY-...", short: "Change the labels that the server gives agents",
-		long: `Change the labels that the server gives agents. They win over those that agents give
+		use: "label [ID...] KEY=VALUE... KEY-...", shortHelp: "Change the labels that the server gives agents",
+		longHelp: `Change the labels that the server gives agents. They win over those that agents give
 themselves, and stay when an agent is away. KEY- removes one.`,
 		example: `  orrery agents label web-1 env=prod canary-
   orrery agents label --select group=web tier=front`,
@@ -205,6 +205,6 @@ func newAgentsRmCmd(a *app) *cobra.Command {
 		Long: `Forget agents that are gone, with what operators have said of them. Agents of which they
 have said nothing are forgotten by themselves after a while (the setting agent_retention).`,
 		Args: requireArgCount(1, -1, "the ids of agents"),
-		RunE: a.forEachName("agent %s is forgotten\n", (*client.Client).DeleteAgent),
+		RunE: a.runEForEachName("agent %s is forgotten\n", (*client.Client).DeleteAgent),
 	}
 }

@@ -19,32 +19,32 @@ import (
 
 // app holds what all commands share: the standard streams, the environment and the global flags.
 type app struct {
-	stdin  io.Reader
-	out    *output.Printer
-	getenv func(string) string
-	hangup *HangupHandler
+	stdin         io.Reader
+	out           *output.Printer
+	getenv        func(string) string
+	hangupHandler *HangupHandler
 
 	// Both are nil unless the command has called initDaemonOutput.
 	daemonOutput atomic.Pointer[daemonOutput]
 	endStartup   func()
 
-	addrs     []string
-	tokenFile string
-	namespace string
-	caFile    string
-	pins      []string
-	insecure  bool
+	addrsFlag     []string
+	tokenFileFlag string
+	namespaceFlag string
+	caFileFlag    string
+	pinsFlag      []string
+	insecureFlag  bool
 }
 
 func newApp(env Env) *app {
-	a := &app{stdin: env.In, getenv: env.Getenv, hangup: env.Hangup}
-	a.out = &output.Printer{Stdout: env.Out, Stderr: env.Err, NoteRewriter: a.rewriteHint}
+	a := &app{stdin: env.In, getenv: env.Getenv, hangupHandler: env.HangupHandler}
+	a.out = &output.Printer{Stdout: env.Out, Stderr: env.Err, NoteRewriter: a.rewriteHintForCLI}
 	return a
 }
 
 // newClient returns a client configured from the global flags and the environment.
 func (a *app) newClient() (*client.Client, error) {
-	token, err := a.token()
+	token, err := a.loadToken()
 	if err != nil {
 		return nil, err
 	}
@@ -65,8 +65,8 @@ func (a *app) newListClient(limit int) (*client.Client, error) {
 
 // nodeAddrs returns the node addresses from --addr or ORRERY_ADDR, or the default address.
 func (a *app) nodeAddrs() []string {
-	if len(a.addrs) > 0 {
-		return a.addrs
+	if len(a.addrsFlag) > 0 {
+		return a.addrsFlag
 	}
 	if env := a.getenv("ORRERY_ADDR"); env != "" {
 		return strings.Split(env, ",")
@@ -76,13 +76,13 @@ func (a *app) nodeAddrs() []string {
 
 // activeNamespace returns the namespace from --namespace or ORRERY_NAMESPACE, or "" for the default
 // namespace.
-func (a *app) activeNamespace() string { return cmp.Or(a.namespace, a.getenv("ORRERY_NAMESPACE")) }
+func (a *app) activeNamespace() string { return cmp.Or(a.namespaceFlag, a.getenv("ORRERY_NAMESPACE")) }
 
 // tokenPath returns the token file from --token-file or ORRERY_TOKEN_FILE, or "".
-func (a *app) tokenPath() string { return cmp.Or(a.tokenFile, a.getenv("ORRERY_TOKEN_FILE")) }
+func (a *app) tokenPath() string { return cmp.Or(a.tokenFileFlag, a.getenv("ORRERY_TOKEN_FILE")) }
 
-// token returns the token from the token file, or else from ORRERY_TOKEN. It may be empty.
-func (a *app) token() (string, error) {
+// loadToken returns the token from the token file, or else from ORRERY_TOKEN. It may be empty.
+func (a *app) loadToken() (string, error) {
 	if file := a.tokenPath(); file != "" {
 		secret, err := token.ReadFirstSecret(file)
 		if err != nil {
@@ -96,26 +96,26 @@ func (a *app) token() (string, error) {
 
 // loadNodeToken is like loadToken, but explains how to create a missing token file. It is for commands that
 // run a node.
-func (a *app) nodeToken() (string, error) {
+func (a *app) loadNodeToken() (string, error) {
 	file := a.tokenPath()
 	if _, err := os.Stat(file); file != "" && errors.Is(err, fs.ErrNotExist) {
 		hint := fmt.Sprintf("make one with `head -c 24 /dev/urandom | base64 > %s`; a node of a cluster gets that of the others", file)
 		return "", exit.Failuref(hint, "there is no token file %s", file)
 	}
-	return a.token()
+	return a.loadToken()
 }
 
 // caFilePath returns the CA certificate file from --ca-file or ORRERY_CA_FILE.
-func (a *app) caFilePath() string { return cmp.Or(a.caFile, a.getenv("ORRERY_CA_FILE")) }
+func (a *app) caFilePath() string { return cmp.Or(a.caFileFlag, a.getenv("ORRERY_CA_FILE")) }
 
 func (a *app) keyPins() []string {
-	if env := a.getenv("ORRERY_PIN"); len(a.pins) == 0 && env != "" {
+	if env := a.getenv("ORRERY_PIN"); len(a.pinsFlag) == 0 && env != "" {
 		return strings.Split(env, ",")
 	}
-	return a.pins
+	return a.pinsFlag
 }
 
 func (a *app) isInsecure() bool {
 	on, err := strconv.ParseBool(a.getenv("ORRERY_INSECURE"))
-	return a.insecure || err == nil && on
+	return a.insecureFlag || err == nil && on
 }

@@ -18,9 +18,9 @@ import (
 // batchCreateFlags are those of `batch create`.
 type batchCreateFlags struct {
 	api.BatchDefinition
-	onSuccess, onFailure, onComplete string
-	jobInput                         batchInputFlags
-	wait, quiet                      bool
+	onSuccessText, onFailureText, onCompleteText string
+	jobInput                                     batchInputFlags
+	waitForEnd, printOnlyID                      bool
 }
 
 func newBatchCreateCmd(a *app) *cobra.Command {
@@ -45,7 +45,7 @@ A callback is a type of job, or a job as JSON. It is made once.`,
 			for _, x := range []struct {
 				flag, text string
 				to         **api.ScheduleTemplate
-			}{{"on-success", f.onSuccess, &f.OnSuccess}, {"on-failure", f.onFailure, &f.OnFailure}, {"on-complete", f.onComplete, &f.OnComplete}} {
+			}{{"on-success", f.onSuccessText, &f.OnSuccess}, {"on-failure", f.onFailureText, &f.OnFailure}, {"on-complete", f.onCompleteText, &f.OnComplete}} {
 				callback, err := parseBatchCallback(x.flag, x.text)
 				if err != nil {
 					return err
@@ -61,12 +61,12 @@ A callback is a type of job, or a job as JSON. It is made once.`,
 	flags.Var(flagtypes.KeyValues(&f.Metadata), "meta", "metadata, `key=value`; may be repeated")
 	flags.Var(flagtypes.ID(&f.Parent), "parent", "`id` of a batch that shall not end before it")
 	flags.BoolVar(&f.Open, "open", false, "leave it open for more jobs")
-	flags.StringVar(&f.onSuccess, "on-success", "", "`job` to make when every job has completed")
-	flags.StringVar(&f.onFailure, "on-failure", "", "`job` to make when not every job has completed")
-	flags.StringVar(&f.onComplete, "on-complete", "", "`job` to make at its end, however that is")
+	flags.StringVar(&f.onSuccessText, "on-success", "", "`job` to make when every job has completed")
+	flags.StringVar(&f.onFailureText, "on-failure", "", "`job` to make when not every job has completed")
+	flags.StringVar(&f.onCompleteText, "on-complete", "", "`job` to make at its end, however that is")
 	f.jobInput.register(cmd)
-	flags.BoolVar(&f.wait, "wait", false, "wait for its end; exit code 3 when that is a bad one")
-	flags.BoolVarP(&f.quiet, "quiet", "q", false, "print only its id")
+	flags.BoolVar(&f.waitForEnd, "wait", false, "wait for its end; exit code 3 when that is a bad one")
+	flags.BoolVarP(&f.printOnlyID, "quiet", "q", false, "print only its id")
 	return cmd
 }
 
@@ -86,7 +86,7 @@ func parseBatchCallback(flag, text string) (*api.Submission, error) {
 }
 
 func (a *app) createBatch(ctx context.Context, f *batchCreateFlags, args []string) error {
-	from, err := f.jobInput.open(a, args)
+	from, err := f.jobInput.openSubmissionReader(a, args)
 	if err != nil {
 		return err
 	}
@@ -97,15 +97,15 @@ func (a *app) createBatch(ctx context.Context, f *batchCreateFlags, args []strin
 	}
 	// The batch is open until all jobs are in it: in one request, unless they are many.
 	d := f.BatchDefinition
-	if d.Jobs, err = from.nextChunk(); err != nil {
+	if d.Jobs, err = from.readJobsForOneRequest(); err != nil {
 		return err
 	}
 	d.Open = d.Open || !from.eof
-	b, err := c.CreateBatch(ctx, d, f.jobInput.parentAttempt)
+	b, err := c.CreateBatch(ctx, d, f.jobInput.addingJobAttempt)
 	if err != nil {
 		return err
 	}
-	if err := a.addRemainingJobs(ctx, c, b.ID, from, f.jobInput.parentAttempt); err != nil {
+	if err := a.addRemainingJobs(ctx, c, b.ID, from, f.jobInput.addingJobAttempt); err != nil {
 		return err
 	}
 	last := &b.Batch
@@ -118,17 +118,17 @@ func (a *app) createBatch(ctx context.Context, f *batchCreateFlags, args []strin
 		return partialBatchError(b.ID, from.jobsRead, err)
 	}
 	switch {
-	case a.out.JSONMode && !f.wait:
+	case a.out.JSONMode && !f.waitForEnd:
 		return a.out.PrintJSON(last)
-	case f.quiet:
+	case f.printOnlyID:
 		a.out.Printf("%d\n", b.ID)
 	case !a.out.JSONMode:
 		a.out.Printf("batch %d %s, with %s\n", b.ID, batchStatePhrase(last.State), textutil.Plural(last.Progress.Total, "job"))
 	}
-	if f.wait || !a.out.JSONMode && !f.quiet {
+	if f.waitForEnd || !a.out.JSONMode && !f.printOnlyID {
 		a.warnStuckBatch(ctx, c, last)
 	}
-	if f.wait {
+	if f.waitForEnd {
 		return a.waitBatch(ctx, c, b.ID)
 	}
 	return nil
@@ -143,7 +143,7 @@ func (a *app) warnStuckBatch(ctx context.Context, c *client.Client, b *api.Batch
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
 	if x, err := c.ExplainBatch(ctx, b.ID); err == nil {
-		a.warnBlockingReasons(x.Stuck, x.Reasons)
+		a.warnWhyBlocked(x.Stuck, x.Reasons)
 	}
 }
 
@@ -151,7 +151,7 @@ func (a *app) warnStuckBatch(ctx context.Context, c *client.Client, b *api.Batch
 func (a *app) addRemainingJobs(ctx context.Context, c *client.Client, id job.ID, from *submissionReader, attempt client.Attempt) error {
 	for !from.eof {
 		before := from.jobsRead
-		jobs, err := from.nextChunk()
+		jobs, err := from.readJobsForOneRequest()
 		if err == nil {
 			_, err = c.AddToBatch(ctx, id, jobs, client.AddOptions{Atomic: true, From: attempt})
 		}
@@ -180,20 +180,20 @@ A program that "exec" runs as a job of a batch may add to it after it was closed
   orrery batch add $ORRERY_BATCH more.ndjson --from $ORRERY_JOB_ID --fence $ORRERY_FENCE`,
 		Args: requireArgCount(2, 2, "the id of a batch, and a file with jobs or - for stdin"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			id, c, err := a.idAndClient("batch", args[0])
+			id, c, err := a.parseIDAndNewClient("batch", args[0])
 			if err != nil {
 				return err
 			}
-			from, err := f.open(a, args[1:])
+			from, err := f.openSubmissionReader(a, args[1:])
 			if err != nil {
 				return err
 			}
 			defer from.close()
 			for !from.eof {
 				before := from.jobsRead
-				jobs, err := from.nextChunk()
+				jobs, err := from.readJobsForOneRequest()
 				if err == nil {
-					_, err = c.AddToBatch(cmd.Context(), id, jobs, client.AddOptions{Atomic: true, From: f.parentAttempt})
+					_, err = c.AddToBatch(cmd.Context(), id, jobs, client.AddOptions{Atomic: true, From: f.addingJobAttempt})
 				}
 				switch {
 				case err != nil && before > 0:

@@ -22,16 +22,16 @@ import (
 
 // batchInputFlags say how lines become jobs, and who adds them.
 type batchInputFlags struct {
-	jobType, queue string
-	parentAttempt  client.Attempt
+	jobType, defaultQueue string
+	addingJobAttempt      client.Attempt
 }
 
 func (f *batchInputFlags) register(cmd *cobra.Command) {
 	flags := cmd.Flags()
 	flags.StringVar(&f.jobType, "type", "", "`type` of all jobs: a line is only the payload")
-	flags.StringVar(&f.queue, "queue", "", "`queue` of jobs that name none")
-	flags.Var(flagtypes.ID(&f.parentAttempt.Job), "from", "`id` of the running job that adds them")
-	flags.Uint64Var((*uint64)(&f.parentAttempt.Fence), "fence", 0, "`fence` of its attempt")
+	flags.StringVar(&f.defaultQueue, "queue", "", "`queue` of jobs that name none")
+	flags.Var(flagtypes.ID(&f.addingJobAttempt.Job), "from", "`id` of the running job that adds them")
+	flags.Uint64Var((*uint64)(&f.addingJobAttempt.Fence), "fence", 0, "`fence` of its attempt")
 }
 
 // submissionReader are the jobs of a file, one on each line.
@@ -45,9 +45,9 @@ type submissionReader struct {
 	eof      bool
 }
 
-// open opens the file that args name; without one there are no jobs.
-func (f *batchInputFlags) open(a *app, args []string) (*submissionReader, error) {
-	if f.parentAttempt.Fence != 0 && f.parentAttempt.Job == 0 {
+// openSubmissionReader opens the file that args name; without one there are no jobs.
+func (f *batchInputFlags) openSubmissionReader(a *app, args []string) (*submissionReader, error) {
+	if f.addingJobAttempt.Fence != 0 && f.addingJobAttempt.Job == 0 {
 		return nil, exit.Usagef("--fence goes with --from")
 	}
 	x := &submissionReader{flags: f, eof: len(args) == 0}
@@ -78,7 +78,7 @@ const (
 )
 
 // readJobsForOneRequest reads as many jobs as one request has.
-func (r *submissionReader) nextChunk() (jobs []api.Submission, err error) {
+func (r *submissionReader) readJobsForOneRequest() (jobs []api.Submission, err error) {
 	for size := 0; !r.eof && len(jobs) < maxJobsPerRequest && size < maxJobBytesPerRequest; {
 		text, err := r.reader.ReadBytes('\n')
 		if r.eof = errors.Is(err, io.EOF); err != nil && !r.eof {
@@ -112,7 +112,7 @@ func (f *batchInputFlags) parseLine(text []byte) (s api.Submission, err error) {
 		}
 	}
 	if s.Queue == "" {
-		s.Queue = f.queue
+		s.Queue = f.defaultQueue
 	}
 	return s, err
 }

@@ -102,10 +102,10 @@ that has worked has room already.`,
 
 // benchFlags are those that bench.Config has in another form.
 type benchFlags struct {
-	payload          int64
+	payloadBytes     int64
 	duration, warmup time.Duration
-	retention        time.Duration
-	cpuProfile       string
+	jobRetention     time.Duration
+	cpuProfilePath   string
 }
 
 func newBenchModeCmd(a *app, mode bench.Mode, short, long, example string) *cobra.Command {
@@ -115,7 +115,7 @@ func newBenchModeCmd(a *app, mode bench.Mode, short, long, example string) *cobr
 		Use: string(mode), Short: short, Long: long, Example: example, Args: noArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			cfg.Addrs = a.nodeAddrs()
-			cfg.PayloadBytes, cfg.Duration, cfg.JobRetention = int(f.payload), f.duration, f.retention
+			cfg.PayloadBytes, cfg.Duration, cfg.JobRetention = int(f.payloadBytes), f.duration, f.jobRetention
 			if cfg.Warmup = f.warmup; cfg.Warmup == 0 && cmd.Flags().Changed("warmup") {
 				cfg.Warmup = -1
 			}
@@ -123,11 +123,11 @@ func newBenchModeCmd(a *app, mode bench.Mode, short, long, example string) *cobr
 				return err
 			}
 			var err error
-			if cfg.Token, err = a.token(); err != nil {
+			if cfg.Token, err = a.loadToken(); err != nil {
 				return err
 			}
 			cfg.CAFile, cfg.TLSPins, cfg.Insecure = a.caFilePath(), a.keyPins(), a.isInsecure()
-			return a.runBench(cmd.Context(), cfg, f.cpuProfile)
+			return a.runBench(cmd.Context(), cfg, f.cpuProfilePath)
 		},
 	}
 	registerBenchFlags(cmd, mode, &cfg, &f)
@@ -167,15 +167,15 @@ func registerBenchFlags(cmd *cobra.Command, mode bench.Mode, cfg *bench.Config, 
 	if mode == bench.ModeCalls {
 		flags.BoolVar(&cfg.CallAllAgents, "all", false, "call all agents at once")
 		flags.IntVar(&cfg.SharedCallConnections, "shared", 0, "how many connections the callers share (default: each has one)")
-		f.payload = int64(d.PayloadBytes)
-		flags.Var(flagtypes.ByteSize(&f.payload, 0), "payload", fmt.Sprintf("`size` of a call's payload (default %dB)", d.PayloadBytes))
+		f.payloadBytes = int64(d.PayloadBytes)
+		flags.Var(flagtypes.ByteSize(&f.payloadBytes, 0), "payload", fmt.Sprintf("`size` of a call's payload (default %dB)", d.PayloadBytes))
 	}
 	if !idle && mode != bench.ModeCalls {
 		flags.IntVar(&cfg.BatchSize, "batch", d.BatchSize, "how many jobs one request submits")
-		f.payload = int64(d.PayloadBytes)
-		flags.Var(flagtypes.ByteSize(&f.payload, 0), "payload", fmt.Sprintf("`size` of a job's payload (default %dB)", d.PayloadBytes))
+		f.payloadBytes = int64(d.PayloadBytes)
+		flags.Var(flagtypes.ByteSize(&f.payloadBytes, 0), "payload", fmt.Sprintf("`size` of a job's payload (default %dB)", d.PayloadBytes))
 		flags.Int64Var(&cfg.TotalJobs, "jobs", d.TotalJobs, "how many to submit in all, instead of a duration")
-		flags.Var(flagtypes.Duration(&f.retention), "retention", "for how long the cluster keeps an ended job (default: until it has been counted)")
+		flags.Var(flagtypes.Duration(&f.jobRetention), "retention", "for how long the cluster keeps an ended job (default: until it has been counted)")
 		flags.BoolVar(&cfg.KeepJobs, "keep", false, "leave the jobs in the cluster, as they are")
 	}
 	if !idle && mode != bench.ModeProcess {
@@ -190,7 +190,7 @@ func registerBenchFlags(cmd *cobra.Command, mode bench.Mode, cfg *bench.Config, 
 	if mode == bench.ModeEndToEnd {
 		flags.IntVar(&cfg.MaxJobsInFlight, "in-flight", d.MaxJobsInFlight, "most jobs between submission and result in a closed loop; -1 for no bound")
 	}
-	flags.StringVar(&f.cpuProfile, "cpuprofile", "", "write a profile of the bench itself to this `file`")
+	flags.StringVar(&f.cpuProfilePath, "cpuprofile", "", "write a profile of the bench itself to this `file`")
 	_ = flags.MarkHidden("cpuprofile")
 }
 
@@ -240,7 +240,7 @@ at a time, then as many as the cluster can do.`,
   orrery bench workflows --steps 10 --runs 5000`,
 		Args: noArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			token, err := a.token()
+			token, err := a.loadToken()
 			if err != nil {
 				return err
 			}

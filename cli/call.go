@@ -20,10 +20,10 @@ import (
 
 // callFlags say who is called.
 type callFlags struct {
-	opts      client.CallOptions
-	allAgents bool
-	inputPath string
-	sentinel  string
+	opts         client.CallOptions
+	allAgents    bool
+	inputPath    string
+	sentinelJSON string
 }
 
 func (f *callFlags) register(cmd *cobra.Command) {
@@ -33,7 +33,7 @@ func (f *callFlags) register(cmd *cobra.Command) {
 	flags.StringVar(&f.opts.Target, "target", "", "how many of them, taken at random: a `number`, 20% or all (default 1)")
 	flags.BoolVar(&f.allAgents, "all", false, "all of them, as --target all")
 	flags.IntVar(&f.opts.Enough, "enough", 0, "end when so `many` have answered")
-	flags.StringVar(&f.sentinel, "sentinel", "", "end when an agent sends or returns this `JSON`")
+	flags.StringVar(&f.sentinelJSON, "sentinel", "", "end when an agent sends or returns this `JSON`")
 	flags.BoolVar(&f.opts.FireAndForget, "forget", false, "return as soon as the agents have the call")
 	flags.DurationVar(&f.opts.Timeout, "timeout", 0, "how `long` they have (default 30s)")
 	flags.DurationVar(&f.opts.IdleTimeout, "stall", 0, "end when nobody has said anything for so `long`")
@@ -42,10 +42,10 @@ func (f *callFlags) register(cmd *cobra.Command) {
 	cmd.MarkFlagsMutuallyExclusive("target", "all")
 }
 
-// options are those of the call.
-func (f *callFlags) options() client.CallOptions {
+// callOptions are those of the call.
+func (f *callFlags) callOptions() client.CallOptions {
 	opts := f.opts
-	opts.Sentinel = job.JSON(f.sentinel)
+	opts.Sentinel = job.JSON(f.sentinelJSON)
 	if f.allAgents {
 		opts.Target = "all"
 	}
@@ -113,7 +113,7 @@ The exit code is that of the program, or 1 when it has failed on one of several 
 				f.inputPath = "-"
 			}
 			payload := map[string]any{"argv": args}
-			if !targetsMultipleAgents(f.options()) && !a.out.JSONMode {
+			if !targetsMultipleAgents(f.callOptions()) && !a.out.JSONMode {
 				payload["raw"] = true // its output may be piped on, and need not be text
 			}
 			return a.callWithInput(cmd.Context(), "exec", payload, &f)
@@ -135,7 +135,7 @@ func isPiped(in io.Reader) bool {
 
 // callWithInput makes a call with the input that the flags name.
 func (a *app) callWithInput(ctx context.Context, typ string, payload any, f *callFlags) error {
-	opts := f.options()
+	opts := f.callOptions()
 	switch f.inputPath {
 	case "", os.DevNull:
 	case "-":
@@ -158,7 +158,7 @@ func (a *app) runCall(ctx context.Context, typ string, payload any, opts client.
 	if err != nil {
 		return err
 	}
-	s := callPrinter{a: a, multipleAgents: targetsMultipleAgents(opts), isExec: typ == "exec"}
+	s := callPrinter{app: a, multipleAgents: targetsMultipleAgents(opts), isExec: typ == "exec"}
 	for p, err := range c.Call(ctx, typ, payload, opts) {
 		if err != nil {
 			return err
@@ -178,12 +178,12 @@ func (a *app) runCall(ctx context.Context, typ string, payload any, opts client.
 
 // callPrinter shows a call.
 type callPrinter struct {
-	a              *app
+	app            *app
 	multipleAgents bool
 	isExec         bool // its output was shown as it came
 	failedReplies  []*api.CallAnswer
 	successCount   int
-	callEnd        api.CallEnd
+	endSummary     api.CallEnd
 }
 
 func (c *callPrinter) printPart(p *api.CallPart) {
@@ -203,7 +203,7 @@ func (c *callPrinter) printPart(p *api.CallPart) {
 			c.printLines(p.Agent, string(out.Files), false)
 		}
 	case p.End != nil:
-		c.callEnd = *p.End
+		c.endSummary = *p.End
 	case p.Line != nil:
 		c.printLines(p.Agent, p.Line.Text+"\n", p.Line.Level == "stderr" || !c.isExec)
 	case p.Progress != nil:
@@ -214,8 +214,8 @@ func (c *callPrinter) printPart(p *api.CallPart) {
 
 // printData shows JSON as a line, and the raw bytes of a single agent as they are.
 func (c *callPrinter) printData(agent string, text job.JSON, raw []byte) {
-	if len(raw) > 0 && !c.multipleAgents && !c.a.out.JSONMode {
-		c.a.out.Printf("%s", raw)
+	if len(raw) > 0 && !c.multipleAgents && !c.app.out.JSONMode {
+		c.app.out.Printf("%s", raw)
 		return
 	}
 	c.printLines(agent, string(text)+string(raw), false)
@@ -223,12 +223,12 @@ func (c *callPrinter) printData(agent string, text job.JSON, raw []byte) {
 
 // printLines prints an agent's lines to stdout, or to stderr if toStderr is set.
 func (c *callPrinter) printLines(agent, text string, toStderr bool) {
-	if c.a.out.JSONMode || text == "" {
+	if c.app.out.JSONMode || text == "" {
 		return
 	}
-	printf := c.a.out.Printf
+	printf := c.app.out.Printf
 	if toStderr {
-		printf = c.a.out.Notef
+		printf = c.app.out.Notef
 	}
 	for line := range strings.SplitSeq(strings.TrimSuffix(text, "\n"), "\n") {
 		if c.multipleAgents {
@@ -241,10 +241,10 @@ func (c *callPrinter) printLines(agent, text string, toStderr bool) {
 
 // reportFailures says what has gone wrong.
 func (c *callPrinter) reportFailures() error {
-	if !c.callEnd.TimedOut() {
-		c.callEnd.UnresponsiveAgents = nil // they were not waited for
+	if !c.endSummary.TimedOut() {
+		c.endSummary.UnresponsiveAgents = nil // they were not waited for
 	}
-	if len(c.failedReplies) == 0 && len(c.callEnd.UnresponsiveAgents) == 0 {
+	if len(c.failedReplies) == 0 && len(c.endSummary.UnresponsiveAgents) == 0 {
 		return nil
 	}
 	if !c.multipleAgents && len(c.failedReplies) == 1 {
@@ -254,18 +254,18 @@ func (c *callPrinter) reportFailures() error {
 		}
 		return exit.Failuref("", "%s", (&client.CallError{Answer: f}).Error())
 	}
-	if !c.a.out.JSONMode {
+	if !c.app.out.JSONMode {
 		for _, f := range c.failedReplies {
-			c.a.out.Notef("%s\n", (&client.CallError{Answer: f}).Error())
+			c.app.out.Notef("%s\n", (&client.CallError{Answer: f}).Error())
 		}
 	}
-	if n := len(c.callEnd.UnresponsiveAgents); n > 0 {
-		shown := c.callEnd.UnresponsiveAgents[:min(n, 10)]
+	if n := len(c.endSummary.UnresponsiveAgents); n > 0 {
+		shown := c.endSummary.UnresponsiveAgents[:min(n, 10)]
 		more := ""
 		if n > len(shown) {
 			more = " and " + strconv.Itoa(n-len(shown)) + " others"
 		}
-		c.a.out.Notef("no answer (%s) of %s%s\n", c.callEnd.Reason, strings.Join(slices.Clone(shown), ", "), more)
+		c.app.out.Notef("no answer (%s) of %s%s\n", c.endSummary.Reason, strings.Join(slices.Clone(shown), ", "), more)
 	}
-	return exit.Failuref("", "%d of %d agents have answered well", c.successCount, c.callEnd.CalledAgentCount)
+	return exit.Failuref("", "%d of %d agents have answered well", c.successCount, c.endSummary.CalledAgentCount)
 }

@@ -23,29 +23,29 @@ import (
 // fixture is a test node with scripted answers, and command lines that speak with
 // it.
 type fixture struct {
-	t     *testing.T
-	mux   *http.ServeMux
-	url   string
-	env   map[string]string
-	stdin io.Reader
+	t           *testing.T
+	stubMux     *http.ServeMux
+	stubNodeURL string
+	env         map[string]string
+	stdin       io.Reader
 
-	mu         sync.Mutex
-	requestLog []string
-	interrupt  atomic.Value // func(), set by runInterrupted
+	mu            sync.Mutex
+	requestLog    []string
+	interruptFunc atomic.Value // func(), set by runInterrupted
 }
 
 func newFixture(t *testing.T) *fixture {
 	t.Helper()
-	b := &fixture{t: t, mux: http.NewServeMux(), env: map[string]string{}, stdin: strings.NewReader("")}
+	b := &fixture{t: t, stubMux: http.NewServeMux(), env: map[string]string{}, stdin: strings.NewReader("")}
 	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
 		b.mu.Lock()
 		b.requestLog = append(b.requestLog, strings.TrimSpace(fmt.Sprintf("%s %s %s", r.Method, r.URL.RequestURI(), body)))
 		b.mu.Unlock()
-		b.mux.ServeHTTP(w, r)
+		b.stubMux.ServeHTTP(w, r)
 	}))
 	t.Cleanup(srv.Close)
-	b.url = srv.URL
+	b.stubNodeURL = srv.URL
 	b.env["ORRERY_ADDR"] = srv.URL
 	return b
 }
@@ -65,7 +65,7 @@ func (f *fixture) resetRequests() {
 
 // stubResponse makes the node answer a pattern of http.ServeMux.
 func (f *fixture) stubResponse(pattern string, status int, body string) {
-	f.mux.HandleFunc(pattern, func(w http.ResponseWriter, _ *http.Request) {
+	f.stubMux.HandleFunc(pattern, func(w http.ResponseWriter, _ *http.Request) {
 		kind := "application/json"
 		switch {
 		case status >= 400:
@@ -235,7 +235,7 @@ func TestWrongAddress(t *testing.T) {
 	t.Cleanup(secure.Close)
 	for _, args := range [][]string{{"events", "-f"}, {"job", "submit", "echo", "--wait"}, {"bench", "latency"}} {
 		b := newFixture(t)
-		plain := b.url
+		plain := b.stubNodeURL
 		b.env["ORRERY_ADDR"] = strings.Replace(secure.URL, "https", "http", 1)
 		code, _, errs := b.runCLI(args...)
 		if want := "orrery: " + b.env["ORRERY_ADDR"] + " speaks https\nhint: use " + secure.URL + "\n"; code != exit.Failure || errs != want {
@@ -257,7 +257,7 @@ func TestWrongAddress(t *testing.T) {
 func TestToken(t *testing.T) {
 	b := newFixture(t)
 	var got string
-	b.mux.HandleFunc("GET /v1/queues", func(w http.ResponseWriter, r *http.Request) {
+	b.stubMux.HandleFunc("GET /v1/queues", func(w http.ResponseWriter, r *http.Request) {
 		got = r.Header.Get("Authorization")
 		_, _ = io.WriteString(w, `{"queues":[]}`)
 	})
@@ -278,7 +278,7 @@ func TestToken(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			b.env = map[string]string{"ORRERY_ADDR": b.url}
+			b.env = map[string]string{"ORRERY_ADDR": b.stubNodeURL}
 			maps.Copy(b.env, tt.env)
 			if code, _, errs := b.runCLI(append([]string{"queue", "ls"}, tt.args...)...); code != 0 || got != tt.want {
 				t.Errorf("exit code %d, sent %q, want %q\n%s", code, got, tt.want, errs)

@@ -74,7 +74,7 @@ func (a *app) showCluster(cl *api.ClusterInfo, now time.Time) error {
 	default:
 		a.out.Printf("cluster %s, %s, %s leads in term %d\n", name, textutil.Plural(len(cl.Servers), "node"), cl.Leader, cl.Term)
 	}
-	members := knownMembers(cl)
+	members := membersOrLocalView(cl)
 	if len(members) > 0 && name != "" {
 		a.out.Printf("\n")
 		if err := membersTable(a.out.Stdout, members, now).Flush(); err != nil {
@@ -91,7 +91,7 @@ func (a *app) showCluster(cl *api.ClusterInfo, now time.Time) error {
 }
 
 // membersOrLocalView are the members, or what is known of them without the leader.
-func knownMembers(cl *api.ClusterInfo) []api.Member {
+func membersOrLocalView(cl *api.ClusterInfo) []api.Member {
 	if len(cl.Members) > 0 {
 		return cl.Members
 	}
@@ -157,7 +157,7 @@ func snapshotProgressText(in *api.SnapshotProgress) string {
 }
 
 // lagWarningThreshold is from which lag on a node is worth a sentence, in entries of the log.
-const lagWarningEntries = 1000
+const lagWarningThreshold = 1000
 
 // clusterWarnings are sentences about what is wrong with the cluster, the worst first.
 func clusterWarnings(cl *api.ClusterInfo, members []api.Member, now time.Time) []string {
@@ -214,7 +214,7 @@ func clusterWarnings(cl *api.ClusterInfo, members []api.Member, now time.Time) [
 			warnf("%s has not been heard of; start it, or take it out with `orrery cluster remove %s`", m.ID, m.ID)
 		case !m.Voter && !m.Stale:
 			warnf("%s is joining: it gets its vote when it has caught up", m.ID)
-		case m.Lag > lagWarningEntries:
+		case m.Lag > lagWarningThreshold:
 			warnf("%s is %d entries behind", m.ID, m.Lag)
 		}
 		if m.DiskProblem != "" {
@@ -294,7 +294,7 @@ func (a *app) resolveMember(ctx context.Context, c *client.Client, text string) 
 		return api.Member{}, err
 	}
 	var found []api.Member
-	for _, m := range knownMembers(cl) {
+	for _, m := range membersOrLocalView(cl) {
 		if m.ID == text {
 			return m, nil
 		}

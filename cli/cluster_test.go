@@ -277,7 +277,7 @@ func TestBackup(t *testing.T) {
 	b := newFixture(t)
 	content := strings.Repeat("0123456789", 1000)
 	sum := sha256.Sum256([]byte(content))
-	b.mux.HandleFunc("POST /v1/cluster/backup", func(w http.ResponseWriter, _ *http.Request) {
+	b.stubMux.HandleFunc("POST /v1/cluster/backup", func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Length", fmt.Sprint(len(content)))
 		w.Header().Set("Repr-Digest", "sha-256=:"+base64.StdEncoding.EncodeToString(sum[:])+":")
 		_, _ = io.WriteString(w, content)
@@ -335,7 +335,7 @@ func TestRestore(t *testing.T) {
 // TestRestoreWithUnknownOutcome says so.
 func TestRestoreWithUnknownOutcome(t *testing.T) {
 	b := newFixture(t)
-	b.mux.HandleFunc("POST /v1/cluster/restore", func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) })
+	b.stubMux.HandleFunc("POST /v1/cluster/restore", func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) })
 	path := filepath.Join(t.TempDir(), "b.db")
 	if err := os.WriteFile(path, []byte("a database"), 0o600); err != nil {
 		t.Fatal(err)

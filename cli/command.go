@@ -62,7 +62,7 @@ func (a *app) withClient(run func(ctx context.Context, c *client.Client, args []
 // withID is like withClient for a command whose only argument is an ID of the given kind.
 func (a *app) withID(kind string, run func(ctx context.Context, c *client.Client, id job.ID) error) runFunc {
 	return func(cmd *cobra.Command, args []string) error {
-		id, c, err := a.idAndClient(kind, args[0])
+		id, c, err := a.parseIDAndNewClient(kind, args[0])
 		if err != nil {
 			return err
 		}
@@ -71,7 +71,7 @@ func (a *app) withID(kind string, run func(ctx context.Context, c *client.Client
 }
 
 // parseIDAndNewClient parses arg as an ID of the given kind and creates a client.
-func (a *app) idAndClient(kind, arg string) (job.ID, *client.Client, error) {
+func (a *app) parseIDAndNewClient(kind, arg string) (job.ID, *client.Client, error) {
 	ids, err := parseIDs(kind, []string{arg})
 	if err != nil {
 		return 0, nil, err
@@ -82,7 +82,7 @@ func (a *app) idAndClient(kind, arg string) (job.ID, *client.Client, error) {
 
 // runEShowByName returns a RunE that fetches the resource named by the first argument and prints it
 // with show, or as JSON.
-func showByName[T any](a *app, get func(*client.Client, context.Context, string) (T, error), show func(T, time.Time) error) runFunc {
+func runEShowByName[T any](a *app, get func(*client.Client, context.Context, string) (T, error), show func(T, time.Time) error) runFunc {
 	return a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 		v, err := get(c, ctx, args[0])
 		switch {
@@ -97,7 +97,7 @@ func showByName[T any](a *app, get func(*client.Client, context.Context, string)
 
 // runEForEachName returns a RunE that calls action for each argument and confirms it with doneFormat,
 // in which %s is the argument. It stops at the first error.
-func (a *app) forEachName(doneFormat string, action func(*client.Client, context.Context, string) error) runFunc {
+func (a *app) runEForEachName(doneFormat string, action func(*client.Client, context.Context, string) error) runFunc {
 	return func(cmd *cobra.Command, args []string) error {
 		return forEachWithClient(cmd.Context(), a, args, func(ctx context.Context, c *client.Client, name string) error {
 			if err := action(c, ctx, name); err != nil {

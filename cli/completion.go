@@ -87,12 +87,12 @@ func (a *app) registerCompletions(root *cobra.Command) {
 		"schedule ticks": {1, completeSchedules}, "schedule run": {1, completeSchedules}, "schedule backfill": {1, completeSchedules},
 		"schedule pause": {-1, completeSchedules}, "schedule resume": {-1, completeSchedules}, "schedule rm": {-1, completeSchedules},
 	} {
-		commandAt(root, path).ValidArgsFunction = a.completionFunc(of.most, of.list)
+		mustFindCommand(root, path).ValidArgsFunction = a.completionFunc(of.most, of.list)
 	}
 	// Files follow, or a command.
 	for path, list := range map[string]completer{"batch add": completeBatches(job.BatchOpen, job.BatchRunning), "job submit": completeTypes} {
 		first := a.completionFunc(1, list)
-		commandAt(root, path).ValidArgsFunction = func(cmd *cobra.Command, args []string, prefix string) ([]cobra.Completion, cobra.ShellCompDirective) {
+		mustFindCommand(root, path).ValidArgsFunction = func(cmd *cobra.Command, args []string, prefix string) ([]cobra.Completion, cobra.ShellCompDirective) {
 			if len(args) > 0 {
 				return nil, cobra.ShellCompDirectiveDefault
 			}

@@ -14,27 +14,27 @@ import (
 )
 
 // startupInterruptGrace is how long a node or an agent may keep starting after it was told to stop.
-const startupGrace = 5 * time.Second
+const startupInterruptGrace = 5 * time.Second
 
 // daemonOutput is the queued output of a node or an agent.
 type daemonOutput struct {
 	// The unqueued streams are for child processes.
-	stdout, stderr io.Writer
+	unqueuedStdout, unqueuedStderr io.Writer
 	// The streams have separate queues, so that one cannot block the other.
 	outQueue, errQueue *logqueue.Queue
 }
 
-// daemonize prepares a long-running command and returns its logger. From then on, a blocked or
+// initDaemonOutput prepares a long-running command and returns its logger. From then on, a blocked or
 // closed stdout or stderr can neither stall nor kill the process.
 //
 // The command must call a.markStarted once it responds to ctx. Until then it may be stuck reading a
 // file, so the process exits startupInterruptGrace after ctx ends.
-func (a *app) daemonize(ctx context.Context, logs *logFlags) *slog.Logger {
+func (a *app) initDaemonOutput(ctx context.Context, logs *logFlags) *slog.Logger {
 	// Unlike an ignored signal, a handled one is reset to its default in child processes.
 	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)
 	log, queue := logqueue.Wrap(logs.logger(a.out.Stderr))
-	d := &daemonOutput{stdout: a.out.Stdout, stderr: a.out.Stderr, outQueue: new(logqueue.Queue), errQueue: queue}
-	a.out.Stdout, a.out.Stderr = d.outQueue.Writer(d.stdout), d.errQueue.Writer(d.stderr)
+	d := &daemonOutput{unqueuedStdout: a.out.Stdout, unqueuedStderr: a.out.Stderr, outQueue: new(logqueue.Queue), errQueue: queue}
+	a.out.Stdout, a.out.Stderr = d.outQueue.Writer(d.unqueuedStdout), d.errQueue.Writer(d.unqueuedStderr)
 	a.daemonOutput.Store(d)
 
 	starting, started := context.WithCancel(context.WithoutCancel(ctx))
@@ -42,9 +42,9 @@ func (a *app) daemonize(ctx context.Context, logs *logFlags) *slog.Logger {
 	context.AfterFunc(ctx, func() {
 		select {
 		case <-starting.Done():
-		case <-time.After(startupGrace):
+		case <-time.After(startupInterruptGrace):
 			printError(a.out.Stderr, "interrupted during startup", "")
-			a.exit(exit.Interrupted)
+			a.flushAndExit(exit.Interrupted)
 		}
 	})
 	return log
@@ -65,8 +65,8 @@ func (a *app) flushOutput() {
 	}
 }
 
-// exit ends the process without an orderly shutdown. Any goroutine may call it.
-func (a *app) exit(code int) {
+// flushAndExit ends the process without an orderly shutdown. Any goroutine may call it.
+func (a *app) flushAndExit(code int) {
 	a.flushOutput()
 	os.Exit(code)
 }

@@ -22,16 +22,16 @@ import (
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
-// pipe returns a pipe that is closed when the test ends.
-func pipe(t *testing.T) (r, w *os.File) {
+// newTestPipe returns a pipe that is closed when the test ends.
+func newTestPipe(t *testing.T) (r, w *os.File) {
 	t.Helper()
 	r, w, err := os.Pipe()
-	must(t, err)
+	failOnError(t, err)
 	t.Cleanup(func() { _, _ = r.Close(), w.Close() })
 	return r, w
 }
 
-func must(t *testing.T, err error) {
+func failOnError(t *testing.T, err error) {
 	t.Helper()
 	if err != nil {
 		t.Fatal(err)
@@ -41,53 +41,53 @@ func must(t *testing.T, err error) {
 // fullPipe returns a pipe on which every write blocks until r is read.
 func fullPipe(t *testing.T) (r, w *os.File) {
 	t.Helper()
-	r, w = pipe(t)
+	r, w = newTestPipe(t)
 	fd := int(w.Fd())
-	must(t, syscall.SetNonblock(fd, true))
+	failOnError(t, syscall.SetNonblock(fd, true))
 	for _, size := range []int{4096, 1} {
 		for err := error(nil); err == nil; {
 			_, err = syscall.Write(fd, []byte(strings.Repeat("\n", size)))
 		}
 	}
-	must(t, syscall.SetNonblock(fd, false))
+	failOnError(t, syscall.SetNonblock(fd, false))
 	return r, w
 }
 
 // closedPipe returns the write end of a pipe that has no reader.
 func closedPipe(t *testing.T) *os.File {
 	t.Helper()
-	r, w := pipe(t)
-	must(t, r.Close())
+	r, w := newTestPipe(t)
+	failOnError(t, r.Close())
 	return w
 }
 
-// daemon is an orrery process, which is killed after a minute.
-type daemon struct {
+// daemonProcess is an orrery process, which is killed after a minute.
+type daemonProcess struct {
 	t   *testing.T
 	cmd *exec.Cmd
 }
 
-func startDaemon(t *testing.T, output *os.File, args ...string) daemon {
+func startDaemon(t *testing.T, output *os.File, args ...string) daemonProcess {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	cmd := exec.CommandContext(ctx, "orrery", args...) // TestMain puts it on the PATH
 	cmd.Stdout, cmd.Stderr = output, output
-	must(t, cmd.Start())
+	failOnError(t, cmd.Start())
 	t.Cleanup(func() { cancel(); _ = cmd.Wait() })
-	return daemon{t, cmd}
+	return daemonProcess{t, cmd}
 }
 
 // terminate sends SIGTERM and expects exit code 0.
-func (d daemon) terminate() {
+func (d daemonProcess) terminate() {
 	d.t.Helper()
-	must(d.t, d.cmd.Process.Signal(syscall.SIGTERM))
-	must(d.t, d.cmd.Wait())
+	failOnError(d.t, d.cmd.Process.Signal(syscall.SIGTERM))
+	failOnError(d.t, d.cmd.Wait())
 }
 
 func unusedAddr(t *testing.T) string {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
-	must(t, err)
+	failOnError(t, err)
 	defer l.Close()
 	return l.Addr().String()
 }
@@ -167,10 +167,10 @@ func TestFilesReplacedByPipesBlockNeitherReloadNorShutdown(t *testing.T) {
 	dir := t.TempDir()
 	key, tokens := filepath.Join(dir, "key"), filepath.Join(dir, "token")
 	const secret = "a-token-for-this-test"
-	must(t, exec.CommandContext(t.Context(), "orrery", "cluster", "key", "--out", key).Run())
-	must(t, os.WriteFile(tokens, []byte(secret), 0o600))
-	r, w := pipe(t)
-	must(t, r.SetReadDeadline(time.Now().Add(time.Minute)))
+	failOnError(t, exec.CommandContext(t.Context(), "orrery", "cluster", "key", "--out", key).Run())
+	failOnError(t, os.WriteFile(tokens, []byte(secret), 0o600))
+	r, w := newTestPipe(t)
+	failOnError(t, r.SetReadDeadline(time.Now().Add(time.Minute)))
 	lines := bufio.NewScanner(r)
 	expect := func(text string) {
 		t.Helper()
@@ -186,14 +186,14 @@ func TestFilesReplacedByPipesBlockNeitherReloadNorShutdown(t *testing.T) {
 		"--cluster", "127.0.0.1:0", "--cluster-key-file", key, "--bootstrap-expect", "1")
 	expect("node ready")
 	for _, path := range []string{key, tokens} {
-		must(t, syscall.Mkfifo(path+".new", 0o600))
-		must(t, os.Rename(path+".new", path))
+		failOnError(t, syscall.Mkfifo(path+".new", 0o600))
+		failOnError(t, os.Rename(path+".new", path))
 	}
 	expect(fmt.Sprintf("%s: a pipe cannot be read again", tokens))
 	c, err := client.New(client.Config{Addr: "http://" + addr, Token: secret})
-	must(t, err)
+	failOnError(t, err)
 	_, err = c.Submit(t.Context(), api.Submission{Type: "echo"})
-	must(t, err)
-	must(t, node.cmd.Process.Signal(syscall.SIGHUP))
+	failOnError(t, err)
+	failOnError(t, node.cmd.Process.Signal(syscall.SIGHUP))
 	node.terminate()
 }

@@ -79,16 +79,16 @@ func (a *app) showDeadLetters(d *api.DeadLetters, now time.Time) error {
 	a.out.Printf("\n%s%s; the newest:\n", atLeast, textutil.Plural(d.Total, "dead letter"))
 	t = a.out.NewTable("ID", "TYPE", "QUEUE", "TRY", "AGE", "ERROR")
 	for _, j := range d.Jobs {
-		t.AddRow(j.ID, j.Type, j.Queue, attemptCountText(j), output.FormatAge(j.FinishedAt, now), failureText(j.Error))
+		t.AddRow(j.ID, j.Type, j.Queue, attemptsOfMaxText(j), output.FormatAge(j.FinishedAt, now), failureText(j.Error))
 	}
 	return t.Flush()
 }
 
 // deadLetterFlags says which dead letters are meant.
 type deadLetterFlags struct {
-	filter                client.Filter
-	all, skipConfirmation bool
-	dryRun                bool
+	filter                      client.Filter
+	selectAll, skipConfirmation bool
+	dryRun                      bool
 	// newPayload and targetQueue apply only to redrive.
 	newPayload, targetQueue string
 	// bulk has the filter in the grammar of lists.
@@ -99,10 +99,10 @@ type deadLetterFlags struct {
 func (f *deadLetterFlags) register(cmd *cobra.Command) {
 	registerFilterFlags(cmd, &f.filter)
 	cmd.Flags().StringVar(&f.filter.ErrorGroup, "error-group", "", "only those of this `group`, see `orrery dead ls`")
-	cmd.Flags().BoolVar(&f.all, "all", false, "all dead letters")
+	cmd.Flags().BoolVar(&f.selectAll, "all", false, "all dead letters")
 	cmd.Flags().BoolVarP(&f.skipConfirmation, "yes", "y", false, "don't ask")
 	cmd.Flags().BoolVar(&f.dryRun, "dry-run", false, "only count")
-	cmd.Flags().StringArrayVar(&f.bulk.filter, "filter", nil, "all that fit this `filter`, such as type=a&text=refused, or @NAME for a saved search")
+	cmd.Flags().StringArrayVar(&f.bulk.filterExprs, "filter", nil, "all that fit this `filter`, such as type=a&text=refused, or @NAME for a saved search")
 }
 
 // runDeadLetterOperation does something to the dead letters that a filter selects.
@@ -111,7 +111,7 @@ func (a *app) runDeadLetterOperation(ctx context.Context, f *deadLetterFlags, se
 	if f.action == job.BulkRedrive {
 		b.Set = api.JobPatch{Payload: sel.Payload, Queue: sel.Queue}
 	} else {
-		f.bulk.filter = append(f.bulk.filter, "state=failed,timed_out")
+		f.bulk.filterExprs = append(f.bulk.filterExprs, "state=failed,timed_out")
 	}
 	f.bulk.skipConfirmation, f.bulk.dryRun = f.skipConfirmation, f.dryRun
 	return a.runBulkOperation(ctx, &f.bulk, b, done)
@@ -175,16 +175,16 @@ func (a *app) redriveOrPurgeDeadLetters(cmd *cobra.Command, f deadLetterFlags, a
 	if sel.Payload != nil {
 		all += ", each with this one payload instead of its own"
 	}
-	if len(f.bulk.filter) > 0 {
-		if len(ids) > 0 || filtered || f.all {
+	if len(f.bulk.filterExprs) > 0 {
+		if len(ids) > 0 || filtered || f.selectAll {
 			return exit.Usagef("give --filter, or ids, or other flags that select: only one of them")
 		}
 		return a.runDeadLetterOperation(cmd.Context(), &f, sel, all)
 	}
 	switch {
-	case len(ids) > 0 && (filtered || f.all), filtered && f.all:
+	case len(ids) > 0 && (filtered || f.selectAll), filtered && f.selectAll:
 		return exit.Usagef("give ids, or flags that select, or --all: only one of them")
-	case len(ids) == 0 && !filtered && !f.all:
+	case len(ids) == 0 && !filtered && !f.selectAll:
 		return exit.Usagef("which dead letters? Give ids, flags that select such as --type, or --all").
 			WithHint("`orrery dead ls` shows what there is")
 	case len(ids) == 0:

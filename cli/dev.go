@@ -14,7 +14,7 @@ import (
 )
 
 // devAgentDrainTimeout is how long running jobs get to finish on exit.
-const devDrainTimeout = 5 * time.Second
+const devAgentDrainTimeout = 5 * time.Second
 
 // devOptions are the flags of dev that are not about the node.
 type devOptions struct {
@@ -36,9 +36,9 @@ shows their payloads). Everything works as it does in a cluster.`,
   orrery dev --exec --data /tmp/try`,
 		Args: noArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			cfg.Log = a.daemonize(cmd.Context(), &logs)
+			cfg.Log = a.initDaemonOutput(cmd.Context(), &logs)
 			var err error
-			if cfg.Token, err = a.nodeToken(); err != nil {
+			if cfg.Token, err = a.loadNodeToken(); err != nil {
 				return err
 			}
 			cfg.TokenFile = a.tokenPath()
@@ -63,13 +63,13 @@ func (a *app) runDevAgent(ctx context.Context, s *server.Server, cfg server.Conf
 	printBanner := sync.OnceFunc(func() { a.printDevBanner(url, cfg, opts) })
 	ag, err := a.newBuiltinAgent(agent.Config{
 		Addrs: []string{url}, Token: cfg.Token, ID: "dev", Name: "dev", Slots: opts.agentSlots, Version: version(),
-		DrainTimeout: devDrainTimeout, Log: cfg.Log.With(slog.String("part", "agent")),
+		DrainTimeout: devAgentDrainTimeout, Log: cfg.Log.With(slog.String("part", "agent")),
 		Hooks: agent.Hooks{Connected: func(string) { printBanner() }},
 	}, builtinHandlerFlags{enableExec: opts.enableExec})
 	if err != nil {
 		return err
 	}
-	return a.runAgent(ctx, ag, devDrainTimeout)
+	return a.runAgent(ctx, ag, devAgentDrainTimeout)
 }
 
 func (a *app) printDevBanner(url string, cfg server.Config, opts devOptions) {

@@ -52,14 +52,14 @@ func rewriteRequestsAsCommands(text string) string {
 
 // rewriteHintForCLI replaces API requests in text with the equivalent commands, and adds --namespace to
 // them if that flag was given.
-func (a *app) rewriteHint(text string) string {
+func (a *app) rewriteHintForCLI(text string) string {
 	text = rewriteRequestsAsCommands(text)
-	if a.namespace == "" {
+	if a.namespaceFlag == "" {
 		return text
 	}
 	var pairs []string
 	for _, name := range []string{"job", "batch", "schedule", "queue", "type", "dead", "operation", "limit", "agents"} {
-		pairs = append(pairs, "`orrery "+name+" ", "`orrery --namespace "+a.namespace+" "+name+" ")
+		pairs = append(pairs, "`orrery "+name+" ", "`orrery --namespace "+a.namespaceFlag+" "+name+" ")
 	}
 	return strings.NewReplacer(pairs...).Replace(text)
 }

@@ -15,8 +15,8 @@ func (f *fixture) runInterrupted(stdin string, args ...string) (code int, out, e
 	f.t.Helper()
 	ctx, cancel := context.WithCancelCause(f.t.Context())
 	defer cancel(nil)
-	f.interrupt.Store(func() { cancel(exit.ErrInterrupted) })
-	f.mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
+	f.interruptFunc.Store(func() { cancel(exit.ErrInterrupted) })
+	f.stubMux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
 		if strings.HasSuffix(r.URL.Path, "/logs") || r.URL.Path == "/v1/events" {
 			w.Header().Set("Content-Type", "text/event-stream")
 			w.WriteHeader(http.StatusOK)
@@ -56,9 +56,9 @@ func TestInterruptedCommands(t *testing.T) {
 	} {
 		t.Run(tt.line, func(t *testing.T) {
 			b := newFixture(t)
-			b.mux.HandleFunc("POST /v1/jobs", func(w http.ResponseWriter, r *http.Request) {
+			b.stubMux.HandleFunc("POST /v1/jobs", func(w http.ResponseWriter, r *http.Request) {
 				if r.Header.Get("Prefer") != "" {
-					cancel, _ := b.interrupt.Load().(func())
+					cancel, _ := b.interruptFunc.Load().(func())
 					cancel()
 					<-r.Context().Done() // as a node does until the job has ended
 				}

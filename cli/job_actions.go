@@ -126,7 +126,7 @@ func (a *app) applyToEachJob(ctx context.Context, args []string, do func(context
 			return err
 		case err != nil:
 			refused++
-			reportError(a.out.Stderr, fmt.Errorf("job %d: %w", id, err), a.rewriteHint)
+			reportError(a.out.Stderr, fmt.Errorf("job %d: %w", id, err), a.rewriteHintForCLI)
 		case a.out.JSONMode:
 			if err := a.out.PrintJSONLine(j); err != nil {
 				return err

@@ -17,9 +17,9 @@ import (
 
 // bulkFlags say that a command is about all jobs that a filter selects.
 type bulkFlags struct {
-	filter                   []string
+	filterExprs              []string
 	dryRun, skipConfirmation bool
-	background               bool
+	skipWaiting              bool
 	jobsPerSecond            int
 }
 
@@ -31,10 +31,10 @@ when this command ends: the filter is that of GET /v1/jobs, such as
 
 func (f *bulkFlags) register(a *app, cmd *cobra.Command) {
 	flags := cmd.Flags()
-	flags.StringArrayVar(&f.filter, "filter", nil, "all jobs that fit this `filter`; several add up")
+	flags.StringArrayVar(&f.filterExprs, "filter", nil, "all jobs that fit this `filter`; several add up")
 	flags.BoolVar(&f.dryRun, "dry-run", false, "only count them")
 	flags.BoolVarP(&f.skipConfirmation, "yes", "y", false, "don't ask")
-	flags.BoolVar(&f.background, "background", false, "don't wait for the end")
+	flags.BoolVar(&f.skipWaiting, "background", false, "don't wait for the end")
 	flags.IntVar(&f.jobsPerSecond, "per-second", 0, "how many jobs a second at most (default: as many as leave others their latency)")
 	_ = cmd.RegisterFlagCompletionFunc("filter", a.completeSearches)
 }
@@ -43,9 +43,9 @@ func (f *bulkFlags) register(a *app, cmd *cobra.Command) {
 // together.
 func (f *bulkFlags) usesFilter(cmd *cobra.Command, args []string) (bool, error) {
 	switch {
-	case len(f.filter) > 0 && len(args) > 0:
+	case len(f.filterExprs) > 0 && len(args) > 0:
 		return false, exit.Usagef("give ids or --filter, not both")
-	case len(f.filter) > 0:
+	case len(f.filterExprs) > 0:
 		return true, nil
 	case len(args) == 0:
 		return false, exit.Usagef("`%s` takes the ids of jobs, or --filter", cmd.CommandPath()).
@@ -62,7 +62,7 @@ func (f *bulkFlags) usesFilter(cmd *cobra.Command, args []string) (bool, error) 
 // runBulkOperation has something done to many jobs: counted first, asked about, and followed to the end.
 // done says what becomes of them.
 func (a *app) runBulkOperation(ctx context.Context, f *bulkFlags, b client.Bulk, done string) error {
-	query, err := a.resolveFilters(f.filter)
+	query, err := a.resolveFilters(f.filterExprs)
 	if err != nil {
 		return err
 	}
@@ -90,7 +90,7 @@ func (a *app) runBulkOperation(ctx context.Context, f *bulkFlags, b client.Bulk,
 	if err != nil {
 		return err
 	}
-	if f.background {
+	if f.skipWaiting {
 		return a.out.PrintResult(o, "operation %d has begun; `orrery operation show %d` says how far it is\n", o.ID, o.ID)
 	}
 	return a.followOperation(ctx, c, o, done)
@@ -106,13 +106,13 @@ func matchedJobsText(p *api.OperationPreview) string {
 
 // operationLongPollTimeout is how long a node is asked to wait for the end of an operation, and between
 // two signs of life.
-const operationPollWait = 2 * time.Second
+const operationLongPollTimeout = 2 * time.Second
 
 // followOperation waits for the end of an operation, and shows how far it is to a person.
 func (a *app) followOperation(ctx context.Context, c *client.Client, o *api.Operation, done string) error {
 	id, shown := o.ID, false
 	for o.State == job.OperationRunning {
-		next, err := c.Operation(ctx, id, operationPollWait)
+		next, err := c.Operation(ctx, id, operationLongPollTimeout)
 		if err != nil {
 			if errors.Is(err, exit.ErrInterrupted) || ctx.Err() != nil {
 				a.out.Notef("\noperation %d goes on; `orrery operation cancel %d` stops it\n", id, id)
@@ -130,12 +130,12 @@ func (a *app) followOperation(ctx context.Context, c *client.Client, o *api.Oper
 	if a.out.JSONMode {
 		return a.out.PrintJSON(o)
 	}
-	a.out.Printf("%s %s%s\n", textutil.Plural(o.Done, "job"), done, skippedJobsText(o))
+	a.out.Printf("%s %s%s\n", textutil.Plural(o.Done, "job"), done, skippedAndFailedSuffix(o))
 	return operationError(o)
 }
 
 // skippedAndFailedSuffix says what an operation did not change.
-func skippedJobsText(o *api.Operation) (text string) {
+func skippedAndFailedSuffix(o *api.Operation) (text string) {
 	if o.Skipped > 0 {
 		text += fmt.Sprintf(", %d passed over that had changed meanwhile", o.Skipped)
 	}

@@ -27,7 +27,7 @@ func newJobExplainCmd(a *app) *cobra.Command {
 			}
 			a.out.Printf("job %d is %s\n", x.Job, x.State)
 			a.out.PrintSection("why", strings.Join(x.Reasons, "\n"))
-			a.out.PrintSection("what can be done", a.rewriteHint(strings.Join(x.Next, "\n")))
+			a.out.PrintSection("what can be done", a.rewriteHintForCLI(strings.Join(x.Next, "\n")))
 			return nil
 		}),
 	}
@@ -60,6 +60,6 @@ func (a *app) explainSubmission(ctx context.Context, s api.Submission) error {
 		a.out.Printf("it would wait\n")
 	}
 	a.out.PrintSection("why", strings.Join(x.Reasons, "\n"))
-	a.out.PrintSection("what can be done", a.rewriteHint(strings.Join(x.Next, "\n")))
+	a.out.PrintSection("what can be done", a.rewriteHintForCLI(strings.Join(x.Next, "\n")))
 	return nil
 }

@@ -19,7 +19,7 @@ import (
 // jobFlags are the flags that say what a job is, for one that is submitted and for
 // those that a schedule makes: those of api.SubmissionFields.
 type jobFlags struct {
-	payload string
+	payloadArg string
 }
 
 // submissionFlag is the command-line flag for a field of api.Submission.
@@ -84,7 +84,7 @@ func (f *jobFlags) register(cmd *cobra.Command, s *api.Submission, template bool
 		}
 		switch to := fields[field.Name].(type) {
 		case *any:
-			flags.StringVar(&f.payload, x.name, "", x.usage)
+			flags.StringVar(&f.payloadArg, x.name, "", x.usage)
 		case *string:
 			flags.StringVar(to, x.name, "", x.usage)
 		case *int:
@@ -135,7 +135,7 @@ func (f *jobFlags) fillPayload(a *app, cmd *cobra.Command, s *api.Submission, ar
 	if !cmd.Flags().Changed("payload") {
 		return nil
 	}
-	b, err := a.resolveInputArg(f.payload, job.MaxPayloadBytes)
+	b, err := a.resolveInputArg(f.payloadArg, job.MaxPayloadBytes)
 	if err != nil {
 		return err
 	}

@@ -87,7 +87,7 @@ func (a *app) listJobs(cmd *cobra.Command, opts client.ListOptions) error {
 	return output.ListFormat[*job.Job]{
 		Header: []string{"ID", "TYPE", "QUEUE", "STATE", "PRI", "TRY", "AGE", "TOOK", "AGENT", "NOTE"},
 		RowCells: func(j *job.Job) []any {
-			return []any{j.ID, j.Type, j.Queue, j.State, j.Priority, attemptCountText(j), output.FormatAge(j.CreatedAt, now), jobDurationText(j, now), j.Agent, jobNoteColumn(j, now)}
+			return []any{j.ID, j.Type, j.Queue, j.State, j.Priority, attemptsOfMaxText(j), output.FormatAge(j.CreatedAt, now), lastAttemptDurationText(j, now), j.Agent, jobNoteColumn(j, now)}
 		},
 		EmptyMessage: "no jobs" + emptyListFilterSuffix(cmd),
 		MaxItems:     limit,
@@ -95,11 +95,11 @@ func (a *app) listJobs(cmd *cobra.Command, opts client.ListOptions) error {
 }
 
 // attemptsOfMaxText is attempts made of those that failing may use up.
-func attemptCountText(j *job.Job) string {
+func attemptsOfMaxText(j *job.Job) string {
 	return fmt.Sprintf("%d/%d", j.LatestAttemptNumber(), j.MaxAttempts)
 }
 
-func jobDurationText(j *job.Job, now time.Time) string {
+func lastAttemptDurationText(j *job.Job, now time.Time) string {
 	if len(j.Attempts) == 0 {
 		return ""
 	}

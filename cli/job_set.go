@@ -15,7 +15,7 @@ import (
 // jobPatchFlags say what becomes different about a job.
 type jobPatchFlags struct {
 	api.JobPatch
-	payload string
+	payloadArg string
 }
 
 func (f *jobPatchFlags) register(cmd *cobra.Command) {
@@ -23,7 +23,7 @@ func (f *jobPatchFlags) register(cmd *cobra.Command) {
 	flags.Var(flagtypes.OptionalInt(&f.Priority), "priority", "0 to 9, higher first")
 	flags.StringVar(&f.Queue, "queue", "", "`queue` to wait in")
 	flags.Var(flagtypes.FutureTime(&f.RunAt), "run-at", "run it only at this `time`, or so long from now; 0s is now")
-	registerPayloadFlag(cmd, &f.payload)
+	registerPayloadFlag(cmd, &f.payloadArg)
 }
 
 func newJobSetCmd(a *app) *cobra.Command {
@@ -42,7 +42,7 @@ func newJobSetCmd(a *app) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if f.Payload, err = a.readPayload(cmd, f.payload); err != nil {
+			if f.Payload, err = a.readPayload(cmd, f.payloadArg); err != nil {
 				return err
 			}
 			if reflect.ValueOf(f.JobPatch).IsZero() {

@@ -135,7 +135,7 @@ func jobStateText(j *job.Job) string {
 		return j.State.String() + ", asked to stop"
 	}
 	if j.Paused != nil {
-		return "paused" + untilText(j.Paused.Until)
+		return "paused" + untilSuffix(j.Paused.Until)
 	}
 	return j.State.String()
 }

@@ -19,10 +19,10 @@ import (
 // submitFlags are those of `job submit` that are no field of a submission.
 type submitFlags struct {
 	jobFlags
-	wait    bool
-	follow  bool
-	quiet   bool
-	explain bool
+	waitForEnd  bool
+	followLog   bool
+	printOnlyID bool
+	explainOnly bool
 }
 
 func newJobSubmitCmd(a *app) *cobra.Command {
@@ -75,10 +75,10 @@ docs/policies.md says what each of them promises.`,
 			if err := f.fillPayload(a, cmd, &s, args); err != nil {
 				return err
 			}
-			if f.explain && (f.wait || f.follow || f.quiet) {
+			if f.explainOnly && (f.waitForEnd || f.followLog || f.printOnlyID) {
 				return exit.Usagef("--explain submits nothing: leave out --wait, --follow and --quiet")
 			}
-			if f.explain {
+			if f.explainOnly {
 				return a.explainSubmission(cmd.Context(), s)
 			}
 			return a.submitJob(cmd.Context(), s, f)
@@ -86,10 +86,10 @@ docs/policies.md says what each of them promises.`,
 	}
 	flags := cmd.Flags()
 	f.register(cmd, &s, false)
-	flags.BoolVar(&f.wait, "wait", false, "wait for its end; exit code 3 when that is a bad one")
-	flags.BoolVar(&f.follow, "follow", false, "show its log while waiting for its end")
-	flags.BoolVarP(&f.quiet, "quiet", "q", false, "print only its id")
-	flags.BoolVar(&f.explain, "explain", false, "say what would become of it, and don't submit it")
+	flags.BoolVar(&f.waitForEnd, "wait", false, "wait for its end; exit code 3 when that is a bad one")
+	flags.BoolVar(&f.followLog, "follow", false, "show its log while waiting for its end")
+	flags.BoolVarP(&f.printOnlyID, "quiet", "q", false, "print only its id")
+	flags.BoolVar(&f.explainOnly, "explain", false, "say what would become of it, and don't submit it")
 	return cmd
 }
 
@@ -103,7 +103,7 @@ func (a *app) submitJob(ctx context.Context, s api.Submission, f submitFlags) er
 	if err != nil {
 		return submitInterruptedError(ctx, s, err)
 	}
-	if outcome != 0 && !f.quiet && !a.out.JSONMode {
+	if outcome != 0 && !f.printOnlyID && !a.out.JSONMode {
 		a.out.Notef("no new job: job %d %s\n", j.ID, deduplicationText(outcome))
 	}
 	return a.reportSubmittedJob(ctx, c, j, f)
@@ -125,22 +125,22 @@ func deduplicationText(outcome job.DedupOutcome) string {
 
 // reportSubmittedJob shows a job that was recorded, and as much of the rest as was asked for.
 func (a *app) reportSubmittedJob(ctx context.Context, c *client.Client, j *job.Job, f submitFlags) (err error) {
-	known := f.wait && !f.follow && j.State.Terminal() // by its idempotency key
-	if !a.out.JSONMode && !f.quiet && !known {
+	known := f.waitForEnd && !f.followLog && j.State.Terminal() // by its idempotency key
+	if !a.out.JSONMode && !f.printOnlyID && !known {
 		a.out.Printf("job %d %s: %s in queue %s%s\n", j.ID, j.State, j.Type, j.Queue, jobReadyAtSuffix(j))
 		if err := a.out.Err(); err != nil {
 			return idNotPrintedError(j.ID, err)
 		}
 	}
-	if !a.out.JSONMode && !f.quiet || f.wait || f.follow {
+	if !a.out.JSONMode && !f.printOnlyID || f.waitForEnd || f.followLog {
 		a.warnStuckJob(ctx, c, j) // a script may wait for ever as well
 	}
-	if f.follow {
+	if f.followLog {
 		if err := a.followLog(ctx, c, j.ID); err != nil {
 			return waitInterruptedError(ctx, j.ID, err)
 		}
 	}
-	if (f.follow || f.wait) && !j.State.Terminal() {
+	if (f.followLog || f.waitForEnd) && !j.State.Terminal() {
 		id := j.ID
 		if j, err = c.Wait(ctx, id); err != nil {
 			return waitInterruptedError(ctx, id, err)
@@ -151,14 +151,14 @@ func (a *app) reportSubmittedJob(ctx context.Context, c *client.Client, j *job.J
 		if err := a.out.PrintJSON(j); err != nil {
 			return idNotPrintedError(j.ID, err)
 		}
-	case f.quiet:
+	case f.printOnlyID:
 		a.out.Printf("%d\n", j.ID)
 		if err := a.out.Err(); err != nil {
 			return idNotPrintedError(j.ID, err)
 		}
 	}
-	if f.wait || f.follow {
-		return a.reportJobOutcome(j, !f.quiet && !a.out.JSONMode)
+	if f.waitForEnd || f.followLog {
+		return a.reportJobOutcome(j, !f.printOnlyID && !a.out.JSONMode)
 	}
 	return nil
 }
@@ -172,13 +172,13 @@ func (a *app) warnStuckJob(ctx context.Context, c *client.Client, j *job.Job) {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
 	if x, err := c.Explain(ctx, j.ID); err == nil {
-		a.warnBlockingReasons(x.Stuck, x.Reasons)
+		a.warnWhyBlocked(x.Stuck, x.Reasons)
 	}
 }
 
 // warnWhyBlocked tells reasons for which something waits: all when nothing happens to it by itself, or
 // all agents are cordoned, and pauses also when they have an end.
-func (a *app) warnBlockingReasons(stuck bool, reasons []string) {
+func (a *app) warnWhyBlocked(stuck bool, reasons []string) {
 	cordoned := func(reason string) bool { return strings.Contains(reason, " is cordoned ") }
 	stuck = stuck || len(reasons) > 0 && !slices.ContainsFunc(reasons, func(reason string) bool { return !cordoned(reason) })
 	for _, reason := range reasons {

@@ -110,7 +110,7 @@ func TestJobWait_interrupted(t *testing.T) {
 	b := newFixture(t)
 	ctx, cancel := context.WithCancelCause(t.Context())
 	first := true
-	b.mux.HandleFunc("GET /v1/jobs/7", func(w http.ResponseWriter, r *http.Request) {
+	b.stubMux.HandleFunc("GET /v1/jobs/7", func(w http.ResponseWriter, r *http.Request) {
 		if first {
 			first = false
 			_, _ = io.WriteString(w, `{"id":7,"state":"running"}`)
@@ -128,7 +128,7 @@ func TestJobWait_interrupted(t *testing.T) {
 
 func TestJobWait_timeout(t *testing.T) {
 	b := newFixture(t)
-	b.mux.HandleFunc("GET /v1/jobs/7", func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() })
+	b.stubMux.HandleFunc("GET /v1/jobs/7", func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() })
 	code, _, errs := b.runCLI("job", "wait", "7", "--timeout", "20ms")
 	if code != exit.Failure || !strings.Contains(errs, "job 7 has not ended within 20ms") {
 		t.Errorf("exit code %d\n%s", code, errs)
@@ -257,7 +257,7 @@ func TestJobLogs_empty(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			b := newFixture(t)
 			b.stubResponse("GET /v1/jobs/7", 200, `{"id":7,"type":"x","queue":"default","created_at":"2027-01-31T08:00:00.000Z",`+tt.rest+`}`)
-			b.mux.HandleFunc("GET /v1/jobs/7/logs", func(w http.ResponseWriter, r *http.Request) {
+			b.stubMux.HandleFunc("GET /v1/jobs/7/logs", func(w http.ResponseWriter, r *http.Request) {
 				if r.URL.Query().Get("follow") != "" {
 					w.Header().Set("Content-Type", "text/event-stream")
 					_, _ = io.WriteString(w, "event: end\ndata: {\"job\":7}\n\n")

@@ -51,7 +51,7 @@ completed, and 3 when it ended in any other way.`,
 // the exit code.
 func (a *app) reportJobOutcome(j *job.Job, shown bool) error {
 	if shown {
-		a.out.Printf("job %d %s%s%s\n", j.ID, j.State, jobElapsedSuffix(j), attemptSuffix(j))
+		a.out.Printf("job %d %s%s%s\n", j.ID, j.State, jobElapsedSuffix(j), retryAttemptSuffix(j))
 		if text := jobResultText(j); text != "" {
 			a.out.Printf("%s\n", output.Sanitize(text))
 		}
@@ -92,7 +92,7 @@ func jobElapsedSuffix(j *job.Job) string {
 	return " after " + output.FormatElapsed(j.FinishedAt.Sub(j.CreatedAt).Duration())
 }
 
-func attemptSuffix(j *job.Job) string {
+func retryAttemptSuffix(j *job.Job) string {
 	if n := j.LatestAttemptNumber(); n > 1 {
 		return fmt.Sprintf(", in attempt %d", n)
 	}

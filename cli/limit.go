@@ -48,7 +48,7 @@ func newLimitLsCmd(a *app) *cobra.Command {
 					if l.Declared {
 						declared = "yes"
 					}
-					concurrency, rate := effectiveLimits(&l)
+					concurrency, rate := effectiveLimitTexts(&l)
 					return []any{l.Key, concurrency, rate, output.NumberOrEmpty(l.Weight), running, waiting, declared, l.Description}
 				},
 				EmptyMessage: "no limits yet; `orrery limit set KEY --concurrency N` declares one, and jobs may carry their own",
@@ -62,7 +62,7 @@ func newLimitLsCmd(a *app) *cobra.Command {
 }
 
 // effectiveLimitTexts is what counts for a key.
-func effectiveLimits(l *api.Limit) (concurrency, rate string) {
+func effectiveLimitTexts(l *api.Limit) (concurrency, rate string) {
 	n, rateLimit := l.Concurrency, l.Rate
 	if l.Usage != nil {
 		n, rateLimit = l.Usage.Concurrency, l.Usage.Rate
@@ -143,7 +143,7 @@ func newLimitShowCmd(a *app) *cobra.Command {
 		Use:   "show KEY",
 		Short: "Show a limit, and what is going on with its key",
 		Args:  requireArgCount(1, 1, "the key of a limit"),
-		RunE:  showByName(a, (*client.Client).Limit, a.showLimit),
+		RunE:  runEShowByName(a, (*client.Client).Limit, a.showLimit),
 	}
 }
 
@@ -152,7 +152,7 @@ func (a *app) showLimit(l *api.Limit, now time.Time) error {
 	if !l.Declared {
 		declared = "nothing for this key; what jobs say counts, or a pattern"
 	}
-	concurrency, rate := effectiveLimits(l)
+	concurrency, rate := effectiveLimitTexts(l)
 	var turns []string
 	if u := l.Usage; u != nil {
 		running, waiting, next = limitRunningText(u), limitWaitingText(u), output.DurationOrEmpty(u.StartsIn)
@@ -181,7 +181,7 @@ func newLimitPauseCmd(a *app) *cobra.Command {
 		Use:   "pause KEY...",
 		Short: "Start no jobs that name a key; what runs goes on",
 		Args:  requireArgCount(1, -1, "the keys of limits"),
-		RunE: a.forEachName("limit %s is paused\n", func(c *client.Client, ctx context.Context, name string) error {
+		RunE: a.runEForEachName("limit %s is paused\n", func(c *client.Client, ctx context.Context, name string) error {
 			_, err := c.PauseLimit(ctx, name, reason, time.Time{})
 			return err
 		}),
@@ -195,7 +195,7 @@ func newLimitResumeCmd(a *app) *cobra.Command {
 		Use:   "resume KEY...",
 		Short: "Start jobs that name a key again",
 		Args:  requireArgCount(1, -1, "the keys of limits"),
-		RunE: a.forEachName("limit %s is resumed\n", func(c *client.Client, ctx context.Context, name string) error {
+		RunE: a.runEForEachName("limit %s is resumed\n", func(c *client.Client, ctx context.Context, name string) error {
 			_, err := c.ResumeLimit(ctx, name)
 			return err
 		}),
@@ -208,6 +208,6 @@ func newLimitRmCmd(a *app) *cobra.Command {
 		Aliases: []string{"delete"},
 		Short:   "Take back declared limits",
 		Args:    requireArgCount(1, -1, "the keys of limits"),
-		RunE:    a.forEachName("limit %s is no longer declared\n", (*client.Client).DeleteLimit),
+		RunE:    a.runEForEachName("limit %s is no longer declared\n", (*client.Client).DeleteLimit),
 	}
 }

@@ -13,8 +13,8 @@ func Main() int {
 	builtin.Main()
 	ctx, cancel := context.WithCancelCause(context.Background())
 	defer cancel(nil)
-	a := newApp(Env{In: os.Stdin, Out: os.Stdout, Err: os.Stderr, Getenv: os.Getenv, Hangup: new(HangupHandler)})
-	handleSignals(cancel, a.hangup, a.exit)
+	a := newApp(Env{In: os.Stdin, Out: os.Stdout, Err: os.Stderr, Getenv: os.Getenv, HangupHandler: new(HangupHandler)})
+	handleSignals(cancel, a.hangupHandler, a.flushAndExit)
 	return a.execute(ctx, os.Args[1:])
 }
 
@@ -24,8 +24,8 @@ type Env struct {
 	Out, Err io.Writer
 	// Getenv is os.Getenv, or less.
 	Getenv func(string) string
-	// Hangup is what SIGHUP does; nil when it does nothing.
-	Hangup *HangupHandler
+	// HangupHandler is what SIGHUP does; nil when it does nothing.
+	HangupHandler *HangupHandler
 }
 
 // Run runs one command line, without the program's name, and returns the exit
@@ -43,5 +43,5 @@ func (a *app) execute(ctx context.Context, args []string) int {
 	if err == nil {
 		err = a.out.Err()
 	}
-	return reportError(a.out.Stderr, err, a.rewriteHint)
+	return reportError(a.out.Stderr, err, a.rewriteHintForCLI)
 }

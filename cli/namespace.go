@@ -134,6 +134,6 @@ func newNamespaceRmCmd(a *app) *cobra.Command {
 		Long: `Remove a namespace that holds no jobs, schedules, workflows, types or connected agents. Jobs that
 have ended count until their retention is over.`,
 		Args: requireArgCount(1, -1, "the names of namespaces"),
-		RunE: a.forEachName("namespace %s is gone\n", (*client.Client).DeleteNamespace),
+		RunE: a.runEForEachName("namespace %s is gone\n", (*client.Client).DeleteNamespace),
 	}
 }

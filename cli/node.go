@@ -31,7 +31,7 @@ func (a *app) runWithLocalNode(ctx context.Context, cfg server.Config, body func
 	cfg.OnHang = func(err error) {
 		// An orderly shutdown would wait for the disk forever, and a hung node must not look alive.
 		_, _ = fmt.Fprintf(a.out.Stderr, "orrery: %s\n", err)
-		a.exit(exit.Failure)
+		a.flushAndExit(exit.Failure)
 	}
 	err := a.runWithRestartOnResync(ctx, func() error { return a.runNode(ctx, cfg, body) })
 	if failed, ok := errors.AsType[*nodeExitError](err); ok {
@@ -75,7 +75,7 @@ func (a *app) runNode(ctx context.Context, cfg server.Config, body func(context.
 	nodeCtx, stop := context.WithCancel(context.WithoutCancel(ctx))
 	defer stop()
 	if cfg.Watchdog > 0 { // a service, and nobody's terminal
-		defer a.hangup.OnReload(func() { srv.Reload(nodeCtx) })()
+		defer a.hangupHandler.OnReload(func() { srv.Reload(nodeCtx) })()
 	}
 	ended := make(chan error, 1)
 	go func() {

@@ -23,13 +23,13 @@ func TestWriteErrorFailsCommand(t *testing.T) {
 	b.stubResponse("POST /v1/jobs", 201, completedJobJSON)
 	b.stubResponse("GET /v1/jobs/7", 200, completedJobJSON)
 	b.stubResponse("GET /v1/jobs", 200, `{"jobs":[`+completedJobJSON+`]}`)
-	b.mux.HandleFunc("GET /v1/jobs/7/logs", func(w http.ResponseWriter, r *http.Request) {
+	b.stubMux.HandleFunc("GET /v1/jobs/7/logs", func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Content-Type", "text/event-stream")
 		_, _ = io.WriteString(w, "event: log\ndata: {\"attempt\":1,\"fence\":9,\"seq\":1,\"text\":\"x\"}\n\n")
 		_ = http.NewResponseController(w).Flush()
 		<-r.Context().Done()
 	})
-	b.mux.HandleFunc("GET /v1/events", func(w http.ResponseWriter, r *http.Request) {
+	b.stubMux.HandleFunc("GET /v1/events", func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Content-Type", "text/event-stream")
 		_, _ = io.WriteString(w, "id: 1.0\nevent: job.ready\ndata: {\"id\":\"1.0\",\"type\":\"job.ready\"}\n\n")
 		_ = http.NewResponseController(w).Flush()

@@ -78,7 +78,7 @@ func newQueuePauseCmd(a *app) *cobra.Command {
 				if err := c.PauseQueueUntil(cmd.Context(), name, f.reason, until); err != nil {
 					return err
 				}
-				a.out.Statusf("queue %s is paused%s\n", name, untilText(job.TimeOf(until)))
+				a.out.Statusf("queue %s is paused%s\n", name, untilSuffix(job.TimeOf(until)))
 				if before != "" {
 					a.out.Notef("warning: it is paused for the jobs that may come: %s\n", before)
 				}
@@ -95,7 +95,7 @@ func newQueueResumeCmd(a *app) *cobra.Command {
 		Use:   "resume NAME...",
 		Short: "Give out jobs of a queue again",
 		Args:  requireArgCount(1, -1, "the names of queues"),
-		RunE: a.forEachName("queue %s is resumed\n", func(c *client.Client, ctx context.Context, name string) error {
+		RunE: a.runEForEachName("queue %s is resumed\n", func(c *client.Client, ctx context.Context, name string) error {
 			if err := requireQueue(ctx, c, name); err != nil {
 				return err
 			}

@@ -45,7 +45,7 @@ func TestDeadPurge(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			b := newFixture(t)
 			b.stdin = strings.NewReader(tt.in)
-			b.mux.HandleFunc("POST /v1/dead-letters/purge", func(w http.ResponseWriter, r *http.Request) {
+			b.stubMux.HandleFunc("POST /v1/dead-letters/purge", func(w http.ResponseWriter, r *http.Request) {
 				if r.URL.Query().Has("dry_run") {
 					_, _ = io.WriteString(w, `{"matched":2,"changed":0}`)
 					return

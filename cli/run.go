@@ -23,7 +23,7 @@ func newRunCmd(a *app) *cobra.Command {
 		Long:    "A run is one execution of a workflow; `orrery workflow run NAME` begins one.",
 	})
 	cmd.AddCommand(newRunLsCmd(a), newRunShowCmd(a), newRunWatchCmd(a), newRunExplainCmd(a), newRunItemsCmd(a))
-	cmd.AddCommand(a.runActionCmds()...)
+	cmd.AddCommand(a.newRunActionCmds()...)
 	return cmd
 }
 
@@ -151,7 +151,7 @@ func newRunItemsCmd(a *app) *cobra.Command {
 		Example: `  orrery run items 42 install --state failed`,
 		Args:    requireArgCount(2, 2, "the id of a run, and a step"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			id, c, err := a.idAndClient("run", args[0])
+			id, c, err := a.parseIDAndNewClient("run", args[0])
 			if err != nil {
 				return err
 			}
@@ -218,7 +218,7 @@ func newRunExplainCmd(a *app) *cobra.Command {
 			if a.out.JSONMode {
 				return a.out.PrintJSON(reasons)
 			}
-			a.out.Printf("%s\n", a.rewriteHint(strings.Join(reasons, "\n")))
+			a.out.Printf("%s\n", a.rewriteHintForCLI(strings.Join(reasons, "\n")))
 			return a.out.Err()
 		}),
 	}

@@ -11,7 +11,7 @@ import (
 )
 
 // newRunActionCmds are the commands that tell runs something.
-func (a *app) runActionCmds() []*cobra.Command {
+func (a *app) newRunActionCmds() []*cobra.Command {
 	return []*cobra.Command{
 		a.newRunActionCmd("pause ID...", "Have runs begin no steps until they are resumed", "is paused", func(ctx context.Context, c *client.Client, id job.ID, reason string) error {
 			_, err := c.PauseRun(ctx, id, reason)
@@ -41,7 +41,7 @@ func (a *app) newRunActionCmd(use, short, done string, do func(ctx context.Conte
 		Use: use, Short: short, Args: requireArgCount(1, -1, "ids of runs"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			for _, arg := range args {
-				id, c, err := a.idAndClient("run", arg)
+				id, c, err := a.parseIDAndNewClient("run", arg)
 				if err == nil {
 					err = do(cmd.Context(), c, id, reason)
 				}
@@ -106,7 +106,7 @@ func newRunSignalCmd(a *app) *cobra.Command {
 			if !job.JSON(payload).Valid() {
 				return exit.Usagef("the payload is not JSON; a text needs quotes, as in '\"yes\"'")
 			}
-			id, c, err := a.idAndClient("run", args[0])
+			id, c, err := a.parseIDAndNewClient("run", args[0])
 			if err == nil {
 				_, err = c.SignalRun(cmd.Context(), id, args[1], job.JSON(payload))
 			}

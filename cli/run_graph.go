@@ -49,7 +49,7 @@ func formatWorkflowGraph(steps []api.WorkflowStep, r *api.Run, now time.Time) st
 				text += "; undone: " + x.State.String()
 			}
 		} else {
-			text = stepKindText(&s, last[branchKey])
+			text = stepDescriptionText(&s, last[branchKey])
 		}
 		left := strings.Repeat("  ", d) + mark + " " + s.ID
 		maxWidth = max(maxWidth, uniseg.StringWidth(left))
@@ -86,7 +86,7 @@ func durableStepLines(s *job.Steps, now time.Time) (lines []string) {
 }
 
 // stepDescriptionText is what a step does, and for what it waits besides the step before it.
-func stepKindText(s *api.WorkflowStep, before string) string {
+func stepDescriptionText(s *api.WorkflowStep, before string) string {
 	text := s.Kind
 	if s.Name != "" {
 		text += " " + s.Name

@@ -26,7 +26,7 @@ import (
 // text of a filter. `orrery job ls @NAME` and --filter @NAME use them.
 
 // savedSearchesPath is where they are.
-func (a *app) searchesFile() (string, error) {
+func (a *app) savedSearchesPath() (string, error) {
 	dir := a.getenv("XDG_CONFIG_HOME")
 	if home := a.getenv("HOME"); dir == "" && home != "" {
 		dir = filepath.Join(home, ".config")
@@ -39,7 +39,7 @@ func (a *app) searchesFile() (string, error) {
 
 // loadSearches reads them; none when there is no file.
 func (a *app) loadSearches() (map[string]string, error) {
-	file, err := a.searchesFile()
+	file, err := a.savedSearchesPath()
 	if err != nil {
 		return nil, err
 	}
@@ -59,7 +59,7 @@ func (a *app) loadSearches() (map[string]string, error) {
 
 // saveSearches replaces the file as a whole.
 func (a *app) saveSearches(all map[string]string) error {
-	file, err := a.searchesFile()
+	file, err := a.savedSearchesPath()
 	if err != nil {
 		return err
 	}
@@ -188,11 +188,11 @@ func splitFilterParams(args []string) (list []string) {
 // checkFilterParam refuses what is no parameter of a filter.
 func checkFilterParam(name string) error {
 	known := model.FilterParameterNames()
-	if slices.Contains(known, name) || strings.HasPrefix(name, model.MetaPrefix) && name != model.MetaPrefix {
+	if slices.Contains(known, name) || strings.HasPrefix(name, model.MetadataParamPrefix) && name != model.MetadataParamPrefix {
 		return nil
 	}
 	return exit.Usagef("%q is not a parameter of a filter%s", output.CollapseAndTruncate(name, 40), textutil.DidYouMean(name, known)).
-		WithHint(fmt.Sprintf("they are %s and %sKEY", strings.Join(known, ", "), model.MetaPrefix))
+		WithHint(fmt.Sprintf("they are %s and %sKEY", strings.Join(known, ", "), model.MetadataParamPrefix))
 }
 
 // encodeFilterParam escapes only what would mean something else in a filter.

@@ -33,9 +33,9 @@ func newScheduleRunCmd(a *app) *cobra.Command {
 	}
 	flags := cmd.Flags()
 	flags.StringVar(&reason, "reason", "", "why; it is kept in the history")
-	flags.BoolVar(&f.wait, "wait", false, "wait for its end; exit code 3 when that is a bad one")
-	flags.BoolVar(&f.follow, "follow", false, "show its log while waiting for its end")
-	flags.BoolVarP(&f.quiet, "quiet", "q", false, "print only its id")
+	flags.BoolVar(&f.waitForEnd, "wait", false, "wait for its end; exit code 3 when that is a bad one")
+	flags.BoolVar(&f.followLog, "follow", false, "show its log while waiting for its end")
+	flags.BoolVarP(&f.printOnlyID, "quiet", "q", false, "print only its id")
 	return cmd
 }
 
@@ -61,7 +61,7 @@ schedule backfill" makes up for it. Jobs that it has made go on.`,
 				if err != nil {
 					return err
 				}
-				a.out.Statusf("schedule %s is paused%s\n", name, untilText(s.PausedUntil))
+				a.out.Statusf("schedule %s is paused%s\n", name, untilSuffix(s.PausedUntil))
 				return nil
 			})
 		},
@@ -98,7 +98,7 @@ func newScheduleRmCmd(a *app) *cobra.Command {
 		Aliases: []string{"delete"},
 		Short:   "Remove a schedule with its history; its jobs stay",
 		Args:    requireArgCount(1, -1, "the names of schedules"),
-		RunE: a.forEachName("schedule %s is gone\n", func(c *client.Client, ctx context.Context, name string) error {
+		RunE: a.runEForEachName("schedule %s is gone\n", func(c *client.Client, ctx context.Context, name string) error {
 			return c.DeleteSchedule(ctx, name, client.Precondition{})
 		}),
 	}

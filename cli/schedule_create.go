@@ -100,7 +100,7 @@ func (a *app) createSchedule(ctx context.Context, name string, d api.ScheduleDef
 }
 
 // upcomingTickCount is how many planned times are shown along with a change.
-const upcomingTicksShown = 3
+const upcomingTickCount = 3
 
 // reportScheduleSaved tells what has become of a schedule: when it fires, and what to know.
 func (a *app) reportScheduleSaved(ctx context.Context, c *client.Client, s *api.Schedule, outcome string) error {
@@ -108,15 +108,15 @@ func (a *app) reportScheduleSaved(ctx context.Context, c *client.Client, s *api.
 		return a.out.PrintJSON(s)
 	}
 	a.out.Printf("schedule %s %s: %s\n", s.Name, outcome, s.Summary)
-	next, err := c.NextTicks(ctx, s.Name, upcomingTicksShown, time.Time{})
+	next, err := c.NextTicks(ctx, s.Name, upcomingTickCount, time.Time{})
 	if err != nil {
 		return err
 	}
 	a.printWarnings(s.Warnings)
 	if next.Paused {
-		a.out.Printf("it is paused%s; `orrery schedule resume %s` has it go on\n", untilText(next.PausedUntil), s.Name)
+		a.out.Printf("it is paused%s; `orrery schedule resume %s` has it go on\n", untilSuffix(next.PausedUntil), s.Name)
 	}
-	return a.showPlannedTimes("next", next.Next, time.Now())
+	return a.showUpcomingTicks("next", next.Next, time.Now())
 }
 
 func (a *app) previewSchedule(ctx context.Context, name string, d api.ScheduleDefinition) error {
@@ -133,7 +133,7 @@ func (a *app) previewSchedule(ctx context.Context, name string, d api.ScheduleDe
 	}
 	a.out.Printf("schedule %s would fire %s\n", name, p.Summary)
 	a.printWarnings(p.Warnings)
-	return a.showPlannedTimes("next", p.Next, time.Now())
+	return a.showUpcomingTicks("next", p.Next, time.Now())
 }
 
 // printWarnings shows what one should know.
@@ -144,7 +144,7 @@ func (a *app) printWarnings(warnings []string) {
 }
 
 // showUpcomingTicks shows planned times under a head.
-func (a *app) showPlannedTimes(head string, list []api.PlannedTime, now time.Time) error {
+func (a *app) showUpcomingTicks(head string, list []api.PlannedTime, now time.Time) error {
 	if len(list) == 0 {
 		return nil
 	}

@@ -17,7 +17,7 @@ import (
 // scheduleFlags say what a schedule is.
 type scheduleFlags struct {
 	jobFlags
-	intervals, fixedTimes []string
+	everyDurations, atTimes []string
 }
 
 // scheduleFieldsByFlag names the field of a definition, or inside of it, that each flag sets.
@@ -37,8 +37,8 @@ func scheduleFieldsByFlag() map[string]string {
 
 func (f *scheduleFlags) register(cmd *cobra.Command, d *api.ScheduleDefinition) {
 	flags := cmd.Flags()
-	flags.StringArrayVar(&f.intervals, "every", nil, "fire whenever this `duration` has passed")
-	flags.StringArrayVar(&f.fixedTimes, "at", nil, "fire once at this `time`, or so long from now")
+	flags.StringArrayVar(&f.everyDurations, "every", nil, "fire whenever this `duration` has passed")
+	flags.StringArrayVar(&f.atTimes, "at", nil, "fire once at this `time`, or so long from now")
 	flags.StringVar(&d.Timezone, "timezone", "", "IANA `name` of the zone that the expressions mean (default \"UTC\")")
 	flags.Var(flagtypes.FutureTime(&d.Start), "start", "plan nothing before this `time`")
 	flags.Var(flagtypes.FutureTime(&d.End), "end", "plan nothing from this `time` on")
@@ -70,10 +70,10 @@ func (f *scheduleFlags) fillDefinition(a *app, cmd *cobra.Command, d *api.Schedu
 		}
 	}
 	d.Expressions = append([]string(nil), words[1:]...)
-	for _, text := range f.intervals {
+	for _, text := range f.everyDurations {
 		d.Expressions = append(d.Expressions, "@every "+text)
 	}
-	for _, text := range f.fixedTimes {
+	for _, text := range f.atTimes {
 		if after, err := job.ParseDuration(text); err == nil {
 			text = job.TimeOf(time.Now()).Add(after).Time().Format(time.RFC3339)
 		}

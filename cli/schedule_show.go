@@ -15,7 +15,7 @@ import (
 )
 
 // recentTickCount is how many entries of the history are shown with a schedule.
-const recentTicksShown = 5
+const recentTickCount = 5
 
 func newScheduleShowCmd(a *app) *cobra.Command {
 	return &cobra.Command{
@@ -31,11 +31,11 @@ func newScheduleShowCmd(a *app) *cobra.Command {
 			case a.out.JSONMode:
 				return a.out.PrintJSON(s)
 			}
-			next, err := c.NextTicks(ctx, s.Name, upcomingTicksShown, time.Time{})
+			next, err := c.NextTicks(ctx, s.Name, upcomingTickCount, time.Time{})
 			if err != nil {
 				return err
 			}
-			ticks, err := collectItems(c.Ticks(ctx, s.Name, client.TickOptions{Limit: recentTicksShown, Linearizable: true}))
+			ticks, err := collectItems(c.Ticks(ctx, s.Name, client.TickOptions{Limit: recentTickCount, Linearizable: true}))
 			if err != nil {
 				return err
 			}
@@ -89,7 +89,7 @@ func (a *app) showSchedule(s *api.Schedule, next *api.NextTicks, ticks []*api.Ti
 	if next.Paused && next.PausedUntil == 0 {
 		head = "next, if it were resumed"
 	}
-	if err := a.showPlannedTimes(head, next.Next, now); err != nil || len(ticks) == 0 {
+	if err := a.showUpcomingTicks(head, next.Next, now); err != nil || len(ticks) == 0 {
 		return err
 	}
 	a.out.Printf("\nhistory\n")

@@ -38,7 +38,7 @@ func newScheduleNextCmd(a *app) *cobra.Command {
 			case a.out.JSONMode:
 				return output.PrintJSONLines(a.out, next.Next)
 			case next.Paused:
-				a.out.Notef("schedule %s is paused%s\n", args[0], untilText(next.PausedUntil))
+				a.out.Notef("schedule %s is paused%s\n", args[0], untilSuffix(next.PausedUntil))
 			}
 			if len(next.Next) == 0 {
 				a.out.Notef("nothing is planned; `orrery schedule show %s` says why\n", args[0])

@@ -69,7 +69,7 @@ func TestScripts(t *testing.T) {
 			"certificate": cmdCreateCertificate,
 		},
 		Setup: func(env *testscript.Env) error {
-			env.Values[processesKey{}] = map[string]*process{}
+			env.Values[processesKey{}] = map[string]*scriptProcess{}
 			env.Setenv("TMPDIR", filepath.Join(env.WorkDir, ".tmp"))
 			return nil
 		},
@@ -82,15 +82,15 @@ func TestScripts(t *testing.T) {
 // processesKey is the key of what a script has started.
 type processesKey struct{}
 
-type process struct {
+type scriptProcess struct {
 	cmd         *exec.Cmd
 	outputFile  string // file with everything it printed
 	outputLines chan string
 	exited      chan struct{}
 }
 
-func scriptProcesses(ts *testscript.TestScript) map[string]*process {
-	all, _ := ts.Value(processesKey{}).(map[string]*process)
+func scriptProcessesByName(ts *testscript.TestScript) map[string]*scriptProcess {
+	all, _ := ts.Value(processesKey{}).(map[string]*scriptProcess)
 	return all
 }
 
@@ -111,7 +111,7 @@ func cmdStartProcess(ts *testscript.TestScript, neg bool, args []string) {
 		ts.Fatalf("usage: start NAME LINE PROGRAM [ARGS...]")
 	}
 	name, line := args[0], args[1]
-	p := &process{cmd: scriptCommand(ts, args[2:]), outputFile: ts.MkAbs(name + ".out"), exited: make(chan struct{})}
+	p := &scriptProcess{cmd: scriptCommand(ts, args[2:]), outputFile: ts.MkAbs(name + ".out"), exited: make(chan struct{})}
 	file, err := os.Create(p.outputFile)
 	ts.Check(err)
 	r, w, err := os.Pipe()
@@ -133,7 +133,7 @@ func cmdStartProcess(ts *testscript.TestScript, neg bool, args []string) {
 		}
 		_ = p.cmd.Wait()
 	}()
-	scriptProcesses(ts)[name] = p
+	scriptProcessesByName(ts)[name] = p
 	ts.Defer(func() {
 		_ = p.cmd.Process.Kill()
 		<-p.exited
@@ -148,7 +148,7 @@ func cmdStartProcess(ts *testscript.TestScript, neg bool, args []string) {
 }
 
 // waitForLine waits for a line that begins with text, and returns it.
-func (p *process) waitForLine(ts *testscript.TestScript, text string) string {
+func (p *scriptProcess) waitForLine(ts *testscript.TestScript, text string) string {
 	limit := time.After(time.Minute)
 	for {
 		select {
@@ -174,8 +174,8 @@ func cmdSignal(ts *testscript.TestScript, neg bool, args []string) {
 	p.waitForLine(ts, args[2])
 }
 
-func processByName(ts *testscript.TestScript, name string) *process {
-	p := scriptProcesses(ts)[name]
+func processByName(ts *testscript.TestScript, name string) *scriptProcess {
+	p := scriptProcessesByName(ts)[name]
 	if p == nil {
 		ts.Fatalf("nothing is called %s", name)
 	}

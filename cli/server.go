@@ -66,9 +66,9 @@ the key. A flag goes before the environment, and that before the file.`,
 			if err := checkClusterFlags(cmd, &cfg); err != nil {
 				return err
 			}
-			cfg.Log = a.daemonize(cmd.Context(), &logs)
+			cfg.Log = a.initDaemonOutput(cmd.Context(), &logs)
 			var err error
-			if cfg.Token, err = a.nodeToken(); err != nil {
+			if cfg.Token, err = a.loadNodeToken(); err != nil {
 				return err
 			}
 			cfg.TokenFile, cfg.Insecure = a.tokenPath(), a.isInsecure()
@@ -105,7 +105,7 @@ func registerServerFlags(cmd *cobra.Command, cfg *server.Config) {
 	flags.IntVar(&cfg.BootstrapExpect, "bootstrap-expect", 0, "start a new cluster with this `number` of new nodes, including this one; if you use 1, replace it with --join after the first start")
 	flags.StringVar(&cfg.KeyFile, "cluster-key-file", "", "`file` with the cluster key, the same on every node; see `orrery cluster key`")
 	flags.DurationVar(&cfg.ElectionTimeout, "election-timeout", 500*time.Millisecond, "how long a follower hears nothing from the leader before it asks for an election")
-	flags.Var(flagtypes.ByteSize(&cfg.Memory, memory.MinBudget), "memory", "how much memory the node may have, a `size` such as 512MB; near it new jobs are refused (default: the limit of its control group, or three quarters of the machine's)")
+	flags.Var(flagtypes.ByteSize(&cfg.Memory, memory.MinBudgetBytes), "memory", "how much memory the node may have, a `size` such as 512MB; near it new jobs are refused (default: the limit of its control group, or three quarters of the machine's)")
 	flags.Var(flagtypes.ByteSize(&cfg.DiskReserve, 8<<20), "disk-reserve", "disk space reserved for work already accepted, a `size` such as 2GB; new work is rejected when less than this plus the size of the database is available (default: a quarter of the disk, at most 512MiB)")
 	flags.IntVar(&cfg.MaxConnections, "max-connections", 0, "maximum number of client and agent connections, lowered to fit the limit on open files (default: what a sixteenth of --memory holds, 256 to 65536)")
 	flags.IntVar(&cfg.MetricNames, "metric-names", 100, "how many queues, and how many types of jobs, have series of their own in /metrics; the others are summed as _other, and 0 sums all")

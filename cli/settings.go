@@ -81,7 +81,7 @@ func newSettingsSetCmd(a *app) *cobra.Command {
 		ValidArgsFunction: func(*cobra.Command, []string, string) ([]string, cobra.ShellCompDirective) {
 			var names []string
 			for _, x := range model.AllSettings() {
-				names = append(names, x.Name+"=\t"+x.Doc)
+				names = append(names, x.Name+"=\t"+x.Description)
 			}
 			return names, cobra.ShellCompDirectiveNoSpace | cobra.ShellCompDirectiveNoFileComp
 		},

@@ -25,7 +25,7 @@ var flagSynonyms = map[string]string{
 
 // explainFlagError says what is wrong with a flag, and which one, or which value, was probably
 // meant.
-func flagError(cmd *cobra.Command, err error) error {
+func explainFlagError(cmd *cobra.Command, err error) error {
 	e := &exit.Error{Code: exit.Usage, Message: err.Error(), Hint: fmt.Sprintf("`%s --help` lists the flags", cmd.CommandPath())}
 	if unknown, ok := errors.AsType[*pflag.NotExistError](err); ok {
 		return unknownFlagError(cmd, e, unknown)
@@ -164,12 +164,12 @@ func commandSynonyms() map[string][]string {
 // registerSuggestions lets every command under root help who looks for something that is not there.
 func registerSuggestions(root *cobra.Command) {
 	for path, names := range commandSynonyms() {
-		commandAt(root, path).SuggestFor = names
+		mustFindCommand(root, path).SuggestFor = names
 	}
 	root.InitDefaultCompletionCmd()
-	asCommandGroup(commandAt(root, "completion"))
+	asCommandGroup(mustFindCommand(root, "completion"))
 	root.InitDefaultHelpCmd()
-	help := commandAt(root, "help")
+	help := mustFindCommand(root, "help")
 	help.Run = nil
 	help.RunE = func(_ *cobra.Command, args []string) error {
 		about, rest, err := root.Find(args)
@@ -185,7 +185,7 @@ func registerSuggestions(root *cobra.Command) {
 }
 
 // mustFindCommand returns a command by its path below root.
-func commandAt(root *cobra.Command, path string) *cobra.Command {
+func mustFindCommand(root *cobra.Command, path string) *cobra.Command {
 	cmd, _, err := root.Find(strings.Fields(path))
 	if err != nil || cmd.CommandPath() != root.Name()+" "+path {
 		panic("there is no command " + path) // a test makes the commands

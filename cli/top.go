@@ -18,7 +18,7 @@ the last hour, and the jobs by type. Without a terminal, or with --json, it is w
 Keys: s sorts the types by another column; arrows, j, k, PgUp and PgDn scroll; q quits.`,
 		Args: noArgs(),
 		RunE: a.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
-			return top.Run(ctx, c, a.out, a.rewriteHint)
+			return top.Run(ctx, c, a.out, a.rewriteHintForCLI)
 		}),
 	}
 }

@@ -53,7 +53,7 @@ func newTwinLsCmd(a *app) *cobra.Command {
 func newTwinShowCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use: "show AGENT", Short: "Show what an agent should be, and what it says it is", Args: requireArgCount(1, 1, "the id of an agent"),
-		RunE: showByName(a, (*client.Client).Twin, a.showTwin),
+		RunE: runEShowByName(a, (*client.Client).Twin, a.showTwin),
 	}
 }
 
@@ -248,6 +248,6 @@ func newTwinRmCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use: "rm AGENT...", Aliases: []string{"delete"}, Short: "Forget what agents should be, and what they said they are",
 		Args: requireArgCount(1, -1, "the ids of agents"),
-		RunE: a.forEachName("agent %s has no twin any more\n", (*client.Client).DeleteTwin),
+		RunE: a.runEForEachName("agent %s has no twin any more\n", (*client.Client).DeleteTwin),
 	}
 }

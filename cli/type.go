@@ -97,7 +97,7 @@ func newTypeShowCmd(a *app) *cobra.Command {
 		Use:   "show NAME",
 		Short: "Show what is said of a type",
 		Args:  requireArgCount(1, 1, "the name of a type"),
-		RunE:  showByName(a, (*client.Client).Type, a.showType),
+		RunE:  runEShowByName(a, (*client.Client).Type, a.showType),
 	}
 }
 
@@ -175,7 +175,7 @@ func newTypePauseCmd(a *app) *cobra.Command {
 				if err != nil {
 					return err
 				}
-				a.out.Statusf("type %s is paused%s\n", name, untilText(t.PausedUntil))
+				a.out.Statusf("type %s is paused%s\n", name, untilSuffix(t.PausedUntil))
 				if t.Agents == 0 {
 					a.out.Notef("warning: no connected agent handles %s; it is paused for the jobs that may come\n", name)
 				}
@@ -192,7 +192,7 @@ func newTypeResumeCmd(a *app) *cobra.Command {
 		Use:   "resume NAME...",
 		Short: "Give out jobs of a type again",
 		Args:  requireArgCount(1, -1, "the names of types"),
-		RunE: a.forEachName("type %s is resumed\n", func(c *client.Client, ctx context.Context, name string) error {
+		RunE: a.runEForEachName("type %s is resumed\n", func(c *client.Client, ctx context.Context, name string) error {
 			_, err := c.ResumeType(ctx, name)
 			return err
 		}),
@@ -205,7 +205,7 @@ func newTypeRmCmd(a *app) *cobra.Command {
 		Aliases: []string{"delete"},
 		Short:   "Forget what is said of a type; its jobs stay",
 		Args:    requireArgCount(1, -1, "the names of types"),
-		RunE: a.forEachName("nothing is said of type %s any more\n", func(c *client.Client, ctx context.Context, name string) error {
+		RunE: a.runEForEachName("nothing is said of type %s any more\n", func(c *client.Client, ctx context.Context, name string) error {
 			return c.DeleteType(ctx, name, client.Precondition{})
 		}),
 	}

@@ -39,8 +39,8 @@ execution of it, see "orrery run".`,
 
 // workflowFile is a definition that a command names.
 type workflowFile struct {
-	path, name string
-	source     []byte
+	path, workflowName string
+	source             []byte
 }
 
 // readWorkflows reads files, and those with definitions in folders; - is stdin.
@@ -69,8 +69,8 @@ func (a *app) readWorkflows(paths []string) (list []workflowFile, err error) {
 			return nil, err
 		}
 		f := workflowFile{path: path, source: source}
-		if f.name = declaredWorkflowName(source); f.name == "" && path != "-" {
-			f.name = strings.TrimSuffix(filepath.Base(path), filepath.Ext(path))
+		if f.workflowName = declaredWorkflowName(source); f.workflowName == "" && path != "-" {
+			f.workflowName = strings.TrimSuffix(filepath.Base(path), filepath.Ext(path))
 		}
 		list = append(list, f)
 	}
@@ -92,7 +92,7 @@ func declaredWorkflowName(source []byte) string {
 }
 
 // validateWorkflowFile says what is wrong with a definition.
-func (a *app) checkWorkflow(ctx context.Context, c *client.Client, f *workflowFile) (*api.WorkflowCheck, error) {
+func (a *app) validateWorkflowFile(ctx context.Context, c *client.Client, f *workflowFile) (*api.WorkflowCheck, error) {
 	check, err := c.CheckWorkflow(ctx, f.source)
 	if err != nil || check.Valid {
 		return check, err
@@ -129,19 +129,19 @@ wrong, none is set.`,
 				return err
 			}
 			for i := range list {
-				if list[i].name == "" {
+				if list[i].workflowName == "" {
 					return exit.Usagef("the definition has no name: begin it with \"workflow: NAME\"")
 				}
-				if _, err := a.checkWorkflow(cmd.Context(), c, &list[i]); err != nil {
+				if _, err := a.validateWorkflowFile(cmd.Context(), c, &list[i]); err != nil {
 					return err
 				}
 			}
 			for _, f := range list {
-				before, _ := c.Workflow(cmd.Context(), f.name, 0)
-				w, err := c.PutWorkflow(cmd.Context(), f.name, f.source, client.Precondition{})
+				before, _ := c.Workflow(cmd.Context(), f.workflowName, 0)
+				w, err := c.PutWorkflow(cmd.Context(), f.workflowName, f.source, client.Precondition{})
 				switch {
 				case err != nil:
-					return fmt.Errorf("workflow %s: %w", f.name, err)
+					return fmt.Errorf("workflow %s: %w", f.workflowName, err)
 				case a.out.JSONMode:
 					if err := a.out.PrintJSONLine(w); err != nil {
 						return err
@@ -174,7 +174,7 @@ func newWorkflowValidateCmd(a *app) *cobra.Command {
 				return err
 			}
 			for i := range list {
-				check, err := a.checkWorkflow(cmd.Context(), c, &list[i])
+				check, err := a.validateWorkflowFile(cmd.Context(), c, &list[i])
 				if check != nil && a.out.JSONMode {
 					if err := a.out.PrintJSONLine(check); err != nil {
 						return err
@@ -249,7 +249,7 @@ func newWorkflowGraphCmd(a *app) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			check, err := a.checkWorkflow(ctx, c, &list[0])
+			check, err := a.validateWorkflowFile(ctx, c, &list[0])
 			if err != nil {
 				return err
 			}
@@ -299,7 +299,7 @@ func newWorkflowRmCmd(a *app) *cobra.Command {
 		Aliases: []string{"delete"},
 		Short:   "Remove workflows with all their versions",
 		Args:    requireArgCount(1, -1, "names of workflows"),
-		RunE: a.forEachName("workflow %s is removed\n", func(c *client.Client, ctx context.Context, name string) error {
+		RunE: a.runEForEachName("workflow %s is removed\n", func(c *client.Client, ctx context.Context, name string) error {
 			return c.DeleteWorkflow(ctx, name, client.Precondition{})
 		}),
 	}

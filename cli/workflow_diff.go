@@ -70,14 +70,14 @@ func (a *app) diffWorkflowFiles(cmd *cobra.Command, c *client.Client, files []st
 		return err
 	}
 	for _, f := range list {
-		old, err := c.Workflow(cmd.Context(), f.name, 0)
+		old, err := c.Workflow(cmd.Context(), f.workflowName, 0)
 		if e, ok := errors.AsType[*client.Error](err); ok && e.Status == 404 {
-			old, err = &api.Workflow{Workflow: job.Workflow{Name: f.name}}, nil
+			old, err = &api.Workflow{Workflow: job.Workflow{Name: f.workflowName}}, nil
 		}
 		if err != nil {
 			return err
 		}
-		a.printDiff(fmt.Sprintf("%s, version %d", f.name, old.Version), old.Source, f.path, string(f.source))
+		a.printDiff(fmt.Sprintf("%s, version %d", f.workflowName, old.Version), old.Source, f.path, string(f.source))
 	}
 	return nil
 }

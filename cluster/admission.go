@@ -101,7 +101,7 @@ type lagLimits struct {
 
 func newAdmissionControl(deps nodeDeps) *admissionControl {
 	a := &admissionControl{nodeDeps: deps, progressByFollower: map[string]*followerProgress{}}
-	a.resetLeaderState(disk.Unlimited)
+	a.resetLeaderState(disk.UnlimitedAllowance)
 	return a
 }
 
@@ -334,7 +334,7 @@ func (a *admissionControl) runAdmissionChecks(ctx context.Context) {
 		}
 		a.updateThrottle(now, queued, followers, a.currentLagLimits(now, first))
 		for _, id := range a.newlyTooSlowFollowers {
-			a.log.WarnContext(ctx, "a node is too slow for this cluster and is left behind until it has caught up", obs.Member(id), obs.Elapsed(maxThrottleDuration))
+			a.log.WarnContext(ctx, "a node is too slow for this cluster and is left behind until it has caught up", obs.PeerNode(id), obs.Elapsed(maxThrottleDuration))
 		}
 		switch {
 		case a.throttleReason != "" && before == "":
@@ -375,13 +375,13 @@ func (a *admissionControl) currentCommandFilter(service bool, size, unmeasured i
 	switch level := a.node.DiskLevel(); {
 	case a.node.activeLeaderTerm.Load() == 0:
 		return s // another node decides
-	case level == disk.Full, service && unmeasured > allowance.Writes:
+	case level == disk.Full, service && unmeasured > allowance.AnyWriteBytes:
 		s.newWorkRejection, s.diskFullChecker, s.cleanupBytesUsed = command.ErrDiskFull, a.cfg.Machine, &a.cleanupBytesByDiskLevel[disk.Full]
 	case level != disk.OK:
 		s.newWorkRejection, s.limitPayloadSize, s.cleanupBytesUsed = errDiskLow, true, &a.cleanupBytesByDiskLevel[level]
-	case size > allowance.NewWork:
+	case size > allowance.NewWorkBytes:
 		s.newWorkRejection, s.limitPayloadSize = errRequestExceedsDisk, true
-	case unmeasured > allowance.NewWork:
+	case unmeasured > allowance.NewWorkBytes:
 		s.newWorkRejection, s.limitPayloadSize = errWriteBurstExceedsDisk, true
 	case a.cfg.IsMemoryFull():
 		s.newWorkRejection = errMemoryFull

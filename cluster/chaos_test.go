@@ -27,7 +27,7 @@ func TestRandomFaultsLoseNoAcknowledgedJobs(t *testing.T) {
 	if testing.Short() {
 		t.Skip("skipped with -short: takes too long")
 	}
-	seeds, err := strconv.ParseUint(cmp.Or(os.Getenv("ORRERY_CHAOS_SEEDS"), testenv.ShortOrLong("1", "4")), 10, 64)
+	seeds, err := strconv.ParseUint(cmp.Or(os.Getenv("ORRERY_CHAOS_SEEDS"), testenv.NormalOrLong("1", "4")), 10, 64)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -94,7 +94,7 @@ func runRandomFaults(t *testing.T, seed uint64) {
 		defer mu.Unlock()
 		return len(acked) >= minAcked
 	}
-	for faults := 0; faults < testenv.ShortOrLong(30, 60) || !enough() && faults < maxFaults; faults++ {
+	for faults := 0; faults < testenv.NormalOrLong(30, 60) || !enough() && faults < maxFaults; faults++ {
 		i := r.IntN(3)
 		n := c.node(i)
 		switch action := r.IntN(7); {

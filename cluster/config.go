@@ -230,7 +230,7 @@ func (cfg Config) withDefaults() (Config, error) {
 		cfg.DiskLevel = func() disk.Level { return disk.OK }
 	}
 	if cfg.DiskAllowance == nil {
-		cfg.DiskAllowance = func() disk.Allowance { return disk.Unlimited }
+		cfg.DiskAllowance = func() disk.Allowance { return disk.UnlimitedAllowance }
 	}
 	if cfg.DiskReserveBytes == nil {
 		cfg.DiskReserveBytes = func() int64 { return 0 }
@@ -239,7 +239,7 @@ func (cfg Config) withDefaults() (Config, error) {
 		cfg.OnDiskHang = func(error) {}
 	}
 	if cfg.measureDiskFree == nil {
-		cfg.measureDiskFree = disk.Free
+		cfg.measureDiskFree = disk.FreeBytes
 	}
 	if cfg.nextCounterBase == nil {
 		cfg.nextCounterBase = fsm.NextCounterBase

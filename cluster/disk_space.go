@@ -85,8 +85,8 @@ func quorumDiskLevel(own disk.Level, followers []membership.Follower) disk.Level
 // quorumDiskAllowance returns the room that a majority of voters has.
 func quorumDiskAllowance(own disk.Allowance, followers []membership.Follower) disk.Allowance {
 	return disk.Allowance{
-		NewWork: -quorumValue(-own.NewWork, followers, func(r *membership.StatusReport) int64 { return -r.DiskAllowance.NewWork }),
-		Writes:  -quorumValue(-own.Writes, followers, func(r *membership.StatusReport) int64 { return -r.DiskAllowance.Writes }),
+		NewWorkBytes:  -quorumValue(-own.NewWorkBytes, followers, func(r *membership.StatusReport) int64 { return -r.DiskAllowance.NewWorkBytes }),
+		AnyWriteBytes: -quorumValue(-own.AnyWriteBytes, followers, func(r *membership.StatusReport) int64 { return -r.DiskAllowance.AnyWriteBytes }),
 	}
 }
 

@@ -101,9 +101,9 @@ func TestBurstIsLimitedToTheQuorumDiskAllowance(t *testing.T) {
 			id := cfg.ID
 			cfg.DiskAllowance = func() disk.Allowance {
 				if leaderID.Load() == id {
-					return disk.Unlimited
+					return disk.UnlimitedAllowance
 				}
-				return disk.Allowance{NewWork: fits*size + size/2, Writes: 100 * size}
+				return disk.Allowance{NewWorkBytes: fits*size + size/2, AnyWriteBytes: 100 * size}
 			}
 		})
 		w.submitJob("1")
@@ -148,7 +148,7 @@ func TestForwardedCallReportsRejectedChunks(t *testing.T) {
 	runSynctestCase(t, "three nodes", func(t *testing.T) {
 		w := newMemCluster(t, 3, func(cfg *Config) {
 			cfg.DiskAllowance = func() disk.Allowance {
-				return disk.Allowance{NewWork: maxForwardChunkBytes, Writes: 10 * maxForwardChunkBytes}
+				return disk.Allowance{NewWorkBytes: maxForwardChunkBytes, AnyWriteBytes: 10 * maxForwardChunkBytes}
 			}
 		})
 		w.submitJob("1")

@@ -283,7 +283,7 @@ func (d *divergenceDetector) broadcastVerification(ctx context.Context, v *api.V
 		if id != d.cfg.ID {
 			wg.Go(func() {
 				if _, err := peers.CallJSON[struct{}](ctx, d.cfg.Peers, id, methodVerificationResult, c); err != nil {
-					d.log.WarnContext(ctx, "a node did not acknowledge the result of a verification", obs.Member(id), obs.Err(err))
+					d.log.WarnContext(ctx, "a node did not acknowledge the result of a verification", obs.PeerNode(id), obs.Err(err))
 				}
 			})
 		}
@@ -346,7 +346,7 @@ func (d *divergenceDetector) clearAlarm(alarm *string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if *alarm != "" {
-		d.log.Info("the divergence alarm is cleared because a majority agrees with this node", obs.Previous(*alarm))
+		d.log.Info("the divergence alarm is cleared because a majority agrees with this node", obs.PreviousValue(*alarm))
 		*alarm = ""
 	}
 }

@@ -91,7 +91,7 @@ func TestLargeSnapshotInstall(t *testing.T) {
 	if testing.Short() {
 		t.Skip("skipped with -short: moves large files")
 	}
-	mib, err := strconv.ParseInt(cmp.Or(os.Getenv("ORRERY_LARGE_INSTALL"), testenv.ShortOrLong("4", "16")), 10, 64)
+	mib, err := strconv.ParseInt(cmp.Or(os.Getenv("ORRERY_LARGE_INSTALL"), testenv.NormalOrLong("4", "16")), 10, 64)
 	if err != nil {
 		t.Fatal(err)
 	}

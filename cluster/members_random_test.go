@@ -23,7 +23,7 @@ const seedsEnv = "ORRERY_TEST_SEEDS"
 // acknowledged.
 func TestRandomMembershipChanges(t *testing.T) {
 	t.Parallel()
-	seeds, first := testenv.ShortOrLong(1, 4), 1
+	seeds, first := testenv.NormalOrLong(1, 4), 1
 	if s := os.Getenv(seedsEnv); s != "" {
 		if _, err := fmt.Sscanf(s+":1", "%d:%d", &seeds, &first); err != nil {
 			t.Fatal(err)

@@ -53,7 +53,7 @@ type RecoveryInspection struct {
 
 // ErrNothingToRecover means that a node has neither a database nor a log that can rebuild it.
 var ErrNothingToRecover = errors.New("this node has no usable database, and its log cannot rebuild one; " +
-	"recover another node of the cluster instead; if no node has an intact database, " + remedy.Restore)
+	"recover another node of the cluster instead; if no node has an intact database, " + remedy.RestoreAdvice)
 
 // InspectForRecovery reports what Recover would continue from. It takes the same configuration and changes
 // neither the database nor the entries of the log.

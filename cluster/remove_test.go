@@ -107,7 +107,7 @@ func TestDeadServerCleanup(t *testing.T) {
 		if err := w.stop(dead); err != nil {
 			t.Fatal(err)
 		}
-		time.Sleep(testenv.ShortOrLong(3*time.Minute, 10*time.Minute))
+		time.Sleep(testenv.NormalOrLong(3*time.Minute, 10*time.Minute))
 		w.awaitVoters("n1", "n2", "n3")
 		w.start(dead)
 		w.submitJob("2")
@@ -120,7 +120,7 @@ func TestDeadServerCleanup(t *testing.T) {
 		if err := w.stop(dead); err != nil {
 			t.Fatal(err)
 		}
-		time.Sleep(testenv.ShortOrLong(3*time.Minute, 10*time.Minute))
+		time.Sleep(testenv.NormalOrLong(3*time.Minute, 10*time.Minute))
 		w.awaitVoters("n1", "n2", "n3", "n4", "n5")
 	})
 	runSynctestCase(t, "two of five go one by one, and nobody when it is switched off", func(t *testing.T) {

@@ -27,7 +27,7 @@ func TestRestoreWithoutDiskSpace(t *testing.T) {
 					if int(full.Load()) == i+1 {
 						return 20 << 20, nil
 					}
-					return disk.Free(dir)
+					return disk.FreeBytes(dir)
 				}
 				cfg.DiskLevel = func() disk.Level {
 					if int(full.Load()) == i+1 {

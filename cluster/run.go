@@ -124,7 +124,7 @@ func (n *Node) run(ctx context.Context) error {
 	case <-n.lifecycle.diskHung:
 	case <-limit.C:
 		n.lifecycle.skipLogClose = true
-		n.log.Error("something of this node did not end when it was told to; what everything waits for", obs.Stacks(goroutineStacks()))
+		n.log.Error("something of this node did not end when it was told to; what everything waits for", obs.GoroutineStacks(goroutineStacks()))
 		return fmt.Errorf("the node could not stop within %s", raftShutdownTimeout)
 	}
 	n.lifecycle.skipLogClose = true

@@ -130,10 +130,10 @@ func (d *stallDetector) setCause(ctx context.Context, cause string) {
 	case previous:
 	case "":
 		d.stallCause.Store(nil)
-		d.log.InfoContext(ctx, "the write path has recovered", obs.Previous(previous))
+		d.log.InfoContext(ctx, "the write path has recovered", obs.PreviousValue(previous))
 	default:
 		d.stallCause.Store(&cause)
-		d.log.ErrorContext(ctx, "the write path is stuck; this node is not ready and gives up leadership", obs.Reason(cause), obs.Stacks(goroutineStacks()))
+		d.log.ErrorContext(ctx, "the write path is stuck; this node is not ready and gives up leadership", obs.Reason(cause), obs.GoroutineStacks(goroutineStacks()))
 	}
 }
 

@@ -97,11 +97,11 @@ func (c *Config) unusableLogAdvice() string {
 	_, conf := c.Machine.Configuration()
 	switch {
 	case applied == 0:
-		return remedy.LostDatabase
+		return remedy.LostDatabaseAdvice
 	case c.Transport != nil, conf != nil && len(raft.DecodeConfiguration(conf).Servers) > 1:
-		return remedy.RejoinOrRecover(c.dataDir())
+		return remedy.RejoinOrRecoverAdvice(c.dataDir())
 	}
-	return remedy.RecoverStandalone(c.dataDir())
+	return remedy.RecoverStandaloneAdvice(c.dataDir())
 }
 
 // dataDir returns the node's data directory, for messages.
@@ -149,7 +149,7 @@ func (s *startupChecker) compareLogAndDatabase(st persistedState) (startupPlan, 
 	case st.snapshotMarker.Index < st.highestMarkerIndex, st.lastLogIndex > 0 && st.firstLogIndex > st.appliedIndex+1 && !fromSnapshot, st.discardDatabaseFlag > 0:
 		return s.planForLostDatabase(st)
 	case st.appliedIndex < st.snapshotMarker.Index:
-		return startupPlan{}, fmt.Errorf("the database contradicts itself: it has applied entry %d, but its marker is at %d; %s", st.appliedIndex, st.snapshotMarker.Index, remedy.LostDatabase)
+		return startupPlan{}, fmt.Errorf("the database contradicts itself: it has applied entry %d, but its marker is at %d; %s", st.appliedIndex, st.snapshotMarker.Index, remedy.LostDatabaseAdvice)
 	case st.lastLogIndex == 0 && st.appliedIndex == 0 && !st.hasMarker:
 		if st.voteFloor == (logstore.Position{}) && s.cfg.JoinedBefore {
 			return startupPlan{}, s.lostLogError(st)
@@ -228,7 +228,7 @@ func (s *startupChecker) planForLostDatabase(st persistedState) (startupPlan, er
 	case replayable:
 		return startupPlan{}, fmt.Errorf("%s; the log still has the missing entries: run %s to replay them", problem, command)
 	case st.appliedIndex == 0:
-		return startupPlan{}, fmt.Errorf("%s; if you cannot put the db directory back, %s", problem, remedy.Restore)
+		return startupPlan{}, fmt.Errorf("%s; if you cannot put the db directory back, %s", problem, remedy.RestoreAdvice)
 	}
 	return startupPlan{}, fmt.Errorf("%s; if you have neither the current db directory nor a newer backup, run %s to continue without the later entries", problem, command)
 }

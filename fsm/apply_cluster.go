@@ -59,7 +59,7 @@ func (a *entryApplier) rebaseAfterRecovery() {
 	next := new(*a.tables.SettingsRow())
 	next.RestoreIndex = a.index
 	// Agents may still run attempts that only the lost nodes knew about.
-	next.RestoredAt, next.RestoreHold = a.leaderClock, max(a.activeSettings.LongestLease, next.RestoreHoldRemaining(a.leaderClock))
+	next.RestoredAt, next.RestoreHoldDuration = a.leaderClock, max(a.activeSettings.LongestLease, next.RestoreHoldRemaining(a.leaderClock))
 	a.tables.Settings.Put(record.SettingsKey, next)
 	a.activeSettings = next.EffectiveSettings()
 }

@@ -125,7 +125,7 @@ func (a *entryApplier) pausedLimitFor(j *job.Job) *job.Limit {
 	if a.pausedLimitKeys == nil {
 		a.pausedLimitKeys = new(model.PausedKeysOf(a.tables.AllLimits()))
 	}
-	return a.pausedLimitKeys.ForSpec(j.Namespace, j.Spec)
+	return a.pausedLimitKeys.PausingLimitForSpec(j.Namespace, j.Spec)
 }
 
 // deleteLimit takes back a declaration: what jobs carry counts again. A pause stays.

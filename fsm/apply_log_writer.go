@@ -109,7 +109,7 @@ func (w *logWriter) addLine(line job.LogLine) error {
 	h.LastSeq = line.Seq
 	w.linesAdded++
 	size := int64(len(line.Text)) + record.LogLineOverhead
-	half := w.state.activeSettings.LogSize / 2
+	half := w.state.activeSettings.AttemptLogBytes / 2
 	if !h.HeadIsFull && h.HeadBytes+size > half {
 		h.HeadIsFull = true
 		w.storeCurrentChunk()

@@ -22,7 +22,7 @@ import (
 // how many of them it has begun.
 const maxInboxMessages = 1000
 
-// The output of a step is spilled (see model.SpillRef) if it is larger than maxInlineOutputBytes bytes and
+// The output of a step is spilled (see model.SpilledMessageRef) if it is larger than maxInlineOutputBytes bytes and
 // the inbox already has minInboxLengthToSpill messages, or larger than maxBacklogOutputBytes bytes and the inbox
 // already has backlogInboxLength messages.
 const (
@@ -96,7 +96,7 @@ func (a *entryApplier) applyInlineTransition(c *command.AdvanceRun, id job.ID, r
 		return nil
 	}
 	run, err := a.tables.Runs.Get(context.Background(), id)
-	if err != nil || run == nil || run.TransitionCount != c.ExpectedTransitionCount || len(run.Inbox) != c.Transition.ConsumedMessages || a.reopensRunWithoutWorkflow(run, c) {
+	if err != nil || run == nil || run.TransitionCount != c.ExpectedTransitionCount || len(run.Inbox) != c.Transition.ConsumedMessageCount || a.reopensRunWithoutWorkflow(run, c) {
 		return err
 	}
 	c.Run = id
@@ -279,7 +279,7 @@ func (a *entryApplier) spillOutput(run *job.Run, m job.RunMessage) *job.RunMessa
 	for i := len(run.Inbox) - 1; i >= 0 && m.SpilledPayloadRow == 1; i-- {
 		m.SpilledPayloadRow = run.Inbox[i].SpilledPayloadRow + 1
 	}
-	ref := model.SpillRef(run.ID, m.SpilledPayloadRow)
+	ref := model.SpilledMessageRef(run.ID, m.SpilledPayloadRow)
 	a.tables.RunItems.Put(ref, &job.RunItem{StepRef: ref, State: job.StepCompleted, Output: m.Payload})
 	m.Payload = nil
 	return &m
@@ -329,7 +329,7 @@ func (a *entryApplier) advanceRun(c *command.AdvanceRun, r *command.Result) erro
 	next := model.ApplyTransition(old, &c.Transition)
 	for i := range len(old.Inbox) - len(next.Inbox) {
 		if n := old.Inbox[i].SpilledPayloadRow; n != 0 {
-			a.tables.RunItems.Remove(model.SpillRef(old.ID, n))
+			a.tables.RunItems.Remove(model.SpilledMessageRef(old.ID, n))
 		}
 	}
 	for i := range next.Steps {
@@ -341,7 +341,7 @@ func (a *entryApplier) advanceRun(c *command.AdvanceRun, r *command.Result) erro
 		a.tables.RunItems.Put(c.Transition.EndedItems[i].StepRef, &c.Transition.EndedItems[i])
 	}
 	for _, list := range c.Transition.ItemLists {
-		ref := job.StepRef{Run: next.ID, Step: list.Step, Item: model.ItemListNumber}
+		ref := job.StepRef{Run: next.ID, Step: list.StepID, Item: model.ItemListNumber}
 		a.tables.RunItems.Put(ref, &job.RunItem{StepRef: ref, Output: list.Items})
 	}
 	r.Job, r.Dispatched = next.ID, len(c.JobsToSubmit) > 0
@@ -381,8 +381,8 @@ func (a *entryApplier) advanceRun(c *command.AdvanceRun, r *command.Result) erro
 	if err := a.stopStepJobsAndRuns(c); err != nil {
 		return err
 	}
-	if !c.Transition.Ended {
-		a.events.emitRun(job.RunAdvanced, next, transitionEventDetail(c.Transition.Steps, next))
+	if !c.Transition.RunEnded {
+		a.events.emitRun(job.RunAdvanced, next, transitionEventDetail(c.Transition.ChangedSteps, next))
 		return nil
 	}
 	text := next.State.String()
@@ -401,15 +401,15 @@ func (a *entryApplier) copyOutputsFromInbox(run *job.Run, c *command.AdvanceRun)
 		case ref.TargetIndex < 0:
 		case ref.TargetIsItem && ref.TargetIndex < len(c.Transition.EndedItems):
 			output = &c.Transition.EndedItems[ref.TargetIndex].Output
-		case !ref.TargetIsItem && ref.TargetIndex < len(c.Transition.Steps):
-			output = &c.Transition.Steps[ref.TargetIndex].Output
+		case !ref.TargetIsItem && ref.TargetIndex < len(c.Transition.ChangedSteps):
+			output = &c.Transition.ChangedSteps[ref.TargetIndex].Output
 		}
 		if output == nil || ref.InboxIndex < 0 || ref.InboxIndex >= len(run.Inbox) {
 			return reject(job.Errorf(job.Invalid, "invalid_transition", "a transition of run %d has an invalid output reference: %+v", run.ID, ref))
 		}
 		m := &run.Inbox[ref.InboxIndex]
 		if *output = m.Payload; m.SpilledPayloadRow != 0 {
-			row, err := a.tables.RunItems.Get(context.Background(), model.SpillRef(run.ID, m.SpilledPayloadRow))
+			row, err := a.tables.RunItems.Get(context.Background(), model.SpilledMessageRef(run.ID, m.SpilledPayloadRow))
 			if err != nil {
 				return err
 			}
@@ -542,7 +542,7 @@ func (a *entryApplier) deleteRuns(c *command.DeleteRuns, r *command.Result) erro
 		}
 		for i := range run.Inbox {
 			if n := run.Inbox[i].SpilledPayloadRow; n != 0 {
-				a.tables.RunItems.Remove(model.SpillRef(id, n))
+				a.tables.RunItems.Remove(model.SpilledMessageRef(id, n))
 			}
 		}
 		a.storeRun(run, nil)

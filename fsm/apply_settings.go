@@ -19,14 +19,14 @@ func (a *entryApplier) setSettings(c *command.SetSettings) error {
 			WithHint("read them again, and repeat your change on what they are now"))
 	}
 	next := new(*old)
-	next.Rev, next.UpdatedAt, next.UpdatedBy, next.Values = a.index, a.now, a.actor, slices.Clone(old.Values)
+	next.Rev, next.UpdatedAt, next.UpdatedBy, next.Overrides = a.index, a.now, a.actor, slices.Clone(old.Overrides)
 	for _, v := range c.Set {
 		next.Set(v.Name, v.Value)
 	}
 	for _, name := range c.ResetNames {
 		next.Reset(name)
 	}
-	if slices.Equal(old.Values, next.Values) {
+	if slices.Equal(old.Overrides, next.Overrides) {
 		return nil
 	}
 	if next.EffectiveSettings().Lease != a.activeSettings.Lease {

@@ -15,7 +15,7 @@ func TestSettings(t *testing.T) {
 	}
 	t.Run("defaults count until something is set", func(t *testing.T) {
 		b := newHarness(t, Config{})
-		if row := b.machine.Settings(); row.Rev != 0 || len(row.Values) != 0 || row.EffectiveSettings().MaxLostAttempts != 5 {
+		if row := b.machine.Settings(); row.Rev != 0 || len(row.Overrides) != 0 || row.EffectiveSettings().MaxLostAttempts != 5 {
 			t.Errorf("got %+v", row)
 		}
 	})
@@ -26,10 +26,10 @@ func TestSettings(t *testing.T) {
 		rev := b.lastIndex
 		b.reopen()
 		row := b.machine.Settings()
-		if s := row.EffectiveSettings(); row.Rev != rev || row.UpdatedAt != b.now || s.MaxLostAttempts != 2 || s.LogSize != 1<<15 || s.FeedSize != 64<<20 {
+		if s := row.EffectiveSettings(); row.Rev != rev || row.UpdatedAt != b.now || s.MaxLostAttempts != 2 || s.AttemptLogBytes != 1<<15 || s.EventFeedBytes != 64<<20 {
 			t.Errorf("got %+v", row)
 		}
-		if b.machine.state.activeSettings.LogSize != 1<<15 {
+		if b.machine.state.activeSettings.AttemptLogBytes != 1<<15 {
 			t.Error("apply does not work by what was loaded")
 		}
 		events := allFeedEvents(t, b.machine)

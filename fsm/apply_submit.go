@@ -198,7 +198,7 @@ func errIdempotencyKeyReused(key string) *job.Error {
 
 // resolveDelays makes moments of what counts from the entry.
 func (a *entryApplier) resolveDelays(c *command.Submit) {
-	model.ResolveDelays(&c.Spec, a.leaderClock, c.Delay, c.ExpiresIn)
+	model.ResolveRelativeTimes(&c.Spec, a.leaderClock, c.Delay, c.ExpiresIn)
 }
 
 // insertJob stores a new job, which waits for predecessor unless that is zero. A job with an

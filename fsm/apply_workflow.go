@@ -61,7 +61,7 @@ func (a *entryApplier) setWorkflow(c *command.SetWorkflow, r *command.Result) er
 		return reject(job.Errorf(job.Overloaded, "too_many_workflows", "there are %d workflows, and there can't be more", job.MaxWorkflows).
 			WithHint("remove one that is not needed any more"))
 	}
-	model.AddWorkflowVersion(next, int(a.activeSettings.RestoreIndex)) //nolint:gosec // see maxRestorableID
+	model.AdvanceWorkflowVersion(next, int(a.activeSettings.RestoreIndex)) //nolint:gosec // see maxRestorableID
 	if !next.HasTriggers {
 		next.TriggerCursor = a.index // what happened before it listened doesn't count
 	}

@@ -158,7 +158,7 @@ func mutationAttempts(t *testing.T, n int) int {
 func TestRandomlyAlteredBackups(t *testing.T) {
 	t.Parallel()
 	skipIfShort(t)
-	n := mutationAttempts(t, testenv.ShortOrLong(15, 60))
+	n := mutationAttempts(t, testenv.NormalOrLong(15, 60))
 	s := uint64(time.Now().UnixNano())
 	t.Logf("seed %d", s)
 	b := populatedHarness(t, s)

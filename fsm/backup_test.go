@@ -453,7 +453,7 @@ func TestRestoreWaitsForActiveLeases(t *testing.T) {
 		if _, err := b.machine.InstallSnapshot(t.Context(), path, SnapshotMarker{Index: b.lastIndex, Term: 1, Configuration: []byte("conf")}); err != nil {
 			t.Fatal(err)
 		}
-		return b.machine.Settings().RestoreHold
+		return b.machine.Settings().RestoreHoldDuration
 	}
 	if got := silent(); got != 0 {
 		t.Errorf("nobody had anything, and agents may be silent for %s", got)
@@ -465,7 +465,7 @@ func TestRestoreWaitsForActiveLeases(t *testing.T) {
 		t.Errorf("an agent has a job for a minute, and may be silent for %s", got)
 	}
 	b.setSetting("cancel_grace", 20_000)
-	if got := b.machine.Settings().RestoreHold; got != job.Minute {
+	if got := b.machine.Settings().RestoreHoldDuration; got != job.Minute {
 		t.Errorf("after a change of the settings agents may be silent for %s", got)
 	}
 }
@@ -473,7 +473,7 @@ func TestRestoreWaitsForActiveLeases(t *testing.T) {
 func TestCopiesRespectDiskReserve(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	free, err := disk.Free(dir)
+	free, err := disk.FreeBytes(dir)
 	if err != nil {
 		t.Fatal(err)
 	}

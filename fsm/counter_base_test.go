@@ -60,8 +60,8 @@ func TestRecoveredInit(t *testing.T) {
 	if err != nil || len(events) != 1 || events[0].Job != id {
 		t.Errorf("triggers get %v, %v; want the submission of job %d", events, err, id)
 	}
-	if row := b.machine.Settings(); row.RestoreHold != row.EffectiveSettings().Lease {
-		t.Errorf("dispatch is on hold for %s, want one lease", row.RestoreHold)
+	if row := b.machine.Settings(); row.RestoreHoldDuration != row.EffectiveSettings().Lease {
+		t.Errorf("dispatch is on hold for %s, want one lease", row.RestoreHoldDuration)
 	}
 	fresh := b.mustApply(submitCommand(nil)).Job
 	if fresh <= base {

@@ -11,13 +11,13 @@ import (
 func (m *Machine) DiskUsage(ctx context.Context) (disk.DatabaseUsage, error) {
 	m.live.SwapMu.RLock()
 	defer m.live.SwapMu.RUnlock()
-	d := disk.DatabaseUsage{Projected: m.live.Tables.Batches.PendingCallbackBytes.Load()}
+	d := disk.DatabaseUsage{ProjectedBytes: m.live.Tables.Batches.PendingCallbackBytes.Load()}
 	var err error
-	d.Used, d.Reusable, err = m.live.DB.UsedAndFreeBytes(ctx)
+	d.UsedBytes, d.FreePageBytes, err = m.live.DB.UsedAndFreeBytes(ctx)
 	m.live.ApplyMu.Lock()
 	defer m.live.ApplyMu.Unlock()
 	_, bytes := m.state.dirtyJobsAndBytes()
-	d.Unflushed = int64(bytes)
+	d.UnflushedBytes = int64(bytes)
 	return d, err
 }
 

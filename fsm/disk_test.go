@@ -32,7 +32,7 @@ func TestShrinkReturnsFreePages(t *testing.T) {
 	}
 	b.mustApply(&command.Delete{Jobs: ids})
 	b.flush()
-	if d := b.diskUsage(); d.Reusable < 6<<20 {
+	if d := b.diskUsage(); d.FreePageBytes < 6<<20 {
 		t.Fatalf("before shrinking: %+v", d)
 	}
 	for range 2 {
@@ -40,7 +40,7 @@ func TestShrinkReturnsFreePages(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if d, size := b.diskUsage(), b.machine.Stats().DatabaseBytes; d.Reusable != 0 || size != d.Used || size > 1<<20 {
+	if d, size := b.diskUsage(), b.machine.Stats().DatabaseBytes; d.FreePageBytes != 0 || size != d.UsedBytes || size > 1<<20 {
 		t.Errorf("after shrinking, the files have %d bytes: %+v", size, d)
 	}
 	if info, err := os.Stat(b.writeBackupFile()); err != nil || info.Size() > 1<<20 {
@@ -68,7 +68,7 @@ func TestCallbacksCountBeforeTheyAreCreated(t *testing.T) {
 	b := newHarnessWithLatestSchema(t)
 	gate := b.mustApply(submitCommand(nil)).Job
 	jobs := b.createBatchesWithLargeCallbacks(n, gate)
-	promised := b.diskUsage().Projected
+	promised := b.diskUsage().ProjectedBytes
 	if promised < n*512<<10 {
 		t.Errorf("%d bytes are promised", promised)
 	}
@@ -76,18 +76,18 @@ func TestCallbacksCountBeforeTheyAreCreated(t *testing.T) {
 		t.Errorf("the last job of a batch weighs %d bytes", got)
 	}
 	b.reopen()
-	if got := b.diskUsage().Projected; got != promised {
+	if got := b.diskUsage().ProjectedBytes; got != promised {
 		t.Errorf("%d bytes are promised after a restart, want %d", got, promised)
 	}
 
 	b.mustApply(&command.Cancel{Job: gate})
-	if got := b.diskUsage().Projected; got < promised/2 || got == promised {
+	if got := b.diskUsage().ProjectedBytes; got < promised/2 || got == promised {
 		t.Errorf("one entry left %d of %d bytes; it should create some callbacks but not most", got, promised)
 	}
 	for range n {
 		b.mustApply(&command.Release{Job: gate})
 	}
-	if got := b.diskUsage().Projected; got != 0 {
+	if got := b.diskUsage().ProjectedBytes; got != 0 {
 		t.Errorf("%d bytes are promised after all batches ended", got)
 	}
 }

@@ -33,7 +33,7 @@ func (m *Machine) FeedTrimIndex(waitCursor uint64) (through uint64, ok bool) {
 		}
 		return index
 	}
-	limit := m.Settings().EffectiveSettings().FeedSize
+	limit := m.Settings().EffectiveSettings().EventFeedBytes
 	through = trimPoint(limit)
 	if seen := min(m.MinTriggerCursor(), waitCursor); seen < through {
 		through = max(seen, trimPoint(maxFeedGrowthForTriggers*limit))

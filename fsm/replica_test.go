@@ -76,7 +76,7 @@ func allFeedEvents(t testing.TB, m *Machine) []job.Event {
 // With -seeds 100 TestReplicasConverge replays as many logs, which takes minutes.
 var (
 	firstSeed = flag.Uint64("seed", 0, "the first seed of random logs")
-	seedCount = flag.Uint64("seeds", testenv.ShortOrLong[uint64](1, 4), "how many random logs are replayed")
+	seedCount = flag.Uint64("seeds", testenv.NormalOrLong[uint64](1, 4), "how many random logs are replayed")
 )
 
 // TestReplicasConverge replays a random log on machines that flush, restart, die and

@@ -135,7 +135,7 @@ func TestEncodingRoundTrip(t *testing.T) {
 	}
 	for _, typ := range types {
 		t.Run(typ.String(), func(t *testing.T) {
-			for seed := range testenv.ShortOrLong[uint64](100, 5000) {
+			for seed := range testenv.NormalOrLong[uint64](100, 5000) {
 				checkRoundTrip(t, typ, seed)
 			}
 		})

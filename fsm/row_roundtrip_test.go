@@ -70,12 +70,12 @@ func TestRunRowIsIdenticalAfterRestart(t *testing.T) {
 		b.mustApply(&command.SetWorkflow{Name: "w", Source: []byte("steps: []")})
 		id := b.mustApply(&command.StartRun{Spec: job.RunSpec{Workflow: "w", Version: 1, Depth: 1}}).Job
 		b.mustApply(&command.TellRun{Run: id, Message: job.RunMessage{Kind: job.RunCancel}})
-		b.mustApply(&command.AdvanceRun{Run: id, Transition: model.RunTransition{ConsumedMessages: 1, Status: job.RunStatus{State: job.RunRunning}}})
+		b.mustApply(&command.AdvanceRun{Run: id, Transition: model.RunTransition{ConsumedMessageCount: 1, Status: job.RunStatus{State: job.RunRunning}}})
 		if restart {
 			b.close()
 			b.open()
 		}
-		b.mustApply(&command.AdvanceRun{Run: id, ExpectedTransitionCount: 1, Transition: model.RunTransition{Status: job.RunStatus{State: job.RunCancelled}, Ended: true}})
+		b.mustApply(&command.AdvanceRun{Run: id, ExpectedTransitionCount: 1, Transition: model.RunTransition{Status: job.RunStatus{State: job.RunCancelled}, RunEnded: true}})
 		r, err := b.machine.WorkflowRun(t.Context(), id)
 		if err != nil {
 			t.Fatal(err)

@@ -80,7 +80,7 @@ func searchFixture(t *testing.T, n int) (b *harness, all []*job.Job) {
 func TestSearch(t *testing.T) {
 	t.Parallel()
 	skipIfShort(t)
-	b, all := searchFixture(t, testenv.ShortOrLong(1000, 6000))
+	b, all := searchFixture(t, testenv.NormalOrLong(1000, 6000))
 	mid := all[len(all)/2]
 	group := all[slices.IndexFunc(all, func(j *job.Job) bool { return j.ErrorGroup != "" && j.Namespace == "" })].ErrorGroup
 	var found int

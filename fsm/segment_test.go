@@ -222,7 +222,7 @@ func TestSegments(t *testing.T) {
 	t.Parallel()
 	skipIfShort(t)
 	x := newSegmentComparison(t)
-	for range testenv.ShortOrLong(2, 12) {
+	for range testenv.NormalOrLong(2, 12) {
 		x.runWorkload(1000)
 	}
 	x.compareQueryResults()
@@ -233,7 +233,7 @@ func TestSegments(t *testing.T) {
 	// Jobs are forgotten: some here and there, then all of one block.
 	var all []job.ID
 	for id := job.ID(1); id <= x.lastID; id++ {
-		if id < testenv.ShortOrLong[job.ID](1100, 5000) || x.rng.IntN(50) == 0 {
+		if id < testenv.NormalOrLong[job.ID](1100, 5000) || x.rng.IntN(50) == 0 {
 			all = append(all, id)
 		}
 	}
@@ -252,7 +252,7 @@ func TestSegments(t *testing.T) {
 
 	// Completed one by one they are rows at first, and packed when there are many.
 	before, _ := x.countSegments()
-	for i := range testenv.ShortOrLong(2000, 6000) {
+	for i := range testenv.NormalOrLong(2000, 6000) {
 		id := x.apply(submitCommand(nil))[0].Job
 		fence := x.apply(&command.Dispatch{Job: id, Assign: testAssignment()})[0].Index
 		x.apply(&command.Finish{Job: id, Fence: job.Fence(fence), Outcome: job.OutcomeCompleted, NextState: job.Completed})
@@ -261,7 +261,7 @@ func TestSegments(t *testing.T) {
 			x.withSegments.flush()
 		}
 	}
-	if n, loose := x.countSegments(); n <= before || loose > testenv.ShortOrLong(1700, 5000) {
+	if n, loose := x.countSegments(); n <= before || loose > testenv.NormalOrLong(1700, 5000) {
 		t.Errorf("%d segments after %d, and %d completed jobs outside", n, before, loose)
 	}
 	x.compareQueryResults()

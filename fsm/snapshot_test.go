@@ -352,7 +352,7 @@ func TestCopyWhileWriting(t *testing.T) {
 			}
 		}
 	}()
-	for range testenv.ShortOrLong(2, 5) { // each copy is larger than the last
+	for range testenv.NormalOrLong(2, 5) { // each copy is larger than the last
 		path := b.copyDatabase()
 		f := newHarness(t, Config{})
 		if _, err := f.machine.InstallSnapshot(t.Context(), path, SnapshotMarker{}); err != nil {

@@ -39,8 +39,8 @@ func serveAPIOverPipes(t *testing.T, budget MemoryBudget) (send func(input strin
 		}
 	})
 	srv, pipes := &http.Server{Handler: api}, make(pipeListener)
-	connlimit.Configure(srv)
-	go srv.Serve(connlimit.NewListener(pipes, connlimit.Config{MaxConns: 10, MaxAnonymous: 10, MaxBytes: 1 << 20}))
+	connlimit.ConfigureServer(srv)
+	go srv.Serve(connlimit.NewListener(pipes, connlimit.Config{MaxAuthenticatedConns: 10, MaxAnonymousConns: 10, MaxAnonymousBytes: 1 << 20}))
 	t.Cleanup(func() { srv.Close(); api.Close(); time.Sleep(time.Minute) })
 	return func(input string) net.Conn {
 		client, server := net.Pipe()
@@ -82,7 +82,7 @@ func TestAnonymousBodiesUseTheirOwnBudget(t *testing.T) {
 		}
 		stalled := upload(300<<10, 299<<10)
 		synctest.Wait()
-		if n := bodies.Used(); n != 0 {
+		if n := bodies.UsedBytes(); n != 0 {
 			t.Errorf("an unauthenticated body holds %d bytes of the pool for authenticated ones", n)
 		}
 		resp, err := http.ReadResponse(bufio.NewReader(upload(200<<10, 200<<10)), nil)

@@ -36,7 +36,7 @@ func (c *testCaller) CallAgents(ctx context.Context, req *agentconn.CallRequest,
 		case "late":
 			r = &wire.Reply{Outcome: "timed_out", Error: &wire.Failure{Kind: "timeout", Message: "too long"}}
 		case "parts":
-			chunks = []*wire.Chunk{{Line: &wire.LogLine{Level: "info", Text: "begins"}}, {Data: job.JSON(`1`)}, {Data: job.JSON(`2`)}}
+			chunks = []*wire.Chunk{{LogLine: &wire.LogLine{Level: "info", Text: "begins"}}, {Data: job.JSON(`1`)}, {Data: job.JSON(`2`)}}
 		case "away":
 			r = &wire.Reply{Outcome: "failed", Error: &wire.Failure{Kind: "agent_not_connected", Message: "gone"}}
 			if a.ID == "a3" {
@@ -208,7 +208,7 @@ func TestCallStepWaitsForCapacity(t *testing.T) {
 		b := newCallTestAPI(t)
 		busy := &busyCaller{Caller: b.cfg.Caller, remainingRejections: 10}
 		b.reconfigure(func(c *Config) { c.Caller = busy })
-		call := &workflow.Call{Type: "echo", Agents: "id=a1", Payload: job.JSON("7"), Timeout: job.Minute}
+		call := &workflow.Call{Type: "echo", AgentSelector: "id=a1", Payload: job.JSON("7"), Timeout: job.Minute}
 		if output, err := b.ExecuteCallStep(t.Context(), "", call); err != nil || string(output) != "7" {
 			t.Errorf("got %s, %+v", output, err)
 		}

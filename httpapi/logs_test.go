@@ -138,7 +138,7 @@ func (p *testAPI) connectTestAgent(url string) *websocket.Conn {
 		}
 	}
 	p.t.Cleanup(func() { _ = c.CloseNow() })
-	p.sendAgentMessage(c, wire.Message{Hello: &wire.Hello{Protocol: wire.ProtocolVersion, ID: "a1", Slots: 4, Capabilities: []job.Capability{{Type: "echo"}}}})
+	p.sendAgentMessage(c, wire.Message{Hello: &wire.Hello{ProtocolVersion: wire.ProtocolVersion, ID: "a1", Slots: 4, Capabilities: []job.Capability{{Type: "echo"}}}})
 	return c
 }
 
@@ -157,7 +157,7 @@ func (p *testAPI) sendAgentMessage(c *websocket.Conn, m wire.Message) {
 func (p *testAPI) dispatchToAgent(c *websocket.Conn, session string, id job.ID, fence job.Fence) {
 	p.t.Helper()
 	p.hub.Deliver([]wire.Envelope{{Session: session, Node: "n1", Agent: "a1", Messages: []wire.Message{
-		{Welcome: &wire.Welcome{Lease: 15000, Margin: 3000, Heartbeat: 5000}},
+		{Welcome: &wire.Welcome{LeaseMillis: 15000, LeaseMarginMillis: 3000, HeartbeatIntervalMillis: 5000}},
 		{Dispatch: &wire.Dispatch{Job: id, Fence: fence, Type: "echo", Queue: "default", Attempt: 1}},
 	}}})
 	for {
@@ -176,7 +176,7 @@ func TestLogsFollow(t *testing.T) {
 	b := newTestAPI(t, func(c *Config) { c.Hub = nil })
 	sessions := make(chan string, 10)
 	b.hub = agentconn.New(agentconn.Config{NodeID: "n1", SendToLeader: func(envs []wire.Envelope) {
-		if envs[0].SessionUp != nil {
+		if envs[0].OpenSession != nil {
 			sessions <- envs[0].Session
 		}
 	}})
@@ -201,7 +201,7 @@ func TestLogsFollow(t *testing.T) {
 		t.Errorf("%+v", ev)
 	}
 	logged := func(fence job.Fence, seq int64, text string) {
-		b.sendAgentMessage(c, wire.Message{Log: &wire.Log{Job: id, Fence: fence, Lines: []wire.LogLine{{Seq: seq, Time: 1, Level: "info", Text: text}}}})
+		b.sendAgentMessage(c, wire.Message{Log: &wire.Log{Job: id, Fence: fence, Lines: []wire.LogLine{{Seq: seq, UnixMillis: 1, Level: "info", Text: text}}}})
 	}
 	logged(fence, 2, "live")
 	ev := l.wantEvent("log")

@@ -25,7 +25,7 @@ func newMemoryTestAPI(t *testing.T) (*testAPI, *MemoryBudget) {
 	r.NodeMemoryExhausted = func() bool { return full }
 	b := newTestAPI(t, func(c *Config) { c.MemoryBudget = *r })
 	t.Cleanup(func() {
-		if n := r.RequestBodies.Used() + r.Responses.Used() + r.Streams.Used(); n != 0 {
+		if n := r.RequestBodies.UsedBytes() + r.Responses.UsedBytes() + r.Streams.UsedBytes(); n != 0 {
 			t.Errorf("%d bytes were not given back", n)
 		}
 	})
@@ -88,8 +88,8 @@ func TestResponseMemoryLimit(t *testing.T) {
 			path = "/v1/jobs?limit=500&cursor=" + list.NextCursor
 		}
 	}
-	if count != 5 || r.Responses.Used() != 0 {
-		t.Errorf("%d jobs, %d bytes held", count, r.Responses.Used())
+	if count != 5 || r.Responses.UsedBytes() != 0 {
+		t.Errorf("%d jobs, %d bytes held", count, r.Responses.UsedBytes())
 	}
 }
 
@@ -171,8 +171,8 @@ func TestHTTP2RequestsAreLimitedByMemory(t *testing.T) {
 	if small, large, http1 := status(2, 1), status(2, 30<<10), status(1, 30<<10); small != 200 || large != 429 || http1 != 200 {
 		t.Errorf("small headers got %d, large ones %d, and large ones over HTTP/1 %d", small, large, http1)
 	}
-	if pool.Used() != 40<<10 {
-		t.Errorf("%d bytes are in use after the requests", pool.Used())
+	if pool.UsedBytes() != 40<<10 {
+		t.Errorf("%d bytes are in use after the requests", pool.UsedBytes())
 	}
 }
 

@@ -62,7 +62,7 @@ func (a *API) handlePanic(w *rest.Response, r *http.Request, v any) {
 
 // serveHTTP2 serves an authenticated HTTP/2 request within MemoryBudget.HTTP2Requests.
 func (a *API) serveHTTP2(w *rest.Response, r *http.Request) {
-	size := connlimit.RequestSize(r)
+	size := connlimit.EstimateRequestBytes(r)
 	if !a.restServer.MemoryBudget.HTTP2Requests.Acquire(size) {
 		// The response has no body, because the client could stall one with flow control.
 		w.Header().Set("Retry-After", "1")

@@ -161,16 +161,16 @@ func (t *leaderTerm) sendDispatch(att *attempt, row *job.Job, now time.Duration,
 	if att.unackedKiB == 0 {
 		t.credits.chargeUnackedBytes(att, row)
 	}
-	att.ackDeadline = now + t.settings.AckTimeout.Duration()
+	att.ackDeadline = now + t.settings.DispatchAckTimeout.Duration()
 	t.attempts.armDeadlineTimer(att)
 	fx.sendToAgent(a, wire.Message{Dispatch: &wire.Dispatch{
 		Job: row.ID, Fence: row.Fence, Type: row.Type, Queue: row.Queue,
 		Attempt: row.LatestAttemptNumber(), MaxAttempts: row.MaxAttempts, Priority: row.Priority,
-		Payload: row.Payload, PayloadBytes: row.PayloadBytes, CreatedAt: int64(row.CreatedAt),
-		Timeout: int64(row.Timeout), Lease: int64(row.Lease), Metadata: row.Metadata.Map(), Tags: row.Tags,
-		CorrelationID: row.CorrelationID, Traceparent: row.Traceparent, Schedule: row.Schedule, Tick: int64(row.Tick),
-		Batch: row.Batch, CallbackOf: row.CallbackOf,
-		Snoozed: row.Snoozed, Checkpoint: row.CheckpointData(), Steps: completedSteps(row), Number: att.dispatchSeq, StartWithin: startWindowMillis(att, row, decided),
+		Payload: row.Payload, PayloadBytes: row.PayloadBytes, CreatedUnixMillis: int64(row.CreatedAt),
+		TimeoutMillis: int64(row.Timeout), LeaseMillis: int64(row.Lease), Metadata: row.Metadata.Map(), Tags: row.Tags,
+		CorrelationID: row.CorrelationID, Traceparent: row.Traceparent, Schedule: row.Schedule, PlannedTickMillis: int64(row.Tick),
+		Batch: row.Batch, CallbackOfBatch: row.CallbackOf,
+		SnoozeCount: row.Snoozed, Checkpoint: row.CheckpointData(), CompletedSteps: completedSteps(row), DispatchSeq: att.dispatchSeq, StartWithinMillis: startWindowMillis(att, row, decided),
 	}})
 	if att.cancelRequested {
 		t.sendCancel(att, now, fx)
@@ -180,7 +180,7 @@ func (t *leaderTerm) sendDispatch(att *attempt, row *job.Job, now time.Duration,
 // maxRateLimitedStartDelay is how long after the decision a job with a rate may begin.
 const maxRateLimitedStartDelay = 2 * time.Second
 
-// startWindowMillis returns wire.Dispatch.StartWithin. A node or an agent that was frozen would have
+// startWindowMillis returns wire.Dispatch.StartWithinMillis. A node or an agent that was frozen would have
 // all begin at once that was decided meanwhile. A job that was handed back already is not asked
 // for it again: where everything takes long it would never run.
 func startWindowMillis(att *attempt, row *job.Job, decided time.Duration) int64 {
@@ -246,13 +246,13 @@ func (t *leaderTerm) handleAttemptDeadline(att *attempt, now time.Duration, fx *
 		case reached(att.timeoutAt):
 			t.dropOverdueAttempt(att, "the attempt took longer than its timeout of "+job.DurationOf(att.attemptTimeout).String()+" and the agent did not end it", fx)
 		case reached(att.ackDeadline) && att.phase == phaseLostInTransit:
-			att.ackDeadline = now + t.settings.AckTimeout.Duration()
+			att.ackDeadline = now + t.settings.DispatchAckTimeout.Duration()
 			if att.agent.welcomeSent { // else its welcome sends it
 				t.resendDispatch(att, fx)
 			}
 		case reached(att.ackDeadline) && att.phase == phaseUnlisted:
 			t.noteDeliveryFailure(att, failureUnacked, now)
-			t.revokeAttempt(att, "the agent did not acknowledge the dispatch within "+t.settings.AckTimeout.String(), fx)
+			t.revokeAttempt(att, "the agent did not acknowledge the dispatch within "+t.settings.DispatchAckTimeout.String(), fx)
 		case reached(att.ackDeadline):
 			att.ackDeadline = 0 // the agent's next heartbeat tells, or its lease ends
 		}
@@ -263,7 +263,7 @@ func (t *leaderTerm) handleAttemptDeadline(att *attempt, now time.Duration, fx *
 // sendDropOrder tells the agent that it no longer owns the attempt.
 func (t *leaderTerm) sendDropOrder(att *attempt, reason string, fx *deferredEffects) {
 	if att.phase.mayHaveReachedAgent() {
-		fx.sendToAgent(att.agent, wire.Message{Cancel: &wire.Cancel{Job: att.jobID, Fence: att.fence, Reason: reason, Drop: true}})
+		fx.sendToAgent(att.agent, wire.Message{Cancel: &wire.Cancel{Job: att.jobID, Fence: att.fence, Reason: reason, Revoked: true}})
 	}
 }
 

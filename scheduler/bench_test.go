@@ -188,7 +188,7 @@ func BenchmarkJobThroughput(b *testing.B) {
 			b.ResetTimer()
 			for i := range bb.agents {
 				id := fmt.Sprint("agent-", i)
-				p.scheduler.Deliver([]wire.Envelope{{Session: id, Node: "n", Agent: id, SessionUp: &wire.Hello{
+				p.scheduler.Deliver([]wire.Envelope{{Session: id, Node: "n", Agent: id, OpenSession: &wire.Hello{
 					ID: id, Slots: bb.slots, Queues: []string{"default"}, Capabilities: []job.Capability{{Type: "work"}},
 				}}})
 			}

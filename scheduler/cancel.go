@@ -36,7 +36,7 @@ func (t *leaderTerm) sendCancel(att *attempt, now time.Duration, fx *deferredEff
 	att.cancelGraceDeadline = now + grace.Duration() + t.settings.LeaseMargin().Duration()
 	t.attempts.armDeadlineTimer(att)
 	fx.sendToAgent(att.agent, wire.Message{Cancel: &wire.Cancel{
-		Job: att.jobID, Fence: att.fence, Reason: att.cancelReason, Grace: int64(grace),
+		Job: att.jobID, Fence: att.fence, Reason: att.cancelReason, GraceMillis: int64(grace),
 	}})
 }
 

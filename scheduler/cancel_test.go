@@ -27,7 +27,7 @@ func TestCancel(t *testing.T) {
 			d := x.acceptOnlyDispatch()
 			b.mustApply(&command.Cancel{Job: id, Reason: "not needed"})
 			b.wantJobState(id, job.Dispatched)
-			if c := cancelOf(x); c == nil || c.Fence != d.Fence || c.Reason != "not needed" || c.Grace != 10_000 || c.Drop {
+			if c := cancelOf(x); c == nil || c.Fence != d.Fence || c.Reason != "not needed" || c.GraceMillis != 10_000 || c.Revoked {
 				t.Errorf("got %+v", c)
 			}
 			if a := x.sendResult(d, "cancelled", nil); a == nil || !a.Accepted {
@@ -71,7 +71,7 @@ func TestCancel(t *testing.T) {
 			b.advanceClock(12 * time.Second)
 			b.wantJobState(id, job.Running)
 			b.advanceClock(2 * time.Second)
-			if c := cancelOf(x); c == nil || !c.Drop || c.Fence != d.Fence {
+			if c := cancelOf(x); c == nil || !c.Revoked || c.Fence != d.Fence {
 				t.Errorf("got %+v", c)
 			}
 			b.wantJobState(id, job.Running)

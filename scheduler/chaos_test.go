@@ -119,7 +119,7 @@ func (c *chaosDriver) handleMessage(a *chaosAgent, m wire.Message) {
 		if c.faultsDisabled || c.chance(70) {
 			a.sendMessages(wire.Message{Ack: &wire.Ack{Job: d.Job, Fence: d.Fence}})
 		}
-	case m.Cancel != nil && !m.Cancel.Drop:
+	case m.Cancel != nil && !m.Cancel.Revoked:
 		i := slices.IndexFunc(a.runningJobs, func(d *wire.Dispatch) bool { return d.Fence == m.Cancel.Fence && d.Job == m.Cancel.Job })
 		if i >= 0 && (c.faultsDisabled || c.chance(70)) {
 			a.sendResult(a.runningJobs[i], "cancelled", nil)

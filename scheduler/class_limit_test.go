@@ -13,7 +13,7 @@ func TestDistinctSetsOfQueuesAndTypesAreLimited(t *testing.T) {
 	const types = 2 * maxFreeGroupLinksPerClass
 	runTest(t, Config{MaxGroupBytes: 2 * types * groupLinkBytes}, func(b *harness) {
 		broad := func(id, queue string) *fakeAgent {
-			p := &fakeAgent{harness: b, id: id, hello: wire.Hello{Protocol: wire.ProtocolVersion, ID: id, Slots: 1, Queues: []string{queue}}}
+			p := &fakeAgent{harness: b, id: id, hello: wire.Hello{ProtocolVersion: wire.ProtocolVersion, ID: id, Slots: 1, Queues: []string{queue}}}
 			for i := range types {
 				p.hello.Capabilities = append(p.hello.Capabilities, job.Capability{Type: fmt.Sprint("t", i)})
 			}

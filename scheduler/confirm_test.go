@@ -81,7 +81,7 @@ func TestLeadershipConfirmation(t *testing.T) {
 			x := b.connectAgent("x", 1)
 			v.unreachable.Store(true)
 			x.takeInbox()
-			x.sendEnvelope(wire.Envelope{SessionUp: &x.hello, Reannounced: true})
+			x.sendEnvelope(wire.Envelope{OpenSession: &x.hello, Reannounced: true})
 			time.Sleep(time.Second)
 			if msgs := x.takeInbox(); len(msgs) != 0 {
 				t.Errorf("it is told %+v", msgs)
@@ -112,7 +112,7 @@ func TestLeadershipConfirmation(t *testing.T) {
 			var all []wire.Envelope
 			for i := range 100 {
 				x := b.connectAgent(string(rune('a'+i%26))+string(rune('a'+i/26)), 1)
-				all = append(all, wire.Envelope{Session: x.sessionID, Node: "n1", Agent: x.id, Messages: []wire.Message{{Heartbeat: &wire.Heartbeat{Seq: 1, Seen: x.seenSeq}}}})
+				all = append(all, wire.Envelope{Session: x.sessionID, Node: "n1", Agent: x.id, Messages: []wire.Message{{Heartbeat: &wire.Heartbeat{Seq: 1, HighestDispatchSeq: x.seenSeq}}}})
 			}
 			before := v.confirmCalls.Load()
 			b.scheduler.Deliver(all)

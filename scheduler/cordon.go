@@ -41,7 +41,7 @@ func (t *leaderTerm) loadOperatorState(a *agent) {
 // there then: another one has nothing to do any more.
 func (t *leaderTerm) loadOperatorStateOnConnect(a *agent, env *wire.Envelope, fx *deferredEffects) {
 	t.loadOperatorState(a)
-	if o := a.registration.Order; o != nil && !env.Reannounced && env.SessionUp.Seen == 0 {
+	if o := a.registration.Order; o != nil && !env.Reannounced && env.OpenSession.HighestDispatchSeq == 0 {
 		a.registration.Order = nil
 		fx.queueProposal(&command.OrderAgents{IDs: []string{string(a.key)}, CompletedOrderIndex: o.LogIndex}, nil)
 	}

@@ -52,7 +52,7 @@ func TestCordon(t *testing.T) {
 			a.announceSession()
 			b.wantJobState(b.submitJob(job.Spec{}), job.Pending)
 			// What the agent says of itself changes nothing of it.
-			a.hello.Version = "2"
+			a.hello.AgentVersion = "2"
 			a.connect()
 			b.advanceClock(time.Minute)
 			b.wantJobState(b.submitJob(job.Spec{}), job.Pending)

@@ -240,7 +240,7 @@ func TestAckTimeout(t *testing.T) {
 			}
 			dropped := false
 			for _, m := range a.takeInbox() {
-				dropped = dropped || m.Cancel != nil && m.Cancel.Drop && m.Cancel.Fence == d.Fence
+				dropped = dropped || m.Cancel != nil && m.Cancel.Revoked && m.Cancel.Fence == d.Fence
 			}
 			if !dropped {
 				t.Error("the agent was not told to drop it")

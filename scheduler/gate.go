@@ -141,7 +141,7 @@ func (t *leaderTerm) holdDispatchAfterRestore(row *model.SettingsRow) {
 	}
 	t.log.Info("dispatch is on hold until the leases from before the restore or recovery have expired", obs.Elapsed(left.Duration()))
 	t.gates.restoreHold.dispatchBlocker = newBlocker(func() Reason {
-		return Reason{Kind: RestoreHold, Text: "the cluster was restored or recovered, and agents may still run earlier attempts for " + row.RestoreHold.String() + " after that"}
+		return Reason{Kind: RestoreHold, Text: "the cluster was restored or recovered, and agents may still run earlier attempts for " + row.RestoreHoldDuration.String() + " after that"}
 	})
 	t.timers.Set(&timerq.Timer{Owner: &t.gates.restoreHold}, t.clock.now()+left.Duration())
 }

@@ -57,8 +57,8 @@ func (f *fakeAgent) connectExpectingRejection(code string) {
 	f.harness.t.Helper()
 	f.newSession()
 	hello := f.hello
-	hello.Held = f.heldList
-	f.sendEnvelope(wire.Envelope{SessionUp: &hello})
+	hello.HeldAttempts = f.heldList
+	f.sendEnvelope(wire.Envelope{OpenSession: &hello})
 	if !f.sessionClosed() || f.closeErr.Code != code {
 		f.harness.t.Fatalf("the session was closed with %v, want %s", f.closeErr, code)
 	}

@@ -25,18 +25,18 @@ func (p *keyPauseGate) blockerFor(g *readyGroup) *dispatchBlocker {
 // pausedLimit returns the limit by which a group is paused, nil when none is.
 func (p *keyPauseGate) pausedLimit(g *readyGroup) *job.Limit {
 	for i := range g.constraints.semaphoreClaims {
-		if l := p.pausedKeys.ForKey(g.constraints.semaphoreClaims[i].semaphore.key); l != nil {
+		if l := p.pausedKeys.PausingLimitForKey(g.constraints.semaphoreClaims[i].semaphore.key); l != nil {
 			return l
 		}
 	}
 	for i := range g.constraints.rateClaims {
-		if l := p.pausedKeys.ForKey(g.constraints.rateClaims[i].rateLimiter.key); l != nil {
+		if l := p.pausedKeys.PausingLimitForKey(g.constraints.rateClaims[i].rateLimiter.key); l != nil {
 			return l
 		}
 	}
 	if x := g.constraints.tenant; x != nil && x.fairnessKey != "" {
 		namespace, _ := x.queue.Split()
-		return p.pausedKeys.ForKey(job.KeyOf(namespace, x.fairnessKey))
+		return p.pausedKeys.PausingLimitForKey(job.KeyOf(namespace, x.fairnessKey))
 	}
 	return nil
 }
@@ -67,7 +67,7 @@ func (dg *dispatchGates) setPausedKeys(limits []*job.Limit) {
 func (dg *dispatchGates) explainKeyPause(id job.Key) Reason {
 	_, name := id.Split()
 	x := Reason{Kind: KeyPaused, Key: name, Text: "limit " + name + " is paused"}
-	if l := dg.pausedLimitKeys.pausedKeys.ForKey(id); l != nil {
+	if l := dg.pausedLimitKeys.pausedKeys.PausingLimitForKey(id); l != nil {
 		x.Text += " since " + l.Paused.At.String()
 		if l.Paused.By != "" {
 			x.Text += " by " + l.Paused.By

@@ -21,7 +21,7 @@ func TestDispatchIsHeldAfterRestore(t *testing.T) {
 	m := new(restoredMachine)
 	runTestWithMachine(t, Config{}, func(real stateMachine) stateMachine {
 		m.stateMachine = real
-		m.settings = &model.SettingsRow{RestoredAt: job.TimeOf(time.Now()), RestoreHold: 20 * job.Second}
+		m.settings = &model.SettingsRow{RestoredAt: job.TimeOf(time.Now()), RestoreHoldDuration: 20 * job.Second}
 		return m
 	}, func(b *harness) {
 		x := b.connectAgent("x", 1)

@@ -199,9 +199,9 @@ func (h *harness) deliverToAgents(envelopes []wire.Envelope) {
 		for _, m := range env.Messages {
 			p.receive(m)
 		}
-		if env.SessionDown != nil {
+		if env.CloseSession != nil {
 			if p.sessionID == env.Session {
-				p.closeErr = env.SessionDown
+				p.closeErr = env.CloseSession
 			}
 			delete(h.sessions, env.Session)
 		}
@@ -241,7 +241,7 @@ type fakeAgent struct {
 func (h *harness) connectAgent(id string, slots int) *fakeAgent {
 	h.t.Helper()
 	p := &fakeAgent{harness: h, id: id, hello: wire.Hello{
-		Protocol: wire.ProtocolVersion, ID: id, Slots: slots, Queues: []string{"default"},
+		ProtocolVersion: wire.ProtocolVersion, ID: id, Slots: slots, Queues: []string{"default"},
 		Capabilities: []job.Capability{{Type: "work"}},
 	}}
 	h.agents = append(h.agents, p)
@@ -272,7 +272,7 @@ func (f *fakeAgent) announceSession() *wire.Welcome {
 	f.harness.t.Helper()
 	f.harness.mu.Lock()
 	h := f.hello
-	h.Held, h.Seen = slices.Clone(f.heldList), f.seenSeq
+	h.HeldAttempts, h.HighestDispatchSeq = slices.Clone(f.heldList), f.seenSeq
 	again := f.welcomed
 	var sent []wire.HeldAttempt
 	for _, x := range f.deliveredAttempts {
@@ -281,7 +281,7 @@ func (f *fakeAgent) announceSession() *wire.Welcome {
 		}
 	}
 	f.harness.mu.Unlock()
-	f.sendEnvelope(wire.Envelope{SessionUp: &h, Reannounced: again, UnackedDispatches: sent})
+	f.sendEnvelope(wire.Envelope{OpenSession: &h, Reannounced: again, UnackedDispatches: sent})
 	for _, m := range f.peekInbox() {
 		if m.Welcome != nil {
 			return m.Welcome
@@ -323,7 +323,7 @@ func (f *fakeAgent) disconnect() {
 	f.skipHeartbeats = true
 	sent := slices.Concat(f.deliveredAttempts, f.heldList)
 	f.harness.mu.Unlock()
-	f.sendEnvelope(wire.Envelope{SessionDown: &wire.Error{Code: "gone"}, UnackedDispatches: sent})
+	f.sendEnvelope(wire.Envelope{CloseSession: &wire.Error{Code: "gone"}, UnackedDispatches: sent})
 }
 
 func (f *fakeAgent) sendEnvelope(env wire.Envelope) {
@@ -359,18 +359,18 @@ func (f *fakeAgent) receive(m wire.Message) {
 		f.deliveredAttempts = append(f.deliveredAttempts, wire.HeldAttempt{Job: m.Dispatch.Job, Fence: m.Dispatch.Fence})
 	case m.ResultAck != nil:
 		drop(wire.HeldAttempt{Job: m.ResultAck.Job, Fence: m.ResultAck.Fence})
-	case m.Cancel != nil && m.Cancel.Drop:
+	case m.Cancel != nil && m.Cancel.Revoked:
 		drop(wire.HeldAttempt{Job: m.Cancel.Job, Fence: m.Cancel.Fence})
 	case m.Beat != nil:
-		for _, x := range m.Beat.Drop {
+		for _, x := range m.Beat.RevokedAttempts {
 			drop(x)
 		}
 	case m.Welcome != nil:
 		f.welcomed = true
 		if !f.ignoresInput {
-			f.heartbeatIntervalMillis = m.Welcome.Heartbeat
+			f.heartbeatIntervalMillis = m.Welcome.HeartbeatIntervalMillis
 		}
-		for _, x := range m.Welcome.Drop {
+		for _, x := range m.Welcome.RevokedAttempts {
 			drop(x)
 		}
 	}
@@ -381,11 +381,11 @@ func (f *fakeAgent) observeSeq(m wire.Message) {
 	switch {
 	case f.ignoresInput:
 	case m.Dispatch != nil:
-		f.seenSeq = max(f.seenSeq, m.Dispatch.Number)
+		f.seenSeq = max(f.seenSeq, m.Dispatch.DispatchSeq)
 	case m.Welcome != nil:
-		f.seenSeq = max(f.seenSeq, m.Welcome.Number)
+		f.seenSeq = max(f.seenSeq, m.Welcome.DispatchSeq)
 	case m.Beat != nil:
-		f.seenSeq = max(f.seenSeq, m.Beat.Number)
+		f.seenSeq = max(f.seenSeq, m.Beat.DispatchSeq)
 	}
 }
 
@@ -496,13 +496,13 @@ func (f *fakeAgent) completeAttempt(d *wire.Dispatch) {
 func (f *fakeAgent) sendHeartbeat() *wire.Beat {
 	f.harness.mu.Lock()
 	f.heartbeatSeq++
-	hb := &wire.Heartbeat{Seq: f.heartbeatSeq, Held: slices.Clone(f.heldList), Outbox: slices.Clone(f.unackedResults), Seen: f.seenSeq}
+	hb := &wire.Heartbeat{Seq: f.heartbeatSeq, HeldAttempts: slices.Clone(f.heldList), UnackedResults: slices.Clone(f.unackedResults), HighestDispatchSeq: f.seenSeq}
 	f.harness.mu.Unlock()
 	f.sendMessages(wire.Message{Heartbeat: hb})
 	f.harness.mu.Lock()
 	defer f.harness.mu.Unlock()
 	for _, m := range slices.Backward(f.inbox) { // which may hold those of hours
-		if m.Beat != nil && m.Beat.Seq == hb.Seq {
+		if m.Beat != nil && m.Beat.HeartbeatSeq == hb.Seq {
 			return m.Beat
 		}
 	}

@@ -21,8 +21,8 @@ func (t *leaderTerm) handleHeartbeat(env wire.Envelope, hb *wire.Heartbeat, now 
 		fx.closeSession(env, &wire.Error{Code: "unknown_session", Message: "the leader does not know this session; connect again"})
 		return
 	}
-	t.sequencer.skipPastSeenSeq(a, hb.Seen)
-	if a.observeSeenAndCheckStalled(hb.Seen, now) {
+	t.sequencer.skipPastSeenSeq(a, hb.HighestDispatchSeq)
+	if a.observeSeenAndCheckStalled(hb.HighestDispatchSeq, now) {
 		fx.closeSession(env, &wire.Error{Code: "stalled", Message: "for as long as its lease the agent has not seen what it was given; seen must be the greatest number that it was sent"})
 		t.recordSessionEnd(a, job.AgentDisconnected, fx)
 		return
@@ -33,12 +33,12 @@ func (t *leaderTerm) handleHeartbeat(env wire.Envelope, hb *wire.Heartbeat, now 
 	t.placement.handleGaugeChange(a)
 	t.sendStopOrderIfDue(a, fx)
 	t.resendTwin(a, fx)
-	drop := t.reconcileHeldAttempts(a, hb.Held, hb.Outbox, now, fx)
-	a.seqState.seenSeq = hb.Seen
+	drop := t.reconcileHeldAttempts(a, hb.HeldAttempts, hb.UnackedResults, now, fx)
+	a.seqState.seenSeq = hb.HighestDispatchSeq
 	for _, att := range a.attempts {
 		att.expiresIfUnlistedAt = 0 // the answer renews the lease also of what is on its way
 		switch {
-		case att.awaitResultUntil > now, !t.attempts.provenMissingFromAgent(att, hb.Seen):
+		case att.awaitResultUntil > now, !t.attempts.provenMissingFromAgent(att, hb.HighestDispatchSeq):
 		case t.finishIfOverdue(att, fx):
 		case att.phase.acknowledged():
 			t.noteDeliveryFailure(att, failureLost, now)
@@ -50,16 +50,16 @@ func (t *leaderTerm) handleHeartbeat(env wire.Envelope, hb *wire.Heartbeat, now 
 			t.revokeAttempt(att, "the agent did not acknowledge the dispatch and does not have it", fx)
 		}
 	}
-	if hb.Seen < a.seqState.welcomeSeq {
+	if hb.HighestDispatchSeq < a.seqState.welcomeSeq {
 		return // it cannot be by an agent that was welcomed to this session
 	}
-	session, seq, seen := env.Session, hb.Seq, hb.Seen
+	session, seq, seen := env.Session, hb.Seq, hb.HighestDispatchSeq
 	t.leaderConfirmQueue.afterConfirmation(func(now time.Duration, fx *deferredEffects) {
 		if a.connected && a.sessionID == session {
 			a.lease.acceptOfferIfSeen(seen)
 			t.leases.renew(a, now)
 			a.lease.lastHeartbeatAckAt = max(now, 1)
-			fx.sendToAgent(a, wire.Message{Beat: &wire.Beat{Seq: seq, Drop: drop, Number: t.sequencer.nextAwaitingSeen(a, now)}})
+			fx.sendToAgent(a, wire.Message{Beat: &wire.Beat{HeartbeatSeq: seq, RevokedAttempts: drop, DispatchSeq: t.sequencer.nextAwaitingSeen(a, now)}})
 		}
 	})
 }
@@ -79,10 +79,10 @@ func (t *leaderTerm) reconcileHeldAttempts(a *agent, held, outbox []wire.HeldAtt
 			drop = append(drop, x)
 			continue
 		}
-		if x.Waiting {
+		if x.NotStarted {
 			att.advancePhase(onQueuedAtAgent)
 		}
-		if x.Waiting || att.phase.finishingOrFinished() {
+		if x.NotStarted || att.phase.finishingOrFinished() {
 			continue
 		}
 		t.markHandlerStarted(att, now, now)
@@ -103,8 +103,8 @@ func (t *leaderTerm) reconcileHeldAttempts(a *agent, held, outbox []wire.HeldAtt
 // has not kept. For the rest its first heartbeat over the session tells: this hello may
 // be older than a session that has ended already.
 func (t *leaderTerm) rebindAttemptsToSession(a *agent, env wire.Envelope, now time.Duration, fx *deferredEffects) (drop []wire.HeldAttempt) {
-	drop = t.reconcileHeldAttempts(a, env.SessionUp.Held, env.SessionUp.Outbox, now, fx)
-	for _, x := range env.SessionUp.Outbox {
+	drop = t.reconcileHeldAttempts(a, env.OpenSession.HeldAttempts, env.OpenSession.UnackedResults, now, fx)
+	for _, x := range env.OpenSession.UnackedResults {
 		if att := t.attempts.findOwnedByAgent(a, x.Job, x.Fence); att != nil {
 			att.awaitResultUntil = now + t.settings.Lease.Duration()
 		}
@@ -121,7 +121,7 @@ func (t *leaderTerm) rebindAttemptsToSession(a *agent, env wire.Envelope, now ti
 			continue
 		case !env.Reannounced && t.expireIfUnlistedInHellos(att, now, fx):
 			continue
-		case env.Reannounced || !t.attempts.provenMissingFromAgent(att, env.SessionUp.Seen):
+		case env.Reannounced || !t.attempts.provenMissingFromAgent(att, env.OpenSession.HighestDispatchSeq):
 			// What was sent over this connection, perhaps by the leader before, may have
 			// been lost on its way to the node.
 			if !att.phase.acknowledged() && att.dispatchSessionID == a.sessionID {
@@ -163,7 +163,7 @@ func (t *leaderTerm) expireIfUnlistedInHellos(att *attempt, now time.Duration, f
 // startAckTimeout gives the agent its time to acknowledge a dispatch, if it does not run yet.
 func (t *leaderTerm) startAckTimeout(att *attempt, now time.Duration) {
 	if att.dispatchSentAt == 0 {
-		att.dispatchSentAt, att.ackDeadline = max(now, 1), now+t.settings.AckTimeout.Duration()
+		att.dispatchSentAt, att.ackDeadline = max(now, 1), now+t.settings.DispatchAckTimeout.Duration()
 	}
 }
 

@@ -190,7 +190,7 @@ func TestHeartbeat(t *testing.T) {
 			foreign := wire.HeldAttempt{Job: d.Job, Fence: d.Fence}
 			y.heldList = []wire.HeldAttempt{foreign, {Job: 999, Fence: 1}}
 			beat := y.sendHeartbeat()
-			if beat == nil || len(beat.Drop) != 2 || beat.Drop[0] != foreign {
+			if beat == nil || len(beat.RevokedAttempts) != 2 || beat.RevokedAttempts[0] != foreign {
 				t.Errorf("got %+v", beat)
 			}
 		})
@@ -199,7 +199,7 @@ func TestHeartbeat(t *testing.T) {
 	t.Run("a session that the leader does not know is closed so that it comes again", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
-			x.sendEnvelope(wire.Envelope{SessionDown: &wire.Error{}})
+			x.sendEnvelope(wire.Envelope{CloseSession: &wire.Error{}})
 			x.sendHeartbeat()
 			if x.closeErr == nil || x.closeErr.Code != "unknown_session" || x.closeErr.Fatal {
 				t.Errorf("got %+v", x.closeErr)
@@ -235,7 +235,7 @@ func TestHeartbeat(t *testing.T) {
 			x := b.connectAgent("x", 1)
 			id := b.submitJob(job.Spec{})
 			x.acceptOnlyDispatch()
-			x.heldList[0].Waiting = true
+			x.heldList[0].NotStarted = true
 			b.advanceClock(30 * time.Second)
 			b.wantJobState(id, job.Dispatched)
 			if l, ok := b.scheduler.AgentLoad("x"); !ok || l.Waiting != 1 || l.Held != 1 || l.Credit != 0 || !l.Connected || l.LastHeartbeat == 0 {

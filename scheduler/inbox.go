@@ -39,15 +39,15 @@ func (t *leaderTerm) inboxLoop(ctx context.Context) error {
 
 // handleEnvelope handles one envelope.
 func (t *leaderTerm) handleEnvelope(env *wire.Envelope, now time.Duration, fx *deferredEffects) {
-	if env.SessionUp != nil {
+	if env.OpenSession != nil {
 		t.openSession(*env, now, fx)
 	}
 	for i := range env.Messages {
-		if m := &env.Messages[i]; env.SessionDown == nil || !env.Reannounced || !t.attempts.isAmbiguousReject(m.Reject) {
+		if m := &env.Messages[i]; env.CloseSession == nil || !env.Reannounced || !t.attempts.isAmbiguousReject(m.Reject) {
 			t.handleMessage(env, m, now, fx)
 		}
 	}
-	if env.SessionDown != nil {
+	if env.CloseSession != nil {
 		a := t.agents.byKey[job.Key(env.Agent)]
 		if a != nil && !env.Reannounced {
 			t.revokeUndelivered(a, env, fx)
@@ -94,9 +94,9 @@ func (t *leaderTerm) handleMessage(env *wire.Envelope, m *wire.Message, now time
 	case m.Twin != nil && newest:
 		t.reportBuffer.handleTwinReport(a, m.Twin, fx)
 	case m.TwinAck != nil && newest:
-		a.twinSync.ackedVersion, a.twinSync.ackOverdue = m.TwinAck.Version, false
+		a.twinSync.ackedVersion, a.twinSync.ackOverdue = m.TwinAck.DesiredVersion, false
 	case m.Schedules != nil && newest:
-		a.scheduleSync.subscribed, a.scheduleSync.listVersion = true, m.Schedules.Version
+		a.scheduleSync.subscribed, a.scheduleSync.listVersion = true, m.Schedules.ListVersion
 		t.localSchedules.sendToAgentIfChanged(a)
 	case m.Ticks != nil && newest:
 		t.reportBuffer.handleTicks(a, m.Ticks, fx)

@@ -58,7 +58,7 @@ func TestLeaseSetting(t *testing.T) {
 			id := b.submitJob(job.Spec{})
 			x.acceptOnlyDispatch()
 			b.setSetting("lease", short)
-			if w := x.takeWelcome(); w == nil || w.Lease != 3000 || w.Margin != 600 || w.Heartbeat != 1000 {
+			if w := x.takeWelcome(); w == nil || w.LeaseMillis != 3000 || w.LeaseMarginMillis != 600 || w.HeartbeatIntervalMillis != 1000 {
 				t.Fatalf("the agent is told %+v", w)
 			}
 			b.advanceClock(20 * time.Second)

@@ -170,7 +170,7 @@ func (li *limiters) retainConstraints(d groupKey) *dispatchConstraints {
 		return nil // it was made by ConstraintKey
 	}
 	namespace, _ := d.queue.Split()
-	s := &dispatchConstraints{refCount: 1, tenant: li.retainTenant(tenantKey{d.queue, c.Fairness})}
+	s := &dispatchConstraints{refCount: 1, tenant: li.retainTenant(tenantKey{d.queue, c.FairnessKey})}
 	if p, _ := model.ParsePlacement(c.Placement); p.Strategy == model.Sticky || p.Strategy == model.Spread {
 		li.placement.retainPlacement(s, d, p)
 	}
@@ -180,12 +180,12 @@ func (li *limiters) retainConstraints(d groupKey) *dispatchConstraints {
 		s.semaphoreClaims = append(s.semaphoreClaims, c)
 		s.hasWhenFullPolicy = s.hasWhenFullPolicy || a.WhenFull != job.QueueWhenFull
 	}
-	if c.Fairness != "" && !slices.ContainsFunc(c.Concurrency, func(a job.Concurrency) bool { return a.Key == c.Fairness }) {
+	if c.FairnessKey != "" && !slices.ContainsFunc(c.Concurrency, func(a job.Concurrency) bool { return a.Key == c.FairnessKey }) {
 		// A tenant's own key has the limits that are declared for it, and no others.
-		s.semaphoreClaims = append(s.semaphoreClaims, semaphoreClaim{li.retainSemaphore(job.KeyOf(namespace, c.Fairness)), 1, 0, job.QueueWhenFull})
+		s.semaphoreClaims = append(s.semaphoreClaims, semaphoreClaim{li.retainSemaphore(job.KeyOf(namespace, c.FairnessKey)), 1, 0, job.QueueWhenFull})
 	}
-	if c.Fairness != "" && !slices.ContainsFunc(c.Rate, func(r job.Rate) bool { return r.Key == c.Fairness }) {
-		s.rateClaims = append(s.rateClaims, rateClaim{li.retainRateLimiter(job.KeyOf(namespace, c.Fairness)), 1, job.RateLimit{}, job.QueueWhenFull})
+	if c.FairnessKey != "" && !slices.ContainsFunc(c.Rate, func(r job.Rate) bool { return r.Key == c.FairnessKey }) {
+		s.rateClaims = append(s.rateClaims, rateClaim{li.retainRateLimiter(job.KeyOf(namespace, c.FairnessKey)), 1, job.RateLimit{}, job.QueueWhenFull})
 	}
 	for _, r := range c.Rate {
 		c := rateClaim{li.retainRateLimiter(job.KeyOf(namespace, r.Key)), int64(max(1, r.Units)), r.Limit(), r.WhenFull}

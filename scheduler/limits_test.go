@@ -374,7 +374,7 @@ func TestRateLimits(t *testing.T) {
 				for _, d := range a.takeDispatches() {
 					if d.Job == id {
 						a.sendMessages(wire.Message{Reject: &wire.Reject{Job: d.Job, Fence: d.Fence}})
-						return d.StartWithin
+						return d.StartWithinMillis
 					}
 				}
 				t.Fatalf("job %d was not dispatched", id)

@@ -101,8 +101,8 @@ func (l *localSchedules) sendToAgentIfChanged(a *agent) {
 		for i := range m.List {
 			fx.localScheduleBytes += len(m.List[i].Schedule)
 		}
-		if a.scheduleSync.subscribed && m.Version != a.scheduleSync.listVersion {
-			a.scheduleSync.listVersion = m.Version
+		if a.scheduleSync.subscribed && m.ListVersion != a.scheduleSync.listVersion {
+			a.scheduleSync.listVersion = m.ListVersion
 			fx.sendToAgent(a, wire.Message{Schedules: m})
 		}
 	})
@@ -111,7 +111,7 @@ func (l *localSchedules) sendToAgentIfChanged(a *agent) {
 // encodeForAgent returns the definitions of an agent's local schedules, with the defaults of their
 // types. The version is a checksum of them.
 func (l *localSchedules) encodeForAgent(a *agent) (*wire.Schedules, error) {
-	m, sum := &wire.Schedules{Now: int64(wallNow())}, fnv.New64a()
+	m, sum := &wire.Schedules{LeaderUnixMillis: int64(wallNow())}, fnv.New64a()
 	for _, key := range l.keysByAgent[a.key] {
 		row, err := l.store.Schedule(key)
 		if err != nil || row.Agent != a.id {
@@ -131,9 +131,9 @@ func (l *localSchedules) encodeForAgent(a *agent) (*wire.Schedules, error) {
 			return nil, fmt.Errorf("encode schedule %s: %w", key, err)
 		}
 		sum.Write(text.Bytes())
-		m.List = append(m.List, wire.LocalSchedule{Schedule: bytes.TrimSpace(text.Bytes()), Cursor: int64(row.TickCursor)})
+		m.List = append(m.List, wire.LocalSchedule{Schedule: bytes.TrimSpace(text.Bytes()), RecordedThroughMillis: int64(row.TickCursor)})
 	}
-	m.Version = strconv.FormatUint(sum.Sum64(), 16)
+	m.ListVersion = strconv.FormatUint(sum.Sum64(), 16)
 	return m, nil
 }
 
@@ -144,7 +144,7 @@ func (buf *reportBuffer) handleTicks(a *agent, m *wire.Ticks, fx *deferredEffect
 	if a.scheduleSync.savingTicks || buf.usedBytes > 0 && !buf.fits(m.Msgsize()) {
 		return
 	}
-	c := &command.ReportTicks{Schedule: m.Schedule, ScheduleID: m.ID, Agent: a.id, AgentRev: m.Revision, NextTickAt: job.Time(m.Next)}
+	c := &command.ReportTicks{Schedule: m.ScheduleName, ScheduleID: m.ScheduleID, Agent: a.id, AgentRev: m.ScheduleRevision, NextTickAt: job.Time(m.NextPlannedMillis)}
 	namespace, _ := a.key.Split()
 	item := command.Item{Namespace: namespace, Command: c}
 	for i := range m.Ticks {
@@ -157,12 +157,12 @@ func (buf *reportBuffer) handleTicks(a *agent, m *wire.Ticks, fx *deferredEffect
 	done := func(r command.Result, err error, fx *deferredEffects) {
 		buf.usedBytes -= size
 		a.scheduleSync.savingTicks = false
-		ack := wire.TicksAck{Seq: m.Seq}
+		ack := wire.TicksAck{ReportSeq: m.ReportSeq}
 		switch {
 		case a.sessionID != session, err != nil, r.Err != nil && r.Err.Kind != job.NotFound:
 			return // it comes again
 		case r.Err != nil:
-			ack.Reason = r.Err.Message
+			ack.RejectionReason = r.Err.Message
 		}
 		fx.sendToAgent(a, wire.Message{TicksAck: &ack})
 	}
@@ -172,8 +172,8 @@ func (buf *reportBuffer) handleTicks(a *agent, m *wire.Ticks, fx *deferredEffect
 // localTickFromWire converts a tick that the agent's node has checked.
 func localTickFromWire(m *wire.Tick) command.LocalTick {
 	c := command.LocalTick{
-		PreviousCursor: job.Time(m.After),
-		Tick:           job.Tick{Planned: job.Time(m.Planned), Through: job.Time(m.Through), Count: m.Count, CountIsLowerBound: m.AtLeast, Reason: m.Reason},
+		PreviousCursor: job.Time(m.PreviousPlannedMillis),
+		Tick:           job.Tick{Planned: job.Time(m.PlannedMillis), Through: job.Time(m.LastPlannedMillis), Count: m.Count, CountIsLowerBound: m.CountIsLowerBound, Reason: m.Reason},
 	}
 	_ = c.Tick.Action.UnmarshalText([]byte(m.Action))
 	j := m.Job
@@ -184,7 +184,7 @@ func localTickFromWire(m *wire.Tick) command.LocalTick {
 	c.Result, c.ResultBytes = j.Result, j.ResultBytes
 	var last job.Attempt
 	for _, at := range j.Attempts {
-		last = job.Attempt{Number: at.Number, DispatchedAt: job.Time(at.Started), FinishedAt: job.Time(max(at.Started, at.Finished, 1))}
+		last = job.Attempt{Number: at.Number, DispatchedAt: job.Time(at.StartedUnixMillis), FinishedAt: job.Time(max(at.StartedUnixMillis, at.FinishedUnixMillis, 1))}
 		_ = last.Outcome.UnmarshalText([]byte(at.Outcome))
 		last.Error, _ = failureFromWire(at.Error)
 		c.Attempts = append(c.Attempts, last)
@@ -202,8 +202,8 @@ func localTickFromWire(m *wire.Tick) command.LocalTick {
 	if last.Error != nil {
 		c.ErrorPattern = model.ErrorPattern(last.Error.Message)
 	}
-	for i := range j.Lines {
-		c.LogLines = append(c.LogLines, logLineFromWire(&j.Lines[i]))
+	for i := range j.LogLines {
+		c.LogLines = append(c.LogLines, logLineFromWire(&j.LogLines[i]))
 	}
 	return c
 }

@@ -44,7 +44,7 @@ func (buf *reportBuffer) proposeNewLogLines(att *attempt, m *wire.Log, now time.
 	lines, size, gap := logLinesAfter(m.Lines, att.acceptedLogSeq)
 	if gap && now >= att.nextLogResendAt {
 		att.nextLogResendAt = now + logResendInterval
-		fx.sendToAgent(att.agent, wire.Message{LogAck: &wire.LogAck{Job: att.jobID, Fence: att.fence, Seq: att.acceptedLogSeq, Resend: true}})
+		fx.sendToAgent(att.agent, wire.Message{LogAck: &wire.LogAck{Job: att.jobID, Fence: att.fence, AckedThroughSeq: att.acceptedLogSeq, Resend: true}})
 	}
 	if len(lines) == 0 {
 		return
@@ -63,7 +63,7 @@ func (buf *reportBuffer) proposeNewLogLines(att *attempt, m *wire.Log, now time.
 			att.committedLogSeq = max(att.committedLogSeq, recorded)
 			if !att.phase.finishingOrFinished() {
 				// Otherwise the answer to the result is one to its lines, too.
-				fx.sendToAgent(att.agent, wire.Message{LogAck: &wire.LogAck{Job: att.jobID, Fence: att.fence, Seq: recorded}})
+				fx.sendToAgent(att.agent, wire.Message{LogAck: &wire.LogAck{Job: att.jobID, Fence: att.fence, AckedThroughSeq: recorded}})
 			}
 		}
 	})
@@ -97,7 +97,7 @@ func (t *leaderTerm) handleLateLog(a *agent, m *wire.Log, fx *deferredEffects) {
 // recent is false. Apply decides whether to store them.
 func (buf *reportBuffer) recordLateLog(a *agent, m *wire.Log, recent bool, fx *deferredEffects) {
 	ackLines := func(fx *deferredEffects) {
-		fx.sendToAgent(a, wire.Message{LogAck: &wire.LogAck{Job: m.Job, Fence: m.Fence, Seq: m.Lines[len(m.Lines)-1].Seq}})
+		fx.sendToAgent(a, wire.Message{LogAck: &wire.LogAck{Job: m.Job, Fence: m.Fence, AckedThroughSeq: m.Lines[len(m.Lines)-1].Seq}})
 	}
 	if !recent {
 		ackLines(fx)
@@ -143,14 +143,14 @@ func (buf *reportBuffer) proposeAppendLog(c *command.AppendLog, size int, fx *de
 
 // requestMissingLogLines reports whether a result must wait for earlier log lines, and requests them.
 func (buf *reportBuffer) requestMissingLogLines(att *attempt, from wire.Envelope, res *wire.Result, fx *deferredEffects) bool {
-	if res.LogSeq <= att.acceptedLogSeq || att.diskFullRejections.logRejected {
+	if res.LastLogSeq <= att.acceptedLogSeq || att.diskFullRejections.logRejected {
 		return false
 	}
 	if att.logResendCount++; att.logResendCount > maxLogResends {
-		buf.log.Warn("lines of a log did not come", obs.JobID(att.jobID), obs.Fence(att.fence), obs.Count(int(res.LogSeq-att.acceptedLogSeq)))
+		buf.log.Warn("lines of a log did not come", obs.JobID(att.jobID), obs.Fence(att.fence), obs.Count(int(res.LastLogSeq-att.acceptedLogSeq)))
 		return false
 	}
-	fx.sendToSession(from, wire.Message{LogAck: &wire.LogAck{Job: att.jobID, Fence: att.fence, Seq: att.acceptedLogSeq, Resend: true}})
+	fx.sendToSession(from, wire.Message{LogAck: &wire.LogAck{Job: att.jobID, Fence: att.fence, AckedThroughSeq: att.acceptedLogSeq, Resend: true}})
 	return true
 }
 
@@ -162,7 +162,7 @@ func logLinesAfter(all []wire.LogLine, last int64) (lines []job.LogLine, size in
 		switch missing := l.Seq - last - 1; {
 		case missing < 0:
 			continue // it comes again
-		case missing > l.Cut:
+		case missing > l.DroppedLinesBefore:
 			return lines, size, true
 		}
 		if lines == nil {
@@ -177,7 +177,7 @@ func logLinesAfter(all []wire.LogLine, last int64) (lines []job.LogLine, size in
 
 func logLineFromWire(l *wire.LogLine) job.LogLine {
 	return job.LogLine{
-		Seq: l.Seq, Time: job.Time(l.Time), Level: l.Level, Text: l.Text, Continued: l.More, DroppedLines: l.Cut, DroppedBytes: l.CutBytes,
+		Seq: l.Seq, Time: job.Time(l.UnixMillis), Level: l.Level, Text: l.Text, Continued: l.Continued, DroppedLines: l.DroppedLinesBefore, DroppedBytes: l.DroppedBytesBefore,
 	}
 }
 

@@ -26,7 +26,7 @@ func (h *harness) storedLogSeqs(id job.ID) (seqs []int64) {
 func logMessage(d *wire.Dispatch, from, to int64) wire.Message {
 	m := &wire.Log{Job: d.Job, Fence: d.Fence}
 	for seq := from; seq <= to; seq++ {
-		m.Lines = append(m.Lines, wire.LogLine{Seq: seq, Time: 1, Level: "info", Text: "text"})
+		m.Lines = append(m.Lines, wire.LogLine{Seq: seq, UnixMillis: 1, Level: "info", Text: "text"})
 	}
 	return wire.Message{Log: m}
 }
@@ -68,7 +68,7 @@ func TestLogs(t *testing.T) {
 			x.wantLogAcks("not recorded yet")
 			b.setProposeHook(nil)
 			b.advanceClock(time.Second)
-			x.wantLogAcks("recorded", wire.LogAck{Job: id, Fence: d.Fence, Seq: 3})
+			x.wantLogAcks("recorded", wire.LogAck{Job: id, Fence: d.Fence, AckedThroughSeq: 3})
 			if got := b.storedLogSeqs(id); len(got) != 3 {
 				t.Errorf("lines %v", got)
 			}
@@ -85,7 +85,7 @@ func TestLogs(t *testing.T) {
 			x.sendMessages(logMessage(d, 5, 6))
 			x.wantLogAcks("a gap", wire.LogAck{Job: id, Fence: d.Fence, Resend: true})
 			x.sendMessages(logMessage(d, 1, 6))
-			x.wantLogAcks("all of them", wire.LogAck{Job: id, Fence: d.Fence, Seq: 6})
+			x.wantLogAcks("all of them", wire.LogAck{Job: id, Fence: d.Fence, AckedThroughSeq: 6})
 			if got := b.storedLogSeqs(id); len(got) != 6 {
 				t.Errorf("lines %v", got)
 			}
@@ -98,7 +98,7 @@ func TestLogs(t *testing.T) {
 			id := b.submitJob(job.Spec{})
 			d := x.acceptOnlyDispatch()
 			x.takeInbox()
-			result := wire.Message{Result: &wire.Result{Job: d.Job, Fence: d.Fence, Outcome: "completed", LogSeq: 2}}
+			result := wire.Message{Result: &wire.Result{Job: d.Job, Fence: d.Fence, Outcome: "completed", LastLogSeq: 2}}
 			x.sendMessages(result)
 			x.wantLogAcks("without the lines", wire.LogAck{Job: id, Fence: d.Fence, Resend: true})
 			b.wantJobState(id, job.Dispatched)
@@ -117,10 +117,10 @@ func TestLogs(t *testing.T) {
 			id := b.submitJob(job.Spec{})
 			d := x.acceptOnlyDispatch()
 			for range maxLogResends {
-				x.sendMessages(wire.Message{Result: &wire.Result{Job: d.Job, Fence: d.Fence, Outcome: "completed", LogSeq: 2}})
+				x.sendMessages(wire.Message{Result: &wire.Result{Job: d.Job, Fence: d.Fence, Outcome: "completed", LastLogSeq: 2}})
 				b.wantJobState(id, job.Dispatched)
 			}
-			x.sendMessages(wire.Message{Result: &wire.Result{Job: d.Job, Fence: d.Fence, Outcome: "completed", LogSeq: 2}})
+			x.sendMessages(wire.Message{Result: &wire.Result{Job: d.Job, Fence: d.Fence, Outcome: "completed", LastLogSeq: 2}})
 			b.wantJobState(id, job.Completed)
 			rows, err := b.machine.Query().JobLog(t.Context(), id, query.LogQuery{})
 			if err != nil || len(rows) != 1 || rows[0].DroppedLines != 2 {
@@ -138,7 +138,7 @@ func TestLogs(t *testing.T) {
 			b.restartTerm()
 			x.announceSession()
 			x.takeInbox()
-			x.sendMessages(logMessage(d, 3, 4), wire.Message{Result: &wire.Result{Job: d.Job, Fence: d.Fence, Outcome: "completed", LogSeq: 4}})
+			x.sendMessages(logMessage(d, 3, 4), wire.Message{Result: &wire.Result{Job: d.Job, Fence: d.Fence, Outcome: "completed", LastLogSeq: 4}})
 			b.wantJobState(id, job.Completed)
 			if got := b.storedLogSeqs(id); len(got) != 4 {
 				t.Errorf("lines %v", got)
@@ -156,12 +156,12 @@ func TestLogs(t *testing.T) {
 			y.takeInbox()
 			x.takeInbox()
 			y.sendMessages(logMessage(d, 2, 2))
-			y.wantLogAcks("never recorded, so forgotten", wire.LogAck{Job: id, Fence: d.Fence, Seq: 2})
+			y.wantLogAcks("never recorded, so forgotten", wire.LogAck{Job: id, Fence: d.Fence, AckedThroughSeq: 2})
 			if got := b.storedLogSeqs(id); len(got) != 1 {
 				t.Errorf("lines of another agent: %v", got)
 			}
 			x.sendMessages(logMessage(d, 2, 3))
-			x.wantLogAcks("late", wire.LogAck{Job: id, Fence: d.Fence, Seq: 3})
+			x.wantLogAcks("late", wire.LogAck{Job: id, Fence: d.Fence, AckedThroughSeq: 3})
 			if got := b.storedLogSeqs(id); len(got) != 3 {
 				t.Errorf("lines %v", got)
 			}

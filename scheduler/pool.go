@@ -29,7 +29,7 @@ func requirementOf(d groupKey) agentRequirement {
 	o := agentRequirement{queue: d.queue, jobType: d.jobType}
 	if d.constraintKey != "" {
 		c, _ := d.constraintKey.Constraints() // it was made by ConstraintKey
-		o.selectorText = c.Requires
+		o.selectorText = c.AgentSelector
 		if p, _ := model.ParsePlacement(c.Placement); placementOrderOf(p) != nil {
 			o.placement = c.Placement
 		}

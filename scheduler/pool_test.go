@@ -18,7 +18,7 @@ import (
 func (h *harness) connectLabeledAgent(id string, slots int, labels map[string]string) *fakeAgent {
 	h.t.Helper()
 	p := &fakeAgent{harness: h, id: id, hello: wire.Hello{
-		Protocol: wire.ProtocolVersion, ID: id, Slots: slots, Queues: []string{"default"}, Labels: labels,
+		ProtocolVersion: wire.ProtocolVersion, ID: id, Slots: slots, Queues: []string{"default"}, Labels: labels,
 		Capabilities: []job.Capability{{Type: "work"}},
 	}}
 	h.agents = append(h.agents, p)
@@ -74,11 +74,11 @@ func TestAgentSelectors(t *testing.T) {
 			}
 			second := b.submitJob(job.Spec{Requires: "gpu<50"})
 			b.wantJobState(second, job.Pending)
-			a.sendMessages(wire.Message{Heartbeat: &wire.Heartbeat{Seq: 100, Held: a.heldList, Seen: a.seenSeq, Gauges: map[string]float64{"gpu": 40}}})
+			a.sendMessages(wire.Message{Heartbeat: &wire.Heartbeat{Seq: 100, HeldAttempts: a.heldList, HighestDispatchSeq: a.seenSeq, Gauges: map[string]float64{"gpu": 40}}})
 			if d := a.acceptOnlyDispatch(); d.Job != second {
 				t.Errorf("got job %d", d.Job)
 			}
-			a.sendMessages(wire.Message{Heartbeat: &wire.Heartbeat{Seq: 101, Held: a.heldList, Seen: a.seenSeq, Gauges: map[string]float64{"gpu": 60}}})
+			a.sendMessages(wire.Message{Heartbeat: &wire.Heartbeat{Seq: 101, HeldAttempts: a.heldList, HighestDispatchSeq: a.seenSeq, Gauges: map[string]float64{"gpu": 60}}})
 			b.wantJobState(b.submitJob(job.Spec{Requires: "gpu<50"}), job.Pending)
 		})
 	})

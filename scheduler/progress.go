@@ -26,7 +26,7 @@ func (t *leaderTerm) handleStart(a *agent, m *wire.Start, now time.Duration, fx 
 		return
 	}
 	t.attempts.markDispatchAcked(att)
-	t.markHandlerStarted(att, now-time.Duration(max(0, m.Running))*time.Millisecond, now)
+	t.markHandlerStarted(att, now-time.Duration(max(0, m.ElapsedMillis))*time.Millisecond, now)
 	if att.phase != phaseRunning {
 		t.proposeStart(att, fx)
 	}
@@ -45,7 +45,7 @@ func (t *leaderTerm) handleProgress(a *agent, m *wire.Progress, now time.Duratio
 		return
 	}
 	att.pendingProgress = &job.Progress{
-		Percent: m.Percent, Step: m.Step, Steps: m.Steps, Message: textutil.Prefix(m.Message, maxFailureMessageBytes), At: job.TimeOf(time.Now()),
+		Percent: m.Percent, Step: m.CurrentStep, Steps: m.TotalSteps, Message: textutil.ValidUTF8Prefix(m.Message, maxFailureMessageBytes), At: job.TimeOf(time.Now()),
 	}
 	if att.progressRecordedAt == 0 || att.progressRecordedAt+minProgressCommitInterval <= now {
 		t.proposePendingProgress(att, now, fx)

@@ -16,9 +16,9 @@ func TestProgressReports(t *testing.T) {
 			x := b.connectAgent("x", 1)
 			id := b.submitJob(job.Spec{})
 			d := x.acceptOnlyDispatch()
-			x.sendMessages(wire.Message{Start: &wire.Start{Job: d.Job, Fence: d.Fence, Running: 1000}})
+			x.sendMessages(wire.Message{Start: &wire.Start{Job: d.Job, Fence: d.Fence, ElapsedMillis: 1000}})
 			rev := b.wantJobState(id, job.Running).Rev
-			x.sendMessages(wire.Message{Start: &wire.Start{Job: d.Job, Fence: d.Fence, Running: 1000}})
+			x.sendMessages(wire.Message{Start: &wire.Start{Job: d.Job, Fence: d.Fence, ElapsedMillis: 1000}})
 			if j := b.getJob(id); j.Rev != rev {
 				t.Error("recorded twice")
 			}
@@ -69,7 +69,7 @@ func TestProgressReports(t *testing.T) {
 			x.sendMessages(m, m)
 			acks := 0
 			for _, got := range x.takeInbox() {
-				if a := got.CheckpointAck; a != nil && a.Seq == 1 && a.Reason == "" {
+				if a := got.CheckpointAck; a != nil && a.Seq == 1 && a.RejectionReason == "" {
 					acks++
 				}
 			}
@@ -112,8 +112,8 @@ func TestAttemptTimeout(t *testing.T) {
 			x := b.connectAgent("x", 1)
 			id := b.submitJob(job.Spec{Timeout: 20 * job.Second, MaxAttempts: 1})
 			d := x.acceptOnlyDispatch()
-			if d.Timeout != 20_000 {
-				t.Errorf("the agent is told %d ms", d.Timeout)
+			if d.TimeoutMillis != 20_000 {
+				t.Errorf("the agent is told %d ms", d.TimeoutMillis)
 			}
 			x.sendMessages(wire.Message{Start: &wire.Start{Job: d.Job, Fence: d.Fence}})
 			b.advanceClock(29 * time.Second)
@@ -134,10 +134,10 @@ func TestAttemptTimeout(t *testing.T) {
 			x := b.connectAgent("x", 1)
 			id := b.submitJob(job.Spec{Timeout: 20 * job.Second})
 			x.acceptOnlyDispatch()
-			x.heldList[0].Waiting = true
+			x.heldList[0].NotStarted = true
 			b.advanceClock(5 * time.Minute)
 			b.wantJobState(id, job.Dispatched)
-			x.heldList[0].Waiting = false
+			x.heldList[0].NotStarted = false
 			b.advanceClock(25 * time.Second)
 			b.wantJobState(id, job.Running)
 			b.advanceClock(15 * time.Second)
@@ -157,7 +157,7 @@ func TestAttemptTimeout(t *testing.T) {
 			b.advanceClock(2 * time.Minute)
 			b.wantJobState(id, job.Running)
 			x.releaseAttempt(id)
-			x.hello.Outbox = []wire.HeldAttempt{{Job: d.Job, Fence: d.Fence}}
+			x.hello.UnackedResults = []wire.HeldAttempt{{Job: d.Job, Fence: d.Fence}}
 			x.connect()
 			x.completeAttempt(d)
 			b.wantJobState(id, job.Completed)

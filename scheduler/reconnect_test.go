@@ -24,7 +24,7 @@ func TestReconnect(t *testing.T) {
 				t.Errorf("the agent is %s", row.Status)
 			}
 			b.advanceClock(10 * time.Second)
-			if w := x.connect(); len(w.Drop) != 0 || w.Lease != 15_000 || w.Heartbeat != 5000 || w.Margin != 3000 {
+			if w := x.connect(); len(w.RevokedAttempts) != 0 || w.LeaseMillis != 15_000 || w.HeartbeatIntervalMillis != 5000 || w.LeaseMarginMillis != 3000 {
 				t.Errorf("got %+v", w)
 			}
 			b.advanceClock(time.Minute)
@@ -42,7 +42,7 @@ func TestReconnect(t *testing.T) {
 			d := x.acceptOnlyDispatch()
 			x.disconnect()
 			x.releaseAttempt(id)
-			x.hello.Outbox = []wire.HeldAttempt{{Job: id, Fence: d.Fence}}
+			x.hello.UnackedResults = []wire.HeldAttempt{{Job: id, Fence: d.Fence}}
 			x.connect()
 			b.advanceClock(6 * time.Second)
 			b.wantJobState(id, job.Dispatched)
@@ -87,8 +87,8 @@ func TestReconnect(t *testing.T) {
 			b.advanceClock(20 * time.Second)
 			b.wantJobState(id, job.Pending)
 			w := x.connect()
-			if len(w.Drop) != 1 || w.Drop[0].Fence != d.Fence {
-				t.Errorf("got %+v", w.Drop)
+			if len(w.RevokedAttempts) != 1 || w.RevokedAttempts[0].Fence != d.Fence {
+				t.Errorf("got %+v", w.RevokedAttempts)
 			}
 		})
 	})

@@ -29,7 +29,7 @@ func (t *leaderTerm) handleReject(a *agent, m *wire.Reject, now time.Duration, f
 	if !att.phase.acknowledged() || a.startedAttempts == 0 {
 		t.credits.recordBreakerFailure(att, failureRejected, now) // else it is busy, and another may be idle
 	}
-	reason := textutil.Prefix(m.Reason, maxFailureMessageBytes)
+	reason := textutil.ValidUTF8Prefix(m.Reason, maxFailureMessageBytes)
 	if reason == "" {
 		reason = "the agent rejected the job"
 	}

@@ -39,7 +39,7 @@ func (buf *reportBuffer) handleCheckpoint(a *agent, m *wire.Checkpoint, fx *defe
 		}
 		ack := wire.CheckpointAck{Job: m.Job, Fence: m.Fence, Seq: m.Seq}
 		if r.Err != nil {
-			ack.Reason = r.Err.Message
+			ack.RejectionReason = r.Err.Message
 		}
 		fx.sendToAgent(a, wire.Message{CheckpointAck: &ack})
 	})
@@ -59,7 +59,7 @@ func (buf *reportBuffer) handleStep(a *agent, m *wire.Step, fx *deferredEffects)
 		}
 		ack := wire.StepAck{Job: m.Job, Fence: m.Fence, Name: m.Name}
 		if r.Err != nil {
-			ack.Reason = r.Err.Message
+			ack.RejectionReason = r.Err.Message
 		}
 		fx.sendToAgent(a, wire.Message{StepAck: &ack})
 	})

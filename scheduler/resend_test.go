@@ -50,8 +50,8 @@ func TestDispatchLostInTransit(t *testing.T) {
 			b.advanceClock(time.Second)
 			x.sendHeartbeat()
 			b.submitJob(job.Spec{Rate: []job.Rate{{Key: "k", N: 100, Per: job.Second}}})
-			if d := x.takeDispatches()[0]; d.StartWithin < maxRateLimitedStartDelay.Milliseconds() {
-				t.Errorf("at first it may begin within %d ms", d.StartWithin)
+			if d := x.takeDispatches()[0]; d.StartWithinMillis < maxRateLimitedStartDelay.Milliseconds() {
+				t.Errorf("at first it may begin within %d ms", d.StartWithinMillis)
 			}
 			x.loseDispatches()
 			m.failJobReads.Store(true)
@@ -61,8 +61,8 @@ func TestDispatchLostInTransit(t *testing.T) {
 			m.failJobReads.Store(false)
 			b.advanceClock(8 * time.Second)
 			// Heartbeats were answered since; the time counts from the decision all the same.
-			if d := x.acceptOnlyDispatch(); d.StartWithin != 1 {
-				t.Errorf("sent again, it may begin within %d ms", d.StartWithin)
+			if d := x.acceptOnlyDispatch(); d.StartWithinMillis != 1 {
+				t.Errorf("sent again, it may begin within %d ms", d.StartWithinMillis)
 			}
 		})
 	})
@@ -131,7 +131,7 @@ func TestDispatchLostInTransit(t *testing.T) {
 			x.harness.mu.Lock()
 			x.deliveredAttempts = []wire.HeldAttempt{{Job: d.Job, Fence: d.Fence}} // the cancel got lost
 			x.harness.mu.Unlock()
-			if w := x.announceSession(); !slices.Contains(w.Drop, wire.HeldAttempt{Job: d.Job, Fence: d.Fence}) {
+			if w := x.announceSession(); !slices.Contains(w.RevokedAttempts, wire.HeldAttempt{Job: d.Job, Fence: d.Fence}) {
 				t.Errorf("got %+v", w)
 			}
 		})
@@ -159,7 +159,7 @@ func TestDispatchLostInTransit(t *testing.T) {
 			old := x.sessionID
 			x.connect()
 			b.wantJobState(id, job.Dispatched)
-			b.scheduler.Deliver([]wire.Envelope{{Session: old, Node: "n1", Agent: "x", SessionDown: &wire.Error{Code: "drain"}}})
+			b.scheduler.Deliver([]wire.Envelope{{Session: old, Node: "n1", Agent: "x", CloseSession: &wire.Error{Code: "drain"}}})
 			b.advanceClock(time.Second)
 			x.completeAttempt(x.acceptOnlyDispatch())
 			if j := b.wantJobState(id, job.Completed); j.Lost != 0 {
@@ -175,7 +175,7 @@ func TestDispatchLostInTransit(t *testing.T) {
 			d := x.acceptOnlyDispatch()
 			ghost := &fakeAgent{harness: b, id: "x", hello: x.hello, sessionID: "ghost", welcomed: true}
 			b.sessions["ghost"] = ghost
-			ghost.sendEnvelope(wire.Envelope{SessionUp: &ghost.hello, Reannounced: true})
+			ghost.sendEnvelope(wire.Envelope{OpenSession: &ghost.hello, Reannounced: true})
 			if ghost.closeErr == nil || ghost.closeErr.Code != "replaced" || x.closeErr != nil {
 				t.Errorf("the older: %+v, the newer: %+v", ghost.closeErr, x.closeErr)
 			}

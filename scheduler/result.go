@@ -55,7 +55,7 @@ func (t *leaderTerm) handleResult(env wire.Envelope, res *wire.Result, now time.
 		t.proposePendingProgress(att, now, fx)
 	}
 	fin := t.outcomePolicy.finishFromResult(att, res)
-	fin.LastLogLineSeq, fin.OutputBytes = res.LogSeq, res.Sent
+	fin.LastLogLineSeq, fin.OutputBytes = res.LastLogSeq, res.TotalOutputBytes
 	t.proposeFinish(att, fin, fx, func(accepted bool, reason string, fx *deferredEffects) {
 		if !accepted {
 			t.scheduler.metrics.rejectedResults.Inc()
@@ -69,14 +69,14 @@ func failureFromWire(f *wire.Failure) (*job.Failure, job.Duration) {
 	if f == nil {
 		return nil, 0
 	}
-	kind := textutil.Prefix(f.Kind, maxFailureKindBytes)
+	kind := textutil.ValidUTF8Prefix(f.Kind, maxFailureKindBytes)
 	if kind == "" {
 		kind = "error"
 	}
 	return &job.Failure{
-		Kind: kind, Message: textutil.Prefix(f.Message, maxFailureMessageBytes), Stack: textutil.Prefix(f.Stack, maxFailureStackBytes),
+		Kind: kind, Message: textutil.ValidUTF8Prefix(f.Message, maxFailureMessageBytes), Stack: textutil.ValidUTF8Prefix(f.Stack, maxFailureStackBytes),
 		ExitCode: f.ExitCode, Permanent: f.Permanent,
-	}, min(max(0, job.Duration(f.RetryAfter)), job.MaxDuration)
+	}, min(max(0, job.Duration(f.RetryAfterMillis)), job.MaxDuration)
 }
 
 // ackResultFromStoredJob answers a result of an attempt that has ended, by what is

@@ -65,7 +65,7 @@ func TestRetry(t *testing.T) {
 			x := b.connectAgent("x", 1)
 			id := b.submitJob(job.Spec{})
 			start := job.TimeOf(time.Now())
-			x.sendResult(x.acceptOnlyDispatch(), "failed", &wire.Failure{Kind: "busy", RetryAfter: 60_000})
+			x.sendResult(x.acceptOnlyDispatch(), "failed", &wire.Failure{Kind: "busy", RetryAfterMillis: 60_000})
 			if d := b.wantJobState(id, job.Scheduled).ReadyAt.Sub(start); d != job.Minute {
 				t.Errorf("the delay is %s", d)
 			}
@@ -236,7 +236,7 @@ func TestResultAcknowledgment(t *testing.T) {
 			d := x.acceptOnlyDispatch()
 			x.completeAttempt(d)
 			b.restartTerm()
-			x.hello.Outbox = []wire.HeldAttempt{{Job: id, Fence: d.Fence}}
+			x.hello.UnackedResults = []wire.HeldAttempt{{Job: id, Fence: d.Fence}}
 			x.announceSession()
 			x.completeAttempt(d)
 		})
@@ -257,7 +257,7 @@ func TestUnackedResultIsNotDropped(t *testing.T) {
 		x.sendMessages(res)
 		b.wantJobState(id, job.Completed)
 		x.takeInbox() // the acknowledgement does not arrive
-		if beat := x.sendHeartbeat(); beat == nil || len(beat.Drop) != 0 {
+		if beat := x.sendHeartbeat(); beat == nil || len(beat.RevokedAttempts) != 0 {
 			t.Errorf("a heartbeat that lists a recorded result is answered with %+v", beat)
 		}
 		x.takeInbox()

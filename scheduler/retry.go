@@ -46,23 +46,23 @@ func (op *outcomePolicy) finishFromResult(att *attempt, res *wire.Result) *comma
 			failure = &job.Failure{Kind: "cancelled", Message: "the attempt was cancelled"}
 		}
 	case job.OutcomeSnoozed.String():
-		if res.Wait != nil && !op.atStepLimit(att) {
+		if res.StepWait != nil && !op.atStepLimit(att) {
 			return finishForSuspendedStep(att, res)
 		}
-		if res.Wait != nil {
+		if res.StepWait != nil {
 			failure = &job.Failure{Kind: "too_many_steps", Message: fmt.Sprintf("a job has at most %d steps, its waits included", job.MaxSteps), Permanent: true}
 			return op.finishAfterFailure(att, job.OutcomeFailed, failure, 0)
 		}
 		if failure == nil {
 			failure = &job.Failure{Kind: "snoozed", Message: "the handler has put the job off"}
 		}
-		return op.finishAsSnoozed(att, job.OutcomeFailed, failure, job.Duration(res.Snooze))
+		return op.finishAsSnoozed(att, job.OutcomeFailed, failure, job.Duration(res.SnoozeMillis))
 	case job.OutcomeFailed.String():
 		if failure == nil {
 			failure = &job.Failure{Kind: "error", Message: "the attempt failed without saying why"}
 		}
 	default:
-		failure = &job.Failure{Kind: "protocol", Message: fmt.Sprintf("the agent reported the outcome %q, which does not exist", textutil.Prefix(res.Outcome, maxFailureKindBytes))}
+		failure = &job.Failure{Kind: "protocol", Message: fmt.Sprintf("the agent reported the outcome %q, which does not exist", textutil.ValidUTF8Prefix(res.Outcome, maxFailureKindBytes))}
 	}
 	// An agent that stopped without having been asked to has failed.
 	return op.finishAfterFailure(att, job.OutcomeFailed, failure, retryAfter)
@@ -136,7 +136,7 @@ func (op *outcomePolicy) finishAsSnoozed(att *attempt, outcome job.Outcome, fail
 	wait = min(max(wait, job.MinSnooze), job.MaxDuration)
 	if int64(att.snoozeCount) >= op.maxSnoozes {
 		limitFailure := *failure
-		limitFailure.Message = textutil.Prefix(fmt.Sprintf("it was put off %d times before, and the setting max_snoozes is %d: %s", att.snoozeCount, op.maxSnoozes, failure.Message), maxFailureMessageBytes)
+		limitFailure.Message = textutil.ValidUTF8Prefix(fmt.Sprintf("it was put off %d times before, and the setting max_snoozes is %d: %s", att.snoozeCount, op.maxSnoozes, failure.Message), maxFailureMessageBytes)
 		return op.retryOrFail(att, outcome, &limitFailure, false, wait)
 	}
 	if op.store.SchemaVersion() < snoozeSchemaVersion {
@@ -163,10 +163,10 @@ func (op *outcomePolicy) atStepLimit(att *attempt) bool {
 func finishForSuspendedStep(att *attempt, res *wire.Result) *command.Finish {
 	fin := &command.Finish{
 		Job: att.jobID, Fence: att.fence, Outcome: job.OutcomeSnoozed, NextState: job.Scheduled,
-		StepWait: &job.StepWait{Step: res.Wait.Step, Signal: res.Wait.Signal},
+		StepWait: &job.StepWait{Step: res.StepWait.Step, Signal: res.StepWait.Signal},
 	}
-	if res.Snooze > 0 || res.Wait.Signal == "" {
-		fin.StepWait.Until = wallNow().Add(job.Duration(res.Snooze))
+	if res.SnoozeMillis > 0 || res.StepWait.Signal == "" {
+		fin.StepWait.Until = wallNow().Add(job.Duration(res.SnoozeMillis))
 	}
 	if att.cancelRequested {
 		fin.StepWait = nil

@@ -10,9 +10,9 @@ import (
 func TestOutcomePolicy(t *testing.T) {
 	t.Parallel()
 	failed := wire.Result{Outcome: "failed"}
-	retryLater := wire.Result{Outcome: "failed", Error: &wire.Failure{RetryAfter: 1000}}
+	retryLater := wire.Result{Outcome: "failed", Error: &wire.Failure{RetryAfterMillis: 1000}}
 	permanent := wire.Result{Outcome: "failed", Error: &wire.Failure{Permanent: true}}
-	snoozed := wire.Result{Outcome: "snoozed", Snooze: 1000}
+	snoozed := wire.Result{Outcome: "snoozed", SnoozeMillis: 1000}
 	for _, tt := range []struct {
 		name      string
 		result    wire.Result

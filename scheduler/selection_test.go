@@ -106,11 +106,11 @@ func TestDeferredSelectorFollowsGauges(t *testing.T) {
 		spec := job.Spec{Requires: "(gauges.gpu < 50)"}
 		id := b.submitJob(spec)
 		b.wantJobState(id, job.Pending)
-		a.sendMessages(wire.Message{Heartbeat: &wire.Heartbeat{Seq: 100, Seen: a.seenSeq, Gauges: map[string]float64{"gpu": 40}}})
+		a.sendMessages(wire.Message{Heartbeat: &wire.Heartbeat{Seq: 100, HighestDispatchSeq: a.seenSeq, Gauges: map[string]float64{"gpu": 40}}})
 		if d := a.acceptOnlyDispatch(); d.Job != id {
 			t.Errorf("got job %d", d.Job)
 		}
-		a.sendMessages(wire.Message{Heartbeat: &wire.Heartbeat{Seq: 101, Held: a.heldList, Seen: a.seenSeq, Gauges: map[string]float64{"gpu": 60}}})
+		a.sendMessages(wire.Message{Heartbeat: &wire.Heartbeat{Seq: 101, HeldAttempts: a.heldList, HighestDispatchSeq: a.seenSeq, Gauges: map[string]float64{"gpu": 60}}})
 		b.wantJobState(b.submitJob(spec), job.Pending)
 	})
 }

@@ -14,7 +14,7 @@ func TestSequenceNumbers(t *testing.T) {
 	// stale is a heartbeat that the agent makes now, and that is on its way for long.
 	stale := func(p *fakeAgent) wire.Message {
 		p.heartbeatSeq++
-		return wire.Message{Heartbeat: &wire.Heartbeat{Seq: p.heartbeatSeq, Held: p.heldList, Seen: p.seenSeq}}
+		return wire.Message{Heartbeat: &wire.Heartbeat{Seq: p.heartbeatSeq, HeldAttempts: p.heldList, HighestDispatchSeq: p.seenSeq}}
 	}
 	single := func(t *testing.T, b *harness, id job.ID, fence job.Fence) {
 		t.Helper()
@@ -63,9 +63,9 @@ func TestSequenceNumbers(t *testing.T) {
 			x.disconnect()
 			b.advanceClock(2 * time.Second)
 			ghost := &fakeAgent{harness: b, id: "x", sessionID: "ghost"}
-			ghost.sendEnvelope(wire.Envelope{SessionUp: &early})
+			ghost.sendEnvelope(wire.Envelope{OpenSession: &early})
 			single(t, b, id, d.Fence)
-			ghost.sendEnvelope(wire.Envelope{SessionDown: &wire.Error{Code: "gone"}})
+			ghost.sendEnvelope(wire.Envelope{CloseSession: &wire.Error{Code: "gone"}})
 			x.connect()
 			x.completeAttempt(d)
 			b.wantJobState(id, job.Completed)
@@ -78,7 +78,7 @@ func TestSequenceNumbers(t *testing.T) {
 			id := b.submitJob(job.Spec{})
 			d := x.acceptOnlyDispatch()
 			for _, seen := range []uint64{0, 1 << 60} {
-				x.sendMessages(wire.Message{Heartbeat: &wire.Heartbeat{Seq: 99, Seen: seen}})
+				x.sendMessages(wire.Message{Heartbeat: &wire.Heartbeat{Seq: 99, HighestDispatchSeq: seen}})
 				single(t, b, id, d.Fence)
 			}
 		})
@@ -203,11 +203,11 @@ func TestHelloRenewsOnlyListedAttempts(t *testing.T) {
 		listed := x.acceptOnlyDispatch()
 		x.disconnect()
 		hello := x.hello
-		hello.Seen, hello.Held = 0, []wire.HeldAttempt{{Job: listed.Job, Fence: listed.Fence}}
+		hello.HighestDispatchSeq, hello.HeldAttempts = 0, []wire.HeldAttempt{{Job: listed.Job, Fence: listed.Fence}}
 		for since := time.Duration(0); since < 20*time.Second; since += 2 * time.Second {
 			ghost := &fakeAgent{harness: b, id: "x", sessionID: since.String()}
-			ghost.sendEnvelope(wire.Envelope{SessionUp: &hello})
-			ghost.sendEnvelope(wire.Envelope{SessionDown: &wire.Error{Code: "gone"}})
+			ghost.sendEnvelope(wire.Envelope{OpenSession: &hello})
+			ghost.sendEnvelope(wire.Envelope{CloseSession: &wire.Error{Code: "gone"}})
 			if lost := b.getJob(omitted.Job).Attempts[0].Outcome == job.OutcomeLost; lost != (since > 15*time.Second) {
 				t.Errorf("after %s of a lease of 15s the attempt that is left out is lost: %t", since, lost)
 			}

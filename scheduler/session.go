@@ -54,7 +54,7 @@ func (t *leaderTerm) openSession(env wire.Envelope, now time.Duration, fx *defer
 	}
 	_, alreadyKnown := t.agents.byKey[job.Key(env.Agent)]
 	a := t.getOrAddAgent(job.Key(env.Agent))
-	if !alreadyKnown && !env.Reannounced && env.SessionUp.Seen == 0 && t.isNewAgent(a.key) {
+	if !alreadyKnown && !env.Reannounced && env.OpenSession.HighestDispatchSeq == 0 && t.isNewAgent(a.key) {
 		a.lease.shorten(t.settings.Lease.Duration(), now)
 	}
 	if env.Reannounced && a.sessionID != "" && a.sessionID != env.Session {
@@ -74,8 +74,8 @@ func (t *leaderTerm) openSession(env wire.Envelope, now time.Duration, fx *defer
 	}
 	a.sessionID, a.nodeID, a.connected, a.welcomeSent, a.leaseExpired, a.byeReceived = env.Session, env.Node, true, false, false, false
 	a.seqState.welcomeSeq, a.seqState.firstUnseenSeq, a.lease.lastHeartbeatAckAt, a.sentStopOrderIndex = 0, 0, 0, 0
-	t.sequencer.skipPastSeenSeq(a, env.SessionUp.Seen)
-	a.twinSync = newTwinSync(env.SessionUp)
+	t.sequencer.skipPastSeenSeq(a, env.OpenSession.HighestDispatchSeq)
+	a.twinSync = newTwinSync(env.OpenSession)
 	a.scheduleSync.subscribed = false // it asks after each welcome
 	renewedAt, leaseEnd := a.lease.renewedAt, a.lease.expiresAt
 	t.leases.renew(a, now)
@@ -197,7 +197,7 @@ func sessionReplacedError() *wire.Error {
 
 // agentRowFromHello makes the agent's row from its hello.
 func agentRowFromHello(env wire.Envelope) job.Agent {
-	h := env.SessionUp
+	h := env.OpenSession
 	queues := h.Queues
 	if len(queues) == 0 {
 		queues = []string{job.DefaultQueue}
@@ -209,7 +209,7 @@ func agentRowFromHello(env wire.Envelope) job.Agent {
 	namespace, id := job.Key(env.Agent).Split()
 	return job.Agent{
 		Namespace: namespace, ID: id, Name: cmp.Or(h.Name, id), Group: h.Group, Labels: job.LabelsOf(h.Labels),
-		Capabilities: h.Capabilities, Queues: queues, Slots: max(1, h.Slots), Version: h.Version,
+		Capabilities: h.Capabilities, Queues: queues, Slots: max(1, h.Slots), Version: h.AgentVersion,
 		Status: status, Session: env.Session, Node: env.Node,
 	}
 }

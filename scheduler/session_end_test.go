@@ -11,7 +11,7 @@ import (
 func TestSessionEnd(t *testing.T) {
 	t.Parallel()
 	end := func(again bool, messages ...wire.Message) wire.Envelope {
-		return wire.Envelope{Reannounced: again, SessionDown: &wire.Error{Code: "gone"}, Messages: messages}
+		return wire.Envelope{Reannounced: again, CloseSession: &wire.Error{Code: "gone"}, Messages: messages}
 	}
 	rejectOf := func(d *wire.Dispatch) wire.Message {
 		return wire.Message{Reject: &wire.Reject{Job: d.Job, Fence: d.Fence}}

@@ -15,7 +15,7 @@ func (f *fakeAgent) sendSnoozeResult(d *wire.Dispatch, wait job.Duration) *wire.
 	f.harness.t.Helper()
 	f.releaseAttempt(d.Job)
 	f.takeInbox()
-	f.sendMessages(wire.Message{Result: &wire.Result{Job: d.Job, Fence: d.Fence, Outcome: "snoozed", Snooze: int64(wait)}})
+	f.sendMessages(wire.Message{Result: &wire.Result{Job: d.Job, Fence: d.Fence, Outcome: "snoozed", SnoozeMillis: int64(wait)}})
 	for _, m := range f.peekInbox() {
 		if m.ResultAck != nil {
 			return m.ResultAck
@@ -42,7 +42,7 @@ func TestSnooze(t *testing.T) {
 				t.Errorf("%+v", j)
 			}
 			b.advanceClock(time.Second)
-			if d = x.acceptOnlyDispatch(); d.Snoozed != 1 || d.Attempt != 2 {
+			if d = x.acceptOnlyDispatch(); d.SnoozeCount != 1 || d.Attempt != 2 {
 				t.Errorf("%+v", d)
 			}
 			x.sendSnoozeResult(d, 0)
@@ -110,7 +110,7 @@ func TestErrorPolicies(t *testing.T) {
 		after("failed", &wire.Failure{Kind: "error", Message: "boom"}, job.Scheduled, 5*job.Second, 1)
 		// What the handler says comes first.
 		after("failed", &wire.Failure{Kind: "smtp", Message: "450 busy", Permanent: true}, job.Failed, 0, 1)
-		after("failed", &wire.Failure{Kind: "smtp", Message: "550 no", RetryAfter: 7000}, job.Scheduled, 7*job.Second, 1)
+		after("failed", &wire.Failure{Kind: "smtp", Message: "550 no", RetryAfterMillis: 7000}, job.Scheduled, 7*job.Second, 1)
 
 		// A change counts for a job that is there already.
 		id := b.submitJob(exact)

@@ -94,7 +94,7 @@ func TestUnservedGroupsAreSpilledUntilAnAgentConnects(t *testing.T) {
 				}
 			}
 			a := &fakeAgent{harness: b, id: "a", hello: wire.Hello{
-				Protocol: wire.ProtocolVersion, ID: "a", Slots: 5, Queues: []string{"z"}, Capabilities: []job.Capability{{Type: "work"}},
+				ProtocolVersion: wire.ProtocolVersion, ID: "a", Slots: 5, Queues: []string{"z"}, Capabilities: []job.Capability{{Type: "work"}},
 			}}
 			b.agents = append(b.agents, a)
 			a.connect()

@@ -21,7 +21,7 @@ func TestWaitBeyondStepLimitFails(t *testing.T) {
 			b.mustApply(&command.SaveStep{Job: id, Fence: d.Fence, Name: fmt.Sprint("step ", i), Result: job.JSON("1")})
 		}
 		x.releaseAttempt(d.Job)
-		x.sendMessages(wire.Message{Result: &wire.Result{Job: d.Job, Fence: d.Fence, Outcome: "snoozed", Snooze: 60_000, Wait: &wire.StepWait{Step: "sleep 1"}}})
+		x.sendMessages(wire.Message{Result: &wire.Result{Job: d.Job, Fence: d.Fence, Outcome: "snoozed", SnoozeMillis: 60_000, StepWait: &wire.StepWait{Step: "sleep 1"}}})
 		if j := b.wantJobState(id, job.Failed); j.Error == nil || j.Error.Kind != "too_many_steps" {
 			t.Errorf("it failed for %+v", j.Error)
 		}

@@ -34,7 +34,7 @@ func TestLeaderTermChanges(t *testing.T) {
 			b.stopTerm()
 			x.takeInbox()
 			h := x.hello
-			x.sendEnvelope(wire.Envelope{SessionUp: &h})
+			x.sendEnvelope(wire.Envelope{OpenSession: &h})
 			b.startTerm()
 			b.wantJobState(b.submitJob(job.Spec{}), job.Dispatched)
 		})
@@ -45,7 +45,7 @@ func TestLeaderTermChanges(t *testing.T) {
 			x := b.connectAgent("x", 2)
 			b.stopTerm()
 			h := x.hello
-			x.sendEnvelope(wire.Envelope{SessionUp: &h})
+			x.sendEnvelope(wire.Envelope{OpenSession: &h})
 			time.Sleep(time.Minute)
 			b.startTerm()
 			b.wantJobState(b.submitJob(job.Spec{}), job.Pending)
@@ -101,7 +101,7 @@ func TestLeaderTermChanges(t *testing.T) {
 
 	t.Run("more than a window waits and all of it is done in order", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			n := testenv.ShortOrLong(window.MaxCapacity+1000, 2*window.MaxCapacity+3000)
+			n := testenv.NormalOrLong(window.MaxCapacity+1000, 2*window.MaxCapacity+3000)
 			batch := make([]command.Command, 500)
 			for id := 0; id < n; id += len(batch) {
 				for i := range batch {

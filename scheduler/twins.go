@@ -19,10 +19,10 @@ type twinSync struct {
 }
 
 func newTwinSync(h *wire.Hello) twinSync {
-	if h.Twin == nil {
+	if h.TwinVersion == nil {
 		return twinSync{}
 	}
-	return twinSync{subscribed: true, ackedVersion: h.Twin.Version, sentVersion: h.Twin.Version}
+	return twinSync{subscribed: true, ackedVersion: h.TwinVersion.Version, sentVersion: h.TwinVersion.Version}
 }
 
 // sendTwin sends an agent its desired state, unless it has that version or is being sent it.
@@ -32,10 +32,10 @@ func (t *leaderTerm) sendTwin(a *agent, fx *deferredEffects) {
 	}
 	m := wire.Twin{}
 	if row := t.scheduler.machine.Twin(a.key); row != nil {
-		m.Version, m.Desired, m.Difference = row.Desired.Version, row.Desired.State, row.Difference()
+		m.DesiredVersion, m.Desired, m.Difference = row.Desired.Version, row.Desired.State, row.Difference()
 	}
-	if m.Version != a.twinSync.sentVersion {
-		a.twinSync.sentVersion, a.twinSync.ackOverdue = m.Version, false
+	if m.DesiredVersion != a.twinSync.sentVersion {
+		a.twinSync.sentVersion, a.twinSync.ackOverdue = m.DesiredVersion, false
 		fx.sendToAgent(a, wire.Message{Twin: &m})
 	}
 }
@@ -66,19 +66,19 @@ func (buf *reportBuffer) handleTwinReport(a *agent, m *wire.Twin, fx *deferredEf
 	if size == 0 {
 		m.Reported = job.JSON("{}") // only how it went with the desired state
 	}
-	c := &command.ChangeTwin{Agents: []job.Key{a.key}, Side: job.TwinReported, Patch: m.Reported, Replace: m.Replace, SeenDesiredVersion: m.Version, Error: m.Error}
+	c := &command.ChangeTwin{Agents: []job.Key{a.key}, Side: job.TwinReported, Patch: m.Reported, Replace: m.ReplaceReported, SeenDesiredVersion: m.DesiredVersion, Error: m.Error}
 	fx.queueProposal(c, func(r command.Result, err error, fx *deferredEffects) {
 		buf.usedBytes -= size
 		if a.sessionID != session {
 			return // the agent says it again over its new one
 		}
 		a.twinSync.savingReport = false
-		ack := wire.TwinAck{Seq: m.Seq}
+		ack := wire.TwinAck{ReportSeq: m.ReportSeq}
 		switch {
 		case err != nil, r.Err != nil && (r.Err.Kind == job.Overloaded || r.Err.Kind == job.Unavailable):
 			return // it comes again
 		case r.Err != nil:
-			ack.Reason = r.Err.Message
+			ack.RejectionReason = r.Err.Message
 		}
 		fx.sendToAgent(a, wire.Message{TwinAck: &ack})
 	})

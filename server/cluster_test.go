@@ -56,7 +56,7 @@ func TestClusterBootstrap(t *testing.T) {
 // all are one cluster, and nobody has founded another.
 func TestNodesKilledDuringBootstrap(t *testing.T) {
 	t.Parallel()
-	for round := range testenv.ShortOrLong(1, 4) {
+	for round := range testenv.NormalOrLong(1, 4) {
 		t.Run(fmt.Sprint(round), func(t *testing.T) {
 			seed := rand.Uint64()
 			t.Logf("seed %d", seed)

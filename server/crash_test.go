@@ -94,7 +94,7 @@ func TestNodeKilled(t *testing.T) {
 	t.Logf("seed %d", seed)
 	random := rand.New(rand.NewPCG(seed, 1))
 	var restarts []time.Duration
-	for i := range testenv.ShortOrLong(5, 30) {
+	for i := range testenv.NormalOrLong(5, 30) {
 		if i%5 == 4 {
 			// Not only while the agent looks for the node: in the middle of work too.
 			select {

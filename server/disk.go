@@ -10,14 +10,14 @@ import (
 // openDiskBudget creates the disk budget. Its callbacks run only after New has built the whole node.
 func (s *Server) openDiskBudget(context.Context) (err error) {
 	s.diskBudget, err = disk.New(disk.Config{
-		Dir:        s.dataDir.Path(),
-		ScratchDir: s.dataDir.EntryPath(datadir.ScratchDir),
-		Reserve:    s.cfg.DiskReserve,
-		Database:   func(ctx context.Context) (disk.DatabaseUsage, error) { return s.stateMachine.DiskUsage(ctx) },
-		Shrink:     func() error { return s.stateMachine.ShrinkDatabase() },
-		Reclaim:    func(ctx context.Context, target int64) { s.localBackups.Prune(ctx, target) },
-		Log:        s.log,
-		Registerer: s.metricsRegistry,
+		Dir:                   s.dataDir.Path(),
+		ScratchDir:            s.dataDir.EntryPath(datadir.ScratchDir),
+		ReserveBytes:          s.cfg.DiskReserve,
+		MeasureDatabase:       func(ctx context.Context) (disk.DatabaseUsage, error) { return s.stateMachine.DiskUsage(ctx) },
+		ShrinkDatabase:        func() error { return s.stateMachine.ShrinkDatabase() },
+		DeleteExpendableFiles: func(ctx context.Context, target int64) { s.localBackups.Prune(ctx, target) },
+		Log:                   s.log,
+		Registerer:            s.metricsRegistry,
 	})
 	return err
 }
@@ -45,8 +45,8 @@ func (s *Server) snapshotThreshold(byMemory int64) int64 {
 // capToDiskReserve lowers a limit on data that is waiting to be written or truncated to an eighth of the
 // disk reserve, so that all such data fits into the reserve of a small disk.
 func (s *Server) capToDiskReserve(limit int64) int64 {
-	if s.diskBudget.Reserve() == 0 {
+	if s.diskBudget.ReserveBytes() == 0 {
 		return limit
 	}
-	return min(limit, max(s.diskBudget.Reserve()/8, mib))
+	return min(limit, max(s.diskBudget.ReserveBytes()/8, mib))
 }

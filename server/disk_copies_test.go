@@ -81,7 +81,7 @@ func submitUntilDiskLow(t *testing.T, v *testNode) (last job.ID) {
 
 func TestBackupAtLowDiskRestoresOnSameSizeDisks(t *testing.T) {
 	t.Parallel()
-	size := testenv.ShortOrLong(96, 256)
+	size := testenv.NormalOrLong(96, 256)
 	_, source := smallDiskCluster(t, 1, size)
 	last := submitUntilDiskLow(t, source[0])
 	path := filepath.Join(t.TempDir(), "backup.db")
@@ -127,7 +127,7 @@ func TestStatusExplainsSnapshotThatDoesNotFit(t *testing.T) {
 
 	// occupy leaves too little space for a snapshot, but enough for the Raft log.
 	occupy := func(v *testNode) (release func()) {
-		free, err := disk.Free(v.dataDir)
+		free, err := disk.FreeBytes(v.dataDir)
 		if err != nil {
 			t.Fatal(err)
 		}

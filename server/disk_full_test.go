@@ -28,7 +28,7 @@ func TestFullDiskWithholdsResults(t *testing.T) {
 		t.Skip("needs root to mount a small file system")
 	}
 	ctx := timeoutContext(t)
-	mount, jobs := t.TempDir(), testenv.ShortOrLong(40, 150)
+	mount, jobs := t.TempDir(), testenv.NormalOrLong(40, 150)
 	if err := mountSmallDisk(ctx, t, mount, "256m"); err != nil {
 		t.Skipf("cannot mount a small file system: %v", err)
 	}
@@ -68,7 +68,7 @@ func TestFullDiskWithholdsResults(t *testing.T) {
 	f.eventually("all jobs run", func() (bool, string) { return started.Load() == int64(jobs), fmt.Sprint(started.Load()) })
 
 	// Leave 12 MiB above the full level, which starts at 32 MiB.
-	free, err := disk.Free(mount)
+	free, err := disk.FreeBytes(mount)
 	if err != nil {
 		t.Fatal(err)
 	}

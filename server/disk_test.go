@@ -26,7 +26,7 @@ func TestDiskBudget(t *testing.T) {
 		t.Skip("needs root to mount a small file system")
 	}
 	ctx := timeoutContext(t)
-	mount, size := t.TempDir(), testenv.ShortOrLong(128, 512)
+	mount, size := t.TempDir(), testenv.NormalOrLong(128, 512)
 	if err := mountSmallDisk(ctx, t, mount, fmt.Sprint(size, "m")); err != nil {
 		t.Skipf("cannot mount a small file system: %v", err)
 	}

@@ -27,7 +27,7 @@ func TestLargeRestart(t *testing.T) {
 	if testing.Short() {
 		t.Skip("skipped with -short: too slow with the race detector")
 	}
-	largeDatabase := testenv.ShortOrLong[int64](32<<20, 1<<30)
+	largeDatabase := testenv.NormalOrLong[int64](32<<20, 1<<30)
 	ctx, cancel := context.WithTimeout(t.Context(), 5*testTimeout)
 	defer cancel()
 	data, addr := newDataDir(t), freeAddr(t)
@@ -57,7 +57,7 @@ func TestLargeRestart(t *testing.T) {
 		}
 	}
 	var took []time.Duration
-	for range testenv.ShortOrLong(2, 5) {
+	for range testenv.NormalOrLong(2, 5) {
 		failed := make(chan struct{})
 		go func() {
 			defer close(failed)

@@ -19,5 +19,5 @@ func (s *Server) installLogQueue() {
 	s.metricsRegistry.MustRegister(prometheus.NewCounterFunc(prometheus.CounterOpts{
 		Name: "orrery_server_log_lines_dropped_total",
 		Help: "Lines of this node's own log that were lost because the destination was blocked or closed.",
-	}, func() float64 { return float64(s.logQueue.Dropped()) }))
+	}, func() float64 { return float64(s.logQueue.DroppedLines()) }))
 }

@@ -120,7 +120,7 @@ func withAgentMemoryLimits(b *memory.Budget, cfg agentconn.Config) agentconn.Con
 
 // connectionLimits bounds the connections and the unauthenticated traffic of the HTTP port.
 func connectionLimits(b *memory.Budget, sockets fdbudget.Limits) connlimit.Config {
-	return connlimit.Config{MaxConns: sockets.MaxClientConns, SpareConns: sockets.SpareHTTPConns, MaxAnonymous: sockets.MaxAnonymousConns, MaxBytes: b.ClampedShare(16, 12*mib, 128*mib)}
+	return connlimit.Config{MaxAuthenticatedConns: sockets.MaxClientConns, SpareConns: sockets.SpareHTTPConns, MaxAnonymousConns: sockets.MaxAnonymousConns, MaxAnonymousBytes: b.ClampedShare(16, 12*mib, 128*mib)}
 }
 
 // resultsCongested reports whether more results are on their way to the log than agents should

@@ -30,7 +30,7 @@ const smallMemoryBytes = 256 << 20
 
 // largeJobCount is how many jobs of the maximum size a node with little memory receives. Even the
 // smaller number would kill a node that kept them all in memory.
-var largeJobCount = testenv.ShortOrLong(96, 800)
+var largeJobCount = testenv.NormalOrLong(96, 800)
 
 // lowMemoryNode is a node with little memory, and what it has acknowledged.
 type lowMemoryNode struct {

@@ -91,7 +91,7 @@ func TestCompletedStepsAreNotRepeated(t *testing.T) {
 		b, _ := os.ReadFile(file)
 		return strings.Split(strings.TrimSpace(string(b)), "\n")
 	}
-	for kills := range testenv.ShortOrLong(2, 3) {
+	for kills := range testenv.NormalOrLong(2, 3) {
 		worker := startChild(t, "stepper", httpAddrEnv+"="+strings.Join(urls, ","), agentIDEnv+"="+fmt.Sprint("w", kills))
 		// Dead after some more steps, wherever it is then.
 		until := len(lines()) + 2 + rand.IntN(16)

@@ -65,7 +65,7 @@ func (s *Server) openStateMachine(ctx context.Context) (err error) {
 	// Unlike the heap in use, the live heap excludes the garbage collector's headroom.
 	live := collectors.GoRuntimeMetricsRule{Matcher: regexp.MustCompile("^/gc/heap/live:bytes$")}
 	s.metricsRegistry.MustRegister(collectors.NewGoCollector(collectors.WithGoCollectorRuntimeMetrics(live)), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
-	conf := withFSMMemoryLimits(s.memoryBudget, fsm.Config{Dir: s.dataDir.EntryPath(datadir.DatabaseDir), PinnedFiles: s.dataDir.Pins(), OnDamage: s.onDatabaseDamage, DiskReserve: s.diskBudget.Reserve, Log: s.log, Registerer: s.metricsRegistry})
+	conf := withFSMMemoryLimits(s.memoryBudget, fsm.Config{Dir: s.dataDir.EntryPath(datadir.DatabaseDir), PinnedFiles: s.dataDir.Pins(), OnDamage: s.onDatabaseDamage, DiskReserve: s.diskBudget.ReserveBytes, Log: s.log, Registerer: s.metricsRegistry})
 	conf.MaxDirtyBytes = int(s.capToDiskReserve(int64(conf.MaxDirtyBytes)))
 	if s.stateMachine, err = cluster.OpenOrQuarantineMachine(ctx, conf, s.dataDir.EntryPath(datadir.RaftDir), s.dataDir.NodeID(), s.isStandalone()); err != nil {
 		return err
@@ -106,9 +106,9 @@ func (s *Server) openClusterComponents(context.Context) (err error) {
 	}
 	s.leaderServiceList = s.leaderServices(workflows)
 	conf := withClusterMemoryLimits(s.memoryBudget, s.clusterConfig(s.prepareEntryFunc(workflows)))
-	conf.DiskReserveBytes, conf.DiskAllowance = s.diskBudget.Reserve, s.diskBudget.Allowance
+	conf.DiskReserveBytes, conf.DiskAllowance = s.diskBudget.ReserveBytes, s.diskBudget.Allowance
 	if s.cfg.DiskReserve >= 0 { // a disabled budget measures too rarely
-		conf.CachedDiskFreeBytes = s.diskBudget.Free
+		conf.CachedDiskFreeBytes = s.diskBudget.FreeBytes
 	}
 	conf.DiskLevel, conf.SnapshotThresholdBytes = s.diskBudget.Level, s.snapshotThreshold(conf.SnapshotThresholdBytes)
 	if s.raftNode, err = s.newNode(conf); err != nil {
@@ -244,7 +244,7 @@ func (s *Server) newAPI() *httpapi.API {
 		CheckWritable:       readOnly,
 		CertificateExpiry:   expiry,
 		TempDir:             s.dataDir.EntryPath(datadir.ScratchDir),
-		DiskReserveBytes:    s.diskBudget.Reserve,
+		DiskReserveBytes:    s.diskBudget.ReserveBytes,
 		DiskLow:             s.diskLow,
 		MemoryBudget:        s.apiMemoryBudget,
 		MetricsGatherer:     s.metricsRegistry,

@@ -232,7 +232,7 @@ func (r *Relay) serveCall(ctx context.Context, from string, body []byte, send fu
 		return job.Errorf(job.Invalid, "invalid_request", "the request has no call")
 	}
 	size := callMemoryBytes + int64(len(body)) // the decoded call stays in memory until all agents have replied
-	if envs[0].Messages[0].Call.Input {
+	if envs[0].Messages[0].Call.StreamsInput {
 		size += callInputMemoryBytes
 	}
 	if !r.streamMemory.Acquire(size) {
@@ -245,7 +245,7 @@ func (r *Relay) serveCall(ctx context.Context, from string, body []byte, send fu
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	if x.call.Input {
+	if x.call.StreamsInput {
 		in := agentconn.NewCallInput()
 		x.attachInput(in, false)
 		defer x.closeInputReaders()

@@ -43,10 +43,10 @@ func TestCallsReachAgentsOnEveryNode(t *testing.T) {
 		w.setLeader(nil) // nobody leads
 		for _, x := range w.nodes {
 			chunkCounts := map[string]int{}
-			err := x.relay.CallAgents(w.t.Context(), &agentconn.CallRequest{Agents: agents, Call: wire.Call{Type: "work", Payload: job.JSON(`"hello"`), Timeout: 1000}}, func(by job.Key, m *wire.Message) error {
+			err := x.relay.CallAgents(w.t.Context(), &agentconn.CallRequest{Agents: agents, Call: wire.Call{Type: "work", Payload: job.JSON(`"hello"`), TimeoutMillis: 1000}}, func(by job.Key, m *wire.Message) error {
 				switch {
-				case m.Chunk != nil && m.Chunk.Line != nil:
-					chunkCounts[m.Chunk.Line.Text]++
+				case m.Chunk != nil && m.Chunk.LogLine != nil:
+					chunkCounts[m.Chunk.LogLine.Text]++
 				case m.Reply != nil:
 					chunkCounts[string(by)+" answers "+m.Reply.Outcome+" "+m.Reply.Error.Message]++
 				}
@@ -172,7 +172,7 @@ func TestCallInputReachesAllNodes(t *testing.T) {
 			}
 		}()
 		replies := 0
-		err := w.nodes[0].relay.CallAgents(w.t.Context(), &agentconn.CallRequest{Agents: agents, Call: wire.Call{Type: "work", Input: true}, Input: in}, func(by job.Key, m *wire.Message) error {
+		err := w.nodes[0].relay.CallAgents(w.t.Context(), &agentconn.CallRequest{Agents: agents, Call: wire.Call{Type: "work", StreamsInput: true}, Input: in}, func(by job.Key, m *wire.Message) error {
 			if m.Reply == nil || m.Reply.Error == nil || m.Reply.Error.Message != fmt.Sprint(parts, " parts: EOF") {
 				t.Errorf("%s: %+v", by, m.Reply)
 			}

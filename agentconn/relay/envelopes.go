@@ -83,10 +83,10 @@ func splitEnvelopes(envs []wire.Envelope) iter.Seq2[[]wire.Envelope, int] {
 				n := wire.MessagesInNextFrame(e.Messages)
 				part.Messages, e.Messages = e.Messages[:n:n], e.Messages[n:]
 				if !first {
-					part.SessionUp, part.Reannounced = nil, false
+					part.OpenSession, part.Reannounced = nil, false
 				}
 				if len(e.Messages) > 0 {
-					part.SessionDown = nil // it comes after the messages
+					part.CloseSession = nil // it comes after the messages
 				}
 				if s := part.Msgsize(); size > 0 && size+s > wire.TargetFrameSize {
 					if !yield(batch, size) {

@@ -57,7 +57,7 @@ func TestCallsUnderConnectionFaults(t *testing.T) {
 				for n := i; ctx.Err() == nil; n += 12 {
 					payload := strconv.Itoa(n)
 					replyCounts := map[job.Key]int{}
-					err := w.nodes[i%3].relay.CallAgents(w.t.Context(), &agentconn.CallRequest{Agents: agents, Call: wire.Call{Type: "work", Payload: job.JSON(payload), Timeout: 5000}}, func(by job.Key, m *wire.Message) error {
+					err := w.nodes[i%3].relay.CallAgents(w.t.Context(), &agentconn.CallRequest{Agents: agents, Call: wire.Call{Type: "work", Payload: job.JSON(payload), TimeoutMillis: 5000}}, func(by job.Key, m *wire.Message) error {
 						replyCounts[by]++
 						mu.Lock()
 						defer mu.Unlock()
@@ -114,18 +114,18 @@ func TestOutputUnderConnectionFaults(t *testing.T) {
 			opts.AttemptEnded = over
 			readCtx, cancel := context.WithTimeout(ctx, time.Second)
 			err := w.nodes[0].relay.StreamOutput(readCtx, w.agentNodeOr("a", w.nodes[0].id), opts, func(c *wire.Chunk) error {
-				if c.At < opts.Offset {
-					t.Errorf("byte %d comes after %d", c.At, opts.Offset)
+				if c.OutputOffset < opts.Offset {
+					t.Errorf("byte %d comes after %d", c.OutputOffset, opts.Offset)
 				}
-				missing += c.At - opts.Offset
+				missing += c.OutputOffset - opts.Offset
 				for i := 0; i < len(c.Bytes); i++ {
-					at := c.At + int64(i)
+					at := c.OutputOffset + int64(i)
 					if want := binary.BigEndian.AppendUint32(nil, uint32(at/size))[at%4]; c.Bytes[i] != want {
 						t.Fatalf("byte %d is %d, want %d", at, c.Bytes[i], want)
 					}
 				}
 				read += int64(len(c.Bytes))
-				opts.Offset = c.At + c.OutputLength()
+				opts.Offset = c.OutputOffset + c.OutputLength()
 				return nil
 			})
 			cancel()

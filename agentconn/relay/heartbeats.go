@@ -22,11 +22,11 @@ type heartbeatBatch struct {
 
 // isIdleHeartbeat reports whether an envelope contains only a heartbeat that lists no attempts.
 func isIdleHeartbeat(e *wire.Envelope) bool {
-	if e.SessionUp != nil || e.SessionDown != nil || len(e.Messages) != 1 {
+	if e.OpenSession != nil || e.CloseSession != nil || len(e.Messages) != 1 {
 		return false
 	}
 	h := e.Messages[0].Heartbeat
-	return h != nil && len(h.Held)+len(h.Outbox) == 0
+	return h != nil && len(h.HeldAttempts)+len(h.UnackedResults) == 0
 }
 
 // batchHeartbeat buffers a heartbeat. It returns false if the caller must send it immediately.

@@ -38,7 +38,7 @@ func TestIdleHeartbeatsAreBatched(t *testing.T) {
 		for range 100 {
 			send(&wire.Heartbeat{Seq: 1})
 		}
-		send(&wire.Heartbeat{Seq: 1, Held: []wire.HeldAttempt{{Job: 1, Fence: 2}}}) // a lease hangs on it
+		send(&wire.Heartbeat{Seq: 1, HeldAttempts: []wire.HeldAttempt{{Job: 1, Fence: 2}}}) // a lease hangs on it
 		if got, want := leader.takeBatchSizes(), []int{1, 1}; !slices.Equal(got, want) {
 			t.Errorf("at once came %v, want %v", got, want)
 		}

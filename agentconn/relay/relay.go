@@ -37,7 +37,7 @@ const (
 // peerDecodeLimits returns the limits for messages from other nodes, which have already validated
 // what their agents sent.
 func peerDecodeLimits() wire.DecodeLimits {
-	return wire.DecodeLimits{Bytes: 8 << 20, Messages: 100_000, Values: 4 << 20}
+	return wire.DecodeLimits{MaxBytes: 8 << 20, MaxMessages: 100_000, MaxValues: 4 << 20}
 }
 
 // Hub is the part of *agentconn.Hub that the relay uses.

@@ -193,7 +193,7 @@ func TestRemoteLogSubscribersAreLimited(t *testing.T) {
 			f.Close()
 		}
 		w.waitUntil("nobody follows", func() bool { return at.hub.LogSubscriberCount() == 0 })
-		if used := at.relay.streamMemory.Used(); used != 0 {
+		if used := at.relay.streamMemory.UsedBytes(); used != 0 {
 			t.Errorf("%d bytes are taken in the end", used)
 		}
 	})
@@ -205,7 +205,7 @@ func TestRemoteLogSubscribersAreLimited(t *testing.T) {
 // once only, and none is executed twice at a time.
 func TestLossyLinksLoseNoAttempts(t *testing.T) {
 	t.Parallel()
-	for seed := range testenv.ShortOrLong[uint64](2, 8) {
+	for seed := range testenv.NormalOrLong[uint64](2, 8) {
 		t.Run(fmt.Sprintf("seed_%d", seed), func(t *testing.T) {
 			runSimCluster(t, 3, func(w *simCluster) { runLossyScenario(w, rand.New(rand.NewPCG(seed, 1))) })
 		})

@@ -61,7 +61,7 @@ func New(cfg Config) (*Service, error) {
 		cfg.Log = slog.New(slog.DiscardHandler)
 	}
 	if cfg.diskFree == nil {
-		cfg.diskFree = disk.Free
+		cfg.diskFree = disk.FreeBytes
 	}
 	b := &Service{
 		cfg:                    cfg,

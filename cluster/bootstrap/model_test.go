@@ -12,7 +12,7 @@ import (
 // With too few nodes for two clusters, at most one may form. Finally all faults are healed, and
 // every node must reach a decision.
 func TestRandomFaultsNeverBootstrapTwice(t *testing.T) {
-	for seed := range testenv.ShortOrLong[uint64](50, 400) {
+	for seed := range testenv.NormalOrLong[uint64](50, 400) {
 		runSynctest(t, func(t *testing.T) { runRandomFaults(t, seed) })
 		if t.Failed() {
 			t.Fatalf("seed %d", seed)

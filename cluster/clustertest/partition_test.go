@@ -25,7 +25,7 @@ func TestPartitions(t *testing.T) {
 		seeds = n
 	}
 	for seed := range seeds {
-		for _, nodes := range testenv.ShortOrLong([]int{3}, []int{3, 5}) {
+		for _, nodes := range testenv.NormalOrLong([]int{3}, []int{3, 5}) {
 			t.Run(fmt.Sprintf("nodes=%d/seed=%d", nodes, seed), func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) { runPartitions(t, nodes, seed) })
 			})
@@ -38,7 +38,7 @@ func runPartitions(t *testing.T, nodes int, seed uint64) {
 	h.startCluster(Config{NodeCount: nodes, NetworkSeed: seed, Log: slog.New(slog.DiscardHandler)})
 	h.c.Leader()
 	h.runWithClients(seed, 4, 4, func(r *rand.Rand) {
-		for end := time.Now().Add(testenv.ShortOrLong(10*time.Second, 30*time.Second)); time.Now().Before(end); {
+		for end := time.Now().Add(testenv.NormalOrLong(10*time.Second, 30*time.Second)); time.Now().Before(end); {
 			injectRandomFault(h.c, r)
 			time.Sleep(time.Duration(r.IntN(1500)) * time.Millisecond)
 		}

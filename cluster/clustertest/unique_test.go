@@ -23,7 +23,7 @@ func TestConcurrentUniqueSubmissions(t *testing.T) {
 		created[i] = map[job.ID]int{}
 	}
 	var mu sync.Mutex
-	for round := range testenv.ShortOrLong(5, 12) {
+	for round := range testenv.NormalOrLong(5, 12) {
 		var all sync.WaitGroup
 		for client := range clients {
 			all.Go(func() {

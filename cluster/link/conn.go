@@ -327,7 +327,7 @@ func (w *frameWriter) write() error {
 	b = endFrame(b, len(w.batch))
 	// A context that can end would cost the library a timer for each write.
 	write := func() error { return w.ws.Write(context.Background(), websocket.MessageBinary, b) }
-	if err := w.coalescer.Batch(len(b), write); err != nil {
+	if err := w.coalescer.BatchWrites(len(b), write); err != nil {
 		return err
 	}
 	m := w.mesh.metrics

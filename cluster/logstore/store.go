@@ -242,7 +242,7 @@ func (s *Store) GetLog(index uint64, l *raft.Log) error {
 	return err
 }
 
-var errCorruptEntry = errors.New("it is not what was written: the disk has changed it; check the disk; " + remedy.RejoinOrRecover("DIR"))
+var errCorruptEntry = errors.New("it is not what was written: the disk has changed it; check the disk; " + remedy.RejoinOrRecoverAdvice("DIR"))
 
 // LastIntactIndex returns the index up to which the entries from index from on are present and intact.
 // It returns from-1 if the first one is not.

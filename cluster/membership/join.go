@@ -87,9 +87,9 @@ func (m *Manager) handleJoin(ctx context.Context, j JoinRequest) (JoinReply, err
 			return JoinReply{}, err
 		}
 		if member {
-			m.log.InfoContext(ctx, "the address of a node has changed", obs.Member(j.ID), obs.Addr(j.Address), obs.Previous(s.Address))
+			m.log.InfoContext(ctx, "the address of a node has changed", obs.PeerNode(j.ID), obs.Addr(j.Address), obs.PreviousValue(s.Address))
 		} else {
-			m.log.InfoContext(ctx, "a node joins; it gets a vote when it has caught up", obs.Member(j.ID), obs.Addr(j.Address))
+			m.log.InfoContext(ctx, "a node joins; it gets a vote when it has caught up", obs.PeerNode(j.ID), obs.Addr(j.Address))
 		}
 	}
 	return JoinReply{LeaderID: m.cfg.ID, ClusterID: m.cfg.Machine.ClusterID(), Voter: s.Voter, PendingReason: m.joinPendingReason(r, c, s)}, nil
@@ -208,7 +208,7 @@ func (m *Manager) addOrMoveServer(ctx context.Context, r *raft.Raft, c *peerHeal
 			return job.Errorf(job.Conflict, "address_taken", "nodes %s and %s both say that they are reached at %s", other.ID, s.ID, s.Address).
 				WithHint("give each node an address of its own with --cluster or --advertise")
 		}
-		m.log.InfoContext(ctx, "another node has taken the address of a member", obs.Member(other.ID), obs.Addr(other.Address))
+		m.log.InfoContext(ctx, "another node has taken the address of a member", obs.PeerNode(other.ID), obs.Addr(other.Address))
 		other.Address = displacedAddress(other.ID, other.Address)
 		if err := m.writeServerConfig(r, other); err != nil {
 			return err

@@ -106,7 +106,7 @@ func (r *reconciler) withChangeLock(ctx context.Context, do func() error) error 
 // warn logs what has gone wrong, unless it is only that the term is over.
 func (r *reconciler) warn(ctx context.Context, msg, id string, err error) {
 	if ctx.Err() == nil && r.shouldLog(id, msg+err.Error()) {
-		r.manager.log.WarnContext(ctx, msg, obs.Member(id), obs.Err(err)) //nolint:sloglint // constant at every caller
+		r.manager.log.WarnContext(ctx, msg, obs.PeerNode(id), obs.Err(err)) //nolint:sloglint // constant at every caller
 	}
 }
 
@@ -133,7 +133,7 @@ func (r *reconciler) updateOwnAddress(ctx context.Context) {
 		if err := n.addOrMoveServer(ctx, r.raft, r.health, s); err != nil {
 			return err
 		}
-		n.log.InfoContext(ctx, "the address of a node has changed", obs.Member(s.ID), obs.Addr(s.Address), obs.Previous(oldAddress))
+		n.log.InfoContext(ctx, "the address of a node has changed", obs.PeerNode(s.ID), obs.Addr(s.Address), obs.PreviousValue(oldAddress))
 		return nil
 	})
 	if err != nil {
@@ -153,7 +153,7 @@ func (r *reconciler) promoteCaughtUpNonVoter(ctx context.Context) {
 			if _, known := r.lastLoggedByNode[s.ID]; !known {
 				r.lastLoggedByNode[s.ID] = loggedMessage{loggedAt: time.Now()} // most need only a moment
 			} else if r.shouldLog(s.ID, reason) {
-				n.log.InfoContext(ctx, "a node catches up and has no vote yet", obs.Member(s.ID), obs.Reason(reason))
+				n.log.InfoContext(ctx, "a node catches up and has no vote yet", obs.PeerNode(s.ID), obs.Reason(reason))
 			}
 			continue
 		}
@@ -169,7 +169,7 @@ func (r *reconciler) promoteCaughtUpNonVoter(ctx context.Context) {
 			if err := n.writeServerConfig(r.raft, current); err != nil {
 				return err
 			}
-			n.log.InfoContext(ctx, "a node has caught up and is a voter now", obs.Member(s.ID))
+			n.log.InfoContext(ctx, "a node has caught up and is a voter now", obs.PeerNode(s.ID))
 			return nil
 		})
 		if err != nil {
@@ -189,7 +189,7 @@ func (r *reconciler) removeDisplacedServers(ctx context.Context, address string)
 		if err := r.manager.checkRemovable(r.health, Servers(r.raft), RemoveRequest{ID: old.ID}); err != nil {
 			return err
 		}
-		r.manager.log.InfoContext(ctx, "retiring a member because a new node has replaced it", obs.Member(old.ID), obs.Addr(address))
+		r.manager.log.InfoContext(ctx, "retiring a member because a new node has replaced it", obs.PeerNode(old.ID), obs.Addr(address))
 		if err := r.manager.removeServer(ctx, r.raft, r.health, old.ID); err != nil {
 			return err
 		}
@@ -247,7 +247,7 @@ func (r *reconciler) removeDeadServer(ctx context.Context) {
 			if remaining, alive, _ := n.countVotersExcluding(r.health, conf, s.ID); current.Voter && (remaining < n.cfg.MinVotersAfterCleanup || alive < quorumSize(remaining)) {
 				return nil
 			}
-			n.log.WarnContext(ctx, "a node has been silent for so long that it is removed", obs.Member(s.ID), obs.Elapsed(r.health.unresponsiveFor(s.ID)))
+			n.log.WarnContext(ctx, "a node has been silent for so long that it is removed", obs.PeerNode(s.ID), obs.Elapsed(r.health.unresponsiveFor(s.ID)))
 			return n.removeServer(ctx, r.raft, r.health, s.ID)
 		})
 		if err != nil {
@@ -285,12 +285,12 @@ func (r *reconciler) migrateSchema(ctx context.Context) {
 		switch {
 		case !f.Alive:
 			if r.shouldLog("schema", f.ID) {
-				n.log.InfoContext(ctx, "the newer schema waits for a node that does not answer", obs.Member(f.ID))
+				n.log.InfoContext(ctx, "the newer schema waits for a node that does not answer", obs.PeerNode(f.ID))
 			}
 			return
 		case f.LastReport.MaxSchemaVersion <= have:
 			if r.shouldLog("schema", f.ID) {
-				n.log.InfoContext(ctx, "the newer schema waits for a node with an older version", obs.Member(f.ID))
+				n.log.InfoContext(ctx, "the newer schema waits for a node with an older version", obs.PeerNode(f.ID))
 			}
 			return
 		}

@@ -125,13 +125,13 @@ func (m *Manager) removeServer(ctx context.Context, r *raft.Raft, c *peerHealth,
 	if err := configChangeError(r.RemoveServer(raft.ServerID(id), 0, configChangeTimeout).Error()); err != nil {
 		return err
 	}
-	m.log.InfoContext(ctx, "a node was removed", obs.Member(id))
+	m.log.InfoContext(ctx, "a node was removed", obs.PeerNode(id))
 	if alive {
 		timeoutCtx, cancel := context.WithTimeout(ctx, removalNotifyTimeout)
 		defer cancel()
 		if _, err := peers.CallJSON[struct{}](timeoutCtx, m.cfg.Peers, id, MethodNotifyRemoved, m.cfg.Machine.ClusterID()); err != nil {
 			// It asks itself when it hears nothing any more.
-			m.log.DebugContext(ctx, "the removed node does not know it yet", obs.Member(id), obs.Err(err))
+			m.log.DebugContext(ctx, "the removed node does not know it yet", obs.PeerNode(id), obs.Err(err))
 		}
 	}
 	return nil

@@ -68,7 +68,7 @@ func (m *Manager) transferTo(ctx context.Context, r *raft.Raft, c *peerHealth, t
 		return "", err
 	}
 	if err != nil {
-		m.log.WarnContext(ctx, "the leadership was not handed over", obs.Member(target.ID), obs.Err(err))
+		m.log.WarnContext(ctx, "the leadership was not handed over", obs.PeerNode(target.ID), obs.Err(err))
 	}
 	awaitCtx, cancel := context.WithTimeout(ctx, newLeaderTimeout)
 	defer cancel()

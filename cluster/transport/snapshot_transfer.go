@@ -39,7 +39,7 @@ func newSnapshotTransfer(t *Transport, node string, size int64) *snapshotTransfe
 	now := time.Now()
 	p := &snapshotTransfer{log: t.log, outbound: node != "", totalBytes: size, start: now, lastLoggedAt: now}
 	if p.outbound {
-		p.log = p.log.With(obs.Member(node))
+		p.log = p.log.With(obs.PeerNode(node))
 	}
 	p.lastProgressUnixNano.Store(now.UnixNano())
 	return p

@@ -35,7 +35,7 @@ const backupHeadroomBytes = 32 << 20
 // CheckFreeSpace returns an error with the code "disk_full" if the disk that holds path lacks
 // the space that FreeBytesNeeded returns.
 func CheckFreeSpace(path string, size, reserve int64) error {
-	free, err := disk.Free(filepath.Dir(path))
+	free, err := disk.FreeBytes(filepath.Dir(path))
 	if err != nil {
 		return job.Errorf(job.Invalid, "backup_folder", "the folder %s cannot be used (%v)", filepath.Dir(path), err)
 	}

@@ -75,7 +75,7 @@ func ToSnapshot(ctx context.Context, path string, to RestoreTarget) error {
 			if to.LongestLease > own { // agents may hold a lease that was granted after the backup
 				row.LongestLease = to.LongestLease
 			}
-			row.RestoreIndex, row.RestoredAt, row.RestoreHold = to.Index, to.Now, to.RestoreHold
+			row.RestoreIndex, row.RestoredAt, row.RestoreHoldDuration = to.Index, to.Now, to.RestoreHold
 		}))
 	})
 	if err != nil {

@@ -44,7 +44,7 @@ func sampleCommands() []Command {
 		&submit,
 		&SubmitAll{Jobs: []Submit{submit, {Spec: job.Spec{Type: "x", Queue: "q", Metadata: job.Labels{{Key: "k", Value: "v"}}}}}},
 		&AdvanceRun{
-			Run: 1, ExpectedTransitionCount: 2, Transition: model.RunTransition{ConsumedMessages: 1, Status: job.RunStatus{State: job.RunRunning}, Steps: []job.RunStep{{ID: "s", State: job.StepRunning}}}, JobsToSubmit: []Submit{submit},
+			Run: 1, ExpectedTransitionCount: 2, Transition: model.RunTransition{ConsumedMessageCount: 1, Status: job.RunStatus{State: job.RunRunning}, ChangedSteps: []job.RunStep{{ID: "s", State: job.StepRunning}}}, JobsToSubmit: []Submit{submit},
 			RunsToStart: []job.RunSpec{{Workflow: "w", Version: 1, Parent: &job.StepRef{Run: 1, Step: "s"}}}, EndedSteps: []job.RunMessage{{Kind: job.RunStepEnded, Step: "a"}}, JobsToCancel: []job.ID{3},
 			ChildMessages: []ChildRunMessage{{Run: 4, Kind: job.RunCompensate, Text: "t", NewParentStep: &job.StepRef{Run: 1, Step: "~s"}}},
 			OutputRefs:    []InboxOutput{{InboxIndex: 1, TargetIndex: 2, TargetIsItem: true}},
@@ -166,7 +166,7 @@ func TestEverythingEncodableDecodes(t *testing.T) {
 	if testing.Short() {
 		t.Skip("skipped with -short: has no concurrency, and takes minutes with the race detector")
 	}
-	for _, n := range testenv.ShortOrLong([]int{100_001}, []int{100_000, 100_001, job.MaxPayloadBytes, 5 << 20}) {
+	for _, n := range testenv.NormalOrLong([]int{100_001}, []int{100_000, 100_001, job.MaxPayloadBytes, 5 << 20}) {
 		seen := make(map[string]bool)
 		for i, c := range sampleCommands() {
 			for _, f := range sliceFieldsOf(reflect.ValueOf(c), seen) {

@@ -188,7 +188,7 @@ func (d *DB) initOrCheckSchema(ctx context.Context, list []schema.Migration) (in
 	}
 	if app != schema.ApplicationID {
 		return 0, job.Errorf(job.Unavailable, "database_foreign",
-			"%s is a SQLite database of another program; put the original file back if you have it; otherwise, %s", d.Path, remedy.LostDatabase)
+			"%s is a SQLite database of another program; put the original file back if you have it; otherwise, %s", d.Path, remedy.LostDatabaseAdvice)
 	}
 	if version > schema.LastVersion(list) {
 		return 0, schema.ErrTooNew(version, schema.LastVersion(list))

@@ -50,7 +50,7 @@ func ExplainError(path string, err error) error {
 			"the disk that holds %s reports an error; check the disk and start this node again", path), text)
 	case sqlite3.SQLITE_NOTADB:
 		return job.Errorf(job.Unavailable, "database_damaged",
-			"%s is not a SQLite database; %s", path, remedy.LostDatabase)
+			"%s is not a SQLite database; %s", path, remedy.LostDatabaseAdvice)
 	case sqlite3.SQLITE_CORRUPT:
 		return DamagedError(path, text)
 	case sqlite3.SQLITE_CANTOPEN, sqlite3.SQLITE_PERM, sqlite3.SQLITE_READONLY:
@@ -67,7 +67,7 @@ func ExplainError(path string, err error) error {
 // DamagedError returns the error for a damaged database.
 func DamagedError(path, detail string) error {
 	return job.Errorf(job.Unavailable, "database_damaged",
-		"the database %s is damaged (%s); %s", path, strings.Join(strings.Fields(detail), " "), remedy.LostDatabase)
+		"the database %s is damaged (%s); %s", path, strings.Join(strings.Fields(detail), " "), remedy.LostDatabaseAdvice)
 }
 
 func errDiskFull(path string) *job.Error {
@@ -80,7 +80,7 @@ const minFreeBytesToOpen = 256 << 10
 
 // isDiskFull reports whether the file system that holds path has hardly any room.
 func isDiskFull(path string) bool {
-	free, err := disk.Free(filepath.Dir(path))
+	free, err := disk.FreeBytes(filepath.Dir(path))
 	return err == nil && free < minFreeBytesToOpen
 }
 

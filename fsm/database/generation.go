@@ -79,7 +79,7 @@ func (g Generation) adviceForBadCurrentFile(found []int) string {
 			return fmt.Sprintf("write %s into %s and try again", g.DirName(), filepath.Join(g.DataDir, CurrentFileName))
 		}
 	}
-	return remedy.LostDatabase
+	return remedy.LostDatabaseAdvice
 }
 
 // listGenerationNumbers returns the numbers of the gen- folders.

@@ -70,7 +70,7 @@ func (d *DB) readStamp(ctx context.Context) error {
 // errBackupAsDatabase is for a backup that lies where the database of a node should.
 func errBackupAsDatabase(path string) error {
 	return job.Errorf(job.Unavailable, "database_damaged",
-		"%s is a backup, not the database of a node; move it out of the data directory, then put the original file back if you have it; otherwise, %s", path, remedy.LostDatabase)
+		"%s is a backup, not the database of a node; move it out of the data directory, then put the original file back if you have it; otherwise, %s", path, remedy.LostDatabaseAdvice)
 }
 
 // AssignNewStamp gives a closed database file a new identity, so that no existing write-ahead log
@@ -96,7 +96,7 @@ func CheckWALMatches(path string) error {
 	}
 	if first == (fileStamp{}) || !have.sameFile(first) || !have.sameFile(last) || have.transactionCount()+1 < first.transactionCount() || have.transactionCount() > last.transactionCount() {
 		return job.Errorf(job.Unavailable, "database_damaged",
-			"the write-ahead log %s-wal belongs to another database than %s; one of the two was replaced: put the original back if you have it; otherwise, %s", path, path, remedy.LostDatabase)
+			"the write-ahead log %s-wal belongs to another database than %s; one of the two was replaced: put the original back if you have it; otherwise, %s", path, path, remedy.LostDatabaseAdvice)
 	}
 	return nil
 }

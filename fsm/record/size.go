@@ -28,7 +28,7 @@ func BatchSize(b *job.Batch) int { return 500 + b.Msgsize() }
 
 // RunSize estimates the bytes of a run in memory, including its steps, signals and inbox.
 func RunSize(r *job.Run) int {
-	n := 900 + len(r.RunSpec.Input) + len(r.RunStatus.Input) + len(r.Output) + 320*len(r.Steps) + 240*len(r.Inbox) + model.SignalBytes(&r.RunStatus)
+	n := 900 + len(r.RunSpec.Input) + len(r.RunStatus.Input) + len(r.Output) + 320*len(r.Steps) + 240*len(r.Inbox) + model.BufferedSignalBytes(&r.RunStatus)
 	n += len(r.Reason) + model.RunErrorSize(r.Error) + 64*len(r.Signals)
 	for _, tag := range r.Tags {
 		n += 16 + len(tag)

@@ -23,7 +23,7 @@ func LockDir(dir, owner string) (io.Closer, error) {
 		return nil, err
 	}
 	if err = lock(f); err == nil {
-		err = checkOwner(dir, owner)
+		err = recordOrCheckOwner(dir, owner)
 	}
 	if err != nil {
 		return nil, errors.Join(err, f.Close())
@@ -34,7 +34,7 @@ func LockDir(dir, owner string) (io.Closer, error) {
 // LockPath returns the file that LockDir locks.
 func LockPath(dir string) string { return filepath.Join(dir, "lock") }
 
-func checkOwner(dir, owner string) error {
+func recordOrCheckOwner(dir, owner string) error {
 	name := filepath.Join(dir, "owner")
 	previousOwner, err := os.ReadFile(name)
 	if errors.Is(err, os.ErrNotExist) {

@@ -17,14 +17,14 @@ import (
 // The zero value is ready to use, and a nil *Pins checks nothing. It is safe for concurrent use.
 // It uses no file descriptors.
 type Pins struct {
-	mu     sync.Mutex
-	groups map[string][]pin
-	err    error
+	mu               sync.Mutex
+	filesByGroup     map[string][]pinnedFile
+	firstMismatchErr error
 }
 
-type pin struct {
-	path string
-	info fs.FileInfo
+type pinnedFile struct {
+	path         string
+	originalInfo fs.FileInfo
 }
 
 // SetGroup replaces the files of a group with those that are now at paths. Before deliberately
@@ -35,13 +35,13 @@ func (p *Pins) SetGroup(group string, paths ...string) {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.groups == nil {
-		p.groups = map[string][]pin{}
+	if p.filesByGroup == nil {
+		p.filesByGroup = map[string][]pinnedFile{}
 	}
-	p.groups[group] = nil
+	p.filesByGroup[group] = nil
 	for _, path := range paths {
 		info, _ := os.Stat(path) // Check reports a missing file
-		p.groups[group] = append(p.groups[group], pin{path, info})
+		p.filesByGroup[group] = append(p.filesByGroup[group], pinnedFile{path, info})
 	}
 }
 
@@ -53,24 +53,24 @@ func (p *Pins) Check() error {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for _, group := range p.groups {
+	for _, group := range p.filesByGroup {
 		for _, pin := range group {
-			if p.err == nil {
-				p.err = pin.check()
+			if p.firstMismatchErr == nil {
+				p.firstMismatchErr = pin.check()
 			}
 		}
 	}
-	return p.err
+	return p.firstMismatchErr
 }
 
-func (p pin) check() error {
+func (p pinnedFile) check() error {
 	info, err := os.Stat(p.path)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return fmt.Errorf("%s was deleted or moved, or its volume was unmounted or mounted over", p.path)
 	case err != nil:
 		return fmt.Errorf("a file is no longer accessible: %w", err)
-	case !os.SameFile(info, p.info):
+	case !os.SameFile(info, p.originalInfo):
 		return fmt.Errorf("%s was replaced by another file", p.path)
 	}
 	return nil

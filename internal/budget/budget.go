@@ -10,29 +10,31 @@ import (
 var ErrExceeded = errors.New("work limit exceeded")
 
 // stepsPerCancelCheck is the number of steps between two checks for cancellation.
-const cancelCheckSteps = 1000
+const stepsPerCancelCheck = 1000
 
 // Budget is a number of steps that may be spent. It is not safe for concurrent use. A nil Budget is
 // unlimited.
 type Budget struct {
-	limit, used     int
-	parent          *Budget
-	contextErr      func() error
-	nextCancelCheck int
-	err             error
+	stepLimit, stepsUsed int
+	parent               *Budget
+	contextErr           func() error
+	nextCancelCheckStep  int
+	err                  error
 }
 
 // New returns a budget of the given number of steps that also ends when ctx is canceled.
-func New(ctx context.Context, steps int) *Budget { return &Budget{limit: steps, contextErr: ctx.Err} }
+func New(ctx context.Context, steps int) *Budget {
+	return &Budget{stepLimit: steps, contextErr: ctx.Err}
+}
 
 // WithLimit returns a budget of the given number of steps, for work that is too short to be canceled.
-func WithLimit(steps int) *Budget { return &Budget{limit: steps} }
+func WithLimit(steps int) *Budget { return &Budget{stepLimit: steps} }
 
 // Unlimited returns a budget without a limit, for measuring work that is limited by other means.
 func Unlimited() *Budget { return WithLimit(math.MaxInt) }
 
 // Sub returns a budget with a limit of its own whose steps are also spent from b.
-func (b *Budget) Sub(steps int) *Budget { return &Budget{limit: steps, parent: b} }
+func (b *Budget) Sub(steps int) *Budget { return &Budget{stepLimit: steps, parent: b} }
 
 // Spend takes steps from the budget and reports whether the work may be done. After it has returned
 // false once, it always does.
@@ -42,18 +44,18 @@ func (b *Budget) Spend(steps int) bool {
 		return true
 	case b.err != nil:
 		return false
-	case steps > b.limit-b.used:
+	case steps > b.stepLimit-b.stepsUsed:
 		// The caller may have used all remaining steps to find out how large the work is.
-		b.parent.Spend(b.limit - b.used)
-		b.used, b.err = b.limit, ErrExceeded
+		b.parent.Spend(b.stepLimit - b.stepsUsed)
+		b.stepsUsed, b.err = b.stepLimit, ErrExceeded
 		return false
 	case !b.parent.Spend(steps):
 		b.err = b.parent.err
 		return false
 	}
-	b.used += steps
-	if b.contextErr != nil && b.used >= b.nextCancelCheck {
-		b.nextCancelCheck = b.used + cancelCheckSteps
+	b.stepsUsed += steps
+	if b.contextErr != nil && b.stepsUsed >= b.nextCancelCheckStep {
+		b.nextCancelCheckStep = b.stepsUsed + stepsPerCancelCheck
 		b.err = b.contextErr()
 	}
 	return b.err == nil
@@ -61,9 +63,9 @@ func (b *Budget) Spend(steps int) bool {
 
 // SpendWithoutParent takes steps from b but not from its parent, and reports whether b had them. It is for
 // cached work, so that whether b suffices does not depend on the state of the cache.
-func (b *Budget) SpendLocal(steps int) bool {
-	b.limit = max(b.limit-steps, b.used-1)
-	if b.limit < b.used && b.err == nil {
+func (b *Budget) SpendWithoutParent(steps int) bool {
+	b.stepLimit = max(b.stepLimit-steps, b.stepsUsed-1)
+	if b.stepLimit < b.stepsUsed && b.err == nil {
 		b.err = ErrExceeded
 	}
 	return b.err == nil
@@ -75,13 +77,13 @@ func (b *Budget) Remaining() int {
 	case b.err != nil:
 		return 0
 	case b.parent != nil:
-		return min(b.limit-b.used, b.parent.Remaining())
+		return min(b.stepLimit-b.stepsUsed, b.parent.Remaining())
 	}
-	return b.limit - b.used
+	return b.stepLimit - b.stepsUsed
 }
 
 // Used returns the number of steps spent so far. b must not be nil.
-func (b *Budget) Used() int { return b.used }
+func (b *Budget) Used() int { return b.stepsUsed }
 
 // Err returns ErrExceeded or the context's error if Spend has returned false, and nil otherwise.
 func (b *Budget) Err() error {

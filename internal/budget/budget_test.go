@@ -27,7 +27,7 @@ func TestCancellation(t *testing.T) {
 	b.Spend(1)
 	cancel()
 	for b.Spend(1) {
-		if b.Used() > 2*cancelCheckSteps {
+		if b.Used() > 2*stepsPerCancelCheck {
 			t.Fatal("the budget ignores cancellation")
 		}
 	}

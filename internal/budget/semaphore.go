@@ -19,7 +19,7 @@ var (
 	// StoredParsing is for parsing stored definitions and schemas that are not cached.
 	StoredParsing = newSemaphore()
 	// valueDecodingSemaphore is for decoding large JSON values; see AcquireForValue.
-	valueDecoding = newSemaphore()
+	valueDecodingSemaphore = newSemaphore()
 )
 
 const (
@@ -42,7 +42,7 @@ func (s *Semaphore) resize(slots int64) { s.slots.Store(new(make(chan struct{}, 
 // ResizeSemaphoresForHeap sizes the semaphores for a heap of the given number of bytes. Like debug.SetMemoryLimit, it
 // affects the whole process.
 func ResizeSemaphoresForHeap(heap int64) {
-	for _, g := range []*Semaphore{ClientParsing, StoredParsing, valueDecoding} {
+	for _, g := range []*Semaphore{ClientParsing, StoredParsing, valueDecodingSemaphore} {
 		g.resize(min(max(heap/heapBytesPerSlot, 1), maxSlots))
 	}
 }
@@ -60,7 +60,7 @@ func AcquireForValue(size int) (release func()) {
 	if !IsLargeValue(size) {
 		return func() {}
 	}
-	return valueDecoding.Acquire()
+	return valueDecodingSemaphore.Acquire()
 }
 
 // IsLargeValue reports whether AcquireForValue may wait for a value of the given size.

@@ -21,8 +21,8 @@ var bufferPool = sync.Pool{New: func() any { return bufio.NewWriterSize(nil, buf
 // Transport is an http.RoundTripper for one request to switch protocols. BatchWrites buffers writes to the connection that
 // comes of it.
 type Transport struct {
-	base http.RoundTripper
-	conn bufferedConn
+	base         http.RoundTripper
+	upgradedConn bufferedConn
 }
 
 // NewTransport returns a Transport that connects with base; nil means http.DefaultTransport.
@@ -40,20 +40,20 @@ func (t *Transport) RoundTrip(req *http.Request) (*http.Response, error) {
 		return nil, err
 	}
 	if rwc, ok := resp.Body.(io.ReadWriteCloser); ok && resp.StatusCode == http.StatusSwitchingProtocols {
-		t.conn.ReadWriteCloser, resp.Body = rwc, &t.conn
+		t.upgradedConn.ReadWriteCloser, resp.Body = rwc, &t.upgradedConn
 	}
 	return resp, nil
 }
 
-// Batch calls write, which writes about size bytes to the connection, and returns when they are all sent.
+// BatchWrites calls write, which writes about size bytes to the connection, and returns when they are all sent.
 // One goroutine calls it at a time; others may write meanwhile. A nil Transport only calls write.
-func (t *Transport) Batch(size int, write func() error) error {
+func (t *Transport) BatchWrites(size int, write func() error) error {
 	if t == nil || size <= minBatchBytes {
 		return write()
 	}
-	t.conn.startBuffering()
+	t.upgradedConn.startBuffering()
 	err := write()
-	return cmp.Or(err, t.conn.flush())
+	return cmp.Or(err, t.upgradedConn.flush())
 }
 
 // bufferedConn is the connection. Close does not wait for a write, and so ends it.

@@ -46,7 +46,7 @@ func TestBatch(t *testing.T) {
 			}
 			defer resp.Body.Close()
 			conn := resp.Body.(io.Writer)
-			err = tr.Batch(tt.parts*part, func() error {
+			err = tr.BatchWrites(tt.parts*part, func() error {
 				for range tt.parts {
 					_, _ = conn.Write(make([]byte, part))
 				}

@@ -15,58 +15,58 @@ import (
 // fakeConn is a connection from a given address with endless input.
 type fakeConn struct {
 	net.Conn
-	from    netip.Addr
-	closed  bool
-	wrapper *conn
+	remoteAddr   netip.Addr
+	closed       bool
+	admittedConn *conn
 }
 
 func (f *fakeConn) RemoteAddr() net.Addr {
-	return net.TCPAddrFromAddrPort(netip.AddrPortFrom(f.from, 1))
+	return net.TCPAddrFromAddrPort(netip.AddrPortFrom(f.remoteAddr, 1))
 }
 func (f *fakeConn) Read(b []byte) (int, error) { return len(b), nil }
 
 func (f *fakeConn) Close() error {
 	f.closed = true
-	time.AfterFunc(closeDelay, func() { onConnState(f.wrapper, http.StateClosed) })
+	time.AfterFunc(closeDelay, func() { onConnState(f.admittedConn, http.StateClosed) })
 	return nil
 }
 
 // closeDelay is how long the simulated server takes to notice that a connection was closed.
 const closeDelay = 10 * time.Millisecond
 
-// connect admits a connection and advances the clock, so that connections differ in age.
-func connect(l *Listener, from string) *conn {
+// admitFakeConn admits a connection and advances the clock, so that connections differ in age.
+func admitFakeConn(l *Listener, from string) *conn {
 	defer time.Sleep(time.Microsecond)
-	f := &fakeConn{from: netip.MustParseAddr(from)}
-	f.wrapper = l.admit(f)
-	return f.wrapper
+	f := &fakeConn{remoteAddr: netip.MustParseAddr(from)}
+	f.admittedConn = l.admit(f)
+	return f.admittedConn
 }
 
 func wasEvicted(c *conn) bool { return c.Conn.(*fakeConn).closed }
 
 func newRequestOn(c *conn, protoMajor int) *http.Request {
-	r := httptest.NewRequestWithContext(context.WithValue(context.Background(), connKey{}, c), http.MethodGet, "/", nil) //nolint:usetesting // no test context needed
+	r := httptest.NewRequestWithContext(context.WithValue(context.Background(), connContextKey{}, c), http.MethodGet, "/", nil) //nolint:usetesting // no test context needed
 	r.ProtoMajor = protoMajor
 	return r
 }
 
 func TestAnonymousConnectionsAreEvictedFirst(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := NewListener(nil, Config{MaxConns: 3, MaxAnonymous: 10, MaxBytes: 1 << 20})
-		first, second, third := connect(l, "10.0.0.1"), connect(l, "10.0.0.1"), connect(l, "10.0.0.1")
+		l := NewListener(nil, Config{MaxAuthenticatedConns: 3, MaxAnonymousConns: 10, MaxAnonymousBytes: 1 << 20})
+		first, second, third := admitFakeConn(l, "10.0.0.1"), admitFakeConn(l, "10.0.0.1"), admitFakeConn(l, "10.0.0.1")
 		MarkAuthenticated(newRequestOn(first, 1))
-		fourth := connect(l, "10.0.0.1")
+		fourth := admitFakeConn(l, "10.0.0.1")
 		if wasEvicted(first) || !wasEvicted(second) || wasEvicted(third) {
 			t.Fatalf("evicted: %v %v %v, want only the second", wasEvicted(first), wasEvicted(second), wasEvicted(third))
 		}
 		MarkAuthenticated(newRequestOn(third, 1))
 		MarkAuthenticated(newRequestOn(fourth, 1))
-		if connect(l, "10.0.0.1") != nil {
+		if admitFakeConn(l, "10.0.0.1") != nil {
 			t.Fatal("admitted a connection although all others are authenticated")
 		}
 		// A proxy reuses the first connection for a client without a token.
 		ReserveRequest(newRequestOn(first, 1))
-		if connect(l, "10.0.0.1") == nil || !wasEvicted(first) {
+		if admitFakeConn(l, "10.0.0.1") == nil || !wasEvicted(first) {
 			t.Error("a connection that serves an unauthenticated request was not evicted")
 		}
 	})
@@ -74,12 +74,12 @@ func TestAnonymousConnectionsAreEvictedFirst(t *testing.T) {
 
 func TestFloodEvictsItsOwnSource(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := NewListener(nil, Config{MaxConns: 100, MaxAnonymous: 8, MaxBytes: 1 << 20})
-		slow := connect(l, "10.0.0.1")
+		l := NewListener(nil, Config{MaxAuthenticatedConns: 100, MaxAnonymousConns: 8, MaxAnonymousBytes: 1 << 20})
+		slow := admitFakeConn(l, "10.0.0.1")
 		for addr, i := netip.MustParseAddr("2001:db8::1"), 0; i < 100; addr, i = addr.Next(), i+1 {
-			connect(l, addr.String())
+			admitFakeConn(l, addr.String())
 		}
-		if s := l.Stats(); wasEvicted(slow) || s.Anonymous != 8 || s.Evicted != 93 {
+		if s := l.Stats(); wasEvicted(slow) || s.AnonymousConns != 8 || s.EvictedConns != 93 {
 			t.Errorf("the other client was evicted: %v; %+v", wasEvicted(slow), s)
 		}
 	})
@@ -87,9 +87,9 @@ func TestFloodEvictsItsOwnSource(t *testing.T) {
 
 func TestReconnectStormIsNotEvicted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := NewListener(nil, Config{MaxConns: 1000, MaxAnonymous: 8, MaxBytes: 1 << 20})
+		l := NewListener(nil, Config{MaxAuthenticatedConns: 1000, MaxAnonymousConns: 8, MaxAnonymousBytes: 1 << 20})
 		for i := range 200 {
-			c := connect(l, "10.0.0.1")
+			c := admitFakeConn(l, "10.0.0.1")
 			handshake := 100 * time.Millisecond
 			if i%10 == 0 {
 				handshake = 4 * minEvictionGrace
@@ -97,7 +97,7 @@ func TestReconnectStormIsNotEvicted(t *testing.T) {
 			time.AfterFunc(handshake, func() { MarkAuthenticated(newRequestOn(c, 1)) })
 		}
 		time.Sleep(time.Minute)
-		if s := l.Stats(); s.Open != 200 || s.Evicted != 0 {
+		if s := l.Stats(); s.OpenConns != 200 || s.EvictedConns != 0 {
 			t.Errorf("%+v", s)
 		}
 	})
@@ -106,15 +106,15 @@ func TestReconnectStormIsNotEvicted(t *testing.T) {
 func TestUnfinishedInputIsCharged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const budget = 4 << 20
-		l := NewListener(nil, Config{MaxConns: 100, MaxAnonymous: 100, MaxBytes: budget})
-		small, trusted := connect(l, "10.0.0.1"), connect(l, "10.0.0.1")
+		l := NewListener(nil, Config{MaxAuthenticatedConns: 100, MaxAnonymousConns: 100, MaxAnonymousBytes: budget})
+		small, trusted := admitFakeConn(l, "10.0.0.1"), admitFakeConn(l, "10.0.0.1")
 		MarkAuthenticated(newRequestOn(trusted, 1))
 		io.CopyN(io.Discard, small, unchargedInputBytes)
 		io.CopyN(io.Discard, trusted, 2*budget)
 		for range 20 {
-			io.CopyN(io.Discard, connect(l, "10.0.0.1"), 60<<10)
+			io.CopyN(io.Discard, admitFakeConn(l, "10.0.0.1"), 60<<10)
 		}
-		if s := l.Stats(); s.Bytes > budget || s.Evicted < 15 || wasEvicted(small) || wasEvicted(trusted) {
+		if s := l.Stats(); s.ChargedBytes > budget || s.EvictedConns < 15 || wasEvicted(small) || wasEvicted(trusted) {
 			t.Errorf("%+v; evicted the small connection: %v, the authenticated one: %v", s, wasEvicted(small), wasEvicted(trusted))
 		}
 	})
@@ -122,8 +122,8 @@ func TestUnfinishedInputIsCharged(t *testing.T) {
 
 func TestEvictedMemoryIsReusedOnlyAfterTheServerIsDone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := NewListener(nil, Config{MaxConns: 100, MaxAnonymous: 100, MaxBytes: 2 << 20})
-		first, second := connect(l, "10.0.0.1"), connect(l, "10.0.0.1")
+		l := NewListener(nil, Config{MaxAuthenticatedConns: 100, MaxAnonymousConns: 100, MaxAnonymousBytes: 2 << 20})
+		first, second := admitFakeConn(l, "10.0.0.1"), admitFakeConn(l, "10.0.0.1")
 		first.Read(make([]byte, 60<<10))
 		time.Sleep(maxEvictionGrace)
 		start := time.Now()
@@ -136,8 +136,8 @@ func TestEvictedMemoryIsReusedOnlyAfterTheServerIsDone(t *testing.T) {
 
 func TestRequestsShareTheBudget(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := NewListener(nil, Config{MaxConns: 100, MaxAnonymous: 100, MaxBytes: 1 << 20})
-		upload, probe, proxy := connect(l, "10.0.0.1"), connect(l, "10.0.0.1"), connect(l, "10.0.0.1")
+		l := NewListener(nil, Config{MaxAuthenticatedConns: 100, MaxAnonymousConns: 100, MaxAnonymousBytes: 1 << 20})
+		upload, probe, proxy := admitFakeConn(l, "10.0.0.1"), admitFakeConn(l, "10.0.0.1"), admitFakeConn(l, "10.0.0.1")
 		large, _ := ReserveRequest(newRequestOn(upload, 1))
 		if !large.Grow(950 << 10) {
 			t.Fatal("a body that fits the budget was rejected")
@@ -148,7 +148,7 @@ func TestRequestsShareTheBudget(t *testing.T) {
 		}
 		large.Release()
 		small.Release()
-		if l.Stats().Bytes == 0 {
+		if l.Stats().ChargedBytes == 0 {
 			t.Error("an HTTP/1 request was released before its connection became idle")
 		}
 		onConnState(probe, http.StateIdle)
@@ -167,8 +167,8 @@ func TestRequestsShareTheBudget(t *testing.T) {
 		for _, r := range requests {
 			r.Release()
 		}
-		if s := l.Stats(); s.Bytes != 0 {
-			t.Errorf("%d bytes are still charged", s.Bytes)
+		if s := l.Stats(); s.ChargedBytes != 0 {
+			t.Errorf("%d bytes are still charged", s.ChargedBytes)
 		}
 	})
 }

@@ -21,11 +21,11 @@ const (
 	headerChargeBytes = 64
 )
 
-type connKey struct{}
+type connContextKey struct{}
 
-// Configure prepares srv to serve a Listener, with or without TLS. It sets the connection hooks
+// ConfigureServer prepares srv to serve a Listener, with or without TLS. It sets the connection hooks
 // and the limits that the memory estimates depend on.
-func Configure(srv *http.Server) {
+func ConfigureServer(srv *http.Server) {
 	srv.MaxHeaderBytes = 64 << 10
 	srv.DisableGeneralOptionsHandler = true // it would read a body without calling the handler
 	srv.HTTP2 = &http.HTTP2Config{
@@ -34,7 +34,7 @@ func Configure(srv *http.Server) {
 		MaxReceiveBufferPerConnection: 1 << 20,
 	}
 	srv.ConnContext = func(ctx context.Context, c net.Conn) context.Context {
-		return context.WithValue(ctx, connKey{}, unwrapConn(c))
+		return context.WithValue(ctx, connContextKey{}, unwrapConn(c))
 	}
 	srv.ConnState = onConnState
 }
@@ -60,7 +60,7 @@ func onConnState(nc net.Conn, state http.ConnState) {
 	streams := state == http.StateActive && secure != nil && secure.ConnectionState().NegotiatedProtocol == "h2"
 	c.listener.mu.Lock()
 	defer c.listener.mu.Unlock()
-	c.active.Store(state == http.StateActive || state == http.StateIdle && !c.servingHTTP1)
+	c.inHandshakeOrRequest.Store(state == http.StateActive || state == http.StateIdle && !c.servingHTTP1)
 	switch {
 	case streams && !c.streamsCharged:
 		c.chargeBuffers(http2StreamsChargeBytes)
@@ -85,32 +85,32 @@ func onConnState(nc net.Conn, state http.ConnState) {
 // authenticated; the handler must then treat r as unauthenticated and close the connection.
 // It returns true if r did not arrive through a Listener.
 func MarkAuthenticated(r *http.Request) bool {
-	c, _ := r.Context().Value(connKey{}).(*conn)
+	c, _ := r.Context().Value(connContextKey{}).(*conn)
 	if c == nil || c.authenticated.Load() {
 		return true
 	}
 	l := c.listener
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if _, anonymous := l.anonymous[c]; anonymous && l.stats.Open-len(l.anonymous) >= l.cfg.MaxConns {
+	if _, anonymous := l.anonymousConns[c]; anonymous && l.stats.OpenConns-len(l.anonymousConns) >= l.cfg.MaxAuthenticatedConns {
 		return false
 	}
 	c.authenticated.Store(true)
 	c.releaseBuffers()
 	c.setSocketCharge(0)
 	limitUnsent(c.Conn, 0)
-	delete(l.anonymous, c)
-	l.lastAuthenticated = time.Now()
+	delete(l.anonymousConns, c)
+	l.lastAuthenticatedAt = time.Now()
 	l.wakeWaiters()
 	return true
 }
 
 // CountRejection adds the connection of r to Stats.RejectedConns.
 func CountRejection(r *http.Request) {
-	if c, _ := r.Context().Value(connKey{}).(*conn); c != nil {
+	if c, _ := r.Context().Value(connContextKey{}).(*conn); c != nil {
 		c.listener.mu.Lock()
 		defer c.listener.mu.Unlock()
-		c.listener.stats.Rejected++
+		c.listener.stats.RejectedConns++
 	}
 }
 
@@ -123,7 +123,7 @@ type RequestReservation struct {
 // ReserveRequest charges an unauthenticated request to the budget and reports whether it fits. If it does
 // not, the handler should return without waiting for the client. Call Release in either case.
 func ReserveRequest(r *http.Request) (_ *RequestReservation, ok bool) {
-	c, _ := r.Context().Value(connKey{}).(*conn)
+	c, _ := r.Context().Value(connContextKey{}).(*conn)
 	req := &RequestReservation{conn: c}
 	if c != nil && r.ProtoMajor == 1 {
 		// A proxy reuses connections for different clients. An HTTP/1 connection serves one
@@ -136,11 +136,11 @@ func ReserveRequest(r *http.Request) (_ *RequestReservation, ok bool) {
 		}
 		c.listener.mu.Unlock()
 	}
-	return req, req.Grow(RequestSize(r))
+	return req, req.Grow(EstimateRequestBytes(r))
 }
 
 // EstimateRequestBytes estimates the bytes that a request holds while it is served, apart from a large body.
-func RequestSize(r *http.Request) int64 {
+func EstimateRequestBytes(r *http.Request) int64 {
 	size := requestChargeBytes + 2*len(r.RequestURI) + len(r.Host) + len(r.Method)
 	for name, values := range r.Header {
 		for _, value := range values {
@@ -161,10 +161,10 @@ func (r *RequestReservation) Grow(n int64) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for !c.closed {
-		if l.stats.Bytes+n <= l.cfg.MaxBytes {
+		if l.stats.ChargedBytes+n <= l.cfg.MaxAnonymousBytes {
 			r.chargedBytes += n
-			c.requestCharge += n
-			l.stats.Bytes += n
+			c.reservedRequestBytes += n
+			l.stats.ChargedBytes += n
 			return true
 		}
 		victim := l.evictionCandidate(func(other *conn) int64 {
@@ -194,12 +194,12 @@ func (r *RequestReservation) Release() {
 	if c.closed {
 		return
 	}
-	c.requestCharge -= r.chargedBytes
+	c.reservedRequestBytes -= r.chargedBytes
 	if c.servingHTTP1 {
 		// An HTTP/1 server keeps the request until it has discarded the body and sent the response.
-		c.bufferCharge += r.chargedBytes
+		c.bufferChargeBytes += r.chargedBytes
 		return
 	}
-	l.stats.Bytes -= r.chargedBytes
+	l.stats.ChargedBytes -= r.chargedBytes
 	l.wakeWaiters()
 }

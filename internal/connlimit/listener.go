@@ -17,12 +17,12 @@ import (
 const (
 	minEvictionGrace = 250 * time.Millisecond
 	maxEvictionGrace = 2 * time.Second
-	streamGrace      = 100 * time.Millisecond
+	firstStreamGrace = 100 * time.Millisecond
 )
 
 // AnonymousConnBytes estimates the memory of one anonymous connection: goroutines, buffers, TLS state and
 // its first unchargedInputBytes bytes of input. Config.MaxAnonymousConns bounds it; Config.MaxAnonymousBytes does not.
-const ConnBytes = 64 << 10
+const AnonymousConnBytes = 64 << 10
 
 // Input beyond unchargedInputBytes is charged at inputChargeFactor times its size until the connection is idle,
 // because parsed headers and queued HTTP/2 frames are much larger than their encoding. The
@@ -36,25 +36,25 @@ const (
 // Config holds the limits of a Listener. All limits except SpareConns must be positive.
 type Config struct {
 	// MaxAuthenticatedConns is the maximum number of authenticated connections, including hijacked ones.
-	MaxConns int
+	MaxAuthenticatedConns int
 	// SpareConns is how many connections may be open beyond MaxAuthenticatedConns. They cannot authenticate, so a
 	// full server can still answer health checks and explain its rejections.
 	SpareConns int
 	// MaxAnonymousConns is the maximum number of connections that have not authenticated.
-	MaxAnonymous int
-	// MaxBytes is the memory budget for unauthenticated input, requests and socket buffers. An
+	MaxAnonymousConns int
+	// MaxAnonymousBytes is the memory budget for unauthenticated input, requests and socket buffers. An
 	// HTTP/2 server needs at least 8 MiB.
-	MaxBytes int64
+	MaxAnonymousBytes int64
 }
 
 // Stats is a snapshot of a Listener's usage.
 type Stats struct {
 	// OpenConns and AnonymousConns are current counts. ChargedBytes is the used part of
 	// Config.MaxAnonymousBytes.
-	Open, Anonymous int
-	Bytes           int64
+	OpenConns, AnonymousConns int
+	ChargedBytes              int64
 	// RejectedConns and EvictedConns are totals since the Listener was created.
-	Rejected, Evicted int64
+	RejectedConns, EvictedConns int64
 }
 
 // Listener is a net.Listener that enforces a Config. Call ConfigureServer on the server that uses it.
@@ -65,16 +65,16 @@ type Listener struct {
 
 	mu                   sync.Mutex
 	stats                Stats
-	anonymous            map[*conn]struct{}
-	lastAuthenticated    time.Time
+	anonymousConns       map[*conn]struct{}
+	lastAuthenticatedAt  time.Time
 	measurementScheduled bool          // measureSockets is scheduled
-	closingBytes         int64         // held by closed connections that the server is still processing
+	closingConnBytes     int64         // held by closed connections that the server is still processing
 	capacityReleased     chan struct{} // closed when capacity is released; nil if there is no waiter
 }
 
 // NewListener wraps inner.
 func NewListener(inner net.Listener, cfg Config) *Listener {
-	return &Listener{Listener: inner, cfg: cfg, anonymous: map[*conn]struct{}{}}
+	return &Listener{Listener: inner, cfg: cfg, anonymousConns: map[*conn]struct{}{}}
 }
 
 // Stats returns the current usage.
@@ -82,7 +82,7 @@ func (l *Listener) Stats() Stats {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	s := l.stats
-	s.Anonymous = len(l.anonymous)
+	s.AnonymousConns = len(l.anonymousConns)
 	return s
 }
 
@@ -104,22 +104,22 @@ func (l *Listener) Accept() (net.Conn, error) {
 func (l *Listener) admit(inner net.Conn) *conn {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for l.stats.Open >= l.cfg.MaxConns+l.cfg.SpareConns || len(l.anonymous) >= l.cfg.MaxAnonymous {
+	for l.stats.OpenConns >= l.cfg.MaxAuthenticatedConns+l.cfg.SpareConns || len(l.anonymousConns) >= l.cfg.MaxAnonymousConns {
 		victim := l.evictionCandidate(func(*conn) int64 { return 1 })
 		if victim == nil {
-			l.stats.Rejected++
+			l.stats.RejectedConns++
 			return nil
 		}
 		l.evictOrWait(victim, time.Time{})
 	}
-	c := &conn{Conn: inner, listener: l, clientAddr: sourceOf(inner.RemoteAddr()), acceptedAt: time.Now()}
-	l.stats.Open++
+	c := &conn{Conn: inner, listener: l, clientAddr: clientAddrOf(inner.RemoteAddr()), acceptedAt: time.Now()}
+	l.stats.OpenConns++
 	l.markAnonymous(c)
 	return c
 }
 
 // clientAddrOf identifies a client by its IPv4 address or its IPv6 /64 prefix.
-func sourceOf(addr net.Addr) netip.Addr {
+func clientAddrOf(addr net.Addr) netip.Addr {
 	tcp, ok := addr.(*net.TCPAddr)
 	if !ok {
 		return netip.Addr{}
@@ -138,14 +138,14 @@ func (l *Listener) evictionCandidate(usage func(*conn) int64) *conn {
 	var total, highest int64
 	var heaviest netip.Addr
 	bySource := map[netip.Addr]int64{}
-	for c := range l.anonymous {
+	for c := range l.anonymousConns {
 		total += usage(c)
 		if bySource[c.clientAddr] += usage(c); bySource[c.clientAddr] > highest {
 			heaviest, highest = c.clientAddr, bySource[c.clientAddr]
 		}
 	}
 	var victim *conn
-	for c := range l.anonymous {
+	for c := range l.anonymousConns {
 		if usage(c) == 0 || 2*highest > total && c.clientAddr != heaviest {
 			continue
 		}
@@ -168,7 +168,7 @@ func (l *Listener) evictOrWait(victim *conn, notBefore time.Time) {
 
 // graceLeft returns how much longer c is protected from eviction. The caller holds mu.
 func (l *Listener) graceLeft(c *conn) time.Duration {
-	return min(minEvictionGrace+max(l.lastAuthenticated.Sub(c.acceptedAt), 0), maxEvictionGrace) - time.Since(c.acceptedAt)
+	return min(minEvictionGrace+max(l.lastAuthenticatedAt.Sub(c.acceptedAt), 0), maxEvictionGrace) - time.Since(c.acceptedAt)
 }
 
 // waitForCapacity releases mu until capacity is released or timeout fires. The caller holds mu.
@@ -187,8 +187,8 @@ func (l *Listener) waitForCapacity(timeout <-chan time.Time) {
 
 // evict closes an anonymous connection. The caller holds mu.
 func (l *Listener) evict(c *conn) {
-	l.stats.Evicted++
-	c.discard()
+	l.stats.EvictedConns++
+	c.closeOrReset()
 }
 
 // wakeWaiters wakes the callers of waitForCapacity. The caller holds mu.
@@ -205,25 +205,27 @@ type conn struct {
 	listener   *Listener
 	clientAddr netip.Addr
 
-	authenticated atomic.Bool  // changed only under listener.mu
-	active        atomic.Bool  // the server has started a handshake or a request, and is not idle
-	activeWrites  atomic.Int32 // calls of Write in progress while anonymous
+	authenticated        atomic.Bool  // changed only under listener.mu
+	inHandshakeOrRequest atomic.Bool  // the server has started a handshake or a request, and is not idle
+	activeWrites         atomic.Int32 // calls of Write in progress while anonymous
 
 	// The remaining fields are guarded by listener.mu.
-	acceptedAt     time.Time // the start of the grace period
-	closed         bool
-	inputBytes     int64     // bytes read since the connection was last idle
-	servingHTTP1   bool      // an HTTP/1 request is in progress, and its handler accounts for the input
-	streamsCharged bool      // bufferChargeBytes includes http2StreamsChargeBytes
-	bufferCharge   int64     // for input and HTTP/2 streams
-	requestCharge  int64     // for unauthenticated requests
-	socketCharge   int64     // for kernel buffers, as last measured
-	drainDeadline  time.Time // set if the server has closed the connection and only its output remains
-	closingCharge  int64     // this connection's part of closingConnBytes
-	streamOpenedAt time.Time // the start of firstStreamGrace
+	acceptedAt           time.Time // the start of the grace period
+	closed               bool
+	bytesReadSinceIdle   int64     // bytes read since the connection was last idle
+	servingHTTP1         bool      // an HTTP/1 request is in progress, and its handler accounts for the input
+	streamsCharged       bool      // bufferChargeBytes includes http2StreamsChargeBytes
+	bufferChargeBytes    int64     // for input and HTTP/2 streams
+	reservedRequestBytes int64     // for unauthenticated requests
+	socketChargeBytes    int64     // for kernel buffers, as last measured
+	drainDeadline        time.Time // set if the server has closed the connection and only its output remains
+	closingChargeBytes   int64     // this connection's part of closingConnBytes
+	streamOpenedAt       time.Time // the start of firstStreamGrace
 }
 
-func (c *conn) chargedBytes() int64 { return c.bufferCharge + c.requestCharge + c.socketCharge }
+func (c *conn) chargedBytes() int64 {
+	return c.bufferChargeBytes + c.reservedRequestBytes + c.socketChargeBytes
+}
 
 func inputCharge(input int64) int64 {
 	return min(inputChargeFactor*max(input-unchargedInputBytes, 0), maxInputCharge)
@@ -231,7 +233,7 @@ func inputCharge(input int64) int64 {
 
 // Read implements net.Conn. Input of an anonymous connection is returned only once it fits the budget.
 func (c *conn) Read(b []byte) (int, error) {
-	if !c.authenticated.Load() && !c.active.Load() {
+	if !c.authenticated.Load() && !c.inHandshakeOrRequest.Load() {
 		c.backdateGracePeriod()
 	}
 	n, err := c.Conn.Read(b)
@@ -241,9 +243,9 @@ func (c *conn) Read(b []byte) (int, error) {
 	c.listener.mu.Lock()
 	defer c.listener.mu.Unlock()
 	if !c.servingHTTP1 {
-		before := inputCharge(c.inputBytes)
-		c.inputBytes += int64(n)
-		c.chargeBuffers(inputCharge(c.inputBytes) - before)
+		before := inputCharge(c.bytesReadSinceIdle)
+		c.bytesReadSinceIdle += int64(n)
+		c.chargeBuffers(inputCharge(c.bytesReadSinceIdle) - before)
 	}
 	if c.closed {
 		return 0, net.ErrClosed
@@ -272,15 +274,15 @@ func (c *conn) backdateGracePeriod() {
 func (c *conn) chargeBuffers(n int64) {
 	l := c.listener
 	for n > 0 && !c.closed && !c.authenticated.Load() {
-		switch free := l.cfg.MaxBytes/4*3 - l.stats.Bytes; {
+		switch free := l.cfg.MaxAnonymousBytes/4*3 - l.stats.ChargedBytes; {
 		case n > free:
 			victim := cmp.Or(l.evictionCandidate((*conn).chargedBytes), c)
-			l.evictOrWait(victim, victim.streamOpenedAt.Add(streamGrace))
-		case n > free-l.closingBytes:
+			l.evictOrWait(victim, victim.streamOpenedAt.Add(firstStreamGrace))
+		case n > free-l.closingConnBytes:
 			l.waitForCapacity(nil)
 		default:
-			c.bufferCharge += n
-			l.stats.Bytes += n
+			c.bufferChargeBytes += n
+			l.stats.ChargedBytes += n
 			return
 		}
 	}
@@ -288,17 +290,17 @@ func (c *conn) chargeBuffers(n int64) {
 
 // releaseBuffers returns the charge for input and streams. The caller holds mu.
 func (c *conn) releaseBuffers() {
-	if c.bufferCharge > 0 {
+	if c.bufferChargeBytes > 0 {
 		c.listener.wakeWaiters()
 	}
-	c.listener.stats.Bytes -= c.bufferCharge
-	c.bufferCharge, c.inputBytes, c.streamsCharged = 0, 0, false
+	c.listener.stats.ChargedBytes -= c.bufferChargeBytes
+	c.bufferChargeBytes, c.bytesReadSinceIdle, c.streamsCharged = 0, 0, false
 }
 
 // Write implements net.Conn.
 func (c *conn) Write(b []byte) (int, error) {
 	if !c.authenticated.Load() {
-		c.active.Store(true)
+		c.inHandshakeOrRequest.Store(true)
 		c.activeWrites.Add(1)
 		defer c.activeWrites.Add(-1)
 	}
@@ -327,13 +329,13 @@ func (c *conn) markClosed() {
 	l := c.listener
 	c.closed = true
 	// The server can continue to parse buffered input after the socket is closed.
-	c.closingCharge = c.bufferCharge
-	l.closingBytes += c.closingCharge
+	c.closingChargeBytes = c.bufferChargeBytes
+	l.closingConnBytes += c.closingChargeBytes
 	c.releaseBuffers()
 	c.setSocketCharge(0)
-	l.stats.Bytes -= c.requestCharge
-	l.stats.Open--
-	delete(l.anonymous, c)
+	l.stats.ChargedBytes -= c.reservedRequestBytes
+	l.stats.OpenConns--
+	delete(l.anonymousConns, c)
 	l.wakeWaiters()
 }
 
@@ -342,8 +344,8 @@ func (c *conn) releaseClosingCharge() {
 	l := c.listener
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.closingBytes -= c.closingCharge
-	c.closingCharge = 0
+	l.closingConnBytes -= c.closingChargeBytes
+	c.closingChargeBytes = 0
 	l.wakeWaiters()
 }
 

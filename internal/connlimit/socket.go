@@ -13,7 +13,7 @@ const (
 	// limits how much a send buffer can grow between two measurements.
 	maxUnsentBytes = 16 << 10
 	// socketMeasureInterval is the interval between measurements while there are anonymous sockets.
-	measureInterval = 250 * time.Millisecond
+	socketMeasureInterval = 250 * time.Millisecond
 	// maxOrphanedSendBytes is the largest send buffer that a closed anonymous socket may leave to the kernel.
 	maxOrphanedSendBytes = 8 << 10
 	// drainTimeout is how long a client has to read a larger one.
@@ -22,14 +22,14 @@ const (
 
 // markAnonymous subjects c to the limits on anonymous connections. The caller holds mu.
 func (l *Listener) markAnonymous(c *conn) {
-	if _, ok := l.anonymous[c]; ok {
+	if _, ok := l.anonymousConns[c]; ok {
 		return
 	}
 	c.authenticated.Store(false)
-	l.anonymous[c] = struct{}{}
+	l.anonymousConns[c] = struct{}{}
 	if limitUnsent(c.Conn, maxUnsentBytes) && !l.measurementScheduled {
 		l.measurementScheduled = true
-		time.AfterFunc(measureInterval, l.measureSockets)
+		time.AfterFunc(socketMeasureInterval, l.measureSockets)
 	}
 }
 
@@ -38,34 +38,34 @@ func (l *Listener) markAnonymous(c *conn) {
 func (l *Listener) measureSockets() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for c := range l.anonymous {
+	for c := range l.anonymousConns {
 		receive, send := socketMemory(c.Conn)
 		switch draining := !c.drainDeadline.IsZero(); {
 		case draining && (send <= maxOrphanedSendBytes || time.Now().After(c.drainDeadline)):
-			c.discard()
+			c.closeOrReset()
 		case l.graceLeft(c) <= 0:
 			c.setSocketCharge(receive + send)
 		}
 	}
-	for l.stats.Bytes > l.cfg.MaxBytes {
-		victim := l.evictionCandidate(func(c *conn) int64 { return c.socketCharge })
+	for l.stats.ChargedBytes > l.cfg.MaxAnonymousBytes {
+		victim := l.evictionCandidate(func(c *conn) int64 { return c.socketChargeBytes })
 		if victim == nil {
 			break
 		}
 		l.evict(victim)
 	}
-	if l.measurementScheduled = len(l.anonymous) > 0; l.measurementScheduled {
-		time.AfterFunc(measureInterval, l.measureSockets)
+	if l.measurementScheduled = len(l.anonymousConns) > 0; l.measurementScheduled {
+		time.AfterFunc(socketMeasureInterval, l.measureSockets)
 	}
 }
 
 // setSocketCharge replaces the charge for c's socket buffers. The caller holds mu.
 func (c *conn) setSocketCharge(n int64) {
-	if n < c.socketCharge {
+	if n < c.socketChargeBytes {
 		c.listener.wakeWaiters()
 	}
-	c.listener.stats.Bytes += n - c.socketCharge
-	c.socketCharge = n
+	c.listener.stats.ChargedBytes += n - c.socketChargeBytes
+	c.socketChargeBytes = n
 }
 
 // startDraining takes over the socket of the closed connection c if the client still has much to read, and
@@ -80,13 +80,13 @@ func (l *Listener) startDraining(c *conn) bool {
 		return false
 	}
 	_ = tcp.CloseRead() // unblocks readers
-	l.stats.Open++
+	l.stats.OpenConns++
 	l.markAnonymous(&conn{Conn: tcp, listener: l, clientAddr: c.clientAddr, acceptedAt: c.acceptedAt, drainDeadline: time.Now().Add(drainTimeout)})
 	return true
 }
 
-// discard closes c, and resets it if that is needed to free its send buffer. The caller holds mu.
-func (c *conn) discard() {
+// closeOrReset closes c, and resets it if that is needed to free its send buffer. The caller holds mu.
+func (c *conn) closeOrReset() {
 	c.markClosed()
 	if tcp, ok := c.Conn.(*net.TCPConn); ok {
 		if _, send := socketMemory(tcp); send > maxOrphanedSendBytes {

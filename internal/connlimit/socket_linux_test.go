@@ -19,7 +19,7 @@ func listenTCP(t *testing.T, maxBytes int64) *Listener {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { inner.Close() })
-	return NewListener(inner, Config{MaxConns: 100, MaxAnonymous: 100, MaxBytes: maxBytes})
+	return NewListener(inner, Config{MaxAuthenticatedConns: 100, MaxAnonymousConns: 100, MaxAnonymousBytes: maxBytes})
 }
 
 func dialTCP(t *testing.T, l *Listener) (client net.Conn, server *conn) {
@@ -74,9 +74,9 @@ func TestSendBufferIsSmallOnlyWhileAnonymous(t *testing.T) {
 	if _, send := socketMemory(c.Conn); send == 0 || send > 256<<10 {
 		t.Fatalf("the send buffer holds %d bytes", send)
 	}
-	awaitStats(t, l, func(s Stats) bool { return s.Bytes > 0 })
+	awaitStats(t, l, func(s Stats) bool { return s.ChargedBytes > 0 })
 	MarkAuthenticated(newRequestOn(c, 1))
-	if s := l.Stats(); limit() != 0 || s.Bytes != 0 {
+	if s := l.Stats(); limit() != 0 || s.ChargedBytes != 0 {
 		t.Errorf("after authentication, the limit is %d; %+v", limit(), s)
 	}
 	ReserveRequest(newRequestOn(c, 1))
@@ -91,7 +91,7 @@ func TestUnreadInputIsChargedAndEvicted(t *testing.T) {
 	dialTCP(t, l)
 	client, _ := dialTCP(t, l)
 	client.Write(make([]byte, 32<<10))
-	awaitStats(t, l, func(s Stats) bool { return s.Evicted == 1 && s.Open == 1 && s.Bytes == 0 })
+	awaitStats(t, l, func(s Stats) bool { return s.EvictedConns == 1 && s.OpenConns == 1 && s.ChargedBytes == 0 })
 }
 
 func TestClosedSocketIsChargedUntilItIsRead(t *testing.T) {
@@ -101,7 +101,7 @@ func TestClosedSocketIsChargedUntilItIsRead(t *testing.T) {
 	written := fillSendBuffer(t, c)
 	c.Close()
 	c.Close()
-	awaitStats(t, l, func(s Stats) bool { return s.Anonymous == 1 && s.Bytes > 0 })
+	awaitStats(t, l, func(s Stats) bool { return s.AnonymousConns == 1 && s.ChargedBytes > 0 })
 	if n, err := io.Copy(io.Discard, client); n != written || err != nil {
 		t.Errorf("read %d of %d bytes: %v", n, written, err)
 	}
@@ -113,7 +113,7 @@ func TestEvictionFreesTheSendBuffer(t *testing.T) {
 	l := listenTCP(t, 1)
 	client, c := dialTCP(t, l)
 	go c.Write(make([]byte, 16<<20))
-	awaitStats(t, l, func(s Stats) bool { return s.Evicted == 1 })
+	awaitStats(t, l, func(s Stats) bool { return s.EvictedConns == 1 })
 	if _, err := io.Copy(io.Discard, client); !errors.Is(err, syscall.ECONNRESET) {
 		t.Errorf("got %v, want a reset", err)
 	}

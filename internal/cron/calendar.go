@@ -4,14 +4,14 @@ import "math/bits"
 
 // calendar is a cron expression: a set of civil times.
 type calendar struct {
-	seconds, minutes uint64 // one bit per value
+	secondBits, minuteBits uint64 // one bit per value
 	// secondStep and minuteStep are n where the field was written as */n, 1
 	// for *, 0 for anything else.
 	secondStep, minuteStep int
-	hours                  uint32
-	months                 uint16 // bits 1 to 12
-	dom                    dayOfMonthField
-	dow                    dayOfWeekField
+	hourBits               uint32
+	monthBits              uint16 // bits 1 to 12
+	dayOfMonth             dayOfMonthField
+	dayOfWeek              dayOfWeekField
 
 	zone       zone
 	exclusions *exclusions
@@ -22,9 +22,9 @@ type calendar struct {
 
 // dayOfMonthField is the day-of-month field.
 type dayOfMonthField struct {
-	wildcard     bool   // "*" or "?": says nothing about the day
-	days         uint32 // bits 1 to 31
-	explicitDays uint32 // the days that were listed individually
+	wildcard      bool   // "*" or "?": says nothing about the day
+	dayBits       uint32 // bits 1 to 31
+	singleDayBits uint32 // the days that were listed individually
 	// offsetsFromLastDay has a bit for each n of L-n, the lowest for L.
 	offsetsFromLastDay uint32
 	// nearestWorkdays has a bit for each n of nW.
@@ -36,22 +36,22 @@ type dayOfMonthField struct {
 // dayOfWeekField is the day-of-week field.
 type dayOfWeekField struct {
 	wildcard bool // "*" or "?"
-	days     weekdaySet
+	weekdays weekdaySet
 	// nthWeekdayBits has a bit for each weekday and number of d#n, at 8*d+n.
-	nthOfMonth uint64
+	nthWeekdayBits uint64
 	// lastWeekdaysOfMonth has a bit for each d of dL.
-	lastOfMonth weekdaySet
+	lastWeekdaysOfMonth weekdaySet
 }
 
 const (
-	allSeconds  = 1<<60 - 1
-	allHours    = 1<<24 - 1
-	allMonths   = 1<<13 - 2
-	allWeekdays = 1<<7 - 1
+	allSixtyBits = 1<<60 - 1
+	allHours     = 1<<24 - 1
+	allMonths    = 1<<13 - 2
+	allWeekdays  = 1<<7 - 1
 )
 
 // coversAllHours reports whether all hours are named.
-func (c *calendar) coversAllHours() bool { return c.hours == allHours }
+func (c *calendar) coversAllHours() bool { return c.hourBits == allHours }
 
 // hasFixedHours reports whether the hours are fixed, see the package's documentation.
 func (c *calendar) hasFixedHours() bool {
@@ -62,18 +62,18 @@ func (c *calendar) hasFixedHours() bool {
 // through, before exclusions. The month has n days and begins on the weekday first.
 func (c *calendar) matchingDayBits(n, first int) uint32 {
 	switch {
-	case c.dom.wildcard && c.dow.wildcard:
+	case c.dayOfMonth.wildcard && c.dayOfWeek.wildcard:
 		return 1<<(n+1) - 2
-	case c.dow.wildcard:
-		return c.dom.bits(n, first)
-	case c.dom.wildcard:
-		return c.dow.bits(n, first)
+	case c.dayOfWeek.wildcard:
+		return c.dayOfMonth.matchingDayBits(n, first)
+	case c.dayOfMonth.wildcard:
+		return c.dayOfWeek.matchingDayBits(n, first)
 	}
-	return c.dom.bits(n, first) | c.dow.bits(n, first)
+	return c.dayOfMonth.matchingDayBits(n, first) | c.dayOfWeek.matchingDayBits(n, first)
 }
 
-func (f *dayOfMonthField) bits(n, first int) uint32 {
-	set := f.days
+func (f *dayOfMonthField) matchingDayBits(n, first int) uint32 {
+	set := f.dayBits
 	for b := f.offsetsFromLastDay; b != 0; b &= b - 1 {
 		if d := n - bits.TrailingZeros32(b); d >= 1 {
 			set |= 1 << d
@@ -110,13 +110,13 @@ func nearestWorkday(d, n, first int) int {
 	return d
 }
 
-func (f *dayOfWeekField) bits(n, first int) uint32 {
-	set := weekdayBits(f.days, first)
-	for b := f.nthOfMonth; b != 0; b &= b - 1 {
+func (f *dayOfWeekField) matchingDayBits(n, first int) uint32 {
+	set := dayBitsForWeekdays(f.weekdays, first)
+	for b := f.nthWeekdayBits; b != 0; b &= b - 1 {
 		i := bits.TrailingZeros64(b)
 		set |= 1 << (1 + (i/8-first+7)%7 + 7*(i%8-1))
 	}
-	for b := f.lastOfMonth; b != 0; b &= b - 1 {
+	for b := f.lastWeekdaysOfMonth; b != 0; b &= b - 1 {
 		d := 1 + (bits.TrailingZeros8(uint8(b))-first+7)%7
 		set |= 1 << (d + (n-d)/7*7)
 	}
@@ -124,7 +124,7 @@ func (f *dayOfWeekField) bits(n, first int) uint32 {
 }
 
 // dayBitsForWeekdays has a bit for each day 1 to 31 that falls on one of the weekdays.
-func weekdayBits(days weekdaySet, first int) uint32 {
+func dayBitsForWeekdays(days weekdaySet, first int) uint32 {
 	if days == 0 {
 		return 0
 	}
@@ -139,23 +139,23 @@ func weekdayBits(days weekdaySet, first int) uint32 {
 // there is none.
 func (c *calendar) nextTimeOfDay(second int64) int64 {
 	h, m, s := int(second/3600), int(second/60%60), int(second%60)
-	if c.hours>>h&1 != 0 {
-		if c.minutes>>m&1 != 0 {
-			if b := c.seconds >> s; b != 0 {
+	if c.hourBits>>h&1 != 0 {
+		if c.minuteBits>>m&1 != 0 {
+			if b := c.secondBits >> s; b != 0 {
 				return second + int64(bits.TrailingZeros64(b))
 			}
 		}
-		if b := c.minutes >> (m + 1); b != 0 {
+		if b := c.minuteBits >> (m + 1); b != 0 {
 			m += 1 + bits.TrailingZeros64(b)
-			return int64(h*3600 + m*60 + bits.TrailingZeros64(c.seconds))
+			return int64(h*3600 + m*60 + bits.TrailingZeros64(c.secondBits))
 		}
 	}
-	b := c.hours >> (h + 1)
+	b := c.hourBits >> (h + 1)
 	if b == 0 {
 		return -1
 	}
 	h += 1 + bits.TrailingZeros32(b)
-	return int64(h*3600 + bits.TrailingZeros64(c.minutes)*60 + bits.TrailingZeros64(c.seconds))
+	return int64(h*3600 + bits.TrailingZeros64(c.minuteBits)*60 + bits.TrailingZeros64(c.secondBits))
 }
 
 // nextAllowedTimeOfDay is nextTimeOfDay without what the windows of a weekday exclude.
@@ -184,9 +184,9 @@ func (c *calendar) precompute() {
 
 // matchesAnyDate reports whether any month of any year has a day for it, exclusions
 // aside.
-func (c *calendar) hasAnyDay() bool {
+func (c *calendar) matchesAnyDate() bool {
 	for month := 1; month <= 12; month++ {
-		if c.months>>month&1 == 0 {
+		if c.monthBits>>month&1 == 0 {
 			continue
 		}
 		for first := range 7 {

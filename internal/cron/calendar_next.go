@@ -9,11 +9,11 @@ import (
 const maxSearchYears = 100
 
 func (c *calendar) next(after int64) (tick, planned int64, ok bool) {
-	return c.searchCache.next(after, c.search)
+	return c.searchCache.next(after, c.searchNextTick)
 }
 
-// search returns the first tick later than after, without using the cache.
-func (c *calendar) search(after int64) (tick, planned int64, ok bool) {
+// searchNextTick returns the first tick later than after, without using the cache.
+func (c *calendar) searchNextTick(after int64) (tick, planned int64, ok bool) {
 	if c.hasFixedHours() {
 		return c.nextByWallClock(after)
 	}
@@ -36,25 +36,25 @@ func (c *calendar) nextByWallClock(after int64) (tick, planned int64, ok bool) {
 func (c *calendar) nextByElapsedTime(after int64) (tick, planned int64, ok bool) {
 	t := after + 1
 	s := c.zone.periodAt(t)
-	low := t + s.offset
+	low := t + s.utcOffsetSeconds
 	planned, ok = c.nextCivilTime(low)
 	for {
-		if ok && planned-s.offset < s.end {
-			return planned - s.offset, planned, true
+		if ok && planned-s.utcOffsetSeconds < s.endUnix {
+			return planned - s.utcOffsetSeconds, planned, true
 		}
-		if s.end > maxUnixTime {
+		if s.endUnix > maxUnixTime {
 			return 0, 0, false
 		}
 		// From here on the clock shows at least low.
-		if t = s.end; t >= low+maxOffsetSpread/2 {
+		if t = s.endUnix; t >= low+maxOffsetSpreadSeconds/2 {
 			if !ok {
 				return 0, 0, false
 			}
 			// Before this instant it shows less than planned.
-			t = max(t, planned-maxOffsetSpread/2)
+			t = max(t, planned-maxOffsetSpreadSeconds/2)
 		}
 		s = c.zone.periodAt(t)
-		if wall := t + s.offset; wall < low || ok && wall > planned {
+		if wall := t + s.utcOffsetSeconds; wall < low || ok && wall > planned {
 			low = wall
 			planned, ok = c.nextCivilTime(low)
 		}
@@ -64,7 +64,7 @@ func (c *calendar) nextByElapsedTime(after int64) (tick, planned int64, ok bool)
 // nextCivilTime returns the first civil time of the set, without what is excluded, that
 // is not before from.
 func (c *calendar) nextCivilTime(from int64) (int64, bool) {
-	if from > maxUnixTime+maxOffsetSpread {
+	if from > maxUnixTime+maxOffsetSpreadSeconds {
 		return 0, false
 	}
 	number, second := splitDayAndSecond(from)
@@ -72,15 +72,15 @@ func (c *calendar) nextCivilTime(from int64) (int64, bool) {
 	year, month, dom := date.Year(), int(date.Month()), date.Day()
 	for limit := year + maxSearchYears; year <= limit; {
 		n := daysIn(month, year)
-		if c.months>>month&1 == 0 {
+		if c.monthBits>>month&1 == 0 {
 			number, second, dom = number+int64(n-dom+1), 0, 1
 			year, month = nextMonth(year, month)
 			continue
 		}
-		first := weekday(number - int64(dom-1))
-		days := c.matchingDayBits(n, first) &^ c.exclusions.yearly[month]
+		first := weekdayOfDayNumber(number - int64(dom-1))
+		days := c.matchingDayBits(n, first) &^ c.exclusions.yearlyDayBits[month]
 		if c.excludedWeekdays != 0 {
-			days &^= weekdayBits(c.excludedWeekdays, first)
+			days &^= dayBitsForWeekdays(c.excludedWeekdays, first)
 		}
 		for days &= math.MaxUint32 << dom; days != 0; days &= math.MaxUint32 << dom {
 			d := bits.TrailingZeros32(days)
@@ -90,7 +90,7 @@ func (c *calendar) nextCivilTime(from int64) (int64, bool) {
 			if last, ok := c.exclusions.dateRangeEnd(number); ok {
 				return c.nextCivilTime((last + 1) * secondsPerDay)
 			}
-			if t := c.nextAllowedTimeOfDay(weekday(number), second); t >= 0 {
+			if t := c.nextAllowedTimeOfDay(weekdayOfDayNumber(number), second); t >= 0 {
 				return number*secondsPerDay + t, true
 			}
 			number, second, dom = number+1, 0, dom+1

@@ -11,9 +11,9 @@ import (
 // Describe says in plain words when the rule fires: "at 09:00 on Monday to
 // Friday, Europe/Berlin, except 24 December". H is shown as the value it has.
 func (r *Rule) Describe() string {
-	parts := make([]string, len(r.sources))
+	parts := make([]string, len(r.tickSources))
 	clock := !r.exclusions.empty() || !r.config.Start.IsZero() || !r.config.End.IsZero()
-	for i, t := range r.sources {
+	for i, t := range r.tickSources {
 		parts[i] = t.describe()
 		if _, elapsed := t.(*interval); !elapsed {
 			clock = true
@@ -30,8 +30,8 @@ func (r *Rule) Describe() string {
 		text += ", ending before " + formatCivilTime(r.zone.toWallTime(r.endUnix))
 	}
 	if !r.exclusions.empty() {
-		except := make([]string, len(r.exclusions.entries))
-		for i, e := range r.exclusions.entries {
+		except := make([]string, len(r.exclusions.parsedEntries))
+		for i, e := range r.exclusions.parsedEntries {
 			except[i] = e.describe()
 		}
 		text += ", except " + strings.Join(except, ", ")
@@ -55,12 +55,12 @@ func (i *interval) describe() string {
 		text = fmt.Sprintf("every %d %ss", n, unit)
 	}
 	if i.explicitAnchor {
-		text += " from " + civilToTime(i.anchor).Format(time.RFC3339)
+		text += " from " + civilToTime(i.anchorUnix).Format(time.RFC3339)
 	}
 	return text
 }
 
-func (o *oneShot) describe() string { return "once at " + formatCivilTime(o.planned) }
+func (o *oneShot) describe() string { return "once at " + formatCivilTime(o.plannedCivilTime) }
 
 // formatCivilTime is a civil time: "09:00 on 1 January 2027".
 func formatCivilTime(c int64) string { return formatTimeOfDay(c) + " on " + formatDate(c) }
@@ -79,18 +79,18 @@ func (c *calendar) describe() string {
 	when := c.describeTimes()
 	days := c.describeDays()
 	if days == "" && strings.HasPrefix(when, "at ") && !c.coversAllHours() {
-		days = " " + everyDay
+		days = " " + everyDayPhrase
 	}
 	return when + days
 }
 
 // describeTimes says at which times of a day.
 func (c *calendar) describeTimes() string {
-	times := bits.OnesCount64(c.seconds) * bits.OnesCount64(c.minutes) * bits.OnesCount32(c.hours)
+	times := bits.OnesCount64(c.secondBits) * bits.OnesCount64(c.minuteBits) * bits.OnesCount32(c.hourBits)
 	if times <= 3 {
 		return c.describeTimeList()
 	}
-	if text := c.describeSteps(); text != "" {
+	if text := c.describeStepPattern(); text != "" {
 		return text
 	}
 	if times <= 8 {
@@ -98,23 +98,23 @@ func (c *calendar) describeTimes() string {
 	}
 	var text string
 	switch {
-	case c.seconds == allSeconds:
+	case c.secondBits == allSixtyBits:
 		text = "every second of "
-	case c.seconds != 1:
-		text = "at " + describeNumbers("second", c.seconds) + " of "
+	case c.secondBits != 1:
+		text = "at " + describeNumbers("second", c.secondBits) + " of "
 	}
 	switch {
-	case c.minutes == allSeconds:
+	case c.minuteBits == allSixtyBits:
 		text += "every minute"
 	case text == "":
-		text = "at " + describeNumbers("minute", c.minutes)
+		text = "at " + describeNumbers("minute", c.minuteBits)
 	default:
-		text += describeNumbers("minute", c.minutes)
+		text += describeNumbers("minute", c.minuteBits)
 	}
 	switch {
 	case !c.coversAllHours():
-		return text + " of " + describeNumbers("hour", uint64(c.hours))
-	case c.minutes == allSeconds:
+		return text + " of " + describeNumbers("hour", uint64(c.hourBits))
+	case c.minuteBits == allSixtyBits:
 		return text
 	}
 	return text + " of every hour"
@@ -133,25 +133,25 @@ func (c *calendar) describeTimeList() string {
 
 // describeStepPattern says the common patterns: every so many seconds, minutes or
 // hours, all day or from one hour to another. It returns "" for all else.
-func (c *calendar) describeSteps() string {
+func (c *calendar) describeStepPattern() string {
 	var every string
-	switch minute := uniformStep(c.minutes, 60); {
-	case c.seconds == allSeconds && c.minutes == allSeconds:
+	switch minute := uniformStep(c.minuteBits, 60); {
+	case c.secondBits == allSixtyBits && c.minuteBits == allSixtyBits:
 		every = "every second"
-	case c.minutes == allSeconds && c.seconds != 1 && uniformStep(c.seconds, 60) > 0:
-		every = fmt.Sprintf("every %d seconds", uniformStep(c.seconds, 60))
-	case c.seconds != 1:
+	case c.minuteBits == allSixtyBits && c.secondBits != 1 && uniformStep(c.secondBits, 60) > 0:
+		every = fmt.Sprintf("every %d seconds", uniformStep(c.secondBits, 60))
+	case c.secondBits != 1:
 		return ""
-	case c.minutes == allSeconds:
+	case c.minuteBits == allSixtyBits:
 		every = "every minute"
-	case minute == 60 || bits.OnesCount64(c.minutes) == 1:
-		return c.describeHours()
+	case minute == 60 || bits.OnesCount64(c.minuteBits) == 1:
+		return c.describeHourlyPattern()
 	case minute > 0:
 		every = fmt.Sprintf("every %d minutes", minute)
 	default:
 		return ""
 	}
-	hours := valueRanges(uint64(c.hours))
+	hours := valueRanges(uint64(c.hourBits))
 	switch {
 	case c.coversAllHours():
 		return every
@@ -162,18 +162,18 @@ func (c *calendar) describeSteps() string {
 }
 
 // describeHourlyPattern is describeStepPattern for a single minute.
-func (c *calendar) describeHours() string {
-	minute := bits.TrailingZeros64(c.minutes)
+func (c *calendar) describeHourlyPattern() string {
+	minute := bits.TrailingZeros64(c.minuteBits)
 	if c.coversAllHours() {
 		if minute == 0 {
 			return "every hour"
 		}
 		return "every hour at minute " + strconv.Itoa(minute)
 	}
-	if n := uniformStep(uint64(c.hours), 24); n > 0 {
+	if n := uniformStep(uint64(c.hourBits), 24); n > 0 {
 		return fmt.Sprintf("every %d hours from %s", n, formatTimeOfDay(c.nextTimeOfDay(0)))
 	}
-	if len(valueRanges(uint64(c.hours))) > 1 {
+	if len(valueRanges(uint64(c.hourBits))) > 1 {
 		return ""
 	}
 	return "every hour from " + formatTimeOfDay(c.nextTimeOfDay(0)) + " to " + formatTimeOfDay(c.lastTimeOfDay())
@@ -181,7 +181,7 @@ func (c *calendar) describeHours() string {
 
 // lastTimeOfDay is the last time of a day.
 func (c *calendar) lastTimeOfDay() int64 {
-	h, m, s := bits.Len32(c.hours)-1, bits.Len64(c.minutes)-1, bits.Len64(c.seconds)-1
+	h, m, s := bits.Len32(c.hourBits)-1, bits.Len64(c.minuteBits)-1, bits.Len64(c.secondBits)-1
 	return int64(h*3600 + m*60 + s)
 }
 
@@ -213,11 +213,11 @@ func describeNumbers(noun string, set uint64) string {
 	if bits.OnesCount64(set) > 1 {
 		noun += "s"
 	}
-	return noun + " " + describeValues(set, strconv.Itoa)
+	return noun + " " + describeBitSet(set, strconv.Itoa)
 }
 
 // describeBitSet lists a set, rows of it as "a to b".
-func describeValues(set uint64, name func(int) string) string {
+func describeBitSet(set uint64, name func(int) string) string {
 	var words []string
 	for _, r := range valueRanges(set) {
 		if r.lo == r.hi {

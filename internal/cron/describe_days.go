@@ -11,53 +11,53 @@ import (
 // "" when on all of them.
 func (c *calendar) describeDays() string {
 	months := ""
-	if c.months != allMonths {
-		months = describeValues(uint64(c.months), func(m int) string { return time.Month(m).String() })
+	if c.monthBits != allMonths {
+		months = describeBitSet(uint64(c.monthBits), func(m int) string { return time.Month(m).String() })
 	}
 	switch {
-	case c.dom.wildcard && c.dow.wildcard:
+	case c.dayOfMonth.wildcard && c.dayOfWeek.wildcard:
 		return c.describeInMonths("", months)
-	case c.dom.wildcard:
-		return c.describeInMonths(withOnPrefix(c.dow.describe()), months)
-	case !c.dow.wildcard:
-		return c.describeInMonths(" on "+c.dom.describe()+" of the month or"+withOnPrefix(c.dow.describe()), months)
+	case c.dayOfMonth.wildcard:
+		return c.describeInMonths(withOnPrefix(c.dayOfWeek.describe()), months)
+	case !c.dayOfWeek.wildcard:
+		return c.describeInMonths(" on "+c.dayOfMonth.describe()+" of the month or"+withOnPrefix(c.dayOfWeek.describe()), months)
 	case months == "":
-		return " on " + c.dom.describe() + " of the month"
-	case bits.OnesCount16(c.months) == 1 && c.dom.onlyNumbers():
-		return " on " + describeValues(uint64(c.dom.days), strconv.Itoa) + " " + months
+		return " on " + c.dayOfMonth.describe() + " of the month"
+	case bits.OnesCount16(c.monthBits) == 1 && c.dayOfMonth.hasOnlyPlainDays():
+		return " on " + describeBitSet(uint64(c.dayOfMonth.dayBits), strconv.Itoa) + " " + months
 	}
-	return " on " + c.dom.describe() + " of " + months
+	return " on " + c.dayOfMonth.describe() + " of " + months
 }
 
 // withOnPrefix puts "on" before days that need it.
 func withOnPrefix(days string) string {
-	if days == everyDay {
+	if days == everyDayPhrase {
 		return " " + days
 	}
 	return " on " + days
 }
 
-const everyDay = "every day"
+const everyDayPhrase = "every day"
 
 func (c *calendar) describeInMonths(days, months string) string {
 	if months == "" {
 		return days
 	}
 	if days == "" && !c.coversAllHours() {
-		days = " " + everyDay
+		days = " " + everyDayPhrase
 	}
 	return days + " in " + months
 }
 
 // hasOnlyPlainDays reports whether the field has numbers of days only.
-func (f *dayOfMonthField) onlyNumbers() bool {
+func (f *dayOfMonthField) hasOnlyPlainDays() bool {
 	return f.offsetsFromLastDay == 0 && f.nearestWorkdays == 0 && f.nearestWorkdaysFromLast == 0
 }
 
 func (f *dayOfMonthField) describe() string {
 	var words []string
-	if f.days != 0 {
-		words = append(words, describeNumbers("day", uint64(f.days)))
+	if f.dayBits != 0 {
+		words = append(words, describeNumbers("day", uint64(f.dayBits)))
 	}
 	for b := f.nearestWorkdays; b != 0; b &= b - 1 {
 		words = append(words, fmt.Sprintf("the working day nearest to day %d", bits.TrailingZeros32(b)))
@@ -79,18 +79,18 @@ func (f *dayOfMonthField) describe() string {
 
 func (f *dayOfWeekField) describe() string {
 	var words []string
-	if f.days != 0 {
-		words = append(words, f.days.describe())
+	if f.weekdays != 0 {
+		words = append(words, f.weekdays.describe())
 	}
-	for b := f.nthOfMonth; b != 0; b &= b - 1 {
+	for b := f.nthWeekdayBits; b != 0; b &= b - 1 {
 		i := bits.TrailingZeros64(b)
 		words = append(words, fmt.Sprintf("the %s %s", ordinals[i%8], time.Weekday(i/8)))
 	}
-	for b := f.lastOfMonth; b != 0; b &= b - 1 {
+	for b := f.lastWeekdaysOfMonth; b != 0; b &= b - 1 {
 		words = append(words, "the last "+time.Weekday(bits.TrailingZeros8(uint8(b))).String())
 	}
 	text := joinWithAnd(words)
-	if f.nthOfMonth != 0 || f.lastOfMonth != 0 {
+	if f.nthWeekdayBits != 0 || f.lastWeekdaysOfMonth != 0 {
 		text += " of the month"
 	}
 	return text
@@ -101,26 +101,26 @@ var ordinals = [...]string{1: "first", 2: "second", 3: "third", 4: "fourth", 5: 
 // describe lists weekdays from Monday on.
 func (w weekdaySet) describe() string {
 	if w == allWeekdays {
-		return everyDay
+		return everyDayPhrase
 	}
 	fromMonday := uint64(w>>1 | w&1<<6)
-	return describeValues(fromMonday, func(d int) string { return time.Weekday((d + 1) % 7).String() })
+	return describeBitSet(fromMonday, func(d int) string { return time.Weekday((d + 1) % 7).String() })
 }
 
 func (e *exclusion) describe() string {
 	switch {
 	case e.dates != nil:
-		return describeRange(formatDate(e.dates.from*secondsPerDay), formatDate(e.dates.to*secondsPerDay))
-	case e.yearly != nil:
-		return describeRange(e.yearly[0].String(), e.yearly[1].String())
-	case e.from == 0 && e.to == 24*60:
-		return e.days.describe()
+		return describeRange(formatDate(e.dates.firstDay*secondsPerDay), formatDate(e.dates.lastDay*secondsPerDay))
+	case e.yearlyRange != nil:
+		return describeRange(e.yearlyRange[0].String(), e.yearlyRange[1].String())
+	case e.startMinute == 0 && e.endMinute == 24*60:
+		return e.weekdays.describe()
 	}
-	to := fmt.Sprintf("%02d:%02d", e.to/60, e.to%60)
-	if e.to > 24*60 {
-		to = fmt.Sprintf("%02d:%02d", e.to/60-24, e.to%60)
+	to := fmt.Sprintf("%02d:%02d", e.endMinute/60, e.endMinute%60)
+	if e.endMinute > 24*60 {
+		to = fmt.Sprintf("%02d:%02d", e.endMinute/60-24, e.endMinute%60)
 	}
-	return fmt.Sprintf("%s from %02d:%02d to %s", e.days.describe(), e.from/60, e.from%60, to)
+	return fmt.Sprintf("%s from %02d:%02d to %s", e.weekdays.describe(), e.startMinute/60, e.startMinute%60, to)
 }
 
 func (m monthDay) String() string { return fmt.Sprintf("%d %s", m.day, time.Month(m.month)) }

@@ -9,34 +9,34 @@ import (
 // days are kept apart, so that a calendar can take whole days out of its months
 // before it looks for a time.
 type exclusions struct {
-	// dates are ranges of numbered days, in order and apart from each other.
-	dates []dateRange
-	// yearly has a bit for every day of every month, as dayOfMonthField has them.
-	yearly [13]uint32
-	// weekly are the windows of each weekday, in order and apart from each other.
-	weekly [7][]timeWindow
-	// entries are the strings they were made of.
-	entries []exclusion
+	// dateRanges are ranges of numbered days, in order and apart from each other.
+	dateRanges []dateRange
+	// yearlyDayBits has a bit for every day of every month, as dayOfMonthField has them.
+	yearlyDayBits [13]uint32
+	// windowsByWeekday are the windows of each weekday, in order and apart from each other.
+	windowsByWeekday [7][]timeWindow
+	// parsedEntries are the strings they were made of.
+	parsedEntries []exclusion
 }
 
 // dateRange is a row of numbered days, both ends included.
-type dateRange struct{ from, to int64 }
+type dateRange struct{ firstDay, lastDay int64 }
 
 // timeWindow is a part of a day in seconds, without its end.
-type timeWindow struct{ from, to int64 }
+type timeWindow struct{ startSecond, endSecond int64 }
 
 // exclusion is one string of Config.Exclude. One of its three parts is set.
 type exclusion struct {
 	text  string
 	dates *dateRange
-	// yearly are a first and a last month and day; the last may come before the
+	// yearlyRange are a first and a last month and day; the last may come before the
 	// first.
-	yearly *[2]monthDay
-	// days are the weekdays on which a window begins.
-	days weekdaySet
+	yearlyRange *[2]monthDay
+	// weekdays are the weekdays on which a window begins.
+	weekdays weekdaySet
 	// startMinute and endMinute are minutes since midnight. endMinute is greater than startMinute,
 	// and exceeds one day if the window continues past midnight.
-	from, to int
+	startMinute, endMinute int
 }
 
 type monthDay struct{ month, day int }
@@ -46,38 +46,38 @@ type weekdaySet uint8
 
 // compileExclusions makes parts into what lookups need.
 func compileExclusions(parts []exclusion) exclusions {
-	x := exclusions{entries: parts}
+	x := exclusions{parsedEntries: parts}
 	for _, p := range parts {
 		switch {
 		case p.dates != nil:
-			x.dates = append(x.dates, *p.dates)
-		case p.yearly != nil:
-			x.addYearly(p.yearly[0], p.yearly[1])
+			x.dateRanges = append(x.dateRanges, *p.dates)
+		case p.yearlyRange != nil:
+			x.addYearlyRange(p.yearlyRange[0], p.yearlyRange[1])
 		default:
 			x.addWindows(p)
 		}
 	}
-	slices.SortFunc(x.dates, func(a, b dateRange) int { return int(a.from - b.from) })
-	merged := x.dates[:0]
-	for _, d := range x.dates {
-		if n := len(merged); n > 0 && d.from <= merged[n-1].to+1 {
-			merged[n-1].to = max(merged[n-1].to, d.to)
+	slices.SortFunc(x.dateRanges, func(a, b dateRange) int { return int(a.firstDay - b.firstDay) })
+	merged := x.dateRanges[:0]
+	for _, d := range x.dateRanges {
+		if n := len(merged); n > 0 && d.firstDay <= merged[n-1].lastDay+1 {
+			merged[n-1].lastDay = max(merged[n-1].lastDay, d.lastDay)
 		} else {
 			merged = append(merged, d)
 		}
 	}
-	x.dates = merged
-	for i := range x.weekly {
-		x.weekly[i] = mergeWindows(x.weekly[i])
+	x.dateRanges = merged
+	for i := range x.windowsByWeekday {
+		x.windowsByWeekday[i] = mergeWindows(x.windowsByWeekday[i])
 	}
 	return x
 }
 
 // addYearlyRange sets the bits from one day to another, around the end of the year
 // when they are in that order.
-func (e *exclusions) addYearly(from, to monthDay) {
+func (e *exclusions) addYearlyRange(from, to monthDay) {
 	for at := from; ; {
-		e.yearly[at.month] |= 1 << at.day
+		e.yearlyDayBits[at.month] |= 1 << at.day
 		if at == to {
 			return
 		}
@@ -88,25 +88,25 @@ func (e *exclusions) addYearly(from, to monthDay) {
 }
 
 func (e *exclusions) addWindows(p exclusion) {
-	from, to := int64(p.from)*60, int64(p.to)*60
+	from, to := int64(p.startMinute)*60, int64(p.endMinute)*60
 	for d := range 7 {
-		if p.days&(1<<d) == 0 {
+		if p.weekdays&(1<<d) == 0 {
 			continue
 		}
-		e.weekly[d] = append(e.weekly[d], timeWindow{from, min(to, secondsPerDay)})
+		e.windowsByWeekday[d] = append(e.windowsByWeekday[d], timeWindow{from, min(to, secondsPerDay)})
 		if to > secondsPerDay {
 			next := (d + 1) % 7
-			e.weekly[next] = append(e.weekly[next], timeWindow{0, to - secondsPerDay})
+			e.windowsByWeekday[next] = append(e.windowsByWeekday[next], timeWindow{0, to - secondsPerDay})
 		}
 	}
 }
 
 func mergeWindows(list []timeWindow) []timeWindow {
-	slices.SortFunc(list, func(a, b timeWindow) int { return int(a.from - b.from) })
+	slices.SortFunc(list, func(a, b timeWindow) int { return int(a.startSecond - b.startSecond) })
 	merged := list[:0]
 	for _, w := range list {
-		if n := len(merged); n > 0 && w.from <= merged[n-1].to {
-			merged[n-1].to = max(merged[n-1].to, w.to)
+		if n := len(merged); n > 0 && w.startSecond <= merged[n-1].endSecond {
+			merged[n-1].endSecond = max(merged[n-1].endSecond, w.endSecond)
 		} else {
 			merged = append(merged, w)
 		}
@@ -116,23 +116,23 @@ func mergeWindows(list []timeWindow) []timeWindow {
 
 // dateRangeEnd returns the last day of the range of dates that a numbered day is in.
 func (e *exclusions) dateRangeEnd(number int64) (last int64, ok bool) {
-	if len(e.dates) == 0 {
+	if len(e.dateRanges) == 0 {
 		return 0, false
 	}
-	i := sort.Search(len(e.dates), func(i int) bool { return e.dates[i].to >= number })
-	if i == len(e.dates) || e.dates[i].from > number {
+	i := sort.Search(len(e.dateRanges), func(i int) bool { return e.dateRanges[i].lastDay >= number })
+	if i == len(e.dateRanges) || e.dateRanges[i].firstDay > number {
 		return 0, false
 	}
-	return e.dates[i].to, true
+	return e.dateRanges[i].lastDay, true
 }
 
 // windowEnd returns the end of the window that a second of a weekday is in, or the
 // second itself.
 func (e *exclusions) windowEnd(weekday int, second int64) int64 {
-	list := e.weekly[weekday]
-	i := sort.Search(len(list), func(i int) bool { return list[i].to > second })
-	if i < len(list) && list[i].from <= second {
-		return list[i].to
+	list := e.windowsByWeekday[weekday]
+	i := sort.Search(len(list), func(i int) bool { return list[i].endSecond > second })
+	if i < len(list) && list[i].startSecond <= second {
+		return list[i].endSecond
 	}
 	return second
 }
@@ -145,14 +145,14 @@ func (e *exclusions) skipExcluded(c int64) int64 {
 	if last, ok := e.dateRangeEnd(number); ok {
 		return (last + 1) * secondsPerDay
 	}
-	if date := civilToTime(c); e.yearly[date.Month()]&(1<<date.Day()) != 0 {
+	if date := civilToTime(c); e.yearlyDayBits[date.Month()]&(1<<date.Day()) != 0 {
 		return (number + 1) * secondsPerDay
 	}
-	return c - second + e.windowEnd(weekday(number), second)
+	return c - second + e.windowEnd(weekdayOfDayNumber(number), second)
 }
 
 // empty reports whether nothing is excluded.
-func (e *exclusions) empty() bool { return len(e.entries) == 0 }
+func (e *exclusions) empty() bool { return len(e.parsedEntries) == 0 }
 
 // maxDaysInMonth is how many days a month can have.
 func maxDaysInMonth(month int) int {

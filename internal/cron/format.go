@@ -11,11 +11,11 @@ import (
 // are 0.
 func (c *calendar) String() string {
 	fields := []string{
-		formatStepField(c.minuteStep, c.minutes), formatSet(uint64(c.hours), &hourField),
-		c.dom.String(), formatSet(uint64(c.months), &monthField), c.dow.String(),
+		formatStepField(c.minuteStep, c.minuteBits), formatSet(uint64(c.hourBits), &hourField),
+		c.dayOfMonth.String(), formatSet(uint64(c.monthBits), &monthField), c.dayOfWeek.String(),
 	}
-	if c.seconds != 1 || c.secondStep != 0 {
-		fields = append([]string{formatStepField(c.secondStep, c.seconds)}, fields...)
+	if c.secondBits != 1 || c.secondStep != 0 {
+		fields = append([]string{formatStepField(c.secondStep, c.secondBits)}, fields...)
 	}
 	return strings.Join(fields, " ")
 }
@@ -34,7 +34,7 @@ func formatStepField(every int, set uint64) string {
 
 // formatSet is "*" for all values, else a list of them and of their ranges.
 func formatSet(set uint64, f *fieldSpec) string {
-	if bits.OnesCount64(set) == f.hi-f.lo+1 {
+	if bits.OnesCount64(set) == f.maxValue-f.minValue+1 {
 		return "*"
 	}
 	return strings.Join(formatSetItems(set), ",")
@@ -73,7 +73,7 @@ func (f *dayOfMonthField) String() string {
 	if f.wildcard {
 		return "*"
 	}
-	items := formatSetItems(uint64(f.days))
+	items := formatSetItems(uint64(f.dayBits))
 	for b := f.nearestWorkdays; b != 0; b &= b - 1 {
 		items = append(items, strconv.Itoa(bits.TrailingZeros32(b))+"W")
 	}
@@ -98,12 +98,12 @@ func (f *dayOfWeekField) String() string {
 	if f.wildcard {
 		return "*"
 	}
-	items := formatSetItems(uint64(f.days))
-	for b := f.nthOfMonth; b != 0; b &= b - 1 {
+	items := formatSetItems(uint64(f.weekdays))
+	for b := f.nthWeekdayBits; b != 0; b &= b - 1 {
 		i := bits.TrailingZeros64(b)
 		items = append(items, fmt.Sprintf("%d#%d", i/8, i%8))
 	}
-	for b := f.lastOfMonth; b != 0; b &= b - 1 {
+	for b := f.lastWeekdaysOfMonth; b != 0; b &= b - 1 {
 		items = append(items, strconv.Itoa(bits.TrailingZeros8(uint8(b)))+"L")
 	}
 	return strings.Join(items, ",")

@@ -6,10 +6,10 @@ import (
 	"time"
 )
 
-// hash spreads key over 64 bits, differently for each salt. Stored schedules
+// saltedHash spreads key over 64 bits, differently for each salt. Stored schedules
 // depend on its values: it never changes. FNV-1a leaves the highest bits of
 // short keys poor, so they go through the finalizer of MurmurHash3.
-func hash(key string, salt ...byte) uint64 {
+func saltedHash(key string, salt ...byte) uint64 {
 	h := fnv.New64a()
 	h.Write([]byte(key))
 	h.Write([]byte{0})
@@ -32,5 +32,5 @@ func Jitter(key string, tick time.Time, limit time.Duration) time.Duration {
 		return 0
 	}
 	salt := binary.BigEndian.AppendUint64([]byte("jitter"), uint64(tick.UnixMilli()))
-	return time.Duration(hash(key, salt...)%uint64(steps)) * time.Millisecond
+	return time.Duration(saltedHash(key, salt...)%uint64(steps)) * time.Millisecond
 }

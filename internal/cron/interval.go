@@ -7,7 +7,7 @@ import (
 
 // interval is an "@every" expression. It fires at the anchor and then once per period.
 type interval struct {
-	anchor, periodSeconds int64
+	anchorUnix, periodSeconds int64
 	// explicitAnchor is set when the expression named the anchor itself.
 	explicitAnchor bool
 
@@ -19,20 +19,20 @@ type interval struct {
 // searchCache caches the last search of a tickSource. A search may skip a century of months or up
 // to maxConsecutiveExcludedTicks ticks, and a rule queries all of its sources for every tick.
 type searchCache struct {
-	mu                   sync.Mutex
-	after, tick, planned int64
-	populated, found     bool
+	mu                                        sync.Mutex
+	searchedAfter, tickUnix, plannedCivilTime int64
+	populated, found                          bool
 }
 
 // next returns search(after), from the cache if the last result still applies.
 func (c *searchCache) next(after int64, search func(int64) (int64, int64, bool)) (tick, planned int64, ok bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if !c.populated || after < c.after || c.found && after >= c.tick {
-		c.tick, c.planned, c.found = search(after)
-		c.after, c.populated = after, true
+	if !c.populated || after < c.searchedAfter || c.found && after >= c.tickUnix {
+		c.tickUnix, c.plannedCivilTime, c.found = search(after)
+		c.searchedAfter, c.populated = after, true
 	}
-	return c.tick, c.planned, c.found
+	return c.tickUnix, c.plannedCivilTime, c.found
 }
 
 // maxIntervalSeconds bounds the seconds between two ticks to a hundred years.
@@ -40,64 +40,64 @@ const maxIntervalSeconds = 36525 * secondsPerDay
 
 // maxConsecutiveExcludedTicks is how many ticks in a row may be excluded, each by something that
 // doesn't touch what excluded the one before, until there is never another.
-const maxExcludedTicks = 100_000
+const maxConsecutiveExcludedTicks = 100_000
 
 func (i *interval) next(after int64) (tick, planned int64, ok bool) {
 	if i.exclusions.empty() {
 		t := i.firstTickFrom(after + 1)
 		return t, t, t <= maxUnixTime
 	}
-	return i.searchCache.next(after, i.search)
+	return i.searchCache.next(after, i.searchNextTick)
 }
 
-// search returns the first tick later than after that is not excluded.
-func (i *interval) search(after int64) (tick, planned int64, ok bool) {
+// searchNextTick returns the first tick later than after that is not excluded.
+func (i *interval) searchNextTick(after int64) (tick, planned int64, ok bool) {
 	t := i.firstTickFrom(after + 1)
 	s := i.zone.periodAt(t)
-	for range maxExcludedTicks {
+	for range maxConsecutiveExcludedTicks {
 		if t > maxUnixTime {
 			break
 		}
-		if t >= s.end {
+		if t >= s.endUnix {
 			s = i.zone.periodAt(t)
 		}
-		wall := t + s.offset
+		wall := t + s.utcOffsetSeconds
 		end := i.exclusions.skipExcluded(wall)
 		if end == wall {
 			return t, wall, true
 		}
 		// Everything up to the end is excluded, as long as the clock runs on
 		// without a change; at the change it shows something else.
-		t = i.firstTickFrom(min(end-s.offset, s.end))
+		t = i.firstTickFrom(min(end-s.utcOffsetSeconds, s.endUnix))
 	}
 	return 0, 0, false
 }
 
 // firstTickFrom is the first tick that is not before t.
 func (i *interval) firstTickFrom(t int64) int64 {
-	if t <= i.anchor {
-		return i.anchor
+	if t <= i.anchorUnix {
+		return i.anchorUnix
 	}
-	return t + mod(i.anchor-t, i.periodSeconds)
+	return t + floorMod(i.anchorUnix-t, i.periodSeconds)
 }
 
 func (i *interval) String() string {
 	s := "@every " + (time.Duration(i.periodSeconds) * time.Second).String()
 	if i.explicitAnchor {
-		s += " from " + civilToTime(i.anchor).Format(time.RFC3339)
+		s += " from " + civilToTime(i.anchorUnix).Format(time.RFC3339)
 	}
 	return s
 }
 
 // oneShot is "@at": one instant.
 type oneShot struct {
-	at, planned int64
+	tickUnix, plannedCivilTime int64
 
 	exclusions *exclusions
 }
 
 func (o *oneShot) next(after int64) (tick, planned int64, ok bool) {
-	return o.at, o.planned, o.at > after && o.exclusions.skipExcluded(o.planned) == o.planned
+	return o.tickUnix, o.plannedCivilTime, o.tickUnix > after && o.exclusions.skipExcluded(o.plannedCivilTime) == o.plannedCivilTime
 }
 
-func (o *oneShot) String() string { return "@at " + civilToTime(o.at).Format(time.RFC3339) }
+func (o *oneShot) String() string { return "@at " + civilToTime(o.tickUnix).Format(time.RFC3339) }

@@ -60,9 +60,9 @@ func TestNext(t *testing.T) {
 
 		{"@every counts from the epoch", configOf("@every 7d"), "1970-01-01T00:00:00Z", "1970-01-08 00:00:00, 1970-01-15 00:00:00"},
 		{"@every with days and more", configOf("@every 1d12h"), "1970-01-01T00:00:00Z", "1970-01-02 12:00:00, 1970-01-04 00:00:00"},
-		{"@every from an anchor", Config{Expressions: []string{"@every 90s"}, Anchor: mustParseTime("2027-01-01T00:00:10Z")}, "2027-01-01T00:00:10Z", "2027-01-01 00:01:40"},
-		{"@every from a future anchor, which is its first tick", Config{Expressions: []string{"@every 90s"}, Anchor: mustParseTime("2027-01-01T00:00:10.5Z")}, "2020-01-01T00:00:00Z", "2027-01-01 00:00:10, 2027-01-01 00:01:40"},
-		{"@every from its own anchor", Config{Expressions: []string{"@every 1h from 2027-01-01T00:20:00+01:00"}, Anchor: mustParseTime("2027-01-01T00:00:10Z")}, "2027-01-01T00:00:00Z", "2027-01-01 00:20:00, 2027-01-01 01:20:00"},
+		{"@every from an anchor", Config{Expressions: []string{"@every 90s"}, IntervalAnchor: mustParseTime("2027-01-01T00:00:10Z")}, "2027-01-01T00:00:10Z", "2027-01-01 00:01:40"},
+		{"@every from a future anchor, which is its first tick", Config{Expressions: []string{"@every 90s"}, IntervalAnchor: mustParseTime("2027-01-01T00:00:10.5Z")}, "2020-01-01T00:00:00Z", "2027-01-01 00:00:10, 2027-01-01 00:01:40"},
+		{"@every from its own anchor", Config{Expressions: []string{"@every 1h from 2027-01-01T00:20:00+01:00"}, IntervalAnchor: mustParseTime("2027-01-01T00:00:10Z")}, "2027-01-01T00:00:00Z", "2027-01-01 00:20:00, 2027-01-01 01:20:00"},
 		{"@every from a time in the zone", Config{Expressions: []string{"@every 1d from 2027-01-01T09:00"}, Zone: "Asia/Tokyo"}, "2027-01-01T00:00:00Z", "2027-01-02 09:00:00"},
 		{"@at in UTC", configOf("@at 2027-01-01T09:00:00Z"), "2026-01-01T00:00:00Z", "2027-01-01 09:00:00, never"},
 		{"@at in the zone", Config{Expressions: []string{"@at 2027-01-01T09:00"}, Zone: "Asia/Tokyo"}, "2026-01-01T00:00:00Z", "2027-01-01 09:00:00, never"},

@@ -22,47 +22,47 @@ type oracleRule struct {
 	// matchesTime and matchesDate report whether a time of day and a date match.
 	matchesTime func(hour, minute, second int) bool
 	matchesDate func(d time.Time) bool
-	// excluded says which of them are left out; nil for none.
-	excluded        func(d time.Time, hour, minute int) bool
+	// isExcluded says which of them are left out; nil for none.
+	isExcluded      func(d time.Time, hour, minute int) bool
 	usesElapsedTime bool
 
 	// timeMatchCache are the times of a day that were asked about: 0 unknown, 1 no, 2 yes.
-	timeCache [86400]byte
+	timeMatchCache [86400]byte
 	// cachedDay is the day last asked about, and its answer.
-	cachedDay   int64
-	cachedMatch bool
+	cachedDay        int64
+	cachedDayMatches bool
 }
 
 func (r *oracleRule) matches(c int64) bool {
 	number := (c - (c%86400+86400)%86400) / 86400
 	second := c - number*86400
 	h, m, s := int(second/3600), int(second/60%60), int(second%60)
-	if r.timeCache[second] == 0 {
-		r.timeCache[second] = 1
+	if r.timeMatchCache[second] == 0 {
+		r.timeMatchCache[second] = 1
 		if r.matchesTime(h, m, s) {
-			r.timeCache[second] = 2
+			r.timeMatchCache[second] = 2
 		}
 	}
-	if r.timeCache[second] == 1 {
+	if r.timeMatchCache[second] == 1 {
 		return false
 	}
 	d := time.Unix(number*86400, 0).UTC()
 	if number != r.cachedDay {
-		r.cachedDay, r.cachedMatch = number, r.matchesDate(d)
+		r.cachedDay, r.cachedDayMatches = number, r.matchesDate(d)
 	}
-	return r.cachedMatch && (r.excluded == nil || !r.excluded(d, h, m))
+	return r.cachedDayMatches && (r.isExcluded == nil || !r.isExcluded(d, h, m))
 }
 
 // wallClockTrace is what a clock showed at a row of instants.
 type wallClockTrace struct {
-	start, step int64
-	wallTimes   []int64
-	offset      func(t int64) int64
+	startUnix, stepSeconds int64
+	wallTimes              []int64
+	utcOffsetAt            func(t int64) int64
 }
 
 // oracleLeadInSeconds is how long before a stretch of interest the oracle begins to walk: longer
 // than any clock was ever put back.
-const oracleLeadIn = 50 * 3600
+const oracleLeadInSeconds = 50 * 3600
 
 // traceWallClock records the wall clock from oracleLeadInSeconds before from until to. It samples
 // every minute, or every second if a transition or an offset is not in whole minutes.
@@ -72,12 +72,12 @@ func traceWallClock(loc *time.Location, from, to int64) wallClockTrace {
 		return int64(o)
 	}
 	from -= mod60(from)
-	tr := wallClockTrace{start: from - oracleLeadIn, step: 60, offset: offset}
-	for t := tr.start; t <= to; t += tr.step {
+	tr := wallClockTrace{startUnix: from - oracleLeadInSeconds, stepSeconds: 60, utcOffsetAt: offset}
+	for t := tr.startUnix; t <= to; t += tr.stepSeconds {
 		o := offset(t)
-		if tr.step == 60 && (o%60 != 0 || len(tr.wallTimes) > 0 && o != tr.wallTimes[len(tr.wallTimes)-1]-(t-60) && offset(t-1) == o) {
+		if tr.stepSeconds == 60 && (o%60 != 0 || len(tr.wallTimes) > 0 && o != tr.wallTimes[len(tr.wallTimes)-1]-(t-60) && offset(t-1) == o) {
 			// Walk again, in smaller steps.
-			tr.step, tr.wallTimes, t = 1, tr.wallTimes[:0], tr.start-1
+			tr.stepSeconds, tr.wallTimes, t = 1, tr.wallTimes[:0], tr.startUnix-1
 			continue
 		}
 		tr.wallTimes = append(tr.wallTimes, t+o)
@@ -91,18 +91,18 @@ func mod60(t int64) int64 { return (t%60 + 60) % 60 }
 func (tr wallClockTrace) ticks(p *oracleRule) (list []int64) {
 	highest := tr.wallTimes[0]
 	for i, wall := range tr.wallTimes[1:] {
-		t := tr.start + int64(i+1)*tr.step
+		t := tr.startUnix + int64(i+1)*tr.stepSeconds
 		fires := false
 		if p.usesElapsedTime {
 			fires = p.matches(wall)
 		} else {
 			// All civil times that the clock reaches or passes for the first time.
-			for c := highest + tr.step; c <= wall && !fires; c += tr.step {
+			for c := highest + tr.stepSeconds; c <= wall && !fires; c += tr.stepSeconds {
 				fires = p.matches(c)
 			}
 		}
 		highest = max(highest, wall)
-		if fires && t >= tr.start+oracleLeadIn {
+		if fires && t >= tr.startUnix+oracleLeadInSeconds {
 			list = append(list, t)
 		}
 	}
@@ -187,7 +187,7 @@ func testZones(t *testing.T) []testZone {
 func compareWithOracle(t *testing.T, loc *time.Location, p *oracleRule, r *Rule, tr wallClockTrace) {
 	t.Helper()
 	want := tr.ticks(p)
-	from, to := tr.start+oracleLeadIn-1, tr.start+int64(len(tr.wallTimes)-1)*tr.step
+	from, to := tr.startUnix+oracleLeadInSeconds-1, tr.startUnix+int64(len(tr.wallTimes)-1)*tr.stepSeconds
 	at := from
 	for i := 0; ; i++ {
 		next, ok := r.Next(time.Unix(at, 0))

@@ -9,18 +9,18 @@ import (
 
 // parser reads one expression.
 type parser struct {
-	text            string
-	expressionIndex int
-	hashKey         string
-	zone            zone
-	anchor          int64
+	text              string
+	expressionIndex   int
+	hashKey           string
+	zone              zone
+	defaultAnchorUnix int64
 
 	exclusions *exclusions
 	errors     []FieldError
 }
 
 // addError records an error at a byte offset in the expression.
-func (p *parser) fail(offset int, format string, args ...any) {
+func (p *parser) addError(offset int, format string, args ...any) {
 	p.errors = append(p.errors, FieldError{
 		Field: FieldExpressions, Index: p.expressionIndex, Offset: min(offset, len(p.text)),
 		Message: fmt.Sprintf(format, args...),
@@ -69,13 +69,13 @@ var macros = [...]struct{ name, fields string }{
 
 // parseExpression reads the whole text. It returns nil after a fault.
 func (p *parser) parseExpression() tickSource {
-	if len(p.text) > MaxLength {
-		p.fail(MaxLength, "%d bytes, but an expression has at most %d", len(p.text), MaxLength)
+	if len(p.text) > MaxExpressionBytes {
+		p.addError(MaxExpressionBytes, "%d bytes, but an expression has at most %d", len(p.text), MaxExpressionBytes)
 		return nil
 	}
 	words := tokenize(p.text)
 	if len(words) == 0 {
-		p.fail(0, `the expression is empty: write one such as "0 9 * * MON-FRI"`)
+		p.addError(0, `the expression is empty: write one such as "0 9 * * MON-FRI"`)
 		return nil
 	}
 	first := words[0]
@@ -88,7 +88,7 @@ func (p *parser) parseExpression() tickSource {
 	case "@at":
 		return p.parseAt(words[1:])
 	case "@reboot":
-		p.fail(first.offset, `"@reboot" has no meaning in a cluster, which doesn't start as one: write "@every", "@at" or five fields`)
+		p.addError(first.offset, `"@reboot" has no meaning in a cluster, which doesn't start as one: write "@every", "@at" or five fields`)
 		return nil
 	default:
 		for _, m := range macros {
@@ -96,7 +96,7 @@ func (p *parser) parseExpression() tickSource {
 				continue
 			}
 			if len(words) > 1 {
-				p.fail(words[1].offset, "nothing follows %s: remove %s", m.name, quoteTruncated(words[1].text))
+				p.addError(words[1].offset, "nothing follows %s: remove %s", m.name, quoteTruncated(words[1].text))
 				return nil
 			}
 			fields := parser{text: m.fields, zone: p.zone, exclusions: p.exclusions}
@@ -106,7 +106,7 @@ func (p *parser) parseExpression() tickSource {
 		for _, m := range macros {
 			known = append(known, m.name)
 		}
-		p.fail(first.offset, "%s is not known%s", quoteTruncated(first.text), didYouMean(first.text, known, ": there are "+joinWithAnd(known)))
+		p.addError(first.offset, "%s is not known%s", quoteTruncated(first.text), didYouMean(first.text, known, ": there are "+joinWithAnd(known)))
 		return nil
 	}
 }
@@ -114,36 +114,36 @@ func (p *parser) parseExpression() tickSource {
 // parseFields reads five fields, or six with seconds first.
 func (p *parser) parseFields(words []token) tickSource {
 	if name, _, ok := strings.Cut(words[0].text, "="); ok && (name == "TZ" || name == "CRON_TZ") {
-		p.fail(words[0].offset, "the time zone is a setting of the schedule, no part of an expression: remove %s", quoteTruncated(words[0].text))
+		p.addError(words[0].offset, "the time zone is a setting of the schedule, no part of an expression: remove %s", quoteTruncated(words[0].text))
 		return nil
 	}
 	switch n := len(words); {
 	case n < 5:
-		p.fail(len(p.text), "%s, but an expression has 5 (minute, hour, day of month, month, day of week), or 6 with seconds first", pluralize(n, "field"))
+		p.addError(len(p.text), "%s, but an expression has 5 (minute, hour, day of month, month, day of week), or 6 with seconds first", pluralize(n, "field"))
 		return nil
 	case n > 6:
-		p.fail(words[6].offset, "%d fields, but an expression has 5 (minute, hour, day of month, month, day of week), or 6 with seconds first; "+
+		p.addError(words[6].offset, "%d fields, but an expression has 5 (minute, hour, day of month, month, day of week), or 6 with seconds first; "+
 			"years are no field: set the schedule's start and end", n)
 		return nil
 	}
-	c := &calendar{seconds: 1, zone: p.zone, exclusions: p.exclusions}
+	c := &calendar{secondBits: 1, zone: p.zone, exclusions: p.exclusions}
 	if len(words) == 6 {
-		c.seconds, c.secondStep = p.parseSet(&secondField, words[0]), parseStepField(words[0].text)
+		c.secondBits, c.secondStep = p.parseFieldBits(&secondField, words[0]), parseStepField(words[0].text)
 		words = words[1:]
 	}
-	c.minutes, c.minuteStep = p.parseSet(&minuteField, words[0]), parseStepField(words[0].text)
-	c.hours = uint32(p.parseSet(&hourField, words[1]))
-	if c.coversAllHours() && c.minutes == allSeconds {
+	c.minuteBits, c.minuteStep = p.parseFieldBits(&minuteField, words[0]), parseStepField(words[0].text)
+	c.hourBits = uint32(p.parseFieldBits(&hourField, words[1]))
+	if c.coversAllHours() && c.minuteBits == allSixtyBits {
 		c.minuteStep = 1 // 0-59 means the same here
 	}
-	c.dom = p.parseDayOfMonth(words[2])
-	c.months = uint16(p.parseSet(&monthField, words[3]))
-	c.dow = p.parseDayOfWeek(words[4])
+	c.dayOfMonth = p.parseDayOfMonth(words[2])
+	c.monthBits = uint16(p.parseFieldBits(&monthField, words[3]))
+	c.dayOfWeek = p.parseDayOfWeek(words[4])
 	if len(p.errors) > 0 {
 		return nil
 	}
-	if !c.hasAnyDay() {
-		p.fail(words[2].offset, "there is never such a day: %s; write L for the last day of a month", c.describeImpossibleDays(words[2].text))
+	if !c.matchesAnyDate() {
+		p.addError(words[2].offset, "there is never such a day: %s; write L for the last day of a month", c.describeImpossibleDays(words[2].text))
 		return nil
 	}
 	c.precompute()
@@ -166,7 +166,7 @@ func parseStepField(field string) int {
 func (c *calendar) describeImpossibleDays(days string) string {
 	var names []string
 	for m := 1; m <= 12; m++ {
-		if c.months>>m&1 != 0 {
+		if c.monthBits>>m&1 != 0 {
 			names = append(names, time.Month(m).String())
 		}
 	}
@@ -179,20 +179,20 @@ func (c *calendar) describeImpossibleDays(days string) string {
 // parseEvery reads what follows "@every".
 func (p *parser) parseEvery(rest []token) tickSource {
 	if len(rest) == 0 {
-		p.fail(len(p.text), `a duration is missing: write "@every 90s", "@every 1h30m" or "@every 7d"`)
+		p.addError(len(p.text), `a duration is missing: write "@every 90s", "@every 1h30m" or "@every 7d"`)
 		return nil
 	}
-	i := &interval{anchor: p.anchor, periodSeconds: p.parseDuration(rest[0]), zone: p.zone, exclusions: p.exclusions, searchCache: new(searchCache)}
+	i := &interval{anchorUnix: p.defaultAnchorUnix, periodSeconds: p.parseDuration(rest[0]), zone: p.zone, exclusions: p.exclusions, searchCache: new(searchCache)}
 	if rest = rest[1:]; len(rest) > 0 {
 		if !strings.EqualFold(rest[0].text, "from") {
-			p.fail(rest[0].offset, `%s can't follow the duration: write "from" and a time, or nothing`, quoteTruncated(rest[0].text))
+			p.addError(rest[0].offset, `%s can't follow the duration: write "from" and a time, or nothing`, quoteTruncated(rest[0].text))
 			return nil
 		}
 		if len(rest) == 1 {
-			p.fail(len(p.text), `a time is missing: write "from 2027-01-01T00:00:00Z"`)
+			p.addError(len(p.text), `a time is missing: write "from 2027-01-01T00:00:00Z"`)
 			return nil
 		}
-		i.anchor, i.explicitAnchor = p.parseTime(rest[1]).at, true
+		i.anchorUnix, i.explicitAnchor = p.parseTime(rest[1]).tickUnix, true
 		p.expectEnd(rest[2:])
 	}
 	if len(p.errors) > 0 {
@@ -207,7 +207,7 @@ func (p *parser) parseDuration(t token) int64 {
 	if before, after, ok := strings.Cut(text, "d"); ok {
 		n, err := strconv.ParseUint(before, 10, 32)
 		if err != nil {
-			p.fail(t.offset, `%s is no duration: write one such as "90s", "1h30m" or "7d12h"`, quoteTruncated(t.text))
+			p.addError(t.offset, `%s is no duration: write one such as "90s", "1h30m" or "7d12h"`, quoteTruncated(t.text))
 			return 0
 		}
 		text, days = after, int64(n)
@@ -216,18 +216,18 @@ func (p *parser) parseDuration(t token) int64 {
 	if text != "" || days == 0 && text == t.text {
 		var err error
 		if d, err = time.ParseDuration(text); err != nil || text[0] == '-' || text[0] == '+' {
-			p.fail(t.offset, `%s is no duration: write one such as "90s", "1h30m" or "7d12h"`, quoteTruncated(t.text))
+			p.addError(t.offset, `%s is no duration: write one such as "90s", "1h30m" or "7d12h"`, quoteTruncated(t.text))
 			return 0
 		}
 	}
 	every := days*secondsPerDay + int64(d/time.Second)
 	switch {
 	case d%time.Second != 0:
-		p.fail(t.offset, "%s is not in whole seconds: leave out the fraction", quoteTruncated(t.text))
+		p.addError(t.offset, "%s is not in whole seconds: leave out the fraction", quoteTruncated(t.text))
 	case every < 1:
-		p.fail(t.offset, "%s is too short: write 1s or more", quoteTruncated(t.text))
+		p.addError(t.offset, "%s is too short: write 1s or more", quoteTruncated(t.text))
 	case every > maxIntervalSeconds:
-		p.fail(t.offset, "%s is too long: write %dd or less", quoteTruncated(t.text), maxIntervalSeconds/secondsPerDay)
+		p.addError(t.offset, "%s is too long: write %dd or less", quoteTruncated(t.text), maxIntervalSeconds/secondsPerDay)
 	}
 	return every
 }
@@ -235,7 +235,7 @@ func (p *parser) parseDuration(t token) int64 {
 // parseAt reads what follows "@at".
 func (p *parser) parseAt(rest []token) tickSource {
 	if len(rest) == 0 {
-		p.fail(len(p.text), `a time is missing: write "@at 2027-01-01T09:00", or "@at 2027-01-01T09:00:00Z" for UTC`)
+		p.addError(len(p.text), `a time is missing: write "@at 2027-01-01T09:00", or "@at 2027-01-01T09:00:00Z" for UTC`)
 		return nil
 	}
 	o := p.parseTime(rest[0])
@@ -250,7 +250,7 @@ func (p *parser) parseAt(rest []token) tickSource {
 // expectEnd refuses words after the end.
 func (p *parser) expectEnd(rest []token) {
 	if len(rest) > 0 {
-		p.fail(rest[0].offset, "nothing follows the time: remove %s", quoteTruncated(rest[0].text))
+		p.addError(rest[0].offset, "nothing follows the time: remove %s", quoteTruncated(rest[0].text))
 	}
 }
 
@@ -258,26 +258,26 @@ func (p *parser) expectEnd(rest []token) {
 func (p *parser) parseTime(t token) *oneShot {
 	if at, err := time.Parse(time.RFC3339, t.text); err == nil {
 		if at.Nanosecond() != 0 {
-			p.fail(t.offset, "%s is not in whole seconds: leave out the fraction", quoteTruncated(t.text))
+			p.addError(t.offset, "%s is not in whole seconds: leave out the fraction", quoteTruncated(t.text))
 		}
 		u := at.Unix()
 		p.checkTimeRange(t, u)
-		return &oneShot{at: u, planned: p.zone.toWallTime(u)}
+		return &oneShot{tickUnix: u, plannedCivilTime: p.zone.toWallTime(u)}
 	}
 	for _, layout := range [...]string{"2006-01-02T15:04", "2006-01-02T15:04:05"} {
 		if civil, err := time.Parse(layout, t.text); err == nil && civil.Nanosecond() == 0 {
 			at := p.zone.toInstant(civil.Unix())
 			p.checkTimeRange(t, at)
-			return &oneShot{at: at, planned: civil.Unix()}
+			return &oneShot{tickUnix: at, plannedCivilTime: civil.Unix()}
 		}
 	}
-	p.fail(t.offset, "%s is no time: write 2027-01-01T09:00 for a time in the schedule's zone, or 2027-01-01T09:00:00Z for UTC", quoteTruncated(t.text))
+	p.addError(t.offset, "%s is no time: write 2027-01-01T09:00 for a time in the schedule's zone, or 2027-01-01T09:00:00Z for UTC", quoteTruncated(t.text))
 	return &oneShot{}
 }
 
 func (p *parser) checkTimeRange(t token, at int64) {
 	if at < minUnixTime || at > maxUnixTime {
-		p.fail(t.offset, "%s is not in the years 1 to 9999", quoteTruncated(t.text))
+		p.addError(t.offset, "%s is not in the years 1 to 9999", quoteTruncated(t.text))
 	}
 }
 

@@ -20,8 +20,8 @@ func parseExclusions(texts []string) (exclusions, []FieldError) {
 	for i, text := range texts {
 		p := excludeParser{text: text}
 		e := p.parseExclusion()
-		if p.message != "" {
-			fieldErrs = append(fieldErrs, FieldError{Field: FieldExclude, Index: i, Offset: min(p.offset, len(text)), Message: p.message})
+		if p.errorMessage != "" {
+			fieldErrs = append(fieldErrs, FieldError{Field: FieldExclude, Index: i, Offset: min(p.errorOffset, len(text)), Message: p.errorMessage})
 			continue
 		}
 		parts = append(parts, e)
@@ -33,13 +33,13 @@ func parseExclusions(texts []string) (exclusions, []FieldError) {
 type excludeParser struct {
 	text string
 	// errorOffset and errorMessage describe the first error. errorMessage is "" if there is none.
-	offset  int
-	message string
+	errorOffset  int
+	errorMessage string
 }
 
-func (p *excludeParser) fail(offset int, format string, args ...any) {
-	if p.message == "" {
-		p.offset, p.message = offset, fmt.Sprintf(format, args...)
+func (p *excludeParser) recordFirstError(offset int, format string, args ...any) {
+	if p.errorMessage == "" {
+		p.errorOffset, p.errorMessage = offset, fmt.Sprintf(format, args...)
 	}
 }
 
@@ -48,29 +48,29 @@ const exclusionSyntaxHint = `write a date "2026-12-24", dates "2026-12-24..2027-
 
 func (p *excludeParser) parseExclusion() exclusion {
 	e := exclusion{text: strings.Join(strings.Fields(p.text), " ")}
-	if len(p.text) > MaxLength {
-		p.fail(MaxLength, "%d bytes, but an exclusion has at most %d", len(p.text), MaxLength)
+	if len(p.text) > MaxExpressionBytes {
+		p.recordFirstError(MaxExpressionBytes, "%d bytes, but an exclusion has at most %d", len(p.text), MaxExpressionBytes)
 		return e
 	}
 	words := tokenize(p.text)
 	if len(words) == 0 {
-		p.fail(0, "the exclusion is empty: %s", exclusionSyntaxHint)
+		p.recordFirstError(0, "the exclusion is empty: %s", exclusionSyntaxHint)
 		return e
 	}
 	first := words[0]
 	if c := first.text[0]; c >= '0' && c <= '9' {
 		if len(words) > 1 {
-			p.fail(words[1].offset, "nothing follows a date: remove %s", quoteTruncated(words[1].text))
+			p.recordFirstError(words[1].offset, "nothing follows a date: remove %s", quoteTruncated(words[1].text))
 		}
 		p.parseDateRange(&e, first)
 		return e
 	}
-	e.days = p.parseWeekdays(first)
+	e.weekdays = p.parseWeekdays(first)
 	switch {
 	case len(words) == 1:
-		e.from, e.to = 0, 24*60
+		e.startMinute, e.endMinute = 0, 24*60
 	case len(words) > 2:
-		p.fail(words[2].offset, `nothing follows the window: remove %s`, quoteTruncated(words[2].text))
+		p.recordFirstError(words[2].offset, `nothing follows the window: remove %s`, quoteTruncated(words[2].text))
 	default:
 		p.parseWindow(&e, words[1])
 	}
@@ -84,19 +84,19 @@ func (p *excludeParser) parseDateRange(e *exclusion, t token) {
 		to = from
 	}
 	if strings.Count(from.text, "-") == 1 && !strings.Contains(from.text, ":") {
-		e.yearly = &[2]monthDay{p.parseMonthDay(from), p.parseMonthDay(to)}
+		e.yearlyRange = &[2]monthDay{p.parseMonthDay(from), p.parseMonthDay(to)}
 		return
 	}
 	e.dates = &dateRange{p.parseDate(from), p.parseDate(to)}
-	if e.dates.to < e.dates.from {
-		p.fail(to.offset, "%s is earlier than %s: swap the two", to.text, from.text)
+	if e.dates.lastDay < e.dates.firstDay {
+		p.recordFirstError(to.offset, "%s is earlier than %s: swap the two", to.text, from.text)
 	}
 }
 
 func (p *excludeParser) parseDate(t token) int64 {
 	d, err := time.Parse(time.DateOnly, t.text)
 	if err != nil {
-		p.fail(t.offset, "%s is no date: %s", quoteTruncated(t.text), describeInvalidDate(t.text))
+		p.recordFirstError(t.offset, "%s is no date: %s", quoteTruncated(t.text), describeInvalidDate(t.text))
 	}
 	return d.Unix() / secondsPerDay
 }
@@ -116,7 +116,7 @@ func (p *excludeParser) parseMonthDay(t token) monthDay {
 	// A leap year, so that 29 February is a day.
 	d, err := time.Parse(time.DateOnly, "2000-"+t.text)
 	if err != nil {
-		p.fail(t.offset, `%s is no day of a year: write month and day, such as "12-25"`, quoteTruncated(t.text))
+		p.recordFirstError(t.offset, `%s is no day of a year: write month and day, such as "12-25"`, quoteTruncated(t.text))
 		return monthDay{1, 1}
 	}
 	return monthDay{int(d.Month()), d.Day()}
@@ -131,7 +131,7 @@ func (p *excludeParser) parseWeekdays(t token) (set weekdaySet) {
 		var item token
 		item, t, more = t.cut(",")
 		if item.text == "" {
-			p.fail(item.offset, "an item of the list is empty: remove the comma")
+			p.recordFirstError(item.offset, "an item of the list is empty: remove the comma")
 			return 0
 		}
 		from, to, ranged := item.cut("-")
@@ -157,10 +157,10 @@ func (p *excludeParser) parseWeekday(t token) int {
 		}
 	}
 	if t.text == "" {
-		p.fail(t.offset, "a weekday is missing: write SUN to SAT")
+		p.recordFirstError(t.offset, "a weekday is missing: write SUN to SAT")
 		return 0
 	}
-	p.fail(t.offset, "%s is no weekday%s", quoteTruncated(t.text), weekdayField.suggestName(t.text, `SUN to SAT, or "*" for every day`))
+	p.recordFirstError(t.offset, "%s is no weekday%s", quoteTruncated(t.text), weekdayField.suggestName(t.text, `SUN to SAT, or "*" for every day`))
 	return 0
 }
 
@@ -168,15 +168,15 @@ func (p *excludeParser) parseWeekday(t token) int {
 func (p *excludeParser) parseWindow(e *exclusion, t token) {
 	from, to, ranged := t.cut("-")
 	if !ranged {
-		p.fail(t.offset, `%s is no window: write two times, such as "12:00-13:00"`, quoteTruncated(t.text))
+		p.recordFirstError(t.offset, `%s is no window: write two times, such as "12:00-13:00"`, quoteTruncated(t.text))
 		return
 	}
-	e.from, e.to = p.parseTimeOfDay(from, 24*60-1), p.parseTimeOfDay(to, 24*60)
+	e.startMinute, e.endMinute = p.parseTimeOfDay(from, 24*60-1), p.parseTimeOfDay(to, 24*60)
 	switch {
-	case e.from == e.to:
-		p.fail(to.offset, `the window is empty: write "00:00-24:00" for the whole day`)
-	case e.to < e.from:
-		e.to += 24 * 60
+	case e.startMinute == e.endMinute:
+		p.recordFirstError(to.offset, `the window is empty: write "00:00-24:00" for the whole day`)
+	case e.endMinute < e.startMinute:
+		e.endMinute += 24 * 60
 	}
 }
 
@@ -190,7 +190,7 @@ func (p *excludeParser) parseTimeOfDay(t token, maxValue int) int {
 		if maxValue == 24*60 {
 			limit = "24:00"
 		}
-		p.fail(t.offset, `%s is no time of the day: write hours and minutes from 00:00 to %s`, quoteTruncated(t.text), limit)
+		p.recordFirstError(t.offset, `%s is no time of the day: write hours and minutes from 00:00 to %s`, quoteTruncated(t.text), limit)
 	}
 	return hour*60 + minute
 }

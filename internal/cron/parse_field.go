@@ -8,37 +8,37 @@ import (
 
 // fieldSpec is what the fields of an expression differ in.
 type fieldSpec struct {
-	displayName string
-	lo, hi      int
+	displayName        string
+	minValue, maxValue int
 	// maxLiteral is the highest number that may be written, 7 for Sunday.
 	maxLiteral int
 	// maxHashedValue is the highest value that H takes by itself.
-	maxHashed int
-	names     []string
-	// salt makes H differ between fields. It never changes.
-	salt byte
+	maxHashedValue int
+	valueNames     []string
+	// hashSalt makes H differ between fields. It never changes.
+	hashSalt byte
 }
 
 var (
 	monthNames   = []string{"JAN", "FEB", "MAR", "APR", "MAY", "JUN", "JUL", "AUG", "SEP", "OCT", "NOV", "DEC"}
 	weekdayNames = []string{"SUN", "MON", "TUE", "WED", "THU", "FRI", "SAT"}
 
-	secondField  = fieldSpec{displayName: "second", hi: 59, maxLiteral: 59, maxHashed: 59, salt: 's'}
-	minuteField  = fieldSpec{displayName: "minute", hi: 59, maxLiteral: 59, maxHashed: 59, salt: 'm'}
-	hourField    = fieldSpec{displayName: "hour", hi: 23, maxLiteral: 23, maxHashed: 23, salt: 'h'}
-	domField     = fieldSpec{displayName: "day of the month", lo: 1, hi: 31, maxLiteral: 31, maxHashed: 28, salt: 'd'}
-	monthField   = fieldSpec{displayName: "month", lo: 1, hi: 12, maxLiteral: 12, maxHashed: 12, names: monthNames, salt: 'M'}
-	weekdayField = fieldSpec{displayName: "day of the week", hi: 6, maxLiteral: 7, maxHashed: 6, names: weekdayNames, salt: 'w'}
+	secondField    = fieldSpec{displayName: "second", maxValue: 59, maxLiteral: 59, maxHashedValue: 59, hashSalt: 's'}
+	minuteField    = fieldSpec{displayName: "minute", maxValue: 59, maxLiteral: 59, maxHashedValue: 59, hashSalt: 'm'}
+	hourField      = fieldSpec{displayName: "hour", maxValue: 23, maxLiteral: 23, maxHashedValue: 23, hashSalt: 'h'}
+	dayOfMonthSpec = fieldSpec{displayName: "day of the month", minValue: 1, maxValue: 31, maxLiteral: 31, maxHashedValue: 28, hashSalt: 'd'}
+	monthField     = fieldSpec{displayName: "month", minValue: 1, maxValue: 12, maxLiteral: 12, maxHashedValue: 12, valueNames: monthNames, hashSalt: 'M'}
+	weekdayField   = fieldSpec{displayName: "day of the week", maxValue: 6, maxLiteral: 7, maxHashedValue: 6, valueNames: weekdayNames, hashSalt: 'w'}
 )
 
 // forEachListItem splits a field at its commas and hands them over one by one; it refuses
 // empty ones.
-func (p *parser) eachItem(t token, each func(token)) {
+func (p *parser) forEachListItem(t token, each func(token)) {
 	for more := true; more; {
 		var item token
 		item, t, more = t.cut(",")
 		if item.text == "" {
-			p.fail(item.offset, "an item of the list is empty: remove the comma")
+			p.addError(item.offset, "an item of the list is empty: remove the comma")
 			continue
 		}
 		each(item)
@@ -46,8 +46,8 @@ func (p *parser) eachItem(t token, each func(token)) {
 }
 
 // parseFieldBits reads a field without special forms.
-func (p *parser) parseSet(f *fieldSpec, t token) (set uint64) {
-	p.eachItem(t, func(item token) { set |= p.parseItem(f, item) })
+func (p *parser) parseFieldBits(f *fieldSpec, t token) (set uint64) {
+	p.forEachListItem(t, func(item token) { set |= p.parseItem(f, item) })
 	return set
 }
 
@@ -57,7 +57,7 @@ func (p *parser) parseDayOfMonth(t token) (d dayOfMonthField) {
 		d.wildcard = true
 		return d
 	}
-	p.eachItem(t, func(item token) {
+	p.forEachListItem(t, func(item token) {
 		upper := strings.ToUpper(item.text)
 		switch {
 		case upper == "L":
@@ -77,10 +77,10 @@ func (p *parser) parseDayOfMonth(t token) (d dayOfMonthField) {
 				d.nearestWorkdays |= 1 << n
 			}
 		default:
-			set := uint32(p.parseItem(&domField, item))
-			d.days |= set
+			set := uint32(p.parseItem(&dayOfMonthSpec, item))
+			d.dayBits |= set
 			if set&(set-1) == 0 {
-				d.explicitDays |= set
+				d.singleDayBits |= set
 			}
 		}
 	})
@@ -93,22 +93,22 @@ func (p *parser) parseDayOfWeek(t token) (d dayOfWeekField) {
 		d.wildcard = true
 		return d
 	}
-	p.eachItem(t, func(item token) {
+	p.forEachListItem(t, func(item token) {
 		switch before, after, nth := item.cut("#"); {
 		case nth:
 			day, ok := p.parseValue(&weekdayField, before)
 			n, valid := p.parseNumber(after.offset, after.text, 1, 5, "number of a weekday in a month")
 			if ok && valid {
-				d.nthOfMonth |= 1 << (8*(day%7) + n)
+				d.nthWeekdayBits |= 1 << (8*(day%7) + n)
 			}
 		case strings.EqualFold(item.text, "L"):
-			p.fail(item.offset, "L says which weekday is the last of the month: write 5L for the last Friday, or SAT")
+			p.addError(item.offset, "L says which weekday is the last of the month: write 5L for the last Friday, or SAT")
 		case len(item.text) > 1 && strings.EqualFold(item.text[len(item.text)-1:], "L"):
 			if day, ok := p.parseValue(&weekdayField, token{item.text[:len(item.text)-1], item.offset}); ok {
-				d.lastOfMonth |= 1 << (day % 7)
+				d.lastWeekdaysOfMonth |= 1 << (day % 7)
 			}
 		default:
-			d.days |= weekdaySet(p.parseItem(&weekdayField, item))
+			d.weekdays |= weekdaySet(p.parseItem(&weekdayField, item))
 		}
 	})
 	return d
@@ -117,7 +117,7 @@ func (p *parser) parseDayOfWeek(t token) (d dayOfWeekField) {
 // parseItem reads what all fields have: *, a value, a range, H, ~, each with a step.
 func (p *parser) parseItem(f *fieldSpec, t token) uint64 {
 	base, step, stepped := t.cut("/")
-	lo, hi, hashed, ok := p.parseSpan(f, base, stepped)
+	lo, hi, hashed, ok := p.parseItemRange(f, base, stepped)
 	if !ok {
 		return 0
 	}
@@ -132,7 +132,7 @@ func (p *parser) parseItem(f *fieldSpec, t token) uint64 {
 		}
 	}
 	if hashed {
-		h := hash(p.hashKey, f.salt)
+		h := saltedHash(p.hashKey, f.hashSalt)
 		if !stepped {
 			return 1 << (lo + int(h%uint64(size)))
 		}
@@ -142,7 +142,7 @@ func (p *parser) parseItem(f *fieldSpec, t token) uint64 {
 	var set uint64
 	for n := 0; n < size; n += by {
 		v := lo + n
-		if v > f.hi { // Sunday as 7, or a week that goes on
+		if v > f.maxValue { // Sunday as 7, or a week that goes on
 			v -= 7
 		}
 		set |= 1 << v
@@ -151,12 +151,12 @@ func (p *parser) parseItem(f *fieldSpec, t token) uint64 {
 }
 
 // parseItemRange reads the part of an item before its step.
-func (p *parser) parseSpan(f *fieldSpec, t token, stepped bool) (lo, hi int, hashed, ok bool) {
+func (p *parser) parseItemRange(f *fieldSpec, t token, stepped bool) (lo, hi int, hashed, ok bool) {
 	if t.text == "*" {
-		return f.lo, f.hi, false, true
+		return f.minValue, f.maxValue, false, true
 	}
 	if t.text == "?" {
-		p.fail(t.offset, `"?" stands alone, in place of the day of the month or the day of the week: write "*"`)
+		p.addError(t.offset, `"?" stands alone, in place of the day of the month or the day of the week: write "*"`)
 		return 0, 0, false, false
 	}
 	if t.text[:min(1, len(t.text))] == "H" || t.text[:min(1, len(t.text))] == "h" {
@@ -164,7 +164,7 @@ func (p *parser) parseSpan(f *fieldSpec, t token, stepped bool) (lo, hi int, has
 		return lo, hi, true, ok
 	}
 	if from, to, tilde := t.cut("~"); tilde {
-		lo, hi, ok = p.parseBounds(f, from, to, f.lo, f.maxHashed)
+		lo, hi, ok = p.parseBounds(f, from, to, f.minValue, f.maxHashedValue)
 		return lo, hi, true, ok
 	}
 	from, to, ranged := t.cut("-")
@@ -173,14 +173,14 @@ func (p *parser) parseSpan(f *fieldSpec, t token, stepped bool) (lo, hi int, has
 	}
 	if !ranged {
 		if stepped {
-			return lo % (f.hi + 1), f.hi, false, true
+			return lo % (f.maxValue + 1), f.maxValue, false, true
 		}
 		return lo, lo, false, true
 	}
 	if hi, ok = p.parseValue(f, to); !ok {
 		return 0, 0, false, false
 	}
-	if f.salt == weekdayField.salt {
+	if f.hashSalt == weekdayField.hashSalt {
 		// A week has no end to run backwards over: FRI-MON, SAT-SUN, 5-7.
 		if lo == 7 {
 			lo = 0
@@ -189,7 +189,7 @@ func (p *parser) parseSpan(f *fieldSpec, t token, stepped bool) (lo, hi int, has
 		return lo, hi, false, true
 	}
 	if lo > hi {
-		p.fail(t.offset, "the range %s runs backwards: write %s,%s", t.text, f.formatRange(lo, f.hi), f.formatRange(f.lo, hi))
+		p.addError(t.offset, "the range %s runs backwards: write %s,%s", t.text, f.formatRange(lo, f.maxValue), f.formatRange(f.minValue, hi))
 		return 0, 0, false, false
 	}
 	return lo, hi, false, true
@@ -199,19 +199,19 @@ func (p *parser) parseSpan(f *fieldSpec, t token, stepped bool) (lo, hi int, has
 func (p *parser) parseHashRange(f *fieldSpec, t token) (lo, hi int, ok bool) {
 	inner := token{t.text[1:], t.offset + 1}
 	if inner.text == "" {
-		return f.lo, f.maxHashed, true
+		return f.minValue, f.maxHashedValue, true
 	}
 	if !strings.HasPrefix(inner.text, "(") || !strings.HasSuffix(inner.text, ")") || len(inner.text) < 2 {
-		p.fail(t.offset, "%s is no %s: write H, H(%d-%d) or H/%d", quoteTruncated(t.text), f.displayName, f.lo, f.maxHashed, f.lo+2)
+		p.addError(t.offset, "%s is no %s: write H, H(%d-%d) or H/%d", quoteTruncated(t.text), f.displayName, f.minValue, f.maxHashedValue, f.minValue+2)
 		return 0, 0, false
 	}
 	from, to, ranged := token{inner.text[1 : len(inner.text)-1], inner.offset + 1}.cut("-")
 	if !ranged {
-		p.fail(from.offset, "%s is no range: write H(%d-%d)", quoteTruncated(from.text), f.lo, f.maxHashed)
+		p.addError(from.offset, "%s is no range: write H(%d-%d)", quoteTruncated(from.text), f.minValue, f.maxHashedValue)
 		return 0, 0, false
 	}
 	if from.text == "" || to.text == "" {
-		p.fail(from.offset, "a bound is missing: write H(%d-%d)", f.lo, f.maxHashed)
+		p.addError(from.offset, "a bound is missing: write H(%d-%d)", f.minValue, f.maxHashedValue)
 		return 0, 0, false
 	}
 	return p.parseBounds(f, from, to, 0, 0)
@@ -222,14 +222,14 @@ func (p *parser) parseBounds(f *fieldSpec, from, to token, lo, hi int) (int, int
 	ok := true
 	if from.text != "" {
 		if lo, ok = p.parseValue(f, from); to.text == "" {
-			hi = f.hi
+			hi = f.maxValue
 		}
 	}
 	if to.text != "" && ok {
 		hi, ok = p.parseValue(f, to)
 	}
 	if ok && lo > hi {
-		p.fail(from.offset, "the range from %s to %s runs backwards: swap the two", from.text, to.text)
+		p.addError(from.offset, "the range from %s to %s runs backwards: swap the two", from.text, to.text)
 		ok = false
 	}
 	return lo, hi, ok
@@ -244,8 +244,8 @@ func (f *fieldSpec) formatRange(lo, hi int) string {
 
 // formatValue writes a value as people do.
 func (f *fieldSpec) formatValue(v int) string {
-	if f.names != nil {
-		return f.names[(v-f.lo)%len(f.names)]
+	if f.valueNames != nil {
+		return f.valueNames[(v-f.minValue)%len(f.valueNames)]
 	}
 	return strconv.Itoa(v)
 }
@@ -256,15 +256,15 @@ func (p *parser) parseStep(f *fieldSpec, t token, size int) (int, bool) {
 	maxValue := max(1, size-1) // a second value is reached
 	switch {
 	case err != nil || !isDigits(t.text):
-		p.fail(t.offset, "%s is no step: write a number from 1 to %d", quoteTruncated(t.text), maxValue)
+		p.addError(t.offset, "%s is no step: write a number from 1 to %d", quoteTruncated(t.text), maxValue)
 	case n == 0:
-		p.fail(t.offset, "a step of 0 never moves: write a number from 1 to %d", maxValue)
+		p.addError(t.offset, "a step of 0 never moves: write a number from 1 to %d", maxValue)
 	case n > maxValue:
 		hint := ""
-		if f.salt == weekdayField.salt && n < len(ordinals) {
+		if f.hashSalt == weekdayField.hashSalt && n < len(ordinals) {
 			hint = fmt.Sprintf("; FRI#%d is the %s Friday of a month", n, ordinals[n])
 		}
-		p.fail(t.offset, "the step %d leaves only the first of the %s it steps through: write a number from 1 to %d, or an interval such as \"@every %s\"%s",
+		p.addError(t.offset, "the step %d leaves only the first of the %s it steps through: write a number from 1 to %d, or an interval such as \"@every %s\"%s",
 			n, pluralize(size, f.displayName), maxValue, f.formatInterval(n), hint)
 	default:
 		return n, true
@@ -274,14 +274,14 @@ func (p *parser) parseStep(f *fieldSpec, t token, size int) (int, bool) {
 
 // formatInterval is a duration of n of what the field counts.
 func (f *fieldSpec) formatInterval(n int) string {
-	switch f.salt {
-	case secondField.salt:
+	switch f.hashSalt {
+	case secondField.hashSalt:
 		return fmt.Sprintf("%ds", n)
-	case minuteField.salt:
+	case minuteField.hashSalt:
 		return fmt.Sprintf("%dm", n)
-	case hourField.salt:
+	case hourField.hashSalt:
 		return fmt.Sprintf("%dh", n)
-	case monthField.salt:
+	case monthField.hashSalt:
 		return fmt.Sprintf("%dd", 30*n)
 	}
 	return fmt.Sprintf("%dd", n)
@@ -290,20 +290,20 @@ func (f *fieldSpec) formatInterval(n int) string {
 // parseValue reads a number or a name.
 func (p *parser) parseValue(f *fieldSpec, t token) (int, bool) {
 	if isDigits(t.text) {
-		return p.parseNumber(t.offset, t.text, f.lo, f.maxLiteral, f.displayName)
+		return p.parseNumber(t.offset, t.text, f.minValue, f.maxLiteral, f.displayName)
 	}
-	for i, name := range f.names {
+	for i, name := range f.valueNames {
 		if strings.EqualFold(name, t.text) {
-			return f.lo + i, true
+			return f.minValue + i, true
 		}
 	}
 	switch {
 	case t.text == "":
-		p.fail(t.offset, "a %s is missing: write %s", f.displayName, f.describeAllowed())
-	case f.names == nil:
-		p.fail(t.offset, "%s is no %s: write %s", quoteTruncated(t.text), f.displayName, f.describeAllowed())
+		p.addError(t.offset, "a %s is missing: write %s", f.displayName, f.describeAllowed())
+	case f.valueNames == nil:
+		p.addError(t.offset, "%s is no %s: write %s", quoteTruncated(t.text), f.displayName, f.describeAllowed())
 	default:
-		p.fail(t.offset, "%s is no %s%s", quoteTruncated(t.text), f.displayName, f.suggestName(t.text, f.describeAllowed()))
+		p.addError(t.offset, "%s is no %s%s", quoteTruncated(t.text), f.displayName, f.suggestName(t.text, f.describeAllowed()))
 	}
 	return 0, false
 }
@@ -312,21 +312,21 @@ func (p *parser) parseValue(f *fieldSpec, t token) (int, bool) {
 // may be written.
 func (f *fieldSpec) suggestName(word, allowed string) string {
 	if len(word) > 3 {
-		for _, name := range f.names {
+		for _, name := range f.valueNames {
 			if strings.HasPrefix(strings.ToUpper(word), name) {
 				return ": write " + name
 			}
 		}
 	}
-	return didYouMean(word, f.names, ": write "+allowed)
+	return didYouMean(word, f.valueNames, ": write "+allowed)
 }
 
 // describeAllowed says what may be written.
 func (f *fieldSpec) describeAllowed() string {
-	if f.names == nil {
-		return fmt.Sprintf("a number from %d to %d", f.lo, f.hi)
+	if f.valueNames == nil {
+		return fmt.Sprintf("a number from %d to %d", f.minValue, f.maxValue)
 	}
-	return fmt.Sprintf("%s to %s, or a number from %d to %d", f.names[0], f.names[len(f.names)-1], f.lo, f.maxLiteral)
+	return fmt.Sprintf("%s to %s, or a number from %d to %d", f.valueNames[0], f.valueNames[len(f.valueNames)-1], f.minValue, f.maxLiteral)
 }
 
 // parseNumber reads a number within bounds.
@@ -334,9 +334,9 @@ func (p *parser) parseNumber(offset int, text string, lo, hi int, noun string) (
 	n, err := strconv.Atoi(text)
 	switch {
 	case !isDigits(text):
-		p.fail(offset, "%s is no %s: write a number from %d to %d", quoteTruncated(text), noun, lo, hi)
+		p.addError(offset, "%s is no %s: write a number from %d to %d", quoteTruncated(text), noun, lo, hi)
 	case err != nil || n < lo || n > hi:
-		p.fail(offset, "%s is no %s: write a number from %d to %d", text, noun, lo, hi)
+		p.addError(offset, "%s is no %s: write a number from %d to %d", text, noun, lo, hi)
 	default:
 		return n, true
 	}

@@ -151,7 +151,7 @@ func TestExpressionErrorsHavePositionAndHint(t *testing.T) {
 		{"@at 2027-01-01T09:00:00.5Z", "    ^", `"2027-01-01T09:00:00.5Z" is not in whole seconds: leave out the fraction`},
 		{"@at 2027-01-01T09:00 x", "                     ^", `nothing follows the time: remove "x"`},
 		{"@at 0000-01-01T00:00", "    ^", `"0000-01-01T00:00" is not in the years 1 to 9999`},
-		{strings.Repeat("*", MaxLength+1), strings.Repeat(" ", MaxLength) + "^", "1025 bytes, but an expression has at most 1024"},
+		{strings.Repeat("*", MaxExpressionBytes+1), strings.Repeat(" ", MaxExpressionBytes) + "^", "1025 bytes, but an expression has at most 1024"},
 	} {
 		_, err := New(Config{Expressions: []string{"* * * * *", tt.text}})
 		f := onlyFieldError(t, err)
@@ -202,7 +202,7 @@ func TestExclusionErrors(t *testing.T) {
 		{"sat 12:00-12:60", "          ^", `"12:60" is no time of the day: write hours and minutes from 00:00 to 24:00`},
 		{"sat 12:00-12:00", "          ^", `the window is empty: write "00:00-24:00" for the whole day`},
 		{"sat 12:00-13:00 x", "                ^", `nothing follows the window: remove "x"`},
-		{strings.Repeat("*", MaxLength+1), strings.Repeat(" ", MaxLength) + "^", "1025 bytes, but an exclusion has at most 1024"},
+		{strings.Repeat("*", MaxExpressionBytes+1), strings.Repeat(" ", MaxExpressionBytes) + "^", "1025 bytes, but an exclusion has at most 1024"},
 	} {
 		_, err := New(configExcluding("* * * * *", "sat,sun", tt.text))
 		f := onlyFieldError(t, err)
@@ -230,7 +230,7 @@ func TestConfigErrors(t *testing.T) {
 		{"two zones", Config{Expressions: every, Zone: "Asia/Tokyo\nAsia/Seoul"}, FieldError{FieldZone, -1, 0, `"Asia/Tokyo\nAsia/Seoul" is no time zone: write a name such as "Europe/Berlin"`}},
 		{"the zone of the machine", Config{Expressions: every, Zone: "Local"}, FieldError{FieldZone, -1, 0, `"Local" differs from machine to machine: write the name of a zone, such as "Europe/Berlin"`}},
 		{"an end before the start", Config{Expressions: every, Start: mustParseTime("2027-01-01T00:00:00Z"), End: mustParseTime("2026-01-01T00:00:00Z")}, FieldError{FieldEnd, -1, 0, "the end 2026-01-01T00:00:00Z is not later than the start 2027-01-01T00:00:00Z"}},
-		{"an anchor out of time", Config{Expressions: every, Anchor: time.Date(10000, 1, 1, 0, 0, 0, 0, time.UTC)}, FieldError{FieldAnchor, -1, 0, "the anchor is not in the years 1 to 9999"}},
+		{"an anchor out of time", Config{Expressions: every, IntervalAnchor: time.Date(10000, 1, 1, 0, 0, 0, 0, time.UTC)}, FieldError{FieldAnchor, -1, 0, "the anchor is not in the years 1 to 9999"}},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			if _, err := New(tt.cfg); onlyFieldError(t, err) != tt.want {

@@ -17,9 +17,9 @@ type Config struct {
 	Zone string
 	// HashKey is what H is hashed from, usually the name of the schedule.
 	HashKey string
-	// Anchor is the first tick of an "@every" without a "from" of its own; it is
+	// IntervalAnchor is the first tick of an "@every" without a "from" of its own; it is
 	// cut to whole seconds. Zero means the Unix epoch.
-	Anchor time.Time
+	IntervalAnchor time.Time
 	// Start and End bound the ticks: none before Start, none at End or later.
 	// Zero means unbounded.
 	Start, End time.Time
@@ -34,15 +34,15 @@ const (
 	MaxExpressions = 64
 	MaxExclusions  = 1000
 	// MaxExpressionBytes is in bytes and counts for each expression and exclusion.
-	MaxLength = 1024
+	MaxExpressionBytes = 1024
 )
 
 // Rule is a set of instants, its ticks. It is immutable and safe for concurrent
 // use.
 type Rule struct {
-	sources    []tickSource
-	zone       zone
-	exclusions exclusions
+	tickSources []tickSource
+	zone        zone
+	exclusions  exclusions
 	// startUnix and endUnix bound the ticks: startUnix <= t < endUnix.
 	startUnix, endUnix int64
 	config             Config
@@ -77,8 +77,8 @@ func New(cfg Config) (*Rule, error) {
 	r.zone, zoneProblem = loadZone(cfg.Zone)
 	excluded, excludeErrs := parseExclusions(cfg.Exclude)
 	r.exclusions = excluded
-	terms, fieldErrs := r.parse(cfg)
-	r.sources = terms
+	terms, fieldErrs := r.parseExpressions(cfg)
+	r.tickSources = terms
 	if zoneProblem != "" {
 		fieldErrs = append(fieldErrs, FieldError{Field: FieldZone, Index: -1, Message: zoneProblem})
 	}
@@ -102,14 +102,14 @@ func (r *Rule) setBounds(cfg Config) (fieldErrs []FieldError) {
 		fieldErrs = append(fieldErrs, FieldError{Field: FieldEnd, Index: -1, Message: fmt.Sprintf(
 			"the end %s is not later than the start %s", formatRFC3339(cfg.End), formatRFC3339(cfg.Start))})
 	}
-	if a := cfg.Anchor; !a.IsZero() && (a.Unix() < minUnixTime || a.Unix() > maxUnixTime) {
+	if a := cfg.IntervalAnchor; !a.IsZero() && (a.Unix() < minUnixTime || a.Unix() > maxUnixTime) {
 		fieldErrs = append(fieldErrs, FieldError{Field: FieldAnchor, Index: -1, Message: "the anchor is not in the years 1 to 9999"})
 	}
 	return fieldErrs
 }
 
-// parse reads the expressions; zone and exclusions are there already.
-func (r *Rule) parse(cfg Config) (terms []tickSource, fieldErrs []FieldError) {
+// parseExpressions reads the expressions; zone and exclusions are there already.
+func (r *Rule) parseExpressions(cfg Config) (terms []tickSource, fieldErrs []FieldError) {
 	switch n := len(cfg.Expressions); {
 	case n == 0:
 		return nil, []FieldError{{Field: FieldExpressions, Index: -1, Message: `has no expression in it: write at least one, such as "0 9 * * MON-FRI"`}}
@@ -117,11 +117,11 @@ func (r *Rule) parse(cfg Config) (terms []tickSource, fieldErrs []FieldError) {
 		return nil, []FieldError{{Field: FieldExpressions, Index: -1, Message: fmt.Sprintf("%d expressions, but a rule has at most %d", n, MaxExpressions)}}
 	}
 	var anchor int64
-	if !cfg.Anchor.IsZero() {
-		anchor = cfg.Anchor.Unix()
+	if !cfg.IntervalAnchor.IsZero() {
+		anchor = cfg.IntervalAnchor.Unix()
 	}
 	for i, text := range cfg.Expressions {
-		p := parser{text: text, expressionIndex: i, hashKey: cfg.HashKey, zone: r.zone, anchor: anchor, exclusions: &r.exclusions}
+		p := parser{text: text, expressionIndex: i, hashKey: cfg.HashKey, zone: r.zone, defaultAnchorUnix: anchor, exclusions: &r.exclusions}
 		if t := p.parseExpression(); t != nil {
 			terms = append(terms, t)
 		}
@@ -150,7 +150,7 @@ func (r *Rule) Next(after time.Time) (next time.Time, ok bool) {
 func (r *Rule) next(after int64) (int64, bool) {
 	after = max(after, r.startUnix-1)
 	best := r.endUnix
-	for _, term := range r.sources {
+	for _, term := range r.tickSources {
 		if t, _, ok := term.next(after); ok && t < best {
 			best = t
 		}
@@ -165,8 +165,8 @@ func (r *Rule) Location() *time.Location { return r.zone.loc }
 // instead of names, the hashed value instead of H, "@at" in UTC. A rule made of
 // them, with the same zone, anchor, bounds and exclusions, has the same ticks.
 func (r *Rule) Expressions() []string {
-	list := make([]string, len(r.sources))
-	for i, t := range r.sources {
+	list := make([]string, len(r.tickSources))
+	for i, t := range r.tickSources {
 		list[i] = t.String()
 	}
 	return list

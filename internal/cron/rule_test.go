@@ -136,8 +136,8 @@ func TestExcludedIntervalIsSearchedOnce(t *testing.T) {
 	for range 100 {
 		at, _ = r.Next(at)
 	}
-	if last := r.sources[1].(*interval).searchCache; at != start.Add(100*time.Minute) || last.found || last.after != start.Unix() {
-		t.Errorf("reached %v; the last search started at %d and found a tick: %t", at, last.after, last.found)
+	if last := r.tickSources[1].(*interval).searchCache; at != start.Add(100*time.Minute) || last.found || last.searchedAfter != start.Unix() {
+		t.Errorf("reached %v; the last search started at %d and found a tick: %t", at, last.searchedAfter, last.found)
 	}
 }
 
@@ -151,7 +151,7 @@ func TestExcludedCalendarIsSearchedOnce(t *testing.T) {
 	for range 100 {
 		at, _ = r.Next(at)
 	}
-	if last := r.sources[1].(*calendar).searchCache; at != start.Add(100*time.Second) || last.found || last.after != start.Unix() {
-		t.Errorf("reached %s; the last search started at %d, want %d", at, last.after, start.Unix())
+	if last := r.tickSources[1].(*calendar).searchCache; at != start.Add(100*time.Second) || last.found || last.searchedAfter != start.Unix() {
+		t.Errorf("reached %s; the last search started at %d, want %d", at, last.searchedAfter, start.Unix())
 	}
 }

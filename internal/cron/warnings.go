@@ -17,14 +17,14 @@ func (r *Rule) Warnings(from time.Time) []string {
 		return []string{r.warnNeverFires(now)}
 	}
 	var warnings []string
-	for i, t := range r.sources {
+	for i, t := range r.tickSources {
 		if c, ok := t.(*calendar); ok {
 			text := quoteTruncated(r.config.Expressions[i])
 			warnings = append(warnings, c.warnBothDayFields(text)...)
 			warnings = append(warnings, c.warnSkippedMonths(text, r.zone.toWallTime(max(now, r.startUnix)))...)
 		}
 	}
-	for _, t := range r.sources {
+	for _, t := range r.tickSources {
 		for _, w := range r.warnClockChanges(t, now) {
 			if !slices.Contains(warnings, w) {
 				warnings = append(warnings, w)
@@ -41,7 +41,7 @@ func (r *Rule) warnNeverFires(now int64) string {
 		return text + ": it ended at " + formatRFC3339(r.config.End)
 	}
 	last := int64(minUnixTime)
-	for _, t := range r.sources {
+	for _, t := range r.tickSources {
 		tick, _, ok := withExclusions(t, &exclusions{}).next(max(now, r.startUnix-1))
 		if ok && tick < r.endUnix {
 			return text + ": everything it plans is excluded"
@@ -50,7 +50,7 @@ func (r *Rule) warnNeverFires(now int64) string {
 			return text + ": its next time would be " + civilToTime(tick).Format(time.RFC3339) + ", and it ends before"
 		}
 		if o, single := t.(*oneShot); single {
-			last = max(last, o.at)
+			last = max(last, o.tickUnix)
 		}
 	}
 	if last > minUnixTime {
@@ -81,26 +81,26 @@ func withExclusions(t tickSource, x *exclusions) tickSource {
 
 // warnBothDayFields says what two day fields mean together.
 func (c *calendar) warnBothDayFields(text string) []string {
-	if c.dom.wildcard || c.dow.wildcard {
+	if c.dayOfMonth.wildcard || c.dayOfWeek.wildcard {
 		return nil
 	}
 	return []string{fmt.Sprintf("%s fires when either of its day fields matches: on %s of the month, and also on %s",
-		text, c.dom.describe(), c.dow.describe())}
+		text, c.dayOfMonth.describe(), c.dayOfWeek.describe())}
 }
 
 // lookaheadMonths is over how many months warnSkippedMonths counts.
-const skippedMonthsLookahead = 12
+const lookaheadMonths = 12
 
 // warnSkippedMonths counts the months that lack the days of the expression.
 func (c *calendar) warnSkippedMonths(text string, wall int64) (warnings []string) {
-	if c.dom.wildcard == c.dow.wildcard {
+	if c.dayOfMonth.wildcard == c.dayOfWeek.wildcard {
 		return nil
 	}
 	date := civilToTime(wall)
 	year, month := date.Year(), int(date.Month())
 	empty, missing := 0, [32]int{}
-	for remaining := skippedMonthsLookahead; remaining > 0; year, month = nextMonth(year, month) {
-		if c.months>>month&1 == 0 {
+	for remaining := lookaheadMonths; remaining > 0; year, month = nextMonth(year, month) {
+		if c.monthBits>>month&1 == 0 {
 			continue
 		}
 		remaining--
@@ -114,15 +114,15 @@ func (c *calendar) warnSkippedMonths(text string, wall int64) (warnings []string
 			missing[d]++
 		}
 	}
-	of := fmt.Sprintf("of the next %d months", skippedMonthsLookahead)
-	if c.months != allMonths {
-		of = fmt.Sprintf("of the next %d months that it names", skippedMonthsLookahead)
+	of := fmt.Sprintf("of the next %d months", lookaheadMonths)
+	if c.monthBits != allMonths {
+		of = fmt.Sprintf("of the next %d months that it names", lookaheadMonths)
 	}
 	if empty > 0 {
 		return []string{fmt.Sprintf("%s skips %d %s, for lack of %s", text, empty, of, c.describeMissingDays())}
 	}
 	for d := 29; d <= 31; d++ {
-		if c.dom.explicitDays>>d&1 != 0 && missing[d] > 0 {
+		if c.dayOfMonth.singleDayBits>>d&1 != 0 && missing[d] > 0 {
 			warnings = append(warnings, fmt.Sprintf("%s misses its day %d in %d %s (L is the last day of any month)", text, d, missing[d], of))
 		}
 	}
@@ -132,16 +132,16 @@ func (c *calendar) warnSkippedMonths(text string, wall int64) (warnings []string
 // describeMissingDays names what some months don't have, and what they all have.
 func (c *calendar) describeMissingDays() string {
 	switch {
-	case c.dom.wildcard:
-		return fmt.Sprintf("%s (%dL is the last one of any month)", c.dow.describe(), bits.TrailingZeros64(c.dow.nthOfMonth)/8)
-	case c.dom.days == 0 && c.dom.offsetsFromLastDay == 0:
-		return c.dom.describe() + " (LW is the last working day of any month)"
+	case c.dayOfMonth.wildcard:
+		return fmt.Sprintf("%s (%dL is the last one of any month)", c.dayOfWeek.describe(), bits.TrailingZeros64(c.dayOfWeek.nthWeekdayBits)/8)
+	case c.dayOfMonth.dayBits == 0 && c.dayOfMonth.offsetsFromLastDay == 0:
+		return c.dayOfMonth.describe() + " (LW is the last working day of any month)"
 	}
-	return c.dom.describe() + " (L is the last day of any month)"
+	return c.dayOfMonth.describe() + " (L is the last day of any month)"
 }
 
 // dstLookaheadSeconds is how far changes of the clock are looked for: a year and a month.
-const dstLookahead = 396 * secondsPerDay
+const dstLookaheadSeconds = 396 * secondsPerDay
 
 // warnClockChanges describes how t behaves at clock changes, unless it matches all hours.
 func (r *Rule) warnClockChanges(t tickSource, now int64) (warnings []string) {
@@ -156,10 +156,10 @@ func (r *Rule) warnClockChanges(t tickSource, now int64) (warnings []string) {
 		elapsed = !t.hasFixedHours()
 	}
 	s := r.zone.periodAt(now)
-	for s.end <= now+dstLookahead {
-		at := s.end
+	for s.endUnix <= now+dstLookaheadSeconds {
+		at := s.endUnix
 		after := r.zone.periodAt(at)
-		low, high := at+s.offset, at+after.offset
+		low, high := at+s.utcOffsetSeconds, at+after.utcOffsetSeconds
 		gap := low < high
 		first, n := r.countPlannedBetween(t, min(low, high), max(low, high), now)
 		if s = after; n == 0 {
@@ -216,8 +216,8 @@ func (r *Rule) countPlannedBetween(t tickSource, low, high, now int64) (first in
 			each(c, r.zone.toInstant(c))
 		}
 	case *oneShot:
-		if low <= t.planned && t.planned < high && r.zone.toInstant(t.planned) == t.at {
-			each(t.planned, t.at)
+		if low <= t.plannedCivilTime && t.plannedCivilTime < high && r.zone.toInstant(t.plannedCivilTime) == t.tickUnix {
+			each(t.plannedCivilTime, t.tickUnix)
 		}
 	}
 	return first, n

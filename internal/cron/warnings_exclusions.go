@@ -7,10 +7,10 @@ import "fmt"
 // where that is longer; so it is an answer about practice, not a proof.
 func (r *Rule) warnUnusedExclusions(now int64) (warnings []string) {
 	remaining := maxExclusionProbes
-	for _, part := range r.exclusions.entries {
+	for _, part := range r.exclusions.parsedEntries {
 		hits := false
 		x := compileExclusions([]exclusion{part})
-		for _, t := range r.sources {
+		for _, t := range r.tickSources {
 			hits = hits || r.excludesAnyTick(withExclusions(t, &exclusions{}), &x, max(now, r.startUnix-1), &remaining)
 		}
 		if !hits {
@@ -47,9 +47,9 @@ func (r *Rule) excludesAnyTick(t tickSource, x *exclusions, now int64, remaining
 	}
 	number, _ := splitDayAndSecond(r.zone.toWallTime(now))
 	last := number + days
-	if len(x.dates) > 0 {
-		number = max(number, x.dates[0].from)
-		last = min(x.dates[0].to, number+days)
+	if len(x.dateRanges) > 0 {
+		number = max(number, x.dateRanges[0].firstDay)
+		last = min(x.dateRanges[0].lastDay, number+days)
 	}
 	for ; number <= last; number++ {
 		for c := number * secondsPerDay; c < (number+1)*secondsPerDay; {
@@ -75,9 +75,9 @@ func (r *Rule) excludesAnyTick(t tickSource, x *exclusions, now int64, remaining
 // when there is none.
 func (e *exclusions) nextWindowStart(c int64) int64 {
 	number, second := splitDayAndSecond(c)
-	for _, w := range e.weekly[weekday(number)] {
-		if w.from > second {
-			return c - second + w.from
+	for _, w := range e.windowsByWeekday[weekdayOfDayNumber(number)] {
+		if w.startSecond > second {
+			return c - second + w.startSecond
 		}
 	}
 	return -1

@@ -53,33 +53,33 @@ type zone struct{ loc *time.Location }
 // maxOffsetSpreadSeconds exceeds the difference between any two UTC offsets. The extremes in the
 // zone data are -15:56:08 (Manila before 1844) and +15:13:42 (Metlakatla before 1867). With this
 // spread d, W(s) < W(t) whenever s < t-d, and W(t) differs from t by less than d/2.
-const maxOffsetSpread = 32 * 3600
+const maxOffsetSpreadSeconds = 32 * 3600
 
 // offsetPeriod is a time in which the offset stays what it is.
 type offsetPeriod struct {
-	offset int64
-	// end is the first instant that doesn't belong to it. The offset may be the
+	utcOffsetSeconds int64
+	// endUnix is the first instant that doesn't belong to it. The offset may be the
 	// same there.
-	end int64
+	endUnix int64
 }
 
 // periodAt returns the offset period that contains t.
 func (z zone) periodAt(t int64) offsetPeriod {
 	if z.loc == time.UTC {
-		return offsetPeriod{end: math.MaxInt64}
+		return offsetPeriod{endUnix: math.MaxInt64}
 	}
 	local := time.Unix(t, 0).In(z.loc)
 	_, offset := local.Zone()
 	_, end := local.ZoneBounds()
-	s := offsetPeriod{offset: int64(offset), end: math.MaxInt64}
+	s := offsetPeriod{utcOffsetSeconds: int64(offset), endUnix: math.MaxInt64}
 	if !end.IsZero() {
-		s.end = end.Unix()
+		s.endUnix = end.Unix()
 	}
-	if s.end <= t {
+	if s.endUnix <= t {
 		// Where a zone follows a yearly rule, the time package ends its last
 		// stretch of a year after 365 days, also in a leap year. There is no
 		// change on this day.
-		s.end = t - mod(t, secondsPerDay) + secondsPerDay
+		s.endUnix = t - floorMod(t, secondsPerDay) + secondsPerDay
 	}
 	return s
 }
@@ -88,39 +88,39 @@ func (z zone) periodAt(t int64) offsetPeriod {
 // period that contains t.
 func (z zone) maxWallTime(t int64) (int64, offsetPeriod) {
 	wall := int64(math.MinInt64)
-	s := z.periodAt(t - maxOffsetSpread)
-	for s.end <= t {
-		wall = max(wall, s.end-1+s.offset)
-		s = z.periodAt(s.end)
+	s := z.periodAt(t - maxOffsetSpreadSeconds)
+	for s.endUnix <= t {
+		wall = max(wall, s.endUnix-1+s.utcOffsetSeconds)
+		s = z.periodAt(s.endUnix)
 	}
-	return max(wall, t+s.offset), s
+	return max(wall, t+s.utcOffsetSeconds), s
 }
 
 // firstInstantFrom returns the first instant at which the clock has reached c. The clock must not
 // have reached c before t, which is in the period s or at its end.
 func (z zone) firstInstantFrom(c, t int64, s offsetPeriod) int64 {
 	for {
-		if u := max(t, c-s.offset); u < s.end {
+		if u := max(t, c-s.utcOffsetSeconds); u < s.endUnix {
 			return u
 		}
-		t = max(s.end, c-maxOffsetSpread/2)
+		t = max(s.endUnix, c-maxOffsetSpreadSeconds/2)
 		s = z.periodAt(t)
 	}
 }
 
 // toInstant returns the first instant at which the clock has reached c.
 func (z zone) toInstant(c int64) int64 {
-	t := c - maxOffsetSpread/2
+	t := c - maxOffsetSpreadSeconds/2
 	return z.firstInstantFrom(c, t, z.periodAt(t))
 }
 
 // toWallTime is what the clock shows at t.
-func (z zone) toWallTime(t int64) int64 { return t + z.periodAt(t).offset }
+func (z zone) toWallTime(t int64) int64 { return t + z.periodAt(t).utcOffsetSeconds }
 
 const secondsPerDay = 24 * 3600
 
-// mod is a modulo b, never negative.
-func mod(a, b int64) int64 {
+// floorMod is a modulo b, never negative.
+func floorMod(a, b int64) int64 {
 	if m := a % b; m < 0 {
 		return m + b
 	} else {
@@ -131,12 +131,12 @@ func mod(a, b int64) int64 {
 // splitDayAndSecond returns the number of the day of c, counted from 1970-01-01, and the
 // second of that day.
 func splitDayAndSecond(c int64) (number, second int64) {
-	second = mod(c, secondsPerDay)
+	second = floorMod(c, secondsPerDay)
 	return (c - second) / secondsPerDay, second
 }
 
-// weekday of a numbered day, 0 for Sunday.
-func weekday(number int64) int { return int(mod(number+4, 7)) }
+// weekdayOfDayNumber of a numbered day, 0 for Sunday.
+func weekdayOfDayNumber(number int64) int { return int(floorMod(number+4, 7)) }
 
 // civilToTime returns the civil time c as a time.Time that claims to be UTC, for its
 // calendar and its formats.

@@ -59,14 +59,14 @@ func oracleRules() []*oracleRule {
 		{
 			cfg:         Config{Expressions: []string{"0,30 0-4 * * *"}, Exclude: []string{"sun", "* 02:10-03:20", "sat 23:00-00:30"}},
 			matchesTime: func(h, m, s int) bool { return h <= 4 && m%30 == 0 && s == 0 }, matchesDate: every,
-			excluded: func(d time.Time, h, m int) bool {
+			isExcluded: func(d time.Time, h, m int) bool {
 				return d.Weekday() == time.Sunday || h*60+m >= 130 && h*60+m < 200
 			},
 		},
 		{
 			cfg:         Config{Expressions: []string{"0 * * * *", "30 * * * *"}, Exclude: []string{"mon-fri 22:00-02:00", "03-25..04-02", "10-31"}},
 			matchesTime: func(_, m, s int) bool { return m%30 == 0 && s == 0 }, matchesDate: every, usesElapsedTime: true,
-			excluded: func(d time.Time, h, _ int) bool {
+			isExcluded: func(d time.Time, h, _ int) bool {
 				w := d.Weekday()
 				late := w >= 1 && w <= 5 && h >= 22 || w >= 2 && h < 2
 				return late || d.Month() == 3 && d.Day() >= 25 || d.Month() == 4 && d.Day() <= 2 || d.Month() == 10 && d.Day() == 31

@@ -40,8 +40,8 @@ func Usage(dir string) (free, total int64, err error) {
 	return int64(s.Bavail) * int64(s.Bsize), int64(s.Blocks) * int64(s.Bsize), nil //nolint:gosec,unconvert // the types differ between systems
 }
 
-// Free returns the bytes available to this process on the file system that holds dir.
-func Free(dir string) (int64, error) {
+// FreeBytes returns the bytes available to this process on the file system that holds dir.
+func FreeBytes(dir string) (int64, error) {
 	free, _, err := Usage(dir)
 	return free, err
 }
@@ -50,41 +50,41 @@ func Free(dir string) (int64, error) {
 type DatabaseUsage struct {
 	// UsedBytes is the size of the pages that hold data, and FreePageBytes that of the reusable
 	// pages.
-	Used, Reusable int64
-	// Unflushed estimates the rows that are about to be written.
-	Unflushed int64
-	// Projected estimates the rows that accepted work will create without any further check.
-	Projected int64
+	UsedBytes, FreePageBytes int64
+	// UnflushedBytes estimates the rows that are about to be written.
+	UnflushedBytes int64
+	// ProjectedBytes estimates the rows that accepted work will create without any further check.
+	ProjectedBytes int64
 }
 
 // headroom returns the space that must stay available in addition to the reserve. It is enough for
 // a backup, and for a transaction that rewrites every row and creates the promised ones. New rows
 // are written twice: to the write-ahead log and to the database.
-func (d DatabaseUsage) headroom() int64 { return d.Used + d.Unflushed + 2*d.Projected }
+func (d DatabaseUsage) headroom() int64 { return d.UsedBytes + d.UnflushedBytes + 2*d.ProjectedBytes }
 
 // Allowance is the total size, in bytes, of the commands that can be written safely before the level is
 // measured again. Without this limit, a burst could fill the disk between two measurements.
 type Allowance struct {
 	// NewWorkBytes applies to commands that are rejected at the Low level.
-	NewWork int64 `json:"new_work"`
-	// Writes applies to commands that are rejected at the Full level.
-	Writes int64 `json:"writes"`
+	NewWorkBytes int64 `json:"new_work"`
+	// AnyWriteBytes applies to commands that are rejected at the Full level.
+	AnyWriteBytes int64 `json:"writes"`
 }
 
 // UnlimitedAllowance is the allowance of a disk without a budget.
-var Unlimited = Allowance{NewWork: math.MaxInt64, Writes: math.MaxInt64}
+var UnlimitedAllowance = Allowance{NewWorkBytes: math.MaxInt64, AnyWriteBytes: math.MaxInt64}
 
 // allowanceFor returns the allowance for the given space. Each limit extends a little into the level that it
 // protects, so that a steady stream of small writes reaches that level.
 func allowanceFor(free, available, needed, reserve int64) Allowance {
 	if reserve == 0 {
-		return Unlimited
+		return UnlimitedAllowance
 	}
 	// A command takes space in the Raft log, the write-ahead log and the database.
 	const copies = 3
 	return Allowance{
-		NewWork: (max(min(available-needed, free-reserve/2), 0) + reserve/4) / copies,
-		Writes:  (max(min(available-reserve/2, free-reserve/4), 0) + reserve/8) / copies,
+		NewWorkBytes:  (max(min(available-needed, free-reserve/2), 0) + reserve/4) / copies,
+		AnyWriteBytes: (max(min(available-reserve/2, free-reserve/4), 0) + reserve/8) / copies,
 	}
 }
 
@@ -95,42 +95,42 @@ type Config struct {
 	// ScratchDir is the directory of temporary copies that are deleted when space runs out (see
 	// CancelWhenLow). They count as available, so that a backup does not stop other work. It may be empty.
 	ScratchDir string
-	// Reserve is the reserved space in bytes. Zero means a quarter of the file system, but at
+	// ReserveBytes is the reserved space in bytes. Zero means a quarter of the file system, but at
 	// most 512 MiB. A negative value disables the budget.
-	Reserve int64
-	// Database measures the database. Nil means that there is none.
-	Database func(context.Context) (DatabaseUsage, error)
-	// Shrink returns some of the database's free pages to the file system. It may be nil.
-	Shrink func() error
-	// Reclaim deletes expendable files until the given number of bytes is free or none are left.
+	ReserveBytes int64
+	// MeasureDatabase measures the database. Nil means that there is none.
+	MeasureDatabase func(context.Context) (DatabaseUsage, error)
+	// ShrinkDatabase returns some of the database's free pages to the file system. It may be nil.
+	ShrinkDatabase func() error
+	// DeleteExpendableFiles deletes expendable files until the given number of bytes is free or none are left.
 	// It may be nil.
-	Reclaim func(ctx context.Context, target int64)
+	DeleteExpendableFiles func(ctx context.Context, target int64)
 	// Log receives level changes. Nil discards them.
 	Log *slog.Logger
 	// Registerer receives the metrics. It may be nil.
 	Registerer prometheus.Registerer
 
-	usage func(dir string) (free, total int64, err error) // replaces Usage in tests
+	measureFileSystem func(dir string) (free, total int64, err error) // replaces Usage in tests
 }
 
 // Budget tracks the available space of one data directory. Its methods are safe for concurrent use.
 type Budget struct {
-	cfg               Config
-	reserve           atomic.Int64
-	free              atomic.Int64
-	requiredBytes     atomic.Int64 // the reserve plus the database's headroom
-	level             atomic.Int32
-	allowance         atomic.Pointer[Allowance]
-	checkedLevel      Level         // the result of the latest full check; used only by Run
-	scratchBytes      int64         // the size of Config.ScratchDir at the latest check; used only by Run
-	usageAtLastShrink DatabaseUsage // the database at the latest call of ShrinkDatabase; used only by Run
+	cfg                Config
+	reserveBytes       atomic.Int64
+	freeBytes          atomic.Int64
+	requiredBytes      atomic.Int64 // the reserve plus the database's headroom
+	level              atomic.Int32
+	allowance          atomic.Pointer[Allowance]
+	lastFullCheckLevel Level         // the result of the latest full check; used only by Run
+	scratchBytes       int64         // the size of Config.ScratchDir at the latest check; used only by Run
+	usageAtLastShrink  DatabaseUsage // the database at the latest call of ShrinkDatabase; used only by Run
 }
 
 // New returns a budget whose level reflects the free space of the file system, so that no work
 // starts before the first full check. Call Run to keep it up to date.
 func New(cfg Config) (*Budget, error) {
-	if cfg.usage == nil {
-		cfg.usage = Usage
+	if cfg.measureFileSystem == nil {
+		cfg.measureFileSystem = Usage
 	}
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)
@@ -140,14 +140,14 @@ func New(cfg Config) (*Budget, error) {
 	if err != nil {
 		return nil, err
 	}
-	b.level.Store(int32(classifyLevel(free, free, b.Reserve(), b.Reserve(), OK)))
-	b.allowance.Store(new(allowanceFor(free, free, b.Reserve(), b.Reserve())))
+	b.level.Store(int32(classifyLevel(free, free, b.ReserveBytes(), b.ReserveBytes(), OK)))
+	b.allowance.Store(new(allowanceFor(free, free, b.ReserveBytes(), b.ReserveBytes())))
 	if cfg.Registerer != nil {
 		gauge := func(name, help string, value func() int64) {
 			cfg.Registerer.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, func() float64 { return float64(value()) }))
 		}
-		gauge("orrery_disk_free_bytes", "Free space on the file system of the data directory.", b.free.Load)
-		gauge("orrery_disk_reserve_bytes", "Disk space reserved for work that has already been accepted.", b.Reserve)
+		gauge("orrery_disk_free_bytes", "Free space on the file system of the data directory.", b.freeBytes.Load)
+		gauge("orrery_disk_reserve_bytes", "Disk space reserved for work that has already been accepted.", b.ReserveBytes)
 		gauge("orrery_disk_needed_bytes", "Available space below which new work is rejected: the reserve plus room for a copy of the database.", b.requiredBytes.Load)
 		gauge("orrery_disk_level", "0 if this node has enough disk space, 1 if it is low, 2 if it is critical, 3 if it is full.", func() int64 { return int64(b.Level()) })
 	}
@@ -157,22 +157,22 @@ func New(cfg Config) (*Budget, error) {
 // Level returns the level as of the latest check.
 func (b *Budget) Level() Level { return Level(b.level.Load()) }
 
-// Free returns the free space in bytes as of the latest check.
-func (b *Budget) Free() int64 { return b.free.Load() }
+// FreeBytes returns the free space in bytes as of the latest check.
+func (b *Budget) FreeBytes() int64 { return b.freeBytes.Load() }
 
 // Allowance returns the allowance as of the latest check.
 func (b *Budget) Allowance() Allowance { return *b.allowance.Load() }
 
-// Reserve returns the reserved space in bytes, or zero if the budget is disabled.
-func (b *Budget) Reserve() int64 { return b.reserve.Load() }
+// ReserveBytes returns the reserved space in bytes, or zero if the budget is disabled.
+func (b *Budget) ReserveBytes() int64 { return b.reserveBytes.Load() }
 
 // BackupHeadroom returns the bytes that must remain free after an automatic backup.
-func (b *Budget) BackupHeadroom() int64 { return b.requiredBytes.Load() + b.Reserve() }
+func (b *Budget) BackupHeadroom() int64 { return b.requiredBytes.Load() + b.ReserveBytes() }
 
 // Run checks the disk ten times a second until ctx is cancelled, and then returns nil.
 func (b *Budget) Run(ctx context.Context) error {
 	interval := checkInterval
-	if b.cfg.Reserve < 0 {
+	if b.cfg.ReserveBytes < 0 {
 		interval = time.Minute // only for the metrics
 	}
 	tick := time.NewTicker(interval)
@@ -190,16 +190,16 @@ func (b *Budget) Run(ctx context.Context) error {
 // measureFreeSpace returns the free space. It also updates the default reserve, because file systems can
 // be resized while they are mounted.
 func (b *Budget) measureFreeSpace() (int64, error) {
-	free, total, err := b.cfg.usage(b.cfg.Dir)
+	free, total, err := b.cfg.measureFileSystem(b.cfg.Dir)
 	if err != nil {
 		return 0, err
 	}
-	reserve := max(b.cfg.Reserve, 0)
-	if b.cfg.Reserve == 0 {
+	reserve := max(b.cfg.ReserveBytes, 0)
+	if b.cfg.ReserveBytes == 0 {
 		reserve = min(total/4, maxDefaultReserve) // 0 on file systems that report no size
 	}
-	b.reserve.Store(reserve)
-	b.free.Store(free)
+	b.reserveBytes.Store(reserve)
+	b.freeBytes.Store(free)
 	return free, nil
 }
 
@@ -209,35 +209,35 @@ func (b *Budget) updateLevel(ctx context.Context) {
 	b.scratchBytes = dirSize(b.cfg.ScratchDir)
 	temporary := max(previous, b.scratchBytes)
 	free, err := b.measureFreeSpace()
-	reserve := b.Reserve()
+	reserve := b.ReserveBytes()
 	var db DatabaseUsage
-	if err == nil && reserve > 0 && b.cfg.Database != nil {
-		db, err = b.cfg.Database(ctx)
+	if err == nil && reserve > 0 && b.cfg.MeasureDatabase != nil {
+		db, err = b.cfg.MeasureDatabase(ctx)
 	}
 	needed := reserve + db.headroom()
 	// A backup copies the free pages too, so release them before they would prevent one.
-	if err == nil && free < needed+db.Reusable+reserve && b.shrink(ctx, db, free) {
-		if db, err = b.cfg.Database(ctx); err == nil {
+	if err == nil && free < needed+db.FreePageBytes+reserve && b.shrinkIfWorthwhile(ctx, db, free) {
+		if db, err = b.cfg.MeasureDatabase(ctx); err == nil {
 			free, err = b.measureFreeSpace()
 		}
 	}
 	temporary = max(temporary, dirSize(b.cfg.ScratchDir)) // a copy may have been created or deleted since the first measurement
-	if target := max(needed+reserve/2-db.Reusable-temporary, reserve); err == nil && free < target && b.cfg.Reclaim != nil {
-		b.cfg.Reclaim(ctx, target)
+	if target := max(needed+reserve/2-db.FreePageBytes-temporary, reserve); err == nil && free < target && b.cfg.DeleteExpendableFiles != nil {
+		b.cfg.DeleteExpendableFiles(ctx, target)
 		free, err = b.measureFreeSpace()
 	}
 	if err != nil {
 		return // keep the last level; writes report a broken disk
 	}
 	b.requiredBytes.Store(needed)
-	available := free + db.Reusable + temporary - 2*db.Unflushed
+	available := free + db.FreePageBytes + temporary - 2*db.UnflushedBytes
 	b.allowance.Store(new(allowanceFor(free, available, needed, reserve)))
-	level := classifyLevel(free, available, needed, reserve, b.checkedLevel)
+	level := classifyLevel(free, available, needed, reserve, b.lastFullCheckLevel)
 	b.level.Store(int32(level))
-	if level == b.checkedLevel {
+	if level == b.lastFullCheckLevel {
 		return
 	}
-	b.checkedLevel = level
+	b.lastFullCheckLevel = level
 	attrs := []any{slog.String("path", b.cfg.Dir), slog.Int64("free_bytes", free), slog.Int64("needed_bytes", needed)}
 	switch level {
 	case OK:
@@ -251,14 +251,14 @@ func (b *Budget) updateLevel(ctx context.Context) {
 	}
 }
 
-// shrink calls ShrinkDatabase if that is worthwhile, and reports whether it did. While the reserve is in
+// shrinkIfWorthwhile calls ShrinkDatabase if that is worthwhile, and reports whether it did. While the reserve is in
 // use, truncating the write-ahead log is worthwhile even without free pages.
-func (b *Budget) shrink(ctx context.Context, db DatabaseUsage, free int64) bool {
-	if b.cfg.Shrink == nil || db == b.usageAtLastShrink || db.Reusable < b.Reserve()/16 && free >= b.Reserve() {
+func (b *Budget) shrinkIfWorthwhile(ctx context.Context, db DatabaseUsage, free int64) bool {
+	if b.cfg.ShrinkDatabase == nil || db == b.usageAtLastShrink || db.FreePageBytes < b.ReserveBytes()/16 && free >= b.ReserveBytes() {
 		return false
 	}
 	b.usageAtLastShrink = db
-	if err := b.cfg.Shrink(); err != nil {
+	if err := b.cfg.ShrinkDatabase(); err != nil {
 		b.cfg.Log.WarnContext(ctx, "failed to return free database pages to the file system", slog.Any("error", err))
 	}
 	return true

@@ -10,11 +10,11 @@ import (
 func TestLevels(t *testing.T) {
 	var free, reusable, unflushed, backups int64
 	b, err := New(Config{
-		usage: func(string) (int64, int64, error) { return free, 3200, nil },
-		Database: func(context.Context) (DatabaseUsage, error) {
-			return DatabaseUsage{Reusable: reusable, Unflushed: unflushed}, nil
+		measureFileSystem: func(string) (int64, int64, error) { return free, 3200, nil },
+		MeasureDatabase: func(context.Context) (DatabaseUsage, error) {
+			return DatabaseUsage{FreePageBytes: reusable, UnflushedBytes: unflushed}, nil
 		},
-		Reclaim: func(_ context.Context, target int64) {
+		DeleteExpendableFiles: func(_ context.Context, target int64) {
 			for ; backups > 0 && free < target; backups-- {
 				free += 100
 			}
@@ -23,8 +23,8 @@ func TestLevels(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if b.Reserve() != 800 {
-		t.Fatalf("the reserve is %d, want a quarter of the disk", b.Reserve())
+	if b.ReserveBytes() != 800 {
+		t.Fatalf("the reserve is %d, want a quarter of the disk", b.ReserveBytes())
 	}
 	backups = 5
 	for _, step := range []struct {
@@ -59,11 +59,11 @@ func TestDatabaseNeedsHeadroom(t *testing.T) {
 	const total = 10_000
 	var db DatabaseUsage
 	b, err := New(Config{
-		Reserve:  1000,
-		usage:    func(string) (int64, int64, error) { return total - db.Used - db.Reusable, total, nil },
-		Database: func(context.Context) (DatabaseUsage, error) { return db, nil },
-		Shrink: func() error {
-			db.Reusable -= min(db.Reusable, 2000)
+		ReserveBytes:      1000,
+		measureFileSystem: func(string) (int64, int64, error) { return total - db.UsedBytes - db.FreePageBytes, total, nil },
+		MeasureDatabase:   func(context.Context) (DatabaseUsage, error) { return db, nil },
+		ShrinkDatabase: func() error {
+			db.FreePageBytes -= min(db.FreePageBytes, 2000)
 			return nil
 		},
 	})
@@ -76,17 +76,17 @@ func TestDatabaseNeedsHeadroom(t *testing.T) {
 		want         Level
 		wantReusable int64
 	}{
-		{"a copy of the database and the reserve fit", DatabaseUsage{Used: 4400}, OK, 0},
-		{"they no longer fit", DatabaseUsage{Used: 4600}, Low, 0},
-		{"half of that space is used", DatabaseUsage{Used: 6400}, Critical, 0},
-		{"callbacks count before they are created", DatabaseUsage{Used: 2500, Projected: 2500}, Low, 0},
-		{"free pages that prevent a backup are released", DatabaseUsage{Used: 100, Reusable: 6000}, OK, 4000},
-		{"other free pages are kept", DatabaseUsage{Used: 100, Reusable: 2000}, OK, 2000},
+		{"a copy of the database and the reserve fit", DatabaseUsage{UsedBytes: 4400}, OK, 0},
+		{"they no longer fit", DatabaseUsage{UsedBytes: 4600}, Low, 0},
+		{"half of that space is used", DatabaseUsage{UsedBytes: 6400}, Critical, 0},
+		{"callbacks count before they are created", DatabaseUsage{UsedBytes: 2500, ProjectedBytes: 2500}, Low, 0},
+		{"free pages that prevent a backup are released", DatabaseUsage{UsedBytes: 100, FreePageBytes: 6000}, OK, 4000},
+		{"other free pages are kept", DatabaseUsage{UsedBytes: 100, FreePageBytes: 2000}, OK, 2000},
 	} {
 		db = step.db
 		b.updateLevel(t.Context())
-		if b.Level() != step.want || db.Reusable != step.wantReusable {
-			t.Errorf("%s: level %d with %d reusable bytes, want level %d with %d", step.name, b.Level(), db.Reusable, step.want, step.wantReusable)
+		if b.Level() != step.want || db.FreePageBytes != step.wantReusable {
+			t.Errorf("%s: level %d with %d reusable bytes, want level %d with %d", step.name, b.Level(), db.FreePageBytes, step.want, step.wantReusable)
 		}
 	}
 }
@@ -98,9 +98,9 @@ func TestTemporaryCopyCountsAsAvailable(t *testing.T) {
 	}
 	for dir, want := range map[string]Level{scratch: OK, "": Critical} {
 		b, err := New(Config{
-			ScratchDir: dir, Reserve: 1000,
-			usage:    func(string) (int64, int64, error) { return 2000, 10_000, nil },
-			Database: func(context.Context) (DatabaseUsage, error) { return DatabaseUsage{Used: 4000}, nil },
+			ScratchDir: dir, ReserveBytes: 1000,
+			measureFileSystem: func(string) (int64, int64, error) { return 2000, 10_000, nil },
+			MeasureDatabase:   func(context.Context) (DatabaseUsage, error) { return DatabaseUsage{UsedBytes: 4000}, nil },
 		})
 		if err != nil {
 			t.Fatal(err)
@@ -121,12 +121,12 @@ func TestReserve(t *testing.T) {
 		{"disabled", -1, 1 << 40, 0},
 		{"unknown size", 0, 0, 0},
 	} {
-		b, err := New(Config{Reserve: tt.configured, usage: func(string) (int64, int64, error) { return 0, tt.total, nil }})
+		b, err := New(Config{ReserveBytes: tt.configured, measureFileSystem: func(string) (int64, int64, error) { return 0, tt.total, nil }})
 		if err != nil {
 			t.Fatal(err)
 		}
-		if b.Reserve() != tt.want || (b.Level() == OK) != (tt.want == 0) {
-			t.Errorf("%s: reserve %d and level %d on a full disk, want reserve %d", tt.name, b.Reserve(), b.Level(), tt.want)
+		if b.ReserveBytes() != tt.want || (b.Level() == OK) != (tt.want == 0) {
+			t.Errorf("%s: reserve %d and level %d on a full disk, want reserve %d", tt.name, b.ReserveBytes(), b.Level(), tt.want)
 		}
 	}
 }

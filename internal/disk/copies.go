@@ -15,12 +15,12 @@ type SpaceError struct {
 	Dir string
 	// FreeBytes is the free space, WriteBytes the amount that was about to be written, and
 	// MinFreeBytes the space that must remain free.
-	Free, Size, MinFree int64
+	FreeBytes, WriteBytes, MinFreeBytes int64
 }
 
 func (e *SpaceError) Error() string {
 	return fmt.Sprintf("not enough disk space for a copy of the database: %s has %d MiB free and needs %d MiB, of which %d MiB must remain for the Raft log; add space",
-		e.Dir, e.Free>>20, CeilMiB(e.Size+e.MinFree), e.MinFree>>20)
+		e.Dir, e.FreeBytes>>20, CeilMiB(e.WriteBytes+e.MinFreeBytes), e.MinFreeBytes>>20)
 }
 
 // CeilMiB converts bytes to MiB, rounding up, so that a message never understates a requirement.
@@ -36,9 +36,9 @@ func CheckSnapshotFits(dir string, size, reserve int64) error {
 	if reserve == 0 {
 		return nil
 	}
-	free, err := Free(dir)
+	free, err := FreeBytes(dir)
 	if keep := MinFreeBytes(reserve); err == nil && free-size < keep {
-		return &SpaceError{Dir: dir, Free: free, Size: size, MinFree: keep}
+		return &SpaceError{Dir: dir, FreeBytes: free, WriteBytes: size, MinFreeBytes: keep}
 	}
 	return err
 }
@@ -60,8 +60,8 @@ func CancelWhenLow(ctx context.Context, dir string, reserve func() int64) (_ con
 			case <-tick.C:
 			}
 			keep := MinFreeBytes(reserve()) / 2
-			if free, err := Free(dir); err == nil && free < keep {
-				cancel(&SpaceError{Dir: dir, Free: free, MinFree: keep})
+			if free, err := FreeBytes(dir); err == nil && free < keep {
+				cancel(&SpaceError{Dir: dir, FreeBytes: free, MinFreeBytes: keep})
 			}
 		}
 	}()

@@ -22,8 +22,8 @@ func DecideTicks(row *job.Schedule, rule *cron.Rule, now job.Time) []job.Tick {
 		}
 		from = row.LastResumedAt
 	}
-	next := Next(rule, from)
-	if next == 0 || FireAt(row, next) > now {
+	next := NextTick(rule, from)
+	if next == 0 || JitteredFireTime(row, next) > now {
 		return nil
 	}
 	// What was planned before the longest jitter has come due for certain; of what is
@@ -39,7 +39,7 @@ func DecideTicks(row *job.Schedule, rule *cron.Rule, now job.Time) []job.Tick {
 	}
 	for i, planned := range chosen {
 		t := job.Tick{Planned: planned, Count: 1, Action: job.TickFired}
-		if now.Sub(FireAt(row, planned)) > job.TickGracePeriod || i < len(chosen)-1 {
+		if now.Sub(JitteredFireTime(row, planned)) > job.TickGracePeriod || i < len(chosen)-1 {
 			t.Action, t.Reason = job.TickCaughtUp, fmt.Sprintf("%s late", now.Sub(planned))
 		}
 		ticks = append(ticks, t)
@@ -49,12 +49,12 @@ func DecideTicks(row *job.Schedule, rule *cron.Rule, now job.Time) []job.Tick {
 
 // SkippedRange returns one entry for all ticks in (from, through], nil when there are none.
 func SkippedRange(rule *cron.Rule, from, through job.Time, action job.TickAction, reason string) []job.Tick {
-	first := Next(rule, from)
+	first := NextTick(rule, from)
 	if first == 0 || first > through {
 		return nil
 	}
 	span := job.Tick{Planned: first, Count: 1, Action: action, Reason: reason}
-	for t := Next(rule, first); t != 0 && t <= through; t = Next(rule, t) {
+	for t := NextTick(rule, first); t != 0 && t <= through; t = NextTick(rule, t) {
 		if span.Through = t; span.Count == maxCountedTicks {
 			span.CountIsLowerBound = true
 			span.Through = newestTicks(rule, t-1, through, 1)[0]
@@ -75,7 +75,7 @@ func selectCatchUpTicks(row *job.Schedule, rule *cron.Rule, from, through, now j
 		n = c.Max
 	}
 	list := newestTicks(rule, from, through, n)
-	if c.Policy == job.CatchUpNone && len(list) == 1 && now.Sub(FireAt(row, list[0])) > job.TickGracePeriod {
+	if c.Policy == job.CatchUpNone && len(list) == 1 && now.Sub(JitteredFireTime(row, list[0])) > job.TickGracePeriod {
 		return nil
 	}
 	return list
@@ -97,8 +97,8 @@ type tickIterator interface {
 	Next(after time.Time) (time.Time, bool)
 }
 
-// Next returns the first planned time of a rule behind a moment, 0 when there is none.
-func Next(r tickIterator, after job.Time) job.Time {
+// NextTick returns the first planned time of a rule behind a moment, 0 when there is none.
+func NextTick(r tickIterator, after job.Time) job.Time {
 	next, ok := r.Next(after.Time())
 	if !ok {
 		return 0
@@ -111,7 +111,7 @@ func Next(r tickIterator, after job.Time) job.Time {
 // ticks, however unevenly they are distributed.
 func newestTicks(r tickIterator, after, through job.Time, n int) []job.Time {
 	var list []job.Time
-	for t := Next(r, after); n > 0 && t != 0 && t <= through; t = Next(r, t) {
+	for t := NextTick(r, after); n > 0 && t != 0 && t <= through; t = NextTick(r, t) {
 		if len(list) == n {
 			middle := list[0] + (through-list[0])/2
 			later := newestTicks(r, middle, through, n)
@@ -126,7 +126,7 @@ func newestTicks(r tickIterator, after, through job.Time, n int) []job.Time {
 }
 
 // JitteredFireTime is when a planned time fires.
-func FireAt(row *job.Schedule, planned job.Time) job.Time {
+func JitteredFireTime(row *job.Schedule, planned job.Time) job.Time {
 	if row.Jitter == 0 {
 		return planned
 	}
@@ -137,7 +137,7 @@ func FireAt(row *job.Schedule, planned job.Time) job.Time {
 // error is a *cron.Error.
 func CompileRule(row *job.Schedule) (*cron.Rule, error) {
 	return cron.New(cron.Config{
-		Expressions: row.Expressions, Zone: row.Timezone, HashKey: string(row.Key()), Anchor: row.IntervalAnchor.Time(),
+		Expressions: row.Expressions, Zone: row.Timezone, HashKey: string(row.Key()), IntervalAnchor: row.IntervalAnchor.Time(),
 		Start: row.Start.Time(), End: row.End.Time(), Exclude: row.Exclude,
 	})
 }

@@ -22,19 +22,19 @@ import (
 // Limits of a single expression.
 const (
 	// MaxExpressionBytes is the maximum length in bytes.
-	MaxLength = 16 << 10
+	MaxExpressionBytes = 16 << 10
 	// MaxSyntaxNodes is the maximum number of literals, names and operations after macros are expanded.
-	MaxNodes = 4000
+	MaxSyntaxNodes = 4000
 	// MaxNestingDepth is the maximum nesting depth.
-	MaxDepth = 32
+	MaxNestingDepth = 32
 )
 
 // Compilation costs in steps.
 const (
-	expressionCost = 150
-	nodeCost       = 60
+	baseCompileCost = 150
+	nodeCompileCost = 60
 	// comparisonCompileCost is added for <, <=, > and >=, which have many overloads to check.
-	comparisonCost = 80
+	comparisonCompileCost = 80
 )
 
 // maxTypeDepth limits how deep the declared type of a variable is nested. Deeper parts are dyn.
@@ -45,8 +45,8 @@ type Language struct {
 	Variables map[string]*types.Type
 	// Abbreviations are qualified variable names that may be written without their prefix.
 	Abbreviations []string
-	// Predicates are methods of strings that take a string. They must run in linear time.
-	Predicates map[string]func(receiver, argument string) bool
+	// StringPredicates are methods of strings that take a string. They must run in linear time.
+	StringPredicates map[string]func(receiver, argument string) bool
 	// EnableLibrary enables the list, string and JSON functions, and matches with a literal pattern.
 	EnableLibrary bool
 }
@@ -55,7 +55,7 @@ type Language struct {
 type Env struct {
 	parser         *parser.Parser
 	checker        *checker.Env
-	runtime        *cel.Env
+	celEnv         *cel.Env
 	libraryEnabled bool
 }
 
@@ -65,7 +65,7 @@ func NewEnv(l Language) (*Env, error) {
 	if l.EnableLibrary {
 		options = append(options, libraryFunctions()...)
 	}
-	for name, f := range l.Predicates {
+	for name, f := range l.StringPredicates {
 		options = append(options, cel.Function(name, cel.MemberOverload("string_"+name, []*cel.Type{cel.StringType, cel.StringType}, cel.BoolType,
 			cel.BinaryBinding(func(a, b ref.Val) ref.Val {
 				return types.Bool(f(string(a.(types.String)), string(b.(types.String))))
@@ -75,10 +75,10 @@ func NewEnv(l Language) (*Env, error) {
 	if err != nil {
 		return nil, err
 	}
-	e := &Env{runtime: runtime, libraryEnabled: l.EnableLibrary}
+	e := &Env{celEnv: runtime, libraryEnabled: l.EnableLibrary}
 	// Unlike the default ANTLR parser, the Pratt parser runs in linear time and has no global cache.
 	e.parser, err = parser.NewParser(parser.EnablePrattParser(true), parser.Macros(parser.AllMacros...),
-		parser.MaxRecursionDepth(MaxDepth), parser.MaxExpressionNodeCount(MaxNodes))
+		parser.MaxRecursionDepth(MaxNestingDepth), parser.MaxExpressionNodeCount(MaxSyntaxNodes))
 	if err != nil {
 		return nil, err
 	}
@@ -96,12 +96,12 @@ func NewEnv(l Language) (*Env, error) {
 			return nil, err
 		}
 	}
-	return e.With(l.Variables)
+	return e.WithVariables(l.Variables)
 }
 
-// With returns an environment that has additional variables.
-func (e *Env) With(variables map[string]*types.Type) (*Env, error) {
-	c, err := checker.NewEnv(e.runtime.Container, e.runtime.CELTypeProvider(), checker.CrossTypeNumericComparisons(true), checker.ValidatedDeclarations(e.checker))
+// WithVariables returns an environment that has additional variables.
+func (e *Env) WithVariables(variables map[string]*types.Type) (*Env, error) {
+	c, err := checker.NewEnv(e.celEnv.Container, e.celEnv.CELTypeProvider(), checker.CrossTypeNumericComparisons(true), checker.ValidatedDeclarations(e.checker))
 	if err != nil {
 		return nil, err
 	}
@@ -152,9 +152,9 @@ type Tree struct {
 	// NodeCount is the number of nodes as parsed.
 	NodeCount int
 
-	source   common.Source
-	patterns map[int64]*pattern.Pattern // by the ID of the call of matches
-	lastID   int64
+	source           common.Source
+	patternsByCallID map[int64]*pattern.Pattern // by the ID of the call of matches
+	lastNodeID       int64
 }
 
 // ErrorAt returns an error at the position of a node.
@@ -169,18 +169,18 @@ var exprFactory = ast.NewExprFactory()
 
 // wrapInCall returns a call of function with e as its argument.
 func (t *Tree) wrapInCall(function string, e ast.Expr) ast.Expr {
-	t.lastID++
-	return exprFactory.NewCall(t.lastID, function, e)
+	t.lastNodeID++
+	return exprFactory.NewCall(t.lastNodeID, function, e)
 }
 
 // Parse parses an expression. It charges b in advance for parsing, checking and planning. The
 // budget may be nil.
 func (e *Env) Parse(text string, b *budget.Budget) (*Tree, *Error) {
 	const exhausted = "there are too many expressions, or they are too large together"
-	if len(text) > MaxLength {
-		return nil, &Error{Message: fmt.Sprintf("the expression has %d bytes; the limit is %d", len(text), MaxLength)}
+	if len(text) > MaxExpressionBytes {
+		return nil, &Error{Message: fmt.Sprintf("the expression has %d bytes; the limit is %d", len(text), MaxExpressionBytes)}
 	}
-	if !b.Spend(expressionCost + 2*len(text)) {
+	if !b.Spend(baseCompileCost + 2*len(text)) {
 		return nil, &Error{Message: exhausted}
 	}
 	source := common.NewTextSource(text)
@@ -192,17 +192,17 @@ func (e *Env) Parse(text string, b *budget.Budget) (*Tree, *Error) {
 		}
 		return nil, err
 	}
-	t := &Tree{AST: parsed, source: source, lastID: ast.MaxID(parsed)}
+	t := &Tree{AST: parsed, source: source, lastNodeID: ast.MaxID(parsed)}
 	cost := 0
 	ast.PreOrderVisit(parsed.Expr(), ast.NewExprVisitor(func(x ast.Expr) {
 		t.NodeCount++
-		cost += nodeCost
+		cost += nodeCompileCost
 		if x.Kind() == ast.CallKind && strings.ContainsAny(x.AsCall().FunctionName(), "<>") {
-			cost += comparisonCost
+			cost += comparisonCompileCost
 		}
 	}))
-	if t.NodeCount > MaxNodes {
-		return nil, &Error{Message: fmt.Sprintf("the expression has %d literals, names and operations; the limit is %d", t.NodeCount, MaxNodes)}
+	if t.NodeCount > MaxSyntaxNodes {
+		return nil, &Error{Message: fmt.Sprintf("the expression has %d literals, names and operations; the limit is %d", t.NodeCount, MaxSyntaxNodes)}
 	}
 	if !b.Spend(cost) {
 		return nil, &Error{Message: exhausted}
@@ -260,16 +260,16 @@ func (e *Env) compilePattern(t *Tree, call ast.Expr, b *budget.Budget) *Error {
 	if err != nil {
 		return t.ErrorAt(arg, "the pattern can't be read: "+err.Error())
 	}
-	if t.patterns == nil {
-		t.patterns = make(map[int64]*pattern.Pattern)
+	if t.patternsByCallID == nil {
+		t.patternsByCallID = make(map[int64]*pattern.Pattern)
 	}
-	t.patterns[call.ID()] = p
+	t.patternsByCallID[call.ID()] = p
 	return nil
 }
 
-// Check type-checks a tree in place. Call it once per tree.
-func (e *Env) Check(t *Tree) *Error {
-	t.eraseTypes()
+// TypeCheck type-checks a tree in place. Call it once per tree.
+func (e *Env) TypeCheck(t *Tree) *Error {
+	t.eraseNestedTypes()
 	checked, issues := checker.Check(t.AST, t.source, e.checker)
 	if all := issues.GetErrors(); len(all) > 0 {
 		return errorAt(all[0].Location, all[0].Message)
@@ -282,7 +282,7 @@ func (e *Env) Check(t *Tree) *Error {
 // type inside another. Otherwise each .map(a, {a: a}) doubles the size of the type, and the checker
 // can neither be interrupted nor limited. Empty literals are wrapped too, because their type
 // variables can be bound to each other with the same effect.
-func (t *Tree) eraseTypes() {
+func (t *Tree) eraseNestedTypes() {
 	erase := func(e ast.Expr) ast.Expr {
 		if e.Kind() == ast.LiteralKind {
 			return e
@@ -300,11 +300,11 @@ func (t *Tree) eraseTypes() {
 		switch kind := e.Kind(); {
 		case accumulators[e.ID()]:
 		case kind == ast.ListKind && e.AsList().Size() == 0:
-			t.lastID++
-			e.SetKindCase(erase(exprFactory.NewList(t.lastID, nil, nil)))
+			t.lastNodeID++
+			e.SetKindCase(erase(exprFactory.NewList(t.lastNodeID, nil, nil)))
 		case kind == ast.MapKind && e.AsMap().Size() == 0:
-			t.lastID++
-			e.SetKindCase(erase(exprFactory.NewMap(t.lastID, nil)))
+			t.lastNodeID++
+			e.SetKindCase(erase(exprFactory.NewMap(t.lastNodeID, nil)))
 		case kind == ast.ListKind:
 			replaceEach(e.AsList().Elements(), erase)
 		case kind == ast.MapKind:

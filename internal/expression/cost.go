@@ -17,9 +17,9 @@ import (
 const (
 	bytesPerStep       = 10
 	hashedBytesPerStep = 100
-	listCost           = 2
-	mapCost            = 10
-	entryCost          = 2
+	listAllocationCost = 2
+	mapAllocationCost  = 10
+	mapEntryCost       = 2
 	errorCost          = 4
 	// timeZoneCost covers reading the time zone database, which CEL does for every call.
 	timeZoneCost = 1000
@@ -55,16 +55,16 @@ func callCost(function string, args []ref.Val, limit int) int {
 			return byteLength(first) / hashedBytesPerStep
 		}
 		if isContainer(first) { // each comparison of two maps looks up the keys of first
-			return expandedSize(last, limit) + expandedSize(first, limit)*(1+length(last))
+			return expandedSize(last, limit) + expandedSize(first, limit)*(1+elementCount(last))
 		}
 	case overloads.StartsWith, overloads.EndsWith:
 		return byteLength(last) / bytesPerStep
 	case overloads.Contains:
-		return searchCost(first, last)
+		return substringSearchCost(first, last)
 	case "split", "replace":
-		return splitCost(function, args, limit)
+		return splitOrReplaceCost(function, args, limit)
 	case "join":
-		return expandedSize(first, limit) + length(first)*(2+byteLength(last)/bytesPerStep)
+		return expandedSize(first, limit) + elementCount(first)*(2+byteLength(last)/bytesPerStep)
 	case "range":
 		n, _ := first.(types.Int)
 		return int(min(max(n, 0), maxListLength))
@@ -76,9 +76,9 @@ func callCost(function string, args []ref.Val, limit int) int {
 			return 500 + len(text) // see parseFloat
 		}
 	case "chunks":
-		return (2 + listCost) * length(first)
+		return (2 + listAllocationCost) * elementCount(first)
 	case "sort":
-		return sortCost(expandedSize(first, limit), length(first))
+		return sortCost(expandedSize(first, limit), elementCount(first))
 	case "keys", "merge":
 		return keysCost(first, limit) + keysCost(last, limit)
 	case "json", "unique":
@@ -96,13 +96,13 @@ func callCost(function string, args []ref.Val, limit int) int {
 
 // substringSearchCost is the cost of a substring search. Rabin-Karp, which Go uses for long needles, is
 // quadratic when the hashes are made to collide.
-func searchCost(text, needle ref.Val) int {
+func substringSearchCost(text, needle ref.Val) int {
 	n := byteLength(text)
 	return n / bytesPerStep * (1 + min(n, byteLength(needle))/200)
 }
 
-func splitCost(function string, args []ref.Val, limit int) int {
-	cost := 3 * searchCost(args[0], args[1]) / 2
+func splitOrReplaceCost(function string, args []ref.Val, limit int) int {
+	cost := 3 * substringSearchCost(args[0], args[1]) / 2
 	if cost > limit {
 		return cost
 	}
@@ -126,15 +126,15 @@ func keysCost(v ref.Val, limit int) int {
 	if !ok {
 		return 0
 	}
-	n := length(m)
-	size := entryCost * n
+	n := elementCount(m)
+	size := mapEntryCost * n
 	if size > limit {
 		return size
 	}
 	for it := m.Iterator(); it.HasNext() == types.True; {
 		size += byteLength(it.Next()) / hashedBytesPerStep
 	}
-	return mapCost + sortCost(size, n)
+	return mapAllocationCost + sortCost(size, n)
 }
 
 // expandedSize returns the size of a value in steps, counting a shared value each time it occurs.
@@ -142,7 +142,7 @@ func keysCost(v ref.Val, limit int) int {
 func expandedSize(v ref.Val, limit int) int {
 	switch x := v.(type) {
 	case traits.Mapper:
-		size := (1 + entryCost) * (1 + length(x))
+		size := (1 + mapEntryCost) * (1 + elementCount(x))
 		if size > limit {
 			return size
 		}
@@ -152,7 +152,7 @@ func expandedSize(v ref.Val, limit int) int {
 		}
 		return size
 	case traits.Lister:
-		size := listCost + length(x)
+		size := listAllocationCost + elementCount(x)
 		for it := x.Iterator(); size <= limit && it.HasNext() == types.True; {
 			size += expandedSize(it.Next(), limit-size)
 		}
@@ -176,8 +176,8 @@ func isContainer(v ref.Val) bool {
 	return ok
 }
 
-// length returns the number of elements of a list or map, and zero for other values.
-func length(v ref.Val) int {
+// elementCount returns the number of elements of a list or map, and zero for other values.
+func elementCount(v ref.Val) int {
 	if !isContainer(v) {
 		return 0
 	}
@@ -186,31 +186,31 @@ func length(v ref.Val) int {
 
 // flattenListOperand flattens an operand of +. CEL concatenates lists lazily, so each concatenation would
 // otherwise slow down every later access to an element.
-func copyList(s *evalState, v ref.Val) ref.Val {
+func flattenListOperand(s *evalState, v ref.Val) ref.Val {
 	if _, ok := v.(traits.Lister); !ok {
 		return v
 	}
-	s.spend(listCost + length(v))
-	return toList(elements(v))
+	s.spendOrAbort(listAllocationCost + elementCount(v))
+	return toList(elementsOrKeys(v))
 }
 
 // checkMapKey is the hook for the keys of a map literal. It admits only keys that can be sorted.
 func checkMapKey(s *evalState, key ref.Val) ref.Val {
 	switch key.(type) {
 	case types.String, types.Int, types.Uint, types.Bool:
-		s.spend(byteLength(key) / hashedBytesPerStep)
+		s.spendOrAbort(byteLength(key) / hashedBytesPerStep)
 		return key
 	}
 	return types.NewErr("a map key must be a string, an integer or a boolean, not %s", key.Type().TypeName())
 }
 
 // sortedKeysIfMap is the hook for the range of a loop. It replaces a map with the sorted list of its keys.
-func sortKeys(s *evalState, v ref.Val) ref.Val {
+func sortedKeysIfMap(s *evalState, v ref.Val) ref.Val {
 	if _, ok := v.(traits.Mapper); !ok {
 		return v
 	}
-	s.spend(keysCost(v, s.budget.Remaining()))
-	keys := elements(v)
+	s.spendOrAbort(keysCost(v, s.budget.Remaining()))
+	keys := elementsOrKeys(v)
 	slices.SortFunc(keys, func(a, b ref.Val) int {
 		if x, ok := a.(types.String); ok {
 			if y, ok := b.(types.String); ok {

@@ -23,22 +23,22 @@ func libraryFunctions() []cel.EnvOption {
 	anyMap := cel.MapType(dyn, dyn)
 	a, b := cel.TypeParamType("A"), cel.ListType(cel.TypeParamType("A"))
 	return []cel.EnvOption{
-		cel.Function("split", cel.MemberOverload("text_split", []*cel.Type{text, text}, texts, cel.BinaryBinding(split))),
-		cel.Function("join", cel.MemberOverload("list_join", []*cel.Type{values, text}, text, cel.BinaryBinding(join))),
-		cel.Function("replace", cel.MemberOverload("text_replace", []*cel.Type{text, text, text}, text, cel.FunctionBinding(replace))),
+		cel.Function("split", cel.MemberOverload("text_split", []*cel.Type{text, text}, texts, cel.BinaryBinding(celSplit))),
+		cel.Function("join", cel.MemberOverload("list_join", []*cel.Type{values, text}, text, cel.BinaryBinding(celJoin))),
+		cel.Function("replace", cel.MemberOverload("text_replace", []*cel.Type{text, text, text}, text, cel.FunctionBinding(celReplace))),
 		cel.Function("lower", cel.MemberOverload("text_lower", []*cel.Type{text}, text, stringOverload(strings.ToLower))),
 		cel.Function("upper", cel.MemberOverload("text_upper", []*cel.Type{text}, text, stringOverload(strings.ToUpper))),
 		cel.Function("trim", cel.MemberOverload("text_trim", []*cel.Type{text}, text, stringOverload(strings.TrimSpace))),
 		cel.Function("json", cel.Overload("json_of", []*cel.Type{dyn}, text, cel.UnaryBinding(toJSON))),
 		cel.Function("parse", cel.Overload("parse_text", []*cel.Type{text}, dyn, cel.UnaryBinding(parseJSON))),
-		cel.Function("range", cel.Overload("range_int", []*cel.Type{cel.IntType}, cel.ListType(cel.IntType), cel.UnaryBinding(rangeTo))),
-		cel.Function("flatten", cel.MemberOverload("list_flatten", []*cel.Type{values}, values, cel.UnaryBinding(flatten))),
-		cel.Function("unique", cel.MemberOverload("list_unique", []*cel.Type{b}, b, cel.UnaryBinding(unique))),
-		cel.Function("sort", cel.MemberOverload("list_sort", []*cel.Type{b}, b, cel.UnaryBinding(sorted))),
-		cel.Function("sum", cel.MemberOverload("list_sum", []*cel.Type{b}, a, cel.UnaryBinding(sum))),
-		cel.Function("merge", cel.MemberOverload("object_merge", []*cel.Type{anyMap, anyMap}, object, cel.BinaryBinding(merge))),
-		cel.Function("chunks", cel.MemberOverload("list_chunks", []*cel.Type{values, cel.IntType}, cel.ListType(values), cel.BinaryBinding(chunks))),
-		cel.Function("keys", cel.MemberOverload("object_keys", []*cel.Type{anyMap}, texts, cel.UnaryBinding(keys))),
+		cel.Function("range", cel.Overload("range_int", []*cel.Type{cel.IntType}, cel.ListType(cel.IntType), cel.UnaryBinding(celRange))),
+		cel.Function("flatten", cel.MemberOverload("list_flatten", []*cel.Type{values}, values, cel.UnaryBinding(celFlatten))),
+		cel.Function("unique", cel.MemberOverload("list_unique", []*cel.Type{b}, b, cel.UnaryBinding(celUnique))),
+		cel.Function("sort", cel.MemberOverload("list_sort", []*cel.Type{b}, b, cel.UnaryBinding(celSort))),
+		cel.Function("sum", cel.MemberOverload("list_sum", []*cel.Type{b}, a, cel.UnaryBinding(celSum))),
+		cel.Function("merge", cel.MemberOverload("object_merge", []*cel.Type{anyMap, anyMap}, object, cel.BinaryBinding(celMerge))),
+		cel.Function("chunks", cel.MemberOverload("list_chunks", []*cel.Type{values, cel.IntType}, cel.ListType(values), cel.BinaryBinding(celChunks))),
+		cel.Function("keys", cel.MemberOverload("object_keys", []*cel.Type{anyMap}, texts, cel.UnaryBinding(celKeys))),
 	}
 }
 
@@ -48,16 +48,16 @@ func stringOverload(f func(string) string) cel.OverloadOpt {
 
 func toList[T any](all []T) ref.Val { return types.DefaultTypeAdapter.NativeToValue(all) }
 
-// elements returns the elements of a list or the keys of a map.
-func elements(v ref.Val) []ref.Val {
-	all := make([]ref.Val, 0, length(v))
+// elementsOrKeys returns the elements of a list or the keys of a map.
+func elementsOrKeys(v ref.Val) []ref.Val {
+	all := make([]ref.Val, 0, elementCount(v))
 	for it := v.(traits.Iterable).Iterator(); it.HasNext() == types.True; {
 		all = append(all, it.Next())
 	}
 	return all
 }
 
-func split(v, by ref.Val) ref.Val {
+func celSplit(v, by ref.Val) ref.Val {
 	text, sep := string(v.(types.String)), string(by.(types.String))
 	if strings.Count(text, sep) > maxListLength {
 		return types.NewErr("split gives more than %d parts", maxListLength)
@@ -65,10 +65,10 @@ func split(v, by ref.Val) ref.Val {
 	return toList(strings.Split(text, sep))
 }
 
-func join(v, by ref.Val) ref.Val {
+func celJoin(v, by ref.Val) ref.Val {
 	var b strings.Builder
 	sep := string(by.(types.String))
-	for i, x := range elements(v) {
+	for i, x := range elementsOrKeys(v) {
 		if i > 0 {
 			b.WriteString(sep)
 		}
@@ -84,7 +84,7 @@ func join(v, by ref.Val) ref.Val {
 	return types.String(b.String())
 }
 
-func replace(args ...ref.Val) ref.Val {
+func celReplace(args ...ref.Val) ref.Val {
 	text, from, to := string(args[0].(types.String)), string(args[1].(types.String)), string(args[2].(types.String))
 	if len(text)+strings.Count(text, from)*len(to) > MaxJSONBytes {
 		return types.NewErr("replace gives more than 1 MiB")
@@ -105,10 +105,10 @@ func parseJSON(v ref.Val) ref.Val {
 	if !json.Valid([]byte(text)) {
 		return types.NewErr("parse: the text is no JSON")
 	}
-	return types.DefaultTypeAdapter.NativeToValue(Decode([]byte(text), cel.DynType))
+	return types.DefaultTypeAdapter.NativeToValue(DecodeJSON([]byte(text), cel.DynType))
 }
 
-func rangeTo(v ref.Val) ref.Val {
+func celRange(v ref.Val) ref.Val {
 	n := int64(v.(types.Int))
 	if n < 0 || n > maxListLength {
 		return types.NewErr("range(%d): it must be 0 to %d", n, maxListLength)
@@ -120,11 +120,11 @@ func rangeTo(v ref.Val) ref.Val {
 	return toList(all)
 }
 
-func flatten(v ref.Val) ref.Val {
+func celFlatten(v ref.Val) ref.Val {
 	var all []ref.Val
-	for _, x := range elements(v) {
+	for _, x := range elementsOrKeys(v) {
 		if _, ok := x.(traits.Lister); ok {
-			all = append(all, elements(x)...)
+			all = append(all, elementsOrKeys(x)...)
 		} else {
 			all = append(all, x)
 		}
@@ -135,10 +135,10 @@ func flatten(v ref.Val) ref.Val {
 	return toList(all)
 }
 
-func unique(v ref.Val) ref.Val {
+func celUnique(v ref.Val) ref.Val {
 	var all []ref.Val
 	seen := make(map[string]bool)
-	for _, x := range elements(v) {
+	for _, x := range elementsOrKeys(v) {
 		key, err := appendValue(nil, x, 0)
 		if err != nil {
 			return types.NewErr("unique: a value %v", err)
@@ -151,8 +151,8 @@ func unique(v ref.Val) ref.Val {
 	return toList(all)
 }
 
-func sorted(v ref.Val) ref.Val {
-	all := elements(v)
+func celSort(v ref.Val) ref.Val {
+	all := elementsOrKeys(v)
 	var errVal ref.Val
 	slices.SortStableFunc(all, func(a, b ref.Val) int {
 		c, ok := a.(traits.Comparer)
@@ -172,9 +172,9 @@ func sorted(v ref.Val) ref.Val {
 	return toList(all)
 }
 
-func sum(v ref.Val) ref.Val {
+func celSum(v ref.Val) ref.Val {
 	var total ref.Val = types.Int(0)
-	for _, x := range elements(v) {
+	for _, x := range elementsOrKeys(v) {
 		switch x.(type) {
 		case types.Int, types.Double:
 		default:
@@ -190,7 +190,7 @@ func sum(v ref.Val) ref.Val {
 	return total
 }
 
-func merge(v, other ref.Val) ref.Val {
+func celMerge(v, other ref.Val) ref.Val {
 	all := make(map[string]ref.Val)
 	for _, m := range []ref.Val{v, other} {
 		for it := m.(traits.Mapper).Iterator(); it.HasNext() == types.True; {
@@ -205,19 +205,19 @@ func merge(v, other ref.Val) ref.Val {
 	return types.DefaultTypeAdapter.NativeToValue(all)
 }
 
-func chunks(v, by ref.Val) ref.Val {
+func celChunks(v, by ref.Val) ref.Val {
 	n := int(by.(types.Int))
 	if n < 1 {
 		return types.NewErr("chunks(%d): it must be at least 1", n)
 	}
 	var all []ref.Val
-	for c := range slices.Chunk(elements(v), n) {
+	for c := range slices.Chunk(elementsOrKeys(v), n) {
 		all = append(all, toList(c))
 	}
 	return toList(all)
 }
 
-func keys(v ref.Val) ref.Val {
+func celKeys(v ref.Val) ref.Val {
 	var all []string
 	for it := v.(traits.Mapper).Iterator(); it.HasNext() == types.True; {
 		if name, ok := it.Next().(types.String); ok {

@@ -34,9 +34,9 @@ func DecodeCost(raw []byte) int {
 	return 5 + len(raw)/16 + count(',')/2 + count('[') + count(':') + 6*count('{')
 }
 
-// Decode converts valid JSON to the value of a variable of type t. A number without a fraction
+// DecodeJSON converts valid JSON to the value of a variable of type t. A number without a fraction
 // becomes an integer unless t declares a double.
-func Decode(raw []byte, t *types.Type) any {
+func DecodeJSON(raw []byte, t *types.Type) any {
 	if len(raw) == 0 {
 		return nil
 	}
@@ -93,7 +93,7 @@ func parseFloat(text string) float64 {
 	return f
 }
 
-var errTooLarge = errors.New("gives more than 1 MiB")
+var errResultTooLarge = errors.New("gives more than 1 MiB")
 
 // EncodeJSON encodes the result of an expression within b, which must not be nil. Keys are sorted.
 func EncodeJSON(v ref.Val, b *budget.Budget) ([]byte, error) {
@@ -109,7 +109,7 @@ func appendValue(b []byte, v ref.Val, depth int) ([]byte, error) {
 		return nil, errors.New("gives a value that is nested too deep")
 	}
 	if len(b) > MaxJSONBytes {
-		return nil, errTooLarge
+		return nil, errResultTooLarge
 	}
 	switch x := v.(type) {
 	case types.Null:
@@ -194,7 +194,7 @@ func appendObject(b []byte, m traits.Mapper, depth int) ([]byte, error) {
 // appendString writes a JSON string.
 func appendString(b []byte, s string) ([]byte, error) {
 	if len(b)+len(s) > MaxJSONBytes {
-		return nil, errTooLarge
+		return nil, errResultTooLarge
 	}
 	if !strings.ContainsFunc(s, func(c rune) bool { return c < 0x20 || c == '"' || c == '\\' || c >= 0x80 }) {
 		return append(append(append(b, '"'), s...), '"'), nil

@@ -21,7 +21,7 @@ type KeyVars struct {
 	Tags     []string
 	Metadata map[string]string
 	// cachedValues holds the variables after the first lookup.
-	values map[string]any
+	cachedValues map[string]any
 }
 
 const (
@@ -32,7 +32,7 @@ const (
 )
 
 // EstimateCompiledBytes estimates the heap bytes of an expression without patterns once it is compiled.
-func CompiledBytes(text string) int { return 2<<10 + 256*len(text) }
+func EstimateCompiledBytes(text string) int { return 2<<10 + 256*len(text) }
 
 // KeyCache has expressions as they are compiled. The zero value is ready for use, by several
 // goroutines.
@@ -41,16 +41,16 @@ type KeyCache struct {
 	// even if it is larger. Set it before the first use.
 	MaxBytes int
 
-	mu       sync.Mutex
-	programs map[string]*cachedProgram
-	bytes    int
+	mu             sync.Mutex
+	programsByText map[string]*cachedProgram
+	estimatedBytes int
 }
 
 // cachedProgram is an expression that is compiled, or what is wrong with it.
 type cachedProgram struct {
-	once     sync.Once
-	compiled *Program
-	err      *FieldError
+	compileOnce sync.Once
+	compiled    *Program
+	compileErr  *FieldError
 }
 
 // keyEnv knows the variables. There is one for all expressions.
@@ -70,15 +70,15 @@ var keyEnv = sync.OnceValues(func() (*Env, error) {
 })
 
 // Check returns what is wrong with an expression, as far as that can be told without a job.
-func (c *KeyCache) Check(text string) *FieldError { return c.lookupOrCompile(text, nil).err }
+func (c *KeyCache) Check(text string) *FieldError { return c.lookupOrCompile(text, nil).compileErr }
 
 // Eval returns the text that an expression gives for a job. It reads the payload of v once for
 // all expressions. It spends the work, including any compilation, from b, which may be nil. The
 // result is meaningless if b.Err() is not nil afterwards.
 func (c *KeyCache) Eval(text string, v *KeyVars, b *budget.Budget) (string, *FieldError) {
 	p := c.lookupOrCompile(text, b)
-	if p.err != nil {
-		return "", p.err
+	if p.compileErr != nil {
+		return "", p.compileErr
 	}
 	out, err := p.compiled.Eval(b.Sub(maxKeySteps), v.lookup)
 	if err != nil {
@@ -93,16 +93,16 @@ func (c *KeyCache) Eval(text string, v *KeyVars, b *budget.Budget) (string, *Fie
 
 func (c *KeyCache) lookupOrCompile(text string, b *budget.Budget) *cachedProgram {
 	c.mu.Lock()
-	p := c.programs[text]
+	p := c.programsByText[text]
 	if p == nil {
-		if c.bytes += CompiledBytes(text); c.bytes > cmp.Or(c.MaxBytes, defaultCacheBytes) || c.programs == nil {
-			c.programs, c.bytes = make(map[string]*cachedProgram), CompiledBytes(text)
+		if c.estimatedBytes += EstimateCompiledBytes(text); c.estimatedBytes > cmp.Or(c.MaxBytes, defaultCacheBytes) || c.programsByText == nil {
+			c.programsByText, c.estimatedBytes = make(map[string]*cachedProgram), EstimateCompiledBytes(text)
 		}
 		p = new(cachedProgram)
-		c.programs[text] = p
+		c.programsByText[text] = p
 	}
 	c.mu.Unlock()
-	p.once.Do(func() {
+	p.compileOnce.Do(func() {
 		// The result is cached, so it must not depend on b's remaining steps.
 		work := budget.Unlimited()
 		p.compile(text, work)
@@ -114,24 +114,24 @@ func (c *KeyCache) lookupOrCompile(text string, b *budget.Budget) *cachedProgram
 func (p *cachedProgram) compile(text string, b *budget.Budget) {
 	env, err := keyEnv()
 	if err != nil {
-		p.err = &FieldError{Detail: "can't be used: " + err.Error()} // a test would see it
+		p.compileErr = &FieldError{Detail: "can't be used: " + err.Error()} // a test would see it
 		return
 	}
 	tree, invalid := env.Parse(text, b)
 	if invalid == nil {
-		invalid = env.Check(tree)
+		invalid = env.TypeCheck(tree)
 	}
 	if invalid != nil {
-		p.err = invalid.FieldError(text, "can't be read")
+		p.compileErr = invalid.FieldError(text, "can't be read")
 		return
 	}
 	// What a payload gives is seen when there is one: the compiler only guesses.
 	if t := tree.Type(); !t.IsExactType(types.StringType) && !t.IsExactType(types.DynType) && !strings.Contains(text, "payload") {
-		p.err = &FieldError{Detail: fmt.Sprintf("gives a value of type %s, and must give text; string(x) makes text of a number", t)}
+		p.compileErr = &FieldError{Detail: fmt.Sprintf("gives a value of type %s, and must give text; string(x) makes text of a number", t)}
 		return
 	}
-	if p.compiled, invalid = env.Plan(tree); invalid != nil {
-		p.err = invalid.FieldError(text, "can't be used")
+	if p.compiled, invalid = env.BuildProgram(tree); invalid != nil {
+		p.compileErr = invalid.FieldError(text, "can't be used")
 	}
 }
 
@@ -149,11 +149,11 @@ func evaluationError(text string, err error) *FieldError {
 // lookup implements VariableResolver. Decoding the payload is not charged: it happens once per job and
 // takes linear time.
 func (v *KeyVars) lookup(name string) (any, bool) {
-	if v.values == nil {
-		v.values = map[string]any{
-			"job.type": v.Type, "queue": v.Queue, "priority": v.Priority, "payload": Decode(v.Payload, types.DynType), "tags": v.Tags, "metadata": v.Metadata,
+	if v.cachedValues == nil {
+		v.cachedValues = map[string]any{
+			"job.type": v.Type, "queue": v.Queue, "priority": v.Priority, "payload": DecodeJSON(v.Payload, types.DynType), "tags": v.Tags, "metadata": v.Metadata,
 		}
 	}
-	value, ok := v.values[name]
+	value, ok := v.cachedValues[name]
 	return value, ok
 }

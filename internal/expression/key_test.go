@@ -75,8 +75,8 @@ func TestKeyCacheIsBounded(t *testing.T) {
 		if got, fieldErr := c.Eval(`"`+want+`"`, testKeyVars(), nil); got != want || fieldErr != nil {
 			t.Fatalf("%q, %v", got, fieldErr)
 		}
-		if len(c.programs) > 10 {
-			t.Fatalf("%d are kept", len(c.programs))
+		if len(c.programsByText) > 10 {
+			t.Fatalf("%d are kept", len(c.programsByText))
 		}
 	}
 }

@@ -18,29 +18,29 @@ import (
 
 // Internal names. The parser does not accept @ in an identifier.
 const (
-	meterFunction = "@meter"
-	stateVariable = "@state"
+	meterFunctionName = "@meter"
+	stateVariableName = "@state"
 )
 
 // Program is a compiled expression. It is safe for concurrent use.
 type Program struct {
-	program   cel.Program
-	positions *ast.SourceInfo
+	program    cel.Program
+	sourceInfo *ast.SourceInfo
 	// baseCost is the cost of the nodes outside of loops.
 	baseCost int
 	// argumentSlotCount is the number of arguments that an evaluation holds at the same time.
-	argumentSlots int
+	argumentSlotCount int
 }
 
-// Plan turns a checked tree into a program. The tree must not be used afterwards.
-func (e *Env) Plan(t *Tree) (*Program, *Error) {
-	p := &planner{tree: t, hooks: make(map[int64]meterHook)}
+// BuildProgram turns a checked tree into a program. The tree must not be used afterwards.
+func (e *Env) BuildProgram(t *Tree) (*Program, *Error) {
+	p := &meterInserter{tree: t, hooksByNodeID: make(map[int64]meterHook)}
 	steps := p.instrument(t.Expr(), 0)
-	program, err := e.runtime.PlanProgram(t.AST, cel.CustomDecoratorV2(p.decorate))
+	program, err := e.celEnv.PlanProgram(t.AST, cel.CustomDecoratorV2(p.replaceWithMeterNode))
 	if err != nil {
 		return nil, &Error{Message: err.Error()}
 	}
-	return &Program{program: program, positions: t.SourceInfo(), baseCost: steps, argumentSlots: p.argumentSlots}, nil
+	return &Program{program: program, sourceInfo: t.SourceInfo(), baseCost: steps, argumentSlotCount: p.argumentSlotCount}, nil
 }
 
 // VariableResolver returns the value of a variable as a Go or CEL value, or false if it has none. It is
@@ -55,7 +55,7 @@ func (p *Program) Eval(b *budget.Budget, variables VariableResolver) (ref.Val, e
 	if !b.Spend(p.baseCost) {
 		return nil, b.Err()
 	}
-	v, _, err := p.program.Eval(&evalState{budget: b, variables: variables, arguments: make([]ref.Val, p.argumentSlots)})
+	v, _, err := p.program.Eval(&evalState{budget: b, resolveVariable: variables, argumentSlots: make([]ref.Val, p.argumentSlotCount)})
 	if b.Err() != nil {
 		return nil, b.Err()
 	}
@@ -66,22 +66,22 @@ func (p *Program) Eval(b *budget.Budget, variables VariableResolver) (ref.Val, e
 	if e, ok := errors.AsType[*types.Err](err); ok {
 		id = e.NodeID()
 	}
-	return nil, errorAt(p.positions.GetStartLocation(id), err.Error())
+	return nil, errorAt(p.sourceInfo.GetStartLocation(id), err.Error())
 }
 
 // evalState is the state of one evaluation.
 type evalState struct {
-	budget    *budget.Budget
-	variables VariableResolver
-	arguments []ref.Val
+	budget          *budget.Budget
+	resolveVariable VariableResolver
+	argumentSlots   []ref.Val
 	// The first resolved variables are stored in inlineBindings[:inlineBindingCount], which saves
 	// most evaluations from allocating a map. The value is nil for an undefined variable.
-	inlineBindings     [4]binding
+	inlineBindings     [4]resolvedVariable
 	inlineBindingCount int
 	overflowBindings   map[string]ref.Val
 }
 
-type binding struct {
+type resolvedVariable struct {
 	name  string
 	value ref.Val
 }
@@ -91,7 +91,7 @@ func (*evalState) Parent() cel.Activation { return nil }
 
 // ResolveName implements cel.Activation.
 func (s *evalState) ResolveName(name string) (any, bool) {
-	if name == stateVariable {
+	if name == stateVariableName {
 		return s, true
 	}
 	for _, b := range s.inlineBindings[:s.inlineBindingCount] {
@@ -101,13 +101,13 @@ func (s *evalState) ResolveName(name string) (any, bool) {
 	}
 	v, ok := s.overflowBindings[name]
 	if !ok {
-		if native, found := s.variables(name); found {
+		if native, found := s.resolveVariable(name); found {
 			v = types.DefaultTypeAdapter.NativeToValue(native)
 		}
-		s.spend(1)
+		s.spendOrAbort(1)
 		switch {
 		case s.inlineBindingCount < len(s.inlineBindings):
-			s.inlineBindings[s.inlineBindingCount] = binding{name, v}
+			s.inlineBindings[s.inlineBindingCount] = resolvedVariable{name, v}
 			s.inlineBindingCount++
 		case s.overflowBindings == nil:
 			s.overflowBindings = map[string]ref.Val{name: v}
@@ -118,8 +118,8 @@ func (s *evalState) ResolveName(name string) (any, bool) {
 	return v, v != nil
 }
 
-// spend aborts the evaluation if the budget is exhausted. cel.Program.Eval recovers the panic.
-func (s *evalState) spend(steps int) {
+// spendOrAbort aborts the evaluation if the budget is exhausted. cel.Program.Eval recovers the panic.
+func (s *evalState) spendOrAbort(steps int) {
 	if !s.budget.Spend(steps) {
 		panic(interpreter.EvalCancelledError{Cause: interpreter.CostLimitExceeded})
 	}
@@ -147,38 +147,38 @@ func (m *meterNode) Eval(a interpreter.Activation) ref.Val {
 // Exec implements interpreter.InterpretableV2.
 func (m *meterNode) Exec(frame *interpreter.ExecutionFrame) ref.Val {
 	v := m.arg.Exec(frame)
-	s, _ := frame.ResolveName(stateVariable)
+	s, _ := frame.ResolveName(stateVariableName)
 	if types.IsError(v) {
-		s.(*evalState).spend(errorCost)
+		s.(*evalState).spendOrAbort(errorCost)
 		return v
 	}
 	return m.hook(s.(*evalState), v)
 }
 
-// planner inserts meters into a tree.
-type planner struct {
-	tree          *Tree
-	hooks         map[int64]meterHook
-	argumentSlots int
+// meterInserter inserts meters into a tree.
+type meterInserter struct {
+	tree              *Tree
+	hooksByNodeID     map[int64]meterHook
+	argumentSlotCount int
 }
 
-func (p *planner) insertMeter(e ast.Expr, h meterHook) ast.Expr {
-	call := p.tree.wrapInCall(meterFunction, e)
-	p.hooks[call.ID()] = h
+func (p *meterInserter) insertMeter(e ast.Expr, h meterHook) ast.Expr {
+	call := p.tree.wrapInCall(meterFunctionName, e)
+	p.hooksByNodeID[call.ID()] = h
 	return call
 }
 
-// decorate replaces the placeholder calls, and the calls of matches, with meters.
-func (p *planner) decorate(node interpreter.InterpretableV2) (interpreter.InterpretableV2, error) {
-	if call, ok := node.(interpreter.InterpretableCall); ok && p.hooks[call.ID()] != nil {
-		return &meterNode{id: call.ID(), arg: call.Args()[0], hook: p.hooks[call.ID()]}, nil
+// replaceWithMeterNode replaces the placeholder calls, and the calls of matches, with meters.
+func (p *meterInserter) replaceWithMeterNode(node interpreter.InterpretableV2) (interpreter.InterpretableV2, error) {
+	if call, ok := node.(interpreter.InterpretableCall); ok && p.hooksByNodeID[call.ID()] != nil {
+		return &meterNode{id: call.ID(), arg: call.Args()[0], hook: p.hooksByNodeID[call.ID()]}, nil
 	}
 	return node, nil
 }
 
 // instrument inserts meters below e and returns the fixed cost of evaluating e once, without the
 // iterations of its loops. The slots below the given one hold arguments of enclosing calls.
-func (p *planner) instrument(e ast.Expr, slot int) int {
+func (p *meterInserter) instrument(e ast.Expr, slot int) int {
 	steps := 1
 	switch e.Kind() {
 	case ast.IdentKind:
@@ -186,14 +186,14 @@ func (p *planner) instrument(e ast.Expr, slot int) int {
 	case ast.SelectKind:
 		steps += 1 + len(e.AsSelect().FieldName())/hashedBytesPerStep + p.instrument(e.AsSelect().Operand(), slot)
 	case ast.ListKind:
-		steps += listCost
+		steps += listAllocationCost
 		for _, x := range e.AsList().Elements() {
 			steps += p.instrument(x, slot)
 		}
 	case ast.MapKind:
-		steps += mapCost
+		steps += mapAllocationCost
 		replaceEntries(e, func(key ast.Expr) ast.Expr {
-			steps += entryCost + p.instrument(key, slot)
+			steps += mapEntryCost + p.instrument(key, slot)
 			return p.insertMeter(key, checkMapKey)
 		}, func(value ast.Expr) ast.Expr {
 			steps += p.instrument(value, slot)
@@ -203,19 +203,19 @@ func (p *planner) instrument(e ast.Expr, slot int) int {
 		steps += p.instrumentCall(e, slot)
 	case ast.ComprehensionKind:
 		c := e.AsComprehension()
-		steps += listCost + p.instrument(c.IterRange(), slot) + p.instrument(c.AccuInit(), slot) + p.instrument(c.Result(), slot)
+		steps += listAllocationCost + p.instrument(c.IterRange(), slot) + p.instrument(c.AccuInit(), slot) + p.instrument(c.Result(), slot)
 		iteration := p.instrument(c.LoopCondition(), slot) + p.instrument(c.LoopStep(), slot)
 		condition := p.insertMeter(c.LoopCondition(), func(s *evalState, v ref.Val) ref.Val {
-			s.spend(iteration)
+			s.spendOrAbort(iteration)
 			return v
 		})
-		e.SetKindCase(exprFactory.NewComprehension(e.ID(), p.insertMeter(c.IterRange(), sortKeys), c.IterVar(), c.AccuVar(), c.AccuInit(), condition, c.LoopStep(), c.Result()))
+		e.SetKindCase(exprFactory.NewComprehension(e.ID(), p.insertMeter(c.IterRange(), sortedKeysIfMap), c.IterVar(), c.AccuVar(), c.AccuInit(), condition, c.LoopStep(), c.Result()))
 	default:
 	}
 	return steps
 }
 
-func (p *planner) instrumentCall(e ast.Expr, slot int) (steps int) {
+func (p *meterInserter) instrumentCall(e ast.Expr, slot int) (steps int) {
 	call := e.AsCall()
 	name, args := call.FunctionName(), slices.Clone(call.Args())
 	if call.IsMemberFunction() {
@@ -228,15 +228,15 @@ func (p *planner) instrumentCall(e ast.Expr, slot int) (steps int) {
 	case constantTimeFunctions[name], name == operators.Add && isAccumulator(args[0]):
 		return steps
 	case name == overloads.Matches:
-		p.hooks[e.ID()] = matchHook(p.tree.patterns[e.ID()])
+		p.hooksByNodeID[e.ID()] = matchHook(p.tree.patternsByCallID[e.ID()])
 		return steps
 	case name == operators.Index:
 		args[1] = p.insertMeter(args[1], func(s *evalState, key ref.Val) ref.Val {
-			s.spend(1 + byteLength(key)/hashedBytesPerStep)
+			s.spendOrAbort(1 + byteLength(key)/hashedBytesPerStep)
 			return key
 		})
 	default:
-		p.argumentSlots = max(p.argumentSlots, slot+len(args))
+		p.argumentSlotCount = max(p.argumentSlotCount, slot+len(args))
 		for i := range args {
 			args[i] = p.insertMeter(args[i], argumentHook(name, slot, i, len(args)))
 		}
@@ -259,11 +259,11 @@ func isAccumulator(e ast.Expr) bool {
 func argumentHook(function string, slot, i, n int) meterHook {
 	return func(s *evalState, v ref.Val) ref.Val {
 		if function == operators.Add {
-			v = copyList(s, v)
+			v = flattenListOperand(s, v)
 		}
-		s.arguments[slot+i] = v
+		s.argumentSlots[slot+i] = v
 		if i == n-1 {
-			s.spend(callCost(function, s.arguments[slot:slot+n], s.budget.Remaining()))
+			s.spendOrAbort(callCost(function, s.argumentSlots[slot:slot+n], s.budget.Remaining()))
 		}
 		return v
 	}
@@ -276,7 +276,7 @@ func matchHook(p *pattern.Pattern) meterHook {
 		if !ok {
 			return types.NewErr("no such overload: matches")
 		}
-		s.spend(p.MatchCost(len(text)))
+		s.spendOrAbort(p.MatchCost(len(text)))
 		return types.Bool(p.MatchString(string(text)))
 	}
 }

@@ -25,27 +25,27 @@ import (
 type limitChecker struct {
 	t *testing.T
 	// currentInput is the current input, for failure messages.
-	currentInput string
-	outcomes     map[string]int
-	worstUsage   resourceUsage
+	currentInput  string
+	outcomeCounts map[string]int
+	worstUsage    resourceUsage
 }
 
 // runWithinLimits fails the test if f exceeds the limits. f returns an error message, or "".
 func (c *limitChecker) runWithinLimits(operation string, f func() string) (ok bool) {
 	c.t.Helper()
 	var message string
-	u := measure(func() { message = f() })
-	if u.exceeded() || strings.Contains(message, "internal error") {
-		c.t.Errorf("%s took %v and %d MB: %.200s\n%s", operation, u.cpu, u.memory>>20, message, c.currentInput)
+	u := measureUsage(func() { message = f() })
+	if u.exceedsLimits() || strings.Contains(message, "internal error") {
+		c.t.Errorf("%s took %v and %d MB: %.200s\n%s", operation, u.cpuTime, u.memoryBytes>>20, message, c.currentInput)
 	}
-	c.worstUsage = resourceUsage{max(c.worstUsage.cpu, u.cpu), max(c.worstUsage.memory, u.memory)}
+	c.worstUsage = resourceUsage{max(c.worstUsage.cpuTime, u.cpuTime), max(c.worstUsage.memoryBytes, u.memoryBytes)}
 	switch {
 	case message == "":
-		c.outcomes[operation+": ok"]++
+		c.outcomeCounts[operation+": ok"]++
 	case strings.Contains(message, "limit"), strings.Contains(message, "takes too long"), strings.Contains(message, "too complex"):
-		c.outcomes[operation+": limit"]++
+		c.outcomeCounts[operation+": limit"]++
 	default:
-		c.outcomes[operation+": error"]++
+		c.outcomeCounts[operation+": error"]++
 	}
 	return message == ""
 }
@@ -145,34 +145,34 @@ func workflowWithSetStep(text string) string {
 func (c *limitChecker) checkGenerated(kind int, g generator) {
 	switch kind % 6 {
 	case 0, 1:
-		text, input := g.expression(), g.input()
+		text, input := g.randomExpression(), g.randomRunInput()
 		c.checkWorkflow(workflowWithSetStep(text), input)
 		c.checkKeyExpression("string(dyn("+strings.ReplaceAll(text, "input", "payload")+"))", input)
 	case 2, 3:
-		c.checkSchema(g.schema(), g.value(job.MaxPayloadBytes-1000))
+		c.checkSchema(g.randomSchema(), g.randomJSON(job.MaxPayloadBytes-1000))
 	case 4:
-		c.checkWorkflow(g.definition(), g.input())
+		c.checkWorkflow(g.randomWorkflow(), g.randomRunInput())
 	default:
 		c.checkSelector(g.expand(selectorRules, "‹selector›", 2+g.IntN(3)))
 	}
 }
 
 func TestGeneratedInputsStayWithinLimits(t *testing.T) {
-	c := &limitChecker{outcomes: make(map[string]int)}
-	seeds := testenv.ShortOrLong(24, 1500)
+	c := &limitChecker{outcomeCounts: make(map[string]int)}
+	seeds := testenv.NormalOrLong(24, 1500)
 	for seed := range seeds {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			c.t = t
 			c.checkGenerated(seed, generator{rand.New(rand.NewPCG(uint64(seed), 0))}) //nolint:gosec // reproducible on purpose
 		})
 	}
-	t.Logf("worst: %v of CPU time, %d MB", c.worstUsage.cpu, c.worstUsage.memory>>20)
-	for _, outcome := range slices.Sorted(maps.Keys(c.outcomes)) {
-		t.Logf("%s: %d", outcome, c.outcomes[outcome])
+	t.Logf("worst: %v of CPU time, %d MB", c.worstUsage.cpuTime, c.worstUsage.memoryBytes>>20)
+	for _, outcome := range slices.Sorted(maps.Keys(c.outcomeCounts)) {
+		t.Logf("%s: %d", outcome, c.outcomeCounts[outcome])
 	}
-	if ran := c.outcomes["parse workflow: ok"] + c.outcomes["compile schema: ok"]; ran > 100 {
+	if ran := c.outcomeCounts["parse workflow: ok"] + c.outcomeCounts["compile schema: ok"]; ran > 100 {
 		for _, outcome := range []string{"transition: ok", "transition: limit", "validate: ok", "validate: limit", "parse workflow: limit", "select: ok"} {
-			if c.outcomes[outcome] == 0 {
+			if c.outcomeCounts[outcome] == 0 {
 				t.Errorf("the grammars never produced the outcome %q", outcome)
 			}
 		}
@@ -234,7 +234,7 @@ func TestKnownAttacksStayWithinLimits(t *testing.T) {
 		schemas["bounds of every item"] = [2]string{`{"items": {"minimum": 5}}`, "[" + repeatItem("1", ",", 1_000_000) + "]"}
 		schemas["subschemas for every item"] = [2]string{`{"items": {"allOf": [` + repeatItem(`{"minProperties": 0}`, ",", 200) + `]}}`, "[" + repeatItem(`{"a":1}`, ",", 1_000_000) + "]"}
 	}
-	c := &limitChecker{outcomes: make(map[string]int)}
+	c := &limitChecker{outcomeCounts: make(map[string]int)}
 	for name, source := range definitions {
 		t.Run(name, func(t *testing.T) {
 			c.t = t
@@ -250,7 +250,7 @@ func TestKnownAttacksStayWithinLimits(t *testing.T) {
 }
 
 func TestComparingLargeInputsStaysWithinLimits(t *testing.T) {
-	c := &limitChecker{t: t, outcomes: make(map[string]int)}
+	c := &limitChecker{t: t, outcomeCounts: make(map[string]int)}
 	rest := strings.Repeat(",0", 500_000) + "]"
 	c.runWithinLimits("compare", func() string {
 		if a := job.JSON("[0" + rest); a.Equal(job.JSON("[1"+rest)) || !a.Equal(slices.Clone(a)) {
@@ -277,7 +277,7 @@ func (s *fuzzSource) Uint64() uint64 {
 func FuzzGrammar(f *testing.F) {
 	f.Add(uint8(0), []byte("choices"))
 	f.Fuzz(func(t *testing.T, kind uint8, data []byte) {
-		c := &limitChecker{t: t, outcomes: make(map[string]int)}
+		c := &limitChecker{t: t, outcomeCounts: make(map[string]int)}
 		c.checkGenerated(int(kind), generator{rand.New(&fuzzSource{data: data})}) //nolint:gosec // reproducible on purpose
 	})
 }

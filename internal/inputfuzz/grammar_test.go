@@ -17,8 +17,8 @@ type generator struct{ *rand.Rand }
 
 func (g generator) pick(options ...string) string { return options[g.IntN(len(options))] }
 
-// size returns a number up to limit. Small numbers and the limit itself are the most likely.
-func (g generator) size(limit int) int {
+// randomSize returns a number up to limit. Small numbers and the limit itself are the most likely.
+func (g generator) randomSize(limit int) int {
 	if g.IntN(4) == 0 {
 		return max(limit, 1)
 	}
@@ -54,7 +54,7 @@ func (g generator) expand(rules grammar, text string, depth int) string {
 		case repeated: // ‹name*n› repeats one expansion up to n times
 			n, _ := strconv.Atoi(count)
 			one := g.expand(rules, "‹"+symbol+"›", min(depth, 2))
-			b.WriteString(repeatItem(one, "", min(g.size(n)*len(one)+8, 60_000)))
+			b.WriteString(repeatItem(one, "", min(g.randomSize(n)*len(one)+8, 60_000)))
 		case depth <= 0:
 			b.WriteString(g.expand(rules, rules[name][0], 0))
 		default:
@@ -131,14 +131,14 @@ func mergeGrammars(base, rules grammar) grammar {
 	return rules
 }
 
-func (g generator) expression() string {
+func (g generator) randomExpression() string {
 	return g.expand(expressionRules, "‹"+g.pick("any", "bool")+"›", 2+g.IntN(4))
 }
-func (g generator) schema() string { return g.expand(schemaRules, "‹root›", 2+g.IntN(7)) }
+func (g generator) randomSchema() string { return g.expand(schemaRules, "‹root›", 2+g.IntN(7)) }
 
-// value returns JSON of up to about the given size.
-func (g generator) value(limit int) string {
-	n := g.size(limit)
+// randomJSON returns JSON of up to about the given size.
+func (g generator) randomJSON(limit int) string {
+	n := g.randomSize(limit)
 	item := g.pick("1", "§", "§.5", "§1e999", `"s§"`, "{}", "[]", `{"a":§}`, "[[],[§]]", "null")
 	var v string
 	switch g.IntN(5) {
@@ -158,18 +158,18 @@ func (g generator) value(limit int) string {
 	return strings.Repeat(`{"a":`, depth) + v + strings.Repeat("}", depth)
 }
 
-// input returns the input of a run, or the payload of a job.
-func (g generator) input() string {
-	n := g.size(job.MaxPayloadBytes / 2)
-	return fmt.Sprintf(`{"s":"%s","x":%s}`, repeatItem(g.pick("a", "a,", "<é"), "", n), g.value(job.MaxPayloadBytes-n-1000))
+// randomRunInput returns the input of a run, or the payload of a job.
+func (g generator) randomRunInput() string {
+	n := g.randomSize(job.MaxPayloadBytes / 2)
+	return fmt.Sprintf(`{"s":"%s","x":%s}`, repeatItem(g.pick("a", "a,", "<é"), "", n), g.randomJSON(job.MaxPayloadBytes-n-1000))
 }
 
 // randomYAML returns a YAML value in flow style that may use aliases and merge keys.
-func (g generator) yamlValue(limit int) string {
-	n := g.size(limit)
+func (g generator) randomYAML(limit int) string {
+	n := g.randomSize(limit)
 	switch g.IntN(7) {
 	case 0, 1:
-		text := "[&v0 " + g.pick("{a: 1}", "x", strings.Repeat("x", 20_000), `"${{ input.s }}"`, strconv.Quote("${{ "+g.expression()+" }}"))
+		text := "[&v0 " + g.pick("{a: 1}", "x", strings.Repeat("x", 20_000), `"${{ input.s }}"`, strconv.Quote("${{ "+g.randomExpression()+" }}"))
 		use, width := g.pick("[%s]", "{<<: [%s]}"), 2+g.IntN(9)
 		for i := range 1 + g.IntN(8) {
 			text += fmt.Sprintf(", &v%d "+use, i+1, strings.Repeat(fmt.Sprintf("*v%d,", i), width))
@@ -187,32 +187,32 @@ func (g generator) yamlValue(limit int) string {
 	return "[" + repeatItem(g.pick("1", "a: b", "[]", "&a§ x", "0x§", "x #c\n"), ",", n) + "]"
 }
 
-// definition returns a workflow definition that repeats one step many times.
-func (g generator) definition() string {
+// randomWorkflow returns a workflow definition that repeats one step many times.
+func (g generator) randomWorkflow() string {
 	quoted := func(expression string) string { return strconv.Quote("${{ " + expression + " }}") }
 	small := job.MaxDefinitionBytes / 4
 	shared, step := "1", ""
 	switch g.IntN(9) {
 	case 0:
-		shared, step = g.yamlValue(job.MaxDefinitionBytes-1000), g.pick("set: *x", "job: j, with: *x", "workflow: w, wait: *x", "call: c, with: *x")
+		shared, step = g.randomYAML(job.MaxDefinitionBytes-1000), g.pick("set: *x", "job: j, with: *x", "workflow: w, wait: *x", "call: c, with: *x")
 	case 1:
-		shared, step = quoted(g.expression()), g.pick("set: *x", "if: *x, log: l", "job: j, foreach: *x", "call: c, with: *x, needs: []", "set: [*x, *x, *x], needs: [], on_error: continue")
+		shared, step = quoted(g.randomExpression()), g.pick("set: *x", "if: *x, log: l", "job: j, foreach: *x", "call: c, with: *x, needs: []", "set: [*x, *x, *x], needs: [], on_error: continue")
 	case 2:
-		step = "set: " + quoted("[§, "+g.expression()+"]")
+		step = "set: " + quoted("[§, "+g.randomExpression()+"]")
 	case 3:
-		shared, step = g.schema(), "job: j, returns: {a: *x"+g.pick("", ", b§: {}")+"}"
+		shared, step = g.randomSchema(), "job: j, returns: {a: *x"+g.pick("", ", b§: {}")+"}"
 	case 4:
 		shared, step = strconv.Quote(g.expand(selectorRules, "‹selector›", 3)), "job: j, "+g.pick("agents", "requires")+": *x"
 	case 5:
-		long := strings.Repeat("s", g.size(55))
+		long := strings.Repeat("s", g.randomSize(55))
 		step = "id: " + long + "§, " + g.pick("needs: [t"+long+"§], job: j", "set: "+quoted("steps.t"+long+"§.output"), "needs: [first], set: "+quoted("steps.first.output"))
 	case 6:
-		return "workflow: w\nsteps: [" + repeatItem("{job: j}", ",", g.size(40_000)) + "]\ndefaults: {metadata: " + g.yamlValue(small) + "}"
+		return "workflow: w\nsteps: [" + repeatItem("{job: j}", ",", g.randomSize(40_000)) + "]\ndefaults: {metadata: " + g.randomYAML(small) + "}"
 	case 7:
-		return "workflow: w\nsteps: [{log: l}]\ninput: {" + repeatItem("f§: {"+g.pick("default: §", "type: integer, default: x", "pattern: 'a{900}§'", "")+"}", ",", g.size(small)) + "}"
+		return "workflow: w\nsteps: [{log: l}]\ninput: {" + repeatItem("f§: {"+g.pick("default: §", "type: integer, default: x", "pattern: 'a{900}§'", "")+"}", ",", g.randomSize(small)) + "}"
 	default:
-		return g.pick("", "%TAG ! "+strings.Repeat("t", small)+"\n---\n") + repeatItem(g.pick("- !a x", "k§: v", "# c", "---", "? a", "- - - - a", "a:\n  # c\n  b: 1"), "\n", g.size(job.MaxDefinitionBytes))
+		return g.pick("", "%TAG ! "+strings.Repeat("t", small)+"\n---\n") + repeatItem(g.pick("- !a x", "k§: v", "# c", "---", "? a", "- - - - a", "a:\n  # c\n  b: 1"), "\n", g.randomSize(job.MaxDefinitionBytes))
 	}
 	remainingBytes := max(job.MaxDefinitionBytes-len(shared)-200, 1)
-	return "workflow: w\noutput: &x " + shared + "\nsteps: [{id: first, set: 1}, " + repeatItem("{"+step+"}", ",", g.size(min(remainingBytes, 4990*(len(step)+3)))) + "]"
+	return "workflow: w\noutput: &x " + shared + "\nsteps: [{id: first, set: 1}, " + repeatItem("{"+step+"}", ",", g.randomSize(min(remainingBytes, 4990*(len(step)+3)))) + "]"
 }

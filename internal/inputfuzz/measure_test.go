@@ -18,23 +18,23 @@ const (
 
 // resourceUsage is what one operation took.
 type resourceUsage struct {
-	cpu time.Duration
-	// memory is the total allocation or, if that exceeds maxMemory, the peak of the live heap.
-	memory uint64
+	cpuTime time.Duration
+	// memoryBytes is the total allocation or, if that exceeds maxMemory, the peak of the live heap.
+	memoryBytes uint64
 }
 
-func (u resourceUsage) exceeded() bool { return u.cpu > maxCPU || u.memory > maxMemory }
+func (u resourceUsage) exceedsLimits() bool { return u.cpuTime > maxCPU || u.memoryBytes > maxMemory }
 
-// measure runs f, several times if necessary: the smallest result counts, since a busy machine can
+// measureUsage runs f, several times if necessary: the smallest result counts, since a busy machine can
 // only make it larger.
-func measure(f func()) resourceUsage {
-	best := resourceUsage{cpu: time.Hour, memory: 1 << 62}
-	for attempt := 0; attempt < 3 && best.exceeded(); attempt++ {
+func measureUsage(f func()) resourceUsage {
+	best := resourceUsage{cpuTime: time.Hour, memoryBytes: 1 << 62}
+	for attempt := 0; attempt < 3 && best.exceedsLimits(); attempt++ {
 		cpu, allocated := cpuTime(), readRuntimeMetric("/gc/heap/allocs:bytes")
 		f()
-		best.cpu = min(best.cpu, cpuTime()-cpu)
-		if best.memory = min(best.memory, readRuntimeMetric("/gc/heap/allocs:bytes")-allocated); best.memory > maxMemory {
-			best.memory = min(best.memory, peakHeap(f))
+		best.cpuTime = min(best.cpuTime, cpuTime()-cpu)
+		if best.memoryBytes = min(best.memoryBytes, readRuntimeMetric("/gc/heap/allocs:bytes")-allocated); best.memoryBytes > maxMemory {
+			best.memoryBytes = min(best.memoryBytes, peakHeapGrowth(f))
 		}
 	}
 	return best
@@ -56,7 +56,7 @@ func readRuntimeMetric(name string) uint64 {
 
 // peakHeapGrowth returns by how much the live heap grows while f runs. The collector measures it whenever
 // the heap has grown by a quarter.
-func peakHeap(f func()) uint64 {
+func peakHeapGrowth(f func()) uint64 {
 	const live = "/gc/heap/live:bytes"
 	defer debug.SetGCPercent(debug.SetGCPercent(25))
 	runtime.GC()
@@ -86,10 +86,10 @@ func TestMeasureCountsLiveMemoryButNotGarbage(t *testing.T) {
 			runtime.KeepAlive(kept)
 		}
 	}
-	if u := measure(allocate(100)); !u.exceeded() {
-		t.Errorf("100 MB of live memory was measured as %d MB", u.memory>>20)
+	if u := measureUsage(allocate(100)); !u.exceedsLimits() {
+		t.Errorf("100 MB of live memory was measured as %d MB", u.memoryBytes>>20)
 	}
-	if u := measure(allocate(2)); u.exceeded() {
-		t.Errorf("2 MB of live memory was measured as %d MB in %v", u.memory>>20, u.cpu)
+	if u := measureUsage(allocate(2)); u.exceedsLimits() {
+		t.Errorf("2 MB of live memory was measured as %d MB in %v", u.memoryBytes>>20, u.cpuTime)
 	}
 }

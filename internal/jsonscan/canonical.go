@@ -18,11 +18,11 @@ func Canonical(raw []byte) []byte {
 // AppendCanonical appends the canonical form of raw to b. See Canonical.
 func AppendCanonical(b, raw []byte) []byte { return appendCanonicalValue(b, raw, 0) }
 
-const maxDepth = 100
+const maxCanonicalDepth = 100
 
 func appendCanonicalValue(to, raw []byte, depth int) []byte {
 	raw = Trim(raw)
-	if len(raw) == 0 || depth > maxDepth {
+	if len(raw) == 0 || depth > maxCanonicalDepth {
 		return append(to, raw...)
 	}
 	switch raw[0] {

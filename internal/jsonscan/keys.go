@@ -28,13 +28,13 @@ func RejectAmbiguousKeys(data []byte, t reflect.Type) error {
 	switch {
 	case ok && errors.Is(err, jsontext.ErrDuplicateName):
 		return fmt.Errorf("has the key %.64q twice; remove one of them", syntax.JSONPointer.LastToken())
-	case errors.Is(err, errAmbiguous):
+	case errors.Is(err, errAmbiguousKey):
 		return err
 	}
 	return nil
 }
 
-var errAmbiguous = errors.New("has an ambiguous key")
+var errAmbiguousKey = errors.New("has an ambiguous key")
 
 // checkValueKeys consumes one value that will be decoded into t. If t is nil, the value is discarded.
 func checkValueKeys(dec *jsontext.Decoder, t reflect.Type) error {
@@ -81,19 +81,19 @@ func nextElementType(dec *jsontext.Decoder, t reflect.Type, seen *[]*structField
 		return t.Elem(), nil
 	}
 	key, fields := token.String(), fieldsOf(t)
-	i := slices.IndexFunc(fields, func(f *structField) bool { return f.name == key })
+	i := slices.IndexFunc(fields, func(f *structField) bool { return f.jsonName == key })
 	if i < 0 {
-		i = slices.IndexFunc(fields, func(f *structField) bool { return strings.EqualFold(f.name, key) })
+		i = slices.IndexFunc(fields, func(f *structField) bool { return strings.EqualFold(f.jsonName, key) })
 	}
 	if i < 0 {
 		return nil, nil
 	}
 	f := fields[i]
 	switch {
-	case f.tagged && f.name != key:
-		return nil, fmt.Errorf("%w: %q differs from the field %q only in case; write %[3]q", errAmbiguous, key, f.name)
+	case f.hasJSONTag && f.jsonName != key:
+		return nil, fmt.Errorf("%w: %q differs from the field %q only in case; write %[3]q", errAmbiguousKey, key, f.jsonName)
 	case slices.Contains(*seen, f):
-		return nil, fmt.Errorf("%w: %q sets the field %q a second time; remove it", errAmbiguous, key, f.name)
+		return nil, fmt.Errorf("%w: %q sets the field %q a second time; remove it", errAmbiguousKey, key, f.jsonName)
 	}
 	*seen = append(*seen, f)
 	return f.typ, nil
@@ -101,9 +101,9 @@ func nextElementType(dec *jsontext.Decoder, t reflect.Type, seen *[]*structField
 
 // structField is a struct field as encoding/json sees it.
 type structField struct {
-	name   string
-	tagged bool
-	typ    reflect.Type
+	jsonName   string
+	hasJSONTag bool
+	typ        reflect.Type
 }
 
 // fieldCache maps a struct type to its []*structField.
@@ -132,9 +132,9 @@ func fieldsOf(t reflect.Type) []*structField {
 				switch {
 				case f.Tag.Get("json") == "-", !f.IsExported() && !embedsStruct:
 				case name != "":
-					fields = append(fields, &structField{name: name, tagged: true, typ: f.Type})
+					fields = append(fields, &structField{jsonName: name, hasJSONTag: true, typ: f.Type})
 				case !embedsStruct:
-					untagged = append(untagged, &structField{name: f.Name, typ: f.Type})
+					untagged = append(untagged, &structField{jsonName: f.Name, typ: f.Type})
 				case !visited[inner]:
 					visited[inner] = true
 					embedded = append(embedded, inner)

@@ -27,13 +27,13 @@ var applyPackages = []string{
 }
 
 // filesOutsideApply run around apply and do not compute replicated state.
-var ioFiles = []string{
+var filesOutsideApply = []string{
 	"fsm/backup.go", "fsm/config.go", "fsm/disk.go", "fsm/entries.go", "fsm/events.go", "fsm/flush.go", "fsm/machine.go",
 	"fsm/restore_dry_run.go", "fsm/snapshot.go", "fsm/verify.go", "fsm/feed/subscription.go",
 }
 
 // applyImportExceptions lists the exceptions to the import rules, by file or by package.
-var allowedImports = map[string][]string{
+var applyImportExceptions = map[string][]string{
 	"internal/model/filter.go":   {"net/url"},      // only escapes and parses strings
 	"fsm/internal/tables/set.go": {"hash/maphash"}, // the seed affects only the layout in memory
 
@@ -53,7 +53,7 @@ var nondeterministicPackages = []string{"crypto/rand", "hash/maphash", "log", "m
 // applyMayImport reports whether a file that apply runs may import a package.
 func applyMayImport(file, imp string) bool {
 	switch {
-	case slices.Contains(allowedImports[file], imp), slices.Contains(allowedImports[path.Dir(file)], imp):
+	case slices.Contains(applyImportExceptions[file], imp), slices.Contains(applyImportExceptions[path.Dir(file)], imp):
 		return true
 	case isInModule(imp):
 		return slices.Contains(applyPackages, trimModulePath(imp))
@@ -117,7 +117,7 @@ func TestApplyIsDeterministic(t *testing.T) {
 		for _, name := range p.GoFiles {
 			file := path.Join(p.relativePath(), name)
 			found[file] = true
-			if slices.Contains(ioFiles, file) {
+			if slices.Contains(filesOutsideApply, file) {
 				continue
 			}
 			fset := token.NewFileSet()
@@ -131,7 +131,7 @@ func TestApplyIsDeterministic(t *testing.T) {
 			}
 		}
 	}
-	for _, name := range slices.Concat(applyPackages, ioFiles, slices.Sorted(maps.Keys(allowedImports))) {
+	for _, name := range slices.Concat(applyPackages, filesOutsideApply, slices.Sorted(maps.Keys(applyImportExceptions))) {
 		if !found[name] {
 			t.Errorf("%s does not exist; update the lists in this file", name)
 		}

@@ -27,7 +27,7 @@ const (
 var layers = []string{"examples", ".", "cli", "server", "httpapi", "agentconn", "scheduler", "cluster", "fsm", "sdk", "internal", "api"}
 
 // sdkImporterDirs are the directories that may import the Go SDK.
-var sdkUsers = []string{"examples", "cli", "server", "sdk"}
+var sdkImporterDirs = []string{"examples", "cli", "server", "sdk"}
 
 // leaderServices run side by side on the leader and communicate only through the log.
 var leaderServices = []string{
@@ -39,8 +39,8 @@ func isTestSupport(rel string) bool {
 	return strings.HasSuffix(rel, "test") || slices.Contains([]string{"testenv", "chaos", "simulation"}, path.Base(rel))
 }
 
-// Package is what `go list -json` says of a package, as far as it matters here.
-type Package struct {
+// listedPackage is what `go list -json` says of a package, as far as it matters here.
+type listedPackage struct {
 	ImportPath   string
 	Name         string
 	Dir          string
@@ -54,7 +54,7 @@ type Package struct {
 }
 
 // relativePath is the path below the module, "." for the module's root.
-func (p Package) relativePath() string { return trimModulePath(p.ImportPath) }
+func (p listedPackage) relativePath() string { return trimModulePath(p.ImportPath) }
 
 func trimModulePath(importPath string) string {
 	if importPath == modulePath {
@@ -78,7 +78,7 @@ func importProblem(from, to string) string {
 		return ""
 	case isTestSupport(to) && to != "sdk/go/workflowtest": // `orrery workflow test` runs users' cases with it
 		return "that package is for tests only"
-	case toDir == "sdk" && !slices.Contains(sdkUsers, fromDir):
+	case toDir == "sdk" && !slices.Contains(sdkImporterDirs, fromDir):
 		return "the SDK is for users, the CLI and the server"
 	case slices.Contains(leaderServices, from) && slices.Contains(leaderServices, to):
 		return "leader services are independent of each other"
@@ -131,7 +131,7 @@ var vagueNames = []string{"util", "utils", "common", "helper", "helpers", "types
 
 // findVagueNames returns one sentence for every package or file whose name is no
 // concept. Test files may be called helpers_test.go.
-func findVagueNames(p Package) []string {
+func findVagueNames(p listedPackage) []string {
 	var bad []string
 	for _, name := range []string{p.Name, path.Base(p.relativePath())} {
 		if slices.Contains(vagueNames, name) {
@@ -156,7 +156,7 @@ func TestNoVaguePackageOrFileNames(t *testing.T) {
 }
 
 func TestVagueNamesAreDetected(t *testing.T) {
-	for _, p := range []Package{
+	for _, p := range []listedPackage{
 		{ImportPath: modulePath + "/internal/util", Name: "util"},
 		{ImportPath: modulePath + "/cron/common", Name: "cron"},
 		{ImportPath: modulePath + "/cron", Name: "cron", GoFiles: []string{"cron.go", "helpers.go"}},
@@ -165,7 +165,7 @@ func TestVagueNamesAreDetected(t *testing.T) {
 			t.Errorf("%+v: got %q, want one sentence", p, got)
 		}
 	}
-	if got := findVagueNames(Package{ImportPath: modulePath + "/cron", Name: "cron", GoFiles: []string{"next.go"}}); len(got) != 0 {
+	if got := findVagueNames(listedPackage{ImportPath: modulePath + "/cron", Name: "cron", GoFiles: []string{"next.go"}}); len(got) != 0 {
 		t.Errorf("a good package is refused: %q", got)
 	}
 }
@@ -194,14 +194,14 @@ func TestEveryPackageHasADoc(t *testing.T) {
 }
 
 // listPackages asks the go command for all packages of the module.
-func listPackages(t *testing.T) []Package {
+func listPackages(t *testing.T) []listedPackage {
 	t.Helper()
 	addSourcesToTestCacheKey(t)
 	out := runGoCommand(t, "list", "-e", "-json=ImportPath,Name,Dir,GoFiles,TestGoFiles,XTestGoFiles,Imports,Deps,TestImports,XTestImports", "./...")
-	var pkgs []Package
+	var pkgs []listedPackage
 	dec := json.NewDecoder(bytes.NewReader(out))
 	for {
-		var p Package
+		var p listedPackage
 		err := dec.Decode(&p)
 		if errors.Is(err, io.EOF) {
 			break
@@ -211,7 +211,7 @@ func listPackages(t *testing.T) []Package {
 		}
 		pkgs = append(pkgs, p)
 	}
-	if !slices.ContainsFunc(pkgs, func(p Package) bool { return p.relativePath() == "internal/layering" }) {
+	if !slices.ContainsFunc(pkgs, func(p listedPackage) bool { return p.relativePath() == "internal/layering" }) {
 		t.Fatalf("go list doesn't know this package; it listed %d", len(pkgs))
 	}
 	return pkgs

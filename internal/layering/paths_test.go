@@ -13,9 +13,9 @@ import (
 var (
 	// repoPathPattern matches a relative path or glob with a directory. Routes, commands and import paths
 	// do not match.
-	repoPath = regexp.MustCompile(`^\.?[\w-]+/[\w./*-]*$`)
+	repoPathPattern = regexp.MustCompile(`^\.?[\w-]+/[\w./*-]*$`)
 	// bareFileNamePattern matches the name of a source file without a directory.
-	bareFile = regexp.MustCompile(`^[\w.*-]+\.(go|py|ts|js|json|sh|sql|md|mod|txtar|yml)$`)
+	bareFileNamePattern = regexp.MustCompile(`^[\w.*-]+\.(go|py|ts|js|json|sh|sql|md|mod|txtar|yml)$`)
 )
 
 // missingPaths returns the paths in backquotes in a Markdown document that do not exist. A bare
@@ -25,9 +25,9 @@ func missingPaths(text string, exists func(glob string) bool) (missing []string)
 	for _, code := range mdCode.FindAllString(mdCodeBlock.ReplaceAllString(text, ""), -1) {
 		name := strings.Trim(code, "`")
 		switch {
-		case repoPath.MatchString(name):
+		case repoPathPattern.MatchString(name):
 			dir = path.Dir(name)
-		case bareFile.MatchString(name) && !exists(name):
+		case bareFileNamePattern.MatchString(name) && !exists(name):
 			name = path.Join(dir, name)
 		default:
 			continue

@@ -13,7 +13,7 @@ import (
 // already uses a queue, Wrap returns log and that queue.
 func Wrap(log *slog.Logger) (*slog.Logger, *Queue) {
 	next := log.Handler()
-	if h, ok := next.(*handler); ok {
+	if h, ok := next.(*queuedHandler); ok {
 		return log, h.queue
 	}
 	q := &Queue{writeDropReport: func(dropped int64) error {
@@ -22,31 +22,31 @@ func Wrap(log *slog.Logger) (*slog.Logger, *Queue) {
 		r.AddAttrs(slog.Int64("dropped", dropped))
 		return next.Handle(context.Background(), r)
 	}}
-	return slog.New(&handler{q, next}), q
+	return slog.New(&queuedHandler{q, next}), q
 }
 
-type handler struct {
+type queuedHandler struct {
 	queue *Queue
 	next  slog.Handler
 }
 
 // Enabled implements slog.Handler.
-func (h *handler) Enabled(ctx context.Context, level slog.Level) bool {
+func (h *queuedHandler) Enabled(ctx context.Context, level slog.Level) bool {
 	return h.next.Enabled(ctx, level)
 }
 
 // WithAttrs implements slog.Handler.
-func (h *handler) WithAttrs(attrs []slog.Attr) slog.Handler {
-	return &handler{h.queue, h.next.WithAttrs(attrs)}
+func (h *queuedHandler) WithAttrs(attrs []slog.Attr) slog.Handler {
+	return &queuedHandler{h.queue, h.next.WithAttrs(attrs)}
 }
 
 // WithGroup implements slog.Handler.
-func (h *handler) WithGroup(name string) slog.Handler {
-	return &handler{h.queue, h.next.WithGroup(name)}
+func (h *queuedHandler) WithGroup(name string) slog.Handler {
+	return &queuedHandler{h.queue, h.next.WithGroup(name)}
 }
 
 // Handle queues a copy of r. Errors are urgent lines.
-func (h *handler) Handle(ctx context.Context, r slog.Record) error {
+func (h *queuedHandler) Handle(ctx context.Context, r slog.Record) error {
 	record, size := slog.NewRecord(r.Time, r.Level, r.Message, r.PC), len(r.Message)
 	r.Attrs(func(a slog.Attr) bool {
 		record.AddAttrs(copyAttr(a, &size))
@@ -54,7 +54,7 @@ func (h *handler) Handle(ctx context.Context, r slog.Record) error {
 	})
 	h.queue.add(size, func() error { return h.next.Handle(context.WithoutCancel(ctx), record) })
 	if r.Level >= slog.LevelError {
-		h.queue.waitUntilDrained(urgentTimeout)
+		h.queue.waitUntilDrained(urgentLineWait)
 	}
 	return nil
 }

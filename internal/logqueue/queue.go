@@ -10,14 +10,14 @@ import (
 
 const (
 	// maxQueuedBytes limits the memory used by queued lines. A single larger line is still accepted.
-	maxBytes = 1 << 20
+	maxQueuedBytes = 1 << 20
 	// lineOverheadBytes estimates the memory used by a queued line apart from its text.
-	lineOverhead = 256
+	lineOverheadBytes = 256
 	// flushTimeout limits how long Flush waits.
 	flushTimeout = time.Second
 	// urgentLineWait limits how long the caller waits for an urgent line to be written. A panic in
 	// another goroutine cannot be intercepted, so this wait is what saves the error before it.
-	urgentTimeout = 5 * time.Millisecond
+	urgentLineWait = 5 * time.Millisecond
 	// dropReportInterval is the minimum time between reports of dropped lines while there is a backlog.
 	dropReportInterval = 10 * time.Second
 )
@@ -33,58 +33,58 @@ type queuedLine struct {
 type Queue struct {
 	// writeDropReport writes the number of dropped lines to the destination. It may be nil.
 	writeDropReport func(dropped int64) error
-	dropped         atomic.Int64
+	droppedLines    atomic.Int64
 
 	// Only the writing goroutine uses these.
-	reportedDrops int64
-	reportedAt    time.Time
+	reportedDrops    int64
+	lastDropReportAt time.Time
 
-	mu    sync.Mutex
-	lines []queuedLine
-	bytes int
-	// idle is closed when the writing goroutine exits. It is nil while there is none.
-	idle chan struct{}
+	mu          sync.Mutex
+	lines       []queuedLine
+	queuedBytes int
+	// drained is closed when the writing goroutine exits. It is nil while there is none.
+	drained chan struct{}
 	// longestTimedOutWait is the longest wait that the current backlog has outlasted.
 	longestTimedOutWait time.Duration
 }
 
-// Dropped returns the number of lines that were lost because the queue was full or a write failed.
-func (q *Queue) Dropped() int64 { return q.dropped.Load() }
+// DroppedLines returns the number of lines that were lost because the queue was full or a write failed.
+func (q *Queue) DroppedLines() int64 { return q.droppedLines.Load() }
 
 // Flush waits up to one second for all queued lines to be written. Call it before the process
 // exits. After a timeout, further calls return immediately until the backlog is gone.
 func (q *Queue) Flush() { q.waitUntilDrained(flushTimeout) }
 
 // Writer returns a writer that queues each write to w as one urgent line and never fails.
-func (q *Queue) Writer(w io.Writer) io.Writer { return &writer{q, w} }
+func (q *Queue) Writer(w io.Writer) io.Writer { return &queuedWriter{q, w} }
 
-type writer struct {
+type queuedWriter struct {
 	queue *Queue
 	dest  io.Writer
 }
 
 // Write implements io.Writer.
-func (w *writer) Write(p []byte) (int, error) {
+func (w *queuedWriter) Write(p []byte) (int, error) {
 	text := bytes.Clone(p)
 	w.queue.add(len(text), func() error {
 		_, err := w.dest.Write(text)
 		return err
 	})
-	w.queue.waitUntilDrained(urgentTimeout)
+	w.queue.waitUntilDrained(urgentLineWait)
 	return len(p), nil
 }
 
 func (q *Queue) add(size int, write func() error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.lines = append(q.lines, queuedLine{write, size + lineOverhead})
-	q.bytes += size + lineOverhead
-	for q.bytes > maxBytes && len(q.lines) > 1 {
+	q.lines = append(q.lines, queuedLine{write, size + lineOverheadBytes})
+	q.queuedBytes += size + lineOverheadBytes
+	for q.queuedBytes > maxQueuedBytes && len(q.lines) > 1 {
 		q.pop()
-		q.dropped.Add(1)
+		q.droppedLines.Add(1)
 	}
-	if q.idle == nil {
-		q.idle = make(chan struct{})
+	if q.drained == nil {
+		q.drained = make(chan struct{})
 		go q.drain()
 	}
 }
@@ -94,7 +94,7 @@ func (q *Queue) pop() queuedLine {
 	l := q.lines[0]
 	q.lines[0] = queuedLine{}
 	q.lines = q.lines[1:]
-	q.bytes -= l.size
+	q.queuedBytes -= l.size
 	return l
 }
 
@@ -103,8 +103,8 @@ func (q *Queue) drain() {
 	for {
 		q.mu.Lock()
 		if len(q.lines) == 0 {
-			close(q.idle)
-			q.lines, q.idle, q.longestTimedOutWait = nil, nil, 0
+			close(q.drained)
+			q.lines, q.drained, q.longestTimedOutWait = nil, nil, 0
 			q.mu.Unlock()
 			return
 		}
@@ -112,24 +112,24 @@ func (q *Queue) drain() {
 		last := len(q.lines) == 0
 		q.mu.Unlock()
 		if err := l.write(); err != nil {
-			q.dropped.Add(1)
-		} else if last || time.Since(q.reportedAt) >= dropReportInterval {
+			q.droppedLines.Add(1)
+		} else if last || time.Since(q.lastDropReportAt) >= dropReportInterval {
 			q.reportDropped()
 		}
 	}
 }
 
 func (q *Queue) reportDropped() {
-	total := q.dropped.Load()
+	total := q.droppedLines.Load()
 	if total > q.reportedDrops && q.writeDropReport != nil && q.writeDropReport(total-q.reportedDrops) == nil {
-		q.reportedDrops, q.reportedAt = total, time.Now()
+		q.reportedDrops, q.lastDropReportAt = total, time.Now()
 	}
 }
 
 // waitUntilDrained waits for the queue to drain, unless the current backlog has already outlasted timeout.
 func (q *Queue) waitUntilDrained(timeout time.Duration) {
 	q.mu.Lock()
-	idle, alreadyTimedOut := q.idle, q.longestTimedOutWait >= timeout
+	idle, alreadyTimedOut := q.drained, q.longestTimedOutWait >= timeout
 	q.mu.Unlock()
 	if idle == nil || alreadyTimedOut {
 		return
@@ -141,7 +141,7 @@ func (q *Queue) waitUntilDrained(timeout time.Duration) {
 	case <-timer.C:
 		q.mu.Lock()
 		defer q.mu.Unlock()
-		if q.idle == idle {
+		if q.drained == idle {
 			q.longestTimedOutWait = max(q.longestTimedOutWait, timeout)
 		}
 	}

@@ -38,12 +38,12 @@ func TestBlockedDestinationDropsOldestLinesAndReportsThem(t *testing.T) {
 		}
 		q.Flush()
 		q.Flush()
-		if waited := time.Since(start); waited != urgentTimeout+flushTimeout {
+		if waited := time.Since(start); waited != urgentLineWait+flushTimeout {
 			t.Errorf("waited %s in total", waited)
 		}
 		close(s.unblocked)
 		synctest.Wait()
-		text, dropped := s.text.String(), q.Dropped()
+		text, dropped := s.text.String(), q.DroppedLines()
 		if written := int64(strings.Count(text, "msg=line")); dropped == 0 || written+dropped != lines {
 			t.Errorf("%d lines written and %d dropped, want %d in total", written, dropped, lines)
 		}

@@ -18,15 +18,15 @@ const defaultAvailableBytes = 4 << 30
 func AvailableBytes() int64 { return availableBytesUnder("/") }
 
 func availableBytesUnder(root string) int64 {
-	machine := totalMemory(root)
-	if limit := cgroupLimit(root); limit < machine {
+	machine := machineMemoryBytes(root)
+	if limit := cgroupMemoryLimit(root); limit < machine {
 		return limit
 	}
 	return machine / 4 * 3
 }
 
 // machineMemoryBytes is how much memory the machine has.
-func totalMemory(root string) int64 {
+func machineMemoryBytes(root string) int64 {
 	b, err := os.ReadFile(filepath.Join(root, "proc/meminfo"))
 	if err != nil {
 		return defaultAvailableBytes
@@ -44,7 +44,7 @@ func totalMemory(root string) int64 {
 
 // cgroupMemoryLimit is the least limit of the control groups that this process is in, of
 // version 2 or 1; math.MaxInt64 for none.
-func cgroupLimit(root string) int64 {
+func cgroupMemoryLimit(root string) int64 {
 	b, err := os.ReadFile(filepath.Join(root, "proc/self/cgroup"))
 	if err != nil {
 		return math.MaxInt64

@@ -12,12 +12,12 @@ import (
 
 const (
 	// MinBudgetBytes is the smallest budget that a node can work with, in bytes.
-	MinBudget = 128 << 20
+	MinBudgetBytes = 128 << 20
 	// A process needs memory outside the Go heap: SQLite's pages and rows (60 MiB under the worst
 	// measured input), kernel memory, and slack because the heap can briefly exceed its limit.
 	// minNonHeapBytes is the minimum that is set aside. typicalNonHeapBytes applies if it is at
 	// most three eighths of the budget.
-	minNonHeapBytes, nonHeapBytes = 48 << 20, 96 << 20
+	minNonHeapBytes, typicalNonHeapBytes = 48 << 20, 96 << 20
 	// heapCheckInterval is how often WatchHeap samples the heap. While the budget is full, it
 	// forces a garbage collection if there was none for forceGCAfter.
 	heapCheckInterval = 100 * time.Millisecond
@@ -26,12 +26,12 @@ const (
 
 // Budget is how much memory a process may have.
 type Budget struct {
-	limit int64
-	pools []*Pool
+	limitBytes int64
+	pools      []*Pool
 
-	liveHeap  atomic.Int64 // heap in use after the newest collection
-	full      atomic.Bool
-	timesFull atomic.Int64 // times that it became full
+	liveHeapBytes atomic.Int64 // heap in use after the newest collection
+	heapNearLimit atomic.Bool
+	timesFull     atomic.Int64 // times that it became full
 }
 
 // New returns a budget of the given number of bytes. Zero means AvailableBytes().
@@ -39,21 +39,21 @@ func New(bytes int64) *Budget {
 	if bytes <= 0 {
 		bytes = AvailableBytes()
 	}
-	return &Budget{limit: max(bytes, MinBudget)}
+	return &Budget{limitBytes: max(bytes, MinBudgetBytes)}
 }
 
 // Limit is the whole budget in bytes.
-func (b *Budget) Limit() int64 { return b.limit }
+func (b *Budget) Limit() int64 { return b.limitBytes }
 
 // HeapLimit is what of it Go's heap may have: the limit for the collector (GOMEMLIMIT).
 func (b *Budget) HeapLimit() int64 {
-	return b.limit - max(minNonHeapBytes, min(nonHeapBytes, b.limit/8*3), b.limit/8)
+	return b.limitBytes - max(minNonHeapBytes, min(typicalNonHeapBytes, b.limitBytes/8*3), b.limitBytes/8)
 }
 
 // ClampedShare returns one part in so many of the budget, but at least and at most so many
 // bytes.
 func (b *Budget) ClampedShare(parts, minBytes, maxBytes int64) int64 {
-	return max(minBytes, min(maxBytes, b.limit/parts))
+	return max(minBytes, min(maxBytes, b.limitBytes/parts))
 }
 
 // NewPool makes a pool of so many bytes. Call it before the metrics are registered.
@@ -65,11 +65,11 @@ func (b *Budget) NewPool(name string, bytes int64) *Pool {
 
 // Full reports whether the live heap is near the end of the budget: new work is to be
 // refused.
-func (b *Budget) Full() bool { return b.full.Load() }
+func (b *Budget) Full() bool { return b.heapNearLimit.Load() }
 
 // LiveHeap returns the bytes in use after the latest garbage collection that WatchHeap observed, or
 // the whole heap before the first one.
-func (b *Budget) LiveHeap() int64 { return b.liveHeap.Load() }
+func (b *Budget) LiveHeap() int64 { return b.liveHeapBytes.Load() }
 
 // WatchHeap looks at the heap until ctx ends.
 func (b *Budget) WatchHeap(ctx context.Context) error {
@@ -87,7 +87,7 @@ func (b *Budget) WatchHeap(ctx context.Context) error {
 		b.observeHeap(int64(live)) //nolint:gosec // far below
 		if n := samples[1].Value.Uint64(); n != cycles {
 			cycles, since = n, time.Now()
-		} else if b.full.Load() && time.Since(since) > forceGCAfter {
+		} else if b.heapNearLimit.Load() && time.Since(since) > forceGCAfter {
 			// On an idle node nothing else would show that there is room again.
 			runtime.GC()
 		}
@@ -102,13 +102,13 @@ func (b *Budget) WatchHeap(ctx context.Context) error {
 // observeHeap takes note of the live heap. The budget is full at four fifths of HeapLimit, until
 // it is under three quarters again.
 func (b *Budget) observeHeap(live int64) {
-	b.liveHeap.Store(live)
-	switch full := b.full.Load(); {
+	b.liveHeapBytes.Store(live)
+	switch full := b.heapNearLimit.Load(); {
 	case !full && live > b.HeapLimit()/5*4:
-		b.full.Store(true)
+		b.heapNearLimit.Store(true)
 		b.timesFull.Add(1)
 	case full && live < b.HeapLimit()/4*3:
-		b.full.Store(false)
+		b.heapNearLimit.Store(false)
 	}
 }
 
@@ -117,7 +117,7 @@ func (b *Budget) RegisterMetrics(r prometheus.Registerer) {
 	gauge := func(name, help string, labels prometheus.Labels, f func() float64) {
 		r.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help, ConstLabels: labels}, f))
 	}
-	gauge("orrery_memory_limit_bytes", "The memory that this process may have.", nil, func() float64 { return float64(b.limit) })
+	gauge("orrery_memory_limit_bytes", "The memory that this process may have.", nil, func() float64 { return float64(b.limitBytes) })
 	gauge("orrery_memory_full", "1 while new jobs are refused because the live heap is near the limit.", nil, func() float64 {
 		if b.Full() {
 			return 1
@@ -126,10 +126,10 @@ func (b *Budget) RegisterMetrics(r prometheus.Registerer) {
 	})
 	for _, p := range b.pools {
 		labels := prometheus.Labels{"pool": p.name}
-		gauge("orrery_memory_pool_bytes", "What is taken of a part of the memory.", labels, func() float64 { return float64(p.used.Load()) })
-		gauge("orrery_memory_pool_limit_bytes", "How large a part of the memory is.", labels, func() float64 { return float64(p.limit) })
+		gauge("orrery_memory_pool_bytes", "What is taken of a part of the memory.", labels, func() float64 { return float64(p.usedBytes.Load()) })
+		gauge("orrery_memory_pool_limit_bytes", "How large a part of the memory is.", labels, func() float64 { return float64(p.limitBytes) })
 		r.MustRegister(prometheus.NewCounterFunc(prometheus.CounterOpts{
 			Name: "orrery_memory_pool_refusals_total", Help: "What was refused because a part of the memory was full.", ConstLabels: labels,
-		}, func() float64 { return float64(p.rejections.Load()) }))
+		}, func() float64 { return float64(p.rejectionCount.Load()) }))
 	}
 }

@@ -9,10 +9,10 @@ import (
 // A value that was evicted, or that is larger than the limit, can still be found until the garbage
 // collector frees it, so a caller that holds a value keeps it available. It is safe for concurrent use.
 type Cache[K comparable, V any] struct {
-	mu           sync.Mutex
-	limit, bytes int
-	retained     map[K]sizedValue[*V]
-	weakEntries  map[K]sizedValue[weak.Pointer[V]]
+	mu                        sync.Mutex
+	limitBytes, retainedBytes int
+	retained                  map[K]sizedValue[*V]
+	weakEntries               map[K]sizedValue[weak.Pointer[V]]
 }
 
 type sizedValue[P any] struct {
@@ -22,7 +22,7 @@ type sizedValue[P any] struct {
 
 // NewCache returns a cache that retains at most limit bytes. Call Prune periodically.
 func NewCache[K comparable, V any](limit int) *Cache[K, V] {
-	return &Cache[K, V]{limit: limit, retained: make(map[K]sizedValue[*V]), weakEntries: make(map[K]sizedValue[weak.Pointer[V]])}
+	return &Cache[K, V]{limitBytes: limit, retained: make(map[K]sizedValue[*V]), weakEntries: make(map[K]sizedValue[weak.Pointer[V]])}
 }
 
 // Get returns the value of key, or nil.
@@ -34,14 +34,14 @@ func (c *Cache[K, V]) Get(key K) *V {
 	}
 	x := c.weakEntries[key]
 	v := x.value.Value()
-	if v != nil && x.bytes <= c.limit {
+	if v != nil && x.bytes <= c.limitBytes {
 		c.put(key, v, x.bytes)
 	}
 	return v
 }
 
 // GetIfRetained is like Get but ignores values that the garbage collector may free at any time.
-func (c *Cache[K, V]) Peek(key K) *V {
+func (c *Cache[K, V]) GetIfRetained(key K) *V {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.retained[key].value
@@ -56,18 +56,18 @@ func (c *Cache[K, V]) Put(key K, v *V, bytes int) {
 
 func (c *Cache[K, V]) put(key K, v *V, bytes int) {
 	c.remove(key)
-	if bytes > c.limit {
+	if bytes > c.limitBytes {
 		c.weakEntries[key] = sizedValue[weak.Pointer[V]]{weak.Make(v), bytes}
 		return
 	}
 	for other, x := range c.retained {
-		if c.bytes+bytes <= c.limit {
+		if c.retainedBytes+bytes <= c.limitBytes {
 			break
 		}
 		c.remove(other)
 		c.weakEntries[other] = sizedValue[weak.Pointer[V]]{weak.Make(x.value), x.bytes}
 	}
-	c.retained[key], c.bytes = sizedValue[*V]{v, bytes}, c.bytes+bytes
+	c.retained[key], c.retainedBytes = sizedValue[*V]{v, bytes}, c.retainedBytes+bytes
 }
 
 // Delete removes the value of key.
@@ -78,7 +78,7 @@ func (c *Cache[K, V]) Delete(key K) {
 }
 
 func (c *Cache[K, V]) remove(key K) {
-	c.bytes -= c.retained[key].bytes
+	c.retainedBytes -= c.retained[key].bytes
 	delete(c.retained, key)
 	delete(c.weakEntries, key)
 }
@@ -108,5 +108,5 @@ func (c *Cache[K, V]) Prune(obsolete func(K) bool) {
 func (c *Cache[K, V]) Bytes() int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.bytes
+	return c.retainedBytes
 }

@@ -15,7 +15,7 @@ func TestCacheRetainsOnlyItsLimit(t *testing.T) {
 		c.Put(i, new(value), 30)
 	}
 	runtime.GC()
-	if c.Get(-1) != held || c.Peek(-1) != nil {
+	if c.Get(-1) != held || c.GetIfRetained(-1) != nil {
 		t.Error("an oversized value that is in use must be found, but not retained")
 	}
 	c.Prune(func(int) bool { return false })

@@ -14,12 +14,12 @@ import (
 func TestPool(t *testing.T) {
 	t.Run("has a bound", func(t *testing.T) {
 		p := NewPool("x", 100)
-		if !p.Acquire(60) || p.Acquire(41) || !p.Acquire(40) || p.Used() != 100 {
-			t.Errorf("%d are taken", p.Used())
+		if !p.Acquire(60) || p.Acquire(41) || !p.Acquire(40) || p.UsedBytes() != 100 {
+			t.Errorf("%d are taken", p.UsedBytes())
 		}
 		p.Release(40)
-		if !p.Acquire(40) || p.rejections.Load() != 1 {
-			t.Errorf("%d are taken, %d were refused", p.Used(), p.rejections.Load())
+		if !p.Acquire(40) || p.rejectionCount.Load() != 1 {
+			t.Errorf("%d are taken, %d were refused", p.UsedBytes(), p.rejectionCount.Load())
 		}
 	})
 	t.Run("lets one in that is too large", func(t *testing.T) {
@@ -30,7 +30,7 @@ func TestPool(t *testing.T) {
 	})
 	t.Run("that is nil has none", func(t *testing.T) {
 		var p *Pool
-		if !p.Acquire(1<<50) || p.AcquireWait(t.Context(), 1<<50) != nil || p.Used() != 0 {
+		if !p.Acquire(1<<50) || p.AcquireWait(t.Context(), 1<<50) != nil || p.UsedBytes() != 0 {
 			t.Error("wrong")
 		}
 		p.Release(1 << 50)
@@ -99,7 +99,7 @@ func TestBudget(t *testing.T) {
 	if all, err := reg.Gather(); err != nil || len(all) != 5 {
 		t.Errorf("%d metrics, %v", len(all), err)
 	}
-	if n := New(0).Limit(); n < MinBudget {
+	if n := New(0).Limit(); n < MinBudgetBytes {
 		t.Errorf("by default %d", n)
 	}
 }

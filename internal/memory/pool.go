@@ -9,26 +9,26 @@ import (
 // Pool is a part of the budget that is taken and given back. Its methods may be called
 // by any goroutine. A nil Pool has no bound.
 type Pool struct {
-	name  string
-	limit int64
+	name       string
+	limitBytes int64
 
-	used       atomic.Int64
-	rejections atomic.Int64
+	usedBytes      atomic.Int64
+	rejectionCount atomic.Int64
 
-	waiters  atomic.Int64
-	mu       sync.Mutex
-	released chan struct{} // closed when something was given back; nil while nobody waits
+	waiterCount   atomic.Int64
+	mu            sync.Mutex
+	bytesReleased chan struct{} // closed when something was given back; nil while nobody waits
 }
 
 // NewPool makes a pool of so many bytes. Its name is for the metrics.
-func NewPool(name string, bytes int64) *Pool { return &Pool{name: name, limit: bytes} }
+func NewPool(name string, bytes int64) *Pool { return &Pool{name: name, limitBytes: bytes} }
 
 // Acquire takes n bytes; false means that there is no room. Whoever finds the pool empty
 // gets what it asks for, so that nothing valid is refused for ever.
 func (p *Pool) Acquire(n int64) bool {
 	ok := p.TryAcquire(n)
 	if !ok {
-		p.rejections.Add(1)
+		p.rejectionCount.Add(1)
 	}
 	return ok
 }
@@ -39,11 +39,11 @@ func (p *Pool) TryAcquire(n int64) bool {
 		return true
 	}
 	for {
-		used := p.used.Load()
-		if used > 0 && used+n > p.limit {
+		used := p.usedBytes.Load()
+		if used > 0 && used+n > p.limitBytes {
 			return false
 		}
-		if p.used.CompareAndSwap(used, used+n) {
+		if p.usedBytes.CompareAndSwap(used, used+n) {
 			return true
 		}
 	}
@@ -54,14 +54,14 @@ func (p *Pool) AcquireWait(ctx context.Context, n int64) error {
 	if p.TryAcquire(n) {
 		return nil
 	}
-	p.waiters.Add(1)
-	defer p.waiters.Add(-1)
+	p.waiterCount.Add(1)
+	defer p.waiterCount.Add(-1)
 	for {
 		p.mu.Lock()
-		if p.released == nil {
-			p.released = make(chan struct{})
+		if p.bytesReleased == nil {
+			p.bytesReleased = make(chan struct{})
 		}
-		released := p.released
+		released := p.bytesReleased
 		p.mu.Unlock()
 		if p.TryAcquire(n) { // what was given back before room was there
 			return nil
@@ -69,7 +69,7 @@ func (p *Pool) AcquireWait(ctx context.Context, n int64) error {
 		select {
 		case <-released:
 		case <-ctx.Done():
-			p.rejections.Add(1)
+			p.rejectionCount.Add(1)
 			return context.Cause(ctx)
 		}
 	}
@@ -80,22 +80,22 @@ func (p *Pool) Release(n int64) {
 	if p == nil || n <= 0 {
 		return
 	}
-	p.used.Add(-n)
-	if p.waiters.Load() == 0 {
+	p.usedBytes.Add(-n)
+	if p.waiterCount.Load() == 0 {
 		return
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.released != nil {
-		close(p.released)
-		p.released = nil
+	if p.bytesReleased != nil {
+		close(p.bytesReleased)
+		p.bytesReleased = nil
 	}
 }
 
-// Used is what is taken.
-func (p *Pool) Used() int64 {
+// UsedBytes is what is taken.
+func (p *Pool) UsedBytes() int64 {
 	if p == nil {
 		return 0
 	}
-	return p.used.Load()
+	return p.usedBytes.Load()
 }

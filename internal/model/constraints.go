@@ -11,9 +11,9 @@ type Constraints struct {
 	Concurrency []job.Concurrency `msg:"c,omitempty"`
 	Rate        []job.Rate        `msg:"r,omitempty"`
 	// FairnessKey identifies the job's tenant for fair queuing.
-	Fairness string `msg:"f,omitempty"`
+	FairnessKey string `msg:"f,omitempty"`
 	// AgentSelector selects the agents that may run the job. "" selects all.
-	Requires string `msg:"q,omitempty"`
+	AgentSelector string `msg:"q,omitempty"`
 	// Placement says which of them gets it; "" is the least loaded.
 	Placement string `msg:"p,omitempty"`
 }

@@ -22,11 +22,11 @@ func (z *Constraints) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x2
 	}
-	if z.Fairness == "" {
+	if z.FairnessKey == "" {
 		zb0001Len--
 		zb0001Mask |= 0x4
 	}
-	if z.Requires == "" {
+	if z.AgentSelector == "" {
 		zb0001Len--
 		zb0001Mask |= 0x8
 	}
@@ -66,12 +66,12 @@ func (z *Constraints) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x4) == 0 { // if not omitted
 			// string "f"
 			o = append(o, 0xa1, 0x66)
-			o = msgp.AppendString(o, z.Fairness)
+			o = msgp.AppendString(o, z.FairnessKey)
 		}
 		if (zb0001Mask & 0x8) == 0 { // if not omitted
 			// string "q"
 			o = append(o, 0xa1, 0x71)
-			o = msgp.AppendString(o, z.Requires)
+			o = msgp.AppendString(o, z.AgentSelector)
 		}
 		if (zb0001Mask & 0x10) == 0 { // if not omitted
 			// string "p"
@@ -139,13 +139,13 @@ func (z *Constraints) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 			}
 		case "f":
-			z.Fairness, bts, err = msgp.ReadStringBytes(bts)
+			z.FairnessKey, bts, err = msgp.ReadStringBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Fairness")
 				return
 			}
 		case "q":
-			z.Requires, bts, err = msgp.ReadStringBytes(bts)
+			z.AgentSelector, bts, err = msgp.ReadStringBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Requires")
 				return
@@ -178,6 +178,6 @@ func (z *Constraints) Msgsize() (s int) {
 	for za0002 := range z.Rate {
 		s += z.Rate[za0002].Msgsize()
 	}
-	s += 2 + msgp.StringPrefixSize + len(z.Fairness) + 2 + msgp.StringPrefixSize + len(z.Requires) + 2 + msgp.StringPrefixSize + len(z.Placement)
+	s += 2 + msgp.StringPrefixSize + len(z.FairnessKey) + 2 + msgp.StringPrefixSize + len(z.AgentSelector) + 2 + msgp.StringPrefixSize + len(z.Placement)
 	return
 }

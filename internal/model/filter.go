@@ -39,13 +39,13 @@ type Filter struct {
 }
 
 // MetadataParamPrefix leads the names of the grammar that select by metadata.
-const MetaPrefix = "meta."
+const MetadataParamPrefix = "meta."
 
 // filterField is a name of the grammar with the field of a filter that it sets: a *[]State,
 // *[]ID, *[]string, *string or *Time.
 type filterField struct {
-	name   string
-	target any
+	name         string
+	fieldPointer any
 }
 
 // queryFields are all but Namespace, which stands beside a filter, and Metadata, whose names are
@@ -94,7 +94,7 @@ func (f *Filter) String() string {
 	}
 	for _, x := range f.queryFields() {
 		value := ""
-		switch at := x.target.(type) {
+		switch at := x.fieldPointer.(type) {
 		case *[]job.State:
 			names := make([]string, len(*at))
 			for i, s := range *at {
@@ -119,7 +119,7 @@ func (f *Filter) String() string {
 		}
 	}
 	for _, l := range f.Metadata {
-		put(MetaPrefix+l.Key, l.Value)
+		put(MetadataParamPrefix+l.Key, l.Value)
 	}
 	return b.String()
 }
@@ -138,7 +138,7 @@ func ParseFilter(text string) (Filter, error) {
 		if len(all) != 1 {
 			return f, fmt.Errorf("filter: %q is there %d times", name, len(all))
 		}
-		if key, ok := strings.CutPrefix(name, MetaPrefix); ok {
+		if key, ok := strings.CutPrefix(name, MetadataParamPrefix); ok {
 			meta[key] = all[0]
 			continue
 		}
@@ -155,7 +155,7 @@ func ParseFilter(text string) (Filter, error) {
 }
 
 func (f *filterField) set(value string) error {
-	switch at := f.target.(type) {
+	switch at := f.fieldPointer.(type) {
 	case *[]job.State:
 		for name := range strings.SplitSeq(value, ",") {
 			s, err := job.ParseState(name)

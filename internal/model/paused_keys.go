@@ -9,8 +9,8 @@ import (
 // PausedKeys are the keys of limits that are paused, in all namespaces. The zero value is
 // none.
 type PausedKeys struct {
-	exact    map[job.Key]*job.Limit
-	patterns []*job.Limit
+	limitsByKey    map[job.Key]*job.Limit
+	wildcardLimits []*job.Limit
 }
 
 // PausedKeysOf finds them among all limits, in the order of which patterns come before others.
@@ -20,27 +20,27 @@ func PausedKeysOf(limits []*job.Limit) (p PausedKeys) {
 		switch {
 		case l.Paused == nil:
 		case pattern:
-			p.patterns = append(p.patterns, l)
+			p.wildcardLimits = append(p.wildcardLimits, l)
 		default:
-			if p.exact == nil {
-				p.exact = make(map[job.Key]*job.Limit)
+			if p.limitsByKey == nil {
+				p.limitsByKey = make(map[job.Key]*job.Limit)
 			}
-			p.exact[l.ID()] = l
+			p.limitsByKey[l.ID()] = l
 		}
 	}
 	return p
 }
 
 // Empty reports whether nothing is paused.
-func (p *PausedKeys) Empty() bool { return len(p.exact)+len(p.patterns) == 0 }
+func (p *PausedKeys) Empty() bool { return len(p.limitsByKey)+len(p.wildcardLimits) == 0 }
 
 // PausingLimitForKey returns the limit by which a key is paused, nil when it isn't.
-func (p *PausedKeys) ForKey(key job.Key) *job.Limit {
-	if l := p.exact[key]; l != nil || len(p.patterns) == 0 {
+func (p *PausedKeys) PausingLimitForKey(key job.Key) *job.Limit {
+	if l := p.limitsByKey[key]; l != nil || len(p.wildcardLimits) == 0 {
 		return l
 	}
 	namespace, name := key.Split()
-	for _, l := range p.patterns {
+	for _, l := range p.wildcardLimits {
 		if prefix, _ := l.PatternPrefix(); l.Namespace == namespace && strings.HasPrefix(name, prefix) {
 			return l
 		}
@@ -49,22 +49,22 @@ func (p *PausedKeys) ForKey(key job.Key) *job.Limit {
 }
 
 // PausingLimitForSpec returns a limit by which a job is paused that names its key, nil when there is none.
-func (p *PausedKeys) ForSpec(namespace string, s *job.Spec) *job.Limit {
+func (p *PausedKeys) PausingLimitForSpec(namespace string, s *job.Spec) *job.Limit {
 	if p.Empty() {
 		return nil
 	}
 	for i := range s.Concurrency {
-		if l := p.ForKey(job.KeyOf(namespace, s.Concurrency[i].Key)); l != nil {
+		if l := p.PausingLimitForKey(job.KeyOf(namespace, s.Concurrency[i].Key)); l != nil {
 			return l
 		}
 	}
 	for i := range s.Rate {
-		if l := p.ForKey(job.KeyOf(namespace, s.Rate[i].Key)); l != nil {
+		if l := p.PausingLimitForKey(job.KeyOf(namespace, s.Rate[i].Key)); l != nil {
 			return l
 		}
 	}
 	if s.FairnessKey == "" {
 		return nil
 	}
-	return p.ForKey(job.KeyOf(namespace, s.FairnessKey))
+	return p.PausingLimitForKey(job.KeyOf(namespace, s.FairnessKey))
 }

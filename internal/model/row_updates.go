@@ -54,9 +54,9 @@ func StepsWithoutResults(s *job.Steps) *job.Steps {
 const (
 	// maxStepSummaryBytes limits the result of SummarizeSteps. A run stores one for each of its
 	// jobs.
-	maxSummaryBytes = 4 << 10
+	maxStepSummaryBytes = 4 << 10
 	// stepOverheadBytes is the approximate size of a step in JSON, apart from its name and result.
-	stepOverhead = 48
+	stepOverheadBytes = 48
 )
 
 // SummarizeSteps is like StepsWithoutResults, but keeps only the latest steps, about 70 of them.
@@ -66,7 +66,7 @@ func SummarizeSteps(s *job.Steps) *job.Steps {
 	}
 	from := len(s.Done)
 	for size := 0; from > 0; from-- {
-		if size += stepOverhead + len(s.Done[from-1].Name); size > maxSummaryBytes {
+		if size += stepOverheadBytes + len(s.Done[from-1].Name); size > maxStepSummaryBytes {
 			break
 		}
 	}
@@ -86,7 +86,7 @@ func AppendAgentHistory(history []job.AgentChange, c job.AgentChange) []job.Agen
 }
 
 // AdvanceWorkflowVersion advances w.Version to the next number that is at least base.
-func AddWorkflowVersion(w *job.Workflow, base int) {
+func AdvanceWorkflowVersion(w *job.Workflow, base int) {
 	next := max(w.Version+1, base)
 	if next > w.Version+1 {
 		w.VersionGaps = append(slices.Clip(w.VersionGaps), job.VersionGap{LastBefore: w.Version, FirstAfter: next})

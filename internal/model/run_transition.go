@@ -14,18 +14,18 @@ import (
 // What it begins and stops stands beside it.
 type RunTransition struct {
 	// ConsumedMessageCount is the number of inbox messages that the transition consumed.
-	ConsumedMessages int           `msg:"n,omitempty"`
-	Status           job.RunStatus `msg:"h"`
+	ConsumedMessageCount int           `msg:"n,omitempty"`
+	Status               job.RunStatus `msg:"h"`
 	// ChangedSteps are new or changed steps. They replace those with the same ID. A step without a
 	// state is removed.
-	Steps []job.RunStep `msg:"s,omitempty"`
+	ChangedSteps []job.RunStep `msg:"s,omitempty"`
 	// EndedItems are those that have ended.
 	EndedItems []job.RunItem `msg:"i,omitempty"`
 	// ItemLists holds one item list for each foreach step that starts in this transition or had none stored.
 	ItemLists []ItemList `msg:"l,omitempty"`
 	// RunEnded reports that the transition ended the run, possibly not for the first time. Waiters
 	// are notified.
-	Ended bool `msg:"e,omitempty"`
+	RunEnded bool `msg:"e,omitempty"`
 }
 
 // ApplyTransition returns a copy of the run with the transition applied.
@@ -33,17 +33,17 @@ func ApplyTransition(r *job.Run, t *RunTransition) *job.Run {
 	next := new(*r)
 	next.TransitionCount++
 	next.RunStatus = t.Status
-	next.Inbox = nilIfEmpty(slices.Clone(r.Inbox[min(t.ConsumedMessages, len(r.Inbox)):]))
-	if len(t.Steps) == 0 {
+	next.Inbox = nilIfEmpty(slices.Clone(r.Inbox[min(t.ConsumedMessageCount, len(r.Inbox)):]))
+	if len(t.ChangedSteps) == 0 {
 		return next
 	}
-	next.Steps = slices.Grow(slices.Clone(r.Steps), len(t.Steps))
-	find := next.StepFinder(len(t.Steps)) // stays valid: a transition lists each step once, and the capacity suffices
-	for i := range t.Steps {
-		if old := find(t.Steps[i].ID); old != nil {
-			*old = t.Steps[i]
+	next.Steps = slices.Grow(slices.Clone(r.Steps), len(t.ChangedSteps))
+	find := next.StepFinder(len(t.ChangedSteps)) // stays valid: a transition lists each step once, and the capacity suffices
+	for i := range t.ChangedSteps {
+		if old := find(t.ChangedSteps[i].ID); old != nil {
+			*old = t.ChangedSteps[i]
 		} else {
-			next.Steps = append(next.Steps, t.Steps[i])
+			next.Steps = append(next.Steps, t.ChangedSteps[i])
 		}
 	}
 	next.Steps = nilIfEmpty(slices.DeleteFunc(next.Steps, func(s job.RunStep) bool { return s.Cleared() }))
@@ -60,8 +60,8 @@ const WakeImmediately job.Time = 1
 // It is stored as the Output of the step's RunItem number ItemListNumber, which has no state. It is not
 // part of the RunStep, because every transition of the loop writes that to the log again.
 type ItemList struct {
-	Step  string   `msg:"s"`
-	Items job.JSON `msg:"i"`
+	StepID string   `msg:"s"`
+	Items  job.JSON `msg:"i"`
 }
 
 // ItemListNumber is the number of the RunItem that stores an ItemList. Real items count from 1.
@@ -70,7 +70,9 @@ const ItemListNumber = 0
 // SpilledMessageRef identifies the RunItem whose Output is the payload of a spilled inbox message. A run
 // is stored as one row, so it cannot hold the outputs of thousands of steps that finish together.
 // The row is deleted when the message is consumed.
-func SpillRef(run job.ID, spilled int64) job.StepRef { return job.StepRef{Run: run, Item: spilled} }
+func SpilledMessageRef(run job.ID, spilled int64) job.StepRef {
+	return job.StepRef{Run: run, Item: spilled}
+}
 
 // RetryCancelled reports whether a retry of the run was canceled while it waited for the run's
 // concurrency key. Such a retry is discarded.

@@ -13,7 +13,7 @@ func (z *ItemList) MarshalMsg(b []byte) (o []byte, err error) {
 	// map header, size 2
 	// string "s"
 	o = append(o, 0x82, 0xa1, 0x73)
-	o = msgp.AppendString(o, z.Step)
+	o = msgp.AppendString(o, z.StepID)
 	// string "i"
 	o = append(o, 0xa1, 0x69)
 	o = msgp.AppendBytes(o, []byte(z.Items))
@@ -39,7 +39,7 @@ func (z *ItemList) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		}
 		switch msgp.UnsafeString(field) {
 		case "s":
-			z.Step, bts, err = msgp.ReadStringBytes(bts)
+			z.StepID, bts, err = msgp.ReadStringBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Step")
 				return
@@ -68,7 +68,7 @@ func (z *ItemList) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *ItemList) Msgsize() (s int) {
-	s = 1 + 2 + msgp.StringPrefixSize + len(z.Step) + 2 + msgp.BytesPrefixSize + len([]byte(z.Items))
+	s = 1 + 2 + msgp.StringPrefixSize + len(z.StepID) + 2 + msgp.BytesPrefixSize + len([]byte(z.Items))
 	return
 }
 
@@ -79,11 +79,11 @@ func (z *RunTransition) MarshalMsg(b []byte) (o []byte, err error) {
 	zb0001Len := uint32(6)
 	var zb0001Mask uint8 /* 6 bits */
 	_ = zb0001Mask
-	if z.ConsumedMessages == 0 {
+	if z.ConsumedMessageCount == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x1
 	}
-	if len(z.Steps) == 0 {
+	if len(z.ChangedSteps) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x4
 	}
@@ -95,7 +95,7 @@ func (z *RunTransition) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x10
 	}
-	if z.Ended == false {
+	if z.RunEnded == false {
 		zb0001Len--
 		zb0001Mask |= 0x20
 	}
@@ -107,7 +107,7 @@ func (z *RunTransition) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x1) == 0 { // if not omitted
 			// string "n"
 			o = append(o, 0xa1, 0x6e)
-			o = msgp.AppendInt(o, z.ConsumedMessages)
+			o = msgp.AppendInt(o, z.ConsumedMessageCount)
 		}
 		// string "h"
 		o = append(o, 0xa1, 0x68)
@@ -119,9 +119,9 @@ func (z *RunTransition) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x4) == 0 { // if not omitted
 			// string "s"
 			o = append(o, 0xa1, 0x73)
-			o = msgp.AppendArrayHeader(o, uint32(len(z.Steps)))
-			for za0001 := range z.Steps {
-				o, err = z.Steps[za0001].MarshalMsg(o)
+			o = msgp.AppendArrayHeader(o, uint32(len(z.ChangedSteps)))
+			for za0001 := range z.ChangedSteps {
+				o, err = z.ChangedSteps[za0001].MarshalMsg(o)
 				if err != nil {
 					err = msgp.WrapError(err, "Steps", za0001)
 					return
@@ -148,7 +148,7 @@ func (z *RunTransition) MarshalMsg(b []byte) (o []byte, err error) {
 				// map header, size 2
 				// string "s"
 				o = append(o, 0x82, 0xa1, 0x73)
-				o = msgp.AppendString(o, z.ItemLists[za0003].Step)
+				o = msgp.AppendString(o, z.ItemLists[za0003].StepID)
 				// string "i"
 				o = append(o, 0xa1, 0x69)
 				o = msgp.AppendBytes(o, []byte(z.ItemLists[za0003].Items))
@@ -157,7 +157,7 @@ func (z *RunTransition) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x20) == 0 { // if not omitted
 			// string "e"
 			o = append(o, 0xa1, 0x65)
-			o = msgp.AppendBool(o, z.Ended)
+			o = msgp.AppendBool(o, z.RunEnded)
 		}
 	}
 	return
@@ -182,7 +182,7 @@ func (z *RunTransition) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		}
 		switch msgp.UnsafeString(field) {
 		case "n":
-			z.ConsumedMessages, bts, err = msgp.ReadIntBytes(bts)
+			z.ConsumedMessageCount, bts, err = msgp.ReadIntBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "ConsumedMessages")
 				return
@@ -200,13 +200,13 @@ func (z *RunTransition) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "Steps")
 				return
 			}
-			if cap(z.Steps) >= int(zb0002) {
-				z.Steps = (z.Steps)[:zb0002]
+			if cap(z.ChangedSteps) >= int(zb0002) {
+				z.ChangedSteps = (z.ChangedSteps)[:zb0002]
 			} else {
-				z.Steps = make([]job.RunStep, zb0002)
+				z.ChangedSteps = make([]job.RunStep, zb0002)
 			}
-			for za0001 := range z.Steps {
-				bts, err = z.Steps[za0001].UnmarshalMsg(bts)
+			for za0001 := range z.ChangedSteps {
+				bts, err = z.ChangedSteps[za0001].UnmarshalMsg(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Steps", za0001)
 					return
@@ -259,7 +259,7 @@ func (z *RunTransition) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					}
 					switch msgp.UnsafeString(field) {
 					case "s":
-						z.ItemLists[za0003].Step, bts, err = msgp.ReadStringBytes(bts)
+						z.ItemLists[za0003].StepID, bts, err = msgp.ReadStringBytes(bts)
 						if err != nil {
 							err = msgp.WrapError(err, "ItemLists", za0003, "Step")
 							return
@@ -284,7 +284,7 @@ func (z *RunTransition) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 			}
 		case "e":
-			z.Ended, bts, err = msgp.ReadBoolBytes(bts)
+			z.RunEnded, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Ended")
 				return
@@ -304,8 +304,8 @@ func (z *RunTransition) UnmarshalMsg(bts []byte) (o []byte, err error) {
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *RunTransition) Msgsize() (s int) {
 	s = 1 + 2 + msgp.IntSize + 2 + z.Status.Msgsize() + 2 + msgp.ArrayHeaderSize
-	for za0001 := range z.Steps {
-		s += z.Steps[za0001].Msgsize()
+	for za0001 := range z.ChangedSteps {
+		s += z.ChangedSteps[za0001].Msgsize()
 	}
 	s += 2 + msgp.ArrayHeaderSize
 	for za0002 := range z.EndedItems {
@@ -313,7 +313,7 @@ func (z *RunTransition) Msgsize() (s int) {
 	}
 	s += 2 + msgp.ArrayHeaderSize
 	for za0003 := range z.ItemLists {
-		s += 1 + 2 + msgp.StringPrefixSize + len(z.ItemLists[za0003].Step) + 2 + msgp.BytesPrefixSize + len([]byte(z.ItemLists[za0003].Items))
+		s += 1 + 2 + msgp.StringPrefixSize + len(z.ItemLists[za0003].StepID) + 2 + msgp.BytesPrefixSize + len([]byte(z.ItemLists[za0003].Items))
 	}
 	s += 2 + msgp.BoolSize
 	return

@@ -22,7 +22,7 @@ type Settings struct {
 	// agent may still hold a longer one, up to LongestLease, that it was granted before.
 	Lease, LongestLease job.Duration
 	// DispatchAckTimeout is how long an agent has to acknowledge a dispatch.
-	AckTimeout job.Duration
+	DispatchAckTimeout job.Duration
 	// CancelGrace is how long a handler has to end after it was asked to, and how long
 	// after an attempt's timeout the leader waits for the agent's own report.
 	CancelGrace job.Duration
@@ -31,9 +31,9 @@ type Settings struct {
 	MaxLostAttempts int64
 	// MaxSnoozes is how often a job may be snoozed before that counts as a failure.
 	MaxSnoozes int64
-	// Retention is how long jobs are kept after they ended, by end state, when they
+	// RetentionByState is how long jobs are kept after they ended, by end state, when they
 	// don't say it themselves.
-	Retention [10]job.Duration
+	RetentionByState [10]job.Duration
 	// IdempotencyKeyLifetime is how long an idempotency key is known at least.
 	IdempotencyKeyLifetime job.Duration
 	// AgentRetention is how long the row of an agent that is gone is kept.
@@ -41,9 +41,9 @@ type Settings struct {
 	// AttemptLogBytes is how many bytes of an attempt's log are kept, half of them from its
 	// beginning and half from its end. Apply reads it: its default may change only
 	// together with the schema.
-	LogSize int64
+	AttemptLogBytes int64
 	// EventFeedBytes is how many bytes of the event feed are stored.
-	FeedSize int64
+	EventFeedBytes int64
 	// RemoveDeadNodeAfter is how long a node may be unreachable before the leader removes it.
 	// SettingOff means never.
 	RemoveDeadNodeAfter job.Duration
@@ -61,62 +61,62 @@ type Setting struct {
 	// CanBeOff reports whether SettingOff is a valid value.
 	CanBeOff bool
 	// Description is one or more complete sentences.
-	Doc string
+	Description string
 
-	field func(*Settings) *int64
+	fieldPointer func(*Settings) *int64
 }
 
 // settingDefinitions are all settings. Whoever adds one adds a field to Settings and a line here.
 var settingDefinitions = [...]Setting{
 	{
 		Name: "ack_timeout", Default: int64(5 * job.Second), Min: int64(job.Second), Max: int64(5 * job.Minute),
-		Doc:   "How long an agent has to acknowledge a dispatch before it is asked about it, and the job may go to another.",
-		field: func(s *Settings) *int64 { return (*int64)(&s.AckTimeout) },
+		Description:  "How long an agent has to acknowledge a dispatch before it is asked about it, and the job may go to another.",
+		fieldPointer: func(s *Settings) *int64 { return (*int64)(&s.DispatchAckTimeout) },
 	},
 	{
 		Name: "agent_retention", Default: int64(job.Day), Min: int64(job.Minute), Max: int64(366 * job.Day),
-		Doc:   "How long an agent that is gone is still listed.",
-		field: func(s *Settings) *int64 { return (*int64)(&s.AgentRetention) },
+		Description:  "How long an agent that is gone is still listed.",
+		fieldPointer: func(s *Settings) *int64 { return (*int64)(&s.AgentRetention) },
 	},
 	{
 		Name: "attempt_log_size", Unit: job.UnitSize, Default: 1 << 20, Min: 16 << 10, Max: 16 << 20,
-		Doc:   "How much of the log of one attempt is kept: half of it from the beginning, half from the end.",
-		field: func(s *Settings) *int64 { return &s.LogSize },
+		Description:  "How much of the log of one attempt is kept: half of it from the beginning, half from the end.",
+		fieldPointer: func(s *Settings) *int64 { return &s.AttemptLogBytes },
 	},
 	{
 		Name: "cancel_grace", Default: int64(10 * job.Second), Min: int64(job.Second), Max: int64(job.Hour),
-		Doc:   "How long a handler has to end after it was asked to; and how long after a job's timeout the cluster waits for the agent's own word.",
-		field: func(s *Settings) *int64 { return (*int64)(&s.CancelGrace) },
+		Description:  "How long a handler has to end after it was asked to; and how long after a job's timeout the cluster waits for the agent's own word.",
+		fieldPointer: func(s *Settings) *int64 { return (*int64)(&s.CancelGrace) },
 	},
 	{
 		Name: "event_feed_size", Unit: job.UnitSize, Default: 64 << 20, Min: 1 << 20, Max: 64 << 30,
-		Doc:   "How much of the event feed is stored; beyond it the oldest events are dropped.",
-		field: func(s *Settings) *int64 { return &s.FeedSize },
+		Description:  "How much of the event feed is stored; beyond it the oldest events are dropped.",
+		fieldPointer: func(s *Settings) *int64 { return &s.EventFeedBytes },
 	},
 	{
 		Name: "idempotency_key_lifetime", Default: int64(job.Day), Min: int64(job.Second), Max: int64(366 * job.Day),
-		Doc:   "How long after a submission its idempotency key is known at least. A job with a key is kept as long, even if its retention ends before; while the job is kept its key is known.",
-		field: func(s *Settings) *int64 { return (*int64)(&s.IdempotencyKeyLifetime) },
+		Description:  "How long after a submission its idempotency key is known at least. A job with a key is kept as long, even if its retention ends before; while the job is kept its key is known.",
+		fieldPointer: func(s *Settings) *int64 { return (*int64)(&s.IdempotencyKeyLifetime) },
 	},
 	{
 		Name: "lease", Default: int64(15 * job.Second), Min: int64(job.MinLease), Max: int64(10 * job.Minute),
-		Doc:   "How long an agent may be silent before its work is given to another; an agent keeps what it was granted until it has a new one. Agents send a heartbeat three times as often, and stop their work a fifth of the lease before its end.",
-		field: func(s *Settings) *int64 { return (*int64)(&s.Lease) },
+		Description:  "How long an agent may be silent before its work is given to another; an agent keeps what it was granted until it has a new one. Agents send a heartbeat three times as often, and stop their work a fifth of the lease before its end.",
+		fieldPointer: func(s *Settings) *int64 { return (*int64)(&s.Lease) },
 	},
 	{
 		Name: "max_lost", Unit: job.UnitCount, Default: 5, Min: 0, Max: 100,
-		Doc:   "How many attempts of a job may be lost with their agents before it fails instead of running again.",
-		field: func(s *Settings) *int64 { return &s.MaxLostAttempts },
+		Description:  "How many attempts of a job may be lost with their agents before it fails instead of running again.",
+		fieldPointer: func(s *Settings) *int64 { return &s.MaxLostAttempts },
 	},
 	{
 		Name: "max_snoozes", Unit: job.UnitCount, Default: 1000, Min: 0, Max: 1_000_000,
-		Doc:   "How often a job may be snoozed, by its handler or by a policy of its type, before each further time counts as a failed attempt.",
-		field: func(s *Settings) *int64 { return &s.MaxSnoozes },
+		Description:  "How often a job may be snoozed, by its handler or by a policy of its type, before each further time counts as a failed attempt.",
+		fieldPointer: func(s *Settings) *int64 { return &s.MaxSnoozes },
 	},
 	{
 		Name: "node_cleanup_after", Default: int64(3 * job.Day), Min: int64(job.Hour), Max: int64(366 * job.Day), CanBeOff: true,
-		Doc:   "How long a node may be silent before the leader removes it from the cluster.",
-		field: func(s *Settings) *int64 { return (*int64)(&s.RemoveDeadNodeAfter) },
+		Description:  "How long a node may be silent before the leader removes it from the cluster.",
+		fieldPointer: func(s *Settings) *int64 { return (*int64)(&s.RemoveDeadNodeAfter) },
 	},
 	retentionSetting(job.Cancelled, 7*job.Day),
 	retentionSetting(job.Completed, job.Day),
@@ -128,8 +128,8 @@ var settingDefinitions = [...]Setting{
 func retentionSetting(s job.State, def job.Duration) Setting {
 	return Setting{
 		Name: "retention_" + s.String(), Default: int64(def), Min: int64(job.Second), Max: int64(job.MaxDuration),
-		Doc:   "How long a job is kept that ended as " + s.String() + ", unless it has a `retention` of its own.",
-		field: func(x *Settings) *int64 { return (*int64)(&x.Retention[s]) },
+		Description:  "How long a job is kept that ended as " + s.String() + ", unless it has a `retention` of its own.",
+		fieldPointer: func(x *Settings) *int64 { return (*int64)(&x.RetentionByState[s]) },
 	}
 }
 
@@ -159,15 +159,15 @@ func FindSetting(name string) (Setting, bool) {
 func (r *SettingsRow) EffectiveSettings() *Settings {
 	s := new(Settings)
 	for i := range settingDefinitions {
-		*settingDefinitions[i].field(s) = settingDefinitions[i].Default
+		*settingDefinitions[i].fieldPointer(s) = settingDefinitions[i].Default
 	}
 	if r != nil {
-		for _, v := range r.Values {
+		for _, v := range r.Overrides {
 			if x, ok := FindSetting(v.Name); ok { // else a newer version knows it
-				*x.field(s) = v.Value
+				*x.fieldPointer(s) = v.Value
 				// The range may have changed since the value was stored. A small positive value still works.
 				if !x.allows(v.Value) && (v.Value <= 0 || v.Value > x.Max) {
-					*x.field(s) = min(max(v.Value, x.Min), x.Max)
+					*x.fieldPointer(s) = min(max(v.Value, x.Min), x.Max)
 				}
 			}
 		}
@@ -192,26 +192,26 @@ func (r *SettingsRow) Value(name string) (int64, bool) {
 	if !ok {
 		return 0, false
 	}
-	return r.Values[i].Value, true
+	return r.Overrides[i].Value, true
 }
 
 func (r *SettingsRow) find(name string) (int, bool) {
-	return slices.BinarySearchFunc(r.Values, name, func(v SettingValue, name string) int { return strings.Compare(v.Name, name) })
+	return slices.BinarySearchFunc(r.Overrides, name, func(v SettingValue, name string) int { return strings.Compare(v.Name, name) })
 }
 
 // Set overrides a setting. The caller must own the row and its Overrides slice.
 func (r *SettingsRow) Set(name string, value int64) {
 	i, ok := r.find(name)
 	if !ok {
-		r.Values = slices.Insert(r.Values, i, SettingValue{Name: name})
+		r.Overrides = slices.Insert(r.Overrides, i, SettingValue{Name: name})
 	}
-	r.Values[i].Value = value
+	r.Overrides[i].Value = value
 }
 
 // Reset returns a setting to its default. The row must be the caller's own.
 func (r *SettingsRow) Reset(name string) {
 	if i, ok := r.find(name); ok {
-		r.Values = nilIfEmpty(slices.Delete(r.Values, i, i+1))
+		r.Overrides = nilIfEmpty(slices.Delete(r.Overrides, i, i+1))
 	}
 }
 
@@ -265,16 +265,16 @@ func (s *Setting) allows(v int64) bool {
 // Validate describes an impossible value in the row, as a phrase that follows "the settings have",
 // or returns "". Like EffectiveSettings, it ignores settings that only a newer version knows.
 func (r *SettingsRow) Validate() string {
-	for i, v := range r.Values {
-		if i > 0 && v.Name <= r.Values[i-1].Name {
+	for i, v := range r.Overrides {
+		if i > 0 && v.Name <= r.Overrides[i-1].Name {
 			return fmt.Sprintf("%.40q in the wrong place", v.Name)
 		}
 	}
 	if lease, _ := FindSetting("lease"); r.LongestLease < 0 || int64(r.LongestLease) > lease.Max {
 		return "a longest lease of " + r.LongestLease.String()
 	}
-	if r.RestoreHold < 0 || r.RestoreHold > job.MaxDuration {
-		return "agents that are silent for " + r.RestoreHold.String()
+	if r.RestoreHoldDuration < 0 || r.RestoreHoldDuration > job.MaxDuration {
+		return "agents that are silent for " + r.RestoreHoldDuration.String()
 	}
 	return ""
 }
@@ -318,7 +318,7 @@ func (s *Setting) DescribeRange() string {
 
 // DescribeOutOfRange describes the first stored value that this version would not accept, or returns "".
 func (r *SettingsRow) DescribeOutOfRange() string {
-	for _, v := range r.Values {
+	for _, v := range r.Overrides {
 		if x, ok := FindSetting(v.Name); ok && !x.allows(v.Value) {
 			return fmt.Sprintf("%s %s; it must be %s", v.Name, x.Format(v.Value), x.DescribeRange())
 		}

@@ -24,16 +24,16 @@ type SettingsRow struct {
 	RestoreIndex uint64 `msg:"b,omitempty"`
 	// RestoredAt is the time of that restore or recovery. For RestoreHoldDuration after it, agents may still
 	// run attempts from the discarded history.
-	RestoredAt  job.Time     `msg:"ra,omitempty"`
-	RestoreHold job.Duration `msg:"sf,omitempty"`
+	RestoredAt          job.Time     `msg:"ra,omitempty"`
+	RestoreHoldDuration job.Duration `msg:"sf,omitempty"`
 	// Overrides are the settings that do not use their default, sorted by name.
-	Values []SettingValue `msg:"v,omitempty"`
+	Overrides []SettingValue `msg:"v,omitempty"`
 }
 
 // RestoreHoldRemaining returns how much of RestoreHoldDuration remains at now. It is at most RestoreHoldDuration, even if the
 // clock was set back.
 func (r *SettingsRow) RestoreHoldRemaining(now job.Time) job.Duration {
-	return max(0, min(r.RestoredAt.Add(r.RestoreHold).Sub(now), r.RestoreHold))
+	return max(0, min(r.RestoredAt.Add(r.RestoreHoldDuration).Sub(now), r.RestoreHoldDuration))
 }
 
 // SettingValue is a setting that was set.

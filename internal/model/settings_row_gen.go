@@ -95,11 +95,11 @@ func (z *SettingsRow) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x20
 	}
-	if z.RestoreHold == 0 {
+	if z.RestoreHoldDuration == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x40
 	}
-	if len(z.Values) == 0 {
+	if len(z.Overrides) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x80
 	}
@@ -139,20 +139,20 @@ func (z *SettingsRow) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x40) == 0 { // if not omitted
 			// string "sf"
 			o = append(o, 0xa2, 0x73, 0x66)
-			o = msgp.AppendInt64(o, int64(z.RestoreHold))
+			o = msgp.AppendInt64(o, int64(z.RestoreHoldDuration))
 		}
 		if (zb0001Mask & 0x80) == 0 { // if not omitted
 			// string "v"
 			o = append(o, 0xa1, 0x76)
-			o = msgp.AppendArrayHeader(o, uint32(len(z.Values)))
-			for za0001 := range z.Values {
+			o = msgp.AppendArrayHeader(o, uint32(len(z.Overrides)))
+			for za0001 := range z.Overrides {
 				// map header, size 2
 				// string "n"
 				o = append(o, 0x82, 0xa1, 0x6e)
-				o = msgp.AppendString(o, z.Values[za0001].Name)
+				o = msgp.AppendString(o, z.Overrides[za0001].Name)
 				// string "v"
 				o = append(o, 0xa1, 0x76)
-				o = msgp.AppendInt64(o, z.Values[za0001].Value)
+				o = msgp.AppendInt64(o, z.Overrides[za0001].Value)
 			}
 		}
 	}
@@ -233,7 +233,7 @@ func (z *SettingsRow) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					err = msgp.WrapError(err, "RestoreHold")
 					return
 				}
-				z.RestoreHold = job.Duration(zb0005)
+				z.RestoreHoldDuration = job.Duration(zb0005)
 			}
 		case "v":
 			var zb0006 uint32
@@ -242,12 +242,12 @@ func (z *SettingsRow) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "Values")
 				return
 			}
-			if cap(z.Values) >= int(zb0006) {
-				z.Values = (z.Values)[:zb0006]
+			if cap(z.Overrides) >= int(zb0006) {
+				z.Overrides = (z.Overrides)[:zb0006]
 			} else {
-				z.Values = make([]SettingValue, zb0006)
+				z.Overrides = make([]SettingValue, zb0006)
 			}
-			for za0001 := range z.Values {
+			for za0001 := range z.Overrides {
 				var zb0007 uint32
 				zb0007, bts, err = msgp.ReadMapHeaderBytes(bts)
 				if err != nil {
@@ -263,13 +263,13 @@ func (z *SettingsRow) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					}
 					switch msgp.UnsafeString(field) {
 					case "n":
-						z.Values[za0001].Name, bts, err = msgp.ReadStringBytes(bts)
+						z.Overrides[za0001].Name, bts, err = msgp.ReadStringBytes(bts)
 						if err != nil {
 							err = msgp.WrapError(err, "Values", za0001, "Name")
 							return
 						}
 					case "v":
-						z.Values[za0001].Value, bts, err = msgp.ReadInt64Bytes(bts)
+						z.Overrides[za0001].Value, bts, err = msgp.ReadInt64Bytes(bts)
 						if err != nil {
 							err = msgp.WrapError(err, "Values", za0001, "Value")
 							return
@@ -298,8 +298,8 @@ func (z *SettingsRow) UnmarshalMsg(bts []byte) (o []byte, err error) {
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *SettingsRow) Msgsize() (s int) {
 	s = 1 + 3 + msgp.Uint64Size + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.UpdatedBy) + 3 + msgp.Int64Size + 2 + msgp.Uint64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 2 + msgp.ArrayHeaderSize
-	for za0001 := range z.Values {
-		s += 1 + 2 + msgp.StringPrefixSize + len(z.Values[za0001].Name) + 2 + msgp.Int64Size
+	for za0001 := range z.Overrides {
+		s += 1 + 2 + msgp.StringPrefixSize + len(z.Overrides[za0001].Name) + 2 + msgp.Int64Size
 	}
 	return
 }

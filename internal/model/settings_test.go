@@ -17,12 +17,12 @@ func TestAllSettings(t *testing.T) {
 	s := (*SettingsRow)(nil).EffectiveSettings()
 	seen := map[*int64]string{}
 	for _, x := range AllSettings() {
-		at := x.field(s)
+		at := x.fieldPointer(s)
 		if other, duplicate := seen[at]; duplicate {
 			t.Errorf("%s and %s are the same field", x.Name, other)
 		}
 		seen[at] = x.Name
-		if *at != x.Default || x.Default < x.Min || x.Default > x.Max || x.Doc == "" {
+		if *at != x.Default || x.Default < x.Min || x.Default > x.Max || x.Description == "" {
 			t.Errorf("%+v", x)
 		}
 		values := []int64{x.Default, x.Min, x.Max}
@@ -75,7 +75,7 @@ func TestSettingsDocument(t *testing.T) {
 	table, _, _ := strings.Cut(rest+"\n\n", "\n\n")
 	var want strings.Builder
 	for _, x := range AllSettings() {
-		fmt.Fprintf(&want, "| `%s` | %s | %s | %s |\n", x.Name, x.Format(x.Default), x.DescribeRange(), x.Doc)
+		fmt.Fprintf(&want, "| `%s` | %s | %s | %s |\n", x.Name, x.Format(x.Default), x.DescribeRange(), x.Description)
 	}
 	if table = strings.TrimSpace(table); table != strings.TrimSpace(want.String()) {
 		t.Errorf("the table must be\n%s", want.String())

@@ -3,11 +3,11 @@ package model
 import "github.com/orrery-io/orrery/api/job"
 
 // stringOverheadBytes is the size of a string header, which is also about what a list entry needs in JSON.
-const stringOverhead = 16
+const stringOverheadBytes = 16
 
 func stringsSize(list []string) (n int) {
 	for _, s := range list {
-		n += stringOverhead + len(s)
+		n += stringOverheadBytes + len(s)
 	}
 	return n
 }
@@ -17,7 +17,7 @@ func SpecSize(s *job.Spec) int {
 	n := len(s.Type) + len(s.Queue) + len(s.Payload) + len(s.PayloadBytes) + len(s.CorrelationID) + len(s.IdempotencyKey) +
 		len(s.FairnessKey) + len(s.Requires) + len(s.Placement) + 8*len(s.Retry.Delays) + stringsSize(s.Tags) + stringsSize(s.KeyExpressions)
 	for i := range s.Metadata {
-		n += 2*stringOverhead + len(s.Metadata[i].Key) + len(s.Metadata[i].Value)
+		n += 2*stringOverheadBytes + len(s.Metadata[i].Key) + len(s.Metadata[i].Value)
 	}
 	for i := range s.Concurrency {
 		n += 64 + len(s.Concurrency[i].Key)
@@ -93,7 +93,7 @@ func RunStepSize(s *job.RunStep) int {
 }
 
 // BufferedSignalBytes returns the size of the payloads of the signals that no step has waited for yet.
-func SignalBytes(h *job.RunStatus) (n int) {
+func BufferedSignalBytes(h *job.RunStatus) (n int) {
 	for i := range h.Signals {
 		n += len(h.Signals[i].Payload)
 	}
@@ -119,5 +119,5 @@ func stepSummarySize(s *job.Steps) int {
 	if s == nil {
 		return 0
 	}
-	return StepsSize(s) + stepOverhead*len(s.Done)
+	return StepsSize(s) + stepOverheadBytes*len(s.Done)
 }

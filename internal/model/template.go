@@ -10,7 +10,7 @@ import (
 // those of the job's type and may be nil.
 func InstantiateTemplate(t *job.Template, now job.Time, defaults *job.Defaults) job.Spec {
 	s := TemplateSpec(t, defaults)
-	ResolveDelays(&s, now, t.Delay, t.ExpiresIn)
+	ResolveRelativeTimes(&s, now, t.Delay, t.ExpiresIn)
 	if slices.ContainsFunc(s.Concurrency, func(c job.Concurrency) bool { return c.KeyFrom != "" }) {
 		s.Concurrency = slices.Clone(s.Concurrency)
 		for i := range s.Concurrency {
@@ -38,7 +38,7 @@ func moveKeyExpression(s *job.Spec, text *string) {
 
 // ResolveRelativeTimes sets s.RunAt and s.ExpiresAt relative to now. A zero duration leaves its field
 // unchanged.
-func ResolveDelays(s *job.Spec, now job.Time, delay, expiresIn job.Duration) {
+func ResolveRelativeTimes(s *job.Spec, now job.Time, delay, expiresIn job.Duration) {
 	if delay > 0 {
 		s.RunAt = now.Add(delay)
 	}

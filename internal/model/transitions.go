@@ -82,7 +82,7 @@ func (a Action) String() string {
 
 // scheduledOrPending are the states of a job that waits: for the next attempt after one that did not
 // end well, or once more for its dependencies.
-var waitingStates = job.StatesOf(job.Scheduled, job.Pending)
+var scheduledOrPending = job.StatesOf(job.Scheduled, job.Pending)
 
 // stateDeleted is the "state" of a deleted job.
 const stateDeleted job.State = 0
@@ -96,17 +96,17 @@ var stateTransitions = map[job.State]map[Action]job.StateSet{
 		ActExpire:    job.StatesOf(job.Expired),
 		ActRetry:     job.StatesOf(job.Pending),
 		ActPromote:   job.StatesOf(job.Pending),
-		ActReplace:   waitingStates,
+		ActReplace:   scheduledOrPending,
 		ActAbandon:   job.StatesOf(job.Failed),
 		ActPause:     job.StatesOf(job.Scheduled),
-		ActResume:    waitingStates,
+		ActResume:    scheduledOrPending,
 		ActChange:    job.StatesOf(job.Scheduled, job.Pending),
 	},
 	job.Pending: {
 		ActDispatch: job.StatesOf(job.Dispatched),
 		ActCancel:   job.StatesOf(job.Cancelled),
 		ActExpire:   job.StatesOf(job.Expired),
-		ActReplace:  waitingStates,
+		ActReplace:  scheduledOrPending,
 		ActPause:    job.StatesOf(job.Scheduled),
 		ActChange:   job.StatesOf(job.Scheduled, job.Pending),
 	},
@@ -114,9 +114,9 @@ var stateTransitions = map[job.State]map[Action]job.StateSet{
 		ActStart:         job.StatesOf(job.Running),
 		ActReport:        job.StatesOf(job.Dispatched),
 		ActComplete:      job.StatesOf(job.Completed),
-		ActFail:          waitingStates | job.StatesOf(job.Failed),
-		ActTimeOut:       waitingStates | job.StatesOf(job.TimedOut),
-		ActMarkLost:      waitingStates | job.StatesOf(job.Failed, job.Cancelled),
+		ActFail:          scheduledOrPending | job.StatesOf(job.Failed),
+		ActTimeOut:       scheduledOrPending | job.StatesOf(job.TimedOut),
+		ActMarkLost:      scheduledOrPending | job.StatesOf(job.Failed, job.Cancelled),
 		ActRevoke:        job.StatesOf(job.Pending, job.Cancelled),
 		ActCancel:        job.StatesOf(job.Dispatched),
 		ActConfirmCancel: job.StatesOf(job.Cancelled),
@@ -125,9 +125,9 @@ var stateTransitions = map[job.State]map[Action]job.StateSet{
 	job.Running: {
 		ActReport:        job.StatesOf(job.Running),
 		ActComplete:      job.StatesOf(job.Completed),
-		ActFail:          waitingStates | job.StatesOf(job.Failed),
-		ActTimeOut:       waitingStates | job.StatesOf(job.TimedOut),
-		ActMarkLost:      waitingStates | job.StatesOf(job.Failed, job.Cancelled),
+		ActFail:          scheduledOrPending | job.StatesOf(job.Failed),
+		ActTimeOut:       scheduledOrPending | job.StatesOf(job.TimedOut),
+		ActMarkLost:      scheduledOrPending | job.StatesOf(job.Failed, job.Cancelled),
 		ActRevoke:        job.StatesOf(job.Pending, job.Cancelled),
 		ActCancel:        job.StatesOf(job.Running),
 		ActConfirmCancel: job.StatesOf(job.Cancelled),
@@ -137,21 +137,21 @@ var stateTransitions = map[job.State]map[Action]job.StateSet{
 		ActDelete: job.StatesOf(stateDeleted),
 	},
 	job.Failed: {
-		ActRetry:   waitingStates,
-		ActRedrive: waitingStates,
+		ActRetry:   scheduledOrPending,
+		ActRedrive: scheduledOrPending,
 		ActDelete:  job.StatesOf(stateDeleted),
 	},
 	job.TimedOut: {
-		ActRetry:   waitingStates,
-		ActRedrive: waitingStates,
+		ActRetry:   scheduledOrPending,
+		ActRedrive: scheduledOrPending,
 		ActDelete:  job.StatesOf(stateDeleted),
 	},
 	job.Cancelled: {
-		ActRetry:  waitingStates,
+		ActRetry:  scheduledOrPending,
 		ActDelete: job.StatesOf(stateDeleted),
 	},
 	job.Expired: {
-		ActRetry:  waitingStates,
+		ActRetry:  scheduledOrPending,
 		ActDelete: job.StatesOf(stateDeleted),
 	},
 }

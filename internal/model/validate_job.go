@@ -267,8 +267,8 @@ func validateUnique(u *job.Unique, bad func(pointer, format string, args ...any)
 		bad("/unique/by", "has %d entries; the limit is %d", len(u.By), job.MaxUniqueByFields)
 	}
 	for i, part := range u.By {
-		if !slices.Contains(UniqueParts(), part) && (part == "" || part[0] != '/' || len(part) > job.MaxJSONPointerBytes || !isPrintable(part)) {
-			bad(fmt.Sprintf("/unique/by/%d", i), "is %q; it must be %s, or a JSON pointer into the payload such as /customer/id", textutil.Truncate(part, maxQuotedBytes), strings.Join(UniqueParts(), ", "))
+		if !slices.Contains(UniqueByKeywords(), part) && (part == "" || part[0] != '/' || len(part) > job.MaxJSONPointerBytes || !isPrintable(part)) {
+			bad(fmt.Sprintf("/unique/by/%d", i), "is %q; it must be %s, or a JSON pointer into the payload such as /customer/id", textutil.Truncate(part, maxQuotedBytes), strings.Join(UniqueByKeywords(), ", "))
 			break
 		}
 	}
@@ -291,7 +291,7 @@ func validateUnique(u *job.Unique, bad func(pointer, format string, args ...any)
 }
 
 // UniqueByKeywords are the words that Unique.By may have besides JSON pointers.
-func UniqueParts() []string { return []string{"payload", "queue", "tags", "type"} }
+func UniqueByKeywords() []string { return []string{"payload", "queue", "tags", "type"} }
 
 // ValidateChange returns the validation errors of an edit to a job.
 func ValidateChange(c *job.Change) []job.FieldError {

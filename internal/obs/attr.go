@@ -68,8 +68,8 @@ func Component(name string) slog.Attr { return slog.String("part", name) }
 // Reason is a sentence.
 func Reason(s string) slog.Attr { return slog.String("reason", s) }
 
-// Member is the id of another node that a log record is about.
-func Member(id string) slog.Attr { return slog.String("member", id) }
+// PeerNode is the id of another node that a log record is about.
+func PeerNode(id string) slog.Attr { return slog.String("member", id) }
 
 // Leader is the id of the node that leads.
 func Leader(id string) slog.Attr { return slog.String("leader", id) }
@@ -80,14 +80,14 @@ func Cluster(id string) slog.Attr { return slog.String("cluster", id) }
 // SchemaVersion is a version of the database's schema.
 func SchemaVersion(v int) slog.Attr { return slog.Int("schema", v) }
 
-// Previous is a value before it changed.
-func Previous(s string) slog.Attr { return slog.String("was", s) }
+// PreviousValue is a value before it changed.
+func PreviousValue(s string) slog.Attr { return slog.String("was", s) }
 
 // Draining is whether a node gives its agents away.
 func Draining(on bool) slog.Attr { return slog.Bool("draining", on) }
 
 // GoroutineStacks is a stack dump of all goroutines.
-func Stacks(s string) slog.Attr { return slog.String("stacks", s) }
+func GoroutineStacks(s string) slog.Attr { return slog.String("stacks", s) }
 
 // TokenName is the name of a token, never the token.
 func TokenName(name string) slog.Attr { return slog.String("token", name) }
@@ -99,4 +99,4 @@ func TokenNames(names []string) slog.Attr { return slog.Any("tokens", names) }
 func CertificatePin(p string) slog.Attr { return slog.String("pin", p) }
 
 // CertificateExpiry is the time at which a certificate expires.
-func Expires(t time.Time) slog.Attr { return slog.Time("expires", t) }
+func CertificateExpiry(t time.Time) slog.Attr { return slog.Time("expires", t) }

@@ -18,9 +18,9 @@ var ErrTooLarge = errors.New("it is too large; use smaller repetition counts and
 
 // Pattern is a compiled regular expression. It is safe for concurrent use.
 type Pattern struct {
-	re           *regexp.Regexp
-	text         string
-	instructions int
+	re               *regexp.Regexp
+	text             string
+	instructionCount int
 }
 
 // MatchString reports whether s contains a match of the pattern.
@@ -52,7 +52,7 @@ func Compile(text string, b *budget.Budget) (*Pattern, error) {
 }
 
 // MatchCost returns the worst-case number of steps needed to match a string of n bytes.
-func (p *Pattern) MatchCost(n int) int { return 1 + (n+1)*p.instructions/6 }
+func (p *Pattern) MatchCost(n int) int { return 1 + (n+1)*p.instructionCount/6 }
 
 // parseCost estimates the cost of parsing from the text alone. Each Unicode class copies and sorts
 // a table, and a case-insensitive range is folded one code point at a time.

@@ -5,15 +5,15 @@ import (
 	"strings"
 )
 
-// Rejoin replaces a node's data with a copy from its cluster.
-const Rejoin = "if the other nodes are healthy and have a leader, move this node's data directory aside and start it again with --join"
+// RejoinAdvice replaces a node's data with a copy from its cluster.
+const RejoinAdvice = "if the other nodes are healthy and have a leader, move this node's data directory aside and start it again with --join"
 
-// Restore is the last resort when no node has a usable database.
-const Restore = "move the data directory of every node aside, start the nodes again and run `orrery restore` with the latest backup " +
+// RestoreAdvice is the last resort when no node has a usable database.
+const RestoreAdvice = "move the data directory of every node aside, start the nodes again and run `orrery restore` with the latest backup " +
 	"(automatic backups are in backups/ in the old directories)"
 
 // LostDatabaseAdvice is the advice for a node whose database is unusable.
-const LostDatabase = Rejoin + "; if no node has an intact database, " + Restore
+const LostDatabaseAdvice = RejoinAdvice + "; if no node has an intact database, " + RestoreAdvice
 
 // RecoverCommand returns the recovery command for a data directory, in backquotes.
 func RecoverCommand(dataDir string) string {
@@ -24,13 +24,13 @@ func RecoverCommand(dataDir string) string {
 }
 
 // RecoverStandaloneAdvice is the advice for a single node that cannot start although its database is intact.
-func RecoverStandalone(dataDir string) string {
+func RecoverStandaloneAdvice(dataDir string) string {
 	return "run " + RecoverCommand(dataDir) + " to continue from the database; it reports what may be missing and deletes nothing"
 }
 
 // RejoinOrRecoverAdvice is the advice for a node that cannot start although its database is intact, and
 // that may belong to a cluster.
-func RejoinOrRecover(dataDir string) string {
-	return Rejoin + "; otherwise keep the directory, which may be the last copy: stop all nodes and run " + RecoverCommand(dataDir) +
+func RejoinOrRecoverAdvice(dataDir string) string {
+	return RejoinAdvice + "; otherwise keep the directory, which may be the last copy: stop all nodes and run " + RecoverCommand(dataDir) +
 		" on the one with the most recent data (compare them with --dry-run)"
 }

@@ -24,17 +24,17 @@ func checkDuplicateKeys(value []byte) []FieldError {
 
 // propertyNames are the property names that one subschema mentions.
 type propertyNames struct {
-	exact map[string]bool
+	exactNames map[string]bool
 	// byFoldedCase maps the case-folded form of a name to the name.
 	byFoldedCase map[string]string
 	// longestNameBytes is the length of the longest name, in bytes.
-	maxLength int
+	longestNameBytes int
 }
 
 func propertyNamesOf(x *jsonschema.Schema) propertyNames {
-	n := propertyNames{exact: map[string]bool{}, byFoldedCase: map[string]string{}}
+	n := propertyNames{exactNames: map[string]bool{}, byFoldedCase: map[string]string{}}
 	add := func(name string) {
-		n.exact[name], n.maxLength = true, max(n.maxLength, len(name))
+		n.exactNames[name], n.longestNameBytes = true, max(n.longestNameBytes, len(name))
 		n.byFoldedCase[foldCase(name)] = max(n.byFoldedCase[foldCase(name)], name)
 	}
 	for name := range x.Properties {
@@ -52,12 +52,12 @@ func foldCase(s string) string { return strings.ToLower(strings.ToUpper(s)) }
 // "" otherwise. The result does not depend on map order.
 func (n propertyNames) findCaseVariant(v any) (detail string) {
 	object, ok := v.(map[string]any)
-	if !ok || len(n.exact) == 0 {
+	if !ok || len(n.exactNames) == 0 {
 		return ""
 	}
 	for key := range object {
 		// Folding shortens a key by at most a factor of three, so longer keys cannot match.
-		if n.exact[key] || len(key) > 3*n.maxLength {
+		if n.exactNames[key] || len(key) > 3*n.longestNameBytes {
 			continue
 		}
 		if name, ok := n.byFoldedCase[foldCase(key)]; ok {

@@ -14,18 +14,18 @@ import (
 // Limits of a schema. The compiler cannot be interrupted, and its time grows quadratically with the
 // number of subschemas, so a schema is measured first.
 const (
-	maxSubschemas   = 2000
-	maxDepth        = 64
-	maxCompileSteps = 3_000_000
+	maxSubschemas  = 2000
+	maxDepth       = 64
+	maxCompileCost = 3_000_000
 )
 
 // complexity measures a schema document.
 type complexity struct {
 	// subschemaCount counts objects and booleans, and refCount counts references.
-	subschemas, refs int
-	depth, steps     int
+	subschemaCount, refCount    int
+	deepestNesting, compileCost int
 	// irregularRefCount counts the references that do not match simpleRefPattern.
-	irregularRefs int
+	irregularRefCount int
 	// metaschemaCost is the cost of validating the document against the metaschema once.
 	metaschemaCost int
 }
@@ -33,7 +33,7 @@ type complexity struct {
 // simpleRefPattern matches references to an anchor, to a top-level definition, or to a location that
 // holds a subschema in every draft. The compiler validates any other target separately, including
 // the targets inside it that it has already validated.
-var regularRefPattern = regexp.MustCompile(`^[^#]*(#([^/%]*|/\$defs/[^/%]*|(/items|/additionalProperties|/(properties|definitions|allOf|anyOf|oneOf)/[^/%]*)+))?$`)
+var simpleRefPattern = regexp.MustCompile(`^[^#]*(#([^/%]*|/\$defs/[^/%]*|(/items|/additionalProperties|/(properties|definitions|allOf|anyOf|oneOf)/[^/%]*)+))?$`)
 
 // These keywords hold an array or an object of subschemas.
 var (
@@ -54,13 +54,13 @@ func isSchema(v any) bool {
 func compileCost(doc any) (int, *FieldError) {
 	var c complexity
 	c.measure(doc, "", 0, 0)
-	steps := 500 + c.steps + c.subschemas*(c.subschemas/8+c.refs) + c.metaschemaCost*min(c.irregularRefs, c.depth)
+	steps := 500 + c.compileCost + c.subschemaCount*(c.subschemaCount/8+c.refCount) + c.metaschemaCost*min(c.irregularRefCount, c.deepestNesting)
 	switch {
-	case c.depth > maxDepth:
+	case c.deepestNesting > maxDepth:
 		return 0, &FieldError{"", fmt.Sprintf("is nested more than %d levels deep", maxDepth)}
-	case c.subschemas > maxSubschemas:
-		return 0, &FieldError{"", fmt.Sprintf("has %d objects and booleans; the limit is %d", c.subschemas, maxSubschemas)}
-	case steps > maxCompileSteps:
+	case c.subschemaCount > maxSubschemas:
+		return 0, &FieldError{"", fmt.Sprintf("has %d objects and booleans; the limit is %d", c.subschemaCount, maxSubschemas)}
+	case steps > maxCompileCost:
 		return 0, &FieldError{"", "is too complex; use fewer or shallower subschemas, or shorter enums"}
 	}
 	return steps, nil
@@ -68,34 +68,34 @@ func compileCost(doc any) (int, *FieldError) {
 
 // measure adds the value of a key whose location (base URL and JSON pointer) has the given length.
 func (c *complexity) measure(v any, key string, depth, pointer int) {
-	if c.depth = max(c.depth, depth); depth > maxDepth {
+	if c.deepestNesting = max(c.deepestNesting, depth); depth > maxDepth {
 		return
 	}
-	c.steps += 20 + 2*depth + pointer/8
+	c.compileCost += 20 + 2*depth + pointer/8
 	c.metaschemaCost += 20
 	// The compiler and the metaschema build the pointer of a subschema many times, piece by piece.
 	subschemaCost := 250 + (4+depth)*(10+pointer/8)
 	switch v := v.(type) {
 	case bool:
-		c.subschemas++
-		c.steps += subschemaCost
+		c.subschemaCount++
+		c.compileCost += subschemaCost
 		c.metaschemaCost += 100
 	case string:
-		c.steps += len(v) / 4
+		c.compileCost += len(v) / 4
 		c.metaschemaCost += len(v) / 4
 		if key == "$ref" || key == "$dynamicRef" || key == "$recursiveRef" {
-			c.refs++
-			c.steps += 50 + len(v)
-			if !regularRefPattern.MatchString(v) {
-				c.irregularRefs++
+			c.refCount++
+			c.compileCost += 50 + len(v)
+			if !simpleRefPattern.MatchString(v) {
+				c.irregularRefCount++
 			}
 		}
 	case json.Number:
-		c.steps += numberCost(v)
+		c.compileCost += numberCost(v)
 		c.metaschemaCost += numberCost(v)
 	case map[string]any:
-		c.subschemas++
-		c.steps += subschemaCost
+		c.subschemaCount++
+		c.compileCost += subschemaCost
 		c.metaschemaCost += 100
 		// Every nested identifier and reference is resolved against this URL, which copies it.
 		for _, keyword := range []string{"$id", "id"} {
@@ -106,15 +106,15 @@ func (c *complexity) measure(v any, key string, depth, pointer int) {
 		for name, x := range v {
 			c.measure(x, name, depth+1, pointer+1+len(name))
 			if !isSchema(x) && slices.Contains(subschemaObjectKeywords, key) {
-				c.steps += subschemaCost // every vocabulary of the metaschema reports an error
+				c.compileCost += subschemaCost // every vocabulary of the metaschema reports an error
 			}
 		}
 	case []any:
-		before, containers := c.steps, 0
+		before, containers := c.compileCost, 0
 		for _, x := range v {
 			c.measure(x, "", depth+1, pointer+4)
 			if !isSchema(x) && slices.Contains(subschemaArrayKeywords, key) {
-				c.steps += subschemaCost
+				c.compileCost += subschemaCost
 			}
 			switch x.(type) {
 			case []any, map[string]any:
@@ -123,9 +123,9 @@ func (c *complexity) measure(v any, key string, depth, pointer int) {
 		}
 		// The metaschema requires unique items in most arrays, and the hashes that the library uses
 		// for that collide easily for arrays and objects.
-		if c.steps <= maxCompileSteps && !slices.Contains(subschemaArrayKeywords, key) && key != "examples" && key != "default" {
-			comparisons := containers * (c.steps - before) / 2
-			c.steps += comparisons
+		if c.compileCost <= maxCompileCost && !slices.Contains(subschemaArrayKeywords, key) && key != "examples" && key != "default" {
+			comparisons := containers * (c.compileCost - before) / 2
+			c.compileCost += comparisons
 			c.metaschemaCost += comparisons
 		}
 	}
@@ -143,7 +143,7 @@ func numberCost(n json.Number) int {
 
 // hasRefCycle reports whether a subschema applies itself to the same value again. The specification
 // leaves that undefined.
-func hasCycle(all []*jsonschema.Schema) bool {
+func hasRefCycle(all []*jsonschema.Schema) bool {
 	const visiting, done = 1, 2
 	state := make(map[*jsonschema.Schema]int)
 	var visit func(x *jsonschema.Schema) bool

@@ -46,10 +46,10 @@ func collectErrors(list []FieldError, e *jsonschema.ValidationError) []FieldErro
 			list = collectErrors(list, cause)
 		}
 	case *kind.AnyOf:
-		return append(append(list, FieldError{at, "fits none of the forms that it may have"}), closestAlternative(e.Causes)...)
+		return append(append(list, FieldError{at, "fits none of the forms that it may have"}), closestAlternativeErrors(e.Causes)...)
 	case *kind.OneOf:
 		if k.Subschemas == nil {
-			return append(append(list, FieldError{at, "fits none of the forms that it may have"}), closestAlternative(e.Causes)...)
+			return append(append(list, FieldError{at, "fits none of the forms that it may have"}), closestAlternativeErrors(e.Causes)...)
 		}
 		addError("fits two of the forms that it may have, and must fit one")
 	case *kind.Type:
@@ -119,7 +119,7 @@ func describeBound(e jsonschema.ErrorKind) string {
 }
 
 // closestAlternativeErrors are the faults of the form that has the fewest of them.
-func closestAlternative(forms []*jsonschema.ValidationError) (best []FieldError) {
+func closestAlternativeErrors(forms []*jsonschema.ValidationError) (best []FieldError) {
 	for i, form := range forms {
 		if list := collectErrors(nil, form); i == 0 || len(list) > 0 && len(list) < len(best) {
 			best = list
@@ -147,7 +147,7 @@ func describeTypes(types ...string) string {
 }
 
 // maxListedEnumValues is how many values a sentence names.
-const maxListedValues = 10
+const maxListedEnumValues = 10
 
 func describeValueError(k *kind.Format) string {
 	switch err := k.Err.(type) { //nolint:errorlint // made by meteredSchema.checkTypeEnumAndFormat, never wrapped
@@ -165,7 +165,7 @@ func describeEnum(list []any) string {
 		text, _ := json.Marshal(v) // it was JSON
 		values = append(values, fmt.Sprintf("%.40s", text))
 	}
-	if n := len(values); n > maxListedValues {
+	if n := len(values); n > maxListedEnumValues {
 		return fmt.Sprintf("must be one of %d values, such as %s", n, strings.Join(values[:3], ", "))
 	}
 	return "must be " + strings.Join(values, " or ")

@@ -25,7 +25,7 @@ import (
 
 const (
 	// maxActiveSubschemas limits the subschemas that are being applied at the same time.
-	maxNesting = 1000
+	maxActiveSubschemas = 1000
 	// maxErrorWeight limits the weight of the errors that a check keeps. Further errors are not described.
 	maxErrorWeight = 1000
 )
@@ -35,30 +35,30 @@ var errOmitted = &jsonschema.ValidationError{}
 
 // meteredSchema applies a subschema within the budget.
 type meteredSchema struct {
-	owner *Schema
+	rootSchema *Schema
 	// remainingKeywords has the keywords that the library checks. It is nil if there are none.
 	remainingKeywords *jsonschema.Schema
 	union             *taggedUnion
-	types             []string
+	allowedTypes      []string
 	format            *jsonschema.Format
 	// requiredNamesCost is the cost of looking up the property names that remainingKeywords lists
 	// as required or as dependencies.
-	requiredNameCount int
+	requiredNamesCost int
 	bounds            []numberBound
 	uniqueItems       bool
 	// enumStrings and nonStringEnumValues are the allowed values if hasEnum is set.
-	enumStrings map[string]bool
-	enumValues  []any
-	hasEnum     bool
+	enumStrings         map[string]bool
+	nonStringEnumValues []any
+	hasEnum             bool
 	// describeAllowed returns the fault for a value that is not one of them.
 	describeAllowed func() string
 	// propertyNames are the names from which keys must not differ only in case; see
 	// findCaseVariant.
-	properties propertyNames
+	propertyNames propertyNames
 }
 
 // meterSubschemas replaces every subschema with a meteredSchema.
-func (s *Schema) instrument() *FieldError {
+func (s *Schema) meterSubschemas() *FieldError {
 	seen := map[*jsonschema.Schema]bool{s.root: true}
 	all := []*jsonschema.Schema{s.root}
 	for i := 0; i < len(all); i++ {
@@ -69,7 +69,7 @@ func (s *Schema) instrument() *FieldError {
 		if !strings.HasPrefix(x.Location, defaultSchemaURL+"#") { // the library shares its metaschemas between schemas
 			return &FieldError{"", "refers to " + textutil.Truncate(x.Location, maxQuotedBytes) + "; it can only refer to itself, such as #/$defs/name"}
 		}
-		s.tracksEvaluated = s.tracksEvaluated || x.UnevaluatedItems != nil || x.UnevaluatedProperties != nil
+		s.usesUnevaluatedKeywords = s.usesUnevaluatedKeywords || x.UnevaluatedItems != nil || x.UnevaluatedProperties != nil
 		for _, child := range childSchemas(reflect.ValueOf(x).Elem()) {
 			if !seen[child] {
 				seen[child] = true
@@ -77,7 +77,7 @@ func (s *Schema) instrument() *FieldError {
 			}
 		}
 	}
-	if hasCycle(all) {
+	if hasRefCycle(all) {
 		return &FieldError{"", "has a $ref cycle that never descends into a property or an item"}
 	}
 	replacements := make([]*meteredSchema, len(all))
@@ -91,18 +91,18 @@ func (s *Schema) instrument() *FieldError {
 }
 
 func (s *Schema) newMeteredSchema(x jsonschema.Schema) *meteredSchema {
-	p := &meteredSchema{owner: s, format: x.Format, uniqueItems: x.UniqueItems, enumStrings: map[string]bool{}}
-	p.properties = propertyNamesOf(&x)
+	p := &meteredSchema{rootSchema: s, format: x.Format, uniqueItems: x.UniqueItems, enumStrings: map[string]bool{}}
+	p.propertyNames = propertyNamesOf(&x)
 	if x.Types != nil {
-		p.types = x.Types.ToStrings()
+		p.allowedTypes = x.Types.ToStrings()
 	}
-	p.requiredNameCount = nameCost(slices.Collect(maps.Keys(x.DependentSchemas))) + nameCost(x.Required)
+	p.requiredNamesCost = nameCost(slices.Collect(maps.Keys(x.DependentSchemas))) + nameCost(x.Required)
 	for name, names := range x.DependentRequired {
-		p.requiredNameCount += nameCost(names) + nameCost([]string{name})
+		p.requiredNamesCost += nameCost(names) + nameCost([]string{name})
 	}
 	for name, names := range x.Dependencies {
 		names, _ := names.([]string)
-		p.requiredNameCount += nameCost(names) + nameCost([]string{name})
+		p.requiredNamesCost += nameCost(names) + nameCost([]string{name})
 	}
 	p.bounds = slices.DeleteFunc([]numberBound{
 		{x.Minimum, -1, false, &kind.Minimum{Want: x.Minimum}},
@@ -122,7 +122,7 @@ func (s *Schema) newMeteredSchema(x jsonschema.Schema) *meteredSchema {
 		if text, ok := v.(string); ok {
 			p.enumStrings[text] = true
 		} else {
-			p.enumValues = append(p.enumValues, v)
+			p.nonStringEnumValues = append(p.nonStringEnumValues, v)
 		}
 	}
 	p.describeAllowed = sync.OnceValue(func() string {
@@ -130,7 +130,7 @@ func (s *Schema) newMeteredSchema(x jsonschema.Schema) *meteredSchema {
 		for _, word := range slices.Sorted(maps.Keys(p.enumStrings)) {
 			words = append(words, word)
 		}
-		return describeEnum(append(words, p.enumValues...))
+		return describeEnum(append(words, p.nonStringEnumValues...))
 	})
 	x.Types, x.Enum, x.Const, x.Format, x.UniqueItems = nil, nil, nil, nil, false
 	ignored := []string{"DraftVersion", "Location", "ID", "Anchor", "Title", "Description", "Default", "Comment", "Examples"}
@@ -182,30 +182,30 @@ func childSchemas(v reflect.Value) (list []*jsonschema.Schema) {
 	return list
 }
 
-func (s *Schema) spend(steps int) {
-	if !s.budget.Spend(steps) {
-		panic(budgetExhausted{})
+func (s *Schema) spendOrAbort(steps int) {
+	if !s.currentCheckBudget.Spend(steps) {
+		panic(budgetExhaustedPanic{})
 	}
 }
 
 // Validate implements jsonschema.SchemaExt.
 func (m *meteredSchema) Validate(ctx *jsonschema.ValidatorContext, v any) {
-	s := m.owner
-	s.spend(1 + s.nesting/16)
+	s := m.rootSchema
+	s.spendOrAbort(1 + s.activeSubschemas/16)
 	switch v := v.(type) { // even for an empty subschema, the library copies a string and walks an object
 	case string:
-		s.spend(len(v) / 32)
+		s.spendOrAbort(len(v) / 32)
 	case map[string]any:
-		s.spend(len(v) / 4)
+		s.spendOrAbort(len(v) / 4)
 	}
-	if s.tracksEvaluated { // the library builds a set of the properties or items, twice
-		s.spend(8 * length(v))
+	if s.usesUnevaluatedKeywords { // the library builds a set of the properties or items, twice
+		s.spendOrAbort(8 * elementCount(v))
 		object, _ := v.(map[string]any)
 		for key := range object {
-			s.spend(len(key) / 256)
+			s.spendOrAbort(len(key) / 256)
 		}
 	}
-	if k := m.checkValue(v); k != nil {
+	if k := m.checkTypeEnumAndFormat(v); k != nil {
 		m.reportError(ctx, k)
 		return
 	}
@@ -220,36 +220,36 @@ func (m *meteredSchema) Validate(ctx *jsonschema.ValidatorContext, v any) {
 	if m.remainingKeywords == nil {
 		return
 	}
-	if s.nesting++; s.nesting > maxNesting {
-		panic(budgetExhausted{})
+	if s.activeSubschemas++; s.activeSubschemas > maxActiveSubschemas {
+		panic(budgetExhaustedPanic{})
 	}
-	cost, before := m.cost(v), s.errorWeight
-	s.spend(cost)
+	cost, before := m.remainingKeywordsCost(v), s.heldErrorWeight
+	s.spendOrAbort(cost)
 	// This is not reported as an error, because "not" and "if" would turn it into a success.
-	s.caseVariantDetail = max(s.caseVariantDetail, m.properties.findCaseVariant(v))
+	s.caseVariantDetail = max(s.caseVariantDetail, m.propertyNames.findCaseVariant(v))
 	err := ctx.Validate(cmp.Or(m.union.schemaFor(v), m.remainingKeywords), v, nil)
-	s.nesting--
+	s.activeSubschemas--
 	if err != nil {
-		s.spend(2 + len(ctx.ValueLocation())/8)
+		s.spendOrAbort(2 + len(ctx.ValueLocation())/8)
 	}
 	switch {
 	case err == nil:
-		s.errorWeight = before // the errors of failed alternatives are garbage now
+		s.heldErrorWeight = before // the errors of failed alternatives are garbage now
 	case before >= maxErrorWeight:
 		ctx.AddErr(errOmitted)
 	default:
-		s.errorWeight += 1 + cost/100 // an error may list many names
+		s.heldErrorWeight += 1 + cost/100 // an error may list many names
 		ctx.AddErr(err)
 	}
 }
 
 func (m *meteredSchema) reportError(ctx *jsonschema.ValidatorContext, k jsonschema.ErrorKind) {
-	m.owner.spend(1 + len(ctx.ValueLocation())/8)
-	if m.owner.errorWeight >= maxErrorWeight {
+	m.rootSchema.spendOrAbort(1 + len(ctx.ValueLocation())/8)
+	if m.rootSchema.heldErrorWeight >= maxErrorWeight {
 		ctx.AddErr(errOmitted)
 		return
 	}
-	m.owner.errorWeight++
+	m.rootSchema.heldErrorWeight++
 	ctx.AddError(k)
 }
 
@@ -268,14 +268,14 @@ func (m *meteredSchema) checkBounds(ctx *jsonschema.ValidatorContext, n json.Num
 	for _, b := range m.bounds {
 		var order int
 		if err == nil && b.limit.IsInt() && b.limit.Num().IsInt64() {
-			m.owner.spend(1)
+			m.rootSchema.spendOrAbort(1)
 			order = cmp.Compare(integer, b.limit.Num().Int64())
 		} else {
 			if exact == nil {
-				m.owner.spend(numberCost(n))
+				m.rootSchema.spendOrAbort(numberCost(n))
 				exact, _ = new(big.Rat).SetString(string(n)) // decode has checked it
 			}
-			m.owner.spend(2 + ratCost(b.limit) + ratCost(exact))
+			m.rootSchema.spendOrAbort(2 + ratCost(b.limit) + ratCost(exact))
 			order = exact.Cmp(b.limit)
 		}
 		if order == b.violatingSign || order == 0 && b.exclusive {
@@ -287,13 +287,13 @@ func (m *meteredSchema) checkBounds(ctx *jsonschema.ValidatorContext, n json.Num
 func ratCost(r *big.Rat) int { return (r.Num().BitLen() + r.Denom().BitLen()) / 64 }
 
 // checkTypeEnumAndFormat checks type, const, enum and format.
-func (m *meteredSchema) checkValue(v any) jsonschema.ErrorKind {
-	if got := typeName(v); len(m.types) > 0 && !slices.Contains(m.types, got) && !(slices.Contains(m.types, "integer") && m.isInteger(v)) {
-		return &kind.Type{Got: got, Want: m.types}
+func (m *meteredSchema) checkTypeEnumAndFormat(v any) jsonschema.ErrorKind {
+	if got := typeName(v); len(m.allowedTypes) > 0 && !slices.Contains(m.allowedTypes, got) && !(slices.Contains(m.allowedTypes, "integer") && m.isInteger(v)) {
+		return &kind.Type{Got: got, Want: m.allowedTypes}
 	}
 	text, isText := v.(string)
 	if m.hasEnum {
-		if m.owner.spend(len(text) / 256); !m.inEnum(v) {
+		if m.rootSchema.spendOrAbort(len(text) / 256); !m.inEnum(v) {
 			return &kind.Format{Err: enumError{m}}
 		}
 	}
@@ -302,10 +302,10 @@ func (m *meteredSchema) checkValue(v any) jsonschema.ErrorKind {
 	}
 	var err error
 	if m.format.Name == "regex" {
-		_, err = pattern.Compile(text, m.owner.budget)
-		m.owner.spend(0)
+		_, err = pattern.Compile(text, m.rootSchema.currentCheckBudget)
+		m.rootSchema.spendOrAbort(0)
 	} else {
-		m.owner.spend(5 + len(text)/2)
+		m.rootSchema.spendOrAbort(5 + len(text)/2)
 		err = m.format.Validate(v)
 	}
 	if err != nil {
@@ -338,15 +338,15 @@ func (m *meteredSchema) isInteger(v any) bool {
 // canonicalNumber returns a text that is the same for equal numbers: an integer or a fraction.
 func (m *meteredSchema) canonicalNumber(n json.Number) string {
 	if n != "-0" && !strings.ContainsAny(string(n), ".eE") {
-		m.owner.spend(len(n) / 64)
+		m.rootSchema.spendOrAbort(len(n) / 64)
 		return string(n)
 	}
-	m.owner.spend(numberCost(n))
+	m.rootSchema.spendOrAbort(numberCost(n))
 	r, _ := new(big.Rat).SetString(string(n)) // decode has checked it
 	return r.RatString()
 }
 
-func length(v any) int {
+func elementCount(v any) int {
 	switch v := v.(type) {
 	case []any:
 		return len(v)
@@ -356,8 +356,8 @@ func length(v any) int {
 	return 0
 }
 
-// cost returns the cost of applying remainingKeywords to v, without that of its subschemas.
-func (m *meteredSchema) cost(v any) int {
+// remainingKeywordsCost returns the cost of applying remainingKeywords to v, without that of its subschemas.
+func (m *meteredSchema) remainingKeywordsCost(v any) int {
 	x, steps := m.remainingKeywords, 3
 	switch v := v.(type) {
 	case json.Number:
@@ -375,11 +375,11 @@ func (m *meteredSchema) cost(v any) int {
 		size := 0
 		for key := range v {
 			size += len(key) + 1
-			if len(m.properties.exact) > 0 && !m.properties.exact[key] { // findCaseVariant folds it
-				steps += 4 + min(len(key), 3*m.properties.maxLength)/3
+			if len(m.propertyNames.exactNames) > 0 && !m.propertyNames.exactNames[key] { // findCaseVariant folds it
+				steps += 4 + min(len(key), 3*m.propertyNames.longestNameBytes)/3
 			}
 		}
-		steps += 2 + m.requiredNameCount + 2*len(v) + size/256
+		steps += 2 + m.requiredNamesCost + 2*len(v) + size/256
 		for re := range x.PatternProperties {
 			steps += len(v) + re.(*pattern.Pattern).MatchCost(size)
 		}
@@ -392,8 +392,8 @@ func (m *meteredSchema) findDuplicateItems(items []any) jsonschema.ErrorKind {
 	seen := make(map[string]int)
 	var key []byte
 	for i, item := range items {
-		m.owner.spend(4)
-		key = m.appendKey(key[:0], item)
+		m.rootSchema.spendOrAbort(4)
+		key = m.appendEqualityKey(key[:0], item)
 		if first, ok := seen[string(key)]; ok {
 			return &kind.UniqueItems{Duplicates: [2]int{first, i}}
 		}
@@ -403,27 +403,27 @@ func (m *meteredSchema) findDuplicateItems(items []any) jsonschema.ErrorKind {
 }
 
 // appendEqualityKey appends an encoding that is the same for two values only if they are equal.
-func (m *meteredSchema) appendKey(key []byte, v any) []byte {
-	m.owner.spend(2)
+func (m *meteredSchema) appendEqualityKey(key []byte, v any) []byte {
+	m.rootSchema.spendOrAbort(2)
 	switch v := v.(type) {
 	case bool:
 		key = strconv.AppendBool(key, v)
 	case json.Number:
 		key = append(key, m.canonicalNumber(v)...)
 	case string:
-		m.owner.spend(len(v) / 32)
+		m.rootSchema.spendOrAbort(len(v) / 32)
 		key = append(append(strconv.AppendInt(append(key, '"'), int64(len(v)), 10), ':'), v...)
 	case []any:
 		key = append(key, '[')
 		for _, x := range v {
-			key = m.appendKey(key, x)
+			key = m.appendEqualityKey(key, x)
 		}
 		key = append(key, ']')
 	case map[string]any:
-		m.owner.spend(5 + 3*len(v))
+		m.rootSchema.spendOrAbort(5 + 3*len(v))
 		key = append(key, '{')
 		for _, name := range slices.Sorted(maps.Keys(v)) {
-			key = m.appendKey(m.appendKey(key, name), v[name])
+			key = m.appendEqualityKey(m.appendEqualityKey(key, name), v[name])
 		}
 		key = append(key, '}')
 	}
@@ -435,7 +435,7 @@ func (m *meteredSchema) inEnum(v any) bool {
 	if text, ok := v.(string); ok {
 		return m.enumStrings[text]
 	}
-	for _, x := range m.enumValues {
+	for _, x := range m.nonStringEnumValues {
 		if m.equal(v, x) {
 			return true
 		}
@@ -445,7 +445,7 @@ func (m *meteredSchema) inEnum(v any) bool {
 
 // equal compares two values; numbers by what they are, not by how they are written.
 func (m *meteredSchema) equal(a, b any) bool {
-	m.owner.spend(2)
+	m.rootSchema.spendOrAbort(2)
 	switch a := a.(type) {
 	case json.Number:
 		b, ok := b.(json.Number)
@@ -469,13 +469,13 @@ func (m *meteredSchema) equal(a, b any) bool {
 		// Compare all properties, so that the cost does not depend on the order of the map.
 		equal := true
 		for key, y := range b {
-			m.owner.spend(1 + len(key)/256)
+			m.rootSchema.spendOrAbort(1 + len(key)/256)
 			x, ok := a[key]
 			equal = ok && m.equal(x, y) && equal
 		}
 		return equal
 	case string:
-		m.owner.spend(len(a) / 256)
+		m.rootSchema.spendOrAbort(len(a) / 256)
 		return a == b
 	default: // true, false or null
 		return a == b

@@ -28,14 +28,14 @@ type Schema struct {
 	mu   sync.Mutex
 	root *jsonschema.Schema
 	// usesUnevaluatedKeywords is set if the schema uses unevaluatedItems or unevaluatedProperties.
-	tracksEvaluated bool
+	usesUnevaluatedKeywords bool
 
 	// The state of the check in progress.
-	budget *budget.Budget
-	// nesting is the number of subschemas that are being applied.
-	nesting int
+	currentCheckBudget *budget.Budget
+	// activeSubschemas is the number of subschemas that are being applied.
+	activeSubschemas int
 	// heldErrorWeight is the weight of the validation errors that are held in memory.
-	errorWeight int
+	heldErrorWeight int
 	// caseVariantDetail describes an ambiguous key that the current check has found.
 	caseVariantDetail string
 }
@@ -43,15 +43,15 @@ type Schema struct {
 // The steps that a check may take: some, and more for each byte of what is checked. A step
 // takes about 100 ns.
 const (
-	baseSteps    = 20_000
-	stepsPerByte = 4
+	baseValidationCost    = 20_000
+	validationCostPerByte = 4
 )
 
 // maxObjectsPerValue limits the non-empty objects in a value. Each takes over 300 bytes once it is decoded.
-const maxObjects = 160_000
+const maxObjectsPerValue = 160_000
 
 // budgetExhaustedPanic is panicked with when a check has taken its steps.
-type budgetExhausted struct{}
+type budgetExhaustedPanic struct{}
 
 // defaultSchemaURL is the address of a schema that has none.
 const defaultSchemaURL = "orrery://type/schema"
@@ -85,7 +85,7 @@ func NewWithin(text []byte, b *budget.Budget) (*Schema, []FieldError) {
 	c := jsonschema.NewCompiler()
 	c.UseLoader(rejectingLoader{})
 	c.AssertFormat()
-	patterns := patternCompiler{compiled: make(map[string]*pattern.Pattern), budget: b.Sub(maxPatternSteps)}
+	patterns := patternCompiler{compiled: make(map[string]*pattern.Pattern), budget: b.Sub(maxPatternCompileCost)}
 	c.UseRegexpEngine(patterns.compile)
 	if err := c.AddResource(defaultSchemaURL, doc); err != nil {
 		return nil, []FieldError{{"", "is no JSON Schema: " + err.Error()}}
@@ -98,7 +98,7 @@ func NewWithin(text []byte, b *budget.Budget) (*Schema, []FieldError) {
 		return nil, describeCompileError(err)
 	}
 	s := &Schema{root: root}
-	if fieldErr := s.instrument(); fieldErr != nil {
+	if fieldErr := s.meterSubschemas(); fieldErr != nil {
 		return nil, []FieldError{*fieldErr}
 	}
 	return s, nil
@@ -127,12 +127,12 @@ func (s *Schema) CheckWithin(value []byte, b *budget.Budget) []FieldError {
 
 // CheckWithoutWaiting is like CheckWithin, but exhausts b instead of waiting for another check: one with the
 // same schema, or any if the value is large. b must not be nil.
-func (s *Schema) TryCheck(value []byte, b *budget.Budget) []FieldError {
+func (s *Schema) CheckWithoutWaiting(value []byte, b *budget.Budget) []FieldError {
 	return s.check(value, b, false)
 }
 
 func (s *Schema) check(value []byte, b *budget.Budget, wait bool) (fieldErrs []FieldError) {
-	if !b.Spend(len(value)/4) || min(bytes.Count(value, []byte("{")), bytes.Count(value, []byte(":"))) > maxObjects {
+	if !b.Spend(len(value)/4) || min(bytes.Count(value, []byte("{")), bytes.Count(value, []byte(":"))) > maxObjectsPerValue {
 		return budgetExceededErrors()
 	}
 	if !wait && budget.IsLargeValue(len(value)) {
@@ -155,11 +155,11 @@ func (s *Schema) check(value []byte, b *budget.Budget, wait bool) (fieldErrs []F
 	}
 	defer s.mu.Unlock()
 	s.caseVariantDetail = ""
-	s.budget, s.nesting, s.errorWeight = b.Sub(baseSteps+stepsPerByte*len(value)), 0, 0
+	s.currentCheckBudget, s.activeSubschemas, s.heldErrorWeight = b.Sub(baseValidationCost+validationCostPerByte*len(value)), 0, 0
 	defer func() {
 		switch x := recover().(type) {
 		case nil:
-		case budgetExhausted:
+		case budgetExhaustedPanic:
 			fieldErrs = budgetExceededErrors()
 		default:
 			panic(x)
@@ -234,7 +234,7 @@ func escapePointerToken(key string) string {
 }
 
 // maxPatternCompileCost limits compiling all patterns of a schema.
-const maxPatternSteps = 500_000
+const maxPatternCompileCost = 500_000
 
 // patternCompiler compiles and caches the regular expressions of one schema.
 type patternCompiler struct {

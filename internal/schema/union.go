@@ -16,7 +16,7 @@ const maxTagBytes = 256
 // different constant. An object with one of these constants fails all other alternatives, so they
 // are skipped, and the cost of a check does not grow with their number.
 type taggedUnion struct {
-	tag string
+	tagProperty string
 	// schemaByTag maps each constant to a copy of the subschema with only that alternative.
 	schemaByTag map[any]*jsonschema.Schema
 }
@@ -32,7 +32,7 @@ func taggedUnionOf(x *jsonschema.Schema) *taggedUnion {
 		return nil
 	}
 	for _, tag := range slices.Sorted(maps.Keys(declaredProperties(alternatives[0]))) {
-		positions := tagPositions(alternatives, tag)
+		positions := alternativeIndexByTag(alternatives, tag)
 		if positions == nil {
 			continue
 		}
@@ -53,7 +53,7 @@ func taggedUnionOf(x *jsonschema.Schema) *taggedUnion {
 
 // alternativeIndexByTag maps the constant of each alternative to its index. It returns nil unless every
 // alternative has a different constant for the property.
-func tagPositions(alternatives []*jsonschema.Schema, name string) map[any]int {
+func alternativeIndexByTag(alternatives []*jsonschema.Schema, name string) map[any]int {
 	if len(name) > maxTagBytes {
 		return nil
 	}
@@ -102,8 +102,8 @@ func isTagValue(v any) bool {
 
 // schemaFor returns the subschema for the tag of v, or nil if v has no known tag or u is nil.
 func (u *taggedUnion) schemaFor(v any) *jsonschema.Schema {
-	if object, ok := v.(map[string]any); ok && u != nil && isTagValue(object[u.tag]) {
-		return u.schemaByTag[object[u.tag]]
+	if object, ok := v.(map[string]any); ok && u != nil && isTagValue(object[u.tagProperty]) {
+		return u.schemaByTag[object[u.tagProperty]]
 	}
 	return nil
 }

@@ -32,7 +32,7 @@ var celEnv = sync.OnceValues(func() (*expression.Env, error) {
 			"queues":       types.NewListType(text),
 			"capabilities": types.NewMapType(text, text),
 		},
-		Predicates: map[string]func(string, string) bool{
+		StringPredicates: map[string]func(string, string) bool{
 			"atLeast": func(a, b string) bool { return a != "" && CompareVersions(a, b) >= 0 },
 		},
 	})
@@ -64,10 +64,10 @@ func (s *Selector) compileCEL(b *budget.Budget) error {
 	}
 	tree, invalid := env.Parse(s.text, b)
 	if invalid == nil {
-		invalid = rejectConstructors(tree)
+		invalid = rejectComputedCollections(tree)
 	}
 	if invalid == nil {
-		invalid = env.Check(tree)
+		invalid = env.TypeCheck(tree)
 	}
 	if invalid != nil {
 		invalid.Message = rewriteCELError(invalid.Message)
@@ -76,14 +76,14 @@ func (s *Selector) compileCEL(b *budget.Budget) error {
 	if t := tree.Type(); !t.IsExactType(types.BoolType) {
 		return errorAt(0, "gives a value of type %s, and must be true or false for an agent", t)
 	}
-	if err := s.collectNames(tree.AST); err != nil {
+	if err := s.collectLabelAndGaugeNames(tree.AST); err != nil {
 		return err
 	}
-	if estimateSteps(ast.NavigateAST(tree.AST)) > maxSteps {
+	if estimateCost(ast.NavigateAST(tree.AST)) > maxCostPerAgent {
 		return errorAt(0, "would make too much work with each agent; look at fewer things, or go through labels only once")
 	}
 	s.indexKeys = indexKeysOf(tree.Expr())
-	if s.cel, invalid = env.Plan(tree); invalid != nil {
+	if s.celProgram, invalid = env.BuildProgram(tree); invalid != nil {
 		return invalid.FieldError(s.text, "can't be used")
 	}
 	return nil
@@ -91,7 +91,7 @@ func (s *Selector) compileCEL(b *budget.Budget) error {
 
 // rejectComputedCollections rejects expressions that build maps, or lists of anything but literals. That includes
 // the macros map and filter.
-func rejectConstructors(tree *expression.Tree) (err *expression.Error) {
+func rejectComputedCollections(tree *expression.Tree) (err *expression.Error) {
 	computed := func(e ast.Expr) bool { return e.Kind() != ast.LiteralKind }
 	ast.PreOrderVisit(tree.Expr(), ast.NewExprVisitor(func(e ast.Expr) {
 		if err == nil && (e.Kind() == ast.MapKind || e.Kind() == ast.ListKind && slices.ContainsFunc(e.AsList().Elements(), computed)) {
@@ -103,7 +103,7 @@ func rejectConstructors(tree *expression.Tree) (err *expression.Error) {
 
 // estimateCost returns about how many nodes are evaluated for a large agent, up to just above maxCostPerAgent.
 // It lets Parse reject nested loops with a clear error. The evaluator enforces the actual limit.
-func estimateSteps(e ast.NavigableExpr) int {
+func estimateCost(e ast.NavigableExpr) int {
 	n, children := 1, e.Children()
 	iterations := 1
 	if e.Kind() == ast.ComprehensionKind {
@@ -111,20 +111,20 @@ func estimateSteps(e ast.NavigableExpr) int {
 		if children[0].Kind() == ast.ListKind {
 			iterations = children[0].AsList().Size()
 		}
-		n, children = estimateSteps(children[0]), children[1:]
+		n, children = estimateCost(children[0]), children[1:]
 	}
 	for _, child := range children {
-		n += iterations * estimateSteps(child)
+		n += iterations * estimateCost(child)
 	}
-	return min(n, maxSteps+1)
+	return min(n, maxCostPerAgent+1)
 }
 
 // undeclaredNamePattern is what CEL says of a name that it doesn't know.
-var undeclaredPattern = regexp.MustCompile(`^undeclared reference to '([^']*)'`)
+var undeclaredNamePattern = regexp.MustCompile(`^undeclared reference to '([^']*)'`)
 
 // rewriteCELError makes of what CEL says what a person can follow.
 func rewriteCELError(message string) string {
-	switch m := undeclaredPattern.FindStringSubmatch(message); {
+	switch m := undeclaredNamePattern.FindStringSubmatch(message); {
 	case m != nil && textutil.ClosestMatch(m[1], celVariableNames) == "":
 		return "there is no \"" + m[1] + "\"; a label is labels." + m[1] + ", a gauge gauges." + m[1]
 	case m != nil:
@@ -138,7 +138,7 @@ func rewriteCELError(message string) string {
 }
 
 // collectLabelAndGaugeNames finds the names of labels and gauges, and what would not do what was meant.
-func (s *Selector) collectNames(tree *ast.AST) (err error) {
+func (s *Selector) collectLabelAndGaugeNames(tree *ast.AST) (err error) {
 	ast.PreOrderVisit(tree.Expr(), ast.NewExprVisitor(func(e ast.Expr) {
 		if group, name := parseMapAccess(e); group == "labels" {
 			s.labelNames = append(s.labelNames, name)
@@ -190,7 +190,7 @@ func stringLiteral(e ast.Expr) (string, bool) {
 // evaluateCEL reports whether the expression is true for an agent. An error, such as a missing label,
 // counts as false.
 func (s *Selector) evaluateCEL(a Agent, b *budget.Budget) bool {
-	out, err := s.cel.Eval(b, func(name string) (any, bool) { return a.celVariable(name, b) })
+	out, err := s.celProgram.Eval(b, func(name string) (any, bool) { return a.celVariable(name, b) })
 	return err == nil && out == types.True
 }
 

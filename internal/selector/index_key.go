@@ -37,14 +37,14 @@ func EachIndexKey(a *job.Agent, f func(IndexKey)) {
 
 // indexKey returns what the term says of every agent that it takes.
 func (t *term) indexKey() (f IndexKey, ok bool) {
-	if t.op != opEqual || len(t.values) != 1 || !t.values[0].isLiteral() {
+	if t.op != opEqual || len(t.operands) != 1 || !t.operands[0].isLiteral() {
 		return f, false
 	}
 	switch t.source {
 	case sourceID, sourceName, sourceGroup:
-		return IndexKey{builtinFields[t.source-sourceID], t.values[0].text}, t.values[0].text != ""
+		return IndexKey{builtinFields[t.source-sourceID], t.operands[0].text}, t.operands[0].text != ""
 	case sourceLabel:
-		return IndexKey{labelPrefix + t.name, t.values[0].text}, true
+		return IndexKey{labelPrefix + t.sourceName, t.operands[0].text}, true
 	default:
 		return f, false
 	}

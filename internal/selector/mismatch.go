@@ -19,15 +19,15 @@ func (s *Selector) DescribeMismatches(agents []Agent) string {
 		if s == nil {
 			return ""
 		}
-		if s.cel != nil {
-			if text := s.firstMismatch(a); text != "" {
+		if s.celProgram != nil {
+			if text := s.describeIndexKeyMismatch(a); text != "" {
 				by[text] = append(by[text], a.ID)
 			}
 			continue
 		}
-		for i := range s.terms {
-			if t := &s.terms[i]; !t.matches(a) {
-				text := t.describeActual(a)
+		for i := range s.shortFormTerms {
+			if t := &s.shortFormTerms[i]; !t.matches(a) {
+				text := t.describeAgentValue(a)
 				by[text] = append(by[text], a.ID)
 				break
 			}
@@ -54,28 +54,28 @@ func (s *Selector) DescribeMismatches(agents []Agent) string {
 }
 
 // describeAgentValue says what an agent has where the term asks for something else.
-func (t *term) describeActual(a Agent) string {
+func (t *term) describeAgentValue(a Agent) string {
 	switch t.source {
 	case sourceQueue:
 		return "it takes from " + strings.Join(a.Queues, ", ")
 	case sourceType:
 		return "it handles other types"
 	case sourceGauge, sourceLabelOrGauge:
-		if g, ok := a.Gauges[t.name]; ok {
-			return fmt.Sprintf("%s is %g", t.name, g)
+		if g, ok := a.Gauges[t.sourceName]; ok {
+			return fmt.Sprintf("%s is %g", t.sourceName, g)
 		}
 	case sourceCapability:
-		if v, ok := t.stringValue(a.Agent); ok {
-			return "it handles " + t.name + " in version " + cmp.Or(v, "unknown")
+		if v, ok := t.agentStringValue(a.Agent); ok {
+			return "it handles " + t.sourceName + " in version " + cmp.Or(v, "unknown")
 		}
-		return "it doesn't handle " + t.name
+		return "it doesn't handle " + t.sourceName
 	default:
 	}
-	name := t.name
+	name := t.sourceName
 	if name == "" {
 		name = builtinFields[t.source-sourceID]
 	}
-	if v, ok := t.stringValue(a.Agent); ok {
+	if v, ok := t.agentStringValue(a.Agent); ok {
 		return fmt.Sprintf("%s is %q", name, textutil.Truncate(v, maxQuotedBytes))
 	}
 	return name + " is not there"
@@ -83,7 +83,7 @@ func (t *term) describeActual(a Agent) string {
 
 // describeIndexKeyMismatch describes the first index key of the selector that the agent lacks, or
 // returns "".
-func (s *Selector) firstMismatch(a Agent) string {
+func (s *Selector) describeIndexKeyMismatch(a Agent) string {
 	has := make(map[string]string)
 	EachIndexKey(a.Agent, func(f IndexKey) { has[f.Field] = f.Value })
 	for _, f := range s.indexKeys {

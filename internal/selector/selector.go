@@ -15,20 +15,20 @@ import (
 )
 
 // MaxSelectorBytes is how long a selector may be, in bytes.
-const MaxLength = 2000
+const MaxSelectorBytes = 2000
 
 const (
 	// maxCostPerAgent limits the evaluation of a selector for one agent. An agent for which the selector
 	// needs more does not match.
-	maxSteps = 20_000
+	maxCostPerAgent = 20_000
 	// maxCostPerSelect limits the evaluation of a selector for all agents in one call of Select.
-	maxSelectSteps = 4_000_000
+	maxCostPerSelect = 4_000_000
 	// maxSimpleSelectorBytes is the maximum length of a simple selector, in bytes.
-	maxSimpleLength = 256
+	maxSimpleSelectorBytes = 256
 )
 
 // IsSimple reports whether text is a small selector in the short form. Parsing one takes microseconds.
-func IsSimple(text string) bool { return len(text) <= maxSimpleLength && !isCEL(text) }
+func IsSimple(text string) bool { return len(text) <= maxSimpleSelectorBytes && !isCEL(text) }
 
 // Agent is what is known of an agent.
 type Agent struct {
@@ -39,9 +39,9 @@ type Agent struct {
 
 // Selector chooses agents. It never changes, and nil takes every agent.
 type Selector struct {
-	text  string
-	terms []term
-	cel   *expression.Program // nil for the short form
+	text           string
+	shortFormTerms []term
+	celProgram     *expression.Program // nil for the short form
 	// labelNames and gaugeNames are the labels and gauges that the selector reads.
 	labelNames, gaugeNames []string
 	indexKeys              []IndexKey
@@ -58,8 +58,8 @@ func parse(text string, b *budget.Budget) (*Selector, error) {
 		return nil, nil //nolint:nilnil // nil takes every agent
 	}
 	switch {
-	case len(text) > MaxLength:
-		return nil, errorAt(0, "is %d bytes long; the limit is %d", len(text), MaxLength)
+	case len(text) > MaxSelectorBytes:
+		return nil, errorAt(0, "is %d bytes long; the limit is %d", len(text), MaxSelectorBytes)
 	case !utf8.ValidString(text):
 		return nil, errorAt(0, "is not valid UTF-8")
 	}
@@ -97,12 +97,12 @@ func (s *Selector) MatchesWithin(a Agent, b *budget.Budget) bool {
 	if s == nil {
 		return true
 	}
-	if s.cel != nil {
-		return s.evaluateCEL(a, b.Sub(maxSteps))
+	if s.celProgram != nil {
+		return s.evaluateCEL(a, b.Sub(maxCostPerAgent))
 	}
-	subBudget := b.Sub(maxSteps)
-	for i := range s.terms {
-		if t := &s.terms[i]; !subBudget.Spend(t.cost(a)) || !t.matches(a) {
+	subBudget := b.Sub(maxCostPerAgent)
+	for i := range s.shortFormTerms {
+		if t := &s.shortFormTerms[i]; !subBudget.Spend(t.cost(a)) || !t.matches(a) {
 			return false
 		}
 	}
@@ -113,7 +113,7 @@ func (s *Selector) MatchesWithin(a Agent, b *budget.Budget) bool {
 // selector is too expensive for this many agents.
 func (s *Selector) Select(ctx context.Context, agents []Agent) ([]Agent, error) {
 	var matches []Agent
-	b := budget.New(ctx, maxSelectSteps)
+	b := budget.New(ctx, maxCostPerSelect)
 	for _, a := range agents {
 		if s.MatchesWithin(a, b) {
 			matches = append(matches, a)
@@ -170,9 +170,9 @@ type Cache struct {
 	// even if it is larger. Set it before the first use.
 	MaxBytes int
 
-	mu        sync.Mutex
-	selectors map[string]*Selector
-	bytes     int
+	mu             sync.Mutex
+	selectors      map[string]*Selector
+	estimatedBytes int
 }
 
 // maxCachedSelectors bounds the selectors that a cache keeps: each takes some kilobytes.
@@ -201,12 +201,12 @@ func (c *Cache) ParseWithin(text string, b *budget.Budget) (*Selector, error) {
 	}
 	size := 512 + 64*len(text)
 	if isCEL(text) {
-		size = expression.CompiledBytes(text)
+		size = expression.EstimateCompiledBytes(text)
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.bytes += size; c.selectors == nil || len(c.selectors) >= maxCachedSelectors || c.bytes > cmp.Or(c.MaxBytes, defaultCacheBytes) {
-		c.selectors, c.bytes = make(map[string]*Selector), size
+	if c.estimatedBytes += size; c.selectors == nil || len(c.selectors) >= maxCachedSelectors || c.estimatedBytes > cmp.Or(c.MaxBytes, defaultCacheBytes) {
+		c.selectors, c.estimatedBytes = make(map[string]*Selector), size
 	}
 	c.selectors[text] = s
 	return s, nil

@@ -151,11 +151,11 @@ func TestParseErrors(t *testing.T) {
 		`(labels.env == `:          "can't be read: line 1, column 16: ",
 		`name.matches("(a+)+b")`:   "matches is not available here",
 		"[[1]]" + strings.Repeat(".map(a,[a,a,a,a,a,a,a,a])", 12) + ".all(a,a==a)": "a selector can't build lists or maps",
-		`{"a": 1}.a == 1`:                "a selector can't build lists or maps",
-		deep:                             "would make too much work with each agent",
-		strings.Repeat("(", 50) + "a":    "can't be read: ",
-		strings.Repeat("a", MaxLength+1): "is 2001 bytes long; the limit is 2000",
-		"env=\xff":                       "is not valid UTF-8",
+		`{"a": 1}.a == 1`:                       "a selector can't build lists or maps",
+		deep:                                    "would make too much work with each agent",
+		strings.Repeat("(", 50) + "a":           "can't be read: ",
+		strings.Repeat("a", MaxSelectorBytes+1): "is 2001 bytes long; the limit is 2000",
+		"env=\xff":                              "is not valid UTF-8",
 	} {
 		if s, err := Parse(text); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%.60s: %v, %v, want %q", text, s, err, want)

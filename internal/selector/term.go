@@ -14,14 +14,14 @@ import (
 
 // term is a part of the short form, such as env=prod.
 type term struct {
-	source termSource
-	name   string // of a label, a gauge or a type
-	op     operator
-	// values are what = and != compare with, of which one must be equal.
-	values []globValue
-	// number is the value for a gauge; without one no gauge fits.
-	number   float64
-	isNumber bool
+	source     termSource
+	sourceName string // of a label, a gauge or a type
+	op         operator
+	// operands are what = and != compare with, of which one must be equal.
+	operands []globValue
+	// numericOperand is the value for a gauge; without one no gauge fits.
+	numericOperand    float64
+	hasNumericOperand bool
 }
 
 // termSource is what a term looks at.
@@ -113,11 +113,11 @@ func (t *term) cost(a Agent) int {
 		strs += len(a.Capabilities) / 10
 		fallthrough
 	default:
-		text, _ := t.stringValue(a.Agent)
+		text, _ := t.agentStringValue(a.Agent)
 		size = len(text)
 	}
 	steps := 1
-	for _, v := range t.values {
+	for _, v := range t.operands {
 		if t.op >= opLess { // versions are compared part by part
 			steps += (size + len(v.text)) / 4
 		}
@@ -140,21 +140,21 @@ func (t *term) matches(a Agent) bool {
 			}
 		})
 	case sourceGauge:
-		g, ok := a.Gauges[t.name]
+		g, ok := a.Gauges[t.sourceName]
 		return t.matchesGauge(g, ok)
 	case sourceLabelOrGauge:
-		if v, ok := a.Label(t.name); ok {
+		if v, ok := a.Label(t.sourceName); ok {
 			return t.matchesString(v, true)
 		}
-		g, ok := a.Gauges[t.name]
+		g, ok := a.Gauges[t.sourceName]
 		return t.matchesGauge(g, ok)
 	default:
-		return t.matchesString(t.stringValue(a.Agent))
+		return t.matchesString(t.agentStringValue(a.Agent))
 	}
 }
 
 // agentStringValue returns what the agent has as text, if it has it.
-func (t *term) stringValue(a *job.Agent) (string, bool) {
+func (t *term) agentStringValue(a *job.Agent) (string, bool) {
 	switch t.source {
 	case sourceID:
 		return a.ID, true
@@ -168,13 +168,13 @@ func (t *term) stringValue(a *job.Agent) (string, bool) {
 		return a.Version, a.Version != ""
 	case sourceCapability:
 		for _, c := range a.Capabilities {
-			if c.Type == t.name {
+			if c.Type == t.sourceName {
 				return c.Version, true
 			}
 		}
 		return "", false
 	default:
-		return a.Label(t.name)
+		return a.Label(t.sourceName)
 	}
 }
 
@@ -182,7 +182,7 @@ func (t *term) stringValue(a *job.Agent) (string, bool) {
 func (t *term) matchesAny(texts func(yield func(string) bool)) bool {
 	found := false
 	for s := range texts {
-		if slices.ContainsFunc(t.values, func(v globValue) bool { return v.matches(s) }) {
+		if slices.ContainsFunc(t.operands, func(v globValue) bool { return v.matches(s) }) {
 			found = true
 			break
 		}
@@ -196,10 +196,10 @@ func (t *term) matchesString(s string, present bool) bool {
 	case opExists, opNotExists:
 		return present == (t.op == opExists)
 	case opEqual, opNotEqual:
-		return present && slices.ContainsFunc(t.values, func(v globValue) bool { return v.matches(s) }) == (t.op == opEqual) ||
+		return present && slices.ContainsFunc(t.operands, func(v globValue) bool { return v.matches(s) }) == (t.op == opEqual) ||
 			!present && t.op == opNotEqual
 	default:
-		return present && s != "" && t.acceptsComparison(CompareVersions(s, t.values[0].text))
+		return present && s != "" && t.acceptsComparison(CompareVersions(s, t.operands[0].text))
 	}
 }
 
@@ -208,14 +208,14 @@ func (t *term) matchesGauge(g float64, present bool) bool {
 	switch {
 	case t.op == opExists, t.op == opNotExists:
 		return present == (t.op == opExists)
-	case !present || !t.isNumber:
+	case !present || !t.hasNumericOperand:
 		return t.op == opNotEqual
-	case g < t.number:
+	case g < t.numericOperand:
 		return t.acceptsComparison(-1)
-	case g > t.number:
+	case g > t.numericOperand:
 		return t.acceptsComparison(1)
 	}
-	return g == t.number && t.acceptsComparison(0) // not for NaN
+	return g == t.numericOperand && t.acceptsComparison(0) // not for NaN
 }
 
 // acceptsComparison reports whether the operator is content with an order: less than zero is less.
@@ -254,12 +254,12 @@ func (s *Selector) parseShortForm() error {
 		}
 		switch t.source {
 		case sourceLabel:
-			s.labelNames = append(s.labelNames, t.name)
+			s.labelNames = append(s.labelNames, t.sourceName)
 		case sourceGauge, sourceLabelOrGauge:
-			s.gaugeNames = append(s.gaugeNames, t.name)
+			s.gaugeNames = append(s.gaugeNames, t.sourceName)
 		default:
 		}
-		s.terms = append(s.terms, t)
+		s.shortFormTerms = append(s.shortFormTerms, t)
 		if f, ok := t.indexKey(); ok {
 			s.indexKeys = append(s.indexKeys, f)
 		}
@@ -342,23 +342,23 @@ func (p *termParser) resolveName(name string, at int) (t term, err error) {
 		return t, nil
 	}
 	if typ, ok := strings.CutSuffix(name, "@"); ok && typ != "" {
-		t.source, t.name = sourceCapability, typ
+		t.source, t.sourceName = sourceCapability, typ
 		return t, nil
 	}
 	group, rest, dot := strings.Cut(name, ".")
 	switch {
 	case dot && rest != "" && group == "labels":
-		t.name = rest
+		t.sourceName = rest
 		return t, nil
 	case dot && rest != "" && group == "gauges":
-		t.source, t.name = sourceGauge, rest
+		t.source, t.sourceName = sourceGauge, rest
 		return t, nil
 	case dot && textutil.ClosestMatch(group, []string{"labels", "gauges"}) != "":
 		return t, p.errorAt(at, "%q is neither labels nor gauges%s", textutil.Truncate(group, maxQuotedBytes), textutil.DidYouMean(group, []string{"labels", "gauges"}))
 	case slices.Contains([]string{"queues", "types", "groups", "names", "ids", "nodes"}, name):
 		return t, p.errorAt(at, "%q is a list%s", name, textutil.DidYouMean(name, builtinFields))
 	}
-	t.name = name
+	t.sourceName = name
 	return t, nil
 }
 
@@ -371,25 +371,25 @@ func (p *termParser) parseOperands(t *term, name string) error {
 		if err != nil {
 			return err
 		}
-		t.values = append(t.values, v)
+		t.operands = append(t.operands, v)
 		if p.offset == len(p.text) || p.text[p.offset] != '|' {
 			break
 		}
 		p.offset++
 	}
-	if n, err := strconv.ParseFloat(t.values[0].text, 64); err == nil && len(t.values) == 1 {
-		t.number, t.isNumber = n, true
+	if n, err := strconv.ParseFloat(t.operands[0].text, 64); err == nil && len(t.operands) == 1 {
+		t.numericOperand, t.hasNumericOperand = n, true
 	}
 	ordering := t.op != opEqual && t.op != opNotEqual
 	switch {
 	case ordering && t.source == sourceLabel && !strings.HasPrefix(name, "labels."):
 		t.source = sourceLabelOrGauge
-	case t.source == sourceGauge && !t.isNumber:
+	case t.source == sourceGauge && !t.hasNumericOperand:
 		return p.errorAt(at, "a gauge is compared with one number, not with %q", textutil.Truncate(strings.TrimSpace(p.text[at:p.offset]), maxQuotedBytes))
 	case ordering && (t.source == sourceQueue || t.source == sourceType):
 		return p.errorAt(at, "%s is compared with = and != only", name)
 	}
-	if ordering && (len(t.values) > 1 || t.values[0].text == "") {
+	if ordering && (len(t.operands) > 1 || t.operands[0].text == "") {
 		return p.errorAt(at, "%s is compared with one number or version", textutil.Truncate(name, maxQuotedBytes))
 	}
 	return nil

@@ -16,8 +16,8 @@ import (
 // Cgroups are the control groups (version 2) that commands get, one each, below one folder.
 type Cgroups struct {
 	dir string
-	// controllers are the controllers that can limit something: memory, cpu, pids.
-	controllers map[string]bool
+	// enabledControllers are the controllers that can limit something: memory, cpu, pids.
+	enabledControllers map[string]bool
 }
 
 // CgroupLimits are what a control group may use; zero is without a limit.
@@ -50,7 +50,7 @@ func OpenCgroups(dir string) (*Cgroups, error) {
 	if fs.Type != unix.CGROUP2_SUPER_MAGIC {
 		return nil, fmt.Errorf("%s is no control group of version 2", dir)
 	}
-	g := &Cgroups{dir: dir, controllers: make(map[string]bool)}
+	g := &Cgroups{dir: dir, enabledControllers: make(map[string]bool)}
 	g.removeStale()
 	return g, g.enableControllers()
 }
@@ -124,7 +124,7 @@ func (cg *Cgroups) enableControllers() error {
 		if err := writeCgroupFile(cg.dir, "cgroup.subtree_control", "+"+c); err != nil {
 			return err
 		}
-		cg.controllers[c] = true
+		cg.enabledControllers[c] = true
 	}
 	return nil
 }
@@ -140,11 +140,11 @@ func (cg *Cgroups) removeStale() {
 // MissingController returns the controller that the limits need and the groups don't have, "" for none.
 func (cg *Cgroups) MissingController(l CgroupLimits) string {
 	switch {
-	case l.Memory > 0 && (cg == nil || !cg.controllers["memory"]):
+	case l.Memory > 0 && (cg == nil || !cg.enabledControllers["memory"]):
 		return "memory"
-	case l.CPUs > 0 && (cg == nil || !cg.controllers["cpu"]):
+	case l.CPUs > 0 && (cg == nil || !cg.enabledControllers["cpu"]):
 		return "cpu"
-	case l.Processes > 0 && (cg == nil || !cg.controllers["pids"]):
+	case l.Processes > 0 && (cg == nil || !cg.enabledControllers["pids"]):
 		return "pids"
 	}
 	return ""

@@ -11,7 +11,7 @@ import (
 )
 
 func TestCgroupLimitsAreWritten(t *testing.T) {
-	g := &Cgroups{dir: t.TempDir(), controllers: map[string]bool{"memory": true, "cpu": true}}
+	g := &Cgroups{dir: t.TempDir(), enabledControllers: map[string]bool{"memory": true, "cpu": true}}
 	if missing := g.MissingController(CgroupLimits{Memory: 1, CPUs: 1, Processes: 1}); missing != "pids" {
 		t.Errorf("it lacks %q", missing)
 	}
@@ -68,13 +68,13 @@ func TestCommandRunsInItsCgroup(t *testing.T) {
 	}
 	defer out.Close()
 	exit, err := new(Pool).Run(&Command{
-		Path: "/bin/sh", Argv: []string{"sh", "-c", `cat /proc/self/cgroup; setsid sleep 3600 & :`}, Dir: "/", Stdout: out, Stderr: out, Cgroup: group,
+		Path: "/bin/sh", Argv: []string{"sh", "-c", `cat /proc/self/cgroup; setsid sleep 3600 & :`}, Dir: "/", Stdout: out, Stderr: out, CgroupDir: group,
 		Limits: map[string]uint64{"nofile": 100},
 	}, Lifetime{
 		Deadline:  func() (Time, <-chan struct{}) { return noDeadline, nil },
 		OnStarted: func() {},
 	})
-	if err != nil || exit.Code != 0 || !exit.LeftChildren {
+	if err != nil || exit.Code != 0 || !exit.KilledLeftoverChildren {
 		t.Errorf("got %+v, %v", exit, err)
 	}
 	output, err := os.ReadFile(out.Name())

@@ -12,12 +12,12 @@ import (
 )
 
 // lockSocketsByName are the names that this process has, each with the socket that holds it.
-var heldLockSockets sync.Map // string → *os.File
+var lockSocketsByName sync.Map // string → *os.File
 
 // Claim acquires a named lock that is held until this process and all its supervisors have exited.
 // If another process holds the lock, Claim waits, and returns false after timeout.
 func (p *Pool) Claim(name string, timeout time.Duration) bool {
-	if f, ok := heldLockSockets.Load(name); ok {
+	if f, ok := lockSocketsByName.Load(name); ok {
 		p.lockSocket = f.(*os.File) //nolint:forcetypeassert // nothing else is in there
 		return true
 	}
@@ -39,6 +39,6 @@ func (p *Pool) Claim(name string, timeout time.Duration) bool {
 		}
 	}
 	p.lockSocket = os.NewFile(uintptr(fd), "claim")
-	heldLockSockets.Store(name, p.lockSocket)
+	lockSocketsByName.Store(name, p.lockSocket)
 	return true
 }

@@ -27,26 +27,26 @@ func (s *supervisorConn) launch() error {
 	supervisorPIDs.Lock()
 	defer supervisorPIDs.Unlock()
 	s.startedAt = Now()
-	if err := s.process.Start(); err != nil {
+	if err := s.supervisorCmd.Start(); err != nil {
 		return err
 	}
-	supervisorPIDs.pids[s.process.Process.Pid] = true
+	supervisorPIDs.pids[s.supervisorCmd.Process.Pid] = true
 	return nil
 }
 
 // waitExit waits for the end of the supervisor.
 func (s *supervisorConn) waitExit() {
-	_ = s.process.Wait()
+	_ = s.supervisorCmd.Wait()
 	supervisorPIDs.Lock()
 	defer supervisorPIDs.Unlock()
-	delete(supervisorPIDs.pids, s.process.Process.Pid)
+	delete(supervisorPIDs.pids, s.supervisorCmd.Process.Pid)
 	close(s.exited)
 }
 
 // killOrphanedProcesses kills what the supervisor looked after, when the supervisor is gone or no longer
 // answers. The process group of the command is zero when it is not known.
 func (s *supervisorConn) killOrphanedProcesses(group int) Exit {
-	_ = s.process.Process.Kill() // it may be alive, and have sent something invalid
+	_ = s.supervisorCmd.Process.Kill() // it may be alive, and have sent something invalid
 	if group > 0 {
 		_ = unix.Kill(-group, unix.SIGKILL)
 	}
@@ -66,7 +66,7 @@ func (s *supervisorConn) killOrphanedProcesses(group int) Exit {
 	for end := Now().Add(killTimeout); ; time.Sleep(time.Millisecond) {
 		survivors, allExited := killOrphans(s.startedAt)
 		if allExited || Now() >= end {
-			exit.Survivors = survivors
+			exit.UnkillableProcesses = survivors
 			return exit
 		}
 	}
@@ -83,7 +83,7 @@ func killOrphans(since Time) (survivors []string, allExited bool) {
 	for _, d := range all[unix.Getpid()] {
 		// Whatever a supervisor starts is in another session than this process, and can't
 		// come back. What this process starts itself is not, unless it asks for that.
-		if d.session != session && d.startedAt >= since && !supervisorPIDs.pids[d.pid] {
+		if d.sessionID != session && d.startedAt >= since && !supervisorPIDs.pids[d.pid] {
 			first = append(first, d)
 		}
 	}
@@ -102,10 +102,10 @@ func killOrphans(since Time) (survivors []string, allExited bool) {
 
 // descendant is a process below this one.
 type descendant struct {
-	pid     int
-	name    string
-	zombie  bool // and nobody has asked how
-	session int
+	pid       int
+	name      string
+	zombie    bool // and nobody has asked how
+	sessionID int
 	// startedAt is when it was started, or up to a tick of the system later.
 	startedAt Time
 }
@@ -124,8 +124,8 @@ func (t processTree) withDescendants(first []descendant) []descendant {
 	return all
 }
 
-// descendants lists the processes below this one that have not ended.
-func descendants() (all []descendant) {
+// liveDescendants lists the processes below this one that have not ended.
+func liveDescendants() (all []descendant) {
 	f := listProcesses()
 	for _, d := range f.withDescendants(f[unix.Getpid()]) {
 		if !d.zombie {

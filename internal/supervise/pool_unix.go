@@ -30,18 +30,18 @@ type Pool struct {
 	lockSocket *os.File
 
 	mu sync.Mutex
-	// idle have no command, the one that had one last at the end. There are never more
+	// idleSupervisors have no command, the one that had one last at the end. There are never more
 	// than commands ran at once.
-	idle []*supervisorConn
+	idleSupervisors []*supervisorConn
 }
 
 // supervisorConn is a supervisor as the agent sees it.
 type supervisorConn struct {
-	process *exec.Cmd
-	conn    *net.UnixConn
-	// events are the frames that it sends, closed when it has ended. It never sends more than
+	supervisorCmd *exec.Cmd
+	conn          *net.UnixConn
+	// receivedFrames are the frames that it sends, closed when it has ended. It never sends more than
 	// two without a request.
-	events chan frame
+	receivedFrames chan frame
 	// startedAt is when it was started at the earliest; exited is closed when it has ended.
 	startedAt Time
 	exited    chan struct{}
@@ -62,7 +62,7 @@ func (p *Pool) Run(c *Command, lifetime Lifetime) (Exit, error) {
 		if err == nil {
 			lifetime.OnStarted()
 			exit := (&runningCommand{supervisor: l, pid: pid, lifetime: lifetime, deadlineChanged: deadlineChanged}).wait()
-			if exit.SupervisorLost || len(exit.Survivors) > 0 {
+			if exit.SupervisorLost || len(exit.UnkillableProcesses) > 0 {
 				l.close()
 			} else {
 				p.release(l)
@@ -88,9 +88,9 @@ func (p *Pool) Run(c *Command, lifetime Lifetime) (Exit, error) {
 func (p *Pool) acquire() (l *supervisorConn, isNew bool, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if n := len(p.idle); n > 0 {
-		l := p.idle[n-1]
-		p.idle = p.idle[:n-1]
+	if n := len(p.idleSupervisors); n > 0 {
+		l := p.idleSupervisors[n-1]
+		p.idleSupervisors = p.idleSupervisors[:n-1]
 		l.idleTimer.Stop()
 		return l, false, nil
 	}
@@ -102,7 +102,7 @@ func (p *Pool) acquire() (l *supervisorConn, isNew bool, err error) {
 func (p *Pool) release(l *supervisorConn) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.idle = append(p.idle, l)
+	p.idleSupervisors = append(p.idleSupervisors, l)
 	l.idleTimer = time.AfterFunc(idleTimeout, func() { p.expireIdle(l) })
 }
 
@@ -110,9 +110,9 @@ func (p *Pool) release(l *supervisorConn) {
 func (p *Pool) expireIdle(l *supervisorConn) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for i, x := range p.idle {
+	for i, x := range p.idleSupervisors {
 		if x == l {
-			p.idle = append(p.idle[:i], p.idle[i+1:]...)
+			p.idleSupervisors = append(p.idleSupervisors[:i], p.idleSupervisors[i+1:]...)
 			l.close()
 			return
 		}
@@ -135,17 +135,17 @@ func startSupervisor(claim *os.File) (*supervisorConn, error) {
 	if err != nil {
 		return nil, fmt.Errorf("make a socket: %w", err)
 	}
-	l := &supervisorConn{conn: conn.(*net.UnixConn), events: make(chan frame, 4), exited: make(chan struct{})} //nolint:forcetypeassert // it was made so
+	l := &supervisorConn{conn: conn.(*net.UnixConn), receivedFrames: make(chan frame, 4), exited: make(chan struct{})} //nolint:forcetypeassert // it was made so
 	// It ends with the socket; a context would only kill it.
-	l.process = exec.Command(path) //nolint:noctx // see above
-	l.process.Args = []string{ProcessTitle}
-	l.process.Env = []string{"GOMAXPROCS=1"} // nothing of the agent's, which may be secret
-	l.process.Stderr = os.Stderr
-	l.process.ExtraFiles = []*os.File{childEnd} // file 3: socket
+	l.supervisorCmd = exec.Command(path) //nolint:noctx // see above
+	l.supervisorCmd.Args = []string{ProcessTitle}
+	l.supervisorCmd.Env = []string{"GOMAXPROCS=1"} // nothing of the agent's, which may be secret
+	l.supervisorCmd.Stderr = os.Stderr
+	l.supervisorCmd.ExtraFiles = []*os.File{childEnd} // file 3: socket
 	if claim != nil {
-		l.process.ExtraFiles = append(l.process.ExtraFiles, claim) // to have it, nothing else
+		l.supervisorCmd.ExtraFiles = append(l.supervisorCmd.ExtraFiles, claim) // to have it, nothing else
 	}
-	l.process.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
+	l.supervisorCmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	if err := l.launch(); err != nil {
 		_ = l.conn.Close()
 		return nil, fmt.Errorf("start %s as %s: %w", path, ProcessTitle, err)
@@ -173,7 +173,7 @@ func (s *supervisorConn) readLoop() {
 		_ = s.conn.Close()
 		s.waitExit()
 	}()
-	defer close(s.events)
+	defer close(s.receivedFrames)
 	var in []byte
 	buf := make([]byte, 1<<10)
 	for {
@@ -187,7 +187,7 @@ func (s *supervisorConn) readLoop() {
 			if !ok {
 				break
 			}
-			s.events <- frame{f.kind, append([]byte(nil), f.body...)}
+			s.receivedFrames <- frame{f.messageType, append([]byte(nil), f.body...)}
 			in = rest
 		}
 		if err != nil {
@@ -228,7 +228,7 @@ func (s *supervisorConn) startCommand(c *Command, deadline Time) (pid int, err e
 	timer := time.NewTimer(startResponseTimeout)
 	defer timer.Stop()
 	select {
-	case f, ok := <-s.events:
+	case f, ok := <-s.receivedFrames:
 		if !ok {
 			return 0, errNoResponse
 		}
@@ -236,9 +236,9 @@ func (s *supervisorConn) startCommand(c *Command, deadline Time) (pid int, err e
 		switch {
 		case err != nil:
 			return 0, errNoResponse
-		case f.kind == eventFailed:
+		case f.messageType == eventStartFailed:
 			return 0, syscall.Errno(n)
-		case f.kind == eventStarted:
+		case f.messageType == eventStarted:
 			return int(n), nil
 		default:
 			return 0, errNoResponse

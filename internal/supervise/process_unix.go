@@ -13,8 +13,8 @@ type runningCommand struct {
 	deadlineChanged <-chan struct{}
 	// mainProcessExited is set once the command's own process has exited. stopRequested is set if
 	// it was asked to stop before that.
-	exited, stopRequested bool
-	exit                  Exit
+	mainProcessExited, stopRequested bool
+	exitStatus                       Exit
 }
 
 // wait waits until the supervisor reports that no process of the command is left, and passes
@@ -32,22 +32,22 @@ func (c *runningCommand) wait() (exit Exit) {
 	defer func() { exit.Stopped = c.stopRequested }()
 	for {
 		select {
-		case f, ok := <-c.supervisor.events:
+		case f, ok := <-c.supervisor.receivedFrames:
 			if !ok || !c.handleFrame(f) {
 				return c.supervisor.killOrphanedProcesses(c.pid)
 			}
-			if f.kind == eventAllExited {
-				return c.exit
+			if f.messageType == eventAllExited {
+				return c.exitStatus
 			}
-			linger, drained = time.After(c.lifetime.Linger), c.lifetime.OutputDrained
+			linger, drained = time.After(c.lifetime.OutputDrainTimeout), c.lifetime.OutputDrained
 		case <-c.deadlineChanged:
 			if !c.sendDeadline() {
 				kill()
 			}
 		case <-stop:
 			stop = nil
-			c.stopRequested = !c.exited
-			if grace := c.lifetime.Grace(); grace > 0 {
+			c.stopRequested = !c.mainProcessExited
+			if grace := c.lifetime.StopGrace(); grace > 0 {
 				_ = c.supervisor.send(cmdStop, []byte(formatInt(int64(grace))))
 			} else {
 				kill()
@@ -58,7 +58,7 @@ func (c *runningCommand) wait() (exit Exit) {
 			kill()
 		case <-overdue:
 			// Somebody has stopped it.
-			_ = c.supervisor.process.Process.Kill()
+			_ = c.supervisor.supervisorCmd.Process.Kill()
 			overdue = nil
 		}
 	}
@@ -66,14 +66,14 @@ func (c *runningCommand) wait() (exit Exit) {
 
 // handleFrame handles a frame of the supervisor. It returns false for an invalid one.
 func (c *runningCommand) handleFrame(f frame) bool {
-	if f.kind != eventExited && f.kind != eventAllExited {
+	if f.messageType != eventMainProcessExited && f.messageType != eventAllExited {
 		return false
 	}
 	exit, err := decodeExit(f.body)
 	if err != nil {
 		return false
 	}
-	c.exit, c.exited = exit, true
+	c.exitStatus, c.mainProcessExited = exit, true
 	return true
 }
 

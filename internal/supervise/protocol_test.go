@@ -15,7 +15,7 @@ func FuzzCutFrame(f *testing.F) {
 	f.Add([]byte{0xff, 0xff, 0xff, 0xff, 's'})
 	f.Add(appendFrame(appendFrame(nil, cmdKill, nil), cmdDeadline, []byte("12")))
 	f.Add(appendFrame(nil, cmdStart, encodeStart(&Command{Path: "/bin/ls", Argv: []string{"ls", "-l"}, Env: []string{"A=b"}, Dir: "/"}, 77)))
-	f.Add(appendFrame(nil, eventAllExited, encodeExit(Exit{Code: 3, LeftChildren: true, Survivors: []string{"1 (init)"}})))
+	f.Add(appendFrame(nil, eventAllExited, encodeExit(Exit{Code: 3, KilledLeftoverChildren: true, UnkillableProcesses: []string{"1 (init)"}})))
 	f.Fuzz(func(t *testing.T, in []byte) {
 		got, rest, ok, err := cutFrame(in)
 		if err != nil || !ok {
@@ -24,7 +24,7 @@ func FuzzCutFrame(f *testing.F) {
 			}
 			return
 		}
-		if again := append(appendFrame(nil, got.kind, got.body), rest...); !bytes.Equal(again, in) {
+		if again := append(appendFrame(nil, got.messageType, got.body), rest...); !bytes.Equal(again, in) {
 			t.Errorf("%x became %x", in, again)
 		}
 		if c, _, deadline, err := decodeStart(got.body); err == nil {
@@ -50,8 +50,8 @@ func TestCutFrame(t *testing.T) {
 		}
 	}
 	f, rest, ok, err := cutFrame(append(whole, 'x'))
-	if !ok || err != nil || f.kind != cmdDeadline || string(f.body) != "12" || string(rest) != "x" {
-		t.Errorf("got %c %q, rest %q, ok %t, %v", f.kind, f.body, rest, ok, err)
+	if !ok || err != nil || f.messageType != cmdDeadline || string(f.body) != "12" || string(rest) != "x" {
+		t.Errorf("got %c %q, rest %q, ok %t, %v", f.messageType, f.body, rest, ok, err)
 	}
 	for _, bad := range [][]byte{{0, 0, 0, 0}, {0, 0x80, 0, 1}} {
 		if _, _, _, err := cutFrame(bad); !errors.Is(err, errMalformedFrame) {

@@ -22,10 +22,10 @@ const (
 	cmdKill     = 'k'
 
 	// From the supervisor.
-	eventStarted   = 'p'
-	eventFailed    = 'e' // the error's number
-	eventExited    = 'x' // an Exit, when something is left
-	eventAllExited = 'g' // an Exit
+	eventStarted           = 'p'
+	eventStartFailed       = 'e' // the error's number
+	eventMainProcessExited = 'x' // an Exit, when something is left
+	eventAllExited         = 'g' // an Exit
 )
 
 // errDeadlinePassed is the error's number when the deadline had passed before the start.
@@ -35,8 +35,8 @@ const errDeadlinePassed = syscall.ETIMEDOUT
 const maxFrameBytes = 8 << 20
 
 type frame struct {
-	kind byte
-	body []byte
+	messageType byte
+	body        []byte
 }
 
 func appendFrame(b []byte, kind byte, body []byte) []byte {
@@ -73,21 +73,21 @@ func encodeStart(c *Command, deadline Time) []byte {
 	if c.Stdin != nil {
 		stdin = "1"
 	}
-	parts := append([]string{formatInt(int64(deadline)), stdin, c.Path, c.Dir, encodeUser(c.User), encodeLimits(c.Limits), c.Cgroup, strconv.Itoa(len(c.Argv))}, c.Argv...)
+	parts := append([]string{formatInt(int64(deadline)), stdin, c.Path, c.Dir, encodeUser(c.User), encodeLimits(c.Limits), c.CgroupDir, strconv.Itoa(len(c.Argv))}, c.Argv...)
 	return joinNUL(append(parts, c.Env...)...)
 }
 
 // startHeaderFieldCount are the parts of cmdStart before the arguments.
-const startHeaderFields = 8
+const startHeaderFieldCount = 8
 
 func decodeStart(body []byte) (c Command, stdin bool, deadline Time, err error) {
 	parts := strings.Split(string(body), "\x00")
-	if len(parts) < startHeaderFields {
+	if len(parts) < startHeaderFieldCount {
 		return c, false, 0, errMalformedFrame
 	}
 	u, err1 := strconv.ParseInt(parts[0], 10, 64)
-	args, err2 := strconv.Atoi(parts[startHeaderFields-1])
-	if err1 != nil || err2 != nil || args < 1 || len(parts)-startHeaderFields < args {
+	args, err2 := strconv.Atoi(parts[startHeaderFieldCount-1])
+	if err1 != nil || err2 != nil || args < 1 || len(parts)-startHeaderFieldCount < args {
 		return c, false, 0, errMalformedFrame
 	}
 	if c.User, err1 = decodeUser(parts[4]); err1 != nil {
@@ -96,8 +96,8 @@ func decodeStart(body []byte) (c Command, stdin bool, deadline Time, err error) 
 	if c.Limits, err1 = decodeLimits(parts[5]); err1 != nil {
 		return c, false, 0, errMalformedFrame
 	}
-	c.Path, c.Dir, c.Cgroup = parts[2], parts[3], parts[6]
-	c.Argv, c.Env = parts[startHeaderFields:startHeaderFields+args], parts[startHeaderFields+args:]
+	c.Path, c.Dir, c.CgroupDir = parts[2], parts[3], parts[6]
+	c.Argv, c.Env = parts[startHeaderFieldCount:startHeaderFieldCount+args], parts[startHeaderFieldCount+args:]
 	return c, parts[1] == "1", Time(u), nil
 }
 
@@ -163,13 +163,13 @@ func decodeLimits(text string) (map[string]uint64, error) {
 
 func encodeExit(e Exit) []byte {
 	flags := 0
-	if e.LeftChildren {
+	if e.KilledLeftoverChildren {
 		flags |= 1
 	}
 	if e.DeadlineExceeded {
 		flags |= 2
 	}
-	return joinNUL(append([]string{strconv.Itoa(e.Code), strconv.Itoa(e.Signal), strconv.Itoa(flags)}, e.Survivors...)...)
+	return joinNUL(append([]string{strconv.Itoa(e.Code), strconv.Itoa(e.Signal), strconv.Itoa(flags)}, e.UnkillableProcesses...)...)
 }
 
 func decodeExit(body []byte) (e Exit, err error) {
@@ -183,7 +183,7 @@ func decodeExit(body []byte) (e Exit, err error) {
 	if err := errors.Join(err1, err2, err3); err != nil {
 		return e, err
 	}
-	return Exit{Code: code, Signal: signal, LeftChildren: flags&1 != 0, DeadlineExceeded: flags&2 != 0, Survivors: parts[3:]}, nil
+	return Exit{Code: code, Signal: signal, KilledLeftoverChildren: flags&1 != 0, DeadlineExceeded: flags&2 != 0, UnkillableProcesses: parts[3:]}, nil
 }
 
 func decodeNumber(body []byte) (int64, error) { return strconv.ParseInt(string(body), 10, 64) }

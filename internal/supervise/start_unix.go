@@ -32,7 +32,7 @@ func startCommand(c *Command, files []uintptr, pidfd *int, deadline Time) (pid i
 	if c.User != nil {
 		sys.Credential = &syscall.Credential{Uid: c.User.UID, Gid: c.User.GID, Groups: c.User.Groups}
 	}
-	cleanup, err := enterCgroup(sys, c.Cgroup)
+	cleanup, err := enterCgroup(sys, c.CgroupDir)
 	if err != nil {
 		return 0, err
 	}

@@ -35,9 +35,9 @@ type Command struct {
 	// Limits are those that the kernel puts on the command and on each process that it starts,
 	// by their names in limits.conf(5): data and fsize in bytes, cpu in seconds, nofile.
 	Limits map[string]uint64
-	// Cgroup is the control group that it runs in: a folder that Cgroups.New has made, "" for
+	// CgroupDir is the control group that it runs in: a folder that Cgroups.New has made, "" for
 	// that of this process.
-	Cgroup string
+	CgroupDir string
 }
 
 // User is a user with the groups that it belongs to.
@@ -53,7 +53,7 @@ type Exit struct {
 	// Signal is that signal; zero for none.
 	Signal int
 	// KilledLeftoverChildren means that it left processes behind, which had to be killed.
-	LeftChildren bool
+	KilledLeftoverChildren bool
 	// DeadlineExceeded means that it was killed because the deadline had passed.
 	DeadlineExceeded bool
 	// Stopped means that it was told to stop before it had ended.
@@ -62,8 +62,8 @@ type Exit struct {
 	// known. Everything was killed nevertheless; MayHaveOrphans means that some of it may live on,
 	// because it could not be found.
 	SupervisorLost, MayHaveOrphans bool
-	// Survivors names the processes that could not be ended.
-	Survivors []string
+	// UnkillableProcesses names the processes that could not be ended.
+	UnkillableProcesses []string
 }
 
 // Lifetime says for how long a command may run.
@@ -73,12 +73,12 @@ type Lifetime struct {
 	Deadline func() (Time, <-chan struct{})
 	// Stop is closed when the command should end. StopGrace then returns how long it has after
 	// SIGTERM; zero kills it immediately. The deadline still applies.
-	Stop  <-chan struct{}
-	Grace func() time.Duration
+	Stop      <-chan struct{}
+	StopGrace func() time.Duration
 	// OnStarted is called when the files of the command may be closed here.
 	OnStarted func()
 	// OutputDrained is closed when no process holds the command's output open. Leftover processes
 	// are killed then, or OutputDrainTimeout after the command has exited.
-	OutputDrained <-chan struct{}
-	Linger        time.Duration
+	OutputDrained      <-chan struct{}
+	OutputDrainTimeout time.Duration
 }

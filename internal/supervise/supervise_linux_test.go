@@ -24,11 +24,11 @@ type runningScript struct {
 	// stdout are what it writes.
 	stdout *bufio.Reader
 	stop   chan struct{}
-	// drained says that nobody writes any more.
-	drained chan struct{}
+	// outputDrained says that nobody writes any more.
+	outputDrained chan struct{}
 	// grace is what it gets after stop.
-	grace time.Duration
-	ended chan Exit
+	grace      time.Duration
+	exitStatus chan Exit
 }
 
 func startScript(t *testing.T, p *Pool, grace time.Duration, deadline Time, script string) *runningScript {
@@ -38,21 +38,21 @@ func startScript(t *testing.T, p *Pool, grace time.Duration, deadline Time, scri
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = out.Close() })
-	r := &runningScript{t: t, stdout: bufio.NewReader(out), stop: make(chan struct{}), drained: make(chan struct{}), grace: grace, ended: make(chan Exit, 1)}
+	r := &runningScript{t: t, stdout: bufio.NewReader(out), stop: make(chan struct{}), outputDrained: make(chan struct{}), grace: grace, exitStatus: make(chan Exit, 1)}
 	go func() {
 		defer in.Close()
 		exit, err := p.Run(&Command{Path: "/bin/sh", Argv: []string{"sh", "-c", script}, Env: os.Environ(), Dir: "/", Stdout: in, Stderr: in}, Lifetime{
-			Deadline:      func() (Time, <-chan struct{}) { return deadline, nil },
-			Stop:          r.stop,
-			Grace:         func() time.Duration { return r.grace },
-			OnStarted:     func() { _ = in.Close() },
-			OutputDrained: r.drained,
-			Linger:        time.Hour,
+			Deadline:           func() (Time, <-chan struct{}) { return deadline, nil },
+			Stop:               r.stop,
+			StopGrace:          func() time.Duration { return r.grace },
+			OnStarted:          func() { _ = in.Close() },
+			OutputDrained:      r.outputDrained,
+			OutputDrainTimeout: time.Hour,
 		})
 		if err != nil {
 			t.Errorf("Run: %v", err)
 		}
-		r.ended <- exit
+		r.exitStatus <- exit
 	}()
 	return r
 }
@@ -94,7 +94,7 @@ func TestRun(t *testing.T) {
 		{name: "stopped with a grace that it uses", script: "trap 'exit 3' TERM; sh -c 'echo there; exec sleep 3600' & wait", lines: 1, grace: time.Hour, end: func(r *runningScript) { close(r.stop) }, want: Exit{Code: 3, Stopped: true}},
 		{name: "stopped with a grace that it doesn't care for", script: detachedChildScript + "wait", lines: 1, grace: time.Millisecond, end: func(r *runningScript) { close(r.stop) }, want: Exit{Code: 128 + 9, Signal: 9, Stopped: true}},
 		{name: "stopped without a grace", script: detachedChildScript + "wait", lines: 1, end: func(r *runningScript) { close(r.stop) }, want: Exit{Code: 128 + 9, Signal: 9, Stopped: true}},
-		{name: "what it leaves behind", script: detachedChildScript + "exit 2", lines: 1, want: Exit{Code: 2, LeftChildren: true}, end: func(r *runningScript) { close(r.drained) }},
+		{name: "what it leaves behind", script: detachedChildScript + "exit 2", lines: 1, want: Exit{Code: 2, KilledLeftoverChildren: true}, end: func(r *runningScript) { close(r.outputDrained) }},
 		{name: "past the deadline", script: detachedChildScript + "wait", lines: 1, within: 3 * time.Second, want: Exit{Code: 128 + 9, Signal: 9, DeadlineExceeded: true}},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
@@ -111,7 +111,7 @@ func TestRun(t *testing.T) {
 			if tt.end != nil {
 				tt.end(r)
 			}
-			got := <-r.ended
+			got := <-r.exitStatus
 			if fmt.Sprint(got) != fmt.Sprint(tt.want) {
 				t.Errorf("got %+v, want %+v", got, tt.want)
 			}
@@ -140,13 +140,13 @@ func TestSupervisorIsReusedUnlessKilled(t *testing.T) {
 	var p Pool
 	parent := func(script string) (string, Exit) {
 		r := startScript(t, &p, 0, noDeadline, "echo $PPID; "+script)
-		return r.readLine(), <-r.ended
+		return r.readLine(), <-r.exitStatus
 	}
 	first, _ := parent("")
 	if second, _ := parent(""); second != first {
 		t.Errorf("the second command had the supervisor %s, the first %s", second, first)
 	}
-	if third, exit := parent("kill -9 $PPID; sleep 3600"); third != first || !exit.SupervisorLost || exit.MayHaveOrphans || len(exit.Survivors) > 0 {
+	if third, exit := parent("kill -9 $PPID; sleep 3600"); third != first || !exit.SupervisorLost || exit.MayHaveOrphans || len(exit.UnkillableProcesses) > 0 {
 		t.Errorf("when it is killed: %s, %+v", third, exit)
 	}
 	if fourth, exit := parent(""); fourth == first || exit.Code != 0 || exit.SupervisorLost {
@@ -165,7 +165,7 @@ func TestKilledSupervisorSparesUnrelatedProcesses(t *testing.T) {
 	other := startScript(t, &p, 0, noDeadline, detachedChildScript+"wait")
 	other.readLine()
 	killed := startScript(t, &p, 0, noDeadline, detachedChildScript+"sleep 0.01; kill -9 $PPID; wait")
-	if exit := <-killed.ended; !exit.SupervisorLost || exit.MayHaveOrphans || len(exit.Survivors) > 0 {
+	if exit := <-killed.exitStatus; !exit.SupervisorLost || exit.MayHaveOrphans || len(exit.UnkillableProcesses) > 0 {
 		t.Errorf("got %+v", exit)
 	}
 	var status syscall.WaitStatus
@@ -173,12 +173,12 @@ func TestKilledSupervisorSparesUnrelatedProcesses(t *testing.T) {
 		t.Errorf("a process of the agent itself ended: %d, %v", status, err)
 	}
 	select {
-	case exit := <-other.ended:
+	case exit := <-other.exitStatus:
 		t.Errorf("another command ended: %+v", exit)
 	default:
 	}
 	close(other.stop)
-	<-other.ended
+	<-other.exitStatus
 	_ = syscall.Kill(own, syscall.SIGKILL)
 	_, _ = syscall.Wait4(own, &status, 0, nil)
 }
@@ -186,7 +186,7 @@ func TestKilledSupervisorSparesUnrelatedProcesses(t *testing.T) {
 func TestParseStat(t *testing.T) {
 	const text = "77 (a) b (c) S 5 6 9 0 -1 4194560 1 2 3 4 5 6 7 8 20 0 1 0 1234 99 1"
 	parent, d, ok := parseStat(text)
-	if !ok || parent != 5 || d.name != "a) b (c" || d.session != 9 || d.zombie || d.startedAt != Time(1235*10*time.Millisecond) {
+	if !ok || parent != 5 || d.name != "a) b (c" || d.sessionID != 9 || d.zombie || d.startedAt != Time(1235*10*time.Millisecond) {
 		t.Errorf("got %d, %+v, %t", parent, d, ok)
 	}
 	for n := range text {

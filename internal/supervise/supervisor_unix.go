@@ -27,12 +27,12 @@ type supervisor struct {
 	alarm alarm
 	// pendingInput holds the bytes of an incomplete frame, and receivedFDs the descriptors for the
 	// next command.
-	pendingInput []byte
-	receivedFDs  []int
-	buf          [64 << 10]byte
+	pendingInput  []byte
+	receivedFDs   []int
+	receiveBuffer [64 << 10]byte
 	// agentGone means that the connection to the agent has ended.
-	agentGone bool
-	cmd       *supervisedCommand
+	agentGone      bool
+	currentCommand *supervisedCommand
 }
 
 // supervisedCommand is the command, from its start until nothing of it is left.
@@ -41,20 +41,20 @@ type supervisedCommand struct {
 	// pidfd is readable when the process has ended; -1 when the kernel has no such thing.
 	pidfd    int
 	deadline Time
-	// cgroup is its control group, "" for none of its own.
-	cgroup string
+	// cgroupDir is its control group, "" for none of its own.
+	cgroupDir string
 	// graceEndsAt is when the grace ends; zero for no grace.
-	killAt Time
+	graceEndsAt Time
 	// killingSince is since when it is being killed; zero for not.
-	killingSince Time
-	killPasses   int
+	killingSince  Time
+	killPassCount int
 	// mainProcessExited is set once the command's own process was reaped, and exitReported once the
 	// agent was notified.
-	exited, exitReported bool
+	mainProcessExited, exitReported bool
 	// exitedBeforeKill is set if the command's own process exited before the killing started.
 	// killedLeftoverChildren is set if other processes had to be killed then.
-	exitedBeforeKill, leftChildren bool
-	exit                           Exit
+	exitedBeforeKill, killedLeftoverChildren bool
+	exitStatus                               Exit
 }
 
 func (s *supervisor) run() error {
@@ -65,10 +65,10 @@ func (s *supervisor) run() error {
 		if err := s.receive(); err != nil {
 			return err
 		}
-		if s.cmd != nil {
+		if s.currentCommand != nil {
 			s.reapAndEnforceDeadline()
 		}
-		if s.agentGone && s.cmd == nil {
+		if s.agentGone && s.currentCommand == nil {
 			return nil
 		}
 	}
@@ -86,21 +86,21 @@ func (s *supervisor) waitForEvent() error {
 		add(socketFD)
 	}
 	timeout := -1
-	if c := s.cmd; c != nil {
+	if c := s.currentCommand; c != nil {
 		at := c.deadline
-		if c.killAt != 0 {
-			at = min(at, c.killAt)
+		if c.graceEndsAt != 0 {
+			at = min(at, c.graceEndsAt)
 		}
 		if c.killingSince != 0 {
 			// What is killed takes a moment to end, and may have started others meanwhile.
-			timeout = min(c.killPasses/4, 10)
+			timeout = min(c.killPassCount/4, 10)
 		} else {
 			s.alarm.set(at)
 			add(s.alarm.fd)
-			if !c.exited {
+			if !c.mainProcessExited {
 				add(c.pidfd)
 			}
-			if s.alarm.fd < 0 || !c.exited && c.pidfd < 0 {
+			if s.alarm.fd < 0 || !c.mainProcessExited && c.pidfd < 0 {
 				timeout = int(pollInterval.Milliseconds())
 			}
 		}
@@ -115,7 +115,7 @@ func (s *supervisor) waitForEvent() error {
 func (s *supervisor) receive() error {
 	for !s.agentGone {
 		oob := make([]byte, unix.CmsgSpace(3*4))
-		n, oobn, _, _, err := unix.Recvmsg(socketFD, s.buf[:], oob, 0)
+		n, oobn, _, _, err := unix.Recvmsg(socketFD, s.receiveBuffer[:], oob, 0)
 		switch {
 		case errors.Is(err, unix.EAGAIN):
 			return nil
@@ -130,7 +130,7 @@ func (s *supervisor) receive() error {
 				return err
 			}
 		}
-		s.pendingInput = append(s.pendingInput, s.buf[:n]...)
+		s.pendingInput = append(s.pendingInput, s.receiveBuffer[:n]...)
 		for {
 			f, rest, ok, err := cutFrame(s.pendingInput)
 			if err != nil {
@@ -171,7 +171,7 @@ func (s *supervisor) receiveFDs(oob []byte) error {
 
 // handleFrame carries out a request of the agent.
 func (s *supervisor) handleFrame(f frame) error {
-	switch f.kind {
+	switch f.messageType {
 	case cmdFiles:
 		return nil
 	case cmdStart:
@@ -181,15 +181,15 @@ func (s *supervisor) handleFrame(f frame) error {
 		if err != nil {
 			return errMalformedFrame
 		}
-		if c := s.cmd; c != nil && f.kind == cmdDeadline {
+		if c := s.currentCommand; c != nil && f.messageType == cmdDeadline {
 			c.deadline = Time(n)
 		} else if c != nil {
-			c.stop(time.Duration(n))
+			c.terminateWithGrace(time.Duration(n))
 		}
 		return nil
 	case cmdKill:
-		if s.cmd != nil {
-			s.cmd.startKilling(Now())
+		if s.currentCommand != nil {
+			s.currentCommand.startKilling(Now())
 		}
 		return nil
 	default:
@@ -203,7 +203,7 @@ func (s *supervisor) startCommand(body []byte) error {
 	if stdin {
 		want = 3
 	}
-	if err != nil || s.cmd != nil || len(s.receivedFDs) != want {
+	if err != nil || s.currentCommand != nil || len(s.receivedFDs) != want {
 		return errMalformedFrame
 	}
 	defer func() {
@@ -218,7 +218,7 @@ func (s *supervisor) startCommand(body []byte) error {
 	}
 	pidfd := -1
 	if Now() >= deadline { // the agent was stopped between asking for it and now
-		s.send(eventFailed, []byte(formatInt(int64(errDeadlinePassed))))
+		s.send(eventStartFailed, []byte(formatInt(int64(errDeadlinePassed))))
 		return nil
 	}
 	pid, err := startCommand(&c, files, &pidfd, deadline)
@@ -227,17 +227,17 @@ func (s *supervisor) startCommand(body []byte) error {
 		if !errors.As(err, &errno) {
 			errno = syscall.EINVAL
 		}
-		s.send(eventFailed, []byte(formatInt(int64(errno))))
+		s.send(eventStartFailed, []byte(formatInt(int64(errno))))
 		return nil
 	}
-	s.cmd = &supervisedCommand{pid: pid, pidfd: pidfd, deadline: deadline, cgroup: c.Cgroup}
+	s.currentCommand = &supervisedCommand{pid: pid, pidfd: pidfd, deadline: deadline, cgroupDir: c.CgroupDir}
 	s.send(eventStarted, []byte(formatInt(int64(pid))))
 	return nil
 }
 
 // reapAndEnforceDeadline waits for ended processes, and kills the command when that is due.
 func (s *supervisor) reapAndEnforceDeadline() {
-	c := s.cmd
+	c := s.currentCommand
 	allExited := c.reap()
 	now := Now()
 	switch {
@@ -245,9 +245,9 @@ func (s *supervisor) reapAndEnforceDeadline() {
 	case s.agentGone:
 		c.startKilling(now)
 	case now >= c.deadline:
-		c.exit.DeadlineExceeded = !c.exited
+		c.exitStatus.DeadlineExceeded = !c.mainProcessExited
 		c.startKilling(now)
-	case c.killAt != 0 && now >= c.killAt:
+	case c.graceEndsAt != 0 && now >= c.graceEndsAt:
 		c.startKilling(now)
 	}
 	if c.killingSince != 0 && !allExited {
@@ -260,26 +260,26 @@ func (s *supervisor) reapAndEnforceDeadline() {
 		s.reportFinalExit(nil)
 	case c.killingSince != 0 && (elapsed >= orphanKillTimeout || elapsed >= killTimeout && !s.agentGone):
 		s.reportFinalExit(survivingProcessNames())
-	case c.exited && !c.exitReported:
+	case c.mainProcessExited && !c.exitReported:
 		c.exitReported = true
-		s.send(eventExited, encodeExit(c.exit))
+		s.send(eventMainProcessExited, encodeExit(c.exitStatus))
 	}
 }
 
 // reportFinalExit reports how the command ended, and which processes could not be killed.
 func (s *supervisor) reportFinalExit(survivors []string) {
 	if len(survivors) > 0 && s.agentGone {
-		warnf("the agent has ended, and of the command %d what cannot be killed lives on: %s", s.cmd.pid, strings.Join(survivors, ", "))
+		warnf("the agent has ended, and of the command %d what cannot be killed lives on: %s", s.currentCommand.pid, strings.Join(survivors, ", "))
 	}
 	if s.agentGone {
-		RemoveCgroup(s.cmd.cgroup)
+		RemoveCgroup(s.currentCommand.cgroupDir)
 	}
-	s.cmd.exit.LeftChildren, s.cmd.exit.Survivors = s.cmd.leftChildren, survivors
-	s.send(eventAllExited, encodeExit(s.cmd.exit))
-	if s.cmd.pidfd >= 0 {
-		_ = unix.Close(s.cmd.pidfd)
+	s.currentCommand.exitStatus.KilledLeftoverChildren, s.currentCommand.exitStatus.UnkillableProcesses = s.currentCommand.killedLeftoverChildren, survivors
+	s.send(eventAllExited, encodeExit(s.currentCommand.exitStatus))
+	if s.currentCommand.pidfd >= 0 {
+		_ = unix.Close(s.currentCommand.pidfd)
 	}
-	s.cmd = nil
+	s.currentCommand = nil
 }
 
 // send sends a frame to the agent. An error means that the agent is gone.
@@ -301,12 +301,12 @@ func (s *supervisor) send(kind byte, body []byte) {
 	}
 }
 
-// stop asks the command to end, and has it killed after the grace.
-func (c *supervisedCommand) stop(grace time.Duration) {
-	if c.killAt == 0 {
-		c.killAt = Now().Add(grace)
+// terminateWithGrace asks the command to end, and has it killed after the grace.
+func (c *supervisedCommand) terminateWithGrace(grace time.Duration) {
+	if c.graceEndsAt == 0 {
+		c.graceEndsAt = Now().Add(grace)
 	}
-	if !c.exited {
+	if !c.mainProcessExited {
 		_ = unix.Kill(-c.pid, unix.SIGTERM)
 	}
 }
@@ -314,22 +314,22 @@ func (c *supervisedCommand) stop(grace time.Duration) {
 // startKilling begins to end everything.
 func (c *supervisedCommand) startKilling(now Time) {
 	if c.killingSince == 0 {
-		c.killingSince, c.exitedBeforeKill = max(now, 1), c.exited
+		c.killingSince, c.exitedBeforeKill = max(now, 1), c.mainProcessExited
 	}
 }
 
 // killAll kills all processes of the command that exist at the moment.
 func (c *supervisedCommand) killAll() {
-	c.killPasses++
-	if !c.exited || !canListDescendants {
+	c.killPassCount++
+	if !c.mainProcessExited || !canListDescendants {
 		_ = unix.Kill(-c.pid, unix.SIGKILL)
 	}
-	all := descendants()
-	killCgroup(c.cgroup)
+	all := liveDescendants()
+	killCgroup(c.cgroupDir)
 	for _, d := range all {
 		_ = unix.Kill(d.pid, unix.SIGKILL)
 	}
-	c.leftChildren = c.leftChildren || c.exitedBeforeKill && (len(all) > 0 || !canListDescendants)
+	c.killedLeftoverChildren = c.killedLeftoverChildren || c.exitedBeforeKill && (len(all) > 0 || !canListDescendants)
 }
 
 // reap waits for what has ended, and reports whether nothing is left.
@@ -342,15 +342,15 @@ func (c *supervisedCommand) reap() (allExited bool) {
 		case err != nil:
 			// There are no children, and orphans would be children too. On systems without a
 			// subreaper the group may still have members.
-			return c.exited && (canListDescendants || errors.Is(unix.Kill(-c.pid, 0), unix.ESRCH))
+			return c.mainProcessExited && (canListDescendants || errors.Is(unix.Kill(-c.pid, 0), unix.ESRCH))
 		case pid == 0:
 			return false
 		case pid == c.pid:
-			c.exited = true
-			c.exit.Code = status.ExitStatus()
+			c.mainProcessExited = true
+			c.exitStatus.Code = status.ExitStatus()
 			if status.Signaled() {
-				c.exit.Signal = int(status.Signal())
-				c.exit.Code = 128 + c.exit.Signal
+				c.exitStatus.Signal = int(status.Signal())
+				c.exitStatus.Code = 128 + c.exitStatus.Signal
 			}
 		}
 	}
@@ -359,7 +359,7 @@ func (c *supervisedCommand) reap() (allExited bool) {
 // survivingProcessNames names what could not be killed.
 func survivingProcessNames() []string {
 	var names []string
-	for _, d := range descendants() {
+	for _, d := range liveDescendants() {
 		names = append(names, d.String())
 	}
 	if names == nil {

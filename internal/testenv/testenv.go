@@ -13,7 +13,7 @@ import (
 func IsLongRun() bool { return os.Getenv("ORRERY_TEST_LONG") != "" }
 
 // NormalOrLong returns long if the full-size tests were requested, and normal otherwise.
-func ShortOrLong[T any](normal, long T) T {
+func NormalOrLong[T any](normal, long T) T {
 	if IsLongRun() {
 		return long
 	}

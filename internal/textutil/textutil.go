@@ -13,7 +13,7 @@ func Truncate(s string, n int) string {
 	if len(s) <= n {
 		return s
 	}
-	return Prefix(s, n) + ellipsis
+	return ValidUTF8Prefix(s, n) + ellipsis
 }
 
 // TruncateRunes returns s if it has at most n runes. Otherwise it returns the first n-1 runes
@@ -25,8 +25,8 @@ func TruncateRunes(s string, n int) string {
 	return s
 }
 
-// Prefix returns the first n bytes of s, with invalid UTF-8 and any partial last rune removed.
-func Prefix(s string, n int) string {
+// ValidUTF8Prefix returns the first n bytes of s, with invalid UTF-8 and any partial last rune removed.
+func ValidUTF8Prefix(s string, n int) string {
 	return strings.ToValidUTF8(s[:min(len(s), n)], "")
 }
 

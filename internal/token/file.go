@@ -49,7 +49,7 @@ func ReadFirstSecret(path string) (string, error) {
 // ReadFile returns the tokens of a file, at least one. Its errors are sentences for
 // people, and never hold a token.
 func ReadFile(path string) ([]Token, error) {
-	text, err := readLimited(path)
+	text, err := readFileWithSizeLimit(path)
 	if err != nil {
 		return nil, err
 	}
@@ -83,7 +83,7 @@ func ReadFile(path string) ([]Token, error) {
 	return all, nil
 }
 
-func readLimited(path string) (string, error) {
+func readFileWithSizeLimit(path string) (string, error) {
 	f, err := os.Open(path)
 	if err == nil {
 		defer f.Close()

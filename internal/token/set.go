@@ -23,10 +23,10 @@ type Set struct {
 // Grant is a token in force, without the token.
 type Grant struct {
 	Name string
-	// Lifetime ends with ErrRevoked when the token is withdrawn.
-	Lifetime   context.Context //nolint:containedctx // it is the life of the token
-	revoke     context.CancelCauseFunc
-	secretHash [sha256.Size]byte
+	// UntilRevoked ends with ErrRevoked when the token is withdrawn.
+	UntilRevoked context.Context //nolint:containedctx // it is the life of the token
+	revoke       context.CancelCauseFunc
+	secretHash   [sha256.Size]byte
 }
 
 // NewSet returns a set of tokens that don't change.
@@ -93,10 +93,10 @@ func (s *Set) replace(tokens []Token) (changed bool) {
 func newGrant(name string, sum [sha256.Size]byte, before *Grant) *Grant {
 	g := &Grant{Name: name, secretHash: sum}
 	if before != nil {
-		g.Lifetime, g.revoke = before.Lifetime, before.revoke
+		g.UntilRevoked, g.revoke = before.UntilRevoked, before.revoke
 		return g
 	}
-	g.Lifetime, g.revoke = context.WithCancelCause(context.Background())
+	g.UntilRevoked, g.revoke = context.WithCancelCause(context.Background())
 	return g
 }
 

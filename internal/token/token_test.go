@@ -93,11 +93,11 @@ func TestSet(t *testing.T) {
 	}
 	set("a: "+firstToken+"\n\n", false)
 	set("a: "+firstToken+"\nb: "+secondToken, true)
-	if s.Find(firstToken) != a || s.Find(secondToken).Name != "b" || a.Lifetime.Err() != nil {
+	if s.Find(firstToken) != a || s.Find(secondToken).Name != "b" || a.UntilRevoked.Err() != nil {
 		t.Fatal("a second token disturbs the first")
 	}
 	set("b: "+secondToken+"\nc: "+firstToken, true) // another name is no other token
-	if a.Lifetime.Err() != nil || s.Find(firstToken).Name != "c" {
+	if a.UntilRevoked.Err() != nil || s.Find(firstToken).Name != "c" {
 		t.Fatal("a new name withdraws the token")
 	}
 	// What can't be read changes nothing.
@@ -108,7 +108,7 @@ func TestSet(t *testing.T) {
 		t.Fatalf("changed %v, %v", changed, err)
 	}
 	set("b: "+secondToken, true)
-	if s.Find(firstToken) != nil || !errors.Is(context.Cause(a.Lifetime), ErrRevoked) {
+	if s.Find(firstToken) != nil || !errors.Is(context.Cause(a.UntilRevoked), ErrRevoked) {
 		t.Fatal("the token is still in force")
 	}
 }

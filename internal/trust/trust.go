@@ -202,21 +202,21 @@ func isTLSAlert(err error) bool {
 }
 
 // maxResponseSummaryBytes bounds what is shown of what a stranger says, in bytes.
-const maxSummaryBytes = 200
+const maxResponseSummaryBytes = 200
 
 // PlainTextFirstLine returns the first line of an answer in plain text, for what answers is no node and
 // may say what it is; "" for any other answer.
-func ResponseSummary(contentType string, body []byte) string {
+func PlainTextFirstLine(contentType string, body []byte) string {
 	kind, _, _ := strings.Cut(contentType, ";")
 	line, _, _ := strings.Cut(strings.TrimSpace(string(body)), "\n")
-	if strings.TrimSpace(kind) != "text/plain" || len(line) > maxSummaryBytes || !utf8.ValidString(line) {
+	if strings.TrimSpace(kind) != "text/plain" || len(line) > maxResponseSummaryBytes || !utf8.ValidString(line) {
 		return ""
 	}
 	return strings.TrimSpace(line)
 }
 
 // IsHTTPSRequiredResponse reports whether the answer to a plain request is that of a port for https.
-func RequiresTLS(status int, body []byte) bool {
+func IsHTTPSRequiredResponse(status int, body []byte) bool {
 	text := strings.ToLower(string(body[:min(len(body), 1024)]))
 	return status == http.StatusBadRequest && strings.Contains(text, "http request") && strings.Contains(text, "to") &&
 		strings.Contains(text, "https") && !strings.HasPrefix(strings.TrimSpace(text), "{")

@@ -8,29 +8,29 @@ import (
 
 // Client is the connection from a child process to its updater.
 type Client struct {
-	// Path is the file that an update replaces.
-	Path        string
-	messagePipe *os.File
+	// ExecutablePath is the file that an update replaces.
+	ExecutablePath string
+	messagePipe    *os.File
 }
 
 // Connect returns nil if this process has no updater. Otherwise it calls stop when the process
 // should exit, and onUpdaterExit when the updater has exited. Child processes inherit neither the
 // environment variable nor the pipes.
 func Connect(stop, onUpdaterExit func()) *Client {
-	path := os.Getenv(childEnvVar)
+	path := os.Getenv(executablePathEnvVar)
 	if path == "" {
 		return nil
 	}
-	_ = os.Unsetenv(childEnvVar)
-	closeOnExec(stopFD)
-	closeOnExec(messageFD)
+	_ = os.Unsetenv(executablePathEnvVar)
+	closeOnExec(stopPipeFD)
+	closeOnExec(messagePipeFD)
 	go func() {
-		for lines := bufio.NewScanner(os.NewFile(stopFD, "stop")); lines.Scan(); {
+		for lines := bufio.NewScanner(os.NewFile(stopPipeFD, "stop")); lines.Scan(); {
 			stop()
 		}
 		onUpdaterExit()
 	}()
-	return &Client{Path: path, messagePipe: os.NewFile(messageFD, "words")}
+	return &Client{ExecutablePath: path, messagePipe: os.NewFile(messagePipeFD, "words")}
 }
 
 // ReportReady says that this version does what it should.

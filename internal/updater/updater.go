@@ -16,18 +16,18 @@ import (
 
 // The files by which the updater and the child speak, as the child has them.
 const (
-	stopFD    = 3
-	messageFD = 4
+	stopPipeFD    = 3
+	messagePipeFD = 4
 )
 
 // executablePathEnvVar tells the child that it is one, and which file is to be replaced.
-const childEnvVar = "ORRERY_KEPT"
+const executablePathEnvVar = "ORRERY_KEPT"
 
 // Config describes the program that Run supervises.
 type Config struct {
-	// Path is the program's file, Args are its arguments without its name.
-	Path string
-	Args []string
+	// ExecutablePath is the program's file, Args are its arguments without its name.
+	ExecutablePath string
+	Args           []string
 	// ReadyTimeout is how long a new version has until it is ready. Zero means a minute.
 	ReadyTimeout time.Duration
 	// Log is told of updates. Nil means slog.Default().
@@ -47,10 +47,10 @@ func previousVersionPath(path string) string { return path + ".old" }
 
 // child is a running version.
 type child struct {
-	cmd      *exec.Cmd
-	stopPipe *os.File
-	messages chan string
-	exited   chan struct{}
+	cmd            *exec.Cmd
+	stopPipe       *os.File
+	statusMessages chan string
+	exited         chan struct{}
 }
 
 // updater is what Run has to remember.
@@ -67,9 +67,9 @@ type updater struct {
 // is told to stop. Should this process end before it, it ends at once.
 func Run(ctx context.Context, cfg Config) (code int, err error) {
 	cfg.ReadyTimeout, cfg.Log = cmp.Or(cfg.ReadyTimeout, time.Minute), cmp.Or(cfg.Log, slog.Default())
-	if _, err := os.Stat(previousVersionPath(cfg.Path)); err == nil {
-		cfg.Log.Warn("the keeper before this one ended during a trial; the old version is put back", "path", cfg.Path)
-		if err := rollBack(cfg.Path); err != nil {
+	if _, err := os.Stat(previousVersionPath(cfg.ExecutablePath)); err == nil {
+		cfg.Log.Warn("the keeper before this one ended during a trial; the old version is put back", "path", cfg.ExecutablePath)
+		if err := rollBack(cfg.ExecutablePath); err != nil {
 			return 0, err
 		}
 	}
@@ -79,13 +79,13 @@ func Run(ctx context.Context, cfg Config) (code int, err error) {
 	}
 	for done := ctx.Done(); ; {
 		select {
-		case message := <-k.messages:
+		case message := <-k.statusMessages:
 			k.handleMessage(message)
 		case <-done:
 			done = nil
 			k.requestStop()
 		case <-k.readyDeadline:
-			k.Log.Error("the new version is not ready in time", "path", k.Path)
+			k.Log.Error("the new version is not ready in time", "path", k.ExecutablePath)
 			kill(k.cmd.Process)
 			<-k.exited
 			err = k.startNextVersion(ctx.Err() != nil)
@@ -106,8 +106,8 @@ func (u *updater) handleMessage(message string) {
 	switch {
 	case message == "ready" && u.readyDeadline != nil:
 		u.readyDeadline = nil
-		_ = os.Remove(previousVersionPath(u.Path))
-		u.Log.Info("the new version runs", "path", u.Path)
+		_ = os.Remove(previousVersionPath(u.ExecutablePath))
+		u.Log.Info("the new version runs", "path", u.ExecutablePath)
 	case message == "update" && u.readyDeadline == nil:
 		u.pendingAction = message
 		u.requestStop()
@@ -123,12 +123,12 @@ func (c *child) requestStop() { _, _ = io.WriteString(c.stopPipe, "stop\n") }
 func (u *updater) startNextVersion(stopping bool) (err error) {
 	if u.readyDeadline != nil {
 		u.readyDeadline = nil
-		u.Log.Error("the new version has ended; the old one is put back", "path", u.Path, "exit", u.cmd.ProcessState.String())
-		if err := rollBack(u.Path); err != nil {
+		u.Log.Error("the new version has ended; the old one is put back", "path", u.ExecutablePath, "exit", u.cmd.ProcessState.String())
+		if err := rollBack(u.ExecutablePath); err != nil {
 			return err
 		}
 	} else if !stopping && u.pendingAction == "update" {
-		if err := installNextVersion(u.Path); err != nil {
+		if err := installNextVersion(u.ExecutablePath); err != nil {
 			u.Log.Error("the new version cannot be put in place; the old one goes on", "error", err)
 		} else {
 			u.readyDeadline = time.After(u.ReadyTimeout)
@@ -142,8 +142,8 @@ func (u *updater) startNextVersion(stopping bool) (err error) {
 	u.child, err = u.startChild()
 	if err != nil && u.readyDeadline != nil {
 		u.readyDeadline = nil
-		u.Log.Error("the new version cannot be started; the old one is put back", "path", u.Path, "error", err)
-		if err := rollBack(u.Path); err != nil {
+		u.Log.Error("the new version cannot be started; the old one is put back", "path", u.ExecutablePath, "error", err)
+		if err := rollBack(u.ExecutablePath); err != nil {
 			return err
 		}
 		u.child, err = u.startChild()
@@ -196,9 +196,9 @@ func (cfg *Config) startChild() (*child, error) {
 	}
 	defer stopped.Close()
 	defer messageWriter.Close()
-	c := &child{stopPipe: stop, messages: make(chan string), exited: make(chan struct{})}
-	c.cmd = exec.Command(cfg.Path, cfg.Args...) //nolint:noctx // it is asked to end first
-	c.cmd.Env = append(os.Environ(), childEnvVar+"="+cfg.Path)
+	c := &child{stopPipe: stop, statusMessages: make(chan string), exited: make(chan struct{})}
+	c.cmd = exec.Command(cfg.ExecutablePath, cfg.Args...) //nolint:noctx // it is asked to end first
+	c.cmd.Env = append(os.Environ(), executablePathEnvVar+"="+cfg.ExecutablePath)
 	c.cmd.Stdout, c.cmd.Stderr, c.cmd.ExtraFiles = cfg.Stdout, cfg.Stderr, []*os.File{stopped, messageWriter}
 	c.cmd.SysProcAttr = newProcessGroup()
 	if err := c.cmd.Start(); err != nil {
@@ -209,7 +209,7 @@ func (cfg *Config) startChild() (*child, error) {
 		defer close(readDone)
 		for lines := bufio.NewScanner(messageReader); lines.Scan(); {
 			select {
-			case c.messages <- lines.Text():
+			case c.statusMessages <- lines.Text():
 			case <-c.exited:
 			}
 		}

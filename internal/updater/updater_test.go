@@ -46,7 +46,7 @@ func TestUpdate(t *testing.T) {
 			defer cancel()
 			ended := make(chan error, 1)
 			go func() {
-				_, err := Run(ctx, Config{Path: file, Args: []string{log}, ReadyTimeout: 2 * time.Second, Log: slog.New(slog.DiscardHandler)})
+				_, err := Run(ctx, Config{ExecutablePath: file, Args: []string{log}, ReadyTimeout: 2 * time.Second, Log: slog.New(slog.DiscardHandler)})
 				ended <- err
 			}()
 			names := func() string {
@@ -83,7 +83,7 @@ func TestUpdate(t *testing.T) {
 func TestRunEndsWithTheProgram(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "program")
 	writeVersionScript(t, file, "x", "exit 7")
-	if code, err := Run(t.Context(), Config{Path: file, Args: []string{os.DevNull}}); code != 7 || err != nil {
+	if code, err := Run(t.Context(), Config{ExecutablePath: file, Args: []string{os.DevNull}}); code != 7 || err != nil {
 		t.Errorf("got %d, %v", code, err)
 	}
 }
@@ -91,7 +91,7 @@ func TestRunEndsWithTheProgram(t *testing.T) {
 func TestRestart(t *testing.T) {
 	file, log := filepath.Join(t.TempDir(), "program"), filepath.Join(t.TempDir(), "log")
 	writeVersionScript(t, file, "x", `[ -e "$1.asked" ] && exit 7; touch "$1.asked"; echo restart >&4`)
-	if code, err := Run(t.Context(), Config{Path: file, Args: []string{log}}); code != 7 || err != nil {
+	if code, err := Run(t.Context(), Config{ExecutablePath: file, Args: []string{log}}); code != 7 || err != nil {
 		t.Errorf("got %d, %v", code, err)
 	}
 	if b, err := os.ReadFile(log); string(b) != "x\nx\n" {

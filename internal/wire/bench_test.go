@@ -14,7 +14,7 @@ func sampleBatch(n int) (down, up []Message) {
 		id, fence := job.ID(1_000_000+i), job.Fence(5_000_000+i)
 		down = append(down, Message{Dispatch: &Dispatch{
 			Job: id, Fence: fence, Type: "email.send", Queue: "default", Attempt: 1, MaxAttempts: 5,
-			Payload: payload, CreatedAt: 1_700_000_000_000,
+			Payload: payload, CreatedUnixMillis: 1_700_000_000_000,
 		}})
 		up = append(up, Message{Result: &Result{Job: id, Fence: fence, Outcome: "completed", Result: job.JSON(`{"ok":true}`)}})
 	}

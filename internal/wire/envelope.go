@@ -11,7 +11,7 @@ type Envelope struct {
 	Agent string `msg:"a"`
 	// OpenSession opens the session at the leader. It is set in the first envelope of a session, and
 	// whenever the session is announced again, with the attempts that the agent holds at that time.
-	SessionUp *Hello `msg:"u,omitempty"`
+	OpenSession *Hello `msg:"u,omitempty"`
 	// Reannounced is set with OpenSession if the agent has already been welcomed to this session, and
 	// with CloseSession if the node no longer knows what it dispatched to the agent.
 	Reannounced bool `msg:"g,omitempty"`
@@ -21,7 +21,7 @@ type Envelope struct {
 	UnackedDispatches []HeldAttempt `msg:"t,omitempty"`
 	// CloseSession ends the session. From a node, it means that the connection is gone. From the
 	// leader, it tells the node to send this error to the agent and close the connection.
-	SessionDown *Error `msg:"d,omitempty"`
+	CloseSession *Error `msg:"d,omitempty"`
 	// Messages are the agent's, or for the agent.
 	Messages []Message `msg:"m,omitempty"`
 }

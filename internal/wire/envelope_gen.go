@@ -13,7 +13,7 @@ func (z *Envelope) MarshalMsg(b []byte) (o []byte, err error) {
 	zb0001Len := uint32(8)
 	var zb0001Mask uint8 /* 8 bits */
 	_ = zb0001Mask
-	if z.SessionUp == nil {
+	if z.OpenSession == nil {
 		zb0001Len--
 		zb0001Mask |= 0x8
 	}
@@ -25,7 +25,7 @@ func (z *Envelope) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x20
 	}
-	if z.SessionDown == nil {
+	if z.CloseSession == nil {
 		zb0001Len--
 		zb0001Mask |= 0x40
 	}
@@ -50,10 +50,10 @@ func (z *Envelope) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x8) == 0 { // if not omitted
 			// string "u"
 			o = append(o, 0xa1, 0x75)
-			if z.SessionUp == nil {
+			if z.OpenSession == nil {
 				o = msgp.AppendNil(o)
 			} else {
-				o, err = z.SessionUp.MarshalMsg(o)
+				o, err = z.OpenSession.MarshalMsg(o)
 				if err != nil {
 					err = msgp.WrapError(err, "SessionUp")
 					return
@@ -80,10 +80,10 @@ func (z *Envelope) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x40) == 0 { // if not omitted
 			// string "d"
 			o = append(o, 0xa1, 0x64)
-			if z.SessionDown == nil {
+			if z.CloseSession == nil {
 				o = msgp.AppendNil(o)
 			} else {
-				o, err = z.SessionDown.MarshalMsg(o)
+				o, err = z.CloseSession.MarshalMsg(o)
 				if err != nil {
 					err = msgp.WrapError(err, "SessionDown")
 					return
@@ -148,12 +148,12 @@ func (z *Envelope) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				if err != nil {
 					return
 				}
-				z.SessionUp = nil
+				z.OpenSession = nil
 			} else {
-				if z.SessionUp == nil {
-					z.SessionUp = new(Hello)
+				if z.OpenSession == nil {
+					z.OpenSession = new(Hello)
 				}
-				bts, err = z.SessionUp.UnmarshalMsg(bts)
+				bts, err = z.OpenSession.UnmarshalMsg(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "SessionUp")
 					return
@@ -190,12 +190,12 @@ func (z *Envelope) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				if err != nil {
 					return
 				}
-				z.SessionDown = nil
+				z.CloseSession = nil
 			} else {
-				if z.SessionDown == nil {
-					z.SessionDown = new(Error)
+				if z.CloseSession == nil {
+					z.CloseSession = new(Error)
 				}
-				bts, err = z.SessionDown.UnmarshalMsg(bts)
+				bts, err = z.CloseSession.UnmarshalMsg(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "SessionDown")
 					return
@@ -235,20 +235,20 @@ func (z *Envelope) UnmarshalMsg(bts []byte) (o []byte, err error) {
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *Envelope) Msgsize() (s int) {
 	s = 1 + 2 + msgp.StringPrefixSize + len(z.Session) + 2 + msgp.StringPrefixSize + len(z.Node) + 2 + msgp.StringPrefixSize + len(z.Agent) + 2
-	if z.SessionUp == nil {
+	if z.OpenSession == nil {
 		s += msgp.NilSize
 	} else {
-		s += z.SessionUp.Msgsize()
+		s += z.OpenSession.Msgsize()
 	}
 	s += 2 + msgp.BoolSize + 2 + msgp.ArrayHeaderSize
 	for za0001 := range z.UnackedDispatches {
 		s += z.UnackedDispatches[za0001].Msgsize()
 	}
 	s += 2
-	if z.SessionDown == nil {
+	if z.CloseSession == nil {
 		s += msgp.NilSize
 	} else {
-		s += z.SessionDown.Msgsize()
+		s += z.CloseSession.Msgsize()
 	}
 	s += 2 + msgp.ArrayHeaderSize
 	for za0002 := range z.Messages {

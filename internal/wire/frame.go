@@ -24,23 +24,23 @@ const TargetFrameSize = 128 << 10
 // in proportion to what the sender claims. Zero fields mean the defaults.
 type DecodeLimits struct {
 	// MaxBytes limits the size of the frame. The default is MaxFrameSize.
-	Bytes int
+	MaxBytes int
 	// MaxMessages limits the messages in the frame. The default is 10,000.
-	Messages int
+	MaxMessages int
 	// MaxValues limits the maps, arrays, keys and scalars in the frame, excluding those in payloads
 	// and results. The default is 262,144.
-	Values int
+	MaxValues int
 	// MaxDepth limits nesting, excluding payloads and results. The default and maximum is 32.
-	Depth int
+	MaxDepth int
 }
 
 const maxDepth = 32
 
 func (l DecodeLimits) withDefaults() DecodeLimits {
-	l.Bytes = cmp.Or(l.Bytes, MaxFrameSize)
-	l.Messages = cmp.Or(l.Messages, 10_000)
-	l.Values = cmp.Or(l.Values, 1<<18)
-	l.Depth = min(cmp.Or(l.Depth, maxDepth), maxDepth)
+	l.MaxBytes = cmp.Or(l.MaxBytes, MaxFrameSize)
+	l.MaxMessages = cmp.Or(l.MaxMessages, 10_000)
+	l.MaxValues = cmp.Or(l.MaxValues, 1<<18)
+	l.MaxDepth = min(cmp.Or(l.MaxDepth, maxDepth), maxDepth)
 	return l
 }
 
@@ -97,8 +97,8 @@ func DecodeFrame(format Format, b []byte, limits DecodeLimits) ([]Message, error
 // overwrites them, if there is room.
 func DecodeFrameInto(before []Message, format Format, b []byte, limits DecodeLimits) ([]Message, error) {
 	l := limits.withDefaults()
-	if len(b) > l.Bytes {
-		return nil, fmt.Errorf("the frame %w: %d bytes, at most %d", ErrTooLarge, len(b), l.Bytes)
+	if len(b) > l.MaxBytes {
+		return nil, fmt.Errorf("the frame %w: %d bytes, at most %d", ErrTooLarge, len(b), l.MaxBytes)
 	}
 	if format == JSON {
 		return decodeJSON(before[:0], b, l)
@@ -114,8 +114,8 @@ func decodeMsgpack(msgs []Message, b []byte, l DecodeLimits) ([]Message, error) 
 	if err != nil {
 		return nil, fmt.Errorf("the frame %w: it must be an array of messages", ErrMalformed)
 	}
-	if int64(n) > int64(l.Messages) {
-		return nil, fmt.Errorf("the frame %w: %d messages, at most %d", ErrTooLarge, n, l.Messages)
+	if int64(n) > int64(l.MaxMessages) {
+		return nil, fmt.Errorf("the frame %w: %d messages, at most %d", ErrTooLarge, n, l.MaxMessages)
 	}
 	msgs = slices.Grow(msgs, int(n))
 	for i := range n {
@@ -143,8 +143,8 @@ func decodeJSON(msgs []Message, b []byte, l DecodeLimits) ([]Message, error) {
 		if raw == nil {
 			return msgs, nil
 		}
-		if i >= l.Messages {
-			return nil, fmt.Errorf("the frame %w: at most %d messages", ErrTooLarge, l.Messages)
+		if i >= l.MaxMessages {
+			return nil, fmt.Errorf("the frame %w: at most %d messages", ErrTooLarge, l.MaxMessages)
 		}
 		var m Message
 		if err := json.Unmarshal(raw, &m); err != nil {
@@ -185,8 +185,8 @@ func AppendEnvelopes(b []byte, envs []Envelope) ([]byte, error) {
 // limits.MaxMessages limits both the envelopes and the messages in each.
 func DecodeEnvelopes(b []byte, limits DecodeLimits) ([]Envelope, error) {
 	l := limits.withDefaults()
-	if len(b) > l.Bytes {
-		return nil, fmt.Errorf("the envelopes %w: %d bytes, at most %d", ErrTooLarge, len(b), l.Bytes)
+	if len(b) > l.MaxBytes {
+		return nil, fmt.Errorf("the envelopes %w: %d bytes, at most %d", ErrTooLarge, len(b), l.MaxBytes)
 	}
 	if err := checkMsgpackLimits(b, l); err != nil {
 		return nil, err
@@ -195,16 +195,16 @@ func DecodeEnvelopes(b []byte, limits DecodeLimits) ([]Envelope, error) {
 	if err != nil {
 		return nil, fmt.Errorf("the envelopes %w: they must be an array", ErrMalformed)
 	}
-	if int64(n) > int64(l.Messages) {
-		return nil, fmt.Errorf("the envelopes %w: %d, at most %d", ErrTooLarge, n, l.Messages)
+	if int64(n) > int64(l.MaxMessages) {
+		return nil, fmt.Errorf("the envelopes %w: %d, at most %d", ErrTooLarge, n, l.MaxMessages)
 	}
 	envs := make([]Envelope, n)
 	for i := range envs {
 		if b, err = envs[i].UnmarshalMsg(b); err != nil {
 			return nil, fmt.Errorf("envelope %d %w: %w", i, ErrMalformed, err)
 		}
-		if n := len(envs[i].Messages); n > l.Messages {
-			return nil, fmt.Errorf("envelope %d %w: %d messages, at most %d", i, ErrTooLarge, n, l.Messages)
+		if n := len(envs[i].Messages); n > l.MaxMessages {
+			return nil, fmt.Errorf("envelope %d %w: %d messages, at most %d", i, ErrTooLarge, n, l.MaxMessages)
 		}
 	}
 	return envs, nil

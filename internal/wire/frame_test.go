@@ -22,71 +22,71 @@ func forEachFormat(t *testing.T, run func(t *testing.T, f Format)) {
 // messagesOfEveryKind has one message of each kind with all its fields set.
 func messagesOfEveryKind() []Message {
 	code := 3
-	held := []HeldAttempt{{Job: 1, Fence: 2}, {Job: 3, Fence: 1 << 63, Waiting: true}}
+	held := []HeldAttempt{{Job: 1, Fence: 2}, {Job: 3, Fence: 1 << 63, NotStarted: true}}
 	return []Message{
 		{Hello: &Hello{
-			Protocol: 1, ID: "a1", Name: "Anna's laptop", Group: "g", Labels: map[string]string{"env": "prod"},
+			ProtocolVersion: 1, ID: "a1", Name: "Anna's laptop", Group: "g", Labels: map[string]string{"env": "prod"},
 			Capabilities: []job.Capability{{Type: "email.send", Version: "2"}, {Type: "echo"}}, Queues: []string{"default"},
-			Slots: 4, Version: "1.2", SDK: "go/1", Held: held, Outbox: held[:1], Draining: true, Posts: true, Twin: &TwinVersion{Version: 7},
+			Slots: 4, AgentVersion: "1.2", SDKVersion: "go/1", HeldAttempts: held, UnackedResults: held[:1], Draining: true, AcceptsPosts: true, TwinVersion: &TwinVersion{Version: 7},
 		}},
 		{Ack: &Ack{Job: 1, Fence: 2}},
 		{Reject: &Reject{Job: 1, Fence: 2, Reason: "no room"}},
-		{Start: &Start{Job: 1, Fence: 2, Running: 1000}},
-		{Progress: &Progress{Job: 1, Fence: 2, Percent: 12.5, Step: 1, Steps: 8, Message: "läuft"}},
-		{Log: &Log{Job: 1, Fence: 2, Lines: []LogLine{{Seq: 1, Time: 1700000000000, Level: "info", Text: "a \"b\"\n<c>", More: true, Cut: 3, CutBytes: 4}}}},
+		{Start: &Start{Job: 1, Fence: 2, ElapsedMillis: 1000}},
+		{Progress: &Progress{Job: 1, Fence: 2, Percent: 12.5, CurrentStep: 1, TotalSteps: 8, Message: "läuft"}},
+		{Log: &Log{Job: 1, Fence: 2, Lines: []LogLine{{Seq: 1, UnixMillis: 1700000000000, Level: "info", Text: "a \"b\"\n<c>", Continued: true, DroppedLinesBefore: 3, DroppedBytesBefore: 4}}}},
 		{Checkpoint: &Checkpoint{Job: 1, Fence: 2, Seq: 3, Data: []byte{0, 1, 0xff}}},
-		{Chunk: &Chunk{Call: 7, Line: &LogLine{Level: "stdout", Text: "x"}}},
-		{Chunk: &Chunk{Call: 7, Progress: &Progress{Percent: 50}}},
-		{Chunk: &Chunk{Job: 8, Fence: 9, At: 10, LogSeq: 11, Bytes: []byte("x")}},
-		{Chunk: &Chunk{Call: 7, Data: job.JSON(`{"a":1}`)}},
-		{Chunk: &Chunk{Call: 7, Bytes: []byte{0, 1}, End: true}},
-		{Reply: &Reply{Call: 7, Outcome: "failed", Result: job.JSON(`1`), Error: &Failure{Kind: "k", Message: "m"}}},
-		{Result: &Result{Job: 1, Fence: 2, Outcome: "completed", Result: job.JSON(`{"a":[1,2,{"b":"<&>"}]}`), LogSeq: 3}},
+		{Chunk: &Chunk{CallID: 7, LogLine: &LogLine{Level: "stdout", Text: "x"}}},
+		{Chunk: &Chunk{CallID: 7, Progress: &Progress{Percent: 50}}},
+		{Chunk: &Chunk{Job: 8, Fence: 9, OutputOffset: 10, PrecedingLogSeq: 11, Bytes: []byte("x")}},
+		{Chunk: &Chunk{CallID: 7, Data: job.JSON(`{"a":1}`)}},
+		{Chunk: &Chunk{CallID: 7, Bytes: []byte{0, 1}, EndOfInput: true}},
+		{Reply: &Reply{CallID: 7, Outcome: "failed", Result: job.JSON(`1`), Error: &Failure{Kind: "k", Message: "m"}}},
+		{Result: &Result{Job: 1, Fence: 2, Outcome: "completed", Result: job.JSON(`{"a":[1,2,{"b":"<&>"}]}`), LastLogSeq: 3}},
 		{Result: &Result{Job: 1, Fence: 2, Outcome: "completed", ResultBytes: []byte{0, 1, 0xff}}},
 		{Result: &Result{Job: 1, Fence: 2, Outcome: "failed", Error: &Failure{
-			Kind: "exit", Message: "m", Stack: "s", ExitCode: &code, Permanent: true, RetryAfter: 5000,
+			Kind: "exit", Message: "m", Stack: "s", ExitCode: &code, Permanent: true, RetryAfterMillis: 5000,
 		}}},
-		{Heartbeat: &Heartbeat{Seq: 9, Held: held, Gauges: map[string]float64{"cpu": 0.5}}},
+		{Heartbeat: &Heartbeat{Seq: 9, HeldAttempts: held, Gauges: map[string]float64{"cpu": 0.5}}},
 		{Welcome: &Welcome{
-			Session: "s", Node: "n", Cluster: "c", Lease: 15000, Margin: 2000, Heartbeat: 5000,
-			Nodes: []string{"http://127.0.0.1:7700"}, Drop: held,
+			Session: "s", Node: "n", Cluster: "c", LeaseMillis: 15000, LeaseMarginMillis: 2000, HeartbeatIntervalMillis: 5000,
+			NodeURLs: []string{"http://127.0.0.1:7700"}, RevokedAttempts: held,
 		}},
 		{Dispatch: &Dispatch{
 			Job: 1, Fence: 2, Type: "echo", Queue: "default", Attempt: 1, MaxAttempts: 5, Priority: 4, Payload: job.JSON(`"x"`),
-			CreatedAt: 5, Timeout: 6, Lease: 7, Metadata: map[string]string{"k": "v"}, Tags: []string{"t"},
-			CorrelationID: "c", Traceparent: "00-1-2-01", Schedule: "nightly", Tick: 1798761600000,
+			CreatedUnixMillis: 5, TimeoutMillis: 6, LeaseMillis: 7, Metadata: map[string]string{"k": "v"}, Tags: []string{"t"},
+			CorrelationID: "c", Traceparent: "00-1-2-01", Schedule: "nightly", PlannedTickMillis: 1798761600000,
 		}},
 		{Dispatch: &Dispatch{Job: 1, Fence: 2, Type: "echo", Queue: "default", Attempt: 1, MaxAttempts: 5, PayloadBytes: []byte("raw")}},
 		{ResultAck: &ResultAck{Job: 1, Fence: 2, Accepted: true, Reason: "r"}},
-		{LogAck: &LogAck{Job: 1, Fence: 2, Seq: 3, Resend: true}},
-		{CheckpointAck: &CheckpointAck{Job: 1, Fence: 2, Seq: 3, Reason: "r"}},
-		{Call: &Call{Call: 7, Type: "echo", Payload: job.JSON(`"x"`), Timeout: 1000, Traceparent: "00-1-2-01", Credit: 5, Forget: true, Input: true}},
-		{Credit: &Credit{Call: 7, Bytes: 100}},
+		{LogAck: &LogAck{Job: 1, Fence: 2, AckedThroughSeq: 3, Resend: true}},
+		{CheckpointAck: &CheckpointAck{Job: 1, Fence: 2, Seq: 3, RejectionReason: "r"}},
+		{Call: &Call{CallID: 7, Type: "echo", Payload: job.JSON(`"x"`), TimeoutMillis: 1000, Traceparent: "00-1-2-01", InitialCreditBytes: 5, FireAndForget: true, StreamsInput: true}},
+		{Credit: &Credit{CallID: 7, Bytes: 100}},
 		{Post: &Post{Topic: "t", Data: job.JSON(`{"a":1}`)}},
 		{Post: &Post{Bytes: []byte{0, 1}}},
 		{Credit: &Credit{Job: 8, Fence: 9, Bytes: 100}},
-		{Hangup: &Hangup{Call: 7, Reason: "r"}},
-		{Cancel: &Cancel{Job: 1, Fence: 2, Reason: "r", Grace: 10000, Drop: true}},
-		{Beat: &Beat{Seq: 9, Drop: held}},
-		{Nodes: &Nodes{Nodes: []string{"a", "b"}}},
-		{Error: &Error{Code: "c", Message: "m", Fatal: true, Ignored: "k"}},
+		{Hangup: &Hangup{CallID: 7, Reason: "r"}},
+		{Cancel: &Cancel{Job: 1, Fence: 2, Reason: "r", GraceMillis: 10000, Revoked: true}},
+		{Beat: &Beat{HeartbeatSeq: 9, RevokedAttempts: held}},
+		{Nodes: &Nodes{URLs: []string{"a", "b"}}},
+		{Error: &Error{Code: "c", Message: "m", Fatal: true, IgnoredMessageKind: "k"}},
 		{Drain: &Drain{Reason: "r"}},
 		{Bye: &Bye{Reason: "r", Reconnect: true}},
 		{Step: &Step{Job: 1, Fence: 2, Name: "charge", Result: job.JSON(`{"a":1}`)}},
-		{StepAck: &StepAck{Job: 1, Fence: 2, Name: "charge", Reason: "r"}},
-		{Result: &Result{Job: 1, Fence: 2, Outcome: "snoozed", Snooze: 5, Wait: &StepWait{Step: "s", Signal: "n"}}},
-		{Twin: &Twin{Version: 7, Desired: job.JSON(`{"a":1}`), Difference: job.JSON(`{"a":1}`)}},
-		{Twin: &Twin{Version: 7, Seq: 1, Reported: job.JSON(`{"a":[1]}`), Replace: true, Error: "e"}},
-		{TwinAck: &TwinAck{Version: 7, Seq: 1, Reason: "r"}},
-		{Schedules: &Schedules{Version: "v", Now: 2, List: []LocalSchedule{{Schedule: job.JSON(`{"name":"s"}`), Cursor: 1}}}},
-		{Ticks: &Ticks{Seq: 1, Schedule: "s", ID: 2, Revision: 3, Next: 9, Ticks: []Tick{{
-			After: 4, Planned: 5, Through: 6, Count: 2, AtLeast: true, Action: "fired", Reason: "r",
+		{StepAck: &StepAck{Job: 1, Fence: 2, Name: "charge", RejectionReason: "r"}},
+		{Result: &Result{Job: 1, Fence: 2, Outcome: "snoozed", SnoozeMillis: 5, StepWait: &StepWait{Step: "s", Signal: "n"}}},
+		{Twin: &Twin{DesiredVersion: 7, Desired: job.JSON(`{"a":1}`), Difference: job.JSON(`{"a":1}`)}},
+		{Twin: &Twin{DesiredVersion: 7, ReportSeq: 1, Reported: job.JSON(`{"a":[1]}`), ReplaceReported: true, Error: "e"}},
+		{TwinAck: &TwinAck{DesiredVersion: 7, ReportSeq: 1, RejectionReason: "r"}},
+		{Schedules: &Schedules{ListVersion: "v", LeaderUnixMillis: 2, List: []LocalSchedule{{Schedule: job.JSON(`{"name":"s"}`), RecordedThroughMillis: 1}}}},
+		{Ticks: &Ticks{ReportSeq: 1, ScheduleName: "s", ScheduleID: 2, ScheduleRevision: 3, NextPlannedMillis: 9, Ticks: []Tick{{
+			PreviousPlannedMillis: 4, PlannedMillis: 5, LastPlannedMillis: 6, Count: 2, CountIsLowerBound: true, Action: "fired", Reason: "r",
 			Job: &TickJob{
 				Type: "t", Payload: job.JSON(`1`), PayloadBytes: []byte{1}, MaxAttempts: 1, Result: job.JSON(`2`), ResultBytes: []byte{2},
-				Attempts: []TickAttempt{{Number: 1, Started: 5, Finished: 6, Outcome: "failed", Error: &Failure{Kind: "k", Message: "m"}}}, Lines: []LogLine{{Seq: 1}},
+				Attempts: []TickAttempt{{Number: 1, StartedUnixMillis: 5, FinishedUnixMillis: 6, Outcome: "failed", Error: &Failure{Kind: "k", Message: "m"}}}, LogLines: []LogLine{{Seq: 1}},
 			},
 		}}}},
-		{TicksAck: &TicksAck{Seq: 1, Reason: "r"}},
+		{TicksAck: &TicksAck{ReportSeq: 1, RejectionReason: "r"}},
 	}
 }
 
@@ -257,12 +257,12 @@ func TestDecodeFrameRejectsInvalidInput(t *testing.T) {
 		{"a claim of 4 billion messages", Msgpack, "\xdd\xff\xff\xff\xff", DecodeLimits{}, ErrMalformed, "ends in the middle"},
 		{"a claim of 4 billion pairs", Msgpack, "\x91\xdf\xff\xff\xff\xff", DecodeLimits{}, ErrMalformed, "ends in the middle"},
 		{"a claim of 4 GB of text", Msgpack, "\x91\x81\xdb\xff\xff\xff\xff", DecodeLimits{}, ErrMalformed, "ends in the middle"},
-		{"too many bytes", JSON, `[{"ack":{}}]`, DecodeLimits{Bytes: 5}, ErrTooLarge, "12 bytes, at most 5"},
-		{"too many messages", JSON, `[{},{},{}]`, DecodeLimits{Messages: 2}, ErrTooLarge, "at most 2 messages"},
-		{"too many messages", Msgpack, "\x93\x80\x80\x80", DecodeLimits{Messages: 2}, ErrTooLarge, "3 messages, at most 2"},
-		{"too many values", JSON, `[{"log":{"lines":[{},{},{},{},{},{}]}}]`, DecodeLimits{Values: 10}, ErrTooLarge, "more than 10 values"},
-		{"too many values", Msgpack, "\xdc\x00\x0c" + strings.Repeat("\x80", 12), DecodeLimits{Values: 10}, ErrTooLarge, "more than 10 values"},
-		{"too many values behind a result", JSON, `[{"result":{},"log":{"lines":[{},{},{},{},{},{}]}}]`, DecodeLimits{Values: 8}, ErrTooLarge, "more than 8 values"},
+		{"too many bytes", JSON, `[{"ack":{}}]`, DecodeLimits{MaxBytes: 5}, ErrTooLarge, "12 bytes, at most 5"},
+		{"too many messages", JSON, `[{},{},{}]`, DecodeLimits{MaxMessages: 2}, ErrTooLarge, "at most 2 messages"},
+		{"too many messages", Msgpack, "\x93\x80\x80\x80", DecodeLimits{MaxMessages: 2}, ErrTooLarge, "3 messages, at most 2"},
+		{"too many values", JSON, `[{"log":{"lines":[{},{},{},{},{},{}]}}]`, DecodeLimits{MaxValues: 10}, ErrTooLarge, "more than 10 values"},
+		{"too many values", Msgpack, "\xdc\x00\x0c" + strings.Repeat("\x80", 12), DecodeLimits{MaxValues: 10}, ErrTooLarge, "more than 10 values"},
+		{"too many values behind a result", JSON, `[{"result":{},"log":{"lines":[{},{},{},{},{},{}]}}]`, DecodeLimits{MaxValues: 8}, ErrTooLarge, "more than 8 values"},
 		{"deep nesting of an unknown kind", JSON, `[{"new":` + deep, DecodeLimits{}, ErrTooLarge, "levels deep"},
 		{"deep nesting of an unknown kind", Msgpack, "\x91\x81\xa3new" + strings.Repeat("\x91", 100_000) + "\x01", DecodeLimits{}, ErrTooLarge, "levels deep"},
 		{"a result nested deeper than encoding/json takes", JSON, `[{"result":{"result":` + deep + strings.Repeat("]", 100_000) + `}}]`, DecodeLimits{}, ErrMalformed, "depth"},
@@ -321,8 +321,8 @@ func TestDecodeFrameAcceptsResultOfAnyShape(t *testing.T) {
 func TestEnvelopeRoundTrip(t *testing.T) {
 	want := []Envelope{
 		{
-			Session: "s", Node: "n", Agent: "a", SessionUp: messagesOfEveryKind()[0].Hello, Reannounced: true,
-			UnackedDispatches: []HeldAttempt{{Job: 1, Fence: 2}}, SessionDown: &Error{Code: "gone", Message: "m"}, Messages: messagesOfEveryKind(),
+			Session: "s", Node: "n", Agent: "a", OpenSession: messagesOfEveryKind()[0].Hello, Reannounced: true,
+			UnackedDispatches: []HeldAttempt{{Job: 1, Fence: 2}}, CloseSession: &Error{Code: "gone", Message: "m"}, Messages: messagesOfEveryKind(),
 		},
 		{Session: "t", Node: "n", Agent: "b"},
 	}
@@ -340,7 +340,7 @@ func TestEnvelopeRoundTrip(t *testing.T) {
 			t.Fatalf("cut at %d: %v", i, err)
 		}
 	}
-	for name, l := range map[string]DecodeLimits{"messages": {Messages: 3}, "envelopes": {Messages: 1}, "bytes": {Bytes: 10}, "values": {Values: 20}} {
+	for name, l := range map[string]DecodeLimits{"messages": {MaxMessages: 3}, "envelopes": {MaxMessages: 1}, "bytes": {MaxBytes: 10}, "values": {MaxValues: 20}} {
 		if _, err := DecodeEnvelopes(b, l); !errors.Is(err, ErrTooLarge) {
 			t.Errorf("too many %s: %v", name, err)
 		}

@@ -15,7 +15,7 @@ func fuzzFrame(f *testing.F, format Format) {
 		}
 		f.Add(b)
 	}
-	limits := DecodeLimits{Bytes: 1 << 16, Messages: 100, Values: 1000}
+	limits := DecodeLimits{MaxBytes: 1 << 16, MaxMessages: 100, MaxValues: 1000}
 	f.Fuzz(func(t *testing.T, b []byte) {
 		before := bytes.Clone(b)
 		msgs, err := DecodeFrame(format, b, limits)
@@ -28,7 +28,7 @@ func fuzzFrame(f *testing.F, format Format) {
 			}
 			return
 		}
-		if len(msgs) > limits.Messages {
+		if len(msgs) > limits.MaxMessages {
 			t.Fatalf("%d messages", len(msgs))
 		}
 		for i := range msgs {
@@ -42,7 +42,7 @@ func fuzzFrame(f *testing.F, format Format) {
 		if err != nil {
 			t.Fatalf("write again: %v", err)
 		}
-		decoded, err := DecodeFrame(format, out, DecodeLimits{Bytes: 10 * MaxFrameSize, Values: 1 << 20})
+		decoded, err := DecodeFrame(format, out, DecodeLimits{MaxBytes: 10 * MaxFrameSize, MaxValues: 1 << 20})
 		if err != nil {
 			t.Fatalf("read again: %v", err)
 		}
@@ -66,8 +66,8 @@ func FuzzFrameJSON(f *testing.F) { fuzzFrame(f, JSON) }
 
 func FuzzEnvelopes(f *testing.F) {
 	for _, e := range []Envelope{
-		{Session: "s", Node: "n", Agent: "a", SessionUp: messagesOfEveryKind()[0].Hello, Reannounced: true, UnackedDispatches: []HeldAttempt{{Job: 1, Fence: 2}}},
-		{Session: "s", Node: "n", Agent: "a", SessionDown: &Error{Code: "c"}},
+		{Session: "s", Node: "n", Agent: "a", OpenSession: messagesOfEveryKind()[0].Hello, Reannounced: true, UnackedDispatches: []HeldAttempt{{Job: 1, Fence: 2}}},
+		{Session: "s", Node: "n", Agent: "a", CloseSession: &Error{Code: "c"}},
 		{Session: "s", Node: "n", Agent: "a", Messages: messagesOfEveryKind()},
 	} {
 		b, err := AppendEnvelopes(nil, []Envelope{e, e})
@@ -77,7 +77,7 @@ func FuzzEnvelopes(f *testing.F) {
 		f.Add(b)
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
-		envs, err := DecodeEnvelopes(b, DecodeLimits{Bytes: 1 << 16, Messages: 100, Values: 1000})
+		envs, err := DecodeEnvelopes(b, DecodeLimits{MaxBytes: 1 << 16, MaxMessages: 100, MaxValues: 1000})
 		if err != nil {
 			if !errors.Is(err, ErrTooLarge) && !errors.Is(err, ErrMalformed) {
 				t.Fatalf("an error of no kind: %v", err)
@@ -88,12 +88,12 @@ func FuzzEnvelopes(f *testing.F) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		decoded, err := DecodeEnvelopes(out, DecodeLimits{Bytes: 10 * MaxFrameSize, Values: 1 << 20})
+		decoded, err := DecodeEnvelopes(out, DecodeLimits{MaxBytes: 10 * MaxFrameSize, MaxValues: 1 << 20})
 		if err != nil || len(decoded) != len(envs) {
 			t.Fatalf("%d became %d, %v", len(envs), len(decoded), err)
 		}
 		for i := range envs {
-			if decoded[i].Session != envs[i].Session || len(decoded[i].Messages) != len(envs[i].Messages) || !reflect.DeepEqual(decoded[i].SessionDown, envs[i].SessionDown) {
+			if decoded[i].Session != envs[i].Session || len(decoded[i].Messages) != len(envs[i].Messages) || !reflect.DeepEqual(decoded[i].CloseSession, envs[i].CloseSession) {
 				t.Fatal("changed on the way")
 			}
 		}

@@ -16,7 +16,7 @@ func (z *LocalSchedule) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.AppendBytes(o, []byte(z.Schedule))
 	// string "cursor_ms"
 	o = append(o, 0xa9, 0x63, 0x75, 0x72, 0x73, 0x6f, 0x72, 0x5f, 0x6d, 0x73)
-	o = msgp.AppendInt64(o, z.Cursor)
+	o = msgp.AppendInt64(o, z.RecordedThroughMillis)
 	return
 }
 
@@ -49,7 +49,7 @@ func (z *LocalSchedule) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				z.Schedule = job.JSON(zb0002)
 			}
 		case "cursor_ms":
-			z.Cursor, bts, err = msgp.ReadInt64Bytes(bts)
+			z.RecordedThroughMillis, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Cursor")
 				return
@@ -79,11 +79,11 @@ func (z *Schedules) MarshalMsg(b []byte) (o []byte, err error) {
 	zb0001Len := uint32(3)
 	var zb0001Mask uint8 /* 3 bits */
 	_ = zb0001Mask
-	if z.Version == "" {
+	if z.ListVersion == "" {
 		zb0001Len--
 		zb0001Mask |= 0x1
 	}
-	if z.Now == 0 {
+	if z.LeaderUnixMillis == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x2
 	}
@@ -99,12 +99,12 @@ func (z *Schedules) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x1) == 0 { // if not omitted
 			// string "version"
 			o = append(o, 0xa7, 0x76, 0x65, 0x72, 0x73, 0x69, 0x6f, 0x6e)
-			o = msgp.AppendString(o, z.Version)
+			o = msgp.AppendString(o, z.ListVersion)
 		}
 		if (zb0001Mask & 0x2) == 0 { // if not omitted
 			// string "now_ms"
 			o = append(o, 0xa6, 0x6e, 0x6f, 0x77, 0x5f, 0x6d, 0x73)
-			o = msgp.AppendInt64(o, z.Now)
+			o = msgp.AppendInt64(o, z.LeaderUnixMillis)
 		}
 		if (zb0001Mask & 0x4) == 0 { // if not omitted
 			// string "list"
@@ -117,7 +117,7 @@ func (z *Schedules) MarshalMsg(b []byte) (o []byte, err error) {
 				o = msgp.AppendBytes(o, []byte(z.List[za0001].Schedule))
 				// string "cursor_ms"
 				o = append(o, 0xa9, 0x63, 0x75, 0x72, 0x73, 0x6f, 0x72, 0x5f, 0x6d, 0x73)
-				o = msgp.AppendInt64(o, z.List[za0001].Cursor)
+				o = msgp.AppendInt64(o, z.List[za0001].RecordedThroughMillis)
 			}
 		}
 	}
@@ -143,13 +143,13 @@ func (z *Schedules) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		}
 		switch msgp.UnsafeString(field) {
 		case "version":
-			z.Version, bts, err = msgp.ReadStringBytes(bts)
+			z.ListVersion, bts, err = msgp.ReadStringBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Version")
 				return
 			}
 		case "now_ms":
-			z.Now, bts, err = msgp.ReadInt64Bytes(bts)
+			z.LeaderUnixMillis, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Now")
 				return
@@ -192,7 +192,7 @@ func (z *Schedules) UnmarshalMsg(bts []byte) (o []byte, err error) {
 							z.List[za0001].Schedule = job.JSON(zb0004)
 						}
 					case "cursor_ms":
-						z.List[za0001].Cursor, bts, err = msgp.ReadInt64Bytes(bts)
+						z.List[za0001].RecordedThroughMillis, bts, err = msgp.ReadInt64Bytes(bts)
 						if err != nil {
 							err = msgp.WrapError(err, "List", za0001, "Cursor")
 							return
@@ -220,7 +220,7 @@ func (z *Schedules) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *Schedules) Msgsize() (s int) {
-	s = 1 + 8 + msgp.StringPrefixSize + len(z.Version) + 7 + msgp.Int64Size + 5 + msgp.ArrayHeaderSize
+	s = 1 + 8 + msgp.StringPrefixSize + len(z.ListVersion) + 7 + msgp.Int64Size + 5 + msgp.ArrayHeaderSize
 	for za0001 := range z.List {
 		s += 1 + 9 + msgp.BytesPrefixSize + len([]byte(z.List[za0001].Schedule)) + 10 + msgp.Int64Size
 	}
@@ -234,7 +234,7 @@ func (z *Tick) MarshalMsg(b []byte) (o []byte, err error) {
 	zb0001Len := uint32(8)
 	var zb0001Mask uint8 /* 8 bits */
 	_ = zb0001Mask
-	if z.Through == 0 {
+	if z.LastPlannedMillis == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x4
 	}
@@ -242,7 +242,7 @@ func (z *Tick) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x8
 	}
-	if z.AtLeast == false {
+	if z.CountIsLowerBound == false {
 		zb0001Len--
 		zb0001Mask |= 0x10
 	}
@@ -261,14 +261,14 @@ func (z *Tick) MarshalMsg(b []byte) (o []byte, err error) {
 	if zb0001Len != 0 {
 		// string "after_ms"
 		o = append(o, 0xa8, 0x61, 0x66, 0x74, 0x65, 0x72, 0x5f, 0x6d, 0x73)
-		o = msgp.AppendInt64(o, z.After)
+		o = msgp.AppendInt64(o, z.PreviousPlannedMillis)
 		// string "planned_ms"
 		o = append(o, 0xaa, 0x70, 0x6c, 0x61, 0x6e, 0x6e, 0x65, 0x64, 0x5f, 0x6d, 0x73)
-		o = msgp.AppendInt64(o, z.Planned)
+		o = msgp.AppendInt64(o, z.PlannedMillis)
 		if (zb0001Mask & 0x4) == 0 { // if not omitted
 			// string "through_ms"
 			o = append(o, 0xaa, 0x74, 0x68, 0x72, 0x6f, 0x75, 0x67, 0x68, 0x5f, 0x6d, 0x73)
-			o = msgp.AppendInt64(o, z.Through)
+			o = msgp.AppendInt64(o, z.LastPlannedMillis)
 		}
 		if (zb0001Mask & 0x8) == 0 { // if not omitted
 			// string "count"
@@ -278,7 +278,7 @@ func (z *Tick) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x10) == 0 { // if not omitted
 			// string "at_least"
 			o = append(o, 0xa8, 0x61, 0x74, 0x5f, 0x6c, 0x65, 0x61, 0x73, 0x74)
-			o = msgp.AppendBool(o, z.AtLeast)
+			o = msgp.AppendBool(o, z.CountIsLowerBound)
 		}
 		// string "action"
 		o = append(o, 0xa6, 0x61, 0x63, 0x74, 0x69, 0x6f, 0x6e)
@@ -324,19 +324,19 @@ func (z *Tick) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		}
 		switch msgp.UnsafeString(field) {
 		case "after_ms":
-			z.After, bts, err = msgp.ReadInt64Bytes(bts)
+			z.PreviousPlannedMillis, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "After")
 				return
 			}
 		case "planned_ms":
-			z.Planned, bts, err = msgp.ReadInt64Bytes(bts)
+			z.PlannedMillis, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Planned")
 				return
 			}
 		case "through_ms":
-			z.Through, bts, err = msgp.ReadInt64Bytes(bts)
+			z.LastPlannedMillis, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Through")
 				return
@@ -348,7 +348,7 @@ func (z *Tick) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "at_least":
-			z.AtLeast, bts, err = msgp.ReadBoolBytes(bts)
+			z.CountIsLowerBound, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "AtLeast")
 				return
@@ -426,10 +426,10 @@ func (z *TickAttempt) MarshalMsg(b []byte) (o []byte, err error) {
 		o = msgp.AppendInt(o, z.Number)
 		// string "started_ms"
 		o = append(o, 0xaa, 0x73, 0x74, 0x61, 0x72, 0x74, 0x65, 0x64, 0x5f, 0x6d, 0x73)
-		o = msgp.AppendInt64(o, z.Started)
+		o = msgp.AppendInt64(o, z.StartedUnixMillis)
 		// string "finished_ms"
 		o = append(o, 0xab, 0x66, 0x69, 0x6e, 0x69, 0x73, 0x68, 0x65, 0x64, 0x5f, 0x6d, 0x73)
-		o = msgp.AppendInt64(o, z.Finished)
+		o = msgp.AppendInt64(o, z.FinishedUnixMillis)
 		// string "outcome"
 		o = append(o, 0xa7, 0x6f, 0x75, 0x74, 0x63, 0x6f, 0x6d, 0x65)
 		o = msgp.AppendString(o, z.Outcome)
@@ -475,13 +475,13 @@ func (z *TickAttempt) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "started_ms":
-			z.Started, bts, err = msgp.ReadInt64Bytes(bts)
+			z.StartedUnixMillis, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Started")
 				return
 			}
 		case "finished_ms":
-			z.Finished, bts, err = msgp.ReadInt64Bytes(bts)
+			z.FinishedUnixMillis, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Finished")
 				return
@@ -555,7 +555,7 @@ func (z *TickJob) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x40
 	}
-	if z.Lines == nil {
+	if z.LogLines == nil {
 		zb0001Len--
 		zb0001Mask |= 0x80
 	}
@@ -603,9 +603,9 @@ func (z *TickJob) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x80) == 0 { // if not omitted
 			// string "lines"
 			o = append(o, 0xa5, 0x6c, 0x69, 0x6e, 0x65, 0x73)
-			o = msgp.AppendArrayHeader(o, uint32(len(z.Lines)))
-			for za0002 := range z.Lines {
-				o, err = z.Lines[za0002].MarshalMsg(o)
+			o = msgp.AppendArrayHeader(o, uint32(len(z.LogLines)))
+			for za0002 := range z.LogLines {
+				o, err = z.LogLines[za0002].MarshalMsg(o)
 				if err != nil {
 					err = msgp.WrapError(err, "Lines", za0002)
 					return
@@ -704,13 +704,13 @@ func (z *TickJob) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "Lines")
 				return
 			}
-			if cap(z.Lines) >= int(zb0005) {
-				z.Lines = (z.Lines)[:zb0005]
+			if cap(z.LogLines) >= int(zb0005) {
+				z.LogLines = (z.LogLines)[:zb0005]
 			} else {
-				z.Lines = make([]LogLine, zb0005)
+				z.LogLines = make([]LogLine, zb0005)
 			}
-			for za0002 := range z.Lines {
-				bts, err = z.Lines[za0002].UnmarshalMsg(bts)
+			for za0002 := range z.LogLines {
+				bts, err = z.LogLines[za0002].UnmarshalMsg(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Lines", za0002)
 					return
@@ -735,8 +735,8 @@ func (z *TickJob) Msgsize() (s int) {
 		s += z.Attempts[za0001].Msgsize()
 	}
 	s += 7 + msgp.BytesPrefixSize + len([]byte(z.Result)) + 13 + msgp.BytesPrefixSize + len(z.ResultBytes) + 6 + msgp.ArrayHeaderSize
-	for za0002 := range z.Lines {
-		s += z.Lines[za0002].Msgsize()
+	for za0002 := range z.LogLines {
+		s += z.LogLines[za0002].Msgsize()
 	}
 	return
 }
@@ -748,7 +748,7 @@ func (z *Ticks) MarshalMsg(b []byte) (o []byte, err error) {
 	zb0001Len := uint32(6)
 	var zb0001Mask uint8 /* 6 bits */
 	_ = zb0001Mask
-	if z.Next == 0 {
+	if z.NextPlannedMillis == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x10
 	}
@@ -763,20 +763,20 @@ func (z *Ticks) MarshalMsg(b []byte) (o []byte, err error) {
 	if zb0001Len != 0 {
 		// string "seq"
 		o = append(o, 0xa3, 0x73, 0x65, 0x71)
-		o = msgp.AppendUint64(o, z.Seq)
+		o = msgp.AppendUint64(o, z.ReportSeq)
 		// string "schedule"
 		o = append(o, 0xa8, 0x73, 0x63, 0x68, 0x65, 0x64, 0x75, 0x6c, 0x65)
-		o = msgp.AppendString(o, z.Schedule)
+		o = msgp.AppendString(o, z.ScheduleName)
 		// string "id"
 		o = append(o, 0xa2, 0x69, 0x64)
-		o = msgp.AppendInt64(o, int64(z.ID))
+		o = msgp.AppendInt64(o, int64(z.ScheduleID))
 		// string "revision"
 		o = append(o, 0xa8, 0x72, 0x65, 0x76, 0x69, 0x73, 0x69, 0x6f, 0x6e)
-		o = msgp.AppendUint64(o, z.Revision)
+		o = msgp.AppendUint64(o, z.ScheduleRevision)
 		if (zb0001Mask & 0x10) == 0 { // if not omitted
 			// string "next_ms"
 			o = append(o, 0xa7, 0x6e, 0x65, 0x78, 0x74, 0x5f, 0x6d, 0x73)
-			o = msgp.AppendInt64(o, z.Next)
+			o = msgp.AppendInt64(o, z.NextPlannedMillis)
 		}
 		if (zb0001Mask & 0x20) == 0 { // if not omitted
 			// string "ticks"
@@ -813,13 +813,13 @@ func (z *Ticks) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		}
 		switch msgp.UnsafeString(field) {
 		case "seq":
-			z.Seq, bts, err = msgp.ReadUint64Bytes(bts)
+			z.ReportSeq, bts, err = msgp.ReadUint64Bytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Seq")
 				return
 			}
 		case "schedule":
-			z.Schedule, bts, err = msgp.ReadStringBytes(bts)
+			z.ScheduleName, bts, err = msgp.ReadStringBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Schedule")
 				return
@@ -832,16 +832,16 @@ func (z *Ticks) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					err = msgp.WrapError(err, "ID")
 					return
 				}
-				z.ID = job.ID(zb0002)
+				z.ScheduleID = job.ID(zb0002)
 			}
 		case "revision":
-			z.Revision, bts, err = msgp.ReadUint64Bytes(bts)
+			z.ScheduleRevision, bts, err = msgp.ReadUint64Bytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Revision")
 				return
 			}
 		case "next_ms":
-			z.Next, bts, err = msgp.ReadInt64Bytes(bts)
+			z.NextPlannedMillis, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Next")
 				return
@@ -879,7 +879,7 @@ func (z *Ticks) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *Ticks) Msgsize() (s int) {
-	s = 1 + 4 + msgp.Uint64Size + 9 + msgp.StringPrefixSize + len(z.Schedule) + 3 + msgp.Int64Size + 9 + msgp.Uint64Size + 8 + msgp.Int64Size + 6 + msgp.ArrayHeaderSize
+	s = 1 + 4 + msgp.Uint64Size + 9 + msgp.StringPrefixSize + len(z.ScheduleName) + 3 + msgp.Int64Size + 9 + msgp.Uint64Size + 8 + msgp.Int64Size + 6 + msgp.ArrayHeaderSize
 	for za0001 := range z.Ticks {
 		s += z.Ticks[za0001].Msgsize()
 	}
@@ -893,7 +893,7 @@ func (z TicksAck) MarshalMsg(b []byte) (o []byte, err error) {
 	zb0001Len := uint32(2)
 	var zb0001Mask uint8 /* 2 bits */
 	_ = zb0001Mask
-	if z.Reason == "" {
+	if z.RejectionReason == "" {
 		zb0001Len--
 		zb0001Mask |= 0x2
 	}
@@ -904,11 +904,11 @@ func (z TicksAck) MarshalMsg(b []byte) (o []byte, err error) {
 	if zb0001Len != 0 {
 		// string "seq"
 		o = append(o, 0xa3, 0x73, 0x65, 0x71)
-		o = msgp.AppendUint64(o, z.Seq)
+		o = msgp.AppendUint64(o, z.ReportSeq)
 		if (zb0001Mask & 0x2) == 0 { // if not omitted
 			// string "reason"
 			o = append(o, 0xa6, 0x72, 0x65, 0x61, 0x73, 0x6f, 0x6e)
-			o = msgp.AppendString(o, z.Reason)
+			o = msgp.AppendString(o, z.RejectionReason)
 		}
 	}
 	return
@@ -933,13 +933,13 @@ func (z *TicksAck) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		}
 		switch msgp.UnsafeString(field) {
 		case "seq":
-			z.Seq, bts, err = msgp.ReadUint64Bytes(bts)
+			z.ReportSeq, bts, err = msgp.ReadUint64Bytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Seq")
 				return
 			}
 		case "reason":
-			z.Reason, bts, err = msgp.ReadStringBytes(bts)
+			z.RejectionReason, bts, err = msgp.ReadStringBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Reason")
 				return
@@ -958,6 +958,6 @@ func (z *TicksAck) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z TicksAck) Msgsize() (s int) {
-	s = 1 + 4 + msgp.Uint64Size + 7 + msgp.StringPrefixSize + len(z.Reason)
+	s = 1 + 4 + msgp.Uint64Size + 7 + msgp.StringPrefixSize + len(z.RejectionReason)
 	return
 }

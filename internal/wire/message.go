@@ -75,39 +75,39 @@ type HeldAttempt struct {
 	Fence job.Fence `json:"fence" msg:"fence"`
 	// NotStarted reports that the attempt is in the agent's local queue and its handler has not
 	// started.
-	Waiting bool `json:"waiting,omitempty" msg:"waiting,omitempty"`
+	NotStarted bool `json:"waiting,omitempty" msg:"waiting,omitempty"`
 }
 
 // Hello is an agent's first message: who it is, and what it still has from an
 // earlier connection.
 type Hello struct {
-	Protocol     int               `json:"protocol" msg:"protocol"`
-	ID           string            `json:"id" msg:"id"`
-	Name         string            `json:"name,omitempty" msg:"name,omitempty"`
-	Group        string            `json:"group,omitempty" msg:"group,omitempty"`
-	Labels       map[string]string `json:"labels,omitempty" msg:"labels,omitempty"`
-	Capabilities []job.Capability  `json:"capabilities" msg:"capabilities"`
+	ProtocolVersion int               `json:"protocol" msg:"protocol"`
+	ID              string            `json:"id" msg:"id"`
+	Name            string            `json:"name,omitempty" msg:"name,omitempty"`
+	Group           string            `json:"group,omitempty" msg:"group,omitempty"`
+	Labels          map[string]string `json:"labels,omitempty" msg:"labels,omitempty"`
+	Capabilities    []job.Capability  `json:"capabilities" msg:"capabilities"`
 	// Queues defaults to ["default"].
 	Queues []string `json:"queues,omitempty" msg:"queues,omitempty"`
 	// Slots is how many jobs run at once; at least 1.
 	Slots int `json:"slots" msg:"slots"`
 	// AgentVersion is the version of the agent's program, and SDKVersion that of its library.
-	Version string `json:"version,omitempty" msg:"version,omitempty"`
-	SDK     string `json:"sdk,omitempty" msg:"sdk,omitempty"`
+	AgentVersion string `json:"version,omitempty" msg:"version,omitempty"`
+	SDKVersion   string `json:"sdk,omitempty" msg:"sdk,omitempty"`
 	// HeldAttempts are the attempts that the agent still has. UnackedResults are the attempts whose
 	// results it will resend.
-	Held   []HeldAttempt `json:"held,omitempty" msg:"held,omitempty"`
-	Outbox []HeldAttempt `json:"outbox,omitempty" msg:"outbox,omitempty"`
+	HeldAttempts   []HeldAttempt `json:"held,omitempty" msg:"held,omitempty"`
+	UnackedResults []HeldAttempt `json:"outbox,omitempty" msg:"outbox,omitempty"`
 	// Draining means that the agent wants nothing new.
 	Draining bool `json:"draining,omitempty" msg:"draining,omitempty"`
 	// AcceptsPosts reports that the agent accepts Post messages.
-	Posts bool `json:"posts,omitempty" msg:"posts,omitempty"`
+	AcceptsPosts bool `json:"posts,omitempty" msg:"posts,omitempty"`
 	// HighestDispatchSeq is the highest DispatchSeq that the agent has received on any connection,
 	// or 0 if this process has never received a Welcome.
-	Seen uint64 `json:"seen,omitempty" msg:"seen,omitempty"`
-	// Twin asks for the agent's desired state, and says what it has of it. Without it none is
+	HighestDispatchSeq uint64 `json:"seen,omitempty" msg:"seen,omitempty"`
+	// TwinVersion asks for the agent's desired state, and says what it has of it. Without it none is
 	// sent.
-	Twin *TwinVersion `json:"twin,omitempty" msg:"twin,omitempty"`
+	TwinVersion *TwinVersion `json:"twin,omitempty" msg:"twin,omitempty"`
 }
 
 // TwinVersion is the version of the desired state that an agent has; zero for none.
@@ -122,16 +122,16 @@ type Welcome struct {
 	Cluster string `json:"cluster" msg:"cluster"`
 	// LeaseMillis is how long the agent may go without a Beat before its jobs are reassigned. It
 	// must stop all attempts LeaseMarginMillis before that.
-	Lease  int64 `json:"lease_ms" msg:"lease_ms"`
-	Margin int64 `json:"margin_ms" msg:"margin_ms"`
+	LeaseMillis       int64 `json:"lease_ms" msg:"lease_ms"`
+	LeaseMarginMillis int64 `json:"margin_ms" msg:"margin_ms"`
 	// HeartbeatIntervalMillis is the time between heartbeats.
-	Heartbeat int64    `json:"heartbeat_ms" msg:"heartbeat_ms"`
-	Nodes     []string `json:"nodes,omitempty" msg:"nodes,omitempty"`
+	HeartbeatIntervalMillis int64    `json:"heartbeat_ms" msg:"heartbeat_ms"`
+	NodeURLs                []string `json:"nodes,omitempty" msg:"nodes,omitempty"`
 	// RevokedAttempts are the entries of Hello.HeldAttempts that the agent no longer owns. It stops
 	// them without reporting a result.
-	Drop []HeldAttempt `json:"drop,omitempty" msg:"drop,omitempty"`
-	// Number is greater than that of every dispatch before it: see Dispatch.
-	Number uint64 `json:"number,omitempty" msg:"number,omitempty"`
+	RevokedAttempts []HeldAttempt `json:"drop,omitempty" msg:"drop,omitempty"`
+	// DispatchSeq is greater than that of every dispatch before it: see Dispatch.
+	DispatchSeq uint64 `json:"number,omitempty" msg:"number,omitempty"`
 }
 
 // Dispatch gives an attempt to the agent.
@@ -141,40 +141,40 @@ type Dispatch struct {
 	Type  string    `json:"type" msg:"type"`
 	Queue string    `json:"queue" msg:"queue"`
 	// Attempt counts from 1.
-	Attempt       int               `json:"attempt" msg:"attempt"`
-	MaxAttempts   int               `json:"max_attempts" msg:"max_attempts"`
-	Priority      int               `json:"priority,omitempty" msg:"priority,omitempty"`
-	Payload       job.JSON          `json:"payload,omitempty" msg:"payload,omitempty"`
-	PayloadBytes  []byte            `json:"payload_bytes,omitempty" msg:"payload_bytes,omitempty"`
-	CreatedAt     int64             `json:"created_at_ms" msg:"created_at_ms"`
-	Timeout       int64             `json:"timeout_ms,omitempty" msg:"timeout_ms,omitempty"`
-	Lease         int64             `json:"lease_ms,omitempty" msg:"lease_ms,omitempty"`
-	Metadata      map[string]string `json:"metadata,omitempty" msg:"metadata,omitempty"`
-	Tags          []string          `json:"tags,omitempty" msg:"tags,omitempty"`
-	CorrelationID string            `json:"correlation_id,omitempty" msg:"correlation_id,omitempty"`
-	Traceparent   string            `json:"traceparent,omitempty" msg:"traceparent,omitempty"`
+	Attempt           int               `json:"attempt" msg:"attempt"`
+	MaxAttempts       int               `json:"max_attempts" msg:"max_attempts"`
+	Priority          int               `json:"priority,omitempty" msg:"priority,omitempty"`
+	Payload           job.JSON          `json:"payload,omitempty" msg:"payload,omitempty"`
+	PayloadBytes      []byte            `json:"payload_bytes,omitempty" msg:"payload_bytes,omitempty"`
+	CreatedUnixMillis int64             `json:"created_at_ms" msg:"created_at_ms"`
+	TimeoutMillis     int64             `json:"timeout_ms,omitempty" msg:"timeout_ms,omitempty"`
+	LeaseMillis       int64             `json:"lease_ms,omitempty" msg:"lease_ms,omitempty"`
+	Metadata          map[string]string `json:"metadata,omitempty" msg:"metadata,omitempty"`
+	Tags              []string          `json:"tags,omitempty" msg:"tags,omitempty"`
+	CorrelationID     string            `json:"correlation_id,omitempty" msg:"correlation_id,omitempty"`
+	Traceparent       string            `json:"traceparent,omitempty" msg:"traceparent,omitempty"`
 	// Schedule is the name of the schedule that created the job. PlannedTickMillis is the tick's
 	// planned Unix time, or zero for a manual run.
-	Schedule string `json:"schedule,omitempty" msg:"schedule,omitempty"`
-	Tick     int64  `json:"tick_ms,omitempty" msg:"tick_ms,omitempty"`
+	Schedule          string `json:"schedule,omitempty" msg:"schedule,omitempty"`
+	PlannedTickMillis int64  `json:"tick_ms,omitempty" msg:"tick_ms,omitempty"`
 	// Batch is the batch that contains the job. CallbackOfBatch is the batch whose end created it.
 	// Zero means none.
-	Batch      job.ID `json:"batch,omitempty" msg:"batch,omitempty"`
-	CallbackOf job.ID `json:"callback_of,omitempty" msg:"callback_of,omitempty"`
+	Batch           job.ID `json:"batch,omitempty" msg:"batch,omitempty"`
+	CallbackOfBatch job.ID `json:"callback_of,omitempty" msg:"callback_of,omitempty"`
 	// SnoozeCount is the number of earlier attempts that were snoozed.
-	Snoozed int `json:"snoozed,omitempty" msg:"snoozed,omitempty"`
+	SnoozeCount int `json:"snoozed,omitempty" msg:"snoozed,omitempty"`
 	// StartWithinMillis, if not 0, is the deadline for starting the handler, measured from when the
 	// agent sent the last heartbeat that was answered before this message. After the deadline, the
 	// agent rejects the attempt. It is set for rate-limited jobs.
-	StartWithin int64 `json:"start_within_ms,omitempty" msg:"start_within_ms,omitempty"`
+	StartWithinMillis int64 `json:"start_within_ms,omitempty" msg:"start_within_ms,omitempty"`
 	// Checkpoint is what an earlier attempt has stored last.
 	Checkpoint []byte `json:"checkpoint,omitempty" msg:"checkpoint,omitempty"`
-	// Steps are those that earlier attempts have done.
-	Steps []CompletedStep `json:"steps,omitempty" msg:"steps,omitempty"`
-	// Number grows with each dispatch to an agent, over connections and leaders. An
+	// CompletedSteps are those that earlier attempts have done.
+	CompletedSteps []CompletedStep `json:"steps,omitempty" msg:"steps,omitempty"`
+	// DispatchSeq grows with each dispatch to an agent, over connections and leaders. An
 	// agent's lists say how far it has seen them: what it had not been given when it
 	// made a list is not missing from it.
-	Number uint64 `json:"number,omitempty" msg:"number,omitempty"`
+	DispatchSeq uint64 `json:"number,omitempty" msg:"number,omitempty"`
 }
 
 // Ack says that the agent has a dispatch and will execute it.
@@ -196,32 +196,32 @@ type Start struct {
 	Job   job.ID    `json:"job" msg:"job"`
 	Fence job.Fence `json:"fence" msg:"fence"`
 	// ElapsedMillis is how long the handler has been running.
-	Running int64 `json:"running_ms" msg:"running_ms"`
+	ElapsedMillis int64 `json:"running_ms" msg:"running_ms"`
 }
 
 // Progress says how far a handler is. The last one within a short time wins.
 type Progress struct {
-	Job     job.ID    `json:"job" msg:"job"`
-	Fence   job.Fence `json:"fence" msg:"fence"`
-	Percent float64   `json:"percent,omitempty" msg:"percent,omitempty"`
-	Step    int       `json:"step,omitempty" msg:"step,omitempty"`
-	Steps   int       `json:"steps,omitempty" msg:"steps,omitempty"`
-	Message string    `json:"message,omitempty" msg:"message,omitempty"`
+	Job         job.ID    `json:"job" msg:"job"`
+	Fence       job.Fence `json:"fence" msg:"fence"`
+	Percent     float64   `json:"percent,omitempty" msg:"percent,omitempty"`
+	CurrentStep int       `json:"step,omitempty" msg:"step,omitempty"`
+	TotalSteps  int       `json:"steps,omitempty" msg:"steps,omitempty"`
+	Message     string    `json:"message,omitempty" msg:"message,omitempty"`
 }
 
 // LogLine is one line of an attempt's log.
 type LogLine struct {
 	// Seq counts the attempt's lines from 1, also those that were left out.
-	Seq   int64  `json:"seq" msg:"seq"`
-	Time  int64  `json:"time_ms" msg:"time_ms"`
-	Level string `json:"level" msg:"level"`
-	Text  string `json:"text" msg:"text"`
+	Seq        int64  `json:"seq" msg:"seq"`
+	UnixMillis int64  `json:"time_ms" msg:"time_ms"`
+	Level      string `json:"level" msg:"level"`
+	Text       string `json:"text" msg:"text"`
 	// Continued reports that Text continues, without a newline, in the next line of the same level.
-	More bool `json:"more,omitempty" msg:"more,omitempty"`
+	Continued bool `json:"more,omitempty" msg:"more,omitempty"`
 	// DroppedLinesBefore is the number of lines dropped immediately before this one, and
 	// DroppedBytesBefore their total size.
-	Cut      int64 `json:"cut,omitempty" msg:"cut,omitempty"`
-	CutBytes int64 `json:"cut_bytes,omitempty" msg:"cut_bytes,omitempty"`
+	DroppedLinesBefore int64 `json:"cut,omitempty" msg:"cut,omitempty"`
+	DroppedBytesBefore int64 `json:"cut_bytes,omitempty" msg:"cut_bytes,omitempty"`
 }
 
 // Log carries lines of an attempt's log. The agent keeps them until LogAck.
@@ -244,10 +244,10 @@ type Checkpoint struct {
 // CheckpointAck confirms that a checkpoint is stored or, if RejectionReason is set, permanently
 // rejected.
 type CheckpointAck struct {
-	Job    job.ID    `json:"job" msg:"job"`
-	Fence  job.Fence `json:"fence" msg:"fence"`
-	Seq    int64     `json:"seq" msg:"seq"`
-	Reason string    `json:"reason,omitempty" msg:"reason,omitempty"`
+	Job             job.ID    `json:"job" msg:"job"`
+	Fence           job.Fence `json:"fence" msg:"fence"`
+	Seq             int64     `json:"seq" msg:"seq"`
+	RejectionReason string    `json:"reason,omitempty" msg:"reason,omitempty"`
 }
 
 // CompletedStep is a step with what it returned. One without a result has waited for a signal that
@@ -268,10 +268,10 @@ type Step struct {
 
 // StepAck confirms that a step is stored or, if RejectionReason is set, permanently rejected.
 type StepAck struct {
-	Job    job.ID    `json:"job" msg:"job"`
-	Fence  job.Fence `json:"fence" msg:"fence"`
-	Name   string    `json:"name" msg:"name"`
-	Reason string    `json:"reason,omitempty" msg:"reason,omitempty"`
+	Job             job.ID    `json:"job" msg:"job"`
+	Fence           job.Fence `json:"fence" msg:"fence"`
+	Name            string    `json:"name" msg:"name"`
+	RejectionReason string    `json:"reason,omitempty" msg:"reason,omitempty"`
 }
 
 // StepWait is what a job waits for between two attempts.
@@ -286,52 +286,52 @@ type StepWait struct {
 // nothing of it is recorded, it takes no slot, and it ends with the connection.
 type Call struct {
 	// CallID identifies the call on this connection.
-	Call uint64 `json:"call" msg:"call"`
-	Type string `json:"type" msg:"type"`
+	CallID uint64 `json:"call" msg:"call"`
+	Type   string `json:"type" msg:"type"`
 	// Payload is JSON, PayloadBytes raw bytes; at most one is there.
 	Payload      job.JSON `json:"payload,omitempty" msg:"payload,omitempty"`
 	PayloadBytes []byte   `json:"payload_bytes,omitempty" msg:"payload_bytes,omitempty"`
-	// Timeout is how long the handler has, in milliseconds.
-	Timeout     int64  `json:"timeout_ms" msg:"timeout_ms"`
-	Traceparent string `json:"traceparent,omitempty" msg:"traceparent,omitempty"`
-	// Credit is how much the agent may send in chunks before it is given more: see Credit.
-	Credit int64 `json:"credit,omitempty" msg:"credit,omitempty"`
-	// Forget means that nobody waits: the agent sends nothing back.
-	Forget bool `json:"forget,omitempty" msg:"forget,omitempty"`
+	// TimeoutMillis is how long the handler has, in milliseconds.
+	TimeoutMillis int64  `json:"timeout_ms" msg:"timeout_ms"`
+	Traceparent   string `json:"traceparent,omitempty" msg:"traceparent,omitempty"`
+	// InitialCreditBytes is how much the agent may send in chunks before it is given more: see Credit.
+	InitialCreditBytes int64 `json:"credit,omitempty" msg:"credit,omitempty"`
+	// FireAndForget means that nobody waits: the agent sends nothing back.
+	FireAndForget bool `json:"forget,omitempty" msg:"forget,omitempty"`
 	// StreamsInput reports that the caller sends more input. The node forwards it in chunks as the
 	// agent grants credit, and sets EndOfInput on the last one.
-	Input bool `json:"input,omitempty" msg:"input,omitempty"`
+	StreamsInput bool `json:"input,omitempty" msg:"input,omitempty"`
 }
 
 // ChunkOverheadBytes is what a chunk takes of its call's credit besides its text and data, in bytes.
-const ChunkOverhead = 64
+const ChunkOverheadBytes = 64
 
 // Chunk is what a handler says before it answers a call, in order, or to the agent what the
 // caller sends. One of its parts is set. With a job instead of a call it is output for whoever
 // follows the job, data or bytes.
 type Chunk struct {
-	Call  uint64    `json:"call,omitempty" msg:"call,omitempty"`
-	Job   job.ID    `json:"job,omitempty" msg:"job,omitempty"`
-	Fence job.Fence `json:"fence,omitempty" msg:"fence,omitempty"`
+	CallID uint64    `json:"call,omitempty" msg:"call,omitempty"`
+	Job    job.ID    `json:"job,omitempty" msg:"job,omitempty"`
+	Fence  job.Fence `json:"fence,omitempty" msg:"fence,omitempty"`
 	// OutputOffset is the number of bytes of the attempt's output before this chunk, including the
 	// newline after each Data. PrecedingLogSeq is the Seq of the last log line before it.
-	At     int64 `json:"at,omitempty" msg:"at,omitempty"`
-	LogSeq int64 `json:"log_seq,omitempty" msg:"log_seq,omitempty"`
+	OutputOffset    int64 `json:"at,omitempty" msg:"at,omitempty"`
+	PrecedingLogSeq int64 `json:"log_seq,omitempty" msg:"log_seq,omitempty"`
 	// LogLine is a line that the handler logged. Its Seq is zero.
-	Line     *LogLine  `json:"line,omitempty" msg:"line,omitempty"`
+	LogLine  *LogLine  `json:"line,omitempty" msg:"line,omitempty"`
 	Progress *Progress `json:"progress,omitempty" msg:"progress,omitempty"`
 	// Data is a part of the answer, JSON or raw bytes.
 	Data  job.JSON `json:"data,omitempty" msg:"data,omitempty"`
 	Bytes []byte   `json:"bytes,omitempty" msg:"bytes,omitempty"`
-	// End means that this was all of the caller's input. It may come alone.
-	End bool `json:"end,omitempty" msg:"end,omitempty"`
+	// EndOfInput means that this was all of the caller's input. It may come alone.
+	EndOfInput bool `json:"end,omitempty" msg:"end,omitempty"`
 }
 
 // CreditCost is what the chunk takes of its call's credit, in bytes.
 func (c *Chunk) CreditCost() int64 {
-	n := ChunkOverhead + len(c.Data) + len(c.Bytes)
-	if c.Line != nil {
-		n += len(c.Line.Text)
+	n := ChunkOverheadBytes + len(c.Data) + len(c.Bytes)
+	if c.LogLine != nil {
+		n += len(c.LogLine.Text)
 	}
 	return int64(n)
 }
@@ -350,7 +350,7 @@ const InitialOutputCredit = 256 << 10
 
 // Reply ends a call with what the handler returned.
 type Reply struct {
-	Call uint64 `json:"call" msg:"call"`
+	CallID uint64 `json:"call" msg:"call"`
 	// Outcome is completed, failed, timed_out or cancelled.
 	Outcome     string   `json:"outcome" msg:"outcome"`
 	Result      job.JSON `json:"result,omitempty" msg:"result,omitempty"`
@@ -372,15 +372,15 @@ type Post struct {
 type Credit struct {
 	// The credit is for the call CallID, or for the output of the attempt that Job and Fence
 	// identify.
-	Call  uint64    `json:"call,omitempty" msg:"call,omitempty"`
-	Job   job.ID    `json:"job,omitempty" msg:"job,omitempty"`
-	Fence job.Fence `json:"fence,omitempty" msg:"fence,omitempty"`
-	Bytes int64     `json:"bytes" msg:"bytes"`
+	CallID uint64    `json:"call,omitempty" msg:"call,omitempty"`
+	Job    job.ID    `json:"job,omitempty" msg:"job,omitempty"`
+	Fence  job.Fence `json:"fence,omitempty" msg:"fence,omitempty"`
+	Bytes  int64     `json:"bytes" msg:"bytes"`
 }
 
 // Hangup says that nobody waits for the answer to a call any more: the handler ends.
 type Hangup struct {
-	Call   uint64 `json:"call" msg:"call"`
+	CallID uint64 `json:"call" msg:"call"`
 	Reason string `json:"reason,omitempty" msg:"reason,omitempty"`
 }
 
@@ -393,16 +393,16 @@ type Result struct {
 	Result      job.JSON `json:"result,omitempty" msg:"result,omitempty"`
 	ResultBytes []byte   `json:"result_bytes,omitempty" msg:"result_bytes,omitempty"`
 	Error       *Failure `json:"error,omitempty" msg:"error,omitempty"`
-	// Snooze is how long a snoozed job waits for its next attempt, in milliseconds.
-	Snooze int64 `json:"snooze_ms,omitempty" msg:"snooze_ms,omitempty"`
+	// SnoozeMillis is how long a snoozed job waits for its next attempt, in milliseconds.
+	SnoozeMillis int64 `json:"snooze_ms,omitempty" msg:"snooze_ms,omitempty"`
 	// StepWait is set if a step of the job waits. SnoozeMillis limits the wait; zero means no
 	// limit.
-	Wait *StepWait `json:"wait,omitempty" msg:"wait,omitempty"`
-	// LogSeq is the number of the attempt's last line: the result is not recorded
+	StepWait *StepWait `json:"wait,omitempty" msg:"wait,omitempty"`
+	// LastLogSeq is the number of the attempt's last line: the result is not recorded
 	// before it. Zero waits for none.
-	LogSeq int64 `json:"log_seq,omitempty" msg:"log_seq,omitempty"`
+	LastLogSeq int64 `json:"log_seq,omitempty" msg:"log_seq,omitempty"`
 	// TotalOutputBytes is the size of all of the attempt's output; see Chunk.OutputOffset.
-	Sent int64 `json:"sent,omitempty" msg:"sent,omitempty"`
+	TotalOutputBytes int64 `json:"sent,omitempty" msg:"sent,omitempty"`
 }
 
 // Failure says why an attempt did not end well.
@@ -414,7 +414,7 @@ type Failure struct {
 	Permanent bool   `json:"permanent,omitempty" msg:"permanent,omitempty"`
 	// RetryAfterMillis asks for this delay before the next attempt instead of the
 	// policy's, in milliseconds.
-	RetryAfter int64 `json:"retry_after_ms,omitempty" msg:"retry_after_ms,omitempty"`
+	RetryAfterMillis int64 `json:"retry_after_ms,omitempty" msg:"retry_after_ms,omitempty"`
 }
 
 // ResultAck says that a result was recorded, or refused for good; either way the
@@ -429,9 +429,9 @@ type ResultAck struct {
 // LogAck confirms that an attempt's lines up to AckedThroughSeq are stored or permanently rejected,
 // so the agent can discard them. It is not sent for lines that a ResultAck covers.
 type LogAck struct {
-	Job   job.ID    `json:"job" msg:"job"`
-	Fence job.Fence `json:"fence" msg:"fence"`
-	Seq   int64     `json:"seq" msg:"seq"`
+	Job             job.ID    `json:"job" msg:"job"`
+	Fence           job.Fence `json:"fence" msg:"fence"`
+	AckedThroughSeq int64     `json:"seq" msg:"seq"`
 	// Resend reports that lines after AckedThroughSeq are missing. The agent resends them all,
 	// followed by the result.
 	Resend bool `json:"resend,omitempty" msg:"resend,omitempty"`
@@ -442,11 +442,11 @@ type Cancel struct {
 	Job    job.ID    `json:"job" msg:"job"`
 	Fence  job.Fence `json:"fence" msg:"fence"`
 	Reason string    `json:"reason,omitempty" msg:"reason,omitempty"`
-	// Grace is how long the handler has to end, in milliseconds.
-	Grace int64 `json:"grace_ms,omitempty" msg:"grace_ms,omitempty"`
-	// Drop means that the agent no longer owns the attempt: it stops it at once
+	// GraceMillis is how long the handler has to end, in milliseconds.
+	GraceMillis int64 `json:"grace_ms,omitempty" msg:"grace_ms,omitempty"`
+	// Revoked means that the agent no longer owns the attempt: it stops it at once
 	// and reports nothing.
-	Drop bool `json:"drop,omitempty" msg:"drop,omitempty"`
+	Revoked bool `json:"drop,omitempty" msg:"drop,omitempty"`
 }
 
 // Heartbeat renews the leases of everything that the agent holds.
@@ -455,11 +455,11 @@ type Heartbeat struct {
 	Seq uint64 `json:"seq" msg:"seq"`
 	// HeldAttempts are the attempts that the agent has, and UnackedResults those whose results were
 	// not acknowledged. Together they cover all of its attempts.
-	Held   []HeldAttempt `json:"held,omitempty" msg:"held,omitempty"`
-	Outbox []HeldAttempt `json:"outbox,omitempty" msg:"outbox,omitempty"`
+	HeldAttempts   []HeldAttempt `json:"held,omitempty" msg:"held,omitempty"`
+	UnackedResults []HeldAttempt `json:"outbox,omitempty" msg:"outbox,omitempty"`
 	// HighestDispatchSeq is the highest DispatchSeq that the agent had received when it built the
 	// lists.
-	Seen uint64 `json:"seen,omitempty" msg:"seen,omitempty"`
+	HighestDispatchSeq uint64 `json:"seen,omitempty" msg:"seen,omitempty"`
 	// Gauges are whatever the agent wants to report, such as "cpu" or "queue".
 	Gauges map[string]float64 `json:"gauges,omitempty" msg:"gauges,omitempty"`
 }
@@ -467,16 +467,16 @@ type Heartbeat struct {
 // Beat is the leader's response to a Heartbeat. It renews the lease from the time at which the
 // agent sent that heartbeat.
 type Beat struct {
-	Seq uint64 `json:"seq" msg:"seq"`
-	// Drop are attempts that the agent lists as held and no longer owns.
-	Drop []HeldAttempt `json:"drop,omitempty" msg:"drop,omitempty"`
-	// Number is not less than that of any dispatch before it: see Dispatch.
-	Number uint64 `json:"number,omitempty" msg:"number,omitempty"`
+	HeartbeatSeq uint64 `json:"seq" msg:"seq"`
+	// RevokedAttempts are attempts that the agent lists as held and no longer owns.
+	RevokedAttempts []HeldAttempt `json:"drop,omitempty" msg:"drop,omitempty"`
+	// DispatchSeq is not less than that of any dispatch before it: see Dispatch.
+	DispatchSeq uint64 `json:"number,omitempty" msg:"number,omitempty"`
 }
 
 // Nodes tells the agent where else it can connect.
 type Nodes struct {
-	Nodes []string `json:"nodes" msg:"nodes"`
+	URLs []string `json:"nodes" msg:"nodes"`
 }
 
 // Drain, from the agent: send nothing new. To the agent: finish and leave.
@@ -496,19 +496,19 @@ type Bye struct {
 // Twin, from a node: what the agent should be. From the agent: what it is. The agent sends its
 // own again until TwinAck, one at a time.
 type Twin struct {
-	// Version is that of the desired state: of Desired, and of what the agent had when it
+	// DesiredVersion is that of the desired state: of Desired, and of what the agent had when it
 	// reported. Zero is that there is none.
-	Version uint64 `json:"version,omitempty" msg:"version,omitempty"`
+	DesiredVersion uint64 `json:"version,omitempty" msg:"version,omitempty"`
 	// Desired is all of it, Difference what the agent has not reported so.
 	Desired    job.JSON `json:"desired,omitempty" msg:"desired,omitempty"`
 	Difference job.JSON `json:"difference,omitempty" msg:"difference,omitempty"`
 
 	// ReportSeq numbers the reports of this agent process, starting at 1.
-	Seq uint64 `json:"seq,omitempty" msg:"seq,omitempty"`
+	ReportSeq uint64 `json:"seq,omitempty" msg:"seq,omitempty"`
 	// Reported is a merge patch for the reported state, or the whole state if ReplaceReported is
 	// set.
-	Reported job.JSON `json:"reported,omitempty" msg:"reported,omitempty"`
-	Replace  bool     `json:"replace,omitempty" msg:"replace,omitempty"`
+	Reported        job.JSON `json:"reported,omitempty" msg:"reported,omitempty"`
+	ReplaceReported bool     `json:"replace,omitempty" msg:"replace,omitempty"`
 	// Error describes why the agent could not apply DesiredVersion.
 	Error string `json:"error,omitempty" msg:"error,omitempty"`
 }
@@ -516,9 +516,9 @@ type Twin struct {
 // TwinAck, from the agent, confirms that it has received DesiredVersion. From a node, it confirms
 // that a report is stored or, if RejectionReason is set, permanently rejected.
 type TwinAck struct {
-	Version uint64 `json:"version,omitempty" msg:"version,omitempty"`
-	Seq     uint64 `json:"seq,omitempty" msg:"seq,omitempty"`
-	Reason  string `json:"reason,omitempty" msg:"reason,omitempty"`
+	DesiredVersion  uint64 `json:"version,omitempty" msg:"version,omitempty"`
+	ReportSeq       uint64 `json:"seq,omitempty" msg:"seq,omitempty"`
+	RejectionReason string `json:"reason,omitempty" msg:"reason,omitempty"`
 }
 
 // Error reports why the node closes the connection or, if IgnoredMessageKind is set, that it
@@ -528,7 +528,7 @@ type Error struct {
 	Message string `json:"message" msg:"message"`
 	// Fatal means that reconnecting cannot help.
 	Fatal bool `json:"fatal,omitempty" msg:"fatal,omitempty"`
-	// Ignored names the kind of a message that the node does not expect from an agent. The
+	// IgnoredMessageKind names the kind of a message that the node does not expect from an agent. The
 	// connection stays open.
-	Ignored string `json:"ignored,omitempty" msg:"ignored,omitempty"`
+	IgnoredMessageKind string `json:"ignored,omitempty" msg:"ignored,omitempty"`
 }

@@ -83,11 +83,11 @@ func (z *Beat) MarshalMsg(b []byte) (o []byte, err error) {
 	zb0001Len := uint32(3)
 	var zb0001Mask uint8 /* 3 bits */
 	_ = zb0001Mask
-	if z.Drop == nil {
+	if z.RevokedAttempts == nil {
 		zb0001Len--
 		zb0001Mask |= 0x2
 	}
-	if z.Number == 0 {
+	if z.DispatchSeq == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x4
 	}
@@ -98,17 +98,17 @@ func (z *Beat) MarshalMsg(b []byte) (o []byte, err error) {
 	if zb0001Len != 0 {
 		// string "seq"
 		o = append(o, 0xa3, 0x73, 0x65, 0x71)
-		o = msgp.AppendUint64(o, z.Seq)
+		o = msgp.AppendUint64(o, z.HeartbeatSeq)
 		if (zb0001Mask & 0x2) == 0 { // if not omitted
 			// string "drop"
 			o = append(o, 0xa4, 0x64, 0x72, 0x6f, 0x70)
-			o = msgp.AppendArrayHeader(o, uint32(len(z.Drop)))
-			for za0001 := range z.Drop {
+			o = msgp.AppendArrayHeader(o, uint32(len(z.RevokedAttempts)))
+			for za0001 := range z.RevokedAttempts {
 				// check for omitted fields
 				zb0002Len := uint32(3)
 				var zb0002Mask uint8 /* 3 bits */
 				_ = zb0002Mask
-				if z.Drop[za0001].Waiting == false {
+				if z.RevokedAttempts[za0001].NotStarted == false {
 					zb0002Len--
 					zb0002Mask |= 0x4
 				}
@@ -119,14 +119,14 @@ func (z *Beat) MarshalMsg(b []byte) (o []byte, err error) {
 				if zb0002Len != 0 {
 					// string "job"
 					o = append(o, 0xa3, 0x6a, 0x6f, 0x62)
-					o = msgp.AppendInt64(o, int64(z.Drop[za0001].Job))
+					o = msgp.AppendInt64(o, int64(z.RevokedAttempts[za0001].Job))
 					// string "fence"
 					o = append(o, 0xa5, 0x66, 0x65, 0x6e, 0x63, 0x65)
-					o = msgp.AppendUint64(o, uint64(z.Drop[za0001].Fence))
+					o = msgp.AppendUint64(o, uint64(z.RevokedAttempts[za0001].Fence))
 					if (zb0002Mask & 0x4) == 0 { // if not omitted
 						// string "waiting"
 						o = append(o, 0xa7, 0x77, 0x61, 0x69, 0x74, 0x69, 0x6e, 0x67)
-						o = msgp.AppendBool(o, z.Drop[za0001].Waiting)
+						o = msgp.AppendBool(o, z.RevokedAttempts[za0001].NotStarted)
 					}
 				}
 			}
@@ -134,7 +134,7 @@ func (z *Beat) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x4) == 0 { // if not omitted
 			// string "number"
 			o = append(o, 0xa6, 0x6e, 0x75, 0x6d, 0x62, 0x65, 0x72)
-			o = msgp.AppendUint64(o, z.Number)
+			o = msgp.AppendUint64(o, z.DispatchSeq)
 		}
 	}
 	return
@@ -159,7 +159,7 @@ func (z *Beat) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		}
 		switch msgp.UnsafeString(field) {
 		case "seq":
-			z.Seq, bts, err = msgp.ReadUint64Bytes(bts)
+			z.HeartbeatSeq, bts, err = msgp.ReadUint64Bytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Seq")
 				return
@@ -171,12 +171,12 @@ func (z *Beat) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "Drop")
 				return
 			}
-			if cap(z.Drop) >= int(zb0002) {
-				z.Drop = (z.Drop)[:zb0002]
+			if cap(z.RevokedAttempts) >= int(zb0002) {
+				z.RevokedAttempts = (z.RevokedAttempts)[:zb0002]
 			} else {
-				z.Drop = make([]HeldAttempt, zb0002)
+				z.RevokedAttempts = make([]HeldAttempt, zb0002)
 			}
-			for za0001 := range z.Drop {
+			for za0001 := range z.RevokedAttempts {
 				var zb0003 uint32
 				zb0003, bts, err = msgp.ReadMapHeaderBytes(bts)
 				if err != nil {
@@ -199,7 +199,7 @@ func (z *Beat) UnmarshalMsg(bts []byte) (o []byte, err error) {
 								err = msgp.WrapError(err, "Drop", za0001, "Job")
 								return
 							}
-							z.Drop[za0001].Job = job.ID(zb0004)
+							z.RevokedAttempts[za0001].Job = job.ID(zb0004)
 						}
 					case "fence":
 						{
@@ -209,10 +209,10 @@ func (z *Beat) UnmarshalMsg(bts []byte) (o []byte, err error) {
 								err = msgp.WrapError(err, "Drop", za0001, "Fence")
 								return
 							}
-							z.Drop[za0001].Fence = job.Fence(zb0005)
+							z.RevokedAttempts[za0001].Fence = job.Fence(zb0005)
 						}
 					case "waiting":
-						z.Drop[za0001].Waiting, bts, err = msgp.ReadBoolBytes(bts)
+						z.RevokedAttempts[za0001].NotStarted, bts, err = msgp.ReadBoolBytes(bts)
 						if err != nil {
 							err = msgp.WrapError(err, "Drop", za0001, "Waiting")
 							return
@@ -227,7 +227,7 @@ func (z *Beat) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 			}
 		case "number":
-			z.Number, bts, err = msgp.ReadUint64Bytes(bts)
+			z.DispatchSeq, bts, err = msgp.ReadUint64Bytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Number")
 				return
@@ -246,7 +246,7 @@ func (z *Beat) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *Beat) Msgsize() (s int) {
-	s = 1 + 4 + msgp.Uint64Size + 5 + msgp.ArrayHeaderSize + (len(z.Drop) * (19 + msgp.Int64Size + msgp.Uint64Size + msgp.BoolSize)) + 7 + msgp.Uint64Size
+	s = 1 + 4 + msgp.Uint64Size + 5 + msgp.ArrayHeaderSize + (len(z.RevokedAttempts) * (19 + msgp.Int64Size + msgp.Uint64Size + msgp.BoolSize)) + 7 + msgp.Uint64Size
 	return
 }
 
@@ -351,15 +351,15 @@ func (z *Call) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x20
 	}
-	if z.Credit == 0 {
+	if z.InitialCreditBytes == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x40
 	}
-	if z.Forget == false {
+	if z.FireAndForget == false {
 		zb0001Len--
 		zb0001Mask |= 0x80
 	}
-	if z.Input == false {
+	if z.StreamsInput == false {
 		zb0001Len--
 		zb0001Mask |= 0x100
 	}
@@ -370,7 +370,7 @@ func (z *Call) MarshalMsg(b []byte) (o []byte, err error) {
 	if zb0001Len != 0 {
 		// string "call"
 		o = append(o, 0xa4, 0x63, 0x61, 0x6c, 0x6c)
-		o = msgp.AppendUint64(o, z.Call)
+		o = msgp.AppendUint64(o, z.CallID)
 		// string "type"
 		o = append(o, 0xa4, 0x74, 0x79, 0x70, 0x65)
 		o = msgp.AppendString(o, z.Type)
@@ -386,7 +386,7 @@ func (z *Call) MarshalMsg(b []byte) (o []byte, err error) {
 		}
 		// string "timeout_ms"
 		o = append(o, 0xaa, 0x74, 0x69, 0x6d, 0x65, 0x6f, 0x75, 0x74, 0x5f, 0x6d, 0x73)
-		o = msgp.AppendInt64(o, z.Timeout)
+		o = msgp.AppendInt64(o, z.TimeoutMillis)
 		if (zb0001Mask & 0x20) == 0 { // if not omitted
 			// string "traceparent"
 			o = append(o, 0xab, 0x74, 0x72, 0x61, 0x63, 0x65, 0x70, 0x61, 0x72, 0x65, 0x6e, 0x74)
@@ -395,17 +395,17 @@ func (z *Call) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x40) == 0 { // if not omitted
 			// string "credit"
 			o = append(o, 0xa6, 0x63, 0x72, 0x65, 0x64, 0x69, 0x74)
-			o = msgp.AppendInt64(o, z.Credit)
+			o = msgp.AppendInt64(o, z.InitialCreditBytes)
 		}
 		if (zb0001Mask & 0x80) == 0 { // if not omitted
 			// string "forget"
 			o = append(o, 0xa6, 0x66, 0x6f, 0x72, 0x67, 0x65, 0x74)
-			o = msgp.AppendBool(o, z.Forget)
+			o = msgp.AppendBool(o, z.FireAndForget)
 		}
 		if (zb0001Mask & 0x100) == 0 { // if not omitted
 			// string "input"
 			o = append(o, 0xa5, 0x69, 0x6e, 0x70, 0x75, 0x74)
-			o = msgp.AppendBool(o, z.Input)
+			o = msgp.AppendBool(o, z.StreamsInput)
 		}
 	}
 	return
@@ -430,7 +430,7 @@ func (z *Call) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		}
 		switch msgp.UnsafeString(field) {
 		case "call":
-			z.Call, bts, err = msgp.ReadUint64Bytes(bts)
+			z.CallID, bts, err = msgp.ReadUint64Bytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Call")
 				return
@@ -458,7 +458,7 @@ func (z *Call) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "timeout_ms":
-			z.Timeout, bts, err = msgp.ReadInt64Bytes(bts)
+			z.TimeoutMillis, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Timeout")
 				return
@@ -470,19 +470,19 @@ func (z *Call) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "credit":
-			z.Credit, bts, err = msgp.ReadInt64Bytes(bts)
+			z.InitialCreditBytes, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Credit")
 				return
 			}
 		case "forget":
-			z.Forget, bts, err = msgp.ReadBoolBytes(bts)
+			z.FireAndForget, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Forget")
 				return
 			}
 		case "input":
-			z.Input, bts, err = msgp.ReadBoolBytes(bts)
+			z.StreamsInput, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Input")
 				return
@@ -516,11 +516,11 @@ func (z *Cancel) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x4
 	}
-	if z.Grace == 0 {
+	if z.GraceMillis == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x8
 	}
-	if z.Drop == false {
+	if z.Revoked == false {
 		zb0001Len--
 		zb0001Mask |= 0x10
 	}
@@ -543,12 +543,12 @@ func (z *Cancel) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x8) == 0 { // if not omitted
 			// string "grace_ms"
 			o = append(o, 0xa8, 0x67, 0x72, 0x61, 0x63, 0x65, 0x5f, 0x6d, 0x73)
-			o = msgp.AppendInt64(o, z.Grace)
+			o = msgp.AppendInt64(o, z.GraceMillis)
 		}
 		if (zb0001Mask & 0x10) == 0 { // if not omitted
 			// string "drop"
 			o = append(o, 0xa4, 0x64, 0x72, 0x6f, 0x70)
-			o = msgp.AppendBool(o, z.Drop)
+			o = msgp.AppendBool(o, z.Revoked)
 		}
 	}
 	return
@@ -599,13 +599,13 @@ func (z *Cancel) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "grace_ms":
-			z.Grace, bts, err = msgp.ReadInt64Bytes(bts)
+			z.GraceMillis, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Grace")
 				return
 			}
 		case "drop":
-			z.Drop, bts, err = msgp.ReadBoolBytes(bts)
+			z.Revoked, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Drop")
 				return
@@ -737,7 +737,7 @@ func (z *CheckpointAck) MarshalMsg(b []byte) (o []byte, err error) {
 	zb0001Len := uint32(4)
 	var zb0001Mask uint8 /* 4 bits */
 	_ = zb0001Mask
-	if z.Reason == "" {
+	if z.RejectionReason == "" {
 		zb0001Len--
 		zb0001Mask |= 0x8
 	}
@@ -758,7 +758,7 @@ func (z *CheckpointAck) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x8) == 0 { // if not omitted
 			// string "reason"
 			o = append(o, 0xa6, 0x72, 0x65, 0x61, 0x73, 0x6f, 0x6e)
-			o = msgp.AppendString(o, z.Reason)
+			o = msgp.AppendString(o, z.RejectionReason)
 		}
 	}
 	return
@@ -809,7 +809,7 @@ func (z *CheckpointAck) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "reason":
-			z.Reason, bts, err = msgp.ReadStringBytes(bts)
+			z.RejectionReason, bts, err = msgp.ReadStringBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Reason")
 				return
@@ -828,7 +828,7 @@ func (z *CheckpointAck) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *CheckpointAck) Msgsize() (s int) {
-	s = 1 + 4 + msgp.Int64Size + 6 + msgp.Uint64Size + 4 + msgp.Int64Size + 7 + msgp.StringPrefixSize + len(z.Reason)
+	s = 1 + 4 + msgp.Int64Size + 6 + msgp.Uint64Size + 4 + msgp.Int64Size + 7 + msgp.StringPrefixSize + len(z.RejectionReason)
 	return
 }
 
@@ -839,7 +839,7 @@ func (z *Chunk) MarshalMsg(b []byte) (o []byte, err error) {
 	zb0001Len := uint32(10)
 	var zb0001Mask uint16 /* 10 bits */
 	_ = zb0001Mask
-	if z.Call == 0 {
+	if z.CallID == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x1
 	}
@@ -851,15 +851,15 @@ func (z *Chunk) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x4
 	}
-	if z.At == 0 {
+	if z.OutputOffset == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x8
 	}
-	if z.LogSeq == 0 {
+	if z.PrecedingLogSeq == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x10
 	}
-	if z.Line == nil {
+	if z.LogLine == nil {
 		zb0001Len--
 		zb0001Mask |= 0x20
 	}
@@ -875,7 +875,7 @@ func (z *Chunk) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x100
 	}
-	if z.End == false {
+	if z.EndOfInput == false {
 		zb0001Len--
 		zb0001Mask |= 0x200
 	}
@@ -887,7 +887,7 @@ func (z *Chunk) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x1) == 0 { // if not omitted
 			// string "call"
 			o = append(o, 0xa4, 0x63, 0x61, 0x6c, 0x6c)
-			o = msgp.AppendUint64(o, z.Call)
+			o = msgp.AppendUint64(o, z.CallID)
 		}
 		if (zb0001Mask & 0x2) == 0 { // if not omitted
 			// string "job"
@@ -902,20 +902,20 @@ func (z *Chunk) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x8) == 0 { // if not omitted
 			// string "at"
 			o = append(o, 0xa2, 0x61, 0x74)
-			o = msgp.AppendInt64(o, z.At)
+			o = msgp.AppendInt64(o, z.OutputOffset)
 		}
 		if (zb0001Mask & 0x10) == 0 { // if not omitted
 			// string "log_seq"
 			o = append(o, 0xa7, 0x6c, 0x6f, 0x67, 0x5f, 0x73, 0x65, 0x71)
-			o = msgp.AppendInt64(o, z.LogSeq)
+			o = msgp.AppendInt64(o, z.PrecedingLogSeq)
 		}
 		if (zb0001Mask & 0x20) == 0 { // if not omitted
 			// string "line"
 			o = append(o, 0xa4, 0x6c, 0x69, 0x6e, 0x65)
-			if z.Line == nil {
+			if z.LogLine == nil {
 				o = msgp.AppendNil(o)
 			} else {
-				o, err = z.Line.MarshalMsg(o)
+				o, err = z.LogLine.MarshalMsg(o)
 				if err != nil {
 					err = msgp.WrapError(err, "Line")
 					return
@@ -948,7 +948,7 @@ func (z *Chunk) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x200) == 0 { // if not omitted
 			// string "end"
 			o = append(o, 0xa3, 0x65, 0x6e, 0x64)
-			o = msgp.AppendBool(o, z.End)
+			o = msgp.AppendBool(o, z.EndOfInput)
 		}
 	}
 	return
@@ -973,7 +973,7 @@ func (z *Chunk) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		}
 		switch msgp.UnsafeString(field) {
 		case "call":
-			z.Call, bts, err = msgp.ReadUint64Bytes(bts)
+			z.CallID, bts, err = msgp.ReadUint64Bytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Call")
 				return
@@ -999,13 +999,13 @@ func (z *Chunk) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				z.Fence = job.Fence(zb0003)
 			}
 		case "at":
-			z.At, bts, err = msgp.ReadInt64Bytes(bts)
+			z.OutputOffset, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "At")
 				return
 			}
 		case "log_seq":
-			z.LogSeq, bts, err = msgp.ReadInt64Bytes(bts)
+			z.PrecedingLogSeq, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "LogSeq")
 				return
@@ -1016,12 +1016,12 @@ func (z *Chunk) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				if err != nil {
 					return
 				}
-				z.Line = nil
+				z.LogLine = nil
 			} else {
-				if z.Line == nil {
-					z.Line = new(LogLine)
+				if z.LogLine == nil {
+					z.LogLine = new(LogLine)
 				}
-				bts, err = z.Line.UnmarshalMsg(bts)
+				bts, err = z.LogLine.UnmarshalMsg(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Line")
 					return
@@ -1061,7 +1061,7 @@ func (z *Chunk) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "end":
-			z.End, bts, err = msgp.ReadBoolBytes(bts)
+			z.EndOfInput, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "End")
 				return
@@ -1081,10 +1081,10 @@ func (z *Chunk) UnmarshalMsg(bts []byte) (o []byte, err error) {
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *Chunk) Msgsize() (s int) {
 	s = 1 + 5 + msgp.Uint64Size + 4 + msgp.Int64Size + 6 + msgp.Uint64Size + 3 + msgp.Int64Size + 8 + msgp.Int64Size + 5
-	if z.Line == nil {
+	if z.LogLine == nil {
 		s += msgp.NilSize
 	} else {
-		s += z.Line.Msgsize()
+		s += z.LogLine.Msgsize()
 	}
 	s += 9
 	if z.Progress == nil {
@@ -1183,7 +1183,7 @@ func (z *Credit) MarshalMsg(b []byte) (o []byte, err error) {
 	zb0001Len := uint32(4)
 	var zb0001Mask uint8 /* 4 bits */
 	_ = zb0001Mask
-	if z.Call == 0 {
+	if z.CallID == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x1
 	}
@@ -1203,7 +1203,7 @@ func (z *Credit) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x1) == 0 { // if not omitted
 			// string "call"
 			o = append(o, 0xa4, 0x63, 0x61, 0x6c, 0x6c)
-			o = msgp.AppendUint64(o, z.Call)
+			o = msgp.AppendUint64(o, z.CallID)
 		}
 		if (zb0001Mask & 0x2) == 0 { // if not omitted
 			// string "job"
@@ -1241,7 +1241,7 @@ func (z *Credit) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		}
 		switch msgp.UnsafeString(field) {
 		case "call":
-			z.Call, bts, err = msgp.ReadUint64Bytes(bts)
+			z.CallID, bts, err = msgp.ReadUint64Bytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Call")
 				return
@@ -1309,11 +1309,11 @@ func (z *Dispatch) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x100
 	}
-	if z.Timeout == 0 {
+	if z.TimeoutMillis == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x400
 	}
-	if z.Lease == 0 {
+	if z.LeaseMillis == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x800
 	}
@@ -1337,7 +1337,7 @@ func (z *Dispatch) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x10000
 	}
-	if z.Tick == 0 {
+	if z.PlannedTickMillis == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x20000
 	}
@@ -1345,15 +1345,15 @@ func (z *Dispatch) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x40000
 	}
-	if z.CallbackOf == 0 {
+	if z.CallbackOfBatch == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x80000
 	}
-	if z.Snoozed == 0 {
+	if z.SnoozeCount == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x100000
 	}
-	if z.StartWithin == 0 {
+	if z.StartWithinMillis == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x200000
 	}
@@ -1361,11 +1361,11 @@ func (z *Dispatch) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x400000
 	}
-	if z.Steps == nil {
+	if z.CompletedSteps == nil {
 		zb0001Len--
 		zb0001Mask |= 0x800000
 	}
-	if z.Number == 0 {
+	if z.DispatchSeq == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x1000000
 	}
@@ -1409,16 +1409,16 @@ func (z *Dispatch) MarshalMsg(b []byte) (o []byte, err error) {
 		}
 		// string "created_at_ms"
 		o = append(o, 0xad, 0x63, 0x72, 0x65, 0x61, 0x74, 0x65, 0x64, 0x5f, 0x61, 0x74, 0x5f, 0x6d, 0x73)
-		o = msgp.AppendInt64(o, z.CreatedAt)
+		o = msgp.AppendInt64(o, z.CreatedUnixMillis)
 		if (zb0001Mask & 0x400) == 0 { // if not omitted
 			// string "timeout_ms"
 			o = append(o, 0xaa, 0x74, 0x69, 0x6d, 0x65, 0x6f, 0x75, 0x74, 0x5f, 0x6d, 0x73)
-			o = msgp.AppendInt64(o, z.Timeout)
+			o = msgp.AppendInt64(o, z.TimeoutMillis)
 		}
 		if (zb0001Mask & 0x800) == 0 { // if not omitted
 			// string "lease_ms"
 			o = append(o, 0xa8, 0x6c, 0x65, 0x61, 0x73, 0x65, 0x5f, 0x6d, 0x73)
-			o = msgp.AppendInt64(o, z.Lease)
+			o = msgp.AppendInt64(o, z.LeaseMillis)
 		}
 		if (zb0001Mask & 0x1000) == 0 { // if not omitted
 			// string "metadata"
@@ -1455,7 +1455,7 @@ func (z *Dispatch) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x20000) == 0 { // if not omitted
 			// string "tick_ms"
 			o = append(o, 0xa7, 0x74, 0x69, 0x63, 0x6b, 0x5f, 0x6d, 0x73)
-			o = msgp.AppendInt64(o, z.Tick)
+			o = msgp.AppendInt64(o, z.PlannedTickMillis)
 		}
 		if (zb0001Mask & 0x40000) == 0 { // if not omitted
 			// string "batch"
@@ -1465,17 +1465,17 @@ func (z *Dispatch) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x80000) == 0 { // if not omitted
 			// string "callback_of"
 			o = append(o, 0xab, 0x63, 0x61, 0x6c, 0x6c, 0x62, 0x61, 0x63, 0x6b, 0x5f, 0x6f, 0x66)
-			o = msgp.AppendInt64(o, int64(z.CallbackOf))
+			o = msgp.AppendInt64(o, int64(z.CallbackOfBatch))
 		}
 		if (zb0001Mask & 0x100000) == 0 { // if not omitted
 			// string "snoozed"
 			o = append(o, 0xa7, 0x73, 0x6e, 0x6f, 0x6f, 0x7a, 0x65, 0x64)
-			o = msgp.AppendInt(o, z.Snoozed)
+			o = msgp.AppendInt(o, z.SnoozeCount)
 		}
 		if (zb0001Mask & 0x200000) == 0 { // if not omitted
 			// string "start_within_ms"
 			o = append(o, 0xaf, 0x73, 0x74, 0x61, 0x72, 0x74, 0x5f, 0x77, 0x69, 0x74, 0x68, 0x69, 0x6e, 0x5f, 0x6d, 0x73)
-			o = msgp.AppendInt64(o, z.StartWithin)
+			o = msgp.AppendInt64(o, z.StartWithinMillis)
 		}
 		if (zb0001Mask & 0x400000) == 0 { // if not omitted
 			// string "checkpoint"
@@ -1485,13 +1485,13 @@ func (z *Dispatch) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x800000) == 0 { // if not omitted
 			// string "steps"
 			o = append(o, 0xa5, 0x73, 0x74, 0x65, 0x70, 0x73)
-			o = msgp.AppendArrayHeader(o, uint32(len(z.Steps)))
-			for za0004 := range z.Steps {
+			o = msgp.AppendArrayHeader(o, uint32(len(z.CompletedSteps)))
+			for za0004 := range z.CompletedSteps {
 				// check for omitted fields
 				zb0002Len := uint32(2)
 				var zb0002Mask uint8 /* 2 bits */
 				_ = zb0002Mask
-				if z.Steps[za0004].Result == nil {
+				if z.CompletedSteps[za0004].Result == nil {
 					zb0002Len--
 					zb0002Mask |= 0x2
 				}
@@ -1502,11 +1502,11 @@ func (z *Dispatch) MarshalMsg(b []byte) (o []byte, err error) {
 				if zb0002Len != 0 {
 					// string "name"
 					o = append(o, 0xa4, 0x6e, 0x61, 0x6d, 0x65)
-					o = msgp.AppendString(o, z.Steps[za0004].Name)
+					o = msgp.AppendString(o, z.CompletedSteps[za0004].Name)
 					if (zb0002Mask & 0x2) == 0 { // if not omitted
 						// string "result"
 						o = append(o, 0xa6, 0x72, 0x65, 0x73, 0x75, 0x6c, 0x74)
-						o = msgp.AppendBytes(o, []byte(z.Steps[za0004].Result))
+						o = msgp.AppendBytes(o, []byte(z.CompletedSteps[za0004].Result))
 					}
 				}
 			}
@@ -1514,7 +1514,7 @@ func (z *Dispatch) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x1000000) == 0 { // if not omitted
 			// string "number"
 			o = append(o, 0xa6, 0x6e, 0x75, 0x6d, 0x62, 0x65, 0x72)
-			o = msgp.AppendUint64(o, z.Number)
+			o = msgp.AppendUint64(o, z.DispatchSeq)
 		}
 	}
 	return
@@ -1605,19 +1605,19 @@ func (z *Dispatch) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "created_at_ms":
-			z.CreatedAt, bts, err = msgp.ReadInt64Bytes(bts)
+			z.CreatedUnixMillis, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "CreatedAt")
 				return
 			}
 		case "timeout_ms":
-			z.Timeout, bts, err = msgp.ReadInt64Bytes(bts)
+			z.TimeoutMillis, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Timeout")
 				return
 			}
 		case "lease_ms":
-			z.Lease, bts, err = msgp.ReadInt64Bytes(bts)
+			z.LeaseMillis, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Lease")
 				return
@@ -1688,7 +1688,7 @@ func (z *Dispatch) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "tick_ms":
-			z.Tick, bts, err = msgp.ReadInt64Bytes(bts)
+			z.PlannedTickMillis, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Tick")
 				return
@@ -1711,16 +1711,16 @@ func (z *Dispatch) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					err = msgp.WrapError(err, "CallbackOf")
 					return
 				}
-				z.CallbackOf = job.ID(zb0008)
+				z.CallbackOfBatch = job.ID(zb0008)
 			}
 		case "snoozed":
-			z.Snoozed, bts, err = msgp.ReadIntBytes(bts)
+			z.SnoozeCount, bts, err = msgp.ReadIntBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Snoozed")
 				return
 			}
 		case "start_within_ms":
-			z.StartWithin, bts, err = msgp.ReadInt64Bytes(bts)
+			z.StartWithinMillis, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "StartWithin")
 				return
@@ -1738,12 +1738,12 @@ func (z *Dispatch) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "Steps")
 				return
 			}
-			if cap(z.Steps) >= int(zb0009) {
-				z.Steps = (z.Steps)[:zb0009]
+			if cap(z.CompletedSteps) >= int(zb0009) {
+				z.CompletedSteps = (z.CompletedSteps)[:zb0009]
 			} else {
-				z.Steps = make([]CompletedStep, zb0009)
+				z.CompletedSteps = make([]CompletedStep, zb0009)
 			}
-			for za0004 := range z.Steps {
+			for za0004 := range z.CompletedSteps {
 				var zb0010 uint32
 				zb0010, bts, err = msgp.ReadMapHeaderBytes(bts)
 				if err != nil {
@@ -1759,7 +1759,7 @@ func (z *Dispatch) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					}
 					switch msgp.UnsafeString(field) {
 					case "name":
-						z.Steps[za0004].Name, bts, err = msgp.ReadStringBytes(bts)
+						z.CompletedSteps[za0004].Name, bts, err = msgp.ReadStringBytes(bts)
 						if err != nil {
 							err = msgp.WrapError(err, "Steps", za0004, "Name")
 							return
@@ -1767,12 +1767,12 @@ func (z *Dispatch) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					case "result":
 						{
 							var zb0011 []byte
-							zb0011, bts, err = msgp.ReadBytesBytes(bts, []byte(z.Steps[za0004].Result))
+							zb0011, bts, err = msgp.ReadBytesBytes(bts, []byte(z.CompletedSteps[za0004].Result))
 							if err != nil {
 								err = msgp.WrapError(err, "Steps", za0004, "Result")
 								return
 							}
-							z.Steps[za0004].Result = job.JSON(zb0011)
+							z.CompletedSteps[za0004].Result = job.JSON(zb0011)
 						}
 					default:
 						bts, err = msgp.Skip(bts)
@@ -1784,7 +1784,7 @@ func (z *Dispatch) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 			}
 		case "number":
-			z.Number, bts, err = msgp.ReadUint64Bytes(bts)
+			z.DispatchSeq, bts, err = msgp.ReadUint64Bytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Number")
 				return
@@ -1815,8 +1815,8 @@ func (z *Dispatch) Msgsize() (s int) {
 		s += msgp.StringPrefixSize + len(z.Tags[za0003])
 	}
 	s += 15 + msgp.StringPrefixSize + len(z.CorrelationID) + 12 + msgp.StringPrefixSize + len(z.Traceparent) + 9 + msgp.StringPrefixSize + len(z.Schedule) + 8 + msgp.Int64Size + 6 + msgp.Int64Size + 12 + msgp.Int64Size + 8 + msgp.IntSize + 16 + msgp.Int64Size + 11 + msgp.BytesPrefixSize + len(z.Checkpoint) + 6 + msgp.ArrayHeaderSize
-	for za0004 := range z.Steps {
-		s += 1 + 5 + msgp.StringPrefixSize + len(z.Steps[za0004].Name) + 7 + msgp.BytesPrefixSize + len([]byte(z.Steps[za0004].Result))
+	for za0004 := range z.CompletedSteps {
+		s += 1 + 5 + msgp.StringPrefixSize + len(z.CompletedSteps[za0004].Name) + 7 + msgp.BytesPrefixSize + len([]byte(z.CompletedSteps[za0004].Result))
 	}
 	s += 7 + msgp.Uint64Size
 	return
@@ -1915,7 +1915,7 @@ func (z *Error) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x4
 	}
-	if z.Ignored == "" {
+	if z.IgnoredMessageKind == "" {
 		zb0001Len--
 		zb0001Mask |= 0x8
 	}
@@ -1938,7 +1938,7 @@ func (z *Error) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x8) == 0 { // if not omitted
 			// string "ignored"
 			o = append(o, 0xa7, 0x69, 0x67, 0x6e, 0x6f, 0x72, 0x65, 0x64)
-			o = msgp.AppendString(o, z.Ignored)
+			o = msgp.AppendString(o, z.IgnoredMessageKind)
 		}
 	}
 	return
@@ -1981,7 +1981,7 @@ func (z *Error) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "ignored":
-			z.Ignored, bts, err = msgp.ReadStringBytes(bts)
+			z.IgnoredMessageKind, bts, err = msgp.ReadStringBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Ignored")
 				return
@@ -2000,7 +2000,7 @@ func (z *Error) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *Error) Msgsize() (s int) {
-	s = 1 + 5 + msgp.StringPrefixSize + len(z.Code) + 8 + msgp.StringPrefixSize + len(z.Message) + 6 + msgp.BoolSize + 8 + msgp.StringPrefixSize + len(z.Ignored)
+	s = 1 + 5 + msgp.StringPrefixSize + len(z.Code) + 8 + msgp.StringPrefixSize + len(z.Message) + 6 + msgp.BoolSize + 8 + msgp.StringPrefixSize + len(z.IgnoredMessageKind)
 	return
 }
 
@@ -2027,7 +2027,7 @@ func (z *Failure) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x10
 	}
-	if z.RetryAfter == 0 {
+	if z.RetryAfterMillis == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x20
 	}
@@ -2066,7 +2066,7 @@ func (z *Failure) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x20) == 0 { // if not omitted
 			// string "retry_after_ms"
 			o = append(o, 0xae, 0x72, 0x65, 0x74, 0x72, 0x79, 0x5f, 0x61, 0x66, 0x74, 0x65, 0x72, 0x5f, 0x6d, 0x73)
-			o = msgp.AppendInt64(o, z.RetryAfter)
+			o = msgp.AppendInt64(o, z.RetryAfterMillis)
 		}
 	}
 	return
@@ -2132,7 +2132,7 @@ func (z *Failure) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "retry_after_ms":
-			z.RetryAfter, bts, err = msgp.ReadInt64Bytes(bts)
+			z.RetryAfterMillis, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "RetryAfter")
 				return
@@ -2179,7 +2179,7 @@ func (z Hangup) MarshalMsg(b []byte) (o []byte, err error) {
 	if zb0001Len != 0 {
 		// string "call"
 		o = append(o, 0xa4, 0x63, 0x61, 0x6c, 0x6c)
-		o = msgp.AppendUint64(o, z.Call)
+		o = msgp.AppendUint64(o, z.CallID)
 		if (zb0001Mask & 0x2) == 0 { // if not omitted
 			// string "reason"
 			o = append(o, 0xa6, 0x72, 0x65, 0x61, 0x73, 0x6f, 0x6e)
@@ -2208,7 +2208,7 @@ func (z *Hangup) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		}
 		switch msgp.UnsafeString(field) {
 		case "call":
-			z.Call, bts, err = msgp.ReadUint64Bytes(bts)
+			z.CallID, bts, err = msgp.ReadUint64Bytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Call")
 				return
@@ -2244,15 +2244,15 @@ func (z *Heartbeat) MarshalMsg(b []byte) (o []byte, err error) {
 	zb0001Len := uint32(5)
 	var zb0001Mask uint8 /* 5 bits */
 	_ = zb0001Mask
-	if z.Held == nil {
+	if z.HeldAttempts == nil {
 		zb0001Len--
 		zb0001Mask |= 0x2
 	}
-	if z.Outbox == nil {
+	if z.UnackedResults == nil {
 		zb0001Len--
 		zb0001Mask |= 0x4
 	}
-	if z.Seen == 0 {
+	if z.HighestDispatchSeq == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x8
 	}
@@ -2271,13 +2271,13 @@ func (z *Heartbeat) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x2) == 0 { // if not omitted
 			// string "held"
 			o = append(o, 0xa4, 0x68, 0x65, 0x6c, 0x64)
-			o = msgp.AppendArrayHeader(o, uint32(len(z.Held)))
-			for za0001 := range z.Held {
+			o = msgp.AppendArrayHeader(o, uint32(len(z.HeldAttempts)))
+			for za0001 := range z.HeldAttempts {
 				// check for omitted fields
 				zb0002Len := uint32(3)
 				var zb0002Mask uint8 /* 3 bits */
 				_ = zb0002Mask
-				if z.Held[za0001].Waiting == false {
+				if z.HeldAttempts[za0001].NotStarted == false {
 					zb0002Len--
 					zb0002Mask |= 0x4
 				}
@@ -2288,14 +2288,14 @@ func (z *Heartbeat) MarshalMsg(b []byte) (o []byte, err error) {
 				if zb0002Len != 0 {
 					// string "job"
 					o = append(o, 0xa3, 0x6a, 0x6f, 0x62)
-					o = msgp.AppendInt64(o, int64(z.Held[za0001].Job))
+					o = msgp.AppendInt64(o, int64(z.HeldAttempts[za0001].Job))
 					// string "fence"
 					o = append(o, 0xa5, 0x66, 0x65, 0x6e, 0x63, 0x65)
-					o = msgp.AppendUint64(o, uint64(z.Held[za0001].Fence))
+					o = msgp.AppendUint64(o, uint64(z.HeldAttempts[za0001].Fence))
 					if (zb0002Mask & 0x4) == 0 { // if not omitted
 						// string "waiting"
 						o = append(o, 0xa7, 0x77, 0x61, 0x69, 0x74, 0x69, 0x6e, 0x67)
-						o = msgp.AppendBool(o, z.Held[za0001].Waiting)
+						o = msgp.AppendBool(o, z.HeldAttempts[za0001].NotStarted)
 					}
 				}
 			}
@@ -2303,13 +2303,13 @@ func (z *Heartbeat) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x4) == 0 { // if not omitted
 			// string "outbox"
 			o = append(o, 0xa6, 0x6f, 0x75, 0x74, 0x62, 0x6f, 0x78)
-			o = msgp.AppendArrayHeader(o, uint32(len(z.Outbox)))
-			for za0002 := range z.Outbox {
+			o = msgp.AppendArrayHeader(o, uint32(len(z.UnackedResults)))
+			for za0002 := range z.UnackedResults {
 				// check for omitted fields
 				zb0003Len := uint32(3)
 				var zb0003Mask uint8 /* 3 bits */
 				_ = zb0003Mask
-				if z.Outbox[za0002].Waiting == false {
+				if z.UnackedResults[za0002].NotStarted == false {
 					zb0003Len--
 					zb0003Mask |= 0x4
 				}
@@ -2320,14 +2320,14 @@ func (z *Heartbeat) MarshalMsg(b []byte) (o []byte, err error) {
 				if zb0003Len != 0 {
 					// string "job"
 					o = append(o, 0xa3, 0x6a, 0x6f, 0x62)
-					o = msgp.AppendInt64(o, int64(z.Outbox[za0002].Job))
+					o = msgp.AppendInt64(o, int64(z.UnackedResults[za0002].Job))
 					// string "fence"
 					o = append(o, 0xa5, 0x66, 0x65, 0x6e, 0x63, 0x65)
-					o = msgp.AppendUint64(o, uint64(z.Outbox[za0002].Fence))
+					o = msgp.AppendUint64(o, uint64(z.UnackedResults[za0002].Fence))
 					if (zb0003Mask & 0x4) == 0 { // if not omitted
 						// string "waiting"
 						o = append(o, 0xa7, 0x77, 0x61, 0x69, 0x74, 0x69, 0x6e, 0x67)
-						o = msgp.AppendBool(o, z.Outbox[za0002].Waiting)
+						o = msgp.AppendBool(o, z.UnackedResults[za0002].NotStarted)
 					}
 				}
 			}
@@ -2335,7 +2335,7 @@ func (z *Heartbeat) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x8) == 0 { // if not omitted
 			// string "seen"
 			o = append(o, 0xa4, 0x73, 0x65, 0x65, 0x6e)
-			o = msgp.AppendUint64(o, z.Seen)
+			o = msgp.AppendUint64(o, z.HighestDispatchSeq)
 		}
 		if (zb0001Mask & 0x10) == 0 { // if not omitted
 			// string "gauges"
@@ -2381,12 +2381,12 @@ func (z *Heartbeat) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "Held")
 				return
 			}
-			if cap(z.Held) >= int(zb0002) {
-				z.Held = (z.Held)[:zb0002]
+			if cap(z.HeldAttempts) >= int(zb0002) {
+				z.HeldAttempts = (z.HeldAttempts)[:zb0002]
 			} else {
-				z.Held = make([]HeldAttempt, zb0002)
+				z.HeldAttempts = make([]HeldAttempt, zb0002)
 			}
-			for za0001 := range z.Held {
+			for za0001 := range z.HeldAttempts {
 				var zb0003 uint32
 				zb0003, bts, err = msgp.ReadMapHeaderBytes(bts)
 				if err != nil {
@@ -2409,7 +2409,7 @@ func (z *Heartbeat) UnmarshalMsg(bts []byte) (o []byte, err error) {
 								err = msgp.WrapError(err, "Held", za0001, "Job")
 								return
 							}
-							z.Held[za0001].Job = job.ID(zb0004)
+							z.HeldAttempts[za0001].Job = job.ID(zb0004)
 						}
 					case "fence":
 						{
@@ -2419,10 +2419,10 @@ func (z *Heartbeat) UnmarshalMsg(bts []byte) (o []byte, err error) {
 								err = msgp.WrapError(err, "Held", za0001, "Fence")
 								return
 							}
-							z.Held[za0001].Fence = job.Fence(zb0005)
+							z.HeldAttempts[za0001].Fence = job.Fence(zb0005)
 						}
 					case "waiting":
-						z.Held[za0001].Waiting, bts, err = msgp.ReadBoolBytes(bts)
+						z.HeldAttempts[za0001].NotStarted, bts, err = msgp.ReadBoolBytes(bts)
 						if err != nil {
 							err = msgp.WrapError(err, "Held", za0001, "Waiting")
 							return
@@ -2443,12 +2443,12 @@ func (z *Heartbeat) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "Outbox")
 				return
 			}
-			if cap(z.Outbox) >= int(zb0006) {
-				z.Outbox = (z.Outbox)[:zb0006]
+			if cap(z.UnackedResults) >= int(zb0006) {
+				z.UnackedResults = (z.UnackedResults)[:zb0006]
 			} else {
-				z.Outbox = make([]HeldAttempt, zb0006)
+				z.UnackedResults = make([]HeldAttempt, zb0006)
 			}
-			for za0002 := range z.Outbox {
+			for za0002 := range z.UnackedResults {
 				var zb0007 uint32
 				zb0007, bts, err = msgp.ReadMapHeaderBytes(bts)
 				if err != nil {
@@ -2471,7 +2471,7 @@ func (z *Heartbeat) UnmarshalMsg(bts []byte) (o []byte, err error) {
 								err = msgp.WrapError(err, "Outbox", za0002, "Job")
 								return
 							}
-							z.Outbox[za0002].Job = job.ID(zb0008)
+							z.UnackedResults[za0002].Job = job.ID(zb0008)
 						}
 					case "fence":
 						{
@@ -2481,10 +2481,10 @@ func (z *Heartbeat) UnmarshalMsg(bts []byte) (o []byte, err error) {
 								err = msgp.WrapError(err, "Outbox", za0002, "Fence")
 								return
 							}
-							z.Outbox[za0002].Fence = job.Fence(zb0009)
+							z.UnackedResults[za0002].Fence = job.Fence(zb0009)
 						}
 					case "waiting":
-						z.Outbox[za0002].Waiting, bts, err = msgp.ReadBoolBytes(bts)
+						z.UnackedResults[za0002].NotStarted, bts, err = msgp.ReadBoolBytes(bts)
 						if err != nil {
 							err = msgp.WrapError(err, "Outbox", za0002, "Waiting")
 							return
@@ -2499,7 +2499,7 @@ func (z *Heartbeat) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 			}
 		case "seen":
-			z.Seen, bts, err = msgp.ReadUint64Bytes(bts)
+			z.HighestDispatchSeq, bts, err = msgp.ReadUint64Bytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Seen")
 				return
@@ -2546,7 +2546,7 @@ func (z *Heartbeat) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *Heartbeat) Msgsize() (s int) {
-	s = 1 + 4 + msgp.Uint64Size + 5 + msgp.ArrayHeaderSize + (len(z.Held) * (19 + msgp.Int64Size + msgp.Uint64Size + msgp.BoolSize)) + 7 + msgp.ArrayHeaderSize + (len(z.Outbox) * (19 + msgp.Int64Size + msgp.Uint64Size + msgp.BoolSize)) + 5 + msgp.Uint64Size + 7 + msgp.MapHeaderSize
+	s = 1 + 4 + msgp.Uint64Size + 5 + msgp.ArrayHeaderSize + (len(z.HeldAttempts) * (19 + msgp.Int64Size + msgp.Uint64Size + msgp.BoolSize)) + 7 + msgp.ArrayHeaderSize + (len(z.UnackedResults) * (19 + msgp.Int64Size + msgp.Uint64Size + msgp.BoolSize)) + 5 + msgp.Uint64Size + 7 + msgp.MapHeaderSize
 	if z.Gauges != nil {
 		for za0003, za0004 := range z.Gauges {
 			_ = za0004
@@ -2563,7 +2563,7 @@ func (z HeldAttempt) MarshalMsg(b []byte) (o []byte, err error) {
 	zb0001Len := uint32(3)
 	var zb0001Mask uint8 /* 3 bits */
 	_ = zb0001Mask
-	if z.Waiting == false {
+	if z.NotStarted == false {
 		zb0001Len--
 		zb0001Mask |= 0x4
 	}
@@ -2581,7 +2581,7 @@ func (z HeldAttempt) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x4) == 0 { // if not omitted
 			// string "waiting"
 			o = append(o, 0xa7, 0x77, 0x61, 0x69, 0x74, 0x69, 0x6e, 0x67)
-			o = msgp.AppendBool(o, z.Waiting)
+			o = msgp.AppendBool(o, z.NotStarted)
 		}
 	}
 	return
@@ -2626,7 +2626,7 @@ func (z *HeldAttempt) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				z.Fence = job.Fence(zb0003)
 			}
 		case "waiting":
-			z.Waiting, bts, err = msgp.ReadBoolBytes(bts)
+			z.NotStarted, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Waiting")
 				return
@@ -2672,19 +2672,19 @@ func (z *Hello) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x40
 	}
-	if z.Version == "" {
+	if z.AgentVersion == "" {
 		zb0001Len--
 		zb0001Mask |= 0x100
 	}
-	if z.SDK == "" {
+	if z.SDKVersion == "" {
 		zb0001Len--
 		zb0001Mask |= 0x200
 	}
-	if z.Held == nil {
+	if z.HeldAttempts == nil {
 		zb0001Len--
 		zb0001Mask |= 0x400
 	}
-	if z.Outbox == nil {
+	if z.UnackedResults == nil {
 		zb0001Len--
 		zb0001Mask |= 0x800
 	}
@@ -2692,15 +2692,15 @@ func (z *Hello) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x1000
 	}
-	if z.Posts == false {
+	if z.AcceptsPosts == false {
 		zb0001Len--
 		zb0001Mask |= 0x2000
 	}
-	if z.Seen == 0 {
+	if z.HighestDispatchSeq == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x4000
 	}
-	if z.Twin == nil {
+	if z.TwinVersion == nil {
 		zb0001Len--
 		zb0001Mask |= 0x8000
 	}
@@ -2711,7 +2711,7 @@ func (z *Hello) MarshalMsg(b []byte) (o []byte, err error) {
 	if zb0001Len != 0 {
 		// string "protocol"
 		o = append(o, 0xa8, 0x70, 0x72, 0x6f, 0x74, 0x6f, 0x63, 0x6f, 0x6c)
-		o = msgp.AppendInt(o, z.Protocol)
+		o = msgp.AppendInt(o, z.ProtocolVersion)
 		// string "id"
 		o = append(o, 0xa2, 0x69, 0x64)
 		o = msgp.AppendString(o, z.ID)
@@ -2758,23 +2758,23 @@ func (z *Hello) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x100) == 0 { // if not omitted
 			// string "version"
 			o = append(o, 0xa7, 0x76, 0x65, 0x72, 0x73, 0x69, 0x6f, 0x6e)
-			o = msgp.AppendString(o, z.Version)
+			o = msgp.AppendString(o, z.AgentVersion)
 		}
 		if (zb0001Mask & 0x200) == 0 { // if not omitted
 			// string "sdk"
 			o = append(o, 0xa3, 0x73, 0x64, 0x6b)
-			o = msgp.AppendString(o, z.SDK)
+			o = msgp.AppendString(o, z.SDKVersion)
 		}
 		if (zb0001Mask & 0x400) == 0 { // if not omitted
 			// string "held"
 			o = append(o, 0xa4, 0x68, 0x65, 0x6c, 0x64)
-			o = msgp.AppendArrayHeader(o, uint32(len(z.Held)))
-			for za0005 := range z.Held {
+			o = msgp.AppendArrayHeader(o, uint32(len(z.HeldAttempts)))
+			for za0005 := range z.HeldAttempts {
 				// check for omitted fields
 				zb0002Len := uint32(3)
 				var zb0002Mask uint8 /* 3 bits */
 				_ = zb0002Mask
-				if z.Held[za0005].Waiting == false {
+				if z.HeldAttempts[za0005].NotStarted == false {
 					zb0002Len--
 					zb0002Mask |= 0x4
 				}
@@ -2785,14 +2785,14 @@ func (z *Hello) MarshalMsg(b []byte) (o []byte, err error) {
 				if zb0002Len != 0 {
 					// string "job"
 					o = append(o, 0xa3, 0x6a, 0x6f, 0x62)
-					o = msgp.AppendInt64(o, int64(z.Held[za0005].Job))
+					o = msgp.AppendInt64(o, int64(z.HeldAttempts[za0005].Job))
 					// string "fence"
 					o = append(o, 0xa5, 0x66, 0x65, 0x6e, 0x63, 0x65)
-					o = msgp.AppendUint64(o, uint64(z.Held[za0005].Fence))
+					o = msgp.AppendUint64(o, uint64(z.HeldAttempts[za0005].Fence))
 					if (zb0002Mask & 0x4) == 0 { // if not omitted
 						// string "waiting"
 						o = append(o, 0xa7, 0x77, 0x61, 0x69, 0x74, 0x69, 0x6e, 0x67)
-						o = msgp.AppendBool(o, z.Held[za0005].Waiting)
+						o = msgp.AppendBool(o, z.HeldAttempts[za0005].NotStarted)
 					}
 				}
 			}
@@ -2800,13 +2800,13 @@ func (z *Hello) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x800) == 0 { // if not omitted
 			// string "outbox"
 			o = append(o, 0xa6, 0x6f, 0x75, 0x74, 0x62, 0x6f, 0x78)
-			o = msgp.AppendArrayHeader(o, uint32(len(z.Outbox)))
-			for za0006 := range z.Outbox {
+			o = msgp.AppendArrayHeader(o, uint32(len(z.UnackedResults)))
+			for za0006 := range z.UnackedResults {
 				// check for omitted fields
 				zb0003Len := uint32(3)
 				var zb0003Mask uint8 /* 3 bits */
 				_ = zb0003Mask
-				if z.Outbox[za0006].Waiting == false {
+				if z.UnackedResults[za0006].NotStarted == false {
 					zb0003Len--
 					zb0003Mask |= 0x4
 				}
@@ -2817,14 +2817,14 @@ func (z *Hello) MarshalMsg(b []byte) (o []byte, err error) {
 				if zb0003Len != 0 {
 					// string "job"
 					o = append(o, 0xa3, 0x6a, 0x6f, 0x62)
-					o = msgp.AppendInt64(o, int64(z.Outbox[za0006].Job))
+					o = msgp.AppendInt64(o, int64(z.UnackedResults[za0006].Job))
 					// string "fence"
 					o = append(o, 0xa5, 0x66, 0x65, 0x6e, 0x63, 0x65)
-					o = msgp.AppendUint64(o, uint64(z.Outbox[za0006].Fence))
+					o = msgp.AppendUint64(o, uint64(z.UnackedResults[za0006].Fence))
 					if (zb0003Mask & 0x4) == 0 { // if not omitted
 						// string "waiting"
 						o = append(o, 0xa7, 0x77, 0x61, 0x69, 0x74, 0x69, 0x6e, 0x67)
-						o = msgp.AppendBool(o, z.Outbox[za0006].Waiting)
+						o = msgp.AppendBool(o, z.UnackedResults[za0006].NotStarted)
 					}
 				}
 			}
@@ -2837,24 +2837,24 @@ func (z *Hello) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x2000) == 0 { // if not omitted
 			// string "posts"
 			o = append(o, 0xa5, 0x70, 0x6f, 0x73, 0x74, 0x73)
-			o = msgp.AppendBool(o, z.Posts)
+			o = msgp.AppendBool(o, z.AcceptsPosts)
 		}
 		if (zb0001Mask & 0x4000) == 0 { // if not omitted
 			// string "seen"
 			o = append(o, 0xa4, 0x73, 0x65, 0x65, 0x6e)
-			o = msgp.AppendUint64(o, z.Seen)
+			o = msgp.AppendUint64(o, z.HighestDispatchSeq)
 		}
 		if (zb0001Mask & 0x8000) == 0 { // if not omitted
 			// string "twin"
 			o = append(o, 0xa4, 0x74, 0x77, 0x69, 0x6e)
-			if z.Twin == nil {
+			if z.TwinVersion == nil {
 				o = msgp.AppendNil(o)
 			} else {
 				// check for omitted fields
 				zb0004Len := uint32(1)
 				var zb0004Mask uint8 /* 1 bits */
 				_ = zb0004Mask
-				if z.Twin.Version == 0 {
+				if z.TwinVersion.Version == 0 {
 					zb0004Len--
 					zb0004Mask |= 0x1
 				}
@@ -2863,7 +2863,7 @@ func (z *Hello) MarshalMsg(b []byte) (o []byte, err error) {
 				if (zb0004Mask & 0x1) == 0 { // if not omitted
 					// string "version"
 					o = append(o, 0xa7, 0x76, 0x65, 0x72, 0x73, 0x69, 0x6f, 0x6e)
-					o = msgp.AppendUint64(o, z.Twin.Version)
+					o = msgp.AppendUint64(o, z.TwinVersion.Version)
 				}
 			}
 		}
@@ -2890,7 +2890,7 @@ func (z *Hello) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		}
 		switch msgp.UnsafeString(field) {
 		case "protocol":
-			z.Protocol, bts, err = msgp.ReadIntBytes(bts)
+			z.ProtocolVersion, bts, err = msgp.ReadIntBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Protocol")
 				return
@@ -2986,13 +2986,13 @@ func (z *Hello) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "version":
-			z.Version, bts, err = msgp.ReadStringBytes(bts)
+			z.AgentVersion, bts, err = msgp.ReadStringBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Version")
 				return
 			}
 		case "sdk":
-			z.SDK, bts, err = msgp.ReadStringBytes(bts)
+			z.SDKVersion, bts, err = msgp.ReadStringBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "SDK")
 				return
@@ -3004,12 +3004,12 @@ func (z *Hello) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "Held")
 				return
 			}
-			if cap(z.Held) >= int(zb0005) {
-				z.Held = (z.Held)[:zb0005]
+			if cap(z.HeldAttempts) >= int(zb0005) {
+				z.HeldAttempts = (z.HeldAttempts)[:zb0005]
 			} else {
-				z.Held = make([]HeldAttempt, zb0005)
+				z.HeldAttempts = make([]HeldAttempt, zb0005)
 			}
-			for za0005 := range z.Held {
+			for za0005 := range z.HeldAttempts {
 				var zb0006 uint32
 				zb0006, bts, err = msgp.ReadMapHeaderBytes(bts)
 				if err != nil {
@@ -3032,7 +3032,7 @@ func (z *Hello) UnmarshalMsg(bts []byte) (o []byte, err error) {
 								err = msgp.WrapError(err, "Held", za0005, "Job")
 								return
 							}
-							z.Held[za0005].Job = job.ID(zb0007)
+							z.HeldAttempts[za0005].Job = job.ID(zb0007)
 						}
 					case "fence":
 						{
@@ -3042,10 +3042,10 @@ func (z *Hello) UnmarshalMsg(bts []byte) (o []byte, err error) {
 								err = msgp.WrapError(err, "Held", za0005, "Fence")
 								return
 							}
-							z.Held[za0005].Fence = job.Fence(zb0008)
+							z.HeldAttempts[za0005].Fence = job.Fence(zb0008)
 						}
 					case "waiting":
-						z.Held[za0005].Waiting, bts, err = msgp.ReadBoolBytes(bts)
+						z.HeldAttempts[za0005].NotStarted, bts, err = msgp.ReadBoolBytes(bts)
 						if err != nil {
 							err = msgp.WrapError(err, "Held", za0005, "Waiting")
 							return
@@ -3066,12 +3066,12 @@ func (z *Hello) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "Outbox")
 				return
 			}
-			if cap(z.Outbox) >= int(zb0009) {
-				z.Outbox = (z.Outbox)[:zb0009]
+			if cap(z.UnackedResults) >= int(zb0009) {
+				z.UnackedResults = (z.UnackedResults)[:zb0009]
 			} else {
-				z.Outbox = make([]HeldAttempt, zb0009)
+				z.UnackedResults = make([]HeldAttempt, zb0009)
 			}
-			for za0006 := range z.Outbox {
+			for za0006 := range z.UnackedResults {
 				var zb0010 uint32
 				zb0010, bts, err = msgp.ReadMapHeaderBytes(bts)
 				if err != nil {
@@ -3094,7 +3094,7 @@ func (z *Hello) UnmarshalMsg(bts []byte) (o []byte, err error) {
 								err = msgp.WrapError(err, "Outbox", za0006, "Job")
 								return
 							}
-							z.Outbox[za0006].Job = job.ID(zb0011)
+							z.UnackedResults[za0006].Job = job.ID(zb0011)
 						}
 					case "fence":
 						{
@@ -3104,10 +3104,10 @@ func (z *Hello) UnmarshalMsg(bts []byte) (o []byte, err error) {
 								err = msgp.WrapError(err, "Outbox", za0006, "Fence")
 								return
 							}
-							z.Outbox[za0006].Fence = job.Fence(zb0012)
+							z.UnackedResults[za0006].Fence = job.Fence(zb0012)
 						}
 					case "waiting":
-						z.Outbox[za0006].Waiting, bts, err = msgp.ReadBoolBytes(bts)
+						z.UnackedResults[za0006].NotStarted, bts, err = msgp.ReadBoolBytes(bts)
 						if err != nil {
 							err = msgp.WrapError(err, "Outbox", za0006, "Waiting")
 							return
@@ -3128,13 +3128,13 @@ func (z *Hello) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "posts":
-			z.Posts, bts, err = msgp.ReadBoolBytes(bts)
+			z.AcceptsPosts, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Posts")
 				return
 			}
 		case "seen":
-			z.Seen, bts, err = msgp.ReadUint64Bytes(bts)
+			z.HighestDispatchSeq, bts, err = msgp.ReadUint64Bytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Seen")
 				return
@@ -3145,10 +3145,10 @@ func (z *Hello) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				if err != nil {
 					return
 				}
-				z.Twin = nil
+				z.TwinVersion = nil
 			} else {
-				if z.Twin == nil {
-					z.Twin = new(TwinVersion)
+				if z.TwinVersion == nil {
+					z.TwinVersion = new(TwinVersion)
 				}
 				var zb0013 uint32
 				zb0013, bts, err = msgp.ReadMapHeaderBytes(bts)
@@ -3165,7 +3165,7 @@ func (z *Hello) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					}
 					switch msgp.UnsafeString(field) {
 					case "version":
-						z.Twin.Version, bts, err = msgp.ReadUint64Bytes(bts)
+						z.TwinVersion.Version, bts, err = msgp.ReadUint64Bytes(bts)
 						if err != nil {
 							err = msgp.WrapError(err, "Twin", "Version")
 							return
@@ -3208,8 +3208,8 @@ func (z *Hello) Msgsize() (s int) {
 	for za0004 := range z.Queues {
 		s += msgp.StringPrefixSize + len(z.Queues[za0004])
 	}
-	s += 6 + msgp.IntSize + 8 + msgp.StringPrefixSize + len(z.Version) + 4 + msgp.StringPrefixSize + len(z.SDK) + 5 + msgp.ArrayHeaderSize + (len(z.Held) * (19 + msgp.Int64Size + msgp.Uint64Size + msgp.BoolSize)) + 7 + msgp.ArrayHeaderSize + (len(z.Outbox) * (19 + msgp.Int64Size + msgp.Uint64Size + msgp.BoolSize)) + 9 + msgp.BoolSize + 6 + msgp.BoolSize + 5 + msgp.Uint64Size + 5
-	if z.Twin == nil {
+	s += 6 + msgp.IntSize + 8 + msgp.StringPrefixSize + len(z.AgentVersion) + 4 + msgp.StringPrefixSize + len(z.SDKVersion) + 5 + msgp.ArrayHeaderSize + (len(z.HeldAttempts) * (19 + msgp.Int64Size + msgp.Uint64Size + msgp.BoolSize)) + 7 + msgp.ArrayHeaderSize + (len(z.UnackedResults) * (19 + msgp.Int64Size + msgp.Uint64Size + msgp.BoolSize)) + 9 + msgp.BoolSize + 6 + msgp.BoolSize + 5 + msgp.Uint64Size + 5
+	if z.TwinVersion == nil {
 		s += msgp.NilSize
 	} else {
 		s += 1 + 8 + msgp.Uint64Size
@@ -3342,7 +3342,7 @@ func (z *LogAck) MarshalMsg(b []byte) (o []byte, err error) {
 		o = msgp.AppendUint64(o, uint64(z.Fence))
 		// string "seq"
 		o = append(o, 0xa3, 0x73, 0x65, 0x71)
-		o = msgp.AppendInt64(o, z.Seq)
+		o = msgp.AppendInt64(o, z.AckedThroughSeq)
 		if (zb0001Mask & 0x8) == 0 { // if not omitted
 			// string "resend"
 			o = append(o, 0xa6, 0x72, 0x65, 0x73, 0x65, 0x6e, 0x64)
@@ -3391,7 +3391,7 @@ func (z *LogAck) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				z.Fence = job.Fence(zb0003)
 			}
 		case "seq":
-			z.Seq, bts, err = msgp.ReadInt64Bytes(bts)
+			z.AckedThroughSeq, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Seq")
 				return
@@ -3427,15 +3427,15 @@ func (z *LogLine) MarshalMsg(b []byte) (o []byte, err error) {
 	zb0001Len := uint32(7)
 	var zb0001Mask uint8 /* 7 bits */
 	_ = zb0001Mask
-	if z.More == false {
+	if z.Continued == false {
 		zb0001Len--
 		zb0001Mask |= 0x10
 	}
-	if z.Cut == 0 {
+	if z.DroppedLinesBefore == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x20
 	}
-	if z.CutBytes == 0 {
+	if z.DroppedBytesBefore == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x40
 	}
@@ -3449,7 +3449,7 @@ func (z *LogLine) MarshalMsg(b []byte) (o []byte, err error) {
 		o = msgp.AppendInt64(o, z.Seq)
 		// string "time_ms"
 		o = append(o, 0xa7, 0x74, 0x69, 0x6d, 0x65, 0x5f, 0x6d, 0x73)
-		o = msgp.AppendInt64(o, z.Time)
+		o = msgp.AppendInt64(o, z.UnixMillis)
 		// string "level"
 		o = append(o, 0xa5, 0x6c, 0x65, 0x76, 0x65, 0x6c)
 		o = msgp.AppendString(o, z.Level)
@@ -3459,17 +3459,17 @@ func (z *LogLine) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x10) == 0 { // if not omitted
 			// string "more"
 			o = append(o, 0xa4, 0x6d, 0x6f, 0x72, 0x65)
-			o = msgp.AppendBool(o, z.More)
+			o = msgp.AppendBool(o, z.Continued)
 		}
 		if (zb0001Mask & 0x20) == 0 { // if not omitted
 			// string "cut"
 			o = append(o, 0xa3, 0x63, 0x75, 0x74)
-			o = msgp.AppendInt64(o, z.Cut)
+			o = msgp.AppendInt64(o, z.DroppedLinesBefore)
 		}
 		if (zb0001Mask & 0x40) == 0 { // if not omitted
 			// string "cut_bytes"
 			o = append(o, 0xa9, 0x63, 0x75, 0x74, 0x5f, 0x62, 0x79, 0x74, 0x65, 0x73)
-			o = msgp.AppendInt64(o, z.CutBytes)
+			o = msgp.AppendInt64(o, z.DroppedBytesBefore)
 		}
 	}
 	return
@@ -3500,7 +3500,7 @@ func (z *LogLine) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "time_ms":
-			z.Time, bts, err = msgp.ReadInt64Bytes(bts)
+			z.UnixMillis, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Time")
 				return
@@ -3518,19 +3518,19 @@ func (z *LogLine) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "more":
-			z.More, bts, err = msgp.ReadBoolBytes(bts)
+			z.Continued, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "More")
 				return
 			}
 		case "cut":
-			z.Cut, bts, err = msgp.ReadInt64Bytes(bts)
+			z.DroppedLinesBefore, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Cut")
 				return
 			}
 		case "cut_bytes":
-			z.CutBytes, bts, err = msgp.ReadInt64Bytes(bts)
+			z.DroppedBytesBefore, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "CutBytes")
 				return
@@ -3773,7 +3773,7 @@ func (z *Message) MarshalMsg(b []byte) (o []byte, err error) {
 				o = msgp.AppendUint64(o, uint64(z.Start.Fence))
 				// string "running_ms"
 				o = append(o, 0xaa, 0x72, 0x75, 0x6e, 0x6e, 0x69, 0x6e, 0x67, 0x5f, 0x6d, 0x73)
-				o = msgp.AppendInt64(o, z.Start.Running)
+				o = msgp.AppendInt64(o, z.Start.ElapsedMillis)
 			}
 		}
 		if (zb0001Mask & 0x10) == 0 { // if not omitted
@@ -3979,7 +3979,7 @@ func (z *Message) MarshalMsg(b []byte) (o []byte, err error) {
 				if zb0005Len != 0 {
 					// string "call"
 					o = append(o, 0xa4, 0x63, 0x61, 0x6c, 0x6c)
-					o = msgp.AppendUint64(o, z.Hangup.Call)
+					o = msgp.AppendUint64(o, z.Hangup.CallID)
 					if (zb0005Mask & 0x2) == 0 { // if not omitted
 						// string "reason"
 						o = append(o, 0xa6, 0x72, 0x65, 0x61, 0x73, 0x6f, 0x6e)
@@ -4023,9 +4023,9 @@ func (z *Message) MarshalMsg(b []byte) (o []byte, err error) {
 				// map header, size 1
 				// string "nodes"
 				o = append(o, 0x81, 0xa5, 0x6e, 0x6f, 0x64, 0x65, 0x73)
-				o = msgp.AppendArrayHeader(o, uint32(len(z.Nodes.Nodes)))
-				for za0001 := range z.Nodes.Nodes {
-					o = msgp.AppendString(o, z.Nodes.Nodes[za0001])
+				o = msgp.AppendArrayHeader(o, uint32(len(z.Nodes.URLs)))
+				for za0001 := range z.Nodes.URLs {
+					o = msgp.AppendString(o, z.Nodes.URLs[za0001])
 				}
 			}
 		}
@@ -4208,15 +4208,15 @@ func (z *Message) MarshalMsg(b []byte) (o []byte, err error) {
 				zb0010Len := uint32(3)
 				var zb0010Mask uint8 /* 3 bits */
 				_ = zb0010Mask
-				if z.TwinAck.Version == 0 {
+				if z.TwinAck.DesiredVersion == 0 {
 					zb0010Len--
 					zb0010Mask |= 0x1
 				}
-				if z.TwinAck.Seq == 0 {
+				if z.TwinAck.ReportSeq == 0 {
 					zb0010Len--
 					zb0010Mask |= 0x2
 				}
-				if z.TwinAck.Reason == "" {
+				if z.TwinAck.RejectionReason == "" {
 					zb0010Len--
 					zb0010Mask |= 0x4
 				}
@@ -4228,17 +4228,17 @@ func (z *Message) MarshalMsg(b []byte) (o []byte, err error) {
 					if (zb0010Mask & 0x1) == 0 { // if not omitted
 						// string "version"
 						o = append(o, 0xa7, 0x76, 0x65, 0x72, 0x73, 0x69, 0x6f, 0x6e)
-						o = msgp.AppendUint64(o, z.TwinAck.Version)
+						o = msgp.AppendUint64(o, z.TwinAck.DesiredVersion)
 					}
 					if (zb0010Mask & 0x2) == 0 { // if not omitted
 						// string "seq"
 						o = append(o, 0xa3, 0x73, 0x65, 0x71)
-						o = msgp.AppendUint64(o, z.TwinAck.Seq)
+						o = msgp.AppendUint64(o, z.TwinAck.ReportSeq)
 					}
 					if (zb0010Mask & 0x4) == 0 { // if not omitted
 						// string "reason"
 						o = append(o, 0xa6, 0x72, 0x65, 0x61, 0x73, 0x6f, 0x6e)
-						o = msgp.AppendString(o, z.TwinAck.Reason)
+						o = msgp.AppendString(o, z.TwinAck.RejectionReason)
 					}
 				}
 			}
@@ -4481,7 +4481,7 @@ func (z *Message) UnmarshalMsg(bts []byte) (o []byte, err error) {
 							z.Start.Fence = job.Fence(zb0010)
 						}
 					case "running_ms":
-						z.Start.Running, bts, err = msgp.ReadInt64Bytes(bts)
+						z.Start.ElapsedMillis, bts, err = msgp.ReadInt64Bytes(bts)
 						if err != nil {
 							err = msgp.WrapError(err, "Start", "Running")
 							return
@@ -4759,7 +4759,7 @@ func (z *Message) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					}
 					switch msgp.UnsafeString(field) {
 					case "call":
-						z.Hangup.Call, bts, err = msgp.ReadUint64Bytes(bts)
+						z.Hangup.CallID, bts, err = msgp.ReadUint64Bytes(bts)
 						if err != nil {
 							err = msgp.WrapError(err, "Hangup", "Call")
 							return
@@ -4845,13 +4845,13 @@ func (z *Message) UnmarshalMsg(bts []byte) (o []byte, err error) {
 							err = msgp.WrapError(err, "Nodes", "Nodes")
 							return
 						}
-						if cap(z.Nodes.Nodes) >= int(zb0013) {
-							z.Nodes.Nodes = (z.Nodes.Nodes)[:zb0013]
+						if cap(z.Nodes.URLs) >= int(zb0013) {
+							z.Nodes.URLs = (z.Nodes.URLs)[:zb0013]
 						} else {
-							z.Nodes.Nodes = make([]string, zb0013)
+							z.Nodes.URLs = make([]string, zb0013)
 						}
-						for za0001 := range z.Nodes.Nodes {
-							z.Nodes.Nodes[za0001], bts, err = msgp.ReadStringBytes(bts)
+						for za0001 := range z.Nodes.URLs {
+							z.Nodes.URLs[za0001], bts, err = msgp.ReadStringBytes(bts)
 							if err != nil {
 								err = msgp.WrapError(err, "Nodes", "Nodes", za0001)
 								return
@@ -5108,19 +5108,19 @@ func (z *Message) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					}
 					switch msgp.UnsafeString(field) {
 					case "version":
-						z.TwinAck.Version, bts, err = msgp.ReadUint64Bytes(bts)
+						z.TwinAck.DesiredVersion, bts, err = msgp.ReadUint64Bytes(bts)
 						if err != nil {
 							err = msgp.WrapError(err, "TwinAck", "Version")
 							return
 						}
 					case "seq":
-						z.TwinAck.Seq, bts, err = msgp.ReadUint64Bytes(bts)
+						z.TwinAck.ReportSeq, bts, err = msgp.ReadUint64Bytes(bts)
 						if err != nil {
 							err = msgp.WrapError(err, "TwinAck", "Seq")
 							return
 						}
 					case "reason":
-						z.TwinAck.Reason, bts, err = msgp.ReadStringBytes(bts)
+						z.TwinAck.RejectionReason, bts, err = msgp.ReadStringBytes(bts)
 						if err != nil {
 							err = msgp.WrapError(err, "TwinAck", "Reason")
 							return
@@ -5330,8 +5330,8 @@ func (z *Message) Msgsize() (s int) {
 		s += msgp.NilSize
 	} else {
 		s += 1 + 6 + msgp.ArrayHeaderSize
-		for za0001 := range z.Nodes.Nodes {
-			s += msgp.StringPrefixSize + len(z.Nodes.Nodes[za0001])
+		for za0001 := range z.Nodes.URLs {
+			s += msgp.StringPrefixSize + len(z.Nodes.URLs[za0001])
 		}
 	}
 	s += 6
@@ -5380,7 +5380,7 @@ func (z *Message) Msgsize() (s int) {
 	if z.TwinAck == nil {
 		s += msgp.NilSize
 	} else {
-		s += 1 + 8 + msgp.Uint64Size + 4 + msgp.Uint64Size + 7 + msgp.StringPrefixSize + len(z.TwinAck.Reason)
+		s += 1 + 8 + msgp.Uint64Size + 4 + msgp.Uint64Size + 7 + msgp.StringPrefixSize + len(z.TwinAck.RejectionReason)
 	}
 	s += 10
 	if z.Schedules == nil {
@@ -5409,9 +5409,9 @@ func (z *Nodes) MarshalMsg(b []byte) (o []byte, err error) {
 	// map header, size 1
 	// string "nodes"
 	o = append(o, 0x81, 0xa5, 0x6e, 0x6f, 0x64, 0x65, 0x73)
-	o = msgp.AppendArrayHeader(o, uint32(len(z.Nodes)))
-	for za0001 := range z.Nodes {
-		o = msgp.AppendString(o, z.Nodes[za0001])
+	o = msgp.AppendArrayHeader(o, uint32(len(z.URLs)))
+	for za0001 := range z.URLs {
+		o = msgp.AppendString(o, z.URLs[za0001])
 	}
 	return
 }
@@ -5441,13 +5441,13 @@ func (z *Nodes) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "Nodes")
 				return
 			}
-			if cap(z.Nodes) >= int(zb0002) {
-				z.Nodes = (z.Nodes)[:zb0002]
+			if cap(z.URLs) >= int(zb0002) {
+				z.URLs = (z.URLs)[:zb0002]
 			} else {
-				z.Nodes = make([]string, zb0002)
+				z.URLs = make([]string, zb0002)
 			}
-			for za0001 := range z.Nodes {
-				z.Nodes[za0001], bts, err = msgp.ReadStringBytes(bts)
+			for za0001 := range z.URLs {
+				z.URLs[za0001], bts, err = msgp.ReadStringBytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Nodes", za0001)
 					return
@@ -5468,8 +5468,8 @@ func (z *Nodes) UnmarshalMsg(bts []byte) (o []byte, err error) {
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *Nodes) Msgsize() (s int) {
 	s = 1 + 6 + msgp.ArrayHeaderSize
-	for za0001 := range z.Nodes {
-		s += msgp.StringPrefixSize + len(z.Nodes[za0001])
+	for za0001 := range z.URLs {
+		s += msgp.StringPrefixSize + len(z.URLs[za0001])
 	}
 	return
 }
@@ -5586,11 +5586,11 @@ func (z *Progress) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x4
 	}
-	if z.Step == 0 {
+	if z.CurrentStep == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x8
 	}
-	if z.Steps == 0 {
+	if z.TotalSteps == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x10
 	}
@@ -5617,12 +5617,12 @@ func (z *Progress) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x8) == 0 { // if not omitted
 			// string "step"
 			o = append(o, 0xa4, 0x73, 0x74, 0x65, 0x70)
-			o = msgp.AppendInt(o, z.Step)
+			o = msgp.AppendInt(o, z.CurrentStep)
 		}
 		if (zb0001Mask & 0x10) == 0 { // if not omitted
 			// string "steps"
 			o = append(o, 0xa5, 0x73, 0x74, 0x65, 0x70, 0x73)
-			o = msgp.AppendInt(o, z.Steps)
+			o = msgp.AppendInt(o, z.TotalSteps)
 		}
 		if (zb0001Mask & 0x20) == 0 { // if not omitted
 			// string "message"
@@ -5678,13 +5678,13 @@ func (z *Progress) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "step":
-			z.Step, bts, err = msgp.ReadIntBytes(bts)
+			z.CurrentStep, bts, err = msgp.ReadIntBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Step")
 				return
 			}
 		case "steps":
-			z.Steps, bts, err = msgp.ReadIntBytes(bts)
+			z.TotalSteps, bts, err = msgp.ReadIntBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Steps")
 				return
@@ -5832,7 +5832,7 @@ func (z *Reply) MarshalMsg(b []byte) (o []byte, err error) {
 	if zb0001Len != 0 {
 		// string "call"
 		o = append(o, 0xa4, 0x63, 0x61, 0x6c, 0x6c)
-		o = msgp.AppendUint64(o, z.Call)
+		o = msgp.AppendUint64(o, z.CallID)
 		// string "outcome"
 		o = append(o, 0xa7, 0x6f, 0x75, 0x74, 0x63, 0x6f, 0x6d, 0x65)
 		o = msgp.AppendString(o, z.Outcome)
@@ -5882,7 +5882,7 @@ func (z *Reply) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		}
 		switch msgp.UnsafeString(field) {
 		case "call":
-			z.Call, bts, err = msgp.ReadUint64Bytes(bts)
+			z.CallID, bts, err = msgp.ReadUint64Bytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Call")
 				return
@@ -5968,19 +5968,19 @@ func (z *Result) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x20
 	}
-	if z.Snooze == 0 {
+	if z.SnoozeMillis == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x40
 	}
-	if z.Wait == nil {
+	if z.StepWait == nil {
 		zb0001Len--
 		zb0001Mask |= 0x80
 	}
-	if z.LogSeq == 0 {
+	if z.LastLogSeq == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x100
 	}
-	if z.Sent == 0 {
+	if z.TotalOutputBytes == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x200
 	}
@@ -6024,19 +6024,19 @@ func (z *Result) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x40) == 0 { // if not omitted
 			// string "snooze_ms"
 			o = append(o, 0xa9, 0x73, 0x6e, 0x6f, 0x6f, 0x7a, 0x65, 0x5f, 0x6d, 0x73)
-			o = msgp.AppendInt64(o, z.Snooze)
+			o = msgp.AppendInt64(o, z.SnoozeMillis)
 		}
 		if (zb0001Mask & 0x80) == 0 { // if not omitted
 			// string "wait"
 			o = append(o, 0xa4, 0x77, 0x61, 0x69, 0x74)
-			if z.Wait == nil {
+			if z.StepWait == nil {
 				o = msgp.AppendNil(o)
 			} else {
 				// check for omitted fields
 				zb0002Len := uint32(2)
 				var zb0002Mask uint8 /* 2 bits */
 				_ = zb0002Mask
-				if z.Wait.Signal == "" {
+				if z.StepWait.Signal == "" {
 					zb0002Len--
 					zb0002Mask |= 0x2
 				}
@@ -6047,11 +6047,11 @@ func (z *Result) MarshalMsg(b []byte) (o []byte, err error) {
 				if zb0002Len != 0 {
 					// string "step"
 					o = append(o, 0xa4, 0x73, 0x74, 0x65, 0x70)
-					o = msgp.AppendString(o, z.Wait.Step)
+					o = msgp.AppendString(o, z.StepWait.Step)
 					if (zb0002Mask & 0x2) == 0 { // if not omitted
 						// string "signal"
 						o = append(o, 0xa6, 0x73, 0x69, 0x67, 0x6e, 0x61, 0x6c)
-						o = msgp.AppendString(o, z.Wait.Signal)
+						o = msgp.AppendString(o, z.StepWait.Signal)
 					}
 				}
 			}
@@ -6059,12 +6059,12 @@ func (z *Result) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x100) == 0 { // if not omitted
 			// string "log_seq"
 			o = append(o, 0xa7, 0x6c, 0x6f, 0x67, 0x5f, 0x73, 0x65, 0x71)
-			o = msgp.AppendInt64(o, z.LogSeq)
+			o = msgp.AppendInt64(o, z.LastLogSeq)
 		}
 		if (zb0001Mask & 0x200) == 0 { // if not omitted
 			// string "sent"
 			o = append(o, 0xa4, 0x73, 0x65, 0x6e, 0x74)
-			o = msgp.AppendInt64(o, z.Sent)
+			o = msgp.AppendInt64(o, z.TotalOutputBytes)
 		}
 	}
 	return
@@ -6148,7 +6148,7 @@ func (z *Result) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 			}
 		case "snooze_ms":
-			z.Snooze, bts, err = msgp.ReadInt64Bytes(bts)
+			z.SnoozeMillis, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Snooze")
 				return
@@ -6159,10 +6159,10 @@ func (z *Result) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				if err != nil {
 					return
 				}
-				z.Wait = nil
+				z.StepWait = nil
 			} else {
-				if z.Wait == nil {
-					z.Wait = new(StepWait)
+				if z.StepWait == nil {
+					z.StepWait = new(StepWait)
 				}
 				var zb0005 uint32
 				zb0005, bts, err = msgp.ReadMapHeaderBytes(bts)
@@ -6179,13 +6179,13 @@ func (z *Result) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					}
 					switch msgp.UnsafeString(field) {
 					case "step":
-						z.Wait.Step, bts, err = msgp.ReadStringBytes(bts)
+						z.StepWait.Step, bts, err = msgp.ReadStringBytes(bts)
 						if err != nil {
 							err = msgp.WrapError(err, "Wait", "Step")
 							return
 						}
 					case "signal":
-						z.Wait.Signal, bts, err = msgp.ReadStringBytes(bts)
+						z.StepWait.Signal, bts, err = msgp.ReadStringBytes(bts)
 						if err != nil {
 							err = msgp.WrapError(err, "Wait", "Signal")
 							return
@@ -6200,13 +6200,13 @@ func (z *Result) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 			}
 		case "log_seq":
-			z.LogSeq, bts, err = msgp.ReadInt64Bytes(bts)
+			z.LastLogSeq, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "LogSeq")
 				return
 			}
 		case "sent":
-			z.Sent, bts, err = msgp.ReadInt64Bytes(bts)
+			z.TotalOutputBytes, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Sent")
 				return
@@ -6232,10 +6232,10 @@ func (z *Result) Msgsize() (s int) {
 		s += z.Error.Msgsize()
 	}
 	s += 10 + msgp.Int64Size + 5
-	if z.Wait == nil {
+	if z.StepWait == nil {
 		s += msgp.NilSize
 	} else {
-		s += 1 + 5 + msgp.StringPrefixSize + len(z.Wait.Step) + 7 + msgp.StringPrefixSize + len(z.Wait.Signal)
+		s += 1 + 5 + msgp.StringPrefixSize + len(z.StepWait.Step) + 7 + msgp.StringPrefixSize + len(z.StepWait.Signal)
 	}
 	s += 8 + msgp.Int64Size + 5 + msgp.Int64Size
 	return
@@ -6355,7 +6355,7 @@ func (z Start) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.AppendUint64(o, uint64(z.Fence))
 	// string "running_ms"
 	o = append(o, 0xaa, 0x72, 0x75, 0x6e, 0x6e, 0x69, 0x6e, 0x67, 0x5f, 0x6d, 0x73)
-	o = msgp.AppendInt64(o, z.Running)
+	o = msgp.AppendInt64(o, z.ElapsedMillis)
 	return
 }
 
@@ -6398,7 +6398,7 @@ func (z *Start) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				z.Fence = job.Fence(zb0003)
 			}
 		case "running_ms":
-			z.Running, bts, err = msgp.ReadInt64Bytes(bts)
+			z.ElapsedMillis, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Running")
 				return
@@ -6519,7 +6519,7 @@ func (z *StepAck) MarshalMsg(b []byte) (o []byte, err error) {
 	zb0001Len := uint32(4)
 	var zb0001Mask uint8 /* 4 bits */
 	_ = zb0001Mask
-	if z.Reason == "" {
+	if z.RejectionReason == "" {
 		zb0001Len--
 		zb0001Mask |= 0x8
 	}
@@ -6540,7 +6540,7 @@ func (z *StepAck) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x8) == 0 { // if not omitted
 			// string "reason"
 			o = append(o, 0xa6, 0x72, 0x65, 0x61, 0x73, 0x6f, 0x6e)
-			o = msgp.AppendString(o, z.Reason)
+			o = msgp.AppendString(o, z.RejectionReason)
 		}
 	}
 	return
@@ -6591,7 +6591,7 @@ func (z *StepAck) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "reason":
-			z.Reason, bts, err = msgp.ReadStringBytes(bts)
+			z.RejectionReason, bts, err = msgp.ReadStringBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Reason")
 				return
@@ -6610,7 +6610,7 @@ func (z *StepAck) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *StepAck) Msgsize() (s int) {
-	s = 1 + 4 + msgp.Int64Size + 6 + msgp.Uint64Size + 5 + msgp.StringPrefixSize + len(z.Name) + 7 + msgp.StringPrefixSize + len(z.Reason)
+	s = 1 + 4 + msgp.Int64Size + 6 + msgp.Uint64Size + 5 + msgp.StringPrefixSize + len(z.Name) + 7 + msgp.StringPrefixSize + len(z.RejectionReason)
 	return
 }
 
@@ -6697,7 +6697,7 @@ func (z *Twin) MarshalMsg(b []byte) (o []byte, err error) {
 	zb0001Len := uint32(7)
 	var zb0001Mask uint8 /* 7 bits */
 	_ = zb0001Mask
-	if z.Version == 0 {
+	if z.DesiredVersion == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x1
 	}
@@ -6709,7 +6709,7 @@ func (z *Twin) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x4
 	}
-	if z.Seq == 0 {
+	if z.ReportSeq == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x8
 	}
@@ -6717,7 +6717,7 @@ func (z *Twin) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x10
 	}
-	if z.Replace == false {
+	if z.ReplaceReported == false {
 		zb0001Len--
 		zb0001Mask |= 0x20
 	}
@@ -6733,7 +6733,7 @@ func (z *Twin) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x1) == 0 { // if not omitted
 			// string "version"
 			o = append(o, 0xa7, 0x76, 0x65, 0x72, 0x73, 0x69, 0x6f, 0x6e)
-			o = msgp.AppendUint64(o, z.Version)
+			o = msgp.AppendUint64(o, z.DesiredVersion)
 		}
 		if (zb0001Mask & 0x2) == 0 { // if not omitted
 			// string "desired"
@@ -6748,7 +6748,7 @@ func (z *Twin) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x8) == 0 { // if not omitted
 			// string "seq"
 			o = append(o, 0xa3, 0x73, 0x65, 0x71)
-			o = msgp.AppendUint64(o, z.Seq)
+			o = msgp.AppendUint64(o, z.ReportSeq)
 		}
 		if (zb0001Mask & 0x10) == 0 { // if not omitted
 			// string "reported"
@@ -6758,7 +6758,7 @@ func (z *Twin) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x20) == 0 { // if not omitted
 			// string "replace"
 			o = append(o, 0xa7, 0x72, 0x65, 0x70, 0x6c, 0x61, 0x63, 0x65)
-			o = msgp.AppendBool(o, z.Replace)
+			o = msgp.AppendBool(o, z.ReplaceReported)
 		}
 		if (zb0001Mask & 0x40) == 0 { // if not omitted
 			// string "error"
@@ -6788,7 +6788,7 @@ func (z *Twin) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		}
 		switch msgp.UnsafeString(field) {
 		case "version":
-			z.Version, bts, err = msgp.ReadUint64Bytes(bts)
+			z.DesiredVersion, bts, err = msgp.ReadUint64Bytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Version")
 				return
@@ -6814,7 +6814,7 @@ func (z *Twin) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				z.Difference = job.JSON(zb0003)
 			}
 		case "seq":
-			z.Seq, bts, err = msgp.ReadUint64Bytes(bts)
+			z.ReportSeq, bts, err = msgp.ReadUint64Bytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Seq")
 				return
@@ -6830,7 +6830,7 @@ func (z *Twin) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				z.Reported = job.JSON(zb0004)
 			}
 		case "replace":
-			z.Replace, bts, err = msgp.ReadBoolBytes(bts)
+			z.ReplaceReported, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Replace")
 				return
@@ -6866,15 +6866,15 @@ func (z TwinAck) MarshalMsg(b []byte) (o []byte, err error) {
 	zb0001Len := uint32(3)
 	var zb0001Mask uint8 /* 3 bits */
 	_ = zb0001Mask
-	if z.Version == 0 {
+	if z.DesiredVersion == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x1
 	}
-	if z.Seq == 0 {
+	if z.ReportSeq == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x2
 	}
-	if z.Reason == "" {
+	if z.RejectionReason == "" {
 		zb0001Len--
 		zb0001Mask |= 0x4
 	}
@@ -6886,17 +6886,17 @@ func (z TwinAck) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x1) == 0 { // if not omitted
 			// string "version"
 			o = append(o, 0xa7, 0x76, 0x65, 0x72, 0x73, 0x69, 0x6f, 0x6e)
-			o = msgp.AppendUint64(o, z.Version)
+			o = msgp.AppendUint64(o, z.DesiredVersion)
 		}
 		if (zb0001Mask & 0x2) == 0 { // if not omitted
 			// string "seq"
 			o = append(o, 0xa3, 0x73, 0x65, 0x71)
-			o = msgp.AppendUint64(o, z.Seq)
+			o = msgp.AppendUint64(o, z.ReportSeq)
 		}
 		if (zb0001Mask & 0x4) == 0 { // if not omitted
 			// string "reason"
 			o = append(o, 0xa6, 0x72, 0x65, 0x61, 0x73, 0x6f, 0x6e)
-			o = msgp.AppendString(o, z.Reason)
+			o = msgp.AppendString(o, z.RejectionReason)
 		}
 	}
 	return
@@ -6921,19 +6921,19 @@ func (z *TwinAck) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		}
 		switch msgp.UnsafeString(field) {
 		case "version":
-			z.Version, bts, err = msgp.ReadUint64Bytes(bts)
+			z.DesiredVersion, bts, err = msgp.ReadUint64Bytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Version")
 				return
 			}
 		case "seq":
-			z.Seq, bts, err = msgp.ReadUint64Bytes(bts)
+			z.ReportSeq, bts, err = msgp.ReadUint64Bytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Seq")
 				return
 			}
 		case "reason":
-			z.Reason, bts, err = msgp.ReadStringBytes(bts)
+			z.RejectionReason, bts, err = msgp.ReadStringBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Reason")
 				return
@@ -6952,7 +6952,7 @@ func (z *TwinAck) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z TwinAck) Msgsize() (s int) {
-	s = 1 + 8 + msgp.Uint64Size + 4 + msgp.Uint64Size + 7 + msgp.StringPrefixSize + len(z.Reason)
+	s = 1 + 8 + msgp.Uint64Size + 4 + msgp.Uint64Size + 7 + msgp.StringPrefixSize + len(z.RejectionReason)
 	return
 }
 
@@ -7026,15 +7026,15 @@ func (z *Welcome) MarshalMsg(b []byte) (o []byte, err error) {
 	zb0001Len := uint32(9)
 	var zb0001Mask uint16 /* 9 bits */
 	_ = zb0001Mask
-	if z.Nodes == nil {
+	if z.NodeURLs == nil {
 		zb0001Len--
 		zb0001Mask |= 0x40
 	}
-	if z.Drop == nil {
+	if z.RevokedAttempts == nil {
 		zb0001Len--
 		zb0001Mask |= 0x80
 	}
-	if z.Number == 0 {
+	if z.DispatchSeq == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x100
 	}
@@ -7054,31 +7054,31 @@ func (z *Welcome) MarshalMsg(b []byte) (o []byte, err error) {
 		o = msgp.AppendString(o, z.Cluster)
 		// string "lease_ms"
 		o = append(o, 0xa8, 0x6c, 0x65, 0x61, 0x73, 0x65, 0x5f, 0x6d, 0x73)
-		o = msgp.AppendInt64(o, z.Lease)
+		o = msgp.AppendInt64(o, z.LeaseMillis)
 		// string "margin_ms"
 		o = append(o, 0xa9, 0x6d, 0x61, 0x72, 0x67, 0x69, 0x6e, 0x5f, 0x6d, 0x73)
-		o = msgp.AppendInt64(o, z.Margin)
+		o = msgp.AppendInt64(o, z.LeaseMarginMillis)
 		// string "heartbeat_ms"
 		o = append(o, 0xac, 0x68, 0x65, 0x61, 0x72, 0x74, 0x62, 0x65, 0x61, 0x74, 0x5f, 0x6d, 0x73)
-		o = msgp.AppendInt64(o, z.Heartbeat)
+		o = msgp.AppendInt64(o, z.HeartbeatIntervalMillis)
 		if (zb0001Mask & 0x40) == 0 { // if not omitted
 			// string "nodes"
 			o = append(o, 0xa5, 0x6e, 0x6f, 0x64, 0x65, 0x73)
-			o = msgp.AppendArrayHeader(o, uint32(len(z.Nodes)))
-			for za0001 := range z.Nodes {
-				o = msgp.AppendString(o, z.Nodes[za0001])
+			o = msgp.AppendArrayHeader(o, uint32(len(z.NodeURLs)))
+			for za0001 := range z.NodeURLs {
+				o = msgp.AppendString(o, z.NodeURLs[za0001])
 			}
 		}
 		if (zb0001Mask & 0x80) == 0 { // if not omitted
 			// string "drop"
 			o = append(o, 0xa4, 0x64, 0x72, 0x6f, 0x70)
-			o = msgp.AppendArrayHeader(o, uint32(len(z.Drop)))
-			for za0002 := range z.Drop {
+			o = msgp.AppendArrayHeader(o, uint32(len(z.RevokedAttempts)))
+			for za0002 := range z.RevokedAttempts {
 				// check for omitted fields
 				zb0002Len := uint32(3)
 				var zb0002Mask uint8 /* 3 bits */
 				_ = zb0002Mask
-				if z.Drop[za0002].Waiting == false {
+				if z.RevokedAttempts[za0002].NotStarted == false {
 					zb0002Len--
 					zb0002Mask |= 0x4
 				}
@@ -7089,14 +7089,14 @@ func (z *Welcome) MarshalMsg(b []byte) (o []byte, err error) {
 				if zb0002Len != 0 {
 					// string "job"
 					o = append(o, 0xa3, 0x6a, 0x6f, 0x62)
-					o = msgp.AppendInt64(o, int64(z.Drop[za0002].Job))
+					o = msgp.AppendInt64(o, int64(z.RevokedAttempts[za0002].Job))
 					// string "fence"
 					o = append(o, 0xa5, 0x66, 0x65, 0x6e, 0x63, 0x65)
-					o = msgp.AppendUint64(o, uint64(z.Drop[za0002].Fence))
+					o = msgp.AppendUint64(o, uint64(z.RevokedAttempts[za0002].Fence))
 					if (zb0002Mask & 0x4) == 0 { // if not omitted
 						// string "waiting"
 						o = append(o, 0xa7, 0x77, 0x61, 0x69, 0x74, 0x69, 0x6e, 0x67)
-						o = msgp.AppendBool(o, z.Drop[za0002].Waiting)
+						o = msgp.AppendBool(o, z.RevokedAttempts[za0002].NotStarted)
 					}
 				}
 			}
@@ -7104,7 +7104,7 @@ func (z *Welcome) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x100) == 0 { // if not omitted
 			// string "number"
 			o = append(o, 0xa6, 0x6e, 0x75, 0x6d, 0x62, 0x65, 0x72)
-			o = msgp.AppendUint64(o, z.Number)
+			o = msgp.AppendUint64(o, z.DispatchSeq)
 		}
 	}
 	return
@@ -7147,19 +7147,19 @@ func (z *Welcome) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "lease_ms":
-			z.Lease, bts, err = msgp.ReadInt64Bytes(bts)
+			z.LeaseMillis, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Lease")
 				return
 			}
 		case "margin_ms":
-			z.Margin, bts, err = msgp.ReadInt64Bytes(bts)
+			z.LeaseMarginMillis, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Margin")
 				return
 			}
 		case "heartbeat_ms":
-			z.Heartbeat, bts, err = msgp.ReadInt64Bytes(bts)
+			z.HeartbeatIntervalMillis, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Heartbeat")
 				return
@@ -7171,13 +7171,13 @@ func (z *Welcome) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "Nodes")
 				return
 			}
-			if cap(z.Nodes) >= int(zb0002) {
-				z.Nodes = (z.Nodes)[:zb0002]
+			if cap(z.NodeURLs) >= int(zb0002) {
+				z.NodeURLs = (z.NodeURLs)[:zb0002]
 			} else {
-				z.Nodes = make([]string, zb0002)
+				z.NodeURLs = make([]string, zb0002)
 			}
-			for za0001 := range z.Nodes {
-				z.Nodes[za0001], bts, err = msgp.ReadStringBytes(bts)
+			for za0001 := range z.NodeURLs {
+				z.NodeURLs[za0001], bts, err = msgp.ReadStringBytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Nodes", za0001)
 					return
@@ -7190,12 +7190,12 @@ func (z *Welcome) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "Drop")
 				return
 			}
-			if cap(z.Drop) >= int(zb0003) {
-				z.Drop = (z.Drop)[:zb0003]
+			if cap(z.RevokedAttempts) >= int(zb0003) {
+				z.RevokedAttempts = (z.RevokedAttempts)[:zb0003]
 			} else {
-				z.Drop = make([]HeldAttempt, zb0003)
+				z.RevokedAttempts = make([]HeldAttempt, zb0003)
 			}
-			for za0002 := range z.Drop {
+			for za0002 := range z.RevokedAttempts {
 				var zb0004 uint32
 				zb0004, bts, err = msgp.ReadMapHeaderBytes(bts)
 				if err != nil {
@@ -7218,7 +7218,7 @@ func (z *Welcome) UnmarshalMsg(bts []byte) (o []byte, err error) {
 								err = msgp.WrapError(err, "Drop", za0002, "Job")
 								return
 							}
-							z.Drop[za0002].Job = job.ID(zb0005)
+							z.RevokedAttempts[za0002].Job = job.ID(zb0005)
 						}
 					case "fence":
 						{
@@ -7228,10 +7228,10 @@ func (z *Welcome) UnmarshalMsg(bts []byte) (o []byte, err error) {
 								err = msgp.WrapError(err, "Drop", za0002, "Fence")
 								return
 							}
-							z.Drop[za0002].Fence = job.Fence(zb0006)
+							z.RevokedAttempts[za0002].Fence = job.Fence(zb0006)
 						}
 					case "waiting":
-						z.Drop[za0002].Waiting, bts, err = msgp.ReadBoolBytes(bts)
+						z.RevokedAttempts[za0002].NotStarted, bts, err = msgp.ReadBoolBytes(bts)
 						if err != nil {
 							err = msgp.WrapError(err, "Drop", za0002, "Waiting")
 							return
@@ -7246,7 +7246,7 @@ func (z *Welcome) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 			}
 		case "number":
-			z.Number, bts, err = msgp.ReadUint64Bytes(bts)
+			z.DispatchSeq, bts, err = msgp.ReadUint64Bytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Number")
 				return
@@ -7266,9 +7266,9 @@ func (z *Welcome) UnmarshalMsg(bts []byte) (o []byte, err error) {
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *Welcome) Msgsize() (s int) {
 	s = 1 + 8 + msgp.StringPrefixSize + len(z.Session) + 5 + msgp.StringPrefixSize + len(z.Node) + 8 + msgp.StringPrefixSize + len(z.Cluster) + 9 + msgp.Int64Size + 10 + msgp.Int64Size + 13 + msgp.Int64Size + 6 + msgp.ArrayHeaderSize
-	for za0001 := range z.Nodes {
-		s += msgp.StringPrefixSize + len(z.Nodes[za0001])
+	for za0001 := range z.NodeURLs {
+		s += msgp.StringPrefixSize + len(z.NodeURLs[za0001])
 	}
-	s += 5 + msgp.ArrayHeaderSize + (len(z.Drop) * (19 + msgp.Int64Size + msgp.Uint64Size + msgp.BoolSize)) + 7 + msgp.Uint64Size
+	s += 5 + msgp.ArrayHeaderSize + (len(z.RevokedAttempts) * (19 + msgp.Int64Size + msgp.Uint64Size + msgp.BoolSize)) + 7 + msgp.Uint64Size
 	return
 }

@@ -9,7 +9,7 @@ import (
 
 // TestNodesMessageMatchesDocs: docs/agent-protocol.md shows the message in this form.
 func TestNodesMessageMatchesDocs(t *testing.T) {
-	got, err := json.Marshal(wire.Message{Nodes: &wire.Nodes{Nodes: []string{"http://a"}}})
+	got, err := json.Marshal(wire.Message{Nodes: &wire.Nodes{URLs: []string{"http://a"}}})
 	if err != nil || string(got) != `{"nodes":{"nodes":["http://a"]}}` {
 		t.Errorf("%s, %v", got, err)
 	}

@@ -24,18 +24,18 @@ func listSizeClass(n int) (size, capacity int) {
 // list has no room it is released, so nothing may point into it.
 func AppendPooled(list []Message, m *Message) []Message {
 	if len(list) == cap(list) {
-		list = growList(list)
+		list = growPooled(list)
 	}
 	return append(list, *m)
 }
 
 // growPooled moves a full list into one of the next size, if there is such a size.
-func growList(list []Message) []Message {
+func growPooled(list []Message) []Message {
 	size, capacity := listSizeClass(len(list) + 1)
 	if size >= listSizeClassCount {
 		return list
 	}
-	defer ReleaseList(list)
+	defer ReleasePooled(list)
 	if free, ok := listPools[size].Get().(*[]Message); ok {
 		return append(*free, list...)
 	}
@@ -44,7 +44,7 @@ func growList(list []Message) []Message {
 
 // ReleasePooled ends the use of a list that AppendPooled has returned. What its messages point to may be kept.
 // It is safe for concurrent use, and a list that is never released is simply collected.
-func ReleaseList(list []Message) {
+func ReleasePooled(list []Message) {
 	if size, capacity := listSizeClass(max(1, cap(list))); size < listSizeClassCount && capacity == cap(list) {
 		clear(list)
 		listPools[size].Put(new(list[:0]))

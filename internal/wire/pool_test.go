@@ -25,10 +25,10 @@ func TestAppendPooled(t *testing.T) {
 			if slices.ContainsFunc(list[n:cap(list)], func(m Message) bool { return m != Message{} }) {
 				t.Errorf("a list of %d keeps messages of another one alive", n)
 			}
-			ReleaseList(list)
+			ReleasePooled(list)
 		}
 	}
-	ReleaseList(nil)
+	ReleasePooled(nil)
 }
 
 func TestDecodeFrameInto(t *testing.T) {

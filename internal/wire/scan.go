@@ -23,8 +23,8 @@ func checkMsgpackLimits(b []byte, l DecodeLimits) error {
 			depth--
 		}
 		left[depth]--
-		if values++; values > l.Values {
-			return fmt.Errorf("the frame %w: more than %d values", ErrTooLarge, l.Values)
+		if values++; values > l.MaxValues {
+			return fmt.Errorf("the frame %w: more than %d values", ErrTooLarge, l.MaxValues)
 		}
 		size, inner, err := msgpackValueSize(b)
 		if err != nil {
@@ -35,8 +35,8 @@ func checkMsgpackLimits(b []byte, l DecodeLimits) error {
 		}
 		b = b[size:]
 		if inner > 0 {
-			if depth++; depth > l.Depth {
-				return fmt.Errorf("the frame %w: nested more than %d levels deep", ErrTooLarge, l.Depth)
+			if depth++; depth > l.MaxDepth {
+				return fmt.Errorf("the frame %w: nested more than %d levels deep", ErrTooLarge, l.MaxDepth)
 			}
 			left[depth] = inner
 		}
@@ -193,11 +193,11 @@ func (s *jsonFrameSplitter) objectLength() (int, error) {
 		if free || own > 0 {
 			continue
 		}
-		if s.valueCount += count; s.valueCount > s.limits.Values {
-			return 0, fmt.Errorf("the frame %w: more than %d values", ErrTooLarge, s.limits.Values)
+		if s.valueCount += count; s.valueCount > s.limits.MaxValues {
+			return 0, fmt.Errorf("the frame %w: more than %d values", ErrTooLarge, s.limits.MaxValues)
 		}
-		if depth > s.limits.Depth {
-			return 0, fmt.Errorf("the frame %w: nested more than %d levels deep", ErrTooLarge, s.limits.Depth)
+		if depth > s.limits.MaxDepth {
+			return 0, fmt.Errorf("the frame %w: nested more than %d levels deep", ErrTooLarge, s.limits.MaxDepth)
 		}
 	}
 	return 0, errTruncated

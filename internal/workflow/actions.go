@@ -9,10 +9,10 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 )
 
-// Actions returns what the engine itself does for the steps of a run that are running, and the events
+// EngineActions returns what the engine itself does for the steps of a run that are running, and the events
 // that they wait for.
-func (d *Definition) Actions(r *job.Run, w Env) (actions []Action) {
-	if !d.hasActions || r.State.Ended() {
+func (d *Definition) EngineActions(r *job.Run, w Env) (actions []Action) {
+	if !d.hasEngineActions || r.State.Ended() {
 		return nil
 	}
 	v := newRunView(d, r, w)
@@ -28,7 +28,7 @@ func (d *Definition) Actions(r *job.Run, w Env) (actions []Action) {
 		switch a := s.handler.(type) {
 		case *jobStep:
 			if st.Loop != nil && s.loop.perAgent && r.State != job.RunPaused {
-				action.Targets = &Targets{Agents: v.stepStates[cmp.Or(s.compensates, s).index].Loop.Targets, UnreachableAfter: s.loop.unreachableAfter}
+				action.AgentTargets = &AgentTargets{AgentIDsJSON: v.stepStates[cmp.Or(s.compensatedStep, s).indexInDefinition].Loop.Targets, UnreachableAfter: s.loop.unreachableAfter}
 			}
 		case *callStep:
 			if st.State == job.StepRunning {
@@ -40,13 +40,13 @@ func (d *Definition) Actions(r *job.Run, w Env) (actions []Action) {
 			}
 		case *waitStep:
 			if a.event != nil {
-				action.Event = &Event{Types: a.event.Types, cond: a.event.cond, waitingRun: v}
+				action.Event = &Event{Types: a.event.Types, condition: a.event.condition, waitingRun: v}
 			}
 		}
 		if evalErr != nil {
-			action.EvalError = &job.RunError{Step: s.id, Kind: expressionErrorKind, Message: evalErr.text}
+			action.EvalError = &job.RunError{Step: s.id, Kind: expressionErrorKind, Message: evalErr.message}
 		}
-		if action.EvalError != nil || action.Call != nil || action.Notify != nil || action.Event != nil || action.Targets != nil {
+		if action.EvalError != nil || action.Call != nil || action.Notify != nil || action.Event != nil || action.AgentTargets != nil {
 			actions = append(actions, action)
 		}
 	}
@@ -73,26 +73,26 @@ func (d *Definition) Graph() []api.WorkflowStep {
 			case *approvalStep:
 				n.Approval = &a.Approval
 			case *waitStep:
-				n.Signal = a.signal
+				n.Signal = a.signalName
 			}
 			nodes = append(nodes, n)
 			for i := range s.branches {
 				list(&s.branches[i], s, last)
 			}
-			if a, ok := s.handler.(*bodyStep); ok {
-				list(&a.body.main, s, last)
+			if a, ok := s.handler.(*loopBodyStep); ok {
+				list(&a.body.mainSteps, s, last)
 			}
 		}
 	}
-	list(&d.main, nil, false)
-	list(&d.finally, nil, true)
+	list(&d.mainSteps, nil, false)
+	list(&d.finallySteps, nil, true)
 	return nodes
 }
 
 // title says what a step does, beside its kind.
 func (s *step) title() string {
-	if s.name != "" {
-		return s.name
+	if s.displayName != "" {
+		return s.displayName
 	}
 	switch a := s.handler.(type) {
 	case *jobStep:
@@ -105,9 +105,9 @@ func (s *step) title() string {
 		if a.event != nil {
 			return strings.Join(a.event.Types, ", ")
 		}
-		return a.signal
+		return a.signalName
 	case *callStep:
-		if raw, ok := a.typ.constantValue(); ok {
+		if raw, ok := a.handlerType.constantValue(); ok {
 			text, _ := jsonString(raw)
 			return text
 		}

@@ -8,18 +8,20 @@ import (
 
 // Advance computes the next transition of a run that has started, received a message or reached its
 // WakeAt. It consumes inbox messages up to its work limit, even if they change nothing.
-func Advance(d *Definition, r *job.Run, w Env) *Transition { return AdvanceUpTo(d, r, w, MaxStarts) }
+func Advance(d *Definition, r *job.Run, w Env) *Transition {
+	return AdvanceUpTo(d, r, w, MaxStartsPerTransition)
+}
 
 // AdvanceUpTo is like Advance, but leaves further steps and items to the next transition once it has
 // started the given number of jobs and runs. With zero, only steps that are already open can start again.
 func AdvanceUpTo(d *Definition, r *job.Run, w Env, starts int) *Transition {
 	t := &evaluator{
-		runView: newRunView(d, r, w), now: w.Now(), stepCopied: make([]bool, len(d.steps)), failedGroups: make([]bool, len(d.steps)),
-		bytesLeft: maxStartBytes, startsLeft: starts,
-		transition: &Transition{RunTransition: model.RunTransition{ConsumedMessages: len(r.Inbox), Status: r.RunStatus}},
+		runView: newRunView(d, r, w), now: w.Now(), stepIsMutable: make([]bool, len(d.steps)), failedGroups: make([]bool, len(d.steps)),
+		startBytesLeft: maxStartBytesPerTransition, startsLeft: starts,
+		transition: &Transition{RunTransition: model.RunTransition{ConsumedMessageCount: len(r.Inbox), Status: r.RunStatus}},
 	}
-	if t.totalBudget == nil {
-		t.totalBudget = budget.WithLimit(maxTransitionSteps)
+	if t.transitionBudget == nil {
+		t.transitionBudget = budget.WithLimit(maxTransitionCost)
 	}
 	t.status = &t.transition.Status
 	before := r.RunStatus.State
@@ -30,8 +32,8 @@ func AdvanceUpTo(d *Definition, r *job.Run, w Env, starts int) *Transition {
 	timersChecked := false
 	for i := range r.Inbox {
 		// A run that waits for admission takes all messages, because the last one may admit it.
-		if i > 0 && t.totalBudget.Used() >= yieldSteps && before != job.RunPending && !before.Ended() {
-			t.transition.ConsumedMessages, t.hasMore = i, true
+		if i > 0 && t.transitionBudget.Used() >= yieldAfterCost && before != job.RunPending && !before.Ended() {
+			t.transition.ConsumedMessageCount, t.needsNextTransition = i, true
 			break
 		}
 		// An earlier leader may have cancelled the jobs of a timeout without recording the timeout.
@@ -47,13 +49,13 @@ func AdvanceUpTo(d *Definition, r *job.Run, w Env, starts int) *Transition {
 		t.advanceByState()
 	}
 	t.setWakeTime()
-	t.truncateSteps()
-	t.transition.Steps = make([]job.RunStep, 0, len(t.changedSteps))
+	t.truncateStepMessages()
+	t.transition.ChangedSteps = make([]job.RunStep, 0, len(t.changedSteps))
 	for _, s := range t.changedSteps {
-		if st := t.stepStates[s.index]; st != nil {
-			t.transition.Steps = append(t.transition.Steps, *st)
+		if st := t.stepStates[s.indexInDefinition]; st != nil {
+			t.transition.ChangedSteps = append(t.transition.ChangedSteps, *st)
 		} else {
-			t.transition.Steps = append(t.transition.Steps, job.RunStep{ID: s.id}) // forgotten
+			t.transition.ChangedSteps = append(t.transition.ChangedSteps, job.RunStep{ID: s.id}) // forgotten
 		}
 	}
 	return t.transition
@@ -62,7 +64,7 @@ func AdvanceUpTo(d *Definition, r *job.Run, w Env, starts int) *Transition {
 // startRun has the time of the run begin.
 func (ev *evaluator) startRun() {
 	ev.status.State, ev.status.StartedAt = job.RunRunning, ev.now
-	if ev.def.ownerStep == nil && ev.def.Timeout > 0 {
+	if ev.def.enclosingLoopStep == nil && ev.def.Timeout > 0 {
 		ev.status.Deadline = ev.now.Add(ev.def.Timeout)
 	}
 }
@@ -103,9 +105,9 @@ func (ev *evaluator) advanceByState() {
 func (ev *evaluator) runSteps() {
 	open := ev.scheduleSteps(false)
 	switch {
-	case ev.failedStep != nil && (ev.def.onFailure != continueOnFailure || open == 0):
-		ev.stopRun(job.RunFailed, ev.failedStep.Error)
-	case open > 0 || ev.hasMore:
+	case ev.firstFailedStep != nil && (ev.def.onFailure != continueOnFailure || open == 0):
+		ev.stopRun(job.RunFailed, ev.firstFailedStep.Error)
+	case open > 0 || ev.needsNextTransition:
 	default:
 		out, runErr := ev.computeRunOutput()
 		if runErr != nil {
@@ -119,17 +121,17 @@ func (ev *evaluator) runSteps() {
 
 // computeRunOutput computes what the run hands on.
 func (ev *evaluator) computeRunOutput() (job.JSON, *job.RunError) {
-	if ev.def.output == nil {
-		out := ev.lastOutput(ev.def.main.steps, 0)
+	if ev.def.outputTemplate == nil {
+		out := ev.lastOutput(ev.def.mainSteps.steps, 0)
 		if len(out) > job.MaxStepOutputBytes {
 			return nil, nil // nobody has asked for it
 		}
 		return out, nil
 	}
-	out, evalErr := ev.def.output.render(&scope{runView: ev.runView})
+	out, evalErr := ev.def.outputTemplate.render(&scope{runView: ev.runView})
 	switch {
 	case evalErr != nil:
-		return nil, &job.RunError{Kind: expressionErrorKind, Message: "the output of the run: " + evalErr.text}
+		return nil, &job.RunError{Kind: expressionErrorKind, Message: "the output of the run: " + evalErr.message}
 	case len(out) > job.MaxStepOutputBytes:
 		return nil, OutputTooLargeError("")
 	}
@@ -141,7 +143,7 @@ func (ev *evaluator) stopRun(outcome job.RunState, runErr *job.RunError) {
 	ev.status.State, ev.status.Outcome, ev.status.Error = job.RunStopping, outcome, runErr
 	ev.status.PausedAt, ev.status.PausedBy = 0, ""
 	for _, s := range ev.def.steps {
-		if st := ev.stepStates[s.index]; st != nil && st.State == job.StepWaiting {
+		if st := ev.stepStates[s.indexInDefinition]; st != nil && st.State == job.StepWaiting {
 			st = ev.mutableStep(s)
 			ev.endStep(s, st, job.StepCancelled, &job.RunError{Step: s.id, Kind: "stopped", Message: "the run stopped while it waited"})
 		}
@@ -152,7 +154,7 @@ func (ev *evaluator) stopRun(outcome job.RunState, runErr *job.RunError) {
 // not contain user text, because every descendant stores it.
 func (ev *evaluator) stopOpenSteps(message, reason string) {
 	for _, s := range ev.def.steps {
-		if st := ev.stepStates[s.index]; st != nil && !st.State.Ended() && s.parentGroup == nil && s.compensates == nil {
+		if st := ev.stepStates[s.indexInDefinition]; st != nil && !st.State.Ended() && s.parentGroup == nil && s.compensatedStep == nil {
 			ev.stopStep(s, ev.mutableStep(s), job.StepCancelled, &job.RunError{Step: s.id, Kind: "stopped", Message: message}, reason)
 		}
 	}
@@ -169,7 +171,7 @@ func (ev *evaluator) finishRun() {
 func (ev *evaluator) setFinalState(state job.RunState) {
 	ev.status.State, ev.status.Outcome, ev.status.EndedAt, ev.status.Deadline = state, state, ev.now, 0
 	ev.status.Signals = nil
-	ev.transition.Ended = true
+	ev.transition.RunEnded = true
 }
 
 // setWakeTime says when the run has to be looked at if nothing happens before.
@@ -179,7 +181,7 @@ func (ev *evaluator) setWakeTime() {
 	if h.State.Ended() || h.State == job.RunPending {
 		return
 	}
-	if ev.hasMore {
+	if ev.needsNextTransition {
 		h.WakeAt = model.WakeImmediately
 		return
 	}

@@ -31,11 +31,11 @@ type emptyEnv struct{ now job.Time }
 func (e emptyEnv) Now() job.Time                                        { return e.now }
 func (emptyEnv) Parent() (*workflow.Definition, *job.Run, workflow.Env) { return nil, nil, nil }
 
-func (emptyEnv) Outputs(string) (job.JSON, *job.RunError)           { return job.JSON("[]"), nil }
-func (emptyEnv) Items(string, job.RunStepState, int64, int) []int64 { return nil }
-func (emptyEnv) Item(string, int64) *job.RunItem                    { return nil }
-func (emptyEnv) Agents(string) []string                             { return nil }
-func (emptyEnv) LoopCache() *workflow.LoopCache                     { return nil }
+func (emptyEnv) ItemOutputs(string) (job.JSON, *job.RunError)             { return job.JSON("[]"), nil }
+func (emptyEnv) ItemNumbers(string, job.RunStepState, int64, int) []int64 { return nil }
+func (emptyEnv) Item(string, int64) *job.RunItem                          { return nil }
+func (emptyEnv) ConnectedAgentIDs(string) []string                        { return nil }
+func (emptyEnv) LoopCache() *workflow.LoopCache                           { return nil }
 
 // BenchmarkAdvance makes the four turns of a run of three jobs.
 func BenchmarkAdvance(b *testing.B) {
@@ -67,7 +67,7 @@ steps:
 				for transitions := 0; r.State == job.RunRunning; transitions++ {
 					t := workflow.Advance(d, r, w)
 					r = model.ApplyTransition(r, &t.RunTransition)
-					for _, j := range t.Jobs {
+					for _, j := range t.JobsToSubmit {
 						r.Step(j.Step).Job = job.ID(transitions + 2)
 						r.Inbox = []job.RunMessage{{Kind: job.RunStepEnded, Step: j.Step, Job: job.ID(transitions + 2), State: job.StepCompleted, Payload: job.JSON(`{"n":1}`)}}
 					}
@@ -104,15 +104,15 @@ func BenchmarkLoop(b *testing.B) {
 	r := &job.Run{ID: 1, RunSpec: job.RunSpec{Input: job.JSON(`{"all":[` + string(all) + `}`)}, RunStatus: job.RunStatus{State: job.RunRunning}}
 	w := &singleItemEnv{emptyEnv: emptyEnv{workflowtest.StartTime}, item: &job.RunItem{State: job.StepRunning, Job: 7}}
 	t := workflow.Advance(d, r, w)
-	if len(t.Jobs) != 100 {
-		b.Fatalf("%d jobs", len(t.Jobs))
+	if len(t.JobsToSubmit) != 100 {
+		b.Fatalf("%d jobs", len(t.JobsToSubmit))
 	}
 	w.item.Output = t.ItemLists[0].Items // the item also serves as the list's row
 	r = model.ApplyTransition(r, &t.RunTransition)
 	r.Inbox = []job.RunMessage{{Kind: job.RunStepEnded, Step: "each", Item: 5, Job: 7, State: job.StepCompleted}}
 	b.ReportAllocs()
 	for b.Loop() {
-		if t := workflow.Advance(d, r, w); len(t.Jobs) != 1 || len(t.EndedItems) != 1 {
+		if t := workflow.Advance(d, r, w); len(t.JobsToSubmit) != 1 || len(t.EndedItems) != 1 {
 			b.Fatalf("%+v", t)
 		}
 	}

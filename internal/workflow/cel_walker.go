@@ -13,12 +13,12 @@ type celWalker struct {
 	expr   *pendingExpression
 	info   *ast.SourceInfo
 	// boundNames are the names that macros such as map(x, …) have given.
-	boundNames []string
-	failed     bool
+	boundNames    []string
+	reportedError bool
 }
 
 func (w *celWalker) errorf(e ast.Expr, format string, args ...any) {
-	w.failed = true
+	w.reportedError = true
 	l := w.info.GetStartLocation(e.ID())
 	w.parser.errorAt(w.expr, l.Line(), l.Column(), format, args...)
 }
@@ -96,9 +96,9 @@ func (w *celWalker) walkSelectChain(e ast.Expr) {
 		w.errorf(x, "%s", problem)
 		return
 	}
-	w.parser.spend(len(w.expr.program.vars) / 10)
+	w.parser.spendOrAbort(len(w.expr.program.referencedVariables) / 10)
 	name := strings.Join(names[:consumed], ".")
-	if !slices.ContainsFunc(w.expr.program.vars, func(n namedVariable) bool { return n.name == name }) {
-		w.expr.program.vars = append(w.expr.program.vars, namedVariable{name, v})
+	if !slices.ContainsFunc(w.expr.program.referencedVariables, func(n namedVariable) bool { return n.name == name }) {
+		w.expr.program.referencedVariables = append(w.expr.program.referencedVariables, namedVariable{name, v})
 	}
 }

@@ -8,7 +8,7 @@ import (
 
 // startCompensation begins to undo what was done, when the workflow wants that of a run that doesn't complete.
 func (ev *evaluator) startCompensation() {
-	if ev.hasMore {
+	if ev.needsNextTransition {
 		return // what has ended in this turn can be read in the next one
 	}
 	ev.status.State = job.RunFinishing
@@ -25,16 +25,16 @@ func (ev *evaluator) runCompensation() {
 		if s.compensation == nil {
 			continue
 		}
-		if st := ev.stepStates[s.compensation.index]; st != nil {
+		if st := ev.stepStates[s.compensation.indexInDefinition]; st != nil {
 			if !st.State.Ended() && s.loop != nil {
 				ev.advanceLoop(s.compensation, st)
 			}
-			if !ev.stepStates[s.compensation.index].State.Ended() {
+			if !ev.stepStates[s.compensation.indexInDefinition].State.Ended() {
 				return
 			}
 			continue
 		}
-		st := ev.stepStates[s.index]
+		st := ev.stepStates[s.indexInDefinition]
 		if st == nil || st.EndOrder < at || st.State != job.StepCompleted && (st.Loop == nil || st.Loop.Completed == 0) {
 			continue
 		}
@@ -43,7 +43,7 @@ func (ev *evaluator) runCompensation() {
 	if next != nil {
 		if !ev.atStartLimit() {
 			ev.startStep(next.compensation)
-			if ev.stepStates[next.compensation.index].State.Ended() {
+			if ev.stepStates[next.compensation.indexInDefinition].State.Ended() {
 				ev.runCompensation()
 			}
 		}
@@ -57,16 +57,16 @@ func (ev *evaluator) finishCompensation() {
 	var uncompensated []string
 	var runErr *job.RunError
 	for _, s := range ev.def.steps {
-		if st := ev.stepStates[s.index]; s.compensates != nil && st != nil && st.State.Unsuccessful() {
-			uncompensated = append(uncompensated, s.compensates.id)
+		if st := ev.stepStates[s.indexInDefinition]; s.compensatedStep != nil && st != nil && st.State.Unsuccessful() {
+			uncompensated = append(uncompensated, s.compensatedStep.id)
 			runErr = st.Error
 		}
 	}
 	switch e := ev.status.Error; {
 	case uncompensated == nil && e != nil && e.Kind == "not_undone": // it is now
 		ev.status.Error, ev.status.Outcome = nil, job.RunCancelled
-		if ev.failedStep != nil {
-			ev.status.Error, ev.status.Outcome = ev.failedStep.Error, job.RunFailed
+		if ev.firstFailedStep != nil {
+			ev.status.Error, ev.status.Outcome = ev.firstFailedStep.Error, job.RunFailed
 		}
 	case uncompensated != nil:
 		text := strings.Join(uncompensated, ", ") + " could not be undone: " + runErr.Message
@@ -85,8 +85,8 @@ func (ev *evaluator) finishCompensation() {
 
 // ranFinally reports whether what is done last was done already, as in a run that goes on to undo the rest.
 func (ev *evaluator) ranFinally() bool {
-	for _, s := range ev.def.finally.steps {
-		if st := ev.stepStates[s.index]; st != nil && st.State.Ended() {
+	for _, s := range ev.def.finallySteps.steps {
+		if st := ev.stepStates[s.indexInDefinition]; st != nil && st.State.Ended() {
 			return true
 		}
 	}
@@ -96,16 +96,16 @@ func (ev *evaluator) ranFinally() bool {
 // reopenChildRun has the run that did a step, or the item of the scope, go on.
 func (ev *evaluator) reopenChildRun(s *step, sc *scope, kind job.RunMessageKind) {
 	of := s
-	if s.compensates != nil {
-		of = s.compensates
+	if s.compensatedStep != nil {
+		of = s.compensatedStep
 	}
-	run := ev.stepStates[of.index].Run
-	if sc.item != nil {
+	run := ev.stepStates[of.indexInDefinition].Run
+	if sc.loopItem != nil {
 		run = 0
 		if it := ev.env.Item(of.id, sc.itemNumber()); it != nil {
 			run = it.Child
 		}
 	}
 	ev.chargeStart(0)
-	ev.transition.Reopen = append(ev.transition.Reopen, Reopen{Step: s.id, Item: sc.itemNumber(), Run: run, MessageKind: kind})
+	ev.transition.RunsToReopen = append(ev.transition.RunsToReopen, ReopenedRun{Step: s.id, Item: sc.itemNumber(), Run: run, MessageKind: kind})
 }

@@ -27,7 +27,7 @@ func (ev *evaluator) resume(*job.RunMessage) {
 		if a, ok := s.handler.(*delayStep); ok && a.until != nil {
 			continue // a point in time stays where it is
 		}
-		if st := ev.stepStates[s.index]; st != nil && !st.State.Ended() && st.Until > 0 {
+		if st := ev.stepStates[s.indexInDefinition]; st != nil && !st.State.Ended() && st.Until > 0 {
 			ev.mutableStep(s).Until = st.Until.Add(length)
 		}
 	}
@@ -38,13 +38,13 @@ func (ev *evaluator) resume(*job.RunMessage) {
 // propagateToChildRuns has the runs told for whose end this one waits.
 func (ev *evaluator) propagateToChildRuns(kind job.RunMessageKind) {
 	for _, s := range ev.def.steps {
-		st := ev.stepStates[s.index]
-		if st == nil || st.State != job.StepRunning || s.compensates != nil {
+		st := ev.stepStates[s.indexInDefinition]
+		if st == nil || st.State != job.StepRunning || s.compensatedStep != nil {
 			continue
 		}
 		switch s.handler.(type) {
-		case *workflowStep, *bodyStep:
-			ev.transition.Propagate = kind
+		case *workflowStep, *loopBodyStep:
+			ev.transition.MessageForChildRuns = kind
 			return
 		}
 	}
@@ -85,7 +85,7 @@ func (ev *evaluator) fireTimers() {
 	}
 	for i := range ev.def.steps {
 		s := ev.def.steps[i]
-		if st := ev.stepStates[s.index]; st != nil && !st.State.Ended() && st.Until > 0 && st.Until <= ev.now && !ev.eventMayBePending(s, st) {
+		if st := ev.stepStates[s.indexInDefinition]; st != nil && !st.State.Ended() && st.Until > 0 && st.Until <= ev.now && !ev.eventMayBePending(s, st) {
 			ev.fireStepTimer(s, st)
 		}
 	}

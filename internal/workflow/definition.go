@@ -14,29 +14,29 @@ type Definition struct {
 	Concurrency *Concurrency
 	Triggers    []Trigger
 
-	input          *inputSchema
-	output         *template
-	concurrencyKey *template
-	onFailure      failurePolicy
+	inputSchema            *inputSchema
+	outputTemplate         *template
+	concurrencyKeyTemplate *template
+	onFailure              failurePolicy
 	// mainSteps and finallySteps are the top-level lists under steps and finally.
-	main, finally branch
+	mainSteps, finallySteps branch
 	// steps lists the steps of a run, followed by their compensation steps. visitOrder is the order
 	// in which a transition visits them.
 	steps      []*step
 	visitOrder []stepVisit
 	// stepsByID has all steps, also those of what is done again and again.
-	byID map[string]*step
+	stepsByID map[string]*step
 	// enclosingLoopStep is the loop or repeat step whose body this is. It is nil for a whole
 	// workflow.
-	ownerStep *step
+	enclosingLoopStep *step
 	// hasCompensation means that a run of it has something to undo, as far as that is known.
 	hasCompensation bool
 	// hasEngineActions means that the engine does something for it, or waits for an event.
-	hasActions bool
+	hasEngineActions bool
 	// actionTemplateCount is the number of templates with expressions in call and notify steps.
 	actionTemplateCount int
-	// size estimates the heap bytes of the whole workflow. It is zero for the body of a step.
-	size int
+	// estimatedHeapBytes estimates the heap bytes of the whole workflow. It is zero for the body of a step.
+	estimatedHeapBytes int
 }
 
 // Concurrency bounds runs. Their key comes from Definition.ConcurrencyKey.

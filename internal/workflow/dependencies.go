@@ -23,7 +23,7 @@ func (p *parser) resolveNeeds(b *branch, s *step, byID map[string]*step, n *yaml
 		named = v.Content
 	}
 	for _, x := range named {
-		p.spend(1 + len(s.needs)/100)
+		p.spendOrAbort(1 + len(s.needs)/100)
 		id := x.Value
 		need := byID[id]
 		switch {
@@ -53,16 +53,16 @@ func (p *parser) explainBadNeed(b *branch, s *step, id string) string {
 		}
 		return "there is no step \"" + id + "\"" + textutil.DidYouMean(id, ids)
 	}
-	for in := s.parent(); in != nil; in = in.parent() {
+	for in := s.enclosingStep(); in != nil; in = in.enclosingStep() {
 		if in == other {
 			return "the step \"" + s.id + "\" needs \"" + id + "\", which it is a part of: so it would need itself"
 		}
 	}
-	for in := other.parent(); in != nil; in = in.parent() {
+	for in := other.enclosingStep(); in != nil; in = in.enclosingStep() {
 		switch {
 		case in == s:
 			return "the step \"" + s.id + "\" needs \"" + id + "\", which is a part of it: so it would need itself"
-		case in.list == b:
+		case in.containingList == b:
 			return "the step \"" + id + "\" is a part of \"" + in.id + "\"; need that one"
 		}
 	}
@@ -70,18 +70,18 @@ func (p *parser) explainBadNeed(b *branch, s *step, id string) string {
 }
 
 // enclosingStep returns the group or loop step that contains s, or nil.
-func (s *step) parent() *step {
+func (s *step) enclosingStep() *step {
 	if s.parentGroup != nil {
 		return s.parentGroup
 	}
-	return s.definition.ownerStep
+	return s.definition.enclosingLoopStep
 }
 
 // inFinally reports whether s is under finally at any depth. Unlike s.isFinally, it includes the bodies of
 // loops, whose steps are the ordinary steps of a child run.
 func (s *step) inFinally() bool {
-	for s.definition.ownerStep != nil {
-		s = s.definition.ownerStep
+	for s.definition.enclosingLoopStep != nil {
+		s = s.definition.enclosingLoopStep
 	}
 	return s.isFinally
 }
@@ -128,7 +128,7 @@ func (p *parser) checkCycles(b *branch, n *yaml.Node) {
 func (p *parser) checkUnreachable(b *branch, n *yaml.Node) {
 	for _, s := range b.steps {
 		for _, need := range s.needs {
-			if _, fails := need.handler.(*failStep); fails && need.cond == nil && !need.continueOnError {
+			if _, fails := need.handler.(*failStep); fails && need.condition == nil && !need.continueOnError {
 				p.errorf(n.Content[s.listIndex], "", "the step %q is never reached: it needs %q, which always fails", s.id, need.id)
 			}
 		}
@@ -137,11 +137,11 @@ func (p *parser) checkUnreachable(b *branch, n *yaml.Node) {
 
 // dependsOn reports whether a step waits, by way of others, for one of the same list.
 func (s *step) dependsOn(other *step, b *budget.Budget) bool {
-	if s.list.sequential {
+	if s.containingList.sequential {
 		return other.listIndex < s.listIndex
 	}
-	b.Spend(len(s.list.steps) / 500)
-	seen := make([]bool, len(s.list.steps))
+	b.Spend(len(s.containingList.steps) / 500)
+	seen := make([]bool, len(s.containingList.steps))
 	var visit func(s *step) bool
 	visit = func(s *step) bool {
 		b.Spend(1 + len(s.needs)/16)
@@ -164,8 +164,8 @@ func checkVisibility(at exprContext, s *step, b *budget.Budget) string {
 	switch {
 	case at.beforeStart:
 		return "the run has not begun here: only input is known"
-	case s.definition.ownerStep != nil && (at.step == nil || !at.step.belongsTo(s.definition)):
-		o := s.definition.ownerStep
+	case s.definition.enclosingLoopStep != nil && (at.step == nil || !at.step.isWithinDefinition(s.definition)):
+		o := s.definition.enclosingLoopStep
 		subject := "steps." + o.id + ".outputs has what each gave"
 		if o.loop == nil {
 			subject = "steps." + o.id + ".output has what the last gave"
@@ -179,7 +179,7 @@ func checkVisibility(at exprContext, s *step, b *budget.Budget) string {
 		}
 		return "a step can't name itself"
 	}
-	for own := at.step; own != nil; own = own.parent() {
+	for own := at.step; own != nil; own = own.enclosingStep() {
 		if own == s {
 			return "the step is a part of \"" + s.id + "\", which has not ended then"
 		}
@@ -187,7 +187,7 @@ func checkVisibility(at exprContext, s *step, b *budget.Budget) string {
 			switch {
 			case own == other:
 				return "the step \"" + s.id + "\" is a part of this one, and has not begun then"
-			case own.list == nil || own.list != other.list:
+			case own.containingList == nil || own.containingList != other.containingList:
 			case own.dependsOn(other, b):
 				return ""
 			case other.dependsOn(own, b):
@@ -207,12 +207,12 @@ func checkVisibility(at exprContext, s *step, b *budget.Budget) string {
 }
 
 // isWithinDefinition reports whether the runs that have the step are of a definition, or of a part of it.
-func (s *step) belongsTo(d *Definition) bool {
-	for in := s.definition; in != nil; in = in.ownerStep.definition {
+func (s *step) isWithinDefinition(d *Definition) bool {
+	for in := s.definition; in != nil; in = in.enclosingLoopStep.definition {
 		if in == d {
 			return true
 		}
-		if in.ownerStep == nil {
+		if in.enclosingLoopStep == nil {
 			break
 		}
 	}
@@ -220,7 +220,7 @@ func (s *step) belongsTo(d *Definition) bool {
 }
 
 // buildVisitOrder computes the order in which a transition visits the steps.
-func (d *Definition) sortSteps() {
+func (d *Definition) buildVisitOrder() {
 	var lists func(b *branch)
 	lists = func(b *branch) {
 		done := make([]bool, len(b.steps))
@@ -245,6 +245,6 @@ func (d *Definition) sortSteps() {
 			put(s)
 		}
 	}
-	lists(&d.main)
-	lists(&d.finally)
+	lists(&d.mainSteps)
+	lists(&d.finallySteps)
 }

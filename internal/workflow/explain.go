@@ -46,7 +46,7 @@ func Explain(d *Definition, r *job.Run, w Env) (lines []string) {
 			continue
 		}
 		if open++; open <= maxExplainedSteps {
-			lines = append(lines, v.explain(s, st))
+			lines = append(lines, v.explainOpenStep(s, st))
 		}
 	}
 	if open > maxExplainedSteps {
@@ -89,8 +89,8 @@ func explanationPrefix(step string, item int64) string {
 	return fmt.Sprintf("Step %q: ", step)
 }
 
-// explain says for what one step waits.
-func (v *runView) explain(s *step, st *job.RunStep) string {
+// explainOpenStep says for what one step waits.
+func (v *runView) explainOpenStep(s *step, st *job.RunStep) string {
 	name := explanationPrefix(s.id, 0)
 	until := ""
 	if st.Until > 0 {
@@ -103,7 +103,7 @@ func (v *runView) explain(s *step, st *job.RunStep) string {
 		if a.event != nil {
 			return name + "waits for the event " + strings.Join(a.event.Types, " or ") + until + "."
 		}
-		return fmt.Sprintf("%swaits for the signal %s%s; orrery run signal %d %[2]s sends it.", name, a.signal, until, v.run.ID)
+		return fmt.Sprintf("%swaits for the signal %s%s; orrery run signal %d %[2]s sends it.", name, a.signalName, until, v.run.ID)
 	case *approvalStep:
 		approvers := "somebody"
 		if len(a.By) > 0 {
@@ -133,7 +133,7 @@ func (v *runView) explain(s *step, st *job.RunStep) string {
 
 // describeFirstRunningItem names what does the first item of a step that is under way, "" when none is.
 func (v *runView) describeFirstRunningItem(s *step) string {
-	for _, n := range v.env.Items(s.id, job.StepRunning, 0, 1) {
+	for _, n := range v.env.ItemNumbers(s.id, job.StepRunning, 0, 1) {
 		switch it := v.env.Item(s.id, n); {
 		case it == nil:
 		case it.Job != 0:

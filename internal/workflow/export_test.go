@@ -6,7 +6,7 @@ import "slices"
 func KnownFieldNames() (top, steps []string) {
 	steps = slices.Clone(commonStepFields)
 	for _, k := range stepKinds() {
-		steps = append(append(steps, k.name), k.fields...)
+		steps = append(append(steps, k.keyword), k.extraFields...)
 	}
 	return topLevelFields, steps
 }

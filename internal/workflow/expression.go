@@ -20,24 +20,24 @@ import (
 // expression is what stands between ${{ and }}. Most only name something, as input.version or
 // steps.fetch.output.files[0] do: they are read in place. Others are CEL.
 type expression struct {
-	text string
-	typ  *cel.Type
+	text       string
+	resultType *cel.Type
 	// pathRoot and pathSegments are set for a simple path expression, and nil for CEL.
-	variable *variable
-	path     []pathSegment
-	program  *celProgram
+	pathRoot     *variable
+	pathSegments []pathSegment
+	program      *celProgram
 }
 
 // celProgram is a CEL expression. Those with the same text share it: reading one takes longer than all else of a step.
 type celProgram struct {
 	// tree is nil once the expression is compiled, or if it has a syntax error.
 	tree *expr.Tree
-	// vars are what it names.
-	vars []namedVariable
-	// invalid says that it can't be used, and that this has been told.
-	invalid bool
-	typ     *cel.Type
-	program *expr.Program
+	// referencedVariables are what it names.
+	referencedVariables []namedVariable
+	// errorReported says that it can't be used, and that this has been told.
+	errorReported bool
+	resultType    *cel.Type
+	program       *expr.Program
 }
 
 // baseCELEnv has all functions and no variables.
@@ -57,13 +57,13 @@ type namedVariable struct {
 
 // evalError is why an expression gave nothing, in a sentence.
 type evalError struct {
-	text string
+	message string
 	// overBudget is set if the expression exceeded a work limit.
 	overBudget bool
 }
 
 func evalErrorf(format string, args ...any) *evalError {
-	return &evalError{text: fmt.Sprintf(format, args...)}
+	return &evalError{message: fmt.Sprintf(format, args...)}
 }
 
 // pendingExpression is an expression that is compiled when all steps are known.
@@ -71,13 +71,13 @@ type pendingExpression struct {
 	*expression
 	context exprContext
 	// node is the scalar that contains the expression, starting at offset bytes.
-	node       *yaml.Node
-	offset     int
-	sourcePath string
+	node           *yaml.Node
+	offsetInScalar int
+	sourcePath     string
 	// wantType is the required result type, or nil for any. fieldLabel names the field in errors,
 	// such as "if".
-	wantType *cel.Type
-	field    string
+	wantType   *cel.Type
+	fieldLabel string
 }
 
 // simplePathPattern matches names behind one another, with numbers and texts in brackets.
@@ -121,9 +121,9 @@ func splitPath(text string) []pathSegment {
 	return all
 }
 
-// compile reads an expression as far as its own text goes, and finds its variables.
-func (p *parser) compile(e *pendingExpression) {
-	p.spend(20 + len(e.text))
+// parseAndResolveExpression reads an expression as far as its own text goes, and finds its variables.
+func (p *parser) parseAndResolveExpression(e *pendingExpression) {
+	p.spendOrAbort(20 + len(e.text))
 	if path := splitPath(e.text); path != nil {
 		var names []string
 		for _, s := range path {
@@ -137,10 +137,10 @@ func (p *parser) compile(e *pendingExpression) {
 			p.errorAt(e, 0, 0, "%s", problem)
 			return
 		}
-		e.variable, e.path, e.typ = v, path[consumed:], v.typ
-		if len(e.path) > 0 {
-			e.typ = typeAtPath(v.typ, e.path)
-			if e.typ == nil {
+		e.pathRoot, e.pathSegments, e.resultType = v, path[consumed:], v.typ
+		if len(e.pathSegments) > 0 {
+			e.resultType = typeAtPath(v.typ, e.pathSegments)
+			if e.resultType == nil {
 				p.errorAt(e, 0, 0, "%s is %s and has no parts", strings.Join(names[:consumed], "."), typeName(v.typ))
 				return
 			}
@@ -148,22 +148,22 @@ func (p *parser) compile(e *pendingExpression) {
 		p.checkResultType(e)
 		return
 	}
-	if e.program = p.programs[e.text]; e.program == nil {
+	if e.program = p.programsByText[e.text]; e.program == nil {
 		e.program = new(celProgram)
-		p.programs[e.text] = e.program
+		p.programsByText[e.text] = e.program
 		var err *expr.Error
 		if e.program.tree, err = p.baseEnv.Parse(e.text, p.budget); err != nil {
-			p.compileError(e, err)
+			p.reportCompileError(e, err)
 		}
 	}
 	if e.program.tree == nil {
 		return
 	}
 	// What it may name is another matter at each place.
-	p.spend(3 * e.program.tree.NodeCount)
+	p.spendOrAbort(3 * e.program.tree.NodeCount)
 	w := celWalker{parser: p, expr: e, info: e.program.tree.SourceInfo()}
 	w.walk(e.program.tree.Expr())
-	e.program.invalid = e.program.invalid || w.failed
+	e.program.errorReported = e.program.errorReported || w.reportedError
 }
 
 // typeAtPath is the type of a part of a value, nil when it can have none.
@@ -185,7 +185,7 @@ func typeAtPath(t *cel.Type, path []pathSegment) *cel.Type {
 
 // errorAt adds a problem at a place within an expression.
 func (p *parser) errorAt(e *pendingExpression, line, column int, format string, args ...any) {
-	startLine, startColumn := p.locate(e.node, e.text, e.offset)
+	startLine, startColumn := p.lineAndColumnOf(e.node, e.text, e.offsetInScalar)
 	if line <= 1 {
 		p.addProblem(startLine, startColumn+max(column, 0), e.sourcePath, format, args...)
 		return
@@ -194,39 +194,39 @@ func (p *parser) errorAt(e *pendingExpression, line, column int, format string, 
 }
 
 // reportCompileError reports a compilation error.
-func (p *parser) compileError(e *pendingExpression, err *expr.Error) {
-	p.spend(0) // an exhausted budget is a problem of the whole definition
+func (p *parser) reportCompileError(e *pendingExpression, err *expr.Error) {
+	p.spendOrAbort(0) // an exhausted budget is a problem of the whole definition
 	p.errorAt(e, err.Line, err.Column-1, "%s", rewriteCELError(err.Message))
-	e.program.invalid = true
+	e.program.errorReported = true
 }
 
 // typeCheck finds what doesn't fit together in an expression, once the variables of all are known.
 func (p *parser) typeCheck(env *expr.Env, e *pendingExpression) {
 	c := e.program
 	if c.program == nil {
-		err := env.Check(c.tree)
+		err := env.TypeCheck(c.tree)
 		if err == nil {
-			c.typ = c.tree.Type()
-			c.program, err = env.Plan(c.tree)
+			c.resultType = c.tree.Type()
+			c.program, err = env.BuildProgram(c.tree)
 		}
 		if c.tree = nil; err != nil {
-			p.compileError(e, err)
+			p.reportCompileError(e, err)
 			return
 		}
 	}
-	e.typ = c.typ
+	e.resultType = c.resultType
 	p.checkResultType(e)
 }
 
 // checkResultType refuses an expression that gives something else than its place wants.
 func (p *parser) checkResultType(e *pendingExpression) {
-	if e.wantType == nil || e.typ == nil || e.typ.Kind() == types.DynKind || e.typ.Kind() == e.wantType.Kind() {
+	if e.wantType == nil || e.resultType == nil || e.resultType.Kind() == types.DynKind || e.resultType.Kind() == e.wantType.Kind() {
 		return
 	}
-	if e.wantType.Kind() == types.DoubleKind && e.typ.Kind() == types.IntKind {
+	if e.wantType.Kind() == types.DoubleKind && e.resultType.Kind() == types.IntKind {
 		return
 	}
-	p.errorAt(e, 0, 0, "%s must be %s, and this is %s", e.field, typeName(e.wantType), typeName(e.typ))
+	p.errorAt(e, 0, 0, "%s must be %s, and this is %s", e.fieldLabel, typeName(e.wantType), typeName(e.resultType))
 }
 
 func typeName(t *cel.Type) string {
@@ -255,8 +255,8 @@ func typeName(t *cel.Type) string {
 }
 
 var (
-	undeclaredPattern = regexp.MustCompile(`undeclared reference to '([^']*)'`)
-	overloadPattern   = regexp.MustCompile(`found no matching overload for '([^']*)' applied to '([^']*)'`)
+	undeclaredNamePattern = regexp.MustCompile(`undeclared reference to '([^']*)'`)
+	noOverloadPattern     = regexp.MustCompile(`found no matching overload for '([^']*)' applied to '([^']*)'`)
 )
 
 // functionNames are those that a wrong name is compared with.
@@ -267,10 +267,10 @@ var functionNames = []string{
 
 // rewriteCELError makes of what CEL says what a person can follow.
 func rewriteCELError(message string) string {
-	if m := undeclaredPattern.FindStringSubmatch(message); m != nil {
+	if m := undeclaredNamePattern.FindStringSubmatch(message); m != nil {
 		return "there is no \"" + m[1] + "\"" + textutil.DidYouMean(m[1], functionNames)
 	}
-	if m := overloadPattern.FindStringSubmatch(message); m != nil {
+	if m := noOverloadPattern.FindStringSubmatch(message); m != nil {
 		operator := strings.Trim(m[1], "_!")
 		if strings.Contains(m[2], "int") && strings.Contains(m[2], "double") {
 			return operator + " doesn't mix whole numbers with others; write double(x) for the whole one"
@@ -291,14 +291,14 @@ func rewriteCELError(message string) string {
 
 // evalJSON returns what an expression gives, as JSON.
 func (e *expression) evalJSON(sc *scope) (job.JSON, *evalError) {
-	if sc.budget == nil {
-		sc = sc.withBudget(maxValueSteps)
+	if sc.expressionBudget == nil {
+		sc = sc.withBudget(maxValueCost)
 	}
-	if !sc.budget.Spend(1) {
+	if !sc.expressionBudget.Spend(1) {
 		return nil, e.overBudgetError(sc)
 	}
-	if e.variable != nil {
-		raw, evalErr := sc.variableJSON(e.variable)
+	if e.pathRoot != nil {
+		raw, evalErr := sc.variableJSON(e.pathRoot)
 		if evalErr != nil {
 			return nil, evalErr
 		}
@@ -308,8 +308,8 @@ func (e *expression) evalJSON(sc *scope) (job.JSON, *evalError) {
 	if evalErr != nil {
 		return nil, evalErr
 	}
-	out, err := expr.EncodeJSON(v, sc.budget)
-	if sc.budget.Err() != nil {
+	out, err := expr.EncodeJSON(v, sc.expressionBudget)
+	if sc.expressionBudget.Err() != nil {
 		return nil, e.overBudgetError(sc)
 	}
 	if err != nil {
@@ -320,8 +320,8 @@ func (e *expression) evalJSON(sc *scope) (job.JSON, *evalError) {
 
 // followPath goes down the path.
 func (e *expression) followPath(sc *scope, raw job.JSON) (job.JSON, *evalError) {
-	for i, s := range e.path {
-		if !sc.budget.Spend(1 + len(raw)/scannedBytesPerStep) {
+	for i, s := range e.pathSegments {
+		if !sc.expressionBudget.Spend(1 + len(raw)/scannedBytesPerCostUnit) {
 			return nil, e.overBudgetError(sc)
 		}
 		if s.index >= 0 {
@@ -329,10 +329,10 @@ func (e *expression) followPath(sc *scope, raw job.JSON) (job.JSON, *evalError) 
 			if !ok {
 				return nil, evalErrorf("%s: %s is no list but %s", e.shortText(), e.pathPrefix(i), jsonTypeName(raw))
 			}
-			if s.index >= len(l.offsets) {
-				return nil, evalErrorf("%s: the list has only %d entries", e.shortText(), len(l.offsets))
+			if s.index >= len(l.elementOffsets) {
+				return nil, evalErrorf("%s: the list has only %d entries", e.shortText(), len(l.elementOffsets))
 			}
-			raw = l.value(s.index)
+			raw = l.elementAt(s.index)
 			continue
 		}
 		next, ok := fieldOf(raw, s.name)
@@ -341,7 +341,7 @@ func (e *expression) followPath(sc *scope, raw job.JSON) (job.JSON, *evalError) 
 				return nil, evalErrorf("%s: %s is no object but %s", e.shortText(), e.pathPrefix(i), jsonTypeName(raw))
 			}
 			var names []string
-			if sc.budget.Spend(len(raw) / 2) {
+			if sc.expressionBudget.Spend(len(raw) / 2) {
 				names = fieldNames(raw)
 			}
 			hint := textutil.DidYouMean(s.name, names[:min(len(names), 1000)])
@@ -358,7 +358,7 @@ func (e *expression) followPath(sc *scope, raw job.JSON) (job.JSON, *evalError) 
 // pathPrefix is the text of the path before its nth segment.
 func (e *expression) pathPrefix(n int) string {
 	text := strings.TrimSpace(e.text)
-	for i := len(e.path) - 1; i >= n; i-- {
+	for i := len(e.pathSegments) - 1; i >= n; i-- {
 		if at := strings.LastIndexAny(text, ".["); at > 0 {
 			text = text[:at]
 		}
@@ -373,22 +373,22 @@ func (e *expression) shortText() string {
 // eval computes a CEL expression.
 func (e *expression) eval(sc *scope) (ref.Val, *evalError) {
 	var missing *evalError
-	v, err := e.program.program.Eval(sc.budget, func(name string) (any, bool) {
-		i := slices.IndexFunc(e.program.vars, func(n namedVariable) bool { return n.name == name })
-		if !sc.budget.Spend(len(e.program.vars)/10) || i < 0 {
+	v, err := e.program.program.Eval(sc.expressionBudget, func(name string) (any, bool) {
+		i := slices.IndexFunc(e.program.referencedVariables, func(n namedVariable) bool { return n.name == name })
+		if !sc.expressionBudget.Spend(len(e.program.referencedVariables)/10) || i < 0 {
 			return nil, false
 		}
-		v, evalErr := sc.variableValue(e.program.vars[i].variable)
+		v, evalErr := sc.variableValue(e.program.referencedVariables[i].variable)
 		if missing == nil {
 			missing = evalErr
 		}
 		return v, evalErr == nil
 	})
-	if sc.budget.Err() != nil {
+	if sc.expressionBudget.Err() != nil {
 		return nil, e.overBudgetError(sc)
 	}
 	if err != nil && missing != nil { // otherwise it didn't matter, as in a || b
-		return nil, evalErrorf("%s: %s", e.shortText(), missing.text)
+		return nil, evalErrorf("%s: %s", e.shortText(), missing.message)
 	}
 	if err != nil {
 		return nil, evalErrorf("%s: %s", e.shortText(), describeEvalError(err))
@@ -412,11 +412,11 @@ func describeEvalError(err error) string {
 // evalBool returns what a condition says.
 func (e *expression) evalBool(sc *scope) (bool, *evalError) {
 	if sc.runView == nil { // a trigger
-		sc = sc.withBudget(maxTriggerSteps)
+		sc = sc.withBudget(maxTriggerCost)
 	} else {
-		sc = sc.withBudget(maxValueSteps)
+		sc = sc.withBudget(maxValueCost)
 	}
-	if e.variable == nil {
+	if e.pathRoot == nil {
 		v, evalErr := e.eval(sc)
 		if evalErr != nil {
 			return false, evalErr

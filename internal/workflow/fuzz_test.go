@@ -119,7 +119,7 @@ steps: [{log: "${{ input.ref }}"}]`), workflow.Options{})
 		if !json.Valid([]byte(body)) {
 			return // the API refuses it
 		}
-		mapped, failed := d.Triggers[0].Input(job.JSON(strings.TrimSpace(body)), nil)
+		mapped, failed := d.Triggers[0].BuildRunInput(job.JSON(strings.TrimSpace(body)), nil)
 		if failed != nil {
 			return
 		}

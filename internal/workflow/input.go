@@ -16,33 +16,33 @@ import (
 
 // inputSchema is what a workflow wants to be told.
 type inputSchema struct {
-	text   job.JSON
-	schema *schema.Schema
-	typ    *cel.Type
+	schemaJSON job.JSON
+	schema     *schema.Schema
+	typ        *cel.Type
 	// fieldNames, fieldTypes and fieldDefaults are parallel slices. A field without a default has
 	// nil.
-	names    []string
-	types    []*cel.Type
-	defaults []job.JSON
-	// index has the position of each name.
-	index map[string]int
+	fieldNames    []string
+	fieldTypes    []*cel.Type
+	fieldDefaults []job.JSON
+	// fieldIndexByName has the position of each name.
+	fieldIndexByName map[string]int
 	// rejectsUnknownFields means that there are no other fields.
 	rejectsUnknownFields bool
 }
 
-func (in *inputSchema) has(name string) bool {
+func (in *inputSchema) hasField(name string) bool {
 	if in == nil {
 		return false
 	}
-	_, ok := in.index[name]
+	_, ok := in.fieldIndexByName[name]
 	return ok
 }
 
-// fieldType is what a field is, as far as that is declared.
-func (in *inputSchema) typeOf(name string) *cel.Type {
+// stepOrRunFieldType is what a field is, as far as that is declared.
+func (in *inputSchema) fieldType(name string) *cel.Type {
 	if in != nil {
-		if i, ok := in.index[name]; ok {
-			return in.types[i]
+		if i, ok := in.fieldIndexByName[name]; ok {
+			return in.fieldTypes[i]
 		}
 	}
 	return cel.DynType
@@ -50,12 +50,12 @@ func (in *inputSchema) typeOf(name string) *cel.Type {
 
 // readInputSchema reads the short form, in which each field has its schema, or a whole JSON Schema. With open there may
 // be fields that nobody has declared, and that expressions can't name.
-func (p *parser) readInput(n *yaml.Node, path string, open bool) *inputSchema {
+func (p *parser) readInputSchema(n *yaml.Node, path string, open bool) *inputSchema {
 	if n.Kind != yaml.MappingNode {
 		p.errorf(n, path, "%s must be an object with a field for each thing, as in version: {type: string}", path)
 		return nil
 	}
-	in := &inputSchema{index: make(map[string]int)}
+	in := &inputSchema{fieldIndexByName: make(map[string]int)}
 	whole := false
 	for _, word := range []string{"type", "properties", "$schema", "$ref", "additionalProperties"} {
 		if v := mappingValue(n, word); v != nil && (v.Kind == yaml.ScalarNode || word == "properties" && v.Kind == yaml.MappingNode && mappingValue(v, "type") == nil) {
@@ -80,20 +80,20 @@ func (p *parser) readInput(n *yaml.Node, path string, open bool) *inputSchema {
 	if len(fieldErrs) > 0 {
 		return nil
 	}
-	in.text, in.schema, in.typ = text, s, celType(text)
+	in.schemaJSON, in.schema, in.typ = text, s, celType(text)
 	properties, _ := fieldOf(text, "properties")
 	var schemas []job.JSON
 	eachField(properties, func(name []byte, value job.JSON) {
-		in.index[unquoted(name)], schemas = len(in.names), append(schemas, value)
+		in.fieldIndexByName[unquoted(name)], schemas = len(in.fieldNames), append(schemas, value)
 		p.declaredNameCount++
 		def, _ := fieldOf(value, "default")
-		in.names, in.types, in.defaults = append(in.names, unquoted(name)), append(in.types, celType(value)), append(in.defaults, def)
+		in.fieldNames, in.fieldTypes, in.fieldDefaults = append(in.fieldNames, unquoted(name)), append(in.fieldTypes, celType(value)), append(in.fieldDefaults, def)
 	})
 	other, present := fieldOf(text, "additionalProperties")
 	in.rejectsUnknownFields = present && string(other) == "false" || open && !whole
-	for i, def := range in.defaults {
+	for i, def := range in.fieldDefaults {
 		if def != nil {
-			p.checkDefault(n, path, in.names[i], schemas[i], def)
+			p.checkDefault(n, path, in.fieldNames[i], schemas[i], def)
 		}
 	}
 	return in
@@ -101,13 +101,13 @@ func (p *parser) readInput(n *yaml.Node, path string, open bool) *inputSchema {
 
 // compileSchema compiles a schema, once for all steps that have the same one.
 func (p *parser) compileSchema(text job.JSON) (*schema.Schema, []schema.FieldError) {
-	if s := p.schemas[string(text)]; s != nil {
+	if s := p.schemasByText[string(text)]; s != nil {
 		return s, nil
 	}
-	p.spend(len(text))
+	p.spendOrAbort(len(text))
 	s, fieldErrs := schema.NewWithin(text, p.budget)
-	p.spend(0) // an exhausted budget is a problem of the whole definition
-	p.schemas[string(text)] = s
+	p.spendOrAbort(0) // an exhausted budget is a problem of the whole definition
+	p.schemasByText[string(text)] = s
 	return s, fieldErrs
 }
 
@@ -188,7 +188,7 @@ func celType(s job.JSON) *cel.Type {
 }
 
 // maxInputFieldSuggestions is the number of unknown fields of an input for which a similar name is looked up.
-const maxSuggestions = 10
+const maxInputFieldSuggestions = 10
 
 // ValidateInput returns the input of a run with its defaults, and what is wrong with it. The pointers are
 // those within the input.
@@ -204,7 +204,7 @@ func (d *Definition) ValidateInputWithin(input job.JSON, b *budget.Budget) (job.
 	if depth := input.Depth(); depth > job.MaxJSONDepth {
 		return nil, []job.FieldError{{Detail: "is nested too deep"}}
 	}
-	in := d.input
+	in := d.inputSchema
 	if in == nil {
 		return input, nil
 	}
@@ -215,8 +215,8 @@ func (d *Definition) ValidateInputWithin(input job.JSON, b *budget.Budget) (job.
 	var fieldErrs []job.FieldError
 	for i, f := range in.schema.CheckWithin(filled, b) {
 		detail := f.Detail
-		if detail == "is not a field here" && i < maxSuggestions {
-			detail += textutil.DidYouMean(f.Pointer[strings.LastIndexByte(f.Pointer, '/')+1:], in.names)
+		if detail == "is not a field here" && i < maxInputFieldSuggestions {
+			detail += textutil.DidYouMean(f.Pointer[strings.LastIndexByte(f.Pointer, '/')+1:], in.fieldNames)
 		}
 		fieldErrs = append(fieldErrs, job.FieldError{Pointer: f.Pointer, Detail: detail})
 	}
@@ -231,16 +231,16 @@ func (in *inputSchema) applyDefaults(input job.JSON) job.JSON {
 	if jsonKind(input) != '{' {
 		return input
 	}
-	present := make([]bool, len(in.names))
+	present := make([]bool, len(in.fieldNames))
 	eachField(input, func(name []byte, _ job.JSON) {
-		if i, ok := in.index[unquoted(name)]; ok {
+		if i, ok := in.fieldIndexByName[unquoted(name)]; ok {
 			present[i] = true
 		}
 	})
 	var more []byte
-	for i, def := range in.defaults {
+	for i, def := range in.fieldDefaults {
 		if def != nil && !present[i] {
-			more = append(append(append(appendQuoted(more, in.names[i]), ':'), def...), ',')
+			more = append(append(append(appendQuoted(more, in.fieldNames[i]), ':'), def...), ',')
 		}
 	}
 	if more == nil {
@@ -256,8 +256,8 @@ func (in *inputSchema) applyDefaults(input job.JSON) job.JSON {
 
 // InputSchema returns the JSON Schema of the input; nil when none is declared.
 func (d *Definition) InputSchema() job.JSON {
-	if d.input == nil {
+	if d.inputSchema == nil {
 		return nil
 	}
-	return d.input.text
+	return d.inputSchema.schemaJSON
 }

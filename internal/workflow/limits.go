@@ -14,18 +14,18 @@ import (
 // Work limits, in the work units of package budget. docs/input-limits.md describes them for users.
 const (
 	// maxParseCost limits reading and compiling one definition.
-	maxParseSteps = 5_000_000
+	maxParseCost = 5_000_000
 	// maxValueCost limits all expressions of one condition or template together.
-	maxValueSteps = 500_000
+	maxValueCost = 500_000
 	// maxTriggerCost limits the condition of a trigger, which runs for every event of its type.
-	maxTriggerSteps = 20_000
+	maxTriggerCost = 20_000
 	// yieldAfterCost is the work after which a transition leaves further messages, steps and items to the next one.
-	yieldSteps = 1_000_000
+	yieldAfterCost = 1_000_000
 	// maxTransitionCost limits a transition or a plan. Expressions beyond it fail.
-	maxTransitionSteps = 3_000_000
+	maxTransitionCost = 3_000_000
 	// maxActionCost is divided among the templates of all call and notify steps, because EngineActions may
 	// evaluate all of them after every transition.
-	maxActionSteps = 3_000_000
+	maxActionCost = 3_000_000
 )
 
 // maxOutputDepth limits the nesting of a step's output. Without it, each step could wrap the previous
@@ -37,8 +37,8 @@ const maxTriggers = 20
 
 // The number of bytes of JSON that one work unit pays for.
 const (
-	scannedBytesPerStep = 64
-	copiedBytesPerStep  = 10
+	scannedBytesPerCostUnit = 64
+	copiedBytesPerCostUnit  = 10
 )
 
 // InlineEnv is an Env for a caller that must not be delayed, such as the proposer.
@@ -60,34 +60,34 @@ func inlineBudget(w Env) *budget.Budget {
 func (sc *scope) withBudget(steps int) *scope {
 	total := sc.triggerBudget
 	if total == nil && sc.runView != nil {
-		total = sc.totalBudget
+		total = sc.transitionBudget
 	}
 	c := *sc
-	c.budget, c.decoded = total.Sub(steps), nil
+	c.expressionBudget, c.chargedValues = total.Sub(steps), nil
 	return &c
 }
 
 // overBudgetError returns the error of an expression that has exhausted its budget.
 func (e *expression) overBudgetError(sc *scope) *evalError {
 	problem := "it exceeds"
-	if sc.runView != nil && sc.totalBudget.Err() != nil {
+	if sc.runView != nil && sc.transitionBudget.Err() != nil {
 		problem = "the expressions that are evaluated together exceed"
 	}
-	return &evalError{text: e.shortText() + ": " + problem + " the work limit; use fewer loops or smaller values, or move the work to a job", overBudget: true}
+	return &evalError{message: e.shortText() + ": " + problem + " the work limit; use fewer loops or smaller values, or move the work to a job", overBudget: true}
 }
 
 // parseAbortedPanic is the panic that ends Parse when its budget is exhausted.
-type parseAborted struct{}
+type parseAbortedPanic struct{}
 
-// spend aborts Parse if the budget does not have the steps.
-func (s *source) spend(steps int) {
+// spendOrAbort aborts Parse if the budget does not have the steps.
+func (s *source) spendOrAbort(steps int) {
 	if !s.budget.Spend(steps) {
-		panic(parseAborted{})
+		panic(parseAbortedPanic{})
 	}
 }
 
 // problemsAfterAbort returns the problems of a definition whose parsing was aborted.
-func (s *source) abortProblems() []api.WorkflowProblem {
+func (s *source) problemsAfterAbort() []api.WorkflowProblem {
 	switch {
 	case !errors.Is(s.budget.Err(), budget.ErrExceeded):
 		return []api.WorkflowProblem{{Line: 1, Column: 1, Message: "the request was canceled"}}
@@ -109,7 +109,7 @@ func selectorCost(text string) int {
 
 // submissionCost returns the cost of validating a job, which compiles its selector and key expressions.
 func submissionCost(raw job.JSON) int {
-	cost := 50 + len(raw)/copiedBytesPerStep
+	cost := 50 + len(raw)/copiedBytesPerCostUnit
 	eachField(raw, func(name []byte, value job.JSON) {
 		switch {
 		case string(name) == "payload":

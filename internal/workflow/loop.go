@@ -15,11 +15,11 @@ import (
 // LoopCache is what Advance keeps of a run from one turn to the next: the lists that it goes through. The zero value
 // is ready for use.
 type LoopCache struct {
-	retries int
-	lists   map[string]*jsonArray
-	// pages are numbers of items that are begun again or undone, in this order. They don't change while
+	runRetryCount   int
+	itemListsByStep map[string]*jsonArray
+	// itemNumberPages are numbers of items that are begun again or undone, in this order. They don't change while
 	// that is done, so they are looked up many at a time.
-	pages map[itemQuery]itemPage
+	itemNumberPages map[itemQuery]itemPage
 }
 
 // itemQuery says which items were looked up: of which step, and whether backwards.
@@ -33,10 +33,10 @@ const itemPageSize = 1000
 
 // Size is about how many bytes it has. What is small is found again as fast.
 func (lc *LoopCache) Size() (n int) {
-	for _, l := range lc.lists {
-		n += len(l.raw) + 4*len(l.offsets)
+	for _, l := range lc.itemListsByStep {
+		n += len(l.raw) + 4*len(l.elementOffsets)
 	}
-	for _, c := range lc.pages {
+	for _, c := range lc.itemNumberPages {
 		n += 8 * len(c.itemNumbers)
 	}
 	return n
@@ -44,10 +44,10 @@ func (lc *LoopCache) Size() (n int) {
 
 // itemNumber is the item of the scope, from 1; zero is none.
 func (sc *scope) itemNumber() int64 {
-	if sc.item == nil {
+	if sc.loopItem == nil {
 		return 0
 	}
-	return sc.index + 1
+	return sc.loopIndex + 1
 }
 
 // startLoop finds the items of a step, and begins the first.
@@ -56,23 +56,23 @@ func (ev *evaluator) startLoop(s *step, st *job.RunStep) {
 		ev.endStep(s, st, job.StepFailed, &job.RunError{Step: s.id, Kind: kind, Message: message})
 	}
 	st.Loop = &job.LoopProgress{NextItem: 1}
-	if s.compensates != nil {
-		of := ev.stepStates[s.compensates.index].Loop
+	if s.compensatedStep != nil {
+		of := ev.stepStates[s.compensatedStep.indexInDefinition].Loop
 		st.Loop.Total, st.Loop.NextItem = of.Completed, of.Total+1
 		ev.advanceLoop(s, st)
 		return
 	}
-	if s.loop.agents != nil {
-		text, evalErr := s.loop.agents.renderText(&scope{runView: ev.runView})
+	if s.loop.agentSelector != nil {
+		text, evalErr := s.loop.agentSelector.renderText(&scope{runView: ev.runView})
 		if evalErr != nil {
-			fail(expressionErrorKind, evalErr.text)
+			fail(expressionErrorKind, evalErr.message)
 			return
 		}
-		if len(text) > selector.MaxLength {
-			fail(expressionErrorKind, fmt.Sprintf("the selector is %d bytes long; the limit is %d", len(text), selector.MaxLength))
+		if len(text) > selector.MaxSelectorBytes {
+			fail(expressionErrorKind, fmt.Sprintf("the selector is %d bytes long; the limit is %d", len(text), selector.MaxSelectorBytes))
 			return
 		}
-		agents := ev.env.Agents(text)
+		agents := ev.env.ConnectedAgentIDs(text)
 		if len(agents) == 0 && inlineBudget(ev.env) == nil { // an inline caller discards this transition
 			if _, err := selector.Parse(text); err != nil {
 				fail(expressionErrorKind, fmt.Sprintf("the selector %q is invalid: %v", text, err))
@@ -83,7 +83,7 @@ func (ev *evaluator) startLoop(s *step, st *job.RunStep) {
 			fail("no_agents", fmt.Sprintf("no agent is connected that fits %q", text))
 			return
 		}
-		agents = agents[:min(int64(len(agents)), max(s.loop.target.ceilOf(int64(len(agents))), 1))]
+		agents = agents[:min(int64(len(agents)), max(s.loop.targetAgentCount.ceilOf(int64(len(agents))), 1))]
 		raw, err := json.Marshal(agents)
 		if err != nil || ev.checkOutputSize(s, raw, len(raw)) != nil {
 			fail("too_many", fmt.Sprintf("%d agents fit, which is too many for one step; narrow the selector", len(agents)))
@@ -93,49 +93,49 @@ func (ev *evaluator) startLoop(s *step, st *job.RunStep) {
 	} else if _, fixed := s.loop.items.constantValue(); !fixed {
 		raw, evalErr := s.loop.items.render(&scope{runView: ev.runView})
 		if evalErr != nil {
-			fail(expressionErrorKind, evalErr.text)
+			fail(expressionErrorKind, evalErr.message)
 			return
 		}
-		ev.recordItems(s, raw)
+		ev.recordItemList(s, raw)
 	}
 	items, evalErr := ev.loopItems(s, st)
 	if evalErr != nil {
-		fail(expressionErrorKind, evalErr.text)
+		fail(expressionErrorKind, evalErr.message)
 		return
 	}
-	st.Loop.Total = int64(len(items.offsets))
+	st.Loop.Total = int64(len(items.elementOffsets))
 	ev.advanceLoop(s, st)
 }
 
 // loopItems returns what a step is done for.
 func (ev *evaluator) loopItems(s *step, st *job.RunStep) (*jsonArray, *evalError) {
 	m := ev.env.LoopCache()
-	if m != nil && m.retries != ev.status.Retries {
-		*m = LoopCache{retries: ev.status.Retries}
+	if m != nil && m.runRetryCount != ev.status.Retries {
+		*m = LoopCache{runRetryCount: ev.status.Retries}
 	}
-	raw, evalErr := ev.recordedItems(s, st)
+	raw, evalErr := ev.recordedItemList(s, st)
 	if evalErr != nil {
 		return nil, evalErr
 	}
 	// The cached list may come from a transition that was never committed.
-	if m != nil && m.lists[s.id] != nil && bytes.Equal(m.lists[s.id].raw, raw) {
-		return m.lists[s.id], nil
+	if m != nil && m.itemListsByStep[s.id] != nil && bytes.Equal(m.itemListsByStep[s.id].raw, raw) {
+		return m.itemListsByStep[s.id], nil
 	}
 	l, ok := parseArray(raw)
 	if !ok {
 		return nil, evalErrorf("foreach needs a list, and was given %s", jsonTypeName(raw))
 	}
 	if m != nil {
-		if m.lists == nil {
-			m.lists = make(map[string]*jsonArray)
+		if m.itemListsByStep == nil {
+			m.itemListsByStep = make(map[string]*jsonArray)
 		}
-		m.lists[s.id] = &l
+		m.itemListsByStep[s.id] = &l
 	}
 	return &l, nil
 }
 
 // recordedItemList returns the JSON array of a step's items as it was when the step started.
-func (ev *evaluator) recordedItems(s *step, st *job.RunStep) (job.JSON, *evalError) {
+func (ev *evaluator) recordedItemList(s *step, st *job.RunStep) (job.JSON, *evalError) {
 	if st.Loop.Targets != nil {
 		return st.Loop.Targets, nil
 	}
@@ -143,19 +143,19 @@ func (ev *evaluator) recordedItems(s *step, st *job.RunStep) (job.JSON, *evalErr
 		return raw, nil
 	}
 	for _, l := range slices.Backward(ev.transition.ItemLists) {
-		if l.Step == s.id {
+		if l.StepID == s.id {
 			return l.Items, nil
 		}
 	}
 	if row := ev.env.Item(s.id, model.ItemListNumber); row != nil {
 		return row.Output, nil
 	}
-	return ev.recordMissingItems(s, st)
+	return ev.recordLegacyItemList(s, st)
 }
 
 // recordLegacyItemList evaluates and records the list of a step that an earlier version of Orrery
 // started. Those versions stored only the number of items.
-func (ev *evaluator) recordMissingItems(s *step, st *job.RunStep) (job.JSON, *evalError) {
+func (ev *evaluator) recordLegacyItemList(s *step, st *job.RunStep) (job.JSON, *evalError) {
 	raw, evalErr := s.loop.items.render(&scope{runView: ev.runView})
 	if evalErr != nil {
 		return nil, evalErr
@@ -163,17 +163,17 @@ func (ev *evaluator) recordMissingItems(s *step, st *job.RunStep) (job.JSON, *ev
 	switch l, ok := parseArray(raw); {
 	case !ok:
 		return nil, evalErrorf("foreach needs a list, and was given %s", jsonTypeName(raw))
-	case int64(len(l.offsets)) != st.Loop.Total:
-		return nil, evalErrorf("the list has %d items but had %d when the step started; retry with the original input, or start a new run", len(l.offsets), st.Loop.Total)
+	case int64(len(l.elementOffsets)) != st.Loop.Total:
+		return nil, evalErrorf("the list has %d items but had %d when the step started; retry with the original input, or start a new run", len(l.elementOffsets), st.Loop.Total)
 	}
-	ev.recordItems(s, raw)
+	ev.recordItemList(s, raw)
 	return raw, nil
 }
 
 // recordItemList stores the list of a foreach step with this transition.
-func (ev *evaluator) recordItems(s *step, raw job.JSON) {
-	ev.transition.ItemLists = append(ev.transition.ItemLists, model.ItemList{Step: s.id, Items: raw})
-	ev.bytesLeft -= len(raw)
+func (ev *evaluator) recordItemList(s *step, raw job.JSON) {
+	ev.transition.ItemLists = append(ev.transition.ItemLists, model.ItemList{StepID: s.id, Items: raw})
+	ev.startBytesLeft -= len(raw)
 }
 
 // advanceLoop begins as many items as may run at once, and ends the step when there are none left.
@@ -185,7 +185,7 @@ func (ev *evaluator) advanceLoop(s *step, st *job.RunStep) {
 	spent := s.failureLimitExceeded(l)
 	if !spent && st.Stopping == 0 && ev.mayStart(s) {
 		ev.startItems(s, ev.mutableStep(s))
-		st = ev.stepStates[s.index]
+		st = ev.stepStates[s.indexInDefinition]
 		l = st.Loop
 		spent = s.failureLimitExceeded(l)
 	}
@@ -195,7 +195,7 @@ func (ev *evaluator) advanceLoop(s *step, st *job.RunStep) {
 		return
 	case ev.itemsEndedInTransition(s):
 		// What its items have given can be read when it is recorded.
-		ev.hasMore = true
+		ev.needsNextTransition = true
 		return
 	}
 	st = ev.mutableStep(s)
@@ -203,7 +203,7 @@ func (ev *evaluator) advanceLoop(s *step, st *job.RunStep) {
 	switch {
 	case st.Stopping != 0:
 		ev.endStep(s, st, st.Stopping, runErr)
-	case spent, s.compensates != nil && l.Failed > 0:
+	case spent, s.compensatedStep != nil && l.Failed > 0:
 		ev.endStep(s, st, job.StepFailed, runErr)
 	case hasUnstarted:
 		ev.endStep(s, st, job.StepCancelled, &job.RunError{Step: s.id, Kind: "stopped", Message: "it was stopped before all items were done"})
@@ -214,12 +214,12 @@ func (ev *evaluator) advanceLoop(s *step, st *job.RunStep) {
 
 // failureLimitExceeded reports whether more items have failed than may. What is to be undone is undone as far as it can be.
 func (s *step) failureLimitExceeded(l *job.LoopProgress) bool {
-	return s.compensates == nil && l.Failed > s.loop.toleratedFailures.floorOf(l.Total)
+	return s.compensatedStep == nil && l.Failed > s.loop.toleratedFailures.floorOf(l.Total)
 }
 
 // hasUnstartedItems reports whether there are items that have not begun.
 func (s *step) hasUnstartedItems(l *job.LoopProgress) bool {
-	if s.compensates != nil {
+	if s.compensatedStep != nil {
 		return l.Completed+l.Failed+l.Running < l.Total
 	}
 	return l.NextItem <= l.Total || l.RetryFromItem > 0
@@ -233,23 +233,23 @@ func (ev *evaluator) itemsEndedInTransition(s *step) bool {
 // startItems begins items while there is room.
 func (ev *evaluator) startItems(s *step, st *job.RunStep) {
 	l := st.Loop
-	source := cmp.Or(s.compensates, s)
+	source := cmp.Or(s.compensatedStep, s)
 	limit := s.loop.maxParallel
 	batch := int64(0)
-	if source.loop.agents != nil {
-		batch = max(source.loop.batch.ceilOf(ev.stepStates[source.index].Loop.Total), 1)
+	if source.loop.agentSelector != nil {
+		batch = max(source.loop.batchSize.ceilOf(ev.stepStates[source.indexInDefinition].Loop.Total), 1)
 		limit = batch
 	}
 	if l.Running >= limit || !s.hasUnstartedItems(l) {
 		return
 	}
-	items, evalErr := ev.loopItems(source, ev.stepStates[source.index])
+	items, evalErr := ev.loopItems(source, ev.stepStates[source.indexInDefinition])
 	if evalErr != nil {
-		st.Error = &job.RunError{Step: s.id, Kind: expressionErrorKind, Message: evalErr.text}
+		st.Error = &job.RunError{Step: s.id, Kind: expressionErrorKind, Message: evalErr.message}
 		st.Stopping = job.StepFailed
 		return
 	}
-	if s.compensates != nil {
+	if s.compensatedStep != nil {
 		ev.compensateItems(s, st, items, limit)
 		return
 	}
@@ -261,12 +261,12 @@ func (ev *evaluator) startItems(s *step, st *job.RunStep) {
 		if isRetry {
 			if old := ev.env.Item(s.id, n); old != nil && old.Child != 0 {
 				l.Running++
-				ev.transition.Reopen = append(ev.transition.Reopen, Reopen{Step: s.id, Item: n, Run: old.Child, MessageKind: job.RunRetry})
+				ev.transition.RunsToReopen = append(ev.transition.RunsToReopen, ReopenedRun{Step: s.id, Item: n, Run: old.Child, MessageKind: job.RunRetry})
 				ev.chargeStart(0)
 				continue
 			}
 		}
-		ev.startItem(s, st, &scope{runView: ev.runView, item: items.value(int(n - 1)), index: n - 1})
+		ev.startItem(s, st, &scope{runView: ev.runView, loopItem: items.elementAt(int(n - 1)), loopIndex: n - 1})
 	}
 }
 
@@ -297,8 +297,8 @@ func (ev *evaluator) nextRetryItem(s *step, l *job.LoopProgress) (n int64) {
 
 // itemPage caches the item numbers that follow startExclusive in the direction of the query.
 type itemPage struct {
-	from        int64
-	itemNumbers []int64
+	startExclusive int64
+	itemNumbers    []int64
 }
 
 // findItem returns the number of the step's first item after from, or before from if descending is
@@ -308,8 +308,8 @@ func (ev *evaluator) findItem(id string, from int64, descending bool, states ...
 	if m == nil {
 		m = new(LoopCache)
 	}
-	if m.pages == nil {
-		m.pages = make(map[itemQuery]itemPage)
+	if m.itemNumberPages == nil {
+		m.itemNumberPages = make(map[itemQuery]itemPage)
 	}
 	key, sign := itemQuery{id, descending}, int64(1)
 	if descending {
@@ -323,14 +323,14 @@ func (ev *evaluator) findItem(id string, from int64, descending bool, states ...
 		return c.itemNumbers[i]
 	}
 	// A turn that was not recorded is made again, from further back.
-	if c, ok := m.pages[key]; ok && sign*from >= sign*c.from {
+	if c, ok := m.itemNumberPages[key]; ok && sign*from >= sign*c.startExclusive {
 		if n := next(c); n != 0 {
 			return n
 		}
 	}
-	c, last := itemPage{from: from}, int64(0) // behind last a list that was full may have others
+	c, last := itemPage{startExclusive: from}, int64(0) // behind last a list that was full may have others
 	for _, state := range states {
-		all := ev.env.Items(id, state, from, int(sign)*itemPageSize)
+		all := ev.env.ItemNumbers(id, state, from, int(sign)*itemPageSize)
 		if n := len(all); n >= itemPageSize && (last == 0 || sign*all[n-1] < sign*last) {
 			last = all[n-1]
 		}
@@ -338,7 +338,7 @@ func (ev *evaluator) findItem(id string, from int64, descending bool, states ...
 	}
 	slices.SortFunc(c.itemNumbers, func(a, b int64) int { return int(sign * (a - b)) })
 	c.itemNumbers = slices.DeleteFunc(c.itemNumbers, func(n int64) bool { return last != 0 && sign*n > sign*last })
-	m.pages[key] = c
+	m.itemNumberPages[key] = c
 	return next(c)
 }
 
@@ -346,8 +346,8 @@ func (ev *evaluator) findItem(id string, from int64, descending bool, states ...
 func (ev *evaluator) compensateItems(s *step, st *job.RunStep, items *jsonArray, limit int64) {
 	l := st.Loop
 	compensate := func(n int64) {
-		if done := ev.env.Item(s.compensates.id, n); done != nil && n <= int64(len(items.offsets)) {
-			ev.startItem(s, st, &scope{runView: ev.runView, item: items.value(int(n - 1)), index: n - 1, output: done.Output})
+		if done := ev.env.Item(s.compensatedStep.id, n); done != nil && n <= int64(len(items.elementOffsets)) {
+			ev.startItem(s, st, &scope{runView: ev.runView, loopItem: items.elementAt(int(n - 1)), loopIndex: n - 1, ownOutput: done.Output})
 		}
 	}
 	for l.RetryFromItem > 0 && l.Running < limit {
@@ -359,7 +359,7 @@ func (ev *evaluator) compensateItems(s *step, st *job.RunStep, items *jsonArray,
 		}
 	}
 	for l.Running < limit && !ev.atStartLimit() {
-		n := ev.findItem(s.compensates.id, l.NextItem, true, job.StepCompleted)
+		n := ev.findItem(s.compensatedStep.id, l.NextItem, true, job.StepCompleted)
 		if n == 0 { // there are no others
 			l.Total = l.Completed + l.Failed + l.Running
 			return
@@ -372,20 +372,20 @@ func (ev *evaluator) compensateItems(s *step, st *job.RunStep, items *jsonArray,
 // startItem begins one item. One that can't has failed.
 func (ev *evaluator) startItem(s *step, st *job.RunStep, sc *scope) {
 	if evalErr := s.handler.start(ev, s, sc, st); evalErr != nil {
-		runErr := &job.RunError{Step: s.id, Item: sc.itemNumber(), Kind: expressionErrorKind, Message: evalErr.text}
-		ev.recordItem(s, st, job.RunItem{State: job.StepFailed, Error: runErr}, sc.itemNumber())
-		ev.chargeStart(len(evalErr.text))
+		runErr := &job.RunError{Step: s.id, Item: sc.itemNumber(), Kind: expressionErrorKind, Message: evalErr.message}
+		ev.recordEndedItem(s, st, job.RunItem{State: job.StepFailed, Error: runErr}, sc.itemNumber())
+		ev.chargeStart(len(evalErr.message))
 		return
 	}
 	st.Loop.Running++
 }
 
 // recordEndedItem writes down how an item has ended.
-func (ev *evaluator) recordItem(s *step, st *job.RunStep, it job.RunItem, n int64) {
+func (ev *evaluator) recordEndedItem(s *step, st *job.RunStep, it job.RunItem, n int64) {
 	it.StepRef = job.StepRef{Run: ev.run.ID, Step: s.id, Item: n}
-	it.EndedAt, it.Error = ev.now, truncateErrorTo(it.Error, maxTextBytes)
+	it.EndedAt, it.Error = ev.now, truncateErrorTo(it.Error, maxStepMessageBytes)
 	if it.Error != nil {
-		ev.bytesLeft -= len(it.Error.Message)
+		ev.startBytesLeft -= len(it.Error.Message)
 	}
 	ev.transition.EndedItems = append(ev.transition.EndedItems, it)
 	if it.State == job.StepCompleted {
@@ -413,20 +413,20 @@ func (ev *evaluator) handleItemEnded(s *step, st *job.RunStep, m *job.RunMessage
 	st.Loop.Running--
 	if m.Error != nil && m.Error.Kind == compensatedErrorKind && ev.mayStart(s) && st.Stopping == 0 {
 		if items, evalErr := ev.loopItems(s, st); evalErr == nil {
-			ev.startItem(s, st, &scope{runView: ev.runView, item: items.value(int(m.Item - 1)), index: m.Item - 1})
+			ev.startItem(s, st, &scope{runView: ev.runView, loopItem: items.elementAt(int(m.Item - 1)), loopIndex: m.Item - 1})
 			return
 		}
 	}
 	done := job.RunItem{State: m.State, Job: m.Job, Child: m.Run, Output: m.Payload, Error: m.Error}
 	switch {
-	case s.compensates != nil && m.State == job.StepCancelled && m.Run != 0:
+	case s.compensatedStep != nil && m.State == job.StepCancelled && m.Run != 0:
 		done.State, done.Error = job.StepCompleted, nil // a run that has undone all ends as cancelled
 	case len(m.Payload) > job.MaxStepOutputBytes:
 		done.State, done.Output, done.Error = job.StepFailed, nil, OutputTooLargeError(s.id)
 	case m.State == job.StepTimedOut:
 		done.State = job.StepFailed
 	case m.State == job.StepCompleted:
-		if evalErr := ev.checkOutput(s, m.Payload); evalErr != "" {
+		if evalErr := ev.checkOutputSchema(s, m.Payload); evalErr != "" {
 			done.State, done.Error = job.StepFailed, &job.RunError{Kind: "output", Message: evalErr}
 		}
 	}
@@ -437,5 +437,5 @@ func (ev *evaluator) handleItemEnded(s *step, st *job.RunStep, m *job.RunMessage
 		done.Error = new(*done.Error)
 		done.Error.Step, done.Error.Item = s.id, m.Item
 	}
-	ev.recordItem(s, st, done, m.Item)
+	ev.recordEndedItem(s, st, done, m.Item)
 }

@@ -41,7 +41,7 @@ func (ev *evaluator) handleMessage(m *job.RunMessage) {
 }
 
 func (v *runView) isWaiting(s *step) bool {
-	st := v.stepStates[s.index]
+	st := v.stepStates[s.indexInDefinition]
 	return st != nil && st.State == job.StepWaiting
 }
 
@@ -53,11 +53,11 @@ func (ev *evaluator) handleStepEnded(m *job.RunMessage) {
 		return
 	}
 	if u := s.compensation; u != nil && m.Run != 0 { // a run undoes what it did, and still names its own step
-		if _, ok := u.handler.(*compensateChildStep); ok && ev.stepStates[u.index] != nil {
+		if _, ok := u.handler.(*compensateChildStep); ok && ev.stepStates[u.indexInDefinition] != nil {
 			s = u
 		}
 	}
-	st := ev.stepStates[s.index]
+	st := ev.stepStates[s.indexInDefinition]
 	if st == nil || st.State != job.StepRunning {
 		return
 	}
@@ -69,11 +69,11 @@ func (ev *evaluator) handleStepEnded(m *job.RunMessage) {
 		return
 	}
 	st = ev.mutableStep(s)
-	if st.JobSteps = m.JobSteps; st.JobSteps != nil && ev.size() > job.MaxRunSize/2 {
+	if st.JobSteps = m.JobSteps; st.JobSteps != nil && ev.runSizeBytes() > job.MaxRunSize/2 {
 		st.JobSteps = nil // it is only displayed, so it must not take the space of outputs
 	}
 	switch {
-	case m.State == job.StepCompleted, s.compensates != nil && m.Run != 0 && m.State == job.StepCancelled:
+	case m.State == job.StepCompleted, s.compensatedStep != nil && m.Run != 0 && m.State == job.StepCancelled:
 		ev.completeStep(s, st, m.Payload)
 	case m.Error != nil && m.Error.Kind == compensatedErrorKind && ev.mayStart(s):
 		ev.startStep(s)
@@ -88,7 +88,7 @@ func (ev *evaluator) handleEvent(m *job.RunMessage) {
 	if s == nil || !s.waitsForEvent() || !ev.isWaiting(s) {
 		return
 	}
-	switch st := ev.stepStates[s.index]; {
+	switch st := ev.stepStates[s.indexInDefinition]; {
 	case m.StartCount != 0 && m.StartCount != st.StartCount:
 	case m.Error != nil:
 		ev.endStep(s, ev.mutableStep(s), job.StepFailed, &job.RunError{Step: s.id, Kind: m.Error.Kind, Message: m.Error.Message})
@@ -117,7 +117,7 @@ func (ev *evaluator) handleSignal(m *job.RunMessage) {
 		return
 	}
 	for _, s := range ev.def.steps {
-		if a, ok := s.handler.(*waitStep); ok && a.signal == m.Name && ev.isWaiting(s) && (m.Step == "" || m.Step == s.id) {
+		if a, ok := s.handler.(*waitStep); ok && a.signalName == m.Name && ev.isWaiting(s) && (m.Step == "" || m.Step == s.id) {
 			ev.completeStep(s, ev.mutableStep(s), orNull(m.Payload))
 			return
 		}
@@ -132,13 +132,13 @@ func (ev *evaluator) handleVote(m *job.RunMessage) {
 		return
 	}
 	a := s.handler.(*approvalStep)
-	st := ev.stepStates[s.index]
+	st := ev.stepStates[s.indexInDefinition]
 	if a.checkVote(st, m) != nil {
 		return
 	}
-	if a.form != nil && m.Approve {
+	if a.formSchema != nil && m.Approve {
 		m = new(*m)
-		m.Payload = a.form.applyDefaults(a.formData(m))
+		m.Payload = a.formSchema.applyDefaults(a.formData(m))
 	}
 	st = ev.mutableStep(s)
 	if runErr := ev.checkOutputSize(s, m.Payload, len(m.Payload)); runErr != nil { // Definition.CheckVote misses concurrent answers
@@ -190,7 +190,7 @@ func approvalOutput(votes []job.Vote) job.JSON {
 // waitingApproval returns the approval that waits: the named one, or the only one.
 func (v *runView) waitingApproval(id string) (found *step) {
 	for _, s := range v.def.steps {
-		st := v.stepStates[s.index]
+		st := v.stepStates[s.indexInDefinition]
 		if _, ok := s.handler.(*approvalStep); !ok || st == nil || st.State != job.StepWaiting || id != "" && s.id != id {
 			continue
 		}
@@ -210,8 +210,8 @@ func (a *approvalStep) checkVote(st *job.RunStep, m *job.RunMessage) *job.Error 
 	if slices.ContainsFunc(st.Votes, func(v job.Vote) bool { return v.By == m.By }) {
 		return job.Errorf(job.Conflict, "already_answered", "%s has answered already", firstNonEmpty(m.By, "somebody without a name"))
 	}
-	if a.form != nil && m.Approve {
-		if fieldErrs := a.form.schema.Check(a.form.applyDefaults(a.formData(m))); len(fieldErrs) > 0 {
+	if a.formSchema != nil && m.Approve {
+		if fieldErrs := a.formSchema.schema.Check(a.formSchema.applyDefaults(a.formData(m))); len(fieldErrs) > 0 {
 			return job.Errorf(job.Invalid, "invalid_form", "%s%s", describePointer(fieldErrs[0].Pointer, "the form "), fieldErrs[0].Detail)
 		}
 	}
@@ -239,12 +239,12 @@ func (d *Definition) CheckVote(r *job.Run, m *job.RunMessage) *job.Error {
 		return job.Errorf(job.TooLarge, "run_too_large", "with this form the run would exceed its limit of %d MiB", job.MaxRunSize>>20).
 			WithHint("send a smaller form; store large data elsewhere and pass a reference")
 	}
-	return s.handler.(*approvalStep).checkVote(v.stepStates[s.index], m)
+	return s.handler.(*approvalStep).checkVote(v.stepStates[s.indexInDefinition], m)
 }
 
 // Approval returns what a step asks for, nil when it is no approval.
 func (d *Definition) Approval(step string) *api.Approval {
-	if s := d.byID[step]; s != nil {
+	if s := d.stepsByID[step]; s != nil {
 		if a, ok := s.handler.(*approvalStep); ok {
 			return &a.Approval
 		}

@@ -22,18 +22,18 @@ type parser struct {
 	options Options
 	baseEnv *expr.Env
 	// rootDef is the whole workflow. currentDef is the workflow or loop body being parsed.
-	rootDef, def       *Definition
-	input              *inputSchema
-	stepsByID          map[string]*step
-	allSteps           []*step
-	variables          map[string]*variable
-	pendingExpressions []*pendingExpression
-	programs           map[string]*celProgram
-	// schemas has the compiled schemas by their text.
-	schemas map[string]*schema.Schema
+	rootDef, currentDef *Definition
+	input               *inputSchema
+	stepsByID           map[string]*step
+	allSteps            []*step
+	variables           map[string]*variable
+	pendingExpressions  []*pendingExpression
+	programsByText      map[string]*celProgram
+	// schemasByText has the compiled schemas by their text.
+	schemasByText map[string]*schema.Schema
 	// jobDefaults are the fields that all jobs have unless they say otherwise.
-	jobDefaults *yaml.Node
-	nesting     int
+	jobDefaults      *yaml.Node
+	stepNestingDepth int
 	// loopBodies are the bodies of loop and repeat steps, outermost first. inFinally is set while
 	// the finally steps are parsed.
 	loopBodies     []*Definition
@@ -65,28 +65,28 @@ func ParseContext(ctx context.Context, text []byte, o Options) (_ *Definition, p
 		src.addProblem(1, 1, "", "expressions can't be used: %v", err) // a test would see it
 		return nil, src.sortedProblems()
 	}
-	src.budget = budget.New(ctx, maxParseSteps)
+	src.budget = budget.New(ctx, maxParseCost)
 	defer func() {
 		switch x := recover().(type) {
 		case nil:
-		case parseAborted:
-			problems = src.abortProblems()
+		case parseAbortedPanic:
+			problems = src.problemsAfterAbort()
 		default:
 			panic(x)
 		}
 	}()
 	p := &parser{
 		source: src, options: o, baseEnv: base, stepsByID: make(map[string]*step), variables: make(map[string]*variable),
-		programs: make(map[string]*celProgram), schemas: make(map[string]*schema.Schema),
+		programsByText: make(map[string]*celProgram), schemasByText: make(map[string]*schema.Schema),
 	}
-	d := &Definition{byID: p.stepsByID}
-	p.rootDef, p.def = d, d
+	d := &Definition{stepsByID: p.stepsByID}
+	p.rootDef, p.currentDef = d, d
 	p.readDefinition(top)
 	for _, f := range p.deferredChecks {
 		f()
 	}
 	if len(p.allSteps) <= MaxSteps { // otherwise steps are missing that expressions name
-		p.finish()
+		p.compileExpressions()
 	}
 	if len(p.problems) > 0 {
 		return nil, p.sortedProblems()
@@ -95,7 +95,7 @@ func ParseContext(ctx context.Context, text []byte, o Options) (_ *Definition, p
 		body.finalize()
 	}
 	d.finalize()
-	d.size = definitionBytes + 2*len(text) + parsedBytesPerStep*src.budget.Used()
+	d.estimatedHeapBytes = definitionOverheadBytes + 2*len(text) + parsedBytesPerCostUnit*src.budget.Used()
 	return d, nil
 }
 
@@ -104,23 +104,23 @@ func (d *Definition) finalize() {
 	for _, s := range d.steps {
 		switch a := s.handler.(type) {
 		case *callStep, *notifyStep:
-			d.hasActions = true
+			d.hasEngineActions = true
 		case *jobStep:
-			d.hasActions = d.hasActions || s.loop != nil && s.loop.perAgent
+			d.hasEngineActions = d.hasEngineActions || s.loop != nil && s.loop.perAgent
 		case *waitStep:
-			d.hasActions = d.hasActions || a.event != nil
+			d.hasEngineActions = d.hasEngineActions || a.event != nil
 		}
 		if s.compensation == nil {
 			s.addChildCompensation()
 		}
 		if u := s.compensation; u != nil {
-			u.index = len(d.steps)
+			u.indexInDefinition = len(d.steps)
 			d.steps = append(d.steps, u)
-			d.byID[u.id] = u
+			d.stepsByID[u.id] = u
 			d.hasCompensation = true
 		}
 	}
-	d.sortSteps()
+	d.buildVisitOrder()
 }
 
 func (p *parser) readDefinition(n *yaml.Node) {
@@ -129,8 +129,8 @@ func (p *parser) readDefinition(n *yaml.Node) {
 		return
 	}
 	if in := mappingValue(n, "input"); in != nil { // the steps name it
-		p.input = p.readInput(in, "input", false)
-		p.rootDef.input = p.input
+		p.input = p.readInputSchema(in, "input", false)
+		p.rootDef.inputSchema = p.input
 	}
 	p.jobDefaults = mappingValue(n, "defaults")
 	d := p.rootDef
@@ -145,7 +145,7 @@ func (p *parser) readDefinition(n *yaml.Node) {
 		case "description":
 			d.Description = p.readString(v, path)
 		case "output":
-			d.output = p.readTemplate(v, afterAllSteps, path)
+			d.outputTemplate = p.readTemplate(v, afterAllSteps, path)
 		case "timeout":
 			d.Timeout = p.readDuration(v, path)
 		case "retention":
@@ -159,13 +159,13 @@ func (p *parser) readDefinition(n *yaml.Node) {
 		case "triggers":
 			p.readTriggers(v, path)
 		case "steps":
-			d.main = p.readStepList(v, path, "")
-			p.linkSteps(&d.main, nil, 0, v)
+			d.mainSteps = p.readStepList(v, path, "")
+			p.linkSteps(&d.mainSteps, nil, 0, v)
 		case "finally":
 			p.inFinally = true
-			d.finally = p.readStepList(v, path, "finally")
+			d.finallySteps = p.readStepList(v, path, "finally")
 			p.inFinally = false
-			p.linkSteps(&d.finally, nil, 0, v)
+			p.linkSteps(&d.finallySteps, nil, 0, v)
 		}
 		return true
 	})
@@ -177,10 +177,10 @@ func (p *parser) readDefinition(n *yaml.Node) {
 	}
 }
 
-// finish compiles the expressions, and puts the steps into their order.
-func (p *parser) finish() {
+// compileExpressions compiles the expressions, and puts the steps into their order.
+func (p *parser) compileExpressions() {
 	for _, e := range p.pendingExpressions {
-		p.compile(e)
+		p.parseAndResolveExpression(e)
 	}
 	variables := make(map[string]*cel.Type, len(p.variables))
 	for name, v := range p.variables {
@@ -188,12 +188,12 @@ func (p *parser) finish() {
 	}
 	var env *expr.Env
 	for _, e := range p.pendingExpressions {
-		if e.program == nil || e.program.invalid {
+		if e.program == nil || e.program.errorReported {
 			continue
 		}
 		if env == nil {
 			var err error
-			if env, err = p.baseEnv.With(variables); err != nil {
+			if env, err = p.baseEnv.WithVariables(variables); err != nil {
 				p.errorAt(e, 0, 0, "expressions can't be used: %v", err)
 				return
 			}
@@ -253,13 +253,13 @@ func (s *source) readEnum(n *yaml.Node, path, subject string, words ...string) i
 }
 
 // readCountOrPercent reads a number or a percentage.
-func (s *source) readQuantity(n *yaml.Node, path string) countOrPercent {
+func (s *source) readCountOrPercent(n *yaml.Node, path string) countOrPercent {
 	if before, ok := strings.CutSuffix(n.Value, "%"); ok {
 		if f, err := strconv.ParseFloat(before, 64); err == nil && f >= 0 && f <= 100 {
 			return countOrPercent{percent: f}
 		}
 	} else if v, err := strconv.ParseInt(n.Value, 10, 64); err == nil && v >= 0 {
-		return countOrPercent{n: v}
+		return countOrPercent{count: v}
 	}
 	s.errorf(n, path, "%s must be a number or a percentage, such as 3 or 5%%", path)
 	return countOrPercent{}
@@ -282,7 +282,7 @@ func (p *parser) readConcurrency(n *yaml.Node, path string, at exprContext) {
 	p.forEachField(n, path, "concurrency", []string{"key", "limit", "when_full"}, func(name string, v *yaml.Node, path string) bool {
 		switch name {
 		case "key":
-			p.rootDef.concurrencyKey = p.readTemplate(v, at, path)
+			p.rootDef.concurrencyKeyTemplate = p.readTemplate(v, at, path)
 		case "limit":
 			c.Limit = p.readInt(v, path, 10_000)
 		case "when_full":
@@ -300,19 +300,19 @@ func (d *Definition) ConcurrencyKey(input job.JSON, b *budget.Budget) (string, *
 	if d.Concurrency == nil {
 		return "", nil
 	}
-	if d.concurrencyKey == nil {
+	if d.concurrencyKeyTemplate == nil {
 		return d.Name, nil
 	}
 	defer budget.AcquireForValue(len(input))()
 	r := &job.Run{RunSpec: job.RunSpec{Workflow: d.Name, Input: input}}
 	v := newRunView(d, r, nil)
-	v.totalBudget = b
-	text, evalErr := d.concurrencyKey.renderText(&scope{runView: v})
+	v.transitionBudget = b
+	text, evalErr := d.concurrencyKeyTemplate.renderText(&scope{runView: v})
 	if evalErr == nil && len(text) > job.MaxKeyBytes {
 		evalErr = evalErrorf("it has %d bytes; the limit is %d", len(text), job.MaxKeyBytes)
 	}
 	if evalErr != nil {
-		return "", &job.RunError{Kind: expressionErrorKind, Message: "the key of its concurrency: " + evalErr.text}
+		return "", &job.RunError{Kind: expressionErrorKind, Message: "the key of its concurrency: " + evalErr.message}
 	}
 	return text, nil
 }

@@ -17,10 +17,10 @@ var commonStepFields = []string{"id", "name", "needs", "if", "on_error"}
 
 // stepKind is a type of step, identified by its keyword.
 type stepKind struct {
-	name string
-	// fields are allowed in addition to commonStepFields.
-	fields []string
-	read   func(p *parser, s *step, n, v *yaml.Node, path string) stepHandler
+	keyword string
+	// extraFields are allowed in addition to commonStepFields.
+	extraFields []string
+	read        func(p *parser, s *step, n, v *yaml.Node, path string) stepHandler
 }
 
 // stepKinds lists all step types. It is a function because a variable would cause an
@@ -48,7 +48,7 @@ func stepKinds() []stepKind {
 // Kinds returns the keywords of all step types.
 func Kinds() (names []string) {
 	for _, k := range stepKinds() {
-		names = append(names, k.name)
+		names = append(names, k.keyword)
 	}
 	return names
 }
@@ -60,9 +60,9 @@ func (p *parser) kindOfStep(n *yaml.Node, path string) *stepKind {
 	var found []string
 	for _, k := range stepKinds() {
 		// wait is an option of a workflow step, and delay of a job step.
-		optionOf := map[string]string{"wait": "workflow", "delay": "job"}[k.name]
-		if mappingValue(n, k.name) != nil && (optionOf == "" || mappingValue(n, optionOf) == nil) {
-			kind, found = k, append(found, k.name)
+		optionOf := map[string]string{"wait": "workflow", "delay": "job"}[k.keyword]
+		if mappingValue(n, k.keyword) != nil && (optionOf == "" || mappingValue(n, optionOf) == nil) {
+			kind, found = k, append(found, k.keyword)
 		}
 	}
 	switch len(found) {
@@ -90,11 +90,11 @@ func (p *parser) readStepList(n *yaml.Node, path, at string) branch {
 		p.errorf(n, path, "%s must be a list of steps", path)
 		return b
 	}
-	if p.nesting++; p.nesting > MaxNesting {
-		if p.nesting == MaxNesting+1 {
+	if p.stepNestingDepth++; p.stepNestingDepth > MaxNesting {
+		if p.stepNestingDepth == MaxNesting+1 {
 			p.errorf(n, path, "steps are nested more than %d deep; make a workflow of the inner ones", MaxNesting)
 		}
-		p.nesting--
+		p.stepNestingDepth--
 		return b
 	}
 	for i, x := range n.Content {
@@ -110,14 +110,14 @@ func (p *parser) readStepList(n *yaml.Node, path, at string) branch {
 			}
 		}
 	}
-	p.nesting--
+	p.stepNestingDepth--
 	return b
 }
 
 // linkSteps gives the steps of a list their list, once it stands where it stays.
 func (p *parser) linkSteps(b *branch, within *step, number int, nodes *yaml.Node) {
 	for _, s := range b.steps {
-		s.list, s.parentGroup, s.branchIndex = b, within, number
+		s.containingList, s.parentGroup, s.branchIndex = b, within, number
 	}
 	if nodes == nil || nodes.Kind != yaml.SequenceNode {
 		return
@@ -143,7 +143,7 @@ func (p *parser) readStep(n *yaml.Node, path, defaultID string) *step {
 		p.errorf(n, path, "a step must be an object, not %s", nodeTypeName(n))
 		return nil
 	}
-	p.spend(50 + len(n.Content))
+	p.spendOrAbort(50 + len(n.Content))
 	k := p.kindOfStep(n, path)
 	if k == nil {
 		return nil
@@ -155,40 +155,40 @@ func (p *parser) readStep(n *yaml.Node, path, defaultID string) *step {
 		}
 		return nil
 	}
-	s := &step{kind: k.name, definition: p.def, index: len(p.def.steps), isFinally: p.inFinally && p.def.ownerStep == nil}
-	s.id = p.readID(n, path, k.name+"_"+defaultID)
+	s := &step{kind: k.keyword, definition: p.currentDef, indexInDefinition: len(p.currentDef.steps), isFinally: p.inFinally && p.currentDef.enclosingLoopStep == nil}
+	s.id = p.readID(n, path, k.keyword+"_"+defaultID)
 	p.stepsByID[s.id] = s
 	p.declaredNameCount++
 	p.allSteps = append(p.allSteps, s)
-	p.def.steps = append(p.def.steps, s)
+	p.currentDef.steps = append(p.currentDef.steps, s)
 	at := exprContext{step: s}
-	known := slices.Concat([]string{k.name}, k.fields, commonStepFields)
-	if k.name != "job" { // what a job has beside these are fields of a submission
-		p.forEachField(n, path, "a step with "+k.name, known, func(string, *yaml.Node, string) bool { return true })
+	known := slices.Concat([]string{k.keyword}, k.extraFields, commonStepFields)
+	if k.keyword != "job" { // what a job has beside these are fields of a submission
+		p.forEachField(n, path, "a step with "+k.keyword, known, func(string, *yaml.Node, string) bool { return true })
 	}
 	if v := mappingValue(n, "name"); v != nil {
-		s.name = p.readString(v, joinPath(path, "name"))
+		s.displayName = p.readString(v, joinPath(path, "name"))
 	}
 	if v := mappingValue(n, "on_error"); v != nil {
 		s.continueOnError = p.readEnum(v, joinPath(path, "on_error"), "on_error", "fail", "continue") == 1
 	}
 	if v := mappingValue(n, "if"); v != nil {
-		s.cond = p.readCondition(v, at, joinPath(path, "if"), "if", cel.BoolType)
+		s.condition = p.readRequiredExpression(v, at, joinPath(path, "if"), "if", cel.BoolType)
 	}
-	if v := mappingValue(n, "timeout"); v != nil && k.name != "job" {
+	if v := mappingValue(n, "timeout"); v != nil && k.keyword != "job" {
 		s.timeout = p.readDuration(v, joinPath(path, "timeout"))
 	}
-	if v := mappingValue(n, "retry"); v != nil && k.name != "job" {
+	if v := mappingValue(n, "retry"); v != nil && k.keyword != "job" {
 		p.readRetry(s, v, joinPath(path, "retry"))
 	}
 	if v := mappingValue(n, "returns"); v != nil {
-		s.outputSchema = p.readInput(v, joinPath(path, "returns"), true)
+		s.outputSchema = p.readInputSchema(v, joinPath(path, "returns"), true)
 	}
 	p.readLoop(s, n, path)
 	if v := mappingValue(n, "repeat"); v != nil {
 		s.repeat = p.readRepeat(s, v, joinPath(path, "repeat"))
 	}
-	s.handler = k.read(p, s, n, mappingValue(n, k.name), path)
+	s.handler = k.read(p, s, n, mappingValue(n, k.keyword), path)
 	if v := mappingValue(n, "compensate"); v != nil {
 		p.readCompensation(s, v, joinPath(path, "compensate"))
 	}
@@ -220,16 +220,16 @@ func (p *parser) readRetry(s *step, n *yaml.Node, path string) {
 		case "max_attempts":
 			s.maxAttempts = p.readInt(v, path, job.MaxAttempts)
 		case "backoff":
-			s.retry.Backoff = []job.Backoff{job.BackoffExponential, job.BackoffLinear, job.BackoffFixed, job.BackoffList}[p.readEnum(v, path, "backoff", "exponential", "linear", "fixed", "list")]
+			s.retryPolicy.Backoff = []job.Backoff{job.BackoffExponential, job.BackoffLinear, job.BackoffFixed, job.BackoffList}[p.readEnum(v, path, "backoff", "exponential", "linear", "fixed", "list")]
 		case "initial":
-			s.retry.Initial = p.readDuration(v, path)
+			s.retryPolicy.Initial = p.readDuration(v, path)
 		case "max":
-			s.retry.Max = p.readDuration(v, path)
+			s.retryPolicy.Max = p.readDuration(v, path)
 		case "multiplier":
-			s.retry.Multiplier = float64(p.readInt(v, path, 100))
+			s.retryPolicy.Multiplier = float64(p.readInt(v, path, 100))
 		case "delays":
 			for _, x := range v.Content {
-				s.retry.Delays = append(s.retry.Delays, p.readDuration(x, path))
+				s.retryPolicy.Delays = append(s.retryPolicy.Delays, p.readDuration(x, path))
 			}
 		}
 		return true
@@ -242,7 +242,7 @@ func (p *parser) readRepeat(s *step, n *yaml.Node, path string) *repeatSpec {
 	p.forEachField(n, path, "repeat", []string{"until", "delay", "max"}, func(name string, v *yaml.Node, path string) bool {
 		switch name {
 		case "until":
-			r.until = p.readCondition(v, at, path, "until", cel.BoolType)
+			r.untilCondition = p.readRequiredExpression(v, at, path, "until", cel.BoolType)
 		case "delay":
 			r.delay = p.readDuration(v, path)
 		case "max":
@@ -250,7 +250,7 @@ func (p *parser) readRepeat(s *step, n *yaml.Node, path string) *repeatSpec {
 		}
 		return true
 	})
-	if r.until == nil && n.Kind == yaml.MappingNode {
+	if r.untilCondition == nil && n.Kind == yaml.MappingNode {
 		p.errorf(n, path, "say until when the step is repeated, as in until: \"${{ output.ready }}\"")
 	}
 	if s.loop != nil {
@@ -283,7 +283,7 @@ func (p *parser) readLoop(s *step, n *yaml.Node, path string) {
 		case yaml.SequenceNode:
 			l.items = p.readTemplate(each, at, joinPath(path, "foreach"))
 		default:
-			if e := p.readCondition(each, at, joinPath(path, "foreach"), "foreach", cel.ListType(cel.DynType)); e != nil {
+			if e := p.readRequiredExpression(each, at, joinPath(path, "foreach"), "foreach", cel.ListType(cel.DynType)); e != nil {
 				l.items = &template{parts: []templatePart{{expr: e}}}
 			}
 		}
@@ -291,34 +291,34 @@ func (p *parser) readLoop(s *step, n *yaml.Node, path string) {
 			l.maxParallel = int64(p.readInt(v, joinPath(path, "limit"), 10_000))
 		}
 		if v := mappingValue(n, "tolerate"); v != nil {
-			l.toleratedFailures = p.readQuantity(v, joinPath(path, "tolerate"))
+			l.toleratedFailures = p.readCountOrPercent(v, joinPath(path, "tolerate"))
 		}
 		s.loop = l
 		return
 	}
 	s.loop = l
 	l.perAgent, l.unreachableAfter = true, 5*job.Minute
-	l.target, l.batch = countOrPercent{percent: 100}, countOrPercent{percent: 100}
+	l.targetAgentCount, l.batchSize = countOrPercent{percent: 100}, countOrPercent{percent: 100}
 	if agents.Kind == yaml.ScalarNode {
-		l.agents = p.readSelector(agents, at, joinPath(path, "agents"))
+		l.agentSelector = p.readSelector(agents, at, joinPath(path, "agents"))
 		return
 	}
 	p.forEachField(agents, joinPath(path, "agents"), "agents", []string{"match", "target", "batch", "tolerate", "unreachable_after"}, func(name string, v *yaml.Node, path string) bool {
 		switch name {
 		case "match":
-			l.agents = p.readSelector(v, at, path)
+			l.agentSelector = p.readSelector(v, at, path)
 		case "target":
-			l.target = p.readQuantity(v, path)
+			l.targetAgentCount = p.readCountOrPercent(v, path)
 		case "unreachable_after":
 			l.unreachableAfter = p.readDuration(v, path)
 		case "batch":
-			l.batch = p.readQuantity(v, path)
+			l.batchSize = p.readCountOrPercent(v, path)
 		case "tolerate":
-			l.toleratedFailures = p.readQuantity(v, path)
+			l.toleratedFailures = p.readCountOrPercent(v, path)
 		}
 		return true
 	})
-	if l.agents == nil {
-		l.agents = &template{parts: []templatePart{{text: []byte(`""`)}}}
+	if l.agentSelector == nil {
+		l.agentSelector = &template{parts: []templatePart{{literalJSON: []byte(`""`)}}}
 	}
 }

@@ -22,15 +22,15 @@ func (d *Definition) Plan(ctx context.Context, input job.JSON) []api.PlannedStep
 	defer budget.ClientParsing.Acquire()()
 	r := &job.Run{RunSpec: job.RunSpec{Workflow: d.Name, Input: input}}
 	p := planner{scope: &scope{runView: newRunView(d, r, nil)}}
-	p.scope.totalBudget = budget.New(ctx, maxTransitionSteps)
-	p.planBranch(&d.main, verdictRun, "")
-	p.planBranch(&d.finally, verdictRun, "")
-	return p.planned
+	p.scope.transitionBudget = budget.New(ctx, maxTransitionCost)
+	p.planBranch(&d.mainSteps, verdictRun, "")
+	p.planBranch(&d.finallySteps, verdictRun, "")
+	return p.plannedSteps
 }
 
 type planner struct {
-	scope   *scope
-	planned []api.PlannedStep
+	scope        *scope
+	plannedSteps []api.PlannedStep
 }
 
 // planBranch plans steps whose group has a verdict.
@@ -38,7 +38,7 @@ func (p *planner) planBranch(b *branch, verdict, inheritedReason string) {
 	for _, s := range b.steps {
 		x := api.PlannedStep{ID: s.id, Prediction: verdict, Reason: inheritedReason}
 		if verdict == verdictRun || verdict == verdictMaybe {
-			if ownVerdict, reason := p.planCondition(s.cond); ownVerdict != verdictRun {
+			if ownVerdict, reason := p.planCondition(s.condition); ownVerdict != verdictRun {
 				x.Prediction, x.Reason = ownVerdict, reason
 			}
 		}
@@ -46,26 +46,26 @@ func (p *planner) planBranch(b *branch, verdict, inheritedReason string) {
 			if raw, evalErr := s.loop.items.render(p.scope); evalErr != nil {
 				x.Prediction, x.Reason = p.verdictForError(evalErr)
 			} else if l, ok := parseArray(raw); ok {
-				x.Items = int64(len(l.offsets))
+				x.Items = int64(len(l.elementOffsets))
 			}
 		}
 		x.Reason = truncateTo(x.Reason, 512) // it can quote the input, and every nested step repeats it
-		p.planned = append(p.planned, x)
+		p.plannedSteps = append(p.plannedSteps, x)
 		p.planChildren(s, x)
 	}
 }
 
 // planChildren plans the steps of a step.
 func (p *planner) planChildren(s *step, x api.PlannedStep) {
-	if a, ok := s.handler.(*bodyStep); ok {
-		p.planBranch(&a.body.main, x.Prediction, x.Reason)
+	if a, ok := s.handler.(*loopBodyStep); ok {
+		p.planBranch(&a.body.mainSteps, x.Prediction, x.Reason)
 	}
 	a, ok := s.handler.(*groupStep)
 	undecided := x.Prediction == verdictRun || x.Prediction == verdictMaybe // a branch can still be chosen
 	for i := range s.branches {
 		verdict, branchReason := x.Prediction, x.Reason
 		if ok && a.isSwitch && (x.Prediction == verdictRun || x.Prediction == verdictMaybe) {
-			ownVerdict, reason := p.planCondition(s.branches[i].cond)
+			ownVerdict, reason := p.planCondition(s.branches[i].switchCondition)
 			switch {
 			case !undecided:
 				verdict, branchReason = verdictSkip, "another branch is chosen"
@@ -102,18 +102,18 @@ func (p *planner) planCondition(e *expression) (verdict, reason string) {
 
 // verdictForError returns the verdict for an expression that failed. A run has more budget than its plan.
 func (p *planner) verdictForError(evalErr *evalError) (verdict, reason string) {
-	if p.scope.totalBudget.Err() != nil {
+	if p.scope.transitionBudget.Err() != nil {
 		return verdictMaybe, "the plan has reached its work limit"
 	}
-	return verdictFail, evalErr.text
+	return verdictFail, evalErr.message
 }
 
 // readsOnlyInput reports whether an expression only names the input.
 func (e *expression) readsOnlyInput() bool {
-	if e.variable != nil {
-		return e.variable.root == inputRoot
+	if e.pathRoot != nil {
+		return e.pathRoot.root == inputRoot
 	}
-	for _, v := range e.program.vars {
+	for _, v := range e.program.referencedVariables {
 		if v.variable.root != inputRoot {
 			return false
 		}

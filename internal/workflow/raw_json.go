@@ -101,8 +101,8 @@ func unquoted(name []byte) string {
 
 // jsonArray is a JSON array with the places of its values.
 type jsonArray struct {
-	raw     job.JSON
-	offsets []uint32
+	raw            job.JSON
+	elementOffsets []uint32
 }
 
 // parseArray reads an array; ok is false for anything else.
@@ -117,15 +117,15 @@ func parseArray(raw job.JSON) (l jsonArray, ok bool) {
 		if end == i {
 			break
 		}
-		l.offsets = append(l.offsets, uint32(i))
+		l.elementOffsets = append(l.elementOffsets, uint32(i))
 		i = end
 	}
 	return l, true
 }
 
-// value returns the nth value, from 0.
-func (a *jsonArray) value(n int) job.JSON {
-	i := int(a.offsets[n])
+// elementAt returns the nth value, from 0.
+func (a *jsonArray) elementAt(n int) job.JSON {
+	i := int(a.elementOffsets[n])
 	return a.raw[i:skipValue(a.raw, i)]
 }
 

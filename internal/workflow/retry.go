@@ -22,7 +22,7 @@ func (d *Definition) CheckRetry(r *job.Run) *job.Error {
 // compensationStatus reports whether steps were undone, and whether some could not be.
 func (v *runView) compensationStatus() (compensated, incomplete bool) {
 	for _, s := range v.def.steps {
-		if st := v.stepStates[s.index]; s.compensates != nil && st != nil {
+		if st := v.stepStates[s.indexInDefinition]; s.compensatedStep != nil && st != nil {
 			compensated = compensated || st.State == job.StepCompleted || st.Loop != nil && st.Loop.Completed > 0
 			incomplete = incomplete || st.State.Unsuccessful()
 		}
@@ -35,7 +35,7 @@ func (v *runView) compensationStatus() (compensated, incomplete bool) {
 func (ev *evaluator) retry(m *job.RunMessage) {
 	h := ev.status
 	if h.State == job.RunCompleted && ev.run.Parent != nil {
-		ev.transition.Ended = true // it was retried by itself, and now its parent waits for the result
+		ev.transition.RunEnded = true // it was retried by itself, and now its parent waits for the result
 	}
 	if !h.State.Ended() || h.State == job.RunCompleted || model.RetryCancelled(ev.run) {
 		return
@@ -59,7 +59,7 @@ func (ev *evaluator) retry(m *job.RunMessage) {
 		h.Input = m.Payload
 	}
 	h.State, h.Outcome, h.Error, h.Reason, h.Output = job.RunRunning, 0, nil, "", nil
-	if ev.def.ownerStep == nil && ev.def.Timeout > 0 {
+	if ev.def.enclosingLoopStep == nil && ev.def.Timeout > 0 {
 		h.Deadline = ev.now.Add(ev.def.Timeout)
 	}
 	for _, v := range ev.def.visitOrder {
@@ -67,10 +67,10 @@ func (ev *evaluator) retry(m *job.RunMessage) {
 			ev.retryStep(v.step)
 		}
 	}
-	ev.failedStep, ev.failedFinallyStep = nil, nil
+	ev.firstFailedStep, ev.failedFinallyStep = nil, nil
 	clear(ev.failedGroups)
 	for _, s := range ev.def.steps {
-		if st := ev.stepStates[s.index]; st != nil && st.State.Unsuccessful() {
+		if st := ev.stepStates[s.indexInDefinition]; st != nil && st.State.Unsuccessful() {
 			ev.propagateFailure(s, st)
 		}
 	}
@@ -79,7 +79,7 @@ func (ev *evaluator) retry(m *job.RunMessage) {
 // retryCompensation has what could not be undone tried again.
 func (ev *evaluator) retryCompensation() {
 	for _, s := range ev.def.steps {
-		if st := ev.stepStates[s.index]; s.compensates != nil && st != nil && st.State.Unsuccessful() {
+		if st := ev.stepStates[s.indexInDefinition]; s.compensatedStep != nil && st != nil && st.State.Unsuccessful() {
 			ev.retryStep(s)
 		}
 	}
@@ -87,11 +87,11 @@ func (ev *evaluator) retryCompensation() {
 
 // retryStep has one step done again, if it is to be.
 func (ev *evaluator) retryStep(s *step) {
-	st := ev.stepStates[s.index]
+	st := ev.stepStates[s.indexInDefinition]
 	if st == nil {
 		return
 	}
-	if in := s.parentGroup; in != nil && ev.stepStates[in.index] != nil && ev.stepStates[in.index].State.Ended() {
+	if in := s.parentGroup; in != nil && ev.stepStates[in.indexInDefinition] != nil && ev.stepStates[in.indexInDefinition].State.Ended() {
 		return // its group keeps what it has come to
 	}
 	if !s.isFinally && (st.State == job.StepCompleted || st.State.Unsuccessful() && s.continueOnError) {
@@ -100,7 +100,7 @@ func (ev *evaluator) retryStep(s *step) {
 	st = ev.mutableStep(s)
 	st.EndOrder, st.EndedAt, st.Error, st.ConsecutiveFailures, st.Stopping = 0, 0, nil, 0, 0
 	_, runs := s.handler.(*workflowStep)
-	_, body := s.handler.(*bodyStep)
+	_, body := s.handler.(*loopBodyStep)
 	switch {
 	case s.isFinally, st.State == job.StepSkipped:
 		ev.resetStep(s)
@@ -112,12 +112,12 @@ func (ev *evaluator) retryStep(s *step) {
 	case (runs || body) && st.Run != 0:
 		st.State = job.StepRunning
 		st.StartCount++
-		ev.transition.Reopen = append(ev.transition.Reopen, Reopen{Step: s.id, Run: st.Run, MessageKind: job.RunRetry})
+		ev.transition.RunsToReopen = append(ev.transition.RunsToReopen, ReopenedRun{Step: s.id, Run: st.Run, MessageKind: job.RunRetry})
 	default:
 		ev.resetStep(s)
 		return
 	}
-	if s.timeout > 0 && ev.stepStates[s.index] != nil {
+	if s.timeout > 0 && ev.stepStates[s.indexInDefinition] != nil {
 		st.Until = ev.now.Add(s.timeout)
 	}
 }
@@ -125,5 +125,5 @@ func (ev *evaluator) retryStep(s *step) {
 // resetStep takes a step out of the run, as if it had never begun.
 func (ev *evaluator) resetStep(s *step) {
 	ev.mutableStep(s)
-	ev.stepStates[s.index] = nil
+	ev.stepStates[s.indexInDefinition] = nil
 }

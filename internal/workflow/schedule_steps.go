@@ -5,21 +5,21 @@ import "github.com/orrery-io/orrery/api/job"
 // mayStart reports whether a step, or items of it, may begin now, as far as the run and the groups around it go.
 func (ev *evaluator) mayStart(s *step) bool {
 	switch {
-	case s.compensates != nil:
+	case s.compensatedStep != nil:
 		return ev.status.State == job.RunCompensating
 	case s.isFinally:
 		if ev.status.State != job.RunFinishing {
 			return false
 		}
-	case ev.status.State != job.RunRunning || ev.failedStep != nil && ev.def.onFailure != continueOnFailure:
+	case ev.status.State != job.RunRunning || ev.firstFailedStep != nil && ev.def.onFailure != continueOnFailure:
 		return false
 	}
 	for in := s.parentGroup; in != nil; in = in.parentGroup {
-		if ev.stepStates[in.index].Stopping != 0 {
+		if ev.stepStates[in.indexInDefinition].Stopping != 0 {
 			return false
 		}
 	}
-	return ev.failedAncestor(s) == nil
+	return ev.failedEnclosingGroup(s) == nil
 }
 
 // scheduleSteps looks at all steps in their order, those that are done last or the others: it begins what can begin, and
@@ -29,25 +29,25 @@ func (ev *evaluator) scheduleSteps(last bool) (open int) {
 		if v.isFinally != last {
 			continue
 		}
-		switch st := ev.stepStates[v.index]; {
+		switch st := ev.stepStates[v.indexInDefinition]; {
 		case v.isGroupEnd:
 			if st != nil && st.State == job.StepRunning {
 				ev.finishGroup(v.step)
 			}
 		case st == nil:
 			ev.startOrSkipPendingStep(v.step)
-		case st.State == job.StepWaiting && ev.willReachPending() && ev.failedAncestor(v.step) != nil:
+		case st.State == job.StepWaiting && ev.mayStillStartSteps() && ev.failedEnclosingGroup(v.step) != nil:
 			ev.endStep(v.step, ev.mutableStep(v.step), job.StepCancelled, &job.RunError{Step: v.id, Kind: "stopped", Message: "another step has failed while it waited"})
 		case v.loop != nil && !st.State.Ended():
 			ev.advanceLoop(v.step, st)
 		}
 	}
-	list := &ev.def.main
+	list := &ev.def.mainSteps
 	if last {
-		list = &ev.def.finally
+		list = &ev.def.finallySteps
 	}
 	for _, s := range list.steps {
-		if st := ev.stepStates[s.index]; st == nil && ev.willReachPending() || st != nil && !st.State.Ended() {
+		if st := ev.stepStates[s.indexInDefinition]; st == nil && ev.mayStillStartSteps() || st != nil && !st.State.Ended() {
 			open++
 		}
 	}
@@ -57,23 +57,23 @@ func (ev *evaluator) scheduleSteps(last bool) (open int) {
 // startOrSkipPendingStep looks at a step that has not begun: it begins, is skipped, or waits for others.
 func (ev *evaluator) startOrSkipPendingStep(s *step) {
 	if in := s.parentGroup; in != nil {
-		st := ev.stepStates[in.index]
+		st := ev.stepStates[in.indexInDefinition]
 		if st == nil || st.State != job.StepRunning || st.Branch > 0 && st.Branch != s.branchIndex+1 {
 			return // it isn't its turn, or never will be
 		}
 	}
 	for _, need := range s.needs {
-		st := ev.stepStates[need.index]
+		st := ev.stepStates[need.indexInDefinition]
 		if st == nil || !st.State.Ended() {
 			return
 		}
-		if runErr := st.Error; runErr != nil && (st.State == job.StepSkipped || st.State.Unsuccessful() && !need.continueOnError) && ev.willReachPending() {
+		if runErr := st.Error; runErr != nil && (st.State == job.StepSkipped || st.State.Unsuccessful() && !need.continueOnError) && ev.mayStillStartSteps() {
 			ev.skipStep(s, "it needs "+need.id+", which "+describeState(st.State), &job.RunError{Step: runErr.Step, Kind: "needs", Message: "step \"" + need.id + "\" " + describeState(st.State)})
 			return
 		}
 	}
 	if !ev.mayStart(s) {
-		if in := ev.failedAncestor(s); in != nil && ev.willReachPending() && ev.status.State != job.RunPaused {
+		if in := ev.failedEnclosingGroup(s); in != nil && ev.mayStillStartSteps() && ev.status.State != job.RunPaused {
 			ev.skipStep(s, "another step of "+in.id+" has failed", &job.RunError{Step: in.id, Kind: "needs", Message: "another step of \"" + in.id + "\" has failed"})
 			return
 		}
@@ -82,14 +82,14 @@ func (ev *evaluator) startOrSkipPendingStep(s *step) {
 	if ev.atStartLimit() {
 		return
 	}
-	if s.cond != nil {
-		result, evalErr := s.cond.evalBool(&scope{runView: ev.runView})
+	if s.condition != nil {
+		result, evalErr := s.condition.evalBool(&scope{runView: ev.runView})
 		if evalErr != nil {
-			ev.endStep(s, ev.mutableStep(s), job.StepFailed, &job.RunError{Step: s.id, Kind: expressionErrorKind, Message: "if: " + evalErr.text})
+			ev.endStep(s, ev.mutableStep(s), job.StepFailed, &job.RunError{Step: s.id, Kind: expressionErrorKind, Message: "if: " + evalErr.message})
 			return
 		}
 		if !result {
-			ev.skipStep(s, "its condition does not hold: "+s.cond.shortText(), nil)
+			ev.skipStep(s, "its condition does not hold: "+s.condition.shortText(), nil)
 			return
 		}
 	}
@@ -97,9 +97,9 @@ func (ev *evaluator) startOrSkipPendingStep(s *step) {
 }
 
 // failedEnclosingGroup returns a group around a step in which nothing more begins; nil for none.
-func (ev *evaluator) failedAncestor(s *step) *step {
+func (ev *evaluator) failedEnclosingGroup(s *step) *step {
 	for in := s.parentGroup; in != nil; in = in.parentGroup {
-		if ev.failedGroups[in.index] && ev.def.onFailure != continueOnFailure {
+		if ev.failedGroups[in.indexInDefinition] && ev.def.onFailure != continueOnFailure {
 			return in
 		}
 	}
@@ -107,8 +107,8 @@ func (ev *evaluator) failedAncestor(s *step) *step {
 }
 
 // mayStillStartSteps reports whether the run will still get to steps that have not begun.
-func (ev *evaluator) willReachPending() bool {
-	return ev.status.State == job.RunRunning && (ev.failedStep == nil || ev.def.onFailure == continueOnFailure) || ev.status.State == job.RunPaused || ev.status.State == job.RunFinishing
+func (ev *evaluator) mayStillStartSteps() bool {
+	return ev.status.State == job.RunRunning && (ev.firstFailedStep == nil || ev.def.onFailure == continueOnFailure) || ev.status.State == job.RunPaused || ev.status.State == job.RunFinishing
 }
 
 func describeState(state job.RunStepState) string {
@@ -126,15 +126,15 @@ func describeState(state job.RunStepState) string {
 
 // finishGroup ends a group when all its steps have ended.
 func (ev *evaluator) finishGroup(s *step) {
-	st := ev.stepStates[s.index]
+	st := ev.stepStates[s.indexInDefinition]
 	var worst *job.RunStep
 	for i := range s.branches {
 		if st.Branch > 0 && st.Branch != i+1 {
 			continue
 		}
 		for _, inner := range s.branches[i].steps {
-			x := ev.stepStates[inner.index]
-			if x == nil && ev.willReachPending() && st.Stopping == 0 || x != nil && !x.State.Ended() {
+			x := ev.stepStates[inner.indexInDefinition]
+			if x == nil && ev.mayStillStartSteps() && st.Stopping == 0 || x != nil && !x.State.Ended() {
 				return
 			}
 			if x != nil && x.State.Unsuccessful() && !inner.continueOnError && (worst == nil || x.EndOrder < worst.EndOrder) {
@@ -148,7 +148,7 @@ func (ev *evaluator) finishGroup(s *step) {
 		ev.endStep(s, st, st.Stopping, st.Error)
 	case worst != nil:
 		ev.endStep(s, st, job.StepFailed, worst.Error)
-	case !ev.willReachPending():
+	case !ev.mayStillStartSteps():
 		ev.endStep(s, st, job.StepCancelled, &job.RunError{Step: s.id, Kind: "stopped", Message: "the run stopped before all its steps were done"})
 	default:
 		ev.endStep(s, st, job.StepCompleted, nil)

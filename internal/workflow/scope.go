@@ -23,7 +23,7 @@ type runView struct {
 	// decodedValues are what expressions have named, for the turn.
 	decodedValues map[*variable]decodedValue
 	// decodedValuesCost is the cost of decoding all of them, which also measures their memory.
-	valuesCost int
+	decodedValuesCost int
 	// inputFields indexes the fields of indexedInput, a large input.
 	inputFields  map[string]job.JSON
 	indexedInput job.JSON
@@ -31,9 +31,9 @@ type runView struct {
 	cachedOutputs     job.JSON
 	cachedOutputsStep *step
 	// transitionBudget is the budget of all expressions together. It is nil if only each has its limit.
-	totalBudget *budget.Budget
-	// conditions is set if the view outlives a transition, and counts the data that it caches.
-	conditions *Conditions
+	transitionBudget *budget.Budget
+	// conditionCache is set if the view outlives a transition, and counts the data that it caches.
+	conditionCache *EventConditionCache
 }
 
 // decodedValue is the value of a variable and the cost of decoding it.
@@ -44,11 +44,11 @@ type decodedValue struct {
 
 // newRunView is a run as it was recorded.
 func newRunView(d *Definition, r *job.Run, w Env) *runView {
-	v := &runView{def: d, run: r, env: w, status: &r.RunStatus, stepStates: make([]*job.RunStep, len(d.steps)), totalBudget: inlineBudget(w)}
-	v.totalBudget.Spend(len(d.steps))
+	v := &runView{def: d, run: r, env: w, status: &r.RunStatus, stepStates: make([]*job.RunStep, len(d.steps)), transitionBudget: inlineBudget(w)}
+	v.transitionBudget.Spend(len(d.steps))
 	for i := range r.Steps {
 		if s := d.ownStep(r.Steps[i].ID); s != nil {
-			v.stepStates[s.index] = &r.Steps[i]
+			v.stepStates[s.indexInDefinition] = &r.Steps[i]
 		}
 	}
 	return v
@@ -56,14 +56,14 @@ func newRunView(d *Definition, r *job.Run, w Env) *runView {
 
 // parentView is the run that this one is a part of; nil for the whole workflow.
 func (v *runView) parentView() *runView {
-	if v.parent == nil && v.def.ownerStep != nil && v.env != nil {
+	if v.parent == nil && v.def.enclosingLoopStep != nil && v.env != nil {
 		if d, r, w := v.env.Parent(); d != nil && r != nil {
 			// d may come from another parse of the same source, whose steps v.def does not refer to.
-			if d = v.def.ownerStep.definition; v.conditions != nil {
-				v.parent = v.conditions.sharedView(d, r, w)
+			if d = v.def.enclosingLoopStep.definition; v.conditionCache != nil {
+				v.parent = v.conditionCache.sharedView(d, r, w)
 			} else {
 				v.parent = newRunView(d, r, w)
-				v.parent.totalBudget = v.totalBudget
+				v.parent.transitionBudget = v.transitionBudget
 			}
 		}
 	}
@@ -90,19 +90,19 @@ type scope struct {
 	*runView
 	// loopItem is the current item and loopIndex its position, from 0. If loopItem is nil, the item
 	// of the enclosing run applies.
-	item  job.JSON
-	index int64
+	loopItem  job.JSON
+	loopIndex int64
 	// ownOutput is the output of the step itself. triggerPayload is the event or webhook body being
 	// evaluated.
-	output         job.JSON
+	ownOutput      job.JSON
 	triggerPayload job.JSON
 	// triggerBudget replaces runView.transitionBudget for a trigger, which has no view, and for an
 	// event condition.
 	triggerBudget *budget.Budget
 	// expressionBudget is the budget of the condition or template being evaluated; see withBudget.
-	budget *budget.Budget
+	expressionBudget *budget.Budget
 	// chargedValues holds the variables whose decoding expressionBudget has paid for.
-	decoded map[*variable]any
+	chargedValues map[*variable]any
 }
 
 // viewFor returns the view of the run that has an input or step variable, or nil if that run is gone.
@@ -121,15 +121,15 @@ func (sc *scope) variableJSON(v *variable) (job.JSON, *evalError) {
 	switch v.root {
 	case inputRoot:
 		in := sc.rootView().effectiveInput()
-		if v.name == "" {
+		if v.fieldName == "" {
 			if len(in) == 0 {
 				return job.JSON("{}"), nil
 			}
 			return in, nil
 		}
-		raw, ok := sc.rootView().inputField(v.name)
+		raw, ok := sc.rootView().inputField(v.fieldName)
 		if !ok {
-			return nil, evalErrorf("input.%s was not given; ask has(input.%[1]s) before", v.name)
+			return nil, evalErrorf("input.%s was not given; ask has(input.%[1]s) before", v.fieldName)
 		}
 		return raw, nil
 	case stepRoot:
@@ -137,42 +137,42 @@ func (sc *scope) variableJSON(v *variable) (job.JSON, *evalError) {
 		if at == nil {
 			return nil, evalErrorf("the run to which step %q belongs is gone", v.step.id)
 		}
-		raw, evalErr := at.stepField(v.step, v.field)
-		sc.budget.Spend(len(raw) / scannedBytesPerStep)
-		if evalErr != nil || v.name == "" {
+		raw, evalErr := at.stepField(v.step, v.stepField)
+		sc.expressionBudget.Spend(len(raw) / scannedBytesPerCostUnit)
+		if evalErr != nil || v.fieldName == "" {
 			return raw, evalErr
 		}
-		part, ok := fieldOf(raw, v.name)
+		part, ok := fieldOf(raw, v.fieldName)
 		if !ok {
-			return nil, evalErrorf("step %q gave no %s; ask has(steps.%[1]s.output.%[2]s) before", v.step.id, v.name)
+			return nil, evalErrorf("step %q gave no %s; ask has(steps.%[1]s.output.%[2]s) before", v.step.id, v.fieldName)
 		}
 		return part, nil
 	case itemRoot:
-		if sc.item != nil {
-			return sc.item, nil
+		if sc.loopItem != nil {
+			return sc.loopItem, nil
 		}
 		for at := sc.runView; at != nil; at = at.parentView() {
-			if at.def.ownerStep != nil && at.def.ownerStep.loop != nil {
+			if at.def.enclosingLoopStep != nil && at.def.enclosingLoopStep.loop != nil {
 				return orNull(at.effectiveInput()), nil
 			}
 		}
 	case indexRoot:
-		if sc.item != nil {
-			return strconv.AppendInt(nil, sc.index, 10), nil
+		if sc.loopItem != nil {
+			return strconv.AppendInt(nil, sc.loopIndex, 10), nil
 		}
 		for at := sc.runView; at != nil; at = at.parentView() {
 			switch {
-			case at.def.ownerStep == nil:
-			case at.def.ownerStep.loop == nil: // it is told how often it was done before
+			case at.def.enclosingLoopStep == nil:
+			case at.def.enclosingLoopStep.loop == nil: // it is told how often it was done before
 				return orNull(at.effectiveInput()), nil
 			case at.run.Parent != nil:
 				return strconv.AppendInt(nil, max(at.run.Parent.Item-1, 0), 10), nil
 			}
 		}
 	case runRoot:
-		return sc.runField(v.name), nil
+		return sc.runField(v.fieldName), nil
 	case outputRoot:
-		return orNull(sc.output), nil
+		return orNull(sc.ownOutput), nil
 	case triggerPayloadRoot:
 		return orNull(sc.triggerPayload), nil
 	}
@@ -187,12 +187,12 @@ func (v *runView) inputField(name string) (job.JSON, bool) {
 		return fieldOf(in, name)
 	}
 	if v.inputFields == nil || &v.indexedInput[0] != &in[0] { // a retry may replace the input
-		if !v.totalBudget.Spend(len(in) / copiedBytesPerStep) {
+		if !v.transitionBudget.Spend(len(in) / copiedBytesPerCostUnit) {
 			return fieldOf(in, name)
 		}
 		v.indexedInput, v.inputFields = in, make(map[string]job.JSON)
 		eachField(in, func(name []byte, value job.JSON) { v.inputFields[unquoted(name)] = value })
-		v.conditions.addCachedBytes(len(in)+inputFieldBytes*len(v.inputFields), 0)
+		v.conditionCache.addCachedBytes(len(in)+inputFieldOverheadBytes*len(v.inputFields), 0)
 	}
 	raw, ok := v.inputFields[name]
 	return raw, ok
@@ -207,7 +207,7 @@ func orNull(raw job.JSON) job.JSON {
 
 // variableValue returns a variable as CEL wants it. What stays the same for a turn is read once.
 func (sc *scope) variableValue(v *variable) (any, *evalError) {
-	if x, ok := sc.decoded[v]; ok {
+	if x, ok := sc.chargedValues[v]; ok {
 		return x, nil
 	}
 	raw, evalErr := sc.variableJSON(v)
@@ -217,7 +217,7 @@ func (sc *scope) variableValue(v *variable) (any, *evalError) {
 	if v.typ.Kind() == cel.TimestampType.Kind() {
 		return sc.rootView().run.StartedAt.Time(), nil
 	}
-	cacheable := v.root == inputRoot || v.root == stepRoot && v.field == "output"
+	cacheable := v.root == inputRoot || v.root == stepRoot && v.stepField == "output"
 	var x decodedValue
 	var at *runView
 	if cacheable {
@@ -225,20 +225,20 @@ func (sc *scope) variableValue(v *variable) (any, *evalError) {
 		x = at.decodedValues[v]
 	}
 	if x.cost > 0 {
-		sc.budget.SpendLocal(x.cost)
-	} else if x.cost = expr.DecodeCost(raw); sc.budget.Spend(x.cost) {
-		if cacheable && (at.decodedValues == nil || at.valuesCost+x.cost > maxValueSteps) {
-			at.decodedValues, at.valuesCost = make(map[*variable]decodedValue), 0
+		sc.expressionBudget.SpendWithoutParent(x.cost)
+	} else if x.cost = expr.DecodeCost(raw); sc.expressionBudget.Spend(x.cost) {
+		if cacheable && (at.decodedValues == nil || at.decodedValuesCost+x.cost > maxValueCost) {
+			at.decodedValues, at.decodedValuesCost = make(map[*variable]decodedValue), 0
 		}
-		if x.value = expr.Decode(raw, v.typ); cacheable {
-			at.decodedValues[v], at.valuesCost = x, at.valuesCost+x.cost
-			at.conditions.addCachedBytes(0, x.cost)
+		if x.value = expr.DecodeJSON(raw, v.typ); cacheable {
+			at.decodedValues[v], at.decodedValuesCost = x, at.decodedValuesCost+x.cost
+			at.conditionCache.addCachedBytes(0, x.cost)
 		}
 	}
-	if sc.decoded == nil {
-		sc.decoded = make(map[*variable]any)
+	if sc.chargedValues == nil {
+		sc.chargedValues = make(map[*variable]any)
 	}
-	sc.decoded[v] = x.value
+	sc.chargedValues[v] = x.value
 	return x.value, nil
 }
 
@@ -279,7 +279,7 @@ func errorJSON(e *job.RunError) job.JSON {
 
 // stepField returns a field of a step; "" is an object with those that there are.
 func (v *runView) stepField(s *step, field string) (job.JSON, *evalError) {
-	st := v.stepStates[s.index]
+	st := v.stepStates[s.indexInDefinition]
 	state := v.stateOf(s)
 	switch {
 	case state == 0:
@@ -300,18 +300,18 @@ func (v *runView) stepField(s *step, field string) (job.JSON, *evalError) {
 		b = strconv.AppendInt(append(b, `,"failed":`...), st.Loop.Failed, 10)
 		return append(b, '}'), nil
 	case field == "":
-		return v.stepObject(s, state), nil
+		return v.stepSummaryJSON(s, state), nil
 	case state == job.StepSkipped:
 		return nil, evalErrorf("step %q was skipped and gave nothing; ask has(steps.%[1]s.%s) before", s.id, field)
 	case field == "outputs" && st.Loop != nil:
 		if v.cachedOutputsStep != s {
-			raw, runErr := v.env.Outputs(s.id)
+			raw, runErr := v.env.ItemOutputs(s.id)
 			if runErr != nil {
 				return nil, evalErrorf("%s", runErr.Message)
 			}
-			v.totalBudget.Spend(10 * int(st.Loop.Total)) // each item is a row in the database
+			v.transitionBudget.Spend(10 * int(st.Loop.Total)) // each item is a row in the database
 			v.cachedOutputs, v.cachedOutputsStep = raw, s
-			v.conditions.addCachedBytes(len(raw), 0)
+			v.conditionCache.addCachedBytes(len(raw), 0)
 		}
 		return v.cachedOutputs, nil
 	case state != job.StepCompleted:
@@ -321,9 +321,9 @@ func (v *runView) stepField(s *step, field string) (job.JSON, *evalError) {
 }
 
 // stepSummaryJSON is an object for has(): it has an output only when there is one.
-func (v *runView) stepObject(s *step, state job.RunStepState) job.JSON {
+func (v *runView) stepSummaryJSON(s *step, state job.RunStepState) job.JSON {
 	b := append(appendQuoted([]byte(`{"state":`), state.String()), `,"error":`...)
-	st := v.stepStates[s.index]
+	st := v.stepStates[s.indexInDefinition]
 	if st != nil {
 		b = append(b, errorJSON(st.Error)...)
 	} else {
@@ -341,11 +341,11 @@ func (v *runView) stepObject(s *step, state job.RunStepState) job.JSON {
 
 // stateOf is where a step stands. One in a branch that was not chosen was skipped.
 func (v *runView) stateOf(s *step) job.RunStepState {
-	if st := v.stepStates[s.index]; st != nil {
+	if st := v.stepStates[s.indexInDefinition]; st != nil {
 		return st.State
 	}
 	for in := s; in.parentGroup != nil; in = in.parentGroup {
-		st := v.stepStates[in.parentGroup.index]
+		st := v.stepStates[in.parentGroup.indexInDefinition]
 		if st == nil {
 			continue
 		}
@@ -360,7 +360,7 @@ func (v *runView) stateOf(s *step) job.RunStepState {
 // outputOf is what a step has given: a group of steps gives what its last one did, and branches side by side an
 // object with what each gave.
 func (v *runView) outputOf(s *step, depth int) job.JSON {
-	st := v.stepStates[s.index]
+	st := v.stepStates[s.indexInDefinition]
 	if st == nil || st.State != job.StepCompleted || len(s.branches) == 0 || depth > MaxNesting {
 		if st == nil {
 			return nil
@@ -386,7 +386,7 @@ func (v *runView) outputOf(s *step, depth int) job.JSON {
 // lastOutput is what the last of some steps has given that was done.
 func (v *runView) lastOutput(steps []*step, depth int) job.JSON {
 	for _, s := range slices.Backward(steps) {
-		if st := v.stepStates[s.index]; st != nil && st.State == job.StepCompleted && (st.Output != nil || len(s.branches) > 0) {
+		if st := v.stepStates[s.indexInDefinition]; st != nil && st.State == job.StepCompleted && (st.Output != nil || len(s.branches) > 0) {
 			if raw := v.outputOf(s, depth+1); raw != nil {
 				return raw
 			}

@@ -71,11 +71,11 @@ func firstDifference(want, got string) string {
 // script is one that is being run.
 type script struct {
 	t           *testing.T
-	def         *workflow.Definition
+	currentDef  *workflow.Definition
 	definitions map[string]*workflow.Definition
 	simulator   *workflowtest.Simulator
 	output      strings.Builder
-	last        struct {
+	lastMessage struct {
 		run job.ID
 		msg job.RunMessage
 	}
@@ -150,7 +150,7 @@ func (s *script) runCommand(text string) {
 			return
 		}
 	case "again":
-		id, msg = s.last.run, s.last.msg
+		id, msg = s.lastMessage.run, s.lastMessage.msg
 	case "signal":
 		msg = job.RunMessage{Kind: job.RunSignal, Name: words[1], Payload: job.JSON(words[2])}
 	case "approve", "reject":
@@ -174,7 +174,7 @@ func (s *script) runCommand(text string) {
 		s.t.Fatalf("unknown command %q", first)
 	}
 	if msg.Kind != 0 {
-		s.last.run, s.last.msg = id, msg
+		s.lastMessage.run, s.lastMessage.msg = id, msg
 		s.simulator.Send(id, msg)
 	}
 	s.simulator.RunUntil(s.simulator.Now())
@@ -194,12 +194,12 @@ func (s *script) define(text string) {
 	if s.definitions == nil {
 		s.definitions = make(map[string]*workflow.Definition)
 	}
-	s.definitions[d.Name], s.def = d, d
+	s.definitions[d.Name], s.currentDef = d, d
 	s.printf("ok")
 }
 
 func (s *script) start(input job.JSON) {
-	in, fieldErrs := s.def.ValidateInput(input)
+	in, fieldErrs := s.currentDef.ValidateInput(input)
 	for _, f := range fieldErrs {
 		s.printf("%s", f.Error())
 	}
@@ -212,7 +212,7 @@ func (s *script) start(input job.JSON) {
 		Execute: func(workflowtest.Work) workflowtest.Outcome { return workflowtest.Outcome{Hangs: true} },
 		Agents:  func(string) []string { return []string{"a1", "a2", "a3", "a4"} },
 	}
-	s.simulator.Start(s.def, in)
+	s.simulator.Start(s.currentDef, in)
 	s.simulator.RunUntil(s.simulator.Now())
 }
 
@@ -254,26 +254,26 @@ func (s *script) stepEndedMessage(id job.ID, words []string) job.RunMessage {
 // printTransition says what a turn has changed.
 func (s *script) printTransition(_ *workflow.Definition, before, after *job.Run, t *workflow.Transition) {
 	s.printf("run %d %s%s%s", after.ID, after.State, errorText(after.Error), valueText(" ->", after.Output))
-	for i := range t.Steps {
-		s.printStep(&t.Steps[i])
+	for i := range t.ChangedSteps {
+		s.printStep(&t.ChangedSteps[i])
 	}
 	for i := range t.EndedItems {
 		s.printf("  %s[%d] %s%s%s", t.EndedItems[i].Step, t.EndedItems[i].Item, t.EndedItems[i].State, errorText(t.EndedItems[i].Error), valueText(" ->", t.EndedItems[i].Output))
 	}
-	for _, j := range t.Jobs {
+	for _, j := range t.JobsToSubmit {
 		requires := ""
 		if j.Template.Requires != "" {
 			requires = " on " + j.Template.Requires
 		}
 		s.printf("  + job %s %s%s%s", workflowtest.StartedStep{Step: j.Step, Item: j.Item}, j.Template.Type, requires, valueText(" with", j.Template.Payload))
 	}
-	for _, c := range t.Runs {
+	for _, c := range t.RunsToStart {
 		s.printf("  + run %s %s%s", workflowtest.StartedStep{Step: c.Step, Item: c.Item}, c.Workflow, valueText(" with", c.Input))
 	}
-	for _, o := range t.Reopen {
+	for _, o := range t.RunsToReopen {
 		s.printf("  + run %d goes on for %s to %s", o.Run, workflowtest.StartedStep{Step: o.Step, Item: o.Item}, map[job.RunMessageKind]string{job.RunCompensate: "undo", job.RunRetry: "try again"}[o.MessageKind])
 	}
-	for _, c := range t.Cancel {
+	for _, c := range t.Cancellations {
 		s.printf("  - stop %s: %s", workflowtest.StartedStep{Step: c.Step, Item: c.Item}, c.Reason)
 	}
 	if w := after.WakeAt; w > 0 && w != before.WakeAt {

@@ -26,7 +26,7 @@ const (
 	// MaxNesting bounds how deep steps are within others.
 	MaxNesting = 16
 	// maxReportedProblems is how many are told at once.
-	maxProblems = 50
+	maxReportedProblems = 50
 )
 
 // source is the text of a definition, and what is wrong with it.
@@ -63,7 +63,7 @@ func readSource(text []byte) (*source, *yaml.Node) {
 	docs, err := yamldoc.Read(text, yamldoc.DefaultLimits())
 	switch {
 	case err != nil:
-		s.syntaxError(err)
+		s.reportSyntaxError(err)
 	case len(docs) == 0:
 		s.addProblem(1, 1, "", "the definition is empty")
 	case len(docs) > 1:
@@ -88,7 +88,7 @@ var surrogatePairPattern = regexp.MustCompile(`\\u[dD][89abAB][0-9a-fA-F]{2}\\u[
 // yamlLinePattern finds the line that the YAML reader names in its errors.
 var yamlLinePattern = regexp.MustCompile(`^line (\d+): `)
 
-func (s *source) syntaxError(err error) {
+func (s *source) reportSyntaxError(err error) {
 	message, line := err.Error(), 1
 	if m := yamlLinePattern.FindStringSubmatch(message); m != nil {
 		line, _ = strconv.Atoi(m[1])
@@ -158,7 +158,7 @@ func (s *source) addProblem(line, column int, path, format string, args ...any) 
 	message := fmt.Sprintf(format, args...)
 	s.problems = append(s.problems, api.WorkflowProblem{Line: line, Column: column, Path: path, Message: message})
 	// Finding the position and a suggestion has read the text and all names.
-	s.spend(1000 + len(message) + len(path) + len(s.raw)/20 + 100*s.declaredNameCount)
+	s.spendOrAbort(1000 + len(message) + len(path) + len(s.raw)/20 + 100*s.declaredNameCount)
 }
 
 // errorf adds a problem with a value.
@@ -172,12 +172,12 @@ func (s *source) sortedProblems() []api.WorkflowProblem {
 		return cmp.Or(cmp.Compare(a.Line, b.Line), cmp.Compare(a.Column, b.Column))
 	})
 	s.problems = slices.Compact(s.problems)
-	return s.problems[:min(len(s.problems), maxProblems)]
+	return s.problems[:min(len(s.problems), maxReportedProblems)]
 }
 
-// locate finds a part of a text value in the source: the text itself may be folded, quoted or indented there. at
+// lineAndColumnOf finds a part of a text value in the source: the text itself may be folded, quoted or indented there. at
 // is where in the value the part begins, in bytes.
-func (s *source) locate(n *yaml.Node, part string, at int) (line, column int) {
+func (s *source) lineAndColumnOf(n *yaml.Node, part string, at int) (line, column int) {
 	line, column = max(n.Line, 1), max(n.Column, 1)
 	if line > len(s.lineOffsets) {
 		return line, column
@@ -217,12 +217,12 @@ func (s *source) forEachField(n *yaml.Node, path, subject string, known []string
 		}
 		seen[key.Value] = true
 		if !slices.Contains(known, key.Value) || !set(key.Value, v, at) {
-			s.unknownField(key, at, subject, known)
+			s.reportUnknownField(key, at, subject, known)
 		}
 	}
 }
 
-func (s *source) unknownField(key *yaml.Node, path, subject string, known []string) {
+func (s *source) reportUnknownField(key *yaml.Node, path, subject string, known []string) {
 	hint := textutil.DidYouMean(key.Value, known)
 	if hint == "" {
 		hint = "; it has " + strings.Join(known, ", ")

@@ -8,20 +8,20 @@ import (
 
 // step is one step of a definition. Those that undo others are steps, too.
 type step struct {
-	id, kind, name string
+	id, kind, displayName string
 	// definition is the workflow or loop body that contains the step, and indexInDefinition its
 	// position in definition.steps.
-	definition *Definition
-	index      int
+	definition        *Definition
+	indexInDefinition int
 	// containingList is the list that contains the step, at listIndex. That list is branch
 	// branchIndex of parentGroup, which is nil at the top level.
-	list        *branch
-	listIndex   int
-	parentGroup *step
-	branchIndex int
+	containingList *branch
+	listIndex      int
+	parentGroup    *step
+	branchIndex    int
 	// needs are steps of the same list.
-	needs []*step
-	cond  *expression
+	needs     []*step
+	condition *expression
 	// continueOnError means that the run goes on when the step fails.
 	continueOnError bool
 	// timeout bounds the whole step; that of a job is its own.
@@ -29,7 +29,7 @@ type step struct {
 	repeat  *repeatSpec
 	// maxAttempts is how often it may fail; zero is once. Jobs have their own.
 	maxAttempts int
-	retry       job.Retry
+	retryPolicy job.Retry
 	loop        *loopSpec
 	// branches are the branches of a step that has steps.
 	branches []branch
@@ -38,16 +38,16 @@ type step struct {
 	outputSchema *inputSchema
 	// compensation is the step that compensates this one. compensatedStep is the inverse. Either
 	// may be nil.
-	compensation, compensates *step
+	compensation, compensatedStep *step
 	// isFinally is set for the finally steps of the step's own definition. See also inFinally.
 	isFinally bool
 }
 
 // branch is a list of steps.
 type branch struct {
-	name  string
-	cond  *expression // of a switch; nil is always
-	steps []*step
+	name            string
+	switchCondition *expression // of a switch; nil is always
+	steps           []*step
 	// sequential means that each step needs the one before.
 	sequential bool
 }
@@ -61,18 +61,18 @@ type stepHandler interface {
 
 // repeatSpec has a step done again until its output is as wanted.
 type repeatSpec struct {
-	until    *expression
-	delay    job.Duration
-	maxTimes int
+	untilCondition *expression
+	delay          job.Duration
+	maxTimes       int
 }
 
 // loopSpec has a step done for many items.
 type loopSpec struct {
 	// Exactly one of items and agentSelector is set.
-	items, agents     *template
-	target, batch     countOrPercent
-	maxParallel       int64
-	toleratedFailures countOrPercent
+	items, agentSelector        *template
+	targetAgentCount, batchSize countOrPercent
+	maxParallel                 int64
+	toleratedFailures           countOrPercent
 	// perAgent reports that the items are agents, each of which runs its own job. An item fails
 	// once its agent has been disconnected for unreachableAfter.
 	perAgent         bool
@@ -81,7 +81,7 @@ type loopSpec struct {
 
 // countOrPercent is a number, or a part of all in percent.
 type countOrPercent struct {
-	n       int64
+	count   int64
 	percent float64
 }
 
@@ -90,14 +90,14 @@ func (p countOrPercent) floorOf(total int64) int64 {
 	if p.percent > 0 {
 		return int64(float64(total) * p.percent / 100)
 	}
-	return p.n
+	return p.count
 }
 
 func (p countOrPercent) ceilOf(total int64) int64 {
 	if p.percent > 0 {
 		return int64(math.Ceil(float64(total) * p.percent / 100))
 	}
-	return p.n
+	return p.count
 }
 
 // stepVisit is a place in the order in which a turn looks at steps: a step comes behind all that it needs, and its
@@ -118,7 +118,7 @@ const (
 
 // ownStep returns a step by its id, when the runs of this definition have it.
 func (d *Definition) ownStep(id string) *step {
-	if s := d.byID[id]; s != nil && s.definition == d {
+	if s := d.stepsByID[id]; s != nil && s.definition == d {
 		return s
 	}
 	return nil

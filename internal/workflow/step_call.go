@@ -12,8 +12,8 @@ const defaultCallTimeout = 30 * job.Second
 
 // callStep is a step that calls an agent.
 type callStep struct {
-	typ, payload, agents *template
-	timeout              job.Duration
+	handlerType, payload, agentSelector *template
+	timeout                             job.Duration
 }
 
 // start leaves the call to the engine, which calls EngineActions.
@@ -25,7 +25,7 @@ func (s *callStep) start(_ *evaluator, _ *step, sc *scope, _ *job.RunStep) *eval
 func (s *callStep) buildCall(sc *scope) (*Call, *evalError) {
 	c := &Call{Timeout: s.timeout}
 	var evalErr *evalError
-	if c.Type, evalErr = s.typ.renderText(sc); evalErr != nil {
+	if c.Type, evalErr = s.handlerType.renderText(sc); evalErr != nil {
 		return nil, evalErr
 	}
 	if s.payload != nil {
@@ -33,8 +33,8 @@ func (s *callStep) buildCall(sc *scope) (*Call, *evalError) {
 			return nil, evalErr
 		}
 	}
-	if s.agents != nil {
-		if c.Agents, evalErr = s.agents.renderText(sc); evalErr != nil {
+	if s.agentSelector != nil {
+		if c.AgentSelector, evalErr = s.agentSelector.renderText(sc); evalErr != nil {
 			return nil, evalErr
 		}
 	}
@@ -43,7 +43,7 @@ func (s *callStep) buildCall(sc *scope) (*Call, *evalError) {
 
 func (p *parser) readCall(s *step, n, v *yaml.Node, path string) stepHandler {
 	at := exprContext{step: s}
-	a := &callStep{typ: p.readTemplate(v, at, joinPath(path, "call")), timeout: s.timeout}
+	a := &callStep{handlerType: p.readTemplate(v, at, joinPath(path, "call")), timeout: s.timeout}
 	if a.timeout == 0 {
 		a.timeout = defaultCallTimeout
 	}
@@ -52,7 +52,7 @@ func (p *parser) readCall(s *step, n, v *yaml.Node, path string) stepHandler {
 		a.payload = p.readTemplate(with, at, joinPath(path, "with"))
 	}
 	if agents := mappingValue(n, "agents"); agents != nil {
-		a.agents = p.readSelector(agents, at, joinPath(path, "agents"))
+		a.agentSelector = p.readSelector(agents, at, joinPath(path, "agents"))
 	}
 	return a
 }
@@ -61,11 +61,11 @@ func (p *parser) readCall(s *step, n, v *yaml.Node, path string) stepHandler {
 type notifyStep struct {
 	url, body *template
 	method    string
-	headers   []header
+	headers   []headerTemplate
 	timeout   job.Duration
 }
 
-type header struct {
+type headerTemplate struct {
 	name  string
 	value *template
 }
@@ -75,8 +75,8 @@ func (s *notifyStep) start(_ *evaluator, _ *step, sc *scope, _ *job.RunStep) *ev
 	return evalErr
 }
 
-func (s *notifyStep) buildRequest(sc *scope) (*Notify, *evalError) {
-	x := &Notify{Method: s.method, Timeout: s.timeout}
+func (s *notifyStep) buildRequest(sc *scope) (*NotifyRequest, *evalError) {
+	x := &NotifyRequest{Method: s.method, Timeout: s.timeout}
 	var evalErr *evalError
 	if x.URL, evalErr = s.url.renderText(sc); evalErr != nil {
 		return nil, evalErr
@@ -120,7 +120,7 @@ func (p *parser) readNotify(s *step, _, v *yaml.Node, path string) stepHandler {
 			a.method = words[p.readEnum(v, path, "method", words...)]
 		case "headers":
 			for i := 0; i+1 < len(v.Content); i += 2 {
-				a.headers = append(a.headers, header{v.Content[i].Value, p.readTemplate(v.Content[i+1], at, path)})
+				a.headers = append(a.headers, headerTemplate{v.Content[i].Value, p.readTemplate(v.Content[i+1], at, path)})
 			}
 		case "body":
 			a.body = p.readTemplate(v, at, path)

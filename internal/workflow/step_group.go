@@ -19,8 +19,8 @@ func (g *groupStep) start(_ *evaluator, s *step, sc *scope, st *job.RunStep) *ev
 		return nil
 	}
 	for i := range s.branches {
-		if s.branches[i].cond != nil {
-			result, evalErr := s.branches[i].cond.evalBool(sc)
+		if s.branches[i].switchCondition != nil {
+			result, evalErr := s.branches[i].switchCondition.evalBool(sc)
 			if evalErr != nil {
 				return evalErr
 			}
@@ -49,13 +49,13 @@ func (p *parser) readGroup(s *step, n, v *yaml.Node, path string) stepHandler {
 	nodes := []*yaml.Node{v}
 	a := &groupStep{isSwitch: true}
 	if other := mappingValue(n, "else"); other != nil {
-		if s.cond == nil {
+		if s.condition == nil {
 			p.errorf(other, joinPath(path, "else"), "else needs an if beside it")
 		}
 		lists = append(lists, p.readStepList(other, joinPath(path, "else"), s.id+"_else"))
 		nodes = append(nodes, other)
 		// The condition chooses now, it doesn't skip.
-		lists[0].cond, s.cond = s.cond, nil
+		lists[0].switchCondition, s.condition = s.condition, nil
 	}
 	p.attachBranches(s, lists, nodes)
 	return a
@@ -100,7 +100,7 @@ func (p *parser) readSwitch(s *step, _, v *yaml.Node, path string) stepHandler {
 		other := mappingValue(x, "else")
 		p.forEachField(x, at, "a branch of switch", []string{"if", "steps", "else"}, func(name string, v *yaml.Node, path string) bool {
 			if name == "if" {
-				cond = p.readCondition(v, exprContext{step: s}, path, "if", cel.BoolType)
+				cond = p.readRequiredExpression(v, exprContext{step: s}, path, "if", cel.BoolType)
 			} else {
 				b = p.readStepList(v, path, own)
 			}
@@ -115,7 +115,7 @@ func (p *parser) readSwitch(s *step, _, v *yaml.Node, path string) stepHandler {
 		case other == nil && (cond == nil || steps == nil):
 			p.errorf(x, at, "a branch of switch needs if and steps")
 		}
-		b.cond = cond
+		b.switchCondition = cond
 		if other != nil {
 			steps = other
 		}

@@ -32,7 +32,7 @@ func (j *jobStep) start(t *evaluator, s *step, sc *scope, st *job.RunStep) *eval
 		if evalErr != nil {
 			return evalErr
 		}
-		t.totalBudget.Spend(submissionCost(raw))
+		t.transitionBudget.Spend(submissionCost(raw))
 		if inlineBudget(t.env).Err() != nil {
 			return evalErrorf("the job exceeds the work limit")
 		}
@@ -49,7 +49,7 @@ func (j *jobStep) start(t *evaluator, s *step, sc *scope, st *job.RunStep) *eval
 		tmpl.Payload = raw
 	}
 	if s.loop != nil && s.loop.perAgent {
-		id, _ := jsonString(sc.item)
+		id, _ := jsonString(sc.loopItem)
 		if tmpl == j.staticTemplate {
 			tmpl = new(*j.staticTemplate)
 		}
@@ -151,7 +151,7 @@ func (p *parser) checkSubmission(n *yaml.Node, path string, a *jobStep) {
 	if !ok {
 		return
 	}
-	p.spend(submissionCost(raw))
+	p.spendOrAbort(submissionCost(raw))
 	tmpl, fieldErrs := a.parseSubmission(raw)
 	for _, f := range fieldErrs {
 		name := strings.TrimPrefix(f.Pointer, "/")
@@ -210,7 +210,7 @@ func (p *parser) readSelector(n *yaml.Node, at exprContext, path string) *templa
 	t := p.readTemplate(n, at, path)
 	if raw, ok := t.constantValue(); ok {
 		text, isText := jsonString(raw)
-		p.spend(selectorCost(text))
+		p.spendOrAbort(selectorCost(text))
 		if !isText {
 			p.errorf(n, path, "%s must be a selector such as env=prod", path)
 		} else if _, err := selector.Parse(text); err != nil {

@@ -62,13 +62,13 @@ func (p *parser) readCompensation(s *step, n *yaml.Node, path string) {
 	if k == nil {
 		return
 	}
-	u := &step{id: job.CompensationPrefix + s.id, kind: k.name, definition: s.definition, compensates: s, list: s.list, parentGroup: s.parentGroup, branchIndex: s.branchIndex}
+	u := &step{id: job.CompensationPrefix + s.id, kind: k.keyword, definition: s.definition, compensatedStep: s, containingList: s.containingList, parentGroup: s.parentGroup, branchIndex: s.branchIndex}
 	if s.loop != nil {
 		u.loop = &loopSpec{maxParallel: s.loop.maxParallel, unreachableAfter: s.loop.unreachableAfter}
-		u.loop.perAgent = s.loop.perAgent && k.name == "job" && mappingValue(n, "requires") == nil
+		u.loop.perAgent = s.loop.perAgent && k.keyword == "job" && mappingValue(n, "requires") == nil
 	}
 	at := exprContext{step: s, hasItem: s.loop != nil, hasOutput: true}
-	switch k.name {
+	switch k.keyword {
 	case "job":
 		u.handler = p.readSubmission(n, mappingValue(n, "job"), path, []string{"job", "with"}, at)
 	case "workflow":
@@ -82,7 +82,7 @@ func (p *parser) readCompensation(s *step, n *yaml.Node, path string) {
 		}
 		u.handler = a
 	default:
-		p.errorf(n, path, "a step is undone by a job or a workflow, not by %s", k.name)
+		p.errorf(n, path, "a step is undone by a job or a workflow, not by %s", k.keyword)
 		return
 	}
 	s.compensation = u
@@ -95,14 +95,14 @@ func (s *step) addChildCompensation() {
 		if a.detached {
 			return
 		}
-	case *bodyStep:
+	case *loopBodyStep:
 		if !a.body.hasCompensation {
 			return
 		}
 	default:
 		return
 	}
-	s.compensation = &step{id: job.CompensationPrefix + s.id, kind: s.kind, definition: s.definition, compensates: s, list: s.list, parentGroup: s.parentGroup, branchIndex: s.branchIndex, handler: &compensateChildStep{}}
+	s.compensation = &step{id: job.CompensationPrefix + s.id, kind: s.kind, definition: s.definition, compensatedStep: s, containingList: s.containingList, parentGroup: s.parentGroup, branchIndex: s.branchIndex, handler: &compensateChildStep{}}
 	if s.loop != nil {
 		s.compensation.loop = &loopSpec{maxParallel: s.loop.maxParallel}
 	}

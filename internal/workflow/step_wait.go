@@ -60,12 +60,12 @@ func (p *parser) readUntil(s *step, _, v *yaml.Node, path string) stepHandler {
 		}
 		return &delayStep{until: p.readExpression(v, textPiece{text: `"` + v.Value + `"`, isExpression: true}, exprContext{step: s}, path, nil, "until")}
 	}
-	return &delayStep{until: p.readCondition(v, exprContext{step: s}, path, "until", nil)}
+	return &delayStep{until: p.readRequiredExpression(v, exprContext{step: s}, path, "until", nil)}
 }
 
 // waitStep is a step that goes on when the run is told something: a signal, or an event.
 type waitStep struct {
-	signal            string
+	signalName        string
 	event             *Event
 	timeout           job.Duration
 	continueOnTimeout bool // when nothing comes in time
@@ -80,9 +80,9 @@ func (w *waitStep) start(t *evaluator, _ *step, _ *scope, st *job.RunStep) *eval
 		st.Reason = "waits for the event " + strings.Join(w.event.Types, " or ")
 		return nil
 	}
-	st.Reason = "waits for the signal " + w.signal
+	st.Reason = "waits for the signal " + w.signalName
 	for i, s := range t.status.Signals {
-		if s.Name == w.signal {
+		if s.Name == w.signalName {
 			t.status.Signals = withoutIndex(t.status.Signals, i)
 			st.State, st.Output, st.Reason = job.StepCompleted, orNull(s.Payload), ""
 			return nil
@@ -120,15 +120,15 @@ func (p *parser) readWait(s *step, _, v *yaml.Node, path string) stepHandler {
 	path = joinPath(path, "wait")
 	a := new(waitStep)
 	if v.Kind == yaml.ScalarNode { // the short form
-		a.signal = p.readString(v, path)
-		if _, err := job.ParseDuration(a.signal); err == nil {
-			p.errorf(v, path, "this would wait for a signal with the name %s; to wait for so long, write delay: %[1]s", a.signal)
+		a.signalName = p.readString(v, path)
+		if _, err := job.ParseDuration(a.signalName); err == nil {
+			p.errorf(v, path, "this would wait for a signal with the name %s; to wait for so long, write delay: %[1]s", a.signalName)
 		}
 	} else {
 		p.forEachField(v, path, "wait", []string{"signal", "event", "timeout", "on_timeout"}, func(name string, v *yaml.Node, path string) bool {
 			switch name {
 			case "signal":
-				a.signal = p.readString(v, path)
+				a.signalName = p.readString(v, path)
 			case "event":
 				a.event = p.readEvent(v, exprContext{step: s}, path)
 			case "timeout":
@@ -139,10 +139,10 @@ func (p *parser) readWait(s *step, _, v *yaml.Node, path string) stepHandler {
 			return true
 		})
 	}
-	switch problem := job.ValidateName(a.signal); {
-	case (a.signal == "") == (a.event == nil):
+	switch problem := job.ValidateName(a.signalName); {
+	case (a.signalName == "") == (a.event == nil):
 		p.errorf(v, path, "wait needs signal or event, and not both")
-	case a.signal != "" && problem != "":
+	case a.signalName != "" && problem != "":
 		p.errorf(v, path, "the name of the signal %s", problem)
 	}
 	p.requireTimeoutInFinally(s, v, path, a.timeout)
@@ -159,9 +159,9 @@ func (p *parser) requireTimeoutInFinally(s *step, v *yaml.Node, path string, tim
 // approvalStep is a step that waits for people.
 type approvalStep struct {
 	api.Approval
-	form    *inputSchema
-	message *template
-	timeout job.Duration
+	formSchema *inputSchema
+	message    *template
+	timeout    job.Duration
 	// onTimeout is what a vote that nobody gave counts as: "fail", "approve" or "reject".
 	onTimeout string
 }
@@ -207,8 +207,8 @@ func (p *parser) readApproval(s *step, _, v *yaml.Node, path string) stepHandler
 		case "count":
 			a.Count = p.readInt(v, path, 100)
 		case "form":
-			if in := p.readInput(v, path, false); in != nil {
-				a.form, a.Form = in, in.text
+			if in := p.readInputSchema(v, path, false); in != nil {
+				a.formSchema, a.Form = in, in.schemaJSON
 			}
 		case "message":
 			a.message = p.readTemplate(v, exprContext{step: s}, path)

@@ -48,14 +48,14 @@ func (p *parser) readWorkflow(s *step, n, v *yaml.Node, path string) stepHandler
 }
 
 // loopBodyStep is a step that does others again and again, each time in a run of its own.
-type bodyStep struct{ body *Definition }
+type loopBodyStep struct{ body *Definition }
 
-func (b *bodyStep) start(t *evaluator, s *step, sc *scope, st *job.RunStep) *evalError {
-	in := sc.item
+func (b *loopBodyStep) start(t *evaluator, s *step, sc *scope, st *job.RunStep) *evalError {
+	in := sc.loopItem
 	if in == nil { // the steps are repeated
 		in = strconv.AppendInt(nil, int64(st.StartCount-1), 10)
 	}
-	return t.startChild(s, sc, ChildRun{Body: s.id, Workflow: t.run.Workflow, Version: t.run.Version, Input: in, StepCount: b.body.StepCount()})
+	return t.startChild(s, sc, ChildRun{LoopBodyStepID: s.id, Workflow: t.run.Workflow, Version: t.run.Version, Input: in, BodyStepCount: b.body.StepCount()})
 }
 
 // readSteps reads a list of steps: done once they are a group, otherwise a definition of their own.
@@ -66,20 +66,20 @@ func (p *parser) readSteps(s *step, n, v *yaml.Node, path string) stepHandler {
 	if e := mappingValue(n, "else"); e != nil {
 		p.errorf(e, joinPath(path, "else"), "else is for steps with if that are done once")
 	}
-	outer := p.def
-	d := &Definition{Name: outer.Name, onFailure: p.rootDef.onFailure, byID: p.stepsByID, ownerStep: s, input: p.rootDef.input}
-	p.def = d
+	outer := p.currentDef
+	d := &Definition{Name: outer.Name, onFailure: p.rootDef.onFailure, stepsByID: p.stepsByID, enclosingLoopStep: s, inputSchema: p.rootDef.inputSchema}
+	p.currentDef = d
 	p.loopBodies = append(p.loopBodies, d)
-	d.main = p.readStepList(v, joinPath(path, "steps"), s.id)
-	p.linkSteps(&d.main, nil, 0, v)
-	p.def = outer
-	return &bodyStep{d}
+	d.mainSteps = p.readStepList(v, joinPath(path, "steps"), s.id)
+	p.linkSteps(&d.mainSteps, nil, 0, v)
+	p.currentDef = outer
+	return &loopBodyStep{d}
 }
 
-// Body returns what a step does again and again, when that is steps; nil when it is not.
-func (d *Definition) Body(step string) *Definition {
-	if s := d.byID[step]; s != nil {
-		if a, ok := s.handler.(*bodyStep); ok {
+// LoopBody returns what a step does again and again, when that is steps; nil when it is not.
+func (d *Definition) LoopBody(step string) *Definition {
+	if s := d.stepsByID[step]; s != nil {
+		if a, ok := s.handler.(*loopBodyStep); ok {
 			return a.body
 		}
 	}

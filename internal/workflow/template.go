@@ -17,12 +17,12 @@ import (
 type template struct {
 	parts []templatePart
 	// actionBudgetOwner is the definition whose maxActionCost the template shares, or nil.
-	budgetOwner *Definition
+	actionBudgetOwner *Definition
 }
 
 // templatePart is JSON text, or an expression behind it.
 type templatePart struct {
-	text []byte
+	literalJSON []byte
 	// expr is nil in the last part. interpolated reports that the result is inserted into a string.
 	expr         *expression
 	interpolated bool
@@ -34,7 +34,7 @@ func (t *template) constantValue() (job.JSON, bool) {
 		return nil, true
 	}
 	if len(t.parts) == 1 && t.parts[0].expr == nil {
-		return t.parts[0].text, true
+		return t.parts[0].literalJSON, true
 	}
 	return nil, false
 }
@@ -44,14 +44,14 @@ func (t *template) render(sc *scope) (job.JSON, *evalError) {
 	if raw, ok := t.constantValue(); ok {
 		return raw, nil
 	}
-	limit := maxValueSteps
-	if t.budgetOwner != nil {
-		limit = min(limit, maxActionSteps/t.budgetOwner.actionTemplateCount)
+	limit := maxValueCost
+	if t.actionBudgetOwner != nil {
+		limit = min(limit, maxActionCost/t.actionBudgetOwner.actionTemplateCount)
 	}
 	sc = sc.withBudget(limit)
 	var out []byte
 	for _, p := range t.parts {
-		out = append(out, p.text...)
+		out = append(out, p.literalJSON...)
 		if p.expr == nil {
 			continue
 		}
@@ -59,7 +59,7 @@ func (t *template) render(sc *scope) (job.JSON, *evalError) {
 		if evalErr != nil {
 			return nil, evalErr
 		}
-		if !sc.budget.Spend((len(p.text) + len(v)) / copiedBytesPerStep) {
+		if !sc.expressionBudget.Spend((len(p.literalJSON) + len(v)) / copiedBytesPerCostUnit) {
 			return nil, p.expr.overBudgetError(sc)
 		}
 		if len(out)+len(v) > expr.MaxJSONBytes {
@@ -104,7 +104,7 @@ func (p *parser) readTemplate(n *yaml.Node, at exprContext, path string) *templa
 	b.flush()
 	t := &template{parts: b.parts}
 	if _, static := t.constantValue(); !static && at.step != nil && (at.step.kind == "call" || at.step.kind == "notify") {
-		t.budgetOwner = p.rootDef
+		t.actionBudgetOwner = p.rootDef
 		p.rootDef.actionTemplateCount++
 	}
 	return t
@@ -112,29 +112,29 @@ func (p *parser) readTemplate(n *yaml.Node, at exprContext, path string) *templa
 
 // templateBuilder gathers the parts of a template.
 type templateBuilder struct {
-	parser  *parser
-	context exprContext
-	parts   []templatePart
-	text    []byte
+	parser      *parser
+	context     exprContext
+	parts       []templatePart
+	pendingJSON []byte
 }
 
 func (b *templateBuilder) flush() {
-	if len(b.text) > 0 || len(b.parts) == 0 {
-		b.parts = append(b.parts, templatePart{text: b.text})
-		b.text = nil
+	if len(b.pendingJSON) > 0 || len(b.parts) == 0 {
+		b.parts = append(b.parts, templatePart{literalJSON: b.pendingJSON})
+		b.pendingJSON = nil
 	}
 }
 
 func (b *templateBuilder) appendExpression(e *expression, within bool) {
-	b.parts = append(b.parts, templatePart{b.text, e, within})
-	b.text = nil
+	b.parts = append(b.parts, templatePart{b.pendingJSON, e, within})
+	b.pendingJSON = nil
 }
 
 func (b *templateBuilder) appendValue(n *yaml.Node, path string) {
-	b.parser.spend(5 + (len(path)+len(n.Value))/4)
+	b.parser.spendOrAbort(5 + (len(path)+len(n.Value))/4)
 	switch n.Kind {
 	case yaml.MappingNode:
-		b.text = append(b.text, '{')
+		b.pendingJSON = append(b.pendingJSON, '{')
 		seen := make(map[string]bool, len(n.Content)/2)
 		for i := 0; i+1 < len(n.Content); i += 2 {
 			key := n.Content[i]
@@ -149,21 +149,21 @@ func (b *templateBuilder) appendValue(n *yaml.Node, path string) {
 			}
 			seen[key.Value] = true
 			if i > 0 {
-				b.text = append(b.text, ',')
+				b.pendingJSON = append(b.pendingJSON, ',')
 			}
-			b.text = append(appendQuoted(b.text, key.Value), ':')
+			b.pendingJSON = append(appendQuoted(b.pendingJSON, key.Value), ':')
 			b.appendValue(n.Content[i+1], at)
 		}
-		b.text = append(b.text, '}')
+		b.pendingJSON = append(b.pendingJSON, '}')
 	case yaml.SequenceNode:
-		b.text = append(b.text, '[')
+		b.pendingJSON = append(b.pendingJSON, '[')
 		for i, x := range n.Content {
 			if i > 0 {
-				b.text = append(b.text, ',')
+				b.pendingJSON = append(b.pendingJSON, ',')
 			}
 			b.appendValue(x, path+"["+strconv.Itoa(i)+"]")
 		}
-		b.text = append(b.text, ']')
+		b.pendingJSON = append(b.pendingJSON, ']')
 	default:
 		b.appendScalar(n, path)
 	}
@@ -172,12 +172,12 @@ func (b *templateBuilder) appendValue(n *yaml.Node, path string) {
 func (b *templateBuilder) appendScalar(n *yaml.Node, path string) {
 	switch n.Tag {
 	case "!!null":
-		b.text = append(b.text, "null"...)
+		b.pendingJSON = append(b.pendingJSON, "null"...)
 		return
 	case "!!bool":
 		var result bool
 		if n.Decode(&result) == nil {
-			b.text = append(b.text, map[bool]string{true: "true", false: "false"}[result]...)
+			b.pendingJSON = append(b.pendingJSON, map[bool]string{true: "true", false: "false"}[result]...)
 			return
 		}
 	case "!!int", "!!float":
@@ -185,7 +185,7 @@ func (b *templateBuilder) appendScalar(n *yaml.Node, path string) {
 		return
 	}
 	if !strings.Contains(n.Value, "${{") {
-		b.text = appendQuoted(b.text, n.Value)
+		b.pendingJSON = appendQuoted(b.pendingJSON, n.Value)
 		return
 	}
 	pieces := b.parser.splitText(n, path)
@@ -195,22 +195,22 @@ func (b *templateBuilder) appendScalar(n *yaml.Node, path string) {
 		}
 		return
 	}
-	b.text = append(b.text, '"')
+	b.pendingJSON = append(b.pendingJSON, '"')
 	for _, x := range pieces {
 		if !x.isExpression {
 			q := appendQuoted(nil, x.text)
-			b.text = append(b.text, q[1:len(q)-1]...)
+			b.pendingJSON = append(b.pendingJSON, q[1:len(q)-1]...)
 		} else if e := b.parser.readExpression(n, x, b.context, path, nil, ""); e != nil {
 			b.appendExpression(e, true)
 		}
 	}
-	b.text = append(b.text, '"')
+	b.pendingJSON = append(b.pendingJSON, '"')
 }
 
 // appendNumber keeps a number as it is written when JSON writes it the same way.
 func (b *templateBuilder) appendNumber(n *yaml.Node, path string) {
 	if json.Valid([]byte(n.Value)) {
-		b.text = append(b.text, n.Value...)
+		b.pendingJSON = append(b.pendingJSON, n.Value...)
 		return
 	}
 	var v any
@@ -223,7 +223,7 @@ func (b *templateBuilder) appendNumber(n *yaml.Node, path string) {
 		b.parser.errorf(n, path, "%s is no number that JSON has", n.Value)
 		return
 	}
-	b.text = append(b.text, text...)
+	b.pendingJSON = append(b.pendingJSON, text...)
 }
 
 // textPiece is literal text or, if isExpression is set, an expression without its delimiters.
@@ -255,7 +255,7 @@ func (p *parser) splitText(n *yaml.Node, path string) (all []textPiece) {
 		}
 		end := findClosingBraces(text, i+3)
 		if end < 0 {
-			line, column := p.locate(n, text[i:], i)
+			line, column := p.lineAndColumnOf(n, text[i:], i)
 			p.addProblem(line, column, path, "the expression has no end; write ${{ … }}")
 			return all
 		}
@@ -295,19 +295,19 @@ func findClosingBraces(text string, i int) int {
 
 // readExpression reads one that must give what want says; nil is anything.
 func (p *parser) readExpression(n *yaml.Node, x textPiece, at exprContext, path string, want *cel.Type, in string) *expression {
-	p.spend(20 + len(x.text)/4)
+	p.spendOrAbort(20 + len(x.text)/4)
 	if strings.TrimSpace(x.text) == "" {
-		line, column := p.locate(n, x.text, x.offset)
+		line, column := p.lineAndColumnOf(n, x.text, x.offset)
 		p.addProblem(line, column, path, "the expression is empty")
 		return nil
 	}
 	e := &expression{text: x.text}
-	p.pendingExpressions = append(p.pendingExpressions, &pendingExpression{expression: e, context: at, node: n, offset: x.offset, sourcePath: path, wantType: want, field: in})
+	p.pendingExpressions = append(p.pendingExpressions, &pendingExpression{expression: e, context: at, node: n, offsetInScalar: x.offset, sourcePath: path, wantType: want, fieldLabel: in})
 	return e
 }
 
 // readRequiredExpression reads a value that has to be an expression, as that of if.
-func (p *parser) readCondition(n *yaml.Node, at exprContext, path, in string, want *cel.Type) *expression {
+func (p *parser) readRequiredExpression(n *yaml.Node, at exprContext, path, in string, want *cel.Type) *expression {
 	if n.Kind != yaml.ScalarNode {
 		p.errorf(n, path, "%s must be an expression, as in \"${{ input.ready }}\"", in)
 		return nil

@@ -15,16 +15,16 @@ type Env interface {
 	Parent() (*Definition, *job.Run, Env)
 	// ItemOutputs returns a JSON array of the outputs of a step's items, in order, with null for an
 	// item without output. More than job.MaxStepOutputBytes is an error; see OutputTooLargeError.
-	Outputs(step string) (job.JSON, *job.RunError)
-	// Items returns the numbers of items of a step that are in a state. With n > 0 they are the first
+	ItemOutputs(step string) (job.JSON, *job.RunError)
+	// ItemNumbers returns the numbers of items of a step that are in a state. With n > 0 they are the first
 	// n behind from, ascending; with n < 0 the last -n before from, descending.
-	Items(step string, state job.RunStepState, from int64, n int) []int64
+	ItemNumbers(step string, state job.RunStepState, from int64, n int) []int64
 	// Item returns an item of a step, or nil if it has not started. Item model.ItemListNumber holds
 	// the step's model.ItemList.
 	Item(step string, item int64) *job.RunItem
-	// Agents returns the ids of the agents that a selector names and that are connected, in a
+	// ConnectedAgentIDs returns the ids of the agents that a selector names and that are connected, in a
 	// stable order.
-	Agents(selector string) []string
+	ConnectedAgentIDs(selector string) []string
 	// LoopCache is where the run's large values are kept from one turn to the next, so that they are
 	// not read again. It may be new at any time, and nil.
 	LoopCache() *LoopCache
@@ -39,15 +39,15 @@ type Env interface {
 // or RunStep.Run.
 type Transition struct {
 	model.RunTransition
-	Jobs []StepJob
-	Runs []ChildRun
+	JobsToSubmit []StepJob
+	RunsToStart  []ChildRun
 	// RunsToReopen are finished child runs that continue.
-	Reopen []Reopen
+	RunsToReopen []ReopenedRun
 	// Cancellations are the jobs and runs that are asked to stop.
-	Cancel []Cancellation
-	// Propagate is job.RunPause or job.RunResume when all runs under way that this one waits for are to be
+	Cancellations []Cancellation
+	// MessageForChildRuns is job.RunPause or job.RunResume when all runs under way that this one waits for are to be
 	// told the same; zero is nothing.
-	Propagate job.RunMessageKind
+	MessageForChildRuns job.RunMessageKind
 }
 
 // StepJob is a job that does a step, or an item of it.
@@ -65,11 +65,11 @@ type ChildRun struct {
 	Item int64
 	// LoopBodyStepID names the step whose body the child runs, in the parent's workflow and
 	// version. If it is "", the child runs Workflow, in the latest version if Version is zero.
-	Body     string
-	Workflow string
-	Version  int
-	// StepCount is the number of steps in the loop body.
-	StepCount int64
+	LoopBodyStepID string
+	Workflow       string
+	Version        int
+	// BodyStepCount is the number of steps in the loop body.
+	BodyStepCount int64
 	// Input has not been checked yet when it is for another workflow. If that can't begin, for whatever
 	// reason, the step is told that it has failed.
 	Input job.JSON
@@ -77,9 +77,9 @@ type ChildRun struct {
 	Detached bool
 }
 
-// Reopen is a run that has ended and goes on: to undo what it did (job.RunCompensate), or where it failed
+// ReopenedRun is a run that has ended and goes on: to undo what it did (job.RunCompensate), or where it failed
 // (job.RunRetry). It ends again, and tells so again.
-type Reopen struct {
+type ReopenedRun struct {
 	Step        string
 	Item        int64
 	Run         job.ID
@@ -104,20 +104,20 @@ type Action struct {
 	// was elected may have been made: it has failed, with the kind "unknown".
 	Attempt int
 	// One of these is set.
-	Call    *Call
-	Notify  *Notify
-	Event   *Event
-	Targets *Targets
+	Call         *Call
+	Notify       *NotifyRequest
+	Event        *Event
+	AgentTargets *AgentTargets
 	// EvalError means that the call or request could not be evaluated, although it could when the step
 	// started. The step fails with this error unless the call or request is already in flight.
 	EvalError *job.RunError
 }
 
-// Targets are the agents to which the items of a step are bound. The engine cancels the job of one that stays
+// AgentTargets are the agents to which the items of a step are bound. The engine cancels the job of one that stays
 // away. Unlike a call, this ends no step by itself, and a new leader takes it up again.
-type Targets struct {
-	// Agents is a JSON array with the id of each item's agent.
-	Agents job.JSON
+type AgentTargets struct {
+	// AgentIDsJSON is a JSON array with the id of each item's agent.
+	AgentIDsJSON job.JSON
 	// UnreachableAfter is for how long one may be away.
 	UnreachableAfter job.Duration
 }
@@ -126,14 +126,14 @@ type Targets struct {
 type Call struct {
 	Type    string
 	Payload job.JSON
-	// Agents selects those of which one is called; "" is any that has the type.
-	Agents string
+	// AgentSelector selects those of which one is called; "" is any that has the type.
+	AgentSelector string
 	// Timeout is never zero.
 	Timeout job.Duration
 }
 
-// Notify is a request to an address.
-type Notify struct {
+// NotifyRequest is a request to an address.
+type NotifyRequest struct {
 	URL     string
 	Method  string
 	Headers job.Labels

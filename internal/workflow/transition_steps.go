@@ -14,9 +14,9 @@ const expressionErrorKind = "expression"
 
 // Bounds of what one turn begins, so that what is recorded of it stays small; the next turn begins at once.
 const (
-	maxStartBytes = 256 << 10
+	maxStartBytesPerTransition = 256 << 10
 	// MaxStartsPerTransition is how many jobs and runs Advance starts in one transition.
-	MaxStarts = 1000
+	MaxStartsPerTransition = 1000
 )
 
 // evaluator is a turn while it is made.
@@ -26,36 +26,36 @@ type evaluator struct {
 	now        job.Time
 	// stepIsMutable marks the steps that were copied and may be modified. changedSteps lists them
 	// in order.
-	stepCopied   []bool
-	changedSteps []*step
+	stepIsMutable []bool
+	changedSteps  []*step
 	// endedItems are the items that have ended in this turn.
 	endedItems map[job.StepRef]bool
 	// failedGroups marks the groups in which a failure prevents further starts. firstFailedStep is
 	// the first step whose failure fails the run, and failedFinallyStep the first such step in
 	// finally.
-	failedGroups                  []bool
-	failedStep, failedFinallyStep *job.RunStep
+	failedGroups                       []bool
+	firstFailedStep, failedFinallyStep *job.RunStep
 	// startBytesLeft and startsLeft limit what this transition may still start. needsNextTransition
 	// is set if work remains that can be done immediately.
-	bytesLeft, startsLeft int
-	hasMore               bool
+	startBytesLeft, startsLeft int
+	needsNextTransition        bool
 }
 
 // mutableStep returns a step that may be changed.
 func (ev *evaluator) mutableStep(s *step) *job.RunStep {
-	if ev.stepCopied[s.index] && ev.stepStates[s.index] != nil {
-		return ev.stepStates[s.index]
+	if ev.stepIsMutable[s.indexInDefinition] && ev.stepStates[s.indexInDefinition] != nil {
+		return ev.stepStates[s.indexInDefinition]
 	}
 	st := &job.RunStep{ID: s.id}
-	if old := ev.stepStates[s.index]; old != nil {
+	if old := ev.stepStates[s.indexInDefinition]; old != nil {
 		*st = *old
 		if old.Loop != nil {
 			st.Loop = new(*old.Loop)
 		}
 	}
-	ev.stepStates[s.index] = st
-	if !ev.stepCopied[s.index] {
-		ev.stepCopied[s.index] = true
+	ev.stepStates[s.indexInDefinition] = st
+	if !ev.stepIsMutable[s.indexInDefinition] {
+		ev.stepIsMutable[s.indexInDefinition] = true
 		ev.changedSteps = append(ev.changedSteps, s)
 	}
 	return st
@@ -63,22 +63,22 @@ func (ev *evaluator) mutableStep(s *step) *job.RunStep {
 
 // atStartLimit reports whether the turn has begun as much as it may; then another one follows at once.
 func (ev *evaluator) atStartLimit() bool {
-	if ev.bytesLeft > 0 && ev.startsLeft > 0 && ev.totalBudget.Used() < yieldSteps && ev.totalBudget.Err() == nil {
+	if ev.startBytesLeft > 0 && ev.startsLeft > 0 && ev.transitionBudget.Used() < yieldAfterCost && ev.transitionBudget.Err() == nil {
 		return false
 	}
-	ev.hasMore = true
+	ev.needsNextTransition = true
 	return true
 }
 
 func (ev *evaluator) chargeStart(n int) {
-	ev.bytesLeft -= n + 256
+	ev.startBytesLeft -= n + 256
 	ev.startsLeft--
 }
 
 // submitJob has a job do a step, or the item of the scope.
 func (ev *evaluator) submitJob(s *step, sc *scope, tmpl *job.Template) {
 	ev.chargeStart(len(tmpl.Payload))
-	ev.transition.Jobs = append(ev.transition.Jobs, StepJob{Step: s.id, Item: sc.itemNumber(), Template: tmpl})
+	ev.transition.JobsToSubmit = append(ev.transition.JobsToSubmit, StepJob{Step: s.id, Item: sc.itemNumber(), Template: tmpl})
 }
 
 // startChild has a run do a step, or the item of the scope.
@@ -88,7 +88,7 @@ func (ev *evaluator) startChild(s *step, sc *scope, c ChildRun) *evalError {
 	}
 	ev.chargeStart(len(c.Input))
 	c.Step, c.Item = s.id, sc.itemNumber()
-	ev.transition.Runs = append(ev.transition.Runs, c)
+	ev.transition.RunsToStart = append(ev.transition.RunsToStart, c)
 	return nil
 }
 
@@ -101,17 +101,17 @@ func (ev *evaluator) startStep(s *step) {
 	}
 	if s.loop != nil {
 		ev.startLoop(s, st)
-		if s.loop.agents != nil {
-			ev.totalBudget.Spend(yieldSteps / 4) // Env.ConnectedAgentIDs has evaluated a selector for every agent
+		if s.loop.agentSelector != nil {
+			ev.transitionBudget.Spend(yieldAfterCost / 4) // Env.ConnectedAgentIDs has evaluated a selector for every agent
 		}
 		return
 	}
 	sc := &scope{runView: ev.runView}
-	if s.compensates != nil {
-		sc.output = ev.outputOf(s.compensates, 0)
+	if s.compensatedStep != nil {
+		sc.ownOutput = ev.outputOf(s.compensatedStep, 0)
 	}
 	if evalErr := s.handler.start(ev, s, sc, st); evalErr != nil {
-		ev.endStep(s, st, job.StepFailed, &job.RunError{Step: s.id, Kind: expressionErrorKind, Message: evalErr.text})
+		ev.endStep(s, st, job.StepFailed, &job.RunError{Step: s.id, Kind: expressionErrorKind, Message: evalErr.message})
 		return
 	}
 	if runErr := ev.checkOutputSize(s, st.Output, 0); runErr != nil {
@@ -124,7 +124,7 @@ func (ev *evaluator) startStep(s *step) {
 
 // endStep has a step end.
 func (ev *evaluator) endStep(s *step, st *job.RunStep, state job.RunStepState, runErr *job.RunError) {
-	st.State, st.Error, st.Stopping = state, truncateErrorTo(runErr, maxTextBytes), 0
+	st.State, st.Error, st.Stopping = state, truncateErrorTo(runErr, maxStepMessageBytes), 0
 	st.EndedAt, st.Until = ev.now, 0
 	ev.status.EndedStepCount++
 	st.EndOrder = ev.status.EndedStepCount
@@ -158,7 +158,7 @@ func (ev *evaluator) failStep(s *step, st *job.RunStep, state job.RunStepState, 
 	}
 	if st.ConsecutiveFailures++; st.ConsecutiveFailures < s.maxAttempts && (ev.status.State == job.RunRunning || ev.status.State == job.RunPaused || ev.status.State == job.RunFinishing) {
 		st.State, st.Error = job.StepWaiting, runErr
-		st.Until = ev.now.Add(max(s.retry.Delay(st.ConsecutiveFailures), job.Millisecond))
+		st.Until = ev.now.Add(max(s.retryPolicy.Delay(st.ConsecutiveFailures), job.Millisecond))
 		st.Reason = "failed and is tried again: " + truncateText(runErr.Message)
 		return
 	}
@@ -171,7 +171,7 @@ func (ev *evaluator) completeStep(s *step, st *job.RunStep, output job.JSON) {
 		ev.endStep(s, st, job.StepFailed, runErr)
 		return
 	}
-	if failure := ev.checkOutput(s, output); failure != "" {
+	if failure := ev.checkOutputSchema(s, output); failure != "" {
 		ev.endStep(s, st, job.StepFailed, &job.RunError{Step: s.id, Kind: "output", Message: failure})
 		return
 	}
@@ -180,16 +180,16 @@ func (ev *evaluator) completeStep(s *step, st *job.RunStep, output job.JSON) {
 		st.Reason = ""
 	}
 	if s.repeat != nil && st.Stopping == 0 {
-		result, failure := s.repeat.until.evalBool(&scope{runView: ev.runView, output: output})
+		result, failure := s.repeat.untilCondition.evalBool(&scope{runView: ev.runView, ownOutput: output})
 		switch {
 		case failure != nil:
-			ev.endStep(s, st, job.StepFailed, &job.RunError{Step: s.id, Kind: expressionErrorKind, Message: failure.text})
+			ev.endStep(s, st, job.StepFailed, &job.RunError{Step: s.id, Kind: expressionErrorKind, Message: failure.message})
 			return
 		case !result && st.StartCount >= s.repeat.maxTimes:
-			ev.endStep(s, st, job.StepFailed, &job.RunError{Step: s.id, Kind: "repeat", Message: "it was done " + strconv.Itoa(st.StartCount) + " times, and " + s.repeat.until.shortText() + " never came true"})
+			ev.endStep(s, st, job.StepFailed, &job.RunError{Step: s.id, Kind: "repeat", Message: "it was done " + strconv.Itoa(st.StartCount) + " times, and " + s.repeat.untilCondition.shortText() + " never came true"})
 			return
 		case !result && ev.status.State != job.RunStopping:
-			st.State, st.Reason = job.StepWaiting, "is repeated until "+s.repeat.until.shortText()
+			st.State, st.Reason = job.StepWaiting, "is repeated until "+s.repeat.untilCondition.shortText()
 			st.Until = ev.now.Add(s.repeat.delay)
 			return
 		}
@@ -207,7 +207,7 @@ func (v *runView) checkOutputSize(s *step, output job.JSON, growth int) *job.Run
 		runErr := OutputTooLargeError(s.id)
 		runErr.Message = fmt.Sprintf("its output is nested %d levels deep; the limit is %d", output.Depth(), maxOutputDepth)
 		return runErr
-	case len(output) > 1024 && v.size()+growth > job.MaxRunSize:
+	case len(output) > 1024 && v.runSizeBytes()+growth > job.MaxRunSize:
 		runErr := OutputTooLargeError(s.id)
 		runErr.Message = "with its output the run would have more than 4 MiB; keep such data elsewhere and hand on its address"
 		return runErr
@@ -216,23 +216,23 @@ func (v *runView) checkOutputSize(s *step, output job.JSON, growth int) *job.Run
 }
 
 // checkOutputSchema says what is wrong with an output, as far as that is declared; "" is nothing.
-func (ev *evaluator) checkOutput(s *step, output job.JSON) string {
+func (ev *evaluator) checkOutputSchema(s *step, output job.JSON) string {
 	if s.outputSchema == nil {
 		return ""
 	}
 	check := s.outputSchema.schema.CheckWithin
 	if inlineBudget(ev.env) != nil {
-		check = s.outputSchema.schema.TryCheck
+		check = s.outputSchema.schema.CheckWithoutWaiting
 	}
-	fieldErrs := check(orNull(output), ev.totalBudget)
+	fieldErrs := check(orNull(output), ev.transitionBudget)
 	if len(fieldErrs) == 0 {
 		return ""
 	}
 	return "it returned something else than it has to: " + describePointer(fieldErrs[0].Pointer, "the output ") + fieldErrs[0].Detail
 }
 
-// size returns the bytes of the run that count toward job.MaxRunSize.
-func (v *runView) size() (n int) {
+// runSizeBytes returns the bytes of the run that count toward job.MaxRunSize.
+func (v *runView) runSizeBytes() (n int) {
 	for _, st := range v.stepStates {
 		if st != nil {
 			n += model.RunStepSize(st)
@@ -243,9 +243,9 @@ func (v *runView) size() (n int) {
 
 // propagateFailure finds out what a step that has ended badly keeps from beginning: groups around it, or the run.
 func (ev *evaluator) propagateFailure(s *step, st *job.RunStep) {
-	for ; !s.continueOnError && s.compensates == nil; s = s.parentGroup {
+	for ; !s.continueOnError && s.compensatedStep == nil; s = s.parentGroup {
 		if s.parentGroup == nil {
-			cause := &ev.failedStep
+			cause := &ev.firstFailedStep
 			if s.isFinally {
 				cause = &ev.failedFinallyStep
 			}
@@ -254,8 +254,8 @@ func (ev *evaluator) propagateFailure(s *step, st *job.RunStep) {
 			}
 			return
 		}
-		ev.failedGroups[s.parentGroup.index] = true
-		group := ev.stepStates[s.parentGroup.index]
+		ev.failedGroups[s.parentGroup.indexInDefinition] = true
+		group := ev.stepStates[s.parentGroup.indexInDefinition]
 		if st.State == job.StepCancelled && group != nil && (group.Stopping == job.StepTimedOut || group.State == job.StepTimedOut) {
 			return // the cause is the group's timeout, which is reported when the group ends
 		}
@@ -267,7 +267,7 @@ func (ev *evaluator) stopStep(s *step, st *job.RunStep, finalState job.RunStepSt
 	if st.Stopping != 0 {
 		return
 	}
-	ev.discardStarts(s, st)
+	ev.discardUncommittedStarts(s, st)
 	stop := Cancellation{Step: s.id, Job: st.Job, Run: st.Run, Reason: reason}
 	switch {
 	case st.State == job.StepWaiting:
@@ -276,26 +276,26 @@ func (ev *evaluator) stopStep(s *step, st *job.RunStep, finalState job.RunStepSt
 	case len(s.branches) > 0:
 		for i := range s.branches {
 			for _, inner := range s.branches[i].steps {
-				if x := ev.stepStates[inner.index]; x != nil && !x.State.Ended() {
+				if x := ev.stepStates[inner.indexInDefinition]; x != nil && !x.State.Ended() {
 					ev.stopStep(inner, ev.mutableStep(inner), job.StepCancelled, nil, reason)
 				}
 			}
 		}
 	case s.loop != nil:
 		if st.Loop != nil && st.Loop.Running > 0 {
-			ev.transition.Cancel = append(ev.transition.Cancel, Cancellation{Step: s.id, Reason: reason})
+			ev.transition.Cancellations = append(ev.transition.Cancellations, Cancellation{Step: s.id, Reason: reason})
 		}
 	case st.Job == 0 && st.Run == 0: // a call, or a request: nobody hears of its end
 		ev.endStep(s, st, finalState, runErr)
 		return
 	default:
-		ev.transition.Cancel = append(ev.transition.Cancel, stop)
+		ev.transition.Cancellations = append(ev.transition.Cancellations, stop)
 	}
 	st.Stopping, st.Error, st.Until = finalState, runErr, 0
 }
 
 // discardUncommittedStarts leaves out what this very turn was to begin for a step that is asked to stop.
-func (ev *evaluator) discardStarts(s *step, st *job.RunStep) {
+func (ev *evaluator) discardUncommittedStarts(s *step, st *job.RunStep) {
 	var items []int64
 	discard := func(step string, item int64) bool {
 		if step == s.id && item > 0 {
@@ -303,10 +303,10 @@ func (ev *evaluator) discardStarts(s *step, st *job.RunStep) {
 		}
 		return step == s.id
 	}
-	ev.transition.Jobs = slices.DeleteFunc(ev.transition.Jobs, func(j StepJob) bool { return discard(j.Step, j.Item) })
-	ev.transition.Runs = slices.DeleteFunc(ev.transition.Runs, func(c ChildRun) bool { return discard(c.Step, c.Item) })
+	ev.transition.JobsToSubmit = slices.DeleteFunc(ev.transition.JobsToSubmit, func(j StepJob) bool { return discard(j.Step, j.Item) })
+	ev.transition.RunsToStart = slices.DeleteFunc(ev.transition.RunsToStart, func(c ChildRun) bool { return discard(c.Step, c.Item) })
 	for _, n := range items {
 		st.Loop.Running--
-		ev.recordItem(s, st, job.RunItem{State: job.StepCancelled, Error: &job.RunError{Step: s.id, Item: n, Kind: "stopped", Message: "it was stopped before it began"}}, n)
+		ev.recordEndedItem(s, st, job.RunItem{State: job.StepCancelled, Error: &job.RunError{Step: s.id, Item: n, Kind: "stopped", Message: "it was stopped before it began"}}, n)
 	}
 }

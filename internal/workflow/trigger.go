@@ -19,15 +19,15 @@ type Trigger struct {
 	Event   *Event
 	Webhook *Webhook
 
-	input *template
+	inputTemplate *template
 }
 
 // Webhook is a request from outside that begins a run.
 type Webhook struct {
 	// Name is that in the address.
 	Name string
-	// Secret names the secret with which requests are signed; "" means that they are not.
-	Secret string
+	// SecretName names the secret with which requests are signed; "" means that they are not.
+	SecretName string
 }
 
 // Event says which events are meant.
@@ -35,7 +35,7 @@ type Event struct {
 	// Types are those of the feed, such as "job.completed".
 	Types []string
 
-	cond *expression
+	condition *expression
 	// waitingRun is the run that waits for the event, nil for a trigger.
 	waitingRun *runView
 }
@@ -48,25 +48,25 @@ func (e *Event) Matches(event job.JSON, b *budget.Budget) (bool, *job.RunError) 
 	if typ, _ := jsonString(raw); len(e.Types) > 0 && !slices.Contains(e.Types, typ) {
 		return false, nil
 	}
-	if e.cond == nil {
+	if e.condition == nil {
 		return true, nil
 	}
-	result, evalErr := e.cond.evalBool(&scope{runView: e.waitingRun, triggerPayload: event, triggerBudget: b})
+	result, evalErr := e.condition.evalBool(&scope{runView: e.waitingRun, triggerPayload: event, triggerBudget: b})
 	if evalErr != nil && (e.waitingRun == nil || evalErr.overBudget) {
-		return false, &job.RunError{Kind: expressionErrorKind, Message: evalErr.text}
+		return false, &job.RunError{Kind: expressionErrorKind, Message: evalErr.message}
 	}
 	return result, nil
 }
 
-// Input returns what a run is begun with because of an event or the body of a request. It has yet to be checked
+// BuildRunInput returns what a run is begun with because of an event or the body of a request. It has yet to be checked
 // by Definition.ValidateInput. The work is spent from b, which may be nil.
-func (t *Trigger) Input(cause job.JSON, b *budget.Budget) (job.JSON, *job.RunError) {
-	if t.input == nil {
+func (t *Trigger) BuildRunInput(cause job.JSON, b *budget.Budget) (job.JSON, *job.RunError) {
+	if t.inputTemplate == nil {
 		return nil, nil
 	}
-	raw, evalErr := t.input.render(&scope{triggerPayload: cause, triggerBudget: b})
+	raw, evalErr := t.inputTemplate.render(&scope{triggerPayload: cause, triggerBudget: b})
 	if evalErr != nil {
-		return nil, &job.RunError{Kind: expressionErrorKind, Message: "the input of the trigger " + t.Name + ": " + evalErr.text}
+		return nil, &job.RunError{Kind: expressionErrorKind, Message: "the input of the trigger " + t.Name + ": " + evalErr.message}
 	}
 	return raw, nil
 }
@@ -94,11 +94,11 @@ func (p *parser) readTriggers(n *yaml.Node, path string) {
 				t.Name = p.readString(v, path)
 			case "event":
 				t.Event = p.readEvent(v, exprContext{}, path)
-				p.dropDeletions(t.Event, v, path)
+				p.dropDeletionEventTypes(t.Event, v, path)
 			case "webhook":
 				t.Webhook = p.readWebhook(v, path)
 			case "input":
-				t.input = p.readTemplate(v, exprContext{triggerVariable: cause}, path)
+				t.inputTemplate = p.readTemplate(v, exprContext{triggerVariable: cause}, path)
 			}
 			return true
 		})
@@ -116,7 +116,7 @@ func (p *parser) readTriggers(n *yaml.Node, path string) {
 // dropDeletionEventTypes removes the events about deleted jobs and runs from a trigger, and rejects them in a
 // new definition. Such an event cannot be traced to its run chain, and retention emits it without
 // any client, so a cycle of triggers would escape the chain limits and never end.
-func (p *parser) dropDeletions(e *Event, n *yaml.Node, path string) {
+func (p *parser) dropDeletionEventTypes(e *Event, n *yaml.Node, path string) {
 	e.Types = slices.DeleteFunc(e.Types, func(typ string) bool {
 		deletion := typ == job.JobDeleted.String() || typ == job.RunDeleted.String()
 		if deletion && !p.options.AlreadyStored {
@@ -132,7 +132,7 @@ func (p *parser) readEvent(n *yaml.Node, at exprContext, path string) *Event {
 	e := new(Event)
 	p.forEachField(n, path, "event", []string{"type", "if"}, func(name string, v *yaml.Node, path string) bool {
 		if name == "if" {
-			e.cond = p.readCondition(v, at, path, "if", cel.BoolType)
+			e.condition = p.readRequiredExpression(v, at, path, "if", cel.BoolType)
 			return true
 		}
 		types := []*yaml.Node{v}
@@ -161,7 +161,7 @@ func (p *parser) readWebhook(n *yaml.Node, path string) *Webhook {
 		if name == "name" {
 			w.Name = p.readString(v, path)
 		} else {
-			w.Secret = p.readString(v, path)
+			w.SecretName = p.readString(v, path)
 		}
 		return true
 	})

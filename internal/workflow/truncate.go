@@ -8,9 +8,9 @@ import (
 
 // Limits of a step's reason and of its error message, in bytes. Both can quote user input, and are
 // stored with the run. maxShortStepMessageBytes applies once the run has reached job.MaxRunSize.
-const maxTextBytes, maxShortTextBytes = 4096, 256
+const maxStepMessageBytes, maxShortStepMessageBytes = 4096, 256
 
-func truncateText(text string) string { return truncateTo(text, maxTextBytes) }
+func truncateText(text string) string { return truncateTo(text, maxStepMessageBytes) }
 
 // needsLongEscape reports whether JSON needs six bytes for r. A run full of such characters would be
 // six times its size limit in an API response.
@@ -35,7 +35,7 @@ func truncateTo(text string, limit int) string {
 }
 
 // TruncateError returns e, which may be nil, with its message shortened to the length that a run stores.
-func TruncateError(e *job.RunError) *job.RunError { return truncateErrorTo(e, maxTextBytes) }
+func TruncateError(e *job.RunError) *job.RunError { return truncateErrorTo(e, maxStepMessageBytes) }
 
 // truncateErrorTo returns e, which may be nil, or a copy whose message has passed through truncateTo.
 func truncateErrorTo(e *job.RunError, limit int) *job.RunError {
@@ -52,15 +52,15 @@ func truncateErrorTo(e *job.RunError, limit int) *job.RunError {
 }
 
 // truncateStepMessages applies the limits to the steps that the transition has changed.
-func (ev *evaluator) truncateSteps() {
+func (ev *evaluator) truncateStepMessages() {
 	clip := func(limit int) {
 		for _, s := range ev.changedSteps {
-			if st := ev.stepStates[s.index]; st != nil {
+			if st := ev.stepStates[s.indexInDefinition]; st != nil {
 				st.Reason, st.Error = truncateTo(st.Reason, limit), truncateErrorTo(st.Error, limit)
 			}
 		}
 	}
-	if clip(maxTextBytes); ev.size() > job.MaxRunSize {
-		clip(maxShortTextBytes)
+	if clip(maxStepMessageBytes); ev.runSizeBytes() > job.MaxRunSize {
+		clip(maxShortStepMessageBytes)
 	}
 }

@@ -23,12 +23,12 @@ const (
 // variable is something that expressions name: input.version, steps.fetch.output, item.
 type variable struct {
 	root variableRoot
-	// name is the field of the input, of the run, or of an output that is declared; "" is all of it.
-	name string
+	// fieldName is the field of the input, of the run, or of an output that is declared; "" is all of it.
+	fieldName string
 	// step is the referenced step. stepField is its referenced field, or "" for the whole step.
-	step  *step
-	field string
-	typ   *cel.Type
+	step      *step
+	stepField string
+	typ       *cel.Type
 }
 
 // exprContext is where an expression stands: it says what it can name.
@@ -52,8 +52,8 @@ var (
 	runFields  = []string{"id", "workflow", "version", "state", "error", "started_at"}
 )
 
-// fieldType is what a field of a step or of the run is.
-func fieldType(field string) *cel.Type {
+// stepOrRunFieldType is what a field of a step or of the run is.
+func stepOrRunFieldType(field string) *cel.Type {
 	switch field {
 	case "state", "workflow":
 		return cel.StringType
@@ -88,8 +88,8 @@ func (p *parser) resolveVariable(at exprContext, names []string, test string) (v
 		return p.resolveRun(at, names)
 	case "item", "index":
 		loop, repeated := at.hasItem, false
-		for s := at.step; s != nil && !loop; s = s.definition.ownerStep {
-			if o := s.definition.ownerStep; o != nil {
+		for s := at.step; s != nil && !loop; s = s.definition.enclosingLoopStep {
+			if o := s.definition.enclosingLoopStep; o != nil {
 				loop, repeated = o.loop != nil, repeated || o.loop == nil
 			}
 		}
@@ -110,7 +110,7 @@ func (p *parser) resolveVariable(at exprContext, names []string, test string) (v
 	if s := p.stepsByID[names[0]]; s != nil {
 		return nil, 0, "there is no \"" + names[0] + "\"; what the step has given is steps." + names[0] + ".output"
 	}
-	if p.input.has(names[0]) {
+	if p.input.hasField(names[0]) {
 		return nil, 0, "there is no \"" + names[0] + "\"; that of the input is input." + names[0]
 	}
 	return nil, 0, "there is no \"" + names[0] + "\"" + textutil.DidYouMean(names[0], known)
@@ -130,20 +130,20 @@ func (p *parser) resolveInput(names []string, test string) (*variable, int, stri
 	if len(names) > 1 {
 		field = names[1]
 	}
-	if field != "" && p.input != nil && p.input.rejectsUnknownFields && !p.input.has(field) {
-		if len(p.input.names) == 0 {
+	if field != "" && p.input != nil && p.input.rejectsUnknownFields && !p.input.hasField(field) {
+		if len(p.input.fieldNames) == 0 {
 			return nil, 0, "the workflow has no input; declare " + field + " under input"
 		}
-		hint := textutil.DidYouMean(field, p.input.names)
+		hint := textutil.DidYouMean(field, p.input.fieldNames)
 		if hint == "" {
-			hint = "; it has " + strings.Join(p.input.names, ", ")
+			hint = "; it has " + strings.Join(p.input.fieldNames, ", ")
 		}
 		return nil, 0, "the input has no \"" + field + "\"" + hint
 	}
 	if len(names) == 1 {
-		return p.internVariable("input", variable{typ: fieldType("")}), 1, ""
+		return p.internVariable("input", variable{typ: stepOrRunFieldType("")}), 1, ""
 	}
-	return p.internVariable("input."+field, variable{name: field, typ: p.input.typeOf(field)}), 2, ""
+	return p.internVariable("input."+field, variable{fieldName: field, typ: p.input.fieldType(field)}), 2, ""
 }
 
 func (p *parser) resolveStep(at exprContext, names []string, test string) (*variable, int, string) {
@@ -159,7 +159,7 @@ func (p *parser) resolveStep(at exprContext, names []string, test string) (*vari
 		}
 		return nil, 0, "there is no step \"" + id + "\"" + textutil.DidYouMean(id, known)
 	}
-	p.spend(10)
+	p.spendOrAbort(10)
 	if problem := checkVisibility(at, s, p.budget); problem != "" {
 		return nil, 0, problem
 	}
@@ -178,9 +178,9 @@ func (p *parser) resolveStep(at exprContext, names []string, test string) (*vari
 	case !loop && (field == "outputs" || field == "items"):
 		return nil, 0, "the step is done once: what it has given is steps." + id + ".output"
 	case len(names) == 2:
-		return p.internVariable("steps."+id, variable{root: stepRoot, step: s, typ: fieldType("")}), 2, ""
+		return p.internVariable("steps."+id, variable{root: stepRoot, step: s, typ: stepOrRunFieldType("")}), 2, ""
 	}
-	v := variable{root: stepRoot, step: s, field: field, typ: fieldType(field)}
+	v := variable{root: stepRoot, step: s, stepField: field, typ: stepOrRunFieldType(field)}
 	if s.outputSchema == nil || field != "output" && field != "outputs" {
 		return p.internVariable("steps."+id+"."+field, v), 3, ""
 	}
@@ -188,11 +188,11 @@ func (p *parser) resolveStep(at exprContext, names []string, test string) (*vari
 	if field == "outputs" {
 		v.typ = cel.ListType(v.typ)
 	} else if len(names) > 3 {
-		if s.outputSchema.rejectsUnknownFields && !s.outputSchema.has(names[3]) {
-			return nil, 0, "the step returns no \"" + names[3] + "\"" + firstNonEmpty(textutil.DidYouMean(names[3], s.outputSchema.names), "; it returns "+strings.Join(s.outputSchema.names, ", "))
+		if s.outputSchema.rejectsUnknownFields && !s.outputSchema.hasField(names[3]) {
+			return nil, 0, "the step returns no \"" + names[3] + "\"" + firstNonEmpty(textutil.DidYouMean(names[3], s.outputSchema.fieldNames), "; it returns "+strings.Join(s.outputSchema.fieldNames, ", "))
 		}
-		v.name, v.typ = names[3], s.outputSchema.typeOf(names[3])
-		return p.internVariable("steps."+id+".output."+v.name, v), 4, ""
+		v.fieldName, v.typ = names[3], s.outputSchema.fieldType(names[3])
+		return p.internVariable("steps."+id+".output."+v.fieldName, v), 4, ""
 	}
 	return p.internVariable("steps."+id+"."+field, v), 3, ""
 }
@@ -210,7 +210,7 @@ func (p *parser) resolveRun(at exprContext, names []string) (*variable, int, str
 	case !at.afterAllSteps && (at.step == nil || !at.step.inFinally()) && (field == "state" || field == "error"):
 		return nil, 0, "run." + field + " is only known in finally: before, the run is running"
 	}
-	return p.internVariable("run."+field, variable{root: runRoot, name: field, typ: fieldType(field)}), 2, ""
+	return p.internVariable("run."+field, variable{root: runRoot, fieldName: field, typ: stepOrRunFieldType(field)}), 2, ""
 }
 
 func firstNonEmpty(a, b string) string {

@@ -16,41 +16,41 @@ const (
 	// MaxDepth is the maximum nesting depth of a document.
 	MaxDepth = 100
 	// maxMappingKeys limits the mappings that Unmarshal accepts. The decoder compares every pair of keys.
-	maxKeys = 1000
+	maxMappingKeys = 1000
 )
 
 // Limits applies to all documents of a file together. A value counts again each time an alias
 // repeats it.
 type Limits struct {
-	// Values is the maximum number of scalars, sequences and mappings, including keys.
-	Values int
-	// Bytes is the maximum size of the file, and of all scalars together.
-	Bytes int
+	// MaxValues is the maximum number of scalars, sequences and mappings, including keys.
+	MaxValues int
+	// MaxBytes is the maximum size of the file, and of all scalars together.
+	MaxBytes int
 }
 
 // DefaultLimits returns the limits for workflow definitions and configuration files.
-func DefaultLimits() Limits { return Limits{Values: 200_000, Bytes: 4 << 20} }
+func DefaultLimits() Limits { return Limits{MaxValues: 200_000, MaxBytes: 4 << 20} }
 
 // tagDirectivePattern matches %TAG. The parser copies the directive's prefix into every node that uses it.
-var tagDirective = regexp.MustCompile(`%TAG[ \t]+!`)
+var tagDirectivePattern = regexp.MustCompile(`%TAG[ \t]+!`)
 
 // Read parses all documents in text and returns their document nodes. Aliases are left in place,
 // but callers may follow them freely: they have no cycles and expand to no more than the limits.
 // An error starts with "line N: " if its position is known.
 func Read(text []byte, limits Limits) ([]*yaml.Node, error) {
 	switch {
-	case len(text) > limits.Bytes:
-		return nil, fmt.Errorf("it has %d bytes; the limit is %d", len(text), limits.Bytes)
+	case len(text) > limits.MaxBytes:
+		return nil, fmt.Errorf("it has %d bytes; the limit is %d", len(text), limits.MaxBytes)
 	case !utf8.Valid(text):
 		return nil, errors.New("it is not valid UTF-8")
-	case tagDirective.Match(text):
+	case tagDirectivePattern.Match(text):
 		return nil, errors.New("%TAG directives are not supported")
-	case maxNodes(text) > limits.Values*3/2:
-		return nil, fmt.Errorf("it has too many values or separators; the limit is %d values", limits.Values)
-	case maxIndentation(text)*bytes.Count(text, []byte("#")) > 50*limits.Values:
+	case nodeCountUpperBound(text) > limits.MaxValues*3/2:
+		return nil, fmt.Errorf("it has too many values or separators; the limit is %d values", limits.MaxValues)
+	case longestIndentationRun(text)*bytes.Count(text, []byte("#")) > 50*limits.MaxValues:
 		// The parser scans the preceding comments again for every block that ends after them.
 		return nil, errors.New("it has too many comments for its depth of indentation; remove comments or nest less deeply")
-	case len(largeExponent.FindAllIndex(text, maxLargeExponents+1)) > maxLargeExponents:
+	case len(largeExponentPattern.FindAllIndex(text, maxLargeExponents+1)) > maxLargeExponents:
 		return nil, fmt.Errorf("it has more than %d numbers with an exponent of three digits; pass such data as input", maxLargeExponents)
 	}
 	var docs []*yaml.Node
@@ -60,7 +60,7 @@ func Read(text []byte, limits Limits) ([]*yaml.Node, error) {
 		if err := d.Decode(doc); errors.Is(err, io.EOF) {
 			return docs, nil
 		} else if err != nil {
-			return nil, trimPrefix(err)
+			return nil, trimYAMLErrorPrefix(err)
 		}
 		if err := m.count(doc, 0); err != nil {
 			return nil, err
@@ -82,16 +82,18 @@ func Unmarshal(text []byte, v any) error {
 	d := yaml.NewDecoder(bytes.NewReader(text))
 	d.KnownFields(true)
 	if err := d.Decode(v); err != nil {
-		return trimPrefix(err)
+		return trimYAMLErrorPrefix(err)
 	}
 	return nil
 }
 
-func trimPrefix(err error) error { return errors.New(strings.TrimPrefix(err.Error(), "yaml: ")) }
+func trimYAMLErrorPrefix(err error) error {
+	return errors.New(strings.TrimPrefix(err.Error(), "yaml: "))
+}
 
 // nodeCountUpperBound returns an upper bound of the number of nodes that the parser would allocate. It does
 // not know whether a character is inside a string.
-func maxNodes(text []byte) int {
+func nodeCountUpperBound(text []byte) int {
 	n := 1
 	for _, c := range text {
 		switch c {
@@ -106,7 +108,7 @@ func maxNodes(text []byte) int {
 
 // longestIndentationRun returns the length of the longest run of characters that can indent a block, which
 // bounds the number of open blocks. It does not know whether a character is inside a string.
-func maxIndentation(text []byte) int {
+func longestIndentationRun(text []byte) int {
 	longest, run := 0, 0
 	for _, c := range text {
 		switch c {
@@ -122,8 +124,8 @@ func maxIndentation(text []byte) int {
 
 // expansionCounter measures documents with their aliases expanded.
 type expansionCounter struct {
-	limits        Limits
-	values, bytes int
+	limits                  Limits
+	valueCount, scalarBytes int
 }
 
 func (c *expansionCounter) count(n *yaml.Node, depth int) error {
@@ -131,15 +133,15 @@ func (c *expansionCounter) count(n *yaml.Node, depth int) error {
 	if n.Kind == yaml.AliasNode {
 		n = n.Alias
 	}
-	c.values++
-	c.bytes += len(n.Value)
+	c.valueCount++
+	c.scalarBytes += len(n.Value)
 	switch {
 	case depth > MaxDepth:
 		return fmt.Errorf("line %d: it is nested more than %d deep", line, MaxDepth)
-	case c.values > c.limits.Values:
-		return fmt.Errorf("line %d: it has more than %d values with its aliases expanded", line, c.limits.Values)
-	case c.bytes > c.limits.Bytes:
-		return fmt.Errorf("line %d: it has more than %d MiB with its aliases expanded", line, c.limits.Bytes>>20)
+	case c.valueCount > c.limits.MaxValues:
+		return fmt.Errorf("line %d: it has more than %d values with its aliases expanded", line, c.limits.MaxValues)
+	case c.scalarBytes > c.limits.MaxBytes:
+		return fmt.Errorf("line %d: it has more than %d MiB with its aliases expanded", line, c.limits.MaxBytes>>20)
 	}
 	for _, child := range n.Content {
 		if err := c.count(child, depth+1); err != nil {
@@ -153,8 +155,8 @@ func (c *expansionCounter) count(n *yaml.Node, depth int) error {
 // duplicates.
 func checkKeys(n *yaml.Node) error {
 	if n.Kind == yaml.MappingNode {
-		if len(n.Content) > 2*maxKeys {
-			return fmt.Errorf("line %d: the mapping has more than %d keys", n.Line, maxKeys)
+		if len(n.Content) > 2*maxMappingKeys {
+			return fmt.Errorf("line %d: the mapping has more than %d keys", n.Line, maxMappingKeys)
 		}
 		lines := make(map[string]int)
 		for i := 0; i < len(n.Content); i += 2 {
@@ -174,6 +176,6 @@ func checkKeys(n *yaml.Node) error {
 }
 
 // largeExponentPattern matches the end of a number such as 5e-324, which can take 70 µs to parse.
-var largeExponent = regexp.MustCompile(`[eE][-+_0]*[1-9]_*\d_*\d_*([^\w-]|$)`)
+var largeExponentPattern = regexp.MustCompile(`[eE][-+_0]*[1-9]_*\d_*\d_*([^\w-]|$)`)
 
 const maxLargeExponents = 2000

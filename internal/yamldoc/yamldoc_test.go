@@ -43,9 +43,9 @@ func TestUnmarshal(t *testing.T) {
 		t.Errorf("got %v, %v", v, err)
 	}
 	for text, want := range map[string]string{
-		"b: 1":                               "field b not found",
-		strings.Repeat("a: []\n", maxKeys):   `line 2: the key "a" is already defined in line 1`,
-		strings.Repeat("a: []\n", maxKeys+1): "more than 1000 keys",
+		"b: 1": "field b not found",
+		strings.Repeat("a: []\n", maxMappingKeys):   `line 2: the key "a" is already defined in line 1`,
+		strings.Repeat("a: []\n", maxMappingKeys+1): "more than 1000 keys",
 	} {
 		if err := Unmarshal([]byte(text), &v); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%.20q: got %.200v, want %q", text, err, want)

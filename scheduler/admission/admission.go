@@ -50,7 +50,7 @@ func NewWithCacheSize(types JobTypeStore, cacheBytes int) *Admitter {
 // PruneSchemaCache releases the compiled schemas that no job type has anymore.
 func (a *Admitter) PruneSchemaCache() {
 	a.schemas.compiled.Prune(func(key job.Key) bool {
-		row, x := a.jobTypes.Type(key), a.schemas.compiled.Peek(key)
+		row, x := a.jobTypes.Type(key), a.schemas.compiled.GetIfRetained(key)
 		return row == nil || x != nil && !sameBackingArray(x.source, row.Schema)
 	})
 }
@@ -199,7 +199,7 @@ func (a *Admitter) admit(typ *job.Type, t *job.Template, now job.Time) (*command
 
 	// The leader's clock determines the real times; now is an estimate of it.
 	spec := c.Spec
-	model.ResolveDelays(&spec, now, t.Delay, t.ExpiresIn)
+	model.ResolveRelativeTimes(&spec, now, t.Delay, t.ExpiresIn)
 	fieldErrs := append(model.ValidateSpec(&spec), computed...)
 	if spec.ExpiresAt != 0 && spec.ExpiresAt <= now {
 		fieldErrs = append(fieldErrs, job.FieldError{Pointer: "/start_by", Detail: "is in the past"})

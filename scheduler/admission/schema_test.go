@@ -20,7 +20,7 @@ func TestSchemaCacheCountsCompiledPatterns(t *testing.T) {
 	}
 	retained := 0
 	for i := range n {
-		if c.compiled.Peek((&job.Type{Name: fmt.Sprint("t", i)}).Key()) != nil {
+		if c.compiled.GetIfRetained((&job.Type{Name: fmt.Sprint("t", i)}).Key()) != nil {
 			retained++
 		}
 	}

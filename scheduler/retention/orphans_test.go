@@ -34,7 +34,7 @@ func completeRuns(l *fsmtest.Log, ids ...job.ID) {
 	var ends []command.Command
 	for _, id := range ids {
 		head := job.RunStatus{State: job.RunCompleted, EndedAt: job.TimeOf(time.Now())}
-		ends = append(ends, &command.AdvanceRun{Run: id, Transition: model.RunTransition{Status: head, Ended: true}})
+		ends = append(ends, &command.AdvanceRun{Run: id, Transition: model.RunTransition{Status: head, RunEnded: true}})
 	}
 	l.MustApply(ends...)
 }
@@ -63,7 +63,7 @@ func TestDeletingRunDeletesDescendants(t *testing.T) {
 				for i := range parents {
 					parents[i] = roots[0]
 				}
-				rounds := testenv.ShortOrLong(2, 350)
+				rounds := testenv.NormalOrLong(2, 350)
 				for range rounds {
 					children := startChildRuns(l, parents...)
 					grandchildren := startChildRuns(l, children...)

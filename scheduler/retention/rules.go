@@ -23,7 +23,7 @@ type retentionRules struct {
 func (s *Service) currentRules() *retentionRules {
 	settings := s.machine.Settings().EffectiveSettings()
 	r := &retentionRules{
-		clusterDefaultsByState: settings.Retention, idempotencyTTL: settings.IdempotencyKeyLifetime,
+		clusterDefaultsByState: settings.RetentionByState, idempotencyTTL: settings.IdempotencyKeyLifetime,
 		byJobType: map[job.Key]job.Retention{}, byQueue: map[job.Key]job.Retention{}, byNamespace: map[string]job.Retention{},
 	}
 	for _, t := range s.machine.Types() {

@@ -24,7 +24,7 @@ func TestFinishedRunsExpire(t *testing.T) {
 		}
 		end := func(id job.ID) {
 			head := job.RunStatus{State: job.RunCompleted, EndedAt: job.TimeOf(time.Now())}
-			l.MustApply(&command.AdvanceRun{Run: id, Transition: model.RunTransition{Status: head, Ended: true}})
+			l.MustApply(&command.AdvanceRun{Run: id, Transition: model.RunTransition{Status: head, RunEnded: true}})
 		}
 		exists := func(id job.ID) bool {
 			_, err := l.Machine.WorkflowRun(t.Context(), id)
@@ -76,7 +76,7 @@ func TestUnexpiredRunsAreNotReread(t *testing.T) {
 		setDurationSetting(l, "retention_completed", job.Hour)
 		sweep("by other rules", all)
 		head := job.RunStatus{State: job.RunCompleted, EndedAt: job.TimeOf(time.Now())}
-		l.MustApply(&command.AdvanceRun{Run: first, Transition: model.RunTransition{Status: head, Ended: true}})
+		l.MustApply(&command.AdvanceRun{Run: first, Transition: model.RunTransition{Status: head, RunEnded: true}})
 		advanceClock(time.Hour)
 		sweep("when one that was open may be due", all)
 		if _, err := l.Machine.WorkflowRun(t.Context(), first); job.KindOf(err) != job.NotFound {
@@ -96,7 +96,7 @@ func TestChainedRunsOutliveShortRetention(t *testing.T) {
 			spec := job.RunSpec{Workflow: "w", Version: 1, Depth: 1, Cause: job.RunCause{Kind: cause}}
 			ids[cause] = l.MustApply(&command.StartRun{Spec: spec})[0].Job
 			head := job.RunStatus{State: job.RunCompleted, EndedAt: job.TimeOf(time.Now())}
-			l.MustApply(&command.AdvanceRun{Run: ids[cause], Transition: model.RunTransition{Status: head, Ended: true}})
+			l.MustApply(&command.AdvanceRun{Run: ids[cause], Transition: model.RunTransition{Status: head, RunEnded: true}})
 		}
 		for _, early := range []bool{true, false} {
 			advanceClock(8 * time.Minute)

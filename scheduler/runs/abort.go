@@ -51,12 +51,12 @@ func isDefinitionError(err error) bool {
 // It does not use the definition, so compensation and finally steps do not run. A run that has
 // ended fails again only if it was asked to resume, because its parent may be waiting for that.
 func (t *leaderTerm) abortTransition(ctx context.Context, r *job.Run, cause error) (*transition, error) {
-	c := &command.AdvanceRun{Run: r.ID, ExpectedTransitionCount: r.TransitionCount, Transition: model.RunTransition{ConsumedMessages: len(r.Inbox), Status: r.RunStatus}}
+	c := &command.AdvanceRun{Run: r.ID, ExpectedTransitionCount: r.TransitionCount, Transition: model.RunTransition{ConsumedMessageCount: len(r.Inbox), Status: r.RunStatus}}
 	w := &runEnv{term: t, ctx: ctx, run: r, now: t.wallNow()}
 	if h := &c.Transition.Status; !h.State.Ended() || r.HasMessage(job.RunCompensate) || r.HasMessage(job.RunRetry) {
 		h.State, h.Outcome, h.EndedAt, h.Error = job.RunFailed, job.RunFailed, w.now, runErrorForAbort(cause)
 		h.NeedsLeader, h.WakeAt, h.Deadline, h.PausedAt, h.PausedBy, h.Signals, h.Output = false, 0, 0, 0, "", nil, nil
-		c.Transition.Ended = true
+		c.Transition.RunEnded = true
 		for i := range r.Steps {
 			if !r.Steps[i].State.Ended() {
 				t.abortStep(c, &r.Steps[i], w)
@@ -104,5 +104,5 @@ func (t *leaderTerm) abortStep(c *command.AdvanceRun, open *job.RunStep, w *runE
 			c.Transition.EndedItems = append(c.Transition.EndedItems, cancelled)
 		}
 	}
-	c.Transition.Steps = append(c.Transition.Steps, step)
+	c.Transition.ChangedSteps = append(c.Transition.ChangedSteps, step)
 }

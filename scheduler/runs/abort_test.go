@@ -60,7 +60,7 @@ func TestLargeInboxIsConsumedInParts(t *testing.T) {
 			if err != nil || len(row.Output) != len(result) {
 				b.t.Fatalf("item %d lost its output: %v", item+1, err)
 			}
-			if row, err := b.Machine.RunItem(b.t.Context(), model.SpillRef(id, item+1)); row != nil || err != nil {
+			if row, err := b.Machine.RunItem(b.t.Context(), model.SpilledMessageRef(id, item+1)); row != nil || err != nil {
 				b.t.Fatalf("spilled payload %d was not deleted: %v", item+1, err)
 			}
 		}

@@ -124,7 +124,7 @@ const BytesPerAction = 16 << 10
 // counts as nothing, because it shares its data with the run and must not fail.
 func (a *leaderAction) queuedMemoryBytes() int {
 	const overhead = 512
-	if a.spec.Targets != nil {
+	if a.spec.AgentTargets != nil {
 		return 0
 	}
 	return overhead + actionPayloadBytes(&a.spec)
@@ -189,7 +189,7 @@ const uncountedPayloadBytes = 4 << 10
 func actionPayloadBytes(a *workflow.Action) (n int) {
 	switch {
 	case a.Call != nil:
-		n = len(a.Call.Payload) + len(a.Call.Agents)
+		n = len(a.Call.Payload) + len(a.Call.AgentSelector)
 	case a.Notify != nil:
 		n = len(a.Notify.Body) + len(a.Notify.URL)
 		for _, h := range a.Notify.Headers {
@@ -216,7 +216,7 @@ func (t *leaderTerm) executeAction(ctx context.Context, a *leaderAction) {
 			Kind:    "memory_full",
 			Message: "the payloads of call and notify steps in flight have reached the leader's limit; retry the step, send less data, or raise --memory",
 		}
-	case a.spec.Targets != nil:
+	case a.spec.AgentTargets != nil:
 		t.watchTargetAgents(ctx, a)
 		return
 	case a.spec.Call != nil && t.CallAgent != nil:
@@ -281,12 +281,12 @@ func (t *leaderTerm) resumeInheritedActions(ctx context.Context) error {
 			t.log.ErrorContext(ctx, "run not taken over", obs.RunID(r.ID), obs.Err(err))
 			continue
 		}
-		want := d.Actions(r, &runEnv{term: t, ctx: ctx, run: r, now: t.wallNow()})
+		want := d.EngineActions(r, &runEnv{term: t, ctx: ctx, run: r, now: t.wallNow()})
 		t.eventWaits.setRunWaits(r, want, true)
 		var unknown []command.Item
 		for i := range want {
 			switch {
-			case want[i].Targets != nil:
+			case want[i].AgentTargets != nil:
 				t.actions.inheritedActions = append(t.actions.inheritedActions, t.actions.add(r, want[i]))
 			case want[i].Event == nil:
 				unknown = append(unknown, newLeaderAction(r, want[i]).resultCommand(nil, &job.RunError{

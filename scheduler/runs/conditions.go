@@ -13,14 +13,14 @@ const cachedBytesPerCostUnit = 64
 // conditionCache has the definitions, rows and decoded values that the conditions of waits read. Only
 // the holder of eventWaitRegistry.matchSemaphore uses it.
 type conditionCache struct {
-	conditions workflow.Conditions
-	byWait     map[*eventWait]*workflow.Condition
+	conditions workflow.EventConditionCache
+	byWait     map[*eventWait]*workflow.EventCondition
 	// errorSink collects the read errors of all runEnv values that the cached conditions use.
 	errorSink runEnv
 }
 
 func newConditionCache() *conditionCache {
-	return &conditionCache{byWait: make(map[*eventWait]*workflow.Condition)}
+	return &conditionCache{byWait: make(map[*eventWait]*workflow.EventCondition)}
 }
 
 // evaluateCondition compares an event with the condition of a wait. An error means that the run could not be
@@ -28,11 +28,11 @@ func newConditionCache() *conditionCache {
 func (t *leaderTerm) evaluateCondition(ctx context.Context, m *eventMatcher, x *eventWait, e *job.Event, text job.JSON) (matches bool, failed *job.RunError, err error) {
 	c := t.eventWaits.conditionCache
 	defer func() {
-		if c.conditions.Size() > t.ConditionCacheBytes || c.errorSink.firstErr != nil {
+		if c.conditions.RetainedBytes() > t.ConditionCacheBytes || c.errorSink.firstErr != nil {
 			t.eventWaits.conditionCache = newConditionCache()
 		}
 	}()
-	size, decoded := c.conditions.Size(), c.conditions.DecodeSteps()
+	size, decoded := c.conditions.RetainedBytes(), c.conditions.DecodeCost()
 	condition := c.byWait[x]
 	if condition == nil {
 		if condition, err = t.loadCondition(ctx, c, x); condition == nil {
@@ -43,8 +43,8 @@ func (t *leaderTerm) evaluateCondition(ctx context.Context, m *eventMatcher, x *
 	b := m.workBudget.newBudget(m.workflow, e)
 	matches, failed = condition.Matches(text, b)
 	// Other workflows cause evictions, so filling the cache uses up the matcher's slice but not its reserve.
-	m.workBudget.refundedCost += c.conditions.DecodeSteps() - decoded
-	m.sliceCostUsed += eventCompareCost + b.Used() + min((c.conditions.Size()-size)/cachedBytesPerCostUnit, matchCostPerSlice)
+	m.workBudget.refundedCost += c.conditions.DecodeCost() - decoded
+	m.sliceCostUsed += eventCompareCost + b.Used() + min((c.conditions.RetainedBytes()-size)/cachedBytesPerCostUnit, matchCostPerSlice)
 	switch {
 	case c.errorSink.firstErr != nil:
 		return false, nil, ignoreNotFound(c.errorSink.firstErr)
@@ -54,7 +54,7 @@ func (t *leaderTerm) evaluateCondition(ctx context.Context, m *eventMatcher, x *
 	return matches, failed, nil
 }
 
-func (t *leaderTerm) loadCondition(ctx context.Context, c *conditionCache, x *eventWait) (*workflow.Condition, error) {
+func (t *leaderTerm) loadCondition(ctx context.Context, c *conditionCache, x *eventWait) (*workflow.EventCondition, error) {
 	d, err := t.Definitions.Get(ctx, x.matcher.workflow, x.run.Version)
 	if err != nil {
 		return nil, err

@@ -45,7 +45,7 @@ func (d *cachedDefinition) memoryBytes() int {
 	if d.Definition == nil {
 		return entryBytes + len(d.source)
 	}
-	return entryBytes + len(d.source) + d.Size()
+	return entryBytes + len(d.source) + d.EstimatedHeapBytes()
 }
 
 // runIDPattern finds expressions that may have the id of their run. What it finds besides does no harm.
@@ -135,7 +135,7 @@ func (d *cachedDefinition) matchesSource(row *job.WorkflowVersion) bool {
 
 // peekCached returns the parsed form of a version if it is in memory, and nil otherwise.
 func (d *Definitions) peekCached(name job.Key, version int) *cachedDefinition {
-	if known := d.cache.Peek(workflowVersionKey{name, version}); known.matchesSource(d.machine.WorkflowVersionInMemory(name, version)) {
+	if known := d.cache.GetIfRetained(workflowVersionKey{name, version}); known.matchesSource(d.machine.WorkflowVersionInMemory(name, version)) {
 		return known
 	}
 	return nil
@@ -162,7 +162,7 @@ func (d *Definitions) ForRun(ctx context.Context, r *job.Run) (*workflow.Definit
 	if err != nil || r.LoopStep == "" {
 		return def, err
 	}
-	if body := def.Body(r.LoopStep); body != nil {
+	if body := def.LoopBody(r.LoopStep); body != nil {
 		return body, nil
 	}
 	return nil, job.Errorf(job.NotFound, "no_steps", "version %d of workflow %s has no steps in step %s", r.Version, r.Workflow, r.LoopStep)
@@ -263,9 +263,9 @@ func (d *Definitions) ValidateRunMessage(ctx context.Context, r *job.Run, m *job
 		if ended {
 			return conflict("hears nothing any more", "begin another run instead, or have this one retried")
 		}
-		full := len(r.Signals) >= job.MaxRunSignals || model.SignalBytes(&r.RunStatus)+len(m.Payload) > job.MaxRunSignalBytes
+		full := len(r.Signals) >= job.MaxRunSignals || model.BufferedSignalBytes(&r.RunStatus)+len(m.Payload) > job.MaxRunSignalBytes
 		if m.Kind == job.RunSignal && full && !d.awaitsSignal(ctx, r, m.Name) {
-			return conflict(fmt.Sprintf("already holds %d signals (%d KiB) that no step has waited for", len(r.Signals), model.SignalBytes(&r.RunStatus)>>10),
+			return conflict(fmt.Sprintf("already holds %d signals (%d KiB) that no step has waited for", len(r.Signals), model.BufferedSignalBytes(&r.RunStatus)>>10),
 				"send the signal when a step waits for it")
 		}
 	}

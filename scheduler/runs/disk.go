@@ -33,7 +33,7 @@ func mustWaitForDisk(x *transition, level disk.Level) bool {
 	if level == disk.OK || level == disk.Low && c.Msgsize() <= maxLowDiskTransitionBytes || x.isAbort || x.isMinimalStop {
 		return false
 	}
-	rows := len(c.Transition.Steps) + len(c.Transition.EndedItems) + len(c.JobsToCancel) + len(c.ChildMessages)
+	rows := len(c.Transition.ChangedSteps) + len(c.Transition.EndedItems) + len(c.JobsToCancel) + len(c.ChildMessages)
 	return !isStoppingOrCancelled(x.runBefore) || len(c.JobsToSubmit)+len(c.RunsToStart) > 0 || c.Msgsize() > stopTransitionBaseBytes+rows*stopTransitionBytesPerRow
 }
 
@@ -65,7 +65,7 @@ func (t *leaderTerm) minimalStopTransition(ctx context.Context, d *workflow.Defi
 // to that message.
 func replaceOutputsWithInboxRefs(c *command.AdvanceRun, inbox []job.RunMessage) {
 	messages := make(map[*byte]int) // a transition passes payloads on without copying them
-	for i := range inbox[:c.Transition.ConsumedMessages] {
+	for i := range inbox[:c.Transition.ConsumedMessageCount] {
 		if p := inbox[i].Payload; len(p) > 0 {
 			messages[&p[0]] = i
 		}
@@ -79,8 +79,8 @@ func replaceOutputsWithInboxRefs(c *command.AdvanceRun, inbox []job.RunMessage) 
 			c.OutputRefs = append(c.OutputRefs, ref)
 		}
 	}
-	for i := range c.Transition.Steps {
-		refer(&c.Transition.Steps[i].Output, command.InboxOutput{TargetIndex: i})
+	for i := range c.Transition.ChangedSteps {
+		refer(&c.Transition.ChangedSteps[i].Output, command.InboxOutput{TargetIndex: i})
 	}
 	for i := range c.Transition.EndedItems {
 		refer(&c.Transition.EndedItems[i].Output, command.InboxOutput{TargetIndex: i, TargetIsItem: true})

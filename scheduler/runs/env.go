@@ -105,8 +105,8 @@ func (e *runEnv) forEachItem(step string, states []job.RunStepState, from int64,
 	}
 }
 
-// Items implements workflow.Env.
-func (e *runEnv) Items(step string, state job.RunStepState, from int64, n int) (list []int64) {
+// ItemNumbers implements workflow.Env.
+func (e *runEnv) ItemNumbers(step string, state job.RunStepState, from int64, n int) (list []int64) {
 	limit := max(n, -n)
 	e.forEachItem(step, []job.RunStepState{state}, from, n < 0, func(x *job.RunItem) bool {
 		list = append(list, x.Item)
@@ -135,8 +135,8 @@ func (e *runEnv) Item(step string, item int64) *job.RunItem {
 	return x
 }
 
-// Outputs implements workflow.Env.
-func (e *runEnv) Outputs(step string) (job.JSON, *job.RunError) {
+// ItemOutputs implements workflow.Env.
+func (e *runEnv) ItemOutputs(step string) (job.JSON, *job.RunError) {
 	// The outputs are valid JSON, so joining them cannot fail. A failure here would be retried forever.
 	list, count := []byte{'['}, int64(0)
 	add := func(output job.JSON) {
@@ -161,8 +161,8 @@ func (e *runEnv) Outputs(step string) (job.JSON, *job.RunError) {
 	return append(list, ']'), nil
 }
 
-// Agents implements workflow.Env.
-func (e *runEnv) Agents(selector string) []string {
+// ConnectedAgentIDs implements workflow.Env.
+func (e *runEnv) ConnectedAgentIDs(selector string) []string {
 	if e.memoryOnly {
 		e.recordFirstErr(errNeedsStorage) // it evaluates the selector for every agent
 		return nil

@@ -102,8 +102,8 @@ func TestSizeEstimatesCoverHeap(t *testing.T) {
 		before := liveHeapBytes()
 		d := parse()
 		grown := liveHeapBytes() - before
-		t.Logf("%.40s: %d bytes, estimated %d", step, grown, d.Size())
-		if grown > d.Size() {
+		t.Logf("%.40s: %d bytes, estimated %d", step, grown, d.EstimatedHeapBytes())
+		if grown > d.EstimatedHeapBytes() {
 			t.Error("the estimate is too low")
 		}
 	}
@@ -141,7 +141,7 @@ func TestTriggersWorkOnLeaderWithLessMemory(t *testing.T) {
 		}
 		b.stopTerm()
 		b.definitions = NewDefinitions(b.Machine, workflow.Options{ParseSubmission: parseSubmission}, 1)
-		b.configure = func(c *Config) { c.MaxTriggerBytes = d.Size() }
+		b.configure = func(c *Config) { c.MaxTriggerBytes = d.EstimatedHeapBytes() }
 		b.startTerm()
 		synctest.Wait()
 		runtime.GC()
@@ -174,8 +174,8 @@ func TestStepPayloadsInFlightAreLimited(t *testing.T) {
 		close(reply)
 		b.wantRunOutcome(first, job.RunCompleted, "")
 		b.wantRunOutcome(second, job.RunFailed, "--memory")
-		if pool.Used() != 0 {
-			b.t.Errorf("%d bytes were not released", pool.Used())
+		if pool.UsedBytes() != 0 {
+			b.t.Errorf("%d bytes were not released", pool.UsedBytes())
 		}
 	})
 }

@@ -161,7 +161,7 @@ func TestCallThatCannotBeEvaluatedAgainIsReported(t *testing.T) {
 		t.Fatal(problems)
 	}
 	r := &job.Run{RunStatus: job.RunStatus{State: job.RunRunning}, Steps: []job.RunStep{{ID: "ask", State: job.StepRunning}}}
-	if actions := d.Actions(r, &runEnv{run: r}); len(actions) != 1 || actions[0].EvalError == nil {
+	if actions := d.EngineActions(r, &runEnv{run: r}); len(actions) != 1 || actions[0].EvalError == nil {
 		t.Errorf("acts = %+v", actions)
 	}
 }

@@ -37,7 +37,7 @@ type Config struct {
 	// CallAgent has an agent answer a call. Nil refuses all.
 	CallAgent func(ctx context.Context, namespace string, c *workflow.Call) (job.JSON, *job.RunError)
 	// SendNotification sends a request. Nil refuses all.
-	SendNotification func(ctx context.Context, n *workflow.Notify) (job.JSON, *job.RunError)
+	SendNotification func(ctx context.Context, n *workflow.NotifyRequest) (job.JSON, *job.RunError)
 	// DiskLevel returns the disk level of the cluster. Nil means always disk.OK.
 	DiskLevel func() disk.Level
 	// MaxTriggerBytes limits the parsed definitions that are held for their event triggers, ConditionCacheBytes

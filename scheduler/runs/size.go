@@ -95,7 +95,7 @@ func (t *leaderTerm) maxStartsPerTransition(r *job.Run) int {
 			return 1
 		}
 	}
-	return workflow.MaxStarts
+	return workflow.MaxStartsPerTransition
 }
 
 // withInboxPrefix returns r with only the messages that fit into one transition, and with their
@@ -112,7 +112,7 @@ func (t *leaderTerm) withInboxPrefix(ctx context.Context, r *job.Run) (*job.Run,
 		}
 		m := &prefix.Inbox[i]
 		if m.SpilledPayloadRow != 0 {
-			row, err := t.Machine.RunItem(ctx, model.SpillRef(r.ID, m.SpilledPayloadRow))
+			row, err := t.Machine.RunItem(ctx, model.SpilledMessageRef(r.ID, m.SpilledPayloadRow))
 			if err != nil {
 				return nil, err
 			}

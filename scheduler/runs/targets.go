@@ -19,16 +19,16 @@ const targetAgentCheckInterval = 5 * time.Second
 // agent may do them, so the step would never end. A new leader counts the absence from zero.
 func (t *leaderTerm) watchTargetAgents(ctx context.Context, a *leaderAction) {
 	var agents []string
-	if err := json.Unmarshal(a.spec.Targets.Agents, &agents); err != nil {
+	if err := json.Unmarshal(a.spec.AgentTargets.AgentIDsJSON, &agents); err != nil {
 		t.log.ErrorContext(ctx, "agents of a step not read", obs.RunID(a.runRef.ID), obs.Err(err))
 		return
 	}
-	after := a.spec.Targets.UnreachableAfter
+	after := a.spec.AgentTargets.UnreachableAfter
 	offlineSince := make([]time.Time, len(agents))
 	for ctxutil.Sleep(ctx, targetAgentCheckInterval) {
 		w := &runEnv{term: t, ctx: ctx, run: a.runRef}
 		ready := make(map[string]bool)
-		for _, id := range w.Agents("") {
+		for _, id := range w.ConnectedAgentIDs("") {
 			ready[id] = true
 		}
 		var items []command.Item

@@ -22,7 +22,7 @@ const (
 
 // advancesBulkLoop reports whether a turn goes on with a step for many items.
 func (t *transition) advancesBulkLoop() bool {
-	return slices.ContainsFunc(t.command.Transition.Steps, func(s job.RunStep) bool { return s.Loop != nil && s.Loop.Total > bulkItemThreshold })
+	return slices.ContainsFunc(t.command.Transition.ChangedSteps, func(s job.RunStep) bool { return s.Loop != nil && s.Loop.Total > bulkItemThreshold })
 }
 
 // noteNonBulkTransition takes note of a turn for which bulk makes way. A run with a parent may be an item itself.

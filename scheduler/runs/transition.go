@@ -114,7 +114,7 @@ func (t *leaderTerm) commitTransitions(ctx context.Context, s *runShard, batch [
 
 // reportTransitionFailures logs and counts the failures in a committed transition that operators should know about.
 func (t *leaderTerm) reportTransitionFailures(ctx context.Context, x *transition) {
-	if x.isAbort && x.command.Transition.Ended {
+	if x.isAbort && x.command.Transition.RunEnded {
 		t.metrics.abortedRuns.Inc()
 		level := slog.LevelError
 		if x.runBefore.State.Ended() && x.runAfter.Error.Kind == "definition" {
@@ -122,7 +122,7 @@ func (t *leaderTerm) reportTransitionFailures(ctx context.Context, x *transition
 		}
 		t.log.Log(ctx, level, "run aborted", obs.RunID(x.runBefore.ID), obs.Workflow(x.runBefore.Workflow), obs.Reason(x.runAfter.Error.Message))
 	}
-	for i := range x.runBefore.Inbox[:x.command.Transition.ConsumedMessages] {
+	for i := range x.runBefore.Inbox[:x.command.Transition.ConsumedMessageCount] {
 		// A message from a child run only passes the child's error on.
 		if m := &x.runBefore.Inbox[i]; m.Run == 0 && m.Job == 0 && m.Error != nil && m.Error.Kind == job.CodeChainLimit {
 			t.reportChainLimit(ctx, m.Error.Message)
@@ -205,7 +205,7 @@ func (t *leaderTerm) syncCommittedRun(ctx context.Context, r *job.Run, now job.T
 		if err != nil {
 			return err
 		}
-		x.leaderActions = d.Actions(r, &runEnv{term: t, ctx: ctx, run: r, now: now})
+		x.leaderActions = d.EngineActions(r, &runEnv{term: t, ctx: ctx, run: r, now: now})
 	}
 	t.afterCommit(ctx, x)
 	return nil
@@ -254,7 +254,7 @@ func (t *leaderTerm) computeTransition(ctx context.Context, d *workflow.Definiti
 		return nil, w.firstErr
 	}
 	next := model.ApplyTransition(r, &change.RunTransition)
-	x := &transition{runBefore: r, runAfter: next, leaderActions: d.Actions(next, w)}
+	x := &transition{runBefore: r, runAfter: next, leaderActions: d.EngineActions(next, w)}
 	change.Status.NeedsLeader = len(x.leaderActions) > 0
 	if isNoop(r, change) {
 		return nil, nil //nolint:nilnil // nothing has changed
@@ -275,7 +275,7 @@ func (t *leaderTerm) computeTransition(ctx context.Context, d *workflow.Definiti
 
 // isNoop reports whether a turn changes nothing.
 func isNoop(r *job.Run, t *workflow.Transition) bool {
-	return r.TransitionCount > 0 && t.ConsumedMessages == 0 && len(t.Steps)+len(t.EndedItems)+len(t.Jobs)+len(t.Runs)+len(t.Reopen)+len(t.Cancel) == 0 && t.Propagate == 0 &&
+	return r.TransitionCount > 0 && t.ConsumedMessageCount == 0 && len(t.ChangedSteps)+len(t.EndedItems)+len(t.JobsToSubmit)+len(t.RunsToStart)+len(t.RunsToReopen)+len(t.Cancellations) == 0 && t.MessageForChildRuns == 0 &&
 		reflect.DeepEqual(t.Status, r.RunStatus)
 }
 
@@ -288,8 +288,8 @@ func (t *leaderTerm) buildCommand(ctx context.Context, x *transition, change *wo
 		e.Step, e.Item = step, item
 		c.EndedSteps = append(c.EndedSteps, job.RunMessage{Kind: job.RunStepEnded, Step: step, Item: item, State: job.StepFailed, Error: workflow.TruncateError(e)})
 	}
-	for i := range change.Jobs {
-		j := &change.Jobs[i]
+	for i := range change.JobsToSubmit {
+		j := &change.JobsToSubmit[i]
 		if err := limit.checkAdmissionWork(i); err != nil {
 			return err
 		}
@@ -304,12 +304,12 @@ func (t *leaderTerm) buildCommand(ctx context.Context, x *transition, change *wo
 			return err
 		}
 	}
-	for i := range change.Runs {
-		child := &change.Runs[i]
-		if w.memoryOnly && child.Body == "" {
+	for i := range change.RunsToStart {
+		child := &change.RunsToStart[i]
+		if w.memoryOnly && child.LoopBodyStepID == "" {
 			return errNeedsStorage // it parses another definition and evaluates its schema and key
 		}
-		if err := limit.checkAdmissionWork(len(change.Jobs) + i); err != nil {
+		if err := limit.checkAdmissionWork(len(change.JobsToSubmit) + i); err != nil {
 			return err
 		}
 		spec, e := t.childRunSpec(ctx, r, child, limit.admissionWork)
@@ -325,20 +325,20 @@ func (t *leaderTerm) buildCommand(ctx context.Context, x *transition, change *wo
 			c.EndedSteps = append(c.EndedSteps, job.RunMessage{Kind: job.RunStepEnded, Step: child.Step, State: job.StepCompleted})
 		}
 	}
-	for _, reopen := range change.Reopen {
+	for _, reopen := range change.RunsToReopen {
 		of := &job.StepRef{Run: r.ID, Step: reopen.Step, Item: reopen.Item}
 		c.ChildMessages = append(c.ChildMessages, command.ChildRunMessage{Run: reopen.Run, Kind: reopen.MessageKind, NewParentStep: of})
 	}
-	for i := range change.Cancel {
-		t.addCancellation(c, &change.Cancel[i], w)
+	for i := range change.Cancellations {
+		t.addCancellation(c, &change.Cancellations[i], w)
 	}
-	if change.Propagate != 0 {
+	if change.MessageForChildRuns != 0 {
 		reason := "" // never the user's text, because every descendant would store it
-		if change.Propagate == job.RunPause {
+		if change.MessageForChildRuns == job.RunPause {
 			reason = fmt.Sprintf("run %d was paused", r.ID)
 		}
 		for _, id := range w.runningChildRuns() {
-			c.ChildMessages = append(c.ChildMessages, command.ChildRunMessage{Run: id, Kind: change.Propagate, Text: reason})
+			c.ChildMessages = append(c.ChildMessages, command.ChildRunMessage{Run: id, Kind: change.MessageForChildRuns, Text: reason})
 		}
 	}
 	return w.firstErr
@@ -382,7 +382,7 @@ func (t *leaderTerm) admitStepJob(r *job.Run, template *job.Template, w *runEnv,
 
 // childRunSpec is the spec of a run that a run begins.
 func (t *leaderTerm) childRunSpec(ctx context.Context, r *job.Run, c *workflow.ChildRun, work *budget.Budget) (*job.RunSpec, *job.RunError) {
-	spec := &job.RunSpec{Workflow: r.Workflow, Version: r.Version, LoopStep: c.Body, Input: c.Input, Depth: r.Depth + 1, Tags: r.Tags, Retention: r.Retention}
+	spec := &job.RunSpec{Workflow: r.Workflow, Version: r.Version, LoopStep: c.LoopBodyStepID, Input: c.Input, Depth: r.Depth + 1, Tags: r.Tags, Retention: r.Retention}
 	if spec.Depth > job.MaxRunDepth {
 		return nil, &job.RunError{Kind: "run", Message: fmt.Sprintf("runs are nested %d levels deep, which is the limit", job.MaxRunDepth)}
 	}
@@ -391,8 +391,8 @@ func (t *leaderTerm) childRunSpec(ctx context.Context, r *job.Run, c *workflow.C
 	} else {
 		spec.Parent = &job.StepRef{Run: r.ID, Step: c.Step, Item: c.Item}
 	}
-	if c.Body != "" {
-		spec.StepCount = c.StepCount
+	if c.LoopBodyStepID != "" {
+		spec.StepCount = c.BodyStepCount
 		return spec, nil
 	}
 	resolved, err := t.Definitions.NewRunSpecWithin(ctx, r.Namespace, c.Workflow, c.Version, c.Input, work)

@@ -67,7 +67,7 @@ func (t *leaderTerm) loadTriggers(ctx context.Context) (list []eventTrigger, fro
 			continue
 		}
 		var held *cachedDefinition
-		if n := heldBytes + d.TriggerBytes(); n <= t.MaxTriggerBytes {
+		if n := heldBytes + d.HeapBytesIfEventTriggered(); n <= t.MaxTriggerBytes {
 			held, heldBytes = d, n
 		}
 		for i := range d.Triggers {
@@ -310,7 +310,7 @@ func (t *leaderTerm) triggerRunSpec(ctx context.Context, x *eventTrigger, event 
 // TriggeredRunSpec returns what a trigger begins a run with, because of an event or the body of a request.
 // The work is spent from b, which may be nil.
 func (d *Definitions) TriggeredRunSpec(ctx context.Context, namespace, name string, of *workflow.Trigger, cause job.JSON, b *budget.Budget) (*job.RunSpec, error) {
-	input, failed := of.Input(cause, b)
+	input, failed := of.BuildRunInput(cause, b)
 	if failed != nil {
 		return nil, errors.New(failed.Message)
 	}

@@ -80,7 +80,7 @@ func TestCostlyOutputChecksAreSpreadOverTransitions(t *testing.T) {
 			end.Result = job.JSON(`{"a":"` + costlyValue + `"}`)
 			b.MustApply(end)
 		}
-		largest := b.trackMaxTransitionMeasure(func(c *command.AdvanceRun) int { return c.Transition.ConsumedMessages })
+		largest := b.trackMaxTransitionMeasure(func(c *command.AdvanceRun) int { return c.Transition.ConsumedMessageCount })
 		b.startTerm()
 		b.wantRunOutcome(id, job.RunCompleted, "")
 		if n := largest(); n == 0 || n == 100 {

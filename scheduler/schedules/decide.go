@@ -98,7 +98,7 @@ func (d *tickDecider) describeOpenJobs() string {
 func (d *tickDecider) addTick(c *command.Tick) {
 	c.Schedule, c.ScheduleRev, c.Count = d.schedule.Name, d.schedule.Rev, max(1, c.Count)
 	c.RequiredCursor, d.tickCursor = d.tickCursor, max(c.Planned, c.LastPlanned)
-	c.NextTickAt = due.Next(d.cronRule, d.tickCursor)
+	c.NextTickAt = due.NextTick(d.cronRule, d.tickCursor)
 	d.add(c)
 }
 

@@ -152,7 +152,7 @@ func (t *leaderTerm) addScheduleCommands(ctx context.Context, x *scheduleEntry, 
 				admitted.applyToTick(v)
 			}
 			if v.Action == job.TickFired {
-				at = due.FireAt(row, v.Planned)
+				at = due.JitteredFireTime(row, v.Planned)
 			}
 		}
 		item := command.Item{Namespace: row.Namespace, Command: c}
@@ -290,14 +290,14 @@ func (t *leaderTerm) updateDueTime(x *scheduleEntry) {
 		x.dueAt = maxTime // addScheduleCommands has logged the error
 		return
 	}
-	next := due.Next(rule, max(row.TickCursor, row.LastResumedAt))
+	next := due.NextTick(rule, max(row.TickCursor, row.LastResumedAt))
 	switch {
-	case row.LastResumedAt > row.TickCursor && due.Next(rule, row.TickCursor) != next:
+	case row.LastResumedAt > row.TickCursor && due.NextTick(rule, row.TickCursor) != next:
 		x.dueAt = 0 // what fell into the pause is to be recorded
 	case next == 0:
 		x.dueAt = maxTime
 	default:
-		x.dueAt = due.FireAt(row, next)
+		x.dueAt = due.JitteredFireTime(row, next)
 	}
 }
 

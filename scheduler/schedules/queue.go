@@ -91,7 +91,7 @@ func nextDueTime(row *job.Schedule) job.Time {
 	case row.Next == 0:
 		return maxTime
 	default:
-		return due.FireAt(row, row.Next)
+		return due.JitteredFireTime(row, row.Next)
 	}
 }
 

@@ -33,7 +33,7 @@ func (h *harness) putSchedule(name, expression string, change func(*job.Schedule
 	if err != nil {
 		h.t.Fatal(err)
 	}
-	h.applyCommands(&command.SetSchedule{Name: name, Spec: s, ExpectedRev: row.Rev, IntervalAnchor: now, TickCursor: now, NextTickAt: due.Next(rule, now)})
+	h.applyCommands(&command.SetSchedule{Name: name, Spec: s, ExpectedRev: row.Rev, IntervalAnchor: now, TickCursor: now, NextTickAt: due.NextTick(rule, now)})
 	return h.getSchedule(name)
 }
 
@@ -436,7 +436,7 @@ func TestOverlap(t *testing.T) {
 // TestTicksExactlyOnce changes leaders at random moments, has proposals refused or
 // their outcome unknown, and looks whether every planned time was decided once.
 func TestTicksExactlyOnce(t *testing.T) {
-	for seed := range testenv.ShortOrLong[uint64](2, 6) {
+	for seed := range testenv.NormalOrLong[uint64](2, 6) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			runTest(t, func(b *harness) { checkTicksFireExactlyOnce(b, seed) })
 		})

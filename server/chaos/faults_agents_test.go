@@ -147,7 +147,7 @@ func (a *misbehavingAgent) connect(ctx context.Context) {
 	defer a.conn.CloseNow()
 	a.conn.SetReadLimit(wire.MaxFrameSize)
 	a.mu.Lock()
-	hello := &wire.Hello{Protocol: wire.ProtocolVersion, ID: a.id, Slots: 200, Capabilities: []job.Capability{{Type: "work"}}, Seen: a.highestNodeMessageSeq}
+	hello := &wire.Hello{ProtocolVersion: wire.ProtocolVersion, ID: a.id, Slots: 200, Capabilities: []job.Capability{{Type: "work"}}, HighestDispatchSeq: a.highestNodeMessageSeq}
 	a.mu.Unlock()
 	a.send(wire.Message{Hello: hello})
 	reading := make(chan struct{})
@@ -198,12 +198,12 @@ func (a *misbehavingAgent) read(welcomed chan struct{}) {
 		for _, m := range msgs {
 			switch {
 			case m.Welcome != nil:
-				a.highestNodeMessageSeq = max(a.highestNodeMessageSeq, m.Welcome.Number)
+				a.highestNodeMessageSeq = max(a.highestNodeMessageSeq, m.Welcome.DispatchSeq)
 				first()
 			case m.Beat != nil:
-				a.highestNodeMessageSeq = max(a.highestNodeMessageSeq, m.Beat.Number)
+				a.highestNodeMessageSeq = max(a.highestNodeMessageSeq, m.Beat.DispatchSeq)
 			case m.Dispatch != nil:
-				a.highestNodeMessageSeq = max(a.highestNodeMessageSeq, m.Dispatch.Number)
+				a.highestNodeMessageSeq = max(a.highestNodeMessageSeq, m.Dispatch.DispatchSeq)
 				if a.misbehavior == "rejects" {
 					out = append(out, wire.Message{Reject: &wire.Reject{Job: m.Dispatch.Job, Fence: m.Dispatch.Fence, Reason: "I would rather not"}})
 				}
@@ -217,11 +217,11 @@ func (a *misbehavingAgent) read(welcomed chan struct{}) {
 func (a *misbehavingAgent) sendHeartbeat() {
 	a.mu.Lock()
 	a.heartbeatSeq++
-	hb := &wire.Heartbeat{Seq: a.heartbeatSeq, Seen: a.highestNodeMessageSeq}
+	hb := &wire.Heartbeat{Seq: a.heartbeatSeq, HighestDispatchSeq: a.highestNodeMessageSeq}
 	a.mu.Unlock()
 	if a.misbehavior == "invents" {
 		for i := range 20 {
-			hb.Held = append(hb.Held, wire.HeldAttempt{Job: job.ID(1 + i), Fence: job.Fence(1 + i)})
+			hb.HeldAttempts = append(hb.HeldAttempts, wire.HeldAttempt{Job: job.ID(1 + i), Fence: job.Fence(1 + i)})
 		}
 	}
 	a.send(wire.Message{Heartbeat: hb})

@@ -260,8 +260,8 @@ func (s *rawSession) receive(ctx context.Context, m *wire.Message) {
 	var drop []wire.HeldAttempt
 	switch {
 	case m.Welcome != nil:
-		s.highestNodeMessageSeq, drop = max(s.highestNodeMessageSeq, m.Welcome.Number), m.Welcome.Drop
-		s.heartbeatTicker.Reset(time.Duration(m.Welcome.Heartbeat) * time.Millisecond)
+		s.highestNodeMessageSeq, drop = max(s.highestNodeMessageSeq, m.Welcome.DispatchSeq), m.Welcome.RevokedAttempts
+		s.heartbeatTicker.Reset(time.Duration(m.Welcome.HeartbeatIntervalMillis) * time.Millisecond)
 		for at, result := range s.unackedResults {
 			if result != nil {
 				s.queueAttemptMessage(at, "result", result)
@@ -269,11 +269,11 @@ func (s *rawSession) receive(ctx context.Context, m *wire.Message) {
 		}
 		s.queueHeartbeat()
 	case m.Beat != nil:
-		s.highestNodeMessageSeq, drop = max(s.highestNodeMessageSeq, m.Beat.Number), m.Beat.Drop
+		s.highestNodeMessageSeq, drop = max(s.highestNodeMessageSeq, m.Beat.DispatchSeq), m.Beat.RevokedAttempts
 	case m.Dispatch != nil:
-		s.highestNodeMessageSeq = max(s.highestNodeMessageSeq, m.Dispatch.Number)
+		s.highestNodeMessageSeq = max(s.highestNodeMessageSeq, m.Dispatch.DispatchSeq)
 		s.startAttempt(ctx, m.Dispatch)
-	case m.Cancel != nil && m.Cancel.Drop:
+	case m.Cancel != nil && m.Cancel.Revoked:
 		drop = []wire.HeldAttempt{{Job: m.Cancel.Job, Fence: m.Cancel.Fence}}
 	case m.Cancel != nil:
 		s.finishAttempt(wire.HeldAttempt{Job: m.Cancel.Job, Fence: m.Cancel.Fence}, jsonObject{"outcome": "cancelled"})

@@ -16,7 +16,7 @@ import (
 
 var (
 	firstSeed   = flag.Uint64("seed", 1, "seed of the first episode; later episodes use the following seeds")
-	totalOps    = flag.Int("ops", testenv.ShortOrLong(4_500, 36_000), "total number of operations")
+	totalOps    = flag.Int("ops", testenv.NormalOrLong(4_500, 36_000), "total number of operations")
 	episodeOps  = flag.Int("episode", 1_500, "number of operations in each episode; an episode starts with an empty cluster")
 	replayDir   = flag.String("replay", "", "`directory` of a saved failure for TestReplayLog and TestReplayOperations")
 	traceOutput = flag.Bool("trace-ops", false, "print every operation, response and log entry")

@@ -315,7 +315,7 @@ func expectBye(ctx context.Context, s *caseRun, _ []string) error {
 			case m.decoded.Heartbeat != nil:
 				last = m
 			case m.decoded.Bye == nil:
-			case last == nil || len(last.decoded.Heartbeat.Held)+len(last.decoded.Heartbeat.Outbox) > 0:
+			case last == nil || len(last.decoded.Heartbeat.HeldAttempts)+len(last.decoded.Heartbeat.UnackedResults) > 0:
 				return false, newViolation("a last heartbeat that lists nothing, right before the bye", "%v", last)
 			default:
 				return true, nil

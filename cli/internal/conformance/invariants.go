@@ -89,29 +89,29 @@ func describeAttempt(h wire.HeldAttempt) string {
 func (i *invariantChecker) recordNodeMessage(m *wire.Message, now time.Time) {
 	switch {
 	case m.Welcome != nil:
-		i.recordDroppedAttempts(m.Welcome.Drop, now)
-		lease := time.Duration(m.Welcome.Lease) * time.Millisecond
-		i.leaseMargin, i.nextLeaseDuration = time.Duration(m.Welcome.Margin)*time.Millisecond, lease
+		i.recordDroppedAttempts(m.Welcome.RevokedAttempts, now)
+		lease := time.Duration(m.Welcome.LeaseMillis) * time.Millisecond
+		i.leaseMargin, i.nextLeaseDuration = time.Duration(m.Welcome.LeaseMarginMillis)*time.Millisecond, lease
 		i.leaseDuration = max(i.leaseDuration, lease)
 	case m.Dispatch != nil:
 		i.recordDispatch(m.Dispatch, now)
 	case m.Beat != nil:
-		i.recordDroppedAttempts(m.Beat.Drop, now)
+		i.recordDroppedAttempts(m.Beat.RevokedAttempts, now)
 	case m.ResultAck != nil:
 		if at := i.attempts[wire.HeldAttempt{Job: m.ResultAck.Job, Fence: m.ResultAck.Fence}]; at != nil {
 			at.closingMessageNumber = i.lastSentMessageNumber + 1
 		}
 	case m.Cancel != nil:
 		id := wire.HeldAttempt{Job: m.Cancel.Job, Fence: m.Cancel.Fence}
-		if m.Cancel.Drop {
+		if m.Cancel.Revoked {
 			i.recordDroppedAttempts([]wire.HeldAttempt{id}, now)
 		} else if at := i.attempts[id]; at != nil {
 			at.cancelSent = true
 		}
 	case m.Call != nil:
-		i.calls[m.Call.Call] = &trackedCall{creditBytes: m.Call.Credit, fireAndForget: m.Call.Forget}
+		i.calls[m.Call.CallID] = &trackedCall{creditBytes: m.Call.InitialCreditBytes, fireAndForget: m.Call.FireAndForget}
 	case m.Credit != nil:
-		if c := i.calls[m.Credit.Call]; c != nil {
+		if c := i.calls[m.Credit.CallID]; c != nil {
 			c.creditBytes += m.Credit.Bytes
 		}
 	}
@@ -129,13 +129,13 @@ func (i *invariantChecker) recordDispatch(d *wire.Dispatch, now time.Time) {
 		case other.Fence > d.Fence:
 			newest = false
 		case at.closingMessageNumber == 0:
-			at.closingMessageNumber, at.droppedAt = d.Number, now
+			at.closingMessageNumber, at.droppedAt = d.DispatchSeq, now
 		}
 	}
 	if newest { // of an older one nothing is to come
 		i.attempts[id] = &trackedAttempt{
-			dispatchMessageNumber: d.Number, dispatchedAt: now, logTextBySeq: map[int64]string{},
-			leaseDuration: time.Duration(d.Lease) * time.Millisecond, timeout: time.Duration(d.Timeout) * time.Millisecond,
+			dispatchMessageNumber: d.DispatchSeq, dispatchedAt: now, logTextBySeq: map[int64]string{},
+			leaseDuration: time.Duration(d.LeaseMillis) * time.Millisecond, timeout: time.Duration(d.TimeoutMillis) * time.Millisecond,
 		}
 	}
 }
@@ -203,7 +203,7 @@ func (i *invariantChecker) checkAgentMessage(m *agentMessage, now time.Time) *Vi
 	w := &m.decoded
 	switch {
 	case w.Hello != nil:
-		return i.checkHeldList(m, w.Hello.Held, w.Hello.Outbox, w.Hello.Seen, now)
+		return i.checkHeldList(m, w.Hello.HeldAttempts, w.Hello.UnackedResults, w.Hello.HighestDispatchSeq, now)
 	case w.Heartbeat != nil:
 		return i.checkHeartbeat(m, now)
 	case w.Ack != nil:
@@ -235,11 +235,11 @@ func (i *invariantChecker) checkHeartbeat(m *agentMessage, now time.Time) *Viola
 	switch {
 	case m.conn.seenHeartbeatSeqs[h.Seq]:
 		return newViolation("a seq that grows with each heartbeat", "%d again: %s", h.Seq, m)
-	case h.Seen == 0:
+	case h.HighestDispatchSeq == 0:
 		return newViolation("the greatest number that the agent has seen, in each heartbeat as seen", "%s", m)
 	}
 	m.conn.seenHeartbeatSeqs[h.Seq] = true
-	return i.checkHeldList(m, h.Held, h.Outbox, h.Seen, now)
+	return i.checkHeldList(m, h.HeldAttempts, h.UnackedResults, h.HighestDispatchSeq, now)
 }
 
 // checkHeldList checks what the agent says that it has.
@@ -261,7 +261,7 @@ func (i *invariantChecker) checkHeldList(m *agentMessage, held, outbox []wire.He
 			return newViolation("a list of attempts that the agent was given", "%s: %s", describeAttempt(id), m)
 		}
 		listed[id] = true
-		if h.Waiting {
+		if h.NotStarted {
 			continue
 		}
 		running++
@@ -338,7 +338,7 @@ func (i *invariantChecker) checkLog(m *agentMessage, l *wire.Log) *Violation {
 			}
 			continue
 		}
-		if want := at.lastLogSeq + 1 + line.Cut; line.Seq != want {
+		if want := at.lastLogSeq + 1 + line.DroppedLinesBefore; line.Seq != want {
 			return newViolation(fmt.Sprintf("lines numbered without a gap: %d", want), "%s", m)
 		}
 		at.lastLogSeq, at.logTextBySeq[line.Seq] = line.Seq, line.Text
@@ -368,7 +368,7 @@ func (i *invariantChecker) checkResult(m *agentMessage, w *wire.Result) *Violati
 	switch {
 	case w.Result != nil && w.ResultBytes != nil:
 		return newViolation("result or result_bytes, not both", "%s", m)
-	case w.LogSeq != 0 && w.LogSeq != at.lastLogSeq:
+	case w.LastLogSeq != 0 && w.LastLogSeq != at.lastLogSeq:
 		return newViolation(fmt.Sprintf("as log_seq the number of the last line, %d, which came before", at.lastLogSeq), "%s", m)
 	case !at.droppedAt.IsZero() && at.closingMessageNumber <= i.lastNumberSeenByAgent:
 		return newViolation("no report of "+describeAttempt(id)+", which was taken from the agent", "%s", m)
@@ -377,7 +377,7 @@ func (i *invariantChecker) checkResult(m *agentMessage, w *wire.Result) *Violati
 }
 
 func (i *invariantChecker) checkChunk(m *agentMessage, w *wire.Chunk) *Violation {
-	c := i.calls[w.Call]
+	c := i.calls[w.CallID]
 	switch {
 	case c == nil, c.replied, c.fireAndForget:
 		return newViolation("chunks of calls that somebody waits for, before their reply", "%s", m)
@@ -389,7 +389,7 @@ func (i *invariantChecker) checkChunk(m *agentMessage, w *wire.Chunk) *Violation
 }
 
 func (i *invariantChecker) checkReply(m *agentMessage, w *wire.Reply) *Violation {
-	c := i.calls[w.Call]
+	c := i.calls[w.CallID]
 	if c == nil || c.replied || c.fireAndForget {
 		return newViolation("one reply to each call that somebody waits for", "%s", m)
 	}

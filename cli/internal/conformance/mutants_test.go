@@ -78,44 +78,44 @@ var mutants = map[string]*mutant{
 		detectingCase: "lease-without-answers",
 		mutateFromAgent: func(_ *proxyState, m wire.Message) (_, _ []wire.Message) {
 			if m.Heartbeat != nil { // it believes that the leader has answered
-				return []wire.Message{m}, []wire.Message{{Beat: &wire.Beat{Seq: m.Heartbeat.Seq}}}
+				return []wire.Message{m}, []wire.Message{{Beat: &wire.Beat{HeartbeatSeq: m.Heartbeat.Seq}}}
 			}
 			return forwardUnchanged(m)
 		},
 	},
 	"leaves out what waits": {detectingCase: "slots", mutateFromAgent: func(_ *proxyState, m wire.Message) (_, _ []wire.Message) {
 		if m.Heartbeat != nil {
-			m.Heartbeat.Held = slices.DeleteFunc(m.Heartbeat.Held, func(h wire.HeldAttempt) bool { return h.Waiting })
+			m.Heartbeat.HeldAttempts = slices.DeleteFunc(m.Heartbeat.HeldAttempts, func(h wire.HeldAttempt) bool { return h.NotStarted })
 		}
 		return forwardUnchanged(m)
 	}},
 	"leaves out its outbox": {detectingCase: "lists", mutateFromAgent: func(_ *proxyState, m wire.Message) (_, _ []wire.Message) {
 		if m.Heartbeat != nil {
-			m.Heartbeat.Outbox = nil
+			m.Heartbeat.UnackedResults = nil
 		}
 		return forwardUnchanged(m)
 	}},
 	"does not tell what it has seen": {detectingCase: "hello", mutateFromAgent: func(_ *proxyState, m wire.Message) (_, _ []wire.Message) {
 		if m.Heartbeat != nil {
-			m.Heartbeat.Seen = 0
+			m.Heartbeat.HighestDispatchSeq = 0
 		}
 		return forwardUnchanged(m)
 	}},
 	"tells a number too early": {detectingCase: "lists", mutateFromAgent: func(p *proxyState, m wire.Message) (_, _ []wire.Message) {
 		if m.Heartbeat != nil {
-			m.Heartbeat.Seen = max(m.Heartbeat.Seen, p.rememberedNumber)
-			m.Heartbeat.Held, m.Heartbeat.Outbox = nil, nil
+			m.Heartbeat.HighestDispatchSeq = max(m.Heartbeat.HighestDispatchSeq, p.rememberedNumber)
+			m.Heartbeat.HeldAttempts, m.Heartbeat.UnackedResults = nil, nil
 		}
 		return forwardUnchanged(m)
 	}, mutateToAgent: func(p *proxyState, m wire.Message) (_, _ []wire.Message) {
 		if m.Dispatch != nil {
-			p.rememberedNumber = m.Dispatch.Number
+			p.rememberedNumber = m.Dispatch.DispatchSeq
 		}
 		return forwardUnchanged(m)
 	}},
 	"speaks before the welcome": {detectingCase: "hello", mutateFromAgent: func(_ *proxyState, m wire.Message) (_, _ []wire.Message) {
 		if m.Hello != nil {
-			return forwardUnchanged(m, wire.Message{Heartbeat: &wire.Heartbeat{Seq: 1000, Seen: 1}})
+			return forwardUnchanged(m, wire.Message{Heartbeat: &wire.Heartbeat{Seq: 1000, HighestDispatchSeq: 1}})
 		}
 		return forwardUnchanged(m)
 	}},
@@ -126,7 +126,7 @@ var mutants = map[string]*mutant{
 		return forwardUnchanged(m)
 	}},
 	"reports what was taken from it": {detectingCase: "cancel-with-drop", mutateToAgent: func(_ *proxyState, m wire.Message) (_, _ []wire.Message) {
-		if c := m.Cancel; c != nil && c.Drop {
+		if c := m.Cancel; c != nil && c.Revoked {
 			return []wire.Message{m}, []wire.Message{{Result: &wire.Result{Job: c.Job, Fence: c.Fence, Outcome: "failed"}}}
 		}
 		return forwardUnchanged(m)
@@ -177,7 +177,7 @@ var mutants = map[string]*mutant{
 	}},
 	"knows no credit": {detectingCase: "calls-credit", mutateToAgent: func(_ *proxyState, m wire.Message) (_, _ []wire.Message) {
 		if m.Call != nil {
-			m.Call.Credit = 1 << 30
+			m.Call.InitialCreditBytes = 1 << 30
 		}
 		return forwardUnchanged(m)
 	}},
@@ -250,7 +250,7 @@ func (m *mutant) relayFrames(ctx context.Context, p *proxyState, from, to *webso
 		p.mu.Lock()
 		for _, msg := range msgs {
 			if msg.Welcome != nil {
-				msg.Welcome.Nodes = nil // or the agent goes past the proxy
+				msg.Welcome.NodeURLs = nil // or the agent goes past the proxy
 			}
 			if change == nil {
 				on = append(on, msg)

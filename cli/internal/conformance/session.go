@@ -303,13 +303,13 @@ func (s *caseRun) handleMessage(ctx context.Context, m *agentMessage, at time.Ti
 func (s *caseRun) checkHello(m *agentMessage) *Violation {
 	h := m.decoded.Hello
 	switch {
-	case h.Protocol != wire.ProtocolVersion:
+	case h.ProtocolVersion != wire.ProtocolVersion:
 		return newViolation(fmt.Sprintf("a hello with protocol %d", wire.ProtocolVersion), "%s", m)
 	case h.ID != s.agentID:
 		return newViolation("a hello with the id "+s.agentID+" of ORRERY_AGENT_ID", "%s", m)
 	case h.Slots != s.invariants.agentSlots:
 		return newViolation(fmt.Sprintf("a hello with %d slots, as in ORRERY_AGENT_SLOTS", s.invariants.agentSlots), "%s", m)
-	case s.invariants.lastNumberSeenByAgent == 0 && len(h.Held)+len(h.Outbox) > 0:
+	case s.invariants.lastNumberSeenByAgent == 0 && len(h.HeldAttempts)+len(h.UnackedResults) > 0:
 		return newViolation("a hello without attempts, because the agent never had any", "%s", m)
 	}
 	return nil

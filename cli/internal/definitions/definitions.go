@@ -35,7 +35,7 @@ func (d *Definition) SchedulePreviewBody() json.RawMessage {
 func Parse(text []byte, kind string) ([]Definition, error) {
 	var list []Definition
 	lines := map[string]int{}
-	docs, err := yamldoc.Read(text, yamldoc.Limits{Values: max(yamldoc.DefaultLimits().Values, len(text)/2), Bytes: MaxFileBytes})
+	docs, err := yamldoc.Read(text, yamldoc.Limits{MaxValues: max(yamldoc.DefaultLimits().MaxValues, len(text)/2), MaxBytes: MaxFileBytes})
 	if err != nil {
 		return nil, exit.Usagef("the file cannot be read: %s", err)
 	}

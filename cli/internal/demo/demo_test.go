@@ -152,7 +152,7 @@ func TestTruncateLeftAndBytes(t *testing.T) {
 	if got := truncateLeft("a/b/c.go", 5); got != "…c.go" {
 		t.Errorf("%q", got)
 	}
-	if got := textutil.Prefix("äö", 3); got != "ä" {
+	if got := textutil.ValidUTF8Prefix("äö", 3); got != "ä" {
 		t.Errorf("%q", got)
 	}
 }

@@ -41,7 +41,7 @@ func (d *demo) submitHashJobs(ctx context.Context, files []inputFile, delay job.
 		for i, f := range files[:n] {
 			batch[i] = api.Submission{
 				Type: hashJobType, Payload: hashArgs{f.path, delay}, Tags: []string{"demo"},
-				Metadata: map[string]string{"file": textutil.Prefix(f.relPath, job.MaxLabelValueBytes)},
+				Metadata: map[string]string{"file": textutil.ValidUTF8Prefix(f.relPath, job.MaxLabelValueBytes)},
 			}
 		}
 		res, err := d.client.SubmitBatch(ctx, batch, client.BatchOptions{Atomic: true})
@@ -200,7 +200,7 @@ func (d *demo) showJobs(newestFirst []*job.Job, rep *report) error {
 		var res hashResult
 		_ = json.Unmarshal(j.Result, &res)
 		file, _ := j.Metadata.Get("file")
-		t.AddRow(j.ID, truncateLeft(file, 48), res.FileSizeBytes, textutil.Prefix(res.SHA256, 16), j.LatestAttemptNumber(), j.Agent)
+		t.AddRow(j.ID, truncateLeft(file, 48), res.FileSizeBytes, textutil.ValidUTF8Prefix(res.SHA256, 16), j.LatestAttemptNumber(), j.Agent)
 	}
 	return t.Flush()
 }

@@ -31,7 +31,7 @@ func (s *Store) DiskShortageMessage() string {
 func (s *Store) recordCopyResult(err error) {
 	if e, ok := errors.AsType[*disk.SpaceError](err); ok {
 		s.recordShortage(fmt.Sprintf("a follower cannot catch up, because this node has no disk space for the snapshot (%d MiB free, %d MiB needed)",
-			e.Free>>20, disk.CeilMiB(e.Size+e.MinFree)))
+			e.FreeBytes>>20, disk.CeilMiB(e.WriteBytes+e.MinFreeBytes)))
 	} else if err == nil {
 		s.lastDiskShortage.Store(nil)
 	}
@@ -41,7 +41,7 @@ func (s *Store) recordCopyResult(err error) {
 func (s *Store) recordReceiveError(err error, written int64) {
 	if e, ok := errors.AsType[*disk.SpaceError](err); ok {
 		s.recordShortage(fmt.Sprintf("this node cannot catch up, because it has no disk space for the leader's snapshot (only %d MiB of it fit)",
-			max(written+e.Free-e.MinFree, 0)>>20))
+			max(written+e.FreeBytes-e.MinFreeBytes, 0)>>20))
 	}
 }
 

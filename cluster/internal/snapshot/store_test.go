@@ -374,7 +374,7 @@ type foreignSink struct{ raft.SnapshotSink }
 func TestReceivedFilesRespectDiskReserve(t *testing.T) {
 	t.Parallel()
 	s, _, _ := newTestStore(t)
-	free, err := disk.Free(s.dir)
+	free, err := disk.FreeBytes(s.dir)
 	if err != nil {
 		t.Fatal(err)
 	}

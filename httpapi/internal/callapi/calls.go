@@ -146,7 +146,7 @@ func (h *Handler) readCallRequest(w *rest.Response, r *http.Request, q *rest.Que
 	if err != nil {
 		return nil, err
 	}
-	c := &activeCall{callMessage: wire.Call{Type: typ, Forget: parseFireAndForget(q), Traceparent: r.Header.Get("traceparent")}}
+	c := &activeCall{callMessage: wire.Call{Type: typ, FireAndForget: parseFireAndForget(q), Traceparent: r.Header.Get("traceparent")}}
 	input := q.Boolean("input", false)
 	defaultTimeout := defaultCallTimeout
 	if input {
@@ -158,9 +158,9 @@ func (h *Handler) readCallRequest(w *rest.Response, r *http.Request, q *rest.Que
 	if h.Caller == nil {
 		return nil, job.Errorf(job.Unavailable, "no_agents", "this node can't reach agents")
 	}
-	c.callMessage.Timeout = c.timeout.Milliseconds()
+	c.callMessage.TimeoutMillis = c.timeout.Milliseconds()
 	if input {
-		if c.callMessage.Forget {
+		if c.callMessage.FireAndForget {
 			q.AddErrorf("invalid_value", "mode", "is forget, which does not go with input")
 		}
 		err = c.prepareInput(r)

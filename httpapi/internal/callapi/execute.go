@@ -112,11 +112,11 @@ func callPartFromMessage(agent job.Key, m *wire.Message, start time.Time) *api.C
 	}
 	c := m.Chunk
 	p.Data, p.DataBytes = c.Data, c.Bytes
-	if l := c.Line; l != nil {
-		p.Line = &job.LogLine{Time: job.Time(l.Time), Level: l.Level, Text: l.Text, Continued: l.More}
+	if l := c.LogLine; l != nil {
+		p.Line = &job.LogLine{Time: job.Time(l.UnixMillis), Level: l.Level, Text: l.Text, Continued: l.Continued}
 	}
 	if x := c.Progress; x != nil {
-		p.Progress = &job.Progress{Percent: x.Percent, Step: x.Step, Steps: x.Steps, Message: x.Message, At: job.TimeOf(time.Now())}
+		p.Progress = &job.Progress{Percent: x.Percent, Step: x.CurrentStep, Steps: x.TotalSteps, Message: x.Message, At: job.TimeOf(time.Now())}
 	}
 	return p
 }

@@ -46,7 +46,7 @@ func (c *activeCall) initialMemoryBytes() int64 {
 
 // prepareInput prepares a call whose body is what the handler reads while it runs.
 func (c *activeCall) prepareInput(r *http.Request) error {
-	c.callMessage.Input = true
+	c.callMessage.StreamsInput = true
 	c.streamedInput = agentconn.NewCallInput()
 	if media, err := rest.CheckContentType(r, rest.MediaNDJSON); err == nil {
 		c.inputIsNDJSON = media == rest.MediaNDJSON

@@ -25,8 +25,8 @@ func TestLongInputValuesAreCharged(t *testing.T) {
 		return ctx, stop, err
 	}
 	_, stopFirst, err := start()
-	if err != nil || pool.Used() < size {
-		t.Errorf("first call: error %v, %d bytes charged", err, pool.Used())
+	if err != nil || pool.UsedBytes() < size {
+		t.Errorf("first call: error %v, %d bytes charged", err, pool.UsedBytes())
 	}
 	ctx, stopSecond, _ := start()
 	if err := context.Cause(ctx); !errors.Is(err, errNoInputMemory) {
@@ -34,7 +34,7 @@ func TestLongInputValuesAreCharged(t *testing.T) {
 	}
 	stopFirst()
 	stopSecond()
-	if pool.Used() != 0 {
-		t.Errorf("%d bytes are still charged", pool.Used())
+	if pool.UsedBytes() != 0 {
+		t.Errorf("%d bytes are still charged", pool.UsedBytes())
 	}
 }

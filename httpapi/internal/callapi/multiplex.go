@@ -247,7 +247,7 @@ func (cs *multiplexSession) startCall(ctx context.Context, line []byte) error {
 // runCall has an agent answer.
 func (cs *multiplexSession) runCall(ctx context.Context, cancelCall context.CancelCauseFunc, c *api.MultiplexedCall, row *job.Agent) {
 	one := activeCall{targetAgents: []*job.Agent{row}, timeout: c.Timeout.Duration(), callMessage: wire.Call{
-		Type: c.Type, Payload: c.Payload, PayloadBytes: c.PayloadBytes, Timeout: c.Timeout.Duration().Milliseconds(),
+		Type: c.Type, Payload: c.Payload, PayloadBytes: c.PayloadBytes, TimeoutMillis: c.Timeout.Duration().Milliseconds(),
 	}}
 	var last *api.CallAnswer
 	var err error

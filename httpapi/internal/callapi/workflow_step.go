@@ -34,11 +34,11 @@ func (h *Handler) ExecuteCallStep(ctx context.Context, namespace string, step *w
 
 // tryCallStep sends the call of a step to one of its agents.
 func (h *Handler) tryCallStep(ctx context.Context, namespace string, step *workflow.Call) (job.JSON, *job.RunError) {
-	s, err := selector.Parse(step.Agents)
+	s, err := selector.Parse(step.AgentSelector)
 	if err != nil {
 		return nil, &job.RunError{Kind: "invalid", Message: err.Error()}
 	}
-	call := wire.Call{Type: step.Type, Payload: step.Payload, Timeout: int64(step.Timeout)}
+	call := wire.Call{Type: step.Type, Payload: step.Payload, TimeoutMillis: int64(step.Timeout)}
 	if err := h.admitCallPayload(namespace, &call); err != nil {
 		return nil, toRunError(err)
 	}

@@ -311,7 +311,7 @@ func (h *Handler) tempDirOrDefault() string { return cmp.Or(h.TempDir, os.TempDi
 
 // checkDiskSpace returns an error with the given hint if more bytes do not fit into the scratch directory.
 func (h *Handler) checkDiskSpace(more int64, hint string) error {
-	free, err := disk.Free(h.tempDirOrDefault())
+	free, err := disk.FreeBytes(h.tempDirOrDefault())
 	if err != nil {
 		return err
 	}
@@ -326,7 +326,7 @@ func (h *Handler) checkDiskSpace(more int64, hint string) error {
 // diskFullOrBackupError returns err, or a disk_full error if disk.CancelWhenLow canceled ctx.
 func diskFullOrBackupError(ctx context.Context, err error) error {
 	if spaceErr, ok := errors.AsType[*disk.SpaceError](context.Cause(ctx)); ok {
-		return errDiskFull(backupSpaceHint, "the backup was aborted, because the free disk space of this node fell to %s", textutil.FormatBytes(spaceErr.Free))
+		return errDiskFull(backupSpaceHint, "the backup was aborted, because the free disk space of this node fell to %s", textutil.FormatBytes(spaceErr.FreeBytes))
 	}
 	return err
 }

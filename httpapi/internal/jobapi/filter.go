@@ -23,7 +23,7 @@ import (
 // from now.
 
 // metadataParamPrefix leads the names that select by metadata.
-const metadataParamPrefix = model.MetaPrefix
+const metadataParamPrefix = model.MetadataParamPrefix
 
 // jobFilterParamNames are the names of the grammar; one that ends in * stands for all that
 // begin so.

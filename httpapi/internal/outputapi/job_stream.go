@@ -208,7 +208,7 @@ func (s *jobStream) streamAttempt(ctx context.Context, j *job.Job, keepAlive <-c
 				return s.reportMissingOutputTail(j)
 			}
 		}
-		if s.chunkAwaitingLogLines != nil && (ended || s.chunkAwaitingLogLines.LogSeq <= s.logTailer.lastSentSeq || s.logPollsWhileChunkWaits > 1) {
+		if s.chunkAwaitingLogLines != nil && (ended || s.chunkAwaitingLogLines.PrecedingLogSeq <= s.logTailer.lastSentSeq || s.logPollsWhileChunkWaits > 1) {
 			err = s.sendChunk(s.chunkAwaitingLogLines)
 			s.chunkAwaitingLogLines, s.logPollsWhileChunkWaits = nil, 0
 			continue
@@ -258,7 +258,7 @@ func (s *jobStream) sendOrHoldChunk(parts chan *wire.Chunk, c *wire.Chunk, more 
 	if !more {
 		return nil, nil
 	}
-	if c.LogSeq <= s.logTailer.lastSentSeq {
+	if c.PrecedingLogSeq <= s.logTailer.lastSentSeq {
 		return parts, s.sendChunk(c)
 	}
 	s.chunkAwaitingLogLines, s.logPollsWhileChunkWaits = c, 0
@@ -314,7 +314,7 @@ func (h *Handler) fetchOutputFromNode(ctx, recordedCtx context.Context, node str
 	return h.Hub.StreamOutput(ctx, node, *opts, func(c *wire.Chunk) error {
 		select {
 		case parts <- c:
-			opts.Offset = c.At + c.OutputLength()
+			opts.Offset = c.OutputOffset + c.OutputLength()
 		case <-ctx.Done():
 			return ctx.Err()
 		}
@@ -360,8 +360,8 @@ func (s *jobStream) reportMissingOutputTail(j *job.Job) error {
 
 // sendChunk shows a part of the output, and before it what is missing.
 func (s *jobStream) sendChunk(c *wire.Chunk) error {
-	missing := c.At - s.outputOffset
-	s.outputOffset = c.At
+	missing := c.OutputOffset - s.outputOffset
+	s.outputOffset = c.OutputOffset
 	if missing > 0 {
 		if s.stream.MediaType == rest.MediaBinary && s.clientHasEarlierOutput {
 			return errOutputGap

@@ -32,7 +32,7 @@ func (re *Response) RegisterStream(r *http.Request, memoryBytes int64) (_ contex
 		return ctx, release, err
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
-	stopRevokeWatch := context.AfterFunc(re.TokenGrant.Lifetime, func() { cancel(token.ErrRevoked) })
+	stopRevokeWatch := context.AfterFunc(re.TokenGrant.UntilRevoked, func() { cancel(token.ErrRevoked) })
 	return ctx, func() {
 		stopRevokeWatch()
 		cancel(nil)
@@ -49,7 +49,7 @@ func (re *Response) RegisterCall(r *http.Request, memoryBytes int64) (_ context.
 	ctx, end := context.WithCancelCause(r.Context())
 	unregister, stopRevokeWatch := re.server.longRequests.add(end), func() bool { return true }
 	if re.TokenGrant != nil {
-		stopRevokeWatch = context.AfterFunc(re.TokenGrant.Lifetime, func() { end(token.ErrRevoked) })
+		stopRevokeWatch = context.AfterFunc(re.TokenGrant.UntilRevoked, func() { end(token.ErrRevoked) })
 	}
 	return ctx, end, func() {
 		stopRevokeWatch()

@@ -20,8 +20,8 @@ func TestBodyMemoryIsReservedIncrementally(t *testing.T) {
 	h := memoryReservation{budget: &MemoryBudget{RequestBodies: pool}}
 	src := io.MultiReader(strings.NewReader(strings.Repeat("x", 1000)), iotest.ErrReader(errors.New("broken")))
 	b, err := h.readWithReservation(bytes.NewBuffer(make([]byte, 0, 2048)), src, 1<<20, 1<<20)
-	if err == nil || b.Len() != 1000 || b.Cap() > 4096 || pool.Used() != 0 {
-		t.Errorf("%d of %d bytes, %d taken, %v", b.Len(), b.Cap(), pool.Used(), err)
+	if err == nil || b.Len() != 1000 || b.Cap() > 4096 || pool.UsedBytes() != 0 {
+		t.Errorf("%d of %d bytes, %d taken, %v", b.Len(), b.Cap(), pool.UsedBytes(), err)
 	}
 	text := strings.Repeat("y", 1<<20)
 	for _, contentLength := range []int64{-1, 1 << 20} {
@@ -29,8 +29,8 @@ func TestBodyMemoryIsReservedIncrementally(t *testing.T) {
 		if err != nil || b.String() != text || h.bodyBytes < 2<<20 {
 			t.Errorf("%d bytes, %d held, %v", b.Len(), h.bodyBytes, err)
 		}
-		if h.ReleaseAllMemory(); pool.Used() != 0 {
-			t.Errorf("%d are taken", pool.Used())
+		if h.ReleaseAllMemory(); pool.UsedBytes() != 0 {
+			t.Errorf("%d are taken", pool.UsedBytes())
 		}
 	}
 }

@@ -81,8 +81,8 @@ func (re *Response) Unwrap() http.ResponseWriter { return re.ResponseWriter }
 func (re *Response) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 	conn, rw, err := http.NewResponseController(re.ResponseWriter).Hijack()
 	if err == nil && re.TokenGrant != nil {
-		c := &revocableConn{Conn: conn, tokenCtx: re.TokenGrant.Lifetime}
-		c.stopRevocationWatch = context.AfterFunc(re.TokenGrant.Lifetime, func() { _ = c.Conn.Close() })
+		c := &revocableConn{Conn: conn, tokenCtx: re.TokenGrant.UntilRevoked}
+		c.stopRevocationWatch = context.AfterFunc(re.TokenGrant.UntilRevoked, func() { _ = c.Conn.Close() })
 		conn = c
 	}
 	return conn, rw, err

@@ -55,7 +55,7 @@ func (h *Handler) receiveWebhook(w *rest.Response, r *http.Request, _ *rest.Quer
 		return err
 	}
 	owner, trigger := h.findWebhookTrigger(r.Context(), w.Namespace, name)
-	if trigger == nil || trigger.Webhook.Secret == "" {
+	if trigger == nil || trigger.Webhook.SecretName == "" {
 		if err := h.Auth.Authorize(w, r, access.Submit); err != nil {
 			return err // a stranger does not learn which there are
 		}
@@ -71,8 +71,8 @@ func (h *Handler) receiveWebhook(w *rest.Response, r *http.Request, _ *rest.Quer
 		return err
 	}
 	defer rest.PutBuffer(b)
-	if trigger.Webhook.Secret != "" {
-		if err := h.verifySignature(r, trigger.Webhook.Secret, b.Bytes()); err != nil {
+	if trigger.Webhook.SecretName != "" {
+		if err := h.verifySignature(r, trigger.Webhook.SecretName, b.Bytes()); err != nil {
 			return err
 		}
 	}
@@ -86,7 +86,7 @@ func (h *Handler) receiveWebhook(w *rest.Response, r *http.Request, _ *rest.Quer
 	delivery := webhookDeliveryID(r.Header)
 	spec.Cause = job.RunCause{Kind: "webhook", Name: name, ID: textutil.Excerpt(delivery)}
 	c := &command.StartRun{Spec: *spec}
-	if trigger.Webhook.Secret != "" && strings.HasPrefix(r.Header.Get("X-Hub-Signature-256"), "sha256=") {
+	if trigger.Webhook.SecretName != "" && strings.HasPrefix(r.Header.Get("X-Hub-Signature-256"), "sha256=") {
 		delivery = b.String() // nothing else is signed: who replays it can make up an id
 	}
 	if delivery != "" {

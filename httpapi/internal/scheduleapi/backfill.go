@@ -151,7 +151,7 @@ func ticksBetween(ctx context.Context, rule *cron.Rule, from, to job.Time, maxTi
 	n := 0
 	var firstExcess job.Time // the first one too many
 	start, partial := time.Now(), false
-	for t := due.Next(rule, from-1); t != 0 && t < to; t = due.Next(rule, t) {
+	for t := due.NextTick(rule, from-1); t != 0 && t < to; t = due.NextTick(rule, t) {
 		if ctx.Err() != nil {
 			return nil, context.Cause(ctx)
 		}

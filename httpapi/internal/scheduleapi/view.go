@@ -53,7 +53,7 @@ func (h *Handler) scheduleView(row *job.Schedule, now job.Time, warn bool) *api.
 	case row.PausedUntil == 0:
 		s.NextAt = 0
 	default:
-		s.NextAt = due.Next(rule, max(row.PausedUntil, row.TickCursor))
+		s.NextAt = due.NextTick(rule, max(row.PausedUntil, row.TickCursor))
 	}
 	if warn {
 		s.Warnings = h.scheduleWarnings(rule, &s.Schedule, now)

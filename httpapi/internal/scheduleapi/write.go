@@ -199,7 +199,7 @@ func NewSetScheduleCommand(name string, old *job.Schedule, spec *job.ScheduleSpe
 		if old != nil {
 			c.TickCursor = max(now, old.TickCursor)
 		}
-		c.NextTickAt = due.Next(rule, c.TickCursor)
+		c.NextTickAt = due.NextTick(rule, c.TickCursor)
 	}
 	return c, nil
 }

@@ -38,7 +38,7 @@ func (settingsPatchSchema) Schema(huma.Registry) *huma.Schema {
 		Examples:             []any{map[string]any{"retention_completed": "7d", "cancel_grace": nil}},
 	}
 	for _, x := range model.AllSettings() {
-		s.Properties[x.Name] = &huma.Schema{Type: huma.TypeString, Nullable: true, Description: x.Doc + " " + x.DescribeRange() + "; " + x.Format(x.Default) + " when it is not set."}
+		s.Properties[x.Name] = &huma.Schema{Type: huma.TypeString, Nullable: true, Description: x.Description + " " + x.DescribeRange() + "; " + x.Format(x.Default) + " when it is not set."}
 	}
 	return s
 }
@@ -108,7 +108,7 @@ func (h *Handler) writeSettings(w *rest.Response) error {
 		}
 		s.Settings = append(s.Settings, api.Setting{
 			Name: x.Name, Value: x.Format(v), Default: x.Format(x.Default), Set: set,
-			Unit: x.Unit.String(), Range: x.DescribeRange(), Description: x.Doc,
+			Unit: x.Unit.String(), Range: x.DescribeRange(), Description: x.Description,
 		})
 	}
 	return w.WriteJSON(http.StatusOK, s)

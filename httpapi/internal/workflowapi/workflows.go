@@ -340,7 +340,7 @@ func (h *Handler) putWorkflow(w *rest.Response, r *http.Request, _ *rest.Query) 
 		return err
 	}
 	set := command.SetWorkflow{
-		Name: name, Description: d.Description, Source: source, HasTriggers: len(d.Triggers) > 0, TriggerMemoryBytes: d.TriggerBytes(),
+		Name: name, Description: d.Description, Source: source, HasTriggers: len(d.Triggers) > 0, TriggerMemoryBytes: d.HeapBytesIfEventTriggered(),
 		Precondition: precondition,
 	}
 	res, err := h.proposeWorkflowChange(w, r, name, precondition, new(set))

@@ -80,7 +80,7 @@ func (in *callInput) waitForChunk() error {
 	if in.grantedBytes-in.consumedBytes <= inputWindowBytes/2 {
 		more := inputWindowBytes - (in.grantedBytes - in.consumedBytes)
 		in.grantedBytes += more
-		in.call.sendQueue.queueControl(wire.Message{Credit: &wire.Credit{Call: in.call.id, Bytes: more}})
+		in.call.sendQueue.queueControl(wire.Message{Credit: &wire.Credit{CallID: in.call.id, Bytes: more}})
 	}
 	for {
 		in.mu.Lock()
@@ -90,7 +90,7 @@ func (in *callInput) waitForChunk() error {
 			in.queuedChunks = in.queuedChunks[1:]
 			in.mu.Unlock()
 			in.consumedBytes += c.CreditCost()
-			in.atLastChunk = c.End
+			in.atLastChunk = c.EndOfInput
 			if in.unread = c.Bytes; len(c.Data) > 0 {
 				in.unread = append(c.Data, '\n')
 			}
@@ -119,7 +119,7 @@ func (in *callInput) addChunk(c *wire.Chunk) {
 // handleChunk gives a call what its caller sends.
 func (cs *callRegistry) handleChunk(m *wire.Chunk) {
 	cs.mu.Lock()
-	c := cs.callsByID[m.Call]
+	c := cs.callsByID[m.CallID]
 	cs.mu.Unlock()
 	if c != nil && c.input != nil {
 		c.input.addChunk(m)

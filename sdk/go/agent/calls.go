@@ -41,7 +41,7 @@ type activeCall struct {
 
 // startCall has the handler of a call's type answer it.
 func (cs *callRegistry) startCall(m *wire.Call) {
-	c := &activeCall{id: m.Call, fireAndForget: m.Forget, sendQueue: cs.executor.sendQueue, creditBytes: m.Credit, creditAdded: make(chan struct{}, 1)}
+	c := &activeCall{id: m.CallID, fireAndForget: m.FireAndForget, sendQueue: cs.executor.sendQueue, creditBytes: m.InitialCreditBytes, creditAdded: make(chan struct{}, 1)}
 	h := cs.executor.handlers[m.Type]
 	switch {
 	case h == nil:
@@ -54,22 +54,22 @@ func (cs *callRegistry) startCall(m *wire.Call) {
 	ctx, cancel := context.WithCancelCause(cs.executor.baseCtx)
 	c.cancel = cancel
 	stop := func() {}
-	if timeout := durationFromMillis(m.Timeout); timeout > 0 {
+	if timeout := durationFromMillis(m.TimeoutMillis); timeout > 0 {
 		ctx, stop = context.WithTimeoutCause(ctx, timeout, ErrTimeout)
 	}
 	c.ctx = ctx
-	if m.Input {
+	if m.StreamsInput {
 		c.input = &callInput{call: c, chunkAdded: make(chan struct{}, 1)}
 	}
 	cs.mu.Lock()
 	if cs.callsByID == nil {
 		cs.callsByID, cs.handlerDoneByCall = make(map[uint64]*activeCall), make(map[*activeCall]chan struct{})
 	}
-	cs.callsByID[m.Call], cs.handlerDoneByCall[c] = c, make(chan struct{})
+	cs.callsByID[m.CallID], cs.handlerDoneByCall[c] = c, make(chan struct{})
 	cs.mu.Unlock()
 	raw := &RawJob{
 		Type: m.Type, Attempt: 1, MaxAttempts: 1, Payload: m.Payload, PayloadBytes: m.PayloadBytes,
-		CreatedAt: time.Now(), Timeout: durationFromMillis(m.Timeout), Traceparent: m.Traceparent, sink: c,
+		CreatedAt: time.Now(), Timeout: durationFromMillis(m.TimeoutMillis), Traceparent: m.Traceparent, sink: c,
 	}
 	go func() {
 		defer func() {
@@ -79,8 +79,8 @@ func (cs *callRegistry) startCall(m *wire.Call) {
 			defer cs.mu.Unlock()
 			close(cs.handlerDoneByCall[c])
 			delete(cs.handlerDoneByCall, c)
-			if cs.callsByID[m.Call] == c {
-				delete(cs.callsByID, m.Call)
+			if cs.callsByID[m.CallID] == c {
+				delete(cs.callsByID, m.CallID)
 			}
 		}()
 		c.runHandler(h, raw)
@@ -153,7 +153,7 @@ func (c *activeCall) sendReply(r *wire.Reply) {
 	}
 	c.replied = true
 	if !c.fireAndForget {
-		r.Call = c.id
+		r.CallID = c.id
 		c.sendQueue.queueControl(wire.Message{Reply: r})
 	}
 }
@@ -163,7 +163,7 @@ func (c *activeCall) sendChunk(m *wire.Chunk) error {
 	if c.fireAndForget {
 		return nil
 	}
-	m.Call = c.id
+	m.CallID = c.id
 	for {
 		c.mu.Lock()
 		switch {
@@ -195,7 +195,7 @@ func (c *activeCall) logLines(now time.Time, level, text string) {
 // logFragment implements handlerSink.
 func (c *activeCall) logFragment(now time.Time, level, text string, more bool) {
 	for fragment, rest := range splitLongLine(text) {
-		_ = c.sendChunk(&wire.Chunk{Line: &wire.LogLine{Time: int64(job.TimeOf(now)), Level: level, Text: fragment, More: rest || more}})
+		_ = c.sendChunk(&wire.Chunk{LogLine: &wire.LogLine{UnixMillis: int64(job.TimeOf(now)), Level: level, Text: fragment, Continued: rest || more}})
 	}
 }
 
@@ -214,7 +214,7 @@ func (c *activeCall) reportProgress(p wire.Progress) {
 // handleOutputCredit gives a call new credit.
 func (cs *callRegistry) handleCredit(m *wire.Credit) {
 	cs.mu.Lock()
-	c := cs.callsByID[m.Call]
+	c := cs.callsByID[m.CallID]
 	cs.mu.Unlock()
 	if c == nil {
 		return
@@ -232,7 +232,7 @@ func (cs *callRegistry) handleCredit(m *wire.Credit) {
 func (cs *callRegistry) handleHangup(m *wire.Hangup) {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
-	if c := cs.callsByID[m.Call]; c != nil {
+	if c := cs.callsByID[m.CallID]; c != nil {
 		c.cancel(&stopCause{sentinel: ErrCancelled, reason: m.Reason})
 	}
 }

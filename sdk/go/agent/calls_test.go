@@ -23,7 +23,7 @@ func TestCallAfterReconnect(t *testing.T) {
 				return reply, nil
 			})
 		})
-		call := wire.Message{Call: &wire.Call{Call: 1, Type: "slow", Credit: 1 << 10}}
+		call := wire.Message{Call: &wire.Call{CallID: 1, Type: "slow", InitialCreditBytes: 1 << 10}}
 		l := n.acceptAndWelcome()
 		l.send(call)
 		synctest.Wait()
@@ -46,7 +46,7 @@ func TestCallWhileDraining(t *testing.T) {
 				h := newBlockingHandler()
 				n := startAgent(t, Config{Slots: 1, DrainTimeout: time.Second}, func(a *Agent) { Handle(a, "hold", h.run) })
 				l := n.acceptAndWelcome()
-				l.send(wire.Message{Call: &wire.Call{Call: 1, Type: "hold"}})
+				l.send(wire.Message{Call: &wire.Call{CallID: 1, Type: "hold"}})
 				synctest.Wait()
 				n.requestDrain()
 				expectSliceEqual(t, "messages", l.takeMessageKinds(), "drain")

@@ -56,8 +56,8 @@ func (j *RawJob) Checkpoint(ctx context.Context, data []byte) error {
 		at.sendQueue.queueControl(m)
 		select {
 		case ack := <-acks:
-			if ack.Reason != "" {
-				return errors.New("agent: the checkpoint was refused: " + ack.Reason)
+			if ack.RejectionReason != "" {
+				return errors.New("agent: the checkpoint was refused: " + ack.RejectionReason)
 			}
 			return nil
 		case <-ctx.Done():

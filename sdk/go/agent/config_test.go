@@ -85,7 +85,7 @@ func TestErrorWrappers(t *testing.T) {
 		t.Errorf("kind of %d bytes, message of %d bytes: %.20q", len(f.Kind), len(f.Message), f.Message)
 	}
 	expectEqual(t, "permanent", f.Permanent, true)
-	expectEqual(t, "delay", f.RetryAfter, 1)
+	expectEqual(t, "delay", f.RetryAfterMillis, 1)
 	expectEqual(t, "an empty error", toWireFailure(&Error{}).Message, "failed")
 	expectEqual(t, "only a cause", toWireFailure(&Error{Err: context.Canceled}).Message, "context canceled")
 }

@@ -47,7 +47,7 @@ func TestStartDeadline(t *testing.T) {
 		h := newBlockingHandler()
 		n := startAgent(t, Config{Slots: 2}, func(a *Agent) { Handle(a, "hold", h.run) })
 		l := n.acceptAndWelcome()
-		within := func(d *wire.Dispatch) { d.StartWithin = 3000 }
+		within := func(d *wire.Dispatch) { d.StartWithinMillis = 3000 }
 		time.Sleep(time.Second) // since the first heartbeat
 		l.send(dispatchMessage(1, 10, "hold", within))
 		expectSliceEqual(t, "begun in time", h.takeStartedJobIDs(), 1)
@@ -74,7 +74,7 @@ func TestStartDeadlineWhileDisconnected(t *testing.T) {
 		h := newBlockingHandler()
 		n := startAgent(t, Config{Slots: 1}, func(a *Agent) { Handle(a, "hold", h.run) })
 		l := n.acceptAndWelcome()
-		l.send(dispatchMessage(1, 10, "hold"), dispatchMessage(2, 11, "hold", func(d *wire.Dispatch) { d.StartWithin = 1000 }))
+		l.send(dispatchMessage(1, 10, "hold"), dispatchMessage(2, 11, "hold", func(d *wire.Dispatch) { d.StartWithinMillis = 1000 }))
 		expectSliceEqual(t, "begun", h.takeStartedJobIDs(), 1)
 		l.closeNow()
 		time.Sleep(2 * time.Second)
@@ -118,7 +118,7 @@ func TestDrain(t *testing.T) {
 			l.send(resultAckMessage(1, 10))
 			expectEqual(t, "Run", n.waitForRun(), nil)
 			expectSliceEqual(t, "last words", l.takeMessageKinds(), "bye")
-			expectEqual(t, "held at last", len(l.lastHeartbeat().Held), 0)
+			expectEqual(t, "held at last", len(l.lastHeartbeat().HeldAttempts), 0)
 			expectEqual(t, "closed in order", l.closedGracefully, true)
 			expectEqual(t, "connections", len(n.dialedConns), 0)
 		})
@@ -132,7 +132,7 @@ func TestDrain(t *testing.T) {
 			expectEqual(t, "after", time.Since(start), 7*time.Second)
 			expectStopCause(t, h, ErrStopped)
 			expectSliceEqual(t, "messages", l.takeMessageKinds(), "drain", "reject", "start", "bye")
-			expectEqual(t, "held at last", len(l.lastHeartbeat().Held), 0)
+			expectEqual(t, "held at last", len(l.lastHeartbeat().HeldAttempts), 0)
 		})
 	})
 	t.Run("a handler that doesn't listen is left behind", func(t *testing.T) {
@@ -146,7 +146,7 @@ func TestDrain(t *testing.T) {
 			expectSliceEqual(t, "begun", h.takeStartedJobIDs(), 2)
 			n.requestDrain()
 			expectEqual(t, "Run", n.waitForRun(), nil)
-			expectEqual(t, "held at last", len(l.lastHeartbeat().Held), 1)
+			expectEqual(t, "held at last", len(l.lastHeartbeat().HeldAttempts), 1)
 			h.releaseWithErr <- nil
 		})
 	})
@@ -158,7 +158,7 @@ func TestDrain(t *testing.T) {
 			l.closeNow()
 			l2, hello := n.nextConn()
 			expectEqual(t, "draining", hello.Draining, true)
-			expectEqual(t, "held", len(hello.Held), 1)
+			expectEqual(t, "held", len(hello.HeldAttempts), 1)
 			l2.send(wire.Message{Welcome: newWelcome()})
 			synctest.Wait()
 			h.releaseWithErr <- nil

@@ -161,7 +161,7 @@ func toWireFailure(err error) *wire.Failure {
 	}
 	if r, ok := errors.AsType[*retryAfterError](err); ok {
 		// Rounded up, and never zero, which would mean the job's own policy.
-		f.RetryAfter = max(1, int64((r.delay+time.Millisecond-1)/time.Millisecond))
+		f.RetryAfterMillis = max(1, int64((r.delay+time.Millisecond-1)/time.Millisecond))
 	}
 	return f
 }
@@ -192,17 +192,17 @@ func setErrorOutcome(r *wire.Result, cause, err error) bool {
 		r.Error = toWireFailure(err)
 		r.Error.Kind = "cancelled"
 		r.Error.Message = truncateText(cause.Error(), maxErrorMessageBytes)
-		r.Error.Permanent, r.Error.RetryAfter = false, 0
+		r.Error.Permanent, r.Error.RetryAfterMillis = false, 0
 	case errors.Is(cause, ErrLeaseLost), errors.Is(cause, ErrDropped), errors.Is(cause, ErrStopped):
 		return false
 	default:
 		r.Outcome = "failed"
 		r.Error = toWireFailure(err)
 		if s, ok := errors.AsType[*suspendError](err); ok {
-			r.Outcome, r.Snooze, r.Wait, r.Error = "snoozed", int64(job.DurationOf(s.timeout)), &s.wait, nil
+			r.Outcome, r.SnoozeMillis, r.StepWait, r.Error = "snoozed", int64(job.DurationOf(s.timeout)), &s.wait, nil
 		}
 		if s, ok := errors.AsType[*snoozeError](err); ok && !r.Error.Permanent {
-			r.Outcome, r.Snooze = "snoozed", int64(job.DurationOf(s.delay))
+			r.Outcome, r.SnoozeMillis = "snoozed", int64(job.DurationOf(s.delay))
 			if r.Error.Kind == "error" {
 				r.Error.Kind = "snoozed"
 			}

@@ -105,7 +105,7 @@ func TestAttempt(t *testing.T) {
 			outcome: "failed", kind: "exit", message: "run: went wrong",
 			check: func(t *testing.T, r *wire.Result) {
 				expectEqual(t, "exit code", *r.Error.ExitCode, 3)
-				expectEqual(t, "delay", r.Error.RetryAfter, 2)
+				expectEqual(t, "delay", r.Error.RetryAfterMillis, 2)
 				expectEqual(t, "permanent", r.Error.Permanent, false)
 			},
 		},
@@ -117,7 +117,7 @@ func TestAttempt(t *testing.T) {
 				})
 			},
 			outcome: "snoozed", kind: "snoozed", message: "not there yet: put off for 1.5ms",
-			check: func(t *testing.T, r *wire.Result) { expectEqual(t, "wait", r.Snooze, 2) },
+			check: func(t *testing.T, r *wire.Result) { expectEqual(t, "wait", r.SnoozeMillis, 2) },
 		},
 		{
 			name: "a job that is put off for good has failed",
@@ -197,7 +197,7 @@ func TestAttempt(t *testing.T) {
 					return 0, fmt.Errorf("read: %w", ctx.Err())
 				})
 			},
-			mods:    []func(*wire.Dispatch){func(d *wire.Dispatch) { d.Timeout = 2000 }},
+			mods:    []func(*wire.Dispatch){func(d *wire.Dispatch) { d.TimeoutMillis = 2000 }},
 			outcome: "timed_out", kind: "timeout", message: "longer than its timeout",
 		},
 		{
@@ -208,7 +208,7 @@ func TestAttempt(t *testing.T) {
 					return 7, nil
 				})
 			},
-			mods:    []func(*wire.Dispatch){func(d *wire.Dispatch) { d.Timeout = 2000 }},
+			mods:    []func(*wire.Dispatch){func(d *wire.Dispatch) { d.TimeoutMillis = 2000 }},
 			outcome: "completed", result: "7",
 		},
 	} {
@@ -327,7 +327,7 @@ func TestDispatch(t *testing.T) {
 			l.send(dispatchMessage(2, 8, "hold"))
 			time.Sleep(1500 * time.Millisecond)
 			msgs := l.takeMessages()
-			if len(msgs) != 2 || msgs[1].Start == nil || msgs[1].Start.Job != 2 || msgs[1].Start.Running < 1000 {
+			if len(msgs) != 2 || msgs[1].Start == nil || msgs[1].Start.Job != 2 || msgs[1].Start.ElapsedMillis < 1000 {
 				t.Fatalf("got %+v", msgs)
 			}
 			time.Sleep(10 * time.Second)
@@ -347,7 +347,7 @@ func TestCancel(t *testing.T) {
 		return h, l
 	}
 	cancel := func(id job.ID, fence job.Fence, drop bool) wire.Message {
-		return wire.Message{Cancel: &wire.Cancel{Job: id, Fence: fence, Reason: "not needed", Drop: drop}}
+		return wire.Message{Cancel: &wire.Cancel{Job: id, Fence: fence, Reason: "not needed", Revoked: drop}}
 	}
 	t.Run("running work is told the cause and reported as cancelled", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
@@ -377,7 +377,7 @@ func TestCancel(t *testing.T) {
 			expectEqual(t, "messages", len(l.takeMessages()), 0)
 			expectEqual(t, "begun", len(h.takeStartedJobIDs()), 0)
 			time.Sleep(testHeartbeat)
-			expectEqual(t, "held", len(l.lastHeartbeat().Held), 0)
+			expectEqual(t, "held", len(l.lastHeartbeat().HeldAttempts), 0)
 		})
 	})
 	t.Run("an old fence cancels nothing", func(t *testing.T) {

@@ -63,7 +63,7 @@ type executor struct {
 func (e *executor) handleDispatch(d *wire.Dispatch) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.highestNodeMessageSeq = max(e.highestNodeMessageSeq, d.Number)
+	e.highestNodeMessageSeq = max(e.highestNodeMessageSeq, d.DispatchSeq)
 	ack := wire.Message{Ack: &wire.Ack{Job: d.Job, Fence: d.Fence}}
 	newest := e.newestAttemptByJob[d.Job]
 	switch {
@@ -81,8 +81,8 @@ func (e *executor) handleDispatch(d *wire.Dispatch) {
 	}
 	at := newAttempt(d, e)
 	at.receivedAt = e.now()
-	if d.StartWithin > 0 {
-		at.startDeadline = e.lease.renewedAt.Add(durationFromMillis(d.StartWithin))
+	if d.StartWithinMillis > 0 {
+		at.startDeadline = e.lease.renewedAt.Add(durationFromMillis(d.StartWithinMillis))
 	}
 	// The cluster has given up on every older attempt. One whose handler still
 	// runs has to end first: a job is never executed twice at the same time.
@@ -185,7 +185,7 @@ func (e *executor) finishAttempt(at *attempt, result *wire.Result) {
 	at.logBuffer.close()
 	at.outputStream.close()
 	if result != nil {
-		result.LogSeq, result.Sent = at.logBuffer.lastLineSeq, at.outputStream.nextByteOffset
+		result.LastLogSeq, result.TotalOutputBytes = at.logBuffer.lastLineSeq, at.outputStream.nextByteOffset
 	}
 	at.cancelHandler(nil)
 	e.mu.Lock()
@@ -208,7 +208,7 @@ func (e *executor) handleLogAck(ack *wire.LogAck) {
 	if at == nil {
 		return
 	}
-	at.ackLogLines(ack.Seq, ack.Resend)
+	at.ackLogLines(ack.AckedThroughSeq, ack.Resend)
 	if ack.Resend && e.connected && at.phase == phaseFinished && at.result != nil {
 		at.resultSentAt = e.now()
 		e.sendQueue.queueResult(at)
@@ -242,7 +242,7 @@ func (e *executor) handleCancel(c *wire.Cancel) {
 	at := e.findAttempt(c.Job, c.Fence)
 	switch {
 	case at == nil:
-	case c.Drop:
+	case c.Revoked:
 		e.revoke(at)
 		e.notifyWaiters()
 	case at.phase == phaseRunning:
@@ -360,7 +360,7 @@ func (e *executor) heldAttempts() (held, outbox []wire.HeldAttempt) {
 		case at.phase == phaseFinished:
 			done = append(done, at)
 		default:
-			held = append(held, wire.HeldAttempt{Job: at.id(), Fence: at.fence(), Waiting: at.phase == phaseQueued})
+			held = append(held, wire.HeldAttempt{Job: at.id(), Fence: at.fence(), NotStarted: at.phase == phaseQueued})
 		}
 	})
 	sortByOutboxSeq(done)

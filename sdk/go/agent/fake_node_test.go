@@ -80,7 +80,7 @@ func (c *fakeConn) write(frame []byte) error {
 		if m.Heartbeat != nil {
 			c.receivedHeartbeats = append(c.receivedHeartbeats, *m.Heartbeat)
 			if !c.ignoreHeartbeats {
-				c.sendLocked(wire.Message{Beat: &wire.Beat{Seq: m.Heartbeat.Seq}})
+				c.sendLocked(wire.Message{Beat: &wire.Beat{HeartbeatSeq: m.Heartbeat.Seq}})
 			}
 			continue
 		}
@@ -172,7 +172,7 @@ func (c *fakeConn) takeOnlyResult() *wire.Result {
 func newWelcome() *wire.Welcome {
 	return &wire.Welcome{
 		Session: "s", Node: "n1", Cluster: "c",
-		Lease: testLease.Milliseconds(), Margin: testMargin.Milliseconds(), Heartbeat: testHeartbeat.Milliseconds(),
+		LeaseMillis: testLease.Milliseconds(), LeaseMarginMillis: testMargin.Milliseconds(), HeartbeatIntervalMillis: testHeartbeat.Milliseconds(),
 	}
 }
 
@@ -265,7 +265,7 @@ func (n *fakeNode) waitForRun() error {
 
 // dispatchMessage makes a dispatch message; mods change it.
 func dispatchMessage(id job.ID, fence job.Fence, typ string, mods ...func(*wire.Dispatch)) wire.Message {
-	d := &wire.Dispatch{Job: id, Fence: fence, Type: typ, Queue: "default", Attempt: 1, MaxAttempts: 5, CreatedAt: 1}
+	d := &wire.Dispatch{Job: id, Fence: fence, Type: typ, Queue: "default", Attempt: 1, MaxAttempts: 5, CreatedUnixMillis: 1}
 	for _, m := range mods {
 		m(d)
 	}

@@ -88,7 +88,7 @@ func (a *Agent) collectGauges() map[string]float64 {
 	if a.cfg.Gauges != nil {
 		gauges = a.cfg.Gauges()
 	}
-	dropped := a.logQueue.Dropped()
+	dropped := a.logQueue.DroppedLines()
 	if dropped == 0 || len(gauges) >= maxGauges {
 		return gauges
 	}
@@ -168,7 +168,7 @@ func (e *executor) checkRunningAttempt(at *attempt, now time.Time) {
 	}
 	if ran := now.Sub(at.startedAt); e.connected && !at.startSent && ran >= startReportDelay && !at.revoked.Load() {
 		at.startSent = true
-		e.sendQueue.queueControl(wire.Message{Start: &wire.Start{Job: at.id(), Fence: at.fence(), Running: ran.Milliseconds()}})
+		e.sendQueue.queueControl(wire.Message{Start: &wire.Start{Job: at.id(), Fence: at.fence(), ElapsedMillis: ran.Milliseconds()}})
 	}
 	at.queuePendingProgress()
 	if e.connected {
@@ -224,19 +224,19 @@ func (e *executor) sendHeartbeat(gauges map[string]float64) {
 	// believes, but never shorter.
 	seq := e.lease.recordHeartbeat(e.now())
 	held, outbox := e.heldAttempts()
-	e.sendQueue.queueControl(wire.Message{Heartbeat: &wire.Heartbeat{Seq: seq, Held: held, Outbox: outbox, Seen: e.highestNodeMessageSeq, Gauges: gauges}})
+	e.sendQueue.queueControl(wire.Message{Heartbeat: &wire.Heartbeat{Seq: seq, HeldAttempts: held, UnackedResults: outbox, HighestDispatchSeq: e.highestNodeMessageSeq, Gauges: gauges}})
 }
 
 // handleHeartbeatAck handles the leader's answer to a heartbeat.
 func (e *executor) handleHeartbeatAck(beat *wire.Beat) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.highestNodeMessageSeq = max(e.highestNodeMessageSeq, beat.Number)
-	e.revokeListed(beat.Drop) // before any of them can begin
+	e.highestNodeMessageSeq = max(e.highestNodeMessageSeq, beat.DispatchSeq)
+	e.revokeListed(beat.RevokedAttempts) // before any of them can begin
 	if now := e.now(); !e.lease.validAt(0, now) {
 		e.lastHandlerStartAt = now // nothing could begin until now, however many slots were free
 	}
-	e.lease.handleAck(beat.Seq)
+	e.lease.handleAck(beat.HeartbeatSeq)
 	e.notifyLeaseChange()
 	e.startQueuedAttempts()
 }
@@ -245,8 +245,8 @@ func (e *executor) handleHeartbeatAck(beat *wire.Beat) {
 func (e *executor) handleWelcome(w *wire.Welcome, sent time.Time) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.highestNodeMessageSeq = max(e.highestNodeMessageSeq, w.Number)
-	e.revokeListed(w.Drop)
+	e.highestNodeMessageSeq = max(e.highestNodeMessageSeq, w.DispatchSeq)
+	e.revokeListed(w.RevokedAttempts)
 	length, margin, heartbeat := leaseFromWelcome(w)
 	e.lease.startSession(length, margin, heartbeat, sent)
 	e.notifyLeaseChange()
@@ -265,8 +265,8 @@ func (e *executor) handleWelcome(w *wire.Welcome, sent time.Time) {
 func (e *executor) handleNewLeader(w *wire.Welcome) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.highestNodeMessageSeq = max(e.highestNodeMessageSeq, w.Number)
-	e.revokeListed(w.Drop)
+	e.highestNodeMessageSeq = max(e.highestNodeMessageSeq, w.DispatchSeq)
+	e.revokeListed(w.RevokedAttempts)
 	e.lease.updateDurations(leaseFromWelcome(w))
 	e.notifyLeaseChange()
 	e.sendQueue.requeueResults(e.prepareResend())
@@ -277,8 +277,8 @@ func (e *executor) handleNewLeader(w *wire.Welcome) {
 // leaseFromWelcome returns the times of a welcome. A heartbeat interval of zero would mean heartbeats
 // without a pause.
 func leaseFromWelcome(w *wire.Welcome) (length, margin, heartbeat time.Duration) {
-	length, margin = durationFromMillis(w.Lease), durationFromMillis(w.Margin)
-	return length, margin, cmp.Or(durationFromMillis(w.Heartbeat), max(length/3, busyTickInterval))
+	length, margin = durationFromMillis(w.LeaseMillis), durationFromMillis(w.LeaseMarginMillis)
+	return length, margin, cmp.Or(durationFromMillis(w.HeartbeatIntervalMillis), max(length/3, busyTickInterval))
 }
 
 // prepareResend has everything reported again that the leader may not know: it returns the

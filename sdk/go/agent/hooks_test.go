@@ -44,7 +44,7 @@ func TestHooks(t *testing.T) {
 		synctest.Wait()
 		l.send(dispatchMessage(4, 13, "hold"))
 		synctest.Wait()
-		l.send(wire.Message{Beat: &wire.Beat{Drop: []wire.HeldAttempt{{Job: 3, Fence: 12}, {Job: 4, Fence: 13}}}}, resultAckMessage(3, 12))
+		l.send(wire.Message{Beat: &wire.Beat{RevokedAttempts: []wire.HeldAttempt{{Job: 3, Fence: 12}, {Job: 4, Fence: 13}}}}, resultAckMessage(3, 12))
 		synctest.Wait()
 		l.closeNow()
 		n.acceptAndWelcome()

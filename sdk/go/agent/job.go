@@ -74,11 +74,11 @@ type handlerSink interface {
 func newRawJob(d *wire.Dispatch, at *attempt) RawJob {
 	return RawJob{
 		ID: d.Job, Fence: d.Fence, Type: d.Type, Queue: d.Queue,
-		Attempt: d.Attempt, MaxAttempts: d.MaxAttempts, Snoozed: d.Snoozed, Priority: d.Priority,
+		Attempt: d.Attempt, MaxAttempts: d.MaxAttempts, Snoozed: d.SnoozeCount, Priority: d.Priority,
 		Payload: d.Payload, PayloadBytes: d.PayloadBytes, LastCheckpoint: d.Checkpoint,
-		CreatedAt: job.Time(d.CreatedAt).Time(), Timeout: durationFromMillis(d.Timeout),
+		CreatedAt: job.Time(d.CreatedUnixMillis).Time(), Timeout: durationFromMillis(d.TimeoutMillis),
 		Metadata: d.Metadata, Tags: d.Tags, CorrelationID: d.CorrelationID, Traceparent: d.Traceparent,
-		Schedule: d.Schedule, Tick: job.Time(d.Tick).Time(), Batch: d.Batch, CallbackOf: d.CallbackOf,
+		Schedule: d.Schedule, Tick: job.Time(d.PlannedTickMillis).Time(), Batch: d.Batch, CallbackOf: d.CallbackOfBatch,
 		attempt: at, sink: at,
 	}
 }
@@ -141,7 +141,7 @@ func (j *RawJob) Progress(percent float64, message string) {
 // Step says that the handler is at step n of several, like Progress.
 func (j *RawJob) Step(n, of int, message string) {
 	n, of = max(n, 0), max(of, 0)
-	p := wire.Progress{Step: n, Steps: of, Message: message}
+	p := wire.Progress{CurrentStep: n, TotalSteps: of, Message: message}
 	if of > 0 {
 		p.Percent = min(float64(n)/float64(of)*100, 100)
 	}

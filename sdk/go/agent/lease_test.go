@@ -22,9 +22,9 @@ func TestLease(t *testing.T) {
 			l.send(dispatchMessage(1, 10, "hold"), dispatchMessage(2, 11, "hold"))
 			time.Sleep(time.Second + time.Millisecond)
 			hb := l.lastHeartbeat()
-			expectEqual(t, "held", len(hb.Held), 2)
-			for _, held := range hb.Held {
-				expectEqual(t, "waiting", held.Waiting, held.Job == 2)
+			expectEqual(t, "held", len(hb.HeldAttempts), 2)
+			for _, held := range hb.HeldAttempts {
+				expectEqual(t, "waiting", held.NotStarted, held.Job == 2)
 			}
 			time.Sleep(9 * testHeartbeat)
 			expectEqual(t, "gauge", hb.Gauges["cpu"], 0.5)
@@ -93,7 +93,7 @@ func TestLease(t *testing.T) {
 			synctest.Wait()
 			l.send(wire.Message{Cancel: &wire.Cancel{Job: 1, Fence: 10}})
 			synctest.Wait()
-			l.send(wire.Message{Cancel: &wire.Cancel{Job: 1, Fence: 10, Drop: true}})
+			l.send(wire.Message{Cancel: &wire.Cancel{Job: 1, Fence: 10, Revoked: true}})
 			expectEqual(t, "cause", errors.Is(<-stopped, ErrCancelled), true)
 		})
 	})
@@ -105,7 +105,7 @@ func TestLease(t *testing.T) {
 			l := n.acceptAndWelcome()
 			l.send(dispatchMessage(1, 10, "late"))
 			time.Sleep(testHeartbeat)
-			expectEqual(t, "held", len(l.lastHeartbeat().Held), 0)
+			expectEqual(t, "held", len(l.lastHeartbeat().HeldAttempts), 0)
 			expectEqual(t, "messages", strings.Contains(strings.Join(l.takeMessageKinds(), " "), "result"), false)
 		})
 	})
@@ -123,7 +123,7 @@ func TestLease(t *testing.T) {
 				l := n.acceptAndWelcome()
 				l.send(dispatchMessage(1, 10, "slow"))
 				time.Sleep(testHeartbeat)
-				l.send(wire.Message{Cancel: &wire.Cancel{Job: 1, Fence: 10, Drop: true}})
+				l.send(wire.Message{Cancel: &wire.Cancel{Job: 1, Fence: 10, Revoked: true}})
 				b := n.agent.executor
 				listed := func() int {
 					synctest.Wait()
@@ -142,7 +142,7 @@ func TestLease(t *testing.T) {
 				close(returns)
 				expectEqual(t, "held after the handler's end", listed(), 0)
 				time.Sleep(minHeartbeatInterval + busyTickInterval) // the cluster hears of it before the next heartbeat is due
-				expectEqual(t, "held as the cluster knows it", len(l.lastHeartbeat().Held), 0)
+				expectEqual(t, "held as the cluster knows it", len(l.lastHeartbeat().HeldAttempts), 0)
 			})
 		}
 	})
@@ -169,7 +169,7 @@ func TestLease(t *testing.T) {
 			// The one that was stopped is gone; the other is still there and begins
 			// once the node has said that it is ours.
 			l2, hello := n.nextConn()
-			expectEqual(t, "held", fmt.Sprint(hello.Held), "[{2 11 true}]")
+			expectEqual(t, "held", fmt.Sprint(hello.HeldAttempts), "[{2 11 true}]")
 			expectEqual(t, "begun before the welcome", len(h.takeStartedJobIDs()), 0)
 			l2.send(wire.Message{Welcome: newWelcome()})
 			expectSliceEqual(t, "begun after it", h.takeStartedJobIDs(), 2)
@@ -188,7 +188,7 @@ func TestLease(t *testing.T) {
 			time.Sleep(2 * testLease)
 			n.failDialsWith(nil)
 			l2, hello := n.nextConn()
-			expectEqual(t, "held while it runs", len(hello.Held), 1)
+			expectEqual(t, "held while it runs", len(hello.HeldAttempts), 1)
 			l2.send(wire.Message{Welcome: newWelcome()})
 			h.releaseWithErr <- nil
 			expectEqual(t, "outcome", l2.takeOnlyResult().Outcome, "completed")
@@ -243,7 +243,7 @@ func TestLease(t *testing.T) {
 			l.send(dispatchMessage(1, 10, "hold"))
 			time.Sleep(testHeartbeat - time.Second)
 			shorter := newWelcome()
-			shorter.Lease, shorter.Margin, shorter.Heartbeat = 3000, 600, 1000
+			shorter.LeaseMillis, shorter.LeaseMarginMillis, shorter.HeartbeatIntervalMillis = 3000, 600, 1000
 			l.send(wire.Message{Welcome: shorter})
 			time.Sleep(time.Minute)
 			h.releaseWithErr <- nil
@@ -256,7 +256,7 @@ func TestLease(t *testing.T) {
 			n := startAgent(t, Config{Slots: 2}, func(a *Agent) { Handle(a, "hold", h.run) })
 			l := n.acceptAndWelcome()
 			start := time.Now()
-			l.send(dispatchMessage(1, 10, "hold"), dispatchMessage(2, 11, "hold", func(d *wire.Dispatch) { d.Lease = time.Minute.Milliseconds() }))
+			l.send(dispatchMessage(1, 10, "hold"), dispatchMessage(2, 11, "hold", func(d *wire.Dispatch) { d.LeaseMillis = time.Minute.Milliseconds() }))
 			synctest.Wait()
 			n.failDialsWith(errors.New("no route"))
 			l.closeNow()
@@ -291,7 +291,7 @@ func TestLease(t *testing.T) {
 
 			time.Sleep(busyTickInterval)
 			hb := l.lastHeartbeat()
-			l.send(wire.Message{Beat: &wire.Beat{Seq: hb.Seq, Drop: []wire.HeldAttempt{{Job: 2, Fence: 11}}}})
+			l.send(wire.Message{Beat: &wire.Beat{HeartbeatSeq: hb.Seq, RevokedAttempts: []wire.HeldAttempt{{Job: 2, Fence: 11}}}})
 			expectSliceEqual(t, "begun after the answer", h.takeStartedJobIDs(), 3)
 		})
 	})
@@ -323,7 +323,7 @@ func TestLease(t *testing.T) {
 			l := n.acceptAndWelcome()
 			l.send(dispatchMessage(1, 10, "hold"), dispatchMessage(2, 11, "hold"))
 			synctest.Wait()
-			l.send(wire.Message{Beat: &wire.Beat{Drop: []wire.HeldAttempt{{Job: 1, Fence: 10}, {Job: 9, Fence: 9}}}})
+			l.send(wire.Message{Beat: &wire.Beat{RevokedAttempts: []wire.HeldAttempt{{Job: 1, Fence: 10}, {Job: 9, Fence: 9}}}})
 			expectStopCause(t, h, ErrDropped)
 			expectSliceEqual(t, "messages", l.takeMessageKinds(), "ack", "ack")
 			expectSliceEqual(t, "begun", h.takeStartedJobIDs(), 1, 2)

@@ -81,8 +81,8 @@ func TestOutput(t *testing.T) {
 			var joined strings.Builder
 			for i, l := range lines {
 				joined.WriteString(l.Text)
-				if !utf8.ValidString(l.Text) || len(l.Text) > maxLogLineBytes || l.More != (i < len(lines)-1) || l.Level != "stdout" {
-					t.Errorf("line %d: %d bytes, more %v", i, len(l.Text), l.More)
+				if !utf8.ValidString(l.Text) || len(l.Text) > maxLogLineBytes || l.Continued != (i < len(lines)-1) || l.Level != "stdout" {
+					t.Errorf("line %d: %d bytes, more %v", i, len(l.Text), l.Continued)
 				}
 			}
 			expectEqual(t, "joined", joined.String() == long, true)

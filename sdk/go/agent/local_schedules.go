@@ -111,7 +111,7 @@ func (at *localAttempt) logFragment(now time.Time, level, text string, more bool
 	defer b.mu.Unlock()
 	for fragment, rest := range splitLongLine(text) {
 		b.lastLineSeq++
-		l := wire.LogLine{Seq: b.lastLineSeq, Time: int64(job.TimeOf(now)), Level: level, Text: fragment, More: rest || more}
+		l := wire.LogLine{Seq: b.lastLineSeq, UnixMillis: int64(job.TimeOf(now)), Level: level, Text: fragment, Continued: rest || more}
 		b.retainedLines = append(b.retainedLines, l)
 		if b.totalBytes += logLineSize(&l); b.totalBytes > maxLocalLogBytes {
 			_, freed := b.dropMiddleLines(0, len(b.retainedLines), b.totalBytes-maxLocalLogBytes/4*3)

@@ -94,7 +94,7 @@ func splitLongLine(text string) iter.Seq2[string, bool] {
 // goes on with what is added next.
 func (at *attempt) logFragment(now time.Time, level, text string, more bool) {
 	for fragment, rest := range splitLongLine(text) {
-		at.appendLogLine(wire.LogLine{Time: int64(job.TimeOf(now)), Level: level, Text: fragment, More: rest || more})
+		at.appendLogLine(wire.LogLine{UnixMillis: int64(job.TimeOf(now)), Level: level, Text: fragment, Continued: rest || more})
 	}
 }
 
@@ -187,13 +187,13 @@ func (b *logBuffer) dropMiddleLines(from, to, bytes int) (n, freed int) {
 	for next < to-1 && freed < bytes {
 		l := &b.retainedLines[next]
 		freed += logLineSize(l)
-		cut += l.Cut + 1
-		text += l.CutBytes + int64(len(l.Text))
+		cut += l.DroppedLinesBefore + 1
+		text += l.DroppedBytesBefore + int64(len(l.Text))
 		next++
 	}
 	if n = next - first; n > 0 {
-		b.retainedLines[next].Cut += cut
-		b.retainedLines[next].CutBytes += text
+		b.retainedLines[next].DroppedLinesBefore += cut
+		b.retainedLines[next].DroppedBytesBefore += text
 		b.retainedLines = slices.Delete(b.retainedLines, first, next)
 	}
 	return n, freed

@@ -79,7 +79,7 @@ func TestLog(t *testing.T) {
 				expectEqual(t, "level", l.Level, want[i].level)
 				expectEqual(t, "text", l.Text, want[i].text)
 			}
-			expectEqual(t, "time", lines[2].Time, start.Add(time.Second).UnixMilli())
+			expectEqual(t, "time", lines[2].UnixMillis, start.Add(time.Second).UnixMilli())
 		})
 	})
 	t.Run("a long line goes on in the next, and bytes that are not text are replaced", func(t *testing.T) {
@@ -93,8 +93,8 @@ func TestLog(t *testing.T) {
 			var joined strings.Builder
 			last := len(lines) - 1
 			for i, l := range lines[:last] {
-				if len(l.Text) > maxLogLineBytes || !utf8.ValidString(l.Text) || l.More != (i < last-1) {
-					t.Errorf("line %d: %d bytes, valid %v, more %v", i, len(l.Text), utf8.ValidString(l.Text), l.More)
+				if len(l.Text) > maxLogLineBytes || !utf8.ValidString(l.Text) || l.Continued != (i < last-1) {
+					t.Errorf("line %d: %d bytes, valid %v, more %v", i, len(l.Text), utf8.ValidString(l.Text), l.Continued)
 				}
 				joined.WriteString(l.Text)
 			}
@@ -146,9 +146,9 @@ func TestLog(t *testing.T) {
 			lines := extractLogLines(msgs)
 			last, cut := int64(0), int64(0)
 			for _, l := range lines {
-				expectEqual(t, "seq", l.Seq, last+l.Cut+1)
-				if last, cut = l.Seq, cut+l.Cut; l.Cut > 0 {
-					expectEqual(t, "bytes of the gap", l.CutBytes, 200*l.Cut)
+				expectEqual(t, "seq", l.Seq, last+l.DroppedLinesBefore+1)
+				if last, cut = l.Seq, cut+l.DroppedLinesBefore; l.DroppedLinesBefore > 0 {
+					expectEqual(t, "bytes of the gap", l.DroppedBytesBefore, 200*l.DroppedLinesBefore)
 				}
 			}
 			expectEqual(t, "the last line", last, count+1)
@@ -156,7 +156,7 @@ func TestLog(t *testing.T) {
 			if len(lines) < 1500 || cut == 0 {
 				t.Errorf("%d lines were kept", len(lines))
 			}
-			if r := msgs[len(msgs)-1].Result; r == nil || r.LogSeq != count+1 {
+			if r := msgs[len(msgs)-1].Result; r == nil || r.LastLogSeq != count+1 {
 				t.Errorf("the result isn't last, or doesn't know its last line: %+v", r)
 			}
 			l2.send(wire.Message{ResultAck: &wire.ResultAck{Job: 1, Fence: 7, Accepted: true}})
@@ -191,17 +191,17 @@ func TestLog(t *testing.T) {
 			l := n.acceptAndWelcome()
 			l.send(dispatchMessage(1, 7, "t"))
 			want("at first", numbers(l), 1, 2, 3, 4)
-			l.send(wire.Message{LogAck: &wire.LogAck{Job: 1, Fence: 7, Seq: 1}})
+			l.send(wire.Message{LogAck: &wire.LogAck{Job: 1, Fence: 7, AckedThroughSeq: 1}})
 			want("acknowledged", numbers(l))
-			l.send(wire.Message{LogAck: &wire.LogAck{Job: 1, Fence: 7, Seq: 1, Resend: true}})
+			l.send(wire.Message{LogAck: &wire.LogAck{Job: 1, Fence: 7, AckedThroughSeq: 1, Resend: true}})
 			want("asked for", numbers(l), 2, 3, 4)
-			l.send(wire.Message{Welcome: &wire.Welcome{Session: "s", Lease: 15000, Margin: 3000, Heartbeat: 5000}})
+			l.send(wire.Message{Welcome: &wire.Welcome{Session: "s", LeaseMillis: 15000, LeaseMarginMillis: 3000, HeartbeatIntervalMillis: 5000}})
 			want("of a new leader", numbers(l), 2, 3, 4)
 			l.closeNow()
 			l = n.acceptAndWelcome()
 			want("in a new session", numbers(l), 2, 3, 4)
-			l.send(wire.Message{LogAck: &wire.LogAck{Job: 1, Fence: 7, Seq: 3}})
-			l.send(wire.Message{Cancel: &wire.Cancel{Job: 1, Fence: 7, Drop: true}})
+			l.send(wire.Message{LogAck: &wire.LogAck{Job: 1, Fence: 7, AckedThroughSeq: 3}})
+			l.send(wire.Message{Cancel: &wire.Cancel{Job: 1, Fence: 7, Revoked: true}})
 			// Line 5 may have been sent before the handler's end has all of them said again.
 			dropped := numbers(l)
 			want("dropped", dropped[max(len(dropped)-2, 0):], 4, 5)
@@ -235,7 +235,7 @@ func TestLogHandler(t *testing.T) {
 		// A line always has a time; the handler takes the present when a record
 		// has none.
 		if !strings.HasSuffix(t.Name(), "zero-time") {
-			got[slog.TimeKey] = l.Time
+			got[slog.TimeKey] = l.UnixMillis
 		}
 		for _, w := range words[1:] {
 			key, value, _ := strings.Cut(w, "=")
@@ -267,7 +267,7 @@ func TestProgress(t *testing.T) {
 				t.Errorf("%d messages in a second", n)
 			}
 			last := msgs[len(msgs)-2].Progress
-			if last == nil || last.Step != 1000 || last.Steps != 1000 || last.Percent != 100 || last.Message != "working" {
+			if last == nil || last.CurrentStep != 1000 || last.TotalSteps != 1000 || last.Percent != 100 || last.Message != "working" {
 				t.Errorf("the last progress is %+v", last)
 			}
 		})
@@ -284,7 +284,7 @@ func TestProgress(t *testing.T) {
 			if n := len(msgs[0].Progress.Message); n > maxProgressMessageBytes {
 				t.Errorf("a message of %d bytes", n)
 			}
-			expectEqual(t, "step", msgs[1].Progress.Step, 0)
+			expectEqual(t, "step", msgs[1].Progress.CurrentStep, 0)
 		})
 	})
 }

@@ -74,7 +74,7 @@ func (a *Agent) handleUserMessage(p *wire.Post) {
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	size := len(p.Data) + len(p.Bytes) + wire.ChunkOverhead
+	size := len(p.Data) + len(p.Bytes) + wire.ChunkOverheadBytes
 	if b.queuedBytes > 0 && b.queuedBytes+size > maxInboxBytes {
 		a.log.Warn("message dropped, as too many wait", "topic", p.Topic)
 		return
@@ -106,7 +106,7 @@ func (a *Agent) deliverMessages() {
 		}
 		p := b.messages[0]
 		b.messages = b.messages[1:]
-		b.queuedBytes -= len(p.Data) + len(p.Bytes) + wire.ChunkOverhead
+		b.queuedBytes -= len(p.Data) + len(p.Bytes) + wire.ChunkOverheadBytes
 		b.mu.Unlock()
 		b.handler(ctx, Message{Topic: p.Topic, Data: p.Data, Bytes: p.Bytes})
 	}

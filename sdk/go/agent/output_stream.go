@@ -29,7 +29,7 @@ type outputStream struct {
 func (at *attempt) sendChunk(m *wire.Chunk) error {
 	m.Job, m.Fence = at.id(), at.fence()
 	at.logBuffer.mu.Lock()
-	m.LogSeq = at.logBuffer.lastLineSeq
+	m.PrecedingLogSeq = at.logBuffer.lastLineSeq
 	at.logBuffer.mu.Unlock()
 	p := &at.outputStream
 	for {
@@ -43,7 +43,7 @@ func (at *attempt) sendChunk(m *wire.Chunk) error {
 			p.mu.Unlock()
 			return errHandlerReturned
 		case link == nil || p.creditBytes > 0:
-			m.At = p.nextByteOffset
+			m.OutputOffset = p.nextByteOffset
 			p.nextByteOffset += m.OutputLength()
 			p.creditBytes -= m.CreditCost()
 			if !at.revoked.Load() {

@@ -43,7 +43,7 @@ func TestPausedProcess(t *testing.T) {
 	})
 
 	short := newWelcome()
-	short.Lease, short.Margin, short.Heartbeat = 1500, 300, 300
+	short.LeaseMillis, short.LeaseMarginMillis, short.HeartbeatIntervalMillis = 1500, 300, 300
 	l := <-n.acceptedConns
 	defer l.closeNow()
 	if l.nextMessage().Hello == nil {
@@ -54,7 +54,7 @@ func TestPausedProcess(t *testing.T) {
 	for started := false; !started; {
 		m := l.nextMessage()
 		if m.Heartbeat != nil {
-			l.send(wire.Message{Beat: &wire.Beat{Seq: m.Heartbeat.Seq}})
+			l.send(wire.Message{Beat: &wire.Beat{HeartbeatSeq: m.Heartbeat.Seq}})
 		}
 		started = m.Log != nil && m.Log.Job == 1
 	}
@@ -66,7 +66,7 @@ func TestPausedProcess(t *testing.T) {
 	if _, err := syscall.Wait4(cmd.Process.Pid, &status, syscall.WUNTRACED, nil); err != nil || !status.Stopped() {
 		t.Fatalf("the process is not stopped: %v, %v", status, err)
 	}
-	time.Sleep(2 * time.Duration(short.Lease) * time.Millisecond) // the lease has to pass
+	time.Sleep(2 * time.Duration(short.LeaseMillis) * time.Millisecond) // the lease has to pass
 	l.send(dispatchMessage(3, 12, "hold"))
 	if err := cmd.Process.Signal(syscall.SIGCONT); err != nil {
 		t.Fatal(err)
@@ -88,7 +88,7 @@ func TestPausedProcess(t *testing.T) {
 		case m.Result != nil:
 			t.Fatalf("a result was reported: %+v", m.Result)
 		case m.Heartbeat != nil && notified:
-			l.send(wire.Message{Beat: &wire.Beat{Seq: m.Heartbeat.Seq, Drop: []wire.HeldAttempt{{Job: 2, Fence: 11}}}})
+			l.send(wire.Message{Beat: &wire.Beat{HeartbeatSeq: m.Heartbeat.Seq, RevokedAttempts: []wire.HeldAttempt{{Job: 2, Fence: 11}}}})
 		}
 	}
 }

@@ -206,7 +206,7 @@ func (q *sendQueue) fillNextFrame(f *frameBuilder) bool {
 // hasQueuedOutput reports whether output of the result's job is still queued. The node rejects
 // output that arrives after the result. The caller holds q.mu.
 func (q *sendQueue) hasQueuedOutput(r *wire.Result) bool {
-	return r.Sent > 0 && slices.ContainsFunc(q.controlMessages, func(m wire.Message) bool { return m.Chunk != nil && m.Chunk.Job == r.Job })
+	return r.TotalOutputBytes > 0 && slices.ContainsFunc(q.controlMessages, func(m wire.Message) bool { return m.Chunk != nil && m.Chunk.Job == r.Job })
 }
 
 // whenFlushed returns a channel that is closed as soon as everything queued has been

@@ -12,7 +12,7 @@ func TestResultIsSentAfterJobOutput(t *testing.T) {
 	for range 3 { // each leaves room in its frame for a result, and none for the next part
 		o.queueControl(wire.Message{Chunk: &wire.Chunk{Job: 1, Fence: 10, Bytes: make([]byte, wire.TargetFrameSize*2/3)}})
 	}
-	for _, r := range []*wire.Result{{Job: 2, Fence: 10, Sent: 1}, {Job: 1, Fence: 10, Sent: 1}} {
+	for _, r := range []*wire.Result{{Job: 2, Fence: 10, TotalOutputBytes: 1}, {Job: 1, Fence: 10, TotalOutputBytes: 1}} {
 		at := &attempt{sendQueue: o}
 		at.result = r
 		o.queueResult(at)

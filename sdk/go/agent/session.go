@@ -54,7 +54,7 @@ func (a *Agent) runSession(ctx context.Context, addr string, c frameConn) (welco
 		s.fail(err)
 		return false, s.endCause
 	}
-	a.learnNodeAddrs(welcome.Nodes, addr)
+	a.learnNodeAddrs(welcome.NodeURLs, addr)
 	a.currentSession.Store(s)
 	a.executor.handleWelcome(welcome, sent)
 	notifyNonBlocking(a.twin.reconnected)
@@ -110,7 +110,7 @@ func (s *session) handshake() (*wire.Welcome, []wire.Message, error) {
 			switch m := &msgs[i]; {
 			case m.Welcome != nil:
 				return m.Welcome, msgs[i+1:], nil
-			case m.Error != nil && m.Error.Ignored == "":
+			case m.Error != nil && m.Error.IgnoredMessageKind == "":
 				return nil, nil, s.errorFromNode(m.Error)
 			case m.Bye != nil:
 				return nil, nil, byeError(m.Bye)
@@ -164,21 +164,21 @@ func (s *session) handleMessage(m *wire.Message) {
 	case m.Cancel != nil:
 		b.handleCancel(m.Cancel)
 	case m.Welcome != nil: // of a new leader
-		s.agent.learnNodeAddrs(m.Welcome.Nodes, s.nodeAddr)
+		s.agent.learnNodeAddrs(m.Welcome.NodeURLs, s.nodeAddr)
 		b.handleNewLeader(m.Welcome)
 		notifyNonBlocking(s.agent.twin.reconnected)
 		s.agent.forwardToLocalSchedules(m)
 	case m.Schedules != nil, m.TicksAck != nil:
 		s.agent.forwardToLocalSchedules(m)
 	case m.Nodes != nil:
-		s.agent.learnNodeAddrs(m.Nodes.Nodes, s.nodeAddr)
+		s.agent.learnNodeAddrs(m.Nodes.URLs, s.nodeAddr)
 	case m.Drain != nil:
 		s.agent.handleDrain(m.Drain)
 	case m.Bye != nil:
 		s.conn.closeGracefully()
 		s.fail(byeError(m.Bye))
-	case m.Error != nil && m.Error.Ignored != "":
-		s.agent.log.Warn("the node has ignored a message", "kind", m.Error.Ignored, "reason", m.Error.Message)
+	case m.Error != nil && m.Error.IgnoredMessageKind != "":
+		s.agent.log.Warn("the node has ignored a message", "kind", m.Error.IgnoredMessageKind, "reason", m.Error.Message)
 	case m.Error != nil:
 		s.fail(s.errorFromNode(m.Error))
 	}
@@ -258,13 +258,13 @@ func (s *session) encodeFrame(b []byte, msgs []wire.Message) ([]byte, error) {
 // buildHello introduces the agent with what it has at the moment.
 func (a *Agent) buildHello() *wire.Hello {
 	h := &wire.Hello{
-		Protocol: wire.ProtocolVersion, ID: a.cfg.ID, Name: a.cfg.Name, Group: a.cfg.Group, Labels: a.cfg.Labels,
-		Capabilities: a.capabilities, Queues: a.cfg.Queues, Slots: a.cfg.Slots, Version: a.cfg.Version, SDK: sdkName, Posts: a.messageInbox.handler != nil,
-		Twin: a.twin.seenVersion(),
+		ProtocolVersion: wire.ProtocolVersion, ID: a.cfg.ID, Name: a.cfg.Name, Group: a.cfg.Group, Labels: a.cfg.Labels,
+		Capabilities: a.capabilities, Queues: a.cfg.Queues, Slots: a.cfg.Slots, AgentVersion: a.cfg.Version, SDKVersion: sdkName, AcceptsPosts: a.messageInbox.handler != nil,
+		TwinVersion: a.twin.seenVersion(),
 	}
 	a.executor.mu.Lock()
 	defer a.executor.mu.Unlock()
-	h.Held, h.Outbox = a.executor.heldAttempts()
-	h.Draining, h.Seen = a.executor.draining, a.executor.highestNodeMessageSeq
+	h.HeldAttempts, h.UnackedResults = a.executor.heldAttempts()
+	h.Draining, h.HighestDispatchSeq = a.executor.draining, a.executor.highestNodeMessageSeq
 	return h
 }

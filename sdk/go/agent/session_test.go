@@ -34,8 +34,8 @@ func TestReconnect(t *testing.T) {
 			l.closeNow()
 
 			l2, hello := n.nextConn()
-			expectEqual(t, "outbox", fmt.Sprint(hello.Outbox), fmt.Sprintf("[{%d %d false}]", sent.Job, sent.Fence))
-			expectEqual(t, "held", len(hello.Held), 2)
+			expectEqual(t, "outbox", fmt.Sprint(hello.UnackedResults), fmt.Sprintf("[{%d %d false}]", sent.Job, sent.Fence))
+			expectEqual(t, "held", len(hello.HeldAttempts), 2)
 			expectEqual(t, "the handlers were told to stop", len(h.stopCauses), 0)
 			h.releaseWithErr <- nil // ends before the welcome
 			expectEqual(t, "messages before the welcome", len(l2.takeMessages()), 0)
@@ -47,8 +47,8 @@ func TestReconnect(t *testing.T) {
 			l2.closeNow()
 
 			_, hello = n.nextConn()
-			expectEqual(t, "held in the end", len(hello.Held), 0)
-			expectEqual(t, "outbox in the end", len(hello.Outbox), 2)
+			expectEqual(t, "held in the end", len(hello.HeldAttempts), 0)
+			expectEqual(t, "outbox in the end", len(hello.UnackedResults), 2)
 		})
 	})
 	t.Run("what the welcome drops is stopped and not reported", func(t *testing.T) {
@@ -63,14 +63,14 @@ func TestReconnect(t *testing.T) {
 			l.closeNow()
 			l2, hello := n.nextConn()
 			w := newWelcome()
-			w.Drop = append(hello.Held, hello.Outbox...)
+			w.RevokedAttempts = append(hello.HeldAttempts, hello.UnackedResults...)
 			l2.send(wire.Message{Welcome: w})
 			expectStopCause(t, h, ErrDropped)
 			expectStopCause(t, h, ErrDropped)
 			expectEqual(t, "messages", len(l2.takeMessages()), 0)
 			l2.send(resultAckMessage(done.Job, done.Fence)) // comes too late and changes nothing
 			time.Sleep(testHeartbeat)
-			expectEqual(t, "held", len(l2.lastHeartbeat().Held), 0)
+			expectEqual(t, "held", len(l2.lastHeartbeat().HeldAttempts), 0)
 		})
 	})
 	t.Run("a result without an answer is sent again on the same connection", func(t *testing.T) {
@@ -83,7 +83,7 @@ func TestReconnect(t *testing.T) {
 			h.releaseWithErr <- nil
 			expectSliceEqual(t, "messages", l.takeMessageKinds(), "ack", "result")
 			time.Sleep(testHeartbeat)
-			expectEqual(t, "listed", len(l.lastHeartbeat().Outbox), 1)
+			expectEqual(t, "listed", len(l.lastHeartbeat().UnackedResults), 1)
 			time.Sleep(2 * testHeartbeat)
 			expectSliceEqual(t, "messages", l.takeMessageKinds(), "result")
 			l.send(resultAckMessage(1, 10))
@@ -102,7 +102,7 @@ func TestReconnect(t *testing.T) {
 			time.Sleep(1100 * time.Millisecond)
 			expectSliceEqual(t, "messages", l.takeMessageKinds(), "ack", "ack", "ack", "result", "start", "start")
 			w := newWelcome()
-			w.Drop = []wire.HeldAttempt{{Job: 3, Fence: 12}}
+			w.RevokedAttempts = []wire.HeldAttempt{{Job: 3, Fence: 12}}
 			l.send(wire.Message{Welcome: w})
 			expectStopCause(t, h, ErrDropped)
 			time.Sleep(time.Second)
@@ -124,7 +124,7 @@ func TestReconnect(t *testing.T) {
 			}
 			l, _ := n.nextConn()
 			w := newWelcome()
-			w.Nodes = []string{"http://four", "http://one", "::bad::", "ftp://five"}
+			w.NodeURLs = []string{"http://four", "http://one", "::bad::", "ftp://five"}
 			l.send(wire.Message{Welcome: w})
 			l.send(wire.Message{Bye: &wire.Bye{Reason: "moving", Reconnect: true}})
 			for range 4 {
@@ -203,7 +203,7 @@ func TestReconnect(t *testing.T) {
 			expectEqual(t, "running", len(h.takeStartedJobIDs()), 1)
 			l.setIgnoreHeartbeats(true)
 			_, hello := n.nextConn()
-			expectEqual(t, "held", len(hello.Held), 1)
+			expectEqual(t, "held", len(hello.HeldAttempts), 1)
 			expectEqual(t, "told to stop", len(h.stopCauses), 0)
 		})
 	})
@@ -247,7 +247,7 @@ func TestNodeRejectsAgent(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			n := startAgent(t, Config{}, func(a *Agent) { Handle(a, "echo", func(context.Context, *Job[int]) (int, error) { return 1, nil }) })
 			l := n.acceptAndWelcome()
-			l.send(wire.Message{Error: &wire.Error{Code: "unexpected_message", Message: "what is that?", Ignored: "twin"}}, dispatchMessage(1, 10, "echo"))
+			l.send(wire.Message{Error: &wire.Error{Code: "unexpected_message", Message: "what is that?", IgnoredMessageKind: "twin"}}, dispatchMessage(1, 10, "echo"))
 			if got := l.takeMessageKinds(); !slices.Contains(got, "result") {
 				t.Errorf("the agent answered %q", got)
 			}

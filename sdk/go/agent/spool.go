@@ -41,7 +41,7 @@ func (s resultSpool) path(at *attempt) string {
 func (s resultSpool) write(at *attempt) error {
 	d := wire.Dispatch{
 		Job: at.id(), Fence: at.fence(), Type: at.rawJob.Type, Queue: at.rawJob.Queue, Attempt: at.rawJob.Attempt, MaxAttempts: at.rawJob.MaxAttempts,
-		Lease: at.leaseDuration.Milliseconds(),
+		LeaseMillis: at.leaseDuration.Milliseconds(),
 	}
 	msgs := []wire.Message{{Dispatch: &d}, {Result: at.result}}
 	if lines := at.logBuffer.unackedLines(); len(lines) > 0 {

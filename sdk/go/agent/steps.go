@@ -243,8 +243,8 @@ func (at *attempt) saveStep(ctx context.Context, name string, result job.JSON) e
 		at.sendQueue.queueControl(wire.Message{Step: &wire.Step{Job: at.id(), Fence: at.fence(), Name: name, Result: result}})
 		select {
 		case ack := <-acks:
-			if ack.Reason != "" {
-				return Permanent(fmt.Errorf("agent: step %s was not recorded: %s", name, ack.Reason))
+			if ack.RejectionReason != "" {
+				return Permanent(fmt.Errorf("agent: step %s was not recorded: %s", name, ack.RejectionReason))
 			}
 			s.mu.Lock()
 			s.resultsByName[name] = result

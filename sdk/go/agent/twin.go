@@ -101,7 +101,7 @@ func (t *twinState) reportUntilAcked(ctx context.Context, done <-chan struct{}, 
 	acks := make(chan *wire.TwinAck, 1)
 	t.mu.Lock()
 	t.lastReportSeq++
-	t.awaitedAck, m.Seq = acks, t.lastReportSeq
+	t.awaitedAck, m.ReportSeq = acks, t.lastReportSeq
 	t.mu.Unlock()
 	retry := time.NewTicker(ackResendInterval)
 	defer retry.Stop()
@@ -109,8 +109,8 @@ func (t *twinState) reportUntilAcked(ctx context.Context, done <-chan struct{}, 
 		t.sendQueue.queueControl(wire.Message{Twin: &m})
 		select {
 		case ack := <-acks:
-			if ack.Reason != "" {
-				return errors.New("agent: the report was refused: " + ack.Reason)
+			if ack.RejectionReason != "" {
+				return errors.New("agent: the report was refused: " + ack.RejectionReason)
 			}
 			return nil
 		case <-ctx.Done():
@@ -127,7 +127,7 @@ func (t *twinState) reportUntilAcked(ctx context.Context, done <-chan struct{}, 
 func (t *twinState) handleAck(ack *wire.TwinAck) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.awaitedAck != nil && ack.Seq == t.lastReportSeq {
+	if t.awaitedAck != nil && ack.ReportSeq == t.lastReportSeq {
 		t.awaitedAck <- ack
 		t.awaitedAck = nil
 	}
@@ -139,9 +139,9 @@ func (t *twinState) handleDesired(m *wire.Twin) {
 		return
 	}
 	t.mu.Lock()
-	t.desiredVersion, t.desiredState = m.Version, m.Desired
+	t.desiredVersion, t.desiredState = m.DesiredVersion, m.Desired
 	t.mu.Unlock()
-	t.sendQueue.queueControl(wire.Message{TwinAck: &wire.TwinAck{Version: m.Version}})
+	t.sendQueue.queueControl(wire.Message{TwinAck: &wire.TwinAck{DesiredVersion: m.DesiredVersion}})
 	notifyNonBlocking(t.desiredChanged)
 }
 
@@ -182,7 +182,7 @@ func (a *Agent) runTwin(ctx context.Context) {
 		if version == 0 {
 			continue // nothing is desired any more, so the agent stays as it is
 		}
-		m := wire.Twin{Version: version}
+		m := wire.Twin{DesiredVersion: version}
 		fields, err := t.callHandler(ctx, desired)
 		if err == nil {
 			m.Reported, err = encodeReportedState(fields)

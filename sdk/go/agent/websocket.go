@@ -123,7 +123,7 @@ func handshakeError(addr string, resp *http.Response, err error) error {
 	message := resp.Status
 	if resp.Body != nil {
 		body, _ := io.ReadAll(io.LimitReader(resp.Body, 4<<10))
-		if trust.RequiresTLS(resp.StatusCode, body) {
+		if trust.IsHTTPSRequiredResponse(resp.StatusCode, body) {
 			return fmt.Errorf("%s speaks https; use https%s", addr, strings.TrimPrefix(addr, "http"))
 		}
 		if json.Unmarshal(body, &problem) == nil && problem.Title+problem.Detail != "" {
@@ -131,7 +131,7 @@ func handshakeError(addr string, resp *http.Response, err error) error {
 			if problem.Hint != "" {
 				message += "; " + problem.Hint
 			}
-		} else if summary := trust.ResponseSummary(resp.Header.Get("Content-Type"), body); summary != "" {
+		} else if summary := trust.PlainTextFirstLine(resp.Header.Get("Content-Type"), body); summary != "" {
 			message += ", not as a node does: " + summary
 		}
 	}
@@ -171,7 +171,7 @@ func (c *webSocketConn) write(frame []byte) error {
 	if c.wireFormat.IsBinary() {
 		typ = websocket.MessageBinary
 	}
-	return c.coalescer.Batch(len(frame), func() error { return c.ws.Write(context.Background(), typ, frame) })
+	return c.coalescer.BatchWrites(len(frame), func() error { return c.ws.Write(context.Background(), typ, frame) })
 }
 
 func (c *webSocketConn) closeGracefully() {

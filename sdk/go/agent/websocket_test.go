@@ -219,7 +219,7 @@ func TestWebSocket(t *testing.T) {
 		l.closeNow()
 		l2, hello := n.acceptAndWelcome()
 		defer l2.closeNow()
-		expectSliceEqual(t, "outbox", hello.Outbox, wire.HeldAttempt{Job: 1, Fence: 7})
+		expectSliceEqual(t, "outbox", hello.UnackedResults, wire.HeldAttempt{Job: 1, Fence: 7})
 		expectEqual(t, "again", string(l2.nextResult().Result), "1")
 	})
 	t.Run("a node that is down is passed over", func(t *testing.T) {

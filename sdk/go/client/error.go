@@ -172,7 +172,7 @@ func errorFromResponse(addr string, resp *http.Response) *Error {
 	body, _ := io.ReadAll(io.LimitReader(resp.Body, maxErrorBodyBytes))
 	kind, _, _ := mime.ParseMediaType(resp.Header.Get("Content-Type"))
 	isProblem := kind == "application/problem+json" || kind == "application/json"
-	if trust.RequiresTLS(resp.StatusCode, body) {
+	if trust.IsHTTPSRequiredResponse(resp.StatusCode, body) {
 		return &Error{
 			Code: CodeUnreachable, Status: resp.StatusCode, Detail: addr + " speaks https",
 			Hint: "use https" + strings.TrimPrefix(addr, "http"),
@@ -184,7 +184,7 @@ func errorFromResponse(addr string, resp *http.Response) *Error {
 			Detail: fmt.Sprintf("%s answered %s, not as a node does", addr, resp.Status),
 			Hint:   "check that the address is that of an Orrery node",
 		}
-		if summary := trust.ResponseSummary(resp.Header.Get("Content-Type"), body); summary != "" {
+		if summary := trust.PlainTextFirstLine(resp.Header.Get("Content-Type"), body); summary != "" {
 			e.Detail += ": " + summary
 		}
 	}

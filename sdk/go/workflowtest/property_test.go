@@ -118,7 +118,7 @@ func (w *workflowGenerator) generateDefinition() string {
 // TestRandomRuns runs random definitions with random failures, pauses and cancels, and messages that come twice.
 // Every run ends; each step is done once; what has to be undone is, in reverse order.
 func TestRandomRuns(t *testing.T) {
-	count := testenv.ShortOrLong(200, 1000)
+	count := testenv.NormalOrLong(200, 1000)
 	states := make(map[job.RunState]int)
 	compensated := 0
 	for seed := range uint64(count) {
@@ -167,7 +167,7 @@ func runRandomWorkflow(t *testing.T, seed uint64) (job.RunState, int) {
 		for _, it := range transition.EndedItems {
 			done[it.StepRef] = it.State == job.StepCompleted
 		}
-		for _, s := range transition.Steps {
+		for _, s := range transition.ChangedSteps {
 			if s.State == job.StepCompleted && s.Loop == nil {
 				done[job.StepRef{Run: after.ID, Step: s.ID}] = s.ID != "last"
 			}

@@ -233,9 +233,9 @@ func (si *Simulator) advance(r *simulatedRun) {
 		r.setItem(t.EndedItems[i].Step, t.EndedItems[i].Item, &t.EndedItems[i])
 	}
 	for _, l := range t.ItemLists {
-		r.foreachLists[l.Step] = l.Items
+		r.foreachLists[l.StepID] = l.Items
 	}
-	for _, s := range t.Steps {
+	for _, s := range t.ChangedSteps {
 		if s.WaitStartLogIndex == 0 && s.State == job.StepWaiting {
 			next.Step(s.ID).WaitStartLogIndex = uint64(si.transitionCount)
 		}
@@ -244,7 +244,7 @@ func (si *Simulator) advance(r *simulatedRun) {
 	if si.OnTransition != nil {
 		si.OnTransition(r.definition, row, r.runRow, t)
 	}
-	if t.Ended {
+	if t.RunEnded {
 		r.notifyParent()
 	}
 	if w := r.runRow.WakeAt; w > 0 {
@@ -255,25 +255,25 @@ func (si *Simulator) advance(r *simulatedRun) {
 
 // applyEffects does what a turn has decided besides the run's own part.
 func (r *simulatedRun) applyEffects(t *workflow.Transition) {
-	for _, j := range t.Jobs {
+	for _, j := range t.JobsToSubmit {
 		r.sim.lastRunOrJobID++
 		id := r.sim.lastRunOrJobID
 		r.recordStart(j.Step, j.Item, id, 0)
 		r.executeWork(Work{Kind: "job", Type: j.Template.Type, Step: j.Step, Item: j.Item, Payload: j.Template.Payload}, job.RunMessage{Step: j.Step, Item: j.Item, Job: id})
 	}
-	for _, c := range t.Runs {
+	for _, c := range t.RunsToStart {
 		r.startChild(c)
 	}
-	for _, o := range t.Reopen {
+	for _, o := range t.RunsToReopen {
 		r.recordStart(o.Step, o.Item, 0, o.Run)
 		r.sim.Send(o.Run, job.RunMessage{Kind: o.MessageKind})
 	}
-	for _, s := range t.Cancel {
+	for _, s := range t.Cancellations {
 		r.cancel(s)
 	}
-	if t.Propagate != 0 {
+	if t.MessageForChildRuns != 0 {
 		for _, id := range r.runningChildren() {
-			r.sim.Send(id, job.RunMessage{Kind: t.Propagate})
+			r.sim.Send(id, job.RunMessage{Kind: t.MessageForChildRuns})
 		}
 	}
 }
@@ -329,10 +329,10 @@ func (r *simulatedRun) executeWork(w Work, end job.RunMessage) {
 
 // startChild begins another run.
 func (r *simulatedRun) startChild(c workflow.ChildRun) {
-	d, spec := r.definition.Body(c.Body), job.RunSpec{Workflow: c.Workflow, Version: max(c.Version, 1), LoopStep: c.Body, Input: c.Input, Depth: r.runRow.Depth + 1}
+	d, spec := r.definition.LoopBody(c.LoopBodyStepID), job.RunSpec{Workflow: c.Workflow, Version: max(c.Version, 1), LoopStep: c.LoopBodyStepID, Input: c.Input, Depth: r.runRow.Depth + 1}
 	spec.Parent = &job.StepRef{Run: r.runRow.ID, Step: c.Step, Item: c.Item}
 	fail := ""
-	if c.Body == "" {
+	if c.LoopBodyStepID == "" {
 		if d = r.sim.Workflows[c.Workflow]; d == nil {
 			fail = "there is no workflow " + c.Workflow
 		} else if in, fieldErrs := d.ValidateInput(c.Input); len(fieldErrs) > 0 {
@@ -397,7 +397,7 @@ func (r *simulatedRun) cancel(s workflow.Cancellation) {
 	if s.Job != 0 {
 		return
 	}
-	for _, n := range r.Items(s.Step, job.StepRunning, 0, len(r.itemsByStep[s.Step])) {
+	for _, n := range r.ItemNumbers(s.Step, job.StepRunning, 0, len(r.itemsByStep[s.Step])) {
 		if it := r.itemsByStep[s.Step][n]; it.Child != 0 {
 			r.sim.Send(it.Child, job.RunMessage{Kind: job.RunCancel, Text: s.Reason})
 		}
@@ -420,7 +420,7 @@ func (r *simulatedRun) notifyParent() {
 
 // performActions does what a node does itself: calls and requests.
 func (r *simulatedRun) performActions() {
-	for _, a := range r.definition.Actions(r.runRow, r) {
+	for _, a := range r.definition.EngineActions(r.runRow, r) {
 		key := fmt.Sprint(a.Step, "/", a.Attempt)
 		if a.Call == nil && a.Notify == nil || r.performedActions[key] {
 			continue
@@ -446,7 +446,7 @@ func (si *Simulator) PublishEvent(e job.JSON) {
 	slices.Sort(ids)
 	for _, id := range ids {
 		r := si.runs[id]
-		for _, a := range r.definition.Actions(r.runRow, r) {
+		for _, a := range r.definition.EngineActions(r.runRow, r) {
 			if a.Event == nil {
 				continue
 			}
@@ -474,8 +474,8 @@ func (r *simulatedRun) Parent() (*workflow.Definition, *job.Run, workflow.Env) {
 	return p.definition, p.runRow, p
 }
 
-// Outputs implements workflow.Env.
-func (r *simulatedRun) Outputs(step string) (job.JSON, *job.RunError) {
+// ItemOutputs implements workflow.Env.
+func (r *simulatedRun) ItemOutputs(step string) (job.JSON, *job.RunError) {
 	numbers := make([]int64, 0, len(r.itemsByStep[step]))
 	for n := range r.itemsByStep[step] {
 		numbers = append(numbers, n)
@@ -500,8 +500,8 @@ func (r *simulatedRun) Outputs(step string) (job.JSON, *job.RunError) {
 	return job.JSON(b.String()), nil
 }
 
-// Items implements workflow.Env.
-func (r *simulatedRun) Items(step string, state job.RunStepState, from int64, n int) (found []int64) {
+// ItemNumbers implements workflow.Env.
+func (r *simulatedRun) ItemNumbers(step string, state job.RunStepState, from int64, n int) (found []int64) {
 	for i, it := range r.itemsByStep[step] {
 		if it.State == state && (n > 0 && i > from || n < 0 && i < from) {
 			found = append(found, i)
@@ -523,8 +523,8 @@ func (r *simulatedRun) Item(step string, item int64) *job.RunItem {
 	return r.itemsByStep[step][item]
 }
 
-// Agents implements workflow.Env.
-func (r *simulatedRun) Agents(selector string) []string {
+// ConnectedAgentIDs implements workflow.Env.
+func (r *simulatedRun) ConnectedAgentIDs(selector string) []string {
 	if r.sim.Agents == nil {
 		return nil
 	}

@@ -21,7 +21,7 @@ const repoRoot = "../../.."
 // TestMutants checks that each mutant's edits still apply to the source, and type-checks the
 // result. The default run type-checks only the first mutant.
 func TestMutants(t *testing.T) {
-	typeChecked := testenv.ShortOrLong(1, len(mutants))
+	typeChecked := testenv.NormalOrLong(1, len(mutants))
 	dirs := map[string]bool{}
 	for i := range typeChecked {
 		for _, e := range mutants[i].sourceEdits {

@@ -38,7 +38,7 @@ type nodeIdentity struct {
 // identityError reports that a data directory has a damaged node.json, or data without a node.json.
 type identityError struct{ problem, dir string }
 
-func (e *identityError) Error() string { return e.problem + "; " + remedy.RejoinOrRecover(e.dir) }
+func (e *identityError) Error() string { return e.problem + "; " + remedy.RejoinOrRecoverAdvice(e.dir) }
 
 func (d *Dir) loadIdentity() error {
 	file := filepath.Join(d.path, IdentityFile)
@@ -86,7 +86,7 @@ func (d *Dir) SetClusterID(id string) error {
 		return nil
 	}
 	if d.identity.ClusterID != "" {
-		return fmt.Errorf("%s; put the original db directory back if you have it; %s", d.ClusterMismatchMessage(id), remedy.RejoinOrRecover(d.path))
+		return fmt.Errorf("%s; put the original db directory back if you have it; %s", d.ClusterMismatchMessage(id), remedy.RejoinOrRecoverAdvice(d.path))
 	}
 	d.identity.ClusterID, d.identity.WriterVersion = id, d.programVersion
 	return d.saveIdentity()

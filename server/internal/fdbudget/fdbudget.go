@@ -91,7 +91,7 @@ func maxConnectionsForMemory(b *memory.Budget) int {
 
 // maxAnonymousConnections is how many unauthenticated connections each port may have.
 func maxAnonymousConnections(b *memory.Budget) int {
-	return int(b.ClampedShare(32, 8*mib, 64*mib)) / connlimit.ConnBytes
+	return int(b.ClampedShare(32, 8*mib, 64*mib)) / connlimit.AnonymousConnBytes
 }
 
 // maxNotifyRequests is how many requests of notify steps may be in flight, at 64 KiB per connection.

@@ -58,19 +58,19 @@ func LimitConnections(inner net.Listener, cfg connlimit.Config, r prometheus.Reg
 	r.MustRegister(
 		prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 			Name: "orrery_server_connections", Help: "Open connections of clients and agents.",
-		}, func() float64 { return float64(l.Stats().Open) }),
+		}, func() float64 { return float64(l.Stats().OpenConns) }),
 		prometheus.NewCounterFunc(prometheus.CounterOpts{
 			Name: "orrery_server_connections_refused_total", Help: "Connections refused because there were too many.",
-		}, func() float64 { return float64(l.Stats().Rejected) }),
+		}, func() float64 { return float64(l.Stats().RejectedConns) }),
 		prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 			Name: "orrery_server_unauthenticated_connections", Help: "Open connections that have not authenticated.",
-		}, func() float64 { return float64(l.Stats().Anonymous) }),
+		}, func() float64 { return float64(l.Stats().AnonymousConns) }),
 		prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 			Name: "orrery_server_unauthenticated_bytes", Help: "Estimated memory held by unauthenticated input, requests and socket buffers.",
-		}, func() float64 { return float64(l.Stats().Bytes) }),
+		}, func() float64 { return float64(l.Stats().ChargedBytes) }),
 		prometheus.NewCounterFunc(prometheus.CounterOpts{
 			Name: "orrery_server_connections_evicted_total", Help: "Unauthenticated connections closed to make room for others.",
-		}, func() float64 { return float64(l.Stats().Evicted) }),
+		}, func() float64 { return float64(l.Stats().EvictedConns) }),
 	)
 	return l
 }

@@ -35,7 +35,7 @@ func ListenProfile(ctx context.Context, addr string) (net.Listener, error) {
 	if err != nil {
 		return nil, fmt.Errorf("--profile %s: %w", addr, err)
 	}
-	return connlimit.NewListener(l, connlimit.Config{MaxConns: maxProfileConnections, MaxAnonymous: maxProfileConnections, MaxBytes: 2 << 20}), nil
+	return connlimit.NewListener(l, connlimit.Config{MaxAuthenticatedConns: maxProfileConnections, MaxAnonymousConns: maxProfileConnections, MaxAnonymousBytes: 2 << 20}), nil
 }
 
 // ServeProfile serves /debug/pprof on l until ctx ends.

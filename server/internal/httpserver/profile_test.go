@@ -26,7 +26,7 @@ func TestProfilingPortEvictsIdleConnections(t *testing.T) {
 		}
 		defer conn.Close()
 	}
-	if s := l.(*connlimit.Listener).Stats(); s.Open != maxProfileConnections || s.Evicted != 4 {
+	if s := l.(*connlimit.Listener).Stats(); s.OpenConns != maxProfileConnections || s.EvictedConns != 4 {
 		t.Errorf("%+v", s)
 	}
 }

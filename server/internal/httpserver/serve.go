@@ -20,7 +20,7 @@ func newServer(handler http.Handler, readTimeout time.Duration) *http.Server {
 		ReadTimeout:       readTimeout,
 		IdleTimeout:       2 * time.Minute,
 	}
-	connlimit.Configure(srv)
+	connlimit.ConfigureServer(srv)
 	return srv
 }
 

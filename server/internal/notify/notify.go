@@ -37,7 +37,7 @@ func NewSender(allow []string, limit int) (*Sender, error) {
 
 // Send sends one request and returns the step's output. If the limit is reached, it waits for up
 // to the step's timeout, and then has the full timeout for the request.
-func (s *Sender) Send(ctx context.Context, n *workflow.Notify) (job.JSON, *job.RunError) {
+func (s *Sender) Send(ctx context.Context, n *workflow.NotifyRequest) (job.JSON, *job.RunError) {
 	if !acquireSlot(ctx, s.inflightSem, n.Timeout.Duration()) {
 		return nil, &job.RunError{
 			Kind:    "memory_full",
@@ -93,7 +93,7 @@ func acquireSlot(ctx context.Context, slots chan<- struct{}, timeout time.Durati
 var errNonSuccessStatus = errors.New("the request was refused")
 
 // roundTrip sends one request, and returns the status and body of the response as JSON.
-func roundTrip(ctx context.Context, client *http.Client, n *workflow.Notify) (job.JSON, error) {
+func roundTrip(ctx context.Context, client *http.Client, n *workflow.NotifyRequest) (job.JSON, error) {
 	req, err := http.NewRequestWithContext(ctx, n.Method, n.URL, bytes.NewReader(n.Body))
 	if err != nil {
 		return nil, err

@@ -33,7 +33,7 @@ func TestNotify(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	n := &workflow.Notify{URL: s.URL + "/ok", Method: "POST", Headers: job.Labels{{Key: "x-from", Value: "orrery"}}, Body: job.JSON(`[1]`), Timeout: job.Minute}
+	n := &workflow.NotifyRequest{URL: s.URL + "/ok", Method: "POST", Headers: job.Labels{{Key: "x-from", Value: "orrery"}}, Body: job.JSON(`[1]`), Timeout: job.Minute}
 	if got, failed := sender.Send(t.Context(), n); failed != nil || string(got) != `{"status":200,"body":{"got":[1],"from":"orrery"}}` {
 		t.Errorf("got %s, %+v", got, failed)
 	}
@@ -68,7 +68,7 @@ func TestNotifyLimitsRequestsInFlight(t *testing.T) {
 	}
 	results := make(chan *job.RunError, 2)
 	request := func(timeout job.Duration) *job.RunError {
-		_, failed := sender.Send(t.Context(), &workflow.Notify{URL: s.URL, Method: "GET", Timeout: timeout})
+		_, failed := sender.Send(t.Context(), &workflow.NotifyRequest{URL: s.URL, Method: "GET", Timeout: timeout})
 		return failed
 	}
 	go func() { results <- request(job.Minute) }()
@@ -98,7 +98,7 @@ func TestNotifyClosesAStalledHandshake(t *testing.T) {
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	go sender.Send(ctx, &workflow.Notify{URL: "https://" + l.Addr().String(), Method: "POST", Timeout: job.Minute})
+	go sender.Send(ctx, &workflow.NotifyRequest{URL: "https://" + l.Addr().String(), Method: "POST", Timeout: job.Minute})
 	conn, err := l.Accept()
 	if err != nil {
 		t.Fatal(err)

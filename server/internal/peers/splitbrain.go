@@ -81,7 +81,7 @@ func (n *Network) admitPeer(node, address string) bool {
 		return true
 	}
 	err := fmt.Errorf("this data directory is a copy from before node %s at %s joined the cluster; "+
-		"any jobs that this node has accepted since it started exist only here; %s", node, address, remedy.Rejoin)
+		"any jobs that this node has accepted since it started exist only here; %s", node, address, remedy.RejoinAdvice)
 	n.outdatedDataDirErr.Store(&err)
 	return false
 }

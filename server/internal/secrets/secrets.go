@@ -67,7 +67,7 @@ func (s *Secrets) load(ctx context.Context) (err error) {
 	s.Certificate = c
 	s.warnIfWorldAccessible(ctx, "the key of the certificate", cfg.TLSKey)
 	leaf := c.keyPair.Load().Leaf
-	s.cfg.Log.InfoContext(ctx, "the API speaks https", obs.Path(cfg.TLSCert), obs.CertificatePin(trust.PublicKeyPin(leaf)), obs.Expires(leaf.NotAfter))
+	s.cfg.Log.InfoContext(ctx, "the API speaks https", obs.Path(cfg.TLSCert), obs.CertificatePin(trust.PublicKeyPin(leaf)), obs.CertificateExpiry(leaf.NotAfter))
 	if err := validateCertificate(leaf, time.Now()); err != nil {
 		// Start anyway: the cluster still needs this node.
 		s.cfg.Log.ErrorContext(ctx, "nobody will accept the certificate", obs.Path(cfg.TLSCert), obs.Err(err))

@@ -286,12 +286,12 @@ func (j *Job) toDispatch() (*wire.Dispatch, error) {
 	d := &wire.Dispatch{
 		Job: cmp.Or(j.ID, 1), Fence: cmp.Or(j.Fence, 1), Type: cmp.Or(j.Type, "test"),
 		Queue: cmp.Or(j.Queue, job.DefaultQueue), Attempt: cmp.Or(j.Attempt, 1), MaxAttempts: cmp.Or(j.MaxAttempts, 5),
-		Snoozed: j.Snoozed, Checkpoint: j.LastCheckpoint, Priority: j.Priority, PayloadBytes: j.PayloadBytes, CreatedAt: int64(job.TimeOf(time.Now())),
-		Timeout: int64(job.DurationOf(j.Timeout)), Metadata: j.Metadata, Tags: j.Tags,
-		CorrelationID: j.CorrelationID, Traceparent: j.Traceparent, Schedule: j.Schedule, Batch: j.Batch, CallbackOf: j.CallbackOf,
+		SnoozeCount: j.Snoozed, Checkpoint: j.LastCheckpoint, Priority: j.Priority, PayloadBytes: j.PayloadBytes, CreatedUnixMillis: int64(job.TimeOf(time.Now())),
+		TimeoutMillis: int64(job.DurationOf(j.Timeout)), Metadata: j.Metadata, Tags: j.Tags,
+		CorrelationID: j.CorrelationID, Traceparent: j.Traceparent, Schedule: j.Schedule, Batch: j.Batch, CallbackOfBatch: j.CallbackOf,
 	}
 	if !j.Tick.IsZero() {
-		d.Tick = int64(job.TimeOf(j.Tick))
+		d.PlannedTickMillis = int64(job.TimeOf(j.Tick))
 	}
 	switch p := j.Payload.(type) {
 	case nil:

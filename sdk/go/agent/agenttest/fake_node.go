@@ -144,17 +144,17 @@ func (n *fakeNode) handleMessage(replies []wire.Message, m *wire.Message) []wire
 		ms := n.leaseDuration.Milliseconds()
 		replies = append(replies, wire.Message{Welcome: &wire.Welcome{
 			Session: "agenttest", Node: "agenttest", Cluster: "agenttest",
-			Lease: ms, Margin: ms / 5, Heartbeat: max(ms/3, 1),
+			LeaseMillis: ms, LeaseMarginMillis: ms / 5, HeartbeatIntervalMillis: max(ms/3, 1),
 		}})
 		if !n.jobDispatched {
 			n.jobDispatched = true
 			replies = append(replies, n.dispatchOrCallMessage())
 		}
 	case m.Heartbeat != nil:
-		replies = append(replies, wire.Message{Beat: &wire.Beat{Seq: m.Heartbeat.Seq}})
+		replies = append(replies, wire.Message{Beat: &wire.Beat{HeartbeatSeq: m.Heartbeat.Seq}})
 	case m.Log != nil:
 		n.recordLogLines(m.Log.Lines)
-		replies = append(replies, wire.Message{LogAck: &wire.LogAck{Job: m.Log.Job, Fence: m.Log.Fence, Seq: n.lastLogSeq}})
+		replies = append(replies, wire.Message{LogAck: &wire.LogAck{Job: m.Log.Job, Fence: m.Log.Fence, AckedThroughSeq: n.lastLogSeq}})
 	case m.Checkpoint != nil:
 		n.recordedOutcome.Checkpoint = m.Checkpoint.Data
 		replies = append(replies, wire.Message{CheckpointAck: &wire.CheckpointAck{Job: m.Checkpoint.Job, Fence: m.Checkpoint.Fence, Seq: m.Checkpoint.Seq}})
@@ -168,7 +168,7 @@ func (n *fakeNode) handleMessage(replies []wire.Message, m *wire.Message) []wire
 		replies = append(replies, wire.Message{ResultAck: &wire.ResultAck{Job: m.Result.Job, Fence: m.Result.Fence, Accepted: true}})
 	case m.Chunk != nil:
 		n.recordChunk(m.Chunk)
-		replies = append(replies, wire.Message{Credit: &wire.Credit{Call: m.Chunk.Call, Bytes: m.Chunk.CreditCost()}})
+		replies = append(replies, wire.Message{Credit: &wire.Credit{CallID: m.Chunk.CallID, Bytes: m.Chunk.CreditCost()}})
 	case m.Reply != nil:
 		r := m.Reply
 		n.recordResult(&wire.Result{Outcome: r.Outcome, Result: r.Result, ResultBytes: r.ResultBytes, Error: r.Error})
@@ -187,16 +187,16 @@ func (n *fakeNode) dispatchOrCallMessage() wire.Message {
 		return wire.Message{Dispatch: n.jobDispatch}
 	}
 	return wire.Message{Call: &wire.Call{
-		Call: 1, Type: n.jobDispatch.Type, Payload: n.jobDispatch.Payload, PayloadBytes: n.jobDispatch.PayloadBytes,
-		Timeout: n.jobDispatch.Timeout, Traceparent: n.jobDispatch.Traceparent, Credit: 256 << 10,
+		CallID: 1, Type: n.jobDispatch.Type, Payload: n.jobDispatch.Payload, PayloadBytes: n.jobDispatch.PayloadBytes,
+		TimeoutMillis: n.jobDispatch.TimeoutMillis, Traceparent: n.jobDispatch.Traceparent, InitialCreditBytes: 256 << 10,
 	}}
 }
 
 // recordChunk records what comes before the answer to a call.
 func (n *fakeNode) recordChunk(c *wire.Chunk) {
 	switch {
-	case c.Line != nil:
-		line := *c.Line
+	case c.LogLine != nil:
+		line := *c.LogLine
 		line.Seq = n.lastLogSeq + 1
 		n.recordLogLines([]wire.LogLine{line})
 	case c.Progress != nil:
@@ -207,7 +207,7 @@ func (n *fakeNode) recordChunk(c *wire.Chunk) {
 }
 
 func (n *fakeNode) recordProgress(p *wire.Progress) {
-	n.recordedOutcome.Progress = append(n.recordedOutcome.Progress, job.Progress{Percent: p.Percent, Step: p.Step, Steps: p.Steps, Message: p.Message})
+	n.recordedOutcome.Progress = append(n.recordedOutcome.Progress, job.Progress{Percent: p.Percent, Step: p.CurrentStep, Steps: p.TotalSteps, Message: p.Message})
 }
 
 // recordLogLines keeps lines that are new.
@@ -218,7 +218,7 @@ func (n *fakeNode) recordLogLines(lines []wire.LogLine) {
 		}
 		n.lastLogSeq = l.Seq
 		n.recordedOutcome.Logs = append(n.recordedOutcome.Logs, job.LogLine{
-			Seq: l.Seq, Time: job.Time(l.Time), Level: l.Level, Text: l.Text, Continued: l.More, DroppedLines: l.Cut, DroppedBytes: l.CutBytes,
+			Seq: l.Seq, Time: job.Time(l.UnixMillis), Level: l.Level, Text: l.Text, Continued: l.Continued, DroppedLines: l.DroppedLinesBefore, DroppedBytes: l.DroppedBytesBefore,
 		})
 	}
 }
@@ -231,11 +231,11 @@ func (n *fakeNode) recordResult(r *wire.Result) {
 	n.hasResult = true
 	close(n.resultReady)
 	n.recordedOutcome.State, n.recordedOutcome.Result, n.recordedOutcome.ResultBytes = r.Outcome, r.Result, r.ResultBytes
-	n.recordedOutcome.Snooze = time.Duration(r.Snooze) * time.Millisecond
+	n.recordedOutcome.Snooze = time.Duration(r.SnoozeMillis) * time.Millisecond
 	if f := r.Error; f != nil {
 		n.recordedOutcome.Failure = &Failure{
 			Kind: f.Kind, Message: f.Message, Stack: f.Stack, ExitCode: f.ExitCode,
-			Permanent: f.Permanent, RetryAfter: time.Duration(f.RetryAfter) * time.Millisecond,
+			Permanent: f.Permanent, RetryAfter: time.Duration(f.RetryAfterMillis) * time.Millisecond,
 		}
 	}
 }
@@ -288,9 +288,9 @@ func (n *fakeNode) sendCancel(reason string, drop bool) {
 	switch {
 	case ws == nil:
 	case n.isCall:
-		n.send(ws, wire.Message{Hangup: &wire.Hangup{Call: 1, Reason: reason}})
+		n.send(ws, wire.Message{Hangup: &wire.Hangup{CallID: 1, Reason: reason}})
 	default:
-		n.send(ws, wire.Message{Cancel: &wire.Cancel{Job: n.jobDispatch.Job, Fence: n.jobDispatch.Fence, Reason: reason, Drop: drop}})
+		n.send(ws, wire.Message{Cancel: &wire.Cancel{Job: n.jobDispatch.Job, Fence: n.jobDispatch.Fence, Reason: reason, Revoked: drop}})
 	}
 }
 

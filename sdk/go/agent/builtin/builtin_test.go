@@ -10,7 +10,7 @@ import (
 func withAttempt(n int) func(*wire.Dispatch) { return func(d *wire.Dispatch) { d.Attempt = n } }
 
 func withSchedule(name string, tick int64) func(*wire.Dispatch) {
-	return func(d *wire.Dispatch) { d.Schedule, d.Tick = name, tick }
+	return func(d *wire.Dispatch) { d.Schedule, d.PlannedTickMillis = name, tick }
 }
 
 func withRawPayload(b string) func(*wire.Dispatch) {

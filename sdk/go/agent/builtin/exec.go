@@ -213,7 +213,7 @@ func (h *execHandler) runSupervised(ctx context.Context, c *execPayload, p *exec
 	if err := c.Limits.applyToCommand(cmd, h.cgroups, h.cgroupsErr); err != nil {
 		return err
 	}
-	p.cgroupPath = cmd.Cgroup
+	p.cgroupPath = cmd.CgroupDir
 	var stdin io.Reader
 	if c.Stdin != "" || p.job.IsCall() {
 		stdin = io.MultiReader(strings.NewReader(c.Stdin), p.job.Input())
@@ -232,11 +232,11 @@ func (h *execHandler) runSupervised(ctx context.Context, c *execPayload, p *exec
 			left, changed := p.job.Lease()
 			return now.Add(left), changed
 		},
-		Stop:          ctx.Done(),
-		Grace:         func() time.Duration { return gracePeriodFor(context.Cause(ctx), h.cfg.Grace) },
-		OnStarted:     pipes.closeChildEnds,
-		OutputDrained: pipes.outputDrained,
-		Linger:        h.cfg.Grace + time.Second,
+		Stop:               ctx.Done(),
+		StopGrace:          func() time.Duration { return gracePeriodFor(context.Cause(ctx), h.cfg.Grace) },
+		OnStarted:          pipes.closeChildEnds,
+		OutputDrained:      pipes.outputDrained,
+		OutputDrainTimeout: h.cfg.Grace + time.Second,
 	})
 	pipes.drainAndClose(h.cfg.Grace + time.Second)
 	p.stdout.flush()
@@ -255,7 +255,7 @@ func gracePeriodFor(cause error, grace time.Duration) time.Duration {
 
 // buildResult makes the result or the failure.
 func (h *execHandler) buildResult(ctx context.Context, c *execPayload, p *execProcess) (job.JSON, error) {
-	if alive := p.exitStatus.Survivors; len(alive) > 0 {
+	if alive := p.exitStatus.UnkillableProcesses; len(alive) > 0 {
 		names := strings.Join(alive, ", ")
 		p.job.Line("error", "processes that the program started cannot be killed and live on: "+names)
 		h.cfg.Log.Error("processes of a program cannot be killed and live on", "processes", names, "job_id", int64(p.job.ID), "fence", uint64(p.job.Fence))
@@ -265,8 +265,8 @@ func (h *execHandler) buildResult(ctx context.Context, c *execPayload, p *execPr
 		switch {
 		case p.exitStatus.MayHaveOrphans:
 			text += "what the program had started may live on, and could not be looked for"
-		case len(p.exitStatus.Survivors) > 0:
-			text += "what the agent could not kill lives on: " + strings.Join(p.exitStatus.Survivors, ", ")
+		case len(p.exitStatus.UnkillableProcesses) > 0:
+			text += "what the agent could not kill lives on: " + strings.Join(p.exitStatus.UnkillableProcesses, ", ")
 		default:
 			text += "the agent has killed the program and all that it had started"
 		}
@@ -283,7 +283,7 @@ func (h *execHandler) buildResult(ctx context.Context, c *execPayload, p *execPr
 		}
 		return nil, fmt.Errorf("the program was stopped: %w", cause)
 	}
-	if p.exitStatus.LeftChildren {
+	if p.exitStatus.KilledLeftoverChildren {
 		p.job.Line("warn", "the program has ended, but left others behind; they were killed")
 	}
 	if p.exitStatus.Code != 0 && supervise.OutOfMemory(p.cgroupPath) {

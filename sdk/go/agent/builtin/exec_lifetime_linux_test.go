@@ -28,7 +28,7 @@ func startAgentProcess(t *testing.T, change func(*exec.Cmd)) *agentProcess {
 	t.Helper()
 	n, url := newFakeNode(t)
 	n.mu.Lock()
-	n.welcome.Lease, n.welcome.Margin, n.welcome.Heartbeat = 5000, 3000, 400
+	n.welcome.LeaseMillis, n.welcome.LeaseMarginMillis, n.welcome.HeartbeatIntervalMillis = 5000, 3000, 400
 	n.mu.Unlock()
 	p := &agentProcess{fakeNode: n, argvMarker: fmt.Sprintf("3600.%09d", rand.IntN(1e9))}
 	p.cmd = exec.Command("/proc/self/exe", "play", "agent", url)
@@ -122,7 +122,7 @@ func TestExecStopsWithAgentBeforeLeaseExpires(t *testing.T) {
 		}},
 		{"when the cluster has dropped the job that was cancelled before", runawayScript, 6, func(p *agentProcess) {
 			p.sendCancel(1)
-			p.toAgent <- wire.Message{Cancel: &wire.Cancel{Job: 1, Fence: 5, Drop: true}}
+			p.toAgent <- wire.Message{Cancel: &wire.Cancel{Job: 1, Fence: 5, Revoked: true}}
 		}},
 		{"when the agent is killed and there are many", forkBombScript, 127, func(p *agentProcess) { _ = p.cmd.Process.Kill() }},
 		{"when the agent is killed while they become many", forkBombScript, 20, func(p *agentProcess) { _ = p.cmd.Process.Kill() }},

@@ -200,7 +200,7 @@ func TestExec(t *testing.T) {
 	})
 	t.Run("a timeout has them too", func(t *testing.T) {
 		n.t = t
-		o := n.runJob("exec", `{"argv":["sh","-c","echo stuck >&2; sleep 100"]}`, func(d *wire.Dispatch) { d.Timeout = 300 })
+		o := n.runJob("exec", `{"argv":["sh","-c","echo stuck >&2; sleep 100"]}`, func(d *wire.Dispatch) { d.TimeoutMillis = 300 })
 		if o.Outcome != "timed_out" || o.Error.Message != "the attempt took longer than its timeout: stuck" {
 			t.Errorf("got %s, %+v", o.Outcome, o.Error)
 		}
@@ -337,7 +337,7 @@ func TestExecKillsProcessGroup(t *testing.T) {
 	})
 	t.Run("on the job's timeout", func(t *testing.T) {
 		n := startDefaultAgent(t)
-		n.dispatchJob("exec", helperProcessPayload("parent", "1"), func(d *wire.Dispatch) { d.Timeout = 500 })
+		n.dispatchJob("exec", helperProcessPayload("parent", "1"), func(d *wire.Dispatch) { d.TimeoutMillis = 500 })
 		ids, seen := collectPIDs(2, func() {})
 		o := n.waitForOutcome(seen)
 		if o.Outcome != "timed_out" || o.Error.Kind != "timeout" {
@@ -374,7 +374,7 @@ func TestExecReportsUnkillableProcesses(t *testing.T) {
 	t.Parallel()
 	var log strings.Builder
 	r := &execHandler{cfg: ExecConfig{MaxOutput: 100, Log: slog.New(slog.NewTextHandler(&log, nil))}}
-	p := &execProcess{job: &agent.Job[job.JSON]{RawJob: &agent.RawJob{ID: 7}}, stdout: newOutputCapture(100, new(closeRecorder)), stderr: newOutputCapture(100, new(closeRecorder)), exitStatus: supervise.Exit{Survivors: []string{"12 (su)", "15 (sleep)"}}}
+	p := &execProcess{job: &agent.Job[job.JSON]{RawJob: &agent.RawJob{ID: 7}}, stdout: newOutputCapture(100, new(closeRecorder)), stderr: newOutputCapture(100, new(closeRecorder)), exitStatus: supervise.Exit{UnkillableProcesses: []string{"12 (su)", "15 (sleep)"}}}
 	if _, err := r.buildResult(t.Context(), &execPayload{}, p); err != nil || !strings.Contains(log.String(), "live on") || !strings.Contains(log.String(), "12 (su), 15 (sleep)") {
 		t.Errorf("%v, the log is %s", err, &log)
 	}

@@ -37,7 +37,7 @@ func newFakeNode(t testing.TB) (n *fakeNode, url string) {
 	t.Helper()
 	n = &fakeNode{
 		t: t, toAgent: make(chan wire.Message, 100), fromAgent: make(chan wire.Message, 10_000),
-		welcome: wire.Welcome{Session: "s", Lease: 60_000, Margin: 1000, Heartbeat: 20_000},
+		welcome: wire.Welcome{Session: "s", LeaseMillis: 60_000, LeaseMarginMillis: 1000, HeartbeatIntervalMillis: 20_000},
 	}
 	server := httptest.NewServer(n)
 	t.Cleanup(server.Close)
@@ -52,7 +52,7 @@ func (n *fakeNode) handleHeartbeat(hb *wire.Heartbeat) {
 		return
 	}
 	n.leaseRenewedAt = time.Now()
-	n.toAgent <- wire.Message{Beat: &wire.Beat{Seq: hb.Seq}}
+	n.toAgent <- wire.Message{Beat: &wire.Beat{HeartbeatSeq: hb.Seq}}
 }
 
 // stopHeartbeatAcks ends the answers to heartbeats.
@@ -66,7 +66,7 @@ func (n *fakeNode) stopHeartbeatAcks() {
 func (n *fakeNode) leaseExpiry() time.Time {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.leaseRenewedAt.Add(time.Duration(n.welcome.Lease) * time.Millisecond)
+	return n.leaseRenewedAt.Add(time.Duration(n.welcome.LeaseMillis) * time.Millisecond)
 }
 
 // startDefaultAgent runs an agent with the handlers to try things out with and exec.

@@ -129,7 +129,7 @@ func TestHTTP(t *testing.T) {
 			n.t = t
 			o := n.runJob("http", strings.NewReplacer("BASE", base, "FORBIDDEN", forbidden).Replace(tt.payload))
 			if o.Error == nil || tt.kind != "" && o.Error.Kind != tt.kind || !strings.Contains(o.Error.Message, tt.words) || tt.kind != "" && o.Error.Permanent != tt.permanent ||
-				o.Error.RetryAfter != tt.after || strings.Contains(o.Error.Message, "secret") {
+				o.Error.RetryAfterMillis != tt.after || strings.Contains(o.Error.Message, "secret") {
 				t.Errorf("got %s %+v", o.Result.Result, o.Error)
 			}
 		})

@@ -114,6 +114,6 @@ func (l Limits) applyToCommand(c *supervise.Command, groups *supervise.Cgroups, 
 	if err != nil {
 		return fmt.Errorf("make a control group: %w", err)
 	}
-	c.Cgroup = group
+	c.CgroupDir = group
 	return nil
 }

@@ -72,8 +72,8 @@ func (w *Worker) startProcess(ctx context.Context) (*workerProcess, error) {
 	failed := make(chan error, 1)
 	go func() {
 		exit, err := w.supervisorPool.Run(cmd, supervise.Lifetime{
-			Deadline: p.leaseDeadline, Stop: p.stopSignal, Grace: func() time.Duration { return sigtermGracePeriod },
-			OnStarted: pipes.closeChildEnds, OutputDrained: pipes.outputDrained, Linger: time.Second,
+			Deadline: p.leaseDeadline, Stop: p.stopSignal, StopGrace: func() time.Duration { return sigtermGracePeriod },
+			OnStarted: pipes.closeChildEnds, OutputDrained: pipes.outputDrained, OutputDrainTimeout: time.Second,
 		})
 		pipes.drainAndClose(time.Second)
 		p.exitStatus = exit

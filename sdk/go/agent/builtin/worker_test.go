@@ -80,7 +80,7 @@ func TestWorker(t *testing.T) {
 		if !o.Error.Permanent {
 			t.Error("it is tried again")
 		}
-		if o := n.runJob("play", workerOutputPayload(`{"error":"busy","retry_after":"7s"}`)); o.Error.RetryAfter != 7000 {
+		if o := n.runJob("play", workerOutputPayload(`{"error":"busy","retry_after":"7s"}`)); o.Error.RetryAfterMillis != 7000 {
 			t.Errorf("got %+v", o.Error)
 		}
 	})

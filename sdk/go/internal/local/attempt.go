@@ -49,7 +49,7 @@ func (a *Attempt) Finish(result *wire.Result, lines []wire.LogLine) {
 		a.finished = true
 		r.cancelByRunningTick[e](nil)
 		delete(r.cancelByRunningTick, e)
-		e.Tick.Job.Lines = lines
+		e.Tick.Job.LogLines = lines
 		r.finishAttempt(e, result)
 	})
 }
@@ -91,7 +91,7 @@ func (r *Runner) nextRunnable(s *schedule, now job.Time) *tickEntry {
 func (r *Runner) startAttempt(ctx context.Context, e *tickEntry) error {
 	j := e.Tick.Job
 	before, number := *j, 1
-	j.Attempts, j.Lines = slices.Clone(j.Attempts[max(0, len(j.Attempts)+1-wire.MaxTickAttempts):]), nil
+	j.Attempts, j.LogLines = slices.Clone(j.Attempts[max(0, len(j.Attempts)+1-wire.MaxTickAttempts):]), nil
 	if last := e.lastAttempt(); last != nil {
 		number = last.Number + 1
 		if f := last.Error; f != nil {
@@ -99,7 +99,7 @@ func (r *Runner) startAttempt(ctx context.Context, e *tickEntry) error {
 			last.Error = &wire.Failure{Kind: f.Kind, Message: text, ExitCode: f.ExitCode}
 		}
 	}
-	j.Attempts = append(j.Attempts, wire.TickAttempt{Number: number, Started: int64(max(now(), 0))})
+	j.Attempts = append(j.Attempts, wire.TickAttempt{Number: number, StartedUnixMillis: int64(max(now(), 0))})
 	if err := r.saveTick(e); err != nil {
 		*j = before
 		return err
@@ -120,7 +120,7 @@ func (r *Runner) finishAttempt(e *tickEntry, result *wire.Result) {
 		}}
 	}
 	last := e.lastAttempt()
-	last.Finished, last.Outcome, last.Error = max(last.Started, int64(now())), result.Outcome, result.Error
+	last.FinishedUnixMillis, last.Outcome, last.Error = max(last.StartedUnixMillis, int64(now())), result.Outcome, result.Error
 	e.Tick.Job.Result, e.Tick.Job.ResultBytes = result.Result, result.ResultBytes
 	if delay, again := e.countOutcomeAndPlanRetry(result); again && !e.superseded {
 		e.NotBefore = now().Add(delay)
@@ -142,15 +142,15 @@ func (e *tickEntry) countOutcomeAndPlanRetry(result *wire.Result) (job.Duration,
 		return 0, e.Spec.MaxAttempts > 1 && int64(e.Lost) <= bounds.MaxLostAttempts
 	case outcome == job.OutcomeSnoozed.String() && int64(e.Snoozed) < bounds.MaxSnoozes:
 		e.Snoozed++
-		return max(job.Duration(result.Snooze), job.Second), true
+		return max(job.Duration(result.SnoozeMillis), job.Second), true
 	}
 	e.Failures++
 	f := result.Error
 	switch {
 	case e.Failures >= e.Spec.MaxAttempts, f != nil && f.Permanent:
 		return 0, false
-	case f != nil && f.RetryAfter > 0:
-		return job.Duration(f.RetryAfter), true
+	case f != nil && f.RetryAfterMillis > 0:
+		return job.Duration(f.RetryAfterMillis), true
 	case e.Spec.Retry.NoJitter:
 		return e.Spec.Retry.Delay(e.Failures), true
 	}

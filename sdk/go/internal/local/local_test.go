@@ -92,7 +92,7 @@ func (f *runnerFixture) sendSchedules() {
 	f.scheduleRow.Rev++
 	text, err := json.Marshal(&f.scheduleRow)
 	f.must(err)
-	f.deliverToRunner(wire.Message{Schedules: &wire.Schedules{Now: int64(now()), List: []wire.LocalSchedule{{Schedule: text, Cursor: int64(f.startedAt)}}}})
+	f.deliverToRunner(wire.Message{Schedules: &wire.Schedules{LeaderUnixMillis: int64(now()), List: []wire.LocalSchedule{{Schedule: text, RecordedThroughMillis: int64(f.startedAt)}}}})
 }
 
 // advancePastMinute moves the bubble's clock to half past a minute.
@@ -115,9 +115,9 @@ func (f *runnerFixture) expectReports(want string) {
 			break
 		}
 		for _, t := range m.Ticks {
-			fields := []string{fmt.Sprint(f.minutesSinceStart(t.Planned)), t.Action}
-			if t.Through != 0 {
-				fields[0] += fmt.Sprint("-", f.minutesSinceStart(t.Through))
+			fields := []string{fmt.Sprint(f.minutesSinceStart(t.PlannedMillis)), t.Action}
+			if t.LastPlannedMillis != 0 {
+				fields[0] += fmt.Sprint("-", f.minutesSinceStart(t.LastPlannedMillis))
 			}
 			if t.Job != nil {
 				fields = fields[:1]
@@ -127,7 +127,7 @@ func (f *runnerFixture) expectReports(want string) {
 			}
 			got = append(got, strings.Join(fields, " "))
 		}
-		f.deliverToRunner(wire.Message{TicksAck: &wire.TicksAck{Seq: m.Seq}})
+		f.deliverToRunner(wire.Message{TicksAck: &wire.TicksAck{ReportSeq: m.ReportSeq}})
 	}
 	if got := strings.Join(got, ", "); got != want {
 		f.t.Errorf("reported %q, want %q", got, want)

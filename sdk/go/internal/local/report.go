@@ -30,7 +30,7 @@ type tickReport struct {
 func (r *Runner) sendRequestsAndReports() {
 	if time.Since(r.schedulesRequestedAt) >= scheduleRefreshInterval {
 		r.schedulesRequestedAt = time.Now()
-		r.cfg.SendToNode(wire.Message{Schedules: &wire.Schedules{Version: r.schedulesVersion}})
+		r.cfg.SendToNode(wire.Message{Schedules: &wire.Schedules{ListVersion: r.schedulesVersion}})
 	}
 	p := &r.currentReport
 	for i := 0; i < len(r.schedules) && p.unackedMessage == nil; i++ {
@@ -47,10 +47,10 @@ func (r *Runner) sendRequestsAndReports() {
 // nextReport returns the ticks that have ended at the head of a queue; nil when there is nothing
 // to say.
 func (r *Runner) nextReport(s *schedule) *wire.Ticks {
-	m := &wire.Ticks{Schedule: s.Row.Name, ID: s.Row.ID, Revision: s.Row.Rev}
+	m := &wire.Ticks{ScheduleName: s.Row.Name, ScheduleID: s.Row.ID, ScheduleRevision: s.Row.Rev}
 	size := 0
 	for _, e := range s.unackedTicks {
-		if !e.finished() || len(m.Ticks) == wire.MaxTicks {
+		if !e.finished() || len(m.Ticks) == wire.MaxTicksPerReport {
 			break
 		}
 		rec := e.storedTick
@@ -69,27 +69,27 @@ func (r *Runner) nextReport(s *schedule) *wire.Ticks {
 	case n == 0 && s.ackedRevision == s.Row.Rev:
 		return nil
 	case n < len(s.unackedTicks):
-		m.Next = int64(s.unackedTicks[n].plannedAt)
+		m.NextPlannedMillis = int64(s.unackedTicks[n].plannedAt)
 	default:
-		m.Next = int64(due.Next(s.cronRule, s.decidedThrough()))
+		m.NextPlannedMillis = int64(due.NextTick(s.cronRule, s.decidedThrough()))
 	}
 	r.currentReport.lastSeq++
-	m.Seq = r.currentReport.lastSeq
+	m.ReportSeq = r.currentReport.lastSeq
 	return m
 }
 
 // handleAck forgets the ticks of a report.
 func (r *Runner) handleAck(ack *wire.TicksAck) {
 	m, s := r.currentReport.unackedMessage, r.currentReport.schedule
-	if m == nil || m.Seq != ack.Seq {
+	if m == nil || m.ReportSeq != ack.ReportSeq {
 		return
 	}
 	r.currentReport.unackedMessage = nil
-	if ack.Reason != "" {
-		r.cfg.Log.Warn("ticks refused", "schedule", m.Schedule, "count", len(m.Ticks), "reason", ack.Reason)
+	if ack.RejectionReason != "" {
+		r.cfg.Log.Warn("ticks refused", "schedule", m.ScheduleName, "count", len(m.Ticks), "reason", ack.RejectionReason)
 	}
 	if !s.removed {
-		s.ackedRevision = m.Revision
+		s.ackedRevision = m.ScheduleRevision
 		r.removeTicks(s, len(m.Ticks))
 	}
 }

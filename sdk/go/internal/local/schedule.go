@@ -47,11 +47,11 @@ func (s *schedule) nextFireTime() job.Time {
 	if s.Row.Paused {
 		return s.Row.PausedUntil
 	}
-	next := due.Next(s.cronRule, s.decidedThrough())
+	next := due.NextTick(s.cronRule, s.decidedThrough())
 	if next == 0 {
 		return 0
 	}
-	return due.FireAt(&s.Row, next)
+	return due.JitteredFireTime(&s.Row, next)
 }
 
 // dueTicks returns the ticks that can be decided now.
@@ -108,7 +108,7 @@ func (r *Runner) applyOverlapPolicy(s *schedule, t *job.Tick) {
 // enqueueTick writes a tick to disk, which decides it.
 func (r *Runner) enqueueTick(s *schedule, t job.Tick) error {
 	e := &tickEntry{schedule: s, plannedAt: t.Planned, storedTick: &storedTick{Tick: wire.Tick{
-		After: int64(s.Cursor), Planned: int64(t.Planned), Through: int64(t.Through), Count: t.Count, AtLeast: t.CountIsLowerBound,
+		PreviousPlannedMillis: int64(s.Cursor), PlannedMillis: int64(t.Planned), LastPlannedMillis: int64(t.Through), Count: t.Count, CountIsLowerBound: t.CountIsLowerBound,
 		Action: t.Action.String(), Reason: t.Reason,
 	}}}
 	if t.Action.Fires() {
@@ -140,7 +140,7 @@ func (r *Runner) replaceSchedules(m *wire.Schedules) error {
 		if err := json.Unmarshal(x.Schedule, &rows[i]); err != nil {
 			return fmt.Errorf("read a schedule: %w", err)
 		}
-		rows[i].TickCursor = job.Time(x.Cursor)
+		rows[i].TickCursor = job.Time(x.RecordedThroughMillis)
 	}
 	r.schedules = slices.DeleteFunc(r.schedules, func(s *schedule) bool {
 		// After a restore the cluster may give an id a second time.
@@ -151,12 +151,12 @@ func (r *Runner) replaceSchedules(m *wire.Schedules) error {
 	})
 	var err error
 	for i := range rows {
-		if upsertErr := r.upsertSchedule(&rows[i], job.Time(m.Now)); upsertErr != nil {
+		if upsertErr := r.upsertSchedule(&rows[i], job.Time(m.LeaderUnixMillis)); upsertErr != nil {
 			err = errors.Join(err, fmt.Errorf("schedule %s: %w", rows[i].Name, upsertErr))
 		}
 	}
 	if err == nil {
-		r.schedulesVersion = m.Version
+		r.schedulesVersion = m.ListVersion
 	}
 	return err
 }

@@ -168,7 +168,7 @@ func (r *Runner) loadTicks(s *schedule) error {
 			return err
 		}
 		e.storedTick = rec
-		s.appendTick(e, job.Time(max(planned, rec.Tick.Through)))
+		s.appendTick(e, job.Time(max(planned, rec.Tick.LastPlannedMillis)))
 		r.accountTickFile(e, size)
 		if !e.finished() && e.lastAttempt() != nil && e.lastAttempt().Outcome == "" {
 			r.finishAttempt(e, nil)
@@ -187,7 +187,7 @@ func (r *Runner) readTick(e *tickEntry) (*storedTick, int, error) {
 	}
 	if err != nil {
 		r.cfg.Log.Error("a tick can't be read, and is reported as unknown", "file", r.tickFile(e), "error", err)
-		rec = &storedTick{Tick: wire.Tick{Planned: int64(e.plannedAt), Action: job.TickUnknown.String(), Reason: "its file on the agent can't be read"}}
+		rec = &storedTick{Tick: wire.Tick{PlannedMillis: int64(e.plannedAt), Action: job.TickUnknown.String(), Reason: "its file on the agent can't be read"}}
 	}
 	return rec, size, nil
 }
