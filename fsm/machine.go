@@ -34,7 +34,7 @@ type Machine struct {
 	dbGeneration database.Generation
 
 	live           tables.Live
-	state          *state         // replaced together with live.Tables; changed under liveDB.ApplyMu
+	state          *state         // replaced together with live.Tables; changed under live.ApplyMu
 	snapshotMarker SnapshotMarker // under live.ApplyMu
 
 	// Copies of parts of state, for readers that must not wait for apply.

@@ -21,7 +21,7 @@ type Info struct {
 	CreatedAt job.Time
 	// ClusterID is that of the cluster it was made in.
 	ClusterID string
-	// AppliedIndex and Term are those of the last log entry that it holds.
+	// AppliedIndex and AppliedTerm are those of the last log entry that it holds.
 	AppliedIndex, AppliedTerm uint64
 	// LastID is the highest ID that had been issued.
 	LastID job.ID
