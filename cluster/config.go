@@ -184,7 +184,7 @@ type Config struct {
 	// DiskLevel returns the level of this node's disk space. Nil means always disk.OK.
 	DiskLevel func() disk.Level
 	// DiskAllowance returns how much this node's disk can take before its level is measured again. Nil
-	// means disk.Unlimited.
+	// means disk.UnlimitedAllowance.
 	DiskAllowance func() disk.Allowance
 	// CachedDiskFreeBytes returns the latest measurement of the free space in bytes, without blocking. It keeps
 	// the file system out of replies to status polls. Nil means to measure for each reply.
@@ -203,7 +203,7 @@ type Config struct {
 
 	wrapLogBackend func(logstore.Backend) logstore.Backend // for tests: stands between the log and its file
 
-	measureDiskFree func(folder string) (int64, error)                // for tests: in the place of disk.Free
+	measureDiskFree func(folder string) (int64, error)                // for tests: in the place of disk.FreeBytes
 	failpoint       func(step string) error                           // for tests: called between two steps; an error ends the work there
 	nextCounterBase func(known uint64, now time.Time) (uint64, error) // for tests: replaces fsm.NextCounterBase
 }

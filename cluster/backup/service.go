@@ -38,7 +38,7 @@ type Config struct {
 	// Registerer gets the metrics; nil means none.
 	Registerer prometheus.Registerer
 
-	diskFree func(dir string) (int64, error) // replaces disk.Free in tests
+	diskFree func(dir string) (int64, error) // replaces disk.FreeBytes in tests
 }
 
 // Service makes backups on schedule and removes old ones.

@@ -77,7 +77,7 @@ func encodeStart(c *Command, deadline Time) []byte {
 	return joinNUL(append(parts, c.Env...)...)
 }
 
-// startHeaderFieldCount are the parts of cmdStart before the arguments.
+// startHeaderFieldCount is the number of cmdStart fields that precede the arguments.
 const startHeaderFieldCount = 8
 
 func decodeStart(body []byte) (c Command, stdin bool, deadline Time, err error) {

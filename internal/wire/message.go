@@ -291,7 +291,7 @@ type Call struct {
 	// Payload is JSON, PayloadBytes raw bytes; at most one is there.
 	Payload      job.JSON `json:"payload,omitempty" msg:"payload,omitempty"`
 	PayloadBytes []byte   `json:"payload_bytes,omitempty" msg:"payload_bytes,omitempty"`
-	// TimeoutMillis is how long the handler has, in milliseconds.
+	// TimeoutMillis is how long the handler may run.
 	TimeoutMillis int64  `json:"timeout_ms" msg:"timeout_ms"`
 	Traceparent   string `json:"traceparent,omitempty" msg:"traceparent,omitempty"`
 	// InitialCreditBytes is how much the agent may send in chunks before it is given more: see Credit.
@@ -393,7 +393,7 @@ type Result struct {
 	Result      job.JSON `json:"result,omitempty" msg:"result,omitempty"`
 	ResultBytes []byte   `json:"result_bytes,omitempty" msg:"result_bytes,omitempty"`
 	Error       *Failure `json:"error,omitempty" msg:"error,omitempty"`
-	// SnoozeMillis is how long a snoozed job waits for its next attempt, in milliseconds.
+	// SnoozeMillis is how long a snoozed job waits for its next attempt.
 	SnoozeMillis int64 `json:"snooze_ms,omitempty" msg:"snooze_ms,omitempty"`
 	// StepWait is set if a step of the job waits. SnoozeMillis limits the wait; zero means no
 	// limit.
@@ -442,7 +442,7 @@ type Cancel struct {
 	Job    job.ID    `json:"job" msg:"job"`
 	Fence  job.Fence `json:"fence" msg:"fence"`
 	Reason string    `json:"reason,omitempty" msg:"reason,omitempty"`
-	// GraceMillis is how long the handler has to end, in milliseconds.
+	// GraceMillis is how long the handler has to stop.
 	GraceMillis int64 `json:"grace_ms,omitempty" msg:"grace_ms,omitempty"`
 	// Revoked means that the agent no longer owns the attempt: it stops it at once
 	// and reports nothing.
