@@ -71,7 +71,7 @@ func TestGoAgent(t *testing.T) {
 	run := make(chan error, 1)
 	go func() { run <- a.Run(context.Background()) }() //nolint:usetesting // Close ends it
 	t.Cleanup(func() { _ = a.Close() })
-	welcome := wire.Message{Welcome: &wire.Welcome{Session: "s", Node: "n1", Cluster: "c", LeaseMillis: 15_000, LeaseMarginMillis: 3000, HeartbeatIntervalMillis: 5000}}
+	welcome := wire.Message{Welcome: &wire.Welcome{SessionID: "s", NodeID: "n1", ClusterID: "c", LeaseMillis: 15_000, LeaseMarginMillis: 3000, HeartbeatIntervalMillis: 5000}}
 	dispatch := func(id job.ID) wire.Message {
 		return wire.Message{Dispatch: &wire.Dispatch{Job: id, Fence: 5, Type: "hold", Queue: "default", Attempt: 1, MaxAttempts: 5, CreatedUnixMillis: 1}}
 	}

@@ -121,10 +121,10 @@ func TestSessionLifecycle(t *testing.T) {
 		given := &wire.Welcome{LeaseMillis: 15000, LeaseMarginMillis: 2000, HeartbeatIntervalMillis: 5000, RevokedAttempts: []wire.HeldAttempt{{Job: 1, Fence: 2}}}
 		b.deliverTo(up, wire.Message{Welcome: given})
 		assertJSONEqual(t, "welcome", p.receive(t), []wire.Message{{Welcome: &wire.Welcome{
-			Session: up.Session, Node: "n1", Cluster: "c1", LeaseMillis: 15000, LeaseMarginMillis: 2000, HeartbeatIntervalMillis: 5000,
+			SessionID: up.Session, NodeID: "n1", ClusterID: "c1", LeaseMillis: 15000, LeaseMarginMillis: 2000, HeartbeatIntervalMillis: 5000,
 			NodeURLs: []string{"http://127.0.0.1:7700"}, RevokedAttempts: given.RevokedAttempts,
 		}}})
-		if given.Session != "" {
+		if given.SessionID != "" {
 			t.Error("the leader's own message was changed")
 		}
 

@@ -176,7 +176,7 @@ func (r *transcriptReplay) nodeSends(t *testing.T, want []wire.Message) {
 		for i, m := range want {
 			if m.Welcome != nil { // the node fills it in
 				w := *m.Welcome
-				w.Session, w.Node, w.Cluster, w.NodeURLs = "", "", "", nil
+				w.SessionID, w.NodeID, w.ClusterID, w.NodeURLs = "", "", "", nil
 				m.Welcome = &w
 			}
 			msgs[i] = m
@@ -185,8 +185,8 @@ func (r *transcriptReplay) nodeSends(t *testing.T, want []wire.Message) {
 	}
 	got := r.agent.receive(t)
 	for i := range got {
-		if w := got[i].Welcome; w != nil && w.Session == r.sessionUp.Session {
-			w.Session = "SESSION"
+		if w := got[i].Welcome; w != nil && w.SessionID == r.sessionUp.Session {
+			w.SessionID = "SESSION"
 		}
 	}
 	assertJSONEqual(t, "frame", got, want)

@@ -113,7 +113,7 @@ func dispatchNumberOf(m *wire.Message) uint64 {
 
 // addNodeInfoToWelcome fills in what only this node knows, and takes note of the heartbeat.
 func (s *session) addNodeInfoToWelcome(w wire.Welcome) *wire.Welcome {
-	w.Session, w.Node, w.Cluster, w.NodeURLs = s.id, s.hub.cfg.NodeID, s.hub.cfg.ClusterID(), s.hub.cfg.NodeURLs()
+	w.SessionID, w.NodeID, w.ClusterID, w.NodeURLs = s.id, s.hub.cfg.NodeID, s.hub.cfg.ClusterID(), s.hub.cfg.NodeURLs()
 	if w.HeartbeatIntervalMillis > 0 {
 		s.heartbeats.silenceTimeout = time.Duration(s.hub.cfg.MaxMissedHeartbeats) * time.Duration(w.HeartbeatIntervalMillis) * time.Millisecond
 		_ = s.socket.SetReadDeadline(time.Now().Add(s.heartbeats.silenceTimeout))

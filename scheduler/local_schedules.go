@@ -98,8 +98,8 @@ func (l *localSchedules) sendToAgentIfChanged(a *agent) {
 			l.log.Error("local schedules not sent", obs.Agent(a.id), obs.Err(err))
 			return
 		}
-		for i := range m.List {
-			fx.localScheduleBytes += len(m.List[i].Schedule)
+		for i := range m.LocalSchedules {
+			fx.localScheduleBytes += len(m.LocalSchedules[i].Schedule)
 		}
 		if a.scheduleSync.subscribed && m.ListVersion != a.scheduleSync.listVersion {
 			a.scheduleSync.listVersion = m.ListVersion
@@ -131,7 +131,7 @@ func (l *localSchedules) encodeForAgent(a *agent) (*wire.Schedules, error) {
 			return nil, fmt.Errorf("encode schedule %s: %w", key, err)
 		}
 		sum.Write(text.Bytes())
-		m.List = append(m.List, wire.LocalSchedule{Schedule: bytes.TrimSpace(text.Bytes()), RecordedThroughMillis: int64(row.TickCursor)})
+		m.LocalSchedules = append(m.LocalSchedules, wire.LocalSchedule{Schedule: bytes.TrimSpace(text.Bytes()), RecordedThroughMillis: int64(row.TickCursor)})
 	}
 	m.ListVersion = strconv.FormatUint(sum.Sum64(), 16)
 	return m, nil

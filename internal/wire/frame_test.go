@@ -48,7 +48,7 @@ func messagesOfEveryKind() []Message {
 		}}},
 		{Heartbeat: &Heartbeat{Seq: 9, HeldAttempts: held, Gauges: map[string]float64{"cpu": 0.5}}},
 		{Welcome: &Welcome{
-			Session: "s", Node: "n", Cluster: "c", LeaseMillis: 15000, LeaseMarginMillis: 2000, HeartbeatIntervalMillis: 5000,
+			SessionID: "s", NodeID: "n", ClusterID: "c", LeaseMillis: 15000, LeaseMarginMillis: 2000, HeartbeatIntervalMillis: 5000,
 			NodeURLs: []string{"http://127.0.0.1:7700"}, RevokedAttempts: held,
 		}},
 		{Dispatch: &Dispatch{
@@ -78,7 +78,7 @@ func messagesOfEveryKind() []Message {
 		{Twin: &Twin{DesiredVersion: 7, Desired: job.JSON(`{"a":1}`), Difference: job.JSON(`{"a":1}`)}},
 		{Twin: &Twin{DesiredVersion: 7, ReportSeq: 1, Reported: job.JSON(`{"a":[1]}`), ReplaceReported: true, Error: "e"}},
 		{TwinAck: &TwinAck{DesiredVersion: 7, ReportSeq: 1, RejectionReason: "r"}},
-		{Schedules: &Schedules{ListVersion: "v", LeaderUnixMillis: 2, List: []LocalSchedule{{Schedule: job.JSON(`{"name":"s"}`), RecordedThroughMillis: 1}}}},
+		{Schedules: &Schedules{ListVersion: "v", LeaderUnixMillis: 2, LocalSchedules: []LocalSchedule{{Schedule: job.JSON(`{"name":"s"}`), RecordedThroughMillis: 1}}}},
 		{Ticks: &Ticks{ReportSeq: 1, ScheduleName: "s", ScheduleID: 2, ScheduleRevision: 3, NextPlannedMillis: 9, Ticks: []Tick{{
 			PreviousPlannedMillis: 4, PlannedMillis: 5, LastPlannedMillis: 6, Count: 2, CountIsLowerBound: true, Action: "fired", Reason: "r",
 			Job: &TickJob{

@@ -23,7 +23,7 @@ type Schedules struct {
 	ListVersion string `json:"version,omitempty" msg:"version,omitempty"`
 	// LeaderUnixMillis is the leader's clock.
 	LeaderUnixMillis int64           `json:"now_ms,omitempty" msg:"now_ms,omitempty"`
-	List             []LocalSchedule `json:"list,omitempty" msg:"list,omitempty"`
+	LocalSchedules   []LocalSchedule `json:"list,omitempty" msg:"list,omitempty"`
 }
 
 // LocalSchedule is a schedule whose ticks the agent decides and executes itself.

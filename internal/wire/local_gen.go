@@ -87,7 +87,7 @@ func (z *Schedules) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x2
 	}
-	if z.List == nil {
+	if z.LocalSchedules == nil {
 		zb0001Len--
 		zb0001Mask |= 0x4
 	}
@@ -109,15 +109,15 @@ func (z *Schedules) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x4) == 0 { // if not omitted
 			// string "list"
 			o = append(o, 0xa4, 0x6c, 0x69, 0x73, 0x74)
-			o = msgp.AppendArrayHeader(o, uint32(len(z.List)))
-			for za0001 := range z.List {
+			o = msgp.AppendArrayHeader(o, uint32(len(z.LocalSchedules)))
+			for za0001 := range z.LocalSchedules {
 				// map header, size 2
 				// string "schedule"
 				o = append(o, 0x82, 0xa8, 0x73, 0x63, 0x68, 0x65, 0x64, 0x75, 0x6c, 0x65)
-				o = msgp.AppendBytes(o, []byte(z.List[za0001].Schedule))
+				o = msgp.AppendBytes(o, []byte(z.LocalSchedules[za0001].Schedule))
 				// string "cursor_ms"
 				o = append(o, 0xa9, 0x63, 0x75, 0x72, 0x73, 0x6f, 0x72, 0x5f, 0x6d, 0x73)
-				o = msgp.AppendInt64(o, z.List[za0001].RecordedThroughMillis)
+				o = msgp.AppendInt64(o, z.LocalSchedules[za0001].RecordedThroughMillis)
 			}
 		}
 	}
@@ -161,12 +161,12 @@ func (z *Schedules) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "List")
 				return
 			}
-			if cap(z.List) >= int(zb0002) {
-				z.List = (z.List)[:zb0002]
+			if cap(z.LocalSchedules) >= int(zb0002) {
+				z.LocalSchedules = (z.LocalSchedules)[:zb0002]
 			} else {
-				z.List = make([]LocalSchedule, zb0002)
+				z.LocalSchedules = make([]LocalSchedule, zb0002)
 			}
-			for za0001 := range z.List {
+			for za0001 := range z.LocalSchedules {
 				var zb0003 uint32
 				zb0003, bts, err = msgp.ReadMapHeaderBytes(bts)
 				if err != nil {
@@ -184,15 +184,15 @@ func (z *Schedules) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					case "schedule":
 						{
 							var zb0004 []byte
-							zb0004, bts, err = msgp.ReadBytesBytes(bts, []byte(z.List[za0001].Schedule))
+							zb0004, bts, err = msgp.ReadBytesBytes(bts, []byte(z.LocalSchedules[za0001].Schedule))
 							if err != nil {
 								err = msgp.WrapError(err, "List", za0001, "Schedule")
 								return
 							}
-							z.List[za0001].Schedule = job.JSON(zb0004)
+							z.LocalSchedules[za0001].Schedule = job.JSON(zb0004)
 						}
 					case "cursor_ms":
-						z.List[za0001].RecordedThroughMillis, bts, err = msgp.ReadInt64Bytes(bts)
+						z.LocalSchedules[za0001].RecordedThroughMillis, bts, err = msgp.ReadInt64Bytes(bts)
 						if err != nil {
 							err = msgp.WrapError(err, "List", za0001, "Cursor")
 							return
@@ -221,8 +221,8 @@ func (z *Schedules) UnmarshalMsg(bts []byte) (o []byte, err error) {
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *Schedules) Msgsize() (s int) {
 	s = 1 + 8 + msgp.StringPrefixSize + len(z.ListVersion) + 7 + msgp.Int64Size + 5 + msgp.ArrayHeaderSize
-	for za0001 := range z.List {
-		s += 1 + 9 + msgp.BytesPrefixSize + len([]byte(z.List[za0001].Schedule)) + 10 + msgp.Int64Size
+	for za0001 := range z.LocalSchedules {
+		s += 1 + 9 + msgp.BytesPrefixSize + len([]byte(z.LocalSchedules[za0001].Schedule)) + 10 + msgp.Int64Size
 	}
 	return
 }

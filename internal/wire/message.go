@@ -117,9 +117,9 @@ type TwinVersion struct {
 
 // Welcome answers Hello. Times are in milliseconds.
 type Welcome struct {
-	Session string `json:"session" msg:"session"`
-	Node    string `json:"node" msg:"node"`
-	Cluster string `json:"cluster" msg:"cluster"`
+	SessionID string `json:"session" msg:"session"`
+	NodeID    string `json:"node" msg:"node"`
+	ClusterID string `json:"cluster" msg:"cluster"`
 	// LeaseMillis is how long the agent may go without a Beat before its jobs are reassigned. It
 	// must stop all attempts LeaseMarginMillis before that.
 	LeaseMillis       int64 `json:"lease_ms" msg:"lease_ms"`

@@ -7045,13 +7045,13 @@ func (z *Welcome) MarshalMsg(b []byte) (o []byte, err error) {
 	if zb0001Len != 0 {
 		// string "session"
 		o = append(o, 0xa7, 0x73, 0x65, 0x73, 0x73, 0x69, 0x6f, 0x6e)
-		o = msgp.AppendString(o, z.Session)
+		o = msgp.AppendString(o, z.SessionID)
 		// string "node"
 		o = append(o, 0xa4, 0x6e, 0x6f, 0x64, 0x65)
-		o = msgp.AppendString(o, z.Node)
+		o = msgp.AppendString(o, z.NodeID)
 		// string "cluster"
 		o = append(o, 0xa7, 0x63, 0x6c, 0x75, 0x73, 0x74, 0x65, 0x72)
-		o = msgp.AppendString(o, z.Cluster)
+		o = msgp.AppendString(o, z.ClusterID)
 		// string "lease_ms"
 		o = append(o, 0xa8, 0x6c, 0x65, 0x61, 0x73, 0x65, 0x5f, 0x6d, 0x73)
 		o = msgp.AppendInt64(o, z.LeaseMillis)
@@ -7129,19 +7129,19 @@ func (z *Welcome) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		}
 		switch msgp.UnsafeString(field) {
 		case "session":
-			z.Session, bts, err = msgp.ReadStringBytes(bts)
+			z.SessionID, bts, err = msgp.ReadStringBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Session")
 				return
 			}
 		case "node":
-			z.Node, bts, err = msgp.ReadStringBytes(bts)
+			z.NodeID, bts, err = msgp.ReadStringBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Node")
 				return
 			}
 		case "cluster":
-			z.Cluster, bts, err = msgp.ReadStringBytes(bts)
+			z.ClusterID, bts, err = msgp.ReadStringBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Cluster")
 				return
@@ -7265,7 +7265,7 @@ func (z *Welcome) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *Welcome) Msgsize() (s int) {
-	s = 1 + 8 + msgp.StringPrefixSize + len(z.Session) + 5 + msgp.StringPrefixSize + len(z.Node) + 8 + msgp.StringPrefixSize + len(z.Cluster) + 9 + msgp.Int64Size + 10 + msgp.Int64Size + 13 + msgp.Int64Size + 6 + msgp.ArrayHeaderSize
+	s = 1 + 8 + msgp.StringPrefixSize + len(z.SessionID) + 5 + msgp.StringPrefixSize + len(z.NodeID) + 8 + msgp.StringPrefixSize + len(z.ClusterID) + 9 + msgp.Int64Size + 10 + msgp.Int64Size + 13 + msgp.Int64Size + 6 + msgp.ArrayHeaderSize
 	for za0001 := range z.NodeURLs {
 		s += msgp.StringPrefixSize + len(z.NodeURLs[za0001])
 	}

@@ -171,7 +171,7 @@ func (c *fakeConn) takeOnlyResult() *wire.Result {
 // newWelcome is what the fake node answers to a hello.
 func newWelcome() *wire.Welcome {
 	return &wire.Welcome{
-		Session: "s", Node: "n1", Cluster: "c",
+		SessionID: "s", NodeID: "n1", ClusterID: "c",
 		LeaseMillis: testLease.Milliseconds(), LeaseMarginMillis: testMargin.Milliseconds(), HeartbeatIntervalMillis: testHeartbeat.Milliseconds(),
 	}
 }

@@ -195,7 +195,7 @@ func TestLog(t *testing.T) {
 			want("acknowledged", numbers(l))
 			l.send(wire.Message{LogAck: &wire.LogAck{Job: 1, Fence: 7, AckedThroughSeq: 1, Resend: true}})
 			want("asked for", numbers(l), 2, 3, 4)
-			l.send(wire.Message{Welcome: &wire.Welcome{Session: "s", LeaseMillis: 15000, LeaseMarginMillis: 3000, HeartbeatIntervalMillis: 5000}})
+			l.send(wire.Message{Welcome: &wire.Welcome{SessionID: "s", LeaseMillis: 15000, LeaseMarginMillis: 3000, HeartbeatIntervalMillis: 5000}})
 			want("of a new leader", numbers(l), 2, 3, 4)
 			l.closeNow()
 			l = n.acceptAndWelcome()

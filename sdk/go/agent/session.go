@@ -59,7 +59,7 @@ func (a *Agent) runSession(ctx context.Context, addr string, c frameConn) (welco
 	a.executor.handleWelcome(welcome, sent)
 	notifyNonBlocking(a.twin.reconnected)
 	a.forwardToLocalSchedules(&wire.Message{Welcome: welcome})
-	a.log.Info("connected", "addr", addr, "node", welcome.Node, "session", welcome.Session)
+	a.log.Info("connected", "addr", addr, "node", welcome.NodeID, "session", welcome.SessionID)
 	if hook := a.cfg.Hooks.Connected; hook != nil {
 		hook(addr)
 	}

@@ -143,7 +143,7 @@ func (n *fakeNode) handleMessage(replies []wire.Message, m *wire.Message) []wire
 	case m.Hello != nil:
 		ms := n.leaseDuration.Milliseconds()
 		replies = append(replies, wire.Message{Welcome: &wire.Welcome{
-			Session: "agenttest", Node: "agenttest", Cluster: "agenttest",
+			SessionID: "agenttest", NodeID: "agenttest", ClusterID: "agenttest",
 			LeaseMillis: ms, LeaseMarginMillis: ms / 5, HeartbeatIntervalMillis: max(ms/3, 1),
 		}})
 		if !n.jobDispatched {

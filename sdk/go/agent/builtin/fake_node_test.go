@@ -37,7 +37,7 @@ func newFakeNode(t testing.TB) (n *fakeNode, url string) {
 	t.Helper()
 	n = &fakeNode{
 		t: t, toAgent: make(chan wire.Message, 100), fromAgent: make(chan wire.Message, 10_000),
-		welcome: wire.Welcome{Session: "s", LeaseMillis: 60_000, LeaseMarginMillis: 1000, HeartbeatIntervalMillis: 20_000},
+		welcome: wire.Welcome{SessionID: "s", LeaseMillis: 60_000, LeaseMarginMillis: 1000, HeartbeatIntervalMillis: 20_000},
 	}
 	server := httptest.NewServer(n)
 	t.Cleanup(server.Close)

@@ -92,7 +92,7 @@ func (f *runnerFixture) sendSchedules() {
 	f.scheduleRow.Rev++
 	text, err := json.Marshal(&f.scheduleRow)
 	f.must(err)
-	f.deliverToRunner(wire.Message{Schedules: &wire.Schedules{LeaderUnixMillis: int64(now()), List: []wire.LocalSchedule{{Schedule: text, RecordedThroughMillis: int64(f.startedAt)}}}})
+	f.deliverToRunner(wire.Message{Schedules: &wire.Schedules{LeaderUnixMillis: int64(now()), LocalSchedules: []wire.LocalSchedule{{Schedule: text, RecordedThroughMillis: int64(f.startedAt)}}}})
 }
 
 // advancePastMinute moves the bubble's clock to half past a minute.

@@ -135,8 +135,8 @@ func (s *schedule) appendTick(e *tickEntry, through job.Time) {
 // replaceSchedules makes the schedules those of a list. After an error the list is asked for again.
 func (r *Runner) replaceSchedules(m *wire.Schedules) error {
 	r.schedulesVersion = ""
-	rows := make([]job.Schedule, len(m.List))
-	for i, x := range m.List {
+	rows := make([]job.Schedule, len(m.LocalSchedules))
+	for i, x := range m.LocalSchedules {
 		if err := json.Unmarshal(x.Schedule, &rows[i]); err != nil {
 			return fmt.Errorf("read a schedule: %w", err)
 		}
