@@ -1,7 +1,9 @@
 package api
 
 import (
+	"bytes"
 	stdjson "encoding/json"
+	"reflect"
 	"time"
 
 	jsonv2 "github.com/go-json-experiment/json"
@@ -27,13 +29,66 @@ var requestJSONOptions = jsonv2.JoinOptions(
 			return jsonv2.MarshalEncode(enc, *payload, jsonv2.WithMarshalers(new(jsonv2.Marshalers)))
 		}),
 	)),
-	jsonv2.WithUnmarshalers(jsonv2.UnmarshalFunc(func(data []byte, d *time.Duration) error {
-		var parsed job.Duration
-		err := json.Unmarshal(data, &parsed)
-		*d = parsed.Duration()
-		return err
-	})),
+	jsonv2.WithUnmarshalers(jsonv2.JoinUnmarshalers(
+		jsonv2.UnmarshalFunc(decodeDuration), jsonv2.UnmarshalFunc(decodeRawValue),
+		jsonv2.UnmarshalFromFunc(decodeUnique), jsonv2.UnmarshalFromFunc(decodeDependsOn),
+		jsonv2.UnmarshalFromFunc(decodeCatchUp), jsonv2.UnmarshalFromFunc(decodeExpressions),
+	)),
 )
+
+func decodeDuration(data []byte, d *time.Duration) error {
+	var parsed job.Duration
+	err := json.Unmarshal(data, &parsed)
+	*d = parsed.Duration()
+	return err
+}
+
+// decodeRawValue keeps a user's JSON value as a json.RawMessage, because float64 and maps lose
+// digits and key order. Like encoding/json, it decodes into a pointer that v already holds.
+func decodeRawValue(data []byte, v *any) error {
+	if target := reflect.ValueOf(*v); target.Kind() == reflect.Pointer && !target.IsNil() {
+		return stdjson.Unmarshal(data, *v)
+	}
+	*v = stdjson.RawMessage(bytes.Clone(data))
+	return nil
+}
+
+// decodeUnique also accepts true, the short form of {}.
+func decodeUnique(dec *jsontext.Decoder, p *UniquePolicy) error {
+	type plain UniquePolicy
+	if dec.PeekKind() == 't' {
+		*p = UniquePolicy{}
+		return dec.SkipValue()
+	}
+	return jsonv2.UnmarshalDecode(dec, (*plain)(p))
+}
+
+// decodeDependsOn also accepts a list of job IDs.
+func decodeDependsOn(dec *jsontext.Decoder, d *job.DependsOn) error {
+	type plain job.DependsOn
+	if dec.PeekKind() == '[' {
+		return jsonv2.UnmarshalDecode(dec, &d.Jobs)
+	}
+	return jsonv2.UnmarshalDecode(dec, (*plain)(d))
+}
+
+// decodeCatchUp also accepts the name of a policy.
+func decodeCatchUp(dec *jsontext.Decoder, c *CatchUpConfig) error {
+	type plain CatchUpConfig
+	if dec.PeekKind() == '"' {
+		return jsonv2.UnmarshalDecode(dec, &c.Policy)
+	}
+	return jsonv2.UnmarshalDecode(dec, (*plain)(c))
+}
+
+// decodeExpressions also accepts a single expression.
+func decodeExpressions(dec *jsontext.Decoder, e *Expressions) error {
+	if dec.PeekKind() == '"' {
+		*e = Expressions{""}
+		return jsonv2.UnmarshalDecode(dec, &(*e)[0])
+	}
+	return jsonv2.UnmarshalDecode(dec, (*[]string)(e))
+}
 
 // MarshalJSON implements json.Marshaler.
 func (s Submission) MarshalJSON() ([]byte, error) {
@@ -44,7 +99,8 @@ func (s Submission) MarshalJSON() ([]byte, error) {
 	return jsonv2.Marshal((*plain)(&s), requestJSONOptions)
 }
 
-// UnmarshalJSON implements json.Unmarshaler.
+// UnmarshalJSON implements json.Unmarshaler. It stores the payload as a json.RawMessage, and accepts
+// the short forms of unique and depends_on.
 func (s *Submission) UnmarshalJSON(data []byte) error {
 	type plain Submission
 	return jsonv2.Unmarshal(data, (*plain)(s), requestJSONOptions)
@@ -134,4 +190,34 @@ func (r SchedulePreviewRequest) MarshalJSON() ([]byte, error) {
 		N    int       `json:"n,omitempty"`
 		From time.Time `json:"from,omitzero"`
 	}{plain(r.ScheduleDefinition), r.Name, r.N, r.From}, requestJSONOptions)
+}
+
+// UnmarshalJSON implements json.Unmarshaler. It stores Payload as a json.RawMessage.
+func (p *JobPatch) UnmarshalJSON(data []byte) error {
+	type plain JobPatch
+	return jsonv2.Unmarshal(data, (*plain)(p), requestJSONOptions)
+}
+
+// UnmarshalJSON implements json.Unmarshaler. It stores Payload as a json.RawMessage.
+func (r *RedriveRequest) UnmarshalJSON(data []byte) error {
+	type plain RedriveRequest
+	return jsonv2.Unmarshal(data, (*plain)(r), requestJSONOptions)
+}
+
+// UnmarshalJSON implements json.Unmarshaler. It stores Input as a json.RawMessage.
+func (r *RunRequest) UnmarshalJSON(data []byte) error {
+	type plain RunRequest
+	return jsonv2.Unmarshal(data, (*plain)(r), requestJSONOptions)
+}
+
+// UnmarshalJSON implements json.Unmarshaler. It stores Input as a json.RawMessage.
+func (r *RetryRunRequest) UnmarshalJSON(data []byte) error {
+	type plain RetryRunRequest
+	return jsonv2.Unmarshal(data, (*plain)(r), requestJSONOptions)
+}
+
+// UnmarshalJSON implements json.Unmarshaler. It stores Form as a json.RawMessage.
+func (r *VoteRequest) UnmarshalJSON(data []byte) error {
+	type plain VoteRequest
+	return jsonv2.Unmarshal(data, (*plain)(r), requestJSONOptions)
 }

@@ -110,7 +110,9 @@ func fillEveryField(v reflect.Value) {
 	case reflect.Slice:
 		v.Set(reflect.MakeSlice(v.Type(), 1, 1))
 		fillEveryField(v.Index(0))
-	case reflect.String, reflect.Interface:
+	case reflect.Interface:
+		v.Set(reflect.ValueOf(json.RawMessage(`"a \"b\"\nü"`)))
+	case reflect.String:
 		v.Set(reflect.ValueOf("a \"b\"\n<ü>").Convert(v.Type()))
 	case reflect.Bool:
 		v.SetBool(true)
@@ -217,5 +219,53 @@ func TestSubmissionTagsMatchConstants(t *testing.T) {
 		if got := tags[field].Get(tag); got != fmt.Sprint(value) {
 			t.Errorf("%s is %q, want %v", key, got, value)
 		}
+	}
+}
+
+func TestDecodingKeepsPayloadBytes(t *testing.T) {
+	for _, value := range []string{`{"z":9007199254740993,"a":1.0}`, `1e400`, `null`, `"\u00fc"`} {
+		for format, request := range map[string]any{
+			`{"type":"a","payload":%s}`:                                       new(api.Submission),
+			`{"expressions":["@daily"],"template":{"type":"a","payload":%s}}`: new(api.ScheduleDefinition),
+			`{"payload":%s}`:                           new(api.JobPatch),
+			`{"ids":[1],"payload":%s}`:                 new(api.RedriveRequest),
+			`{"input":%s,"version":1}`:                 new(api.RunRequest),
+			`{"input":%s}`:                             new(api.RetryRunRequest),
+			`{"form":%s}`:                              new(api.VoteRequest),
+			`{"on_success":{"type":"a","payload":%s}}`: new(api.BatchDefinition),
+		} {
+			want := fmt.Sprintf(format, value)
+			if err := json.Unmarshal([]byte(want), request); err != nil {
+				t.Fatalf("%s: %v", want, err)
+			}
+			if got, err := json.Marshal(request); err != nil || string(got) != want {
+				t.Errorf("got %s, %v; want %s", got, err, want)
+			}
+		}
+	}
+}
+
+func TestDecodingIntoTypedPayload(t *testing.T) {
+	var payload struct{ ID int64 }
+	s := api.Submission{Payload: &payload}
+	if err := json.Unmarshal([]byte(`{"payload":{"id":9007199254740993}}`), &s); err != nil || payload.ID != 9007199254740993 {
+		t.Errorf("got %d, %v", payload.ID, err)
+	}
+}
+
+func TestDecodingAcceptsShortForms(t *testing.T) {
+	for text, want := range map[string]any{
+		`{"unique":true}`:          &api.Submission{Unique: &api.UniquePolicy{}},
+		`{"depends_on":[1,2]}`:     &api.Submission{DependsOn: &job.DependsOn{Jobs: []job.ID{1, 2}}},
+		`{"expressions":"@daily"}`: &api.ScheduleDefinition{Expressions: api.Expressions{"@daily"}},
+		`{"catch_up":"all"}`:       &api.ScheduleDefinition{CatchUp: api.CatchUpConfig{Policy: job.CatchUpAll}},
+	} {
+		got := reflect.New(reflect.TypeOf(want).Elem()).Interface()
+		if err := json.Unmarshal([]byte(text), got); err != nil || !reflect.DeepEqual(got, want) {
+			t.Errorf("%s: got %+v, %v; want %+v", text, got, err, want)
+		}
+	}
+	if err := json.Unmarshal([]byte(`{"unique":false}`), new(api.Submission)); err == nil {
+		t.Error(`accepted "unique":false, which the server rejects`)
 	}
 }

@@ -12,6 +12,9 @@ import (
 // of the job's type, or else of the server. Times and durations have millisecond precision, and
 // durations are rounded up.
 //
+// A struct that embeds Submission inherits its MarshalJSON and UnmarshalJSON methods, so
+// encoding/json ignores that struct's other fields. Use a named field instead.
+//
 // This struct is the only list of the fields. The server's decoder, the OpenAPI document and the
 // CLI flags are derived from its tags through [SubmissionFields]. The server stores each field in
 // the job.Spec field that has the same JSON name.
@@ -19,6 +22,7 @@ type Submission struct {
 	Type  string `json:"type" doc:"Selects the handler." minLength:"1" maxLength:"200" example:"email.send"`
 	Queue string `json:"queue,omitempty" doc:"The queue; it comes into being with the first job in it." maxLength:"200" default:"default"`
 	// Payload is encoded with encoding/json. A json.RawMessage or job.JSON is sent unchanged.
+	// UnmarshalJSON stores a json.RawMessage.
 	Payload         any               `json:"payload,omitempty" doc:"Any JSON value, up to 1 MiB and 64 levels deep. The handler gets it as it was sent." template:"Any JSON value, the same for every tick. The handler is told the schedule and the planned time beside it."`
 	PayloadBytes    []byte            `json:"payload_bytes,omitempty" doc:"Raw bytes in base64, instead of payload."`
 	Priority        *int              `json:"priority,omitempty" doc:"Higher first; in order of arrival within one priority." minimum:"0" maximum:"9" default:"4"`

@@ -132,11 +132,6 @@ func parseSubmission(text []byte) (s api.Submission, err error) {
 			return s, fmt.Errorf("%q is not a field of a job%s", output.CollapseAndTruncate(name, 40), textutil.DidYouMean(name, known))
 		}
 	}
-	if err := json.Unmarshal(text, &s); err != nil {
-		return s, err
-	}
-	if payload := fields["payload"]; len(payload) > 0 {
-		s.Payload = payload // with all digits of its numbers
-	}
-	return s, nil
+	err = json.Unmarshal(text, &s)
+	return s, err
 }
