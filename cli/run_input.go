@@ -30,8 +30,12 @@ func (a *app) buildRunInput(ctx context.Context, c *client.Client, workflow, tex
 			}
 			return job.JSON(raw), nil
 		}
-		if err := json.Unmarshal(raw, &input); err != nil {
+		var fields map[string]json.RawMessage // raw, so that numbers keep all their digits
+		if err := json.Unmarshal(raw, &fields); err != nil {
 			return nil, exit.Usagef("--set goes with an input that is an object: %s", err)
+		}
+		for name, value := range fields {
+			input[name] = value
 		}
 	}
 	w, err := c.Workflow(ctx, workflow, 0)

@@ -1,0 +1,42 @@
+package cli
+
+import (
+	"encoding/json"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"testing"
+
+	"github.com/orrery-io/orrery/sdk/go/client"
+)
+
+func TestBatchLineKeepsNumbersAndAcceptsShortForms(t *testing.T) {
+	s, err := parseSubmission([]byte(`{"type":"a","payload":[9007199254740993,1.0],"unique":true}`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	const want = `{"type":"a","payload":[9007199254740993,1.0],"unique":{}}`
+	if got, err := json.Marshal(s); err != nil || string(got) != want {
+		t.Errorf("got %s, %v; want %s", got, err, want)
+	}
+}
+
+func TestRunInputKeepsNumbersWithSet(t *testing.T) {
+	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Content-Type", "application/json")
+		_, _ = io.WriteString(w, `{"name":"w"}`)
+	}))
+	defer node.Close()
+	c, err := client.New(client.Config{Addr: node.URL})
+	if err != nil {
+		t.Fatal(err)
+	}
+	input, err := new(app).buildRunInput(t.Context(), c, "w", `{"id":9007199254740993,"n":1}`, map[string]string{"n": "2.0"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	const want = `{"id":9007199254740993,"n":2.0}`
+	if got, err := json.Marshal(input); err != nil || string(got) != want {
+		t.Errorf("got %s, %v; want %s", got, err, want)
+	}
+}
