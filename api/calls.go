@@ -43,13 +43,14 @@ type CallPart struct {
 
 // MultiplexedCall is one line of the request stream of POST /v1/calls.
 type MultiplexedCall struct {
-	ID           uint64       `json:"id" doc:"Stands in the answer, too; a number from 1 on that no other open call of the request has."`
-	Agent        string       `json:"agent" doc:"Who is to answer."`
-	Type         string       `json:"type" doc:"The handler is the one for jobs of this type."`
-	Payload      job.JSON     `json:"payload,omitempty"`
-	PayloadBytes []byte       `json:"payload_bytes,omitempty" doc:"A payload of raw bytes, in base64."`
-	Timeout      job.Duration `json:"timeout,omitempty" doc:"How long the handler has, 30s by default, at most 24h."`
-	Hangup       bool         `json:"hangup,omitempty" doc:"Nobody waits for the call with this id any more. Besides the id nothing else is said then."`
+	ID           uint64   `json:"id" doc:"Stands in the answer, too; a number from 1 on that no other open call of the request has."`
+	Agent        string   `json:"agent" doc:"Who is to answer."`
+	Type         string   `json:"type" doc:"The handler is the one for jobs of this type."`
+	Payload      job.JSON `json:"payload,omitempty"`
+	PayloadBytes []byte   `json:"payload_bytes,omitempty" doc:"A payload of raw bytes, in base64."`
+	// Timeout is in milliseconds, unlike a time.Duration. Use [job.Minute] or [job.DurationOf].
+	Timeout job.Duration `json:"timeout,omitempty" doc:"How long the handler has, 30s by default, at most 24h."`
+	Hangup  bool         `json:"hangup,omitempty" doc:"Nobody waits for the call with this id any more. Besides the id nothing else is said then."`
 }
 
 // MultiplexedReply is one line of the response stream of POST /v1/calls.

@@ -4,8 +4,11 @@
 // The json tags define the wire format. The doc, enum, example and limit tags become the OpenAPI
 // document. Value types and the resources that responses embed are in package job.
 //
-// Requests use time.Duration and time.Time. Responses use job.Duration and job.Time, which have
-// millisecond precision and convert with their Duration and Time methods.
+// Most request fields use time.Duration and time.Time. Responses, the Timeout of a call and all
+// structs of package job, including [job.Rate] inside a request, use [job.Duration] and [job.Time],
+// which count milliseconds. Write job.Minute or job.DurationOf(d): the conversion
+// job.Duration(time.Minute) compiles, but means almost two years. To convert back, use their
+// Duration and Time methods.
 //
 // There is one file for each area of the API. In addition:
 //

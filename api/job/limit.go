@@ -59,7 +59,8 @@ type Concurrency struct {
 // RateLimit is how much may start per time: N units every Per, evenly spread, of which Burst
 // may start at once after a pause.
 type RateLimit struct {
-	N   int      `json:"n" msg:"n"`
+	N int `json:"n" msg:"n"`
+	// Per is in milliseconds, unlike a time.Duration. Use [Minute] or [DurationOf].
 	Per Duration `json:"per" msg:"p"`
 	// Burst zero means what 20 ms give, at least 1.
 	Burst int `json:"burst,omitempty" msg:"b,omitempty"`
@@ -71,7 +72,8 @@ type Rate struct {
 	Key     string `json:"key,omitempty" msg:"k"`
 	KeyFrom string `json:"key_from,omitempty" msg:"kf,omitempty"`
 	// N zero leaves the pace to what is declared for the key; without that there is no bound.
-	N     int      `json:"n,omitempty" msg:"n,omitempty"`
+	N int `json:"n,omitempty" msg:"n,omitempty"`
+	// Per is in milliseconds, unlike a time.Duration. Use [Minute] or [DurationOf].
 	Per   Duration `json:"per,omitempty" msg:"p,omitempty"`
 	Burst int      `json:"burst,omitempty" msg:"b,omitempty"`
 	// Units is how much of it the job takes; zero means 1.

@@ -96,6 +96,9 @@ func (t *Time) UnmarshalText(b []byte) error {
 
 // Duration is a length of time in milliseconds. In JSON it is text such as
 // "1h30m" or "250ms".
+//
+// Write constants such as 5*job.Minute, or convert with [DurationOf]. Do not write
+// job.Duration(time.Minute), which reads nanoseconds as milliseconds.
 type Duration int64
 
 // Milliseconds and the units above it, for writing constants.
