@@ -21,6 +21,17 @@ import (
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
+// Format is the encoding of the messages between an agent and a node.
+type Format = wire.Format
+
+// The values of [Config.Format].
+const (
+	// FormatMsgpack is MessagePack, the default.
+	FormatMsgpack Format = wire.Msgpack
+	// FormatJSON is slower, but readable when you debug a connection.
+	FormatJSON Format = wire.JSON
+)
+
 // Config is what an agent is made from. Only Addrs must be set.
 type Config struct {
 	// Addrs are nodes of the cluster, such as "http://10.0.0.1:7700" or
@@ -63,9 +74,8 @@ type Config struct {
 	// "email.send@>=2.1", and agents that are behind others are told apart.
 	Versions map[string]string
 
-	// Format is how frames are written. The zero value is MessagePack; JSON is for
-	// reading along.
-	Format wire.Format
+	// Format is the encoding of messages: [FormatMsgpack] (the default) or [FormatJSON].
+	Format Format
 	// Outbox is a folder for what must outlive the process while there is no connection: results
 	// that can't be delivered, and the local schedules that name this agent, with their ticks. It
 	// belongs to one agent, which needs an ID. Empty keeps results in memory, and executes no
@@ -180,7 +190,7 @@ func (c Config) validateWithDefaults() (Config, error) {
 	if len(c.Version) > maxVersionBytes || strings.ContainsFunc(c.Version, func(r rune) bool { return !unicode.IsPrint(r) }) {
 		bad("Version must be at most %d printable bytes", maxVersionBytes)
 	}
-	if c.Format != wire.Msgpack && c.Format != wire.JSON {
+	if c.Format != FormatMsgpack && c.Format != FormatJSON {
 		bad("Format %d is unknown", c.Format)
 	}
 	c.DrainTimeout = cmp.Or(c.DrainTimeout, defaultDrainTimeout)

@@ -53,7 +53,8 @@ type RawJob struct {
 	Schedule string
 	Tick     time.Time
 	// Batch is the batch that counts the job, zero for none: while the job runs it may add
-	// to it, see client.AddToBatch. CallbackOf is the batch whose end has made the job.
+	// to it, see the method client.Client.AddToBatch.
+	// CallbackOf is the batch whose end has made the job.
 	Batch, CallbackOf job.ID
 
 	attempt *attempt    // nil for a call, and in tests

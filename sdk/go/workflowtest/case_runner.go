@@ -10,14 +10,13 @@ import (
 	"strings"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/workflow"
 )
 
 // maxEventsPerCase bounds what happens in a case: a run that never ends is found so.
 const maxEventsPerCase = 1_000_000
 
 // Run runs a case. others are workflows that steps can begin, by name.
-func (c *Case) Run(d *workflow.Definition, others map[string]*workflow.Definition) Result {
+func (c *Case) Run(d *Definition, others map[string]*Definition) Result {
 	res := Result{Name: c.Name}
 	failf := func(format string, args ...any) { res.Failures = append(res.Failures, fmt.Sprintf(format, args...)) }
 	in, fieldErrs := d.ValidateInput(toJSON(c.Input))
@@ -85,7 +84,7 @@ func (r *caseRunner) executeStub(w Work) Outcome {
 }
 
 // onTransition tells the run what was waiting for one of its steps.
-func (r *caseRunner) onTransition(_ *workflow.Definition, _, after *job.Run, _ *workflow.Transition) {
+func (r *caseRunner) onTransition(_ *Definition, _, after *job.Run, _ *Transition) {
 	if after.ID != r.runID {
 		return
 	}

@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/workflow"
 	"github.com/orrery-io/orrery/internal/yamldoc"
 	"go.yaml.in/yaml/v3"
 )
@@ -114,12 +113,12 @@ type Result struct {
 
 // Options are what running a file takes.
 type Options struct {
-	// Submission is passed on as workflow.Options.ParseSubmission.
+	// Submission optionally validates and decodes the job fields of a step, given as a JSON object.
 	Submission func(raw []byte) (*job.Template, []job.FieldError)
 }
 
 // Load reads a file of cases, and the definitions it names. The error lists what is wrong with these.
-func Load(path string, o Options) (f *CaseFile, d *workflow.Definition, others map[string]*workflow.Definition, err error) {
+func Load(path string, o Options) (f *CaseFile, d *Definition, others map[string]*Definition, err error) {
 	text, err := os.ReadFile(path)
 	if err != nil {
 		return nil, nil, nil, err
@@ -131,13 +130,13 @@ func Load(path string, o Options) (f *CaseFile, d *workflow.Definition, others m
 	if f.Workflow == "" {
 		f.Workflow = strings.Replace(filepath.Base(path), ".test.", ".", 1)
 	}
-	read := func(name string) (*workflow.Definition, error) {
+	read := func(name string) (*Definition, error) {
 		name = filepath.Join(filepath.Dir(path), name)
 		text, err := os.ReadFile(name)
 		if err != nil {
 			return nil, err
 		}
-		d, problems := workflow.Parse(text, workflow.Options{ParseSubmission: o.Submission})
+		d, problems := Parse(text, o)
 		var all []error
 		for _, p := range problems {
 			all = append(all, fmt.Errorf("%s:%d:%d: %s", name, p.Line, p.Column, p.Message))
@@ -147,7 +146,7 @@ func Load(path string, o Options) (f *CaseFile, d *workflow.Definition, others m
 	if d, err = read(f.Workflow); err != nil {
 		return nil, nil, nil, err
 	}
-	others = map[string]*workflow.Definition{d.Name: d}
+	others = map[string]*Definition{d.Name: d}
 	for _, name := range f.ChildWorkflows {
 		other, err := read(name)
 		if err != nil {

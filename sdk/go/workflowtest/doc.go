@@ -10,5 +10,6 @@
 //	    want:
 //	      state: failed
 //
-// `orrery workflow test FILE` does the same from the command line. A Simulator can also be driven by hand.
+// `orrery workflow test FILE` does the same from the command line. To control a run directly, use
+// [Parse] and a [Simulator].
 package workflowtest

@@ -18,7 +18,7 @@ const StartTime = job.Time(1_800_000_000_000)
 // Simulator stores runs and carries out their turns as a node does, in memory.
 type Simulator struct {
 	// Workflows are those that steps can begin by name.
-	Workflows map[string]*workflow.Definition
+	Workflows map[string]*Definition
 	// Execute returns what becomes of a job, a call or a request.
 	Execute func(Work) Outcome
 	// Agents are those that selectors find; by default there are none.
@@ -28,7 +28,7 @@ type Simulator struct {
 	// LoseTransition says that a turn was not recorded, because something else was first: it is made again; nil is never.
 	LoseTransition func() bool
 	// OnTransition is told every turn; nil is nobody.
-	OnTransition func(d *workflow.Definition, before, after *job.Run, t *workflow.Transition)
+	OnTransition func(d *Definition, before, after *job.Run, t *Transition)
 
 	now             job.Time
 	lastRunOrJobID  job.ID
@@ -58,6 +58,7 @@ type Outcome struct {
 	// Fail is why it has failed; "" is that it has completed.
 	Fail string
 	// Duration is how long it takes. Hangs means that it ends only when it is asked to.
+	// Duration is in milliseconds, unlike a time.Duration. Use [job.Minute] or [job.DurationOf].
 	Duration job.Duration
 	Hangs    bool
 }
@@ -81,7 +82,7 @@ func (s StartedStep) String() string {
 // simulatedRun is a run with what belongs to it.
 type simulatedRun struct {
 	sim           *Simulator
-	definition    *workflow.Definition
+	definition    *Definition
 	runRow        *job.Run
 	itemsByStep   map[string]map[int64]*job.RunItem
 	foreachLists  map[string]job.JSON
@@ -125,11 +126,11 @@ func (si *Simulator) ScheduleAt(at job.Time, do func()) {
 }
 
 // Start begins a run. The input must have been checked by Definition.ValidateInput.
-func (si *Simulator) Start(d *workflow.Definition, input job.JSON) job.ID {
+func (si *Simulator) Start(d *Definition, input job.JSON) job.ID {
 	return si.start(d, job.RunSpec{Workflow: d.Name, Version: 1, Input: input, Depth: 1})
 }
 
-func (si *Simulator) start(d *workflow.Definition, spec job.RunSpec) job.ID {
+func (si *Simulator) start(d *Definition, spec job.RunSpec) job.ID {
 	if si.runs == nil {
 		si.runs = make(map[job.ID]*simulatedRun)
 	}
@@ -254,7 +255,7 @@ func (si *Simulator) advance(r *simulatedRun) {
 }
 
 // applyEffects does what a turn has decided besides the run's own part.
-func (r *simulatedRun) applyEffects(t *workflow.Transition) {
+func (r *simulatedRun) applyEffects(t *Transition) {
 	for _, j := range t.JobsToSubmit {
 		r.sim.lastRunOrJobID++
 		id := r.sim.lastRunOrJobID
@@ -466,7 +467,7 @@ func (r *simulatedRun) Now() job.Time { return r.sim.Now() }
 func (r *simulatedRun) LoopCache() *workflow.LoopCache { return &r.loopCache }
 
 // Parent implements workflow.Env.
-func (r *simulatedRun) Parent() (*workflow.Definition, *job.Run, workflow.Env) {
+func (r *simulatedRun) Parent() (*Definition, *job.Run, workflow.Env) {
 	if r.runRow.Parent == nil || r.sim.runs[r.runRow.Parent.Run] == nil {
 		return nil, nil, nil
 	}
