@@ -68,6 +68,8 @@ const literal = (value) => JSON.stringify(value, null, 4);
 export async function nodeRequests() {
   const schemas = selectSchemas(...requestSchemas);
   allowShorthand(schemas.Submission, "depends_on", { type: "array", items: { type: "integer", "x-type": "AnyID" } });
+  for (const name of ["Submission", "ScheduleTemplate"]) allowShorthand(schemas[name], "unique", { type: "boolean", enum: [true] });
+  allowShorthand(schemas.ScheduleDefinition, "catch_up", { type: "string", enum: schemas.CatchUpConfig.properties.policy.enum });
   return `// ${header}
 
 import type { AnyID, Duration, Time } from "./scalars.js";

@@ -167,7 +167,7 @@ export interface components {
             /** @description Makes the schedule local: this agent keeps it on its disk, executes the ticks with or without a connection, and reports them afterwards. It can't be changed. */
             agent?: string;
             /** @description What becomes of ticks that could not fire in their time. A policy alone may be given as text. */
-            catch_up?: components["schemas"]["CatchUpConfig"];
+            catch_up?: ("last" | "none" | "all") | components["schemas"]["CatchUpConfig"];
             /** @description For people. */
             description?: string;
             /**
@@ -294,7 +294,7 @@ export interface components {
              */
             type: string;
             /** @description Keeps the job from being there twice: a tick is skipped while the same one is there, whoever has made it. */
-            unique?: components["schemas"]["UniquePolicy"];
+            unique?: true | components["schemas"]["UniquePolicy"];
         };
         Submission: {
             /**
@@ -402,7 +402,7 @@ export interface components {
              */
             type: string;
             /** @description Keeps the job from being there twice. true is enough for one with the same payload that has not ended. */
-            unique?: components["schemas"]["UniquePolicy"];
+            unique?: true | components["schemas"]["UniquePolicy"];
         };
         UniquePolicy: {
             /** @description The parts by which two jobs are the same, besides the type: payload (what an absent list means), queue, tags, JSON pointers into the payload such as /customer/id, or type for nothing else. */

@@ -37,3 +37,24 @@ it("keeps ids exact up to 2^63, and what users write as JSON.parse has it", asyn
 	]);
 	await assert.rejects(client.get(2 ** 53), /is not the id/);
 });
+
+it("accepts and sends the short forms of unique and catch_up", async (t) => {
+	const bodies: string[] = [];
+	const server = http.createServer(async (req, res) => {
+		bodies.push(Buffer.concat(await req.toArray()).toString());
+		res.setHeader("content-type", "application/json");
+		res.end(`{"id":1}`);
+	});
+	await once(server.listen(0, "127.0.0.1"), "listening");
+	const client = new Client({ addrs: `127.0.0.1:${(server.address() as AddressInfo).port}` });
+	t.after(() => {
+		client.close();
+		server.close();
+	});
+	await client.submit({ type: "t", unique: true });
+	await client.putSchedule("s", { expressions: "@daily", catch_up: "all", template: { type: "t", unique: true } });
+	assert.deepEqual(bodies, [
+		`{"type":"t","unique":true}`,
+		`{"expressions":"@daily","catch_up":"all","template":{"type":"t","unique":true}}`,
+	]);
+});
