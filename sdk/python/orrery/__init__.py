@@ -1,5 +1,14 @@
 """The Python SDK of Orrery: submit jobs with Client, execute them with Agent."""
 
+from ._submission_gen import (
+    CollectPolicy,
+    Concurrency,
+    DebouncePolicy,
+    Dependencies,
+    Rate,
+    RetryPolicy,
+    UniquePolicy,
+)
 from .agent import Agent, Refused
 from .client import CallFailed, Client
 from .errors import (
@@ -28,7 +37,11 @@ __all__ = [
     "CallFailed",
     "CallPart",
     "Client",
+    "CollectPolicy",
+    "Concurrency",
     "Conflict",
+    "DebouncePolicy",
+    "Dependencies",
     "Error",
     "Failure",
     "Forbidden",
@@ -40,7 +53,9 @@ __all__ = [
     "NotFound",
     "OutcomeUnknown",
     "Overloaded",
+    "Rate",
     "Refused",
+    "RetryPolicy",
     "Snooze",
     "Stop",
     "Stopped",
@@ -48,5 +63,6 @@ __all__ = [
     "TooLarge",
     "Unauthorized",
     "Unavailable",
+    "UniquePolicy",
     "current_job",
 ]

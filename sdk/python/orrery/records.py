@@ -55,7 +55,7 @@ class Submission(SubmissionOptions):
         body: dict[str, Any] = {}
         for f in fields(self):
             value = getattr(self, f.name)
-            if value is None:
+            if value is None or (f.name == "unique" and value is False):  # the API rejects "unique": false
                 continue
             if f.name == "payload":
                 if isinstance(value, (bytes, bytearray, memoryview)):
