@@ -213,7 +213,7 @@ func (cfg Config) withDefaults() (Config, error) {
 	case cfg.ID == "":
 		return cfg, errors.New("cluster: Config.ID is required")
 	case cfg.LogDir == "":
-		return cfg, errors.New("cluster: Config.Dir is required")
+		return cfg, errors.New("cluster: Config.LogDir is required")
 	case cfg.Machine == nil:
 		return cfg, errors.New("cluster: Config.Machine is required")
 	}

@@ -234,7 +234,7 @@ func TestOpenAPIMatchesResponses(t *testing.T) {
 	b.keyUsage.keyUsages = []api.KeyUsage{{Key: "k", RunningUnits: 1, Waiting: 2, TenantUsageByQueue: []api.TenantUsage{{Queue: "q", Weight: 2}}}}
 	limit := get("/v1/limits/k")
 	check("Limit", limit)
-	check("KeyUse", limit["use"])
+	check("KeyUsage", limit["use"])
 	check("LimitList", get("/v1/limits"))
 	b.put("/v1/types/t", `{"description":"d","schema":{},"defaults":{"rate":[{"key_from":"queue","n":1,"per":"1s"}]},"errors":[{"match":"a","do":"fail"}],"retention":"1h"}`).wantStatus(201)
 	typ := get("/v1/types/t")
@@ -286,7 +286,7 @@ func TestOpenAPIMatchesResponses(t *testing.T) {
 	// Every field is explained to readers, in the parts that they use most.
 	for _, name := range []string{
 		"Job", "Submission", "Problem", "Batch", "BatchDefinition", "Operation", "OperationPreview", "JobPatch", "ClusterInfo", "Member", "Verification",
-		"Schedule", "ScheduleDefinition", "CatchUp", "CatchUpConfig", "ScheduleTemplate", "SubmissionDryRun", "Spec", "Limit", "KeyUse", "Concurrency", "Rate", "JobType", "JobTypeDefinition", "TickCounts", "Tick", "PlannedTime", "SchedulePreviewRequest", "SchedulePreview", "PauseRequest", "BackfillRequest", "BackfillResult",
+		"Schedule", "ScheduleDefinition", "CatchUp", "CatchUpConfig", "ScheduleTemplate", "SubmissionDryRun", "Spec", "Limit", "KeyUsage", "Concurrency", "Rate", "JobType", "JobTypeDefinition", "TickCounts", "Tick", "PlannedTime", "SchedulePreviewRequest", "SchedulePreview", "PauseRequest", "BackfillRequest", "BackfillResult",
 	} {
 		for field, f := range doc.Components.Schemas[name].Properties {
 			if text, _ := f["description"].(string); text == "" && f["$ref"] == nil {

@@ -18,7 +18,7 @@ export CGO_ENABLED=0
 build() {
 	local os=${2%/*} arch=${2#*/}
 	GOOS=$os GOARCH=$arch go build -trimpath -buildvcs=false \
-		-ldflags "-s -w -X github.com/orrery-io/orrery/cli.release=$version" \
+		-ldflags "-s -w -X github.com/orrery-io/orrery/cli.releaseVersion=$version" \
 		-o "$1/orrery-$version-$os-$arch" .
 }
 

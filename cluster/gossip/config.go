@@ -64,7 +64,7 @@ func (cfg Config) withDefaults() (Config, error) {
 	case cfg.NodeID == "" || strings.Contains(cfg.NodeID, incarnationSeparator):
 		return cfg, fmt.Errorf("gossip: Config.NodeID %q is no id of a node", cfg.NodeID)
 	case cfg.PacketConn == nil, cfg.Listener == nil, cfg.Dial == nil, cfg.PacketKeys == nil, cfg.LocalMeta == nil:
-		return cfg, errors.New("gossip: Config.PacketConn, Listener, Dial, Keys and Meta are required")
+		return cfg, errors.New("gossip: Config.PacketConn, Listener, Dial, PacketKeys and LocalMeta are required")
 	}
 	host, _, err := net.SplitHostPort(cfg.AdvertiseAddress)
 	if err != nil {

@@ -244,12 +244,12 @@ func (m *Mesh) dialAndRunConn(ctx context.Context, p *peer, e connEpoch) {
 	p.finishDialAttempt(nil)
 	m.log.InfoContext(ctx, "link made", obs.Node(p.nodeID), obs.Addr(addrOf(c.netConn)))
 	for _, f := range m.onConnected {
-		_ = m.recoverPanic("OnUp", func() error { f(p.nodeID); return nil })
+		_ = m.recoverPanic("OnPeerConnected", func() error { f(p.nodeID); return nil })
 	}
 	cause := c.run(ctx)
 	p.currentConn.Store(nil)
 	for _, f := range m.onDisconnected {
-		_ = m.recoverPanic("OnDown", func() error { f(p.nodeID); return nil })
+		_ = m.recoverPanic("OnPeerDisconnected", func() error { f(p.nodeID); return nil })
 	}
 	m.logDisconnect(ctx, c, cause)
 }

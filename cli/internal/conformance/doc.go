@@ -19,7 +19,7 @@
 // The agent is started and welcomed before the first step, unless the script does that itself.
 // Heartbeats are answered unless the script removes the leader.
 //
-// session.go runs a script, node.go simulates a node, and match.go compares messages. invariants.go
+// case_run.go runs a script, node.go simulates a node, and match.go compares messages. invariants.go
 // checks every message against the rules that apply in all cases, such as acknowledging a job
 // before executing it.
 //

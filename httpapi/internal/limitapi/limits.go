@@ -73,7 +73,7 @@ func (h *Handler) Resource() rest.Resource {
 				"units":     "How much of it the job takes; 1 by default.",
 				"when_full": "queue, the default, or drop.",
 			},
-			"KeyUse": {
+			"KeyUsage": {
 				"key":         "The key.",
 				"concurrency": "How many units may run at once: what is declared, else what the newest jobs say.",
 				"rate":        "How many units may start per time, likewise.",
@@ -83,7 +83,7 @@ func (h *Handler) Resource() rest.Resource {
 				"starts_in":   "When the next job may start, by its rate.",
 				"turns":       "How it stands as a tenant, by queue.",
 			},
-			"TenantUse": {
+			"TenantUsage": {
 				"queue":  "Where it takes turns.",
 				"weight": "How many turns it has where others have one.",
 				"jobs":   "How many of its jobs agents have.",

@@ -41,7 +41,7 @@ func (h *Handler) Resource() rest.Resource {
 	return rest.Resource{
 		Tag: "queues", Doc: "What waits where; pause and resume.",
 		Routes: append(h.queueRoutes(), h.queueRetentionRoutes()...),
-		FieldDocs: rest.FieldDocs{"Turn": {
+		FieldDocs: rest.FieldDocs{"TenantStatus": {
 			"tenant":  "The fairness key; empty for all jobs without one.",
 			"weight":  "How many turns it has where others have one.",
 			"running": "How many of its jobs agents have.",

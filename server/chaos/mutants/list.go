@@ -81,7 +81,7 @@ var mutants = []mutant{
 	{
 		name: "limit", removedSafeguard: "running jobs do not count against a concurrency limit",
 		detectingInvariants: "14", chaosFaults: "transfer", chaosRunDuration: "20s",
-		sourceEdits: []edit{{"scheduler/limiters.go", "		c.runningUnits += c.units\n", "		c.runningUnits += 0 * c.units\n"}},
+		sourceEdits: []edit{{"scheduler/limiters.go", "		c.runningUnits += c.unitsPerJob\n", "		c.runningUnits += 0 * c.unitsPerJob\n"}},
 	},
 	{
 		name: "pace", removedSafeguard: "a new leader ignores the stored state of rate limits",
@@ -112,8 +112,8 @@ var mutants = []mutant{
 		name: "lines", removedSafeguard: "log lines are acknowledged before they are committed",
 		detectingInvariants: "10", chaosFaults: "kill-leader", chaosRunDuration: "25s",
 		sourceEdits: []edit{{
-			"scheduler/logs.go", "	att.logSeq, att.logResendCount = last, 0\n",
-			"	att.logSeq, att.logResendCount = last, 0\n	fx.send(att.agent, wire.Message{LogAck: &wire.LogAck{Job: att.id, Fence: att.fence, Seq: last}})\n",
+			"scheduler/logs.go", "	att.acceptedLogSeq, att.logResendCount = last, 0\n",
+			"	att.acceptedLogSeq, att.logResendCount = last, 0\n	fx.sendToAgent(att.agent, wire.Message{LogAck: &wire.LogAck{Job: att.jobID, Fence: att.fence, AckedThroughSeq: last}})\n",
 		}},
 	},
 	{
@@ -128,7 +128,7 @@ var mutants = []mutant{
 	{
 		name: "list", removedSafeguard: "a stale heartbeat marks newer attempts as missing",
 		testPackage: "./scheduler", testPrefix: "TestSequenceNumbers",
-		sourceEdits: []edit{{"scheduler/attempt_table.go", `return att.seq != 0 && att.seq <= seen`, `return true`}},
+		sourceEdits: []edit{{"scheduler/attempt_table.go", `return att.dispatchSeq != 0 && att.dispatchSeq <= seen`, `return true`}},
 	},
 	{
 		name: "confirm", removedSafeguard: "a heartbeat is acknowledged without confirming a quorum",
@@ -148,12 +148,12 @@ var mutants = []mutant{
 		name: "overdue", removedSafeguard: "an overdue attempt is finished before its agent has stopped it",
 		detectingInvariants: "12", chaosFaults: "agent-pause", chaosRunDuration: "40s",
 		needsRootReason: "to run commands on agents",
-		sourceEdits:     []edit{{"scheduler/cancel.go", "	t.sendDrop(att, reason, fx)\n}\n", "	t.sendDrop(att, reason, fx)\n	t.finishIfOverdue(att, fx)\n}\n"}},
+		sourceEdits:     []edit{{"scheduler/cancel.go", "	t.sendDropOrder(att, reason, fx)\n}\n", "	t.sendDropOrder(att, reason, fx)\n	t.finishIfOverdue(att, fx)\n}\n"}},
 	},
 	{
 		name: "answer", removedSafeguard: "all calls to an agent have the same ID",
 		detectingInvariants: "17", chaosFaults: "transfer", chaosRunDuration: "10s",
-		sourceEdits: []edit{{"agentconn/calls.go", "	s.calls.lastID++\n", "	s.calls.lastID = 1\n"}},
+		sourceEdits: []edit{{"agentconn/calls.go", "	s.calls.lastCallID++\n", "	s.calls.lastCallID = 1\n"}},
 	},
 	{
 		name: "again", removedSafeguard: "a call is retried after its agent disconnected while handling it",
@@ -168,7 +168,7 @@ var mutants = []mutant{
 	{
 		name: "gap", removedSafeguard: "a job stream does not report gaps in the output",
 		detectingInvariants: "18", chaosFaults: "kill-follower,kill-leader", chaosRunDuration: "20s",
-		sourceEdits: []edit{{"httpapi/internal/outputapi/job_stream.go", "	missing := c.At - s.outputOffset\n", "	missing := int64(0)\n"}},
+		sourceEdits: []edit{{"httpapi/internal/outputapi/job_stream.go", "	missing := c.OutputOffset - s.outputOffset\n", "	missing := int64(0)\n"}},
 	},
 	{
 		name: "faster", removedSafeguard: "a conditional twin update ignores the version",

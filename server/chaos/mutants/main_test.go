@@ -38,7 +38,7 @@ func TestMutants(t *testing.T) {
 			}
 			seen[m.name] = true
 			if (m.detectingInvariants == "") == (m.testPrefix == "") {
-				t.Error("set either invariants or test, but not both")
+				t.Error("set either detectingInvariants or testPrefix, but not both")
 			}
 			if m.testPrefix != "" && !hasTest(t, m.testPackage, m.testPrefix) {
 				t.Errorf("%s has no test that starts with %s", m.testPackage, m.testPrefix)
