@@ -352,7 +352,7 @@ func (z *Agent) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "si":
 			z.SessionLogIndex, bts, err = msgp.ReadUint64Bytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "SessionIndex")
+				err = msgp.WrapError(err, "SessionLogIndex")
 				return
 			}
 		case "sl":
@@ -839,7 +839,7 @@ func (z *Order) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "i":
 			z.LogIndex, bts, err = msgp.ReadUint64Bytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Index")
+				err = msgp.WrapError(err, "LogIndex")
 				return
 			}
 		default:

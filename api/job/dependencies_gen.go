@@ -271,7 +271,7 @@ func (z *Relations) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			var zb0004 uint32
 			zb0004, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "AwaitingRetry")
+				err = msgp.WrapError(err, "DependentsAwaitingRetry")
 				return
 			}
 			if cap(z.DependentsAwaitingRetry) >= int(zb0004) {
@@ -284,7 +284,7 @@ func (z *Relations) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					var zb0005 int64
 					zb0005, bts, err = msgp.ReadInt64Bytes(bts)
 					if err != nil {
-						err = msgp.WrapError(err, "AwaitingRetry", za0002)
+						err = msgp.WrapError(err, "DependentsAwaitingRetry", za0002)
 						return
 					}
 					z.DependentsAwaitingRetry[za0002] = ID(zb0005)

@@ -236,13 +236,13 @@ func (z *LoopProgress) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "n":
 			z.NextItem, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Next")
+				err = msgp.WrapError(err, "NextItem")
 				return
 			}
 		case "a":
 			z.RetryFromItem, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "RetryFrom")
+				err = msgp.WrapError(err, "RetryFromItem")
 				return
 			}
 		case "g":
@@ -1443,7 +1443,7 @@ func (z *RunMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "sl":
 			z.SpilledPayloadRow, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "SpillNumber")
+				err = msgp.WrapError(err, "SpilledPayloadRow")
 				return
 			}
 		default:
@@ -2163,7 +2163,7 @@ func (z *RunStatus) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "en":
 			z.EndedStepCount, bts, err = msgp.ReadIntBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "EndedSteps")
+				err = msgp.WrapError(err, "EndedStepCount")
 				return
 			}
 		case "ac":
@@ -2654,7 +2654,7 @@ func (z *RunStep) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "si":
 			z.WaitStartLogIndex, bts, err = msgp.ReadUint64Bytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "WaitIndex")
+				err = msgp.WrapError(err, "WaitStartLogIndex")
 				return
 			}
 		default:

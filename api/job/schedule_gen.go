@@ -504,7 +504,7 @@ func (z *Schedule) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				var zb0008 int64
 				zb0008, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "PausedThrough")
+					err = msgp.WrapError(err, "LastResumedAt")
 					return
 				}
 				z.LastResumedAt = Time(zb0008)
@@ -1198,7 +1198,7 @@ func (z *Tick) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "l":
 			z.CountIsLowerBound, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "AtLeast")
+				err = msgp.WrapError(err, "CountIsLowerBound")
 				return
 			}
 		case "a":

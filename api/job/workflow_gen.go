@@ -79,13 +79,13 @@ func (z *VersionGap) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "a":
 			z.LastBefore, bts, err = msgp.ReadIntBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "After")
+				err = msgp.WrapError(err, "LastBefore")
 				return
 			}
 		case "n":
 			z.FirstAfter, bts, err = msgp.ReadIntBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Next")
+				err = msgp.WrapError(err, "FirstAfter")
 				return
 			}
 		default:
@@ -323,13 +323,13 @@ func (z *Workflow) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					case "a":
 						z.VersionGaps[za0001].LastBefore, bts, err = msgp.ReadIntBytes(bts)
 						if err != nil {
-							err = msgp.WrapError(err, "VersionGaps", za0001, "After")
+							err = msgp.WrapError(err, "VersionGaps", za0001, "LastBefore")
 							return
 						}
 					case "n":
 						z.VersionGaps[za0001].FirstAfter, bts, err = msgp.ReadIntBytes(bts)
 						if err != nil {
-							err = msgp.WrapError(err, "VersionGaps", za0001, "Next")
+							err = msgp.WrapError(err, "VersionGaps", za0001, "FirstAfter")
 							return
 						}
 					default:
@@ -438,7 +438,7 @@ func (z *Workflow) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "oc":
 			z.OpenChildRunCount, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "OpenChildren")
+				err = msgp.WrapError(err, "OpenChildRunCount")
 				return
 			}
 		default:

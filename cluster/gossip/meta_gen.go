@@ -97,13 +97,13 @@ func (z *Meta) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "c":
 			z.ClusterID, bts, err = msgp.ReadStringBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Cluster")
+				err = msgp.WrapError(err, "ClusterID")
 				return
 			}
 		case "h":
 			z.HTTPAddress, bts, err = msgp.ReadStringBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "HTTP")
+				err = msgp.WrapError(err, "HTTPAddress")
 				return
 			}
 		case "v":
@@ -115,13 +115,13 @@ func (z *Meta) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "e":
 			z.BootstrapExpect, bts, err = msgp.ReadIntBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Expect")
+				err = msgp.WrapError(err, "BootstrapExpect")
 				return
 			}
 		case "f":
 			z.BootstrapUndecided, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Fresh")
+				err = msgp.WrapError(err, "BootstrapUndecided")
 				return
 			}
 		case "d":
@@ -207,7 +207,7 @@ func (z *wireMeta) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "a":
 			z.HostnameAddress, bts, err = msgp.ReadStringBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Address")
+				err = msgp.WrapError(err, "HostnameAddress")
 				return
 			}
 		default:

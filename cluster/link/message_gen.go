@@ -122,7 +122,7 @@ func (z *message) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "c":
 			z.CreditBytes, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Credit")
+				err = msgp.WrapError(err, "CreditBytes")
 				return
 			}
 		case "f":

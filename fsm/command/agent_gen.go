@@ -256,7 +256,7 @@ func (z *LabelAgents) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			var zb0003 uint32
 			zb0003, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Reset")
+				err = msgp.WrapError(err, "RemoveKeys")
 				return
 			}
 			if zb0003 > zb59d5b29limitArrays {
@@ -271,7 +271,7 @@ func (z *LabelAgents) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			for za0002 := range z.RemoveKeys {
 				z.RemoveKeys[za0002], bts, err = msgp.ReadStringBytes(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "Reset", za0002)
+					err = msgp.WrapError(err, "RemoveKeys", za0002)
 					return
 				}
 			}
@@ -436,7 +436,7 @@ func (z *OrderAgents) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				var zb0004 int64
 				zb0004, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "Until")
+					err = msgp.WrapError(err, "Deadline")
 					return
 				}
 				z.Deadline = job.Time(zb0004)
@@ -450,7 +450,7 @@ func (z *OrderAgents) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "d":
 			z.CompletedOrderIndex, bts, err = msgp.ReadUint64Bytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "CompletedIndex")
+				err = msgp.WrapError(err, "CompletedOrderIndex")
 				return
 			}
 		default:

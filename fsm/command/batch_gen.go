@@ -216,7 +216,7 @@ func (z *CreateBatch) MarshalMsg(b []byte) (o []byte, err error) {
 			} else {
 				o, err = z.CallerAttempt.MarshalMsg(o)
 				if err != nil {
-					err = msgp.WrapError(err, "Caller")
+					err = msgp.WrapError(err, "CallerAttempt")
 					return
 				}
 			}
@@ -256,7 +256,7 @@ func (z *CreateBatch) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "o":
 			z.KeepOpen, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Open")
+				err = msgp.WrapError(err, "KeepOpen")
 				return
 			}
 		case "j":
@@ -295,7 +295,7 @@ func (z *CreateBatch) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 				bts, err = z.CallerAttempt.UnmarshalMsg(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "Caller")
+					err = msgp.WrapError(err, "CallerAttempt")
 					return
 				}
 			}

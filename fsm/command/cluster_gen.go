@@ -57,7 +57,7 @@ func (z *AgentGone) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "i":
 			z.AgentKey, bts, err = msgp.ReadStringBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "ID")
+				err = msgp.WrapError(err, "AgentKey")
 				return
 			}
 		case "s":
@@ -246,7 +246,7 @@ func (z *Init) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "b":
 			z.AfterRecovery, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Recovered")
+				err = msgp.WrapError(err, "AfterRecovery")
 				return
 			}
 		default:
@@ -302,7 +302,7 @@ func (z *Migrate) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "t":
 			z.ToVersion, bts, err = msgp.ReadIntBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "To")
+				err = msgp.WrapError(err, "ToVersion")
 				return
 			}
 		default:
@@ -418,7 +418,7 @@ func (z *TrimFeed) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "t":
 			z.ThroughIndex, bts, err = msgp.ReadUint64Bytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Through")
+				err = msgp.WrapError(err, "ThroughIndex")
 				return
 			}
 		default:

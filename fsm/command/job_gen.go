@@ -240,7 +240,7 @@ func (z *Assign) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			var zb0002 uint32
 			zb0002, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Rates")
+				err = msgp.WrapError(err, "RateCharges")
 				return
 			}
 			if zb0002 > zbb7e218elimitArrays {
@@ -256,7 +256,7 @@ func (z *Assign) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				var zb0003 uint32
 				zb0003, bts, err = msgp.ReadMapHeaderBytes(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "Rates", za0001)
+					err = msgp.WrapError(err, "RateCharges", za0001)
 					return
 				}
 				if zb0003 > zbb7e218elimitMaps {
@@ -267,7 +267,7 @@ func (z *Assign) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					zb0003--
 					field, bts, err = msgp.ReadMapKeyZC(bts)
 					if err != nil {
-						err = msgp.WrapError(err, "Rates", za0001)
+						err = msgp.WrapError(err, "RateCharges", za0001)
 						return
 					}
 					switch msgp.UnsafeString(field) {
@@ -276,7 +276,7 @@ func (z *Assign) UnmarshalMsg(bts []byte) (o []byte, err error) {
 							var zb0004 string
 							zb0004, bts, err = msgp.ReadStringBytes(bts)
 							if err != nil {
-								err = msgp.WrapError(err, "Rates", za0001, "Key")
+								err = msgp.WrapError(err, "RateCharges", za0001, "Key")
 								return
 							}
 							z.RateCharges[za0001].Key = job.Key(zb0004)
@@ -284,13 +284,13 @@ func (z *Assign) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					case "n":
 						z.RateCharges[za0001].DelayMicros, bts, err = msgp.ReadInt64Bytes(bts)
 						if err != nil {
-							err = msgp.WrapError(err, "Rates", za0001, "DelayMicros")
+							err = msgp.WrapError(err, "RateCharges", za0001, "DelayMicros")
 							return
 						}
 					default:
 						bts, err = msgp.Skip(bts)
 						if err != nil {
-							err = msgp.WrapError(err, "Rates", za0001)
+							err = msgp.WrapError(err, "RateCharges", za0001)
 							return
 						}
 					}
@@ -483,7 +483,7 @@ func (z *Cancel) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "v":
 			z.ExpectedRev, bts, err = msgp.ReadUint64Bytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Rev")
+				err = msgp.WrapError(err, "ExpectedRev")
 				return
 			}
 		default:
@@ -743,7 +743,7 @@ func (z *Dispatch) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "q":
 			z.ExpectedQueue, bts, err = msgp.ReadStringBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Queue")
+				err = msgp.WrapError(err, "ExpectedQueue")
 				return
 			}
 		default:
@@ -935,7 +935,7 @@ func (z *Finish) MarshalMsg(b []byte) (o []byte, err error) {
 			} else {
 				o, err = z.StepWait.MarshalMsg(o)
 				if err != nil {
-					err = msgp.WrapError(err, "Wait")
+					err = msgp.WrapError(err, "StepWait")
 					return
 				}
 			}
@@ -1126,7 +1126,7 @@ func (z *Finish) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 				bts, err = z.StepWait.UnmarshalMsg(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "Wait")
+					err = msgp.WrapError(err, "StepWait")
 					return
 				}
 			}
@@ -1331,7 +1331,7 @@ func (z *Promote) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "v":
 			z.ExpectedRev, bts, err = msgp.ReadUint64Bytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Rev")
+				err = msgp.WrapError(err, "ExpectedRev")
 				return
 			}
 		default:
@@ -1602,7 +1602,7 @@ func (z *Redrive) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				var zb0005 uint32
 				zb0005, bts, err = msgp.ReadBytesHeader(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "Payload")
+					err = msgp.WrapError(err, "NewPayload")
 					return
 				}
 				if zb0005 > 67108864 {
@@ -1626,7 +1626,7 @@ func (z *Redrive) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "q":
 			z.NewQueue, bts, err = msgp.ReadStringBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Queue")
+				err = msgp.WrapError(err, "NewQueue")
 				return
 			}
 		default:
@@ -1770,7 +1770,7 @@ func (z *Retry) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "v":
 			z.ExpectedRev, bts, err = msgp.ReadUint64Bytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Rev")
+				err = msgp.WrapError(err, "ExpectedRev")
 				return
 			}
 		default:
@@ -2224,7 +2224,7 @@ func (z *Submit) MarshalMsg(b []byte) (o []byte, err error) {
 			} else {
 				o, err = z.RunStep.MarshalMsg(o)
 				if err != nil {
-					err = msgp.WrapError(err, "Step")
+					err = msgp.WrapError(err, "RunStep")
 					return
 				}
 			}
@@ -2361,7 +2361,7 @@ func (z *Submit) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				var zb0007 uint32
 				zb0007, bts, err = msgp.ReadMapHeaderBytes(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "Caller")
+					err = msgp.WrapError(err, "CallerAttempt")
 					return
 				}
 				if zb0007 > zbb7e218elimitMaps {
@@ -2372,7 +2372,7 @@ func (z *Submit) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					zb0007--
 					field, bts, err = msgp.ReadMapKeyZC(bts)
 					if err != nil {
-						err = msgp.WrapError(err, "Caller")
+						err = msgp.WrapError(err, "CallerAttempt")
 						return
 					}
 					switch msgp.UnsafeString(field) {
@@ -2381,7 +2381,7 @@ func (z *Submit) UnmarshalMsg(bts []byte) (o []byte, err error) {
 							var zb0008 int64
 							zb0008, bts, err = msgp.ReadInt64Bytes(bts)
 							if err != nil {
-								err = msgp.WrapError(err, "Caller", "Job")
+								err = msgp.WrapError(err, "CallerAttempt", "Job")
 								return
 							}
 							z.CallerAttempt.Job = job.ID(zb0008)
@@ -2391,7 +2391,7 @@ func (z *Submit) UnmarshalMsg(bts []byte) (o []byte, err error) {
 							var zb0009 uint64
 							zb0009, bts, err = msgp.ReadUint64Bytes(bts)
 							if err != nil {
-								err = msgp.WrapError(err, "Caller", "Fence")
+								err = msgp.WrapError(err, "CallerAttempt", "Fence")
 								return
 							}
 							z.CallerAttempt.Fence = job.Fence(zb0009)
@@ -2399,7 +2399,7 @@ func (z *Submit) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					default:
 						bts, err = msgp.Skip(bts)
 						if err != nil {
-							err = msgp.WrapError(err, "Caller")
+							err = msgp.WrapError(err, "CallerAttempt")
 							return
 						}
 					}
@@ -2418,7 +2418,7 @@ func (z *Submit) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 				bts, err = z.RunStep.UnmarshalMsg(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "Step")
+					err = msgp.WrapError(err, "RunStep")
 					return
 				}
 			}

@@ -62,7 +62,7 @@ func (z *DeleteLimit) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "v":
 			z.ExpectedRev, bts, err = msgp.ReadUint64Bytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Rev")
+				err = msgp.WrapError(err, "ExpectedRev")
 				return
 			}
 		default:
@@ -114,7 +114,7 @@ func (z *ForgetRates) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "b":
 			z.BeforeMicros, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Before")
+				err = msgp.WrapError(err, "BeforeMicros")
 				return
 			}
 		default:
@@ -239,7 +239,7 @@ func (z *PauseLimit) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "v":
 			z.ExpectedRev, bts, err = msgp.ReadUint64Bytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Rev")
+				err = msgp.WrapError(err, "ExpectedRev")
 				return
 			}
 		default:
@@ -319,7 +319,7 @@ func (z *SetLimit) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "v":
 			z.ExpectedRev, bts, err = msgp.ReadUint64Bytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Rev")
+				err = msgp.WrapError(err, "ExpectedRev")
 				return
 			}
 		default:

@@ -207,7 +207,7 @@ func (z *SetJob) MarshalMsg(b []byte) (o []byte, err error) {
 		o = append(o, 0xa1, 0x73)
 		o, err = z.Change.MarshalMsg(o)
 		if err != nil {
-			err = msgp.WrapError(err, "Set")
+			err = msgp.WrapError(err, "Change")
 			return
 		}
 	}
@@ -249,13 +249,13 @@ func (z *SetJob) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "v":
 			z.ExpectedRev, bts, err = msgp.ReadUint64Bytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Rev")
+				err = msgp.WrapError(err, "ExpectedRev")
 				return
 			}
 		case "s":
 			bts, err = z.Change.UnmarshalMsg(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Set")
+				err = msgp.WrapError(err, "Change")
 				return
 			}
 		default:
@@ -320,7 +320,7 @@ func (z *StartOperation) MarshalMsg(b []byte) (o []byte, err error) {
 		o = append(o, 0xa1, 0x73)
 		o, err = z.JobChange.MarshalMsg(o)
 		if err != nil {
-			err = msgp.WrapError(err, "Set")
+			err = msgp.WrapError(err, "JobChange")
 			return
 		}
 		if (zb0001Mask & 0x8) == 0 { // if not omitted
@@ -388,7 +388,7 @@ func (z *StartOperation) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "s":
 			bts, err = z.JobChange.UnmarshalMsg(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Set")
+				err = msgp.WrapError(err, "JobChange")
 				return
 			}
 		case "r":
@@ -400,13 +400,13 @@ func (z *StartOperation) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "ps":
 			z.MaxJobsPerSecond, bts, err = msgp.ReadIntBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "PerSecond")
+				err = msgp.WrapError(err, "MaxJobsPerSecond")
 				return
 			}
 		case "n":
 			z.MatchedJobCount, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Total")
+				err = msgp.WrapError(err, "MatchedJobCount")
 				return
 			}
 		case "al":
@@ -499,7 +499,7 @@ func (z *StepOperation) MarshalMsg(b []byte) (o []byte, err error) {
 			for za0003 := range z.RejectedJobs {
 				o, err = z.RejectedJobs[za0003].MarshalMsg(o)
 				if err != nil {
-					err = msgp.WrapError(err, "Rejected", za0003)
+					err = msgp.WrapError(err, "RejectedJobs", za0003)
 					return
 				}
 			}
@@ -551,7 +551,7 @@ func (z *StepOperation) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "v":
 			z.ExpectedRev, bts, err = msgp.ReadUint64Bytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Rev")
+				err = msgp.WrapError(err, "ExpectedRev")
 				return
 			}
 		case "j":
@@ -585,7 +585,7 @@ func (z *StepOperation) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			var zb0005 uint32
 			zb0005, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Revs")
+				err = msgp.WrapError(err, "JobRevs")
 				return
 			}
 			if zb0005 > z96fab56dlimitArrays {
@@ -600,7 +600,7 @@ func (z *StepOperation) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			for za0002 := range z.JobRevs {
 				z.JobRevs[za0002], bts, err = msgp.ReadUint64Bytes(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "Revs", za0002)
+					err = msgp.WrapError(err, "JobRevs", za0002)
 					return
 				}
 			}
@@ -608,7 +608,7 @@ func (z *StepOperation) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			var zb0006 uint32
 			zb0006, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Rejected")
+				err = msgp.WrapError(err, "RejectedJobs")
 				return
 			}
 			if zb0006 > z96fab56dlimitArrays {
@@ -623,7 +623,7 @@ func (z *StepOperation) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			for za0003 := range z.RejectedJobs {
 				bts, err = z.RejectedJobs[za0003].UnmarshalMsg(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "Rejected", za0003)
+					err = msgp.WrapError(err, "RejectedJobs", za0003)
 					return
 				}
 			}
@@ -632,7 +632,7 @@ func (z *StepOperation) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				var zb0007 int64
 				zb0007, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "Position")
+					err = msgp.WrapError(err, "ScannedThroughID")
 					return
 				}
 				z.ScannedThroughID = job.ID(zb0007)

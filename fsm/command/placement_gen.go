@@ -40,7 +40,7 @@ func (z *ForgetSticky) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				var zb0002 int64
 				zb0002, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "Before")
+					err = msgp.WrapError(err, "UnusedSince")
 					return
 				}
 				z.UnusedSince = job.Time(zb0002)

@@ -115,7 +115,7 @@ func (z *PauseJob) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "v":
 			z.ExpectedRev, bts, err = msgp.ReadUint64Bytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Rev")
+				err = msgp.WrapError(err, "ExpectedRev")
 				return
 			}
 		default:

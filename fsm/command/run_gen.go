@@ -69,7 +69,7 @@ func (z *AdvanceRun) MarshalMsg(b []byte) (o []byte, err error) {
 			for za0001 := range z.JobsToSubmit {
 				o, err = z.JobsToSubmit[za0001].MarshalMsg(o)
 				if err != nil {
-					err = msgp.WrapError(err, "Jobs", za0001)
+					err = msgp.WrapError(err, "JobsToSubmit", za0001)
 					return
 				}
 			}
@@ -81,7 +81,7 @@ func (z *AdvanceRun) MarshalMsg(b []byte) (o []byte, err error) {
 			for za0002 := range z.RunsToStart {
 				o, err = z.RunsToStart[za0002].MarshalMsg(o)
 				if err != nil {
-					err = msgp.WrapError(err, "Runs", za0002)
+					err = msgp.WrapError(err, "RunsToStart", za0002)
 					return
 				}
 			}
@@ -113,7 +113,7 @@ func (z *AdvanceRun) MarshalMsg(b []byte) (o []byte, err error) {
 			for za0005 := range z.ChildMessages {
 				o, err = z.ChildMessages[za0005].MarshalMsg(o)
 				if err != nil {
-					err = msgp.WrapError(err, "StopRuns", za0005)
+					err = msgp.WrapError(err, "ChildMessages", za0005)
 					return
 				}
 			}
@@ -197,7 +197,7 @@ func (z *AdvanceRun) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "t":
 			z.ExpectedTransitionCount, bts, err = msgp.ReadUint64Bytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "ExpectedTransition")
+				err = msgp.WrapError(err, "ExpectedTransitionCount")
 				return
 			}
 		case "c":
@@ -210,7 +210,7 @@ func (z *AdvanceRun) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			var zb0003 uint32
 			zb0003, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Jobs")
+				err = msgp.WrapError(err, "JobsToSubmit")
 				return
 			}
 			if cap(z.JobsToSubmit) >= int(zb0003) {
@@ -221,7 +221,7 @@ func (z *AdvanceRun) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			for za0001 := range z.JobsToSubmit {
 				bts, err = z.JobsToSubmit[za0001].UnmarshalMsg(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "Jobs", za0001)
+					err = msgp.WrapError(err, "JobsToSubmit", za0001)
 					return
 				}
 			}
@@ -229,7 +229,7 @@ func (z *AdvanceRun) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			var zb0004 uint32
 			zb0004, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Runs")
+				err = msgp.WrapError(err, "RunsToStart")
 				return
 			}
 			if cap(z.RunsToStart) >= int(zb0004) {
@@ -240,7 +240,7 @@ func (z *AdvanceRun) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			for za0002 := range z.RunsToStart {
 				bts, err = z.RunsToStart[za0002].UnmarshalMsg(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "Runs", za0002)
+					err = msgp.WrapError(err, "RunsToStart", za0002)
 					return
 				}
 			}
@@ -267,7 +267,7 @@ func (z *AdvanceRun) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			var zb0006 uint32
 			zb0006, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "StopJobs")
+				err = msgp.WrapError(err, "JobsToCancel")
 				return
 			}
 			if cap(z.JobsToCancel) >= int(zb0006) {
@@ -280,7 +280,7 @@ func (z *AdvanceRun) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					var zb0007 int64
 					zb0007, bts, err = msgp.ReadInt64Bytes(bts)
 					if err != nil {
-						err = msgp.WrapError(err, "StopJobs", za0004)
+						err = msgp.WrapError(err, "JobsToCancel", za0004)
 						return
 					}
 					z.JobsToCancel[za0004] = job.ID(zb0007)
@@ -290,7 +290,7 @@ func (z *AdvanceRun) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			var zb0008 uint32
 			zb0008, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "StopRuns")
+				err = msgp.WrapError(err, "ChildMessages")
 				return
 			}
 			if cap(z.ChildMessages) >= int(zb0008) {
@@ -301,7 +301,7 @@ func (z *AdvanceRun) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			for za0005 := range z.ChildMessages {
 				bts, err = z.ChildMessages[za0005].UnmarshalMsg(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "StopRuns", za0005)
+					err = msgp.WrapError(err, "ChildMessages", za0005)
 					return
 				}
 			}
@@ -309,7 +309,7 @@ func (z *AdvanceRun) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			var zb0009 uint32
 			zb0009, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Outputs")
+				err = msgp.WrapError(err, "OutputRefs")
 				return
 			}
 			if cap(z.OutputRefs) >= int(zb0009) {
@@ -321,39 +321,39 @@ func (z *AdvanceRun) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				var zb0010 uint32
 				zb0010, bts, err = msgp.ReadMapHeaderBytes(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "Outputs", za0006)
+					err = msgp.WrapError(err, "OutputRefs", za0006)
 					return
 				}
 				for zb0010 > 0 {
 					zb0010--
 					field, bts, err = msgp.ReadMapKeyZC(bts)
 					if err != nil {
-						err = msgp.WrapError(err, "Outputs", za0006)
+						err = msgp.WrapError(err, "OutputRefs", za0006)
 						return
 					}
 					switch msgp.UnsafeString(field) {
 					case "m":
 						z.OutputRefs[za0006].InboxIndex, bts, err = msgp.ReadIntBytes(bts)
 						if err != nil {
-							err = msgp.WrapError(err, "Outputs", za0006, "Message")
+							err = msgp.WrapError(err, "OutputRefs", za0006, "InboxIndex")
 							return
 						}
 					case "i":
 						z.OutputRefs[za0006].TargetIndex, bts, err = msgp.ReadIntBytes(bts)
 						if err != nil {
-							err = msgp.WrapError(err, "Outputs", za0006, "Index")
+							err = msgp.WrapError(err, "OutputRefs", za0006, "TargetIndex")
 							return
 						}
 					case "t":
 						z.OutputRefs[za0006].TargetIsItem, bts, err = msgp.ReadBoolBytes(bts)
 						if err != nil {
-							err = msgp.WrapError(err, "Outputs", za0006, "Item")
+							err = msgp.WrapError(err, "OutputRefs", za0006, "TargetIsItem")
 							return
 						}
 					default:
 						bts, err = msgp.Skip(bts)
 						if err != nil {
-							err = msgp.WrapError(err, "Outputs", za0006)
+							err = msgp.WrapError(err, "OutputRefs", za0006)
 							return
 						}
 					}
@@ -432,7 +432,7 @@ func (z *ChildRunMessage) MarshalMsg(b []byte) (o []byte, err error) {
 			} else {
 				o, err = z.NewParentStep.MarshalMsg(o)
 				if err != nil {
-					err = msgp.WrapError(err, "Step")
+					err = msgp.WrapError(err, "NewParentStep")
 					return
 				}
 			}
@@ -498,7 +498,7 @@ func (z *ChildRunMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 				bts, err = z.NewParentStep.UnmarshalMsg(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "Step")
+					err = msgp.WrapError(err, "NewParentStep")
 					return
 				}
 			}
@@ -759,19 +759,19 @@ func (z *InboxOutput) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "m":
 			z.InboxIndex, bts, err = msgp.ReadIntBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Message")
+				err = msgp.WrapError(err, "InboxIndex")
 				return
 			}
 		case "i":
 			z.TargetIndex, bts, err = msgp.ReadIntBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Index")
+				err = msgp.WrapError(err, "TargetIndex")
 				return
 			}
 		case "t":
 			z.TargetIsItem, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Item")
+				err = msgp.WrapError(err, "TargetIsItem")
 				return
 			}
 		default:
@@ -868,7 +868,7 @@ func (z *SeenEvents) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "t":
 			z.ThroughIndex, bts, err = msgp.ReadUint64Bytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Through")
+				err = msgp.WrapError(err, "ThroughIndex")
 				return
 			}
 		case "f":

@@ -72,7 +72,7 @@ func (z *DeleteSchedule) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "v":
 			z.ExpectedRev, bts, err = msgp.ReadUint64Bytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Rev")
+				err = msgp.WrapError(err, "ExpectedRev")
 				return
 			}
 		default:
@@ -220,7 +220,7 @@ func (z *LocalTick) MarshalMsg(b []byte) (o []byte, err error) {
 			for za0002 := range z.LogLines {
 				o, err = z.LogLines[za0002].MarshalMsg(o)
 				if err != nil {
-					err = msgp.WrapError(err, "Lines", za0002)
+					err = msgp.WrapError(err, "LogLines", za0002)
 					return
 				}
 			}
@@ -256,7 +256,7 @@ func (z *LocalTick) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				var zb0002 int64
 				zb0002, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "After")
+					err = msgp.WrapError(err, "PreviousCursor")
 					return
 				}
 				z.PreviousCursor = job.Time(zb0002)
@@ -295,7 +295,7 @@ func (z *LocalTick) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				var zb0004 uint8
 				zb0004, bts, err = msgp.ReadUint8Bytes(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "State")
+					err = msgp.WrapError(err, "FinalJobState")
 					return
 				}
 				z.FinalJobState = job.State(zb0004)
@@ -420,7 +420,7 @@ func (z *LocalTick) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			var zb0011 uint32
 			zb0011, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Lines")
+				err = msgp.WrapError(err, "LogLines")
 				return
 			}
 			if zb0011 > z895b4810limitArrays {
@@ -435,7 +435,7 @@ func (z *LocalTick) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			for za0002 := range z.LogLines {
 				bts, err = z.LogLines[za0002].UnmarshalMsg(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "Lines", za0002)
+					err = msgp.WrapError(err, "LogLines", za0002)
 					return
 				}
 			}
@@ -572,7 +572,7 @@ func (z *PauseSchedule) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "v":
 			z.ExpectedRev, bts, err = msgp.ReadUint64Bytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Rev")
+				err = msgp.WrapError(err, "ExpectedRev")
 				return
 			}
 		default:
@@ -682,7 +682,7 @@ func (z *ReportTicks) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				var zb0002 int64
 				zb0002, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "ID")
+					err = msgp.WrapError(err, "ScheduleID")
 					return
 				}
 				z.ScheduleID = job.ID(zb0002)
@@ -696,7 +696,7 @@ func (z *ReportTicks) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "v":
 			z.AgentRev, bts, err = msgp.ReadUint64Bytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Rev")
+				err = msgp.WrapError(err, "AgentRev")
 				return
 			}
 		case "x":
@@ -704,7 +704,7 @@ func (z *ReportTicks) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				var zb0003 int64
 				zb0003, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "Next")
+					err = msgp.WrapError(err, "NextTickAt")
 					return
 				}
 				z.NextTickAt = job.Time(zb0003)
@@ -817,7 +817,7 @@ func (z *RunSchedule) MarshalMsg(b []byte) (o []byte, err error) {
 			} else {
 				o, err = z.RunSpec.MarshalMsg(o)
 				if err != nil {
-					err = msgp.WrapError(err, "Run")
+					err = msgp.WrapError(err, "RunSpec")
 					return
 				}
 			}
@@ -830,7 +830,7 @@ func (z *RunSchedule) MarshalMsg(b []byte) (o []byte, err error) {
 			} else {
 				o, err = z.TemplateKeys.MarshalMsg(o)
 				if err != nil {
-					err = msgp.WrapError(err, "Keys")
+					err = msgp.WrapError(err, "TemplateKeys")
 					return
 				}
 			}
@@ -870,14 +870,14 @@ func (z *RunSchedule) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "v":
 			z.ExpectedRev, bts, err = msgp.ReadUint64Bytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Rev")
+				err = msgp.WrapError(err, "ExpectedRev")
 				return
 			}
 		case "t":
 			var zb0002 uint32
 			zb0002, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Times")
+				err = msgp.WrapError(err, "BackfillTimes")
 				return
 			}
 			if zb0002 > z895b4810limitArrays {
@@ -894,7 +894,7 @@ func (z *RunSchedule) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					var zb0003 int64
 					zb0003, bts, err = msgp.ReadInt64Bytes(bts)
 					if err != nil {
-						err = msgp.WrapError(err, "Times", za0001)
+						err = msgp.WrapError(err, "BackfillTimes", za0001)
 						return
 					}
 					z.BackfillTimes[za0001] = job.Time(zb0003)
@@ -919,7 +919,7 @@ func (z *RunSchedule) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 				bts, err = z.RunSpec.UnmarshalMsg(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "Run")
+					err = msgp.WrapError(err, "RunSpec")
 					return
 				}
 			}
@@ -936,7 +936,7 @@ func (z *RunSchedule) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 				bts, err = z.TemplateKeys.UnmarshalMsg(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "Keys")
+					err = msgp.WrapError(err, "TemplateKeys")
 					return
 				}
 			}
@@ -1033,7 +1033,7 @@ func (z *SetSchedule) MarshalMsg(b []byte) (o []byte, err error) {
 			} else {
 				o, err = z.QueuedRunSpec.MarshalMsg(o)
 				if err != nil {
-					err = msgp.WrapError(err, "Run")
+					err = msgp.WrapError(err, "QueuedRunSpec")
 					return
 				}
 			}
@@ -1079,7 +1079,7 @@ func (z *SetSchedule) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "r":
 			z.ExpectedRev, bts, err = msgp.ReadUint64Bytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Rev")
+				err = msgp.WrapError(err, "ExpectedRev")
 				return
 			}
 		case "a":
@@ -1087,7 +1087,7 @@ func (z *SetSchedule) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				var zb0002 int64
 				zb0002, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "Anchor")
+					err = msgp.WrapError(err, "IntervalAnchor")
 					return
 				}
 				z.IntervalAnchor = job.Time(zb0002)
@@ -1097,7 +1097,7 @@ func (z *SetSchedule) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				var zb0003 int64
 				zb0003, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "Cursor")
+					err = msgp.WrapError(err, "TickCursor")
 					return
 				}
 				z.TickCursor = job.Time(zb0003)
@@ -1107,7 +1107,7 @@ func (z *SetSchedule) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				var zb0004 int64
 				zb0004, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "Next")
+					err = msgp.WrapError(err, "NextTickAt")
 					return
 				}
 				z.NextTickAt = job.Time(zb0004)
@@ -1125,7 +1125,7 @@ func (z *SetSchedule) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 				bts, err = z.QueuedRunSpec.UnmarshalMsg(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "Run")
+					err = msgp.WrapError(err, "QueuedRunSpec")
 					return
 				}
 			}
@@ -1418,7 +1418,7 @@ func (z *Tick) MarshalMsg(b []byte) (o []byte, err error) {
 			} else {
 				o, err = z.RunSpec.MarshalMsg(o)
 				if err != nil {
-					err = msgp.WrapError(err, "Run")
+					err = msgp.WrapError(err, "RunSpec")
 					return
 				}
 			}
@@ -1431,7 +1431,7 @@ func (z *Tick) MarshalMsg(b []byte) (o []byte, err error) {
 			} else {
 				o, err = z.TemplateKeys.MarshalMsg(o)
 				if err != nil {
-					err = msgp.WrapError(err, "Keys")
+					err = msgp.WrapError(err, "TemplateKeys")
 					return
 				}
 			}
@@ -1471,7 +1471,7 @@ func (z *Tick) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "v":
 			z.ScheduleRev, bts, err = msgp.ReadUint64Bytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Rev")
+				err = msgp.WrapError(err, "ScheduleRev")
 				return
 			}
 		case "p":
@@ -1489,7 +1489,7 @@ func (z *Tick) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				var zb0003 int64
 				zb0003, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "After")
+					err = msgp.WrapError(err, "RequiredCursor")
 					return
 				}
 				z.RequiredCursor = job.Time(zb0003)
@@ -1499,7 +1499,7 @@ func (z *Tick) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				var zb0004 int64
 				zb0004, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "Through")
+					err = msgp.WrapError(err, "LastPlanned")
 					return
 				}
 				z.LastPlanned = job.Time(zb0004)
@@ -1513,7 +1513,7 @@ func (z *Tick) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "l":
 			z.CountIsLowerBound, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "AtLeast")
+				err = msgp.WrapError(err, "CountIsLowerBound")
 				return
 			}
 		case "a":
@@ -1537,7 +1537,7 @@ func (z *Tick) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				var zb0006 int64
 				zb0006, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "Next")
+					err = msgp.WrapError(err, "NextTickAt")
 					return
 				}
 				z.NextTickAt = job.Time(zb0006)
@@ -1555,7 +1555,7 @@ func (z *Tick) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 				bts, err = z.RunSpec.UnmarshalMsg(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "Run")
+					err = msgp.WrapError(err, "RunSpec")
 					return
 				}
 			}
@@ -1572,7 +1572,7 @@ func (z *Tick) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 				bts, err = z.TemplateKeys.UnmarshalMsg(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "Keys")
+					err = msgp.WrapError(err, "TemplateKeys")
 					return
 				}
 			}

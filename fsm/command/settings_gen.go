@@ -48,7 +48,7 @@ func (z *NarrowLease) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "rv":
 			z.SettingsRev, bts, err = msgp.ReadUint64Bytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Rev")
+				err = msgp.WrapError(err, "SettingsRev")
 				return
 			}
 		default:
@@ -168,7 +168,7 @@ func (z *SetSettings) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "rv":
 			z.ExpectedRev, bts, err = msgp.ReadUint64Bytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Rev")
+				err = msgp.WrapError(err, "ExpectedRev")
 				return
 			}
 		case "s":
@@ -198,7 +198,7 @@ func (z *SetSettings) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			var zb0003 uint32
 			zb0003, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Reset")
+				err = msgp.WrapError(err, "ResetNames")
 				return
 			}
 			if zb0003 > ze4c22c7dlimitArrays {
@@ -213,7 +213,7 @@ func (z *SetSettings) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			for za0002 := range z.ResetNames {
 				z.ResetNames[za0002], bts, err = msgp.ReadStringBytes(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "Reset", za0002)
+					err = msgp.WrapError(err, "ResetNames", za0002)
 					return
 				}
 			}

@@ -151,7 +151,7 @@ func (z *ChangeTwin) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "s":
 			z.SeenDesiredVersion, bts, err = msgp.ReadUint64Bytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "SeenVersion")
+				err = msgp.WrapError(err, "SeenDesiredVersion")
 				return
 			}
 		case "e":

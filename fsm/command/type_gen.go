@@ -71,19 +71,19 @@ func (z *Condition) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "e":
 			z.MustExist, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Exists")
+				err = msgp.WrapError(err, "MustExist")
 				return
 			}
 		case "a":
 			z.MustNotExist, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Absent")
+				err = msgp.WrapError(err, "MustNotExist")
 				return
 			}
 		case "r":
 			z.ExpectedRev, bts, err = msgp.ReadUint64Bytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Rev")
+				err = msgp.WrapError(err, "ExpectedRev")
 				return
 			}
 		default:
@@ -195,19 +195,19 @@ func (z *DeleteType) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				case "e":
 					z.Precondition.MustExist, bts, err = msgp.ReadBoolBytes(bts)
 					if err != nil {
-						err = msgp.WrapError(err, "Precondition", "Exists")
+						err = msgp.WrapError(err, "Precondition", "MustExist")
 						return
 					}
 				case "a":
 					z.Precondition.MustNotExist, bts, err = msgp.ReadBoolBytes(bts)
 					if err != nil {
-						err = msgp.WrapError(err, "Precondition", "Absent")
+						err = msgp.WrapError(err, "Precondition", "MustNotExist")
 						return
 					}
 				case "r":
 					z.Precondition.ExpectedRev, bts, err = msgp.ReadUint64Bytes(bts)
 					if err != nil {
-						err = msgp.WrapError(err, "Precondition", "Rev")
+						err = msgp.WrapError(err, "Precondition", "ExpectedRev")
 						return
 					}
 				default:
@@ -385,19 +385,19 @@ func (z *PauseType) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				case "e":
 					z.Precondition.MustExist, bts, err = msgp.ReadBoolBytes(bts)
 					if err != nil {
-						err = msgp.WrapError(err, "Precondition", "Exists")
+						err = msgp.WrapError(err, "Precondition", "MustExist")
 						return
 					}
 				case "a":
 					z.Precondition.MustNotExist, bts, err = msgp.ReadBoolBytes(bts)
 					if err != nil {
-						err = msgp.WrapError(err, "Precondition", "Absent")
+						err = msgp.WrapError(err, "Precondition", "MustNotExist")
 						return
 					}
 				case "r":
 					z.Precondition.ExpectedRev, bts, err = msgp.ReadUint64Bytes(bts)
 					if err != nil {
-						err = msgp.WrapError(err, "Precondition", "Rev")
+						err = msgp.WrapError(err, "Precondition", "ExpectedRev")
 						return
 					}
 				default:
@@ -530,19 +530,19 @@ func (z *SetType) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				case "e":
 					z.Precondition.MustExist, bts, err = msgp.ReadBoolBytes(bts)
 					if err != nil {
-						err = msgp.WrapError(err, "Precondition", "Exists")
+						err = msgp.WrapError(err, "Precondition", "MustExist")
 						return
 					}
 				case "a":
 					z.Precondition.MustNotExist, bts, err = msgp.ReadBoolBytes(bts)
 					if err != nil {
-						err = msgp.WrapError(err, "Precondition", "Absent")
+						err = msgp.WrapError(err, "Precondition", "MustNotExist")
 						return
 					}
 				case "r":
 					z.Precondition.ExpectedRev, bts, err = msgp.ReadUint64Bytes(bts)
 					if err != nil {
-						err = msgp.WrapError(err, "Precondition", "Rev")
+						err = msgp.WrapError(err, "Precondition", "ExpectedRev")
 						return
 					}
 				default:

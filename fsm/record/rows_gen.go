@@ -77,7 +77,7 @@ func (z *ChunkRef) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "l":
 			z.LineCount, bts, err = msgp.ReadIntBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Lines")
+				err = msgp.WrapError(err, "LineCount")
 				return
 			}
 		case "b":
@@ -225,13 +225,13 @@ func (z *ErrorGroup) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "k":
 			z.ErrorKind, bts, err = msgp.ReadStringBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Kind")
+				err = msgp.WrapError(err, "ErrorKind")
 				return
 			}
 		case "m":
 			z.NewestMessage, bts, err = msgp.ReadStringBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Message")
+				err = msgp.WrapError(err, "NewestMessage")
 				return
 			}
 		case "c":
@@ -339,7 +339,7 @@ func (z *KeyRow) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				var zb0002 int64
 				zb0002, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "Job")
+					err = msgp.WrapError(err, "JobOrRunID")
 					return
 				}
 				z.JobOrRunID = job.ID(zb0002)
@@ -347,7 +347,7 @@ func (z *KeyRow) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "h":
 			z.BodyHashOrExpiry, bts, err = msgp.ReadBytesBytes(bts, z.BodyHashOrExpiry)
 			if err != nil {
-				err = msgp.WrapError(err, "Hash")
+				err = msgp.WrapError(err, "BodyHashOrExpiry")
 				return
 			}
 		default:
@@ -515,7 +515,7 @@ func (z *LogHead) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "hf":
 			z.HeadIsFull, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "HeadFull")
+				err = msgp.WrapError(err, "HeadIsFull")
 				return
 			}
 		case "s":
@@ -624,7 +624,7 @@ func (z *QueueInfo) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			var zb0002 uint32
 			zb0002, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Counts")
+				err = msgp.WrapError(err, "CountsByState")
 				return
 			}
 			if zb0002 != uint32(10) {
@@ -634,7 +634,7 @@ func (z *QueueInfo) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			for za0001 := range z.CountsByState {
 				z.CountsByState[za0001], bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "Counts", za0001)
+					err = msgp.WrapError(err, "CountsByState", za0001)
 					return
 				}
 			}
@@ -877,7 +877,7 @@ func (z *TypeCounts) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			var zb0002 uint32
 			zb0002, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Counts")
+				err = msgp.WrapError(err, "CountsByState")
 				return
 			}
 			if zb0002 != uint32(10) {
@@ -887,7 +887,7 @@ func (z *TypeCounts) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			for za0001 := range z.CountsByState {
 				z.CountsByState[za0001], bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "Counts", za0001)
+					err = msgp.WrapError(err, "CountsByState", za0001)
 					return
 				}
 			}

@@ -141,13 +141,13 @@ func (z *Constraints) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "f":
 			z.FairnessKey, bts, err = msgp.ReadStringBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Fairness")
+				err = msgp.WrapError(err, "FairnessKey")
 				return
 			}
 		case "q":
 			z.AgentSelector, bts, err = msgp.ReadStringBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Requires")
+				err = msgp.WrapError(err, "AgentSelector")
 				return
 			}
 		case "p":

@@ -41,7 +41,7 @@ func (z *ItemList) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "s":
 			z.StepID, bts, err = msgp.ReadStringBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Step")
+				err = msgp.WrapError(err, "StepID")
 				return
 			}
 		case "i":
@@ -123,7 +123,7 @@ func (z *RunTransition) MarshalMsg(b []byte) (o []byte, err error) {
 			for za0001 := range z.ChangedSteps {
 				o, err = z.ChangedSteps[za0001].MarshalMsg(o)
 				if err != nil {
-					err = msgp.WrapError(err, "Steps", za0001)
+					err = msgp.WrapError(err, "ChangedSteps", za0001)
 					return
 				}
 			}
@@ -184,7 +184,7 @@ func (z *RunTransition) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "n":
 			z.ConsumedMessageCount, bts, err = msgp.ReadIntBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "ConsumedMessages")
+				err = msgp.WrapError(err, "ConsumedMessageCount")
 				return
 			}
 		case "h":
@@ -197,7 +197,7 @@ func (z *RunTransition) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			var zb0002 uint32
 			zb0002, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Steps")
+				err = msgp.WrapError(err, "ChangedSteps")
 				return
 			}
 			if cap(z.ChangedSteps) >= int(zb0002) {
@@ -208,7 +208,7 @@ func (z *RunTransition) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			for za0001 := range z.ChangedSteps {
 				bts, err = z.ChangedSteps[za0001].UnmarshalMsg(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "Steps", za0001)
+					err = msgp.WrapError(err, "ChangedSteps", za0001)
 					return
 				}
 			}
@@ -261,7 +261,7 @@ func (z *RunTransition) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					case "s":
 						z.ItemLists[za0003].StepID, bts, err = msgp.ReadStringBytes(bts)
 						if err != nil {
-							err = msgp.WrapError(err, "ItemLists", za0003, "Step")
+							err = msgp.WrapError(err, "ItemLists", za0003, "StepID")
 							return
 						}
 					case "i":
@@ -286,7 +286,7 @@ func (z *RunTransition) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "e":
 			z.RunEnded, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Ended")
+				err = msgp.WrapError(err, "RunEnded")
 				return
 			}
 		default:

@@ -230,7 +230,7 @@ func (z *SettingsRow) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				var zb0005 int64
 				zb0005, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "RestoreHold")
+					err = msgp.WrapError(err, "RestoreHoldDuration")
 					return
 				}
 				z.RestoreHoldDuration = job.Duration(zb0005)
@@ -239,7 +239,7 @@ func (z *SettingsRow) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			var zb0006 uint32
 			zb0006, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Values")
+				err = msgp.WrapError(err, "Overrides")
 				return
 			}
 			if cap(z.Overrides) >= int(zb0006) {
@@ -251,33 +251,33 @@ func (z *SettingsRow) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				var zb0007 uint32
 				zb0007, bts, err = msgp.ReadMapHeaderBytes(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "Values", za0001)
+					err = msgp.WrapError(err, "Overrides", za0001)
 					return
 				}
 				for zb0007 > 0 {
 					zb0007--
 					field, bts, err = msgp.ReadMapKeyZC(bts)
 					if err != nil {
-						err = msgp.WrapError(err, "Values", za0001)
+						err = msgp.WrapError(err, "Overrides", za0001)
 						return
 					}
 					switch msgp.UnsafeString(field) {
 					case "n":
 						z.Overrides[za0001].Name, bts, err = msgp.ReadStringBytes(bts)
 						if err != nil {
-							err = msgp.WrapError(err, "Values", za0001, "Name")
+							err = msgp.WrapError(err, "Overrides", za0001, "Name")
 							return
 						}
 					case "v":
 						z.Overrides[za0001].Value, bts, err = msgp.ReadInt64Bytes(bts)
 						if err != nil {
-							err = msgp.WrapError(err, "Values", za0001, "Value")
+							err = msgp.WrapError(err, "Overrides", za0001, "Value")
 							return
 						}
 					default:
 						bts, err = msgp.Skip(bts)
 						if err != nil {
-							err = msgp.WrapError(err, "Values", za0001)
+							err = msgp.WrapError(err, "Overrides", za0001)
 							return
 						}
 					}

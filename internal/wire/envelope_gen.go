@@ -55,7 +55,7 @@ func (z *Envelope) MarshalMsg(b []byte) (o []byte, err error) {
 			} else {
 				o, err = z.OpenSession.MarshalMsg(o)
 				if err != nil {
-					err = msgp.WrapError(err, "SessionUp")
+					err = msgp.WrapError(err, "OpenSession")
 					return
 				}
 			}
@@ -85,7 +85,7 @@ func (z *Envelope) MarshalMsg(b []byte) (o []byte, err error) {
 			} else {
 				o, err = z.CloseSession.MarshalMsg(o)
 				if err != nil {
-					err = msgp.WrapError(err, "SessionDown")
+					err = msgp.WrapError(err, "CloseSession")
 					return
 				}
 			}
@@ -155,7 +155,7 @@ func (z *Envelope) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 				bts, err = z.OpenSession.UnmarshalMsg(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "SessionUp")
+					err = msgp.WrapError(err, "OpenSession")
 					return
 				}
 			}
@@ -197,7 +197,7 @@ func (z *Envelope) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 				bts, err = z.CloseSession.UnmarshalMsg(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "SessionDown")
+					err = msgp.WrapError(err, "CloseSession")
 					return
 				}
 			}

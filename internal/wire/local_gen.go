@@ -51,7 +51,7 @@ func (z *LocalSchedule) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "cursor_ms":
 			z.RecordedThroughMillis, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Cursor")
+				err = msgp.WrapError(err, "RecordedThroughMillis")
 				return
 			}
 		default:
@@ -145,20 +145,20 @@ func (z *Schedules) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "version":
 			z.ListVersion, bts, err = msgp.ReadStringBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Version")
+				err = msgp.WrapError(err, "ListVersion")
 				return
 			}
 		case "now_ms":
 			z.LeaderUnixMillis, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Now")
+				err = msgp.WrapError(err, "LeaderUnixMillis")
 				return
 			}
 		case "list":
 			var zb0002 uint32
 			zb0002, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "List")
+				err = msgp.WrapError(err, "LocalSchedules")
 				return
 			}
 			if cap(z.LocalSchedules) >= int(zb0002) {
@@ -170,14 +170,14 @@ func (z *Schedules) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				var zb0003 uint32
 				zb0003, bts, err = msgp.ReadMapHeaderBytes(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "List", za0001)
+					err = msgp.WrapError(err, "LocalSchedules", za0001)
 					return
 				}
 				for zb0003 > 0 {
 					zb0003--
 					field, bts, err = msgp.ReadMapKeyZC(bts)
 					if err != nil {
-						err = msgp.WrapError(err, "List", za0001)
+						err = msgp.WrapError(err, "LocalSchedules", za0001)
 						return
 					}
 					switch msgp.UnsafeString(field) {
@@ -186,7 +186,7 @@ func (z *Schedules) UnmarshalMsg(bts []byte) (o []byte, err error) {
 							var zb0004 []byte
 							zb0004, bts, err = msgp.ReadBytesBytes(bts, []byte(z.LocalSchedules[za0001].Schedule))
 							if err != nil {
-								err = msgp.WrapError(err, "List", za0001, "Schedule")
+								err = msgp.WrapError(err, "LocalSchedules", za0001, "Schedule")
 								return
 							}
 							z.LocalSchedules[za0001].Schedule = job.JSON(zb0004)
@@ -194,13 +194,13 @@ func (z *Schedules) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					case "cursor_ms":
 						z.LocalSchedules[za0001].RecordedThroughMillis, bts, err = msgp.ReadInt64Bytes(bts)
 						if err != nil {
-							err = msgp.WrapError(err, "List", za0001, "Cursor")
+							err = msgp.WrapError(err, "LocalSchedules", za0001, "RecordedThroughMillis")
 							return
 						}
 					default:
 						bts, err = msgp.Skip(bts)
 						if err != nil {
-							err = msgp.WrapError(err, "List", za0001)
+							err = msgp.WrapError(err, "LocalSchedules", za0001)
 							return
 						}
 					}
@@ -326,19 +326,19 @@ func (z *Tick) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "after_ms":
 			z.PreviousPlannedMillis, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "After")
+				err = msgp.WrapError(err, "PreviousPlannedMillis")
 				return
 			}
 		case "planned_ms":
 			z.PlannedMillis, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Planned")
+				err = msgp.WrapError(err, "PlannedMillis")
 				return
 			}
 		case "through_ms":
 			z.LastPlannedMillis, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Through")
+				err = msgp.WrapError(err, "LastPlannedMillis")
 				return
 			}
 		case "count":
@@ -350,7 +350,7 @@ func (z *Tick) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "at_least":
 			z.CountIsLowerBound, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "AtLeast")
+				err = msgp.WrapError(err, "CountIsLowerBound")
 				return
 			}
 		case "action":
@@ -477,13 +477,13 @@ func (z *TickAttempt) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "started_ms":
 			z.StartedUnixMillis, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Started")
+				err = msgp.WrapError(err, "StartedUnixMillis")
 				return
 			}
 		case "finished_ms":
 			z.FinishedUnixMillis, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Finished")
+				err = msgp.WrapError(err, "FinishedUnixMillis")
 				return
 			}
 		case "outcome":
@@ -607,7 +607,7 @@ func (z *TickJob) MarshalMsg(b []byte) (o []byte, err error) {
 			for za0002 := range z.LogLines {
 				o, err = z.LogLines[za0002].MarshalMsg(o)
 				if err != nil {
-					err = msgp.WrapError(err, "Lines", za0002)
+					err = msgp.WrapError(err, "LogLines", za0002)
 					return
 				}
 			}
@@ -701,7 +701,7 @@ func (z *TickJob) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			var zb0005 uint32
 			zb0005, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Lines")
+				err = msgp.WrapError(err, "LogLines")
 				return
 			}
 			if cap(z.LogLines) >= int(zb0005) {
@@ -712,7 +712,7 @@ func (z *TickJob) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			for za0002 := range z.LogLines {
 				bts, err = z.LogLines[za0002].UnmarshalMsg(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "Lines", za0002)
+					err = msgp.WrapError(err, "LogLines", za0002)
 					return
 				}
 			}
@@ -815,13 +815,13 @@ func (z *Ticks) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "seq":
 			z.ReportSeq, bts, err = msgp.ReadUint64Bytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Seq")
+				err = msgp.WrapError(err, "ReportSeq")
 				return
 			}
 		case "schedule":
 			z.ScheduleName, bts, err = msgp.ReadStringBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Schedule")
+				err = msgp.WrapError(err, "ScheduleName")
 				return
 			}
 		case "id":
@@ -829,7 +829,7 @@ func (z *Ticks) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				var zb0002 int64
 				zb0002, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "ID")
+					err = msgp.WrapError(err, "ScheduleID")
 					return
 				}
 				z.ScheduleID = job.ID(zb0002)
@@ -837,13 +837,13 @@ func (z *Ticks) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "revision":
 			z.ScheduleRevision, bts, err = msgp.ReadUint64Bytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Revision")
+				err = msgp.WrapError(err, "ScheduleRevision")
 				return
 			}
 		case "next_ms":
 			z.NextPlannedMillis, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Next")
+				err = msgp.WrapError(err, "NextPlannedMillis")
 				return
 			}
 		case "ticks":
@@ -935,13 +935,13 @@ func (z *TicksAck) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "seq":
 			z.ReportSeq, bts, err = msgp.ReadUint64Bytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Seq")
+				err = msgp.WrapError(err, "ReportSeq")
 				return
 			}
 		case "reason":
 			z.RejectionReason, bts, err = msgp.ReadStringBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Reason")
+				err = msgp.WrapError(err, "RejectionReason")
 				return
 			}
 		default:

@@ -161,14 +161,14 @@ func (z *Beat) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "seq":
 			z.HeartbeatSeq, bts, err = msgp.ReadUint64Bytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Seq")
+				err = msgp.WrapError(err, "HeartbeatSeq")
 				return
 			}
 		case "drop":
 			var zb0002 uint32
 			zb0002, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Drop")
+				err = msgp.WrapError(err, "RevokedAttempts")
 				return
 			}
 			if cap(z.RevokedAttempts) >= int(zb0002) {
@@ -180,14 +180,14 @@ func (z *Beat) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				var zb0003 uint32
 				zb0003, bts, err = msgp.ReadMapHeaderBytes(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "Drop", za0001)
+					err = msgp.WrapError(err, "RevokedAttempts", za0001)
 					return
 				}
 				for zb0003 > 0 {
 					zb0003--
 					field, bts, err = msgp.ReadMapKeyZC(bts)
 					if err != nil {
-						err = msgp.WrapError(err, "Drop", za0001)
+						err = msgp.WrapError(err, "RevokedAttempts", za0001)
 						return
 					}
 					switch msgp.UnsafeString(field) {
@@ -196,7 +196,7 @@ func (z *Beat) UnmarshalMsg(bts []byte) (o []byte, err error) {
 							var zb0004 int64
 							zb0004, bts, err = msgp.ReadInt64Bytes(bts)
 							if err != nil {
-								err = msgp.WrapError(err, "Drop", za0001, "Job")
+								err = msgp.WrapError(err, "RevokedAttempts", za0001, "Job")
 								return
 							}
 							z.RevokedAttempts[za0001].Job = job.ID(zb0004)
@@ -206,7 +206,7 @@ func (z *Beat) UnmarshalMsg(bts []byte) (o []byte, err error) {
 							var zb0005 uint64
 							zb0005, bts, err = msgp.ReadUint64Bytes(bts)
 							if err != nil {
-								err = msgp.WrapError(err, "Drop", za0001, "Fence")
+								err = msgp.WrapError(err, "RevokedAttempts", za0001, "Fence")
 								return
 							}
 							z.RevokedAttempts[za0001].Fence = job.Fence(zb0005)
@@ -214,13 +214,13 @@ func (z *Beat) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					case "waiting":
 						z.RevokedAttempts[za0001].NotStarted, bts, err = msgp.ReadBoolBytes(bts)
 						if err != nil {
-							err = msgp.WrapError(err, "Drop", za0001, "Waiting")
+							err = msgp.WrapError(err, "RevokedAttempts", za0001, "NotStarted")
 							return
 						}
 					default:
 						bts, err = msgp.Skip(bts)
 						if err != nil {
-							err = msgp.WrapError(err, "Drop", za0001)
+							err = msgp.WrapError(err, "RevokedAttempts", za0001)
 							return
 						}
 					}
@@ -229,7 +229,7 @@ func (z *Beat) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "number":
 			z.DispatchSeq, bts, err = msgp.ReadUint64Bytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Number")
+				err = msgp.WrapError(err, "DispatchSeq")
 				return
 			}
 		default:
@@ -432,7 +432,7 @@ func (z *Call) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "call":
 			z.CallID, bts, err = msgp.ReadUint64Bytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Call")
+				err = msgp.WrapError(err, "CallID")
 				return
 			}
 		case "type":
@@ -460,7 +460,7 @@ func (z *Call) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "timeout_ms":
 			z.TimeoutMillis, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Timeout")
+				err = msgp.WrapError(err, "TimeoutMillis")
 				return
 			}
 		case "traceparent":
@@ -472,19 +472,19 @@ func (z *Call) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "credit":
 			z.InitialCreditBytes, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Credit")
+				err = msgp.WrapError(err, "InitialCreditBytes")
 				return
 			}
 		case "forget":
 			z.FireAndForget, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Forget")
+				err = msgp.WrapError(err, "FireAndForget")
 				return
 			}
 		case "input":
 			z.StreamsInput, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Input")
+				err = msgp.WrapError(err, "StreamsInput")
 				return
 			}
 		default:
@@ -601,13 +601,13 @@ func (z *Cancel) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "grace_ms":
 			z.GraceMillis, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Grace")
+				err = msgp.WrapError(err, "GraceMillis")
 				return
 			}
 		case "drop":
 			z.Revoked, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Drop")
+				err = msgp.WrapError(err, "Revoked")
 				return
 			}
 		default:
@@ -811,7 +811,7 @@ func (z *CheckpointAck) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "reason":
 			z.RejectionReason, bts, err = msgp.ReadStringBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Reason")
+				err = msgp.WrapError(err, "RejectionReason")
 				return
 			}
 		default:
@@ -917,7 +917,7 @@ func (z *Chunk) MarshalMsg(b []byte) (o []byte, err error) {
 			} else {
 				o, err = z.LogLine.MarshalMsg(o)
 				if err != nil {
-					err = msgp.WrapError(err, "Line")
+					err = msgp.WrapError(err, "LogLine")
 					return
 				}
 			}
@@ -975,7 +975,7 @@ func (z *Chunk) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "call":
 			z.CallID, bts, err = msgp.ReadUint64Bytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Call")
+				err = msgp.WrapError(err, "CallID")
 				return
 			}
 		case "job":
@@ -1001,13 +1001,13 @@ func (z *Chunk) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "at":
 			z.OutputOffset, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "At")
+				err = msgp.WrapError(err, "OutputOffset")
 				return
 			}
 		case "log_seq":
 			z.PrecedingLogSeq, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "LogSeq")
+				err = msgp.WrapError(err, "PrecedingLogSeq")
 				return
 			}
 		case "line":
@@ -1023,7 +1023,7 @@ func (z *Chunk) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 				bts, err = z.LogLine.UnmarshalMsg(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "Line")
+					err = msgp.WrapError(err, "LogLine")
 					return
 				}
 			}
@@ -1063,7 +1063,7 @@ func (z *Chunk) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "end":
 			z.EndOfInput, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "End")
+				err = msgp.WrapError(err, "EndOfInput")
 				return
 			}
 		default:
@@ -1243,7 +1243,7 @@ func (z *Credit) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "call":
 			z.CallID, bts, err = msgp.ReadUint64Bytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Call")
+				err = msgp.WrapError(err, "CallID")
 				return
 			}
 		case "job":
@@ -1607,19 +1607,19 @@ func (z *Dispatch) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "created_at_ms":
 			z.CreatedUnixMillis, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "CreatedAt")
+				err = msgp.WrapError(err, "CreatedUnixMillis")
 				return
 			}
 		case "timeout_ms":
 			z.TimeoutMillis, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Timeout")
+				err = msgp.WrapError(err, "TimeoutMillis")
 				return
 			}
 		case "lease_ms":
 			z.LeaseMillis, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Lease")
+				err = msgp.WrapError(err, "LeaseMillis")
 				return
 			}
 		case "metadata":
@@ -1690,7 +1690,7 @@ func (z *Dispatch) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "tick_ms":
 			z.PlannedTickMillis, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Tick")
+				err = msgp.WrapError(err, "PlannedTickMillis")
 				return
 			}
 		case "batch":
@@ -1708,7 +1708,7 @@ func (z *Dispatch) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				var zb0008 int64
 				zb0008, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "CallbackOf")
+					err = msgp.WrapError(err, "CallbackOfBatch")
 					return
 				}
 				z.CallbackOfBatch = job.ID(zb0008)
@@ -1716,13 +1716,13 @@ func (z *Dispatch) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "snoozed":
 			z.SnoozeCount, bts, err = msgp.ReadIntBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Snoozed")
+				err = msgp.WrapError(err, "SnoozeCount")
 				return
 			}
 		case "start_within_ms":
 			z.StartWithinMillis, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "StartWithin")
+				err = msgp.WrapError(err, "StartWithinMillis")
 				return
 			}
 		case "checkpoint":
@@ -1735,7 +1735,7 @@ func (z *Dispatch) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			var zb0009 uint32
 			zb0009, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Steps")
+				err = msgp.WrapError(err, "CompletedSteps")
 				return
 			}
 			if cap(z.CompletedSteps) >= int(zb0009) {
@@ -1747,21 +1747,21 @@ func (z *Dispatch) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				var zb0010 uint32
 				zb0010, bts, err = msgp.ReadMapHeaderBytes(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "Steps", za0004)
+					err = msgp.WrapError(err, "CompletedSteps", za0004)
 					return
 				}
 				for zb0010 > 0 {
 					zb0010--
 					field, bts, err = msgp.ReadMapKeyZC(bts)
 					if err != nil {
-						err = msgp.WrapError(err, "Steps", za0004)
+						err = msgp.WrapError(err, "CompletedSteps", za0004)
 						return
 					}
 					switch msgp.UnsafeString(field) {
 					case "name":
 						z.CompletedSteps[za0004].Name, bts, err = msgp.ReadStringBytes(bts)
 						if err != nil {
-							err = msgp.WrapError(err, "Steps", za0004, "Name")
+							err = msgp.WrapError(err, "CompletedSteps", za0004, "Name")
 							return
 						}
 					case "result":
@@ -1769,7 +1769,7 @@ func (z *Dispatch) UnmarshalMsg(bts []byte) (o []byte, err error) {
 							var zb0011 []byte
 							zb0011, bts, err = msgp.ReadBytesBytes(bts, []byte(z.CompletedSteps[za0004].Result))
 							if err != nil {
-								err = msgp.WrapError(err, "Steps", za0004, "Result")
+								err = msgp.WrapError(err, "CompletedSteps", za0004, "Result")
 								return
 							}
 							z.CompletedSteps[za0004].Result = job.JSON(zb0011)
@@ -1777,7 +1777,7 @@ func (z *Dispatch) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					default:
 						bts, err = msgp.Skip(bts)
 						if err != nil {
-							err = msgp.WrapError(err, "Steps", za0004)
+							err = msgp.WrapError(err, "CompletedSteps", za0004)
 							return
 						}
 					}
@@ -1786,7 +1786,7 @@ func (z *Dispatch) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "number":
 			z.DispatchSeq, bts, err = msgp.ReadUint64Bytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Number")
+				err = msgp.WrapError(err, "DispatchSeq")
 				return
 			}
 		default:
@@ -1983,7 +1983,7 @@ func (z *Error) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "ignored":
 			z.IgnoredMessageKind, bts, err = msgp.ReadStringBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Ignored")
+				err = msgp.WrapError(err, "IgnoredMessageKind")
 				return
 			}
 		default:
@@ -2134,7 +2134,7 @@ func (z *Failure) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "retry_after_ms":
 			z.RetryAfterMillis, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "RetryAfter")
+				err = msgp.WrapError(err, "RetryAfterMillis")
 				return
 			}
 		default:
@@ -2210,7 +2210,7 @@ func (z *Hangup) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "call":
 			z.CallID, bts, err = msgp.ReadUint64Bytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Call")
+				err = msgp.WrapError(err, "CallID")
 				return
 			}
 		case "reason":
@@ -2378,7 +2378,7 @@ func (z *Heartbeat) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			var zb0002 uint32
 			zb0002, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Held")
+				err = msgp.WrapError(err, "HeldAttempts")
 				return
 			}
 			if cap(z.HeldAttempts) >= int(zb0002) {
@@ -2390,14 +2390,14 @@ func (z *Heartbeat) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				var zb0003 uint32
 				zb0003, bts, err = msgp.ReadMapHeaderBytes(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "Held", za0001)
+					err = msgp.WrapError(err, "HeldAttempts", za0001)
 					return
 				}
 				for zb0003 > 0 {
 					zb0003--
 					field, bts, err = msgp.ReadMapKeyZC(bts)
 					if err != nil {
-						err = msgp.WrapError(err, "Held", za0001)
+						err = msgp.WrapError(err, "HeldAttempts", za0001)
 						return
 					}
 					switch msgp.UnsafeString(field) {
@@ -2406,7 +2406,7 @@ func (z *Heartbeat) UnmarshalMsg(bts []byte) (o []byte, err error) {
 							var zb0004 int64
 							zb0004, bts, err = msgp.ReadInt64Bytes(bts)
 							if err != nil {
-								err = msgp.WrapError(err, "Held", za0001, "Job")
+								err = msgp.WrapError(err, "HeldAttempts", za0001, "Job")
 								return
 							}
 							z.HeldAttempts[za0001].Job = job.ID(zb0004)
@@ -2416,7 +2416,7 @@ func (z *Heartbeat) UnmarshalMsg(bts []byte) (o []byte, err error) {
 							var zb0005 uint64
 							zb0005, bts, err = msgp.ReadUint64Bytes(bts)
 							if err != nil {
-								err = msgp.WrapError(err, "Held", za0001, "Fence")
+								err = msgp.WrapError(err, "HeldAttempts", za0001, "Fence")
 								return
 							}
 							z.HeldAttempts[za0001].Fence = job.Fence(zb0005)
@@ -2424,13 +2424,13 @@ func (z *Heartbeat) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					case "waiting":
 						z.HeldAttempts[za0001].NotStarted, bts, err = msgp.ReadBoolBytes(bts)
 						if err != nil {
-							err = msgp.WrapError(err, "Held", za0001, "Waiting")
+							err = msgp.WrapError(err, "HeldAttempts", za0001, "NotStarted")
 							return
 						}
 					default:
 						bts, err = msgp.Skip(bts)
 						if err != nil {
-							err = msgp.WrapError(err, "Held", za0001)
+							err = msgp.WrapError(err, "HeldAttempts", za0001)
 							return
 						}
 					}
@@ -2440,7 +2440,7 @@ func (z *Heartbeat) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			var zb0006 uint32
 			zb0006, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Outbox")
+				err = msgp.WrapError(err, "UnackedResults")
 				return
 			}
 			if cap(z.UnackedResults) >= int(zb0006) {
@@ -2452,14 +2452,14 @@ func (z *Heartbeat) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				var zb0007 uint32
 				zb0007, bts, err = msgp.ReadMapHeaderBytes(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "Outbox", za0002)
+					err = msgp.WrapError(err, "UnackedResults", za0002)
 					return
 				}
 				for zb0007 > 0 {
 					zb0007--
 					field, bts, err = msgp.ReadMapKeyZC(bts)
 					if err != nil {
-						err = msgp.WrapError(err, "Outbox", za0002)
+						err = msgp.WrapError(err, "UnackedResults", za0002)
 						return
 					}
 					switch msgp.UnsafeString(field) {
@@ -2468,7 +2468,7 @@ func (z *Heartbeat) UnmarshalMsg(bts []byte) (o []byte, err error) {
 							var zb0008 int64
 							zb0008, bts, err = msgp.ReadInt64Bytes(bts)
 							if err != nil {
-								err = msgp.WrapError(err, "Outbox", za0002, "Job")
+								err = msgp.WrapError(err, "UnackedResults", za0002, "Job")
 								return
 							}
 							z.UnackedResults[za0002].Job = job.ID(zb0008)
@@ -2478,7 +2478,7 @@ func (z *Heartbeat) UnmarshalMsg(bts []byte) (o []byte, err error) {
 							var zb0009 uint64
 							zb0009, bts, err = msgp.ReadUint64Bytes(bts)
 							if err != nil {
-								err = msgp.WrapError(err, "Outbox", za0002, "Fence")
+								err = msgp.WrapError(err, "UnackedResults", za0002, "Fence")
 								return
 							}
 							z.UnackedResults[za0002].Fence = job.Fence(zb0009)
@@ -2486,13 +2486,13 @@ func (z *Heartbeat) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					case "waiting":
 						z.UnackedResults[za0002].NotStarted, bts, err = msgp.ReadBoolBytes(bts)
 						if err != nil {
-							err = msgp.WrapError(err, "Outbox", za0002, "Waiting")
+							err = msgp.WrapError(err, "UnackedResults", za0002, "NotStarted")
 							return
 						}
 					default:
 						bts, err = msgp.Skip(bts)
 						if err != nil {
-							err = msgp.WrapError(err, "Outbox", za0002)
+							err = msgp.WrapError(err, "UnackedResults", za0002)
 							return
 						}
 					}
@@ -2501,7 +2501,7 @@ func (z *Heartbeat) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "seen":
 			z.HighestDispatchSeq, bts, err = msgp.ReadUint64Bytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Seen")
+				err = msgp.WrapError(err, "HighestDispatchSeq")
 				return
 			}
 		case "gauges":
@@ -2628,7 +2628,7 @@ func (z *HeldAttempt) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "waiting":
 			z.NotStarted, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Waiting")
+				err = msgp.WrapError(err, "NotStarted")
 				return
 			}
 		default:
@@ -2892,7 +2892,7 @@ func (z *Hello) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "protocol":
 			z.ProtocolVersion, bts, err = msgp.ReadIntBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Protocol")
+				err = msgp.WrapError(err, "ProtocolVersion")
 				return
 			}
 		case "id":
@@ -2988,20 +2988,20 @@ func (z *Hello) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "version":
 			z.AgentVersion, bts, err = msgp.ReadStringBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Version")
+				err = msgp.WrapError(err, "AgentVersion")
 				return
 			}
 		case "sdk":
 			z.SDKVersion, bts, err = msgp.ReadStringBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "SDK")
+				err = msgp.WrapError(err, "SDKVersion")
 				return
 			}
 		case "held":
 			var zb0005 uint32
 			zb0005, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Held")
+				err = msgp.WrapError(err, "HeldAttempts")
 				return
 			}
 			if cap(z.HeldAttempts) >= int(zb0005) {
@@ -3013,14 +3013,14 @@ func (z *Hello) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				var zb0006 uint32
 				zb0006, bts, err = msgp.ReadMapHeaderBytes(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "Held", za0005)
+					err = msgp.WrapError(err, "HeldAttempts", za0005)
 					return
 				}
 				for zb0006 > 0 {
 					zb0006--
 					field, bts, err = msgp.ReadMapKeyZC(bts)
 					if err != nil {
-						err = msgp.WrapError(err, "Held", za0005)
+						err = msgp.WrapError(err, "HeldAttempts", za0005)
 						return
 					}
 					switch msgp.UnsafeString(field) {
@@ -3029,7 +3029,7 @@ func (z *Hello) UnmarshalMsg(bts []byte) (o []byte, err error) {
 							var zb0007 int64
 							zb0007, bts, err = msgp.ReadInt64Bytes(bts)
 							if err != nil {
-								err = msgp.WrapError(err, "Held", za0005, "Job")
+								err = msgp.WrapError(err, "HeldAttempts", za0005, "Job")
 								return
 							}
 							z.HeldAttempts[za0005].Job = job.ID(zb0007)
@@ -3039,7 +3039,7 @@ func (z *Hello) UnmarshalMsg(bts []byte) (o []byte, err error) {
 							var zb0008 uint64
 							zb0008, bts, err = msgp.ReadUint64Bytes(bts)
 							if err != nil {
-								err = msgp.WrapError(err, "Held", za0005, "Fence")
+								err = msgp.WrapError(err, "HeldAttempts", za0005, "Fence")
 								return
 							}
 							z.HeldAttempts[za0005].Fence = job.Fence(zb0008)
@@ -3047,13 +3047,13 @@ func (z *Hello) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					case "waiting":
 						z.HeldAttempts[za0005].NotStarted, bts, err = msgp.ReadBoolBytes(bts)
 						if err != nil {
-							err = msgp.WrapError(err, "Held", za0005, "Waiting")
+							err = msgp.WrapError(err, "HeldAttempts", za0005, "NotStarted")
 							return
 						}
 					default:
 						bts, err = msgp.Skip(bts)
 						if err != nil {
-							err = msgp.WrapError(err, "Held", za0005)
+							err = msgp.WrapError(err, "HeldAttempts", za0005)
 							return
 						}
 					}
@@ -3063,7 +3063,7 @@ func (z *Hello) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			var zb0009 uint32
 			zb0009, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Outbox")
+				err = msgp.WrapError(err, "UnackedResults")
 				return
 			}
 			if cap(z.UnackedResults) >= int(zb0009) {
@@ -3075,14 +3075,14 @@ func (z *Hello) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				var zb0010 uint32
 				zb0010, bts, err = msgp.ReadMapHeaderBytes(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "Outbox", za0006)
+					err = msgp.WrapError(err, "UnackedResults", za0006)
 					return
 				}
 				for zb0010 > 0 {
 					zb0010--
 					field, bts, err = msgp.ReadMapKeyZC(bts)
 					if err != nil {
-						err = msgp.WrapError(err, "Outbox", za0006)
+						err = msgp.WrapError(err, "UnackedResults", za0006)
 						return
 					}
 					switch msgp.UnsafeString(field) {
@@ -3091,7 +3091,7 @@ func (z *Hello) UnmarshalMsg(bts []byte) (o []byte, err error) {
 							var zb0011 int64
 							zb0011, bts, err = msgp.ReadInt64Bytes(bts)
 							if err != nil {
-								err = msgp.WrapError(err, "Outbox", za0006, "Job")
+								err = msgp.WrapError(err, "UnackedResults", za0006, "Job")
 								return
 							}
 							z.UnackedResults[za0006].Job = job.ID(zb0011)
@@ -3101,7 +3101,7 @@ func (z *Hello) UnmarshalMsg(bts []byte) (o []byte, err error) {
 							var zb0012 uint64
 							zb0012, bts, err = msgp.ReadUint64Bytes(bts)
 							if err != nil {
-								err = msgp.WrapError(err, "Outbox", za0006, "Fence")
+								err = msgp.WrapError(err, "UnackedResults", za0006, "Fence")
 								return
 							}
 							z.UnackedResults[za0006].Fence = job.Fence(zb0012)
@@ -3109,13 +3109,13 @@ func (z *Hello) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					case "waiting":
 						z.UnackedResults[za0006].NotStarted, bts, err = msgp.ReadBoolBytes(bts)
 						if err != nil {
-							err = msgp.WrapError(err, "Outbox", za0006, "Waiting")
+							err = msgp.WrapError(err, "UnackedResults", za0006, "NotStarted")
 							return
 						}
 					default:
 						bts, err = msgp.Skip(bts)
 						if err != nil {
-							err = msgp.WrapError(err, "Outbox", za0006)
+							err = msgp.WrapError(err, "UnackedResults", za0006)
 							return
 						}
 					}
@@ -3130,13 +3130,13 @@ func (z *Hello) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "posts":
 			z.AcceptsPosts, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Posts")
+				err = msgp.WrapError(err, "AcceptsPosts")
 				return
 			}
 		case "seen":
 			z.HighestDispatchSeq, bts, err = msgp.ReadUint64Bytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Seen")
+				err = msgp.WrapError(err, "HighestDispatchSeq")
 				return
 			}
 		case "twin":
@@ -3153,27 +3153,27 @@ func (z *Hello) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				var zb0013 uint32
 				zb0013, bts, err = msgp.ReadMapHeaderBytes(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "Twin")
+					err = msgp.WrapError(err, "TwinVersion")
 					return
 				}
 				for zb0013 > 0 {
 					zb0013--
 					field, bts, err = msgp.ReadMapKeyZC(bts)
 					if err != nil {
-						err = msgp.WrapError(err, "Twin")
+						err = msgp.WrapError(err, "TwinVersion")
 						return
 					}
 					switch msgp.UnsafeString(field) {
 					case "version":
 						z.TwinVersion.Version, bts, err = msgp.ReadUint64Bytes(bts)
 						if err != nil {
-							err = msgp.WrapError(err, "Twin", "Version")
+							err = msgp.WrapError(err, "TwinVersion", "Version")
 							return
 						}
 					default:
 						bts, err = msgp.Skip(bts)
 						if err != nil {
-							err = msgp.WrapError(err, "Twin")
+							err = msgp.WrapError(err, "TwinVersion")
 							return
 						}
 					}
@@ -3393,7 +3393,7 @@ func (z *LogAck) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "seq":
 			z.AckedThroughSeq, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Seq")
+				err = msgp.WrapError(err, "AckedThroughSeq")
 				return
 			}
 		case "resend":
@@ -3502,7 +3502,7 @@ func (z *LogLine) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "time_ms":
 			z.UnixMillis, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Time")
+				err = msgp.WrapError(err, "UnixMillis")
 				return
 			}
 		case "level":
@@ -3520,19 +3520,19 @@ func (z *LogLine) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "more":
 			z.Continued, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "More")
+				err = msgp.WrapError(err, "Continued")
 				return
 			}
 		case "cut":
 			z.DroppedLinesBefore, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Cut")
+				err = msgp.WrapError(err, "DroppedLinesBefore")
 				return
 			}
 		case "cut_bytes":
 			z.DroppedBytesBefore, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "CutBytes")
+				err = msgp.WrapError(err, "DroppedBytesBefore")
 				return
 			}
 		default:
@@ -4483,7 +4483,7 @@ func (z *Message) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					case "running_ms":
 						z.Start.ElapsedMillis, bts, err = msgp.ReadInt64Bytes(bts)
 						if err != nil {
-							err = msgp.WrapError(err, "Start", "Running")
+							err = msgp.WrapError(err, "Start", "ElapsedMillis")
 							return
 						}
 					default:
@@ -4761,7 +4761,7 @@ func (z *Message) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					case "call":
 						z.Hangup.CallID, bts, err = msgp.ReadUint64Bytes(bts)
 						if err != nil {
-							err = msgp.WrapError(err, "Hangup", "Call")
+							err = msgp.WrapError(err, "Hangup", "CallID")
 							return
 						}
 					case "reason":
@@ -4842,7 +4842,7 @@ func (z *Message) UnmarshalMsg(bts []byte) (o []byte, err error) {
 						var zb0013 uint32
 						zb0013, bts, err = msgp.ReadArrayHeaderBytes(bts)
 						if err != nil {
-							err = msgp.WrapError(err, "Nodes", "Nodes")
+							err = msgp.WrapError(err, "Nodes", "URLs")
 							return
 						}
 						if cap(z.Nodes.URLs) >= int(zb0013) {
@@ -4853,7 +4853,7 @@ func (z *Message) UnmarshalMsg(bts []byte) (o []byte, err error) {
 						for za0001 := range z.Nodes.URLs {
 							z.Nodes.URLs[za0001], bts, err = msgp.ReadStringBytes(bts)
 							if err != nil {
-								err = msgp.WrapError(err, "Nodes", "Nodes", za0001)
+								err = msgp.WrapError(err, "Nodes", "URLs", za0001)
 								return
 							}
 						}
@@ -5110,19 +5110,19 @@ func (z *Message) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					case "version":
 						z.TwinAck.DesiredVersion, bts, err = msgp.ReadUint64Bytes(bts)
 						if err != nil {
-							err = msgp.WrapError(err, "TwinAck", "Version")
+							err = msgp.WrapError(err, "TwinAck", "DesiredVersion")
 							return
 						}
 					case "seq":
 						z.TwinAck.ReportSeq, bts, err = msgp.ReadUint64Bytes(bts)
 						if err != nil {
-							err = msgp.WrapError(err, "TwinAck", "Seq")
+							err = msgp.WrapError(err, "TwinAck", "ReportSeq")
 							return
 						}
 					case "reason":
 						z.TwinAck.RejectionReason, bts, err = msgp.ReadStringBytes(bts)
 						if err != nil {
-							err = msgp.WrapError(err, "TwinAck", "Reason")
+							err = msgp.WrapError(err, "TwinAck", "RejectionReason")
 							return
 						}
 					default:
@@ -5438,7 +5438,7 @@ func (z *Nodes) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			var zb0002 uint32
 			zb0002, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Nodes")
+				err = msgp.WrapError(err, "URLs")
 				return
 			}
 			if cap(z.URLs) >= int(zb0002) {
@@ -5449,7 +5449,7 @@ func (z *Nodes) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			for za0001 := range z.URLs {
 				z.URLs[za0001], bts, err = msgp.ReadStringBytes(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "Nodes", za0001)
+					err = msgp.WrapError(err, "URLs", za0001)
 					return
 				}
 			}
@@ -5680,13 +5680,13 @@ func (z *Progress) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "step":
 			z.CurrentStep, bts, err = msgp.ReadIntBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Step")
+				err = msgp.WrapError(err, "CurrentStep")
 				return
 			}
 		case "steps":
 			z.TotalSteps, bts, err = msgp.ReadIntBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Steps")
+				err = msgp.WrapError(err, "TotalSteps")
 				return
 			}
 		case "message":
@@ -5884,7 +5884,7 @@ func (z *Reply) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "call":
 			z.CallID, bts, err = msgp.ReadUint64Bytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Call")
+				err = msgp.WrapError(err, "CallID")
 				return
 			}
 		case "outcome":
@@ -6150,7 +6150,7 @@ func (z *Result) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "snooze_ms":
 			z.SnoozeMillis, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Snooze")
+				err = msgp.WrapError(err, "SnoozeMillis")
 				return
 			}
 		case "wait":
@@ -6167,33 +6167,33 @@ func (z *Result) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				var zb0005 uint32
 				zb0005, bts, err = msgp.ReadMapHeaderBytes(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "Wait")
+					err = msgp.WrapError(err, "StepWait")
 					return
 				}
 				for zb0005 > 0 {
 					zb0005--
 					field, bts, err = msgp.ReadMapKeyZC(bts)
 					if err != nil {
-						err = msgp.WrapError(err, "Wait")
+						err = msgp.WrapError(err, "StepWait")
 						return
 					}
 					switch msgp.UnsafeString(field) {
 					case "step":
 						z.StepWait.Step, bts, err = msgp.ReadStringBytes(bts)
 						if err != nil {
-							err = msgp.WrapError(err, "Wait", "Step")
+							err = msgp.WrapError(err, "StepWait", "Step")
 							return
 						}
 					case "signal":
 						z.StepWait.Signal, bts, err = msgp.ReadStringBytes(bts)
 						if err != nil {
-							err = msgp.WrapError(err, "Wait", "Signal")
+							err = msgp.WrapError(err, "StepWait", "Signal")
 							return
 						}
 					default:
 						bts, err = msgp.Skip(bts)
 						if err != nil {
-							err = msgp.WrapError(err, "Wait")
+							err = msgp.WrapError(err, "StepWait")
 							return
 						}
 					}
@@ -6202,13 +6202,13 @@ func (z *Result) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "log_seq":
 			z.LastLogSeq, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "LogSeq")
+				err = msgp.WrapError(err, "LastLogSeq")
 				return
 			}
 		case "sent":
 			z.TotalOutputBytes, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Sent")
+				err = msgp.WrapError(err, "TotalOutputBytes")
 				return
 			}
 		default:
@@ -6400,7 +6400,7 @@ func (z *Start) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "running_ms":
 			z.ElapsedMillis, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Running")
+				err = msgp.WrapError(err, "ElapsedMillis")
 				return
 			}
 		default:
@@ -6593,7 +6593,7 @@ func (z *StepAck) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "reason":
 			z.RejectionReason, bts, err = msgp.ReadStringBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Reason")
+				err = msgp.WrapError(err, "RejectionReason")
 				return
 			}
 		default:
@@ -6790,7 +6790,7 @@ func (z *Twin) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "version":
 			z.DesiredVersion, bts, err = msgp.ReadUint64Bytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Version")
+				err = msgp.WrapError(err, "DesiredVersion")
 				return
 			}
 		case "desired":
@@ -6816,7 +6816,7 @@ func (z *Twin) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "seq":
 			z.ReportSeq, bts, err = msgp.ReadUint64Bytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Seq")
+				err = msgp.WrapError(err, "ReportSeq")
 				return
 			}
 		case "reported":
@@ -6832,7 +6832,7 @@ func (z *Twin) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "replace":
 			z.ReplaceReported, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Replace")
+				err = msgp.WrapError(err, "ReplaceReported")
 				return
 			}
 		case "error":
@@ -6923,19 +6923,19 @@ func (z *TwinAck) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "version":
 			z.DesiredVersion, bts, err = msgp.ReadUint64Bytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Version")
+				err = msgp.WrapError(err, "DesiredVersion")
 				return
 			}
 		case "seq":
 			z.ReportSeq, bts, err = msgp.ReadUint64Bytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Seq")
+				err = msgp.WrapError(err, "ReportSeq")
 				return
 			}
 		case "reason":
 			z.RejectionReason, bts, err = msgp.ReadStringBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Reason")
+				err = msgp.WrapError(err, "RejectionReason")
 				return
 			}
 		default:
@@ -7131,44 +7131,44 @@ func (z *Welcome) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "session":
 			z.SessionID, bts, err = msgp.ReadStringBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Session")
+				err = msgp.WrapError(err, "SessionID")
 				return
 			}
 		case "node":
 			z.NodeID, bts, err = msgp.ReadStringBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Node")
+				err = msgp.WrapError(err, "NodeID")
 				return
 			}
 		case "cluster":
 			z.ClusterID, bts, err = msgp.ReadStringBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Cluster")
+				err = msgp.WrapError(err, "ClusterID")
 				return
 			}
 		case "lease_ms":
 			z.LeaseMillis, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Lease")
+				err = msgp.WrapError(err, "LeaseMillis")
 				return
 			}
 		case "margin_ms":
 			z.LeaseMarginMillis, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Margin")
+				err = msgp.WrapError(err, "LeaseMarginMillis")
 				return
 			}
 		case "heartbeat_ms":
 			z.HeartbeatIntervalMillis, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Heartbeat")
+				err = msgp.WrapError(err, "HeartbeatIntervalMillis")
 				return
 			}
 		case "nodes":
 			var zb0002 uint32
 			zb0002, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Nodes")
+				err = msgp.WrapError(err, "NodeURLs")
 				return
 			}
 			if cap(z.NodeURLs) >= int(zb0002) {
@@ -7179,7 +7179,7 @@ func (z *Welcome) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			for za0001 := range z.NodeURLs {
 				z.NodeURLs[za0001], bts, err = msgp.ReadStringBytes(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "Nodes", za0001)
+					err = msgp.WrapError(err, "NodeURLs", za0001)
 					return
 				}
 			}
@@ -7187,7 +7187,7 @@ func (z *Welcome) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			var zb0003 uint32
 			zb0003, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Drop")
+				err = msgp.WrapError(err, "RevokedAttempts")
 				return
 			}
 			if cap(z.RevokedAttempts) >= int(zb0003) {
@@ -7199,14 +7199,14 @@ func (z *Welcome) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				var zb0004 uint32
 				zb0004, bts, err = msgp.ReadMapHeaderBytes(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "Drop", za0002)
+					err = msgp.WrapError(err, "RevokedAttempts", za0002)
 					return
 				}
 				for zb0004 > 0 {
 					zb0004--
 					field, bts, err = msgp.ReadMapKeyZC(bts)
 					if err != nil {
-						err = msgp.WrapError(err, "Drop", za0002)
+						err = msgp.WrapError(err, "RevokedAttempts", za0002)
 						return
 					}
 					switch msgp.UnsafeString(field) {
@@ -7215,7 +7215,7 @@ func (z *Welcome) UnmarshalMsg(bts []byte) (o []byte, err error) {
 							var zb0005 int64
 							zb0005, bts, err = msgp.ReadInt64Bytes(bts)
 							if err != nil {
-								err = msgp.WrapError(err, "Drop", za0002, "Job")
+								err = msgp.WrapError(err, "RevokedAttempts", za0002, "Job")
 								return
 							}
 							z.RevokedAttempts[za0002].Job = job.ID(zb0005)
@@ -7225,7 +7225,7 @@ func (z *Welcome) UnmarshalMsg(bts []byte) (o []byte, err error) {
 							var zb0006 uint64
 							zb0006, bts, err = msgp.ReadUint64Bytes(bts)
 							if err != nil {
-								err = msgp.WrapError(err, "Drop", za0002, "Fence")
+								err = msgp.WrapError(err, "RevokedAttempts", za0002, "Fence")
 								return
 							}
 							z.RevokedAttempts[za0002].Fence = job.Fence(zb0006)
@@ -7233,13 +7233,13 @@ func (z *Welcome) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					case "waiting":
 						z.RevokedAttempts[za0002].NotStarted, bts, err = msgp.ReadBoolBytes(bts)
 						if err != nil {
-							err = msgp.WrapError(err, "Drop", za0002, "Waiting")
+							err = msgp.WrapError(err, "RevokedAttempts", za0002, "NotStarted")
 							return
 						}
 					default:
 						bts, err = msgp.Skip(bts)
 						if err != nil {
-							err = msgp.WrapError(err, "Drop", za0002)
+							err = msgp.WrapError(err, "RevokedAttempts", za0002)
 							return
 						}
 					}
@@ -7248,7 +7248,7 @@ func (z *Welcome) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "number":
 			z.DispatchSeq, bts, err = msgp.ReadUint64Bytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Number")
+				err = msgp.WrapError(err, "DispatchSeq")
 				return
 			}
 		default:

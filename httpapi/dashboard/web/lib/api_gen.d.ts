@@ -1509,7 +1509,7 @@ export interface components {
              */
             address: string;
         };
-        KeyUse: {
+        KeyUsage: {
             /**
              * Format: int64
              * @description How many units may run at once: what is declared, else what the newest jobs say.
@@ -1532,7 +1532,7 @@ export interface components {
              */
             starts_in?: string;
             /** @description How it stands as a tenant, by queue. */
-            turns?: components["schemas"]["TenantUse"][];
+            turns?: components["schemas"]["TenantUsage"][];
             /**
              * Format: int64
              * @description Jobs that wait because one of its limits is full.
@@ -1571,7 +1571,7 @@ export interface components {
             /** @description The name of the token with which that was done. */
             updated_by?: string;
             /** @description What is going on with the key, as the leader knows; absent for a pattern, for a key that no job names now, and while there is no leader. */
-            use?: components["schemas"]["KeyUse"];
+            use?: components["schemas"]["KeyUsage"];
             /**
              * Format: int64
              * @description How many turns those have whose fairness key it is, where others have one.
@@ -2294,7 +2294,7 @@ export interface components {
             reason?: string;
             retention?: components["schemas"]["Retention"];
             /** @description The tenants of the queue, in the order in which they have their turns; 100 at most. Lists of queues leave them out. */
-            turns?: components["schemas"]["Turn"][];
+            turns?: components["schemas"]["TenantStatus"][];
             /** @description By type, those first of which most are waiting or running; 100 at most. Lists of queues leave them out. */
             types?: components["schemas"]["TypeStats"][];
         };
@@ -3586,7 +3586,28 @@ export interface components {
             /** @description Keeps the job from being there twice: a tick is skipped while the same one is there, whoever has made it. */
             unique?: components["schemas"]["UniquePolicy"];
         };
-        TenantUse: {
+        TenantStatus: {
+            /** @description There are more of these than that. */
+            more?: boolean;
+            /**
+             * Format: int64
+             * @description How many of its jobs agents have.
+             */
+            running: number;
+            /** @description The fairness key; empty for all jobs without one. */
+            tenant: string;
+            /**
+             * Format: int64
+             * @description How many others are ready.
+             */
+            waiting: number;
+            /**
+             * Format: int64
+             * @description How many turns it has where others have one.
+             */
+            weight: number;
+        };
+        TenantUsage: {
             /**
              * Format: int64
              * @description How many of its jobs agents have.
@@ -3696,27 +3717,6 @@ export interface components {
         TransferResult: {
             /** @description The id of the server that leads now. */
             leader: string;
-        };
-        Turn: {
-            /** @description There are more of these than that. */
-            more?: boolean;
-            /**
-             * Format: int64
-             * @description How many of its jobs agents have.
-             */
-            running: number;
-            /** @description The fairness key; empty for all jobs without one. */
-            tenant: string;
-            /**
-             * Format: int64
-             * @description How many others are ready.
-             */
-            waiting: number;
-            /**
-             * Format: int64
-             * @description How many turns it has where others have one.
-             */
-            weight: number;
         };
         Twin: {
             /** @description The agent's id. */
