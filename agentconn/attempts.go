@@ -76,17 +76,17 @@ func (t *attemptTracker) updateFromMessage(m *wire.Message) {
 	switch {
 	case m.Ack != nil:
 		a := attemptKey{m.Ack.Job, m.Ack.Fence}
-		t.markUnverified(a)
+		t.markUnverifiedIfUnknown(a)
 		if h := t.states[a]; h == 0 || h == attemptDispatched {
 			t.states[a] = attemptQueued
 		}
 	case m.Result != nil:
 		a := attemptKey{m.Result.Job, m.Result.Fence}
-		t.markUnverified(a)
+		t.markUnverifiedIfUnknown(a)
 		t.states[a] = attemptResultPending
 	case m.Start != nil:
 		a := attemptKey{m.Start.Job, m.Start.Fence}
-		t.markUnverified(a)
+		t.markUnverifiedIfUnknown(a)
 		if t.states[a] != attemptResultPending {
 			t.states[a] = attemptRunning
 		}
@@ -99,7 +99,7 @@ func (t *attemptTracker) updateFromMessage(m *wire.Message) {
 			}
 		}
 		for _, h := range m.Heartbeat.HeldAttempts {
-			t.markUnverified(attemptKey{h.Job, h.Fence})
+			t.markUnverifiedIfUnknown(attemptKey{h.Job, h.Fence})
 		}
 		t.markHeld(m.Heartbeat.HeldAttempts)
 		t.markResultsPending(m.Heartbeat.UnackedResults)
@@ -114,13 +114,13 @@ func (t *attemptTracker) updateFromMessage(m *wire.Message) {
 func (t *attemptTracker) markResultsPending(list []wire.HeldAttempt) {
 	for _, h := range list {
 		a := attemptKey{h.Job, h.Fence}
-		t.markUnverified(a)
+		t.markUnverifiedIfUnknown(a)
 		t.states[a] = attemptResultPending
 	}
 }
 
-// markUnverified marks an attempt as claimed if it is not known yet.
-func (t *attemptTracker) markUnverified(a attemptKey) {
+// markUnverifiedIfUnknown marks an attempt as claimed if it is not known yet.
+func (t *attemptTracker) markUnverifiedIfUnknown(a attemptKey) {
 	if t.states[a] == 0 {
 		if t.unverifiedClaims == nil {
 			t.unverifiedClaims = make(map[attemptKey]struct{})
@@ -185,7 +185,7 @@ func (t *attemptTracker) rememberReleased(a attemptKey) {
 
 // attemptSnapshot is what the agent has, for a leader that doesn't know.
 type attemptSnapshot struct {
-	held, pendingResults []wire.HeldAttempt
+	queuedOrRunningAttempts, pendingResults []wire.HeldAttempt
 	// unackedDispatches are dispatches that are on their way to it, or were and it does not list.
 	unackedDispatches []wire.HeldAttempt
 	// welcomed means that the agent has got its welcome.
@@ -205,7 +205,7 @@ func (s *session) snapshotAttempts() (all attemptSnapshot) {
 		case attemptDispatched, attemptUnlisted:
 			all.unackedDispatches = append(all.unackedDispatches, x)
 		default:
-			all.held = append(all.held, x)
+			all.queuedOrRunningAttempts = append(all.queuedOrRunningAttempts, x)
 		}
 	}
 	for i := range s.sendQueue.msgs {
@@ -214,7 +214,7 @@ func (s *session) snapshotAttempts() (all attemptSnapshot) {
 		}
 	}
 	s.mu.Unlock()
-	sortHeldAttempts(all.held)
+	sortHeldAttempts(all.queuedOrRunningAttempts)
 	sortHeldAttempts(all.pendingResults)
 	sortHeldAttempts(all.unackedDispatches)
 	return all
@@ -234,9 +234,9 @@ func (s *session) lastAckedHeartbeat() uint64 {
 	return s.heartbeats.lastAckedSeq
 }
 
-// deliveredAttempts lists every attempt that the agent may have got and has not handed back,
+// listTrackedAttempts lists every attempt that the agent may have got and has not handed back,
 // when nothing more is written to it.
-func (s *session) deliveredAttempts() (list []wire.HeldAttempt) {
+func (s *session) listTrackedAttempts() (list []wire.HeldAttempt) {
 	s.mu.Lock()
 	for a := range s.attempts.states {
 		list = append(list, wire.HeldAttempt{Job: a.jobID, Fence: a.fence})

@@ -20,7 +20,7 @@ func (hf *hubFixture) connectWelcomed(t *testing.T, id string) *fakeAgent {
 	p.send(t, wire.Message{Hello: h})
 	up := hf.leader.waitSessionUp(t)
 	hf.hub.Deliver([]wire.Envelope{{Session: up.Session, Messages: []wire.Message{{Welcome: &wire.Welcome{LeaseMillis: 15000, HeartbeatIntervalMillis: 60000}}}}})
-	if got := p.receive(t); len(got) != 1 || got[0].Welcome == nil {
+	if got := p.mustReadFrame(t); len(got) != 1 || got[0].Welcome == nil {
 		t.Fatalf("got %s, want a welcome", formatAsJSON(got))
 	}
 	return p
@@ -33,11 +33,11 @@ func (hf *hubFixture) startCall(t *testing.T, p *fakeAgent, id job.Key) (*Active
 	if err != nil {
 		t.Fatal(err)
 	}
-	return x, p.receive(t)[0].Call.CallID
+	return x, p.mustReadFrame(t)[0].Call.CallID
 }
 
-// waitUntilRead waits until the node has read all that an agent has sent.
-func (hf *hubFixture) waitUntilRead(t *testing.T, p *fakeAgent) {
+// waitUntilHubReadsAgentInput waits until the node has read all that an agent has sent.
+func (hf *hubFixture) waitUntilHubReadsAgentInput(t *testing.T, p *fakeAgent) {
 	t.Helper()
 	p.send(t, wire.Message{Ack: &wire.Ack{Job: 1, Fence: 2}})
 	if env := hf.leader.nextEnvelope(t); len(env.Messages) != 1 || env.Messages[0].Ack == nil {
@@ -53,7 +53,7 @@ func TestAgentCannotAnswerOtherAgentsCalls(t *testing.T) {
 	defer x.Close("")
 	bad.send(t, wire.Message{Chunk: &wire.Chunk{CallID: call, Bytes: []byte("forged")}}, wire.Message{Credit: &wire.Credit{CallID: call, Bytes: 1 << 60}},
 		wire.Message{Reply: &wire.Reply{CallID: call, Outcome: "completed", Result: job.JSON(`"forged"`)}})
-	b.waitUntilRead(t, bad)
+	b.waitUntilHubReadsAgentInput(t, bad)
 	own, callID := b.startCall(t, bad, "bad")
 	defer own.Close("")
 	bad.send(t, wire.Message{Reply: &wire.Reply{CallID: callID, Outcome: "completed"}})
@@ -87,7 +87,7 @@ func TestAgentExceedingCreditIsDisconnected(t *testing.T) {
 			for range 10 {
 				bad.send(t, wire.Message{Chunk: flood(call)})
 			}
-			if e, _ := bad.waitForError(t); e == nil || e.Code != "credit_exceeded" || !e.Fatal {
+			if e, _ := bad.waitForCloseAndLastError(t); e == nil || e.Code != "credit_exceeded" || !e.Fatal {
 				t.Errorf("it was told %s", formatAsJSON(e))
 			}
 			if kept := b.hub.jobOutputs.totalBytes; kept > wire.InitialOutputCredit+2*int64(len(part)) {
@@ -122,7 +122,7 @@ func TestUnreadOutputIsBounded(t *testing.T) {
 		for range n {
 			c := &wire.Chunk{Job: 1, Fence: 2, OutputOffset: sent, Bytes: part}
 			for credit <= 0 {
-				for _, m := range p.receive(t) {
+				for _, m := range p.mustReadFrame(t) {
 					credit += m.Credit.Bytes
 				}
 			}
@@ -132,7 +132,7 @@ func TestUnreadOutputIsBounded(t *testing.T) {
 		}
 	}
 	write(100)
-	b.waitUntilRead(t, p)
+	b.waitUntilHubReadsAgentInput(t, p)
 	b.hub.jobOutputs.mu.Lock()
 	if kept := b.hub.jobOutputs.totalBytes; kept > maxRetainedBytesPerAttempt+wire.InitialOutputCredit {
 		t.Errorf("%d bytes are kept for nobody", kept)

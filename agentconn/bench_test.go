@@ -38,7 +38,7 @@ func benchmarkJobRoundTrip(b *testing.B, f wire.Format, inFlight int) {
 					n++
 				}
 			}
-			if envs[i].OpenSession != nil {
+			if envs[i].OpenSessionHello != nil {
 				n = -1
 			}
 		}
@@ -58,7 +58,7 @@ func benchmarkJobRoundTrip(b *testing.B, f wire.Format, inFlight int) {
 		<-done
 		srv.Close()
 	}()
-	conn := dialBench(b, srv.URL, f)
+	conn := dialHubWithRetry(b, srv.URL, f)
 	go runEchoAgent(conn, f)
 	if <-results != -1 {
 		b.Fatal("no Up")
@@ -97,7 +97,7 @@ func benchmarkJobRoundTrip(b *testing.B, f wire.Format, inFlight int) {
 	b.ReportMetric(float64(b.N)/b.Elapsed().Seconds(), "jobs/s")
 }
 
-func dialBench(b *testing.B, url string, f wire.Format) *websocket.Conn {
+func dialHubWithRetry(b *testing.B, url string, f wire.Format) *websocket.Conn {
 	for {
 		conn, resp, err := websocket.Dial(b.Context(), url, &websocket.DialOptions{Subprotocols: []string{f.Subprotocol()}})
 		if err == nil {
@@ -157,7 +157,7 @@ func BenchmarkIdleAgent(b *testing.B) {
 	all := make(chan struct{})
 	hub := New(Config{NodeID: "n1", SendToLeader: func(envs []wire.Envelope) {
 		for i := range envs {
-			if envs[i].OpenSession != nil && ups.Add(1) == agents {
+			if envs[i].OpenSessionHello != nil && ups.Add(1) == agents {
 				close(all)
 			}
 		}
@@ -174,7 +174,7 @@ func BenchmarkIdleAgent(b *testing.B) {
 		<-done
 		srv.Close()
 	}()
-	probe := dialBench(b, srv.URL, wire.Msgpack)
+	probe := dialHubWithRetry(b, srv.URL, wire.Msgpack)
 	probe.CloseNow()
 	var conns []net.Conn
 	defer func() {
@@ -184,7 +184,7 @@ func BenchmarkIdleAgent(b *testing.B) {
 	}()
 	before := memoryInUse()
 	for i := range agents {
-		conns = append(conns, dialBareAgent(b, srv.Listener.Addr().String(), fmt.Sprint("agent-", i)))
+		conns = append(conns, dialRawTCPAgent(b, srv.Listener.Addr().String(), fmt.Sprint("agent-", i)))
 	}
 	<-all
 	for _, s := range hub.listSessions() {
@@ -212,7 +212,7 @@ func memoryInUse() int64 {
 	return int64(m.HeapInuse + m.StackInuse)
 }
 
-func dialBareAgent(b *testing.B, addr, id string) net.Conn {
+func dialRawTCPAgent(b *testing.B, addr, id string) net.Conn {
 	b.Helper()
 	c, err := net.Dial("tcp", addr)
 	if err != nil {

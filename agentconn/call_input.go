@@ -9,8 +9,8 @@ import (
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
-// CallRequest is what agents are asked together.
-type CallRequest struct {
+// CallAgentsRequest is what agents are asked together.
+type CallAgentsRequest struct {
 	Agents []*job.Agent
 	Call   wire.Call
 	// Input is what the caller goes on sending; nil is nothing.

@@ -14,8 +14,8 @@ const (
 	// callFlowWindowBytes is how much of a call's answer may wait for its reader, in bytes, apart from
 	// the last chunk.
 	callFlowWindowBytes = 256 << 10
-	// maxCallsPerAgent bounds the calls that one agent answers at once.
-	maxCallsPerAgent = 1000
+	// maxConcurrentCallsPerAgent bounds the calls that one agent answers at once.
+	maxConcurrentCallsPerAgent = 1000
 )
 
 // ActiveCall is a call that an agent of this node answers. It belongs to one goroutine.
@@ -44,8 +44,8 @@ type ActiveCall struct {
 
 // callTable are the calls that an agent answers; session.mu guards them.
 type callTable struct {
-	lastCallID uint64
-	openCalls  map[uint64]*ActiveCall
+	lastCallID    uint64
+	openCallsByID map[uint64]*ActiveCall
 }
 
 // Call sends a call to an agent that is connected to this node, and fills in the call's number and
@@ -75,7 +75,7 @@ func (h *Hub) Call(ctx context.Context, agent job.Key, c wire.Call) (_ *ActiveCa
 	case s.closeReason != nil || !s.welcomeSent:
 		s.mu.Unlock()
 		return nil, job.Errorf(job.Unavailable, "agent_not_connected", "agent %q is not connected", id)
-	case len(s.calls.openCalls) >= maxCallsPerAgent, s.sendQueue.unwrittenBytes > 0 && s.sendQueue.unwrittenBytes+len(c.Payload)+len(c.PayloadBytes) > h.cfg.MaxSendQueueBytes:
+	case len(s.calls.openCallsByID) >= maxConcurrentCallsPerAgent, s.sendQueue.unwrittenBytes > 0 && s.sendQueue.unwrittenBytes+len(c.Payload)+len(c.PayloadBytes) > h.cfg.MaxSendQueueBytes:
 		s.mu.Unlock()
 		return nil, job.Errorf(job.Overloaded, "agent_busy", "agent %q has as many calls as it takes", id)
 	case !h.payloadBudget.acquire(&s.queuedPayloads, c.Payload, c.PayloadBytes, h.cfg.MaxQueuedPayloadBytes):
@@ -86,10 +86,10 @@ func (h *Hub) Call(ctx context.Context, agent job.Key, c wire.Call) (_ *ActiveCa
 	c.CallID = s.calls.lastCallID
 	if x.id = c.CallID; !c.FireAndForget {
 		c.InitialCreditBytes = callFlowWindowBytes
-		if s.calls.openCalls == nil {
-			s.calls.openCalls = make(map[uint64]*ActiveCall)
+		if s.calls.openCallsByID == nil {
+			s.calls.openCallsByID = make(map[uint64]*ActiveCall)
 		}
-		s.calls.openCalls[c.CallID] = x
+		s.calls.openCallsByID[c.CallID] = x
 	}
 	s.mu.Unlock()
 	h.metrics.callsSent.Inc()
@@ -147,7 +147,7 @@ func (a *ActiveCall) grantReplyCredit(m *wire.Message) {
 // Close ends the call, and stops the handler if it has not replied.
 func (a *ActiveCall) Close(reason string) {
 	a.session.mu.Lock()
-	delete(a.session.calls.openCalls, a.id)
+	delete(a.session.calls.openCallsByID, a.id)
 	a.session.mu.Unlock()
 	a.mu.Lock()
 	finished := a.finished && !a.chunkDropped
@@ -177,7 +177,7 @@ func (s *session) handleCallMessage(m *wire.Message) *closeReason {
 		sanitizeReply(m.Reply)
 	}
 	s.mu.Lock()
-	x := s.calls.openCalls[call]
+	x := s.calls.openCallsByID[call]
 	s.mu.Unlock()
 	if x == nil {
 		s.hub.metrics.unknownCallMessages.Inc()
@@ -231,8 +231,8 @@ func (a *ActiveCall) wakeWaiters() {
 // failOpenCalls fails all open calls after the agent has disconnected.
 func (s *session) failOpenCalls() {
 	s.mu.Lock()
-	all := s.calls.openCalls
-	s.calls.openCalls = nil
+	all := s.calls.openCallsByID
+	s.calls.openCallsByID = nil
 	s.hub.payloadBudget.release(&s.queuedPayloads)
 	s.hub.payloadBudget.release(&s.writingPayloads)
 	s.mu.Unlock()

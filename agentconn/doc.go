@@ -2,9 +2,9 @@
 // between them and the leader. Package agentconn/relay carries those messages across nodes.
 //
 // A Hub makes no scheduling decisions. It upgrades a connection, reads the agent's hello, and opens
-// a session at the leader with an envelope that has OpenSession set. It then routes the agent's
+// a session at the leader with an envelope that has OpenSessionHello set. It then routes the agent's
 // messages by the kind table in package wire, and writes the leader's messages to the agent in
-// order. An envelope with CloseSession ends the session. The hub also takes work off the leader: it
+// order. An envelope with CloseSessionError ends the session. The hub also takes work off the leader: it
 // validates and truncates messages, batches log lines and progress, streams them to followers, and
 // tracks the attempts that each agent holds so that it can report them to a new leader.
 //
@@ -20,9 +20,9 @@
 //
 // # Lost messages
 //
-// The link to a leader on another node may lose messages. Hub.LeaderChanged then announces every
+// The link to a leader on another node may lose messages. Hub.ReannounceSessions then announces every
 // session again, with the attempts and results that the agent holds and the dispatches that it has
-// not acknowledged, so the leader can tell which were lost. It also repeats the CloseSession of
+// not acknowledged, so the leader can tell which were lost. It also repeats the CloseSessionError of
 // recently closed sessions. An agent sends a reject only once, so the hub repeats it until the
 // leader has acknowledged a later heartbeat.
 //

@@ -7,10 +7,10 @@ import (
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
-// Drain, with on, tells every agent to carry on at another node, with what it
+// SetDraining, with on, tells every agent to carry on at another node, with what it
 // executes, and refuses those that come; without, it takes agents again. It does not
 // wait for them to leave.
-func (h *Hub) Drain(on bool) {
+func (h *Hub) SetDraining(on bool) {
 	h.mu.Lock()
 	h.draining = on
 	h.mu.Unlock()
@@ -30,9 +30,9 @@ func (h *Hub) disconnectAll(code, reason string) {
 	}
 }
 
-// NodesChanged tells all agents the addresses of Config.NodeURLs, if they are others than
+// BroadcastNodeURLsIfChanged tells all agents the addresses of Config.NodeURLs, if they are others than
 // when it was called last.
-func (h *Hub) NodesChanged() {
+func (h *Hub) BroadcastNodeURLsIfChanged() {
 	nodes := h.cfg.NodeURLs()
 	h.mu.Lock()
 	same := slices.Equal(h.announcedNodeURLs, nodes)

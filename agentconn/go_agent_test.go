@@ -50,7 +50,7 @@ func TestGoAgent(t *testing.T) {
 			return false
 		}
 	}
-	isUp := func(e *wire.Envelope) bool { return e.OpenSession != nil }
+	isUp := func(e *wire.Envelope) bool { return e.OpenSessionHello != nil }
 	isResult := has(func(m *wire.Message) bool { return m.Result != nil })
 
 	a, err := agent.New(agent.Config{Addrs: []string{server.URL}, ID: "a1", Slots: 2, Log: slog.New(slog.DiscardHandler)})
@@ -88,10 +88,10 @@ func TestGoAgent(t *testing.T) {
 	first := next("result", isResult)
 
 	// Another leader: it learns what there is, and hears the result again.
-	hub.LeaderChanged()
+	hub.ReannounceSessions()
 	again := next("hello of the session", isUp)
-	if len(again.OpenSession.HeldAttempts) != 1 || len(again.OpenSession.UnackedResults) != 1 || again.Session != up.Session {
-		t.Errorf("the new leader hears %+v", again.OpenSession)
+	if len(again.OpenSessionHello.HeldAttempts) != 1 || len(again.OpenSessionHello.UnackedResults) != 1 || again.Session != up.Session {
+		t.Errorf("the new leader hears %+v", again.OpenSessionHello)
 	}
 	deliver(welcome)
 	next("result again", isResult)
@@ -107,8 +107,8 @@ func TestGoAgent(t *testing.T) {
 	if err := <-ended; err != nil {
 		t.Errorf("hub: %v", err)
 	}
-	down := next("end of the session", func(e *wire.Envelope) bool { return e.CloseSession != nil })
-	if code := down.CloseSession.Code; code != "shutdown" {
+	down := next("end of the session", func(e *wire.Envelope) bool { return e.CloseSessionError != nil })
+	if code := down.CloseSessionError.Code; code != "shutdown" {
 		t.Errorf("the session ended with %q, want shutdown", code)
 	}
 	if len(stopped) != 0 || len(run) != 0 {

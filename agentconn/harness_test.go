@@ -31,7 +31,7 @@ func newHubFixture(t testing.TB, change ...func(*Config)) *hubFixture {
 	cfg := Config{
 		NodeID:       "n1",
 		ClusterID:    func() string { return "c1" },
-		SendToLeader: b.leader.receive,
+		SendToLeader: b.leader.recordEnvelopes,
 		NodeURLs:     func() []string { return []string{"http://127.0.0.1:7700"} },
 		Registerer:   prometheus.NewRegistry(),
 	}
@@ -67,7 +67,7 @@ type fakeLeader struct {
 
 func newFakeLeader() *fakeLeader { return &fakeLeader{envelopeArrived: make(chan struct{}, 1)} }
 
-func (l *fakeLeader) receive(envs []wire.Envelope) {
+func (l *fakeLeader) recordEnvelopes(envs []wire.Envelope) {
 	l.mu.Lock()
 	l.envs = append(l.envs, envs...)
 	l.mu.Unlock()
@@ -101,24 +101,24 @@ func (l *fakeLeader) nextEnvelope(t testing.TB) wire.Envelope {
 func (l *fakeLeader) waitSessionUp(t testing.TB) wire.Envelope {
 	t.Helper()
 	env := l.nextEnvelope(t)
-	for env.OpenSession == nil && len(env.Messages) == 1 && env.Messages[0].Heartbeat != nil {
+	for env.OpenSessionHello == nil && len(env.Messages) == 1 && env.Messages[0].Heartbeat != nil {
 		env = l.nextEnvelope(t)
 	}
-	if env.OpenSession == nil {
+	if env.OpenSessionHello == nil {
 		t.Fatalf("got %s, want Up", formatAsJSON(env))
 	}
 	return env
 }
 
-// waitSessionDown waits for the session's CloseSession and returns its code.
+// waitSessionDown waits for the session's CloseSessionError and returns its code.
 func (l *fakeLeader) waitSessionDown(t testing.TB) string {
 	t.Helper()
 	for {
-		if env := l.nextEnvelope(t); env.CloseSession != nil {
-			if env.CloseSession.Message == "" {
+		if env := l.nextEnvelope(t); env.CloseSessionError != nil {
+			if env.CloseSessionError.Message == "" {
 				t.Error("Down without a reason")
 			}
-			return env.CloseSession.Code
+			return env.CloseSessionError.Code
 		}
 	}
 }
@@ -172,17 +172,17 @@ func (a *fakeAgent) sendRaw(t testing.TB, binary bool, b []byte) {
 	}
 }
 
-// receive returns the messages of the next frame.
-func (a *fakeAgent) receive(t testing.TB) []wire.Message {
+// mustReadFrame returns the messages of the next frame.
+func (a *fakeAgent) mustReadFrame(t testing.TB) []wire.Message {
 	t.Helper()
-	msgs, err := a.read(t.Context())
+	msgs, err := a.readFrame(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
 	return msgs
 }
 
-func (a *fakeAgent) read(ctx context.Context) ([]wire.Message, error) {
+func (a *fakeAgent) readFrame(ctx context.Context) ([]wire.Message, error) {
 	typ, b, err := a.conn.Read(ctx)
 	if err != nil {
 		return nil, err
@@ -193,12 +193,12 @@ func (a *fakeAgent) read(ctx context.Context) ([]wire.Message, error) {
 	return wire.DecodeFrame(a.format, b, wire.DecodeLimits{})
 }
 
-// waitForError waits for the error with which the node closes.
-func (a *fakeAgent) waitForError(t testing.TB) (*wire.Error, websocket.StatusCode) {
+// waitForCloseAndLastError waits for the error with which the node closes.
+func (a *fakeAgent) waitForCloseAndLastError(t testing.TB) (*wire.Error, websocket.StatusCode) {
 	t.Helper()
 	var last *wire.Error
 	for {
-		msgs, err := a.read(t.Context())
+		msgs, err := a.readFrame(t.Context())
 		if err != nil {
 			return last, websocket.CloseStatus(err)
 		}
@@ -239,13 +239,13 @@ func (hf *hubFixture) assignAttempts(t testing.TB, p *fakeAgent, env wire.Envelo
 	for _, a := range attempts {
 		msgs = append(msgs, wire.Message{Dispatch: &wire.Dispatch{Job: a.Job, Fence: a.Fence, Type: "echo", Queue: "default", Attempt: 1}})
 	}
-	hf.deliverTo(env, msgs...)
+	hf.deliverToSession(env, msgs...)
 	for n := len(msgs); n > 0; {
-		n -= len(p.receive(t))
+		n -= len(p.mustReadFrame(t))
 	}
 }
 
-// deliverTo delivers messages to the session of env.
-func (hf *hubFixture) deliverTo(env wire.Envelope, msgs ...wire.Message) {
+// deliverToSession delivers messages to the session of env.
+func (hf *hubFixture) deliverToSession(env wire.Envelope, msgs ...wire.Message) {
 	hf.hub.Deliver([]wire.Envelope{{Session: env.Session, Node: env.Node, Agent: env.Agent, Messages: msgs}})
 }

@@ -26,7 +26,7 @@ type Config struct {
 	// not changed afterwards.
 	SendToLeader func([]wire.Envelope)
 	// NodeURLs returns the addresses of all nodes that agents may connect to, in an order
-	// that stays; nil means that agents get none. NodesChanged calls it again.
+	// that stays; nil means that agents get none. BroadcastNodeURLsIfChanged calls it again.
 	NodeURLs   func() []string
 	Log        *slog.Logger
 	Registerer prometheus.Registerer
@@ -105,17 +105,17 @@ type Hub struct {
 	payloadBudget payloadBudget
 	replyBudget   replyBudget
 
-	cfg                  Config
-	log                  *slog.Logger
-	metrics              *metrics
-	logSubscribers       logSubscriberRegistry
-	jobOutputs           outputRegistry
-	userMessageListeners userMessageRegistry
-	abuseThrottle        abuseThrottle
-	bufferPool           sync.Pool // *[]byte, shared by all sessions so that an idle one has none
+	cfg                 Config
+	log                 *slog.Logger
+	metrics             *metrics
+	logSubscribers      logSubscriberRegistry
+	jobOutputs          outputRegistry
+	userMessageRegistry userMessageRegistry
+	abuseThrottle       abuseThrottle
+	bufferPool          sync.Pool // *[]byte, shared by all sessions so that an idle one has none
 
 	closedSessions closedSessionCache
-	readLoops      sync.WaitGroup // the sessions' readLoop goroutines
+	readLoopWG     sync.WaitGroup // the sessions' readLoop goroutines
 
 	runStarted chan struct{} // closed when Run has begun
 
@@ -123,7 +123,7 @@ type Hub struct {
 	runCalled bool
 	running   bool
 	// draining is set while agents are sent to other nodes. announcedNodeURLs are the addresses that
-	// NodesChanged sent last.
+	// BroadcastNodeURLsIfChanged sent last.
 	draining          bool
 	announcedNodeURLs []string
 	sessions          map[*session]struct{} // also those before their hello
@@ -171,14 +171,14 @@ func (h *Hub) Run(ctx context.Context) error {
 	h.mu.Unlock()
 	h.disconnectAll("shutdown", "the node is shutting down")
 	cut := time.AfterFunc(h.cfg.StopTimeout, h.closeAllSockets)
-	h.readLoops.Wait()
+	h.readLoopWG.Wait()
 	cut.Stop()
 	h.logSubscribers.closeAll()
 	return nil
 }
 
 // Deliver passes envelopes of the leader on to the agents. It does not block, and keeps no
-// list of messages. A dispatch to a session that is no more is answered with its CloseSession.
+// list of messages. A dispatch to a session that is no more is answered with its CloseSessionError.
 func (h *Hub) Deliver(envs []wire.Envelope) {
 	for i := range envs {
 		env := &envs[i]
@@ -192,18 +192,18 @@ func (h *Hub) Deliver(envs []wire.Envelope) {
 		if len(env.Messages) > 0 {
 			s.sendToAgent(env.Messages)
 		}
-		if env.CloseSession != nil {
+		if env.CloseSessionError != nil {
 			s.beginClose(closeReason{
-				code: cmp.Or(env.CloseSession.Code, "closed_by_leader"), reason: env.CloseSession.Message,
-				webSocketStatus: websocket.StatusPolicyViolation, finalMessage: wire.Message{Error: env.CloseSession},
+				code: cmp.Or(env.CloseSessionError.Code, "closed_by_leader"), reason: env.CloseSessionError.Message,
+				webSocketStatus: websocket.StatusPolicyViolation, finalMessage: wire.Message{Error: env.CloseSessionError},
 			})
 		}
 	}
 }
 
-// LeaderChanged announces every session to the leader again, with the attempts that its agent
-// has now, and repeats the CloseSession of those that have ended lately.
-func (h *Hub) LeaderChanged() {
+// ReannounceSessions announces every session to the leader again, with the attempts that its agent
+// has now, and repeats the CloseSessionError of those that have ended lately.
+func (h *Hub) ReannounceSessions() {
 	if downs := h.closedSessions.finalEnvelopes(time.Now()); len(downs) > 0 {
 		h.cfg.SendToLeader(downs)
 	}
@@ -248,7 +248,7 @@ func (h *Hub) startSession(ctx context.Context, s *session) bool {
 	}
 	h.sessions[s] = struct{}{}
 	h.metrics.openSessions.Set(float64(len(h.sessions)))
-	h.readLoops.Go(func() { s.readLoop(ctx) })
+	h.readLoopWG.Go(func() { s.readLoop(ctx) })
 	return true
 }
 
@@ -279,7 +279,7 @@ func (h *Hub) upgradeRejectionReason() (code, reason string) {
 	case !h.running:
 		return "shutting_down", "this node does not take agents at the moment; use another node, or try again in a few seconds"
 	case h.draining:
-		return "draining", "this node is being drained and takes no agents; use " + h.suggestOtherNode()
+		return "draining", "this node is being drained and takes no agents; use " + h.otherNodeHintText()
 	case len(h.sessions) >= h.cfg.MaxSessions:
 		return "too_many_agents", "this node has as many agents as it takes; use another node"
 	default:
@@ -287,9 +287,9 @@ func (h *Hub) upgradeRejectionReason() (code, reason string) {
 	}
 }
 
-// suggestOtherNode names a node for agents that cannot be taken here. While a node drains,
+// otherNodeHintText names a node for agents that cannot be taken here. While a node drains,
 // Config.NodeURLs leaves it out.
-func (h *Hub) suggestOtherNode() string {
+func (h *Hub) otherNodeHintText() string {
 	if nodes := h.cfg.NodeURLs(); len(nodes) > 0 {
 		return "another node, such as " + nodes[0]
 	}

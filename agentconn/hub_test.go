@@ -116,11 +116,11 @@ func TestSessionLifecycle(t *testing.T) {
 		}
 		want := newHello("a1")
 		want.Name, want.Queues = "a1", []string{"default"}
-		assertJSONEqual(t, "hello with its defaults", up.OpenSession, want)
+		assertJSONEqual(t, "hello with its defaults", up.OpenSessionHello, want)
 
 		given := &wire.Welcome{LeaseMillis: 15000, LeaseMarginMillis: 2000, HeartbeatIntervalMillis: 5000, RevokedAttempts: []wire.HeldAttempt{{Job: 1, Fence: 2}}}
-		b.deliverTo(up, wire.Message{Welcome: given})
-		assertJSONEqual(t, "welcome", p.receive(t), []wire.Message{{Welcome: &wire.Welcome{
+		b.deliverToSession(up, wire.Message{Welcome: given})
+		assertJSONEqual(t, "welcome", p.mustReadFrame(t), []wire.Message{{Welcome: &wire.Welcome{
 			SessionID: up.Session, NodeID: "n1", ClusterID: "c1", LeaseMillis: 15000, LeaseMarginMillis: 2000, HeartbeatIntervalMillis: 5000,
 			NodeURLs: []string{"http://127.0.0.1:7700"}, RevokedAttempts: given.RevokedAttempts,
 		}}})
@@ -135,8 +135,8 @@ func TestSessionLifecycle(t *testing.T) {
 			{Beat: &wire.Beat{HeartbeatSeq: 1}},
 			{Cancel: &wire.Cancel{Job: 1, Fence: 7, GraceMillis: 10}},
 		}
-		b.deliverTo(up, down...)
-		assertJSONEqual(t, "frame", p.receive(t), down)
+		b.deliverToSession(up, down...)
+		assertJSONEqual(t, "frame", p.mustReadFrame(t), down)
 
 		// What comes in one frame goes on in one envelope.
 		sent := []wire.Message{
@@ -154,7 +154,7 @@ func TestSessionLifecycle(t *testing.T) {
 
 		p.send(t, wire.Message{Bye: &wire.Bye{Reason: "done"}})
 		assertJSONEqual(t, "bye", b.leader.nextEnvelope(t).Messages, []wire.Message{{Bye: &wire.Bye{Reason: "done"}}})
-		if _, status := p.waitForError(t); status != websocket.StatusNormalClosure {
+		if _, status := p.waitForCloseAndLastError(t); status != websocket.StatusNormalClosure {
 			t.Errorf("closed with %v", status)
 		}
 		if code := b.leader.waitSessionDown(t); code != "bye" {
@@ -183,8 +183,8 @@ func TestSessionLifecycle(t *testing.T) {
 	t.Run("of_an_agent_that_falls_silent_ends", func(t *testing.T) {
 		b := newHubFixture(t)
 		p, up := b.connect(t, wire.JSON, "a1")
-		b.deliverTo(up, wire.Message{Welcome: &wire.Welcome{HeartbeatIntervalMillis: 5}})
-		if e, _ := p.waitForError(t); e == nil || e.Code != "silent" || e.Fatal {
+		b.deliverToSession(up, wire.Message{Welcome: &wire.Welcome{HeartbeatIntervalMillis: 5}})
+		if e, _ := p.waitForCloseAndLastError(t); e == nil || e.Code != "silent" || e.Fatal {
 			t.Errorf("got %s", formatAsJSON(e))
 		}
 		if code := b.leader.waitSessionDown(t); code != "silent" {
@@ -194,7 +194,7 @@ func TestSessionLifecycle(t *testing.T) {
 
 	t.Run("without_a_hello_ends", func(t *testing.T) {
 		b := newHubFixture(t, func(c *Config) { c.HelloTimeout = 10 * time.Millisecond })
-		if e, _ := b.dial(t, wire.JSON).waitForError(t); e == nil || e.Code != "hello_timeout" || e.Fatal {
+		if e, _ := b.dial(t, wire.JSON).waitForCloseAndLastError(t); e == nil || e.Code != "hello_timeout" || e.Fatal {
 			t.Errorf("got %s", formatAsJSON(e))
 		}
 	})
@@ -218,21 +218,21 @@ func TestReplacedSession(t *testing.T) {
 		t.Fatal("two connections have one session")
 	}
 	why := &wire.Error{Code: "replaced", Message: "the agent connected again", Fatal: true}
-	b.hub.Deliver([]wire.Envelope{{Session: first.Session, Messages: []wire.Message{{Beat: &wire.Beat{HeartbeatSeq: 3}}}, CloseSession: why}})
-	if msgs := old.receive(t); len(msgs) != 2 || msgs[0].Beat == nil {
+	b.hub.Deliver([]wire.Envelope{{Session: first.Session, Messages: []wire.Message{{Beat: &wire.Beat{HeartbeatSeq: 3}}}, CloseSessionError: why}})
+	if msgs := old.mustReadFrame(t); len(msgs) != 2 || msgs[0].Beat == nil {
 		t.Errorf("got %s before the end", formatAsJSON(msgs))
 	} else {
 		assertJSONEqual(t, "error", msgs[1].Error, why)
 	}
-	if _, err := old.read(t.Context()); websocket.CloseStatus(err) != websocket.StatusPolicyViolation {
+	if _, err := old.readFrame(t.Context()); websocket.CloseStatus(err) != websocket.StatusPolicyViolation {
 		t.Errorf("the old connection ended with %v", err)
 	}
 	if code := b.leader.waitSessionDown(t); code != "replaced" {
 		t.Errorf("down with %s", code)
 	}
-	b.deliverTo(second, wire.Message{Beat: &wire.Beat{HeartbeatSeq: 4}})
-	assertJSONEqual(t, "the new connection", now.receive(t), []wire.Message{{Beat: &wire.Beat{HeartbeatSeq: 4}}})
-	b.deliverTo(first, wire.Message{Beat: &wire.Beat{HeartbeatSeq: 5}}) // to nobody
+	b.deliverToSession(second, wire.Message{Beat: &wire.Beat{HeartbeatSeq: 4}})
+	assertJSONEqual(t, "the new connection", now.mustReadFrame(t), []wire.Message{{Beat: &wire.Beat{HeartbeatSeq: 4}}})
+	b.deliverToSession(first, wire.Message{Beat: &wire.Beat{HeartbeatSeq: 5}}) // to nobody
 }
 
 func TestShutdown(t *testing.T) {
@@ -241,19 +241,19 @@ func TestShutdown(t *testing.T) {
 	var peers []*fakeAgent
 	for i := range 20 {
 		p, up := b.connect(t, wire.Format(i%2), fmt.Sprintf("a%d", i))
-		b.deliverTo(up, wire.Message{Welcome: &wire.Welcome{HeartbeatIntervalMillis: 5000}})
-		p.receive(t) // or it may share its frame with the last words
+		b.deliverToSession(up, wire.Message{Welcome: &wire.Welcome{HeartbeatIntervalMillis: 5000}})
+		p.mustReadFrame(t) // or it may share its frame with the last words
 		peers = append(peers, p)
 	}
 	silent := b.dial(t, wire.JSON) // has not said hello
 	go func() {
-		silent.read(context.Background()) //nolint:usetesting // the bye
+		silent.readFrame(context.Background()) //nolint:usetesting // the bye
 		silent.conn.Close(websocket.StatusNormalClosure, "")
 	}()
 	subscriber := b.hub.SubscribeLog(1)
 	b.stopHub()
 	for _, p := range peers {
-		assertJSONEqual(t, "last words", p.receive(t), []wire.Message{{Bye: &wire.Bye{Reason: "the node is shutting down", Reconnect: true}}})
+		assertJSONEqual(t, "last words", p.mustReadFrame(t), []wire.Message{{Bye: &wire.Bye{Reason: "the node is shutting down", Reconnect: true}}})
 		// A result that was under way is still taken.
 		p.send(t, wire.Message{Result: &wire.Result{Job: 1, Fence: 2, Outcome: "completed"}})
 		p.conn.Close(websocket.StatusNormalClosure, "")
@@ -265,10 +265,10 @@ func TestShutdown(t *testing.T) {
 	results, downs := 0, 0
 	for range 2 * len(peers) {
 		env := b.leader.nextEnvelope(t)
-		if env.CloseSession != nil {
+		if env.CloseSessionError != nil {
 			downs++
-			if env.CloseSession.Code != "shutdown" {
-				t.Errorf("down with %s", env.CloseSession.Code)
+			if env.CloseSessionError.Code != "shutdown" {
+				t.Errorf("down with %s", env.CloseSessionError.Code)
 			}
 		}
 		results += len(env.Messages)
@@ -287,8 +287,8 @@ func TestShutdownDoesNotWaitForUnresponsiveAgent(t *testing.T) {
 	b.connect(t, wire.JSON, "a1") // and never reads
 	p, _ := b.connect(t, wire.JSON, "a2")
 	b.stopHub()
-	assertJSONEqual(t, "last words", p.receive(t)[0].Bye, &wire.Bye{Reason: "the node is shutting down", Reconnect: true})
-	if _, err := p.read(t.Context()); websocket.CloseStatus(err) != websocket.StatusGoingAway {
+	assertJSONEqual(t, "last words", p.mustReadFrame(t)[0].Bye, &wire.Bye{Reason: "the node is shutting down", Reconnect: true})
+	if _, err := p.readFrame(t.Context()); websocket.CloseStatus(err) != websocket.StatusGoingAway {
 		t.Errorf("an agent that does not close was closed with %v", err)
 	}
 	<-b.hubStopped
@@ -317,9 +317,9 @@ func TestShutdownDoesNotWaitForASlowAgent(t *testing.T) {
 	t.Parallel()
 	b := newHubFixture(t, func(c *Config) { c.CloseTimeout, c.WriteTimeout = 10*time.Millisecond, time.Hour })
 	_, up := b.connect(t, wire.Msgpack, "a1") // and never reads
-	b.deliverTo(up, wire.Message{Welcome: &wire.Welcome{}})
+	b.deliverToSession(up, wire.Message{Welcome: &wire.Welcome{}})
 	for range 40 {
-		b.deliverTo(up, wire.Message{Dispatch: &wire.Dispatch{Job: 1, Fence: 1, PayloadBytes: make([]byte, job.MaxPayloadBytes)}})
+		b.deliverToSession(up, wire.Message{Dispatch: &wire.Dispatch{Job: 1, Fence: 1, PayloadBytes: make([]byte, job.MaxPayloadBytes)}})
 	}
 	b.stopHub()
 	<-b.hubStopped
@@ -332,8 +332,8 @@ func TestLargeFrameExtendsReadDeadline(t *testing.T) {
 	t.Parallel()
 	b := newHubFixture(t)
 	p, up := b.connect(t, wire.Msgpack, "a1")
-	b.deliverTo(up, wire.Message{Welcome: &wire.Welcome{HeartbeatIntervalMillis: 400}})
-	p.receive(t)
+	b.deliverToSession(up, wire.Message{Welcome: &wire.Welcome{HeartbeatIntervalMillis: 400}})
+	p.mustReadFrame(t)
 	frame, err := wire.AppendFrame(nil, wire.Msgpack, []wire.Message{{Result: &wire.Result{
 		Job: 1, Fence: 2, Outcome: "completed", ResultBytes: make([]byte, job.MaxPayloadBytes),
 	}}})
@@ -369,9 +369,9 @@ func TestSlowAgentIsDisconnected(t *testing.T) {
 	t.Run("that_takes_no_frame_in_time_is_disconnected", func(t *testing.T) {
 		b := newHubFixture(t, func(c *Config) { c.WriteTimeout = 20 * time.Millisecond })
 		_, up := b.connect(t, wire.Msgpack, "a1")
-		b.deliverTo(up, wire.Message{Welcome: &wire.Welcome{}})
+		b.deliverToSession(up, wire.Message{Welcome: &wire.Welcome{}})
 		for range 40 { // more than the sockets' buffers hold
-			b.deliverTo(up, big)
+			b.deliverToSession(up, big)
 		}
 		if code := b.leader.waitSessionDown(t); code != "slow_agent" {
 			t.Errorf("down with %s", code)
@@ -381,12 +381,12 @@ func TestSlowAgentIsDisconnected(t *testing.T) {
 	t.Run("that_has_too_much_waiting_is_disconnected", func(t *testing.T) {
 		b := newHubFixture(t, func(c *Config) { c.MaxSendQueueMessages = 1000 })
 		_, up := b.connect(t, wire.Msgpack, "a1")
-		b.deliverTo(up, wire.Message{Welcome: &wire.Welcome{}})
+		b.deliverToSession(up, wire.Message{Welcome: &wire.Welcome{}})
 		for range 40 {
-			b.deliverTo(up, big)
+			b.deliverToSession(up, big)
 		}
 		for range 1100 {
-			b.deliverTo(up, wire.Message{Beat: &wire.Beat{}})
+			b.deliverToSession(up, wire.Message{Beat: &wire.Beat{}})
 		}
 		if code := b.leader.waitSessionDown(t); code != "slow_agent" {
 			t.Errorf("down with %s", code)
@@ -396,15 +396,15 @@ func TestSlowAgentIsDisconnected(t *testing.T) {
 	t.Run("does_not_fill_the_memory_with_dispatches", func(t *testing.T) {
 		b := newHubFixture(t, func(c *Config) { c.MaxSendQueueBytes = 3 << 20 })
 		p, up := b.connect(t, wire.Msgpack, "a1")
-		b.deliverTo(up, wire.Message{Welcome: &wire.Welcome{}})
-		p.receive(t)
+		b.deliverToSession(up, wire.Message{Welcome: &wire.Welcome{}})
+		p.mustReadFrame(t)
 		for range 100 {
-			b.deliverTo(up, big)
+			b.deliverToSession(up, big)
 		}
-		b.deliverTo(up, wire.Message{Beat: &wire.Beat{HeartbeatSeq: 9}})
+		b.deliverToSession(up, wire.Message{Beat: &wire.Beat{HeartbeatSeq: 9}})
 		got := 0
 		for {
-			msgs := p.receive(t)
+			msgs := p.mustReadFrame(t)
 			if n := len(msgs); msgs[n-1].Beat != nil {
 				got += n - 1
 				break
@@ -416,8 +416,8 @@ func TestSlowAgentIsDisconnected(t *testing.T) {
 		}
 		// What was written makes room again.
 		for range 10 {
-			b.deliverTo(up, big)
-			if msgs := p.receive(t); len(msgs) != 1 || msgs[0].Dispatch == nil {
+			b.deliverToSession(up, big)
+			if msgs := p.mustReadFrame(t); len(msgs) != 1 || msgs[0].Dispatch == nil {
 				t.Fatalf("got %d messages", len(msgs))
 			}
 		}
@@ -430,8 +430,8 @@ func TestShutdownSendsCloseFrame(t *testing.T) {
 	b := newHubFixture(t)
 	p, _ := b.connect(t, wire.JSON, "a1")
 	b.stopHub()
-	assertJSONEqual(t, "last words", p.receive(t)[0].Bye, &wire.Bye{Reason: "the node is shutting down", Reconnect: true})
-	if _, err := p.read(t.Context()); websocket.CloseStatus(err) != websocket.StatusGoingAway {
+	assertJSONEqual(t, "last words", p.mustReadFrame(t)[0].Bye, &wire.Bye{Reason: "the node is shutting down", Reconnect: true})
+	if _, err := p.readFrame(t.Context()); websocket.CloseStatus(err) != websocket.StatusGoingAway {
 		t.Errorf("an agent that waits was closed with %v", err)
 	}
 	<-b.hubStopped

@@ -31,7 +31,7 @@ type frameReservation struct {
 // reserveLargeFrame takes memory for a frame that turns out to be large. It waits until there is some.
 // The agent can't send meanwhile, so its silence doesn't count.
 func (s *session) reserveLargeFrame(ctx context.Context) error {
-	if s.currentFrame.reservedBytes > 0 || s.hub.cfg.InboundMemory == nil {
+	if s.currentFrameReservation.reservedBytes > 0 || s.hub.cfg.InboundMemory == nil {
 		return nil
 	}
 	n := int64(largeFrameCopies * s.hub.cfg.MaxFrameSize)
@@ -41,7 +41,7 @@ func (s *session) reserveLargeFrame(ctx context.Context) error {
 		cancel()
 		switch {
 		case err == nil:
-			s.currentFrame.reservedBytes, s.currentFrame.readDeadline = n, time.Now().Add(largeFrameTimeout)
+			s.currentFrameReservation.reservedBytes, s.currentFrameReservation.readDeadline = n, time.Now().Add(largeFrameTimeout)
 			return nil
 		case ctx.Err() != nil || !errors.Is(err, context.DeadlineExceeded) || s.isClosing():
 			return err
@@ -53,8 +53,8 @@ func (s *session) reserveLargeFrame(ctx context.Context) error {
 // throttleAndReleaseFrame is called when a frame has been passed on. Unless the frame was small, it waits until
 // the leader can take more. Then it releases the memory of a large frame.
 func (s *session) throttleAndReleaseFrame(ctx context.Context) {
-	frame := s.currentFrame
-	s.currentFrame = frameReservation{}
+	frame := s.currentFrameReservation
+	s.currentFrameReservation = frameReservation{}
 	defer s.hub.cfg.InboundMemory.Release(frame.reservedBytes)
 	if frame.reservedBytes == 0 && frame.frameBytes <= maxUnthrottledFrameBytes || !s.hub.cfg.LeaderCongested() {
 		return

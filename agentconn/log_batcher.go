@@ -40,10 +40,10 @@ type logBuffer struct {
 	burstBytesUsed int // bytes passed on, less logBytesPerInterval for each logFlushInterval since
 }
 
-// batchLogs keeps the lines and progress of msgs for later, and returns the other messages.
+// bufferLogsAndProgress keeps the lines and progress of msgs for later, and returns the other messages.
 // Before a result or a reject it inserts what was kept of that attempt.
-func (s *session) batchLogs(msgs []wire.Message) []wire.Message {
-	if len(s.logBuffers) == 0 && !hasLogs(msgs) {
+func (s *session) bufferLogsAndProgress(msgs []wire.Message) []wire.Message {
+	if len(s.logBuffers) == 0 && !containsLogOrProgress(msgs) {
 		return msgs
 	}
 	out := make([]wire.Message, 0, len(msgs))
@@ -72,7 +72,7 @@ func (s *session) batchLogs(msgs []wire.Message) []wire.Message {
 	return out
 }
 
-func hasLogs(msgs []wire.Message) bool {
+func containsLogOrProgress(msgs []wire.Message) bool {
 	for i := range msgs {
 		if msgs[i].Log != nil || msgs[i].Progress != nil {
 			return true
@@ -176,7 +176,7 @@ func (s *session) onLogTimer() {
 	s.upstreamMu.Lock()
 	defer s.upstreamMu.Unlock()
 	s.logFlushTimer = nil
-	if s.sessionDownSent {
+	if s.closeSentToLeader {
 		return
 	}
 	s.sendBufferedLogs()

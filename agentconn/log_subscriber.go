@@ -89,7 +89,7 @@ func (s *LogSubscriber) Publish(u LogUpdate) {
 	s.mu.Lock()
 	s.droppedLines += u.DroppedLines
 	s.mu.Unlock()
-	s.send(u, s.registry.droppedLinesMetric)
+	s.enqueueDroppingOldest(u, s.registry.droppedLinesMetric)
 }
 
 // Close ends the following. It may be called again.
@@ -104,8 +104,8 @@ func (s *LogSubscriber) Close() {
 	}
 }
 
-// send never blocks.
-func (s *LogSubscriber) send(u LogUpdate, dropped prometheus.Counter) {
+// enqueueDroppingOldest never blocks.
+func (s *LogSubscriber) enqueueDroppingOldest(u LogUpdate, dropped prometheus.Counter) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.closed {
@@ -238,7 +238,7 @@ func (l *logSubscriberRegistry) sendInChunks(to []*LogSubscriber, u LogUpdate) {
 		}
 		u.Lines, lines = lines[:n:n], lines[n:]
 		for _, f := range to {
-			f.send(u, l.droppedLinesMetric)
+			f.enqueueDroppingOldest(u, l.droppedLinesMetric)
 		}
 		if len(lines) == 0 {
 			return

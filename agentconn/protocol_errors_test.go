@@ -52,7 +52,7 @@ func TestInvalidHelloIsRejected(t *testing.T) {
 					h := newHello("a1")
 					tt.change(h)
 					p.send(t, wire.Message{Hello: h})
-					e, status := p.waitForError(t)
+					e, status := p.waitForCloseAndLastError(t)
 					if e == nil || e.Code != tt.code || !strings.Contains(e.Message, tt.says) || !e.Fatal {
 						t.Errorf("got %s, want %s that says %q", formatAsJSON(e), tt.code, tt.says)
 					}
@@ -115,7 +115,7 @@ func TestProtocolViolationsCloseSession(t *testing.T) {
 				assertJSONEqual(t, "before", b.leader.nextEnvelope(t).Messages, []wire.Message{ack})
 			}
 			p.sendRaw(t, tt.binary, tt.frame)
-			e, status := p.waitForError(t)
+			e, status := p.waitForCloseAndLastError(t)
 			if e == nil || e.Code != tt.code || !strings.Contains(e.Message, tt.says) || !e.Fatal {
 				t.Errorf("got %s, want %s that says %q", formatAsJSON(e), tt.code, tt.says)
 			}
@@ -135,7 +135,7 @@ func TestProtocolViolationsCloseSession(t *testing.T) {
 		p, _ := b.connect(t, wire.JSON, "a1")
 		p.send(t, ack, wire.Message{Ack: &wire.Ack{}}, ack)
 		assertJSONEqual(t, "before", b.leader.nextEnvelope(t).Messages, []wire.Message{ack})
-		if e, _ := p.waitForError(t); e == nil || e.Code != "invalid_message" {
+		if e, _ := p.waitForCloseAndLastError(t); e == nil || e.Code != "invalid_message" {
 			t.Errorf("got %s", formatAsJSON(e))
 		}
 	})

@@ -23,9 +23,9 @@ type trackedReject struct {
 	followingHeartbeatSeq uint64
 }
 
-// trackAndResend records the rejects in a frame, and returns the frame with the earlier rejects that
+// trackAndInsertUnacked records the rejects in a frame, and returns the frame with the earlier rejects that
 // the leader may not have received. lastAcked is the last heartbeat that the leader has acknowledged.
-func (r *rejectTracker) trackAndResend(msgs []wire.Message, lastAcked uint64) []wire.Message {
+func (r *rejectTracker) trackAndInsertUnacked(msgs []wire.Message, lastAcked uint64) []wire.Message {
 	done := 0
 	for done < len(r.unacked) && r.unacked[done].followingHeartbeatSeq != 0 && r.unacked[done].followingHeartbeatSeq <= lastAcked {
 		done++

@@ -41,7 +41,7 @@ func TestRejectsAreResentUntilAcked(t *testing.T) {
 		{[]wire.Message{beat(5)}, 3, []string{"beat 5"}},
 		{nil, 3, nil},
 	} {
-		if got := show(r.trackAndResend(step.in, step.beaten)); !slices.Equal(got, step.want) {
+		if got := show(r.trackAndInsertUnacked(step.in, step.beaten)); !slices.Equal(got, step.want) {
 			t.Errorf("step %d: got %q, want %q", i, got, step.want)
 		}
 	}
@@ -49,13 +49,13 @@ func TestRejectsAreResentUntilAcked(t *testing.T) {
 	for i := range maxRejectsWithReason + 9 {
 		m := reject(job.ID(i + 1))
 		m.Reject.Reason = "drains"
-		r.trackAndResend([]wire.Message{m}, 0)
+		r.trackAndInsertUnacked([]wire.Message{m}, 0)
 	}
 	if all := r.unackedMessages(); len(all) != maxRejectsWithReason+9 || all[maxRejectsWithReason-1].Reject.Reason == "" || all[maxRejectsWithReason].Reject.Reason != "" {
 		t.Errorf("%d are kept", len(all))
 	}
 	for i := range maxTrackedAttempts + 9 {
-		r.trackAndResend([]wire.Message{reject(job.ID(i + 1))}, 0)
+		r.trackAndInsertUnacked([]wire.Message{reject(job.ID(i + 1))}, 0)
 	}
 	if all := r.unackedMessages(); len(all) != maxTrackedAttempts || all[0].Reject.Job != 10 {
 		t.Errorf("%d are kept, from job %d on", len(all), all[0].Reject.Job)

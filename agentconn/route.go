@@ -46,7 +46,7 @@ func (s *session) routeMessages(msgs []wire.Message) (forLeader []wire.Message, 
 			s.ignoreUnexpected(kind)
 			continue
 		}
-		if e := s.validateMessage(kind, m); e != nil {
+		if e := s.validateAndSanitizeMessage(kind, m); e != nil {
 			return msgs[:n], forSubscribers, e
 		}
 		forSubscribers = forSubscribers || to&wire.ToJobSubscribers != 0
@@ -70,10 +70,10 @@ func (s *session) ignoreUnexpected(kind wire.Kind) {
 	name := kind.String()
 	s.hub.metrics.unexpectedMessages.WithLabelValues(name).Inc()
 	s.pendingPenalty++
-	if s.reportedUnexpectedKinds&(1<<kind) != 0 {
+	if s.unexpectedKindsBitmask&(1<<kind) != 0 {
 		return
 	}
-	s.reportedUnexpectedKinds |= 1 << kind
+	s.unexpectedKindsBitmask |= 1 << kind
 	s.sendToAgent([]wire.Message{{Error: &wire.Error{
 		Code: "unexpected_message", Message: "an agent does not send " + name + " here; the node has ignored it", IgnoredMessageKind: name,
 	}}})
@@ -87,7 +87,7 @@ func (s *session) forwardToLeader(msgs []wire.Message) {
 	if rejects := s.takeQueuedRejects(); len(rejects) > 0 {
 		msgs = slices.Concat(rejects, msgs)
 	}
-	if out := s.batchLogs(s.unackedRejects.trackAndResend(msgs, s.lastAckedHeartbeat())); len(out) > 0 {
+	if out := s.bufferLogsAndProgress(s.rejectTracker.trackAndInsertUnacked(msgs, s.lastAckedHeartbeat())); len(out) > 0 {
 		s.sendToLeader(wire.Envelope{Messages: out})
 	}
 }

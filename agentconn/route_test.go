@@ -58,7 +58,7 @@ func TestEveryMessageKindIsRouted(t *testing.T) {
 				if e != nil && e.code != "bye" {
 					t.Errorf("the connection ends: %s", e.reason)
 				}
-				forwarded := strings.Contains(strings.Join(l.receivedMessages(), "\n"), kind.String())
+				forwarded := strings.Contains(strings.Join(l.takeMessageSummaries(), "\n"), kind.String())
 				if want := kind.Route()&wire.ToLeader != 0; forwarded != want {
 					t.Errorf("the leader was told: %t, want %t", forwarded, want)
 				}
@@ -102,7 +102,7 @@ func TestIgnoredMessageKeepsRestOfFrame(t *testing.T) {
 		before, after := wire.Message{Ack: &wire.Ack{Job: 1, Fence: 2}}, wire.Message{Ack: &wire.Ack{Job: 3, Fence: 4}}
 		p.send(t, before, wire.Message{Hello: newHello("a2")}, after)
 		assertJSONEqual(t, "to the leader", b.leader.nextEnvelope(t).Messages, []wire.Message{before, after})
-		if got := p.receive(t); len(got) != 1 || got[0].Error == nil || got[0].Error.IgnoredMessageKind != "hello" {
+		if got := p.mustReadFrame(t); len(got) != 1 || got[0].Error == nil || got[0].Error.IgnoredMessageKind != "hello" {
 			t.Errorf("the agent was told %s", formatAsJSON(got))
 		}
 		p.send(t, after)

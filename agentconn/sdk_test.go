@@ -39,11 +39,11 @@ func TestGoSDK(t *testing.T) {
 		go func() { ran <- a.Run(ctx) }()
 
 		up := b.leader.waitSessionUp(t)
-		if up.Agent != "sdk" || up.OpenSession.Capabilities[0].Type != "greet" || up.OpenSession.Slots != 2 {
-			t.Errorf("up: %s", formatAsJSON(up.OpenSession))
+		if up.Agent != "sdk" || up.OpenSessionHello.Capabilities[0].Type != "greet" || up.OpenSessionHello.Slots != 2 {
+			t.Errorf("up: %s", formatAsJSON(up.OpenSessionHello))
 		}
 		welcome := wire.Message{Welcome: &wire.Welcome{LeaseMillis: 15000, LeaseMarginMillis: 3000, HeartbeatIntervalMillis: 5000}}
-		b.deliverTo(up, welcome, wire.Message{Dispatch: &wire.Dispatch{
+		b.deliverToSession(up, welcome, wire.Message{Dispatch: &wire.Dispatch{
 			Job: 7, Fence: 9, Type: "greet", Queue: "default", Attempt: 1, MaxAttempts: 1, Payload: job.JSON(`{"Name":"you"}`),
 			Schedule: "nightly", PlannedTickMillis: 1798761600000,
 		}})
@@ -66,12 +66,12 @@ func TestGoSDK(t *testing.T) {
 			t.Errorf("before the result came %v", before)
 		}
 
-		b.hub.LeaderChanged()
+		b.hub.ReannounceSessions()
 		again := b.leader.waitSessionUp(t)
-		assertJSONEqual(t, "outbox", again.OpenSession.UnackedResults, []wire.HeldAttempt{{Job: 7, Fence: 9}})
-		b.deliverTo(up, welcome)
+		assertJSONEqual(t, "outbox", again.OpenSessionHello.UnackedResults, []wire.HeldAttempt{{Job: 7, Fence: 9}})
+		b.deliverToSession(up, welcome)
 		m, _ = until(isResult)
-		b.deliverTo(up, wire.Message{ResultAck: &wire.ResultAck{Job: m.Result.Job, Fence: m.Result.Fence, Accepted: true}})
+		b.deliverToSession(up, wire.Message{ResultAck: &wire.ResultAck{Job: m.Result.Job, Fence: m.Result.Fence, Accepted: true}})
 
 		cancel()
 		until(func(m wire.Message) bool { return m.Bye != nil })

@@ -26,7 +26,7 @@ const welcomeTimeout = time.Minute
 type session struct {
 	hub        *Hub
 	conn       *websocket.Conn
-	socket     *socket // under conn; only for its deadlines, and to close it hard
+	socket     *discardLimitedConn // under conn; only for its deadlines, and to close it hard
 	wireFormat wire.Format
 	sessionOrigin
 
@@ -35,15 +35,15 @@ type session struct {
 	writerDone chan struct{} // closed when nothing more is written
 	readerDone chan struct{} // closed when nothing more is read
 
-	currentFrame  frameReservation // of the reader
-	throttleState                  // of the reader
+	currentFrameReservation frameReservation // of the reader
+	throttleState                            // of the reader
 
 	// upstreamMu is held while anything is sent to the leader, which keeps the order.
-	upstreamMu      sync.Mutex
-	announcedHello  *wire.Hello // as last announced, never changed in place; nil before
-	sessionDownSent bool        // CloseSession was sent; nothing may follow
+	upstreamMu        sync.Mutex
+	announcedHello    *wire.Hello // as last announced, never changed in place; nil before
+	closeSentToLeader bool        // CloseSessionError was sent; nothing may follow
 	logBatcher
-	unackedRejects rejectTracker
+	rejectTracker rejectTracker
 
 	mu        sync.Mutex
 	attempts  attemptTracker
@@ -53,7 +53,7 @@ type session struct {
 	undeliverableDispatches         undeliverableDispatches
 	heartbeats                      heartbeatState
 	calls                           callTable
-	reportedUnexpectedKinds         uint64 // a bit for each kind of message that was answered as unexpected
+	unexpectedKindsBitmask          uint64 // a bit for each kind of message that was answered as unexpected
 	welcomeSent                     bool
 	closeReason                     *closeReason // set once; why the session ends
 }
@@ -94,7 +94,7 @@ type heartbeatState struct {
 
 // closeReason is why a session ends, and how.
 type closeReason struct {
-	// code and reason are for the log, the metrics and the leader's CloseSession.
+	// code and reason are for the log, the metrics and the leader's CloseSessionError.
 	code, reason string
 	// webSocketStatus is that of the WebSocket's close.
 	webSocketStatus websocket.StatusCode
@@ -207,14 +207,14 @@ func (s *session) openSession(ctx context.Context, m wire.Message) *closeReason 
 func (s *session) announceToLeader() {
 	s.upstreamMu.Lock()
 	defer s.upstreamMu.Unlock()
-	if s.announcedHello == nil || s.sessionDownSent {
+	if s.announcedHello == nil || s.closeSentToLeader {
 		return
 	}
 	s.takeAndTrackQueuedRejects()
 	hello, snapshot := *s.announcedHello, s.snapshotAttempts()
-	hello.HeldAttempts, hello.UnackedResults = snapshot.held, snapshot.pendingResults
+	hello.HeldAttempts, hello.UnackedResults = snapshot.queuedOrRunningAttempts, snapshot.pendingResults
 	hello.HighestDispatchSeq = max(hello.HighestDispatchSeq, snapshot.highestDispatchNumber) // a new leader must continue above it
-	s.sendToLeader(wire.Envelope{OpenSession: &hello, Reannounced: snapshot.welcomed, UnackedDispatches: snapshot.unackedDispatches, Messages: s.unackedRejects.unackedMessages()})
+	s.sendToLeader(wire.Envelope{OpenSessionHello: &hello, Reannounced: snapshot.welcomed, UnackedDispatches: snapshot.unackedDispatches, Messages: s.rejectTracker.unackedMessages()})
 }
 
 // sendToLeader sends an envelope; s.upstreamMu is held.
@@ -241,7 +241,7 @@ func (s *session) readFrame(ctx context.Context) ([]wire.Message, *closeReason) 
 	if *buf, err = s.readFrameBytes(ctx, r, *buf); err != nil {
 		return nil, s.closeReasonForReadError(err)
 	}
-	s.currentFrame.frameBytes = len(*buf)
+	s.currentFrameReservation.frameBytes = len(*buf)
 	s.hub.metrics.framesIn.Inc()
 	s.hub.metrics.bytesIn.Add(float64(len(*buf)))
 	msgs, err := wire.DecodeFrame(s.wireFormat, *buf, wire.DecodeLimits{MaxBytes: s.hub.cfg.MaxFrameSize})
@@ -278,7 +278,7 @@ func (s *session) readFrameBytes(ctx context.Context, r io.Reader, b []byte) ([]
 			return b, err
 		}
 		if len(b) >= part {
-			if s.announcedHello != nil && (s.currentFrame.reservedBytes == 0 || time.Now().Before(s.currentFrame.readDeadline)) {
+			if s.announcedHello != nil && (s.currentFrameReservation.reservedBytes == 0 || time.Now().Before(s.currentFrameReservation.readDeadline)) {
 				s.extendReadDeadline()
 			}
 			if err := s.reserveLargeFrame(ctx); err != nil {
@@ -323,12 +323,12 @@ func (s *session) cleanUp(ctx context.Context) {
 		s.takeAndTrackQueuedRejects()
 		last := wire.Envelope{
 			Session: s.id, Node: s.hub.cfg.NodeID, Agent: s.agentKey,
-			Messages: s.unackedRejects.unackedMessages(), CloseSession: &wire.Error{Code: e.code, Message: e.reason}, UnackedDispatches: s.deliveredAttempts(),
+			Messages: s.rejectTracker.unackedMessages(), CloseSessionError: &wire.Error{Code: e.code, Message: e.reason}, UnackedDispatches: s.listTrackedAttempts(),
 		}
 		s.hub.closedSessions.add(last, time.Now())
 		s.sendToLeader(last)
 	}
-	s.sessionDownSent = true
+	s.closeSentToLeader = true
 	s.stopLogTimer()
 	s.upstreamMu.Unlock()
 	s.failOpenCalls()

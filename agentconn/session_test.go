@@ -17,12 +17,12 @@ import (
 // newDetachedSession is a session without a socket, and its leader.
 func newDetachedSession(f wire.Format) (*session, *fakeLeader) {
 	l := newFakeLeader()
-	h := New(Config{NodeID: "n1", SendToLeader: l.receive, Registerer: prometheus.NewRegistry()})
+	h := New(Config{NodeID: "n1", SendToLeader: l.recordEnvelopes, Registerer: prometheus.NewRegistry()})
 	return &session{hub: h, sessionIdentity: sessionIdentity{id: "s1", agentKey: "a1"}, wireFormat: f, announcedHello: newHello("a1"), sendQueue: sendQueue{writerActive: true}}, l
 }
 
-// receivedMessages returns all that the leader was told, an entry for each message.
-func (l *fakeLeader) receivedMessages() []string {
+// takeMessageSummaries returns all that the leader was told, an entry for each message.
+func (l *fakeLeader) takeMessageSummaries() []string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	var out []string
@@ -72,7 +72,7 @@ func TestLogBatching(t *testing.T) {
 	}
 	want := func(t *testing.T, when string, l *fakeLeader, want ...string) {
 		t.Helper()
-		if got := l.receivedMessages(); !slices.Equal(got, want) {
+		if got := l.takeMessageSummaries(); !slices.Equal(got, want) {
 			t.Errorf("%s: got %q, want %q", when, got, want)
 		}
 	}
@@ -87,7 +87,7 @@ func TestLogBatching(t *testing.T) {
 			want(t, "at once", l)
 			time.Sleep(logFlushInterval)
 			synctest.Wait()
-			got := l.receivedMessages()
+			got := l.takeMessageSummaries()
 			slices.Sort(got)
 			if !slices.Equal(got, []string{"log 1 of 2: 10 lines", "log 3 of 2: 10 lines", "progress 1 of 2: 6"}) {
 				t.Errorf("after a second: %q", got)
@@ -233,7 +233,7 @@ func TestLogBatching(t *testing.T) {
 					t.Fatalf("%d bytes wait", s.bufferedLogBytes)
 				}
 			}
-			if len(l.receivedMessages()) == 0 {
+			if len(l.takeMessageSummaries()) == 0 {
 				t.Error("nothing was passed on")
 			}
 			s.stopLogTimer()
@@ -249,7 +249,7 @@ func TestLogBatching(t *testing.T) {
 		if env := b.leader.nextEnvelope(t); len(env.Messages) != 1 || env.Messages[0].Log == nil {
 			t.Errorf("got %s", formatAsJSON(env))
 		}
-		if env := b.leader.nextEnvelope(t); env.CloseSession == nil {
+		if env := b.leader.nextEnvelope(t); env.CloseSessionError == nil {
 			t.Errorf("got %s", formatAsJSON(env))
 		}
 	})
@@ -272,13 +272,13 @@ func TestLeaderChangeReannouncesSessions(t *testing.T) {
 		}
 		expect := func(when string, held, outbox []wire.HeldAttempt) {
 			t.Helper()
-			b.hub.LeaderChanged()
+			b.hub.ReannounceSessions()
 			env := b.leader.waitSessionUp(t)
 			if env.Session != up.Session {
 				t.Errorf("%s: another session", when)
 			}
-			assertJSONEqual(t, when+": held", env.OpenSession.HeldAttempts, held)
-			assertJSONEqual(t, when+": outbox", env.OpenSession.UnackedResults, outbox)
+			assertJSONEqual(t, when+": held", env.OpenSessionHello.HeldAttempts, held)
+			assertJSONEqual(t, when+": outbox", env.OpenSessionHello.UnackedResults, outbox)
 		}
 		expect("hello", h.HeldAttempts, h.UnackedResults)
 
@@ -290,18 +290,18 @@ func TestLeaderChangeReannouncesSessions(t *testing.T) {
 			[]wire.HeldAttempt{{Job: 2, Fence: 2, NotStarted: true}, {Job: 4, Fence: 5}, {Job: 6, Fence: 5, NotStarted: true}},
 			[]wire.HeldAttempt{{Job: 1, Fence: 2}, {Job: 3, Fence: 2}})
 
-		b.deliverTo(up, wire.Message{ResultAck: &wire.ResultAck{Job: 1, Fence: 2, Accepted: true}})
-		p.receive(t)
+		b.deliverToSession(up, wire.Message{ResultAck: &wire.ResultAck{Job: 1, Fence: 2, Accepted: true}})
+		p.mustReadFrame(t)
 		send(wire.Message{Heartbeat: &wire.Heartbeat{Seq: 1, HeldAttempts: []wire.HeldAttempt{{Job: 2, Fence: 2}, {Job: 3, Fence: 2}}}})
 		expect("heartbeat and acknowledgement", []wire.HeldAttempt{{Job: 2, Fence: 2}}, []wire.HeldAttempt{{Job: 3, Fence: 2}})
 
-		b.deliverTo(up, wire.Message{Beat: &wire.Beat{HeartbeatSeq: 1, RevokedAttempts: []wire.HeldAttempt{{Job: 3, Fence: 2}}}}, wire.Message{Cancel: &wire.Cancel{Job: 2, Fence: 2, Revoked: true}})
-		p.receive(t)
+		b.deliverToSession(up, wire.Message{Beat: &wire.Beat{HeartbeatSeq: 1, RevokedAttempts: []wire.HeldAttempt{{Job: 3, Fence: 2}}}}, wire.Message{Cancel: &wire.Cancel{Job: 2, Fence: 2, Revoked: true}})
+		p.mustReadFrame(t)
 		expect("drops", nil, nil)
 
 		send(wire.Message{Drain: &wire.Drain{}})
-		b.hub.LeaderChanged()
-		if env := b.leader.waitSessionUp(t); !env.OpenSession.Draining {
+		b.hub.ReannounceSessions()
+		if env := b.leader.waitSessionUp(t); !env.OpenSessionHello.Draining {
 			t.Error("the new leader is not told that the agent drains")
 		}
 	})
@@ -309,8 +309,8 @@ func TestLeaderChangeReannouncesSessions(t *testing.T) {
 	t.Run("says_nothing_of_connections_without_hello", func(t *testing.T) {
 		b := newHubFixture(t)
 		b.dial(t, wire.JSON)
-		b.hub.LeaderChanged()
-		if got := b.leader.receivedMessages(); len(got) != 0 {
+		b.hub.ReannounceSessions()
+		if got := b.leader.takeMessageSummaries(); len(got) != 0 {
 			t.Errorf("got %q", got)
 		}
 	})
@@ -490,8 +490,8 @@ func TestLogSubscriber(t *testing.T) {
 		env := b.leader.waitSessionUp(t)
 		f := b.hub.SubscribeLog(1)
 		defer f.Close()
-		b.deliverTo(env, wire.Message{Welcome: &wire.Welcome{LeaseMillis: 15000, LeaseMarginMillis: 3000, HeartbeatIntervalMillis: 5000, RevokedAttempts: []wire.HeldAttempt{{Job: 1, Fence: 3}}}})
-		p.receive(t)
+		b.deliverToSession(env, wire.Message{Welcome: &wire.Welcome{LeaseMillis: 15000, LeaseMarginMillis: 3000, HeartbeatIntervalMillis: 5000, RevokedAttempts: []wire.HeldAttempt{{Job: 1, Fence: 3}}}})
+		p.mustReadFrame(t)
 		p.send(
 			t, logMessage(1, 3, "dropped"), progressMessage(1, 3, 3), logMessage(1, 4, "never given"), progressMessage(1, 4, 4),
 			wire.Message{Ack: &wire.Ack{Job: 1, Fence: 5}}, wire.Message{Start: &wire.Start{Job: 1, Fence: 6}},

@@ -79,7 +79,7 @@ func TestFloodingAgentIsThrottled(t *testing.T) {
 			}
 			bad.send(t, many...)
 			for {
-				got := bad.receive(t)
+				got := bad.mustReadFrame(t)
 				if e := got[0].Error; e != nil && e.Code == "too_much_noise" && !e.Fatal {
 					break
 				}
@@ -103,7 +103,7 @@ func TestExcessiveLoggingIsThrottled(t *testing.T) {
 		p.send(t, wire.Message{Log: &wire.Log{Job: 1, Fence: 7, Lines: []wire.LogLine{{Seq: seq + 1, Level: "info", Text: text}}}})
 	}
 	p.send(t, wire.Message{Beat: &wire.Beat{}})
-	if e := p.receive(t)[0].Error; e == nil || e.Code != "unexpected_message" {
+	if e := p.mustReadFrame(t)[0].Error; e == nil || e.Code != "unexpected_message" {
 		t.Fatalf("the answer to what follows the lines is %+v", e)
 	}
 	if elapsed := time.Since(start); elapsed < time.Second/2 { // a slow machine can't make this fail
@@ -123,7 +123,7 @@ func TestHostWithRepeatedViolationsIsDelayed(t *testing.T) {
 		if err := p.conn.Write(t.Context(), websocket.MessageBinary, []byte("no frame")); err != nil {
 			t.Fatal(err)
 		}
-		p.receive(t) // the reason
+		p.mustReadFrame(t) // the reason
 		p.conn.CloseNow()
 		b.leader.waitSessionDown(t)
 		if err := b.hub.metrics.throttlePauses.Write(&pauses); err != nil {

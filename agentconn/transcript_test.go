@@ -62,12 +62,12 @@ func parseTranscript(t *testing.T, file string) []transcriptStep {
 // transcriptReplay acts as the agent and as the leader of a transcript.
 type transcriptReplay struct {
 	*hubFixture
-	agent             *fakeAgent
-	sessionUp         wire.Envelope
-	hubSendsNext      bool           // the hub itself says the next thing to the agent
-	leaderEndsSession bool           // the leader does, ending the session
-	sentByAgent       []wire.Message // by the agent, without hello
-	receivedByLeader  []wire.Message // at the leader
+	agent               *fakeAgent
+	openSessionEnvelope wire.Envelope
+	hubSendsNext        bool           // the hub itself says the next thing to the agent
+	leaderEndsSession   bool           // the leader does, ending the session
+	sentByAgent         []wire.Message // by the agent, without hello
+	receivedByLeader    []wire.Message // at the leader
 }
 
 func TestProtocolTranscripts(t *testing.T) {
@@ -96,22 +96,22 @@ func (r *transcriptReplay) runStep(t *testing.T, s transcriptStep) bool {
 	t.Helper()
 	switch s.linePrefix {
 	case ">":
-		r.agentSends(t, parseFrame(t, s.text))
+		r.replayAgentFrame(t, parseFrame(t, s.text))
 	case "<":
-		r.nodeSends(t, parseFrame(t, s.text))
+		r.replayAndCheckNodeFrame(t, parseFrame(t, s.text))
 	case "=":
 		want, err := strconv.Atoi(strings.TrimPrefix(s.text, "closed with "))
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := r.agent.read(t.Context()); websocket.CloseStatus(err) != websocket.StatusCode(want) {
+		if _, err := r.agent.readFrame(t.Context()); websocket.CloseStatus(err) != websocket.StatusCode(want) {
 			t.Errorf("got %v", err)
 		}
 	case "--":
 		switch s.text {
 		case "the leader changes":
-			r.hub.LeaderChanged()
-			r.sessionUp = r.leader.waitSessionUp(t)
+			r.hub.ReannounceSessions()
+			r.openSessionEnvelope = r.leader.waitSessionUp(t)
 		case "the node shuts down":
 			r.stopHub()
 			r.hubSendsNext = true
@@ -136,7 +136,7 @@ func parseFrame(t *testing.T, text string) []wire.Message {
 	return msgs
 }
 
-func (r *transcriptReplay) agentSends(t *testing.T, msgs []wire.Message) {
+func (r *transcriptReplay) replayAgentFrame(t *testing.T, msgs []wire.Message) {
 	t.Helper()
 	r.agent.send(t, msgs...)
 	if h := msgs[0].Hello; h != nil {
@@ -144,9 +144,9 @@ func (r *transcriptReplay) agentSends(t *testing.T, msgs []wire.Message) {
 			r.hubSendsNext = true
 			return
 		}
-		r.sessionUp = r.leader.waitSessionUp(t)
-		assertJSONEqual(t, "held", r.sessionUp.OpenSession.HeldAttempts, h.HeldAttempts)
-		assertJSONEqual(t, "outbox", r.sessionUp.OpenSession.UnackedResults, h.UnackedResults)
+		r.openSessionEnvelope = r.leader.waitSessionUp(t)
+		assertJSONEqual(t, "held", r.openSessionEnvelope.OpenSessionHello.HeldAttempts, h.HeldAttempts)
+		assertJSONEqual(t, "outbox", r.openSessionEnvelope.OpenSessionHello.UnackedResults, h.UnackedResults)
 		return
 	}
 	msgs = slices.DeleteFunc(msgs, func(m wire.Message) bool { return m.Kind().Route()&wire.ToLeader == 0 })
@@ -165,11 +165,11 @@ func (r *transcriptReplay) agentSends(t *testing.T, msgs []wire.Message) {
 	}
 }
 
-func (r *transcriptReplay) nodeSends(t *testing.T, want []wire.Message) {
+func (r *transcriptReplay) replayAndCheckNodeFrame(t *testing.T, want []wire.Message) {
 	t.Helper()
 	switch {
 	case r.leaderEndsSession:
-		r.hub.Deliver([]wire.Envelope{{Session: r.sessionUp.Session, CloseSession: want[0].Error}})
+		r.hub.Deliver([]wire.Envelope{{Session: r.openSessionEnvelope.Session, CloseSessionError: want[0].Error}})
 	case want[0].Error != nil && want[0].Error.IgnoredMessageKind != "": // the hub says so by itself
 	case !r.hubSendsNext:
 		msgs := make([]wire.Message, len(want))
@@ -181,11 +181,11 @@ func (r *transcriptReplay) nodeSends(t *testing.T, want []wire.Message) {
 			}
 			msgs[i] = m
 		}
-		r.deliverTo(r.sessionUp, msgs...)
+		r.deliverToSession(r.openSessionEnvelope, msgs...)
 	}
-	got := r.agent.receive(t)
+	got := r.agent.mustReadFrame(t)
 	for i := range got {
-		if w := got[i].Welcome; w != nil && w.SessionID == r.sessionUp.Session {
+		if w := got[i].Welcome; w != nil && w.SessionID == r.openSessionEnvelope.Session {
 			w.SessionID = "SESSION"
 		}
 	}

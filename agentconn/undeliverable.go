@@ -76,7 +76,7 @@ func (d *undeliverableDispatches) pruneBeforeHeartbeat(seq uint64) {
 func (s *session) sendQueuedRejects() {
 	s.upstreamMu.Lock()
 	defer s.upstreamMu.Unlock()
-	if out := s.takeAndTrackQueuedRejects(); len(out) > 0 && !s.sessionDownSent {
+	if out := s.takeAndTrackQueuedRejects(); len(out) > 0 && !s.closeSentToLeader {
 		s.sendToLeader(wire.Envelope{Messages: out})
 	}
 }
@@ -86,7 +86,7 @@ func (s *session) sendQueuedRejects() {
 func (s *session) takeAndTrackQueuedRejects() []wire.Message {
 	out := s.takeQueuedRejects()
 	if len(out) > 0 {
-		s.unackedRejects.trackAndResend(out, s.lastAckedHeartbeat())
+		s.rejectTracker.trackAndInsertUnacked(out, s.lastAckedHeartbeat())
 	}
 	return out
 }
@@ -100,7 +100,7 @@ func (s *session) takeQueuedRejects() []wire.Message {
 	return out
 }
 
-// closedSessionCache remembers how sessions have ended. If a CloseSession got lost, the leader would keep a
+// closedSessionCache remembers how sessions have ended. If a CloseSessionError got lost, the leader would keep a
 // session that no longer exists, and what it sends there would be lost.
 type closedSessionCache struct {
 	mu                sync.Mutex
@@ -154,12 +154,12 @@ func (c *closedSessionCache) finalEnvelopes(now time.Time) []wire.Envelope {
 }
 
 // handleUnknownSession answers envelopes for a session that no longer exists, if they have dispatches.
-// The leader gets the session's CloseSession again. If the node has forgotten it, as after a restart,
-// it gets a CloseSession that says so, with rejects for these dispatches.
+// The leader gets the session's CloseSessionError again. If the node has forgotten it, as after a restart,
+// it gets a CloseSessionError that says so, with rejects for these dispatches.
 func (h *Hub) handleUnknownSession(env *wire.Envelope) {
 	late := wire.Envelope{
 		Session: env.Session, Node: h.cfg.NodeID, Agent: env.Agent, Reannounced: true,
-		CloseSession: &wire.Error{Code: "unknown_session", Message: rejectReasonDisconnected},
+		CloseSessionError: &wire.Error{Code: "unknown_session", Message: rejectReasonDisconnected},
 	}
 	for i := range env.Messages {
 		if d := env.Messages[i].Dispatch; d != nil {

@@ -14,7 +14,7 @@ func dispatchMessage(id job.ID, fence job.Fence, size int) wire.Message {
 	return wire.Message{Dispatch: &wire.Dispatch{Job: id, Fence: fence, Type: "echo", PayloadBytes: make([]byte, size)}}
 }
 
-func receivedRejects(l *fakeLeader) (out []string) {
+func takeRejectSummaries(l *fakeLeader) (out []string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, env := range l.envs {
@@ -35,17 +35,17 @@ func TestDispatchIsRejectedWhenQueueIsFull(t *testing.T) {
 	s.hub.cfg.MaxSendQueueBytes, s.welcomeSent = 1000, true
 	s.trackAttempts([]wire.Message{{Hello: s.announcedHello}})
 	s.sendToAgent([]wire.Message{dispatchMessage(1, 5, 600), dispatchMessage(2, 5, 600), dispatchMessage(3, 5, 600)})
-	assertJSONEqual(t, "no room", receivedRejects(l), []string{"2 of 5", "3 of 5"})
+	assertJSONEqual(t, "no room", takeRejectSummaries(l), []string{"2 of 5", "3 of 5"})
 
 	// The leader may have sent one twice, when it took the first for lost.
 	s.sendToAgent([]wire.Message{dispatchMessage(1, 5, 600)})
-	assertJSONEqual(t, "one that waits already", receivedRejects(l), nil)
+	assertJSONEqual(t, "one that waits already", takeRejectSummaries(l), nil)
 	if msgs, _ := s.takeSendQueue(); len(msgs) != 1 {
 		t.Errorf("%d messages are written", len(msgs))
 	}
 	s.takeSendQueue()
 	s.sendToAgent([]wire.Message{dispatchMessage(2, 5, 10), dispatchMessage(4, 6, 2000), dispatchMessage(1, 5, 600)})
-	assertJSONEqual(t, "one that was written already", receivedRejects(l), nil)
+	assertJSONEqual(t, "one that was written already", takeRejectSummaries(l), nil)
 	if msgs, _ := s.takeSendQueue(); len(msgs) != 1 || msgs[0].Dispatch.Job != 4 {
 		t.Errorf("written is %s", formatAsJSON(msgs))
 	}
@@ -53,10 +53,10 @@ func TestDispatchIsRejectedWhenQueueIsFull(t *testing.T) {
 	// Until the leader has certainly heard of it, it comes before each heartbeat.
 	beat := func(seq uint64) wire.Message { return wire.Message{Heartbeat: &wire.Heartbeat{Seq: seq}} }
 	s.handleMessages([]wire.Message{beat(1)})
-	assertJSONEqual(t, "repeated", receivedRejects(l), []string{"2 of 5", "3 of 5"})
+	assertJSONEqual(t, "repeated", takeRejectSummaries(l), []string{"2 of 5", "3 of 5"})
 	s.sendToAgent([]wire.Message{{Beat: &wire.Beat{HeartbeatSeq: 1}}})
 	s.handleMessages([]wire.Message{beat(2)})
-	assertJSONEqual(t, "answered", receivedRejects(l), nil)
+	assertJSONEqual(t, "answered", takeRejectSummaries(l), nil)
 	if len(s.undeliverableDispatches.heartbeatSeqAtReject) != 0 {
 		t.Errorf("%d are still remembered", len(s.undeliverableDispatches.heartbeatSeqAtReject))
 	}
@@ -67,10 +67,10 @@ func TestUnencodableDispatchIsRejected(t *testing.T) {
 	t.Parallel()
 	b := newHubFixture(t)
 	p, up := b.connect(t, wire.JSON, "a1")
-	b.deliverTo(up, wire.Message{Welcome: &wire.Welcome{}},
+	b.deliverToSession(up, wire.Message{Welcome: &wire.Welcome{}},
 		wire.Message{Dispatch: &wire.Dispatch{Job: 7, Fence: 5, Payload: job.JSON("{")}}, wire.Message{Beat: &wire.Beat{HeartbeatSeq: 1}})
 	for got := 0; got < 2; {
-		got += len(p.receive(t))
+		got += len(p.mustReadFrame(t))
 	}
 	env := b.leader.nextEnvelope(t)
 	if len(env.Messages) != 1 || env.Messages[0].Reject == nil || env.Messages[0].Reject.Job != 7 {
@@ -88,21 +88,21 @@ func TestClosedSessionsAreReannounced(t *testing.T) {
 	ended := func(label string) wire.Envelope {
 		t.Helper()
 		env := b.leader.nextEnvelope(t)
-		if env.Session != up.Session || env.CloseSession == nil {
+		if env.Session != up.Session || env.CloseSessionError == nil {
 			t.Fatalf("%s: the leader was told %s", label, formatAsJSON(env))
 		}
 		return env
 	}
 	first := ended("the end")
-	b.hub.LeaderChanged()
+	b.hub.ReannounceSessions()
 	assertJSONEqual(t, "a new leader", ended("a new leader"), first)
-	b.deliverTo(up, dispatchMessage(2, 6, 10))
+	b.deliverToSession(up, dispatchMessage(2, 6, 10))
 	assertJSONEqual(t, "a dispatch", ended("a dispatch"), first)
-	b.deliverTo(up, wire.Message{Beat: &wire.Beat{HeartbeatSeq: 1}}) // crosses with the end
+	b.deliverToSession(up, wire.Message{Beat: &wire.Beat{HeartbeatSeq: 1}}) // crosses with the end
 
 	b.hub.closedSessions.sessions[0].closedAt = time.Now().Add(-2 * closedSessionTTL)
-	b.hub.LeaderChanged()
-	b.deliverTo(up, dispatchMessage(3, 6, 10))
+	b.hub.ReannounceSessions()
+	b.deliverToSession(up, dispatchMessage(3, 6, 10))
 	unknown := ended("a session that nobody knows")
 	if !unknown.Reannounced || len(unknown.Messages) != 1 || unknown.Messages[0].Reject.Job != 3 {
 		t.Errorf("the leader was told %s", formatAsJSON(unknown))

@@ -103,11 +103,11 @@ func offersSubprotocol(r *http.Request) bool {
 // deadlines.
 type hijackRecorder struct {
 	http.ResponseWriter
-	conn *socket
+	conn *discardLimitedConn
 }
 
-// socket is the connection under a WebSocket.
-type socket struct {
+// discardLimitedConn is the connection under a WebSocket.
+type discardLimitedConn struct {
 	net.Conn
 
 	// discardingInput is set once the agent has violated the protocol. The WebSocket library then discards
@@ -120,7 +120,7 @@ type socket struct {
 const maxDiscardedBytes = 2 * wire.MaxFrameSize
 
 // Read implements io.Reader.
-func (s *socket) Read(p []byte) (int, error) {
+func (s *discardLimitedConn) Read(p []byte) (int, error) {
 	n, err := s.Conn.Read(p)
 	if !s.discardingInput.Load() {
 		return n, err
@@ -145,7 +145,7 @@ func (r *hijackRecorder) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	r.conn = &socket{Conn: conn}
+	r.conn = &discardLimitedConn{Conn: conn}
 	if rw.Reader.Buffered()+rw.Writer.Buffered() == 0 {
 		rw = bufio.NewReadWriter(bufio.NewReaderSize(r.conn, socketBufferSize), bufio.NewWriterSize(conn, socketBufferSize))
 	}

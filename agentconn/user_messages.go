@@ -120,41 +120,41 @@ type userMessageRegistry struct {
 // StopListening.
 func (h *Hub) ListenForUserMessages(agent job.Key) *UserMessageListener {
 	l := &UserMessageListener{agentKey: string(agent), messageAvailable: make(chan struct{}, 1)}
-	h.userMessageListeners.mu.Lock()
-	defer h.userMessageListeners.mu.Unlock()
-	if h.userMessageListeners.byAgent == nil {
-		h.userMessageListeners.byAgent = make(map[string][]*UserMessageListener)
+	h.userMessageRegistry.mu.Lock()
+	defer h.userMessageRegistry.mu.Unlock()
+	if h.userMessageRegistry.byAgent == nil {
+		h.userMessageRegistry.byAgent = make(map[string][]*UserMessageListener)
 	}
-	h.userMessageListeners.byAgent[l.agentKey] = append(slices.Clip(h.userMessageListeners.byAgent[l.agentKey]), l)
-	h.userMessageListeners.listenerCount.Add(1)
+	h.userMessageRegistry.byAgent[l.agentKey] = append(slices.Clip(h.userMessageRegistry.byAgent[l.agentKey]), l)
+	h.userMessageRegistry.listenerCount.Add(1)
 	return l
 }
 
 // StopListening ends a listener.
 func (h *Hub) StopListening(l *UserMessageListener) {
-	h.userMessageListeners.mu.Lock()
-	defer h.userMessageListeners.mu.Unlock()
-	left := slices.DeleteFunc(slices.Clone(h.userMessageListeners.byAgent[l.agentKey]), func(x *UserMessageListener) bool { return x == l })
+	h.userMessageRegistry.mu.Lock()
+	defer h.userMessageRegistry.mu.Unlock()
+	left := slices.DeleteFunc(slices.Clone(h.userMessageRegistry.byAgent[l.agentKey]), func(x *UserMessageListener) bool { return x == l })
 	if len(left) == 0 {
-		delete(h.userMessageListeners.byAgent, l.agentKey)
+		delete(h.userMessageRegistry.byAgent, l.agentKey)
 	} else {
-		h.userMessageListeners.byAgent[l.agentKey] = left
+		h.userMessageRegistry.byAgent[l.agentKey] = left
 	}
-	h.userMessageListeners.listenerCount.Add(-1)
+	h.userMessageRegistry.listenerCount.Add(-1)
 }
 
 // handleUserMessage gives a message of the agent to who listens; without anybody it is gone.
 func (s *session) handleUserMessage(p *wire.Post) {
-	if s.hub.userMessageListeners.listenerCount.Load() == 0 {
+	if s.hub.userMessageRegistry.listenerCount.Load() == 0 {
 		return
 	}
 	p.Topic = sanitizeText(p.Topic, maxReasonBytes)
 	if len(p.Data) > 0 && !p.Data.Valid() {
 		p.Data, p.Bytes = nil, p.Data
 	}
-	s.hub.userMessageListeners.mu.RLock()
-	defer s.hub.userMessageListeners.mu.RUnlock()
-	for _, l := range s.hub.userMessageListeners.byAgent[s.agentKey] {
+	s.hub.userMessageRegistry.mu.RLock()
+	defer s.hub.userMessageRegistry.mu.RUnlock()
+	for _, l := range s.hub.userMessageRegistry.byAgent[s.agentKey] {
 		s.hub.metrics.userMessagesDropped.Add(float64(l.add(p)))
 	}
 }

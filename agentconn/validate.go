@@ -33,9 +33,9 @@ const (
 	errorKindResultInvalid  = "result_invalid"
 )
 
-// validateMessage makes a message for the leader such that the leader can take it, and returns how
+// validateAndSanitizeMessage makes a message for the leader such that the leader can take it, and returns how
 // to end the session when that is not possible.
-func (s *session) validateMessage(kind wire.Kind, m *wire.Message) *closeReason {
+func (s *session) validateAndSanitizeMessage(kind wire.Kind, m *wire.Message) *closeReason {
 	var id job.ID
 	var fence job.Fence
 	switch kind {
@@ -65,7 +65,7 @@ func (s *session) validateMessage(kind wire.Kind, m *wire.Message) *closeReason 
 		}
 	case wire.KindStep:
 		id, fence = m.Step.Job, m.Step.Fence
-		if problem := validateStep(m.Step); problem != "" {
+		if problem := describeDurableStepError(m.Step); problem != "" {
 			return protocolViolation("invalid_message", problem, websocket.StatusPolicyViolation, true)
 		}
 	case wire.KindHeartbeat:
@@ -116,8 +116,8 @@ func (s *session) markDraining() {
 	s.announcedHello = &hello
 }
 
-// validateStep says what is wrong with a step, "" for nothing.
-func validateStep(m *wire.Step) string {
+// describeDurableStepError says what is wrong with a step, "" for nothing.
+func describeDurableStepError(m *wire.Step) string {
 	if len(m.Result) == 0 {
 		m.Result = job.JSON("null") // the JSON format decodes null as absent
 	}

@@ -16,7 +16,7 @@ func TestStepWithNullResult(t *testing.T) {
 		if err := json.Unmarshal([]byte(text), &m); err != nil {
 			t.Fatal(err)
 		}
-		if problem := validateStep(&m); problem != "" || string(m.Result) != "null" {
+		if problem := describeDurableStepError(&m); problem != "" || string(m.Result) != "null" {
 			t.Errorf("%s: result %q, problem %q", text, m.Result, problem)
 		}
 	}

@@ -22,8 +22,8 @@ type sendQueue struct {
 	writerActive bool
 }
 
-// dispatchedAttempts are those whose dispatches are in the queue.
-func (q *sendQueue) dispatchedAttempts() map[attemptKey]bool {
+// collectQueuedDispatchKeys are those whose dispatches are in the queue.
+func (q *sendQueue) collectQueuedDispatchKeys() map[attemptKey]bool {
 	all := make(map[attemptKey]bool)
 	for i := range q.msgs {
 		if d := q.msgs[i].Dispatch; d != nil {
@@ -46,7 +46,7 @@ func (s *session) enqueue(msgs []wire.Message) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.closeReason != nil {
-		return false // CloseSession reports what the agent received
+		return false // CloseSessionError reports what the agent received
 	}
 	var queued map[attemptKey]bool // once there is no room
 	for _, m := range msgs {
@@ -76,7 +76,7 @@ func (s *session) enqueue(msgs []wire.Message) bool {
 			}
 			if s.sendQueue.unwrittenBytes > 0 && s.sendQueue.unwrittenBytes+size > s.hub.cfg.MaxSendQueueBytes {
 				if queued == nil {
-					queued = s.sendQueue.dispatchedAttempts()
+					queued = s.sendQueue.collectQueuedDispatchKeys()
 				}
 				if !queued[a] && s.attempts.states[a] == 0 { // else it was sent twice
 					s.queueReject(m.Dispatch, rejectReasonQueueFull)

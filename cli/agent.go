@@ -75,7 +75,7 @@ func newAgentCmd(a *app) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			err = a.runAgent(ctx, ag, cfg.DrainTimeout)
+			err = a.runAgentWithDrainNotice(ctx, ag, cfg.DrainTimeout)
 			switch {
 			case !errors.Is(err, agent.ErrRestart):
 				return err

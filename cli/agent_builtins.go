@@ -15,16 +15,16 @@ import (
 // builtinHandlerFlags says which of the handlers that come with Orrery an agent has beside echo, sleep and
 // fail, and what they may do. Each is off unless its flag is there.
 type builtinHandlerFlags struct {
-	enableExec     bool
-	execConfig     builtin.ExecConfig
-	execLimits     map[string]string
-	enableHTTP     bool
-	httpConfig     builtin.HTTPConfig
-	fileConfig     builtin.FileConfig
-	enableSystem   bool
-	serviceConfig  builtin.ServiceConfig
-	workerPrograms []string
-	selfUpdate     selfUpdateConfig
+	enableExec               bool
+	execConfig               builtin.ExecConfig
+	execLimits               map[string]string
+	enableHTTP               bool
+	httpConfig               builtin.HTTPConfig
+	fileConfig               builtin.FileConfig
+	enableSystemInfoHandlers bool
+	serviceConfig            builtin.ServiceConfig
+	workerPrograms           []string
+	selfUpdate               selfUpdateConfig
 }
 
 // register declares those of `orrery agent`.
@@ -39,7 +39,7 @@ func (b *builtinHandlerFlags) register(cmd *cobra.Command) {
 	flags.StringSliceVar(&b.httpConfig.Allow, "http-allow", nil, "`addresses` that requests may go to although they are not public, as in 10.1.0.0/16,127.0.0.1:9000")
 	flags.StringVar(&b.fileConfig.Dir, "file", "", "`folder` whose files jobs and \"orrery cp\" may read and write")
 	flags.BoolVar(&b.fileConfig.ReadOnly, "file-read-only", false, "with --file, only read them")
-	flags.BoolVar(&b.enableSystem, "system", false, "let jobs ask what this machine is and how busy it is")
+	flags.BoolVar(&b.enableSystemInfoHandlers, "system", false, "let jobs ask what this machine is and how busy it is")
 	flags.StringSliceVar(&b.serviceConfig.Units, "service", nil, "`units` of systemd that jobs may start and stop, as in nginx,app-*")
 	flags.StringArrayVar(&b.workerPrograms, "worker", nil, "`program` that handles jobs by lines on its stdin and stdout; may be repeated")
 	flags.StringVar(&b.selfUpdate.publicKeyFile, "update-key", "", "`file` with the public key (Ed25519, PEM) of those whose versions jobs may replace this program with")
@@ -66,7 +66,7 @@ func (b *builtinHandlerFlags) addHandlers(ag *agent.Agent, cfg *agent.Config) er
 			return exit.Usagef("--file: %s", err)
 		}
 	}
-	if b.enableSystem {
+	if b.enableSystemInfoHandlers {
 		builtin.RegisterSystem(ag)
 	}
 	if len(b.serviceConfig.Units) > 0 {

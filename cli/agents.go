@@ -105,7 +105,7 @@ func (a *app) warnOutdatedHandlers(agents []api.Agent) {
 		if len(ids) > maxShown {
 			ids, more = ids[:maxShown], fmt.Sprintf(" and %d more", len(ids)-maxShown)
 		}
-		a.out.Notef("%s others, and older at %s%s\n", text, strings.Join(ids, ", "), more)
+		a.out.StderrPrintf("%s others, and older at %s%s\n", text, strings.Join(ids, ", "), more)
 	}
 }
 

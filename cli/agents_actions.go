@@ -14,8 +14,8 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// agentAction is what is done to agents, for those that are named or for all that a selector takes.
-type agentAction struct {
+// agentActionCmdSpec is what is done to agents, for those that are named or for all that a selector takes.
+type agentActionCmdSpec struct {
 	use, shortHelp, longHelp, example string
 	addFlags                          func(cmd *cobra.Command)
 	applyToOne                        func(ctx context.Context, c *client.Client, id string) (*api.Agent, error)
@@ -24,7 +24,7 @@ type agentAction struct {
 	resultText func(ag *api.Agent) string
 }
 
-func newAgentActionCmd(a *app, v agentAction) *cobra.Command {
+func newAgentActionCmd(a *app, v agentActionCmdSpec) *cobra.Command {
 	var selector string
 	var dryRun bool
 	cmd := &cobra.Command{
@@ -48,7 +48,7 @@ func newAgentActionCmd(a *app, v agentAction) *cobra.Command {
 						return err
 					}
 				}
-				a.out.Statusf("agent %s %s\n", ag.ID, v.resultText(ag))
+				a.out.PrintfUnlessJSON("agent %s %s\n", ag.ID, v.resultText(ag))
 			}
 			return nil
 		}),
@@ -69,7 +69,7 @@ func (a *app) applyToSelectedAgents(ctx context.Context, s *client.SelectedAgent
 	case a.out.JSONMode:
 		return a.out.PrintJSON(x)
 	case len(x.Agents) == 0:
-		a.out.Notef("no agent fits\n")
+		a.out.StderrPrintf("no agent fits\n")
 	case s.DryRun:
 		a.out.Printf("%s\n", strings.Join(x.Agents, "\n"))
 	default:
@@ -81,7 +81,7 @@ func (a *app) applyToSelectedAgents(ctx context.Context, s *client.SelectedAgent
 func newAgentsCordonCmd(a *app) *cobra.Command {
 	var f pauseFlags
 	until := func() (time.Time, error) { return f.resumeTime() }
-	return newAgentActionCmd(a, agentAction{
+	return newAgentActionCmd(a, agentActionCmdSpec{
 		use: "cordon [ID...]", shortHelp: "Give agents no more jobs; what runs goes on",
 		example: `  orrery agents cordon web-1 --reason "new disk" --for 2h
   orrery agents cordon --select 'version<2.1'`,
@@ -114,7 +114,7 @@ func newAgentsCordonCmd(a *app) *cobra.Command {
 }
 
 func newAgentsUncordonCmd(a *app) *cobra.Command {
-	return newAgentActionCmd(a, agentAction{
+	return newAgentActionCmd(a, agentActionCmdSpec{
 		use: "uncordon [ID...]", shortHelp: "Give agents jobs again",
 		longHelp: `Give agents jobs again. A shutdown or restart that was not carried out yet is called off.`,
 		applyToOne: func(ctx context.Context, c *client.Client, id string) (*api.Agent, error) {
@@ -129,7 +129,7 @@ func newAgentsUncordonCmd(a *app) *cobra.Command {
 
 func newAgentsStopCmd(a *app, action job.OrderAction, short, extraHelp string) *cobra.Command {
 	var o api.AgentStopRequest
-	return newAgentActionCmd(a, agentAction{
+	return newAgentActionCmd(a, agentActionCmdSpec{
 		use: action.String() + " [ID...]", shortHelp: short,
 		longHelp: short + `.
 
@@ -164,7 +164,7 @@ that is away is told when it comes back, unless its process has ended by then.` 
 
 func newAgentsLabelCmd(a *app) *cobra.Command {
 	labels := make(map[string]*string)
-	cmd := newAgentActionCmd(a, agentAction{
+	cmd := newAgentActionCmd(a, agentActionCmdSpec{
 		use: "label [ID...] KEY=VALUE... KEY-...", shortHelp: "Change the labels that the server gives agents",
 		longHelp: `Change the labels that the server gives agents. They win over those that agents give
 themselves, and stay when an agent is away. KEY- removes one.`,

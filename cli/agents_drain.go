@@ -51,11 +51,11 @@ func (a *app) awaitDrained(ctx context.Context, ids []string) error {
 		}
 		left, jobs := countDraining(agents)
 		if left == 0 {
-			a.out.Statusf("all are drained\n")
+			a.out.PrintfUnlessJSON("all are drained\n")
 			return nil
 		}
 		if text := textutil.Plural(left, "agent") + " drain, with " + textutil.Plural(jobs, "job") + " left\n"; text != before {
-			a.out.Statusf("%s", text)
+			a.out.PrintfUnlessJSON("%s", text)
 			before = text
 		}
 		select {

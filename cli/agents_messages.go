@@ -22,7 +22,7 @@ kept: "orrery call" waits for an answer, and a job is done whatever happens.`,
 		Example: `  orrery agents send worker-7 '{"config":7}' --topic reload`,
 		Args:    requireArgCount(2, 2, "the id of an agent, and a message"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			b, err := a.resolveInputArg(args[1], job.MaxPayloadBytes)
+			b, err := a.readLiteralFileOrStdin(args[1], job.MaxPayloadBytes)
 			if err != nil {
 				return err
 			}
@@ -51,7 +51,7 @@ func newAgentsListenCmd(a *app) *cobra.Command {
 					return err
 				}
 				if m.Missing > 0 {
-					a.out.Notef("… %s missing here\n", textutil.Plural(m.Missing, "message"))
+					a.out.StderrPrintf("… %s missing here\n", textutil.Plural(m.Missing, "message"))
 				}
 				switch text := string(m.Data) + string(m.DataBytes); {
 				case a.out.JSONMode:

@@ -38,7 +38,7 @@ type app struct {
 
 func newApp(env Env) *app {
 	a := &app{stdin: env.In, getenv: env.Getenv, hangupHandler: env.HangupHandler}
-	a.out = &output.Printer{Stdout: env.Out, Stderr: env.Err, NoteRewriter: a.rewriteHintForCLI}
+	a.out = &output.Printer{Stdout: env.Out, Stderr: env.Err, StderrRewriter: a.rewriteHintForCLI}
 	return a
 }
 
@@ -55,8 +55,8 @@ func (a *app) newClient() (*client.Client, error) {
 	return c, nil
 }
 
-// newListClient is newClient for a command with a --limit flag. It first rejects a negative limit.
-func (a *app) newListClient(limit int) (*client.Client, error) {
+// checkLimitAndNewClient is newClient for a command with a --limit flag. It first rejects a negative limit.
+func (a *app) checkLimitAndNewClient(limit int) (*client.Client, error) {
 	if limit < 0 {
 		return nil, exit.Usagef("--limit is %d; it must be 0 (all) or more", limit)
 	}
@@ -94,9 +94,9 @@ func (a *app) loadToken() (string, error) {
 	return strings.TrimSpace(a.getenv("ORRERY_TOKEN")), nil
 }
 
-// loadNodeToken is like loadToken, but explains how to create a missing token file. It is for commands that
+// loadTokenWithCreateHint is like loadToken, but explains how to create a missing token file. It is for commands that
 // run a node.
-func (a *app) loadNodeToken() (string, error) {
+func (a *app) loadTokenWithCreateHint() (string, error) {
 	file := a.tokenPath()
 	if _, err := os.Stat(file); file != "" && errors.Is(err, fs.ErrNotExist) {
 		hint := fmt.Sprintf("make one with `head -c 24 /dev/urandom | base64 > %s`; a node of a cluster gets that of the others", file)

@@ -21,7 +21,7 @@ func (a *app) readDefinitions(files []string, kind string) ([]definitions.Defini
 		if file != "-" {
 			source = "@" + file
 		}
-		text, err := a.resolveInputArg(source, definitions.MaxFileBytes)
+		text, err := a.readLiteralFileOrStdin(source, definitions.MaxFileBytes)
 		if err != nil {
 			return nil, err
 		}
@@ -50,7 +50,7 @@ func applyDefinitions[T any](a *app, kind string, list []definitions.Definition,
 		v, err := put(d)
 		if err != nil {
 			if i > 0 {
-				a.out.Notef("%d of %d %ss are set; the file can be applied again\n", i, len(list), kind)
+				a.out.StderrPrintf("%d of %d %ss are set; the file can be applied again\n", i, len(list), kind)
 			}
 			return fmt.Errorf("%s %s: %w", kind, d.Name, err)
 		}

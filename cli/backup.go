@@ -69,7 +69,7 @@ func (a *app) downloadBackup(ctx context.Context, c *client.Client, path string)
 // warnBackupAnomalies reports the anomalies of a backup on standard error, if there are any.
 func (a *app) warnBackupAnomalies(n int) {
 	if n > 0 {
-		a.out.Notef("warning: anomalies in the backup: %d (backups and restores still work)\n"+
+		a.out.StderrPrintf("warning: anomalies in the backup: %d (backups and restores still work)\n"+
 			"run `orrery cluster verify` to list those that the cluster has now, with a repair for each\n", n)
 	}
 }

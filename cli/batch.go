@@ -55,12 +55,12 @@ func newBatchLsCmd(a *app) *cobra.Command {
 }
 
 func (a *app) listBatches(cmd *cobra.Command, opts client.BatchListOptions) error {
-	c, err := a.newListClient(opts.Limit)
+	c, err := a.checkLimitAndNewClient(opts.Limit)
 	if err != nil {
 		return err
 	}
 	limit, now := opts.Limit, time.Now()
-	opts.Limit = output.FetchLimit(limit)
+	opts.Limit = output.LimitPlusOne(limit)
 	opts.Linearizable = true
 	return output.ListFormat[*api.Batch]{
 		Header: []string{"ID", "STATE", "JOBS", "ENDED", "BAD", "AGE", "PARENT", "DESCRIPTION"},
@@ -202,7 +202,7 @@ func (a *app) waitBatch(ctx context.Context, c *client.Client, id job.ID) error 
 	}
 	bad := b.Progress.Ended - b.Jobs[job.Completed]
 	if b.State == job.BatchSucceeded {
-		a.out.Statusf("batch %d succeeded after %s, with %s\n", id, output.FormatElapsed(b.EndedAt.Sub(b.CreatedAt).Duration()), textutil.Plural(b.Progress.Total, "job"))
+		a.out.PrintfUnlessJSON("batch %d succeeded after %s, with %s\n", id, output.FormatElapsed(b.EndedAt.Sub(b.CreatedAt).Duration()), textutil.Plural(b.Progress.Total, "job"))
 		return nil
 	}
 	e := &exit.Error{Code: exit.JobFailed, Message: fmt.Sprintf("batch %d %s: %d of %s did not complete", id, b.State, bad, textutil.Plural(b.Progress.Total, "job"))}
@@ -225,11 +225,11 @@ func (a *app) startBatchProgress(ctx context.Context, c *client.Client, id job.I
 		defer tick.Stop()
 		for {
 			if b, err := c.Batch(ctx, id); err == nil {
-				a.out.Notef("\r\x1b[K%s; %s", batchProgressText(b), stateCountsText(&b.Jobs))
+				a.out.StderrPrintf("\r\x1b[K%s; %s", batchProgressText(b), stateCountsText(&b.Jobs))
 			}
 			select {
 			case <-ctx.Done():
-				a.out.Notef("\r\x1b[K")
+				a.out.StderrPrintf("\r\x1b[K")
 				return
 			case <-tick.C:
 			}

@@ -18,9 +18,9 @@ import (
 // batchCreateFlags are those of `batch create`.
 type batchCreateFlags struct {
 	api.BatchDefinition
-	onSuccessText, onFailureText, onCompleteText string
-	jobInput                                     batchInputFlags
-	waitForEnd, printOnlyID                      bool
+	onSuccessJobArg, onFailureJobArg, onCompleteJobArg string
+	jobInputFlags                                      batchInputFlags
+	waitForEnd, printOnlyID                            bool
 }
 
 func newBatchCreateCmd(a *app) *cobra.Command {
@@ -45,7 +45,7 @@ A callback is a type of job, or a job as JSON. It is made once.`,
 			for _, x := range []struct {
 				flag, text string
 				to         **api.ScheduleTemplate
-			}{{"on-success", f.onSuccessText, &f.OnSuccess}, {"on-failure", f.onFailureText, &f.OnFailure}, {"on-complete", f.onCompleteText, &f.OnComplete}} {
+			}{{"on-success", f.onSuccessJobArg, &f.OnSuccess}, {"on-failure", f.onFailureJobArg, &f.OnFailure}, {"on-complete", f.onCompleteJobArg, &f.OnComplete}} {
 				callback, err := parseBatchCallback(x.flag, x.text)
 				if err != nil {
 					return err
@@ -61,10 +61,10 @@ A callback is a type of job, or a job as JSON. It is made once.`,
 	flags.Var(flagtypes.KeyValues(&f.Metadata), "meta", "metadata, `key=value`; may be repeated")
 	flags.Var(flagtypes.ID(&f.Parent), "parent", "`id` of a batch that shall not end before it")
 	flags.BoolVar(&f.Open, "open", false, "leave it open for more jobs")
-	flags.StringVar(&f.onSuccessText, "on-success", "", "`job` to make when every job has completed")
-	flags.StringVar(&f.onFailureText, "on-failure", "", "`job` to make when not every job has completed")
-	flags.StringVar(&f.onCompleteText, "on-complete", "", "`job` to make at its end, however that is")
-	f.jobInput.register(cmd)
+	flags.StringVar(&f.onSuccessJobArg, "on-success", "", "`job` to make when every job has completed")
+	flags.StringVar(&f.onFailureJobArg, "on-failure", "", "`job` to make when not every job has completed")
+	flags.StringVar(&f.onCompleteJobArg, "on-complete", "", "`job` to make at its end, however that is")
+	f.jobInputFlags.register(cmd)
 	flags.BoolVar(&f.waitForEnd, "wait", false, "wait for its end; exit code 3 when that is a bad one")
 	flags.BoolVarP(&f.printOnlyID, "quiet", "q", false, "print only its id")
 	return cmd
@@ -86,7 +86,7 @@ func parseBatchCallback(flag, text string) (*api.Submission, error) {
 }
 
 func (a *app) createBatch(ctx context.Context, f *batchCreateFlags, args []string) error {
-	from, err := f.jobInput.openSubmissionReader(a, args)
+	from, err := f.jobInputFlags.openSubmissionReader(a, args)
 	if err != nil {
 		return err
 	}
@@ -101,11 +101,11 @@ func (a *app) createBatch(ctx context.Context, f *batchCreateFlags, args []strin
 		return err
 	}
 	d.Open = d.Open || !from.eof
-	b, err := c.CreateBatch(ctx, d, f.jobInput.addingJobAttempt)
+	b, err := c.CreateBatch(ctx, d, f.jobInputFlags.submitterAttempt)
 	if err != nil {
 		return err
 	}
-	if err := a.addRemainingJobs(ctx, c, b.ID, from, f.jobInput.addingJobAttempt); err != nil {
+	if err := a.addRemainingJobs(ctx, c, b.ID, from, f.jobInputFlags.submitterAttempt); err != nil {
 		return err
 	}
 	last := &b.Batch
@@ -193,7 +193,7 @@ A program that "exec" runs as a job of a batch may add to it after it was closed
 				before := from.jobsRead
 				jobs, err := from.readJobsForOneRequest()
 				if err == nil {
-					_, err = c.AddToBatch(cmd.Context(), id, jobs, client.AddOptions{Atomic: true, From: f.addingJobAttempt})
+					_, err = c.AddToBatch(cmd.Context(), id, jobs, client.AddOptions{Atomic: true, From: f.submitterAttempt})
 				}
 				switch {
 				case err != nil && before > 0:
@@ -248,7 +248,7 @@ func newBatchRmCmd(a *app) *cobra.Command {
 		Short:   "Forget batches that have ended; their jobs stay",
 		Args:    requireArgCount(1, -1, "the ids of batches"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.deleteByID(cmd.Context(), "batch", args, (*client.Client).DeleteBatch)
+			return a.deleteEachByID(cmd.Context(), "batch", args, (*client.Client).DeleteBatch)
 		},
 	}
 }

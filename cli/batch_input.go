@@ -23,15 +23,15 @@ import (
 // batchInputFlags say how lines become jobs, and who adds them.
 type batchInputFlags struct {
 	jobType, defaultQueue string
-	addingJobAttempt      client.Attempt
+	submitterAttempt      client.Attempt
 }
 
 func (f *batchInputFlags) register(cmd *cobra.Command) {
 	flags := cmd.Flags()
 	flags.StringVar(&f.jobType, "type", "", "`type` of all jobs: a line is only the payload")
 	flags.StringVar(&f.defaultQueue, "queue", "", "`queue` of jobs that name none")
-	flags.Var(flagtypes.ID(&f.addingJobAttempt.Job), "from", "`id` of the running job that adds them")
-	flags.Uint64Var((*uint64)(&f.addingJobAttempt.Fence), "fence", 0, "`fence` of its attempt")
+	flags.Var(flagtypes.ID(&f.submitterAttempt.Job), "from", "`id` of the running job that adds them")
+	flags.Uint64Var((*uint64)(&f.submitterAttempt.Fence), "fence", 0, "`fence` of its attempt")
 }
 
 // submissionReader are the jobs of a file, one on each line.
@@ -47,7 +47,7 @@ type submissionReader struct {
 
 // openSubmissionReader opens the file that args name; without one there are no jobs.
 func (f *batchInputFlags) openSubmissionReader(a *app, args []string) (*submissionReader, error) {
-	if f.addingJobAttempt.Fence != 0 && f.addingJobAttempt.Job == 0 {
+	if f.submitterAttempt.Fence != 0 && f.submitterAttempt.Job == 0 {
 		return nil, exit.Usagef("--fence goes with --from")
 	}
 	x := &submissionReader{flags: f, eof: len(args) == 0}

@@ -20,10 +20,10 @@ import (
 
 // callFlags say who is called.
 type callFlags struct {
-	opts         client.CallOptions
-	allAgents    bool
-	inputPath    string
-	sentinelJSON string
+	opts            client.CallOptions
+	allAgents       bool
+	inputPath       string
+	stopOnValueJSON string
 }
 
 func (f *callFlags) register(cmd *cobra.Command) {
@@ -33,7 +33,7 @@ func (f *callFlags) register(cmd *cobra.Command) {
 	flags.StringVar(&f.opts.Target, "target", "", "how many of them, taken at random: a `number`, 20% or all (default 1)")
 	flags.BoolVar(&f.allAgents, "all", false, "all of them, as --target all")
 	flags.IntVar(&f.opts.Enough, "enough", 0, "end when so `many` have answered")
-	flags.StringVar(&f.sentinelJSON, "sentinel", "", "end when an agent sends or returns this `JSON`")
+	flags.StringVar(&f.stopOnValueJSON, "sentinel", "", "end when an agent sends or returns this `JSON`")
 	flags.BoolVar(&f.opts.FireAndForget, "forget", false, "return as soon as the agents have the call")
 	flags.DurationVar(&f.opts.Timeout, "timeout", 0, "how `long` they have (default 30s)")
 	flags.DurationVar(&f.opts.IdleTimeout, "stall", 0, "end when nobody has said anything for so `long`")
@@ -45,7 +45,7 @@ func (f *callFlags) register(cmd *cobra.Command) {
 // callOptions are those of the call.
 func (f *callFlags) callOptions() client.CallOptions {
 	opts := f.opts
-	opts.Sentinel = job.JSON(f.sentinelJSON)
+	opts.Sentinel = job.JSON(f.stopOnValueJSON)
 	if f.allAgents {
 		opts.Target = "all"
 	}
@@ -168,7 +168,7 @@ func (a *app) runCall(ctx context.Context, typ string, payload any, opts client.
 				return err
 			}
 		}
-		s.printPart(&p)
+		s.printAndTallyCallPart(&p)
 		if err := a.out.Err(); err != nil {
 			return err
 		}
@@ -186,7 +186,7 @@ type callPrinter struct {
 	endSummary     api.CallEnd
 }
 
-func (c *callPrinter) printPart(p *api.CallPart) {
+func (c *callPrinter) printAndTallyCallPart(p *api.CallPart) {
 	switch {
 	case p.Answer != nil && p.Answer.Outcome != job.Completed.String():
 		c.failedReplies = append(c.failedReplies, p.Answer)
@@ -228,7 +228,7 @@ func (c *callPrinter) printLines(agent, text string, toStderr bool) {
 	}
 	printf := c.app.out.Printf
 	if toStderr {
-		printf = c.app.out.Notef
+		printf = c.app.out.StderrPrintf
 	}
 	for line := range strings.SplitSeq(strings.TrimSuffix(text, "\n"), "\n") {
 		if c.multipleAgents {
@@ -256,7 +256,7 @@ func (c *callPrinter) reportFailures() error {
 	}
 	if !c.app.out.JSONMode {
 		for _, f := range c.failedReplies {
-			c.app.out.Notef("%s\n", (&client.CallError{Answer: f}).Error())
+			c.app.out.StderrPrintf("%s\n", (&client.CallError{Answer: f}).Error())
 		}
 	}
 	if n := len(c.endSummary.UnresponsiveAgents); n > 0 {
@@ -265,7 +265,7 @@ func (c *callPrinter) reportFailures() error {
 		if n > len(shown) {
 			more = " and " + strconv.Itoa(n-len(shown)) + " others"
 		}
-		c.app.out.Notef("no answer (%s) of %s%s\n", c.endSummary.Reason, strings.Join(slices.Clone(shown), ", "), more)
+		c.app.out.StderrPrintf("no answer (%s) of %s%s\n", c.endSummary.Reason, strings.Join(slices.Clone(shown), ", "), more)
 	}
 	return exit.Failuref("", "%d of %d agents have answered well", c.successCount, c.endSummary.CalledAgentCount)
 }

@@ -20,9 +20,9 @@ import (
 	"github.com/orrery-io/orrery/cli/internal/exit"
 )
 
-// fixture is a test node with scripted answers, and command lines that speak with
+// stubNodeFixture is a test node with scripted answers, and command lines that speak with
 // it.
-type fixture struct {
+type stubNodeFixture struct {
 	t           *testing.T
 	stubMux     *http.ServeMux
 	stubNodeURL string
@@ -34,9 +34,9 @@ type fixture struct {
 	interruptFunc atomic.Value // func(), set by runInterrupted
 }
 
-func newFixture(t *testing.T) *fixture {
+func newFixture(t *testing.T) *stubNodeFixture {
 	t.Helper()
-	b := &fixture{t: t, stubMux: http.NewServeMux(), env: map[string]string{}, stdin: strings.NewReader("")}
+	b := &stubNodeFixture{t: t, stubMux: http.NewServeMux(), env: map[string]string{}, stdin: strings.NewReader("")}
 	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
 		b.mu.Lock()
@@ -51,20 +51,20 @@ func newFixture(t *testing.T) *fixture {
 }
 
 // requests returns the requests received since the last resetRequests.
-func (f *fixture) requests() []string {
+func (f *stubNodeFixture) requests() []string {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return slices.Clone(f.requestLog)
 }
 
-func (f *fixture) resetRequests() {
+func (f *stubNodeFixture) resetRequests() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.requestLog = nil
 }
 
 // stubResponse makes the node answer a pattern of http.ServeMux.
-func (f *fixture) stubResponse(pattern string, status int, body string) {
+func (f *stubNodeFixture) stubResponse(pattern string, status int, body string) {
 	f.stubMux.HandleFunc(pattern, func(w http.ResponseWriter, _ *http.Request) {
 		kind := "application/json"
 		switch {
@@ -80,7 +80,7 @@ func (f *fixture) stubResponse(pattern string, status int, body string) {
 }
 
 // runCLI runs a command line.
-func (f *fixture) runCLI(args ...string) (code int, out, errs string) {
+func (f *stubNodeFixture) runCLI(args ...string) (code int, out, errs string) {
 	f.t.Helper()
 	var o, e bytes.Buffer
 	code = Run(f.t.Context(), Env{In: f.stdin, Out: &o, Err: &e, Getenv: func(k string) string { return f.env[k] }}, args)

@@ -108,7 +108,7 @@ func membersOrLocalView(cl *api.ClusterInfo) []api.Member {
 
 func membersTable(w io.Writer, members []api.Member, now time.Time) *output.Table {
 	t := output.NewTable(w, "ID", "ROLE", "STATE", "ADDRESS", "API", "VERSION", "APPLIED", "LAG", "MEMORY", "CONTACT")
-	t.OptionalColumns = []string{"API", "VERSION", "MEMORY", "APPLIED"}
+	t.DroppableHeaders = []string{"API", "VERSION", "MEMORY", "APPLIED"}
 	for _, m := range members {
 		applied, lag, memory := "", "", ""
 		if m.Applied > 0 {
@@ -256,7 +256,7 @@ func newClusterMembersCmd(a *app) *cobra.Command {
 			case a.out.JSONMode:
 				return output.PrintJSONLines(a.out, members)
 			case slices.ContainsFunc(members, func(m api.Member) bool { return m.Stale }):
-				a.out.Notef("there is no leader to ask; this is what one node knows\n")
+				a.out.StderrPrintf("there is no leader to ask; this is what one node knows\n")
 			}
 			return membersTable(a.out.Stdout, members, time.Now()).Flush()
 		}),

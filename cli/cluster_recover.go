@@ -68,7 +68,7 @@ func (a *app) recoverCluster(cmd *cobra.Command, cfg recovery.Config, yes, dryRu
 		a.out.Printf("%s", recoveryText(r))
 		return nil
 	}
-	a.out.Notef("%s", recoveryText(r))
+	a.out.StderrPrintf("%s", recoveryText(r))
 	if !yes {
 		if err := a.confirm(ctx, "Go on with this node alone?"); err != nil {
 			return err
@@ -114,14 +114,14 @@ func recoveryText(r *recovery.Recovery) string {
 		b.WriteString("It is the only member of its cluster.\n")
 		return b.String()
 	}
-	fmt.Fprintf(&b, "It continues alone in a new cluster, without %s.\n", serverNames(r.OtherServers))
+	fmt.Fprintf(&b, "It continues alone in a new cluster, without %s.\n", joinServerIDsAndAddrs(r.OtherServers))
 	b.WriteString("Anything that they acknowledged and this node does not have is lost: jobs may be missing, and finished jobs may run again.\n")
 	b.WriteString("Compare the nodes with --dry-run and recover the one with the highest term, then the highest index.\n")
 	b.WriteString("The others must never start again with their old data.\n")
 	return b.String()
 }
 
-func serverNames(servers []api.Server) string {
+func joinServerIDsAndAddrs(servers []api.Server) string {
 	names := make([]string, len(servers))
 	for i, s := range servers {
 		names[i] = s.ID

@@ -206,7 +206,7 @@ func TestClusterAdminCommands(t *testing.T) {
 	}
 }
 
-func lastRequest(b *fixture) string {
+func lastRequest(b *stubNodeFixture) string {
 	all := b.requests()
 	if len(all) == 0 {
 		return ""

@@ -103,14 +103,14 @@ func (a *app) runEForEachName(doneFormat string, action func(*client.Client, con
 			if err := action(c, ctx, name); err != nil {
 				return err
 			}
-			a.out.Statusf(doneFormat, name)
+			a.out.PrintfUnlessJSON(doneFormat, name)
 			return nil
 		})
 	}
 }
 
-// deleteByID deletes the jobs or batches whose IDs are args. It stops at the first error.
-func (a *app) deleteByID(ctx context.Context, kind string, args []string, remove func(*client.Client, context.Context, job.ID) error) error {
+// deleteEachByID deletes the jobs or batches whose IDs are args. It stops at the first error.
+func (a *app) deleteEachByID(ctx context.Context, kind string, args []string, remove func(*client.Client, context.Context, job.ID) error) error {
 	ids, err := parseIDs(kind, args)
 	if err != nil {
 		return err
@@ -119,7 +119,7 @@ func (a *app) deleteByID(ctx context.Context, kind string, args []string, remove
 		if err := remove(c, ctx, id); err != nil {
 			return err
 		}
-		a.out.Statusf("%s %d is gone\n", kind, id)
+		a.out.PrintfUnlessJSON("%s %d is gone\n", kind, id)
 		return nil
 	})
 }

@@ -49,7 +49,7 @@ func newDeadLsCmd(a *app) *cobra.Command {
 			case a.out.JSONMode:
 				return a.out.PrintJSON(d)
 			case len(d.Groups) == 0:
-				a.out.Notef("no dead letters%s\n", emptyListFilterSuffix(cmd))
+				a.out.StderrPrintf("no dead letters%s\n", emptyListFilterSuffix(cmd))
 				return nil
 			}
 			return a.showDeadLetters(d, time.Now())
@@ -105,8 +105,8 @@ func (f *deadLetterFlags) register(cmd *cobra.Command) {
 	cmd.Flags().StringArrayVar(&f.bulk.filterExprs, "filter", nil, "all that fit this `filter`, such as type=a&text=refused, or @NAME for a saved search")
 }
 
-// runDeadLetterOperation does something to the dead letters that a filter selects.
-func (a *app) runDeadLetterOperation(ctx context.Context, f *deadLetterFlags, sel client.DeadLetterSelection, done string) error {
+// runDeadLetterBulkByFilter does something to the dead letters that a filter selects.
+func (a *app) runDeadLetterBulkByFilter(ctx context.Context, f *deadLetterFlags, sel client.DeadLetterSelection, done string) error {
 	b := client.Bulk{Action: f.action}
 	if f.action == job.BulkRedrive {
 		b.Set = api.JobPatch{Payload: sel.Payload, Queue: sel.Queue}
@@ -154,11 +154,11 @@ func newDeadPurgeCmd(a *app) *cobra.Command {
 	return cmd
 }
 
-type deadLetterAction func(*client.Client, context.Context, client.DeadLetterSelection) (api.DeadLetterResult, error)
+type redriveOrPurgeFunc func(*client.Client, context.Context, client.DeadLetterSelection) (api.DeadLetterResult, error)
 
 // redriveOrPurgeDeadLetters does something to dead letters: those with the ids given, or those
 // that the flags select, after having shown how many they are and asked.
-func (a *app) redriveOrPurgeDeadLetters(cmd *cobra.Command, f deadLetterFlags, args []string, done string, do deadLetterAction) error {
+func (a *app) redriveOrPurgeDeadLetters(cmd *cobra.Command, f deadLetterFlags, args []string, done string, do redriveOrPurgeFunc) error {
 	ids, err := parseIDs("job", args)
 	if err != nil {
 		return err
@@ -179,7 +179,7 @@ func (a *app) redriveOrPurgeDeadLetters(cmd *cobra.Command, f deadLetterFlags, a
 		if len(ids) > 0 || filtered || f.selectAll {
 			return exit.Usagef("give --filter, or ids, or other flags that select: only one of them")
 		}
-		return a.runDeadLetterOperation(cmd.Context(), &f, sel, all)
+		return a.runDeadLetterBulkByFilter(cmd.Context(), &f, sel, all)
 	}
 	switch {
 	case len(ids) > 0 && (filtered || f.selectAll), filtered && f.selectAll:

@@ -38,7 +38,7 @@ shows their payloads). Everything works as it does in a cluster.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			cfg.Log = a.initDaemonOutput(cmd.Context(), &logs)
 			var err error
-			if cfg.Token, err = a.loadNodeToken(); err != nil {
+			if cfg.Token, err = a.loadTokenWithCreateHint(); err != nil {
 				return err
 			}
 			cfg.TokenFile = a.tokenPath()
@@ -69,7 +69,7 @@ func (a *app) runDevAgent(ctx context.Context, s *server.Server, cfg server.Conf
 	if err != nil {
 		return err
 	}
-	return a.runAgent(ctx, ag, devAgentDrainTimeout)
+	return a.runAgentWithDrainNotice(ctx, ag, devAgentDrainTimeout)
 }
 
 func (a *app) printDevBanner(url string, cfg server.Config, opts devOptions) {

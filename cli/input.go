@@ -15,9 +15,9 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// resolveInputArg resolves a flag value such as --payload: "-" reads stdin, "@name" reads a file, and
+// readLiteralFileOrStdin resolves a flag value such as --payload: "-" reads stdin, "@name" reads a file, and
 // anything else is returned as is. It rejects files and stdin longer than maxBytes.
-func (a *app) resolveInputArg(text string, maxBytes int64) ([]byte, error) {
+func (a *app) readLiteralFileOrStdin(text string, maxBytes int64) ([]byte, error) {
 	var from io.Reader
 	switch {
 	case text == "-":
@@ -51,7 +51,7 @@ func (a *app) readPayload(cmd *cobra.Command, text string) (any, error) {
 	if !cmd.Flags().Changed("payload") {
 		return nil, nil
 	}
-	b, err := a.resolveInputArg(text, job.MaxPayloadBytes)
+	b, err := a.readLiteralFileOrStdin(text, job.MaxPayloadBytes)
 	if err != nil {
 		return nil, err
 	}
@@ -75,18 +75,18 @@ func (a *app) confirm(ctx context.Context, question string) error {
 		return exit.Usagef("%s Nobody can answer here", question).
 			WithHint("--yes goes on without asking")
 	}
-	a.out.Notef("%s [y/N] ", question)
+	a.out.StderrPrintf("%s [y/N] ", question)
 	answer := make(chan string, 1)
 	go func() {
 		text, err := bufio.NewReader(io.LimitReader(a.stdin, 1024)).ReadString('\n')
 		if err != nil {
-			a.out.Notef("\n")
+			a.out.StderrPrintf("\n")
 		}
 		answer <- text
 	}()
 	select {
 	case <-ctx.Done():
-		a.out.Notef("\n")
+		a.out.StderrPrintf("\n")
 		return context.Cause(ctx)
 	case text := <-answer:
 		switch strings.ToLower(strings.TrimSpace(text)) {

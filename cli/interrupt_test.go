@@ -11,7 +11,7 @@ import (
 )
 
 // runInterrupted runs a command line that is interrupted as soon as a request waits.
-func (f *fixture) runInterrupted(stdin string, args ...string) (code int, out, errs string) {
+func (f *stubNodeFixture) runInterrupted(stdin string, args ...string) (code int, out, errs string) {
 	f.t.Helper()
 	ctx, cancel := context.WithCancelCause(f.t.Context())
 	defer cancel(nil)

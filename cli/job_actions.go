@@ -20,7 +20,7 @@ func newJobCancelCmd(a *app) *cobra.Command {
 		Example: `  orrery job cancel 42 43 --reason "wrong input"
   orrery job cancel --filter "queue=import&state=pending" --dry-run`,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if byFilter, err := bulk.usesFilter(cmd, args); byFilter {
+			if byFilter, err := bulk.checkFilterOrIDs(cmd, args); byFilter {
 				return a.runBulkOperation(cmd.Context(), &bulk, client.Bulk{Action: job.BulkCancel, Reason: reason}, "cancelled")
 			} else if err != nil {
 				return err
@@ -46,7 +46,7 @@ that failed or timed out are meant.`,
 		Example: `  orrery job retry 42
   orrery job retry --filter "type=email.send&error_kind=smtp" --per-second 50`,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if byFilter, err := bulk.usesFilter(cmd, args); byFilter {
+			if byFilter, err := bulk.checkFilterOrIDs(cmd, args); byFilter {
 				return a.runBulkOperation(cmd.Context(), &bulk, client.Bulk{Action: job.BulkRetry}, "run again")
 			} else if err != nil {
 				return err
@@ -151,12 +151,12 @@ func newJobDeleteCmd(a *app) *cobra.Command {
 		Example: `  orrery job delete 42 43
   orrery job delete --filter "state=cancelled&created_before=30d"`,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if byFilter, err := bulk.usesFilter(cmd, args); byFilter {
+			if byFilter, err := bulk.checkFilterOrIDs(cmd, args); byFilter {
 				return a.runBulkOperation(cmd.Context(), &bulk, client.Bulk{Action: job.BulkDelete}, "removed for good")
 			} else if err != nil {
 				return err
 			}
-			return a.deleteByID(cmd.Context(), "job", args, (*client.Client).Delete)
+			return a.deleteEachByID(cmd.Context(), "job", args, (*client.Client).Delete)
 		},
 	}
 	bulk.register(a, cmd)

@@ -39,9 +39,9 @@ func (f *bulkFlags) register(a *app, cmd *cobra.Command) {
 	_ = cmd.RegisterFlagCompletionFunc("filter", a.completeSearches)
 }
 
-// usesFilter reports whether the command is about a filter, and refuses what makes no sense
+// checkFilterOrIDs reports whether the command is about a filter, and refuses what makes no sense
 // together.
-func (f *bulkFlags) usesFilter(cmd *cobra.Command, args []string) (bool, error) {
+func (f *bulkFlags) checkFilterOrIDs(cmd *cobra.Command, args []string) (bool, error) {
 	switch {
 	case len(f.filterExprs) > 0 && len(args) > 0:
 		return false, exit.Usagef("give ids or --filter, not both")
@@ -62,7 +62,7 @@ func (f *bulkFlags) usesFilter(cmd *cobra.Command, args []string) (bool, error) 
 // runBulkOperation has something done to many jobs: counted first, asked about, and followed to the end.
 // done says what becomes of them.
 func (a *app) runBulkOperation(ctx context.Context, f *bulkFlags, b client.Bulk, done string) error {
-	query, err := a.resolveFilters(f.filterExprs)
+	query, err := a.expandAndJoinFilters(f.filterExprs)
 	if err != nil {
 		return err
 	}
@@ -115,17 +115,17 @@ func (a *app) followOperation(ctx context.Context, c *client.Client, o *api.Oper
 		next, err := c.Operation(ctx, id, operationLongPollTimeout)
 		if err != nil {
 			if errors.Is(err, exit.ErrInterrupted) || ctx.Err() != nil {
-				a.out.Notef("\noperation %d goes on; `orrery operation cancel %d` stops it\n", id, id)
+				a.out.StderrPrintf("\noperation %d goes on; `orrery operation cancel %d` stops it\n", id, id)
 			}
 			return err
 		}
 		if o = next; o.State == job.OperationRunning && output.IsTerminal(a.out.Stderr) {
-			a.out.Notef("\r%3.0f %%, %d %s", o.Progress, o.Done, done)
+			a.out.StderrPrintf("\r%3.0f %%, %d %s", o.Progress, o.Done, done)
 			shown = true
 		}
 	}
 	if shown {
-		a.out.Notef("\r%40s\r", "")
+		a.out.StderrPrintf("\r%40s\r", "")
 	}
 	if a.out.JSONMode {
 		return a.out.PrintJSON(o)

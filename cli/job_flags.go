@@ -25,8 +25,8 @@ type jobFlags struct {
 // submissionFlag is the command-line flag for a field of api.Submission.
 type submissionFlag struct{ name, usage string }
 
-// submissionFlags has the flags by JSON field name. A field with a zero entry has no flag.
-var submissionFlags = map[string]submissionFlag{
+// submissionFlagsByField has the flags by JSON field name. A field with a zero entry has no flag.
+var submissionFlagsByField = map[string]submissionFlag{
 	"queue":             {"queue", "`queue` to wait in (default \"default\")"},
 	"payload":           {"payload", "the payload as `JSON`, @FILE, or - for stdin"},
 	"priority":          {"priority", "0 to 9, higher first (default 4)"},
@@ -59,10 +59,10 @@ var submissionFlags = map[string]submissionFlag{
 	"fairness_key_from": {},
 }
 
-// flagForSubmissionField returns the flag for a field. A field that is not in submissionFlags gets a flag with
+// flagForSubmissionField returns the flag for a field. A field that is not in submissionFlagsByField gets a flag with
 // its own name and description.
 func flagForSubmissionField(field api.SubmissionField) submissionFlag {
-	if flag, ok := submissionFlags[field.Name]; ok {
+	if flag, ok := submissionFlagsByField[field.Name]; ok {
 		return flag
 	}
 	return submissionFlag{strings.ReplaceAll(field.Name, "_", "-"), field.Doc}
@@ -135,7 +135,7 @@ func (f *jobFlags) fillPayload(a *app, cmd *cobra.Command, s *api.Submission, ar
 	if !cmd.Flags().Changed("payload") {
 		return nil
 	}
-	b, err := a.resolveInputArg(f.payloadArg, job.MaxPayloadBytes)
+	b, err := a.readLiteralFileOrStdin(f.payloadArg, job.MaxPayloadBytes)
 	if err != nil {
 		return err
 	}

@@ -52,7 +52,7 @@ func (a *app) followLog(ctx context.Context, c *client.Client, id job.ID) error 
 
 func (a *app) showLog(ctx context.Context, c *client.Client, id job.ID, opts client.LogOptions, raw bool) error {
 	opts.OnGap = func(cut api.LogGap) {
-		a.out.Notef("… %s of %d bytes are missing here\n", textutil.Plural(cut.Lines, "line"), cut.Bytes)
+		a.out.StderrPrintf("… %s of %d bytes are missing here\n", textutil.Plural(cut.Lines, "line"), cut.Bytes)
 	}
 	attempt, n := 0, 0
 	for l, err := range c.Logs(ctx, id, opts) {
@@ -75,7 +75,7 @@ func (a *app) showLog(ctx context.Context, c *client.Client, id job.ID, opts cli
 			}
 		default:
 			if attempt != 0 && attempt != l.Attempt {
-				a.out.Notef("attempt %d\n", l.Attempt)
+				a.out.StderrPrintf("attempt %d\n", l.Attempt)
 			}
 			attempt = l.Attempt
 			more := ""
@@ -98,7 +98,7 @@ func (a *app) showLog(ctx context.Context, c *client.Client, id job.ID, opts cli
 // found out is no reason to fail: following it will say why.
 func (a *app) noteJobNotStarted(ctx context.Context, c *client.Client, id job.ID) {
 	if j, err := c.Get(ctx, id); err == nil && j.LatestAttemptNumber() == 0 && j.State.Waiting() {
-		a.out.Notef("job %d is %s and has not begun; `orrery job show %d` says why it waits\n", id, j.State, id)
+		a.out.StderrPrintf("job %d is %s and has not begun; `orrery job show %d` says why it waits\n", id, j.State, id)
 	}
 }
 
@@ -111,15 +111,15 @@ func (a *app) explainEmptyLog(ctx context.Context, c *client.Client, id job.ID, 
 	newest := attempt == 0 || attempt == j.LatestAttemptNumber()
 	switch {
 	case j.LatestAttemptNumber() == 0 && j.State.Waiting():
-		a.out.Notef("job %d is %s and has not begun, so it has no log; `orrery job show %d` says why it waits\n", id, j.State, id)
+		a.out.StderrPrintf("job %d is %s and has not begun, so it has no log; `orrery job show %d` says why it waits\n", id, j.State, id)
 	case j.LatestAttemptNumber() == 0:
-		a.out.Notef("job %d has never begun, so it has no log; `orrery job show %d` says what became of it\n", id, id)
+		a.out.StderrPrintf("job %d has never begun, so it has no log; `orrery job show %d` says what became of it\n", id, id)
 	case newest && j.State.Active():
-		a.out.Notef("job %d is %s and has logged nothing yet; --follow shows what comes\n", id, j.State)
+		a.out.StderrPrintf("job %d is %s and has logged nothing yet; --follow shows what comes\n", id, j.State)
 	case attempt == 0 && j.LatestAttemptNumber() > 1:
-		a.out.Notef("attempt %d of job %d has logged nothing; --attempt shows the log of an earlier one\n", j.LatestAttemptNumber(), id)
+		a.out.StderrPrintf("attempt %d of job %d has logged nothing; --attempt shows the log of an earlier one\n", j.LatestAttemptNumber(), id)
 	default:
-		a.out.Notef("job %d has logged nothing\n", id)
+		a.out.StderrPrintf("job %d has logged nothing\n", id)
 	}
 	return nil
 }

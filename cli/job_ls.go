@@ -36,7 +36,7 @@ func newJobLsCmd(a *app) *cobra.Command {
 				}
 			}
 			var err error
-			if opts.Query, err = a.resolveFilters(slices.Concat(args, filters)); err != nil {
+			if opts.Query, err = a.expandAndJoinFilters(slices.Concat(args, filters)); err != nil {
 				return err
 			}
 			if err := rejectFilterOverlap(cmd, opts.Query); err != nil {
@@ -77,12 +77,12 @@ func rejectFilterOverlap(cmd *cobra.Command, query string) (err error) {
 }
 
 func (a *app) listJobs(cmd *cobra.Command, opts client.ListOptions) error {
-	c, err := a.newListClient(opts.Limit)
+	c, err := a.checkLimitAndNewClient(opts.Limit)
 	if err != nil {
 		return err
 	}
 	limit, now := opts.Limit, time.Now()
-	opts.Limit = output.FetchLimit(limit)
+	opts.Limit = output.LimitPlusOne(limit)
 	opts.Linearizable, opts.PageSize = true, 500
 	return output.ListFormat[*job.Job]{
 		Header: []string{"ID", "TYPE", "QUEUE", "STATE", "PRI", "TRY", "AGE", "TOOK", "AGENT", "NOTE"},

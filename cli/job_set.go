@@ -38,7 +38,7 @@ func newJobSetCmd(a *app) *cobra.Command {
   orrery job set 42 --payload @better.json --if-revision 3
   orrery job set --filter "type=report&state=pending" --queue slow --dry-run`,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			byFilter, err := bulk.usesFilter(cmd, args)
+			byFilter, err := bulk.checkFilterOrIDs(cmd, args)
 			if err != nil {
 				return err
 			}

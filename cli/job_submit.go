@@ -104,7 +104,7 @@ func (a *app) submitJob(ctx context.Context, s api.Submission, f submitFlags) er
 		return submitInterruptedError(ctx, s, err)
 	}
 	if outcome != 0 && !f.printOnlyID && !a.out.JSONMode {
-		a.out.Notef("no new job: job %d %s\n", j.ID, deduplicationText(outcome))
+		a.out.StderrPrintf("no new job: job %d %s\n", j.ID, deduplicationText(outcome))
 	}
 	return a.reportSubmittedJob(ctx, c, j, f)
 }
@@ -183,7 +183,7 @@ func (a *app) warnWhyBlocked(stuck bool, reasons []string) {
 	stuck = stuck || len(reasons) > 0 && !slices.ContainsFunc(reasons, func(reason string) bool { return !cordoned(reason) })
 	for _, reason := range reasons {
 		if stuck || strings.Contains(reason, " is paused ") {
-			a.out.Notef("warning: %s\n", output.Sanitize(reason))
+			a.out.StderrPrintf("warning: %s\n", output.Sanitize(reason))
 		}
 	}
 }

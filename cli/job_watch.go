@@ -72,15 +72,15 @@ func (a *app) showJobWatchEvent(p *api.JobPart) error {
 	case a.out.JSONMode:
 		return a.out.PrintJSONLine(p)
 	case p.Line != nil:
-		a.out.Notef("%s %-6s %s\n", p.Line.Time.Time().Local().Format("15:04:05.000"), p.Line.Level, output.Sanitize(p.Line.Text))
+		a.out.StderrPrintf("%s %-6s %s\n", p.Line.Time.Time().Local().Format("15:04:05.000"), p.Line.Level, output.Sanitize(p.Line.Text))
 	case p.Progress != nil:
-		a.out.Notef("%s\n", jobProgressText(*p.Progress))
+		a.out.StderrPrintf("%s\n", jobProgressText(*p.Progress))
 	case p.Missing > 0:
-		a.out.Notef("… %d bytes of output are missing here\n", p.Missing)
+		a.out.StderrPrintf("… %d bytes of output are missing here\n", p.Missing)
 	case p.End != nil:
-		a.out.Notef("%s\n", p.End.State)
+		a.out.StderrPrintf("%s\n", p.End.State)
 	case p.State != 0:
-		a.out.Notef("%s\n", p.State)
+		a.out.StderrPrintf("%s\n", p.State)
 	case len(p.Data) > 0:
 		a.out.Printf("%s\n", p.Data)
 	default:

@@ -54,7 +54,7 @@ func newLimitLsCmd(a *app) *cobra.Command {
 				EmptyMessage: "no limits yet; `orrery limit set KEY --concurrency N` declares one, and jobs may carry their own",
 			}.Print(a.out, output.SliceSeq(limits, err))
 			if err == nil && !a.out.JSONMode && len(limits) > 0 && more > 0 {
-				a.out.Notef("%d more keys are in use; `orrery limit ls PREFIX` finds them\n", more)
+				a.out.StderrPrintf("%d more keys are in use; `orrery limit ls PREFIX` finds them\n", more)
 			}
 			return err
 		}),

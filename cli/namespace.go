@@ -80,7 +80,7 @@ func newNamespaceCreateCmd(a *app) *cobra.Command {
 			if a.out.JSONMode {
 				return a.out.PrintJSONLine(n)
 			}
-			a.out.Statusf("namespace %s is there; use it with --namespace %s\n", n.Name, n.Name)
+			a.out.PrintfUnlessJSON("namespace %s is there; use it with --namespace %s\n", n.Name, n.Name)
 			return nil
 		},
 	}

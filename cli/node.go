@@ -58,7 +58,7 @@ func (a *app) runWithRestartOnResync(ctx context.Context, run func() error) erro
 		if !errors.Is(err, server.ErrRestartRequired) || ctx.Err() != nil || !first && time.Since(start) < minUptimeForRestart {
 			return err
 		}
-		a.out.Notef("%s; it does so now\n", err)
+		a.out.StderrPrintf("%s; it does so now\n", err)
 	}
 }
 
@@ -118,18 +118,18 @@ func (a *app) waitNodeReady(ctx context.Context, srv *server.Server, cfg server.
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		case <-notice:
-			a.out.Notef("waiting for the other nodes; `orrery cluster status --addr %s` says how it stands, Ctrl-C ends this node\n", loopbackURL(srv))
+			a.out.StderrPrintf("waiting for the other nodes; `orrery cluster status --addr %s` says how it stands, Ctrl-C ends this node\n", loopbackURL(srv))
 		}
 	}
 }
 
-// runAgent runs an agent until ctx ends, and tells that ending may take a while.
-func (a *app) runAgent(ctx context.Context, ag *agent.Agent, drain time.Duration) error {
+// runAgentWithDrainNotice runs an agent until ctx ends, and tells that ending may take a while.
+func (a *app) runAgentWithDrainNotice(ctx context.Context, ag *agent.Agent, drain time.Duration) error {
 	a.markStarted()
 	noticePrinted := make(chan struct{})
 	stop := context.AfterFunc(ctx, func() {
 		defer close(noticePrinted)
-		a.out.Notef("stopping; running jobs have %s to finish, Ctrl-C again ends at once\n", output.FormatElapsed(drain))
+		a.out.StderrPrintf("stopping; running jobs have %s to finish, Ctrl-C again ends at once\n", output.FormatElapsed(drain))
 	})
 	err := ag.Run(ctx)
 	if !stop() {

@@ -11,10 +11,10 @@ import (
 	"github.com/orrery-io/orrery/cli/internal/exit"
 )
 
-// failingWriter is a disk on which nothing more fits.
-type failingWriter struct{}
+// diskFullWriter is a disk on which nothing more fits.
+type diskFullWriter struct{}
 
-func (failingWriter) Write([]byte) (int, error) { return 0, errors.New("no space left on device") }
+func (diskFullWriter) Write([]byte) (int, error) { return 0, errors.New("no space left on device") }
 
 // TestWriteErrorFailsCommand: what was asked for and could not be written is a failure, and ends what
 // would go on for ever.
@@ -37,7 +37,7 @@ func TestWriteErrorFailsCommand(t *testing.T) {
 	})
 	for _, line := range []string{"--help", "help job", "job", "version", "job wait 7", "job show 7", "job ls", "job ls --json", "job logs 7 --follow", "job logs 7 -f --raw", "events --follow --after oldest", "events --follow --json --after oldest"} {
 		var e bytes.Buffer
-		code := Run(t.Context(), Env{In: b.stdin, Out: failingWriter{}, Err: &e, Getenv: func(k string) string { return b.env[k] }}, strings.Fields(line))
+		code := Run(t.Context(), Env{In: b.stdin, Out: diskFullWriter{}, Err: &e, Getenv: func(k string) string { return b.env[k] }}, strings.Fields(line))
 		if code != exit.Failure || e.String() != "orrery: no space left on device\n" {
 			t.Errorf("%s: exit code %d, %q", line, code, e.String())
 		}
@@ -46,7 +46,7 @@ func TestWriteErrorFailsCommand(t *testing.T) {
 	b.stubResponse("POST /v1/schedules/s/run", 201, completedJobJSON)
 	for _, line := range []string{"job submit echo", "job submit echo -q", "job submit echo --json", "job submit echo --wait --json", "schedule run s -q"} {
 		var e bytes.Buffer
-		code := Run(t.Context(), Env{In: b.stdin, Out: failingWriter{}, Err: &e, Getenv: func(k string) string { return b.env[k] }}, strings.Fields(line))
+		code := Run(t.Context(), Env{In: b.stdin, Out: diskFullWriter{}, Err: &e, Getenv: func(k string) string { return b.env[k] }}, strings.Fields(line))
 		if code != exit.Failure || !strings.HasPrefix(e.String(), "orrery: job 7 was submitted, but its id could not be written: no space left on device\nhint: don't submit it again") {
 			t.Errorf("%s: exit code %d, %q", line, code, e.String())
 		}

@@ -13,23 +13,23 @@ import (
 
 // pauseFlags are the flags of the pause and cordon commands.
 type pauseFlags struct {
-	reason                       string
-	untilTime, untilFromDuration time.Time
+	reason                          string
+	untilTime, untilTimeFromForFlag time.Time
 }
 
 func (f *pauseFlags) register(cmd *cobra.Command, noun string) {
 	flags := cmd.Flags()
 	flags.StringVar(&f.reason, "reason", "", "why; it is shown with the "+noun)
 	flags.Var(flagtypes.FutureTime(&f.untilTime), "until", "go on by itself at this `time`")
-	flags.Var(flagtypes.FutureTime(&f.untilFromDuration), "for", "go on by itself after this `duration`")
+	flags.Var(flagtypes.FutureTime(&f.untilTimeFromForFlag), "for", "go on by itself after this `duration`")
 }
 
 // resumeTime returns when the pause ends, or the zero time if it is indefinite.
 func (f *pauseFlags) resumeTime() (time.Time, error) {
-	if !f.untilTime.IsZero() && !f.untilFromDuration.IsZero() {
+	if !f.untilTime.IsZero() && !f.untilTimeFromForFlag.IsZero() {
 		return time.Time{}, exit.Usagef("give --until or --for, not both")
 	}
-	return cmp.Or(f.untilTime, f.untilFromDuration), nil
+	return cmp.Or(f.untilTime, f.untilTimeFromForFlag), nil
 }
 
 // pauseText describes a pause: its age, who requested it, when it ends and why.

@@ -78,9 +78,9 @@ func newQueuePauseCmd(a *app) *cobra.Command {
 				if err := c.PauseQueueUntil(cmd.Context(), name, f.reason, until); err != nil {
 					return err
 				}
-				a.out.Statusf("queue %s is paused%s\n", name, untilSuffix(job.TimeOf(until)))
+				a.out.PrintfUnlessJSON("queue %s is paused%s\n", name, untilSuffix(job.TimeOf(until)))
 				if before != "" {
-					a.out.Notef("warning: it is paused for the jobs that may come: %s\n", before)
+					a.out.StderrPrintf("warning: it is paused for the jobs that may come: %s\n", before)
 				}
 			}
 			return nil
@@ -131,12 +131,12 @@ func (a *app) removeQueue(ctx context.Context, c *client.Client, name string) er
 	if err != nil {
 		return err
 	}
-	a.out.Statusf("queue %s is gone\n", name)
+	a.out.PrintfUnlessJSON("queue %s is gone\n", name)
 	for s, err := range c.Schedules(ctx, client.ScheduleOptions{Queues: []string{name}, States: []string{"active", "paused"}}) {
 		if err != nil {
 			return fmt.Errorf("the queue is gone; which schedules would make it anew is not known: %w", err)
 		}
-		a.out.Notef("warning: the next job of schedule %s makes it anew\n", s.Name)
+		a.out.StderrPrintf("warning: the next job of schedule %s makes it anew\n", s.Name)
 	}
 	return nil
 }

@@ -84,7 +84,7 @@ func (a *app) showQueue(q *api.Queue, now time.Time) error {
 		return err
 	}
 	if q.OmittedTenantCount > 0 {
-		a.out.Notef("and %s whose turns come later\n", textutil.Plural(q.OmittedTenantCount, "tenant"))
+		a.out.StderrPrintf("and %s whose turns come later\n", textutil.Plural(q.OmittedTenantCount, "tenant"))
 	}
 	return nil
 }

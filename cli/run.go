@@ -50,12 +50,12 @@ func newRunLsCmd(a *app) *cobra.Command {
 }
 
 func (a *app) listRuns(cmd *cobra.Command, opts client.RunListOptions) error {
-	c, err := a.newListClient(opts.Limit)
+	c, err := a.checkLimitAndNewClient(opts.Limit)
 	if err != nil {
 		return err
 	}
 	limit, now := opts.Limit, time.Now()
-	opts.Limit = output.FetchLimit(limit)
+	opts.Limit = output.LimitPlusOne(limit)
 	return output.ListFormat[*api.Run]{
 		Header: []string{"ID", "WORKFLOW", "VERSION", "STATE", "STEPS", "AGE", "TOOK", "ERROR"},
 		RowCells: func(r *api.Run) []any {
@@ -189,7 +189,7 @@ func (a *app) waitRun(ctx context.Context, c *client.Client, id job.ID) error {
 func (a *app) reportRunOutcome(r *api.Run) error {
 	if r.State == job.RunCompleted {
 		if !a.out.JSONMode {
-			a.out.Notef("run %d completed after %s\n", r.ID, output.FormatElapsed(r.EndedAt.Sub(r.CreatedAt).Duration()))
+			a.out.StderrPrintf("run %d completed after %s\n", r.ID, output.FormatElapsed(r.EndedAt.Sub(r.CreatedAt).Duration()))
 			if len(r.Output) > 0 && string(r.Output) != "null" {
 				a.out.Printf("%s\n", r.Output)
 			}

@@ -48,7 +48,7 @@ func (a *app) newRunActionCmd(use, short, done string, do func(ctx context.Conte
 				if err != nil {
 					return err
 				}
-				a.out.Statusf("run %d %s\n", id, done)
+				a.out.PrintfUnlessJSON("run %d %s\n", id, done)
 			}
 			return nil
 		},
@@ -70,7 +70,7 @@ func newRunRetryCmd(a *app) *cobra.Command {
 		RunE: a.withID("run", func(ctx context.Context, c *client.Client, id job.ID) error {
 			var newInput any
 			if input != "" {
-				raw, err := a.resolveInputArg(input, job.MaxPayloadBytes)
+				raw, err := a.readLiteralFileOrStdin(input, job.MaxPayloadBytes)
 				if err != nil {
 					return err
 				}
@@ -85,7 +85,7 @@ func newRunRetryCmd(a *app) *cobra.Command {
 			if watch {
 				return a.watchRun(ctx, c, id)
 			}
-			a.out.Statusf("run %d goes on\n", id)
+			a.out.PrintfUnlessJSON("run %d goes on\n", id)
 			return nil
 		}),
 	}
@@ -113,7 +113,7 @@ func newRunSignalCmd(a *app) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			a.out.Statusf("run %d has the signal %s\n", id, args[1])
+			a.out.PrintfUnlessJSON("run %d has the signal %s\n", id, args[1])
 			return nil
 		},
 	}
@@ -144,7 +144,7 @@ func newRunApprovalCmd(a *app, verb, short, done string, vote func(*client.Clien
 			if _, err := vote(c, ctx, id, step, v); err != nil {
 				return err
 			}
-			a.out.Statusf("step %s of run %d %s\n", step, id, done)
+			a.out.PrintfUnlessJSON("step %s of run %d %s\n", step, id, done)
 			return nil
 		}),
 	}

@@ -20,7 +20,7 @@ func (a *app) buildRunInput(ctx context.Context, c *client.Client, workflow, tex
 	}
 	input := map[string]any{}
 	if text != "" {
-		raw, err := a.resolveInputArg(text, job.MaxPayloadBytes)
+		raw, err := a.readLiteralFileOrStdin(text, job.MaxPayloadBytes)
 		if err != nil {
 			return nil, err
 		}

@@ -95,7 +95,7 @@ func (a *app) newRunRenderer() func(r *api.Run) error {
 				}
 				if lastPrinted[s.ID] != text {
 					lastPrinted[s.ID] = text
-					a.out.Notef("%s %s %s\n", time.Now().Format("15:04:05"), s.ID, text)
+					a.out.StderrPrintf("%s %s %s\n", time.Now().Format("15:04:05"), s.ID, text)
 				}
 			}
 			return nil
@@ -117,7 +117,7 @@ func (a *app) newRunRenderer() func(r *api.Run) error {
 			height++
 		}
 		b.WriteString("\x1b[J")
-		a.out.Notef("%s", b.String())
+		a.out.StderrPrintf("%s", b.String())
 		return nil
 	}
 }

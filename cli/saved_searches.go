@@ -76,8 +76,8 @@ func (a *app) saveSearches(all map[string]string) error {
 	return nil
 }
 
-// resolveFilters joins filters, each the text of one or @ and the name of a saved search.
-func (a *app) resolveFilters(parts []string) (string, error) {
+// expandAndJoinFilters joins filters, each the text of one or @ and the name of a saved search.
+func (a *app) expandAndJoinFilters(parts []string) (string, error) {
 	texts, from := make([]string, len(parts)), make(map[string]string)
 	for i, part := range parts {
 		texts[i] = part
@@ -164,7 +164,7 @@ and count from when the search is used.`,
 			if err := a.saveSearches(all); err != nil {
 				return err
 			}
-			a.out.Statusf("saved; `orrery job ls @%s` uses it\n", name)
+			a.out.PrintfUnlessJSON("saved; `orrery job ls @%s` uses it\n", name)
 			return nil
 		},
 	}
@@ -214,7 +214,7 @@ func newSearchLsCmd(a *app) *cobra.Command {
 			case a.out.JSONMode:
 				return a.out.PrintJSON(all)
 			case len(all) == 0:
-				a.out.Notef("no saved searches; `orrery job search save --help` shows how to make one\n")
+				a.out.StderrPrintf("no saved searches; `orrery job search save --help` shows how to make one\n")
 				return nil
 			}
 			t := a.out.NewTable("NAME", "FILTER")

@@ -61,7 +61,7 @@ schedule backfill" makes up for it. Jobs that it has made go on.`,
 				if err != nil {
 					return err
 				}
-				a.out.Statusf("schedule %s is paused%s\n", name, untilSuffix(s.PausedUntil))
+				a.out.PrintfUnlessJSON("schedule %s is paused%s\n", name, untilSuffix(s.PausedUntil))
 				return nil
 			})
 		},
@@ -85,7 +85,7 @@ func newScheduleResumeCmd(a *app) *cobra.Command {
 				if s.NextAt != 0 {
 					next = "it fires " + output.FormatTimeUntil(s.NextAt, time.Now())
 				}
-				a.out.Statusf("schedule %s is resumed, %s\n", name, next)
+				a.out.PrintfUnlessJSON("schedule %s is resumed, %s\n", name, next)
 				return nil
 			})
 		},
@@ -166,7 +166,7 @@ func (a *app) backfillSchedule(ctx context.Context, name string, b api.BackfillR
 	}
 	a.out.Printf("%s made%s\n", textutil.Plural(len(res.Jobs), "job"), backfillRangeText(res))
 	if n := len(res.Jobs); n > 0 {
-		a.out.Notef("jobs %d to %d; `orrery schedule show %s` says how many have not ended\n", res.Jobs[0], res.Jobs[n-1], name)
+		a.out.StderrPrintf("jobs %d to %d; `orrery schedule show %s` says how many have not ended\n", res.Jobs[0], res.Jobs[n-1], name)
 	}
 	return nil
 }

@@ -24,7 +24,7 @@ func annotateCronError(err error, expressions, exclude []string) error {
 	}
 	var fields, annotations []string
 	for _, f := range e.Errors {
-		line := expressionAtPointer(f.Pointer, expressions, exclude)
+		line := cronTextAtJSONPointer(f.Pointer, expressions, exclude)
 		if f.Position == 0 || line == "" {
 			fields = append(fields, strings.TrimLeft(f.Pointer, "/")+": "+f.Detail)
 			continue
@@ -39,8 +39,8 @@ func annotateCronError(err error, expressions, exclude []string) error {
 	return exit.Failuref("nothing was changed; docs/schedules.md has the language, and --dry-run shows what an expression does", "%s", strings.Join(all, "\n  "))
 }
 
-// expressionAtPointer is the text of a list that a pointer means, "" for none.
-func expressionAtPointer(pointer string, expressions, exclude []string) string {
+// cronTextAtJSONPointer is the text of a list that a pointer means, "" for none.
+func cronTextAtJSONPointer(pointer string, expressions, exclude []string) string {
 	for prefix, list := range map[string][]string{"/expressions/": expressions, "/exclude/": exclude} {
 		number, ok := strings.CutPrefix(pointer, prefix)
 		if i, err := strconv.Atoi(number); ok && err == nil && i < len(list) {

@@ -20,8 +20,8 @@ type scheduleFlags struct {
 	everyDurations, atTimes []string
 }
 
-// scheduleFieldsByFlag names the field of a definition, or inside of it, that each flag sets.
-func scheduleFieldsByFlag() map[string]string {
+// scheduleFieldPathsByFlag names the field of a definition, or inside of it, that each flag sets.
+func scheduleFieldPathsByFlag() map[string]string {
 	fields := map[string]string{
 		"every": "expressions", "at": "expressions", "catch-up": "catch_up.policy", "catch-up-window": "catch_up.window", "catch-up-max": "catch_up.max",
 		"timezone": "timezone", "start": "start", "end": "end", "exclude": "exclude", "jitter": "jitter", "overlap": "overlap", "description": "description",
@@ -123,7 +123,7 @@ func (f *scheduleFlags) buildMergePatch(cmd *cobra.Command, d *api.ScheduleDefin
 		}
 		to[outer] = from[outer] // nil takes it away
 	}
-	for name, fieldPath := range scheduleFieldsByFlag() {
+	for name, fieldPath := range scheduleFieldPathsByFlag() {
 		if cmd.Flags().Changed(name) {
 			set(fieldPath)
 		}

@@ -154,7 +154,7 @@ func TestScheduleEdit(t *testing.T) {
 func TestScheduleFlags(t *testing.T) {
 	cmd, d := &cobra.Command{}, api.ScheduleDefinition{}
 	new(scheduleFlags).register(cmd, &d)
-	fields := scheduleFieldsByFlag()
+	fields := scheduleFieldPathsByFlag()
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {
 		if fields[f.Name] == "" {
 			t.Errorf("--%s sets no field", f.Name)

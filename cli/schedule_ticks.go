@@ -38,10 +38,10 @@ func newScheduleNextCmd(a *app) *cobra.Command {
 			case a.out.JSONMode:
 				return output.PrintJSONLines(a.out, next.Next)
 			case next.Paused:
-				a.out.Notef("schedule %s is paused%s\n", args[0], untilSuffix(next.PausedUntil))
+				a.out.StderrPrintf("schedule %s is paused%s\n", args[0], untilSuffix(next.PausedUntil))
 			}
 			if len(next.Next) == 0 {
-				a.out.Notef("nothing is planned; `orrery schedule show %s` says why\n", args[0])
+				a.out.StderrPrintf("nothing is planned; `orrery schedule show %s` says why\n", args[0])
 				return nil
 			}
 			now := time.Now()
@@ -67,7 +67,7 @@ func newScheduleTicksCmd(a *app) *cobra.Command {
   orrery schedule ticks nightly --limit 0 --json | jq 'select(.action=="missed")'`,
 		Args: requireArgCount(1, 1, "the name of a schedule"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			c, err := a.newListClient(opts.Limit)
+			c, err := a.checkLimitAndNewClient(opts.Limit)
 			if err != nil {
 				return err
 			}
@@ -79,7 +79,7 @@ func newScheduleTicksCmd(a *app) *cobra.Command {
 			case a.out.JSONMode:
 				return output.PrintJSONLines(a.out, ticks)
 			case len(ticks) == 0:
-				a.out.Notef("schedule %s has no history yet\n", args[0])
+				a.out.StderrPrintf("schedule %s has no history yet\n", args[0])
 				return nil
 			}
 			return a.showTicks(ticks)

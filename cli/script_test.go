@@ -29,7 +29,7 @@ func TestMain(m *testing.M) {
 // parallelTestMain runs several scripts per CPU, because they mostly wait for other processes.
 type parallelTestMain struct{ m *testing.M }
 
-func (p parallelTestMain) Run() int { return testenv.RunParallel(p.m, 6) }
+func (p parallelTestMain) Run() int { return testenv.RunMainWithParallelism(p.m, 6) }
 
 // TestScripts runs the command lines in testdata/cli as a person would type them,
 // with real processes. Besides the commands of testscript there are
@@ -65,11 +65,11 @@ func TestScripts(t *testing.T) {
 	testscript.Run(t, testscript.Params{
 		Dir: dir, Files: files,
 		Cmds: map[string]func(*testscript.TestScript, bool, []string){
-			"start": cmdStartProcess, "signal": cmdSignal, "halt": cmdSignalAndWait, "ends": cmdWaitForExit, "exits": cmdExpectExitCode, "until": cmdPollUntilOutput, "let": cmdCaptureVariable, "freeport": cmdFindFreePorts,
+			"start": cmdStartProcess, "signal": cmdSignalAndWaitForLine, "halt": cmdSignalAndWaitForExit, "ends": cmdWaitForExit, "exits": cmdExpectExitCode, "until": cmdPollUntilOutput, "let": cmdCaptureVariable, "freeport": cmdFindFreePorts,
 			"certificate": cmdCreateCertificate,
 		},
 		Setup: func(env *testscript.Env) error {
-			env.Values[processesKey{}] = map[string]*scriptProcess{}
+			env.Values[scriptProcessesEnvKey{}] = map[string]*scriptProcess{}
 			env.Setenv("TMPDIR", filepath.Join(env.WorkDir, ".tmp"))
 			return nil
 		},
@@ -79,23 +79,23 @@ func TestScripts(t *testing.T) {
 	})
 }
 
-// processesKey is the key of what a script has started.
-type processesKey struct{}
+// scriptProcessesEnvKey is the key of what a script has started.
+type scriptProcessesEnvKey struct{}
 
 type scriptProcess struct {
-	cmd         *exec.Cmd
-	outputFile  string // file with everything it printed
-	outputLines chan string
-	exited      chan struct{}
+	cmd          *exec.Cmd
+	outputFile   string // file with everything it printed
+	outputLineCh chan string
+	exited       chan struct{}
 }
 
-func scriptProcessesByName(ts *testscript.TestScript) map[string]*scriptProcess {
-	all, _ := ts.Value(processesKey{}).(map[string]*scriptProcess)
+func getScriptProcessMap(ts *testscript.TestScript) map[string]*scriptProcess {
+	all, _ := ts.Value(scriptProcessesEnvKey{}).(map[string]*scriptProcess)
 	return all
 }
 
-// scriptCommand makes a process with the folder and the environment of the script.
-func scriptCommand(ts *testscript.TestScript, args []string) *exec.Cmd {
+// newExecCmdForScript makes a process with the folder and the environment of the script.
+func newExecCmdForScript(ts *testscript.TestScript, args []string) *exec.Cmd {
 	path, err := exec.LookPath(args[0])
 	ts.Check(err)
 	cmd := exec.Command(path, args[1:]...)
@@ -111,7 +111,7 @@ func cmdStartProcess(ts *testscript.TestScript, neg bool, args []string) {
 		ts.Fatalf("usage: start NAME LINE PROGRAM [ARGS...]")
 	}
 	name, line := args[0], args[1]
-	p := &scriptProcess{cmd: scriptCommand(ts, args[2:]), outputFile: ts.MkAbs(name + ".out"), exited: make(chan struct{})}
+	p := &scriptProcess{cmd: newExecCmdForScript(ts, args[2:]), outputFile: ts.MkAbs(name + ".out"), exited: make(chan struct{})}
 	file, err := os.Create(p.outputFile)
 	ts.Check(err)
 	r, w, err := os.Pipe()
@@ -119,21 +119,21 @@ func cmdStartProcess(ts *testscript.TestScript, neg bool, args []string) {
 	p.cmd.Stdout, p.cmd.Stderr = w, w
 	ts.Check(p.cmd.Start())
 	_ = w.Close()
-	p.outputLines = make(chan string, 1000)
+	p.outputLineCh = make(chan string, 1000)
 	go func() {
 		defer close(p.exited)
 		defer file.Close()
-		defer close(p.outputLines)
+		defer close(p.outputLineCh)
 		s := bufio.NewScanner(io.TeeReader(r, file))
 		for s.Scan() {
 			select {
-			case p.outputLines <- s.Text():
+			case p.outputLineCh <- s.Text():
 			default: // nobody reads any more
 			}
 		}
 		_ = p.cmd.Wait()
 	}()
-	scriptProcessesByName(ts)[name] = p
+	getScriptProcessMap(ts)[name] = p
 	ts.Defer(func() {
 		_ = p.cmd.Process.Kill()
 		<-p.exited
@@ -154,7 +154,7 @@ func (p *scriptProcess) waitForLine(ts *testscript.TestScript, text string) stri
 		select {
 		case <-limit:
 			ts.Fatalf("%q was not printed within a minute:\n%s", text, ts.ReadFile(p.outputFile))
-		case line, ok := <-p.outputLines:
+		case line, ok := <-p.outputLineCh:
 			if !ok {
 				ts.Fatalf("the end came before %q:\n%s", text, ts.ReadFile(p.outputFile))
 			}
@@ -165,7 +165,7 @@ func (p *scriptProcess) waitForLine(ts *testscript.TestScript, text string) stri
 	}
 }
 
-func cmdSignal(ts *testscript.TestScript, neg bool, args []string) {
+func cmdSignalAndWaitForLine(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) != 3 {
 		ts.Fatalf("usage: signal NAME SIGNAL LINE")
 	}
@@ -175,7 +175,7 @@ func cmdSignal(ts *testscript.TestScript, neg bool, args []string) {
 }
 
 func processByName(ts *testscript.TestScript, name string) *scriptProcess {
-	p := scriptProcessesByName(ts)[name]
+	p := getScriptProcessMap(ts)[name]
 	if p == nil {
 		ts.Fatalf("nothing is called %s", name)
 	}
@@ -190,7 +190,7 @@ func parseSignal(ts *testscript.TestScript, name string) syscall.Signal {
 	return sig
 }
 
-func cmdSignalAndWait(ts *testscript.TestScript, neg bool, args []string) {
+func cmdSignalAndWaitForExit(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) < 2 || len(args) > 3 {
 		ts.Fatalf("usage: halt NAME SIGNAL [CODE]")
 	}
@@ -248,7 +248,7 @@ func cmdPollUntilOutput(ts *testscript.TestScript, neg bool, args []string) {
 	tick := time.NewTicker(50 * time.Millisecond)
 	defer tick.Stop()
 	for {
-		out, err := scriptCommand(ts, args[1:]).CombinedOutput()
+		out, err := newExecCmdForScript(ts, args[1:]).CombinedOutput()
 		if strings.Contains(string(out), args[0]) != neg && (err == nil || !neg) {
 			_, _ = ts.Stdout().Write(out)
 			return

@@ -68,7 +68,7 @@ the key. A flag goes before the environment, and that before the file.`,
 			}
 			cfg.Log = a.initDaemonOutput(cmd.Context(), &logs)
 			var err error
-			if cfg.Token, err = a.loadNodeToken(); err != nil {
+			if cfg.Token, err = a.loadTokenWithCreateHint(); err != nil {
 				return err
 			}
 			cfg.TokenFile, cfg.Insecure = a.tokenPath(), a.isInsecure()

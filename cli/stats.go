@@ -44,7 +44,7 @@ func (a *app) showTypeStats(types []api.TypeStats, more int, all *api.TypeStats,
 		return err
 	}
 	if more > 0 {
-		a.out.Notef("and %s with less to do\n", textutil.Plural(more, "type"))
+		a.out.StderrPrintf("and %s with less to do\n", textutil.Plural(more, "type"))
 	}
 	return nil
 }

@@ -216,7 +216,7 @@ func newTwinDiffCmd(a *app) *cobra.Command {
 			case a.out.JSONMode:
 				return a.out.PrintJSON(t.Difference)
 			case t.Difference == nil:
-				a.out.Notef("agent %s is as desired\n", t.Agent)
+				a.out.StderrPrintf("agent %s is as desired\n", t.Agent)
 				return nil
 			}
 			diff := a.out.NewTable("FIELD", "REPORTED", "DESIRED")

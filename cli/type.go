@@ -175,9 +175,9 @@ func newTypePauseCmd(a *app) *cobra.Command {
 				if err != nil {
 					return err
 				}
-				a.out.Statusf("type %s is paused%s\n", name, untilSuffix(t.PausedUntil))
+				a.out.PrintfUnlessJSON("type %s is paused%s\n", name, untilSuffix(t.PausedUntil))
 				if t.Agents == 0 {
-					a.out.Notef("warning: no connected agent handles %s; it is paused for the jobs that may come\n", name)
+					a.out.StderrPrintf("warning: no connected agent handles %s; it is paused for the jobs that may come\n", name)
 				}
 				return nil
 			})

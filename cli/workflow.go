@@ -64,7 +64,7 @@ func (a *app) readWorkflows(paths []string) (list []workflowFile, err error) {
 		if path == "-" {
 			from = path
 		}
-		source, err := a.resolveInputArg(from, job.MaxDefinitionBytes)
+		source, err := a.readLiteralFileOrStdin(from, job.MaxDefinitionBytes)
 		if err != nil {
 			return nil, err
 		}
@@ -101,7 +101,7 @@ func (a *app) validateWorkflowFile(ctx context.Context, c *client.Client, f *wor
 	for _, p := range check.Problems {
 		fmt.Fprintf(&b, "%s:%d:%d: %s\n", f.path, p.Line, p.Column, p.Message)
 	}
-	a.out.Notef("%s", b.String())
+	a.out.StderrPrintf("%s", b.String())
 	return check, exit.Failuref("", "%s has %s", f.path, textutil.Plural(len(check.Problems), "problem"))
 }
 
@@ -183,7 +183,7 @@ func newWorkflowValidateCmd(a *app) *cobra.Command {
 				if err != nil {
 					return err
 				}
-				a.out.Statusf("%s is good: %s\n", list[i].path, textutil.Plural(len(check.Steps), "step"))
+				a.out.PrintfUnlessJSON("%s is good: %s\n", list[i].path, textutil.Plural(len(check.Steps), "step"))
 			}
 			return nil
 		},

@@ -87,7 +87,7 @@ func (a *app) printDiff(from, old, to, next string) {
 		a.out.Printf("%s", text)
 		return
 	}
-	a.out.Notef("%s and %s are the same\n", from, to)
+	a.out.StderrPrintf("%s and %s are the same\n", from, to)
 }
 
 // previousWorkflowVersion returns the version that precedes w's, or w's own if it is the first. The numbers

@@ -63,7 +63,7 @@ what can stand in them.`,
 			if failed > 0 {
 				return exit.Failuref("", "%d of %s failed", failed, textutil.Plural(total, "case"))
 			}
-			a.out.Statusf("%s passed\n", textutil.Plural(total, "case"))
+			a.out.PrintfUnlessJSON("%s passed\n", textutil.Plural(total, "case"))
 			return nil
 		},
 	}

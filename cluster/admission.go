@@ -34,8 +34,8 @@ var errProposalBacklog = job.Errorf(job.Overloaded, "overloaded", "the leader is
 var errMemoryFull = job.Errorf(job.Overloaded, "memory_full", "the leader has no memory left for new jobs at the moment").
 	WithHint("try again in a second; --memory is how much it may have")
 
-// errResidentMemoryFull refuses one more row that would stay in memory.
-var errResidentMemoryFull = job.Errorf(job.TooLarge, "resident_memory_full", "schedules, workflows, job types, queues, running bulk edits and agents have used their share of the node's memory").
+// errResidentRowsFull refuses one more row that would stay in memory.
+var errResidentRowsFull = job.Errorf(job.TooLarge, "resident_memory_full", "schedules, workflows, job types, queues, running bulk edits and agents have used their share of the node's memory").
 	WithHint("delete unused schedules, job types and agent labels, use fewer distinct queues, or raise --memory on all nodes")
 
 const (
@@ -351,15 +351,15 @@ func (a *admissionControl) runAdmissionChecks(ctx context.Context) {
 // refuses none.
 type commandFilter struct {
 	newWorkRejection *job.Error // rejects commands that create work; nil if they are accepted
-	// residentMemoryChecker knows what adds to the rows that stay in memory, which have taken their
+	// machineIfResidentFull knows what adds to the rows that stay in memory, which have taken their
 	// part of it; nil when there is room.
-	residentMemoryChecker Machine
-	// triggerMemoryChecker is set if the commands include a workflow with event triggers.
-	triggerMemoryChecker Machine
+	machineIfResidentFull Machine
+	// machineIfHasTriggers is set if the commands include a workflow with event triggers.
+	machineIfHasTriggers Machine
 	// olderClusterSchema is the version that the cluster has; zero when it is the newest.
 	olderClusterSchema int
-	// diskFullChecker is set while only allow-listed commands are accepted. It looks up operations.
-	diskFullChecker Machine
+	// machineIfDiskFull is set while only allow-listed commands are accepted. It looks up operations.
+	machineIfDiskFull Machine
 	// cleanupBytesUsed is set while disk space is low; see chargeCleanupAllowance.
 	cleanupBytesUsed *atomic.Int64
 	// limitPayloadSize is set while clients may attach only small payloads to existing jobs and runs.
@@ -376,7 +376,7 @@ func (a *admissionControl) currentCommandFilter(service bool, size, unmeasured i
 	case a.node.activeLeaderTerm.Load() == 0:
 		return s // another node decides
 	case level == disk.Full, service && unmeasured > allowance.AnyWriteBytes:
-		s.newWorkRejection, s.diskFullChecker, s.cleanupBytesUsed = command.ErrDiskFull, a.cfg.Machine, &a.cleanupBytesByDiskLevel[disk.Full]
+		s.newWorkRejection, s.machineIfDiskFull, s.cleanupBytesUsed = command.ErrDiskFull, a.cfg.Machine, &a.cleanupBytesByDiskLevel[disk.Full]
 	case level != disk.OK:
 		s.newWorkRejection, s.limitPayloadSize, s.cleanupBytesUsed = errDiskLow, true, &a.cleanupBytesByDiskLevel[level]
 	case size > allowance.NewWorkBytes:
@@ -391,7 +391,7 @@ func (a *admissionControl) currentCommandFilter(service bool, size, unmeasured i
 		s.newWorkRejection = errFollowersLagging
 	}
 	if a.cfg.Machine.CostEstimator().ResidentMemoryFull() {
-		s.residentMemoryChecker = a.cfg.Machine
+		s.machineIfResidentFull = a.cfg.Machine
 	}
 	if have := a.cfg.Machine.SchemaVersion(); have < a.cfg.newestSchemaVersion {
 		s.olderClusterSchema = have
@@ -404,19 +404,19 @@ func (f commandFilter) rejectionFor(it *command.Item) *job.Error {
 	if it.Command == nil {
 		return nil // the proposer refuses it
 	}
-	if f.triggerMemoryChecker != nil {
-		if err := f.triggerMemoryChecker.CostEstimator().CheckTriggerMemory(it); err != nil {
+	if f.machineIfHasTriggers != nil {
+		if err := f.machineIfHasTriggers.CostEstimator().CheckTriggerMemory(it); err != nil {
 			return err
 		}
 	}
 	switch k := it.Command.Kind(); {
 	case f.olderClusterSchema != 0 && command.MinSchemaVersion(it.Command) > f.olderClusterSchema:
 		return command.ErrTooNew(k)
-	case f.residentMemoryChecker != nil && f.residentMemoryChecker.CostEstimator().GrowsResidentMemory(it):
-		return errResidentMemoryFull
-	case f.cleanupBytesUsed != nil && command.ConfiguresCleanup(it.Command) && (f.diskFullChecker != nil || k.CreatesRows()):
+	case f.machineIfResidentFull != nil && f.machineIfResidentFull.CostEstimator().GrowsResidentMemory(it):
+		return errResidentRowsFull
+	case f.cleanupBytesUsed != nil && command.ConfiguresCleanup(it.Command) && (f.machineIfDiskFull != nil || k.CreatesRows()):
 		return f.chargeCleanupAllowance(it.Command)
-	case f.diskFullChecker != nil && !f.allowedOnFullDisk(it):
+	case f.machineIfDiskFull != nil && !f.allowedOnFullDisk(it):
 		return f.newWorkRejection
 	case f.newWorkRejection != nil && k.CreatesRows():
 		return f.newWorkRejection
@@ -431,11 +431,11 @@ func hasEventTriggers(it command.Item) bool {
 	return ok && c.TriggerMemoryBytes > 0
 }
 
-// admitCommands returns the items that may be proposed now, and their size in bytes, which the
+// filterAndReserveDisk returns the items that may be proposed now, and their size in bytes, which the
 // caller must pass to unmeasuredWrites.addFinished when the proposal has returned. If some items
 // are rejected, mergeResults inserts the rejections among the results of the others. An error
 // rejects all items. service is true if a leader service generated the items.
-func (a *admissionControl) admitCommands(service bool, items []command.Item) (accepted []command.Item, size int64, mergeResults func([]command.Result) []command.Result, err error) {
+func (a *admissionControl) filterAndReserveDisk(service bool, items []command.Item) (accepted []command.Item, size int64, mergeResults func([]command.Result) []command.Result, err error) {
 	size = a.estimateWriteBytes(items)
 	accepted, mergeResults, err = a.applyFilter(a.currentCommandFilter(service, size, a.unmeasuredWrites.addAdmitted(size)), service, items)
 	if len(accepted) < len(items) {
@@ -446,10 +446,10 @@ func (a *admissionControl) admitCommands(service bool, items []command.Item) (ac
 	return accepted, size, mergeResults, err
 }
 
-// applyFilter applies the restrictions s to items. See admitCommands for the results.
+// applyFilter applies the restrictions s to items. See filterAndReserveDisk for the results.
 func (a *admissionControl) applyFilter(s commandFilter, service bool, items []command.Item) (accepted []command.Item, mergeResults func([]command.Result) []command.Result, err error) {
 	if a.node.activeLeaderTerm.Load() != 0 && slices.ContainsFunc(items, hasEventTriggers) {
-		s.triggerMemoryChecker = a.cfg.Machine
+		s.machineIfHasTriggers = a.cfg.Machine
 	}
 	if s == (commandFilter{}) {
 		return items, nil, nil

@@ -19,7 +19,7 @@ func TestNewerCommandsAreRejectedWhileAnOlderNodeIsAMember(t *testing.T) {
 		known := [3]int{2, 2, 2} // the schema that each node's program knows
 		c := newDBCluster(t, 3, 0, func(i int, cfg *Config) { cfg.newestSchemaVersion = known[i] })
 		c.submitJob(t, 0, `"before"`)
-		old := c.leader(t)
+		old := c.awaitLeaderIndex(t)
 		for i := range known {
 			if i != old {
 				c.stop(t, i)
@@ -29,7 +29,7 @@ func TestNewerCommandsAreRejectedWhileAnOlderNodeIsAMember(t *testing.T) {
 			}
 		}
 		c.stop(t, old)
-		l := c.leader(t) // a newer one
+		l := c.awaitLeaderIndex(t) // a newer one
 		c.start(t, old)
 		c.submitJob(t, old, `"x"`)
 		c.verifyReplicasEqual(t)
@@ -60,7 +60,7 @@ func TestNewerCommandsAreRejectedWhileAnOlderNodeIsAMember(t *testing.T) {
 func TestCommandFilterRejectsNewWorkWhenMemoryIsFull(t *testing.T) {
 	t.Parallel()
 	// Passing the check for event triggers must not exempt a command from the other checks.
-	s := commandFilter{newWorkRejection: errMemoryFull, triggerMemoryChecker: &machinetest.Machine{}}
+	s := commandFilter{newWorkRejection: errMemoryFull, machineIfHasTriggers: &machinetest.Machine{}}
 	for _, k := range command.Kinds() {
 		want := map[command.Kind]*job.Error{
 			command.KindSubmit: errMemoryFull, command.KindSubmitAll: errMemoryFull, command.KindSetSchedule: errMemoryFull,
@@ -83,7 +83,7 @@ func TestForwardedCommandKeepsActor(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newDBCluster(t, 3, 0, nil)
 		c.submitJob(t, 0, `"before"`)
-		follower := (c.leader(t) + 1) % 3
+		follower := (c.awaitLeaderIndex(t) + 1) % 3
 		_, err := c.node(follower).Propose(t.Context(),
 			command.Item{Actor: "ci", Command: &command.SetQueue{Queue: "q", Paused: true}}, command.Item{Command: &command.SetQueue{Queue: "q2", Paused: true}})
 		if err != nil {

@@ -66,7 +66,7 @@ func (n *Node) Restore(ctx context.Context, path string, opts RestoreOptions) (a
 	if !n.lifecycle.tryBeginInflightCall() {
 		return 0, job.ErrClosed
 	}
-	defer n.lifecycle.inflightCalls.Done()
+	defer n.lifecycle.inflightCallsWG.Done()
 	consumed := false
 	err = n.retryWithLeader(ctx, n.cfg.LeaderWaitTimeout, func(leader string) error {
 		if consumed {

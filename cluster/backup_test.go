@@ -21,7 +21,7 @@ func backUpBetweenSubmissions(t *testing.T, c *dbCluster) (path string, before, 
 	for i := range 30 {
 		before = append(before, c.submitJob(t, 0, fmt.Sprint(i)))
 	}
-	l := c.node(c.leader(t))
+	l := c.node(c.awaitLeaderIndex(t))
 	if _, err := l.Propose(t.Context(), command.Item{Command: &command.Dispatch{Job: before[0], Assign: command.Assign{Agent: "a", Session: "s", Node: "n1"}}}); err != nil {
 		t.Fatal(err)
 	}
@@ -67,7 +67,7 @@ func TestRestore(t *testing.T) {
 		run("into the running cluster through the "+through, func(t *testing.T) {
 			c := newDBCluster(t, 3, 1, withShortLog)
 			path, before, after := backUpBetweenSubmissions(t, c)
-			l := c.leader(t)
+			l := c.awaitLeaderIndex(t)
 			offline := (l + 1) % 3
 			if through == "follower" {
 				c.stop(t, offline) // one that is away all the time
@@ -118,7 +118,7 @@ func TestRestore(t *testing.T) {
 		c := newDBCluster(t, 3, 0, withShortLog)
 		path, before, after := backUpBetweenSubmissions(t, c)
 		for i := range 2 {
-			l := c.leader(t)
+			l := c.awaitLeaderIndex(t)
 			// The others get a copy of what is restored now, not of before.
 			ctx, cancel := context.WithTimeout(t.Context(), c.node(l).cfg.SnapshotLogRetention/2)
 			if _, err := c.node(l).Restore(ctx, path, RestoreOptions{}); err != nil {
@@ -138,7 +138,7 @@ func TestRestore(t *testing.T) {
 		old := newDBCluster(t, 1, 0, nil)
 		path, before, _ := backUpBetweenSubmissions(t, old)
 		c := newDBCluster(t, 3, 1, withShortLog)
-		l := c.leader(t)
+		l := c.awaitLeaderIndex(t)
 		if _, err := c.node(l).Restore(t.Context(), path, RestoreOptions{}); err != nil {
 			t.Fatal(err)
 		}
@@ -253,25 +253,25 @@ func TestRestore(t *testing.T) {
 				}
 				cfg.failpoint = func(step string) error {
 					if step == "restore" {
-						c.setPartitioned(i, true) // it doesn't know yet
+						c.setRaftIsolated(i, true) // it doesn't know yet
 					}
 					return nil
 				}
 			})
 			path, before, after := backUpBetweenSubmissions(t, c)
-			l := c.leader(t)
+			l := c.awaitLeaderIndex(t)
 			if _, err := c.node(l).Restore(t.Context(), path, RestoreOptions{}); !errors.Is(err, job.ErrOutcomeUnknown) {
 				t.Fatalf("it says %v", err)
 			}
 			if _, err := c.node(l).machine.Job(t.Context(), after[0]); err == nil {
 				t.Fatal("nothing was restored")
 			}
-			next := c.leader(t, l)
+			next := c.awaitLeaderIndex(t, l)
 			var more job.ID
 			if by == "the log" {
 				more = c.submitJob(t, next, `"more"`)
 			}
-			c.setPartitioned(l, false)
+			c.setRaftIsolated(l, false)
 			if by == "a copy" { // the log of the others ends before what was restored
 				more = c.submitJob(t, next, `"more"`)
 			}
@@ -301,17 +301,17 @@ func TestRestore(t *testing.T) {
 		c = newDBCluster(t, 3, 0, func(i int, cfg *Config) {
 			cfg.failpoint = func(step string) error {
 				if step == "restore" {
-					c.setPartitioned(i, true)
+					c.setRaftIsolated(i, true)
 				}
 				return nil
 			}
 		})
-		l := c.leader(t)
+		l := c.awaitLeaderIndex(t)
 		if _, err := c.node(l).Restore(t.Context(), path, RestoreOptions{}); !errors.Is(err, job.ErrOutcomeUnknown) {
 			t.Fatalf("it says %v", err)
 		}
-		next := c.leader(t, l)
-		c.setPartitioned(l, false)
+		next := c.awaitLeaderIndex(t, l)
+		c.setRaftIsolated(l, false)
 		gone := c.node(l)
 		gone.expectRunError = true
 		<-gone.done
@@ -336,7 +336,7 @@ func TestRestore(t *testing.T) {
 				cut := false
 				cfg.failpoint = func(step string) error {
 					if step == "restore" {
-						c.setPartitioned(i, true)
+						c.setRaftIsolated(i, true)
 						cut = true
 					}
 					if step == "noted" && cut {
@@ -345,11 +345,11 @@ func TestRestore(t *testing.T) {
 					return nil
 				}
 			})
-			l := c.leader(t)
+			l := c.awaitLeaderIndex(t)
 			if _, err := c.node(l).Restore(t.Context(), path, RestoreOptions{}); !errors.Is(err, job.ErrOutcomeUnknown) {
 				t.Fatalf("it says %v", err)
 			}
-			next := c.leader(t, l)
+			next := c.awaitLeaderIndex(t, l)
 			marker := c.node(l).snapshotStore.MarkerIndex()
 			for i := 0; c.node(next).raft.Load().LastIndex() <= marker; i++ {
 				c.submitJob(t, next, fmt.Sprint(i))
@@ -361,7 +361,7 @@ func TestRestore(t *testing.T) {
 			}
 			gone := c.node(l)
 			gone.expectRunError = true
-			c.setPartitioned(l, false)
+			c.setRaftIsolated(l, false)
 			select {
 			case <-gone.done:
 			case <-time.After(2 * time.Minute):

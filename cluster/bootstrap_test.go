@@ -39,7 +39,7 @@ func TestBootstrap(t *testing.T) {
 			t.Errorf("Found was called %d times", n)
 		}
 		for i, n := range c.nodes {
-			c.awaitConvergence(t, i, l)
+			c.awaitCaughtUpTo(t, i, l)
 			if id := n.Status().ClusterID; id != "AGREED" {
 				t.Errorf("%s is in cluster %q", n.cfg.ID, id)
 			}
@@ -68,7 +68,7 @@ func TestBootstrap(t *testing.T) {
 		if err := c.nodes[0].stop(); err != nil {
 			t.Fatal(err)
 		}
-		c.awaitConvergence(t, 1, c.submitJob(t, "1", 0))
+		c.awaitCaughtUpTo(t, 1, c.submitJob(t, "1", 0))
 		if id := c.nodes[1].Status().ClusterID; id != "AGREED" {
 			t.Errorf("cluster id %q", id)
 		}

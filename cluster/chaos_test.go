@@ -75,7 +75,7 @@ func runRandomFaults(t *testing.T, seed uint64) {
 			if c.node(i) == nil {
 				c.start(t, i)
 			}
-			c.setPartitioned(i, false)
+			c.setRaftIsolated(i, false)
 		}
 	}
 	whole := func() bool { // nobody waits for what it had
@@ -103,7 +103,7 @@ func runRandomFaults(t *testing.T, seed uint64) {
 		case action <= 1 && n == nil:
 			c.start(t, i)
 		case action == 2:
-			c.setPartitioned(i, true)
+			c.setRaftIsolated(i, true)
 		case action == 3:
 			heal()
 		case action == 4 && n != nil && n.raft.Load() != nil:

@@ -23,7 +23,7 @@ func TestCommitNotify(t *testing.T) {
 			var callers sync.WaitGroup
 			for i := range 1 + round%5 {
 				callers.Go(func() {
-					if _, err := w.node(ids[(round+i)%3]).Propose(t.Context(), newSubmitItem("x")); err != nil {
+					if _, err := w.runningNode(ids[(round+i)%3]).Propose(t.Context(), newSubmitItem("x")); err != nil {
 						t.Error(err)
 					}
 				})
@@ -54,8 +54,8 @@ func TestCommitNotificationIsPiggybackedOnReply(t *testing.T) {
 		w := newMemCluster(t, 3, func(cfg *Config) { cfg.Peers = dropCommitNotifyPeers{cfg.Peers} })
 		w.submitJob("first")
 		time.Sleep(time.Second)
-		follower, start := w.otherIDs(w.leader().cfg.ID)[0], time.Now()
-		if _, err := w.node(follower).Propose(t.Context(), newSubmitItem("x")); err != nil {
+		follower, start := w.otherIDs(w.awaitLeader().cfg.ID)[0], time.Now()
+		if _, err := w.runningNode(follower).Propose(t.Context(), newSubmitItem("x")); err != nil {
 			t.Fatal(err)
 		}
 		w.awaitConvergence(follower)

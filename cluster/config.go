@@ -82,7 +82,7 @@ type Config struct {
 	OnDiskHang func(error)
 	// FilePins receives the files of the log. It is checked after every write to the log, and an error
 	// stops the node before the write is acknowledged. It may be nil.
-	FilePins *atomicfs.Pins
+	FilePins *atomicfs.FileIdentityChecker
 
 	// Transport connects the nodes. Nil means that this node is alone, and forms a
 	// cluster of itself when its folder is empty.
@@ -198,7 +198,7 @@ type Config struct {
 	Registerer prometheus.Registerer
 
 	deadNodeCleanupAfter time.Duration // for tests: in the place of the setting node_cleanup_after
-	newestSchemaVersion  int           // for tests: the schema that this program knows; zero means schema.NewestVersion
+	newestSchemaVersion  int           // for tests: the schema that this program knows; zero means schema.NewestSupportedVersion
 	recovering           bool          // the node won't run: it is about to be alone
 
 	wrapLogBackend func(logstore.Backend) logstore.Backend // for tests: stands between the log and its file
@@ -253,7 +253,7 @@ func (cfg Config) withDefaults() (Config, error) {
 	if cfg.Conflicts == nil {
 		cfg.Conflicts = membership.NewConflicts(cfg.Log)
 	}
-	cfg.newestSchemaVersion = cmp.Or(cfg.newestSchemaVersion, schema.NewestVersion)
+	cfg.newestSchemaVersion = cmp.Or(cfg.newestSchemaVersion, schema.NewestSupportedVersion)
 	cfg.HeartbeatTimeout = cmp.Or(cfg.HeartbeatTimeout, 500*time.Millisecond)
 	cfg.ElectionTimeout = cmp.Or(cfg.ElectionTimeout, 500*time.Millisecond)
 	cfg.LeaderLeaseTimeout = cmp.Or(cfg.LeaderLeaseTimeout, 250*time.Millisecond)

@@ -62,7 +62,7 @@ func TestCrashDuringSnapshotInstall(t *testing.T) {
 					}
 				}
 				add(0, 20)
-				l := c.leader(t)
+				l := c.awaitLeaderIndex(t)
 				offline := (l + 1) % 3
 				c.stop(t, offline)
 				add(l, 100)
@@ -109,7 +109,7 @@ func TestCrashDuringRestore(t *testing.T) {
 					withShortLog(i, cfg)
 					cfg.failpoint = func(at string) error {
 						if at == step && left.Load() == nil {
-							c.setPartitioned(i, true)
+							c.setRaftIsolated(i, true)
 							dir := copyDirAsAfterCrash(t, c.dataDirs[i])
 							left.Store(&dir)
 						}
@@ -117,13 +117,13 @@ func TestCrashDuringRestore(t *testing.T) {
 					}
 				})
 				path, before, after := backUpBetweenSubmissions(t, c)
-				l := c.leader(t)
+				l := c.awaitLeaderIndex(t)
 				if _, err := c.node(l).Restore(t.Context(), path, RestoreOptions{}); !errors.Is(err, job.ErrOutcomeUnknown) {
 					t.Fatalf("it says %v", err)
 				}
 				c.stop(t, l)
 				c.dataDirs[l] = *left.Load()
-				more := c.submitJob(t, c.leader(t), `"more"`) // the others go on without the backup
+				more := c.submitJob(t, c.awaitLeaderIndex(t), `"more"`) // the others go on without the backup
 				c.start(t, l)
 				// It may be told at once that it is wrong. Then it ends, and is right at
 				// the next start.
@@ -189,7 +189,7 @@ func TestLostDatabase(t *testing.T) {
 					ids = append(ids, c.submitJob(t, 0, fmt.Sprint(i)))
 				}
 				c.compactLogs(t)
-				l := c.leader(t)
+				l := c.awaitLeaderIndex(t)
 				lost := (l + 1) % 3
 				c.stop(t, lost)
 				tt.spoil(t, filepath.Join(c.dataDirs[lost], "db"))
@@ -216,7 +216,7 @@ func TestLostDatabase(t *testing.T) {
 			c := newDBCluster(t, 3, 0, withShortLog)
 			id := c.submitJob(t, 0, "1")
 			c.compactLogs(t)
-			l := c.leader(t)
+			l := c.awaitLeaderIndex(t)
 			lost := (l + 1) % 3
 			c.stop(t, lost)
 			flipBitInJobRow(t, filepath.Join(c.dataDirs[lost], "db", "gen-1", "state.db"))

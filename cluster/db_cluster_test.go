@@ -122,8 +122,8 @@ func (c *dbCluster) stop(t *testing.T, i int) {
 	}
 }
 
-// setPartitioned takes node i off the network of raft, or back on.
-func (c *dbCluster) setPartitioned(i int, off bool) {
+// setRaftIsolated takes node i off the network of raft, or back on.
+func (c *dbCluster) setRaftIsolated(i int, off bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for j, other := range c.transports {
@@ -140,8 +140,8 @@ func (c *dbCluster) setPartitioned(i int, off bool) {
 	}
 }
 
-// leader waits for the node that leads.
-func (c *dbCluster) leader(t *testing.T, except ...int) int {
+// awaitLeaderIndex waits for the node that leads.
+func (c *dbCluster) awaitLeaderIndex(t *testing.T, except ...int) int {
 	t.Helper()
 	for t.Context().Err() == nil {
 		for i := range c.nodes {
@@ -200,7 +200,7 @@ func (c *dbCluster) verifyReplicasEqual(t *testing.T) api.Verification {
 // compactLogs sets markers everywhere, so that the logs become as short as they may.
 func (c *dbCluster) compactLogs(t *testing.T) {
 	t.Helper()
-	index, err := c.node(c.leader(t)).ReadIndex(t.Context())
+	index, err := c.node(c.awaitLeaderIndex(t)).ReadIndex(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -224,7 +224,7 @@ func (c *dbCluster) addVoter(t *testing.T, i int) {
 	if c.node(i) == nil {
 		c.start(t, i)
 	}
-	l := c.node(c.leader(t))
+	l := c.node(c.awaitLeaderIndex(t))
 	if err := l.raft.Load().AddNonvoter(dbNodeID(i), raft.ServerAddress(dbNodeID(i)), 0, 0).Error(); err != nil {
 		t.Fatal(err)
 	}

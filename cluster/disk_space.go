@@ -135,7 +135,7 @@ func (w *unmeasuredWrites) addFinished(size int64) { w.finishedBytes.Add(size) }
 func (a *admissionControl) estimateWriteBytes(items []command.Item) (size int64) {
 	for i := range items {
 		if items[i].Command != nil {
-			size += int64(items[i].MaxEncodedSize() + a.cfg.Machine.CostEstimator().ExpandedBytes(&items[i]))
+			size += int64(items[i].MaxEncodedSize() + a.cfg.Machine.CostEstimator().WriteAmplificationBytes(&items[i]))
 		}
 	}
 	return size
@@ -145,7 +145,7 @@ func (a *admissionControl) estimateWriteBytes(items []command.Item) (size int64)
 func (f commandFilter) allowedOnFullDisk(it *command.Item) bool {
 	from := command.Origin{FromLeaderService: f.fromLeaderService}
 	if c, ok := it.Command.(*command.StepOperation); ok {
-		if o, err := f.diskFullChecker.Operation(job.OperationKey(it.Namespace, c.Operation)); err == nil {
+		if o, err := f.machineIfDiskFull.Operation(job.OperationKey(it.Namespace, c.Operation)); err == nil {
 			from.BulkAction = o.Action
 		}
 	}

@@ -25,7 +25,7 @@ func TestDiskLevelFollowsTheMajority(t *testing.T) {
 			}
 		})
 		w.submitJob("1")
-		leader := w.leader()
+		leader := w.awaitLeader()
 		followers := withoutID([]string{"n1", "n2", "n3"}, leader.cfg.ID)
 		expect := func(when string, want disk.Level) {
 			t.Helper()
@@ -60,7 +60,7 @@ func TestCleanupCommandsCannotFillTheDisk(t *testing.T) {
 		})
 		w.submitJob("1")
 		propose := func(c command.Command) error {
-			_, err := w.leader().Propose(t.Context(), command.Item{Command: c})
+			_, err := w.awaitLeader().Propose(t.Context(), command.Item{Command: c})
 			return err
 		}
 		setLevel := func(l disk.Level) {
@@ -107,7 +107,7 @@ func TestBurstIsLimitedToTheQuorumDiskAllowance(t *testing.T) {
 			}
 		})
 		w.submitJob("1")
-		leader := w.leader()
+		leader := w.awaitLeader()
 		leaderID.Store(leader.cfg.ID)
 		submitBytes := func(n *testNode, size int) error {
 			_, err := n.Propose(t.Context(), command.Item{Command: &command.Submit{Spec: job.Spec{Type: "t", Payload: make([]byte, size)}}})
@@ -119,7 +119,7 @@ func TestBurstIsLimitedToTheQuorumDiskAllowance(t *testing.T) {
 			var clients sync.WaitGroup
 			for range 20 {
 				clients.Go(func() {
-					if err := submitBytes(w.node(id), size); err == nil {
+					if err := submitBytes(w.runningNode(id), size); err == nil {
 						accepted.Add(1)
 					} else if !errors.Is(err, errWriteBurstExceedsDisk) {
 						t.Errorf("a submission to %s returned %v", id, err)
@@ -153,7 +153,7 @@ func TestForwardedCallReportsRejectedChunks(t *testing.T) {
 		})
 		w.submitJob("1")
 		large := func() command.Item { return newSubmitItem(strings.Repeat("1", maxForwardChunkBytes*3/4)) }
-		results, err := w.node(w.otherRunningNodeID(w.leader().cfg.ID)).Propose(t.Context(), large(), large(), large())
+		results, err := w.runningNode(w.otherRunningNodeID(w.awaitLeader().cfg.ID)).Propose(t.Context(), large(), large(), large())
 		if err != nil || len(results) != 3 {
 			t.Fatalf("got %d results and the error %v", len(results), err)
 		}

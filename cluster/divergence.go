@@ -107,8 +107,8 @@ type digestRequest struct {
 }
 
 type digestReply struct {
-	Cluster string     `json:"cluster"`
-	Digest  fsm.Digest `json:"digest"`
+	ClusterID string     `json:"cluster"`
+	Digest    fsm.Digest `json:"digest"`
 }
 
 func (d *divergenceDetector) handlers() map[string]Handler {
@@ -118,7 +118,7 @@ func (d *divergenceDetector) handlers() map[string]Handler {
 				// Otherwise a corrupt node and its copy could outvote the only intact node.
 				return digestReply{}, nil
 			}
-			return digestReply{Digest: d.cfg.Machine.Digest(q.Index), Cluster: d.cfg.Machine.ClusterID()}, nil
+			return digestReply{Digest: d.cfg.Machine.Digest(q.Index), ClusterID: d.cfg.Machine.ClusterID()}, nil
 		}),
 		methodGetVoters: peers.JSONHandler(func(context.Context, string, struct{}) ([]string, error) {
 			return d.localVoters(), nil
@@ -253,11 +253,11 @@ func (d *divergenceDetector) fetchDigests(ctx context.Context, voters []string, 
 			var reply digestReply
 			var err error
 			if id == d.cfg.ID {
-				reply = digestReply{Cluster: cluster, Digest: d.cfg.Machine.Digest(index)}
+				reply = digestReply{ClusterID: cluster, Digest: d.cfg.Machine.Digest(index)}
 			} else {
 				reply, err = peers.CallJSON[digestReply](ctx, d.cfg.Peers, id, methodGetDigest, digestRequest{index})
 			}
-			if err == nil && reply.Cluster == cluster && reply.Digest.Index != 0 {
+			if err == nil && reply.ClusterID == cluster && reply.Digest.Index != 0 {
 				mu.Lock()
 				defer mu.Unlock()
 				digests[id] = reply.Digest

@@ -23,18 +23,18 @@ func (c *dbCluster) submitIdempotentJob(t *testing.T) {
 	t.Helper()
 	s := testSpec("0")
 	s.IdempotencyKey = "key"
-	_, err := c.node(c.leader(t)).Propose(t.Context(), command.Item{Command: &command.Submit{Spec: s}})
+	_, err := c.node(c.awaitLeaderIndex(t)).Propose(t.Context(), command.Item{Command: &command.Submit{Spec: s}})
 	mustSucceed(t, err)
 }
 
-// editDatabase restarts node i and runs a statement on its database while it is stopped.
-func (c *dbCluster) editDatabase(t *testing.T, i int, statement string) {
+// verifyThenEditDatabase restarts node i and runs a statement on its database while it is stopped.
+func (c *dbCluster) verifyThenEditDatabase(t *testing.T, i int, statement string) {
 	t.Helper()
 	c.verifyReplicasEqual(t)
 	c.restartWithEditedDatabase(t, i, statement)
 }
 
-// restartWithEditedDatabase is editDatabase for a cluster whose nodes may already differ.
+// restartWithEditedDatabase is verifyThenEditDatabase for a cluster whose nodes may already differ.
 func (c *dbCluster) restartWithEditedDatabase(t *testing.T, i int, statement string) {
 	t.Helper()
 	c.stop(t, i)
@@ -49,9 +49,9 @@ func (c *dbCluster) restartWithEditedDatabase(t *testing.T, i int, statement str
 
 const corruptKeysTableSQL = "UPDATE keys SET key = 'kex'"
 
-// awaitResync checks that node i stops by itself, and that a restart quarantines its database and
+// assertStopsThenResyncs checks that node i stops by itself, and that a restart quarantines its database and
 // makes it equal to the other nodes.
-func (c *dbCluster) awaitResync(t *testing.T, i int) {
+func (c *dbCluster) assertStopsThenResyncs(t *testing.T, i int) {
 	t.Helper()
 	n := c.node(i)
 	select {
@@ -102,23 +102,23 @@ func TestDivergence(t *testing.T) {
 		run(fmt.Sprint("the minority resynchronizes, leader=", isLeader), func(t *testing.T) {
 			c := newDBCluster(t, 3, 0, nil)
 			c.submitIdempotentJob(t)
-			bad := (c.leader(t) + 1) % 3
-			c.editDatabase(t, bad, corruptKeysTableSQL)
+			bad := (c.awaitLeaderIndex(t) + 1) % 3
+			c.verifyThenEditDatabase(t, bad, corruptKeysTableSQL)
 			c.assertDivergenceAlarm(t, false)
 			if isLeader {
 				_, err := c.node(bad).TransferLeadership(t.Context(), string(dbNodeID(bad)))
 				mustSucceed(t, err)
 			}
 			c.submitIdempotentJob(t)
-			c.awaitResync(t, bad)
+			c.assertStopsThenResyncs(t, bad)
 		})
 	}
 	run("an alarm lasts until a third voter breaks the tie", func(t *testing.T) {
 		c := newDBCluster(t, 3, 0, nil)
 		c.submitIdempotentJob(t)
-		leader := c.leader(t)
+		leader := c.awaitLeaderIndex(t)
 		bad, down := (leader+1)%3, (leader+2)%3
-		c.editDatabase(t, bad, corruptKeysTableSQL)
+		c.verifyThenEditDatabase(t, bad, corruptKeysTableSQL)
 		c.stop(t, down)
 		c.submitIdempotentJob(t)
 		c.assertDivergenceAlarm(t, true)
@@ -130,14 +130,14 @@ func TestDivergence(t *testing.T) {
 		}
 		c.start(t, down)
 		time.Sleep(15 * time.Second) // Raft's replication backoff
-		c.awaitResync(t, bad)
+		c.assertStopsThenResyncs(t, bad)
 	})
 	run("a corrupt node and its copy do not outvote the intact node", func(t *testing.T) {
 		c := newDBCluster(t, 3, 0, withShortLog)
 		c.submitIdempotentJob(t)
-		intact := c.leader(t)
+		intact := c.awaitLeaderIndex(t)
 		bad, replaced := (intact+1)%3, (intact+2)%3
-		c.editDatabase(t, bad, corruptKeysTableSQL)
+		c.verifyThenEditDatabase(t, bad, corruptKeysTableSQL)
 		_, err := c.node(bad).TransferLeadership(t.Context(), string(dbNodeID(bad)))
 		mustSucceed(t, err)
 		c.stop(t, replaced)
@@ -164,14 +164,14 @@ func TestDivergence(t *testing.T) {
 	run("a leader that verify names resynchronizes", func(t *testing.T) {
 		c := newDBCluster(t, 3, 0, nil)
 		c.submitIdempotentJob(t)
-		c.editDatabase(t, 0, editCounter)
+		c.verifyThenEditDatabase(t, 0, editCounter)
 		_, err := c.node(0).TransferLeadership(t.Context(), "n1")
 		mustSucceed(t, err)
 		v, err := c.node(0).Verify(t.Context())
 		if err != nil || !slices.Equal(v.Resyncing, []string{"n1"}) {
 			t.Fatalf("Verify returned %+v, %v", v, err)
 		}
-		c.awaitResync(t, 0)
+		c.assertStopsThenResyncs(t, 0)
 	})
 	// An old copy of a data directory can have other members at the same log index and term.
 	withOtherMembers := func(t *testing.T) *dbCluster {
@@ -189,7 +189,7 @@ func TestDivergence(t *testing.T) {
 		c := withOtherMembers(t)
 		c.restartWithEditedDatabase(t, 2, corruptKeysTableSQL)
 		c.submitIdempotentJob(t)
-		c.awaitResync(t, 2)
+		c.assertStopsThenResyncs(t, 2)
 	})
 	run("a node with a wrong member list is outvoted by verify", func(t *testing.T) {
 		c := withOtherMembers(t)
@@ -197,12 +197,12 @@ func TestDivergence(t *testing.T) {
 		if v, err := c.node(0).Verify(t.Context()); err != nil || !slices.Equal(v.Resyncing, []string{"n3"}) {
 			t.Fatalf("Verify returned %+v, %v", v, err)
 		}
-		c.awaitResync(t, 2)
+		c.assertStopsThenResyncs(t, 2)
 	})
 	run("verify raises an alarm without a majority", func(t *testing.T) {
 		c := newDBCluster(t, 2, 0, nil)
 		c.submitIdempotentJob(t)
-		c.editDatabase(t, 0, editCounter)
+		c.verifyThenEditDatabase(t, 0, editCounter)
 		if v, err := c.node(1).Verify(t.Context()); err != nil || v.Equal || len(v.Resyncing) > 0 {
 			t.Fatalf("Verify returned %+v, %v", v, err)
 		}
@@ -215,20 +215,20 @@ func TestDivergence(t *testing.T) {
 		other.stop(t, 0)
 		c := newDBCluster(t, 3, 1, withShortLog)
 		c.submitIdempotentJob(t)
-		lagging := (c.leader(t) + 1) % 3
+		lagging := (c.awaitLeaderIndex(t) + 1) % 3
 		for i := range 40 { // past the index of the backup
 			if i == 20 {
-				c.setPartitioned(lagging, true)
+				c.setRaftIsolated(lagging, true)
 			}
-			c.submitJob(t, c.leader(t), fmt.Sprint(i))
+			c.submitJob(t, c.awaitLeaderIndex(t), fmt.Sprint(i))
 		}
 		c.assertDivergenceAlarm(t, false)
-		if _, err := c.node(c.leader(t)).Restore(t.Context(), path, RestoreOptions{}); err != nil {
+		if _, err := c.node(c.awaitLeaderIndex(t)).Restore(t.Context(), path, RestoreOptions{}); err != nil {
 			t.Fatal(err)
 		}
 		c.assertDivergenceAlarm(t, false)
 		c.submitIdempotentJob(t)
-		c.setPartitioned(lagging, false)
+		c.setRaftIsolated(lagging, false)
 		c.addVoter(t, 3)
 		c.verifyReplicasEqual(t)
 		c.assertDivergenceAlarm(t, false)

@@ -42,11 +42,11 @@ func TestElectionOnSlowDisks(t *testing.T) {
 				for _, s := range initialVoters {
 					w.start(string(s.ID))
 				}
-				first := w.leader().cfg.ID
+				first := w.awaitLeader().cfg.ID
 				w.submitJob("before the failover")
 				w.setIsolated(first, true)
-				w.leader(first)
-				if warned, want := w.logs.count("--election-timeout") > 0, fsync >= 100*time.Millisecond; warned != want {
+				w.awaitLeader(first)
+				if warned, want := w.logOutput.count("--election-timeout") > 0, fsync >= 100*time.Millisecond; warned != want {
 					t.Errorf("logged a warning that names the flag: %v, want %v", warned, want)
 				}
 				// Let pending RPCs expire: the in-memory transport cannot interrupt them at shutdown.

@@ -33,12 +33,12 @@ func TestJoin(t *testing.T) {
 		release := m.BlockApply()
 		w.addNode("n4", func(cfg *Config) { cfg.Machine = m })
 		w.start("n4")
-		<-m.ApplyBlocked
+		<-m.ApplyBlockedCh
 		time.Sleep(time.Minute)
 		w.awaitMember("n4", func(m api.Member) bool {
 			return !m.Voter && m.Alive && m.Lag > 0 && m.HTTP == "http://n4" && m.Version == "v1"
 		})
-		if w.logs.count(`member=n4 reason="applied 0 %"`) == 0 {
+		if w.logOutput.count(`member=n4 reason="applied 0 %"`) == 0 {
 			t.Error("the log doesn't tell how far the node is")
 		}
 		release()
@@ -57,7 +57,7 @@ func TestJoin(t *testing.T) {
 		w.start("n2")
 		time.Sleep(time.Minute)
 		w.awaitMember("n2", func(m api.Member) bool { return !m.Voter && m.Installing != nil && m.Installing.Bytes == 120e6 })
-		if w.logs.count(`member=n2 reason="120 MB of 1.1 GB received"`) == 0 {
+		if w.logOutput.count(`member=n2 reason="120 MB of 1.1 GB received"`) == 0 {
 			t.Error("the log doesn't tell how far the node is")
 		}
 		mu.Lock()
@@ -88,7 +88,7 @@ func TestJoin(t *testing.T) {
 		release := m.BlockApply()
 		w.addNode("n4", func(cfg *Config) { cfg.Machine = m })
 		w.start("n4")
-		<-m.ApplyBlocked
+		<-m.ApplyBlockedCh
 		release()
 		if err := w.stop("n4"); err != nil { // whatever it has by now
 			t.Fatal(err)
@@ -130,7 +130,7 @@ func TestJoin(t *testing.T) {
 		setBlocked := func(blocked bool) {
 			w.mu.Lock()
 			defer w.mu.Unlock()
-			w.raftBlocked["n4"] = blocked
+			w.raftBlockedByID["n4"] = blocked
 			w.applyPartitions()
 		}
 		setBlocked(true)
@@ -150,16 +150,16 @@ func TestJoin(t *testing.T) {
 		w.addNode("n4", func(cfg *Config) { cfg.Machine = m })
 		w.start("n4")
 		w.await("n4 is added", func() bool { _, ok := w.member("n4"); return ok })
-		old := w.leader().cfg.ID
+		old := w.awaitLeader().cfg.ID
 		w.setIsolated(old, true)
-		l := w.leader(old)
+		l := w.awaitLeader(old)
 		w.await("the new leader knows it", func() bool {
 			_, known := membership.FindServer(membership.Servers(l.raft.Load()), "n4")
 			return known
 		})
 		release()
 		w.await("n4 is a voter", func() bool {
-			s, _ := membership.FindServer(membership.Servers(w.leader(old).raft.Load()), "n4")
+			s, _ := membership.FindServer(membership.Servers(w.awaitLeader(old).raft.Load()), "n4")
 			return s.Voter
 		})
 		w.setIsolated(old, false)
@@ -171,21 +171,21 @@ func TestJoin(t *testing.T) {
 	runSynctestCase(t, "a node that was added by a leader who lost, and then forgotten, is added again", func(t *testing.T) {
 		w := newMemCluster(t, 3, nil)
 		w.submitJob("1")
-		old := w.leader()
+		old := w.awaitLeader()
 		w.addNode("n4", nil)
 		w.setIsolated("n4", true)
 		n := w.start("n4")
 		// From now on only the new node hears the old leader.
 		w.setPartitioned(true, old.cfg.ID, withoutID([]string{"n1", "n2", "n3"}, old.cfg.ID)...)
 		w.setPartitioned(false, old.cfg.ID, "n4")
-		_, err := old.Join(t.Context(), membership.JoinRequest{ID: "n4", Address: "n4:1", NeverJoined: true, MaxSchemaVersion: schema.NewestVersion})
+		_, err := old.Join(t.Context(), membership.JoinRequest{ID: "n4", Address: "n4:1", NeverJoined: true, MaxSchemaVersion: schema.NewestSupportedVersion})
 		if err == nil {
 			t.Fatal("a leader without a majority has admitted a node")
 		}
 		if _, ok := membership.FindServer(membership.Servers(n.raft.Load()), "n4"); !ok {
 			t.Fatal("the entry that admits it has not reached the new node: the test doesn't test")
 		}
-		w.leader(old.cfg.ID)
+		w.awaitLeader(old.cfg.ID)
 		w.setIsolated("n4", false)
 		w.setIsolated(old.cfg.ID, false)
 		w.awaitVoters("n1", "n2", "n3", "n4")
@@ -198,7 +198,7 @@ func TestJoin(t *testing.T) {
 		w.addNode("n1", func(cfg *Config) { cfg.SeedNodeIDs = nil })
 		n := w.start("n1")
 		time.Sleep(time.Minute)
-		if w.logs.count("name one with --join") == 0 {
+		if w.logOutput.count("name one with --join") == 0 {
 			t.Error("the log doesn't say so")
 		}
 		list, err := n.Members(t.Context())
@@ -230,7 +230,7 @@ func TestJoinRejected(t *testing.T) {
 	runSynctestCase(t, "with a sentence", func(t *testing.T) {
 		w := newMemCluster(t, 3, nil)
 		w.submitJob("1")
-		good := membership.JoinRequest{ID: "n9", Address: "n9:1", NeverJoined: true, Version: "v0", MaxSchemaVersion: schema.NewestVersion}
+		good := membership.JoinRequest{ID: "n9", Address: "n9:1", NeverJoined: true, Version: "v0", MaxSchemaVersion: schema.NewestSupportedVersion}
 		for _, c := range []struct {
 			name, code string
 			change     func(*membership.JoinRequest)
@@ -244,7 +244,7 @@ func TestJoinRejected(t *testing.T) {
 		} {
 			j := good
 			c.change(&j)
-			_, err := w.node("n1").Join(t.Context(), j)
+			_, err := w.runningNode("n1").Join(t.Context(), j)
 			if c.code == "" {
 				if job.KindOf(err) != job.Invalid {
 					t.Errorf("%s: %v", c.name, err)
@@ -276,20 +276,20 @@ func TestJoinRejected(t *testing.T) {
 			w.start(string(s.ID))
 		}
 		w.await("the other cluster works", func() bool {
-			_, err := w.node("n7").ReadIndex(t.Context())
+			_, err := w.runningNode("n7").ReadIndex(t.Context())
 			return err == nil
 		})
 		if err := w.stop("n8"); err != nil {
 			t.Fatal(err)
 		}
-		w.await("n7 is refused", func() bool { return w.logs.count("if this is the cluster that you want to keep") > 0 })
+		w.await("n7 is refused", func() bool { return w.logOutput.count("if this is the cluster that you want to keep") > 0 })
 		w.awaitVoters("n1", "n2", "n3")
-		if w.node("n7").lifecycle.failureCtx.Err() != nil {
+		if w.runningNode("n7").lifecycle.failureCtx.Err() != nil {
 			t.Error("it ended, although its cluster may come back")
 		}
 		w.start("n8")
 		w.await("its own cluster goes on", func() bool {
-			_, err := w.node("n7").ReadIndex(t.Context())
+			_, err := w.runningNode("n7").ReadIndex(t.Context())
 			return err == nil
 		})
 	})
@@ -309,7 +309,7 @@ func TestAddressChange(t *testing.T) {
 			}
 		}
 		for id, addr := range to {
-			w.memNode(id).cfg.RaftAddress = addr
+			w.nodeByID(id).cfg.RaftAddress = addr
 			w.start(id)
 		}
 		for id, addr := range to {
@@ -326,7 +326,7 @@ func TestAddressChange(t *testing.T) {
 			for _, id := range []string{"n1", "n2", "n3"} {
 				move(t, w, map[string]string{id: fmt.Sprintf("%s:%d", id, i+2)})
 			}
-			l := w.leader().cfg.ID
+			l := w.awaitLeader().cfg.ID
 			move(t, w, map[string]string{l: "elsewhere:" + strconv.Itoa(i)})
 		}
 	})
@@ -352,7 +352,7 @@ func TestAddressChange(t *testing.T) {
 		if err := w.stop("n4"); err != nil {
 			t.Fatal(err)
 		}
-		w.memNode("n4").cfg.RaftAddress = "n4:2"
+		w.nodeByID("n4").cfg.RaftAddress = "n4:2"
 		w.start("n4")
 		w.awaitMember("n4", func(m api.Member) bool { return m.Address == "n4:2" && !m.Voter })
 	})
@@ -376,11 +376,11 @@ func TestAddressChange(t *testing.T) {
 		w.awaitMember("n4", func(m api.Member) bool { return m.Applied > 0 })
 		time.Sleep(time.Minute)
 		w.awaitMember("n3", func(m api.Member) bool { return m.Voter && m.Address == "" && !m.Alive })
-		if w.node("n4").Status().JoinPendingReason == "" {
+		if w.runningNode("n4").Status().JoinPendingReason == "" {
 			t.Error("a node without a vote has finished joining")
 		}
 		// The next leader must know whom n4 replaces.
-		if _, err := w.node("n1").TransferLeadership(t.Context(), ""); err != nil {
+		if _, err := w.runningNode("n1").TransferLeadership(t.Context(), ""); err != nil {
 			t.Fatal(err)
 		}
 		hasSpace.Store(true)
@@ -395,11 +395,11 @@ func TestAddressChange(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		w.memNode("n2").cfg.RaftAddress = "n3:1"
+		w.nodeByID("n2").cfg.RaftAddress = "n3:1"
 		w.start("n2")
 		w.awaitMember("n2", func(m api.Member) bool { return m.Address == "n3:1" })
 		time.Sleep(time.Minute)
-		w.memNode("n3").cfg.RaftAddress = "n3:2"
+		w.nodeByID("n3").cfg.RaftAddress = "n3:2"
 		w.start("n3")
 		w.awaitMember("n3", func(m api.Member) bool { return m.Address == "n3:2" && m.Voter && m.Alive })
 	})
@@ -426,7 +426,7 @@ func TestAddressChange(t *testing.T) {
 		w.awaitVoters("n1", "n2", "n3")
 		w.submitJob("2")
 		w.awaitConvergence("n1", "n2", "n3")
-		if got := w.node("n3").Status().ClusterID; got != id {
+		if got := w.runningNode("n3").Status().ClusterID; got != id {
 			t.Errorf("cluster id %s, want %s", got, id)
 		}
 	})

@@ -49,7 +49,7 @@ func (n *tcpNetwork) listen(t *testing.T, id string) raft.Transport {
 func (c *dbCluster) fillDatabase(t *testing.T, size int64) (jobs int) {
 	t.Helper()
 	random := rand.NewChaCha8([32]byte{1})
-	i := c.leader(t)
+	i := c.awaitLeaderIndex(t)
 	l := c.node(i)
 	for {
 		var dbs []string
@@ -101,7 +101,7 @@ func TestLargeSnapshotInstall(t *testing.T) {
 		cfg.HeartbeatTimeout, cfg.ElectionTimeout, cfg.LeaderLeaseTimeout = 3*time.Second, 3*time.Second, 2*time.Second
 		cfg.TrailingLogs, cfg.SnapshotThresholdBytes, cfg.SnapshotLogRetention = 8, 1<<40, time.Minute
 	})
-	l := c.leader(t)
+	l := c.awaitLeaderIndex(t)
 	offline := (l + 1) % 3
 	c.submitJob(t, l, "0")
 	c.stop(t, offline)
@@ -141,13 +141,13 @@ func TestLargeSnapshotInstall(t *testing.T) {
 	t.Logf("joined after %s, %d jobs were submitted in all", time.Since(start), submitted.Load())
 	stop()
 	load.Wait()
-	if now := c.leader(t); now != l {
+	if now := c.awaitLeaderIndex(t); now != l {
 		t.Logf("the leader changed from %d to %d: this machine is busy", l, now)
 	} else if n := c.node(l).machine.snapshotCopies.Load(); n != 1 {
 		t.Errorf("%d copies of the database were made", n)
 	}
 	for i := range c.nodes {
-		if n := c.node(i); n.machine.snapshotCopies.Load() > 0 && i != l && c.leader(t) == l {
+		if n := c.node(i); n.machine.snapshotCopies.Load() > 0 && i != l && c.awaitLeaderIndex(t) == l {
 			t.Errorf("node %d has made a copy", i)
 		}
 	}

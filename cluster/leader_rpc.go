@@ -74,7 +74,7 @@ func (n *Node) Handlers() map[string]Handler {
 	all := map[string]Handler{}
 	maps.Copy(all, n.membership.Handlers())
 	maps.Copy(all, n.proposeHandlers())
-	maps.Copy(all, n.readIndexBatcher.readHandlers())
+	maps.Copy(all, n.readIndexBatcher.rpcHandlers())
 	maps.Copy(all, n.commitNotifier.commitHandlers())
 	maps.Copy(all, n.restorer.restoreHandlers())
 	maps.Copy(all, n.stateHashHandlers())

@@ -32,8 +32,8 @@ type lifecycle struct {
 
 	stallDetector stallDetector
 
-	shutdownPhase atomic.Int32
-	inflightCalls sync.WaitGroup // calls that another node answers
+	shutdownPhase   atomic.Int32
+	inflightCallsWG sync.WaitGroup // calls that another node answers
 
 	mu        sync.Mutex
 	cancelRun context.CancelFunc // nil unless Run is running
@@ -66,7 +66,7 @@ func (l *lifecycle) closedOrNotLeaderError() error {
 	return job.ErrNotLeader
 }
 
-// tryBeginInflightCall registers a call that another node may serve. The caller must call inflightCalls.Done
+// tryBeginInflightCall registers a call that another node may serve. The caller must call inflightCallsWG.Done
 // afterward. It reports false if this node has stopped accepting calls.
 func (l *lifecycle) tryBeginInflightCall() bool {
 	l.mu.Lock()
@@ -74,7 +74,7 @@ func (l *lifecycle) tryBeginInflightCall() bool {
 	if l.isClosed() {
 		return false
 	}
-	l.inflightCalls.Add(1)
+	l.inflightCallsWG.Add(1)
 	return true
 }
 
@@ -115,7 +115,7 @@ func (n *Node) resignAndDrain(r *raft.Raft, termDone <-chan struct{}) {
 		return
 	}
 	drained := make(chan struct{})
-	go func() { n.lifecycle.inflightCalls.Wait(); close(drained) }()
+	go func() { n.lifecycle.inflightCallsWG.Wait(); close(drained) }()
 	limit := time.NewTimer(inflightDrainTimeout)
 	defer limit.Stop()
 	select {

@@ -23,13 +23,13 @@ import (
 // of virtual time.
 type memCluster struct {
 	t          *testing.T
-	logs       logBuffer     // what the nodes have logged
+	logOutput  logBuffer     // what the nodes have logged
 	rpcTimeout time.Duration // zero means 200ms
 
 	mu               sync.Mutex
 	nodes            map[string]*memNode
 	partitionedPairs map[[2]string]bool // who doesn't reach whom
-	raftBlocked      map[string]bool    // whom raft doesn't reach, although questions do
+	raftBlockedByID  map[string]bool    // whom raft doesn't reach, although questions do
 }
 
 // memNode is one node: what survives its restarts, and the node while it runs.
@@ -61,7 +61,7 @@ func (l *logBuffer) count(s string) int {
 // newMemCluster bootstraps a cluster with the given number of voters, named n1, n2 and so on.
 func newMemCluster(t *testing.T, initialVoters int, change func(*Config)) *memCluster {
 	t.Helper()
-	w := &memCluster{t: t, nodes: map[string]*memNode{}, partitionedPairs: map[[2]string]bool{}, raftBlocked: map[string]bool{}}
+	w := &memCluster{t: t, nodes: map[string]*memNode{}, partitionedPairs: map[[2]string]bool{}, raftBlockedByID: map[string]bool{}}
 	t.Cleanup(func() { time.Sleep(10 * time.Second) }) // raft has questions open when it has shut down
 	var list []raft.Server
 	for i := range initialVoters {
@@ -88,7 +88,7 @@ func (mc *memCluster) addNode(id string, change func(*Config)) *memNode {
 	h := &memNode{addr: raft.ServerAddress(id + ":1"), cfg: Config{
 		ID: id, LogDir: mc.t.TempDir(), Machine: machinetest.New(nil), RaftAddress: id + ":1", HTTPAddress: "http://" + id, Version: "v1",
 		Peers: memPeers{mc, id}, SeedNodeIDs: func() []string { return mc.otherIDs(id) },
-		Log: slog.New(slog.NewTextHandler(io.MultiWriter(&mc.logs, mc.t.Output()), &slog.HandlerOptions{Level: slog.LevelDebug})),
+		Log: slog.New(slog.NewTextHandler(io.MultiWriter(&mc.logOutput, mc.t.Output()), &slog.HandlerOptions{Level: slog.LevelDebug})),
 	}}
 	if change != nil {
 		change(&h.cfg)
@@ -114,7 +114,7 @@ func (mc *memCluster) otherIDs(id string) (ids []string) {
 // start starts a node on what it has, at the address that its configuration says.
 func (mc *memCluster) start(id string) *testNode {
 	mc.t.Helper()
-	h := mc.memNode(id)
+	h := mc.nodeByID(id)
 	mc.attachTransport(h)
 	n := startNode(mc.t, h.cfg)
 	mc.mu.Lock()
@@ -141,7 +141,7 @@ func (mc *memCluster) applyPartitions() {
 				continue
 			}
 			a.transport.Disconnect(raft.ServerAddress(b.cfg.ID))
-			if b.transport != nil && !mc.raftBlocked[a.cfg.ID] && !mc.raftBlocked[b.cfg.ID] && !mc.partitionedPairs[[2]string{a.cfg.ID, b.cfg.ID}] {
+			if b.transport != nil && !mc.raftBlockedByID[a.cfg.ID] && !mc.raftBlockedByID[b.cfg.ID] && !mc.partitionedPairs[[2]string{a.cfg.ID, b.cfg.ID}] {
 				a.transport.Connect(raft.ServerAddress(b.cfg.ID), b.transport)
 			}
 		}
@@ -150,7 +150,7 @@ func (mc *memCluster) applyPartitions() {
 
 // stop stops a node and returns what its Run returned.
 func (mc *memCluster) stop(id string) error {
-	h := mc.memNode(id)
+	h := mc.nodeByID(id)
 	err := h.runningNode.stop()
 	h.runningNode.machine.Flush()
 	mc.mu.Lock()
@@ -176,13 +176,13 @@ func (mc *memCluster) setPartitioned(cut bool, id string, others ...string) {
 	mc.applyPartitions()
 }
 
-func (mc *memCluster) memNode(id string) *memNode {
+func (mc *memCluster) nodeByID(id string) *memNode {
 	mc.mu.Lock()
 	defer mc.mu.Unlock()
 	return mc.nodes[id]
 }
 
-func (mc *memCluster) node(id string) *testNode { return mc.memNode(id).runningNode }
+func (mc *memCluster) runningNode(id string) *testNode { return mc.nodeByID(id).runningNode }
 
 // await waits until something is true.
 func (mc *memCluster) await(description string, is func() bool) {
@@ -195,13 +195,13 @@ func (mc *memCluster) await(description string, is func() bool) {
 	}
 }
 
-// leader waits for a node that leads, other than those given.
-func (mc *memCluster) leader(except ...string) *testNode {
+// awaitLeader waits for a node that leads, other than those given.
+func (mc *memCluster) awaitLeader(except ...string) *testNode {
 	mc.t.Helper()
 	var found *testNode
 	mc.await("a leader", func() bool {
 		for _, id := range mc.otherIDs("") {
-			if h := mc.memNode(id); h.runningNode != nil && !slices.Contains(except, id) && h.runningNode.IsLeader() {
+			if h := mc.nodeByID(id); h.runningNode != nil && !slices.Contains(except, id) && h.runningNode.IsLeader() {
 				found = h.runningNode
 			}
 		}
@@ -214,7 +214,7 @@ func (mc *memCluster) leader(except ...string) *testNode {
 func (mc *memCluster) submitJob(payload string) {
 	mc.t.Helper()
 	mc.await("record "+payload, func() bool {
-		_, err := mc.leader().Propose(mc.t.Context(), newSubmitItem(payload))
+		_, err := mc.awaitLeader().Propose(mc.t.Context(), newSubmitItem(payload))
 		return err == nil
 	})
 }
@@ -223,7 +223,7 @@ func (mc *memCluster) submitJob(payload string) {
 func (mc *memCluster) awaitVoters(ids ...string) {
 	mc.t.Helper()
 	mc.await(fmt.Sprintf("voters %s", ids), func() bool {
-		r := mc.leader().raft.Load()
+		r := mc.awaitLeader().raft.Load()
 		var have []string
 		for _, s := range membership.Servers(r) {
 			if !s.Voter {
@@ -246,7 +246,7 @@ func (mc *memCluster) awaitMember(id string, is func(api.Member) bool) {
 }
 
 func (mc *memCluster) member(id string) (api.Member, bool) {
-	list, err := mc.leader().Members(mc.t.Context())
+	list, err := mc.awaitLeader().Members(mc.t.Context())
 	if err != nil {
 		return api.Member{}, false
 	}
@@ -260,10 +260,10 @@ func (mc *memCluster) member(id string) (api.Member, bool) {
 // awaitConvergence waits until all nodes have what the leader has.
 func (mc *memCluster) awaitConvergence(ids ...string) {
 	mc.t.Helper()
-	l := mc.leader()
+	l := mc.awaitLeader()
 	want := l.machine.JobPayloads()
 	for _, id := range ids {
-		n := mc.node(id)
+		n := mc.runningNode(id)
 		if err := n.machine.WaitApplied(mc.t.Context(), l.applier.LastCommandIndex()); err != nil {
 			mc.t.Fatal(err)
 		}

@@ -33,7 +33,7 @@ const listMembersTimeout = 2 * time.Second
 func (n *Node) Members(ctx context.Context) ([]api.Member, error) {
 	timeoutCtx, cancel := context.WithTimeoutCause(ctx, listMembersTimeout, job.ErrNotLeader)
 	defer cancel()
-	b, err := n.callLeader(timeoutCtx, n.membership.LeaderWaitTimeout(), membership.MethodMembers, nil)
+	b, err := n.callLeader(timeoutCtx, n.membership.ListMembersLeaderWait(), membership.MethodMembers, nil)
 	if err != nil && ctx.Err() == nil && (timeoutCtx.Err() != nil || job.KindOf(err) == job.Unavailable) {
 		return n.membership.LocallyKnownMembers(), nil
 	}

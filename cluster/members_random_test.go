@@ -64,7 +64,7 @@ func testRandomMembershipChanges(t *testing.T, seed uint64) {
 func (f *membershipFuzzer) pickRandomNode(is func(*memNode) bool) string {
 	var ids []string
 	for _, id := range f.otherIDs("") {
-		if is(f.memNode(id)) {
+		if is(f.nodeByID(id)) {
 			ids = append(ids, id)
 		}
 	}
@@ -86,7 +86,7 @@ func (f *membershipFuzzer) randomAction() {
 		f.restartRandomNode()
 		return
 	}
-	n := f.node(id)
+	n := f.runningNode(id)
 	ctx, cancel := context.WithTimeout(f.t.Context(), 8*time.Second)
 	defer cancel()
 	switch f.rnd.IntN(9) {
@@ -103,7 +103,7 @@ func (f *membershipFuzzer) randomAction() {
 	case 4:
 		f.stopNode(id)
 		if f.addressChangeCount++; !raceDetector {
-			f.memNode(id).cfg.RaftAddress = "moved:" + strconv.Itoa(f.addressChangeCount)
+			f.nodeByID(id).cfg.RaftAddress = "moved:" + strconv.Itoa(f.addressChangeCount)
 		}
 		f.start(id)
 	case 5:
@@ -172,7 +172,7 @@ func (f *membershipFuzzer) submitToRandomNode() {
 	defer cancel()
 	f.submittedCount++
 	payload := strconv.Itoa(f.submittedCount)
-	if _, err := f.node(id).Propose(ctx, newSubmitItem(payload)); err == nil {
+	if _, err := f.runningNode(id).Propose(ctx, newSubmitItem(payload)); err == nil {
 		f.ackedPayloads = append(f.ackedPayloads, payload)
 	}
 }
@@ -183,10 +183,10 @@ func (f *membershipFuzzer) healAndVerify() {
 	t.Helper()
 	f.healPartitions()
 	for _, id := range f.otherIDs("") {
-		if h := f.memNode(id); h.runningNode != nil && !isRunning(h) {
+		if h := f.nodeByID(id); h.runningNode != nil && !isRunning(h) {
 			f.stopNode(id)
 		}
-		if h := f.memNode(id); h.runningNode == nil && !f.wasRemoved(h) {
+		if h := f.nodeByID(id); h.runningNode == nil && !f.wasRemoved(h) {
 			f.start(id)
 		}
 	}
@@ -195,16 +195,16 @@ func (f *membershipFuzzer) healAndVerify() {
 	f.await("those who run are the voters, at their addresses", func() bool {
 		here = nil
 		for _, id := range f.otherIDs("") {
-			if isRunning(f.memNode(id)) {
+			if isRunning(f.nodeByID(id)) {
 				here = append(here, id)
 			}
 		}
-		list, err := f.leader().Members(t.Context())
+		list, err := f.awaitLeader().Members(t.Context())
 		if err != nil || len(list) != len(here) {
 			return false
 		}
 		for _, m := range list {
-			if !m.Voter || !m.Alive || m.Stale || !slices.Contains(here, m.ID) || m.Address != f.memNode(m.ID).cfg.RaftAddress {
+			if !m.Voter || !m.Alive || m.Stale || !slices.Contains(here, m.ID) || m.Address != f.nodeByID(m.ID).cfg.RaftAddress {
 				return false
 			}
 		}
@@ -217,7 +217,7 @@ func (f *membershipFuzzer) healAndVerify() {
 	}
 	f.awaitConvergence(here...)
 	have := map[string]int{}
-	for _, p := range f.leader().machine.JobPayloads() {
+	for _, p := range f.awaitLeader().machine.JobPayloads() {
 		have[p]++
 	}
 	for _, p := range f.ackedPayloads {
@@ -226,7 +226,7 @@ func (f *membershipFuzzer) healAndVerify() {
 		}
 	}
 	for _, id := range f.otherIDs("") {
-		if f.memNode(id).runningNode != nil {
+		if f.nodeByID(id).runningNode != nil {
 			f.stopNode(id)
 		}
 	}

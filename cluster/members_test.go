@@ -32,10 +32,10 @@ func testMembershipLifecycle(t *testing.T) {
 	w.awaitConvergence("n1", "n2", "n3", "n4", "n5")
 
 	// The leader goes.
-	old := w.leader()
-	caller := w.node("n1")
+	old := w.awaitLeader()
+	caller := w.runningNode("n1")
 	if old == caller {
-		caller = w.node("n2")
+		caller = w.runningNode("n2")
 	}
 	if err := caller.Remove(t.Context(), old.cfg.ID, false); err != nil {
 		t.Fatal(err)
@@ -44,7 +44,7 @@ func testMembershipLifecycle(t *testing.T) {
 	if err := w.stop(old.cfg.ID); !errors.Is(err, ErrRemoved) {
 		t.Errorf("the removed leader ended with %v", err)
 	}
-	if _, err := New(w.memNode(old.cfg.ID).cfg); !errors.Is(err, ErrRemoved) {
+	if _, err := New(w.nodeByID(old.cfg.ID).cfg); !errors.Is(err, ErrRemoved) {
 		t.Errorf("a removed node started again: %v", err)
 	}
 	rest := []string{"n1", "n2", "n3", "n4", "n5"}
@@ -54,7 +54,7 @@ func testMembershipLifecycle(t *testing.T) {
 	w.awaitConvergence(rest...)
 
 	// One dies, and is cleaned up: three voters stay. The next one isn't.
-	l := w.leader().cfg.ID
+	l := w.awaitLeader().cfg.ID
 	dead := withoutID(rest, l)[0]
 	if err := w.stop(dead); err != nil {
 		t.Fatal(err)
@@ -62,7 +62,7 @@ func testMembershipLifecycle(t *testing.T) {
 	rest = withoutID(rest, dead)
 	w.awaitVoters(rest...)
 	w.submitJob("4")
-	next := withoutID(rest, w.leader().cfg.ID)[0]
+	next := withoutID(rest, w.awaitLeader().cfg.ID)[0]
 	if err := w.stop(next); err != nil {
 		t.Fatal(err)
 	}
@@ -73,7 +73,7 @@ func testMembershipLifecycle(t *testing.T) {
 	w.addNode("n6", quick)
 	w.start("n6")
 	w.awaitMember("n6", func(m api.Member) bool { return m.Voter })
-	if err := w.leader().Remove(t.Context(), next, false); err != nil {
+	if err := w.awaitLeader().Remove(t.Context(), next, false); err != nil {
 		if e := (&job.Error{}); !errors.As(err, &e) || e.Code != "member_not_found" { // cleaned up already
 			t.Fatal(err)
 		}
@@ -90,7 +90,7 @@ func testMembershipLifecycle(t *testing.T) {
 		if err := w.stop(id); !errors.Is(err, ErrRemoved) {
 			t.Errorf("%s ended with %v", id, err)
 		}
-		if _, err := New(w.memNode(id).cfg); !errors.Is(err, ErrRemoved) {
+		if _, err := New(w.nodeByID(id).cfg); !errors.Is(err, ErrRemoved) {
 			t.Errorf("%s started again: %v", id, err)
 		}
 	}
@@ -130,10 +130,10 @@ func TestMembers(t *testing.T) {
 	runSynctestCase(t, "are the same on every node", func(t *testing.T) {
 		w := newMemCluster(t, 3, func(cfg *Config) { cfg.IsDraining = func() bool { return cfg.ID == "n2" } })
 		w.submitJob("1")
-		l := w.leader().cfg.ID
+		l := w.awaitLeader().cfg.ID
 		w.awaitMember("n3", func(m api.Member) bool { return m.Lag == 0 })
 		for _, id := range []string{"n1", "n2", "n3"} {
-			list, err := w.node(id).Members(t.Context())
+			list, err := w.runningNode(id).Members(t.Context())
 			if err != nil || len(list) != 3 {
 				t.Fatalf("members %+v, %v", list, err)
 			}
@@ -154,7 +154,7 @@ func TestMembers(t *testing.T) {
 		}
 		time.Sleep(5 * time.Second)
 		start := time.Now()
-		list, err := w.node("n3").Members(t.Context())
+		list, err := w.runningNode("n3").Members(t.Context())
 		if err != nil || len(list) != 3 {
 			t.Fatalf("members %+v, %v", list, err)
 		}
@@ -174,8 +174,8 @@ func TestMembersWithoutLeader(t *testing.T) {
 	runSynctestCase(t, "an election is waited for, but not for long", func(t *testing.T) {
 		w := newMemCluster(t, 3, nil)
 		w.submitJob("1")
-		l := w.leader().cfg.ID
-		other := w.node(w.otherRunningNodeID(l))
+		l := w.awaitLeader().cfg.ID
+		other := w.runningNode(w.otherRunningNodeID(l))
 		if err := w.stop(l); err != nil {
 			t.Fatal(err)
 		}
@@ -221,7 +221,7 @@ func TestSchemaMigratesWhenAllMembersSupportIt(t *testing.T) {
 				t.Fatal(err)
 			}
 			time.Sleep(time.Minute)
-			w.memNode(id).cfg.newestSchemaVersion = schema.NewestVersion + 1
+			w.nodeByID(id).cfg.newestSchemaVersion = schema.NewestSupportedVersion + 1
 			w.start(id)
 			w.submitJob(id)
 			w.awaitConvergence(id)
@@ -230,13 +230,13 @@ func TestSchemaMigratesWhenAllMembersSupportIt(t *testing.T) {
 		upgrade("n2")
 		time.Sleep(time.Minute)
 		for _, id := range []string{"n1", "n2", "n3"} {
-			if v := w.node(id).machine.SchemaVersion(); v != schema.NewestVersion {
+			if v := w.runningNode(id).machine.SchemaVersion(); v != schema.NewestSupportedVersion {
 				t.Fatalf("%s has schema %d", id, v)
 			}
 		}
 		upgrade("n3")
-		w.await("the newer schema", func() bool { return w.node("n3").machine.SchemaVersion() == schema.NewestVersion+1 })
-		if c := w.logs.count("every node knows the newer schema"); c != 1 {
+		w.await("the newer schema", func() bool { return w.runningNode("n3").machine.SchemaVersion() == schema.NewestSupportedVersion+1 })
+		if c := w.logOutput.count("every node knows the newer schema"); c != 1 {
 			t.Errorf("the log says so %d times", c)
 		}
 		// A node with the older program can't join any more.

@@ -16,9 +16,9 @@ import (
 // testNode is a node while it runs.
 type testNode struct {
 	*Node
-	machine     *machinetest.Machine
-	leaderTerms chan uint64 // gets each term in which OnLeadership was called
-	stop        func() error
+	machine      *machinetest.Machine
+	leaderTermCh chan uint64 // gets each term in which OnLeadership was called
+	stop         func() error
 }
 
 func newSubmitItem(payload string) command.Item {
@@ -48,10 +48,10 @@ func startNode(t testing.TB, cfg Config) *testNode {
 	if cfg.Log == nil {
 		cfg.Log = newTestLogger(t)
 	}
-	r := &testNode{machine: m, leaderTerms: make(chan uint64, 16)}
+	r := &testNode{machine: m, leaderTermCh: make(chan uint64, 16)}
 	lead := cfg.OnLeadership
 	cfg.OnLeadership = func(ctx context.Context, term uint64) error {
-		r.leaderTerms <- term
+		r.leaderTermCh <- term
 		if lead != nil {
 			return lead(ctx, term)
 		}
@@ -87,7 +87,7 @@ func startNode(t testing.TB, cfg Config) *testNode {
 func (tn *testNode) awaitLeadership(t testing.TB) uint64 {
 	t.Helper()
 	select {
-	case term := <-tn.leaderTerms:
+	case term := <-tn.leaderTermCh:
 		return term
 	case <-t.Context().Done():
 		t.Fatal("the test ended before the node led")
@@ -133,7 +133,7 @@ func TestNode(t *testing.T) {
 			st.AppliedIndex != results[0].Index || st.CommitIndex != st.AppliedIndex || st.LastLogIndex != st.AppliedIndex || len(st.Servers) != 1 || !st.Servers[0].Voter {
 			t.Errorf("status %+v", st)
 		}
-		if r.machine.SchemaVersion() != schema.NewestVersion {
+		if r.machine.SchemaVersion() != schema.NewestSupportedVersion {
 			t.Errorf("schema %d", r.machine.SchemaVersion())
 		}
 		index, err := r.ReadIndex(t.Context())

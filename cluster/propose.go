@@ -44,7 +44,7 @@ func (n *Node) Propose(ctx context.Context, items ...command.Item) ([]command.Re
 	if !n.lifecycle.tryBeginInflightCall() {
 		return nil, job.ErrClosed
 	}
-	defer n.lifecycle.inflightCalls.Done()
+	defer n.lifecycle.inflightCallsWG.Done()
 	var all []command.Result
 	for chunk := range splitBySize(items, maxForwardChunkBytes) {
 		results, err := n.proposeViaLeader(ctx, chunk)
@@ -124,7 +124,7 @@ func splitBySize(items []command.Item, maxBytes int) iter.Seq[[]command.Item] {
 
 // proposeLocal records items when this node leads.
 func (n *Node) proposeLocal(ctx context.Context, items []command.Item) ([]command.Result, error) {
-	accepted, size, mergeResults, err := n.admission.admitCommands(ctx.Value(leaderTermContextKey{}) != nil, items)
+	accepted, size, mergeResults, err := n.admission.filterAndReserveDisk(ctx.Value(leaderTermContextKey{}) != nil, items)
 	if err != nil {
 		return nil, err
 	}
@@ -240,7 +240,7 @@ func (n *Node) handleForwardedCalls(ctx context.Context, _ string, body []byte) 
 	}
 	var admitted int64
 	callResults, err := n.proposer.ProposeForwarded(ctx, calls, func(items []command.Item) ([]command.Item, func([]command.Result) []command.Result, error) {
-		accepted, size, mergeResults, err := n.admission.admitCommands(false, items)
+		accepted, size, mergeResults, err := n.admission.filterAndReserveDisk(false, items)
 		admitted += size
 		return accepted, mergeResults, err
 	})

@@ -61,7 +61,7 @@ func startWithBlockedApply(t *testing.T, cfg Config) (r *testNode, first <-chan 
 	release = r.machine.BlockApply()
 	t.Cleanup(release)
 	first = r.proposeAsync(t.Context(), newSubmitItem("first"))
-	<-r.machine.ApplyBlocked
+	<-r.machine.ApplyBlockedCh
 	return r, first, release
 }
 
@@ -198,7 +198,7 @@ func TestPropose(t *testing.T) {
 		defer release()
 		ctx, cancel := context.WithCancel(t.Context())
 		o := r.proposeAsync(ctx, newSubmitItem("1"))
-		<-r.machine.ApplyBlocked
+		<-r.machine.ApplyBlockedCh
 		cancel()
 		if got := <-o; !errors.Is(got.err, job.ErrOutcomeUnknown) || !errors.Is(got.err, context.Canceled) || job.KindOf(got.err) != job.Unknown {
 			t.Errorf("error %v", got.err)

@@ -53,7 +53,7 @@ const (
 	methodGetTerm   = "cluster.confirm"
 )
 
-func (rib *readIndexBatcher) readHandlers() map[string]Handler {
+func (rib *readIndexBatcher) rpcHandlers() map[string]Handler {
 	return map[string]Handler{methodReadIndex: rib.handleReadIndex, methodGetTerm: rib.handleGetTerm}
 }
 
@@ -72,7 +72,7 @@ func (rib *readIndexBatcher) readIndexViaLeader(ctx context.Context) (index uint
 	if !rib.node.lifecycle.tryBeginInflightCall() {
 		return 0, job.ErrClosed
 	}
-	defer rib.node.lifecycle.inflightCalls.Done()
+	defer rib.node.lifecycle.inflightCallsWG.Done()
 	err = rib.node.retryWithLeader(ctx, rib.cfg.LeaderWaitTimeout, func(string) (err error) {
 		index, _, err = rib.awaitNextRound(ctx)
 		return err
@@ -147,7 +147,7 @@ func (rib *readIndexBatcher) run(ctx context.Context, r *raft.Raft) {
 // another attempt may not meet is job.ErrNotLeader.
 func (rib *readIndexBatcher) runRound(ctx context.Context, r *raft.Raft) (index, confirmedTerm uint64, err error) {
 	if term := rib.node.activeLeaderTerm.Load(); term != 0 {
-		index, err := rib.lastCommittedCommand(r)
+		index, err := rib.lastCommittedCommandIndex(r)
 		if err != nil {
 			return 0, 0, err
 		}
@@ -174,12 +174,12 @@ func (rib *readIndexBatcher) runRound(ctx context.Context, r *raft.Raft) (index,
 	return index, 0, nil
 }
 
-// lastCommittedCommand returns the index of the newest command that is committed, as the leader
+// lastCommittedCommandIndex returns the index of the newest command that is committed, as the leader
 // knows it: nobody can have seen more. What this node has applied would be too little,
 // though it is all that was acknowledged: a reader at a node that is quicker, or here
 // while an entry is being applied, has seen more. Everything of earlier terms is behind
 // the barrier with which the term began.
-func (rib *readIndexBatcher) lastCommittedCommand(r *raft.Raft) (uint64, error) {
+func (rib *readIndexBatcher) lastCommittedCommandIndex(r *raft.Raft) (uint64, error) {
 	for i := r.CommitIndex(); i > rib.node.applier.LastCommandIndex(); i-- {
 		// The machine, and so whoever waits for an index, sees commands only.
 		var l raft.Log
@@ -311,7 +311,7 @@ func (rib *readIndexBatcher) handleReadIndex(ctx context.Context, from string, b
 	}
 	r, term := rib.node.raft.Load(), rib.node.activeLeaderTerm.Load()
 	if others, need := rib.otherVotersAndVotesNeeded(r); need <= 1 && slices.Contains(others, from) && remote <= term {
-		index, err := rib.lastCommittedCommand(r)
+		index, err := rib.lastCommittedCommandIndex(r)
 		if err != nil {
 			return nil, err
 		}

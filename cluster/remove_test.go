@@ -17,15 +17,15 @@ func TestRemoveMember(t *testing.T) {
 	runSynctestCase(t, "refuses what would stop the cluster", func(t *testing.T) {
 		w := newMemCluster(t, 3, nil)
 		w.submitJob("1")
-		caller := w.node("n1")
+		caller := w.runningNode("n1")
 		assertErrorCode(t, caller.Remove(t.Context(), "n9", false), "member_not_found")
-		l := w.leader().cfg.ID
+		l := w.awaitLeader().cfg.ID
 		rest := withoutID([]string{"n1", "n2", "n3"}, l)
 		if err := w.stop(rest[0]); err != nil {
 			t.Fatal(err)
 		}
 		w.awaitMember(rest[0], func(m api.Member) bool { return !m.Alive })
-		leader := w.leader()
+		leader := w.awaitLeader()
 		assertErrorCode(t, leader.Remove(t.Context(), rest[1], false), "no_majority")
 		assertErrorCode(t, leader.Remove(t.Context(), l, false), "no_majority")
 		w.awaitVoters("n1", "n2", "n3")
@@ -42,15 +42,15 @@ func TestRemoveMember(t *testing.T) {
 			t.Errorf("it ended with %v", err)
 		}
 		w.awaitVoters(rest[1])
-		assertErrorCode(t, w.node(rest[1]).Remove(t.Context(), rest[1], false), "last_voter")
-		assertErrorCode(t, w.node(rest[1]).Remove(t.Context(), rest[1], true), "last_voter")
+		assertErrorCode(t, w.runningNode(rest[1]).Remove(t.Context(), rest[1], false), "last_voter")
+		assertErrorCode(t, w.runningNode(rest[1]).Remove(t.Context(), rest[1], true), "last_voter")
 		w.submitJob("2")
 	})
 
 	runSynctestCase(t, "with force it happens when a majority is back", func(t *testing.T) {
 		w := newMemCluster(t, 3, nil)
 		w.submitJob("1")
-		leader := w.leader()
+		leader := w.awaitLeader()
 		rest := withoutID([]string{"n1", "n2", "n3"}, leader.cfg.ID)
 		if err := w.stop(rest[0]); err != nil {
 			t.Fatal(err)
@@ -103,7 +103,7 @@ func TestDeadServerCleanup(t *testing.T) {
 	runSynctestCase(t, "three voters stay", func(t *testing.T) {
 		w := newMemCluster(t, 3, minute)
 		w.submitJob("1")
-		dead := withoutID([]string{"n1", "n2", "n3"}, w.leader().cfg.ID)[0]
+		dead := withoutID([]string{"n1", "n2", "n3"}, w.awaitLeader().cfg.ID)[0]
 		if err := w.stop(dead); err != nil {
 			t.Fatal(err)
 		}
@@ -116,7 +116,7 @@ func TestDeadServerCleanup(t *testing.T) {
 	runSynctestCase(t, "as many stay as were to begin the cluster", func(t *testing.T) {
 		w := newMemCluster(t, 5, func(cfg *Config) { cfg.deadNodeCleanupAfter, cfg.MinVotersAfterCleanup = time.Minute, 5 })
 		w.submitJob("1")
-		dead := withoutID([]string{"n1", "n2", "n3", "n4", "n5"}, w.leader().cfg.ID)[0]
+		dead := withoutID([]string{"n1", "n2", "n3", "n4", "n5"}, w.awaitLeader().cfg.ID)[0]
 		if err := w.stop(dead); err != nil {
 			t.Fatal(err)
 		}
@@ -128,7 +128,7 @@ func TestDeadServerCleanup(t *testing.T) {
 			w := newMemCluster(t, 5, func(cfg *Config) { cfg.deadNodeCleanupAfter = after })
 			w.submitJob("1")
 			all := []string{"n1", "n2", "n3", "n4", "n5"}
-			dead := withoutID(all, w.leader().cfg.ID)[:2]
+			dead := withoutID(all, w.awaitLeader().cfg.ID)[:2]
 			for _, id := range dead {
 				if err := w.stop(id); err != nil {
 					t.Fatal(err)
@@ -140,7 +140,7 @@ func TestDeadServerCleanup(t *testing.T) {
 			}
 			w.awaitVoters(all...)
 			for _, id := range all {
-				if n := w.node(id); n != nil {
+				if n := w.runningNode(id); n != nil {
 					if err := w.stop(id); err != nil {
 						t.Fatal(err)
 					}
@@ -171,21 +171,21 @@ func TestMembershipChangeIsVisibleToCaller(t *testing.T) {
 		w := newMemCluster(t, 5, nil)
 		w.submitJob("1")
 		for range 3 {
-			old := w.leader().cfg.ID
-			caller := w.node(w.otherRunningNodeID(old))
+			old := w.awaitLeader().cfg.ID
+			caller := w.runningNode(w.otherRunningNodeID(old))
 			if err := caller.Remove(t.Context(), old, false); err != nil {
 				t.Fatal(err)
 			}
 			if _, ok := membership.FindServer(caller.Status().Servers, old); ok {
 				t.Errorf("%s still has %s", caller.cfg.ID, old)
 			}
-			<-w.node(old).lifecycle.done
+			<-w.runningNode(old).lifecycle.done
 			if err := w.stop(old); !errors.Is(err, ErrRemoved) {
 				t.Errorf("%s ended with %v", old, err)
 			}
 		}
-		to := w.otherRunningNodeID(w.leader().cfg.ID)
-		caller := w.leader()
+		to := w.otherRunningNodeID(w.awaitLeader().cfg.ID)
+		caller := w.awaitLeader()
 		if _, err := caller.TransferLeadership(t.Context(), to); err != nil || caller.Status().Leader != to {
 			t.Errorf("Transfer: %v, leader %s", err, caller.Status().Leader)
 		}
@@ -195,7 +195,7 @@ func TestMembershipChangeIsVisibleToCaller(t *testing.T) {
 // otherRunningNodeID returns a node that runs and isn't id.
 func (mc *memCluster) otherRunningNodeID(id string) string {
 	for _, other := range mc.otherIDs(id) {
-		if mc.node(other) != nil {
+		if mc.runningNode(other) != nil {
 			return other
 		}
 	}
@@ -208,13 +208,13 @@ func TestTransferLeadership(t *testing.T) {
 		w := newMemCluster(t, 3, nil)
 		w.submitJob("1")
 		for _, to := range []string{"n1", "n2", "n3", "n3"} {
-			got, err := w.node("n2").TransferLeadership(t.Context(), to)
+			got, err := w.runningNode("n2").TransferLeadership(t.Context(), to)
 			if err != nil || got != to {
 				t.Fatalf("Transfer to %s: %s, %v", to, got, err)
 			}
 			w.submitJob(to)
 		}
-		got, err := w.node("n1").TransferLeadership(t.Context(), "")
+		got, err := w.runningNode("n1").TransferLeadership(t.Context(), "")
 		if err != nil || got == "n3" || got == "" {
 			t.Errorf("Transfer: %s, %v", got, err)
 		}
@@ -222,7 +222,7 @@ func TestTransferLeadership(t *testing.T) {
 	runSynctestCase(t, "refuses who can't lead", func(t *testing.T) {
 		w := newMemCluster(t, 3, nil)
 		w.submitJob("1")
-		leader := w.leader()
+		leader := w.awaitLeader()
 		w.addNode("n4", func(cfg *Config) { cfg.DiskLevel = lowDiskLevel })
 		w.start("n4")
 		w.awaitMember("n4", func(m api.Member) bool { return m.Applied > 0 })

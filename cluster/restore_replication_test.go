@@ -37,7 +37,7 @@ func TestRestoreWithoutDiskSpace(t *testing.T) {
 				}
 			})
 			path, before, after := backUpBetweenSubmissions(t, c)
-			l := c.leader(t)
+			l := c.awaitLeaderIndex(t)
 			other := (l + 1) % 3
 			full.Store(int32(other + 1)) //nolint:gosec // small
 			time.Sleep(time.Second)      // until the leader has heard of it
@@ -67,7 +67,7 @@ func TestRestoreWithoutDiskSpace(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			c := newDBCluster(t, 3, 0, nil)
 			path, before, after := backUpBetweenSubmissions(t, c)
-			l := c.leader(t)
+			l := c.awaitLeaderIndex(t)
 			dir := func(i int) string { return filepath.Join(c.dataDirs[i], "raft", "snapshots") }
 			for i := range c.nodes {
 				if i != l {
@@ -89,7 +89,7 @@ func TestRestoreWithoutDiskSpace(t *testing.T) {
 			if err := old.stop(); !errors.Is(err, ErrRestartToResync) {
 				t.Errorf("it ends with %v", err)
 			}
-			more := c.submitJob(t, c.leader(t, l), `"more"`)
+			more := c.submitJob(t, c.awaitLeaderIndex(t, l), `"more"`)
 			for i := range c.nodes {
 				mustSucceed(t, os.MkdirAll(dir(i), 0o700))
 			}
@@ -116,7 +116,7 @@ func TestRestoreRespectsDiskReserveOfEveryNode(t *testing.T) {
 		for i := range reserves {
 			reserves[i].Store(4 * 64 << 20)
 			time.Sleep(time.Second) // until the leader has the node's report
-			_, err := c.node(c.leader(t)).Restore(t.Context(), path, RestoreOptions{})
+			_, err := c.node(c.awaitLeaderIndex(t)).Restore(t.Context(), path, RestoreOptions{})
 			if err == nil || !strings.Contains(err.Error(), string(dbNodeID(i))+" (64 MiB free)") {
 				t.Errorf("node %d has only a quarter of its reserve free: %v", i, err)
 			}

@@ -28,7 +28,7 @@ func TestRestoreSucceedsWhenRetried(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c := newDBCluster(t, 3, 0, nil)
 				path, before, after := backUpBetweenSubmissions(t, c)
-				leader := c.leader(t)
+				leader := c.awaitLeaderIndex(t)
 				follower := (leader + 1) % 3
 				var err error
 				for _, p := range tt.pieces {

@@ -102,8 +102,8 @@ func (n *Node) run(ctx context.Context) error {
 
 	<-ctx.Done()
 	n.resignAndDrain(r, termDone)
-	if t, ok := n.cfg.Transport.(interface{ Interrupt() }); ok {
-		t.Interrupt()
+	if t, ok := n.cfg.Transport.(interface{ AbortOutboundAndSnapshots() }); ok {
+		t.AbortOutboundAndSnapshots()
 	}
 	// Raft forgets futures when it shuts down, so everything that waits for one ends
 	// first: raft answers all of them while it runs.
@@ -223,7 +223,7 @@ func (n *Node) Snapshot(context.Context) (index uint64, err error) {
 
 // takeSnapshot sets the marker at what is applied and cuts the log.
 func (n *Node) takeSnapshot(r *raft.Raft) error {
-	size, entries := n.logStore.ResetWriteCounters()
+	size, entries := n.logStore.TakeWriteCounters()
 	conf := r.ReloadableConfig()
 	conf.TrailingLogs = singleNodeTrailingLogs
 	if len(r.GetConfiguration().Configuration().Servers) > 1 {

@@ -53,7 +53,7 @@ func (n *Node) awaitSnapshotDemand(ctx context.Context) error {
 		select {
 		case <-time.After(membership.PollInterval):
 		case <-limit.C:
-			if behind || anyFollowerStuck(list, startIndex) {
+			if behind || anyStuckOrAllAlive(list, startIndex) {
 				return nil
 			}
 			return errNoSnapshotDemand
@@ -71,10 +71,10 @@ func anyFollowerNeedsSnapshot(list []membership.Follower, first uint64) bool {
 	})
 }
 
-// anyFollowerStuck reports whether one of those that can be reached has not got as far as the
+// anyStuckOrAllAlive reports whether one of those that can be reached has not got as far as the
 // leader was at the beginning of the wait, or all can be reached, so that raft means one
 // of them.
-func anyFollowerStuck(list []membership.Follower, startIndex uint64) bool {
+func anyStuckOrAllAlive(list []membership.Follower, startIndex uint64) bool {
 	return slices.ContainsFunc(list, func(f membership.Follower) bool { return f.Alive && f.LastReport.AppliedIndex < startIndex }) ||
 		!slices.ContainsFunc(list, func(f membership.Follower) bool { return !f.Alive })
 }

@@ -14,7 +14,7 @@ func TestSnapshotIsCopiedOnlyOnDemand(t *testing.T) {
 			cfg.TrailingLogs, cfg.SnapshotThresholdBytes, cfg.SnapshotLogRetention = 1, 1<<40, time.Hour
 		})
 		w.submitJob("0")
-		offline := withoutID([]string{"n1", "n2", "n3"}, w.leader().cfg.ID)[0]
+		offline := withoutID([]string{"n1", "n2", "n3"}, w.awaitLeader().cfg.ID)[0]
 		if err := w.stop(offline); err != nil {
 			t.Fatal(err)
 		}
@@ -24,7 +24,7 @@ func TestSnapshotIsCopiedOnlyOnDemand(t *testing.T) {
 		here := withoutID([]string{"n1", "n2", "n3"}, offline)
 		w.awaitConvergence(here...)
 		for _, id := range here {
-			n := w.node(id)
+			n := w.runningNode(id)
 			n.machine.Flush()
 			if err := n.takeSnapshot(n.raft.Load()); err != nil {
 				t.Fatal(err)
@@ -64,7 +64,7 @@ func TestSnapshotIsCopiedOnlyOnDemand(t *testing.T) {
 			}
 		})
 		w.submitJob("0")
-		offline := withoutID([]string{"n1", "n2", "n3"}, w.leader().cfg.ID)[0]
+		offline := withoutID([]string{"n1", "n2", "n3"}, w.awaitLeader().cfg.ID)[0]
 		if err := w.stop(offline); err != nil {
 			t.Fatal(err)
 		}
@@ -74,7 +74,7 @@ func TestSnapshotIsCopiedOnlyOnDemand(t *testing.T) {
 		here := withoutID([]string{"n1", "n2", "n3"}, offline)
 		w.awaitConvergence(here...)
 		for _, id := range here {
-			n := w.node(id)
+			n := w.runningNode(id)
 			n.machine.Flush()
 			if err := n.takeSnapshot(n.raft.Load()); err != nil {
 				t.Fatal(err)
@@ -98,7 +98,7 @@ func TestSnapshotIsCopiedOnlyOnDemand(t *testing.T) {
 		for _, p := range numberedPayloads(1, 200) {
 			w.submitJob(p)
 		}
-		n := w.node("n1")
+		n := w.runningNode("n1")
 		n.machine.Flush()
 		if err := n.takeSnapshot(n.raft.Load()); err != nil {
 			t.Fatal(err)
@@ -115,7 +115,7 @@ func TestSnapshotIsCopiedOnlyOnDemand(t *testing.T) {
 
 func (mc *memCluster) countSnapshotCopies(ids ...string) (c int) {
 	for _, id := range ids {
-		m := mc.node(id).machine
+		m := mc.runningNode(id).machine
 		m.Mu.Lock()
 		c += m.DatabaseCopyCount
 		m.Mu.Unlock()

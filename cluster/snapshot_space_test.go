@@ -21,12 +21,12 @@ func TestSnapshotWithoutDiskSpace(t *testing.T) {
 		})
 		w.submitJob("0")
 		all := []string{"n1", "n2", "n3"}
-		offline := withoutID([]string{"n1", "n2", "n3"}, w.leader().cfg.ID)[0]
+		offline := withoutID([]string{"n1", "n2", "n3"}, w.awaitLeader().cfg.ID)[0]
 		mustSucceed(t, w.stop(offline))
 		for _, p := range numberedPayloads(1, 200) {
 			w.submitJob(p)
 		}
-		leader := w.leader()
+		leader := w.awaitLeader()
 		leader.machine.Flush()
 		mustSucceed(t, leader.takeSnapshot(leader.raft.Load()))
 
@@ -48,7 +48,7 @@ func TestSnapshotWithoutDiskSpace(t *testing.T) {
 		reserve.Store(1 << 60)
 		failCopies(nil)
 		time.Sleep(10 * time.Second)
-		if got := w.node(offline).statusReport().DiskProblem; !strings.Contains(got, "this node cannot catch up") {
+		if got := w.runningNode(offline).statusReport().DiskProblem; !strings.Contains(got, "this node cannot catch up") {
 			t.Errorf("the follower reports %q", got)
 		}
 
@@ -56,7 +56,7 @@ func TestSnapshotWithoutDiskSpace(t *testing.T) {
 		time.Sleep(15 * time.Second)
 		w.awaitConvergence(offline)
 		for _, id := range all {
-			if got := w.node(id).statusReport().DiskProblem; got != "" {
+			if got := w.runningNode(id).statusReport().DiskProblem; got != "" {
 				t.Errorf("%s still reports %q", id, got)
 			}
 		}
@@ -68,7 +68,7 @@ func TestRestoreMovesFileWhenAllowed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newDBCluster(t, 3, 0, nil)
 		path, before, after := backUpBetweenSubmissions(t, c)
-		if _, err := c.node(c.leader(t)).Restore(t.Context(), path, RestoreOptions{MayMoveFile: true}); err != nil {
+		if _, err := c.node(c.awaitLeaderIndex(t)).Restore(t.Context(), path, RestoreOptions{MayMoveFile: true}); err != nil {
 			t.Fatal(err)
 		}
 		if _, err := os.Stat(path); err == nil {

@@ -52,7 +52,7 @@ func TestStuckLeaderStepsDown(t *testing.T) {
 					}
 				})
 				w.submitJob("1")
-				stuck := w.leader()
+				stuck := w.awaitLeader()
 				var release func()
 				switch stage {
 				case "preparing":
@@ -70,13 +70,13 @@ func TestStuckLeaderStepsDown(t *testing.T) {
 				if st := stuck.Status(); st.State != "follower" || !strings.HasPrefix(st.StallCause, stage) {
 					t.Fatalf("the status is %+v", st)
 				}
-				if n := w.logs.count("the write path is stuck"); n != 1 {
+				if n := w.logOutput.count("the write path is stuck"); n != 1 {
 					t.Errorf("the stall was logged %d times", n)
 				}
 				w.submitJob("3")
 
 				// If it becomes leader again, it steps down again.
-				_, _ = w.leader().TransferLeadership(t.Context(), stuck.cfg.ID)
+				_, _ = w.awaitLeader().TransferLeadership(t.Context(), stuck.cfg.ID)
 				time.Sleep(3 * stallCheckInterval)
 				if st := stuck.Status(); st.State != "follower" {
 					t.Fatalf("the status after a transfer is %+v", st)
@@ -106,11 +106,11 @@ func TestLeaderStepsDownIfPreviousTermIsStuck(t *testing.T) {
 			cfg.OnLeadership = func(ctx context.Context, _ uint64) error { <-ctx.Done(); lead.blockIfArmed(); return nil }
 		})
 		w.submitJob("1")
-		stuck := w.leader()
+		stuck := w.awaitLeader()
 		lead.armed.Store(true)
 		_, err := stuck.TransferLeadership(t.Context(), "")
 		mustSucceed(t, err)
-		_, err = w.leader().TransferLeadership(t.Context(), stuck.cfg.ID)
+		_, err = w.awaitLeader().TransferLeadership(t.Context(), stuck.cfg.ID)
 		mustSucceed(t, err)
 		time.Sleep(stallDetectionWait)
 		if st := stuck.Status(); st.State != "follower" || !strings.Contains(st.StallCause, "previous term") {
@@ -134,7 +134,7 @@ func TestSlowLeaderKeepsLeading(t *testing.T) {
 			}
 		})
 		w.submitJob("1")
-		leader := w.leader()
+		leader := w.awaitLeader()
 		term := leader.Status().Term
 
 		// The queue is never empty for much longer than the limit, but entries complete.
@@ -149,7 +149,7 @@ func TestSlowLeaderKeepsLeading(t *testing.T) {
 		_, err = leader.Propose(t.Context(), newSubmitItem("5"))
 		mustSucceed(t, err)
 
-		if st := leader.Status(); st.Term != term || w.logs.count("the write path is stuck") > 0 {
+		if st := leader.Status(); st.Term != term || w.logOutput.count("the write path is stuck") > 0 {
 			t.Errorf("the status is %+v, and the term was %d", st, term)
 		}
 	})

@@ -42,7 +42,7 @@ func testSwappedDatabase(t *testing.T, nodes int, swap string, log bool) {
 	for i := range 60 {
 		ids = append(ids, c.submitJob(t, 0, fmt.Sprint(i)))
 	}
-	l := c.leader(t)
+	l := c.awaitLeaderIndex(t)
 	i := (l + nodes - 1) % nodes // a follower, if there is one
 	file := func(dir string) string { return filepath.Join(dir, "db", "gen-1", "state.db") }
 	c.stop(t, i)

@@ -78,8 +78,8 @@ func (c *threeNodeCluster) isolate(i int) (heal func()) {
 	}
 }
 
-// leader waits for a node that leads, other than those given.
-func (c *threeNodeCluster) leader(t *testing.T, except ...int) int {
+// awaitLeaderIndex waits for a node that leads, other than those given.
+func (c *threeNodeCluster) awaitLeaderIndex(t *testing.T, except ...int) int {
 	t.Helper()
 	for t.Context().Err() == nil {
 		for i, n := range c.nodes {
@@ -98,7 +98,7 @@ func (c *threeNodeCluster) leader(t *testing.T, except ...int) int {
 func (c *threeNodeCluster) submitJob(t *testing.T, payload string, except ...int) int {
 	t.Helper()
 	for {
-		l := c.leader(t, except...)
+		l := c.awaitLeaderIndex(t, except...)
 		_, err := c.nodes[l].Propose(t.Context(), newSubmitItem(payload))
 		if err == nil {
 			return l
@@ -109,8 +109,8 @@ func (c *threeNodeCluster) submitJob(t *testing.T, payload string, except ...int
 	}
 }
 
-// awaitConvergence waits until node i has applied what node j has.
-func (c *threeNodeCluster) awaitConvergence(t *testing.T, i, j int) {
+// awaitCaughtUpTo waits until node i has applied what node j has.
+func (c *threeNodeCluster) awaitCaughtUpTo(t *testing.T, i, j int) {
 	t.Helper()
 	want := c.nodes[j].machine.JobPayloads()
 	if err := c.nodes[i].machine.WaitApplied(t.Context(), c.nodes[j].applier.LastCommandIndex()); err != nil {
@@ -140,7 +140,7 @@ func TestThreeNodes(t *testing.T) {
 			if err := n.machine.WaitApplied(t.Context(), index); err != nil {
 				t.Fatal(err)
 			}
-			c.awaitConvergence(t, i, l)
+			c.awaitCaughtUpTo(t, i, l)
 			if st := n.Status(); st.Leader != c.cfg[l].ID || len(st.Servers) != 3 {
 				t.Errorf("status %+v", st)
 			}
@@ -203,7 +203,7 @@ func TestThreeNodes(t *testing.T) {
 			t.Errorf("the leader of term %d is not confirmed", term)
 		}
 		heal()
-		c.awaitConvergence(t, old, next)
+		c.awaitCaughtUpTo(t, old, next)
 		if got := c.nodes[old].machine.JobPayloads(); slices.Contains(got, "unknown") || !slices.Contains(got, "before") || !slices.Contains(got, "after") {
 			t.Errorf("jobs %s", got)
 		}
@@ -215,7 +215,7 @@ func TestThreeNodes(t *testing.T) {
 		})
 		l := c.submitJob(t, "0")
 		offline := (l + 1) % 3
-		c.awaitConvergence(t, offline, l)
+		c.awaitCaughtUpTo(t, offline, l)
 		if err := c.nodes[offline].stop(); err != nil {
 			t.Fatal(err)
 		}
@@ -227,7 +227,7 @@ func TestThreeNodes(t *testing.T) {
 			if n == nil {
 				continue
 			}
-			c.awaitConvergence(t, i, l)
+			c.awaitCaughtUpTo(t, i, l)
 			n.machine.Flush()
 			if err := n.takeSnapshot(n.raft.Load()); err != nil {
 				t.Fatal(err)
@@ -240,8 +240,8 @@ func TestThreeNodes(t *testing.T) {
 			l = c.submitJob(t, p)
 		}
 		c.start(t, offline)
-		c.awaitConvergence(t, offline, l)
-		l = c.leader(t)
+		c.awaitCaughtUpTo(t, offline, l)
+		l = c.awaitLeaderIndex(t)
 		copies := 0
 		for _, n := range c.nodes {
 			n.machine.Mu.Lock()
@@ -269,7 +269,7 @@ func TestThreeNodes(t *testing.T) {
 		c.nodes[offline] = nil
 		l = c.submitJob(t, "211")
 		c.start(t, offline)
-		c.awaitConvergence(t, offline, l)
+		c.awaitCaughtUpTo(t, offline, l)
 	})
 }
 

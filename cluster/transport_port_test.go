@@ -139,7 +139,7 @@ func (c *threeNodeTCPCluster) forceElection(t *testing.T, i int) {
 			pause = 3 * time.Second // what an election takes at most, unless it is lost
 		}
 		select {
-		case <-c.nodes[i].leaderTerms:
+		case <-c.nodes[i].leaderTermCh:
 			return
 		case <-time.After(pause):
 		case <-limit:
@@ -148,8 +148,8 @@ func (c *threeNodeTCPCluster) forceElection(t *testing.T, i int) {
 	}
 }
 
-// awaitConvergence waits until node i has applied what node j has.
-func (c *threeNodeTCPCluster) awaitConvergence(t *testing.T, i, j int) {
+// awaitCaughtUpTo waits until node i has applied what node j has.
+func (c *threeNodeTCPCluster) awaitCaughtUpTo(t *testing.T, i, j int) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
@@ -177,7 +177,7 @@ func TestClusterOverRealPorts(t *testing.T) {
 	c.forceElection(t, 1)
 	record(1, 21, 40)
 	for i := range 3 {
-		c.awaitConvergence(t, i, 1)
+		c.awaitCaughtUpTo(t, i, 1)
 	}
 
 	// One is away while the log is cut, and comes back at another address.
@@ -188,7 +188,7 @@ func TestClusterOverRealPorts(t *testing.T) {
 	before := c.address("n3")
 	record(1, 41, 200)
 	for i := range 2 {
-		c.awaitConvergence(t, i, 1)
+		c.awaitCaughtUpTo(t, i, 1)
 		c.nodes[i].machine.Flush()
 		if err := c.nodes[i].takeSnapshot(c.nodes[i].raft.Load()); err != nil {
 			t.Fatal(err)
@@ -199,12 +199,12 @@ func TestClusterOverRealPorts(t *testing.T) {
 		t.Fatal("it has the same address as before")
 	}
 	c.start(t, 2)
-	c.awaitConvergence(t, 2, 1)
+	c.awaitCaughtUpTo(t, 2, 1)
 	if marker, ok := c.nodes[2].machine.LatestSnapshotMarker(); !ok || marker.Index < 200 {
 		t.Errorf("it did not get the database: marker %+v, %v", marker, ok)
 	}
 	record(1, 201, 220)
-	c.awaitConvergence(t, 2, 1)
+	c.awaitCaughtUpTo(t, 2, 1)
 	if got := len(c.nodes[2].machine.JobPayloads()); got != 220 {
 		t.Errorf("%d jobs", got)
 	}
@@ -251,7 +251,7 @@ func TestKeyRotationUnderLoad(t *testing.T) {
 			}
 		}
 		for j := range 3 {
-			c.awaitConvergence(t, j, 0)
+			c.awaitCaughtUpTo(t, j, 0)
 		}
 		// New connections are possible between all of them.
 		for a, from := range c.ports {
@@ -282,7 +282,7 @@ func TestKeyRotationUnderLoad(t *testing.T) {
 	close(stop)
 	clients.Wait()
 	for i := range 3 {
-		c.awaitConvergence(t, i, 0)
+		c.awaitCaughtUpTo(t, i, 0)
 		if got := int64(len(c.nodes[i].machine.JobPayloads())); got != recorded.Load() {
 			t.Errorf("%s has %d jobs of %d", c.id(i), got, recorded.Load())
 		}

@@ -118,7 +118,7 @@ func (n *Node) Verify(ctx context.Context) (api.Verification, error) {
 	}
 	wg.Wait()
 	slices.Sort(v.Missing)
-	n.compareHashes(ctx, &v)
+	n.recordHashComparison(ctx, &v)
 	v.Resyncing = n.divergenceDetector.broadcastVerification(ctx, &v)
 	return v, nil
 }
@@ -129,8 +129,8 @@ func isInconsistentRowsError(err error) bool {
 	return ok && e.Code == integrity.CodeInconsistent
 }
 
-// compareHashes compares the hashes of a verification.
-func (n *Node) compareHashes(ctx context.Context, v *api.Verification) {
+// recordHashComparison compares the hashes of a verification.
+func (n *Node) recordHashComparison(ctx context.Context, v *api.Verification) {
 	counts := map[string]int{}
 	for _, h := range v.Hashes {
 		counts[h]++

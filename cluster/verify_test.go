@@ -28,7 +28,7 @@ func TestVerifyReportsInconsistentRows(t *testing.T) {
 		if v.Equal || len(v.Hashes) != 2 || len(v.Missing) > 0 || !strings.Contains(v.Inconsistencies["n2"], "column tags") {
 			t.Errorf("%+v", v)
 		}
-		c.awaitResync(t, 1)
+		c.assertStopsThenResyncs(t, 1)
 	})
 }
 
@@ -49,7 +49,7 @@ func TestVerifyReportsAnomalies(t *testing.T) {
 			t.Fatalf("backup: %+v, %v", info, err)
 		}
 		for _, offset := range []int{1, 0} { // a follower, then the leader
-			n, err := c.node((c.leader(t)+offset)%3).Restore(t.Context(), path, RestoreOptions{})
+			n, err := c.node((c.awaitLeaderIndex(t)+offset)%3).Restore(t.Context(), path, RestoreOptions{})
 			if err != nil || n != v.Anomalies.Count {
 				t.Errorf("restore: %d anomalies, %v", n, err)
 			}

@@ -56,7 +56,7 @@ func TestFollowerWithNewerVersion(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c := newDBCluster(t, 3, 0, nil)
 				c.submitJob(t, 0, "0")
-				l := c.leader(t)
+				l := c.awaitLeaderIndex(t)
 				i := (l + 1) % 3
 				c.stop(t, i)
 				c.configure = func(_ int, cfg *Config) { cfg.Version = tt.version }

@@ -47,7 +47,7 @@ func (s *startupChecker) resetForResync(ctx context.Context, st persistedState) 
 	if err := s.cfg.failpoint("quarantine"); err != nil {
 		return err
 	}
-	if err := s.node.logStore.Quarantine(s.cfg.LogDir); err != nil {
+	if err := s.node.logStore.CopyToQuarantine(s.cfg.LogDir); err != nil {
 		return err
 	}
 	if err := s.node.logStore.DeleteAll(); err != nil {

@@ -25,21 +25,21 @@ func (c *threeNodeCluster) stopNode(t *testing.T, i int) {
 	c.nodes[i] = nil
 }
 
-// startWithLaggingFollower makes three nodes of which the first two leaders' entries are on a and c
+// stoppedClusterWithLaggard makes three nodes of which the first two leaders' entries are on a and c
 // only: b was cut off before they were recorded. All are stopped then.
-func startWithLaggingFollower(t *testing.T, change func(*Config)) (c *threeNodeCluster, a, b, offline int) {
+func stoppedClusterWithLaggard(t *testing.T, change func(*Config)) (c *threeNodeCluster, a, b, offline int) {
 	t.Helper()
 	c = newThreeNodeCluster(t, change)
 	offline = c.submitJob(t, "first")
 	a, b = (offline+1)%3, (offline+2)%3
-	c.awaitConvergence(t, b, offline)
+	c.awaitCaughtUpTo(t, b, offline)
 	c.isolate(b)
 	for _, p := range numberedPayloads(1, 20) {
 		if got := c.submitJob(t, p, b); got != offline {
 			t.Fatalf("the leader changed from %d to %d", offline, got)
 		}
 	}
-	c.awaitConvergence(t, a, offline)
+	c.awaitCaughtUpTo(t, a, offline)
 	for i := range c.nodes {
 		c.stopNode(t, i)
 	}
@@ -66,7 +66,7 @@ func TestVoteFloor(t *testing.T) {
 	}
 
 	run("two of three, one with its database lost, elect nobody who lacks what was acknowledged", func(t *testing.T) {
-		c, a, b, offline := startWithLaggingFollower(t, nil)
+		c, a, b, offline := stoppedClusterWithLaggard(t, nil)
 		c.cfg[a].Machine = machinetest.New(nil) // the database is lost
 		editLog(t, c.cfg[a].LogDir, func(s *offlineLog) {
 			if err := s.rawBackend.SetUint64(logstore.KeyHighestMarkerIndex, 5); err != nil { // there was one
@@ -84,8 +84,8 @@ func TestVoteFloor(t *testing.T) {
 		}
 		c.start(t, offline)
 		l := c.submitJob(t, "last")
-		c.awaitConvergence(t, a, l)
-		c.awaitConvergence(t, b, l)
+		c.awaitCaughtUpTo(t, a, l)
+		c.awaitCaughtUpTo(t, b, l)
 		for i, n := range c.nodes {
 			if got := n.machine.JobPayloads(); !slices.Equal(got, append(append([]string{"first"}, numberedPayloads(1, 20)...), "last")) {
 				t.Errorf("node %d has %s", i, got)
@@ -101,7 +101,7 @@ func TestVoteFloor(t *testing.T) {
 
 	run("it is not elected itself before it has what it had", func(t *testing.T) {
 		// The others know of a as much as b does: only a and c had the entries.
-		c, a, b, offline := startWithLaggingFollower(t, nil)
+		c, a, b, offline := stoppedClusterWithLaggard(t, nil)
 		c.cfg[a].Machine = machinetest.New(nil)
 		editLog(t, c.cfg[a].LogDir, func(s *offlineLog) {
 			if err := s.rawBackend.SetUint64(logstore.KeyHighestMarkerIndex, 5); err != nil {
@@ -117,14 +117,14 @@ func TestVoteFloor(t *testing.T) {
 		c.start(t, offline)
 		l := c.submitJob(t, "x")
 		for i := range c.nodes {
-			c.awaitConvergence(t, i, l)
+			c.awaitCaughtUpTo(t, i, l)
 		}
 		// a has everything in its log; only the floor is in the way.
 		err := c.nodes[l].raft.Load().LeadershipTransferToServer(raft.ServerID(c.cfg[a].ID), raft.ServerAddress(c.cfg[a].ID)).Error()
 		if err == nil {
 			t.Error("the leadership was given to it")
 		}
-		l = c.leader(t)
+		l = c.awaitLeaderIndex(t)
 		other := 3 - a - l
 		c.stopNode(t, l)
 		c.stopNode(t, other)
@@ -137,7 +137,7 @@ func TestVoteFloor(t *testing.T) {
 
 	run("killed at every step of giving up its database", func(t *testing.T) {
 		steps := []string{"floor", "quarantine", "log", string(logstore.KeyInstalledSnapshotIndex), string(logstore.KeyHighestMarkerIndex), string(logstore.KeyDiscardDatabase)}
-		c, a, b, offline := startWithLaggingFollower(t, nil)
+		c, a, b, offline := stoppedClusterWithLaggard(t, nil)
 		var want logstore.Position
 		editLog(t, c.cfg[a].LogDir, func(s *offlineLog) {
 			want = s.LastPosition()
@@ -180,7 +180,7 @@ func TestVoteFloor(t *testing.T) {
 		c.assertNoLeader(t, 10*time.Second)
 		c.start(t, offline)
 		l := c.submitJob(t, "last")
-		c.awaitConvergence(t, a, l)
+		c.awaitCaughtUpTo(t, a, l)
 		if got := c.nodes[a].machine.JobPayloads(); len(got) != 22 || slices.Contains(got, "wrong") {
 			t.Errorf("it has %s", got)
 		}
@@ -190,7 +190,7 @@ func TestVoteFloor(t *testing.T) {
 		c := newThreeNodeCluster(t, nil)
 		l := c.submitJob(t, "1")
 		a := (l + 1) % 3
-		c.awaitConvergence(t, a, l)
+		c.awaitCaughtUpTo(t, a, l)
 		m := c.nodes[a].machine
 		m.Mu.Lock()
 		m.ApplyErr = job.Errorf(job.Unavailable, "database_damaged", "a page is wrong")
@@ -205,11 +205,11 @@ func TestVoteFloor(t *testing.T) {
 		disk.State = m.Disk.State.Clone() // as far as it can be read
 		c.cfg[a].Machine = machinetest.New(disk)
 		c.start(t, a)
-		c.awaitConvergence(t, a, c.submitJob(t, "3"))
+		c.awaitCaughtUpTo(t, a, c.submitJob(t, "3"))
 	})
 
 	run("a node that has lost its log is refused", func(t *testing.T) {
-		c, a, _, _ := startWithLaggingFollower(t, nil)
+		c, a, _, _ := stoppedClusterWithLaggard(t, nil)
 		for _, m := range []Machine{c.cfg[a].Machine, machinetest.New(nil)} {
 			cfg := c.cfg[a]
 			cfg.LogDir, cfg.Machine, cfg.JoinedBefore = t.TempDir(), m, true

@@ -20,7 +20,7 @@ import (
 
 // inspectStrictly is like integrity.Inspect, but treats an anomaly as an error.
 func inspectStrictly(ctx context.Context, db *database.DB, index uint64) error {
-	found, err := integrity.Inspect(ctx, db, index)
+	found, err := integrity.FindAnomaliesAndCorrections(ctx, db, index)
 	if err == nil && found.Count > 0 {
 		return fmt.Errorf("anomalies: %+v", found.AnomalyReport)
 	}
@@ -108,8 +108,8 @@ func TestRestoreRecomputesCounters(t *testing.T) {
 		t.Fatal(err)
 	}
 	path := alteredBackup(t, content, func(db *sql.DB) {
-		execMutation(t, db, "DELETE FROM runs; DELETE FROM queues; DELETE FROM error_groups; DELETE FROM type_counts WHERE queue <> ''")
-		execMutation(t, db, "DELETE FROM jobs WHERE id <> ?", id)
+		mustExecSQL(t, db, "DELETE FROM runs; DELETE FROM queues; DELETE FROM error_groups; DELETE FROM type_counts WHERE queue <> ''")
+		mustExecSQL(t, db, "DELETE FROM jobs WHERE id <> ?", id)
 	})
 	c, found := restoreIntoNew(t, path)
 	if found.Count != 5 {

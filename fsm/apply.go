@@ -32,9 +32,9 @@ type entryApplier struct {
 	pendingSideEffects
 	schedulesReadyToFire []job.Key // schedules with a queued tick whose last open job has finished
 
-	deferredReadErr   error // a row could not be read, so the node must stop
-	verifyRequested   bool  // the entry contains a Verify command
-	replacedSpecBytes int   // size of the job specs that only the events still refer to
+	deferredReadErr    error // a row could not be read, so the node must stop
+	verifyRequested    bool  // the entry contains a Verify command
+	eventOnlySpecBytes int   // size of the job specs that only the events still refer to
 }
 
 // newEntryApplier prepares to apply the entry at a log index. It collects events in eventBuf.
@@ -143,11 +143,11 @@ func (a *entryApplier) storeJob(old, next *job.Job) {
 	if next.State != job.Scheduled {
 		next.Paused = nil
 	}
-	if old.Queue != next.Queue && a.schemaVersion >= schema.VersionPolicies {
+	if old.Queue != next.Queue && a.schemaVersion >= schema.VersionTypesBatchesLimits {
 		next.QueueChanged = true
 	}
 	if old.Spec != next.Spec {
-		a.replacedSpecBytes += record.SpecSize(old.Spec)
+		a.eventOnlySpecBytes += record.SpecSize(old.Spec)
 	}
 	if old.State != next.State || old.Queue != next.Queue {
 		a.assignErrorGroup(next, "")

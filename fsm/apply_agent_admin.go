@@ -79,8 +79,8 @@ func (a *entryApplier) labelAgents(c *command.LabelAgents, r *command.Result) er
 	})
 }
 
-// cordonAgents keeps agents from beginning jobs, or ends that.
-func (a *entryApplier) cordonAgents(c *command.CordonAgents, r *command.Result) error {
+// cordonOrUncordonAgents keeps agents from beginning jobs, or ends that.
+func (a *entryApplier) cordonOrUncordonAgents(c *command.CordonAgents, r *command.Result) error {
 	if !c.Cordoned {
 		return a.updateAgents(c.IDs, r, job.AgentUncordoned, func(next *job.Agent) (string, bool) {
 			if c.Until != 0 && (next.Cordoned == nil || next.Cordoned.Until != c.Until) {
@@ -105,8 +105,8 @@ func (a *entryApplier) cordonAgents(c *command.CordonAgents, r *command.Result) 
 	})
 }
 
-// orderAgents tells agents to stop or to restart, or notes that they have.
-func (a *entryApplier) orderAgents(c *command.OrderAgents, r *command.Result) error {
+// setOrClearAgentOrders tells agents to stop or to restart, or notes that they have.
+func (a *entryApplier) setOrClearAgentOrders(c *command.OrderAgents, r *command.Result) error {
 	if c.Action == 0 {
 		return a.updateAgents(c.IDs, r, job.AgentChanged, func(next *job.Agent) (string, bool) {
 			if next.Order == nil || next.Order.LogIndex != c.CompletedOrderIndex {

@@ -13,7 +13,7 @@ import (
 func TestOperatorSettingsSurviveReconnect(t *testing.T) {
 	t.Parallel()
 	b := newHarness(t, Config{})
-	b.mustApply(&command.Migrate{ToVersion: schema.NewestVersion})
+	b.mustApply(&command.Migrate{ToVersion: schema.NewestSupportedVersion})
 	here := func(session string, status job.AgentStatus) *command.SetAgent {
 		return &command.SetAgent{Agent: job.Agent{
 			ID: "a", Slots: 1, Session: session, Status: status,

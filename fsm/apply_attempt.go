@@ -89,8 +89,8 @@ func (a *entryApplier) openAttempt(j *job.Job, to *command.Assign) {
 	j.QueueChanged = false
 }
 
-// startAttempt records that an attempt has been running for a while.
-func (a *entryApplier) startAttempt(c *command.Start, r *command.Result) error {
+// markAttemptRunning records that an attempt has been running for a while.
+func (a *entryApplier) markAttemptRunning(c *command.Start, r *command.Result) error {
 	old, err := a.requireAttempt(c.Job, c.Fence)
 	if err != nil {
 		return err

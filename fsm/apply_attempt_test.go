@@ -231,7 +231,7 @@ func TestAttemptsAreBounded(t *testing.T) {
 	}
 	b.flush()
 	var n int
-	if err := b.machine.live.DB.ScanPool.QueryRowContext(t.Context(), "SELECT (SELECT count(*) FROM log_heads) + (SELECT count(*) FROM log_chunks)").Scan(&n); err != nil || n != 0 {
+	if err := b.machine.liveStore.DB.ScanPool.QueryRowContext(t.Context(), "SELECT (SELECT count(*) FROM log_heads) + (SELECT count(*) FROM log_chunks)").Scan(&n); err != nil || n != 0 {
 		t.Errorf("the log of a dropped attempt was kept: %d rows, %v", n, err)
 	}
 }

@@ -141,7 +141,7 @@ func (a *entryApplier) checkBatchAccepts(c *command.Submit) error {
 	switch {
 	case c.Spec.Batch == 0:
 		return nil
-	case a.schemaVersion < schema.VersionPolicies:
+	case a.schemaVersion < schema.VersionTypesBatchesLimits:
 		return reject(command.ErrTooNew(c.Kind()))
 	}
 	_, err := a.requireAcceptingBatch(c.Spec.Batch, c.CallerAttempt)

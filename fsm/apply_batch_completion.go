@@ -67,7 +67,7 @@ func (a *entryApplier) endBatchIfFinished(id job.ID) error {
 	if first {
 		b.EndedAt = a.now
 	}
-	callbacks := a.reserveDueCallbacks(b, first)
+	callbacks := a.reserveCallbackJobIDs(b, first)
 	a.events.emitBatch(job.BatchEnded, b, batchEndDetail(b))
 	for _, c := range callbacks {
 		a.createCallback(b, c)
@@ -75,9 +75,9 @@ func (a *entryApplier) endBatchIfFinished(id job.ID) error {
 	return a.batches.countEndInParent(b, first)
 }
 
-// reserveDueCallbacks returns the callbacks that the end of a batch makes, and notes in it which jobs they
+// reserveCallbackJobIDs returns the callbacks that the end of a batch makes, and notes in it which jobs they
 // will be: the next ones.
-func (a *entryApplier) reserveDueCallbacks(b *job.Batch, first bool) (list []*job.Template) {
+func (a *entryApplier) reserveCallbackJobIDs(b *job.Batch, first bool) (list []*job.Template) {
 	succeeded := b.State == job.BatchSucceeded
 	for _, x := range [...]struct {
 		now  bool

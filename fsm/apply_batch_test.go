@@ -520,7 +520,7 @@ func TestListBatches(t *testing.T) {
 	if got := list(query.BatchFilter{Namespace: "a"}, 10); len(got) != 1 {
 		t.Errorf("in another namespace are %v", got)
 	}
-	jobs, _, err := b.machine.Query().Jobs(t.Context(), model.Filter{Batches: []job.ID{open[0], open[1]}}, 0, 10)
+	jobs, _, err := b.machine.Query().ListJobsWithoutTimeout(t.Context(), model.Filter{Batches: []job.ID{open[0], open[1]}}, 0, 10)
 	if err != nil || len(jobs) != 2 || jobs[0].Batch != open[1] {
 		t.Errorf("jobs %+v, %v", jobs, err)
 	}
@@ -546,7 +546,7 @@ func TestBatchesAreEvictedFromCache(t *testing.T) {
 	}
 	b.flush()
 	held := 0
-	b.machine.live.Tables.Batches.Each(func(job.ID, *job.Batch) { held++ })
+	b.machine.liveStore.Tables.Batches.Each(func(job.ID, *job.Batch) { held++ })
 	if held > tables.MaxCachedBatches+tables.MaxCachedBatches/4 {
 		t.Errorf("%d of %d batches are in memory", held, n)
 	}

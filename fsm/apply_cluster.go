@@ -27,9 +27,9 @@ func (a *entryApplier) migrateSchema(c *command.Migrate) error {
 		return nil
 	}
 	if c.ToVersion > a.maxSchemaVersion {
-		return schema.ErrTooNew(c.ToVersion, a.maxSchemaVersion)
+		return schema.NewSchemaTooNewError(c.ToVersion, a.maxSchemaVersion)
 	}
-	if c.ToVersion >= schema.VersionPolicies && a.schemaVersion < schema.VersionPolicies {
+	if c.ToVersion >= schema.VersionTypesBatchesLimits && a.schemaVersion < schema.VersionTypesBatchesLimits {
 		a.tables.TypeCounts.StartCounting(a.lastIssuedID)
 	}
 	a.schemaVersion, a.pendingSchemaVersion = c.ToVersion, c.ToVersion

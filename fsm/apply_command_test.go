@@ -27,7 +27,7 @@ func TestEveryCommandHasHandler(t *testing.T) {
 // TestCommandsRequireTheirSchema lets a database of each schema meet what came with later ones.
 func TestCommandsRequireTheirSchema(t *testing.T) {
 	t.Parallel()
-	for version := 1; version <= schema.NewestVersion; version++ {
+	for version := 1; version <= schema.NewestSupportedVersion; version++ {
 		b := newHarness(t, Config{})
 		if version > 1 {
 			b.mustApply(&command.Migrate{ToVersion: version})
@@ -40,7 +40,7 @@ func TestCommandsRequireTheirSchema(t *testing.T) {
 		}
 	}
 	for _, k := range command.Kinds() {
-		if k.MinSchemaVersion() > schema.NewestVersion {
+		if k.MinSchemaVersion() > schema.NewestSupportedVersion {
 			t.Errorf("no schema knows %s", k)
 		}
 	}

@@ -11,19 +11,19 @@ func (a *entryApplier) assignErrorGroup(j *job.Job, pattern string) {
 	switch {
 	case !j.State.DeadLetter():
 		j.ErrorGroup = ""
-	case j.ErrorGroup == "" && a.schemaVersion >= schema.VersionPolicies:
-		a.tables.ErrorGroups.Assign(j, pattern)
+	case j.ErrorGroup == "" && a.schemaVersion >= schema.VersionTypesBatchesLimits:
+		a.tables.ErrorGroups.AssignGroupToJob(j, pattern)
 	}
 }
 
 // updateJobCounters keeps the counters: a job was old and is next; either may be nil.
 func (a *entryApplier) updateJobCounters(old, next *job.Job) {
 	a.tables.Queues.UpdateJobCounts(old, next)
-	if a.schemaVersion < schema.VersionPolicies {
+	if a.schemaVersion < schema.VersionTypesBatchesLimits {
 		return
 	}
 	a.tables.TypeCounts.UpdateJobCounts(old, next, a.now)
 	if old != nil && old.ErrorGroup != "" || next != nil && next.ErrorGroup != "" {
-		a.tables.ErrorGroups.Update(old, next, a.now)
+		a.tables.ErrorGroups.UpdateForJobChange(old, next, a.now)
 	}
 }

@@ -23,7 +23,7 @@ func uniqueSubmit(digest string, change func(*job.Unique)) *command.Submit {
 	})
 }
 
-func onConflict(x job.OnConflict) func(*job.Unique) {
+func withConflictPolicy(x job.OnConflict) func(*job.Unique) {
 	return func(u *job.Unique) { u.OnConflict = x }
 }
 
@@ -31,7 +31,7 @@ func onConflict(x job.OnConflict) func(*job.Unique) {
 func (ha *harness) checkConsistency() {
 	ha.t.Helper()
 	ha.flush()
-	if err := inspectStrictly(ha.t.Context(), ha.machine.live.DB, ha.lastIndex); err != nil {
+	if err := inspectStrictly(ha.t.Context(), ha.machine.liveStore.DB, ha.lastIndex); err != nil {
 		ha.t.Error(err)
 	}
 }
@@ -77,7 +77,7 @@ func TestUnique(t *testing.T) {
 	t.Run("a refusal names the one in the way", func(t *testing.T) {
 		b := newHarnessWithLatestSchema(t)
 		first := b.mustApply(uniqueSubmit("a", nil)).Job
-		if err := b.mustReject(uniqueSubmit("a", onConflict(job.ConflictReject)), "not_unique"); err.Job != first || err.Kind != job.Conflict {
+		if err := b.mustReject(uniqueSubmit("a", withConflictPolicy(job.ConflictReject)), "not_unique"); err.Job != first || err.Kind != job.Conflict {
 			t.Errorf("refused with %+v", err)
 		}
 	})
@@ -107,13 +107,13 @@ func TestUnique(t *testing.T) {
 		b := newHarnessWithLatestSchema(t)
 		forever := func(u *job.Unique) { u.States = job.StatesOf(job.States...) }
 		first := b.mustApply(uniqueSubmit("a", forever)).Job
-		b.finishJobAs(first, job.OutcomeCompleted, job.Completed)
-		b.completeJobs(segment.MinJobsPerSegment)
+		b.dispatchAndFinish(first, job.OutcomeCompleted, job.Completed)
+		b.submitAndCompleteJobs(segment.MinJobsPerSegment)
 		b.reopen()
 		if r := b.mustApply(uniqueSubmit("a", forever)); r.Job != first {
 			t.Errorf("got %+v", r)
 		}
-		if err := b.mustReject(uniqueSubmit("a", onConflict(job.ConflictReplace)), "not_unique"); !strings.Contains(err.Message, "completed") {
+		if err := b.mustReject(uniqueSubmit("a", withConflictPolicy(job.ConflictReplace)), "not_unique"); !strings.Contains(err.Message, "completed") {
 			t.Errorf("refused with %v", err)
 		}
 		b.checkConsistency()
@@ -127,7 +127,7 @@ func TestUnique(t *testing.T) {
 		b := newHarnessWithLatestSchema(t)
 		hour := func(u *job.Unique) { u.Period = job.Hour }
 		first := b.mustApply(uniqueSubmit("a", hour)).Job
-		b.finishJobAs(first, job.OutcomeCompleted, job.Completed)
+		b.dispatchAndFinish(first, job.OutcomeCompleted, job.Completed)
 		b.now += job.Time(job.Hour) - 100
 		if r := b.mustApply(uniqueSubmit("a", hour)); r.Job != first {
 			t.Errorf("within the hour: %+v", r)
@@ -152,12 +152,12 @@ func TestUnique(t *testing.T) {
 	t.Run("one that has ended comes back only while nobody has its place", func(t *testing.T) {
 		b := newHarnessWithLatestSchema(t)
 		first := b.mustApply(uniqueSubmit("a", nil)).Job
-		b.finishJobAs(first, job.OutcomeFailed, job.Failed)
+		b.dispatchAndFinish(first, job.OutcomeFailed, job.Failed)
 		second := b.mustApply(uniqueSubmit("a", nil)).Job
 		if err := b.mustReject(&command.Retry{Job: first}, "not_unique"); err.Job != second {
 			t.Errorf("refused with %+v", err)
 		}
-		b.finishJobAs(second, job.OutcomeFailed, job.Failed)
+		b.dispatchAndFinish(second, job.OutcomeFailed, job.Failed)
 		if r := b.mustApply(&command.Redrive{Jobs: []job.ID{first, second}}); r.AffectedCount != 1 || b.job(first).State != job.Pending || b.job(second).State != job.Failed {
 			t.Errorf("both are redriven: %+v, %s and %s", r, b.job(first).State, b.job(second).State)
 		}
@@ -193,7 +193,7 @@ func TestUnique(t *testing.T) {
 func TestUnique_replace(t *testing.T) {
 	t.Parallel()
 	replace := func(payload string, change func(*job.Spec)) *command.Submit {
-		c := uniqueSubmit("a", onConflict(job.ConflictReplace))
+		c := uniqueSubmit("a", withConflictPolicy(job.ConflictReplace))
 		c.Spec.Payload = job.JSON(payload)
 		if change != nil {
 			change(&c.Spec)
@@ -245,7 +245,7 @@ func TestUnique_replace(t *testing.T) {
 		if b.job(second.Job).State != job.Scheduled {
 			t.Error("both may run at once")
 		}
-		b.finishJobAs(first, job.OutcomeFailed, job.Failed)
+		b.dispatchAndFinish(first, job.OutcomeFailed, job.Failed)
 		if j := b.job(second.Job); j.State != job.Pending || j.WaitingFor != nil {
 			t.Errorf("after the end of the first the second is %+v", j)
 		}
@@ -263,7 +263,7 @@ func TestUniqueKeyReturnsToRunningJobWhenSuccessorEnds(t *testing.T) {
 			b := newHarnessWithLatestSchema(t)
 			first := b.mustApply(uniqueSubmit("d", nil)).Job
 			b.dispatch(first)
-			c := uniqueSubmit("d", onConflict(job.ConflictReplace))
+			c := uniqueSubmit("d", withConflictPolicy(job.ConflictReplace))
 			c.Spec.ExpiresAt = b.now + 1
 			next := b.mustApply(c).Job
 			if next == first {
@@ -307,8 +307,8 @@ func TestUniqueInAtomicSubmit(t *testing.T) {
 		t.Errorf("got %+v", r)
 	}
 	before := b.machine.Stats().Jobs[job.Pending]
-	b.mustReject(all(submitCommand(nil), uniqueSubmit("c", nil), uniqueSubmit("c", onConflict(job.ConflictReject))), "not_unique")
-	b.mustReject(all(submitCommand(nil), uniqueSubmit("a", onConflict(job.ConflictReject))), "not_unique")
+	b.mustReject(all(submitCommand(nil), uniqueSubmit("c", nil), uniqueSubmit("c", withConflictPolicy(job.ConflictReject))), "not_unique")
+	b.mustReject(all(submitCommand(nil), uniqueSubmit("a", withConflictPolicy(job.ConflictReject))), "not_unique")
 	if n := b.machine.Stats().Jobs[job.Pending]; n != before {
 		t.Errorf("refused batches have left %d jobs", n-before)
 	}

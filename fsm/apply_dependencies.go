@@ -24,7 +24,7 @@ const (
 	bytesPerNotifyCost    = 16 << 10
 )
 
-// maxUnlinkedBytes limits pendingSideEffects.unlinkedBytes. It exceeds the dependencies of any one request, including
+// maxUnlinkedBytes limits pendingSideEffects.unlinkedDependencyBytes. It exceeds the dependencies of any one request, including
 // their in-memory overhead, so that dependents which share them can fail in the same entry.
 const maxUnlinkedBytes = cost.MaxRelatedBytes + 1<<20
 
@@ -36,10 +36,10 @@ type pendingSideEffects struct {
 	notifyCostInEntry      int      // spent so far; see maxNotifyCostPerEntry
 	notifyingDependencyID  job.ID   // the finished job whose dependents are being notified
 
-	// unlinkedDependencies holds the dependencies that this entry rewrites because a dependent failed, and
-	// unlinkedBytes is their size.
-	unlinkedDependencies map[job.ID]bool
-	unlinkedBytes        int
+	// countedDependencyIDs holds the dependencies that this entry rewrites because a dependent failed, and
+	// unlinkedDependencyBytes is their size.
+	countedDependencyIDs    map[job.ID]bool
+	unlinkedDependencyBytes int
 	// dependencyCache holds the dependencies that this entry has loaded, and dependencyCacheBytes is their size.
 	dependencyCache      map[job.ID]*job.Job
 	dependencyCacheBytes int
@@ -157,7 +157,7 @@ func (a *entryApplier) notifyDependents(id job.ID) error {
 	}
 	relations := model.CopyRelations(done)
 	a.notifyingDependencyID = id
-	for len(relations.Dependents) > 0 && a.notifyCostInEntry+a.batches.notifyCost < maxNotifyCostPerEntry && a.unlinkedBytes <= maxUnlinkedBytes {
+	for len(relations.Dependents) > 0 && a.notifyCostInEntry+a.batches.notifyCost < maxNotifyCostPerEntry && a.unlinkedDependencyBytes <= maxUnlinkedBytes {
 		next := relations.Dependents[0]
 		relations.Dependents = relations.Dependents[1:]
 		waits, err := a.notifyDependent(next, done)
@@ -224,19 +224,19 @@ func (a *entryApplier) notifyDependent(id job.ID, done *job.Job) (waits bool, er
 // are rewritten when j fails.
 func (a *entryApplier) countUnlinkedBytes(j *job.Job, except job.ID) error {
 	for _, id := range j.WaitingFor {
-		if id == except || a.unlinkedDependencies[id] {
+		if id == except || a.countedDependencyIDs[id] {
 			continue
 		}
-		if a.unlinkedDependencies == nil {
-			a.unlinkedDependencies = map[job.ID]bool{}
+		if a.countedDependencyIDs == nil {
+			a.countedDependencyIDs = map[job.ID]bool{}
 		}
-		a.unlinkedDependencies[id] = true
+		a.countedDependencyIDs[id] = true
 		other, err := a.findJob(id)
 		if err != nil {
 			return err
 		}
 		if other != nil {
-			a.unlinkedBytes += record.JobSize(other)
+			a.unlinkedDependencyBytes += record.JobSize(other)
 		}
 	}
 	return nil

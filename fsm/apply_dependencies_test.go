@@ -35,13 +35,13 @@ func TestDependsOn(t *testing.T) {
 		b.wantJobState(id, job.Scheduled, x, y)
 		b.checkConsistency()
 		b.mustApply(&command.Ready{Jobs: []job.ID{id}})
-		b.finishJobAs(x, job.OutcomeCompleted, job.Completed)
+		b.dispatchAndFinish(x, job.OutcomeCompleted, job.Completed)
 		b.wantJobState(id, job.Scheduled, y)
 		if e := b.lastEvent(id); e.Type != job.JobWaiting || !strings.Contains(e.Detail, "completed") {
 			t.Errorf("the last event is %+v", e)
 		}
 		b.reopen()
-		b.finishJobAs(y, job.OutcomeCompleted, job.Completed)
+		b.dispatchAndFinish(y, job.OutcomeCompleted, job.Completed)
 		b.wantJobState(id, job.Pending)
 		if j := b.job(id); j.ReadyAt != b.now || b.lastEvent(id).Type != job.JobReady {
 			t.Errorf("it is ready at %d, and the last event is %+v", j.ReadyAt-b.now, b.lastEvent(id))
@@ -51,7 +51,7 @@ func TestDependsOn(t *testing.T) {
 	t.Run("what has completed is not waited for", func(t *testing.T) {
 		b := newHarnessWithLatestSchema(t)
 		x := b.mustApply(submitCommand(nil)).Job
-		b.finishJobAs(x, job.OutcomeCompleted, job.Completed)
+		b.dispatchAndFinish(x, job.OutcomeCompleted, job.Completed)
 		b.wantJobState(b.mustApply(dependentSubmit(x)).Job, job.Pending)
 		c := dependentSubmit(x, 99) // the node that took it had found 99
 		c.CompletedDeps = []job.ID{99}
@@ -70,7 +70,7 @@ func TestDependsOn(t *testing.T) {
 		c.Delay = 1000
 		id := b.mustApply(c).Job
 		at := b.now + 1000
-		b.finishJobAs(x, job.OutcomeCompleted, job.Completed)
+		b.dispatchAndFinish(x, job.OutcomeCompleted, job.Completed)
 		b.wantJobState(id, job.Scheduled)
 		if j := b.job(id); j.ReadyAt != at {
 			t.Errorf("ready at %d, want %d", j.ReadyAt, at)
@@ -83,7 +83,7 @@ func TestDependsOn(t *testing.T) {
 		b.mustApply(&command.Promote{Job: id})
 		b.wantJobState(id, job.Pending)
 		b.checkConsistency()
-		b.finishJobAs(x, job.OutcomeCompleted, job.Completed)
+		b.dispatchAndFinish(x, job.OutcomeCompleted, job.Completed)
 		b.wantJobState(id, job.Pending)
 	})
 	t.Run("a cancelled one leaves no trace, and waits again when it is retried", func(t *testing.T) {
@@ -98,7 +98,7 @@ func TestDependsOn(t *testing.T) {
 		b.mustApply(&command.Retry{Job: id})
 		b.wantJobState(id, job.Scheduled, x)
 		b.checkConsistency()
-		b.finishJobAs(x, job.OutcomeCompleted, job.Completed)
+		b.dispatchAndFinish(x, job.OutcomeCompleted, job.Completed)
 		b.wantJobState(id, job.Pending)
 	})
 	t.Run("the due jobs are not held up by those that wait for others", func(t *testing.T) {
@@ -110,10 +110,10 @@ func TestDependsOn(t *testing.T) {
 		late := b.mustApply(submitCommand(func(s *job.Spec) { s.RunAt = b.now + 1000 })).Job
 		for range 2 {
 			b.flush()
-			if due, next, err := b.machine.Query().DueJobs(t.Context(), b.now, 10); err != nil || len(due) != 0 || next != b.job(late).ReadyAt {
+			if due, next, err := b.machine.Query().DueJobIDs(t.Context(), b.now, 10); err != nil || len(due) != 0 || next != b.job(late).ReadyAt {
 				t.Errorf("due are %v, next %d, %v", due, next-b.now, err)
 			}
-			if due, _, err := b.machine.Query().DueJobs(t.Context(), b.now+5000, 10); err != nil || !slices.Equal(due, []job.ID{late}) {
+			if due, _, err := b.machine.Query().DueJobIDs(t.Context(), b.now+5000, 10); err != nil || !slices.Equal(due, []job.ID{late}) {
 				t.Errorf("later are due %v, %v", due, err)
 			}
 			b.reopen()
@@ -148,10 +148,10 @@ func TestDependsOn_failures(t *testing.T) {
 		b.wantJobState(id, job.Scheduled, x, y)
 		b.checkConsistency()
 		b.mustApply(&command.Retry{Job: x})
-		b.finishJobAs(x, job.OutcomeCompleted, job.Completed)
-		b.finishJobAs(y, job.OutcomeCompleted, job.Completed)
+		b.dispatchAndFinish(x, job.OutcomeCompleted, job.Completed)
+		b.dispatchAndFinish(y, job.OutcomeCompleted, job.Completed)
 		b.wantJobState(id, job.Pending)
-		b.finishJobAs(id, job.OutcomeCompleted, job.Completed)
+		b.dispatchAndFinish(id, job.OutcomeCompleted, job.Completed)
 		b.wantJobState(next, job.Pending)
 		b.checkConsistency()
 	})
@@ -159,7 +159,7 @@ func TestDependsOn_failures(t *testing.T) {
 		b := newHarnessWithLatestSchema(t)
 		x := b.mustApply(submitCommand(nil)).Job
 		id := b.mustApply(dependentSubmitWithPolicy(job.DependencyFailureContinue, x)).Job
-		b.finishJobAs(x, job.OutcomeFailed, job.Failed)
+		b.dispatchAndFinish(x, job.OutcomeFailed, job.Failed)
 		b.wantJobState(id, job.Pending)
 		b.wantJobState(b.mustApply(dependentSubmitWithPolicy(job.DependencyFailureContinue, x)).Job, job.Pending)
 		b.checkConsistency()
@@ -169,7 +169,7 @@ func TestDependsOn_failures(t *testing.T) {
 		x := b.mustApply(submitCommand(nil)).Job
 		id := b.mustApply(dependentSubmitWithPolicy(job.DependencyFailureWait, x)).Job
 		for range 2 {
-			b.finishJobAs(x, job.OutcomeFailed, job.Failed)
+			b.dispatchAndFinish(x, job.OutcomeFailed, job.Failed)
 			b.wantJobState(id, job.Scheduled, x)
 			late := b.mustApply(dependentSubmitWithPolicy(job.DependencyFailureWait, x)).Job
 			b.wantJobState(late, job.Scheduled, x)
@@ -180,7 +180,7 @@ func TestDependsOn_failures(t *testing.T) {
 			b.checkConsistency()
 			b.mustApply(&command.Redrive{Jobs: []job.ID{x}})
 		}
-		b.finishJobAs(x, job.OutcomeCompleted, job.Completed)
+		b.dispatchAndFinish(x, job.OutcomeCompleted, job.Completed)
 		b.wantJobState(id, job.Pending)
 		if b.job(x).Relations != nil {
 			t.Errorf("left are %+v", b.job(x).Relations)
@@ -214,15 +214,15 @@ func TestManyDependentsAreNotifiedInSteps(t *testing.T) {
 		b.t.Helper()
 		for {
 			b.flush()
-			ids, _, err := b.machine.Query().ExpiringJobs(t.Context(), b.now, 100)
+			ids, _, err := b.machine.Query().JobIDsDueForCheck(t.Context(), b.now, 100)
 			if err != nil {
 				b.t.Fatal(err)
 			}
 			if len(ids) == 0 {
 				return steps
 			}
-			if !b.job(ids[0]).NotifyingDependents() || b.lastReleasingDependentsJob() != ids[0] {
-				b.t.Fatalf("the leader is to look at job %d, and the feed tells of %d", ids[0], b.lastReleasingDependentsJob())
+			if !b.job(ids[0]).NotifyingDependents() || b.jobIDOfLastReleaseEvent() != ids[0] {
+				b.t.Fatalf("the leader is to look at job %d, and the feed tells of %d", ids[0], b.jobIDOfLastReleaseEvent())
 			}
 			b.reopen()
 			b.mustApply(&command.Release{Job: ids[0]})
@@ -237,7 +237,7 @@ func TestManyDependentsAreNotifiedInSteps(t *testing.T) {
 			all.Jobs[i] = *dependentSubmit(x)
 		}
 		b.mustApply(all)
-		b.finishJobAs(x, job.OutcomeCompleted, job.Completed)
+		b.dispatchAndFinish(x, job.OutcomeCompleted, job.Completed)
 		if got := b.machine.Stats().Jobs[job.Pending]; got != maxNotifyCostPerEntry {
 			t.Errorf("one entry made %d jobs ready", got)
 		}
@@ -271,8 +271,8 @@ func TestManyDependentsAreNotifiedInSteps(t *testing.T) {
 	})
 }
 
-// lastReleasingDependentsJob is the job of the newest event of that type.
-func (ha *harness) lastReleasingDependentsJob() (id job.ID) {
+// jobIDOfLastReleaseEvent is the job of the newest event of that type.
+func (ha *harness) jobIDOfLastReleaseEvent() (id job.ID) {
 	ha.t.Helper()
 	for _, e := range allFeedEvents(ha.t, ha.machine) {
 		if e.Type == job.JobReleasingDependents {

@@ -109,7 +109,7 @@ func (a *entryApplier) retryJob(c *command.Retry, r *command.Result) error {
 		return errCannotRetryStepJob(old)
 	}
 	if old.UnvalidatedInput {
-		return errUnvalidatedInput(old)
+		return errCannotRetryUnvalidatedJob(old)
 	}
 	other, err := a.dedup.jobBlockingRetry(old)
 	if err == nil && other != 0 {
@@ -170,7 +170,7 @@ func (a *entryApplier) promoteJob(c *command.Promote, r *command.Result) error {
 }
 
 // redriveJobs retries jobs in the dead-letter queue. It skips steps of runs (see
-// errCannotRetryStepJob) and jobs whose input was not validated (see errUnvalidatedInput).
+// errCannotRetryStepJob) and jobs whose input was not validated (see errCannotRetryUnvalidatedJob).
 func (a *entryApplier) redriveJobs(c *command.Redrive, r *command.Result) error {
 	r.Jobs = c.Jobs // of use to a request that is repeated
 	for _, id := range c.Jobs {

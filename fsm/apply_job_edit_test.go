@@ -40,7 +40,7 @@ func TestSetJob(t *testing.T) {
 			t.Errorf("it is %+v", j)
 		}
 		b.flush()
-		if _, next, err := b.machine.Query().DueJobs(t.Context(), b.now, 10); next != at || err != nil {
+		if _, next, err := b.machine.Query().DueJobIDs(t.Context(), b.now, 10); next != at || err != nil {
 			t.Errorf("next is due at %s, %v", next, err)
 		}
 		if j := set(id, job.Change{RunAt: 1}); j.State != job.Pending || j.ReadyAt != b.now {

@@ -173,7 +173,7 @@ func TestDelete(t *testing.T) {
 		}
 		b.reopen()
 		var n int
-		err := b.machine.live.DB.ScanPool.QueryRowContext(t.Context(),
+		err := b.machine.liveStore.DB.ScanPool.QueryRowContext(t.Context(),
 			"SELECT (SELECT count(*) FROM jobs) + (SELECT count(*) FROM log_heads) + (SELECT count(*) FROM log_chunks) + (SELECT count(*) FROM keys)").Scan(&n)
 		if err != nil || n != 0 {
 			t.Errorf("%d rows left, %v", n, err)

@@ -16,18 +16,18 @@ const maxDeclaredLimits = 10_000
 // chargeRate notes that something has started that names the key of a rate. Nodes of a version
 // before that schema pass over it.
 func (a *entryApplier) chargeRate(m command.RateCharge) {
-	if a.schemaVersion < schema.VersionPolicies {
+	if a.schemaVersion < schema.VersionTypesBatchesLimits {
 		return
 	}
 	next := int64(a.now)*1000 + m.DelayMicros
-	if old, _ := a.tables.Rates.Peek(m.Key); old == nil || old.NextStartMicros < next {
-		a.tables.Rates.Put(m.Key, &record.RateRow{NextStartMicros: next})
+	if old, _ := a.tables.RateLimitStates.Peek(m.Key); old == nil || old.NextStartMicros < next {
+		a.tables.RateLimitStates.Put(m.Key, &record.RateRow{NextStartMicros: next})
 	}
 }
 
 // pruneRates removes rows that bound nothing any more.
 func (a *entryApplier) pruneRates(c *command.ForgetRates) error {
-	tables.RemoveWhere(a.tables.Rates, func(r *record.RateRow) bool { return r.NextStartMicros < c.BeforeMicros })
+	tables.RemoveWhere(a.tables.RateLimitStates, func(r *record.RateRow) bool { return r.NextStartMicros < c.BeforeMicros })
 	return nil
 }
 
@@ -80,8 +80,8 @@ func (a *entryApplier) storeOrRemoveLimit(l *job.Limit) {
 	a.pausedLimitKeys = nil
 }
 
-// pauseLimit has nothing start that names a key, or ends that.
-func (a *entryApplier) pauseLimit(c *command.PauseLimit) error {
+// pauseOrResumeLimit has nothing start that names a key, or ends that.
+func (a *entryApplier) pauseOrResumeLimit(c *command.PauseLimit) error {
 	probe := job.Limit{Namespace: a.namespace, Key: c.Key}
 	if fieldErrs := model.ValidateLimit(&probe); len(fieldErrs) > 0 {
 		return reject(job.Errorf(job.Invalid, "invalid_limit", "%s", fieldErrs[0].Error()))

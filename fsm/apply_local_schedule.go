@@ -132,8 +132,8 @@ func samePayload(a, b job.JSON) bool {
 	return bytes.Equal(a, b) || json.Compact(&x, a) == nil && json.Compact(&y, b) == nil && bytes.Equal(x.Bytes(), y.Bytes())
 }
 
-// errUnvalidatedInput rejects a retry of a job whose input came from an agent. See job.Job.UnvalidatedInput.
-func errUnvalidatedInput(j *job.Job) error {
+// errCannotRetryUnvalidatedJob rejects a retry of a job whose input came from an agent. See job.Job.UnvalidatedInput.
+func errCannotRetryUnvalidatedJob(j *job.Job) error {
 	return reject(job.Errorf(job.Conflict, "schedule_mismatch", "job %d cannot be retried: its agent reported a type or payload that differs from schedule %s", j.ID, j.Schedule).
 		WithHint("run the current definition with `orrery schedule run %s`, or submit a new job", j.Schedule))
 }

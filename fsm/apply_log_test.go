@@ -121,7 +121,7 @@ func TestAttemptLog(t *testing.T) {
 		}
 		b.flush()
 		var n int
-		if err := b.machine.live.DB.ScanPool.QueryRowContext(t.Context(), "SELECT count(*) FROM log_chunks").Scan(&n); err != nil || n != len(b.logHead(id, f).Chunks) {
+		if err := b.machine.liveStore.DB.ScanPool.QueryRowContext(t.Context(), "SELECT count(*) FROM log_chunks").Scan(&n); err != nil || n != len(b.logHead(id, f).Chunks) {
 			t.Errorf("%d chunks are stored, %v; the head knows %d", n, err, len(b.logHead(id, f).Chunks))
 		}
 	})
@@ -173,7 +173,7 @@ func TestAttemptLog(t *testing.T) {
 
 func (ha *harness) logHead(id job.ID, f job.Fence) *record.LogHead {
 	ha.t.Helper()
-	h, err := ha.machine.live.Tables.LogHeads.Get(ha.t.Context(), record.AttemptKey{Job: id, Fence: f})
+	h, err := ha.machine.liveStore.Tables.LogHeads.Get(ha.t.Context(), record.AttemptKey{Job: id, Fence: f})
 	if err != nil || h == nil {
 		ha.t.Fatalf("head %v, %v", h, err)
 	}

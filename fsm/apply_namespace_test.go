@@ -62,14 +62,14 @@ func TestNamespaces(t *testing.T) {
 	for range 2 {
 		for _, namespace := range []string{"", "team-a"} {
 			b.flush()
-			jobs, _, err := b.machine.Query().Jobs(t.Context(), model.Filter{Namespace: namespace}, 0, 10)
+			jobs, _, err := b.machine.Query().ListJobsWithoutTimeout(t.Context(), model.Filter{Namespace: namespace}, 0, 10)
 			if err != nil || len(jobs) != 1 || jobs[0].Namespace != namespace {
 				t.Errorf("%q lists %+v, %v", namespace, jobs, err)
 			}
 			if n, err := b.machine.Query().CountJobs(t.Context(), model.Filter{Namespace: namespace}); n != 1 || err != nil {
 				t.Errorf("%q counts %d jobs, %v", namespace, n, err)
 			}
-			jobs, _, err = b.machine.Query().Jobs(t.Context(), model.Filter{Namespace: namespace, Queues: []string{"default"}, Types: []string{jobs[0].Type}}, 0, 10)
+			jobs, _, err = b.machine.Query().ListJobsWithoutTimeout(t.Context(), model.Filter{Namespace: namespace, Queues: []string{"default"}, Types: []string{jobs[0].Type}}, 0, 10)
 			if err != nil || len(jobs) != 1 {
 				t.Errorf("%q lists %+v of the queue, %v", namespace, jobs, err)
 			}

@@ -83,7 +83,7 @@ func (a *entryApplier) stepOperation(c *command.StepOperation, r *command.Result
 	}
 	r.Job, r.AffectedCount = o.ID, int(o.Done-old.Done)
 	if c.IsLastStep && len(o.JobsToRevisit) == 0 {
-		a.finishOperation(o, job.OperationCompleted)
+		a.markOperationEnded(o, job.OperationCompleted)
 	}
 	a.tables.Operations.Put(o.Key(), o)
 	return nil
@@ -136,9 +136,9 @@ func recordOperationFailure(o *job.Operation, id job.ID, message string) {
 // maxEndedOperationPayloadBytes is the largest payload, in bytes, that an operation keeps after it has ended.
 const maxEndedOperationPayloadBytes = 1 << 10
 
-// finishOperation ends an operation in a row that is not stored yet. The row stays in memory for a week, so it
+// markOperationEnded ends an operation in a row that is not stored yet. The row stays in memory for a week, so it
 // keeps only a small payload.
-func (a *entryApplier) finishOperation(o *job.Operation, s job.OperationState) {
+func (a *entryApplier) markOperationEnded(o *job.Operation, s job.OperationState) {
 	o.State, o.FinishedAt, o.JobsToRevisit = s, a.now, nil
 	if len(o.Set.Payload)+len(o.Set.PayloadBytes) > maxEndedOperationPayloadBytes {
 		o.Set.Payload, o.Set.PayloadBytes = nil, nil
@@ -150,8 +150,8 @@ func (a *entryApplier) finishOperation(o *job.Operation, s job.OperationState) {
 	a.events.emitOperation(job.OperationEnded, o, text)
 }
 
-// endOperation cancels an operation, or says why it can't go on.
-func (a *entryApplier) endOperation(c *command.EndOperation, r *command.Result) error {
+// cancelOrFailOperation cancels an operation, or says why it can't go on.
+func (a *entryApplier) cancelOrFailOperation(c *command.EndOperation, r *command.Result) error {
 	old, err := a.requireRunningOperation(c.Operation)
 	if err != nil {
 		return err
@@ -162,7 +162,7 @@ func (a *entryApplier) endOperation(c *command.EndOperation, r *command.Result) 
 	if c.Error != "" {
 		state, o.Error = job.OperationFailed, record.TruncateDetail(c.Error)
 	}
-	a.finishOperation(o, state)
+	a.markOperationEnded(o, state)
 	a.tables.Operations.Put(o.Key(), o)
 	r.Job = o.ID
 	return nil

@@ -10,8 +10,8 @@ import (
 // A job that is paused is Scheduled: it leaves the index of what is ready, and the windows of
 // the leader with it. When it may run stays in the row, so that it gets its place back.
 
-// pauseJob keeps a waiting job from its dispatch, or ends that.
-func (a *entryApplier) pauseJob(c *command.PauseJob, r *command.Result) error {
+// pauseOrResumeJob keeps a waiting job from its dispatch, or ends that.
+func (a *entryApplier) pauseOrResumeJob(c *command.PauseJob, r *command.Result) error {
 	old, err := a.requireJobAtRev(c.Job, c.ExpectedRev)
 	if err != nil {
 		return err

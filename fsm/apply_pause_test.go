@@ -25,7 +25,7 @@ func (ha *harness) readyJobIDs() (ids []job.ID) {
 func (ha *harness) dueJobs() (due []job.ID, next job.Time) {
 	ha.t.Helper()
 	ha.flush()
-	due, next, err := ha.machine.Query().DueJobs(ha.t.Context(), ha.now, 10)
+	due, next, err := ha.machine.Query().DueJobIDs(ha.t.Context(), ha.now, 10)
 	if err != nil {
 		ha.t.Fatal(err)
 	}
@@ -38,7 +38,7 @@ func TestPauseJob(t *testing.T) {
 	begin := func(t *testing.T) (b *harness, first, second job.ID) {
 		t.Helper()
 		b = newHarness(t, Config{})
-		b.mustApply(&command.Migrate{ToVersion: schema.NewestVersion})
+		b.mustApply(&command.Migrate{ToVersion: schema.NewestSupportedVersion})
 		return b, b.mustApply(submitCommand(nil)).Job, b.mustApply(submitCommand(nil)).Job
 	}
 

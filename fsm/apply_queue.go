@@ -20,7 +20,7 @@ func (a *entryApplier) pauseOrResumeQueue(c *command.SetQueue) error {
 			return reject(errNoQueue(c.Queue))
 		}
 	}
-	old := a.tables.Queues.Ensure(key)
+	old := a.tables.Queues.EnsureQueue(key)
 	if !c.Paused && c.Until != 0 && c.Until != old.PausedUntil {
 		return nil // it got another pause since the leader looked
 	}

@@ -22,8 +22,8 @@ func (ha *harness) submitToMailQueue(change func(*job.Spec)) job.ID {
 	})).Job
 }
 
-// finishJobAs ends a job.
-func (ha *harness) finishJobAs(id job.ID, outcome job.Outcome, next job.State) {
+// dispatchAndFinish ends a job.
+func (ha *harness) dispatchAndFinish(id job.ID, outcome job.Outcome, next job.State) {
 	ha.t.Helper()
 	ha.mustApply(&command.Finish{Job: id, Fence: ha.dispatch(id), Outcome: outcome, NextState: next})
 }
@@ -32,7 +32,7 @@ func (ha *harness) finishJobAs(id job.ID, outcome job.Outcome, next job.State) {
 func (ha *harness) queueRowCount() (n int) {
 	ha.t.Helper()
 	ha.flush()
-	if err := ha.machine.live.DB.ScanPool.QueryRowContext(ha.t.Context(), "SELECT count(*) FROM queues").Scan(&n); err != nil {
+	if err := ha.machine.liveStore.DB.ScanPool.QueryRowContext(ha.t.Context(), "SELECT count(*) FROM queues").Scan(&n); err != nil {
 		ha.t.Fatal(err)
 	}
 	return n
@@ -58,7 +58,7 @@ func TestDeleteQueue(t *testing.T) {
 		hint string
 	}{
 		{"only paused", func(b *harness) { b.mustApply(&command.SetQueue{Queue: "mail", Paused: true}) }, "", ""},
-		{"a completed job", func(b *harness) { b.finishJobAs(b.submitToMailQueue(nil), job.OutcomeCompleted, job.Completed) }, "", ""},
+		{"a completed job", func(b *harness) { b.dispatchAndFinish(b.submitToMailQueue(nil), job.OutcomeCompleted, job.Completed) }, "", ""},
 		{"a cancelled job", func(b *harness) { b.mustApply(&command.Cancel{Job: b.submitToMailQueue(nil)}) }, "", ""},
 		{"a pending job", func(b *harness) { b.submitToMailQueue(nil) }, "1 pending", "let its jobs end or cancel them, then remove it"},
 		{"a delayed job", func(b *harness) { b.submitToMailQueue(func(x *job.Spec) { x.RunAt = b.now + 1000 }) }, "1 scheduled", "let its jobs end"},
@@ -66,9 +66,9 @@ func TestDeleteQueue(t *testing.T) {
 			id := b.submitToMailQueue(nil)
 			b.mustApply(&command.Start{Job: id, Fence: b.dispatch(id)})
 		}, "1 running", "let its jobs end"},
-		{"a dead letter", func(b *harness) { b.finishJobAs(b.submitToMailQueue(nil), job.OutcomeFailed, job.Failed) }, "1 failed", "redrive or purge its dead letters, then remove it"},
+		{"a dead letter", func(b *harness) { b.dispatchAndFinish(b.submitToMailQueue(nil), job.OutcomeFailed, job.Failed) }, "1 failed", "redrive or purge its dead letters, then remove it"},
 		{"all of it", func(b *harness) {
-			b.finishJobAs(b.submitToMailQueue(nil), job.OutcomeTimedOut, job.TimedOut)
+			b.dispatchAndFinish(b.submitToMailQueue(nil), job.OutcomeTimedOut, job.TimedOut)
 			b.submitToMailQueue(nil)
 			b.dispatch(b.submitToMailQueue(nil))
 		}, `queue "mail" is not empty: it has jobs that are 1 pending, 1 dispatched, 1 timed_out`, "let its jobs end or cancel them, redrive or purge its dead letters, then remove it"},
@@ -127,8 +127,8 @@ func TestRemovedQueue(t *testing.T) {
 	t.Run("counts the jobs that ended until they are gone", func(t *testing.T) {
 		b := newHarnessWithLatestSchema(t)
 		kept, other := b.submitToMailQueue(nil), b.submitToMailQueue(nil)
-		b.finishJobAs(kept, job.OutcomeCompleted, job.Completed)
-		b.finishJobAs(other, job.OutcomeCompleted, job.Completed)
+		b.dispatchAndFinish(kept, job.OutcomeCompleted, job.Completed)
+		b.dispatchAndFinish(other, job.OutcomeCompleted, job.Completed)
 		b.mustApply(&command.DeleteQueue{Queue: "mail"})
 		b.mustApply(&command.Delete{Jobs: []job.ID{other}})
 		for range 2 {
@@ -155,7 +155,7 @@ func TestRemovedQueue(t *testing.T) {
 		"a retry":      func(b *harness, ended job.ID) { b.mustApply(&command.Retry{Job: ended}) },
 		"a redrive": func(b *harness, _ job.ID) {
 			id := b.mustApply(submitCommand(nil)).Job
-			b.finishJobAs(id, job.OutcomeFailed, job.Failed)
+			b.dispatchAndFinish(id, job.OutcomeFailed, job.Failed)
 			b.mustApply(&command.Redrive{Jobs: []job.ID{id}, NewQueue: "mail"})
 		},
 	}
@@ -204,7 +204,7 @@ func TestRemovedQueue(t *testing.T) {
 	})
 	t.Run("stays so after a kill", func(t *testing.T) {
 		b := newHarnessWithLatestSchema(t)
-		b.finishJobAs(b.submitToMailQueue(nil), job.OutcomeCompleted, job.Completed)
+		b.dispatchAndFinish(b.submitToMailQueue(nil), job.OutcomeCompleted, job.Completed)
 		b.mustApply(&command.SetQueue{Queue: "other", Paused: true})
 		b.flush()
 		b.mustApply(&command.DeleteQueue{Queue: "mail"})

@@ -17,7 +17,7 @@ func (a *entryApplier) setRetention(c *command.SetRetention) error {
 	if _, ok := a.tables.Queues.Get(key); !ok && keep == nil {
 		return reject(errNoQueue(c.Queue))
 	}
-	next := new(*a.tables.Queues.Ensure(key))
+	next := new(*a.tables.Queues.EnsureQueue(key))
 	next.Retention = keep
 	a.tables.Queues.Put(key, next)
 	a.events.emit(job.QueueSet, key, describeRetention(keep))

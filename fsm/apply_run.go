@@ -22,7 +22,7 @@ import (
 // how many of them it has begun.
 const maxInboxMessages = 1000
 
-// The output of a step is spilled (see model.SpilledMessageRef) if it is larger than maxInlineOutputBytes bytes and
+// The output of a step is spilled (see model.SpilledPayloadItemRef) if it is larger than maxInlineOutputBytes bytes and
 // the inbox already has minInboxLengthToSpill messages, or larger than maxBacklogOutputBytes bytes and the inbox
 // already has backlogInboxLength messages.
 const (
@@ -74,7 +74,7 @@ func (a *entryApplier) startRun(c *command.StartRun, r *command.Result) error {
 	if missing := a.checkWorkflowExists(a.namespace, &c.Spec); missing != nil {
 		return reject(missing)
 	}
-	link, err := a.joinChain(c)
+	link, err := a.admitRunToChain(c)
 	if err != nil {
 		return err
 	}
@@ -154,7 +154,7 @@ func (a *entryApplier) storeRun(old, next *job.Run) {
 			a.tables.Workflows.Put(w.Key(), w)
 		}
 	}
-	if run.Cause.Kind == record.CauseSchedule && old != nil && next != nil && old.State.Ended() != next.State.Ended() {
+	if run.Cause.Kind == record.RunCauseSchedule && old != nil && next != nil && old.State.Ended() != next.State.Ended() {
 		a.updateScheduleOpenJobs(job.KeyOf(run.Namespace, run.Cause.Name), run.ID, next.State.Ended())
 	}
 	a.countOpenInChain(old, next)
@@ -279,7 +279,7 @@ func (a *entryApplier) spillOutput(run *job.Run, m job.RunMessage) *job.RunMessa
 	for i := len(run.Inbox) - 1; i >= 0 && m.SpilledPayloadRow == 1; i-- {
 		m.SpilledPayloadRow = run.Inbox[i].SpilledPayloadRow + 1
 	}
-	ref := model.SpilledMessageRef(run.ID, m.SpilledPayloadRow)
+	ref := model.SpilledPayloadItemRef(run.ID, m.SpilledPayloadRow)
 	a.tables.RunItems.Put(ref, &job.RunItem{StepRef: ref, State: job.StepCompleted, Output: m.Payload})
 	m.Payload = nil
 	return &m
@@ -329,7 +329,7 @@ func (a *entryApplier) advanceRun(c *command.AdvanceRun, r *command.Result) erro
 	next := model.ApplyTransition(old, &c.Transition)
 	for i := range len(old.Inbox) - len(next.Inbox) {
 		if n := old.Inbox[i].SpilledPayloadRow; n != 0 {
-			a.tables.RunItems.Remove(model.SpilledMessageRef(old.ID, n))
+			a.tables.RunItems.Remove(model.SpilledPayloadItemRef(old.ID, n))
 		}
 	}
 	for i := range next.Steps {
@@ -340,12 +340,12 @@ func (a *entryApplier) advanceRun(c *command.AdvanceRun, r *command.Result) erro
 	for i := range c.Transition.EndedItems {
 		a.tables.RunItems.Put(c.Transition.EndedItems[i].StepRef, &c.Transition.EndedItems[i])
 	}
-	for _, list := range c.Transition.ItemLists {
-		ref := job.StepRef{Run: next.ID, Step: list.StepID, Item: model.ItemListNumber}
+	for _, list := range c.Transition.ForeachItemLists {
+		ref := job.StepRef{Run: next.ID, Step: list.StepID, Item: model.ItemListRunItemNumber}
 		a.tables.RunItems.Put(ref, &job.RunItem{StepRef: ref, Output: list.Items})
 	}
 	r.Job, r.Dispatched = next.ID, len(c.JobsToSubmit) > 0
-	find := next.StepFinder(len(c.JobsToSubmit) + len(c.RunsToStart) + len(c.ChildMessages) + len(c.EndedSteps))
+	find := next.StepFinder(len(c.JobsToSubmit) + len(c.RunsToStart) + len(c.ChildMessages) + len(c.StepEndedMessages))
 	for i := range c.JobsToSubmit {
 		id, dispatched, err := a.insertJob(&c.JobsToSubmit[i], 0)
 		if err != nil {
@@ -378,7 +378,7 @@ func (a *entryApplier) advanceRun(c *command.AdvanceRun, r *command.Result) erro
 			return err
 		}
 	}
-	if err := a.stopStepJobsAndRuns(c); err != nil {
+	if err := a.cancelJobsAndMessageChildren(c); err != nil {
 		return err
 	}
 	if !c.Transition.RunEnded {
@@ -409,7 +409,7 @@ func (a *entryApplier) copyOutputsFromInbox(run *job.Run, c *command.AdvanceRun)
 		}
 		m := &run.Inbox[ref.InboxIndex]
 		if *output = m.Payload; m.SpilledPayloadRow != 0 {
-			row, err := a.tables.RunItems.Get(context.Background(), model.SpilledMessageRef(run.ID, m.SpilledPayloadRow))
+			row, err := a.tables.RunItems.Get(context.Background(), model.SpilledPayloadItemRef(run.ID, m.SpilledPayloadRow))
 			if err != nil {
 				return err
 			}
@@ -435,9 +435,9 @@ func (a *entryApplier) linkStepToJobOrRun(find func(string) *job.RunStep, ref *j
 	}
 }
 
-// stopStepJobsAndRuns asks what a run has begun to end, or to undo what it did. What has ended already has told
+// cancelJobsAndMessageChildren asks what a run has begun to end, or to undo what it did. What has ended already has told
 // the run so.
-func (a *entryApplier) stopStepJobsAndRuns(c *command.AdvanceRun) error {
+func (a *entryApplier) cancelJobsAndMessageChildren(c *command.AdvanceRun) error {
 	for _, id := range c.JobsToCancel {
 		err := a.cancelJob(&command.Cancel{Job: id, Reason: fmt.Sprintf("run %d stops", c.Run)}, new(command.Result))
 		if _, rejected := errors.AsType[rejection](err); err != nil && !rejected {
@@ -542,7 +542,7 @@ func (a *entryApplier) deleteRuns(c *command.DeleteRuns, r *command.Result) erro
 		}
 		for i := range run.Inbox {
 			if n := run.Inbox[i].SpilledPayloadRow; n != 0 {
-				a.tables.RunItems.Remove(model.SpilledMessageRef(id, n))
+				a.tables.RunItems.Remove(model.SpilledPayloadItemRef(id, n))
 			}
 		}
 		a.storeRun(run, nil)

@@ -126,12 +126,12 @@ func (a *entryApplier) updateChainTotals(root job.ID, change func(*job.ChainTota
 	a.tables.Runs.Put(root, next)
 }
 
-// joinChain returns the position of the run that c starts, or nil if no run caused it. The error is
+// admitRunToChain returns the position of the run that c starts, or nil if no run caused it. The error is
 // a refusal if the chain is at its limit.
-func (a *entryApplier) joinChain(c *command.StartRun) (link *job.RunChain, err error) {
+func (a *entryApplier) admitRunToChain(c *command.StartRun) (link *job.RunChain, err error) {
 	var origin *job.Run
-	if c.OriginRun != 0 {
-		if origin, err = a.tables.Runs.Get(context.Background(), c.OriginRun); err != nil {
+	if c.TriggeringRunID != 0 {
+		if origin, err = a.tables.Runs.Get(context.Background(), c.TriggeringRunID); err != nil {
 			return nil, err
 		}
 	}
@@ -154,16 +154,16 @@ func (a *entryApplier) joinChain(c *command.StartRun) (link *job.RunChain, err e
 }
 
 // newChildRuns creates, but does not store, the runs that a transition of parent starts. It returns
-// them with the updated chain and with c.EndedSteps, in which a step fails if its run exceeds a limit or
+// them with the updated chain and with c.StepEndedMessages, in which a step fails if its run exceeds a limit or
 // its workflow was deleted after the leader computed c.
 func (a *entryApplier) newChildRuns(parent *job.Run, c *command.AdvanceRun) (ch *runChainLimiter, children []*job.Run, ended []job.RunMessage, err error) {
 	if len(c.RunsToStart) == 0 {
-		return nil, nil, c.EndedSteps, nil
+		return nil, nil, c.StepEndedMessages, nil
 	}
 	if ch, err = a.chainOf(parent); err != nil {
 		return nil, nil, nil, err
 	}
-	ended = slices.Clone(c.EndedSteps)
+	ended = slices.Clone(c.StepEndedMessages)
 	for i := range c.RunsToStart {
 		spec := &c.RunsToStart[i]
 		if missing := a.checkWorkflowExists(parent.Namespace, spec); missing != nil {

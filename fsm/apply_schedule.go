@@ -98,8 +98,8 @@ func (a *entryApplier) recordSupersededTicks(old, next *job.Schedule) {
 	a.appendTickHistory(next, t)
 }
 
-// pauseSchedule pauses or resumes a schedule.
-func (a *entryApplier) pauseSchedule(c *command.PauseSchedule) error {
+// pauseOrResumeSchedule pauses or resumes a schedule.
+func (a *entryApplier) pauseOrResumeSchedule(c *command.PauseSchedule) error {
 	old, err := a.requireSchedule(c.Name, c.ExpectedRev)
 	if err != nil {
 		return err

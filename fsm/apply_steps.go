@@ -15,7 +15,7 @@ func (a *entryApplier) saveDurableStep(c *command.SaveStep) error {
 	if err != nil {
 		return err
 	}
-	steps := model.CopySteps(old)
+	steps := model.CopyDurableSteps(old)
 	if steps.HasFinished(c.Name) {
 		return nil // it was sent again
 	}
@@ -30,7 +30,7 @@ func (a *entryApplier) saveDurableStep(c *command.SaveStep) error {
 }
 
 func checkDurableStepLimits(s *job.Steps) error {
-	if len(s.Done) <= job.MaxSteps && len(s.Signals) <= job.MaxSignals && model.StepsSize(s) <= job.MaxStepsSize {
+	if len(s.Done) <= job.MaxSteps && len(s.Signals) <= job.MaxSignals && model.DurableStepsSize(s) <= job.MaxStepsSize {
 		return nil
 	}
 	return reject(job.Errorf(job.TooLarge, "too_many_steps", "a job has at most %d steps and %d signals that wait, with %d KiB together", job.MaxSteps, job.MaxSignals, job.MaxStepsSize>>10))
@@ -46,7 +46,7 @@ func (a *entryApplier) signalJob(c *command.SignalJob, r *command.Result) error 
 		return reject(job.Errorf(job.Conflict, "wrong_state", "job %d is %s and hears no signals", old.ID, old.State))
 	}
 	j := new(*old)
-	j.Steps = model.CopySteps(old)
+	j.Steps = model.CopyDurableSteps(old)
 	j.Steps.Signals = append(j.Steps.Signals, job.Signal{Name: c.Name, Payload: c.Payload, At: a.now, By: a.actor})
 	if err := checkDurableStepLimits(j.Steps); err != nil {
 		return err
@@ -78,7 +78,7 @@ func (a *entryApplier) consumeSignal(j *job.Job) {
 
 // startStepWait has a job wait for what a step names, between two attempts.
 func (a *entryApplier) startStepWait(j *job.Job, w *job.StepWait) {
-	j.Steps = model.CopySteps(j)
+	j.Steps = model.CopyDurableSteps(j)
 	j.Steps.Wait = w
 	j.ReadyAt = w.Until
 	a.consumeSignal(j) // it may have come before anybody waited
@@ -89,7 +89,7 @@ func (a *entryApplier) endStepWait(j *job.Job) {
 	if !j.Steps.Waiting() {
 		return
 	}
-	j.Steps = model.CopySteps(j)
+	j.Steps = model.CopyDurableSteps(j)
 	j.Steps.Done = append(j.Steps.Done, job.Step{Name: j.Steps.Wait.Step, At: a.now})
 	j.Steps.Wait = nil
 }

@@ -62,7 +62,7 @@ func TestDurableSteps(t *testing.T) {
 	}
 	b.mustReject(&command.SaveStep{Job: id, Fence: j.Fence, Name: "large", Result: make(job.JSON, job.MaxStepsSize)}, "too_many_steps")
 	b.mustApply(&command.Finish{Job: id, Fence: j.Fence, Outcome: job.OutcomeCompleted, NextState: job.Completed})
-	if s := b.job(id).Steps; len(s.Done) != 4 || model.StepsSize(s) != len("chargew1w2sleep") {
+	if s := b.job(id).Steps; len(s.Done) != 4 || model.DurableStepsSize(s) != len("chargew1w2sleep") {
 		t.Errorf("%+v is kept", s)
 	}
 	b.mustReject(&command.SignalJob{Job: id, Name: "go", Payload: job.JSON(`1`)}, "wrong_state")

@@ -161,7 +161,7 @@ func (a *entryApplier) fireTick(s *job.Schedule, t *job.Tick, run *job.RunSpec) 
 // startScheduledRun begins a run of a schedule.
 func (a *entryApplier) startScheduledRun(s *job.Schedule, planned job.Time, spec *job.RunSpec) job.ID {
 	own := *spec
-	own.Cause = job.RunCause{Kind: record.CauseSchedule, Name: s.Name, ID: planned.String()}
+	own.Cause = job.RunCause{Kind: record.RunCauseSchedule, Name: s.Name, ID: planned.String()}
 	was := a.namespace
 	a.namespace = s.Namespace
 	run := a.newRun(&own, "")
@@ -202,7 +202,7 @@ func (a *entryApplier) newScheduledJob(s *job.Schedule, planned job.Time) *job.J
 // newJobFromTemplate makes the row of a job of a template, with what that leaves to the job's type.
 func (a *entryApplier) newJobFromTemplate(namespace string, t *job.Template) *job.Job {
 	var defaults *job.Defaults
-	if of := a.tables.TypeOf(job.KeyOf(namespace, t.Type)); of != nil {
+	if of := a.tables.JobTypeByKey(job.KeyOf(namespace, t.Type)); of != nil {
 		defaults = of.Defaults
 	}
 	spec := model.InstantiateTemplate(t, a.leaderClock, defaults)

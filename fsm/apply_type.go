@@ -11,7 +11,7 @@ import (
 // typeIfMatch reads a type for a command that changes it, nil when nothing is said of it; the
 // error is a refusal when the condition does not hold.
 func (a *entryApplier) typeIfMatch(name string, cond command.Condition) (*job.Type, error) {
-	t := a.tables.TypeOf(a.namespacedKey(name))
+	t := a.tables.JobTypeByKey(a.namespacedKey(name))
 	rev := uint64(0)
 	if t != nil {
 		rev = t.Rev
@@ -76,8 +76,8 @@ func (a *entryApplier) deleteType(c *command.DeleteType) error {
 	return nil
 }
 
-// pauseType pauses or resumes a type.
-func (a *entryApplier) pauseType(c *command.PauseType) error {
+// pauseOrResumeType pauses or resumes a type.
+func (a *entryApplier) pauseOrResumeType(c *command.PauseType) error {
 	cond := c.Precondition
 	cond.MustExist = cond.MustExist || !c.Paused
 	old, err := a.typeIfMatch(c.Name, cond)

@@ -90,7 +90,7 @@ func TestQueuePausedUntil(t *testing.T) {
 	t.Parallel()
 	b := newHarness(t, Config{})
 	b.mustReject(&command.SetQueue{Queue: "mail", Paused: true, Until: 5}, "schema_too_old")
-	b.mustApply(&command.Migrate{ToVersion: schema.NewestVersion})
+	b.mustApply(&command.Migrate{ToVersion: schema.NewestSupportedVersion})
 	until := b.now + 1000
 	b.mustApply(&command.SetRetention{Queue: "mail", Retention: &job.Retention{Completed: job.Hour}})
 	b.mustApply(&command.SetQueue{Queue: "mail", Paused: true, Until: until})

@@ -11,7 +11,7 @@ func TestTriggerMemoryIsLimitedAcrossWorkflows(t *testing.T) {
 	t.Parallel()
 	const half = 1 << 20
 	b := newHarness(t, Config{MaxTriggerBytes: 2 * half})
-	b.mustApply(&command.Migrate{ToVersion: schema.NewestVersion})
+	b.mustApply(&command.Migrate{ToVersion: schema.NewestSupportedVersion})
 	set := func(name, source string, bytes int) *command.SetWorkflow {
 		return &command.SetWorkflow{Name: name, Source: []byte(source), HasTriggers: bytes > 0, TriggerMemoryBytes: bytes}
 	}

@@ -35,7 +35,7 @@ func (m *Machine) BackupFromWriter(ctx context.Context, path string, createdAt t
 		if err := m.flushLocked(flushOptions{}); err != nil {
 			return err
 		}
-		return m.live.DB.CopyFromWriter(ctx, part, func(size int64) error { return backupfile.CheckFreeSpace(part, size, 0) })
+		return m.liveStore.DB.CopyFromWriter(ctx, part, func(size int64) error { return backupfile.CheckFreeSpace(part, size, 0) })
 	})
 	return err
 }
@@ -44,7 +44,7 @@ func (m *Machine) BackupFromWriter(ctx context.Context, path string, createdAt t
 func (m *Machine) writeBackup(ctx context.Context, path string, createdAt time.Time, version string, copyTo func(string) error) (backupfile.Info, error) {
 	start := time.Now()
 	info, err := backupfile.Create(ctx, path, createdAt, version, copyTo, func(err error) error {
-		return m.live.HandleReadError(database.ExplainError(m.live.DB.Path, err)) // the original is corrupt too
+		return m.liveStore.HandleReadError(database.ExplainError(m.liveStore.DB.Path, err)) // the original is corrupt too
 	})
 	if err != nil {
 		return info, err
@@ -56,9 +56,9 @@ func (m *Machine) writeBackup(ctx context.Context, path string, createdAt time.T
 
 // checkBackupSpace refuses a copy of the database that the disk cannot hold.
 func (m *Machine) checkBackupSpace(path string) error {
-	m.live.SwapMu.RLock()
-	db := m.live.DB.Path
-	m.live.SwapMu.RUnlock()
+	m.liveStore.SwapMu.RLock()
+	db := m.liveStore.DB.Path
+	m.liveStore.SwapMu.RUnlock()
 	info, err := os.Stat(db)
 	if err != nil {
 		return err
@@ -75,14 +75,14 @@ func (m *Machine) backupToSnapshot(ctx context.Context, path string, at Snapshot
 		return err
 	}
 	hold = max(hold, m.Settings().RestoreHoldRemaining(now))
-	m.live.ApplyMu.Lock()
+	m.liveStore.ApplyMu.Lock()
 	s := m.state
 	target := backupfile.RestoreTarget{
 		Index: at.Index, Term: at.Term, ConfigurationIndex: at.ConfigurationIndex, Configuration: at.Configuration,
 		ClusterID: s.clusterID, SchemaVersion: s.schemaVersion, LastID: s.lastIssuedID, LastLogChunkID: s.lastLogChunkID, LastEntryTime: s.lastEntryTime,
-		Now: now, LongestLease: s.activeSettings.LongestLease, RestoreHold: hold,
+		Now: now, LongestLease: s.activeSettings.LongestLease, RestoreHoldDuration: hold,
 	}
-	m.live.ApplyMu.Unlock()
+	m.liveStore.ApplyMu.Unlock()
 	return backupfile.ToSnapshot(ctx, path, target)
 }
 
@@ -90,12 +90,12 @@ func (m *Machine) backupToSnapshot(ctx context.Context, path string, at Snapshot
 // now; 0 when no agent has anything.
 func (m *Machine) longestActiveLease(ctx context.Context) (longest job.Duration, err error) {
 	lease := m.Settings().EffectiveSettings().LongestLease
-	m.live.Tables.Jobs.Each(func(_ job.ID, j *job.Job) { // SQLite may not know yet that an agent has them
+	m.liveStore.Tables.Jobs.Each(func(_ job.ID, j *job.Job) { // SQLite may not know yet that an agent has them
 		if j.State.Active() {
 			longest = max(longest, j.Lease, lease)
 		}
 	})
-	err = m.queryReader.EachActive(ctx, func(j *job.Job) error {
+	err = m.queryReader.EachActiveJob(ctx, func(j *job.Job) error {
 		longest = max(longest, j.Lease, lease)
 		return nil
 	})

@@ -31,7 +31,7 @@ func populatedHarness(t *testing.T, seed uint64) *harness {
 	a := newLogGenerator(seed, b)
 	a.applyRandomEntries(25)
 	b.flush()
-	b.completeJobs(segment.MinJobsPerSegment)
+	b.submitAndCompleteJobs(segment.MinJobsPerSegment)
 	for i := range 3 {
 		id := b.mustApply(idempotentSubmit(fmt.Sprint("k", i), "h")).Job
 		b.mustApply(&command.SetQueue{Queue: b.job(id).Queue})
@@ -53,8 +53,8 @@ func populatedHarness(t *testing.T, seed uint64) *harness {
 	return b
 }
 
-// completeJobs takes so many jobs to their end at once.
-func (ha *harness) completeJobs(n int) (ids []job.ID) {
+// submitAndCompleteJobs takes so many jobs to their end at once.
+func (ha *harness) submitAndCompleteJobs(n int) (ids []job.ID) {
 	ha.t.Helper()
 	submits, dispatches, ends := make([]command.Command, n), make([]command.Command, n), make([]command.Command, n)
 	for i := range submits {
@@ -101,7 +101,7 @@ func alteredBackup(t *testing.T, content []byte, change func(*sql.DB)) string {
 	return path
 }
 
-func execMutation(t *testing.T, db *sql.DB, query string, args ...any) {
+func mustExecSQL(t *testing.T, db *sql.DB, query string, args ...any) {
 	t.Helper()
 	if _, err := db.ExecContext(t.Context(), query, args...); err != nil {
 		t.Fatalf("%s: %v", query, err)
@@ -163,7 +163,7 @@ func restoreAndUseAlteredBackup(t *testing.T, path string, info backupfile.Info)
 	b.verifyAndHash()
 	b.reopen()
 	b.verifyAndHash()
-	if found, err := integrity.Inspect(t.Context(), b.machine.live.DB, b.lastIndex); err != nil || found.HasCorrections() {
+	if found, err := integrity.FindAnomaliesAndCorrections(t.Context(), b.machine.liveStore.DB, b.lastIndex); err != nil || found.HasCorrections() {
 		t.Errorf("afterwards %+v, %v", found, err)
 	}
 }
@@ -286,7 +286,7 @@ func TestAlteredBackups(t *testing.T) {
 			t.Parallel()
 			path := alteredBackup(t, content, func(db *sql.DB) {
 				query := strings.Replace(tt.query, "rowid_is_not_there", "(job, fence) = (SELECT job, fence FROM log_heads ORDER BY job LIMIT 1)", 1)
-				execMutation(t, db, query)
+				mustExecSQL(t, db, query)
 				if tt.table != "" {
 					alterDocument(t, db, tt.table, tt.change)
 				}
@@ -367,7 +367,7 @@ func alterDocument(t *testing.T, db *sql.DB, table string, change func(map[strin
 	if err != nil {
 		t.Fatal(err)
 	}
-	execMutation(t, db, fmt.Sprintf("UPDATE %s SET doc = ? WHERE %s = ?", table, key), record.AppendChecksum(b), id)
+	mustExecSQL(t, db, fmt.Sprintf("UPDATE %s SET doc = ? WHERE %s = ?", table, key), record.AppendChecksum(b), id)
 }
 
 func decodeDocumentFields(t *testing.T, sealed []byte) map[string]any {
@@ -410,15 +410,15 @@ func putJob(t *testing.T, db *sql.DB, id int64, j *job.Job) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	columns := record.JobColumns(schema.NewestVersion)
+	columns := record.JobColumnsSQL(schema.NewestSupportedVersion)
 	bound := make([]driver.NamedValue, strings.Count(columns, ",")+1)
 	record.BindJobColumns(bound, j, record.AppendChecksum(doc))
 	args := make([]any, len(bound))
 	for i := range bound {
 		args[i] = bound[i].Value
 	}
-	execMutation(t, db, "DELETE FROM jobs WHERE id = ?", id)
-	execMutation(t, db, "INSERT INTO jobs ("+columns+") VALUES (?"+strings.Repeat(", ?", len(args)-1)+")", args...)
+	mustExecSQL(t, db, "DELETE FROM jobs WHERE id = ?", id)
+	mustExecSQL(t, db, "INSERT INTO jobs ("+columns+") VALUES (?"+strings.Repeat(", ?", len(args)-1)+")", args...)
 }
 
 // A queue of a user must not stand in the way of the trial's job.

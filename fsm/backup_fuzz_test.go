@@ -144,8 +144,8 @@ func (m *rowMutator) replaceValues(x any, f func(any) any) any {
 	return x
 }
 
-// mutationAttempts is how often a test damages a backup: ORRERY_BACKUP_TRIES, or n without it.
-func mutationAttempts(t *testing.T, n int) int {
+// backupFuzzIterations is how often a test damages a backup: ORRERY_BACKUP_TRIES, or n without it.
+func backupFuzzIterations(t *testing.T, n int) int {
 	t.Helper()
 	if x, err := strconv.Atoi(os.Getenv("ORRERY_BACKUP_TRIES")); err == nil {
 		return x
@@ -158,7 +158,7 @@ func mutationAttempts(t *testing.T, n int) int {
 func TestRandomlyAlteredBackups(t *testing.T) {
 	t.Parallel()
 	skipIfShort(t)
-	n := mutationAttempts(t, testenv.NormalOrLong(15, 60))
+	n := backupFuzzIterations(t, testenv.NormalOrLong(15, 60))
 	s := uint64(time.Now().UnixNano())
 	t.Logf("seed %d", s)
 	b := populatedHarness(t, s)

@@ -34,7 +34,7 @@ func (ha *harness) logicalRows() (all []string) {
 	ha.t.Helper()
 	ha.flush()
 	for _, query := range integrity.ReplicatedRowQueries(ha.machine.SchemaVersion())[2:] { // neither meta nor the feed
-		err := ha.machine.live.DB.EachRow(ha.t.Context(), query, func(r database.Row) error {
+		err := ha.machine.liveStore.DB.ForEachRow(ha.t.Context(), query, func(r database.Row) error {
 			cols, err := r.Columns()
 			if err != nil {
 				return err
@@ -233,7 +233,7 @@ func TestBackupRejectsBadInput(t *testing.T) {
 	})
 
 	t.Run("no backup is made of a damaged row", func(t *testing.T) {
-		dir := databaseWithJob(t)
+		dir := newDataDirWithJob(t)
 		flipBit(t, firstGenerationDBPath(dir), "jobs")
 		var damageErrs []error
 		b := newHarness(t, Config{Dir: dir, OnDamage: func(err error) { damageErrs = append(damageErrs, err) }})
@@ -307,7 +307,7 @@ func TestDamagedBackups(t *testing.T) {
 	t.Logf("seed %d", s)
 	random := rand.New(rand.NewPCG(s, 0))
 	rejected, same := 0, 0
-	for range mutationAttempts(t, 60) {
+	for range backupFuzzIterations(t, 60) {
 		damaged := slices.Clone(content)
 		switch random.IntN(4) {
 		case 0:
@@ -404,7 +404,7 @@ func TestRestoreResetsTime(t *testing.T) {
 // were granted since.
 func TestRestoreKeepsLongestLease(t *testing.T) {
 	t.Parallel()
-	for name, version := range map[string]int{"a backup with settings": schema.NewestVersion, "one from before there were any": schema.VersionSettings - 1} {
+	for name, version := range map[string]int{"a backup with settings": schema.NewestSupportedVersion, "one from before there were any": schema.VersionSettings - 1} {
 		t.Run(name, func(t *testing.T) {
 			from := newHarness(t, Config{})
 			from.mustApply(&command.Migrate{ToVersion: version})
@@ -415,7 +415,7 @@ func TestRestoreKeepsLongestLease(t *testing.T) {
 			from.mustApply(submitCommand(nil))
 			path := from.writeBackupFile()
 			b := newHarness(t, Config{})
-			b.mustApply(&command.Migrate{ToVersion: schema.NewestVersion})
+			b.mustApply(&command.Migrate{ToVersion: schema.NewestSupportedVersion})
 			b.setSetting("lease", int64(40*job.Second))
 			b.setSetting("lease", int64(20*job.Second))
 			if _, err := b.machine.InstallSnapshot(t.Context(), path, SnapshotMarker{Index: 1000, Term: 1, Configuration: []byte("conf")}); err != nil {

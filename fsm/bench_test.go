@@ -69,7 +69,7 @@ func benchMachine(b *testing.B) *Machine {
 		b.Fatal(err)
 	}
 	b.Cleanup(func() { m.Close() })
-	e := command.Entry{LeaderTime: 1, Items: []command.Item{{Command: &command.Migrate{ToVersion: schema.NewestVersion}}}}
+	e := command.Entry{LeaderTime: 1, Items: []command.Item{{Command: &command.Migrate{ToVersion: schema.NewestSupportedVersion}}}}
 	data, err := e.Append(nil)
 	if err != nil {
 		b.Fatal(err)

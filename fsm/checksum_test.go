@@ -36,14 +36,14 @@ func flipBit(t *testing.T, path, table string) {
 func TestRowChecksums(t *testing.T) {
 	t.Parallel()
 	t.Run("a bit that was turned in a job is noticed when it is read", func(t *testing.T) {
-		dir := databaseWithJob(t)
+		dir := newDataDirWithJob(t)
 		flipBit(t, firstGenerationDBPath(dir), "jobs")
 		var damageErrs []error
 		b := newHarness(t, Config{Dir: dir, OnDamage: func(err error) { damageErrs = append(damageErrs, err) }})
 		if _, err := b.machine.Job(t.Context(), 1); !database.IsMissingOrDamaged(err) {
 			t.Errorf("reading the job says %v", err)
 		}
-		if _, _, err := b.machine.Query().Jobs(t.Context(), model.Filter{}, 0, 10); !database.IsMissingOrDamaged(err) {
+		if _, _, err := b.machine.Query().ListJobsWithoutTimeout(t.Context(), model.Filter{}, 0, 10); !database.IsMissingOrDamaged(err) {
 			t.Errorf("listing jobs says %v", err)
 		}
 		if len(damageErrs) != 2 || !database.IsMissingOrDamaged(damageErrs[0]) {
@@ -65,7 +65,7 @@ func TestRowChecksums(t *testing.T) {
 		}
 	})
 	t.Run("and when the rows of all nodes are compared", func(t *testing.T) {
-		dir := databaseWithJob(t)
+		dir := newDataDirWithJob(t)
 		flipBit(t, firstGenerationDBPath(dir), "jobs")
 		var damageErrs []error
 		b := newHarness(t, Config{Dir: dir, OnDamage: func(err error) { damageErrs = append(damageErrs, err) }})
@@ -79,15 +79,15 @@ func TestRowChecksums(t *testing.T) {
 	})
 	t.Run("and one in a segment", func(t *testing.T) {
 		b := newHarness(t, Config{})
-		b.mustApply(&command.Migrate{ToVersion: schema.NewestVersion})
-		id := b.completeJobs(segment.MinJobsPerSegment)[3]
+		b.mustApply(&command.Migrate{ToVersion: schema.NewestSupportedVersion})
+		id := b.submitAndCompleteJobs(segment.MinJobsPerSegment)[3]
 		b.close()
 		flipBit(t, firstGenerationDBPath(b.cfg.Dir), "segments")
 		b.open()
 		if _, err := b.machine.Job(t.Context(), id); !database.IsMissingOrDamaged(err) {
 			t.Errorf("reading the job says %v", err)
 		}
-		if _, _, err := b.machine.Query().Jobs(t.Context(), model.Filter{}, 0, 10); !database.IsMissingOrDamaged(err) {
+		if _, _, err := b.machine.Query().ListJobsWithoutTimeout(t.Context(), model.Filter{}, 0, 10); !database.IsMissingOrDamaged(err) {
 			t.Errorf("listing jobs says %v", err)
 		}
 		if _, err := b.machine.WaitForStateHash(t.Context(), b.mustApply(&command.Verify{}).Index); !database.IsMissingOrDamaged(err) {
@@ -95,7 +95,7 @@ func TestRowChecksums(t *testing.T) {
 		}
 	})
 	t.Run("and one in an event", func(t *testing.T) {
-		dir := databaseWithJob(t)
+		dir := newDataDirWithJob(t)
 		flipBit(t, firstGenerationDBPath(dir), "feed")
 		b := newHarness(t, Config{Dir: dir})
 		s := b.machine.Feed().Subscribe(job.EventID{})
@@ -104,7 +104,7 @@ func TestRowChecksums(t *testing.T) {
 		}
 	})
 	t.Run("one in what is resident is noticed at the start", func(t *testing.T) {
-		dir := databaseWithJob(t)
+		dir := newDataDirWithJob(t)
 		flipBit(t, firstGenerationDBPath(dir), "queues")
 		m, err := Open(t.Context(), Config{Dir: dir})
 		if err == nil {
@@ -140,7 +140,7 @@ func TestRaftConfigurationChecksum(t *testing.T) {
 // What was there before an install goes when what came has been opened, not before.
 func TestGenerationsAreKeptUntilOneOpens(t *testing.T) {
 	t.Parallel()
-	dir := databaseWithJob(t)
+	dir := newDataDirWithJob(t)
 	other := filepath.Join(dir, "gen-7")
 	if err := os.Mkdir(other, 0o700); err != nil {
 		t.Fatal(err)

@@ -55,7 +55,7 @@ func TestConcurrentReaders(t *testing.T) {
 		return err
 	})
 	runQuery(func() error {
-		jobs, _, err := b.machine.Query().Jobs(ctx, model.Filter{States: []job.State{job.Pending, job.Completed}}, 0, 20)
+		jobs, _, err := b.machine.Query().ListJobsWithoutTimeout(ctx, model.Filter{States: []job.State{job.Pending, job.Completed}}, 0, 20)
 		for i := 1; i < len(jobs); i++ {
 			if jobs[i].ID >= jobs[i-1].ID {
 				return errors.New("not in order")

@@ -46,8 +46,8 @@ type Config struct {
 	// OnDamage is told when a read meets a row that is damaged, each time; the reader
 	// gets the error. It must not wait or ask the machine. Nil does nothing.
 	OnDamage func(error)
-	// PinnedFiles receives the files of the database that is in use. It may be nil.
-	PinnedFiles *atomicfs.Pins
+	// FilePinRegistry receives the files of the database that is in use. It may be nil.
+	FilePinRegistry *atomicfs.FileIdentityChecker
 	// DiskReserve returns the disk reserve in bytes; see backupfile.FreeBytesNeeded. Nil means none.
 	DiskReserve func() int64
 

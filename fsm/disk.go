@@ -9,13 +9,13 @@ import (
 
 // DiskUsage returns the space that the database uses and is about to use.
 func (m *Machine) DiskUsage(ctx context.Context) (disk.DatabaseUsage, error) {
-	m.live.SwapMu.RLock()
-	defer m.live.SwapMu.RUnlock()
-	d := disk.DatabaseUsage{ProjectedBytes: m.live.Tables.Batches.PendingCallbackBytes.Load()}
+	m.liveStore.SwapMu.RLock()
+	defer m.liveStore.SwapMu.RUnlock()
+	d := disk.DatabaseUsage{ProjectedBytes: m.liveStore.Tables.Batches.PendingCallbackBytes.Load()}
 	var err error
-	d.UsedBytes, d.FreePageBytes, err = m.live.DB.UsedAndFreeBytes(ctx)
-	m.live.ApplyMu.Lock()
-	defer m.live.ApplyMu.Unlock()
+	d.UsedBytes, d.FreePageBytes, err = m.liveStore.DB.UsedAndFreeBytes(ctx)
+	m.liveStore.ApplyMu.Lock()
+	defer m.liveStore.ApplyMu.Unlock()
 	_, bytes := m.state.dirtyJobsAndBytes()
 	d.UnflushedBytes = int64(bytes)
 	return d, err
@@ -30,7 +30,7 @@ func (m *Machine) ShrinkDatabase() error {
 	if err := m.fatalError(); err != nil {
 		return err
 	}
-	if err := m.live.DB.Shrink(); err != nil {
+	if err := m.liveStore.DB.Shrink(); err != nil {
 		return fmt.Errorf("shrink the database: %w", err)
 	}
 	return nil

@@ -23,10 +23,10 @@ type DryRunResult struct {
 // DryRunSubmit returns what would become of a submission if it was applied at now, by the state
 // as this node knows it. The error is the refusal that it would get. Nothing is changed.
 func (m *Machine) DryRunSubmit(ctx context.Context, namespace string, c *command.Submit, now job.Time) (*DryRunResult, error) {
-	m.live.SwapMu.RLock()
-	defer m.live.SwapMu.RUnlock()
-	m.live.ApplyMu.Lock() // between two entries
-	defer m.live.ApplyMu.Unlock()
+	m.liveStore.SwapMu.RLock()
+	defer m.liveStore.SwapMu.RUnlock()
+	m.liveStore.ApplyMu.Lock() // between two entries
+	defer m.liveStore.ApplyMu.Unlock()
 	if err := ctx.Err(); err != nil {
 		return nil, context.Cause(ctx)
 	}
@@ -38,7 +38,7 @@ func (m *Machine) DryRunSubmit(ctx context.Context, namespace string, c *command
 		return nil, no.cause
 	}
 	if err != nil {
-		return nil, m.live.HandleReadError(err)
+		return nil, m.liveStore.HandleReadError(err)
 	}
 	return p, nil
 }

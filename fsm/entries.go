@@ -60,7 +60,7 @@ func (m *Machine) applyEntry(e *Entry) ([]command.Result, error) {
 	m.eventBuf = a.events.events[:0]
 	m.metrics.appliedEntries.Inc()
 	m.wakeFlusher(jobs)
-	if a.verifyRequested || m.state.schemaVersion != int(m.live.CurrentSchemaVersion.Load()) {
+	if a.verifyRequested || m.state.schemaVersion != int(m.liveStore.CurrentSchemaVersion.Load()) {
 		if err := m.flushAndVerify(&a); err != nil {
 			return nil, err
 		}
@@ -71,8 +71,8 @@ func (m *Machine) applyEntry(e *Entry) ([]command.Result, error) {
 // applyLocked applies the items under the lock that keeps the flusher out. It returns
 // how many jobs are dirty afterwards.
 func (m *Machine) applyLocked(e *Entry, a *entryApplier, items []command.Item) (_ []command.Result, events *feed.Entry, dirtyJobs int, _ error) {
-	m.live.ApplyMu.Lock()
-	defer m.live.ApplyMu.Unlock()
+	m.liveStore.ApplyMu.Lock()
+	defer m.liveStore.ApplyMu.Unlock()
 	if e.Term < m.state.appliedTerm {
 		return nil, nil, 0, fmt.Errorf("log entry %d has term %d, but term %d was applied before: the log does not belong to this database", e.Index, e.Term, m.state.appliedTerm)
 	}
@@ -93,9 +93,9 @@ func (m *Machine) applyLocked(e *Entry, a *entryApplier, items []command.Item) (
 	}
 	m.setAppliedPosition(e.Index, e.Term)
 	if len(a.events.events) > 0 {
-		events = feed.NewEntry(a.index, a.now, a.events.events, a.replacedSpecBytes)
+		events = feed.NewEntry(a.index, a.now, a.events.events, a.eventOnlySpecBytes)
 		m.state.unflushedFeedEntries = append(m.state.unflushedFeedEntries, events)
-		m.state.unflushedFeedBytes += events.ExclusiveBytes
+		m.state.unflushedFeedBytes += events.UnsharedMemoryBytes
 	}
 	jobs, bytes := m.state.dirtyJobsAndBytes()
 	if bytes > m.cfg.MaxDirtyBytes/2 {
@@ -121,9 +121,9 @@ func (m *Machine) wakeFlusher(jobs int) {
 
 // flushIfOverBudget holds apply up while too much is dirty.
 func (m *Machine) flushIfOverBudget() error {
-	m.live.ApplyMu.Lock()
+	m.liveStore.ApplyMu.Lock()
 	jobs, bytes := m.state.dirtyJobsAndBytes()
-	m.live.ApplyMu.Unlock()
+	m.liveStore.ApplyMu.Unlock()
 	if jobs < m.cfg.MaxDirtyJobs && bytes < m.cfg.MaxDirtyBytes {
 		return nil
 	}

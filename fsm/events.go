@@ -44,10 +44,10 @@ func (m *Machine) FeedTrimIndex(waitCursor uint64) (through uint64, ok bool) {
 // MinTriggerCursor returns the log index up to which the triggers of all workflows have processed the
 // feed, or math.MaxUint64 if no workflow has triggers.
 func (m *Machine) MinTriggerCursor() uint64 {
-	m.live.SwapMu.RLock()
-	defer m.live.SwapMu.RUnlock()
+	m.liveStore.SwapMu.RLock()
+	defer m.liveStore.SwapMu.RUnlock()
 	seen := uint64(math.MaxUint64)
-	m.live.Tables.Workflows.Each(func(_ job.Key, w *job.Workflow) {
+	m.liveStore.Tables.Workflows.Each(func(_ job.Key, w *job.Workflow) {
 		if w.HasTriggers {
 			seen = min(seen, w.TriggerCursor)
 		}

@@ -186,7 +186,7 @@ func TestFeed(t *testing.T) {
 			t.Errorf("%d bytes are left", n)
 		}
 		var sum int64
-		if err := b.machine.live.DB.ScanPool.QueryRowContext(t.Context(), "SELECT sum(length(doc)) FROM feed").Scan(&sum); err != nil || sum != b.machine.Stats().FeedBytes {
+		if err := b.machine.liveStore.DB.ScanPool.QueryRowContext(t.Context(), "SELECT sum(length(doc)) FROM feed").Scan(&sum); err != nil || sum != b.machine.Stats().FeedBytes {
 			t.Errorf("the size is kept as %d, and is %d, %v", b.machine.Stats().FeedBytes, sum, err)
 		}
 		if _, ok := b.machine.FeedTrimIndex(math.MaxUint64); ok {

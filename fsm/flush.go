@@ -104,7 +104,7 @@ func (m *Machine) Flush(context.Context) error {
 func (m *Machine) WaitFlushed(ctx context.Context) error {
 	index := m.appliedIndex.Load()
 	for {
-		flushed := m.flusher.flushDone.Wait()
+		flushed := m.flusher.flushDone.WaitChan()
 		if m.flusher.flushedIndex.Load() >= index {
 			return nil
 		}
@@ -141,11 +141,11 @@ func (m *Machine) flushLocked(opts flushOptions) error {
 	m.flusher.lastFlushAt = start
 	m.flusher.writeInProgress.Store(true)
 	if f.migrateToVersion != 0 { // readers ask for the columns that there are
-		m.live.SwapMu.Lock()
-		defer m.live.SwapMu.Unlock()
+		m.liveStore.SwapMu.Lock()
+		defer m.liveStore.SwapMu.Unlock()
 	}
-	err := m.live.DB.Write(database.WriteOptions{Sync: opts.fsync, HighLoad: m.flusher.highLoad.Load(), MigrateToVersion: f.migrateToVersion}, func(tx *database.Tx) error {
-		if err := m.live.Tables.Write(tx, f.rowCount < maxFlushRowsToCompact); err != nil {
+	err := m.liveStore.DB.Write(database.WriteOptions{Sync: opts.fsync, HighLoad: m.flusher.highLoad.Load(), MigrateToVersion: f.migrateToVersion}, func(tx *database.Tx) error {
+		if err := m.liveStore.Tables.Write(tx, f.rowCount < maxFlushRowsToCompact); err != nil {
 			return err
 		}
 		feedBytes, err := m.feed.Write(tx, f.feedEntries, f.feedTrimmedIndex, f.restoreIndex)
@@ -165,7 +165,7 @@ func (m *Machine) flushLocked(opts flushOptions) error {
 		return err
 	}
 	if f.migrateToVersion != 0 {
-		m.live.CurrentSchemaVersion.Store(int64(f.migrateToVersion))
+		m.liveStore.CurrentSchemaVersion.Store(int64(f.migrateToVersion))
 	}
 	m.finishFlush(f, opts)
 	m.metrics.observeFlush(f.rowCount, time.Since(start))
@@ -176,8 +176,8 @@ func (m *Machine) flushLocked(opts flushOptions) error {
 // collectDirty collects what is dirty, between two entries. It reports whether there is
 // anything to write.
 func (m *Machine) collectDirty(f *flushBatch, opts flushOptions) bool {
-	m.live.ApplyMu.Lock()
-	defer m.live.ApplyMu.Unlock()
+	m.liveStore.ApplyMu.Lock()
+	defer m.liveStore.ApplyMu.Unlock()
 	s := m.state
 	if opts.snapshotMarker != nil {
 		m.snapshotMarker = *opts.snapshotMarker
@@ -200,21 +200,21 @@ func (m *Machine) collectDirty(f *flushBatch, opts flushOptions) bool {
 	f.snapshotMarker, f.migrateToVersion = opts.snapshotMarker, s.pendingSchemaVersion
 	s.pendingSchemaVersion = 0
 	f.feedEntries, s.unflushedFeedEntries, s.unflushedFeedBytes = s.unflushedFeedEntries, f.feedEntries[:0], 0
-	f.rowCount = len(f.feedEntries) + s.requestLog.TakeDirty() + s.tables.TakeDirty(tables.FlushInfo{PreviousIndex: m.flusher.flushedIndex.Load(), LastID: s.lastIssuedID})
+	f.rowCount = len(f.feedEntries) + s.requestLog.TakeDirty() + s.tables.TakeDirty(tables.FlushInfo{PreviousIndex: m.flusher.flushedIndex.Load(), LastIssuedID: s.lastIssuedID})
 	return true
 }
 
 // finishFlush tells everybody that SQLite has what the flush held.
 func (m *Machine) finishFlush(f *flushBatch, opts flushOptions) {
-	m.feed.AfterCommit()
+	m.feed.CommitStoredSize()
 	m.flusher.flushedIndex.Store(f.appliedIndex)
 	if opts.fsync {
 		m.flusher.syncedIndex.Store(f.appliedIndex)
 	}
-	m.live.Tables.MarkFlushed()
-	m.live.ApplyMu.Lock()
+	m.liveStore.Tables.MarkFlushed()
+	m.liveStore.ApplyMu.Lock()
 	m.state.requestLog.MarkFlushed(f.appliedIndex)
-	m.live.ApplyMu.Unlock()
+	m.liveStore.ApplyMu.Unlock()
 	m.flusher.flushDone.Broadcast()
 }
 

@@ -91,7 +91,7 @@ func skipIfShort(t *testing.T) {
 func newHarnessWithLatestSchema(t testing.TB) *harness {
 	t.Helper()
 	b := newHarness(t, Config{})
-	b.mustApply(&command.Migrate{ToVersion: schema.NewestVersion})
+	b.mustApply(&command.Migrate{ToVersion: schema.NewestSupportedVersion})
 	return b
 }
 
@@ -176,7 +176,7 @@ func (ha *harness) mustApply(c command.Command) command.Result {
 // setSetting sets a setting of the cluster.
 func (ha *harness) setSetting(name string, value int64) {
 	ha.t.Helper()
-	ha.mustApply(&command.Migrate{ToVersion: schema.NewestVersion})
+	ha.mustApply(&command.Migrate{ToVersion: schema.NewestSupportedVersion})
 	ha.mustApply(&command.SetSettings{Set: []model.SettingValue{{Name: name, Value: value}}})
 }
 

@@ -27,15 +27,15 @@ func TestInconsistentDatabaseIsReported(t *testing.T) {
 		t.Run(change, func(t *testing.T) {
 			b := newHarnessWithLatestSchema(t)
 			b.machine.cfg.OnDamage = func(err error) { t.Errorf("the node would give up its database: %v", err) }
-			b.completeJobs(segment.MinJobsPerSegment)
+			b.submitAndCompleteJobs(segment.MinJobsPerSegment)
 			b.mustApply(idempotentSubmit("k", "h"))
 			b.verifyAndHash()
-			db, err := sql.Open("sqlite", b.machine.live.DB.Path)
+			db, err := sql.Open("sqlite", b.machine.liveStore.DB.Path)
 			if err != nil {
 				t.Fatal(err)
 			}
 			defer db.Close()
-			execMutation(t, db, change)
+			mustExecSQL(t, db, change)
 
 			path := filepath.Join(t.TempDir(), "backup")
 			_, verified := b.machine.WaitForStateHash(t.Context(), b.mustApply(&command.Verify{}).Index)

@@ -102,9 +102,9 @@ func commandForAction(b *harness, a model.Action, j *job.Job, next job.State) co
 	}
 }
 
-// indirectActions are the actions that follow from what happens to other jobs: no command names them.
+// actionsWithoutCommand are the actions that follow from what happens to other jobs: no command names them.
 // TestUnique and TestDependsOn have them.
-var indirectActions = []model.Action{model.ActReplace, model.ActAbandon}
+var actionsWithoutCommand = []model.Action{model.ActReplace, model.ActAbandon}
 
 // TestJobStateTransitions walks every pair of state and action, with every next state that
 // a command can name, and compares what the state machine does with the table.
@@ -115,7 +115,7 @@ func TestJobStateTransitions(t *testing.T) {
 	walked := 0
 	for _, s := range job.States {
 		for _, a := range model.Actions {
-			if slices.Contains(indirectActions, a) {
+			if slices.Contains(actionsWithoutCommand, a) {
 				continue
 			}
 			nexts := []job.State{0}
@@ -136,7 +136,7 @@ func TestJobStateTransitions(t *testing.T) {
 		}
 	}
 	b.t = t
-	if want := len(job.States) * (len(model.Actions) - len(indirectActions) - len(outcomeByAction) + len(outcomeByAction)*len(job.States)); walked != want {
+	if want := len(job.States) * (len(model.Actions) - len(actionsWithoutCommand) - len(outcomeByAction) + len(outcomeByAction)*len(job.States)); walked != want {
 		t.Errorf("walked %d pairs, want %d", walked, want)
 	}
 }

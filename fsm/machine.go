@@ -33,7 +33,7 @@ type Machine struct {
 	metrics      *metrics
 	dbGeneration database.Generation
 
-	live           tables.Live
+	liveStore      tables.LiveState
 	state          *state         // replaced together with live.Tables; changed under live.ApplyMu
 	snapshotMarker SnapshotMarker // under live.ApplyMu
 
@@ -82,10 +82,10 @@ func Open(ctx context.Context, cfg Config) (*Machine, error) {
 		flusher:   flushState{wakeCh: make(chan struct{}, 1), urgentWakeCh: make(chan struct{}, 1)},
 		stoppedCh: make(chan struct{}),
 	}
-	m.live.MachineErr, m.live.OnDamage = m.fatalError, func(err error) { m.cfg.OnDamage(err) }
-	m.feed = feed.New(&m.live, cfg.MaxEventRingBytes)
-	m.queryReader = query.NewReader(&m.live, m.Flush)
-	m.estimator = cost.NewEstimator(&m.live, cfg.MaxResidentBytes, cfg.MaxTriggerBytes)
+	m.liveStore.MachineErr, m.liveStore.OnDamage = m.fatalError, func(err error) { m.cfg.OnDamage(err) }
+	m.feed = feed.New(&m.liveStore, cfg.MaxEventRingBytes)
+	m.queryReader = query.NewReader(&m.liveStore, m.Flush)
+	m.estimator = cost.NewEstimator(&m.liveStore, cfg.MaxResidentBytes, cfg.MaxTriggerBytes)
 	var err error
 	if m.dbGeneration, err = database.CurrentGeneration(cfg.Dir); err != nil {
 		return nil, err
@@ -94,12 +94,12 @@ func Open(ctx context.Context, cfg Config) (*Machine, error) {
 		return nil, err
 	}
 	if err := m.dbGeneration.FinishStartup(m.appliedIndex.Load() == 0); err != nil {
-		m.live.DB.Close()
+		m.liveStore.DB.Close()
 		return nil, err
 	}
 	m.pinDatabaseFiles()
 	m.metrics = newMetrics(m, cfg.Registerer)
-	m.log.InfoContext(ctx, "database opened", obs.Path(m.live.DB.Path), obs.LogIndex(m.appliedIndex.Load()), obs.Elapsed(time.Since(start)))
+	m.log.InfoContext(ctx, "database opened", obs.Path(m.liveStore.DB.Path), obs.LogIndex(m.appliedIndex.Load()), obs.Elapsed(time.Since(start)))
 	return m, nil
 }
 
@@ -118,17 +118,17 @@ func (m *Machine) openGeneration(ctx context.Context) error {
 		st.Close()
 		return err
 	}
-	m.live.ApplyMu.Lock()
-	m.live.DB, m.live.Tables, m.state, m.snapshotMarker = st, s.tables, s, marker
+	m.liveStore.ApplyMu.Lock()
+	m.liveStore.DB, m.liveStore.Tables, m.state, m.snapshotMarker = st, s.tables, s, marker
 	m.adoptMarkerRaftConfig(marker)
 	m.digests.reset(s.digest)
 	m.setAppliedPosition(s.appliedIndex, s.appliedTerm)
-	m.live.ApplyMu.Unlock()
+	m.liveStore.ApplyMu.Unlock()
 	m.snapshotIsCorrupt.Store(m.dbGeneration.IsMarkedCorrupt())
 	m.flusher.reusableBatch = flushBatch{}
 	m.flusher.flushedIndex.Store(s.appliedIndex)
 	m.flusher.syncedIndex.Store(s.appliedIndex)
-	m.live.CurrentSchemaVersion.Store(int64(s.schemaVersion))
+	m.liveStore.CurrentSchemaVersion.Store(int64(s.schemaVersion))
 	id := s.clusterID // apply writes to the state
 	m.clusterID.Store(&id)
 	m.stateLoadCount.Add(1)
@@ -145,9 +145,9 @@ func (m *Machine) Close() error {
 		defer m.flusher.mu.Unlock()
 		m.stopWithError(job.ErrClosed)
 		m.verifier.Stop()
-		m.live.SwapMu.Lock()
-		defer m.live.SwapMu.Unlock()
-		m.live.DB.Close()
+		m.liveStore.SwapMu.Lock()
+		defer m.liveStore.SwapMu.Unlock()
+		m.liveStore.DB.Close()
 		m.metrics.unregister(m.cfg.Registerer)
 	})
 	return nil
@@ -201,7 +201,7 @@ func (m *Machine) setAppliedPosition(index, term uint64) {
 // WaitApplied blocks until entry index was applied here.
 func (m *Machine) WaitApplied(ctx context.Context, index uint64) error {
 	for {
-		moved := m.appliedSignal.Wait()
+		moved := m.appliedSignal.WaitChan()
 		if m.appliedIndex.Load() >= index {
 			return nil
 		}
@@ -223,7 +223,7 @@ func (m *Machine) ClusterID() string { return *m.clusterID.Load() }
 func (m *Machine) LastEntryTime() job.Time { return m.appliedPos.Load().time }
 
 // SchemaVersion is the version that the newest Migrate brought the schema to.
-func (m *Machine) SchemaVersion() int { return m.live.SchemaVersion() }
+func (m *Machine) SchemaVersion() int { return m.liveStore.SchemaVersion() }
 
 // SyncedIndex is the index up to which everything is in SQLite and fsynced: the log
 // may be truncated up to it.
@@ -231,16 +231,16 @@ func (m *Machine) SyncedIndex() uint64 { return m.flusher.syncedIndex.Load() }
 
 // LatestSnapshotMarker returns the newest snapshot marker; false when there never was one.
 func (m *Machine) LatestSnapshotMarker() (SnapshotMarker, bool) {
-	m.live.ApplyMu.Lock()
-	defer m.live.ApplyMu.Unlock()
+	m.liveStore.ApplyMu.Lock()
+	defer m.liveStore.ApplyMu.Unlock()
 	return m.snapshotMarker, m.snapshotMarker.Index > 0
 }
 
 // StoreConfiguration remembers the cluster's configuration as of a log index; it
 // is stored with the next flush.
 func (m *Machine) StoreConfiguration(index uint64, conf []byte) {
-	m.live.ApplyMu.Lock()
-	defer m.live.ApplyMu.Unlock()
+	m.liveStore.ApplyMu.Lock()
+	defer m.liveStore.ApplyMu.Unlock()
 	if index >= m.state.raftConfig.logIndex {
 		m.state.raftConfig = raftConfiguration{index, append([]byte(nil), conf...)}
 	}
@@ -257,23 +257,23 @@ func (m *Machine) adoptMarkerRaftConfig(x SnapshotMarker) {
 // Configuration returns the newest configuration that StoreConfiguration, MarkSnapshot or
 // InstallSnapshot brought; 0 and nil when there was none.
 func (m *Machine) Configuration() (index uint64, conf []byte) {
-	m.live.ApplyMu.Lock()
-	defer m.live.ApplyMu.Unlock()
+	m.liveStore.ApplyMu.Lock()
+	defer m.liveStore.ApplyMu.Unlock()
 	return m.state.raftConfig.logIndex, m.state.raftConfig.encoded
 }
 
-// pinDatabaseFiles reports the files of the generation in use to Config.PinnedFiles.
+// pinDatabaseFiles reports the files of the generation in use to Config.FilePinRegistry.
 func (m *Machine) pinDatabaseFiles() {
-	m.cfg.PinnedFiles.SetGroup("database", m.dbGeneration.FilesToPin()...)
+	m.cfg.FilePinRegistry.SetGroup("database", m.dbGeneration.FilesToPin()...)
 }
 
 // unpinDatabaseFiles must be called before the generation in use changes.
-func (m *Machine) unpinDatabaseFiles() { m.cfg.PinnedFiles.SetGroup("database") }
+func (m *Machine) unpinDatabaseFiles() { m.cfg.FilePinRegistry.SetGroup("database") }
 
 // RequestStats says what is remembered of requests.
 func (m *Machine) RequestStats() requestlog.Stats {
-	m.live.ApplyMu.Lock()
-	defer m.live.ApplyMu.Unlock()
+	m.liveStore.ApplyMu.Lock()
+	defer m.liveStore.ApplyMu.Unlock()
 	return m.state.requestLog.Stats(m.state.lastEntryTime)
 }
 
@@ -281,13 +281,13 @@ func (m *Machine) RequestStats() requestlog.Stats {
 // this node has applied; false when it is not remembered. The error is that the id
 // belongs to another request, or that the database can't be read.
 func (m *Machine) RecordedRequestResult(r *command.Request, part uint32) (command.Result, bool, error) {
-	m.live.SwapMu.RLock()
-	defer m.live.SwapMu.RUnlock()
-	m.live.ApplyMu.Lock()
-	defer m.live.ApplyMu.Unlock()
+	m.liveStore.SwapMu.RLock()
+	defer m.liveStore.SwapMu.RUnlock()
+	m.liveStore.ApplyMu.Lock()
+	defer m.liveStore.ApplyMu.Unlock()
 	result, ok, err := m.state.requestLog.Result(r, part, m.state.lastEntryTime)
 	if err != nil {
-		err = m.live.HandleReadError(err)
+		err = m.liveStore.HandleReadError(err)
 	}
 	return result, ok, err
 }

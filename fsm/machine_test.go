@@ -68,7 +68,7 @@ func TestBackPressure(t *testing.T) {
 		}
 		b := &harness{t: t, machine: m, now: 1, stopFlusher: func() {}}
 		t.Cleanup(b.close)
-		b.mustApply(&command.Migrate{ToVersion: schema.NewestVersion})
+		b.mustApply(&command.Migrate{ToVersion: schema.NewestSupportedVersion})
 		big := submitCommand(func(x *job.Spec) { x.Payload = make([]byte, 10_000) })
 		for range 50 {
 			b.mustApply(big)
@@ -125,6 +125,6 @@ func TestMetrics(t *testing.T) {
 }
 
 func dirtyJobBytes(m *Machine) int {
-	_, bytes := m.live.Tables.Jobs.Stats.DirtyRowsAndBytes()
+	_, bytes := m.liveStore.Tables.Jobs.Stats.DirtyRowsAndBytes()
 	return bytes
 }

@@ -29,12 +29,12 @@ func TestLargeJobsAreBoundedInBytes(t *testing.T) {
 	within := func(t *testing.T, when string) {
 		t.Helper()
 		b.flush()
-		if held := b.machine.live.Tables.Jobs.Stats.Bytes(); held > 9<<20 || held < 0 {
+		if held := b.machine.liveStore.Tables.Jobs.Stats.Bytes(); held > 9<<20 || held < 0 {
 			t.Errorf("%s: %d bytes of jobs are in memory", when, held)
 		}
 		sum := int64(0)
-		b.machine.live.Tables.Jobs.Each(func(_ job.ID, j *job.Job) { sum += int64(record.JobSize(j)) })
-		if held := b.machine.live.Tables.Jobs.Stats.Bytes(); sum != held {
+		b.machine.liveStore.Tables.Jobs.Each(func(_ job.ID, j *job.Job) { sum += int64(record.JobSize(j)) })
+		if held := b.machine.liveStore.Tables.Jobs.Stats.Bytes(); sum != held {
 			t.Errorf("%s: %d bytes are counted, there are %d", when, held, sum)
 		}
 	}
@@ -51,7 +51,7 @@ func TestLargeJobsAreBoundedInBytes(t *testing.T) {
 		t.Run("listed", func(t *testing.T) {
 			var got []job.ID
 			for after := job.ID(0); ; {
-				page, next, err := b.machine.Query().Jobs(t.Context(), f, after, 1000)
+				page, next, err := b.machine.Query().ListJobsWithoutTimeout(t.Context(), f, after, 1000)
 				if err != nil {
 					t.Fatal(err)
 				}

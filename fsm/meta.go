@@ -22,7 +22,7 @@ const (
 
 // loadState reads the row of meta and everything that stays in memory.
 func loadState(ctx context.Context, db *database.DB, cfg *Config) (s *state, marker SnapshotMarker, feedBytes int64, err error) {
-	s = &state{schemaVersion: db.SchemaVersion(), maxSchemaVersion: schema.LastVersion(cfg.migrations)}
+	s = &state{schemaVersion: db.SchemaVersion(), maxSchemaVersion: schema.LastVersionOf(cfg.migrations)}
 	if marker, feedBytes, err = s.loadMeta(ctx, db); err != nil {
 		return nil, marker, 0, fmt.Errorf("load state: %w", database.ExplainError(db.Path, err))
 	}

@@ -17,15 +17,15 @@ import (
 func futureMigrations() []schema.Migration {
 	return append(
 		schema.Migrations(),
-		schema.Migration{Version: schema.NewestVersion + 1, SQL: "CREATE TABLE two (id INTEGER PRIMARY KEY); INSERT INTO two VALUES (7);"},
-		schema.Migration{Version: schema.NewestVersion + 2, SQL: "ALTER TABLE two ADD COLUMN name TEXT; UPDATE two SET name = 'seven'"},
+		schema.Migration{Version: schema.NewestSupportedVersion + 1, SQL: "CREATE TABLE two (id INTEGER PRIMARY KEY); INSERT INTO two VALUES (7);"},
+		schema.Migration{Version: schema.NewestSupportedVersion + 2, SQL: "ALTER TABLE two ADD COLUMN name TEXT; UPDATE two SET name = 'seven'"},
 	)
 }
 
 func TestMigrate(t *testing.T) {
 	t.Parallel()
 	version := func(b *harness) (v int) {
-		if err := b.machine.live.DB.ScanPool.QueryRowContext(b.t.Context(), "PRAGMA user_version").Scan(&v); err != nil {
+		if err := b.machine.liveStore.DB.ScanPool.QueryRowContext(b.t.Context(), "PRAGMA user_version").Scan(&v); err != nil {
 			b.t.Fatal(err)
 		}
 		return v
@@ -39,16 +39,16 @@ func TestMigrate(t *testing.T) {
 	t.Run("the command migrates with the rows of its entry, in one transaction", func(t *testing.T) {
 		b := newHarness(t, Config{migrations: futureMigrations()})
 		first := b.mustApply(submitCommand(nil)).Job
-		r := b.apply(submitCommand(nil), &command.Migrate{ToVersion: schema.NewestVersion + 2}, submitCommand(nil))
-		if r[1].Err != nil || b.machine.SchemaVersion() != schema.NewestVersion+2 {
+		r := b.apply(submitCommand(nil), &command.Migrate{ToVersion: schema.NewestSupportedVersion + 2}, submitCommand(nil))
+		if r[1].Err != nil || b.machine.SchemaVersion() != schema.NewestSupportedVersion+2 {
 			t.Fatalf("%+v, version %d", r, b.machine.SchemaVersion())
 		}
 		for range 2 {
 			var name string
-			if err := b.machine.live.DB.ScanPool.QueryRowContext(t.Context(), "SELECT name FROM two WHERE id = 7").Scan(&name); err != nil || name != "seven" {
+			if err := b.machine.liveStore.DB.ScanPool.QueryRowContext(t.Context(), "SELECT name FROM two WHERE id = 7").Scan(&name); err != nil || name != "seven" {
 				t.Errorf("got %q, %v", name, err)
 			}
-			if version(b) != schema.NewestVersion+2 || b.machine.SchemaVersion() != schema.NewestVersion+2 {
+			if version(b) != schema.NewestSupportedVersion+2 || b.machine.SchemaVersion() != schema.NewestSupportedVersion+2 {
 				t.Errorf("version %d, stored %d", b.machine.SchemaVersion(), version(b))
 			}
 			for id := first; id < first+3; id++ {
@@ -56,8 +56,8 @@ func TestMigrate(t *testing.T) {
 			}
 			b.reopen()
 		}
-		b.mustApply(&command.Migrate{ToVersion: schema.NewestVersion + 1}) // backwards: nothing happens
-		if b.machine.SchemaVersion() != schema.NewestVersion+2 {
+		b.mustApply(&command.Migrate{ToVersion: schema.NewestSupportedVersion + 1}) // backwards: nothing happens
+		if b.machine.SchemaVersion() != schema.NewestSupportedVersion+2 {
 			t.Errorf("version %d", b.machine.SchemaVersion())
 		}
 		b.dispatch(first) // the statements still work
@@ -65,26 +65,26 @@ func TestMigrate(t *testing.T) {
 	})
 	t.Run("step by step", func(t *testing.T) {
 		b := newHarness(t, Config{migrations: futureMigrations()})
-		b.mustApply(&command.Migrate{ToVersion: schema.NewestVersion + 1})
+		b.mustApply(&command.Migrate{ToVersion: schema.NewestSupportedVersion + 1})
 		b.reopen()
-		b.mustApply(&command.Migrate{ToVersion: schema.NewestVersion + 2})
+		b.mustApply(&command.Migrate{ToVersion: schema.NewestSupportedVersion + 2})
 		b.reopen()
-		if b.machine.SchemaVersion() != schema.NewestVersion+2 {
+		if b.machine.SchemaVersion() != schema.NewestSupportedVersion+2 {
 			t.Errorf("version %d", b.machine.SchemaVersion())
 		}
 	})
 	t.Run("a program that doesn't know the version refuses the database", func(t *testing.T) {
 		b := newHarness(t, Config{migrations: futureMigrations()})
-		b.mustApply(&command.Migrate{ToVersion: schema.NewestVersion + 2})
+		b.mustApply(&command.Migrate{ToVersion: schema.NewestSupportedVersion + 2})
 		b.close()
 		_, err := Open(t.Context(), Config{Dir: b.cfg.Dir})
 		wantCode(t, err, "schema_too_new")
-		if !strings.Contains(err.Error(), fmt.Sprint("version ", schema.NewestVersion+2)) || !strings.Contains(err.Error(), fmt.Sprint("up to ", schema.NewestVersion)) {
+		if !strings.Contains(err.Error(), fmt.Sprint("version ", schema.NewestSupportedVersion+2)) || !strings.Contains(err.Error(), fmt.Sprint("up to ", schema.NewestSupportedVersion)) {
 			t.Errorf("got %q", err)
 		}
 	})
 	t.Run("a migration that fails leaves the database as it was", func(t *testing.T) {
-		list := append(schema.Migrations(), schema.Migration{Version: schema.NewestVersion + 1, SQL: "CREATE TABLE two (id INTEGER); CREATE TABLE jobs (id INTEGER)"})
+		list := append(schema.Migrations(), schema.Migration{Version: schema.NewestSupportedVersion + 1, SQL: "CREATE TABLE two (id INTEGER); CREATE TABLE jobs (id INTEGER)"})
 		dir := t.TempDir()
 		m, err := Open(t.Context(), Config{Dir: dir, migrations: list})
 		if err != nil {
@@ -93,12 +93,12 @@ func TestMigrate(t *testing.T) {
 		b := &harness{t: t, machine: m, now: 1}
 		b.mustApply(submitCommand(nil))
 		b.flush()
-		e := command.Entry{LeaderTime: 5, Items: []command.Item{{Command: submitCommand(nil)}, {Command: &command.Migrate{ToVersion: schema.NewestVersion + 1}}}}
+		e := command.Entry{LeaderTime: 5, Items: []command.Item{{Command: submitCommand(nil)}, {Command: &command.Migrate{ToVersion: schema.NewestSupportedVersion + 1}}}}
 		data, err := e.Append(nil)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := m.Apply([]Entry{{Index: 2, Term: 1, Data: data}}); err == nil || !strings.Contains(err.Error(), fmt.Sprint("version ", schema.NewestVersion+1)) {
+		if _, err := m.Apply([]Entry{{Index: 2, Term: 1, Data: data}}); err == nil || !strings.Contains(err.Error(), fmt.Sprint("version ", schema.NewestSupportedVersion+1)) {
 			t.Errorf("apply: %v", err)
 		}
 		if err := m.Run(t.Context()); err == nil {
@@ -126,7 +126,7 @@ func TestMigrateWithConcurrentReaders(t *testing.T) {
 		go func() {
 			defer close(failed)
 			for {
-				_, _, jobs := b.machine.Query().Jobs(t.Context(), model.Filter{Queues: []string{"default"}}, 0, 10)
+				_, _, jobs := b.machine.Query().ListJobsWithoutTimeout(t.Context(), model.Filter{Queues: []string{"default"}}, 0, 10)
 				_, ready := b.machine.Query().ReadyJobs(t.Context(), group, query.ReadyPos{}, 10)
 				_, groups := readyGroups(t.Context(), b.machine)
 				_, _, ended := b.machine.Query().FinishedJobs(t.Context(), query.FinishedJobsQuery{Limit: 10, WithQueueAndType: true})
@@ -141,7 +141,7 @@ func TestMigrateWithConcurrentReaders(t *testing.T) {
 				}
 			}
 		}()
-		b.mustApply(&command.Migrate{ToVersion: schema.NewestVersion})
+		b.mustApply(&command.Migrate{ToVersion: schema.NewestSupportedVersion})
 		close(done)
 		if err := <-failed; err != nil {
 			t.Fatal(err)

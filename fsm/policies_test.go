@@ -22,7 +22,7 @@ func TestOperationOnDuplicateJobs(t *testing.T) {
 	}
 	for _, action := range []job.BulkAction{job.BulkRetry, job.BulkRedrive} {
 		if action == job.BulkRedrive {
-			b.finishJobAs(ids[0], job.OutcomeFailed, job.Failed)
+			b.dispatchAndFinish(ids[0], job.OutcomeFailed, job.Failed)
 		}
 		id := b.mustApply(&command.StartOperation{Action: action}).Job
 		b.mustApply(b.stepOperationCommand(id, ids...))
@@ -42,18 +42,18 @@ func TestReplaceKeepsJobIdentity(t *testing.T) {
 		s.DependsOn = &job.DependsOn{Jobs: []job.ID{on}}
 	})).Job
 	b.mustApply(&command.PauseJob{Job: first, Paused: true})
-	b.mustApply(uniqueSubmit("a", onConflict(job.ConflictReplace)))
+	b.mustApply(uniqueSubmit("a", withConflictPolicy(job.ConflictReplace)))
 	j := b.job(first)
 	if j.Paused == nil || !slices.Equal(j.WaitingFor, []job.ID{on}) || j.Unique.Period != job.Hour || j.Unique.OnConflict != job.ConflictReplace {
 		t.Errorf("replaced it is %+v, unique %+v", j, j.Unique)
 	}
 	b.checkConsistency()
-	b.finishJobAs(on, job.OutcomeCompleted, job.Completed)
+	b.dispatchAndFinish(on, job.OutcomeCompleted, job.Completed)
 	if j := b.job(first); j.State != job.Scheduled || j.ReadyAt == 0 || len(j.WaitingFor) > 0 {
 		t.Errorf("it is paused, and waits for nobody: %+v", j)
 	}
 	b.mustApply(&command.PauseJob{Job: first})
-	b.finishJobAs(first, job.OutcomeCompleted, job.Completed)
+	b.dispatchAndFinish(first, job.OutcomeCompleted, job.Completed)
 	if r := b.mustApply(uniqueSubmit("a", nil)); r.Job != first {
 		t.Errorf("within the hour job %d was made", r.Job)
 	}
@@ -105,7 +105,7 @@ func TestNotifyLargeDependents(t *testing.T) {
 			s.DependsOn = &job.DependsOn{Jobs: []job.ID{on}}
 		}))
 	}
-	b.finishJobAs(on, job.OutcomeCompleted, job.Completed)
+	b.dispatchAndFinish(on, job.OutcomeCompleted, job.Completed)
 	notified := 0
 	for b.job(on).NotifyingDependents() {
 		if now := b.machine.Stats().Jobs[job.Pending]; now-int64(notified) < 1 || (now-int64(notified))*size > 2*maxNotifyCostPerEntry*bytesPerNotifyCost {

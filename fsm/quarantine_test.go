@@ -14,7 +14,7 @@ import (
 func TestQuarantine(t *testing.T) {
 	t.Parallel()
 	t.Run("a damaged database is kept, and an empty one takes its place", func(t *testing.T) {
-		dir := databaseWithJob(t)
+		dir := newDataDirWithJob(t)
 		file := filepath.Join(dir, "gen-1", database.FileName)
 		writeFile(t, file, strings.Repeat("damaged ", 1000))
 		_, err := Open(t.Context(), Config{Dir: dir})
@@ -45,7 +45,7 @@ func TestQuarantine(t *testing.T) {
 	})
 	t.Run("interrupted at every step", func(t *testing.T) {
 		for _, moved := range [][]string{{}, {"CURRENT"}, {"CURRENT", "gen-1"}} {
-			dir := databaseWithJob(t)
+			dir := newDataDirWithJob(t)
 			if err := os.Mkdir(filepath.Join(dir, "quarantine-1"), 0o700); err != nil {
 				t.Fatal(err)
 			}

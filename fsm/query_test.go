@@ -103,7 +103,7 @@ func TestListJobs(t *testing.T) {
 				var got []job.ID
 				after := job.ID(0)
 				for pages := 0; ; pages++ {
-					jobs, next, err := b.machine.Query().Jobs(t.Context(), tt.f, after, limit)
+					jobs, next, err := b.machine.Query().ListJobsWithoutTimeout(t.Context(), tt.f, after, limit)
 					if err != nil {
 						t.Fatal(err)
 					}
@@ -129,7 +129,7 @@ func TestListJobs(t *testing.T) {
 		gone := errors.New("gone")
 		ctx, cancel := context.WithCancelCause(t.Context())
 		cancel(gone)
-		if _, _, err := b.machine.Query().Jobs(ctx, model.Filter{}, 0, 10); err == nil {
+		if _, _, err := b.machine.Query().ListJobsWithoutTimeout(ctx, model.Filter{}, 0, 10); err == nil {
 			t.Error("was answered")
 		}
 	})
@@ -271,24 +271,24 @@ func TestDueJobs(t *testing.T) {
 		b.mustApply(submitCommand(func(x *job.Spec) { x.RunAt = base + job.Time(10*((i*7)%10)) }))
 	}
 	b.flush()
-	due, next, err := b.machine.Query().DueJobs(t.Context(), base+35, 100)
+	due, next, err := b.machine.Query().DueJobIDs(t.Context(), base+35, 100)
 	if err != nil || len(due) != 4 || next != base+40 {
 		t.Errorf("due %v, next %d, %v", due, next-base, err)
 	}
 	if !slices.IsSortedFunc(due, func(x, y job.ID) int { return cmp.Compare(b.job(x).ReadyAt, b.job(y).ReadyAt) }) {
 		t.Errorf("not in order: %v", due)
 	}
-	if due, next, _ := b.machine.Query().DueJobs(t.Context(), base+35, 2); len(due) != 2 || next != base+20 {
+	if due, next, _ := b.machine.Query().DueJobIDs(t.Context(), base+35, 2); len(due) != 2 || next != base+20 {
 		t.Errorf("limited: due %v, next %d", due, next-base)
 	}
 	b.mustApply(&command.Promote{Job: due[0]}) // not flushed, perhaps
-	if again, _, _ := b.machine.Query().DueJobs(t.Context(), base+35, 100); slices.Contains(again, due[0]) {
+	if again, _, _ := b.machine.Query().DueJobIDs(t.Context(), base+35, 100); slices.Contains(again, due[0]) {
 		t.Errorf("a promoted job is due: %v", again)
 	}
-	if due, next, err := b.machine.Query().DueJobs(t.Context(), base+1000, 100); err != nil || len(due) != 9 || next != 0 {
+	if due, next, err := b.machine.Query().DueJobIDs(t.Context(), base+1000, 100); err != nil || len(due) != 9 || next != 0 {
 		t.Errorf("due %v, next %d, %v", due, next, err)
 	}
-	if _, next, _ := b.machine.Query().DueJobs(t.Context(), 0, 100); next == 0 {
+	if _, next, _ := b.machine.Query().DueJobIDs(t.Context(), 0, 100); next == 0 {
 		t.Error("nothing is next")
 	}
 }
@@ -307,7 +307,7 @@ func TestExpiringJobs(t *testing.T) {
 	b.dispatch(revoked)
 	b.finishAttempt(revoked, job.OutcomeRevoked, job.Pending, nil)
 	b.flush()
-	got, next, err := b.machine.Query().ExpiringJobs(t.Context(), at+50, 100)
+	got, next, err := b.machine.Query().JobIDsDueForCheck(t.Context(), at+50, 100)
 	if err != nil || !slices.Equal(got, []job.ID{first, second, revoked}) || next != at+100 {
 		t.Errorf("got %v, next %d, %v", got, next-at, err)
 	}
@@ -375,7 +375,7 @@ func TestQueueCountersMatchRows(t *testing.T) {
 		for _, q := range b.machine.Queues() {
 			for _, s := range job.States {
 				var n int64
-				err := b.machine.live.DB.ScanPool.QueryRowContext(t.Context(), "SELECT count(*) FROM jobs WHERE queue = ? AND state = ?", q.Name, s).Scan(&n)
+				err := b.machine.liveStore.DB.ScanPool.QueryRowContext(t.Context(), "SELECT count(*) FROM jobs WHERE queue = ? AND state = ?", q.Name, s).Scan(&n)
 				if err != nil || n != q.CountsByState[s] {
 					t.Errorf("queue %s: %d jobs are %s, counted %d, %v", q.Name, n, s, q.CountsByState[s], err)
 				}
@@ -392,7 +392,7 @@ func TestQueueCountersMatchRows(t *testing.T) {
 // TestColumnsMatchDocuments compares the columns of every job with what its document says.
 func TestColumnsMatchDocuments(t *testing.T) {
 	t.Parallel()
-	for _, version := range []int{1, schema.VersionSchedules, schema.NewestVersion} {
+	for _, version := range []int{1, schema.VersionSchedules, schema.NewestSupportedVersion} {
 		t.Run(fmt.Sprint("schema ", version), func(t *testing.T) {
 			b := harnessWithMixedJobs(t)
 			b.mustApply(&command.Migrate{ToVersion: version})
@@ -409,8 +409,8 @@ func TestColumnsMatchDocuments(t *testing.T) {
 
 func checkColumnsMatchDocuments(t *testing.T, b *harness, rows int) {
 	t.Helper()
-	n, jobColumns := 0, strings.Count(record.JobColumns(b.machine.SchemaVersion()), ",")+1
-	err := b.machine.live.DB.EachRow(t.Context(), "SELECT * FROM jobs ORDER BY id", func(r database.Row) error {
+	n, jobColumns := 0, strings.Count(record.JobColumnsSQL(b.machine.SchemaVersion()), ",")+1
+	err := b.machine.liveStore.DB.ForEachRow(t.Context(), "SELECT * FROM jobs ORDER BY id", func(r database.Row) error {
 		n++
 		got := make([]any, jobColumns)
 		to := make([]any, jobColumns)
@@ -445,7 +445,7 @@ func TestListJobsBySchedule(t *testing.T) {
 	list := func(f model.Filter, after job.ID, limit int) ([]job.ID, job.ID) {
 		t.Helper()
 		b.flush()
-		jobs, next, err := b.machine.Query().Jobs(t.Context(), f, after, limit)
+		jobs, next, err := b.machine.Query().ListJobsWithoutTimeout(t.Context(), f, after, limit)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -457,7 +457,7 @@ func TestListJobsBySchedule(t *testing.T) {
 	if n, err := b.machine.Query().CountJobs(t.Context(), model.Filter{Schedules: []string{"a"}}); n != 0 || err != nil {
 		t.Errorf("before there were schedules: %d, %v", n, err)
 	}
-	b.mustApply(&command.Migrate{ToVersion: schema.NewestVersion})
+	b.mustApply(&command.Migrate{ToVersion: schema.NewestSupportedVersion})
 	created := map[string][]job.ID{}
 	for _, name := range []string{"a", "b", "c"} {
 		b.mustApply(&command.SetSchedule{Name: name, Spec: job.ScheduleSpec{Expressions: []string{"@daily"}, Template: job.Template{Spec: submitCommand(nil).Spec}}})

@@ -19,65 +19,67 @@ func (m *Machine) Queues() []record.QueueInfo {
 
 // QueuesIncludingRemoved is like Queues, but includes deleted queues that still count finished jobs.
 func (m *Machine) QueuesIncludingRemoved() []record.QueueInfo {
-	m.live.SwapMu.RLock()
-	defer m.live.SwapMu.RUnlock()
-	return m.live.Tables.Queues.All()
+	m.liveStore.SwapMu.RLock()
+	defer m.liveStore.SwapMu.RUnlock()
+	return m.liveStore.Tables.Queues.All()
 }
 
 // Queue returns one queue, or job.ErrQueueNotFound.
 func (m *Machine) Queue(key job.Key) (record.QueueInfo, error) {
-	m.live.SwapMu.RLock()
-	defer m.live.SwapMu.RUnlock()
-	q, ok := m.live.Tables.Queues.Get(key)
+	m.liveStore.SwapMu.RLock()
+	defer m.liveStore.SwapMu.RUnlock()
+	q, ok := m.liveStore.Tables.Queues.Get(key)
 	if !ok {
 		return record.QueueInfo{}, job.ErrQueueNotFound
 	}
 	return q, nil
 }
 
-// TypeCounts returns how many jobs of each type the queues of a namespace have, by queue and
+// JobCountsByQueueAndType returns how many jobs of each type the queues of a namespace have, by queue and
 // type. Jobs from before the schema had these counters are not among them: those of a queue
 // tell how many these are.
-func (m *Machine) TypeCounts(namespace string) []record.TypeCounts {
-	m.live.SwapMu.RLock()
-	defer m.live.SwapMu.RUnlock()
-	return m.live.Tables.TypeCounts.InNamespace(namespace)
+func (m *Machine) JobCountsByQueueAndType(namespace string) []record.TypeCounts {
+	m.liveStore.SwapMu.RLock()
+	defer m.liveStore.SwapMu.RUnlock()
+	return m.liveStore.Tables.TypeCounts.InNamespace(namespace)
 }
 
-// TypeTotals returns how many jobs of each type there are in all queues and namespaces, in
+// JobCountsByType returns how many jobs of each type there are in all queues and namespaces, in
 // the form of a queue that is called like the type.
-func (m *Machine) TypeTotals() []record.QueueInfo {
-	m.live.SwapMu.RLock()
-	defer m.live.SwapMu.RUnlock()
-	return m.live.Tables.TypeCounts.TotalsByType()
+func (m *Machine) JobCountsByType() []record.QueueInfo {
+	m.liveStore.SwapMu.RLock()
+	defer m.liveStore.SwapMu.RUnlock()
+	return m.liveStore.Tables.TypeCounts.TotalsByType()
 }
 
 // LastHourStats returns the last sixty minutes of a namespace, oldest first, the one that goes on last, as far as this node
 // has seen them: those in which nothing happened have zeros.
 func (m *Machine) LastHourStats(namespace string, now job.Time) []record.MinuteStats {
-	m.live.SwapMu.RLock()
-	defer m.live.SwapMu.RUnlock()
-	return m.live.Tables.TypeCounts.MinuteHistory.LastHour(namespace, now)
+	m.liveStore.SwapMu.RLock()
+	defer m.liveStore.SwapMu.RUnlock()
+	return m.liveStore.Tables.TypeCounts.MinuteHistory.LastHour(namespace, now)
 }
 
 // Job returns the newest version of a job, or job.ErrJobNotFound.
-func (m *Machine) Job(ctx context.Context, id job.ID) (*job.Job, error) { return m.live.Job(ctx, id) }
+func (m *Machine) Job(ctx context.Context, id job.ID) (*job.Job, error) {
+	return m.liveStore.Job(ctx, id)
+}
 
 // JobInMemory returns the newest version of a job if that is in memory, else nil.
 func (m *Machine) JobInMemory(id job.ID) *job.Job {
-	m.live.SwapMu.RLock()
-	defer m.live.SwapMu.RUnlock()
-	j, _ := m.live.Tables.Jobs.Peek(id)
+	m.liveStore.SwapMu.RLock()
+	defer m.liveStore.SwapMu.RUnlock()
+	j, _ := m.liveStore.Tables.Jobs.Peek(id)
 	return j
 }
 
 // HasIdempotencyKey reports whether a job has an idempotency key, as far as this node has applied.
 func (m *Machine) HasIdempotencyKey(ctx context.Context, key job.Key) (bool, error) {
-	m.live.SwapMu.RLock()
-	defer m.live.SwapMu.RUnlock()
-	row, err := m.live.Tables.IdempotencyAndDedupKeys.Get(ctx, key)
+	m.liveStore.SwapMu.RLock()
+	defer m.liveStore.SwapMu.RUnlock()
+	row, err := m.liveStore.Tables.IdempotencyAndDedupKeys.Get(ctx, key)
 	if err != nil {
-		return false, m.live.HandleReadError(err)
+		return false, m.liveStore.HandleReadError(err)
 	}
 	return row != nil, nil
 }
@@ -85,12 +87,12 @@ func (m *Machine) HasIdempotencyKey(ctx context.Context, key job.Key) (bool, err
 // LastLogLineSeq returns the number of the last line that is stored of an attempt's log, 0
 // when there is none.
 func (m *Machine) LastLogLineSeq(ctx context.Context, id job.ID, fence job.Fence) (int64, error) {
-	m.live.SwapMu.RLock()
-	defer m.live.SwapMu.RUnlock()
-	head, err := m.live.Tables.LogHeads.Get(ctx, record.AttemptKey{Job: id, Fence: fence})
+	m.liveStore.SwapMu.RLock()
+	defer m.liveStore.SwapMu.RUnlock()
+	head, err := m.liveStore.Tables.LogHeads.Get(ctx, record.AttemptKey{Job: id, Fence: fence})
 	switch {
 	case err != nil:
-		return 0, m.live.HandleReadError(err)
+		return 0, m.liveStore.HandleReadError(err)
 	case head == nil:
 		return 0, nil
 	default:
@@ -101,23 +103,23 @@ func (m *Machine) LastLogLineSeq(ctx context.Context, id job.ID, fence job.Fence
 // Settings returns the stored cluster settings. The row's EffectiveSettings method adds the
 // defaults.
 func (m *Machine) Settings() *model.SettingsRow {
-	m.live.SwapMu.RLock()
-	defer m.live.SwapMu.RUnlock()
-	return m.live.Tables.SettingsRow()
+	m.liveStore.SwapMu.RLock()
+	defer m.liveStore.SwapMu.RUnlock()
+	return m.liveStore.Tables.SettingsRow()
 }
 
 // Agents returns every agent that is known, in the order of their keys.
 func (m *Machine) Agents() []*job.Agent {
-	m.live.SwapMu.RLock()
-	defer m.live.SwapMu.RUnlock()
-	return slices.Collect(m.live.Tables.Agents.RowsFrom(""))
+	m.liveStore.SwapMu.RLock()
+	defer m.liveStore.SwapMu.RUnlock()
+	return slices.Collect(m.liveStore.Tables.Agents.RowsFrom(""))
 }
 
 // Agent returns one agent, or job.ErrAgentNotFound.
 func (m *Machine) Agent(key job.Key) (*job.Agent, error) {
-	m.live.SwapMu.RLock()
-	defer m.live.SwapMu.RUnlock()
-	a, ok := m.live.Tables.Agents.Peek(key)
+	m.liveStore.SwapMu.RLock()
+	defer m.liveStore.SwapMu.RUnlock()
+	a, ok := m.liveStore.Tables.Agents.Peek(key)
 	if !ok || a == nil {
 		return nil, job.ErrAgentNotFound
 	}
@@ -126,27 +128,27 @@ func (m *Machine) Agent(key job.Key) (*job.Agent, error) {
 
 // Twin returns the twin of an agent, nil when there is none.
 func (m *Machine) Twin(agent job.Key) *job.Twin {
-	m.live.SwapMu.RLock()
-	defer m.live.SwapMu.RUnlock()
-	t, _ := m.live.Tables.Twins.Peek(agent)
+	m.liveStore.SwapMu.RLock()
+	defer m.liveStore.SwapMu.RUnlock()
+	t, _ := m.liveStore.Tables.Twins.Peek(agent)
 	return t
 }
 
 // Twins returns all twins, by namespace and agent.
 func (m *Machine) Twins() []*job.Twin {
-	m.live.SwapMu.RLock()
-	defer m.live.SwapMu.RUnlock()
+	m.liveStore.SwapMu.RLock()
+	defer m.liveStore.SwapMu.RUnlock()
 	var list []*job.Twin
-	m.live.Tables.Twins.Each(func(_ job.Key, t *job.Twin) { list = append(list, t) })
+	m.liveStore.Tables.Twins.Each(func(_ job.Key, t *job.Twin) { list = append(list, t) })
 	slices.SortFunc(list, func(a, b *job.Twin) int { return a.Key().Compare(b.Key()) })
 	return list
 }
 
 // StickyAgent returns the agent that had the newest job with a sticky key, "" when none is known.
 func (m *Machine) StickyAgent(key job.Key) string {
-	m.live.SwapMu.RLock()
-	defer m.live.SwapMu.RUnlock()
-	if r, _ := m.live.Tables.StickyKeys.Peek(key); r != nil {
+	m.liveStore.SwapMu.RLock()
+	defer m.liveStore.SwapMu.RUnlock()
+	if r, _ := m.liveStore.Tables.StickyKeys.Peek(key); r != nil {
 		return r.Agent
 	}
 	return ""
@@ -154,51 +156,51 @@ func (m *Machine) StickyAgent(key job.Key) string {
 
 // HasPrunableStickyKeys reports whether command.ForgetSticky would find something.
 func (m *Machine) HasPrunableStickyKeys(at job.Time) (found bool) {
-	m.live.SwapMu.RLock()
-	defer m.live.SwapMu.RUnlock()
-	m.live.Tables.StickyKeys.Each(func(_ job.Key, r *record.StickyRow) { found = found || r.UsedAt < at })
+	m.liveStore.SwapMu.RLock()
+	defer m.liveStore.SwapMu.RUnlock()
+	m.liveStore.Tables.StickyKeys.Each(func(_ job.Key, r *record.StickyRow) { found = found || r.UsedAt < at })
 	return found
 }
 
 // Type returns what is said of a type of jobs, nil when that is nothing.
 func (m *Machine) Type(key job.Key) *job.Type {
-	m.live.SwapMu.RLock()
-	defer m.live.SwapMu.RUnlock()
-	return m.live.Tables.TypeOf(key)
+	m.liveStore.SwapMu.RLock()
+	defer m.liveStore.SwapMu.RUnlock()
+	return m.liveStore.Tables.JobTypeByKey(key)
 }
 
 // Types returns all types of jobs of which something is said, in the order of their keys.
 func (m *Machine) Types() []*job.Type {
-	m.live.SwapMu.RLock()
-	defer m.live.SwapMu.RUnlock()
+	m.liveStore.SwapMu.RLock()
+	defer m.liveStore.SwapMu.RUnlock()
 	var list []*job.Type
-	m.live.Tables.Types.Each(func(_ job.Key, t *job.Type) { list = append(list, t) })
+	m.liveStore.Tables.Types.Each(func(_ job.Key, t *job.Type) { list = append(list, t) })
 	slices.SortFunc(list, func(a, b *job.Type) int { return a.Key().Compare(b.Key()) })
 	return list
 }
 
 // Limits returns all limits that are declared or paused, by namespace and key.
 func (m *Machine) Limits() []*job.Limit {
-	m.live.SwapMu.RLock()
-	defer m.live.SwapMu.RUnlock()
-	return m.live.Tables.AllLimits()
+	m.liveStore.SwapMu.RLock()
+	defer m.liveStore.SwapMu.RUnlock()
+	return m.liveStore.Tables.AllLimits()
 }
 
 // Limit returns a limit that is declared, or paused, by its own key, not by one that fits its
 // pattern.
 func (m *Machine) Limit(id job.Key) (*job.Limit, bool) {
-	m.live.SwapMu.RLock()
-	defer m.live.SwapMu.RUnlock()
-	l, _ := m.live.Tables.Limits.Peek(id)
+	m.liveStore.SwapMu.RLock()
+	defer m.liveStore.SwapMu.RUnlock()
+	l, _ := m.liveStore.Tables.Limits.Peek(id)
 	return l, l != nil
 }
 
 // NextRateStartMicros returns from when on more may start of what names the key of a rate, in the
 // microseconds of the log's clock; zero is at any time.
 func (m *Machine) NextRateStartMicros(key job.Key) int64 {
-	m.live.SwapMu.RLock()
-	defer m.live.SwapMu.RUnlock()
-	if r, _ := m.live.Tables.Rates.Peek(key); r != nil {
+	m.liveStore.SwapMu.RLock()
+	defer m.liveStore.SwapMu.RUnlock()
+	if r, _ := m.liveStore.Tables.RateLimitStates.Peek(key); r != nil {
 		return r.NextStartMicros
 	}
 	return 0
@@ -206,17 +208,17 @@ func (m *Machine) NextRateStartMicros(key job.Key) int64 {
 
 // HasPrunableRates reports whether command.ForgetRates would find something.
 func (m *Machine) HasPrunableRates(next int64) (found bool) {
-	m.live.SwapMu.RLock()
-	defer m.live.SwapMu.RUnlock()
-	m.live.Tables.Rates.Each(func(_ job.Key, r *record.RateRow) { found = found || r.NextStartMicros < next })
+	m.liveStore.SwapMu.RLock()
+	defer m.liveStore.SwapMu.RUnlock()
+	m.liveStore.Tables.RateLimitStates.Each(func(_ job.Key, r *record.RateRow) { found = found || r.NextStartMicros < next })
 	return found
 }
 
 // HasNamespace reports whether there is a namespace, as far as this node has applied.
 func (m *Machine) HasNamespace(name string) bool {
-	m.live.SwapMu.RLock()
-	defer m.live.SwapMu.RUnlock()
-	return m.live.Tables.HasNamespace(name)
+	m.liveStore.SwapMu.RLock()
+	defer m.liveStore.SwapMu.RUnlock()
+	return m.liveStore.Tables.HasNamespace(name)
 }
 
 // NamespaceInfo is a namespace with what it holds.
@@ -230,25 +232,25 @@ type NamespaceInfo struct {
 // Namespaces returns every namespace with what it holds, the default one first, then by
 // name.
 func (m *Machine) Namespaces() []NamespaceInfo {
-	m.live.SwapMu.RLock()
-	defer m.live.SwapMu.RUnlock()
+	m.liveStore.SwapMu.RLock()
+	defer m.liveStore.SwapMu.RUnlock()
 	list := []NamespaceInfo{{Namespace: job.Namespace{Name: job.DefaultNamespace}}}
-	m.live.Tables.Namespaces.Each(func(_ job.Key, row *job.Namespace) { list = append(list, NamespaceInfo{Namespace: *row}) })
+	m.liveStore.Tables.Namespaces.Each(func(_ job.Key, row *job.Namespace) { list = append(list, NamespaceInfo{Namespace: *row}) })
 	slices.SortFunc(list[1:], func(a, b NamespaceInfo) int { return strings.Compare(a.Name, b.Name) })
-	countNamespaceResources(m.live.Tables, list)
+	countNamespaceResources(m.liveStore.Tables, list)
 	return list
 }
 
 // Batch returns the newest version of a batch, or job.ErrBatchNotFound.
 func (m *Machine) Batch(ctx context.Context, id job.ID) (*job.Batch, error) {
-	if m.SchemaVersion() < schema.VersionPolicies {
+	if m.SchemaVersion() < schema.VersionTypesBatchesLimits {
 		return nil, job.ErrBatchNotFound
 	}
-	m.live.SwapMu.RLock()
-	defer m.live.SwapMu.RUnlock()
-	b, err := m.live.Tables.Batches.Get(ctx, id)
+	m.liveStore.SwapMu.RLock()
+	defer m.liveStore.SwapMu.RUnlock()
+	b, err := m.liveStore.Tables.Batches.Get(ctx, id)
 	if err != nil {
-		return nil, m.live.HandleReadError(err)
+		return nil, m.liveStore.HandleReadError(err)
 	}
 	if b == nil {
 		return nil, job.ErrBatchNotFound
@@ -258,29 +260,29 @@ func (m *Machine) Batch(ctx context.Context, id job.ID) (*job.Batch, error) {
 
 // CountBatches returns how many batches there are in each state, in all namespaces.
 func (m *Machine) CountBatches() (n [job.BatchCancelled + 1]int64) {
-	m.live.SwapMu.RLock()
-	defer m.live.SwapMu.RUnlock()
+	m.liveStore.SwapMu.RLock()
+	defer m.liveStore.SwapMu.RUnlock()
 	for i := range n {
-		n[i] = m.live.Tables.Batches.CountsByState[i].Load()
+		n[i] = m.liveStore.Tables.Batches.CountsByState[i].Load()
 	}
 	return n
 }
 
 // Operations returns all operations, the newest first.
 func (m *Machine) Operations() []*job.Operation {
-	m.live.SwapMu.RLock()
-	defer m.live.SwapMu.RUnlock()
+	m.liveStore.SwapMu.RLock()
+	defer m.liveStore.SwapMu.RUnlock()
 	var list []*job.Operation
-	m.live.Tables.Operations.Each(func(_ job.Key, o *job.Operation) { list = append(list, o) })
+	m.liveStore.Tables.Operations.Each(func(_ job.Key, o *job.Operation) { list = append(list, o) })
 	slices.SortFunc(list, func(a, b *job.Operation) int { return int(b.ID - a.ID) })
 	return list
 }
 
 // Operation returns one operation, or job.ErrOperationNotFound.
 func (m *Machine) Operation(key job.Key) (*job.Operation, error) {
-	m.live.SwapMu.RLock()
-	defer m.live.SwapMu.RUnlock()
-	o, _ := m.live.Tables.Operations.Peek(key)
+	m.liveStore.SwapMu.RLock()
+	defer m.liveStore.SwapMu.RUnlock()
+	o, _ := m.liveStore.Tables.Operations.Peek(key)
 	if o == nil {
 		return nil, job.ErrOperationNotFound
 	}
@@ -292,17 +294,17 @@ func (m *Machine) Schedules() []*job.Schedule { return slices.Collect(m.Schedule
 
 // SchedulesFrom returns the schedules from a key on, by namespace and name.
 func (m *Machine) SchedulesFrom(key job.Key) iter.Seq[*job.Schedule] {
-	m.live.SwapMu.RLock()
-	defer m.live.SwapMu.RUnlock()
-	return m.live.Tables.Schedules.RowsFrom(key)
+	m.liveStore.SwapMu.RLock()
+	defer m.liveStore.SwapMu.RUnlock()
+	return m.liveStore.Tables.Schedules.RowsFrom(key)
 }
 
 // LocalSchedules returns those that name an agent, in no order.
 func (m *Machine) LocalSchedules() []*job.Schedule {
-	m.live.SwapMu.RLock()
-	defer m.live.SwapMu.RUnlock()
+	m.liveStore.SwapMu.RLock()
+	defer m.liveStore.SwapMu.RUnlock()
 	var list []*job.Schedule
-	m.live.Tables.Schedules.Each(func(_ job.Key, s *job.Schedule) {
+	m.liveStore.Tables.Schedules.Each(func(_ job.Key, s *job.Schedule) {
 		if s.Agent != "" {
 			list = append(list, s)
 		}
@@ -312,9 +314,9 @@ func (m *Machine) LocalSchedules() []*job.Schedule {
 
 // Schedule returns the newest version of a schedule, or job.ErrScheduleNotFound.
 func (m *Machine) Schedule(key job.Key) (*job.Schedule, error) {
-	m.live.SwapMu.RLock()
-	defer m.live.SwapMu.RUnlock()
-	s, ok := m.live.Tables.Schedules.Peek(key)
+	m.liveStore.SwapMu.RLock()
+	defer m.liveStore.SwapMu.RUnlock()
+	s, ok := m.liveStore.Tables.Schedules.Peek(key)
 	if !ok || s == nil {
 		return nil, job.ErrScheduleNotFound
 	}
@@ -323,18 +325,18 @@ func (m *Machine) Schedule(key job.Key) (*job.Schedule, error) {
 
 // Workflow returns a workflow, nil when there is none.
 func (m *Machine) Workflow(key job.Key) *job.Workflow {
-	m.live.SwapMu.RLock()
-	defer m.live.SwapMu.RUnlock()
-	w, _ := m.live.Tables.Workflows.Peek(key)
+	m.liveStore.SwapMu.RLock()
+	defer m.liveStore.SwapMu.RUnlock()
+	w, _ := m.liveStore.Tables.Workflows.Peek(key)
 	return w
 }
 
 // Workflows returns all workflows, by namespace and name.
 func (m *Machine) Workflows() []*job.Workflow {
-	m.live.SwapMu.RLock()
-	defer m.live.SwapMu.RUnlock()
+	m.liveStore.SwapMu.RLock()
+	defer m.liveStore.SwapMu.RUnlock()
 	var list []*job.Workflow
-	m.live.Tables.Workflows.Each(func(_ job.Key, w *job.Workflow) { list = append(list, w) })
+	m.liveStore.Tables.Workflows.Each(func(_ job.Key, w *job.Workflow) { list = append(list, w) })
 	slices.SortFunc(list, func(a, b *job.Workflow) int { return a.Key().Compare(b.Key()) })
 	return list
 }
@@ -344,18 +346,18 @@ func (m *Machine) WorkflowVersion(ctx context.Context, workflow job.Key, version
 	if m.SchemaVersion() < schema.VersionRuns {
 		return nil, nil //nolint:nilnil // there is none
 	}
-	m.live.SwapMu.RLock()
-	defer m.live.SwapMu.RUnlock()
-	v, err := m.live.Tables.WorkflowVersions.Get(ctx, job.VersionKey(workflow, version))
-	return v, m.live.HandleReadError(err)
+	m.liveStore.SwapMu.RLock()
+	defer m.liveStore.SwapMu.RUnlock()
+	v, err := m.liveStore.Tables.WorkflowVersions.Get(ctx, job.VersionKey(workflow, version))
+	return v, m.liveStore.HandleReadError(err)
 }
 
 // WorkflowVersionInMemory is like WorkflowVersion but never reads from disk. It returns nil if the version
 // is not in memory.
 func (m *Machine) WorkflowVersionInMemory(workflow job.Key, version int) *job.WorkflowVersion {
-	m.live.SwapMu.RLock()
-	defer m.live.SwapMu.RUnlock()
-	v, _ := m.live.Tables.WorkflowVersions.Peek(job.VersionKey(workflow, version))
+	m.liveStore.SwapMu.RLock()
+	defer m.liveStore.SwapMu.RUnlock()
+	v, _ := m.liveStore.Tables.WorkflowVersions.Peek(job.VersionKey(workflow, version))
 	return v
 }
 
@@ -364,11 +366,11 @@ func (m *Machine) WorkflowRun(ctx context.Context, id job.ID) (*job.Run, error) 
 	if m.SchemaVersion() < schema.VersionRuns {
 		return nil, ErrNoRun(id)
 	}
-	m.live.SwapMu.RLock()
-	defer m.live.SwapMu.RUnlock()
-	r, err := m.live.Tables.Runs.Get(ctx, id)
+	m.liveStore.SwapMu.RLock()
+	defer m.liveStore.SwapMu.RUnlock()
+	r, err := m.liveStore.Tables.Runs.Get(ctx, id)
 	if err != nil {
-		return nil, m.live.HandleReadError(err)
+		return nil, m.liveStore.HandleReadError(err)
 	}
 	if r == nil {
 		return nil, ErrNoRun(id)
@@ -378,23 +380,23 @@ func (m *Machine) WorkflowRun(ctx context.Context, id job.ID) (*job.Run, error) 
 
 // RunInMemory returns the newest version of a run if that is in memory, else nil.
 func (m *Machine) RunInMemory(id job.ID) *job.Run {
-	m.live.SwapMu.RLock()
-	defer m.live.SwapMu.RUnlock()
-	r, _ := m.live.Tables.Runs.Peek(id)
+	m.liveStore.SwapMu.RLock()
+	defer m.liveStore.SwapMu.RUnlock()
+	r, _ := m.liveStore.Tables.Runs.Peek(id)
 	return r
 }
 
 // RunItem returns one item of a step, nil when it has not begun.
 func (m *Machine) RunItem(ctx context.Context, ref job.StepRef) (*job.RunItem, error) {
-	m.live.SwapMu.RLock()
-	defer m.live.SwapMu.RUnlock()
-	x, err := m.live.Tables.RunItems.Get(ctx, ref)
-	return x, m.live.HandleReadError(err)
+	m.liveStore.SwapMu.RLock()
+	defer m.liveStore.SwapMu.RUnlock()
+	x, err := m.liveStore.Tables.RunItems.Get(ctx, ref)
+	return x, m.liveStore.HandleReadError(err)
 }
 
 // LastID returns the highest ID that has been issued or skipped.
 func (m *Machine) LastID() job.ID {
-	m.live.ApplyMu.Lock()
-	defer m.live.ApplyMu.Unlock()
+	m.liveStore.ApplyMu.Lock()
+	defer m.liveStore.ApplyMu.Unlock()
 	return m.state.lastIssuedID
 }

@@ -98,13 +98,13 @@ func TestReplicasConverge(t *testing.T) {
 			third := newHarness(t, cfg(10))
 			a := newLogGenerator(seed, model)
 			if seed%4 == 3 { // an upgrade in the middle
-				model.mustApply(&command.Migrate{ToVersion: schema.VersionPolicies - 1})
+				model.mustApply(&command.Migrate{ToVersion: schema.VersionTypesBatchesLimits - 1})
 			} else {
 				model.setSetting("attempt_log_size", 20<<10)
 			}
 			for round := range 8 {
 				if round == 2 {
-					model.mustApply(&command.Migrate{ToVersion: schema.NewestVersion})
+					model.mustApply(&command.Migrate{ToVersion: schema.NewestSupportedVersion})
 				}
 				a.applyRandomEntries(50)
 				// The replica gets the entries in pieces, dies in between, and gets what it
@@ -149,7 +149,7 @@ func TestReplicasConverge(t *testing.T) {
 					continue
 				}
 				compareReplicas(t, model, replica, third)
-				if err := inspectStrictly(t.Context(), model.machine.live.DB, model.lastIndex); err != nil {
+				if err := inspectStrictly(t.Context(), model.machine.liveStore.DB, model.lastIndex); err != nil {
 					t.Fatalf("a backup of this would be refused: %v", err)
 				}
 			}
@@ -209,7 +209,7 @@ func diffTables(t *testing.T, a, b *harness) {
 	t.Helper()
 	for _, query := range integrity.ReplicatedRowQueries(a.machine.SchemaVersion()) {
 		dump := func(x *harness) (rows []string) {
-			err := x.machine.live.DB.EachRow(t.Context(), query, func(r database.Row) error {
+			err := x.machine.liveStore.DB.ForEachRow(t.Context(), query, func(r database.Row) error {
 				cols, err := r.Columns()
 				if err != nil {
 					return err

@@ -31,7 +31,7 @@ func submitsSharingRequestID(id string, n int) []command.Item {
 func (ha *harness) requestRowCount() (n int) {
 	ha.t.Helper()
 	ha.flush()
-	if err := ha.machine.live.DB.ScanPool.QueryRowContext(ha.t.Context(), "SELECT count(*) FROM requests").Scan(&n); err != nil {
+	if err := ha.machine.liveStore.DB.ScanPool.QueryRowContext(ha.t.Context(), "SELECT count(*) FROM requests").Scan(&n); err != nil {
 		ha.t.Fatal(err)
 	}
 	return n

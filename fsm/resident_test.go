@@ -48,7 +48,7 @@ func TestResidentMemoryFull(t *testing.T) {
 	if b.machine.CostEstimator().ResidentMemoryFull() {
 		t.Error("what was forgotten counts")
 	}
-	b.mustApply(&command.Migrate{ToVersion: schema.NewestVersion})
+	b.mustApply(&command.Migrate{ToVersion: schema.NewestSupportedVersion})
 	for i := range 60 {
 		b.mustApply(&command.SetNamespace{Name: fmt.Sprint("n", i), Description: strings.Repeat("x", 200)})
 	}

@@ -40,7 +40,7 @@ func DryRunRestore(ctx context.Context, path string, info backupfile.Info) (anom
 	found, err := restoreAndExercise(ctx, workDir, &dir, info)
 	switch {
 	case err == nil && found.HasCorrections():
-		return found.AnomalyReport, backupfile.Edit(ctx, path, func(tx *sql.Tx) error { return found.ApplyCorrections(ctx, tx) })
+		return found.AnomalyReport, backupfile.EditInTx(ctx, path, func(tx *sql.Tx) error { return found.ApplyCorrections(ctx, tx) })
 	case err == nil:
 		return found.AnomalyReport, nil
 	case ctx.Err() != nil:
@@ -63,7 +63,7 @@ func restoreAndExercise(ctx context.Context, workDir string, dir *database.Gener
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, m.Close()) }()
-	if found, err = integrity.Inspect(ctx, m.live.DB, info.AppliedIndex); err != nil {
+	if found, err = integrity.FindAnomaliesAndCorrections(ctx, m.liveStore.DB, info.AppliedIndex); err != nil {
 		return nil, err
 	}
 	run, cancel := context.WithCancel(ctx)
@@ -115,7 +115,7 @@ func (m *Machine) runSmokeTest(ctx context.Context, index, term uint64) error {
 			return fmt.Errorf("%T: %w", c, err)
 		}
 	}
-	row, err := m.live.Tables.Jobs.ReadStored(ctx, created.Job)
+	row, err := m.liveStore.Tables.Jobs.ReadStored(ctx, created.Job)
 	if err != nil {
 		return err
 	}

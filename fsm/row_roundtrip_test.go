@@ -15,9 +15,9 @@ import (
 // checkRowsRoundTrip proves, after each entry of each test, that the newest rows are the same when they are read back. Else the
 // next version depends on whether a node had the row in memory. An empty list is read back as none, for one.
 func (ha *harness) checkRowsRoundTrip() {
-	ha.machine.live.ApplyMu.Lock()
-	defer ha.machine.live.ApplyMu.Unlock()
-	s := ha.machine.live.Tables
+	ha.machine.liveStore.ApplyMu.Lock()
+	defer ha.machine.liveStore.ApplyMu.Unlock()
+	s := ha.machine.liveStore.Tables
 	checkDirtyRowsRoundTrip(ha.t, "jobs", s.Jobs.Table)
 	checkDirtyRowsRoundTrip(ha.t, "keys", s.IdempotencyAndDedupKeys)
 	checkDirtyRowsRoundTrip(ha.t, "logHeads", s.LogHeads)
@@ -27,7 +27,7 @@ func (ha *harness) checkRowsRoundTrip() {
 	checkDirtyRowsRoundTrip(ha.t, "ticks", s.Ticks)
 	checkDirtyRowsRoundTrip(ha.t, "namespaces", s.Namespaces)
 	checkDirtyRowsRoundTrip(ha.t, "limits", s.Limits)
-	checkDirtyRowsRoundTrip(ha.t, "rates", s.Rates)
+	checkDirtyRowsRoundTrip(ha.t, "rates", s.RateLimitStates)
 	checkDirtyRowsRoundTrip(ha.t, "types", s.Types)
 	checkDirtyRowsRoundTrip(ha.t, "settings", s.Settings)
 	checkDirtyRowsRoundTrip(ha.t, "batches", s.Batches.Table)
@@ -49,7 +49,7 @@ func checkDirtyRowsRoundTrip[K comparable, V any](t testing.TB, name string, tab
 			return
 		}
 		row, ok := any(c.Row).(msgp.Marshaler)
-		if size, _ := table.SizeOf(c.Key); !ok || size > segment.MaxPackedJobBytes {
+		if size, _ := table.CachedRowBytes(c.Key); !ok || size > segment.MaxPackedJobBytes {
 			return
 		}
 		doc, _ := row.MarshalMsg(nil)

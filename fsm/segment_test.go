@@ -111,7 +111,7 @@ func (c *segmentComparison) runWorkload(n int) {
 func (c *segmentComparison) countSegments() (segments, loose int) {
 	c.t.Helper()
 	c.withSegments.flush()
-	err := c.withSegments.machine.live.DB.ScanPool.QueryRowContext(c.t.Context(), "SELECT (SELECT count(*) FROM segments), (SELECT count(*) FROM jobs WHERE state = 5)").Scan(&segments, &loose)
+	err := c.withSegments.machine.liveStore.DB.ScanPool.QueryRowContext(c.t.Context(), "SELECT (SELECT count(*) FROM segments), (SELECT count(*) FROM jobs WHERE state = 5)").Scan(&segments, &loose)
 	if err != nil {
 		c.t.Fatal(err)
 	}
@@ -158,8 +158,8 @@ func (c *segmentComparison) compareQueryResults() {
 			c.t.Errorf("%+v: %d and %d jobs, %v, %v", f, a, b, err, err2)
 		}
 		for after, page := job.ID(0), 0; page < 4; page++ {
-			a, nextA, err := c.withoutSegments.machine.Query().Jobs(c.t.Context(), f, after, 300)
-			b, nextB, err2 := c.withSegments.machine.Query().Jobs(c.t.Context(), f, after, 300)
+			a, nextA, err := c.withoutSegments.machine.Query().ListJobsWithoutTimeout(c.t.Context(), f, after, 300)
+			b, nextB, err2 := c.withSegments.machine.Query().ListJobsWithoutTimeout(c.t.Context(), f, after, 300)
 			if err != nil || err2 != nil || !reflect.DeepEqual(a, b) || nextA != nextB {
 				c.t.Errorf("%+v after %d: %d and %d jobs, then %d and %d, %v, %v", f, after, len(a), len(b), nextA, nextB, err, err2)
 			}

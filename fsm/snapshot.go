@@ -38,9 +38,9 @@ func (m *Machine) CopyDatabaseTo(ctx context.Context, path string) (size int64, 
 	}
 	snapshot, err := m.beginReadSnapshot(ctx)
 	if err != nil {
-		return 0, m.live.HandleReadError(err)
+		return 0, m.liveStore.HandleReadError(err)
 	}
-	defer m.live.SwapMu.RUnlock()
+	defer m.liveStore.SwapMu.RUnlock()
 	defer func() { err = errors.Join(err, snapshot.Close()) }()
 	return snapshot.CopyTo(ctx, path, m.cfg.DiskReserve())
 }
@@ -54,10 +54,10 @@ func (m *Machine) beginReadSnapshot(ctx context.Context) (*database.ReadSnapshot
 	if err := m.flushLocked(flushOptions{}); err != nil {
 		return nil, err
 	}
-	m.live.SwapMu.RLock()
-	snapshot, err := m.live.DB.BeginSnapshot(ctx)
+	m.liveStore.SwapMu.RLock()
+	snapshot, err := m.liveStore.DB.BeginSnapshot(ctx)
 	if err != nil {
-		m.live.SwapMu.RUnlock()
+		m.liveStore.SwapMu.RUnlock()
 	}
 	return snapshot, err
 }
@@ -102,13 +102,13 @@ func (m *Machine) InstallSnapshot(ctx context.Context, path string, at SnapshotM
 		return SnapshotMarker{}, fmt.Errorf("install snapshot %d: %w", marker.Index, err)
 	}
 	m.verifier.Stop()
-	m.live.SwapMu.Lock()
-	defer m.live.SwapMu.Unlock()
+	m.liveStore.SwapMu.Lock()
+	defer m.liveStore.SwapMu.Unlock()
 	if err := m.switchGeneration(ctx, next); err != nil {
 		return SnapshotMarker{}, fmt.Errorf("install snapshot %d: %w", marker.Index, err)
 	}
 	m.appliedSignal.Broadcast()
-	m.log.InfoContext(ctx, "snapshot installed", obs.LogIndex(m.appliedIndex.Load()), obs.Path(m.live.DB.Path), obs.Elapsed(time.Since(start)))
+	m.log.InfoContext(ctx, "snapshot installed", obs.LogIndex(m.appliedIndex.Load()), obs.Path(m.liveStore.DB.Path), obs.Elapsed(time.Since(start)))
 	return marker, nil
 }
 
@@ -118,7 +118,7 @@ func (m *Machine) InstallSnapshot(ctx context.Context, path string, at SnapshotM
 func (m *Machine) switchGeneration(ctx context.Context, next database.Generation) error {
 	m.unpinDatabaseFiles()
 	defer m.pinDatabaseFiles()
-	old, before := m.dbGeneration, m.live.DB
+	old, before := m.dbGeneration, m.liveStore.DB
 	m.dbGeneration = next
 	if err := m.openGeneration(ctx); err != nil {
 		m.dbGeneration = old
@@ -169,10 +169,10 @@ func (m *Machine) Reset(ctx context.Context) (quarantined string, err error) {
 		return "", err
 	}
 	m.verifier.Stop()
-	m.live.SwapMu.Lock()
-	defer m.live.SwapMu.Unlock()
+	m.liveStore.SwapMu.Lock()
+	defer m.liveStore.SwapMu.Unlock()
 	m.unpinDatabaseFiles()
-	m.live.DB.Close()
+	m.liveStore.DB.Close()
 	if quarantined, err = m.replaceWithEmpty(ctx); err != nil {
 		err = fmt.Errorf("begin with an empty database: %w", err)
 		m.stopWithError(err)

@@ -306,7 +306,7 @@ func TestInstallSnapshotWithDamagedIndex(t *testing.T) {
 func TestInstallInterrupted(t *testing.T) {
 	t.Parallel()
 	t.Run("before CURRENT was renamed", func(t *testing.T) {
-		dir := databaseWithJob(t)
+		dir := newDataDirWithJob(t)
 		if err := os.Mkdir(filepath.Join(dir, "gen-2"), 0o700); err != nil {
 			t.Fatal(err)
 		}
@@ -319,7 +319,7 @@ func TestInstallInterrupted(t *testing.T) {
 		}
 	})
 	t.Run("after it", func(t *testing.T) {
-		dir := databaseWithJob(t)
+		dir := newDataDirWithJob(t)
 		if err := os.CopyFS(filepath.Join(dir, "gen-2"), os.DirFS(filepath.Join(dir, "gen-1"))); err != nil {
 			t.Fatal(err)
 		}
@@ -392,7 +392,7 @@ func TestClose(t *testing.T) {
 	if _, err := m.Job(t.Context(), 12); !errors.Is(err, job.ErrClosed) {
 		t.Errorf("job: %v", err)
 	}
-	if _, _, err := m.Query().Jobs(t.Context(), model.Filter{}, 0, 10); !errors.Is(err, job.ErrClosed) {
+	if _, _, err := m.Query().ListJobsWithoutTimeout(t.Context(), model.Filter{}, 0, 10); !errors.Is(err, job.ErrClosed) {
 		t.Errorf("jobs: %v", err)
 	}
 	if err := m.WaitApplied(t.Context(), 100); !errors.Is(err, job.ErrClosed) {

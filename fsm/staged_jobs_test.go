@@ -25,7 +25,7 @@ func TestOpenPromotesStagedJobs(t *testing.T) {
 
 	for range 2 {
 		b.open()
-		jobs, _, err := b.machine.Query().Jobs(t.Context(), model.Filter{States: []job.State{job.Pending}}, 0, 10)
+		jobs, _, err := b.machine.Query().ListJobsWithoutTimeout(t.Context(), model.Filter{States: []job.State{job.Pending}}, 0, 10)
 		if err != nil || len(jobs) != 5 {
 			t.Fatalf("listed %d jobs, %v; want 5", len(jobs), err)
 		}

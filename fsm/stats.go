@@ -15,27 +15,27 @@ type Stats struct {
 	// DatabaseBytes is the size of the file with its write-ahead log; FeedBytes
 	// that of the stored events.
 	DatabaseBytes, FeedBytes int64
-	// FirstEvent and LastEvent bound what is kept of the feed.
-	FirstEvent, LastEvent job.EventID
-	SchemaVersion         int
+	// OldestFeedCursor and LastEvent bound what is kept of the feed.
+	OldestFeedCursor, LastEvent job.EventID
+	SchemaVersion               int
 }
 
 // Stats returns how the machine stands.
 func (m *Machine) Stats() Stats {
-	m.live.SwapMu.RLock()
-	defer m.live.SwapMu.RUnlock()
-	main, wal := m.live.DB.FileSizes()
+	m.liveStore.SwapMu.RLock()
+	defer m.liveStore.SwapMu.RUnlock()
+	main, wal := m.liveStore.DB.FileSizes()
 	s := Stats{
-		AppliedIndex:  m.appliedIndex.Load(),
-		FlushedIndex:  m.flusher.flushedIndex.Load(),
-		SyncedIndex:   m.flusher.syncedIndex.Load(),
-		DatabaseBytes: main + wal,
-		FeedBytes:     m.feed.SizeOnDisk(),
-		FirstEvent:    m.Feed().OldestCursor(),
-		LastEvent:     m.Feed().LastEvent(),
-		SchemaVersion: m.SchemaVersion(),
+		AppliedIndex:     m.appliedIndex.Load(),
+		FlushedIndex:     m.flusher.flushedIndex.Load(),
+		SyncedIndex:      m.flusher.syncedIndex.Load(),
+		DatabaseBytes:    main + wal,
+		FeedBytes:        m.feed.SizeOnDisk(),
+		OldestFeedCursor: m.Feed().OldestCursor(),
+		LastEvent:        m.Feed().LastEvent(),
+		SchemaVersion:    m.SchemaVersion(),
 	}
-	for _, q := range m.live.Tables.Queues.All() {
+	for _, q := range m.liveStore.Tables.Queues.All() {
 		if !q.Removed {
 			s.Queues++
 		}
@@ -43,22 +43,22 @@ func (m *Machine) Stats() Stats {
 			s.Jobs[i] += n
 		}
 	}
-	m.live.Tables.Agents.Each(func(job.Key, *job.Agent) { s.Agents++ })
-	m.live.ApplyMu.Lock()
+	m.liveStore.Tables.Agents.Each(func(job.Key, *job.Agent) { s.Agents++ })
+	m.liveStore.ApplyMu.Lock()
 	s.DirtyJobs, s.DirtyBytes = m.state.dirtyJobsAndBytes()
-	m.live.ApplyMu.Unlock()
+	m.liveStore.ApplyMu.Unlock()
 	return s
 }
 
 func (m *Machine) jobCacheLookups() (hits, misses int64) {
-	m.live.SwapMu.RLock()
-	defer m.live.SwapMu.RUnlock()
-	return m.live.Tables.Jobs.Stats.HitsAndMisses()
+	m.liveStore.SwapMu.RLock()
+	defer m.liveStore.SwapMu.RUnlock()
+	return m.liveStore.Tables.Jobs.Stats.HitsAndMisses()
 }
 
 // databaseAndWALSizes returns the sizes of the database file and of its write-ahead log.
 func (m *Machine) databaseAndWALSizes() (main, wal int64) {
-	m.live.SwapMu.RLock()
-	defer m.live.SwapMu.RUnlock()
-	return m.live.DB.FileSizes()
+	m.liveStore.SwapMu.RLock()
+	defer m.liveStore.SwapMu.RUnlock()
+	return m.liveStore.DB.FileSizes()
 }

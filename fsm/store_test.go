@@ -14,8 +14,8 @@ import (
 	"github.com/orrery-io/orrery/fsm/database"
 )
 
-// databaseWithJob is a data folder with a job in it.
-func databaseWithJob(t *testing.T) (dir string) {
+// newDataDirWithJob is a data folder with a job in it.
+func newDataDirWithJob(t *testing.T) (dir string) {
 	t.Helper()
 	dir = t.TempDir()
 	b := newHarness(t, Config{Dir: dir})
@@ -114,7 +114,7 @@ func TestOpenRejectsBadDatabases(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			dir := databaseWithJob(t)
+			dir := newDataDirWithJob(t)
 			tt.damage(t, dir)
 			m, err := Open(t.Context(), Config{Dir: dir})
 			if err == nil {
@@ -138,7 +138,7 @@ func writeFile(t *testing.T, path, content string) {
 
 func TestOpenUnreadable(t *testing.T) {
 	t.Parallel()
-	dir := databaseWithJob(t)
+	dir := newDataDirWithJob(t)
 	path := firstGenerationDBPath(dir)
 	if err := os.Chmod(path, 0o400); err != nil {
 		t.Fatal(err)
@@ -182,11 +182,11 @@ func TestFullDisk(t *testing.T) {
 	b.mustApply(submitCommand(nil))
 	b.flush()
 	var pages int
-	if err := m.live.DB.ScanPool.QueryRowContext(t.Context(), "PRAGMA page_count").Scan(&pages); err != nil {
+	if err := m.liveStore.DB.ScanPool.QueryRowContext(t.Context(), "PRAGMA page_count").Scan(&pages); err != nil {
 		t.Fatal(err)
 	}
 	limit := func(tx *database.Tx) error { return tx.Exec(fmt.Sprintf("PRAGMA max_page_count = %d", pages+2)) }
-	if err := m.live.DB.Write(database.WriteOptions{}, limit); err != nil {
+	if err := m.liveStore.DB.Write(database.WriteOptions{}, limit); err != nil {
 		t.Fatal(err)
 	}
 	done := make(chan error, 1)
@@ -218,7 +218,7 @@ func TestFullDisk(t *testing.T) {
 	if index, _ := b.machine.AppliedPosition(); index != 1 {
 		t.Errorf("applied %d after the restart, want 1: what was not written comes again", index)
 	}
-	if err := database.IntegrityCheck(t.Context(), b.machine.live.DB.ScanPool, dir); err != nil {
+	if err := database.IntegrityCheck(t.Context(), b.machine.liveStore.DB.ScanPool, dir); err != nil {
 		t.Error(err)
 	}
 }

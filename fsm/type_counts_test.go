@@ -20,7 +20,7 @@ func (ha *harness) checkCountersMatchJobs() {
 	ha.t.Helper()
 	ha.flush()
 	types, groups := map[record.QueueTypeKey]*[10]int64{}, map[job.Key]int64{}
-	err := integrity.EachJob(ha.t.Context(), ha.machine.live.DB, func(j *job.Job) error {
+	err := integrity.ForEachVerifiedJob(ha.t.Context(), ha.machine.liveStore.DB, func(j *job.Job) error {
 		key := record.QueueTypeKey{Queue: j.QueueKey(), Type: j.Type}
 		if types[key] == nil {
 			types[key] = new([10]int64)
@@ -43,7 +43,7 @@ func (ha *harness) checkCountersMatchJobs() {
 		if name == job.DefaultNamespace {
 			name = ""
 		}
-		for _, x := range ha.machine.TypeCounts(name) {
+		for _, x := range ha.machine.JobCountsByQueueAndType(name) {
 			n++
 			if want := types[record.QueueTypeKey{Queue: job.KeyOf(x.Namespace, x.Queue), Type: x.Type}]; want == nil || x.CountsByState != *want {
 				ha.t.Errorf("%s in %s counts %v, want %v", x.Type, x.Queue, x.CountsByState, want)
@@ -54,14 +54,14 @@ func (ha *harness) checkCountersMatchJobs() {
 		ha.t.Errorf("%d types are counted, there are %d", n, len(types))
 	}
 	n = 0
-	ha.machine.live.Tables.ErrorGroups.Each(func(key job.Key, g *record.ErrorGroup) {
+	ha.machine.liveStore.Tables.ErrorGroups.Each(func(key job.Key, g *record.ErrorGroup) {
 		n++
 		if g.Count != groups[key] {
 			ha.t.Errorf("group %s counts %d dead letters, there are %d", key, g.Count, groups[key])
 		}
 	})
-	if n != len(groups) || n != ha.machine.live.Tables.ErrorGroups.GroupCount {
-		ha.t.Errorf("%d groups are counted, and %d kept in mind; there are %d", n, ha.machine.live.Tables.ErrorGroups.GroupCount, len(groups))
+	if n != len(groups) || n != ha.machine.liveStore.Tables.ErrorGroups.GroupCount {
+		ha.t.Errorf("%d groups are counted, and %d kept in mind; there are %d", n, ha.machine.liveStore.Tables.ErrorGroups.GroupCount, len(groups))
 	}
 }
 
@@ -103,11 +103,11 @@ func TestTypeCountsAfterMigration(t *testing.T) {
 	b := newHarness(t, Config{})
 	old := b.jobInState(job.Pending)
 	dead := b.jobInState(job.Failed)
-	b.mustApply(&command.Migrate{ToVersion: schema.NewestVersion})
+	b.mustApply(&command.Migrate{ToVersion: schema.NewestSupportedVersion})
 	fresh := b.jobInState(job.Pending)
 	b.flush()
 	for range 2 {
-		if all := b.machine.TypeCounts(""); len(all) != 1 || all[0].CountsByState[job.Pending] != 1 {
+		if all := b.machine.JobCountsByQueueAndType(""); len(all) != 1 || all[0].CountsByState[job.Pending] != 1 {
 			t.Errorf("counted %+v", all)
 		}
 		if n, err := b.machine.Query().CountJobs(t.Context(), model.Filter{Types: []string{"email.send"}}); n != 3 || err != nil {
@@ -122,7 +122,7 @@ func TestTypeCountsAfterMigration(t *testing.T) {
 	b.mustApply(&command.Cancel{Job: old.ID})
 	b.mustApply(&command.Redrive{Jobs: []job.ID{dead.ID}})
 	b.mustApply(&command.Cancel{Job: fresh.ID})
-	if all := b.machine.TypeCounts(""); len(all) != 1 || all[0].CountsByState[job.Pending] != 0 || all[0].CountsByState[job.Cancelled] != 1 {
+	if all := b.machine.JobCountsByQueueAndType(""); len(all) != 1 || all[0].CountsByState[job.Pending] != 0 || all[0].CountsByState[job.Cancelled] != 1 {
 		t.Errorf("counted %+v", all)
 	}
 	path := b.writeBackupFile()
@@ -148,7 +148,7 @@ func TestRecentCounts(t *testing.T) {
 	}
 	is := func(completed, failed int64) {
 		t.Helper()
-		x := b.machine.TypeCounts("")[0]
+		x := b.machine.JobCountsByQueueAndType("")[0]
 		if c, f := record.RecentCounts(x.RecentCompleted).LastMinute(b.now), record.RecentCounts(x.RecentFailed).LastMinute(b.now); c != completed || f != failed {
 			t.Errorf("%d completed and %d failed, want %d and %d", c, f, completed, failed)
 		}
@@ -208,7 +208,7 @@ func TestErrorGroups(t *testing.T) {
 		{model.Filter{ErrorGroup: g.ID, Text: "user 1"}, 1},
 	} {
 		b.flush()
-		jobs, _, err := b.machine.Query().Jobs(t.Context(), tt.f, 0, 100)
+		jobs, _, err := b.machine.Query().ListJobsWithoutTimeout(t.Context(), tt.f, 0, 100)
 		if err != nil || int64(len(jobs)) != tt.want {
 			t.Errorf("%s lists %d, %v, want %d", tt.f.String(), len(jobs), err, tt.want)
 		}
@@ -220,12 +220,12 @@ func TestErrorGroups(t *testing.T) {
 	b.checkCountersMatchJobs()
 
 	t.Run("there are only so many", func(t *testing.T) {
-		b.machine.live.Tables.ErrorGroups.GroupCount = tables.MaxPatternErrorGroups
+		b.machine.liveStore.Tables.ErrorGroups.GroupCount = tables.MaxPatternErrorGroups
 		a, c := b.job(die("mail", "smtp", "no route")), b.job(die("mail", "smtp", "no disk"))
 		if a.ErrorGroup != c.ErrorGroup || a.ErrorGroup == "" {
 			t.Errorf("their groups are %q and %q", a.ErrorGroup, c.ErrorGroup)
 		}
-		b.machine.live.Tables.ErrorGroups.GroupCount = tables.MaxErrorGroups
+		b.machine.liveStore.Tables.ErrorGroups.GroupCount = tables.MaxErrorGroups
 		if x := b.job(die("mail", "other", "x")); x.ErrorGroup != "" {
 			t.Errorf("its group is %q", x.ErrorGroup)
 		}

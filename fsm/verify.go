@@ -20,7 +20,7 @@ var errStateHashNotFound = job.Errorf(job.NotFound, "hash_not_found", "this node
 // that is damaged is an error of which Config.OnDamage is told; see also CodeInconsistent.
 func (m *Machine) WaitForStateHash(ctx context.Context, index uint64) ([]byte, error) {
 	for {
-		more := m.verifier.NextStarted()
+		more := m.verifier.NextStartSignal()
 		applied := m.appliedIndex.Load() // before the look at the list
 		if x := m.verifier.Find(index); x != nil {
 			select {
@@ -57,9 +57,9 @@ func (m *Machine) Anomalies(index uint64) job.AnomalyReport {
 
 // startVerification starts to hash and check the rows. Apply calls it between two entries, after a flush.
 func (m *Machine) startVerification(index uint64) error {
-	return m.verifier.Start(m.live.DB, index, func(ctx context.Context, anomalies job.AnomalyReport, err error) error {
+	return m.verifier.Start(m.liveStore.DB, index, func(ctx context.Context, anomalies job.AnomalyReport, err error) error {
 		if err != nil {
-			return m.live.HandleReadError(err)
+			return m.liveStore.HandleReadError(err)
 		}
 		integrity.LogAnomalies(ctx, m.log, anomalies)
 		if m.dbGeneration.ClearCorruptMark() {

@@ -26,7 +26,7 @@ func TestWALCheckpointThresholdFollowsLoad(t *testing.T) {
 				time.Sleep(busyFlushInterval)
 				synctest.Wait()
 			}
-			info, err := os.Stat(b.machine.live.DB.Path + "-wal") // it doesn't shrink
+			info, err := os.Stat(b.machine.liveStore.DB.Path + "-wal") // it doesn't shrink
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -85,7 +85,7 @@ func TestAdmissionOfBulkEdit(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
 	b.sendRequest(http.MethodPut, "/v1/types/echo", argvJobTypeJSON).wantStatus(201)
-	b.startBulkRunner()
+	b.startOperationsService()
 	untyped := func(s *job.Spec) { s.Type = "other" }
 	for _, tt := range []struct {
 		action string
@@ -126,7 +126,7 @@ func TestRejectedRedriveChangesNothing(t *testing.T) {
 func TestNoEditChangesComputedKey(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
-	b.startBulkRunner()
+	b.startOperationsService()
 	id := b.post("/v1/jobs", `{"type":"keyed","delay":"1h","payload":{"tenant":"a"},"concurrency":[{"key_from":"queue + payload.tenant","limit":1}]}`).job().ID
 	path := "/v1/jobs/" + id.String()
 	b.sendRequest(http.MethodPatch, path, `{"payload":{"tenant":"b"}}`).wantProblem(400, "key_changed")

@@ -133,7 +133,7 @@ func New(cfg Config) *API {
 
 	var resources []rest.Resource
 	a.openAPIDocument = sync.OnceValues(func() ([]byte, error) { return openapi.Build(cfg.Version, resources) })
-	resources = a.newResources(&cfg)
+	resources = a.newHandlersAndResources(&cfg)
 	for _, r := range resources {
 		if !r.Clusterwide {
 			addNamespaceParams(r.Routes)

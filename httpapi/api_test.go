@@ -25,15 +25,15 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// testNode applies what is proposed to a real machine, without a log.
-type testNode struct {
+// fakeNode applies what is proposed to a real machine, without a log.
+type fakeNode struct {
 	machine *fsm.Machine
 
 	mu                sync.Mutex
 	lastLogIndex      uint64
 	proposedItemCount int
-	// proposalsByActor are how many of them were proposed on whose behalf.
-	proposalsByActor map[string]int
+	// itemCountByActor are how many of them were proposed on whose behalf.
+	itemCountByActor map[string]int
 	proposeErr       error
 	// successesBeforeFailure is how many calls of Propose succeed before proposeErr is returned.
 	successesBeforeFailure int
@@ -43,7 +43,7 @@ type testNode struct {
 	onReadIndex func(ctx context.Context) error
 }
 
-func (n *testNode) Propose(_ context.Context, items ...command.Item) ([]command.Result, error) {
+func (n *fakeNode) Propose(_ context.Context, items ...command.Item) ([]command.Result, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.successesBeforeFailure--; n.proposeErr != nil && n.successesBeforeFailure < 0 {
@@ -57,10 +57,10 @@ func (n *testNode) Propose(_ context.Context, items ...command.Item) ([]command.
 	n.lastLogIndex++
 	n.proposedItemCount += len(items)
 	for i := range items {
-		if n.proposalsByActor == nil {
-			n.proposalsByActor = map[string]int{}
+		if n.itemCountByActor == nil {
+			n.itemCountByActor = map[string]int{}
 		}
-		n.proposalsByActor[items[i].Actor]++
+		n.itemCountByActor[items[i].Actor]++
 	}
 	results, err := n.machine.Apply([]fsm.Entry{{Index: n.lastLogIndex, Term: 1, Data: data}})
 	if err != nil {
@@ -69,7 +69,7 @@ func (n *testNode) Propose(_ context.Context, items ...command.Item) ([]command.
 	return results[0], nil
 }
 
-func (n *testNode) ReadIndex(ctx context.Context) (uint64, error) {
+func (n *fakeNode) ReadIndex(ctx context.Context) (uint64, error) {
 	if n.onReadIndex != nil {
 		if err := n.onReadIndex(ctx); err != nil {
 			return 0, err
@@ -84,22 +84,22 @@ func (n *testNode) ReadIndex(ctx context.Context) (uint64, error) {
 	return n.lastLogIndex, n.proposeErr
 }
 
-func (n *testNode) Status() cluster.Status {
+func (n *fakeNode) Status() cluster.Status {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.status
 }
 
-func (n *testNode) failProposals(err error) { n.failProposalsAfter(0, err) }
+func (n *fakeNode) failProposals(err error) { n.failProposalsAfter(0, err) }
 
 // failProposalsAfter lets so many calls of Propose go well before.
-func (n *testNode) failProposalsAfter(calls int, err error) {
+func (n *fakeNode) failProposalsAfter(calls int, err error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.successesBeforeFailure, n.proposeErr = calls, err
 }
 
-func (n *testNode) proposedCount() int {
+func (n *fakeNode) proposedCount() int {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.proposedItemCount
@@ -135,17 +135,17 @@ func (e fakeExplainer) DryRun(context.Context, string, *job.Spec) (scheduler.Dry
 	return scheduler.DryRunResult{Reasons: reasons}, nil
 }
 
-// fakeKeyUsage are the keys that jobs name, in every namespace, and the tenants of every queue.
-type fakeKeyUsage struct {
+// fakeKeyAndTenantUsage are the keys that jobs name, in every namespace, and the tenants of every queue.
+type fakeKeyAndTenantUsage struct {
 	keyUsages []api.KeyUsage
 	tenants   []api.TenantStatus
 }
 
-func (k *fakeKeyUsage) Tenants(_ context.Context, _ job.Key, limit int) (tenants []api.TenantStatus, all int, err error) {
+func (k *fakeKeyAndTenantUsage) Tenants(_ context.Context, _ job.Key, limit int) (tenants []api.TenantStatus, all int, err error) {
 	return k.tenants[:min(len(k.tenants), limit)], len(k.tenants), nil
 }
 
-func (k *fakeKeyUsage) KeyUsage(_ context.Context, _, prefix string, limit int) (uses []api.KeyUsage, all int, err error) {
+func (k *fakeKeyAndTenantUsage) KeyUsage(_ context.Context, _, prefix string, limit int) (uses []api.KeyUsage, all int, err error) {
 	for _, u := range k.keyUsages {
 		if strings.HasPrefix(u.Key, prefix) {
 			uses = append(uses, u)
@@ -159,11 +159,11 @@ type testAPI struct {
 	*API
 	cfg             Config
 	t               testing.TB
-	node            *testNode
+	node            *fakeNode
 	hub             *agentconn.Hub
 	agentLoads      fakeAgentLoads
 	explainer       fakeExplainer
-	keyUsage        *fakeKeyUsage
+	keyUsage        *fakeKeyAndTenantUsage
 	metricsRegistry *prometheus.Registry
 }
 
@@ -192,13 +192,13 @@ func newTestAPIWithMachine(t testing.TB, conf fsm.Config, change ...func(*Config
 			t.Error(err)
 		}
 	})
-	b := &testAPI{t: t, node: &testNode{machine: m}, agentLoads: fakeAgentLoads{}, explainer: fakeExplainer{}, keyUsage: new(fakeKeyUsage), metricsRegistry: prometheus.NewRegistry()}
+	b := &testAPI{t: t, node: &fakeNode{machine: m}, agentLoads: fakeAgentLoads{}, explainer: fakeExplainer{}, keyUsage: new(fakeKeyAndTenantUsage), metricsRegistry: prometheus.NewRegistry()}
 	b.node.status = cluster.Status{ID: "n1", ClusterID: "c1", Leader: "n1", State: "leader", Servers: []api.Server{{ID: "n1", Voter: true}}}
 	b.hub = agentconn.New(agentconn.Config{NodeID: "n1", SendToLeader: func(envs []wire.Envelope) {}})
 	sched := struct {
 		fakeAgentLoads
 		fakeExplainer
-		*fakeKeyUsage
+		*fakeKeyAndTenantUsage
 	}{b.agentLoads, b.explainer, b.keyUsage}
 	cfg := Config{Machine: m, Node: b.node, Scheduler: sched, Hub: localHub{b.hub}, Version: "1.2.3", MetricsGatherer: b.metricsRegistry, MetricsRegisterer: b.metricsRegistry}
 	for _, c := range change {
@@ -207,7 +207,7 @@ func newTestAPIWithMachine(t testing.TB, conf fsm.Config, change ...func(*Config
 	cfg.setDefaults()
 	b.API, b.cfg = New(cfg), cfg
 	t.Cleanup(func() { b.Close() })
-	b.propose(&command.Migrate{ToVersion: schema.NewestVersion}, &command.Init{ClusterID: "c1"})
+	b.propose(&command.Migrate{ToVersion: schema.NewestSupportedVersion}, &command.Init{ClusterID: "c1"})
 	b.node.proposedItemCount = 0
 	return b
 }

@@ -49,7 +49,7 @@ func TestCommandsRecordTokenName(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t, func(c *Config) { c.Tokens = token.NewSet(token.Token{Name: "ci", Secret: "secret"}) })
 	with := []string{"Authorization", "Bearer secret"}
-	clear(b.node.proposalsByActor) // of what prepared the machine
+	clear(b.node.itemCountByActor) // of what prepared the machine
 	b.post("/v1/jobs", `{"type":"echo"}`, with...).wantStatus(201)
 	for _, query := range []string{"", "?atomic=true"} {
 		b.post("/v1/jobs/batch"+query, `[{"type":"echo"},{"type":"echo"}]`, with...)
@@ -60,14 +60,14 @@ func TestCommandsRecordTokenName(t *testing.T) {
 	if r := b.get("/v1/queues/q", with...).wantStatus(200); !strings.Contains(string(r.body), `"paused_by":"ci"`) {
 		t.Errorf("the queue is %s", r.body)
 	}
-	settings, _ := b.patch("/v1/settings", `{"max_lost":2}`, with...).wantStatus(200).setting("max_lost")
+	settings, _ := b.patch("/v1/settings", `{"max_lost":2}`, with...).wantStatus(200).decodeSettingsAndFind("max_lost")
 	if settings.UpdatedBy != "ci" {
 		t.Errorf("settings %+v", settings)
 	}
 	b.node.mu.Lock()
 	defer b.node.mu.Unlock()
-	if len(b.node.proposalsByActor) != 1 || b.node.proposalsByActor["ci"] < 6 {
-		t.Errorf("commands by actor: %v", b.node.proposalsByActor)
+	if len(b.node.itemCountByActor) != 1 || b.node.itemCountByActor["ci"] < 6 {
+		t.Errorf("commands by actor: %v", b.node.itemCountByActor)
 	}
 	if q, err := b.node.machine.Queue("q"); err != nil || q.PausedBy != "ci" {
 		t.Errorf("queue %+v, %v", q, err)

@@ -25,7 +25,7 @@ import (
 	"github.com/orrery-io/orrery/internal/textutil"
 )
 
-func digestHeader(b []byte) string {
+func sha256DigestHeaderValue(b []byte) string {
 	sum := sha256.Sum256(b)
 	return "sha-256=:" + base64.StdEncoding.EncodeToString(sum[:]) + ":"
 }
@@ -39,7 +39,7 @@ func TestBackup(t *testing.T) {
 		t.Errorf("%d bytes, want %d", len(r.body), len(c.backupContent))
 	}
 	h := r.header
-	if h.Get("Content-Type") != rest.MediaBinary || h.Get("Orrery-Index") == "" || h.Get("Orrery-Anomalies") != "2" || h.Get("Content-Length") != strconv.Itoa(len(c.backupContent)) || h.Get("Repr-Digest") != digestHeader(c.backupContent) ||
+	if h.Get("Content-Type") != rest.MediaBinary || h.Get("Orrery-Index") == "" || h.Get("Orrery-Anomalies") != "2" || h.Get("Content-Length") != strconv.Itoa(len(c.backupContent)) || h.Get("Repr-Digest") != sha256DigestHeaderValue(c.backupContent) ||
 		!strings.HasPrefix(h.Get("Content-Disposition"), `attachment; filename="orrery-2`) {
 		t.Errorf("%v", h)
 	}
@@ -146,8 +146,8 @@ func TestRestore(t *testing.T) {
 		t.Errorf("%d bytes in %s", len(c.restoredContent), c.restorePath)
 	}
 	checkDirEmpty(t, b.cfg.TempDir)
-	post(target, "Repr-Digest", digestHeader(file)).wantStatus(200)
-	post(target, "Repr-Digest", "sha-512=:AA==:, "+digestHeader(file)).wantStatus(200)
+	post(target, "Repr-Digest", sha256DigestHeaderValue(file)).wantStatus(200)
+	post(target, "Repr-Digest", "sha-512=:AA==:, "+sha256DigestHeaderValue(file)).wantStatus(200)
 	b.post(target, string(file), "Content-Type", "").wantStatus(200) // curl -T
 	c.callLog = nil
 
@@ -161,13 +161,13 @@ func TestRestore(t *testing.T) {
 
 	post("/v1/cluster/restore").wantProblem(400, "not_confirmed")
 	post("/v1/cluster/restore?confirm=no").wantProblem(400, "invalid_value")
-	post(target, "Repr-Digest", digestHeader([]byte("x"))).wantProblem(400, "digest_mismatch")
+	post(target, "Repr-Digest", sha256DigestHeaderValue([]byte("x"))).wantProblem(400, "digest_mismatch")
 	post(target, "Repr-Digest", "sha-256=:x:").wantProblem(400, "invalid_header")
 	post(target, "Content-Digest", "sha-256=:AAAA:").wantProblem(400, "invalid_header")
 	b.post(target, "{}").wantProblem(415, "unsupported_media_type")
 	b.post(target, "", "Content-Type", rest.MediaBinary).wantProblem(400, "no_body")
-	if c.recordedCalls() != "" {
-		t.Errorf("asked %s", c.recordedCalls())
+	if c.joinedCallLog() != "" {
+		t.Errorf("asked %s", c.joinedCallLog())
 	}
 	checkDirEmpty(t, b.cfg.TempDir)
 }
@@ -197,8 +197,8 @@ func TestRestoreRejectsConcurrentRestore(t *testing.T) {
 	cancel()
 	close(release)
 	<-done
-	if c.recordedCalls() != "restore" {
-		t.Errorf("asked %s", c.recordedCalls())
+	if c.joinedCallLog() != "restore" {
+		t.Errorf("asked %s", c.joinedCallLog())
 	}
 	checkDirEmpty(t, b.cfg.TempDir)
 }
@@ -227,8 +227,8 @@ func TestRestoreRejectsTruncatedBody(t *testing.T) {
 		}
 		<-done
 	}
-	if c.recordedCalls() != "" {
-		t.Errorf("asked %s", c.recordedCalls())
+	if c.joinedCallLog() != "" {
+		t.Errorf("asked %s", c.joinedCallLog())
 	}
 	checkDirEmpty(t, b.cfg.TempDir)
 }
@@ -245,8 +245,8 @@ func TestRestoreChecksDiskSpace(t *testing.T) {
 	w = httptest.NewRecorder()
 	b.ServeHTTP(w, r)
 	(&testResponse{t, w.Code, w.Header(), w.Body.Bytes()}).wantProblem(413, "too_large")
-	if c.recordedCalls() != "" {
-		t.Errorf("asked %s", c.recordedCalls())
+	if c.joinedCallLog() != "" {
+		t.Errorf("asked %s", c.joinedCallLog())
 	}
 	checkDirEmpty(t, b.cfg.TempDir)
 }
@@ -281,8 +281,8 @@ func TestBackupAndRestoreRespectDiskReserve(t *testing.T) {
 	w := httptest.NewRecorder()
 	b.ServeHTTP(w, r)
 	(&testResponse{t, w.Code, w.Header(), w.Body.Bytes()}).wantProblem(507, "disk_full")
-	if c.recordedCalls() != "" {
-		t.Errorf("the cluster received %s", c.recordedCalls())
+	if c.joinedCallLog() != "" {
+		t.Errorf("the cluster received %s", c.joinedCallLog())
 	}
 	checkDirEmpty(t, b.cfg.TempDir)
 }
@@ -290,19 +290,19 @@ func TestBackupAndRestoreRespectDiskReserve(t *testing.T) {
 // stalledWriter blocks every write until its write deadline is moved into the past.
 type stalledWriter struct {
 	*httptest.ResponseRecorder
-	onWrite func()
-	expired chan struct{}
+	onWrite           func()
+	deadlineExpiredCh chan struct{}
 }
 
 func (w stalledWriter) Write([]byte) (int, error) {
 	w.onWrite()
-	<-w.expired
+	<-w.deadlineExpiredCh
 	return 0, os.ErrDeadlineExceeded
 }
 
 func (w stalledWriter) SetWriteDeadline(at time.Time) error {
 	if !at.IsZero() && !at.After(time.Now()) {
-		close(w.expired)
+		close(w.deadlineExpiredCh)
 	}
 	return nil
 }

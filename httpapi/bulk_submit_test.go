@@ -102,7 +102,7 @@ func TestBulkSubmitAtomic(t *testing.T) {
 	// Refused by the state machine: nothing of it is stored either.
 	b.post("/v1/jobs", `{"type":"a","idempotency_key":"k"}`).wantStatus(201)
 	b.post("/v1/jobs/batch?atomic=true", `[{"type":"a"},{"type":"other","idempotency_key":"k"}]`).wantProblem(422, "idempotency_key_reused")
-	if n, err := b.machine.Query().CountJobs(t.Context(), fsmFilter{}); err != nil || n != 3 {
+	if n, err := b.machine.Query().CountJobs(t.Context(), jobFilter{}); err != nil || n != 3 {
 		t.Errorf("%d jobs, %v", n, err)
 	}
 }

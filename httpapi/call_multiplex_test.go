@@ -103,7 +103,7 @@ func TestMultiplexedCallsShareConnection(t *testing.T) {
 	if replies.Scan() {
 		t.Errorf("another answer: %s", replies.Text())
 	}
-	b.waitForClosedStreams()
+	b.waitForNoLongRequests()
 }
 
 func TestMultiplexedCallsOutlastReadTimeout(t *testing.T) {

@@ -21,10 +21,10 @@ import (
 	"github.com/orrery-io/orrery/internal/workflow"
 )
 
-// testCaller answers as agents would: by what the type says.
-type testCaller struct{ callCount atomic.Int64 }
+// fakeAgentCaller answers as agents would: by what the type says.
+type fakeAgentCaller struct{ callCount atomic.Int64 }
 
-func (c *testCaller) CallAgents(ctx context.Context, req *agentconn.CallRequest, onMessage func(job.Key, *wire.Message) error) error {
+func (c *fakeAgentCaller) CallAgents(ctx context.Context, req *agentconn.CallAgentsRequest, onMessage func(job.Key, *wire.Message) error) error {
 	c.callCount.Add(1)
 	call := &req.Call
 	for _, a := range req.Agents {
@@ -68,7 +68,7 @@ func newCallTestAPI(t *testing.T) *testAPI { return newCallTestAPIWithMemory(t, 
 
 func newCallTestAPIWithMemory(t *testing.T, budget MemoryBudget) *testAPI {
 	t.Helper()
-	b := newTestAPI(t, func(c *Config) { c.Caller, c.MemoryBudget = new(testCaller), budget })
+	b := newTestAPI(t, func(c *Config) { c.Caller, c.MemoryBudget = new(fakeAgentCaller), budget })
 	for id, env := range map[string]string{"a1": "prod", "a2": "prod", "a3": "test"} {
 		var capabilities []job.Capability
 		for _, typ := range []string{"echo", "fail", "late", "parts", "away", "gone", "silent"} {
@@ -145,8 +145,8 @@ func TestCallAgents(t *testing.T) {
 			t.Errorf("%s: %+v", tt.query, res)
 		}
 	}
-	before := b.cfg.Caller.(*testCaller).callCount.Load()
-	if res, _ := call("gone"); len(res.Answers) != 1 || res.Answers[0].Error == nil || b.cfg.Caller.(*testCaller).callCount.Load() != before+1 {
+	before := b.cfg.Caller.(*fakeAgentCaller).callCount.Load()
+	if res, _ := call("gone"); len(res.Answers) != 1 || res.Answers[0].Error == nil || b.cfg.Caller.(*fakeAgentCaller).callCount.Load() != before+1 {
 		t.Errorf("an agent has gone in the middle, and perhaps done it: %+v", res)
 	}
 	if res, agentIDs := call("echo?target=50%25"); res.CalledAgentCount != 2 || len(agentIDs) != 2 {
@@ -194,7 +194,7 @@ type busyCaller struct {
 	remainingRejections int
 }
 
-func (c *busyCaller) CallAgents(ctx context.Context, req *agentconn.CallRequest, onMessage func(job.Key, *wire.Message) error) error {
+func (c *busyCaller) CallAgents(ctx context.Context, req *agentconn.CallAgentsRequest, onMessage func(job.Key, *wire.Message) error) error {
 	if c.remainingRejections == 0 {
 		return c.Caller.CallAgents(ctx, req, onMessage)
 	}

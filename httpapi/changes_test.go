@@ -47,8 +47,8 @@ func openChangesStream(b *testAPI, target string) func() api.Changes {
 	}
 }
 
-// collectChanges adds messages up until done is content: how many there are depends on the clock.
-func collectChanges(next func() api.Changes, done func(sum *api.Changes) bool) *api.Changes {
+// mergeChangesUntil adds messages up until done is content: how many there are depends on the clock.
+func mergeChangesUntil(next func() api.Changes, done func(sum *api.Changes) bool) *api.Changes {
 	sum := &api.Changes{Events: map[string]int64{}, Changed: map[string][]string{}}
 	for !done(sum) {
 		c := next()
@@ -71,7 +71,7 @@ func TestChanges(t *testing.T) {
 	id := b.submitJob()
 	b.post("/v1/jobs?namespace=team-a", `{"type":"echo"}`).wantStatus(201)
 	b.finishJob(id, b.dispatchJob(id), job.Completed)
-	sum := collectChanges(next, func(sum *api.Changes) bool { return sum.Events["job.completed"] > 0 })
+	sum := mergeChangesUntil(next, func(sum *api.Changes) bool { return sum.Events["job.completed"] > 0 })
 	if sum.Events["job.submitted"] != 1 || sum.Leader != "n1" || sum.Index == 0 {
 		t.Errorf("the changes are %+v", sum)
 	}
@@ -87,7 +87,7 @@ func TestChangesAreReportedOnlyWhenListsShowThem(t *testing.T) {
 	b := newTestAPIWithMachine(t, fsm.Config{MinFlushInterval: 400 * time.Millisecond})
 	expectListed := func(when string, id job.ID) {
 		t.Helper()
-		jobs, _, err := b.node.machine.Query().Jobs(t.Context(), model.Filter{}, 0, 1)
+		jobs, _, err := b.node.machine.Query().ListJobsWithoutTimeout(t.Context(), model.Filter{}, 0, 1)
 		if err != nil || len(jobs) == 0 || jobs[0].ID != id {
 			t.Errorf("%s, the list does not start with job %d: %v, %v", when, id, jobs, err)
 		}
@@ -97,7 +97,7 @@ func TestChangesAreReportedOnlyWhenListsShowThem(t *testing.T) {
 	next := openChangesStream(b, "/v1/changes?every=100ms")
 	expectListed("when the stream opened", id)
 	id = b.submitJob()
-	collectChanges(next, func(sum *api.Changes) bool { return sum.Events["job.submitted"] > 0 })
+	mergeChangesUntil(next, func(sum *api.Changes) bool { return sum.Events["job.submitted"] > 0 })
 	expectListed("after the message", id)
 }
 

@@ -19,8 +19,8 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 )
 
-// testCluster notes what is asked of it.
-type testCluster struct {
+// fakeCluster notes what is asked of it.
+type fakeCluster struct {
 	mu          sync.Mutex
 	callLog     []string
 	injectedErr error
@@ -35,49 +35,49 @@ type testCluster struct {
 	backupFunc func() (*os.File, error)
 }
 
-func newTestCluster() *testCluster { return &testCluster{backupContent: []byte("a database")} }
+func newFakeCluster() *fakeCluster { return &fakeCluster{backupContent: []byte("a database")} }
 
-func (c *testCluster) recordCall(format string, args ...any) error {
+func (c *fakeCluster) recordCall(format string, args ...any) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.callLog = append(c.callLog, fmt.Sprintf(format, args...))
 	return c.injectedErr
 }
 
-func (c *testCluster) recordedCalls() string {
+func (c *fakeCluster) joinedCallLog() string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return strings.Join(c.callLog, ", ")
 }
 
-func (c *testCluster) Members(context.Context) ([]api.Member, error) {
+func (c *fakeCluster) Members(context.Context) ([]api.Member, error) {
 	return []api.Member{
 		{Server: api.Server{ID: "n1", Address: "10.0.0.1:7701", Voter: true}, Leader: true, HTTP: "http://10.0.0.1:7700", Version: "1.2.3", Alive: true, Applied: 7},
 		{Server: api.Server{ID: "n2", Address: "10.0.0.2:7701"}, Alive: true, LastContact: time.Now(), Lag: 3, Installing: &api.SnapshotProgress{Bytes: 1, Size: 4}},
 	}, c.injectedErr
 }
 
-func (c *testCluster) Join(_ context.Context, addr string) error {
+func (c *fakeCluster) Join(_ context.Context, addr string) error {
 	return c.recordCall("join %s", addr)
 }
 
-func (c *testCluster) Remove(_ context.Context, id string, force bool) error {
+func (c *fakeCluster) Remove(_ context.Context, id string, force bool) error {
 	return c.recordCall("remove %s %t", id, force)
 }
 
-func (c *testCluster) TransferLeadership(_ context.Context, to string) (string, error) {
+func (c *fakeCluster) TransferLeadership(_ context.Context, to string) (string, error) {
 	return "n2", c.recordCall("transfer %q", to)
 }
 
-func (c *testCluster) Drain(_ context.Context, id string, on bool) error {
+func (c *fakeCluster) Drain(_ context.Context, id string, on bool) error {
 	return c.recordCall("drain %s %t", id, on)
 }
 
-func (c *testCluster) Verify(context.Context) (api.Verification, error) {
+func (c *fakeCluster) Verify(context.Context) (api.Verification, error) {
 	return api.Verification{Index: 7, Equal: true, Hashes: map[string]string{"n1": "ab", "n2": "ab"}, Missing: []string{"n3"}}, c.recordCall("verify")
 }
-func (c *testCluster) Snapshot(context.Context) (uint64, error) { return 7, c.recordCall("snapshot") }
-func (c *testCluster) Backup(context.Context) (*os.File, int, error) {
+func (c *fakeCluster) Snapshot(context.Context) (uint64, error) { return 7, c.recordCall("snapshot") }
+func (c *fakeCluster) Backup(context.Context) (*os.File, int, error) {
 	if c.backupFunc != nil {
 		f, err := c.backupFunc()
 		return f, 0, err
@@ -91,7 +91,7 @@ func (c *testCluster) Backup(context.Context) (*os.File, int, error) {
 	return f, 2, errors.Join(err, err2, os.Remove(f.Name()), c.recordCall("backup"))
 }
 
-func (c *testCluster) Restore(ctx context.Context, path string, opts cluster.RestoreOptions) (int, error) {
+func (c *fakeCluster) Restore(ctx context.Context, path string, opts cluster.RestoreOptions) (int, error) {
 	if c.onRestore != nil {
 		c.onRestore(ctx)
 	}
@@ -103,9 +103,9 @@ func (c *testCluster) Restore(ctx context.Context, path string, opts cluster.Res
 	return 3, c.recordCall("restore")
 }
 
-func newClusterTestAPI(t *testing.T) (*testAPI, *testCluster) {
+func newClusterTestAPI(t *testing.T) (*testAPI, *fakeCluster) {
 	t.Helper()
-	c := newTestCluster()
+	c := newFakeCluster()
 	dir := t.TempDir()
 	return newTestAPI(t, func(cfg *Config) { cfg.Cluster, cfg.TempDir = c, dir }), c
 }
@@ -126,8 +126,8 @@ func TestClusterRoutesCallCluster(t *testing.T) {
 	} {
 		c.callLog = nil
 		r := b.post("/v1/cluster/"+tt.path, tt.body).wantStatus(200)
-		if c.recordedCalls() != tt.want || !strings.Contains(string(r.body), tt.answer) {
-			t.Errorf("%s %s: asked %s, answered %s", tt.path, tt.body, c.recordedCalls(), r.body)
+		if c.joinedCallLog() != tt.want || !strings.Contains(string(r.body), tt.answer) {
+			t.Errorf("%s %s: asked %s, answered %s", tt.path, tt.body, c.joinedCallLog(), r.body)
 		}
 	}
 	var info api.ClusterInfo
@@ -160,8 +160,8 @@ func TestClusterRoutesRejectBadInput(t *testing.T) {
 			t.Errorf("%s %s: %+v", tt.path, tt.body, p)
 		}
 	}
-	if c.recordedCalls() != "" {
-		t.Errorf("asked %s", c.recordedCalls())
+	if c.joinedCallLog() != "" {
+		t.Errorf("asked %s", c.joinedCallLog())
 	}
 	b.post("/v1/cluster/remove", "").wantProblem(415, "unsupported_media_type")
 }

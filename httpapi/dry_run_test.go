@@ -69,8 +69,8 @@ func TestSubmissionDryRun(t *testing.T) {
 					t.Errorf("%q, and foreseen was %q", p.Detail, x.Problem.Detail)
 				}
 			case x.Job != 0:
-				if j := r.job(); j.ID != x.Job || r.header.Get(submitapi.JoinedHeader) != x.DedupOutcome.String() {
-					t.Errorf("job %d, %s", j.ID, r.header.Get(submitapi.JoinedHeader))
+				if j := r.job(); j.ID != x.Job || r.header.Get(submitapi.DedupOutcomeHeader) != x.DedupOutcome.String() {
+					t.Errorf("job %d, %s", j.ID, r.header.Get(submitapi.DedupOutcomeHeader))
 				}
 			case (r.job().State == job.Failed) != (x.Outcome == "fails"):
 				t.Errorf("the job is %s", r.job().State)

@@ -57,7 +57,7 @@ func TestRunBatchLimitsExpandedSize(t *testing.T) {
 
 func TestRunBatchChargesDefaultsToRequestMemory(t *testing.T) {
 	t.Parallel()
-	b, _ := newMemoryTestAPI(t)
+	b, _ := newLowMemoryTestAPI(t)
 	putWorkflowWithLargeDefault(b)
 	b.post("/v1/workflows/w/runs/batch", repeatedJSONArray("{}", 20)).wantProblem(429, "memory_full")
 }
@@ -202,8 +202,8 @@ func TestNewBatchLimitsDependencies(t *testing.T) {
 
 func TestBackfillIsChargedAtExpandedSize(t *testing.T) {
 	t.Parallel()
-	b, budget := newMemoryTestAPI(t)
-	budget.RequestBodies.Acquire(1) // an empty pool admits a request of any size
+	b, budget := newLowMemoryTestAPI(t)
+	budget.RequestBodies.AcquireOrReject(1) // an empty pool admits a request of any size
 	defer budget.RequestBodies.Release(1)
 	putWorkflowWithLargeDefault(b)
 	b.put("/v1/schedules/s", `{"expressions":"0 0 * * *","workflow":"w"}`).wantStatus(201)

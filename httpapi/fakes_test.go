@@ -18,7 +18,7 @@ import (
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
-type fsmFilter = model.Filter
+type jobFilter = model.Filter
 
 // localHub is that of a node alone.
 type localHub struct{ *agentconn.Hub }
@@ -107,9 +107,9 @@ func newTextLogger(w *strings.Builder) *slog.Logger {
 	return slog.New(slog.NewTextHandler(w, &slog.HandlerOptions{Level: slog.LevelDebug}))
 }
 
-// waitForOpenStreams waits until so many streams and waiting requests are open. It watches
+// waitForLongRequests waits until so many streams and waiting requests are open. It watches
 // the API's own count, whose changes nothing else announces.
-func (p *testAPI) waitForOpenStreams(n int) {
+func (p *testAPI) waitForLongRequests(n int) {
 	p.t.Helper()
 	for {
 		if p.restServer.LongRequestCount() >= n {
@@ -122,8 +122,8 @@ func (p *testAPI) waitForOpenStreams(n int) {
 	}
 }
 
-// waitForClosedStreams waits until no streams are open.
-func (p *testAPI) waitForClosedStreams() {
+// waitForNoLongRequests waits until no streams are open.
+func (p *testAPI) waitForNoLongRequests() {
 	p.t.Helper()
 	for {
 		if p.restServer.LongRequestCount() == 0 {

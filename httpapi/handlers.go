@@ -25,9 +25,9 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/workflowapi"
 )
 
-// newResources creates the handler of each area and returns all resources, in the order of the
+// newHandlersAndResources creates the handler of each area and returns all resources, in the order of the
 // OpenAPI document. To add an area, create its handler here and list its resource.
-func (a *API) newResources(cfg *Config) []rest.Resource {
+func (a *API) newHandlersAndResources(cfg *Config) []rest.Resource {
 	b, m := a.backend, cfg.Machine
 
 	jobs := &jobapi.Handler{Backend: b, Machine: m, Admitter: cfg.Admitter, Scheduler: cfg.Scheduler, DiskLow: cfg.DiskLow}
@@ -42,7 +42,7 @@ func (a *API) newResources(cfg *Config) []rest.Resource {
 
 	runs := &runapi.Handler{
 		Backend: b, Machine: m, Definitions: cfg.WorkflowDefinitions, SubmitHandler: submissions,
-		Auth: a.authenticator, WebhookSecret: cfg.WebhookSecret, DiskLow: cfg.DiskLow,
+		Auth: a.authenticator, LookupWebhookSecret: cfg.WebhookSecret, DiskLow: cfg.DiskLow,
 	}
 	workflows := &workflowapi.Handler{Backend: b, Machine: m, Definitions: cfg.WorkflowDefinitions, RunHandler: runs}
 	schedules := &scheduleapi.Handler{

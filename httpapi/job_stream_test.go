@@ -32,12 +32,12 @@ func TestJobStreamReportsMissingTail(t *testing.T) {
 // busyHub refuses the first stream.
 type busyHub struct {
 	localHub
-	rejectedFirst bool
+	hasRejectedFirstStream bool
 }
 
 func (h *busyHub) StreamOutput(_ context.Context, _ string, _ agentconn.OutputOptions, each func(*wire.Chunk) error) error {
-	if !h.rejectedFirst {
-		h.rejectedFirst = true
+	if !h.hasRejectedFirstStream {
+		h.hasRejectedFirstStream = true
 		return job.Errorf(job.Unavailable, "too_many_streams", "it has as many as it takes")
 	}
 	return each(&wire.Chunk{Bytes: []byte("all of it")})

@@ -119,7 +119,7 @@ func TestCloseReleasesWaitingRequests(t *testing.T) {
 	id := b.submitJob()
 	got := make(chan *testResponse, 1)
 	go func() { got <- b.get(fmt.Sprintf("/v1/jobs/%d?wait=10m", id)) }()
-	b.waitForOpenStreams(1)
+	b.waitForLongRequests(1)
 	b.Close()
 	if j := (<-got).wantStatus(200).job(); j.State != job.Pending {
 		t.Errorf("state %v", j.State)

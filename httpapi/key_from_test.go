@@ -10,7 +10,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 )
 
-func computedKeys(s *job.Spec) (keys []string) {
+func limitAndFairnessKeys(s *job.Spec) (keys []string) {
 	for _, c := range s.Concurrency {
 		keys = append(keys, c.Key+c.KeyFrom)
 	}
@@ -24,7 +24,7 @@ func TestKeyFrom(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
 	const tenant = `"\"tenant:\" + payload.tenant"`
-	keys := func(r *testResponse) []string { return computedKeys(r.job().Spec) }
+	keys := func(r *testResponse) []string { return limitAndFairnessKeys(r.job().Spec) }
 	check := func(label string, got, want []string) {
 		t.Helper()
 		if !reflect.DeepEqual(got, want) {
@@ -41,19 +41,19 @@ func TestKeyFrom(t *testing.T) {
 	check("the type's beside its own", keys(b.post("/v1/jobs", `{"type":"mail","payload":{"tenant":"a"},"concurrency":[],"fairness_key":"own"}`).wantStatus(201)), []string{"smtp", "own"})
 	var result api.BatchResult
 	b.post("/v1/jobs/batch", `[{"type":"mail","payload":{"tenant":"b"}}]`, "Prefer", "return=representation").wantStatus(200).decode(&result)
-	check("in a request with many", computedKeys(result.Items[0].Job.Spec), []string{"tenant:b", "smtp", "b"})
+	check("in a request with many", limitAndFairnessKeys(result.Items[0].Job.Spec), []string{"tenant:b", "smtp", "b"})
 	var created api.CreatedBatch
 	b.post("/v1/batches", `{"jobs":[{"type":"mail","payload":{"tenant":"c"}}],"on_complete":{"type":"mail","payload":{"tenant":"d"}}}`).wantStatus(201).decode(&created)
 	j, err := b.machine.Job(t.Context(), created.JobIDs[0])
 	if err != nil {
 		t.Fatal(err)
 	}
-	check("in a new batch", computedKeys(j.Spec), []string{"tenant:c", "smtp", "c"})
+	check("in a new batch", limitAndFairnessKeys(j.Spec), []string{"tenant:c", "smtp", "c"})
 	b.finishJob(j.ID, b.dispatchJob(j.ID), job.Completed)
 	if j, err = b.machine.Job(t.Context(), j.ID+1); err != nil {
 		t.Fatal(err)
 	}
-	check("the callback's", computedKeys(j.Spec), []string{"tenant:d", "smtp", "d"})
+	check("the callback's", limitAndFairnessKeys(j.Spec), []string{"tenant:d", "smtp", "d"})
 	if x := b.post("/v1/explain", `{"type":"mail","payload":{"tenant":"a"}}`).wantStatus(200); !strings.Contains(string(x.body), `"key":"tenant:a"`) {
 		t.Errorf("foreseen is %s", x.body)
 	}
@@ -64,7 +64,7 @@ func TestKeyFromInSchedules(t *testing.T) {
 	b := newTestAPI(t)
 	run := func() []string {
 		t.Helper()
-		return computedKeys(b.post("/v1/schedules/s/run", "").wantStatus(201).job().Spec)
+		return limitAndFairnessKeys(b.post("/v1/schedules/s/run", "").wantStatus(201).job().Spec)
 	}
 	check := func(label string, want ...string) {
 		t.Helper()

@@ -17,7 +17,7 @@ import (
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
-func logLines(first int64, texts ...string) []job.LogLine {
+func makeLogLines(first int64, texts ...string) []job.LogLine {
 	var out []job.LogLine
 	for i, text := range texts {
 		out = append(out, job.LogLine{Seq: first + int64(i), Time: 1_800_000_000_000, Level: "info", Text: text})
@@ -36,7 +36,7 @@ func TestLogs(t *testing.T) {
 		t.Errorf("%+v", log)
 	}
 	fence := b.dispatchJob(id)
-	b.propose(&command.AppendLog{Job: id, Fence: fence, Lines: logLines(1, "one", "two\nlines", "three", "four")})
+	b.propose(&command.AppendLog{Job: id, Fence: fence, Lines: makeLogLines(1, "one", "two\nlines", "three", "four")})
 	b.get(target).wantStatus(200).decode(&log)
 	if len(log.Lines) != 4 || log.Lines[0].Text != "one" || log.Lines[3].Seq != 4 || log.Attempt != 1 || log.Lines[0].Attempt != 1 || log.Lines[0].Fence != fence {
 		t.Errorf("%+v", log)
@@ -176,7 +176,7 @@ func TestLogsFollow(t *testing.T) {
 	b := newTestAPI(t, func(c *Config) { c.Hub = nil })
 	sessions := make(chan string, 10)
 	b.hub = agentconn.New(agentconn.Config{NodeID: "n1", SendToLeader: func(envs []wire.Envelope) {
-		if envs[0].OpenSession != nil {
+		if envs[0].OpenSessionHello != nil {
 			sessions <- envs[0].Session
 		}
 	}})
@@ -187,7 +187,7 @@ func TestLogsFollow(t *testing.T) {
 	fence := b.dispatchJob(id)
 	session := <-sessions
 	b.dispatchToAgent(c, session, id, fence)
-	b.propose(&command.AppendLog{Job: id, Fence: fence, Lines: logLines(1, "kept")})
+	b.propose(&command.AppendLog{Job: id, Fence: fence, Lines: makeLogLines(1, "kept")})
 	target := fmt.Sprintf("%s/v1/jobs/%d/logs", url, id)
 	l := openStreamClient(t, target, "Accept", "text/event-stream")
 	text := func(ev sseEvent) string {
@@ -214,7 +214,7 @@ func TestLogsFollow(t *testing.T) {
 	}
 	// Line 3 was dropped on the way: what follows waits until it is kept.
 	logged(fence, 4, "four")
-	b.propose(&command.AppendLog{Job: id, Fence: fence, Lines: logLines(2, "live", "three")})
+	b.propose(&command.AppendLog{Job: id, Fence: fence, Lines: makeLogLines(2, "live", "three")})
 	if ev := l.wantEvent("log"); text(ev) != "three" {
 		t.Errorf("%+v", ev)
 	}
@@ -229,7 +229,7 @@ func TestLogsFollow(t *testing.T) {
 	if ev := l.wantEvent("log"); text(ev) != "again" || ev.id != "2.1" {
 		t.Errorf("%+v", ev)
 	}
-	b.propose(&command.AppendLog{Job: id, Fence: second, Lines: logLines(1, "again", "last")})
+	b.propose(&command.AppendLog{Job: id, Fence: second, Lines: makeLogLines(1, "again", "last")})
 	b.finishJob(id, second, job.Completed)
 	if ev := l.wantEvent("log"); text(ev) != "last" {
 		t.Errorf("%+v", ev)

@@ -18,8 +18,8 @@ import (
 	"github.com/orrery-io/orrery/internal/memory"
 )
 
-// newMemoryTestAPI is an API with room for little.
-func newMemoryTestAPI(t *testing.T) (*testAPI, *MemoryBudget) {
+// newLowMemoryTestAPI is an API with room for little.
+func newLowMemoryTestAPI(t *testing.T) (*testAPI, *MemoryBudget) {
 	r := &MemoryBudget{RequestBodies: memory.NewPool("bodies", 4<<20), Responses: memory.NewPool("answers", 8<<20), Streams: memory.NewPool("streams", 4*rest.WaitingRequestMemoryBytes)}
 	full := false
 	r.NodeMemoryExhausted = func() bool { return full }
@@ -40,9 +40,9 @@ func largeSubmissionBody() string {
 
 func TestBodyMemoryLimit(t *testing.T) {
 	t.Parallel()
-	b, r := newMemoryTestAPI(t)
+	b, r := newLowMemoryTestAPI(t)
 	b.post("/v1/jobs", largeSubmissionBody()).wantStatus(201)
-	r.RequestBodies.Acquire(3 << 20)
+	r.RequestBodies.AcquireOrReject(3 << 20)
 	p := b.post("/v1/jobs", largeSubmissionBody())
 	p.wantProblem(429, "memory_full")
 	if p.header.Get("Retry-After") == "" {
@@ -60,7 +60,7 @@ func TestExhaustedMemoryRejectsRequests(t *testing.T) {
 	id := b.submitJob()
 	b.post("/v1/jobs", `{"type":"echo"}`).wantProblem(429, "memory_full")
 	b.post("/v1/jobs/batch", `[{"type":"echo"}]`).wantProblem(429, "memory_full")
-	b.put("/v1/schedules/s", nightlySchedule).wantProblem(429, "memory_full")
+	b.put("/v1/schedules/s", nightlyScheduleJSON).wantProblem(429, "memory_full")
 	b.get("/v1/jobs/" + id.String()).wantStatus(200)
 	b.post("/v1/jobs/"+id.String()+"/cancel", "").wantStatus(200)
 	b.post("/v1/operations", `{"action":"cancel","filter":{}}`).wantStatus(202)
@@ -70,7 +70,7 @@ func TestExhaustedMemoryRejectsRequests(t *testing.T) {
 
 func TestResponseMemoryLimit(t *testing.T) {
 	t.Parallel()
-	b, r := newMemoryTestAPI(t)
+	b, r := newLowMemoryTestAPI(t)
 	for range 5 {
 		b.post("/v1/jobs", largeSubmissionBody()).wantStatus(201)
 	}
@@ -95,9 +95,9 @@ func TestResponseMemoryLimit(t *testing.T) {
 
 func TestStreamMemoryLimit(t *testing.T) {
 	t.Parallel()
-	b, r := newMemoryTestAPI(t)
+	b, r := newLowMemoryTestAPI(t)
 	id := b.submitJob()
-	r.Streams.Acquire(4 * rest.WaitingRequestMemoryBytes)
+	r.Streams.AcquireOrReject(4 * rest.WaitingRequestMemoryBytes)
 	b.get("/v1/jobs/"+id.String()+"?wait=10s").wantProblem(503, "too_many_streams")
 	b.sendRequest(http.MethodGet, "/v1/events", "", "Accept", rest.MediaSSE).wantProblem(503, "too_many_streams")
 	b.sendRequest(http.MethodGet, "/v1/jobs/"+id.String()+"/logs", "", "Accept", rest.MediaSSE).wantProblem(503, "too_many_streams")
@@ -135,7 +135,7 @@ func checkWaiterRetainsNoRow(t *testing.T, query string) {
 		return int64(m.HeapAlloc) //nolint:gosec // far below
 	}
 	before := live()
-	responsePool.Acquire(8 << 20)
+	responsePool.AcquireOrReject(8 << 20)
 	ctx, cancel := context.WithCancel(t.Context())
 	var all sync.WaitGroup
 	var responded atomic.Int64
@@ -167,7 +167,7 @@ func TestHTTP2RequestsAreLimitedByMemory(t *testing.T) {
 		b.ServeHTTP(w, r)
 		return w.Code
 	}
-	pool.Acquire(40 << 10)
+	pool.AcquireOrReject(40 << 10)
 	if small, large, http1 := status(2, 1), status(2, 30<<10), status(1, 30<<10); small != 200 || large != 429 || http1 != 200 {
 		t.Errorf("small headers got %d, large ones %d, and large ones over HTTP/1 %d", small, large, http1)
 	}
@@ -179,8 +179,8 @@ func TestHTTP2RequestsAreLimitedByMemory(t *testing.T) {
 func TestUnpagedListsReserveMemory(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		b, r := newMemoryTestAPI(t)
-		r.Responses.Acquire(8 << 20)
+		b, r := newLowMemoryTestAPI(t)
+		r.Responses.AcquireOrReject(8 << 20)
 		defer r.Responses.Release(8 << 20)
 		for _, path := range []string{"/v1/queues", "/v1/limits", "/v1/operations", "/v1/namespaces", "/v1/overview", "/v1/workflows/w/versions"} {
 			b.get(path).wantProblem(429, "memory_full")

@@ -49,7 +49,7 @@ func (m *metrics) observeRequest(route string, w *rest.Response, took time.Durat
 		route = "none"
 	}
 	m.requestsTotal.WithLabelValues(route, statusLabel(w.Status)).Inc()
-	if !w.Streaming {
+	if !w.IsLongRunning {
 		m.requestDurations.WithLabelValues(route).Observe(took.Seconds())
 	}
 }

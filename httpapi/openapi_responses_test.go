@@ -25,7 +25,7 @@ func (p *testAPI) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if rec.status == 0 || rec.writeFailed || r.Method == http.MethodHead {
 		return
 	}
-	if err := sharedValidator.validateResponse(p.API, r.Pattern, rec.status, rec.mediaType, rec.body.Bytes()); err != nil {
+	if err := sharedResponseValidator.validateResponse(p.API, r.Pattern, rec.status, rec.mediaType, rec.body.Bytes()); err != nil {
 		p.t.Errorf("%s %.100s: the response violates the OpenAPI document: %v\n%.500s", r.Method, r.URL, err, rec.body.Bytes())
 	}
 }
@@ -73,7 +73,7 @@ type responseValidator struct {
 	compiler        *jsonschema.Compiler
 }
 
-var sharedValidator responseValidator
+var sharedResponseValidator responseValidator
 
 // lookupJSONPath returns the object at a path of keys, or nil.
 func lookupJSONPath(v any, keys ...string) map[string]any {
@@ -170,7 +170,7 @@ func TestValidatorRejectsWrongResponses(t *testing.T) {
 		{201, rest.MediaJSON, `{"operations":[]}`, false},
 		{500, "application/problem+json", `{}`, false},
 	} {
-		if err := sharedValidator.validateResponse(b.API, "GET /v1/operations", tt.status, tt.media, []byte(tt.body)); (err == nil) != tt.valid {
+		if err := sharedResponseValidator.validateResponse(b.API, "GET /v1/operations", tt.status, tt.media, []byte(tt.body)); (err == nil) != tt.valid {
 			t.Errorf("%d %s %s: %v", tt.status, tt.media, tt.body, err)
 		}
 	}

@@ -32,8 +32,8 @@ type openAPIOperation struct {
 		Description string
 		Content     map[string]struct{ Schema map[string]any }
 	}
-	Curl       string `json:"x-curl"`
-	Permission string `json:"x-permission"`
+	CurlExample string `json:"x-curl"`
+	Permission  string `json:"x-permission"`
 }
 
 type openAPIDocument struct {
@@ -136,7 +136,7 @@ func TestOpenAPIIsValid(t *testing.T) {
 			if op.Summary == "" || len(op.Tags) != 1 || !slices.Contains(tags, op.Tags[0]) {
 				t.Errorf("%s: summary %q, tags %q", at, op.Summary, op.Tags)
 			}
-			if op.Curl == "" && op.OperationID != "docs" && op.OperationID != "connectAgent" {
+			if op.CurlExample == "" && op.OperationID != "docs" && op.OperationID != "connectAgent" {
 				t.Errorf("%s has no example", at)
 			}
 			if op.Permission == "" || strings.Contains(op.Permission, " ") {
@@ -186,7 +186,7 @@ func checkOperationDocumented(t *testing.T, at, path string, op *openAPIOperatio
 // TestOpenAPIMatchesResponses holds answers against their schemas.
 func TestOpenAPIMatchesResponses(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t, func(c *Config) { c.Cluster = newTestCluster() })
+	b := newTestAPI(t, func(c *Config) { c.Cluster = newFakeCluster() })
 	doc, _ := loadOpenAPI(t, b)
 	id := b.createDeadLetter(func(s *job.Spec) {
 		s.Payload, s.Tags, s.Metadata, s.Timeout = job.JSON(`{}`), []string{"a"}, job.Labels{{Key: "k", Value: "v"}}, job.Second
@@ -205,8 +205,8 @@ func TestOpenAPIMatchesResponses(t *testing.T) {
 				t.Errorf("%s.%s is not described", schema, name)
 				continue
 			}
-			if want, ok := p["type"].(string); ok && want != typeOfJSON(value) && (want != "number" || typeOfJSON(value) != "integer") {
-				t.Errorf("%s.%s is %s, described as %s", schema, name, typeOfJSON(value), want)
+			if want, ok := p["type"].(string); ok && want != jsonSchemaTypeName(value) && (want != "number" || jsonSchemaTypeName(value) != "integer") {
+				t.Errorf("%s.%s is %s, described as %s", schema, name, jsonSchemaTypeName(value), want)
 			}
 		}
 		for _, name := range s.Required {
@@ -328,7 +328,7 @@ func checkScheduleResponses(b *testAPI, get func(string) map[string]any, check f
 	check("TickList", ticks)
 	check("Tick", ticks["ticks"].([]any)[0])
 	var v map[string]any
-	b.post("/v1/schedules/preview", nightlySchedule).wantStatus(200).decode(&v)
+	b.post("/v1/schedules/preview", nightlyScheduleJSON).wantStatus(200).decode(&v)
 	check("SchedulePreview", v)
 	v = nil
 	b.post("/v1/schedules/s/backfill", `{"from":"2020-01-01T00:00:00Z","to":"2020-01-01T02:00:00Z"}`).wantStatus(200).decode(&v)
@@ -340,7 +340,7 @@ func checkScheduleResponses(b *testAPI, get func(string) map[string]any, check f
 	check("FieldError", v["errors"].([]any)[0])
 }
 
-func typeOfJSON(v any) string {
+func jsonSchemaTypeName(v any) string {
 	switch v := v.(type) {
 	case string:
 		return "string"

@@ -16,8 +16,8 @@ import (
 	"github.com/orrery-io/orrery/scheduler/operations"
 )
 
-// startBulkRunner has the node carry out operations until the test ends, or stop is called.
-func (p *testAPI) startBulkRunner() (stop func()) {
+// startOperationsService has the node carry out operations until the test ends, or stop is called.
+func (p *testAPI) startOperationsService() (stop func()) {
 	ctx, cancel := context.WithCancel(context.WithoutCancel(p.t.Context()))
 	var wg sync.WaitGroup
 	wg.Go(func() {
@@ -61,7 +61,7 @@ func TestOperations(t *testing.T) {
 		t.Errorf("repeated it is operation %d, first %d", again.ID, o.ID)
 	}
 
-	stop := b.startBulkRunner()
+	stop := b.startOperationsService()
 	b.get("/v1/operations/" + o.ID.String() + "?wait=1m").wantStatus(200).decode(&o)
 	if o.State != job.OperationCompleted || o.Done != 3 || o.Progress != 100 {
 		t.Errorf("it is %+v", o)
@@ -125,7 +125,7 @@ func TestLargeRedriveStartsOperation(t *testing.T) {
 	for range operationapi.MaxInlineDeadLetters + 1 {
 		b.createDeadLetter()
 	}
-	b.startBulkRunner()
+	b.startOperationsService()
 	const body = `{"filter":{"type":"echo"},"queue":"again"}`
 	var a, again api.DeadLetterResult
 	b.post("/v1/dead-letters/redrive", body, "Orrery-Request-Id", "a").wantStatus(202).decode(&a)

@@ -67,19 +67,19 @@ func TestResumeQueueUnknown(t *testing.T) {
 }
 
 // queueRemovingNode removes a queue as soon as it was paused or resumed.
-type queueRemovingNode struct{ *testNode }
+type queueRemovingNode struct{ *fakeNode }
 
 func (n queueRemovingNode) Propose(ctx context.Context, items ...command.Item) ([]command.Result, error) {
-	results, err := n.testNode.Propose(ctx, items...)
+	results, err := n.fakeNode.Propose(ctx, items...)
 	if c, ok := items[0].Command.(*command.SetQueue); ok && err == nil {
-		_, err = n.testNode.Propose(ctx, command.Item{Command: &command.DeleteQueue{Queue: c.Queue}})
+		_, err = n.fakeNode.Propose(ctx, command.Item{Command: &command.DeleteQueue{Queue: c.Queue}})
 	}
 	return results, err
 }
 
 func TestPauseQueueRemovedConcurrently(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t, func(c *Config) { c.Node = queueRemovingNode{c.Node.(*testNode)} })
+	b := newTestAPI(t, func(c *Config) { c.Node = queueRemovingNode{c.Node.(*fakeNode)} })
 	p := b.post("/v1/queues/mail/pause", "").wantProblem(404, "queue_not_found")
 	if !strings.Contains(p.Detail, "was paused, and has been removed since") {
 		t.Errorf("%+v", p)

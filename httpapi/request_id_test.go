@@ -40,8 +40,8 @@ func TestRequestIDReuseIsRejected(t *testing.T) {
 		{"redrive", "POST", "/v1/dead-letters/redrive", dead},
 		{"purge", "POST", "/v1/dead-letters/purge", dead},
 		{"purge by id", "POST", "/v1/dead-letters/purge", `{"ids":[3]}`},
-		{"set a schedule", "PUT", "/v1/schedules/s", nightlySchedule},
-		{"set another schedule", "PUT", "/v1/schedules/other", nightlySchedule},
+		{"set a schedule", "PUT", "/v1/schedules/s", nightlyScheduleJSON},
+		{"set another schedule", "PUT", "/v1/schedules/other", nightlyScheduleJSON},
 		{"patch a schedule", "PATCH", "/v1/schedules/s", `{"overlap":"skip"}`},
 		{"run a schedule", "POST", "/v1/schedules/s/run", ""},
 		{"pause a schedule", "POST", "/v1/schedules/s/pause", ""},
@@ -58,7 +58,7 @@ func TestRequestIDReuseIsRejected(t *testing.T) {
 			}
 			n++
 			request := fmt.Sprint(id, n)
-			b.put("/v1/schedules/s", nightlySchedule)
+			b.put("/v1/schedules/s", nightlyScheduleJSON)
 			if r := b.sendRequest(first.method, first.target, first.body, "Orrery-Request-Id", request); r.header.Get("Orrery-Repeated") != "" || r.status == 422 {
 				t.Fatalf("%s: %d %s", first.name, r.status, r.body)
 			}
@@ -124,8 +124,8 @@ func TestRepeatedRequestReturnsFirstResult(t *testing.T) {
 	})
 	t.Run("a condition that was met is not asked again", func(t *testing.T) {
 		b := newTestAPI(t)
-		b.put("/v1/schedules/s", nightlySchedule, "If-None-Match", "*", "Orrery-Request-Id", "a").wantStatus(201)
-		r := b.put("/v1/schedules/s", nightlySchedule, "If-None-Match", "*", "Orrery-Request-Id", "a").wantStatus(201)
+		b.put("/v1/schedules/s", nightlyScheduleJSON, "If-None-Match", "*", "Orrery-Request-Id", "a").wantStatus(201)
+		r := b.put("/v1/schedules/s", nightlyScheduleJSON, "If-None-Match", "*", "Orrery-Request-Id", "a").wantStatus(201)
 		if r.header.Get("Orrery-Repeated") != "true" {
 			t.Errorf("%v", r.header)
 		}
@@ -136,12 +136,12 @@ func TestRepeatedRequestReturnsFirstResult(t *testing.T) {
 	})
 	t.Run("what changed nothing is bound, too", func(t *testing.T) {
 		b := newTestAPI(t)
-		rev := b.put("/v1/schedules/s", nightlySchedule).wantStatus(201).header.Get("ETag")
-		if r := b.put("/v1/schedules/s", nightlySchedule, "Orrery-Request-Id", "a").wantStatus(200); r.header.Get("ETag") != rev {
+		rev := b.put("/v1/schedules/s", nightlyScheduleJSON).wantStatus(201).header.Get("ETag")
+		if r := b.put("/v1/schedules/s", nightlyScheduleJSON, "Orrery-Request-Id", "a").wantStatus(200); r.header.Get("ETag") != rev {
 			t.Errorf("it changed from %s to %s", rev, r.header.Get("ETag"))
 		}
 		b.patch("/v1/schedules/s", `{"overlap":"skip"}`).wantStatus(200)
-		if r := b.put("/v1/schedules/s", nightlySchedule, "Orrery-Request-Id", "a").wantStatus(200); r.schedule().Overlap != job.OverlapSkip {
+		if r := b.put("/v1/schedules/s", nightlyScheduleJSON, "Orrery-Request-Id", "a").wantStatus(200); r.schedule().Overlap != job.OverlapSkip {
 			t.Errorf("a late repetition undid somebody's change: %s", r.body)
 		}
 	})
@@ -161,7 +161,7 @@ func TestRepeatedRequestAfterDeadline(t *testing.T) {
 		var each, all, again api.BatchResult
 		b.post("/v1/jobs/batch", batch, "Orrery-Request-Id", "b").wantStatus(200).decode(&each)
 		b.post("/v1/jobs/batch?atomic=true", batch, "Orrery-Request-Id", "c").wantStatus(200).decode(&all)
-		b.put("/v1/schedules/s", nightlySchedule).wantStatus(201)
+		b.put("/v1/schedules/s", nightlyScheduleJSON).wantStatus(201)
 		b.post("/v1/schedules/s/pause", `{"until":"`+soon+`"}`, "Orrery-Request-Id", "d").wantStatus(200)
 
 		time.Sleep(2 * time.Minute)

@@ -20,7 +20,7 @@ func TestLogPagesAreLimitedInBytes(t *testing.T) {
 	id := b.submitJob()
 	// The text is 400 KB, and 2.4 MB as JSON.
 	texts := slices.Repeat([]string{strings.Repeat("\x01", 4000)}, 100)
-	b.propose(&command.AppendLog{Job: id, Fence: b.dispatchJob(id), Lines: logLines(1, texts...)})
+	b.propose(&command.AppendLog{Job: id, Fence: b.dispatchJob(id), Lines: makeLogLines(1, texts...)})
 	path := "/v1/jobs/" + id.String() + "/logs"
 	for query, first := range map[string]int64{"": 1, "?tail=90": 11, "?tail=60&before=71": 11} {
 		var page api.JobLog
@@ -39,7 +39,7 @@ func TestLogPagesAreLimitedInBytes(t *testing.T) {
 func TestStreamedCallsReserveTheirPayload(t *testing.T) {
 	t.Parallel()
 	pool := memory.NewPool("streams", 3*callapi.BaseCallMemoryBytes)
-	pool.Acquire(1) // an empty pool accepts any size
+	pool.AcquireOrReject(1) // an empty pool accepts any size
 	b := newCallTestAPIWithMemory(t, MemoryBudget{Streams: pool})
 	b.post("/v1/call/echo", `"`+strings.Repeat("x", 2*callapi.BaseCallMemoryBytes)+`"`, "Accept", rest.MediaNDJSON).wantProblem(503, "too_many_streams")
 	b.post("/v1/call/echo", `"x"`, "Accept", rest.MediaNDJSON).wantStatus(200)

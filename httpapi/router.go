@@ -42,7 +42,7 @@ func (a *API) ServeHTTP(rw http.ResponseWriter, r *http.Request) {
 		return
 	}
 	if r.ProtoMajor > 1 {
-		a.serveHTTP2(w, r)
+		a.serveHTTP2WithinBudget(w, r)
 		return
 	}
 	a.mux.ServeHTTP(w, r)
@@ -54,16 +54,16 @@ func (a *API) handlePanic(w *rest.Response, r *http.Request, v any) {
 		panic(v)
 	}
 	w.WriteError(r, fmt.Errorf("panic: %v\n%s", v, debug.Stack()))
-	if w.Streaming || w.Status != http.StatusInternalServerError {
+	if w.IsLongRunning || w.Status != http.StatusInternalServerError {
 		// Part of an answer is out; cutting the connection says that it is not all.
 		panic(http.ErrAbortHandler)
 	}
 }
 
-// serveHTTP2 serves an authenticated HTTP/2 request within MemoryBudget.HTTP2Requests.
-func (a *API) serveHTTP2(w *rest.Response, r *http.Request) {
+// serveHTTP2WithinBudget serves an authenticated HTTP/2 request within MemoryBudget.HTTP2Requests.
+func (a *API) serveHTTP2WithinBudget(w *rest.Response, r *http.Request) {
 	size := connlimit.EstimateRequestBytes(r)
-	if !a.restServer.MemoryBudget.HTTP2Requests.Acquire(size) {
+	if !a.restServer.MemoryBudget.HTTP2Requests.AcquireOrReject(size) {
 		// The response has no body, because the client could stall one with flow control.
 		w.Header().Set("Retry-After", "1")
 		w.WriteHeader(http.StatusTooManyRequests)

@@ -10,7 +10,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 )
 
-func (r *testResponse) ticks() *api.TickList {
+func (r *testResponse) decodeTickList() *api.TickList {
 	r.t.Helper()
 	l := new(api.TickList)
 	r.decode(l)
@@ -32,7 +32,7 @@ func TestRunSchedule(t *testing.T) {
 	// Neither a pause nor an open job keeps it from running.
 	b.post("/v1/schedules/s/pause", "").wantStatus(200)
 	b.post("/v1/schedules/s/run", "").wantStatus(201)
-	list := b.get("/v1/schedules/s/ticks?consistency=linearizable").wantStatus(200).ticks()
+	list := b.get("/v1/schedules/s/ticks?consistency=linearizable").wantStatus(200).decodeTickList()
 	if len(list.Ticks) != 2 || list.Ticks[1].Action != job.TickManual || list.Ticks[1].Job != j.ID || list.Ticks[1].Reason != "data came late" || list.Ticks[1].Late != 0 {
 		t.Errorf("%+v", list)
 	}
@@ -48,10 +48,10 @@ func TestRunSchedule(t *testing.T) {
 func TestRunScheduleWaits(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
-	b.put("/v1/schedules/s", nightlySchedule).wantStatus(201)
+	b.put("/v1/schedules/s", nightlyScheduleJSON).wantStatus(201)
 	got := make(chan *testResponse, 1)
 	go func() { got <- b.post("/v1/schedules/s/run", "", "Prefer", "wait=60") }()
-	b.waitForOpenStreams(1)
+	b.waitForLongRequests(1)
 	id := b.storedSchedule("s").LastJob
 	b.finishJob(id, b.dispatchJob(id), job.Completed)
 	r := (<-got).wantStatus(201)
@@ -63,7 +63,7 @@ func TestRunScheduleWaits(t *testing.T) {
 func TestPauseSchedule(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
-	b.put("/v1/schedules/s", nightlySchedule).wantStatus(201)
+	b.put("/v1/schedules/s", nightlyScheduleJSON).wantStatus(201)
 	s := b.post("/v1/schedules/s/pause", `{"reason":"migration"}`).wantStatus(200).schedule()
 	if !s.Paused || s.State != "paused" || s.PauseReason != "migration" || s.PausedAt == 0 || s.PausedUntil != 0 || s.NextAt != 0 {
 		t.Errorf("%+v", s)

@@ -13,19 +13,19 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 )
 
-func (r *testResponse) backfill() *api.BackfillResult {
+func (r *testResponse) decodeBackfillResult() *api.BackfillResult {
 	r.t.Helper()
 	result := new(api.BackfillResult)
 	r.decode(result)
 	return result
 }
 
-const hourlySchedule = `{"expressions":"@every 1h from 2020-01-01T00:00:00Z","overlap":"skip","template":{"type":"echo","payload":"x"}}`
+const hourlyScheduleJSON = `{"expressions":"@every 1h from 2020-01-01T00:00:00Z","overlap":"skip","template":{"type":"echo","payload":"x"}}`
 
 func TestBackfill(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
-	b.put("/v1/schedules/s", hourlySchedule).wantStatus(201)
+	b.put("/v1/schedules/s", hourlyScheduleJSON).wantStatus(201)
 	at := func(hour int) job.Time { return job.TimeOf(time.Date(2020, 1, 1, hour, 0, 0, 0, time.UTC)) }
 	body := func(from, to job.Time, more string) string {
 		return fmt.Sprintf(`{"from":%q,"to":%q%s}`, from, to, more)
@@ -44,11 +44,11 @@ func TestBackfill(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			b.useSubtest(t)
 			before := b.node.proposedCount()
-			dry := b.post("/v1/schedules/s/backfill", body(tt.from, tt.to, `,"dry_run":true`)).wantStatus(200).backfill()
+			dry := b.post("/v1/schedules/s/backfill", body(tt.from, tt.to, `,"dry_run":true`)).wantStatus(200).decodeBackfillResult()
 			if dry.Count != tt.want || !dry.DryRun || len(dry.Jobs) != 0 || b.node.proposedCount() != before {
 				t.Fatalf("%+v", dry)
 			}
-			got := b.post("/v1/schedules/s/backfill", body(tt.from, tt.to, `,"reason":"again"`)).wantStatus(200).backfill()
+			got := b.post("/v1/schedules/s/backfill", body(tt.from, tt.to, `,"reason":"again"`)).wantStatus(200).decodeBackfillResult()
 			if got.Count != tt.want || len(got.Jobs) != tt.want || got.DryRun || got.First != dry.First || got.Last != dry.Last {
 				t.Fatalf("%+v", got)
 			}
@@ -60,19 +60,19 @@ func TestBackfill(t *testing.T) {
 			}
 		})
 	}
-	list := b.get("/v1/schedules/s/ticks?limit=1&consistency=linearizable").wantStatus(200).ticks()
+	list := b.get("/v1/schedules/s/ticks?limit=1&consistency=linearizable").wantStatus(200).decodeTickList()
 	if x := list.Ticks[0]; x.Action != job.TickBackfilled || x.Planned != at(4) || x.Through != at(5) || x.Count != 2 || x.Job == 0 || x.Reason != "again" || x.Late != 0 {
 		t.Errorf("%+v", x)
 	}
 	t.Run("repeated, it happens once", func(t *testing.T) {
-		first := b.post("/v1/schedules/s/backfill", body(at(3), at(5), ""), "Orrery-Request-Id", "r").wantStatus(200).backfill()
-		again := b.post("/v1/schedules/s/backfill", body(at(3), at(5), ""), "Orrery-Request-Id", "r").wantStatus(200).backfill()
+		first := b.post("/v1/schedules/s/backfill", body(at(3), at(5), ""), "Orrery-Request-Id", "r").wantStatus(200).decodeBackfillResult()
+		again := b.post("/v1/schedules/s/backfill", body(at(3), at(5), ""), "Orrery-Request-Id", "r").wantStatus(200).decodeBackfillResult()
 		if fmt.Sprint(first.Jobs) != fmt.Sprint(again.Jobs) {
 			t.Errorf("jobs %v, then %v", first.Jobs, again.Jobs)
 		}
 	})
 	t.Run("without an end it goes up to now", func(t *testing.T) {
-		got := b.post("/v1/schedules/s/backfill", fmt.Sprintf(`{"from":%q,"dry_run":true}`, now().Add(-10*job.Hour))).wantStatus(200).backfill()
+		got := b.post("/v1/schedules/s/backfill", fmt.Sprintf(`{"from":%q,"dry_run":true}`, now().Add(-10*job.Hour))).wantStatus(200).decodeBackfillResult()
 		if got.Count != 10 {
 			t.Errorf("%+v", got)
 		}
@@ -98,7 +98,7 @@ func TestBackfill(t *testing.T) {
 func TestBackfillLimits(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
-	b.put("/v1/schedules/s", strings.Replace(hourlySchedule, "1h", "1s", 1)).wantStatus(201)
+	b.put("/v1/schedules/s", strings.Replace(hourlyScheduleJSON, "1h", "1s", 1)).wantStatus(201)
 	from := job.TimeOf(time.Date(2020, 1, 1, 0, 0, 0, 0, time.UTC))
 	body := func(n int, more string) string {
 		return fmt.Sprintf(`{"from":%q,"to":%q%s}`, from, from.Add(job.Duration(n)*job.Second), more)
@@ -110,7 +110,7 @@ func TestBackfillLimits(t *testing.T) {
 	if p := b.post("/v1/schedules/s/backfill", body(2_000_000, "")).wantProblem(422, "too_many_ticks"); !strings.Contains(p.Detail, "more than 100000 planned times") {
 		t.Errorf("%+v", p)
 	}
-	got := b.post("/v1/schedules/s/backfill", body(job.MaxBackfillJobs, "")).wantStatus(200).backfill()
+	got := b.post("/v1/schedules/s/backfill", body(job.MaxBackfillJobs, "")).wantStatus(200).decodeBackfillResult()
 	if got.Count != job.MaxBackfillJobs || len(got.Jobs) != job.MaxBackfillJobs || b.storedSchedule("s").Open != job.MaxBackfillJobs {
 		t.Errorf("count %d, %d jobs, %d open", got.Count, len(got.Jobs), b.storedSchedule("s").Open)
 	}

@@ -10,11 +10,11 @@ import (
 )
 
 const (
-	jobSchedule      = `{"expressions":"@daily","overlap":"queue_one","template":{"type":"echo"}}`
-	workflowSchedule = `{"expressions":"@daily","overlap":"queue_one","workflow":"w"}`
+	jobScheduleJSON      = `{"expressions":"@daily","overlap":"queue_one","template":{"type":"echo"}}`
+	workflowScheduleJSON = `{"expressions":"@daily","overlap":"queue_one","workflow":"w"}`
 )
 
-func (p *testAPI) scheduleRow(name string) *job.Schedule {
+func (p *testAPI) mustGetScheduleRow(name string) *job.Schedule {
 	p.t.Helper()
 	row, err := p.machine.Schedule(job.Key(name))
 	if err != nil {
@@ -30,17 +30,17 @@ func TestQueuedTickFollowsScheduleEdit(t *testing.T) {
 		// wantInput is the input of the run that the tick starts. It is empty for a job.
 		wantInput string
 	}{
-		{"job to workflow", jobSchedule, workflowSchedule, `{"n":0}`},
-		{"workflow to job", workflowSchedule, jobSchedule, ""},
-		{"new input", workflowSchedule, `{"expressions":"@daily","overlap":"queue_one","workflow":"w","input":{"n":2}}`, `{"n":2}`},
+		{"job to workflow", jobScheduleJSON, workflowScheduleJSON, `{"n":0}`},
+		{"workflow to job", workflowScheduleJSON, jobScheduleJSON, ""},
+		{"new input", workflowScheduleJSON, `{"expressions":"@daily","overlap":"queue_one","workflow":"w","input":{"n":2}}`, `{"n":2}`},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			b := newTestAPI(t)
 			b.sendRequest(http.MethodPut, "/v1/workflows/w", `{"workflow":"w","input":{"n":{"type":"integer","default":0}},"steps":[{"log":"x"}]}`).wantStatus(201)
-			b.sendRequest(http.MethodPut, "/v1/schedules/s", jobSchedule).wantStatus(201)
+			b.sendRequest(http.MethodPut, "/v1/schedules/s", jobScheduleJSON).wantStatus(201)
 			open := b.post("/v1/schedules/s/run", "").wantStatus(201).job().ID
 			b.sendRequest(http.MethodPut, "/v1/schedules/s", tt.before).wantStatus(200)
-			row := b.scheduleRow("s")
+			row := b.mustGetScheduleRow("s")
 			var run *job.RunSpec
 			if row.Workflow != "" {
 				var err error
@@ -53,7 +53,7 @@ func TestQueuedTickFollowsScheduleEdit(t *testing.T) {
 			b.sendRequest(http.MethodPut, "/v1/schedules/s", tt.after).wantStatus(200)
 			b.propose(&command.Cancel{Job: open})
 
-			created := b.scheduleRow("s").OpenJobs
+			created := b.mustGetScheduleRow("s").OpenJobs
 			if len(created) != 1 {
 				t.Fatalf("the queued tick created %v", created)
 			}
@@ -72,9 +72,9 @@ func TestRepeatedRunNowAfterScheduleEdit(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
 	b.sendRequest(http.MethodPut, "/v1/workflows/w", `{"workflow":"w","steps":[{"log":"x"}]}`).wantStatus(201)
-	b.sendRequest(http.MethodPut, "/v1/schedules/s", jobSchedule).wantStatus(201)
+	b.sendRequest(http.MethodPut, "/v1/schedules/s", jobScheduleJSON).wantStatus(201)
 	first := b.post("/v1/schedules/s/run", "", rest.RequestIDHeader, "r1").wantStatus(201).job()
-	b.sendRequest(http.MethodPut, "/v1/schedules/s", workflowSchedule).wantStatus(200)
+	b.sendRequest(http.MethodPut, "/v1/schedules/s", workflowScheduleJSON).wantStatus(200)
 	if again := b.post("/v1/schedules/s/run", "", rest.RequestIDHeader, "r1").wantStatus(201).job(); again.ID != first.ID {
 		t.Errorf("got job %d, want %d", again.ID, first.ID)
 	}

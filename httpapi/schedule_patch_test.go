@@ -62,7 +62,7 @@ func TestPatchSchedule(t *testing.T) {
 func TestPatchScheduleRejectsBadInput(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
-	b.put("/v1/schedules/s", nightlySchedule).wantStatus(201)
+	b.put("/v1/schedules/s", nightlyScheduleJSON).wantStatus(201)
 	rev := b.storedSchedule("s").Rev
 	tests := []struct{ name, patch, code, pointer string }{
 		{"an unknown field that is to be taken away", `{"overlapp":null}`, "unknown_field", "/overlapp"},

@@ -70,7 +70,7 @@ func TestPreviewSchedule(t *testing.T) {
 func TestNextTicks(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
-	b.put("/v1/schedules/s", strings.Replace(hourlySchedule, `"overlap"`, `"jitter":"10m","overlap"`, 1)).wantStatus(201)
+	b.put("/v1/schedules/s", strings.Replace(hourlyScheduleJSON, `"overlap"`, `"jitter":"10m","overlap"`, 1)).wantStatus(201)
 	next := func(query string) *api.NextTicks {
 		t.Helper()
 		list := new(api.NextTicks)

@@ -14,7 +14,7 @@ import (
 func TestTicks(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
-	b.put("/v1/schedules/s", hourlySchedule).wantStatus(201)
+	b.put("/v1/schedules/s", hourlyScheduleJSON).wantStatus(201)
 	row := b.storedSchedule("s")
 	planned := row.Next
 	tick := func(c command.Tick) {
@@ -29,7 +29,7 @@ func TestTicks(t *testing.T) {
 	tick(command.Tick{Action: job.TickMissed, Count: 3, CountIsLowerBound: true, LastPlanned: planned.Add(2 * job.Hour), Reason: "too late"})
 	b.post("/v1/schedules/s/run", "").wantStatus(201)
 
-	all := b.get("/v1/schedules/s/ticks?consistency=linearizable").wantStatus(200).ticks()
+	all := b.get("/v1/schedules/s/ticks?consistency=linearizable").wantStatus(200).decodeTickList()
 	if len(all.Ticks) != 4 || all.NextCursor != "" {
 		t.Fatalf("%+v", all)
 	}
@@ -44,7 +44,7 @@ func TestTicks(t *testing.T) {
 	target := "/v1/schedules/s/ticks?limit=3&consistency=linearizable"
 	for {
 		r := b.get(target).wantStatus(200)
-		page := r.ticks()
+		page := r.decodeTickList()
 		for _, x := range page.Ticks {
 			seqs = append(seqs, x.Seq)
 		}
@@ -60,8 +60,8 @@ func TestTicks(t *testing.T) {
 	if fmt.Sprint(seqs) != "[4 3 2 1]" {
 		t.Errorf("in pages %v", seqs)
 	}
-	b.put("/v1/schedules/other", hourlySchedule).wantStatus(201)
-	cursor := b.get("/v1/schedules/s/ticks?limit=1").wantStatus(200).ticks().NextCursor
+	b.put("/v1/schedules/other", hourlyScheduleJSON).wantStatus(201)
+	cursor := b.get("/v1/schedules/s/ticks?limit=1").wantStatus(200).decodeTickList().NextCursor
 	b.get("/v1/schedules/other/ticks?limit=1&cursor="+cursor).wantProblem(400, "invalid_cursor")
 	b.get("/v1/schedules/none/ticks").wantProblem(404, "schedule_not_found")
 }
@@ -69,13 +69,13 @@ func TestTicks(t *testing.T) {
 func TestTickLateness(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
-	b.put("/v1/schedules/s", hourlySchedule).wantStatus(201)
+	b.put("/v1/schedules/s", hourlyScheduleJSON).wantStatus(201)
 	row := *b.storedSchedule("s")
 	// A schedule that has counted for an hour.
 	b.propose(&command.DeleteSchedule{Name: "s"}, &command.SetSchedule{Name: "s", Spec: row.ScheduleSpec, TickCursor: 1})
 	at := now().Add(-90 * job.Second)
 	b.propose(&command.Tick{Schedule: "s", ScheduleRev: b.storedSchedule("s").Rev, Planned: at, Action: job.TickCaughtUp})
-	x := b.get("/v1/schedules/s/ticks?consistency=linearizable").wantStatus(200).ticks().Ticks[0]
+	x := b.get("/v1/schedules/s/ticks?consistency=linearizable").wantStatus(200).decodeTickList().Ticks[0]
 	if x.Late < 90*job.Second || x.Late != x.At.Sub(at) {
 		t.Errorf("%+v", x)
 	}
@@ -163,8 +163,8 @@ func TestListSchedulesEndsPageEarly(t *testing.T) {
 func TestSchedulesInOtherLists(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
-	b.put("/v1/schedules/s", nightlySchedule).wantStatus(201)
-	b.put("/v1/schedules/t", nightlySchedule).wantStatus(201)
+	b.put("/v1/schedules/s", nightlyScheduleJSON).wantStatus(201)
+	b.put("/v1/schedules/t", nightlyScheduleJSON).wantStatus(201)
 	id := b.post("/v1/schedules/s/run", "").wantStatus(201).job().ID
 	b.post("/v1/schedules/t/run", "").wantStatus(201)
 	b.submitJob()
@@ -184,10 +184,10 @@ func TestSchedulesInOtherLists(t *testing.T) {
 func TestSchedulesRejectOtherMethods(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
-	if r := b.sendRequest(http.MethodPost, "/v1/schedules", nightlySchedule); r.status != 405 || r.header.Get("Allow") != "GET, HEAD" {
+	if r := b.sendRequest(http.MethodPost, "/v1/schedules", nightlyScheduleJSON); r.status != 405 || r.header.Get("Allow") != "GET, HEAD" {
 		t.Errorf("%d %v", r.status, r.header)
 	}
-	if r := b.sendRequest(http.MethodPost, "/v1/schedules/s", nightlySchedule); r.status != 405 || !strings.Contains(r.header.Get("Allow"), "PUT") {
+	if r := b.sendRequest(http.MethodPost, "/v1/schedules/s", nightlyScheduleJSON); r.status != 405 || !strings.Contains(r.header.Get("Allow"), "PUT") {
 		t.Errorf("%d %v", r.status, r.header)
 	}
 }

@@ -15,7 +15,7 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-const nightlySchedule = `{"expressions":"0 3 * * *","timezone":"Europe/Berlin","template":{"type":"echo","payload":{"a":1}}}`
+const nightlyScheduleJSON = `{"expressions":"0 3 * * *","timezone":"Europe/Berlin","template":{"type":"echo","payload":{"a":1}}}`
 
 func (p *testAPI) put(target, body string, headers ...string) *testResponse {
 	p.t.Helper()
@@ -47,7 +47,7 @@ func (p *testAPI) storedSchedule(name string) *job.Schedule {
 func TestPutSchedule(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
-	r := b.put("/v1/schedules/nightly", nightlySchedule).wantStatus(201)
+	r := b.put("/v1/schedules/nightly", nightlyScheduleJSON).wantStatus(201)
 	s := r.schedule()
 	if r.header.Get("Location") != "/v1/schedules/nightly" || !strings.HasPrefix(r.header.Get("ETag"), fmt.Sprintf(`"%d-`, s.Rev)) || r.header.Get("Orrery-Index") == "" {
 		t.Errorf("headers %v", r.header)
@@ -69,16 +69,16 @@ func TestPutSchedule(t *testing.T) {
 	if got := b.put("/v1/schedules/nightly", same).wantStatus(200).schedule(); got.Rev != s.Rev || b.node.proposedCount() != before {
 		t.Errorf("revision %d, was %d; %d commands", got.Rev, s.Rev, b.node.proposedCount()-before)
 	}
-	other := b.put("/v1/schedules/nightly", strings.Replace(nightlySchedule, "0 3", "0 4", 1)).wantStatus(200).schedule()
+	other := b.put("/v1/schedules/nightly", strings.Replace(nightlyScheduleJSON, "0 3", "0 4", 1)).wantStatus(200).schedule()
 	if other.Rev <= s.Rev || other.Summary != "at 04:00 every day, Europe/Berlin" || other.CreatedAt != s.CreatedAt || other.ID != s.ID {
 		t.Errorf("%+v", other)
 	}
-	b.put("/v1/schedules/a%2Fb:c", nightlySchedule).wantStatus(201)
+	b.put("/v1/schedules/a%2Fb:c", nightlyScheduleJSON).wantStatus(201)
 	if got := b.get("/v1/schedules/a%2Fb:c").wantStatus(200).schedule(); got.Name != "a/b:c" {
 		t.Errorf("name %q", got.Name)
 	}
-	b.put("/v1/schedules/a%20b", nightlySchedule).wantProblem(400, "invalid_name")
-	b.put("/v1/schedules/x", nightlySchedule, "Content-Type", "text/plain").wantProblem(415, "unsupported_media_type")
+	b.put("/v1/schedules/a%20b", nightlyScheduleJSON).wantProblem(400, "invalid_name")
+	b.put("/v1/schedules/x", nightlyScheduleJSON, "Content-Type", "text/plain").wantProblem(415, "unsupported_media_type")
 	b.put("/v1/schedules/x", "").wantProblem(415, "unsupported_media_type")
 	b.put("/v1/schedules/x", "{").wantProblem(400, "invalid_json")
 	if p := b.get("/v1/schedules/x").wantProblem(404, "schedule_not_found"); !strings.Contains(p.Detail, `"x"`) || p.Hint == "" {
@@ -89,10 +89,10 @@ func TestPutSchedule(t *testing.T) {
 func TestPutScheduleConditions(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
-	changed := func(n int) string { return strings.Replace(nightlySchedule, `"a":1`, fmt.Sprintf(`"a":%d`, n), 1) }
-	b.put("/v1/schedules/s", nightlySchedule, "If-Match", "*").wantProblem(412, "precondition_failed")
-	b.put("/v1/schedules/s", nightlySchedule, "If-Match", `"7"`).wantProblem(412, "precondition_failed")
-	first := b.put("/v1/schedules/s", nightlySchedule, "If-None-Match", "*").wantStatus(201).header.Get("ETag")
+	changed := func(n int) string { return strings.Replace(nightlyScheduleJSON, `"a":1`, fmt.Sprintf(`"a":%d`, n), 1) }
+	b.put("/v1/schedules/s", nightlyScheduleJSON, "If-Match", "*").wantProblem(412, "precondition_failed")
+	b.put("/v1/schedules/s", nightlyScheduleJSON, "If-Match", `"7"`).wantProblem(412, "precondition_failed")
+	first := b.put("/v1/schedules/s", nightlyScheduleJSON, "If-None-Match", "*").wantStatus(201).header.Get("ETag")
 	if p := b.put("/v1/schedules/s", changed(2), "If-None-Match", "*").wantProblem(412, "precondition_failed"); !strings.Contains(p.Detail, "is there already") {
 		t.Errorf("%+v", p)
 	}
@@ -112,7 +112,7 @@ func TestPutScheduleConditions(t *testing.T) {
 		"one and the other":    {"If-Match", "*", "If-None-Match", "*"},
 		"no printable request": {"Orrery-Request-Id", "a b"},
 	} {
-		if p := b.put("/v1/schedules/s", nightlySchedule, headers...).wantProblem(400, "invalid_header"); p.Errors[0].Pointer == "" {
+		if p := b.put("/v1/schedules/s", nightlyScheduleJSON, headers...).wantProblem(400, "invalid_header"); p.Errors[0].Pointer == "" {
 			t.Errorf("%s: %+v", name, p)
 		}
 	}
@@ -126,7 +126,7 @@ func TestPutScheduleStartsTicksFromNow(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
 	before := now()
-	b.put("/v1/schedules/s", nightlySchedule).wantStatus(201)
+	b.put("/v1/schedules/s", nightlyScheduleJSON).wantStatus(201)
 	created := b.storedSchedule("s")
 	if created.TickCursor < before || created.Next <= created.TickCursor || created.IntervalAnchor%1000 != 0 || created.IntervalAnchor > created.TickCursor {
 		t.Fatalf("cursor %s, next %s, anchor %s", created.TickCursor, created.Next, created.IntervalAnchor)
@@ -152,29 +152,31 @@ func TestPutScheduleStartsTicksFromNow(t *testing.T) {
 func now() job.Time { return job.TimeOf(time.Now()) }
 
 // racingNode simulates a concurrent writer: before each proposal of a schedule definition, it proposes the
-// result of competingCommand.
+// result of competingCommandForTry.
 type racingNode struct {
-	*testNode
-	competingCommand func(try int) command.Command
-	proposalCount    int
+	*fakeNode
+	competingCommandForTry func(try int) command.Command
+	proposalCount          int
 }
 
 func (n *racingNode) Propose(ctx context.Context, items ...command.Item) ([]command.Result, error) {
 	if _, ok := items[0].Command.(*command.SetSchedule); ok {
-		if c := n.competingCommand(n.proposalCount); c != nil {
-			if _, err := n.testNode.Propose(ctx, command.Item{Command: c}); err != nil {
+		if c := n.competingCommandForTry(n.proposalCount); c != nil {
+			if _, err := n.fakeNode.Propose(ctx, command.Item{Command: c}); err != nil {
 				return nil, err
 			}
 		}
 		n.proposalCount++
 	}
-	return n.testNode.Propose(ctx, items...)
+	return n.fakeNode.Propose(ctx, items...)
 }
 
 func TestSetScheduleWithConcurrentChanges(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
-	race := func(f func(try int) command.Command) { b.setNode(&racingNode{testNode: b.node, competingCommand: f}) }
+	race := func(f func(try int) command.Command) {
+		b.setNode(&racingNode{fakeNode: b.node, competingCommandForTry: f})
+	}
 	set := func(change func(*job.ScheduleSpec)) command.Command {
 		c := &command.SetSchedule{Name: "s", Spec: b.storedSchedule("s").ScheduleSpec, ExpectedRev: b.storedSchedule("s").Rev}
 		change(&c.Spec)
@@ -187,7 +189,7 @@ func TestSetScheduleWithConcurrentChanges(t *testing.T) {
 			}
 			return &command.SetSchedule{Name: "s", IntervalAnchor: 1000, Spec: job.ScheduleSpec{Expressions: []string{"@daily"}, Template: job.Template{Spec: job.Spec{Type: "x", Queue: "q"}}}}
 		})
-		b.put("/v1/schedules/s", nightlySchedule, "Orrery-Request-Id", "r1").wantStatus(200)
+		b.put("/v1/schedules/s", nightlyScheduleJSON, "Orrery-Request-Id", "r1").wantStatus(200)
 		if row := b.storedSchedule("s"); row.Expressions[0] != "0 3 * * *" || row.Next == 0 {
 			t.Errorf("%+v", row)
 		}
@@ -221,7 +223,7 @@ func TestSetScheduleWithConcurrentChanges(t *testing.T) {
 	})
 	t.Run("a revision is meant", func(t *testing.T) {
 		b.setNode(b.node)
-		tag := b.put("/v1/schedules/s", nightlySchedule).wantStatus(201).header.Get("ETag")
+		tag := b.put("/v1/schedules/s", nightlyScheduleJSON).wantStatus(201).header.Get("ETag")
 		race(func(int) command.Command {
 			return set(func(s *job.ScheduleSpec) { s.Description += "x" })
 		})
@@ -250,7 +252,7 @@ func TestSetScheduleOnLaggingNode(t *testing.T) {
 		}
 	}
 	behind(&command.SetSchedule{Name: "s", IntervalAnchor: 1000, Spec: spec})
-	b.put("/v1/schedules/s", nightlySchedule, "If-Match", "*").wantStatus(200)
+	b.put("/v1/schedules/s", nightlyScheduleJSON, "If-Match", "*").wantStatus(200)
 	behind(&command.SetSchedule{Name: "t", IntervalAnchor: 1000, Spec: spec})
 	b.get("/v1/schedules/t").wantStatus(200)
 	behind(&command.SetSchedule{Name: "u", IntervalAnchor: 1000, Spec: spec})
@@ -259,7 +261,7 @@ func TestSetScheduleOnLaggingNode(t *testing.T) {
 	other := spec
 	other.Description = "changed meanwhile"
 	behind(&command.SetSchedule{Name: "s", Spec: other, ExpectedRev: b.storedSchedule("s").Rev})
-	b.put("/v1/schedules/s", nightlySchedule).wantStatus(200)
+	b.put("/v1/schedules/s", nightlyScheduleJSON).wantStatus(200)
 	if row := b.storedSchedule("s"); row.Description != "" || b.node.onReadIndex != nil {
 		t.Errorf("description %q", row.Description)
 	}
@@ -340,7 +342,7 @@ func TestPutScheduleReportsAllFieldErrors(t *testing.T) {
 func TestDeleteSchedule(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
-	tag := b.put("/v1/schedules/s", nightlySchedule).wantStatus(201).header.Get("ETag")
+	tag := b.put("/v1/schedules/s", nightlyScheduleJSON).wantStatus(201).header.Get("ETag")
 	b.post("/v1/schedules/s/run", "").wantStatus(201)
 	b.sendRequest("DELETE", "/v1/schedules/s", "", "If-Match", `"999"`).wantProblem(412, "precondition_failed")
 	b.sendRequest("DELETE", "/v1/schedules/s", "", "If-None-Match", "*").wantProblem(400, "invalid_header")

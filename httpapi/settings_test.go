@@ -9,8 +9,8 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-// setting returns one setting of an answer.
-func (r *testResponse) setting(name string) (api.Settings, api.Setting) {
+// decodeSettingsAndFind returns one setting of an answer.
+func (r *testResponse) decodeSettingsAndFind(name string) (api.Settings, api.Setting) {
 	r.t.Helper()
 	var all api.Settings
 	r.decode(&all)
@@ -27,25 +27,25 @@ func TestSettings(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
 	r := b.get("/v1/settings").wantStatus(200)
-	all, x := r.setting("retention_failed")
+	all, x := r.decodeSettingsAndFind("retention_failed")
 	if all.Revision != 0 || !strings.HasPrefix(r.header.Get("ETag"), `"0-`) || len(all.Settings) != len(model.AllSettings()) ||
 		x.Value != "30d" || x.Default != "30d" || x.Set || x.Unit != "duration" || x.Range != "1s to 36500d" || x.Description == "" {
 		t.Errorf("got %+v", x)
 	}
 	r = b.patch("/v1/settings", `{"retention_failed":"7d","event_feed_size":134217728,"max_lost":"2"}`, "If-Match", `"0"`).wantStatus(200)
-	all, x = r.setting("retention_failed")
+	all, x = r.decodeSettingsAndFind("retention_failed")
 	if x.Value != "7d" || !x.Set || all.Revision == 0 || all.UpdatedAt == 0 || !strings.HasPrefix(r.header.Get("ETag"), fmt.Sprintf(`"%d-`, all.Revision)) {
 		t.Errorf("got %+v, revision %d", x, all.Revision)
 	}
-	if _, x = r.setting("event_feed_size"); x.Value != "128MiB" {
+	if _, x = r.decodeSettingsAndFind("event_feed_size"); x.Value != "128MiB" {
 		t.Errorf("got %+v", x)
 	}
 	b.patch("/v1/settings", `{"retention_failed":"8d"}`, "If-Match", `"0"`).wantProblem(412, "precondition_failed")
 	r = b.patch("/v1/settings", `{"retention_failed":null,"ack_timeout":null}`, "If-Match", fmt.Sprintf(`"%d"`, all.Revision)).wantStatus(200)
-	if _, x = r.setting("retention_failed"); x.Value != "30d" || x.Set {
+	if _, x = r.decodeSettingsAndFind("retention_failed"); x.Value != "30d" || x.Set {
 		t.Errorf("after a null: %+v", x)
 	}
-	if _, x = b.get("/v1/settings?consistency=linearizable").wantStatus(200).setting("max_lost"); x.Value != "2" {
+	if _, x = b.get("/v1/settings?consistency=linearizable").wantStatus(200).decodeSettingsAndFind("max_lost"); x.Value != "2" {
 		t.Errorf("got %+v", x)
 	}
 	before := b.machine.Settings().Rev

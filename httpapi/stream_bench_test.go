@@ -16,14 +16,14 @@ import (
 
 // eventCountingWriter counts the events of a stream that nobody reads.
 type eventCountingWriter struct {
-	header          http.Header
-	streamsStarted  *sync.WaitGroup
-	eventsRemaining *atomic.Int64
-	done            chan<- struct{}
+	header           http.Header
+	streamsStartedWG *sync.WaitGroup
+	eventsRemaining  *atomic.Int64
+	done             chan<- struct{}
 }
 
 func (w *eventCountingWriter) Header() http.Header { return w.header }
-func (w *eventCountingWriter) WriteHeader(int)     { w.streamsStarted.Done() }
+func (w *eventCountingWriter) WriteHeader(int)     { w.streamsStartedWG.Done() }
 func (w *eventCountingWriter) Flush()              {}
 
 func (w *eventCountingWriter) Write(b []byte) (int, error) {
@@ -51,7 +51,7 @@ func BenchmarkFanOut(b *testing.B) {
 					b.Fatal(err)
 				}
 				r.Header.Set("Accept", rest.MediaSSE)
-				w := &eventCountingWriter{header: http.Header{}, streamsStarted: &started, eventsRemaining: &left, done: done}
+				w := &eventCountingWriter{header: http.Header{}, streamsStartedWG: &started, eventsRemaining: &left, done: done}
 				streams.Go(func() { t.ServeHTTP(w, r) })
 			}
 			started.Wait()

@@ -179,7 +179,7 @@ func TestEventsFollowAndResume(t *testing.T) {
 	if got := l.resp.Header.Get("Content-Type"); got != "text/event-stream" {
 		t.Errorf("Content-Type %q", got)
 	}
-	b.waitForOpenStreams(1)
+	b.waitForLongRequests(1)
 	id := b.submitJob()
 	ev := l.wantEvent("job.submitted")
 	var e job.Event
@@ -252,9 +252,9 @@ func TestStreamsEndWithClient(t *testing.T) {
 	id := b.submitJob()
 	for _, target := range []string{"/v1/events", fmt.Sprintf("/v1/jobs/%d/events", id), fmt.Sprintf("/v1/jobs/%d/logs", id)} {
 		l := openStreamClient(t, url+target, "Accept", "text/event-stream")
-		b.waitForOpenStreams(1)
+		b.waitForLongRequests(1)
 		l.resp.Body.Close()
-		b.waitForClosedStreams()
+		b.waitForNoLongRequests()
 	}
 	if n := b.backend.WatchedIDCount(); n != 0 {
 		t.Errorf("%d jobs are still watched", n)
@@ -279,12 +279,12 @@ func TestStreamsEndWhenTokenIsRevoked(t *testing.T) {
 	b := newTestAPI(t, func(c *Config) { c.Tokens = tokens })
 	url := b.startServer()
 	l := openStreamClient(t, url+"/v1/events", "Accept", "text/event-stream", "Authorization", "Bearer "+secret)
-	b.waitForOpenStreams(1)
+	b.waitForLongRequests(1)
 	l.resp.Body.Close()
-	b.waitForClosedStreams()
+	b.waitForNoLongRequests()
 
 	l = openStreamClient(t, url+"/v1/events", "Accept", "text/event-stream", "Authorization", "Bearer "+secret)
-	b.waitForOpenStreams(1)
+	b.waitForLongRequests(1)
 	write(strings.Repeat("o", 32) + "\n")
 	if _, err := tokens.Reload(); err != nil {
 		t.Fatal(err)
@@ -292,5 +292,5 @@ func TestStreamsEndWhenTokenIsRevoked(t *testing.T) {
 	for ok := true; ok; {
 		_, ok = l.nextEvent()
 	}
-	b.waitForClosedStreams()
+	b.waitForNoLongRequests()
 }

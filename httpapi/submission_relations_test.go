@@ -17,7 +17,7 @@ func TestUniqueJobs(t *testing.T) {
 	b := newTestAPI(t)
 	first := b.post("/v1/jobs", `{"type":"echo","payload":{"a":1,"b":[2]},"unique":true}`).wantStatus(http.StatusCreated).job()
 	r := b.post("/v1/jobs", `{"payload":{ "b":[2], "a":1 },"unique":{},"type":"echo","priority":9}`).wantStatus(http.StatusOK)
-	if j := r.job(); j.ID != first.ID || j.Priority != 4 || r.header.Get(submitapi.JoinedHeader) != "returned" || r.header.Get("Content-Location") != "/v1/jobs/"+first.ID.String() {
+	if j := r.job(); j.ID != first.ID || j.Priority != 4 || r.header.Get(submitapi.DedupOutcomeHeader) != "returned" || r.header.Get("Content-Location") != "/v1/jobs/"+first.ID.String() {
 		t.Errorf("got %+v, %v", j, r.header)
 	}
 	p := b.post("/v1/jobs", `{"type":"echo","payload":{"a":1,"b":[2]},"unique":{"on_conflict":"reject"}}`).wantProblem(http.StatusConflict, "not_unique")
@@ -25,7 +25,7 @@ func TestUniqueJobs(t *testing.T) {
 		t.Errorf("%+v", p)
 	}
 	r = b.post("/v1/jobs", `{"type":"echo","payload":{"a":1,"b":[2]},"unique":{"on_conflict":"replace"},"tags":["x"]}`).wantStatus(http.StatusOK)
-	if j := r.job(); j.ID != first.ID || len(j.Tags) != 1 || r.header.Get(submitapi.JoinedHeader) != "replaced" {
+	if j := r.job(); j.ID != first.ID || len(j.Tags) != 1 || r.header.Get(submitapi.DedupOutcomeHeader) != "replaced" {
 		t.Errorf("got %+v, %v", j, r.header)
 	}
 	b.post("/v1/jobs", `{"type":"echo","payload":{"a":1,"b":[3]},"unique":true}`).wantStatus(http.StatusCreated)
@@ -90,7 +90,7 @@ func TestCollectPolicy(t *testing.T) {
 			responses <- b.post("/v1/jobs?wait=30s", fmt.Sprintf(`{"type":"echo","payload":%d,"collect":{"key":"k","max":3,"wait":"1h"}}`, i))
 		}()
 	}
-	b.waitForOpenStreams(cap(responses))
+	b.waitForLongRequests(cap(responses))
 	id := job.ID(1)
 	b.finishJob(id, b.dispatchJob(id), job.Completed)
 	var codes []int

@@ -107,7 +107,7 @@ func TestSubmitIdempotency(t *testing.T) {
 		t.Errorf("pointer %q", p.Errors[0].Pointer)
 	}
 	b.post("/v1/jobs", body, "Idempotency-Key", "a", "Idempotency-Key", "b").wantProblem(400, "invalid_header")
-	if n, err := b.machine.Query().CountJobs(t.Context(), fsmFilter{}); err != nil || n != 1 {
+	if n, err := b.machine.Query().CountJobs(t.Context(), jobFilter{}); err != nil || n != 1 {
 		t.Errorf("%d jobs, %v", n, err)
 	}
 }

@@ -49,7 +49,7 @@ func TestGetNotModified(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
 	id := b.createDeadLetter()
-	b.put("/v1/schedules/s", nightlySchedule).wantStatus(201)
+	b.put("/v1/schedules/s", nightlyScheduleJSON).wantStatus(201)
 	for _, target := range []string{fmt.Sprintf("/v1/jobs/%d", id), "/v1/schedules/s", "/v1/settings", "/openapi.json", "/docs"} {
 		tag := b.get(target).wantStatus(200).header.Get("ETag")
 		if tag == "" {
@@ -110,7 +110,7 @@ func TestHeadRequests(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
 	id := b.createDeadLetter()
-	b.put("/v1/schedules/s", nightlySchedule).wantStatus(201)
+	b.put("/v1/schedules/s", nightlyScheduleJSON).wantStatus(201)
 	for i := range b.routes {
 		rt := &b.routes[i]
 		if rt.Method != "GET" || rt.Path == "/v1/agents/connect" || rt.Path == "/v1/agents/{id}/messages" || strings.HasPrefix(rt.Path, "/v1/cluster") {
@@ -197,7 +197,7 @@ func TestOpenAPIWorksWithCodeGenerators(t *testing.T) {
 	}
 	for path, item := range doc.Paths {
 		for method, op := range item {
-			checkErrorResponses(t, method+" "+path, path, &op)
+			checkErrorStatusesDocumented(t, method+" "+path, path, &op)
 			for _, p := range op.Parameters {
 				check(method+" "+path+" "+p.Name, p.Schema)
 				if p.Schema["type"] == "object" && p.Style != "deepObject" {
@@ -208,8 +208,8 @@ func TestOpenAPIWorksWithCodeGenerators(t *testing.T) {
 	}
 }
 
-// checkErrorResponses wants the statuses documented that an operation may answer with.
-func checkErrorResponses(t *testing.T, at, path string, op *openAPIOperation) {
+// checkErrorStatusesDocumented wants the statuses documented that an operation may answer with.
+func checkErrorStatusesDocumented(t *testing.T, at, path string, op *openAPIOperation) {
 	t.Helper()
 	want := []string{"400", "403", "default"}
 	if !regexp.MustCompile(`^/(healthz|readyz|openapi.json|docs)$`).MatchString(path) {

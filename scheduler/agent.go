@@ -53,7 +53,7 @@ type agent struct {
 	agentWorkload
 	breaker  circuitBreaker
 	lease    agentLease
-	seqState sequenceState
+	seenSeqs agentSeenSeqs
 	// lastHeldListID identifies the agent's latest list of attempts; see attemptTable.
 	lastHeldListID uint64
 	sessionReplacementStats

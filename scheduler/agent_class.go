@@ -25,11 +25,11 @@ type agentClass struct {
 	fairQueueLinks map[job.Key]*groupClassLink
 	// poolRequirement is the requirement of a pool, and nil for other classes. spreadZones is set for
 	// spread placement. selectorIndexKey applies to every agent in the pool. No agent matches if
-	// invalidSelector is set.
-	poolRequirement  *agentRequirement
-	spreadZones      *spreadZones
-	selectorIndexKey selector.IndexKey
-	invalidSelector  bool
+	// selectorIsInvalid is set.
+	poolRequirement   *agentRequirement
+	spreadZones       *spreadZones
+	selectorIndexKey  selector.IndexKey
+	selectorIsInvalid bool
 	poolMembership
 	// queuedForMatching is set while the class is in readyGroups.classesToMatch.
 	queuedForMatching bool

@@ -29,7 +29,7 @@ type attempt struct {
 	// constraints and zone are what the attempt is counted against. Both may be nil.
 	constraints *dispatchConstraints
 	spreadZone  *spreadZone
-	retryPolicy
+	attemptRetryState
 
 	// unsentJob is the job's row while the phase is phaseUnsent.
 	unsentJob *job.Job
@@ -47,7 +47,7 @@ type attempt struct {
 	// unackedKiB counts toward the bytes in flight until the dispatch is acknowledged.
 	unackedKiB int
 
-	attemptListingState
+	heldListState
 	// startedAt is when the handler is known to have started, or zero.
 	startedAt time.Duration
 
@@ -64,8 +64,8 @@ type attempt struct {
 	deadlineTimer timerq.Timer
 }
 
-// attemptListingState is what the lists of its agent have said of an attempt.
-type attemptListingState struct {
+// heldListState is what the lists of its agent have said of an attempt.
+type heldListState struct {
 	// lastHeldListID is the list that named it last.
 	lastHeldListID uint64
 	// expiresIfUnlistedAt is when its lease ends at the latest, since a hello did not list it; 0 while none has left it out.
@@ -84,8 +84,8 @@ type attemptStopState struct {
 	overdueReason string
 }
 
-// retryPolicy is what of the job decides about its next state.
-type retryPolicy struct {
+// attemptRetryState is what of the job decides about its next state.
+type attemptRetryState struct {
 	maxAttempts      int
 	failureCount     int
 	lostAttemptCount int
@@ -139,8 +139,8 @@ func (t *leaderTerm) removeAttempt(att *attempt) {
 	t.attempts.releaseConstraints(att) // last, so that waiting jobs find the agent free
 }
 
-// completedSteps are the steps that the next attempt need not do.
-func completedSteps(row *job.Job) []wire.CompletedStep {
+// completedStepsToWire are the steps that the next attempt need not do.
+func completedStepsToWire(row *job.Job) []wire.CompletedStep {
 	if row.Steps == nil {
 		return nil
 	}
@@ -170,7 +170,7 @@ func (t *leaderTerm) sendDispatch(att *attempt, row *job.Job, now time.Duration,
 		TimeoutMillis: int64(row.Timeout), LeaseMillis: int64(row.Lease), Metadata: row.Metadata.Map(), Tags: row.Tags,
 		CorrelationID: row.CorrelationID, Traceparent: row.Traceparent, Schedule: row.Schedule, PlannedTickMillis: int64(row.Tick),
 		Batch: row.Batch, CallbackOfBatch: row.CallbackOf,
-		SnoozeCount: row.Snoozed, Checkpoint: row.CheckpointData(), CompletedSteps: completedSteps(row), DispatchSeq: att.dispatchSeq, StartWithinMillis: startWindowMillis(att, row, decided),
+		SnoozeCount: row.Snoozed, Checkpoint: row.CheckpointData(), CompletedSteps: completedStepsToWire(row), DispatchSeq: att.dispatchSeq, StartWithinMillis: rateLimitedStartWithinMillis(att, row, decided),
 	}})
 	if att.cancelRequested {
 		t.sendCancel(att, now, fx)
@@ -180,10 +180,10 @@ func (t *leaderTerm) sendDispatch(att *attempt, row *job.Job, now time.Duration,
 // maxRateLimitedStartDelay is how long after the decision a job with a rate may begin.
 const maxRateLimitedStartDelay = 2 * time.Second
 
-// startWindowMillis returns wire.Dispatch.StartWithinMillis. A node or an agent that was frozen would have
+// rateLimitedStartWithinMillis returns wire.Dispatch.StartWithinMillis. A node or an agent that was frozen would have
 // all begin at once that was decided meanwhile. A job that was handed back already is not asked
 // for it again: where everything takes long it would never run.
-func startWindowMillis(att *attempt, row *job.Job, decided time.Duration) int64 {
+func rateLimitedStartWithinMillis(att *attempt, row *job.Job, decided time.Duration) int64 {
 	n := len(row.Attempts)
 	if att.agent.lease.lastHeartbeatAckAt == 0 || att.constraints == nil || len(att.constraints.rateClaims) == 0 || n > 1 && row.Attempts[n-2].Outcome == job.OutcomeRevoked {
 		return 0
@@ -251,7 +251,7 @@ func (t *leaderTerm) handleAttemptDeadline(att *attempt, now time.Duration, fx *
 				t.resendDispatch(att, fx)
 			}
 		case reached(att.ackDeadline) && att.phase == phaseUnlisted:
-			t.noteDeliveryFailure(att, failureUnacked, now)
+			t.backOffAfterDeliveryFailure(att, failureUnacked, now)
 			t.revokeAttempt(att, "the agent did not acknowledge the dispatch within "+t.settings.DispatchAckTimeout.String(), fx)
 		case reached(att.ackDeadline):
 			att.ackDeadline = 0 // the agent's next heartbeat tells, or its lease ends

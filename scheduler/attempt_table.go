@@ -31,7 +31,7 @@ func newAttemptTable(timers *timerq.Queue, m *dispatchMatcher) *attemptTable {
 func (tb *attemptTable) add(a *agent, row *job.Job) *attempt {
 	att := &attempt{
 		jobID: row.ID, fence: row.Fence, jobType: row.Type, agent: a, indexInAgentAttempts: len(a.attempts),
-		retryPolicy: retryPolicy{
+		attemptRetryState: attemptRetryState{
 			maxAttempts: row.MaxAttempts, failureCount: row.Failures, lostAttemptCount: row.Lost, snoozeCount: row.Snoozed, retryBackoff: row.Retry,
 			attemptTimeout: row.Timeout.Duration(), jobLeaseDuration: row.Lease.Duration(),
 		},

@@ -66,9 +66,9 @@ type auditMismatch struct {
 	onlyInStore bool
 }
 
-// auditLoop compares what agents hold, and what leases they may have, with what is
+// auditAndLowerLeaseLoop compares what agents hold, and what leases they may have, with what is
 // recorded.
-func (t *leaderTerm) auditLoop(ctx context.Context) error {
+func (t *leaderTerm) auditAndLowerLeaseLoop(ctx context.Context) error {
 	var before map[auditMismatch]bool
 	for ctxutil.Sleep(ctx, t.scheduler.cfg.AuditInterval) {
 		now, err := t.auditAttempts(ctx, before)
@@ -133,7 +133,7 @@ func (t *leaderTerm) loadActiveJobs(ctx context.Context) (map[job.ID]*job.Job, e
 	if err := t.scheduler.machine.Flush(ctx); err != nil {
 		return nil, err
 	}
-	err := t.scheduler.machine.EachActive(ctx, func(row *job.Job) error {
+	err := t.scheduler.machine.EachActiveJob(ctx, func(row *job.Job) error {
 		stripped := *row
 		spec := stripped.MutableSpec()
 		spec.Payload, spec.PayloadBytes = nil, nil // all of them together may be large

@@ -18,7 +18,7 @@ func (h *harness) corruptTermState(f func(t *leaderTerm)) {
 	tm.withLockThenRunEffects(context.Background(), func(*deferredEffects) { f(tm) })
 }
 
-func (h *harness) wantRepairs(t *testing.T, want string) {
+func (h *harness) wantOneAuditRepair(t *testing.T, want string) {
 	t.Helper()
 	synctest.Wait()
 	h.mu.Lock()
@@ -42,7 +42,7 @@ func TestAuditRepairsAgentAccounting(t *testing.T) {
 	} {
 		t.Run(tt.name+" is found with the next heartbeat, and the agent gets work", func(t *testing.T) {
 			reg := prometheus.NewRegistry()
-			runTest(t, Config{Registerer: reg}, func(b *harness) {
+			runWithHarness(t, Config{Registerer: reg}, func(b *harness) {
 				x := b.connectAgent("x", 1)
 				b.corruptTermState(func(tm *leaderTerm) {
 					tt.wrong(tm.agents.byKey["x"])
@@ -50,7 +50,7 @@ func TestAuditRepairsAgentAccounting(t *testing.T) {
 				})
 				id := b.submitJob(job.Spec{})
 				x.sendHeartbeat()
-				b.wantRepairs(t, tt.want)
+				b.wantOneAuditRepair(t, tt.want)
 				x.completeAttempt(x.acceptOnlyDispatch())
 				b.wantJobState(id, job.Completed)
 				families, err := reg.Gather()
@@ -68,7 +68,7 @@ func TestAuditRepairsAgentAccounting(t *testing.T) {
 	}
 
 	t.Run("a slot is not given back while its dispatch is being recorded", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
 			tm := b.scheduler.activeTerm.Load()
 			tm.withLockThenRunEffects(t.Context(), func(*deferredEffects) { tm.credits.reserveCredit(tm.agents.byKey["x"], 1) })
@@ -83,7 +83,7 @@ func TestAuditRepairsAgentAccounting(t *testing.T) {
 	})
 
 	t.Run("an attempt that only the leader knows is let go", func(t *testing.T) {
-		runTest(t, Config{AuditInterval: 10 * time.Second}, func(b *harness) {
+		runWithHarness(t, Config{AuditInterval: 10 * time.Second}, func(b *harness) {
 			x := b.connectAgent("x", 1)
 			id := b.submitJob(job.Spec{})
 			x.completeAttempt(x.acceptOnlyDispatch())
@@ -96,12 +96,12 @@ func TestAuditRepairsAgentAccounting(t *testing.T) {
 				t.Errorf("found %q at once", b.auditRepairs)
 			}
 			b.advanceClock(10 * time.Second)
-			b.wantRepairs(t, "held was 1 and is 0")
+			b.wantOneAuditRepair(t, "held was 1 and is 0")
 		})
 	})
 
 	t.Run("all that is recorded is read, however large", func(t *testing.T) {
-		runTest(t, Config{AuditInterval: 10 * time.Second}, func(b *harness) {
+		runWithHarness(t, Config{AuditInterval: 10 * time.Second}, func(b *harness) {
 			x := b.connectAgent("x", 10)
 			for range 10 {
 				b.submitJob(job.Spec{Payload: job.JSON(`"` + strings.Repeat("x", 900_000) + `"`)})
@@ -118,13 +118,13 @@ func TestAuditRepairsAgentAccounting(t *testing.T) {
 	})
 
 	t.Run("an attempt that only the log knows is found", func(t *testing.T) {
-		runTest(t, Config{AuditInterval: 10 * time.Second}, func(b *harness) {
+		runWithHarness(t, Config{AuditInterval: 10 * time.Second}, func(b *harness) {
 			x := b.connectAgent("x", 1)
 			id := b.submitJob(job.Spec{})
 			x.takeDispatches()
 			b.corruptTermState(func(tm *leaderTerm) { tm.removeAttempt(tm.attempts.byJobID[id]) })
 			b.advanceClock(21 * time.Second)
-			b.wantRepairs(t, "held was 0 and is 1")
+			b.wantOneAuditRepair(t, "held was 0 and is 1")
 			b.advanceClock(20 * time.Second)
 			x.completeAttempt(x.acceptOnlyDispatch())
 			b.wantJobState(id, job.Completed)

@@ -161,7 +161,7 @@ func BenchmarkJobThroughput(b *testing.B) {
 					}
 				}
 			})
-			if _, err := p.propose(ctx, command.Item{Command: &command.Migrate{ToVersion: schema.NewestVersion}}); err != nil {
+			if _, err := p.propose(ctx, command.Item{Command: &command.Migrate{ToVersion: schema.NewestSupportedVersion}}); err != nil {
 				b.Fatal(err)
 			}
 			leaderDone := make(chan struct{})
@@ -188,7 +188,7 @@ func BenchmarkJobThroughput(b *testing.B) {
 			b.ResetTimer()
 			for i := range bb.agents {
 				id := fmt.Sprint("agent-", i)
-				p.scheduler.Deliver([]wire.Envelope{{Session: id, Node: "n", Agent: id, OpenSession: &wire.Hello{
+				p.scheduler.Deliver([]wire.Envelope{{Session: id, Node: "n", Agent: id, OpenSessionHello: &wire.Hello{
 					ID: id, Slots: bb.slots, Queues: []string{"default"}, Capabilities: []job.Capability{{Type: "work"}},
 				}}})
 			}
@@ -223,9 +223,9 @@ func BenchmarkJobThroughput(b *testing.B) {
 	}
 }
 
-var benchPayload = job.JSON(`{"text":"` + string(payloadOf200Bytes()) + `"}`)
+var benchPayload = job.JSON(`{"text":"` + string(benchPayloadFiller()) + `"}`)
 
-func payloadOf200Bytes() []byte {
+func benchPayloadFiller() []byte {
 	b := make([]byte, 190)
 	for i := range b {
 		b[i] = 'x'

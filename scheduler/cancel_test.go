@@ -21,7 +21,7 @@ func TestCancel(t *testing.T) {
 	}
 
 	t.Run("the agent is asked, stops, and the job is cancelled", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
 			id := b.submitJob(job.Spec{})
 			d := x.acceptOnlyDispatch()
@@ -40,7 +40,7 @@ func TestCancel(t *testing.T) {
 	})
 
 	t.Run("one that fails after it was asked is cancelled, not retried", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
 			id := b.submitJob(job.Spec{})
 			d := x.acceptOnlyDispatch()
@@ -51,7 +51,7 @@ func TestCancel(t *testing.T) {
 	})
 
 	t.Run("one that completes all the same is completed", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
 			id := b.submitJob(job.Spec{})
 			d := x.acceptOnlyDispatch()
@@ -62,7 +62,7 @@ func TestCancel(t *testing.T) {
 	})
 
 	t.Run("one that does not stop within its grace is dropped", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
 			id := b.submitJob(job.Spec{})
 			d := x.acceptOnlyDispatch()
@@ -81,7 +81,7 @@ func TestCancel(t *testing.T) {
 	})
 
 	t.Run("one whose agent is silent ends with the lease, and nobody has the job before", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			b.setSetting("cancel_grace", 1000)
 			x := b.connectAgent("x", 1)
 			id := b.submitJob(job.Spec{Lease: job.Minute})
@@ -99,7 +99,7 @@ func TestCancel(t *testing.T) {
 	})
 
 	t.Run("an agent that comes back is asked again", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
 			id := b.submitJob(job.Spec{})
 			d := x.acceptOnlyDispatch()
@@ -113,7 +113,7 @@ func TestCancel(t *testing.T) {
 	})
 
 	t.Run("the next leader asks again", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
 			id := b.submitJob(job.Spec{})
 			d := x.acceptOnlyDispatch()

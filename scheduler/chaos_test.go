@@ -33,8 +33,8 @@ type chaosAgent struct {
 	*fakeAgent
 	connected bool
 	// leaseRenewedAt is when the heartbeat or hello was sent that was answered last.
-	leaseRenewedAt time.Time
-	runningJobs    []*wire.Dispatch
+	leaseRenewedAt    time.Time
+	runningDispatches []*wire.Dispatch
 }
 
 func (c *chaosDriver) chance(percent int) bool { return c.rnd.IntN(100) < percent }
@@ -49,8 +49,8 @@ func (c *chaosDriver) countAgentsHoldingJob(id job.ID) (n int) {
 	return n
 }
 
-// randomAgentAction lets one agent do something.
-func (c *chaosDriver) randomAgentAction(a *chaosAgent) {
+// takeRandomAgentAction lets one agent do something.
+func (c *chaosDriver) takeRandomAgentAction(a *chaosAgent) {
 	// An agent stops its work before its lease can have been given away.
 	if time.Since(a.leaseRenewedAt) >= 12*time.Second {
 		a.dropAllAttempts()
@@ -73,11 +73,11 @@ func (c *chaosDriver) randomAgentAction(a *chaosAgent) {
 		c.handleMessage(a, m)
 	}
 	// What it was told to drop, it has dropped when the message came.
-	a.runningJobs = slices.DeleteFunc(a.runningJobs, func(d *wire.Dispatch) bool {
+	a.runningDispatches = slices.DeleteFunc(a.runningDispatches, func(d *wire.Dispatch) bool {
 		return !a.holdsJob(d.Job, d.Fence)
 	})
-	if len(a.runningJobs) > 0 && c.chance(50) {
-		d := a.runningJobs[c.rnd.IntN(len(a.runningJobs))]
+	if len(a.runningDispatches) > 0 && c.chance(50) {
+		d := a.runningDispatches[c.rnd.IntN(len(a.runningDispatches))]
 		outcome := "completed"
 		if !c.faultsDisabled && c.chance(30) {
 			outcome = "failed"
@@ -115,14 +115,14 @@ func (c *chaosDriver) handleMessage(a *chaosAgent, m wire.Message) {
 		}
 		c.startCountByJob[d.Job]++
 		a.holdAttempt(d)
-		a.runningJobs = append(a.runningJobs, d)
+		a.runningDispatches = append(a.runningDispatches, d)
 		if c.faultsDisabled || c.chance(70) {
 			a.sendMessages(wire.Message{Ack: &wire.Ack{Job: d.Job, Fence: d.Fence}})
 		}
 	case m.Cancel != nil && !m.Cancel.Revoked:
-		i := slices.IndexFunc(a.runningJobs, func(d *wire.Dispatch) bool { return d.Fence == m.Cancel.Fence && d.Job == m.Cancel.Job })
+		i := slices.IndexFunc(a.runningDispatches, func(d *wire.Dispatch) bool { return d.Fence == m.Cancel.Fence && d.Job == m.Cancel.Job })
 		if i >= 0 && (c.faultsDisabled || c.chance(70)) {
-			a.sendResult(a.runningJobs[i], "cancelled", nil)
+			a.sendResult(a.runningDispatches[i], "cancelled", nil)
 		}
 	}
 }
@@ -156,7 +156,7 @@ func (c *chaosDriver) step() {
 		}
 	}
 	for _, a := range c.agents {
-		c.randomAgentAction(a)
+		c.takeRandomAgentAction(a)
 	}
 	time.Sleep(time.Duration(c.rnd.IntN(500)) * time.Millisecond)
 	synctest.Wait()
@@ -174,7 +174,7 @@ func TestChaosKeepsGuarantees(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(6) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
-			runTest(t, Config{}, func(b *harness) {
+			runWithHarness(t, Config{}, func(b *harness) {
 				c := &chaosDriver{
 					harness: b, rnd: rand.New(rand.NewPCG(seed, 99)), //nolint:gosec // not a secret
 					atMostOnce: make(map[job.ID]bool), startCountByJob: make(map[job.ID]int),

@@ -75,9 +75,9 @@ func (b *circuitBreaker) recordSuccess(slots int) {
 	}
 }
 
-// noteDeliveryFailure records that an agent did not take an attempt, so that the job is offered to
+// backOffAfterDeliveryFailure records that an agent did not take an attempt, so that the job is offered to
 // other agents first. Only the current session counts: a restarted process cannot know the attempt.
-func (t *leaderTerm) noteDeliveryFailure(att *attempt, failure deliveryFailure, now time.Duration) {
+func (t *leaderTerm) backOffAfterDeliveryFailure(att *attempt, failure deliveryFailure, now time.Duration) {
 	if !att.phase.finishingOrFinished() && att.dispatchSessionID == att.agent.sessionID {
 		t.rejectBackoffs.add(att, now)
 		t.credits.recordBreakerFailure(att, failure, now)

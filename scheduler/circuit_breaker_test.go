@@ -46,7 +46,7 @@ func TestCircuitBreaker(t *testing.T) {
 			"loses":        "nor one that loses everything",
 		}[tt.name]
 		t.Run(name, func(t *testing.T) {
-			runTest(t, Config{}, func(b *harness) {
+			runWithHarness(t, Config{}, func(b *harness) {
 				bad := b.connectAgent("bad", slots)
 				ids := make([]job.ID, jobs)
 				for i := range ids {
@@ -80,7 +80,7 @@ func TestCircuitBreaker(t *testing.T) {
 	}
 
 	t.Run("one that has come to its senses gets all its slots again", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 8)
 			var ids []job.ID
 			for range 30 {
@@ -105,7 +105,7 @@ func TestCircuitBreaker(t *testing.T) {
 	})
 
 	t.Run("one that nobody knows does not end all jobs that may be executed only once", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			bad := b.connectAgent("bad", 10_000)
 			var ids []job.ID
 			for range 2000 {
@@ -132,7 +132,7 @@ func TestCircuitBreaker(t *testing.T) {
 	})
 
 	t.Run("one that nobody knows gets all its slots with its first jobs", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1000)
 			for range 2000 {
 				b.submitJob(job.Spec{})
@@ -152,7 +152,7 @@ func TestCircuitBreaker(t *testing.T) {
 	})
 
 	t.Run("one that is busy and hands back what waits is not blamed", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 4)
 			b.submitJob(job.Spec{})
 			x.acceptOnlyDispatch()
@@ -173,7 +173,7 @@ func TestCircuitBreaker(t *testing.T) {
 	})
 
 	t.Run("a job that one agent failed to take goes to another first", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			bad := b.connectAgent("bad", 10)
 			id := b.submitJob(job.Spec{})
 			bad.takeInbox()

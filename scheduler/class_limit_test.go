@@ -11,7 +11,7 @@ import (
 func TestDistinctSetsOfQueuesAndTypesAreLimited(t *testing.T) {
 	t.Parallel()
 	const types = 2 * maxFreeGroupLinksPerClass
-	runTest(t, Config{MaxGroupBytes: 2 * types * groupLinkBytes}, func(b *harness) {
+	runWithHarness(t, Config{MaxGroupBytes: 2 * types * groupLinkBytes}, func(b *harness) {
 		broad := func(id, queue string) *fakeAgent {
 			p := &fakeAgent{harness: b, id: id, hello: wire.Hello{ProtocolVersion: wire.ProtocolVersion, ID: id, Slots: 1, Queues: []string{queue}}}
 			for i := range types {

@@ -63,7 +63,7 @@ func (t *leaderTerm) confirmLeadershipLoop(ctx context.Context) error {
 				refused = true
 				t.log.WarnContext(ctx, "no majority confirms this leader; agents get no answer", obs.Count(len(waiting)), obs.Err(err))
 			}
-			if !ctxutil.Sleep(ctx, retryDelay) {
+			if !ctxutil.Sleep(ctx, transientErrorRetryDelay) {
 				return nil
 			}
 		}

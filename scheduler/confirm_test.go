@@ -30,7 +30,7 @@ func TestLeadershipConfirmation(t *testing.T) {
 	on := func(t *testing.T, f func(b *harness, v *fakeQuorum)) {
 		t.Helper()
 		v := new(fakeQuorum)
-		runTest(t, Config{ConfirmLeadership: v.confirm}, func(b *harness) { f(b, v) })
+		runWithHarness(t, Config{ConfirmLeadership: v.confirm}, func(b *harness) { f(b, v) })
 	}
 
 	t.Run("a heartbeat renews nothing without a majority, and the lease ends", func(t *testing.T) {
@@ -81,7 +81,7 @@ func TestLeadershipConfirmation(t *testing.T) {
 			x := b.connectAgent("x", 1)
 			v.unreachable.Store(true)
 			x.takeInbox()
-			x.sendEnvelope(wire.Envelope{OpenSession: &x.hello, Reannounced: true})
+			x.sendEnvelope(wire.Envelope{OpenSessionHello: &x.hello, Reannounced: true})
 			time.Sleep(time.Second)
 			if msgs := x.takeInbox(); len(msgs) != 0 {
 				t.Errorf("it is told %+v", msgs)

@@ -19,7 +19,7 @@ func (t *leaderTerm) handleAgentOperatorChange(key job.Key, fx *deferredEffects)
 		return
 	}
 	was := a.registration.ServerLabels
-	t.loadOperatorState(a)
+	t.loadCordonAndLabels(a)
 	switch {
 	case !a.welcomeSent:
 	case !a.registration.AcceptsJobs():
@@ -31,17 +31,17 @@ func (t *leaderTerm) handleAgentOperatorChange(key job.Key, fx *deferredEffects)
 	}
 }
 
-func (t *leaderTerm) loadOperatorState(a *agent) {
+func (t *leaderTerm) loadCordonAndLabels(a *agent) {
 	if row, err := t.scheduler.machine.Agent(a.key); err == nil {
 		model.CopyAgentOperatorSettings(&a.registration, row)
 	}
 }
 
-// loadOperatorStateOnConnect takes over what was said while the agent was away. An order was for the process that was
+// loadCordonAndLabelsOnConnect takes over what was said while the agent was away. An order was for the process that was
 // there then: another one has nothing to do any more.
-func (t *leaderTerm) loadOperatorStateOnConnect(a *agent, env *wire.Envelope, fx *deferredEffects) {
-	t.loadOperatorState(a)
-	if o := a.registration.Order; o != nil && !env.Reannounced && env.OpenSession.HighestDispatchSeq == 0 {
+func (t *leaderTerm) loadCordonAndLabelsOnConnect(a *agent, env *wire.Envelope, fx *deferredEffects) {
+	t.loadCordonAndLabels(a)
+	if o := a.registration.Order; o != nil && !env.Reannounced && env.OpenSessionHello.HighestDispatchSeq == 0 {
 		a.registration.Order = nil
 		fx.queueProposal(&command.OrderAgents{IDs: []string{string(a.key)}, CompletedOrderIndex: o.LogIndex}, nil)
 	}

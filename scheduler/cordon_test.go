@@ -10,8 +10,8 @@ import (
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
-// lastDrainOrder returns the newest order that an agent was sent, nil when there was none.
-func (f *fakeAgent) lastDrainOrder() (d *wire.Drain) {
+// takeLastDrainOrder returns the newest order that an agent was sent, nil when there was none.
+func (f *fakeAgent) takeLastDrainOrder() (d *wire.Drain) {
 	for _, m := range f.takeInbox() {
 		if m.Drain != nil {
 			d = m.Drain
@@ -24,7 +24,7 @@ func TestCordon(t *testing.T) {
 	t.Parallel()
 	cordon := &command.CordonAgents{IDs: []string{"a"}, Cordoned: true, Reason: "new disk"}
 	t.Run("what runs goes on, and nothing new comes until it is uncordoned", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			a := b.connectAgent("a", 5)
 			b.submitJob(job.Spec{})
 			d := a.acceptOnlyDispatch()
@@ -42,7 +42,7 @@ func TestCordon(t *testing.T) {
 		})
 	})
 	t.Run("it holds for one that was away, and under the next leader", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			a := b.connectAgent("a", 5)
 			a.disconnect()
 			b.mustApply(cordon)
@@ -59,9 +59,9 @@ func TestCordon(t *testing.T) {
 		})
 	})
 	t.Run("a job that was being given to it goes to another one", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			a := b.connectAgent("a", 5)
-			id := b.mustApply(cordon, &command.Submit{Spec: normalizedSpec(job.Spec{MaxAttempts: 1})})[1].Job
+			id := b.mustApply(cordon, &command.Submit{Spec: specWithTestDefaults(job.Spec{MaxAttempts: 1})})[1].Job
 			if ds := a.takeDispatches(); len(ds) > 0 {
 				t.Errorf("it got %+v", ds)
 			}
@@ -76,7 +76,7 @@ func TestStopAndRestartOrders(t *testing.T) {
 	t.Parallel()
 	restart := &command.OrderAgents{IDs: []string{"a"}, Action: job.OrderRestart, Reason: "upgrade"}
 	t.Run("an agent restarts when its jobs have ended", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			a := b.connectAgent("a", 5)
 			b.submitJob(job.Spec{})
 			d := a.acceptOnlyDispatch()
@@ -84,11 +84,11 @@ func TestStopAndRestartOrders(t *testing.T) {
 			id := b.submitJob(job.Spec{})
 			b.advanceClock(time.Minute)
 			b.wantJobState(id, job.Pending)
-			if got := a.lastDrainOrder(); got != nil {
+			if got := a.takeLastDrainOrder(); got != nil {
 				t.Fatalf("told %+v before", got)
 			}
 			a.completeAttempt(d)
-			if got := a.lastDrainOrder(); got == nil || !got.Restart || got.Reason != "upgrade" {
+			if got := a.takeLastDrainOrder(); got == nil || !got.Restart || got.Reason != "upgrade" {
 				t.Fatalf("told %+v", got)
 			}
 			a.sendMessages(wire.Message{Drain: &wire.Drain{}})
@@ -102,29 +102,29 @@ func TestStopAndRestartOrders(t *testing.T) {
 		})
 	})
 	t.Run("one that is to go now is told at once", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			a := b.connectAgent("a", 5)
 			b.submitJob(job.Spec{})
 			a.acceptOnlyDispatch()
 			b.mustApply(&command.OrderAgents{IDs: []string{"a"}, Action: job.OrderShutdown, Immediate: true})
-			if got := a.lastDrainOrder(); got == nil || got.Restart {
+			if got := a.takeLastDrainOrder(); got == nil || got.Restart {
 				t.Fatalf("told %+v", got)
 			}
 		})
 	})
 	t.Run("one that drains is waited for no longer than was said", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			a := b.connectAgent("a", 5)
 			first := b.submitJob(job.Spec{})
 			a.acceptOnlyDispatch()
 			b.mustApply(&command.OrderAgents{IDs: []string{"a"}, Action: job.OrderDrain, Deadline: job.TimeOf(time.Now().Add(time.Minute))})
 			b.advanceClock(50 * time.Second)
-			if a.lastDrainOrder() != nil {
+			if a.takeLastDrainOrder() != nil {
 				t.Fatal("it is to go before the time is over")
 			}
 			b.wantJobState(b.submitJob(job.Spec{}), job.Pending)
 			b.advanceClock(20 * time.Second)
-			if a.lastDrainOrder() == nil {
+			if a.takeLastDrainOrder() == nil {
 				t.Fatal("it was not told to go")
 			}
 			b.wantJobState(first, job.Running)
@@ -134,30 +134,30 @@ func TestStopAndRestartOrders(t *testing.T) {
 		})
 	})
 	t.Run("one that was away is told when it comes back", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			a := b.connectAgent("a", 5)
 			a.disconnect()
 			b.mustApply(restart)
 			a.connect()
-			if a.lastDrainOrder() == nil {
+			if a.takeLastDrainOrder() == nil {
 				t.Error("it was not told")
 			}
 			// So does the next leader, who can't know whether it was.
 			b.restartTerm()
 			a.announceSession()
-			if a.lastDrainOrder() == nil {
+			if a.takeLastDrainOrder() == nil {
 				t.Error("it was not told by the next leader")
 			}
 		})
 	})
 	t.Run("a new process has nothing to do with the order for the one before", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			a := b.connectAgent("a", 5)
 			a.disconnect()
 			b.mustApply(restart)
 			a.seenSeq = 0
 			a.connect()
-			if got := a.lastDrainOrder(); got != nil {
+			if got := a.takeLastDrainOrder(); got != nil {
 				t.Errorf("told %+v", got)
 			}
 			b.submitJob(job.Spec{})
@@ -168,14 +168,14 @@ func TestStopAndRestartOrders(t *testing.T) {
 		})
 	})
 	t.Run("it can be called off", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			a := b.connectAgent("a", 5)
 			b.submitJob(job.Spec{})
 			d := a.acceptOnlyDispatch()
 			b.mustApply(restart)
 			b.mustApply(&command.CordonAgents{IDs: []string{"a"}})
 			a.completeAttempt(d)
-			if got := a.lastDrainOrder(); got != nil {
+			if got := a.takeLastDrainOrder(); got != nil {
 				t.Errorf("told %+v", got)
 			}
 			b.submitJob(job.Spec{})

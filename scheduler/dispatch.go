@@ -50,7 +50,7 @@ func (t *leaderTerm) dispatchLoop(ctx context.Context) error {
 		t.settleDispatches(ctx, decisions, results, err)
 		if err != nil {
 			t.log.WarnContext(ctx, "dispatches not recorded", obs.Count(len(items)), obs.Err(err))
-			if !ctxutil.Sleep(ctx, retryDelay) {
+			if !ctxutil.Sleep(ctx, transientErrorRetryDelay) {
 				return nil
 			}
 		}

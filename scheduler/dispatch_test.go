@@ -12,7 +12,7 @@ import (
 func TestDispatch(t *testing.T) {
 	t.Parallel()
 	t.Run("a job goes to a free agent and ends", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			a := b.connectAgent("a", 1)
 			id := b.submitJob(job.Spec{Payload: job.JSON(`{"x":1}`), Metadata: job.LabelsOf(map[string]string{"k": "v"}), Tags: []string{"t"}})
 			d := a.acceptOnlyDispatch()
@@ -26,7 +26,7 @@ func TestDispatch(t *testing.T) {
 	})
 
 	t.Run("a job that waits goes to the agent that comes", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			id := b.submitJob(job.Spec{})
 			b.wantJobState(id, job.Pending)
 			if d := b.connectAgent("a", 1).acceptOnlyDispatch(); d.Job != id {
@@ -36,7 +36,7 @@ func TestDispatch(t *testing.T) {
 	})
 
 	t.Run("waiting jobs come by priority, then in the order of their submission", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			a := b.connectAgent("a", 1)
 			b.submitJob(job.Spec{})
 			d := a.acceptOnlyDispatch()
@@ -54,7 +54,7 @@ func TestDispatch(t *testing.T) {
 	})
 
 	t.Run("the slot of a result is free for the next job before the result is recorded", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			a := b.connectAgent("a", 1)
 			b.submitJob(job.Spec{})
 			d := a.acceptOnlyDispatch()
@@ -67,7 +67,7 @@ func TestDispatch(t *testing.T) {
 	})
 
 	t.Run("an agent with short jobs gets some ahead", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			a := b.connectAgent("a", 1)
 			b.submitJob(job.Spec{})
 			d := a.acceptOnlyDispatch()
@@ -83,7 +83,7 @@ func TestDispatch(t *testing.T) {
 	})
 
 	t.Run("a paused queue waits until it is resumed", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			a := b.connectAgent("a", 5)
 			b.mustApply(&command.SetQueue{Queue: "default", Paused: true})
 			id := b.submitJob(job.Spec{})
@@ -96,7 +96,7 @@ func TestDispatch(t *testing.T) {
 	})
 
 	t.Run("a paused queue that was removed and made again is not paused", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			a := b.connectAgent("a", 5)
 			b.mustApply(&command.SetQueue{Queue: "default", Paused: true})
 			b.mustApply(&command.DeleteQueue{Queue: "default"})
@@ -108,7 +108,7 @@ func TestDispatch(t *testing.T) {
 	})
 
 	t.Run("a draining agent gets nothing new and ends what it has", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			a := b.connectAgent("a", 5)
 			b.submitJob(job.Spec{})
 			d := a.acceptOnlyDispatch()
@@ -124,7 +124,7 @@ func TestDispatch(t *testing.T) {
 	})
 
 	t.Run("an agent that drains does so under the next leader too", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			a := b.connectAgent("a", 5)
 			a.sendMessages(wire.Message{Drain: &wire.Drain{}})
 			b.restartTerm()
@@ -134,7 +134,7 @@ func TestDispatch(t *testing.T) {
 	})
 
 	t.Run("an agent that comes draining gets nothing", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			a := b.connectAgent("a", 5)
 			a.hello.Draining = true
 			a.connect()
@@ -143,7 +143,7 @@ func TestDispatch(t *testing.T) {
 	})
 
 	t.Run("a cancelled job that waited is not dispatched", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			id := b.submitJob(job.Spec{})
 			b.mustApply(&command.Cancel{Job: id})
 			a := b.connectAgent("a", 5)
@@ -155,7 +155,7 @@ func TestDispatch(t *testing.T) {
 	})
 
 	t.Run("a refused proposal is made again", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			id := b.submitJob(job.Spec{})
 			rejections := 0
 			b.setProposeHook(func(items []command.Item) error {
@@ -177,7 +177,7 @@ func TestDispatch(t *testing.T) {
 func TestAgentRejectsDispatch(t *testing.T) {
 	t.Parallel()
 	t.Run("another agent gets the job at once", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 5)
 			id := b.submitJob(job.Spec{MaxAttempts: 1})
 			d := x.takeDispatches()[0]
@@ -193,7 +193,7 @@ func TestAgentRejectsDispatch(t *testing.T) {
 	})
 
 	t.Run("the same agent gets it again after a while that grows", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
 			id := b.submitJob(job.Spec{})
 			for _, backOff := range []time.Duration{time.Second, 2 * time.Second, 4 * time.Second} {
@@ -211,7 +211,7 @@ func TestAgentRejectsDispatch(t *testing.T) {
 	})
 
 	t.Run("other jobs still go to the agent", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
 			b.submitJob(job.Spec{})
 			d := x.takeDispatches()[0]
@@ -227,7 +227,7 @@ func TestAgentRejectsDispatch(t *testing.T) {
 func TestAckTimeout(t *testing.T) {
 	t.Parallel()
 	t.Run("a dispatch that a live agent neither acknowledges nor lists is taken back", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			a := b.connectAgent("a", 1)
 			id := b.submitJob(job.Spec{})
 			d := a.takeDispatches()[0]
@@ -249,7 +249,7 @@ func TestAckTimeout(t *testing.T) {
 	})
 
 	t.Run("an agent that lists the dispatch keeps it", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			a := b.connectAgent("a", 1)
 			id := b.submitJob(job.Spec{})
 			a.holdAttempt(a.takeDispatches()[0])
@@ -261,7 +261,7 @@ func TestAckTimeout(t *testing.T) {
 	})
 
 	t.Run("from a silent agent it is taken by the lease only", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			a := b.connectAgent("a", 1)
 			a.skipHeartbeats = true
 			id := b.submitJob(job.Spec{})
@@ -275,7 +275,7 @@ func TestAckTimeout(t *testing.T) {
 	})
 
 	t.Run("a job that may be executed only once has failed, because it may have begun", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			a := b.connectAgent("a", 1)
 			id := b.submitJob(job.Spec{MaxAttempts: 1})
 			a.takeInbox()

@@ -32,9 +32,9 @@
 //     that exceed the memory budget.
 //   - agentRegistry, leaseManager, attemptTable and messageSequencer (agent_registry.go, lease.go,
 //     attempt_table.go, sequence.go) track agents and their attempts.
-//   - reportBuffer (report_buffer.go, logs.go) limits the logs and other reports that wait to be
+//   - reportProposer (report_buffer.go, logs.go) limits the logs and other reports that wait to be
 //     committed.
-//   - outcomePolicy (retry.go) and whenFullPolicy (when_full.go) decide on retries and on
+//   - outcomePolicy (retry.go) and whenFullEnforcer (when_full.go) decide on retries and on
 //     cancellations for full limits.
 //   - dueJobProcessor (due.go) makes delayed jobs ready and expires jobs.
 //   - waitExplainer (explain.go, dry_run.go) reports why a job waits.

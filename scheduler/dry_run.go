@@ -27,7 +27,7 @@ func (s *Scheduler) DryRun(ctx context.Context, namespace string, spec *job.Spec
 		return DryRunResult{}, job.ErrNotLeader
 	}
 	row := &job.Job{Namespace: namespace, Spec: spec}
-	matches, err := t.matchSelector(ctx, row)
+	matches, err := t.matchSelectorForExplain(ctx, row)
 	if err != nil {
 		return DryRunResult{}, err
 	}
@@ -54,7 +54,7 @@ func (ex *waitExplainer) dryRun(row *job.Job, matches selectorMatches) (x DryRun
 			break
 		}
 	}
-	agentReasons, free := ex.explainAgentAvailability(row, matches)
+	agentReasons, free := ex.findAgentOrReasons(row, matches)
 	if x.Reasons = append(x.Reasons, agentReasons...); len(x.Reasons) == 0 && free != nil {
 		x.Agent, x.PlacementReason = free.id, ex.explainPlacement(row, free)
 	}

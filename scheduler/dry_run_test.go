@@ -13,7 +13,7 @@ import (
 // TestDryRun compares what is said of a job with what becomes of it.
 func TestDryRun(t *testing.T) {
 	t.Parallel()
-	runTest(t, Config{}, func(b *harness) {
+	runWithHarness(t, Config{}, func(b *harness) {
 		dryRun := func(s job.Spec) (agent string, kinds []WaitReasonKind) {
 			t.Helper()
 			s.Type = "work"

@@ -77,7 +77,7 @@ func (p *dueJobProcessor) dueLoop(ctx context.Context) error {
 
 // expiryLoop ends jobs that were not started by their deadline.
 func (p *dueJobProcessor) expiryLoop(ctx context.Context) error {
-	return p.runWhenDue(ctx, &p.expiryAlarm, p.expireJobs)
+	return p.runWhenDue(ctx, &p.expiryAlarm, p.expireAndReleaseDependents)
 }
 
 // watchExpiry remembers the deadline of a job that waits for its first start.
@@ -135,13 +135,13 @@ func (p *dueJobProcessor) flushStoreAndRun(ctx context.Context, act func(context
 // markDueJobsReady proposes to make everything ready that is due.
 func (p *dueJobProcessor) markDueJobsReady(ctx context.Context) (job.Time, error) {
 	for {
-		ids, next, err := p.machine.DueJobs(ctx, wallNow(), dueJobsPageSize)
+		ids, next, err := p.machine.DueJobIDs(ctx, wallNow(), dueJobsPageSize)
 		if err != nil || len(ids) == 0 {
 			return next, err
 		}
 		items := make([]command.Item, 0, len(ids)/maxJobsPerReadyCommand+1)
 		for rest := ids; len(rest) > 0; {
-			n := p.jobsInNextReadyCommand(rest)
+			n := p.nextReadyCommandJobCount(rest)
 			items = append(items, command.Item{Command: &command.Ready{Jobs: rest[:n:n]}})
 			rest = rest[n:]
 		}
@@ -154,8 +154,8 @@ func (p *dueJobProcessor) markDueJobsReady(ctx context.Context) (job.Time, error
 	}
 }
 
-// jobsInNextReadyCommand is how many of the jobs one command makes ready.
-func (p *dueJobProcessor) jobsInNextReadyCommand(ids []job.ID) int {
+// nextReadyCommandJobCount is how many of the jobs one command makes ready.
+func (p *dueJobProcessor) nextReadyCommandJobCount(ids []job.ID) int {
 	size := 0
 	for i, id := range ids[:min(len(ids), maxJobsPerReadyCommand)] {
 		if size += p.machine.JobCost(id); size > maxBytesPerReadyCommand && i > 0 {
@@ -165,12 +165,12 @@ func (p *dueJobProcessor) jobsInNextReadyCommand(ids []job.ID) int {
 	return min(len(ids), maxJobsPerReadyCommand)
 }
 
-// expireJobs proposes to end everything whose deadline has passed, and to go on telling the
+// expireAndReleaseDependents proposes to end everything whose deadline has passed, and to go on telling the
 // jobs that wait for one which has ended.
-func (p *dueJobProcessor) expireJobs(ctx context.Context) (job.Time, error) {
+func (p *dueJobProcessor) expireAndReleaseDependents(ctx context.Context) (job.Time, error) {
 	for {
 		now := wallNow()
-		ids, next, err := p.machine.ExpiringJobs(ctx, now, dueJobsPageSize)
+		ids, next, err := p.machine.JobIDsDueForCheck(ctx, now, dueJobsPageSize)
 		if err != nil || len(ids) == 0 {
 			return next, err
 		}

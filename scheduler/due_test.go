@@ -11,7 +11,7 @@ import (
 func TestDueAndExpiringJobs(t *testing.T) {
 	t.Parallel()
 	t.Run("a delayed job starts when its time has come", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			b.connectAgent("x", 10)
 			later := b.submitJob(job.Spec{RunAt: job.TimeOf(time.Now().Add(10 * time.Second))})
 			sooner := b.submitJob(job.Spec{RunAt: job.TimeOf(time.Now().Add(5 * time.Second))})
@@ -26,12 +26,12 @@ func TestDueAndExpiringJobs(t *testing.T) {
 	})
 
 	t.Run("many that are due at once all become ready", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			at := job.TimeOf(time.Now().Add(time.Second))
 			batch := make([]command.Command, 600)
 			for range 20 {
 				for i := range batch {
-					batch[i] = &command.Submit{Spec: normalizedSpec(job.Spec{RunAt: at})}
+					batch[i] = &command.Submit{Spec: specWithTestDefaults(job.Spec{RunAt: at})}
 				}
 				b.mustApply(batch...)
 			}
@@ -43,7 +43,7 @@ func TestDueAndExpiringJobs(t *testing.T) {
 	})
 
 	t.Run("a job that nobody started in time expires", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			id := b.submitJob(job.Spec{ExpiresAt: job.TimeOf(time.Now().Add(10 * time.Second))})
 			b.advanceClock(9 * time.Second)
 			b.wantJobState(id, job.Pending)
@@ -53,7 +53,7 @@ func TestDueAndExpiringJobs(t *testing.T) {
 	})
 
 	t.Run("a delayed job expires too", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			b.mustApply(&command.SetQueue{Queue: "default", Paused: true})
 			id := b.submitJob(job.Spec{RunAt: job.TimeOf(time.Now().Add(5 * time.Second)), ExpiresAt: job.TimeOf(time.Now().Add(10 * time.Second))})
 			b.advanceClock(10 * time.Second)
@@ -62,7 +62,7 @@ func TestDueAndExpiringJobs(t *testing.T) {
 	})
 
 	t.Run("one that was started once does not expire between two attempts", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
 			id := b.submitJob(job.Spec{
 				ExpiresAt: job.TimeOf(time.Now().Add(10 * time.Second)), Retry: job.Retry{Initial: job.Minute, NoJitter: true},

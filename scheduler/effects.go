@@ -86,7 +86,7 @@ func (fx *deferredEffects) sendToAgent(a *agent, m wire.Message) {
 
 // sendToSession gives a message to the session that to names.
 func (fx *deferredEffects) sendToSession(to wire.Envelope, m wire.Message) {
-	if n := len(fx.envelopes); n > 0 && fx.envelopes[n-1].Session == to.Session && fx.envelopes[n-1].CloseSession == nil {
+	if n := len(fx.envelopes); n > 0 && fx.envelopes[n-1].Session == to.Session && fx.envelopes[n-1].CloseSessionError == nil {
 		fx.envelopes[n-1].Messages = wire.AppendPooled(fx.envelopes[n-1].Messages, &m)
 		return
 	}
@@ -106,7 +106,7 @@ func (fx *deferredEffects) sendToSession(to wire.Envelope, m wire.Message) {
 // closeSession has the node close a session, telling the agent why.
 func (fx *deferredEffects) closeSession(to wire.Envelope, cause *wire.Error) {
 	delete(fx.envelopeIndexBySession, to.Session)
-	fx.envelopes = append(fx.envelopes, wire.Envelope{Session: to.Session, Node: to.Node, Agent: to.Agent, CloseSession: cause})
+	fx.envelopes = append(fx.envelopes, wire.Envelope{Session: to.Session, Node: to.Node, Agent: to.Agent, CloseSessionError: cause})
 }
 
 // queueProposal queues c to be proposed. done, which may be nil, is called with the outcome while the mutex

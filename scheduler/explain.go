@@ -93,7 +93,7 @@ func (s *Scheduler) Explain(ctx context.Context, id job.ID) ([]Reason, error) {
 	if err != nil || row.State != job.Pending {
 		return nil, err
 	}
-	matches, err := t.matchSelector(ctx, row)
+	matches, err := t.matchSelectorForExplain(ctx, row)
 	if err != nil {
 		return nil, err
 	}
@@ -140,7 +140,7 @@ func (ex *waitExplainer) explainPendingJob(row *job.Job, matches selectorMatches
 			}
 		}
 	}
-	agentReasons, _ := ex.explainAgentAvailability(row, matches)
+	agentReasons, _ := ex.findAgentOrReasons(row, matches)
 	return append(reasons, agentReasons...)
 }
 
@@ -268,8 +268,8 @@ func describeStickyKey(placement string) string {
 	return fmt.Sprintf("the sticky key %q", p.Argument)
 }
 
-// explainAgentAvailability returns the agent that would receive a job, or the reasons why none does.
-func (ex *waitExplainer) explainAgentAvailability(row *job.Job, matches selectorMatches) (agentReasons []Reason, free *agent) {
+// findAgentOrReasons returns the agent that would receive a job, or the reasons why none does.
+func (ex *waitExplainer) findAgentOrReasons(row *job.Job, matches selectorMatches) (agentReasons []Reason, free *agent) {
 	if matches.parseErr != nil {
 		return []Reason{{Kind: InvalidSelector, Text: "its selector is no longer valid, so no agent can run it: requires " + matches.parseErr.Error()}}, nil
 	}
@@ -413,8 +413,8 @@ type selectorMatches struct {
 	parseErr error
 }
 
-// matchSelector evaluates a job's selector. It holds the mutex only to copy the agents.
-func (t *leaderTerm) matchSelector(ctx context.Context, row *job.Job) (selectorMatches, error) {
+// matchSelectorForExplain evaluates a job's selector. It holds the mutex only to copy the agents.
+func (t *leaderTerm) matchSelectorForExplain(ctx context.Context, row *job.Job) (selectorMatches, error) {
 	if row.Requires == "" {
 		return selectorMatches{}, nil
 	}

@@ -14,7 +14,7 @@ import (
 
 func TestExplain(t *testing.T) {
 	t.Parallel()
-	runTest(t, Config{}, func(b *harness) {
+	runWithHarness(t, Config{}, func(b *harness) {
 		wantExplanation := func(id job.ID, want ...string) {
 			t.Helper()
 			reasons, err := b.scheduler.Explain(t.Context(), id)

@@ -20,7 +20,7 @@ type faultyMachine struct {
 	unreadableJobType string // a type whose jobs cannot be listed
 	failScans         atomic.Bool
 	failJobReads      atomic.Bool // no job can be read by its id
-	feedTrimmed       chan struct{}
+	feedTrimmedCh     chan struct{}
 }
 
 var errInjectedDiskFault = errors.New("the disk is on fire")
@@ -39,11 +39,11 @@ func (m *faultyMachine) Job(ctx context.Context, id job.ID) (*job.Job, error) {
 	return m.stateMachine.Job(ctx, id)
 }
 
-func (m *faultyMachine) DueJobs(ctx context.Context, until job.Time, limit int) ([]job.ID, job.Time, error) {
+func (m *faultyMachine) DueJobIDs(ctx context.Context, until job.Time, limit int) ([]job.ID, job.Time, error) {
 	if m.failScans.Load() {
 		return nil, 0, errInjectedDiskFault
 	}
-	return m.stateMachine.DueJobs(ctx, until, limit)
+	return m.stateMachine.DueJobIDs(ctx, until, limit)
 }
 
 func (m *faultyMachine) NextReadyGroup(ctx context.Context, g *query.ReadyGroup) (bool, error) {
@@ -54,17 +54,17 @@ func (m *faultyMachine) NextReadyGroup(ctx context.Context, g *query.ReadyGroup)
 }
 
 func (m *faultyMachine) Subscribe(after job.EventID) feedSubscription {
-	return &faultySubscription{m.stateMachine.Subscribe(after), m.feedTrimmed}
+	return &faultySubscription{m.stateMachine.Subscribe(after), m.feedTrimmedCh}
 }
 
 type faultySubscription struct {
 	feedSubscription
-	trimmed chan struct{}
+	feedTrimmedCh chan struct{}
 }
 
 func (s *faultySubscription) Next(ctx context.Context) ([]job.Event, error) {
 	select {
-	case <-s.trimmed:
+	case <-s.feedTrimmedCh:
 		return nil, job.Errorf(job.NotFound, "events_trimmed", "gone")
 	default:
 	}
@@ -79,8 +79,8 @@ func TestStateMachineReadFaults(t *testing.T) {
 	t.Parallel()
 	on := func(t *testing.T, f func(b *harness, m *faultyMachine)) {
 		t.Helper()
-		m := &faultyMachine{feedTrimmed: make(chan struct{})}
-		runTestWithMachine(t, Config{}, func(real stateMachine) stateMachine {
+		m := &faultyMachine{feedTrimmedCh: make(chan struct{})}
+		runWithWrappedMachine(t, Config{}, func(real stateMachine) stateMachine {
 			m.stateMachine = real
 			return m
 		}, func(b *harness) { f(b, m) })
@@ -143,7 +143,7 @@ func TestStateMachineReadFaults(t *testing.T) {
 	t.Run("a term that has lost its place in the feed ends with an error", func(t *testing.T) {
 		on(t, func(b *harness, m *faultyMachine) {
 			b.allowLeadError = true
-			close(m.feedTrimmed)
+			close(m.feedTrimmedCh)
 			b.submitJob(job.Spec{})
 			if job.KindOf(b.leadErr) != job.NotFound {
 				t.Errorf("got %v", b.leadErr)
@@ -155,7 +155,7 @@ func TestStateMachineReadFaults(t *testing.T) {
 func TestMetricsCountEvents(t *testing.T) {
 	t.Parallel()
 	reg := prometheus.NewRegistry()
-	runTest(t, Config{Registerer: reg}, func(b *harness) {
+	runWithHarness(t, Config{Registerer: reg}, func(b *harness) {
 		a := b.connectAgent("a", 1)
 		b.submitJob(job.Spec{})
 		b.submitJob(job.Spec{})

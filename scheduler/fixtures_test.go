@@ -32,7 +32,7 @@ func testAttempt() *attempt {
 
 // testJob returns a pending job of type "work" in the default queue.
 func testJob(id job.ID, spec job.Spec) *job.Job {
-	return &job.Job{ID: id, Fence: 1, ReadyAt: job.Time(id), State: job.Pending, Spec: new(normalizedSpec(spec))}
+	return &job.Job{ID: id, Fence: 1, ReadyAt: job.Time(id), State: job.Pending, Spec: new(specWithTestDefaults(spec))}
 }
 
 // addDefaultAgent adds an agent that serves the jobs of testJob.

@@ -29,9 +29,9 @@ type dispatchBlocker struct {
 
 func newBlocker(explain func() Reason) *dispatchBlocker { return &dispatchBlocker{explain: explain} }
 
-// passesGates reports whether the group's next job may be dispatched. A blocked group is not checked
+// passGatesOrBlock reports whether the group's next job may be dispatched. A blocked group is not checked
 // again until it is unblocked.
-func (rg *readyGroups) passesGates(g *readyGroup) bool {
+func (rg *readyGroups) passGatesOrBlock(g *readyGroup) bool {
 	for i := 0; g.blockedBy == nil; i++ {
 		if i == len(rg.gates) {
 			return true
@@ -58,11 +58,11 @@ func (rg *readyGroups) unblockGroups(r *dispatchBlocker) {
 // dispatchGates holds the gates other than limits: pauses, the hold after a restore, and low disk
 // space.
 type dispatchGates struct {
-	pausedQueues    queuePauseGate
-	pausedTypes     typePauseGate
-	pausedLimitKeys keyPauseGate
-	restoreHold     restoreGate
-	diskSpace       diskGate
+	queuePauseGate queuePauseGate
+	typePauseGate  typePauseGate
+	keyPauseGate   keyPauseGate
+	restoreGate    restoreGate
+	diskGate       diskGate
 
 	readyGroups *readyGroups
 	store       pauseStore
@@ -76,8 +76,8 @@ type pauseStore interface {
 
 // newDispatchGates creates open gates, and installs them ahead of the existing gates of ready.
 func newDispatchGates(ready *readyGroups, store pauseStore) *dispatchGates {
-	dg := &dispatchGates{pausedQueues: make(queuePauseGate), pausedTypes: make(typePauseGate), readyGroups: ready, store: store}
-	ready.gates = append([]dispatchGate{dg.pausedQueues, dg.pausedTypes, &dg.pausedLimitKeys, &dg.restoreHold}, ready.gates...)
+	dg := &dispatchGates{queuePauseGate: make(queuePauseGate), typePauseGate: make(typePauseGate), readyGroups: ready, store: store}
+	ready.gates = append([]dispatchGate{dg.queuePauseGate, dg.typePauseGate, &dg.keyPauseGate, &dg.restoreGate}, ready.gates...)
 	return dg
 }
 
@@ -93,19 +93,19 @@ func (p queuePauseGate) blockerFor(g *readyGroup) *dispatchBlocker {
 
 // setQueuePaused blocks or unblocks the groups of a queue.
 func (dg *dispatchGates) setQueuePaused(queue job.Key, paused bool) {
-	r := dg.pausedQueues[queue]
+	r := dg.queuePauseGate[queue]
 	switch {
 	case paused && r == nil:
-		dg.pausedQueues[queue] = newBlocker(func() Reason { return dg.explainQueuePause(queue) })
+		dg.queuePauseGate[queue] = newBlocker(func() Reason { return dg.explainQueuePause(queue) })
 	case !paused && r != nil:
-		delete(dg.pausedQueues, queue)
+		delete(dg.queuePauseGate, queue)
 		dg.readyGroups.unblockGroups(r)
 	}
 }
 
 // resumeNamespaceQueues unblocks all paused queues of a namespace.
 func (dg *dispatchGates) resumeNamespaceQueues(namespace string) {
-	for queue := range dg.pausedQueues {
+	for queue := range dg.queuePauseGate {
 		if in, _ := queue.Split(); in == namespace {
 			dg.setQueuePaused(queue, false)
 		}
@@ -140,15 +140,15 @@ func (t *leaderTerm) holdDispatchAfterRestore(row *model.SettingsRow) {
 		return
 	}
 	t.log.Info("dispatch is on hold until the leases from before the restore or recovery have expired", obs.Elapsed(left.Duration()))
-	t.gates.restoreHold.dispatchBlocker = newBlocker(func() Reason {
+	t.gates.restoreGate.dispatchBlocker = newBlocker(func() Reason {
 		return Reason{Kind: RestoreHold, Text: "the cluster was restored or recovered, and agents may still run earlier attempts for " + row.RestoreHoldDuration.String() + " after that"}
 	})
-	t.timers.Set(&timerq.Timer{Owner: &t.gates.restoreHold}, t.clock.now()+left.Duration())
+	t.timers.Set(&timerq.Timer{Owner: &t.gates.restoreGate}, t.clock.now()+left.Duration())
 }
 
 // endRestoreHold opens the restore gate.
 func (dg *dispatchGates) endRestoreHold() {
-	was := dg.restoreHold.dispatchBlocker
-	dg.restoreHold.dispatchBlocker = nil
+	was := dg.restoreGate.dispatchBlocker
+	dg.restoreGate.dispatchBlocker = nil
 	dg.readyGroups.unblockGroups(was)
 }

@@ -22,13 +22,13 @@ func (d *diskGate) blockerFor(*readyGroup) *dispatchBlocker { return d.blocker }
 
 // installDiskGate makes the disk gate the first gate.
 func (dg *dispatchGates) installDiskGate() {
-	dg.diskSpace.pollTimer.Owner = &dg.diskSpace
-	dg.readyGroups.gates = append([]dispatchGate{&dg.diskSpace}, dg.readyGroups.gates...)
+	dg.diskGate.pollTimer.Owner = &dg.diskGate
+	dg.readyGroups.gates = append([]dispatchGate{&dg.diskGate}, dg.readyGroups.gates...)
 }
 
 // setDiskCritical closes or opens the disk gate.
 func (dg *dispatchGates) setDiskCritical(critical bool) {
-	switch d := &dg.diskSpace; {
+	switch d := &dg.diskGate; {
 	case critical && d.blocker == nil:
 		d.blocker = newBlocker(func() Reason {
 			return Reason{Kind: DiskCritical, Text: "no jobs are dispatched while the cluster is critically low on disk space; cancel and delete runs, delete jobs or add space"}
@@ -43,7 +43,7 @@ func (dg *dispatchGates) setDiskCritical(critical bool) {
 // pollDiskSpace updates the disk gate and schedules the next poll.
 func (t *leaderTerm) pollDiskSpace(now time.Duration) {
 	t.gates.setDiskCritical(t.scheduler.cfg.DiskCritical())
-	t.timers.Set(&t.gates.diskSpace.pollTimer, now+diskPollInterval)
+	t.timers.Set(&t.gates.diskGate.pollTimer, now+diskPollInterval)
 }
 
 // diskFullRejections records which reports of an attempt the log rejected because the disk is full. The agent

@@ -13,7 +13,7 @@ import (
 func TestCriticalDiskStopsDispatchButNotResults(t *testing.T) {
 	t.Parallel()
 	var critical atomic.Bool
-	runTest(t, Config{DiskCritical: critical.Load}, func(b *harness) {
+	runWithHarness(t, Config{DiskCritical: critical.Load}, func(b *harness) {
 		x := b.connectAgent("x", 2)
 		first := b.submitJob(job.Spec{})
 		running := x.acceptOnlyDispatch()
@@ -36,9 +36,9 @@ func TestCriticalDiskStopsDispatchButNotResults(t *testing.T) {
 	})
 }
 
-// rejectAgentRows makes every SetAgent fail with err. It returns the number of commands that the
+// failSetAgentAndCountOthers makes every SetAgent fail with err. It returns the number of commands that the
 // log has accepted since then.
-func (h *harness) rejectAgentRows(err error) *atomic.Int64 {
+func (h *harness) failSetAgentAndCountOthers(err error) *atomic.Int64 {
 	var accepted atomic.Int64
 	h.setProposeHook(func(items []command.Item) error {
 		for _, it := range items {
@@ -58,7 +58,7 @@ func (f *fakeAgent) connectExpectingRejection(code string) {
 	f.newSession()
 	hello := f.hello
 	hello.HeldAttempts = f.heldList
-	f.sendEnvelope(wire.Envelope{OpenSession: &hello})
+	f.sendEnvelope(wire.Envelope{OpenSessionHello: &hello})
 	if !f.sessionClosed() || f.closeErr.Code != code {
 		f.harness.t.Fatalf("the session was closed with %v, want %s", f.closeErr, code)
 	}
@@ -67,14 +67,14 @@ func (f *fakeAgent) connectExpectingRejection(code string) {
 
 func TestReconnectingOnAFullDiskWritesNothing(t *testing.T) {
 	t.Parallel()
-	runTest(t, Config{}, func(b *harness) {
+	runWithHarness(t, Config{}, func(b *harness) {
 		busy := b.connectAgent("busy", 2)
 		first := b.submitJob(job.Spec{})
 		running := busy.acceptOnlyDispatch()
 		idle := b.connectAgent("idle", 1)
 		idle.disconnect()
 
-		accepted := b.rejectAgentRows(command.ErrDiskFull)
+		accepted := b.failSetAgentAndCountOthers(command.ErrDiskFull)
 		busy.connect()
 		if row, err := b.machine.Agent("busy"); err != nil || row.Status != job.AgentDisconnected {
 			t.Fatalf("the replaced session is stored as %+v, %v", row, err)
@@ -109,12 +109,12 @@ func TestReconnectingOnAFullDiskWritesNothing(t *testing.T) {
 
 func TestRejectedConnectionDoesNotRenewTheLease(t *testing.T) {
 	t.Parallel()
-	runTest(t, Config{}, func(b *harness) {
+	runWithHarness(t, Config{}, func(b *harness) {
 		x := b.connectAgent("x", 1)
 		id := b.submitJob(job.Spec{})
 		x.acceptOnlyDispatch()
 		x.disconnect()
-		b.rejectAgentRows(job.Errorf(job.TooLarge, "resident_memory_full", "no memory"))
+		b.failSetAgentAndCountOthers(job.Errorf(job.TooLarge, "resident_memory_full", "no memory"))
 		for range 120 {
 			x.connectExpectingRejection("resident_memory_full")
 			b.advanceClock(time.Second)

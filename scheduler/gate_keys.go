@@ -43,7 +43,7 @@ func (p *keyPauseGate) pausedLimit(g *readyGroup) *job.Limit {
 
 // setPausedKeys blocks the groups of the paused limits, and unblocks all others.
 func (dg *dispatchGates) setPausedKeys(limits []*job.Limit) {
-	p := &dg.pausedLimitKeys
+	p := &dg.keyPauseGate
 	p.pausedKeys = model.PausedKeysOf(limits)
 	before := p.blockersByLimit
 	p.blockersByLimit = make(map[job.Key]*dispatchBlocker)
@@ -67,7 +67,7 @@ func (dg *dispatchGates) setPausedKeys(limits []*job.Limit) {
 func (dg *dispatchGates) explainKeyPause(id job.Key) Reason {
 	_, name := id.Split()
 	x := Reason{Kind: KeyPaused, Key: name, Text: "limit " + name + " is paused"}
-	if l := dg.pausedLimitKeys.pausedKeys.PausingLimitForKey(id); l != nil {
+	if l := dg.keyPauseGate.pausedKeys.PausingLimitForKey(id); l != nil {
 		x.Text += " since " + l.Paused.At.String()
 		if l.Paused.By != "" {
 			x.Text += " by " + l.Paused.By

@@ -17,7 +17,7 @@ func TestPausedLimitKeyBlocksDispatch(t *testing.T) {
 	} {
 		for _, key := range []string{"tenant:a", "tenant:*"} {
 			t.Run(name+" by "+key, func(t *testing.T) {
-				runTest(t, Config{}, func(b *harness) {
+				runWithHarness(t, Config{}, func(b *harness) {
 					x := b.connectAgent("x", 9)
 					b.wantJobState(b.submitJob(spec), job.Dispatched)
 					b.propose(t.Context(), command.Item{Actor: "ci", Command: &command.PauseLimit{Key: key, Paused: true, Reason: "moving"}})
@@ -53,7 +53,7 @@ func TestPauseBetweenDecisionAndCommit(t *testing.T) {
 		"limit": func(on bool) command.Command { return &command.PauseLimit{Key: "a", Paused: on} },
 	} {
 		t.Run(name, func(t *testing.T) {
-			runTest(t, Config{}, func(b *harness) {
+			runWithHarness(t, Config{}, func(b *harness) {
 				id := b.submitJob(concurrencyLimitedSpec("a", 5))
 				overtaken := false
 				b.setProposeHook(func(items []command.Item) error {

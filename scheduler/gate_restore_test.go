@@ -8,18 +8,18 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-// restoredMachine is a machine whose state was restored a moment ago.
-type restoredMachine struct {
+// fixedSettingsMachine is a machine whose state was restored a moment ago.
+type fixedSettingsMachine struct {
 	stateMachine
 	settings *model.SettingsRow
 }
 
-func (m *restoredMachine) Settings() *model.SettingsRow { return m.settings }
+func (m *fixedSettingsMachine) Settings() *model.SettingsRow { return m.settings }
 
 func TestDispatchIsHeldAfterRestore(t *testing.T) {
 	t.Parallel()
-	m := new(restoredMachine)
-	runTestWithMachine(t, Config{}, func(real stateMachine) stateMachine {
+	m := new(fixedSettingsMachine)
+	runWithWrappedMachine(t, Config{}, func(real stateMachine) stateMachine {
 		m.stateMachine = real
 		m.settings = &model.SettingsRow{RestoredAt: job.TimeOf(time.Now()), RestoreHoldDuration: 20 * job.Second}
 		return m

@@ -20,12 +20,12 @@ func (k groupKey) namespacedTypeKey() job.Key {
 
 // setTypePaused stops or resumes the groups of a type.
 func (dg *dispatchGates) setTypePaused(key job.Key, paused bool) {
-	r := dg.pausedTypes[key]
+	r := dg.typePauseGate[key]
 	switch {
 	case paused && r == nil:
-		dg.pausedTypes[key] = newBlocker(func() Reason { return dg.explainTypePause(key) })
+		dg.typePauseGate[key] = newBlocker(func() Reason { return dg.explainTypePause(key) })
 	case !paused && r != nil:
-		delete(dg.pausedTypes, key)
+		delete(dg.typePauseGate, key)
 		dg.readyGroups.unblockGroups(r)
 	}
 }

@@ -10,7 +10,7 @@ import (
 
 func TestPausedType(t *testing.T) {
 	t.Parallel()
-	runTest(t, Config{}, func(b *harness) {
+	runWithHarness(t, Config{}, func(b *harness) {
 		x := b.connectAgent("x", 4)
 		x.hello.Capabilities = append(x.hello.Capabilities, job.Capability{Type: "walk"})
 		x.disconnect()
@@ -42,7 +42,7 @@ func TestPausedType(t *testing.T) {
 
 func TestPausedJob(t *testing.T) {
 	t.Parallel()
-	runTest(t, Config{}, func(b *harness) {
+	runWithHarness(t, Config{}, func(b *harness) {
 		first, second := b.submitJob(job.Spec{}), b.submitJob(job.Spec{})
 		b.mustApply(&command.PauseJob{Job: first, Paused: true, Until: job.TimeOf(time.Now().Add(time.Hour))})
 		x := b.connectAgent("x", 1)

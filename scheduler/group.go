@@ -40,11 +40,11 @@ type readyGroup struct {
 	arrivedDuringRefill []window.Job
 
 	// unassignedProposals counts the proposed entries that submit jobs to this group without assigning them, and
-	// lastSkippedByEntry is the latest of those. Prepare assigns nothing until they are committed and the feed
+	// lastSkippedByPrepare is the latest of those. Prepare assigns nothing until they are committed and the feed
 	// has reached awaitedFeedIndex, so a new job never overtakes one that the window has not received yet.
-	unassignedProposals int
-	awaitedFeedIndex    uint64
-	lastSkippedByEntry  *preparedDispatches
+	unassignedProposals  int
+	awaitedFeedIndex     uint64
+	lastSkippedByPrepare *preparedDispatches
 
 	// chargedBytes is the group's charge to the groupMemoryBudget. arrivalCount counts the jobs that were
 	// offered to its window.
@@ -104,10 +104,10 @@ type groupClassLink struct {
 // hasAgents reports whether a connected agent serves the group.
 func (g *readyGroup) hasAgents() bool { return len(g.classLinks) > 0 }
 
-// shrinkIfUnserved gives up a large window that nobody can take anything from. So memory is
+// clearLargeWindowIfUnserved gives up a large window that nobody can take anything from. So memory is
 // bounded by the groups that are served, however many others there are.
-func (g *readyGroup) shrinkIfUnserved() {
-	if !g.hasAgents() && (g.jobWindow.Len() > maxUnservedWindowJobs || g.jobWindow.Len() > 0 && g.jobWindow.OverBudget()) {
+func (g *readyGroup) clearLargeWindowIfUnserved() {
+	if !g.hasAgents() && (g.jobWindow.Len() > maxUnservedWindowJobs || g.jobWindow.Len() > 0 && g.jobWindow.SharedUsageOverBudget()) {
 		g.jobWindow.Clear()
 	}
 }

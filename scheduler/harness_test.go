@@ -49,14 +49,14 @@ type chanMutex chan struct{}
 func (m chanMutex) Lock()   { m <- struct{}{} }
 func (m chanMutex) Unlock() { <-m }
 
-// runTest runs a test in a bubble, with a scheduler that leads.
-func runTest(t *testing.T, cfg Config, f func(b *harness)) {
+// runWithHarness runs a test in a bubble, with a scheduler that leads.
+func runWithHarness(t *testing.T, cfg Config, f func(b *harness)) {
 	t.Helper()
-	runTestWithMachine(t, cfg, func(m stateMachine) stateMachine { return m }, f)
+	runWithWrappedMachine(t, cfg, func(m stateMachine) stateMachine { return m }, f)
 }
 
-// runTestWithMachine does the same on a state machine with faults.
-func runTestWithMachine(t *testing.T, cfg Config, wrap func(stateMachine) stateMachine, f func(b *harness)) {
+// runWithWrappedMachine does the same on a state machine with faults.
+func runWithWrappedMachine(t *testing.T, cfg Config, wrap func(stateMachine) stateMachine, f func(b *harness)) {
 	t.Helper()
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
@@ -71,7 +71,7 @@ func runTestWithMachine(t *testing.T, cfg Config, wrap func(stateMachine) stateM
 			stopMachine()
 		}()
 		b.stopTerm = func() {}
-		b.mustApply(&command.Migrate{ToVersion: schema.NewestVersion}, &command.Init{ClusterID: "test"})
+		b.mustApply(&command.Migrate{ToVersion: schema.NewestSupportedVersion}, &command.Init{ClusterID: "test"})
 		b.startTerm()
 		f(b)
 	})
@@ -151,10 +151,10 @@ func (h *harness) mustApply(commands ...command.Command) []command.Result {
 // submitJob records a job; spec may leave out what does not matter.
 func (h *harness) submitJob(spec job.Spec) job.ID {
 	h.t.Helper()
-	return h.mustApply(&command.Submit{Spec: normalizedSpec(spec)})[0].Job
+	return h.mustApply(&command.Submit{Spec: specWithTestDefaults(spec)})[0].Job
 }
 
-func normalizedSpec(spec job.Spec) job.Spec {
+func specWithTestDefaults(spec job.Spec) job.Spec {
 	if spec.Type == "" {
 		spec.Type = "work"
 	}
@@ -199,9 +199,9 @@ func (h *harness) deliverToAgents(envelopes []wire.Envelope) {
 		for _, m := range env.Messages {
 			p.receive(m)
 		}
-		if env.CloseSession != nil {
+		if env.CloseSessionError != nil {
 			if p.sessionID == env.Session {
-				p.closeErr = env.CloseSession
+				p.closeErr = env.CloseSessionError
 			}
 			delete(h.sessions, env.Session)
 		}
@@ -216,8 +216,8 @@ type fakeAgent struct {
 	hello     wire.Hello
 	// skipHeartbeats agents send no heartbeats while time passes.
 	skipHeartbeats bool
-	// ignoresInput agents don't take in what comes.
-	ignoresInput bool
+	// ignoresSeqsAndInterval agents don't take in what comes.
+	ignoresSeqsAndInterval bool
 	// heartbeatIntervalMillis is what it was told last, in milliseconds.
 	heartbeatIntervalMillis int64
 
@@ -281,7 +281,7 @@ func (f *fakeAgent) announceSession() *wire.Welcome {
 		}
 	}
 	f.harness.mu.Unlock()
-	f.sendEnvelope(wire.Envelope{OpenSession: &h, Reannounced: again, UnackedDispatches: sent})
+	f.sendEnvelope(wire.Envelope{OpenSessionHello: &h, Reannounced: again, UnackedDispatches: sent})
 	for _, m := range f.peekInbox() {
 		if m.Welcome != nil {
 			return m.Welcome
@@ -323,7 +323,7 @@ func (f *fakeAgent) disconnect() {
 	f.skipHeartbeats = true
 	sent := slices.Concat(f.deliveredAttempts, f.heldList)
 	f.harness.mu.Unlock()
-	f.sendEnvelope(wire.Envelope{CloseSession: &wire.Error{Code: "gone"}, UnackedDispatches: sent})
+	f.sendEnvelope(wire.Envelope{CloseSessionError: &wire.Error{Code: "gone"}, UnackedDispatches: sent})
 }
 
 func (f *fakeAgent) sendEnvelope(env wire.Envelope) {
@@ -367,7 +367,7 @@ func (f *fakeAgent) receive(m wire.Message) {
 		}
 	case m.Welcome != nil:
 		f.welcomed = true
-		if !f.ignoresInput {
+		if !f.ignoresSeqsAndInterval {
 			f.heartbeatIntervalMillis = m.Welcome.HeartbeatIntervalMillis
 		}
 		for _, x := range m.Welcome.RevokedAttempts {
@@ -379,7 +379,7 @@ func (f *fakeAgent) receive(m wire.Message) {
 // observeSeq takes note of the number of a message.
 func (f *fakeAgent) observeSeq(m wire.Message) {
 	switch {
-	case f.ignoresInput:
+	case f.ignoresSeqsAndInterval:
 	case m.Dispatch != nil:
 		f.seenSeq = max(f.seenSeq, m.Dispatch.DispatchSeq)
 	case m.Welcome != nil:

@@ -34,23 +34,23 @@ func (t *leaderTerm) handleHeartbeat(env wire.Envelope, hb *wire.Heartbeat, now 
 	t.sendStopOrderIfDue(a, fx)
 	t.resendTwin(a, fx)
 	drop := t.reconcileHeldAttempts(a, hb.HeldAttempts, hb.UnackedResults, now, fx)
-	a.seqState.seenSeq = hb.HighestDispatchSeq
+	a.seenSeqs.seenSeq = hb.HighestDispatchSeq
 	for _, att := range a.attempts {
 		att.expiresIfUnlistedAt = 0 // the answer renews the lease also of what is on its way
 		switch {
 		case att.awaitResultUntil > now, !t.attempts.provenMissingFromAgent(att, hb.HighestDispatchSeq):
 		case t.finishIfOverdue(att, fx):
 		case att.phase.acknowledged():
-			t.noteDeliveryFailure(att, failureLost, now)
+			t.backOffAfterDeliveryFailure(att, failureLost, now)
 			t.finishAsLost(att, "the agent no longer has the attempt", fx)
 		case att.dispatchSessionID == a.sessionID && att.ackDeadline != 0:
 			att.advancePhase(onUnlisted)
 		default:
-			t.noteDeliveryFailure(att, failureUnacked, now)
+			t.backOffAfterDeliveryFailure(att, failureUnacked, now)
 			t.revokeAttempt(att, "the agent did not acknowledge the dispatch and does not have it", fx)
 		}
 	}
-	if hb.HighestDispatchSeq < a.seqState.welcomeSeq {
+	if hb.HighestDispatchSeq < a.seenSeqs.welcomeSeq {
 		return // it cannot be by an agent that was welcomed to this session
 	}
 	session, seq, seen := env.Session, hb.Seq, hb.HighestDispatchSeq
@@ -103,8 +103,8 @@ func (t *leaderTerm) reconcileHeldAttempts(a *agent, held, outbox []wire.HeldAtt
 // has not kept. For the rest its first heartbeat over the session tells: this hello may
 // be older than a session that has ended already.
 func (t *leaderTerm) rebindAttemptsToSession(a *agent, env wire.Envelope, now time.Duration, fx *deferredEffects) (drop []wire.HeldAttempt) {
-	drop = t.reconcileHeldAttempts(a, env.OpenSession.HeldAttempts, env.OpenSession.UnackedResults, now, fx)
-	for _, x := range env.OpenSession.UnackedResults {
+	drop = t.reconcileHeldAttempts(a, env.OpenSessionHello.HeldAttempts, env.OpenSessionHello.UnackedResults, now, fx)
+	for _, x := range env.OpenSessionHello.UnackedResults {
 		if att := t.attempts.findOwnedByAgent(a, x.Job, x.Fence); att != nil {
 			att.awaitResultUntil = now + t.settings.Lease.Duration()
 		}
@@ -121,7 +121,7 @@ func (t *leaderTerm) rebindAttemptsToSession(a *agent, env wire.Envelope, now ti
 			continue
 		case !env.Reannounced && t.expireIfUnlistedInHellos(att, now, fx):
 			continue
-		case env.Reannounced || !t.attempts.provenMissingFromAgent(att, env.OpenSession.HighestDispatchSeq):
+		case env.Reannounced || !t.attempts.provenMissingFromAgent(att, env.OpenSessionHello.HighestDispatchSeq):
 			// What was sent over this connection, perhaps by the leader before, may have
 			// been lost on its way to the node.
 			if !att.phase.acknowledged() && att.dispatchSessionID == a.sessionID {
@@ -155,7 +155,7 @@ func (t *leaderTerm) expireIfUnlistedInHellos(att *attempt, now time.Duration, f
 		return false
 	}
 	att.dispatchSessionID = att.agent.sessionID // it counts against whichever process is there
-	t.noteDeliveryFailure(att, failureLost, now)
+	t.backOffAfterDeliveryFailure(att, failureLost, now)
 	t.finishAsLost(att, "for as long as its lease the agent has connected again and again without the attempt", fx)
 	return true
 }

@@ -12,7 +12,7 @@ import (
 func TestLease(t *testing.T) {
 	t.Parallel()
 	t.Run("expiry requeues exactly once, and another agent finishes", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
 			id := b.submitJob(job.Spec{})
 			d := x.acceptOnlyDispatch()
@@ -40,7 +40,7 @@ func TestLease(t *testing.T) {
 	})
 
 	t.Run("a late result of a lost attempt is refused with a reason", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
 			id := b.submitJob(job.Spec{})
 			d := x.acceptOnlyDispatch()
@@ -55,7 +55,7 @@ func TestLease(t *testing.T) {
 	})
 
 	t.Run("a hello renews it", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
 			id := b.submitJob(job.Spec{})
 			x.acceptOnlyDispatch()
@@ -71,7 +71,7 @@ func TestLease(t *testing.T) {
 	})
 
 	t.Run("heartbeats renew it", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
 			id := b.submitJob(job.Spec{})
 			x.acceptOnlyDispatch()
@@ -81,7 +81,7 @@ func TestLease(t *testing.T) {
 	})
 
 	t.Run("a job may ask for a longer one than its agent has", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 2)
 			longLease, plain := b.submitJob(job.Spec{Lease: job.Minute}), b.submitJob(job.Spec{})
 			for _, d := range x.takeDispatches() {
@@ -100,7 +100,7 @@ func TestLease(t *testing.T) {
 	})
 
 	t.Run("an agent that went dark keeps such a job when it comes back", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
 			id := b.submitJob(job.Spec{Lease: 10 * job.Minute})
 			d := x.acceptOnlyDispatch()
@@ -116,7 +116,7 @@ func TestLease(t *testing.T) {
 	})
 
 	t.Run("a job that loses its agents again and again is poison", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			const maxLost = 5 // the default
 			x := b.connectAgent("x", 1)
 			id := b.submitJob(job.Spec{MaxAttempts: 2})
@@ -138,7 +138,7 @@ func TestLease(t *testing.T) {
 	})
 
 	t.Run("a lost attempt ends a job that may be executed only once", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
 			id := b.submitJob(job.Spec{MaxAttempts: 1})
 			x.acceptOnlyDispatch()
@@ -151,7 +151,7 @@ func TestLease(t *testing.T) {
 	})
 
 	t.Run("a lost attempt of a job that shall be cancelled cancels it", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
 			id := b.submitJob(job.Spec{})
 			x.acceptOnlyDispatch()
@@ -167,7 +167,7 @@ func TestLease(t *testing.T) {
 func TestHeartbeat(t *testing.T) {
 	t.Parallel()
 	t.Run("an attempt that the agent no longer has is lost", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
 			id := b.submitJob(job.Spec{})
 			d := x.acceptOnlyDispatch()
@@ -182,7 +182,7 @@ func TestHeartbeat(t *testing.T) {
 	})
 
 	t.Run("an attempt that the agent does not own is dropped", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
 			y := b.connectAgent("y", 1)
 			b.submitJob(job.Spec{})
@@ -197,9 +197,9 @@ func TestHeartbeat(t *testing.T) {
 	})
 
 	t.Run("a session that the leader does not know is closed so that it comes again", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
-			x.sendEnvelope(wire.Envelope{CloseSession: &wire.Error{}})
+			x.sendEnvelope(wire.Envelope{CloseSessionError: &wire.Error{}})
 			x.sendHeartbeat()
 			if x.closeErr == nil || x.closeErr.Code != "unknown_session" || x.closeErr.Fatal {
 				t.Errorf("got %+v", x.closeErr)
@@ -208,7 +208,7 @@ func TestHeartbeat(t *testing.T) {
 	})
 
 	t.Run("a heartbeat that overtakes the announcement to a new leader costs no connection", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
 			b.restartTerm()
 			if beat := x.sendHeartbeat(); beat != nil || x.closeErr != nil {
@@ -221,7 +221,7 @@ func TestHeartbeat(t *testing.T) {
 	})
 
 	t.Run("a long attempt is recorded as running even if its start is never told", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
 			id := b.submitJob(job.Spec{})
 			x.acceptOnlyDispatch()
@@ -231,7 +231,7 @@ func TestHeartbeat(t *testing.T) {
 	})
 
 	t.Run("one that waits in the agent's queue is not", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
 			id := b.submitJob(job.Spec{})
 			x.acceptOnlyDispatch()

@@ -39,15 +39,15 @@ func (t *leaderTerm) inboxLoop(ctx context.Context) error {
 
 // handleEnvelope handles one envelope.
 func (t *leaderTerm) handleEnvelope(env *wire.Envelope, now time.Duration, fx *deferredEffects) {
-	if env.OpenSession != nil {
+	if env.OpenSessionHello != nil {
 		t.openSession(*env, now, fx)
 	}
 	for i := range env.Messages {
-		if m := &env.Messages[i]; env.CloseSession == nil || !env.Reannounced || !t.attempts.isAmbiguousReject(m.Reject) {
+		if m := &env.Messages[i]; env.CloseSessionError == nil || !env.Reannounced || !t.attempts.isAmbiguousReject(m.Reject) {
 			t.handleMessage(env, m, now, fx)
 		}
 	}
-	if env.CloseSession != nil {
+	if env.CloseSessionError != nil {
 		a := t.agents.byKey[job.Key(env.Agent)]
 		if a != nil && !env.Reannounced {
 			t.revokeUndelivered(a, env, fx)
@@ -88,18 +88,18 @@ func (t *leaderTerm) handleMessage(env *wire.Envelope, m *wire.Message, now time
 	case m.Log != nil:
 		t.handleLog(a, m.Log, now, fx)
 	case m.Checkpoint != nil:
-		t.reportBuffer.handleCheckpoint(a, m.Checkpoint, fx)
+		t.reportProposer.handleCheckpoint(a, m.Checkpoint, fx)
 	case m.Step != nil:
-		t.reportBuffer.handleStep(a, m.Step, fx)
+		t.reportProposer.handleStep(a, m.Step, fx)
 	case m.Twin != nil && newest:
-		t.reportBuffer.handleTwinReport(a, m.Twin, fx)
+		t.reportProposer.handleTwinReport(a, m.Twin, fx)
 	case m.TwinAck != nil && newest:
 		a.twinSync.ackedVersion, a.twinSync.ackOverdue = m.TwinAck.DesiredVersion, false
 	case m.Schedules != nil && newest:
 		a.scheduleSync.subscribed, a.scheduleSync.listVersion = true, m.Schedules.ListVersion
 		t.localSchedules.sendToAgentIfChanged(a)
 	case m.Ticks != nil && newest:
-		t.reportBuffer.handleTicks(a, m.Ticks, fx)
+		t.reportProposer.handleTicks(a, m.Ticks, fx)
 	case m.Drain != nil && newest:
 		t.handleDrain(a, fx)
 	case m.Bye != nil && newest:

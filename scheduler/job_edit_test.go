@@ -13,7 +13,7 @@ func TestEditedJobIsRescheduled(t *testing.T) {
 	set := func(b *harness, id job.ID, c job.Change) { b.mustApply(&command.SetJob{Job: id, Change: c}) }
 
 	t.Run("in another queue it goes to the agents of that one", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			id := b.submitJob(job.Spec{})
 			set(b, id, job.Change{Queue: "other"})
 			if ds := b.connectAgent("a", 5).takeDispatches(); len(ds) > 0 {
@@ -29,7 +29,7 @@ func TestEditedJobIsRescheduled(t *testing.T) {
 	})
 
 	t.Run("its new priority counts", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			first, second, third := b.submitJob(job.Spec{}), b.submitJob(job.Spec{}), b.submitJob(job.Spec{})
 			set(b, third, job.Change{Priority: new(9)})
 			set(b, first, job.Change{Priority: new(1)})
@@ -46,7 +46,7 @@ func TestEditedJobIsRescheduled(t *testing.T) {
 	})
 
 	t.Run("it runs at its new time", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			later, now := b.submitJob(job.Spec{}), b.submitJob(job.Spec{RunAt: job.TimeOf(time.Now().Add(time.Hour))})
 			set(b, later, job.Change{Delay: job.Duration(time.Minute / time.Millisecond)})
 			set(b, now, job.Change{RunAt: 1})
@@ -64,7 +64,7 @@ func TestEditedJobIsRescheduled(t *testing.T) {
 	})
 
 	t.Run("an agent that was chosen for its old queue does not get it", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			id := b.submitJob(job.Spec{})
 			moved := false
 			b.setProposeHook(func(items []command.Item) error {

@@ -52,7 +52,7 @@ func (li *limiters) collectKeyUsage(namespace, prefix string, use func(name stri
 		if u := find(key); u != nil {
 			u.Concurrency = cmp.Or(c.declaredLimit, c.requestedLimit)
 			u.RunningUnits += c.runningUnits + c.reservedUnits
-			countWaitingJobs(u, &c.blockedGroups)
+			addWaitingJobsToUsage(u, &c.blockedGroups)
 		}
 	}
 	for key, m := range li.rateLimiters {
@@ -60,7 +60,7 @@ func (li *limiters) collectKeyUsage(namespace, prefix string, use func(name stri
 			if u.Rate = m.declaredRate; u.Rate == nil && m.requestedRate.N > 0 {
 				u.Rate = new(m.requestedRate)
 			}
-			countWaitingJobs(u, &m.blockedGroups)
+			addWaitingJobsToUsage(u, &m.blockedGroups)
 			if first := m.blockedGroups.nextLink(); first != nil {
 				u.StartsIn = job.DurationOf(time.Duration(max(0, m.claimOf(first.group.constraints).earliestStartMicros()-li.rateClockMicros())) * time.Microsecond)
 			}
@@ -76,8 +76,8 @@ func (li *limiters) collectKeyUsage(namespace, prefix string, use func(name stri
 	}
 }
 
-// countWaitingJobs adds the jobs of a line.
-func countWaitingJobs(u *api.KeyUsage, r *fairQueue) {
+// addWaitingJobsToUsage adds the jobs of a line.
+func addWaitingJobsToUsage(u *api.KeyUsage, r *fairQueue) {
 	for _, p := range r.lanes {
 		for _, m := range p.groupLinks {
 			u.Waiting += m.group.jobWindow.Len()

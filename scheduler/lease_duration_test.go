@@ -11,7 +11,7 @@ func TestLeaseSetting(t *testing.T) {
 	t.Parallel()
 	const short = int64(3 * job.Second)
 	t.Run("a shorter one does not end what was granted", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
 			id := b.submitJob(job.Spec{})
 			x.acceptOnlyDispatch()
@@ -24,7 +24,7 @@ func TestLeaseSetting(t *testing.T) {
 		})
 	})
 	t.Run("nor does a leader that comes right after the change", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
 			id := b.submitJob(job.Spec{})
 			x.acceptOnlyDispatch()
@@ -38,7 +38,7 @@ func TestLeaseSetting(t *testing.T) {
 		})
 	})
 	t.Run("nor one that comes when the agent has the new one, and may be within the old", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
 			id := b.submitJob(job.Spec{})
 			x.acceptOnlyDispatch()
@@ -53,7 +53,7 @@ func TestLeaseSetting(t *testing.T) {
 		})
 	})
 	t.Run("the shorter one counts once the agent is known to have it", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
 			id := b.submitJob(job.Spec{})
 			x.acceptOnlyDispatch()
@@ -69,11 +69,11 @@ func TestLeaseSetting(t *testing.T) {
 		})
 	})
 	t.Run("an agent that does not say that it has seen it keeps the longer", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
 			id := b.submitJob(job.Spec{})
 			x.acceptOnlyDispatch()
-			x.ignoresInput = true
+			x.ignoresSeqsAndInterval = true
 			b.setSetting("lease", short)
 			b.advanceClock(20 * time.Second)
 			x.skipHeartbeats = true
@@ -84,13 +84,13 @@ func TestLeaseSetting(t *testing.T) {
 		})
 	})
 	t.Run("what may have reached the agent of a longer one counts at once", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			b.setSetting("lease", short)
 			x := b.connectAgent("x", 1)
 			id := b.submitJob(job.Spec{})
 			x.acceptOnlyDispatch()
 			b.advanceClock(20 * time.Second)
-			x.skipHeartbeats, x.ignoresInput = true, true
+			x.skipHeartbeats, x.ignoresSeqsAndInterval = true, true
 			b.setSetting("lease", int64(15*job.Second))
 			b.advanceClock(13 * time.Second)
 			b.wantJobState(id, job.Running)
@@ -99,7 +99,7 @@ func TestLeaseSetting(t *testing.T) {
 		})
 	})
 	t.Run("a later leader need not wait longer than any agent may have", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
 			id := b.submitJob(job.Spec{})
 			x.acceptOnlyDispatch()
@@ -118,11 +118,11 @@ func TestLeaseSetting(t *testing.T) {
 		})
 	})
 	t.Run("while an agent may have a longer one, the next leader is told", func(t *testing.T) {
-		runTest(t, Config{AuditInterval: time.Second}, func(b *harness) {
+		runWithHarness(t, Config{AuditInterval: time.Second}, func(b *harness) {
 			x := b.connectAgent("x", 1)
 			id := b.submitJob(job.Spec{})
 			x.acceptOnlyDispatch()
-			x.ignoresInput = true
+			x.ignoresSeqsAndInterval = true
 			b.setSetting("lease", short)
 			b.advanceClock(14 * time.Second)
 			if s := b.machine.Settings().EffectiveSettings(); s.LongestLease != 15*job.Second {

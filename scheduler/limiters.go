@@ -36,7 +36,7 @@ type limiters struct {
 	whenFullGroups []*readyGroup
 
 	store                          rateStore
-	placement                      placementRefs
+	placement                      stickyAndSpreadRefs
 	clock                          termClock
 	feedCursor                     *feedCursor
 	timers                         *timerq.Queue
@@ -49,10 +49,10 @@ type rateStore interface {
 	LastEntryTime() job.Time
 }
 
-// placementRefs manages the sticky key or spread zones of constraints, which share their lifetime.
-type placementRefs interface {
-	retainPlacement(s *dispatchConstraints, d groupKey, p model.Placement)
-	unrefPlacement(s *dispatchConstraints)
+// stickyAndSpreadRefs manages the sticky key or spread zones of constraints, which share their lifetime.
+type stickyAndSpreadRefs interface {
+	retainStickyOrSpread(s *dispatchConstraints, d groupKey, p model.Placement)
+	unrefStickyOrSpread(s *dispatchConstraints)
 }
 
 func newLimiters(cfg *matcherConfig, dispatchKick chan struct{}) *limiters {
@@ -172,7 +172,7 @@ func (li *limiters) retainConstraints(d groupKey) *dispatchConstraints {
 	namespace, _ := d.queue.Split()
 	s := &dispatchConstraints{refCount: 1, tenant: li.retainTenant(tenantKey{d.queue, c.FairnessKey})}
 	if p, _ := model.ParsePlacement(c.Placement); p.Strategy == model.Sticky || p.Strategy == model.Spread {
-		li.placement.retainPlacement(s, d, p)
+		li.placement.retainStickyOrSpread(s, d, p)
 	}
 	for _, a := range c.Concurrency {
 		c := semaphoreClaim{li.retainSemaphore(job.KeyOf(namespace, a.Key)), max(1, a.Units), a.Limit, a.WhenFull}
@@ -284,7 +284,7 @@ func (li *limiters) unrefConstraints(s *dispatchConstraints) {
 		}
 	}
 	if s.stickyKey != nil || s.spreadZones != nil {
-		li.placement.unrefPlacement(s)
+		li.placement.unrefStickyOrSpread(s)
 	}
 	if a := s.tenant; a != nil {
 		if a.refCount--; a.refCount == 0 {
@@ -299,7 +299,7 @@ func (li *limiters) reserveForDispatch(s *dispatchConstraints, to *agent) (res l
 	if s == nil {
 		return res, nil
 	}
-	res = limitReservation{s, s.spreadZones.addJob(to)}
+	res = limitReservation{s, s.spreadZones.countJobInAgentZone(to)}
 	s.refCount++
 	for _, c := range s.semaphoreClaims {
 		c.reservedUnits += c.unitsPerJob
@@ -376,7 +376,7 @@ func (li *limiters) acquireForAttempt(s *dispatchConstraints, a *agent) *spreadZ
 		c.runningUnits += c.unitsPerJob
 	}
 	s.addTenantInflightJobs(1)
-	return s.spreadZones.addJob(a)
+	return s.spreadZones.countJobInAgentZone(a)
 }
 
 // releaseForAttempt reverses acquireForAttempt. If freed is set, the tenant's count was already lowered when the

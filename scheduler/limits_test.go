@@ -17,8 +17,8 @@ func concurrencyLimitedSpec(key string, limit int) job.Spec {
 	return job.Spec{Concurrency: []job.Concurrency{{Key: key, Limit: limit}}}
 }
 
-// activeJobs returns the jobs that agents have, by id.
-func (h *harness) activeJobs(ids ...job.ID) (list []job.ID) {
+// filterActiveJobIDs returns the jobs that agents have, by id.
+func (h *harness) filterActiveJobIDs(ids ...job.ID) (list []job.ID) {
 	h.t.Helper()
 	for _, id := range ids {
 		if h.getJob(id).State.Active() {
@@ -57,7 +57,7 @@ func (f *fakeAgent) completeHeldJob(id job.ID) {
 func TestConcurrencyLimits(t *testing.T) {
 	t.Parallel()
 	t.Run("no more run at once than the limit says, in order", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			a := b.connectAgent("a", 10)
 			var ids []job.ID
 			for range 5 {
@@ -66,52 +66,52 @@ func TestConcurrencyLimits(t *testing.T) {
 			other := b.submitJob(job.Spec{})
 			b.wantJobState(other, job.Dispatched) // nobody waits for the limit of others
 			a.acceptAllDispatches()
-			if got := b.activeJobs(ids...); !slices.Equal(got, ids[:2]) {
+			if got := b.filterActiveJobIDs(ids...); !slices.Equal(got, ids[:2]) {
 				t.Fatalf("%v run", got)
 			}
 			a.completeHeldJob(ids[0])
 			a.acceptAllDispatches()
-			if got := b.activeJobs(ids...); !slices.Equal(got, ids[1:3]) {
+			if got := b.filterActiveJobIDs(ids...); !slices.Equal(got, ids[1:3]) {
 				t.Fatalf("%v run after the first has ended", got)
 			}
 		})
 	})
 
 	t.Run("jobs that are there before the agents obey it too", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			var ids []job.ID
 			for range 5 {
 				ids = append(ids, b.submitJob(concurrencyLimitedSpec("k", 2)))
 			}
 			b.connectAgent("a", 10)
 			b.connectAgent("b", 10)
-			if got := b.activeJobs(ids...); len(got) != 2 {
+			if got := b.filterActiveJobIDs(ids...); len(got) != 2 {
 				t.Fatalf("%v run", got)
 			}
 		})
 	})
 
 	t.Run("the next leader counts what runs", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			a := b.connectAgent("a", 10)
 			ids := []job.ID{b.submitJob(concurrencyLimitedSpec("k", 2)), b.submitJob(concurrencyLimitedSpec("k", 2)), b.submitJob(concurrencyLimitedSpec("k", 2))}
 			a.acceptAllDispatches()
 			b.restartTerm()
 			a.announceSession()
 			ids = append(ids, b.submitJob(concurrencyLimitedSpec("k", 2)))
-			if got := b.activeJobs(ids...); !slices.Equal(got, ids[:2]) {
+			if got := b.filterActiveJobIDs(ids...); !slices.Equal(got, ids[:2]) {
 				t.Fatalf("%v run", got)
 			}
 			a.completeHeldJob(ids[1])
 			a.acceptAllDispatches()
-			if got := b.activeJobs(ids...); !slices.Equal(got, []job.ID{ids[0], ids[2]}) {
+			if got := b.filterActiveJobIDs(ids...); !slices.Equal(got, []job.ID{ids[0], ids[2]}) {
 				t.Fatalf("%v run after one has ended", got)
 			}
 		})
 	})
 
 	t.Run("what is declared wins, and counts at once", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			b.connectAgent("a", 10)
 			set := func(key string, n int) { b.mustApply(&command.SetLimit{Limit: job.Limit{Key: key, Concurrency: n}}) }
 			set("tenant:*", 1)
@@ -120,22 +120,22 @@ func TestConcurrencyLimits(t *testing.T) {
 				ids = append(ids, b.submitJob(concurrencyLimitedSpec("tenant:a", 5)))
 				others = append(others, b.submitJob(concurrencyLimitedSpec("tenant:b", 5)))
 			}
-			if x, y := b.activeJobs(ids...), b.activeJobs(others...); len(x) != 1 || len(y) != 1 {
+			if x, y := b.filterActiveJobIDs(ids...), b.filterActiveJobIDs(others...); len(x) != 1 || len(y) != 1 {
 				t.Fatalf("%v and %v run", x, y)
 			}
 			set("tenant:a", 3)
-			if x, y := b.activeJobs(ids...), b.activeJobs(others...); len(x) != 3 || len(y) != 1 {
+			if x, y := b.filterActiveJobIDs(ids...), b.filterActiveJobIDs(others...); len(x) != 3 || len(y) != 1 {
 				t.Errorf("%v and %v run after more was declared", x, y)
 			}
 			b.mustApply(&command.DeleteLimit{Key: "tenant:a"}, &command.DeleteLimit{Key: "tenant:*"})
-			if x, y := b.activeJobs(ids...), b.activeJobs(others...); len(x) != 5 || len(y) != 5 {
+			if x, y := b.filterActiveJobIDs(ids...), b.filterActiveJobIDs(others...); len(x) != 5 || len(y) != 5 {
 				t.Errorf("%v and %v run with what they carry", x, y)
 			}
 		})
 	})
 
 	t.Run("a job that takes several units waits for them, and none passes it by", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			a := b.connectAgent("a", 10)
 			one, two := b.submitJob(concurrencyLimitedSpec("k", 3)), b.submitJob(concurrencyLimitedSpec("k", 3))
 			big := concurrencyLimitedSpec("k", 3)
@@ -143,12 +143,12 @@ func TestConcurrencyLimits(t *testing.T) {
 			large := b.submitJob(big)
 			small := b.submitJob(concurrencyLimitedSpec("k", 3))
 			a.acceptAllDispatches()
-			if got := b.activeJobs(one, two, large, small); !slices.Equal(got, []job.ID{one, two}) {
+			if got := b.filterActiveJobIDs(one, two, large, small); !slices.Equal(got, []job.ID{one, two}) {
 				t.Fatalf("%v run", got)
 			}
 			a.completeHeldJob(one)
 			a.acceptAllDispatches()
-			if got := b.activeJobs(two, large, small); !slices.Equal(got, []job.ID{two, large}) {
+			if got := b.filterActiveJobIDs(two, large, small); !slices.Equal(got, []job.ID{two, large}) {
 				t.Fatalf("%v run after one has ended", got)
 			}
 			big.Concurrency[0].Units = 100
@@ -163,7 +163,7 @@ func TestConcurrencyLimits(t *testing.T) {
 	})
 
 	t.Run("a lost agent gives back what its jobs held, once", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			a := b.connectAgent("a", 10)
 			ids := []job.ID{b.submitJob(concurrencyLimitedSpec("k", 1)), b.submitJob(concurrencyLimitedSpec("k", 1)), b.submitJob(concurrencyLimitedSpec("k", 1))}
 			a.acceptAllDispatches()
@@ -173,14 +173,14 @@ func TestConcurrencyLimits(t *testing.T) {
 				b.advanceClock(time.Second)
 				c.acceptAllDispatches()
 			}
-			if got := b.activeJobs(ids...); len(got) != 1 {
+			if got := b.filterActiveJobIDs(ids...); len(got) != 1 {
 				t.Fatalf("%v run", got)
 			}
 			for range ids {
 				c.acceptAllDispatches()
-				c.completeHeldJob(b.activeJobs(ids...)[0])
+				c.completeHeldJob(b.filterActiveJobIDs(ids...)[0])
 			}
-			if got := b.activeJobs(ids...); len(got) != 0 {
+			if got := b.filterActiveJobIDs(ids...); len(got) != 0 {
 				t.Errorf("%v run still", got)
 			}
 			if uses, _, _ := b.scheduler.KeyUsage("", "", 10); len(uses) != 0 {
@@ -190,7 +190,7 @@ func TestConcurrencyLimits(t *testing.T) {
 	})
 
 	t.Run("two limits", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			a := b.connectAgent("a", 100)
 			var ids []job.ID
 			for i := range 12 {
@@ -198,7 +198,7 @@ func TestConcurrencyLimits(t *testing.T) {
 			}
 			for len(ids) > 0 {
 				a.acceptAllDispatches()
-				got := b.activeJobs(ids...)
+				got := b.filterActiveJobIDs(ids...)
 				if len(got) != min(3, len(ids)) {
 					t.Fatalf("%v run of %v", got, ids)
 				}
@@ -217,7 +217,7 @@ func TestWhenFull(t *testing.T) {
 		return s
 	}
 	t.Run("drop", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			a := b.connectAgent("a", 10)
 			first, second := b.submitJob(spec(job.DropWhenFull)), b.submitJob(spec(job.DropWhenFull))
 			a.acceptAllDispatches()
@@ -230,7 +230,7 @@ func TestWhenFull(t *testing.T) {
 		})
 	})
 	t.Run("keep the newest", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			a := b.connectAgent("a", 10)
 			ids := []job.ID{b.submitJob(spec(job.KeepNewest)), b.submitJob(spec(job.KeepNewest)), b.submitJob(spec(job.KeepNewest)), b.submitJob(spec(job.KeepNewest))}
 			a.acceptAllDispatches()
@@ -243,7 +243,7 @@ func TestWhenFull(t *testing.T) {
 		})
 	})
 	t.Run("cancel the oldest", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			a := b.connectAgent("a", 10)
 			old, next := b.submitJob(spec(job.CancelOldest)), b.submitJob(spec(job.CancelOldest))
 			a.acceptAllDispatches()
@@ -272,7 +272,7 @@ func TestRateLimits(t *testing.T) {
 		return n
 	}
 	t.Run("starts are spread evenly", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			b.connectAgent("a", 100)
 			var ids []job.ID
 			for range 10 {
@@ -287,7 +287,7 @@ func TestRateLimits(t *testing.T) {
 		})
 	})
 	t.Run("a burst after a pause, and through a change of leaders", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			a := b.connectAgent("a", 100)
 			var ids []job.ID
 			for range 10 {
@@ -308,7 +308,7 @@ func TestRateLimits(t *testing.T) {
 		})
 	})
 	t.Run("a faster one counts at once for what waits, also with the next leader", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			a := b.connectAgent("a", 100)
 			var ids []job.ID
 			for range 3 {
@@ -328,7 +328,7 @@ func TestRateLimits(t *testing.T) {
 		})
 	})
 	t.Run("no new burst with a leader that comes after a quiet time", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			a := b.connectAgent("a", 100)
 			b.submitJob(job.Spec{})
 			b.advanceClock(time.Hour) // the log's clock stands
@@ -347,7 +347,7 @@ func TestRateLimits(t *testing.T) {
 		})
 	})
 	t.Run("an idle period before a leader change does not delay later jobs", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			a := b.connectAgent("a", 100)
 			b.advanceClock(time.Hour)
 			b.restartTerm()
@@ -363,7 +363,7 @@ func TestRateLimits(t *testing.T) {
 		})
 	})
 	t.Run("an agent is told by when to begin, from its heartbeat on, and once", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			a := b.connectAgent("a", 100)
 			b.advanceClock(time.Second)
 			a.sendHeartbeat()
@@ -393,7 +393,7 @@ func TestRateLimits(t *testing.T) {
 		})
 	})
 	t.Run("what bounds nothing any more is forgotten", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			b.connectAgent("a", 100)
 			b.submitJob(rate(1, job.Second, 0))
 			if b.machine.NextRateStartMicros("r") == 0 {
@@ -411,7 +411,7 @@ func TestFairQueuing(t *testing.T) {
 	t.Parallel()
 	tenant := func(name string) job.Spec { return job.Spec{FairnessKey: name} }
 	t.Run("a tenant with many jobs delays another one by a turn", func(t *testing.T) {
-		runTest(t, Config{MaxPrefetch: -1}, func(b *harness) {
+		runWithHarness(t, Config{MaxPrefetch: -1}, func(b *harness) {
 			a := b.connectAgent("a", 2)
 			var many []job.ID
 			for range 100 {
@@ -419,18 +419,18 @@ func TestFairQueuing(t *testing.T) {
 			}
 			a.acceptAllDispatches()
 			few := []job.ID{b.submitJob(tenant("small")), b.submitJob(tenant("small")), b.submitJob(tenant("small"))}
-			a.completeHeldJob(b.activeJobs(many...)[0])
+			a.completeHeldJob(b.filterActiveJobIDs(many...)[0])
 			b.wantJobState(few[0], job.Dispatched)
 			a.acceptAllDispatches()
 			a.completeHeldJob(few[0])
 			b.wantJobState(few[1], job.Dispatched)
-			if got := b.activeJobs(many...); len(got) != 1 {
+			if got := b.filterActiveJobIDs(many...); len(got) != 1 {
 				t.Errorf("%d of the larger one run", len(got))
 			}
 		})
 	})
 	t.Run("by weight, which may change while they wait", func(t *testing.T) {
-		runTest(t, Config{MaxPrefetch: -1}, func(b *harness) {
+		runWithHarness(t, Config{MaxPrefetch: -1}, func(b *harness) {
 			a := b.connectAgent("a", 8)
 			b.mustApply(&command.SetLimit{Limit: job.Limit{Key: "x", Weight: 3}})
 			own := map[string][]job.ID{}
@@ -446,18 +446,18 @@ func TestFairQueuing(t *testing.T) {
 				}
 			}
 			finishRunning()
-			if x, y := len(b.activeJobs(own["x"]...)), len(b.activeJobs(own["y"]...)); x != 6 || y != 2 {
+			if x, y := len(b.filterActiveJobIDs(own["x"]...)), len(b.filterActiveJobIDs(own["y"]...)); x != 6 || y != 2 {
 				t.Errorf("%d and %d run, want 6 and 2", x, y)
 			}
 			b.mustApply(&command.SetLimit{Limit: job.Limit{Key: "x", Weight: 1}})
 			finishRunning()
-			if x, y := len(b.activeJobs(own["x"]...)), len(b.activeJobs(own["y"]...)); x != 4 || y != 4 {
+			if x, y := len(b.filterActiveJobIDs(own["x"]...)), len(b.filterActiveJobIDs(own["y"]...)); x != 4 || y != 4 {
 				t.Errorf("%d and %d run, want 4 each", x, y)
 			}
 		})
 	})
 	t.Run("short jobs are not held up by long ones of others", func(t *testing.T) {
-		runTest(t, Config{MaxPrefetch: -1}, func(b *harness) {
+		runWithHarness(t, Config{MaxPrefetch: -1}, func(b *harness) {
 			a := b.connectAgent("a", 2)
 			slow, fast := []job.ID{b.submitJob(tenant("slow"))}, []job.ID{b.submitJob(tenant("fast"))}
 			for range 10 {
@@ -468,7 +468,7 @@ func TestFairQueuing(t *testing.T) {
 			for i := range 10 {
 				b.advanceClock(10 * time.Millisecond)
 				a.acceptAllDispatches()
-				if x, y := b.activeJobs(slow...), b.activeJobs(fast...); len(x) != 1 || len(y) != 1 {
+				if x, y := b.filterActiveJobIDs(slow...), b.filterActiveJobIDs(fast...); len(x) != 1 || len(y) != 1 {
 					t.Fatalf("%d and %d run after %d of the fast ones have ended", len(x), len(y), i)
 				}
 				h := a.heldAttempts()
@@ -479,7 +479,7 @@ func TestFairQueuing(t *testing.T) {
 	})
 	t.Run("tenants that are as far as each other share several limits", func(t *testing.T) {
 		for seed := range uint64(6) {
-			runTest(t, Config{}, func(b *harness) {
+			runWithHarness(t, Config{}, func(b *harness) {
 				r := rand.New(rand.NewPCG(seed, 1))
 				a := b.connectAgent("a", 8)
 				var all []job.ID
@@ -497,7 +497,7 @@ func TestFairQueuing(t *testing.T) {
 					}
 					all = append(all, b.submitJob(s))
 				}
-				for len(b.activeJobs(all...)) > 0 {
+				for len(b.filterActiveJobIDs(all...)) > 0 {
 					a.acceptAllDispatches()
 					for _, h := range a.heldAttempts() {
 						if r.IntN(2) == 0 {
@@ -512,7 +512,7 @@ func TestFairQueuing(t *testing.T) {
 					a.completeHeldJob(h.Job)
 				}
 				for _, id := range all {
-					if j := b.getJob(id); !j.State.Terminal() && len(b.activeJobs(all...)) == 0 {
+					if j := b.getJob(id); !j.State.Terminal() && len(b.filterActiveJobIDs(all...)) == 0 {
 						t.Errorf("seed %d: job %d is %s, and nothing runs", seed, id, j.State)
 					}
 				}
@@ -520,7 +520,7 @@ func TestFairQueuing(t *testing.T) {
 		}
 	})
 	t.Run("priority counts within a tenant", func(t *testing.T) {
-		runTest(t, Config{MaxPrefetch: -1}, func(b *harness) {
+		runWithHarness(t, Config{MaxPrefetch: -1}, func(b *harness) {
 			a := b.connectAgent("a", 1)
 			urgent := tenant("x")
 			urgent.Priority = 9
@@ -538,7 +538,7 @@ func TestFairQueuing(t *testing.T) {
 
 func TestExplainLimits(t *testing.T) {
 	t.Parallel()
-	runTest(t, Config{}, func(b *harness) {
+	runWithHarness(t, Config{}, func(b *harness) {
 		b.connectAgent("a", 100)
 		explain := func(id job.ID) string {
 			reasons, err := b.scheduler.Explain(t.Context(), id)

@@ -99,7 +99,7 @@ func (l *localSchedules) sendToAgentIfChanged(a *agent) {
 			return
 		}
 		for i := range m.LocalSchedules {
-			fx.localScheduleBytes += len(m.LocalSchedules[i].Schedule)
+			fx.localScheduleBytes += len(m.LocalSchedules[i].ScheduleJSON)
 		}
 		if a.scheduleSync.subscribed && m.ListVersion != a.scheduleSync.listVersion {
 			a.scheduleSync.listVersion = m.ListVersion
@@ -122,7 +122,7 @@ func (l *localSchedules) encodeForAgent(a *agent) (*wire.Schedules, error) {
 			CreatedAt: row.CreatedAt, UpdatedAt: row.UpdatedAt, IntervalAnchor: row.IntervalAnchor, Paused: row.Paused, PausedUntil: row.PausedUntil,
 		}
 		if of := l.store.Type(job.KeyOf(row.Namespace, row.Template.Type)); of != nil {
-			def.Template.Spec = model.TemplateSpec(&row.Template, of.Defaults)
+			def.Template.Spec = model.TemplateSpecWithDefaults(&row.Template, of.Defaults)
 		}
 		var text bytes.Buffer
 		enc := json.NewEncoder(&text)
@@ -131,7 +131,7 @@ func (l *localSchedules) encodeForAgent(a *agent) (*wire.Schedules, error) {
 			return nil, fmt.Errorf("encode schedule %s: %w", key, err)
 		}
 		sum.Write(text.Bytes())
-		m.LocalSchedules = append(m.LocalSchedules, wire.LocalSchedule{Schedule: bytes.TrimSpace(text.Bytes()), RecordedThroughMillis: int64(row.TickCursor)})
+		m.LocalSchedules = append(m.LocalSchedules, wire.LocalSchedule{ScheduleJSON: bytes.TrimSpace(text.Bytes()), RecordedThroughMillis: int64(row.TickCursor)})
 	}
 	m.ListVersion = strconv.FormatUint(sum.Sum64(), 16)
 	return m, nil
@@ -140,7 +140,7 @@ func (l *localSchedules) encodeForAgent(a *agent) (*wire.Schedules, error) {
 // handleTicks proposes a report of ticks and acknowledges it. Each agent has one report in flight,
 // and reports share the budget for log lines at the size of the jobs that they create. A report that
 // does not fit is dropped, and the agent sends it again.
-func (buf *reportBuffer) handleTicks(a *agent, m *wire.Ticks, fx *deferredEffects) {
+func (buf *reportProposer) handleTicks(a *agent, m *wire.Ticks, fx *deferredEffects) {
 	if a.scheduleSync.savingTicks || buf.usedBytes > 0 && !buf.fits(m.Msgsize()) {
 		return
 	}
@@ -150,7 +150,7 @@ func (buf *reportBuffer) handleTicks(a *agent, m *wire.Ticks, fx *deferredEffect
 	for i := range m.Ticks {
 		c.Ticks = append(c.Ticks, localTickFromWire(&m.Ticks[i]))
 	}
-	size := m.Msgsize() + buf.store.ExpandedBytes(&item)
+	size := m.Msgsize() + buf.store.WriteAmplificationBytes(&item)
 	a.scheduleSync.savingTicks = true
 	buf.usedBytes += size
 	session := a.sessionID

@@ -15,12 +15,12 @@ import (
 )
 
 func TestLocalSchedulesAreSentInRounds(t *testing.T) {
-	runTest(t, Config{ConfirmLeadership: func(context.Context, uint64) error { return nil }}, func(b *harness) {
+	runWithHarness(t, Config{ConfirmLeadership: func(context.Context, uint64) error { return nil }}, func(b *harness) {
 		var agents []*fakeAgent
 		for i := range 4 {
 			id := fmt.Sprint("a", i)
 			// One large schedule stands in for many of the largest valid size.
-			template := normalizedSpec(job.Spec{Payload: job.JSON(`"` + strings.Repeat("x", maxScheduleBytesPerRound/2) + `"`)})
+			template := specWithTestDefaults(job.Spec{Payload: job.JSON(`"` + strings.Repeat("x", maxScheduleBytesPerRound/2) + `"`)})
 			spec := job.ScheduleSpec{Expressions: []string{"* * * * *"}, Agent: id, Template: job.Template{Spec: template}}
 			model.NormalizeScheduleSpec(&spec)
 			b.mustApply(&command.SetSchedule{Name: id, Spec: spec})

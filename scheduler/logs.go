@@ -29,7 +29,7 @@ const (
 // handleLog handles log lines from an agent.
 func (t *leaderTerm) handleLog(a *agent, m *wire.Log, now time.Duration, fx *deferredEffects) {
 	if att := t.attempts.findOwnedByAgent(a, m.Job, m.Fence); att != nil {
-		t.reportBuffer.proposeNewLogLines(att, m, now, fx)
+		t.reportProposer.proposeNewLogLines(att, m, now, fx)
 	} else {
 		t.handleLateLog(a, m, fx)
 	}
@@ -37,7 +37,7 @@ func (t *leaderTerm) handleLog(a *agent, m *wire.Log, now time.Duration, fx *def
 
 // proposeNewLogLines proposes the lines that follow the last accepted one, and asks the agent to resend any
 // that are missing. Proposals keep their order, so the lines are committed before the attempt's end.
-func (buf *reportBuffer) proposeNewLogLines(att *attempt, m *wire.Log, now time.Duration, fx *deferredEffects) {
+func (buf *reportProposer) proposeNewLogLines(att *attempt, m *wire.Log, now time.Duration, fx *deferredEffects) {
 	if att.phase.finishingOrFinished() {
 		return // they came before the result, or come again for its answer
 	}
@@ -89,13 +89,13 @@ func (t *leaderTerm) handleLateLog(a *agent, m *wire.Log, fx *deferredEffects) {
 			}
 			recent = i >= 0 && row.Attempts[i].FinishedAt.Add(lateLogWindow) >= job.TimeOf(time.Now())
 		}
-		t.withLockThenRunEffects(ctx, func(fx *deferredEffects) { t.reportBuffer.recordLateLog(a, m, recent, fx) })
+		t.withLockThenRunEffects(ctx, func(fx *deferredEffects) { t.reportProposer.recordLateLog(a, m, recent, fx) })
 	})
 }
 
 // recordLateLog proposes the lines of an attempt that ended recently, or only acknowledges them if
 // recent is false. Apply decides whether to store them.
-func (buf *reportBuffer) recordLateLog(a *agent, m *wire.Log, recent bool, fx *deferredEffects) {
+func (buf *reportProposer) recordLateLog(a *agent, m *wire.Log, recent bool, fx *deferredEffects) {
 	ackLines := func(fx *deferredEffects) {
 		fx.sendToAgent(a, wire.Message{LogAck: &wire.LogAck{Job: m.Job, Fence: m.Fence, AckedThroughSeq: m.Lines[len(m.Lines)-1].Seq}})
 	}
@@ -122,7 +122,7 @@ func (buf *reportBuffer) recordLateLog(a *agent, m *wire.Log, recent bool, fx *d
 
 // proposeAppendLog proposes lines, and calls done with the last committed line. known is false if the
 // outcome is unknown.
-func (buf *reportBuffer) proposeAppendLog(c *command.AppendLog, size int, fx *deferredEffects, done func(recorded int64, known bool, fx *deferredEffects)) {
+func (buf *reportProposer) proposeAppendLog(c *command.AppendLog, size int, fx *deferredEffects, done func(recorded int64, known bool, fx *deferredEffects)) {
 	buf.usedBytes += size
 	last := c.Lines[len(c.Lines)-1].Seq
 	fx.queueProposal(c, func(r command.Result, err error, fx *deferredEffects) {
@@ -142,7 +142,7 @@ func (buf *reportBuffer) proposeAppendLog(c *command.AppendLog, size int, fx *de
 }
 
 // requestMissingLogLines reports whether a result must wait for earlier log lines, and requests them.
-func (buf *reportBuffer) requestMissingLogLines(att *attempt, from wire.Envelope, res *wire.Result, fx *deferredEffects) bool {
+func (buf *reportProposer) requestMissingLogLines(att *attempt, from wire.Envelope, res *wire.Result, fx *deferredEffects) bool {
 	if res.LastLogSeq <= att.acceptedLogSeq || att.diskFullRejections.logRejected {
 		return false
 	}

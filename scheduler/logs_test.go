@@ -23,7 +23,7 @@ func (h *harness) storedLogSeqs(id job.ID) (seqs []int64) {
 	return seqs
 }
 
-func logMessage(d *wire.Dispatch, from, to int64) wire.Message {
+func newLogLinesMessage(d *wire.Dispatch, from, to int64) wire.Message {
 	m := &wire.Log{Job: d.Job, Fence: d.Fence}
 	for seq := from; seq <= to; seq++ {
 		m.Lines = append(m.Lines, wire.LogLine{Seq: seq, UnixMillis: 1, Level: "info", Text: "text"})
@@ -58,13 +58,13 @@ func (f *fakeAgent) wantLogAcks(description string, want ...wire.LogAck) {
 func TestLogs(t *testing.T) {
 	t.Parallel()
 	t.Run("lines are acknowledged when they are recorded", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
 			id := b.submitJob(job.Spec{})
 			d := x.acceptOnlyDispatch()
 			x.takeInbox()
 			b.setProposeHook(func([]command.Item) error { return job.ErrNotLeader })
-			x.sendMessages(logMessage(d, 1, 3))
+			x.sendMessages(newLogLinesMessage(d, 1, 3))
 			x.wantLogAcks("not recorded yet")
 			b.setProposeHook(nil)
 			b.advanceClock(time.Second)
@@ -76,15 +76,15 @@ func TestLogs(t *testing.T) {
 	})
 
 	t.Run("lines behind a gap are asked for again, at a pace", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
 			id := b.submitJob(job.Spec{})
 			d := x.acceptOnlyDispatch()
 			x.takeInbox()
-			x.sendMessages(logMessage(d, 3, 4))
-			x.sendMessages(logMessage(d, 5, 6))
+			x.sendMessages(newLogLinesMessage(d, 3, 4))
+			x.sendMessages(newLogLinesMessage(d, 5, 6))
 			x.wantLogAcks("a gap", wire.LogAck{Job: id, Fence: d.Fence, Resend: true})
-			x.sendMessages(logMessage(d, 1, 6))
+			x.sendMessages(newLogLinesMessage(d, 1, 6))
 			x.wantLogAcks("all of them", wire.LogAck{Job: id, Fence: d.Fence, AckedThroughSeq: 6})
 			if got := b.storedLogSeqs(id); len(got) != 6 {
 				t.Errorf("lines %v", got)
@@ -93,7 +93,7 @@ func TestLogs(t *testing.T) {
 	})
 
 	t.Run("a result waits for the lines before it", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
 			id := b.submitJob(job.Spec{})
 			d := x.acceptOnlyDispatch()
@@ -102,7 +102,7 @@ func TestLogs(t *testing.T) {
 			x.sendMessages(result)
 			x.wantLogAcks("without the lines", wire.LogAck{Job: id, Fence: d.Fence, Resend: true})
 			b.wantJobState(id, job.Dispatched)
-			x.sendMessages(logMessage(d, 1, 2), result)
+			x.sendMessages(newLogLinesMessage(d, 1, 2), result)
 			b.wantJobState(id, job.Completed)
 			x.wantLogAcks("the result's answer is enough")
 			if got := b.storedLogSeqs(id); len(got) != 2 {
@@ -112,7 +112,7 @@ func TestLogs(t *testing.T) {
 	})
 
 	t.Run("a result does not wait for ever", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
 			id := b.submitJob(job.Spec{})
 			d := x.acceptOnlyDispatch()
@@ -130,15 +130,15 @@ func TestLogs(t *testing.T) {
 	})
 
 	t.Run("a new leader knows what is recorded", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
 			id := b.submitJob(job.Spec{})
 			d := x.acceptOnlyDispatch()
-			x.sendMessages(logMessage(d, 1, 2))
+			x.sendMessages(newLogLinesMessage(d, 1, 2))
 			b.restartTerm()
 			x.announceSession()
 			x.takeInbox()
-			x.sendMessages(logMessage(d, 3, 4), wire.Message{Result: &wire.Result{Job: d.Job, Fence: d.Fence, Outcome: "completed", LastLogSeq: 4}})
+			x.sendMessages(newLogLinesMessage(d, 3, 4), wire.Message{Result: &wire.Result{Job: d.Job, Fence: d.Fence, Outcome: "completed", LastLogSeq: 4}})
 			b.wantJobState(id, job.Completed)
 			if got := b.storedLogSeqs(id); len(got) != 4 {
 				t.Errorf("lines %v", got)
@@ -147,20 +147,20 @@ func TestLogs(t *testing.T) {
 	})
 
 	t.Run("lines come late, and only of the agent's own", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			x, y := b.connectAgent("x", 1), b.connectAgent("y", 0)
 			id := b.submitJob(job.Spec{MaxAttempts: 1})
 			d := x.acceptOnlyDispatch()
-			x.sendMessages(logMessage(d, 1, 1))
+			x.sendMessages(newLogLinesMessage(d, 1, 1))
 			x.completeAttempt(d)
 			y.takeInbox()
 			x.takeInbox()
-			y.sendMessages(logMessage(d, 2, 2))
+			y.sendMessages(newLogLinesMessage(d, 2, 2))
 			y.wantLogAcks("never recorded, so forgotten", wire.LogAck{Job: id, Fence: d.Fence, AckedThroughSeq: 2})
 			if got := b.storedLogSeqs(id); len(got) != 1 {
 				t.Errorf("lines of another agent: %v", got)
 			}
-			x.sendMessages(logMessage(d, 2, 3))
+			x.sendMessages(newLogLinesMessage(d, 2, 3))
 			x.wantLogAcks("late", wire.LogAck{Job: id, Fence: d.Fence, AckedThroughSeq: 3})
 			if got := b.storedLogSeqs(id); len(got) != 3 {
 				t.Errorf("lines %v", got)

@@ -24,11 +24,11 @@ type stateMachineReader interface {
 	LastEvent() job.EventID
 	pendingJobStore
 	Job(ctx context.Context, id job.ID) (*job.Job, error)
-	EachActive(ctx context.Context, f func(*job.Job) error) error
+	EachActiveJob(ctx context.Context, f func(*job.Job) error) error
 	LastLogLineSeq(ctx context.Context, id job.ID, fence job.Fence) (int64, error)
 	Queues() []record.QueueInfo
 	Queue(key job.Key) (record.QueueInfo, error)
-	TypeTotals() []record.QueueInfo
+	JobCountsByType() []record.QueueInfo
 	Agents() []*job.Agent
 	Agent(key job.Key) (*job.Agent, error)
 	Settings() *model.SettingsRow
@@ -43,7 +43,7 @@ type stateMachineReader interface {
 	Schedule(key job.Key) (*job.Schedule, error)
 	LocalSchedules() []*job.Schedule
 	SchemaVersion() int
-	ExpandedBytes(it *command.Item) int
+	WriteAmplificationBytes(it *command.Item) int
 }
 
 // feedSubscription is a place in the feed.
@@ -58,8 +58,8 @@ type pendingJobStore interface {
 	NextReadyGroup(ctx context.Context, g *query.ReadyGroup) (found bool, err error)
 	ReadyJobs(ctx context.Context, group query.ReadyGroup, after query.ReadyPos, limit int) ([]query.ReadyJob, error)
 	OldestReadyTime(ctx context.Context, queue job.Key, seeks int) (job.Time, error)
-	DueJobs(ctx context.Context, until job.Time, limit int) (due []job.ID, next job.Time, err error)
-	ExpiringJobs(ctx context.Context, until job.Time, limit int) (ids []job.ID, next job.Time, err error)
+	DueJobIDs(ctx context.Context, until job.Time, limit int) (due []job.ID, next job.Time, err error)
+	JobIDsDueForCheck(ctx context.Context, until job.Time, limit int) (ids []job.ID, next job.Time, err error)
 }
 
 // machineAdapter adapts *fsm.Machine, whose Subscribe returns a concrete type, to stateMachine.

@@ -61,7 +61,7 @@ func (m metricValues) assertValues(t *testing.T, want metricValues) {
 func TestMetrics_queues(t *testing.T) {
 	t.Parallel()
 	reg := prometheus.NewRegistry()
-	runTest(t, Config{Registerer: reg, MaxMetricLabels: 2}, func(b *harness) {
+	runWithHarness(t, Config{Registerer: reg, MaxMetricLabels: 2}, func(b *harness) {
 		submit := func(queue string, n, priority int) {
 			for range n {
 				b.submitJob(job.Spec{Type: fmt.Sprintf("t%d", n), Queue: queue, Priority: priority})
@@ -97,7 +97,7 @@ func TestQueueAgeQueriesAreLimited(t *testing.T) {
 	t.Parallel()
 	reg := prometheus.NewRegistry()
 	counting := &ageQueryCountingMachine{}
-	runTestWithMachine(t, Config{Registerer: reg}, func(m stateMachine) stateMachine {
+	runWithWrappedMachine(t, Config{Registerer: reg}, func(m stateMachine) stateMachine {
 		counting.stateMachine = m
 		return counting
 	}, func(b *harness) {
@@ -117,13 +117,13 @@ func TestQueueAgeQueriesAreLimited(t *testing.T) {
 func TestMetricsWithManyQueues(t *testing.T) {
 	t.Parallel()
 	reg := prometheus.NewRegistry()
-	manyQueues := &manyQueuesMachine{}
+	manyQueues := &fixedQueuesMachine{}
 	for i := range 5000 {
 		info := record.QueueInfo{Queue: job.Queue{Name: fmt.Sprintf("q%04d", i)}}
 		info.CountsByState[job.Running] = int64(i)
 		manyQueues.queues = append(manyQueues.queues, info)
 	}
-	runTestWithMachine(t, Config{Registerer: reg}, func(m stateMachine) stateMachine {
+	runWithWrappedMachine(t, Config{Registerer: reg}, func(m stateMachine) stateMachine {
 		manyQueues.stateMachine = m
 		return manyQueues
 	}, func(*harness) {
@@ -143,18 +143,18 @@ func TestMetricsWithManyQueues(t *testing.T) {
 	})
 }
 
-// manyQueuesMachine has other queues.
-type manyQueuesMachine struct {
+// fixedQueuesMachine has other queues.
+type fixedQueuesMachine struct {
 	stateMachine
 	queues []record.QueueInfo
 }
 
-func (m *manyQueuesMachine) Queues() []record.QueueInfo { return slices.Clone(m.queues) }
+func (m *fixedQueuesMachine) Queues() []record.QueueInfo { return slices.Clone(m.queues) }
 
 func TestMetrics_types(t *testing.T) {
 	t.Parallel()
 	reg := prometheus.NewRegistry()
-	runTest(t, Config{Registerer: reg, MaxMetricLabels: 2}, func(b *harness) {
+	runWithHarness(t, Config{Registerer: reg, MaxMetricLabels: 2}, func(b *harness) {
 		m := b.scheduler.metrics
 		end := func(typ string, outcome job.Outcome, kind string) {
 			fin := &command.Finish{Outcome: outcome, NextState: job.Completed}
@@ -191,7 +191,7 @@ func TestMetrics_types(t *testing.T) {
 func TestTypeMetricsCountAttempts(t *testing.T) {
 	t.Parallel()
 	reg := prometheus.NewRegistry()
-	runTest(t, Config{Registerer: reg}, func(b *harness) {
+	runWithHarness(t, Config{Registerer: reg}, func(b *harness) {
 		p := b.connectAgent("a1", 1)
 		b.submitJob(job.Spec{})
 		d := p.acceptOnlyDispatch()

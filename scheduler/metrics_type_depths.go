@@ -87,7 +87,7 @@ func (d *typeDepthCollector) Collect(c chan<- prometheus.Metric) {
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	named, others := d.labeledTypes.selectBusiest(d.scheduler.machine.TypeTotals(), d.scheduler.cfg.MaxMetricLabels)
+	named, others := d.labeledTypes.selectBusiest(d.scheduler.machine.JobCountsByType(), d.scheduler.cfg.MaxMetricLabels)
 	c <- prometheus.MustNewConstMetric(d.unlabeledTypeCountDesc, prometheus.GaugeValue, float64(len(others)))
 	if len(others) > 0 {
 		rest := record.QueueInfo{Queue: job.Queue{Name: overflowMetricLabel}}

@@ -11,7 +11,7 @@ import (
 // TestNamespaces has two agents with one id, in two namespaces with the same queue.
 func TestNamespaces(t *testing.T) {
 	t.Parallel()
-	runTest(t, Config{}, func(b *harness) {
+	runWithHarness(t, Config{}, func(b *harness) {
 		b.mustApply(&command.SetNamespace{Name: "team-a"})
 		within := func(namespace string, c command.Command) job.ID {
 			t.Helper()
@@ -28,7 +28,7 @@ func TestNamespaces(t *testing.T) {
 				namespace   string
 				gets, other *fakeAgent
 			}{{"", defaultAgent, teamAgent}, {"team-a", teamAgent, defaultAgent}} {
-				id := within(tt.namespace, &command.Submit{Spec: normalizedSpec(job.Spec{})})
+				id := within(tt.namespace, &command.Submit{Spec: specWithTestDefaults(job.Spec{})})
 				if n := len(tt.other.takeDispatches()); n != 0 {
 					t.Errorf("a job of %q went into another namespace", tt.namespace)
 				}
@@ -47,8 +47,8 @@ func TestNamespaces(t *testing.T) {
 			teamAgent.announceSession()
 		}
 		within("team-a", &command.SetQueue{Queue: job.DefaultQueue, Paused: true})
-		waits := within("team-a", &command.Submit{Spec: normalizedSpec(job.Spec{})})
-		within("", &command.Submit{Spec: normalizedSpec(job.Spec{})})
+		waits := within("team-a", &command.Submit{Spec: specWithTestDefaults(job.Spec{})})
+		within("", &command.Submit{Spec: specWithTestDefaults(job.Spec{})})
 		defaultAgent.completeAttempt(defaultAgent.acceptOnlyDispatch())
 		b.wantJobState(waits, job.Pending)
 	})
@@ -61,7 +61,7 @@ func TestRecreatedNamespaceInheritsNoPauses(t *testing.T) {
 		"limit": &command.PauseLimit{Key: "k", Paused: true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			runTest(t, Config{}, func(b *harness) {
+			runWithHarness(t, Config{}, func(b *harness) {
 				within := func(c command.Command) job.ID {
 					results, err := b.propose(b.t.Context(), command.Item{Namespace: "team", Command: c})
 					if err != nil || results[0].Err != nil {
@@ -75,7 +75,7 @@ func TestRecreatedNamespaceInheritsNoPauses(t *testing.T) {
 				b.mustApply(&command.DeleteNamespace{Name: "team"})
 				b.mustApply(&command.SetNamespace{Name: "team"})
 				b.connectAgent(string(job.KeyOf("team", "a")), 1)
-				b.wantJobState(within(&command.Submit{Spec: normalizedSpec(concurrencyLimitedSpec("k", 1))}), job.Dispatched)
+				b.wantJobState(within(&command.Submit{Spec: specWithTestDefaults(concurrencyLimitedSpec("k", 1))}), job.Dispatched)
 			})
 		})
 	}

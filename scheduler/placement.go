@@ -69,8 +69,8 @@ func (pl *placement) disableAgent(a *agent) {
 	pl.readyGroups.removeClassMember(c)
 }
 
-// retainPlacement gives s the sticky key or the spread zones that p names.
-func (pl *placement) retainPlacement(s *dispatchConstraints, d groupKey, p model.Placement) {
+// retainStickyOrSpread gives s the sticky key or the spread zones that p names.
+func (pl *placement) retainStickyOrSpread(s *dispatchConstraints, d groupKey, p model.Placement) {
 	if p.Strategy == model.Sticky {
 		namespace, _ := d.queue.Split()
 		s.stickyKey = pl.retainStickyKey(job.KeyOf(namespace, p.Argument))
@@ -80,8 +80,8 @@ func (pl *placement) retainPlacement(s *dispatchConstraints, d groupKey, p model
 	s.spreadZones.refCount++
 }
 
-// unrefPlacement reverses retainPlacement.
-func (pl *placement) unrefPlacement(s *dispatchConstraints) {
+// unrefStickyOrSpread reverses retainStickyOrSpread.
+func (pl *placement) unrefStickyOrSpread(s *dispatchConstraints) {
 	if s.stickyKey != nil {
 		if s.stickyKey.refCount--; s.stickyKey.refCount == 0 {
 			delete(pl.stickyKeys, s.stickyKey.key)

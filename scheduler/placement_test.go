@@ -12,8 +12,8 @@ import (
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
-// placeJobs gives n jobs with a placement to the agents of a matcher, and returns who got them.
-func placeJobs(t *dispatchMatcher, placement string, n int) (ids []string) {
+// placeJobsAndListAgentIDs gives n jobs with a placement to the agents of a matcher, and returns who got them.
+func placeJobsAndListAgentIDs(t *dispatchMatcher, placement string, n int) (ids []string) {
 	for i := range n {
 		t.readyGroups.addJob(&job.Job{ID: job.ID(i + 1), ReadyAt: job.Time(i + 1), State: job.Pending, Spec: &job.Spec{Queue: "default", Type: "work", Placement: placement}})
 	}
@@ -61,7 +61,7 @@ func TestPlacement(t *testing.T) {
 					m.placement.enableAgent(a)
 				}
 			}
-			if got := strings.Join(placeJobs(m, tt.placement, tt.jobs), " "); got != tt.want {
+			if got := strings.Join(placeJobsAndListAgentIDs(m, tt.placement, tt.jobs), " "); got != tt.want {
 				t.Errorf("the jobs went to %s, want %s", got, tt.want)
 			}
 		})
@@ -70,7 +70,7 @@ func TestPlacement(t *testing.T) {
 
 func TestSpreadCountsRunningJobs(t *testing.T) {
 	t.Parallel()
-	runTest(t, Config{}, func(b *harness) {
+	runWithHarness(t, Config{}, func(b *harness) {
 		east := b.connectLabeledAgent("east", 10, map[string]string{"zone": "east"})
 		var had []*wire.Dispatch
 		for range 3 {
@@ -105,7 +105,7 @@ func TestStickyPlacement(t *testing.T) {
 	t.Parallel()
 	one := job.Spec{Placement: "sticky user-1"}
 	t.Run("jobs with one key go to one agent, and wait for it", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			a := b.connectAgent("a", 1)
 			b.submitJob(one)
 			d := a.acceptOnlyDispatch()
@@ -126,7 +126,7 @@ func TestStickyPlacement(t *testing.T) {
 		})
 	})
 	t.Run("a new leader knows who has a key", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			a := b.connectAgent("a", 2)
 			b.submitJob(one)
 			a.completeAttempt(a.acceptOnlyDispatch())
@@ -155,7 +155,7 @@ func TestStickyPlacement(t *testing.T) {
 			},
 		} {
 			t.Run(name, func(t *testing.T) {
-				runTest(t, Config{}, func(b *harness) {
+				runWithHarness(t, Config{}, func(b *harness) {
 					spec := job.Spec{Placement: "sticky user-1", Requires: "env!=test"}
 					a := b.connectAgent("a", 1)
 					b.submitJob(spec)

@@ -64,7 +64,7 @@ func (pl *placement) getOrAddPool(o agentRequirement) *agentClass {
 	pl.closeIdlePools()
 	c := &agentClass{poolRequirement: &o, servedQueues: map[job.Key]struct{}{o.queue: {}}, servedJobTypes: map[string]struct{}{o.jobType: {}}}
 	strategy, _ := model.ParsePlacement(o.placement)
-	c.availableAgents.order, c.spreadZones = placementOrderOf(strategy), zonesFor(c, strategy)
+	c.availableAgents.order, c.spreadZones = placementOrderOf(strategy), newSpreadZonesIfSpread(c, strategy)
 	pl.pools[o] = c
 	if c.selectorIsSimple = selector.IsSimple(o.selectorText); c.selectorIsSimple {
 		s, err := pl.selectorCache.Parse(o.selectorText)
@@ -98,7 +98,7 @@ func (pl *placement) updatePoolMemoryCharge(c *agentClass) {
 func (pl *placement) initPool(c *agentClass, s *selector.Selector, err error) {
 	o := c.poolRequirement
 	// A stored selector may exceed limits that were introduced later. Explain reports that.
-	c.invalidSelector, c.selectorCompiled = err != nil, true
+	c.selectorIsInvalid, c.selectorCompiled = err != nil, true
 	if s.NeedsGauges() || c.availableAgents.order.usesGauges() {
 		pl.gaugeDependentPools[c] = struct{}{}
 	}
@@ -147,7 +147,7 @@ func (pl *placement) joinPools(a *agent) {
 	b := budget.WithLimit(inlineSelectorCostLimit)
 	for _, f := range a.selectorIndexKeys {
 		for c := range pl.poolsByIndexKey[f] {
-			c.soleAgentMismatched = c.invalidSelector
+			c.soleAgentMismatched = c.selectorIsInvalid
 			pl.updateMembership(a, c, b)
 		}
 	}
@@ -157,7 +157,7 @@ func (pl *placement) joinPools(a *agent) {
 func (c *agentClass) isPoolCandidate(a *agent) bool {
 	_, queue := a.class.servedQueues[c.poolRequirement.queue]
 	_, typ := a.class.servedJobTypes[c.poolRequirement.jobType]
-	return queue && typ && !c.invalidSelector && (c.poolRequirement.onlyAgentID == "" || c.poolRequirement.onlyAgentID == a.id)
+	return queue && typ && !c.selectorIsInvalid && (c.poolRequirement.onlyAgentID == "" || c.poolRequirement.onlyAgentID == a.id)
 }
 
 // agentIDIndexKey returns the index key that only the agent with the given ID has.

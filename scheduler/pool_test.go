@@ -29,7 +29,7 @@ func (h *harness) connectLabeledAgent(id string, slots int, labels map[string]st
 func TestAgentSelectors(t *testing.T) {
 	t.Parallel()
 	t.Run("a job goes to an agent that fits, whoever comes first", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			early := b.submitJob(job.Spec{Requires: "env=prod"})
 			dev := b.connectLabeledAgent("dev", 5, map[string]string{"env": "dev"})
 			other := b.submitJob(job.Spec{})
@@ -47,7 +47,7 @@ func TestAgentSelectors(t *testing.T) {
 		})
 	})
 	t.Run("an agent gets what comes first of all that it may have", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			a := b.connectAgent("a", 1)
 			b.submitJob(job.Spec{})
 			d := a.acceptOnlyDispatch()
@@ -64,7 +64,7 @@ func TestAgentSelectors(t *testing.T) {
 		})
 	})
 	t.Run("labels of the server count at once, and gauges with the next heartbeat", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			a := b.connectAgent("a", 5)
 			first := b.submitJob(job.Spec{Requires: "env=prod"})
 			b.wantJobState(first, job.Pending)
@@ -83,7 +83,7 @@ func TestAgentSelectors(t *testing.T) {
 		})
 	})
 	t.Run("explain says why nobody fits", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			b.connectLabeledAgent("a", 5, map[string]string{"env": "dev"})
 			b.connectLabeledAgent("b", 5, map[string]string{"env": "dev"})
 			for requires, want := range map[string]string{
@@ -104,7 +104,7 @@ func TestAgentSelectors(t *testing.T) {
 // may have what with a look at all of them.
 func TestRequiresMatchesReferenceModel(t *testing.T) {
 	t.Parallel()
-	runTest(t, Config{}, func(b *harness) {
+	runWithHarness(t, Config{}, func(b *harness) {
 		r := rand.New(rand.NewPCG(1, 2)) //nolint:gosec // a test repeats itself
 		label := func() string { return fmt.Sprint("v", r.IntN(4)) }
 		requires := func() string {

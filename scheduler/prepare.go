@@ -104,7 +104,7 @@ func (e *preparedDispatches) tryAssign(item int, namespace string, sub *command.
 	if !g.hasAgents() {
 		return
 	}
-	if t.readyGroups.passesGates(g) && g.unassignedProposals == 0 && g.awaitedFeedIndex <= t.feedCursor.logIndex && !g.jobWindow.HasJobAhead(sub.Spec.Priority) && !t.credits.inflightBytesFull() && !g.fairQueueHasBacklog() {
+	if t.readyGroups.passGatesOrBlock(g) && g.unassignedProposals == 0 && g.awaitedFeedIndex <= t.feedCursor.logIndex && !g.jobWindow.HasJobAhead(sub.Spec.Priority) && !t.credits.inflightBytesFull() && !g.fairQueueHasBacklog() {
 		if a := t.matcher.chooseAgent(g, 0); a != nil {
 			kib := 1 + (len(sub.Spec.Payload)+len(sub.Spec.PayloadBytes))>>10
 			t.credits.reserveCredit(a, kib)
@@ -117,8 +117,8 @@ func (e *preparedDispatches) tryAssign(item int, namespace string, sub *command.
 			return
 		}
 	}
-	if g.lastSkippedByEntry != e {
-		g.lastSkippedByEntry = e
+	if g.lastSkippedByPrepare != e {
+		g.lastSkippedByPrepare = e
 		g.unassignedProposals++
 		e.skippedGroups = append(e.skippedGroups, g)
 	}
@@ -157,8 +157,8 @@ func (e *preparedDispatches) settleReservations(results []command.Result, err er
 	}
 	for _, g := range e.skippedGroups {
 		g.unassignedProposals--
-		if g.lastSkippedByEntry == e {
-			g.lastSkippedByEntry = nil
+		if g.lastSkippedByPrepare == e {
+			g.lastSkippedByPrepare = nil
 		}
 		if err == nil && len(results) > 0 {
 			g.awaitedFeedIndex = max(g.awaitedFeedIndex, results[0].Index)

@@ -12,7 +12,7 @@ import (
 
 // submitItem is an item as the proposer sees it.
 func submitItem(spec job.Spec) command.Item {
-	return command.Item{Command: &command.Submit{Spec: normalizedSpec(spec)}}
+	return command.Item{Command: &command.Submit{Spec: specWithTestDefaults(spec)}}
 }
 
 func assignOf(item command.Item) *command.Assign { return item.Command.(*command.Submit).Assign }
@@ -32,7 +32,7 @@ func TestPrepareAssignsAgentsAtSubmit(t *testing.T) {
 	queues, types := []string{"default"}, []string{"work"}
 
 	t.Run("one log entry carries a submission and its dispatch when an agent is free", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
 			index := b.logSequencer.LastIndex
 			id := b.submitJob(job.Spec{})
@@ -98,7 +98,7 @@ func TestPrepareAssignsAgentsAtSubmit(t *testing.T) {
 	})
 
 	t.Run("a request that is repeated again and again leaves its agent the slot", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
 			item := submitItem(job.Spec{})
 			item.Request = command.NewRequest("once")

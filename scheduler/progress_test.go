@@ -12,7 +12,7 @@ import (
 func TestProgressReports(t *testing.T) {
 	t.Parallel()
 	t.Run("a start is recorded once", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
 			id := b.submitJob(job.Spec{})
 			d := x.acceptOnlyDispatch()
@@ -26,7 +26,7 @@ func TestProgressReports(t *testing.T) {
 	})
 
 	t.Run("progress is recorded at once, then once a second with the newest", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
 			id := b.submitJob(job.Spec{})
 			d := x.acceptOnlyDispatch()
@@ -45,7 +45,7 @@ func TestProgressReports(t *testing.T) {
 	})
 
 	t.Run("the last progress is recorded before the end", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
 			id := b.submitJob(job.Spec{})
 			d := x.acceptOnlyDispatch()
@@ -60,7 +60,7 @@ func TestProgressReports(t *testing.T) {
 	})
 
 	t.Run("a checkpoint is answered for when it is recorded, and goes to the next attempt", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
 			id := b.submitJob(job.Spec{Retry: job.Retry{NoJitter: true, Initial: job.Second}})
 			d := x.acceptOnlyDispatch()
@@ -85,7 +85,7 @@ func TestProgressReports(t *testing.T) {
 	})
 
 	t.Run("log lines are recorded before the end, each once", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
 			id := b.submitJob(job.Spec{})
 			d := x.acceptOnlyDispatch()
@@ -108,7 +108,7 @@ func TestProgressReports(t *testing.T) {
 func TestAttemptTimeout(t *testing.T) {
 	t.Parallel()
 	t.Run("an attempt that its agent does not end is ended by the leader after a grace", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
 			id := b.submitJob(job.Spec{Timeout: 20 * job.Second, MaxAttempts: 1})
 			d := x.acceptOnlyDispatch()
@@ -130,7 +130,7 @@ func TestAttemptTimeout(t *testing.T) {
 	})
 
 	t.Run("time in the agent's own queue does not count", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
 			id := b.submitJob(job.Spec{Timeout: 20 * job.Second})
 			x.acceptOnlyDispatch()
@@ -148,7 +148,7 @@ func TestAttemptTimeout(t *testing.T) {
 	})
 
 	t.Run("without a connection the lease decides instead", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
 			id := b.submitJob(job.Spec{Timeout: job.Second, Lease: 5 * job.Minute})
 			d := x.acceptOnlyDispatch()

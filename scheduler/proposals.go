@@ -19,9 +19,9 @@ type pendingProposal struct {
 // maxProposalItems bounds one proposal; the proposer makes entries of it as it likes.
 const maxProposalItems = 2000
 
-// retryDelay is how long to wait before something that was refused for a passing reason
+// transientErrorRetryDelay is how long to wait before something that was refused for a passing reason
 // is tried again.
-const retryDelay = 50 * time.Millisecond
+const transientErrorRetryDelay = 50 * time.Millisecond
 
 // proposeLoop proposes what has been pushed, all of it at once, as soon as the
 // proposal before has returned.
@@ -51,13 +51,13 @@ func (t *leaderTerm) proposeLoop(ctx context.Context) error {
 			if ctx.Err() != nil {
 				return nil //nolint:nilerr // the term is over; agents report again to the next leader
 			}
-			t.completeProposals(ctx, part, results, err)
+			t.runProposalCallbacks(ctx, part, results, err)
 		}
 	}
 }
 
-// completeProposals calls the callback of each proposal with its outcome.
-func (t *leaderTerm) completeProposals(ctx context.Context, part []pendingProposal, results []command.Result, err error) {
+// runProposalCallbacks calls the callback of each proposal with its outcome.
+func (t *leaderTerm) runProposalCallbacks(ctx context.Context, part []pendingProposal, results []command.Result, err error) {
 	t.withLockThenRunEffects(ctx, func(fx *deferredEffects) {
 		for i := range part {
 			var r command.Result

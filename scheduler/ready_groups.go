@@ -65,7 +65,7 @@ func (rg *readyGroups) addToWindow(g *readyGroup, e window.Job) {
 	if !g.jobWindow.Add(e) && g.refilling {
 		g.arrivedDuringRefill = append(g.arrivedDuringRefill, e)
 	}
-	g.shrinkIfUnserved()
+	g.clearLargeWindowIfUnserved()
 	rg.offerGroupToClasses(g)
 }
 
@@ -122,13 +122,13 @@ func (rg *readyGroups) addGroup(g *readyGroup) {
 		}
 	}
 	g.jobWindow.Usage = rg.windowUsage
-	rg.indexGroup(g, rg.placement.requirementFor(g))
+	rg.indexAndLinkGroup(g, rg.placement.requirementFor(g))
 	g.chargedBytes = g.estimateBytes()
 	rg.memoryBudget.charge(g.budgetAccount(), g.chargedBytes)
 }
 
-// indexGroup links a group to the classes or the pool that meet a requirement.
-func (rg *readyGroups) indexGroup(g *readyGroup, o agentRequirement) {
+// indexAndLinkGroup links a group to the classes or the pool that meet a requirement.
+func (rg *readyGroups) indexAndLinkGroup(g *readyGroup, o agentRequirement) {
 	g.agentRequirement, g.indexInRequirementList = o, len(rg.byRequirement[o])
 	rg.byRequirement[o] = append(rg.byRequirement[o], g)
 	if o.needsPool() {
@@ -146,7 +146,7 @@ func (rg *readyGroups) indexGroup(g *readyGroup, o agentRequirement) {
 	}
 }
 
-// unindexGroup reverses indexGroup for a group whose links are already removed.
+// unindexGroup reverses indexAndLinkGroup for a group whose links are already removed.
 func (rg *readyGroups) unindexGroup(g *readyGroup) {
 	o := g.agentRequirement
 	list := rg.byRequirement[o]
@@ -265,7 +265,7 @@ func (rg *readyGroups) removeClassMember(c *agentClass) {
 		i := slices.IndexFunc(g.classLinks, func(m *groupClassLink) bool { return m.class == c })
 		c.removeReadyLink(g.classLinks[i])
 		g.classLinks = slices.Delete(g.classLinks, i, i+1)
-		g.shrinkIfUnserved()
+		g.clearLargeWindowIfUnserved()
 		rg.removeIfUnused(g)
 	})
 }
@@ -293,7 +293,7 @@ func (rg *readyGroups) offerGroupToClasses(g *readyGroup) {
 	if len(g.classLinks) == 0 {
 		return
 	}
-	admitted := rg.passesGates(g)
+	admitted := rg.passGatesOrBlock(g)
 	if g.jobWindow.NeedsRefill() {
 		rg.requestRefill(g)
 	}
@@ -346,7 +346,7 @@ func (rg *readyGroups) nextDispatchableGroup(c *agentClass) *readyGroup {
 		g := m.group
 		if m.fairQueue != nil {
 			g = rg.nextFairGroup(m.fairQueue)
-		} else if _, ok := g.jobWindow.Head(); !ok || !rg.passesGates(g) {
+		} else if _, ok := g.jobWindow.Head(); !ok || !rg.passGatesOrBlock(g) {
 			g = nil
 		}
 		if g == nil {
@@ -367,7 +367,7 @@ func (rg *readyGroups) nextFairGroup(r *fairQueue) *readyGroup {
 	for m := r.nextLink(); m != nil; m = r.nextLink() {
 		first, ok := m.group.jobWindow.Head()
 		switch {
-		case !ok || !rg.passesGates(m.group):
+		case !ok || !rg.passGatesOrBlock(m.group):
 			r.remove(m)
 		case first != m.sortKeyJob:
 			m.lane.groupLinks.setSortKey(m, first)

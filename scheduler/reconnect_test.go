@@ -15,7 +15,7 @@ import (
 func TestReconnect(t *testing.T) {
 	t.Parallel()
 	t.Run("an agent resumes what it runs, over a new session", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
 			id := b.submitJob(job.Spec{})
 			d := x.acceptOnlyDispatch()
@@ -36,7 +36,7 @@ func TestReconnect(t *testing.T) {
 	})
 
 	t.Run("a result in the outbox is waited for", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
 			id := b.submitJob(job.Spec{})
 			d := x.acceptOnlyDispatch()
@@ -52,7 +52,7 @@ func TestReconnect(t *testing.T) {
 	})
 
 	t.Run("what it no longer has is lost at once", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
 			id := b.submitJob(job.Spec{})
 			x.acceptOnlyDispatch()
@@ -66,7 +66,7 @@ func TestReconnect(t *testing.T) {
 	})
 
 	t.Run("a dispatch that never reached it is taken back at once", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
 			id := b.submitJob(job.Spec{})
 			x.takeDispatches()
@@ -79,7 +79,7 @@ func TestReconnect(t *testing.T) {
 	})
 
 	t.Run("what another agent has by now it has to drop", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
 			id := b.submitJob(job.Spec{})
 			d := x.acceptOnlyDispatch()
@@ -94,7 +94,7 @@ func TestReconnect(t *testing.T) {
 	})
 
 	t.Run("a second live connection replaces the first", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
 			twin := &fakeAgent{harness: b, id: "x", hello: x.hello}
 			b.agents = append(b.agents, twin)
@@ -112,7 +112,7 @@ func TestReconnect(t *testing.T) {
 	})
 
 	t.Run("one that leaves in order gives back at once what it does not have", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 2)
 			kept, aborted := b.submitJob(job.Spec{}), b.submitJob(job.Spec{})
 			for _, d := range x.takeDispatches() {
@@ -137,7 +137,7 @@ func TestReconnect(t *testing.T) {
 // TestRevokedAttemptIsNotSent: what is being taken back because it could not be sent is not sent any more.
 func TestRevokedAttemptIsNotSent(t *testing.T) {
 	t.Parallel()
-	runTest(t, Config{}, func(b *harness) {
+	runWithHarness(t, Config{}, func(b *harness) {
 		x := b.connectAgent("x", 1)
 		b.restartTerm()
 		b.setProposeHook(func(items []command.Item) error {
@@ -164,7 +164,7 @@ func TestRevokedAttemptIsNotSent(t *testing.T) {
 func TestDuplicateAgentID(t *testing.T) {
 	t.Parallel()
 	var logs logBuffer
-	runTest(t, Config{Log: slog.New(slog.NewTextHandler(&logs, nil))}, func(b *harness) {
+	runWithHarness(t, Config{Log: slog.New(slog.NewTextHandler(&logs, nil))}, func(b *harness) {
 		one := b.connectAgent("x", 1)
 		two := &fakeAgent{harness: b, id: "x", hello: one.hello}
 		b.agents = append(b.agents, two)

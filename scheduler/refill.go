@@ -62,7 +62,7 @@ func (gl *groupLoader) refillLoop(ctx context.Context) error {
 				}
 				// Not a reason to end the term: other groups go on.
 				gl.log.ErrorContext(ctx, "window not refilled", obs.Queue(string(g.key.queue)), obs.JobType(g.key.jobType), obs.Err(err))
-				if !ctxutil.Sleep(ctx, retryDelay) {
+				if !ctxutil.Sleep(ctx, transientErrorRetryDelay) {
 					return nil
 				}
 			}

@@ -10,10 +10,10 @@ import (
 
 func TestDebounce(t *testing.T) {
 	t.Parallel()
-	runTest(t, Config{}, func(b *harness) {
+	runWithHarness(t, Config{}, func(b *harness) {
 		x := b.connectAgent("x", 10)
 		submit := func(payload string) command.Result {
-			return b.mustApply(&command.Submit{Spec: normalizedSpec(job.Spec{Payload: job.JSON(payload), Debounce: &job.Debounce{Wait: 10 * job.Second}})})[0]
+			return b.mustApply(&command.Submit{Spec: specWithTestDefaults(job.Spec{Payload: job.JSON(payload), Debounce: &job.Debounce{Wait: 10 * job.Second}})})[0]
 		}
 		id := submit(`1`).Job
 		for _, payload := range []string{`2`, `3`} {
@@ -35,10 +35,10 @@ func TestDebounce(t *testing.T) {
 // when a submission is deduplicated. Otherwise the harness reports an audit repair.
 func TestDeduplicatedSubmitReleasesReservation(t *testing.T) {
 	t.Parallel()
-	runTest(t, Config{}, func(b *harness) {
+	runWithHarness(t, Config{}, func(b *harness) {
 		x := b.connectAgent("x", 3)
 		submit := func(x job.OnConflict) command.Result {
-			return b.mustApply(&command.Submit{Spec: normalizedSpec(job.Spec{Unique: &job.Unique{Digest: "d", OnConflict: x}})})[0]
+			return b.mustApply(&command.Submit{Spec: specWithTestDefaults(job.Spec{Unique: &job.Unique{Digest: "d", OnConflict: x}})})[0]
 		}
 		first := submit(job.ConflictReturn).Job
 		for range 20 {
@@ -63,7 +63,7 @@ func TestDeduplicatedSubmitReleasesReservation(t *testing.T) {
 // TestUniqueReplaceUpdatesPriority has a job that waits in the leader's window get another priority.
 func TestUniqueReplaceUpdatesPriority(t *testing.T) {
 	t.Parallel()
-	runTest(t, Config{}, func(b *harness) {
+	runWithHarness(t, Config{}, func(b *harness) {
 		submit := func(priority int, payload string) job.ID {
 			return b.submitJob(job.Spec{Priority: priority, Payload: job.JSON(payload), Unique: &job.Unique{Digest: "d", OnConflict: job.ConflictReplace}})
 		}
@@ -88,7 +88,7 @@ func TestUniqueReplaceUpdatesPriority(t *testing.T) {
 func TestDependsOn(t *testing.T) {
 	t.Parallel()
 	t.Run("a job begins when the one before has ended", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 10)
 			first := b.submitJob(job.Spec{})
 			second := b.submitJob(job.Spec{DependsOn: &job.DependsOn{Jobs: []job.ID{first}}})
@@ -100,11 +100,11 @@ func TestDependsOn(t *testing.T) {
 		})
 	})
 	t.Run("many hear of it in steps, without a pause", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			first := b.submitJob(job.Spec{})
 			all := &command.SubmitAll{Jobs: make([]command.Submit, 3000)}
 			for i := range all.Jobs {
-				all.Jobs[i].Spec = normalizedSpec(job.Spec{Type: "nobody's", DependsOn: &job.DependsOn{Jobs: []job.ID{first}}})
+				all.Jobs[i].Spec = specWithTestDefaults(job.Spec{Type: "nobody's", DependsOn: &job.DependsOn{Jobs: []job.ID{first}}})
 			}
 			b.mustApply(all)
 			x := b.connectAgent("x", 1)
@@ -116,11 +116,11 @@ func TestDependsOn(t *testing.T) {
 		})
 	})
 	t.Run("a new leader goes on with it", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			first := b.submitJob(job.Spec{})
 			all := &command.SubmitAll{Jobs: make([]command.Submit, 3000)}
 			for i := range all.Jobs {
-				all.Jobs[i].Spec = normalizedSpec(job.Spec{DependsOn: &job.DependsOn{Jobs: []job.ID{first}}})
+				all.Jobs[i].Spec = specWithTestDefaults(job.Spec{DependsOn: &job.DependsOn{Jobs: []job.ID{first}}})
 			}
 			b.mustApply(all)
 			b.stopTerm()

@@ -8,23 +8,23 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// reportBuffer proposes what agents report while they work, and limits the bytes that wait to be
+// reportProposer proposes what agents report while they work, and limits the bytes that wait to be
 // committed. It handles log lines (logs.go), checkpoints, steps, twins (twins.go) and ticks
 // (local_schedules.go). A report that does not fit is dropped, and the agent sends it again.
-type reportBuffer struct {
+type reportProposer struct {
 	usedBytes, maxBytes int
 
 	attempts               *attemptTable
-	store                  interface{ ExpandedBytes(it *command.Item) int }
+	store                  interface{ WriteAmplificationBytes(it *command.Item) int }
 	log                    *slog.Logger
 	droppedLogLinesCounter prometheus.Counter
 }
 
 // fits reports whether the buffer has space for size more bytes.
-func (buf *reportBuffer) fits(size int) bool { return buf.usedBytes+size <= buf.maxBytes }
+func (buf *reportProposer) fits(size int) bool { return buf.usedBytes+size <= buf.maxBytes }
 
 // handleCheckpoint proposes a checkpoint and acknowledges it. Each attempt has at most one in flight.
-func (buf *reportBuffer) handleCheckpoint(a *agent, m *wire.Checkpoint, fx *deferredEffects) {
+func (buf *reportProposer) handleCheckpoint(a *agent, m *wire.Checkpoint, fx *deferredEffects) {
 	att, size := buf.attempts.findOwnedByAgent(a, m.Job, m.Fence), len(m.Data)
 	if att == nil || att.phase.finishingOrFinished() || att.savingCheckpoint || !buf.fits(size) {
 		return
@@ -46,7 +46,7 @@ func (buf *reportBuffer) handleCheckpoint(a *agent, m *wire.Checkpoint, fx *defe
 }
 
 // handleStep proposes a completed step and acknowledges it. A duplicate has no effect.
-func (buf *reportBuffer) handleStep(a *agent, m *wire.Step, fx *deferredEffects) {
+func (buf *reportProposer) handleStep(a *agent, m *wire.Step, fx *deferredEffects) {
 	att, size := buf.attempts.findOwnedByAgent(a, m.Job, m.Fence), len(m.Result)
 	if att == nil || att.phase.finishingOrFinished() || !buf.fits(size) {
 		return

@@ -14,7 +14,7 @@ func TestReportBufferDropsReportsUntilSpaceIsCommitted(t *testing.T) {
 	m := newTestMatcher()
 	tb, a := newAttemptTable(timerq.New(), m), addDefaultAgent(m, "a", 1)
 	att := tb.add(a, testJob(1, job.Spec{}))
-	buf := &reportBuffer{maxBytes: 10, attempts: tb}
+	buf := &reportProposer{maxBytes: 10, attempts: tb}
 	step := &wire.Step{Job: att.jobID, Fence: att.fence, Name: "s", Result: job.JSON(`"1234"`)}
 
 	var fx deferredEffects
@@ -31,7 +31,7 @@ func TestReportBufferDropsReportsUntilSpaceIsCommitted(t *testing.T) {
 
 func TestReportBufferRequestsMissingLogLines(t *testing.T) {
 	t.Parallel()
-	buf, att := &reportBuffer{maxBytes: 1000}, testAttempt()
+	buf, att := &reportProposer{maxBytes: 1000}, testAttempt()
 	att.agent.connected = true
 	var fx deferredEffects
 	buf.proposeNewLogLines(att, &wire.Log{Lines: []wire.LogLine{{Seq: 1}, {Seq: 3}}}, 0, &fx)

@@ -9,8 +9,8 @@ import (
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
-// loseDispatches makes the agent's node forget a dispatch: it was lost on its way there.
-func (f *fakeAgent) loseDispatches() {
+// forgetDeliveredAttempts makes the agent's node forget a dispatch: it was lost on its way there.
+func (f *fakeAgent) forgetDeliveredAttempts() {
 	f.harness.mu.Lock()
 	defer f.harness.mu.Unlock()
 	f.deliveredAttempts = nil
@@ -20,11 +20,11 @@ func (f *fakeAgent) loseDispatches() {
 func TestDispatchLostInTransit(t *testing.T) {
 	t.Parallel()
 	t.Run("a dispatch that did not reach the node is sent again", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
 			id := b.submitJob(job.Spec{MaxAttempts: 1})
 			first := x.takeDispatches()[0]
-			x.loseDispatches()
+			x.forgetDeliveredAttempts()
 			b.advanceClock(2 * time.Second)
 			x.announceSession()
 			d := x.acceptOnlyDispatch()
@@ -45,7 +45,7 @@ func TestDispatchLostInTransit(t *testing.T) {
 			m.stateMachine = real
 			return m
 		}
-		runTestWithMachine(t, Config{}, wrap, func(b *harness) {
+		runWithWrappedMachine(t, Config{}, wrap, func(b *harness) {
 			x := b.connectAgent("x", 1)
 			b.advanceClock(time.Second)
 			x.sendHeartbeat()
@@ -53,7 +53,7 @@ func TestDispatchLostInTransit(t *testing.T) {
 			if d := x.takeDispatches()[0]; d.StartWithinMillis < maxRateLimitedStartDelay.Milliseconds() {
 				t.Errorf("at first it may begin within %d ms", d.StartWithinMillis)
 			}
-			x.loseDispatches()
+			x.forgetDeliveredAttempts()
 			m.failJobReads.Store(true)
 			x.announceSession()
 			x.takeInbox()
@@ -73,11 +73,11 @@ func TestDispatchLostInTransit(t *testing.T) {
 			m.stateMachine = real
 			return m
 		}
-		runTestWithMachine(t, Config{}, wrap, func(b *harness) {
+		runWithWrappedMachine(t, Config{}, wrap, func(b *harness) {
 			x := b.connectAgent("x", 1)
 			id := b.submitJob(job.Spec{MaxAttempts: 1})
 			x.takeInbox()
-			x.loseDispatches()
+			x.forgetDeliveredAttempts()
 			m.failJobReads.Store(true)
 			x.announceSession()
 			x.takeInbox()
@@ -92,11 +92,11 @@ func TestDispatchLostInTransit(t *testing.T) {
 	})
 
 	t.Run("also by a new leader, who never sent it", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
 			id := b.submitJob(job.Spec{MaxAttempts: 1})
 			x.takeInbox()
-			x.loseDispatches()
+			x.forgetDeliveredAttempts()
 			b.restartTerm()
 			x.announceSession()
 			x.completeAttempt(x.acceptOnlyDispatch())
@@ -107,7 +107,7 @@ func TestDispatchLostInTransit(t *testing.T) {
 	})
 
 	t.Run("one that reached it is not sent again", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
 			id := b.submitJob(job.Spec{})
 			d := x.takeDispatches()[0]
@@ -123,7 +123,7 @@ func TestDispatchLostInTransit(t *testing.T) {
 	})
 
 	t.Run("one that is not the agent's any more is dropped", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
 			b.submitJob(job.Spec{})
 			d := x.takeDispatches()[0]
@@ -138,10 +138,10 @@ func TestDispatchLostInTransit(t *testing.T) {
 	})
 
 	t.Run("one that never reached the agent costs nothing when its session ends", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
 			id := b.submitJob(job.Spec{MaxAttempts: 1})
-			x.loseDispatches()
+			x.forgetDeliveredAttempts()
 			x.disconnect()
 			b.wantJobState(id, job.Pending)
 			x.connect()
@@ -153,13 +153,13 @@ func TestDispatchLostInTransit(t *testing.T) {
 	})
 
 	t.Run("also when the agent has connected elsewhere before that is known", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
 			id := b.submitJob(job.Spec{MaxAttempts: 1})
 			old := x.sessionID
 			x.connect()
 			b.wantJobState(id, job.Dispatched)
-			b.scheduler.Deliver([]wire.Envelope{{Session: old, Node: "n1", Agent: "x", CloseSession: &wire.Error{Code: "drain"}}})
+			b.scheduler.Deliver([]wire.Envelope{{Session: old, Node: "n1", Agent: "x", CloseSessionError: &wire.Error{Code: "drain"}}})
 			b.advanceClock(time.Second)
 			x.completeAttempt(x.acceptOnlyDispatch())
 			if j := b.wantJobState(id, job.Completed); j.Lost != 0 {
@@ -169,13 +169,13 @@ func TestDispatchLostInTransit(t *testing.T) {
 	})
 
 	t.Run("a node that tells of an older connection ends that one", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
 			id := b.submitJob(job.Spec{})
 			d := x.acceptOnlyDispatch()
 			ghost := &fakeAgent{harness: b, id: "x", hello: x.hello, sessionID: "ghost", welcomed: true}
 			b.sessions["ghost"] = ghost
-			ghost.sendEnvelope(wire.Envelope{OpenSession: &ghost.hello, Reannounced: true})
+			ghost.sendEnvelope(wire.Envelope{OpenSessionHello: &ghost.hello, Reannounced: true})
 			if ghost.closeErr == nil || ghost.closeErr.Code != "replaced" || x.closeErr != nil {
 				t.Errorf("the older: %+v, the newer: %+v", ghost.closeErr, x.closeErr)
 			}
@@ -186,7 +186,7 @@ func TestDispatchLostInTransit(t *testing.T) {
 	})
 
 	t.Run("what is not listed while two connections seem open is not lost before a heartbeat", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
 			id := b.submitJob(job.Spec{})
 			x.acceptOnlyDispatch()

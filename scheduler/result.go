@@ -44,7 +44,7 @@ func (t *leaderTerm) handleResult(env wire.Envelope, res *wire.Result, now time.
 	case att.phase.finishingOrFinished():
 		att.duplicateResults = append(att.duplicateResults, duplicateResult{from, resultWithoutValue(res)})
 		return
-	case t.reportBuffer.requestMissingLogLines(att, from, res, fx):
+	case t.reportProposer.requestMissingLogLines(att, from, res, fx):
 		return // it comes again
 	}
 	if att.dispatchSentAt > 0 && !att.slotFreed {
@@ -83,7 +83,7 @@ func failureFromWire(f *wire.Failure) (*job.Failure, job.Duration) {
 // recorded: it is accepted when it is just this that was recorded before.
 func (t *leaderTerm) ackResultFromStoredJob(duplicate duplicateResult, fx *deferredEffects) {
 	fx.afterUnlock = append(fx.afterUnlock, func(ctx context.Context) {
-		accepted, reason, err := t.checkStoredResult(ctx, duplicate)
+		accepted, reason, err := t.resultMatchesStoredJob(ctx, duplicate)
 		if err != nil {
 			t.log.WarnContext(ctx, "result not answered", obs.JobID(duplicate.result.Job), obs.Fence(duplicate.result.Fence), obs.Err(err))
 			return
@@ -108,7 +108,7 @@ func (t *leaderTerm) ackResultFromStoredJob(duplicate duplicateResult, fx *defer
 // errAttemptActive means that an attempt has not ended, so there is nothing to answer yet.
 var errAttemptActive = errors.New("the attempt has not ended")
 
-func (t *leaderTerm) checkStoredResult(ctx context.Context, duplicate duplicateResult) (accepted bool, reason string, err error) {
+func (t *leaderTerm) resultMatchesStoredJob(ctx context.Context, duplicate duplicateResult) (accepted bool, reason string, err error) {
 	row, err := t.scheduler.machine.Job(ctx, duplicate.result.Job)
 	switch {
 	case errors.Is(err, job.ErrJobNotFound):

@@ -14,7 +14,7 @@ func TestRetry(t *testing.T) {
 	boom := &wire.Failure{Kind: "error", Message: "boom"}
 
 	t.Run("a failed attempt is followed by another after the policy's delay, give or take a quarter", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
 			id := b.submitJob(job.Spec{Retry: job.Retry{Initial: 8 * job.Second}})
 			start := job.TimeOf(time.Now())
@@ -34,7 +34,7 @@ func TestRetry(t *testing.T) {
 	})
 
 	t.Run("without jitter the delay is exact", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
 			id := b.submitJob(job.Spec{Retry: job.Retry{Initial: 8 * job.Second, NoJitter: true}})
 			start := job.TimeOf(time.Now())
@@ -50,7 +50,7 @@ func TestRetry(t *testing.T) {
 	})
 
 	t.Run("a delay of zero is no delay", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
 			id := b.submitJob(job.Spec{Retry: job.Retry{Backoff: job.BackoffList, Delays: []job.Duration{0}}})
 			x.sendResult(x.acceptOnlyDispatch(), "failed", boom)
@@ -61,7 +61,7 @@ func TestRetry(t *testing.T) {
 	})
 
 	t.Run("the handler's own delay wins", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
 			id := b.submitJob(job.Spec{})
 			start := job.TimeOf(time.Now())
@@ -73,7 +73,7 @@ func TestRetry(t *testing.T) {
 	})
 
 	t.Run("after the last attempt the job is dead", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
 			id := b.submitJob(job.Spec{MaxAttempts: 3, Retry: job.Retry{Backoff: job.BackoffList, Delays: []job.Duration{0}}})
 			for range 2 {
@@ -87,7 +87,7 @@ func TestRetry(t *testing.T) {
 	})
 
 	t.Run("a permanent failure is the last", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
 			id := b.submitJob(job.Spec{})
 			x.sendResult(x.acceptOnlyDispatch(), "failed", &wire.Failure{Kind: "error", Message: "no such user", Permanent: true})
@@ -96,7 +96,7 @@ func TestRetry(t *testing.T) {
 	})
 
 	t.Run("an attempt that timed out is retried, and the last one is told apart", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
 			id := b.submitJob(job.Spec{MaxAttempts: 2, Retry: job.Retry{Backoff: job.BackoffList, Delays: []job.Duration{0}}})
 			x.sendResult(x.acceptOnlyDispatch(), "timed_out", nil)
@@ -110,7 +110,7 @@ func TestRetry(t *testing.T) {
 
 	t.Run("an attempt that its agent does not end in time is dropped, and retried once it is", func(t *testing.T) {
 		for _, silent := range []bool{false, true} {
-			runTest(t, Config{}, func(b *harness) {
+			runWithHarness(t, Config{}, func(b *harness) {
 				x := b.connectAgent("x", 1)
 				id := b.submitJob(job.Spec{MaxAttempts: 2, Timeout: 3 * job.Second, Retry: job.Retry{Backoff: job.BackoffList, Delays: []job.Duration{0}}})
 				d := x.acceptOnlyDispatch()
@@ -137,7 +137,7 @@ func TestRetry(t *testing.T) {
 
 	t.Run("an attempt that stopped unasked, or says nonsense, has failed", func(t *testing.T) {
 		for _, outcome := range []string{"cancelled", "lost", "", "nonsense"} {
-			runTest(t, Config{}, func(b *harness) {
+			runWithHarness(t, Config{}, func(b *harness) {
 				x := b.connectAgent("x", 1)
 				id := b.submitJob(job.Spec{MaxAttempts: 1})
 				x.sendResult(x.acceptOnlyDispatch(), outcome, nil)
@@ -152,7 +152,7 @@ func TestRetry(t *testing.T) {
 func TestResultAcknowledgment(t *testing.T) {
 	t.Parallel()
 	t.Run("a repeated result is accepted again and changes nothing", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
 			id := b.submitJob(job.Spec{})
 			d := x.acceptOnlyDispatch()
@@ -166,7 +166,7 @@ func TestResultAcknowledgment(t *testing.T) {
 	})
 
 	t.Run("another outcome for the same attempt is refused", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
 			b.submitJob(job.Spec{})
 			d := x.acceptOnlyDispatch()
@@ -178,7 +178,7 @@ func TestResultAcknowledgment(t *testing.T) {
 	})
 
 	t.Run("one for a job that is not there is refused", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
 			if a := x.sendResult(&wire.Dispatch{Job: 999, Fence: 1}, "completed", nil); a == nil || a.Accepted {
 				t.Errorf("answered with %+v", a)
@@ -187,7 +187,7 @@ func TestResultAcknowledgment(t *testing.T) {
 	})
 
 	t.Run("one from an agent that does not have the job is refused", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
 			id := b.submitJob(job.Spec{})
 			d := x.acceptOnlyDispatch()
@@ -200,7 +200,7 @@ func TestResultAcknowledgment(t *testing.T) {
 	})
 
 	t.Run("when it is not known whether it was recorded it is not answered, and taken when it comes again", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
 			id := b.submitJob(job.Spec{})
 			d := x.acceptOnlyDispatch()
@@ -215,7 +215,7 @@ func TestResultAcknowledgment(t *testing.T) {
 	})
 
 	t.Run("while the log refuses for the moment it waits", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
 			id := b.submitJob(job.Spec{})
 			d := x.acceptOnlyDispatch()
@@ -230,7 +230,7 @@ func TestResultAcknowledgment(t *testing.T) {
 	})
 
 	t.Run("one in the outbox is answered by the next leader", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
 			id := b.submitJob(job.Spec{})
 			d := x.acceptOnlyDispatch()
@@ -247,7 +247,7 @@ func TestResultAcknowledgment(t *testing.T) {
 // them what is recorded, and never that they are dropped.
 func TestUnackedResultIsNotDropped(t *testing.T) {
 	t.Parallel()
-	runTest(t, Config{}, func(b *harness) {
+	runWithHarness(t, Config{}, func(b *harness) {
 		x := b.connectAgent("x", 1)
 		id := b.submitJob(job.Spec{})
 		d := x.acceptOnlyDispatch()

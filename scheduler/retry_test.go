@@ -16,20 +16,20 @@ func TestOutcomePolicy(t *testing.T) {
 	for _, tt := range []struct {
 		name      string
 		result    wire.Result
-		policy    retryPolicy
+		policy    attemptRetryState
 		cancelled bool
 		outcome   job.Outcome
 		next      job.State
 	}{
-		{"attempts left", retryLater, retryPolicy{maxAttempts: 2}, false, job.OutcomeFailed, job.Scheduled},
-		{"last attempt", failed, retryPolicy{maxAttempts: 2, failureCount: 1}, false, job.OutcomeFailed, job.Failed},
-		{"permanent error", permanent, retryPolicy{maxAttempts: 2}, false, job.OutcomeFailed, job.Failed},
-		{"canceled job", failed, retryPolicy{maxAttempts: 2}, true, job.OutcomeCancelled, job.Cancelled},
-		{"snooze", snoozed, retryPolicy{maxAttempts: 1}, false, job.OutcomeSnoozed, job.Scheduled},
-		{"too many snoozes", snoozed, retryPolicy{maxAttempts: 1, snoozeCount: 3}, false, job.OutcomeFailed, job.Failed},
+		{"attempts left", retryLater, attemptRetryState{maxAttempts: 2}, false, job.OutcomeFailed, job.Scheduled},
+		{"last attempt", failed, attemptRetryState{maxAttempts: 2, failureCount: 1}, false, job.OutcomeFailed, job.Failed},
+		{"permanent error", permanent, attemptRetryState{maxAttempts: 2}, false, job.OutcomeFailed, job.Failed},
+		{"canceled job", failed, attemptRetryState{maxAttempts: 2}, true, job.OutcomeCancelled, job.Cancelled},
+		{"snooze", snoozed, attemptRetryState{maxAttempts: 1}, false, job.OutcomeSnoozed, job.Scheduled},
+		{"too many snoozes", snoozed, attemptRetryState{maxAttempts: 1, snoozeCount: 3}, false, job.OutcomeFailed, job.Failed},
 	} {
 		op, att := outcomePolicy{store: new(fakeStore), maxSnoozes: 3}, testAttempt()
-		att.retryPolicy, att.cancelRequested = tt.policy, tt.cancelled
+		att.attemptRetryState, att.cancelRequested = tt.policy, tt.cancelled
 		if fin := op.finishFromResult(att, &tt.result); fin.Outcome != tt.outcome || fin.NextState != tt.next {
 			t.Errorf("%s: got %s and %s, want %s and %s", tt.name, fin.Outcome, fin.NextState, tt.outcome, tt.next)
 		}

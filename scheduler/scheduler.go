@@ -86,7 +86,7 @@ type Scheduler struct {
 	lastMessageSeq uint64
 
 	// preTermMu guards preTermEnvelopes, which holds the envelopes that arrived while there was no term.
-	// A OpenSession may arrive before Lead is called.
+	// A OpenSessionHello may arrive before Lead is called.
 	preTermMu        sync.Mutex
 	preTermEnvelopes []preTermEnvelope
 }

@@ -178,7 +178,7 @@ func (pl *placement) finishSelectionRound(r *selectionRound) {
 	}
 	if r.compileOnly {
 		pl.initPool(c, r.selector, r.compileErr)
-		c.soleAgentMismatched = c.invalidSelector
+		c.soleAgentMismatched = c.selectorIsInvalid
 	} else {
 		c.selectorEvaluated = true
 	}

@@ -82,7 +82,7 @@ func TestResultForAnOutdatedAgentIsDiscarded(t *testing.T) {
 
 func TestStoredSelectorOverTheLimitAffectsOnlyItsJob(t *testing.T) {
 	t.Parallel()
-	runTest(t, Config{}, func(b *harness) {
+	runWithHarness(t, Config{}, func(b *harness) {
 		poison := b.submitJob(job.Spec{Requires: "[[1]]" + strings.Repeat(".map(a,[a,a,a,a,a,a,a,a])", 12) + ".all(a,a==a)"})
 		b.restartTerm()
 		if reasons, err := b.scheduler.Explain(t.Context(), poison); err != nil || len(reasons) != 1 || reasons[0].Kind != InvalidSelector {
@@ -101,7 +101,7 @@ func TestStoredSelectorOverTheLimitAffectsOnlyItsJob(t *testing.T) {
 
 func TestDeferredSelectorFollowsGauges(t *testing.T) {
 	t.Parallel()
-	runTest(t, Config{}, func(b *harness) {
+	runWithHarness(t, Config{}, func(b *harness) {
 		a := b.connectAgent("a", 5)
 		spec := job.Spec{Requires: "(gauges.gpu < 50)"}
 		id := b.submitJob(spec)
@@ -117,7 +117,7 @@ func TestDeferredSelectorFollowsGauges(t *testing.T) {
 
 func TestStickyKeyMovesWhenADeferredSelectorRejectsItsAgent(t *testing.T) {
 	t.Parallel()
-	runTest(t, Config{}, func(b *harness) {
+	runWithHarness(t, Config{}, func(b *harness) {
 		dev := b.connectLabeledAgent("dev", 5, map[string]string{"env": "dev"})
 		b.submitJob(job.Spec{Placement: "sticky k"})
 		dev.acceptOnlyDispatch()

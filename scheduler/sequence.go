@@ -10,14 +10,14 @@ const seqCounterBits = 40
 // term is in the high bits, so numbers also increase across terms.
 type messageSequencer struct{ lastSeq uint64 }
 
-// sequenceState tracks which sequence numbers an agent has seen.
-type sequenceState struct {
+// agentSeenSeqs tracks which sequence numbers an agent has seen.
+type agentSeenSeqs struct {
 	// welcomeSeq is the number of the session's first welcome, or zero if another leader sent it.
 	welcomeSeq uint64
 	// seenSeq is the number that the latest heartbeat reported.
 	seenSeq uint64
-	// seqAheadOfSequencer is the highest number issued to an agent that is ahead of the sequencer; see skipPastSeenSeq.
-	seqAheadOfSequencer uint64
+	// highestSeqBeyondSequencer is the highest number issued to an agent that is ahead of the sequencer; see skipPastSeenSeq.
+	highestSeqBeyondSequencer uint64
 	// firstUnseenSeq is the session's first number that no heartbeat has reported, or zero. It was
 	// issued at unseenSince.
 	firstUnseenSeq uint64
@@ -27,25 +27,25 @@ type sequenceState struct {
 // next returns a number greater than any that the agent was sent.
 func (sq *messageSequencer) next(a *agent) uint64 {
 	sq.lastSeq++
-	if a.seqState.seqAheadOfSequencer < sq.lastSeq {
+	if a.seenSeqs.highestSeqBeyondSequencer < sq.lastSeq {
 		return sq.lastSeq
 	}
-	a.seqState.seqAheadOfSequencer++
-	return a.seqState.seqAheadOfSequencer
+	a.seenSeqs.highestSeqBeyondSequencer++
+	return a.seenSeqs.highestSeqBeyondSequencer
 }
 
 // nextAwaitingSeen is like next, for a message that the agent must report as seen.
 func (sq *messageSequencer) nextAwaitingSeen(a *agent, now time.Duration) uint64 {
 	n := sq.next(a)
-	if a.seqState.firstUnseenSeq == 0 {
-		a.seqState.firstUnseenSeq, a.seqState.unseenSince = n, now
+	if a.seenSeqs.firstUnseenSeq == 0 {
+		a.seenSeqs.firstUnseenSeq, a.seenSeqs.unseenSince = n, now
 	}
 	return n
 }
 
 // highestIssued returns a number at least as high as any that the agent was sent.
 func (sq *messageSequencer) highestIssued(a *agent) uint64 {
-	return max(sq.lastSeq, a.seqState.seqAheadOfSequencer)
+	return max(sq.lastSeq, a.seenSeqs.highestSeqBeyondSequencer)
 }
 
 // skipPastSeenSeq handles an agent that has seen a number that this leader has not issued. Numbers derive
@@ -55,7 +55,7 @@ func (sq *messageSequencer) skipPastSeenSeq(a *agent, seen uint64) {
 	if seen <= sq.highestIssued(a) {
 		return
 	}
-	a.seqState.seqAheadOfSequencer = seen
+	a.seenSeqs.highestSeqBeyondSequencer = seen
 	n := sq.next(a)
 	for _, att := range a.attempts {
 		if att.dispatchSeq != 0 {
@@ -68,8 +68,8 @@ func (sq *messageSequencer) skipPastSeenSeq(a *agent, seen uint64) {
 // observeSeenAndCheckStalled records the number that a heartbeat reports, and returns whether the agent has not seen
 // a message for longer than its lease. Its heartbeats could then never prove an attempt missing.
 func (a *agent) observeSeenAndCheckStalled(seen uint64, now time.Duration) bool {
-	if seen >= a.seqState.firstUnseenSeq {
-		a.seqState.firstUnseenSeq = 0
+	if seen >= a.seenSeqs.firstUnseenSeq {
+		a.seenSeqs.firstUnseenSeq = 0
 	}
-	return a.seqState.firstUnseenSeq != 0 && a.seqState.unseenSince+a.lease.grantedDuration < now
+	return a.seenSeqs.firstUnseenSeq != 0 && a.seenSeqs.unseenSince+a.lease.grantedDuration < now
 }

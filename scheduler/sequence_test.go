@@ -24,7 +24,7 @@ func TestSequenceNumbers(t *testing.T) {
 	}
 
 	t.Run("a heartbeat from before a dispatch says nothing about it, however late it comes", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
 			x.skipHeartbeats = true
 			late := stale(x)
@@ -41,7 +41,7 @@ func TestSequenceNumbers(t *testing.T) {
 	})
 
 	t.Run("nor when the dispatch was acknowledged over another way before", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
 			x.skipHeartbeats = true
 			late := stale(x)
@@ -54,7 +54,7 @@ func TestSequenceNumbers(t *testing.T) {
 	})
 
 	t.Run("a hello from before a dispatch over another connection says nothing about it", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
 			x.skipHeartbeats = true
 			early := x.hello // on its way over a connection that the agent gave up
@@ -63,9 +63,9 @@ func TestSequenceNumbers(t *testing.T) {
 			x.disconnect()
 			b.advanceClock(2 * time.Second)
 			ghost := &fakeAgent{harness: b, id: "x", sessionID: "ghost"}
-			ghost.sendEnvelope(wire.Envelope{OpenSession: &early})
+			ghost.sendEnvelope(wire.Envelope{OpenSessionHello: &early})
 			single(t, b, id, d.Fence)
-			ghost.sendEnvelope(wire.Envelope{CloseSession: &wire.Error{Code: "gone"}})
+			ghost.sendEnvelope(wire.Envelope{CloseSessionError: &wire.Error{Code: "gone"}})
 			x.connect()
 			x.completeAttempt(d)
 			b.wantJobState(id, job.Completed)
@@ -73,7 +73,7 @@ func TestSequenceNumbers(t *testing.T) {
 	})
 
 	t.Run("a number that was never given proves nothing", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
 			id := b.submitJob(job.Spec{})
 			d := x.acceptOnlyDispatch()
@@ -85,7 +85,7 @@ func TestSequenceNumbers(t *testing.T) {
 	})
 
 	t.Run("a missing attempt is detected when the agent has seen a higher term of a lost cluster", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
 			x.seenSeq = 100 << seqCounterBits
 			x.disconnect()
@@ -104,7 +104,7 @@ func TestSequenceNumbers(t *testing.T) {
 	})
 
 	t.Run("a number of the leader before says nothing of what this one has given", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 2)
 			b.submitJob(job.Spec{})
 			x.acceptOnlyDispatch()
@@ -121,7 +121,7 @@ func TestSequenceNumbers(t *testing.T) {
 	})
 
 	t.Run("what a list should have and does not is lost at once", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
 			id := b.submitJob(job.Spec{})
 			d := x.acceptOnlyDispatch()
@@ -134,7 +134,7 @@ func TestSequenceNumbers(t *testing.T) {
 	})
 
 	t.Run("an agent whose heartbeats never see what it is given loses its connection, and its lease ends", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
 			id := b.submitJob(job.Spec{})
 			b.advanceClock(27 * time.Second) // it reads nothing
@@ -157,9 +157,9 @@ func TestSequenceNumbers(t *testing.T) {
 
 	t.Run("also one that takes and does what it is given, and never says how far it has seen", func(t *testing.T) {
 		for _, state := range []string{"runs", "waits"} {
-			runTest(t, Config{}, func(b *harness) {
+			runWithHarness(t, Config{}, func(b *harness) {
 				x := b.connectAgent("x", 1)
-				x.ignoresInput = true
+				x.ignoresSeqsAndInterval = true
 				if state == "runs" {
 					b.submitJob(job.Spec{})
 					x.acceptOnlyDispatch()
@@ -177,7 +177,7 @@ func TestSequenceNumbers(t *testing.T) {
 	})
 
 	t.Run("a dispatch that nobody has got is taken back, although no other follows it", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
 			id := b.submitJob(job.Spec{})
 			b.mu.Lock()
@@ -194,7 +194,7 @@ func TestSequenceNumbers(t *testing.T) {
 // TestHelloRenewsOnlyListedAttempts has a process connect again and again that never comes as far as a heartbeat.
 func TestHelloRenewsOnlyListedAttempts(t *testing.T) {
 	t.Parallel()
-	runTest(t, Config{}, func(b *harness) {
+	runWithHarness(t, Config{}, func(b *harness) {
 		x := b.connectAgent("x", 2)
 		x.skipHeartbeats = true
 		b.submitJob(job.Spec{})
@@ -206,8 +206,8 @@ func TestHelloRenewsOnlyListedAttempts(t *testing.T) {
 		hello.HighestDispatchSeq, hello.HeldAttempts = 0, []wire.HeldAttempt{{Job: listed.Job, Fence: listed.Fence}}
 		for since := time.Duration(0); since < 20*time.Second; since += 2 * time.Second {
 			ghost := &fakeAgent{harness: b, id: "x", sessionID: since.String()}
-			ghost.sendEnvelope(wire.Envelope{OpenSession: &hello})
-			ghost.sendEnvelope(wire.Envelope{CloseSession: &wire.Error{Code: "gone"}})
+			ghost.sendEnvelope(wire.Envelope{OpenSessionHello: &hello})
+			ghost.sendEnvelope(wire.Envelope{CloseSessionError: &wire.Error{Code: "gone"}})
 			if lost := b.getJob(omitted.Job).Attempts[0].Outcome == job.OutcomeLost; lost != (since > 15*time.Second) {
 				t.Errorf("after %s of a lease of 15s the attempt that is left out is lost: %t", since, lost)
 			}

@@ -54,7 +54,7 @@ func (t *leaderTerm) openSession(env wire.Envelope, now time.Duration, fx *defer
 	}
 	_, alreadyKnown := t.agents.byKey[job.Key(env.Agent)]
 	a := t.getOrAddAgent(job.Key(env.Agent))
-	if !alreadyKnown && !env.Reannounced && env.OpenSession.HighestDispatchSeq == 0 && t.isNewAgent(a.key) {
+	if !alreadyKnown && !env.Reannounced && env.OpenSessionHello.HighestDispatchSeq == 0 && t.isNewAgent(a.key) {
 		a.lease.shorten(t.settings.Lease.Duration(), now)
 	}
 	if env.Reannounced && a.sessionID != "" && a.sessionID != env.Session {
@@ -73,9 +73,9 @@ func (t *leaderTerm) openSession(env wire.Envelope, now time.Duration, fx *defer
 		a.connectedAt = time.Now()
 	}
 	a.sessionID, a.nodeID, a.connected, a.welcomeSent, a.leaseExpired, a.byeReceived = env.Session, env.Node, true, false, false, false
-	a.seqState.welcomeSeq, a.seqState.firstUnseenSeq, a.lease.lastHeartbeatAckAt, a.sentStopOrderIndex = 0, 0, 0, 0
-	t.sequencer.skipPastSeenSeq(a, env.OpenSession.HighestDispatchSeq)
-	a.twinSync = newTwinSync(env.OpenSession)
+	a.seenSeqs.welcomeSeq, a.seenSeqs.firstUnseenSeq, a.lease.lastHeartbeatAckAt, a.sentStopOrderIndex = 0, 0, 0, 0
+	t.sequencer.skipPastSeenSeq(a, env.OpenSessionHello.HighestDispatchSeq)
+	a.twinSync = newTwinSync(env.OpenSessionHello)
 	a.scheduleSync.subscribed = false // it asks after each welcome
 	renewedAt, leaseEnd := a.lease.renewedAt, a.lease.expiresAt
 	t.leases.renew(a, now)
@@ -86,7 +86,7 @@ func (t *leaderTerm) openSession(env wire.Envelope, now time.Duration, fx *defer
 		a.registration.Status = job.AgentDraining // said on this connection, after its hello
 	}
 	a.registration.FirstSeenAt, a.registration.ConnectedAt = first, job.TimeOf(a.connectedAt)
-	t.loadOperatorStateOnConnect(a, &env, fx)
+	t.loadCordonAndLabelsOnConnect(a, &env, fx)
 
 	drop := t.rebindAttemptsToSession(a, env, now, fx)
 	session := env.Session
@@ -197,7 +197,7 @@ func sessionReplacedError() *wire.Error {
 
 // agentRowFromHello makes the agent's row from its hello.
 func agentRowFromHello(env wire.Envelope) job.Agent {
-	h := env.OpenSession
+	h := env.OpenSessionHello
 	queues := h.Queues
 	if len(queues) == 0 {
 		queues = []string{job.DefaultQueue}
@@ -226,7 +226,7 @@ func (t *leaderTerm) sendWelcome(a *agent, reannounced bool, drop []wire.HeldAtt
 	a.welcomeSent = true
 	number := t.sendWelcomeWithLease(a, drop, fx)
 	if !reannounced {
-		a.seqState.welcomeSeq = number
+		a.seenSeqs.welcomeSeq = number
 	}
 	now := t.clock.now()
 	for _, att := range a.attempts {
@@ -270,7 +270,7 @@ func (t *leaderTerm) handleBye(a *agent, fx *deferredEffects) {
 	for _, att := range a.attempts {
 		switch {
 		case att.lastHeldListID == a.lastHeldListID && att.lastHeldListID != 0, att.phase.finishingOrFinished(), att.phase == phaseUnsent:
-		case att.dispatchSeq == 0, att.dispatchSeq > a.seqState.seenSeq:
+		case att.dispatchSeq == 0, att.dispatchSeq > a.seenSeqs.seenSeq:
 		case att.phase.acknowledged():
 			t.finishAsLost(att, "the agent left without finishing it", fx)
 		default:

@@ -11,14 +11,14 @@ import (
 func TestSessionEnd(t *testing.T) {
 	t.Parallel()
 	end := func(again bool, messages ...wire.Message) wire.Envelope {
-		return wire.Envelope{Reannounced: again, CloseSession: &wire.Error{Code: "gone"}, Messages: messages}
+		return wire.Envelope{Reannounced: again, CloseSessionError: &wire.Error{Code: "gone"}, Messages: messages}
 	}
 	rejectOf := func(d *wire.Dispatch) wire.Message {
 		return wire.Message{Reject: &wire.Reject{Job: d.Job, Fence: d.Fence}}
 	}
 
 	t.Run("of which the node knows nothing gives back what has just come too late, and no more", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 2)
 			first := b.submitJob(job.Spec{MaxAttempts: 1})
 			dispatch := x.takeDispatches()[0]
@@ -38,11 +38,11 @@ func TestSessionEnd(t *testing.T) {
 	})
 
 	t.Run("says nothing of a dispatch that was sent twice", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
 			id := b.submitJob(job.Spec{MaxAttempts: 1})
 			x.takeDispatches()
-			x.loseDispatches()
+			x.forgetDeliveredAttempts()
 			x.announceSession() // again: the node has not seen the dispatch
 			again := x.takeDispatches()
 			if len(again) != 1 {
@@ -78,7 +78,7 @@ func TestRejectAfterStartIsIgnored(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			runTest(t, Config{}, func(b *harness) {
+			runWithHarness(t, Config{}, func(b *harness) {
 				x := b.connectAgent("x", 1)
 				id := b.submitJob(job.Spec{MaxAttempts: 1})
 				d := x.takeDispatches()[0]

@@ -27,7 +27,7 @@ func (f *fakeAgent) sendSnoozeResult(d *wire.Dispatch, wait job.Duration) *wire.
 func TestSnooze(t *testing.T) {
 	t.Parallel()
 	t.Run("it counts no failure, and the job waits as long as the handler says", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
 			id := b.submitJob(job.Spec{MaxAttempts: 1})
 			d := x.acceptOnlyDispatch()
@@ -53,7 +53,7 @@ func TestSnooze(t *testing.T) {
 	})
 
 	t.Run("as often as max_snoozes says, then each time is a failure", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			b.setSetting("max_snoozes", 2)
 			x := b.connectAgent("x", 1)
 			id := b.submitJob(job.Spec{MaxAttempts: 2})
@@ -71,7 +71,7 @@ func TestSnooze(t *testing.T) {
 	})
 
 	t.Run("one that was to be cancelled is", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 1)
 			id := b.submitJob(job.Spec{})
 			d := x.acceptOnlyDispatch()
@@ -84,7 +84,7 @@ func TestSnooze(t *testing.T) {
 
 func TestErrorPolicies(t *testing.T) {
 	t.Parallel()
-	runTest(t, Config{}, func(b *harness) {
+	runWithHarness(t, Config{}, func(b *harness) {
 		b.mustApply(&command.SetType{Name: "work", Spec: job.TypeSpec{Errors: []job.ErrorPolicy{
 			{Match: "smtp: 4*", Action: job.ErrorSnooze, Delay: job.Hour},
 			{Match: "smtp", Action: job.ErrorFail},

@@ -76,9 +76,9 @@ func newGroupBudget(limit int) groupMemoryBudget {
 	}
 }
 
-// usesLessThanFreeShare reports whether a queue uses less than 1/parts of the free bytes. A queue grows only while
+// queueUsageBelowFreeFraction reports whether a queue uses less than 1/parts of the free bytes. A queue grows only while
 // it uses less than is free, which leaves space for other queues.
-func (b *groupMemoryBudget) usesLessThanFreeShare(queue job.Key, parts int) bool {
+func (b *groupMemoryBudget) queueUsageBelowFreeFraction(queue job.Key, parts int) bool {
 	return parts*b.bytesByQueue[queue] < b.maxBytes-b.usedBytes
 }
 
@@ -96,12 +96,12 @@ func (b *groupMemoryBudget) charge(queue job.Key, bytes int) {
 // space is reserved for the scan, so that new jobs cannot starve old ones.
 func (b *groupMemoryBudget) hasRoomForGroup(d groupKey) bool {
 	if d.constraintKey == "" {
-		return b.usesLessThanFreeShare(unservedGroupsAccount, 3)
+		return b.queueUsageBelowFreeFraction(unservedGroupsAccount, 3)
 	}
 	if b.spilledQueues[d.queue] != nil {
-		return b.usesLessThanFreeShare(d.queue, 2)
+		return b.queueUsageBelowFreeFraction(d.queue, 2)
 	}
-	return b.usesLessThanFreeShare(d.queue, 1)
+	return b.queueUsageBelowFreeFraction(d.queue, 1)
 }
 
 // mayBeSpilled reports whether the database may have jobs for d although there is no group.
@@ -250,7 +250,7 @@ func (gl *groupLoader) scanSpilledQueues(ctx context.Context) (more bool, err er
 		if s.nextScanAt > gl.clock.now() {
 			continue
 		}
-		if s.waitingForMemory = !gl.readyGroups.memoryBudget.usesLessThanFreeShare(queue, 1); s.waitingForMemory {
+		if s.waitingForMemory = !gl.readyGroups.memoryBudget.queueUsageBelowFreeFraction(queue, 1); s.waitingForMemory {
 			continue
 		}
 		if due[queue] = s; s.cursor.Queue == "" {
@@ -302,7 +302,7 @@ func (gl *groupLoader) loadSpilledGroup(d groupKey) bool {
 	if gl.readyGroups.groups[d] != nil || d.constraintKey == "" && !gl.readyGroups.exemptFromBudget(d) {
 		return true
 	}
-	if d.constraintKey != "" && !gl.readyGroups.memoryBudget.usesLessThanFreeShare(d.queue, 1) {
+	if d.constraintKey != "" && !gl.readyGroups.memoryBudget.queueUsageBelowFreeFraction(d.queue, 1) {
 		return false
 	}
 	gl.readyGroups.removeIfUnused(gl.readyGroups.getOrAddGroup(d)) // its jobs may have been canceled since they were read
@@ -340,7 +340,7 @@ func (gl *groupLoader) evictGroups() {
 	}
 	var victims []*readyGroup
 	for _, g := range gl.readyGroups.groups {
-		if g.key.constraintKey == "" || gl.readyGroups.memoryBudget.usesLessThanFreeShare(g.key.queue, 2) || g.refilling || g.unassignedProposals > 0 {
+		if g.key.constraintKey == "" || gl.readyGroups.memoryBudget.queueUsageBelowFreeFraction(g.key.queue, 2) || g.refilling || g.unassignedProposals > 0 {
 			continue
 		}
 		if c := gl.placement.pools[g.agentRequirement]; c != nil && c.evaluationQueued && !c.selectorEvaluated {

@@ -15,11 +15,11 @@ import (
 	"github.com/orrery-io/orrery/scheduler/internal/window"
 )
 
-// smallGroupBudget holds about ten groups per queue.
-const smallGroupBudget = 50_000
+// smallMaxGroupBytes holds about ten groups per queue.
+const smallMaxGroupBytes = 50_000
 
-// groupUsage returns the charged bytes and the numbers of pools and spilled queues.
-func (h *harness) groupUsage() (bytes, pools, spilled int) {
+// groupBytesPoolsAndSpills returns the charged bytes and the numbers of pools and spilled queues.
+func (h *harness) groupBytesPoolsAndSpills() (bytes, pools, spilled int) {
 	synctest.Wait()
 	t := h.scheduler.activeTerm.Load()
 	t.mu.Lock()
@@ -30,7 +30,7 @@ func (h *harness) groupUsage() (bytes, pools, spilled int) {
 func TestSpilledJobsAreDispatchedPastBlockedOnes(t *testing.T) {
 	t.Parallel()
 	for _, restart := range []bool{false, true} {
-		runTest(t, Config{MaxGroupBytes: smallGroupBudget}, func(b *harness) {
+		runWithHarness(t, Config{MaxGroupBytes: smallMaxGroupBytes}, func(b *harness) {
 			runnable := make(map[job.ID]bool)
 			for i := range 30 {
 				b.submitJob(job.Spec{Requires: fmt.Sprintf(`(labels.env == "%d")`, i)})
@@ -54,7 +54,7 @@ func TestSpilledJobsAreDispatchedPastBlockedOnes(t *testing.T) {
 					}
 				}
 				b.wantJobState(plain, job.Completed)
-				if bytes, _, _ := b.groupUsage(); bytes > smallGroupBudget || second > 120 {
+				if bytes, _, _ := b.groupBytesPoolsAndSpills(); bytes > smallMaxGroupBytes || second > 120 {
 					t.Fatalf("after %d s, groups use %d bytes and %d jobs wait", second, bytes, len(runnable))
 				}
 				b.advanceClock(time.Second)
@@ -66,7 +66,7 @@ func TestSpilledJobsAreDispatchedPastBlockedOnes(t *testing.T) {
 func TestUnservedGroupsAreSpilledUntilAnAgentConnects(t *testing.T) {
 	t.Parallel()
 	for _, restart := range []bool{false, true} {
-		runTest(t, Config{MaxGroupBytes: smallGroupBudget}, func(b *harness) {
+		runWithHarness(t, Config{MaxGroupBytes: smallMaxGroupBytes}, func(b *harness) {
 			for i := range 60 {
 				b.submitJob(job.Spec{Queue: fmt.Sprint("q", i), Type: fmt.Sprint("t", i)})
 			}
@@ -79,7 +79,7 @@ func TestUnservedGroupsAreSpilledUntilAnAgentConnects(t *testing.T) {
 			x.mu.Lock()
 			groups := len(x.readyGroups.groups)
 			x.mu.Unlock()
-			if _, _, spilled := b.groupUsage(); groups > 15 || spilled != 0 {
+			if _, _, spilled := b.groupBytesPoolsAndSpills(); groups > 15 || spilled != 0 {
 				t.Fatalf("%d groups and %d spilled queues are in memory", groups, spilled)
 			}
 			if reasons, err := b.scheduler.Explain(t.Context(), first); err != nil || len(reasons) == 0 || reasons[0].Kind == FairnessWait {
@@ -108,7 +108,7 @@ func TestUnservedGroupsAreSpilledUntilAnAgentConnects(t *testing.T) {
 
 func TestSpilledQueueLeavesSpaceForOtherQueues(t *testing.T) {
 	t.Parallel()
-	runTest(t, Config{MaxGroupBytes: smallGroupBudget}, func(b *harness) {
+	runWithHarness(t, Config{MaxGroupBytes: smallMaxGroupBytes}, func(b *harness) {
 		var last job.ID
 		for i := range 30 {
 			last = b.submitJob(job.Spec{Queue: "crowded", Requires: fmt.Sprint("env=", i)})
@@ -128,8 +128,8 @@ func TestCanceledJobsReleaseTheirGroupsAndPools(t *testing.T) {
 	for _, c := range []struct {
 		limit   int
 		restart bool
-	}{{0, false}, {0, true}, {smallGroupBudget, false}} {
-		runTest(t, Config{MaxGroupBytes: c.limit}, func(b *harness) {
+	}{{0, false}, {0, true}, {smallMaxGroupBytes, false}} {
+		runWithHarness(t, Config{MaxGroupBytes: c.limit}, func(b *harness) {
 			var cancels []command.Command
 			for i := range 2 * maxIdlePools {
 				cancels = append(cancels, &command.Cancel{Job: b.submitJob(job.Spec{Requires: fmt.Sprint("env=", i)})})
@@ -140,7 +140,7 @@ func TestCanceledJobsReleaseTheirGroupsAndPools(t *testing.T) {
 			b.advanceClock(5 * time.Second)
 			b.mustApply(cancels...)
 			b.advanceClock(time.Minute)
-			if bytes, pools, spilled := b.groupUsage(); bytes != 0 || pools >= maxIdlePools || spilled != 0 {
+			if bytes, pools, spilled := b.groupBytesPoolsAndSpills(); bytes != 0 || pools >= maxIdlePools || spilled != 0 {
 				t.Errorf("%+v: %d bytes, %d pools and %d spilled queues remain", c, bytes, pools, spilled)
 			}
 		})
@@ -177,7 +177,7 @@ func TestGroupEstimateCoversRetainedHeap(t *testing.T) { //nolint:paralleltest /
 			}
 		}},
 	} {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			x := newTerm(b.scheduler, 1).matcher
 			before := heap()
 			for i := range c.n {
@@ -199,7 +199,7 @@ func TestGroupEstimateCoversRetainedHeap(t *testing.T) { //nolint:paralleltest /
 
 func TestPoolMembersCountTowardTheBudget(t *testing.T) {
 	t.Parallel()
-	runTest(t, Config{MaxGroupBytes: smallGroupBudget}, func(b *harness) {
+	runWithHarness(t, Config{MaxGroupBytes: smallMaxGroupBytes}, func(b *harness) {
 		const agents = 60
 		for i := range agents {
 			b.connectLabeledAgent(fmt.Sprint("a", i), 1, map[string]string{"env": "prod"}).holdAllWithoutAck()
@@ -209,7 +209,7 @@ func TestPoolMembersCountTowardTheBudget(t *testing.T) {
 			b.submitJob(job.Spec{Requires: fmt.Sprintf(`(labels.env != "%d")`, i)})
 		}
 		b.advanceClock(time.Second / 2)
-		if _, pools, _ := b.groupUsage(); pools == 0 || pools*agents*poolMemberBytes > smallGroupBudget/2 {
+		if _, pools, _ := b.groupBytesPoolsAndSpills(); pools == 0 || pools*agents*poolMemberBytes > smallMaxGroupBytes/2 {
 			t.Errorf("there are %d pools of %d agents", pools, agents)
 		}
 	})
@@ -217,7 +217,7 @@ func TestPoolMembersCountTowardTheBudget(t *testing.T) {
 
 func TestErrorsCountTowardTheBacklogOfResults(t *testing.T) {
 	t.Parallel()
-	runTest(t, Config{}, func(b *harness) {
+	runWithHarness(t, Config{}, func(b *harness) {
 		a := b.connectAgent("a", 1)
 		b.submitJob(job.Spec{})
 		d := a.acceptOnlyDispatch()
@@ -235,7 +235,7 @@ func TestErrorsCountTowardTheBacklogOfResults(t *testing.T) {
 
 func TestGroupsAreEvictedWhenTheirPoolsGrow(t *testing.T) {
 	t.Parallel()
-	runTest(t, Config{MaxGroupBytes: smallGroupBudget}, func(b *harness) {
+	runWithHarness(t, Config{MaxGroupBytes: smallMaxGroupBytes}, func(b *harness) {
 		const agents = 120
 		for range agents {
 			b.submitJob(job.Spec{Priority: 9}) // these occupy the agents
@@ -247,7 +247,7 @@ func TestGroupsAreEvictedWhenTheirPoolsGrow(t *testing.T) {
 			b.connectLabeledAgent(fmt.Sprint("a", i), 1, map[string]string{"env": "prod"}).holdAllWithoutAck()
 		}
 		b.advanceClock(2 * groupCleanupInterval)
-		if bytes, _, _ := b.groupUsage(); bytes > smallGroupBudget {
+		if bytes, _, _ := b.groupBytesPoolsAndSpills(); bytes > smallMaxGroupBytes {
 			t.Errorf("groups and pools use %d bytes", bytes)
 		}
 	})

@@ -38,8 +38,8 @@ func (s *spreadZones) zoneOf(a *agent) *spreadZone {
 	return z
 }
 
-// addJob counts one more job at an agent, and returns its zone; nil when there are none.
-func (s *spreadZones) addJob(a *agent) *spreadZone {
+// countJobInAgentZone counts one more job at an agent, and returns its zone; nil when there are none.
+func (s *spreadZones) countJobInAgentZone(a *agent) *spreadZone {
 	if s == nil {
 		return nil
 	}
@@ -103,8 +103,8 @@ func (c *agentClass) forEachAvailable(f func(*agentHeapEntry)) {
 	}
 }
 
-// zonesFor returns the zones of a pool, nil when its jobs are not spread.
-func zonesFor(c *agentClass, p model.Placement) *spreadZones {
+// newSpreadZonesIfSpread returns the zones of a pool, nil when its jobs are not spread.
+func newSpreadZonesIfSpread(c *agentClass, p model.Placement) *spreadZones {
 	if p.Strategy != model.Spread {
 		return nil
 	}

@@ -13,7 +13,7 @@ import (
 // row grow for ever.
 func TestWaitBeyondStepLimitFails(t *testing.T) {
 	t.Parallel()
-	runTest(t, Config{}, func(b *harness) {
+	runWithHarness(t, Config{}, func(b *harness) {
 		x := b.connectAgent("x", 1)
 		id := b.submitJob(job.Spec{MaxAttempts: 5})
 		d := x.acceptOnlyDispatch()

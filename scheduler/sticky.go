@@ -105,7 +105,7 @@ func (pl *placement) reindexGroup(g *readyGroup) {
 	}
 	g.classLinks = nil
 	pl.readyGroups.unindexGroup(g)
-	pl.readyGroups.indexGroup(g, o)
+	pl.readyGroups.indexAndLinkGroup(g, o)
 }
 
 // stickyAgentID returns the ID of the agent that a job must wait for, or "" if any agent may run it.

@@ -59,13 +59,13 @@ type leaderTerm struct {
 	sequencer          messageSequencer
 	leaderConfirmQueue *leaderConfirmQueue
 	agentOutbox        envelopeOutbox
-	reportBuffer       *reportBuffer
+	reportProposer     *reportProposer
 	localSchedules     *localSchedules
 
 	// Decisions that read the components above.
-	outcomePolicy  outcomePolicy
-	whenFullPolicy whenFullPolicy
-	waitExplainer  waitExplainer
+	outcomePolicy    outcomePolicy
+	whenFullEnforcer whenFullEnforcer
+	waitExplainer    waitExplainer
 }
 
 // termClock is a monotonic clock that starts with the term. Deadlines are durations on this clock.
@@ -100,9 +100,9 @@ func newTerm(s *Scheduler, number uint64) *leaderTerm {
 
 	t.leases = leaseManager{timers: t.timers}
 	t.attempts = newAttemptTable(t.timers, m)
-	t.reportBuffer = &reportBuffer{maxBytes: cfg.MaxPendingLogBytes, attempts: t.attempts, store: store, log: t.log, droppedLogLinesCounter: s.metrics.droppedLogLines}
+	t.reportProposer = &reportProposer{maxBytes: cfg.MaxPendingLogBytes, attempts: t.attempts, store: store, log: t.log, droppedLogLinesCounter: s.metrics.droppedLogLines}
 	t.localSchedules = &localSchedules{store: store, agents: t.agents, leaderConfirmQueue: t.leaderConfirmQueue, log: t.log}
-	t.whenFullPolicy = whenFullPolicy{attempts: t.attempts, log: t.log}
+	t.whenFullEnforcer = whenFullEnforcer{attempts: t.attempts, log: t.log}
 	t.groupLoader = &groupLoader{
 		mu: &t.mu, store: store, clock: t.clock, log: t.log, refillCounter: s.metrics.windowRefills,
 		readyGroups: m.readyGroups, placement: m.placement, attempts: t.attempts,
@@ -142,7 +142,7 @@ func (t *leaderTerm) run(ctx context.Context) error {
 		t.inboxLoop, t.confirmLeadershipLoop, t.proposeLoop,
 		// Two, so that decisions need not wait for the entry before theirs.
 		t.dispatchLoop, t.dispatchLoop,
-		t.timerLoop, t.groupLoader.refillLoop, t.whenFullLoop, t.pruneRatesLoop, t.dueJobProcessor.dueLoop, t.dueJobProcessor.expiryLoop, t.auditLoop,
+		t.timerLoop, t.groupLoader.refillLoop, t.whenFullLoop, t.pruneRatesLoop, t.dueJobProcessor.dueLoop, t.dueJobProcessor.expiryLoop, t.auditAndLowerLeaseLoop,
 		func(ctx context.Context) error { return t.placement.selectionLoop(ctx, &t.mu) },
 		t.groupLoader.spillLoop,
 	} {
@@ -203,7 +203,7 @@ func (t *leaderTerm) loadState(ctx context.Context) (feedSubscription, error) {
 		a.connectedAt, a.byeReceived = row.ConnectedAt.Time(), row.Status == job.AgentLeft
 		t.agents.unannouncedRows[row.Key()] = row
 	}
-	if err := m.EachActive(ctx, func(row *job.Job) error { return t.adoptAttempt(ctx, row) }); err != nil {
+	if err := m.EachActiveJob(ctx, func(row *job.Job) error { return t.adoptAttempt(ctx, row) }); err != nil {
 		return nil, fmt.Errorf("active jobs: %w", err)
 	}
 	if err := t.groupLoader.loadGroups(ctx); err != nil {

@@ -14,7 +14,7 @@ import (
 func TestLeaderTermChanges(t *testing.T) {
 	t.Parallel()
 	t.Run("a new leader lets agents go on with what they run", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 2)
 			id := b.submitJob(job.Spec{})
 			d := x.acceptOnlyDispatch()
@@ -29,23 +29,23 @@ func TestLeaderTermChanges(t *testing.T) {
 	})
 
 	t.Run("an Up that comes before Lead counts", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 2)
 			b.stopTerm()
 			x.takeInbox()
 			h := x.hello
-			x.sendEnvelope(wire.Envelope{OpenSession: &h})
+			x.sendEnvelope(wire.Envelope{OpenSessionHello: &h})
 			b.startTerm()
 			b.wantJobState(b.submitJob(job.Spec{}), job.Dispatched)
 		})
 	})
 
 	t.Run("an Up that came long before Lead does not", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 2)
 			b.stopTerm()
 			h := x.hello
-			x.sendEnvelope(wire.Envelope{OpenSession: &h})
+			x.sendEnvelope(wire.Envelope{OpenSessionHello: &h})
 			time.Sleep(time.Minute)
 			b.startTerm()
 			b.wantJobState(b.submitJob(job.Spec{}), job.Pending)
@@ -53,7 +53,7 @@ func TestLeaderTermChanges(t *testing.T) {
 	})
 
 	t.Run("an agent that does not come to the new leader loses its work after a lease", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 2)
 			id := b.submitJob(job.Spec{})
 			x.acceptOnlyDispatch()
@@ -70,7 +70,7 @@ func TestLeaderTermChanges(t *testing.T) {
 	})
 
 	t.Run("a new leader finds the waiting jobs, the delayed ones and the paused queues", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			b.mustApply(&command.SetQueue{Queue: "paused", Paused: true})
 			first, second := b.submitJob(job.Spec{}), b.submitJob(job.Spec{})
 			later := b.submitJob(job.Spec{RunAt: job.TimeOf(time.Now().Add(time.Minute))})
@@ -89,7 +89,7 @@ func TestLeaderTermChanges(t *testing.T) {
 	})
 
 	t.Run("without a term nothing is decided and nothing blocks", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			x := b.connectAgent("x", 2)
 			b.stopTerm()
 			b.wantJobState(b.submitJob(job.Spec{}), job.Pending)
@@ -100,12 +100,12 @@ func TestLeaderTermChanges(t *testing.T) {
 	})
 
 	t.Run("more than a window waits and all of it is done in order", func(t *testing.T) {
-		runTest(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
 			n := testenv.NormalOrLong(window.MaxCapacity+1000, 2*window.MaxCapacity+3000)
 			batch := make([]command.Command, 500)
 			for id := 0; id < n; id += len(batch) {
 				for i := range batch {
-					batch[i] = &command.Submit{Spec: normalizedSpec(job.Spec{})}
+					batch[i] = &command.Submit{Spec: specWithTestDefaults(job.Spec{})}
 				}
 				b.mustApply(batch...)
 			}

@@ -14,7 +14,7 @@ func (t *leaderTerm) timerLoop(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-t.timers.Wake():
+		case <-t.timers.WakeupChan():
 		case <-alarm.C:
 		}
 		var wait time.Duration

@@ -55,7 +55,7 @@ func (t *leaderTerm) resendTwin(a *agent, fx *deferredEffects) {
 
 // handleTwinReport proposes an agent's reported state and acknowledges it. Each agent has at most one
 // report in flight.
-func (buf *reportBuffer) handleTwinReport(a *agent, m *wire.Twin, fx *deferredEffects) {
+func (buf *reportProposer) handleTwinReport(a *agent, m *wire.Twin, fx *deferredEffects) {
 	size := len(m.Reported)
 	if a.twinSync.savingReport || !buf.fits(size) {
 		return

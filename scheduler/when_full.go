@@ -12,8 +12,8 @@ import (
 	"github.com/orrery-io/orrery/internal/obs"
 )
 
-// whenFullPolicy cancels jobs according to the when_full setting of the limit that blocks them.
-type whenFullPolicy struct {
+// whenFullEnforcer cancels jobs according to the when_full setting of the limit that blocks them.
+type whenFullEnforcer struct {
 	attempts *attemptTable
 	log      *slog.Logger
 }
@@ -45,7 +45,7 @@ func (t *leaderTerm) whenFullLoop(ctx context.Context) error {
 			t.limiters.whenFullGroups = nil
 			for _, g := range groups {
 				if g.needsWhenFullPolicy() {
-					t.whenFullPolicy.apply(g, g.blockedBy.limiter, fx)
+					t.whenFullEnforcer.apply(g, g.blockedBy.limiter, fx)
 					if g.jobWindow.NeedsRefill() {
 						t.readyGroups.requestRefill(g)
 					}
@@ -56,7 +56,7 @@ func (t *leaderTerm) whenFullLoop(ctx context.Context) error {
 }
 
 // apply applies the policy of l to the jobs in the window of g, which l blocks.
-func (wf *whenFullPolicy) apply(g *readyGroup, l limiter, fx *deferredEffects) {
+func (wf *whenFullEnforcer) apply(g *readyGroup, l limiter, fx *deferredEffects) {
 	waiting := g.jobWindow.IDs()
 	if len(waiting) == 0 {
 		return
@@ -88,14 +88,14 @@ func nameWithoutNamespace(key job.Key) string {
 
 // cancelWaitingJobs cancels pending jobs. They leave the window immediately, so they cannot be dispatched
 // in the meantime.
-func (wf *whenFullPolicy) cancelWaitingJobs(g *readyGroup, ids []job.ID, reason string, fx *deferredEffects) {
+func (wf *whenFullEnforcer) cancelWaitingJobs(g *readyGroup, ids []job.ID, reason string, fx *deferredEffects) {
 	for _, id := range ids {
 		g.jobWindow.Remove(id)
 		wf.proposeCancel(g, id, reason, fx)
 	}
 }
 
-func (wf *whenFullPolicy) proposeCancel(g *readyGroup, id job.ID, reason string, fx *deferredEffects) {
+func (wf *whenFullEnforcer) proposeCancel(g *readyGroup, id job.ID, reason string, fx *deferredEffects) {
 	namespace, _ := g.key.queue.Split()
 	fx.proposals = append(fx.proposals, pendingProposal{
 		item: command.Item{Namespace: namespace, Command: &command.Cancel{Job: id, Reason: reason}},
@@ -115,7 +115,7 @@ type limitContender struct {
 }
 
 // keepNewest cancels all waiting jobs but the newest, and that one too if a newer job is running.
-func (wf *whenFullPolicy) keepNewest(g *readyGroup, c *semaphoreClaim, waiting []job.ID, fx *deferredEffects) {
+func (wf *whenFullEnforcer) keepNewest(g *readyGroup, c *semaphoreClaim, waiting []job.ID, fx *deferredEffects) {
 	newest := waiting[len(waiting)-1]
 	for _, h := range wf.attempts.semaphoreHolders(c) {
 		newest = max(newest, h.jobID)
@@ -127,7 +127,7 @@ func (wf *whenFullPolicy) keepNewest(g *readyGroup, c *semaphoreClaim, waiting [
 // cancelOldest gives the limit to the newest jobs, running or waiting, and cancels the others.
 // Age is submission order. A job that waits again after a retry, snooze or redrive keeps its age,
 // so it never displaces a newer job.
-func (wf *whenFullPolicy) cancelOldest(g *readyGroup, c *semaphoreClaim, waiting []job.ID, fx *deferredEffects) {
+func (wf *whenFullEnforcer) cancelOldest(g *readyGroup, c *semaphoreClaim, waiting []job.ID, fx *deferredEffects) {
 	all := wf.attempts.semaphoreHolders(c)
 	for _, id := range waiting {
 		all = append(all, limitContender{jobID: id, units: c.unitsPerJob})

@@ -26,7 +26,7 @@ func TestRequeuedJobNeverDisplacesANewerOne(t *testing.T) {
 	for _, policy := range []job.WhenFull{job.CancelOldest, job.KeepNewest} {
 		for _, tt := range cases {
 			t.Run(policy.String()+"/"+tt.name, func(t *testing.T) {
-				runTest(t, Config{}, func(b *harness) {
+				runWithHarness(t, Config{}, func(b *harness) {
 					spec := concurrencyLimitedSpec("k", 1)
 					spec.Concurrency[0].WhenFull = policy
 					a := b.connectAgent("a", 10)
@@ -59,7 +59,7 @@ func TestWhenFullAppliesToJobsThatAreNotInMemory(t *testing.T) {
 	for _, policy := range []job.WhenFull{job.DropWhenFull, job.KeepNewest, job.CancelOldest} {
 		for _, cause := range []string{"spilled queue", "leader change"} {
 			t.Run(policy.String()+"/"+cause, func(t *testing.T) {
-				runTest(t, Config{MaxGroupBytes: smallGroupBudget}, func(b *harness) {
+				runWithHarness(t, Config{MaxGroupBytes: smallMaxGroupBytes}, func(b *harness) {
 					spec := concurrencyLimitedSpec("k", 1)
 					spec.Concurrency[0].WhenFull = policy
 					a := b.connectAgent("a", 10)

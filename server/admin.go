@@ -65,7 +65,7 @@ func (s *Server) setDraining(ctx context.Context, on bool) error {
 	if s.draining.Swap(on) == on {
 		return nil
 	}
-	s.agentHub.Drain(on)
+	s.agentHub.SetDraining(on)
 	s.peerNetwork.UpdateGossipMeta()
 	s.log.InfoContext(ctx, "draining changed", obs.Node(s.dataDir.NodeID()), obs.Draining(on))
 	if !on || !s.raftNode.IsLeader() {

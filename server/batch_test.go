@@ -82,7 +82,7 @@ func TestBatchCallbacksFireOnceAcrossFailovers(t *testing.T) {
 			if v.fetchNodeID() == leader {
 				v.kill()
 				v.spawn(joinEnvFor(nodes...), bootstrapExpectEnvFor(3))
-				mustBeReady(t, v)
+				waitForNodesReady(t, v)
 				break
 			}
 		}

@@ -35,9 +35,9 @@ func TestClusterBootstrap(t *testing.T) {
 				}
 				v.spawn(env...)
 			}
-			mustBeReady(t, list...)
+			waitForNodesReady(t, list...)
 			f.waitForAgreement(n, list...)
-			submitToEach(t, list...)
+			submitToEachAndReadOnAll(t, list...)
 			for _, v := range list {
 				v.stop()
 			}
@@ -45,9 +45,9 @@ func TestClusterBootstrap(t *testing.T) {
 			for _, v := range list {
 				v.spawn()
 			}
-			mustBeReady(t, list...)
+			waitForNodesReady(t, list...)
 			f.waitForAgreement(n, list...)
-			submitToEach(t, list...)
+			submitToEachAndReadOnAll(t, list...)
 		})
 	}
 }
@@ -73,9 +73,9 @@ func TestNodesKilledDuringBootstrap(t *testing.T) {
 				v.kill()
 				start(v)
 			}
-			mustBeReady(t, list...)
+			waitForNodesReady(t, list...)
 			f.waitForAgreement(3, list...)
-			submitToEach(t, list...)
+			submitToEachAndReadOnAll(t, list...)
 		})
 	}
 }
@@ -84,14 +84,14 @@ func TestKilledNodeRejoinsAtNewAddress(t *testing.T) {
 	t.Parallel()
 	f := newTestCluster(t)
 	list := f.startAndBootstrap(3)
-	submitToEach(t, list...)
+	submitToEachAndReadOnAll(t, list...)
 	for _, v := range list { // the leader too
 		v.kill()
 		v.httpAddr, v.clusterAddr = freeAddr(t), freeAddr(t)
 		v.spawn()
-		mustBeReady(t, v)
+		waitForNodesReady(t, v)
 		f.waitForAgreement(3, list...)
-		submitToEach(t, list...)
+		submitToEachAndReadOnAll(t, list...)
 	}
 }
 
@@ -99,20 +99,20 @@ func TestFourthNodeJoins(t *testing.T) {
 	t.Parallel()
 	f := newTestCluster(t)
 	list := f.startAndBootstrap(3)
-	submitToEach(t, list...)
+	submitToEachAndReadOnAll(t, list...)
 	fourth := f.addNodes(1)[0]
 	fourth.spawn(joinEnvFor(list[1]))
-	mustBeReady(t, fourth)
+	waitForNodesReady(t, fourth)
 	list = append(list, fourth)
 	f.waitForAgreement(4, list...)
-	submitToEach(t, list...)
+	submitToEachAndReadOnAll(t, list...)
 }
 
 func TestNodeIsRemovedAndReplaced(t *testing.T) {
 	t.Parallel()
 	f := newTestCluster(t)
 	list := f.startAndBootstrap(3)
-	submitToEach(t, list...)
+	submitToEachAndReadOnAll(t, list...)
 	gone := list[2]
 	id := gone.fetchNodeID()
 	gone.kill()
@@ -133,10 +133,10 @@ func TestNodeIsRemovedAndReplaced(t *testing.T) {
 	f.waitForAgreement(2, list[:2]...)
 	fresh := f.addNodes(1)[0]
 	fresh.spawn(joinEnvFor(list[:2]...))
-	mustBeReady(t, fresh)
+	waitForNodesReady(t, fresh)
 	now := []*testNode{list[0], list[1], fresh}
 	f.waitForAgreement(3, now...)
-	submitToEach(t, now...)
+	submitToEachAndReadOnAll(t, now...)
 
 	// The one that was removed doesn't come back.
 	gone.spawn(joinEnvFor(list[:2]...))
@@ -157,7 +157,7 @@ func TestOutdatedDatabaseIsNeverServed(t *testing.T) {
 	t.Parallel()
 	f := newTestCluster(t)
 	list := f.startAndBootstrap(3)
-	submitToEach(t, list...)
+	submitToEachAndReadOnAll(t, list...)
 	stale, db := list[2], filepath.Join(list[2].dataDir, "db")
 	stale.stop()
 	old := filepath.Join(t.TempDir(), "db")
@@ -165,8 +165,8 @@ func TestOutdatedDatabaseIsNeverServed(t *testing.T) {
 		t.Fatal(err)
 	}
 	stale.spawn()
-	mustBeReady(t, stale)
-	submitToEach(t, list...)
+	waitForNodesReady(t, stale)
+	submitToEachAndReadOnAll(t, list...)
 	stale.stop()
 	if err := errors.Join(os.RemoveAll(db), os.CopyFS(db, os.DirFS(old))); err != nil {
 		t.Fatal(err)
@@ -187,9 +187,9 @@ func TestOutdatedDatabaseIsNeverServed(t *testing.T) {
 		}
 		return strings.Contains(stale.stderr.String(), "has again what it had"), ""
 	})
-	mustBeReady(t, stale)
+	waitForNodesReady(t, stale)
 	f.waitForAgreement(3, list...)
-	submitToEach(t, list...)
+	submitToEachAndReadOnAll(t, list...)
 }
 
 // fetchClusterInfoOnce is what a node says of the cluster at this moment.
@@ -214,20 +214,20 @@ func TestStandaloneNodeGrowsIntoCluster(t *testing.T) {
 	first := f.addNodes(1)[0]
 	// It has worked alone, without a cluster port.
 	first.spawn(clusterAddrEnv+"=", clusterKeyFileEnv+"=")
-	mustBeReady(t, first)
+	waitForNodesReady(t, first)
 	j, err := first.client.Submit(timeoutContext(t), api.Submission{Type: "none", Payload: "alone"})
 	if err != nil {
 		t.Fatal(err)
 	}
 	first.stop()
 	first.spawn(bootstrapExpectEnvFor(1))
-	mustBeReady(t, first)
+	waitForNodesReady(t, first)
 	second := f.addNodes(1)[0]
 	second.spawn(joinEnvFor(first))
-	mustBeReady(t, second)
+	waitForNodesReady(t, second)
 	f.waitForAgreement(2, first, second)
 	second.waitForJob(j.ID)
-	submitToEach(t, first, second)
+	submitToEachAndReadOnAll(t, first, second)
 
 	// And alone again it can't be: the other half of the votes is elsewhere.
 	first.stop()
@@ -251,13 +251,13 @@ func TestForeignNodesAreRejected(t *testing.T) {
 		v := g.startAndBootstrap(1)[0]
 		v.stop()
 		v.spawn(joinEnvFor(list[0]))
-		mustBeReady(t, v)
+		waitForNodesReady(t, v)
 		v.waitForOutput("belongs to another cluster")
 		g.waitForAgreement(1, v)
-		submitToEach(t, v)
+		submitToEachAndReadOnAll(t, v)
 	})
 	f.waitForAgreement(1, list...)
-	submitToEach(t, list...)
+	submitToEachAndReadOnAll(t, list...)
 }
 
 func TestSplitGroupsDoNotBootstrap(t *testing.T) {
@@ -278,7 +278,7 @@ func TestSplitGroupsDoNotBootstrap(t *testing.T) {
 	// One of them is told of one of the others: now all see all.
 	four[0].kill()
 	four[0].spawn(joinEnvFor(four[1], four[2]), bootstrapExpectEnvFor(3))
-	mustBeReady(t, four...)
+	waitForNodesReady(t, four...)
 	f.waitForAgreement(4, four...)
-	submitToEach(t, four...)
+	submitToEachAndReadOnAll(t, four...)
 }

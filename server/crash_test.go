@@ -310,7 +310,7 @@ func TestFullDisk(t *testing.T) {
 		t.Fatalf("ended with %v; it does not say that the disk is full:\n%s", node.exitErr, node.stderr)
 	}
 	if testenv.IsLongRun() {
-		acked = append(acked, startOnFullDisk(ctx, t, disk, addr, env, payload)...)
+		acked = append(acked, checkStartupOnFullDisk(ctx, t, disk, addr, env, payload)...)
 	}
 	if err := growMount(ctx, disk, "512m"); err != nil {
 		t.Fatal(err)
@@ -326,9 +326,9 @@ func TestFullDisk(t *testing.T) {
 	t.Logf("%d jobs of 256 KiB were acknowledged before the disk was full; all are there", len(acked))
 }
 
-// startOnFullDisk checks that new and existing nodes report a full disk at startup. It returns
+// checkStartupOnFullDisk checks that new and existing nodes report a full disk at startup. It returns
 // the jobs that the existing node acknowledged before it ran out of space again.
-func startOnFullDisk(ctx context.Context, t *testing.T, disk, addr string, env []string, payload []byte) (acked []job.ID) {
+func checkStartupOnFullDisk(ctx context.Context, t *testing.T, disk, addr string, env []string, payload []byte) (acked []job.ID) {
 	t.Helper()
 	c := newClient(t, addr)
 	filler := filepath.Join(disk, "filler")

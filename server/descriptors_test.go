@@ -115,7 +115,7 @@ func TestFollowerRejoinsWhileClientsHoldEveryConnection(t *testing.T) {
 	for _, v := range list {
 		v.spawn(env...)
 	}
-	mustBeReady(t, list...)
+	waitForNodesReady(t, list...)
 	restarted := list[0]
 	if f.waitForAgreement(3, list...).Leader == restarted.fetchNodeID() {
 		restarted = list[1]
@@ -132,7 +132,7 @@ func TestFollowerRejoinsWhileClientsHoldEveryConnection(t *testing.T) {
 		}
 	}
 	restarted.spawn(env...)
-	mustBeReady(t, restarted)
+	waitForNodesReady(t, restarted)
 	for _, v := range list {
 		f.eventually("the node is ready", func() (bool, string) {
 			resp, body := sendRawHTTPRequest(t, dialIdle(t, v.httpAddr), "GET", "/readyz", "", 0)

@@ -19,8 +19,8 @@ import (
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
-// smallDiskCluster starts n nodes, each on its own file system of the given size in MiB.
-func smallDiskCluster(t *testing.T, n, size int) (*testCluster, []*testNode) {
+// startSmallDiskCluster starts n nodes, each on its own file system of the given size in MiB.
+func startSmallDiskCluster(t *testing.T, n, size int) (*testCluster, []*testNode) {
 	t.Helper()
 	if raceEnabled {
 		t.Skip("encoding hundreds of large payloads takes minutes with the race detector")
@@ -44,7 +44,7 @@ func smallDiskCluster(t *testing.T, n, size int) (*testCluster, []*testNode) {
 			v.spawn(joinEnvFor(nodes...), bootstrapExpectEnvFor(n))
 		}
 	}
-	mustBeReady(t, nodes...)
+	waitForNodesReady(t, nodes...)
 	return f, nodes
 }
 
@@ -82,7 +82,7 @@ func submitUntilDiskLow(t *testing.T, v *testNode) (last job.ID) {
 func TestBackupAtLowDiskRestoresOnSameSizeDisks(t *testing.T) {
 	t.Parallel()
 	size := testenv.NormalOrLong(96, 256)
-	_, source := smallDiskCluster(t, 1, size)
+	_, source := startSmallDiskCluster(t, 1, size)
 	last := submitUntilDiskLow(t, source[0])
 	path := filepath.Join(t.TempDir(), "backup.db")
 	written, err := source[0].client.Backup(timeoutContext(t), path, nil)
@@ -99,7 +99,7 @@ func TestBackupAtLowDiskRestoresOnSameSizeDisks(t *testing.T) {
 				testenv.RequireLong(t, "fills the disks of three nodes")
 				n = 3
 			}
-			f, nodes := smallDiskCluster(t, n, size)
+			f, nodes := startSmallDiskCluster(t, n, size)
 			target := nodes[0]
 			if n > 1 {
 				leader := f.waitForLeader(nodes...)
@@ -118,7 +118,7 @@ func TestBackupAtLowDiskRestoresOnSameSizeDisks(t *testing.T) {
 func TestStatusExplainsSnapshotThatDoesNotFit(t *testing.T) {
 	t.Parallel()
 	testenv.RequireLong(t, "fills the disks of three nodes")
-	f, nodes := smallDiskCluster(t, 3, 128)
+	f, nodes := startSmallDiskCluster(t, 3, 128)
 	leader := f.waitForLeader(nodes...)
 	follower := nodes[slices.IndexFunc(nodes, func(v *testNode) bool { return v != leader })]
 	followerID := follower.fetchNodeID()
@@ -158,6 +158,6 @@ func TestStatusExplainsSnapshotThatDoesNotFit(t *testing.T) {
 	releaseLeader()
 	reports(followerID, "this node cannot catch up")
 	releaseFollower()
-	mustBeReady(t, follower)
+	waitForNodesReady(t, follower)
 	follower.waitForJob(last)
 }

@@ -36,7 +36,7 @@ func TestFullDiskWithholdsResults(t *testing.T) {
 	v := f.addNodes(1)[0]
 	v.dataDir = filepath.Join(mount, "data")
 	v.spawn(clusterAddrEnv+"=", clusterKeyFileEnv+"=")
-	mustBeReady(t, v)
+	waitForNodesReady(t, v)
 
 	a, err := agent.New(agent.Config{Addrs: []string{"http://" + v.httpAddr}, ID: "worker", Slots: jobs})
 	if err != nil {
@@ -82,7 +82,7 @@ func TestFullDiskWithholdsResults(t *testing.T) {
 	})
 	v.stop()
 	v.spawn(clusterAddrEnv+"=", clusterKeyFileEnv+"=")
-	mustBeReady(t, v)
+	waitForNodesReady(t, v)
 
 	var withheld []job.ID
 	for _, id := range ids {

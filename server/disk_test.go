@@ -34,7 +34,7 @@ func TestDiskBudget(t *testing.T) {
 	v := f.addNodes(1)[0]
 	v.dataDir = filepath.Join(mount, "data")
 	v.spawn(clusterAddrEnv+"=", clusterKeyFileEnv+"=")
-	mustBeReady(t, v)
+	waitForNodesReady(t, v)
 	requested := filepath.Join(t.TempDir(), "backup.db")
 	if _, err := v.client.Backup(ctx, requested, nil); err != nil {
 		t.Errorf("backup on a small, empty disk: %v", err)

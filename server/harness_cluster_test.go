@@ -64,8 +64,8 @@ func (n *testNode) spawn(env ...string) {
 	}, env)...)
 }
 
-// mustBeReady waits until all these nodes are.
-func mustBeReady(t *testing.T, list ...*testNode) {
+// waitForNodesReady waits until all these nodes are.
+func waitForNodesReady(t *testing.T, list ...*testNode) {
 	t.Helper()
 	for _, v := range list {
 		if !v.waitReady() {
@@ -95,7 +95,7 @@ func (t *testCluster) startAndBootstrap(n int) []*testNode {
 			v.spawn(joinEnvFor(list...), bootstrapExpectEnvFor(n))
 		}
 	}
-	mustBeReady(t.t, list...)
+	waitForNodesReady(t.t, list...)
 	t.waitForAgreement(n, list...)
 	return list
 }
@@ -170,8 +170,8 @@ func (t *testCluster) waitForAgreement(voters int, list ...*testNode) *api.Clust
 	return seen
 }
 
-// submitToEach submits a job to each of the nodes and reads it on all.
-func submitToEach(t *testing.T, list ...*testNode) {
+// submitToEachAndReadOnAll submits a job to each of the nodes and reads it on all.
+func submitToEachAndReadOnAll(t *testing.T, list ...*testNode) {
 	t.Helper()
 	for i, v := range list {
 		j, err := v.client.Submit(timeoutContext(t), api.Submission{Type: "none", Payload: i})

@@ -108,7 +108,7 @@ func (s *Server) newRunService() (*runs.Service, error) {
 	}
 	return runs.New(withRunsMemoryLimits(s.memoryBudget, runs.Config{
 		Machine: s.stateMachine, Propose: s.proposeBackground, Log: s.cfg.Log, Registerer: s.metricsRegistry,
-		Definitions:  s.definitions,
+		Definitions:  s.workflowDefinitionCache,
 		Admitter:     s.admitter,
 		DiskLevel:    func() disk.Level { return s.raftNode.DiskLevel() },
 		SelectAgents: func(namespace, selector string) []string { return s.httpAPI.ReadyAgentIDs(namespace, selector) },

@@ -33,7 +33,7 @@ func TestGrantedLeaseSurvivesShorterSettingAndRestart(t *testing.T) {
 	for _, v := range list {
 		v.spawn(joinEnvFor(list...), bootstrapExpectEnvFor(3), leaseEnv+"=7s")
 	}
-	mustBeReady(t, list...)
+	waitForNodesReady(t, list...)
 	f.waitForAgreement(3, list...)
 
 	dir := t.TempDir()

@@ -61,7 +61,7 @@ func withRunsMemoryLimits(b *memory.Budget, cfg runs.Config) runs.Config {
 // createCaches creates the caches that the API and the leader's services share.
 func (s *Server) createCaches() {
 	s.admitter = admission.NewWithCacheSize(s.stateMachine, 3*memoryShareBytes(s.memoryBudget, 128, 1, 32))
-	s.definitions = runs.NewDefinitions(s.stateMachine, workflow.Options{ParseSubmission: httpapi.DecodeStepTemplate}, memoryShareBytes(s.memoryBudget, 32, 4, 128))
+	s.workflowDefinitionCache = runs.NewDefinitions(s.stateMachine, workflow.Options{ParseSubmission: httpapi.DecodeStepTemplate}, memoryShareBytes(s.memoryBudget, 32, 4, 128))
 }
 
 // pruneCaches periodically releases the cached data of deleted workflows and job types, until ctx ends.
@@ -73,7 +73,7 @@ func (s *Server) pruneCaches(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		case <-tick.C:
-			s.definitions.Prune()
+			s.workflowDefinitionCache.Prune()
 			s.admitter.PruneSchemaCache()
 		}
 	}
@@ -118,9 +118,9 @@ func withAgentMemoryLimits(b *memory.Budget, cfg agentconn.Config) agentconn.Con
 	return cfg
 }
 
-// connectionLimits bounds the connections and the unauthenticated traffic of the HTTP port.
-func connectionLimits(b *memory.Budget, sockets fdbudget.Limits) connlimit.Config {
-	return connlimit.Config{MaxAuthenticatedConns: sockets.MaxClientConns, SpareConns: sockets.SpareHTTPConns, MaxAnonymousConns: sockets.MaxAnonymousConns, MaxAnonymousBytes: b.ClampedShare(16, 12*mib, 128*mib)}
+// httpConnLimitConfig bounds the connections and the unauthenticated traffic of the HTTP port.
+func httpConnLimitConfig(b *memory.Budget, sockets fdbudget.Limits) connlimit.Config {
+	return connlimit.Config{MaxAuthenticatedConns: sockets.MaxClientConns, ExtraAnonymousConns: sockets.SpareHTTPConns, MaxAnonymousConns: sockets.MaxAnonymousConns, MaxAnonymousBytes: b.ClampedShare(16, 12*mib, 128*mib)}
 }
 
 // resultsCongested reports whether more results are on their way to the log than agents should

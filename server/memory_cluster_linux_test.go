@@ -42,7 +42,7 @@ func newLowMemoryCluster(t *testing.T) *lowMemoryCluster {
 		c.lowMemoryNodes = append(c.lowMemoryNodes, n)
 		n.spawnWithMemoryLimit()
 	}
-	mustBeReady(t, list...)
+	waitForNodesReady(t, list...)
 	seen := c.waitForAgreement(len(list), list...)
 	for _, n := range c.lowMemoryNodes {
 		switch id := n.fetchNodeID(); {
@@ -158,8 +158,8 @@ func (c *lowMemoryCluster) requireAlive(phase string) {
 	}
 }
 
-// clusterView is how a node sees the cluster.
-func (n *lowMemoryNode) clusterView() *api.ClusterInfo {
+// fetchClusterInfoOrEmpty is how a node sees the cluster.
+func (n *lowMemoryNode) fetchClusterInfoOrEmpty() *api.ClusterInfo {
 	if s, err := n.fetchClusterInfo(); err == nil {
 		return s
 	}
@@ -180,31 +180,31 @@ func TestLowMemoryCluster(t *testing.T) {
 	c.submitLargeJobs(t.Context(), largeJobCount/2, c.lowMemoryNodes...)
 
 	c.requireAlive("filled")
-	before := c.laggingFollower.clusterView().Applied
+	before := c.laggingFollower.fetchClusterInfoOrEmpty().Applied
 	c.laggingFollower.signal(sigstop)
-	for round := 0; c.leaderNode.clusterView().LogFirst <= before; round++ {
+	for round := 0; c.leaderNode.fetchClusterInfoOrEmpty().LogFirst <= before; round++ {
 		if round == 20 {
-			t.Fatalf("the log still begins at %d", c.leaderNode.clusterView().LogFirst)
+			t.Fatalf("the log still begins at %d", c.leaderNode.fetchClusterInfoOrEmpty().LogFirst)
 		}
 		c.submitLargeJobs(t.Context(), largeJobCount/4, c.leaderNode, c.follower)
 	}
 	c.requireAlive("as the log is cut")
 	c.laggingFollower.signal(sigcont)
 	c.submitLargeJobs(t.Context(), largeJobCount/4, c.leaderNode, c.follower)
-	targetIndex := max(c.leaderNode.clusterView().Applied, c.follower.clusterView().Applied)
+	targetIndex := max(c.leaderNode.fetchClusterInfoOrEmpty().Applied, c.follower.fetchClusterInfoOrEmpty().Applied)
 	c.eventually("the node that was stopped has caught up", func() (bool, string) {
-		at := c.laggingFollower.clusterView()
+		at := c.laggingFollower.fetchClusterInfoOrEmpty()
 		return at.Applied >= targetIndex, fmt.Sprintf("it is at %d of %d, %+v", at.Applied, targetIndex, at)
 	})
 	c.requireAlive("caught up")
 	cancel()
 	all.Wait()
-	c.checkSurvived()
+	c.restartAndCheckSurvived()
 }
 
-// checkSurvived reports that all nodes live within their memory, and have what any of them has
+// restartAndCheckSurvived reports that all nodes live within their memory, and have what any of them has
 // acknowledged, also after a start of all.
-func (c *lowMemoryCluster) checkSurvived() {
+func (c *lowMemoryCluster) restartAndCheckSurvived() {
 	c.t.Helper()
 	http.DefaultClient.CloseIdleConnections()
 	for _, n := range c.lowMemoryNodes {
@@ -217,7 +217,7 @@ func (c *lowMemoryCluster) checkSurvived() {
 		n.spawnWithMemoryLimit()
 	}
 	for _, n := range c.lowMemoryNodes {
-		mustBeReady(c.t, n.testNode)
+		waitForNodesReady(c.t, n.testNode)
 	}
 	ids := c.ackedJobIDs()
 	if len(ids) < largeJobCount/2 {

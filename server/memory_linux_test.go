@@ -25,8 +25,8 @@ import (
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
-// smallMemoryBytes is the memory of the nodes under test.
-const smallMemoryBytes = 256 << 20
+// lowMemoryLimitBytes is the memory of the nodes under test.
+const lowMemoryLimitBytes = 256 << 20
 
 // largeJobCount is how many jobs of the maximum size a node with little memory receives. Even the
 // smaller number would kill a node that kept them all in memory.
@@ -58,20 +58,20 @@ func newLowMemoryNode(t *testing.T) *lowMemoryNode {
 // spawnWithMemoryLimit starts the node with its limit, and does not wait for it.
 func (n *lowMemoryNode) spawnWithMemoryLimit() {
 	n.childProcess = spawnChild(n.testCluster.t, "node", append([]string{
-		dataDirEnv + "=" + n.dataDir, httpAddrEnv + "=" + n.httpAddr, memoryBytesEnv + "=" + strconv.Itoa(smallMemoryBytes), leaseEnv + "=15s", logLevelEnv + "=error",
+		dataDirEnv + "=" + n.dataDir, httpAddrEnv + "=" + n.httpAddr, memoryBytesEnv + "=" + strconv.Itoa(lowMemoryLimitBytes), leaseEnv + "=15s", logLevelEnv + "=error",
 	}, n.extraEnv...)...)
-	n.limitMemory(smallMemoryBytes)
+	n.limitMemory(lowMemoryLimitBytes)
 	n.stopAndGetPeakBytes = n.trackPeakMemory()
 }
 
 func (n *lowMemoryNode) start() {
 	n.spawnWithMemoryLimit()
-	mustBeReady(n.testCluster.t, n.testNode)
+	waitForNodesReady(n.testCluster.t, n.testNode)
 }
 
-// checkSurvived reports that the node is there, within its memory, and has what it has
+// restartAndCheckSurvived reports that the node is there, within its memory, and has what it has
 // acknowledged, also after a start.
-func (n *lowMemoryNode) checkSurvived() {
+func (n *lowMemoryNode) restartAndCheckSurvived() {
 	n.testCluster.t.Helper()
 	n.checkWithinMemory("at the end")
 	n.stop()
@@ -86,7 +86,7 @@ func (n *lowMemoryNode) checkWithinMemory(phase string) {
 	t := n.testCluster.t
 	t.Helper()
 	n.requireAlive(phase)
-	if peak := n.stopAndGetPeakBytes(); peak > smallMemoryBytes {
+	if peak := n.stopAndGetPeakBytes(); peak > lowMemoryLimitBytes {
 		t.Errorf("%s: the node has used %d MiB", phase, peak>>20)
 	} else {
 		t.Logf("%s: the node has used %d MiB; %d jobs taken, refusals %v", phase, peak>>20, len(n.ackedJobIDs), n.rejectionCountByCode)
@@ -207,7 +207,7 @@ func TestLowMemoryLargeSubmissions(t *testing.T) {
 	if len(n.ackedJobIDs) < largeJobCount/4 {
 		t.Errorf("only %d were taken", len(n.ackedJobIDs))
 	}
-	n.checkSurvived()
+	n.restartAndCheckSurvived()
 }
 
 func TestLowMemorySlowReaders(t *testing.T) {
@@ -241,7 +241,7 @@ func TestLowMemorySlowReaders(t *testing.T) {
 	runConcurrently(largeJobCount/3, 8, func(int) { n.postAndRecordOutcome(t.Context(), "/v1/jobs", one) })
 	cancel()
 	slow.Wait()
-	n.checkSurvived()
+	n.restartAndCheckSurvived()
 }
 
 func TestLowMemoryManyAgents(t *testing.T) {
@@ -283,7 +283,7 @@ func TestLowMemoryManyAgents(t *testing.T) {
 	})
 	cancel()
 	all.Wait()
-	n.checkSurvived()
+	n.restartAndCheckSurvived()
 }
 
 // TestLowMemoryResidentRows makes rows that are always in memory: schedules with large
@@ -325,7 +325,7 @@ func TestLowMemoryResidentRows(t *testing.T) {
 		// A rejected agent keeps trying, so stop it when it logs the rejection.
 		ctx, cancel := context.WithCancel(timeoutContext(t))
 		defer cancel()
-		log := rejectionDetector(func() { rejected.Add(1); cancel() })
+		log := onAgentRejectedWriter(func() { rejected.Add(1); cancel() })
 		a, err := agent.New(agent.Config{
 			Addrs: []string{"http://" + n.httpAddr}, ID: fmt.Sprint("once-", i), Labels: labels,
 			Hooks: agent.Hooks{Connected: func(string) { cancel() }}, Log: slog.New(slog.NewTextHandler(log, nil)),
@@ -348,11 +348,11 @@ func TestLowMemoryResidentRows(t *testing.T) {
 	n.checkWithinMemory("after a start")
 }
 
-// rejectionDetector is an agent's log. It is called when the agent reports that the cluster has no
+// onAgentRejectedWriter is an agent's log. It is called when the agent reports that the cluster has no
 // memory for another agent.
-type rejectionDetector func()
+type onAgentRejectedWriter func()
 
-func (rejected rejectionDetector) Write(line []byte) (int, error) {
+func (rejected onAgentRejectedWriter) Write(line []byte) (int, error) {
 	if bytes.Contains(line, []byte("used their share")) {
 		rejected()
 	}

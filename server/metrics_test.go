@@ -69,7 +69,7 @@ func TestMetricsDocument(t *testing.T) {
 			t.Errorf("%s says %q, was described as %q", name, f.GetHelp(), m.help)
 		}
 		for _, x := range f.GetMetric() {
-			if got := labelsOf(x); !slices.Equal(got, m.labels) {
+			if got := sortedLabelNames(x); !slices.Equal(got, m.labels) {
 				t.Errorf("%s has the labels %v, was described with %v", name, got, m.labels)
 			}
 		}
@@ -151,8 +151,8 @@ func lintMetrics(t *testing.T, families map[string]*dto.MetricFamily) {
 	}
 }
 
-// labelsOf are the names of the labels, sorted.
-func labelsOf(m *dto.Metric) []string {
+// sortedLabelNames are the names of the labels, sorted.
+func sortedLabelNames(m *dto.Metric) []string {
 	names := []string{}
 	for _, l := range m.GetLabel() {
 		names = append(names, l.GetName())

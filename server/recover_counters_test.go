@@ -111,7 +111,7 @@ func TestCountersIncreaseAfterRestoreAndRecovery(t *testing.T) {
 		node.kill()
 		next.httpAddr, node = node.httpAddr, next
 		node.spawn(env...)
-		mustBeReady(t, node)
+		waitForNodesReady(t, node)
 	}
 	check("original")
 

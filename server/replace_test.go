@@ -183,14 +183,14 @@ func TestSecondClusterIsReportedAndRejectsWrites(t *testing.T) {
 	t.Parallel()
 	f := newTestCluster(t)
 	nodes := f.startAndBootstrap(3)
-	submitToEach(t, nodes...)
+	submitToEachAndReadOnAll(t, nodes...)
 	for _, v := range nodes[1:] {
 		v.kill()
 	}
 	bootstrapNode := nodes[0]
 	bootstrapNode.killAndWipeData()
 	bootstrapNode.spawn(bootstrapExpectEnvFor(1))
-	mustBeReady(t, bootstrapNode)
+	waitForNodesReady(t, bootstrapNode)
 	for _, v := range nodes[1:] {
 		v.spawn()
 	}
@@ -230,7 +230,7 @@ func TestClonedDataDirectory(t *testing.T) {
 		t.Fatal(err)
 	}
 	original.spawn()
-	mustBeReady(t, original)
+	waitForNodesReady(t, original)
 	f.waitForAgreement(3, nodes...)
 
 	clone.spawn()
@@ -238,7 +238,7 @@ func TestClonedDataDirectory(t *testing.T) {
 	clone.waitForOutput("this data directory is a copy")
 	<-clone.exited
 	f.waitForAgreement(3, nodes...)
-	submitToEach(t, nodes...)
+	submitToEachAndReadOnAll(t, nodes...)
 
 	// The copy lacks acknowledged entries, so it may not take over when the original is down.
 	original.stop()
@@ -290,7 +290,7 @@ func TestRolledBackMajority(t *testing.T) {
 	}
 	lagging.stop()
 	rolledBack.spawn()
-	mustBeReady(t, rolledBack)
+	waitForNodesReady(t, rolledBack)
 	var last job.ID
 	for range 20 {
 		j, err := intact.client.Submit(timeoutContext(t), api.Submission{Type: "none"})
@@ -305,7 +305,7 @@ func TestRolledBackMajority(t *testing.T) {
 	rolledBack.dataDir = old
 	rolledBack.spawn()
 	lagging.spawn()
-	mustBeReady(t, rolledBack, lagging)
+	waitForNodesReady(t, rolledBack, lagging)
 	for range 2 {
 		intact.spawn()
 		select {
@@ -340,7 +340,7 @@ func TestNewMemberThatLosesItsDirectoryIsToldToRejoin(t *testing.T) {
 	for _, v := range nodes {
 		v.spawn(joinEnvFor(nodes...), bootstrapExpectEnvFor(3))
 	}
-	mustBeReady(t, nodes...)
+	waitForNodesReady(t, nodes...)
 	v := nodes[2]
 	if err := os.Rename(v.dataDir, v.dataDir+".moved"); err != nil {
 		t.Fatal(err)
@@ -421,7 +421,7 @@ func TestCopyFromBeforeTheClusterGrew(t *testing.T) {
 		v.spawn(joinEnvFor(nodes...))
 	}
 	f.waitForAgreement(3, nodes...)
-	submitToEach(t, nodes...)
+	submitToEachAndReadOnAll(t, nodes...)
 	for _, v := range nodes {
 		v.kill()
 	}

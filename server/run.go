@@ -75,16 +75,16 @@ func (s *Server) Run(ctx context.Context) error {
 		components[len(components)-1].stopEarly = true
 	}
 	start("disk", s.diskBudget.Run)
-	start("data directory", s.dataDir.Pins().Watch)
+	start("data directory", s.dataDir.PinnedFiles().Watch)
 	if s.peerNetwork != nil {
 		s.peerNetwork.StartComponents(start)
 	}
 	start("consensus", s.raftNode.Run)
-	start("readiness", s.awaitReady)
+	start("readiness", s.signalReadyAndPruneQuarantine)
 	start("relay", s.agentRelay.Run)
 	startFrontend("agents", s.agentHub.Run)
 	if s.peerNetwork != nil {
-		start("members", s.peerNetwork.SyncMembers)
+		start("members", s.peerNetwork.SyncMembersLoop)
 	}
 	startFrontend("backups", s.localBackups.Run)
 	if s.profileListener != nil {
@@ -99,10 +99,10 @@ func (s *Server) Run(ctx context.Context) error {
 	<-ctx.Done()
 	cause := context.Cause(ctx)
 	err := s.stopComponents(context.WithoutCancel(ctx), components)
-	if lost := s.dataDir.Pins().Check(); lost != nil {
+	if lost := s.dataDir.PinnedFiles().Check(); lost != nil {
 		ctx := context.WithoutCancel(ctx)
 		s.log.ErrorContext(ctx, "the data directory has lost a file; saving a backup of the open database", obs.Err(lost))
-		return s.dataDir.ExplainLostFiles(lost, s.isStandalone(), func(path string) error {
+		return s.dataDir.RescueAndExplainLostFiles(lost, s.isStandalone(), func(path string) error {
 			return s.stateMachine.BackupFromWriter(ctx, path, time.Now(), s.cfg.Version)
 		})
 	}
@@ -161,17 +161,17 @@ func (s *Server) onDatabaseDamage(err error) {
 	}
 }
 
-// awaitReady closes ready once this node has a leader and has caught up with it. It then prunes
+// signalReadyAndPruneQuarantine closes ready once this node has a leader and has caught up with it. It then prunes
 // the quarantined databases, unless the node is the only member: after a recovery, the operator may
 // still need an earlier copy.
-func (s *Server) awaitReady(ctx context.Context) error {
+func (s *Server) signalReadyAndPruneQuarantine(ctx context.Context) error {
 	const pause = 100 * time.Millisecond
 	for {
 		_, err := s.raftNode.ReadIndex(ctx)
 		switch {
 		case err == nil:
 			if s.peerNetwork != nil {
-				s.peerNetwork.SaveMembers(ctx)
+				s.peerNetwork.SaveMembersOrWarn(ctx)
 			}
 			s.readyOnce.Do(func() { close(s.ready) })
 			if s.peerNetwork != nil && len(s.peerNetwork.PeerIDs()) > 0 {

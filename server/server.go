@@ -41,28 +41,28 @@ type Server struct {
 	profileListener net.Listener // nil unless Config.Profile is set
 	stateMachine    *fsm.Machine
 	admitter        *admission.Admitter
-	// definitions caches parsed workflows for the API and the runs service.
-	definitions       *runs.Definitions
-	peerNetwork       *peers.Network // nil on a standalone node
-	raftNode          seam.Node
-	scheduler         *scheduler.Scheduler
-	leaderServiceList []leader.Service
-	agentHub          *agentconn.Hub
-	agentRelay        *relay.Relay
-	localBackups      *localbackup.Service
-	httpAPI           *httpapi.API
-	advertisedURL     string
-	memoryBudget      *memory.Budget
-	apiMemoryBudget   httpapi.MemoryBudget
-	diskBudget        *disk.Budget
-	socketLimits      fdbudget.Limits
-	metricsRegistry   *prometheus.Registry
-	draining          atomic.Bool
-	stopping          atomic.Bool // set when shutdown starts
-	ready             chan struct{}
-	configReloader    *reload.Registry
-	readyOnce         sync.Once
-	closeOnce         sync.Once
+	// workflowDefinitionCache caches parsed workflows for the API and the runs service.
+	workflowDefinitionCache *runs.Definitions
+	peerNetwork             *peers.Network // nil on a standalone node
+	raftNode                seam.Node
+	scheduler               *scheduler.Scheduler
+	leaderServiceList       []leader.Service
+	agentHub                *agentconn.Hub
+	agentRelay              *relay.Relay
+	localBackups            *localbackup.Service
+	httpAPI                 *httpapi.API
+	advertisedURL           string
+	memoryBudget            *memory.Budget
+	apiMemoryBudget         httpapi.MemoryBudget
+	diskBudget              *disk.Budget
+	socketLimits            fdbudget.Limits
+	metricsRegistry         *prometheus.Registry
+	draining                atomic.Bool
+	stopping                atomic.Bool // set when shutdown starts
+	ready                   chan struct{}
+	configReloader          *reload.Registry
+	readyOnce               sync.Once
+	closeOnce               sync.Once
 }
 
 // New validates cfg, opens the data directory and the listeners, and builds the node. It starts

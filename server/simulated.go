@@ -21,16 +21,16 @@ func NewSimulated(cfg Config, parts seam.Overrides) (*Server, http.Handler, erro
 	return s, s.httpAPI, nil
 }
 
-// newListener opens the address of the HTTP API.
-func (s *Server) newListener(ctx context.Context) (net.Listener, error) {
+// newHTTPListener opens the address of the HTTP API.
+func (s *Server) newHTTPListener(ctx context.Context) (net.Listener, error) {
 	if l := s.cfg.simulationOverrides.HTTPListener; l != nil {
 		return l, nil
 	}
 	return httpserver.Listen(ctx, s.cfg.HTTP, httpserver.Security{RequiresToken: s.secrets.Tokens != nil, UsesTLS: s.secrets.Certificate != nil, AllowPublicPlaintext: s.cfg.Insecure})
 }
 
-// newNode creates this server's member of the Raft cluster.
-func (s *Server) newNode(cfg cluster.Config) (seam.Node, error) {
+// newRaftNode creates this server's member of the Raft cluster.
+func (s *Server) newRaftNode(cfg cluster.Config) (seam.Node, error) {
 	if replace := s.cfg.simulationOverrides.NewNode; replace != nil {
 		return replace(cfg), nil
 	}

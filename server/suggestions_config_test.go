@@ -31,14 +31,14 @@ func TestSuggestionsForConfiguration(t *testing.T) {
 		in.must(err)
 		in.removeCause = func() { _ = l.Close() }
 		in.t.Cleanup(in.removeCause)
-		return in.startupError(in.nodes[0])
+		return in.startExpectingError(in.nodes[0])
 	}
 	const token = "0123456789abcdef0123456789abcdef"
 	onAllAddresses := func(in *incident) string {
 		return httpAddrEnv + "=" + strings.Replace(in.nodes[0].httpAddr, "127.0.0.1", "", 1)
 	}
 	public := func(config string) func(*incident) string {
-		return func(in *incident) string { return startWithBadFlags(onAllAddresses(in), configJSONEnv+"="+config)(in) }
+		return func(in *incident) string { return provokeBadFlags(onAllAddresses(in), configJSONEnv+"="+config)(in) }
 	}
 	withToken := func(pattern string, useTLS bool) suggestion {
 		return suggestion{pattern, func(in *incident, _ []string) {
@@ -53,7 +53,7 @@ func TestSuggestionsForConfiguration(t *testing.T) {
 			in.start(in.nodes[0])
 		}}
 	}
-	followSuggestions(t, []suggestionCase{
+	runSuggestionCases(t, []suggestionCase{
 		{"public address, token and TLS added", 1, true, public(`{}`), "no token is set", withToken(`--token-file token --tls-cert FILE --tls-key FILE`, true)},
 		{"public address, TLS added", 1, true, public(`{"Token":"` + token + `"}`), "without TLS", withToken(`--tls-cert FILE and --tls-key FILE`, true)},
 		{"public address, --insecure added", 1, true, public(`{"Token":"` + token + `"}`), "without TLS", withToken(`allow it with --insecure`, false)},
@@ -74,49 +74,49 @@ func TestSuggestionsForConfiguration(t *testing.T) {
 			in.start(in.nodes[0])
 			in.envOverrides = nil // the other nodes keep their own ports
 		}}},
-		{"no data directory", 1, true, startWithBadFlags(dataDirEnv + "="), "no data folder", restartWith(`name one with --data DIR`)},
+		{"no data directory", 1, true, provokeBadFlags(dataDirEnv + "="), "no data folder", suggestRestartWithEnv(`name one with --data DIR`)},
 		{"data directory is a file", 1, true, func(in *incident) string {
-			return startWithBadFlags(dataDirEnv + "=" + filepath.Join(in.nodes[0].dataDir, "node.json"))(in)
-		}, "is not a folder", restartWith(`name one with --data DIR`)},
+			return provokeBadFlags(dataDirEnv + "=" + filepath.Join(in.nodes[0].dataDir, "node.json"))(in)
+		}, "is not a folder", suggestRestartWithEnv(`name one with --data DIR`)},
 		{"parent of the data directory", 1, true, func(in *incident) string {
-			return startWithBadFlags(dataDirEnv + "=" + filepath.Dir(in.nodes[0].dataDir))(in)
-		}, "not empty", restartWith(`name the node's data directory with --data DIR`)},
+			return provokeBadFlags(dataDirEnv + "=" + filepath.Dir(in.nodes[0].dataDir))(in)
+		}, "not empty", suggestRestartWithEnv(`name the node's data directory with --data DIR`)},
 		{"new node in a directory that is not empty", 3, true, func(in *incident) string {
-			return startWithBadFlags(dataDirEnv + "=" + filepath.Dir(in.nodes[0].dataDir))(in)
+			return provokeBadFlags(dataDirEnv + "=" + filepath.Dir(in.nodes[0].dataDir))(in)
 		}, "not empty", suggestion{`or an empty directory for a new node`, restartInEmptyDirectory}},
 		{"data directory of another running node", 3, true, func(in *incident) string {
-			return startWithBadFlags(dataDirEnv + "=" + in.nodes[1].dataDir)(in)
+			return provokeBadFlags(dataDirEnv + "=" + in.nodes[1].dataDir)(in)
 		}, "in use by another node", suggestion{`give this one another folder with --data DIR`, restartInEmptyDirectory}},
 		{
-			"open file limit too low", 1, true, startWithBadFlags(openFileLimitEnv + "=100"), "limit on open files is 100",
+			"open file limit too low", 1, true, provokeBadFlags(openFileLimitEnv + "=100"), "limit on open files is 100",
 			suggestion{"needs at least (\\d+); raise it with `ulimit -n \\d+`", func(in *incident, m []string) {
 				in.envOverrides = []string{openFileLimitEnv + "=" + m[1]} // the hard limit may not allow the recommended value
 				in.start(in.nodes[0])
 			}},
 		},
 
-		{"malformed HTTP address", 1, true, startWithBadFlags(httpAddrEnv + "=7700"), "is not an address", restartWith(`give one with --http`)},
-		{"public address without a token", 1, true, startWithBadFlags(httpAddrEnv + "=192.0.2.1:7700"), "no token is set", restartWith(`listen on 127.0.0.1 only`)},
+		{"malformed HTTP address", 1, true, provokeBadFlags(httpAddrEnv + "=7700"), "is not an address", suggestRestartWithEnv(`give one with --http`)},
+		{"public address without a token", 1, true, provokeBadFlags(httpAddrEnv + "=192.0.2.1:7700"), "no token is set", suggestRestartWithEnv(`listen on 127.0.0.1 only`)},
 		{
-			"public address without TLS", 1, true, startWithBadFlags(httpAddrEnv+"=192.0.2.1:7700", configJSONEnv+`={"Token":"0123456789abcdef0123456789abcdef"}`),
-			"without TLS", restartWith(`listen on 127.0.0.1 behind a proxy`),
+			"public address without TLS", 1, true, provokeBadFlags(httpAddrEnv+"=192.0.2.1:7700", configJSONEnv+`={"Token":"0123456789abcdef0123456789abcdef"}`),
+			"without TLS", suggestRestartWithEnv(`listen on 127.0.0.1 behind a proxy`),
 		},
 		{
-			"address of another machine", 1, true, startWithBadFlags(httpAddrEnv+"=192.0.2.1:7700", configJSONEnv+`={"Token":"0123456789abcdef0123456789abcdef","Insecure":true}`),
+			"address of another machine", 1, true, provokeBadFlags(httpAddrEnv+"=192.0.2.1:7700", configJSONEnv+`={"Token":"0123456789abcdef0123456789abcdef","Insecure":true}`),
 			"has no address", otherAddress,
 		},
 		{"address in use, another chosen", 1, true, busyAddress, "is in use", otherAddress},
-		{"address in use, the program stopped", 1, true, busyAddress, "is in use", undoAndRestart(`stop the program that has it`)},
+		{"address in use, the program stopped", 1, true, busyAddress, "is in use", suggestUndoAndRestart(`stop the program that has it`)},
 		{
-			"public profiling address", 1, true, startWithBadFlags(configJSONEnv + `={"Profile":"192.0.2.1:6060"}`), "--profile",
-			restartWith(`loopback address such as 127.0.0.1`, configJSONEnv+`={"Profile":"127.0.0.1:0"}`),
+			"public profiling address", 1, true, provokeBadFlags(configJSONEnv + `={"Profile":"192.0.2.1:6060"}`), "--profile",
+			suggestRestartWithEnv(`loopback address such as 127.0.0.1`, configJSONEnv+`={"Profile":"127.0.0.1:0"}`),
 		},
 		{
-			"malformed advertised URL", 1, true, startWithBadFlags(configJSONEnv + `={"HTTPAdvertise":"node1"}`), "is no URL",
-			restartWith(`give one with --http-advertise`, configJSONEnv+`={"HTTPAdvertise":"http://127.0.0.1:7700"}`),
+			"malformed advertised URL", 1, true, provokeBadFlags(configJSONEnv + `={"HTTPAdvertise":"node1"}`), "is no URL",
+			suggestRestartWithEnv(`give one with --http-advertise`, configJSONEnv+`={"HTTPAdvertise":"http://127.0.0.1:7700"}`),
 		},
 		{
-			"certificate without its key", 1, true, startWithBadFlags(configJSONEnv + `={"TLSCert":"cert.pem"}`), "needs its key",
+			"certificate without its key", 1, true, provokeBadFlags(configJSONEnv + `={"TLSCert":"cert.pem"}`), "needs its key",
 			suggestion{`give both --tls-cert FILE and --tls-key FILE`, func(in *incident, _ []string) {
 				in.useTLS("")
 				in.start(in.nodes[0])
@@ -124,28 +124,28 @@ func TestSuggestionsForConfiguration(t *testing.T) {
 		},
 		{"HTTP advertised with TLS", 1, true, func(in *incident) string {
 			in.useTLS("http://" + in.nodes[0].httpAddr)
-			return startWithBadFlags()(in)
+			return provokeBadFlags()(in)
 		}, "speaks https", suggestion{`advertise (https://\S+)`, func(in *incident, m []string) {
 			in.useTLS(m[1])
 			in.start(in.nodes[0])
 		}}},
 
 		{
-			"--bootstrap-expect 1 with --join", 3, true, startWithBadFlags(bootstrapExpectEnvFor(1)), "use only one",
-			restartWith(`--join, if the cluster already exists`, bootstrapExpectEnv+"="),
+			"--bootstrap-expect 1 with --join", 3, true, provokeBadFlags(bootstrapExpectEnvFor(1)), "use only one",
+			suggestRestartWithEnv(`--join, if the cluster already exists`, bootstrapExpectEnv+"="),
 		},
-		{"negative --bootstrap-expect", 3, true, startWithBadFlags(bootstrapExpectEnvFor(-1)), "no number of nodes", restartWith(`such as 3`, bootstrapExpectEnvFor(3))},
-		{"--join without a port", 3, true, startWithBadFlags(joinAddrsEnv + "=127.0.0.1"), "no address of a cluster port", restartWith(`such as 10.0.0.1:7701`)},
+		{"negative --bootstrap-expect", 3, true, provokeBadFlags(bootstrapExpectEnvFor(-1)), "no number of nodes", suggestRestartWithEnv(`such as 3`, bootstrapExpectEnvFor(3))},
+		{"--join without a port", 3, true, provokeBadFlags(joinAddrsEnv + "=127.0.0.1"), "no address of a cluster port", suggestRestartWithEnv(`such as 10.0.0.1:7701`)},
 		{
-			"unspecified advertised address", 3, true, startWithBadFlags(configJSONEnv + `={"Advertise":"0.0.0.0:7701"}`), "can't be advertised",
-			restartWith(`need an address of this machine that they can reach`, configJSONEnv+`={"Advertise":"127.0.0.1"}`),
+			"unspecified advertised address", 3, true, provokeBadFlags(configJSONEnv + `={"Advertise":"0.0.0.0:7701"}`), "can't be advertised",
+			suggestRestartWithEnv(`need an address of this machine that they can reach`, configJSONEnv+`={"Advertise":"127.0.0.1"}`),
 		},
-		{"key file missing on one node", 3, true, startWithKeyFile(nil), "does not exist", undoAndRestart(`copy it from another node`)},
-		{"key file empty on one node", 3, true, startWithKeyFile([]byte("\n")), "there is no key", undoAndRestart(`copy the file from another node`)},
+		{"key file missing on one node", 3, true, provokeBadKeyFile(nil), "does not exist", suggestUndoAndRestart(`copy it from another node`)},
+		{"key file empty on one node", 3, true, provokeBadKeyFile([]byte("\n")), "there is no key", suggestUndoAndRestart(`copy the file from another node`)},
 		{"key file missing on every node", 3, true, func(in *incident) string {
 			in.stop(in.nodes...)
 			in.must(os.Remove(in.nodes[0].testCluster.keyFile))
-			return in.startupError(in.nodes[0])
+			return in.startExpectingError(in.nodes[0])
 		}, "does not exist", suggestion{"if no node has one, create it with `orrery cluster key --out (\\S+)` and copy it to every node", func(in *incident, m []string) {
 			writeFile(in.t, m[1], keyring.GenerateKey())
 			in.start(in.nodes...)
@@ -153,7 +153,7 @@ func TestSuggestionsForConfiguration(t *testing.T) {
 		{"key file empty on every node", 3, true, func(in *incident) string {
 			in.stop(in.nodes...)
 			writeFile(in.t, in.nodes[0].testCluster.keyFile, "")
-			return in.startupError(in.nodes[0])
+			return in.startExpectingError(in.nodes[0])
 		}, "there is no key", suggestion{"if no node has a key, create one with `orrery cluster key` and copy it to every node", func(in *incident, _ []string) {
 			writeFile(in.t, in.nodes[0].testCluster.keyFile, keyring.GenerateKey())
 			in.start(in.nodes...)
@@ -165,7 +165,7 @@ func TestSuggestionsForConfiguration(t *testing.T) {
 			v.waitForOutput("another cluster key")
 			in.stop(v)
 			return v.stderr.String()
-		}, "another cluster key", restartWith(`all nodes need the same key file`)},
+		}, "another cluster key", suggestRestartWithEnv(`all nodes need the same key file`)},
 		{"member of another cluster", 3, true, func(in *incident) string {
 			v := in.nodes[0].testCluster.startAndBootstrap(1)[0]
 			in.stop(v)
@@ -180,16 +180,16 @@ func TestSuggestionsForConfiguration(t *testing.T) {
 	})
 }
 
-// startWithBadFlags restarts the first node with wrong flags and returns its startup error.
-func startWithBadFlags(env ...string) func(*incident) string {
+// provokeBadFlags restarts the first node with wrong flags and returns its startup error.
+func provokeBadFlags(env ...string) func(*incident) string {
 	return func(in *incident) string {
 		in.stop(in.nodes[0])
-		return in.startupError(in.nodes[0], env...)
+		return in.startExpectingError(in.nodes[0], env...)
 	}
 }
 
-// startWithKeyFile restarts the first node with a key file of its own, which is missing if content is nil.
-func startWithKeyFile(content []byte) func(*incident) string {
+// provokeBadKeyFile restarts the first node with a key file of its own, which is missing if content is nil.
+func provokeBadKeyFile(content []byte) func(*incident) string {
 	return func(in *incident) string {
 		file := filepath.Join(in.t.TempDir(), "key")
 		if content != nil {
@@ -197,20 +197,20 @@ func startWithKeyFile(content []byte) func(*incident) string {
 		}
 		in.envOverrides = []string{clusterKeyFileEnv + "=" + file}
 		in.removeCause = func() { in.runCommand("cp", in.nodes[0].testCluster.keyFile, file) }
-		return startWithBadFlags()(in)
+		return provokeBadFlags()(in)
 	}
 }
 
-// restartWith starts the first node with its original flags and env.
-func restartWith(pattern string, env ...string) suggestion {
+// suggestRestartWithEnv starts the first node with its original flags and env.
+func suggestRestartWithEnv(pattern string, env ...string) suggestion {
 	return suggestion{pattern, func(in *incident, _ []string) {
 		in.envOverrides = append(in.envOverrides, env...)
 		in.start(in.nodes[0])
 	}}
 }
 
-// undoAndRestart removes the cause of the error and starts the first node.
-func undoAndRestart(pattern string) suggestion {
+// suggestUndoAndRestart removes the cause of the error and starts the first node.
+func suggestUndoAndRestart(pattern string) suggestion {
 	return suggestion{pattern, func(in *incident, _ []string) {
 		in.removeCause()
 		in.start(in.nodes[0])
@@ -257,7 +257,7 @@ func TestSuggestionsForBootstrap(t *testing.T) {
 			for _, other := range in.nodes[1:] {
 				other.spawn(bootstrapExpectEnvFor(3), joinEnvFor(v))
 			}
-			mustBeReady(in.t, in.nodes...)
+			waitForNodesReady(in.t, in.nodes...)
 			in.stop(in.nodes...)
 		},
 		"different numbers": func(in *incident) {
@@ -268,7 +268,7 @@ func TestSuggestionsForBootstrap(t *testing.T) {
 		},
 		"founding.json damaged": func(in *incident) {
 			v := withBootstrapFile(in, "garbage")
-			if got := in.startupError(v); !strings.Contains(got, "if the cluster has never started, stop all its nodes, move their data directories aside") {
+			if got := in.startExpectingError(v); !strings.Contains(got, "if the cluster has never started, stop all its nodes, move their data directories aside") {
 				in.t.Fatalf("unexpected error: %s", got)
 			}
 			in.moveAside(v.dataDir)

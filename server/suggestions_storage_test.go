@@ -35,7 +35,7 @@ func TestSuggestionsForStorage(t *testing.T) {
 	goodBackup := func(pattern string) suggestion {
 		return suggestion{pattern, func(in *incident, _ []string) {
 			in.checkJobs() // the rejected restore changed nothing
-			in.must(in.restoreFile(filepath.Join(in.nodes[0].dataDir, incidentBackupPath)))
+			in.must(in.restoreBackupFile(filepath.Join(in.nodes[0].dataDir, incidentBackupPath)))
 		}}
 	}
 	recoverRight := func(pattern string) suggestion {
@@ -44,42 +44,42 @@ func TestSuggestionsForStorage(t *testing.T) {
 			in.recoverNode(in.nodes[0])
 		}}
 	}
-	followSuggestions(t, []suggestionCase{
-		{"no permission for the directory", 1, true, provokeRootOwnedFile("."), "no permission", undoAndRestart(owner)},
-		{"no permission for node.json", 1, true, provokeRootOwnedFile("node.json"), "no permission", undoAndRestart(owner)},
-		{"no permission for db", 1, true, provokeRootOwnedFile("db"), "permission denied", undoAndRestart(forUser)},
-		{"no permission for CURRENT", 1, true, provokeRootOwnedFile("db/CURRENT"), "permission denied", undoAndRestart(forUser)},
-		{"no permission for the database", 1, true, provokeRootOwnedFile(stateDatabasePath), "permission denied", undoAndRestart(forUser)},
-		{"no permission for the log", 1, true, provokeRootOwnedFile("raft/raft.db"), "permission denied", undoAndRestart(`let the user that runs Orrery own the data directory`)},
-		{"no permission for the journal", 1, true, provokeRootOwnedFile("raft/journal-0"), "permission denied", undoAndRestart(`let the user that runs Orrery own the data directory`)},
-		{"no permission for the write-ahead log", 1, true, afterCrash(provokeRootOwnedFile(stateDatabasePath + "-wal")), "permission denied", undoAndRestart(forUser)},
+	runSuggestionCases(t, []suggestionCase{
+		{"no permission for the directory", 1, true, provokeRootOwnedFile("."), "no permission", suggestUndoAndRestart(owner)},
+		{"no permission for node.json", 1, true, provokeRootOwnedFile("node.json"), "no permission", suggestUndoAndRestart(owner)},
+		{"no permission for db", 1, true, provokeRootOwnedFile("db"), "permission denied", suggestUndoAndRestart(forUser)},
+		{"no permission for CURRENT", 1, true, provokeRootOwnedFile("db/CURRENT"), "permission denied", suggestUndoAndRestart(forUser)},
+		{"no permission for the database", 1, true, provokeRootOwnedFile(stateDatabasePath), "permission denied", suggestUndoAndRestart(forUser)},
+		{"no permission for the log", 1, true, provokeRootOwnedFile("raft/raft.db"), "permission denied", suggestUndoAndRestart(`let the user that runs Orrery own the data directory`)},
+		{"no permission for the journal", 1, true, provokeRootOwnedFile("raft/journal-0"), "permission denied", suggestUndoAndRestart(`let the user that runs Orrery own the data directory`)},
+		{"no permission for the write-ahead log", 1, true, provokeAfterKill(provokeRootOwnedFile(stateDatabasePath + "-wal")), "permission denied", suggestUndoAndRestart(forUser)},
 		{"database not writable", 1, true, func(in *incident) string {
 			provokeRootOwnedFile(stateDatabasePath)(in)
 			in.runCommand("chmod", "644", filepath.Join(in.nodes[0].dataDir, stateDatabasePath))
-			return in.startupError(in.nodes[0])
-		}, "permission denied", undoAndRestart(forUser)},
+			return in.startExpectingError(in.nodes[0])
+		}, "permission denied", suggestUndoAndRestart(forUser)},
 		{"database locked", 1, true, damageAllNodes(func(in *incident, dir string) {
 			db, err := sql.Open("sqlite", "file:"+filepath.Join(dir, stateDatabasePath)+"?_pragma=locking_mode(exclusive)&_txlock=exclusive")
 			in.must(err)
 			tx, err := db.BeginTx(in.t.Context(), nil)
 			in.must(err)
 			in.removeCause = func() { in.must(errors.Join(tx.Rollback(), db.Close())) }
-		}), "in use by another program", undoAndRestart(`stop that one first`)},
+		}), "in use by another program", suggestUndoAndRestart(`stop that one first`)},
 		{"file in place of db", 3, true, damageFirstNode(func(in *incident, dir string) {
 			removeFiles("db")(in, dir)
-			overwriteFiles("db")(in, dir)
+			overwriteWithGarbage("db")(in, dir)
 			in.removeCause = func() { in.moveAside(filepath.Join(dir, "db")) }
-		}), "cannot be created", undoAndRestart(`move aside any file of that name`)},
-		{"journal lost after a crash", 3, true, afterCrash(damageFirstNode(removeFiles("raft/journal-0"))), "is missing or truncated", suggestRejoin},
+		}), "cannot be created", suggestUndoAndRestart(`move aside any file of that name`)},
+		{"journal lost after a crash", 3, true, provokeAfterKill(damageFirstNode(removeFiles("raft/journal-0"))), "is missing or truncated", suggestRejoin},
 		{"privileged port", 1, true, func(in *incident) string {
 			if first, _ := os.ReadFile("/proc/sys/net/ipv4/ip_unprivileged_port_start"); string(first) != "1024\n" {
 				in.t.Skip("low ports need no privileges on this system")
 			}
 			provokeRootOwnedFile(".")(in)
 			in.removeCause()
-			return in.startupError(in.nodes[0], httpAddrEnv+"=127.0.0.1:1")
-		}, "no permission to listen", restartWith(`choose another with --http`)},
-		{"read-only disk, remounted", 1, true, provokeReadOnlyDisk, "is read-only", undoAndRestart(`remount it read-write`)},
+			return in.startExpectingError(in.nodes[0], httpAddrEnv+"=127.0.0.1:1")
+		}, "no permission to listen", suggestRestartWithEnv(`choose another with --http`)},
+		{"read-only disk, remounted", 1, true, provokeReadOnlyDisk, "is read-only", suggestUndoAndRestart(`remount it read-write`)},
 		{
 			"read-only disk, copied", 1, true, provokeReadOnlyDisk, "is read-only",
 			suggestion{`copy the data directory to a writable file system and name the copy with --data DIR`, func(in *incident, _ []string) {
@@ -87,46 +87,46 @@ func TestSuggestionsForStorage(t *testing.T) {
 				in.start(in.nodes[0])
 			}},
 		},
-		{"full disk", 1, true, provokeFullDisk, "is full", undoAndRestart(`free some space and start`)},
-		{"hung disk", 1, true, provokeHungDisk, "the disk has held up", undoAndRestart(`check the disk`)},
-		{"I/O errors at run time", 1, true, provokeFailedDisk, "input/output error", undoAndRestart(`check the disk|mount the volume`)},
+		{"full disk", 1, true, provokeFullDisk, "is full", suggestUndoAndRestart(`free some space and start`)},
+		{"hung disk", 1, true, provokeHungDisk, "the disk has held up", suggestUndoAndRestart(`check the disk`)},
+		{"I/O errors at run time", 1, true, provokeFailedDisk, "input/output error", suggestUndoAndRestart(`check the disk|mount the volume`)},
 		{"I/O errors at startup", 1, true, func(in *incident) string {
 			provokeFailedDisk(in)
-			return in.startupError(in.nodes[0])
-		}, "input/output error", undoAndRestart(`check the disk`)},
-		{"volume not mounted", 1, true, provokeUnmountedVolume, "is not mounted", undoAndRestart(`mount it and start the node again`)},
+			return in.startExpectingError(in.nodes[0])
+		}, "input/output error", suggestUndoAndRestart(`check the disk`)},
+		{"volume not mounted", 1, true, provokeUnmountedVolume, "is not mounted", suggestUndoAndRestart(`mount it and start the node again`)},
 		{"log in use", 1, true, damageAllNodes(func(in *incident, dir string) {
 			log, err := logstore.Open(filepath.Join(dir, "raft"))
 			in.must(err)
 			in.removeCause = func() { in.must(log.Close()) }
-		}), "another process uses the log", undoAndRestart(`stop that process first`)},
+		}), "another process uses the log", suggestUndoAndRestart(`stop that process first`)},
 
 		// These cases show that the refusal leaves the data usable for a version that knows the
 		// format, by putting the original version number back.
-		{"newer layout", 1, true, damageAllNodes(replaceText("node.json", `"layout": 1`, `"layout": 2`)), "layout 2", undoAndRestart(`start it with that version or a newer one`)},
-		{"newer founding.json", 3, true, damageFirstNode(replaceText(datadir.BootstrapFile, `"layout": 1`, `"layout": 2`)), "newer version", undoAndRestart(`start this node with that version`)},
+		{"newer layout", 1, true, damageAllNodes(damageByReplacingText("node.json", `"layout": 1`, `"layout": 2`)), "layout 2", suggestUndoAndRestart(`start it with that version or a newer one`)},
+		{"newer founding.json", 3, true, damageFirstNode(damageByReplacingText(datadir.BootstrapFile, `"layout": 1`, `"layout": 2`)), "newer version", suggestUndoAndRestart(`start this node with that version`)},
 
-		{"database of another program, original put back", 1, true, damageAllNodes(installForeignDatabase), "another program", undoAndRestart(`put the original file back`)},
+		{"database of another program, original put back", 1, true, damageAllNodes(installForeignDatabase), "another program", suggestUndoAndRestart(`put the original file back`)},
 		{"database of another program, original lost", 1, true, damageAllNodes(installForeignDatabase), "another program", suggestRestoreBackup},
-		{"backup copied over the database, original put back", 1, true, damageAllNodes(withSavedCopy(stateDatabasePath, replaceDatabaseWithBackup)), "is a backup", undoAndRestart(`put the original file back`)},
+		{"backup copied over the database, original put back", 1, true, damageAllNodes(undoableDamage(stateDatabasePath, replaceDatabaseWithBackup)), "is a backup", suggestUndoAndRestart(`put the original file back`)},
 		{
 			"write-ahead log of another database, original put back", 1, true,
 			func(in *incident) string {
 				in.stop(in.nodes...) // the first write-ahead log holds the whole database
 				in.start(in.nodes...)
 				in.snapshotAllNodes()
-				return afterCrash(damageAllNodes(withSavedCopy(stateDatabasePath, replaceDatabaseWithBackup)))(in)
+				return provokeAfterKill(damageAllNodes(undoableDamage(stateDatabasePath, replaceDatabaseWithBackup)))(in)
 			},
-			"belongs to another database", undoAndRestart(`put the original back if you have it`),
+			"belongs to another database", suggestUndoAndRestart(`put the original back if you have it`),
 		},
-		{"database of another cluster, original put back", 1, true, damageAllNodes(withSavedCopy("db", func(in *incident, dir string) {
+		{"database of another cluster, original put back", 1, true, damageAllNodes(undoableDamage("db", func(in *incident, dir string) {
 			other := newIncident(in.t, 1)
 			other.stop(other.nodes...)
 			removeFiles("db")(in, dir)
 			in.runCommand("cp", "-a", filepath.Join(other.nodes[0].dataDir, "db"), dir)
-		})), "two clusters were mixed", undoAndRestart(`put the original db directory back`)},
-		{"database missing, put back", 1, true, afterCompaction(damageAllNodes(withSavedCopy("db", removeFiles("db")))), "is missing", undoAndRestart(`put the db directory back`)},
-		{"log moved at run time, put back", 1, true, provokeMovedLogDir, "can no longer keep its data", undoAndRestart(`put them back or mount the volume, and start the node again`)},
+		})), "two clusters were mixed", suggestUndoAndRestart(`put the original db directory back`)},
+		{"database missing, put back", 1, true, provokeAfterCompaction(damageAllNodes(undoableDamage("db", removeFiles("db")))), "is missing", suggestUndoAndRestart(`put the db directory back`)},
+		{"log moved at run time, put back", 1, true, provokeMovedLogDir, "can no longer keep its data", suggestUndoAndRestart(`put them back or mount the volume, and start the node again`)},
 		{
 			"log moved at run time on one node", 3, true, provokeMovedLogDir, "can no longer keep its data",
 			suggestion{`move the rest of the directory aside and let the node join again`, suggestRejoin.followAdvice},
@@ -139,7 +139,7 @@ func TestSuggestionsForStorage(t *testing.T) {
 					in.moveAside(v.dataDir)
 				}
 				in.start(in.nodes...)
-				in.must(in.restoreFile(m[1]))
+				in.must(in.restoreBackupFile(m[1]))
 			}},
 		},
 		{
@@ -149,26 +149,26 @@ func TestSuggestionsForStorage(t *testing.T) {
 				in.recoverNode(in.nodes[1])
 			}},
 		},
-		{"row damaged at run time", 3, true, provokeDamagedRow, "database of this node is damaged", restartWith(`start it again, and it gets another from the leader`)},
+		{"row damaged at run time", 3, true, provokeDamagedRow, "database of this node is damaged", suggestRestartWithEnv(`start it again, and it gets another from the leader`)},
 		{"single node, row damaged at run time", 1, true, provokeDamagedRow, "no other node has it", suggestion{`restore a backup`, func(in *incident, _ []string) {
-			in.must(in.restoreFile(filepath.Join(in.nodes[0].dataDir, incidentBackupPath)))
+			in.must(in.restoreBackupFile(filepath.Join(in.nodes[0].dataDir, incidentBackupPath)))
 		}}},
 
 		{
-			"recover without a directory", 1, true, func(in *incident) string { return in.recoveryError(&testNode{}) },
+			"recover without a directory", 1, true, func(in *incident) string { return in.openRecoveryExpectingError(&testNode{}) },
 			"no data folder", recoverRight(`name that of the node with --data DIR`),
 		},
 		{
-			"recover in the wrong directory", 1, true, func(in *incident) string { return in.recoveryError(&testNode{dataDir: in.t.TempDir()}) },
+			"recover in the wrong directory", 1, true, func(in *incident) string { return in.openRecoveryExpectingError(&testNode{dataDir: in.t.TempDir()}) },
 			"has no node.json", recoverRight(`name the right one with --data DIR`),
 		},
 		{
-			"recover while the node runs", 1, true, func(in *incident) string { return in.recoveryError(in.nodes[0]) },
+			"recover while the node runs", 1, true, func(in *incident) string { return in.openRecoveryExpectingError(in.nodes[0]) },
 			"in use by another node", recoverRight(`stop that one`),
 		},
 		{"recover a node without data", 3, true, func(in *incident) string {
 			damageFirstNode(removeFiles("raft", "db"))(in)
-			return in.recoveryError(in.nodes[0])
+			return in.openRecoveryExpectingError(in.nodes[0])
 		}, "no usable database", suggestion{`recover another node of the cluster instead`, func(in *incident, _ []string) {
 			in.stop(in.nodes...)
 			in.recoverNode(in.nodes[1])
@@ -181,9 +181,9 @@ func TestSuggestionsForStorage(t *testing.T) {
 			in.runCommand("fallocate", "-l", "240M", filepath.Join(mount, "filler"))
 			in.removeCause = func() {
 				in.runCommand("mount", "-o", "remount,size=1g", mount)
-				in.must(in.restoreFile(backup))
+				in.must(in.restoreBackupFile(backup))
 			}
-			return fmt.Sprint(in.restoreFile(backup))
+			return fmt.Sprint(in.restoreBackupFile(backup))
 		}, "disk", suggestion{`add (disk )?space`, func(in *incident, _ []string) { in.removeCause() }}},
 		{"restore a backup that contradicts itself", 1, true, provokeInconsistentBackup, "no state that a cluster can go on from", goodBackup(`give another backup`)},
 		{"restore a truncated backup", 1, true, provokeBadBackup(func(b []byte) []byte { return b[:len(b)/2] }), "cut off", goodBackup("give one that `orrery backup` has made")},
@@ -212,14 +212,14 @@ func TestQuarantinesArePrunedOnlyAfterCatchingUp(t *testing.T) {
 	for _, name := range []string{"db/quarantine-2", "db/quarantine-9"} {
 		in.must(os.Mkdir(filepath.Join(v.dataDir, name), 0o700))
 	}
-	overwriteFiles(stateDatabasePath)(in, v.dataDir)
+	overwriteWithGarbage(stateDatabasePath)(in, v.dataDir)
 	in.spawn(v)
 	v.waitUntilUnready("database_lost")
 	if got, want := kept(), []string{"10", "2", "9"}; !slices.Equal(got, want) {
 		t.Fatalf("without a leader, kept %v, want %v", got, want)
 	}
 	in.start(in.nodes[1:]...)
-	mustBeReady(t, v)
+	waitForNodesReady(t, v)
 	v.testCluster.eventually("only the first and the latest are kept", func() (bool, string) {
 		got := kept()
 		return slices.Equal(got, []string{"10", "2"}), strings.Join(got, " ")
@@ -241,8 +241,8 @@ func (in *incident) requireRoot(purpose string) {
 	}
 }
 
-// afterCrash first kills the first node.
-func afterCrash(provoke func(*incident) string) func(*incident) string {
+// provokeAfterKill first kills the first node.
+func provokeAfterKill(provoke func(*incident) string) func(*incident) string {
 	return func(in *incident) string {
 		in.nodes[0].kill()
 		return provoke(in)
@@ -339,7 +339,7 @@ func provokeReadOnlyDisk(in *incident) string {
 	mount := in.moveToOwnVolume()
 	in.runCommand("mount", "-o", "remount,ro", mount)
 	in.removeCause = func() { in.runCommand("mount", "-o", "remount,rw", mount) }
-	return in.startupError(in.nodes[0])
+	return in.startExpectingError(in.nodes[0])
 }
 
 func provokeFullDisk(in *incident) string {
@@ -353,7 +353,7 @@ func provokeFullDisk(in *incident) string {
 		in.t.Fatal(err)
 	}
 	in.removeCause = func() { in.must(os.Remove(f.Name())) }
-	return in.startupError(in.nodes[0])
+	return in.startExpectingError(in.nodes[0])
 }
 
 // provokeUnmountedVolume starts the node on an empty mount point, in a mount namespace with its own /etc/fstab.
@@ -375,8 +375,8 @@ func provokeUnmountedVolume(in *incident) string {
 	return string(out)
 }
 
-// withSavedCopy saves a copy of name before the damage, which removeCause puts back.
-func withSavedCopy(name string, d damageFunc) damageFunc {
+// undoableDamage saves a copy of name before the damage, which removeCause puts back.
+func undoableDamage(name string, d damageFunc) damageFunc {
 	return func(in *incident, dir string) {
 		path, saved := filepath.Join(dir, name), filepath.Join(in.t.TempDir(), "saved")
 		in.runCommand("cp", "-a", path, saved)
@@ -388,7 +388,7 @@ func withSavedCopy(name string, d damageFunc) damageFunc {
 	}
 }
 
-func replaceText(name, from, to string) damageFunc {
+func damageByReplacingText(name, from, to string) damageFunc {
 	return func(in *incident, dir string) {
 		replace := func(from, to string) {
 			b, err := os.ReadFile(filepath.Join(dir, name))
@@ -413,7 +413,7 @@ func (in *incident) queryStoppedDatabase(dir, statement string) (value string) {
 }
 
 func installForeignDatabase(in *incident, dir string) {
-	withSavedCopy(stateDatabasePath, func(in *incident, dir string) {
+	undoableDamage(stateDatabasePath, func(in *incident, dir string) {
 		removeFiles(stateDatabasePath)(in, dir)
 		in.queryStoppedDatabase(dir, "CREATE TABLE other (id INTEGER)")
 	})(in, dir)
@@ -457,7 +457,7 @@ func provokeDamagedRow(in *incident) string {
 	return v.stderr.String()
 }
 
-func (in *incident) restoreFile(path string) error {
+func (in *incident) restoreBackupFile(path string) error {
 	_, err := in.nodes[0].client.Restore(timeoutContext(in.t), path, client.RestoreOptions{})
 	return err
 }
@@ -469,7 +469,7 @@ func provokeBadBackup(change func([]byte) []byte) func(*incident) string {
 		in.must(err)
 		path := filepath.Join(in.t.TempDir(), "backup.db")
 		writeFile(in.t, path, string(change(b)))
-		return fmt.Sprint(in.restoreFile(path))
+		return fmt.Sprint(in.restoreBackupFile(path))
 	}
 }
 

@@ -31,7 +31,7 @@ type suggestion struct {
 }
 
 var (
-	suggestRecoverStandalone = suggestion{"run `orrery cluster recover --data (\\S+)` to (?:continue from the database|replay them)", (*incident).recoverNamed}
+	suggestRecoverStandalone = suggestion{"run `orrery cluster recover --data (\\S+)` to (?:continue from the database|replay them)", (*incident).recoverDirNamedInAdvice}
 	suggestRecoverAnyNode    = suggestion{"otherwise keep the directory, which may be the last copy: stop all nodes and run `orrery cluster recover --data \\S+` " +
 		`on the one with the most recent data \(compare them with --dry-run\)`, (*incident).recoverMostRecent}
 	suggestRecoverQuarantined = suggestion{"if every node has lost its database, keep the data directories: stop all nodes and run `orrery cluster recover` " +
@@ -62,22 +62,22 @@ type suggestionCase struct {
 // suggestion, and checks that the cluster works and still has its jobs.
 func TestSuggestions(t *testing.T) {
 	t.Parallel()
-	followSuggestions(t, []suggestionCase{
+	runSuggestionCases(t, []suggestionCase{
 		{"single node, log missing", 1, false, damageAllNodes(removeFiles("raft")), "log of this node is missing", suggestRecoverStandalone},
 		{"single node, log damaged", 1, false, damageAllNodes(truncateFile("raft/raft.db")), "raft.db is damaged", suggestRecoverStandalone},
-		{"single node, log cut", 1, false, damageAllNodes(truncateLog), "was cut", suggestRecoverStandalone},
-		{"single node, log of another node", 1, false, damageAllNodes(changeLogOwner), "belongs to node n-other", suggestRecoverStandalone},
+		{"single node, log cut", 1, false, damageAllNodes(truncateRaftLog), "was cut", suggestRecoverStandalone},
+		{"single node, log of another node", 1, false, damageAllNodes(changeRaftLogNodeID), "belongs to node n-other", suggestRecoverStandalone},
 		{"single node, log file missing beside its journal", 1, true, damageAllNodes(removeFiles("raft/raft.db")), "log of this node is missing", suggestRecoverStandalone},
 		{"single node, database missing", 1, false, damageAllNodes(removeFiles("db")), "the log still has the missing entries", suggestRecoverStandalone},
-		{"single node, database missing and log compacted", 1, true, afterCompaction(damageAllNodes(removeFiles("db"))), "is missing", suggestRestoreBackup},
+		{"single node, database missing and log compacted", 1, true, provokeAfterCompaction(damageAllNodes(removeFiles("db"))), "is missing", suggestRestoreBackup},
 		{"single node, database outdated", 1, true, provokeOutdatedDatabase(false), "older than the log", suggestRecoverStandalone},
 		{
 			"single node, database outdated and log compacted", 1, true, provokeOutdatedDatabase(true), "older than the log",
-			suggestion{"if you have neither the current db directory nor a newer backup, run `orrery cluster recover --data (\\S+)`", (*incident).recoverNamed},
+			suggestion{"if you have neither the current db directory nor a newer backup, run `orrery cluster recover --data (\\S+)`", (*incident).recoverDirNamedInAdvice},
 		},
 		{"single node, database damaged", 1, false, damageAllNodes(truncateFile("db/gen-1/state.db")), "is damaged", suggestRestoreBackup},
 		{"single node, database file missing", 1, true, damageAllNodes(removeFiles("db/gen-1")), "state.db is missing", suggestRestoreBackup},
-		{"single node, database overwritten", 1, true, damageAllNodes(overwriteFiles("db/gen-1/state.db")), "not a SQLite database", suggestRestoreBackup},
+		{"single node, database overwritten", 1, true, damageAllNodes(overwriteWithGarbage("db/gen-1/state.db")), "not a SQLite database", suggestRestoreBackup},
 		{"single node, backup copied over the database", 1, true, damageAllNodes(replaceDatabaseWithBackup), "is a backup", suggestRestoreBackup},
 		{"single node, write-ahead log of another database", 1, true, func(in *incident) string {
 			in.stop(in.nodes...) // the first write-ahead log holds the whole database
@@ -92,13 +92,13 @@ func TestSuggestions(t *testing.T) {
 		}, "the disk has changed it", suggestRecoverAnyNode},
 		{"single node, log and database missing", 1, true, damageAllNodes(removeFiles("raft", "db")), "log of this node is missing", suggestRestoreBackup},
 		{"single node, CURRENT missing", 1, false, damageAllNodes(removeFiles("db/CURRENT")), "CURRENT is missing", suggestWriteCurrentFile},
-		{"single node, CURRENT damaged", 1, true, afterCompaction(damageAllNodes(overwriteFiles("db/CURRENT"))), "instead of the name", suggestWriteCurrentFile},
+		{"single node, CURRENT damaged", 1, true, provokeAfterCompaction(damageAllNodes(overwriteWithGarbage("db/CURRENT"))), "instead of the name", suggestWriteCurrentFile},
 		{"single node, node.json missing", 1, false, damageAllNodes(removeFiles("node.json")), "no node.json", suggestRecoverAnyNode},
-		{"single node, node.json damaged", 1, true, damageAllNodes(overwriteFiles("node.json")), "node.json is damaged", suggestRecoverAnyNode},
+		{"single node, node.json damaged", 1, true, damageAllNodes(overwriteWithGarbage("node.json")), "node.json is damaged", suggestRecoverAnyNode},
 		{"single node, database of another cluster", 1, true, damageAllNodes(changeClusterID), "two clusters were mixed", suggestRecoverAnyNode},
 		{"single node, nothing to recover", 1, true, func(in *incident) string {
 			damageAllNodes(removeFiles("raft", "db"))(in)
-			return in.recoveryError(in.nodes[0])
+			return in.openRecoveryExpectingError(in.nodes[0])
 		}, "no usable database", suggestRestoreBackup},
 		{"single node, data directory in use", 1, true, func(in *incident) string {
 			return runUntilStartupError(timeoutContext(in.t), in.t, dataDirEnv+"="+in.nodes[0].dataDir, httpAddrEnv+"=127.0.0.1:0")
@@ -118,25 +118,25 @@ func TestSuggestions(t *testing.T) {
 			return damageAllNodes(removeFiles("raft"))(in)
 		}, "log of this node is missing", suggestRecoverAnyNode},
 		{"every database missing", 3, true, damageAllDatabasesAndReadReadyz(removeFiles("db")), "database_lost", suggestRecoverQuarantined},
-		{"every database damaged", 3, true, damageAllDatabasesAndReadReadyz(overwriteFiles("db/gen-1/state.db", "db/gen-1/state.db-wal")), "database_lost", suggestRecoverQuarantined},
-		{"every database quarantined and the logs compacted", 3, true, afterCompaction(damageAllDatabasesAndReadReadyz(markDatabaseDiscarded)), "database_lost", suggestRecoverQuarantined},
+		{"every database damaged", 3, true, damageAllDatabasesAndReadReadyz(overwriteWithGarbage("db/gen-1/state.db", "db/gen-1/state.db-wal")), "database_lost", suggestRecoverQuarantined},
+		{"every database quarantined and the logs compacted", 3, true, provokeAfterCompaction(damageAllDatabasesAndReadReadyz(markDatabaseDiscarded)), "database_lost", suggestRecoverQuarantined},
 		{"every CURRENT missing and the logs compacted", 3, true, func(in *incident) string {
-			afterCompaction(damageAllDatabasesAndReadReadyz(removeFiles("db/CURRENT")))(in)
+			provokeAfterCompaction(damageAllDatabasesAndReadReadyz(removeFiles("db/CURRENT")))(in)
 			in.stop(in.nodes...)
-			return in.recoveryError(in.nodes[0])
+			return in.openRecoveryExpectingError(in.nodes[0])
 		}, "CURRENT is missing", suggestion{suggestWriteCurrentFile.advicePattern, func(in *incident, m []string) {
 			writeFile(in.t, m[2], m[1])
 			in.recoverNode(in.nodes[0])
 		}}},
 		{"one log missing", 3, true, damageFirstNode(removeFiles("raft")), "log of this node is missing", suggestRejoin},
 		{"one log damaged", 3, true, damageFirstNode(truncateFile("raft/raft.db")), "raft.db is damaged", suggestRejoin},
-		{"one log cut", 3, true, damageFirstNode(truncateLog), "was cut", suggestRejoin},
-		{"one log of another node", 3, true, damageFirstNode(changeLogOwner), "belongs to node n-other", suggestRejoin},
+		{"one log cut", 3, true, damageFirstNode(truncateRaftLog), "was cut", suggestRejoin},
+		{"one log of another node", 3, true, damageFirstNode(changeRaftLogNodeID), "belongs to node n-other", suggestRejoin},
 		{"one node without log and database file", 3, true, damageFirstNode(removeFiles("raft", "db/gen-1")), "state.db is missing", suggestRejoin},
-		{"one node.json damaged", 3, true, damageFirstNode(overwriteFiles("node.json")), "node.json is damaged", suggestRejoin},
+		{"one node.json damaged", 3, true, damageFirstNode(overwriteWithGarbage("node.json")), "node.json is damaged", suggestRejoin},
 		{"one database of another cluster", 3, true, damageFirstNode(changeClusterID), "two clusters were mixed", suggestRejoin},
 		{
-			"one founding.json damaged", 3, true, damageFirstNode(overwriteFiles(datadir.BootstrapFile)), "founding.json is damaged",
+			"one founding.json damaged", 3, true, damageFirstNode(overwriteWithGarbage(datadir.BootstrapFile)), "founding.json is damaged",
 			suggestion{`(\S+) is damaged; if this node has already joined its cluster, move the file aside and start the node again`, func(in *incident, m []string) {
 				in.moveAside(m[1])
 				in.start(in.nodes[0])
@@ -147,11 +147,11 @@ func TestSuggestions(t *testing.T) {
 			_, err := in.nodes[1].client.RemoveMember(timeoutContext(in.t), v.fetchNodeID(), false)
 			in.must(err)
 			<-v.exited
-			return in.startupError(v)
+			return in.startExpectingError(v)
 		}, "removed from its cluster", suggestRejoin},
 		{"member started without the key", 3, true, func(in *incident) string {
 			in.stop(in.nodes[0])
-			return in.startupError(in.nodes[0], clusterKeyFileEnv+"=")
+			return in.startExpectingError(in.nodes[0], clusterKeyFileEnv+"=")
 		}, "needs the cluster key", suggestion{
 			`give the same file to every node, and name it with --cluster-key-file`,
 			func(in *incident, _ []string) { in.start(in.nodes[0]) },
@@ -159,26 +159,26 @@ func TestSuggestions(t *testing.T) {
 		{"new disk without --join", 3, true, func(in *incident) string {
 			in.stop(in.nodes[0])
 			in.moveAside(in.nodes[0].dataDir)
-			return in.startupError(in.nodes[0], joinAddrsEnv+"=", bootstrapExpectEnv+"=")
+			return in.startExpectingError(in.nodes[0], joinAddrsEnv+"=", bootstrapExpectEnv+"=")
 		}, "knows no other", suggestion{`name one with --join HOST:PORT`, func(in *incident, _ []string) {
 			in.nodes[0].spawn(joinEnvFor(in.nodes[1]))
-			mustBeReady(in.t, in.nodes[0])
+			waitForNodesReady(in.t, in.nodes[0])
 		}}},
 		{
-			"member started without --cluster", 3, true, startWithoutClusterFlag, "belongs to a cluster with",
+			"member started without --cluster", 3, true, provokeMissingClusterFlag, "belongs to a cluster with",
 			suggestion{`start it with --cluster`, func(in *incident, _ []string) { in.start(in.nodes...) }},
 		},
 		{
-			"member started without --cluster, the others lost", 3, true, startWithoutClusterFlag, "belongs to a cluster with",
+			"member started without --cluster, the others lost", 3, true, provokeMissingClusterFlag, "belongs to a cluster with",
 			suggestion{"if those nodes are permanently lost, run `orrery cluster recover --data (\\S+)`", func(in *incident, m []string) {
 				in.nodes = in.nodes[:1]
-				in.recoverNamed(m)
+				in.recoverDirNamedInAdvice(m)
 			}},
 		},
 	})
 }
 
-func followSuggestions(t *testing.T, tests []suggestionCase) {
+func runSuggestionCases(t *testing.T, tests []suggestionCase) {
 	t.Helper()
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -300,7 +300,7 @@ func (in *incident) spawn(nodes ...*testNode) {
 func (in *incident) start(nodes ...*testNode) {
 	in.t.Helper()
 	in.spawn(nodes...)
-	mustBeReady(in.t, nodes...)
+	waitForNodesReady(in.t, nodes...)
 	if len(nodes) > 1 {
 		in.awaitVoters(nodes...)
 	}
@@ -329,13 +329,13 @@ func (in *incident) stop(nodes ...*testNode) {
 	}
 }
 
-// startupError starts a node with env added to its flags, and returns its startup error.
-func (in *incident) startupError(v *testNode, env ...string) string {
+// startExpectingError starts a node with env added to its flags, and returns its startup error.
+func (in *incident) startExpectingError(v *testNode, env ...string) string {
 	in.t.Helper()
 	return runUntilStartupError(timeoutContext(in.t), in.t, append(in.nodeEnv(v), env...)...)
 }
 
-func (in *incident) recoveryError(v *testNode) string {
+func (in *incident) openRecoveryExpectingError(v *testNode) string {
 	in.t.Helper()
 	r, err := recovery.Open(in.t.Context(), recovery.Config{Data: v.dataDir})
 	if err == nil {
@@ -353,7 +353,7 @@ func (in *incident) rejoin(v, healthy *testNode) {
 	in.t.Helper()
 	in.moveAside(v.dataDir)
 	v.spawn(joinEnvFor(healthy))
-	mustBeReady(in.t, v)
+	waitForNodesReady(in.t, v)
 	in.awaitVoters(v)
 }
 
@@ -367,8 +367,8 @@ func (in *incident) restoreOntoEmptyNodes([]string) {
 	in.must(err)
 }
 
-// recoverNamed recovers the data directory that the suggestion names.
-func (in *incident) recoverNamed(match []string) {
+// recoverDirNamedInAdvice recovers the data directory that the suggestion names.
+func (in *incident) recoverDirNamedInAdvice(match []string) {
 	in.t.Helper()
 	if match[1] != in.nodes[0].dataDir {
 		in.t.Fatalf("the suggestion names %s, want %s", match[1], in.nodes[0].dataDir)
@@ -425,7 +425,7 @@ func damageAllNodes(d damageFunc) func(*incident) string {
 		for _, v := range in.nodes {
 			d(in, v.dataDir)
 		}
-		return in.startupError(in.nodes[0])
+		return in.startExpectingError(in.nodes[0])
 	}
 }
 
@@ -434,7 +434,7 @@ func damageFirstNode(d damageFunc) func(*incident) string {
 	return func(in *incident) string {
 		in.stop(in.nodes[0])
 		d(in, in.nodes[0].dataDir)
-		return in.startupError(in.nodes[0])
+		return in.startExpectingError(in.nodes[0])
 	}
 }
 
@@ -470,8 +470,8 @@ func damageAllDatabasesAndReadReadyz(d damageFunc) func(*incident) string {
 	}
 }
 
-// afterCompaction first restores the backup, after which the logs no longer start at the first entry.
-func afterCompaction(provoke func(*incident) string) func(*incident) string {
+// provokeAfterCompaction first restores the backup, after which the logs no longer start at the first entry.
+func provokeAfterCompaction(provoke func(*incident) string) func(*incident) string {
 	return func(in *incident) string {
 		in.compactLogsByRestore()
 		return provoke(in)
@@ -513,7 +513,7 @@ func provokeOutdatedDatabase(compact bool) func(*incident) string {
 	}
 }
 
-func startWithoutClusterFlag(in *incident) string {
+func provokeMissingClusterFlag(in *incident) string {
 	in.stop(in.nodes...)
 	return runUntilStartupError(timeoutContext(in.t), in.t, dataDirEnv+"="+in.nodes[0].dataDir, httpAddrEnv+"="+in.nodes[0].httpAddr)
 }
@@ -530,7 +530,7 @@ func truncateFile(name string) damageFunc {
 	return func(in *incident, dir string) { in.must(os.Truncate(filepath.Join(dir, name), 8192)) }
 }
 
-func overwriteFiles(names ...string) damageFunc {
+func overwriteWithGarbage(names ...string) damageFunc {
 	return func(in *incident, dir string) {
 		for _, name := range names {
 			writeFile(in.t, filepath.Join(dir, name), strings.Repeat("garbage ", 1024))
@@ -550,10 +550,10 @@ func changeClusterID(in *incident, dir string) {
 	in.must(err)
 	id := d.ClusterID()
 	in.must(d.Close())
-	replaceText(datadir.IdentityFile, `"cluster": "`+id+`"`, `"cluster": "ANOTHER"`)(in, dir)
+	damageByReplacingText(datadir.IdentityFile, `"cluster": "`+id+`"`, `"cluster": "ANOTHER"`)(in, dir)
 }
 
-func editLog(edit func(logstore.Backend) error) damageFunc {
+func damageRaftLog(edit func(logstore.Backend) error) damageFunc {
 	return func(in *incident, dir string) {
 		log, err := logstore.Open(filepath.Join(dir, "raft"))
 		in.must(err)
@@ -562,10 +562,10 @@ func editLog(edit func(logstore.Backend) error) damageFunc {
 }
 
 var (
-	truncateLog    = editLog(func(log logstore.Backend) error { return log.DeleteRange(3, 1<<40) })
-	changeLogOwner = editLog(func(log logstore.Backend) error { return log.Set(logstore.KeyNodeID, []byte("n-other")) })
+	truncateRaftLog     = damageRaftLog(func(log logstore.Backend) error { return log.DeleteRange(3, 1<<40) })
+	changeRaftLogNodeID = damageRaftLog(func(log logstore.Backend) error { return log.Set(logstore.KeyNodeID, []byte("n-other")) })
 	// appendDamagedEntry adds an entry that does not match its checksum.
-	appendDamagedEntry = editLog(func(log logstore.Backend) error {
+	appendDamagedEntry = damageRaftLog(func(log logstore.Backend) error {
 		var l raft.Log
 		last, err := log.LastIndex()
 		if err := errors.Join(err, log.GetLog(last, &l)); err != nil {
@@ -574,5 +574,5 @@ var (
 		return log.StoreLog(&raft.Log{Index: last + 1, Term: l.Term, Type: raft.LogCommand, Data: []byte("damaged"), Extensions: logstore.CommandChecksum(nil)})
 	})
 	// markDatabaseDiscarded has the effect of reading a damaged row.
-	markDatabaseDiscarded = editLog(func(log logstore.Backend) error { return log.SetUint64(logstore.KeyDiscardDatabase, 1) })
+	markDatabaseDiscarded = damageRaftLog(func(log logstore.Backend) error { return log.SetUint64(logstore.KeyDiscardDatabase, 1) })
 )

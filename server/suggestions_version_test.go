@@ -21,7 +21,7 @@ import (
 func TestSuggestionsForOtherSchema(t *testing.T) {
 	t.Parallel()
 	testenv.RequireLong(t, "builds a second binary")
-	migration := fmt.Sprintf("../fsm/schema/migrations/%04d.sql", schema.NewestVersion+1)
+	migration := fmt.Sprintf("../fsm/schema/migrations/%04d.sql", schema.NewestSupportedVersion+1)
 	newer := alternateBinaryEnv + "=" + buildPatchedTestBinary(t, migration, "CREATE TABLE added (id INTEGER PRIMARY KEY) STRICT;")
 	upgrade := func(in *incident) {
 		in.stop(in.nodes...)
@@ -36,18 +36,18 @@ func TestSuggestionsForOtherSchema(t *testing.T) {
 		in.submit(in.nodes[0])
 	}
 	var backup string
-	followSuggestions(t, []suggestionCase{
+	runSuggestionCases(t, []suggestionCase{
 		{"database of a newer version", 1, true, func(in *incident) string {
 			upgrade(in)
-			return startWithBadFlags(alternateBinaryEnv + "=")(in)
-		}, "schema version", restartWith(`with the version of Orrery that wrote it`)},
+			return provokeBadFlags(alternateBinaryEnv + "=")(in)
+		}, "schema version", suggestRestartWithEnv(`with the version of Orrery that wrote it`)},
 		{"joining a newer cluster", 3, true, func(in *incident) string {
 			upgrade(in)
 			v := in.nodes[0]
 			in.stop(v)
 			in.moveAside(v.dataDir)
-			return in.startupError(v, alternateBinaryEnv+"=")
-		}, "schema version", restartWith(`start it with the version of Orrery that the cluster runs`)},
+			return in.startExpectingError(v, alternateBinaryEnv+"=")
+		}, "schema version", suggestRestartWithEnv(`start it with the version of Orrery that the cluster runs`)},
 		{"backup of a newer version", 1, true, func(in *incident) string {
 			upgrade(in)
 			v := in.nodes[0]
@@ -58,12 +58,12 @@ func TestSuggestionsForOtherSchema(t *testing.T) {
 			in.moveAside(v.dataDir)
 			in.envOverrides = nil
 			in.start(v)
-			return fmt.Sprint(in.restoreFile(backup))
+			return fmt.Sprint(in.restoreBackupFile(backup))
 		}, "schema version", suggestion{`restore it with the version of Orrery that made it`, func(in *incident, _ []string) {
 			in.stop(in.nodes...)
 			in.envOverrides = []string{newer}
 			in.start(in.nodes...)
-			in.must(in.restoreFile(backup))
+			in.must(in.restoreBackupFile(backup))
 		}}},
 	})
 }
@@ -79,7 +79,7 @@ func TestSuggestionForOtherProtocol(t *testing.T) {
 	}
 	newer := alternateBinaryEnv + "=" + buildPatchedTestBinary(t, file,
 		strings.Replace(string(source), fmt.Sprintf(declaration, port.NodeProtocol), fmt.Sprintf(declaration, port.NodeProtocol+1), 1))
-	followSuggestions(t, []suggestionCase{{"one node upgraded", 3, true, func(in *incident) string {
+	runSuggestionCases(t, []suggestionCase{{"one node upgraded", 3, true, func(in *incident) string {
 		v := in.nodes[0]
 		in.stop(v)
 		in.envOverrides = []string{newer}
@@ -130,7 +130,7 @@ func TestSuggestionForLegacyJournal(t *testing.T) {
 		_ = cmd.Wait()
 	}
 	runOld(syscall.SIGKILL)
-	if got := in.startupError(v); !strings.Contains(got, "start that version once, stop it with SIGTERM, then start this version again") {
+	if got := in.startExpectingError(v); !strings.Contains(got, "start that version once, stop it with SIGTERM, then start this version again") {
 		t.Fatalf("unexpected error: %s", got)
 	}
 	runOld(syscall.SIGTERM)

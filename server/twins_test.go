@@ -68,7 +68,7 @@ func TestConcurrentTwinUpdatesSurviveFailover(t *testing.T) {
 					_, err = c.PatchDesired(ctx, "pump", own, client.Precondition{})
 				}
 				if err == nil {
-					err = incrementCounter(ctx, c, &unknownOutcomes)
+					err = incrementTwinCounter(ctx, c, &unknownOutcomes)
 				}
 				if err != nil {
 					t.Error(err)
@@ -116,8 +116,8 @@ func isTransient(err error) bool {
 	return ok && (e.Status == 0 || e.Status >= http.StatusInternalServerError || e.Status == http.StatusTooManyRequests)
 }
 
-// incrementCounter adds one to the counter that all writers share.
-func incrementCounter(ctx context.Context, c *client.Client, unknownOutcomes *atomic.Int64) error {
+// incrementTwinCounter adds one to the counter that all writers share.
+func incrementTwinCounter(ctx context.Context, c *client.Client, unknownOutcomes *atomic.Int64) error {
 	for {
 		twin, err := c.Twin(ctx, "pump")
 		if isTransient(err) {

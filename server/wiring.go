@@ -40,7 +40,7 @@ func (s *Server) loadSecrets(ctx context.Context) (err error) {
 
 // openHTTPListeners listens for clients and agents.
 func (s *Server) openHTTPListeners(ctx context.Context) (err error) {
-	if s.httpListener, err = s.newListener(ctx); err != nil {
+	if s.httpListener, err = s.newHTTPListener(ctx); err != nil {
 		return err
 	}
 	if s.cfg.Profile != "" {
@@ -48,7 +48,7 @@ func (s *Server) openHTTPListeners(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	s.httpListener = httpserver.LimitConnections(s.httpListener, connectionLimits(s.memoryBudget, s.socketLimits), s.metricsRegistry)
+	s.httpListener = httpserver.LimitConnections(s.httpListener, httpConnLimitConfig(s.memoryBudget, s.socketLimits), s.metricsRegistry)
 	return nil
 }
 
@@ -65,7 +65,7 @@ func (s *Server) openStateMachine(ctx context.Context) (err error) {
 	// Unlike the heap in use, the live heap excludes the garbage collector's headroom.
 	live := collectors.GoRuntimeMetricsRule{Matcher: regexp.MustCompile("^/gc/heap/live:bytes$")}
 	s.metricsRegistry.MustRegister(collectors.NewGoCollector(collectors.WithGoCollectorRuntimeMetrics(live)), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
-	conf := withFSMMemoryLimits(s.memoryBudget, fsm.Config{Dir: s.dataDir.EntryPath(datadir.DatabaseDir), PinnedFiles: s.dataDir.Pins(), OnDamage: s.onDatabaseDamage, DiskReserve: s.diskBudget.ReserveBytes, Log: s.log, Registerer: s.metricsRegistry})
+	conf := withFSMMemoryLimits(s.memoryBudget, fsm.Config{Dir: s.dataDir.EntryPath(datadir.DatabaseDir), FilePinRegistry: s.dataDir.PinnedFiles(), OnDamage: s.onDatabaseDamage, DiskReserve: s.diskBudget.ReserveBytes, Log: s.log, Registerer: s.metricsRegistry})
 	conf.MaxDirtyBytes = int(s.capToDiskReserve(int64(conf.MaxDirtyBytes)))
 	if s.stateMachine, err = cluster.OpenOrQuarantineMachine(ctx, conf, s.dataDir.EntryPath(datadir.RaftDir), s.dataDir.NodeID(), s.isStandalone()); err != nil {
 		return err
@@ -111,7 +111,7 @@ func (s *Server) openClusterComponents(context.Context) (err error) {
 		conf.CachedDiskFreeBytes = s.diskBudget.FreeBytes
 	}
 	conf.DiskLevel, conf.SnapshotThresholdBytes = s.diskBudget.Level, s.snapshotThreshold(conf.SnapshotThresholdBytes)
-	if s.raftNode, err = s.newNode(conf); err != nil {
+	if s.raftNode, err = s.newRaftNode(conf); err != nil {
 		return err
 	}
 	if s.peerNetwork != nil {
@@ -135,7 +135,7 @@ func (s *Server) openPeerNetwork() (err error) {
 		HTTPURL:         func() string { return s.advertisedURL },
 		IsDraining:      s.draining.Load,
 		SetDraining:     s.setDraining,
-		OnMembersSynced: func() { s.agentHub.NodesChanged() },
+		OnMembersSynced: func() { s.agentHub.BroadcastNodeURLsIfChanged() },
 		MaxHandshakes:   s.socketLimits.MaxClusterHandshakes,
 		Reloader:        s.configReloader,
 		Log:             s.log,
@@ -161,7 +161,7 @@ func (s *Server) clusterConfig(prepare func([]command.Item) func([]command.Resul
 		Version:                s.cfg.Version,
 		PrepareEntry:           prepare,
 		OnLeadership:           s.runLeaderTerm,
-		FilePins:               s.dataDir.Pins(),
+		FilePins:               s.dataDir.PinnedFiles(),
 		OnDiskHang:             s.cfg.OnHang,
 		JoinedBefore:           s.dataDir.ClusterID() != "",
 		HeartbeatTimeout:       s.cfg.ElectionTimeout,
@@ -231,7 +231,7 @@ func (s *Server) newAPI() *httpapi.API {
 		Machine:             s.stateMachine,
 		Node:                s.raftNode,
 		Admitter:            s.admitter,
-		WorkflowDefinitions: s.definitions,
+		WorkflowDefinitions: s.workflowDefinitionCache,
 		Cluster:             clusterAdmin{s},
 		Scheduler:           s.agentRelay,
 		Hub:                 s.agentRelay,

@@ -11,17 +11,17 @@ import (
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
-// callMemoryBytes is the memory, in bytes, that a call from another node counts as, and callInputMemoryBytes what it
+// memoryBytesPerRemoteCall is the memory, in bytes, that a call from another node counts as, and callInputMemoryBytes what it
 // adds if it streams input. Unread replies are limited separately, by agentconn.Config.MaxUnreadReplyBytes.
-const callMemoryBytes, callInputMemoryBytes = 64 << 10, 512 << 10
+const memoryBytesPerRemoteCall, callInputMemoryBytes = 64 << 10, 512 << 10
 
 // CallAgents sends a call to each of the request's agents, through the node that the agent is connected
 // to. It passes their chunks and replies to onMessage, one at a time, and stops at the first error
 // that onMessage returns.
-func (r *Relay) CallAgents(ctx context.Context, req *agentconn.CallRequest, onMessage func(agent job.Key, m *wire.Message) error) error {
+func (r *Relay) CallAgents(ctx context.Context, req *agentconn.CallAgentsRequest, onMessage func(agent job.Key, m *wire.Message) error) error {
 	sink := replySink{cancelCall: func(error) {}, onMessage: onMessage}
 	if len(req.Agents) == 1 && req.Input == nil { // there is nobody else to stop
-		r.callAgentsOnNode(ctx, r.nodeOf(req.Agents[0]), &nodeCall{agents: []job.Key{req.Agents[0].Key()}, call: &req.Call}, &sink)
+		r.callAgentsOnNode(ctx, r.nodeIDOfAgent(req.Agents[0]), &perNodeCallRequest{agents: []job.Key{req.Agents[0].Key()}, call: &req.Call}, &sink)
 		if sink.callbackErr != nil {
 			return sink.callbackErr
 		}
@@ -30,11 +30,11 @@ func (r *Relay) CallAgents(ctx context.Context, req *agentconn.CallRequest, onMe
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	sink.cancelCall = cancel
-	byNode := make(map[string]*nodeCall)
+	byNode := make(map[string]*perNodeCallRequest)
 	for _, a := range req.Agents {
-		node := r.nodeOf(a)
+		node := r.nodeIDOfAgent(a)
 		if byNode[node] == nil {
-			byNode[node] = &nodeCall{call: &req.Call}
+			byNode[node] = &perNodeCallRequest{call: &req.Call}
 		}
 		byNode[node].agents = append(byNode[node].agents, a.Key())
 	}
@@ -56,16 +56,16 @@ func (r *Relay) CallAgents(ctx context.Context, req *agentconn.CallRequest, onMe
 	return context.Cause(ctx)
 }
 
-// nodeOf returns the node that an agent is recorded to be connected to.
-func (r *Relay) nodeOf(a *job.Agent) string {
+// nodeIDOfAgent returns the node that an agent is recorded to be connected to.
+func (r *Relay) nodeIDOfAgent(a *job.Agent) string {
 	if a.Node == "" || r.mesh == nil {
 		return r.nodeID
 	}
 	return a.Node
 }
 
-// nodeCall is the part of a call that goes to the agents of one node.
-type nodeCall struct {
+// perNodeCallRequest is the part of a call that goes to the agents of one node.
+type perNodeCallRequest struct {
 	agents []job.Key
 	call   *wire.Call
 	// inputReaders has a reader for each agent, or one for a node that has agents read it. There are none
@@ -73,7 +73,7 @@ type nodeCall struct {
 	inputReaders []*agentconn.CallInputReader
 }
 
-func (c *nodeCall) attachInput(in *agentconn.CallInput, elsewhere bool) {
+func (c *perNodeCallRequest) attachInput(in *agentconn.CallInput, elsewhere bool) {
 	if in == nil {
 		return
 	}
@@ -86,7 +86,7 @@ func (c *nodeCall) attachInput(in *agentconn.CallInput, elsewhere bool) {
 	}
 }
 
-func (c *nodeCall) closeInputReaders() {
+func (c *perNodeCallRequest) closeInputReaders() {
 	for _, in := range c.inputReaders {
 		in.Close()
 	}
@@ -126,7 +126,7 @@ func failureReply(err error) *wire.Message {
 }
 
 // callAgentsOnNode calls the agents of one node.
-func (r *Relay) callAgentsOnNode(ctx context.Context, node string, x *nodeCall, sink *replySink) {
+func (r *Relay) callAgentsOnNode(ctx context.Context, node string, x *perNodeCallRequest, sink *replySink) {
 	if node == r.nodeID {
 		r.callLocalAgents(ctx, x, sink)
 		return
@@ -138,8 +138,8 @@ func (r *Relay) callAgentsOnNode(ctx context.Context, node string, x *nodeCall, 
 	}
 	envs[0].Messages = []wire.Message{{Call: x.call}}
 	if len(x.inputReaders) > 0 {
-		id := r.callInputs.add(x.inputReaders[0])
-		defer r.callInputs.take(id)
+		id := r.callInputRegistry.add(x.inputReaders[0])
+		defer r.callInputRegistry.take(id)
 		envs[0].Session = id
 	}
 	err := func() error {
@@ -178,7 +178,7 @@ func (r *Relay) callAgentsOnNode(ctx context.Context, node string, x *nodeCall, 
 }
 
 // callLocalAgents calls agents that are connected to this node.
-func (r *Relay) callLocalAgents(ctx context.Context, x *nodeCall, sink *replySink) {
+func (r *Relay) callLocalAgents(ctx context.Context, x *perNodeCallRequest, sink *replySink) {
 	input := func(i int) *agentconn.CallInputReader {
 		if i < len(x.inputReaders) {
 			return x.inputReaders[i]
@@ -231,15 +231,15 @@ func (r *Relay) serveCall(ctx context.Context, from string, body []byte, send fu
 	if err != nil || len(envs) == 0 || len(envs[0].Messages) != 1 || envs[0].Messages[0].Call == nil {
 		return job.Errorf(job.Invalid, "invalid_request", "the request has no call")
 	}
-	size := callMemoryBytes + int64(len(body)) // the decoded call stays in memory until all agents have replied
+	size := memoryBytesPerRemoteCall + int64(len(body)) // the decoded call stays in memory until all agents have replied
 	if envs[0].Messages[0].Call.StreamsInput {
 		size += callInputMemoryBytes
 	}
-	if !r.streamMemory.Acquire(size) {
+	if !r.streamMemory.AcquireOrReject(size) {
 		return job.Errorf(job.Overloaded, "too_many_streams", "node %s has reached its memory limit for streams and calls", r.nodeID)
 	}
 	defer r.streamMemory.Release(size)
-	x := nodeCall{agents: make([]job.Key, len(envs)), call: envs[0].Messages[0].Call}
+	x := perNodeCallRequest{agents: make([]job.Key, len(envs)), call: envs[0].Messages[0].Call}
 	for i := range envs {
 		x.agents[i] = job.Key(envs[i].Agent)
 	}

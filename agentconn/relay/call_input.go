@@ -40,7 +40,7 @@ func (i *callInputRegistry) take(id string) *agentconn.CallInputReader {
 
 // serveCallInput streams a local caller's input to the node whose agents handle the call.
 func (r *Relay) serveCallInput(ctx context.Context, _ string, body []byte, send func([]byte) error) error {
-	in := r.callInputs.take(string(body))
+	in := r.callInputRegistry.take(string(body))
 	if in == nil {
 		return job.Errorf(job.NotFound, "call_not_found", "the call has ended")
 	}

@@ -33,8 +33,8 @@ func TestCallsReachAgentsOnEveryNode(t *testing.T) {
 				}
 				return agent.Permanent(errors.New(id))
 			})
-			w.waitUntil(id+" is connected", func() bool { return w.nodeOf(id) != "" })
-			row, err := w.machine.Agent(job.Key(id))
+			w.waitUntil(id+" is connected", func() bool { return w.nodeIDOfAgent(id) != "" })
+			row, err := w.sharedStateMachine.Agent(job.Key(id))
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -43,7 +43,7 @@ func TestCallsReachAgentsOnEveryNode(t *testing.T) {
 		w.setLeader(nil) // nobody leads
 		for _, x := range w.nodes {
 			chunkCounts := map[string]int{}
-			err := x.relay.CallAgents(w.t.Context(), &agentconn.CallRequest{Agents: agents, Call: wire.Call{Type: "work", Payload: job.JSON(`"hello"`), TimeoutMillis: 1000}}, func(by job.Key, m *wire.Message) error {
+			err := x.relay.CallAgents(w.t.Context(), &agentconn.CallAgentsRequest{Agents: agents, Call: wire.Call{Type: "work", Payload: job.JSON(`"hello"`), TimeoutMillis: 1000}}, func(by job.Key, m *wire.Message) error {
 				switch {
 				case m.Chunk != nil && m.Chunk.LogLine != nil:
 					chunkCounts[m.Chunk.LogLine.Text]++
@@ -59,7 +59,7 @@ func TestCallsReachAgentsOnEveryNode(t *testing.T) {
 		// One that is not where the record says it is has an answer, too.
 		gone := *agents[1]
 		gone.ID = "gone"
-		if err := w.nodes[0].relay.CallAgents(w.t.Context(), &agentconn.CallRequest{Agents: []*job.Agent{&gone}, Call: wire.Call{Type: "work"}}, func(_ job.Key, m *wire.Message) error {
+		if err := w.nodes[0].relay.CallAgents(w.t.Context(), &agentconn.CallAgentsRequest{Agents: []*job.Agent{&gone}, Call: wire.Call{Type: "work"}}, func(_ job.Key, m *wire.Message) error {
 			if m.Reply.Error.Kind != "agent_not_connected" {
 				t.Errorf("%+v", m.Reply.Error)
 			}
@@ -86,13 +86,13 @@ func TestRemoteCallAppliesBackpressure(t *testing.T) {
 				sent.Add(int64(len(part)))
 			}
 		})
-		w.waitUntil("the agent is connected", func() bool { return w.nodeOf("a") != "" })
-		row, err := w.machine.Agent("a")
+		w.waitUntil("the agent is connected", func() bool { return w.nodeIDOfAgent("a") != "" })
+		row, err := w.sharedStateMachine.Agent("a")
 		if err != nil {
 			t.Fatal(err)
 		}
 		cancel, read := errors.New("enough"), 0
-		err = w.nodes[0].relay.CallAgents(w.t.Context(), &agentconn.CallRequest{Agents: []*job.Agent{row}, Call: wire.Call{Type: "work"}}, func(_ job.Key, m *wire.Message) error {
+		err = w.nodes[0].relay.CallAgents(w.t.Context(), &agentconn.CallAgentsRequest{Agents: []*job.Agent{row}, Call: wire.Call{Type: "work"}}, func(_ job.Key, m *wire.Message) error {
 			synctest.Wait()
 			if ahead := int(sent.Load()) - read; ahead > 2<<20 {
 				t.Errorf("%d bytes were sent before they were read", ahead)
@@ -144,8 +144,8 @@ func TestCallInputReachesAllNodes(t *testing.T) {
 					mu.Unlock()
 				}
 			})
-			w.waitUntil(id+" is connected", func() bool { return w.nodeOf(id) != "" })
-			row, err := w.machine.Agent(job.Key(id))
+			w.waitUntil(id+" is connected", func() bool { return w.nodeIDOfAgent(id) != "" })
+			row, err := w.sharedStateMachine.Agent(job.Key(id))
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -172,7 +172,7 @@ func TestCallInputReachesAllNodes(t *testing.T) {
 			}
 		}()
 		replies := 0
-		err := w.nodes[0].relay.CallAgents(w.t.Context(), &agentconn.CallRequest{Agents: agents, Call: wire.Call{Type: "work", StreamsInput: true}, Input: in}, func(by job.Key, m *wire.Message) error {
+		err := w.nodes[0].relay.CallAgents(w.t.Context(), &agentconn.CallAgentsRequest{Agents: agents, Call: wire.Call{Type: "work", StreamsInput: true}, Input: in}, func(by job.Key, m *wire.Message) error {
 			if m.Reply == nil || m.Reply.Error == nil || m.Reply.Error.Message != fmt.Sprint(parts, " parts: EOF") {
 				t.Errorf("%s: %+v", by, m.Reply)
 			}

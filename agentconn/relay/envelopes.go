@@ -83,10 +83,10 @@ func splitEnvelopes(envs []wire.Envelope) iter.Seq2[[]wire.Envelope, int] {
 				n := wire.MessagesInNextFrame(e.Messages)
 				part.Messages, e.Messages = e.Messages[:n:n], e.Messages[n:]
 				if !first {
-					part.OpenSession, part.Reannounced = nil, false
+					part.OpenSessionHello, part.Reannounced = nil, false
 				}
 				if len(e.Messages) > 0 {
-					part.CloseSession = nil // it comes after the messages
+					part.CloseSessionError = nil // it comes after the messages
 				}
 				if s := part.Msgsize(); size > 0 && size+s > wire.TargetFrameSize {
 					if !yield(batch, size) {

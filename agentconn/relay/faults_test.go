@@ -18,8 +18,8 @@ import (
 	"github.com/orrery-io/orrery/sdk/go/agent"
 )
 
-// injectFaults severs connections of all kinds now and then until ctx ends.
-func (s *simCluster) injectFaults(ctx context.Context, random *rand.Rand) {
+// breakRandomConnsLoop severs connections of all kinds now and then until ctx ends.
+func (s *simCluster) breakRandomConnsLoop(ctx context.Context, random *rand.Rand) {
 	for ctx.Err() == nil {
 		time.Sleep(time.Duration(random.IntN(300)) * time.Millisecond)
 		from := byte("na"[random.IntN(2)]) // between nodes, or those of agents
@@ -39,8 +39,8 @@ func TestCallsUnderConnectionFaults(t *testing.T) {
 				time.Sleep(50 * time.Millisecond)
 				return agent.Permanent(errors.New(id + string(j.Args)))
 			})
-			w.waitUntil(id+" is connected", func() bool { return w.nodeOf(id) != "" })
-			row, err := w.machine.Agent(job.Key(id))
+			w.waitUntil(id+" is connected", func() bool { return w.nodeIDOfAgent(id) != "" })
+			row, err := w.sharedStateMachine.Agent(job.Key(id))
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -49,7 +49,7 @@ func TestCallsUnderConnectionFaults(t *testing.T) {
 		ctx, stop := context.WithTimeout(w.t.Context(), 5*time.Second)
 		defer stop()
 		var all sync.WaitGroup
-		all.Go(func() { w.injectFaults(ctx, rand.New(rand.NewPCG(3, 4))) })
+		all.Go(func() { w.breakRandomConnsLoop(ctx, rand.New(rand.NewPCG(3, 4))) })
 		var mu sync.Mutex
 		good, bad := 0, 0
 		for i := range 12 {
@@ -57,7 +57,7 @@ func TestCallsUnderConnectionFaults(t *testing.T) {
 				for n := i; ctx.Err() == nil; n += 12 {
 					payload := strconv.Itoa(n)
 					replyCounts := map[job.Key]int{}
-					err := w.nodes[i%3].relay.CallAgents(w.t.Context(), &agentconn.CallRequest{Agents: agents, Call: wire.Call{Type: "work", Payload: job.JSON(payload), TimeoutMillis: 5000}}, func(by job.Key, m *wire.Message) error {
+					err := w.nodes[i%3].relay.CallAgents(w.t.Context(), &agentconn.CallAgentsRequest{Agents: agents, Call: wire.Call{Type: "work", Payload: job.JSON(payload), TimeoutMillis: 5000}}, func(by job.Key, m *wire.Message) error {
 						replyCounts[by]++
 						mu.Lock()
 						defer mu.Unlock()
@@ -100,12 +100,12 @@ func TestOutputUnderConnectionFaults(t *testing.T) {
 			}
 			return nil
 		})
-		w.waitUntil("the agent is connected", func() bool { return w.nodeOf("a") != "" })
+		w.waitUntil("the agent is connected", func() bool { return w.nodeIDOfAgent("a") != "" })
 		id := w.submit(job.Spec{MaxAttempts: 1})
 		w.waitUntil("the job runs", func() bool { return w.getJob(id).LatestAttemptNumber() == 1 })
 		ctx, stop := context.WithCancel(w.t.Context())
 		var breaking sync.WaitGroup
-		breaking.Go(func() { w.injectFaults(ctx, rand.New(rand.NewPCG(5, 6))) })
+		breaking.Go(func() { w.breakRandomConnsLoop(ctx, rand.New(rand.NewPCG(5, 6))) })
 
 		opts := agentconn.OutputOptions{Job: id, Fence: w.getJob(id).Attempts[0].Fence}
 		var read, missing int64
@@ -113,7 +113,7 @@ func TestOutputUnderConnectionFaults(t *testing.T) {
 			over := w.getJob(id).State.Terminal()
 			opts.AttemptEnded = over
 			readCtx, cancel := context.WithTimeout(ctx, time.Second)
-			err := w.nodes[0].relay.StreamOutput(readCtx, w.agentNodeOr("a", w.nodes[0].id), opts, func(c *wire.Chunk) error {
+			err := w.nodes[0].relay.StreamOutput(readCtx, w.nodeIDOfAgentOrDefault("a", w.nodes[0].id), opts, func(c *wire.Chunk) error {
 				if c.OutputOffset < opts.Offset {
 					t.Errorf("byte %d comes after %d", c.OutputOffset, opts.Offset)
 				}
@@ -145,9 +145,9 @@ func TestOutputUnderConnectionFaults(t *testing.T) {
 	})
 }
 
-// agentNodeOr is the node that an agent is connected to, or another one when there is none.
-func (s *simCluster) agentNodeOr(id, other string) string {
-	if node := s.nodeOf(id); node != "" {
+// nodeIDOfAgentOrDefault is the node that an agent is connected to, or another one when there is none.
+func (s *simCluster) nodeIDOfAgentOrDefault(id, other string) string {
+	if node := s.nodeIDOfAgent(id); node != "" {
 		return node
 	}
 	return other

@@ -33,14 +33,14 @@ import (
 // real hubs, relays, links and schedulers, and real agents. In the place of consensus
 // they share one state machine, and the test says who leads.
 type simCluster struct {
-	t       *testing.T
-	machine *fsm.Machine
-	nodes   []*simNode
-	network simNetwork
+	t                  *testing.T
+	sharedStateMachine *fsm.Machine
+	nodes              []*simNode
+	network            simNetwork
 
-	logMu        sync.Mutex
-	logSequencer fsmtest.Sequencer
-	leader       *simNode // guarded by logMu; nil is nobody
+	fakeRaftLogMu sync.Mutex
+	fakeRaftLog   fsmtest.Sequencer
+	leader        *simNode // guarded by fakeRaftLogMu; nil is nobody
 
 	drainMu       sync.Mutex
 	drainingNodes map[string]bool
@@ -70,7 +70,7 @@ func runSimCluster(t *testing.T, n int, f func(w *simCluster)) {
 		w := &simCluster{t: t, endTerm: func() {}}
 		w.network.listeners = make(map[string]*simListener)
 		var stopMachine func()
-		w.machine, stopMachine = fsmtest.StartMachine(t, dir)
+		w.sharedStateMachine, stopMachine = fsmtest.StartMachine(t, dir)
 		for i := range n {
 			w.addNode(fmt.Sprintf("n%d", i+1))
 		}
@@ -82,7 +82,7 @@ func runSimCluster(t *testing.T, n int, f func(w *simCluster)) {
 			time.Sleep(2 * time.Minute) // attempts to connect that nobody waits for any more
 			stopMachine()
 		}()
-		w.mustApply(&command.Migrate{ToVersion: schema.NewestVersion}, &command.Init{ClusterID: "sim"})
+		w.mustApply(&command.Migrate{ToVersion: schema.NewestSupportedVersion}, &command.Init{ClusterID: "sim"})
 		for _, x := range w.nodes {
 			x.run()
 		}
@@ -113,11 +113,11 @@ func (s *simCluster) addNode(id string) {
 		return ids
 	}
 	x.relay = New(Config{NodeID: id, Mesh: lossyMesh{x.mesh, x}, PeerIDs: others, Log: log})
-	x.scheduler = scheduler.New(scheduler.Config{Machine: s.machine, Propose: x.propose, SendToAgents: x.relay.Deliver, Log: log, OnAuditRepair: func(description string) {
+	x.scheduler = scheduler.New(scheduler.Config{Machine: s.sharedStateMachine, Propose: x.propose, SendToAgents: x.relay.Deliver, Log: log, OnAuditRepair: func(description string) {
 		s.t.Errorf("the leader repaired its accounting: %s", description)
 	}})
 	x.hub = agentconn.New(agentconn.Config{
-		NodeID: id, ClusterID: s.machine.ClusterID, SendToLeader: x.relay.SendToLeader, Log: log,
+		NodeID: id, ClusterID: s.sharedStateMachine.ClusterID, SendToLeader: x.relay.SendToLeader, Log: log,
 		NodeURLs: s.agentNodeURLs,
 	})
 	x.relay.Bind(x.hub, x.scheduler)
@@ -205,11 +205,11 @@ func (s *simCluster) killNode(x *simNode) {
 // a moment that differs.
 func (s *simCluster) setLeader(x *simNode) {
 	s.endTerm()
-	s.logMu.Lock()
+	s.fakeRaftLogMu.Lock()
 	s.leader = x
-	s.logSequencer.Term++
-	term := s.logSequencer.Term
-	s.logMu.Unlock()
+	s.fakeRaftLog.Term++
+	term := s.fakeRaftLog.Term
+	s.fakeRaftLogMu.Unlock()
 	id := ""
 	s.endTerm = func() {}
 	if x != nil {
@@ -244,25 +244,25 @@ func (n *simNode) propose(ctx context.Context, items ...command.Item) ([]command
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
-	w.logMu.Lock()
-	defer w.logMu.Unlock()
+	w.fakeRaftLogMu.Lock()
+	defer w.fakeRaftLogMu.Unlock()
 	if w.leader != n {
 		return nil, job.ErrNotLeader
 	}
-	return w.logSequencer.Apply(w.t, w.machine, n.scheduler.Prepare, items)
+	return w.fakeRaftLog.Apply(w.t, w.sharedStateMachine, n.scheduler.Prepare, items)
 }
 
 // mustApply applies commands, whether or not there is a leader.
 func (s *simCluster) mustApply(commands ...command.Command) []command.Result {
 	s.t.Helper()
 	return fsmtest.MustPropose(s.t, func(_ context.Context, items ...command.Item) ([]command.Result, error) {
-		s.logMu.Lock()
-		defer s.logMu.Unlock()
+		s.fakeRaftLogMu.Lock()
+		defer s.fakeRaftLogMu.Unlock()
 		var prepare fsmtest.PrepareFunc
 		if s.leader != nil {
 			prepare = s.leader.scheduler.Prepare
 		}
-		return s.logSequencer.Apply(s.t, s.machine, prepare, items)
+		return s.fakeRaftLog.Apply(s.t, s.sharedStateMachine, prepare, items)
 	}, commands...)
 }
 
@@ -276,7 +276,7 @@ func (s *simCluster) submit(spec job.Spec) job.ID {
 
 func (s *simCluster) getJob(id job.ID) *job.Job {
 	s.t.Helper()
-	j, err := s.machine.Job(s.t.Context(), id)
+	j, err := s.sharedStateMachine.Job(s.t.Context(), id)
 	if err != nil {
 		s.t.Fatal(err)
 	}
@@ -296,9 +296,9 @@ func (s *simCluster) waitUntil(description string, is func() bool) {
 	s.t.Fatalf("it never came to it that %s", description)
 }
 
-// nodeOf returns the node that an agent is connected to, by the record.
-func (s *simCluster) nodeOf(id string) string {
-	row, err := s.machine.Agent(job.Key(id))
+// nodeIDOfAgent returns the node that an agent is connected to, by the record.
+func (s *simCluster) nodeIDOfAgent(id string) string {
+	row, err := s.sharedStateMachine.Agent(job.Key(id))
 	if err != nil || row.Status != job.AgentReady {
 		return ""
 	}

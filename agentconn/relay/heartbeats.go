@@ -22,7 +22,7 @@ type heartbeatBatch struct {
 
 // isIdleHeartbeat reports whether an envelope contains only a heartbeat that lists no attempts.
 func isIdleHeartbeat(e *wire.Envelope) bool {
-	if e.OpenSession != nil || e.CloseSession != nil || len(e.Messages) != 1 {
+	if e.OpenSessionHello != nil || e.CloseSessionError != nil || len(e.Messages) != 1 {
 		return false
 	}
 	h := e.Messages[0].Heartbeat

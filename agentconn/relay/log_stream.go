@@ -89,7 +89,7 @@ func (r *Relay) serveLogStream(ctx context.Context, _ string, body []byte, send 
 	if n <= 0 {
 		return job.Errorf(job.Invalid, "invalid_request", "the request names no job")
 	}
-	if !r.streamMemory.Acquire(streamMemoryBytes) {
+	if !r.streamMemory.AcquireOrReject(streamMemoryBytes) {
 		return job.Errorf(job.Unavailable, "too_many_streams", "node %s has reached its memory limit for streams and calls", r.nodeID)
 	}
 	defer r.streamMemory.Release(streamMemoryBytes)

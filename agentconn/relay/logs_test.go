@@ -13,11 +13,11 @@ import (
 	"github.com/orrery-io/orrery/sdk/go/agent"
 )
 
-// checkLogSequence reads the log of a job's attempt and checks that every line is there once and
+// checkAndCountJobLogLines reads the log of a job's attempt and checks that every line is there once and
 // in order, or said to be missing. It returns how many there are and how many not.
-func (s *simCluster) checkLogSequence(id job.ID, attempt int) (lines, missing int64) {
+func (s *simCluster) checkAndCountJobLogLines(id job.ID, attempt int) (lines, missing int64) {
 	s.t.Helper()
-	rows, err := s.machine.Query().JobLog(s.t.Context(), id, query.LogQuery{AttemptNumber: attempt})
+	rows, err := s.sharedStateMachine.Query().JobLog(s.t.Context(), id, query.LogQuery{AttemptNumber: attempt})
 	if err != nil {
 		s.t.Fatal(err)
 	}
@@ -31,10 +31,10 @@ func (s *simCluster) checkLogSequence(id job.ID, attempt int) (lines, missing in
 	return lines, missing
 }
 
-// agentNode returns the node that an agent is connected to.
-func (s *simCluster) agentNode(id string) *simNode {
+// mustFindNodeOfAgent returns the node that an agent is connected to.
+func (s *simCluster) mustFindNodeOfAgent(id string) *simNode {
 	for _, x := range s.nodes {
-		if x.id == s.nodeOf(id) {
+		if x.id == s.nodeIDOfAgent(id) {
 			return x
 		}
 	}
@@ -42,8 +42,8 @@ func (s *simCluster) agentNode(id string) *simNode {
 	return nil
 }
 
-// loggingHandler logs numbered lines at a pace.
-func loggingHandler(count int, pace time.Duration) func(context.Context, *agent.Job[job.JSON]) error {
+// newNumberedLogLinesHandler logs numbered lines at a pace.
+func newNumberedLogLinesHandler(count int, pace time.Duration) func(context.Context, *agent.Job[job.JSON]) error {
 	return func(ctx context.Context, j *agent.Job[job.JSON]) error {
 		for i := range count {
 			j.Logf("line %d", i+1)
@@ -72,8 +72,8 @@ func TestLogsSurviveNodeAndMessageLoss(t *testing.T) {
 			time.Sleep(2 * time.Second)
 			w.setLeader(w.nodes[2])
 		}},
-		{"the agent's node is killed", func(w *simCluster, _ *rand.Rand) { w.killNode(w.agentNode("a")) }},
-		{"the agent's node shuts down", func(w *simCluster, _ *rand.Rand) { w.stopHub(w.agentNode("a")) }},
+		{"the agent's node is killed", func(w *simCluster, _ *rand.Rand) { w.killNode(w.mustFindNodeOfAgent("a")) }},
+		{"the agent's node shuts down", func(w *simCluster, _ *rand.Rand) { w.stopHub(w.mustFindNodeOfAgent("a")) }},
 		{"the lead moves", func(w *simCluster, _ *rand.Rand) { w.setLeader(w.nodes[1]) }},
 		{"messages and links are lost", func(w *simCluster, random *rand.Rand) {
 			for range 10 {
@@ -89,8 +89,8 @@ func TestLogsSurviveNodeAndMessageLoss(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			runSimCluster(t, 3, func(w *simCluster) {
-				w.startAgent("a", 1, []string{"http://n2", "http://n3"}, loggingHandler(count, pace))
-				for w.nodeOf("a") == "" {
+				w.startAgent("a", 1, []string{"http://n2", "http://n3"}, newNumberedLogLinesHandler(count, pace))
+				for w.nodeIDOfAgent("a") == "" {
 					time.Sleep(10 * time.Millisecond)
 				}
 				id := w.submit(job.Spec{MaxAttempts: 1})
@@ -100,7 +100,7 @@ func TestLogsSurviveNodeAndMessageLoss(t *testing.T) {
 				if j := w.getJob(id); j.State != job.Completed {
 					t.Errorf("the job is %s: %+v", j.State, j.Error)
 				}
-				if lines, missing := w.checkLogSequence(id, 1); lines != count || missing != 0 {
+				if lines, missing := w.checkAndCountJobLogLines(id, 1); lines != count || missing != 0 {
 					t.Errorf("%d lines, %d missing", lines, missing)
 				}
 			})
@@ -121,18 +121,18 @@ func TestLogFloodWithoutLeaderIsTruncated(t *testing.T) {
 			}
 			return errors.New("the end")
 		})
-		w.waitUntil("the agent is connected", func() bool { return w.nodeOf("a") != "" })
+		w.waitUntil("the agent is connected", func() bool { return w.nodeIDOfAgent("a") != "" })
 		id := w.submit(job.Spec{MaxAttempts: 1})
 		time.Sleep(500 * time.Millisecond)
 		w.setLeader(nil)
 		time.Sleep(5 * time.Second)
 		w.setLeader(w.nodes[2])
 		w.waitUntil("the job has ended", func() bool { return w.getJob(id).State.Terminal() })
-		lines, missing := w.checkLogSequence(id, 1)
+		lines, missing := w.checkAndCountJobLogLines(id, 1)
 		if lines+missing != count || lines < 5000 {
 			t.Errorf("%d lines, %d missing", lines, missing)
 		}
-		if rows, err := w.machine.Query().JobLog(t.Context(), id, query.LogQuery{TailLines: 1}); err != nil || rows[0].Seq != count {
+		if rows, err := w.sharedStateMachine.Query().JobLog(t.Context(), id, query.LogQuery{TailLines: 1}); err != nil || rows[0].Seq != count {
 			t.Errorf("the last line is %+v, %v", rows, err)
 		}
 	})
@@ -143,17 +143,17 @@ func TestLogFloodWithoutLeaderIsTruncated(t *testing.T) {
 func TestLateLogsReachFinishedAttempt(t *testing.T) {
 	t.Parallel()
 	runSimCluster(t, 3, func(w *simCluster) {
-		w.startAgent("a", 1, []string{"http://n2"}, loggingHandler(1000, 10*time.Millisecond))
-		w.waitUntil("the agent is connected", func() bool { return w.nodeOf("a") != "" })
+		w.startAgent("a", 1, []string{"http://n2"}, newNumberedLogLinesHandler(1000, 10*time.Millisecond))
+		w.waitUntil("the agent is connected", func() bool { return w.nodeIDOfAgent("a") != "" })
 		id := w.submit(job.Spec{MaxAttempts: 1, Lease: job.DurationOf(10 * time.Second)})
 		time.Sleep(3 * time.Second)
 		w.network.isolate("a")
 		w.waitUntil("the job has ended", func() bool { return w.getJob(id).State.Terminal() })
-		before, _ := w.checkLogSequence(id, 1)
+		before, _ := w.checkAndCountJobLogLines(id, 1)
 		w.network.rejoin("a")
-		w.waitUntil("the agent is back", func() bool { return w.nodeOf("a") != "" })
+		w.waitUntil("the agent is back", func() bool { return w.nodeIDOfAgent("a") != "" })
 		time.Sleep(5 * time.Second)
-		if lines, missing := w.checkLogSequence(id, 1); lines < before+200 || missing != 0 {
+		if lines, missing := w.checkAndCountJobLogLines(id, 1); lines < before+200 || missing != 0 {
 			t.Errorf("%d lines, %d missing, where there were %d", lines, missing, before)
 		}
 	})

@@ -31,7 +31,7 @@ func TestAgentsMoveBetweenNodes(t *testing.T) {
 			}
 			return do(ctx, j)
 		})
-		w.waitUntil("the agent is connected", func() bool { return w.nodeOf("a") == "n2" })
+		w.waitUntil("the agent is connected", func() bool { return w.nodeIDOfAgent("a") == "n2" })
 		id = w.submit(job.Spec{MaxAttempts: 1})
 		w.waitUntil("the job runs", func() bool { return w.getJob(id).State == job.Running })
 		return id, d, end
@@ -49,8 +49,8 @@ func TestAgentsMoveBetweenNodes(t *testing.T) {
 		runSimCluster(t, 3, func(w *simCluster) {
 			id, _, end := long(w)
 			w.setDraining("n2", true)
-			w.nodes[1].hub.Drain(true)
-			w.waitUntil("the agent has moved", func() bool { return !slices.Contains([]string{"", "n2"}, w.nodeOf("a")) })
+			w.nodes[1].hub.SetDraining(true)
+			w.waitUntil("the agent has moved", func() bool { return !slices.Contains([]string{"", "n2"}, w.nodeIDOfAgent("a")) })
 			if elapsed := time.Since(w.getJob(id).Attempts[0].DispatchedAt.Time()); elapsed > 5*time.Second {
 				t.Errorf("moving took %s", elapsed)
 			}
@@ -65,9 +65,9 @@ func TestAgentsMoveBetweenNodes(t *testing.T) {
 			}
 			finish(w, id, end)
 			w.setDraining("n2", false)
-			w.nodes[1].hub.Drain(false)
+			w.nodes[1].hub.SetDraining(false)
 			w.startAgent("b", 1, []string{"http://n2"}, func(context.Context, *agent.Job[job.JSON]) error { return nil })
-			w.waitUntil("another agent is taken", func() bool { return w.nodeOf("b") == "n2" })
+			w.waitUntil("another agent is taken", func() bool { return w.nodeIDOfAgent("b") == "n2" })
 		})
 	})
 
@@ -75,8 +75,8 @@ func TestAgentsMoveBetweenNodes(t *testing.T) {
 		runSimCluster(t, 3, func(w *simCluster) {
 			id, _, end := long(w)
 			w.stopHub(w.nodes[1])
-			w.waitUntil("the agent has moved", func() bool { return !slices.Contains([]string{"", "n2"}, w.nodeOf("a")) })
-			at := w.nodeOf("a")
+			w.waitUntil("the agent has moved", func() bool { return !slices.Contains([]string{"", "n2"}, w.nodeIDOfAgent("a")) })
+			at := w.nodeIDOfAgent("a")
 			if at == "n1" {
 				w.setLeader(w.nodes[2])
 			} else {
@@ -87,7 +87,7 @@ func TestAgentsMoveBetweenNodes(t *testing.T) {
 					w.stopHub(x)
 				}
 			}
-			w.waitUntil("the agent has moved again", func() bool { return !slices.Contains([]string{"", "n2", at}, w.nodeOf("a")) })
+			w.waitUntil("the agent has moved again", func() bool { return !slices.Contains([]string{"", "n2", at}, w.nodeIDOfAgent("a")) })
 			finish(w, id, end)
 		})
 	})
@@ -96,7 +96,7 @@ func TestAgentsMoveBetweenNodes(t *testing.T) {
 		runSimCluster(t, 3, func(w *simCluster) {
 			id, _, end := long(w)
 			w.killNode(w.nodes[1])
-			w.waitUntil("the agent has moved", func() bool { return !slices.Contains([]string{"", "n2"}, w.nodeOf("a")) })
+			w.waitUntil("the agent has moved", func() bool { return !slices.Contains([]string{"", "n2"}, w.nodeIDOfAgent("a")) })
 			finish(w, id, end)
 		})
 	})
@@ -108,7 +108,7 @@ func TestAgentsMoveBetweenNodes(t *testing.T) {
 			w.killNode(w.nodes[1])
 			time.Sleep(2 * time.Second)
 			w.setLeader(w.nodes[2])
-			w.waitUntil("the agent has moved", func() bool { return !slices.Contains([]string{"", "n2"}, w.nodeOf("a")) })
+			w.waitUntil("the agent has moved", func() bool { return !slices.Contains([]string{"", "n2"}, w.nodeIDOfAgent("a")) })
 			finish(w, id, end)
 		})
 	})
@@ -117,7 +117,7 @@ func TestAgentsMoveBetweenNodes(t *testing.T) {
 		runSimCluster(t, 3, func(w *simCluster) {
 			d := newExecutionTracker(t)
 			w.startAgent("a", 1, []string{"http://n2"}, d.handler("a", time.Hour, time.Hour))
-			w.waitUntil("the agent is connected", func() bool { return w.nodeOf("a") == "n2" })
+			w.waitUntil("the agent is connected", func() bool { return w.nodeIDOfAgent("a") == "n2" })
 			id := w.submit(job.Spec{})
 			w.waitUntil("the job runs", func() bool { return w.getJob(id).State == job.Running })
 			w.network.isolate("a")
@@ -128,7 +128,7 @@ func TestAgentsMoveBetweenNodes(t *testing.T) {
 			if j := w.getJob(id); j.State != job.Completed || len(j.Attempts) != 2 || j.Attempts[0].Outcome != job.OutcomeLost {
 				t.Errorf("the job is %s after %+v", j.State, j.Attempts)
 			}
-			if row, err := w.machine.Agent("a"); err != nil || row.Status != job.AgentLost {
+			if row, err := w.sharedStateMachine.Agent("a"); err != nil || row.Status != job.AgentLost {
 				t.Errorf("the agent is %+v, %v", row, err)
 			}
 		})
@@ -138,12 +138,12 @@ func TestAgentsMoveBetweenNodes(t *testing.T) {
 		runSimCluster(t, 2, func(w *simCluster) {
 			w.setDraining("n2", true) // unknown, at first
 			w.startAgent("a", 1, []string{"http://n1"}, func(context.Context, *agent.Job[job.JSON]) error { return nil })
-			w.waitUntil("the agent is connected", func() bool { return w.nodeOf("a") == "n1" })
+			w.waitUntil("the agent is connected", func() bool { return w.nodeIDOfAgent("a") == "n1" })
 			w.setDraining("n2", false)
-			w.nodes[0].hub.NodesChanged()
+			w.nodes[0].hub.BroadcastNodeURLsIfChanged()
 			synctest.Wait()
-			w.nodes[0].hub.Drain(true)
-			w.waitUntil("the agent has moved", func() bool { return w.nodeOf("a") == "n2" })
+			w.nodes[0].hub.SetDraining(true)
+			w.waitUntil("the agent has moved", func() bool { return w.nodeIDOfAgent("a") == "n2" })
 		})
 	})
 }

@@ -62,7 +62,7 @@ func (r *Relay) serveOutputStream(ctx context.Context, _ string, body []byte, se
 	if err := json.Unmarshal(body, &opts); err != nil {
 		return job.Errorf(job.Invalid, "invalid_request", "the request names no attempt")
 	}
-	if !r.streamMemory.Acquire(streamMemoryBytes) {
+	if !r.streamMemory.AcquireOrReject(streamMemoryBytes) {
 		return job.Errorf(job.Unavailable, "too_many_streams", "node %s has reached its memory limit for streams and calls", r.nodeID)
 	}
 	defer r.streamMemory.Release(streamMemoryBytes)

@@ -44,7 +44,7 @@ func peerDecodeLimits() wire.DecodeLimits {
 type Hub interface {
 	http.Handler
 	Deliver(envelopes []wire.Envelope)
-	LeaderChanged()
+	ReannounceSessions()
 	SubscribeLog(id job.ID) *agentconn.LogSubscriber
 	NewOutputReader(opts agentconn.OutputOptions) *agentconn.OutputReader
 	SendUserMessage(ctx context.Context, agent job.Key, p *wire.Post) error
@@ -81,7 +81,7 @@ type Relay struct {
 
 	leadershipSnapshot atomic.Pointer[leadershipView]
 	agentLoadCache     agentLoadCache
-	callInputs         callInputRegistry
+	callInputRegistry  callInputRegistry
 	idleHeartbeats     heartbeatBatch
 
 	// resyncSoon makes Run resynchronize after resyncRetryInterval, and resyncNow immediately.

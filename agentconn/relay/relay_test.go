@@ -75,9 +75,11 @@ func TestJobsRunOnAgentsOfEveryNode(t *testing.T) {
 		for i, x := range w.nodes {
 			w.startAgent(fmt.Sprint("a", i), 2, []string{x.url}, d.handler(fmt.Sprint("a", i), 0, 100*time.Millisecond))
 		}
-		w.waitUntil("all agents are connected", func() bool { return w.nodeOf("a0") != "" && w.nodeOf("a1") != "" && w.nodeOf("a2") != "" })
-		if w.nodeOf("a2") != "n3" {
-			t.Errorf("agent a2 is at %q", w.nodeOf("a2"))
+		w.waitUntil("all agents are connected", func() bool {
+			return w.nodeIDOfAgent("a0") != "" && w.nodeIDOfAgent("a1") != "" && w.nodeIDOfAgent("a2") != ""
+		})
+		if w.nodeIDOfAgent("a2") != "n3" {
+			t.Errorf("agent a2 is at %q", w.nodeIDOfAgent("a2"))
 		}
 		var ids []job.ID
 		for range 60 {
@@ -133,7 +135,7 @@ func TestSubscribeLogFromEveryNode(t *testing.T) {
 			<-end
 			return nil
 		})
-		w.waitUntil("the agent is connected", func() bool { return w.nodeOf("a") != "" })
+		w.waitUntil("the agent is connected", func() bool { return w.nodeIDOfAgent("a") != "" })
 		id := w.submit(job.Spec{})
 		var subscribers sync.WaitGroup
 		for _, x := range w.nodes {
@@ -218,7 +220,7 @@ func runLossyScenario(w *simCluster, random *rand.Rand) {
 		id := fmt.Sprint("a", i)
 		w.startAgent(id, 3, []string{w.nodes[i%3].url}, d.handler(id, 0, 3*time.Second))
 	}
-	w.waitUntil("all agents are connected", func() bool { return len(w.machine.Agents()) == 6 })
+	w.waitUntil("all agents are connected", func() bool { return len(w.sharedStateMachine.Agents()) == 6 })
 	var ids []job.ID
 	for round := range 40 {
 		for range 10 {
@@ -261,8 +263,8 @@ func TestUserMessagesCrossNodes(t *testing.T) {
 	t.Parallel()
 	runSimCluster(t, 2, func(w *simCluster) {
 		w.startAgent("a", 1, []string{w.nodes[1].url}, func(context.Context, *agent.Job[job.JSON]) error { return nil })
-		w.waitUntil("the agent is connected", func() bool { return w.nodeOf("a") != "" })
-		row, err := w.machine.Agent("a")
+		w.waitUntil("the agent is connected", func() bool { return w.nodeIDOfAgent("a") != "" })
+		row, err := w.sharedStateMachine.Agent("a")
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -56,7 +56,7 @@ func (r *Relay) BeginTerm(term uint64) (end func()) {
 	r.isLeader, r.highestTerm, r.needsAnnounceToLeader = true, max(term, r.highestTerm), false
 	r.publishLeadership()
 	r.mu.Unlock()
-	r.hub.LeaderChanged()
+	r.hub.ReannounceSessions()
 	for _, node := range r.peerIDs() {
 		if node != r.nodeID {
 			r.requestSessionAnnounce(node)
@@ -128,15 +128,15 @@ func (r *Relay) Run(ctx context.Context) error {
 		case <-r.resyncNow:
 		case <-retry.C:
 		}
-		if r.resyncSessions() {
+		if r.sendPendingAnnouncements() {
 			retry.Reset(resyncRetryInterval)
 		}
 	}
 }
 
-// resyncSessions sends the pending announcements and requests whose links are up. It reports whether any
+// sendPendingAnnouncements sends the pending announcements and requests whose links are up. It reports whether any
 // remain.
-func (r *Relay) resyncSessions() bool {
+func (r *Relay) sendPendingAnnouncements() bool {
 	r.mu.Lock()
 	l := *r.leadershipSnapshot.Load()
 	announce := r.needsAnnounceToLeader && l.leaderID != "" && (l.leaderID == r.nodeID || r.mesh != nil && r.mesh.Connected(l.leaderID))
@@ -152,7 +152,7 @@ func (r *Relay) resyncSessions() bool {
 	}
 	r.mu.Unlock()
 	if announce {
-		r.hub.LeaderChanged()
+		r.hub.ReannounceSessions()
 	}
 	if l.isLocal {
 		for _, node := range nodes {

@@ -10,7 +10,7 @@ import (
 
 // SendUserMessage sends a message to an agent, whichever node it is connected to.
 func (r *Relay) SendUserMessage(ctx context.Context, to *job.Agent, p *wire.Post) error {
-	node := r.nodeOf(to)
+	node := r.nodeIDOfAgent(to)
 	if node == r.nodeID {
 		return r.hub.SendUserMessage(ctx, to.Key(), p)
 	}
@@ -80,7 +80,7 @@ func (r *Relay) streamLocalUserMessages(ctx context.Context, agent job.Key, onIt
 
 // serveUserMessageStream streams the messages of a local agent to another node.
 func (r *Relay) serveUserMessageStream(ctx context.Context, _ string, body []byte, send func([]byte) error) error {
-	if !r.streamMemory.Acquire(streamMemoryBytes) {
+	if !r.streamMemory.AcquireOrReject(streamMemoryBytes) {
 		return job.Errorf(job.Unavailable, "too_many_streams", "node %s has reached its memory limit for streams and calls", r.nodeID)
 	}
 	defer r.streamMemory.Release(streamMemoryBytes)

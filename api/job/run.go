@@ -379,6 +379,6 @@ type RunMessage struct {
 	Error   *RunError `msg:"e,omitempty"`
 	// JobSteps are the steps in code of the job that has ended; nil for none.
 	JobSteps *Steps `msg:"in,omitempty"`
-	// SpilledPayloadRow is nonzero if Payload is stored in a row of its own: see [SpilledMessageRef].
+	// SpilledPayloadRow is nonzero if Payload is stored in a row of its own: see [SpilledPayloadItemRef].
 	SpilledPayloadRow int64 `msg:"sl,omitempty"`
 }

@@ -56,8 +56,8 @@ type Workflow struct {
 	OpenChildRunCount int64 `json:"-" msg:"oc,omitempty"`
 }
 
-// MaxWorkflowVersion is the highest workflow version that a request may name.
-const MaxWorkflowVersion = min(math.MaxInt, 1<<53-1)
+// HighestWorkflowVersion is the highest workflow version that a request may name.
+const HighestWorkflowVersion = min(math.MaxInt, 1<<53-1)
 
 // VersionGap is a range of unused version numbers: those between LastBefore and FirstAfter, exclusive.
 type VersionGap struct {

@@ -356,7 +356,7 @@ func (b *Bootstrapper) pollProposer(ctx context.Context, p Proposal) (waitReason
 // proposal is given up.
 func (b *Bootstrapper) tryPropose(ctx context.Context, list []Server) (waitReason string, err error) {
 	others := slices.DeleteFunc(slices.Clone(list), func(s Server) bool { return s.ID == b.cfg.NodeID })
-	waitReason = b.requestVotes(ctx, others, methodReady, readyRequest{ProposedVoters: list, ExpectedNodes: b.cfg.ExpectedNodes})
+	waitReason = b.requestVotes(ctx, others, methodCheckReady, readyRequest{ProposedVoters: list, ExpectedNodes: b.cfg.ExpectedNodes})
 	if waitReason != "" || ctx.Err() != nil {
 		return waitReason, context.Cause(ctx)
 	}

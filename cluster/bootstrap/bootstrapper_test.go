@@ -105,13 +105,13 @@ func TestExtraNodeJoinsAfterBootstrap(t *testing.T) {
 func TestOverlappingViewsFormOneCluster(t *testing.T) {
 	runSynctest(t, func(t *testing.T) {
 		w := newSimulation(t, 1)
-		w.partitioned[[2]string{"n-a", "n-d"}] = true // {a,b,c} or {b,c,d}
+		w.partitionedPairs[[2]string{"n-a", "n-d"}] = true // {a,b,c} or {b,c,d}
 		for i := range 4 {
 			w.start(nodeID(i), 3)
 		}
 		w.runUntil("begun", func() bool { return w.allDecided("n-a", "n-b", "n-c") || w.allDecided("n-b", "n-c", "n-d") })
 		w.mu.Lock()
-		clear(w.partitioned)
+		clear(w.partitionedPairs)
 		w.mu.Unlock()
 		w.runUntil("decided", func() bool { return w.allDecided("n-a", "n-b", "n-c", "n-d") })
 		w.assertSingleCluster()
@@ -134,7 +134,7 @@ func TestPartitionedNodesDoNotBootstrap(t *testing.T) {
 				w := newSimulation(t, 1)
 				for _, a := range tt.groups[0] {
 					for _, b := range tt.groups[1] {
-						w.partitioned[[2]string{a, b}] = true
+						w.partitionedPairs[[2]string{a, b}] = true
 					}
 				}
 				all := slices.Concat(tt.groups...)
@@ -146,7 +146,7 @@ func TestPartitionedNodesDoNotBootstrap(t *testing.T) {
 				if len(w.votersByBootstrappedCluster) != 0 {
 					t.Errorf("half of the nodes have begun: %v", w.votersByBootstrappedCluster)
 				}
-				clear(w.partitioned)
+				clear(w.partitionedPairs)
 				w.mu.Unlock()
 				w.runUntil("decided", func() bool { return w.allDecided(all...) })
 				w.assertSingleCluster()
@@ -196,7 +196,7 @@ func TestNodeJoinsExistingCluster(t *testing.T) {
 			w := newSimulation(t, 1)
 			w.start("n-z", 1)
 			w.runUntil("decided", func() bool { return w.allDecided("n-z") })
-			w.markMember("n-z")
+			w.markMemberIfDecided("n-z")
 			cluster, _ := w.assertSingleCluster()
 			w.start("n-a", expect)
 			w.runUntil("decided", func() bool { return w.allDecided("n-a") })
@@ -217,7 +217,7 @@ func TestNodeJoinsExistingCluster(t *testing.T) {
 
 // TestProposerCrash kills the proposer when its first message of a kind arrives.
 func TestProposerCrash(t *testing.T) {
-	for _, method := range []string{methodReady, methodPromise} {
+	for _, method := range []string{methodCheckReady, methodPromise} {
 		t.Run("at "+method, func(t *testing.T) {
 			runSynctest(t, func(t *testing.T) {
 				w := newSimulation(t, 1)

@@ -76,10 +76,10 @@ func TestDurableStateTransitions(t *testing.T) {
 func FuzzHandlers(f *testing.F) {
 	f.Add(methodPromise, []byte(`{"proposer":"n-b","number":1,"cluster":"c","servers":[{"id":"n-a","address":"a:1"},{"id":"n-b","address":"b:1"}]}`))
 	f.Add(methodPromise, []byte(`{"proposer":"n-b","number":1,"cluster":"c","servers":[{"id":"n-b"},{"id":"n-b"}]}`))
-	f.Add(methodReady, []byte(`{"expect":2,"servers":null}`))
+	f.Add(methodCheckReady, []byte(`{"expect":2,"servers":null}`))
 	f.Add(methodProposalStatus, []byte(`[]`))
 	f.Fuzz(func(t *testing.T, method string, body []byte) {
-		d := &fakeStore{tornWrite: func() (bool, bool) { return false, false }}
+		d := &fakeStore{drawTornWrite: func() (bool, bool) { return false, false }}
 		fo, err := newBootstrapper(Config{NodeID: "n-a", Address: "a:1", ExpectedNodes: 2, Peers: func() []gossip.Peer { return nil }, Call: failingCall}, d)
 		if err != nil {
 			t.Fatal(err)

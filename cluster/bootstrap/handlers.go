@@ -10,7 +10,7 @@ import (
 
 // Methods that new nodes call on each other.
 const (
-	methodReady          = "founding.ready"
+	methodCheckReady     = "founding.ready"
 	methodPromise        = "founding.promise"
 	methodProposalStatus = "founding.status"
 )
@@ -56,7 +56,7 @@ func callPeer[A any](ctx context.Context, f *Bootstrapper, limit time.Duration, 
 // long as the node runs, not only while Run does.
 func (b *Bootstrapper) Handlers() map[string]func(ctx context.Context, from string, body []byte) ([]byte, error) {
 	return map[string]func(context.Context, string, []byte) ([]byte, error){
-		methodReady:          jsonHandler(b.handleReady),
+		methodCheckReady:     jsonHandler(b.handleReady),
 		methodPromise:        jsonHandler(b.handlePromise),
 		methodProposalStatus: jsonHandler(b.handleStatus),
 	}
@@ -76,7 +76,7 @@ func jsonHandler[Q, A any](handle func(from string, q Q) (A, error)) func(contex
 	}
 }
 
-func rejectVote(reason string) voteReply { return voteReply{RejectReason: reason} }
+func rejectionReply(reason string) voteReply { return voteReply{RejectReason: reason} }
 
 // inactiveReason says why this node takes no part now, "" when it does. The caller holds mu.
 func (b *Bootstrapper) inactiveReason() string {
@@ -98,21 +98,21 @@ func (b *Bootstrapper) handleReady(from string, q readyRequest) (voteReply, erro
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if reason := b.inactiveReason(); reason != "" {
-		return rejectVote(reason), nil
+		return rejectionReply(reason), nil
 	}
 	if promised := b.durableState.PromisedProposal; promised != nil && promised.ProposerID != from {
 		b.wake() // to ask whether that is still so
-		return rejectVote("it has promised to begin a cluster with " + promised.String()), nil
+		return rejectionReply("it has promised to begin a cluster with " + promised.String()), nil
 	}
 	switch {
 	case b.cfg.ExpectedNodes != q.ExpectedNodes:
-		return rejectVote(fmt.Sprintf("it was started with --bootstrap-expect %d, and %s with %d: start all of them with the same number", b.cfg.ExpectedNodes, from, q.ExpectedNodes)), nil
+		return rejectionReply(fmt.Sprintf("it was started with --bootstrap-expect %d, and %s with %d: start all of them with the same number", b.cfg.ExpectedNodes, from, q.ExpectedNodes)), nil
 	case len(v.existingClusterIDs) > 0:
-		return rejectVote("it sees a cluster that is there already"), nil
+		return rejectionReply("it sees a cluster that is there already"), nil
 	case hold != "":
-		return rejectVote(hold), nil
+		return rejectionReply(hold), nil
 	case !slices.Equal(serverIDs(v.initialVoters), serverIDs(q.ProposedVoters)):
-		return rejectVote("it sees " + v.describeNewNodes(b.cfg.NodeID)), nil
+		return rejectionReply("it sees " + v.describeNewNodes(b.cfg.NodeID)), nil
 	}
 	return voteReply{OK: true}, nil
 }
@@ -120,16 +120,16 @@ func (b *Bootstrapper) handleReady(from string, q readyRequest) (voteReply, erro
 // handlePromise binds this node.
 func (b *Bootstrapper) handlePromise(from string, p Proposal) (voteReply, error) {
 	if err := p.validate(from, b.cfg.NodeID, b.cfg.ExpectedNodes); err != nil {
-		return rejectVote(err.Error()), nil //nolint:nilerr // the answer says it
+		return rejectionReply(err.Error()), nil //nolint:nilerr // the answer says it
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if reason := b.inactiveReason(); reason != "" {
-		return rejectVote(reason), nil
+		return rejectionReply(reason), nil
 	}
 	r, err := b.durableState.promise(p)
 	if err != nil {
-		return rejectVote(err.Error()), nil //nolint:nilerr // the answer says it
+		return rejectionReply(err.Error()), nil //nolint:nilerr // the answer says it
 	}
 	if err := b.saveState(r, nil); err != nil {
 		return voteReply{}, err

@@ -8,7 +8,7 @@ import (
 )
 
 // TestRandomFaultsNeverBootstrapTwice injects message loss, partitions and crashes, with many
-// seeds. After each bootstrap, simulation.recordBootstrap checks that no two clusters share a node.
+// seeds. After each bootstrap, simulation.checkAndRecordBootstrap checks that no two clusters share a node.
 // With too few nodes for two clusters, at most one may form. Finally all faults are healed, and
 // every node must reach a decision.
 func TestRandomFaultsNeverBootstrapTwice(t *testing.T) {
@@ -29,9 +29,9 @@ func runRandomFaults(t *testing.T, seed uint64) {
 	}
 	expect := 2 + draw(3)
 	total := expect + draw(expect+2) // up to 2n+1 nodes: then two lists may begin
-	w.alwaysReady = draw(2) == 0
+	w.forceReadyReplies = draw(2) == 0
 	w.lossRate, w.tornWriteRate = float64(draw(30))/100, float64(draw(30))/100
-	w.maxDelay, w.maxStaleness = time.Duration(1+draw(200))*time.Millisecond, time.Duration(draw(3)*draw(2000))*time.Millisecond
+	w.maxDelay, w.maxGossipStaleness = time.Duration(1+draw(200))*time.Millisecond, time.Duration(draw(3)*draw(2000))*time.Millisecond
 	for i := range total {
 		w.start(nodeID(i), expect)
 	}
@@ -41,29 +41,29 @@ func runRandomFaults(t *testing.T, seed uint64) {
 		case 0:
 			w.kill(id)
 		case 1, 2:
-			w.restart(id, expect)
+			w.restartIfDead(id, expect)
 		case 3, 4:
 			w.mu.Lock()
-			w.partitioned[[2]string{id, nodeID(w.rng.IntN(total))}] = true
+			w.partitionedPairs[[2]string{id, nodeID(w.rng.IntN(total))}] = true
 			w.mu.Unlock()
 		case 5:
 			w.mu.Lock()
-			clear(w.partitioned)
+			clear(w.partitionedPairs)
 			w.mu.Unlock()
 		case 6:
-			w.markMember(id)
+			w.markMemberIfDecided(id)
 		}
 		time.Sleep(time.Duration(draw(1000)) * time.Millisecond)
 	}
 	w.mu.Lock()
-	clear(w.partitioned)
-	w.lossRate, w.tornWriteRate, w.maxStaleness, w.alwaysReady = 0, 0, 0, false
+	clear(w.partitionedPairs)
+	w.lossRate, w.tornWriteRate, w.maxGossipStaleness, w.forceReadyReplies = 0, 0, 0, false
 	w.mu.Unlock()
 	time.Sleep(time.Minute) // who is dying dies
 	all := make([]string, total)
 	for i := range all {
 		all[i] = nodeID(i)
-		w.restart(all[i], expect)
+		w.restartIfDead(all[i], expect)
 	}
 	w.runUntil("decided", func() bool { return w.allDecided(all...) })
 	w.mu.Lock()
@@ -73,8 +73,8 @@ func runRandomFaults(t *testing.T, seed uint64) {
 	}
 }
 
-// restart begins a new life, unless the node's last one goes on well.
-func (si *simulation) restart(id string, expect int) {
+// restartIfDead begins a new life, unless the node's last one goes on well.
+func (si *simulation) restartIfDead(id string, expect int) {
 	si.mu.Lock()
 	p := si.nodes[id]
 	dead := p.bootstrapper == nil || p.err != nil

@@ -21,19 +21,19 @@ import (
 // simulation is some nodes, what they see of each other, and the messages between them, in
 // a bubble of virtual time.
 type simulation struct {
-	t             *testing.T
-	rng           *rand.Rand
-	lossRate      float64                       // of a question, and of an answer
-	tornWriteRate float64                       // chance of a crash in the middle of a save
-	maxDelay      time.Duration                 // longest of a message
-	maxStaleness  time.Duration                 // how old what a node sees of another may be
-	onRequest     func(from, to, method string) // sees each question as it arrives; nil for none
-	alwaysReady   bool                          // all say that they are ready: safety may not depend on that question
-	running       sync.WaitGroup
+	t                  *testing.T
+	rng                *rand.Rand
+	lossRate           float64                       // of a question, and of an answer
+	tornWriteRate      float64                       // chance of a crash in the middle of a save
+	maxDelay           time.Duration                 // longest of a message
+	maxGossipStaleness time.Duration                 // how old what a node sees of another may be
+	onRequest          func(from, to, method string) // sees each question as it arrives; nil for none
+	forceReadyReplies  bool                          // all say that they are ready: safety may not depend on that question
+	runWG              sync.WaitGroup
 
 	mu                          sync.Mutex
 	nodes                       map[string]*simNode
-	partitioned                 map[[2]string]bool
+	partitionedPairs            map[[2]string]bool
 	cachedPeerViews             map[[2]string]cachedPeer
 	votersByBootstrappedCluster map[string][]string // by cluster id, who begins it
 }
@@ -60,9 +60,9 @@ type simNode struct {
 type fakeStore struct {
 	mu    sync.Mutex
 	state durableState
-	// tornWrite is asked before a save: crash in the middle of it?
-	tornWrite func() (crash, written bool)
-	saveErr   error
+	// drawTornWrite is asked before a save: crash in the middle of it?
+	drawTornWrite func() (crash, written bool)
+	saveErr       error
 }
 
 var errCrashed = errors.New("the process died")
@@ -79,7 +79,7 @@ func (s *fakeStore) save(r durableState) error {
 	if s.saveErr != nil {
 		return s.saveErr
 	}
-	crash, written := s.tornWrite()
+	crash, written := s.drawTornWrite()
 	if !crash || written {
 		s.state = r
 	}
@@ -92,13 +92,13 @@ func (s *fakeStore) save(r durableState) error {
 func newSimulation(t *testing.T, seed uint64) *simulation {
 	w := &simulation{
 		t: t, rng: rand.New(rand.NewPCG(seed, 1)), nodes: make(map[string]*simNode), maxDelay: 5 * time.Millisecond,
-		partitioned: make(map[[2]string]bool), cachedPeerViews: make(map[[2]string]cachedPeer), votersByBootstrappedCluster: make(map[string][]string),
+		partitionedPairs: make(map[[2]string]bool), cachedPeerViews: make(map[[2]string]cachedPeer), votersByBootstrappedCluster: make(map[string][]string),
 	}
 	t.Cleanup(func() {
 		for _, id := range w.ids() {
 			w.kill(id)
 		}
-		w.running.Wait()
+		w.runWG.Wait()
 	})
 	return w
 }
@@ -136,7 +136,7 @@ func (si *simulation) start(id string, expect int) *simNode {
 	p.expectedNodes, p.runResult, p.err, p.logs = expect, "", nil, &logBuffer{}
 	si.mu.Unlock()
 	p.disk.mu.Lock()
-	p.disk.tornWrite = si.drawTornWrite
+	p.disk.drawTornWrite = si.drawTornWrite
 	p.disk.mu.Unlock()
 
 	f, err := newBootstrapper(Config{
@@ -159,7 +159,7 @@ func (si *simulation) start(id string, expect int) *simNode {
 	if member {
 		return p
 	}
-	si.running.Go(func() {
+	si.runWG.Go(func() {
 		initialVoters, cluster, err := f.Run(ctx)
 		si.mu.Lock()
 		defer si.mu.Unlock()
@@ -172,15 +172,15 @@ func (si *simulation) start(id string, expect int) *simNode {
 		p.runResult = "joins " + cluster
 		if initialVoters != nil {
 			p.runResult = "begins " + cluster
-			si.recordBootstrap(cluster, initialVoters)
+			si.checkAndRecordBootstrap(cluster, initialVoters)
 		}
 	})
 	return p
 }
 
-// recordBootstrap checks the invariant: nobody is in two lists that have begun. The caller holds
+// checkAndRecordBootstrap checks the invariant: nobody is in two lists that have begun. The caller holds
 // mu.
-func (si *simulation) recordBootstrap(cluster string, initialVoters []raft.Server) {
+func (si *simulation) checkAndRecordBootstrap(cluster string, initialVoters []raft.Server) {
 	var list []string
 	for _, s := range initialVoters {
 		list = append(list, string(s.ID))
@@ -199,8 +199,8 @@ func (si *simulation) recordBootstrap(cluster string, initialVoters []raft.Serve
 	si.votersByBootstrappedCluster[cluster] = list
 }
 
-// markMember makes members of those that have decided: they have written their log.
-func (si *simulation) markMember(id string) {
+// markMemberIfDecided makes members of those that have decided: they have written their log.
+func (si *simulation) markMemberIfDecided(id string) {
 	si.mu.Lock()
 	defer si.mu.Unlock()
 	if p := si.nodes[id]; p.runResult != "" {
@@ -223,7 +223,7 @@ func (si *simulation) kill(id string) {
 }
 
 func (si *simulation) connected(a, b string) bool {
-	return !si.partitioned[[2]string{a, b}] && !si.partitioned[[2]string{b, a}]
+	return !si.partitionedPairs[[2]string{a, b}] && !si.partitionedPairs[[2]string{b, a}]
 }
 
 // gossipView is what gossip tells a node.
@@ -246,7 +246,7 @@ func (si *simulation) gossipView(id string) []gossip.Peer {
 				peer.ClusterID = p.bootstrapper.ClusterID()
 			}
 		}
-		si.cachedPeerViews[[2]string{id, other}] = cachedPeer{peer, time.Now().Add(time.Duration(si.rng.Int64N(int64(si.maxStaleness) + 1)))}
+		si.cachedPeerViews[[2]string{id, other}] = cachedPeer{peer, time.Now().Add(time.Duration(si.rng.Int64N(int64(si.maxGossipStaleness) + 1)))}
 		peers = append(peers, peer)
 	}
 	return peers
@@ -283,7 +283,7 @@ func (si *simulation) call(ctx context.Context, from string, generation int, to,
 		onRequest(from, to, method)
 	}
 	si.mu.Lock()
-	p, alwaysReady := si.nodes[to], si.alwaysReady
+	p, alwaysReady := si.nodes[to], si.forceReadyReplies
 	var h func(context.Context, string, []byte) ([]byte, error)
 	if p != nil {
 		h = p.handlers[method]
@@ -293,7 +293,7 @@ func (si *simulation) call(ctx context.Context, from string, generation int, to,
 		return nil, errMessageLost
 	}
 	resp, err := h(ctx, from, body)
-	if alwaysReady && method == methodReady {
+	if alwaysReady && method == methodCheckReady {
 		resp, err = []byte(`{"ok":true}`), nil
 	}
 	if lost := simulateNetwork(); lost != nil {

@@ -16,9 +16,9 @@ func BenchmarkPropose(b *testing.B) {
 		for _, callers := range []int{1, 16, 256} {
 			b.Run(fmt.Sprintf("on=%s/callers=%d", on, callers), func(b *testing.B) {
 				c := Start(b, Config{RealFSM: true, Log: slog.New(slog.DiscardHandler)})
-				n := c.Leader()
+				n := c.AwaitLeader()
 				if on == "follower" {
-					n = c.Followers()[0]
+					n = c.AwaitFollowers()[0]
 				}
 				if _, err := n.Propose(b.Context(), NewSubmitItem("0", "")); err != nil {
 					b.Fatal(err)
@@ -52,8 +52,8 @@ func BenchmarkPropose(b *testing.B) {
 // BenchmarkReadIndex reads on a follower, after each write and between them.
 func BenchmarkReadIndex(b *testing.B) {
 	c := Start(b, Config{RealFSM: true, Log: slog.New(slog.DiscardHandler)})
-	f := c.Followers()[0]
-	l := c.Leader()
+	f := c.AwaitFollowers()[0]
+	l := c.AwaitLeader()
 	b.Run("alone", func(b *testing.B) {
 		for b.Loop() {
 			if _, err := f.ReadIndex(b.Context()); err != nil {
@@ -63,7 +63,7 @@ func BenchmarkReadIndex(b *testing.B) {
 	})
 	b.Run("after a write on the leader", func(b *testing.B) {
 		for b.Loop() {
-			c.Propose(l, NewSubmitItem("1", ""))
+			c.MustProposeWithRetry(l, NewSubmitItem("1", ""))
 			if _, err := f.ReadIndex(b.Context()); err != nil {
 				b.Fatal(err)
 			}

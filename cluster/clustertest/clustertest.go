@@ -228,8 +228,8 @@ func (c *Cluster) await(description string, f func() bool) {
 	}
 }
 
-// Leader waits for a node that leads, other than those given.
-func (c *Cluster) Leader(except ...*Node) (leader *Node) {
+// AwaitLeader waits for a node that leads, other than those given.
+func (c *Cluster) AwaitLeader(except ...*Node) (leader *Node) {
 	c.t.Helper()
 	c.await("a node led", func() bool {
 		for _, n := range c.Nodes {
@@ -242,10 +242,10 @@ func (c *Cluster) Leader(except ...*Node) (leader *Node) {
 	return leader
 }
 
-// Followers waits until all running nodes know one leader, and returns the others.
-func (c *Cluster) Followers() (followers []*Node) {
+// AwaitFollowers waits until all running nodes know one leader, and returns the others.
+func (c *Cluster) AwaitFollowers() (followers []*Node) {
 	c.t.Helper()
-	leader := c.Leader()
+	leader := c.AwaitLeader()
 	c.await("all nodes knew the leader", func() bool {
 		followers = followers[:0]
 		for _, n := range c.Nodes {
@@ -280,9 +280,9 @@ func NewSubmitItem(payload, requestID string) command.Item {
 	return it
 }
 
-// Propose proposes items on a node. Like a client, it retries if nothing was recorded, and after an
+// MustProposeWithRetry proposes items on a node. Like a client, it retries if nothing was recorded, and after an
 // unknown outcome if every item has a request ID.
-func (c *Cluster) Propose(n *Node, items ...command.Item) []command.Result {
+func (c *Cluster) MustProposeWithRetry(n *Node, items ...command.Item) []command.Result {
 	c.t.Helper()
 	idempotent := !slices.ContainsFunc(items, func(it command.Item) bool { return it.Request == nil })
 	for {
@@ -301,7 +301,7 @@ func (c *Cluster) Propose(n *Node, items ...command.Item) []command.Result {
 func (c *Cluster) AwaitConvergence() {
 	c.t.Helper()
 	hashes := map[string]string{}
-	results := c.Propose(c.Leader(), command.Item{Command: &command.Verify{}})
+	results := c.MustProposeWithRetry(c.AwaitLeader(), command.Item{Command: &command.Verify{}})
 	index := results[0].Index
 	for _, n := range c.Nodes {
 		if n.Node == nil {

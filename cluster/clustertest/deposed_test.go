@@ -28,8 +28,8 @@ func testDeposedLeader(t *testing.T) {
 	h.runWithClients(1, 24, 12, func(*rand.Rand) {
 		// Raft draws its timeouts: in some rounds the old leader has stepped down before there is a new one.
 		for round := 0; round < 2 || both == 0 && round < 100; round++ {
-			l := h.c.Leader()
-			others := h.c.Followers()
+			l := h.c.AwaitLeader()
+			others := h.c.AwaitFollowers()
 			for _, f := range others {
 				h.c.Net.SetLinkFaults(f.ID, l.ID, LinkFaults{Delay: 300 * time.Millisecond})
 			}

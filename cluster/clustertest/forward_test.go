@@ -17,8 +17,8 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 )
 
-// synctestRunner runs subtests in virtual time.
-func synctestRunner(t *testing.T) func(name string, test func(t *testing.T)) {
+// newSynctestSubtestRunner runs subtests in virtual time.
+func newSynctestSubtestRunner(t *testing.T) func(name string, test func(t *testing.T)) {
 	return func(name string, test func(t *testing.T)) {
 		t.Run(name, func(t *testing.T) { synctest.Test(t, test) })
 	}
@@ -26,10 +26,10 @@ func synctestRunner(t *testing.T) func(name string, test func(t *testing.T)) {
 
 func TestForward(t *testing.T) {
 	t.Parallel()
-	run := synctestRunner(t)
+	run := newSynctestSubtestRunner(t)
 	run("a follower records, and reads what it has recorded", func(t *testing.T) {
 		c := Start(t, Config{})
-		for i, f := range c.Followers() {
+		for i, f := range c.AwaitFollowers() {
 			for j := range 10 {
 				payload := fmt.Sprint(i*10 + j)
 				results, err := f.Propose(t.Context(), NewSubmitItem(payload, ""))
@@ -46,7 +46,7 @@ func TestForward(t *testing.T) {
 
 	run("a call may be larger than a request to the leader", func(t *testing.T) {
 		c := Start(t, Config{})
-		f := c.Followers()[0]
+		f := c.AwaitFollowers()[0]
 		var items []command.Item
 		for i := range 2000 {
 			items = append(items, NewSubmitItem(fmt.Sprintf("%q", strconv.Itoa(i)+strings.Repeat(" ", 10_000)), ""))
@@ -67,11 +67,11 @@ func TestForward(t *testing.T) {
 	run("nobody waits for raft to tell what is committed", func(t *testing.T) {
 		c := Start(t, Config{})
 		c.Net.SetAllLinkFaults(LinkFaults{Delay: time.Millisecond})
-		l, start := c.Leader(), time.Now()
-		for _, f := range c.Followers() {
+		l, start := c.AwaitLeader(), time.Now()
+		for _, f := range c.AwaitFollowers() {
 			for range 10 {
-				c.Propose(f, NewSubmitItem("1", ""))
-				c.Propose(l, NewSubmitItem("2", ""))
+				c.MustProposeWithRetry(f, NewSubmitItem("1", ""))
+				c.MustProposeWithRetry(l, NewSubmitItem("2", ""))
 				index, err := f.ReadIndex(t.Context())
 				if applied, _ := l.FakeMachine.AppliedPosition(); err != nil || index != applied {
 					t.Errorf("ReadIndex = %d, %v; the leader has applied %d", index, err, applied)
@@ -85,7 +85,7 @@ func TestForward(t *testing.T) {
 
 	run("many callers share few requests, and each gets its own results", func(t *testing.T) {
 		c := Start(t, Config{})
-		f := c.Followers()[0]
+		f := c.AwaitFollowers()[0]
 		c.Net.SetAllLinkFaults(LinkFaults{Delay: 5 * time.Millisecond})
 		var all sync.WaitGroup
 		for i := range 500 {
@@ -110,7 +110,7 @@ func TestForward(t *testing.T) {
 
 	run("a call larger than an entry is recorded", func(t *testing.T) {
 		c := Start(t, Config{})
-		f := c.Followers()[0]
+		f := c.AwaitFollowers()[0]
 		var items []command.Item
 		for i := range 5000 {
 			items = append(items, NewSubmitItem(strconv.Itoa(i), ""))
@@ -128,7 +128,7 @@ func TestForward(t *testing.T) {
 
 	run("a bad item is refused alone", func(t *testing.T) {
 		c := Start(t, Config{})
-		f := c.Followers()[0]
+		f := c.AwaitFollowers()[0]
 		if _, err := f.Propose(t.Context(), NewSubmitItem("1", string(make([]byte, command.MaxRequestIDBytes+1)))); job.KindOf(err) != job.Invalid {
 			t.Errorf("long request id: %v", err)
 		}
@@ -139,8 +139,8 @@ func TestForward(t *testing.T) {
 
 	run("a call waits for a leader, and not for ever", func(t *testing.T) {
 		c := Start(t, Config{})
-		l := c.Leader()
-		f := c.Followers()[0]
+		l := c.AwaitLeader()
+		f := c.AwaitFollowers()[0]
 		l.Crash()
 		start := time.Now()
 		if _, err := f.Propose(t.Context(), NewSubmitItem("1", "")); err != nil {
@@ -171,8 +171,8 @@ func TestForward(t *testing.T) {
 
 	run("what is in flight when the leader goes has an unknown outcome", func(t *testing.T) {
 		c := Start(t, Config{})
-		l := c.Leader()
-		f := c.Followers()[0]
+		l := c.AwaitLeader()
+		f := c.AwaitFollowers()[0]
 		release := l.FakeMachine.BlockApply()
 		got := make(chan error, 1)
 		go func() {
@@ -205,7 +205,7 @@ func TestForward(t *testing.T) {
 		}()
 		synctest.Wait()
 		c.Net.Isolate(leader.ID)
-		c.Leader(leader)
+		c.AwaitLeader(leader)
 		release()
 		synctest.Wait() // its answer is lost
 		c.Net.Heal()
@@ -219,20 +219,20 @@ func TestForward(t *testing.T) {
 	}
 	run("a request with an id is made again when the leader that records it goes", func(t *testing.T) {
 		c := Start(t, Config{})
-		l := c.Leader()
-		once(t, c, c.Followers()[0], l)
+		l := c.AwaitLeader()
+		once(t, c, c.AwaitFollowers()[0], l)
 	})
 	run("a request with an id is made again when this node leads no longer", func(t *testing.T) {
 		c := Start(t, Config{})
-		l := c.Leader()
+		l := c.AwaitLeader()
 		c.Net.Isolate(l.ID)
 		once(t, c, l, l)
 	})
 
 	run("nobody says that a request with an id was not recorded when it may have been", func(t *testing.T) {
 		c := Start(t, Config{})
-		l := c.Leader()
-		f := c.Followers()[0]
+		l := c.AwaitLeader()
+		f := c.AwaitFollowers()[0]
 		defer l.FakeMachine.BlockApply()()
 		got := make(chan error, 1)
 		go func() {
@@ -253,8 +253,8 @@ func TestForward(t *testing.T) {
 
 	run("a leader that hangs holds nobody up once there is another", func(t *testing.T) {
 		c := Start(t, Config{})
-		l := c.Leader()
-		f := c.Followers()[0]
+		l := c.AwaitLeader()
+		f := c.AwaitFollowers()[0]
 		defer l.FakeMachine.BlockApply()()
 		var all sync.WaitGroup
 		for i := range 8 {
@@ -279,18 +279,18 @@ func TestForward(t *testing.T) {
 		c := Start(t, Config{Configure: func(_ int, cfg *cluster.Config) {
 			cfg.OnLeadership = func(ctx context.Context, _ uint64) error { terms <- ctx; <-ctx.Done(); return nil }
 		}})
-		l := c.Leader()
+		l := c.AwaitLeader()
 		ctx := <-terms
-		c.Propose(l, NewSubmitItem("1", ""))
+		c.MustProposeWithRetry(l, NewSubmitItem("1", ""))
 		if _, err := l.Propose(ctx, NewSubmitItem("2", "")); err != nil {
 			t.Error(err)
 		}
-		f := c.Followers()[0]
+		f := c.AwaitFollowers()[0]
 		if _, err := f.Propose(ctx, NewSubmitItem("3", "")); !errors.Is(err, job.ErrNotLeader) {
 			t.Errorf("a follower forwarded a leader's decision: %v", err)
 		}
 		c.Net.Isolate(l.ID)
-		c.Leader(l)
+		c.AwaitLeader(l)
 		<-ctx.Done()
 		if _, err := l.Propose(ctx, NewSubmitItem("4", "")); err == nil {
 			t.Error("a deposed leader's decision was recorded")
@@ -309,10 +309,10 @@ func TestForward(t *testing.T) {
 				leaderChanges[n.ID] = append(leaderChanges[n.ID], id)
 			})
 		}})
-		first := c.Leader()
-		c.Followers()
+		first := c.AwaitLeader()
+		c.AwaitFollowers()
 		c.Net.Isolate(first.ID)
-		second := c.Leader(first)
+		second := c.AwaitLeader(first)
 		c.Net.Heal()
 		c.await("all knew the second leader", func() bool {
 			for _, n := range c.Nodes {

@@ -17,13 +17,13 @@ type clientHistory struct {
 	t *testing.T
 	c *Cluster
 
-	mu              sync.Mutex
-	ackedRequestIDs []string // request ids, in the order of their acknowledgements
-	jobByRequestID  map[string]job.ID
-	leaderByTerm    map[uint64]string
-	unknownOutcomes int
-	readCount       int
-	rejectedCount   int
+	mu                  sync.Mutex
+	ackedRequestIDs     []string // request ids, in the order of their acknowledgements
+	jobByRequestID      map[string]job.ID
+	leaderByTerm        map[uint64]string
+	unknownOutcomeCount int
+	readCount           int
+	rejectedCount       int
 }
 
 func newHistory(t *testing.T) *clientHistory {
@@ -73,7 +73,7 @@ func (h *clientHistory) submit(id string, r *rand.Rand) bool {
 	switch {
 	case err == nil:
 	case job.KindOf(err) == job.Unknown:
-		h.unknownOutcomes++
+		h.unknownOutcomeCount++
 		return false
 	case job.KindOf(err) == job.Unavailable, ctx.Err() != nil:
 		h.rejectedCount++
@@ -128,7 +128,7 @@ func (h *clientHistory) checkAckedJobsRecordedOnce() {
 	h.c.AwaitConvergence()
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	jobs := h.c.Leader().FakeMachine.JobPayloads()
+	jobs := h.c.AwaitLeader().FakeMachine.JobPayloads()
 	times := map[string]int{}
 	for _, p := range jobs {
 		times[p]++
@@ -143,7 +143,7 @@ func (h *clientHistory) checkAckedJobsRecordedOnce() {
 			h.t.Errorf("%s was acknowledged as job %d and is not there", id, got)
 		}
 	}
-	h.t.Logf("%d acknowledged, %d unknown, %d refused, %d reads, %d terms", len(h.ackedRequestIDs), h.unknownOutcomes, h.rejectedCount, h.readCount, len(h.leaderByTerm))
+	h.t.Logf("%d acknowledged, %d unknown, %d refused, %d reads, %d terms", len(h.ackedRequestIDs), h.unknownOutcomeCount, h.rejectedCount, h.readCount, len(h.leaderByTerm))
 }
 
 // runWithClients runs clients while f does something to the cluster.

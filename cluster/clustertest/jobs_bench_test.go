@@ -27,7 +27,7 @@ func BenchmarkJobs(b *testing.B) {
 	for _, callers := range []int{1, 64, 1024} {
 		b.Run(fmt.Sprintf("callers=%d", callers), func(b *testing.B) {
 			c := Start(b, Config{RealFSM: true, Log: slog.New(slog.DiscardHandler)})
-			n := c.Leader()
+			n := c.AwaitLeader()
 			agent := job.Agent{ID: "a", Name: "a", Session: "s", Node: "n1", Status: job.AgentReady}
 			if _, err := n.Propose(b.Context(), command.Item{Command: &command.SetAgent{Agent: agent}}); err != nil {
 				b.Fatal(err)

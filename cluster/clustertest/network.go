@@ -155,8 +155,8 @@ func (n *Network) ids() []string {
 	return ids
 }
 
-// endpoint returns a node that is up, nil when it isn't.
-func (n *Network) endpoint(id string) *endpoint {
+// liveEndpoint returns a node that is up, nil when it isn't.
+func (n *Network) liveEndpoint(id string) *endpoint {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if p := n.endpoints[id]; p != nil && p.processCtx.Err() == nil {

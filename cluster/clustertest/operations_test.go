@@ -42,22 +42,22 @@ func TestBulkOperationSurvivesFailovers(t *testing.T) {
 	if err := model.RestrictFilterStates(job.BulkRedrive, &f); err != nil {
 		t.Fatal(err)
 	}
-	id := x.Propose(x.Leader(), command.Item{Command: &command.StartOperation{Action: job.BulkRedrive, Filter: f.String(), MatchedJobCount: n}})[0].Job
+	id := x.MustProposeWithRetry(x.AwaitLeader(), command.Item{Command: &command.StartOperation{Action: job.BulkRedrive, Filter: f.String(), MatchedJobCount: n}})[0].Job
 	for _, done := range []int64{2000, 6000} {
-		l := x.Leader()
-		for o := operationOnNode(t, l, id); o.Done < done; o = operationOnNode(t, l, id) {
+		l := x.AwaitLeader()
+		for o := awaitOperationOnNode(t, l, id); o.Done < done; o = awaitOperationOnNode(t, l, id) {
 			time.Sleep(time.Millisecond)
 		}
 		i := x.NodeIndex(l)
 		l.Crash()
-		x.Leader()
+		x.AwaitLeader()
 		x.Start(i)
 	}
-	l := x.Leader()
-	o := operationOnNode(t, l, id)
-	for ; o.State == job.OperationRunning; o = operationOnNode(t, l, id) {
+	l := x.AwaitLeader()
+	o := awaitOperationOnNode(t, l, id)
+	for ; o.State == job.OperationRunning; o = awaitOperationOnNode(t, l, id) {
 		time.Sleep(5 * time.Millisecond)
-		l = x.Leader()
+		l = x.AwaitLeader()
 	}
 	if o.State != job.OperationCompleted || o.Done != n || o.Skipped != 0 || o.Failed != 0 {
 		t.Errorf("it is %+v", o)
@@ -70,8 +70,8 @@ func TestBulkOperationSurvivesFailovers(t *testing.T) {
 	x.AwaitConvergence()
 }
 
-// operationOnNode is the operation as a node knows it, which must have applied its start.
-func operationOnNode(t *testing.T, n *Node, id job.ID) *job.Operation {
+// awaitOperationOnNode is the operation as a node knows it, which must have applied its start.
+func awaitOperationOnNode(t *testing.T, n *Node, id job.ID) *job.Operation {
 	t.Helper()
 	for {
 		o, err := n.RealMachine.Operation(job.OperationKey("", id))
@@ -89,7 +89,7 @@ func operationOnNode(t *testing.T, n *Node, id job.ID) *job.Operation {
 func createDeadLetters(t *testing.T, x *Cluster, n int) (ids []job.ID) {
 	t.Helper()
 	record := func(items []command.Item) []command.Result {
-		results := x.Propose(x.Leader(), items...)
+		results := x.MustProposeWithRetry(x.AwaitLeader(), items...)
 		for _, r := range results {
 			if r.Err != nil {
 				t.Fatal(r.Err)

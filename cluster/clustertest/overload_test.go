@@ -60,12 +60,12 @@ func TestOverload(t *testing.T) {
 		}
 	}})
 	slowNode := c.Nodes[2]
-	l := c.Leader()
+	l := c.AwaitLeader()
 	if l == slowNode { // let one lead that isn't tired
 		if _, err := l.TransferLeadership(t.Context(), c.Nodes[0].ID); err != nil {
 			t.Fatal(err)
 		}
-		l = c.Leader(slowNode)
+		l = c.AwaitLeader(slowNode)
 	}
 	payload := `"` + strings.Repeat("x", 1000) + `"`
 	var mu sync.Mutex

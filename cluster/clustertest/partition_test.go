@@ -36,7 +36,7 @@ func TestPartitions(t *testing.T) {
 func runPartitions(t *testing.T, nodes int, seed uint64) {
 	h := newHistory(t)
 	h.startCluster(Config{NodeCount: nodes, NetworkSeed: seed, Log: slog.New(slog.DiscardHandler)})
-	h.c.Leader()
+	h.c.AwaitLeader()
 	h.runWithClients(seed, 4, 4, func(r *rand.Rand) {
 		for end := time.Now().Add(testenv.NormalOrLong(10*time.Second, 30*time.Second)); time.Now().Before(end); {
 			injectRandomFault(h.c, r)
@@ -44,7 +44,7 @@ func runPartitions(t *testing.T, nodes int, seed uint64) {
 		}
 		h.c.Net.Heal()
 		start := time.Now()
-		h.c.Propose(h.c.Leader(), NewSubmitItem("healed", ""))
+		h.c.MustProposeWithRetry(h.c.AwaitLeader(), NewSubmitItem("healed", ""))
 		if took := time.Since(start); took > 5*time.Second { // virtual
 			t.Errorf("the first commit after healing took %s", took)
 		}
@@ -118,7 +118,7 @@ func TestRollingRestart(t *testing.T) {
 // answers everybody; the clients of one that stops try once more, on another.
 func testRollingRestart(t *testing.T) {
 	c := Start(t, Config{Log: slog.New(slog.DiscardHandler)})
-	c.Followers()
+	c.AwaitFollowers()
 	c.Net.SetAllLinkFaults(LinkFaults{Delay: time.Millisecond, Jitter: time.Millisecond})
 	ctx, cancel := context.WithCancel(t.Context())
 	var all sync.WaitGroup
@@ -162,7 +162,7 @@ func testRollingRestart(t *testing.T) {
 			}
 			time.Sleep(500 * time.Millisecond)
 			c.Start(i)
-			c.Followers()
+			c.AwaitFollowers()
 			time.Sleep(time.Second)
 		}
 	}
@@ -170,7 +170,7 @@ func testRollingRestart(t *testing.T) {
 	all.Wait()
 	c.AwaitConvergence()
 	times := map[string]int{}
-	for _, p := range c.Leader().FakeMachine.JobPayloads() {
+	for _, p := range c.AwaitLeader().FakeMachine.JobPayloads() {
 		times[p]++
 	}
 	for p, n := range times {

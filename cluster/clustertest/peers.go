@@ -40,7 +40,7 @@ func (p *peerClient) Call(ctx context.Context, node, method string, body []byte)
 	case !sleep(ctx, delivery.delay):
 		return nil, context.Cause(ctx)
 	}
-	target := p.net.endpoint(node)
+	target := p.net.liveEndpoint(node)
 	if target == nil || p.processCtx.Err() != nil {
 		return nil, unreachableError(node)
 	}

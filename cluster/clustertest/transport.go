@@ -80,7 +80,7 @@ func (t *transport) deliver(ctx context.Context, rpc raft.RPC) bool {
 // timedResponse is the answer to a message, and when it was given.
 type timedResponse struct {
 	raft.RPCResponse
-	at time.Time
+	respondedAt time.Time
 }
 
 // send takes one message to another node, which was sent a while ago. Nil means that it
@@ -93,7 +93,7 @@ func (t *transport) send(ctx context.Context, sent time.Time, to string, command
 	if !sleep(ctx, f.delay-time.Since(sent)) {
 		return nil, nil //nolint:nilerr // the message came too late to matter
 	}
-	p := t.net.endpoint(to)
+	p := t.net.liveEndpoint(to)
 	if p == nil {
 		return nil, errConnRefused
 	}
@@ -125,7 +125,7 @@ func (t *transport) awaitResponse(ctx context.Context, from string, response <-c
 	select {
 	case got := <-response:
 		f := t.net.planRaftDelivery(from, t.id)
-		if f.lost || !sleep(ctx, f.delay-time.Since(got.at)) {
+		if f.lost || !sleep(ctx, f.delay-time.Since(got.respondedAt)) {
 			<-ctx.Done()
 			return nil, errTimeout
 		}

@@ -17,7 +17,7 @@ func TestConcurrentUniqueSubmissions(t *testing.T) {
 	t.Parallel()
 	const clients, digests = 64, 5
 	c := Start(t, Config{RealFSM: true})
-	c.Propose(c.Leader(), command.Item{Command: &command.Migrate{ToVersion: schema.NewestVersion}})
+	c.MustProposeWithRetry(c.AwaitLeader(), command.Item{Command: &command.Migrate{ToVersion: schema.NewestSupportedVersion}})
 	created := make([]map[job.ID]int, digests) // by digest, how many clients were told that it is theirs
 	for i := range created {
 		created[i] = map[job.ID]int{}
@@ -35,7 +35,7 @@ func TestConcurrentUniqueSubmissions(t *testing.T) {
 						Unique: &job.Unique{Digest: fmt.Sprint(digest), OnConflict: job.OnConflict(client % 2)}, // return or reject
 					}},
 				}
-				r := c.Propose(c.Nodes[client%len(c.Nodes)], it)[0]
+				r := c.MustProposeWithRetry(c.Nodes[client%len(c.Nodes)], it)[0]
 				mu.Lock()
 				defer mu.Unlock()
 				switch {
@@ -55,13 +55,13 @@ func TestConcurrentUniqueSubmissions(t *testing.T) {
 				if winners != 1 {
 					t.Errorf("job %d was made for %d clients", id, winners)
 				}
-				c.Propose(c.Leader(), command.Item{Request: command.NewRequest(fmt.Sprint("cancel ", id)), Command: &command.Cancel{Job: id}})
+				c.MustProposeWithRetry(c.AwaitLeader(), command.Item{Request: command.NewRequest(fmt.Sprint("cancel ", id)), Command: &command.Cancel{Job: id}})
 			}
 		}
 		if round%4 == 3 {
-			l := c.Leader()
+			l := c.AwaitLeader()
 			c.Net.Isolate(l.ID)
-			c.Leader(l)
+			c.AwaitLeader(l)
 			c.Net.Heal()
 		}
 	}

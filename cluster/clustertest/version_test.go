@@ -45,17 +45,17 @@ func (f *submitWithFutureField) MarshalMsg(b []byte) ([]byte, error) {
 // makeLeader makes a node the leader.
 func (c *Cluster) makeLeader(n *Node) {
 	c.t.Helper()
-	for c.Leader() != n {
-		if _, err := c.Leader().TransferLeadership(context.WithoutCancel(c.t.Context()), n.ID); err != nil && job.KindOf(err) != job.Unavailable {
+	for c.AwaitLeader() != n {
+		if _, err := c.AwaitLeader().TransferLeadership(context.WithoutCancel(c.t.Context()), n.ID); err != nil && job.KindOf(err) != job.Unavailable {
 			c.t.Fatal(err)
 		}
-		c.Followers()
+		c.AwaitFollowers()
 	}
 }
 
 func TestMixedVersions(t *testing.T) {
 	t.Parallel()
-	run := synctestRunner(t)
+	run := newSynctestSubtestRunner(t)
 	versions := func(i int, cfg *cluster.Config) {
 		cfg.Version = "2.0.0"
 		if i == 2 {
@@ -66,14 +66,14 @@ func TestMixedVersions(t *testing.T) {
 		c := Start(t, Config{Configure: versions})
 		c.makeLeader(c.Nodes[0])
 		old := c.Nodes[2]
-		old.FakeMachine.RejectCommands(func(cmd command.Command) bool { return cmd.Kind() == command.KindTrimFeed })
-		c.Propose(c.Nodes[1], NewSubmitItem("before", ""))
-		c.Propose(c.Nodes[1], command.Item{Command: &command.TrimFeed{}})
+		old.FakeMachine.FailApplyOnCommands(func(cmd command.Command) bool { return cmd.Kind() == command.KindTrimFeed })
+		c.MustProposeWithRetry(c.Nodes[1], NewSubmitItem("before", ""))
+		c.MustProposeWithRetry(c.Nodes[1], command.Item{Command: &command.TrimFeed{}})
 		err := old.Wait()
 		if err == nil || !strings.Contains(err.Error(), `a command of kind 21, written by version "2.0.0", that this version does not know; start this node with that version or a newer one`) {
 			t.Errorf("the old node ended with %v", err)
 		}
-		c.Propose(c.Nodes[1], NewSubmitItem("after", ""))
+		c.MustProposeWithRetry(c.Nodes[1], NewSubmitItem("after", ""))
 		c.AwaitConvergence()
 		if old.FakeMachine.HasRequestID("after") {
 			t.Error("the old node went on")
@@ -90,7 +90,7 @@ func TestMixedVersions(t *testing.T) {
 		if job.KindOf(err) != job.Unavailable || !strings.Contains(err.Error(), `kind 250, which version "2.0.0" has written`) {
 			t.Errorf("error %v", err)
 		}
-		c.Propose(c.Nodes[0], NewSubmitItem("after", ""))
+		c.MustProposeWithRetry(c.Nodes[0], NewSubmitItem("after", ""))
 		c.AwaitConvergence()
 	})
 
@@ -99,8 +99,8 @@ func TestMixedVersions(t *testing.T) {
 		c.makeLeader(c.Nodes[0])
 		later := &submitWithFutureField{}
 		later.Spec = NewSubmitItem("later", "").Command.(*command.Submit).Spec
-		c.Propose(c.Nodes[0], command.Item{Command: later})
-		c.Propose(c.Nodes[0], NewSubmitItem("after", ""))
+		c.MustProposeWithRetry(c.Nodes[0], command.Item{Command: later})
+		c.MustProposeWithRetry(c.Nodes[0], NewSubmitItem("after", ""))
 		c.AwaitConvergence()
 		if got := strings.Join(c.Nodes[2].FakeMachine.JobPayloads(), " "); got != "later after" {
 			t.Errorf("jobs %s", got)
@@ -110,12 +110,12 @@ func TestMixedVersions(t *testing.T) {
 
 func TestRequestIDs(t *testing.T) {
 	t.Parallel()
-	run := synctestRunner(t)
+	run := newSynctestSubtestRunner(t)
 	run("a request whose answer was lost gets it from the next leader", func(t *testing.T) {
 		c := Start(t, Config{})
 		for round := range 6 {
-			l := c.Leader()
-			f := c.Followers()[round%2]
+			l := c.AwaitLeader()
+			f := c.AwaitFollowers()[round%2]
 			// The leader records, and can't tell anybody any more.
 			c.Net.CutOneWay(l.ID, f.ID)
 			ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
@@ -125,8 +125,8 @@ func TestRequestIDs(t *testing.T) {
 			}
 			cancel()
 			c.Net.Isolate(l.ID)
-			second := c.Propose(c.Leader(l), NewSubmitItem(id, id))
-			third := c.Propose(f, NewSubmitItem(id, id))
+			second := c.MustProposeWithRetry(c.AwaitLeader(l), NewSubmitItem(id, id))
+			third := c.MustProposeWithRetry(f, NewSubmitItem(id, id))
 			if second[0].Job != third[0].Job || second[0].Index != third[0].Index {
 				t.Errorf("%s was answered with %+v and with %+v", id, second, third)
 			}

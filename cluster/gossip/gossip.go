@@ -69,7 +69,7 @@ func New(cfg Config) (*Gossip, error) {
 	}
 	largest := *g.ownMeta.Load()
 	largest.ClusterID, largest.Version = maxLengthClusterID, ""
-	if _, err := (wireMeta{Meta: largest, HostnameAddress: g.advertisedNameAndPort()}).encode(); err != nil {
+	if _, err := (wireMeta{Meta: largest, HostnameAddress: g.hostnameAddressOrEmpty()}).encode(); err != nil {
 		return nil, err
 	}
 	return g, nil
@@ -78,8 +78,8 @@ func New(cfg Config) (*Gossip, error) {
 // maxLengthClusterID stands for a cluster's id when sizes are checked.
 const maxLengthClusterID = "00000000000000000000000000000000"
 
-// advertisedNameAndPort is the advertised address if it has a name, else "".
-func (g *Gossip) advertisedNameAndPort() string {
+// hostnameAddressOrEmpty is the advertised address if it has a name, else "".
+func (g *Gossip) hostnameAddressOrEmpty() string {
 	if _, err := netip.ParseAddrPort(g.cfg.AdvertiseAddress); err == nil {
 		return ""
 	}
@@ -93,7 +93,7 @@ func (g *Gossip) reloadOwnMeta() (bool, error) {
 	if old != nil && *old == meta {
 		return false, nil
 	}
-	b, err := wireMeta{Meta: meta, HostnameAddress: g.advertisedNameAndPort()}.encode()
+	b, err := wireMeta{Meta: meta, HostnameAddress: g.hostnameAddressOrEmpty()}.encode()
 	if err != nil {
 		return false, err
 	}
@@ -193,7 +193,7 @@ func (g *Gossip) eventLoop(ctx context.Context, s *memberlistSession) {
 			g.broadcastMeta(ctx, s)
 			g.knownPeers.pruneDead()
 			for _, c := range g.knownPeers.findDuplicateIDs(probesUntilDuplicateID * g.cfg.ProbeInterval) {
-				g.cfg.OnDuplicateID(c.node, c.oldestAddr, c.newestAddr)
+				g.cfg.OnDuplicateID(c.nodeID, c.oldestAddr, c.newestAddr)
 			}
 		}
 	}

@@ -307,7 +307,7 @@ func TestNewRejectsInvalidConfig(t *testing.T) {
 		NodeID: "n-a", AdvertiseAddress: "127.0.0.1:7701", PacketConn: p, Listener: l, Dial: nil,
 		PacketKeys: func() [][]byte { return nil }, LocalMeta: func() Meta { return Meta{} },
 	}
-	base.Dial = (&testNode{}).failDial
+	base.Dial = (&testNode{}).refusingDialFunc
 	tests := []struct {
 		name   string
 		change func(*Config)

@@ -9,7 +9,7 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-func (*testNode) failDial(context.Context, string, string) (net.Conn, error) {
+func (*testNode) refusingDialFunc(context.Context, string, string) (net.Conn, error) {
 	return nil, net.ErrClosed
 }
 

@@ -141,7 +141,7 @@ func (i *incarnation) supersedes(t *incarnation) bool {
 }
 
 // duplicateNode is a node id that two processes use.
-type duplicateNode struct{ node, oldestAddr, newestAddr string }
+type duplicateNode struct{ nodeID, oldestAddr, newestAddr string }
 
 // findDuplicateIDs returns the nodes that have had two live incarnations for longer than minAge.
 func (r *peerRegistry) findDuplicateIDs(minAge time.Duration) []duplicateNode {
@@ -159,7 +159,7 @@ func (r *peerRegistry) findDuplicateIDs(minAge time.Duration) []duplicateNode {
 			continue
 		}
 		slices.SortFunc(incarnations, func(a, b *incarnation) int { return cmp.Compare(a.startedUnixNano, b.startedUnixNano) })
-		found = append(found, duplicateNode{node: node, oldestAddr: incarnations[0].peer.Address, newestAddr: incarnations[len(incarnations)-1].peer.Address})
+		found = append(found, duplicateNode{nodeID: node, oldestAddr: incarnations[0].peer.Address, newestAddr: incarnations[len(incarnations)-1].peer.Address})
 	}
 	return found
 }

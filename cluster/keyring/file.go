@@ -112,7 +112,7 @@ func (r *Ring) Watch(ctx context.Context, log *slog.Logger) {
 			return
 		case <-tick.C:
 		}
-		changed, err := blocking.Reread(ctx, guard, r.Reload, r.keyFilePath)
+		changed, err := blocking.CallRejectingPipes(ctx, guard, r.Reload, r.keyFilePath)
 		switch {
 		case ctx.Err() != nil:
 			return

@@ -157,7 +157,7 @@ func (m *Mesh) Send(node, method string, body []byte) bool {
 		return true
 	}
 	p := m.getOrCreatePeer(node)
-	c := p.conn()
+	c := p.connIfOpen()
 	if c == nil {
 		p.skipBackoff()
 		m.metrics.droppedSends.Inc()

@@ -33,18 +33,18 @@ type conn struct {
 	// has returned, after which no handler is started.
 	closed, readerDone chan struct{}
 
-	mu                 sync.Mutex
-	closeErr           error // why it ended
-	sendQueue          []queuedMessage
-	queuedBytes        int
-	queuedUrgentBytes  int           // what of it was queued whatever the bound is
-	spaceAvailable     chan struct{} // closed when there is room again; nil when nobody waits
-	lastRequestID      uint64
-	pendingCalls       map[uint64]*pendingCall   // dialing side: what waits for an answer
-	streamReaders      map[uint64]*streamReader  // dialing side
-	activeRequests     map[uint64]*activeRequest // accepting side
-	activeRequestBytes int                       // total size of activeRequests
-	lastUsedAt         time.Time                 // dialing side: when something was asked last
+	mu                  sync.Mutex
+	closeErr            error // why it ended
+	sendQueue           []queuedMessage
+	queuedBytes         int
+	queuedUrgentBytes   int           // what of it was queued whatever the bound is
+	spaceAvailable      chan struct{} // closed when there is room again; nil when nobody waits
+	lastRequestID       uint64
+	pendingCalls        map[uint64]*pendingCall   // dialing side: what waits for an answer
+	streamReaders       map[uint64]*streamReader  // dialing side
+	inboundRequestsByID map[uint64]*activeRequest // accepting side
+	activeRequestBytes  int                       // total size of inboundRequestsByID
+	lastUsedAt          time.Time                 // dialing side: when something was asked last
 }
 
 // queuedMessage is a message in the send queue. call is set for a request, and stream for a message
@@ -62,7 +62,7 @@ func newConn(m *Mesh, node string, ws *websocket.Conn, nc net.Conn, dialed bool)
 		mesh: m, peerID: node, outbound: dialed, ws: ws, netConn: nc,
 		keepOpenWhenIdle: func() bool { return true },
 		writerWake:       make(chan struct{}, 1), closed: make(chan struct{}), readerDone: make(chan struct{}),
-		pendingCalls: make(map[uint64]*pendingCall), streamReaders: make(map[uint64]*streamReader), activeRequests: make(map[uint64]*activeRequest),
+		pendingCalls: make(map[uint64]*pendingCall), streamReaders: make(map[uint64]*streamReader), inboundRequestsByID: make(map[uint64]*activeRequest),
 		lastUsedAt: time.Now(),
 	}
 }

@@ -256,7 +256,7 @@ func TestCallCancellation(t *testing.T) {
 func TestReconnect(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, a, b := newMeshPair(t)
-		n.unreachable = map[string]bool{"b": true}
+		n.unreachableNodes = map[string]bool{"b": true}
 		ups, downs := 0, 0
 		a.OnPeerConnected(func(node string) {
 			if !a.Connected(node) {
@@ -276,7 +276,7 @@ func TestReconnect(t *testing.T) {
 		_, err := a.Call(t.Context(), "b", "echo", nil)
 		assertErrorCode(t, err, job.Unavailable, "node_unreachable")
 		n.mu.Lock()
-		n.unreachable = nil
+		n.unreachableNodes = nil
 		n.mu.Unlock()
 		// A node that connects is there: a does not wait for its next attempt.
 		if _, err := b.Call(t.Context(), "a", "nothing", nil); job.KindOf(err) != job.Invalid {
@@ -313,8 +313,8 @@ func TestReconnect(t *testing.T) {
 // seems to be open.
 func TestNewConnectionSupersedesOld(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := new(network)
-		b := n.mesh("b")
+		n := new(memNetwork)
+		b := n.newMesh("b")
 		var got []string
 		b.HandleSend("note", func(_ string, body []byte) {
 			time.Sleep(time.Second) // so that much waits
@@ -324,7 +324,7 @@ func TestNewConnectionSupersedesOld(t *testing.T) {
 		runMesh(t, b)
 		// Two meshes that say they are the same node: an old process and a new one.
 		quiet := func(c *Config) { c.HeartbeatTimeout = time.Hour }
-		older, newer := n.mesh("a", quiet), n.mesh("a", quiet)
+		older, newer := n.newMesh("a", quiet), n.newMesh("a", quiet)
 		runMesh(t, older)
 		runMesh(t, newer)
 		older.Connect("b")

@@ -183,7 +183,7 @@ func TestRejectedHandshakes(t *testing.T) {
 			"a stranger": {"", "x-1", upgradePath, http.StatusForbidden},
 			"elsewhere":  {"x", "x-1", "/", http.StatusNotFound},
 		} {
-			nc, err := n.dial(tt.from)(t.Context(), "b")
+			nc, err := n.dialerFrom(tt.from)(t.Context(), "b")
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -212,7 +212,7 @@ func TestRejectedHandshakes(t *testing.T) {
 			t.Error(err)
 		}
 		// Neither a word after connecting.
-		nc, err := n.dial("x")(t.Context(), "b")
+		nc, err := n.dialerFrom("x")(t.Context(), "b")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -225,9 +225,9 @@ func TestRejectedHandshakes(t *testing.T) {
 }
 
 // rawDial connects to b without a mesh.
-func rawDial(t *testing.T, n *network, from, epoch string) (*websocket.Conn, net.Conn) {
+func rawDial(t *testing.T, n *memNetwork, from, epoch string) (*websocket.Conn, net.Conn) {
 	t.Helper()
-	nc, err := n.dial(from)(t.Context(), "b")
+	nc, err := n.dialerFrom(from)(t.Context(), "b")
 	if err != nil {
 		t.Fatal(err)
 	}

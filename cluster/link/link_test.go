@@ -14,26 +14,26 @@ import (
 	dto "github.com/prometheus/client_model/go"
 )
 
-// network connects meshes in memory. What dial returns can be changed by a test.
-type network struct {
+// memNetwork connects meshes in memory. What dial returns can be changed by a test.
+type memNetwork struct {
 	mu             sync.Mutex
 	listenerByNode map[string]*pipeListener
 	// wrapConns, when set, is given each new connection's two ends.
 	wrapConns func(from, to string, dialing, accepting net.Conn) (net.Conn, net.Conn)
-	// unreachable lists the nodes that nobody reaches.
-	unreachable map[string]bool
-	dialCount   int
+	// unreachableNodes lists the nodes that nobody reaches.
+	unreachableNodes map[string]bool
+	dialCount        int
 }
 
-// peerConn is a connection that knows who is at the other end.
-type peerConn struct {
+// connWithPeerID is a connection that knows who is at the other end.
+type connWithPeerID struct {
 	net.Conn
 
 	peer string
 }
 
 func peerIDOfConn(c net.Conn) string {
-	if n, ok := c.(*peerConn); ok {
+	if n, ok := c.(*connWithPeerID); ok {
 		return n.peer
 	}
 	return ""
@@ -62,7 +62,7 @@ func (l *pipeListener) Accept() (net.Conn, error) {
 func (l *pipeListener) Close() error   { l.once.Do(func() { close(l.done) }); return nil }
 func (l *pipeListener) Addr() net.Addr { return &net.UnixAddr{Name: "pipe"} }
 
-func (n *network) listen(node string) *pipeListener {
+func (n *memNetwork) listen(node string) *pipeListener {
 	l := newPipeListener()
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -73,11 +73,11 @@ func (n *network) listen(node string) *pipeListener {
 	return l
 }
 
-func (n *network) dial(from string) func(context.Context, string) (net.Conn, error) {
+func (n *memNetwork) dialerFrom(from string) func(context.Context, string) (net.Conn, error) {
 	return func(ctx context.Context, to string) (net.Conn, error) {
 		n.mu.Lock()
 		n.dialCount++
-		l, cut, wrap := n.listenerByNode[to], n.unreachable[to], n.wrapConns
+		l, cut, wrap := n.listenerByNode[to], n.unreachableNodes[to], n.wrapConns
 		n.mu.Unlock()
 		if l == nil || cut {
 			return nil, errors.New("nobody there")
@@ -87,8 +87,8 @@ func (n *network) dial(from string) func(context.Context, string) (net.Conn, err
 			a, b = wrap(from, to, a, b)
 		}
 		select {
-		case l.conns <- &peerConn{b, from}:
-			return &peerConn{a, to}, nil
+		case l.conns <- &connWithPeerID{b, from}:
+			return &connWithPeerID{a, to}, nil
 		case <-l.done:
 			return nil, errors.New("nobody there")
 		case <-ctx.Done():
@@ -97,9 +97,9 @@ func (n *network) dial(from string) func(context.Context, string) (net.Conn, err
 	}
 }
 
-// mesh makes a mesh in the network; setup may change its configuration.
-func (n *network) mesh(node string, setup ...func(*Config)) *Mesh {
-	cfg := Config{NodeID: node, Dial: n.dial(node), Listener: n.listen(node), PeerID: peerIDOfConn}
+// newMesh makes a mesh in the network; setup may change its configuration.
+func (n *memNetwork) newMesh(node string, setup ...func(*Config)) *Mesh {
+	cfg := Config{NodeID: node, Dial: n.dialerFrom(node), Listener: n.listen(node), PeerID: peerIDOfConn}
 	for _, f := range setup {
 		f(&cfg)
 	}
@@ -123,10 +123,10 @@ func runMesh(t *testing.T, m *Mesh) (stop func()) {
 }
 
 // newMeshPair is two meshes, of which b has the usual handlers.
-func newMeshPair(t *testing.T, setup ...func(*Config)) (n *network, a, b *Mesh) {
+func newMeshPair(t *testing.T, setup ...func(*Config)) (n *memNetwork, a, b *Mesh) {
 	t.Helper()
-	n = new(network)
-	a, b = n.mesh("a", setup...), n.mesh("b", setup...)
+	n = new(memNetwork)
+	a, b = n.newMesh("a", setup...), n.newMesh("b", setup...)
 	b.Handle("echo", func(_ context.Context, from string, body []byte) ([]byte, error) {
 		return fmt.Appendf(nil, "%s:%s", from, body), nil
 	})

@@ -34,8 +34,8 @@ type Mesh struct {
 	streamHandlers              map[string]streamHandler
 	onConnected, onDisconnected []func(node string)
 
-	// activeHandlers are those of requests and streams under way.
-	activeHandlers sync.WaitGroup
+	// handlerWG are those of requests and streams under way.
+	handlerWG sync.WaitGroup
 
 	mu    sync.RWMutex
 	peers map[string]*peer
@@ -43,7 +43,7 @@ type Mesh struct {
 	startReconnectLoop func(*peer)
 	// inboundConns are the connections that other nodes made, the newest of each.
 	inboundConns map[string]*inboundConn
-	runEnded     chan struct{} // closed when Run ends
+	runDoneCh    chan struct{} // closed when Run ends
 	runCalled    bool
 
 	// extraWindowBytes is how much the windows of all streams have beyond the first, in bytes.
@@ -56,7 +56,7 @@ func New(cfg Config) *Mesh {
 	m := &Mesh{
 		cfg: cfg, log: cfg.Log,
 		callHandlers: make(map[string]callHandler), oneWayHandlers: make(map[string]oneWayHandler), streamHandlers: make(map[string]streamHandler),
-		peers: make(map[string]*peer), inboundConns: make(map[string]*inboundConn), runEnded: make(chan struct{}),
+		peers: make(map[string]*peer), inboundConns: make(map[string]*inboundConn), runDoneCh: make(chan struct{}),
 	}
 	m.metrics = newMetrics(cfg.Registerer, m)
 	return m
@@ -125,7 +125,7 @@ func (m *Mesh) Run(ctx context.Context) error {
 	<-ctx.Done()
 	m.mu.Lock()
 	m.startReconnectLoop = func(*peer) {}
-	close(m.runEnded)
+	close(m.runDoneCh)
 	m.mu.Unlock()
 	wg.Wait()
 	m.awaitHandlers(ctx)
@@ -137,7 +137,7 @@ func (m *Mesh) Run(ctx context.Context) error {
 func (m *Mesh) awaitHandlers(ctx context.Context) {
 	done := make(chan struct{})
 	go func() {
-		m.activeHandlers.Wait()
+		m.handlerWG.Wait()
 		close(done)
 	}()
 	select {
@@ -214,11 +214,11 @@ func (m *Mesh) serve(ctx context.Context, c *inboundConn) {
 	defer m.unregisterInbound(c)
 	m.metrics.connsIn.Inc()
 	defer m.metrics.connsIn.Dec()
-	m.log.InfoContext(ctx, "link accepted", obs.Node(c.peerID), obs.Addr(addrOf(c.netConn)))
+	m.log.InfoContext(ctx, "link accepted", obs.Node(c.peerID), obs.Addr(remoteAddrString(c.netConn)))
 	m.logDisconnect(ctx, c.conn, c.run(ctx))
 }
 
-func addrOf(c net.Conn) string {
+func remoteAddrString(c net.Conn) string {
 	if a := c.RemoteAddr(); a != nil {
 		return a.String()
 	}
@@ -238,7 +238,7 @@ func (m *Mesh) sumOverConns(of func(*conn) int) int {
 	m.mu.RLock()
 	var all []*conn
 	for _, p := range m.peers {
-		if c := p.conn(); c != nil {
+		if c := p.connIfOpen(); c != nil {
 			all = append(all, c)
 		}
 	}

@@ -24,7 +24,7 @@ func newMetrics(reg prometheus.Registerer, m *Mesh) *metrics {
 	gauge := func(name, help string, of func(*conn) int) {
 		f.NewGaugeFunc(prometheus.GaugeOpts{Name: "orrery_link_" + name, Help: help}, func() float64 { return float64(m.sumOverConns(of)) })
 	}
-	gauge("serving", "Requests and streams of other nodes that are under way.", func(c *conn) int { return len(c.activeRequests) })
+	gauge("serving", "Requests and streams of other nodes that are under way.", func(c *conn) int { return len(c.inboundRequestsByID) })
 	gauge("queue_bytes", "Bytes that wait to be written to other nodes.", func(c *conn) int { return c.queuedBytes })
 	vec := func(name, help string, labels ...string) *prometheus.CounterVec {
 		return f.NewCounterVec(prometheus.CounterOpts{Name: "orrery_link_" + name, Help: help}, labels)

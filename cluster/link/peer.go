@@ -53,8 +53,8 @@ func (p *peer) finishDialAttempt(err error) {
 	p.dialAttemptDone = make(chan struct{})
 }
 
-// conn returns the connection if it is open.
-func (p *peer) conn() *conn {
+// connIfOpen returns the connection if it is open.
+func (p *peer) connIfOpen() *conn {
 	c := p.currentConn.Load()
 	if c == nil {
 		return nil
@@ -131,7 +131,7 @@ func (m *Mesh) Connected(node string) bool {
 		return true
 	}
 	p := m.findPeer(node)
-	return p != nil && p.conn() != nil
+	return p != nil && p.connIfOpen() != nil
 }
 
 // QueuedBytes is how many bytes wait to be written to a node; zero without a connection.
@@ -140,7 +140,7 @@ func (m *Mesh) QueuedBytes(node string) int {
 	if p == nil {
 		return 0
 	}
-	c := p.conn()
+	c := p.connIfOpen()
 	if c == nil {
 		return 0
 	}
@@ -153,7 +153,7 @@ func (m *Mesh) QueuedBytes(node string) int {
 // attempt to make one.
 func (m *Mesh) awaitConn(ctx context.Context, node string) (*conn, error) {
 	p := m.getOrCreatePeer(node)
-	if c := p.conn(); c != nil {
+	if c := p.connIfOpen(); c != nil {
 		return c, nil
 	}
 	p.mu.Lock()
@@ -171,13 +171,13 @@ func (m *Mesh) awaitConn(ctx context.Context, node string) (*conn, error) {
 	}()
 	for {
 		// The attempt may have ended before it was known that this one waits.
-		if c := p.conn(); c != nil {
+		if c := p.connIfOpen(); c != nil {
 			return c, nil
 		}
 		p.skipBackoff()
 		select {
 		case <-attemptDone:
-		case <-m.runEnded:
+		case <-m.runDoneCh:
 			return nil, unreachableError(node, errMeshStopped)
 		case <-ctx.Done():
 			return nil, unreachableError(node, context.Cause(ctx))
@@ -242,7 +242,7 @@ func (m *Mesh) dialAndRunConn(ctx context.Context, p *peer, e connEpoch) {
 		c.closeImmediately(errConnNotNeeded)
 	}
 	p.finishDialAttempt(nil)
-	m.log.InfoContext(ctx, "link made", obs.Node(p.nodeID), obs.Addr(addrOf(c.netConn)))
+	m.log.InfoContext(ctx, "link made", obs.Node(p.nodeID), obs.Addr(remoteAddrString(c.netConn)))
 	for _, f := range m.onConnected {
 		_ = m.recoverPanic("OnPeerConnected", func() error { f(p.nodeID); return nil })
 	}

@@ -27,7 +27,7 @@ func (c *conn) handleRequest(ctx context.Context, msg *message) error {
 		return c.startHandler(ctx, msg)
 	case kindCancel:
 		c.mu.Lock()
-		s := c.activeRequests[msg.ID]
+		s := c.inboundRequestsByID[msg.ID]
 		c.mu.Unlock()
 		if s != nil {
 			s.cancel(context.Canceled)
@@ -35,7 +35,7 @@ func (c *conn) handleRequest(ctx context.Context, msg *message) error {
 	case kindStreamCredit:
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		if s := c.activeRequests[msg.ID]; s != nil && msg.CreditBytes > 0 {
+		if s := c.inboundRequestsByID[msg.ID]; s != nil && msg.CreditBytes > 0 {
 			s.streamCreditBytes = min(s.streamCreditBytes+msg.CreditBytes, maxStreamCreditBytes)
 			if s.creditGranted != nil {
 				close(s.creditGranted)
@@ -73,9 +73,9 @@ func (c *conn) startHandler(ctx context.Context, msg *message) error {
 	}
 	id, method, body := msg.ID, msg.Method, msg.Body
 	if msg.Kind == kindRequest {
-		m.activeHandlers.Go(func() { c.serveCall(ctx, s, id, method, body, call) })
+		m.handlerWG.Go(func() { c.serveCall(ctx, s, id, method, body, call) })
 	} else {
-		m.activeHandlers.Go(func() { c.serveStream(ctx, s, id, method, body, stream) })
+		m.handlerWG.Go(func() { c.serveStream(ctx, s, id, method, body, stream) })
 	}
 	return nil
 }
@@ -85,14 +85,14 @@ func (c *conn) startHandler(ctx context.Context, msg *message) error {
 func (c *conn) trackRequest(id uint64, s *activeRequest) (accepted bool, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.activeRequests[id] != nil {
+	if c.inboundRequestsByID[id] != nil {
 		return false, fmt.Errorf("%w: the id %d is used twice", errProtocolViolation, id)
 	}
 	cfg := &c.mesh.cfg
-	if c.closeErr != nil || len(c.activeRequests) >= cfg.MaxActiveRequestsPerPeer || c.activeRequestBytes > 0 && c.activeRequestBytes+s.requestBytes > cfg.MaxActiveRequestBytes {
+	if c.closeErr != nil || len(c.inboundRequestsByID) >= cfg.MaxActiveRequestsPerPeer || c.activeRequestBytes > 0 && c.activeRequestBytes+s.requestBytes > cfg.MaxActiveRequestBytes {
 		return false, nil
 	}
-	c.activeRequests[id] = s
+	c.inboundRequestsByID[id] = s
 	c.activeRequestBytes += s.requestBytes
 	return true, nil
 }
@@ -102,7 +102,7 @@ func (c *conn) untrackRequest(id uint64, s *activeRequest) {
 	s.cancel(nil)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	delete(c.activeRequests, id)
+	delete(c.inboundRequestsByID, id)
 	c.activeRequestBytes -= s.requestBytes
 }
 

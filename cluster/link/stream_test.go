@@ -221,7 +221,7 @@ func TestOverload(t *testing.T) {
 			t.Error(err)
 		}
 		synctest.Wait()
-		if n := b.sumOverConns(func(c *conn) int { return c.activeRequestBytes + len(c.activeRequests) }); n != 0 {
+		if n := b.sumOverConns(func(c *conn) int { return c.activeRequestBytes + len(c.inboundRequestsByID) }); n != 0 {
 			t.Errorf("%d bytes and requests are still counted", n)
 		}
 	})

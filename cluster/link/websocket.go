@@ -151,14 +151,14 @@ func (u *upgradedConn) Read(p []byte) (int, error) {
 // acceptLoop takes the connections of other nodes until ctx ends.
 func (m *Mesh) acceptLoop(ctx context.Context) error {
 	var open closableWaitGroup
-	defer open.wait()
+	defer open.closeAndWait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	type netConn struct{}
 	srv := &http.Server{
 		Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			nc, _ := r.Context().Value(netConn{}).(net.Conn)
-			if c := m.upgrade(w, r, nc); c != nil && !open.start(func() { m.serve(ctx, c) }) {
+			if c := m.upgrade(w, r, nc); c != nil && !open.tryGo(func() { m.serve(ctx, c) }) {
 				_ = nc.Close()
 			}
 		}),
@@ -226,7 +226,7 @@ type closableWaitGroup struct {
 	wg     sync.WaitGroup
 }
 
-func (g *closableWaitGroup) start(f func()) bool {
+func (g *closableWaitGroup) tryGo(f func()) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if !g.closed {
@@ -235,7 +235,7 @@ func (g *closableWaitGroup) start(f func()) bool {
 	return !g.closed
 }
 
-func (g *closableWaitGroup) wait() {
+func (g *closableWaitGroup) closeAndWait() {
 	g.mu.Lock()
 	g.closed = true
 	g.mu.Unlock()

@@ -47,7 +47,7 @@ type journal struct {
 	// flushMu is held by whoever moves entries or cuts the log, writeMu by whoever writes to
 	// the files; in this order.
 	flushMu, writeMu sync.Mutex
-	activeFile       int // which file takes records
+	activeFileIndex  int // which file takes records
 	nextRecordOffset int64
 	activeFileSalt   salt // of the current generation of that file
 	encodeBuf        []byte
@@ -175,7 +175,7 @@ func (j *journal) rotateAndFlush() error {
 	j.writeMu.Lock()
 	if j.nextRecordOffset > journalPageBytes {
 		// What the other file has was moved the last time.
-		j.activeFile, j.nextRecordOffset = 1-j.activeFile, journalPageBytes
+		j.activeFileIndex, j.nextRecordOffset = 1-j.activeFileIndex, journalPageBytes
 	}
 	j.writeMu.Unlock()
 	return j.flushToBackend()
@@ -237,7 +237,7 @@ func (j *journal) StoreLogs(logs []*raft.Log) error {
 		data, offset = j.encodeBuf, 0
 	}
 	j.activeFileSalt.sealRecord(record, j.nextRecordOffset)
-	if err := writeSync(j.files[j.activeFile], data, offset); err != nil {
+	if err := writeSync(j.files[j.activeFileIndex], data, offset); err != nil {
 		return err
 	}
 	j.nextRecordOffset += size
@@ -345,7 +345,7 @@ func (j *journal) invalidateAllRecords() error {
 			return err
 		}
 	}
-	j.activeFile, j.nextRecordOffset = 0, journalPageBytes
+	j.activeFileIndex, j.nextRecordOffset = 0, journalPageBytes
 	return nil
 }
 

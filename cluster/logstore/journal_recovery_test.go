@@ -193,7 +193,7 @@ func TestJournalSaltChangesWithEachGeneration(t *testing.T) {
 	seen := map[string]bool{}
 	for i := range uint64(4) {
 		mustStore(t, j, makeEntries(1, i+1, i+1, 10))
-		seen[string(readJournal(t, dir)[j.activeFile][:magicAndSaltBytes])] = true
+		seen[string(readJournal(t, dir)[j.activeFileIndex][:magicAndSaltBytes])] = true
 		if err := j.rotateAndFlush(); err != nil {
 			t.Fatal(err)
 		}
@@ -210,7 +210,7 @@ func TestJournalSurvivesDamagedHeader(t *testing.T) {
 	mustStore(t, j, makeEntries(1, 1, 2, 10))
 	mustStore(t, j, makeEntries(1, 3, 4, 10))
 	j.crash(t)
-	zeroRange(t, j.files[j.activeFile].Name(), 0, journalPageBytes)
+	zeroFileRange(t, j.files[j.activeFileIndex].Name(), 0, journalPageBytes)
 	j = openLog(t, dir)
 	defer j.crash(t)
 	j.assertEntries(t, makeEntries(1, 1, 4, 10))

@@ -157,10 +157,10 @@ func TestJournal(t *testing.T) {
 		j := openLog(t, dir)
 		j.stopFlushing(t)
 		mustStore(t, j, makeEntries(1, 1, 3, 5000))
-		at, file := j.nextRecordOffset, j.files[j.activeFile].Name()
+		at, file := j.nextRecordOffset, j.files[j.activeFileIndex].Name()
 		mustStore(t, j, makeEntries(1, 4, 6, 5000))
 		j.crash(t)
-		zeroRange(t, file, at+journalPageBytes, journalPageBytes)
+		zeroFileRange(t, file, at+journalPageBytes, journalPageBytes)
 		j = openLog(t, dir)
 		j.assertEntries(t, makeEntries(1, 1, 3, 5000))
 		j.crash(t)
@@ -171,11 +171,11 @@ func TestJournal(t *testing.T) {
 		j := openLog(t, dir)
 		j.stopFlushing(t)
 		mustStore(t, j, makeEntries(1, 1, 3, 5000))
-		at, file := j.nextRecordOffset, j.files[j.activeFile].Name()
+		at, file := j.nextRecordOffset, j.files[j.activeFileIndex].Name()
 		mustStore(t, j, makeEntries(1, 4, 4, 5000))
 		mustStore(t, j, makeEntries(1, 5, 5, 5000))
 		j.crash(t)
-		zeroRange(t, file, at, 100)
+		zeroFileRange(t, file, at, 100)
 		if _, err := Open(dir); err == nil || !strings.Contains(err.Error(), "entry 5 of its journal follows entry 3") {
 			t.Fatalf("got %v", err)
 		}
@@ -226,7 +226,7 @@ func (j *journal) stopFlushing(t *testing.T) {
 	close(j.done)
 }
 
-func zeroRange(t *testing.T, file string, at, n int64) {
+func zeroFileRange(t *testing.T, file string, at, n int64) {
 	t.Helper()
 	f, err := os.OpenFile(file, os.O_RDWR, 0)
 	if err != nil {

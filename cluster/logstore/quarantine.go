@@ -13,13 +13,13 @@ import (
 // QuarantineDir is the subdirectory of a log's directory that Quarantine writes to.
 const QuarantineDir = "quarantine"
 
-// Quarantine copies the entries to a separate log in dir/QuarantineDir, where dir is this log's
+// CopyToQuarantine copies the entries to a separate log in dir/QuarantineDir, where dir is this log's
 // directory. A node calls it before it drops its log to fetch the state from the leader, because
 // there may turn out to be no leader with that state.
 //
 // It replaces an earlier copy only if the log has since received other entries from a leader. A
 // repeated call after an interrupted DeleteAll therefore keeps the complete copy.
-func (s *Store) Quarantine(dir string) error {
+func (s *Store) CopyToQuarantine(dir string) error {
 	end, target := s.LastPosition(), filepath.Join(dir, QuarantineDir)
 	if end.Index == 0 || FileSize(target) > 0 && lastPositionOf(target) == end {
 		return nil

@@ -34,7 +34,7 @@ type Config struct {
 	// Backend holds the log. Required.
 	Backend Backend
 	// FilePins is checked after each write of entries, a term or a vote. It may be nil.
-	FilePins *atomicfs.Pins
+	FilePins *atomicfs.FileIdentityChecker
 	// WriteTimeout is how long a write may take.
 	WriteTimeout time.Duration
 	// MaxTrimmableIndex returns the highest index that may be deleted, because it is durable in the
@@ -94,12 +94,12 @@ func (s *Store) Close() error { return s.backend.Close() }
 // refuses a write.
 func (s *Store) MarkRaftStarted() { s.raftStarted.Store(true) }
 
-// BytesSinceMarker returns how many bytes were written since the last call of ResetWriteCounters.
+// BytesSinceMarker returns how many bytes were written since the last call of TakeWriteCounters.
 func (s *Store) BytesSinceMarker() int64 { return s.bytesSinceMarker.Load() }
 
-// ResetWriteCounters returns how many bytes, in how many entries, were written since the last
+// TakeWriteCounters returns how many bytes, in how many entries, were written since the last
 // call, and begins to count anew.
-func (s *Store) ResetWriteCounters() (size, entries int64) {
+func (s *Store) TakeWriteCounters() (size, entries int64) {
 	return s.bytesSinceMarker.Swap(0), s.entriesSinceMarker.Swap(0)
 }
 

@@ -36,8 +36,8 @@ func newStoreWithEntries(t *testing.T, n int) *Store {
 	return s
 }
 
-// storedRange returns the first and last entry, and checks that there is no gap.
-func storedRange(t *testing.T, s *Store) string {
+// gaplessRangeText returns the first and last entry, and checks that there is no gap.
+func gaplessRangeText(t *testing.T, s *Store) string {
 	t.Helper()
 	first, err := s.FirstIndex()
 	if err != nil {
@@ -93,7 +93,7 @@ func TestDeleteRange(t *testing.T) {
 			if tt.refused != "" && (err == nil || failed == nil || !strings.Contains(err.Error(), tt.refused)) {
 				t.Errorf("error %v, the node ends with %v", err, failed)
 			}
-			if got := storedRange(t, s); got != tt.want {
+			if got := gaplessRangeText(t, s); got != tt.want {
 				t.Errorf("kept %s, want %s", got, tt.want)
 			}
 		})

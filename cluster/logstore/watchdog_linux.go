@@ -20,11 +20,11 @@ type sigevent struct {
 	_      [64 - 8 - unsafe.Sizeof(uintptr(0))]byte
 }
 
-const notifySignal = 0 // SIGEV_SIGNAL: to the process
+const sigevSignal = 0 // SIGEV_SIGNAL: to the process
 
 func newKillTimer() (killTimer, error) {
 	t := &kernelTimer{}
-	event := sigevent{signo: int32(unix.SIGKILL), notify: notifySignal}
+	event := sigevent{signo: int32(unix.SIGKILL), notify: sigevSignal}
 	_, _, errno := unix.Syscall(unix.SYS_TIMER_CREATE, unix.CLOCK_MONOTONIC, uintptr(unsafe.Pointer(&event)), uintptr(unsafe.Pointer(&t.id))) //nolint:gosec // the kernel's interface
 	if errno != 0 {
 		return nil, fmt.Errorf("make a timer: %w", errno)

@@ -23,9 +23,9 @@ const (
 	// leaderlessCheckDelay is after how long without a leader a member asks the others whether
 	// it still is one.
 	leaderlessCheckDelay = 3 * time.Second
-	// postAdmitDelay is how long a node that was admitted waits for the first entries
+	// reannounceDelayAfterJoin is how long a node that was admitted waits for the first entries
 	// before it asks again.
-	postAdmitDelay = 5 * time.Second
+	reannounceDelayAfterJoin = 5 * time.Second
 )
 
 // announcer sees to it that the cluster knows this node, at its right address.
@@ -67,7 +67,7 @@ func (an *announcer) announceIfNeeded(ctx context.Context) error {
 	}
 	// With other members, the leader decides which process is the copy: see checkDuplicateID.
 	if an.manager.cfg.Conflicts.HasOlderClone() && len(Servers(an.raft)) == 1 {
-		return cmp.Or(an.manager.markRemovedAndStop(duplicateRemovalMarker), ErrDuplicateID)
+		return cmp.Or(an.manager.markRemovedAndStop(removalReasonDuplicateID), ErrDuplicateID)
 	}
 	reason := an.announceReason()
 	if reason == "" {
@@ -161,7 +161,7 @@ func (an *announcer) handleJoinReply(ctx context.Context, reply JoinReply) {
 	n := an.manager
 	switch {
 	case reply.Voter && n.storedJoinPendingReason.Load() == nil:
-		an.nextAnnounceAt = time.Now().Add(postAdmitDelay)
+		an.nextAnnounceAt = time.Now().Add(reannounceDelayAfterJoin)
 		if an.shouldLog("admitted by " + reply.LeaderID) {
 			n.log.InfoContext(ctx, "the cluster knows this node, which waits for entries", obs.Leader(reply.LeaderID), obs.Cluster(reply.ClusterID))
 		}
@@ -222,7 +222,7 @@ func (an *announcer) fatalJoinError(j JoinRequest, err error) error {
 		return ErrRemoved
 	case codeDuplicateNode:
 		// Permanent, or a restarted copy would take over with its stale log when the original is down.
-		return cmp.Or(an.manager.markRemovedAndStop(duplicateRemovalMarker), ErrDuplicateID)
+		return cmp.Or(an.manager.markRemovedAndStop(removalReasonDuplicateID), ErrDuplicateID)
 	case codeSchemaTooNew:
 		if j.NeverJoined {
 			return errors.New(errorWithHint(err))

@@ -59,7 +59,7 @@ func displacedAddress(id, address string) string { return id + "@" + address }
 
 // handleJoin is Join on the leader.
 func (m *Manager) handleJoin(ctx context.Context, j JoinRequest) (JoinReply, error) {
-	r, c, err := m.leaderState()
+	r, c, err := m.raftAndHealthIfLeader()
 	if err != nil {
 		return JoinReply{}, err
 	}

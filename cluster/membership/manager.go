@@ -137,9 +137,9 @@ func (m *Manager) Handlers() map[string]peers.Handler {
 	}
 }
 
-// LeaderWaitTimeout is how long it is worth to wait for a leader: not at all when none has been
+// ListMembersLeaderWait is how long it is worth to wait for a leader: not at all when none has been
 // known for longer than an election takes, or while this node is in no cluster.
-func (m *Manager) LeaderWaitTimeout() time.Duration {
+func (m *Manager) ListMembersLeaderWait() time.Duration {
 	r := m.node.Raft()
 	if r == nil || len(Servers(r)) == 0 {
 		return 0
@@ -150,8 +150,8 @@ func (m *Manager) LeaderWaitTimeout() time.Duration {
 	return membersLeaderWait
 }
 
-// leaderState returns what the leader needs for its work, or job.ErrNotLeader.
-func (m *Manager) leaderState() (*raft.Raft, *peerHealth, error) {
+// raftAndHealthIfLeader returns what the leader needs for its work, or job.ErrNotLeader.
+func (m *Manager) raftAndHealthIfLeader() (*raft.Raft, *peerHealth, error) {
 	r, c := m.node.Raft(), m.peerHealth.Load()
 	if r == nil || c == nil || !m.node.IsLeader() {
 		return nil, nil, m.node.UnavailableError()
@@ -161,7 +161,7 @@ func (m *Manager) leaderState() (*raft.Raft, *peerHealth, error) {
 
 // listMembers implements cluster.Node.Members on the leader.
 func (m *Manager) listMembers(ctx context.Context) ([]api.Member, error) {
-	r, c, err := m.leaderState()
+	r, c, err := m.raftAndHealthIfLeader()
 	if err != nil {
 		return nil, err
 	}
@@ -201,7 +201,7 @@ func (f *Follower) toMember() api.Member {
 		Applied: f.LastReport.AppliedIndex, Lag: f.LagEntries, Installing: f.LastReport.SnapshotProgress, Draining: f.LastReport.Draining, DiskProblem: f.LastReport.DiskProblem,
 		Divergence: f.LastReport.DivergenceAlarm, Stuck: f.LastReport.StallCause, Conflicts: f.LastReport.Conflicts, Memory: f.LastReport.Memory, State: f.state(),
 	}
-	m.Address = KnownAddress(m.Server)
+	m.Address = AddressUnlessPlaceholder(m.Server)
 	return m
 }
 
@@ -258,9 +258,9 @@ func (m *Manager) LocallyKnownMembers() []api.Member {
 	return list
 }
 
-// KnownAddress returns the server's address, or "" if the configuration has only a placeholder: another
+// AddressUnlessPlaceholder returns the server's address, or "" if the configuration has only a placeholder: another
 // node has taken the address, or the server has never had a cluster port.
-func KnownAddress(s api.Server) string {
+func AddressUnlessPlaceholder(s api.Server) string {
 	if s.Address == s.ID || strings.HasPrefix(s.Address, displacedAddress(s.ID, "")) {
 		return ""
 	}

@@ -49,10 +49,10 @@ type peerHealth struct {
 	termStart     time.Time
 	firstPollDone chan struct{} // closed when everybody was asked once
 	pollSemaphore chan struct{} // capacity maxConcurrentPolls, one for each question under way
-	pollers       sync.WaitGroup
+	pollWG        sync.WaitGroup
 
 	mu                   sync.Mutex
-	servers              map[string]*peerState
+	stateByServerID      map[string]*peerState
 	leaderAppliedHistory [appliedHistoryLen]uint64 // by the leader, one per poll, oldest first
 	pollCount            int
 }
@@ -61,7 +61,7 @@ type peerHealth struct {
 type peerState struct {
 	api.Server
 	pollInFlight            bool
-	firstPolled             time.Time // when it was first asked
+	firstPolledAt           time.Time // when it was first asked
 	lastContact             time.Time
 	respondingSince         time.Time // since when it has answered every time; zero when it has not
 	missedPolls             int       // questions since its last answer
@@ -71,7 +71,7 @@ type peerState struct {
 
 func newPeerHealth() *peerHealth {
 	return &peerHealth{
-		termStart: time.Now(), firstPollDone: make(chan struct{}), pollSemaphore: make(chan struct{}, maxConcurrentPolls), servers: map[string]*peerState{},
+		termStart: time.Now(), firstPollDone: make(chan struct{}), pollSemaphore: make(chan struct{}, maxConcurrentPolls), stateByServerID: map[string]*peerState{},
 	}
 }
 
@@ -88,8 +88,8 @@ func (m *Manager) Followers() []Follower {
 func (h *peerHealth) followers(applied uint64) []Follower {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	list := make([]Follower, 0, len(h.servers))
-	for _, w := range h.servers {
+	list := make([]Follower, 0, len(h.stateByServerID))
+	for _, w := range h.stateByServerID {
 		list = append(list, w.toFollower(applied))
 	}
 	slices.SortFunc(list, func(a, b Follower) int { return cmp.Compare(a.ID, b.ID) })
@@ -97,7 +97,7 @@ func (h *peerHealth) followers(applied uint64) []Follower {
 }
 
 func (s *peerState) toFollower(applied uint64) Follower {
-	f := Follower{Server: s.Server, LastReport: s.lastReport, LastContact: s.lastContact, FirstPolledAt: s.firstPolled, AppliedEntriesPerSecond: s.appliedEntriesPerSecond, Alive: s.alive()}
+	f := Follower{Server: s.Server, LastReport: s.lastReport, LastContact: s.lastContact, FirstPolledAt: s.firstPolledAt, AppliedEntriesPerSecond: s.appliedEntriesPerSecond, Alive: s.alive()}
 	if applied > s.lastReport.AppliedIndex {
 		f.LagEntries = applied - s.lastReport.AppliedIndex
 	}
@@ -112,7 +112,7 @@ func (s *peerState) alive() bool {
 func (h *peerHealth) alive(id string) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	w := h.servers[id]
+	w := h.stateByServerID[id]
 	return w != nil && w.alive()
 }
 
@@ -123,11 +123,11 @@ func (h *peerHealth) unresponsiveFor(id string) time.Duration {
 	const minMissedPolls = 20
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	w := h.servers[id]
+	w := h.stateByServerID[id]
 	if w == nil || w.missedPolls < minMissedPolls {
 		return 0
 	}
-	since := w.firstPolled
+	since := w.firstPolledAt
 	if w.lastContact.After(since) {
 		since = w.lastContact
 	}
@@ -152,7 +152,7 @@ func (m *Manager) pollLoop(ctx context.Context, r *raft.Raft, c *peerHealth) {
 	for first := true; ; first = false {
 		for _, id := range c.beginPoll(Servers(r), m.cfg.ID, m.node.LastAppliedCommandIndex()) {
 			round.Add(1)
-			c.pollers.Go(func() {
+			c.pollWG.Go(func() {
 				defer round.Done()
 				m.pollPeer(ctx, c, id)
 			})
@@ -163,7 +163,7 @@ func (m *Manager) pollLoop(ctx context.Context, r *raft.Raft, c *peerHealth) {
 		}
 		select {
 		case <-ctx.Done():
-			c.pollers.Wait()
+			c.pollWG.Wait()
 			return
 		case <-tick.C:
 		}
@@ -175,9 +175,9 @@ func (m *Manager) pollLoop(ctx context.Context, r *raft.Raft, c *peerHealth) {
 func (m *Manager) PollAll(ctx context.Context, r *raft.Raft) []Follower {
 	c := newPeerHealth()
 	for _, id := range c.beginPoll(Servers(r), m.cfg.ID, 0) {
-		c.pollers.Go(func() { m.pollPeer(ctx, c, id) })
+		c.pollWG.Go(func() { m.pollPeer(ctx, c, id) })
 	}
-	c.pollers.Wait()
+	c.pollWG.Wait()
 	return c.followers(0)
 }
 
@@ -189,19 +189,19 @@ func (h *peerHealth) beginPoll(conf []api.Server, self string, applied uint64) (
 	copy(h.leaderAppliedHistory[:], h.leaderAppliedHistory[1:])
 	h.leaderAppliedHistory[appliedHistoryLen-1] = applied
 	h.pollCount++
-	for id := range h.servers {
+	for id := range h.stateByServerID {
 		if !slices.ContainsFunc(conf, func(s api.Server) bool { return s.ID == id }) {
-			delete(h.servers, id)
+			delete(h.stateByServerID, id)
 		}
 	}
 	for _, s := range conf {
 		if s.ID == self {
 			continue
 		}
-		w := h.servers[s.ID]
+		w := h.stateByServerID[s.ID]
 		if w == nil {
-			w = &peerState{firstPolled: time.Now()}
-			h.servers[s.ID] = w
+			w = &peerState{firstPolledAt: time.Now()}
+			h.stateByServerID[s.ID] = w
 		}
 		w.Server = s
 		if !w.pollInFlight {
@@ -230,7 +230,7 @@ func (m *Manager) pollPeer(ctx context.Context, c *peerHealth, id string) {
 func (h *peerHealth) recordReport(id string, rep StatusReport, ok bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	w := h.servers[id]
+	w := h.stateByServerID[id]
 	if w == nil {
 		return // removed meanwhile
 	}

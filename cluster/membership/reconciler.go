@@ -43,7 +43,7 @@ func (m *Manager) StartReconciler(ctx context.Context, r *raft.Raft) (end func()
 			defer close(polled)
 			m.pollLoop(ctx, r, c)
 		}()
-		m.reconcile(ctx, r, c)
+		m.reconcileLoop(ctx, r, c)
 		<-polled
 	}()
 	return func() {
@@ -68,8 +68,8 @@ type loggedMessage struct {
 	loggedAt time.Time
 }
 
-// reconcile promotes, cleans up and migrates until ctx ends.
-func (m *Manager) reconcile(ctx context.Context, r *raft.Raft, c *peerHealth) {
+// reconcileLoop promotes, cleans up and migrates until ctx ends.
+func (m *Manager) reconcileLoop(ctx context.Context, r *raft.Raft, c *peerHealth) {
 	t := reconciler{manager: m, raft: r, health: c, lastLoggedByNode: map[string]loggedMessage{}}
 	if c.awaitFirstPoll(ctx) != nil {
 		return
@@ -201,7 +201,7 @@ func (r *reconciler) removeDisplacedServers(ctx context.Context, address string)
 func (h *peerHealth) promotionBlocker(id, self string, schema int) string {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	w := h.servers[id]
+	w := h.stateByServerID[id]
 	goal, now := h.leaderAppliedHistory[0], h.leaderAppliedHistory[appliedHistoryLen-1]
 	switch {
 	case w == nil || w.lastContact.IsZero():

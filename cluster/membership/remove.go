@@ -30,8 +30,8 @@ var ErrDuplicateID = errors.New("this data directory is a copy: another process 
 	"if the other process is the original and its cluster is healthy (`orrery cluster status`), move this directory aside and start the node again with --join to add it as a new node; " +
 	"if this directory has accepted jobs of its own, `orrery cluster recover` turns it into a separate cluster")
 
-// duplicateRemovalMarker is the value of logstore.KeyRemovedFromCluster for a copy. Otherwise the value is a cluster ID.
-const duplicateRemovalMarker = "duplicate"
+// removalReasonDuplicateID is the value of logstore.KeyRemovedFromCluster for a copy. Otherwise the value is a cluster ID.
+const removalReasonDuplicateID = "duplicate"
 
 // RemoveRequest is the request for one.
 type RemoveRequest struct {
@@ -41,23 +41,23 @@ type RemoveRequest struct {
 
 // handleRemove is Remove on the leader.
 func (m *Manager) handleRemove(ctx context.Context, q RemoveRequest) error {
-	r, c, err := m.leaderState()
+	r, c, err := m.raftAndHealthIfLeader()
 	if err != nil {
 		return err
 	}
 	if err := c.awaitFirstPoll(ctx); err != nil {
 		return err
 	}
-	if err := m.removeOrTransfer(ctx, r, c, q); err != nil || q.ID != m.cfg.ID {
+	if err := m.removePeerOrResign(ctx, r, c, q); err != nil || q.ID != m.cfg.ID {
 		return err
 	}
 	// Another leads now.
 	return m.node.Remove(ctx, q.ID, q.Force)
 }
 
-// removeOrTransfer removes another server, or hands the leadership over when this one is to
+// removePeerOrResign removes another server, or hands the leadership over when this one is to
 // be removed.
-func (m *Manager) removeOrTransfer(ctx context.Context, r *raft.Raft, c *peerHealth, q RemoveRequest) error {
+func (m *Manager) removePeerOrResign(ctx context.Context, r *raft.Raft, c *peerHealth, q RemoveRequest) error {
 	release, err := m.lockConfigChanges(ctx)
 	if err != nil {
 		return err
@@ -145,7 +145,7 @@ func (m *Manager) handleRemovalNotice(clusterID string) error {
 	return m.markRemovedAndStop(clusterID)
 }
 
-// markRemovedAndStop stops this node permanently. mark is the ID of the cluster that removed it, or duplicateRemovalMarker.
+// markRemovedAndStop stops this node permanently. mark is the ID of the cluster that removed it, or removalReasonDuplicateID.
 func (m *Manager) markRemovedAndStop(mark string) error {
 	if err := m.cfg.LogStore.Set(logstore.KeyRemovedFromCluster, []byte(mark)); err != nil {
 		return fmt.Errorf("record that this node was removed: %w", err)
@@ -155,7 +155,7 @@ func (m *Manager) markRemovedAndStop(mark string) error {
 }
 
 func removalError(mark string) error {
-	if mark == duplicateRemovalMarker {
+	if mark == removalReasonDuplicateID {
 		return ErrDuplicateID
 	}
 	return ErrRemoved

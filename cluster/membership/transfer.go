@@ -35,7 +35,7 @@ var ErrNoTransferTarget = job.Errorf(job.Conflict, "no_successor", "no other vot
 
 // handleTransfer implements cluster.Node.TransferLeadership on the leader.
 func (m *Manager) handleTransfer(ctx context.Context, to string) (string, error) {
-	r, c, err := m.leaderState()
+	r, c, err := m.raftAndHealthIfLeader()
 	if err != nil {
 		return "", err
 	}

@@ -26,7 +26,7 @@ func (p *Port) acceptConn(c *net.TCPConn) {
 		_ = w.Close()
 		return
 	}
-	p.inboundHandshakes.Go(func() {
+	p.inboundHandshakeWG.Go(func() {
 		defer p.handshakeGate.release(s)
 		p.serverHandshake(s)
 	})
@@ -168,7 +168,7 @@ func classifyConnError(err error, other string) string {
 	if errors.Is(err, os.ErrDeadlineExceeded) {
 		return reasonTimeout
 	}
-	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, net.ErrClosed) || isReset(err) {
+	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, net.ErrClosed) || isResetOrBrokenPipe(err) {
 		return reasonClosedByPeer
 	}
 	return other
@@ -247,7 +247,7 @@ func (p *Port) recordRejection(reason string, err error, from net.Addr) {
 		attrs = append(attrs, obs.Err(err))
 	}
 	if level == slog.LevelWarn {
-		skipped, due := p.rejectionWarnings.allow(reason)
+		skipped, due := p.rejectionLogLimiter.allow(reason)
 		if !due {
 			return
 		}

@@ -207,7 +207,7 @@ func netErrorText(err error) string {
 	if errors.Is(err, os.ErrDeadlineExceeded) || errors.Is(err, context.DeadlineExceeded) {
 		return "it took too long"
 	}
-	if errors.Is(err, io.EOF) || isReset(err) {
+	if errors.Is(err, io.EOF) || isResetOrBrokenPipe(err) {
 		return "it has closed the connection"
 	}
 	if op, ok := errors.AsType[*net.OpError](err); ok {
@@ -219,7 +219,7 @@ func netErrorText(err error) string {
 	return err.Error()
 }
 
-func isReset(err error) bool {
+func isResetOrBrokenPipe(err error) bool {
 	return errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE)
 }
 

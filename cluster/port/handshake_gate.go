@@ -14,7 +14,7 @@ type handshakeGate struct {
 
 	mu                    sync.Mutex
 	unauthenticated       *list.List // of *pendingHandshake, the oldest first
-	authenticated         map[*pendingHandshake]struct{}
+	authenticatedSet      map[*pendingHandshake]struct{}
 	unauthenticatedByHost map[string]int
 	closed                bool
 }
@@ -28,7 +28,7 @@ type pendingHandshake struct {
 }
 
 func newHandshakeGate(maxPending int) *handshakeGate {
-	return &handshakeGate{maxPending: maxPending, unauthenticated: list.New(), authenticated: map[*pendingHandshake]struct{}{}, unauthenticatedByHost: map[string]int{}}
+	return &handshakeGate{maxPending: maxPending, unauthenticated: list.New(), authenticatedSet: map[*pendingHandshake]struct{}{}, unauthenticatedByHost: map[string]int{}}
 }
 
 // add takes a connection in, or returns nil when the gate is closed.
@@ -61,14 +61,14 @@ func (g *handshakeGate) evictOldestOfBusiestHost() {
 		if s := e.Value.(*pendingHandshake); g.unauthenticatedByHost[s.host] == maxCount {
 			s.evicted = true
 			_ = s.tcp.Close()
-			g.remove(s)
+			g.removeUnauthenticated(s)
 			return
 		}
 	}
 }
 
-// remove takes s out, if it is still in. The caller holds mu.
-func (g *handshakeGate) remove(s *pendingHandshake) {
+// removeUnauthenticated takes s out, if it is still in. The caller holds mu.
+func (g *handshakeGate) removeUnauthenticated(s *pendingHandshake) {
 	if s.element == nil {
 		return
 	}
@@ -84,9 +84,9 @@ func (g *handshakeGate) remove(s *pendingHandshake) {
 func (g *handshakeGate) markAuthenticated(s *pendingHandshake) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.remove(s)
+	g.removeUnauthenticated(s)
 	if !s.evicted {
-		g.authenticated[s] = struct{}{}
+		g.authenticatedSet[s] = struct{}{}
 	}
 	return !s.evicted
 }
@@ -95,8 +95,8 @@ func (g *handshakeGate) markAuthenticated(s *pendingHandshake) bool {
 func (g *handshakeGate) release(s *pendingHandshake) (evicted bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.remove(s)
-	delete(g.authenticated, s)
+	g.removeUnauthenticated(s)
+	delete(g.authenticatedSet, s)
 	return s.evicted
 }
 
@@ -115,7 +115,7 @@ func (g *handshakeGate) close() {
 	for e := g.unauthenticated.Front(); e != nil; e = e.Next() {
 		_ = e.Value.(*pendingHandshake).tcp.Close()
 	}
-	for s := range g.authenticated {
+	for s := range g.authenticatedSet {
 		_ = s.tcp.Close()
 	}
 }

@@ -15,18 +15,18 @@ import (
 
 // Port is the cluster port of one node. Its methods may be called from any goroutine.
 type Port struct {
-	cfg               Config
-	log               *slog.Logger
-	metrics           *metrics
-	tcpListener       *net.TCPListener
-	udpConn           *net.UDPConn
-	advertisedAddress string
-	startedUnixNano   int64 // see hello.StartedUnixNano
-	serverTLSConfig   *tls.Config
-	listeners         map[string]*protocolListener
-	handshakeGate     *handshakeGate
-	rejectionWarnings warningLimiter
-	inboundHandshakes sync.WaitGroup
+	cfg                 Config
+	log                 *slog.Logger
+	metrics             *metrics
+	tcpListener         *net.TCPListener
+	udpConn             *net.UDPConn
+	advertisedAddress   string
+	startedUnixNano     int64 // see hello.StartedUnixNano
+	serverTLSConfig     *tls.Config
+	listeners           map[string]*protocolListener
+	handshakeGate       *handshakeGate
+	rejectionLogLimiter warningLimiter
+	inboundHandshakeWG  sync.WaitGroup
 
 	mu     sync.Mutex
 	conns  map[*Conn]struct{}
@@ -156,7 +156,7 @@ func (p *Port) Close() {
 	for _, l := range p.listeners {
 		_ = l.Close()
 	}
-	p.inboundHandshakes.Wait()
+	p.inboundHandshakeWG.Wait()
 }
 
 // connCount is how many connections there are.

@@ -8,8 +8,8 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 )
 
-// fullEntryWeight is the weight of a log entry that has reached one of its limits.
-const fullEntryWeight = 1 << 20
+// budgetUnitsPerFullEntry is the weight of a log entry that has reached one of its limits.
+const budgetUnitsPerFullEntry = 1 << 20
 
 // ProposeBackground is like Propose for work that can wait. All such calls together have at most
 // maxInflightEntries full entries queued or in flight, which bounds how long they delay any other call. A call
@@ -45,12 +45,12 @@ func (p *Proposer) nextBackgroundPartSize(items []command.Item) (n int, weight i
 	for i := range n {
 		size += items[i].MaxEncodedSize()
 	}
-	return n, max(weightOf(n, p.cfg.MaxEntryItems), weightOf(size, p.cfg.MaxEntryBytes), weightOf(touchedBytes, p.cfg.MaxEntryTouchedRowBytes))
+	return n, max(budgetUnitsFor(n, p.cfg.MaxEntryItems), budgetUnitsFor(size, p.cfg.MaxEntryBytes), budgetUnitsFor(touchedBytes, p.cfg.MaxEntryTouchedRowBytes))
 }
 
-// weightOf returns n/limit in units of weight, rounded up.
-func weightOf(n, limit int) int64 {
-	return (int64(n)*fullEntryWeight + int64(limit) - 1) / int64(limit)
+// budgetUnitsFor returns n/limit in units of weight, rounded up.
+func budgetUnitsFor(n, limit int) int64 {
+	return (int64(n)*budgetUnitsPerFullEntry + int64(limit) - 1) / int64(limit)
 }
 
 // proposeBackgroundPart waits for the background budget and proposes items.
@@ -60,11 +60,11 @@ func (p *Proposer) proposeBackgroundPart(ctx context.Context, items []command.It
 	case <-ctx.Done():
 		return nil, context.Cause(ctx)
 	}
-	err := p.backgroundBudget.AcquireWait(ctx, weight)
+	err := p.backgroundSemaphore.AcquireWait(ctx, weight)
 	<-p.backgroundLock
 	if err != nil {
 		return nil, err
 	}
-	defer p.backgroundBudget.Release(weight)
+	defer p.backgroundSemaphore.Release(weight)
 	return p.Propose(ctx, items)
 }

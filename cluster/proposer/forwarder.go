@@ -50,7 +50,7 @@ type Forwarder struct {
 	requestsTotal prometheus.Counter
 	send          func(ctx context.Context, leader string, calls []*proposeCall) (applied uint64, verdicts []CallResult, err error)
 	callPool      sync.Pool
-	senders       sync.WaitGroup
+	senderWG      sync.WaitGroup
 	ctx           context.Context //nolint:containedctx // of every request; stop cancels it
 	stop          context.CancelCauseFunc
 
@@ -150,7 +150,7 @@ func (f *Forwarder) enqueue(ctx context.Context, c *proposeCall) error {
 func (f *Forwarder) maybeStartSender() {
 	if l := f.currentLeaderRoute; l != nil && len(f.queuedCalls) > 0 && l.inflightRequests < maxInflightForwards {
 		l.inflightRequests++
-		f.senders.Go(func() { f.sendLoop(l) })
+		f.senderWG.Go(func() { f.sendLoop(l) })
 	}
 }
 
@@ -280,5 +280,5 @@ func (f *Forwarder) Shutdown() {
 	f.failQueuedCalls(job.ErrClosed)
 	f.mu.Unlock()
 	f.stop(job.ErrOutcomeUnknown)
-	f.senders.Wait()
+	f.senderWG.Wait()
 }

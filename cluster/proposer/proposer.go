@@ -68,18 +68,18 @@ type Proposer struct {
 	metrics *metrics
 	queue   *callQueue
 
-	// backgroundBudget is the budget of ProposeBackground. Callers wait for it in order, while they hold
+	// backgroundSemaphore is the budget of ProposeBackground. Callers wait for it in order, while they hold
 	// backgroundLock, so that small calls cannot starve a large one.
-	backgroundBudget *memory.Pool
-	backgroundLock   chan struct{}
+	backgroundSemaphore *memory.Pool
+	backgroundLock      chan struct{}
 
 	callPool          sync.Pool
 	freeEntries       chan *inflightEntry // capacity maxInflightEntries+1: one being filled, the others in flight
 	entriesToComplete chan *inflightEntry // capacity maxInflightEntries, in the order of the log
 	encodeBuf         []byte
 
-	mu                sync.Mutex
-	unansweredEntries map[*inflightEntry]struct{}
+	mu               sync.Mutex
+	inflightEntrySet map[*inflightEntry]struct{}
 }
 
 // New makes a proposer that is closed: it refuses calls until StartAccepting.
@@ -90,10 +90,10 @@ func New(cfg Config) *Proposer {
 		metrics:           newMetrics(cfg.Registerer),
 		freeEntries:       make(chan *inflightEntry, maxInflightEntries+1),
 		entriesToComplete: make(chan *inflightEntry, maxInflightEntries),
-		unansweredEntries: map[*inflightEntry]struct{}{},
+		inflightEntrySet:  map[*inflightEntry]struct{}{},
 
-		backgroundBudget: memory.NewPool("background", maxInflightEntries*fullEntryWeight),
-		backgroundLock:   make(chan struct{}, 1),
+		backgroundSemaphore: memory.NewPool("background", maxInflightEntries*budgetUnitsPerFullEntry),
+		backgroundLock:      make(chan struct{}, 1),
 	}
 	p.callPool.New = func() any { return &proposeCall{done: make(chan struct{}, 1)} }
 	for range maxInflightEntries + 1 {
@@ -122,7 +122,7 @@ func (p *Proposer) QueueStats() (total, queued uint64) { return p.queue.stats() 
 func (p *Proposer) InFlightEntryCount() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return len(p.unansweredEntries)
+	return len(p.inflightEntrySet)
 }
 
 // Run proposes until Shutdown is called, and returns when everything in flight has its answer.
@@ -218,7 +218,7 @@ func (p *Proposer) proposeLoop() {
 		p.metrics.entryBytes.Observe(float64(len(data)))
 		e.proposedAt = time.Now()
 		p.mu.Lock()
-		p.unansweredEntries[e] = struct{}{}
+		p.inflightEntrySet[e] = struct{}{}
 		p.mu.Unlock()
 		e.future = p.cfg.ApplyToRaft(data)
 		p.entriesToComplete <- e
@@ -250,8 +250,8 @@ func (p *Proposer) completeLoop() {
 		}
 		p.metrics.commitSeconds.Observe(time.Since(e.proposedAt).Seconds())
 		p.mu.Lock()
-		_, ok := p.unansweredEntries[e]
-		delete(p.unansweredEntries, e)
+		_, ok := p.inflightEntrySet[e]
+		delete(p.inflightEntrySet, e)
 		p.mu.Unlock()
 		if ok {
 			p.finishEntry(e, results, err)
@@ -266,8 +266,8 @@ func (p *Proposer) completeLoop() {
 func (p *Proposer) AbortInFlight() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for e := range p.unansweredEntries {
-		delete(p.unansweredEntries, e)
+	for e := range p.inflightEntrySet {
+		delete(p.inflightEntrySet, e)
 		for i := range e.callParts {
 			p.queue.deliverResults(e.callParts[i], nil, job.ErrOutcomeUnknown)
 		}

@@ -6,18 +6,18 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// pipeline is raft's, and ends by itself. Raft takes no more answers after the first one
+// selfClosingPipeline is raft's, and ends by itself. Raft takes no more answers after the first one
 // that is not a success: nobody reads what comes after it, so its sender would wait for
 // room for ever, and raft for its sender when it shuts down.
-type pipeline struct {
+type selfClosingPipeline struct {
 	raft.AppendPipeline
 	responses chan raft.AppendFuture // no capacity: the order is the other node's
 	done      chan struct{}          // closed by Close
 	closeOnce func() error
 }
 
-func newPipeline(inner raft.AppendPipeline) *pipeline {
-	p := &pipeline{AppendPipeline: inner, responses: make(chan raft.AppendFuture), done: make(chan struct{})}
+func newPipeline(inner raft.AppendPipeline) *selfClosingPipeline {
+	p := &selfClosingPipeline{AppendPipeline: inner, responses: make(chan raft.AppendFuture), done: make(chan struct{})}
 	p.closeOnce = sync.OnceValue(func() error {
 		close(p.done)
 		return inner.Close()
@@ -27,13 +27,13 @@ func newPipeline(inner raft.AppendPipeline) *pipeline {
 }
 
 // Consumer implements raft.AppendPipeline.
-func (p *pipeline) Consumer() <-chan raft.AppendFuture { return p.responses }
+func (p *selfClosingPipeline) Consumer() <-chan raft.AppendFuture { return p.responses }
 
 // Close implements raft.AppendPipeline.
-func (p *pipeline) Close() error { return p.closeOnce() }
+func (p *selfClosingPipeline) Close() error { return p.closeOnce() }
 
 // forwardResponses hands answers on, up to the last one that raft takes.
-func (p *pipeline) forwardResponses() {
+func (p *selfClosingPipeline) forwardResponses() {
 	for {
 		select {
 		case <-p.done:

@@ -12,10 +12,10 @@ import (
 	"github.com/orrery-io/orrery/cluster/transport/transporttest"
 )
 
-// replicate sends entries through a pipeline as raft does: one goroutine sends, and
+// sendEntriesUntilError sends entries through a pipeline as raft does: one goroutine sends, and
 // another takes answers until one of them isn't a success. It returns what ended the
 // sending, once.
-func replicate(p raft.AppendPipeline) <-chan error {
+func sendEntriesUntilError(p raft.AppendPipeline) <-chan error {
 	ended, stop := make(chan error, 1), make(chan struct{})
 	go func() {
 		for {
@@ -72,7 +72,7 @@ func TestPipelineNeverBlocksShutdown(t *testing.T) {
 			}
 			defer pipe.Close()
 			select {
-			case <-replicate(pipe):
+			case <-sendEntriesUntilError(pipe):
 			case <-time.After(time.Hour):
 				t.Error("whoever sends entries to a node that follows another leader waits for ever")
 			}
@@ -112,7 +112,7 @@ func TestPipelineNeverBlocksShutdown(t *testing.T) {
 				return err
 			}
 			defer pipe.Close()
-			return <-replicate(pipe)
+			return <-sendEntriesUntilError(pipe)
 		},
 	}
 	for name, ask := range asks {
@@ -121,7 +121,7 @@ func TestPipelineNeverBlocksShutdown(t *testing.T) {
 			silent(t, &p)
 			caller := p.transport(t, "n2", nil)
 			start := time.Now()
-			time.AfterFunc(time.Second, caller.Interrupt)
+			time.AfterFunc(time.Second, caller.AbortOutboundAndSnapshots)
 			if err := ask(caller); err == nil {
 				t.Error("an answer of nobody")
 			}
@@ -147,7 +147,7 @@ func TestPipelineNeverBlocksShutdown(t *testing.T) {
 			}
 		})
 		start := time.Now()
-		time.AfterFunc(time.Second, caller.Interrupt)
+		time.AfterFunc(time.Second, caller.AbortOutboundAndSnapshots)
 		if err := asks["a vote"](caller); err == nil || time.Since(start) > time.Second {
 			t.Errorf("%v after %s", err, time.Since(start))
 		}

@@ -215,9 +215,9 @@ func (i *inboundConn) Close() error {
 		i.t.untrackConn(i)
 		i.t.mu.Lock()
 		defer i.t.mu.Unlock()
-		for p, c := range i.t.inboundSnapshots {
+		for p, c := range i.t.connByInboundSnapshot {
 			if c == i {
-				delete(i.t.inboundSnapshots, p)
+				delete(i.t.connByInboundSnapshot, p)
 			}
 		}
 	})
@@ -281,7 +281,7 @@ func (i *inboundConn) readPreamble() error {
 	if i.t.outboundCtx.Err() != nil {
 		return errSnapshotInterrupted
 	}
-	i.t.inboundSnapshots[p] = i
+	i.t.connByInboundSnapshot[p] = i
 	i.snapshot = p
 	return nil
 }

@@ -68,7 +68,7 @@ type Transport struct {
 	conns                  map[closer]struct{} // everything that is open
 	lastAddressByNode      map[string]string
 	outboundSnapshots      map[uint64]*snapshotTransfer // by transfer ID
-	inboundSnapshots       map[*snapshotTransfer]closer // with the connections
+	connByInboundSnapshot  map[*snapshotTransfer]closer // with the connections
 	lastSnapshotTransferID uint64
 	heartbeatWaiters       map[string]chan struct{} // closed when the next heartbeat has reached the node
 }
@@ -96,7 +96,7 @@ func New(cfg Config) *Transport {
 	}
 	t := &Transport{
 		cfg: cfg, log: cfg.Log, conns: map[closer]struct{}{}, lastAddressByNode: map[string]string{},
-		outboundSnapshots: map[uint64]*snapshotTransfer{}, inboundSnapshots: map[*snapshotTransfer]closer{},
+		outboundSnapshots: map[uint64]*snapshotTransfer{}, connByInboundSnapshot: map[*snapshotTransfer]closer{},
 		heartbeatWaiters: map[string]chan struct{}{},
 	}
 	t.ctx, t.cancel = context.WithCancel(context.Background())
@@ -123,16 +123,16 @@ func (t *Transport) Close() error {
 	return err
 }
 
-// Interrupt ends what raft would wait for before it can stop, now and from now on:
+// AbortOutboundAndSnapshots ends what raft would wait for before it can stop, now and from now on:
 // databases on their way, and whatever this node asks of others. What others ask of it
 // it goes on to answer.
-func (t *Transport) Interrupt() {
+func (t *Transport) AbortOutboundAndSnapshots() {
 	t.mu.Lock()
 	t.cancelOutbound()
 	for _, p := range t.outboundSnapshots {
 		p.interrupt()
 	}
-	for p := range t.inboundSnapshots {
+	for p := range t.connByInboundSnapshot {
 		p.interrupt()
 	}
 	var open []closer
@@ -153,7 +153,7 @@ func (t *Transport) SnapshotProgress() (got, size int64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	var newest *snapshotTransfer
-	for p := range t.inboundSnapshots {
+	for p := range t.connByInboundSnapshot {
 		if newest == nil || p.lastProgressUnixNano.Load() > newest.lastProgressUnixNano.Load() {
 			newest = p
 		}

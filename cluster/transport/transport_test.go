@@ -126,9 +126,9 @@ func TestStalledSnapshotTransfer(t *testing.T) {
 			go send()
 			time.Sleep(100 * time.Second)
 			if side == "receiver" {
-				receiver.Interrupt()
+				receiver.AbortOutboundAndSnapshots()
 			} else {
-				leader.Interrupt()
+				leader.AbortOutboundAndSnapshots()
 			}
 			synctest.Wait()
 			if err := <-sent; err == nil || side == "sender" && !errors.Is(err, errSnapshotInterrupted) {
@@ -308,8 +308,8 @@ func TestTransport(t *testing.T) {
 		}
 		go func() { sent <- leader.AppendEntries("n3", "n3", entries, &raft.AppendEntriesResponse{}) }()
 		synctest.Wait()
-		leader.Interrupt()
-		leader.Interrupt()
+		leader.AbortOutboundAndSnapshots()
+		leader.AbortOutboundAndSnapshots()
 		if err := <-sent; err == nil || time.Since(start) != 0 {
 			t.Errorf("interrupted after %s: %v", time.Since(start), err)
 		}

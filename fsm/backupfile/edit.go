@@ -15,7 +15,7 @@ import (
 // PauseSchedules pauses the active schedules in a backup that nothing else uses, and returns their
 // number. Ticks that fall between the backup and the time a schedule is resumed do not fire.
 func PauseSchedules(ctx context.Context, path, reason string) (n int, err error) {
-	err = Edit(ctx, path, func(tx *sql.Tx) (err error) {
+	err = EditInTx(ctx, path, func(tx *sql.Tx) (err error) {
 		n, err = pauseAllSchedules(ctx, tx, reason)
 		return err
 	})
@@ -25,8 +25,8 @@ func PauseSchedules(ctx context.Context, path, reason string) (n int, err error)
 	return n, nil
 }
 
-// Edit changes a backup that nothing else uses, and updates its trailer.
-func Edit(ctx context.Context, path string, change func(*sql.Tx) error) error {
+// EditInTx changes a backup that nothing else uses, and updates its trailer.
+func EditInTx(ctx context.Context, path string, change func(*sql.Tx) error) error {
 	if err := removeTrailer(ctx, path); err != nil {
 		return err
 	}

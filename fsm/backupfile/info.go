@@ -63,7 +63,7 @@ func checkBackupHeader(path string) error {
 		binary.BigEndian.Uint32(header[68:]) != schema.ApplicationID {
 		return errNotABackup()
 	}
-	if version := int(binary.BigEndian.Uint32(header[60:])); version > schema.NewestVersion && version < 1000 {
+	if version := int(binary.BigEndian.Uint32(header[60:])); version > schema.NewestSupportedVersion && version < 1000 {
 		return errNewerBackup(version)
 	}
 	return nil
@@ -76,7 +76,7 @@ func errNotABackup() error {
 // errNewerBackup is for a backup that a newer program has made.
 func errNewerBackup(version int) error {
 	return job.Errorf(job.Invalid, "schema_too_new",
-		"the file has schema version %d and this program knows only up to %d; restore it with the version of Orrery that made it, or a newer one", version, schema.NewestVersion)
+		"the file has schema version %d and this program knows only up to %d; restore it with the version of Orrery that made it, or a newer one", version, schema.NewestSupportedVersion)
 }
 
 // errDamagedBackup explains an error from reading a backup. A file that cannot be opened is not damaged.
@@ -109,7 +109,7 @@ func readBackupInfo(ctx context.Context, path string) (info Info, err error) {
 	if app != schema.ApplicationID || version < 1 {
 		return info, errNotABackup()
 	}
-	if int(version) > schema.NewestVersion {
+	if int(version) > schema.NewestSupportedVersion {
 		return info, errNewerBackup(int(version))
 	}
 	var result string

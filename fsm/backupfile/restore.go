@@ -48,8 +48,8 @@ type RestoreTarget struct {
 	Now job.Time
 	// LongestLease is the longest lease that the cluster's agents may hold.
 	LongestLease job.Duration
-	// RestoreHold is how long the cluster's agents may continue attempts that the backup does not know.
-	RestoreHold job.Duration
+	// RestoreHoldDuration is how long the cluster's agents may continue attempts that the backup does not know.
+	RestoreHoldDuration job.Duration
 }
 
 // ToSnapshot turns a backup file into a snapshot of the target cluster, in place.
@@ -70,12 +70,12 @@ func ToSnapshot(ctx context.Context, path string, to RestoreTarget) error {
 		return errors.Join(clearDigest(ctx, tx), editSettings(ctx, tx, to.SchemaVersion, func(row *model.SettingsRow) {
 			own := row.EffectiveSettings().LongestLease
 			if foreign { // the agents of the backup's cluster may still run attempts
-				to.RestoreHold = max(to.RestoreHold, own)
+				to.RestoreHoldDuration = max(to.RestoreHoldDuration, own)
 			}
 			if to.LongestLease > own { // agents may hold a lease that was granted after the backup
 				row.LongestLease = to.LongestLease
 			}
-			row.RestoreIndex, row.RestoredAt, row.RestoreHoldDuration = to.Index, to.Now, to.RestoreHold
+			row.RestoreIndex, row.RestoredAt, row.RestoreHoldDuration = to.Index, to.Now, to.RestoreHoldDuration
 		}))
 	})
 	if err != nil {

@@ -207,7 +207,7 @@ func (f *Finish) Unassign() { f.NextTransition = nil }
 
 // MinSchemaVersion implements Versioned.
 func (f *Finish) MinSchemaVersion() int {
-	return max(schemaVersionIf(f.Outcome == job.OutcomeSnoozed, schema.VersionPolicies), schemaVersionIf(f.StepWait != nil, schema.VersionDurableSteps))
+	return max(schemaVersionIf(f.Outcome == job.OutcomeSnoozed, schema.VersionTypesBatchesLimits), schemaVersionIf(f.StepWait != nil, schema.VersionDurableSteps))
 }
 
 // Cancel ends a waiting job, and asks an active one to stop.
@@ -298,7 +298,7 @@ func (*SetQueue) Kind() Kind { return KindSetQueue }
 
 // MinSchemaVersion implements Versioned.
 func (q *SetQueue) MinSchemaVersion() int {
-	return schemaVersionIf(q.Until != 0, schema.VersionPolicies)
+	return schemaVersionIf(q.Until != 0, schema.VersionTypesBatchesLimits)
 }
 
 // DeleteQueue removes a queue in which all jobs have ended and none is a dead letter.

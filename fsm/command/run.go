@@ -46,9 +46,9 @@ type StartRun struct {
 	// IdempotencyKey makes a repeated one return the first run, BodyHash tells others apart.
 	IdempotencyKey string `msg:"k,omitempty"`
 	BodyHash       []byte `msg:"h,omitempty"`
-	// OriginRun is the run whose event, or whose job's event, triggered this one. The new run joins its
+	// TriggeringRunID is the run whose event, or whose job's event, triggered this one. The new run joins its
 	// chain. It is zero if no run caused the event.
-	OriginRun job.ID `msg:"o,omitempty"`
+	TriggeringRunID job.ID `msg:"o,omitempty"`
 	// AfterTriggerError is as in job.RunChain.
 	AfterTriggerError bool `msg:"af,omitempty"`
 	// FirstTransition is its first turn, without the id that it gets; nil leaves that to another entry.
@@ -79,9 +79,9 @@ type AdvanceRun struct {
 	// JobsToSubmit and RunsToStart execute the steps that their RunStep and Parent fields name.
 	JobsToSubmit []Submit      `msg:"j,omitempty"`
 	RunsToStart  []job.RunSpec `msg:"rs,omitempty"`
-	// EndedSteps are steps and items that end without a job or run to say so: what could not begin, and
+	// StepEndedMessages are steps and items that end without a job or run to say so: what could not begin, and
 	// what has begun a run for which nobody waits. The run is told of them in the same entry.
-	EndedSteps []job.RunMessage `msg:"e,omitempty"`
+	StepEndedMessages []job.RunMessage `msg:"e,omitempty"`
 	// JobsToCancel are cancelled, and ChildMessages are sent to child runs.
 	JobsToCancel  []job.ID          `msg:"sj,omitempty"`
 	ChildMessages []ChildRunMessage `msg:"sr,omitempty"`

@@ -26,7 +26,7 @@ func (z *AdvanceRun) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x10
 	}
-	if len(z.EndedSteps) == 0 {
+	if len(z.StepEndedMessages) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x20
 	}
@@ -89,9 +89,9 @@ func (z *AdvanceRun) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x20) == 0 { // if not omitted
 			// string "e"
 			o = append(o, 0xa1, 0x65)
-			o = msgp.AppendArrayHeader(o, uint32(len(z.EndedSteps)))
-			for za0003 := range z.EndedSteps {
-				o, err = z.EndedSteps[za0003].MarshalMsg(o)
+			o = msgp.AppendArrayHeader(o, uint32(len(z.StepEndedMessages)))
+			for za0003 := range z.StepEndedMessages {
+				o, err = z.StepEndedMessages[za0003].MarshalMsg(o)
 				if err != nil {
 					err = msgp.WrapError(err, "EndedSteps", za0003)
 					return
@@ -251,13 +251,13 @@ func (z *AdvanceRun) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "EndedSteps")
 				return
 			}
-			if cap(z.EndedSteps) >= int(zb0005) {
-				z.EndedSteps = (z.EndedSteps)[:zb0005]
+			if cap(z.StepEndedMessages) >= int(zb0005) {
+				z.StepEndedMessages = (z.StepEndedMessages)[:zb0005]
 			} else {
-				z.EndedSteps = make([]job.RunMessage, zb0005)
+				z.StepEndedMessages = make([]job.RunMessage, zb0005)
 			}
-			for za0003 := range z.EndedSteps {
-				bts, err = z.EndedSteps[za0003].UnmarshalMsg(bts)
+			for za0003 := range z.StepEndedMessages {
+				bts, err = z.StepEndedMessages[za0003].UnmarshalMsg(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "EndedSteps", za0003)
 					return
@@ -382,8 +382,8 @@ func (z *AdvanceRun) Msgsize() (s int) {
 		s += z.RunsToStart[za0002].Msgsize()
 	}
 	s += 2 + msgp.ArrayHeaderSize
-	for za0003 := range z.EndedSteps {
-		s += z.EndedSteps[za0003].Msgsize()
+	for za0003 := range z.StepEndedMessages {
+		s += z.StepEndedMessages[za0003].Msgsize()
 	}
 	s += 3 + msgp.ArrayHeaderSize + (len(z.JobsToCancel) * (msgp.Int64Size)) + 3 + msgp.ArrayHeaderSize
 	for za0005 := range z.ChildMessages {
@@ -1093,7 +1093,7 @@ func (z *StartRun) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x4
 	}
-	if z.OriginRun == 0 {
+	if z.TriggeringRunID == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x8
 	}
@@ -1130,7 +1130,7 @@ func (z *StartRun) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x8) == 0 { // if not omitted
 			// string "o"
 			o = append(o, 0xa1, 0x6f)
-			o = msgp.AppendInt64(o, int64(z.OriginRun))
+			o = msgp.AppendInt64(o, int64(z.TriggeringRunID))
 		}
 		if (zb0001Mask & 0x10) == 0 { // if not omitted
 			// string "af"
@@ -1198,7 +1198,7 @@ func (z *StartRun) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					err = msgp.WrapError(err, "OriginRun")
 					return
 				}
-				z.OriginRun = job.ID(zb0002)
+				z.TriggeringRunID = job.ID(zb0002)
 			}
 		case "af":
 			z.AfterTriggerError, bts, err = msgp.ReadBoolBytes(bts)

@@ -41,7 +41,7 @@ func (*SetSchedule) Kind() Kind { return KindSetSchedule }
 
 // MinSchemaVersion implements Versioned.
 func (s *SetSchedule) MinSchemaVersion() int {
-	return max(model.MinSchemaVersion(&s.Spec.Template.Spec), schemaVersionIf(s.Spec.Template.OmittedFields != 0, schema.VersionPolicies), schemaVersionIf(s.Spec.Workflow != "", schema.VersionRuns),
+	return max(model.MinSchemaVersion(&s.Spec.Template.Spec), schemaVersionIf(s.Spec.Template.OmittedFields != 0, schema.VersionTypesBatchesLimits), schemaVersionIf(s.Spec.Workflow != "", schema.VersionRuns),
 		schemaVersionIf(s.Spec.Agent != "", schema.VersionLocalSchedules))
 }
 
@@ -106,14 +106,14 @@ func (*Tick) Kind() Kind { return KindTick }
 // TemplateKeys are the fields of a job.Template that admission computes. They change when the
 // defaults of the job's type do.
 type TemplateKeys struct {
-	Concurrency     []job.Concurrency `msg:"c,omitempty"`
-	Rate            []job.Rate        `msg:"r,omitempty"`
-	FairnessKey     string            `msg:"f,omitempty"`
-	FairnessKeyFrom string            `msg:"ff,omitempty"`
+	ConcurrencyLimits []job.Concurrency `msg:"c,omitempty"`
+	RateLimits        []job.Rate        `msg:"r,omitempty"`
+	FairnessKey       string            `msg:"f,omitempty"`
+	FairnessKeyFrom   string            `msg:"ff,omitempty"`
 }
 
-// ChangedKeys returns the keys of admitted, or nil if they equal those of stored.
-func ChangedKeys(stored, admitted *job.Template) *TemplateKeys {
+// TemplateKeysIfChanged returns the keys of admitted, or nil if they equal those of stored.
+func TemplateKeysIfChanged(stored, admitted *job.Template) *TemplateKeys {
 	if slices.Equal(stored.Concurrency, admitted.Concurrency) && slices.Equal(stored.Rate, admitted.Rate) &&
 		stored.FairnessKey == admitted.FairnessKey && stored.FairnessKeyFrom == admitted.FairnessKeyFrom {
 		return nil
@@ -124,7 +124,7 @@ func ChangedKeys(stored, admitted *job.Template) *TemplateKeys {
 // StoreIn writes the keys to t. It does nothing if k is nil.
 func (k *TemplateKeys) StoreIn(t *job.Template) {
 	if k != nil {
-		t.Concurrency, t.Rate, t.FairnessKey, t.FairnessKeyFrom = k.Concurrency, k.Rate, k.FairnessKey, k.FairnessKeyFrom
+		t.Concurrency, t.Rate, t.FairnessKey, t.FairnessKeyFrom = k.ConcurrencyLimits, k.RateLimits, k.FairnessKey, k.FairnessKeyFrom
 	}
 }
 

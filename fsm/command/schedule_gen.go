@@ -1159,11 +1159,11 @@ func (z *TemplateKeys) MarshalMsg(b []byte) (o []byte, err error) {
 	zb0001Len := uint32(4)
 	var zb0001Mask uint8 /* 4 bits */
 	_ = zb0001Mask
-	if len(z.Concurrency) == 0 {
+	if len(z.ConcurrencyLimits) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x1
 	}
-	if len(z.Rate) == 0 {
+	if len(z.RateLimits) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x2
 	}
@@ -1183,12 +1183,12 @@ func (z *TemplateKeys) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x1) == 0 { // if not omitted
 			// string "c"
 			o = append(o, 0xa1, 0x63)
-			o = msgp.AppendArrayHeader(o, uint32(len(z.Concurrency)))
-			if uint32(len(z.Concurrency)) > z895b4810limitArrays {
+			o = msgp.AppendArrayHeader(o, uint32(len(z.ConcurrencyLimits)))
+			if uint32(len(z.ConcurrencyLimits)) > z895b4810limitArrays {
 				return nil, msgp.ErrLimitExceeded
 			}
-			for za0001 := range z.Concurrency {
-				o, err = z.Concurrency[za0001].MarshalMsg(o)
+			for za0001 := range z.ConcurrencyLimits {
+				o, err = z.ConcurrencyLimits[za0001].MarshalMsg(o)
 				if err != nil {
 					err = msgp.WrapError(err, "Concurrency", za0001)
 					return
@@ -1198,12 +1198,12 @@ func (z *TemplateKeys) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x2) == 0 { // if not omitted
 			// string "r"
 			o = append(o, 0xa1, 0x72)
-			o = msgp.AppendArrayHeader(o, uint32(len(z.Rate)))
-			if uint32(len(z.Rate)) > z895b4810limitArrays {
+			o = msgp.AppendArrayHeader(o, uint32(len(z.RateLimits)))
+			if uint32(len(z.RateLimits)) > z895b4810limitArrays {
 				return nil, msgp.ErrLimitExceeded
 			}
-			for za0002 := range z.Rate {
-				o, err = z.Rate[za0002].MarshalMsg(o)
+			for za0002 := range z.RateLimits {
+				o, err = z.RateLimits[za0002].MarshalMsg(o)
 				if err != nil {
 					err = msgp.WrapError(err, "Rate", za0002)
 					return
@@ -1257,13 +1257,13 @@ func (z *TemplateKeys) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.ErrLimitExceeded
 				return
 			}
-			if cap(z.Concurrency) >= int(zb0002) {
-				z.Concurrency = (z.Concurrency)[:zb0002]
+			if cap(z.ConcurrencyLimits) >= int(zb0002) {
+				z.ConcurrencyLimits = (z.ConcurrencyLimits)[:zb0002]
 			} else {
-				z.Concurrency = make([]job.Concurrency, zb0002)
+				z.ConcurrencyLimits = make([]job.Concurrency, zb0002)
 			}
-			for za0001 := range z.Concurrency {
-				bts, err = z.Concurrency[za0001].UnmarshalMsg(bts)
+			for za0001 := range z.ConcurrencyLimits {
+				bts, err = z.ConcurrencyLimits[za0001].UnmarshalMsg(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Concurrency", za0001)
 					return
@@ -1280,13 +1280,13 @@ func (z *TemplateKeys) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.ErrLimitExceeded
 				return
 			}
-			if cap(z.Rate) >= int(zb0003) {
-				z.Rate = (z.Rate)[:zb0003]
+			if cap(z.RateLimits) >= int(zb0003) {
+				z.RateLimits = (z.RateLimits)[:zb0003]
 			} else {
-				z.Rate = make([]job.Rate, zb0003)
+				z.RateLimits = make([]job.Rate, zb0003)
 			}
-			for za0002 := range z.Rate {
-				bts, err = z.Rate[za0002].UnmarshalMsg(bts)
+			for za0002 := range z.RateLimits {
+				bts, err = z.RateLimits[za0002].UnmarshalMsg(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Rate", za0002)
 					return
@@ -1319,12 +1319,12 @@ func (z *TemplateKeys) UnmarshalMsg(bts []byte) (o []byte, err error) {
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *TemplateKeys) Msgsize() (s int) {
 	s = 1 + 2 + msgp.ArrayHeaderSize
-	for za0001 := range z.Concurrency {
-		s += z.Concurrency[za0001].Msgsize()
+	for za0001 := range z.ConcurrencyLimits {
+		s += z.ConcurrencyLimits[za0001].Msgsize()
 	}
 	s += 2 + msgp.ArrayHeaderSize
-	for za0002 := range z.Rate {
-		s += z.Rate[za0002].Msgsize()
+	for za0002 := range z.RateLimits {
+		s += z.RateLimits[za0002].Msgsize()
 	}
 	s += 2 + msgp.StringPrefixSize + len(z.FairnessKey) + 3 + msgp.StringPrefixSize + len(z.FairnessKeyFrom)
 	return

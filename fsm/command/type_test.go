@@ -56,12 +56,12 @@ func TestMinSchemaVersion(t *testing.T) {
 		want int
 	}{
 		{"a pause", &SetQueue{Queue: "q", Paused: true}, 1},
-		{"a pause with an end", &SetQueue{Queue: "q", Paused: true, Until: 1}, schema.VersionPolicies},
+		{"a pause with an end", &SetQueue{Queue: "q", Paused: true, Until: 1}, schema.VersionTypesBatchesLimits},
 		{"a failure", &Finish{Outcome: job.OutcomeFailed}, 1},
-		{"an attempt that is put off", &Finish{Outcome: job.OutcomeSnoozed}, schema.VersionPolicies},
+		{"an attempt that is put off", &Finish{Outcome: job.OutcomeSnoozed}, schema.VersionTypesBatchesLimits},
 		{"a schedule", &SetSchedule{}, 2},
-		{"a schedule that leaves fields to the type", &SetSchedule{Spec: job.ScheduleSpec{Template: job.Template{OmittedFields: 1}}}, schema.VersionPolicies},
-		{"a new kind", &PauseJob{}, schema.VersionPolicies},
+		{"a schedule that leaves fields to the type", &SetSchedule{Spec: job.ScheduleSpec{Template: job.Template{OmittedFields: 1}}}, schema.VersionTypesBatchesLimits},
+		{"a new kind", &PauseJob{}, schema.VersionTypesBatchesLimits},
 	}
 	for _, tt := range tests {
 		if got := MinSchemaVersion(tt.c); got != tt.want {

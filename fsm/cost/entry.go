@@ -57,22 +57,22 @@ func (e *Estimator) AddJobCost(w *EntryCost, ids ...job.ID) {
 }
 
 func (e *Estimator) addOneJobCost(w *EntryCost, id job.ID) {
-	e.live.SwapMu.RLock()
-	defer e.live.SwapMu.RUnlock()
+	e.liveStore.SwapMu.RLock()
+	defer e.liveStore.SwapMu.RUnlock()
 	w.DirectBytes += e.batchCostShare(id)
-	if e.live.Tables.Jobs.Stats.LargestRowBytes() <= largeRowBytes {
+	if e.liveStore.Tables.Jobs.Stats.LargestRowBytes() <= largeRowBytes {
 		return
 	}
-	n := e.live.Tables.Jobs.RowSize(id)
+	n := e.liveStore.Tables.Jobs.JobBytesWithoutLoading(id)
 	w.DirectBytes += n
-	j, _ := e.live.Tables.Jobs.Peek(id)
+	j, _ := e.liveStore.Tables.Jobs.Peek(id)
 	if j == nil && n <= largeRowBytes {
-		j, _ = e.live.Tables.Jobs.Get(context.Background(), id) // apply reports a read error
+		j, _ = e.liveStore.Tables.Jobs.Get(context.Background(), id) // apply reports a read error
 	}
 	if j != nil {
 		for _, other := range j.WaitingFor {
 			if w.markCountedIfNew(other) {
-				w.RelatedBytes += e.live.Tables.Jobs.RowSize(other)
+				w.RelatedBytes += e.liveStore.Tables.Jobs.JobBytesWithoutLoading(other)
 			}
 		}
 	}
@@ -80,15 +80,15 @@ func (e *Estimator) addOneJobCost(w *EntryCost, id job.ID) {
 
 // batchCostShare returns a job's share of the batches that may end with it, and of their callbacks.
 func (e *Estimator) batchCostShare(id job.ID) (n int) {
-	if e.live.Tables.Batches.PendingCallbackBytes.Load() <= minCallbackBytesToCount {
+	if e.liveStore.Tables.Batches.PendingCallbackBytes.Load() <= minCallbackBytesToCount {
 		return 0
 	}
-	j, _ := e.live.Tables.Jobs.Peek(id)
+	j, _ := e.liveStore.Tables.Jobs.Peek(id)
 	if j == nil {
 		return 0
 	}
 	for batch, share := j.Batch, int64(1); batch != 0; {
-		b, err := e.live.Tables.Batches.Get(context.Background(), batch)
+		b, err := e.liveStore.Tables.Batches.Get(context.Background(), batch)
 		if err != nil || b == nil {
 			break
 		}
@@ -100,7 +100,7 @@ func (e *Estimator) batchCostShare(id job.ID) (n int) {
 }
 
 // ItemsFittingInEntry returns how many leading items fit into one log entry, at least one, and roughly how many
-// bytes of rows they load or copy (see ExpandedBytes). Those rows stay in memory until the entry is flushed.
+// bytes of rows they load or copy (see WriteAmplificationBytes). Those rows stay in memory until the entry is flushed.
 //
 // Every entry rewrites its related jobs, so splitting items that share them multiplies the work.
 // Those jobs may therefore total MaxRelatedBytes whatever the limit, as in an atomic batch.
@@ -112,7 +112,7 @@ func (e *Estimator) ItemsFittingInEntry(items []command.Item, limit int) (n, byt
 	for ; n < len(items); n++ {
 		related := w.RelatedBytes
 		e.addCommandCost(&w, items[n].Namespace, items[n].Command)
-		w.DirectBytes += e.ExpandedBytes(&items[n])
+		w.DirectBytes += e.WriteAmplificationBytes(&items[n])
 		work := w.DirectBytes + max(0, w.dependencyCount*costBytesPerDependency-entrySplitCostFactor*w.RelatedBytes)
 		if n > 0 && (work > limit || w.RelatedBytes > max(MaxRelatedBytes, related)) {
 			break
@@ -205,17 +205,17 @@ func (e *Estimator) addRelatedCost(w *EntryCost, namespace string, c *command.Su
 	if !merges && s.DependsOn == nil {
 		return
 	}
-	e.live.SwapMu.RLock()
-	defer e.live.SwapMu.RUnlock()
+	e.liveStore.SwapMu.RLock()
+	defer e.liveStore.SwapMu.RUnlock()
 	ids := record.JobsToWaitFor(s, 0, c.CompletedDeps)
 	if merges {
-		if row, err := e.live.Tables.IdempotencyAndDedupKeys.Get(context.Background(), job.KeyOf(namespace, record.DedupKey(s))); err == nil && row != nil {
+		if row, err := e.liveStore.Tables.IdempotencyAndDedupKeys.Get(context.Background(), job.KeyOf(namespace, record.DedupKey(s))); err == nil && row != nil {
 			ids = append(ids, row.JobOrRunID)
 		}
 	}
 	for _, id := range ids {
 		if w.markCountedIfNew(id) {
-			w.RelatedBytes += e.live.Tables.Jobs.RowSize(id)
+			w.RelatedBytes += e.liveStore.Tables.Jobs.JobBytesWithoutLoading(id)
 		}
 	}
 }
@@ -233,8 +233,8 @@ func dependencyCount(s *job.Spec) int {
 
 // cachedRunBytes returns the size of a run that is in memory. Every transition copies and rewrites the whole row.
 func (e *Estimator) cachedRunBytes(id job.ID) int {
-	e.live.SwapMu.RLock()
-	defer e.live.SwapMu.RUnlock()
-	n, _ := e.live.Tables.Runs.SizeOf(id)
+	e.liveStore.SwapMu.RLock()
+	defer e.liveStore.SwapMu.RUnlock()
+	n, _ := e.liveStore.Tables.Runs.CachedRowBytes(id)
 	return n
 }

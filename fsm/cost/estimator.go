@@ -4,16 +4,16 @@ import "github.com/orrery-io/orrery/fsm/internal/tables"
 
 // Estimator estimates what commands cost, given the current state. It is safe for concurrent use.
 //
-// The methods that admit proposals (CheckTriggerMemory, ExpandedBytes, ItemsFittingInEntry, GrowsResidentMemory and
+// The methods that admit proposals (CheckTriggerMemory, WriteAmplificationBytes, ItemsFittingInEntry, GrowsResidentMemory and
 // ResidentMemoryFull) accept a nil Estimator, and then report no cost.
 type Estimator struct {
-	live             *tables.Live
+	liveStore        *tables.LiveState
 	maxResidentBytes int
 	maxTriggerBytes  int
 }
 
 // NewEstimator returns an estimator for live. residentBytes limits the rows that always stay in
 // memory, and triggerBytes limits the memory for the event triggers of all workflows.
-func NewEstimator(live *tables.Live, residentBytes, triggerBytes int) *Estimator {
-	return &Estimator{live: live, maxResidentBytes: residentBytes, maxTriggerBytes: triggerBytes}
+func NewEstimator(live *tables.LiveState, residentBytes, triggerBytes int) *Estimator {
+	return &Estimator{liveStore: live, maxResidentBytes: residentBytes, maxTriggerBytes: triggerBytes}
 }

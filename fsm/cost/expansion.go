@@ -5,17 +5,17 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 )
 
-// ExpandedBytes estimates the bytes that applying an item writes in addition to its own encoded size:
+// WriteAmplificationBytes estimates the bytes that applying an item writes in addition to its own encoded size:
 // copies of stored templates and defaults, repeated copies of its payload, and the schedule or twins
 // that it rewrites. It reads only rows that are always in memory, and is safe for concurrent use.
-func (e *Estimator) ExpandedBytes(it *command.Item) int {
+func (e *Estimator) WriteAmplificationBytes(it *command.Item) int {
 	if e == nil {
 		return 0
 	}
 	switch it.Command.(type) {
 	case *command.Tick, *command.RunSchedule, *command.ReportTicks, *command.ChangeTwin, *command.StepOperation:
-		e.live.SwapMu.RLock()
-		defer e.live.SwapMu.RUnlock()
+		e.liveStore.SwapMu.RLock()
+		defer e.liveStore.SwapMu.RUnlock()
 	}
 	switch c := it.Command.(type) {
 	case *command.Tick:
@@ -42,7 +42,7 @@ func (e *Estimator) ExpandedBytes(it *command.Item) int {
 	case *command.ChangeTwin:
 		size := max(0, len(c.Agents)-1) * len(c.Patch)
 		for _, key := range c.Agents {
-			if t, _ := e.live.Tables.Twins.Peek(key); t != nil {
+			if t, _ := e.liveStore.Tables.Twins.Peek(key); t != nil {
 				size += t.Msgsize()
 			}
 		}
@@ -52,7 +52,7 @@ func (e *Estimator) ExpandedBytes(it *command.Item) int {
 	case *command.Redrive:
 		return max(0, len(c.Jobs)-1) * len(c.NewPayload)
 	case *command.StepOperation:
-		if o, _ := e.live.Tables.Operations.Peek(job.OperationKey(it.Namespace, c.Operation)); o != nil {
+		if o, _ := e.liveStore.Tables.Operations.Peek(job.OperationKey(it.Namespace, c.Operation)); o != nil {
 			return len(c.Jobs) * (len(o.Set.Payload) + len(o.Set.PayloadBytes))
 		}
 	}
@@ -62,12 +62,12 @@ func (e *Estimator) ExpandedBytes(it *command.Item) int {
 // scheduleAndTemplateBytes returns the size of a schedule's row, and of its job template with the defaults of
 // the job's type. Both are zero if the schedule does not exist.
 func (e *Estimator) scheduleAndTemplateBytes(namespace, name string) (row, template int) {
-	s, _ := e.live.Tables.Schedules.Peek(job.KeyOf(namespace, name))
+	s, _ := e.liveStore.Tables.Schedules.Peek(job.KeyOf(namespace, name))
 	if s == nil {
 		return 0, 0
 	}
 	template = s.Template.Msgsize()
-	if t := e.live.Tables.TypeOf(job.KeyOf(namespace, s.Template.Type)); t != nil && t.Defaults != nil {
+	if t := e.liveStore.Tables.JobTypeByKey(job.KeyOf(namespace, s.Template.Type)); t != nil && t.Defaults != nil {
 		template += t.Defaults.Msgsize()
 	}
 	return s.Msgsize(), template

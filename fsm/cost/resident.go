@@ -12,9 +12,9 @@ func (e *Estimator) ResidentMemoryFull() bool {
 	if e == nil {
 		return false
 	}
-	e.live.SwapMu.RLock()
-	defer e.live.SwapMu.RUnlock()
-	return e.live.Tables.ResidentBytes() >= int64(e.maxResidentBytes)
+	e.liveStore.SwapMu.RLock()
+	defer e.liveStore.SwapMu.RUnlock()
+	return e.liveStore.Tables.ResidentBytes() >= int64(e.maxResidentBytes)
 }
 
 // CheckTriggerMemory returns an error if a command would raise the total of job.Workflow.TriggerMemoryBytes
@@ -27,11 +27,11 @@ func (e *Estimator) CheckTriggerMemory(it *command.Item) *job.Error {
 	if !ok {
 		return nil
 	}
-	e.live.SwapMu.RLock()
-	defer e.live.SwapMu.RUnlock()
+	e.liveStore.SwapMu.RLock()
+	defer e.liveStore.SwapMu.RUnlock()
 	own, left := 0, e.maxTriggerBytes
 	key := job.KeyOf(it.Namespace, c.Name)
-	e.live.Tables.Workflows.Each(func(k job.Key, w *job.Workflow) {
+	e.liveStore.Tables.Workflows.Each(func(k job.Key, w *job.Workflow) {
 		if k == key {
 			own = w.TriggerMemoryBytes
 		} else {
@@ -53,9 +53,9 @@ func (e *Estimator) GrowsResidentMemory(it *command.Item) bool {
 	if e == nil {
 		return false
 	}
-	e.live.SwapMu.RLock()
-	defer e.live.SwapMu.RUnlock()
-	t := e.live.Tables
+	e.liveStore.SwapMu.RLock()
+	defer e.liveStore.SwapMu.RUnlock()
+	t := e.liveStore.Tables
 	switch c := it.Command.(type) {
 	case *command.SetSchedule, *command.SetType, *command.ChangeTwin:
 		return true
@@ -77,7 +77,7 @@ func (e *Estimator) GrowsResidentMemory(it *command.Item) bool {
 	case *command.StartOperation:
 		return len(c.JobChange.Payload)+len(c.JobChange.PayloadBytes) > 0 || e.isNewQueue(it.Namespace, c.JobChange.Queue)
 	case *command.PauseType:
-		return t.TypeOf(job.KeyOf(it.Namespace, c.Name)) == nil
+		return t.JobTypeByKey(job.KeyOf(it.Namespace, c.Name)) == nil
 	case *command.SetRetention:
 		_, exists := t.Queues.Get(job.KeyOf(it.Namespace, c.Queue))
 		return !exists && c.Queue != ""
@@ -104,7 +104,7 @@ func (e *Estimator) GrowsResidentMemory(it *command.Item) bool {
 // caller holds SwapMu.
 func (e *Estimator) agentMemoryFull() bool {
 	limit := int64(e.maxResidentBytes)
-	return e.live.Tables.Agents.Stats.Bytes() >= limit/4 && e.live.Tables.ResidentBytes() >= limit+limit/4
+	return e.liveStore.Tables.Agents.Stats.Bytes() >= limit/4 && e.liveStore.Tables.ResidentBytes() >= limit+limit/4
 }
 
 // createsQueue reports whether any of the jobs is for a new queue.
@@ -123,6 +123,6 @@ func (e *Estimator) isNewQueue(namespace, name string) bool {
 	if name == "" || name == job.DefaultQueue {
 		return false
 	}
-	_, exists := e.live.Tables.Queues.Get(job.KeyOf(namespace, name))
+	_, exists := e.liveStore.Tables.Queues.Get(job.KeyOf(namespace, name))
 	return !exists
 }

@@ -190,8 +190,8 @@ func (d *DB) initOrCheckSchema(ctx context.Context, list []schema.Migration) (in
 		return 0, job.Errorf(job.Unavailable, "database_foreign",
 			"%s is a SQLite database of another program; put the original file back if you have it; otherwise, %s", d.Path, remedy.LostDatabaseAdvice)
 	}
-	if version > schema.LastVersion(list) {
-		return 0, schema.ErrTooNew(version, schema.LastVersion(list))
+	if version > schema.LastVersionOf(list) {
+		return 0, schema.NewSchemaTooNewError(version, schema.LastVersionOf(list))
 	}
 	detail, err := CheckSchemaObjects(ctx, d.writerConn, list)
 	switch {

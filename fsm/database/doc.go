@@ -18,7 +18,7 @@
 //     have their own pool so that a long search cannot delay apply.
 //   - Never bind a time.Time. Its text includes the monotonic clock, so replicas would differ. Store
 //     integer milliseconds from the log entry.
-//   - Close every sql.Rows, or its read transaction prevents checkpoints. [SelectRows] does that.
+//   - Close every sql.Rows, or its read transaction prevents checkpoints. [QueryRows] does that.
 //   - Never open and close a database file while this process has it open in SQLite. Closing any
 //     descriptor drops all of the process's POSIX locks on the file. Use os.Stat, or read the file
 //     before Open.

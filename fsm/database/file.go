@@ -128,8 +128,8 @@ func CheckReceivedFile(ctx context.Context, path string, migrations []schema.Mig
 	if app != schema.ApplicationID || version < 1 {
 		return job.Errorf(job.Unavailable, "database_foreign", "%s is not a snapshot of Orrery", path)
 	}
-	if version > schema.LastVersion(migrations) {
-		return schema.ErrTooNew(version, schema.LastVersion(migrations))
+	if version > schema.LastVersionOf(migrations) {
+		return schema.NewSchemaTooNewError(version, schema.LastVersionOf(migrations))
 	}
 	if detail, err := CheckSchemaObjects(ctx, c, migrations); err != nil || detail != "" {
 		return cmp.Or(ExplainError(path, err), DamagedError(path, detail))

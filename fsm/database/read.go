@@ -35,14 +35,14 @@ func DecodeRow[T any, P record.Document[T]](r Row, cols ...any) (*T, error) {
 	return record.DecodeDoc[T, P](doc)
 }
 
-// EachRow calls f for every row of a query that has no parameters.
-func (d *DB) EachRow(ctx context.Context, query string, f func(Row) error) error {
+// ForEachRow calls f for every row of a query that has no parameters.
+func (d *DB) ForEachRow(ctx context.Context, query string, f func(Row) error) error {
 	return d.QueryRows(ctx, query, nil, func(r Row) (bool, error) { return true, f(r) })
 }
 
 // QueryRows calls f for each row of a query until f returns false.
 func (d *DB) QueryRows(ctx context.Context, query string, args []any, f func(Row) (bool, error)) error {
-	return ExplainError(d.Path, SelectRows(ctx, d.ScanPool, query, args, f))
+	return ExplainError(d.Path, QueryRows(ctx, d.ScanPool, query, args, f))
 }
 
 // InReadTx calls f in a read transaction, so that several queries see the same state.
@@ -55,8 +55,8 @@ func (d *DB) InReadTx(ctx context.Context, f func(Queryer) error) error {
 	return ExplainError(d.Path, err)
 }
 
-// SelectRows calls f for each row of a query until f returns false.
-func SelectRows(ctx context.Context, q Queryer, query string, args []any, f func(Row) (bool, error)) error {
+// QueryRows calls f for each row of a query until f returns false.
+func QueryRows(ctx context.Context, q Queryer, query string, args []any, f func(Row) (bool, error)) error {
 	rows, err := q.QueryContext(ctx, query, args...)
 	if err != nil {
 		return err
@@ -96,8 +96,8 @@ func (d *DB) LookupRow(ctx context.Context, query string, args []any, dest ...an
 	return ExplainError(d.Path, err)
 }
 
-// Lookup is like LookupRow, but calls f for each row until f returns false.
-func (d *DB) Lookup(ctx context.Context, query string, args []any, f func(Row) (bool, error)) error {
+// LookupRows is like LookupRow, but calls f for each row until f returns false.
+func (d *DB) LookupRows(ctx context.Context, query string, args []any, f func(Row) (bool, error)) error {
 	// A cancelable context would cost a goroutine for a query that takes a few microseconds.
 	ctx = context.WithoutCancel(ctx)
 	stmt, err := d.lookupStatement(ctx, query) //nolint:sqlclosecheck // cached until the database closes
@@ -113,7 +113,7 @@ func (d *DB) Lookup(ctx context.Context, query string, args []any, f func(Row) (
 
 // LookupDoc runs a query for one document and decodes it. It returns nil if there is none.
 func LookupDoc[T any, P record.Document[T]](ctx context.Context, s *DB, query string, args ...any) (v *T, err error) {
-	err = s.Lookup(ctx, query, args, func(r Row) (_ bool, err error) {
+	err = s.LookupRows(ctx, query, args, func(r Row) (_ bool, err error) {
 		v, err = DecodeRow[T, P](r)
 		return false, err
 	})
@@ -140,5 +140,5 @@ func (d *DB) lookupStatement(ctx context.Context, query string) (*sql.Stmt, erro
 
 // ForEachRow calls f for every row of a query that has no parameters.
 func ForEachRow(ctx context.Context, q Queryer, query string, f func(Row) error) error {
-	return SelectRows(ctx, q, query, nil, func(r Row) (bool, error) { return true, f(r) })
+	return QueryRows(ctx, q, query, nil, func(r Row) (bool, error) { return true, f(r) })
 }

@@ -43,15 +43,15 @@ func ExpectedSchemaObjects(ctx context.Context, list []schema.Migration, version
 	if objects, ok := schemaObjectCache.Load(key); ok {
 		return objects.([]schemaObject), nil
 	}
-	objects, err := buildSchema(ctx, list, version, more)
+	objects, err := computeSchemaObjects(ctx, list, version, more)
 	if err == nil {
 		schemaObjectCache.Store(key, objects)
 	}
 	return objects, err
 }
 
-// buildSchema creates a schema in a temporary database and returns its objects.
-func buildSchema(ctx context.Context, list []schema.Migration, version int, more []string) (objects []schemaObject, err error) {
+// computeSchemaObjects creates a schema in a temporary database and returns its objects.
+func computeSchemaObjects(ctx context.Context, list []schema.Migration, version int, more []string) (objects []schemaObject, err error) {
 	db, err := sql.Open("sqlite", ":memory:")
 	if err != nil {
 		return nil, err

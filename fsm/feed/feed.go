@@ -14,10 +14,10 @@ import (
 // are in SQLite.
 //
 // Consumers use the Subscribe methods, OldestCursor, LastEvent and CheckCursorAfterRestore, which
-// are safe for concurrent use. Publish, Write, AfterCommit, Reset and WakeSubscribers are for the
+// are safe for concurrent use. Publish, Write, CommitStoredSize, Reset and WakeSubscribers are for the
 // state machine.
 type Feed struct {
-	live                *tables.Live
+	liveStore           *tables.LiveState
 	ring                eventRing
 	trimmedThroughIndex atomic.Uint64 // events up to this log index are hidden from clients
 	storedBytes         atomic.Int64  // bytes in SQLite
@@ -28,8 +28,8 @@ type Feed struct {
 }
 
 // New returns an empty feed whose ring holds about ringBytes.
-func New(live *tables.Live, ringBytes int) *Feed {
-	return &Feed{live: live, ring: eventRing{maxBytes: ringBytes}}
+func New(live *tables.LiveState, ringBytes int) *Feed {
+	return &Feed{liveStore: live, ring: eventRing{maxBytes: ringBytes}}
 }
 
 // Reset empties the ring after a database has been opened. The database has the events after the
@@ -86,9 +86,9 @@ func (f *Feed) LastEvent() job.EventID {
 // CheckCursorAfterRestore returns an "events_trimmed" error if an event ID is from before the last restore or
 // recovery.
 func (f *Feed) CheckCursorAfterRestore(after job.EventID) error {
-	f.live.SwapMu.RLock()
-	base := f.live.Tables.SettingsRow().RestoreIndex
-	f.live.SwapMu.RUnlock()
+	f.liveStore.SwapMu.RLock()
+	base := f.liveStore.Tables.SettingsRow().RestoreIndex
+	f.liveStore.SwapMu.RUnlock()
 	if after.Index >= base {
 		return nil
 	}
@@ -111,11 +111,11 @@ func errTrimmed(after job.EventID, trimmed uint64) error {
 
 // Entry holds the events of one log entry.
 type Entry struct {
-	logIndex       uint64
-	time           job.Time
-	events         []job.Event
-	retainedBytes  int // estimated memory that the entry keeps alive
-	ExclusiveBytes int // of those, without what the newest versions of the jobs keep as well
+	logIndex            uint64
+	time                job.Time
+	events              []job.Event
+	retainedBytes       int // estimated memory that the entry keeps alive
+	UnsharedMemoryBytes int // of those, without what the newest versions of the jobs keep as well
 }
 
 // NewEntry copies the events of a log entry, so that the result takes no more memory than necessary.
@@ -123,12 +123,12 @@ type Entry struct {
 func NewEntry(index uint64, now job.Time, events []job.Event, replacedBytes int) *Entry {
 	x := &Entry{logIndex: index, time: now, events: make([]job.Event, len(events))}
 	x.retainedBytes = 200 * len(events)
-	x.ExclusiveBytes = x.retainedBytes + replacedBytes
+	x.UnsharedMemoryBytes = x.retainedBytes + replacedBytes
 	copy(x.events, events)
 	for i := range events {
 		if j := events[i].Row; j != nil {
 			x.retainedBytes += record.JobSize(j)
-			x.ExclusiveBytes += record.JobVersionSize(j)
+			x.UnsharedMemoryBytes += record.JobVersionSize(j)
 		}
 	}
 	return x

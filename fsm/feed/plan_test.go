@@ -8,7 +8,7 @@ import (
 
 func TestQueryPlans(t *testing.T) {
 	t.Parallel()
-	plantest.Check(t, []plantest.Query{
+	plantest.CheckQueryPlans(t, []plantest.Query{
 		{Name: "events", SQL: sqlReadFeed},
 		{Name: "size of the feed", SQL: sqlFeedRowSizes},
 		{Name: "size of what a trim drops", SQL: sqlFeedBytesThrough},

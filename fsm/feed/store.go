@@ -33,7 +33,7 @@ func (f *Feed) storedEvents(ctx context.Context, cursor job.EventID, last uint64
 
 // storesEventsThrough reports whether SQLite has events of an entry up to index.
 func (f *Feed) storesEventsThrough(ctx context.Context, index uint64) (found bool, err error) {
-	err = f.live.QueryRows(ctx, sqlFeedHasRowThrough, []any{int64(index)}, func(database.Row) (bool, error) { //nolint:gosec // a log index
+	err = f.liveStore.QueryRows(ctx, sqlFeedHasRowThrough, []any{int64(index)}, func(database.Row) (bool, error) { //nolint:gosec // a log index
 		found = true
 		return false, nil
 	})
@@ -43,7 +43,7 @@ func (f *Feed) storesEventsThrough(ctx context.Context, index uint64) (found boo
 // eachStoredFeedEntry calls visit for the stored entries in a range of log indexes, until it
 // returns false.
 func (f *Feed) eachStoredFeedEntry(ctx context.Context, first, last uint64, visit func(*Entry) bool) error {
-	return f.live.QueryRows(ctx, sqlReadFeed, []any{int64(first), int64(min(last, 1<<63-1))}, func(r database.Row) (bool, error) { //nolint:gosec // log indexes
+	return f.liveStore.QueryRows(ctx, sqlReadFeed, []any{int64(first), int64(min(last, 1<<63-1))}, func(r database.Row) (bool, error) { //nolint:gosec // log indexes
 		var index int64
 		doc, err := r.ScanDoc(&index)
 		if err != nil {
@@ -65,7 +65,7 @@ func (f *Feed) TrimIndexForSize(limit int64) (through uint64, err error) {
 		return 0, nil
 	}
 	excess += limit / 16 // so that it is not needed again at once
-	err = f.live.QueryRows(context.Background(), sqlFeedRowSizes, nil, func(r database.Row) (bool, error) {
+	err = f.liveStore.QueryRows(context.Background(), sqlFeedRowSizes, nil, func(r database.Row) (bool, error) {
 		var index, n int64
 		if err := r.Scan(&index, &n); err != nil {
 			return false, err
@@ -138,5 +138,5 @@ func (f *Feed) JobEvents(ctx context.Context, j *job.Job) ([]job.Event, error) {
 	return events, nil
 }
 
-// AfterCommit must be called after the transaction of Write has been committed.
-func (f *Feed) AfterCommit() { f.storedBytes.Store(f.storedBytesAfterFlush) }
+// CommitStoredSize must be called after the transaction of Write has been committed.
+func (f *Feed) CommitStoredSize() { f.storedBytes.Store(f.storedBytesAfterFlush) }

@@ -57,7 +57,7 @@ func (s *Subscription) Next(ctx context.Context) ([]job.Event, error) {
 		if err := ctx.Err(); err != nil {
 			return nil, context.Cause(ctx)
 		}
-		arrival := s.feed.ring.appendSignal.Wait()
+		arrival := s.feed.ring.appendSignal.WaitChan()
 		before := s.cursor
 		if events, err := s.Poll(ctx); err != nil || len(events) > 0 {
 			return events, err
@@ -65,7 +65,7 @@ func (s *Subscription) Next(ctx context.Context) ([]job.Event, error) {
 		if s.cursor != before {
 			continue
 		}
-		if err := s.feed.live.MachineErr(); err != nil {
+		if err := s.feed.liveStore.MachineErr(); err != nil {
 			return nil, err
 		}
 		select {

@@ -31,7 +31,7 @@ func Open(t testing.TB, dir string) (l *Log, stop func()) {
 	t.Helper()
 	m, stop := StartMachine(t, dir)
 	l = &Log{Machine: m, t: t, sequencer: Sequencer{Term: 1}}
-	l.MustApply(&command.Migrate{ToVersion: schema.NewestVersion}, &command.Init{ClusterID: "test"})
+	l.MustApply(&command.Migrate{ToVersion: schema.NewestSupportedVersion}, &command.Init{ClusterID: "test"})
 	return l, stop
 }
 

@@ -31,7 +31,7 @@ func (f *Findings) reportAnomaly(resource, problem, repair string) {
 func (f *Findings) reportByKey(kind string, key job.Key, problem, repair string) {
 	if problem != "" {
 		namespace, name := key.Split()
-		f.reportAnomaly(withNamespace(fmt.Sprintf("%s %.200q", kind, name), namespace), problem, repair)
+		f.reportAnomaly(describeInNamespace(fmt.Sprintf("%s %.200q", kind, name), namespace), problem, repair)
 	}
 }
 
@@ -45,11 +45,11 @@ func (f *Findings) reportByID(kind, remove, namespace string, id job.ID, problem
 	if namespace != "" {
 		flag = " --namespace " + namespace
 	}
-	f.reportAnomaly(withNamespace(fmt.Sprintf("%s %d", kind, id), namespace), problem,
+	f.reportAnomaly(describeInNamespace(fmt.Sprintf("%s %d", kind, id), namespace), problem,
 		fmt.Sprintf("if it has not finished, wait or run `orrery %s cancel %d%s`; then run `orrery %[1]s %[4]s %[2]d%[3]s`", kind, id, flag, remove))
 }
 
-func withNamespace(resource, namespace string) string {
+func describeInNamespace(resource, namespace string) string {
 	if namespace == "" {
 		return resource
 	}

@@ -15,7 +15,7 @@ import (
 
 // checkBatches reads the batches of a backup.
 func (c *checker) checkBatches(ctx context.Context, s *dbView) error {
-	if s.schemaVersion < schema.VersionPolicies {
+	if s.schemaVersion < schema.VersionTypesBatchesLimits {
 		return nil
 	}
 	unfinished := make(map[job.ID]int64)

@@ -20,16 +20,16 @@ type dbView struct {
 	schemaVersion int
 }
 
-// Inspect checks the rows of a database that nothing writes to, as of a log index. It returns their
+// FindAnomaliesAndCorrections checks the rows of a database that nothing writes to, as of a log index. It returns their
 // anomalies, or an error if they are corrupt.
-func Inspect(ctx context.Context, db *database.DB, index uint64) (*Findings, error) {
+func FindAnomaliesAndCorrections(ctx context.Context, db *database.DB, index uint64) (*Findings, error) {
 	return (&dbView{db.ScanPool, db.SchemaVersion()}).inspect(ctx, index)
 }
 
-// EachJob calls f for every stored job, and returns an error if a column or segment disagrees with
+// ForEachVerifiedJob calls f for every stored job, and returns an error if a column or segment disagrees with
 // a job's document.
-func EachJob(ctx context.Context, db *database.DB, f func(*job.Job) error) error {
-	return (&dbView{db.ScanPool, db.SchemaVersion()}).checkJobColumns(ctx, f)
+func ForEachVerifiedJob(ctx context.Context, db *database.DB, f func(*job.Job) error) error {
+	return (&dbView{db.ScanPool, db.SchemaVersion()}).forEachVerifiedJob(ctx, f)
 }
 
 // forEachRow calls f for every row of a query.

@@ -23,7 +23,7 @@ type checker struct {
 	jobCountsByQueue     map[job.Key]*[10]int64 // jobs by state
 	openJobsBySchedule   map[job.Key]*scheduleOpenJobs
 	unmatchedBatchCounts map[job.ID]*job.StateCounts // what each counts
-	unmatchedRunCounts   map[job.Key]*job.Workflow   // with what they count and was not found yet
+	workflowsToReconcile map[job.Key]*job.Workflow   // with what they count and was not found yet
 	jobKeyBalance        multisetHash                // of the jobs that have one, and the table
 	dependencyBalance    multisetHash                // of the jobs that others wait for, and those others
 	logHeadBalance       multisetHash                // of the attempts that have a log, and the table
@@ -77,7 +77,7 @@ func (c *checker) runAllChecks(ctx context.Context, s *dbView) error {
 	if err := s.checkKeyColumnsAreText(ctx); err != nil {
 		return err
 	}
-	if err := s.checkYoungTableEmpty(ctx); err != nil {
+	if err := s.checkLegacyTableEmpty(ctx); err != nil {
 		return err
 	}
 	for _, read := range []func(context.Context, *dbView) error{
@@ -88,7 +88,7 @@ func (c *checker) runAllChecks(ctx context.Context, s *dbView) error {
 			return err
 		}
 	}
-	return c.reportImbalances()
+	return c.reconcileAll()
 }
 
 // checkKeyColumnsAreText refuses rows whose key should be a text and is none. SQLite takes it for another
@@ -114,8 +114,8 @@ func (v *dbView) checkKeyColumnsAreText(ctx context.Context) error {
 	return nil
 }
 
-// reportImbalances says what was added on one side only.
-func (c *checker) reportImbalances() error {
+// reconcileAll says what was added on one side only.
+func (c *checker) reconcileAll() error {
 	for _, x := range []struct {
 		tally multisetHash
 		text  string

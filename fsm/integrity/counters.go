@@ -25,7 +25,7 @@ type counterCheck struct {
 // loadCounters reads the counters of a backup, before its jobs.
 func (c *checker) loadCounters(ctx context.Context, s *dbView) error {
 	c.counterCheck = counterCheck{countedAfterID: math.MaxInt64, unmatchedTypeCounts: make(map[record.QueueTypeKey]*[10]int64), unmatchedGroupCounts: make(map[job.Key]int64)}
-	if s.schemaVersion < schema.VersionPolicies {
+	if s.schemaVersion < schema.VersionTypesBatchesLimits {
 		return nil
 	}
 	c.counterCheck.countedAfterID = 0 // as in TypeCountTable.load, if the row that holds it is missing

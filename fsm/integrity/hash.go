@@ -58,7 +58,7 @@ func (h *rowHasher) hashAll(ctx context.Context, tx database.Queryer) error {
 }
 
 func (h *rowHasher) hashTable(ctx context.Context, tx database.Queryer, query string) error {
-	return database.SelectRows(ctx, tx, query, nil, func(r database.Row) (bool, error) { return true, h.hashRow(r) })
+	return database.QueryRows(ctx, tx, query, nil, func(r database.Row) (bool, error) { return true, h.hashRow(r) })
 }
 
 // hashJobs hashes all jobs as if each had a row.

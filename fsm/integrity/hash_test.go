@@ -28,7 +28,7 @@ func TestTableSpecs(t *testing.T) {
 		}
 		return names
 	}
-	for version := 1; version <= schema.NewestVersion; version++ {
+	for version := 1; version <= schema.NewestSupportedVersion; version++ {
 		var want []string
 		for i := range tables.Specs {
 			if tables.Specs[i].SinceSchemaVersion <= version {

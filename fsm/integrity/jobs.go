@@ -89,7 +89,7 @@ func attemptsAnomaly(j *job.Job) string {
 }
 
 func (c *checker) checkJobs(ctx context.Context, s *dbView) error {
-	return s.checkJobColumns(ctx, func(j *job.Job) error {
+	return s.forEachVerifiedJob(ctx, func(j *job.Job) error {
 		if problem := jobCorruption(j, c.lastLogIndex); problem != "" {
 			return fmt.Errorf("job %d %s", j.ID, problem)
 		}
@@ -141,15 +141,15 @@ func (c *checker) addRelationsToBalances(j *job.Job) {
 	}
 }
 
-// checkJobColumns compares the columns of all jobs that repeat what a document says with
+// forEachVerifiedJob compares the columns of all jobs that repeat what a document says with
 // the document, and calls f for each job.
-func (v *dbView) checkJobColumns(ctx context.Context, f func(*job.Job) error) error {
-	names := strings.Split(record.JobColumns(v.schemaVersion), ", ")
+func (v *dbView) forEachVerifiedJob(ctx context.Context, f func(*job.Job) error) error {
+	names := strings.Split(record.JobColumnsSQL(v.schemaVersion), ", ")
 	args := make([]driver.NamedValue, len(names))
 	if err := segment.Check(ctx, v, v.schemaVersion, f); err != nil {
 		return err
 	}
-	return v.forEachRow(ctx, "SELECT "+record.JobColumns(v.schemaVersion)+" FROM jobs", func(r database.Row) error {
+	return v.forEachRow(ctx, "SELECT "+record.JobColumnsSQL(v.schemaVersion)+" FROM jobs", func(r database.Row) error {
 		have, to := make([]any, len(args)), make([]any, len(args))
 		var doc sql.RawBytes
 		for i := range have {
@@ -177,8 +177,8 @@ func (v *dbView) checkJobColumns(ctx context.Context, f func(*job.Job) error) er
 	})
 }
 
-// checkYoungTableEmpty refuses a backup with young jobs: none is made with them.
-func (v *dbView) checkYoungTableEmpty(ctx context.Context) error {
+// checkLegacyTableEmpty refuses a backup with young jobs: none is made with them.
+func (v *dbView) checkLegacyTableEmpty(ctx context.Context) error {
 	if v.schemaVersion < schema.VersionLegacyYoungTable {
 		return nil
 	}

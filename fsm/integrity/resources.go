@@ -32,7 +32,7 @@ func (c *checker) checkNamespaces(ctx context.Context, s *dbView) error {
 
 // checkOperations reads the operations of a backup.
 func (c *checker) checkOperations(ctx context.Context, s *dbView) error {
-	if s.schemaVersion < schema.VersionPolicies {
+	if s.schemaVersion < schema.VersionTypesBatchesLimits {
 		return nil
 	}
 	return eachNamedDoc(ctx, s, "SELECT name, doc FROM operations", func(key job.Key, o *job.Operation) error {
@@ -45,7 +45,7 @@ func (c *checker) checkOperations(ctx context.Context, s *dbView) error {
 			o.Set.Priority != nil && (*o.Set.Priority < 0 || *o.Set.Priority > job.MaxPriority):
 			return fmt.Errorf("operation %.40q is none that can be", key)
 		}
-		problem := cmp.Or(problemIf(err != nil, "has a filter that is no longer valid"), validationProblem(model.ValidateChange(&o.Set)), problemIf(!allTimesInRange(o.CreatedAt, o.FinishedAt), problemBadTimestamp))
+		problem := cmp.Or(problemIf(err != nil, "has a filter that is no longer valid"), validationProblem(model.ValidateJobEdit(&o.Set)), problemIf(!allTimesInRange(o.CreatedAt, o.FinishedAt), problemBadTimestamp))
 		c.reportByKey("operation", key, problem, "if it is running, run `orrery operation cancel`; it is deleted a week after it finishes")
 		return nil
 	})
@@ -53,7 +53,7 @@ func (c *checker) checkOperations(ctx context.Context, s *dbView) error {
 
 // checkLimits reads the limits of a backup.
 func (c *checker) checkLimits(ctx context.Context, s *dbView) error {
-	if s.schemaVersion < schema.VersionPolicies {
+	if s.schemaVersion < schema.VersionTypesBatchesLimits {
 		return nil
 	}
 	err := eachNamedDoc(ctx, s, "SELECT key, doc FROM limits", func(id job.Key, l *job.Limit) error {
@@ -111,7 +111,7 @@ func (c *checker) checkTwins(ctx context.Context, s *dbView) error {
 
 // checkTypes reads the types of a backup.
 func (c *checker) checkTypes(ctx context.Context, s *dbView) error {
-	if s.schemaVersion < schema.VersionPolicies {
+	if s.schemaVersion < schema.VersionTypesBatchesLimits {
 		return nil
 	}
 	return eachNamedDoc(ctx, s, "SELECT name, doc FROM types", func(key job.Key, x *job.Type) error {

@@ -19,7 +19,7 @@ func (c *checker) checkWorkflows(ctx context.Context, s *dbView) error {
 	if s.schemaVersion < schema.VersionRuns {
 		return nil
 	}
-	c.unmatchedRunCounts = make(map[job.Key]*job.Workflow)
+	c.workflowsToReconcile = make(map[job.Key]*job.Workflow)
 	const repair = "delete it with `orrery workflow rm` and apply it again"
 	versions := make(map[job.Key]int)
 	err := eachNamedDoc(ctx, s, "SELECT name, doc FROM workflow_versions", func(key job.Key, v *job.WorkflowVersion) error {
@@ -50,7 +50,7 @@ func (c *checker) checkWorkflows(ctx context.Context, s *dbView) error {
 		}
 		c.reportByKey("workflow", key, cmp.Or(problemIf(job.ValidateName(w.Name) != "", problemInvalidName), problemIf(!allTimesInRange(w.CreatedAt, w.UpdatedAt), problemBadTimestamp)), repair)
 		own := *w
-		c.unmatchedRunCounts[key] = &own
+		c.workflowsToReconcile[key] = &own
 		return nil
 	})
 }
@@ -79,13 +79,13 @@ func (c *checker) checkRuns(ctx context.Context, s *dbView) error {
 		if run.IdempotencyKey != "" {
 			addToHash(&c.jobKeyBalance, jobKeyPair{record.RunIdempotencyKey(run.Namespace, run.IdempotencyKey), run.ID})
 		}
-		if s := c.openJobsBySchedule[job.KeyOf(namespace, run.Cause.Name)]; s != nil && run.Cause.Kind == record.CauseSchedule && run.ID > s.scheduleID && !run.State.Ended() {
+		if s := c.openJobsBySchedule[job.KeyOf(namespace, run.Cause.Name)]; s != nil && run.Cause.Kind == record.RunCauseSchedule && run.ID > s.scheduleID && !run.State.Ended() {
 			s.unmatchedCount--
 			if slices.Contains(s.listedJobIDs, run.ID) {
 				s.confirmedOpenIDs = append(s.confirmedOpenIDs, run.ID)
 			}
 		}
-		if w := c.unmatchedRunCounts[job.KeyOf(namespace, workflow)]; w != nil && w.OwnsRun(run) {
+		if w := c.workflowsToReconcile[job.KeyOf(namespace, workflow)]; w != nil && w.OwnsRun(run) {
 			model.AdjustRunCount(w, run, -1)
 		}
 		return nil
@@ -102,7 +102,7 @@ func (c *checker) checkRuns(ctx context.Context, s *dbView) error {
 			return err
 		case x.StepRef != ref || x.State != state:
 			return fmt.Errorf("item %d of a step of run %d differs from its columns", ref.Item, ref.Run)
-		case ref.Item < model.ItemListNumber || x.Job > c.lastID || x.Child > c.lastID || !allTimesInRange(x.EndedAt):
+		case ref.Item < model.ItemListRunItemNumber || x.Job > c.lastID || x.Child > c.lastID || !allTimesInRange(x.EndedAt):
 			c.reportByID("run", "rm", "", ref.Run, fmt.Sprintf("has an ID or timestamp that is out of range in item %d of step %.200q", ref.Item, ref.Step))
 		}
 		return nil
@@ -138,8 +138,8 @@ func (c *checker) runAnomaly(r *job.Run) string {
 
 // reconcileRuns reports workflows with wrong run counts.
 func (c *checker) reconcileRuns() {
-	for _, key := range slices.Sorted(maps.Keys(c.unmatchedRunCounts)) {
-		excess := c.unmatchedRunCounts[key]
+	for _, key := range slices.Sorted(maps.Keys(c.workflowsToReconcile)) {
+		excess := c.workflowsToReconcile[key]
 		if excess.Runs == (job.RunCounts{}) && excess.OpenChildRunCount == 0 {
 			continue
 		}

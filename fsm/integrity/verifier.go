@@ -96,5 +96,5 @@ func (v *Verifier) Start(db *database.DB, index uint64, finish func(context.Cont
 	return nil
 }
 
-// NextStarted returns a channel that is closed when the next verification starts.
-func (v *Verifier) NextStarted() <-chan struct{} { return v.startSignal.Wait() }
+// NextStartSignal returns a channel that is closed when the next verification starts.
+func (v *Verifier) NextStartSignal() <-chan struct{} { return v.startSignal.WaitChan() }

@@ -76,7 +76,7 @@ const maxBatchPageBytes = 1 << 20
 // or the next value of the previous page, which is 0 at the end. It may miss changes since the last
 // flush.
 func (rd *Reader) Batches(ctx context.Context, f BatchFilter, after job.ID, limit int) (list []*job.Batch, next job.ID, err error) {
-	if rd.live.SchemaVersion() < schema.VersionPolicies {
+	if rd.live.SchemaVersion() < schema.VersionTypesBatchesLimits {
 		return nil, 0, nil
 	}
 	const chunk = 200
@@ -110,13 +110,13 @@ func (rd *Reader) Batches(ctx context.Context, f BatchFilter, after job.ID, limi
 	return list, next, nil
 }
 
-// CancellingBatches returns the batches of all namespaces that are being cancelled. It flushes
+// CancellingBatchIDs returns the batches of all namespaces that are being cancelled. It flushes
 // first if there are any.
-func (rd *Reader) CancellingBatches(ctx context.Context) (ids []job.ID, err error) {
+func (rd *Reader) CancellingBatchIDs(ctx context.Context) (ids []job.ID, err error) {
 	rd.live.SwapMu.RLock()
 	cancelling := rd.live.Tables.Batches.CountsByState[job.BatchCancelling].Load()
 	rd.live.SwapMu.RUnlock()
-	if rd.live.SchemaVersion() < schema.VersionPolicies || cancelling == 0 {
+	if rd.live.SchemaVersion() < schema.VersionTypesBatchesLimits || cancelling == 0 {
 		return nil, nil
 	}
 	if err := rd.flush(ctx); err != nil {
@@ -131,7 +131,7 @@ func (rd *Reader) CancellingBatches(ctx context.Context) (ids []job.ID, err erro
 
 // AllBatches is like AllRuns for batches.
 func (rd *Reader) AllBatches(ctx context.Context, after job.ID, limit int) (list []*job.Batch, err error) {
-	if rd.live.SchemaVersion() < schema.VersionPolicies {
+	if rd.live.SchemaVersion() < schema.VersionTypesBatchesLimits {
 		return nil, nil
 	}
 	size := 0

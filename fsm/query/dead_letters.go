@@ -48,7 +48,7 @@ func (rd *Reader) DeadLetterGroups(ctx context.Context, f model.Filter, timeout 
 	requested := f.States
 	f.States = nil
 	for _, s := range []job.State{job.Failed, job.TimedOut} {
-		if matchesAnyState(requested, s) {
+		if stateFilterAllows(requested, s) {
 			f.States = append(f.States, s)
 		}
 	}
@@ -56,8 +56,8 @@ func (rd *Reader) DeadLetterGroups(ctx context.Context, f model.Filter, timeout 
 	if len(f.States) == 0 {
 		return &g.DeadLetterSummary, nil
 	}
-	if len(f.States) == 1 || !rd.groupsFromCounters(&f, g) {
-		if err := rd.scanGroups(ctx, &f, g, timeout); err != nil {
+	if len(f.States) == 1 || !rd.tryGroupFromCounters(&f, g) {
+		if err := rd.groupDeadLettersByScan(ctx, &f, g, timeout); err != nil {
 			return nil, err
 		}
 	}
@@ -94,12 +94,12 @@ func (g *deadLetterGrouper) add(x DeadLetterGroup) {
 	}
 }
 
-// groupsFromCounters does it without looking at a job; false when the filter asks for more
+// tryGroupFromCounters does it without looking at a job; false when the filter asks for more
 // than the counters know, or when there are dead letters from before there were groups.
-func (rd *Reader) groupsFromCounters(f *model.Filter, g *deadLetterGrouper) bool {
+func (rd *Reader) tryGroupFromCounters(f *model.Filter, g *deadLetterGrouper) bool {
 	remaining := *f
 	remaining.States, remaining.Queues, remaining.Types, remaining.ErrorKinds, remaining.ErrorGroup = nil, nil, nil, nil, ""
-	if remaining.String() != "" || rd.live.SchemaVersion() < schema.VersionPolicies {
+	if remaining.String() != "" || rd.live.SchemaVersion() < schema.VersionTypesBatchesLimits {
 		return false
 	}
 	rd.live.SwapMu.RLock()
@@ -107,13 +107,13 @@ func (rd *Reader) groupsFromCounters(f *model.Filter, g *deadLetterGrouper) bool
 	rd.live.ApplyMu.Lock() // both kinds of counters between the same two entries
 	defer rd.live.ApplyMu.Unlock()
 	ungrouped := int64(0)
-	rd.live.Tables.Queues.EachCount(func(_ job.Key, counts *[10]atomic.Int64) {
+	rd.live.Tables.Queues.EachQueueJobCounts(func(_ job.Key, counts *[10]atomic.Int64) {
 		ungrouped += counts[job.Failed].Load() + counts[job.TimedOut].Load()
 	})
 	rd.live.Tables.ErrorGroups.Each(func(_ job.Key, x *record.ErrorGroup) {
 		ungrouped -= x.Count
-		if x.Namespace == f.Namespace && matchesAny(f.Queues, x.Queue) && matchesAny(f.Types, x.Type) &&
-			matchesAny(f.ErrorKinds, x.ErrorKind) && (f.ErrorGroup == "" || f.ErrorGroup == x.ID) {
+		if x.Namespace == f.Namespace && emptyOrContains(f.Queues, x.Queue) && emptyOrContains(f.Types, x.Type) &&
+			emptyOrContains(f.ErrorKinds, x.ErrorKind) && (f.ErrorGroup == "" || f.ErrorGroup == x.ID) {
 			g.add(DeadLetterGroup{
 				ID: x.ID, Type: x.Type, ErrorKind: x.ErrorKind, NewestMessage: x.NewestMessage, Count: x.Count, FirstFailedAt: x.FirstFailedAt, LastFailedAt: x.LastFailedAt, NewestJob: x.NewestJob,
 			})
@@ -125,10 +125,10 @@ func (rd *Reader) groupsFromCounters(f *model.Filter, g *deadLetterGrouper) bool
 	return ungrouped == 0
 }
 
-func matchesAny(list []string, s string) bool { return len(list) == 0 || slices.Contains(list, s) }
+func emptyOrContains(list []string, s string) bool { return len(list) == 0 || slices.Contains(list, s) }
 
-// scanGroups looks at the dead letters one by one.
-func (rd *Reader) scanGroups(ctx context.Context, f *model.Filter, g *deadLetterGrouper, timeout time.Duration) error {
+// groupDeadLettersByScan looks at the dead letters one by one.
+func (rd *Reader) groupDeadLettersByScan(ctx context.Context, f *model.Filter, g *deadLetterGrouper, timeout time.Duration) error {
 	x := &jobSearch{filter: f, maxJobs: 1000, maxBytes: maxJobPageBytes}
 	if timeout > 0 {
 		x.deadline = time.Now().Add(timeout)

@@ -21,9 +21,9 @@ const (
 	sqlActiveOrder  = ` AND id > ? ORDER BY id LIMIT ?`
 )
 
-// DueJobs returns up to limit scheduled jobs that are due by until, and the due time of the next
+// DueJobIDs returns up to limit scheduled jobs that are due by until, and the due time of the next
 // one, or 0.
-func (rd *Reader) DueJobs(ctx context.Context, until job.Time, limit int) (due []job.ID, next job.Time, err error) {
+func (rd *Reader) DueJobIDs(ctx context.Context, until job.Time, limit int) (due []job.ID, next job.Time, err error) {
 	due, next, err = rd.scanTimeIndex(ctx, sqlDueJobs, until, limit, func(j *job.Job) job.Time {
 		if j.State != job.Scheduled {
 			return 0
@@ -36,10 +36,10 @@ func (rd *Reader) DueJobs(ctx context.Context, until job.Time, limit int) (due [
 	return due, next, err
 }
 
-// ExpiringJobs returns up to limit waiting jobs whose deadline has passed by until, and the next
+// JobIDsDueForCheck returns up to limit waiting jobs whose deadline has passed by until, and the next
 // deadline, or 0. It includes finished jobs that still have dependents to notify.
-func (rd *Reader) ExpiringJobs(ctx context.Context, until job.Time, limit int) (ids []job.ID, next job.Time, err error) {
-	return rd.scanTimeIndex(ctx, sqlExpiringJobs, until, limit, record.NextCheckTime)
+func (rd *Reader) JobIDsDueForCheck(ctx context.Context, until job.Time, limit int) (ids []job.ID, next job.Time, err error) {
+	return rd.scanTimeIndex(ctx, sqlExpiringJobs, until, limit, record.ExpiryOrNotifyTime)
 }
 
 // scanTimeIndex reads an index of times from its beginning. at is the time of a row as
@@ -74,9 +74,9 @@ func (rd *Reader) scanTimeIndex(ctx context.Context, query string, until job.Tim
 	return ids, next, nil
 }
 
-// EachActive calls f for every dispatched or running job in ID order, until f returns an error. It
+// EachActiveJob calls f for every dispatched or running job in ID order, until f returns an error. It
 // may miss jobs that were dispatched since the last flush.
-func (rd *Reader) EachActive(ctx context.Context, f func(*job.Job) error) error {
+func (rd *Reader) EachActiveJob(ctx context.Context, f func(*job.Job) error) error {
 	const page = 1000
 	for after := job.ID(0); ; {
 		rows, err := rd.ActiveJobs(ctx, after, page)
@@ -101,7 +101,7 @@ func (rd *Reader) ActiveJobs(ctx context.Context, after job.ID, limit int) ([]*j
 	rd.live.SwapMu.RLock()
 	defer rd.live.SwapMu.RUnlock()
 	t := rd.live.Tables.Jobs
-	unpin := t.Pin()
+	unpin := t.PinFlushedRows()
 	defer unpin()
 	for {
 		parts := [2][]*job.Job{}

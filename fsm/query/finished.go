@@ -33,8 +33,8 @@ type FinishedJob struct {
 	Type  string
 }
 
-// decodeKeyedColumn sets what a job is kept for.
-func (j *FinishedJob) decodeKeyedColumn(keyed int64) {
+// decodeKeyRetentionColumn sets what a job is kept for.
+func (j *FinishedJob) decodeKeyRetentionColumn(keyed int64) {
 	j.HasIdempotencyKey, j.UniqueUntil = keyed&1 != 0, job.Time(keyed>>1)
 }
 
@@ -65,7 +65,7 @@ func (rd *Reader) FinishedJobs(ctx context.Context, q FinishedJobsQuery) (rows [
 	if !q.WithQueueAndType {
 		query = strings.Replace(query, "place", "''", 1)
 	}
-	query = record.AdaptToSchema(s.SchemaVersion(), query)
+	query = record.AdaptQueryToSchema(s.SchemaVersion(), query)
 	if s.SchemaVersion() < schema.VersionSettings {
 		query = strings.Replace(query, "coalesce(keyed, 0)", "0", 1)
 	}
@@ -82,7 +82,7 @@ func (rd *Reader) FinishedJobs(ctx context.Context, q FinishedJobsQuery) (rows [
 				return false, err
 			}
 			e := FinishedJob{ID: j.ID, State: j.State, FinishedAt: j.FinishedAt, Retention: j.Retention, CreatedAt: j.CreatedAt, Queue: j.QueueKey(), Type: j.Type}
-			e.decodeKeyedColumn(record.KeyRetentionColumn(j))
+			e.decodeKeyRetentionColumn(record.KeyFlagAndExpiryColumn(j))
 			return add(e), nil
 		}
 		return x.MergeWithRows(ctx, query, []any{int64(q.AfterID), q.Limit}, func(r database.Row) (job.ID, func() (bool, error), error) {
@@ -91,7 +91,7 @@ func (rd *Reader) FinishedJobs(ctx context.Context, q FinishedJobsQuery) (rows [
 			var queueType string
 			err := r.Scan(&e.ID, &e.State, &e.FinishedAt, &e.Retention, &e.CreatedAt, &keyed, &queueType)
 			e.Queue, e.Type = record.SplitQueueTypeColumn(queueType)
-			e.decodeKeyedColumn(keyed)
+			e.decodeKeyRetentionColumn(keyed)
 			return e.ID, func() (bool, error) { return add(e), nil }, err
 		})
 	})

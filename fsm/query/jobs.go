@@ -64,8 +64,8 @@ func (rd *Reader) ListJobs(ctx context.Context, f model.Filter, after job.ID, li
 	return page, nil
 }
 
-// Jobs is ListJobs without a time limit.
-func (rd *Reader) Jobs(ctx context.Context, f model.Filter, after job.ID, limit int) (jobs []*job.Job, next job.ID, err error) {
+// ListJobsWithoutTimeout is ListJobs without a time limit.
+func (rd *Reader) ListJobsWithoutTimeout(ctx context.Context, f model.Filter, after job.ID, limit int) (jobs []*job.Job, next job.ID, err error) {
 	page, err := rd.ListJobs(ctx, f, after, limit, 0)
 	if err != nil {
 		return nil, 0, err
@@ -83,7 +83,7 @@ type JobRevision struct {
 // through], oldest first. It may miss a job that matches only since the last flush. It stops after
 // the given duration; reached is the ID up to which the result is complete.
 func (rd *Reader) SelectJobRevisions(ctx context.Context, f model.Filter, after, through job.ID, limit int, timeout time.Duration) (jobs []JobRevision, reached job.ID, err error) {
-	x := &jobSearch{filter: &f, ascending: true, lowID: after, highID: through + 1, maxJobs: limit, maxBytes: maxJobPageBytes, deadline: time.Now().Add(timeout), pinJobCache: true}
+	x := &jobSearch{filter: &f, ascending: true, lowID: after, highID: through + 1, maxJobs: limit, maxBytes: maxJobPageBytes, deadline: time.Now().Add(timeout), shouldPinJobCache: true}
 	err = rd.withSearch(ctx, x, func() error {
 		for {
 			j, at, more, err := x.nextMatch(ctx)
@@ -170,7 +170,7 @@ func (js *jobSearch) countNextChunk(ctx context.Context, s *sourceCursor) (n int
 		last = s.endID
 	}
 	if err == nil && s.residualWhereSQL != "" {
-		query := "SELECT count(*)" + s.fromWhereSQL + s.residualWhereSQL + js.rangeSQL()
+		query := "SELECT count(*)" + s.fromWhereSQL + s.residualWhereSQL + js.idRangeSQL()
 		err = js.readTx.QueryRowContext(ctx, query, slices.Concat(s.args, s.residualWhereArgs, []any{int64(s.readThroughID), int64(last)})...).Scan(&n)
 	}
 	s.readThroughID, s.exhausted = last, all
@@ -214,8 +214,8 @@ func (rd *Reader) countFromTypeCounters(f model.Filter) (n int64, ok bool) {
 		missing += sign * count
 		return count
 	}
-	rd.live.Tables.Queues.EachCount(func(key job.Key, counts *[10]atomic.Int64) { each(key, counts, 1) })
-	rd.live.Tables.TypeCounts.EachCount(func(key record.QueueTypeKey, counts *[10]atomic.Int64) {
+	rd.live.Tables.Queues.EachQueueJobCounts(func(key job.Key, counts *[10]atomic.Int64) { each(key, counts, 1) })
+	rd.live.Tables.TypeCounts.EachTypeJobCounts(func(key record.QueueTypeKey, counts *[10]atomic.Int64) {
 		if count := each(key.Queue, counts, -1); slices.Contains(types, key.Type) {
 			n += count
 		}

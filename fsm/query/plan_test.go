@@ -23,7 +23,7 @@ func TestQueryPlans(t *testing.T) {
 			t.Fatal(err)
 		}
 		s := x.cursors[0]
-		return "SELECT id, doc" + s.fromWhereSQL + s.residualWhereSQL + x.orderedRangeSQL(), "SELECT count(*), min(id) FROM (SELECT id" + s.fromWhereSQL + x.orderedRangeSQL() + " LIMIT ?)"
+		return "SELECT id, doc" + s.fromWhereSQL + s.residualWhereSQL + x.orderedIDRangeSQL(), "SELECT count(*), min(id) FROM (SELECT id" + s.fromWhereSQL + x.orderedIDRangeSQL() + " LIMIT ?)"
 	}
 	byState := func(states ...job.State) func(*model.Filter) { return func(f *model.Filter) { f.States = states } }
 	all, allParts := list(byState(), false)
@@ -36,7 +36,7 @@ func TestQueryPlans(t *testing.T) {
 	batch, _ := list(func(f *model.Filter) { f.Batches = []job.ID{1} }, false)
 	correlation, _ := list(func(f *model.Filter) { f.CorrelationID = "c" }, false)
 	group, _ := list(func(f *model.Filter) { f.ErrorGroup = "g" }, false)
-	plantest.Check(t, []plantest.Query{
+	plantest.CheckQueryPlans(t, []plantest.Query{
 		{Name: "ready jobs, same moment", SQL: sqlReadyAtSameTime},
 		{Name: "ready jobs, same priority", SQL: sqlReadyAtLaterTime},
 		{Name: "ready jobs, lower priorities", SQL: sqlReadyAtLowerPriority},
@@ -63,7 +63,7 @@ func TestQueryPlans(t *testing.T) {
 		{Name: "list of the runs of a parent", SQL: sqlRunsOfParent + sqlRunsOrder},
 		{Name: "list of the runs of a workflow", SQL: sqlRunsOfWorkflow + sqlRunsOrder},
 		{Name: "list of the runs in a state", SQL: sqlRunsInState + sqlRunsOrder},
-		{Name: "list of all runs", SQL: sqlAllRuns + sqlRunsOrder},
+		{Name: "list of all runs", SQL: sqlTopLevelRunIDs + sqlRunsOrder},
 		{Name: "runs to look at", SQL: sqlDueRuns},
 		{Name: "runs with a key", SQL: sqlRunsByConcurrencyKey},
 		{Name: "runs that wait for their key", SQL: sqlPendingRuns},
@@ -72,8 +72,8 @@ func TestQueryPlans(t *testing.T) {
 		{Name: "parents of runs", SQL: sqlRunParents},
 		{Name: "child runs to delete", SQL: sqlChildRuns},
 		{Name: "open runs of a workflow", SQL: sqlWorkflowRunsByState},
-		{Name: "items of a step", SQL: sqlRunItems + sqlItemsAscending},
-		{Name: "items of a step, backwards", SQL: sqlRunItems + sqlItemsDescending},
+		{Name: "items of a step", SQL: sqlRunItemsOfStep + sqlItemsAscending},
+		{Name: "items of a step, backwards", SQL: sqlRunItemsOfStep + sqlItemsDescending},
 		{Name: "list of the jobs with a correlation id", SQL: correlation},
 		{Name: "list of the dead letters of a group", SQL: group},
 		{Name: "next state of a queue and type", SQL: sqlNextStateOfQueueType},

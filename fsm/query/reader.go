@@ -8,11 +8,11 @@ import (
 
 // Reader runs queries on the state of one node. It is safe for concurrent use.
 type Reader struct {
-	live  *tables.Live
+	live  *tables.LiveState
 	flush func(context.Context) error
 }
 
 // NewReader returns a reader of live. flush must make all applied entries visible in SQLite.
-func NewReader(live *tables.Live, flush func(context.Context) error) *Reader {
+func NewReader(live *tables.LiveState, flush func(context.Context) error) *Reader {
 	return &Reader{live: live, flush: flush}
 }

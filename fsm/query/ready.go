@@ -72,7 +72,7 @@ func (rd *Reader) advanceReadyGroup(ctx context.Context, g *ReadyGroup, end stri
 func (rd *Reader) queryReady(ctx context.Context, query string, args []any, f func(database.Row) (bool, error)) error {
 	rd.live.SwapMu.RLock()
 	defer rd.live.SwapMu.RUnlock()
-	if err := rd.live.DB.QueryRows(ctx, record.AdaptToSchema(rd.live.DB.SchemaVersion(), query), args, f); err != nil {
+	if err := rd.live.DB.QueryRows(ctx, record.AdaptQueryToSchema(rd.live.DB.SchemaVersion(), query), args, f); err != nil {
 		return rd.live.HandleReadError(err)
 	}
 	return nil
@@ -177,7 +177,7 @@ func (rd *Reader) ReadyJobs(ctx context.Context, group ReadyGroup, after ReadyPo
 	rd.live.SwapMu.RLock()
 	defer rd.live.SwapMu.RUnlock()
 	t := rd.live.Tables.Jobs
-	unpin := t.Pin()
+	unpin := t.PinFlushedRows()
 	defer unpin()
 	var jobs []ReadyJob
 	last, scanned := after, 0
@@ -210,7 +210,7 @@ func (rd *Reader) ReadyJobs(ctx context.Context, group ReadyGroup, after ReadyPo
 			{sqlReadyAtLaterTime, group.queryArgs(last.Priority, int64(last.ReadyAt), limit)},
 			{sqlReadyAtLowerPriority, group.queryArgs(last.Priority, limit)},
 		} {
-			if err := rd.live.DB.QueryRows(ctx, record.AdaptToSchema(rd.live.DB.SchemaVersion(), step.query), step.args, collect); err != nil {
+			if err := rd.live.DB.QueryRows(ctx, record.AdaptQueryToSchema(rd.live.DB.SchemaVersion(), step.query), step.args, collect); err != nil {
 				return nil, rd.live.HandleReadError(err)
 			}
 			if more = scanned > 0; more {

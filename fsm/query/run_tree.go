@@ -15,10 +15,10 @@ const (
 	sqlWorkflowRunsByState = sqlRunsInState + " AND namespace = ? AND workflow = ? ORDER BY id LIMIT ?"
 )
 
-// DeletedParents examines up to limit runs that have children, in ID order after the given ID, and
+// DeletedParentRunIDs examines up to limit runs that have children, in ID order after the given ID, and
 // returns those that were deleted. next is the ID to continue after, or 0 at the end. Only flushed
 // rows are considered.
-func (rd *Reader) DeletedParents(ctx context.Context, after job.ID, limit int) (deleted []job.ID, next job.ID, err error) {
+func (rd *Reader) DeletedParentRunIDs(ctx context.Context, after job.ID, limit int) (deleted []job.ID, next job.ID, err error) {
 	if rd.live.SchemaVersion() < schema.VersionRuns {
 		return nil, 0, nil
 	}
@@ -57,8 +57,8 @@ func (rd *Reader) ChildRuns(ctx context.Context, parent, after job.ID, limit int
 	return list, err
 }
 
-// OpenRuns flushes and then returns summaries of up to limit open runs of a workflow, including child runs.
-func (rd *Reader) OpenRuns(ctx context.Context, workflow job.Key, limit int) (list []*job.Run, err error) {
+// OpenRunSummaries flushes and then returns summaries of up to limit open runs of a workflow, including child runs.
+func (rd *Reader) OpenRunSummaries(ctx context.Context, workflow job.Key, limit int) (list []*job.Run, err error) {
 	if err := rd.flush(ctx); err != nil {
 		return nil, err
 	}
@@ -67,7 +67,7 @@ func (rd *Reader) OpenRuns(ctx context.Context, workflow job.Key, limit int) (li
 		if state.Ended() || len(list) == limit {
 			continue
 		}
-		found, err := rd.runSummaries(ctx, sqlWorkflowRunsByState, int64(state), namespace, name, limit-len(list))
+		found, err := rd.queryRunSummaries(ctx, sqlWorkflowRunsByState, int64(state), namespace, name, limit-len(list))
 		if err != nil {
 			return nil, err
 		}

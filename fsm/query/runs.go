@@ -34,14 +34,14 @@ const (
 	sqlRunsOfParent          = "SELECT id FROM runs INDEXED BY runs_parent WHERE parent = ?"
 	sqlRunsOfWorkflow        = "SELECT id FROM runs INDEXED BY runs_workflow WHERE parent IS NULL AND namespace = ? AND workflow = ?"
 	sqlRunsInState           = "SELECT id FROM runs INDEXED BY runs_state WHERE state <> 7 AND state = ?"
-	sqlAllRuns               = "SELECT id FROM runs WHERE parent IS NULL"
+	sqlTopLevelRunIDs        = "SELECT id FROM runs WHERE parent IS NULL"
 	sqlRunsOrder             = " AND id < ? ORDER BY id DESC LIMIT ?"
 	sqlDueRuns               = "SELECT id, wake FROM runs INDEXED BY runs_wake WHERE wake IS NOT NULL AND wake <= ? AND (wake, id) > (?, ?) ORDER BY wake, id LIMIT ?"
 	sqlRunsByConcurrencyKey  = "SELECT id FROM runs INDEXED BY runs_key WHERE key = ? ORDER BY id LIMIT ?"
 	sqlPendingRuns           = "SELECT id FROM runs INDEXED BY runs_state WHERE state <> 7 AND state = 1"
 	sqlRunsWithLeaderActions = "SELECT id FROM runs INDEXED BY runs_acts WHERE acts IS NOT NULL"
 	sqlRunsAfterID           = "SELECT id, doc FROM runs NOT INDEXED WHERE id > ? ORDER BY id LIMIT ?"
-	sqlRunItems              = "SELECT doc FROM run_items WHERE run = ? AND step = ?"
+	sqlRunItemsOfStep        = "SELECT doc FROM run_items WHERE run = ? AND step = ?"
 	sqlItemsAscending        = " AND item > ? ORDER BY item LIMIT ?"
 	sqlItemsDescending       = " AND item > 0 AND item < ? ORDER BY item DESC LIMIT ?"
 )
@@ -68,7 +68,7 @@ func (f *RunFilter) candidateIDs(ctx context.Context, s *database.DB, before job
 	case f.Workflow != "":
 		read(sqlRunsOfWorkflow, f.Namespace, f.Workflow)
 	default:
-		read(sqlAllRuns)
+		read(sqlTopLevelRunIDs)
 	}
 	slices.SortFunc(ids, func(a, b job.ID) int { return int(b - a) })
 	return ids[:min(limit, len(ids))], err
@@ -137,7 +137,7 @@ func (rd *Reader) RunItems(ctx context.Context, run job.ID, step string, states 
 		stateSQL += ")"
 	}
 	size := 0
-	err = rd.live.QueryRows(ctx, sqlRunItems+stateSQL+orderSQL, append(args, after, limit), func(r database.Row) (bool, error) {
+	err = rd.live.QueryRows(ctx, sqlRunItemsOfStep+stateSQL+orderSQL, append(args, after, limit), func(r database.Row) (bool, error) {
 		doc, err := r.ScanDoc()
 		if err != nil {
 			return false, err
@@ -175,24 +175,24 @@ func (rd *Reader) DueRuns(ctx context.Context, until job.Time, after DueRun, lim
 // RunsByConcurrencyKey returns summaries of the oldest open runs of a workflow with a concurrency key, up to
 // limit. It may miss changes since the last flush.
 func (rd *Reader) RunsByConcurrencyKey(ctx context.Context, workflow job.Key, key string, limit int) ([]*job.Run, error) {
-	return rd.runSummaries(ctx, sqlRunsByConcurrencyKey, record.RunConcurrencyKey(workflow, key), limit)
+	return rd.queryRunSummaries(ctx, sqlRunsByConcurrencyKey, record.EncodeRunConcurrencyKey(workflow, key), limit)
 }
 
-// PendingRuns flushes, and returns summaries of the runs in all namespaces that wait for their
+// RunsAwaitingConcurrencyKey flushes, and returns summaries of the runs in all namespaces that wait for their
 // concurrency key.
-func (rd *Reader) PendingRuns(ctx context.Context) ([]*job.Run, error) {
+func (rd *Reader) RunsAwaitingConcurrencyKey(ctx context.Context) ([]*job.Run, error) {
 	if rd.live.SchemaVersion() < schema.VersionRuns {
 		return nil, nil
 	}
 	if err := rd.flush(ctx); err != nil {
 		return nil, err
 	}
-	return rd.runSummaries(ctx, sqlPendingRuns)
+	return rd.queryRunSummaries(ctx, sqlPendingRuns)
 }
 
-// RunsWithLeaderActions flushes, and returns the IDs of the runs in all namespaces for which the leader does
+// RunIDsWithLeaderActions flushes, and returns the IDs of the runs in all namespaces for which the leader does
 // something itself. Their rows may not fit in memory together.
-func (rd *Reader) RunsWithLeaderActions(ctx context.Context) (ids []job.ID, err error) {
+func (rd *Reader) RunIDsWithLeaderActions(ctx context.Context) (ids []job.ID, err error) {
 	if rd.live.SchemaVersion() < schema.VersionRuns {
 		return nil, nil
 	}
@@ -206,9 +206,9 @@ func (rd *Reader) RunsWithLeaderActions(ctx context.Context) (ids []job.ID, err 
 	return ids, err
 }
 
-// runSummaries returns summaries of the newest versions of the runs that a query names. Their full rows
+// queryRunSummaries returns summaries of the newest versions of the runs that a query names. Their full rows
 // may not fit in memory together.
-func (rd *Reader) runSummaries(ctx context.Context, query string, args ...any) (list []*job.Run, err error) {
+func (rd *Reader) queryRunSummaries(ctx context.Context, query string, args ...any) (list []*job.Run, err error) {
 	var ids []job.ID
 	err = rd.live.QueryRows(ctx, query, args, func(r database.Row) (bool, error) {
 		ids = append(ids, 0)

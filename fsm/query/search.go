@@ -29,9 +29,9 @@ type jobSearch struct {
 	maxJobs, maxBytes int
 	// deadline is when to stop; zero is never.
 	deadline time.Time
-	// pinJobCache is set if the caller passes the results to the row cache to get their latest
+	// shouldPinJobCache is set if the caller passes the results to the row cache to get their latest
 	// versions.
-	pinJobCache bool
+	shouldPinJobCache bool
 
 	readTx          database.Queryer
 	schemaVersion   int
@@ -42,7 +42,7 @@ type jobSearch struct {
 	cursors            []*sourceCursor
 	// scannedCount counts the jobs that were looked at one by one.
 	scannedCount int64
-	// lowercaseBuf is a reusable buffer for containsFold.
+	// lowercaseBuf is a reusable buffer for mayContainFold.
 	lowercaseBuf []byte
 }
 
@@ -82,8 +82,8 @@ func (rd *Reader) withSearch(ctx context.Context, x *jobSearch, f func() error) 
 	defer rd.live.SwapMu.RUnlock()
 	x.schemaVersion, x.singleNamespace = rd.live.SchemaVersion(), true
 	rd.live.Tables.Namespaces.Each(func(job.Key, *job.Namespace) { x.singleNamespace = false })
-	if t := rd.live.Tables.Jobs; x.pinJobCache {
-		unpin := t.Pin()
+	if t := rd.live.Tables.Jobs; x.shouldPinJobCache {
+		unpin := t.PinFlushedRows()
 		defer unpin()
 	}
 	err := rd.live.DB.InReadTx(ctx, func(q database.Queryer) error {
@@ -273,25 +273,25 @@ func (js *jobSearch) scanPacked(s *sourceCursor) error {
 // needsDocument reports whether the filter needs the documents of rows.
 func (js *jobSearch) needsDocument() bool { return len(js.filter.Metadata) > 0 || js.filter.Text != "" }
 
-// needsScan reports whether a source may have rows that the filter does not select.
-func (js *jobSearch) needsScan(s *sourceCursor) bool {
+// needsResidualFilter reports whether a source may have rows that the filter does not select.
+func (js *jobSearch) needsResidualFilter(s *sourceCursor) bool {
 	return s.residualWhereSQL != "" || js.needsDocument()
 }
 
-// rangeSQL returns the condition for the IDs between two bounds in scan order. The first bound is
+// idRangeSQL returns the condition for the IDs between two bounds in scan order. The first bound is
 // exclusive.
-func (js *jobSearch) rangeSQL() string {
+func (js *jobSearch) idRangeSQL() string {
 	if js.ascending {
 		return " AND id > ? AND id <= ?"
 	}
 	return " AND id < ? AND id >= ?"
 }
 
-func (js *jobSearch) orderedRangeSQL() string {
+func (js *jobSearch) orderedIDRangeSQL() string {
 	if js.ascending {
-		return js.rangeSQL() + " ORDER BY id"
+		return js.idRangeSQL() + " ORDER BY id"
 	}
-	return js.rangeSQL() + " ORDER BY id DESC"
+	return js.idRangeSQL() + " ORDER BY id DESC"
 }
 
 // countIndexRange counts up to limit index rows between two IDs, and returns the ID of the last
@@ -301,14 +301,14 @@ func (js *jobSearch) countIndexRange(ctx context.Context, s *sourceCursor, from,
 	if js.ascending {
 		end = "max"
 	}
-	query := "SELECT count(*), coalesce(" + end + "(id), 0) FROM (SELECT id" + s.fromWhereSQL + js.orderedRangeSQL() + " LIMIT ?)"
+	query := "SELECT count(*), coalesce(" + end + "(id), 0) FROM (SELECT id" + s.fromWhereSQL + js.orderedIDRangeSQL() + " LIMIT ?)"
 	err = js.readTx.QueryRowContext(ctx, query, slices.Concat(s.args, []any{int64(from), int64(to), limit})...).Scan(&n, &last)
 	return n, last, err
 }
 
 // nextChunkEnd returns up to where a source is to be read in one go. all means that it ends there.
 func (js *jobSearch) nextChunkEnd(ctx context.Context, s *sourceCursor) (end job.ID, all bool, err error) {
-	if !js.needsScan(s) {
+	if !js.needsResidualFilter(s) {
 		return s.endID, true, nil
 	}
 	n, last, err := js.countIndexRange(ctx, s, s.readThroughID, s.endID, s.maxRowsPerScan)
@@ -328,8 +328,8 @@ func (js *jobSearch) readRows(ctx context.Context, s *sourceCursor) error {
 	}
 	size, stopped := 0, false
 	var id job.ID // the last row scanned
-	query := "SELECT id, doc" + s.fromWhereSQL + s.residualWhereSQL + js.orderedRangeSQL()
-	err = database.SelectRows(ctx, js.readTx, query, slices.Concat(s.args, s.residualWhereArgs, []any{int64(s.readThroughID), int64(end)}), func(r database.Row) (bool, error) {
+	query := "SELECT id, doc" + s.fromWhereSQL + s.residualWhereSQL + js.orderedIDRangeSQL()
+	err = database.QueryRows(ctx, js.readTx, query, slices.Concat(s.args, s.residualWhereArgs, []any{int64(s.readThroughID), int64(end)}), func(r database.Row) (bool, error) {
 		if s.bytesSinceDeadlineCheck >= deadlineCheckBytes {
 			s.bytesSinceDeadlineCheck = 0
 			if stopped = js.pastDeadline() || ctx.Err() != nil; stopped {
@@ -362,7 +362,7 @@ func (js *jobSearch) readRows(ctx context.Context, s *sourceCursor) error {
 		return nil
 	}
 	s.readThroughID = id
-	if js.needsScan(s) { // the rest of the chunk was not looked at
+	if js.needsResidualFilter(s) { // the rest of the chunk was not looked at
 		left, _, err := js.countIndexRange(ctx, s, s.readThroughID, end, math.MaxInt32)
 		js.scannedCount -= left
 		return err
@@ -385,7 +385,7 @@ func (s *sourceCursor) adjustScanLimit(elapsed time.Duration) {
 func (js *jobSearch) rawDocMayMatch(doc []byte) bool {
 	f := js.filter
 	has := func(text string) bool { return bytes.Contains(doc, []byte(text)) }
-	if !has(f.CorrelationID) || !js.containsFold(doc, f.Text) {
+	if !has(f.CorrelationID) || !js.mayContainFold(doc, f.Text) {
 		return false
 	}
 	if len(f.Types) > 0 && !slices.ContainsFunc(f.Types, has) {
@@ -404,9 +404,9 @@ func (js *jobSearch) rawDocMayMatch(doc []byte) bool {
 	return true
 }
 
-// containsFold reports whether a text may be in a document, without regard to the case of the
+// mayContainFold reports whether a text may be in a document, without regard to the case of the
 // letters a to z. Of a text with others it does not know.
-func (js *jobSearch) containsFold(doc []byte, text string) bool {
+func (js *jobSearch) mayContainFold(doc []byte, text string) bool {
 	for i := range len(text) {
 		if text[i] >= 0x80 {
 			return true

@@ -43,11 +43,11 @@ const (
 // sqlSearchSegmentsByCreationTime is the same for segments, by their first jobs.
 var sqlSearchSegmentsByCreationTime = strings.NewReplacer("jobs", "segments", "created_at", "created_from").Replace(sqlSearchByCreationTime)
 
-// filterFields is a part of a filter that a source may see to.
-type filterFields uint8
+// filterFieldMask is a part of a filter that a source may see to.
+type filterFieldMask uint8
 
 const (
-	coversNamespace filterFields = 1 << iota
+	coversNamespace filterFieldMask = 1 << iota
 	coversQueue
 	coversType
 	coversState
@@ -60,7 +60,7 @@ type indexSource struct {
 	fromWhereSQL string
 	args         []any
 	// coveredFilterFields are the parts of the filter that hold for all that is found there.
-	coveredFilterFields filterFields
+	coveredFilterFields filterFieldMask
 	// isSegments stands for the jobs in segments: they have completed, no schedule has made
 	// them, and no batch counts them.
 	isSegments bool
@@ -81,17 +81,17 @@ func (js *jobSearch) chooseIndexSources(ctx context.Context) ([]indexSource, err
 	case len(f.Batches) > 0:
 		return js.batchSources(), nil
 	case f.ErrorGroup != "":
-		if js.schemaVersion < schema.VersionPolicies {
+		if js.schemaVersion < schema.VersionTypesBatchesLimits {
 			return nil, nil
 		}
 		return []indexSource{{fromWhereSQL: sqlFromErrorGroup, args: []any{string(job.KeyOf(f.Namespace, f.ErrorGroup))}, coveredFilterFields: coversNamespace}}, nil
 	}
-	packed := js.schemaVersion >= schema.VersionSegments && matchesAnyState(f.States, job.Completed)
+	packed := js.schemaVersion >= schema.VersionSegments && stateFilterAllows(f.States, job.Completed)
 	var list []indexSource
 	switch {
-	case f.CorrelationID != "" && js.schemaVersion >= schema.VersionPolicies:
+	case f.CorrelationID != "" && js.schemaVersion >= schema.VersionTypesBatchesLimits:
 		list = []indexSource{{fromWhereSQL: sqlFromCorrelation, args: []any{f.CorrelationID}, coveredFilterFields: coversCorrelationID}}
-	case js.schemaVersion >= schema.VersionPolicies && (len(f.Queues)+len(f.Types) > 0 || f.Namespace != "" || !js.singleNamespace || slices.Contains(f.States, job.Pending) || slices.Contains(f.States, job.Completed)):
+	case js.schemaVersion >= schema.VersionTypesBatchesLimits && (len(f.Queues)+len(f.Types) > 0 || f.Namespace != "" || !js.singleNamespace || slices.Contains(f.States, job.Pending) || slices.Contains(f.States, job.Completed)):
 		var err error
 		if list, err = js.queueTypeSources(ctx); err != nil {
 			return nil, err
@@ -105,7 +105,7 @@ func (js *jobSearch) chooseIndexSources(ctx context.Context) ([]indexSource, err
 	return list, nil
 }
 
-func matchesAnyState(list []job.State, s job.State) bool {
+func stateFilterAllows(list []job.State, s job.State) bool {
 	return len(list) == 0 || slices.Contains(list, s)
 }
 
@@ -114,7 +114,7 @@ func (js *jobSearch) scheduleSources() (list []indexSource) {
 	if js.schemaVersion < schema.VersionSchedules {
 		return nil
 	}
-	names := record.KeyStrings(job.KeysOf(js.filter.Namespace, js.filter.Schedules))
+	names := record.KeysToStrings(job.KeysOf(js.filter.Namespace, js.filter.Schedules))
 	slices.Sort(names)
 	for _, name := range slices.Compact(names) {
 		list = append(list, indexSource{fromWhereSQL: sqlFromSchedule, args: []any{name}, coveredFilterFields: coversNamespace})
@@ -124,7 +124,7 @@ func (js *jobSearch) scheduleSources() (list []indexSource) {
 
 // batchSources walks the jobs of batches, which there are since a version of the schema.
 func (js *jobSearch) batchSources() (list []indexSource) {
-	if js.schemaVersion < schema.VersionPolicies {
+	if js.schemaVersion < schema.VersionTypesBatchesLimits {
 		return nil
 	}
 	ids := slices.Clone(js.filter.Batches)
@@ -164,7 +164,7 @@ func (js *jobSearch) queueTypeSources(ctx context.Context) (list []indexSource, 
 // stateSources walks the jobs in each state, or all of them.
 func (js *jobSearch) stateSources() (list []indexSource) {
 	states := job.StatesOf(js.filter.States...)
-	if states == 0 || states.Has(job.Completed) || states.Has(job.Pending) && js.schemaVersion >= schema.VersionPolicies {
+	if states == 0 || states.Has(job.Completed) || states.Has(job.Pending) && js.schemaVersion >= schema.VersionTypesBatchesLimits {
 		return []indexSource{{fromWhereSQL: sqlFromTable}}
 	}
 	for _, s := range states.List() {
@@ -240,7 +240,7 @@ func (s *queueTypeScanner) seek(query string, args ...any) (p queueTypeState, fo
 		return p, false
 	}
 	s.seeksLeft--
-	s.err = database.SelectRows(s.ctx, s.search.readTx, query, args, func(r database.Row) (bool, error) {
+	s.err = database.QueryRows(s.ctx, s.search.readTx, query, args, func(r database.Row) (bool, error) {
 		found = true
 		var at string
 		err := r.Scan(&at, &p.state)
@@ -263,7 +263,7 @@ func (s *queueTypeScanner) walkQueue(queue job.Key) {
 	}
 	p, found := s.seek(sqlNextQueueType, record.QueueTypeColumn(queue, ""), record.QueueUpperBound(queue))
 	for found {
-		s.add(p)
+		s.addIfStateMatches(p)
 		s.walkStates(p)
 		p, found = s.seek(sqlNextQueueType, record.QueueTypeColumn(queue, p.typ), record.QueueUpperBound(queue))
 	}
@@ -273,13 +273,13 @@ func (s *queueTypeScanner) walkQueue(queue job.Key) {
 func (s *queueTypeScanner) walkStates(p queueTypeState) {
 	p, found := s.seek(sqlNextStateOfQueueType, record.QueueTypeColumn(p.queue, p.typ), int64(p.state))
 	for found {
-		s.add(p)
+		s.addIfStateMatches(p)
 		p, found = s.seek(sqlNextStateOfQueueType, record.QueueTypeColumn(p.queue, p.typ), int64(p.state))
 	}
 }
 
-func (s *queueTypeScanner) add(p queueTypeState) {
-	if matchesAnyState(s.search.filter.States, p.state) {
+func (s *queueTypeScanner) addIfStateMatches(p queueTypeState) {
+	if stateFilterAllows(s.search.filter.States, p.state) {
 		s.matchingRanges = append(s.matchingRanges, p)
 	}
 }
@@ -321,7 +321,7 @@ func (js *jobSearch) remainingConditionsSQL(s *indexSource) (text string, args [
 		cond(f.Namespace != "", "place >= ? || '~' AND place < ? || x'7f'", f.Namespace, f.Namespace)
 	}
 	if s.coveredFilterFields&coversQueue == 0 {
-		in("substr(place, 1, instr(place, ' ') - 1)", record.KeyStrings(job.KeysOf(f.Namespace, f.Queues)))
+		in("substr(place, 1, instr(place, ' ') - 1)", record.KeysToStrings(job.KeysOf(f.Namespace, f.Queues)))
 	}
 	if s.coveredFilterFields&coversType == 0 {
 		in("type", f.Types)
@@ -334,7 +334,7 @@ func (js *jobSearch) remainingConditionsSQL(s *indexSource) (text string, args [
 		}
 		cond(true, "batch IN ("+strings.Join(ids, ", ")+")")
 	}
-	in("agent", record.KeyStrings(job.KeysOf(f.Namespace, f.Agents)))
+	in("agent", record.KeysToStrings(job.KeysOf(f.Namespace, f.Agents)))
 	in("error_kind", f.ErrorKinds)
 	for _, t := range f.Tags {
 		cond(true, "instr(tags, ?) > 0", "|"+t+"|")
@@ -342,7 +342,7 @@ func (js *jobSearch) remainingConditionsSQL(s *indexSource) (text string, args [
 	cond(f.CorrelationID != "" && s.coveredFilterFields&coversCorrelationID == 0, "correlation_id = ?", f.CorrelationID)
 	cond(f.FinishedAfter != 0, "finished_at >= ?", int64(f.FinishedAfter))
 	cond(f.FinishedBefore != 0, "finished_at < ?", int64(f.FinishedBefore))
-	return record.AdaptToSchema(js.schemaVersion, b.String()), args
+	return record.AdaptQueryToSchema(js.schemaVersion, b.String()), args
 }
 
 func toAnySlice(list []string) []any {

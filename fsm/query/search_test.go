@@ -23,7 +23,7 @@ func TestContainsFold(t *testing.T) {
 		{"aab", "ab", true},
 		{"x", "ü", true}, // it does not know
 	} {
-		if got := new(jobSearch).containsFold([]byte(tt.doc), tt.text); got != tt.want {
+		if got := new(jobSearch).mayContainFold([]byte(tt.doc), tt.text); got != tt.want {
 			t.Errorf("%q in %q: %t", tt.text, tt.doc, got)
 		}
 	}

@@ -9,16 +9,16 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-// baseJobColumns are the columns of jobs in schema version 1.
-const baseJobColumns = "id, state, queue, type, priority, ready_at, created_at, finished_at, expires_at, retention, agent, error_kind, tags, correlation_id, doc"
+// v1JobColumnsSQL are the columns of jobs in schema version 1.
+const v1JobColumnsSQL = "id, state, queue, type, priority, ready_at, created_at, finished_at, expires_at, retention, agent, error_kind, tags, correlation_id, doc"
 
 // DocColumnIndex is the position of the document among the values of BindJobColumns.
 const DocColumnIndex = 14
 
-// JobColumns returns the columns of the table jobs in a schema version, in the order of BindJobColumns.
-func JobColumns(version int) string {
-	columns := baseJobColumns
-	if version >= schema.VersionPolicies {
+// JobColumnsSQL returns the columns of the table jobs in a schema version, in the order of BindJobColumns.
+func JobColumnsSQL(version int) string {
+	columns := v1JobColumnsSQL
+	if version >= schema.VersionTypesBatchesLimits {
 		columns = strings.Replace(columns, "queue", "place", 1)
 	}
 	if version >= schema.VersionSchedules {
@@ -27,14 +27,14 @@ func JobColumns(version int) string {
 	if version >= schema.VersionSettings {
 		columns += ", keyed"
 	}
-	if version >= schema.VersionPolicies {
+	if version >= schema.VersionTypesBatchesLimits {
 		columns += ", batch, error_group, claims"
 	}
 	return columns
 }
 
 // BindJobColumns sets args to the column values of a job. args must have one element for each of
-// JobColumns.
+// JobColumnsSQL.
 func BindJobColumns(args []driver.NamedValue, j *job.Job, doc []byte) {
 	args[0].Value = int64(j.ID)
 	args[1].Value = int64(j.State)
@@ -44,7 +44,7 @@ func BindJobColumns(args []driver.NamedValue, j *job.Job, doc []byte) {
 	args[5].Value = int64(IndexedReadyAt(j))
 	args[6].Value = int64(j.CreatedAt)
 	args[7].Value = NullIfZero(int64(j.FinishedAt))
-	args[8].Value = NullIfZero(int64(NextCheckTime(j)))
+	args[8].Value = NullIfZero(int64(ExpiryOrNotifyTime(j)))
 	args[9].Value = NullIfZero(int64(j.Retention))
 	args[10].Value = nil
 	if j.Agent != "" {
@@ -63,7 +63,7 @@ func BindJobColumns(args []driver.NamedValue, j *job.Job, doc []byte) {
 		args[15].Value = NullIfZero(string(j.ScheduleKey()))
 	}
 	if len(args) > 16 { // since schema 3
-		args[16].Value = NullIfZero(KeyRetentionColumn(j))
+		args[16].Value = NullIfZero(KeyFlagAndExpiryColumn(j))
 	}
 	if len(args) > 17 { // since schema 6
 		args[2].Value = QueueTypeColumn(j.QueueKey(), j.Type)
@@ -98,18 +98,18 @@ func ConstraintKeyColumn(k model.ConstraintKey) any {
 	return []byte(k)
 }
 
-// AdaptToSchema rewrites a query on jobs for a schema before schema.VersionPolicies, which has neither
+// AdaptQueryToSchema rewrites a query on jobs for a schema before schema.VersionTypesBatchesLimits, which has neither
 // place nor claims. The result is slower, but is needed only until all nodes are upgraded.
-func AdaptToSchema(version int, query string) string {
-	if version >= schema.VersionPolicies {
+func AdaptQueryToSchema(version int, query string) string {
+	if version >= schema.VersionTypesBatchesLimits {
 		return query
 	}
 	return strings.NewReplacer("place", "(queue || ' ' || type)", "claims", "NULL").Replace(query)
 }
 
-// KeyRetentionColumn returns the column keyed. Bit 0 is set if the job has an idempotency key, and the
+// KeyFlagAndExpiryColumn returns the column keyed. Bit 0 is set if the job has an idempotency key, and the
 // other bits hold DedupKeyExpiry.
-func KeyRetentionColumn(j *job.Job) (n int64) {
+func KeyFlagAndExpiryColumn(j *job.Job) (n int64) {
 	if j.IdempotencyKey != "" {
 		n = 1
 	}
@@ -132,9 +132,9 @@ func IndexedReadyAt(j *job.Job) job.Time {
 	return at
 }
 
-// NextCheckTime returns the column expires_at, the time at which the leader must check a job. That
+// ExpiryOrNotifyTime returns the column expires_at, the time at which the leader must check a job. That
 // is its start deadline, immediately if it has dependents to notify, or 0 for never.
-func NextCheckTime(j *job.Job) job.Time {
+func ExpiryOrNotifyTime(j *job.Job) job.Time {
 	if j.NotifyingDependents() {
 		return 1
 	}

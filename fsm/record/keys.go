@@ -57,8 +57,8 @@ type QueueTypeKey struct {
 	Type  string
 }
 
-// KeyStrings converts keys to query arguments.
-func KeyStrings(keys []job.Key) []string {
+// KeysToStrings converts keys to query arguments.
+func KeysToStrings(keys []job.Key) []string {
 	list := make([]string, len(keys))
 	for i, k := range keys {
 		list[i] = string(k)

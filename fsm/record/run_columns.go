@@ -5,8 +5,8 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-// CauseSchedule is the job.RunCause.Kind of a run that a schedule started.
-const CauseSchedule = "schedule"
+// RunCauseSchedule is the job.RunCause.Kind of a run that a schedule started.
+const RunCauseSchedule = "schedule"
 
 // ParentRunID returns the ID of a run's parent, or 0.
 func ParentRunID(r *job.Run) job.ID {
@@ -29,17 +29,19 @@ func RunWakeTime(r *job.Run) job.Time {
 	}
 }
 
-// RunKeyColumn returns the column key, which groups the open runs with the same concurrency key. It
+// RunConcurrencyKeyColumn returns the column key, which groups the open runs with the same concurrency key. It
 // is nil for other runs.
-func RunKeyColumn(r *job.Run) any {
+func RunConcurrencyKeyColumn(r *job.Run) any {
 	if r.Key == "" || r.State.Ended() && !r.HasMessage(job.RunRetry) {
 		return nil
 	}
-	return RunConcurrencyKey(job.KeyOf(r.Namespace, r.Workflow), r.Key)
+	return EncodeRunConcurrencyKey(job.KeyOf(r.Namespace, r.Workflow), r.Key)
 }
 
-// RunConcurrencyKey returns the value of the column key for a workflow and a concurrency key.
-func RunConcurrencyKey(workflow job.Key, key string) string { return string(workflow) + "\n" + key }
+// EncodeRunConcurrencyKey returns the value of the column key for a workflow and a concurrency key.
+func EncodeRunConcurrencyKey(workflow job.Key, key string) string {
+	return string(workflow) + "\n" + key
+}
 
 // NeedsLeaderColumn returns the column acts, which is 1 if the leader itself performs a step of the run.
 func NeedsLeaderColumn(r *job.Run) int64 {

@@ -28,12 +28,12 @@ func Migrations() []Migration {
 	}
 }
 
-// NewestVersion is the highest schema version that this build supports. The leader migrates the cluster to
+// NewestSupportedVersion is the highest schema version that this build supports. The leader migrates the cluster to
 // it once every node supports it.
-var NewestVersion = LastVersion(Migrations())
+var NewestSupportedVersion = LastVersionOf(Migrations())
 
-// LastVersion returns the version that a list of migrations ends with.
-func LastVersion(list []Migration) int { return list[len(list)-1].Version }
+// LastVersionOf returns the version that a list of migrations ends with.
+func LastVersionOf(list []Migration) int { return list[len(list)-1].Version }
 
 // ApplicationID identifies a SQLite file as Orrery's. It spells "Orry".
 const ApplicationID = 0x4f727279
@@ -52,8 +52,8 @@ func Migrate(exec func(string) error, list []Migration, from, to int) error {
 	return exec(fmt.Sprintf("PRAGMA user_version = %d", to))
 }
 
-// ErrTooNew returns the error for a database or Migrate command with a schema version above known.
-func ErrTooNew(have, known int) error {
+// NewSchemaTooNewError returns the error for a database or Migrate command with a schema version above known.
+func NewSchemaTooNewError(have, known int) error {
 	return job.Errorf(job.Unavailable, "schema_too_new",
 		"the database has schema version %d and this program knows only up to %d; start this node with the version of Orrery that wrote it, or a newer one", have, known)
 }

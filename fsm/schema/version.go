@@ -8,9 +8,9 @@ const (
 	VersionNamespaces = 4 // namespaces other than the default one
 	VersionSegments   = 5 // completed jobs are packed into segments
 
-	// VersionPolicies added job types, batches, bulk operations, limits, job pauses, deduplication,
+	// VersionTypesBatchesLimits added job types, batches, bulk operations, limits, job pauses, deduplication,
 	// dependencies, and the counters of types and dead-letter groups.
-	VersionPolicies = 6
+	VersionTypesBatchesLimits = 6
 
 	VersionLegacyYoungTable = 7  // the table young, which is no longer written
 	VersionTwins            = 8  // agent twins

@@ -46,9 +46,9 @@ func recordOrCheckOwner(dir, owner string) error {
 	return err
 }
 
-// ListCompleteFiles returns the paths of the files with a suffix, in the order of their names. It removes
+// ListFilesAndRemovePartial returns the paths of the files with a suffix, in the order of their names. It removes
 // those that a process before has not written to their end.
-func ListCompleteFiles(dir, suffix string) ([]string, error) {
+func ListFilesAndRemovePartial(dir, suffix string) ([]string, error) {
 	files, err := os.ReadDir(dir)
 	var names []string
 	for _, f := range files {

@@ -10,44 +10,44 @@ import (
 	"time"
 )
 
-// Pins detects that a path no longer leads to the file that a process is using. Writing and
+// FileIdentityChecker detects that a path no longer leads to the file that a process is using. Writing and
 // syncing an open file still succeed after it has been deleted, moved or hidden by a mount, but
 // the next process does not find the data.
 //
 // The zero value is ready to use, and a nil *Pins checks nothing. It is safe for concurrent use.
 // It uses no file descriptors.
-type Pins struct {
+type FileIdentityChecker struct {
 	mu               sync.Mutex
-	filesByGroup     map[string][]pinnedFile
+	filesByGroup     map[string][]trackedFile
 	firstMismatchErr error
 }
 
-type pinnedFile struct {
+type trackedFile struct {
 	path         string
 	originalInfo fs.FileInfo
 }
 
 // SetGroup replaces the files of a group with those that are now at paths. Before deliberately
 // replacing a file, clear its group by calling SetGroup without paths.
-func (p *Pins) SetGroup(group string, paths ...string) {
+func (p *FileIdentityChecker) SetGroup(group string, paths ...string) {
 	if p == nil {
 		return
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.filesByGroup == nil {
-		p.filesByGroup = map[string][]pinnedFile{}
+		p.filesByGroup = map[string][]trackedFile{}
 	}
 	p.filesByGroup[group] = nil
 	for _, path := range paths {
 		info, _ := os.Stat(path) // Check reports a missing file
-		p.filesByGroup[group] = append(p.filesByGroup[group], pinnedFile{path, info})
+		p.filesByGroup[group] = append(p.filesByGroup[group], trackedFile{path, info})
 	}
 }
 
 // Check returns an error if a path no longer leads to its file. After that it always returns the
 // same error. Call it after syncing a write and before acknowledging it.
-func (p *Pins) Check() error {
+func (p *FileIdentityChecker) Check() error {
 	if p == nil {
 		return nil
 	}
@@ -63,7 +63,7 @@ func (p *Pins) Check() error {
 	return p.firstMismatchErr
 }
 
-func (p pinnedFile) check() error {
+func (p trackedFile) check() error {
 	info, err := os.Stat(p.path)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
@@ -77,7 +77,7 @@ func (p pinnedFile) check() error {
 }
 
 // Watch calls Check four times a second and returns its first error, or nil when ctx is cancelled.
-func (p *Pins) Watch(ctx context.Context) error {
+func (p *FileIdentityChecker) Watch(ctx context.Context) error {
 	tick := time.NewTicker(250 * time.Millisecond)
 	defer tick.Stop()
 	for {

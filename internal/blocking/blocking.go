@@ -60,9 +60,9 @@ func Call[T any](ctx context.Context, g *Guard, f func() (T, error)) (T, error) 
 // ErrNamedPipe means that a file is a named pipe, which blocks its reader until there is a writer.
 var ErrNamedPipe = errors.New("a pipe cannot be read again; use a regular file")
 
-// Reread is Call for a function that reads the given files again. It rejects pipes without opening
+// CallRejectingPipes is Call for a function that reads the given files again. It rejects pipes without opening
 // them, because such an open would stay blocked even after the pipe is replaced by a regular file.
-func Reread[T any](ctx context.Context, g *Guard, read func() (T, error), paths ...string) (T, error) {
+func CallRejectingPipes[T any](ctx context.Context, g *Guard, read func() (T, error), paths ...string) (T, error) {
 	value, err := Call(ctx, g, func() (T, error) {
 		for _, path := range paths {
 			if info, err := os.Stat(path); err == nil && info.Mode()&os.ModeNamedPipe != 0 {

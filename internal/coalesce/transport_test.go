@@ -8,19 +8,19 @@ import (
 	"testing"
 )
 
-// recordingPeer switches protocols, and records the sizes of the writes.
-type recordingPeer struct {
+// fakeUpgradeTransport switches protocols, and records the sizes of the writes.
+type fakeUpgradeTransport struct {
 	io.ReadCloser
 
 	writeSizes []int
 	err        error
 }
 
-func (p *recordingPeer) RoundTrip(*http.Request) (*http.Response, error) {
+func (p *fakeUpgradeTransport) RoundTrip(*http.Request) (*http.Response, error) {
 	return &http.Response{StatusCode: http.StatusSwitchingProtocols, Body: p}, nil
 }
 
-func (p *recordingPeer) Write(b []byte) (int, error) {
+func (p *fakeUpgradeTransport) Write(b []byte) (int, error) {
 	p.writeSizes = append(p.writeSizes, len(b))
 	return len(b), p.err
 }
@@ -38,7 +38,7 @@ func TestBatch(t *testing.T) {
 		{"the last write fails", 2, io.ErrClosedPipe, []int{2 * part, 1}},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			p := &recordingPeer{ReadCloser: http.NoBody, err: tt.err}
+			p := &fakeUpgradeTransport{ReadCloser: http.NoBody, err: tt.err}
 			tr := NewTransport(p)
 			resp, err := tr.RoundTrip(nil)
 			if err != nil {

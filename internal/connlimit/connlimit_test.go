@@ -27,12 +27,12 @@ func (f *fakeConn) Read(b []byte) (int, error) { return len(b), nil }
 
 func (f *fakeConn) Close() error {
 	f.closed = true
-	time.AfterFunc(closeDelay, func() { onConnState(f.admittedConn, http.StateClosed) })
+	time.AfterFunc(fakeCloseNoticeDelay, func() { onConnState(f.admittedConn, http.StateClosed) })
 	return nil
 }
 
-// closeDelay is how long the simulated server takes to notice that a connection was closed.
-const closeDelay = 10 * time.Millisecond
+// fakeCloseNoticeDelay is how long the simulated server takes to notice that a connection was closed.
+const fakeCloseNoticeDelay = 10 * time.Millisecond
 
 // admitFakeConn admits a connection and advances the clock, so that connections differ in age.
 func admitFakeConn(l *Listener, from string) *conn {
@@ -128,8 +128,8 @@ func TestEvictedMemoryIsReusedOnlyAfterTheServerIsDone(t *testing.T) {
 		time.Sleep(maxEvictionGrace)
 		start := time.Now()
 		second.Read(make([]byte, 60<<10))
-		if waited := time.Since(start); !wasEvicted(first) || waited != closeDelay {
-			t.Errorf("evicted: %v; waited %s, want %s", wasEvicted(first), waited, closeDelay)
+		if waited := time.Since(start); !wasEvicted(first) || waited != fakeCloseNoticeDelay {
+			t.Errorf("evicted: %v; waited %s, want %s", wasEvicted(first), waited, fakeCloseNoticeDelay)
 		}
 	})
 }

@@ -62,14 +62,14 @@ func onConnState(nc net.Conn, state http.ConnState) {
 	defer c.listener.mu.Unlock()
 	c.inHandshakeOrRequest.Store(state == http.StateActive || state == http.StateIdle && !c.servingHTTP1)
 	switch {
-	case streams && !c.streamsCharged:
+	case streams && !c.http2StreamsCharged:
 		c.chargeBuffers(http2StreamsChargeBytes)
 		if c.closed {
 			// Stop the server from opening the streams that it has already buffered. net/http
 			// recovers this panic on the connection's goroutine.
 			panic(http.ErrAbortHandler)
 		}
-		c.streamsCharged = !c.authenticated.Load()
+		c.http2StreamsCharged = !c.authenticated.Load()
 		if time.Since(c.acceptedAt) < 2*maxEvictionGrace {
 			c.streamOpenedAt = time.Now()
 		}
@@ -169,7 +169,7 @@ func (r *RequestReservation) Grow(n int64) bool {
 		}
 		victim := l.evictionCandidate(func(other *conn) int64 {
 			// Every HTTP/2 client pays http2StreamsChargeBytes until it authenticates, so it is no sign of abuse.
-			if other.streamsCharged {
+			if other.http2StreamsCharged {
 				return other.chargedBytes() - http2StreamsChargeBytes
 			}
 			return other.chargedBytes()

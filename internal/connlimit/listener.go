@@ -33,13 +33,13 @@ const (
 	maxInputCharge      = 2 << 20
 )
 
-// Config holds the limits of a Listener. All limits except SpareConns must be positive.
+// Config holds the limits of a Listener. All limits except ExtraAnonymousConns must be positive.
 type Config struct {
 	// MaxAuthenticatedConns is the maximum number of authenticated connections, including hijacked ones.
 	MaxAuthenticatedConns int
-	// SpareConns is how many connections may be open beyond MaxAuthenticatedConns. They cannot authenticate, so a
+	// ExtraAnonymousConns is how many connections may be open beyond MaxAuthenticatedConns. They cannot authenticate, so a
 	// full server can still answer health checks and explain its rejections.
-	SpareConns int
+	ExtraAnonymousConns int
 	// MaxAnonymousConns is the maximum number of connections that have not authenticated.
 	MaxAnonymousConns int
 	// MaxAnonymousBytes is the memory budget for unauthenticated input, requests and socket buffers. An
@@ -104,7 +104,7 @@ func (l *Listener) Accept() (net.Conn, error) {
 func (l *Listener) admit(inner net.Conn) *conn {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for l.stats.OpenConns >= l.cfg.MaxAuthenticatedConns+l.cfg.SpareConns || len(l.anonymousConns) >= l.cfg.MaxAnonymousConns {
+	for l.stats.OpenConns >= l.cfg.MaxAuthenticatedConns+l.cfg.ExtraAnonymousConns || len(l.anonymousConns) >= l.cfg.MaxAnonymousConns {
 		victim := l.evictionCandidate(func(*conn) int64 { return 1 })
 		if victim == nil {
 			l.stats.RejectedConns++
@@ -214,7 +214,7 @@ type conn struct {
 	closed               bool
 	bytesReadSinceIdle   int64     // bytes read since the connection was last idle
 	servingHTTP1         bool      // an HTTP/1 request is in progress, and its handler accounts for the input
-	streamsCharged       bool      // bufferChargeBytes includes http2StreamsChargeBytes
+	http2StreamsCharged  bool      // bufferChargeBytes includes http2StreamsChargeBytes
 	bufferChargeBytes    int64     // for input and HTTP/2 streams
 	reservedRequestBytes int64     // for unauthenticated requests
 	socketChargeBytes    int64     // for kernel buffers, as last measured
@@ -294,7 +294,7 @@ func (c *conn) releaseBuffers() {
 		c.listener.wakeWaiters()
 	}
 	c.listener.stats.ChargedBytes -= c.bufferChargeBytes
-	c.bufferChargeBytes, c.bytesReadSinceIdle, c.streamsCharged = 0, 0, false
+	c.bufferChargeBytes, c.bytesReadSinceIdle, c.http2StreamsCharged = 0, 0, false
 }
 
 // Write implements net.Conn.

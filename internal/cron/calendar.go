@@ -5,13 +5,13 @@ import "math/bits"
 // calendar is a cron expression: a set of civil times.
 type calendar struct {
 	secondBits, minuteBits uint64 // one bit per value
-	// secondStep and minuteStep are n where the field was written as */n, 1
+	// secondWildcardStep and minuteWildcardStep are n where the field was written as */n, 1
 	// for *, 0 for anything else.
-	secondStep, minuteStep int
-	hourBits               uint32
-	monthBits              uint16 // bits 1 to 12
-	dayOfMonth             dayOfMonthField
-	dayOfWeek              dayOfWeekField
+	secondWildcardStep, minuteWildcardStep int
+	hourBits                               uint32
+	monthBits                              uint16 // bits 1 to 12
+	dayOfMonth                             dayOfMonthField
+	dayOfWeek                              dayOfWeekField
 
 	zone       zone
 	exclusions *exclusions
@@ -55,7 +55,7 @@ func (c *calendar) coversAllHours() bool { return c.hourBits == allHours }
 
 // hasFixedHours reports whether the hours are fixed, see the package's documentation.
 func (c *calendar) hasFixedHours() bool {
-	return !c.coversAllHours() && c.minuteStep == 0 && c.secondStep == 0
+	return !c.coversAllHours() && c.minuteWildcardStep == 0 && c.secondWildcardStep == 0
 }
 
 // matchingDayBits has a bit for each day of a month that both day fields let

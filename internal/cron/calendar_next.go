@@ -28,7 +28,7 @@ func (c *calendar) nextByWallClock(after int64) (tick, planned int64, ok bool) {
 	if !ok {
 		return 0, 0, false
 	}
-	return c.zone.firstInstantFrom(planned, after+1, s), planned, true
+	return c.zone.firstInstantReachingWall(planned, after+1, s), planned, true
 }
 
 // nextByElapsedTime searches the zone's offset periods that follow after. Its invariant is that no

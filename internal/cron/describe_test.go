@@ -82,8 +82,8 @@ func TestDescribeZoneBoundsAndExclusions(t *testing.T) {
 		{"a yearly day", Config{Expressions: workdays, Zone: "Europe/Berlin", Exclude: []string{"12-24"}}, "at 09:00 on Monday to Friday, Europe/Berlin, except 24 December"},
 		{"joined", Config{Expressions: []string{"0 9 * * MON-FRI", "30 10 * * SAT"}, Zone: "Europe/Berlin"}, "at 09:00 on Monday to Friday and also at 10:30 on Saturday, Europe/Berlin"},
 		{"bounds", Config{Expressions: workdays, Zone: "Europe/Berlin", Start: mustParseTime("2027-01-01T00:00:00Z"), End: mustParseTime("2027-07-01T00:00:00Z")}, "at 09:00 on Monday to Friday, Europe/Berlin, starting at 01:00 on 1 January 2027, ending before 02:00 on 1 July 2027"},
-		{"dates", configExcluding("@hourly", "2026-12-24", "2026-12-24..2027-01-01", "12-24..01-01"), "every hour, UTC, except 24 December 2026, 24 December 2026 to 1 January 2027, 24 December to 1 January"},
-		{"windows", configExcluding("@every 1h", "sat,sun", "mon-fri 22:00-06:00", "* 12:00-13:30", "fri 18:00-24:00", "*"), "every hour, UTC, except Saturday and Sunday, Monday to Friday from 22:00 to 06:00, every day from 12:00 to 13:30, Friday from 18:00 to 24:00, every day"},
+		{"dates", configWithExclusions("@hourly", "2026-12-24", "2026-12-24..2027-01-01", "12-24..01-01"), "every hour, UTC, except 24 December 2026, 24 December 2026 to 1 January 2027, 24 December to 1 January"},
+		{"windows", configWithExclusions("@every 1h", "sat,sun", "mon-fri 22:00-06:00", "* 12:00-13:30", "fri 18:00-24:00", "*"), "every hour, UTC, except Saturday and Sunday, Monday to Friday from 22:00 to 06:00, every day from 12:00 to 13:30, Friday from 18:00 to 24:00, every day"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			if got := mustNew(t, tt.cfg).Describe(); got != tt.want {

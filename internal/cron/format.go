@@ -11,18 +11,18 @@ import (
 // are 0.
 func (c *calendar) String() string {
 	fields := []string{
-		formatStepField(c.minuteStep, c.minuteBits), formatSet(uint64(c.hourBits), &hourField),
-		c.dayOfMonth.String(), formatSet(uint64(c.monthBits), &monthField), c.dayOfWeek.String(),
+		formatMinutesOrSeconds(c.minuteWildcardStep, c.minuteBits), formatSet(uint64(c.hourBits), &hourFieldSpec),
+		c.dayOfMonth.String(), formatSet(uint64(c.monthBits), &monthFieldSpec), c.dayOfWeek.String(),
 	}
-	if c.secondBits != 1 || c.secondStep != 0 {
-		fields = append([]string{formatStepField(c.secondStep, c.secondBits)}, fields...)
+	if c.secondBits != 1 || c.secondWildcardStep != 0 {
+		fields = append([]string{formatMinutesOrSeconds(c.secondWildcardStep, c.secondBits)}, fields...)
 	}
 	return strings.Join(fields, " ")
 }
 
-// formatStepField writes minutes or seconds. Whether they were written with * is kept,
+// formatMinutesOrSeconds writes minutes or seconds. Whether they were written with * is kept,
 // because it decides what happens when the clock changes.
-func formatStepField(every int, set uint64) string {
+func formatMinutesOrSeconds(every int, set uint64) string {
 	switch every {
 	case 0:
 		return strings.Join(formatSetItems(set), ",")

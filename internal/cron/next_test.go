@@ -76,24 +76,24 @@ func TestNext(t *testing.T) {
 		{"no year beyond 9999", configOf("0 0 1 1 *"), "9998-06-01T00:00:00Z", "9999-01-01 00:00:00, never"},
 		{"the beginning of time", configOf("0 0 1 1 *"), "0001-01-01T00:00:00Z", "0002-01-01 00:00:00"},
 
-		{"without a date", configExcluding("0 0 * * *", "2027-01-02"), "2027-01-01T00:00:00Z", "2027-01-03 00:00:00"},
-		{"without a row of dates", configExcluding("0 0 * * *", "2027-01-02..2030-06-07", "2027-01-01..2027-03-04"), "2027-01-01T00:00:00Z", "2030-06-08 00:00:00"},
-		{"without a day of every year", configExcluding("0 12 24 12 *", "12-25"), "2027-01-01T00:00:00Z", "2027-12-24 12:00:00"},
-		{"without days around the end of a year", configExcluding("0 0 * * *", "12-24..01-01"), "2027-12-22T00:00:00Z", "2027-12-23 00:00:00, 2028-01-02 00:00:00"},
-		{"without 29 February", configExcluding("0 0 29 2 *", "02-28..03-01"), "2027-01-01T00:00:00Z", "never"},
-		{"without the weekend", configExcluding("0 0 * * *", "sat,sun"), "2027-01-01T00:00:00Z", "2027-01-04 00:00:00, 2027-01-05 00:00:00"},
-		{"without nights", configExcluding("0 */4 * * *", "mon-fri 22:00-06:00"), "2027-01-01T20:00:00Z", "2027-01-02 08:00:00, 2027-01-02 12:00:00"},
-		{"a night begins on its weekday", configExcluding("0 */4 * * *", "fri 22:00-06:00"), "2027-01-02T20:00:00Z", "2027-01-03 00:00:00"},
-		{"a night of Saturday goes on to Sunday", configExcluding("0 5 * * *", "sat 22:00-06:00"), "2027-01-01T00:00:00Z", "2027-01-01 05:00:00, 2027-01-02 05:00:00, 2027-01-04 05:00:00"},
-		{"the end of a window fires", configExcluding("*/30 * * * *", "* 12:00-13:00"), "2027-01-01T11:30:00Z", "2027-01-01 13:00:00"},
-		{"24:00 ends a day", configExcluding("0 */6 * * *", "* 12:00-24:00"), "2027-01-01T06:00:00Z", "2027-01-02 00:00:00"},
-		{"@every without nights", configExcluding("@every 5h", "* 20:00-08:00"), "1970-01-01T00:00:00Z", "1970-01-01 10:00:00, 1970-01-01 15:00:00, 1970-01-02 11:00:00"},
-		{"@at excluded", configExcluding("@at 2027-01-02T09:00", "sat"), "2027-01-01T00:00:00Z", "never"},
-		{"everything excluded", configExcluding("* * * * * *", "*"), "2027-01-01T00:00:00Z", "never"},
-		{"everything excluded in parts", configExcluding("* * * * * *", "mon-thu", "fri 00:00-12:00", "fri 12:00-24:00", "sat 06:00-07:00", "sat,sun 00:00-24:00"), "2027-01-01T00:00:00Z", "never"},
-		{"every day of the year excluded", configExcluding("* * * * * *", "01-01..06-30", "07-01..12-31"), "2027-01-01T00:00:00Z", "never"},
-		{"all dates excluded", configExcluding("* * * * * *", "0001-01-01..9999-12-31"), "2027-01-01T00:00:00Z", "never"},
-		{"@every always in a window", configExcluding("@every 1d", "* 00:00-00:01"), "2027-01-01T00:00:00Z", "never"},
+		{"without a date", configWithExclusions("0 0 * * *", "2027-01-02"), "2027-01-01T00:00:00Z", "2027-01-03 00:00:00"},
+		{"without a row of dates", configWithExclusions("0 0 * * *", "2027-01-02..2030-06-07", "2027-01-01..2027-03-04"), "2027-01-01T00:00:00Z", "2030-06-08 00:00:00"},
+		{"without a day of every year", configWithExclusions("0 12 24 12 *", "12-25"), "2027-01-01T00:00:00Z", "2027-12-24 12:00:00"},
+		{"without days around the end of a year", configWithExclusions("0 0 * * *", "12-24..01-01"), "2027-12-22T00:00:00Z", "2027-12-23 00:00:00, 2028-01-02 00:00:00"},
+		{"without 29 February", configWithExclusions("0 0 29 2 *", "02-28..03-01"), "2027-01-01T00:00:00Z", "never"},
+		{"without the weekend", configWithExclusions("0 0 * * *", "sat,sun"), "2027-01-01T00:00:00Z", "2027-01-04 00:00:00, 2027-01-05 00:00:00"},
+		{"without nights", configWithExclusions("0 */4 * * *", "mon-fri 22:00-06:00"), "2027-01-01T20:00:00Z", "2027-01-02 08:00:00, 2027-01-02 12:00:00"},
+		{"a night begins on its weekday", configWithExclusions("0 */4 * * *", "fri 22:00-06:00"), "2027-01-02T20:00:00Z", "2027-01-03 00:00:00"},
+		{"a night of Saturday goes on to Sunday", configWithExclusions("0 5 * * *", "sat 22:00-06:00"), "2027-01-01T00:00:00Z", "2027-01-01 05:00:00, 2027-01-02 05:00:00, 2027-01-04 05:00:00"},
+		{"the end of a window fires", configWithExclusions("*/30 * * * *", "* 12:00-13:00"), "2027-01-01T11:30:00Z", "2027-01-01 13:00:00"},
+		{"24:00 ends a day", configWithExclusions("0 */6 * * *", "* 12:00-24:00"), "2027-01-01T06:00:00Z", "2027-01-02 00:00:00"},
+		{"@every without nights", configWithExclusions("@every 5h", "* 20:00-08:00"), "1970-01-01T00:00:00Z", "1970-01-01 10:00:00, 1970-01-01 15:00:00, 1970-01-02 11:00:00"},
+		{"@at excluded", configWithExclusions("@at 2027-01-02T09:00", "sat"), "2027-01-01T00:00:00Z", "never"},
+		{"everything excluded", configWithExclusions("* * * * * *", "*"), "2027-01-01T00:00:00Z", "never"},
+		{"everything excluded in parts", configWithExclusions("* * * * * *", "mon-thu", "fri 00:00-12:00", "fri 12:00-24:00", "sat 06:00-07:00", "sat,sun 00:00-24:00"), "2027-01-01T00:00:00Z", "never"},
+		{"every day of the year excluded", configWithExclusions("* * * * * *", "01-01..06-30", "07-01..12-31"), "2027-01-01T00:00:00Z", "never"},
+		{"all dates excluded", configWithExclusions("* * * * * *", "0001-01-01..9999-12-31"), "2027-01-01T00:00:00Z", "never"},
+		{"@every always in a window", configWithExclusions("@every 1d", "* 00:00-00:01"), "2027-01-01T00:00:00Z", "never"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			r := mustNew(t, tt.cfg)
@@ -118,7 +118,7 @@ func TestNext(t *testing.T) {
 
 func configOf(list ...string) Config { return Config{Expressions: list} }
 
-func configExcluding(expression string, exclude ...string) Config {
+func configWithExclusions(expression string, exclude ...string) Config {
 	return Config{Expressions: []string{expression}, Exclude: exclude}
 }
 

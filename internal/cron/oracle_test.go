@@ -158,7 +158,7 @@ var (
 // with unusual transitions.
 func testZones(t *testing.T) []testZone {
 	t.Helper()
-	names := strings.Fields(zoneNames)
+	names := strings.Fields(zoneListText)
 	if !testenv.IsLongRun() && os.Getenv("ORRERY_CRON_FULL") == "" {
 		names = []string{
 			"Africa/Cairo", "Africa/Casablanca", "Africa/Monrovia", "America/Caracas", "America/New_York", "America/Sao_Paulo",

@@ -128,16 +128,16 @@ func (p *parser) parseFields(words []token) tickSource {
 	}
 	c := &calendar{secondBits: 1, zone: p.zone, exclusions: p.exclusions}
 	if len(words) == 6 {
-		c.secondBits, c.secondStep = p.parseFieldBits(&secondField, words[0]), parseStepField(words[0].text)
+		c.secondBits, c.secondWildcardStep = p.parseFieldBits(&secondFieldSpec, words[0]), wildcardStepOf(words[0].text)
 		words = words[1:]
 	}
-	c.minuteBits, c.minuteStep = p.parseFieldBits(&minuteField, words[0]), parseStepField(words[0].text)
-	c.hourBits = uint32(p.parseFieldBits(&hourField, words[1]))
+	c.minuteBits, c.minuteWildcardStep = p.parseFieldBits(&minuteFieldSpec, words[0]), wildcardStepOf(words[0].text)
+	c.hourBits = uint32(p.parseFieldBits(&hourFieldSpec, words[1]))
 	if c.coversAllHours() && c.minuteBits == allSixtyBits {
-		c.minuteStep = 1 // 0-59 means the same here
+		c.minuteWildcardStep = 1 // 0-59 means the same here
 	}
 	c.dayOfMonth = p.parseDayOfMonth(words[2])
-	c.monthBits = uint16(p.parseFieldBits(&monthField, words[3]))
+	c.monthBits = uint16(p.parseFieldBits(&monthFieldSpec, words[3]))
 	c.dayOfWeek = p.parseDayOfWeek(words[4])
 	if len(p.errors) > 0 {
 		return nil
@@ -150,8 +150,8 @@ func (p *parser) parseFields(words []token) tickSource {
 	return c
 }
 
-// parseStepField returns n of a field that is */n, 1 of *, 0 of any other.
-func parseStepField(field string) int {
+// wildcardStepOf returns n of a field that is */n, 1 of *, 0 of any other.
+func wildcardStepOf(field string) int {
 	if field == "*" {
 		return 1
 	}

@@ -160,7 +160,7 @@ func (p *excludeParser) parseWeekday(t token) int {
 		p.recordFirstError(t.offset, "a weekday is missing: write SUN to SAT")
 		return 0
 	}
-	p.recordFirstError(t.offset, "%s is no weekday%s", quoteTruncated(t.text), weekdayField.suggestName(t.text, `SUN to SAT, or "*" for every day`))
+	p.recordFirstError(t.offset, "%s is no weekday%s", quoteTruncated(t.text), weekdayFieldSpec.suggestName(t.text, `SUN to SAT, or "*" for every day`))
 	return 0
 }
 

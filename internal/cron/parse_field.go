@@ -23,12 +23,12 @@ var (
 	monthNames   = []string{"JAN", "FEB", "MAR", "APR", "MAY", "JUN", "JUL", "AUG", "SEP", "OCT", "NOV", "DEC"}
 	weekdayNames = []string{"SUN", "MON", "TUE", "WED", "THU", "FRI", "SAT"}
 
-	secondField    = fieldSpec{displayName: "second", maxValue: 59, maxLiteral: 59, maxHashedValue: 59, hashSalt: 's'}
-	minuteField    = fieldSpec{displayName: "minute", maxValue: 59, maxLiteral: 59, maxHashedValue: 59, hashSalt: 'm'}
-	hourField      = fieldSpec{displayName: "hour", maxValue: 23, maxLiteral: 23, maxHashedValue: 23, hashSalt: 'h'}
-	dayOfMonthSpec = fieldSpec{displayName: "day of the month", minValue: 1, maxValue: 31, maxLiteral: 31, maxHashedValue: 28, hashSalt: 'd'}
-	monthField     = fieldSpec{displayName: "month", minValue: 1, maxValue: 12, maxLiteral: 12, maxHashedValue: 12, valueNames: monthNames, hashSalt: 'M'}
-	weekdayField   = fieldSpec{displayName: "day of the week", maxValue: 6, maxLiteral: 7, maxHashedValue: 6, valueNames: weekdayNames, hashSalt: 'w'}
+	secondFieldSpec     = fieldSpec{displayName: "second", maxValue: 59, maxLiteral: 59, maxHashedValue: 59, hashSalt: 's'}
+	minuteFieldSpec     = fieldSpec{displayName: "minute", maxValue: 59, maxLiteral: 59, maxHashedValue: 59, hashSalt: 'm'}
+	hourFieldSpec       = fieldSpec{displayName: "hour", maxValue: 23, maxLiteral: 23, maxHashedValue: 23, hashSalt: 'h'}
+	dayOfMonthFieldSpec = fieldSpec{displayName: "day of the month", minValue: 1, maxValue: 31, maxLiteral: 31, maxHashedValue: 28, hashSalt: 'd'}
+	monthFieldSpec      = fieldSpec{displayName: "month", minValue: 1, maxValue: 12, maxLiteral: 12, maxHashedValue: 12, valueNames: monthNames, hashSalt: 'M'}
+	weekdayFieldSpec    = fieldSpec{displayName: "day of the week", maxValue: 6, maxLiteral: 7, maxHashedValue: 6, valueNames: weekdayNames, hashSalt: 'w'}
 )
 
 // forEachListItem splits a field at its commas and hands them over one by one; it refuses
@@ -77,7 +77,7 @@ func (p *parser) parseDayOfMonth(t token) (d dayOfMonthField) {
 				d.nearestWorkdays |= 1 << n
 			}
 		default:
-			set := uint32(p.parseItem(&dayOfMonthSpec, item))
+			set := uint32(p.parseItem(&dayOfMonthFieldSpec, item))
 			d.dayBits |= set
 			if set&(set-1) == 0 {
 				d.singleDayBits |= set
@@ -96,7 +96,7 @@ func (p *parser) parseDayOfWeek(t token) (d dayOfWeekField) {
 	p.forEachListItem(t, func(item token) {
 		switch before, after, nth := item.cut("#"); {
 		case nth:
-			day, ok := p.parseValue(&weekdayField, before)
+			day, ok := p.parseValue(&weekdayFieldSpec, before)
 			n, valid := p.parseNumber(after.offset, after.text, 1, 5, "number of a weekday in a month")
 			if ok && valid {
 				d.nthWeekdayBits |= 1 << (8*(day%7) + n)
@@ -104,11 +104,11 @@ func (p *parser) parseDayOfWeek(t token) (d dayOfWeekField) {
 		case strings.EqualFold(item.text, "L"):
 			p.addError(item.offset, "L says which weekday is the last of the month: write 5L for the last Friday, or SAT")
 		case len(item.text) > 1 && strings.EqualFold(item.text[len(item.text)-1:], "L"):
-			if day, ok := p.parseValue(&weekdayField, token{item.text[:len(item.text)-1], item.offset}); ok {
+			if day, ok := p.parseValue(&weekdayFieldSpec, token{item.text[:len(item.text)-1], item.offset}); ok {
 				d.lastWeekdaysOfMonth |= 1 << (day % 7)
 			}
 		default:
-			d.weekdays |= weekdaySet(p.parseItem(&weekdayField, item))
+			d.weekdays |= weekdaySet(p.parseItem(&weekdayFieldSpec, item))
 		}
 	})
 	return d
@@ -180,7 +180,7 @@ func (p *parser) parseItemRange(f *fieldSpec, t token, stepped bool) (lo, hi int
 	if hi, ok = p.parseValue(f, to); !ok {
 		return 0, 0, false, false
 	}
-	if f.hashSalt == weekdayField.hashSalt {
+	if f.hashSalt == weekdayFieldSpec.hashSalt {
 		// A week has no end to run backwards over: FRI-MON, SAT-SUN, 5-7.
 		if lo == 7 {
 			lo = 0
@@ -261,27 +261,27 @@ func (p *parser) parseStep(f *fieldSpec, t token, size int) (int, bool) {
 		p.addError(t.offset, "a step of 0 never moves: write a number from 1 to %d", maxValue)
 	case n > maxValue:
 		hint := ""
-		if f.hashSalt == weekdayField.hashSalt && n < len(ordinals) {
+		if f.hashSalt == weekdayFieldSpec.hashSalt && n < len(ordinals) {
 			hint = fmt.Sprintf("; FRI#%d is the %s Friday of a month", n, ordinals[n])
 		}
 		p.addError(t.offset, "the step %d leaves only the first of the %s it steps through: write a number from 1 to %d, or an interval such as \"@every %s\"%s",
-			n, pluralize(size, f.displayName), maxValue, f.formatInterval(n), hint)
+			n, pluralize(size, f.displayName), maxValue, f.formatAsDuration(n), hint)
 	default:
 		return n, true
 	}
 	return 0, false
 }
 
-// formatInterval is a duration of n of what the field counts.
-func (f *fieldSpec) formatInterval(n int) string {
+// formatAsDuration is a duration of n of what the field counts.
+func (f *fieldSpec) formatAsDuration(n int) string {
 	switch f.hashSalt {
-	case secondField.hashSalt:
+	case secondFieldSpec.hashSalt:
 		return fmt.Sprintf("%ds", n)
-	case minuteField.hashSalt:
+	case minuteFieldSpec.hashSalt:
 		return fmt.Sprintf("%dm", n)
-	case hourField.hashSalt:
+	case hourFieldSpec.hashSalt:
 		return fmt.Sprintf("%dh", n)
-	case monthField.hashSalt:
+	case monthFieldSpec.hashSalt:
 		return fmt.Sprintf("%dd", 30*n)
 	}
 	return fmt.Sprintf("%dd", n)

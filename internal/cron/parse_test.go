@@ -204,7 +204,7 @@ func TestExclusionErrors(t *testing.T) {
 		{"sat 12:00-13:00 x", "                ^", `nothing follows the window: remove "x"`},
 		{strings.Repeat("*", MaxExpressionBytes+1), strings.Repeat(" ", MaxExpressionBytes) + "^", "1025 bytes, but an exclusion has at most 1024"},
 	} {
-		_, err := New(configExcluding("* * * * *", "sat,sun", tt.text))
+		_, err := New(configWithExclusions("* * * * *", "sat,sun", tt.text))
 		f := onlyFieldError(t, err)
 		want := FieldError{Field: FieldExclude, Index: 1, Offset: strings.Index(tt.caret, "^"), Message: tt.want}
 		if f != want {
@@ -222,7 +222,7 @@ func TestConfigErrors(t *testing.T) {
 	}{
 		{"no expression", Config{}, FieldError{FieldExpressions, -1, 0, `has no expression in it: write at least one, such as "0 9 * * MON-FRI"`}},
 		{"too many expressions", configOf(slices.Repeat(every, 65)...), FieldError{FieldExpressions, -1, 0, "65 expressions, but a rule has at most 64"}},
-		{"too many exclusions", configExcluding("* * * * *", slices.Repeat([]string{"sat"}, 1001)...), FieldError{FieldExclude, -1, 0, "1001 exclusions, but a rule has at most 1000"}},
+		{"too many exclusions", configWithExclusions("* * * * *", slices.Repeat([]string{"sat"}, 1001)...), FieldError{FieldExclude, -1, 0, "1001 exclusions, but a rule has at most 1000"}},
 		{"a zone in small letters", Config{Expressions: every, Zone: "europe/berlin"}, FieldError{FieldZone, -1, 0, `"europe/berlin" is no time zone; did you mean Europe/Berlin?`}},
 		{"the end of a zone's name", Config{Expressions: every, Zone: "New York"}, FieldError{FieldZone, -1, 0, `"New York" is no time zone; did you mean America/New_York?`}},
 		{"a zone that is nowhere", Config{Expressions: every, Zone: "Middle Earth"}, FieldError{FieldZone, -1, 0, `"Middle Earth" is no time zone: write a name such as "Europe/Berlin"`}},

@@ -33,13 +33,13 @@ func TestZoneListMatchesGoRelease(t *testing.T) {
 		}
 	}
 	slices.Sort(names)
-	if want := strings.Join(names, "\n") + "\n"; zoneNames != want {
+	if want := strings.Join(names, "\n") + "\n"; zoneListText != want {
 		t.Errorf("zones.txt differs from zoneinfo.zip; it should be:\n%s", want)
 	}
 }
 
 func TestEveryZoneCanBeLoaded(t *testing.T) {
-	for name := range strings.FieldsSeq(zoneNames) {
+	for name := range strings.FieldsSeq(zoneListText) {
 		r := mustNew(t, Config{Expressions: []string{"0 0 * * *"}, Zone: name})
 		if got := r.Location().String(); got != name {
 			t.Errorf("%s is %s", name, got)
@@ -61,7 +61,7 @@ func TestRulesShareTheirZone(t *testing.T) {
 
 // A rule doesn't change with what it was made of.
 func TestRuleCopiesItsConfig(t *testing.T) {
-	cfg := configExcluding("0 0 31 * *", "sat")
+	cfg := configWithExclusions("0 0 31 * *", "sat")
 	r := mustNew(t, cfg)
 	before := fmt.Sprint(r.Expressions(), r.Describe(), r.Warnings(mustParseTime("2027-01-01T00:00:00Z")))
 	cfg.Expressions[0], cfg.Exclude[0] = "* * * * *", "*"
@@ -97,11 +97,11 @@ func TestNextSearchHorizon(t *testing.T) {
 		cfg  Config
 		want string
 	}{
-		{"29 February on a Sunday", configExcluding("0 0 29 2 *", "mon-sat"), "2032-02-29T00:00:00Z"},
-		{"after 8000 years of dates", configExcluding("0 0 29 2 *", "2000-01-01..9995-12-31"), "9996-02-29T00:00:00Z"},
-		{"a thousand ranges of dates", configExcluding("0 0 * * *", adjacentDateRanges(1000)...), "4027-01-02T00:00:00Z"},
-		{"@every, a second further into Sunday each week", configExcluding("@every 604801s from 2027-01-03T00:00:00Z", "sun"), "3682-11-23T00:00:00Z"},
-		{"@every, always on Sunday", configExcluding("@every 7d from 2027-01-03T00:00:00Z", "sun"), ""},
+		{"29 February on a Sunday", configWithExclusions("0 0 29 2 *", "mon-sat"), "2032-02-29T00:00:00Z"},
+		{"after 8000 years of dates", configWithExclusions("0 0 29 2 *", "2000-01-01..9995-12-31"), "9996-02-29T00:00:00Z"},
+		{"a thousand ranges of dates", configWithExclusions("0 0 * * *", adjacentDateRanges(1000)...), "4027-01-02T00:00:00Z"},
+		{"@every, a second further into Sunday each week", configWithExclusions("@every 604801s from 2027-01-03T00:00:00Z", "sun"), "3682-11-23T00:00:00Z"},
+		{"@every, always on Sunday", configWithExclusions("@every 7d from 2027-01-03T00:00:00Z", "sun"), ""},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			next, ok := mustNew(t, tt.cfg).Next(mustParseTime("2027-01-01T00:00:00Z"))

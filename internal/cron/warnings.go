@@ -42,7 +42,7 @@ func (r *Rule) warnNeverFires(now int64) string {
 	}
 	last := int64(minUnixTime)
 	for _, t := range r.tickSources {
-		tick, _, ok := withExclusions(t, &exclusions{}).next(max(now, r.startUnix-1))
+		tick, _, ok := copyWithExclusions(t, &exclusions{}).next(max(now, r.startUnix-1))
 		if ok && tick < r.endUnix {
 			return text + ": everything it plans is excluded"
 		}
@@ -59,8 +59,8 @@ func (r *Rule) warnNeverFires(now int64) string {
 	return text
 }
 
-// withExclusions returns a copy of t that uses the exclusions x.
-func withExclusions(t tickSource, x *exclusions) tickSource {
+// copyWithExclusions returns a copy of t that uses the exclusions x.
+func copyWithExclusions(t tickSource, x *exclusions) tickSource {
 	switch t := t.(type) {
 	case *calendar:
 		c := *t

@@ -11,7 +11,7 @@ func (r *Rule) warnUnusedExclusions(now int64) (warnings []string) {
 		hits := false
 		x := compileExclusions([]exclusion{part})
 		for _, t := range r.tickSources {
-			hits = hits || r.excludesAnyTick(withExclusions(t, &exclusions{}), &x, max(now, r.startUnix-1), &remaining)
+			hits = hits || r.excludesAnyTick(copyWithExclusions(t, &exclusions{}), &x, max(now, r.startUnix-1), &remaining)
 		}
 		if !hits {
 			warnings = append(warnings, fmt.Sprintf("the exclusion %s removes nothing", quoteTruncated(part.text)))

@@ -23,7 +23,7 @@ func TestWarnings(t *testing.T) {
 		{"the end comes before the next time", Config{Expressions: []string{"@yearly"}, End: mustParseTime("2026-12-31T00:00:00Z")}, "2026-11-28T12:00:00Z", []string{
 			"fires 0 times after 2026-11-28T12:00:00Z: its next time would be 2027-01-01T00:00:00Z, and it ends before",
 		}},
-		{"everything excluded", configExcluding("* * * * *", "*"), "2026-11-28T12:00:00Z", []string{
+		{"everything excluded", configWithExclusions("* * * * *", "*"), "2026-11-28T12:00:00Z", []string{
 			"fires 0 times after 2026-11-28T12:00:00Z: everything it plans is excluded",
 		}},
 		{"its time is past", configOf("@at 2026-01-01T00:00:00Z"), "2026-11-28T12:00:00Z", []string{
@@ -88,15 +88,15 @@ func TestWarnings(t *testing.T) {
 			"02:15 doesn't exist on 2027-10-03 in Australia/Lord_Howe; it fires at 02:30 instead",
 		}},
 
-		{"exclusions that remove nothing", configExcluding("0 9 * * MON-FRI", "sat,sun", "12-24", "* 08:00-09:00", "2020-01-01..2025-01-01", "2031-01-04", "2031-01-06"), "2026-11-28T12:00:00Z", []string{
+		{"exclusions that remove nothing", configWithExclusions("0 9 * * MON-FRI", "sat,sun", "12-24", "* 08:00-09:00", "2020-01-01..2025-01-01", "2031-01-04", "2031-01-06"), "2026-11-28T12:00:00Z", []string{
 			`the exclusion "sat,sun" removes nothing`,
 			`the exclusion "* 08:00-09:00" removes nothing`,
 			`the exclusion "2020-01-01..2025-01-01" removes nothing`,
 			`the exclusion "2031-01-04" removes nothing`,
 		}},
-		{"exclusions of what fires often", configExcluding("* * * * *", "mon 03:00-03:01", "02-01", "2027-06-07"), "2026-11-28T12:00:00Z", nil},
-		{"exclusions of what fires seldom", configExcluding("0 0 1 1 *", "tue"), "2026-11-28T12:00:00Z", nil},
-		{"an exclusion for one of two", configExcludingAll("mon 12:00-13:00", "0 9 * * *", "30 12 * * *"), "2026-11-28T12:00:00Z", nil},
+		{"exclusions of what fires often", configWithExclusions("* * * * *", "mon 03:00-03:01", "02-01", "2027-06-07"), "2026-11-28T12:00:00Z", nil},
+		{"exclusions of what fires seldom", configWithExclusions("0 0 1 1 *", "tue"), "2026-11-28T12:00:00Z", nil},
+		{"an exclusion for one of two", configWithOneExclusion("mon 12:00-13:00", "0 9 * * *", "30 12 * * *"), "2026-11-28T12:00:00Z", nil},
 		{"an exclusion after the end", Config{Expressions: []string{"* * * * *"}, End: mustParseTime("2027-01-01T00:00:00Z"), Exclude: []string{"2027-06-07"}}, "2026-11-28T12:00:00Z", []string{
 			`the exclusion "2027-06-07" removes nothing`,
 		}},
@@ -110,6 +110,6 @@ func TestWarnings(t *testing.T) {
 	}
 }
 
-func configExcludingAll(exclude string, expressions ...string) Config {
+func configWithOneExclusion(exclude string, expressions ...string) Config {
 	return Config{Expressions: expressions, Exclude: []string{exclude}}
 }

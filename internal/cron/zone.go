@@ -10,12 +10,12 @@ import (
 	_ "time/tzdata" // zones are known on machines without zone data too
 )
 
-// zoneNames are the names in the zone data of the Go release this is built with,
+// zoneListText are the names in the zone data of the Go release this is built with,
 // one on a line. Only these are accepted, so that a rule which one node took
 // means something on every other.
 //
 //go:embed zones.txt
-var zoneNames string
+var zoneListText string
 
 // loadZone returns the zone of that name, or a sentence saying why there is none.
 func loadZone(name string) (zone, string) {
@@ -29,8 +29,8 @@ func loadZone(name string) (zone, string) {
 	if loc, ok := zoneCache.Load(name); ok {
 		return zone{loc: loc.(*time.Location)}, ""
 	}
-	if !slices.Contains(strings.Fields(zoneNames), name) {
-		return utc, quoteTruncated(name) + " is no time zone" + didYouMean(name, strings.Fields(zoneNames), `: write a name such as "Europe/Berlin"`)
+	if !slices.Contains(strings.Fields(zoneListText), name) {
+		return utc, quoteTruncated(name) + " is no time zone" + didYouMean(name, strings.Fields(zoneListText), `: write a name such as "Europe/Berlin"`)
 	}
 	loc, err := time.LoadLocation(name)
 	if err != nil {
@@ -96,9 +96,9 @@ func (z zone) maxWallTime(t int64) (int64, offsetPeriod) {
 	return max(wall, t+s.utcOffsetSeconds), s
 }
 
-// firstInstantFrom returns the first instant at which the clock has reached c. The clock must not
+// firstInstantReachingWall returns the first instant at which the clock has reached c. The clock must not
 // have reached c before t, which is in the period s or at its end.
-func (z zone) firstInstantFrom(c, t int64, s offsetPeriod) int64 {
+func (z zone) firstInstantReachingWall(c, t int64, s offsetPeriod) int64 {
 	for {
 		if u := max(t, c-s.utcOffsetSeconds); u < s.endUnix {
 			return u
@@ -111,7 +111,7 @@ func (z zone) firstInstantFrom(c, t int64, s offsetPeriod) int64 {
 // toInstant returns the first instant at which the clock has reached c.
 func (z zone) toInstant(c int64) int64 {
 	t := c - maxOffsetSpreadSeconds/2
-	return z.firstInstantFrom(c, t, z.periodAt(t))
+	return z.firstInstantReachingWall(c, t, z.periodAt(t))
 }
 
 // toWallTime is what the clock shows at t.

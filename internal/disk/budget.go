@@ -115,15 +115,15 @@ type Config struct {
 
 // Budget tracks the available space of one data directory. Its methods are safe for concurrent use.
 type Budget struct {
-	cfg                Config
-	reserveBytes       atomic.Int64
-	freeBytes          atomic.Int64
-	requiredBytes      atomic.Int64 // the reserve plus the database's headroom
-	level              atomic.Int32
-	allowance          atomic.Pointer[Allowance]
-	lastFullCheckLevel Level         // the result of the latest full check; used only by Run
-	scratchBytes       int64         // the size of Config.ScratchDir at the latest check; used only by Run
-	usageAtLastShrink  DatabaseUsage // the database at the latest call of ShrinkDatabase; used only by Run
+	cfg               Config
+	reserveBytes      atomic.Int64
+	freeBytes         atomic.Int64
+	requiredBytes     atomic.Int64 // the reserve plus the database's headroom
+	level             atomic.Int32
+	allowance         atomic.Pointer[Allowance]
+	lastMeasuredLevel Level         // the result of the latest full check; used only by Run
+	scratchBytes      int64         // the size of Config.ScratchDir at the latest check; used only by Run
+	usageAtLastShrink DatabaseUsage // the database at the latest call of ShrinkDatabase; used only by Run
 }
 
 // New returns a budget whose level reflects the free space of the file system, so that no work
@@ -166,8 +166,8 @@ func (b *Budget) Allowance() Allowance { return *b.allowance.Load() }
 // ReserveBytes returns the reserved space in bytes, or zero if the budget is disabled.
 func (b *Budget) ReserveBytes() int64 { return b.reserveBytes.Load() }
 
-// BackupHeadroom returns the bytes that must remain free after an automatic backup.
-func (b *Budget) BackupHeadroom() int64 { return b.requiredBytes.Load() + b.ReserveBytes() }
+// MinFreeAfterBackup returns the bytes that must remain free after an automatic backup.
+func (b *Budget) MinFreeAfterBackup() int64 { return b.requiredBytes.Load() + b.ReserveBytes() }
 
 // Run checks the disk ten times a second until ctx is cancelled, and then returns nil.
 func (b *Budget) Run(ctx context.Context) error {
@@ -232,12 +232,12 @@ func (b *Budget) updateLevel(ctx context.Context) {
 	b.requiredBytes.Store(needed)
 	available := free + db.FreePageBytes + temporary - 2*db.UnflushedBytes
 	b.allowance.Store(new(allowanceFor(free, available, needed, reserve)))
-	level := classifyLevel(free, available, needed, reserve, b.lastFullCheckLevel)
+	level := classifyLevel(free, available, needed, reserve, b.lastMeasuredLevel)
 	b.level.Store(int32(level))
-	if level == b.lastFullCheckLevel {
+	if level == b.lastMeasuredLevel {
 		return
 	}
-	b.lastFullCheckLevel = level
+	b.lastMeasuredLevel = level
 	attrs := []any{slog.String("path", b.cfg.Dir), slog.Int64("free_bytes", free), slog.Int64("needed_bytes", needed)}
 	switch level {
 	case OK:

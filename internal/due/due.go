@@ -17,7 +17,7 @@ const maxCountedTicks = 1000
 func DecideTicks(row *job.Schedule, rule *cron.Rule, now job.Time) []job.Tick {
 	from := row.TickCursor
 	if row.LastResumedAt > from {
-		if paused := SkippedRange(rule, from, row.LastResumedAt, job.TickPaused, "the schedule was paused"); paused != nil {
+		if paused := SummarizeSkippedTicks(rule, from, row.LastResumedAt, job.TickPaused, "the schedule was paused"); paused != nil {
 			return paused
 		}
 		from = row.LastResumedAt
@@ -31,11 +31,11 @@ func DecideTicks(row *job.Schedule, rule *cron.Rule, now job.Time) []job.Tick {
 	through := max(next, now-job.Time(row.Jitter))
 	chosen := selectCatchUpTicks(row, rule, from, through, now)
 	if len(chosen) == 0 {
-		return SkippedRange(rule, from, through, job.TickMissed, missedReason(row.CatchUp))
+		return SummarizeSkippedTicks(rule, from, through, job.TickMissed, missedReason(row.CatchUp))
 	}
 	var ticks []job.Tick
 	if chosen[0] > next {
-		ticks = SkippedRange(rule, from, chosen[0]-1, job.TickMissed, missedReason(row.CatchUp))
+		ticks = SummarizeSkippedTicks(rule, from, chosen[0]-1, job.TickMissed, missedReason(row.CatchUp))
 	}
 	for i, planned := range chosen {
 		t := job.Tick{Planned: planned, Count: 1, Action: job.TickFired}
@@ -47,8 +47,8 @@ func DecideTicks(row *job.Schedule, rule *cron.Rule, now job.Time) []job.Tick {
 	return ticks
 }
 
-// SkippedRange returns one entry for all ticks in (from, through], nil when there are none.
-func SkippedRange(rule *cron.Rule, from, through job.Time, action job.TickAction, reason string) []job.Tick {
+// SummarizeSkippedTicks returns one entry for all ticks in (from, through], nil when there are none.
+func SummarizeSkippedTicks(rule *cron.Rule, from, through job.Time, action job.TickAction, reason string) []job.Tick {
 	first := NextTick(rule, from)
 	if first == 0 || first > through {
 		return nil

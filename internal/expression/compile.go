@@ -306,22 +306,22 @@ func (t *Tree) eraseNestedTypes() {
 			t.lastNodeID++
 			e.SetKindCase(erase(exprFactory.NewMap(t.lastNodeID, nil)))
 		case kind == ast.ListKind:
-			replaceEach(e.AsList().Elements(), erase)
+			rewriteExprs(e.AsList().Elements(), erase)
 		case kind == ast.MapKind:
-			replaceEntries(e, erase, erase)
+			rewriteMapEntries(e, erase, erase)
 		case kind == ast.CallKind && e.AsCall().FunctionName() == overloads.TypeConvertType:
-			replaceEach(e.AsCall().Args(), erase)
+			rewriteExprs(e.AsCall().Args(), erase)
 		}
 	}
 }
 
-func replaceEach(list []ast.Expr, f func(ast.Expr) ast.Expr) {
+func rewriteExprs(list []ast.Expr, f func(ast.Expr) ast.Expr) {
 	for i, e := range list {
 		list[i] = f(e)
 	}
 }
 
-func replaceEntries(m ast.Expr, key, value func(ast.Expr) ast.Expr) {
+func rewriteMapEntries(m ast.Expr, key, value func(ast.Expr) ast.Expr) {
 	entries := m.AsMap().Entries()
 	for i, e := range entries {
 		entries[i] = exprFactory.NewMapEntry(e.ID(), key(e.AsMapEntry().Key()), value(e.AsMapEntry().Value()), false)

@@ -39,7 +39,7 @@ var constantTimeFunctions = map[string]bool{
 func callCost(function string, args []ref.Val, limit int) int {
 	first, last := args[0], args[len(args)-1]
 	switch function {
-	case overloads.Size, operators.Add: // flattenListOperand has paid for lists
+	case overloads.Size, operators.Add: // materializeListOperand has paid for lists
 		cost := 0
 		for _, arg := range args {
 			cost += byteLength(arg) / bytesPerStep
@@ -80,7 +80,7 @@ func callCost(function string, args []ref.Val, limit int) int {
 	case "sort":
 		return sortCost(expandedSize(first, limit), elementCount(first))
 	case "keys", "merge":
-		return keysCost(first, limit) + keysCost(last, limit)
+		return sortMapKeysCost(first, limit) + sortMapKeysCost(last, limit)
 	case "json", "unique":
 		return jsonCost(first, limit)
 	}
@@ -120,8 +120,8 @@ func sortCost(size, n int) int { return size * (1 + bits.Len(uint(n))/3) }
 // jsonCost is the cost of encoding a value, which includes escaping strings and sorting keys.
 func jsonCost(v ref.Val, limit int) int { return 2 * expandedSize(v, limit) }
 
-// keysCost is the cost of copying and sorting the keys of a map.
-func keysCost(v ref.Val, limit int) int {
+// sortMapKeysCost is the cost of copying and sorting the keys of a map.
+func sortMapKeysCost(v ref.Val, limit int) int {
 	m, ok := v.(traits.Mapper)
 	if !ok {
 		return 0
@@ -184,9 +184,9 @@ func elementCount(v ref.Val) int {
 	return int(v.(traits.Sizer).Size().(types.Int))
 }
 
-// flattenListOperand flattens an operand of +. CEL concatenates lists lazily, so each concatenation would
+// materializeListOperand flattens an operand of +. CEL concatenates lists lazily, so each concatenation would
 // otherwise slow down every later access to an element.
-func flattenListOperand(s *evalState, v ref.Val) ref.Val {
+func materializeListOperand(s *evalState, v ref.Val) ref.Val {
 	if _, ok := v.(traits.Lister); !ok {
 		return v
 	}
@@ -209,7 +209,7 @@ func sortedKeysIfMap(s *evalState, v ref.Val) ref.Val {
 	if _, ok := v.(traits.Mapper); !ok {
 		return v
 	}
-	s.spendOrAbort(keysCost(v, s.budget.Remaining()))
+	s.spendOrAbort(sortMapKeysCost(v, s.budget.Remaining()))
 	keys := elementsOrKeys(v)
 	slices.SortFunc(keys, func(a, b ref.Val) int {
 		if x, ok := a.(types.String); ok {

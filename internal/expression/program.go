@@ -192,7 +192,7 @@ func (p *meterInserter) instrument(e ast.Expr, slot int) int {
 		}
 	case ast.MapKind:
 		steps += mapAllocationCost
-		replaceEntries(e, func(key ast.Expr) ast.Expr {
+		rewriteMapEntries(e, func(key ast.Expr) ast.Expr {
 			steps += mapEntryCost + p.instrument(key, slot)
 			return p.insertMeter(key, checkMapKey)
 		}, func(value ast.Expr) ast.Expr {
@@ -228,7 +228,7 @@ func (p *meterInserter) instrumentCall(e ast.Expr, slot int) (steps int) {
 	case constantTimeFunctions[name], name == operators.Add && isAccumulator(args[0]):
 		return steps
 	case name == overloads.Matches:
-		p.hooksByNodeID[e.ID()] = matchHook(p.tree.patternsByCallID[e.ID()])
+		p.hooksByNodeID[e.ID()] = newRegexpMatchHook(p.tree.patternsByCallID[e.ID()])
 		return steps
 	case name == operators.Index:
 		args[1] = p.insertMeter(args[1], func(s *evalState, key ref.Val) ref.Val {
@@ -238,7 +238,7 @@ func (p *meterInserter) instrumentCall(e ast.Expr, slot int) (steps int) {
 	default:
 		p.argumentSlotCount = max(p.argumentSlotCount, slot+len(args))
 		for i := range args {
-			args[i] = p.insertMeter(args[i], argumentHook(name, slot, i, len(args)))
+			args[i] = p.insertMeter(args[i], newArgumentHook(name, slot, i, len(args)))
 		}
 	}
 	if call.IsMemberFunction() {
@@ -254,12 +254,12 @@ func isAccumulator(e ast.Expr) bool {
 	return e.Kind() == ast.IdentKind && e.AsIdent() == exprFactory.AccuIdentName()
 }
 
-// argumentHook returns the hook for the i-th argument of a call with n arguments. The hook of the
+// newArgumentHook returns the hook for the i-th argument of a call with n arguments. The hook of the
 // last argument charges the cost of the call.
-func argumentHook(function string, slot, i, n int) meterHook {
+func newArgumentHook(function string, slot, i, n int) meterHook {
 	return func(s *evalState, v ref.Val) ref.Val {
 		if function == operators.Add {
-			v = flattenListOperand(s, v)
+			v = materializeListOperand(s, v)
 		}
 		s.argumentSlots[slot+i] = v
 		if i == n-1 {
@@ -269,8 +269,8 @@ func argumentHook(function string, slot, i, n int) meterHook {
 	}
 }
 
-// matchHook returns the hook that implements matches with a pattern that is already compiled.
-func matchHook(p *pattern.Pattern) meterHook {
+// newRegexpMatchHook returns the hook that implements matches with a pattern that is already compiled.
+func newRegexpMatchHook(p *pattern.Pattern) meterHook {
 	return func(s *evalState, v ref.Val) ref.Val {
 		text, ok := v.(types.String)
 		if !ok {

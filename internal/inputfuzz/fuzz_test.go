@@ -142,7 +142,7 @@ func workflowWithSetStep(text string) string {
 }
 
 // checkGenerated checks one generated input of a kind.
-func (c *limitChecker) checkGenerated(kind int, g generator) {
+func (c *limitChecker) checkGenerated(kind int, g inputGenerator) {
 	switch kind % 6 {
 	case 0, 1:
 		text, input := g.randomExpression(), g.randomRunInput()
@@ -153,7 +153,7 @@ func (c *limitChecker) checkGenerated(kind int, g generator) {
 	case 4:
 		c.checkWorkflow(g.randomWorkflow(), g.randomRunInput())
 	default:
-		c.checkSelector(g.expand(selectorRules, "‹selector›", 2+g.IntN(3)))
+		c.checkSelector(g.expand(selectorGrammar, "‹selector›", 2+g.IntN(3)))
 	}
 }
 
@@ -163,7 +163,7 @@ func TestGeneratedInputsStayWithinLimits(t *testing.T) {
 	for seed := range seeds {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			c.t = t
-			c.checkGenerated(seed, generator{rand.New(rand.NewPCG(uint64(seed), 0))}) //nolint:gosec // reproducible on purpose
+			c.checkGenerated(seed, inputGenerator{rand.New(rand.NewPCG(uint64(seed), 0))}) //nolint:gosec // reproducible on purpose
 		})
 	}
 	t.Logf("worst: %v of CPU time, %d MB", c.worstUsage.cpuTime, c.worstUsage.memoryBytes>>20)
@@ -278,6 +278,6 @@ func FuzzGrammar(f *testing.F) {
 	f.Add(uint8(0), []byte("choices"))
 	f.Fuzz(func(t *testing.T, kind uint8, data []byte) {
 		c := &limitChecker{t: t, outcomeCounts: make(map[string]int)}
-		c.checkGenerated(int(kind), generator{rand.New(&fuzzSource{data: data})}) //nolint:gosec // reproducible on purpose
+		c.checkGenerated(int(kind), inputGenerator{rand.New(&fuzzSource{data: data})}) //nolint:gosec // reproducible on purpose
 	})
 }

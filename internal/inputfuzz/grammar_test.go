@@ -12,13 +12,13 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 )
 
-// generator produces inputs that are mostly valid and favor constructs that multiply work.
-type generator struct{ *rand.Rand }
+// inputGenerator produces inputs that are mostly valid and favor constructs that multiply work.
+type inputGenerator struct{ *rand.Rand }
 
-func (g generator) pick(options ...string) string { return options[g.IntN(len(options))] }
+func (g inputGenerator) pick(options ...string) string { return options[g.IntN(len(options))] }
 
 // randomSize returns a number up to limit. Small numbers and the limit itself are the most likely.
-func (g generator) randomSize(limit int) int {
+func (g inputGenerator) randomSize(limit int) int {
 	if g.IntN(4) == 0 {
 		return max(limit, 1)
 	}
@@ -41,7 +41,7 @@ func repeatItem(item, separator string, bytes int) string {
 // production must not be recursive.
 type grammar map[string][]string
 
-func (g generator) expand(rules grammar, text string, depth int) string {
+func (g inputGenerator) expand(rules grammar, text string, depth int) string {
 	var b strings.Builder
 	for {
 		before, rest, found := strings.Cut(text, "‹")
@@ -63,13 +63,13 @@ func (g generator) expand(rules grammar, text string, depth int) string {
 	}
 }
 
-var patternRules = grammar{
+var regexpGrammar = grammar{
 	"pattern": {"a", "‹pattern›‹pattern›", "(‹pattern›|‹pattern›)*", "(?:‹pattern›){‹count›}", "(‹pattern›){0,‹count›}b", "(?i)‹atom*500›", "^‹atom›{‹count›}$", "‹atom*2000›"},
 	"atom":    {"a?", ".", `\\pL`, `[B-\\x{1e942}]`, `[^\\pN\\pL]`, "(a*)"},
 	"count":   {"2", "30", "1000"},
 }
 
-var expressionRules = mergeGrammars(patternRules, grammar{
+var expressionGrammar = mergeGrammars(regexpGrammar, grammar{
 	"any": {"‹int›", "‹list›", "‹list›", "‹map›", "‹string›", "‹bool›", "input.x"},
 	"list": {
 		"[1, 2]", "range(‹int›)", "[input.x]", "[‹any›, ‹any›]", "[‹any›]‹grow*25›", "[‹any›]‹grow*12›‹grow*12›", "(‹list› + ‹list›)", "‹list›.map(a, ‹any›)",
@@ -91,7 +91,7 @@ var expressionRules = mergeGrammars(patternRules, grammar{
 	"term": {" || 1 / 0 == 1", " || input.x < input.s", " || size(input.s) == 0", " || (((((((((((((((((((((((((false)))))))))))))))))))))))))"},
 })
 
-var selectorRules = grammar{
+var selectorGrammar = grammar{
 	"selector": {"env=prod", "(‹bool›)", "(‹bool›)", "‹short*300›id"},
 	"short":    {"type!=*a*b|*c*d,", "l1>1.1,", "queue!=x,", "t1@>0,", "a.b!=c,"},
 	"bool": {
@@ -104,7 +104,7 @@ var selectorRules = grammar{
 	"string": {"labels.l1", "‹string› + ‹string›", "'Europe/Berlin'"},
 }
 
-var schemaRules = mergeGrammars(patternRules, grammar{
+var schemaGrammar = mergeGrammars(regexpGrammar, grammar{
 	"root":   {`{"$defs": {"a": ‹schema›, "b": {"allOf": [‹refA*60›true]}}, "allOf": [‹schema›, ‹schema›]}`},
 	"refA":   {`{"$ref": "#/$defs/a"},`},
 	"schema": {`{"type": "integer"}`, "{‹keyword›}", "{‹keyword›}", "{‹keyword›}", "{‹keyword›, ‹keyword›}", "false", "true"},
@@ -131,13 +131,15 @@ func mergeGrammars(base, rules grammar) grammar {
 	return rules
 }
 
-func (g generator) randomExpression() string {
-	return g.expand(expressionRules, "‹"+g.pick("any", "bool")+"›", 2+g.IntN(4))
+func (g inputGenerator) randomExpression() string {
+	return g.expand(expressionGrammar, "‹"+g.pick("any", "bool")+"›", 2+g.IntN(4))
 }
-func (g generator) randomSchema() string { return g.expand(schemaRules, "‹root›", 2+g.IntN(7)) }
+func (g inputGenerator) randomSchema() string {
+	return g.expand(schemaGrammar, "‹root›", 2+g.IntN(7))
+}
 
 // randomJSON returns JSON of up to about the given size.
-func (g generator) randomJSON(limit int) string {
+func (g inputGenerator) randomJSON(limit int) string {
 	n := g.randomSize(limit)
 	item := g.pick("1", "§", "§.5", "§1e999", `"s§"`, "{}", "[]", `{"a":§}`, "[[],[§]]", "null")
 	var v string
@@ -159,13 +161,13 @@ func (g generator) randomJSON(limit int) string {
 }
 
 // randomRunInput returns the input of a run, or the payload of a job.
-func (g generator) randomRunInput() string {
+func (g inputGenerator) randomRunInput() string {
 	n := g.randomSize(job.MaxPayloadBytes / 2)
 	return fmt.Sprintf(`{"s":"%s","x":%s}`, repeatItem(g.pick("a", "a,", "<é"), "", n), g.randomJSON(job.MaxPayloadBytes-n-1000))
 }
 
 // randomYAML returns a YAML value in flow style that may use aliases and merge keys.
-func (g generator) randomYAML(limit int) string {
+func (g inputGenerator) randomYAML(limit int) string {
 	n := g.randomSize(limit)
 	switch g.IntN(7) {
 	case 0, 1:
@@ -188,7 +190,7 @@ func (g generator) randomYAML(limit int) string {
 }
 
 // randomWorkflow returns a workflow definition that repeats one step many times.
-func (g generator) randomWorkflow() string {
+func (g inputGenerator) randomWorkflow() string {
 	quoted := func(expression string) string { return strconv.Quote("${{ " + expression + " }}") }
 	small := job.MaxDefinitionBytes / 4
 	shared, step := "1", ""
@@ -202,7 +204,7 @@ func (g generator) randomWorkflow() string {
 	case 3:
 		shared, step = g.randomSchema(), "job: j, returns: {a: *x"+g.pick("", ", b§: {}")+"}"
 	case 4:
-		shared, step = strconv.Quote(g.expand(selectorRules, "‹selector›", 3)), "job: j, "+g.pick("agents", "requires")+": *x"
+		shared, step = strconv.Quote(g.expand(selectorGrammar, "‹selector›", 3)), "job: j, "+g.pick("agents", "requires")+": *x"
 	case 5:
 		long := strings.Repeat("s", g.randomSize(55))
 		step = "id: " + long + "§, " + g.pick("needs: [t"+long+"§], job: j", "set: "+quoted("steps.t"+long+"§.output"), "needs: [first], set: "+quoted("steps.first.output"))

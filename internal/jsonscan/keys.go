@@ -55,7 +55,7 @@ func checkValueKeys(dec *jsontext.Decoder, t reflect.Type) error {
 	}
 	var seen []*structField
 	for kind := dec.PeekKind(); kind != '}' && kind != ']'; kind = dec.PeekKind() {
-		element, err := nextElementType(dec, t, &seen)
+		element, err := readKeyAndValueType(dec, t, &seen)
 		if err == nil {
 			err = checkValueKeys(dec, element)
 		}
@@ -67,9 +67,9 @@ func checkValueKeys(dec *jsontext.Decoder, t reflect.Type) error {
 	return err
 }
 
-// nextElementType returns the type of the next element of the container t, and consumes its key if it
+// readKeyAndValueType returns the type of the next element of the container t, and consumes its key if it
 // has one. seen holds the struct fields that earlier keys selected.
-func nextElementType(dec *jsontext.Decoder, t reflect.Type, seen *[]*structField) (reflect.Type, error) {
+func readKeyAndValueType(dec *jsontext.Decoder, t reflect.Type, seen *[]*structField) (reflect.Type, error) {
 	if t.Kind() == reflect.Slice || t.Kind() == reflect.Array {
 		return t.Elem(), nil
 	}

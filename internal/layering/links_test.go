@@ -17,7 +17,7 @@ var (
 	mdHeading         = regexp.MustCompile(`(?m)^#+ +(.+)$`)
 	anchorPunctuation = regexp.MustCompile(`[^\p{L}\p{N} _-]`) // what headings lose in links
 	mdCodeBlock       = regexp.MustCompile("(?ms)^```.*?^```")
-	mdCode            = regexp.MustCompile("`[^`\n]*`")
+	mdInlineCode      = regexp.MustCompile("`[^`\n]*`")
 )
 
 // headingAnchors are the names by which the headings of a document are linked to, as GitHub makes
@@ -38,7 +38,7 @@ func headingAnchors(text string) (names []string) {
 // not there.
 func findBrokenLinks(docs map[string]string, exists func(name string) bool) (bad []string) {
 	for name, text := range docs {
-		for _, m := range mdLink.FindAllStringSubmatch(mdCode.ReplaceAllString(mdCodeBlock.ReplaceAllString(text, ""), ""), -1) {
+		for _, m := range mdLink.FindAllStringSubmatch(mdInlineCode.ReplaceAllString(mdCodeBlock.ReplaceAllString(text, ""), ""), -1) {
 			if strings.Contains(m[1], "://") {
 				continue
 			}

@@ -22,7 +22,7 @@ var (
 // file name must be in the directory of the previous path, or in the root of the repository.
 func missingPaths(text string, exists func(glob string) bool) (missing []string) {
 	dir := "."
-	for _, code := range mdCode.FindAllString(mdCodeBlock.ReplaceAllString(text, ""), -1) {
+	for _, code := range mdInlineCode.FindAllString(mdCodeBlock.ReplaceAllString(text, ""), -1) {
 		name := strings.Trim(code, "`")
 		switch {
 		case repoPathPattern.MatchString(name):

@@ -14,23 +14,23 @@ import (
 func TestPool(t *testing.T) {
 	t.Run("has a bound", func(t *testing.T) {
 		p := NewPool("x", 100)
-		if !p.Acquire(60) || p.Acquire(41) || !p.Acquire(40) || p.UsedBytes() != 100 {
+		if !p.AcquireOrReject(60) || p.AcquireOrReject(41) || !p.AcquireOrReject(40) || p.UsedBytes() != 100 {
 			t.Errorf("%d are taken", p.UsedBytes())
 		}
 		p.Release(40)
-		if !p.Acquire(40) || p.rejectionCount.Load() != 1 {
+		if !p.AcquireOrReject(40) || p.rejectionCount.Load() != 1 {
 			t.Errorf("%d are taken, %d were refused", p.UsedBytes(), p.rejectionCount.Load())
 		}
 	})
 	t.Run("lets one in that is too large", func(t *testing.T) {
 		p := NewPool("x", 100)
-		if !p.Acquire(1000) || p.Acquire(1) {
+		if !p.AcquireOrReject(1000) || p.AcquireOrReject(1) {
 			t.Error("wrong")
 		}
 	})
 	t.Run("that is nil has none", func(t *testing.T) {
 		var p *Pool
-		if !p.Acquire(1<<50) || p.AcquireWait(t.Context(), 1<<50) != nil || p.UsedBytes() != 0 {
+		if !p.AcquireOrReject(1<<50) || p.AcquireWait(t.Context(), 1<<50) != nil || p.UsedBytes() != 0 {
 			t.Error("wrong")
 		}
 		p.Release(1 << 50)
@@ -38,7 +38,7 @@ func TestPool(t *testing.T) {
 	t.Run("lets wait", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			p := NewPool("x", 100)
-			p.Acquire(100)
+			p.AcquireOrReject(100)
 			var got atomic.Int32
 			for range 5 {
 				go func() {
@@ -67,8 +67,8 @@ func TestPool(t *testing.T) {
 			}
 			ctx, cancel := context.WithCancel(t.Context())
 			cancel()
-			p.Acquire(100)
-			if p.Acquire(1) || p.AcquireWait(ctx, 1) == nil {
+			p.AcquireOrReject(100)
+			if p.AcquireOrReject(1) || p.AcquireWait(ctx, 1) == nil {
 				t.Error("nothing was left")
 			}
 		})

@@ -23,9 +23,9 @@ type Pool struct {
 // NewPool makes a pool of so many bytes. Its name is for the metrics.
 func NewPool(name string, bytes int64) *Pool { return &Pool{name: name, limitBytes: bytes} }
 
-// Acquire takes n bytes; false means that there is no room. Whoever finds the pool empty
+// AcquireOrReject takes n bytes; false means that there is no room. Whoever finds the pool empty
 // gets what it asks for, so that nothing valid is refused for ever.
-func (p *Pool) Acquire(n int64) bool {
+func (p *Pool) AcquireOrReject(n int64) bool {
 	ok := p.TryAcquire(n)
 	if !ok {
 		p.rejectionCount.Add(1)

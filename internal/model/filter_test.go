@@ -109,8 +109,8 @@ func TestRestrictFilter(t *testing.T) {
 }
 
 func TestValidateChange(t *testing.T) {
-	if c := (job.Change{}); !c.IsZero() || len(ValidateChange(&c)) > 0 {
-		t.Errorf("the zero change: %v", ValidateChange(&c))
+	if c := (job.Change{}); !c.IsZero() || len(ValidateJobEdit(&c)) > 0 {
+		t.Errorf("the zero change: %v", ValidateJobEdit(&c))
 	}
 	tests := []struct {
 		name    string
@@ -128,7 +128,7 @@ func TestValidateChange(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			errs := ValidateChange(&tt.c)
+			errs := ValidateJobEdit(&tt.c)
 			if tt.c.IsZero() || (tt.pointer == "") != (len(errs) == 0) || len(errs) > 0 && errs[0].Pointer != tt.pointer {
 				t.Errorf("got %v", errs)
 			}

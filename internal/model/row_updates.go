@@ -28,8 +28,8 @@ func SetRelations(j *job.Job, t job.Relations) {
 	}
 }
 
-// CopySteps returns a copy of a job's steps whose lists may be appended to.
-func CopySteps(j *job.Job) *job.Steps {
+// CopyDurableSteps returns a copy of a job's steps whose lists may be appended to.
+func CopyDurableSteps(j *job.Job) *job.Steps {
 	if j.Steps == nil {
 		return new(job.Steps)
 	}

@@ -21,8 +21,8 @@ type RunTransition struct {
 	ChangedSteps []job.RunStep `msg:"s,omitempty"`
 	// EndedItems are those that have ended.
 	EndedItems []job.RunItem `msg:"i,omitempty"`
-	// ItemLists holds one item list for each foreach step that starts in this transition or had none stored.
-	ItemLists []ItemList `msg:"l,omitempty"`
+	// ForeachItemLists holds one item list for each foreach step that starts in this transition or had none stored.
+	ForeachItemLists []ItemList `msg:"l,omitempty"`
 	// RunEnded reports that the transition ended the run, possibly not for the first time. Waiters
 	// are notified.
 	RunEnded bool `msg:"e,omitempty"`
@@ -57,26 +57,26 @@ const WakeImmediately job.Time = 1
 
 // ItemList is the JSON array that the expression of a foreach step produced when the step started.
 //
-// It is stored as the Output of the step's RunItem number ItemListNumber, which has no state. It is not
+// It is stored as the Output of the step's RunItem number ItemListRunItemNumber, which has no state. It is not
 // part of the RunStep, because every transition of the loop writes that to the log again.
 type ItemList struct {
 	StepID string   `msg:"s"`
 	Items  job.JSON `msg:"i"`
 }
 
-// ItemListNumber is the number of the RunItem that stores an ItemList. Real items count from 1.
-const ItemListNumber = 0
+// ItemListRunItemNumber is the number of the RunItem that stores an ItemList. Real items count from 1.
+const ItemListRunItemNumber = 0
 
-// SpilledMessageRef identifies the RunItem whose Output is the payload of a spilled inbox message. A run
+// SpilledPayloadItemRef identifies the RunItem whose Output is the payload of a spilled inbox message. A run
 // is stored as one row, so it cannot hold the outputs of thousands of steps that finish together.
 // The row is deleted when the message is consumed.
-func SpilledMessageRef(run job.ID, spilled int64) job.StepRef {
+func SpilledPayloadItemRef(run job.ID, spilled int64) job.StepRef {
 	return job.StepRef{Run: run, Item: spilled}
 }
 
-// RetryCancelled reports whether a retry of the run was canceled while it waited for the run's
+// IsQueuedRetryCancelled reports whether a retry of the run was canceled while it waited for the run's
 // concurrency key. Such a retry is discarded.
-func RetryCancelled(r *job.Run) bool {
+func IsQueuedRetryCancelled(r *job.Run) bool {
 	if r.Key == "" || !r.State.Ended() || r.State == job.RunCompleted || r.HasMessage(job.RunAdmit) {
 		return false
 	}

@@ -91,7 +91,7 @@ func (z *RunTransition) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x8
 	}
-	if len(z.ItemLists) == 0 {
+	if len(z.ForeachItemLists) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x10
 	}
@@ -143,15 +143,15 @@ func (z *RunTransition) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x10) == 0 { // if not omitted
 			// string "l"
 			o = append(o, 0xa1, 0x6c)
-			o = msgp.AppendArrayHeader(o, uint32(len(z.ItemLists)))
-			for za0003 := range z.ItemLists {
+			o = msgp.AppendArrayHeader(o, uint32(len(z.ForeachItemLists)))
+			for za0003 := range z.ForeachItemLists {
 				// map header, size 2
 				// string "s"
 				o = append(o, 0x82, 0xa1, 0x73)
-				o = msgp.AppendString(o, z.ItemLists[za0003].StepID)
+				o = msgp.AppendString(o, z.ForeachItemLists[za0003].StepID)
 				// string "i"
 				o = append(o, 0xa1, 0x69)
-				o = msgp.AppendBytes(o, []byte(z.ItemLists[za0003].Items))
+				o = msgp.AppendBytes(o, []byte(z.ForeachItemLists[za0003].Items))
 			}
 		}
 		if (zb0001Mask & 0x20) == 0 { // if not omitted
@@ -238,12 +238,12 @@ func (z *RunTransition) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "ItemLists")
 				return
 			}
-			if cap(z.ItemLists) >= int(zb0004) {
-				z.ItemLists = (z.ItemLists)[:zb0004]
+			if cap(z.ForeachItemLists) >= int(zb0004) {
+				z.ForeachItemLists = (z.ForeachItemLists)[:zb0004]
 			} else {
-				z.ItemLists = make([]ItemList, zb0004)
+				z.ForeachItemLists = make([]ItemList, zb0004)
 			}
-			for za0003 := range z.ItemLists {
+			for za0003 := range z.ForeachItemLists {
 				var zb0005 uint32
 				zb0005, bts, err = msgp.ReadMapHeaderBytes(bts)
 				if err != nil {
@@ -259,7 +259,7 @@ func (z *RunTransition) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					}
 					switch msgp.UnsafeString(field) {
 					case "s":
-						z.ItemLists[za0003].StepID, bts, err = msgp.ReadStringBytes(bts)
+						z.ForeachItemLists[za0003].StepID, bts, err = msgp.ReadStringBytes(bts)
 						if err != nil {
 							err = msgp.WrapError(err, "ItemLists", za0003, "StepID")
 							return
@@ -267,12 +267,12 @@ func (z *RunTransition) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					case "i":
 						{
 							var zb0006 []byte
-							zb0006, bts, err = msgp.ReadBytesBytes(bts, []byte(z.ItemLists[za0003].Items))
+							zb0006, bts, err = msgp.ReadBytesBytes(bts, []byte(z.ForeachItemLists[za0003].Items))
 							if err != nil {
 								err = msgp.WrapError(err, "ItemLists", za0003, "Items")
 								return
 							}
-							z.ItemLists[za0003].Items = job.JSON(zb0006)
+							z.ForeachItemLists[za0003].Items = job.JSON(zb0006)
 						}
 					default:
 						bts, err = msgp.Skip(bts)
@@ -312,8 +312,8 @@ func (z *RunTransition) Msgsize() (s int) {
 		s += z.EndedItems[za0002].Msgsize()
 	}
 	s += 2 + msgp.ArrayHeaderSize
-	for za0003 := range z.ItemLists {
-		s += 1 + 2 + msgp.StringPrefixSize + len(z.ItemLists[za0003].StepID) + 2 + msgp.BytesPrefixSize + len([]byte(z.ItemLists[za0003].Items))
+	for za0003 := range z.ForeachItemLists {
+		s += 1 + 2 + msgp.StringPrefixSize + len(z.ForeachItemLists[za0003].StepID) + 2 + msgp.BytesPrefixSize + len([]byte(z.ForeachItemLists[za0003].Items))
 	}
 	s += 2 + msgp.BoolSize
 	return

@@ -49,7 +49,7 @@ func JobHistorySize(j *job.Job) int {
 		n += len(j.Paused.Reason)
 	}
 	if j.Steps != nil {
-		n += 200 + 80*(len(j.Steps.Done)+len(j.Steps.Signals)) + StepsSize(j.Steps)
+		n += 200 + 80*(len(j.Steps.Done)+len(j.Steps.Signals)) + DurableStepsSize(j.Steps)
 	}
 	if j.Collected != nil {
 		n += j.Collected.Bytes + 24*len(j.Collected.Payloads)
@@ -100,8 +100,8 @@ func BufferedSignalBytes(h *job.RunStatus) (n int) {
 	return n
 }
 
-// StepsSize returns the bytes of the names, results and signal payloads in s, which may be nil.
-func StepsSize(s *job.Steps) (n int) {
+// DurableStepsSize returns the bytes of the names, results and signal payloads in s, which may be nil.
+func DurableStepsSize(s *job.Steps) (n int) {
 	if s == nil {
 		return 0
 	}
@@ -119,5 +119,5 @@ func stepSummarySize(s *job.Steps) int {
 	if s == nil {
 		return 0
 	}
-	return StepsSize(s) + stepOverheadBytes*len(s.Done)
+	return DurableStepsSize(s) + stepOverheadBytes*len(s.Done)
 }

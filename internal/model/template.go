@@ -9,18 +9,18 @@ import (
 // InstantiateTemplate returns the spec of the job that a template creates at now. defaults are
 // those of the job's type and may be nil.
 func InstantiateTemplate(t *job.Template, now job.Time, defaults *job.Defaults) job.Spec {
-	s := TemplateSpec(t, defaults)
+	s := TemplateSpecWithDefaults(t, defaults)
 	ResolveRelativeTimes(&s, now, t.Delay, t.ExpiresIn)
 	if slices.ContainsFunc(s.Concurrency, func(c job.Concurrency) bool { return c.KeyFrom != "" }) {
 		s.Concurrency = slices.Clone(s.Concurrency)
 		for i := range s.Concurrency {
-			moveKeyExpression(&s, &s.Concurrency[i].KeyFrom)
+			moveToKeyExpressions(&s, &s.Concurrency[i].KeyFrom)
 		}
 	}
 	if slices.ContainsFunc(s.Rate, func(r job.Rate) bool { return r.KeyFrom != "" }) {
 		s.Rate = slices.Clone(s.Rate)
 		for i := range s.Rate {
-			moveKeyExpression(&s, &s.Rate[i].KeyFrom)
+			moveToKeyExpressions(&s, &s.Rate[i].KeyFrom)
 		}
 	}
 	if t.FairnessKeyFrom != "" && s.FairnessKey == t.FairnessKey {
@@ -29,8 +29,8 @@ func InstantiateTemplate(t *job.Template, now job.Time, defaults *job.Defaults) 
 	return s
 }
 
-// moveKeyExpression moves an expression, unless it is empty, to s.KeyExpressions.
-func moveKeyExpression(s *job.Spec, text *string) {
+// moveToKeyExpressions moves an expression, unless it is empty, to s.KeyExpressions.
+func moveToKeyExpressions(s *job.Spec, text *string) {
 	if *text != "" {
 		s.KeyExpressions, *text = append(s.KeyExpressions, *text), ""
 	}
@@ -47,9 +47,9 @@ func ResolveRelativeTimes(s *job.Spec, now job.Time, delay, expiresIn job.Durati
 	}
 }
 
-// TemplateSpec returns the template's spec with the type's defaults applied. defaults may be nil.
+// TemplateSpecWithDefaults returns the template's spec with the type's defaults applied. defaults may be nil.
 // It omits a default limit whose key expression was added to the type after the template was saved.
-func TemplateSpec(t *job.Template, defaults *job.Defaults) job.Spec {
+func TemplateSpecWithDefaults(t *job.Template, defaults *job.Defaults) job.Spec {
 	s := t.Spec
 	if t.OmittedFields&job.FieldConcurrency != 0 {
 		s.Concurrency = nil
@@ -65,20 +65,20 @@ func TemplateSpec(t *job.Template, defaults *job.Defaults) job.Spec {
 	}
 	ApplyDefaults(defaults, &s, t.OmittedFields)
 	if t.OmittedFields&job.FieldConcurrency != 0 {
-		s.Concurrency = withResolvedKeys(s.Concurrency, func(c *job.Concurrency) (string, *string) { return c.KeyFrom, &c.Key }, t)
+		s.Concurrency = limitsWithSavedKeys(s.Concurrency, func(c *job.Concurrency) (string, *string) { return c.KeyFrom, &c.Key }, t)
 	}
 	if t.OmittedFields&job.FieldRate != 0 {
-		s.Rate = withResolvedKeys(s.Rate, func(r *job.Rate) (string, *string) { return r.KeyFrom, &r.Key }, t)
+		s.Rate = limitsWithSavedKeys(s.Rate, func(r *job.Rate) (string, *string) { return r.KeyFrom, &r.Key }, t)
 	}
 	if t.OmittedFields&job.FieldFairness != 0 && defaults.FairnessKeyFrom != "" {
-		s.FairnessKey = resolvedKey(t, defaults.FairnessKeyFrom)
+		s.FairnessKey = savedKeyForExpression(t, defaults.FairnessKeyFrom)
 	}
 	return s
 }
 
-// withResolvedKeys returns limits with the keys that their expressions gave, without those of which that
+// limitsWithSavedKeys returns limits with the keys that their expressions gave, without those of which that
 // is not known.
-func withResolvedKeys[T any](list []T, key func(*T) (from string, to *string), t *job.Template) []T {
+func limitsWithSavedKeys[T any](list []T, key func(*T) (from string, to *string), t *job.Template) []T {
 	if !slices.ContainsFunc(list, func(x T) bool { from, _ := key(&x); return from != "" }) {
 		return list
 	}
@@ -86,7 +86,7 @@ func withResolvedKeys[T any](list []T, key func(*T) (from string, to *string), t
 	for _, x := range list {
 		from, to := key(&x)
 		if from != "" {
-			*to = resolvedKey(t, from)
+			*to = savedKeyForExpression(t, from)
 		}
 		if *to != "" {
 			done = append(done, x)
@@ -95,9 +95,9 @@ func withResolvedKeys[T any](list []T, key func(*T) (from string, to *string), t
 	return done
 }
 
-// resolvedKey returns the key that an expression produced when the template was saved, or "" if the
+// savedKeyForExpression returns the key that an expression produced when the template was saved, or "" if the
 // template does not have that expression.
-func resolvedKey(t *job.Template, text string) string {
+func savedKeyForExpression(t *job.Template, text string) string {
 	for i := range t.Concurrency {
 		if t.Concurrency[i].KeyFrom == text {
 			return t.Concurrency[i].Key

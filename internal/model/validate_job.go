@@ -293,8 +293,8 @@ func validateUnique(u *job.Unique, bad func(pointer, format string, args ...any)
 // UniqueByKeywords are the words that Unique.By may have besides JSON pointers.
 func UniqueByKeywords() []string { return []string{"payload", "queue", "tags", "type"} }
 
-// ValidateChange returns the validation errors of an edit to a job.
-func ValidateChange(c *job.Change) []job.FieldError {
+// ValidateJobEdit returns the validation errors of an edit to a job.
+func ValidateJobEdit(c *job.Change) []job.FieldError {
 	// What may be is what a submission may have.
 	s := job.Spec{Type: "x", Queue: c.Queue, Payload: c.Payload, PayloadBytes: c.PayloadBytes, RunAt: c.RunAt}
 	if c.Priority != nil {

@@ -88,7 +88,7 @@ func validateLocalSchedule(s *job.ScheduleSpec) []job.FieldError {
 		errs = append(errs, job.FieldError{Pointer: "/agent", Detail: detail})
 	}
 	own := *s
-	own.Template.Spec = TemplateSpec(&s.Template, nil) // without what is only its type's
+	own.Template.Spec = TemplateSpecWithDefaults(&s.Template, nil) // without what is only its type's
 	if text, _ := json.Marshal(&own); len(text) > job.MaxLocalScheduleBytes {
 		errs = append(errs, job.FieldError{Pointer: "/template", Detail: fmt.Sprintf("makes the definition %d bytes long; with agent the limit is %d", len(text), job.MaxLocalScheduleBytes)})
 	}

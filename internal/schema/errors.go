@@ -154,7 +154,7 @@ func describeValueError(k *kind.Format) string {
 	case formatError:
 		return "must have the format " + err.name
 	case enumError:
-		return err.schema.describeAllowed()
+		return err.schema.describeEnumValues()
 	}
 	return "must have the format " + k.Want
 }

@@ -50,8 +50,8 @@ type meteredSchema struct {
 	enumStrings         map[string]bool
 	nonStringEnumValues []any
 	hasEnum             bool
-	// describeAllowed returns the fault for a value that is not one of them.
-	describeAllowed func() string
+	// describeEnumValues returns the fault for a value that is not one of them.
+	describeEnumValues func() string
 	// propertyNames are the names from which keys must not differ only in case; see
 	// findCaseVariant.
 	propertyNames propertyNames
@@ -96,13 +96,13 @@ func (s *Schema) newMeteredSchema(x jsonschema.Schema) *meteredSchema {
 	if x.Types != nil {
 		p.allowedTypes = x.Types.ToStrings()
 	}
-	p.requiredNamesCost = nameCost(slices.Collect(maps.Keys(x.DependentSchemas))) + nameCost(x.Required)
+	p.requiredNamesCost = propertyLookupCost(slices.Collect(maps.Keys(x.DependentSchemas))) + propertyLookupCost(x.Required)
 	for name, names := range x.DependentRequired {
-		p.requiredNamesCost += nameCost(names) + nameCost([]string{name})
+		p.requiredNamesCost += propertyLookupCost(names) + propertyLookupCost([]string{name})
 	}
 	for name, names := range x.Dependencies {
 		names, _ := names.([]string)
-		p.requiredNamesCost += nameCost(names) + nameCost([]string{name})
+		p.requiredNamesCost += propertyLookupCost(names) + propertyLookupCost([]string{name})
 	}
 	p.bounds = slices.DeleteFunc([]numberBound{
 		{x.Minimum, -1, false, &kind.Minimum{Want: x.Minimum}},
@@ -125,7 +125,7 @@ func (s *Schema) newMeteredSchema(x jsonschema.Schema) *meteredSchema {
 			p.nonStringEnumValues = append(p.nonStringEnumValues, v)
 		}
 	}
-	p.describeAllowed = sync.OnceValue(func() string {
+	p.describeEnumValues = sync.OnceValue(func() string {
 		var words []any
 		for _, word := range slices.Sorted(maps.Keys(p.enumStrings)) {
 			words = append(words, word)
@@ -143,7 +143,7 @@ func (s *Schema) newMeteredSchema(x jsonschema.Schema) *meteredSchema {
 	return p
 }
 
-func nameCost(names []string) (steps int) {
+func propertyLookupCost(names []string) (steps int) {
 	for _, name := range names {
 		steps += 1 + len(name)/256
 	}

@@ -47,8 +47,8 @@ const (
 	validationCostPerByte = 4
 )
 
-// maxObjectsPerValue limits the non-empty objects in a value. Each takes over 300 bytes once it is decoded.
-const maxObjectsPerValue = 160_000
+// maxJSONObjectsPerDocument limits the non-empty objects in a value. Each takes over 300 bytes once it is decoded.
+const maxJSONObjectsPerDocument = 160_000
 
 // budgetExhaustedPanic is panicked with when a check has taken its steps.
 type budgetExhaustedPanic struct{}
@@ -71,7 +71,7 @@ func New(text []byte) (*Schema, []FieldError) {
 
 // NewWithin is like New and spends the work from b, which may be nil.
 func NewWithin(text []byte, b *budget.Budget) (*Schema, []FieldError) {
-	doc, fieldErrs := decode(text)
+	doc, fieldErrs := decodeJSONWithNumberLimits(text)
 	if len(fieldErrs) > 0 {
 		return nil, fieldErrs
 	}
@@ -125,14 +125,14 @@ func (s *Schema) CheckWithin(value []byte, b *budget.Budget) []FieldError {
 	return s.check(value, b, true)
 }
 
-// CheckWithoutWaiting is like CheckWithin, but exhausts b instead of waiting for another check: one with the
+// CheckOrExhaustIfBusy is like CheckWithin, but exhausts b instead of waiting for another check: one with the
 // same schema, or any if the value is large. b must not be nil.
-func (s *Schema) CheckWithoutWaiting(value []byte, b *budget.Budget) []FieldError {
+func (s *Schema) CheckOrExhaustIfBusy(value []byte, b *budget.Budget) []FieldError {
 	return s.check(value, b, false)
 }
 
 func (s *Schema) check(value []byte, b *budget.Budget, wait bool) (fieldErrs []FieldError) {
-	if !b.Spend(len(value)/4) || min(bytes.Count(value, []byte("{")), bytes.Count(value, []byte(":"))) > maxObjectsPerValue {
+	if !b.Spend(len(value)/4) || min(bytes.Count(value, []byte("{")), bytes.Count(value, []byte(":"))) > maxJSONObjectsPerDocument {
 		return budgetExceededErrors()
 	}
 	if !wait && budget.IsLargeValue(len(value)) {
@@ -140,7 +140,7 @@ func (s *Schema) check(value []byte, b *budget.Budget, wait bool) (fieldErrs []F
 		return budgetExceededErrors()
 	}
 	defer budget.AcquireForValue(len(value))()
-	v, fieldErrs := decode(value)
+	v, fieldErrs := decodeJSONWithNumberLimits(value)
 	if len(fieldErrs) > 0 {
 		return fieldErrs
 	}
@@ -186,8 +186,8 @@ const (
 	maxExponentDigits = 3
 )
 
-// decode reads JSON with its numbers as they are written.
-func decode(text []byte) (any, []FieldError) {
+// decodeJSONWithNumberLimits reads JSON with its numbers as they are written.
+func decodeJSONWithNumberLimits(text []byte) (any, []FieldError) {
 	d := json.NewDecoder(bytes.NewReader(text))
 	d.UseNumber()
 	var v any

@@ -9,8 +9,8 @@ import (
 	"github.com/santhosh-tekuri/jsonschema/v6"
 )
 
-// maxTagBytes limits the name and the value of a tag, in bytes, so that a lookup takes constant time.
-const maxTagBytes = 256
+// maxUnionTagBytes limits the name and the value of a tag, in bytes, so that a lookup takes constant time.
+const maxUnionTagBytes = 256
 
 // taggedUnion is a oneOf or anyOf in which every alternative fixes one property, the tag, to a
 // different constant. An object with one of these constants fails all other alternatives, so they
@@ -54,7 +54,7 @@ func taggedUnionOf(x *jsonschema.Schema) *taggedUnion {
 // alternativeIndexByTag maps the constant of each alternative to its index. It returns nil unless every
 // alternative has a different constant for the property.
 func alternativeIndexByTag(alternatives []*jsonschema.Schema, name string) map[any]int {
-	if len(name) > maxTagBytes {
+	if len(name) > maxUnionTagBytes {
 		return nil
 	}
 	positions := make(map[any]int)
@@ -93,9 +93,9 @@ func declaredProperties(x *jsonschema.Schema) map[string]*jsonschema.Schema {
 func isTagValue(v any) bool {
 	switch v := v.(type) {
 	case string:
-		return len(v) <= maxTagBytes
+		return len(v) <= maxUnionTagBytes
 	case json.Number:
-		return len(v) <= maxTagBytes && v != "-0" && !strings.ContainsAny(string(v), ".eE")
+		return len(v) <= maxUnionTagBytes && v != "-0" && !strings.ContainsAny(string(v), ".eE")
 	}
 	return false
 }

@@ -42,9 +42,9 @@ func (t *term) indexKey() (f IndexKey, ok bool) {
 	}
 	switch t.source {
 	case sourceID, sourceName, sourceGroup:
-		return IndexKey{builtinFields[t.source-sourceID], t.operands[0].text}, t.operands[0].text != ""
+		return IndexKey{builtinFieldNames[t.source-sourceID], t.operands[0].text}, t.operands[0].text != ""
 	case sourceLabel:
-		return IndexKey{labelPrefix + t.sourceName, t.operands[0].text}, true
+		return IndexKey{labelPrefix + t.lookupName, t.operands[0].text}, true
 	default:
 		return f, false
 	}

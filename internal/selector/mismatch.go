@@ -61,19 +61,19 @@ func (t *term) describeAgentValue(a Agent) string {
 	case sourceType:
 		return "it handles other types"
 	case sourceGauge, sourceLabelOrGauge:
-		if g, ok := a.Gauges[t.sourceName]; ok {
-			return fmt.Sprintf("%s is %g", t.sourceName, g)
+		if g, ok := a.Gauges[t.lookupName]; ok {
+			return fmt.Sprintf("%s is %g", t.lookupName, g)
 		}
 	case sourceCapability:
 		if v, ok := t.agentStringValue(a.Agent); ok {
-			return "it handles " + t.sourceName + " in version " + cmp.Or(v, "unknown")
+			return "it handles " + t.lookupName + " in version " + cmp.Or(v, "unknown")
 		}
-		return "it doesn't handle " + t.sourceName
+		return "it doesn't handle " + t.lookupName
 	default:
 	}
-	name := t.sourceName
+	name := t.lookupName
 	if name == "" {
-		name = builtinFields[t.source-sourceID]
+		name = builtinFieldNames[t.source-sourceID]
 	}
 	if v, ok := t.agentStringValue(a.Agent); ok {
 		return fmt.Sprintf("%s is %q", name, textutil.Truncate(v, maxQuotedBytes))

@@ -152,7 +152,7 @@ func (s *Selector) DescribeUnknownNames(agents []Agent) string {
 	}
 	for _, name := range s.labelNames {
 		if !known["label"+name] {
-			return "no agent has the label \"" + name + "\"" + textutil.DidYouMean(name, append(labels, builtinFields...))
+			return "no agent has the label \"" + name + "\"" + textutil.DidYouMean(name, append(labels, builtinFieldNames...))
 		}
 	}
 	for _, name := range s.gaugeNames {

@@ -15,7 +15,7 @@ import (
 // term is a part of the short form, such as env=prod.
 type term struct {
 	source     termSource
-	sourceName string // of a label, a gauge or a type
+	lookupName string // of a label, a gauge or a type
 	op         operator
 	// operands are what = and != compare with, of which one must be equal.
 	operands []globValue
@@ -43,8 +43,8 @@ const (
 	sourceCapability
 )
 
-// builtinFields are the names that are no labels, in the order of their sources.
-var builtinFields = []string{"id", "name", "group", "node", "version", "queue", "type"}
+// builtinFieldNames are the names that are no labels, in the order of their sources.
+var builtinFieldNames = []string{"id", "name", "group", "node", "version", "queue", "type"}
 
 type operator uint8
 
@@ -140,13 +140,13 @@ func (t *term) matches(a Agent) bool {
 			}
 		})
 	case sourceGauge:
-		g, ok := a.Gauges[t.sourceName]
+		g, ok := a.Gauges[t.lookupName]
 		return t.matchesGauge(g, ok)
 	case sourceLabelOrGauge:
-		if v, ok := a.Label(t.sourceName); ok {
+		if v, ok := a.Label(t.lookupName); ok {
 			return t.matchesString(v, true)
 		}
-		g, ok := a.Gauges[t.sourceName]
+		g, ok := a.Gauges[t.lookupName]
 		return t.matchesGauge(g, ok)
 	default:
 		return t.matchesString(t.agentStringValue(a.Agent))
@@ -168,13 +168,13 @@ func (t *term) agentStringValue(a *job.Agent) (string, bool) {
 		return a.Version, a.Version != ""
 	case sourceCapability:
 		for _, c := range a.Capabilities {
-			if c.Type == t.sourceName {
+			if c.Type == t.lookupName {
 				return c.Version, true
 			}
 		}
 		return "", false
 	default:
-		return a.Label(t.sourceName)
+		return a.Label(t.lookupName)
 	}
 }
 
@@ -199,7 +199,7 @@ func (t *term) matchesString(s string, present bool) bool {
 		return present && slices.ContainsFunc(t.operands, func(v globValue) bool { return v.matches(s) }) == (t.op == opEqual) ||
 			!present && t.op == opNotEqual
 	default:
-		return present && s != "" && t.acceptsComparison(CompareVersions(s, t.operands[0].text))
+		return present && s != "" && t.opAcceptsOrdering(CompareVersions(s, t.operands[0].text))
 	}
 }
 
@@ -211,15 +211,15 @@ func (t *term) matchesGauge(g float64, present bool) bool {
 	case !present || !t.hasNumericOperand:
 		return t.op == opNotEqual
 	case g < t.numericOperand:
-		return t.acceptsComparison(-1)
+		return t.opAcceptsOrdering(-1)
 	case g > t.numericOperand:
-		return t.acceptsComparison(1)
+		return t.opAcceptsOrdering(1)
 	}
-	return g == t.numericOperand && t.acceptsComparison(0) // not for NaN
+	return g == t.numericOperand && t.opAcceptsOrdering(0) // not for NaN
 }
 
-// acceptsComparison reports whether the operator is content with an order: less than zero is less.
-func (t *term) acceptsComparison(c int) bool {
+// opAcceptsOrdering reports whether the operator is content with an order: less than zero is less.
+func (t *term) opAcceptsOrdering(c int) bool {
 	switch t.op {
 	case opEqual:
 		return c == 0
@@ -254,9 +254,9 @@ func (s *Selector) parseShortForm() error {
 		}
 		switch t.source {
 		case sourceLabel:
-			s.labelNames = append(s.labelNames, t.sourceName)
+			s.labelNames = append(s.labelNames, t.lookupName)
 		case sourceGauge, sourceLabelOrGauge:
-			s.gaugeNames = append(s.gaugeNames, t.sourceName)
+			s.gaugeNames = append(s.gaugeNames, t.lookupName)
 		default:
 		}
 		s.shortFormTerms = append(s.shortFormTerms, t)
@@ -337,28 +337,28 @@ func (p *termParser) resolveName(name string, at int) (t term, err error) {
 	if strings.ContainsAny(name, "\"' \t\r\n") {
 		return t, p.errorAt(at, "%q is no name; write it as in env=prod,group!=web", textutil.Truncate(name, maxQuotedBytes))
 	}
-	if i := slices.Index(builtinFields, name); i >= 0 {
+	if i := slices.Index(builtinFieldNames, name); i >= 0 {
 		t.source = sourceID + termSource(i)
 		return t, nil
 	}
 	if typ, ok := strings.CutSuffix(name, "@"); ok && typ != "" {
-		t.source, t.sourceName = sourceCapability, typ
+		t.source, t.lookupName = sourceCapability, typ
 		return t, nil
 	}
 	group, rest, dot := strings.Cut(name, ".")
 	switch {
 	case dot && rest != "" && group == "labels":
-		t.sourceName = rest
+		t.lookupName = rest
 		return t, nil
 	case dot && rest != "" && group == "gauges":
-		t.source, t.sourceName = sourceGauge, rest
+		t.source, t.lookupName = sourceGauge, rest
 		return t, nil
 	case dot && textutil.ClosestMatch(group, []string{"labels", "gauges"}) != "":
 		return t, p.errorAt(at, "%q is neither labels nor gauges%s", textutil.Truncate(group, maxQuotedBytes), textutil.DidYouMean(group, []string{"labels", "gauges"}))
 	case slices.Contains([]string{"queues", "types", "groups", "names", "ids", "nodes"}, name):
-		return t, p.errorAt(at, "%q is a list%s", name, textutil.DidYouMean(name, builtinFields))
+		return t, p.errorAt(at, "%q is a list%s", name, textutil.DidYouMean(name, builtinFieldNames))
 	}
-	t.sourceName = name
+	t.lookupName = name
 	return t, nil
 }
 

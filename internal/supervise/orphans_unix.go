@@ -79,7 +79,7 @@ func killOrphans(since Time) (survivors []string, allExited bool) {
 	supervisorPIDs.Lock()
 	defer supervisorPIDs.Unlock()
 	all, session := listProcesses(), ownSession()
-	var first []descendant
+	var first []processInfo
 	for _, d := range all[unix.Getpid()] {
 		// Whatever a supervisor starts is in another session than this process, and can't
 		// come back. What this process starts itself is not, unless it asks for that.
@@ -100,8 +100,8 @@ func killOrphans(since Time) (survivors []string, allExited bool) {
 	return survivors, len(first) == 0
 }
 
-// descendant is a process below this one.
-type descendant struct {
+// processInfo is a process below this one.
+type processInfo struct {
 	pid       int
 	name      string
 	zombie    bool // and nobody has asked how
@@ -110,14 +110,14 @@ type descendant struct {
 	startedAt Time
 }
 
-func (d descendant) String() string { return fmt.Sprintf("%d (%s)", d.pid, d.name) }
+func (d processInfo) String() string { return fmt.Sprintf("%d (%s)", d.pid, d.name) }
 
 // processTree is all processes, by the parent of each.
-type processTree map[int][]descendant
+type processTree map[int][]processInfo
 
 // withDescendants returns these processes and all below them.
-func (t processTree) withDescendants(first []descendant) []descendant {
-	all := append([]descendant(nil), first...)
+func (t processTree) withDescendants(first []processInfo) []processInfo {
+	all := append([]processInfo(nil), first...)
 	for i := 0; i < len(all); i++ {
 		all = append(all, t[all[i].pid]...)
 	}
@@ -125,7 +125,7 @@ func (t processTree) withDescendants(first []descendant) []descendant {
 }
 
 // liveDescendants lists the processes below this one that have not ended.
-func liveDescendants() (all []descendant) {
+func liveDescendants() (all []processInfo) {
 	f := listProcesses()
 	for _, d := range f.withDescendants(f[unix.Getpid()]) {
 		if !d.zombie {

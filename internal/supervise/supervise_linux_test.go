@@ -27,8 +27,8 @@ type runningScript struct {
 	// outputDrained says that nobody writes any more.
 	outputDrained chan struct{}
 	// grace is what it gets after stop.
-	grace      time.Duration
-	exitStatus chan Exit
+	grace  time.Duration
+	exitCh chan Exit
 }
 
 func startScript(t *testing.T, p *Pool, grace time.Duration, deadline Time, script string) *runningScript {
@@ -38,7 +38,7 @@ func startScript(t *testing.T, p *Pool, grace time.Duration, deadline Time, scri
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = out.Close() })
-	r := &runningScript{t: t, stdout: bufio.NewReader(out), stop: make(chan struct{}), outputDrained: make(chan struct{}), grace: grace, exitStatus: make(chan Exit, 1)}
+	r := &runningScript{t: t, stdout: bufio.NewReader(out), stop: make(chan struct{}), outputDrained: make(chan struct{}), grace: grace, exitCh: make(chan Exit, 1)}
 	go func() {
 		defer in.Close()
 		exit, err := p.Run(&Command{Path: "/bin/sh", Argv: []string{"sh", "-c", script}, Env: os.Environ(), Dir: "/", Stdout: in, Stderr: in}, Lifetime{
@@ -52,7 +52,7 @@ func startScript(t *testing.T, p *Pool, grace time.Duration, deadline Time, scri
 		if err != nil {
 			t.Errorf("Run: %v", err)
 		}
-		r.exitStatus <- exit
+		r.exitCh <- exit
 	}()
 	return r
 }
@@ -111,7 +111,7 @@ func TestRun(t *testing.T) {
 			if tt.end != nil {
 				tt.end(r)
 			}
-			got := <-r.exitStatus
+			got := <-r.exitCh
 			if fmt.Sprint(got) != fmt.Sprint(tt.want) {
 				t.Errorf("got %+v, want %+v", got, tt.want)
 			}
@@ -140,7 +140,7 @@ func TestSupervisorIsReusedUnlessKilled(t *testing.T) {
 	var p Pool
 	parent := func(script string) (string, Exit) {
 		r := startScript(t, &p, 0, noDeadline, "echo $PPID; "+script)
-		return r.readLine(), <-r.exitStatus
+		return r.readLine(), <-r.exitCh
 	}
 	first, _ := parent("")
 	if second, _ := parent(""); second != first {
@@ -165,7 +165,7 @@ func TestKilledSupervisorSparesUnrelatedProcesses(t *testing.T) {
 	other := startScript(t, &p, 0, noDeadline, detachedChildScript+"wait")
 	other.readLine()
 	killed := startScript(t, &p, 0, noDeadline, detachedChildScript+"sleep 0.01; kill -9 $PPID; wait")
-	if exit := <-killed.exitStatus; !exit.SupervisorLost || exit.MayHaveOrphans || len(exit.UnkillableProcesses) > 0 {
+	if exit := <-killed.exitCh; !exit.SupervisorLost || exit.MayHaveOrphans || len(exit.UnkillableProcesses) > 0 {
 		t.Errorf("got %+v", exit)
 	}
 	var status syscall.WaitStatus
@@ -173,12 +173,12 @@ func TestKilledSupervisorSparesUnrelatedProcesses(t *testing.T) {
 		t.Errorf("a process of the agent itself ended: %d, %v", status, err)
 	}
 	select {
-	case exit := <-other.exitStatus:
+	case exit := <-other.exitCh:
 		t.Errorf("another command ended: %+v", exit)
 	default:
 	}
 	close(other.stop)
-	<-other.exitStatus
+	<-other.exitCh
 	_ = syscall.Kill(own, syscall.SIGKILL)
 	_, _ = syscall.Wait4(own, &status, 0, nil)
 }

@@ -153,7 +153,7 @@ func listProcesses() processTree {
 }
 
 // parseStat reads a line of /proc/PID/stat.
-func parseStat(text string) (parent int, d descendant, ok bool) {
+func parseStat(text string) (parent int, d processInfo, ok bool) {
 	// proc_pid_stat(5): the name stands in parentheses, and may contain anything. Field 3 is
 	// the first after it, 6 is the session, 22 the time of the start in hundredths of a
 	// second on the clock of Now.
@@ -168,7 +168,7 @@ func parseStat(text string) (parent int, d descendant, ok bool) {
 	parent, err1 := strconv.Atoi(fields[1])
 	session, err2 := strconv.Atoi(fields[3])
 	startTicks, err3 := strconv.ParseInt(fields[19], 10, 64)
-	d = descendant{name: text[open+1 : closeParen], zombie: fields[0] == "Z" || fields[0] == "X", sessionID: session, startedAt: Time(startTicks+1) * Time(10*time.Millisecond)}
+	d = processInfo{name: text[open+1 : closeParen], zombie: fields[0] == "Z" || fields[0] == "X", sessionID: session, startedAt: Time(startTicks+1) * Time(10*time.Millisecond)}
 	return parent, d, err1 == nil && err2 == nil && err3 == nil
 }
 

@@ -37,11 +37,11 @@ func RequireProgram(tb testing.TB, name string) {
 	}
 }
 
-// RunParallel runs a package's tests with at least n parallel tests at a time, unless the
+// RunMainWithParallelism runs a package's tests with at least n parallel tests at a time, unless the
 // -parallel flag is given, and returns the exit code. Call it from TestMain in packages whose
 // tests mostly wait for other processes, disks or timeouts. The default of one test per CPU would
 // leave a small machine idle.
-func RunParallel(m *testing.M, n int) int {
+func RunMainWithParallelism(m *testing.M, n int) int {
 	// m.Run parses the command line later, which overrides this value.
 	if err := flag.Set("test.parallel", strconv.Itoa(max(n, runtime.GOMAXPROCS(0)))); err != nil {
 		panic(err)

@@ -23,10 +23,10 @@ type Set struct {
 // Grant is a token in force, without the token.
 type Grant struct {
 	Name string
-	// UntilRevoked ends with ErrRevoked when the token is withdrawn.
-	UntilRevoked context.Context //nolint:containedctx // it is the life of the token
-	revoke       context.CancelCauseFunc
-	secretHash   [sha256.Size]byte
+	// RevocationCtx ends with ErrRevoked when the token is withdrawn.
+	RevocationCtx context.Context //nolint:containedctx // it is the life of the token
+	revoke        context.CancelCauseFunc
+	secretHash    [sha256.Size]byte
 }
 
 // NewSet returns a set of tokens that don't change.
@@ -93,10 +93,10 @@ func (s *Set) replace(tokens []Token) (changed bool) {
 func newGrant(name string, sum [sha256.Size]byte, before *Grant) *Grant {
 	g := &Grant{Name: name, secretHash: sum}
 	if before != nil {
-		g.UntilRevoked, g.revoke = before.UntilRevoked, before.revoke
+		g.RevocationCtx, g.revoke = before.RevocationCtx, before.revoke
 		return g
 	}
-	g.UntilRevoked, g.revoke = context.WithCancelCause(context.Background())
+	g.RevocationCtx, g.revoke = context.WithCancelCause(context.Background())
 	return g
 }
 

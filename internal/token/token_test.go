@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	firstToken  = "0123456789abcdef"
-	secondToken = "fedcba9876543210"
+	firstSecret  = "0123456789abcdef"
+	secondSecret = "fedcba9876543210"
 )
 
 func writeTokenFile(t testing.TB, text string) string {
@@ -31,20 +31,20 @@ func TestReadFile(t *testing.T) {
 		want       []string // names
 		says       string   // in the error
 	}{
-		{"one", "  " + firstToken + "\n", []string{"line 1"}, ""},
-		{"named", "# who\r\n\r\nci: " + firstToken + "\r\nops-2:" + secondToken, []string{"ci", "ops-2"}, ""},
-		{"mixed", firstToken + "\n" + "ci: " + secondToken, []string{"line 1", "ci"}, ""},
-		{"a mark at the beginning", "\ufeff" + firstToken, []string{"line 1"}, ""},
+		{"one", "  " + firstSecret + "\n", []string{"line 1"}, ""},
+		{"named", "# who\r\n\r\nci: " + firstSecret + "\r\nops-2:" + secondSecret, []string{"ci", "ops-2"}, ""},
+		{"mixed", firstSecret + "\n" + "ci: " + secondSecret, []string{"line 1", "ci"}, ""},
+		{"a mark at the beginning", "\ufeff" + firstSecret, []string{"line 1"}, ""},
 		{"empty", "", nil, "is empty"},
-		{"comments only", "# " + firstToken, nil, "is empty"},
+		{"comments only", "# " + firstSecret, nil, "is empty"},
 		{"short", "ci: secret", nil, "line 1: it holds only 6 characters"},
 		{"words", "two words that are long", nil, "holds 5 words"},
-		{"no name", ": " + firstToken, nil, "no name"},
-		{"a name with a blank", "my ci: " + firstToken, nil, "no name"},
-		{"a colon", "ci: " + firstToken + ":x", nil, "no colon"},
-		{"another alphabet", "ñandú" + firstToken, nil, "characters"},
-		{"a name twice", "a: " + firstToken + "\na: " + secondToken, nil, "line 2: has the name of the one in line 1"},
-		{"a token twice", "a: " + firstToken + "\nb: " + firstToken, nil, "line 2: has the token of line 1"},
+		{"no name", ": " + firstSecret, nil, "no name"},
+		{"a name with a blank", "my ci: " + firstSecret, nil, "no name"},
+		{"a colon", "ci: " + firstSecret + ":x", nil, "no colon"},
+		{"another alphabet", "ñandú" + firstSecret, nil, "characters"},
+		{"a name twice", "a: " + firstSecret + "\na: " + secondSecret, nil, "line 2: has the name of the one in line 1"},
+		{"a token twice", "a: " + firstSecret + "\nb: " + firstSecret, nil, "line 2: has the token of line 1"},
 		{"too large", strings.Repeat("#", maxFileBytes+1), nil, "larger than"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
@@ -52,7 +52,7 @@ func TestReadFile(t *testing.T) {
 			if (err == nil) != (tt.says == "") || err != nil && !strings.Contains(err.Error(), tt.says) {
 				t.Fatalf("error %v, want %q", err, tt.says)
 			}
-			if err != nil && (strings.Contains(err.Error(), firstToken) || strings.Contains(err.Error(), "secret")) {
+			if err != nil && (strings.Contains(err.Error(), firstSecret) || strings.Contains(err.Error(), "secret")) {
 				t.Errorf("the error tells the token: %s", err)
 			}
 			var names []string
@@ -73,13 +73,13 @@ func TestReadFile(t *testing.T) {
 }
 
 func TestSet(t *testing.T) {
-	path := writeTokenFile(t, "a: "+firstToken)
+	path := writeTokenFile(t, "a: "+firstSecret)
 	s, err := Load(path)
 	if err != nil {
 		t.Fatal(err)
 	}
-	a := s.Find(firstToken)
-	if a == nil || a.Name != "a" || s.Find(secondToken) != nil || s.Find("") != nil {
+	a := s.Find(firstSecret)
+	if a == nil || a.Name != "a" || s.Find(secondSecret) != nil || s.Find("") != nil {
 		t.Fatal("the wrong ones are known")
 	}
 	set := func(text string, want bool) {
@@ -91,30 +91,30 @@ func TestSet(t *testing.T) {
 			t.Fatalf("changed %v, %v", changed, err)
 		}
 	}
-	set("a: "+firstToken+"\n\n", false)
-	set("a: "+firstToken+"\nb: "+secondToken, true)
-	if s.Find(firstToken) != a || s.Find(secondToken).Name != "b" || a.UntilRevoked.Err() != nil {
+	set("a: "+firstSecret+"\n\n", false)
+	set("a: "+firstSecret+"\nb: "+secondSecret, true)
+	if s.Find(firstSecret) != a || s.Find(secondSecret).Name != "b" || a.RevocationCtx.Err() != nil {
 		t.Fatal("a second token disturbs the first")
 	}
-	set("b: "+secondToken+"\nc: "+firstToken, true) // another name is no other token
-	if a.UntilRevoked.Err() != nil || s.Find(firstToken).Name != "c" {
+	set("b: "+secondSecret+"\nc: "+firstSecret, true) // another name is no other token
+	if a.RevocationCtx.Err() != nil || s.Find(firstSecret).Name != "c" {
 		t.Fatal("a new name withdraws the token")
 	}
 	// What can't be read changes nothing.
 	if err := os.WriteFile(path, []byte("oops"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if changed, err := s.Reload(); err == nil || changed || s.Find(firstToken) == nil {
+	if changed, err := s.Reload(); err == nil || changed || s.Find(firstSecret) == nil {
 		t.Fatalf("changed %v, %v", changed, err)
 	}
-	set("b: "+secondToken, true)
-	if s.Find(firstToken) != nil || !errors.Is(context.Cause(a.UntilRevoked), ErrRevoked) {
+	set("b: "+secondSecret, true)
+	if s.Find(firstSecret) != nil || !errors.Is(context.Cause(a.RevocationCtx), ErrRevoked) {
 		t.Fatal("the token is still in force")
 	}
 }
 
 func TestIsWorldAccessible(t *testing.T) {
-	path := writeTokenFile(t, firstToken)
+	path := writeTokenFile(t, firstSecret)
 	if IsWorldAccessible(path) {
 		t.Error("only its owner may read it")
 	}
@@ -127,7 +127,7 @@ func TestIsWorldAccessible(t *testing.T) {
 }
 
 func FuzzReadFile(f *testing.F) {
-	for _, seed := range []string{firstToken, "a: " + firstToken + "\n# x\n\nb: " + secondToken, ":", "a:", "\ufeff"} {
+	for _, seed := range []string{firstSecret, "a: " + firstSecret + "\n# x\n\nb: " + secondSecret, ":", "a:", "\ufeff"} {
 		f.Add(seed)
 	}
 	path := filepath.Join(f.TempDir(), "token")

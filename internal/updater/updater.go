@@ -59,8 +59,8 @@ type updater struct {
 	*child
 	// pendingAction is what the child has asked for when it has ended: "update", "restart", or "" for nothing.
 	pendingAction string
-	// readyDeadline runs out when a new version has not said in time that it is ready; nil when none is on trial.
-	readyDeadline <-chan time.Time
+	// readyTimeoutCh runs out when a new version has not said in time that it is ready; nil when none is on trial.
+	readyTimeoutCh <-chan time.Time
 }
 
 // Run keeps the program running until it ends by itself, and returns its exit code. When ctx ends it
@@ -84,16 +84,16 @@ func Run(ctx context.Context, cfg Config) (code int, err error) {
 		case <-done:
 			done = nil
 			k.requestStop()
-		case <-k.readyDeadline:
+		case <-k.readyTimeoutCh:
 			k.Log.Error("the new version is not ready in time", "path", k.ExecutablePath)
 			kill(k.cmd.Process)
 			<-k.exited
-			err = k.startNextVersion(ctx.Err() != nil)
+			err = k.restartUpdateOrRollBack(ctx.Err() != nil)
 		case <-k.exited:
-			if k.readyDeadline == nil && k.pendingAction == "" {
+			if k.readyTimeoutCh == nil && k.pendingAction == "" {
 				return k.cmd.ProcessState.ExitCode(), nil
 			}
-			err = k.startNextVersion(ctx.Err() != nil)
+			err = k.restartUpdateOrRollBack(ctx.Err() != nil)
 		}
 		if err != nil || k.child == nil {
 			return 0, err
@@ -104,11 +104,11 @@ func Run(ctx context.Context, cfg Config) (code int, err error) {
 // handleMessage handles what the child says.
 func (u *updater) handleMessage(message string) {
 	switch {
-	case message == "ready" && u.readyDeadline != nil:
-		u.readyDeadline = nil
+	case message == "ready" && u.readyTimeoutCh != nil:
+		u.readyTimeoutCh = nil
 		_ = os.Remove(previousVersionPath(u.ExecutablePath))
 		u.Log.Info("the new version runs", "path", u.ExecutablePath)
-	case message == "update" && u.readyDeadline == nil:
+	case message == "update" && u.readyTimeoutCh == nil:
 		u.pendingAction = message
 		u.requestStop()
 	case message == "restart":
@@ -118,11 +118,11 @@ func (u *updater) handleMessage(message string) {
 
 func (c *child) requestStop() { _, _ = io.WriteString(c.stopPipe, "stop\n") }
 
-// startNextVersion starts the version that follows the one that has ended: the new one, or the old one again. When
+// restartUpdateOrRollBack starts the version that follows the one that has ended: the new one, or the old one again. When
 // the updater is stopping it starts none, and there is no child any more.
-func (u *updater) startNextVersion(stopping bool) (err error) {
-	if u.readyDeadline != nil {
-		u.readyDeadline = nil
+func (u *updater) restartUpdateOrRollBack(stopping bool) (err error) {
+	if u.readyTimeoutCh != nil {
+		u.readyTimeoutCh = nil
 		u.Log.Error("the new version has ended; the old one is put back", "path", u.ExecutablePath, "exit", u.cmd.ProcessState.String())
 		if err := rollBack(u.ExecutablePath); err != nil {
 			return err
@@ -131,7 +131,7 @@ func (u *updater) startNextVersion(stopping bool) (err error) {
 		if err := installNextVersion(u.ExecutablePath); err != nil {
 			u.Log.Error("the new version cannot be put in place; the old one goes on", "error", err)
 		} else {
-			u.readyDeadline = time.After(u.ReadyTimeout)
+			u.readyTimeoutCh = time.After(u.ReadyTimeout)
 		}
 	}
 	u.pendingAction = ""
@@ -140,8 +140,8 @@ func (u *updater) startNextVersion(stopping bool) (err error) {
 		return nil
 	}
 	u.child, err = u.startChild()
-	if err != nil && u.readyDeadline != nil {
-		u.readyDeadline = nil
+	if err != nil && u.readyTimeoutCh != nil {
+		u.readyTimeoutCh = nil
 		u.Log.Error("the new version cannot be started; the old one is put back", "path", u.ExecutablePath, "error", err)
 		if err := rollBack(u.ExecutablePath); err != nil {
 			return err

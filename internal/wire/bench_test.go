@@ -7,8 +7,8 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 )
 
-// sampleBatch is what passes between a busy agent and its node.
-func sampleBatch(n int) (down, up []Message) {
+// sampleDispatchesAndResults is what passes between a busy agent and its node.
+func sampleDispatchesAndResults(n int) (down, up []Message) {
 	payload := job.JSON(fmt.Sprintf(`{"to":"someone@example.com","body":"%0160d"}`, 0))
 	for i := range n {
 		id, fence := job.ID(1_000_000+i), job.Fence(5_000_000+i)
@@ -24,7 +24,7 @@ func sampleBatch(n int) (down, up []Message) {
 func benchmarkFrame(b *testing.B, run func(b *testing.B, f Format, msgs []Message)) {
 	for _, f := range []Format{Msgpack, JSON} {
 		for _, n := range []int{1, 100} {
-			down, up := sampleBatch(n)
+			down, up := sampleDispatchesAndResults(n)
 			b.Run(fmt.Sprintf("format=%s/messages=%d/kind=dispatch", f, n), func(b *testing.B) { run(b, f, down) })
 			b.Run(fmt.Sprintf("format=%s/messages=%d/kind=result", f, n), func(b *testing.B) { run(b, f, up) })
 		}

@@ -9,19 +9,19 @@ type Envelope struct {
 	Node string `msg:"n"`
 	// Agent is the agent's id.
 	Agent string `msg:"a"`
-	// OpenSession opens the session at the leader. It is set in the first envelope of a session, and
+	// OpenSessionHello opens the session at the leader. It is set in the first envelope of a session, and
 	// whenever the session is announced again, with the attempts that the agent holds at that time.
-	OpenSession *Hello `msg:"u,omitempty"`
-	// Reannounced is set with OpenSession if the agent has already been welcomed to this session, and
-	// with CloseSession if the node no longer knows what it dispatched to the agent.
+	OpenSessionHello *Hello `msg:"u,omitempty"`
+	// Reannounced is set with OpenSessionHello if the agent has already been welcomed to this session, and
+	// with CloseSessionError if the node no longer knows what it dispatched to the agent.
 	Reannounced bool `msg:"g,omitempty"`
-	// UnackedDispatches accompanies OpenSession and CloseSession. It lists the dispatches that the node
-	// has written to the agent (or, with OpenSession, has queued) and that the agent has not
+	// UnackedDispatches accompanies OpenSessionHello and CloseSessionError. It lists the dispatches that the node
+	// has written to the agent (or, with OpenSessionHello, has queued) and that the agent has not
 	// acknowledged. Any other unacknowledged dispatch will never reach the agent.
 	UnackedDispatches []HeldAttempt `msg:"t,omitempty"`
-	// CloseSession ends the session. From a node, it means that the connection is gone. From the
+	// CloseSessionError ends the session. From a node, it means that the connection is gone. From the
 	// leader, it tells the node to send this error to the agent and close the connection.
-	CloseSession *Error `msg:"d,omitempty"`
+	CloseSessionError *Error `msg:"d,omitempty"`
 	// Messages are the agent's, or for the agent.
 	Messages []Message `msg:"m,omitempty"`
 }

@@ -13,7 +13,7 @@ func (z *Envelope) MarshalMsg(b []byte) (o []byte, err error) {
 	zb0001Len := uint32(8)
 	var zb0001Mask uint8 /* 8 bits */
 	_ = zb0001Mask
-	if z.OpenSession == nil {
+	if z.OpenSessionHello == nil {
 		zb0001Len--
 		zb0001Mask |= 0x8
 	}
@@ -25,7 +25,7 @@ func (z *Envelope) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x20
 	}
-	if z.CloseSession == nil {
+	if z.CloseSessionError == nil {
 		zb0001Len--
 		zb0001Mask |= 0x40
 	}
@@ -50,10 +50,10 @@ func (z *Envelope) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x8) == 0 { // if not omitted
 			// string "u"
 			o = append(o, 0xa1, 0x75)
-			if z.OpenSession == nil {
+			if z.OpenSessionHello == nil {
 				o = msgp.AppendNil(o)
 			} else {
-				o, err = z.OpenSession.MarshalMsg(o)
+				o, err = z.OpenSessionHello.MarshalMsg(o)
 				if err != nil {
 					err = msgp.WrapError(err, "OpenSession")
 					return
@@ -80,10 +80,10 @@ func (z *Envelope) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x40) == 0 { // if not omitted
 			// string "d"
 			o = append(o, 0xa1, 0x64)
-			if z.CloseSession == nil {
+			if z.CloseSessionError == nil {
 				o = msgp.AppendNil(o)
 			} else {
-				o, err = z.CloseSession.MarshalMsg(o)
+				o, err = z.CloseSessionError.MarshalMsg(o)
 				if err != nil {
 					err = msgp.WrapError(err, "CloseSession")
 					return
@@ -148,12 +148,12 @@ func (z *Envelope) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				if err != nil {
 					return
 				}
-				z.OpenSession = nil
+				z.OpenSessionHello = nil
 			} else {
-				if z.OpenSession == nil {
-					z.OpenSession = new(Hello)
+				if z.OpenSessionHello == nil {
+					z.OpenSessionHello = new(Hello)
 				}
-				bts, err = z.OpenSession.UnmarshalMsg(bts)
+				bts, err = z.OpenSessionHello.UnmarshalMsg(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "OpenSession")
 					return
@@ -190,12 +190,12 @@ func (z *Envelope) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				if err != nil {
 					return
 				}
-				z.CloseSession = nil
+				z.CloseSessionError = nil
 			} else {
-				if z.CloseSession == nil {
-					z.CloseSession = new(Error)
+				if z.CloseSessionError == nil {
+					z.CloseSessionError = new(Error)
 				}
-				bts, err = z.CloseSession.UnmarshalMsg(bts)
+				bts, err = z.CloseSessionError.UnmarshalMsg(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "CloseSession")
 					return
@@ -235,20 +235,20 @@ func (z *Envelope) UnmarshalMsg(bts []byte) (o []byte, err error) {
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *Envelope) Msgsize() (s int) {
 	s = 1 + 2 + msgp.StringPrefixSize + len(z.Session) + 2 + msgp.StringPrefixSize + len(z.Node) + 2 + msgp.StringPrefixSize + len(z.Agent) + 2
-	if z.OpenSession == nil {
+	if z.OpenSessionHello == nil {
 		s += msgp.NilSize
 	} else {
-		s += z.OpenSession.Msgsize()
+		s += z.OpenSessionHello.Msgsize()
 	}
 	s += 2 + msgp.BoolSize + 2 + msgp.ArrayHeaderSize
 	for za0001 := range z.UnackedDispatches {
 		s += z.UnackedDispatches[za0001].Msgsize()
 	}
 	s += 2
-	if z.CloseSession == nil {
+	if z.CloseSessionError == nil {
 		s += msgp.NilSize
 	} else {
-		s += z.CloseSession.Msgsize()
+		s += z.CloseSessionError.Msgsize()
 	}
 	s += 2 + msgp.ArrayHeaderSize
 	for za0002 := range z.Messages {

@@ -78,7 +78,7 @@ func messagesOfEveryKind() []Message {
 		{Twin: &Twin{DesiredVersion: 7, Desired: job.JSON(`{"a":1}`), Difference: job.JSON(`{"a":1}`)}},
 		{Twin: &Twin{DesiredVersion: 7, ReportSeq: 1, Reported: job.JSON(`{"a":[1]}`), ReplaceReported: true, Error: "e"}},
 		{TwinAck: &TwinAck{DesiredVersion: 7, ReportSeq: 1, RejectionReason: "r"}},
-		{Schedules: &Schedules{ListVersion: "v", LeaderUnixMillis: 2, LocalSchedules: []LocalSchedule{{Schedule: job.JSON(`{"name":"s"}`), RecordedThroughMillis: 1}}}},
+		{Schedules: &Schedules{ListVersion: "v", LeaderUnixMillis: 2, LocalSchedules: []LocalSchedule{{ScheduleJSON: job.JSON(`{"name":"s"}`), RecordedThroughMillis: 1}}}},
 		{Ticks: &Ticks{ReportSeq: 1, ScheduleName: "s", ScheduleID: 2, ScheduleRevision: 3, NextPlannedMillis: 9, Ticks: []Tick{{
 			PreviousPlannedMillis: 4, PlannedMillis: 5, LastPlannedMillis: 6, Count: 2, CountIsLowerBound: true, Action: "fired", Reason: "r",
 			Job: &TickJob{
@@ -107,7 +107,7 @@ func TestFrameRoundTrip(t *testing.T) {
 			}
 			for i := range want {
 				if !reflect.DeepEqual(got[i], want[i]) {
-					t.Errorf("message %d (%s):\n got %s\nwant %s", i, want[i].Kind(), formatValue(got[i]), formatValue(want[i]))
+					t.Errorf("message %d (%s):\n got %s\nwant %s", i, want[i].Kind(), jsonText(got[i]), jsonText(want[i]))
 				}
 			}
 		})
@@ -151,7 +151,7 @@ func TestFrameRoundTrip(t *testing.T) {
 		if err := json.Unmarshal(b, &c); err != nil {
 			t.Fatal(err)
 		}
-		if p := describeDifference("", a, c); p != "" {
+		if p := firstDifferingKeyPath("", a, c); p != "" {
 			t.Errorf("the formats differ at %s", p)
 		}
 	})
@@ -171,12 +171,12 @@ func TestFrameRoundTrip(t *testing.T) {
 	t.Run("skips_unknown_kinds_and_fields", func(t *testing.T) {
 		in := []byte(`[{"shadow":{"a":[1,{"b":null}],"c":1.5}},{"ack":{"job":7,"fence":8,"later":{"x":[true]}}},{},{"ack":null}]`)
 		forEachFormat(t, func(t *testing.T, f Format) {
-			got, err := DecodeFrame(f, transcode(t, f, in), DecodeLimits{})
+			got, err := DecodeFrame(f, transcodeJSONFrame(t, f, in), DecodeLimits{})
 			if err != nil {
 				t.Fatal(err)
 			}
 			if len(got) != 1 || got[0].Ack == nil || *got[0].Ack != (Ack{Job: 7, Fence: 8}) {
-				t.Errorf("got %s", formatValue(got))
+				t.Errorf("got %s", jsonText(got))
 			}
 		})
 	})
@@ -190,7 +190,7 @@ func TestFrameRoundTrip(t *testing.T) {
 			}
 			got, err := DecodeFrame(f, b, DecodeLimits{})
 			if err != nil || string(got[0].Dispatch.Payload) != payload {
-				t.Errorf("got %s, %v", formatValue(got), err)
+				t.Errorf("got %s, %v", jsonText(got), err)
 			}
 		})
 	})
@@ -321,8 +321,8 @@ func TestDecodeFrameAcceptsResultOfAnyShape(t *testing.T) {
 func TestEnvelopeRoundTrip(t *testing.T) {
 	want := []Envelope{
 		{
-			Session: "s", Node: "n", Agent: "a", OpenSession: messagesOfEveryKind()[0].Hello, Reannounced: true,
-			UnackedDispatches: []HeldAttempt{{Job: 1, Fence: 2}}, CloseSession: &Error{Code: "gone", Message: "m"}, Messages: messagesOfEveryKind(),
+			Session: "s", Node: "n", Agent: "a", OpenSessionHello: messagesOfEveryKind()[0].Hello, Reannounced: true,
+			UnackedDispatches: []HeldAttempt{{Job: 1, Fence: 2}}, CloseSessionError: &Error{Code: "gone", Message: "m"}, Messages: messagesOfEveryKind(),
 		},
 		{Session: "t", Node: "n", Agent: "b"},
 	}
@@ -333,7 +333,7 @@ func TestEnvelopeRoundTrip(t *testing.T) {
 	b = b[1:]
 	got, err := DecodeEnvelopes(b, DecodeLimits{})
 	if err != nil || !reflect.DeepEqual(got, want) {
-		t.Errorf("got %s, %v", formatValue(got), err)
+		t.Errorf("got %s, %v", jsonText(got), err)
 	}
 	for i := range b {
 		if _, err := DecodeEnvelopes(b[:i], DecodeLimits{}); !errors.Is(err, ErrMalformed) {
@@ -386,7 +386,7 @@ func TestFormatForSubprotocol(t *testing.T) {
 	}
 }
 
-func formatValue(v any) string {
+func jsonText(v any) string {
 	b, err := json.Marshal(v)
 	if err != nil {
 		return err.Error()
@@ -394,10 +394,10 @@ func formatValue(v any) string {
 	return string(b)
 }
 
-// describeDifference returns the path of the first difference between two values of
+// firstDifferingKeyPath returns the path of the first difference between two values of
 // encoding/json. Binary values and the user's JSON are text of different kinds in
 // the two formats, so leaves are not compared.
-func describeDifference(path string, a, b any) string {
+func firstDifferingKeyPath(path string, a, b any) string {
 	am, ok := a.(map[string]any)
 	bm, ok2 := b.(map[string]any)
 	if ok && ok2 {
@@ -408,7 +408,7 @@ func describeDifference(path string, a, b any) string {
 			if k == "result" && am["outcome"] != nil || k == "payload" {
 				continue
 			}
-			if p := describeDifference(path+"/"+k, am[k], bm[k]); p != "" {
+			if p := firstDifferingKeyPath(path+"/"+k, am[k], bm[k]); p != "" {
 				return p
 			}
 		}
@@ -426,7 +426,7 @@ func describeDifference(path string, a, b any) string {
 			return path
 		}
 		for i := range as {
-			if p := describeDifference(fmt.Sprintf("%s/%d", path, i), as[i], bs[i]); p != "" {
+			if p := firstDifferingKeyPath(fmt.Sprintf("%s/%d", path, i), as[i], bs[i]); p != "" {
 				return p
 			}
 		}
@@ -438,8 +438,8 @@ func describeDifference(path string, a, b any) string {
 	return ""
 }
 
-// transcode writes a JSON frame in format f, also what Message does not know.
-func transcode(t *testing.T, f Format, in []byte) []byte {
+// transcodeJSONFrame writes a JSON frame in format f, also what Message does not know.
+func transcodeJSONFrame(t *testing.T, f Format, in []byte) []byte {
 	if f == JSON {
 		return in
 	}

@@ -66,8 +66,8 @@ func FuzzFrameJSON(f *testing.F) { fuzzFrame(f, JSON) }
 
 func FuzzEnvelopes(f *testing.F) {
 	for _, e := range []Envelope{
-		{Session: "s", Node: "n", Agent: "a", OpenSession: messagesOfEveryKind()[0].Hello, Reannounced: true, UnackedDispatches: []HeldAttempt{{Job: 1, Fence: 2}}},
-		{Session: "s", Node: "n", Agent: "a", CloseSession: &Error{Code: "c"}},
+		{Session: "s", Node: "n", Agent: "a", OpenSessionHello: messagesOfEveryKind()[0].Hello, Reannounced: true, UnackedDispatches: []HeldAttempt{{Job: 1, Fence: 2}}},
+		{Session: "s", Node: "n", Agent: "a", CloseSessionError: &Error{Code: "c"}},
 		{Session: "s", Node: "n", Agent: "a", Messages: messagesOfEveryKind()},
 	} {
 		b, err := AppendEnvelopes(nil, []Envelope{e, e})
@@ -93,7 +93,7 @@ func FuzzEnvelopes(f *testing.F) {
 			t.Fatalf("%d became %d, %v", len(envs), len(decoded), err)
 		}
 		for i := range envs {
-			if decoded[i].Session != envs[i].Session || len(decoded[i].Messages) != len(envs[i].Messages) || !reflect.DeepEqual(decoded[i].CloseSession, envs[i].CloseSession) {
+			if decoded[i].Session != envs[i].Session || len(decoded[i].Messages) != len(envs[i].Messages) || !reflect.DeepEqual(decoded[i].CloseSessionError, envs[i].CloseSessionError) {
 				t.Fatal("changed on the way")
 			}
 		}

@@ -40,13 +40,13 @@ const (
 	KindTicksAck
 )
 
-// Route says where messages of a kind go. One kind may go to several places.
-type Route uint8
+// RouteMask says where messages of a kind go. One kind may go to several places.
+type RouteMask uint8
 
 // The places. What an agent sends goes to all of them but ToAgent.
 const (
 	// ToSession is the node that holds the agent's socket, which handles it itself.
-	ToSession Route = 1 << iota
+	ToSession RouteMask = 1 << iota
 	// ToLeader is the scheduler, in the order in which the agent sent it.
 	ToLeader
 	// ToJobSubscribers is whoever follows the job at the moment, on any node.
@@ -64,7 +64,7 @@ const (
 // made a call, say) needs nothing in the code that passes on what jobs do.
 var kindTable = [...]struct {
 	name  string
-	route Route
+	route RouteMask
 }{
 	KindHello:         {"hello", ToSession},
 	KindAck:           {"ack", ToLeader},
@@ -105,7 +105,7 @@ var kindTable = [...]struct {
 func (k Kind) String() string { return kindTable[k].name }
 
 // Route returns where messages of this kind go, 0 for the zero value.
-func (k Kind) Route() Route { return kindTable[k].route }
+func (k Kind) Route() RouteMask { return kindTable[k].route }
 
 // Kind returns the message's kind.
 func (m *Message) Kind() Kind {

@@ -28,8 +28,8 @@ type Schedules struct {
 
 // LocalSchedule is a schedule whose ticks the agent decides and executes itself.
 type LocalSchedule struct {
-	// Schedule is a job.Schedule as the HTTP API shows it.
-	Schedule job.JSON `json:"schedule" msg:"schedule"`
+	// ScheduleJSON is a job.Schedule as the HTTP API shows it.
+	ScheduleJSON job.JSON `json:"schedule" msg:"schedule"`
 	// RecordedThroughMillis is the planned time up to which its ticks are recorded.
 	RecordedThroughMillis int64 `json:"cursor_ms" msg:"cursor_ms"`
 }

@@ -13,7 +13,7 @@ func (z *LocalSchedule) MarshalMsg(b []byte) (o []byte, err error) {
 	// map header, size 2
 	// string "schedule"
 	o = append(o, 0x82, 0xa8, 0x73, 0x63, 0x68, 0x65, 0x64, 0x75, 0x6c, 0x65)
-	o = msgp.AppendBytes(o, []byte(z.Schedule))
+	o = msgp.AppendBytes(o, []byte(z.ScheduleJSON))
 	// string "cursor_ms"
 	o = append(o, 0xa9, 0x63, 0x75, 0x72, 0x73, 0x6f, 0x72, 0x5f, 0x6d, 0x73)
 	o = msgp.AppendInt64(o, z.RecordedThroughMillis)
@@ -41,12 +41,12 @@ func (z *LocalSchedule) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "schedule":
 			{
 				var zb0002 []byte
-				zb0002, bts, err = msgp.ReadBytesBytes(bts, []byte(z.Schedule))
+				zb0002, bts, err = msgp.ReadBytesBytes(bts, []byte(z.ScheduleJSON))
 				if err != nil {
 					err = msgp.WrapError(err, "Schedule")
 					return
 				}
-				z.Schedule = job.JSON(zb0002)
+				z.ScheduleJSON = job.JSON(zb0002)
 			}
 		case "cursor_ms":
 			z.RecordedThroughMillis, bts, err = msgp.ReadInt64Bytes(bts)
@@ -68,7 +68,7 @@ func (z *LocalSchedule) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *LocalSchedule) Msgsize() (s int) {
-	s = 1 + 9 + msgp.BytesPrefixSize + len([]byte(z.Schedule)) + 10 + msgp.Int64Size
+	s = 1 + 9 + msgp.BytesPrefixSize + len([]byte(z.ScheduleJSON)) + 10 + msgp.Int64Size
 	return
 }
 
@@ -114,7 +114,7 @@ func (z *Schedules) MarshalMsg(b []byte) (o []byte, err error) {
 				// map header, size 2
 				// string "schedule"
 				o = append(o, 0x82, 0xa8, 0x73, 0x63, 0x68, 0x65, 0x64, 0x75, 0x6c, 0x65)
-				o = msgp.AppendBytes(o, []byte(z.LocalSchedules[za0001].Schedule))
+				o = msgp.AppendBytes(o, []byte(z.LocalSchedules[za0001].ScheduleJSON))
 				// string "cursor_ms"
 				o = append(o, 0xa9, 0x63, 0x75, 0x72, 0x73, 0x6f, 0x72, 0x5f, 0x6d, 0x73)
 				o = msgp.AppendInt64(o, z.LocalSchedules[za0001].RecordedThroughMillis)
@@ -184,12 +184,12 @@ func (z *Schedules) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					case "schedule":
 						{
 							var zb0004 []byte
-							zb0004, bts, err = msgp.ReadBytesBytes(bts, []byte(z.LocalSchedules[za0001].Schedule))
+							zb0004, bts, err = msgp.ReadBytesBytes(bts, []byte(z.LocalSchedules[za0001].ScheduleJSON))
 							if err != nil {
 								err = msgp.WrapError(err, "LocalSchedules", za0001, "Schedule")
 								return
 							}
-							z.LocalSchedules[za0001].Schedule = job.JSON(zb0004)
+							z.LocalSchedules[za0001].ScheduleJSON = job.JSON(zb0004)
 						}
 					case "cursor_ms":
 						z.LocalSchedules[za0001].RecordedThroughMillis, bts, err = msgp.ReadInt64Bytes(bts)
@@ -222,7 +222,7 @@ func (z *Schedules) UnmarshalMsg(bts []byte) (o []byte, err error) {
 func (z *Schedules) Msgsize() (s int) {
 	s = 1 + 8 + msgp.StringPrefixSize + len(z.ListVersion) + 7 + msgp.Int64Size + 5 + msgp.ArrayHeaderSize
 	for za0001 := range z.LocalSchedules {
-		s += 1 + 9 + msgp.BytesPrefixSize + len([]byte(z.LocalSchedules[za0001].Schedule)) + 10 + msgp.Int64Size
+		s += 1 + 9 + msgp.BytesPrefixSize + len([]byte(z.LocalSchedules[za0001].ScheduleJSON)) + 10 + msgp.Int64Size
 	}
 	return
 }

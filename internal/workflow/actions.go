@@ -108,7 +108,7 @@ func (s *step) title() string {
 		return a.signalName
 	case *callStep:
 		if raw, ok := a.handlerType.constantValue(); ok {
-			text, _ := jsonString(raw)
+			text, _ := decodeJSONString(raw)
 			return text
 		}
 	}

@@ -16,7 +16,7 @@ func Advance(d *Definition, r *job.Run, w Env) *Transition {
 // started the given number of jobs and runs. With zero, only steps that are already open can start again.
 func AdvanceUpTo(d *Definition, r *job.Run, w Env, starts int) *Transition {
 	t := &evaluator{
-		runView: newRunView(d, r, w), now: w.Now(), stepIsMutable: make([]bool, len(d.steps)), failedGroups: make([]bool, len(d.steps)),
+		runView: newRunView(d, r, w), now: w.Now(), stepIsMutable: make([]bool, len(d.steps)), groupHasFailure: make([]bool, len(d.steps)),
 		startBytesLeft: maxStartBytesPerTransition, startsLeft: starts,
 		transition: &Transition{RunTransition: model.RunTransition{ConsumedMessageCount: len(r.Inbox), Status: r.RunStatus}},
 	}
@@ -84,7 +84,7 @@ func (ev *evaluator) collectFailures() {
 func (ev *evaluator) advanceByState() {
 	switch ev.status.State {
 	case job.RunRunning:
-		ev.runSteps()
+		ev.advanceMainSteps()
 	case job.RunStopping:
 		if ev.scheduleSteps(false) == 0 {
 			ev.startCompensation()
@@ -101,17 +101,17 @@ func (ev *evaluator) advanceByState() {
 	}
 }
 
-// runSteps does steps until nothing more can begin.
-func (ev *evaluator) runSteps() {
+// advanceMainSteps does steps until nothing more can begin.
+func (ev *evaluator) advanceMainSteps() {
 	open := ev.scheduleSteps(false)
 	switch {
 	case ev.firstFailedStep != nil && (ev.def.onFailure != continueOnFailure || open == 0):
-		ev.stopRun(job.RunFailed, ev.firstFailedStep.Error)
+		ev.markRunStopping(job.RunFailed, ev.firstFailedStep.Error)
 	case open > 0 || ev.needsNextTransition:
 	default:
 		out, runErr := ev.computeRunOutput()
 		if runErr != nil {
-			ev.stopRun(job.RunFailed, runErr)
+			ev.markRunStopping(job.RunFailed, runErr)
 			return
 		}
 		ev.status.Outcome, ev.status.Output = job.RunCompleted, out
@@ -138,8 +138,8 @@ func (ev *evaluator) computeRunOutput() (job.JSON, *job.RunError) {
 	return out, nil
 }
 
-// stopRun has a run end without completing, once what has begun has ended. What waits doesn't any more.
-func (ev *evaluator) stopRun(outcome job.RunState, runErr *job.RunError) {
+// markRunStopping has a run end without completing, once what has begun has ended. What waits doesn't any more.
+func (ev *evaluator) markRunStopping(outcome job.RunState, runErr *job.RunError) {
 	ev.status.State, ev.status.Outcome, ev.status.Error = job.RunStopping, outcome, runErr
 	ev.status.PausedAt, ev.status.PausedBy = 0, ""
 	for _, s := range ev.def.steps {

@@ -107,7 +107,7 @@ func BenchmarkLoop(b *testing.B) {
 	if len(t.JobsToSubmit) != 100 {
 		b.Fatalf("%d jobs", len(t.JobsToSubmit))
 	}
-	w.item.Output = t.ItemLists[0].Items // the item also serves as the list's row
+	w.item.Output = t.ForeachItemLists[0].Items // the item also serves as the list's row
 	r = model.ApplyTransition(r, &t.RunTransition)
 	r.Inbox = []job.RunMessage{{Kind: job.RunStepEnded, Step: "each", Item: 5, Job: 7, State: job.StepCompleted}}
 	b.ReportAllocs()

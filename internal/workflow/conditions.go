@@ -59,9 +59,9 @@ func (c *EventConditionCache) RetainedBytes() int { return c.retainedBytes }
 // DecodeCost returns the total work of decoding the values that c has cached.
 func (c *EventConditionCache) DecodeCost() int { return c.decodeCost }
 
-// Add returns the condition of a step of the whole workflow d, or nil if the step does not wait for an
+// ConditionForStep returns the condition of a step of the whole workflow d, or nil if the step does not wait for an
 // event. It calls load only if the condition reads the run, and returns the error of load.
-func (c *EventConditionCache) Add(d *Definition, stepID string, load func() (*job.Run, Env, error)) (*EventCondition, error) {
+func (c *EventConditionCache) ConditionForStep(d *Definition, stepID string, load func() (*job.Run, Env, error)) (*EventCondition, error) {
 	s := d.stepsByID[stepID]
 	if s == nil || !s.waitsForEvent() {
 		return nil, nil //nolint:nilnil // documented above

@@ -59,13 +59,13 @@ func (ev *evaluator) cancel(m *job.RunMessage) {
 		ev.status.Reason = m.Text
 		ev.setFinalState(job.RunCancelled)
 	case job.RunRunning, job.RunPaused:
-		ev.stopRun(job.RunCancelled, nil)
+		ev.markRunStopping(job.RunCancelled, nil)
 		ev.status.Reason = m.Text
 		ev.stopOpenSteps(message, reason)
 	case job.RunStopping:
 		ev.stopOpenSteps(message, reason)
 	case job.RunFailed, job.RunCancelled, job.RunTimedOut:
-		if model.RetryCancelled(ev.run) {
+		if model.IsQueuedRetryCancelled(ev.run) {
 			ev.status.Reason = m.Text
 			ev.setFinalState(job.RunCancelled)
 		}
@@ -80,7 +80,7 @@ func (ev *evaluator) fireTimers() {
 	}
 	if d := ev.status.Deadline; d > 0 && d <= ev.now && ev.status.State == job.RunRunning {
 		text := fmt.Sprintf("the run took longer than %s", ev.def.Timeout)
-		ev.stopRun(job.RunTimedOut, &job.RunError{Kind: "timeout", Message: text})
+		ev.markRunStopping(job.RunTimedOut, &job.RunError{Kind: "timeout", Message: text})
 		ev.stopOpenSteps(text, text)
 	}
 	for i := range ev.def.steps {
@@ -107,7 +107,7 @@ func (ev *evaluator) fireStepTimer(s *step, st *job.RunStep) {
 		ev.endStep(s, st, job.StepCompleted, nil)
 	case *waitStep:
 		if a.continueOnTimeout {
-			ev.completeStep(s, st, job.JSON("null"))
+			ev.completeOrRepeatStep(s, st, job.JSON("null"))
 			st.Reason = "nothing came in time"
 			return
 		}
@@ -115,7 +115,7 @@ func (ev *evaluator) fireStepTimer(s *step, st *job.RunStep) {
 	case *approvalStep:
 		switch a.onTimeout {
 		case "approve":
-			ev.completeStep(s, st, approvalOutput(st.Votes))
+			ev.completeOrRepeatStep(s, st, approvalOutputJSON(st.Votes))
 		case "reject":
 			ev.endStep(s, st, job.StepFailed, &job.RunError{Step: s.id, Kind: "rejected", Message: fmt.Sprintf("nobody answered within %s, which counts as a rejection", a.timeout)})
 		default:

@@ -159,8 +159,8 @@ func (s *step) dependsOn(other *step, b *budget.Budget) bool {
 	return visit(s)
 }
 
-// checkVisibility says why what a step has given can't be known at a place; "" when it can.
-func checkVisibility(at exprContext, s *step, b *budget.Budget) string {
+// whyStepNotReferenceable says why what a step has given can't be known at a place; "" when it can.
+func whyStepNotReferenceable(at exprContext, s *step, b *budget.Budget) string {
 	switch {
 	case at.beforeStart:
 		return "the run has not begun here: only input is known"

@@ -29,7 +29,7 @@ func Explain(d *Definition, r *job.Run, w Env) (lines []string) {
 	case job.RunCompleted, job.RunFailed, job.RunCancelled, job.RunTimedOut:
 		addLine("It has ended: %s.", r.State)
 		if e := r.Error; e != nil {
-			addLine("%s%s", explanationPrefix(e.Step, e.Item), e.Message)
+			addLine("%s%s", formatStepPrefix(e.Step, e.Item), e.Message)
 		}
 		if d.CheckRetry(r) == nil {
 			addLine("orrery run retry %d has it go on where it failed.", r.ID)
@@ -79,7 +79,7 @@ func describeOutcome(outcome job.RunState) string {
 	}
 }
 
-func explanationPrefix(step string, item int64) string {
+func formatStepPrefix(step string, item int64) string {
 	switch {
 	case step == "":
 		return ""
@@ -91,7 +91,7 @@ func explanationPrefix(step string, item int64) string {
 
 // explainOpenStep says for what one step waits.
 func (v *runView) explainOpenStep(s *step, st *job.RunStep) string {
-	name := explanationPrefix(s.id, 0)
+	name := formatStepPrefix(s.id, 0)
 	until := ""
 	if st.Until > 0 {
 		until = ", until " + st.Until.String()

@@ -141,7 +141,7 @@ func (p *parser) parseAndResolveExpression(e *pendingExpression) {
 		if len(e.pathSegments) > 0 {
 			e.resultType = typeAtPath(v.typ, e.pathSegments)
 			if e.resultType == nil {
-				p.errorAt(e, 0, 0, "%s is %s and has no parts", strings.Join(names[:consumed], "."), typeName(v.typ))
+				p.errorAt(e, 0, 0, "%s is %s and has no parts", strings.Join(names[:consumed], "."), describeCELType(v.typ))
 				return
 			}
 		}
@@ -226,10 +226,10 @@ func (p *parser) checkResultType(e *pendingExpression) {
 	if e.wantType.Kind() == types.DoubleKind && e.resultType.Kind() == types.IntKind {
 		return
 	}
-	p.errorAt(e, 0, 0, "%s must be %s, and this is %s", e.fieldLabel, typeName(e.wantType), typeName(e.resultType))
+	p.errorAt(e, 0, 0, "%s must be %s, and this is %s", e.fieldLabel, describeCELType(e.wantType), describeCELType(e.resultType))
 }
 
-func typeName(t *cel.Type) string {
+func describeCELType(t *cel.Type) string {
 	switch t.Kind() {
 	case types.BoolKind:
 		return "true or false"
@@ -292,7 +292,7 @@ func rewriteCELError(message string) string {
 // evalJSON returns what an expression gives, as JSON.
 func (e *expression) evalJSON(sc *scope) (job.JSON, *evalError) {
 	if sc.expressionBudget == nil {
-		sc = sc.withBudget(maxValueCost)
+		sc = sc.withBudget(maxExpressionCost)
 	}
 	if !sc.expressionBudget.Spend(1) {
 		return nil, e.overBudgetError(sc)
@@ -346,7 +346,7 @@ func (e *expression) followPath(sc *scope, raw job.JSON) (job.JSON, *evalError) 
 			}
 			hint := textutil.DidYouMean(s.name, names[:min(len(names), 1000)])
 			if hint == "" && len(names) > 0 && len(names) <= 10 {
-				hint = "; it has " + truncateText(strings.Join(names, ", "))
+				hint = "; it has " + truncateStepMessage(strings.Join(names, ", "))
 			}
 			return nil, evalErrorf("%s: there is no %q in %s%s", e.shortText(), s.name, e.pathPrefix(i), hint)
 		}
@@ -414,7 +414,7 @@ func (e *expression) evalBool(sc *scope) (bool, *evalError) {
 	if sc.runView == nil { // a trigger
 		sc = sc.withBudget(maxTriggerCost)
 	} else {
-		sc = sc.withBudget(maxValueCost)
+		sc = sc.withBudget(maxExpressionCost)
 	}
 	if e.pathRoot == nil {
 		v, evalErr := e.eval(sc)
@@ -424,7 +424,7 @@ func (e *expression) evalBool(sc *scope) (bool, *evalError) {
 		if b, ok := v.(types.Bool); ok {
 			return bool(b), nil
 		}
-		return false, evalErrorf("%s must be true or false, and is %s", e.shortText(), typeName(v.Type().(*cel.Type)))
+		return false, evalErrorf("%s must be true or false, and is %s", e.shortText(), describeCELType(v.Type().(*cel.Type)))
 	}
 	raw, evalErr := e.evalJSON(sc)
 	if evalErr != nil {

@@ -80,20 +80,20 @@ func (p *parser) readInputSchema(n *yaml.Node, path string, open bool) *inputSch
 	if len(fieldErrs) > 0 {
 		return nil
 	}
-	in.schemaJSON, in.schema, in.typ = text, s, celType(text)
+	in.schemaJSON, in.schema, in.typ = text, s, celTypeOfSchema(text)
 	properties, _ := fieldOf(text, "properties")
 	var schemas []job.JSON
 	eachField(properties, func(name []byte, value job.JSON) {
-		in.fieldIndexByName[unquoted(name)], schemas = len(in.fieldNames), append(schemas, value)
-		p.declaredNameCount++
+		in.fieldIndexByName[unescapeJSONString(name)], schemas = len(in.fieldNames), append(schemas, value)
+		p.stepAndFieldNameCount++
 		def, _ := fieldOf(value, "default")
-		in.fieldNames, in.fieldTypes, in.fieldDefaults = append(in.fieldNames, unquoted(name)), append(in.fieldTypes, celType(value)), append(in.fieldDefaults, def)
+		in.fieldNames, in.fieldTypes, in.fieldDefaults = append(in.fieldNames, unescapeJSONString(name)), append(in.fieldTypes, celTypeOfSchema(value)), append(in.fieldDefaults, def)
 	})
 	other, present := fieldOf(text, "additionalProperties")
 	in.rejectsUnknownFields = present && string(other) == "false" || open && !whole
 	for i, def := range in.fieldDefaults {
 		if def != nil {
-			p.checkDefault(n, path, in.fieldNames[i], schemas[i], def)
+			p.checkInputFieldDefault(n, path, in.fieldNames[i], schemas[i], def)
 		}
 	}
 	return in
@@ -111,8 +111,8 @@ func (p *parser) compileSchema(text job.JSON) (*schema.Schema, []schema.FieldErr
 	return s, fieldErrs
 }
 
-// checkDefault finds defaults that don't fit.
-func (p *parser) checkDefault(n *yaml.Node, path, name string, own, def job.JSON) {
+// checkInputFieldDefault finds defaults that don't fit.
+func (p *parser) checkInputFieldDefault(n *yaml.Node, path, name string, own, def job.JSON) {
 	if bytes.Contains(own, []byte(`"$ref"`)) {
 		return // it is seen when a run begins
 	}
@@ -165,10 +165,10 @@ func (p *parser) expandShortInput(n *yaml.Node, path string, open bool) job.JSON
 	return append(out, '}')
 }
 
-// celType is what a schema says of a value's type.
-func celType(s job.JSON) *cel.Type {
+// celTypeOfSchema is what a schema says of a value's type.
+func celTypeOfSchema(s job.JSON) *cel.Type {
 	raw, _ := fieldOf(s, "type")
-	word, _ := jsonString(raw)
+	word, _ := decodeJSONString(raw)
 	switch word {
 	case "string":
 		return cel.StringType
@@ -180,7 +180,7 @@ func celType(s job.JSON) *cel.Type {
 		return cel.BoolType
 	case "array":
 		items, _ := fieldOf(s, "items")
-		return cel.ListType(celType(items))
+		return cel.ListType(celTypeOfSchema(items))
 	case "object":
 		return cel.MapType(cel.StringType, cel.DynType)
 	}
@@ -233,7 +233,7 @@ func (in *inputSchema) applyDefaults(input job.JSON) job.JSON {
 	}
 	present := make([]bool, len(in.fieldNames))
 	eachField(input, func(name []byte, _ job.JSON) {
-		if i, ok := in.fieldIndexByName[unquoted(name)]; ok {
+		if i, ok := in.fieldIndexByName[unescapeJSONString(name)]; ok {
 			present[i] = true
 		}
 	})

@@ -15,8 +15,8 @@ import (
 const (
 	// maxParseCost limits reading and compiling one definition.
 	maxParseCost = 5_000_000
-	// maxValueCost limits all expressions of one condition or template together.
-	maxValueCost = 500_000
+	// maxExpressionCost limits all expressions of one condition or template together.
+	maxExpressionCost = 500_000
 	// maxTriggerCost limits the condition of a trigger, which runs for every event of its type.
 	maxTriggerCost = 20_000
 	// yieldAfterCost is the work after which a transition leaves further messages, steps and items to the next one.
@@ -100,22 +100,22 @@ func (s *source) problemsAfterAbort() []api.WorkflowProblem {
 // compileCostPerByte is the worst-case cost of compiling a selector or key expression.
 const compileCostPerByte = 30
 
-func selectorCost(text string) int {
+func estimateSelectorCost(text string) int {
 	if selector.IsSimple(text) {
 		return len(text)
 	}
 	return 200 + compileCostPerByte*len(text)
 }
 
-// submissionCost returns the cost of validating a job, which compiles its selector and key expressions.
-func submissionCost(raw job.JSON) int {
+// estimateSubmissionCost returns the cost of validating a job, which compiles its selector and key expressions.
+func estimateSubmissionCost(raw job.JSON) int {
 	cost := 50 + len(raw)/copiedBytesPerCostUnit
 	eachField(raw, func(name []byte, value job.JSON) {
 		switch {
 		case string(name) == "payload":
 		case string(name) == "requires":
-			text, _ := jsonString(value)
-			cost += selectorCost(text)
+			text, _ := decodeJSONString(value)
+			cost += estimateSelectorCost(text)
 		case strings.HasSuffix(string(name), "key_from"), bytes.Contains(value, []byte(`"key_from"`)):
 			cost += 200 + compileCostPerByte*len(value)
 		}

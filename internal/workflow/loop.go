@@ -19,12 +19,12 @@ type LoopCache struct {
 	itemListsByStep map[string]*jsonArray
 	// itemNumberPages are numbers of items that are begun again or undone, in this order. They don't change while
 	// that is done, so they are looked up many at a time.
-	itemNumberPages map[itemQuery]itemPage
+	itemNumberPages map[itemPageKey]itemPage
 }
 
-// itemQuery says which items were looked up: of which step, and whether backwards.
-type itemQuery struct {
-	step       string
+// itemPageKey says which items were looked up: of which step, and whether backwards.
+type itemPageKey struct {
+	stepID     string
 	descending bool
 }
 
@@ -98,7 +98,7 @@ func (ev *evaluator) startLoop(s *step, st *job.RunStep) {
 		}
 		ev.recordItemList(s, raw)
 	}
-	items, evalErr := ev.loopItems(s, st)
+	items, evalErr := ev.loadLoopItems(s, st)
 	if evalErr != nil {
 		fail(expressionErrorKind, evalErr.message)
 		return
@@ -107,8 +107,8 @@ func (ev *evaluator) startLoop(s *step, st *job.RunStep) {
 	ev.advanceLoop(s, st)
 }
 
-// loopItems returns what a step is done for.
-func (ev *evaluator) loopItems(s *step, st *job.RunStep) (*jsonArray, *evalError) {
+// loadLoopItems returns what a step is done for.
+func (ev *evaluator) loadLoopItems(s *step, st *job.RunStep) (*jsonArray, *evalError) {
 	m := ev.env.LoopCache()
 	if m != nil && m.runRetryCount != ev.status.Retries {
 		*m = LoopCache{runRetryCount: ev.status.Retries}
@@ -142,12 +142,12 @@ func (ev *evaluator) recordedItemList(s *step, st *job.RunStep) (job.JSON, *eval
 	if raw, fixed := s.loop.items.constantValue(); fixed {
 		return raw, nil
 	}
-	for _, l := range slices.Backward(ev.transition.ItemLists) {
+	for _, l := range slices.Backward(ev.transition.ForeachItemLists) {
 		if l.StepID == s.id {
 			return l.Items, nil
 		}
 	}
-	if row := ev.env.Item(s.id, model.ItemListNumber); row != nil {
+	if row := ev.env.Item(s.id, model.ItemListRunItemNumber); row != nil {
 		return row.Output, nil
 	}
 	return ev.recordLegacyItemList(s, st)
@@ -172,7 +172,7 @@ func (ev *evaluator) recordLegacyItemList(s *step, st *job.RunStep) (job.JSON, *
 
 // recordItemList stores the list of a foreach step with this transition.
 func (ev *evaluator) recordItemList(s *step, raw job.JSON) {
-	ev.transition.ItemLists = append(ev.transition.ItemLists, model.ItemList{StepID: s.id, Items: raw})
+	ev.transition.ForeachItemLists = append(ev.transition.ForeachItemLists, model.ItemList{StepID: s.id, Items: raw})
 	ev.startBytesLeft -= len(raw)
 }
 
@@ -193,7 +193,7 @@ func (ev *evaluator) advanceLoop(s *step, st *job.RunStep) {
 	switch {
 	case st.State.Ended(), l.Running > 0, hasUnstarted && !spent && st.Stopping == 0 && (ev.status.State == job.RunPaused || ev.mayStart(s)):
 		return
-	case ev.itemsEndedInTransition(s):
+	case ev.hasNewlyEndedItems(s):
 		// What its items have given can be read when it is recorded.
 		ev.needsNextTransition = true
 		return
@@ -225,8 +225,8 @@ func (s *step) hasUnstartedItems(l *job.LoopProgress) bool {
 	return l.NextItem <= l.Total || l.RetryFromItem > 0
 }
 
-// itemsEndedInTransition reports whether items of a step have ended in this turn.
-func (ev *evaluator) itemsEndedInTransition(s *step) bool {
+// hasNewlyEndedItems reports whether items of a step have ended in this turn.
+func (ev *evaluator) hasNewlyEndedItems(s *step) bool {
 	return slices.ContainsFunc(ev.transition.EndedItems, func(it job.RunItem) bool { return it.Step == s.id })
 }
 
@@ -243,7 +243,7 @@ func (ev *evaluator) startItems(s *step, st *job.RunStep) {
 	if l.Running >= limit || !s.hasUnstartedItems(l) {
 		return
 	}
-	items, evalErr := ev.loopItems(source, ev.stepStates[source.indexInDefinition])
+	items, evalErr := ev.loadLoopItems(source, ev.stepStates[source.indexInDefinition])
 	if evalErr != nil {
 		st.Error = &job.RunError{Step: s.id, Kind: expressionErrorKind, Message: evalErr.message}
 		st.Stopping = job.StepFailed
@@ -309,9 +309,9 @@ func (ev *evaluator) findItem(id string, from int64, descending bool, states ...
 		m = new(LoopCache)
 	}
 	if m.itemNumberPages == nil {
-		m.itemNumberPages = make(map[itemQuery]itemPage)
+		m.itemNumberPages = make(map[itemPageKey]itemPage)
 	}
-	key, sign := itemQuery{id, descending}, int64(1)
+	key, sign := itemPageKey{id, descending}, int64(1)
 	if descending {
 		sign = -1
 	}
@@ -412,7 +412,7 @@ func (ev *evaluator) handleItemEnded(s *step, st *job.RunStep, m *job.RunMessage
 	st = ev.mutableStep(s)
 	st.Loop.Running--
 	if m.Error != nil && m.Error.Kind == compensatedErrorKind && ev.mayStart(s) && st.Stopping == 0 {
-		if items, evalErr := ev.loopItems(s, st); evalErr == nil {
+		if items, evalErr := ev.loadLoopItems(s, st); evalErr == nil {
 			ev.startItem(s, st, &scope{runView: ev.runView, loopItem: items.elementAt(int(m.Item - 1)), loopIndex: m.Item - 1})
 			return
 		}

@@ -74,11 +74,11 @@ func (ev *evaluator) handleStepEnded(m *job.RunMessage) {
 	}
 	switch {
 	case m.State == job.StepCompleted, s.compensatedStep != nil && m.Run != 0 && m.State == job.StepCancelled:
-		ev.completeStep(s, st, m.Payload)
+		ev.completeOrRepeatStep(s, st, m.Payload)
 	case m.Error != nil && m.Error.Kind == compensatedErrorKind && ev.mayStart(s):
 		ev.startStep(s)
 	default:
-		ev.failStep(s, st, m.State, m.Error)
+		ev.failOrRetryStep(s, st, m.State, m.Error)
 	}
 }
 
@@ -95,14 +95,14 @@ func (ev *evaluator) handleEvent(m *job.RunMessage) {
 	case ev.status.State != job.RunPaused && st.Until > 0 && st.Until <= ev.now && eventTime(m.Payload) > st.Until:
 		ev.fireStepTimer(s, st)
 	default:
-		ev.completeStep(s, ev.mutableStep(s), m.Payload)
+		ev.completeOrRepeatStep(s, ev.mutableStep(s), m.Payload)
 	}
 }
 
 // eventTime returns the timestamp of an event, or zero if it has none.
 func eventTime(event job.JSON) (at job.Time) {
 	raw, _ := fieldOf(event, "time")
-	text, _ := jsonString(raw)
+	text, _ := decodeJSONString(raw)
 	if at.UnmarshalText([]byte(text)) != nil {
 		return 0
 	}
@@ -118,7 +118,7 @@ func (ev *evaluator) handleSignal(m *job.RunMessage) {
 	}
 	for _, s := range ev.def.steps {
 		if a, ok := s.handler.(*waitStep); ok && a.signalName == m.Name && ev.isWaiting(s) && (m.Step == "" || m.Step == s.id) {
-			ev.completeStep(s, ev.mutableStep(s), orNull(m.Payload))
+			ev.completeOrRepeatStep(s, ev.mutableStep(s), orNull(m.Payload))
 			return
 		}
 	}
@@ -138,7 +138,7 @@ func (ev *evaluator) handleVote(m *job.RunMessage) {
 	}
 	if a.formSchema != nil && m.Approve {
 		m = new(*m)
-		m.Payload = a.formSchema.applyDefaults(a.formData(m))
+		m.Payload = a.formSchema.applyDefaults(a.formOrEmptyObject(m))
 	}
 	st = ev.mutableStep(s)
 	if runErr := ev.checkOutputSize(s, m.Payload, len(m.Payload)); runErr != nil { // Definition.CheckVote misses concurrent answers
@@ -151,7 +151,7 @@ func (ev *evaluator) handleVote(m *job.RunMessage) {
 		return
 	}
 	if len(st.Votes) >= a.Count {
-		ev.completeStep(s, st, approvalOutput(st.Votes))
+		ev.completeOrRepeatStep(s, st, approvalOutputJSON(st.Votes))
 	}
 }
 
@@ -160,13 +160,13 @@ func describeActor(name, reason string) (text string) {
 		text = " by " + name
 	}
 	if reason != "" {
-		text += ": " + truncateText(reason)
+		text += ": " + truncateStepMessage(reason)
 	}
 	return text
 }
 
-// approvalOutput is the output of an approval: who has approved, and what the last one has filled in.
-func approvalOutput(votes []job.Vote) job.JSON {
+// approvalOutputJSON is the output of an approval: who has approved, and what the last one has filled in.
+func approvalOutputJSON(votes []job.Vote) job.JSON {
 	var out struct {
 		By     []string `json:"by"`
 		Reason string   `json:"reason"`
@@ -211,15 +211,15 @@ func (a *approvalStep) checkVote(st *job.RunStep, m *job.RunMessage) *job.Error 
 		return job.Errorf(job.Conflict, "already_answered", "%s has answered already", firstNonEmpty(m.By, "somebody without a name"))
 	}
 	if a.formSchema != nil && m.Approve {
-		if fieldErrs := a.formSchema.schema.Check(a.formSchema.applyDefaults(a.formData(m))); len(fieldErrs) > 0 {
+		if fieldErrs := a.formSchema.schema.Check(a.formSchema.applyDefaults(a.formOrEmptyObject(m))); len(fieldErrs) > 0 {
 			return job.Errorf(job.Invalid, "invalid_form", "%s%s", describePointer(fieldErrs[0].Pointer, "the form "), fieldErrs[0].Detail)
 		}
 	}
 	return nil
 }
 
-// formData is what was filled in; nothing is an empty form.
-func (*approvalStep) formData(m *job.RunMessage) job.JSON {
+// formOrEmptyObject is what was filled in; nothing is an empty form.
+func (*approvalStep) formOrEmptyObject(m *job.RunMessage) job.JSON {
 	if len(m.Payload) == 0 {
 		return job.JSON("{}")
 	}

@@ -92,15 +92,15 @@ func ParseContext(ctx context.Context, text []byte, o Options) (_ *Definition, p
 		return nil, p.sortedProblems()
 	}
 	for _, body := range slices.Backward(p.loopBodies) {
-		body.finalize()
+		body.addCompensationsAndOrder()
 	}
-	d.finalize()
+	d.addCompensationsAndOrder()
 	d.estimatedHeapBytes = definitionOverheadBytes + 2*len(text) + parsedBytesPerCostUnit*src.budget.Used()
 	return d, nil
 }
 
-// finalize adds the steps that undo others, and puts all into their order. Those within it are complete.
-func (d *Definition) finalize() {
+// addCompensationsAndOrder adds the steps that undo others, and puts all into their order. Those within it are complete.
+func (d *Definition) addCompensationsAndOrder() {
 	for _, s := range d.steps {
 		switch a := s.handler.(type) {
 		case *callStep, *notifyStep:
@@ -155,17 +155,17 @@ func (p *parser) readDefinition(n *yaml.Node) {
 		case "on_failure":
 			d.onFailure = failurePolicy(p.readEnum(v, path, "on_failure", "stop", "continue", "compensate"))
 		case "defaults":
-			p.checkDefaults(v, path)
+			p.checkJobDefaults(v, path)
 		case "triggers":
 			p.readTriggers(v, path)
 		case "steps":
 			d.mainSteps = p.readStepList(v, path, "")
-			p.linkSteps(&d.mainSteps, nil, 0, v)
+			p.linkStepsAndNeeds(&d.mainSteps, nil, 0, v)
 		case "finally":
 			p.inFinally = true
 			d.finallySteps = p.readStepList(v, path, "finally")
 			p.inFinally = false
-			p.linkSteps(&d.finallySteps, nil, 0, v)
+			p.linkStepsAndNeeds(&d.finallySteps, nil, 0, v)
 		}
 		return true
 	})

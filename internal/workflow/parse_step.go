@@ -30,7 +30,7 @@ func stepKinds() []stepKind {
 	return []stepKind{
 		{"job", append([]string{"agents"}, work...), (*parser).readJob},
 		{"workflow", append([]string{"wait", "version", "timeout", "retry"}, work...), (*parser).readWorkflow},
-		{"steps", []string{"else", "timeout", "repeat", "foreach", "limit", "tolerate"}, (*parser).readSteps},
+		{"steps", []string{"else", "timeout", "repeat", "foreach", "limit", "tolerate"}, (*parser).readGroupOrLoopBody},
 		{"parallel", []string{"timeout"}, (*parser).readParallel},
 		{"switch", []string{"timeout"}, (*parser).readSwitch},
 		{"delay", nil, (*parser).readDelay},
@@ -114,8 +114,8 @@ func (p *parser) readStepList(n *yaml.Node, path, at string) branch {
 	return b
 }
 
-// linkSteps gives the steps of a list their list, once it stands where it stays.
-func (p *parser) linkSteps(b *branch, within *step, number int, nodes *yaml.Node) {
+// linkStepsAndNeeds gives the steps of a list their list, once it stands where it stays.
+func (p *parser) linkStepsAndNeeds(b *branch, within *step, number int, nodes *yaml.Node) {
 	for _, s := range b.steps {
 		s.containingList, s.parentGroup, s.branchIndex = b, within, number
 	}
@@ -158,7 +158,7 @@ func (p *parser) readStep(n *yaml.Node, path, defaultID string) *step {
 	s := &step{kind: k.keyword, definition: p.currentDef, indexInDefinition: len(p.currentDef.steps), isFinally: p.inFinally && p.currentDef.enclosingLoopStep == nil}
 	s.id = p.readID(n, path, k.keyword+"_"+defaultID)
 	p.stepsByID[s.id] = s
-	p.declaredNameCount++
+	p.stepAndFieldNameCount++
 	p.allSteps = append(p.allSteps, s)
 	p.currentDef.steps = append(p.currentDef.steps, s)
 	at := exprContext{step: s}

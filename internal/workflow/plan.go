@@ -49,7 +49,7 @@ func (p *planner) planBranch(b *branch, verdict, inheritedReason string) {
 				x.Items = int64(len(l.elementOffsets))
 			}
 		}
-		x.Reason = truncateTo(x.Reason, 512) // it can quote the input, and every nested step repeats it
+		x.Reason = sanitizeAndTruncate(x.Reason, 512) // it can quote the input, and every nested step repeats it
 		p.plannedSteps = append(p.plannedSteps, x)
 		p.planChildren(s, x)
 	}

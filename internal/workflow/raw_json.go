@@ -75,7 +75,7 @@ func eachField(raw job.JSON, f func(name []byte, value job.JSON)) {
 // fieldOf returns a field of an object; the last one counts if it is there twice, as everywhere.
 func fieldOf(raw job.JSON, name string) (found job.JSON, ok bool) {
 	eachField(raw, func(n []byte, value job.JSON) {
-		if string(n) == name || bytes.IndexByte(n, '\\') >= 0 && unquoted(n) == name {
+		if string(n) == name || bytes.IndexByte(n, '\\') >= 0 && unescapeJSONString(n) == name {
 			found, ok = value, true
 		}
 	})
@@ -84,11 +84,11 @@ func fieldOf(raw job.JSON, name string) (found job.JSON, ok bool) {
 
 // fieldNames returns the names of an object's fields.
 func fieldNames(raw job.JSON) (names []string) {
-	eachField(raw, func(n []byte, _ job.JSON) { names = append(names, unquoted(n)) })
+	eachField(raw, func(n []byte, _ job.JSON) { names = append(names, unescapeJSONString(n)) })
 	return names
 }
 
-func unquoted(name []byte) string {
+func unescapeJSONString(name []byte) string {
 	if bytes.IndexByte(name, '\\') < 0 {
 		return string(name)
 	}
@@ -158,14 +158,14 @@ func jsonTypeName(raw job.JSON) string {
 	return "null"
 }
 
-// jsonString returns the text of a JSON string.
-func jsonString(raw job.JSON) (string, bool) {
+// decodeJSONString returns the text of a JSON string.
+func decodeJSONString(raw job.JSON) (string, bool) {
 	i := skipSeparators(raw, 0)
 	if i >= len(raw) || raw[i] != '"' {
 		return "", false
 	}
 	end := skipValue(raw, i)
-	return unquoted(raw[i+1 : max(end-1, i+1)]), true
+	return unescapeJSONString(raw[i+1 : max(end-1, i+1)]), true
 }
 
 // appendQuoted appends a JSON string.

@@ -13,14 +13,14 @@ func (d *Definition) CheckRetry(r *job.Run) *job.Error {
 	if !r.State.Ended() || r.State == job.RunCompleted {
 		return job.Errorf(job.Conflict, "not_failed", "the run is %s; only one that has failed, was cancelled or timed out can go on", r.State)
 	}
-	if compensated, incomplete := newRunView(d, r, nil).compensationStatus(); compensated && !incomplete {
+	if compensated, incomplete := newRunView(d, r, nil).compensatedOrIncomplete(); compensated && !incomplete {
 		return job.Errorf(job.Conflict, "undone", "what the run did was undone, so there is nothing from where it could go on").WithHint("begin a new run with the same input")
 	}
 	return nil
 }
 
-// compensationStatus reports whether steps were undone, and whether some could not be.
-func (v *runView) compensationStatus() (compensated, incomplete bool) {
+// compensatedOrIncomplete reports whether steps were undone, and whether some could not be.
+func (v *runView) compensatedOrIncomplete() (compensated, incomplete bool) {
 	for _, s := range v.def.steps {
 		if st := v.stepStates[s.indexInDefinition]; s.compensatedStep != nil && st != nil {
 			compensated = compensated || st.State == job.StepCompleted || st.Loop != nil && st.Loop.Completed > 0
@@ -37,10 +37,10 @@ func (ev *evaluator) retry(m *job.RunMessage) {
 	if h.State == job.RunCompleted && ev.run.Parent != nil {
 		ev.transition.RunEnded = true // it was retried by itself, and now its parent waits for the result
 	}
-	if !h.State.Ended() || h.State == job.RunCompleted || model.RetryCancelled(ev.run) {
+	if !h.State.Ended() || h.State == job.RunCompleted || model.IsQueuedRetryCancelled(ev.run) {
 		return
 	}
-	compensated, incomplete := ev.compensationStatus()
+	compensated, incomplete := ev.compensatedOrIncomplete()
 	if compensated && !incomplete {
 		if ev.run.Parent != nil { // the run that waits for it begins another one
 			h.Error = &job.RunError{Kind: compensatedErrorKind, Message: "what it had done was undone"}
@@ -68,7 +68,7 @@ func (ev *evaluator) retry(m *job.RunMessage) {
 		}
 	}
 	ev.firstFailedStep, ev.failedFinallyStep = nil, nil
-	clear(ev.failedGroups)
+	clear(ev.groupHasFailure)
 	for _, s := range ev.def.steps {
 		if st := ev.stepStates[s.indexInDefinition]; st != nil && st.State.Unsuccessful() {
 			ev.propagateFailure(s, st)

@@ -99,7 +99,7 @@ func (ev *evaluator) startOrSkipPendingStep(s *step) {
 // failedEnclosingGroup returns a group around a step in which nothing more begins; nil for none.
 func (ev *evaluator) failedEnclosingGroup(s *step) *step {
 	for in := s.parentGroup; in != nil; in = in.parentGroup {
-		if ev.failedGroups[in.indexInDefinition] && ev.def.onFailure != continueOnFailure {
+		if ev.groupHasFailure[in.indexInDefinition] && ev.def.onFailure != continueOnFailure {
 			return in
 		}
 	}

@@ -31,7 +31,7 @@ func TestSchema(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		for _, f := range s.Check(toJSON(t, string(text))) {
+		for _, f := range s.Check(yamlToJSON(t, string(text))) {
 			t.Errorf("%s: %s %s", filepath.Base(name), f.Pointer, f.Detail)
 		}
 	}
@@ -39,7 +39,7 @@ func TestSchema(t *testing.T) {
 		"workflow: w\nsteps: []", "workflow: w\nstep: [{job: x}]", "workflow: w\nsteps: [{job: x, proirity: 3}]", "workflow: w\nsteps: [{id: a}]",
 		"workflow: w\nsteps: [{parallel: {a: [{jobb: x}]}}]", "workflow: w\nsteps: [{job: x, on_error: ignore}]",
 	} {
-		if len(s.Check(toJSON(t, text))) == 0 {
+		if len(s.Check(yamlToJSON(t, text))) == 0 {
 			t.Errorf("the schema takes %q", text)
 		}
 		if d, _ := workflow.Parse([]byte(text), workflow.Options{}); d != nil {
@@ -73,7 +73,7 @@ func TestSchema_fields(t *testing.T) {
 	}
 }
 
-func toJSON(t *testing.T, text string) []byte {
+func yamlToJSON(t *testing.T, text string) []byte {
 	t.Helper()
 	var v any
 	if err := yaml.Unmarshal([]byte(text), &v); err != nil {

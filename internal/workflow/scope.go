@@ -24,9 +24,9 @@ type runView struct {
 	decodedValues map[*variable]decodedValue
 	// decodedValuesCost is the cost of decoding all of them, which also measures their memory.
 	decodedValuesCost int
-	// inputFields indexes the fields of indexedInput, a large input.
-	inputFields  map[string]job.JSON
-	indexedInput job.JSON
+	// inputFields indexes the fields of inputFieldsSource, a large input.
+	inputFields       map[string]job.JSON
+	inputFieldsSource job.JSON
 	// cachedOutputs is the last result of Env.ItemOutputs, which was for cachedOutputsStep.
 	cachedOutputs     job.JSON
 	cachedOutputsStep *step
@@ -186,12 +186,12 @@ func (v *runView) inputField(name string) (job.JSON, bool) {
 	if len(in) < large {
 		return fieldOf(in, name)
 	}
-	if v.inputFields == nil || &v.indexedInput[0] != &in[0] { // a retry may replace the input
+	if v.inputFields == nil || &v.inputFieldsSource[0] != &in[0] { // a retry may replace the input
 		if !v.transitionBudget.Spend(len(in) / copiedBytesPerCostUnit) {
 			return fieldOf(in, name)
 		}
-		v.indexedInput, v.inputFields = in, make(map[string]job.JSON)
-		eachField(in, func(name []byte, value job.JSON) { v.inputFields[unquoted(name)] = value })
+		v.inputFieldsSource, v.inputFields = in, make(map[string]job.JSON)
+		eachField(in, func(name []byte, value job.JSON) { v.inputFields[unescapeJSONString(name)] = value })
 		v.conditionCache.addCachedBytes(len(in)+inputFieldOverheadBytes*len(v.inputFields), 0)
 	}
 	raw, ok := v.inputFields[name]
@@ -227,7 +227,7 @@ func (sc *scope) variableValue(v *variable) (any, *evalError) {
 	if x.cost > 0 {
 		sc.expressionBudget.SpendWithoutParent(x.cost)
 	} else if x.cost = expr.DecodeCost(raw); sc.expressionBudget.Spend(x.cost) {
-		if cacheable && (at.decodedValues == nil || at.decodedValuesCost+x.cost > maxValueCost) {
+		if cacheable && (at.decodedValues == nil || at.decodedValuesCost+x.cost > maxExpressionCost) {
 			at.decodedValues, at.decodedValuesCost = make(map[*variable]decodedValue), 0
 		}
 		if x.value = expr.DecodeJSON(raw, v.typ); cacheable {

@@ -42,7 +42,7 @@ func TestScripts(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			got := (&script{t: t}).run(string(text))
+			got := (&scriptRunner{t: t}).run(string(text))
 			if got == string(text) {
 				return
 			}
@@ -68,8 +68,8 @@ func firstDifference(want, got string) string {
 	return "one is longer"
 }
 
-// script is one that is being run.
-type script struct {
+// scriptRunner is one that is being run.
+type scriptRunner struct {
 	t           *testing.T
 	currentDef  *workflow.Definition
 	definitions map[string]*workflow.Definition
@@ -79,12 +79,12 @@ type script struct {
 		run job.ID
 		msg job.RunMessage
 	}
-	// previousJobs are those that have done a step before the newest one.
-	previousJobs map[string][]job.ID
+	// endedJobIDsByStep are those that have done a step before the newest one.
+	endedJobIDsByStep map[string][]job.ID
 }
 
 // run runs the commands and returns the script as it should be.
-func (s *script) run(text string) string {
+func (s *scriptRunner) run(text string) string {
 	var out strings.Builder
 	for text != "" {
 		command, rest, ok := strings.Cut(text, "\n----\n")
@@ -109,9 +109,11 @@ func (s *script) run(text string) string {
 	return out.String()
 }
 
-func (s *script) printf(format string, args ...any) { fmt.Fprintf(&s.output, format+"\n", args...) }
+func (s *scriptRunner) printf(format string, args ...any) {
+	fmt.Fprintf(&s.output, format+"\n", args...)
+}
 
-func (s *script) runCommand(text string) {
+func (s *scriptRunner) runCommand(text string) {
 	first, below, _ := strings.Cut(text, "\n")
 	words := strings.SplitN(first, " ", 3)
 	id := job.ID(1)
@@ -183,7 +185,7 @@ func (s *script) runCommand(text string) {
 	}
 }
 
-func (s *script) define(text string) {
+func (s *scriptRunner) define(text string) {
 	d, problems := workflow.Parse([]byte(text), workflow.Options{})
 	for _, p := range problems {
 		s.printf("%d:%d: %s", p.Line, p.Column, p.Message)
@@ -198,7 +200,7 @@ func (s *script) define(text string) {
 	s.printf("ok")
 }
 
-func (s *script) start(input job.JSON) {
+func (s *scriptRunner) start(input job.JSON) {
 	in, fieldErrs := s.currentDef.ValidateInput(input)
 	for _, f := range fieldErrs {
 		s.printf("%s", f.Error())
@@ -206,7 +208,7 @@ func (s *script) start(input job.JSON) {
 	if len(fieldErrs) > 0 {
 		return
 	}
-	s.previousJobs = make(map[string][]job.ID)
+	s.endedJobIDsByStep = make(map[string][]job.ID)
 	s.simulator = &workflowtest.Simulator{
 		Workflows: s.definitions, OnTransition: s.printTransition,
 		Execute: func(workflowtest.Work) workflowtest.Outcome { return workflowtest.Outcome{Hangs: true} },
@@ -217,7 +219,7 @@ func (s *script) start(input job.JSON) {
 }
 
 // stepEndedMessage makes the message of what did a step.
-func (s *script) stepEndedMessage(id job.ID, words []string) job.RunMessage {
+func (s *scriptRunner) stepEndedMessage(id job.ID, words []string) job.RunMessage {
 	name, item := words[1], int64(0)
 	if before, after, ok := strings.Cut(words[1], "["); ok {
 		name = before
@@ -243,32 +245,32 @@ func (s *script) stepEndedMessage(id job.ID, words []string) job.RunMessage {
 	}
 	key := fmt.Sprint(id, words[1])
 	if words[0] == "late" {
-		m.Job = s.previousJobs[key][0]
+		m.Job = s.endedJobIDsByStep[key][0]
 	}
-	if jobs := s.previousJobs[key]; len(jobs) == 0 || jobs[len(jobs)-1] != m.Job {
-		s.previousJobs[key] = append(jobs, m.Job)
+	if jobs := s.endedJobIDsByStep[key]; len(jobs) == 0 || jobs[len(jobs)-1] != m.Job {
+		s.endedJobIDsByStep[key] = append(jobs, m.Job)
 	}
 	return m
 }
 
 // printTransition says what a turn has changed.
-func (s *script) printTransition(_ *workflow.Definition, before, after *job.Run, t *workflow.Transition) {
-	s.printf("run %d %s%s%s", after.ID, after.State, errorText(after.Error), valueText(" ->", after.Output))
+func (s *scriptRunner) printTransition(_ *workflow.Definition, before, after *job.Run, t *workflow.Transition) {
+	s.printf("run %d %s%s%s", after.ID, after.State, formatErrorSuffix(after.Error), formatValueSuffix(" ->", after.Output))
 	for i := range t.ChangedSteps {
 		s.printStep(&t.ChangedSteps[i])
 	}
 	for i := range t.EndedItems {
-		s.printf("  %s[%d] %s%s%s", t.EndedItems[i].Step, t.EndedItems[i].Item, t.EndedItems[i].State, errorText(t.EndedItems[i].Error), valueText(" ->", t.EndedItems[i].Output))
+		s.printf("  %s[%d] %s%s%s", t.EndedItems[i].Step, t.EndedItems[i].Item, t.EndedItems[i].State, formatErrorSuffix(t.EndedItems[i].Error), formatValueSuffix(" ->", t.EndedItems[i].Output))
 	}
 	for _, j := range t.JobsToSubmit {
 		requires := ""
 		if j.Template.Requires != "" {
 			requires = " on " + j.Template.Requires
 		}
-		s.printf("  + job %s %s%s%s", workflowtest.StartedStep{Step: j.Step, Item: j.Item}, j.Template.Type, requires, valueText(" with", j.Template.Payload))
+		s.printf("  + job %s %s%s%s", workflowtest.StartedStep{Step: j.Step, Item: j.Item}, j.Template.Type, requires, formatValueSuffix(" with", j.Template.Payload))
 	}
 	for _, c := range t.RunsToStart {
-		s.printf("  + run %s %s%s", workflowtest.StartedStep{Step: c.Step, Item: c.Item}, c.Workflow, valueText(" with", c.Input))
+		s.printf("  + run %s %s%s", workflowtest.StartedStep{Step: c.Step, Item: c.Item}, c.Workflow, formatValueSuffix(" with", c.Input))
 	}
 	for _, o := range t.RunsToReopen {
 		s.printf("  + run %d goes on for %s to %s", o.Run, workflowtest.StartedStep{Step: o.Step, Item: o.Item}, map[job.RunMessageKind]string{job.RunCompensate: "undo", job.RunRetry: "try again"}[o.MessageKind])
@@ -281,7 +283,7 @@ func (s *script) printTransition(_ *workflow.Definition, before, after *job.Run,
 	}
 }
 
-func (s *script) printStep(st *job.RunStep) {
+func (s *scriptRunner) printStep(st *job.RunStep) {
 	if st.Cleared() {
 		s.printf("  %s is forgotten", st.ID)
 		return
@@ -293,24 +295,24 @@ func (s *script) printStep(st *job.RunStep) {
 	if st.Reason != "" {
 		reason = ", " + st.Reason
 	}
-	s.printf("  %s %s%s%s%s%s", st.ID, st.State, loop, reason, errorText(st.Error), valueText(" ->", st.Output))
+	s.printf("  %s %s%s%s%s%s", st.ID, st.State, loop, reason, formatErrorSuffix(st.Error), formatValueSuffix(" ->", st.Output))
 }
 
-func (s *script) printRun(r *job.Run) {
-	s.printf("%s%s%s", r.State, errorText(r.Error), valueText(" ->", r.Output))
+func (s *scriptRunner) printRun(r *job.Run) {
+	s.printf("%s%s%s", r.State, formatErrorSuffix(r.Error), formatValueSuffix(" ->", r.Output))
 	for i := range r.Steps {
 		s.printStep(&r.Steps[i])
 	}
 }
 
-func errorText(e *job.RunError) string {
+func formatErrorSuffix(e *job.RunError) string {
 	if e == nil {
 		return ""
 	}
 	return fmt.Sprintf(" (%s: %s)", e.Kind, e.Message)
 }
 
-func valueText(word string, raw job.JSON) string {
+func formatValueSuffix(word string, raw job.JSON) string {
 	if raw == nil {
 		return ""
 	}

@@ -36,8 +36,8 @@ type source struct {
 	problems    []api.WorkflowProblem
 	// budget limits the work of Parse. It is nil while the YAML is read.
 	budget *budget.Budget
-	// declaredNameCount is the number of declared steps and fields, which a suggestion in a problem may search.
-	declaredNameCount int
+	// stepAndFieldNameCount is the number of declared steps and fields, which a suggestion in a problem may search.
+	stepAndFieldNameCount int
 }
 
 // readSource parses YAML, of which JSON is a part. Nil means that there are problems.
@@ -158,7 +158,7 @@ func (s *source) addProblem(line, column int, path, format string, args ...any) 
 	message := fmt.Sprintf(format, args...)
 	s.problems = append(s.problems, api.WorkflowProblem{Line: line, Column: column, Path: path, Message: message})
 	// Finding the position and a suggestion has read the text and all names.
-	s.spendOrAbort(1000 + len(message) + len(path) + len(s.raw)/20 + 100*s.declaredNameCount)
+	s.spendOrAbort(1000 + len(message) + len(path) + len(s.raw)/20 + 100*s.stepAndFieldNameCount)
 }
 
 // errorf adds a problem with a value.

@@ -39,7 +39,7 @@ func (g *groupStep) start(_ *evaluator, s *step, sc *scope, st *job.RunStep) *ev
 func (p *parser) attachBranches(s *step, lists []branch, nodes []*yaml.Node) {
 	s.branches = lists
 	for i := range s.branches {
-		p.linkSteps(&s.branches[i], s, i, nodes[i])
+		p.linkStepsAndNeeds(&s.branches[i], s, i, nodes[i])
 	}
 }
 

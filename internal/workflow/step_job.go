@@ -32,7 +32,7 @@ func (j *jobStep) start(t *evaluator, s *step, sc *scope, st *job.RunStep) *eval
 		if evalErr != nil {
 			return evalErr
 		}
-		t.transitionBudget.Spend(submissionCost(raw))
+		t.transitionBudget.Spend(estimateSubmissionCost(raw))
 		if inlineBudget(t.env).Err() != nil {
 			return evalErrorf("the job exceeds the work limit")
 		}
@@ -49,7 +49,7 @@ func (j *jobStep) start(t *evaluator, s *step, sc *scope, st *job.RunStep) *eval
 		tmpl.Payload = raw
 	}
 	if s.loop != nil && s.loop.perAgent {
-		id, _ := jsonString(sc.loopItem)
+		id, _ := decodeJSONString(sc.loopItem)
 		if tmpl == j.staticTemplate {
 			tmpl = new(*j.staticTemplate)
 		}
@@ -110,7 +110,7 @@ func (p *parser) readSubmission(n, v *yaml.Node, path string, stepFieldNames []s
 	}
 	a := &jobStep{parseSubmission: p.options.ParseSubmission}
 	node := &yaml.Node{Kind: yaml.MappingNode, Content: fields, Line: n.Line, Column: n.Column}
-	p.checkSubmission(node, path, a)
+	p.parseStaticSubmission(node, path, a)
 	before := len(p.pendingExpressions)
 	whole := p.readTemplate(node, at, path)
 	fixed := len(p.pendingExpressions) == before
@@ -135,8 +135,8 @@ func (p *parser) readSubmission(n, v *yaml.Node, path string, stepFieldNames []s
 	return a
 }
 
-// checkSubmission reads what of a submission is not computed, and keeps the job.
-func (p *parser) checkSubmission(n *yaml.Node, path string, a *jobStep) {
+// parseStaticSubmission reads what of a submission is not computed, and keeps the job.
+func (p *parser) parseStaticSubmission(n *yaml.Node, path string, a *jobStep) {
 	fixed := *n
 	fixed.Content = nil
 	for i := 0; i+1 < len(n.Content); i += 2 {
@@ -151,7 +151,7 @@ func (p *parser) checkSubmission(n *yaml.Node, path string, a *jobStep) {
 	if !ok {
 		return
 	}
-	p.spendOrAbort(submissionCost(raw))
+	p.spendOrAbort(estimateSubmissionCost(raw))
 	tmpl, fieldErrs := a.parseSubmission(raw)
 	for _, f := range fieldErrs {
 		name := strings.TrimPrefix(f.Pointer, "/")
@@ -168,8 +168,8 @@ func hasExpression(n *yaml.Node) bool {
 	return n.Kind == yaml.ScalarNode && strings.Contains(n.Value, "${{") || slices.ContainsFunc(n.Content, hasExpression)
 }
 
-// checkDefaults reads what all jobs have, as if it were a job.
-func (p *parser) checkDefaults(n *yaml.Node, path string) {
+// checkJobDefaults reads what all jobs have, as if it were a job.
+func (p *parser) checkJobDefaults(n *yaml.Node, path string) {
 	if n.Kind != yaml.MappingNode {
 		p.errorf(n, path, "defaults must be an object with fields of jobs, such as queue")
 		return
@@ -209,8 +209,8 @@ func describePointer(pointer, whole string) string {
 func (p *parser) readSelector(n *yaml.Node, at exprContext, path string) *template {
 	t := p.readTemplate(n, at, path)
 	if raw, ok := t.constantValue(); ok {
-		text, isText := jsonString(raw)
-		p.spendOrAbort(selectorCost(text))
+		text, isText := decodeJSONString(raw)
+		p.spendOrAbort(estimateSelectorCost(text))
 		if !isText {
 			p.errorf(n, path, "%s must be a selector such as env=prod", path)
 		} else if _, err := selector.Parse(text); err != nil {

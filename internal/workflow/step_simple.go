@@ -23,7 +23,7 @@ type logStep struct{ text *template }
 
 func (s *logStep) start(_ *evaluator, _ *step, sc *scope, st *job.RunStep) *evalError {
 	text, evalErr := s.text.renderText(sc)
-	st.State, st.Reason = job.StepCompleted, truncateText(text)
+	st.State, st.Reason = job.StepCompleted, truncateStepMessage(text)
 	return evalErr
 }
 
@@ -36,7 +36,7 @@ type failStep struct{ text *template }
 
 func (f *failStep) start(_ *evaluator, s *step, sc *scope, st *job.RunStep) *evalError {
 	text, evalErr := f.text.renderText(sc)
-	st.State, st.Error = job.StepFailed, &job.RunError{Step: s.id, Kind: "fail", Message: truncateText(text)}
+	st.State, st.Error = job.StepFailed, &job.RunError{Step: s.id, Kind: "fail", Message: truncateStepMessage(text)}
 	return evalErr
 }
 
@@ -78,7 +78,7 @@ func (p *parser) readCompensation(s *step, n *yaml.Node, path string) {
 			a.input = p.readTemplate(with, at, joinPath(path, "with"))
 		}
 		if v := mappingValue(n, "version"); v != nil {
-			a.version = p.readInt(v, joinPath(path, "version"), job.MaxWorkflowVersion)
+			a.version = p.readInt(v, joinPath(path, "version"), job.HighestWorkflowVersion)
 		}
 		u.handler = a
 	default:

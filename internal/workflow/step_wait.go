@@ -21,7 +21,7 @@ func (s *delayStep) start(t *evaluator, _ *step, sc *scope, st *job.RunStep) *ev
 		if evalErr != nil {
 			return evalErr
 		}
-		text, _ := jsonString(raw)
+		text, _ := decodeJSONString(raw)
 		if err := st.Until.UnmarshalText([]byte(text)); err != nil || st.Until == 0 {
 			return evalErrorf("%s must be a time such as 2027-01-31T08:00:00Z, and is %.100s", s.until.shortText(), raw)
 		}
@@ -83,7 +83,7 @@ func (w *waitStep) start(t *evaluator, _ *step, _ *scope, st *job.RunStep) *eval
 	st.Reason = "waits for the signal " + w.signalName
 	for i, s := range t.status.Signals {
 		if s.Name == w.signalName {
-			t.status.Signals = withoutIndex(t.status.Signals, i)
+			t.status.Signals = copyWithoutElement(t.status.Signals, i)
 			st.State, st.Output, st.Reason = job.StepCompleted, orNull(s.Payload), ""
 			return nil
 		}
@@ -110,8 +110,8 @@ func (ev *evaluator) eventMayBePending(s *step, st *job.RunStep) bool {
 	return ok && s.waitsForEvent() && !w.MayTimeOut(st)
 }
 
-// withoutIndex returns a list without one of its values; the list itself is not touched.
-func withoutIndex[T any](all []T, i int) []T {
+// copyWithoutElement returns a list without one of its values; the list itself is not touched.
+func copyWithoutElement[T any](all []T, i int) []T {
 	rest := append(make([]T, 0, len(all)-1), all[:i]...)
 	return append(rest, all[i+1:]...)
 }
@@ -173,7 +173,7 @@ func (a *approvalStep) start(t *evaluator, _ *step, sc *scope, st *job.RunStep) 
 		if evalErr != nil {
 			return evalErr
 		}
-		st.Reason = truncateText(text)
+		st.Reason = truncateStepMessage(text)
 	}
 	if a.timeout > 0 {
 		st.Until = t.now.Add(a.timeout)

@@ -36,7 +36,7 @@ func (p *parser) readWorkflow(s *step, n, v *yaml.Node, path string) stepHandler
 		a.input = p.readTemplate(with, exprContext{step: s, hasItem: s.loop != nil}, joinPath(path, "with"))
 	}
 	if w := mappingValue(n, "version"); w != nil {
-		a.version = p.readInt(w, joinPath(path, "version"), job.MaxWorkflowVersion)
+		a.version = p.readInt(w, joinPath(path, "version"), job.HighestWorkflowVersion)
 	}
 	if w := mappingValue(n, "wait"); w != nil {
 		a.detached = !p.readBool(w, joinPath(path, "wait"))
@@ -58,8 +58,8 @@ func (b *loopBodyStep) start(t *evaluator, s *step, sc *scope, st *job.RunStep) 
 	return t.startChild(s, sc, ChildRun{LoopBodyStepID: s.id, Workflow: t.run.Workflow, Version: t.run.Version, Input: in, BodyStepCount: b.body.StepCount()})
 }
 
-// readSteps reads a list of steps: done once they are a group, otherwise a definition of their own.
-func (p *parser) readSteps(s *step, n, v *yaml.Node, path string) stepHandler {
+// readGroupOrLoopBody reads a list of steps: done once they are a group, otherwise a definition of their own.
+func (p *parser) readGroupOrLoopBody(s *step, n, v *yaml.Node, path string) stepHandler {
 	if s.loop == nil && s.repeat == nil {
 		return p.readGroup(s, n, v, path)
 	}
@@ -71,7 +71,7 @@ func (p *parser) readSteps(s *step, n, v *yaml.Node, path string) stepHandler {
 	p.currentDef = d
 	p.loopBodies = append(p.loopBodies, d)
 	d.mainSteps = p.readStepList(v, joinPath(path, "steps"), s.id)
-	p.linkSteps(&d.mainSteps, nil, 0, v)
+	p.linkStepsAndNeeds(&d.mainSteps, nil, 0, v)
 	p.currentDef = outer
 	return &loopBodyStep{d}
 }

@@ -44,7 +44,7 @@ func (t *template) render(sc *scope) (job.JSON, *evalError) {
 	if raw, ok := t.constantValue(); ok {
 		return raw, nil
 	}
-	limit := maxValueCost
+	limit := maxExpressionCost
 	if t.actionBudgetOwner != nil {
 		limit = min(limit, maxActionCost/t.actionBudgetOwner.actionTemplateCount)
 	}
@@ -91,7 +91,7 @@ func (t *template) renderText(sc *scope) (string, *evalError) {
 	if evalErr != nil {
 		return "", evalErr
 	}
-	if s, ok := jsonString(raw); ok {
+	if s, ok := decodeJSONString(raw); ok {
 		return s, nil
 	}
 	return string(raw), nil
@@ -188,7 +188,7 @@ func (b *templateBuilder) appendScalar(n *yaml.Node, path string) {
 		b.pendingJSON = appendQuoted(b.pendingJSON, n.Value)
 		return
 	}
-	pieces := b.parser.splitText(n, path)
+	pieces := b.parser.splitAtExpressions(n, path)
 	if len(pieces) == 1 && pieces[0].isExpression {
 		if e := b.parser.readExpression(n, pieces[0], b.context, path, nil, ""); e != nil {
 			b.appendExpression(e, false)
@@ -233,8 +233,8 @@ type textPiece struct {
 	offset       int // where the expression begins in the text, in bytes
 }
 
-// splitText splits a text at its expressions. $${{ is ${{ itself.
-func (p *parser) splitText(n *yaml.Node, path string) (all []textPiece) {
+// splitAtExpressions splits a text at its expressions. $${{ is ${{ itself.
+func (p *parser) splitAtExpressions(n *yaml.Node, path string) (all []textPiece) {
 	text, from := n.Value, 0
 	var plain strings.Builder
 	for {
@@ -313,7 +313,7 @@ func (p *parser) readRequiredExpression(n *yaml.Node, at exprContext, path, in s
 		return nil
 	}
 	if strings.Contains(n.Value, "${{") {
-		if pieces := p.splitText(n, path); len(pieces) == 1 && pieces[0].isExpression {
+		if pieces := p.splitAtExpressions(n, path); len(pieces) == 1 && pieces[0].isExpression {
 			return p.readExpression(n, pieces[0], at, path, want, in)
 		}
 		p.errorf(n, path, "%s must be one expression and nothing beside it", in)

@@ -19,7 +19,7 @@ type Env interface {
 	// ItemNumbers returns the numbers of items of a step that are in a state. With n > 0 they are the first
 	// n behind from, ascending; with n < 0 the last -n before from, descending.
 	ItemNumbers(step string, state job.RunStepState, from int64, n int) []int64
-	// Item returns an item of a step, or nil if it has not started. Item model.ItemListNumber holds
+	// Item returns an item of a step, or nil if it has not started. Item model.ItemListRunItemNumber holds
 	// the step's model.ItemList.
 	Item(step string, item int64) *job.RunItem
 	// ConnectedAgentIDs returns the ids of the agents that a selector names and that are connected, in a

@@ -30,10 +30,10 @@ type evaluator struct {
 	changedSteps  []*step
 	// endedItems are the items that have ended in this turn.
 	endedItems map[job.StepRef]bool
-	// failedGroups marks the groups in which a failure prevents further starts. firstFailedStep is
+	// groupHasFailure marks the groups in which a failure prevents further starts. firstFailedStep is
 	// the first step whose failure fails the run, and failedFinallyStep the first such step in
 	// finally.
-	failedGroups                       []bool
+	groupHasFailure                    []bool
 	firstFailedStep, failedFinallyStep *job.RunStep
 	// startBytesLeft and startsLeft limit what this transition may still start. needsNextTransition
 	// is set if work remains that can be done immediately.
@@ -140,8 +140,8 @@ func (ev *evaluator) skipStep(s *step, reason string, runErr *job.RunError) {
 	st.Reason = reason
 }
 
-// failStep has a step end that could not be done, or tries it again.
-func (ev *evaluator) failStep(s *step, st *job.RunStep, state job.RunStepState, runErr *job.RunError) {
+// failOrRetryStep has a step end that could not be done, or tries it again.
+func (ev *evaluator) failOrRetryStep(s *step, st *job.RunStep, state job.RunStepState, runErr *job.RunError) {
 	if runErr == nil {
 		runErr = &job.RunError{Kind: "run", Message: "it ended as " + state.String()}
 	}
@@ -159,14 +159,14 @@ func (ev *evaluator) failStep(s *step, st *job.RunStep, state job.RunStepState, 
 	if st.ConsecutiveFailures++; st.ConsecutiveFailures < s.maxAttempts && (ev.status.State == job.RunRunning || ev.status.State == job.RunPaused || ev.status.State == job.RunFinishing) {
 		st.State, st.Error = job.StepWaiting, runErr
 		st.Until = ev.now.Add(max(s.retryPolicy.Delay(st.ConsecutiveFailures), job.Millisecond))
-		st.Reason = "failed and is tried again: " + truncateText(runErr.Message)
+		st.Reason = "failed and is tried again: " + truncateStepMessage(runErr.Message)
 		return
 	}
 	ev.endStep(s, st, state, runErr)
 }
 
-// completeStep has a step end that was done, or repeats it.
-func (ev *evaluator) completeStep(s *step, st *job.RunStep, output job.JSON) {
+// completeOrRepeatStep has a step end that was done, or repeats it.
+func (ev *evaluator) completeOrRepeatStep(s *step, st *job.RunStep, output job.JSON) {
 	if runErr := ev.checkOutputSize(s, output, len(output)); runErr != nil {
 		ev.endStep(s, st, job.StepFailed, runErr)
 		return
@@ -222,7 +222,7 @@ func (ev *evaluator) checkOutputSchema(s *step, output job.JSON) string {
 	}
 	check := s.outputSchema.schema.CheckWithin
 	if inlineBudget(ev.env) != nil {
-		check = s.outputSchema.schema.CheckWithoutWaiting
+		check = s.outputSchema.schema.CheckOrExhaustIfBusy
 	}
 	fieldErrs := check(orNull(output), ev.transitionBudget)
 	if len(fieldErrs) == 0 {
@@ -254,7 +254,7 @@ func (ev *evaluator) propagateFailure(s *step, st *job.RunStep) {
 			}
 			return
 		}
-		ev.failedGroups[s.parentGroup.indexInDefinition] = true
+		ev.groupHasFailure[s.parentGroup.indexInDefinition] = true
 		group := ev.stepStates[s.parentGroup.indexInDefinition]
 		if st.State == job.StepCancelled && group != nil && (group.Stopping == job.StepTimedOut || group.State == job.StepTimedOut) {
 			return // the cause is the group's timeout, which is reported when the group ends

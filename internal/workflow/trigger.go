@@ -45,7 +45,7 @@ type Event struct {
 // limit is an error. Other errors, such as a field that this event lacks, mean that it does not match.
 func (e *Event) Matches(event job.JSON, b *budget.Budget) (bool, *job.RunError) {
 	raw, _ := fieldOf(event, "type")
-	if typ, _ := jsonString(raw); len(e.Types) > 0 && !slices.Contains(e.Types, typ) {
+	if typ, _ := decodeJSONString(raw); len(e.Types) > 0 && !slices.Contains(e.Types, typ) {
 		return false, nil
 	}
 	if e.condition == nil {

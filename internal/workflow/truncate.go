@@ -10,15 +10,15 @@ import (
 // stored with the run. maxShortStepMessageBytes applies once the run has reached job.MaxRunSize.
 const maxStepMessageBytes, maxShortStepMessageBytes = 4096, 256
 
-func truncateText(text string) string { return truncateTo(text, maxStepMessageBytes) }
+func truncateStepMessage(text string) string { return sanitizeAndTruncate(text, maxStepMessageBytes) }
 
 // needsLongEscape reports whether JSON needs six bytes for r. A run full of such characters would be
 // six times its size limit in an API response.
 func needsLongEscape(r rune) bool { return r < ' ' && r != '\n' && r != '\t' && r != '\r' }
 
-// truncateTo shortens text to limit bytes and an ellipsis, and replaces control characters with spaces.
+// sanitizeAndTruncate shortens text to limit bytes and an ellipsis, and replaces control characters with spaces.
 // It leaves its own results unchanged.
-func truncateTo(text string, limit int) string {
+func sanitizeAndTruncate(text string, limit int) string {
 	const ellipsis = "…"
 	if strings.ContainsFunc(text, needsLongEscape) {
 		text = strings.Map(func(r rune) rune {
@@ -37,12 +37,12 @@ func truncateTo(text string, limit int) string {
 // TruncateError returns e, which may be nil, with its message shortened to the length that a run stores.
 func TruncateError(e *job.RunError) *job.RunError { return truncateErrorTo(e, maxStepMessageBytes) }
 
-// truncateErrorTo returns e, which may be nil, or a copy whose message has passed through truncateTo.
+// truncateErrorTo returns e, which may be nil, or a copy whose message has passed through sanitizeAndTruncate.
 func truncateErrorTo(e *job.RunError, limit int) *job.RunError {
 	if e == nil {
 		return nil
 	}
-	message := truncateTo(e.Message, limit)
+	message := sanitizeAndTruncate(e.Message, limit)
 	if message == e.Message {
 		return e
 	}
@@ -56,7 +56,7 @@ func (ev *evaluator) truncateStepMessages() {
 	clip := func(limit int) {
 		for _, s := range ev.changedSteps {
 			if st := ev.stepStates[s.indexInDefinition]; st != nil {
-				st.Reason, st.Error = truncateTo(st.Reason, limit), truncateErrorTo(st.Error, limit)
+				st.Reason, st.Error = sanitizeAndTruncate(st.Reason, limit), truncateErrorTo(st.Error, limit)
 			}
 		}
 	}

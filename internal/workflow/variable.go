@@ -160,7 +160,7 @@ func (p *parser) resolveStep(at exprContext, names []string, test string) (*vari
 		return nil, 0, "there is no step \"" + id + "\"" + textutil.DidYouMean(id, known)
 	}
 	p.spendOrAbort(10)
-	if problem := checkVisibility(at, s, p.budget); problem != "" {
+	if problem := whyStepNotReferenceable(at, s, p.budget); problem != "" {
 		return nil, 0, problem
 	}
 	field := test

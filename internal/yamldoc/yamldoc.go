@@ -62,7 +62,7 @@ func Read(text []byte, limits Limits) ([]*yaml.Node, error) {
 		} else if err != nil {
 			return nil, trimYAMLErrorPrefix(err)
 		}
-		if err := m.count(doc, 0); err != nil {
+		if err := m.countAndCheckLimits(doc, 0); err != nil {
 			return nil, err
 		}
 		docs = append(docs, doc)
@@ -76,7 +76,7 @@ func Unmarshal(text []byte, v any) error {
 	if err != nil || len(docs) == 0 {
 		return err
 	}
-	if err := checkKeys(docs[0]); err != nil {
+	if err := checkMappingKeys(docs[0]); err != nil {
 		return err
 	}
 	d := yaml.NewDecoder(bytes.NewReader(text))
@@ -128,7 +128,7 @@ type expansionCounter struct {
 	valueCount, scalarBytes int
 }
 
-func (c *expansionCounter) count(n *yaml.Node, depth int) error {
+func (c *expansionCounter) countAndCheckLimits(n *yaml.Node, depth int) error {
 	line := n.Line
 	if n.Kind == yaml.AliasNode {
 		n = n.Alias
@@ -144,16 +144,16 @@ func (c *expansionCounter) count(n *yaml.Node, depth int) error {
 		return fmt.Errorf("line %d: it has more than %d MiB with its aliases expanded", line, c.limits.MaxBytes>>20)
 	}
 	for _, child := range n.Content {
-		if err := c.count(child, depth+1); err != nil {
+		if err := c.countAndCheckLimits(child, depth+1); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// checkKeys rejects large mappings and duplicate keys. The decoder would report every pair of
+// checkMappingKeys rejects large mappings and duplicate keys. The decoder would report every pair of
 // duplicates.
-func checkKeys(n *yaml.Node) error {
+func checkMappingKeys(n *yaml.Node) error {
 	if n.Kind == yaml.MappingNode {
 		if len(n.Content) > 2*maxMappingKeys {
 			return fmt.Errorf("line %d: the mapping has more than %d keys", n.Line, maxMappingKeys)
@@ -168,7 +168,7 @@ func checkKeys(n *yaml.Node) error {
 		}
 	}
 	for _, child := range n.Content {
-		if err := checkKeys(child); err != nil {
+		if err := checkMappingKeys(child); err != nil {
 			return err
 		}
 	}

@@ -155,7 +155,7 @@ func (a *Admitter) CheckDefaults(d *job.Defaults) (fieldErrs []job.FieldError) {
 	}
 	s := job.Spec{Concurrency: d.Concurrency, Rate: d.Rate}
 	for _, x := range keyExpressions(&s, &d.FairnessKeyFrom) {
-		if f := a.keyExpressionCache.Check(*x.source); f != nil {
+		if f := a.keyExpressionCache.Check(*x.expressionPtr); f != nil {
 			fieldErrs = append(fieldErrs, job.FieldError{Pointer: x.jsonPointer, Detail: f.Detail, Position: f.Position})
 		}
 	}
@@ -175,7 +175,7 @@ func (a *Admitter) jobTypeOrEmpty(namespace string, t *job.Template) *job.Type {
 // specWithTypeDefaults returns t's spec with the type's defaults applied, and the expression for its
 // fairness key. Key expressions are not evaluated yet.
 func specWithTypeDefaults(typ *job.Type, t *job.Template) (spec job.Spec, fairness string) {
-	spec = model.TemplateSpec(t, nil)
+	spec = model.TemplateSpecWithDefaults(t, nil)
 	model.NormalizeSpec(&spec)
 	model.ApplyDefaults(typ.Defaults, &spec, t.OmittedFields)
 	switch {

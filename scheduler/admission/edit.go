@@ -92,7 +92,7 @@ func (e *EditAdmitter) checkKeysUnchanged(stored *job.Spec) *Rejection {
 
 func (e *EditAdmitter) admit(j *job.Job) *Rejection {
 	c := e.change
-	if fieldErrs := model.ValidateChange(c); len(fieldErrs) > 0 || !c.SetsPayload() {
+	if fieldErrs := model.ValidateJobEdit(c); len(fieldErrs) > 0 || !c.SetsPayload() {
 		return newRejection(CodeInvalidValue, fieldErrs)
 	}
 	typ := e.admitter.jobTypes.Type(job.KeyOf(j.Namespace, j.Type))

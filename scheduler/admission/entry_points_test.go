@@ -16,13 +16,13 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 )
 
-// entryPoints lists every function that builds a command or call carrying job input, and every
+// admissionTestByEntryPoint lists every function that builds a command or call carrying job input, and every
 // function in apply that creates a job. Each entry names the test that shows a schema violation
 // being rejected on that path, or explains why no admission is needed.
 //
 // If TestEntryPointsAreListed reports a new function, pass its input through an Admitter, add a
 // case to one of these tests, and then list it here.
-var entryPoints = map[string]string{
+var admissionTestByEntryPoint = map[string]string{
 	"admission.admit":                    "TestAdmission",
 	"submitapi.proposeAtomic":            "TestAdmission",
 	"batchapi.decodeBatch":               "TestAdmission",
@@ -163,11 +163,11 @@ func TestEntryPointsAreListed(t *testing.T) {
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(found)) {
-		if entryPoints[name] == "" {
+		if admissionTestByEntryPoint[name] == "" {
 			t.Errorf("%s creates or edits jobs but is not in entryPoints; admit its input and list it", name)
 		}
 	}
-	for name, evidence := range entryPoints {
+	for name, evidence := range admissionTestByEntryPoint {
 		if !found[name] {
 			t.Errorf("%s is no longer an entry point; remove it from entryPoints", name)
 		}

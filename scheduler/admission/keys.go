@@ -16,9 +16,9 @@ import (
 
 // keyExpression is a key that is given as an expression.
 type keyExpression struct {
-	jsonPointer string // of the expression
-	source      *string
-	resultKey   *string
+	jsonPointer   string // of the expression
+	expressionPtr *string
+	resultKeyPtr  *string
 }
 
 // keyExpressions lists those of a spec, and the fairness key when that has one.
@@ -58,7 +58,7 @@ func (a *Admitter) computeLimitKeys(s *job.Spec, fairness string) []job.FieldErr
 	fieldErrs := a.evaluateKeyExpressions(s, list)
 	if len(fieldErrs) == 0 {
 		for _, x := range list {
-			s.KeyExpressions, *x.source = append(s.KeyExpressions, *x.source), ""
+			s.KeyExpressions, *x.expressionPtr = append(s.KeyExpressions, *x.expressionPtr), ""
 		}
 	}
 	return fieldErrs
@@ -81,7 +81,7 @@ func (a *Admitter) evaluateKeyExpressions(s *job.Spec, list []keyExpression) (fi
 	defer budget.AcquireForValue(len(s.Payload))()
 	vars := keyExpressionVars(s)
 	for _, x := range list {
-		key, fieldErr := a.keyExpressionCache.Eval(*x.source, vars, a.workBudget)
+		key, fieldErr := a.keyExpressionCache.Eval(*x.expressionPtr, vars, a.workBudget)
 		if fieldErr == nil {
 			if problem := model.ValidateLimitKey(key); problem != "" {
 				fieldErr = &expression.FieldError{Detail: fmt.Sprintf("gives %q, which %s", textutil.Excerpt(key), problem)}
@@ -89,11 +89,11 @@ func (a *Admitter) evaluateKeyExpressions(s *job.Spec, list []keyExpression) (fi
 		}
 		if fieldErr != nil {
 			// Who has submitted the job may not have written it: the type may say it.
-			detail := fmt.Sprintf("%s; it is %s, for jobs of the type %s", fieldErr.Detail, textutil.Excerpt(*x.source), s.Type)
+			detail := fmt.Sprintf("%s; it is %s, for jobs of the type %s", fieldErr.Detail, textutil.Excerpt(*x.expressionPtr), s.Type)
 			fieldErrs = append(fieldErrs, job.FieldError{Pointer: x.jsonPointer, Detail: detail, Position: fieldErr.Position})
 			continue
 		}
-		*x.resultKey = key
+		*x.resultKeyPtr = key
 	}
 	return fieldErrs
 }

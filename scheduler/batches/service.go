@@ -85,7 +85,7 @@ const rescanInterval = 10 * time.Second
 // for.
 func (s *Service) rescanLoop(ctx context.Context, _ uint64) error {
 	for {
-		ids, err := s.machine.Query().CancellingBatches(ctx)
+		ids, err := s.machine.Query().CancellingBatchIDs(ctx)
 		if err != nil && ctx.Err() == nil {
 			s.log.ErrorContext(ctx, "batches that are being cancelled not read", obs.Err(err))
 		}
@@ -128,7 +128,7 @@ func (s *Service) cancelBatch(ctx context.Context, id job.ID) error {
 	filter := model.Filter{Namespace: b.Namespace, Batches: []job.ID{id}, States: []job.State{job.Scheduled, job.Pending, job.Dispatched, job.Running}}
 	for after := job.ID(0); err == nil; {
 		var jobs []*job.Job
-		if jobs, after, err = s.machine.Query().Jobs(ctx, filter, after, cancelPageSize); err != nil {
+		if jobs, after, err = s.machine.Query().ListJobsWithoutTimeout(ctx, filter, after, cancelPageSize); err != nil {
 			break
 		}
 		var items []command.Item

@@ -72,7 +72,7 @@ func IsPermanent(err error) bool {
 // they may be applied after later items of the same call. A large call is split first, so that its
 // small items do not wait for space that only the large ones need.
 func WithRetry(propose ProposeFunc, log *slog.Logger) ProposeFunc {
-	return retryingProposer{propose, log}.proposeWaitingForDisk
+	return retryingProposer{propose, log}.proposeRetryingDiskFull
 }
 
 // WithRetryExceptDiskFull is like WithRetry, but reports a lack of disk space in the Result of each
@@ -87,7 +87,7 @@ func IsDiskFull(err error) bool { return errors.Is(err, command.ErrDiskFull) }
 // maxDiskFullBackoff is the longest wait between two proposals of a command that needs disk space.
 const maxDiskFullBackoff = time.Second
 
-func (r retryingProposer) proposeWaitingForDisk(ctx context.Context, items ...command.Item) ([]command.Result, error) {
+func (r retryingProposer) proposeRetryingDiskFull(ctx context.Context, items ...command.Item) ([]command.Result, error) {
 	results, err := r.propose(ctx, items...)
 	if err != nil {
 		return results, err

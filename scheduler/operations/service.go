@@ -51,12 +51,12 @@ type Config struct {
 
 // Service carries out operations.
 type Service struct {
-	machine     Machine
-	admitter    *admission.Admitter
-	propose     leader.ProposeFunc
-	diskLow     func() bool
-	log         *slog.Logger
-	jobOutcomes *prometheus.CounterVec
+	machine            Machine
+	admitter           *admission.Admitter
+	propose            leader.ProposeFunc
+	diskLow            func() bool
+	log                *slog.Logger
+	jobOutcomesCounter *prometheus.CounterVec
 }
 
 // New returns a Service. It starts nothing.
@@ -64,7 +64,7 @@ func New(cfg Config) *Service {
 	log := cmp.Or(cfg.Log, slog.New(slog.DiscardHandler))
 	f := promauto.With(cfg.Registerer)
 	s := &Service{machine: cfg.Machine, admitter: cmp.Or(cfg.Admitter, admission.New(cfg.Machine)), propose: leader.WithRetryExceptDiskFull(cfg.Propose, log), diskLow: cfg.DiskLow, log: log}
-	s.jobOutcomes = f.NewCounterVec(prometheus.CounterOpts{
+	s.jobOutcomesCounter = f.NewCounterVec(prometheus.CounterOpts{
 		Name: "orrery_scheduler_operation_jobs_total", Help: "Jobs that operations came to, by what became of them: done, skipped, failed.",
 	}, []string{"outcome"})
 	f.NewGaugeFunc(prometheus.GaugeOpts{

@@ -106,7 +106,7 @@ func (w *operationWorker) step(ctx context.Context) (minDuration time.Duration, 
 		// Somebody else has proposed a step, or this begins.
 		w.selectedJobs, w.scannedThroughJobID, w.operationRev, w.checkpointedAt = nil, o.Position, o.Rev, time.Now()
 	}
-	reselected, err := w.reselectChangedJobs(ctx, o)
+	reselected, err := w.changedJobsStillMatching(ctx, o)
 	if err != nil {
 		return 0, err
 	}
@@ -131,9 +131,9 @@ func (w *operationWorker) selectJobs(ctx context.Context, o *job.Operation) (err
 	return err
 }
 
-// reselectChangedJobs returns those jobs that fit of which the row says that somebody else has changed
+// changedJobsStillMatching returns those jobs that fit of which the row says that somebody else has changed
 // them.
-func (w *operationWorker) reselectChangedJobs(ctx context.Context, o *job.Operation) (reselected []query.JobRevision, err error) {
+func (w *operationWorker) changedJobsStillMatching(ctx context.Context, o *job.Operation) (reselected []query.JobRevision, err error) {
 	for _, id := range o.JobsToRevisit {
 		j, err := w.service.machine.Job(ctx, id)
 		if errors.Is(err, job.ErrJobNotFound) {
@@ -151,7 +151,7 @@ func (w *operationWorker) reselectChangedJobs(ctx context.Context, o *job.Operat
 
 // proposeStep proposes a step: the jobs that were looked at again, and the next ones.
 func (w *operationWorker) proposeStep(ctx context.Context, o *job.Operation, reselected []query.JobRevision) (minDuration time.Duration, err error) {
-	n := w.jobsInNextStep(o, len(reselected))
+	n := w.nextStepJobCount(o, len(reselected))
 	c := &command.StepOperation{Operation: o.ID, ExpectedRev: o.Rev, ScannedThroughID: w.scannedThroughJobID}
 	if err := w.admitIntoStep(ctx, o, append(reselected, w.selectedJobs[:n]...), c); err != nil {
 		return 0, err
@@ -208,8 +208,8 @@ func (w *operationWorker) admitIntoStep(ctx context.Context, o *job.Operation, s
 	return nil
 }
 
-// jobsInNextStep is how many of the next jobs a step changes, beside some others.
-func (w *operationWorker) jobsInNextStep(o *job.Operation, others int) int {
+// nextStepJobCount is how many of the next jobs a step changes, beside some others.
+func (w *operationWorker) nextStepJobCount(o *job.Operation, others int) int {
 	limit := jobsPerStep
 	if o.PerSecond > 0 {
 		limit = min(limit, max(1, o.PerSecond/10))
@@ -234,9 +234,9 @@ func (w *operationWorker) updateMetrics(before *job.Operation) {
 	if err != nil {
 		return
 	}
-	w.service.jobOutcomes.WithLabelValues("done").Add(float64(o.Done - before.Done))
-	w.service.jobOutcomes.WithLabelValues("skipped").Add(float64(o.Skipped - before.Skipped))
-	w.service.jobOutcomes.WithLabelValues("failed").Add(float64(o.Failed - before.Failed))
+	w.service.jobOutcomesCounter.WithLabelValues("done").Add(float64(o.Done - before.Done))
+	w.service.jobOutcomesCounter.WithLabelValues("skipped").Add(float64(o.Skipped - before.Skipped))
+	w.service.jobOutcomesCounter.WithLabelValues("failed").Add(float64(o.Failed - before.Failed))
 }
 
 // failOperation records that an operation can't go on.

@@ -17,7 +17,7 @@ func advanceClock(d time.Duration) {
 	synctest.Wait()
 }
 
-func pauseStates(t *testing.T, l *fsmtest.Log) (queue, typ bool) {
+func queueAndTypePaused(t *testing.T, l *fsmtest.Log) (queue, typ bool) {
 	t.Helper()
 	q, err := l.Machine.Queue("mail")
 	if err != nil {
@@ -34,22 +34,22 @@ func TestPausesExpire(t *testing.T) {
 			&command.PauseType{Name: "email.send", Paused: true, Until: timeFromNow(2 * time.Hour)},
 		)
 		advanceClock(59 * time.Minute)
-		if q, typ := pauseStates(t, l); !q || !typ {
+		if q, typ := queueAndTypePaused(t, l); !q || !typ {
 			t.Errorf("after 59 minutes the queue is paused: %t, the type: %t", q, typ)
 		}
 		advanceClock(2 * time.Minute)
-		if q, typ := pauseStates(t, l); q || !typ {
+		if q, typ := queueAndTypePaused(t, l); q || !typ {
 			t.Errorf("after an hour the queue is paused: %t, the type: %t", q, typ)
 		}
 		// Whoever leads next knows it from the row, also when it is over already.
 		stop()
 		advanceClock(2 * time.Hour)
-		if _, typ := pauseStates(t, l); !typ {
+		if _, typ := queueAndTypePaused(t, l); !typ {
 			t.Error("the type went on although nobody leads")
 		}
 		defer l.StartLeaderService(New(Config{Machine: l.Machine, Propose: l.Propose}).Lead)()
 		advanceClock(time.Second)
-		if _, typ := pauseStates(t, l); typ {
+		if _, typ := queueAndTypePaused(t, l); typ {
 			t.Error("the next leader does not end the pause")
 		}
 	})
@@ -67,18 +67,18 @@ func TestExtendedPauseContinues(t *testing.T) {
 			&command.SetQueue{Queue: "mail", Until: first},
 			&command.PauseType{Name: "email.send", Until: first},
 		)
-		if q, typ := pauseStates(t, l); !q || !typ {
+		if q, typ := queueAndTypePaused(t, l); !q || !typ {
 			t.Errorf("it has ended: queue %t, type %t", !q, !typ)
 		}
 		defer l.StartLeaderService(New(Config{Machine: l.Machine, Propose: l.Propose}).Lead)()
 		advanceClock(2 * time.Hour)
-		if q, typ := pauseStates(t, l); !q || !typ {
+		if q, typ := queueAndTypePaused(t, l); !q || !typ {
 			t.Errorf("after two hours it has ended: queue %t, type %t", !q, !typ)
 		}
 		// A pause without an end has none.
 		l.MustApply(&command.SetQueue{Queue: "mail", Paused: true})
 		advanceClock(48 * time.Hour)
-		if q, typ := pauseStates(t, l); !q || typ {
+		if q, typ := queueAndTypePaused(t, l); !q || typ {
 			t.Errorf("after two days the queue is paused: %t, the type: %t", q, typ)
 		}
 	})

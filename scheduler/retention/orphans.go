@@ -57,7 +57,7 @@ func (s *Service) deleteOrphanRuns(ctx context.Context) error {
 		return err
 	}
 	for after := job.ID(0); ; {
-		parents, next, err := s.machine.Query().DeletedParents(ctx, after, sweepPageSize)
+		parents, next, err := s.machine.Query().DeletedParentRunIDs(ctx, after, sweepPageSize)
 		if err == nil {
 			err = deleteChildren(parents)
 		}

@@ -132,7 +132,7 @@ func TestLargeRunsAreSweptInSmallPages(t *testing.T) {
 			spec := job.RunSpec{Workflow: "w", Version: 1, Depth: 1, Input: input, Key: "k", Retention: job.Second}
 			ids = append(ids, l.MustApply(&command.StartRun{Spec: spec})[0].Job)
 		}
-		pending, err := l.Machine.Query().PendingRuns(t.Context())
+		pending, err := l.Machine.Query().RunsAwaitingConcurrencyKey(t.Context())
 		if err != nil || len(pending) != n || pending[0].Key != "k" || pending[0].Msgsize() > 1<<10 {
 			t.Fatalf("want %d summaries of pending runs, got %d; error: %v", n, len(pending), err)
 		}

@@ -21,8 +21,8 @@ type tableSweeper[T interface{ Msgsize() int }] struct {
 	expiryOf         func(ctx context.Context, r *retentionRules, row T, now job.Time) rowExpiry
 	newDeleteCommand func(ids []job.ID) command.Command
 
-	cachedPagesRules *retentionRules     // that the pages were judged by
-	cachedPages      []pageExpirySummary // ordered by afterID; they may overlap
+	rulesOfCachedPages *retentionRules     // that the pages were judged by
+	cachedPages        []pageExpirySummary // ordered by afterID; they may overlap
 }
 
 type rowExpiry struct {
@@ -48,7 +48,7 @@ func (p *pageExpirySummary) add(v rowExpiry) {
 // sweep removes the rows that have been kept for long enough, and those whose namespace is there no more.
 func (t *tableSweeper[T]) sweep(ctx context.Context, s *Service) error {
 	known := t.takeUnexpiredPages(s)
-	for after := job.ID(0); t.cachedPagesRules.equal(s.currentRules()); {
+	for after := job.ID(0); t.rulesOfCachedPages.equal(s.currentRules()); {
 		for ; len(known) > 0 && known[0].afterID <= after; known = known[1:] {
 			after, t.cachedPages = max(after, known[0].lastID), append(t.cachedPages, known[0])
 		}
@@ -64,13 +64,13 @@ func (t *tableSweeper[T]) sweep(ctx context.Context, s *Service) error {
 // takeUnexpiredPages takes out the pages, and returns those that need not be read now.
 func (t *tableSweeper[T]) takeUnexpiredPages(s *Service) (known []pageExpirySummary) {
 	r, now := s.currentRules(), job.TimeOf(wallclock.Now())
-	if t.cachedPagesRules != nil && t.cachedPagesRules.equal(r) {
+	if t.rulesOfCachedPages != nil && t.rulesOfCachedPages.equal(r) {
 		gone := func(namespace string) bool { return !s.machine.HasNamespace(namespace) }
 		known = slices.DeleteFunc(t.cachedPages, func(p pageExpirySummary) bool {
 			return p.earliestExpiry <= now || slices.ContainsFunc(p.namespaces, gone)
 		})
 	}
-	t.cachedPagesRules, t.cachedPages = r, nil
+	t.rulesOfCachedPages, t.cachedPages = r, nil
 	return known
 }
 
@@ -85,7 +85,7 @@ func (t *tableSweeper[T]) sweepPage(ctx context.Context, s *Service, after job.I
 	size := 0
 	for _, row := range rows {
 		size += row.Msgsize()
-		v := t.expiryOf(ctx, t.cachedPagesRules, row, now)
+		v := t.expiryOf(ctx, t.rulesOfCachedPages, row, now)
 		if p.add(v); v.expiresAt <= now || !s.machine.HasNamespace(v.namespace) {
 			ids = append(ids, v.id)
 		}

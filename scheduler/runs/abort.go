@@ -27,9 +27,9 @@ func isPermanentTransitionError(err error) bool {
 // maxConsecutivePanics is how many consecutive panics abort a run. A single one may depend on passing state.
 const maxConsecutivePanics = 3
 
-// reachedPanicLimit records the outcome of computing a transition, and reports whether the run has
+// recordAndCheckPanicLimit records the outcome of computing a transition, and reports whether the run has
 // reached maxConsecutivePanics.
-func (s *runShard) reachedPanicLimit(id job.ID, err error) bool {
+func (s *runShard) recordAndCheckPanicLimit(id job.ID, err error) bool {
 	n := s.panicCounts[id] + 1
 	delete(s.panicCounts, id)
 	if !errors.Is(err, errTransitionPanicked) {
@@ -47,10 +47,10 @@ func isDefinitionError(err error) bool {
 	return ok && (e.Kind == job.NotFound || e.Code == codeDefinitionUnreadable)
 }
 
-// abortTransition returns a transition that fails a run after a permanent error and cancels its open steps.
+// buildAbortTransition returns a transition that fails a run after a permanent error and cancels its open steps.
 // It does not use the definition, so compensation and finally steps do not run. A run that has
 // ended fails again only if it was asked to resume, because its parent may be waiting for that.
-func (t *leaderTerm) abortTransition(ctx context.Context, r *job.Run, cause error) (*transition, error) {
+func (t *leaderTerm) buildAbortTransition(ctx context.Context, r *job.Run, cause error) (*transition, error) {
 	c := &command.AdvanceRun{Run: r.ID, ExpectedTransitionCount: r.TransitionCount, Transition: model.RunTransition{ConsumedMessageCount: len(r.Inbox), Status: r.RunStatus}}
 	w := &runEnv{term: t, ctx: ctx, run: r, now: t.wallNow()}
 	if h := &c.Transition.Status; !h.State.Ended() || r.HasMessage(job.RunCompensate) || r.HasMessage(job.RunRetry) {
@@ -59,7 +59,7 @@ func (t *leaderTerm) abortTransition(ctx context.Context, r *job.Run, cause erro
 		c.Transition.RunEnded = true
 		for i := range r.Steps {
 			if !r.Steps[i].State.Ended() {
-				t.abortStep(c, &r.Steps[i], w)
+				t.addStepAbortToCommand(c, &r.Steps[i], w)
 			}
 		}
 	}
@@ -80,8 +80,8 @@ func runErrorForAbort(cause error) *job.RunError {
 	return e
 }
 
-// abortStep adds the cancellation of an open step, and of its jobs and runs, to c.
-func (t *leaderTerm) abortStep(c *command.AdvanceRun, open *job.RunStep, w *runEnv) {
+// addStepAbortToCommand adds the cancellation of an open step, and of its jobs and runs, to c.
+func (t *leaderTerm) addStepAbortToCommand(c *command.AdvanceRun, open *job.RunStep, w *runEnv) {
 	const reason = "the run was aborted"
 	runErr := &job.RunError{Step: open.ID, Kind: "stopped", Message: reason}
 	c.Transition.Status.EndedStepCount++

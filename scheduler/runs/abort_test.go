@@ -31,7 +31,7 @@ func TestTransitionInflatedByDefaultsIsSplit(t *testing.T) {
 		synctest.Wait()
 		largest := b.trackLargestTransition()
 		id := b.startRun("{}")
-		b.wantRunOutcome(id, job.RunCompleted, "")
+		b.executeJobsAndWantOutcome(id, job.RunCompleted, "")
 		if n := b.getRun(id).Step("each").Loop.Completed; n != 30 || *largest < maxPreparedTransitionBytes || *largest > maxStartBytesPerTransition+64<<10 {
 			b.t.Errorf("%d items completed; the largest transition had %d bytes", n, *largest)
 		}
@@ -54,13 +54,13 @@ func TestLargeInboxIsConsumedInParts(t *testing.T) {
 		}
 		largest := b.trackLargestTransition()
 		b.startTerm()
-		b.wantRunOutcome(id, job.RunCompleted, "")
+		b.executeJobsAndWantOutcome(id, job.RunCompleted, "")
 		for item := range int64(30) {
 			row, err := b.Machine.RunItem(b.t.Context(), job.StepRef{Run: id, Step: b.getRun(id).Steps[0].ID, Item: item + 1})
 			if err != nil || len(row.Output) != len(result) {
 				b.t.Fatalf("item %d lost its output: %v", item+1, err)
 			}
-			if row, err := b.Machine.RunItem(b.t.Context(), model.SpilledMessageRef(id, item+1)); row != nil || err != nil {
+			if row, err := b.Machine.RunItem(b.t.Context(), model.SpilledPayloadItemRef(id, item+1)); row != nil || err != nil {
 				b.t.Fatalf("spilled payload %d was not deleted: %v", item+1, err)
 			}
 		}
@@ -77,7 +77,7 @@ func TestOversizedTransitionAbortsTheRun(t *testing.T) {
 		r = new(*b.getRun(r.ID))
 		r.Inbox = []job.RunMessage{{Kind: job.RunSignal, Name: "s", Payload: make(job.JSON, maxTransitionBytes)}}
 		leader := b.service.activeTerm.Load()
-		_, err := leader.transitionFor(b.t.Context(), r, &runEnv{term: leader, ctx: b.t.Context(), run: r, now: leader.wallNow()})
+		_, err := leader.computeTransitionThatFits(b.t.Context(), r, &runEnv{term: leader, ctx: b.t.Context(), run: r, now: leader.wallNow()})
 		if !isPermanentTransitionError(err) || runErrorForAbort(err).Kind != "too_large" {
 			b.t.Errorf("error = %v", err)
 		}
@@ -104,9 +104,9 @@ func TestRejectedTransitionFailsOnlyItsRun(t *testing.T) {
 		b.startTerm()
 		for _, id := range ids {
 			if id == bad {
-				b.wantRunOutcome(id, job.RunFailed, "too_large")
+				b.executeJobsAndWantOutcome(id, job.RunFailed, "too_large")
 			} else {
-				b.wantRunOutcome(id, job.RunCompleted, "")
+				b.executeJobsAndWantOutcome(id, job.RunCompleted, "")
 			}
 		}
 	})
@@ -129,14 +129,14 @@ steps:
 		signal := &command.TellRun{Run: id, Message: job.RunMessage{Kind: job.RunSignal, Name: "go"}}
 		b.MustApply(signal)
 		time.Sleep(maxConsecutivePanics * runRetryDelay)
-		b.wantExecutedJobs("[]")
-		b.wantRunOutcome(id, job.RunFailed, "internal error")
+		b.executeJobsAndWant("[]")
+		b.executeJobsAndWantOutcome(id, job.RunFailed, "internal error")
 
 		b.service.SelectAgents = agents
 		b.retryRun(id)
 		b.MustApply(signal)
-		b.wantExecutedJobs("[one  two 1 two 2 three ]")
-		b.wantRunOutcome(id, job.RunCompleted, "")
+		b.executeJobsAndWant("[one  two 1 two 2 three ]")
+		b.executeJobsAndWantOutcome(id, job.RunCompleted, "")
 	})
 }
 
@@ -144,6 +144,6 @@ func TestUnreadableDefinitionAbortsTheRun(t *testing.T) {
 	runTestOnce(t, "{workflow: w, steps: [{job: one}]}", false, func(b *harness) {
 		b.setWorkflow("w", "steps: [{unknown: 1}]")
 		id := b.MustApply(&command.StartRun{Spec: job.RunSpec{Workflow: "w", Version: 2, Depth: 1}})[0].Job
-		b.wantRunOutcome(id, job.RunFailed, "can't read version 2")
+		b.executeJobsAndWantOutcome(id, job.RunFailed, "can't read version 2")
 	})
 }

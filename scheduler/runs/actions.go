@@ -21,8 +21,8 @@ type leaderActionSet struct {
 	mu         sync.Mutex
 	byRun      map[job.ID][]*leaderAction
 	startQueue chan *leaderAction
-	// inheritedActions are those that are taken over from the leader before.
-	inheritedActions []*leaderAction
+	// inheritedAgentWatches are those that are taken over from the leader before.
+	inheritedAgentWatches []*leaderAction
 }
 
 // leaderAction is one thing that the leader does.
@@ -48,8 +48,8 @@ func (a *leaderAction) sameAttempt(x *workflow.Action) bool {
 	return a.spec.Step == x.Step && a.spec.Attempt == x.Attempt
 }
 
-// syncActions begins what a run wants from the leader now, and ends what it wants no more.
-func (t *leaderTerm) syncActions(ctx context.Context, r *job.Run, want []workflow.Action) {
+// syncActionsAndEventWaits begins what a run wants from the leader now, and ends what it wants no more.
+func (t *leaderTerm) syncActionsAndEventWaits(ctx context.Context, r *job.Run, want []workflow.Action) {
 	if slices.ContainsFunc(want, func(a workflow.Action) bool { return a.Event != nil }) {
 		row, err := t.Machine.WorkflowRun(ctx, r.ID)
 		if err != nil || row.TransitionCount != r.TransitionCount {
@@ -150,8 +150,8 @@ func (t *leaderTerm) actionLoop(ctx context.Context, _ uint64) error {
 			t.executeAction(ctx, a)
 		})
 	}
-	waiting := t.actions.inheritedActions
-	t.actions.inheritedActions = nil
+	waiting := t.actions.inheritedAgentWatches
+	t.actions.inheritedAgentWatches = nil
 	waitingBytes := 0
 	var failures []command.Item
 	for {
@@ -181,9 +181,9 @@ func (t *leaderTerm) actionLoop(ctx context.Context, _ uint64) error {
 	}
 }
 
-// uncountedPayloadBytes is the size up to which a payload does not count toward
+// poolExemptPayloadBytes is the size up to which a payload does not count toward
 // Config.ActionPayloadPool, so that large payloads cannot make ordinary steps fail.
-const uncountedPayloadBytes = 4 << 10
+const poolExemptPayloadBytes = 4 << 10
 
 // actionPayloadBytes returns the size of what a call or request sends, in bytes.
 func actionPayloadBytes(a *workflow.Action) (n int) {
@@ -203,8 +203,8 @@ func actionPayloadBytes(a *workflow.Action) (n int) {
 func (t *leaderTerm) executeAction(ctx context.Context, a *leaderAction) {
 	var output job.JSON
 	failed := &job.RunError{Kind: "unsupported", Message: "this node can't do that"}
-	size := int64(max(actionPayloadBytes(&a.spec)-uncountedPayloadBytes, 0))
-	fits := t.ActionPayloadPool.Acquire(size)
+	size := int64(max(actionPayloadBytes(&a.spec)-poolExemptPayloadBytes, 0))
+	fits := t.ActionPayloadPool.AcquireOrReject(size)
 	if fits {
 		defer t.ActionPayloadPool.Release(size)
 	}
@@ -251,11 +251,11 @@ func (t *leaderTerm) proposeActionResults(ctx context.Context, results ...comman
 	}
 }
 
-// resumeInheritedActions takes over the steps that the previous leader was executing. Event waits continue, and calls
+// takeOverInheritedActions takes over the steps that the previous leader was executing. Event waits continue, and calls
 // and requests fail with an unknown outcome. A run whose definition is permanently unreadable is
 // aborted, because nothing else would end those steps.
-func (t *leaderTerm) resumeInheritedActions(ctx context.Context) error {
-	ids, err := t.Machine.Query().RunsWithLeaderActions(ctx)
+func (t *leaderTerm) takeOverInheritedActions(ctx context.Context) error {
+	ids, err := t.Machine.Query().RunIDsWithLeaderActions(ctx)
 	if err != nil {
 		return err
 	}
@@ -270,7 +270,7 @@ func (t *leaderTerm) resumeInheritedActions(ctx context.Context) error {
 		d, err := t.Definitions.ForRun(ctx, r)
 		if isPermanentTransitionError(err) {
 			var x *transition
-			if x, err = t.abortTransition(ctx, r, err); err == nil {
+			if x, err = t.buildAbortTransition(ctx, r, err); err == nil {
 				if !t.commitTransitions(ctx, t.shardOf(id), []*transition{x}) {
 					return fmt.Errorf("aborting run %d: the outcome is unknown", id)
 				}
@@ -287,7 +287,7 @@ func (t *leaderTerm) resumeInheritedActions(ctx context.Context) error {
 		for i := range want {
 			switch {
 			case want[i].AgentTargets != nil:
-				t.actions.inheritedActions = append(t.actions.inheritedActions, t.actions.add(r, want[i]))
+				t.actions.inheritedAgentWatches = append(t.actions.inheritedAgentWatches, t.actions.add(r, want[i]))
 			case want[i].Event == nil:
 				unknown = append(unknown, newLeaderAction(r, want[i]).resultCommand(nil, &job.RunError{
 					Kind: "unknown", Message: "the leader that did it has gone, and nobody knows whether it was done",

@@ -10,11 +10,11 @@ import (
 
 const schemaCheckedWorkflow = `{workflow: w, input: {n: {type: integer}}, steps: [{job: checked, with: {n: "${{ input.n }}"}}]}`
 
-var setTypeWithSchema = &command.SetType{Name: "checked", Spec: job.TypeSpec{Schema: job.JSON(`{"properties":{"n":{"maximum":1}}}`)}}
+var setCheckedTypeCommand = &command.SetType{Name: "checked", Spec: job.TypeSpec{Schema: job.JSON(`{"properties":{"n":{"maximum":1}}}`)}}
 
 func TestRejectedStepFailsAlone(t *testing.T) {
 	runTestInBothModes(t, schemaCheckedWorkflow, func(b *harness) {
-		b.MustApply(setTypeWithSchema)
+		b.MustApply(setCheckedTypeCommand)
 		bad, good := b.startRun(`{"n":2}`), b.startRun(`{"n":1}`)
 		if done := b.executeAllJobs(); len(done) != 1 || b.getRun(good).State != job.RunCompleted {
 			b.t.Errorf("jobs %q, run %+v", done, b.getRun(good))
@@ -37,7 +37,7 @@ func TestProposerEvaluatesNoSchema(t *testing.T) {
 		if !prepared() {
 			b.t.Fatal("the proposer did not start a step without a schema")
 		}
-		b.MustApply(setTypeWithSchema)
+		b.MustApply(setCheckedTypeCommand)
 		if prepared() {
 			b.t.Error("the proposer validated a payload")
 		}

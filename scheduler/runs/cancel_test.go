@@ -27,13 +27,13 @@ func (h *harness) getRunItem(id job.ID, step string, n int64) *job.RunItem {
 	return item
 }
 
-// finishWithLargeResults completes the pending jobs and returns their results, which are all different.
-func (h *harness) finishWithLargeResults() map[job.ID]string {
+// finishJobsWithLargeResults completes the pending jobs and returns their results, which are all different.
+func (h *harness) finishJobsWithLargeResults() map[job.ID]string {
 	h.t.Helper()
 	if err := h.Machine.Flush(h.t.Context()); err != nil {
 		h.t.Fatal(err)
 	}
-	jobs, _, err := h.Machine.Query().Jobs(h.t.Context(), pendingJobsFilter, 0, 100)
+	jobs, _, err := h.Machine.Query().ListJobsWithoutTimeout(h.t.Context(), pendingJobsFilter, 0, 100)
 	if err != nil {
 		h.t.Fatal(err)
 	}
@@ -57,7 +57,7 @@ func TestCancellationBehindLargeResults(t *testing.T) {
 				id := b.startRun("{}")
 				time.Sleep(time.Minute)
 				b.diskLevel.Store(int32(level))
-				results := b.finishWithLargeResults()
+				results := b.finishJobsWithLargeResults()
 				var written atomic.Int64
 				b.SetRejectHook(func(items []command.Item) error {
 					for i := range items {
@@ -67,7 +67,7 @@ func TestCancellationBehindLargeResults(t *testing.T) {
 				})
 				b.sendRunMessage(id, job.RunCancel, "")
 				time.Sleep(time.Minute)
-				b.wantRunOutcome(id, job.RunCancelled, "")
+				b.executeJobsAndWantOutcome(id, job.RunCancelled, "")
 				if n := written.Load(); n > 64<<10 {
 					b.t.Errorf("the cancellation wrote %d bytes", n)
 				}
@@ -96,14 +96,14 @@ func TestCancellationIsRecordedWhileFinallyWaitsForDisk(t *testing.T) {
 		b.diskLevel.Store(int32(disk.Critical))
 		b.sendRunMessage(id, job.RunCancel, "")
 		time.Sleep(time.Minute)
-		b.wantExecutedJobs("[]")
+		b.executeJobsAndWant("[]")
 		if r := b.getRun(id); r.State != job.RunFinishing || r.Outcome != job.RunCancelled {
 			b.t.Errorf("the run is %s with the outcome %s", r.State, r.Outcome)
 		}
 		b.diskLevel.Store(int32(disk.OK))
 		time.Sleep(time.Minute)
-		b.wantExecutedJobs("[tidy 1]")
-		b.wantRunOutcome(id, job.RunCancelled, "")
+		b.executeJobsAndWant("[tidy 1]")
+		b.executeJobsAndWantOutcome(id, job.RunCancelled, "")
 	})
 }
 
@@ -119,7 +119,7 @@ func TestFullInboxAcceptsCancellationAndPause(t *testing.T) {
 			}
 			b.MustApply(messages...)
 		}
-		b.wantRejected(&command.TellRun{Run: id, Message: job.RunMessage{Kind: job.RunSignal}}, "run_busy")
+		b.proposeAndWantRejected(&command.TellRun{Run: id, Message: job.RunMessage{Kind: job.RunSignal}}, "run_busy")
 		for range 3 {
 			b.sendRunMessage(id, job.RunPause, "")
 			b.sendRunMessage(id, job.RunCancel, "")
@@ -128,7 +128,7 @@ func TestFullInboxAcceptsCancellationAndPause(t *testing.T) {
 			b.t.Errorf("the inbox has %d messages, want 2002", n)
 		}
 		b.startTerm()
-		b.wantRunOutcome(id, job.RunCancelled, "")
+		b.executeJobsAndWantOutcome(id, job.RunCancelled, "")
 	})
 }
 
@@ -141,7 +141,7 @@ func TestPauseAfterResumeIsNotDeduplicated(t *testing.T) {
 			b.sendRunMessage(id, kind, "")
 		}
 		b.startTerm()
-		b.wantRunOutcome(id, job.RunPaused, "")
+		b.executeJobsAndWantOutcome(id, job.RunPaused, "")
 	})
 }
 
@@ -178,16 +178,16 @@ func TestDescendantOfDeletedRunCannotBeRetried(t *testing.T) {
 		child := b.getRunItem(id, "a", 1).Child
 		grandchild := b.getRunItem(child, "b", 1).Child
 		b.sendRunMessage(id, job.RunCancel, "")
-		b.wantRunOutcome(id, job.RunCancelled, "")
+		b.executeJobsAndWantOutcome(id, job.RunCancelled, "")
 
 		// The first retry is accepted, but the leader processes it only after the deletion.
 		b.stopTerm()
 		b.retryRun(grandchild)
 		b.MustApply(&command.DeleteRuns{Runs: []job.ID{id}})
 		for _, run := range []job.ID{child, grandchild} {
-			b.wantRejected(&command.TellRun{Run: run, Message: job.RunMessage{Kind: job.RunRetry}}, "parent_deleted")
+			b.proposeAndWantRejected(&command.TellRun{Run: run, Message: job.RunMessage{Kind: job.RunRetry}}, "parent_deleted")
 		}
 		b.startTerm()
-		b.wantRunOutcome(grandchild, job.RunFailed, "was deleted")
+		b.executeJobsAndWantOutcome(grandchild, job.RunFailed, "was deleted")
 	})
 }

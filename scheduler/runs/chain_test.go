@@ -127,7 +127,7 @@ func TestWideRunIsNotRecursive(t *testing.T) {
 		b.setWorkflow("other", "steps: [{log: x}]")
 		id := b.startRun("{}")
 		time.Sleep(time.Minute)
-		b.wantRunOutcome(id, job.RunCompleted, "")
+		b.executeJobsAndWantOutcome(id, job.RunCompleted, "")
 	})
 }
 
@@ -149,7 +149,7 @@ func TestTriggerErrorsDoNotFormACycle(t *testing.T) {
 		b.setWorkflow("broken1", onFault+"input: {a: {}}, steps: [{log: x}]")
 		b.setWorkflow("broken2", onFault+"input: {a: {}}, steps: [{log: x}]")
 		b.MustApply(&command.SetQueue{Queue: "q", Paused: true})
-		b.wantExecutedJobs("[page ]")
+		b.executeJobsAndWant("[page ]")
 		if b.Machine.Workflow("broken1").TriggerError == "" {
 			b.t.Error("the error of the second trigger was not recorded")
 		}

@@ -30,7 +30,7 @@ func TestImmediateTransitionIgnoresClock(t *testing.T) {
 		b.setClockOffset(time.Hour)
 		b.stopTerm()
 		b.executePendingJobs()
-		last, err := (&leaderTerm{Service: b.service}).nextTransition(b.t.Context(), newShard(), id, disk.OK)
+		last, err := (&leaderTerm{Service: b.service}).loadRunAndPlanTransition(b.t.Context(), newShard(), id, disk.OK)
 		if err != nil || last == nil || last.runAfter.State.Ended() {
 			b.t.Fatalf("no turn after which another one follows: %+v, %v", last, err)
 		}
@@ -55,7 +55,7 @@ func TestDelayAfterClockJumpsForward(t *testing.T) {
 func TestWakeupAfterClockJumpsBack(t *testing.T) {
 	runTestInBothModes(t, "workflow: w\nsteps: [{id: a, delay: 30s}]\n", func(b *harness) {
 		id := b.startRun("{}")
-		time.Sleep(lookaheadInterval - time.Millisecond)
+		time.Sleep(wakeupLoadInterval - time.Millisecond)
 		x := b.service.activeTerm.Load()
 		runShard := x.shards[id%numShards]
 		runShard.mu.Lock()
@@ -67,7 +67,7 @@ func TestWakeupAfterClockJumpsBack(t *testing.T) {
 		runShard.mu.Lock()
 		delete(runShard.throttledRuns, id)
 		runShard.mu.Unlock()
-		time.Sleep(lookaheadInterval)
+		time.Sleep(wakeupLoadInterval)
 		b.wantCompleted(id)
 	})
 }

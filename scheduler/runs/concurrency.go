@@ -95,7 +95,7 @@ func awaitsConcurrencySlot(r *job.Run) bool {
 	if r.Key == "" || r.HasMessage(job.RunAdmit) {
 		return false
 	}
-	return r.State == job.RunPending || r.State.Ended() && r.State != job.RunCompleted && r.HasMessage(job.RunRetry) && !model.RetryCancelled(r)
+	return r.State == job.RunPending || r.State.Ended() && r.State != job.RunCompleted && r.HasMessage(job.RunRetry) && !model.IsQueuedRetryCancelled(r)
 }
 
 // recheckConcurrencyKey has the key of a run looked at, because the run has come or ended. Of one that is there no more
@@ -119,7 +119,7 @@ func (t *leaderTerm) admitWaitingRunsLoop(ctx context.Context, _ uint64) error {
 		case <-t.concurrencyRechecks.wakeup:
 		}
 		if t.concurrencyRechecks.takeRecheckAll() {
-			waiting, err := t.Machine.Query().PendingRuns(ctx)
+			waiting, err := t.Machine.Query().RunsAwaitingConcurrencyKey(ctx)
 			if err != nil {
 				return err
 			}

@@ -13,7 +13,7 @@ func TestRetryOfAnOlderRunIsCancelledByTheKeyPolicy(t *testing.T) {
 			runTestOnce(t, "{workflow: w, concurrency: {when_full: "+policy+"}, steps: [{job: one}]}", false, func(b *harness) {
 				b.failingJobTypes["one"] = true
 				old := b.startRun("{}")
-				b.wantRunOutcome(old, job.RunFailed, "")
+				b.executeJobsAndWantOutcome(old, job.RunFailed, "")
 				b.failingJobTypes["one"] = false
 				newer := b.startRun("{}")
 				synctest.Wait()
@@ -23,11 +23,11 @@ func TestRetryOfAnOlderRunIsCancelledByTheKeyPolicy(t *testing.T) {
 				if r := b.getRun(old); r.State != job.RunCancelled || r.Reason == "" || len(r.Inbox) > 0 {
 					b.t.Errorf("old run: state %s, reason %q, %d pending messages", r.State, r.Reason, len(r.Inbox))
 				}
-				b.wantExecutedJobs("[one ]")
-				b.wantRunOutcome(newer, job.RunCompleted, "")
+				b.executeJobsAndWant("[one ]")
+				b.executeJobsAndWantOutcome(newer, job.RunCompleted, "")
 
 				b.retryRun(old) // the key is free now
-				b.wantRunOutcome(old, job.RunCompleted, "")
+				b.executeJobsAndWantOutcome(old, job.RunCompleted, "")
 			})
 		})
 	}

@@ -15,8 +15,8 @@ const cachedBytesPerCostUnit = 64
 type conditionCache struct {
 	conditions workflow.EventConditionCache
 	byWait     map[*eventWait]*workflow.EventCondition
-	// errorSink collects the read errors of all runEnv values that the cached conditions use.
-	errorSink runEnv
+	// readErrorCollector collects the read errors of all runEnv values that the cached conditions use.
+	readErrorCollector runEnv
 }
 
 func newConditionCache() *conditionCache {
@@ -28,7 +28,7 @@ func newConditionCache() *conditionCache {
 func (t *leaderTerm) evaluateCondition(ctx context.Context, m *eventMatcher, x *eventWait, e *job.Event, text job.JSON) (matches bool, failed *job.RunError, err error) {
 	c := t.eventWaits.conditionCache
 	defer func() {
-		if c.conditions.RetainedBytes() > t.ConditionCacheBytes || c.errorSink.firstErr != nil {
+		if c.conditions.RetainedBytes() > t.ConditionCacheBytes || c.readErrorCollector.firstErr != nil {
 			t.eventWaits.conditionCache = newConditionCache()
 		}
 	}()
@@ -46,8 +46,8 @@ func (t *leaderTerm) evaluateCondition(ctx context.Context, m *eventMatcher, x *
 	m.workBudget.refundedCost += c.conditions.DecodeCost() - decoded
 	m.sliceCostUsed += eventCompareCost + b.Used() + min((c.conditions.RetainedBytes()-size)/cachedBytesPerCostUnit, matchCostPerSlice)
 	switch {
-	case c.errorSink.firstErr != nil:
-		return false, nil, ignoreNotFound(c.errorSink.firstErr)
+	case c.readErrorCollector.firstErr != nil:
+		return false, nil, ignoreNotFound(c.readErrorCollector.firstErr)
 	case b.Err() != nil:
 		return false, &job.RunError{Kind: "expression", Message: waitWorkLimitMessage}, nil //nolint:nilerr // only the step fails
 	}
@@ -59,9 +59,9 @@ func (t *leaderTerm) loadCondition(ctx context.Context, c *conditionCache, x *ev
 	if err != nil {
 		return nil, err
 	}
-	return c.conditions.Add(d, x.stepID, func() (*job.Run, workflow.Env, error) {
+	return c.conditions.ConditionForStep(d, x.stepID, func() (*job.Run, workflow.Env, error) {
 		r, err := t.Machine.WorkflowRun(ctx, x.run.ID)
-		return r, &runEnv{term: t, ctx: ctx, run: r, now: t.wallNow(), errorSinkEnv: &c.errorSink}, err
+		return r, &runEnv{term: t, ctx: ctx, run: r, now: t.wallNow(), forwardErrorsTo: &c.readErrorCollector}, err
 	})
 }
 

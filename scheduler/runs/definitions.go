@@ -48,8 +48,8 @@ func (d *cachedDefinition) memoryBytes() int {
 	return entryBytes + len(d.source) + d.EstimatedHeapBytes()
 }
 
-// runIDPattern finds expressions that may have the id of their run. What it finds besides does no harm.
-var runIDPattern = regexp.MustCompile(`\brun\b\s*([^.\s\w]|\.\s*id\b)`)
+// runIDReferencePattern finds expressions that may have the id of their run. What it finds besides does no harm.
+var runIDReferencePattern = regexp.MustCompile(`\brun\b\s*([^.\s\w]|\.\s*id\b)`)
 
 type workflowVersionKey struct {
 	workflow job.Key
@@ -123,7 +123,7 @@ func (d *Definitions) getCacheEntry(ctx context.Context, name job.Key, version i
 	if read == nil {
 		err = job.Errorf(job.Unavailable, codeDefinitionUnreadable, "this node can't read version %d of workflow %s: %s", version, row.Name, problems[0].Message)
 	}
-	x := &cachedDefinition{read, row.Source, runIDPattern.Match(row.Source), err}
+	x := &cachedDefinition{read, row.Source, runIDReferencePattern.Match(row.Source), err}
 	d.cache.Put(key, x, x.memoryBytes())
 	return x, err
 }

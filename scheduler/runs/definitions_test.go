@@ -12,14 +12,14 @@ func TestDefinitionIsNotStaleAfterRestore(t *testing.T) {
 		backup := b.Backup()
 		b.setWorkflow("w", "steps: [{job: bad}]")
 		b.startRun("{}")
-		b.wantExecutedJobs("[bad ]")
+		b.executeJobsAndWant("[bad ]")
 
 		b.stopTerm()
 		b.Restore(backup)
 		b.startTerm()
 		b.setWorkflow("w", "steps: [{job: good}]")
 		b.startRun("{}")
-		b.wantExecutedJobs("[good ]")
+		b.executeJobsAndWant("[good ]")
 	})
 }
 
@@ -33,6 +33,6 @@ func TestDefinitionIsNotStaleAfterRecreate(t *testing.T) {
 		b.setWorkflow("w", "steps: [{job: good}]")
 		synctest.Wait()
 		b.startRun("{}")
-		b.wantExecutedJobs("[good ]")
+		b.executeJobsAndWant("[good ]")
 	})
 }

@@ -9,8 +9,8 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-// wantRejected proposes c and checks the code of its rejection.
-func (h *harness) wantRejected(c command.Command, code string) {
+// proposeAndWantRejected proposes c and checks the code of its rejection.
+func (h *harness) proposeAndWantRejected(c command.Command, code string) {
 	h.t.Helper()
 	results, err := h.Propose(h.t.Context(), command.Item{Command: c})
 	if err != nil {
@@ -26,7 +26,7 @@ func TestOpenChildRunPreventsWorkflowDeletion(t *testing.T) {
 		b.setWorkflow("other", "steps: [{foreach: [1], steps: [{job: one}]}]")
 		id := b.startRun("{}")
 		synctest.Wait()
-		b.wantRejected(&command.DeleteWorkflow{Name: "other"}, "runs_open")
+		b.proposeAndWantRejected(&command.DeleteWorkflow{Name: "other"}, "runs_open")
 
 		b.stopTerm()
 		b.Restore(b.Backup())
@@ -34,7 +34,7 @@ func TestOpenChildRunPreventsWorkflowDeletion(t *testing.T) {
 		if w := b.Machine.Workflow("other"); w.Runs != (job.RunCounts{}) || w.OpenChildRunCount != 2 {
 			b.t.Errorf("runs = %v, open children = %d; want none and 2", w.Runs, w.OpenChildRunCount)
 		}
-		b.wantRunOutcome(id, job.RunCompleted, "")
+		b.executeJobsAndWantOutcome(id, job.RunCompleted, "")
 		b.MustApply(&command.DeleteWorkflow{Name: "other"})
 	})
 }
@@ -44,16 +44,16 @@ func TestRetryOfChildOfDeletedWorkflowFailsStep(t *testing.T) {
 		b.setWorkflow("other", "steps: [{job: one}]")
 		b.failingJobTypes["one"] = true
 		id := b.startRun("{}")
-		b.wantRunOutcome(id, job.RunFailed, "")
+		b.executeJobsAndWantOutcome(id, job.RunFailed, "")
 		b.MustApply(&command.DeleteWorkflow{Name: "other"})
 
 		// A transition that was computed before the deletion cannot reopen the child.
 		child := b.getRun(b.getRun(id).Step("a").Run)
 		reopen := &command.AdvanceRun{Run: child.ID, ExpectedTransitionCount: child.TransitionCount, Transition: model.RunTransition{Status: job.RunStatus{State: job.RunRunning}}}
-		b.wantRejected(reopen, "workflow_not_found")
+		b.proposeAndWantRejected(reopen, "workflow_not_found")
 
 		b.retryRun(id)
-		b.wantRunOutcome(id, job.RunFailed, "no workflow")
+		b.executeJobsAndWantOutcome(id, job.RunFailed, "no workflow")
 	})
 }
 
@@ -63,7 +63,7 @@ func TestChildStartAfterWorkflowDeletionFailsStep(t *testing.T) {
 		b.stopTerm()
 		r := b.getRun(b.startRun("{}"))
 		leader := &leaderTerm{Service: New(Config{Machine: b.Machine, Propose: b.Propose, Definitions: b.definitions})}
-		x, err := leader.transitionFor(b.t.Context(), r, &runEnv{term: leader, ctx: b.t.Context(), run: r, now: r.CreatedAt})
+		x, err := leader.computeTransitionThatFits(b.t.Context(), r, &runEnv{term: leader, ctx: b.t.Context(), run: r, now: r.CreatedAt})
 		if err != nil {
 			b.t.Fatal(err)
 		}
@@ -72,6 +72,6 @@ func TestChildStartAfterWorkflowDeletionFailsStep(t *testing.T) {
 			b.t.Errorf("run %d of the deleted workflow was started", child)
 		}
 		b.startTerm()
-		b.wantRunOutcome(r.ID, job.RunFailed, "no workflow")
+		b.executeJobsAndWantOutcome(r.ID, job.RunFailed, "no workflow")
 	})
 }

@@ -47,7 +47,7 @@ func isStoppingOrCancelled(r *job.Run) bool {
 // one that never waits. It starts no new steps or items, and it records the results in the inbox
 // by reference, because compensation and retries need them.
 func (t *leaderTerm) minimalStopTransition(ctx context.Context, d *workflow.Definition, w *runEnv, full *transition) (*transition, error) {
-	x, err := t.computeTransition(ctx, d, w, 0)
+	x, err := t.computeWithStartLimit(ctx, d, w, 0)
 	if _, ok := errors.AsType[*overBudgetError](err); ok {
 		return nil, errTransitionTooLarge
 	}
@@ -92,10 +92,10 @@ func replaceOutputsWithInboxRefs(c *command.AdvanceRun, inbox []job.RunMessage) 
 func (s *runShard) parkForDisk(id job.ID, level disk.Level) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.parkedForDisk[level] == nil {
-		s.parkedForDisk[level] = make(map[job.ID]struct{})
+	if s.parkedRunsByDiskLevel[level] == nil {
+		s.parkedRunsByDiskLevel[level] = make(map[job.ID]struct{})
 	}
-	s.parkedForDisk[level][id] = struct{}{}
+	s.parkedRunsByDiskLevel[level][id] = struct{}{}
 }
 
 // resumeParkedLoop queues parked runs again when disk space returns, until ctx ends.
@@ -104,8 +104,8 @@ func (t *leaderTerm) resumeParkedLoop(ctx context.Context, _ uint64) error {
 		for level := t.DiskLevel() + 1; level <= disk.Full; level++ {
 			for _, s := range t.shards {
 				s.mu.Lock()
-				parked := s.parkedForDisk[level]
-				s.parkedForDisk[level] = nil
+				parked := s.parkedRunsByDiskLevel[level]
+				s.parkedRunsByDiskLevel[level] = nil
 				s.mu.Unlock()
 				for id := range parked {
 					t.enqueueRun(id)

@@ -24,9 +24,9 @@ type runEnv struct {
 	memoryOnly bool
 	// inlineBudget limits the work of a transition that Prepare computes.
 	inlineBudget *budget.Budget
-	// errorSinkEnv also receives the errors of this runEnv, for example because it requested this one as
+	// forwardErrorsTo also receives the errors of this runEnv, for example because it requested this one as
 	// its parent. It may be nil.
-	errorSinkEnv *runEnv
+	forwardErrorsTo *runEnv
 	// hasUnregisteredEventWait is set if a step reached its deadline before the leader began to match its events.
 	hasUnregisteredEventWait bool
 }
@@ -66,15 +66,15 @@ func (e *runEnv) Parent() (*workflow.Definition, *job.Run, workflow.Env) {
 		e.recordFirstErr(err)
 		r, d = &job.Run{}, &workflow.Definition{}
 	}
-	return d, r, &runEnv{term: e.term, ctx: e.ctx, run: r, now: e.now, errorSinkEnv: e}
+	return d, r, &runEnv{term: e.term, ctx: e.ctx, run: r, now: e.now, forwardErrorsTo: e}
 }
 
 func (e *runEnv) recordFirstErr(err error) {
 	if err != nil && e.firstErr == nil {
 		e.firstErr = err
 	}
-	if e.errorSinkEnv != nil {
-		e.errorSinkEnv.recordFirstErr(err)
+	if e.forwardErrorsTo != nil {
+		e.forwardErrorsTo.recordFirstErr(err)
 	}
 }
 
@@ -173,8 +173,8 @@ func (e *runEnv) ConnectedAgentIDs(selector string) []string {
 	return e.term.SelectAgents(e.run.Namespace, selector)
 }
 
-// runningChildRuns are the runs under way that this one waits for.
-func (e *runEnv) runningChildRuns() (list []job.ID) {
+// runningChildRunIDs are the runs under way that this one waits for.
+func (e *runEnv) runningChildRunIDs() (list []job.ID) {
 	for i := range e.run.Steps {
 		s := &e.run.Steps[i]
 		switch {

@@ -120,7 +120,7 @@ func (t *leaderTerm) runMatcher(ctx context.Context, m *eventMatcher) {
 		m.feedPosition = at
 		if caughtUp || !at.Less(horizon) {
 			for _, d := range due {
-				d.wait.noMatchThrough = max(d.wait.noMatchThrough, d.deadline)
+				d.wait.noMatchThroughTime = max(d.wait.noMatchThroughTime, d.deadline)
 				t.enqueueRunInNamespace(d.wait.run.Namespace, d.wait.run.ID)
 			}
 			due = nil
@@ -178,7 +178,7 @@ func (t *leaderTerm) matchNextEvents(ctx context.Context, m *eventMatcher, from 
 		}
 		lists[e.Type], err = t.matchEvent(ctx, m, e, list)
 	}
-	t.releaseMatchSlot(ctx, m)
+	t.releaseMatchSlotAndPropose(ctx, m)
 	if ctx.Err() != nil {
 		return from, ctx.Err()
 	}
@@ -199,7 +199,7 @@ func (t *leaderTerm) matchEvent(ctx context.Context, m *eventMatcher, e *job.Eve
 	m.sliceCostUsed += len(list) / eventCompareCost
 	for i, x := range list {
 		if m.sliceCostUsed >= matchCostPerSlice || len(m.pendingMessages) >= maxRunsPerBatch {
-			t.releaseMatchSlot(ctx, m)
+			t.releaseMatchSlotAndPropose(ctx, m)
 			t.acquireMatchSlot(m)
 			if ctx.Err() != nil {
 				return nil, ctx.Err()
@@ -268,8 +268,8 @@ func (t *leaderTerm) acquireMatchSlot(m *eventMatcher) {
 	m.sliceCostUsed = 0
 }
 
-// releaseMatchSlot lets the next matcher work, and then proposes the results of m.
-func (t *leaderTerm) releaseMatchSlot(ctx context.Context, m *eventMatcher) {
+// releaseMatchSlotAndPropose lets the next matcher work, and then proposes the results of m.
+func (t *leaderTerm) releaseMatchSlotAndPropose(ctx context.Context, m *eventMatcher) {
 	<-t.eventWaits.matchSemaphore
 	<-m.namespaceMatchers.matchSemaphore
 	// In parts, so that an event for which many steps wait does not fill the log ahead of other writes.

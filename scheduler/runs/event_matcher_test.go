@@ -79,7 +79,7 @@ func TestCostlyWaitsFailAlone(t *testing.T) {
 		for range 40 {
 			costly = append(costly, b.startRun("{}"))
 		}
-		cheap := b.startWorkflow("cheap")
+		cheap := b.startRunOfWorkflow("cheap")
 		synctest.Wait()
 		b.MustApply(&command.SetQueue{Queue: "q", Paused: true})
 		b.wantWaitOutcome(cheap, job.RunCompleted, "")
@@ -120,7 +120,7 @@ func TestManyCheapWaitsNeitherFailNorDelayOthers(t *testing.T) {
 		for range waits {
 			ids = append(ids, b.startRun("{}"))
 		}
-		other := b.startWorkflow("other")
+		other := b.startRunOfWorkflow("other")
 		synctest.Wait()
 		var first atomic.Int64
 		b.SetRejectHook(func(items []command.Item) error {
@@ -167,7 +167,7 @@ func TestWaitFailsIfItsEventsWereTrimmed(t *testing.T) {
 	})
 }
 
-func (h *harness) startWorkflow(name string) job.ID {
+func (h *harness) startRunOfWorkflow(name string) job.ID {
 	h.t.Helper()
 	spec, err := h.definitions.NewRunSpec(h.t.Context(), "", name, 0, job.JSON("{}"))
 	if err != nil {

@@ -74,9 +74,9 @@ type eventWait struct {
 
 	// closed is set once the step has a result or no longer waits.
 	closed bool
-	// reachedDeadline is the latest deadline that the run has reached, and noMatchThrough the latest
+	// lastReachedDeadline is the latest deadline that the run has reached, and noMatchThroughTime the latest
 	// deadline before which no event matched.
-	reachedDeadline, noMatchThrough job.Time
+	lastReachedDeadline, noMatchThroughTime job.Time
 }
 
 func newWaitRegistry(at job.EventID) *eventWaitRegistry {
@@ -202,11 +202,11 @@ func (w *eventWaitRegistry) mayTimeOut(run job.ID, st *job.RunStep) (ok, registe
 	if x == nil {
 		return false, false
 	}
-	if !x.closed && x.reachedDeadline < st.Until {
-		x.reachedDeadline, x.matcher.expiredWaits = st.Until, append(x.matcher.expiredWaits, expiredWait{x, st.Until})
+	if !x.closed && x.lastReachedDeadline < st.Until {
+		x.lastReachedDeadline, x.matcher.expiredWaits = st.Until, append(x.matcher.expiredWaits, expiredWait{x, st.Until})
 		w.wakeMatcher(x.matcher)
 	}
-	return !x.closed && x.noMatchThrough >= st.Until, true
+	return !x.closed && x.noMatchThroughTime >= st.Until, true
 }
 
 // EventWaitIndex returns the log index up to which steps that wait for events have processed the feed,

@@ -18,8 +18,8 @@ func TestLoopOfStepsInFinally(t *testing.T) {
 			runTestInBothModes(t, `{workflow: w, steps: [{fail: planned}], finally: [{`+tc.step+`}]}`, func(b *harness) {
 				id := b.startRun("{}")
 				time.Sleep(time.Minute)
-				b.wantExecutedJobs(tc.want)
-				b.wantRunOutcome(id, job.RunFailed, "planned")
+				b.executeJobsAndWant(tc.want)
+				b.executeJobsAndWantOutcome(id, job.RunFailed, "planned")
 			})
 		})
 	}

@@ -30,7 +30,7 @@ func TestAcknowledgedSignalsAreKept(t *testing.T) {
 		b.startTerm()
 		synctest.Wait()
 		signal("first")
-		b.wantRunOutcome(id, job.RunCompleted, "")
+		b.executeJobsAndWantOutcome(id, job.RunCompleted, "")
 	})
 }
 

@@ -17,8 +17,8 @@ import (
 	"github.com/orrery-io/orrery/internal/workflow"
 )
 
-// rerunInOwnProcess reports whether the test has the heap to itself. If not, it runs the test in a new process.
-func rerunInOwnProcess(t *testing.T) bool {
+// inOwnProcessElseRerun reports whether the test has the heap to itself. If not, it runs the test in a new process.
+func inOwnProcessElseRerun(t *testing.T) bool {
 	t.Helper()
 	const variable = "RUNS_HEAP_TEST"
 	if os.Getenv(variable) != "" {
@@ -43,7 +43,7 @@ func liveHeapBytes() int {
 }
 
 func TestWaitsRetainBoundedHeap(t *testing.T) {
-	if !rerunInOwnProcess(t) {
+	if !inOwnProcessElseRerun(t) {
 		return
 	}
 	const step = `{wait: {event: {type: queue.paused, if: "${{ size(input.x) > 0 && event.subject.name == 'last' }}"}}}`
@@ -78,7 +78,7 @@ func TestWaitsRetainBoundedHeap(t *testing.T) {
 }
 
 func TestSizeEstimatesCoverHeap(t *testing.T) {
-	if !rerunInOwnProcess(t) {
+	if !inOwnProcessElseRerun(t) {
 		return
 	}
 	for _, step := range []string{
@@ -140,7 +140,7 @@ func TestTriggersWorkOnLeaderWithLessMemory(t *testing.T) {
 			b.t.Fatal(err)
 		}
 		b.stopTerm()
-		b.definitions = NewDefinitions(b.Machine, workflow.Options{ParseSubmission: parseSubmission}, 1)
+		b.definitions = NewDefinitions(b.Machine, workflow.Options{ParseSubmission: fakeParseSubmission}, 1)
 		b.configure = func(c *Config) { c.MaxTriggerBytes = d.EstimatedHeapBytes() }
 		b.startTerm()
 		synctest.Wait()
@@ -149,14 +149,14 @@ func TestTriggersWorkOnLeaderWithLessMemory(t *testing.T) {
 			b.t.Errorf("in memory: first %v, second %v; want only the first", held != nil, loaded != nil)
 		}
 		b.MustApply(&command.SetQueue{Queue: "q", Paused: true})
-		b.wantExecutedJobs("[one  one ]")
+		b.executeJobsAndWant("[one  one ]")
 	})
 }
 
 func TestStepPayloadsInFlightAreLimited(t *testing.T) {
-	source := "{workflow: w, steps: [{call: t, with: " + strings.Repeat("a", 2*uncountedPayloadBytes) + "}]}"
+	source := "{workflow: w, steps: [{call: t, with: " + strings.Repeat("a", 2*poolExemptPayloadBytes) + "}]}"
 	runTestInBothModes(t, source, func(b *harness) {
-		pool, reply := memory.NewPool("", uncountedPayloadBytes), make(chan struct{})
+		pool, reply := memory.NewPool("", poolExemptPayloadBytes), make(chan struct{})
 		b.stopTerm()
 		b.configure = func(c *Config) {
 			c.ActionPayloadPool = pool
@@ -172,8 +172,8 @@ func TestStepPayloadsInFlightAreLimited(t *testing.T) {
 		second := b.startRun("{}")
 		synctest.Wait()
 		close(reply)
-		b.wantRunOutcome(first, job.RunCompleted, "")
-		b.wantRunOutcome(second, job.RunFailed, "--memory")
+		b.executeJobsAndWantOutcome(first, job.RunCompleted, "")
+		b.executeJobsAndWantOutcome(second, job.RunFailed, "--memory")
 		if pool.UsedBytes() != 0 {
 			b.t.Errorf("%d bytes were not released", pool.UsedBytes())
 		}
@@ -204,10 +204,10 @@ func TestNumberOfStepsInFlightIsLimited(t *testing.T) {
 			b.t.Errorf("%d calls are in flight", calls.Load())
 		}
 		close(reply)
-		b.wantRunOutcome(ids[0], job.RunCompleted, "")
-		b.wantRunOutcome(ids[30], job.RunCompleted, "") // it has waited
-		b.wantRunOutcome(ids[39], job.RunFailed, "1 are in flight and 32 are waiting")
-		b.wantRunOutcome(b.startRun("{}"), job.RunCompleted, "")
+		b.executeJobsAndWantOutcome(ids[0], job.RunCompleted, "")
+		b.executeJobsAndWantOutcome(ids[30], job.RunCompleted, "") // it has waited
+		b.executeJobsAndWantOutcome(ids[39], job.RunFailed, "1 are in flight and 32 are waiting")
+		b.executeJobsAndWantOutcome(b.startRun("{}"), job.RunCompleted, "")
 	})
 }
 

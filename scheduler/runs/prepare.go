@@ -119,8 +119,8 @@ func (t *leaderTerm) transitionFromMemory(r *job.Run, b *budget.Budget) *transit
 		return nil
 	}
 	ctx := context.Background()
-	x, err := t.transitionFor(ctx, r, &runEnv{term: t, ctx: ctx, run: r, now: t.wallNow(), memoryOnly: true, inlineBudget: b})
-	if err != nil || b.Err() != nil || x == nil || mustWaitForDisk(x, t.DiskLevel()) || len(x.command.JobsToCancel)+len(x.command.ChildMessages) > maxStopsPerEntry {
+	x, err := t.computeTransitionThatFits(ctx, r, &runEnv{term: t, ctx: ctx, run: r, now: t.wallNow(), memoryOnly: true, inlineBudget: b})
+	if err != nil || b.Err() != nil || x == nil || mustWaitForDisk(x, t.DiskLevel()) || len(x.command.JobsToCancel)+len(x.command.ChildMessages) > maxCancelsPerEntry {
 		return nil
 	}
 	return x

@@ -17,11 +17,11 @@ import (
 
 // Things that happen at the wrong moment: none of them leaves a run that waits for ever.
 
-const singleKeyWorkflow = "workflow: w\nconcurrency: {key: x, limit: 1}\nsteps: [{id: a, job: one}]\n"
+const concurrencyLimitOneWorkflow = "workflow: w\nconcurrency: {key: x, limit: 1}\nsteps: [{id: a, job: one}]\n"
 
 // TestKeyedRunReceivesMessages: a run that is told something else while it waits for its key begins all the same.
 func TestKeyedRunReceivesMessages(t *testing.T) {
-	runTestOnce(t, singleKeyWorkflow, false, func(b *harness) {
+	runTestOnce(t, concurrencyLimitOneWorkflow, false, func(b *harness) {
 		b.stopTerm() // so that it has not heard it
 		id := b.startRun("{}")
 		b.MustApply(&command.TellRun{Run: id, Message: job.RunMessage{Kind: job.RunSignal, Name: "early"}})
@@ -40,7 +40,7 @@ func TestKeyedRunReceivesMessages(t *testing.T) {
 
 // TestDeletedRunReleasesConcurrencyKey: a run that is deleted as soon as it has ended frees its key.
 func TestDeletedRunReleasesConcurrencyKey(t *testing.T) {
-	runTestOnce(t, singleKeyWorkflow, true, func(b *harness) {
+	runTestOnce(t, concurrencyLimitOneWorkflow, true, func(b *harness) {
 		first, second := b.startRun("{}"), b.startRun("{}")
 		synctest.Wait()
 		end := b.dispatchAndBuildFinish(b.getRun(first).Steps[0].Job)
@@ -141,7 +141,7 @@ func TestOnlyOneConcurrentTransitionCommits(t *testing.T) {
 		x := &leaderTerm{Service: New(Config{Machine: b.Machine, Propose: b.Propose, Definitions: b.definitions}), wakeups: newWakeupQueue()}
 		var transitions []*transition
 		for range 2 {
-			next, err := x.nextTransition(b.t.Context(), newShard(), id, disk.OK)
+			next, err := x.loadRunAndPlanTransition(b.t.Context(), newShard(), id, disk.OK)
 			if err != nil || next == nil {
 				b.t.Fatal(next, err)
 			}

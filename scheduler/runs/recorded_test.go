@@ -34,7 +34,7 @@ func TestForeachVisitsEachKeyOnceAcrossLeadersAndRestore(t *testing.T) {
 		if got, want := strings.Join(visited, ""), `visit "a"visit "b"visit "c"visit "d"visit "e"visit "f"`; got != want {
 			b.t.Errorf("got %s, want %s", got, want)
 		}
-		b.wantRunOutcome(id, job.RunCompleted, "")
+		b.executeJobsAndWantOutcome(id, job.RunCompleted, "")
 	})
 }
 
@@ -43,10 +43,10 @@ func TestForeachKeepsItsItemsWhenTheInputChanges(t *testing.T) {
 		id := b.startRun(`{"hosts":[1,2,3]}`)
 		b.executePendingJobs()
 		b.failingJobTypes["visit"] = true
-		b.wantRunOutcome(id, job.RunFailed, "")
+		b.executeJobsAndWantOutcome(id, job.RunFailed, "")
 		b.failingJobTypes["visit"] = false
 		b.MustApply(&command.TellRun{Run: id, Message: job.RunMessage{Kind: job.RunRetry, Payload: job.JSON(`{"hosts":[3,1,1]}`)}})
-		b.wantExecutedJobs("[visit 2 visit 3]")
+		b.executeJobsAndWant("[visit 2 visit 3]")
 	})
 }
 
@@ -55,11 +55,11 @@ func TestForeachWritesItsItemsOnce(t *testing.T) {
 		lists := 0
 		b.SetRejectHook(func(items []command.Item) error {
 			if c, ok := items[0].Command.(*command.AdvanceRun); ok {
-				lists += len(c.Transition.ItemLists)
+				lists += len(c.Transition.ForeachItemLists)
 			}
 			return nil
 		})
-		b.wantRunOutcome(b.startRun(`{"hosts":[1,2,3]}`), job.RunCompleted, "")
+		b.executeJobsAndWantOutcome(b.startRun(`{"hosts":[1,2,3]}`), job.RunCompleted, "")
 		if lists != 1 {
 			b.t.Errorf("the list was written %d times", lists)
 		}
@@ -72,11 +72,11 @@ func (h *harness) omitFirstForeachList() *atomic.Int64 {
 	var written atomic.Int64
 	dropped := false
 	h.SetRejectHook(func(items []command.Item) error {
-		if c, ok := items[0].Command.(*command.AdvanceRun); ok && len(c.Transition.ItemLists) > 0 {
+		if c, ok := items[0].Command.(*command.AdvanceRun); ok && len(c.Transition.ForeachItemLists) > 0 {
 			if !dropped {
-				c.Transition.ItemLists, dropped = nil, true
+				c.Transition.ForeachItemLists, dropped = nil, true
 			}
-			written.Add(int64(len(c.Transition.ItemLists)))
+			written.Add(int64(len(c.Transition.ForeachItemLists)))
 		}
 		return nil
 	})
@@ -91,7 +91,7 @@ func TestForeachWithoutAStoredListContinuesAndCompensates(t *testing.T) {
 				written := b.omitFirstForeachList()
 				b.failingJobTypes["three"] = true
 				b.startRun("{}")
-				b.wantExecutedJobs(`[one 1 two 10 two 20 two 30 three [10,20,30] undo 30 undo 20 undo 10 undo "a"]`)
+				b.executeJobsAndWant(`[one 1 two 10 two 20 two 30 three [10,20,30] undo 30 undo 20 undo 10 undo "a"]`)
 				if n := written.Load(); n != 1 {
 					b.t.Errorf("the list was written %d times", n)
 				}
@@ -105,15 +105,15 @@ func TestForeachWithoutAStoredListRejectsAnotherLength(t *testing.T) {
 		written := b.omitFirstForeachList()
 		b.failingJobTypes["visit"] = true
 		id := b.startRun(`{"hosts":[1,2,3]}`)
-		b.wantRunOutcome(id, job.RunFailed, "")
+		b.executeJobsAndWantOutcome(id, job.RunFailed, "")
 		b.failingJobTypes["visit"] = false
 		b.MustApply(&command.TellRun{Run: id, Message: job.RunMessage{Kind: job.RunRetry, Payload: job.JSON(`{"hosts":[1]}`)}})
-		b.wantExecutedJobs("[]")
+		b.executeJobsAndWant("[]")
 		if r := b.getRun(id); r.Error == nil || !strings.Contains(r.Error.Message, "had 3 when") || written.Load() != 0 {
 			b.t.Errorf("error = %+v, lists written = %d", r.Error, written.Load())
 		}
 		b.MustApply(&command.TellRun{Run: id, Message: job.RunMessage{Kind: job.RunRetry, Payload: job.JSON(`{"hosts":[1,2,3]}`)}})
-		b.wantExecutedJobs("[visit 1 visit 2 visit 3]")
+		b.executeJobsAndWant("[visit 1 visit 2 visit 3]")
 	})
 }
 
@@ -132,7 +132,7 @@ func TestAgentsStepUsesTheTargetsThatWereCommitted(t *testing.T) {
 		})
 		b.startRun("{}")
 		time.Sleep(2 * time.Second)
-		b.wantExecutedJobs(`[visit "a"]`)
+		b.executeJobsAndWant(`[visit "a"]`)
 	})
 }
 
@@ -142,7 +142,7 @@ func TestRetryCannotChangeAnApprovedInput(t *testing.T) {
 		id := b.startRun(`{"a":1,"b":2}`)
 		synctest.Wait()
 		b.MustApply(&command.TellRun{Run: id, Message: job.RunMessage{Kind: job.RunVote, Approve: true}})
-		b.wantRunOutcome(id, job.RunFailed, "")
+		b.executeJobsAndWantOutcome(id, job.RunFailed, "")
 		retry := func(input string) error {
 			return b.definitions.ValidateRunMessage(b.t.Context(), b.getRun(id), &job.RunMessage{Kind: job.RunRetry, Payload: job.JSON(input)})
 		}

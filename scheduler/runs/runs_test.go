@@ -39,7 +39,7 @@ type harness struct {
 	clockOffset atomic.Int64
 }
 
-func parseSubmission(raw []byte) (*job.Template, []job.FieldError) {
+func fakeParseSubmission(raw []byte) (*job.Template, []job.FieldError) {
 	_, typ, _ := strings.Cut(string(raw), `"type":"`)
 	typ, _, _ = strings.Cut(typ, `"`)
 	t := &job.Template{Spec: job.Spec{Type: typ, Priority: job.DefaultPriority}}
@@ -60,7 +60,7 @@ func runTestInBothModes(t *testing.T, source string, f func(b *harness)) {
 func runTestOnce(t *testing.T, source string, prepared bool, f func(b *harness)) {
 	t.Helper()
 	fsmtest.RunInVirtualTime(t, func(t *testing.T, l *fsmtest.Log) {
-		b := &harness{Log: l, t: t, usePrepareHook: prepared, failingJobTypes: map[string]bool{}, definitions: NewDefinitions(l.Machine, workflow.Options{ParseSubmission: parseSubmission}, 0)}
+		b := &harness{Log: l, t: t, usePrepareHook: prepared, failingJobTypes: map[string]bool{}, definitions: NewDefinitions(l.Machine, workflow.Options{ParseSubmission: fakeParseSubmission}, 0)}
 		d, problems := b.definitions.Parse(t.Context(), []byte(source))
 		if d == nil {
 			t.Fatal(problems)
@@ -129,7 +129,7 @@ func (h *harness) executePendingJobs() []*job.Job {
 	if err := h.Machine.Flush(h.t.Context()); err != nil {
 		h.t.Fatal(err)
 	}
-	jobs, _, err := h.Machine.Query().Jobs(h.t.Context(), pendingJobsFilter, 0, 100)
+	jobs, _, err := h.Machine.Query().ListJobsWithoutTimeout(h.t.Context(), pendingJobsFilter, 0, 100)
 	if err != nil {
 		h.t.Fatal(err)
 	}
@@ -213,7 +213,7 @@ func TestLeaderChange(t *testing.T) {
 		synctest.Wait()
 		for range 10 {
 			b.stopTerm()
-			jobs, _, err := b.Machine.Query().Jobs(t.Context(), pendingJobsFilter, 0, 1)
+			jobs, _, err := b.Machine.Query().ListJobsWithoutTimeout(t.Context(), pendingJobsFilter, 0, 1)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -258,7 +258,7 @@ func TestConcurrencyKeys(t *testing.T) {
 						t.Fatal(err)
 					}
 					if len(ids) == 1 { // it has an agent, which is asked to stop and does so late
-						j, _, err := b.Machine.Query().Jobs(t.Context(), pendingJobsFilter, 0, 1)
+						j, _, err := b.Machine.Query().ListJobsWithoutTimeout(t.Context(), pendingJobsFilter, 0, 1)
 						if err != nil || len(j) != 1 {
 							t.Fatal(j, err)
 						}

@@ -109,7 +109,7 @@ func (s *Service) Lead(ctx context.Context, number uint64) error {
 	for i := range t.shards {
 		t.shards[i] = newShard()
 	}
-	if err := t.resumeInheritedActions(ctx); err != nil {
+	if err := t.takeOverInheritedActions(ctx); err != nil {
 		if ctx.Err() != nil {
 			return nil //nolint:nilerr // it leads no more
 		}

@@ -32,13 +32,13 @@ type runShard struct {
 	queuesByNamespace   map[string][]job.ID
 	namespaceRoundRobin []string
 	wakeup              chan struct{}
-	// needsActionSync are runs that had a turn elsewhere, and wait for something that the leader has to know.
-	needsActionSync map[job.ID]struct{}
+	// runsNeedingActionSync are runs that had a turn elsewhere, and wait for something that the leader has to know.
+	runsNeedingActionSync map[job.ID]struct{}
 	// throttledRuns are runs that make way for others (throttle.go).
 	throttledRuns map[job.ID]struct{}
 
-	// parkedForDisk holds the runs that wait for disk space, by the level at which they were parked.
-	parkedForDisk [disk.Full + 1]map[job.ID]struct{}
+	// parkedRunsByDiskLevel holds the runs that wait for disk space, by the level at which they were parked.
+	parkedRunsByDiskLevel [disk.Full + 1]map[job.ID]struct{}
 	// panicCounts counts the consecutive panics of each run; the goroutine's.
 	panicCounts map[job.ID]int
 	// nextBulkStartAt is when the items that were begun would all have been at bulkItemInterval; the goroutine's.
@@ -47,7 +47,7 @@ type runShard struct {
 
 func newShard() *runShard {
 	return &runShard{
-		queuedIDs: make(map[job.ID]struct{}), wakeup: make(chan struct{}, 1), needsActionSync: make(map[job.ID]struct{}),
+		queuedIDs: make(map[job.ID]struct{}), wakeup: make(chan struct{}, 1), runsNeedingActionSync: make(map[job.ID]struct{}),
 		queuesByNamespace: make(map[string][]job.ID), throttledRuns: make(map[job.ID]struct{}), panicCounts: make(map[job.ID]int),
 	}
 }
@@ -77,7 +77,7 @@ func (s *runShard) enqueue(namespace string, id job.ID) {
 func (t *leaderTerm) requestActionSync(namespace string, id job.ID) {
 	s := t.shards[uint64(id)%numShards] //nolint:gosec // ids are positive
 	s.mu.Lock()
-	s.needsActionSync[id] = struct{}{}
+	s.runsNeedingActionSync[id] = struct{}{}
 	s.mu.Unlock()
 	s.enqueue(namespace, id)
 }
@@ -86,8 +86,8 @@ func (t *leaderTerm) requestActionSync(namespace string, id job.ID) {
 func (s *runShard) takeActionSync(id job.ID) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	_, is := s.needsActionSync[id]
-	delete(s.needsActionSync, id)
+	_, is := s.runsNeedingActionSync[id]
+	delete(s.runsNeedingActionSync, id)
 	return is
 }
 

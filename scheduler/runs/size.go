@@ -30,10 +30,10 @@ const (
 	maxBatchRunRowBytes = 4 << 20
 )
 
-// One log entry stops at most maxStopsPerEntry jobs and runs, or any number of up to maxStoppedBytesPerEntry in total.
+// One log entry stops at most maxCancelsPerEntry jobs and runs, or any number of up to maxCancelledBytesPerEntry in total.
 const (
-	maxStopsPerEntry        = 16
-	maxStoppedBytesPerEntry = 8 << 20
+	maxCancelsPerEntry        = 16
+	maxCancelledBytesPerEntry = 8 << 20
 )
 
 // inboxMessageOverheadBytes estimates what consuming a message adds to a transition, apart from its payload.
@@ -112,7 +112,7 @@ func (t *leaderTerm) withInboxPrefix(ctx context.Context, r *job.Run) (*job.Run,
 		}
 		m := &prefix.Inbox[i]
 		if m.SpilledPayloadRow != 0 {
-			row, err := t.Machine.RunItem(ctx, model.SpilledMessageRef(r.ID, m.SpilledPayloadRow))
+			row, err := t.Machine.RunItem(ctx, model.SpilledPayloadItemRef(r.ID, m.SpilledPayloadRow))
 			if err != nil {
 				return nil, err
 			}
@@ -126,33 +126,33 @@ func (t *leaderTerm) withInboxPrefix(ctx context.Context, r *job.Run) (*job.Run,
 	return &prefix, nil
 }
 
-// stopsExceedEntry reports whether the jobs and runs that c stops are too large to be rewritten by one
+// cancelsTooLargeForEntry reports whether the jobs and runs that c stops are too large to be rewritten by one
 // log entry.
-func (t *leaderTerm) stopsExceedEntry(ctx context.Context, c *command.AdvanceRun) bool {
-	if len(c.JobsToCancel)+len(c.ChildMessages) <= maxStopsPerEntry {
+func (t *leaderTerm) cancelsTooLargeForEntry(ctx context.Context, c *command.AdvanceRun) bool {
+	if len(c.JobsToCancel)+len(c.ChildMessages) <= maxCancelsPerEntry {
 		return false
 	}
 	size := 0
-	for i := 0; i < len(c.JobsToCancel) && size <= maxStoppedBytesPerEntry; i++ {
+	for i := 0; i < len(c.JobsToCancel) && size <= maxCancelledBytesPerEntry; i++ {
 		if j, err := t.Machine.Job(ctx, c.JobsToCancel[i]); err == nil {
 			size += j.Msgsize()
 		}
 	}
-	for i := 0; i < len(c.ChildMessages) && size <= maxStoppedBytesPerEntry; i++ {
+	for i := 0; i < len(c.ChildMessages) && size <= maxCancelledBytesPerEntry; i++ {
 		if r, err := t.Machine.WorkflowRun(ctx, c.ChildMessages[i].Run); err == nil {
 			size += r.Msgsize()
 		}
 	}
-	return size > maxStoppedBytesPerEntry
+	return size > maxCancelledBytesPerEntry
 }
 
-// proposeStopsInChunks removes the cancellations and other messages from a transition that stops too much,
+// proposeCancelsInChunks removes the cancellations and other messages from a transition that stops too much,
 // and proposes them ahead of it in small entries. If leadership changes before the transition is
 // committed, the next leader sees its cause followed by the cancellations. The result is false if
 // the outcome of a proposal is unknown.
-func (t *leaderTerm) proposeStopsInChunks(ctx context.Context, x *transition) bool {
+func (t *leaderTerm) proposeCancelsInChunks(ctx context.Context, x *transition) bool {
 	c := x.command
-	if !t.stopsExceedEntry(ctx, c) {
+	if !t.cancelsTooLargeForEntry(ctx, c) {
 		return true
 	}
 	var items []command.Item
@@ -169,7 +169,7 @@ func (t *leaderTerm) proposeStopsInChunks(ctx context.Context, x *transition) bo
 		}
 		return s.NewParentStep == nil
 	})
-	for part := range slices.Chunk(items, maxStopsPerEntry) {
+	for part := range slices.Chunk(items, maxCancelsPerEntry) {
 		results, err := t.Propose(ctx, part...)
 		// Other errors mean that the job or run has already ended.
 		if err != nil || slices.ContainsFunc(results, func(r command.Result) bool { return r.Err != nil && r.Err.Kind == job.Overloaded }) {

@@ -22,12 +22,12 @@ func TestLargeTransitionWaitsForDiskSpace(t *testing.T) {
 			b.t.Fatalf("%d jobs were created while disk space was low", n)
 		}
 		b.MustApply(&command.TellRun{Run: cancelled, Message: job.RunMessage{Kind: job.RunCancel}})
-		b.wantRunOutcome(cancelled, job.RunCancelled, "")
+		b.executeJobsAndWantOutcome(cancelled, job.RunCancelled, "")
 
 		b.diskLevel.Store(int32(disk.OK))
 		time.Sleep(time.Minute)
 		b.executeAllJobs()
-		b.wantRunOutcome(waiting, job.RunCompleted, "")
+		b.executeJobsAndWantOutcome(waiting, job.RunCompleted, "")
 	})
 }
 
@@ -60,7 +60,7 @@ func TestSmallTransitionsWaitOnCriticalDisk(t *testing.T) {
 		}
 		b.diskLevel.Store(int32(disk.Low))
 		time.Sleep(time.Minute)
-		b.wantRunOutcome(id, job.RunCompleted, "")
+		b.executeJobsAndWantOutcome(id, job.RunCompleted, "")
 	})
 }
 
@@ -70,7 +70,7 @@ func TestLargeRunCanBeCancelledOnCriticalDisk(t *testing.T) {
 		time.Sleep(time.Minute)
 		b.diskLevel.Store(int32(disk.Critical))
 		b.MustApply(&command.TellRun{Run: id, Message: job.RunMessage{Kind: job.RunCancel}})
-		b.wantRunOutcome(id, job.RunCancelled, "")
+		b.executeJobsAndWantOutcome(id, job.RunCancelled, "")
 	})
 }
 
@@ -92,13 +92,13 @@ func TestManyJobsAreCancelledInParts(t *testing.T) {
 		id := b.startRun("{}")
 		time.Sleep(time.Minute)
 		b.SetRejectHook(func(items []command.Item) error {
-			if c, ok := items[0].Command.(*command.AdvanceRun); len(items) > maxStopsPerEntry || ok && len(c.JobsToCancel) > maxStopsPerEntry {
+			if c, ok := items[0].Command.(*command.AdvanceRun); len(items) > maxCancelsPerEntry || ok && len(c.JobsToCancel) > maxCancelsPerEntry {
 				b.t.Errorf("too many jobs are cancelled in one entry")
 			}
 			return nil
 		})
 		b.MustApply(&command.TellRun{Run: id, Message: job.RunMessage{Kind: job.RunCancel}})
-		b.wantRunOutcome(id, job.RunCancelled, "")
+		b.executeJobsAndWantOutcome(id, job.RunCancelled, "")
 		if n := b.Machine.Stats().Jobs[job.Cancelled]; n != 100 {
 			b.t.Errorf("%d jobs were cancelled, want 100", n)
 		}
@@ -139,7 +139,7 @@ func TestRunTreeCanBeCancelledOnCriticalDisk(t *testing.T) {
 		}
 		b.diskLevel.Store(int32(disk.Critical))
 		b.MustApply(&command.TellRun{Run: id, Message: job.RunMessage{Kind: job.RunCancel}})
-		b.wantRunOutcome(id, job.RunCancelled, "")
+		b.executeJobsAndWantOutcome(id, job.RunCancelled, "")
 		if totals := b.getRun(id).ChainTotals; totals.OpenRuns != 0 || totals.OpenSteps != 0 {
 			b.t.Errorf("the chain still has open runs: %+v", totals)
 		}
@@ -174,7 +174,7 @@ func TestTimeoutIsReportedAfterLeaderChangeBetweenParts(t *testing.T) {
 				}
 				b.SetRejectHook(nil)
 				b.startTerm()
-				b.wantRunOutcome(id, tc.state, "took longer than 1h")
+				b.executeJobsAndWantOutcome(id, tc.state, "took longer than 1h")
 			})
 		})
 	}

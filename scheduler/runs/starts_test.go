@@ -22,15 +22,15 @@ func (h *harness) retryRun(id job.ID) {
 	h.MustApply(&command.TellRun{Run: id, Message: job.RunMessage{Kind: job.RunRetry}})
 }
 
-func (h *harness) wantExecutedJobs(want string) {
+func (h *harness) executeJobsAndWant(want string) {
 	h.t.Helper()
 	if got := fmt.Sprint(h.executeAllJobs()); got != want {
 		h.t.Errorf("done %s, want %s", got, want)
 	}
 }
 
-// wantRunOutcome does all jobs, and checks the state of a run and a part of its error.
-func (h *harness) wantRunOutcome(id job.ID, state job.RunState, message string) {
+// executeJobsAndWantOutcome does all jobs, and checks the state of a run and a part of its error.
+func (h *harness) executeJobsAndWantOutcome(id job.ID, state job.RunState, message string) {
 	h.t.Helper()
 	h.executeAllJobs()
 	if r := h.getRun(id); r.State != state || !strings.Contains(fmt.Sprint(r.Error), message) {
@@ -44,13 +44,13 @@ func TestStepThatCannotStartFails(t *testing.T) {
 			runTestInBothModes(t, "{workflow: w, steps: [{workflow: other, "+fields+"}]}", func(b *harness) {
 				synctest.Wait()
 				id := b.startRun("{}")
-				b.wantRunOutcome(id, job.RunFailed, `no workflow "other"`)
+				b.executeJobsAndWantOutcome(id, job.RunFailed, `no workflow "other"`)
 				b.setWorkflow("other", "steps: [{job: one}]")
 				b.retryRun(id)
 				if len(b.executeAllJobs()) == 0 {
 					b.t.Error("the retry has done nothing")
 				}
-				b.wantRunOutcome(id, job.RunCompleted, "")
+				b.executeJobsAndWantOutcome(id, job.RunCompleted, "")
 			})
 		})
 	}
@@ -60,9 +60,9 @@ func TestItemThatFailsInTheFirstTransitionIsKept(t *testing.T) {
 	runTestInBothModes(t, `{workflow: w, steps: [{id: a, foreach: [{}], job: one, with: "${{ item.x }}"}]}`, func(b *harness) {
 		synctest.Wait()
 		id := b.startRun("{}")
-		b.wantRunOutcome(id, job.RunFailed, "item.x")
+		b.executeJobsAndWantOutcome(id, job.RunFailed, "item.x")
 		b.retryRun(id)
-		b.wantRunOutcome(id, job.RunFailed, "item.x")
+		b.executeJobsAndWantOutcome(id, job.RunFailed, "item.x")
 	})
 }
 
@@ -71,13 +71,13 @@ func TestRetryAfterTheChildWasRetried(t *testing.T) {
 		b.setWorkflow("other", "steps: [{job: one}]")
 		b.failingJobTypes["one"] = true
 		id := b.startRun("{}")
-		b.wantRunOutcome(id, job.RunFailed, "")
+		b.executeJobsAndWantOutcome(id, job.RunFailed, "")
 		b.failingJobTypes["one"] = false
 		child := b.getRun(id).Steps[0].Run
 		b.retryRun(child)
-		b.wantRunOutcome(child, job.RunCompleted, "")
+		b.executeJobsAndWantOutcome(child, job.RunCompleted, "")
 		b.retryRun(id)
-		b.wantRunOutcome(id, job.RunCompleted, "")
+		b.executeJobsAndWantOutcome(id, job.RunCompleted, "")
 	})
 }
 
@@ -89,13 +89,13 @@ func TestCompensationOfADeletedWorkflowFails(t *testing.T) {
 		b.executePendingJobs()
 		synctest.Wait()
 		b.MustApply(&command.DeleteWorkflow{Name: "other"})
-		b.wantRunOutcome(id, job.RunFailed, "could not be undone")
+		b.executeJobsAndWantOutcome(id, job.RunFailed, "could not be undone")
 	})
 }
 
 func TestComputedOutputIsBounded(t *testing.T) {
 	runTestOnce(t, `{workflow: w, steps: [{set: "${{ range(60000) }}"}]}`, false, func(b *harness) {
-		b.wantRunOutcome(b.startRun("{}"), job.RunFailed, "256 KiB")
+		b.executeJobsAndWantOutcome(b.startRun("{}"), job.RunFailed, "256 KiB")
 	})
 }
 
@@ -143,6 +143,6 @@ func TestStepJobCannotBeRetriedDirectly(t *testing.T) {
 		if err != nil || results[0].Err == nil || results[0].Err.Code != "step_of_run" {
 			b.t.Errorf("results %+v, %v", results, err)
 		}
-		b.wantExecutedJobs("[]")
+		b.executeJobsAndWant("[]")
 	})
 }

@@ -53,7 +53,7 @@ func (t *leaderTerm) nextTransitionBatch(ctx context.Context, s *runShard, taken
 			continue
 		}
 		level := t.DiskLevel()
-		x, err := t.nextTransition(ctx, s, id, level)
+		x, err := t.loadRunAndPlanTransition(ctx, s, id, level)
 		switch {
 		case err != nil && ctx.Err() == nil:
 			t.log.ErrorContext(ctx, "run not looked at", obs.RunID(id), obs.Err(err))
@@ -74,7 +74,7 @@ func (t *leaderTerm) commitTransitions(ctx context.Context, s *runShard, batch [
 	}
 	items := make([]command.Item, len(batch))
 	for i, x := range batch {
-		if !t.proposeStopsInChunks(ctx, x) {
+		if !t.proposeCancelsInChunks(ctx, x) {
 			return ctx.Err() != nil
 		}
 		items[i] = x.commandItem()
@@ -101,7 +101,7 @@ func (t *leaderTerm) commitTransitions(ctx context.Context, s *runShard, batch [
 			continue
 		case (leader.IsPermanent(e) || e.Code == "parent_deleted") && !x.isAbort:
 			var abort *transition
-			if abort, err = t.abortTransition(ctx, x.runBefore, e); err == nil {
+			if abort, err = t.buildAbortTransition(ctx, x.runBefore, e); err == nil {
 				aborts = append(aborts, abort)
 				continue
 			}
@@ -160,11 +160,11 @@ func (t *leaderTerm) afterCommit(ctx context.Context, x *transition) {
 	if x.runAfter.WakeAt != 0 && !x.runAfter.State.Ended() {
 		t.wakeups.schedule(x.runAfter.WakeAt, t.wallNow(), x.runBefore.ID)
 	}
-	t.syncActions(ctx, x.runAfter, x.leaderActions)
+	t.syncActionsAndEventWaits(ctx, x.runAfter, x.leaderActions)
 }
 
-// nextTransition returns the next turn of a run, nil when there is none.
-func (t *leaderTerm) nextTransition(ctx context.Context, s *runShard, id job.ID, level disk.Level) (x *transition, err error) {
+// loadRunAndPlanTransition returns the next turn of a run, nil when there is none.
+func (t *leaderTerm) loadRunAndPlanTransition(ctx context.Context, s *runShard, id job.ID, level disk.Level) (x *transition, err error) {
 	r, err := t.Machine.WorkflowRun(ctx, id)
 	if err != nil {
 		if job.KindOf(err) == job.NotFound {
@@ -185,14 +185,14 @@ func (t *leaderTerm) nextTransition(ctx context.Context, s *runShard, id job.ID,
 	}
 	loopCache := t.loopListCache.take(id)
 	w := &runEnv{term: t, ctx: ctx, loopCache: loopCache, run: r, now: now, diskLevel: level}
-	if x, err = t.transitionFor(ctx, r, w); x != nil && !x.runAfter.State.Ended() {
+	if x, err = t.computeTransitionThatFits(ctx, r, w); x != nil && !x.runAfter.State.Ended() {
 		t.loopListCache.put(id, loopCache, t.LoopListCacheBytes)
 	}
 	if x == nil && err == nil && w.hasUnregisteredEventWait {
 		err = t.syncCommittedRun(ctx, r, now)
 	}
-	if s.reachedPanicLimit(id, err) || isPermanentTransitionError(err) {
-		return t.abortTransition(ctx, r, err)
+	if s.recordAndCheckPanicLimit(id, err) || isPermanentTransitionError(err) {
+		return t.buildAbortTransition(ctx, r, err)
 	}
 	return x, err
 }
@@ -211,8 +211,8 @@ func (t *leaderTerm) syncCommittedRun(ctx context.Context, r *job.Run, now job.T
 	return nil
 }
 
-// transitionFor returns what comes next for a run, nil when nothing does.
-func (t *leaderTerm) transitionFor(ctx context.Context, r *job.Run, w *runEnv) (x *transition, err error) {
+// computeTransitionThatFits returns what comes next for a run, nil when nothing does.
+func (t *leaderTerm) computeTransitionThatFits(ctx context.Context, r *job.Run, w *runEnv) (x *transition, err error) {
 	defer func() {
 		if p := recover(); p != nil { // of one run; the others go on
 			t.log.ErrorContext(ctx, "transition of a run panicked", obs.RunID(r.ID), obs.Err(fmt.Errorf("%v\n%s", p, debug.Stack())))
@@ -226,7 +226,7 @@ func (t *leaderTerm) transitionFor(ctx context.Context, r *job.Run, w *runEnv) (
 	// Defaults are added to jobs and inputs after Advance has counted their size. If that makes the
 	// transition too large, compute it again with fewer starts.
 	for starts := t.maxStartsPerTransition(r); ; {
-		x, err = t.computeTransition(ctx, d, w, starts)
+		x, err = t.computeWithStartLimit(ctx, d, w, starts)
 		if x != nil && isStoppingOrCancelled(r) && mustWaitForDisk(x, w.diskLevel) {
 			return t.minimalStopTransition(ctx, d, w, x)
 		}
@@ -241,9 +241,9 @@ func (t *leaderTerm) transitionFor(ctx context.Context, r *job.Run, w *runEnv) (
 	}
 }
 
-// computeTransition computes the next transition of w.run with a limited number of starts, which is zero
+// computeWithStartLimit computes the next transition of w.run with a limited number of starts, which is zero
 // for minimalStopTransition. It returns nil if nothing changes.
-func (t *leaderTerm) computeTransition(ctx context.Context, d *workflow.Definition, w *runEnv, starts int) (*transition, error) {
+func (t *leaderTerm) computeWithStartLimit(ctx context.Context, d *workflow.Definition, w *runEnv, starts int) (*transition, error) {
 	r := w.run
 	prefix, err := t.withInboxPrefix(ctx, r)
 	if err != nil {
@@ -286,7 +286,7 @@ func (t *leaderTerm) buildCommand(ctx context.Context, x *transition, change *wo
 	x.command = c
 	fail := func(step string, item int64, e *job.RunError) {
 		e.Step, e.Item = step, item
-		c.EndedSteps = append(c.EndedSteps, job.RunMessage{Kind: job.RunStepEnded, Step: step, Item: item, State: job.StepFailed, Error: workflow.TruncateError(e)})
+		c.StepEndedMessages = append(c.StepEndedMessages, job.RunMessage{Kind: job.RunStepEnded, Step: step, Item: item, State: job.StepFailed, Error: workflow.TruncateError(e)})
 	}
 	for i := range change.JobsToSubmit {
 		j := &change.JobsToSubmit[i]
@@ -322,7 +322,7 @@ func (t *leaderTerm) buildCommand(ctx context.Context, x *transition, change *wo
 			return err
 		}
 		if child.Detached {
-			c.EndedSteps = append(c.EndedSteps, job.RunMessage{Kind: job.RunStepEnded, Step: child.Step, State: job.StepCompleted})
+			c.StepEndedMessages = append(c.StepEndedMessages, job.RunMessage{Kind: job.RunStepEnded, Step: child.Step, State: job.StepCompleted})
 		}
 	}
 	for _, reopen := range change.RunsToReopen {
@@ -337,7 +337,7 @@ func (t *leaderTerm) buildCommand(ctx context.Context, x *transition, change *wo
 		if change.MessageForChildRuns == job.RunPause {
 			reason = fmt.Sprintf("run %d was paused", r.ID)
 		}
-		for _, id := range w.runningChildRuns() {
+		for _, id := range w.runningChildRunIDs() {
 			c.ChildMessages = append(c.ChildMessages, command.ChildRunMessage{Run: id, Kind: change.MessageForChildRuns, Text: reason})
 		}
 	}

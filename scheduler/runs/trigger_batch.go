@@ -14,9 +14,9 @@ type triggerFiring struct {
 	workflow    job.Key
 	triggerName string
 	eventID     job.EventID
-	// originRunID and afterTriggerError are as in command.StartRun.
-	originRunID       job.ID
-	afterTriggerError bool
+	// originRunID and causedByTriggerError are as in command.StartRun.
+	originRunID          job.ID
+	causedByTriggerError bool
 }
 
 // triggerBatch buffers the runs that triggers start, and their errors, until they are proposed.
@@ -40,7 +40,7 @@ func (b *triggerBatch) addStart(f triggerFiring, c *command.StartRun) {
 
 func (b *triggerBatch) addFiringError(f triggerFiring, err error) {
 	text := fmt.Sprintf("trigger %s, event %s: %.1000s", f.triggerName, f.eventID, err)
-	b.addError(command.TriggerError{Workflow: f.workflow, Text: text, SuppressEvent: f.afterTriggerError})
+	b.addError(command.TriggerError{Workflow: f.workflow, Text: text, SuppressEvent: f.causedByTriggerError})
 }
 
 // handleRejectedStart reports a start that the state machine rejected. Repeats of a chain limit are only counted.

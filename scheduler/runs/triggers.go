@@ -256,9 +256,9 @@ func (t *leaderTerm) fireTriggers(ctx context.Context, list []eventTrigger, e *j
 		if t.causedByWorkflow(ctx, e, origin, name) {
 			continue
 		}
-		f := triggerFiring{workflow: x.workflow, triggerName: x.name, eventID: e.ID, afterTriggerError: e.Type == job.WorkflowTriggerFailed}
+		f := triggerFiring{workflow: x.workflow, triggerName: x.name, eventID: e.ID, causedByTriggerError: e.Type == job.WorkflowTriggerFailed}
 		if origin != nil {
-			f.originRunID, f.afterTriggerError = origin.ID, origin.Chain != nil && origin.Chain.AfterTriggerError
+			f.originRunID, f.causedByTriggerError = origin.ID, origin.Chain != nil && origin.Chain.AfterTriggerError
 		}
 		b := work.forEvent(x.workflow, e)
 		if b.Err() != nil {
@@ -273,7 +273,7 @@ func (t *leaderTerm) fireTriggers(ctx context.Context, list []eventTrigger, e *j
 			work.refundInputCost(spec)
 			spec.Cause = job.RunCause{Kind: "event", Name: x.name, ID: e.ID.String()}
 			out.addStart(f, &command.StartRun{
-				Spec: *spec, IdempotencyKey: "trigger/" + name + "/" + x.name + "/" + e.ID.String(), OriginRun: f.originRunID, AfterTriggerError: f.afterTriggerError,
+				Spec: *spec, IdempotencyKey: "trigger/" + name + "/" + x.name + "/" + e.ID.String(), TriggeringRunID: f.originRunID, AfterTriggerError: f.causedByTriggerError,
 			})
 		}
 		if out.sizeBytes > maxBatchBytes && !out.flush(ctx, 0) {

@@ -21,7 +21,7 @@ func TestTriggerIgnoresEarlierEvents(t *testing.T) {
 		b.MustApply(&command.SetQueue{Queue: "before", Paused: true})
 		b.setWorkflow("w", pauseTriggerYAML+"steps: [{job: one}]")
 		b.MustApply(&command.SetQueue{Queue: "after", Paused: true})
-		b.wantExecutedJobs("[one ]")
+		b.executeJobsAndWant("[one ]")
 	})
 }
 
@@ -31,7 +31,7 @@ func TestTriggerOutlivesAVersion(t *testing.T) {
 		b.MustApply(&command.SetQueue{Queue: "q", Paused: true})
 		b.setWorkflow("w", pauseTriggerYAML+"steps: [{job: two}]")
 		b.startTerm()
-		b.wantExecutedJobs("[two ]")
+		b.executeJobsAndWant("[two ]")
 	})
 }
 
@@ -54,7 +54,7 @@ func TestTriggerSetWhileTheLeaderIsBehind(t *testing.T) {
 		b.MustApply(&command.SetQueue{Queue: "second", Paused: true})
 		b.SetRejectHook(nil)
 		time.Sleep(time.Minute)
-		b.wantExecutedJobs("[two ]")
+		b.executeJobsAndWant("[two ]")
 	})
 }
 
@@ -74,7 +74,7 @@ func TestRunWithItemsEndsOnce(t *testing.T) {
 		b.setWorkflow("other", `triggers: [{event: {type: run.ended, if: "${{ event.subject.name == 'w' && event.detail == 'completed' }}"}}], steps: [{job: after}]`)
 		synctest.Wait()
 		b.startRun("{}")
-		b.wantExecutedJobs("[after ]")
+		b.executeJobsAndWant("[after ]")
 	})
 }
 
@@ -83,7 +83,7 @@ func TestTriggerBacklogSurvivesARestore(t *testing.T) {
 		b.setWorkflow("waiter", "steps: [{wait: {event: {type: queue.resumed}}}]")
 		waiter := b.MustApply(&command.StartRun{Spec: job.RunSpec{Workflow: "waiter", Version: 1, Depth: 1}})[0].Job
 		b.MustApply(&command.SetQueue{Queue: "processed", Paused: true})
-		b.wantExecutedJobs("[one ]")
+		b.executeJobsAndWant("[one ]")
 		b.stopTerm()
 		b.MustApply(&command.SetQueue{Queue: "a", Paused: true}, &command.SetQueue{Queue: "b", Paused: true}, &command.SetQueue{Queue: "b"})
 
@@ -94,12 +94,12 @@ func TestTriggerBacklogSurvivesARestore(t *testing.T) {
 			b.t.Errorf("a client reads events from before the restore: %v", err)
 		}
 		b.startTerm()
-		b.wantExecutedJobs("[one  one ]")
-		b.wantRunOutcome(waiter, job.RunCompleted, "")
+		b.executeJobsAndWant("[one  one ]")
+		b.executeJobsAndWantOutcome(waiter, job.RunCompleted, "")
 
 		b.stopTerm()
 		b.startTerm()
-		b.wantExecutedJobs("[]")
+		b.executeJobsAndWant("[]")
 		if triggerErr := b.Machine.Workflow("w").TriggerError; triggerErr != "" {
 			b.t.Errorf("trigger error: %s", triggerErr)
 		}
@@ -152,7 +152,7 @@ func TestFeedIsKeptForLaggingTriggers(t *testing.T) {
 				}
 				b.trimFeed(math.MaxUint64)
 				b.startTerm()
-				b.wantExecutedJobs("[one ]")
+				b.executeJobsAndWant("[one ]")
 
 				b.growFeed(1)
 				time.Sleep(2 * triggerCursorSaveInterval)
@@ -172,7 +172,7 @@ func TestFeedIsKeptForLaggingTriggers(t *testing.T) {
 				b.t.Errorf("the feed has %d bytes", size)
 			}
 			b.startTerm()
-			b.wantExecutedJobs("[]")
+			b.executeJobsAndWant("[]")
 			if triggerErr := b.Machine.Workflow("w").TriggerError; !strings.Contains(triggerErr, "missed events") {
 				b.t.Errorf("trigger error = %q", triggerErr)
 			}
@@ -193,7 +193,7 @@ func TestFeedIsKeptForWaitSteps(t *testing.T) {
 		b.Restore(b.Backup()) // empties the in-memory feed
 		b.trimFeed(b.service.EventWaitIndex())
 		b.startTerm()
-		b.wantExecutedJobs("[one ]")
+		b.executeJobsAndWant("[one ]")
 
 		// A step that has processed the feed does not hold it back, however long it waits.
 		b.growFeed(limit + 1)

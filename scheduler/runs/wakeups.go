@@ -17,8 +17,8 @@ import (
 const (
 	// wakeupLookahead is how far the leader looks: runs that wait for longer take no memory.
 	wakeupLookahead = job.Minute
-	// lookaheadInterval is how often it does.
-	lookaheadInterval = 20 * time.Second
+	// wakeupLoadInterval is how often it does.
+	wakeupLoadInterval = 20 * time.Second
 	// wakeupPageSize is how many of them are read at once.
 	wakeupPageSize = 1000
 	// runRetryDelay is how long a run waits that could not be looked at.
@@ -117,7 +117,7 @@ func (t *leaderTerm) loadWakeupsLoop(ctx context.Context, _ uint64) error {
 		if err != nil && ctx.Err() == nil {
 			t.log.ErrorContext(ctx, "runs that wait not read", obs.Err(err))
 		}
-		wait := lookaheadInterval
+		wait := wakeupLoadInterval
 		if err != nil {
 			wait = time.Second
 		}

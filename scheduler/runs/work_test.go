@@ -71,7 +71,7 @@ func TestCostlyOutputChecksAreSpreadOverTransitions(t *testing.T) {
 		if err := b.Machine.Flush(b.t.Context()); err != nil {
 			b.t.Fatal(err)
 		}
-		jobs, _, err := b.Machine.Query().Jobs(b.t.Context(), pendingJobsFilter, 0, 100)
+		jobs, _, err := b.Machine.Query().ListJobsWithoutTimeout(b.t.Context(), pendingJobsFilter, 0, 100)
 		if err != nil || len(jobs) != 100 {
 			b.t.Fatal(len(jobs), err)
 		}
@@ -82,7 +82,7 @@ func TestCostlyOutputChecksAreSpreadOverTransitions(t *testing.T) {
 		}
 		largest := b.trackMaxTransitionMeasure(func(c *command.AdvanceRun) int { return c.Transition.ConsumedMessageCount })
 		b.startTerm()
-		b.wantRunOutcome(id, job.RunCompleted, "")
+		b.executeJobsAndWantOutcome(id, job.RunCompleted, "")
 		if n := largest(); n == 0 || n == 100 {
 			b.t.Errorf("one transition checked %d outputs", n)
 		}
@@ -93,7 +93,7 @@ func TestCostlyAdmissionIsSpreadOverTransitions(t *testing.T) {
 	runTestOnce(t, `{workflow: w, steps: [{foreach: "${{ range(100) }}", limit: 100, workflow: other, with: {a: `+costlyValue+`}}]}`, false, func(b *harness) {
 		b.setWorkflow("other", "input: {a: "+costlySchema+"}, steps: [{log: x}]")
 		largest := b.trackMaxTransitionMeasure(func(c *command.AdvanceRun) int { return len(c.RunsToStart) })
-		b.wantRunOutcome(b.startRun("{}"), job.RunCompleted, "")
+		b.executeJobsAndWantOutcome(b.startRun("{}"), job.RunCompleted, "")
 		if n := largest(); n == 0 || n == 100 {
 			b.t.Errorf("one transition started %d runs", n)
 		}

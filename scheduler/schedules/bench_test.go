@@ -24,7 +24,7 @@ func newTermWithSchedules(b *testing.B, n int) (t *leaderTerm, start job.Time) {
 	for i := range n {
 		s := job.ScheduleSpec{
 			Expressions: []string{"* * * * *"}, Timezone: "Europe/Berlin",
-			Template: job.Template{Spec: normalizedSpec(job.Spec{Payload: payload})},
+			Template: job.Template{Spec: normalizedWorkJobSpec(job.Spec{Payload: payload})},
 		}
 		model.NormalizeScheduleSpec(&s)
 		commands = append(commands, &command.SetSchedule{

@@ -16,8 +16,8 @@ import (
 // cancelPageSize is the number of jobs or runs that one proposal cancels.
 const cancelPageSize = 200
 
-// cancelReason is stored in the jobs and runs that a tick of the schedule replaces.
-func cancelReason(row *job.Schedule) string {
+// replacedByTickReason is stored in the jobs and runs that a tick of the schedule replaces.
+func replacedByTickReason(row *job.Schedule) string {
 	return "the next tick of schedule " + row.Name + " has come"
 }
 
@@ -74,10 +74,10 @@ func (t *leaderTerm) cancelUnlistedOpenJobs(ctx context.Context, key job.Key) {
 // schedule with the same name.
 func (t *leaderTerm) jobsToCancel(ctx context.Context, row *job.Schedule, after job.ID) (cancels []command.Command, next job.ID, err error) {
 	open := []job.State{job.Scheduled, job.Pending, job.Dispatched, job.Running}
-	jobs, next, err := t.machine.Query().Jobs(ctx, model.Filter{Namespace: row.Namespace, States: open, Schedules: []string{row.Name}}, after, cancelPageSize)
+	jobs, next, err := t.machine.Query().ListJobsWithoutTimeout(ctx, model.Filter{Namespace: row.Namespace, States: open, Schedules: []string{row.Name}}, after, cancelPageSize)
 	for _, j := range jobs {
 		if j.ID > row.ID && !j.CancelRequested {
-			cancels = append(cancels, &command.Cancel{Job: j.ID, Reason: cancelReason(row)})
+			cancels = append(cancels, &command.Cancel{Job: j.ID, Reason: replacedByTickReason(row)})
 		}
 	}
 	return cancels, next, err
@@ -89,8 +89,8 @@ func (t *leaderTerm) runsToCancel(ctx context.Context, row *job.Schedule, after 
 	open := []job.RunState{job.RunPending, job.RunRunning, job.RunPaused}
 	runs, next, err := t.machine.Query().Runs(ctx, query.RunFilter{Namespace: row.Namespace, States: open}, after, cancelPageSize)
 	for _, r := range runs {
-		if r.ID > row.ID && r.Cause.Kind == record.CauseSchedule && r.Cause.Name == row.Name {
-			cancels = append(cancels, &command.TellRun{Run: r.ID, Message: job.RunMessage{Kind: job.RunCancel, Text: cancelReason(row)}})
+		if r.ID > row.ID && r.Cause.Kind == record.RunCauseSchedule && r.Cause.Name == row.Name {
+			cancels = append(cancels, &command.TellRun{Run: r.ID, Message: job.RunMessage{Kind: job.RunCancel, Text: replacedByTickReason(row)}})
 		}
 	}
 	return cancels, next, err

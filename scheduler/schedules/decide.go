@@ -29,7 +29,7 @@ func (d *tickDecider) decide() []command.Command {
 	row := d.schedule
 	if row.Paused {
 		if row.PausedUntil != 0 && row.PausedUntil <= d.now {
-			d.add(&command.PauseSchedule{Name: row.Name, ExpectedRev: row.Rev})
+			d.addCommand(&command.PauseSchedule{Name: row.Name, ExpectedRev: row.Rev})
 		}
 		return d.commands
 	}
@@ -63,7 +63,7 @@ func (d *tickDecider) applyOverlapPolicy(planned job.Time) {
 		d.addTick(&command.Tick{Planned: planned, Action: job.TickQueued, Reason: "it waits: " + d.describeOpenJobs() + " not ended, and cancelling was asked for"})
 		for _, id := range row.OpenJobs {
 			if !d.isCancelling(id) {
-				d.add(&command.Cancel{Job: id, Reason: cancelReason(row)})
+				d.addCommand(&command.Cancel{Job: id, Reason: replacedByTickReason(row)})
 			}
 		}
 	default:
@@ -99,7 +99,7 @@ func (d *tickDecider) addTick(c *command.Tick) {
 	c.Schedule, c.ScheduleRev, c.Count = d.schedule.Name, d.schedule.Rev, max(1, c.Count)
 	c.RequiredCursor, d.tickCursor = d.tickCursor, max(c.Planned, c.LastPlanned)
 	c.NextTickAt = due.NextTick(d.cronRule, d.tickCursor)
-	d.add(c)
+	d.addCommand(c)
 }
 
-func (d *tickDecider) add(c command.Command) { d.commands = append(d.commands, c) }
+func (d *tickDecider) addCommand(c command.Command) { d.commands = append(d.commands, c) }

@@ -109,7 +109,7 @@ func (h *harness) completeJob(j *job.Job) {
 	h.finishAttempt(j, job.OutcomeCompleted, job.Completed)
 }
 
-func normalizedSpec(spec job.Spec) job.Spec {
+func normalizedWorkJobSpec(spec job.Spec) job.Spec {
 	spec.Type, spec.Priority = "work", job.DefaultPriority
 	model.NormalizeSpec(&spec)
 	return spec

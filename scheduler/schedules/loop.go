@@ -24,13 +24,13 @@ const (
 	// maxQueuedRunInputBytes is the largest input, in bytes, of a run that is queued in its schedule's row
 	// while the memory for such rows is full.
 	maxQueuedRunInputBytes = 4 << 10
-	// maxCachedRuleParts limits the expressions and exclusions of a rule that stays in memory between
+	// maxExprsInCachedRule limits the expressions and exclusions of a rule that stays in memory between
 	// ticks. A parsed rule is much larger than its row, and only the row counts toward the memory budget.
-	maxCachedRuleParts = 4
+	maxExprsInCachedRule = 4
 	// maxTickLoopSleep bounds how long a loop sleeps: the wall clock may be set.
 	maxTickLoopSleep = time.Second
-	// retryDelay is how long to wait after decisions were not recorded.
-	retryDelay = 50 * time.Millisecond
+	// proposeRetryDelay is how long to wait after decisions were not recorded.
+	proposeRetryDelay = 50 * time.Millisecond
 	// diskFullRetryDelay is how long schedules wait after a rejection for lack of disk space.
 	diskFullRetryDelay = time.Second
 )
@@ -108,9 +108,9 @@ func (t *leaderTerm) commitBatch(ctx context.Context, r *tickBatch) {
 		case err != nil:
 			// The outcome is unknown, so the schedules are decided again from their rows.
 			t.log.WarnContext(ctx, "ticks not recorded", obs.Count(len(r.items)), obs.Err(err))
-			ctxutil.Sleep(ctx, retryDelay)
+			ctxutil.Sleep(ctx, proposeRetryDelay)
 		case t.handleResults(ctx, r, results):
-			ctxutil.Sleep(ctx, retryDelay)
+			ctxutil.Sleep(ctx, proposeRetryDelay)
 		}
 	}
 	for _, x := range r.entries {
@@ -157,7 +157,7 @@ func (t *leaderTerm) addScheduleCommands(ctx context.Context, x *scheduleEntry, 
 		}
 		item := command.Item{Namespace: row.Namespace, Command: c}
 		r.items, r.sources = append(r.items, item), append(r.sources, commandSource{x, at})
-		r.sizeBytes += item.MaxEncodedSize() + t.machine.CostEstimator().ExpandedBytes(&item)
+		r.sizeBytes += item.MaxEncodedSize() + t.machine.CostEstimator().WriteAmplificationBytes(&item)
 	}
 }
 
@@ -205,7 +205,7 @@ func (t *leaderTerm) admitJobOrRun(ctx context.Context, row *job.Schedule, now j
 		if rejection := t.admitter.AdmitTemplate(row.Namespace, &template, now); rejection != nil {
 			x.rejectReason = "the job was rejected: " + rejection.Error() + "; update the schedule's template or its job type"
 		}
-		x.templateKeys = command.ChangedKeys(&row.Template, &template)
+		x.templateKeys = command.TemplateKeysIfChanged(&row.Template, &template)
 	} else {
 		err := errWorkflowsUnsupported
 		if t.newRunSpec != nil {
@@ -268,7 +268,7 @@ func (t *leaderTerm) skipRejectedTick(ctx context.Context, namespace string, c *
 	skip.Action, skip.Reason, skip.RunSpec = job.TickSkipped, cause.Message, nil
 	t.log.WarnContext(ctx, "tick rejected and skipped", obs.Schedule(c.Schedule), obs.Err(cause))
 	if results, err := t.propose(ctx, command.Item{Namespace: namespace, Command: &skip}); err != nil || results[0].Err != nil {
-		ctxutil.Sleep(ctx, retryDelay)
+		ctxutil.Sleep(ctx, proposeRetryDelay)
 		return
 	}
 	t.metrics.ticksByAction[job.TickSkipped].Add(float64(c.Count))
@@ -311,7 +311,7 @@ func (e *scheduleEntry) getOrCompileRule(row *job.Schedule) (*cron.Rule, error) 
 		return nil, err
 	}
 	e.compiledRule, e.ruleRev = nil, row.Rev
-	if len(row.Expressions)+len(row.Exclude) <= maxCachedRuleParts {
+	if len(row.Expressions)+len(row.Exclude) <= maxExprsInCachedRule {
 		e.compiledRule = rule
 	}
 	return rule, nil

@@ -34,9 +34,9 @@ func (h *harness) restartAfterOutage(d time.Duration, propose leader.ProposeFunc
 	h.startTerm()
 }
 
-// proposeWithDiskFull returns a Propose that rejects the ticks for which noSpace is true, and records
+// newDiskFullProposer returns a Propose that rejects the ticks for which noSpace is true, and records
 // the rest.
-func (h *harness) proposeWithDiskFull(noSpace func(*command.Tick) bool) leader.ProposeFunc {
+func (h *harness) newDiskFullProposer(noSpace func(*command.Tick) bool) leader.ProposeFunc {
 	return func(ctx context.Context, items ...command.Item) ([]command.Result, error) {
 		var all []command.Result
 		for _, item := range items {
@@ -107,7 +107,7 @@ func TestTicksWaitForDiskSpace(t *testing.T) {
 		b.putSchedule("small", "@every 10s", nil)
 		var space atomic.Bool
 		var rejected atomic.Int64
-		b.restartAfterOutage(0, b.proposeWithDiskFull(func(c *command.Tick) bool {
+		b.restartAfterOutage(0, b.newDiskFullProposer(func(c *command.Tick) bool {
 			if space.Load() || !slices.Contains(large, c.Schedule) {
 				return false
 			}
@@ -152,7 +152,7 @@ func TestTickDoesNotOvertakeRejectedTick(t *testing.T) {
 	runTest(t, func(b *harness) {
 		b.putSchedule("s", "@every 10s", setCatchUpAll)
 		var seen atomic.Int64
-		b.restartAfterOutage(31*time.Second, b.proposeWithDiskFull(func(*command.Tick) bool { return seen.Add(1) == 2 }))
+		b.restartAfterOutage(31*time.Second, b.newDiskFullProposer(func(*command.Tick) bool { return seen.Add(1) == 2 }))
 		b.advanceClock(5 * time.Second)
 		if got := b.getSchedule("s").Ticks; got.Fired != 3 {
 			t.Errorf("the schedule has %+v, want 3 fired ticks", got)

@@ -18,7 +18,7 @@ import (
 // putSchedule records one that makes jobs of type "work"; change may be nil.
 func (h *harness) putSchedule(name, expression string, change func(*job.ScheduleSpec)) *job.Schedule {
 	h.t.Helper()
-	s := job.ScheduleSpec{Expressions: []string{expression}, Template: job.Template{Spec: normalizedSpec(job.Spec{})}}
+	s := job.ScheduleSpec{Expressions: []string{expression}, Template: job.Template{Spec: normalizedWorkJobSpec(job.Spec{})}}
 	if change != nil {
 		change(&s)
 	}
@@ -190,7 +190,7 @@ func TestTicks(t *testing.T) {
 	})
 	t.Run("one whose expressions no node can read leaves the others alone", func(t *testing.T) {
 		runTest(t, func(b *harness) {
-			b.applyCommands(&command.SetSchedule{Name: "bad", TickCursor: 1, NextTickAt: 2, Spec: job.ScheduleSpec{Expressions: []string{"nonsense"}, Template: job.Template{Spec: normalizedSpec(job.Spec{})}}})
+			b.applyCommands(&command.SetSchedule{Name: "bad", TickCursor: 1, NextTickAt: 2, Spec: job.ScheduleSpec{Expressions: []string{"nonsense"}, Template: job.Template{Spec: normalizedWorkJobSpec(job.Spec{})}}})
 			b.putSchedule("s", "@every 10s", nil)
 			b.advanceClock(10 * time.Second)
 			b.wantTickHistory("s", "fired 00:00:10")

@@ -26,7 +26,7 @@ const waitTimeout = 2 * time.Minute
 // pollInterval is how exactly a node is seen to be ready.
 const pollInterval = time.Millisecond
 
-// awaitReady waits until every node says that it is ready.
+// signalReadyAndPruneQuarantine waits until every node says that it is ready.
 func awaitReady(urls []string) error {
 	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
 	defer cancel()

@@ -27,7 +27,7 @@ const (
 type callPayload struct {
 	Token string `json:"token"`
 	// PartCount is the number of parts before the result. SleepSteps is the handler's duration in
-	// units of stepDuration.
+	// units of sleepStepDuration.
 	PartCount  int `json:"parts,omitempty"`
 	SleepSteps int `json:"steps,omitempty"`
 }
@@ -46,7 +46,7 @@ type activityRecord struct {
 	// Kind is begin or end of a call, twin for a desired state that it has taken on, or told for a
 	// number that the cluster has recorded in its twin.
 	Kind            string   `json:"w"`
-	Token           string   `json:"c,omitempty"`
+	CallToken       string   `json:"c,omitempty"`
 	Desired         job.JSON `json:"d,omitempty"`
 	ReportedCounter int      `json:"n,omitempty"`
 }
@@ -75,15 +75,15 @@ func (l *activityLog) write(n activityRecord) {
 func (l *activityLog) registerHandlers(a *agent.Agent) {
 	agent.Handle(a, callJobType, func(ctx context.Context, j *agent.Job[callPayload]) (callPart, error) {
 		q := j.Args
-		l.write(activityRecord{Kind: "begin", Token: q.Token})
-		defer l.write(activityRecord{Kind: "end", Token: q.Token})
+		l.write(activityRecord{Kind: "begin", CallToken: q.Token})
+		defer l.write(activityRecord{Kind: "end", CallToken: q.Token})
 		for n := range q.PartCount {
 			if err := j.Send(callPart{Token: q.Token, Agent: l.agentID, PartNumber: n + 1}); err != nil {
 				return callPart{}, err
 			}
 		}
 		for range q.SleepSteps {
-			if !ctxutil.Sleep(ctx, stepDuration) {
+			if !ctxutil.Sleep(ctx, sleepStepDuration) {
 				return callPart{}, context.Cause(ctx)
 			}
 		}

@@ -31,7 +31,7 @@ type agentConfig struct {
 	ExecutionLogPath   string   `json:"record"` // file for what it executes
 	ActivityLogPath    string   `json:"notes"`  // and for what else it does
 	FencedResourceAddr string   `json:"resource"`
-	Token              string   `json:"token"`
+	APIToken           string   `json:"token"`
 	Slots              int      `json:"slots"`
 	// RunsCommands means that it runs commands. Its process hides then, and only root can
 	// see whose its sockets are.
@@ -49,13 +49,13 @@ type workPayload struct {
 	SleepSteps int `json:"steps,omitempty"`
 }
 
-const kindIgnoresCancel = "stubborn"
+const behaviorIgnoresCancel = "stubborn"
 
 // workResult is the result of such a job: who says so.
 type workResult struct {
-	Token string `json:"token"`
-	Agent string `json:"agent"`
-	Fence uint64 `json:"fence"`
+	SubmissionToken string `json:"token"`
+	Agent           string `json:"agent"`
+	Fence           uint64 `json:"fence"`
 }
 
 // executionRecord is a line of what an agent executed. Times are the machine's monotonic
@@ -130,7 +130,7 @@ func runAgent(ctx context.Context) error {
 	defer f.Close()
 	rec := &executionRecorder{f: f, agentID: s.ID, loggedLineCounts: map[attemptKey]int{}}
 	log := slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelInfo}))
-	a, err := agent.New(agent.Config{Insecure: true, Addrs: s.Addrs, ID: s.ID, Token: s.Token, Slots: s.Slots, Log: log, DrainTimeout: 5 * time.Second})
+	a, err := agent.New(agent.Config{Insecure: true, Addrs: s.Addrs, ID: s.ID, Token: s.APIToken, Slots: s.Slots, Log: log, DrainTimeout: 5 * time.Second})
 	if err != nil {
 		return err
 	}
@@ -151,7 +151,7 @@ func runAgent(ctx context.Context) error {
 		agent.Handle(a, typ, func(ctx context.Context, j *agent.Job[workPayload]) (workResult, error) { return rec.runJob(ctx, j, s) })
 	}
 	agent.Handle(a, workflowJobType, func(ctx context.Context, j *agent.Job[stepPayload]) (string, error) {
-		if !ctxutil.Sleep(ctx, time.Duration(j.Args.SleepSteps)*stepDuration) {
+		if !ctxutil.Sleep(ctx, time.Duration(j.Args.SleepSteps)*sleepStepDuration) {
 			return "", context.Cause(ctx)
 		}
 		if j.Args.Fail {
@@ -170,14 +170,14 @@ func runAgent(ctx context.Context) error {
 	return a.Run(ctx)
 }
 
-// stepDuration is how long a slow job takes between two looks at its context.
-const stepDuration = 50 * time.Millisecond
+// sleepStepDuration is how long a slow job takes between two looks at its context.
+const sleepStepDuration = 50 * time.Millisecond
 
 func (r *executionRecorder) runJob(ctx context.Context, j *agent.Job[workPayload], s agentConfig) (workResult, error) {
 	r.record(j.RawJob, "begin")
-	if j.Args.Behavior == kindIgnoresCancel {
-		time.Sleep(time.Duration(j.Args.SleepSteps) * stepDuration)
-		return workResult{Token: j.Args.SubmissionToken, Agent: s.ID, Fence: uint64(j.Fence)}, nil
+	if j.Args.Behavior == behaviorIgnoresCancel {
+		time.Sleep(time.Duration(j.Args.SleepSteps) * sleepStepDuration)
+		return workResult{SubmissionToken: j.Args.SubmissionToken, Agent: s.ID, Fence: uint64(j.Fence)}, nil
 	}
 	if err := writeFencedResource(s.FencedResourceAddr, j.ID.String(), uint64(j.Fence)); err != nil {
 		r.record(j.RawJob, "quit")
@@ -188,7 +188,7 @@ func (r *executionRecorder) runJob(ctx context.Context, j *agent.Job[workPayload
 		case <-ctx.Done():
 			r.record(j.RawJob, "quit")
 			return workResult{}, context.Cause(ctx)
-		case <-time.After(stepDuration):
+		case <-time.After(sleepStepDuration):
 			if ctx.Err() == nil {
 				r.record(j.RawJob, "step")
 			}
@@ -216,7 +216,7 @@ func (r *executionRecorder) runJob(ctx context.Context, j *agent.Job[workPayload
 		return workResult{}, err
 	}
 	r.record(j.RawJob, "end")
-	return workResult{Token: j.Args.SubmissionToken, Agent: s.ID, Fence: uint64(j.Fence)}, nil
+	return workResult{SubmissionToken: j.Args.SubmissionToken, Agent: s.ID, Fence: uint64(j.Fence)}, nil
 }
 
 // writeFencedResource writes to the fake resource, which refuses a fence older than one
@@ -248,7 +248,7 @@ type fencedResource struct {
 	wg       sync.WaitGroup
 
 	mu                  sync.Mutex
-	highestFence        map[int64]uint64
+	highestFenceByJob   map[int64]uint64
 	acceptedFencesByJob map[int64][]uint64 // accepted
 	rejectedWriteCount  int
 }
@@ -258,7 +258,7 @@ func newFencedResource() (*fencedResource, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := &fencedResource{listener: l, highestFence: map[int64]uint64{}, acceptedFencesByJob: map[int64][]uint64{}}
+	r := &fencedResource{listener: l, highestFenceByJob: map[int64]uint64{}, acceptedFencesByJob: map[int64][]uint64{}}
 	r.wg.Go(func() {
 		for {
 			c, err := l.Accept()
@@ -290,9 +290,9 @@ func (r *fencedResource) serveConn(c net.Conn) {
 		return
 	}
 	r.mu.Lock()
-	ok := f >= r.highestFence[j]
+	ok := f >= r.highestFenceByJob[j]
 	if ok {
-		r.highestFence[j] = f
+		r.highestFenceByJob[j] = f
 		r.acceptedFencesByJob[j] = append(r.acceptedFencesByJob[j], f)
 	} else {
 		r.rejectedWriteCount++
@@ -325,10 +325,10 @@ func newAgentProcess(c *cluster, i, slots int, resource int, addrs []string) (*a
 		logFile: filepath.Join(c.dir, id+".log"),
 		config: agentConfig{
 			ID: id, Addrs: addrs, ExecutionLogPath: filepath.Join(c.dir, id+".executions.jsonl"), ActivityLogPath: filepath.Join(c.dir, id+".notes.jsonl"),
-			FencedResourceAddr: loopback(resource), Slots: slots, Token: apiToken, RunsCommands: inSandbox(),
+			FencedResourceAddr: loopbackAddr(resource), Slots: slots, APIToken: apiToken, RunsCommands: inSandbox(),
 		},
 	}
-	if s := c.net.namespaces; s != nil {
+	if s := c.net.netNamespaces; s != nil {
 		if err := s.add(id); err != nil {
 			return nil, err
 		}

@@ -42,7 +42,7 @@ const streamEndTimeout = 30 * time.Second
 func (ha *harness) settleAgentWorkloads(ctx context.Context) {
 	done := make(chan struct{})
 	go func() {
-		ha.outputWorkload.streamReaders.Wait()
+		ha.outputWorkload.streamReaderWG.Wait()
 		close(done)
 	}()
 	select {

@@ -20,8 +20,8 @@ func asClientError(err error) (*client.Error, bool) { return errors.AsType[*clie
 // callExecutions is what the agents say they did of one call.
 type callExecutions struct {
 	startCountByAgent, finishCountByAgent map[string]int
-	// unfinishedByPID are the processes that have not ended it.
-	unfinishedByPID map[int]string
+	// unfinishedAgentByPID are the processes that have not ended it.
+	unfinishedAgentByPID map[int]string
 }
 
 // checkCalls compares what callers heard with what the agents did: invariant 17. live are the
@@ -32,17 +32,17 @@ func checkCalls(all []*callRecord, activity []activityRecord, live map[int]bool,
 		if n.Kind != "begin" && n.Kind != "end" {
 			continue
 		}
-		x := executions[n.Token]
+		x := executions[n.CallToken]
 		if x == nil {
-			x = &callExecutions{startCountByAgent: map[string]int{}, finishCountByAgent: map[string]int{}, unfinishedByPID: map[int]string{}}
-			executions[n.Token] = x
+			x = &callExecutions{startCountByAgent: map[string]int{}, finishCountByAgent: map[string]int{}, unfinishedAgentByPID: map[int]string{}}
+			executions[n.CallToken] = x
 		}
 		if n.Kind == "begin" {
 			x.startCountByAgent[n.Agent]++
-			x.unfinishedByPID[n.PID] = n.Agent
+			x.unfinishedAgentByPID[n.PID] = n.Agent
 		} else {
 			x.finishCountByAgent[n.Agent]++
-			delete(x.unfinishedByPID, n.PID)
+			delete(x.unfinishedAgentByPID, n.PID)
 		}
 	}
 	for _, x := range all {
@@ -73,7 +73,7 @@ func (r *callRecord) executionProblems(d *callExecutions, live map[int]bool) (pr
 	if started > 0 && slices.Contains(undeliveredCodes, r.errorCode) {
 		problems = append(problems, fmt.Sprintf("it was refused with %s, and %v have begun it", r.errorCode, d.startCountByAgent))
 	}
-	for run, agent := range d.unfinishedByPID {
+	for run, agent := range d.unfinishedAgentByPID {
 		if live[run] {
 			problems = append(problems, fmt.Sprintf("agent %s still works on it, and nobody waits", agent))
 		}

@@ -23,7 +23,7 @@ const creditRecoveryTimeout = 20 * time.Second
 func (ha *harness) checkCredit(ctx context.Context) {
 	shortfall := "no agents could be listed"
 	for end := time.Now().Add(creditRecoveryTimeout); shortfall != "" && time.Now().Before(end) && ctx.Err() == nil; ctxutil.Sleep(ctx, 200*time.Millisecond) {
-		shortfall = ha.creditShortfall(ctx)
+		shortfall = ha.describeCreditShortfall(ctx)
 	}
 	if shortfall != "" {
 		ha.violations.add(11, "%s after the last job: %s", creditRecoveryTimeout, shortfall)
@@ -45,9 +45,9 @@ func (ha *harness) checkCredit(ctx context.Context) {
 // creditRepairedLogLine is what a leader logs that has found its count of an agent to be wrong.
 const creditRepairedLogLine = `msg="an agent was counted wrong; repaired"`
 
-// creditShortfall says which of the suite's agents would not be given as many jobs as it
+// describeCreditShortfall says which of the suite's agents would not be given as many jobs as it
 // has slots.
-func (ha *harness) creditShortfall(ctx context.Context) string {
+func (ha *harness) describeCreditShortfall(ctx context.Context) string {
 	c := newClient(client.Config{Addr: ha.nodes[0].httpAddr})
 	agents, err := c.Agents(ctx)
 	if err != nil {

@@ -73,7 +73,7 @@ type submissionOutcomes struct {
 func checkAckedJobsExist(node string, s submissionOutcomes, jobs []*job.Job, f *violationLog) {
 	has := map[string][]job.ID{}
 	for _, j := range jobs {
-		token := tokenOf(j)
+		token := submissionTokenOf(j)
 		has[token] = append(has[token], j.ID)
 	}
 	for token, id := range s.ackedIDsByToken {
@@ -98,7 +98,7 @@ func checkAckedJobsExist(node string, s submissionOutcomes, jobs []*job.Job, f *
 	}
 }
 
-func tokenOf(j *job.Job) string {
+func submissionTokenOf(j *job.Job) string {
 	for _, l := range j.Metadata {
 		if l.Key == "token" {
 			return l.Value
@@ -107,8 +107,8 @@ func tokenOf(j *job.Job) string {
 	return ""
 }
 
-// checkSameRows compares the rows of two nodes.
-func checkSameRows(a, b string, x, y []*job.Job, f *violationLog) {
+// checkSameJobRows compares the rows of two nodes.
+func checkSameJobRows(a, b string, x, y []*job.Job, f *violationLog) {
 	rows := map[job.ID]string{}
 	for _, j := range x {
 		rows[j.ID] = jobJSON(j)
@@ -147,8 +147,8 @@ func checkResults(jobs []*job.Job, res map[int64][]uint64, f *violationLog) {
 		if o.Fence != uint64(j.Fence) || o.Fence != uint64(last.Fence) || o.Agent != last.Agent {
 			f.add(3, "job %d is completed by attempt %d of %s, but its result comes from fence %d of %s", j.ID, last.Fence, last.Agent, o.Fence, o.Agent)
 		}
-		if o.Token != tokenOf(j) {
-			f.add(1, "job %d (%s) has the result of %s", j.ID, tokenOf(j), o.Token)
+		if o.SubmissionToken != submissionTokenOf(j) {
+			f.add(1, "job %d (%s) has the result of %s", j.ID, submissionTokenOf(j), o.SubmissionToken)
 		}
 		w := res[int64(j.ID)]
 		if ignoresCancel(j) {
@@ -162,7 +162,7 @@ func checkResults(jobs []*job.Job, res map[int64][]uint64, f *violationLog) {
 
 func ignoresCancel(j *job.Job) bool {
 	var w workPayload
-	return json.Unmarshal(j.Payload, &w) == nil && w.Behavior == kindIgnoresCancel
+	return json.Unmarshal(j.Payload, &w) == nil && w.Behavior == behaviorIgnoresCancel
 }
 
 // jobLifecycle is what the feed says of one job, replayed.
@@ -204,13 +204,13 @@ func checkJobLifecycles(events []job.Event, f *violationLog) map[attemptKey]disp
 			dispatches[attemptKey{int64(ev.Job), uint64(ev.Fence)}] = dispatchRecord{ev.Agent, ev.Time.Time()}
 		}
 		if reason := l.apply(ev); reason != "" {
-			f.add(invariantOf(ev.Type), "event %s %s of job %d: %s", ev.ID, ev.Type, ev.Job, reason)
+			f.add(invariantNumberForEvent(ev.Type), "event %s %s of job %d: %s", ev.ID, ev.Type, ev.Job, reason)
 		}
 	}
 	return dispatches
 }
 
-func invariantOf(t job.EventType) int {
+func invariantNumberForEvent(t job.EventType) int {
 	switch t {
 	case job.JobDispatched, job.JobStarted, job.JobProgressed, job.JobLost, job.JobRevoked, job.JobRetrying, job.JobSnoozed:
 		return 3

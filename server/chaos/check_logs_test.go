@@ -38,12 +38,12 @@ func (ha *harness) checkLogs(ctx context.Context, jobs []*job.Job, records []exe
 			for j := range work {
 				for i := range j.Attempts {
 					a := &j.Attempts[i]
-					got, err := readLog(ctx, c, j.ID, a.Number)
+					got, err := readAttemptLog(ctx, c, j.ID, a.Number)
 					if err != nil {
 						ha.violations.add(10, "the log of attempt %d of job %d: %v", a.Number, j.ID, err)
 						continue
 					}
-					checkLog(j, a, got, logged[attemptKey{int64(j.ID), uint64(a.Fence)}], ha.violations)
+					checkAttemptLog(j, a, got, logged[attemptKey{int64(j.ID), uint64(a.Fence)}], ha.violations)
 					mu.Lock()
 					attempts, lines = attempts+1, lines+len(got)
 					mu.Unlock()
@@ -65,7 +65,7 @@ func (ha *harness) checkLogs(ctx context.Context, jobs []*job.Job, records []exe
 	ha.logf("%d lines in the logs of %d attempts", lines, attempts)
 }
 
-func readLog(ctx context.Context, c *client.Client, id job.ID, attempt int) (lines []api.LogLine, err error) {
+func readAttemptLog(ctx context.Context, c *client.Client, id job.ID, attempt int) (lines []api.LogLine, err error) {
 	for l, err := range c.Logs(ctx, id, client.LogOptions{Attempt: attempt}) {
 		if err != nil {
 			return nil, err
@@ -75,10 +75,10 @@ func readLog(ctx context.Context, c *client.Client, id job.ID, attempt int) (lin
 	return lines, nil
 }
 
-// checkLog looks at the kept log of an attempt, of which the agent logged so many
+// checkAttemptLog looks at the kept log of an attempt, of which the agent logged so many
 // lines: each is there once and in order, or counted as missing right where it is. Of
 // an attempt whose result was recorded all are there, since they are few.
-func checkLog(j *job.Job, a *job.Attempt, lines []api.LogLine, logged int, f *violationLog) {
+func checkAttemptLog(j *job.Job, a *job.Attempt, lines []api.LogLine, logged int, f *violationLog) {
 	where := fmt.Sprintf("the log of attempt %d (%d) of job %d, %s", a.Number, a.Fence, j.ID, a.Outcome)
 	last, missing := int64(0), int64(0)
 	for _, l := range lines {

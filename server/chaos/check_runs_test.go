@@ -27,7 +27,7 @@ func (ha *harness) waitForRuns(ctx context.Context) {
 				last = err
 				break
 			}
-			if !ha.delayedByClockJump(ctx, r) {
+			if !ha.isRunDelayedByClockJump(ctx, r) {
 				open = append(open, r)
 			}
 		}
@@ -44,9 +44,9 @@ func (ha *harness) waitForRuns(ctx context.Context) {
 	}
 }
 
-// delayedByClockJump reports whether a run waits, or one with its key does, for a moment that was reckoned from a clock that had
+// isRunDelayedByClockJump reports whether a run waits, or one with its key does, for a moment that was reckoned from a clock that had
 // been set forward.
-func (ha *harness) delayedByClockJump(ctx context.Context, r *api.Run) bool {
+func (ha *harness) isRunDelayedByClockJump(ctx context.Context, r *api.Run) bool {
 	if len(ha.clockJumps) == 0 {
 		return false
 	}
@@ -55,30 +55,30 @@ func (ha *harness) delayedByClockJump(ctx context.Context, r *api.Run) bool {
 	}
 	ha.workflowWorkload.mu.Lock()
 	defer ha.workflowWorkload.mu.Unlock()
-	if ha.workflowWorkload.delayedByClockJump == nil {
-		ha.workflowWorkload.delayedByClockJump = map[string]bool{}
+	if ha.workflowWorkload.clockDelayedTokensOrWorkflows == nil {
+		ha.workflowWorkload.clockDelayedTokensOrWorkflows = map[string]bool{}
 		jobs, err := ha.listJobs(ctx, ha.nodes[0], client.Filter{Types: []string{workflowJobType}, States: []job.State{job.Scheduled}})
 		if err != nil {
-			ha.workflowWorkload.delayedByClockJump = nil
+			ha.workflowWorkload.clockDelayedTokensOrWorkflows = nil
 			return false
 		}
 		for _, j := range jobs {
 			var w stepPayload
 			if late(j.ReadyAt) && json.Unmarshal(j.Payload, &w) == nil {
-				ha.workflowWorkload.delayedByClockJump[w.RunToken] = true
+				ha.workflowWorkload.clockDelayedTokensOrWorkflows[w.RunToken] = true
 			}
 		}
 	}
 	if slices.ContainsFunc(r.Steps, func(s job.RunStep) bool { return late(s.Until) }) {
-		ha.workflowWorkload.delayedByClockJump[r.IdempotencyKey] = true
+		ha.workflowWorkload.clockDelayedTokensOrWorkflows[r.IdempotencyKey] = true
 	}
-	if ha.workflowWorkload.delayedByClockJump[r.IdempotencyKey] && r.Key != "" {
-		ha.workflowWorkload.delayedByClockJump[r.Workflow] = true
+	if ha.workflowWorkload.clockDelayedTokensOrWorkflows[r.IdempotencyKey] && r.Key != "" {
+		ha.workflowWorkload.clockDelayedTokensOrWorkflows[r.Workflow] = true
 	}
-	if r.Key != "" && ha.workflowWorkload.delayedByClockJump[r.Workflow] {
-		ha.workflowWorkload.delayedByClockJump[r.IdempotencyKey] = true
+	if r.Key != "" && ha.workflowWorkload.clockDelayedTokensOrWorkflows[r.Workflow] {
+		ha.workflowWorkload.clockDelayedTokensOrWorkflows[r.IdempotencyKey] = true
 	}
-	return ha.workflowWorkload.delayedByClockJump[r.IdempotencyKey]
+	return ha.workflowWorkload.clockDelayedTokensOrWorkflows[r.IdempotencyKey]
 }
 
 var openRunStates = slices.DeleteFunc(slices.Clone(job.RunStates[:]), job.RunState.Ended)
@@ -114,7 +114,7 @@ func (ha *harness) checkRuns(ctx context.Context) {
 	}
 	ha.workflowWorkload.mu.Lock()
 	defer ha.workflowWorkload.mu.Unlock()
-	outcomes := jobsByRun(jobs, ha.workflowWorkload.delayedByClockJump, ha.violations)
+	outcomes := stepOutcomesByRunToken(jobs, ha.workflowWorkload.clockDelayedTokensOrWorkflows, ha.violations)
 	ended := map[job.RunState]int{}
 	for _, x := range ha.workflowWorkload.runs {
 		list := has[x.input.Token]
@@ -122,7 +122,7 @@ func (ha *harness) checkRuns(ctx context.Context) {
 			ha.violations.add(22, "there are %d runs with the key %s, which was answered with run %d", len(list), x.input.Token, x.id)
 			continue
 		}
-		if ha.workflowWorkload.delayedByClockJump[x.input.Token] {
+		if ha.workflowWorkload.clockDelayedTokensOrWorkflows[x.input.Token] {
 			continue // it still waits
 		}
 		ended[list[0].State]++
@@ -137,9 +137,9 @@ func (ha *harness) checkRuns(ctx context.Context) {
 		ended[job.RunCompleted], ended[job.RunFailed], ended[job.RunCancelled])
 }
 
-// jobsByRun are the jobs that have done steps, by the token of the run and in the order in which they were
+// stepOutcomesByRunToken are the jobs that have done steps, by the token of the run and in the order in which they were
 // begun. Some runs go on late.
-func jobsByRun(jobs []*job.Job, late map[string]bool, f *violationLog) map[string]runOutcome {
+func stepOutcomesByRunToken(jobs []*job.Job, late map[string]bool, f *violationLog) map[string]runOutcome {
 	outcomes := map[string]runOutcome{}
 	for _, j := range slices.SortedFunc(slices.Values(jobs), func(a, b *job.Job) int { return int(a.ID - b.ID) }) {
 		var w stepPayload

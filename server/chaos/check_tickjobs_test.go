@@ -8,8 +8,8 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 )
 
-// scheduledJob says which tick of which schedule made a job, by the feed.
-type scheduledJob struct {
+// tickJobOrigin says which tick of which schedule made a job, by the feed.
+type tickJobOrigin struct {
 	schedule  string
 	plannedAt job.Time // zero for a job by hand
 	deleted   bool
@@ -20,7 +20,7 @@ func tickToken(schedule string, planned job.Time) string { return schedule + " "
 
 // checkTickJobs compares the jobs of schedules that a node has with those of which
 // the feed says that ticks made them.
-func checkTickJobs(node string, jobs []*job.Job, scheduledJobs map[job.ID]*scheduledJob, f *violationLog) {
+func checkTickJobs(node string, jobs []*job.Job, scheduledJobs map[job.ID]*tickJobOrigin, f *violationLog) {
 	has := map[job.ID]bool{}
 	for _, j := range jobs {
 		has[j.ID] = true
@@ -32,7 +32,7 @@ func checkTickJobs(node string, jobs []*job.Job, scheduledJobs map[job.ID]*sched
 			f.add(8, "%s has job %d of schedule %s (%s), and by the feed it is of %s (%s)", node, j.ID, j.Schedule, j.Tick, m.schedule, m.plannedAt)
 		case j.State == job.Completed:
 			var o workResult
-			if err := json.Unmarshal(j.Result, &o); err != nil || o.Token != tickToken(j.Schedule, j.Tick) {
+			if err := json.Unmarshal(j.Result, &o); err != nil || o.SubmissionToken != tickToken(j.Schedule, j.Tick) {
 				f.add(8, "job %d of schedule %s (%s) has the result %s", j.ID, j.Schedule, j.Tick, j.Result)
 			}
 		}

@@ -228,7 +228,7 @@ func (r *tickReplay) applyEvent(ev job.Event) {
 // tickSummary is what checkTicks has seen.
 type tickSummary struct {
 	counts        job.TickCounts
-	scheduledJobs map[job.ID]*scheduledJob
+	originByJobID map[job.ID]*tickJobOrigin
 	pauseCount    int
 }
 
@@ -238,7 +238,7 @@ func checkTicks(events []job.Event, instances []*scheduleInstance, jumps []clock
 	for _, x := range instances {
 		instancesByName[x.name] = append(instancesByName[x.name], x)
 	}
-	seen := tickSummary{scheduledJobs: map[job.ID]*scheduledJob{}}
+	seen := tickSummary{originByJobID: map[job.ID]*tickJobOrigin{}}
 	var all []*tickReplay
 	now, owner := map[string]*tickReplay{}, map[job.ID]*tickReplay{}
 	for _, ev := range events {
@@ -269,16 +269,16 @@ func checkTicks(events []job.Event, instances []*scheduleInstance, jumps []clock
 			s.applyEvent(ev)
 			if ev.Type == job.ScheduleFired {
 				owner[ev.Job] = s
-				m := &scheduledJob{schedule: ev.Subject.Name}
+				m := &tickJobOrigin{schedule: ev.Subject.Name}
 				_ = m.plannedAt.UnmarshalText([]byte(ev.Detail)) // applyEvent has reported any error
-				seen.scheduledJobs[ev.Job] = m
+				seen.originByJobID[ev.Job] = m
 			}
 		case ev.EndsJob() && owner[ev.Job] != nil:
 			s := owner[ev.Job]
 			delete(s.openJobs, ev.Job)
 			s.lastJobEndedAt = ev.Time
-		case ev.Type == job.JobDeleted && seen.scheduledJobs[ev.Job] != nil:
-			seen.scheduledJobs[ev.Job].deleted = true
+		case ev.Type == job.JobDeleted && seen.originByJobID[ev.Job] != nil:
+			seen.originByJobID[ev.Job].deleted = true
 		}
 	}
 	for name, left := range instancesByName {
@@ -298,7 +298,7 @@ func checkTicks(events []job.Event, instances []*scheduleInstance, jumps []clock
 
 func newTickReplay(x *scheduleInstance, jumps []clockJump, f *violationLog) *tickReplay {
 	return &tickReplay{
-		schedule: x, nextUndecidedTick: x.intervalAnchor + tickInterval, maxClockLagAt: clockSlackFunc(jumps), earliestClockAt: earliestClockFunc(jumps),
+		schedule: x, nextUndecidedTick: x.intervalAnchor + tickInterval, maxClockLagAt: maxClockLagFunc(jumps), earliestClockAt: earliestClockFunc(jumps),
 		jobByFiredTick: map[job.Time]job.ID{}, openJobs: map[job.ID]bool{},
 		reportViolation: func(format string, args ...any) {
 			f.add(8, "schedule %s (%d): %s", x.name, x.id, fmt.Sprintf(format, args...))
@@ -329,15 +329,15 @@ func (r *tickReplay) checkFinalState() {
 		r.reportViolation("its history has %d entries, and the feed %d", len(x.finalTickHistory), len(r.expectedHistory))
 	}
 	for i := range n {
-		if h, t := x.finalTickHistory[i], r.expectedHistory[len(r.expectedHistory)-1-i]; !sameTick(&h.Tick, t) {
+		if h, t := x.finalTickHistory[i], r.expectedHistory[len(r.expectedHistory)-1-i]; !historyTickMatchesEvent(&h.Tick, t) {
 			r.reportViolation("its history says %+v, and the feed: %s", h.Tick, t.description)
 			return
 		}
 	}
 }
 
-// sameTick reports whether an entry of a history says what an event said.
-func sameTick(h *job.Tick, t tickEvent) bool {
+// historyTickMatchesEvent reports whether an entry of a history says what an event said.
+func historyTickMatchesEvent(h *job.Tick, t tickEvent) bool {
 	if h.Job != t.job || t.job != 0 && t.firstPlannedAt == 0 {
 		return h.Job == t.job && h.Action == job.TickManual
 	}

@@ -18,7 +18,7 @@ func TestCheckCalls(t *testing.T) {
 	}
 	activity := func(agent string, kinds ...string) (out []activityRecord) {
 		for _, w := range kinds {
-			out = append(out, activityRecord{Agent: agent, PID: int(agent[1]), Kind: w, Token: "t"})
+			out = append(out, activityRecord{Agent: agent, PID: int(agent[1]), Kind: w, CallToken: "t"})
 		}
 		return out
 	}

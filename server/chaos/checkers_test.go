@@ -235,7 +235,7 @@ func TestProxyCutsOneDirection(t *testing.T) {
 		t.Error("an answer came although answers are lost")
 	}
 	res.mu.Lock()
-	highest := res.highestFence[1]
+	highest := res.highestFenceByJob[1]
 	res.mu.Unlock()
 	if highest != 6 {
 		t.Errorf("the resource has fence %d; what was asked for must happen although its answer is lost", highest)

@@ -277,7 +277,7 @@ func TestCheckTicksFinalState(t *testing.T) {
 }
 
 func TestCheckTickJobs(t *testing.T) {
-	scheduledJobs := map[job.ID]*scheduledJob{1: {schedule: "s", plannedAt: plannedAt(1)}, 2: {schedule: "s"}, 3: {schedule: "s", plannedAt: plannedAt(2), deleted: true}}
+	scheduledJobs := map[job.ID]*tickJobOrigin{1: {schedule: "s", plannedAt: plannedAt(1)}, 2: {schedule: "s"}, 3: {schedule: "s", plannedAt: plannedAt(2), deleted: true}}
 	of := func(id job.ID, planned job.Time) *job.Job {
 		return &job.Job{ID: id, Schedule: "s", Tick: planned}
 	}

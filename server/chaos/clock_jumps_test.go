@@ -50,8 +50,8 @@ const forwardJumpMargin = job.Time(time.Minute / time.Millisecond)
 // who decides.
 const maxDecisionDelay = job.Time(5 * job.Second)
 
-// clockSlackFunc returns by how much a time in the log may lie too early.
-func clockSlackFunc(jumps []clockJump) func(at job.Time) job.Time {
+// maxClockLagFunc returns by how much a time in the log may lie too early.
+func maxClockLagFunc(jumps []clockJump) func(at job.Time) job.Time {
 	return func(at job.Time) (slack job.Time) {
 		for _, j := range jumps {
 			if d := at - j.jumpedAt; d < maxDecisionDelay && d > -maxDecisionDelay {

@@ -39,8 +39,8 @@ const (
 	commandStepDuration = 20 * time.Millisecond
 )
 
-// runCommand is what the handler exec starts: it ignores what asks it to end.
-func runCommand(role string) error {
+// runStubbornCommandChild is what the handler exec starts: it ignores what asks it to end.
+func runStubbornCommandChild(role string) error {
 	signal.Ignore(syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP)
 	if role == commandRole {
 		cmd := exec.Command(os.Args[0]) //nolint:noctx // nothing shall end it

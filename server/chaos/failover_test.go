@@ -23,7 +23,7 @@ func (ha *harness) runFailovers(ctx context.Context) error {
 		ha.faultCounts["kill-leader"]++
 		ha.recordLeaderKill()
 		ha.killNode(n)
-		ha.journal.write("killed", n.name)
+		ha.debugLog.write("killed", n.name)
 		if !ctxutil.Sleep(ctx, 4*time.Second) {
 			return context.Cause(ctx)
 		}

@@ -67,15 +67,15 @@ func leaseFaults() []fault {
 		}},
 		{name: "repeat-requests", baseDuration: 1500 * time.Millisecond, inject: func(ctx context.Context, e *harness, r *rand.Rand, duration time.Duration) error {
 			for end := time.Now().Add(duration); time.Now().Before(end) && ctx.Err() == nil; ctxutil.Sleep(ctx, 50*time.Millisecond) {
-				e.jobWorkload.submitRepeatedly(ctx, e.shuffledAddrs(r), fmt.Sprintf("repeated-%x", r.Uint64()))
+				e.jobWorkload.submitWithSameRequestID(ctx, e.shuffledAddrs(r), fmt.Sprintf("repeated-%x", r.Uint64()))
 			}
 			return nil
 		}},
 	}
 }
 
-// submitRepeatedly submits one job again and again under one request id, on all nodes.
-func (jw *jobWorkload) submitRepeatedly(ctx context.Context, addrs []string, name string) {
+// submitWithSameRequestID submits one job again and again under one request id, on all nodes.
+func (jw *jobWorkload) submitWithSameRequestID(ctx context.Context, addrs []string, name string) {
 	body, err := json.Marshal(map[string]any{
 		"type": "work", "payload": workPayload{SubmissionToken: name, Behavior: "quick"}, "metadata": map[string]string{"token": name},
 		"max_attempts": 20, "retry": map[string]any{"backoff": "fixed", "initial": "50ms"},

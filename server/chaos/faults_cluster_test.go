@@ -36,7 +36,7 @@ func clusterFaults() []fault {
 			if err != nil {
 				return err
 			}
-			st, err := e.cluster.status(ctx, n)
+			st, err := e.cluster.fetchStatus(ctx, n)
 			if err != nil {
 				return err
 			}
@@ -70,7 +70,7 @@ func wipeNode(ctx context.Context, e *harness, r *rand.Rand, duration time.Durat
 		}
 		return err
 	}
-	st, err := e.cluster.status(ctx, n)
+	st, err := e.cluster.fetchStatus(ctx, n)
 	if err == nil && len(st.Servers) != len(e.nodes) {
 		e.violations.add(7, "%s is ready after a wipe, but the members are %v", n.name, st.Servers)
 	}
@@ -100,7 +100,7 @@ func rollingRestart(ctx context.Context, e *harness, r *rand.Rand, _ time.Durati
 	}
 	if k := e.jobWorkload.rollingRestartFailures.Load() - failed; k > 0 {
 		e.jobWorkload.mu.Lock()
-		messages := slices.Clone(e.jobWorkload.failureMessages)
+		messages := slices.Clone(e.jobWorkload.rollingRestartErrors)
 		e.jobWorkload.mu.Unlock()
 		e.violations.add(7, "rolling restart: %d requests failed, although their clients tried again: %v", k, messages)
 	}
@@ -189,13 +189,13 @@ func (ha *harness) waitCaughtUp(ctx context.Context, n *node, limit time.Duratio
 	if err != nil {
 		return err
 	}
-	target, err := ha.cluster.status(ctx, l)
+	target, err := ha.cluster.fetchStatus(ctx, l)
 	if err != nil {
 		return err
 	}
 	var st clusterStatus
 	for end := time.Now().Add(limit); time.Now().Before(end) && ctx.Err() == nil; ctxutil.Sleep(ctx, 50*time.Millisecond) {
-		if st, err = ha.cluster.status(ctx, n); err == nil && st.Applied >= target.Commit {
+		if st, err = ha.cluster.fetchStatus(ctx, n); err == nil && st.Applied >= target.Commit {
 			return nil
 		}
 		if !n.process().alive() {
@@ -228,7 +228,7 @@ func (ha *harness) replaceNode(ctx context.Context, n *node, id string) error {
 		return err
 	}
 	for end := time.Now().Add(60 * time.Second); time.Now().Before(end) && ctx.Err() == nil; ctxutil.Sleep(ctx, 100*time.Millisecond) {
-		st, err := ha.cluster.status(ctx, n)
+		st, err := ha.cluster.fetchStatus(ctx, n)
 		if err != nil {
 			continue
 		}
@@ -275,7 +275,7 @@ func (ha *harness) checkEqualAfterCorruption(ctx context.Context, n *node, id, d
 		ha.logf("  not verified: %v", err)
 	case !v.Equal && strings.HasPrefix(description, bitFlipDescription):
 		ha.logf("  KNOWN GAP: %s goes on with %s, which only verify finds", n.name, description)
-		ha.undetectedCorruptions++
+		ha.verifyOnlyCorruptionCount++
 		return ha.replaceNode(ctx, n, id)
 	case !v.Equal:
 		ha.violations.add(4, "%s went on with %s, and the rows differ (it is %s): %v %v", n.name, description, id, v.Hashes, v.Inconsistencies)

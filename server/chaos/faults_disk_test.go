@@ -55,7 +55,7 @@ func hangDisk(ctx context.Context, e *harness, _ *rand.Rand, duration time.Durat
 	if err != nil {
 		return err
 	}
-	before, err := e.cluster.status(ctx, n)
+	before, err := e.cluster.fetchStatus(ctx, n)
 	if err != nil {
 		return err
 	}
@@ -70,9 +70,9 @@ func hangDisk(ctx context.Context, e *harness, _ *rand.Rand, duration time.Durat
 		// Another one takes over while the disk still hangs.
 		taken := false
 		for end := time.Now().Add(diskHangTimeout); time.Now().Before(end) && ctx.Err() == nil && !taken; ctxutil.Sleep(ctx, 50*time.Millisecond) {
-			l := e.cluster.leader(ctx)
+			l := e.cluster.findLeader(ctx)
 			if l != nil && l != n {
-				st, err := e.cluster.status(ctx, l)
+				st, err := e.cluster.fetchStatus(ctx, l)
 				taken = err == nil && st.Term > before.Term
 			}
 		}
@@ -163,7 +163,7 @@ func corruptFileFault(pattern string) func(context.Context, *harness, *rand.Rand
 		if err != nil {
 			return err
 		}
-		st, err := e.cluster.status(ctx, n)
+		st, err := e.cluster.fetchStatus(ctx, n)
 		if err != nil {
 			return err
 		}

@@ -18,8 +18,8 @@ type logPipe struct {
 	writeEnd     *os.File
 	copyFinished chan struct{} // closed when all output is in the file
 
-	mu      sync.Mutex
-	resumed chan struct{} // nil unless the reader is stalled
+	mu       sync.Mutex
+	resumeCh chan struct{} // nil unless the reader is stalled
 }
 
 // newLogPipe starts copying to file, and closes file when it is done.
@@ -41,7 +41,7 @@ func newLogPipe(file *os.File) (*logPipe, error) {
 			}
 			_, _ = file.Write(bytes.ReplaceAll(buf[:n], []byte{0}, nil))
 			p.mu.Lock()
-			resumed := p.resumed
+			resumed := p.resumeCh
 			p.mu.Unlock()
 			if resumed != nil {
 				<-resumed
@@ -55,16 +55,16 @@ func newLogPipe(file *os.File) (*logPipe, error) {
 func (p *logPipe) stall() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.resumed = make(chan struct{})
+	p.resumeCh = make(chan struct{})
 	go func() { _, _ = p.writeEnd.Write(make([]byte, 2<<20)) }() // more than a pipe holds
 }
 
 func (p *logPipe) resume() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.resumed != nil {
-		close(p.resumed)
-		p.resumed = nil
+	if p.resumeCh != nil {
+		close(p.resumeCh)
+		p.resumeCh = nil
 	}
 }
 
@@ -93,7 +93,7 @@ func blockLogs(ctx context.Context, e *harness, r *rand.Rand, duration time.Dura
 	}
 	e.net.block(linksBetween([]string{follower.name}, e.otherNodeNames(follower))...)
 	ctxutil.Sleep(ctx, duration)
-	if _, err := e.waitForCommit(ctx, maxUnavailability); err != nil && ctx.Err() == nil {
+	if _, err := e.submitProbeUntilAcked(ctx, maxUnavailability); err != nil && ctx.Err() == nil {
 		e.violations.add(7, "no job could be submitted while the logs were blocked: %v", err)
 	}
 	e.net.heal()

@@ -56,7 +56,7 @@ func (ha *harness) stopUnderLoad(ctx context.Context, n *node) {
 	var longest time.Duration
 	submitters.Go(func() {
 		for stopped.Err() == nil {
-			took, err := ha.waitForCommit(ctx, maxUnavailability)
+			took, err := ha.submitProbeUntilAcked(ctx, maxUnavailability)
 			longest = max(longest, took)
 			if err != nil {
 				return
@@ -74,5 +74,5 @@ func (ha *harness) stopUnderLoad(ctx context.Context, n *node) {
 		ha.violations.add(7, "while %s stopped nobody could submit for %s", n.name, longest.Round(time.Millisecond))
 	}
 	ha.logf("  %s stopped after %s; the slowest submission meanwhile took %s", n.name, took.Round(time.Millisecond), longest.Round(time.Millisecond))
-	ha.journal.write("stopped", map[string]any{"node": n.name, "ms": took.Milliseconds(), "submit_ms": longest.Milliseconds()})
+	ha.debugLog.write("stopped", map[string]any{"node": n.name, "ms": took.Milliseconds(), "submit_ms": longest.Milliseconds()})
 }

@@ -91,15 +91,15 @@ type harness struct {
 	watcher          *clusterWatcher
 	fencedResource   *fencedResource
 	violations       *violationLog
-	journal          *journal
+	debugLog         *debugLog
 
 	stopWorkloads func() // set by startWorkloads
 
-	undetectedCorruptions int // damage that only verify found
-	clockJumps            []clockJump
-	faultCounts           map[string]int // faults by name
-	leaderKills           []leaderKill   // of leaders, for the failover figure
-	recoveryTimes         []time.Duration
+	verifyOnlyCorruptionCount int // damage that only verify found
+	clockJumps                []clockJump
+	faultCounts               map[string]int // faults by name
+	leaderKills               []leaderKill   // of leaders, for the failover figure
+	recoveryTimes             []time.Duration
 }
 
 // agentWorkloads is what agents do besides their jobs.
@@ -118,7 +118,7 @@ type leaderKill struct {
 func (ha *harness) logf(format string, args ...any) {
 	text := fmt.Sprintf(format, args...)
 	ha.log.Print(text)
-	ha.journal.write("say", text)
+	ha.debugLog.write("say", text)
 }
 
 // nodeNames are those of all nodes.
@@ -180,7 +180,7 @@ func (ha *harness) killNode(n *node) {
 
 // startNode starts a node again, and watches over its end.
 func (ha *harness) startNode(n *node) error {
-	if err := ha.cluster.start(n); err != nil {
+	if err := ha.cluster.spawnNode(n); err != nil {
 		return err
 	}
 	p := n.process()
@@ -229,8 +229,8 @@ const (
 	commitAfterRestartTimeout = 15 * time.Second
 )
 
-// waitForCommit submits until somebody acknowledges it, and returns how long that took.
-func (ha *harness) waitForCommit(ctx context.Context, limit time.Duration) (time.Duration, error) {
+// submitProbeUntilAcked submits until somebody acknowledges it, and returns how long that took.
+func (ha *harness) submitProbeUntilAcked(ctx context.Context, limit time.Duration) (time.Duration, error) {
 	start := time.Now()
 	r := rand.New(rand.NewPCG(ha.seed, uint64(elapsedNanos())))
 	var last error
@@ -273,7 +273,7 @@ func (ha *harness) healAndCheckRecovery(ctx context.Context, after string) error
 	if err := ha.startAll(); err != nil {
 		return err
 	}
-	took, err := ha.waitForCommit(ctx, limit)
+	took, err := ha.submitProbeUntilAcked(ctx, limit)
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
@@ -285,7 +285,7 @@ func (ha *harness) healAndCheckRecovery(ctx context.Context, after string) error
 	case took > limit:
 		ha.violations.add(7, "after %s: the first commit took %s", after, took.Round(time.Millisecond))
 	}
-	ha.journal.write("recovered", map[string]any{"after": after, "ms": took.Milliseconds()})
+	ha.debugLog.write("recovered", map[string]any{"after": after, "ms": took.Milliseconds()})
 	// The next fault meets a whole cluster.
 	for _, n := range ha.nodes {
 		if err := ha.cluster.waitReady(ctx, n, 30*time.Second); err != nil {
@@ -301,8 +301,8 @@ func (n *node) setClockOffset(d time.Duration) error {
 	return os.WriteFile(n.clockOffsetFile, []byte(strconv.FormatInt(d.Milliseconds(), 10)), 0o600)
 }
 
-// saveHistory copies logs and histories of a failed run.
-func (ha *harness) saveHistory() (string, error) {
+// saveFailureArtifacts copies logs and histories of a failed run.
+func (ha *harness) saveFailureArtifacts() (string, error) {
 	to := ha.historyDir
 	if to == "" {
 		return "", nil

@@ -85,27 +85,27 @@ func (l *violationLog) all() (list []string, summary string) {
 	return slices.Clone(l.messages), summary
 }
 
-// journal is a file of JSON lines: what the suite did, for whoever looks for the
+// debugLog is a file of JSON lines: what the suite did, for whoever looks for the
 // cause of a violation.
-type journal struct {
+type debugLog struct {
 	mu sync.Mutex
 	f  *os.File
 }
 
-func newJournal(dir string) (*journal, error) {
+func newDebugLog(dir string) (*debugLog, error) {
 	f, err := os.Create(filepath.Join(dir, "history.jsonl"))
-	return &journal{f: f}, err
+	return &debugLog{f: f}, err
 }
 
-// journalEntry is a line of the journal.
-type journalEntry struct {
+// debugLogLine is a line of the journal.
+type debugLogLine struct {
 	ElapsedSeconds float64 `json:"at"` // seconds
 	Kind           string  `json:"what"`
 	Data           any     `json:"data,omitempty"`
 }
 
-func (j *journal) write(kind string, data any) {
-	line, err := json.Marshal(journalEntry{ElapsedSeconds: float64(elapsedNanos()/1e6) / 1e3, Kind: kind, Data: data})
+func (j *debugLog) write(kind string, data any) {
+	line, err := json.Marshal(debugLogLine{ElapsedSeconds: float64(elapsedNanos()/1e6) / 1e3, Kind: kind, Data: data})
 	if err != nil {
 		panic(err)
 	}

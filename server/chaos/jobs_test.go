@@ -26,23 +26,23 @@ type jobWorkload struct {
 	ackedIDsByToken        map[string]job.ID
 	unknownOutcomeTokens   map[string]bool // tokens without an answer
 	submitLatencies        []time.Duration
-	cancelRequested        map[string]bool // tokens whose cancellation was asked for
-	retryRequested         map[string]bool
+	cancelRequestedTokens  map[string]bool // tokens whose cancellation was asked for
+	retryRequestedTokens   map[string]bool
 	submissionCount        atomic.Int64
 	inRollingRestart       atomic.Bool // failures count: a client that retries once must see none
 	rollingRestartFailures atomic.Int64
-	failureMessages        []string
+	rollingRestartErrors   []string
 }
 
 func newJobWorkload(addrs []string, pause time.Duration) *jobWorkload {
-	return &jobWorkload{addrs: addrs, submitInterval: pause, ackedIDsByToken: map[string]job.ID{}, unknownOutcomeTokens: map[string]bool{}, cancelRequested: map[string]bool{}, retryRequested: map[string]bool{}}
+	return &jobWorkload{addrs: addrs, submitInterval: pause, ackedIDsByToken: map[string]job.ID{}, unknownOutcomeTokens: map[string]bool{}, cancelRequestedTokens: map[string]bool{}, retryRequestedTokens: map[string]bool{}}
 }
 
 // newShuffledClient returns a client that begins with a random node.
 func (jw *jobWorkload) newShuffledClient(r *rand.Rand) *client.Client {
 	addrs := append([]string(nil), jw.addrs...)
 	r.Shuffle(len(addrs), func(i, k int) { addrs[i], addrs[k] = addrs[k], addrs[i] })
-	c := newClient(client.Config{Addrs: addrs, Timeout: 10 * time.Second, HTTP: pooledClient})
+	c := newClient(client.Config{Addrs: addrs, Timeout: 10 * time.Second, HTTP: pooledHTTPClient})
 	return c
 }
 
@@ -73,7 +73,7 @@ func (jw *jobWorkload) submitOne(ctx context.Context, c *client.Client, r *rand.
 	case k < 10:
 		w.Behavior, w.SleepSteps = "slow", 10+r.IntN(60)
 	case k < 12:
-		w.Behavior, w.SleepSteps = kindIgnoresCancel, 60+r.IntN(120)
+		w.Behavior, w.SleepSteps = behaviorIgnoresCancel, 60+r.IntN(120)
 	case k < 20:
 		w.Behavior = "flaky"
 	case k < 22:
@@ -100,12 +100,12 @@ func (jw *jobWorkload) submitOne(ctx context.Context, c *client.Client, r *rand.
 	switch {
 	case cancel:
 		jw.mu.Lock()
-		jw.cancelRequested[token] = true
+		jw.cancelRequestedTokens[token] = true
 		jw.mu.Unlock()
 		_, _ = c.Cancel(ctx, j.ID, "chaos")
 	case w.Behavior == "bad":
 		jw.mu.Lock()
-		jw.retryRequested[token] = true
+		jw.retryRequestedTokens[token] = true
 		jw.mu.Unlock()
 	}
 }
@@ -123,8 +123,8 @@ func (jw *jobWorkload) recordSubmission(ctx context.Context, token string, j *jo
 	jw.unknownOutcomeTokens[token] = true
 	if rolling && jw.inRollingRestart.Load() && ctx.Err() == nil {
 		jw.rollingRestartFailures.Add(1)
-		if len(jw.failureMessages) < 10 {
-			jw.failureMessages = append(jw.failureMessages, err.Error())
+		if len(jw.rollingRestartErrors) < 10 {
+			jw.rollingRestartErrors = append(jw.rollingRestartErrors, err.Error())
 		}
 	}
 }
@@ -143,6 +143,6 @@ func (jw *jobWorkload) retryFailedJobsLoop(ctx context.Context, seed uint64) {
 	}
 }
 
-// pooledClient has the connections of the load's clients. Many of those make one request only, and each
+// pooledHTTPClient has the connections of the load's clients. Many of those make one request only, and each
 // would leave a connection open.
-var pooledClient = &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 64}}
+var pooledHTTPClient = &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 64}}

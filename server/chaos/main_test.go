@@ -46,7 +46,7 @@ func TestMain(m *testing.M) {
 	builtin.Main()
 	switch role := os.Getenv(roleEnv); role {
 	case commandRole, detachedChildRole:
-		if err := runCommand(role); err != nil {
+		if err := runStubbornCommandChild(role); err != nil {
 			fmt.Fprintln(os.Stderr, err)
 			os.Exit(1)
 		}
@@ -118,7 +118,7 @@ func TestChaos(t *testing.T) {
 		t.Fatal(err)
 	}
 	if opts.mode == "schedules" {
-		runWithoutFaults(t, opts)
+		runTickLagMode(t, opts)
 		return
 	}
 	runChaos(t, opts)

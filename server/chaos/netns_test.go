@@ -57,7 +57,7 @@ func subnetNumber(host string) int {
 	return i
 }
 
-func addressOf(host string) string { return fmt.Sprintf("10.77.%d.2", subnetNumber(host)) }
+func namespaceIPOf(host string) string { return fmt.Sprintf("10.77.%d.2", subnetNumber(host)) }
 
 // routerAddressFor is this process as a party sees it.
 func routerAddressFor(host string) string { return fmt.Sprintf("10.77.%d.1", subnetNumber(host)) }
@@ -131,7 +131,7 @@ func (n *netNamespaces) add(host string) error {
 		dev, path, routerAddressFor(host), dev, dev)); err != nil {
 		return err
 	}
-	return runIPInNamespace(ns, fmt.Sprintf("link set lo up\naddr add %s/24 dev eth0\nlink set eth0 up\nroute add default via %s", addressOf(host), routerAddressFor(host)))
+	return runIPInNamespace(ns, fmt.Sprintf("link set lo up\naddr add %s/24 dev eth0\nlink set eth0 up\nroute add default via %s", namespaceIPOf(host), routerAddressFor(host)))
 }
 
 // applyBlockedLinks puts the rules in force that the cuts ask for, and no others. Those with the
@@ -142,7 +142,7 @@ func (n *netNamespaces) applyBlockedLinks(cut, cutUDP map[directedLink]bool) err
 	want := map[string]bool{}
 	rule := func(l directedLink, more string) {
 		if n.namespaceByHost[l.from] != nil && n.namespaceByHost[l.to] != nil {
-			want[fmt.Sprintf("pref 100 from %s to %s%s blackhole", addressOf(l.from), addressOf(l.to), more)] = true
+			want[fmt.Sprintf("pref 100 from %s to %s%s blackhole", namespaceIPOf(l.from), namespaceIPOf(l.to), more)] = true
 		}
 	}
 	for l := range cut {

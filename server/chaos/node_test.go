@@ -63,8 +63,8 @@ type cluster struct {
 	httpClient         *http.Client
 }
 
-// start starts a node's process.
-func (c *cluster) start(n *node) error {
+// spawnNode starts a node's process.
+func (c *cluster) spawnNode(n *node) error {
 	argv := []string{
 		c.orreryBinary, "server", "--data", n.dataDir(), "--http", n.httpAddr, "--log-level", "info",
 		"--token-file", c.tokenFile,
@@ -85,7 +85,7 @@ func (c *cluster) start(n *node) error {
 	if n.openFileLimit > 0 {
 		argv = append([]string{"sh", "-c", `ulimit -n "$0" && exec "$@"`, strconv.Itoa(n.openFileLimit)}, argv...)
 	}
-	p, err := spawnWith(true, n.netns, n.name, n.logFile, []string{"ORRERY_CHAOS_CLOCK=" + n.clockOffsetFile}, argv...)
+	p, err := spawnOptionallyPiped(true, n.netns, n.name, n.logFile, []string{"ORRERY_CHAOS_CLOCK=" + n.clockOffsetFile}, argv...)
 	if err != nil {
 		return err
 	}
@@ -98,7 +98,7 @@ func (c *cluster) start(n *node) error {
 // newCluster prepares n nodes. None is started.
 func newCluster(ctx context.Context, dir, binary string, n int, lease time.Duration, s *netNamespaces) (*cluster, error) {
 	c := &cluster{dir: dir, net: newNetwork(), orreryBinary: binary, lease: lease, clusterKeyFile: filepath.Join(dir, "cluster.key"), tokenFile: filepath.Join(dir, "token")}
-	c.net.namespaces = s
+	c.net.netNamespaces = s
 	c.httpClient = &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 4}, Timeout: 3 * time.Second}
 	if err := os.WriteFile(c.tokenFile, []byte(apiToken+"\n"), 0o600); err != nil {
 		return nil, err
@@ -125,12 +125,12 @@ func newCluster(ctx context.Context, dir, binary string, n int, lease time.Durat
 
 // attachToNetwork gives a node its place in the network.
 func (c *cluster) attachToNetwork(x *node) (err error) {
-	if s := c.net.namespaces; s != nil {
+	if s := c.net.netNamespaces; s != nil {
 		if err := s.add(x.name); err != nil {
 			return err
 		}
 		x.netns = s.namespaceByHost[x.name]
-		x.httpAddr, x.clusterAddr = addressOf(x.name)+":7700", addressOf(x.name)+":7701"
+		x.httpAddr, x.clusterAddr = namespaceIPOf(x.name)+":7700", namespaceIPOf(x.name)+":7701"
 		x.httpAddrForAgents, x.proxyClusterAddr = x.httpAddr, x.clusterAddr
 		x.proxyHTTPAddr, err = c.net.proxyTCP(x.name, x.httpAddr)
 		return err
@@ -143,7 +143,7 @@ func (c *cluster) attachToNetwork(x *node) (err error) {
 	if err != nil {
 		return err
 	}
-	x.httpAddr, x.clusterAddr = loopback(hp), loopback(cp)
+	x.httpAddr, x.clusterAddr = loopbackAddr(hp), loopbackAddr(cp)
 	c.net.registerPort(cp, x.name)
 	if x.proxyHTTPAddr, err = c.net.proxyTCP(x.name, x.httpAddr); err != nil {
 		return err
@@ -193,8 +193,8 @@ type clusterStatus struct {
 	} `json:"servers"`
 }
 
-// status asks a node directly, past the proxies.
-func (c *cluster) status(ctx context.Context, n *node) (clusterStatus, error) {
+// fetchStatus asks a node directly, past the proxies.
+func (c *cluster) fetchStatus(ctx context.Context, n *node) (clusterStatus, error) {
 	var st clusterStatus
 	err := c.requestDirect(ctx, n, http.MethodGet, "/v1/cluster", &st)
 	return st, err
@@ -253,8 +253,8 @@ func (c *cluster) setLease(ctx context.Context, lease time.Duration, limit time.
 	}
 }
 
-// leader returns the node that leads with the highest term, nil when none says so.
-func (c *cluster) leader(ctx context.Context) *node {
+// findLeader returns the node that leads with the highest term, nil when none says so.
+func (c *cluster) findLeader(ctx context.Context) *node {
 	type claim struct {
 		n  *node
 		st clusterStatus
@@ -266,7 +266,7 @@ func (c *cluster) leader(ctx context.Context) *node {
 		go func() {
 			var st clusterStatus
 			if n.process().alive() {
-				st, _ = c.status(ctx, n)
+				st, _ = c.fetchStatus(ctx, n)
 			}
 			claims <- claim{n, st}
 		}()
@@ -292,7 +292,7 @@ func (c *cluster) leader(ctx context.Context) *node {
 func (c *cluster) awaitLeader(ctx context.Context, limit time.Duration) (*node, error) {
 	end := time.Now().Add(limit)
 	for time.Now().Before(end) && ctx.Err() == nil {
-		if n := c.leader(ctx); n != nil {
+		if n := c.findLeader(ctx); n != nil {
 			return n, nil
 		}
 		time.Sleep(20 * time.Millisecond)

@@ -41,7 +41,7 @@ type outputWorkload struct {
 	jobWorkload *jobWorkload
 	violations  *violationLog
 
-	streamReaders       sync.WaitGroup
+	streamReaderWG      sync.WaitGroup
 	mu                  sync.Mutex
 	finishedStreamCount int
 	bytesRead           int64
@@ -61,7 +61,7 @@ func (w *outputWorkload) submitAndFollowLoop(ctx, streamCtx context.Context, see
 		if err != nil {
 			continue // whether it is there or not, nobody follows it
 		}
-		w.streamReaders.Go(func() {
+		w.streamReaderWG.Go(func() {
 			w.readStream(streamCtx, rand.New(rand.NewPCG(seed, 9200+n)), &streamChecker{jobID: j.ID, linesPerAttempt: s.LineCount})
 		})
 	}

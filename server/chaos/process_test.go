@@ -24,11 +24,11 @@ type process struct {
 
 // spawn starts a program in a network namespace (nil: this one's) and appends its output to a file.
 func spawn(ns *os.File, name, log string, env []string, argv ...string) (*process, error) {
-	return spawnWith(false, ns, name, log, env, argv...)
+	return spawnOptionallyPiped(false, ns, name, log, env, argv...)
 }
 
-// spawnWith is like spawn. If piped is set, the output passes through a logPipe.
-func spawnWith(piped bool, ns *os.File, name, log string, env []string, argv ...string) (*process, error) {
+// spawnOptionallyPiped is like spawn. If piped is set, the output passes through a logPipe.
+func spawnOptionallyPiped(piped bool, ns *os.File, name, log string, env []string, argv ...string) (*process, error) {
 	out, err := os.OpenFile(log, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
 		return nil, err

@@ -35,7 +35,7 @@ type network struct {
 	closers          []io.Closer
 	done             chan struct{}
 	wg               sync.WaitGroup
-	namespaces       *netNamespaces // what nodes and agents have among themselves; nil: proxies too
+	netNamespaces    *netNamespaces // what nodes and agents have among themselves; nil: proxies too
 	namespaceErr     error          // the first error from applying rules to namespaces
 }
 
@@ -48,7 +48,7 @@ func newNetwork() *network {
 
 // kind says what the network is made of.
 func (n *network) kind() string {
-	if n.namespaces != nil {
+	if n.netNamespaces != nil {
 		return "namespaces"
 	}
 	return "proxies"
@@ -76,8 +76,8 @@ func (n *network) updateRules(f func()) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	f()
-	if n.namespaces != nil {
-		if err := n.namespaces.applyBlockedLinks(n.blockedLinks, n.blockedUDP); err != nil && n.namespaceErr == nil {
+	if n.netNamespaces != nil {
+		if err := n.netNamespaces.applyBlockedLinks(n.blockedLinks, n.blockedUDP); err != nil && n.namespaceErr == nil {
 			n.namespaceErr = err
 		}
 	}
@@ -135,8 +135,8 @@ func (n *network) heal() {
 	})
 }
 
-// linkState says whether a direction is open, and when to ask again.
-func (n *network) linkState(l directedLink) (open bool, changed <-chan struct{}) {
+// isLinkOpen says whether a direction is open, and when to ask again.
+func (n *network) isLinkOpen(l directedLink) (open bool, changed <-chan struct{}) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return !n.blockedLinks[l], n.rulesChanged
@@ -197,7 +197,7 @@ func (n *network) proxyTCPAndUDP(host, target string) (string, error) {
 func (n *network) proxyConn(c net.Conn, to, target string) {
 	defer c.Close()
 	from := clientsHostName // nobody else reaches a proxy from a namespace, and asking the kernel is slow
-	if n.namespaces == nil {
+	if n.netNamespaces == nil {
 		from = connectionOwner(c)
 	}
 	if from == "" {
@@ -227,7 +227,7 @@ func (n *network) waitUntilOpen(l directedLink) bool {
 	limit := time.NewTimer(30 * time.Second)
 	defer limit.Stop()
 	for {
-		open, changed := n.linkState(l)
+		open, changed := n.isLinkOpen(l)
 		if open {
 			return true
 		}
@@ -344,11 +344,11 @@ func (n *network) proxyReplyPackets(f *net.UDPConn, u net.PacketConn, src net.Ad
 func freePort() (int, error) {
 	for range 50 {
 		port := 10_000 + rand.IntN(20_000)
-		l, err := net.Listen("tcp", loopback(port))
+		l, err := net.Listen("tcp", loopbackAddr(port))
 		if err != nil {
 			continue
 		}
-		u, err := net.ListenPacket("udp", loopback(port))
+		u, err := net.ListenPacket("udp", loopbackAddr(port))
 		_ = l.Close()
 		if err != nil {
 			continue
@@ -359,4 +359,4 @@ func freePort() (int, error) {
 	return 0, errors.New("no port is free for both TCP and UDP")
 }
 
-func loopback(port int) string { return fmt.Sprintf("127.0.0.1:%d", port) }
+func loopbackAddr(port int) string { return fmt.Sprintf("127.0.0.1:%d", port) }

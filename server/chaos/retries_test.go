@@ -33,7 +33,7 @@ type retryWorkload struct {
 	mu                     sync.Mutex
 	requests               []*sentRequest
 	jobCountByToken        map[string]int  // how many jobs a request asks for, by the token of them
-	forbiddenTokens        map[string]bool // tokens of jobs of requests that must be refused
+	mustBeRejectedTokens   map[string]bool // tokens of jobs of requests that must be refused
 	replayCount            int             // repetitions that were answered
 	mismatchedRequestCount int             // other requests that were answered
 }
@@ -52,14 +52,14 @@ type sentRequest struct {
 }
 
 func newRetryWorkload(regs *registerWorkload, f *violationLog) *retryWorkload {
-	return &retryWorkload{sender: regs, violations: f, jobCountByToken: map[string]int{}, forbiddenTokens: map[string]bool{}}
+	return &retryWorkload{sender: regs, violations: f, jobCountByToken: map[string]int{}, mustBeRejectedTokens: map[string]bool{}}
 }
 
 // run sends requests until ctx ends.
 func (w *retryWorkload) run(ctx context.Context, seed uint64, interval time.Duration) {
 	r := mrand.New(mrand.NewPCG(seed, 7000))
 	for ctxutil.Sleep(ctx, time.Duration(r.Int64N(int64(2*interval)))) {
-		old := w.pick(r)
+		old := w.pickRecentRequest(r)
 		switch k := r.IntN(10); {
 		case old == nil || k < 4:
 			w.sendNew(ctx, r)
@@ -71,9 +71,9 @@ func (w *retryWorkload) run(ctx context.Context, seed uint64, interval time.Dura
 	}
 }
 
-// pick returns a request that was sent not too long ago, mostly one of the newest; nil
+// pickRecentRequest returns a request that was sent not too long ago, mostly one of the newest; nil
 // when there is none.
-func (w *retryWorkload) pick(r *mrand.Rand) *sentRequest {
+func (w *retryWorkload) pickRecentRequest(r *mrand.Rand) *sentRequest {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	n := len(w.requests)
@@ -152,7 +152,7 @@ func (r response) jobIDs() (ids []int64) {
 func (w *retryWorkload) sendMismatched(ctx context.Context, r *mrand.Rand, x *sentRequest) {
 	token := rand.Text()
 	w.mu.Lock()
-	w.forbiddenTokens[token] = true
+	w.mustBeRejectedTokens[token] = true
 	w.mu.Unlock()
 	path, body := "/v1/jobs", any(retriedJobBody(token))
 	switch r.IntN(4) {
@@ -181,10 +181,10 @@ func (w *retryWorkload) check(node string, jobs []*job.Job) {
 	defer w.mu.Unlock()
 	has := map[string][]int64{}
 	for _, j := range jobs {
-		token := tokenOf(j)
+		token := submissionTokenOf(j)
 		has[token] = append(has[token], int64(j.ID))
 		switch {
-		case w.forbiddenTokens[token]:
+		case w.mustBeRejectedTokens[token]:
 			w.violations.add(9, "%s has job %d, of a request with the id of another one", node, j.ID)
 		case w.jobCountByToken[token] == 0:
 			w.violations.add(9, "%s has job %d, which nobody asked for", node, j.ID)

@@ -42,7 +42,7 @@ func runChaos(t *testing.T, o runOptions) {
 		e.logf("left out: %s", strings.Join(skipped, ", "))
 	}
 	for _, p := range plan {
-		e.journal.write("planned", map[string]any{"fault": p.fault.name, "hold": p.duration.String(), "seed": p.seed})
+		e.debugLog.write("planned", map[string]any{"fault": p.fault.name, "hold": p.duration.String(), "seed": p.seed})
 	}
 	defer e.reportViolations(t)
 	ctx, cancel := context.WithTimeoutCause(t.Context(), 3*o.faultPhaseDuration+10*time.Minute, errors.New("the run sticks: it took too long"))
@@ -72,13 +72,13 @@ func runChaos(t *testing.T, o runOptions) {
 func (ha *harness) reportViolations(t *testing.T) {
 	list, summary := ha.violations.all()
 	for _, v := range list {
-		ha.journal.write("violation", v)
+		ha.debugLog.write("violation", v)
 		t.Error(v)
 	}
 	if len(list) == 0 {
 		return
 	}
-	to, err := ha.saveHistory()
+	to, err := ha.saveFailureArtifacts()
 	if err != nil {
 		t.Error(err)
 	}
@@ -94,7 +94,7 @@ func newHarness(t *testing.T, o runOptions) *harness {
 	e := &harness{runOptions: o, workDir: dir, violations: &violationLog{}, faultCounts: map[string]int{}}
 	e.log = log.New(os.Stdout, "", log.Ltime|log.Lmicroseconds)
 	var err error
-	if e.journal, err = newJournal(dir); err != nil {
+	if e.debugLog, err = newDebugLog(dir); err != nil {
 		t.Fatal(err)
 	}
 	if e.fencedResource, err = newFencedResource(); err != nil {
@@ -153,7 +153,7 @@ func (ha *harness) setUp(ctx context.Context) error {
 	if err := ha.cluster.setLease(ctx, ha.cluster.lease, 30*time.Second); err != nil {
 		return err
 	}
-	_, err := ha.waitForCommit(ctx, 10*time.Second)
+	_, err := ha.submitProbeUntilAcked(ctx, 10*time.Second)
 	return err
 }
 
@@ -258,7 +258,7 @@ func (ha *harness) checkInvariants(ctx context.Context) {
 		if i == 0 {
 			first = jobs
 		} else {
-			checkSameRows(ha.nodes[0].name, n.name, first, jobs, ha.violations)
+			checkSameJobRows(ha.nodes[0].name, n.name, first, jobs, ha.violations)
 		}
 	}
 	ha.fencedResource.mu.Lock()
@@ -385,8 +385,8 @@ func (ha *harness) printSummary() {
 	ha.logf("%d faults: %s", total, strings.Join(names, ", "))
 	ha.logf("%d jobs acknowledged (p50 %s, p99 %s), %d without an answer; %d operations on %d registers, %d of them open",
 		acked, p50, p99, unknown, ha.registerWorkload.opCount.Load(), len(ha.registerWorkload.registers), ha.registerWorkload.unknownWriteCount.Load())
-	if ha.undetectedCorruptions > 0 {
-		ha.logf("%d times one bit of a database was wrong, and only verify found it", ha.undetectedCorruptions)
+	if ha.verifyOnlyCorruptionCount > 0 {
+		ha.logf("%d times one bit of a database was wrong, and only verify found it", ha.verifyOnlyCorruptionCount)
 	}
 	if len(ha.recoveryTimes) > 0 {
 		p50, p99 := medianAndP99(ha.recoveryTimes)

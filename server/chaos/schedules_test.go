@@ -280,8 +280,8 @@ func (w *scheduleWorkload) stopSchedules(ctx context.Context, seed uint64) {
 	}
 }
 
-// listSchedules returns the schedules that a node has, as text by name.
-func listSchedules(ctx context.Context, n *node) (map[string]string, error) {
+// fetchScheduleJSONByName returns the schedules that a node has, as text by name.
+func fetchScheduleJSONByName(ctx context.Context, n *node) (map[string]string, error) {
 	c := newClient(client.Config{Addr: n.httpAddr})
 	out := map[string]string{}
 	for s, err := range c.Schedules(ctx, client.ScheduleOptions{Linearizable: true}) {
@@ -311,8 +311,8 @@ func (ha *harness) checkSchedules(ctx context.Context, feed []job.Event) {
 			ha.violations.add(8, "%v", err)
 			continue
 		}
-		checkTickJobs(n.name, jobs, seen.scheduledJobs, ha.violations)
-		got, err := listSchedules(ctx, n)
+		checkTickJobs(n.name, jobs, seen.originByJobID, ha.violations)
+		got, err := fetchScheduleJSONByName(ctx, n)
 		if err != nil {
 			ha.violations.add(8, "%v", err)
 			continue
@@ -321,7 +321,7 @@ func (ha *harness) checkSchedules(ctx context.Context, feed []job.Event) {
 			first, rows = jobs, got
 			continue
 		}
-		checkSameRows(ha.nodes[0].name, n.name, first, jobs, ha.violations)
+		checkSameJobRows(ha.nodes[0].name, n.name, first, jobs, ha.violations)
 		if !maps.Equal(got, rows) {
 			ha.violations.add(4, "the schedules of %s are %v; of %s %v", ha.nodes[0].name, rows, n.name, got)
 		}

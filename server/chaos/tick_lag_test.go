@@ -28,8 +28,8 @@ const noopJobType = "idle"
 // tickLagMetricName is the histogram that the leader keeps.
 const tickLagMetricName = "orrery_scheduler_tick_lag_seconds"
 
-// runWithoutFaults measures where nothing is broken.
-func runWithoutFaults(t *testing.T, o runOptions) {
+// runTickLagMode measures where nothing is broken.
+func runTickLagMode(t *testing.T, o runOptions) {
 	e := newHarness(t, o)
 	e.cluster.useDefaultSettings = true
 	e.agents = e.agents[:min(len(e.agents), o.agentCount)]
@@ -120,7 +120,7 @@ func (ha *harness) measureLag(ctx context.Context, minutes int) error {
 	var ticks []tickLag
 	var wg sync.WaitGroup
 	want := ha.scheduleCount * minutes
-	wg.Go(func() { ticks = collectTicks(listenCtx, follower, job.TimeOf(from), job.TimeOf(to), want) })
+	wg.Go(func() { ticks = collectTickLags(listenCtx, follower, job.TimeOf(from), job.TimeOf(to), want) })
 	ctxutil.Sleep(ctx, time.Until(from))
 	before, err := ha.fetchLagHistogram(ctx, l)
 	if err == nil {
@@ -179,9 +179,9 @@ func formatPercentiles(d []time.Duration) string {
 	return fmt.Sprintf("p50 %s, p99 %s, p99.9 %s, max %s", at(.5), at(.99), at(.999), d[len(d)-1].Round(time.Millisecond))
 }
 
-// collectTicks listens at a node until it has heard of so many ticks that are planned in a
+// collectTickLags listens at a node until it has heard of so many ticks that are planned in a
 // time, or ctx ends.
-func collectTicks(ctx context.Context, n *node, from, to job.Time, want int) (ticks []tickLag) {
+func collectTickLags(ctx context.Context, n *node, from, to job.Time, want int) (ticks []tickLag) {
 	c := newClient(client.Config{Addr: n.httpAddr})
 	for ev, err := range c.Events(ctx, client.EventOptions{Types: []job.EventType{job.ScheduleFired}}) {
 		now := time.Now()

@@ -25,9 +25,9 @@ type twinWorkload struct {
 	mu sync.Mutex
 	// Each of perWriterCounters has one writer, which sets it to 1, 2, 3 and so on. All writers
 	// increment sharedCounters with conditional updates. Both are keyed by agent and field name.
-	perWriterCounters    map[[2]string]*counterBounds
-	sharedCounters       map[[2]string]*counterBounds
-	preconditionFailures int
+	perWriterCounters        map[[2]string]*counterBounds
+	sharedCounters           map[[2]string]*counterBounds
+	preconditionFailureCount int
 }
 
 // counterBounds is the range of a counter's valid values: from ackedValue to ackedValue +
@@ -106,7 +106,7 @@ func (w *twinWorkload) incrementSharedCounter(ctx context.Context, c *client.Cli
 		x.ackedValue++
 	} else if e, ok := asClientError(err); ok && e.Status == http.StatusPreconditionFailed {
 		x.unknownWriteCount--
-		w.preconditionFailures++
+		w.preconditionFailureCount++
 	}
 }
 
@@ -130,15 +130,15 @@ const twinConvergenceTimeout = 30 * time.Second
 func (ha *harness) settleTwins(ctx context.Context) {
 	reason := "nobody was asked"
 	for end := time.Now().Add(twinConvergenceTimeout); reason != "" && time.Now().Before(end) && ctx.Err() == nil; ctxutil.Sleep(ctx, 100*time.Millisecond) {
-		reason = ha.unconvergedTwin(ctx)
+		reason = ha.describeUnconvergedTwin(ctx)
 	}
 	if reason != "" {
 		ha.violations.add(19, "%s after the last change: %s", twinConvergenceTimeout, reason)
 	}
 }
 
-// unconvergedTwin says which agent is not as desired; "" when all are.
-func (ha *harness) unconvergedTwin(ctx context.Context) string {
+// describeUnconvergedTwin says which agent is not as desired; "" when all are.
+func (ha *harness) describeUnconvergedTwin(ctx context.Context) string {
 	for _, n := range ha.nodes {
 		c := newClient(client.Config{Addr: n.httpAddr})
 		twins, err := c.Twins(ctx)
@@ -173,7 +173,7 @@ func (ha *harness) checkTwins(ctx context.Context, activity []activityRecord) {
 			changes += x.ackedValue
 		}
 	}
-	ha.logf("%d changes of %d twins, %d more refused because somebody was faster", changes, len(ha.twinWorkload.agentIDs), ha.twinWorkload.preconditionFailures)
+	ha.logf("%d changes of %d twins, %d more refused because somebody was faster", changes, len(ha.twinWorkload.agentIDs), ha.twinWorkload.preconditionFailureCount)
 }
 
 // check compares a twin with what was acknowledged, and with what its agent did: invariant 19.

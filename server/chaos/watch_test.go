@@ -41,7 +41,7 @@ func (w *clusterWatcher) pollNode(ctx context.Context, n *node) {
 		if now != p {
 			p, applied = now, 0
 		}
-		st, err := w.cluster.status(ctx, n)
+		st, err := w.cluster.fetchStatus(ctx, n)
 		if err != nil || n.process() != p {
 			continue
 		}

@@ -19,7 +19,7 @@ type stepPayload struct {
 	RunToken    string `json:"token"`
 	StepLabel   string `json:"at"`
 	ResultValue string `json:"value"`
-	// Fail makes the job fail permanently. SleepSteps is its duration in units of stepDuration.
+	// Fail makes the job fail permanently. SleepSteps is its duration in units of sleepStepDuration.
 	Fail       bool `json:"fail"`
 	SleepSteps int  `json:"steps,omitempty"`
 }
@@ -33,7 +33,7 @@ type runInput struct {
 	FailingSteps []int `json:"bad"`
 }
 
-func (in *runInput) fails(n int) bool { return slices.Contains(in.FailingSteps, n) }
+func (in *runInput) isFailingStep(n int) bool { return slices.Contains(in.FailingSteps, n) }
 
 // workflowCase is a workflow, with a model of what becomes of its runs.
 type workflowCase struct {
@@ -56,9 +56,9 @@ type runOutcome struct {
 	completedSteps, failedSteps, compensationSteps []string
 }
 
-// workflowHeader begins every definition. Steps go before other jobs: faults leave a backlog of half a
+// workflowHeaderFormat begins every definition. Steps go before other jobs: faults leave a backlog of half a
 // minute, through which a run would wait once for each of its steps.
-const workflowHeader = `workflow: %s
+const workflowHeaderFormat = `workflow: %s
 input:
   token: {type: string}
   n: {type: integer}
@@ -69,7 +69,7 @@ defaults: {priority: 9, max_attempts: 20, retry: {backoff: fixed, initial: 50ms}
 
 // definition is the whole text of a workflow.
 func (c *workflowCase) definition() string {
-	text := fmt.Sprintf(workflowHeader, c.name) + c.sourceTemplate
+	text := fmt.Sprintf(workflowHeaderFormat, c.name) + c.sourceTemplate
 	for {
 		before, rest, found := strings.Cut(text, "does(")
 		if !found {
@@ -86,12 +86,12 @@ func (c *workflowCase) definition() string {
 	}
 }
 
-// sequentialModel is the model of steps that are done one after the other, and each hand on what the ones before have
+// expectedSequentialOutcome is the model of steps that are done one after the other, and each hand on what the ones before have
 // given with their own name behind it.
-func sequentialModel(in *runInput, names ...string) (x runOutcome) {
+func expectedSequentialOutcome(in *runInput, names ...string) (x runOutcome) {
 	var value strings.Builder
 	for i, name := range names {
-		if in.fails(i + 1) {
+		if in.isFailingStep(i + 1) {
 			x.state, x.failedSteps = job.RunFailed, []string{name}
 			return x
 		}
@@ -102,8 +102,8 @@ func sequentialModel(in *runInput, names ...string) (x runOutcome) {
 	return x
 }
 
-// compensationNames are the names of what undoes others, the last one first.
-func compensationNames(done []string) (list []string) {
+// reversedCompensationLabels are the names of what undoes others, the last one first.
+func reversedCompensationLabels(done []string) (list []string) {
 	for _, name := range slices.Backward(done) {
 		list = append(list, "~"+name)
 	}
@@ -124,8 +124,8 @@ steps:
   - {id: c, does(c, ${{ steps.b.output }}c, 3), compensate: {undoes(~c, x)}}
 `
 
-func threeStepModel(in *runInput, _ *runOutcome) runOutcome {
-	return sequentialModel(in, "a", "b", "c")
+func expectedThreeStepOutcome(in *runInput, _ *runOutcome) runOutcome {
+	return expectedSequentialOutcome(in, "a", "b", "c")
 }
 
 // allWorkflows are the workflows of every run of the suite.
@@ -136,8 +136,8 @@ func allWorkflows() []workflowCase {
 // plainWorkflows go their way alone.
 func plainWorkflows() []workflowCase {
 	return []workflowCase{
-		{name: "flow-steps", sourceTemplate: threeStepSource, expectedOutcome: threeStepModel},
-		{name: "flow-turns", sourceTemplate: "concurrency: {key: all, limit: 1}\n" + threeStepSource, expectedOutcome: threeStepModel},
+		{name: "flow-steps", sourceTemplate: threeStepSource, expectedOutcome: expectedThreeStepOutcome},
+		{name: "flow-turns", sourceTemplate: "concurrency: {key: all, limit: 1}\n" + threeStepSource, expectedOutcome: expectedThreeStepOutcome},
 		{name: "flow-parallel", sourceTemplate: `on_failure: continue
 steps:
   - id: both
@@ -146,8 +146,8 @@ steps:
       right: [{id: c, does(c, c, 3)}]
   - {id: d, does(d, ${{ steps.b.output }}${{ steps.c.output }}d, 4)}
 `, expectedOutcome: func(in *runInput, _ *runOutcome) runOutcome {
-			x := sequentialModel(in, "a", "b")
-			if in.fails(3) {
+			x := expectedSequentialOutcome(in, "a", "b")
+			if in.isFailingStep(3) {
 				x.state, x.output, x.failedSteps = job.RunFailed, "", append(x.failedSteps, "c")
 			} else {
 				x.completedSteps = append(x.completedSteps, "c")
@@ -155,7 +155,7 @@ steps:
 			if x.state == job.RunFailed {
 				return x
 			}
-			if in.fails(4) {
+			if in.isFailingStep(4) {
 				return runOutcome{state: job.RunFailed, completedSteps: x.completedSteps, failedSteps: []string{"d"}}
 			}
 			return runOutcome{state: job.RunCompleted, output: `"abcd"`, completedSteps: append(x.completedSteps, "d")}
@@ -167,7 +167,7 @@ steps:
 			x := runOutcome{state: job.RunCompleted}
 			var out []string
 			for i, item := range in.Items {
-				if in.fails(i + 1) {
+				if in.isFailingStep(i + 1) {
 					x.failedSteps, out = append(x.failedSteps, item), append(out, "null")
 				} else {
 					x.completedSteps, out = append(x.completedSteps, item), append(out, fmt.Sprintf("%q", item+fmt.Sprint(i)))
@@ -224,11 +224,11 @@ steps:
 		{name: "flow-outer", sourceTemplate: `steps:
   - {id: s, workflow: flow-steps, with: {token: "${{ input.token }}", n: 0, items: [], bad: "${{ input.bad }}"}}
   - {id: d, does(d, ${{ steps.s.output }}d, 4)}
-`, expectedOutcome: func(in *runInput, _ *runOutcome) runOutcome { return sequentialModel(in, "a", "b", "c", "d") }},
+`, expectedOutcome: func(in *runInput, _ *runOutcome) runOutcome { return expectedSequentialOutcome(in, "a", "b", "c", "d") }},
 		{name: "flow-finally", sourceTemplate: threeStepSource + `finally:
   - {id: last, does(last, ${{ run.state }}, 100)}
 `, expectedOutcome: func(in *runInput, _ *runOutcome) runOutcome {
-			x := sequentialModel(in, "a", "b", "c")
+			x := expectedSequentialOutcome(in, "a", "b", "c")
 			x.completedSteps = append(x.completedSteps, "last")
 			return x
 		}},
@@ -258,7 +258,7 @@ func interactiveWorkflows() []workflowCase {
 			}
 			return runOutcome{state: job.RunCompleted, output: `"a"`, completedSteps: []string{"a"}}
 		}},
-		{name: "flow-paused", driver: drivePause, sourceTemplate: threeStepSource, expectedOutcome: threeStepModel},
+		{name: "flow-paused", driver: drivePause, sourceTemplate: threeStepSource, expectedOutcome: expectedThreeStepOutcome},
 		{name: "flow-retried", driver: driveRetry, sourceTemplate: `output: "${{ steps.c.output }}"
 steps:
   - {id: a, does(a, a, 1)}
@@ -267,12 +267,12 @@ steps:
 `, expectedOutcome: func(in *runInput, _ *runOutcome) runOutcome {
 			x := runOutcome{state: job.RunCompleted, output: `"ac"`, completedSteps: append([]string{"a", "c"}, in.Items...)}
 			for i, name := range []string{"a", "", "c"} { // one of them has failed, once
-				if in.fails(i + 1) {
+				if in.isFailingStep(i + 1) {
 					x.failedSteps = []string{name}
 				}
 			}
 			for i := range in.Items {
-				if in.fails(i + 10) {
+				if in.isFailingStep(i + 10) {
 					x.failedSteps = []string{in.Items[i]}
 				}
 			}
@@ -285,15 +285,15 @@ steps:
 func compensatingWorkflows() []workflowCase {
 	return []workflowCase{
 		{name: "flow-undone", sourceTemplate: threeCompensatedStepSource, expectedOutcome: func(in *runInput, _ *runOutcome) runOutcome {
-			x := sequentialModel(in, "a", "b", "c")
+			x := expectedSequentialOutcome(in, "a", "b", "c")
 			if x.state == job.RunFailed {
-				x.compensationSteps = compensationNames(x.completedSteps)
+				x.compensationSteps = reversedCompensationLabels(x.completedSteps)
 			}
 			return x
 		}},
 		{name: "flow-cancelled", driver: driveCancel, sourceTemplate: threeCompensatedStepSource, expectedOutcome: func(in *runInput, seen *runOutcome) runOutcome {
 			// It goes its way as far as it comes, which may be to its end.
-			x := sequentialModel(in, "a", "b", "c")
+			x := expectedSequentialOutcome(in, "a", "b", "c")
 			if seen.state == job.RunCancelled {
 				x.state, x.output = job.RunCancelled, ""
 				if len(seen.failedSteps) == 0 {
@@ -301,7 +301,7 @@ func compensatingWorkflows() []workflowCase {
 				}
 			}
 			if x.state != job.RunCompleted {
-				x.compensationSteps = compensationNames(x.completedSteps)
+				x.compensationSteps = reversedCompensationLabels(x.completedSteps)
 			}
 			return x
 		}},
@@ -313,8 +313,8 @@ steps:
   - {id: d, does(d, d, 1)}
 `, expectedOutcome: func(in *runInput, _ *runOutcome) runOutcome {
 			x := runOutcome{state: job.RunCompleted, output: `"d"`, completedSteps: slices.Concat([]string{"a"}, in.Items, []string{"x", "y"})}
-			if in.fails(1) {
-				x.state, x.output, x.failedSteps, x.compensationSteps = job.RunFailed, "", []string{"d"}, compensationNames(x.completedSteps)
+			if in.isFailingStep(1) {
+				x.state, x.output, x.failedSteps, x.compensationSteps = job.RunFailed, "", []string{"d"}, reversedCompensationLabels(x.completedSteps)
 			} else {
 				x.completedSteps = append(x.completedSteps, "d")
 			}
@@ -325,9 +325,9 @@ steps:
   - {id: x, does(x, x, 1), compensate: {undoes(~x, x)}}
   - {id: y, does(y, ${{ steps.x.output }}y, 2), compensate: {undoes(~y, x)}}
 `, expectedOutcome: func(in *runInput, _ *runOutcome) runOutcome {
-			x := sequentialModel(in, "x", "y")
+			x := expectedSequentialOutcome(in, "x", "y")
 			if x.state == job.RunFailed {
-				x.compensationSteps = compensationNames(x.completedSteps)
+				x.compensationSteps = reversedCompensationLabels(x.completedSteps)
 			}
 			return x
 		}},

@@ -26,9 +26,9 @@ type workflowWorkload struct {
 
 	mu   sync.Mutex
 	runs []*workflowRun
-	// delayedByClockJump are the tokens of those that a clock keeps waiting which was set forward, and the workflows whose runs
+	// clockDelayedTokensOrWorkflows are the tokens of those that a clock keeps waiting which was set forward, and the workflows whose runs
 	// wait for such a one; nil until somebody has looked.
-	delayedByClockJump map[string]bool
+	clockDelayedTokensOrWorkflows map[string]bool
 }
 
 // workflowRun is a run that was asked for.

@@ -97,7 +97,7 @@ func (r *Recovery) chooseDatabase(ctx context.Context) error {
 	if err != nil {
 		return r.openDatabaseAndChooseLog(ctx, quarantined)
 	}
-	if fromLog := logPosition(r.RecoveryInspection); r.openDatabaseAndChooseLog(ctx, quarantined) == nil && fromLog.Before(logPosition(r.RecoveryInspection)) {
+	if fromLog := lastUsableLogPosition(r.RecoveryInspection); r.openDatabaseAndChooseLog(ctx, quarantined) == nil && fromLog.Before(lastUsableLogPosition(r.RecoveryInspection)) {
 		return nil
 	}
 	return r.openDatabaseAndChooseLog(ctx, live)
@@ -118,13 +118,13 @@ func (r *Recovery) openDatabaseAndChooseLog(ctx context.Context, dbDir string) (
 	if err != nil && !errors.Is(err, cluster.ErrNothingToRecover) || logstore.FileSize(quarantined) == 0 {
 		return err
 	}
-	if in, failed := cluster.InspectForRecovery(r.clusterConfig(quarantined)); failed == nil && logPosition(r.RecoveryInspection).Before(logPosition(in)) {
+	if in, failed := cluster.InspectForRecovery(r.clusterConfig(quarantined)); failed == nil && lastUsableLogPosition(r.RecoveryInspection).Before(lastUsableLogPosition(in)) {
 		r.RecoveryInspection, r.raftLogDir, err = in, quarantined, nil
 	}
 	return err
 }
 
-func logPosition(in cluster.RecoveryInspection) logstore.Position {
+func lastUsableLogPosition(in cluster.RecoveryInspection) logstore.Position {
 	return logstore.Position{Term: in.LastUsableTerm, Index: in.LastUsableIndex}
 }
 

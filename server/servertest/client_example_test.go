@@ -249,10 +249,10 @@ func Example_error() {
 }
 
 // The examples share one node and one agent in this process. stopServer is nil until
-// startServer has run.
+// startServerOnce has run.
 var (
-	startServer = sync.OnceValues(startExampleServer)
-	stopServer  func()
+	startServerOnce = sync.OnceValues(startExampleServer)
+	stopServer      func()
 )
 
 // TestMain stops the server if an example started it.
@@ -301,7 +301,7 @@ func startExampleServer() (url string, err error) {
 }
 
 func exampleURL() string {
-	url, err := startServer()
+	url, err := startServerOnce()
 	if err != nil {
 		panic(err)
 	}

@@ -26,7 +26,7 @@ func checkout(ctx context.Context, orrery *client.Client, item string) (int64, e
 
 // A test has a node of its own, and an agent that stands for those of the real cluster.
 func ExampleStart() {
-	t, end := exampleT() // func TestCheckout(t *testing.T)
+	t, end := newExampleTB() // func TestCheckout(t *testing.T)
 	defer end()
 
 	node := servertest.Start(t)
@@ -46,8 +46,8 @@ func ExampleStart() {
 	// shipped: lamp
 }
 
-// exampleT stands for the *testing.T of a test, which an example does not have.
-func exampleT() (t testing.TB, end func()) {
+// newExampleTB stands for the *testing.T of a test, which an example does not have.
+func newExampleTB() (t testing.TB, end func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	e := &exampleTB{ctx: ctx}
 	return e, func() {

@@ -31,11 +31,11 @@ const (
 
 var agentNames = []string{mainAgent, jsonAgent, edgeAgent, teamAgent, rawAgent}
 
-// agentProcess is one process of an agent.
-type agentProcess struct {
-	episode *episode
-	stop    func()
-	done    chan struct{}
+// simulatedAgent is one process of an agent.
+type simulatedAgent struct {
+	episode     *episode
+	stopAndWait func()
+	done        chan struct{}
 
 	mu     sync.Mutex
 	conn   net.Conn
@@ -50,7 +50,7 @@ func (e *episode) startAgent(name string) {
 			return
 		}
 	}
-	w := &agentProcess{episode: e, done: make(chan struct{})}
+	w := &simulatedAgent{episode: e, done: make(chan struct{})}
 	e.agents[name] = w
 	client := &http.Client{Transport: &http.Transport{DisableKeepAlives: true, DialContext: w.dial}}
 	run := func(ctx context.Context) { runRawAgent(ctx, client) }
@@ -63,10 +63,10 @@ func (e *episode) startAgent(name string) {
 		defer close(w.done)
 		run(ctx)
 	}()
-	w.stop = func() { cancel(); <-w.done }
+	w.stopAndWait = func() { cancel(); <-w.done }
 }
 
-func (p *agentProcess) dial(ctx context.Context, _, _ string) (net.Conn, error) {
+func (p *simulatedAgent) dial(ctx context.Context, _, _ string) (net.Conn, error) {
 	conn, err := p.episode.currentNode.Load().listener.dial(ctx)
 	if err != nil {
 		return nil, err
@@ -80,7 +80,7 @@ func (p *agentProcess) dial(ctx context.Context, _, _ string) (net.Conn, error) 
 	return conn, nil
 }
 
-func (p *agentProcess) injectFault(action string) {
+func (p *simulatedAgent) injectFault(action string) {
 	p.mu.Lock()
 	p.killed = p.killed || action == doKillAgent
 	if action != doStopAgent && p.conn != nil {
@@ -88,7 +88,7 @@ func (p *agentProcess) injectFault(action string) {
 	}
 	p.mu.Unlock()
 	if action != doDisconnect {
-		p.stop()
+		p.stopAndWait()
 	}
 }
 

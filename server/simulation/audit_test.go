@@ -38,8 +38,8 @@ func (e *episode) checkStateAndBackUp() {
 	e.backupPaths = append(e.backupPaths, path)
 }
 
-// restore replaces the state with the nth most recent backup.
-func (e *episode) restore(n int, query string) {
+// restoreBackup replaces the state with the nth most recent backup.
+func (e *episode) restoreBackup(n int, query string) {
 	if len(e.backupPaths) == 0 {
 		return
 	}
@@ -56,10 +56,10 @@ func (e *episode) restore(n int, query string) {
 // checkState verifies the database, which also records the hash that the replicas must reproduce.
 // It then checks the counters and runs of each namespace.
 func (e *episode) checkState() {
-	e.asyncRequests.Wait()
+	e.asyncRequestWG.Wait()
 	e.send(operation{MethodOrAction: http.MethodPost, Path: "/v1/cluster/verify", MustSucceed: true})
 	synctest.Wait() // nothing is committed until this goroutine lets time pass
-	for _, ns := range e.namespaces() {
+	for _, ns := range e.fetchNamespaces() {
 		jobs := listAll[jobSummary](e, ns.Name, "/v1/jobs?limit=500", "jobs")
 		runs := listAll[runSummary](e, ns.Name, "/v1/runs?limit=500", "runs")
 		workflows := listAll[workflowSummary](e, ns.Name, "/v1/workflows?limit=500", "workflows")
@@ -96,7 +96,7 @@ type runSummary struct {
 	CreatedAt                     job.Time `json:"created_at"`
 }
 
-func (e *episode) namespaces() []namespaceSummary {
+func (e *episode) fetchNamespaces() []namespaceSummary {
 	return listAll[namespaceSummary](e, "", "/v1/namespaces?", "namespaces")
 }
 

@@ -10,9 +10,9 @@ import (
 	"testing"
 )
 
-// testCase is everything needed to replay an episode. Goroutine scheduling is not deterministic,
+// replayCase is everything needed to replay an episode. Goroutine scheduling is not deterministic,
 // so the same operations can produce different logs. A saved case therefore contains both.
-type testCase struct {
+type replayCase struct {
 	seed       uint64
 	ops        []operation
 	logRecords []*logRecord
@@ -26,7 +26,7 @@ const (
 )
 
 // saveAndPrintReplay saves the case in a directory that outlives the test, and prints how to replay it.
-func (c *testCase) saveAndPrintReplay(t *testing.T) {
+func (c *replayCase) saveAndPrintReplay(t *testing.T) {
 	t.Helper()
 	dir, err := os.MkdirTemp("", fmt.Sprintf("orrery-simulation-%d-", c.seed)) //nolint:usetesting // must outlive the test
 	if err == nil {
@@ -41,7 +41,7 @@ func (c *testCase) saveAndPrintReplay(t *testing.T) {
 	go test ./server/simulation -run TestReplayLog -replay %[2]s`, c.seed, dir)
 }
 
-func (c *testCase) save(dir string) error {
+func (c *replayCase) save(dir string) error {
 	for _, r := range c.logRecords {
 		if r.SnapshotPath == "" {
 			continue
@@ -53,22 +53,22 @@ func (c *testCase) save(dir string) error {
 		r.SnapshotPath = name
 	}
 	return errors.Join(
-		writeLines(filepath.Join(dir, seedFile), []uint64{c.seed}),
-		writeLines(filepath.Join(dir, opsFile), c.ops),
-		writeLines(filepath.Join(dir, logFile), c.logRecords),
+		writeJSONLines(filepath.Join(dir, seedFile), []uint64{c.seed}),
+		writeJSONLines(filepath.Join(dir, opsFile), c.ops),
+		writeJSONLines(filepath.Join(dir, logFile), c.logRecords),
 	)
 }
 
-func loadCase(dir string) (*testCase, error) {
-	seed, err := readLines[uint64](filepath.Join(dir, seedFile))
+func loadCase(dir string) (*replayCase, error) {
+	seed, err := readJSONLines[uint64](filepath.Join(dir, seedFile))
 	if err != nil {
 		return nil, err
 	}
-	c := &testCase{seed: seed[0]}
-	if c.ops, err = readLines[operation](filepath.Join(dir, opsFile)); err != nil {
+	c := &replayCase{seed: seed[0]}
+	if c.ops, err = readJSONLines[operation](filepath.Join(dir, opsFile)); err != nil {
 		return nil, err
 	}
-	if c.logRecords, err = readLines[*logRecord](filepath.Join(dir, logFile)); err != nil {
+	if c.logRecords, err = readJSONLines[*logRecord](filepath.Join(dir, logFile)); err != nil {
 		return nil, err
 	}
 	for _, r := range c.logRecords {
@@ -79,7 +79,7 @@ func loadCase(dir string) (*testCase, error) {
 	return c, nil
 }
 
-func writeLines[T any](path string, values []T) error {
+func writeJSONLines[T any](path string, values []T) error {
 	var b bytes.Buffer
 	enc := json.NewEncoder(&b)
 	enc.SetEscapeHTML(false)
@@ -91,7 +91,7 @@ func writeLines[T any](path string, values []T) error {
 	return os.WriteFile(path, b.Bytes(), 0o600)
 }
 
-func readLines[T any](path string) ([]T, error) {
+func readJSONLines[T any](path string) ([]T, error) {
 	b, err := os.ReadFile(path)
 	if err != nil {
 		return nil, err

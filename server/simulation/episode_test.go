@@ -61,14 +61,14 @@ const (
 type episode struct {
 	t           *testing.T
 	dir         string
-	raftLog     *recordedLog
+	raftLog     *fakeRaftLog
 	currentNode atomic.Pointer[node]
-	agents      map[string]*agentProcess
+	agents      map[string]*simulatedAgent
 	backupPaths []string // oldest first
 	// definitionCheckedRuns holds the runs that checkDefinition is done with.
 	definitionCheckedRuns  map[job.ID]bool
 	schedulerMaxGroupBytes int // the scheduler's budget for groups of pending jobs, or zero for the default
-	asyncRequests          sync.WaitGroup
+	asyncRequestWG         sync.WaitGroup
 	operationIndex         atomic.Int64 // line of the current operation in the saved case
 	failureCount           atomic.Int64
 
@@ -79,8 +79,8 @@ type episode struct {
 type namespacedKind struct{ namespace, kind string }
 
 func newEpisode(t *testing.T, dir string, seed uint64) *episode {
-	e := &episode{t: t, dir: dir, agents: map[string]*agentProcess{}, definitionCheckedRuns: map[job.ID]bool{}, seenIDs: map[namespacedKind][]job.ID{}}
-	e.raftLog = &recordedLog{dir: dir, failTest: e.failf, highestRevisionByJob: map[job.ID]uint64{}, rand: rand.New(rand.NewPCG(seed, 1))}
+	e := &episode{t: t, dir: dir, agents: map[string]*simulatedAgent{}, definitionCheckedRuns: map[job.ID]bool{}, seenIDs: map[namespacedKind][]job.ID{}}
+	e.raftLog = &fakeRaftLog{dir: dir, failTest: e.failf, highestRevisionByJob: map[job.ID]uint64{}, rand: rand.New(rand.NewPCG(seed, 1))}
 	if seed%2 == 1 {
 		e.schedulerMaxGroupBytes = 8 << 10 // so small that most groups are spilled to the database
 	}
@@ -102,7 +102,7 @@ func (e *episode) run(ops []operation) {
 	}()
 	for _, o := range ops {
 		e.operationIndex.Add(1)
-		if *traceOutput {
+		if *flagTraceOps {
 			text, _ := json.Marshal(o)
 			fmt.Printf("%d %s %.1000s\n", e.operationIndex.Load(), time.Now().UTC().Format("15:04:05.000"), text)
 		}
@@ -120,9 +120,9 @@ func (e *episode) run(ops []operation) {
 }
 
 func (e *episode) stopAll() {
-	e.asyncRequests.Wait()
+	e.asyncRequestWG.Wait()
 	for _, w := range e.agents {
-		w.stop()
+		w.stopAndWait()
 	}
 	e.currentNode.Load().stop()
 }
@@ -135,7 +135,7 @@ func (e *episode) execute(o operation) {
 		e.currentNode.Load().consensus.failover(o.Duration)
 		synctest.Wait()
 	case doRestart:
-		e.asyncRequests.Wait()
+		e.asyncRequestWG.Wait()
 		e.currentNode.Load().stop()
 		time.Sleep(o.Duration)
 		e.startNode()
@@ -146,7 +146,7 @@ func (e *episode) execute(o operation) {
 	case doAudit:
 		e.checkStateAndBackUp()
 	case doRestore:
-		e.restore(o.BackupsAgo, o.Path)
+		e.restoreBackup(o.BackupsAgo, o.Path)
 	case doStartAgent:
 		e.startAgent(o.Agent)
 	case doStopAgent, doKillAgent, doDisconnect:
@@ -156,7 +156,7 @@ func (e *episode) execute(o operation) {
 	default:
 		o.Path, o.Body = e.expandPlaceholders(o.Namespace, o.Path), e.expandPlaceholders(o.Namespace, o.Body)
 		if o.Async {
-			e.asyncRequests.Go(func() { e.collectIDs(o, e.send(o)) })
+			e.asyncRequestWG.Go(func() { e.collectIDs(o, e.send(o)) })
 		} else {
 			e.collectIDs(o, e.send(o))
 		}
@@ -183,8 +183,8 @@ func (e *episode) send(o operation) *httptest.ResponseRecorder {
 		r.Header.Set("Orrery-Request-Id", o.RequestID)
 	}
 	w := httptest.NewRecorder()
-	e.currentNode.Load().api.ServeHTTP(w, r)
-	if *traceOutput {
+	e.currentNode.Load().apiHandler.ServeHTTP(w, r)
+	if *flagTraceOps {
 		fmt.Printf("    %s %.100s: %d %.300q\n", o.MethodOrAction, o.Path, w.Code, w.Body)
 	}
 	if w.Code == http.StatusInternalServerError || o.MustSucceed && w.Code/100 != 2 {

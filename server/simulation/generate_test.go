@@ -52,7 +52,7 @@ func generateOperations(seed uint64, n int) []operation {
 	for _, family := range generatorFamilies {
 		generators = append(generators, slices.Repeat(expandWeights(family), pick(g, 1, 1, 2, 4))...)
 	}
-	g.setUp()
+	g.emitSetupOps()
 	for audit, restore := opsPerAudit, g.IntN(opsPerAudit); len(g.ops) < n; {
 		if len(g.ops) >= audit {
 			audit += opsPerAudit
@@ -107,13 +107,13 @@ func (b *opBuilder) pickName(names ...string) string {
 	return pick(b, names...)
 }
 
-// setUp starts the agents, defines the workflows and takes the first backup.
-func (b *opBuilder) setUp() {
+// emitSetupOps starts the agents, defines the workflows and takes the first backup.
+func (b *opBuilder) emitSetupOps() {
 	b.emitVerbatim(func(g *opBuilder) {
 		g.put("/v1/namespaces/"+teamNamespace, nil)
 		g.startAgents()
 		for i := range slices.Backward(workflowNames) {
-			g.put("/v1/workflows/"+workflowNames[i], g.stampedWorkflow(workflowNames[i], jsonObject{"job": "work"}))
+			g.put("/v1/workflows/"+workflowNames[i], g.workflowWithMarkerStep(workflowNames[i], jsonObject{"job": "work"}))
 		}
 		g.sleep(time.Second)
 		g.add(operation{MethodOrAction: doAudit})
@@ -127,24 +127,30 @@ func (b *opBuilder) emitVerbatim(f func(*opBuilder)) {
 	b.mutationDisabled = false
 }
 
-func (b *opBuilder) add(o operation)             { b.ops = append(b.ops, o) }
-func (b *opBuilder) sleep(d time.Duration)       { b.add(operation{MethodOrAction: doSleep, Duration: d}) }
-func (b *opBuilder) get(path string)             { b.request(http.MethodGet, path, nil) }
-func (b *opBuilder) post(path string, body any)  { b.request(http.MethodPost, path, body) }
-func (b *opBuilder) put(path string, body any)   { b.request(http.MethodPut, path, body) }
-func (b *opBuilder) patch(path string, body any) { b.request(http.MethodPatch, path, body) }
-func (b *opBuilder) delete(path string)          { b.request(http.MethodDelete, path, nil) }
-func (b *opBuilder) chance(percent int) bool     { return b.IntN(100) < percent }
-func pick[T any](g *opBuilder, choices ...T) T   { return choices[g.IntN(len(choices))] }
-func fillPlaceholder(bytes int) string           { return fmt.Sprint("@fill:", bytes) }
-func secondsFromNow(seconds int) string          { return fmt.Sprint("@time:", seconds) }
+func (b *opBuilder) add(o operation)       { b.ops = append(b.ops, o) }
+func (b *opBuilder) sleep(d time.Duration) { b.add(operation{MethodOrAction: doSleep, Duration: d}) }
+func (b *opBuilder) get(path string)       { b.emitRequestWithMutations(http.MethodGet, path, nil) }
+func (b *opBuilder) post(path string, body any) {
+	b.emitRequestWithMutations(http.MethodPost, path, body)
+}
+func (b *opBuilder) put(path string, body any) {
+	b.emitRequestWithMutations(http.MethodPut, path, body)
+}
+func (b *opBuilder) patch(path string, body any) {
+	b.emitRequestWithMutations(http.MethodPatch, path, body)
+}
+func (b *opBuilder) delete(path string)        { b.emitRequestWithMutations(http.MethodDelete, path, nil) }
+func (b *opBuilder) chance(percent int) bool   { return b.IntN(100) < percent }
+func pick[T any](g *opBuilder, choices ...T) T { return choices[g.IntN(len(choices))] }
+func fillerTextPlaceholder(bytes int) string   { return fmt.Sprint("@fill:", bytes) }
+func timePlaceholder(seconds int) string       { return fmt.Sprint("@time:", seconds) }
 func (b *opBuilder) uniqueName(prefix string) string {
 	b.nameCounter++
 	return fmt.Sprint(prefix, b.nameCounter)
 }
 
-// request appends a request. Some get an edge value, run concurrently, or are sent twice.
-func (b *opBuilder) request(method, path string, body any) {
+// emitRequestWithMutations appends a request. Some get an edge value, run concurrently, or are sent twice.
+func (b *opBuilder) emitRequestWithMutations(method, path string, body any) {
 	o := operation{MethodOrAction: method, Path: path, Namespace: b.namespace, MustSucceed: b.mustSucceed}
 	if b.mutationDisabled {
 		o.Body = encodeJSON(body)
@@ -200,7 +206,7 @@ func (b *opBuilder) injectEdgeValue(v any) any {
 	}
 	switch v.(type) {
 	case string:
-		return pick(b, "", "", "", " b", "ü\u0000", fillPlaceholder(100), fillPlaceholder(200), fillPlaceholder(256), fillPlaceholder(1000))
+		return pick(b, "", "", "", " b", "ü\u0000", fillerTextPlaceholder(100), fillerTextPlaceholder(200), fillerTextPlaceholder(256), fillerTextPlaceholder(1000))
 	case int:
 		return pick(b, 0, 0, 1, -1, 100, 1000, 1_000_000_000, 1<<63-1)
 	case []any:
@@ -253,5 +259,5 @@ func (b *opBuilder) randomSize(limit int) int {
 
 // randomJSONValue returns any JSON value of at most limit bytes.
 func (b *opBuilder) randomJSONValue(limit int) any {
-	return pick[any](b, nil, "", 0, jsonObject{}, []any{}, jsonObject{"a": nil}, jsonObject{"a": jsonObject{"b": []any{}}}, jsonObject{"n": b.IntN(3)}, fillPlaceholder(b.randomSize(limit-2)))
+	return pick[any](b, nil, "", 0, jsonObject{}, []any{}, jsonObject{"a": nil}, jsonObject{"a": jsonObject{"b": []any{}}}, jsonObject{"n": b.IntN(3)}, fillerTextPlaceholder(b.randomSize(limit-2)))
 }

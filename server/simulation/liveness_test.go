@@ -24,13 +24,13 @@ const settleTimeout = time.Hour
 // This is repeated after lifting all pauses, which finds work that a pause hid. Finally, everything
 // is cancelled and must end. Schedules are deleted first, because they create work without end.
 func (e *episode) checkLiveness() {
-	for _, ns := range e.namespaces() {
+	for _, ns := range e.fetchNamespaces() {
 		for _, s := range listAll[struct{ Name string }](e, ns.Name, "/v1/schedules?limit=500", "schedules") {
 			e.send(operation{MethodOrAction: http.MethodDelete, Namespace: ns.Name, Path: "/v1/schedules/" + s.Name, MustSucceed: true})
 		}
 	}
 	for _, problem := range []string{"has no reason to wait", "has no reason to wait after all pauses ended"} {
-		views := e.waitUntilSettled(problem, (*namespaceView).stuckPaths)
+		views := e.waitUntilSettled(problem, (*unfinishedWorkView).stuckPaths)
 		for _, v := range views {
 			v.checkExplanations()
 		}
@@ -38,22 +38,22 @@ func (e *episode) checkLiveness() {
 			v.resumeAll()
 		}
 	}
-	e.waitUntilSettled("does not end after it was cancelled", (*namespaceView).cancelAll)
+	e.waitUntilSettled("does not end after it was cancelled", (*unfinishedWorkView).cancelAll)
 }
 
 // waitUntilSettled lets time pass until outstanding returns nothing for any namespace. It returns the last
 // view of each namespace, or nil if the test has failed.
-func (e *episode) waitUntilSettled(problem string, outstanding func(*namespaceView) []string) []*namespaceView {
+func (e *episode) waitUntilSettled(problem string, outstanding func(*unfinishedWorkView) []string) []*unfinishedWorkView {
 	deadline := time.Now().Add(settleTimeout)
 	for pause := 15 * time.Second; e.failureCount.Load() == 0; pause += pause / 2 {
 		for _, name := range agentNames {
 			e.startAgent(name)
 		}
 		time.Sleep(pause)
-		var views []*namespaceView
+		var views []*unfinishedWorkView
 		settled := true
-		for _, ns := range e.namespaces() {
-			v := e.loadNamespaceView(ns.Name)
+		for _, ns := range e.fetchNamespaces() {
+			v := e.loadUnfinishedWorkView(ns.Name)
 			views = append(views, v)
 			for _, path := range outstanding(v) {
 				if settled = false; time.Now().After(deadline) {
@@ -68,8 +68,8 @@ func (e *episode) waitUntilSettled(problem string, outstanding func(*namespaceVi
 	return nil
 }
 
-// namespaceView holds the unfinished work of a namespace, and everything that can block it.
-type namespaceView struct {
+// unfinishedWorkView holds the unfinished work of a namespace, and everything that can block it.
+type unfinishedWorkView struct {
 	*episode
 
 	namespace         string
@@ -89,13 +89,13 @@ type agentSummary struct {
 	Capabilities []job.Capability
 }
 
-func (e *episode) loadNamespaceView(namespace string) *namespaceView {
+func (e *episode) loadUnfinishedWorkView(namespace string) *unfinishedWorkView {
 	synctest.Wait()
 	const query = "?consistency=linearizable&limit=500&state="
-	v := &namespaceView{episode: e, namespace: namespace, now: job.TimeOf(time.Now()), agentsBySelector: map[string][]agentSummary{}}
+	v := &unfinishedWorkView{episode: e, namespace: namespace, now: job.TimeOf(time.Now()), agentsBySelector: map[string][]agentSummary{}}
 	v.unfinishedJobs = listAll[*job.Job](e, namespace, "/v1/jobs"+query+"scheduled,pending,dispatched,running", "jobs")
 	v.unfinishedBatches = listAll[*job.Batch](e, namespace, "/v1/batches"+query+"open,running,cancelling", "batches")
-	v.unfinishedRuns = e.openRuns(namespace)
+	v.unfinishedRuns = e.loadUnfinishedRuns(namespace)
 	v.runningOperations = slices.DeleteFunc(listAll[*job.Operation](e, namespace, "/v1/operations?", "operations"),
 		func(o *job.Operation) bool { return o.State != job.OperationRunning })
 	type pausable struct {
@@ -112,9 +112,9 @@ func (e *episode) loadNamespaceView(namespace string) *namespaceView {
 	return v
 }
 
-// openRuns reads the state machine directly. The API lists a nested run only under its parent, which
+// loadUnfinishedRuns reads the state machine directly. The API lists a nested run only under its parent, which
 // would hide a run that outlived its parent.
-func (e *episode) openRuns(namespace string) (open []*job.Run) {
+func (e *episode) loadUnfinishedRuns(namespace string) (open []*job.Run) {
 	for after := job.ID(0); ; {
 		runs, err := e.currentNode.Load().machine.Query().AllRuns(e.t.Context(), after, 500)
 		if err != nil {
@@ -131,15 +131,15 @@ func (e *episode) openRuns(namespace string) (open []*job.Run) {
 	}
 }
 
-func (v *namespaceView) post(path string) {
+func (v *unfinishedWorkView) post(path string) {
 	v.send(operation{MethodOrAction: http.MethodPost, Namespace: v.namespace, Path: path})
 }
 
-func (v *namespaceView) getBody(path string) string {
+func (v *unfinishedWorkView) getBody(path string) string {
 	return v.send(operation{MethodOrAction: http.MethodGet, Namespace: v.namespace, Path: path}).Body.String()
 }
 
-func (v *namespaceView) resumeAll() {
+func (v *unfinishedWorkView) resumeAll() {
 	for _, path := range v.pausedPaths {
 		v.post(path + "/resume")
 	}
@@ -157,8 +157,8 @@ func (v *namespaceView) resumeAll() {
 }
 
 // cancelAll cancels all unfinished work and returns its API paths.
-func (v *namespaceView) cancelAll() (paths []string) {
-	for path := range v.waitCauses {
+func (v *unfinishedWorkView) cancelAll() (paths []string) {
+	for path := range v.waitCausesByPath {
 		paths = append(paths, path)
 		v.post(path + "/cancel")
 	}
@@ -166,8 +166,8 @@ func (v *namespaceView) cancelAll() (paths []string) {
 }
 
 // stuckPaths returns the API paths of the work that has no cause to wait.
-func (v *namespaceView) stuckPaths() (paths []string) {
-	for path, causes := range v.waitCauses {
+func (v *unfinishedWorkView) stuckPaths() (paths []string) {
+	for path, causes := range v.waitCausesByPath {
 		if len(causes) == 0 {
 			paths = append(paths, path)
 		}
@@ -176,8 +176,8 @@ func (v *namespaceView) stuckPaths() (paths []string) {
 }
 
 // checkExplanations checks that the API explains all waiting work with one of its true causes.
-func (v *namespaceView) checkExplanations() {
-	for path, causes := range v.waitCauses {
+func (v *unfinishedWorkView) checkExplanations() {
+	for path, causes := range v.waitCausesByPath {
 		var x struct{ Reasons []string }
 		v.get(v.namespace, path+"/explain", &x)
 		text := strings.Join(x.Reasons, " ")
@@ -187,9 +187,9 @@ func (v *namespaceView) checkExplanations() {
 	}
 }
 
-// waitCauses yields the API path of each piece of unfinished work, with the causes for which it may
+// waitCausesByPath yields the API path of each piece of unfinished work, with the causes for which it may
 // wait. A cause is represented by a word or value that an explanation of it must contain.
-func (v *namespaceView) waitCauses(yield func(path string, causes []string) bool) {
+func (v *unfinishedWorkView) waitCausesByPath(yield func(path string, causes []string) bool) {
 	for _, r := range v.unfinishedRuns {
 		if !yield(fmt.Sprintf("/v1/runs/%d", r.ID), v.runWaitCauses(r)) {
 			return
@@ -212,7 +212,7 @@ func (v *namespaceView) waitCauses(yield func(path string, causes []string) bool
 	}
 }
 
-func (v *namespaceView) jobWaitCauses(j *job.Job) (causes []string) {
+func (v *unfinishedWorkView) jobWaitCauses(j *job.Job) (causes []string) {
 	switch {
 	case j.State.Active():
 		return nil
@@ -244,7 +244,7 @@ func (v *namespaceView) jobWaitCauses(j *job.Job) (causes []string) {
 
 // pendingJobWaitCauses returns why a job that is ready cannot be dispatched. A full concurrency limit or
 // a busy agent is not a cause, because the jobs that are running must finish.
-func (v *namespaceView) pendingJobWaitCauses(j *job.Job) (causes []string) {
+func (v *unfinishedWorkView) pendingJobWaitCauses(j *job.Job) (causes []string) {
 	pausablePaths := []string{"/v1/queues/" + url.PathEscape(j.Queue), "/v1/types/" + url.PathEscape(j.Type)}
 	if j.FairnessKey != "" {
 		pausablePaths = append(pausablePaths, "/v1/limits/"+url.PathEscape(j.FairnessKey))
@@ -277,7 +277,7 @@ func (v *namespaceView) pendingJobWaitCauses(j *job.Job) (causes []string) {
 	return causes
 }
 
-func (v *namespaceView) runWaitCauses(r *job.Run) (causes []string) {
+func (v *unfinishedWorkView) runWaitCauses(r *job.Run) (causes []string) {
 	if r.State == job.RunPending {
 		if v.concurrencyKeyHeld(r) {
 			return []string{"key"}
@@ -312,7 +312,7 @@ func (v *namespaceView) runWaitCauses(r *job.Run) (causes []string) {
 }
 
 // concurrencyKeyHeld reports whether a started run has the same workflow and concurrency key as r.
-func (v *namespaceView) concurrencyKeyHeld(r *job.Run) bool {
+func (v *unfinishedWorkView) concurrencyKeyHeld(r *job.Run) bool {
 	return slices.ContainsFunc(v.unfinishedRuns, func(o *job.Run) bool {
 		return o.Workflow == r.Workflow && o.Key == r.Key && o.State != job.RunPending
 	})
@@ -320,12 +320,12 @@ func (v *namespaceView) concurrencyKeyHeld(r *job.Run) bool {
 
 // retryWaitsForKey reports whether a run was retried and waits for its concurrency key. Such a run
 // stays in its final state until it gets the key.
-func (v *namespaceView) retryWaitsForKey(id job.ID) bool {
+func (v *unfinishedWorkView) retryWaitsForKey(id job.ID) bool {
 	r, err := v.currentNode.Load().machine.WorkflowRun(v.t.Context(), id)
-	return err == nil && r.State.Ended() && r.Key != "" && r.HasMessage(job.RunRetry) && !model.RetryCancelled(r) && v.concurrencyKeyHeld(r)
+	return err == nil && r.State.Ended() && r.Key != "" && r.HasMessage(job.RunRetry) && !model.IsQueuedRetryCancelled(r) && v.concurrencyKeyHeld(r)
 }
 
-func (v *namespaceView) batchWaitCauses(b *job.Batch) (causes []string) {
+func (v *unfinishedWorkView) batchWaitCauses(b *job.Batch) (causes []string) {
 	if b.State == job.BatchOpen {
 		causes = append(causes, "open")
 	}

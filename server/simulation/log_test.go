@@ -50,8 +50,8 @@ type applyOutcome struct {
 
 var digestSeed = maphash.MakeSeed()
 
-// applyRecord applies an entry. It returns a panic as an error, so that the case can be saved.
-func applyRecord(m *fsm.Machine, r *logRecord) (out applyOutcome, err error) {
+// applyLogRecord applies an entry. It returns a panic as an error, so that the case can be saved.
+func applyLogRecord(m *fsm.Machine, r *logRecord) (out applyOutcome, err error) {
 	defer func() {
 		if v := recover(); v != nil {
 			err = fmt.Errorf("panic: %v\n%s", v, debug.Stack())
@@ -86,8 +86,8 @@ func applyRecord(m *fsm.Machine, r *logRecord) (out applyOutcome, err error) {
 	return applyOutcome{results[0], digest.Sum64()}, nil
 }
 
-// recordedLog replaces the Raft log. It outlives restarts of the server.
-type recordedLog struct {
+// fakeRaftLog replaces the Raft log. It outlives restarts of the server.
+type fakeRaftLog struct {
 	dir      string
 	failTest func(format string, args ...any)
 
@@ -105,26 +105,26 @@ type recordedLog struct {
 const commitLatency = time.Millisecond
 
 // commit applies an entry to the leader's state machine and records it.
-func (l *recordedLog) commit(m cluster.Machine, data []byte) (results []command.Result, err error) {
+func (l *fakeRaftLog) commit(m cluster.Machine, data []byte) (results []command.Result, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.lastIndex++
 	r := &logRecord{Index: l.lastIndex, Term: l.currentTerm, Data: data}
 	l.records = append(l.records, r)
-	if r.applyOutcome, err = applyRecord(m.(*fsm.Machine), r); err != nil {
+	if r.applyOutcome, err = applyLogRecord(m.(*fsm.Machine), r); err != nil {
 		l.failTest("apply entry %d on the leader: %v", r.Index, err)
 		return nil, err
 	}
-	l.checkCounters(m.(*fsm.Machine), r.Index)
-	if *traceOutput {
+	l.checkNoIDOrRevisionReuse(m.(*fsm.Machine), r.Index)
+	if *flagTraceOps {
 		fmt.Printf("    entry %d: %s\n", r.Index, describeRecord(r))
 	}
 	return slices.Clone(r.results), nil
 }
 
-// checkCounters checks that the entry at index has not reused a job's ID or revision, not even one
+// checkNoIDOrRevisionReuse checks that the entry at index has not reused a job's ID or revision, not even one
 // from a history that a restore discarded.
-func (l *recordedLog) checkCounters(m *fsm.Machine, index uint64) {
+func (l *fakeRaftLog) checkNoIDOrRevisionReuse(m *fsm.Machine, index uint64) {
 	events, err := m.Feed().Subscribe(job.EventID{Index: index - 1, N: math.MaxUint32}).Poll(context.Background())
 	if err != nil {
 		l.failTest("read the events of entry %d: %v", index, err)
@@ -149,7 +149,7 @@ func (l *recordedLog) checkCounters(m *fsm.Machine, index uint64) {
 }
 
 // restore installs a backup, and records the snapshot that the leader would send to its followers.
-func (l *recordedLog) restore(ctx context.Context, m cluster.Machine, path string, info backupfile.Info) error {
+func (l *fakeRaftLog) restore(ctx context.Context, m cluster.Machine, path string, info backupfile.Info) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	base, err := fsm.NextCounterBase(max(l.lastIndex, info.AppliedIndex, uint64(max(info.LastID, m.LastID()))), time.Now())
@@ -168,7 +168,7 @@ func (l *recordedLog) restore(ctx context.Context, m cluster.Machine, path strin
 	return nil
 }
 
-func (l *recordedLog) setHash(index uint64, hash []byte) {
+func (l *fakeRaftLog) setLeaderStateHash(index uint64, hash []byte) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, r := range slices.Backward(l.records) {
@@ -179,38 +179,38 @@ func (l *recordedLog) setHash(index uint64, hash []byte) {
 	}
 }
 
-func (l *recordedLog) nextTerm() uint64 {
+func (l *fakeRaftLog) nextTerm() uint64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.currentTerm++
 	return l.currentTerm
 }
 
-func (l *recordedLog) coinFlip() bool {
+func (l *fakeRaftLog) coinFlip() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.rand.IntN(2) == 0
 }
 
-// fakeConsensus replaces *cluster.Node with a recordedLog. It uses the real proposer, so entries are
+// fakeConsensus replaces *cluster.Node with a fakeRaftLog. It uses the real proposer, so entries are
 // batched and prepared as in production.
 type fakeConsensus struct {
 	seam.Node // nil: the simulation does not change the membership
 
 	cfg            cluster.Config
-	log            *recordedLog
+	log            *fakeRaftLog
 	proposer       *proposer.Proposer
 	onLeaderChange func(id string)
 	startupChecked chan struct{}
-	// betweenTerms carries functions for Run to call between two terms.
-	betweenTerms chan func(next func())
-	leadingTerm  atomic.Uint64 // zero while there is no leader
+	// betweenTermsFuncCh carries functions for Run to call between two terms.
+	betweenTermsFuncCh chan func(next func())
+	leadingTerm        atomic.Uint64 // zero while there is no leader
 	// inflightEntryLost is set once an entry in flight was lost. Later entries of the term are lost too.
 	inflightEntryLost atomic.Bool
 }
 
-func newFakeConsensus(cfg cluster.Config, log *recordedLog) *fakeConsensus {
-	c := &fakeConsensus{cfg: cfg, log: log, startupChecked: make(chan struct{}), betweenTerms: make(chan func(func()))}
+func newFakeConsensus(cfg cluster.Config, log *fakeRaftLog) *fakeConsensus {
+	c := &fakeConsensus{cfg: cfg, log: log, startupChecked: make(chan struct{}), betweenTermsFuncCh: make(chan func(func()))}
 	c.proposer = proposer.New(proposer.Config{
 		Version: cfg.Version, PrepareEntry: cfg.PrepareEntry,
 		ApplyToRaft:     func(data []byte) raft.ApplyFuture { return &commitFuture{consensus: c, data: data} },
@@ -260,12 +260,12 @@ func (c *fakeConsensus) Run(ctx context.Context) error {
 		return err
 	}
 	for {
-		end := c.lead(ctx, term)
+		end := c.startLeading(ctx, term)
 		select {
 		case <-ctx.Done():
 			end()
 			return nil
-		case f := <-c.betweenTerms:
+		case f := <-c.betweenTermsFuncCh:
 			end()
 			f(func() { term = c.log.nextTerm() })
 		}
@@ -277,7 +277,7 @@ func (c *fakeConsensus) bootstrap() error {
 		return nil
 	}
 	e := command.Entry{LeaderTime: job.TimeOf(time.Now()), WriterVersion: c.cfg.Version, Items: []command.Item{
-		{Command: &command.Migrate{ToVersion: schema.NewestVersion}}, {Command: &command.Init{ClusterID: "simulation"}},
+		{Command: &command.Migrate{ToVersion: schema.NewestSupportedVersion}}, {Command: &command.Init{ClusterID: "simulation"}},
 	}}
 	data, err := e.Append(nil)
 	if err == nil {
@@ -286,8 +286,8 @@ func (c *fakeConsensus) bootstrap() error {
 	return err
 }
 
-// lead starts the leader's services, and returns a function that stops them.
-func (c *fakeConsensus) lead(ctx context.Context, term uint64) (end func()) {
+// startLeading starts the leader's services, and returns a function that stops them.
+func (c *fakeConsensus) startLeading(ctx context.Context, term uint64) (end func()) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	c.inflightEntryLost.Store(false)
 	c.leadingTerm.Store(term)
@@ -311,7 +311,7 @@ func (c *fakeConsensus) lead(ctx context.Context, term uint64) (end func()) {
 // failover ends the term and starts the next one after an election of the given length.
 func (c *fakeConsensus) failover(election time.Duration) {
 	done := make(chan struct{})
-	c.betweenTerms <- func(nextTerm func()) {
+	c.betweenTermsFuncCh <- func(nextTerm func()) {
 		defer close(done)
 		c.onLeaderChange("")
 		time.Sleep(election)
@@ -335,7 +335,7 @@ func (c *fakeConsensus) Restore(ctx context.Context, path string, opts cluster.R
 		return 0, err
 	}
 	done := make(chan error)
-	c.betweenTerms <- func(func()) { done <- c.log.restore(ctx, c.cfg.Machine, copyPath, info) }
+	c.betweenTermsFuncCh <- func(func()) { done <- c.log.restore(ctx, c.cfg.Machine, copyPath, info) }
 	return 0, <-done
 }
 
@@ -357,7 +357,7 @@ func (c *fakeConsensus) Verify(ctx context.Context) (api.Verification, error) {
 	if found := c.cfg.Machine.Anomalies(index); found.Count > 0 {
 		c.log.failTest("verification found anomalies: %+v", found)
 	}
-	c.log.setHash(index, hash)
+	c.log.setLeaderStateHash(index, hash)
 	return api.Verification{Index: index, Equal: true, Hashes: map[string]string{c.cfg.ID: hex.EncodeToString(hash)}}, nil
 }
 

@@ -22,11 +22,11 @@ const nodeURL = "http://127.0.0.1:7700"
 
 // node is a running server. A restart creates a new node on the same data directory.
 type node struct {
-	api       http.Handler
-	consensus *fakeConsensus
-	machine   *fsm.Machine
-	listener  *memoryListener
-	stop      func()
+	apiHandler http.Handler
+	consensus  *fakeConsensus
+	machine    *fsm.Machine
+	listener   *memoryListener
+	stop       func()
 }
 
 func (e *episode) startNode() {
@@ -49,7 +49,7 @@ func (e *episode) startNode() {
 			e.failf("the server stopped: %v", err)
 		}
 	})
-	n.api, n.stop = api, func() { cancel(); running.Wait() }
+	n.apiHandler, n.stop = api, func() { cancel(); running.Wait() }
 	e.currentNode.Store(n)
 	synctest.Wait()
 }
@@ -71,7 +71,7 @@ func (h failOnErrorHandler) Handle(_ context.Context, r slog.Record) error {
 		h.e.failf("the server logged an error: %s", text)
 	} else if protocolErrorPattern.MatchString(text) && !strings.Contains(text, "agent="+rawAgent) {
 		h.e.failf("the server rejected a message from the Go SDK: %s", text)
-	} else if *traceOutput {
+	} else if *flagTraceOps {
 		fmt.Println("    logged:", text)
 	}
 	return nil

@@ -54,9 +54,9 @@ func checkReplicas(t *testing.T, seed uint64, log []*logRecord) {
 		time.Sleep(time.Duration(rnd.IntN(100)) * time.Millisecond) // flushes adapt to the write rate
 		switch n := rnd.IntN(100); {
 		case n < 3:
-			evicting.crash()
+			evicting.crashAndReopen()
 		case n < 4:
-			lagging.crash()
+			lagging.crashAndReopen()
 		case n < 6:
 			lagging.installFrom(evicting)
 		case n < 10:
@@ -112,8 +112,8 @@ func (r *replica) seekToApplied() {
 
 func (r *replica) close() { r.must(r.machine.Close()) }
 
-// crash loses everything that was not flushed.
-func (r *replica) crash() {
+// crashAndReopen loses everything that was not flushed.
+func (r *replica) crashAndReopen() {
 	r.close()
 	r.open()
 }
@@ -160,7 +160,7 @@ func (r *replica) apply(rec *logRecord) applyOutcome {
 		r.must(err)
 		return applyOutcome{}
 	}
-	out, err := applyRecord(r.machine, rec)
+	out, err := applyLogRecord(r.machine, rec)
 	if err != nil {
 		r.t.Fatalf("apply entry %d on the %s replica: %v", rec.Index, r.name, err)
 	}

@@ -36,11 +36,11 @@ func (b *opBuilder) randomDuration() string {
 }
 
 func (b *opBuilder) randomReasonBody() jsonObject {
-	return b.randomFields(50, "reason", fillPlaceholder(b.randomSize(500)))
+	return b.randomFields(50, "reason", fillerTextPlaceholder(b.randomSize(500)))
 }
 
 func (b *opBuilder) randomPauseBody() jsonObject {
-	return withFields(b.randomReasonBody(), pick(b, jsonObject{}, jsonObject{"for": b.randomDuration()}, jsonObject{"for": "2s"}, jsonObject{"until": secondsFromNow(b.IntN(10))}))
+	return withFields(b.randomReasonBody(), pick(b, jsonObject{}, jsonObject{"for": b.randomDuration()}, jsonObject{"for": "2s"}, jsonObject{"until": timePlaceholder(b.IntN(10))}))
 }
 
 // pauseOrResume pauses or resumes the resource at path.
@@ -87,7 +87,7 @@ func (b *opBuilder) randomAgentMessage() jsonObject {
 }
 
 func (b *opBuilder) randomAgentResult() jsonObject {
-	failure := pick[any](b, nil, jsonObject{}, jsonObject{"kind": "", "message": "", "stack": "", "permanent": true}, jsonObject{"message": fillPlaceholder(5000), "exit_code": 0})
+	failure := pick[any](b, nil, jsonObject{}, jsonObject{"kind": "", "message": "", "stack": "", "permanent": true}, jsonObject{"message": fillerTextPlaceholder(5000), "exit_code": 0})
 	return pick(b,
 		jsonObject{"result": b.randomJSONValue(job.MaxPayloadBytes)}, jsonObject{"result_bytes": pick[any](b, "", nil, "eA==")},
 		jsonObject{"outcome": "failed", "error": failure}, jsonObject{"outcome": "timed_out", "error": failure},
@@ -106,7 +106,7 @@ func (b *opBuilder) randomPolicies() jsonObject {
 	return b.randomFields(12,
 		"queue", b.randomQueue(), "priority", b.IntN(10), "max_attempts", 1+b.IntN(3), "timeout", b.randomDuration(), "lease", "30s",
 		"retry", pick(b, jsonObject{"backoff": "fixed", "initial": b.randomDuration()}, jsonObject{"backoff": "list", "delays": []any{"1s", "2s"}}, jsonObject{}),
-		"tags", pick(b, []any{}, []any{"t1"}, []any{"t2", "t1", fillPlaceholder(job.MaxTagBytes)}),
+		"tags", pick(b, []any{}, []any{"t1"}, []any{"t2", "t1", fillerTextPlaceholder(job.MaxTagBytes)}),
 		"concurrency", pick(b, []any{b.randomConcurrency(b.randomLimitKey())}, []any{b.randomConcurrency(b.randomLimitKey())}, []any{b.randomConcurrency("k1"), b.randomConcurrency("k2")}),
 		"rate", []any{withFields(jsonObject{"key": b.randomLimitKey()}, pick(b, jsonObject{}, jsonObject{"n": 1 + b.IntN(5), "per": "1s"}), b.randomFields(20, "when_full", "drop"))},
 		"fairness_key", b.randomLimitKey(), "requires", b.randomSelector(), "placement", pick(b, "sticky "+b.randomLimitKey(), "spread zone"),
@@ -117,12 +117,12 @@ func (b *opBuilder) randomPolicies() jsonObject {
 func (b *opBuilder) randomTemplate() jsonObject {
 	typ := b.randomJobType()
 	o := withFields(b.randomPolicies(), jsonObject{"type": typ, "payload": b.randomPayload(typ)}, b.randomFields(6,
-		"metadata", pick(b, jsonObject{}, jsonObject{"m": ""}, jsonObject{"m": fillPlaceholder(job.MaxLabelValueBytes)}),
+		"metadata", pick(b, jsonObject{}, jsonObject{"m": ""}, jsonObject{"m": fillerTextPlaceholder(job.MaxLabelValueBytes)}),
 		"retention", b.randomDuration(), "expires_in", b.randomDuration(), "correlation_id", b.randomLimitKey(),
 	))
 	if b.chance(4) {
 		delete(o, "payload")
-		o["payload_bytes"] = pick(b, "", "AAEC", fillPlaceholder(b.randomSize(job.MaxPayloadBytes/3)*4))
+		o["payload_bytes"] = pick(b, "", "AAEC", fillerTextPlaceholder(b.randomSize(job.MaxPayloadBytes/3)*4))
 	}
 	return o
 }
@@ -136,8 +136,8 @@ func (b *opBuilder) randomSubmission() jsonObject {
 		return o
 	}
 	return withFields(o, pick(b,
-		jsonObject{"delay": b.randomDuration()}, jsonObject{"run_at": secondsFromNow(b.IntN(20) - 5)},
-		jsonObject{"idempotency_key": pick(b, b.randomLimitKey(), b.uniqueName("key-"), fillPlaceholder(job.MaxKeyBytes))},
+		jsonObject{"delay": b.randomDuration()}, jsonObject{"run_at": timePlaceholder(b.IntN(20) - 5)},
+		jsonObject{"idempotency_key": pick(b, b.randomLimitKey(), b.uniqueName("key-"), fillerTextPlaceholder(job.MaxKeyBytes))},
 		jsonObject{"unique": withFields(jsonObject{"by": []any{pick(b, "queue", "queue", "tags", "payload")}}, b.randomFields(60, "on_conflict", pick(b, "return", "reject", "replace", "replace")),
 			pick(b, jsonObject{}, jsonObject{}, jsonObject{"period": "5s"}, jsonObject{"states": []any{"scheduled", "pending"}}))},
 		jsonObject{"debounce": withFields(jsonObject{"key": b.randomLimitKey(), "wait": "2s"}, b.randomFields(50, "max_wait", "5s"))},
@@ -183,7 +183,7 @@ var queueRequests = []weightedGenerator{
 var typeRequests = []weightedGenerator{
 	{8, func(g *opBuilder) {
 		g.put("/v1/types/"+g.randomJobType(), g.randomFields(40,
-			"description", fillPlaceholder(g.randomSize(job.MaxDescriptionBytes)), "defaults", g.randomPolicies(), "retention", g.randomRetention(),
+			"description", fillerTextPlaceholder(g.randomSize(job.MaxDescriptionBytes)), "defaults", g.randomPolicies(), "retention", g.randomRetention(),
 			"schema", pick(g, jsonObject{}, jsonObject{"type": "object"}, jsonObject{"properties": jsonObject{"ms": jsonObject{"maximum": 5000}}}),
 			"errors", []any{pick(g, jsonObject{"match": "*planned*", "do": "snooze", "delay": "1h"}, jsonObject{"match": "*", "do": "retry"})},
 		))
@@ -244,7 +244,7 @@ func (b *opBuilder) randomScheduleTiming() jsonObject {
 		"expressions": pick(b, "@every 1s", "@every 1s", "@every 2s", "@every 5s", "* * * * *"),
 		"overlap":     pick(b, "allow", "skip", "queue_one", "queue_one", "queue_one", "cancel_running"),
 	}, b.randomFields(10,
-		"jitter", "500ms", "timezone", "Europe/Berlin", "end", secondsFromNow(20), "start", secondsFromNow(b.IntN(10)-5),
+		"jitter", "500ms", "timezone", "Europe/Berlin", "end", timePlaceholder(20), "start", timePlaceholder(b.IntN(10)-5),
 		"exclude", []any{}, "description", "", "catch_up", pick(b, jsonObject{"policy": "none"}, jsonObject{"policy": "all", "max": 3}),
 	))
 }
@@ -272,7 +272,7 @@ var scheduleRequests = []weightedGenerator{
 		g.post(pick(g, g.schedulePath(), g.schedulePath(), "/v1/schedules/local")+"/run", g.randomReasonBody())
 	}},
 	{2, func(g *opBuilder) {
-		g.post(g.schedulePath()+"/backfill", jsonObject{"from": secondsFromNow(-8), "to": secondsFromNow(-g.IntN(8))})
+		g.post(g.schedulePath()+"/backfill", jsonObject{"from": timePlaceholder(-8), "to": timePlaceholder(-g.IntN(8))})
 	}},
 	{6, func(g *opBuilder) { g.delete(pick(g, g.schedulePath(), "/v1/schedules/local")) }},
 }

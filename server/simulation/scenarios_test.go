@@ -73,7 +73,7 @@ var scenarios = []weightedGenerator{
 	}},
 	{1, func(g *opBuilder) { // a triggered run and a signalled run
 		trigger := jsonObject{"name": "spare", "event": jsonObject{"type": "limit.set"}}
-		g.put("/v1/workflows/spare", withFields(g.stampedWorkflow("spare", jsonObject{"wait": jsonObject{"signal": "go", "timeout": "2s"}}), jsonObject{"triggers": []jsonObject{trigger}}))
+		g.put("/v1/workflows/spare", withFields(g.workflowWithMarkerStep("spare", jsonObject{"wait": jsonObject{"signal": "go", "timeout": "2s"}}), jsonObject{"triggers": []jsonObject{trigger}}))
 		g.put("/v1/limits/trigger", jsonObject{"concurrency": 1})
 		g.post("/v1/workflows/spare/runs", nil)
 		g.post("/v1/runs/@run:0/signals/go", jsonObject{})
@@ -83,7 +83,7 @@ var scenarios = []weightedGenerator{
 		g.delete("/v1/workflows/spare")
 	}},
 	{1, func(g *opBuilder) { // a workflow that starts itself until its chain reaches the limit
-		g.put("/v1/workflows/endless", g.stampedWorkflow("endless", jsonObject{"workflow": "endless", "wait": false}))
+		g.put("/v1/workflows/endless", g.workflowWithMarkerStep("endless", jsonObject{"workflow": "endless", "wait": false}))
 		g.post("/v1/workflows/endless/runs", nil)
 	}},
 	{1, func(g *opBuilder) { // an agent and its twin
@@ -110,7 +110,7 @@ var scenarios = []weightedGenerator{
 	{0, func(g *opBuilder) { // a feed that exceeds its size
 		g.patch("/v1/settings", jsonObject{"event_feed_size": "1MiB"})
 		for range 2400 { // each event takes about 480 bytes
-			g.post("/v1/queues/"+fillPlaceholder(200)+"/pause", jsonObject{"reason": fillPlaceholder(300), "for": "1h"})
+			g.post("/v1/queues/"+fillerTextPlaceholder(200)+"/pause", jsonObject{"reason": fillerTextPlaceholder(300), "for": "1h"})
 		}
 		g.sleep(10 * time.Second)
 	}},
@@ -135,7 +135,7 @@ func randomScenarios() (all []weightedGenerator) {
 // allScenarioOps returns the operations of all scenarios, in order. Every request must succeed.
 func allScenarioOps() []operation {
 	g := &opBuilder{Rand: rand.New(rand.NewPCG(0, 0)), mustSucceed: true}
-	g.setUp()
+	g.emitSetupOps()
 	for _, s := range scenarios {
 		g.emitVerbatim(s.emit)
 	}

@@ -15,11 +15,11 @@ import (
 )
 
 var (
-	firstSeed   = flag.Uint64("seed", 1, "seed of the first episode; later episodes use the following seeds")
-	totalOps    = flag.Int("ops", testenv.NormalOrLong(4_500, 36_000), "total number of operations")
-	episodeOps  = flag.Int("episode", 1_500, "number of operations in each episode; an episode starts with an empty cluster")
-	replayDir   = flag.String("replay", "", "`directory` of a saved failure for TestReplayLog and TestReplayOperations")
-	traceOutput = flag.Bool("trace-ops", false, "print every operation, response and log entry")
+	flagFirstSeed     = flag.Uint64("seed", 1, "seed of the first episode; later episodes use the following seeds")
+	flagTotalOps      = flag.Int("ops", testenv.NormalOrLong(4_500, 36_000), "total number of operations")
+	flagOpsPerEpisode = flag.Int("episode", 1_500, "number of operations in each episode; an episode starts with an empty cluster")
+	flagReplayDir     = flag.String("replay", "", "`directory` of a saved failure for TestReplayLog and TestReplayOperations")
+	flagTraceOps      = flag.Bool("trace-ops", false, "print every operation, response and log entry")
 )
 
 func TestMain(m *testing.M) {
@@ -29,16 +29,16 @@ func TestMain(m *testing.M) {
 
 // TestSimulation runs random episodes.
 func TestSimulation(t *testing.T) {
-	total, start := *totalOps, time.Now()
+	total, start := *flagTotalOps, time.Now()
 	if testing.Short() { // used with the race detector
 		total = min(total, 1000)
 	}
 	t.Cleanup(func() {
 		t.Logf("%d operations, %.0f per second", total, float64(total)/time.Since(start).Seconds())
 	})
-	seed := *firstSeed
-	for left := total; left > 0; left -= *episodeOps {
-		c, n := &testCase{seed: seed}, min(left, *episodeOps)
+	seed := *flagFirstSeed
+	for left := total; left > 0; left -= *flagOpsPerEpisode {
+		c, n := &replayCase{seed: seed}, min(left, *flagOpsPerEpisode)
 		seed++
 		t.Run(fmt.Sprint("seed=", c.seed), func(t *testing.T) {
 			t.Parallel()
@@ -55,12 +55,12 @@ func TestSimulation(t *testing.T) {
 // on goroutine scheduling.
 func TestEveryCommandKind(t *testing.T) {
 	t.Parallel()
-	c := &testCase{ops: allScenarioOps()}
+	c := &replayCase{ops: allScenarioOps()}
 	simulate(t, c)
 	if t.Failed() {
 		return
 	}
-	applied := appliedKinds(t, c.logRecords)
+	applied := succeededCommandKinds(t, c.logRecords)
 	for _, k := range command.Kinds() {
 		if !applied[k] {
 			t.Errorf("no generator produced a successful %s command; add a scenario for it to scenarios_test.go", k)
@@ -79,26 +79,26 @@ func TestGenerateIsDeterministic(t *testing.T) {
 // TestReplayOperations executes the operations of a saved failure again. Goroutine scheduling may
 // differ from the original run, so use -count for failures that depend on timing.
 func TestReplayOperations(t *testing.T) {
-	c := savedCase(t)
+	c := loadReplayCaseOrSkip(t)
 	c.logRecords = nil
 	simulate(t, c)
 }
 
 // TestReplayLog applies the log of a saved failure to the replicas. It is deterministic.
 func TestReplayLog(t *testing.T) {
-	c := savedCase(t)
+	c := loadReplayCaseOrSkip(t)
 	synctest.Test(t, func(t *testing.T) {
 		recomputeOutcomes(t, c.logRecords)
 		checkReplicas(t, c.seed, c.logRecords)
 	})
 }
 
-func savedCase(t *testing.T) *testCase {
+func loadReplayCaseOrSkip(t *testing.T) *replayCase {
 	t.Helper()
-	if *replayDir == "" {
+	if *flagReplayDir == "" {
 		t.Skip("no -replay directory")
 	}
-	c, err := loadCase(*replayDir)
+	c, err := loadCase(*flagReplayDir)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -107,7 +107,7 @@ func savedCase(t *testing.T) *testCase {
 
 // simulate executes the operations of c, stores the resulting log in c, and applies it to the
 // replicas. If anything fails, it saves the case.
-func simulate(t *testing.T, c *testCase) {
+func simulate(t *testing.T, c *replayCase) {
 	t.Helper()
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
@@ -124,8 +124,8 @@ func simulate(t *testing.T, c *testCase) {
 	})
 }
 
-// appliedKinds returns the kinds of the commands that were applied without an error.
-func appliedKinds(t *testing.T, log []*logRecord) map[command.Kind]bool {
+// succeededCommandKinds returns the kinds of the commands that were applied without an error.
+func succeededCommandKinds(t *testing.T, log []*logRecord) map[command.Kind]bool {
 	t.Helper()
 	kinds := map[command.Kind]bool{}
 	for _, r := range log {

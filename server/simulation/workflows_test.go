@@ -11,9 +11,9 @@ var workflowNames = []string{"w1", "w2", "w3"}
 
 func (b *opBuilder) randomWorkflowName() string { return b.pickName(workflowNames...) }
 
-// stampedWorkflow returns a workflow whose first step outputs a value that identifies the definition;
+// workflowWithMarkerStep returns a workflow whose first step outputs a value that identifies the definition;
 // see episode.checkRuns.
-func (b *opBuilder) stampedWorkflow(name string, steps ...any) jsonObject {
+func (b *opBuilder) workflowWithMarkerStep(name string, steps ...any) jsonObject {
 	return jsonObject{
 		"workflow": name,
 		"input":    jsonObject{"key": jsonObject{"type": "string", "default": "k"}, "items": jsonObject{"type": "array", "default": []any{1, 2}}},
@@ -27,10 +27,10 @@ func (b *opBuilder) randomRunInput() jsonObject {
 
 func (b *opBuilder) randomDefinition(name string) jsonObject {
 	callees := workflowNames[slices.Index(workflowNames, name)+1:]
-	return withFields(b.stampedWorkflow(name, b.randomSteps(callees, 0)...), b.randomFields(20,
+	return withFields(b.workflowWithMarkerStep(name, b.randomSteps(callees, 0)...), b.randomFields(20,
 		"timeout", pick(b, "3s", "20s"), "retention", "1s", "output", b.randomJSONValue(1000),
 		"on_failure", pick(b, "continue", "compensate", "compensate"),
-		"finally", b.finallySteps(callees, 0),
+		"finally", b.randomFinallySteps(callees, 0),
 		"concurrency", jsonObject{"key": "${{ input.key }}", "limit": 1 + b.IntN(2), "when_full": pick(b, "queue", "drop", "cancel_oldest", "keep_newest")},
 		"triggers", []any{pick(b,
 			jsonObject{"name": "alarms", "event": jsonObject{"type": []any{"job.completed", "job.failed"}, "if": "${{ event.job_type == 'alarm' }}"}},
@@ -46,16 +46,16 @@ func (b *opBuilder) randomSteps(callees []string, depth int) []any {
 	})
 }
 
-// finallySteps returns steps that are valid under finally, where every wait needs a timeout.
-func (b *opBuilder) finallySteps(callees []string, depth int) []any {
+// randomFinallySteps returns steps that are valid under finally, where every wait needs a timeout.
+func (b *opBuilder) randomFinallySteps(callees []string, depth int) []any {
 	return b.randomList(2, func() jsonObject {
 		switch n := b.IntN(10); {
 		case n < 5 && depth < 2:
-			return withFields(jsonObject{"steps": b.finallySteps(callees, depth+1)}, pick(b, b.randomLoop(), b.randomLoop(), jsonObject{}))
+			return withFields(jsonObject{"steps": b.randomFinallySteps(callees, depth+1)}, pick(b, b.randomLoop(), b.randomLoop(), jsonObject{}))
 		case n == 5 && len(callees) > 0:
 			return jsonObject{"workflow": pick(b, callees...)}
 		}
-		return pick(b, withFields(b.jobStep(), b.randomFields(30, "compensate", b.randomCompensation(callees))),
+		return pick(b, withFields(b.randomJobStep(), b.randomFields(30, "compensate", b.randomCompensation(callees))),
 			jsonObject{"log": "${{ run.state }}"}, jsonObject{"wait": jsonObject{"signal": "go", "timeout": "5s"}})
 	})
 }
@@ -70,10 +70,10 @@ func (b *opBuilder) randomCompensation(callees []string) jsonObject {
 	if len(callees) > 0 && b.chance(40) {
 		return jsonObject{"workflow": pick(b, callees...)}
 	}
-	return b.jobStep()
+	return b.randomJobStep()
 }
 
-func (b *opBuilder) jobStep() jsonObject {
+func (b *opBuilder) randomJobStep() jsonObject {
 	typ := b.randomJobType()
 	return withFields(jsonObject{"job": typ, "with": b.randomPayload(typ), "max_attempts": 1 + b.IntN(2)}, b.randomFields(10, "queue", b.randomQueue(), "timeout", "2s",
 		"concurrency", []any{jsonObject{"key": b.randomLimitKey(), "limit": 1}}))
@@ -82,9 +82,9 @@ func (b *opBuilder) jobStep() jsonObject {
 func (b *opBuilder) randomStep(callees []string, depth int) jsonObject {
 	switch n := b.IntN(20); {
 	case n < 5:
-		return withFields(b.jobStep(), b.randomFields(30, "compensate", b.randomCompensation(callees)))
+		return withFields(b.randomJobStep(), b.randomFields(30, "compensate", b.randomCompensation(callees)))
 	case n < 7:
-		return withFields(b.jobStep(), pick(b,
+		return withFields(b.randomJobStep(), pick(b,
 			jsonObject{"foreach": "${{ input.items }}", "limit": 1 + b.IntN(2), "tolerate": b.IntN(2)},
 			jsonObject{"foreach": []any{1, nil, ""}, "compensate": b.randomCompensation(callees)},
 			jsonObject{"agents": jsonObject{"match": b.randomSelector(), "batch": 1}},

@@ -113,11 +113,11 @@ func (p *agentPool) newAgent(i int, cfg agentPoolConfig, connected func()) (*age
 					return
 				}
 				r.counters.recordedResults.Add(1)
-				r.onJobRecorded(i, j)
+				r.onResultRecorded(i, j)
 			},
 			Dropped: func(j *agent.RawJob) {
 				r.counters.droppedResults.Add(1)
-				r.onJobRecorded(i, j)
+				r.onResultRecorded(i, j)
 			},
 		},
 	})
@@ -175,8 +175,8 @@ func (b *benchmark) onJobStart(i int, j *agent.RawJob) {
 	}
 }
 
-// onJobRecorded is called when the cluster has recorded a result, as far as the agent can know.
-func (b *benchmark) onJobRecorded(i int, j *agent.RawJob) {
+// onResultRecorded is called when the cluster has recorded a result, as far as the agent can know.
+func (b *benchmark) onResultRecorded(i int, j *agent.RawJob) {
 	now := b.elapsed()
 	c := b.counters
 	c.lastResultOffsetNanos.Store(int64(now))

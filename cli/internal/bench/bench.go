@@ -44,7 +44,7 @@ type benchmark struct {
 	ownCPUTimeAtStart, ownCPUTimeAtEnd time.Duration
 	sharedCallConns                    []*client.CallConn
 	idleAgentCost                      *IdleAgentCost
-	initialClusterState                clusterState
+	initialClusterState                clusterCountsSnapshot
 	currentStage                       atomic.Pointer[progressStage]
 }
 
@@ -197,7 +197,7 @@ func (b *benchmark) measureBacklogProcessing(ctx context.Context) error {
 		return err
 	}
 	err = b.waitForResults(ctx)
-	b.endMeasurement(ctx, max(b.lastResultTime(), start))
+	b.endMeasurement(ctx, max(b.lastResultOffset(), start))
 	return err
 }
 
@@ -214,13 +214,13 @@ func (b *benchmark) measureEndToEnd(ctx context.Context) error {
 	b.setStage("executing the rest", 0, b.finishedJobCount)
 	err := b.waitForResults(ctx)
 	if b.measuresUntilLastResult() {
-		b.endMeasurement(ctx, b.lastResultTime())
+		b.endMeasurement(ctx, b.lastResultOffset())
 	}
 	return err
 }
 
-// lastResultTime is when the newest result was recorded.
-func (b *benchmark) lastResultTime() time.Duration {
+// lastResultOffset is when the newest result was recorded.
+func (b *benchmark) lastResultOffset() time.Duration {
 	return time.Duration(b.counters.lastResultOffsetNanos.Load())
 }
 

@@ -26,7 +26,7 @@ func (b *benchmark) measureCalls(ctx context.Context) error {
 }
 
 // callOverSharedConn has an agent answer over a connection that the callers share.
-func (s *sender) callOverSharedConn(ctx context.Context, t requestTicket) error {
+func (s *loadWorker) callOverSharedConn(ctx context.Context, t requestTicket) error {
 	r := s.bench
 	s.requestsSent++
 	payload := make(json.RawMessage, r.cfg.PayloadBytes)
@@ -46,11 +46,11 @@ func (s *sender) callOverSharedConn(ctx context.Context, t requestTicket) error 
 	case reply.Outcome != job.Completed.String():
 		return fmt.Errorf("agent %s has answered: %s, %+v", reply.Agent, reply.Outcome, reply.Error)
 	}
-	return s.recordAck(t, response{}, r.elapsed())
+	return s.recordAck(t, rawHTTPResponse{}, r.elapsed())
 }
 
 // nextAgentNumber is the number of the agent whose turn it is.
-func (s *sender) nextAgentNumber() uint64 {
+func (s *loadWorker) nextAgentNumber() uint64 {
 	return (s.requestsSent*uint64(s.bench.cfg.Connections)+uint64(s.connIndex))%uint64(s.bench.cfg.AgentCount) + 1
 }
 
@@ -85,7 +85,7 @@ func newCallTemplate(c templateConfig, all bool) (f *requestTemplate, agent int)
 }
 
 // fillCallTemplate writes which agent is called, each in its turn, and when the call is due.
-func (s *sender) fillCallTemplate(t requestTicket) {
+func (s *loadWorker) fillCallTemplate(t requestTicket) {
 	if s.agentIDOffset > 0 {
 		putDigits(s.template.raw[s.agentIDOffset:s.agentIDOffset+agentIDDigits], s.nextAgentNumber())
 	}
@@ -93,7 +93,7 @@ func (s *sender) fillCallTemplate(t requestTicket) {
 }
 
 // checkCallResponse checks the answer of a call to all agents.
-func (s *sender) checkCallResponse(rep response) error {
+func (s *loadWorker) checkCallResponse(rep rawHTTPResponse) error {
 	if rep.status != http.StatusOK {
 		return fmt.Errorf("%s answered %d", s.conn.target.baseURL, rep.status)
 	}

@@ -159,8 +159,8 @@ func (b *benchmark) countUnfinishedJobs(ctx context.Context) (n int64, paused bo
 	return n, q.Paused, nil
 }
 
-// clusterState is how the cluster stands apart from the measurement.
-type clusterState struct {
+// clusterCountsSnapshot is how the cluster stands apart from the measurement.
+type clusterCountsSnapshot struct {
 	serverCount      int
 	version          string
 	jobCountsByQueue map[string]map[job.State]int64
@@ -168,16 +168,16 @@ type clusterState struct {
 }
 
 // fetchClusterState asks how the cluster stands.
-func (b *benchmark) fetchClusterState(ctx context.Context) (clusterState, error) {
+func (b *benchmark) fetchClusterState(ctx context.Context) (clusterCountsSnapshot, error) {
 	cl, err := b.client.Cluster(ctx)
 	if err != nil {
-		return clusterState{}, err
+		return clusterCountsSnapshot{}, err
 	}
 	queues, err := b.client.Queues(ctx)
 	if err != nil {
-		return clusterState{}, err
+		return clusterCountsSnapshot{}, err
 	}
-	s := clusterState{serverCount: max(len(cl.Servers), 1), version: cl.Version, jobCountsByQueue: map[string]map[job.State]int64{}}
+	s := clusterCountsSnapshot{serverCount: max(len(cl.Servers), 1), version: cl.Version, jobCountsByQueue: map[string]map[job.State]int64{}}
 	for _, q := range queues {
 		s.jobCountsByQueue[q.Name] = maps.Clone(q.Counts)
 	}
@@ -185,21 +185,21 @@ func (b *benchmark) fetchClusterState(ctx context.Context) (clusterState, error)
 		s.deletedJobCount += x.JobsDeletedByRetention
 	}
 	if err := b.sampler.scrapeError(); err != nil {
-		return clusterState{}, fmt.Errorf("look at the metrics: %w", err)
+		return clusterCountsSnapshot{}, fmt.Errorf("look at the metrics: %w", err)
 	}
 	return s, nil
 }
 
 // interferenceNotes returns sentences about what else the cluster had to do.
-func (s clusterState) interferenceNotes(after clusterState, own string) (notes []string) {
+func (s clusterCountsSnapshot) interferenceNotes(after clusterCountsSnapshot, own string) (notes []string) {
 	var active, moved int64
 	for name, before := range s.jobCountsByQueue {
 		active += before[job.Dispatched] + before[job.Running]
-		moved += countStateChanges(before, after.jobCountsByQueue[name])
+		moved += sumStateCountIncreases(before, after.jobCountsByQueue[name])
 	}
 	for name, is := range after.jobCountsByQueue {
 		if _, known := s.jobCountsByQueue[name]; !known && name != own {
-			moved += countStateChanges(nil, is)
+			moved += sumStateCountIncreases(nil, is)
 		}
 	}
 	if active > 0 {
@@ -211,9 +211,9 @@ func (s clusterState) interferenceNotes(after clusterState, own string) (notes [
 	return notes
 }
 
-// countStateChanges is how many jobs at least came into states that they were not in. Ended
+// sumStateCountIncreases is how many jobs at least came into states that they were not in. Ended
 // ones that are gone were only forgotten.
-func countStateChanges(before, is map[job.State]int64) (n int64) {
+func sumStateCountIncreases(before, is map[job.State]int64) (n int64) {
 	for state, count := range is {
 		n += max(count-before[state], 0)
 	}

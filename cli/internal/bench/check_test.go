@@ -46,8 +46,8 @@ func TestCountCheckMismatch(t *testing.T) {
 	}
 }
 
-// scriptedNode is a node that takes every job, and says whatever the test wants of them.
-type scriptedNode struct {
+// fakeCountsNode is a node that takes every job, and says whatever the test wants of them.
+type fakeCountsNode struct {
 	jobCountsByState map[job.State]int64
 	acceptedJobs     atomic.Int64
 	// deletedJobsPerScrape are the deleted jobs that the metrics tell of, one time after the other;
@@ -57,7 +57,7 @@ type scriptedNode struct {
 	requestsWithoutToken atomic.Int64
 }
 
-func (n *scriptedNode) start(t *testing.T) string {
+func (n *fakeCountsNode) start(t *testing.T) string {
 	t.Helper()
 	mux := http.NewServeMux()
 	text := func(s string) http.HandlerFunc {
@@ -69,7 +69,7 @@ func (n *scriptedNode) start(t *testing.T) string {
 		_ = json.NewEncoder(w).Encode(map[string]any{"name": r.PathValue("name"), "counts": n.jobCountsByState})
 	})
 	mux.HandleFunc("GET /metrics", func(w http.ResponseWriter, _ *http.Request) {
-		fmt.Fprint(w, sampleMetrics)
+		fmt.Fprint(w, fakePrometheusMetricsText)
 		n.mu.Lock()
 		defer n.mu.Unlock()
 		if len(n.deletedJobsPerScrape) > 0 {
@@ -92,7 +92,7 @@ func (n *scriptedNode) start(t *testing.T) string {
 	return srv.URL
 }
 
-const sampleMetrics = `# HELP process_cpu_seconds_total x
+const fakePrometheusMetricsText = `# HELP process_cpu_seconds_total x
 # TYPE process_cpu_seconds_total counter
 process_cpu_seconds_total 12.5
 # TYPE process_resident_memory_bytes gauge
@@ -113,7 +113,7 @@ orrery_cluster_log_write_seconds_count 1
 // TestLostJobIsReported measures a node that has lost a job it acknowledged. The figures come,
 // and an error with them.
 func TestLostJobIsReported(t *testing.T) {
-	n := &scriptedNode{jobCountsByState: map[job.State]int64{job.Completed: 9}}
+	n := &fakeCountsNode{jobCountsByState: map[job.State]int64{job.Completed: 9}}
 	rep, err := Run(t.Context(), Config{Mode: ModeSubmit, Addrs: []string{n.start(t)}, Token: "secret", TotalJobs: 10, Connections: 2})
 	if !errors.Is(err, ErrCountMismatch) || !strings.Contains(err.Error(), "acknowledged 10 jobs and has 9") {
 		t.Errorf("the error is %v", err)
@@ -127,7 +127,7 @@ func TestLostJobIsReported(t *testing.T) {
 }
 
 func TestReportNotes(t *testing.T) {
-	n := &scriptedNode{jobCountsByState: map[job.State]int64{job.Completed: 10}}
+	n := &fakeCountsNode{jobCountsByState: map[job.State]int64{job.Completed: 10}}
 	rep, err := Run(t.Context(), Config{Mode: ModeSubmit, Addrs: []string{n.start(t)}, Token: "secret", TotalJobs: 10, Connections: 2})
 	if err != nil {
 		t.Fatal(err)
@@ -145,7 +145,7 @@ func TestReportNotes(t *testing.T) {
 // TestCountsDuringRetentionSweep counts while the cluster deletes jobs at the end of their retention: it
 // has to wait until the two counts are of one moment.
 func TestCountsDuringRetentionSweep(t *testing.T) {
-	n := &scriptedNode{jobCountsByState: map[job.State]int64{job.Completed: 6}, deletedJobsPerScrape: []int{6, 7, 9}}
+	n := &fakeCountsNode{jobCountsByState: map[job.State]int64{job.Completed: 6}, deletedJobsPerScrape: []int{6, 7, 9}}
 	to, err := newTargetNode(n.start(t))
 	if err != nil {
 		t.Fatal(err)
@@ -163,7 +163,7 @@ func TestCountsDuringRetentionSweep(t *testing.T) {
 }
 
 func TestScrape(t *testing.T) {
-	to, err := newTargetNode((&scriptedNode{}).start(t))
+	to, err := newTargetNode((&fakeCountsNode{}).start(t))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -204,7 +204,7 @@ func TestInterferenceNotes(t *testing.T) {
 		{"a new queue", queues{}, queues{"b": {job.Pending: 7}}, []string{"at least 7 jobs"}},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			got := clusterState{jobCountsByQueue: tt.before}.interferenceNotes(clusterState{jobCountsByQueue: tt.after}, "own")
+			got := clusterCountsSnapshot{jobCountsByQueue: tt.before}.interferenceNotes(clusterCountsSnapshot{jobCountsByQueue: tt.after}, "own")
 			if len(got) != len(tt.want) {
 				t.Fatalf("notes %q", got)
 			}

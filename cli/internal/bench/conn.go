@@ -50,8 +50,8 @@ type rawHTTPConn struct {
 	responseBodyBuf []byte
 }
 
-// response is the answer to a request. Its body is valid until the next one.
-type response struct {
+// rawHTTPResponse is the answer to a request. Its body is valid until the next one.
+type rawHTTPResponse struct {
 	status     int
 	retryAfter time.Duration
 	body       []byte
@@ -64,10 +64,10 @@ const (
 
 // sendRequest sends a request and reads the answer. After an error the connection is closed,
 // and the next request opens another.
-func (c *rawHTTPConn) sendRequest(ctx context.Context, raw []byte) (response, error) {
+func (c *rawHTTPConn) sendRequest(ctx context.Context, raw []byte) (rawHTTPResponse, error) {
 	if c.nc == nil {
 		if err := c.open(ctx); err != nil {
-			return response{}, err
+			return rawHTTPResponse{}, err
 		}
 	}
 	rep, keep, err := c.roundTrip(raw)
@@ -110,22 +110,22 @@ type dialError struct{ error }
 
 func (e *dialError) Unwrap() error { return e.error }
 
-func (c *rawHTTPConn) roundTrip(raw []byte) (rep response, keep bool, err error) {
+func (c *rawHTTPConn) roundTrip(raw []byte) (rep rawHTTPResponse, keep bool, err error) {
 	if err := c.nc.SetDeadline(time.Now().Add(responseTimeout)); err != nil {
-		return response{}, false, err
+		return rawHTTPResponse{}, false, err
 	}
 	if _, err := c.nc.Write(raw); err != nil {
-		return response{}, false, err
+		return rawHTTPResponse{}, false, err
 	}
 	resp, err := http.ReadResponse(c.r, nil)
 	if err != nil {
-		return response{}, false, err
+		return rawHTTPResponse{}, false, err
 	}
 	defer resp.Body.Close()
 	if c.responseBodyBuf, err = appendUntilEOF(c.responseBodyBuf[:0], resp.Body); err != nil {
-		return response{}, false, err
+		return rawHTTPResponse{}, false, err
 	}
-	rep = response{status: resp.StatusCode, body: c.responseBodyBuf}
+	rep = rawHTTPResponse{status: resp.StatusCode, body: c.responseBodyBuf}
 	if s, err := strconv.Atoi(resp.Header.Get("Retry-After")); err == nil && s >= 0 {
 		rep.retryAfter = min(time.Duration(s)*time.Second, time.Minute)
 	}

@@ -26,12 +26,12 @@ func (b *benchmark) generateLoad(ctx context.Context) error {
 	limited, cancel := context.WithTimeout(inner, end-start)
 	defer cancel()
 	defer b.inflightLimiter.closeWhenDone(limited)()
-	next := b.closedLoopTickets(inner, end)
+	next := b.newClosedLoopTicketFunc(inner, end)
 	var pacerWG sync.WaitGroup
 	if b.cfg.OpenLoopJobsPerSecond > 0 {
 		p := newPacer(b.cfg.OpenLoopJobsPerSecond, b.cfg.BatchSize, b.elapsed, b.sleep)
 		pacerWG.Go(func() { p.run(inner, start, end) })
-		next = b.openLoopTickets(p, end)
+		next = b.newOpenLoopTicketFunc(p, end)
 	}
 	var all, samplerWG sync.WaitGroup
 	samplerWG.Go(func() {
@@ -40,7 +40,7 @@ func (b *benchmark) generateLoad(ctx context.Context) error {
 		}
 	})
 	for i := range b.cfg.Connections {
-		s := &sender{bench: b, connIndex: i, targetNodeIndex: i % len(b.targetNodes), conn: rawHTTPConn{dial: b.dial}}
+		s := &loadWorker{bench: b, connIndex: i, targetNodeIndex: i % len(b.targetNodes), conn: rawHTTPConn{dial: b.dial}}
 		all.Go(func() {
 			defer s.conn.close()
 			for inner.Err() == nil {
@@ -87,8 +87,8 @@ func (b *benchmark) endMeasurement(ctx context.Context, t time.Duration) {
 // unboundedDuration is longer than any measurement.
 const unboundedDuration = 10000 * time.Hour
 
-// closedLoopTickets gives out a ticket whenever it is asked, and there is room.
-func (b *benchmark) closedLoopTickets(ctx context.Context, end time.Duration) func() (requestTicket, bool) {
+// newClosedLoopTicketFunc gives out a ticket whenever it is asked, and there is room.
+func (b *benchmark) newClosedLoopTicketFunc(ctx context.Context, end time.Duration) func() (requestTicket, bool) {
 	var remaining atomic.Int64
 	remaining.Store(unboundedDuration.Nanoseconds())
 	if b.cfg.TotalJobs > 0 {
@@ -105,11 +105,11 @@ func (b *benchmark) closedLoopTickets(ctx context.Context, end time.Duration) fu
 	}
 }
 
-// openLoopTickets gives out the pacer's tickets. Those that are late when the measured time
+// newOpenLoopTicketFunc gives out the pacer's tickets. Those that are late when the measured time
 // is over are not sent. They count with the time that they have waited, which is less
 // than they would have taken; to leave them out would make a cluster that can't
 // follow look better than it is.
-func (b *benchmark) openLoopTickets(p *openLoopPacer, end time.Duration) func() (requestTicket, bool) {
+func (b *benchmark) newOpenLoopTicketFunc(p *openLoopPacer, end time.Duration) func() (requestTicket, bool) {
 	var sent atomic.Int64
 	c := b.counters
 	return func() (requestTicket, bool) {

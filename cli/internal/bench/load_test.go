@@ -34,9 +34,9 @@ type receivedRequest struct {
 
 const createdJobJSON = `{"id":1}`
 
-// generateLoad puts load on the node, and returns the measurement. Its clock is at zero
+// runLoadAgainstFake puts load on the node, and returns the measurement. Its clock is at zero
 // when it begins.
-func (f *fakeNode) generateLoad(t *testing.T, ctx context.Context, cfg Config) (*benchmark, error) {
+func (f *fakeNode) runLoadAgainstFake(t *testing.T, ctx context.Context, cfg Config) (*benchmark, error) {
 	t.Helper()
 	cfg.Addrs = []string{"http://node"}
 	r, err := newBenchmark(cfg)
@@ -86,8 +86,8 @@ func (f *fakeNode) serve(c net.Conn, now func() time.Duration) {
 	}
 }
 
-// stallOnce makes a node answer at once, but for one stall.
-func stallOnce(nth int, d time.Duration) func(int) (int, string, string, time.Duration) {
+// newStallOnceResponder makes a node answer at once, but for one stall.
+func newStallOnceResponder(nth int, d time.Duration) func(int) (int, string, string, time.Duration) {
 	return func(n int) (int, string, string, time.Duration) {
 		if n == nth {
 			return http.StatusCreated, "", createdJobJSON, d
@@ -101,8 +101,8 @@ func stallOnce(nth int, d time.Duration) func(int) (int, string, string, time.Du
 // closed loop only one has, and hides the rest.
 func TestOpenLoop(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := &fakeNode{respond: stallOnce(200, time.Second)}
-		r, err := f.generateLoad(t, t.Context(), Config{Mode: ModeSubmit, Connections: 1, OpenLoopJobsPerSecond: 200, Duration: 2 * time.Second, Warmup: -1})
+		f := &fakeNode{respond: newStallOnceResponder(200, time.Second)}
+		r, err := f.runLoadAgainstFake(t, t.Context(), Config{Mode: ModeSubmit, Connections: 1, OpenLoopJobsPerSecond: 200, Duration: 2 * time.Second, Warmup: -1})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -128,8 +128,8 @@ func TestOpenLoop(t *testing.T) {
 
 func TestClosedLoop(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := &fakeNode{respond: stallOnce(200, time.Second)}
-		r, err := f.generateLoad(t, t.Context(), Config{Mode: ModeSubmit, Connections: 1, Duration: 2 * time.Second, Warmup: -1})
+		f := &fakeNode{respond: newStallOnceResponder(200, time.Second)}
+		r, err := f.runLoadAgainstFake(t, t.Context(), Config{Mode: ModeSubmit, Connections: 1, Duration: 2 * time.Second, Warmup: -1})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -147,8 +147,8 @@ func TestClosedLoop(t *testing.T) {
 // doesn't drift from it.
 func TestPacerDoesNotDrift(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := &fakeNode{respond: stallOnce(0, 0)}
-		_, err := f.generateLoad(t, t.Context(), Config{Mode: ModeSubmit, Connections: 4, OpenLoopJobsPerSecond: 300, BatchSize: 3, Duration: time.Second, Warmup: time.Second})
+		f := &fakeNode{respond: newStallOnceResponder(0, 0)}
+		_, err := f.runLoadAgainstFake(t, t.Context(), Config{Mode: ModeSubmit, Connections: 4, OpenLoopJobsPerSecond: 300, BatchSize: 3, Duration: time.Second, Warmup: time.Second})
 		if err == nil || !strings.Contains(err.Error(), "answered for") {
 			t.Fatalf("an answer that isn't one to a batch: %v", err)
 		}
@@ -157,7 +157,7 @@ func TestPacerDoesNotDrift(t *testing.T) {
 		f := &fakeNode{respond: func(int) (int, string, string, time.Duration) {
 			return http.StatusOK, "", `{"items":[],"accepted":2,"refused":1}`, time.Millisecond
 		}}
-		r, err := f.generateLoad(t, t.Context(), Config{Mode: ModeSubmit, Connections: 4, OpenLoopJobsPerSecond: 300, BatchSize: 3, Duration: time.Second, Warmup: time.Second})
+		r, err := f.runLoadAgainstFake(t, t.Context(), Config{Mode: ModeSubmit, Connections: 4, OpenLoopJobsPerSecond: 300, BatchSize: 3, Duration: time.Second, Warmup: time.Second})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -200,7 +200,7 @@ func TestRetries(t *testing.T) {
 					}
 					return http.StatusCreated, "", createdJobJSON, 0
 				}}
-				r, err := f.generateLoad(t, t.Context(), Config{Mode: ModeSubmit, Connections: 1, TotalJobs: 1})
+				r, err := f.runLoadAgainstFake(t, t.Context(), Config{Mode: ModeSubmit, Connections: 1, TotalJobs: 1})
 				if err != nil || len(f.requests) != 2 {
 					t.Fatalf("%d requests, %v", len(f.requests), err)
 				}
@@ -231,7 +231,7 @@ func TestUnansweredJobsCountAsUnknown(t *testing.T) {
 	}{{0, 1, 0}, {504, 1, 0}, {503, 0, 1}, {429, 0, 1}} {
 		synctest.Test(t, func(t *testing.T) {
 			f := &fakeNode{respond: func(int) (int, string, string, time.Duration) { return tt.status, "", "{}", 0 }}
-			r, err := f.generateLoad(t, t.Context(), Config{Mode: ModeSubmit, Connections: 1, TotalJobs: 1})
+			r, err := f.runLoadAgainstFake(t, t.Context(), Config{Mode: ModeSubmit, Connections: 1, TotalJobs: 1})
 			c := r.counters
 			if err != nil || c.ackedJobs.Load() != 0 || c.unknownOutcomeJobs.Load() != tt.unknown || c.rejectedJobs.Load() != tt.refused {
 				t.Errorf("status %d: %d unknown, %d refused, %d acknowledged, %v", tt.status, c.unknownOutcomeJobs.Load(), c.rejectedJobs.Load(), c.ackedJobs.Load(), err)
@@ -248,7 +248,7 @@ func TestRejectedJobs(t *testing.T) {
 		f := &fakeNode{respond: func(int) (int, string, string, time.Duration) {
 			return http.StatusUnauthorized, "", `{"detail":"no token"}`, 0
 		}}
-		_, err := f.generateLoad(t, t.Context(), Config{Mode: ModeSubmit, Connections: 3, Duration: time.Hour})
+		_, err := f.runLoadAgainstFake(t, t.Context(), Config{Mode: ModeSubmit, Connections: 3, Duration: time.Hour})
 		if !errors.Is(err, errPermanentlyRejected) || !strings.Contains(err.Error(), "no token") {
 			t.Errorf("the error is %v", err)
 		}
@@ -280,7 +280,7 @@ func TestLoadStopsOnCancel(t *testing.T) {
 				ctx, cancel := context.WithCancelCause(t.Context())
 				time.AfterFunc(4750*time.Millisecond, func() { cancel(cause) })
 				f := &fakeNode{respond: tt.answer}
-				r, err := f.generateLoad(t, ctx, tt.cfg)
+				r, err := f.runLoadAgainstFake(t, ctx, tt.cfg)
 				if !errors.Is(err, cause) {
 					t.Errorf("the error is %v", err)
 				}

@@ -214,7 +214,7 @@ func (l *ProgressLine) Update(p Progress) {
 
 // replaceLine replaces the line.
 func (l *ProgressLine) replaceLine(text string) {
-	l.out.Notef("\r%s%s", text, strings.Repeat(" ", max(l.lastLineWidth-len(text), 0)))
+	l.out.StderrPrintf("\r%s%s", text, strings.Repeat(" ", max(l.lastLineWidth-len(text), 0)))
 	l.lastLineWidth = len(text)
 }
 
@@ -222,6 +222,6 @@ func (l *ProgressLine) replaceLine(text string) {
 func (l *ProgressLine) Clear() {
 	if l.lastLineWidth > 0 {
 		l.replaceLine("")
-		l.out.Notef("\r")
+		l.out.StderrPrintf("\r")
 	}
 }

@@ -13,8 +13,8 @@ import (
 	"github.com/orrery-io/orrery/internal/ctxutil"
 )
 
-// sender submits jobs over one connection.
-type sender struct {
+// loadWorker submits jobs over one connection.
+type loadWorker struct {
 	bench *benchmark
 	// connIndex is that of the connection, from 0.
 	connIndex       int
@@ -45,7 +45,7 @@ var errPermanentlyRejected = errors.New("the cluster refuses the jobs")
 
 // sendWithRetries submits jobs that were due at a time, and sees to it that it is known what
 // became of them, as far as that is possible. The error ends the measurement.
-func (s *sender) sendWithRetries(ctx context.Context, t requestTicket) error {
+func (s *loadWorker) sendWithRetries(ctx context.Context, t requestTicket) error {
 	c := s.bench.counters
 	s.requestsSent++
 	start := time.Now()
@@ -92,7 +92,7 @@ func (s *sender) sendWithRetries(ctx context.Context, t requestTicket) error {
 }
 
 // prepareRequest makes the request ready. The same id in every try makes it happen once.
-func (s *sender) prepareRequest(t requestTicket) {
+func (s *loadWorker) prepareRequest(t requestTicket) {
 	r := s.bench
 	key := templateKey{s.targetNodeIndex, t.jobCount}
 	if s.template == nil || s.templateKey != key {
@@ -121,12 +121,12 @@ func (s *sender) prepareRequest(t requestTicket) {
 }
 
 // switchToNextNode goes to the next node.
-func (s *sender) switchToNextNode() {
+func (s *loadWorker) switchToNextNode() {
 	s.targetNodeIndex = (s.targetNodeIndex + 1) % len(s.bench.targetNodes)
 }
 
 // recordAck counts an answer that the jobs are recorded.
-func (s *sender) recordAck(t requestTicket, rep response, now time.Duration) error {
+func (s *loadWorker) recordAck(t requestTicket, rep rawHTTPResponse, now time.Duration) error {
 	accepted := t.jobCount
 	if s.bench.cfg.BatchSize > 1 {
 		var result struct{ Accepted, Refused int }
@@ -153,7 +153,7 @@ func (s *sender) recordAck(t requestTicket, rep response, now time.Duration) err
 }
 
 // recordUnackedJobs counts jobs of which it is not known, or known that they are not recorded.
-func (s *sender) recordUnackedJobs(t requestTicket, outcomeUnknown bool) {
+func (s *loadWorker) recordUnackedJobs(t requestTicket, outcomeUnknown bool) {
 	n := int64(t.jobCount)
 	if outcomeUnknown {
 		s.bench.counters.unknownOutcomeJobs.Add(n)

@@ -333,12 +333,12 @@ var skippableMessageKinds = []string{"ack", "heartbeat", "log", "progress", "sta
 // expectMessage waits for a message. What else the agent says of the same attempt must not come before
 // it, but for what may come at any time.
 func (s *caseRun) expectMessage(ctx context.Context, want scriptMessage, timeout time.Duration) error {
-	subject := messageScope(want.body)
+	subject := attemptOrCallKey(want.body)
 	return s.awaitOrViolation(ctx, timeout, want.String(), func() (bool, error) {
 		for i := 0; i < len(s.unmatchedMessages); i++ {
 			m := s.unmatchedMessages[i]
 			switch {
-			case messageScope(m.jsonFields) != subject:
+			case attemptOrCallKey(m.jsonFields) != subject:
 				continue
 			case m.kind == want.kind && matchObject(want.body, m.jsonFields):
 				s.unmatchedMessages = slices.Delete(s.unmatchedMessages, i, i+1)

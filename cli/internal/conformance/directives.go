@@ -31,7 +31,7 @@ var directives = []struct {
 	{anchoredRegexp(`the agent starts with 1 slot and is welcomed`), startSingleSlotAndWelcome},
 	// Numbers of what the node sends go on from here, as with a later leader.
 	{anchoredRegexp(`the numbers go on from (\d+)`), setNextMessageNumber},
-	{anchoredRegexp(`(\S+) pass(?:es)?`), waitDuration},
+	{anchoredRegexp(`(\S+) pass(?:es)?`), processEventsForDuration},
 	// A conformance.sleep to which the script gives no payload runs until this.
 	{anchoredRegexp(`job (\d+) may end`), releaseSleepingJob},
 
@@ -51,7 +51,7 @@ var directives = []struct {
 	{anchoredRegexp(`the other node refuses agents with (\d+)`), rejectAtOtherNode},
 	{anchoredRegexp(`all nodes are gone`), stopAllNodes},
 	{anchoredRegexp(`the node is gone and the other one there`), stopCurrentNode},
-	{anchoredRegexp(`the nodes are there again`), restoreNodes},
+	{anchoredRegexp(`the nodes are there again`), restoreNodesAndAwaitConn},
 	{anchoredRegexp(`the agent tries both nodes, with pauses that grow at random`), expectReconnectBackoff},
 
 	{anchoredRegexp(`the process is stopped`), suspendProcess},
@@ -144,7 +144,7 @@ func setNextMessageNumber(_ context.Context, s *caseRun, args []string) error {
 	return err
 }
 
-func waitDuration(ctx context.Context, s *caseRun, args []string) error {
+func processEventsForDuration(ctx context.Context, s *caseRun, args []string) error {
 	d, err := time.ParseDuration(args[0])
 	if err != nil {
 		return err
@@ -237,8 +237,8 @@ func (s *caseRun) otherNode() *fakeNode {
 	return s.nodes[0]
 }
 
-// restoreNodes waits until the agent has found a node: its pause may have grown to ten seconds.
-func restoreNodes(ctx context.Context, s *caseRun, _ []string) error {
+// restoreNodesAndAwaitConn waits until the agent has found a node: its pause may have grown to ten seconds.
+func restoreNodesAndAwaitConn(ctx context.Context, s *caseRun, _ []string) error {
 	for _, n := range s.nodes {
 		n.rejectingAgents.Store(false)
 	}

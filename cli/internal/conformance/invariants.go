@@ -55,10 +55,10 @@ type trackedAttempt struct {
 	// possiblyLost means that its lease has ended, or that it may have been lost on its way: nobody
 	// expects it in a list any more.
 	possiblyLost bool
-	// closingMessageNumber is the number by which the agent has read that the attempt is not its own any more,
-	// or is recorded; 0 while it is neither. droppedAt is since when, if it was taken away.
-	closingMessageNumber uint64
-	droppedAt            time.Time
+	// ackOrRevokeMessageNumber is the number by which the agent has read that the attempt is not its own any more,
+	// or is recorded; 0 while it is neither. revokedAt is since when, if it was taken away.
+	ackOrRevokeMessageNumber uint64
+	revokedAt                time.Time
 	// lastLogSeq is the number of its last line.
 	lastLogSeq   int64
 	logTextBySeq map[int64]string
@@ -89,22 +89,22 @@ func describeAttempt(h wire.HeldAttempt) string {
 func (i *invariantChecker) recordNodeMessage(m *wire.Message, now time.Time) {
 	switch {
 	case m.Welcome != nil:
-		i.recordDroppedAttempts(m.Welcome.RevokedAttempts, now)
+		i.recordRevokedAttempts(m.Welcome.RevokedAttempts, now)
 		lease := time.Duration(m.Welcome.LeaseMillis) * time.Millisecond
 		i.leaseMargin, i.nextLeaseDuration = time.Duration(m.Welcome.LeaseMarginMillis)*time.Millisecond, lease
 		i.leaseDuration = max(i.leaseDuration, lease)
 	case m.Dispatch != nil:
 		i.recordDispatch(m.Dispatch, now)
 	case m.Beat != nil:
-		i.recordDroppedAttempts(m.Beat.RevokedAttempts, now)
+		i.recordRevokedAttempts(m.Beat.RevokedAttempts, now)
 	case m.ResultAck != nil:
 		if at := i.attempts[wire.HeldAttempt{Job: m.ResultAck.Job, Fence: m.ResultAck.Fence}]; at != nil {
-			at.closingMessageNumber = i.lastSentMessageNumber + 1
+			at.ackOrRevokeMessageNumber = i.lastSentMessageNumber + 1
 		}
 	case m.Cancel != nil:
 		id := wire.HeldAttempt{Job: m.Cancel.Job, Fence: m.Cancel.Fence}
 		if m.Cancel.Revoked {
-			i.recordDroppedAttempts([]wire.HeldAttempt{id}, now)
+			i.recordRevokedAttempts([]wire.HeldAttempt{id}, now)
 		} else if at := i.attempts[id]; at != nil {
 			at.cancelSent = true
 		}
@@ -128,8 +128,8 @@ func (i *invariantChecker) recordDispatch(d *wire.Dispatch, now time.Time) {
 		case other.Job != d.Job:
 		case other.Fence > d.Fence:
 			newest = false
-		case at.closingMessageNumber == 0:
-			at.closingMessageNumber, at.droppedAt = d.DispatchSeq, now
+		case at.ackOrRevokeMessageNumber == 0:
+			at.ackOrRevokeMessageNumber, at.revokedAt = d.DispatchSeq, now
 		}
 	}
 	if newest { // of an older one nothing is to come
@@ -140,11 +140,11 @@ func (i *invariantChecker) recordDispatch(d *wire.Dispatch, now time.Time) {
 	}
 }
 
-// recordDroppedAttempts notes attempts that are the agent's no more.
-func (i *invariantChecker) recordDroppedAttempts(drop []wire.HeldAttempt, now time.Time) {
+// recordRevokedAttempts notes attempts that are the agent's no more.
+func (i *invariantChecker) recordRevokedAttempts(drop []wire.HeldAttempt, now time.Time) {
 	for _, h := range drop {
-		if at := i.attempts[wire.HeldAttempt{Job: h.Job, Fence: h.Fence}]; at != nil && at.closingMessageNumber == 0 {
-			at.closingMessageNumber, at.droppedAt = i.lastSentMessageNumber+1, now
+		if at := i.attempts[wire.HeldAttempt{Job: h.Job, Fence: h.Fence}]; at != nil && at.ackOrRevokeMessageNumber == 0 {
+			at.ackOrRevokeMessageNumber, at.revokedAt = i.lastSentMessageNumber+1, now
 		}
 	}
 }
@@ -184,7 +184,7 @@ func (i *invariantChecker) recordDisconnect() {
 // checkAckTimeouts finds an attempt that should have been acknowledged by now.
 func (i *invariantChecker) checkAckTimeouts(now time.Time) *Violation {
 	for id, at := range i.attempts {
-		if since := now.Sub(maxTime(at.dispatchedAt, i.processResumedAt)); !at.acked && !at.rejectedByAgent && !at.possiblyLost && at.closingMessageNumber == 0 && since > dispatchAckTimeout {
+		if since := now.Sub(maxTime(at.dispatchedAt, i.processResumedAt)); !at.acked && !at.rejectedByAgent && !at.possiblyLost && at.ackOrRevokeMessageNumber == 0 && since > dispatchAckTimeout {
 			return newViolation("an ack of "+describeAttempt(id)+" at once, before its handler is called", "none for %s", dispatchAckTimeout)
 		}
 	}
@@ -275,20 +275,20 @@ func (i *invariantChecker) checkHeldList(m *agentMessage, held, outbox []wire.He
 	for _, h := range outbox {
 		listed[wire.HeldAttempt{Job: h.Job, Fence: h.Fence}] = true
 	}
-	return i.checkListComplete(m, listed, seen, now)
+	return i.checkNoMissingOrStaleAttempts(m, listed, seen, now)
 }
 
-// checkListComplete checks that nothing is missing in the lists, or too long there.
-func (i *invariantChecker) checkListComplete(m *agentMessage, listed map[wire.HeldAttempt]bool, seen uint64, now time.Time) *Violation {
+// checkNoMissingOrStaleAttempts checks that nothing is missing in the lists, or too long there.
+func (i *invariantChecker) checkNoMissingOrStaleAttempts(m *agentMessage, listed map[wire.HeldAttempt]bool, seen uint64, now time.Time) *Violation {
 	for id, at := range i.attempts {
 		switch {
 		case listed[id]:
 			at.acked = at.acked || m.decoded.Hello != nil // its ack may have been lost with a connection
-			if at.closingMessageNumber != 0 && at.closingMessageNumber <= seen && now.After(maxTime(at.droppedAt, i.processResumedAt).Add(i.leaseMargin)) {
+			if at.ackOrRevokeMessageNumber != 0 && at.ackOrRevokeMessageNumber <= seen && now.After(maxTime(at.revokedAt, i.processResumedAt).Add(i.leaseMargin)) {
 				return newViolation(describeAttempt(id)+" gone from the lists, because the agent has seen that it is over", "%s", m)
 			}
 		case now.After(i.leaseEnd(at).Add(-i.leaseMargin * 3 / 2)): // the agent stops by itself about now
-		case at.dispatchMessageNumber <= seen && !at.rejectedByAgent && !at.possiblyLost && at.closingMessageNumber == 0:
+		case at.dispatchMessageNumber <= seen && !at.rejectedByAgent && !at.possiblyLost && at.ackOrRevokeMessageNumber == 0:
 			return newViolation(describeAttempt(id)+" in a list whose seen is not below its dispatch, number "+fmt.Sprint(at.dispatchMessageNumber), "%s", m)
 		}
 	}
@@ -370,7 +370,7 @@ func (i *invariantChecker) checkResult(m *agentMessage, w *wire.Result) *Violati
 		return newViolation("result or result_bytes, not both", "%s", m)
 	case w.LastLogSeq != 0 && w.LastLogSeq != at.lastLogSeq:
 		return newViolation(fmt.Sprintf("as log_seq the number of the last line, %d, which came before", at.lastLogSeq), "%s", m)
-	case !at.droppedAt.IsZero() && at.closingMessageNumber <= i.lastNumberSeenByAgent:
+	case !at.revokedAt.IsZero() && at.ackOrRevokeMessageNumber <= i.lastNumberSeenByAgent:
 		return newViolation("no report of "+describeAttempt(id)+", which was taken from the agent", "%s", m)
 	}
 	return nil

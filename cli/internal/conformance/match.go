@@ -240,8 +240,8 @@ func isEmptyValue(v any) bool {
 	return false
 }
 
-// messageScope is what a message belongs to: an attempt, a call, or the agent itself.
-func messageScope(body map[string]any) string {
+// attemptOrCallKey is what a message belongs to: an attempt, a call, or the agent itself.
+func attemptOrCallKey(body map[string]any) string {
 	switch {
 	case body["job"] != nil:
 		return fmt.Sprintf("job %v fence %v", body["job"], body["fence"])

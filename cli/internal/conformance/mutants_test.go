@@ -34,10 +34,10 @@ type mutant struct {
 
 // proxyState is what a mutant remembers of what went through.
 type proxyState struct {
-	mu               sync.Mutex
-	countsByAttempt  map[wire.HeldAttempt]int
-	withheldAcks     map[wire.HeldAttempt]wire.Message
-	rememberedNumber uint64
+	mu                     sync.Mutex
+	messageCountsByAttempt map[wire.HeldAttempt]int
+	withheldAcks           map[wire.HeldAttempt]wire.Message
+	lastDispatchSeqOrFence uint64
 }
 
 func forwardUnchanged(m ...wire.Message) (on, back []wire.Message) { return m, nil }
@@ -46,7 +46,7 @@ var mutants = map[string]*mutant{
 	"none": {}, // the good agent behind the proxy
 	"forgets results": {detectingCase: "results-are-kept", mutateFromAgent: func(p *proxyState, m wire.Message) (_, _ []wire.Message) {
 		if r := m.Result; r != nil {
-			if p.countsByAttempt[wire.HeldAttempt{Job: r.Job, Fence: r.Fence}]++; p.countsByAttempt[wire.HeldAttempt{Job: r.Job, Fence: r.Fence}] > 1 {
+			if p.messageCountsByAttempt[wire.HeldAttempt{Job: r.Job, Fence: r.Fence}]++; p.messageCountsByAttempt[wire.HeldAttempt{Job: r.Job, Fence: r.Fence}] > 1 {
 				return nil, nil
 			}
 		}
@@ -103,13 +103,13 @@ var mutants = map[string]*mutant{
 	}},
 	"tells a number too early": {detectingCase: "lists", mutateFromAgent: func(p *proxyState, m wire.Message) (_, _ []wire.Message) {
 		if m.Heartbeat != nil {
-			m.Heartbeat.HighestDispatchSeq = max(m.Heartbeat.HighestDispatchSeq, p.rememberedNumber)
+			m.Heartbeat.HighestDispatchSeq = max(m.Heartbeat.HighestDispatchSeq, p.lastDispatchSeqOrFence)
 			m.Heartbeat.HeldAttempts, m.Heartbeat.UnackedResults = nil, nil
 		}
 		return forwardUnchanged(m)
 	}, mutateToAgent: func(p *proxyState, m wire.Message) (_, _ []wire.Message) {
 		if m.Dispatch != nil {
-			p.rememberedNumber = m.Dispatch.DispatchSeq
+			p.lastDispatchSeqOrFence = m.Dispatch.DispatchSeq
 		}
 		return forwardUnchanged(m)
 	}},
@@ -133,17 +133,17 @@ var mutants = map[string]*mutant{
 	}},
 	"acknowledges an older attempt": {detectingCase: "older-fence", mutateToAgent: func(p *proxyState, m wire.Message) (_, _ []wire.Message) {
 		if d := m.Dispatch; d != nil {
-			if p.rememberedNumber > uint64(d.Fence) {
+			if p.lastDispatchSeqOrFence > uint64(d.Fence) {
 				return nil, []wire.Message{{Ack: &wire.Ack{Job: d.Job, Fence: d.Fence}}}
 			}
-			p.rememberedNumber = uint64(d.Fence)
+			p.lastDispatchSeqOrFence = uint64(d.Fence)
 		}
 		return forwardUnchanged(m)
 	}},
 	"executes a second dispatch": {detectingCase: "dispatch-twice", mutateToAgent: func(p *proxyState, m wire.Message) (_, _ []wire.Message) {
 		if d := m.Dispatch; d != nil {
 			id := wire.HeldAttempt{Job: d.Job, Fence: d.Fence}
-			if p.countsByAttempt[id]++; p.countsByAttempt[id] == 2 {
+			if p.messageCountsByAttempt[id]++; p.messageCountsByAttempt[id] == 2 {
 				return []wire.Message{m}, []wire.Message{
 					{Log: &wire.Log{Job: d.Job, Fence: d.Fence, Lines: []wire.LogLine{{Seq: 1, Level: "info", Text: "once more"}}}},
 					{Result: &wire.Result{Job: d.Job, Fence: d.Fence, Outcome: "completed"}},
@@ -163,7 +163,7 @@ var mutants = map[string]*mutant{
 	"keeps no lines": {detectingCase: "log", mutateFromAgent: func(p *proxyState, m wire.Message) (_, _ []wire.Message) {
 		if l := m.Log; l != nil {
 			id := wire.HeldAttempt{Job: l.Job, Fence: l.Fence}
-			if p.countsByAttempt[id]++; p.countsByAttempt[id] > 1 {
+			if p.messageCountsByAttempt[id]++; p.messageCountsByAttempt[id] > 1 {
 				return nil, nil
 			}
 		}
@@ -195,7 +195,7 @@ var mutants = map[string]*mutant{
 // installProxy puts the proxy before each node of the configuration.
 func (m *mutant) installProxy(cfg *agent.Config) error {
 	cfg.Slots += m.extraSlots
-	p := &proxyState{countsByAttempt: map[wire.HeldAttempt]int{}, withheldAcks: map[wire.HeldAttempt]wire.Message{}}
+	p := &proxyState{messageCountsByAttempt: map[wire.HeldAttempt]int{}, withheldAcks: map[wire.HeldAttempt]wire.Message{}}
 	for i, addr := range cfg.Addrs {
 		listener, err := net.Listen("tcp", "127.0.0.1:0")
 		if err != nil {

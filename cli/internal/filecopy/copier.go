@@ -78,11 +78,11 @@ func Copy(ctx context.Context, newClient func() (*client.Client, error), out *ou
 			return c.addErrorHint(err)
 		}
 	}
-	c.out.Notef("%d copied (%s), %d the same already", c.filesCopied, textutil.FormatBytes(c.bytesCopied), c.filesUnchanged)
+	c.out.StderrPrintf("%d copied (%s), %d the same already", c.filesCopied, textutil.FormatBytes(c.bytesCopied), c.filesUnchanged)
 	if c.filesRemoved > 0 {
-		c.out.Notef(", %d removed", c.filesRemoved)
+		c.out.StderrPrintf(", %d removed", c.filesRemoved)
 	}
-	c.out.Notef("\n")
+	c.out.StderrPrintf("\n")
 	return nil
 }
 

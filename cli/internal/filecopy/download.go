@@ -62,7 +62,7 @@ func (c *copier) downloadDir(ctx context.Context, source, target string) error {
 		case "folder":
 			err = os.MkdirAll(filepath.Join(target, filepath.FromSlash(relPath)), 0o755)
 		default:
-			c.out.Notef("%s is left out: it is neither a file nor a folder\n", info.Path)
+			c.out.StderrPrintf("%s is left out: it is neither a file nor a folder\n", info.Path)
 		}
 		if err != nil {
 			return err

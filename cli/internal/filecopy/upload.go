@@ -65,7 +65,7 @@ func (c *copier) uploadDir(ctx context.Context, source, target string) error {
 		old := remoteFiles[relPath]
 		delete(remoteFiles, relPath)
 		if !d.IsDir() && !d.Type().IsRegular() {
-			c.out.Notef("%s is left out: it is neither a file nor a folder\n", name)
+			c.out.StderrPrintf("%s is left out: it is neither a file nor a folder\n", name)
 			return nil
 		}
 		if c.opts.DeleteExtraneous && old != nil && d.IsDir() != (old.Type == "folder") {

@@ -10,7 +10,7 @@ type ListFormat[T any] struct {
 	// EmptyMessage is the note to print instead of a table without rows. If it is "", the header is printed.
 	EmptyMessage string
 	// MaxItems is the maximum number of items to print, or 0 for all. If there are more, a note says so.
-	// Fetch FetchLimit(MaxItems) items to find out.
+	// Fetch LimitPlusOne(MaxItems) items to find out.
 	MaxItems int
 }
 
@@ -36,20 +36,20 @@ func (l ListFormat[T]) Print(p *Printer, items iter.Seq2[T, error]) error {
 	case p.JSONMode:
 		return nil
 	case n == 0 && l.EmptyMessage != "":
-		p.Notef("%s\n", l.EmptyMessage)
+		p.StderrPrintf("%s\n", l.EmptyMessage)
 		return nil
 	}
 	if err := t.Flush(); err != nil {
 		return err
 	}
 	if truncated {
-		p.Notef("there are more; --limit 0 shows all\n")
+		p.StderrPrintf("there are more; --limit 0 shows all\n")
 	}
 	return nil
 }
 
-// FetchLimit returns how many items to request for a ListFormat with the given MaxItems.
-func FetchLimit(limit int) int {
+// LimitPlusOne returns how many items to request for a ListFormat with the given MaxItems.
+func LimitPlusOne(limit int) int {
 	if limit > 0 {
 		return limit + 1
 	}

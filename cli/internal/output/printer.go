@@ -16,8 +16,8 @@ type Printer struct {
 	Stdout, Stderr io.Writer
 	// JSONMode is set by --json.
 	JSONMode bool
-	// NoteRewriter, if not nil, is applied to the text that Notef writes.
-	NoteRewriter func(string) string
+	// StderrRewriter, if not nil, is applied to the text that Notef writes.
+	StderrRewriter func(string) string
 
 	writeErr atomic.Pointer[error]
 }
@@ -47,19 +47,19 @@ func (p *Printer) Err() error {
 // Printf writes to stdout.
 func (p *Printer) Printf(format string, args ...any) { fmt.Fprintf(p, format, args...) }
 
-// Statusf writes a confirmation to stdout. It writes nothing in JSON mode, where the exit code
+// PrintfUnlessJSON writes a confirmation to stdout. It writes nothing in JSON mode, where the exit code
 // reports success.
-func (p *Printer) Statusf(format string, args ...any) {
+func (p *Printer) PrintfUnlessJSON(format string, args ...any) {
 	if !p.JSONMode {
 		p.Printf(format, args...)
 	}
 }
 
-// Notef writes a warning, prompt or other remark to stderr.
-func (p *Printer) Notef(format string, args ...any) {
+// StderrPrintf writes a warning, prompt or other remark to stderr.
+func (p *Printer) StderrPrintf(format string, args ...any) {
 	text := fmt.Sprintf(format, args...)
-	if p.NoteRewriter != nil {
-		text = p.NoteRewriter(text)
+	if p.StderrRewriter != nil {
+		text = p.StderrRewriter(text)
 	}
 	fmt.Fprint(p.Stderr, text)
 }

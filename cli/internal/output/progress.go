@@ -41,13 +41,13 @@ func (p *TransferProgress) Update(done, total int64) {
 			text += "; the cluster works on it"
 		}
 	}
-	p.out.Notef("\r%-*s", p.lastLineWidth, text)
+	p.out.StderrPrintf("\r%-*s", p.lastLineWidth, text)
 	p.lastLineWidth = len(text)
 }
 
 // Clear erases the line.
 func (p *TransferProgress) Clear() {
 	if p.lastLineWidth > 0 {
-		p.out.Notef("\r%-*s\r", p.lastLineWidth, "")
+		p.out.StderrPrintf("\r%-*s\r", p.lastLineWidth, "")
 	}
 }

@@ -17,9 +17,9 @@ type Table struct {
 	// MaxWidth is the maximum width of a row in cells, or 0 for no limit. NewTable sets it to the width of
 	// the terminal.
 	MaxWidth int
-	// OptionalColumns are the headers of columns to drop, in order, before any column is truncated.
-	OptionalColumns []string
-	rows            [][]string
+	// DroppableHeaders are the headers of columns to drop, in order, before any column is truncated.
+	DroppableHeaders []string
+	rows             [][]string
 }
 
 // NewTable returns a table that writes to w. The header is optional.
@@ -50,7 +50,7 @@ const ColumnGap = 2
 // Flush writes the buffered rows.
 func (t *Table) Flush() error {
 	columns := t.columnWidths()
-	for _, head := range t.OptionalColumns {
+	for _, head := range t.DroppableHeaders {
 		if overflowWidth(columns, t.MaxWidth) <= 0 {
 			break
 		}

@@ -70,8 +70,8 @@ type snapshotUpdate struct {
 	err  error
 }
 
-// streamUpdates sends a reading whenever something has changed, until ctx ends. It outlasts any outage.
-func streamUpdates(ctx context.Context, c *client.Client, updates chan<- snapshotUpdate) {
+// fetchSnapshotsOnChange sends a reading whenever something has changed, until ctx ends. It outlasts any outage.
+func fetchSnapshotsOnChange(ctx context.Context, c *client.Client, updates chan<- snapshotUpdate) {
 	for ctx.Err() == nil {
 		connection, cancel := context.WithCancelCause(ctx)
 		idleTimer := time.AfterFunc(streamIdleTimeout, func() { cancel(fmt.Errorf("no answer for %s", streamIdleTimeout)) })
@@ -102,7 +102,7 @@ func (v *view) run(ctx context.Context, screen tcell.Screen, c *client.Client) e
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	updates := make(chan snapshotUpdate) // the sender waits for the screen
-	wg.Go(func() { streamUpdates(ctx, c, updates) })
+	wg.Go(func() { fetchSnapshotsOnChange(ctx, c, updates) })
 	tick := time.NewTicker(time.Second) // what is shown grows older
 	defer tick.Stop()
 	for {

@@ -137,7 +137,7 @@ func (v *view) typeTableLines(width int) (all []styledLine) {
 	})
 	var text strings.Builder
 	t := TypeStatsTable(&text, sorted, v.FetchedAt)
-	t.MaxWidth, t.OptionalColumns = width, []string{"SCHEDULED", "DEAD", "OLDEST", "FAILED/MIN"}
+	t.MaxWidth, t.DroppableHeaders = width, []string{"SCHEDULED", "DEAD", "OLDEST", "FAILED/MIN"}
 	_ = t.Flush() // a Builder takes everything
 	for line := range strings.Lines(text.String()) {
 		all = append(all, styledLine{text: strings.TrimSuffix(line, "\n")})

@@ -53,9 +53,9 @@ type Disk struct {
 // and checks that the time and term of log entries never decrease. Its state reaches Disk only
 // when it is flushed.
 type Machine struct {
-	Disk         *Disk
-	InFlush      atomic.Bool   // the result of Flushing
-	ApplyBlocked chan struct{} // receives a signal when Apply waits; see BlockApply
+	Disk           *Disk
+	InFlush        atomic.Bool   // the result of Flushing
+	ApplyBlockedCh chan struct{} // receives a signal when Apply waits; see BlockApply
 
 	Mu                sync.Mutex // guards the fields below
 	State             State
@@ -66,7 +66,7 @@ type Machine struct {
 	appliedIndexes    []uint64      // indexes passed to Apply
 	appliedSignal     chan struct{} // closed and replaced when the applied index may have changed
 	applyGate         chan struct{} // Apply waits for it while it is not nil
-	shouldReject      func(command.Command) bool
+	isUnknownCommand  func(command.Command) bool
 }
 
 // New returns a machine with the state of d. Nil means an empty disk.
@@ -78,7 +78,7 @@ func New(d *Disk) *Machine {
 	defer d.mu.Unlock()
 	return &Machine{
 		Disk: d, State: d.State.Clone(), syncedIndex: d.State.AppliedIndex,
-		ApplyBlocked: make(chan struct{}, 1), appliedSignal: make(chan struct{}),
+		ApplyBlockedCh: make(chan struct{}, 1), appliedSignal: make(chan struct{}),
 	}
 }
 
@@ -89,7 +89,7 @@ func (m *Machine) Apply(entries []fsm.Entry) ([][]command.Result, error) {
 	m.Mu.Unlock()
 	if gate != nil {
 		select {
-		case m.ApplyBlocked <- struct{}{}:
+		case m.ApplyBlockedCh <- struct{}{}:
 		default:
 		}
 		<-gate
@@ -113,7 +113,7 @@ func (m *Machine) Apply(entries []fsm.Entry) ([][]command.Result, error) {
 			return nil, errors.New("time or term went back")
 		}
 		for _, it := range d.Items {
-			if m.shouldReject != nil && m.shouldReject(it.Command) {
+			if m.isUnknownCommand != nil && m.isUnknownCommand(it.Command) {
 				return nil, fmt.Errorf("log entry %d: %w", e.Index, &command.UnknownKindError{Kind: it.Command.Kind(), WriterVersion: d.WriterVersion})
 			}
 		}
@@ -391,9 +391,9 @@ func (m *Machine) JobsChecksum() string {
 	return hex.EncodeToString(m.State.hash())
 }
 
-// RejectCommands makes Apply fail on the commands that f selects, as an older version would.
-func (m *Machine) RejectCommands(f func(command.Command) bool) {
+// FailApplyOnCommands makes Apply fail on the commands that f selects, as an older version would.
+func (m *Machine) FailApplyOnCommands(f func(command.Command) bool) {
 	m.Mu.Lock()
 	defer m.Mu.Unlock()
-	m.shouldReject = f
+	m.isUnknownCommand = f
 }

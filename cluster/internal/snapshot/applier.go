@@ -167,7 +167,7 @@ func (a *Applier) Restore(rc io.ReadCloser) error {
 }
 
 func (a *Applier) installReceivedFile(r *receivedFile) error {
-	release := a.store.advanceInstallEpoch()
+	release := a.store.advanceEpochAndLockMarker()
 	defer release()
 	if err := a.failpoint("received"); err != nil {
 		return err

@@ -80,9 +80,9 @@ type Store struct {
 
 	lastDiskShortage atomic.Pointer[diskShortage]
 
-	markerMu            sync.Mutex // held while the marker changes or the database is copied
-	markerPosition      atomic.Pointer[logstore.Position]
-	storedConfiguration []byte // as logstore.KeyRaftConfiguration has it; under markerMu
+	markerMu             sync.Mutex // held while the marker changes or the database is copied
+	markerPosition       atomic.Pointer[logstore.Position]
+	lastStoredRaftConfig []byte // as logstore.KeyRaftConfiguration has it; under markerMu
 
 	mu                  sync.Mutex
 	installEpoch        uint64
@@ -90,7 +90,7 @@ type Store struct {
 	snapshotReleased    *sync.Cond                  // signaled when unreleasedSnapshots shrinks
 	logPins             map[*logPin]struct{}
 	latestCopy          *databaseCopy    // nil, or the newest copy of this epoch
-	receivedSinks       map[string]*sink // received, by id
+	receivedSinksByID   map[string]*sink // received, by id
 	lastFileNumber      uint64
 }
 
@@ -102,7 +102,7 @@ func New(cfg Config) *Store {
 	s := &Store{
 		cfg: cfg, machine: cfg.Machine, log: cfg.Log, metrics: newMetrics(cfg.Registerer), logStore: cfg.LogStore,
 		dir: cfg.Dir, copyRetention: cfg.CopyRetention,
-		unreleasedSnapshots: map[*localSnapshot]struct{}{}, logPins: map[*logPin]struct{}{}, receivedSinks: map[string]*sink{},
+		unreleasedSnapshots: map[*localSnapshot]struct{}{}, logPins: map[*logPin]struct{}{}, receivedSinksByID: map[string]*sink{},
 	}
 	s.snapshotReleased = sync.NewCond(&s.mu)
 	if m, ok := s.machine.LatestSnapshotMarker(); ok {
@@ -163,14 +163,14 @@ func (s *Store) MarkerOrPinTermAt(index uint64) (term uint64, ok bool) {
 // ClearMarker forgets the marker: the database is gone.
 func (s *Store) ClearMarker() { s.markerPosition.Store(nil) }
 
-// recordMarker remembers the marker where it can be had without waiting, and beside the log,
+// recordMarkerInLogStore remembers the marker where it can be had without waiting, and beside the log,
 // so that a database that was lost or put back is noticed.
-func (s *Store) recordMarker(m fsm.SnapshotMarker) error {
-	if !bytes.Equal(m.Configuration, s.storedConfiguration) {
+func (s *Store) recordMarkerInLogStore(m fsm.SnapshotMarker) error {
+	if !bytes.Equal(m.Configuration, s.lastStoredRaftConfig) {
 		if err := s.logStore.Set(logstore.KeyRaftConfiguration, m.Configuration); err != nil {
 			return err
 		}
-		s.storedConfiguration = m.Configuration
+		s.lastStoredRaftConfig = m.Configuration
 	}
 	// The term first: too high a term is no harm.
 	if old := s.MarkerPosition(); old.Term != m.Term {
@@ -190,7 +190,7 @@ func (s *Store) SetMarker(ctx context.Context, m fsm.SnapshotMarker) error {
 		return fmt.Errorf("set the marker at %d: %w", m.Index, err)
 	}
 	s.metrics.markersSet.Inc()
-	return s.recordMarker(m)
+	return s.recordMarkerInLogStore(m)
 }
 
 // beginInstall records that an installation is in progress, before it changes anything. Call
@@ -210,7 +210,7 @@ func (s *Store) finishInstall() error {
 	marker, _ := s.machine.LatestSnapshotMarker()
 	s.logStore.MarkSnapshotInstalled()
 	s.lastDiskShortage.Store(nil)
-	return errors.Join(s.recordMarker(marker), s.logStore.SetUint64(logstore.KeyInstalledSnapshotIndex, applied))
+	return errors.Join(s.recordMarkerInLogStore(marker), s.logStore.SetUint64(logstore.KeyInstalledSnapshotIndex, applied))
 }
 
 // newLocalSnapshot permits a local snapshot in the present epoch.
@@ -220,10 +220,10 @@ func (s *Store) newLocalSnapshot() *localSnapshot {
 	return &localSnapshot{store: s, installEpoch: s.installEpoch}
 }
 
-// advanceInstallEpoch ends the epoch, waits for local snapshots that raft is about to take note
+// advanceEpochAndLockMarker ends the epoch, waits for local snapshots that raft is about to take note
 // of, and keeps the marker as it is until release is called. Copies from before are
 // given to nobody any more: who gets one lacks entries that no log has.
-func (s *Store) advanceInstallEpoch() (release func()) {
+func (s *Store) advanceEpochAndLockMarker() (release func()) {
 	s.mu.Lock()
 	s.installEpoch++
 	for len(s.unreleasedSnapshots) > 0 {
@@ -325,7 +325,7 @@ func (s *sink) Close() error {
 	if !s.closed {
 		s.closed = true
 		if s.localSnapshot != nil {
-			s.closeErr = s.closeLocal()
+			s.closeErr = s.closeAndSetMarker()
 		} else {
 			s.closeErr = s.closeReceived()
 		}
@@ -333,7 +333,7 @@ func (s *sink) Close() error {
 	return s.closeErr
 }
 
-func (s *sink) closeLocal() error {
+func (s *sink) closeAndSetMarker() error {
 	if err := s.localSnapshot.reserveIfEpochCurrent(); err != nil {
 		return err
 	}
@@ -352,7 +352,7 @@ func (s *sink) closeReceived() error {
 	}
 	s.store.mu.Lock()
 	defer s.store.mu.Unlock()
-	s.store.receivedSinks[s.meta.ID] = s
+	s.store.receivedSinksByID[s.meta.ID] = s
 	return nil
 }
 
@@ -389,8 +389,8 @@ func snapshotMeta(m fsm.SnapshotMarker) *raft.SnapshotMeta {
 // the marker was when the id was listed.
 func (s *Store) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	s.mu.Lock()
-	got, ok := s.receivedSinks[id]
-	delete(s.receivedSinks, id)
+	got, ok := s.receivedSinksByID[id]
+	delete(s.receivedSinksByID, id)
 	s.mu.Unlock()
 	if ok {
 		f, err := os.Open(got.path)

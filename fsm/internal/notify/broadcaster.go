@@ -8,8 +8,8 @@ type Broadcaster struct {
 	ch chan struct{}
 }
 
-// Wait returns a channel that the next Broadcast closes.
-func (b *Broadcaster) Wait() <-chan struct{} {
+// WaitChan returns a channel that the next Broadcast closes.
+func (b *Broadcaster) WaitChan() <-chan struct{} {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.ch == nil {

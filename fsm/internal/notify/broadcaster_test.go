@@ -13,7 +13,7 @@ func TestBroadcaster(t *testing.T) {
 		s.Broadcast() // nobody listens
 		var woken atomic.Int64
 		for range 5 {
-			ch := s.Wait()
+			ch := s.WaitChan()
 			go func() { <-ch; woken.Add(1) }()
 		}
 		synctest.Wait()

@@ -27,14 +27,14 @@ func OpenDB(t testing.TB) *database.DB {
 		t.Fatal(err)
 	}
 	t.Cleanup(db.Close)
-	if err := db.Write(database.WriteOptions{MigrateToVersion: schema.NewestVersion}, func(*database.Tx) error { return nil }); err != nil {
+	if err := db.Write(database.WriteOptions{MigrateToVersion: schema.NewestSupportedVersion}, func(*database.Tx) error { return nil }); err != nil {
 		t.Fatal(err)
 	}
 	return db
 }
 
-// Check fails the test if a query sorts its results, or if the plans differ from testdata/plans.txt.
-func Check(t *testing.T, queries []Query) {
+// CheckQueryPlans fails the test if a query sorts its results, or if the plans differ from testdata/plans.txt.
+func CheckQueryPlans(t *testing.T, queries []Query) {
 	t.Helper()
 	db := OpenDB(t)
 	var out strings.Builder

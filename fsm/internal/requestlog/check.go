@@ -14,7 +14,7 @@ import (
 // only to log indexes and IDs that were issued.
 func Check(ctx context.Context, q database.Queryer, lastIndex uint64, lastID job.ID) error {
 	var before job.Duration
-	return database.ForEachRow(ctx, q, sqlReadRequests, func(r database.Row) error {
+	return database.ForEachRow(ctx, q, sqlAllRequestRows, func(r database.Row) error {
 		var index int64
 		doc, err := r.ScanDoc(&index)
 		if err != nil {

@@ -41,14 +41,14 @@ type Log struct {
 	deletedThroughIndex int64 // the same, as SQLite knows it
 
 	currentEntryResults    []storedResult // by the entry that is applied
-	rejectedInEntry        bool           // it held a request that was refused
+	entryHadFullRejection  bool           // it held a request that was refused
 	lastLookup             requestLookup  // the one that apply looked for last
 	flushingRows           []requestRow   // being written by the flusher
 	flushingExpiredThrough int64          // rows up to this one are deleted by that flush; 0 for none
 	dirtyRows              []requestRow   // not taken by a flush yet
 	uncommittedRows        []requestRow   // not in SQLite yet, oldest first; includes dirtyRows and flushingRows
 
-	rejectedCount, mismatchedCount int64 // for the metrics
+	rejectedCount, reusedIDCount int64 // for the metrics
 }
 
 // requestRowSummary is what is known of a row without reading it.
@@ -76,13 +76,13 @@ type requestLookup struct {
 // ReplayOrReject reports whether an item must not be applied, and then sets its result. That is the case if
 // it was applied before, if its ID belongs to a different request, or if the log is full.
 func (l *Log) ReplayOrReject(it *command.Item, r *command.Result, index uint64, now job.Time) (bool, error) {
-	if err := l.loadLastLookup(it.Request.ID, l.clockAt(now)); err != nil {
+	if err := l.lookUpAndCacheResults(it.Request.ID, l.clockAt(now)); err != nil {
 		return false, err
 	}
 	for i := range l.lastLookup.results {
 		x := &l.lastLookup.results[i]
 		if x.requestDigest != it.Request.Digest {
-			l.mismatchedCount++
+			l.reusedIDCount++
 			*r = command.Result{Index: index, Err: errRequestReused(it.Request.ID)}
 			return true, nil
 		}
@@ -93,7 +93,7 @@ func (l *Log) ReplayOrReject(it *command.Item, r *command.Result, index uint64, 
 	}
 	if len(l.lastLookup.results) == 0 && l.storedBytes >= l.maxBytes {
 		l.rejectedCount++
-		l.rejectedInEntry = true
+		l.entryHadFullRejection = true
 		*r = command.Result{Index: index, Err: errRequestsFull(l.maxBytes)}
 		return true, nil
 	}
@@ -117,8 +117,8 @@ func (l *Log) clockAt(now job.Time) requestTime {
 	return requestTime{entryTime: now, expiryClock: l.lastRecordedAt.expiryClock + min(step, MaxClockStep)}
 }
 
-// loadLastLookup loads the stored results of a request ID into lastLookup.
-func (l *Log) loadLastLookup(id string, now requestTime) error {
+// lookUpAndCacheResults loads the stored results of a request ID into lastLookup.
+func (l *Log) lookUpAndCacheResults(id string, now requestTime) error {
 	if l.lastLookup.id == id {
 		return nil
 	}
@@ -168,8 +168,8 @@ func (l *Log) Add(it *command.Item, r *command.Result, now job.Time) {
 // clock is stored with the results, so it advances only in entries that have any, or while the log
 // is full.
 func (l *Log) FinishEntry(index uint64, now job.Time) error {
-	next, full := l.clockAt(now), l.rejectedInEntry
-	l.lastLookup.id, l.rejectedInEntry = "", false
+	next, full := l.clockAt(now), l.entryHadFullRejection
+	l.lastLookup.id, l.entryHadFullRejection = "", false
 	if len(l.currentEntryResults) == 0 && (!full || next.expiryClock < l.lastRecordedAt.expiryClock+minClockStepWhenFull) {
 		return nil
 	}
@@ -240,7 +240,7 @@ type Stats struct {
 
 // Stats returns statistics. now is the time of the last applied entry.
 func (l *Log) Stats(now job.Time) Stats {
-	s := Stats{ResultCount: l.resultCount, Bytes: l.storedBytes, RejectedWhenFull: l.rejectedCount, ReusedIDCount: l.mismatchedCount, IndexGenerations: len(l.index.generations)}
+	s := Stats{ResultCount: l.resultCount, Bytes: l.storedBytes, RejectedWhenFull: l.rejectedCount, ReusedIDCount: l.reusedIDCount, IndexGenerations: len(l.index.generations)}
 	if len(l.rowSummaries) > 0 {
 		s.OldestResultAge = max(0, job.Duration(now-l.rowSummaries[0].recordedAt.entryTime))
 	}

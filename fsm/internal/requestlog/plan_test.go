@@ -8,7 +8,7 @@ import (
 
 func TestQueryPlans(t *testing.T) {
 	t.Parallel()
-	plantest.Check(t, []plantest.Query{
+	plantest.CheckQueryPlans(t, []plantest.Query{
 		{Name: "trim of request ids", SQL: sqlTrimRequests},
 	})
 }

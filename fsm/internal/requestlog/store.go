@@ -10,10 +10,10 @@ import (
 )
 
 const (
-	sqlReadRequests = "SELECT idx, doc FROM requests ORDER BY idx"
-	sqlGetRequests  = "SELECT doc FROM requests WHERE idx = ?"
-	sqlPutRequests  = "INSERT INTO requests (idx, doc) VALUES (?, ?)"
-	sqlTrimRequests = "DELETE FROM requests WHERE idx <= ?"
+	sqlAllRequestRows = "SELECT idx, doc FROM requests ORDER BY idx"
+	sqlGetRequestRow  = "SELECT doc FROM requests WHERE idx = ?"
+	sqlPutRequestRow  = "INSERT INTO requests (idx, doc) VALUES (?, ?)"
+	sqlTrimRequests   = "DELETE FROM requests WHERE idx <= ?"
 )
 
 // TakeDirty collects the changes for the next Write and returns the number of new rows.
@@ -31,7 +31,7 @@ func (l *Log) Write(tx *database.Tx) error {
 	var doc []byte
 	for _, r := range l.flushingRows {
 		doc = record.AppendChecksum(append(doc[:0], r.doc...))
-		if err := tx.Exec(sqlPutRequests, r.logIndex, doc); err != nil {
+		if err := tx.Exec(sqlPutRequestRow, r.logIndex, doc); err != nil {
 			return err
 		}
 	}
@@ -57,13 +57,13 @@ func (l *Log) MarkFlushed(index uint64) {
 // Load reads the index of the requests in db. Once the rows take maxBytes, new requests are rejected.
 func Load(ctx context.Context, db *database.DB, maxBytes int64) (*Log, error) {
 	l := &Log{maxBytes: maxBytes, db: db}
-	err := db.EachRow(ctx, sqlReadRequests, func(r database.Row) error {
+	err := db.ForEachRow(ctx, sqlAllRequestRows, func(r database.Row) error {
 		var index int64
 		doc, err := r.ScanDoc(&index)
 		if err != nil {
 			return err
 		}
-		return l.loadRow(index, doc)
+		return l.indexLoadedRow(index, doc)
 	})
 	if err != nil {
 		return nil, fmt.Errorf("load request ids: %w", err)
@@ -71,8 +71,8 @@ func Load(ctx context.Context, db *database.DB, maxBytes int64) (*Log, error) {
 	return l, nil
 }
 
-// loadRow takes in a row of SQLite, the oldest first.
-func (l *Log) loadRow(row int64, doc []byte) error {
+// indexLoadedRow takes in a row of SQLite, the oldest first.
+func (l *Log) indexLoadedRow(row int64, doc []byte) error {
 	sum := requestRowSummary{logIndex: row, bytes: int32(len(doc) + record.ChecksumSize + sqliteRowOverhead)} //nolint:gosec // an entry's
 	at, err := decodeResults(row, doc, func(at requestTime, x *storedResult) {
 		sum.recordedAt = at
@@ -92,7 +92,7 @@ func (l *Log) readRow(row int64) ([]byte, error) {
 		return l.uncommittedRows[i].doc, nil
 	}
 	var doc []byte
-	err := l.db.LookupRow(context.Background(), sqlGetRequests, []any{row}, &doc)
+	err := l.db.LookupRow(context.Background(), sqlGetRequestRow, []any{row}, &doc)
 	if err == nil {
 		doc, err = record.VerifyChecksum(doc)
 	}

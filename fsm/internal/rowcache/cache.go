@@ -35,7 +35,7 @@ type Stats struct {
 	misses          atomic.Int64
 	sumShardHits    func() int64
 
-	dirtyRows, dirtyBytes int
+	dirtyRowCount, dirtyBytes int
 }
 
 // Bytes returns the total size of the rows in memory. It is safe for concurrent use.
@@ -51,7 +51,7 @@ func (s *Stats) HitsAndMisses() (hits, misses int64) { return s.sumShardHits(), 
 
 // DirtyRowsAndBytes returns the number and total size in bytes of the rows that the next flush will write.
 // Call it from the writer or while the writer is stopped.
-func (s *Stats) DirtyRowsAndBytes() (rows, bytes int) { return s.dirtyRows, s.dirtyBytes }
+func (s *Stats) DirtyRowsAndBytes() (rows, bytes int) { return s.dirtyRowCount, s.dirtyBytes }
 
 // recordRowResize records that a row's size changed from old to size bytes.
 func (s *Stats) recordRowResize(old, size int) {
@@ -108,7 +108,7 @@ func (c *cache[K]) countHits() (n int64) {
 	return n
 }
 
-func (c *cache[K]) sizeOf(key K) (int, bool) {
+func (c *cache[K]) cachedRowBytes(key K) (int, bool) {
 	s := c.lockShard(key)
 	defer s.mu.Unlock()
 	if e := s.entries[key]; e != nil {
@@ -158,7 +158,7 @@ func (c *cache[K]) putDirty(key K, row any, size int, stored bool) {
 	c.recordRowResize(old, size)
 	if wasClean {
 		c.dirtyEntries = append(c.dirtyEntries, e)
-		c.dirtyRows++
+		c.dirtyRowCount++
 		old = 0
 	}
 	c.dirtyBytes += size - old
@@ -171,7 +171,7 @@ func (c *cache[K]) takeDirty(visit func(*entry[K])) {
 		e.mayExistOnDisk = true
 	}
 	clear(c.dirtyEntries)
-	c.dirtyEntries, c.dirtyRows, c.dirtyBytes = c.dirtyEntries[:0], 0, 0
+	c.dirtyEntries, c.dirtyRowCount, c.dirtyBytes = c.dirtyEntries[:0], 0, 0
 	c.nextFlushGen++
 }
 

@@ -16,9 +16,9 @@ type SortedTable[K comparable, V any] struct {
 	RowsFrom func(key K) iter.Seq[*V]
 }
 
-// Sorted adds an index to t, which must be empty and must never evict rows. It replaces t's
+// WithSortedIndex adds an index to t, which must be empty and must never evict rows. It replaces t's
 // functions, so changes made through t update the index too.
-func Sorted[K comparable, V any](t *Table[K, V], compare func(a, b K) int) SortedTable[K, V] {
+func WithSortedIndex[K comparable, V any](t *Table[K, V], compare func(a, b K) int) SortedTable[K, V] {
 	const degree = 16
 	x := &sortedIndex[K]{tree: btree.NewG(degree, func(a, b indexItem[K]) bool { return compare(a.key, b.key) < 0 })}
 	update := func(key K, row *V) {

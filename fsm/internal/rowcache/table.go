@@ -43,15 +43,15 @@ type Table[K comparable, V any] struct {
 	// Each calls a function for every row in memory, in unspecified order. The function must
 	// not use the table.
 	Each func(func(K, *V))
-	// Pin keeps rows that are flushed from now on in memory until unpin is called. Call it
+	// PinFlushedRows keeps rows that are flushed from now on in memory until unpin is called. Call it
 	// before a query whose results are passed to CacheIfAbsent. Otherwise the query could read a row, a
 	// newer version could be flushed and evicted, and CacheIfAbsent would bring the old version back.
-	Pin func() (unpin func())
+	PinFlushedRows func() (unpin func())
 	// CacheIfAbsent caches a row that was read from SQLite, unless a version is already in memory. It
 	// returns the latest version, which is nil if the row has been deleted.
 	CacheIfAbsent func(K, *V) *V
-	// SizeOf returns the size of a row in bytes, if the row is in memory.
-	SizeOf func(K) (size int, ok bool)
+	// CachedRowBytes returns the size of a row in bytes, if the row is in memory.
+	CachedRowBytes func(K) (size int, ok bool)
 	// Stats reports the table's memory use and hit rate.
 	Stats *Stats
 
@@ -84,13 +84,13 @@ func New[K comparable, V any](cfg Config[K, V]) *Table[K, V] {
 		c.putDirty(key, row, size, stored)
 	}
 	t := &Table[K, V]{
-		Stats:         &c.Stats,
-		Pin:           c.pinCommittedGen,
-		SizeOf:        c.sizeOf,
-		Put:           func(key K, row *V) { set(key, row, true) },
-		Insert:        func(key K, row *V) { set(key, row, false) },
-		Remove:        func(key K) { set(key, nil, true) },
-		CacheIfAbsent: func(key K, row *V) *V { return c.addCleanIfAbsent(key, row, cfg.RowBytes(row)).(*V) },
+		Stats:          &c.Stats,
+		PinFlushedRows: c.pinCommittedGen,
+		CachedRowBytes: c.cachedRowBytes,
+		Put:            func(key K, row *V) { set(key, row, true) },
+		Insert:         func(key K, row *V) { set(key, row, false) },
+		Remove:         func(key K) { set(key, nil, true) },
+		CacheIfAbsent:  func(key K, row *V) *V { return c.addCleanIfAbsent(key, row, cfg.RowBytes(row)).(*V) },
 	}
 	t.Peek = func(key K) (*V, bool) {
 		row, ok := c.peek(key).(*V)

@@ -9,37 +9,37 @@ import (
 	"testing"
 )
 
-type record struct{ value int }
+type testRow struct{ value int }
 
-// fixture is a table on top of a map that stands in for SQLite. All keys fall into one shard, and
+// tableFixture is a table on top of a map that stands in for SQLite. All keys fall into one shard, and
 // every row has a size of one byte.
-type fixture struct {
-	*Table[int, record]
+type tableFixture struct {
+	*Table[int, testRow]
 	t *testing.T
 
 	mu         sync.Mutex
-	storedRows map[int]*record
+	fakeDBRows map[int]*testRow
 	loadCount  int
 	loadErr    error
 	duringLoad func() // runs after a load has read its version
 }
 
-// newFixture returns a table that keeps maxRows clean rows. Negative values are cold.
-func newFixture(t *testing.T, maxRows int) *fixture {
-	f := &fixture{t: t, storedRows: make(map[int]*record)}
-	f.Table = New(Config[int, record]{
+// newTableFixture returns a table that keeps maxRows clean rows. Negative values are cold.
+func newTableFixture(t *testing.T, maxRows int) *tableFixture {
+	f := &tableFixture{t: t, fakeDBRows: make(map[int]*testRow)}
+	f.Table = New(Config[int, testRow]{
 		Hash:     func(int) uint32 { return 0 },
-		RowBytes: func(*record) int { return 1 },
-		IsCold:   func(r *record) bool { return r.value < 0 },
+		RowBytes: func(*testRow) int { return 1 },
+		IsCold:   func(r *testRow) bool { return r.value < 0 },
 		Load:     f.load,
 		MaxRows:  maxRows * shardCount,
 	})
 	return f
 }
 
-func (f *fixture) load(_ context.Context, key int) (*record, error) {
+func (f *tableFixture) load(_ context.Context, key int) (*testRow, error) {
 	f.mu.Lock()
-	row, err, hook := f.storedRows[key], f.loadErr, f.duringLoad
+	row, err, hook := f.fakeDBRows[key], f.loadErr, f.duringLoad
 	f.loadCount++
 	f.mu.Unlock()
 	if hook != nil {
@@ -48,22 +48,22 @@ func (f *fixture) load(_ context.Context, key int) (*record, error) {
 	return row, err
 }
 
-func (f *fixture) flush() { f.write(f.TakeDirty(nil)) }
+func (f *tableFixture) flush() { f.commitChanges(f.TakeDirty(nil)) }
 
-func (f *fixture) write(changes []Change[int, record]) {
+func (f *tableFixture) commitChanges(changes []Change[int, testRow]) {
 	f.mu.Lock()
 	for _, c := range changes {
 		if c.Row == nil {
-			delete(f.storedRows, c.Key)
+			delete(f.fakeDBRows, c.Key)
 		} else {
-			f.storedRows[c.Key] = c.Row
+			f.fakeDBRows[c.Key] = c.Row
 		}
 	}
 	f.mu.Unlock()
 	f.MarkFlushed(changes)
 }
 
-func (f *fixture) get(key int) *record {
+func (f *tableFixture) get(key int) *testRow {
 	f.t.Helper()
 	row, err := f.Get(f.t.Context(), key)
 	if err != nil {
@@ -72,7 +72,7 @@ func (f *fixture) get(key int) *record {
 	return row
 }
 
-func (f *fixture) wantValue(key, value int) {
+func (f *tableFixture) wantValue(key, value int) {
 	f.t.Helper()
 	if got := f.get(key); got == nil || got.value != value {
 		f.t.Errorf("row %d is %v, want %d", key, got, value)
@@ -80,31 +80,31 @@ func (f *fixture) wantValue(key, value int) {
 }
 
 func TestLatestVersionSurvivesFlush(t *testing.T) {
-	f := newFixture(t, 1)
-	f.Put(1, &record{1})
-	f.Put(1, &record{2})
+	f := newTableFixture(t, 1)
+	f.Put(1, &testRow{1})
+	f.Put(1, &testRow{2})
 	f.wantValue(1, 2)
 	changes := f.TakeDirty(nil)
 	if len(changes) != 1 || changes[0].Row.value != 2 {
 		t.Errorf("changes are %+v, want only version 2", changes)
 	}
-	f.Put(1, &record{3})
+	f.Put(1, &testRow{3})
 	f.wantValue(1, 3)
-	f.write(changes)
+	f.commitChanges(changes)
 	for i := 2; i < 100; i++ { // would evict row 1 if it were clean
-		f.CacheIfAbsent(i, &record{i})
+		f.CacheIfAbsent(i, &testRow{i})
 	}
 	f.wantValue(1, 3)
 	f.flush()
-	if got := f.storedRows[1]; got.value != 3 {
+	if got := f.fakeDBRows[1]; got.value != 3 {
 		t.Errorf("the disk has version %d, want 3", got.value)
 	}
 }
 
 func TestEvictedRowsAreLoadedAgain(t *testing.T) {
-	f := newFixture(t, 10)
+	f := newTableFixture(t, 10)
 	for i := range 100 {
-		f.Put(i, &record{i})
+		f.Put(i, &testRow{i})
 	}
 	f.flush()
 	if n := f.Stats.Bytes(); n != 10 {
@@ -119,27 +119,27 @@ func TestEvictedRowsAreLoadedAgain(t *testing.T) {
 }
 
 func TestDeletedRowStaysDeleted(t *testing.T) {
-	f := newFixture(t, 1)
-	f.Put(1, &record{1})
+	f := newTableFixture(t, 1)
+	f.Put(1, &testRow{1})
 	f.flush()
 	f.Remove(1)
 	if got := f.get(1); got != nil {
 		t.Errorf("got %v before the flush", got)
 	}
 	f.flush()
-	if got := f.get(1); got != nil || len(f.storedRows) != 0 {
-		t.Errorf("got %v after the flush, and the disk has %v", got, f.storedRows)
+	if got := f.get(1); got != nil || len(f.fakeDBRows) != 0 {
+		t.Errorf("got %v after the flush, and the disk has %v", got, f.fakeDBRows)
 	}
 }
 
 func TestColdRowIsEvictedByItsFlush(t *testing.T) {
-	f := newFixture(t, 10)
+	f := newTableFixture(t, 10)
 	for i := range 5 {
-		f.Put(i, &record{i - 2})
+		f.Put(i, &testRow{i - 2})
 	}
 	changes := f.TakeDirty(nil)
-	f.Put(1, &record{-5}) // cold, but dirty again
-	f.write(changes)
+	f.Put(1, &testRow{-5}) // cold, but dirty again
+	f.commitChanges(changes)
 	for i := range 5 {
 		if _, inMemory := f.Peek(i); inMemory != (i != 0) {
 			t.Errorf("row %d in memory: %v", i, inMemory)
@@ -149,15 +149,15 @@ func TestColdRowIsEvictedByItsFlush(t *testing.T) {
 }
 
 func TestSlowReaderDoesNotRestoreOldVersion(t *testing.T) {
-	for _, latest := range []*record{{2}, nil} {
-		f := newFixture(t, 1)
-		f.storedRows[1] = &record{1}
+	for _, latest := range []*testRow{{2}, nil} {
+		f := newTableFixture(t, 1)
+		f.fakeDBRows[1] = &testRow{1}
 		f.duringLoad = func() { // the reader holds version 1
 			f.duringLoad = nil
 			f.Put(1, latest)
 			f.flush()
 			for i := 2; i < 50; i++ {
-				f.Put(i, &record{i})
+				f.Put(i, &testRow{i})
 			}
 			f.flush() // would evict row 1 without the reader's pin
 		}
@@ -167,7 +167,7 @@ func TestSlowReaderDoesNotRestoreOldVersion(t *testing.T) {
 			}
 		}
 		f.flush()
-		f.Put(90, &record{})
+		f.Put(90, &testRow{})
 		f.flush()
 		if n := f.Stats.Bytes(); n > 2 {
 			t.Errorf("%d rows are still in memory after the reader finished", n)
@@ -176,14 +176,14 @@ func TestSlowReaderDoesNotRestoreOldVersion(t *testing.T) {
 }
 
 func TestLoadErrorIsNotCached(t *testing.T) {
-	f := newFixture(t, 1)
-	f.storedRows[1], f.loadErr = &record{1}, errors.New("disk on fire")
+	f := newTableFixture(t, 1)
+	f.fakeDBRows[1], f.loadErr = &testRow{1}, errors.New("disk on fire")
 	if _, err := f.Get(t.Context(), 1); !errors.Is(err, f.loadErr) {
 		t.Errorf("got error %v", err)
 	}
 	f.loadErr = nil
 	f.wantValue(1, 1)
-	f.Put(2, &record{-1})
+	f.Put(2, &testRow{-1})
 	f.flush()
 	if _, inMemory := f.Peek(2); inMemory {
 		t.Error("a cold row was not evicted, so the failed load left a pin")
@@ -191,8 +191,8 @@ func TestLoadErrorIsNotCached(t *testing.T) {
 }
 
 func TestLookupsAreCounted(t *testing.T) {
-	f := newFixture(t, 10)
-	f.storedRows[1] = &record{1}
+	f := newTableFixture(t, 10)
+	f.fakeDBRows[1] = &testRow{1}
 	for range 3 {
 		f.wantValue(1, 1)
 	}
@@ -202,7 +202,7 @@ func TestLookupsAreCounted(t *testing.T) {
 }
 
 func TestConcurrentReadsAreMonotonic(t *testing.T) {
-	f := newFixture(t, 1)
+	f := newTableFixture(t, 1)
 	const keys, rounds = 20, 2000
 	ctx, stop := context.WithCancel(t.Context())
 	var wg sync.WaitGroup
@@ -225,7 +225,7 @@ func TestConcurrentReadsAreMonotonic(t *testing.T) {
 		})
 	}
 	for i := 1; i <= rounds; i++ {
-		f.Put(i%keys, &record{i})
+		f.Put(i%keys, &testRow{i})
 		if i%7 == 0 {
 			f.flush()
 		}
@@ -235,15 +235,15 @@ func TestConcurrentReadsAreMonotonic(t *testing.T) {
 }
 
 func TestSortedListsASnapshotInKeyOrder(t *testing.T) {
-	f := newFixture(t, 0)
-	sorted := Sorted(f.Table, cmp.Compare[int])
-	f.CacheIfAbsent(4, &record{4})
-	f.Insert(1, &record{1})
-	f.Put(3, &record{3})
-	f.Put(2, &record{2})
+	f := newTableFixture(t, 0)
+	sorted := WithSortedIndex(f.Table, cmp.Compare[int])
+	f.CacheIfAbsent(4, &testRow{4})
+	f.Insert(1, &testRow{1})
+	f.Put(3, &testRow{3})
+	f.Put(2, &testRow{2})
 	f.Remove(3)
 	rows := sorted.RowsFrom(2)
-	f.Put(5, &record{5})
+	f.Put(5, &testRow{5})
 	var got []int
 	for r := range rows {
 		got = append(got, r.value)

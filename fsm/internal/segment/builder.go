@@ -41,9 +41,9 @@ func IsPackable(j *job.Job) bool {
 		!slices.ContainsFunc(j.Attempts, func(a job.Attempt) bool { return a.HasLog })
 }
 
-// builder collects the jobs of one segment. The zero value is empty.
-type builder struct {
-	summary
+// segmentBuilder collects the jobs of one segment. The zero value is empty.
+type segmentBuilder struct {
+	segmentSummary
 	jobCount         int
 	encodedJobIndex  []byte // for each job how far its id is from the one before, and how long its document is
 	uncompressedDocs []byte
@@ -53,8 +53,8 @@ type builder struct {
 	encodedBuf       []byte
 }
 
-// summary is what the columns of a segment say of its jobs.
-type summary struct {
+// segmentSummary is what the columns of a segment say of its jobs.
+type segmentSummary struct {
 	firstID, lastID          job.ID
 	createdFrom, createdTo   job.Time
 	finishedFrom, finishedTo job.Time
@@ -86,7 +86,7 @@ func (n *nameSet) columnValue() any {
 
 // add takes a job whose id is higher than those before; false means that its document is
 // too large.
-func (b *builder) add(j *job.Job) (bool, error) {
+func (b *segmentBuilder) add(j *job.Job) (bool, error) {
 	was := len(b.uncompressedDocs)
 	docs, err := j.MarshalMsg(b.uncompressedDocs)
 	if err != nil {
@@ -101,15 +101,15 @@ func (b *builder) add(j *job.Job) (bool, error) {
 }
 
 // addDoc takes a job that was encoded before.
-func (b *builder) addDoc(j *job.Job, doc []byte) {
+func (b *segmentBuilder) addDoc(j *job.Job, doc []byte) {
 	b.uncompressedDocs = append(b.uncompressedDocs, doc...)
 	b.indexJob(j, len(doc))
 }
 
 // indexJob appends a job to the index, and to what the columns say.
-func (b *builder) indexJob(j *job.Job, size int) {
+func (b *segmentBuilder) indexJob(j *job.Job, size int) {
 	if b.jobCount == 0 {
-		b.summary = summary{
+		b.segmentSummary = segmentSummary{
 			firstID: j.ID, lastID: j.ID, createdFrom: j.CreatedAt, createdTo: j.CreatedAt,
 			finishedFrom: j.FinishedAt, finishedTo: j.FinishedAt,
 			queues: nameSet{names: b.queues.names[:0]}, types: nameSet{names: b.types.names[:0]},
@@ -135,7 +135,7 @@ func (b *builder) indexJob(j *job.Job, size int) {
 }
 
 // lastBlockEnd is where the last full fold ends.
-func (b *builder) lastBlockEnd() int {
+func (b *segmentBuilder) lastBlockEnd() int {
 	if len(b.blockEndOffsets) == 0 {
 		return 0
 	}
@@ -144,7 +144,7 @@ func (b *builder) lastBlockEnd() int {
 
 // encode returns the document of the row, valid until the next call: how many jobs there
 // are and the index, and then the folds of their documents.
-func (b *builder) encode() ([]byte, error) {
+func (b *segmentBuilder) encode() ([]byte, error) {
 	b.headerBuf = binary.AppendUvarint(b.headerBuf[:0], uint64(b.jobCount)) //nolint:gosec // a count
 	b.headerBuf = append(b.headerBuf, b.encodedJobIndex...)
 	b.encodedBuf = b.encodedBuf[:0]
@@ -165,7 +165,7 @@ func (b *builder) encode() ([]byte, error) {
 }
 
 // appendCompressedBlock appends a fold to the document, with its length in front.
-func (b *builder) appendCompressedBlock(plain []byte) (err error) {
+func (b *segmentBuilder) appendCompressedBlock(plain []byte) (err error) {
 	at := len(b.encodedBuf)
 	b.encodedBuf, err = minlz.AppendEncoded(append(b.encodedBuf, make([]byte, blockHeaderBytes)...), plain, minlz.LevelFastest)
 	if err == nil {
@@ -178,7 +178,7 @@ func (b *builder) appendCompressedBlock(plain []byte) (err error) {
 const segmentColumnCount = 10
 
 // summaryColumnValues are those of the row, without the document.
-func (b *builder) summaryColumnValues() [segmentColumnCount]driver.Value {
+func (b *segmentBuilder) summaryColumnValues() [segmentColumnCount]driver.Value {
 	return [segmentColumnCount]driver.Value{
 		int64(b.firstID), int64(b.lastID), int64(b.createdFrom), int64(b.createdTo), int64(b.finishedFrom), int64(b.finishedTo),
 		record.NullIfZero(int64(b.earliestExpiry)), b.queues.columnValue(), b.types.columnValue(), nil,
@@ -186,6 +186,6 @@ func (b *builder) summaryColumnValues() [segmentColumnCount]driver.Value {
 }
 
 // reset empties the segment, and keeps its room.
-func (b *builder) reset() {
+func (b *segmentBuilder) reset() {
 	b.jobCount, b.encodedJobIndex, b.uncompressedDocs, b.blockEndOffsets, b.searchTermHashes = 0, b.encodedJobIndex[:0], b.uncompressedDocs[:0], b.blockEndOffsets[:0], b.searchTermHashes[:0]
 }

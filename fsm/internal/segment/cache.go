@@ -13,9 +13,9 @@ const maxCachedBlocks = 64
 
 // blockCache has the folds that were read last.
 type blockCache struct {
-	mu         sync.Mutex
-	clearCount uint64        // lets put detect blocks that were read before a clear
-	blocks     [][]PackedJob // the jobs of each, the newest last
+	mu          sync.Mutex
+	clearCount  uint64        // lets put detect blocks that were read before a clear
+	jobsByBlock [][]PackedJob // the jobs of each, the newest last
 }
 
 // clear forgets all, when segments were written anew.
@@ -23,15 +23,15 @@ func (c *blockCache) clear() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.clearCount++
-	clear(c.blocks)
-	c.blocks = c.blocks[:0]
+	clear(c.jobsByBlock)
+	c.jobsByBlock = c.jobsByBlock[:0]
 }
 
-// find returns a job of any fold that is here, or nil and what put wants to know.
-func (c *blockCache) find(id job.ID) (p *PackedJob, epoch uint64) {
+// findJob returns a job of any fold that is here, or nil and what put wants to know.
+func (c *blockCache) findJob(id job.ID) (p *PackedJob, epoch uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for _, jobs := range c.blocks {
+	for _, jobs := range c.jobsByBlock {
 		if id < jobs[0].ID || id > jobs[len(jobs)-1].ID {
 			continue
 		}
@@ -50,8 +50,8 @@ func (c *blockCache) put(jobs []PackedJob, epoch uint64) {
 	if epoch != c.clearCount {
 		return
 	}
-	if len(c.blocks) == maxCachedBlocks {
-		c.blocks = slices.Delete(c.blocks, 0, 1)
+	if len(c.jobsByBlock) == maxCachedBlocks {
+		c.jobsByBlock = slices.Delete(c.jobsByBlock, 0, 1)
 	}
-	c.blocks = append(c.blocks, jobs)
+	c.jobsByBlock = append(c.jobsByBlock, jobs)
 }

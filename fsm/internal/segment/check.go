@@ -18,9 +18,9 @@ func Check(ctx context.Context, q database.Queryer, version int, f func(*job.Job
 	}
 	var block job.ID
 	seen := make(map[job.ID]bool) // of the block
-	var rebuilt builder           // as the jobs would be written now
+	var rebuilt segmentBuilder    // as the jobs would be written now
 	last := "NULL"
-	if version >= schema.VersionPolicies {
+	if version >= schema.VersionTypesBatchesLimits {
 		last = "words"
 	}
 	return database.ForEachRow(ctx, q, "SELECT id, last, created_from, created_to, finished_from, finished_to, due, queues, types, doc, "+last+" FROM segments ORDER BY id", func(r database.Row) error {

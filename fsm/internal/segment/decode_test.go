@@ -11,7 +11,7 @@ import (
 
 // FuzzDecodeSegment reads segments that somebody else has made.
 func FuzzDecodeSegment(f *testing.F) {
-	var s builder
+	var s segmentBuilder
 	for i := range 3 {
 		if _, err := s.add(&job.Job{ID: job.ID(10 + 7*i), Spec: new(job.Spec), State: job.Completed}); err != nil {
 			f.Fatal(err)

@@ -8,7 +8,7 @@ import (
 
 func TestQueryPlans(t *testing.T) {
 	t.Parallel()
-	plantest.Check(t, []plantest.Query{
+	plantest.CheckQueryPlans(t, []plantest.Query{
 		{Name: "the segments that may have a job", SQL: sqlFindSegments},
 		{Name: "segments to look at, newest first", SQL: sqlSegmentsDescending + " AND created_from < ? AND types = ? AND instr(words, ?) > 0 ORDER BY id DESC"},
 		{Name: "segments to look at, oldest first", SQL: sqlSegmentsAscending + " ORDER BY id"},

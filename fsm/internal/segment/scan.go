@@ -46,7 +46,7 @@ type Scan struct {
 // jobs between its rows. f returns the ID of a row, and a function that visits the row and reports
 // whether to continue.
 func (s *Scan) MergeWithRows(ctx context.Context, query string, args []any, f func(database.Row) (job.ID, func() (bool, error), error)) error {
-	err := database.SelectRows(ctx, s.DB, query, args, func(r database.Row) (bool, error) {
+	err := database.QueryRows(ctx, s.DB, query, args, func(r database.Row) (bool, error) {
 		id, visit, err := f(r)
 		if err == nil {
 			err = s.visitPackedBefore(ctx, id)
@@ -103,7 +103,7 @@ func (s *Scan) LoadNextRange(ctx context.Context) error {
 			query = strings.Replace(query, "INDEXED BY segments_brief ", "", 1)
 		}
 		found := job.ID(-1)
-		err := database.SelectRows(ctx, s.DB, query+s.SegmentWhereSQL+order, slices.Concat(args, s.SegmentWhereArgs), func(r database.Row) (bool, error) {
+		err := database.QueryRows(ctx, s.DB, query+s.SegmentWhereSQL+order, slices.Concat(args, s.SegmentWhereArgs), func(r database.Row) (bool, error) {
 			var id job.ID
 			var newest job.Time
 			err := r.Scan(&id, &newest)
@@ -118,7 +118,7 @@ func (s *Scan) LoadNextRange(ctx context.Context) error {
 		}
 		block := RangeStart(found)
 		end := block + 1<<idRangeBits
-		err = database.SelectRows(ctx, s.DB, sqlSegmentsInRange+s.SegmentWhereSQL, slices.Concat([]any{int64(block), int64(end)}, s.SegmentWhereArgs), func(r database.Row) (bool, error) {
+		err = database.QueryRows(ctx, s.DB, sqlSegmentsInRange+s.SegmentWhereSQL, slices.Concat([]any{int64(block), int64(end)}, s.SegmentWhereArgs), func(r database.Row) (bool, error) {
 			var id job.ID
 			var doc []byte
 			if err := r.Scan(&id, &doc); err != nil {
@@ -148,7 +148,7 @@ func (s *Scan) LoadNextRange(ctx context.Context) error {
 
 // FilterSQL returns the part of a filter that the columns of a segment can decide, as SQL.
 func FilterSQL(f *model.Filter, version int) (where string, args []any) {
-	if version >= schema.VersionPolicies {
+	if version >= schema.VersionTypesBatchesLimits {
 		where, args = termConditions(f)
 	}
 	cond := func(on bool, text string, values ...any) {
@@ -169,7 +169,7 @@ func FilterSQL(f *model.Filter, version int) (where string, args []any) {
 	cond(f.FinishedAfter != 0, "finished_to >= ?", int64(f.FinishedAfter))
 	cond(f.FinishedBefore != 0, "finished_from < ?", int64(f.FinishedBefore))
 	cond(f.Namespace != "", "(queues IS NULL OR instr(queues, ?) > 0)", "|"+string(job.KeyOf(f.Namespace, "")))
-	addNameCondition("queues", record.KeyStrings(job.KeysOf(f.Namespace, f.Queues)))
+	addNameCondition("queues", record.KeysToStrings(job.KeysOf(f.Namespace, f.Queues)))
 	addNameCondition("types", f.Types)
 	return where, args
 }

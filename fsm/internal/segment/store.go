@@ -61,18 +61,18 @@ func DeleteJobRows(tx *database.Tx, ids []job.ID) (n int, err error) {
 	return n, err
 }
 
-// Add adds a job to the open segment. IDs must ascend within one range. It returns false if the job
+// AddJob adds a job to the open segment. IDs must ascend within one range. It returns false if the job
 // is too large and must be stored as a row.
-func (s *Store) Add(tx *database.Tx, j *job.Job) (bool, error) {
+func (s *Store) AddJob(tx *database.Tx, j *job.Job) (bool, error) {
 	if err := s.writeSegmentIfFull(tx); err != nil {
 		return false, err
 	}
-	return s.pendingSegment.add(j)
+	return s.openSegmentBuilder.add(j)
 }
 
 // writeSegmentIfFull writes the open segment if it is full.
 func (s *Store) writeSegmentIfFull(tx *database.Tx) error {
-	if len(s.pendingSegment.uncompressedDocs) < maxSegmentBytes {
+	if len(s.openSegmentBuilder.uncompressedDocs) < maxSegmentBytes {
 		return nil
 	}
 	return s.WriteOpenSegment(tx)
@@ -80,7 +80,7 @@ func (s *Store) writeSegmentIfFull(tx *database.Tx) error {
 
 // WriteOpenSegment writes the open segment.
 func (s *Store) WriteOpenSegment(tx *database.Tx) error {
-	g := &s.pendingSegment
+	g := &s.openSegmentBuilder
 	if g.jobCount == 0 {
 		return nil
 	}
@@ -91,14 +91,14 @@ func (s *Store) WriteOpenSegment(tx *database.Tx) error {
 	}
 	columns := g.summaryColumnValues()
 	columns[segmentColumnCount-1] = doc
-	if tx.SchemaVersion >= schema.VersionPolicies {
+	if tx.SchemaVersion >= schema.VersionTypesBatchesLimits {
 		return tx.Exec(sqlPutSegmentWithTerms, append(columns[:], g.searchTermHashes.columnValue())...)
 	}
 	return tx.Exec(sqlPutSegment, columns[:]...)
 }
 
-// Delete removes jobs from their segments. ids must be sorted and belong to one ID range.
-func (s *Store) Delete(tx *database.Tx, ids []job.ID) error {
+// DeleteJobs removes jobs from their segments. ids must be sorted and belong to one ID range.
+func (s *Store) DeleteJobs(tx *database.Tx, ids []job.ID) error {
 	isDeleted := func(p PackedJob) bool {
 		_, found := slices.BinarySearch(ids, p.ID)
 		return found
@@ -145,7 +145,7 @@ func (s *Store) rewriteSegments(tx *database.Tx, old, jobs []PackedJob) error {
 			return err
 		}
 		doc, _ := p.Doc() // as for the job
-		s.pendingSegment.addDoc(j, doc)
+		s.openSegmentBuilder.addDoc(j, doc)
 	}
 	return s.WriteOpenSegment(tx)
 }
@@ -207,10 +207,10 @@ func (s *Store) compactRange(tx *database.Tx, block job.ID) error {
 //
 // CachedJob and Read are safe for concurrent use. Only the flusher calls the other methods.
 type Store struct {
-	cache          blockCache
-	pendingSegment builder        // the open segment
-	cacheIsStale   bool           // the current transaction has replaced a segment
-	compactionDebt map[job.ID]int // by ID range: how much there is to compact, since startup
+	cache              blockCache
+	openSegmentBuilder segmentBuilder // the open segment
+	cacheIsStale       bool           // the current transaction has replaced a segment
+	compactionDebt     map[job.ID]int // by ID range: how much there is to compact, since startup
 }
 
 // AfterCommit must be called after each commit. It drops cached blocks that may be out of date.
@@ -223,11 +223,11 @@ func (s *Store) AfterCommit() {
 
 // CachedJob returns a job from the blocks that were read recently. If the job is not among them, it
 // returns nil and the epoch to pass to Read.
-func (s *Store) CachedJob(id job.ID) (p *PackedJob, epoch uint64) { return s.cache.find(id) }
+func (s *Store) CachedJob(id job.ID) (p *PackedJob, epoch uint64) { return s.cache.findJob(id) }
 
 // Read returns a job from its segment, or nil if it is in none. epoch comes from CachedJob.
 func (s *Store) Read(ctx context.Context, db *database.DB, id job.ID, epoch uint64) (j *job.Job, err error) {
-	err = db.Lookup(ctx, sqlFindSegments, []any{int64(RangeStart(id)), int64(id), int64(id)}, func(r database.Row) (bool, error) {
+	err = db.LookupRows(ctx, sqlFindSegments, []any{int64(RangeStart(id)), int64(id), int64(id)}, func(r database.Row) (bool, error) {
 		var first job.ID
 		var doc sql.RawBytes
 		if err := r.Scan(&first, &doc); err != nil {

@@ -65,7 +65,7 @@ func newBatchTable(s *Set, k *Spec, m *tableEnv) stateTable {
 // load counts the batches that there are.
 func (t *BatchTable) load(ctx context.Context, st *database.DB) error {
 	query := fmt.Sprintf("SELECT doc FROM batches WHERE state IN (%d, %d, %d, %d)", job.BatchOpen, job.BatchRunning, job.BatchCancelling, job.BatchFailed)
-	err := st.EachRow(ctx, query, func(x database.Row) error {
+	err := st.ForEachRow(ctx, query, func(x database.Row) error {
 		doc, err := x.ScanDoc()
 		if err != nil {
 			return err
@@ -79,7 +79,7 @@ func (t *BatchTable) load(ctx context.Context, st *database.DB) error {
 	if err != nil {
 		return err
 	}
-	return st.EachRow(ctx, "SELECT state, count(*) FROM batches GROUP BY state", func(x database.Row) error {
+	return st.ForEachRow(ctx, "SELECT state, count(*) FROM batches GROUP BY state", func(x database.Row) error {
 		var state job.BatchState
 		var n int64
 		err := x.Scan(&state, &n)

@@ -58,17 +58,17 @@ func newTickTable(s *Set, k *Spec, m *tableEnv) stateTable {
 
 func newAgentTable(s *Set, k *Spec, m *tableEnv) stateTable {
 	rows := newResidentTable(&s.Agents.Table, k, m, agentSize)
-	s.Agents = rowcache.Sorted(s.Agents.Table, job.Key.Compare)
+	s.Agents = rowcache.WithSortedIndex(s.Agents.Table, job.Key.Compare)
 	return rows
 }
 
 func newScheduleTable(s *Set, k *Spec, m *tableEnv) stateTable {
 	rows := newResidentTable(&s.Schedules.Table, k, m, scheduleSize)
-	s.Schedules = rowcache.Sorted(s.Schedules.Table, job.Key.Compare)
+	s.Schedules = rowcache.WithSortedIndex(s.Schedules.Table, job.Key.Compare)
 	return rows
 }
 
-func attachQueueTable(s *Set, k *Spec, _ *tableEnv) stateTable {
+func newQueueTableInSet(s *Set, k *Spec, _ *tableEnv) stateTable {
 	s.Queues = newQueueTable(k)
 	return s.Queues
 }

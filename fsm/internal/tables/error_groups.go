@@ -39,9 +39,9 @@ func (t *ErrorGroupTable) load(ctx context.Context, st *database.DB) error {
 	return err
 }
 
-// Assign sets the group of a dead letter that is not stored yet. When there are many groups it
+// AssignGroupToJob sets the group of a dead letter that is not stored yet. When there are many groups it
 // ignores pattern, and at MaxErrorGroups it creates no new ones.
-func (t *ErrorGroupTable) Assign(j *job.Job, pattern string) {
+func (t *ErrorGroupTable) AssignGroupToJob(j *job.Job, pattern string) {
 	kind := ""
 	if j.Error != nil {
 		kind = j.Error.Kind
@@ -58,8 +58,8 @@ func (t *ErrorGroupTable) Assign(j *job.Job, pattern string) {
 	}
 }
 
-// Update adjusts the groups for a job that changed from old to next. Either may be nil.
-func (t *ErrorGroupTable) Update(old, next *job.Job, now job.Time) {
+// UpdateForJobChange adjusts the groups for a job that changed from old to next. Either may be nil.
+func (t *ErrorGroupTable) UpdateForJobChange(old, next *job.Job, now job.Time) {
 	if old != nil && old.ErrorGroup != "" {
 		key := record.ErrorGroupKey(old.QueueKey(), old.ErrorGroup)
 		if row, _ := t.Peek(key); row != nil && row.Count > 1 {

@@ -20,18 +20,18 @@ func insertJobsSQL(columns []string, rows int) string {
 
 // jobWriter inserts job rows, several with each statement.
 type jobWriter struct {
-	schemaVersion                   int // of the schema that the statements were prepared for
-	allColumnsBuf, commonColumnsBuf jobInsertBuffer
-	scratchRow                      []driver.NamedValue // scratch space for record.BindJobColumns
+	schemaVersion                             int // of the schema that the statements were prepared for
+	allColumnsInserter, commonColumnsInserter jobInsertBuffer
+	scratchRow                                []driver.NamedValue // scratch space for record.BindJobColumns
 }
 
 // jobInsertBuffer is for rows of the same columns: all of them, or those that every job has. SQLite
 // takes as long to bind a NULL as a number.
 type jobInsertBuffer struct {
-	insertOne, insertMany *database.Statement
-	columnIndexes         []int // what the statement has of those of record.BindJobColumns; nil for all
-	bufferedRowCount      int
-	docBuffers            [jobsPerInsert][]byte // buffers, used again
+	insertOneStmt, insertManyStmt *database.Statement
+	columnIndexes                 []int // what the statement has of those of record.BindJobColumns; nil for all
+	bufferedRowCount              int
+	docBuffers                    [jobsPerInsert][]byte // buffers, used again
 }
 
 // prepareStatements prepares the statements, unless the schema is the same as in the previous flush.
@@ -39,31 +39,31 @@ func (w *jobWriter) prepareStatements(tx *database.Tx) error {
 	if w.schemaVersion == tx.SchemaVersion {
 		return nil
 	}
-	all := strings.Split(record.JobColumns(tx.SchemaVersion), ", ")
+	all := strings.Split(record.JobColumnsSQL(tx.SchemaVersion), ", ")
 	plain := make([]string, len(commonColumnIndexes))
 	for i, column := range commonColumnIndexes {
 		plain[i] = all[column]
 	}
-	w.schemaVersion, w.scratchRow, w.commonColumnsBuf.columnIndexes = tx.SchemaVersion, make([]driver.NamedValue, len(all)), commonColumnIndexes
-	if err := w.allColumnsBuf.prepare(tx, all); err != nil {
+	w.schemaVersion, w.scratchRow, w.commonColumnsInserter.columnIndexes = tx.SchemaVersion, make([]driver.NamedValue, len(all)), commonColumnIndexes
+	if err := w.allColumnsInserter.prepare(tx, all); err != nil {
 		return err
 	}
-	return w.commonColumnsBuf.prepare(tx, plain)
+	return w.commonColumnsInserter.prepare(tx, plain)
 }
 
 func (b *jobInsertBuffer) prepare(tx *database.Tx, columns []string) (err error) {
-	if b.insertOne, err = tx.Prepare(insertJobsSQL(columns, 1)); err != nil {
+	if b.insertOneStmt, err = tx.Prepare(insertJobsSQL(columns, 1)); err != nil {
 		return err
 	}
-	b.insertMany, err = tx.Prepare(insertJobsSQL(columns, jobsPerInsert))
+	b.insertManyStmt, err = tx.Prepare(insertJobsSQL(columns, jobsPerInsert))
 	return err
 }
 
 func (w *jobWriter) put(j *job.Job) error {
 	record.BindJobColumns(w.scratchRow, j, nil)
-	b := &w.allColumnsBuf
+	b := &w.allColumnsInserter
 	if hasOnlyCommonColumns(w.scratchRow) {
-		b = &w.commonColumnsBuf
+		b = &w.commonColumnsInserter
 	}
 	doc, err := j.MarshalMsg(b.docBuffers[b.bufferedRowCount][:0])
 	if err != nil {
@@ -87,8 +87,8 @@ func hasOnlyCommonColumns(row []driver.NamedValue) bool {
 
 // put adds a row, and writes those that there are when they are enough.
 func (b *jobInsertBuffer) put(row []driver.NamedValue) error {
-	width := len(b.insertOne.Args)
-	for i, to := 0, b.insertMany.Args[b.bufferedRowCount*width:][:width]; i < width; i++ {
+	width := len(b.insertOneStmt.Args)
+	for i, to := 0, b.insertManyStmt.Args[b.bufferedRowCount*width:][:width]; i < width; i++ {
 		from := i
 		if b.columnIndexes != nil {
 			from = b.columnIndexes[i]
@@ -99,24 +99,24 @@ func (b *jobInsertBuffer) put(row []driver.NamedValue) error {
 		return nil
 	}
 	b.bufferedRowCount = 0
-	return b.insertMany.Exec()
+	return b.insertManyStmt.Exec()
 }
 
 // insertBufferedRows writes what is left.
 func (w *jobWriter) insertBufferedRows() error {
-	if err := w.allColumnsBuf.insertBufferedRows(); err != nil {
+	if err := w.allColumnsInserter.insertBufferedRows(); err != nil {
 		return err
 	}
-	return w.commonColumnsBuf.insertBufferedRows()
+	return w.commonColumnsInserter.insertBufferedRows()
 }
 
 func (b *jobInsertBuffer) insertBufferedRows() error {
-	width := len(b.insertOne.Args)
+	width := len(b.insertOneStmt.Args)
 	for i := range b.bufferedRowCount {
-		for k, from := range b.insertMany.Args[i*width:][:width] {
-			b.insertOne.Args[k].Value = from.Value
+		for k, from := range b.insertManyStmt.Args[i*width:][:width] {
+			b.insertOneStmt.Args[k].Value = from.Value
 		}
-		if err := b.insertOne.Exec(); err != nil {
+		if err := b.insertOneStmt.Exec(); err != nil {
 			return err
 		}
 	}

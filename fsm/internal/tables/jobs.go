@@ -62,10 +62,10 @@ func (t *JobTable) ReadStored(ctx context.Context, id job.ID) (*job.Job, error) 
 	return j, nil
 }
 
-// RowSize returns the size of a job in memory or else of its row, without loading it. It returns 0
+// JobBytesWithoutLoading returns the size of a job in memory or else of its row, without loading it. It returns 0
 // for a job that has neither, and after a read error, which apply will report.
-func (t *JobTable) RowSize(id job.ID) int {
-	if n, ok := t.SizeOf(id); ok {
+func (t *JobTable) JobBytesWithoutLoading(id job.ID) int {
+	if n, ok := t.CachedRowBytes(id); ok {
 		return n
 	}
 	var n int
@@ -136,7 +136,7 @@ func (t *JobTable) writeRange(tx *database.Tx, changes []jobChange, pack bool) e
 		if hasSegments && t.completedBeforeFlush(c.Row) {
 			t.staleInSegmentIDs = append(t.staleInSegmentIDs, c.Key) // a segment may have an older version
 		} else if pack && segment.IsPackable(c.Row) {
-			packed, err := t.segments.Add(tx, c.Row)
+			packed, err := t.segments.AddJob(tx, c.Row)
 			if err != nil {
 				return err
 			}
@@ -165,7 +165,7 @@ func (t *JobTable) writeRange(tx *database.Tx, changes []jobChange, pack bool) e
 	if err := t.segments.WriteOpenSegment(tx); err != nil || len(t.staleInSegmentIDs) == 0 {
 		return err
 	}
-	return t.segments.Delete(tx, t.staleInSegmentIDs)
+	return t.segments.DeleteJobs(tx, t.staleInSegmentIDs)
 }
 
 // completedBeforeFlush reports whether a job had completed before this flush. It changes again if its

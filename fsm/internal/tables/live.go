@@ -10,11 +10,11 @@ import (
 	"github.com/orrery-io/orrery/fsm/database"
 )
 
-// Live points to the database and the tables that are in use. The state machine owns it and shares
+// LiveState points to the database and the tables that are in use. The state machine owns it and shares
 // it with the components that read.
 //
 // The lock order is the machine's flush lock, SwapMu, ApplyMu.
-type Live struct {
+type LiveState struct {
 	// SwapMu is held for writing while a snapshot replaces DB and Tables, or a migration changes
 	// the schema. Readers hold it for reading, and must not acquire it twice.
 	SwapMu sync.RWMutex
@@ -34,11 +34,11 @@ type Live struct {
 }
 
 // SchemaVersion returns the version of the schema.
-func (l *Live) SchemaVersion() int { return int(l.CurrentSchemaVersion.Load()) }
+func (l *LiveState) SchemaVersion() int { return int(l.CurrentSchemaVersion.Load()) }
 
 // HandleReadError returns the error to report for a failed read, which is job.ErrClosed after the state
 // machine has been closed. It passes damage to OnDamage.
-func (l *Live) HandleReadError(err error) error {
+func (l *LiveState) HandleReadError(err error) error {
 	if errors.Is(l.MachineErr(), job.ErrClosed) {
 		return job.ErrClosed
 	}
@@ -50,7 +50,7 @@ func (l *Live) HandleReadError(err error) error {
 
 // QueryRows calls f for each row of a query until f returns false. It holds SwapMu, so f must not
 // call the state machine.
-func (l *Live) QueryRows(ctx context.Context, query string, args []any, f func(database.Row) (bool, error)) error {
+func (l *LiveState) QueryRows(ctx context.Context, query string, args []any, f func(database.Row) (bool, error)) error {
 	l.SwapMu.RLock()
 	defer l.SwapMu.RUnlock()
 	if err := l.DB.QueryRows(ctx, query, args, f); err != nil {
@@ -60,7 +60,7 @@ func (l *Live) QueryRows(ctx context.Context, query string, args []any, f func(d
 }
 
 // Job returns the latest version of a job, or job.ErrJobNotFound.
-func (l *Live) Job(ctx context.Context, id job.ID) (*job.Job, error) {
+func (l *LiveState) Job(ctx context.Context, id job.ID) (*job.Job, error) {
 	l.SwapMu.RLock()
 	defer l.SwapMu.RUnlock()
 	j, err := l.Tables.Jobs.Get(ctx, id)

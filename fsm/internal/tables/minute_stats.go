@@ -27,7 +27,7 @@ func (m *MinuteHistory) recordJobChange(old, next *job.Job, now job.Time) {
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	at := m.bucket(next.Namespace, now)
+	at := m.currentMinuteStats(next.Namespace, now)
 	if old == nil {
 		at.Submitted++
 	}
@@ -45,8 +45,8 @@ func (m *MinuteHistory) recordJobChange(old, next *job.Job, now job.Time) {
 	}
 }
 
-// bucket returns the minute that it is.
-func (m *MinuteHistory) bucket(namespace string, now job.Time) *record.MinuteStats {
+// currentMinuteStats returns the minute that it is.
+func (m *MinuteHistory) currentMinuteStats(namespace string, now job.Time) *record.MinuteStats {
 	start := now - now%job.Time(job.Minute)
 	ring := m.byNamespace[namespace]
 	if ring == nil {

@@ -18,10 +18,10 @@ func TestMinuteStats(t *testing.T) {
 	m.recordJobChange(submitted, started, start+30)
 	m.recordJobChange(started, running, start+40)
 	m.recordJobChange(running, &job.Job{State: job.Completed, Fence: 7}, start+job.Time(60*job.Second))
-	if at := *m.bucket("", start+59_999); at != (record.MinuteStats{Start: start, Submitted: 1, StartedAttempts: 1, TotalWait: 30, MaxWait: 30}) {
+	if at := *m.currentMinuteStats("", start+59_999); at != (record.MinuteStats{Start: start, Submitted: 1, StartedAttempts: 1, TotalWait: 30, MaxWait: 30}) {
 		t.Errorf("the first minute has %+v", at)
 	}
-	if at := *m.bucket("", start+60_000); at != (record.MinuteStats{Start: start + 60_000, Completed: 1}) {
+	if at := *m.currentMinuteStats("", start+60_000); at != (record.MinuteStats{Start: start + 60_000, Completed: 1}) {
 		t.Errorf("the second minute has %+v", at)
 	}
 	// An hour later the place of a minute is another one's, and who was idle meanwhile is forgotten.
@@ -30,7 +30,7 @@ func TestMinuteStats(t *testing.T) {
 	if len(m.byNamespace) != 1 {
 		t.Errorf("%d namespaces are remembered", len(m.byNamespace))
 	}
-	if at := *m.bucket("", later); at != (record.MinuteStats{Start: later}) {
+	if at := *m.currentMinuteStats("", later); at != (record.MinuteStats{Start: later}) {
 		t.Errorf("after an hour there is %+v", at)
 	}
 }

@@ -8,7 +8,7 @@ import (
 
 func TestQueryPlans(t *testing.T) {
 	t.Parallel()
-	plantest.Check(t, []plantest.Query{
+	plantest.CheckQueryPlans(t, []plantest.Query{
 		{Name: "a job by id", SQL: sqlGetJob},
 		{Name: "an idempotency key", SQL: sqlGetKey},
 		{Name: "the head of a log", SQL: sqlGetLogHead},
@@ -16,7 +16,7 @@ func TestQueryPlans(t *testing.T) {
 		{Name: "a batch by id", SQL: sqlGetBatch},
 		{Name: "a run by id", SQL: sqlGetRun},
 		{Name: "an item of a run", SQL: sqlGetRunItem},
-		{Name: "delete of the head of a log", SQL: tableNamed(t, "log_heads").deleteSQL()},
-		{Name: "delete of an entry of a history", SQL: tableNamed(t, "ticks").deleteSQL()},
+		{Name: "delete of the head of a log", SQL: tableSpecNamed(t, "log_heads").deleteSQL()},
+		{Name: "delete of an entry of a history", SQL: tableSpecNamed(t, "ticks").deleteSQL()},
 	})
 }

@@ -57,7 +57,7 @@ func (t *QueueTable) rowForUpdate(key job.Key) *queueRow {
 	q := t.lastEditedRow
 	if q == nil || q.key != key {
 		if q = t.byKey[key]; q == nil {
-			q = t.add(record.QueueInfo{Queue: EmptyQueue(key)})
+			q = t.addRow(record.QueueInfo{Queue: EmptyQueue(key)})
 		}
 		t.lastEditedRow = q
 	}
@@ -97,7 +97,7 @@ func (t *QueueTable) IsPaused(key job.Key) bool {
 	return q != nil && q.settings.Load().Paused
 }
 
-func (t *QueueTable) add(x record.QueueInfo) *queueRow {
+func (t *QueueTable) addRow(x record.QueueInfo) *queueRow {
 	q := &queueRow{key: x.Key()}
 	q.settings.Store(&x.Queue)
 	q.removed.Store(x.Removed)
@@ -119,7 +119,7 @@ func (q *queueRow) snapshot() record.QueueInfo {
 }
 
 func (t *QueueTable) load(ctx context.Context, s *database.DB) error {
-	return loadDocs(ctx, s, t.Spec, func(_ job.Key, q *record.QueueInfo) { t.add(*q) })
+	return loadDocs(ctx, s, t.Spec, func(_ job.Key, q *record.QueueInfo) { t.addRow(*q) })
 }
 
 // takeDirty takes what is dirty for a flush. The caller excludes apply.
@@ -145,7 +145,7 @@ func (t *QueueTable) write(tx *database.Tx) error {
 }
 
 func (t *QueueTable) dirtyBytes() int      { return 300 * len(t.dirtyRows) }
-func (t *QueueTable) residentBytes() int64 { return queueRowSize * int64(t.count()) }
+func (t *QueueTable) residentBytes() int64 { return queueRowSize * int64(t.rowCount()) }
 func (t *QueueTable) flushingCount() int   { return len(t.flushingChanges) }
 func (t *QueueTable) markFlushed()         {}
 func (t *QueueTable) releaseFlushed()      { clear(t.flushingChanges) }
@@ -173,8 +173,8 @@ func (t *QueueTable) All() []record.QueueInfo {
 	return list
 }
 
-// count returns how many queues there are.
-func (t *QueueTable) count() int {
+// rowCount returns how many queues there are.
+func (t *QueueTable) rowCount() int {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
 	return len(t.byKey)
@@ -201,9 +201,9 @@ func (t *QueueTable) UpdateJobCounts(old, next *job.Job) {
 // queueRowSize is about what a queue keeps in memory.
 const queueRowSize = 400
 
-// Ensure returns a queue's pause and retention, creating or reviving the queue if necessary. Only
+// EnsureQueue returns a queue's pause and retention, creating or reviving the queue if necessary. Only
 // apply calls it.
-func (t *QueueTable) Ensure(key job.Key) *job.Queue {
+func (t *QueueTable) EnsureQueue(key job.Key) *job.Queue {
 	q := t.rowForUpdate(key)
 	q.removed.Store(false)
 	return q.settings.Load()
@@ -212,8 +212,8 @@ func (t *QueueTable) Ensure(key job.Key) *job.Queue {
 // Put replaces the pause and retention of a queue. Only apply calls it, after Ensure.
 func (t *QueueTable) Put(key job.Key, info *job.Queue) { t.rowForUpdate(key).settings.Store(info) }
 
-// EachCount calls f with the job counts of every queue. Apply must be stopped.
-func (t *QueueTable) EachCount(f func(job.Key, *[10]atomic.Int64)) {
+// EachQueueJobCounts calls f with the job counts of every queue. Apply must be stopped.
+func (t *QueueTable) EachQueueJobCounts(f func(job.Key, *[10]atomic.Int64)) {
 	for key, q := range t.byKey {
 		f(key, &q.jobCountsByState)
 	}

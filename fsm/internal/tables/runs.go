@@ -30,7 +30,7 @@ func newRunTable(s *Set, k *Spec, m *tableEnv) stateTable {
 		},
 		appendValueColumns: func(tx *database.Tx, columns []driver.Value, r *job.Run) ([]driver.Value, error) {
 			doc, err := tx.EncodeWithChecksum(r)
-			return append(columns, r.Namespace, r.Workflow, int64(r.State), record.NullIfZero(int64(record.ParentRunID(r))), record.NullIfZero(int64(record.RunWakeTime(r))), record.RunKeyColumn(r), record.NullIfZero(record.NeedsLeaderColumn(r)), doc), err
+			return append(columns, r.Namespace, r.Workflow, int64(r.State), record.NullIfZero(int64(record.ParentRunID(r))), record.NullIfZero(int64(record.RunWakeTime(r))), record.RunConcurrencyKeyColumn(r), record.NullIfZero(record.NeedsLeaderColumn(r)), doc), err
 		},
 	})
 }

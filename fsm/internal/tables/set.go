@@ -31,7 +31,7 @@ type Set struct {
 	WorkflowVersions        *rowcache.Table[job.Key, job.WorkflowVersion]
 	Runs                    *rowcache.Table[job.ID, job.Run]
 	RunItems                *RunItemTable
-	Rates                   *rowcache.Table[job.Key, record.RateRow]
+	RateLimitStates         *rowcache.Table[job.Key, record.RateRow]
 	StickyKeys              *rowcache.Table[job.Key, record.StickyRow]
 	Types                   *rowcache.Table[job.Key, job.Type]
 	Settings                *rowcache.Table[job.Key, model.SettingsRow]
@@ -96,8 +96,8 @@ func (s *Set) ResidentBytes() (n int64) {
 type FlushInfo struct {
 	// PreviousIndex is the log index of the previous flush.
 	PreviousIndex uint64
-	// LastID is the highest ID that has been issued.
-	LastID job.ID
+	// LastIssuedID is the highest ID that has been issued.
+	LastIssuedID job.ID
 }
 
 // TakeDirty collects the dirty rows for Write and returns their number. Apply must be stopped.
@@ -120,7 +120,7 @@ func (s *Set) Write(tx *database.Tx, compact bool) error {
 	if !compact || tx.SchemaVersion < schema.VersionSegments {
 		return nil
 	}
-	return s.Jobs.segments.CompactOneRange(tx, s.Jobs.currentFlush.LastID)
+	return s.Jobs.segments.CompactOneRange(tx, s.Jobs.currentFlush.LastIssuedID)
 }
 
 // MarkFlushed must be called after the commit. It makes the collected rows evictable.
@@ -139,8 +139,8 @@ func (s *Set) SettingsRow() *model.SettingsRow {
 	return new(model.SettingsRow)
 }
 
-// TypeOf returns a job type, or nil if it is neither defined nor paused.
-func (s *Set) TypeOf(key job.Key) *job.Type {
+// JobTypeByKey returns a job type, or nil if it is neither defined nor paused.
+func (s *Set) JobTypeByKey(key job.Key) *job.Type {
 	if s.Types.Stats.Bytes() == 0 {
 		return nil // as in most clusters
 	}
@@ -150,7 +150,7 @@ func (s *Set) TypeOf(key job.Key) *job.Type {
 
 // TypePaused reports whether the type of a job is paused.
 func (s *Set) TypePaused(j *job.Job) bool {
-	t := s.TypeOf(job.KeyOf(j.Namespace, j.Type))
+	t := s.JobTypeByKey(job.KeyOf(j.Namespace, j.Type))
 	return t != nil && t.Paused
 }
 

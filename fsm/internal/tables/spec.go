@@ -26,31 +26,31 @@ var Specs = [...]Spec{
 	{"keys", "key", "job, hash", 1, newKeyTable},
 	{"log_heads", "job, fence", "", 1, newLogHeadTable},
 	{"log_chunks", "id", "", 1, newLogChunkTable},
-	{"queues", "name", "", 1, attachQueueTable},
+	{"queues", "name", "", 1, newQueueTableInSet},
 	{"agents", "id", "", 1, newAgentTable},
 	{"schedules", "name", "", schema.VersionSchedules, newScheduleTable},
 	{"ticks", "schedule, seq", "", schema.VersionSchedules, newTickTable},
 	{"namespaces", "name", "", schema.VersionNamespaces, func(s *Set, k *Spec, m *tableEnv) stateTable {
 		return newResidentTable(&s.Namespaces, k, m, namespaceSize)
 	}},
-	{"limits", "key", "", schema.VersionPolicies, func(s *Set, k *Spec, m *tableEnv) stateTable {
+	{"limits", "key", "", schema.VersionTypesBatchesLimits, func(s *Set, k *Spec, m *tableEnv) stateTable {
 		return newResidentTable(&s.Limits, k, m, limitSize)
 	}},
-	{"rates", "key", "", schema.VersionPolicies, func(s *Set, k *Spec, m *tableEnv) stateTable {
-		return newResidentTable(&s.Rates, k, m, rateSize)
+	{"rates", "key", "", schema.VersionTypesBatchesLimits, func(s *Set, k *Spec, m *tableEnv) stateTable {
+		return newResidentTable(&s.RateLimitStates, k, m, rateSize)
 	}},
-	{"types", "name", "", schema.VersionPolicies, func(s *Set, k *Spec, m *tableEnv) stateTable {
+	{"types", "name", "", schema.VersionTypesBatchesLimits, func(s *Set, k *Spec, m *tableEnv) stateTable {
 		return newResidentTable(&s.Types, k, m, jobTypeSize)
 	}},
 	{"settings", "name", "", schema.VersionSettings, func(s *Set, k *Spec, m *tableEnv) stateTable {
 		return newResidentTable(&s.Settings, k, m, settingsSize)
 	}},
-	{"batches", "id", "namespace, state, parent, doc", schema.VersionPolicies, newBatchTable},
-	{"operations", "name", "", schema.VersionPolicies, func(s *Set, k *Spec, m *tableEnv) stateTable {
+	{"batches", "id", "namespace, state, parent, doc", schema.VersionTypesBatchesLimits, newBatchTable},
+	{"operations", "name", "", schema.VersionTypesBatchesLimits, func(s *Set, k *Spec, m *tableEnv) stateTable {
 		return newResidentTable(&s.Operations, k, m, operationSize)
 	}},
-	{"type_counts", "queue, type", "", schema.VersionPolicies, newTypeCountTable},
-	{"error_groups", "name", "", schema.VersionPolicies, newErrorGroupTable},
+	{"type_counts", "queue, type", "", schema.VersionTypesBatchesLimits, newTypeCountTable},
+	{"error_groups", "name", "", schema.VersionTypesBatchesLimits, newErrorGroupTable},
 	{"workflows", "name", "", schema.VersionRuns, func(s *Set, k *Spec, m *tableEnv) stateTable {
 		return newResidentTable(&s.Workflows, k, m, WorkflowSize)
 	}},

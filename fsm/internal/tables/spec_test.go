@@ -9,7 +9,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/internal/plantest"
 )
 
-func tableNamed(t *testing.T, name string) *Spec {
+func tableSpecNamed(t *testing.T, name string) *Spec {
 	t.Helper()
 	for i := range Specs {
 		if Specs[i].Name == name {
@@ -31,7 +31,7 @@ func TestSpecsMatchSchemaAndSet(t *testing.T) {
 	for i := range Specs {
 		k := &Specs[i]
 		var key []string
-		err := db.EachRow(t.Context(), "SELECT name FROM pragma_table_info('"+k.Name+"') WHERE pk > 0 ORDER BY pk", func(r database.Row) error {
+		err := db.ForEachRow(t.Context(), "SELECT name FROM pragma_table_info('"+k.Name+"') WHERE pk > 0 ORDER BY pk", func(r database.Row) error {
 			key = append(key, "")
 			return r.Scan(&key[len(key)-1])
 		})

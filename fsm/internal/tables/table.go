@@ -37,17 +37,19 @@ type stateTable interface {
 // importer of this package would compile its methods again (see package rowcache).
 type cachedTable[K comparable, V any] struct {
 	tableSpec       *Spec
-	table           *rowcache.Table[K, V]
+	rowCache        *rowcache.Table[K, V]
 	writer          rowWriter[K, V]
 	flushingChanges []rowcache.Change[K, V] // taken by the current flush
-	// loadAll reads the whole table at startup. It is nil if rows are loaded on demand.
-	loadAll func(context.Context, *database.DB) error
+	// loadAllRowsFunc reads the whole table at startup. It is nil if rows are loaded on demand.
+	loadAllRowsFunc func(context.Context, *database.DB) error
 }
 
-func (t *cachedTable[K, V]) spec() *Spec        { return t.tableSpec }
-func (t *cachedTable[K, V]) takeDirty()         { t.flushingChanges = t.table.TakeDirty(t.flushingChanges[:0]) }
+func (t *cachedTable[K, V]) spec() *Spec { return t.tableSpec }
+func (t *cachedTable[K, V]) takeDirty() {
+	t.flushingChanges = t.rowCache.TakeDirty(t.flushingChanges[:0])
+}
 func (t *cachedTable[K, V]) flushingCount() int { return len(t.flushingChanges) }
-func (t *cachedTable[K, V]) markFlushed()       { t.table.MarkFlushed(t.flushingChanges) }
+func (t *cachedTable[K, V]) markFlushed()       { t.rowCache.MarkFlushed(t.flushingChanges) }
 func (t *cachedTable[K, V]) releaseFlushed()    { clear(t.flushingChanges) }
 
 func (t *cachedTable[K, V]) write(tx *database.Tx) error {
@@ -55,27 +57,27 @@ func (t *cachedTable[K, V]) write(tx *database.Tx) error {
 }
 
 func (t *cachedTable[K, V]) load(ctx context.Context, st *database.DB) error {
-	if t.loadAll == nil {
+	if t.loadAllRowsFunc == nil {
 		return nil
 	}
-	return t.loadAll(ctx, st)
+	return t.loadAllRowsFunc(ctx, st)
 }
 
 func (t *cachedTable[K, V]) dirtyBytes() int {
-	_, bytes := t.table.Stats.DirtyRowsAndBytes()
+	_, bytes := t.rowCache.Stats.DirtyRowsAndBytes()
 	return bytes
 }
 
 func (t *cachedTable[K, V]) residentBytes() int64 {
-	if t.loadAll == nil {
+	if t.loadAllRowsFunc == nil {
 		return 0
 	}
-	return t.table.Stats.Bytes()
+	return t.rowCache.Stats.Bytes()
 }
 
 // newCachedTable returns the stateTable of a table whose rows are loaded on demand.
 func newCachedTable[K comparable, V any](k *Spec, t *rowcache.Table[K, V], w rowWriter[K, V]) stateTable {
-	return &cachedTable[K, V]{tableSpec: k, table: t, writer: w}
+	return &cachedTable[K, V]{tableSpec: k, rowCache: t, writer: w}
 }
 
 // newResidentTable creates a table of named documents that is entirely in memory, stores it in *table
@@ -84,8 +86,8 @@ func newResidentTable[V any, P record.Document[V]](table **rowcache.Table[job.Ke
 	t := rowcache.New(rowcache.Config[job.Key, V]{Hash: m.hashKey, RowBytes: size})
 	*table = t
 	return &cachedTable[job.Key, V]{
-		tableSpec: k, table: t, writer: documentWriter[job.Key, V, P](textKeyColumn),
-		loadAll: func(ctx context.Context, st *database.DB) error {
+		tableSpec: k, rowCache: t, writer: documentWriter[job.Key, V, P](textKeyColumn),
+		loadAllRowsFunc: func(ctx context.Context, st *database.DB) error {
 			return loadDocs[V, P](ctx, st, k, func(key job.Key, row *V) { t.CacheIfAbsent(key, row) })
 		},
 	}
@@ -93,7 +95,7 @@ func newResidentTable[V any, P record.Document[V]](table **rowcache.Table[job.Ke
 
 // loadDocs calls f for every row of a table that consists of a key and a document.
 func loadDocs[V any, P record.Document[V]](ctx context.Context, st *database.DB, k *Spec, f func(job.Key, *V)) error {
-	return st.EachRow(ctx, k.SelectAllSQL(), func(r database.Row) error {
+	return st.ForEachRow(ctx, k.SelectAllSQL(), func(r database.Row) error {
 		var key job.Key
 		row, err := database.DecodeRow[V, P](r, &key)
 		if err == nil {

@@ -51,7 +51,7 @@ const (
 // slidingCounter is RecentCounts while it is counted.
 type slidingCounter [record.RecentSlotCount]atomic.Uint64
 
-func (c *slidingCounter) add(now job.Time) {
+func (c *slidingCounter) increment(now job.Time) {
 	slot := uint64(now / job.Time(record.RecentSlotWidth)) //nolint:gosec // a time since 1970
 	at := &c[slot%record.RecentSlotCount]
 	n := at.Load()
@@ -61,7 +61,7 @@ func (c *slidingCounter) add(now job.Time) {
 	at.Store(n + 1)
 }
 
-func (c *slidingCounter) load() (x record.RecentCounts) {
+func (c *slidingCounter) snapshot() (x record.RecentCounts) {
 	for i := range c {
 		x[i] = c[i].Load()
 	}
@@ -89,7 +89,7 @@ func (t *TypeCountTable) rowForUpdate(key record.QueueTypeKey) *typeCountRow {
 	r := t.lastEditedRow
 	if r == nil || r.key != key {
 		if r = t.byKey[key]; r == nil {
-			r = t.add(key, &record.TypeCounts{})
+			r = t.addRow(key, &record.TypeCounts{})
 		}
 		t.lastEditedRow = r
 	}
@@ -100,7 +100,7 @@ func (t *TypeCountTable) rowForUpdate(key record.QueueTypeKey) *typeCountRow {
 	return r
 }
 
-func (t *TypeCountTable) add(key record.QueueTypeKey, x *record.TypeCounts) *typeCountRow {
+func (t *TypeCountTable) addRow(key record.QueueTypeKey, x *record.TypeCounts) *typeCountRow {
 	r := &typeCountRow{key: key}
 	for i, n := range x.CountsByState {
 		r.jobCountsByState[i].Store(n)
@@ -128,9 +128,9 @@ func (t *TypeCountTable) UpdateJobCounts(old, next *job.Job, now job.Time) {
 		r.jobCountsByState[next.State].Add(1)
 		switch {
 		case next.State == job.Completed:
-			r.recentCompleted.add(now)
+			r.recentCompleted.increment(now)
 		case old != nil && next.Failures > old.Failures:
-			r.recentFailed.add(now)
+			r.recentFailed.increment(now)
 		}
 	}
 	if old != nil && t.isCounted(old) {
@@ -162,7 +162,7 @@ func (t *TypeCountTable) dropIfEmpty(r *typeCountRow) {
 }
 
 func (r *typeCountRow) snapshot() record.TypeCounts {
-	x := record.TypeCounts{Type: r.key.Type, RecentCompleted: r.recentCompleted.load(), RecentFailed: r.recentFailed.load()}
+	x := record.TypeCounts{Type: r.key.Type, RecentCompleted: r.recentCompleted.snapshot(), RecentFailed: r.recentFailed.snapshot()}
 	x.Namespace, x.Queue = r.key.Queue.Split()
 	for i := range x.CountsByState {
 		x.CountsByState[i] = r.jobCountsByState[i].Load()
@@ -171,7 +171,7 @@ func (r *typeCountRow) snapshot() record.TypeCounts {
 }
 
 func (t *TypeCountTable) load(ctx context.Context, s *database.DB) error {
-	return s.EachRow(ctx, t.SelectAllSQL(), func(r database.Row) error {
+	return s.ForEachRow(ctx, t.SelectAllSQL(), func(r database.Row) error {
 		var key record.QueueTypeKey
 		x, err := database.DecodeRow[record.TypeCounts](r, &key.Queue, &key.Type)
 		if err != nil {
@@ -180,7 +180,7 @@ func (t *TypeCountTable) load(ctx context.Context, s *database.DB) error {
 		if key == (record.QueueTypeKey{}) {
 			t.countedAfterID = x.CountedAfterID
 		}
-		t.add(key, x)
+		t.addRow(key, x)
 		return nil
 	})
 }
@@ -220,8 +220,8 @@ func (t *TypeCountTable) residentBytes() int64 {
 	return typeCountRowSize * int64(len(t.byKey))
 }
 
-// EachCount calls f with the job counts of every type in every queue. Apply must be stopped.
-func (t *TypeCountTable) EachCount(f func(record.QueueTypeKey, *[10]atomic.Int64)) {
+// EachTypeJobCounts calls f with the job counts of every type in every queue. Apply must be stopped.
+func (t *TypeCountTable) EachTypeJobCounts(f func(record.QueueTypeKey, *[10]atomic.Int64)) {
 	for key, r := range t.byKey {
 		f(key, &r.jobCountsByState)
 	}

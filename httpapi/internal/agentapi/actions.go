@@ -239,7 +239,7 @@ func (h *Handler) bulkAgentActionHandler(read agentActionDecoder, perCommand int
 			}
 			item.RequestPart = part
 			part++
-			res, err := h.Backend.ProposeOne(r.Context(), w, item)
+			res, err := h.Backend.ProposeItemAndAwaitApply(r.Context(), w, item)
 			if e, ok := errors.AsType[*job.Error](err); ok && result.Changed > 0 && e.Kind != job.Unknown {
 				partial := *e
 				partial.Message = fmt.Sprintf("only %d of %d agents were changed: %s", result.Changed, len(keys), e.Message)

@@ -235,12 +235,12 @@ func (h *Handler) getAgentHistory(w *rest.Response, r *http.Request, q *rest.Que
 
 // WrapAgentNotFound adds the agent's ID to job.ErrAgentNotFound. It returns other errors unchanged.
 func WrapAgentNotFound(id string, err error) error {
-	return rest.DescribeNotFound(err, job.ErrAgentNotFound, "there is no agent %q", id)
+	return rest.ReplaceNotFoundMessage(err, job.ErrAgentNotFound, "there is no agent %q", id)
 }
 
 // connectAgent hands the connection over. It lasts as long as the agent stays.
 func (h *Handler) connectAgent(w *rest.Response, r *http.Request, _ *rest.Query) error {
-	w.Streaming = true
+	w.IsLongRunning = true
 	r.Header.Set(job.NamespaceHeader, w.Namespace)
 	h.WebSocketHandler.ServeHTTP(w, r)
 	return nil

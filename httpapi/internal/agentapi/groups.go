@@ -51,7 +51,7 @@ func (h *Handler) buildAgentGroups(agents []*job.Agent, by, gauge string) *api.A
 	sum, groups := &api.AgentGroups{Total: len(agents)}, map[string]*agentGroupBuilder{}
 	labels, gauges, types := boundedNameSet{}, boundedNameSet{}, boundedNameSet{}
 	for _, x := range agents {
-		name := groupName(x, by)
+		name := agentGroupNameBy(x, by)
 		g := groups[name]
 		if g == nil {
 			g = &agentGroupBuilder{AgentGroup: api.AgentGroup{Name: name}}
@@ -59,7 +59,7 @@ func (h *Handler) buildAgentGroups(agents []*job.Agent, by, gauge string) *api.A
 		}
 		load, known := h.Scheduler.AgentLoad(x.Key())
 		var value *float64
-		if v, ok := agentGaugeValue(x, &load, gauge); known && ok {
+		if v, ok := gaugeOrSlotUtilization(x, &load, gauge); known && ok {
 			value, sum.Max = &v, max(sum.Max, v)
 		}
 		g.addAgent(x, value)
@@ -116,7 +116,7 @@ func trimToLargestGroups(groups map[string]*agentGroupBuilder) []*api.AgentGroup
 	return list
 }
 
-func groupName(x *job.Agent, by string) string {
+func agentGroupNameBy(x *job.Agent, by string) string {
 	switch by {
 	case "group":
 		return x.Group
@@ -131,8 +131,8 @@ func groupName(x *job.Agent, by string) string {
 	return value
 }
 
-// agentGaugeValue returns a gauge of an agent that is connected; for "" how busy it is.
-func agentGaugeValue(x *job.Agent, load *api.AgentLoad, gauge string) (float64, bool) {
+// gaugeOrSlotUtilization returns a gauge of an agent that is connected; for "" how busy it is.
+func gaugeOrSlotUtilization(x *job.Agent, load *api.AgentLoad, gauge string) (float64, bool) {
 	if gauge == "" {
 		return float64(load.Held) / float64(max(1, x.Slots)), !x.Status.Offline()
 	}

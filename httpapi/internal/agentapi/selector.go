@@ -54,8 +54,8 @@ func (h *Handler) SelectAgents(ctx context.Context, s *selector.Selector, agents
 	return selected, err
 }
 
-// NoAgentError explains why none of the agents can take a call of type typ.
-func (h *Handler) NoAgentError(ctx context.Context, typ string, s *selector.Selector, agents []*job.Agent) error {
+// NoAgentForCallError explains why none of the agents can take a call of type typ.
+func (h *Handler) NoAgentForCallError(ctx context.Context, typ string, s *selector.Selector, agents []*job.Agent) error {
 	var types []string
 	var connected []selector.Agent
 	for _, x := range agents {

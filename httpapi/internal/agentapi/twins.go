@@ -175,11 +175,11 @@ func (h *Handler) getTwin(w *rest.Response, r *http.Request, q *rest.Query) erro
 	if err := h.Backend.EnsureReadConsistency(r.Context(), w, q); err != nil {
 		return err
 	}
-	return h.writeTwin(w, id, job.TwinDesired)
+	return h.respondWithTwin(w, id, job.TwinDesired)
 }
 
-// writeTwin answers with a twin, and with the version of one of its states.
-func (h *Handler) writeTwin(w *rest.Response, id string, side job.TwinSide) error {
+// respondWithTwin answers with a twin, and with the version of one of its states.
+func (h *Handler) respondWithTwin(w *rest.Response, id string, side job.TwinSide) error {
 	t := h.Machine.Twin(w.NamespacedKey(id))
 	if t == nil {
 		return fsm.ErrNoTwin(id)
@@ -207,7 +207,7 @@ func (h *Handler) twinUpdateHandler(side job.TwinSide, replace bool) rest.Handle
 			Agents: []job.Key{w.NamespacedKey(id)}, Side: side, Replace: replace,
 			Precondition: precondition,
 		}
-		if c.Patch, err = h.readTwinState(w, r, types); err != nil {
+		if c.Patch, err = h.readTwinStateBody(w, r, types); err != nil {
 			return err
 		}
 		res, err := h.Backend.ProposeCommand(w, r, c)
@@ -220,7 +220,7 @@ func (h *Handler) twinUpdateHandler(side job.TwinSide, replace bool) rest.Handle
 		if err != nil {
 			return err
 		}
-		return h.writeTwin(w, id, side)
+		return h.respondWithTwin(w, id, side)
 	}
 }
 
@@ -230,7 +230,7 @@ const MaxTwinsPerCommand = 100
 
 // decodeDesiredStatePatch reads a patch of what many agents should be.
 func (h *Handler) decodeDesiredStatePatch(w *rest.Response, r *http.Request) (func(ids []string) command.Command, error) {
-	patch, err := h.readTwinState(w, r, []string{rest.MediaMergePatch, rest.MediaJSON})
+	patch, err := h.readTwinStateBody(w, r, []string{rest.MediaMergePatch, rest.MediaJSON})
 	return func(ids []string) command.Command {
 		c := &command.ChangeTwin{Side: job.TwinDesired, Patch: patch}
 		for _, id := range ids {
@@ -240,8 +240,8 @@ func (h *Handler) decodeDesiredStatePatch(w *rest.Response, r *http.Request) (fu
 	}, err
 }
 
-// readTwinState reads a body that is a state of a twin, or a patch of one.
-func (h *Handler) readTwinState(w *rest.Response, r *http.Request, types []string) (job.JSON, error) {
+// readTwinStateBody reads a body that is a state of a twin, or a patch of one.
+func (h *Handler) readTwinStateBody(w *rest.Response, r *http.Request, types []string) (job.JSON, error) {
 	b, err := w.ReadJSONBody(r, rest.MaxSmallBodyBytes, types...)
 	if err != nil {
 		return nil, err

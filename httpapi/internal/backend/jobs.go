@@ -34,7 +34,7 @@ func (b *Backend) findJobLocally(ctx context.Context, w *rest.Response, id job.I
 
 // WrapJobNotFound adds the job's ID to job.ErrJobNotFound. It returns other errors unchanged.
 func WrapJobNotFound(id job.ID, err error) error {
-	return rest.DescribeNotFound(err, job.ErrJobNotFound, "there is no job %d", id)
+	return rest.ReplaceNotFoundMessage(err, job.ErrJobNotFound, "there is no job %d", id)
 }
 
 // WrapReplayedJobDeleted explains job.ErrJobNotFound for a repeated request whose job has been deleted. It
@@ -55,7 +55,7 @@ func (b *Backend) WriteJob(ctx context.Context, w *rest.Response, status int, j 
 	if err != nil {
 		return err
 	}
-	w.RaiseIndexHeader(LastChangeIndex(j))
+	w.RaiseIndexHeader(JobLastChangeIndex(j))
 	return w.WriteJSON(status, j)
 }
 
@@ -82,8 +82,8 @@ func (b *Backend) ReserveJobResponseMemory(ctx context.Context, w *rest.Response
 	}
 }
 
-// LastChangeIndex returns the log index of the job's last change.
-func LastChangeIndex(j *job.Job) uint64 {
+// JobLastChangeIndex returns the log index of the job's last change.
+func JobLastChangeIndex(j *job.Job) uint64 {
 	if n := len(j.EventIndexes); n > 0 {
 		return j.EventIndexes[n-1]
 	}

@@ -16,20 +16,20 @@ import (
 // ProposeTimeout limits how long a request waits for its commands to be committed.
 const ProposeTimeout = 30 * time.Second
 
-// ProposeCommand is ProposeOne for a request that consists of one command. It attaches the request
+// ProposeCommand is ProposeItemAndAwaitApply for a request that consists of one command. It attaches the request
 // ID, so the body must have been read.
 func (b *Backend) ProposeCommand(w *rest.Response, r *http.Request, c command.Command) (command.Result, error) {
 	item, err := w.NewCommandItem(r, c)
 	if err != nil {
 		return command.Result{}, err
 	}
-	return b.ProposeOne(r.Context(), w, item)
+	return b.ProposeItemAndAwaitApply(r.Context(), w, item)
 }
 
-// ProposeOne proposes one item, waits until this node has applied it, and sets the Orrery-Index
+// ProposeItemAndAwaitApply proposes one item, waits until this node has applied it, and sets the Orrery-Index
 // header. If the state machine rejects the command, the result still has its index.
-func (b *Backend) ProposeOne(ctx context.Context, w *rest.Response, item command.Item) (command.Result, error) {
-	results, err := b.Propose(ctx, w, item)
+func (b *Backend) ProposeItemAndAwaitApply(ctx context.Context, w *rest.Response, item command.Item) (command.Result, error) {
+	results, err := b.ProposeItems(ctx, w, item)
 	if err != nil {
 		return command.Result{}, err
 	}
@@ -47,9 +47,9 @@ func (b *Backend) ProposeOne(ctx context.Context, w *rest.Response, item command
 	return res, nil
 }
 
-// Propose proposes items in the request's namespace and in the name of its client, and returns one
+// ProposeItems proposes items in the request's namespace and in the name of its client, and returns one
 // result for each. After ProposeTimeout it returns job.ErrOutcomeUnknown.
-func (b *Backend) Propose(ctx context.Context, w *rest.Response, items ...command.Item) ([]command.Result, error) {
+func (b *Backend) ProposeItems(ctx context.Context, w *rest.Response, items ...command.Item) ([]command.Result, error) {
 	for i := range items {
 		items[i].Actor, items[i].Namespace = w.Principal.TokenName, w.Namespace
 		if err := b.CheckCommandSupported(ctx, items[i].Command); err != nil {
@@ -79,7 +79,7 @@ func (b *Backend) Propose(ctx context.Context, w *rest.Response, items ...comman
 func (b *Backend) CheckCommandSupported(ctx context.Context, c command.Command) error {
 	supported := func() bool {
 		version := b.machine.SchemaVersion()
-		return version >= schema.NewestVersion || command.MinSchemaVersion(c) <= version
+		return version >= schema.NewestSupportedVersion || command.MinSchemaVersion(c) <= version
 	}
 	if supported() {
 		return nil
@@ -107,7 +107,7 @@ func (b *Backend) startedRunAndJobBytes(items []command.Item) (size int64) {
 	for i := range items {
 		switch c := items[i].Command.(type) {
 		case *command.StartRun, *command.RunSchedule:
-			size += int64(c.Msgsize() + b.machine.CostEstimator().ExpandedBytes(&items[i]))
+			size += int64(c.Msgsize() + b.machine.CostEstimator().WriteAmplificationBytes(&items[i]))
 		}
 	}
 	return size
@@ -117,7 +117,7 @@ func (b *Backend) startedRunAndJobBytes(items []command.Item) (size int64) {
 // or by the idempotency key. Such a request is proposed even if it is no longer valid, so that the
 // client receives the original result.
 func (b *Backend) RequestAlreadyRecorded(w *rest.Response, r *http.Request, part uint32, key string) bool {
-	q, err := w.DedupKey(r)
+	q, err := w.RequestIDAndDigest(r)
 	if err != nil || q == nil && key == "" {
 		return false
 	}

@@ -37,8 +37,8 @@ func (b *Backend) PrepareJSONRead(w *rest.Response, r *http.Request, q *rest.Que
 	return b.applyConsistency(r.Context(), w, q, false)
 }
 
-// PrepareDatabaseRead is PrepareJSONRead for lists that are queried from the database instead of memory.
-func (b *Backend) PrepareDatabaseRead(w *rest.Response, r *http.Request, q *rest.Query) error {
+// PrepareJSONReadWithFlush is PrepareJSONRead for lists that are queried from the database instead of memory.
+func (b *Backend) PrepareJSONReadWithFlush(w *rest.Response, r *http.Request, q *rest.Query) error {
 	if _, err := rest.NegotiateMediaType(r, rest.MediaJSON); err != nil {
 		return err
 	}

@@ -35,17 +35,17 @@ type watcherSet struct {
 
 // Watcher waits for the events of one job, batch or run.
 type Watcher struct {
-	set       *watcherSet
+	owningSet *watcherSet
 	watchedID job.ID
-	// Wake receives a value after one or more events. The receiver must then read the row.
-	Wake chan struct{}
+	// WakeCh receives a value after one or more events. The receiver must then read the row.
+	WakeCh chan struct{}
 	// terminalOnly ignores all events except the end and the deletion.
 	terminalOnly bool
 }
 
-// addWatcher implements Backend.WatchEvents.
+// addWatcher implements Backend.NewWatcher.
 func (ws *watcherSet) addWatcher(id job.ID, terminalOnly bool) *Watcher {
-	w := &Watcher{set: ws, watchedID: id, Wake: make(chan struct{}, 1), terminalOnly: terminalOnly}
+	w := &Watcher{owningSet: ws, watchedID: id, WakeCh: make(chan struct{}, 1), terminalOnly: terminalOnly}
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	if ws.watchersByID == nil {
@@ -62,7 +62,7 @@ func (ws *watcherSet) addWatcher(id job.ID, terminalOnly bool) *Watcher {
 
 // Close unregisters the Watcher.
 func (w *Watcher) Close() {
-	ws := w.set
+	ws := w.owningSet
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	list := ws.watchersByID[w.watchedID]
@@ -83,7 +83,7 @@ func (w *Watcher) Close() {
 
 func (w *Watcher) notify() {
 	select {
-	case w.Wake <- struct{}{}:
+	case w.WakeCh <- struct{}{}:
 	default:
 	}
 }
@@ -180,7 +180,7 @@ func AwaitRow[T any](ctx context.Context, b *Backend, w *rest.Response, id job.I
 			return row, err
 		}
 		select {
-		case <-watch.Wake:
+		case <-watch.WakeCh:
 		case <-timer.C:
 			last = true
 		case <-waiting.Done():
@@ -192,9 +192,9 @@ func AwaitRow[T any](ctx context.Context, b *Backend, w *rest.Response, id job.I
 	}
 }
 
-// WatchEvents returns a watcher that is woken by every later event of a job, batch or run, or only by
-// its end. Read the row after calling WatchEvents, and close the watcher when done.
-func (b *Backend) WatchEvents(id job.ID, terminalOnly bool) *Watcher {
+// NewWatcher returns a watcher that is woken by every later event of a job, batch or run, or only by
+// its end. Read the row after calling NewWatcher, and close the watcher when done.
+func (b *Backend) NewWatcher(id job.ID, terminalOnly bool) *Watcher {
 	return b.watchers.addWatcher(id, terminalOnly)
 }
 

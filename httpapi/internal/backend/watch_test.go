@@ -23,7 +23,7 @@ func TestWatchersShareSubscription(t *testing.T) {
 		other, all := ws.addWatcher(2, true), ws.addWatcher(1, false)
 		woken := func(w *Watcher) bool {
 			select {
-			case <-w.Wake:
+			case <-w.WakeCh:
 				return true
 			default:
 				return false

@@ -78,7 +78,7 @@ func (h *Handler) explainUnfinishedBatch(ctx context.Context, x *batchExplainer,
 	x.addNextStep("GET /v1/jobs?batch=%d&state=scheduled,pending,dispatched,running lists them", b.ID)
 	// What holds one up holds up most of the others.
 	f := model.Filter{Namespace: b.Namespace, Batches: []job.ID{b.ID}, States: []job.State{job.Scheduled, job.Pending}}
-	jobs, _, err := h.Machine.Query().Jobs(ctx, f, 0, 1)
+	jobs, _, err := h.Machine.Query().ListJobsWithoutTimeout(ctx, f, 0, 1)
 	if err != nil || len(jobs) == 0 {
 		return err
 	}

@@ -46,7 +46,7 @@ func (h *Handler) batchReadRoutes() []rest.Route {
 			Params: slices.Concat([]rest.Param{
 				{Name: "wait", Kind: "duration", Doc: "Wait for the end of the batch for up to this long, at most 10m; then it comes as it is.", Example: "30s"},
 			}, backend.ConsistencyParams()),
-			SuccessResponses: batchResponses(), ErrorStatuses: []int{http.StatusNotFound},
+			SuccessResponses: batchResponseSpecs(), ErrorStatuses: []int{http.StatusNotFound},
 			CurlExample: `"$ORRERY/v1/batches/42?wait=30s"`,
 			Handle:      h.getBatch,
 		},
@@ -61,7 +61,7 @@ func (h *Handler) batchReadRoutes() []rest.Route {
 	}
 }
 
-func batchResponses() []rest.ResponseSpec {
+func batchResponseSpecs() []rest.ResponseSpec {
 	return []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The batch as it is now.", JSONBodyType: reflect.TypeFor[api.Batch]()}}
 }
 
@@ -69,9 +69,9 @@ func (h *Handler) listBatches(w *rest.Response, r *http.Request, q *rest.Query) 
 	f := query.BatchFilter{
 		Namespace: w.Namespace, Parent: job.ID(q.Integer("parent", 0, 1, 1<<62)), Tags: q.List("tag"), DescriptionContains: q.NonEmptyString("text", rest.MaxSearchTextBytes),
 	}
-	f.States = rest.EnumList[job.BatchState](q, "state")
+	f.States = rest.ParseEnumListParam[job.BatchState](q, "state")
 	p := q.ParsePage("batches")
-	if err := h.Backend.PrepareDatabaseRead(w, r, q); err != nil {
+	if err := h.Backend.PrepareJSONReadWithFlush(w, r, q); err != nil {
 		return err
 	}
 	rows, next, err := h.Machine.Query().Batches(r.Context(), f, p.AfterID, p.Limit)

@@ -18,8 +18,8 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-// batchRequestFields are the fields of a batch that a user gives.
-var batchRequestFields = []string{"description", "tags", "metadata", "parent", "open", "jobs", "on_success", "on_failure", "on_complete"}
+// batchRequestFieldNames are the fields of a batch that a user gives.
+var batchRequestFieldNames = []string{"description", "tags", "metadata", "parent", "open", "jobs", "on_success", "on_failure", "on_complete"}
 
 // callerAttemptParams say which attempt adds to a batch.
 func callerAttemptParams() []rest.Param {
@@ -59,7 +59,7 @@ func (h *Handler) batchWriteRoutes() []rest.Route {
 		{
 			Method: http.MethodPost, Path: "/v1/batches/{id}/close", OperationID: "closeBatch", Tag: "batches", Permission: access.Submit,
 			Summary: "Close a batch, so that it ends with the last of its jobs",
-			Params:  []rest.Param{rest.RequestIDParam()}, SuccessResponses: batchResponses(), ErrorStatuses: errorStatuses,
+			Params:  []rest.Param{rest.RequestIDParam()}, SuccessResponses: batchResponseSpecs(), ErrorStatuses: errorStatuses,
 			CurlExample: `-X POST $ORRERY/v1/batches/42/close`,
 			Handle:      h.closeBatch,
 		},
@@ -67,7 +67,7 @@ func (h *Handler) batchWriteRoutes() []rest.Route {
 			Method: http.MethodPost, Path: "/v1/batches/{id}/cancel", OperationID: "cancelBatch", Tag: "batches", Permission: access.Submit,
 			Summary:     "Cancel what has not ended of a batch, nested batches included",
 			Description: "The leader cancels the jobs, many at a time; when the last one has ended the batch is cancelled, and on_failure and on_complete are made.",
-			Params:      []rest.Param{rest.RequestIDParam()}, RequestBodyType: reflect.TypeFor[api.ReasonRequest](), BodyOptional: true, SuccessResponses: batchResponses(), ErrorStatuses: errorStatuses,
+			Params:      []rest.Param{rest.RequestIDParam()}, RequestBodyType: reflect.TypeFor[api.ReasonRequest](), BodyOptional: true, SuccessResponses: batchResponseSpecs(), ErrorStatuses: errorStatuses,
 			CurlExample: `$ORRERY/v1/batches/42/cancel --json '{"reason":"wrong file"}'`,
 			Handle:      h.cancelBatch,
 		},
@@ -138,7 +138,7 @@ func (h *Handler) decodeBatch(ctx context.Context, w *rest.Response, raw []byte,
 	var d rest.Decoder
 	c := &command.CreateBatch{}
 	var inner, deadlineErr error
-	d.ForEachField(rest.FieldPath{}, raw, batchRequestFields, func(p rest.FieldPath, value []byte) {
+	d.ForEachField(rest.FieldPath{}, raw, batchRequestFieldNames, func(p rest.FieldPath, value []byte) {
 		var err error
 		switch s := &c.Spec; p.Name {
 		case "description":

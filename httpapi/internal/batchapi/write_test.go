@@ -25,7 +25,7 @@ func TestBatchAdmissionStopsWhenTheClientDisconnects(t *testing.T) {
 
 func TestBatchFieldsMatchAPIType(t *testing.T) {
 	t.Parallel()
-	if got := resttest.JSONFieldNames(reflect.TypeFor[api.BatchDefinition]()); !slices.Equal(got, batchRequestFields) {
-		t.Errorf("BatchBody has %q, the decoder reads %q", got, batchRequestFields)
+	if got := resttest.JSONFieldNames(reflect.TypeFor[api.BatchDefinition]()); !slices.Equal(got, batchRequestFieldNames) {
+		t.Errorf("BatchBody has %q, the decoder reads %q", got, batchRequestFieldNames)
 	}
 }

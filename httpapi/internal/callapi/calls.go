@@ -30,7 +30,7 @@ type Caller interface {
 	// send. Every agent's last message is a reply; an unreachable agent gets an error reply. The callback is
 	// never invoked concurrently, and an error from it ends the call. CallAgents returns when all agents have
 	// replied or the call has failed.
-	CallAgents(ctx context.Context, req *agentconn.CallRequest, tell func(agent job.Key, m *wire.Message) error) error
+	CallAgents(ctx context.Context, req *agentconn.CallAgentsRequest, tell func(agent job.Key, m *wire.Message) error) error
 }
 
 // Hub exchanges messages with agents on any node.
@@ -132,7 +132,7 @@ type activeCall struct {
 	timeout             time.Duration
 	stallTimeout        time.Duration
 	stopAfterReplyCount int
-	stopSentinel        *sentinel
+	stopSentinel        *stopSentinelValue
 	// streamedInput is what the caller sends meanwhile, nil for nothing: JSON values a line each, or bytes.
 	streamedInput *agentconn.CallInput
 	inputIsNDJSON bool
@@ -251,7 +251,7 @@ func (h *Handler) callAgents(w *rest.Response, r *http.Request, q *rest.Query) e
 		return err
 	}
 	if len(candidates) == 0 {
-		return h.AgentHandler.NoAgentError(r.Context(), c.callMessage.Type, s, all)
+		return h.AgentHandler.NoAgentForCallError(r.Context(), c.callMessage.Type, s, all)
 	}
 	if n < len(candidates) {
 		rand.Shuffle(len(candidates), func(i, j int) { candidates[i], candidates[j] = candidates[j], candidates[i] })

@@ -38,7 +38,7 @@ func (h *Handler) executeCall(ctx context.Context, stop context.CancelCauseFunc,
 	var err error
 	for retry {
 		retry = false
-		err = h.Caller.CallAgents(ctx, &agentconn.CallRequest{Agents: c.targetAgents, Call: c.callMessage, Input: c.streamedInput}, func(agent job.Key, m *wire.Message) error {
+		err = h.Caller.CallAgents(ctx, &agentconn.CallAgentsRequest{Agents: c.targetAgents, Call: c.callMessage, Input: c.streamedInput}, func(agent job.Key, m *wire.Message) error {
 			resetStallTimer()
 			if m.Reply != nil {
 				if retry = len(c.fallbackAgents) > 0 && canTryAnotherAgent(m.Reply); retry {

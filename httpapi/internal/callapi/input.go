@@ -137,7 +137,7 @@ type longInputReservation struct {
 // reserve reports whether there is memory for values of size bytes.
 func (r *longInputReservation) reserve(size int) bool {
 	more := max(maxBufferedInputValues*int64(size-inputChunkBytes)-r.reservedBytes, 0)
-	if !r.pool.Acquire(more) {
+	if !r.pool.AcquireOrReject(more) {
 		return false
 	}
 	r.reservedBytes += more

@@ -177,7 +177,7 @@ func (cs *multiplexSession) readCalls(ctx context.Context, body io.Reader) error
 	}
 }
 
-var callLineFields = []string{"id", "agent", "type", "payload", "payload_bytes", "timeout", "hangup"}
+var callLineFieldNames = []string{"id", "agent", "type", "payload", "payload_bytes", "timeout", "hangup"}
 
 // startCall has the agent of a line called. The error is why the request can't go on.
 func (cs *multiplexSession) startCall(ctx context.Context, line []byte) error {
@@ -185,8 +185,8 @@ func (cs *multiplexSession) startCall(ctx context.Context, line []byte) error {
 		return f
 	}
 	c, d := api.MultiplexedCall{Timeout: job.DurationOf(defaultCallTimeout)}, rest.Decoder{}
-	d.ForEachFieldIndex(rest.FieldPath{}, line, callLineFields, func(n int, value []byte) {
-		switch p := rest.FieldAt("", callLineFields[n]); n {
+	d.ForEachFieldIndex(rest.FieldPath{}, line, callLineFieldNames, func(n int, value []byte) {
+		switch p := rest.FieldAt("", callLineFieldNames[n]); n {
 		case 0:
 			c.ID = uint64(d.Integer(p, value, 1, math.MaxInt64))
 		case 1:

@@ -58,10 +58,10 @@ func parseFireAndForget(q *rest.Query) bool {
 // maxSentinelBytes bounds a sentinel, in bytes.
 const maxSentinelBytes = 1 << 10
 
-// sentinel is a JSON value that ends a call when an agent says it. Nil is none.
-type sentinel struct{ decodedJSON any }
+// stopSentinelValue is a JSON value that ends a call when an agent says it. Nil is none.
+type stopSentinelValue struct{ decodedJSON any }
 
-func parseSentinel(q *rest.Query) *sentinel {
+func parseSentinel(q *rest.Query) *stopSentinelValue {
 	text, present := q.String("sentinel")
 	if !present {
 		return nil
@@ -70,11 +70,11 @@ func parseSentinel(q *rest.Query) *sentinel {
 		q.AddErrorf("invalid_value", "sentinel", `is %q; it must be JSON of at most 1 KiB, such as true or "done" with its quotes`, textutil.Excerpt(text))
 		return nil
 	}
-	return &sentinel{decodeJSONKeepingNumbers([]byte(text))}
+	return &stopSentinelValue{decodeJSONKeepingNumbers([]byte(text))}
 }
 
 // matches reports whether a chunk or a reply is the sentinel, however its fields are ordered or spaced.
-func (s *sentinel) matches(m *wire.Message) bool {
+func (s *stopSentinelValue) matches(m *wire.Message) bool {
 	var data job.JSON
 	switch {
 	case s == nil:

@@ -39,7 +39,7 @@ func (h *Handler) callAndWriteRawReply(w *rest.Response, r *http.Request, c *act
 			default:
 				header.Set("Content-Type", rest.MediaJSON)
 			}
-			w.Streaming = more
+			w.IsLongRunning = more
 		}
 		if len(text) > 0 {
 			raw = append(slices.Clip([]byte(text)), '\n')
@@ -105,7 +105,7 @@ func (h *Handler) callAndCollectReplies(w *rest.Response, r *http.Request, c *ac
 		}
 		if more := int64(size) - BaseCallMemoryBytes - held; more > 0 {
 			// Not a 429, which clients retry: the handlers have already run.
-			if !w.StreamMemoryPool().Acquire(more) {
+			if !w.StreamMemoryPool().AcquireOrReject(more) {
 				return job.Errorf(job.TooLarge, "too_large", "the handlers ran, but this node has no memory to collect %d bytes of replies", size).WithHint("stream them with Accept: %s", rest.MediaNDJSON)
 			}
 			held += more

@@ -50,7 +50,7 @@ func (h *Handler) tryCallStep(ctx context.Context, namespace string, step *workf
 		return nil, toRunError(err)
 	}
 	if len(candidates) == 0 {
-		return nil, toRunError(h.AgentHandler.NoAgentError(ctx, step.Type, s, all))
+		return nil, toRunError(h.AgentHandler.NoAgentForCallError(ctx, step.Type, s, all))
 	}
 	rand.Shuffle(len(candidates), func(i, j int) { candidates[i], candidates[j] = candidates[j], candidates[i] })
 	c := &activeCall{

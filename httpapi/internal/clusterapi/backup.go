@@ -91,14 +91,14 @@ func (h *Handler) downloadBackup(w *rest.Response, r *http.Request, _ *rest.Quer
 	if err := h.checkDiskSpace(h.Machine.Stats().DatabaseBytes, backupSpaceHint); err != nil {
 		return err
 	}
-	w.Streaming = true
+	w.IsLongRunning = true
 	start := time.Now()
 	applied, _ := h.Machine.AppliedPosition()
 	ctx, stop := disk.CancelWhenLow(r.Context(), h.tempDirOrDefault(), h.DiskReserveBytes)
 	defer stop()
 	file, anomalies, err := h.Cluster.Backup(ctx)
 	if err != nil {
-		return diskFullOrBackupError(ctx, err)
+		return wrapBackupErrorIfDiskFull(ctx, err)
 	}
 	defer os.Remove(file.Name()) // not earlier, because the disk budget looks for it
 	defer file.Close()
@@ -108,7 +108,7 @@ func (h *Handler) downloadBackup(w *rest.Response, r *http.Request, _ *rest.Quer
 		_, err = file.Seek(0, io.SeekStart)
 	}
 	if err != nil {
-		return diskFullOrBackupError(ctx, fmt.Errorf("read the backup: %w", err))
+		return wrapBackupErrorIfDiskFull(ctx, fmt.Errorf("read the backup: %w", err))
 	}
 	w.SetIndexHeader(applied)
 	header := w.Header()
@@ -196,7 +196,7 @@ func (h *Handler) restoreBackup(w *rest.Response, r *http.Request, q *rest.Query
 		return job.Errorf(job.Conflict, "restore_runs", "this node is taking another restore at the moment").WithHint("wait until it is done")
 	}
 	defer h.restoreMu.Unlock()
-	w.Streaming = true
+	w.IsLongRunning = true
 	file, err := h.receiveRestoreFile(w, r, want)
 	if err != nil {
 		return err
@@ -215,7 +215,7 @@ func (h *Handler) restoreBackup(w *rest.Response, r *http.Request, q *rest.Query
 		}
 		return err
 	}
-	info := h.describeCluster(w, r)
+	info := h.clusterInfoAndSetIndex(w, r)
 	info.Anomalies = anomalies
 	return w.WriteJSON(http.StatusOK, info)
 }
@@ -261,7 +261,7 @@ func (h *Handler) receiveRestoreFile(w *rest.Response, r *http.Request, want []b
 	size, err := h.copyRestoreBody(w, r, io.MultiWriter(file, sum))
 	switch {
 	case errors.Is(err, syscall.ENOSPC):
-		return "", errDiskFull(restoreSpaceHint, "the disk of this node became full after %s of the file", textutil.FormatBytes(size))
+		return "", newDiskFullError(restoreSpaceHint, "the disk of this node became full after %s of the file", textutil.FormatBytes(size))
 	case err != nil:
 		return "", err
 	case size == 0:
@@ -317,21 +317,21 @@ func (h *Handler) checkDiskSpace(more int64, hint string) error {
 	}
 	more = max(more, 0)
 	if need := backupfile.FreeBytesNeeded(more, h.DiskReserveBytes()); free < need {
-		return errDiskFull(hint, "the disk of this node has %s free and needs %s: %s for the file, and %s that must remain free",
+		return newDiskFullError(hint, "the disk of this node has %s free and needs %s: %s for the file, and %s that must remain free",
 			textutil.FormatBytes(free), textutil.FormatBytes(need), textutil.FormatBytes(more), textutil.FormatBytes(need-more))
 	}
 	return nil
 }
 
-// diskFullOrBackupError returns err, or a disk_full error if disk.CancelWhenLow canceled ctx.
-func diskFullOrBackupError(ctx context.Context, err error) error {
+// wrapBackupErrorIfDiskFull returns err, or a disk_full error if disk.CancelWhenLow canceled ctx.
+func wrapBackupErrorIfDiskFull(ctx context.Context, err error) error {
 	if spaceErr, ok := errors.AsType[*disk.SpaceError](context.Cause(ctx)); ok {
-		return errDiskFull(backupSpaceHint, "the backup was aborted, because the free disk space of this node fell to %s", textutil.FormatBytes(spaceErr.FreeBytes))
+		return newDiskFullError(backupSpaceHint, "the backup was aborted, because the free disk space of this node fell to %s", textutil.FormatBytes(spaceErr.FreeBytes))
 	}
 	return err
 }
 
-func errDiskFull(hint, format string, args ...any) error {
+func newDiskFullError(hint, format string, args ...any) error {
 	return &rest.HTTPError{
 		Cause:          job.Errorf(job.Unavailable, "disk_full", format, args...).WithHint("%s", hint),
 		StatusOverride: http.StatusInsufficientStorage,

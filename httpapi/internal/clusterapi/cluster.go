@@ -172,7 +172,7 @@ func (h *Handler) clusterRoutes() []rest.Route {
 			RequestBodyType:  reflect.TypeFor[api.JoinRequest](),
 			SuccessResponses: info("The other node has answered."), ErrorStatuses: []int{http.StatusConflict, http.StatusServiceUnavailable},
 			CurlExample: `$ORRERY/v1/cluster/join --json '{"address":"10.0.0.2:7701"}'`,
-			Handle:      h.requireCluster(h.joinCluster),
+			Handle:      h.requireCluster(h.joinNodeByAddress),
 		},
 		{
 			Method: http.MethodPost, Path: "/v1/cluster/remove", OperationID: "removeMember", Tag: "cluster", Permission: access.Admin,
@@ -199,7 +199,7 @@ func (h *Handler) clusterRoutes() []rest.Route {
 			RequestBodyType:  reflect.TypeFor[api.DrainRequest](),
 			SuccessResponses: info("The node is told."), ErrorStatuses: []int{http.StatusNotFound, http.StatusConflict, http.StatusServiceUnavailable},
 			CurlExample: `$ORRERY/v1/cluster/drain --json '{"id":"n-k3xq7w2abc","on":true}'`,
-			Handle:      h.requireCluster(h.drainNode),
+			Handle:      h.requireCluster(h.setNodeDraining),
 		},
 		{
 			Method: http.MethodPost, Path: "/v1/cluster/verify", OperationID: "verifyCluster", Tag: "cluster", Permission: access.Admin,
@@ -233,11 +233,11 @@ func (h *Handler) requireCluster(next rest.HandlerFunc) rest.HandlerFunc {
 
 // writeClusterInfo answers with how the cluster looks from here now.
 func (h *Handler) writeClusterInfo(w *rest.Response, r *http.Request) error {
-	return w.WriteJSON(http.StatusOK, h.describeCluster(w, r))
+	return w.WriteJSON(http.StatusOK, h.clusterInfoAndSetIndex(w, r))
 }
 
-// describeCluster returns this node's view of the cluster and sets the index header.
-func (h *Handler) describeCluster(w *rest.Response, r *http.Request) *api.ClusterInfo {
+// clusterInfoAndSetIndex returns this node's view of the cluster and sets the index header.
+func (h *Handler) clusterInfoAndSetIndex(w *rest.Response, r *http.Request) *api.ClusterInfo {
 	var members []api.Member
 	var err error
 	if h.Cluster != nil {
@@ -259,7 +259,7 @@ func (h *Handler) describeCluster(w *rest.Response, r *http.Request) *api.Cluste
 	return info
 }
 
-func (h *Handler) joinCluster(w *rest.Response, r *http.Request, _ *rest.Query) error {
+func (h *Handler) joinNodeByAddress(w *rest.Response, r *http.Request, _ *rest.Query) error {
 	addr := ""
 	err := w.DecodeBody(r, rest.MaxSmallBodyBytes, false, []string{"address"}, func(d *rest.Decoder, p rest.FieldPath, _ string, value []byte) {
 		addr = d.String(p, value)
@@ -335,7 +335,7 @@ func (h *Handler) transferLeadership(w *rest.Response, r *http.Request, _ *rest.
 	return w.WriteJSON(http.StatusOK, &api.TransferResult{Leader: leader})
 }
 
-func (h *Handler) drainNode(w *rest.Response, r *http.Request, _ *rest.Query) error {
+func (h *Handler) setNodeDraining(w *rest.Response, r *http.Request, _ *rest.Query) error {
 	id, on := "", true
 	err := w.DecodeBody(r, rest.MaxSmallBodyBytes, false, []string{"id", "on"}, func(d *rest.Decoder, p rest.FieldPath, name string, value []byte) {
 		switch name {
@@ -365,7 +365,7 @@ func (h *Handler) verifyCluster(w *rest.Response, r *http.Request, _ *rest.Query
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), verifyTimeout)
 	defer cancel()
-	w.Streaming = true // how long it takes says nothing about the API
+	w.IsLongRunning = true // how long it takes says nothing about the API
 	v, err := h.Cluster.Verify(ctx)
 	if err != nil {
 		return err

@@ -84,7 +84,7 @@ func (h *Handler) eventRoutes() []rest.Route {
 		}},
 		ErrorStatuses: []int{http.StatusNotFound},
 		CurlExample:   `-N -H 'Accept: text/event-stream' "$ORRERY/v1/events?types=job.*"`,
-		Handle:        h.listEvents,
+		Handle:        h.listOrFollowEvents,
 	}}
 }
 
@@ -116,7 +116,7 @@ func (h *Handler) parseStartEventID(r *http.Request, q *rest.Query, follow bool)
 	return id, nil
 }
 
-func (h *Handler) listEvents(w *rest.Response, r *http.Request, q *rest.Query) error {
+func (h *Handler) listOrFollowEvents(w *rest.Response, r *http.Request, q *rest.Query) error {
 	format, err := rest.NegotiateMediaType(r, rest.MediaJSON, rest.MediaSSE, rest.MediaNDJSON)
 	if err != nil {
 		return err
@@ -235,7 +235,7 @@ func (h *Handler) followEvents(w *rest.Response, r *http.Request, format string,
 		return nil
 	}
 	s.WriteReconnectDelay()
-	err = streamSubscription(ctx, s, sub, func(e *job.Event) (bool, error) {
+	err = streamEventsFromSubscription(ctx, s, sub, func(e *job.Event) (bool, error) {
 		if !filter.matches(e) {
 			return true, nil
 		}
@@ -299,10 +299,10 @@ func (eventIDSchema) Schema(huma.Registry) *huma.Schema {
 	return &huma.Schema{Type: huma.TypeString, Examples: []any{"1234.0"}, Description: "The index of the log entry, and which of its events it is."}
 }
 
-// streamSubscription hands the events of sub to each, batch by batch, until ctx ends, each
+// streamEventsFromSubscription hands the events of sub to each, batch by batch, until ctx ends, each
 // has had enough, or the client is stuck. Between batches it flushes, and when
 // nothing comes it keeps the stream alive.
-func streamSubscription(ctx context.Context, s *rest.Stream, sub backend.EventSubscription, each func(e *job.Event) (more bool, err error)) error {
+func streamEventsFromSubscription(ctx context.Context, s *rest.Stream, sub backend.EventSubscription, each func(e *job.Event) (more bool, err error)) error {
 	last := ""
 	for {
 		next, cancel := context.WithTimeout(ctx, rest.KeepAliveInterval)

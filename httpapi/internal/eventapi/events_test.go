@@ -46,7 +46,7 @@ func TestSubscriptionStreamSendsKeepAlives(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan error)
 		go func() {
-			done <- streamSubscription(ctx, s, resttest.FakeSubscription(feed), func(*job.Event) (bool, error) { return true, nil })
+			done <- streamEventsFromSubscription(ctx, s, resttest.FakeSubscription(feed), func(*job.Event) (bool, error) { return true, nil })
 		}()
 		time.Sleep(rest.KeepAliveInterval + time.Second) // of the bubble
 		feed <- []job.Event{{ID: job.EventID{Index: 7, N: 1}}}

@@ -77,7 +77,7 @@ func parseAllowedEventTypes(q *rest.Query) []bool {
 			}
 		}
 		if !found {
-			q.AddErrorf("invalid_value", "types", "%s", rest.ErrorWithSuggestion(&job.EnumError{Value: text, Description: "an event type", Known: names}))
+			q.AddErrorf("invalid_value", "types", "%s", rest.ErrorTextWithSuggestion(&job.EnumError{Value: text, Description: "an event type", Known: names}))
 		}
 	}
 	if len(kinds) == 0 {
@@ -85,7 +85,7 @@ func parseAllowedEventTypes(q *rest.Query) []bool {
 	}
 	for _, kind := range kinds {
 		if known := job.EventKinds(); !slices.Contains(known, kind) {
-			q.AddErrorf("invalid_value", "kind", "%s", rest.ErrorWithSuggestion(&job.EnumError{Value: kind, Description: "a kind of resource", Known: known}))
+			q.AddErrorf("invalid_value", "kind", "%s", rest.ErrorTextWithSuggestion(&job.EnumError{Value: kind, Description: "a kind of resource", Known: known}))
 		}
 	}
 	all := types == nil

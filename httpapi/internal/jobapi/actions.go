@@ -58,7 +58,7 @@ func (h *Handler) proposeJobAction(w *rest.Response, r *http.Request, newCommand
 	res, err := h.Backend.ProposeCommand(w, r, newCommand(id, rev))
 	switch {
 	case rest.IsRevisionConflict(err):
-		return h.jobRevisionConflict(r, id, rev, res.Index)
+		return h.jobRevisionConflictError(r, id, rev, res.Index)
 	case err != nil:
 		return backend.WrapJobNotFound(id, err)
 	}
@@ -70,8 +70,8 @@ func (h *Handler) proposeJobAction(w *rest.Response, r *http.Request, newCommand
 	return h.Backend.WriteJob(r.Context(), w, http.StatusOK, j)
 }
 
-// jobRevisionConflict is the refusal of an action on a revision that the job did not have at an index.
-func (h *Handler) jobRevisionConflict(r *http.Request, id job.ID, rev, index uint64) error {
+// jobRevisionConflictError is the refusal of an action on a revision that the job did not have at an index.
+func (h *Handler) jobRevisionConflictError(r *http.Request, id job.ID, rev, index uint64) error {
 	if err := h.Machine.WaitApplied(r.Context(), index); err != nil {
 		return err
 	}

@@ -15,7 +15,7 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-var jobPatchFields = []string{"priority", "queue", "run_at", "delay", "payload", "payload_bytes"}
+var jobPatchFieldNames = []string{"priority", "queue", "run_at", "delay", "payload", "payload_bytes"}
 
 func (h *Handler) jobEditRoutes() []rest.Route {
 	return []rest.Route{
@@ -49,7 +49,7 @@ func (h *Handler) jobEditRoutes() []rest.Route {
 // null.
 func DecodeJobPatch(d *rest.Decoder, p rest.FieldPath, raw []byte) (c job.Change) {
 	errorsBefore := len(d.FieldErrors)
-	d.ForEachField(p, raw, jobPatchFields, func(at rest.FieldPath, value []byte) {
+	d.ForEachField(p, raw, jobPatchFieldNames, func(at rest.FieldPath, value []byte) {
 		switch at.Name {
 		case "priority":
 			c.Priority = new(int(d.Integer(at, value, 0, job.MaxPriority)))
@@ -82,7 +82,7 @@ func DecodeJobPatch(d *rest.Decoder, p rest.FieldPath, raw []byte) (c job.Change
 			d.AddErrorf("invalid_value", rest.FieldAt(p.String(), name), "can't be taken away: give another value")
 		}
 	}
-	for _, e := range model.ValidateChange(&c) {
+	for _, e := range model.ValidateJobEdit(&c) {
 		d.AddError("invalid_value", job.FieldError{Pointer: p.String() + e.Pointer, Detail: e.Detail})
 	}
 	return c
@@ -136,7 +136,7 @@ func (h *Handler) deleteJob(w *rest.Response, r *http.Request, _ *rest.Query) er
 	if _, err := h.Backend.FindJobWithCatchUp(r.Context(), w, id); err != nil && !h.Backend.RequestAlreadyRecorded(w, r, 0, "") {
 		return backend.WrapJobNotFound(id, err)
 	}
-	res, err := h.Backend.ProposeOne(r.Context(), w, item)
+	res, err := h.Backend.ProposeItemAndAwaitApply(r.Context(), w, item)
 	if err != nil {
 		return err
 	}

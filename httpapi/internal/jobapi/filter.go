@@ -65,7 +65,7 @@ func ParseFilter(q *rest.Query, now job.Time) (f model.Filter) {
 	for _, s := range q.List("state") {
 		v, err := job.ParseState(s)
 		if err != nil {
-			q.AddErrorf("invalid_value", "state", "%s", rest.ErrorWithSuggestion(err))
+			q.AddErrorf("invalid_value", "state", "%s", rest.ErrorTextWithSuggestion(err))
 			continue
 		}
 		f.States = append(f.States, v)
@@ -149,7 +149,7 @@ func filterObjectToQuery(d *rest.Decoder, p rest.FieldPath, raw []byte) *rest.Qu
 		name, _ := jsonscan.Unquote(key)
 		at := rest.FieldAt(parent, name)
 		switch {
-		case !rest.IsKnownName(known, name):
+		case !rest.MatchesNameOrWildcard(known, name):
 			d.AddErrorf("unknown_field", at, "is not a field here%s", rest.SpellingHint(d.FieldErrors, name, known))
 		case values[name] != nil:
 			d.AddErrorf("duplicate_field", at, "is there twice")

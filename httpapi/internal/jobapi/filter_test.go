@@ -11,8 +11,8 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-// parseFilter reads a filter that is a text of its own.
-func parseFilter(text string, now job.Time) (model.Filter, error) {
+// parseFilterText reads a filter that is a text of its own.
+func parseFilterText(text string, now job.Time) (model.Filter, error) {
 	q, err := rest.ParseQuery(text, jobFilterParamNames())
 	if err != nil {
 		return model.Filter{}, err
@@ -47,7 +47,7 @@ func TestParseFilter(t *testing.T) {
 		{"finished_after=24h&finished_before=1d", model.Filter{FinishedAfter: now - job.Time(job.Day), FinishedBefore: now - job.Time(job.Day)}},
 	}
 	for _, tt := range tests {
-		got, err := parseFilter(tt.text, now)
+		got, err := parseFilterText(tt.text, now)
 		if err != nil || !reflect.DeepEqual(got, tt.want) {
 			t.Errorf("%q: %+v, %v", tt.text, got, err)
 		}
@@ -69,7 +69,7 @@ func TestParseFilter(t *testing.T) {
 		{"limit=3", "?limit"},
 	}
 	for _, tt := range bad {
-		_, err := parseFilter(tt.text, now)
+		_, err := parseFilterText(tt.text, now)
 		p, ok := rest.PublicProblem(err)
 		if err == nil || !ok || p.Status != http.StatusBadRequest || len(p.Errors) == 0 || p.Errors[0].Pointer != tt.pointer {
 			t.Errorf("%q: %+v", tt.text, p)
@@ -82,7 +82,7 @@ func FuzzParseFilter(f *testing.F) {
 		f.Add(s)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
-		filter, err := parseFilter(text, 1_800_000_000_000)
+		filter, err := parseFilterText(text, 1_800_000_000_000)
 		if err != nil {
 			if p, ok := rest.PublicProblem(err); !ok || p.Status != http.StatusBadRequest {
 				t.Fatalf("%q: %v", text, err)

@@ -35,7 +35,7 @@ func (h *Handler) getJob(w *rest.Response, r *http.Request, q *rest.Query) error
 	case err != nil:
 	case wait > 0 && minIndex > 0:
 		j, err = h.Backend.AwaitJob(r.Context(), w, id, wait, false, func(j *job.Job) (bool, error) {
-			return backend.LastChangeIndex(j) >= minIndex || j.State.Terminal(), nil
+			return backend.JobLastChangeIndex(j) >= minIndex || j.State.Terminal(), nil
 		})
 	case wait > 0 && !j.State.Terminal():
 		j, err = h.Backend.AwaitJobFinished(r.Context(), w, id, wait)
@@ -47,7 +47,7 @@ func (h *Handler) getJob(w *rest.Response, r *http.Request, q *rest.Query) error
 		return backend.WrapJobNotFound(id, err)
 	}
 	if wait > 0 {
-		w.SetIndexHeader(backend.LastChangeIndex(j))
+		w.SetIndexHeader(backend.JobLastChangeIndex(j))
 	}
 	w.SetETagRevision(j.Rev)
 	return h.Backend.WriteJob(r.Context(), w, http.StatusOK, j)
@@ -58,7 +58,7 @@ func (h *Handler) listJobs(w *rest.Response, r *http.Request, q *rest.Query) err
 	f.Namespace = w.Namespace
 	brief := q.Boolean("brief", false)
 	p := q.ParsePage("jobs")
-	if err := h.Backend.PrepareDatabaseRead(w, r, q); err != nil {
+	if err := h.Backend.PrepareJSONReadWithFlush(w, r, q); err != nil {
 		return err
 	}
 	start := time.Now()

@@ -263,7 +263,7 @@ func (h *Handler) putLimit(w *rest.Response, r *http.Request, _ *rest.Query) err
 	if c.ExpectedRev, err = parseLimitIfMatch(r); err != nil {
 		return err
 	}
-	err = w.DecodeBody(r, rest.MaxSmallBodyBytes, false, limitFields, func(d *rest.Decoder, p rest.FieldPath, name string, value []byte) {
+	err = w.DecodeBody(r, rest.MaxSmallBodyBytes, false, limitFieldNames, func(d *rest.Decoder, p rest.FieldPath, name string, value []byte) {
 		decodeLimitField(d, p, name, value, &c.Limit)
 	})
 	if err != nil {
@@ -272,8 +272,8 @@ func (h *Handler) putLimit(w *rest.Response, r *http.Request, _ *rest.Query) err
 	return h.proposeAndWriteLimit(w, r, c, c.ExpectedRev)
 }
 
-// limitFields are the names of what is declared.
-var limitFields = []string{"description", "concurrency", "rate", "weight"}
+// limitFieldNames are the names of what is declared.
+var limitFieldNames = []string{"description", "concurrency", "rate", "weight"}
 
 func decodeLimitField(d *rest.Decoder, p rest.FieldPath, name string, value []byte, l *job.Limit) {
 	switch name {

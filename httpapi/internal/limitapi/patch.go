@@ -65,7 +65,7 @@ func (h *Handler) patchLimit(w *rest.Response, r *http.Request, _ *rest.Query) e
 // commandFromLimitPatch makes the command for what a limit becomes by a patch, in its revision.
 func (h *Handler) commandFromLimitPatch(id job.Key, key string, patch []byte) (*command.SetLimit, error) {
 	var d rest.Decoder
-	d.ForEachFieldIndex(rest.FieldPath{}, patch, limitFields, func(int, []byte) {}) // a null for what is no field would go unnoticed
+	d.ForEachFieldIndex(rest.FieldPath{}, patch, limitFieldNames, func(int, []byte) {}) // a null for what is no field would go unnoticed
 	if err := d.Err(); err != nil {
 		return nil, err
 	}
@@ -77,7 +77,7 @@ func (h *Handler) commandFromLimitPatch(id job.Key, key string, patch []byte) (*
 		}
 		c.ExpectedRev = l.Rev
 	}
-	d.ForEachField(rest.FieldPath{}, job.JSON(current).MergePatch(patch), limitFields, func(p rest.FieldPath, value []byte) {
+	d.ForEachField(rest.FieldPath{}, job.JSON(current).MergePatch(patch), limitFieldNames, func(p rest.FieldPath, value []byte) {
 		decodeLimitField(&d, p, p.Name, value, &c.Limit)
 	})
 	return c, d.Err()

@@ -191,7 +191,7 @@ func (h *Handler) setNamespaceRetention(w *rest.Response, r *http.Request, _ *re
 	if name == job.DefaultNamespace {
 		w.Namespace = ""
 	}
-	if _, err := h.Backend.ProposeOne(r.Context(), w, item); err != nil {
+	if _, err := h.Backend.ProposeItemAndAwaitApply(r.Context(), w, item); err != nil {
 		return err
 	}
 	return h.writeNamespace(w, http.StatusOK, name)

@@ -71,7 +71,7 @@ func (h *Handler) nodeRoutes() []rest.Route {
 			Description:      "A node is ready when it is a voter, knows a leader that a majority follows, and can catch up with it within two seconds. It is not ready while it is being drained or its write path is stuck. A node that has just joined becomes ready only when it is safe to replace the next one. Use this for load balancers and rolling restarts; a node that is not ready still serves what it can.",
 			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "It can.", JSONBodyType: reflect.TypeFor[api.Health]()}}, ErrorStatuses: []int{http.StatusServiceUnavailable},
 			CurlExample: `$ORRERY/readyz`,
-			Handle:      h.checkReadiness,
+			Handle:      h.serveReadiness,
 		},
 		{
 			Method: http.MethodGet, Path: "/metrics", OperationID: "metrics", Tag: "node", Permission: access.View, ServedWithoutCluster: true,
@@ -93,7 +93,7 @@ func (h *Handler) nodeRoutes() []rest.Route {
 				if err != nil {
 					return err
 				}
-				if !w.WriteIfNotModified(b) {
+				if !w.Write304IfETagMatches(b) {
 					w.Header().Set("Content-Type", rest.MediaJSON)
 					_, _ = w.Write(b)
 				}
@@ -106,7 +106,7 @@ func (h *Handler) nodeRoutes() []rest.Route {
 			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "A page that needs no network.", DocsByMediaType: map[string]string{"text/html": "The page."}}, rest.NotModifiedResponse()},
 			Handle: func(w *rest.Response, _ *http.Request, _ *rest.Query) error {
 				header := w.Header()
-				if w.WriteIfNotModified(docsPageHTML) {
+				if w.Write304IfETagMatches(docsPageHTML) {
 					return nil
 				}
 				header.Set("Content-Type", "text/html; charset=utf-8")
@@ -122,9 +122,9 @@ func (h *Handler) nodeRoutes() []rest.Route {
 // is asked whether it is ready.
 const readinessCatchUpTimeout = 2 * time.Second
 
-// checkReadiness says whether requests should be sent here: whether this node knows a leader
+// serveReadiness says whether requests should be sent here: whether this node knows a leader
 // that a majority follows, and is abreast of it.
-func (h *Handler) checkReadiness(w *rest.Response, r *http.Request, _ *rest.Query) error {
+func (h *Handler) serveReadiness(w *rest.Response, r *http.Request, _ *rest.Query) error {
 	if h.Server.Closed() {
 		return job.ErrClosed
 	}

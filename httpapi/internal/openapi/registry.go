@@ -65,12 +65,12 @@ func newSchemaRegistry(resources []rest.Resource) huma.Registry {
 }
 
 // registerEnum documents T as a string that is one of its names.
-func registerEnum[T any, P rest.EnumPointer[T]](reg huma.Registry) {
+func registerEnum[T any, P rest.EnumPtrConstraint[T]](reg huma.Registry) {
 	reg.RegisterTypeAlias(reflect.TypeFor[T](), reflect.TypeFor[enumSchema[T, P]]())
 }
 
 // enumSchema documents the enum type T.
-type enumSchema[T any, P rest.EnumPointer[T]] struct{}
+type enumSchema[T any, P rest.EnumPtrConstraint[T]] struct{}
 
 // Schema implements huma.SchemaProvider.
 func (enumSchema[T, P]) Schema(huma.Registry) *huma.Schema {

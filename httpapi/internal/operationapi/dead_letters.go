@@ -78,7 +78,7 @@ func (h *Handler) listDeadLetters(w *rest.Response, r *http.Request, q *rest.Que
 	if !restrictToDeadLetters(&f) {
 		q.AddErrorf("invalid_value", "state", "must be failed or timed_out: others are no dead letters")
 	}
-	if err := h.Backend.PrepareDatabaseRead(w, r, q); err != nil {
+	if err := h.Backend.PrepareJSONReadWithFlush(w, r, q); err != nil {
 		return err
 	}
 	start := time.Now()

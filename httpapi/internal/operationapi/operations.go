@@ -279,7 +279,7 @@ func (h *Handler) readOperationRequest(w *rest.Response, r *http.Request, q *res
 	err = w.DecodeBody(r, limit, false, []string{"action", "filter", "set", "reason", "per_second", "dry_run"}, func(d *rest.Decoder, p rest.FieldPath, name string, value []byte) {
 		switch name {
 		case "action":
-			d.ParseText(p, value, &c.Action)
+			d.DecodeTextValue(p, value, &c.Action)
 		case "filter":
 			f = new(jobapi.DecodeFilter(d, p, value, now))
 		case "set":

@@ -29,16 +29,16 @@ type deadLetterRequest struct {
 	dryRun     bool
 	newPayload job.JSON
 	newQueue   string
-	// editAdmission admits the new payload for each selected job. It is nil if the payload is unchanged.
-	editAdmission *admission.EditAdmitter
+	// editAdmitter admits the new payload for each selected job. It is nil if the payload is unchanged.
+	editAdmitter *admission.EditAdmitter
 }
 
 // admitEdit returns an error if the request may not be applied to j.
 func (s *deadLetterRequest) admitEdit(j *job.Job) error {
-	if s.editAdmission == nil || j.RunStep != nil || j.UnvalidatedInput { // these jobs are never redriven
+	if s.editAdmitter == nil || j.RunStep != nil || j.UnvalidatedInput { // these jobs are never redriven
 		return nil
 	}
-	return submission.AdmitEdit(s.editAdmission, j)
+	return submission.AdmitEdit(s.editAdmitter, j)
 }
 
 // MaxDeadLetterIDsPerRequest bounds ids in one request.
@@ -103,7 +103,7 @@ func (h *Handler) redriveDeadLetters(w *rest.Response, r *http.Request, q *rest.
 		return err
 	}
 	if c := (&job.Change{Payload: s.newPayload, Queue: s.newQueue}); c.MayChangeKeys() {
-		s.editAdmission = h.Admitter.NewEditAdmitter(c)
+		s.editAdmitter = h.Admitter.NewEditAdmitter(c)
 	}
 	return h.updateDeadLetters(w, r, s, func(ids []job.ID) command.Command {
 		return &command.Redrive{Jobs: ids, NewPayload: s.newPayload, NewQueue: s.newQueue}
@@ -133,7 +133,7 @@ const (
 
 // deadLetterUpdate is what a request does to dead letters, chunk by chunk.
 type deadLetterUpdate struct {
-	selection       *deadLetterRequest
+	request         *deadLetterRequest
 	newCommand      func([]job.ID) command.Command
 	dedupKey        *command.Request
 	nextRequestPart uint32 // of the next command
@@ -149,7 +149,7 @@ var errConcurrentRetry = errors.New("the same request is being carried out by an
 // chunk is recorded as one part of the request, and an empty chunk marks the end, so a repeated request
 // resumes where the earlier one stopped.
 func (h *Handler) updateDeadLetters(w *rest.Response, r *http.Request, s *deadLetterRequest, newCommand func([]job.ID) command.Command) error {
-	q, err := w.DedupKey(r)
+	q, err := w.RequestIDAndDigest(r)
 	if err != nil {
 		return err
 	}
@@ -160,13 +160,13 @@ func (h *Handler) updateDeadLetters(w *rest.Response, r *http.Request, s *deadLe
 		return err
 	}
 	for {
-		c := &deadLetterUpdate{selection: s, newCommand: newCommand, dedupKey: q}
+		c := &deadLetterUpdate{request: s, newCommand: newCommand, dedupKey: q}
 		c.response = api.DeadLetterResult{DryRun: s.dryRun, IDs: []job.ID{}}
-		done, err := h.resumeDeadLetterUpdate(c)
+		done, err := h.loadRecordedChunkResults(c)
 		if done {
 			w.SetRepeatedHeader()
 		} else if err == nil {
-			err = h.applyDeadLetterUpdate(r.Context(), w, c)
+			err = h.processRemainingChunks(r.Context(), w, c)
 		}
 		if errors.Is(err, errConcurrentRetry) {
 			continue
@@ -181,10 +181,10 @@ func (h *Handler) updateDeadLetters(w *rest.Response, r *http.Request, s *deadLe
 	}
 }
 
-// resumeDeadLetterUpdate takes over what the same request has done before, and reports whether that
+// loadRecordedChunkResults takes over what the same request has done before, and reports whether that
 // was everything.
-func (h *Handler) resumeDeadLetterUpdate(c *deadLetterUpdate) (done bool, err error) {
-	for c.dedupKey != nil && !c.selection.dryRun {
+func (h *Handler) loadRecordedChunkResults(c *deadLetterUpdate) (done bool, err error) {
+	for c.dedupKey != nil && !c.request.dryRun {
 		res, found, err := h.Machine.RecordedRequestResult(c.dedupKey, c.nextRequestPart)
 		if err == nil {
 			err = res.Error()
@@ -195,13 +195,13 @@ func (h *Handler) resumeDeadLetterUpdate(c *deadLetterUpdate) (done bool, err er
 		if len(res.Jobs) == 0 {
 			return true, nil
 		}
-		c.countCompletedChunk(res.Jobs, res.AffectedCount)
+		c.recordCompletedChunk(res.Jobs, res.AffectedCount)
 	}
 	return false, nil
 }
 
-// countCompletedChunk counts a chunk that is done.
-func (u *deadLetterUpdate) countCompletedChunk(ids []job.ID, changed int) {
+// recordCompletedChunk counts a chunk that is done.
+func (u *deadLetterUpdate) recordCompletedChunk(ids []job.ID, changed int) {
 	u.response.Matched += int64(len(ids))
 	u.response.IDs = append(u.response.IDs, ids[:min(len(ids), MaxIDsInResponse-len(u.response.IDs))]...)
 	u.response.Changed += int64(changed)
@@ -209,10 +209,10 @@ func (u *deadLetterUpdate) countCompletedChunk(ids []job.ID, changed int) {
 	u.lastProcessedJobID = ids[len(ids)-1]
 }
 
-// applyDeadLetterUpdate does what is left.
-func (h *Handler) applyDeadLetterUpdate(ctx context.Context, w *rest.Response, c *deadLetterUpdate) error {
+// processRemainingChunks does what is left.
+func (h *Handler) processRemainingChunks(ctx context.Context, w *rest.Response, c *deadLetterUpdate) error {
 	record := func(ids []job.ID) (command.Result, error) {
-		res, err := h.Backend.ProposeOne(ctx, w, command.Item{Request: c.dedupKey, RequestPart: c.nextRequestPart, Command: c.newCommand(ids)})
+		res, err := h.Backend.ProposeItemAndAwaitApply(ctx, w, command.Item{Request: c.dedupKey, RequestPart: c.nextRequestPart, Command: c.newCommand(ids)})
 		if err == nil && res.Replayed {
 			err = errConcurrentRetry
 		}
@@ -220,39 +220,39 @@ func (h *Handler) applyDeadLetterUpdate(ctx context.Context, w *rest.Response, c
 	}
 	change := func(ids []job.ID) error {
 		// Each job receives a copy of the new payload.
-		for chunk := range slices.Chunk(ids, max(1, rest.MaxPageBytes/max(1, len(c.selection.newPayload)))) {
+		for chunk := range slices.Chunk(ids, max(1, rest.MaxPageBytes/max(1, len(c.request.newPayload)))) {
 			changed := 0
-			if !c.selection.dryRun {
+			if !c.request.dryRun {
 				res, err := record(chunk)
 				if err != nil {
 					return err
 				}
 				changed = res.AffectedCount
 			}
-			c.countCompletedChunk(chunk, changed)
+			c.recordCompletedChunk(chunk, changed)
 		}
 		return nil
 	}
-	each := h.forEachDeadLetterByFilter
-	if c.selection.hasIDs {
-		each = h.forEachDeadLetterByID
+	each := h.forEachChunkByFilter
+	if c.request.hasIDs {
+		each = h.forEachChunkByID
 	}
-	if c.selection.editAdmission != nil {
+	if c.request.editAdmitter != nil {
 		// Admit the edit for the whole selection first, so that a rejection changes nothing.
-		if err := each(ctx, c.selection, c.lastProcessedJobID, func([]job.ID) error { return nil }); err != nil {
+		if err := each(ctx, c.request, c.lastProcessedJobID, func([]job.ID) error { return nil }); err != nil {
 			return err
 		}
 	}
-	err := each(ctx, c.selection, c.lastProcessedJobID, change)
-	if err == nil && c.dedupKey != nil && !c.selection.dryRun {
+	err := each(ctx, c.request, c.lastProcessedJobID, change)
+	if err == nil && c.dedupKey != nil && !c.request.dryRun {
 		_, err = record(nil)
 	}
 	return err
 }
 
-// forEachDeadLetterByID hands those of the ids behind after that are dead letters to change, once
+// forEachChunkByID hands those of the ids behind after that are dead letters to change, once
 // each.
-func (h *Handler) forEachDeadLetterByID(ctx context.Context, s *deadLetterRequest, after job.ID, change func([]job.ID) error) error {
+func (h *Handler) forEachChunkByID(ctx context.Context, s *deadLetterRequest, after job.ID, change func([]job.ID) error) error {
 	slices.Sort(s.jobIDs)
 	ids := slices.Compact(s.jobIDs)
 	first, found := slices.BinarySearch(ids, after)
@@ -291,14 +291,14 @@ func (h *Handler) forEachDeadLetterByID(ctx context.Context, s *deadLetterReques
 	return nil
 }
 
-// forEachDeadLetterByFilter hands everything that the filter selects behind after to change. Jobs that
+// forEachChunkByFilter hands everything that the filter selects behind after to change. Jobs that
 // die in the meantime are not in it.
-func (h *Handler) forEachDeadLetterByFilter(ctx context.Context, s *deadLetterRequest, after job.ID, change func([]job.ID) error) error {
+func (h *Handler) forEachChunkByFilter(ctx context.Context, s *deadLetterRequest, after job.ID, change func([]job.ID) error) error {
 	if err := h.Machine.Flush(ctx); err != nil {
 		return err
 	}
 	for {
-		jobs, next, err := h.Machine.Query().Jobs(ctx, s.filter, after, MaxDeadLettersPerCommand)
+		jobs, next, err := h.Machine.Query().ListJobsWithoutTimeout(ctx, s.filter, after, MaxDeadLettersPerCommand)
 		if err != nil {
 			return err
 		}
@@ -329,7 +329,7 @@ func (h *Handler) startOperationIfLarge(w *rest.Response, r *http.Request, s *de
 	if !s.hasFilter || s.dryRun {
 		return false, nil
 	}
-	q, err := w.DedupKey(r)
+	q, err := w.RequestIDAndDigest(r)
 	if err != nil {
 		return false, err
 	}

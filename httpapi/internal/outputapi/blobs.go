@@ -76,7 +76,7 @@ func (h *Handler) getBlob(w *rest.Response, r *http.Request, q *rest.Query, p *j
 	if len(data) == 0 {
 		return job.Errorf(job.NotFound, "no_"+p.pathSegment, "job %d has no %s", id, p.pathSegment).WithHint("it is %s", j.State)
 	}
-	w.RaiseIndexHeader(backend.LastChangeIndex(j))
+	w.RaiseIndexHeader(backend.JobLastChangeIndex(j))
 	header := w.Header()
 	header.Set("Content-Type", media)
 	header.Set("ETag", fmt.Sprintf(`"%08x"`, crc32.Checksum(data, rest.ETagCRCTable)))

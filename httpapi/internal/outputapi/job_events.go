@@ -71,7 +71,7 @@ func (h *Handler) getJobEvents(w *rest.Response, r *http.Request, q *rest.Query)
 }
 
 func (h *Handler) streamJobEvents(ctx context.Context, s *rest.Stream, id job.ID, last job.EventID, follow bool) error {
-	watch := h.Backend.WatchEvents(id, false)
+	watch := h.Backend.NewWatcher(id, false)
 	defer watch.Close()
 	keepAlive := rest.NewKeepAliveTicker()
 	defer keepAlive.Stop()
@@ -110,7 +110,7 @@ func (h *Handler) streamJobEvents(ctx context.Context, s *rest.Stream, id job.ID
 		if err := s.Flush(); err != nil {
 			return err
 		}
-		if more, err := rest.WaitWithKeepAlive(ctx, s, watch.Wake, keepAlive.C, last.String()); !more || err != nil {
+		if more, err := rest.WaitWithKeepAlive(ctx, s, watch.WakeCh, keepAlive.C, last.String()); !more || err != nil {
 			return err
 		}
 	}

@@ -84,9 +84,9 @@ func (h *Handler) streamJob(w *rest.Response, r *http.Request, q *rest.Query) er
 		return err
 	}
 	defer stop()
-	f.liveLogs = h.Hub.SubscribeLog(id)
-	defer f.liveLogs.Close()
-	f.jobWatcher = h.Backend.WatchEvents(id, false)
+	f.liveLogSubscriber = h.Hub.SubscribeLog(id)
+	defer f.liveLogSubscriber.Close()
+	f.jobWatcher = h.Backend.NewWatcher(id, false)
 	defer f.jobWatcher.Close()
 	if f.stream = rest.NewStream(w, r, format); f.stream == nil {
 		return nil
@@ -109,7 +109,7 @@ type jobStream struct {
 	h                  *Handler
 	stream             *rest.Stream
 	logTailer          logTailer
-	liveLogs           *agentconn.LogSubscriber
+	liveLogSubscriber  *agentconn.LogSubscriber
 	jobWatcher         *backend.Watcher
 	dropOutputWhenSlow bool
 	// lastSentState is the job state that was sent last. outputOffset is the position in the attempt's output,
@@ -179,7 +179,7 @@ func (s *jobStream) run(ctx context.Context) error {
 		if err := s.stream.Flush(); err != nil {
 			return err
 		}
-		if more, err := rest.WaitWithKeepAlive(ctx, s.stream, s.jobWatcher.Wake, keepAlive.C, ""); !more || err != nil {
+		if more, err := rest.WaitWithKeepAlive(ctx, s.stream, s.jobWatcher.WakeCh, keepAlive.C, ""); !more || err != nil {
 			return err
 		}
 	}
@@ -199,7 +199,7 @@ func (s *jobStream) streamAttempt(ctx context.Context, j *job.Job, keepAlive <-c
 	}(j, s.logTailer.currentAttempt, s.outputOffset)
 	pollTicker := time.NewTicker(storedLogPollInterval)
 	defer pollTicker.Stop()
-	live := s.liveLogs.C
+	live := s.liveLogSubscriber.C
 	j, ended, err := s.logTailer.catchUpFromStoredLog(ctx)
 	for err == nil && ctx.Err() == nil {
 		if ended {
@@ -239,7 +239,7 @@ func (s *jobStream) streamAttempt(ctx context.Context, j *job.Job, keepAlive <-c
 				continue
 			}
 			j, ended, err = s.logTailer.handleLiveUpdate(ctx, j, u)
-		case <-s.jobWatcher.Wake:
+		case <-s.jobWatcher.WakeCh:
 			if j, ended, err = s.logTailer.catchUpFromStoredLog(ctx); err == nil && !ended {
 				err = s.sendState(j)
 			}

@@ -56,7 +56,7 @@ func (h *Handler) followLog(w *rest.Response, r *http.Request, format string, re
 	// Live lines first, so that none is lost between the two.
 	live := h.Hub.SubscribeLog(req.jobID)
 	defer live.Close()
-	watch := h.Backend.WatchEvents(req.jobID, false)
+	watch := h.Backend.NewWatcher(req.jobID, false)
 	defer watch.Close()
 	s := rest.NewStream(w, r, format)
 	if s == nil {
@@ -68,7 +68,7 @@ func (h *Handler) followLog(w *rest.Response, r *http.Request, format string, re
 	if req.singleAttempt {
 		f.onlyAttempt = req.attempt
 	}
-	if err := f.run(ctx, s, live.C, watch.Wake); err != nil && (!errors.Is(err, job.ErrJobNotFound) || s.ClusterRestored()) {
+	if err := f.run(ctx, s, live.C, watch.WakeCh); err != nil && (!errors.Is(err, job.ErrJobNotFound) || s.ClusterRestored()) {
 		s.EndWithError(ctx, err)
 	}
 	return nil

@@ -23,9 +23,9 @@ const (
 // approvalCache has the latest scan of each namespace until it expires or the state is replaced.
 // Safe for concurrent use.
 type approvalCache struct {
-	mu               sync.Mutex
-	scansByNamespace map[string]approvalScan
-	stateLoadCount   uint64 // fsm.Machine.StateLoadCount before the scans
+	mu                   sync.Mutex
+	scansByNamespace     map[string]approvalScan
+	stateLoadCountAtScan uint64 // fsm.Machine.StateLoadCount before the scans
 }
 
 type approvalScan struct {
@@ -38,8 +38,8 @@ func (h *Handler) pendingApprovalItems(ctx context.Context, namespace string) ([
 	c := &h.approvalCache
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if loads := h.Machine.StateLoadCount(); loads != c.stateLoadCount {
-		c.scansByNamespace, c.stateLoadCount = nil, loads
+	if loads := h.Machine.StateLoadCount(); loads != c.stateLoadCountAtScan {
+		c.scansByNamespace, c.stateLoadCountAtScan = nil, loads
 	}
 	now := time.Now()
 	maps.DeleteFunc(c.scansByNamespace, func(_ string, s approvalScan) bool { return !now.Before(s.expiresAt) })

@@ -15,7 +15,7 @@ import (
 
 func TestRestoreDropsCachedApprovals(t *testing.T) {
 	t.Parallel()
-	ctx, m := t.Context(), openMachine(t)
+	ctx, m := t.Context(), startTestMachine(t)
 	h := &Handler{Machine: m}
 	wantApprovals := func(when string, want int) {
 		t.Helper()
@@ -38,8 +38,8 @@ func TestRestoreDropsCachedApprovals(t *testing.T) {
 	wantApprovals("after the restore", 0)
 }
 
-// openMachine returns the running state machine of a new cluster.
-func openMachine(t *testing.T) *fsm.Machine {
+// startTestMachine returns the running state machine of a new cluster.
+func startTestMachine(t *testing.T) *fsm.Machine {
 	t.Helper()
 	m, err := fsm.Open(t.Context(), fsm.Config{Dir: t.TempDir()})
 	if err != nil {
@@ -58,7 +58,7 @@ func openMachine(t *testing.T) *fsm.Machine {
 		}
 	})
 	e := command.Entry{LeaderTime: job.TimeOf(time.Now()), WriterVersion: "test", Items: []command.Item{
-		{Command: &command.Migrate{ToVersion: schema.NewestVersion}}, {Command: &command.Init{ClusterID: "c1"}},
+		{Command: &command.Migrate{ToVersion: schema.NewestSupportedVersion}}, {Command: &command.Init{ClusterID: "c1"}},
 	}}
 	data, err := e.Append(nil)
 	if err != nil {

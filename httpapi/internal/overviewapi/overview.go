@@ -117,7 +117,7 @@ func (h *Handler) blockedJobAttentionItems(namespace string, agents []*job.Agent
 		list = append(list, api.AttentionItem{Kind: "dead_letters", Count: dead})
 	}
 	waiting := map[queueAndType]int64{}
-	for _, x := range h.Machine.TypeCounts(namespace) {
+	for _, x := range h.Machine.JobCountsByQueueAndType(namespace) {
 		if n := x.CountsByState[job.Pending]; n > 0 && !paused[x.Queue] {
 			waiting[queueAndType{x.Queue, x.Type}] = n
 		}
@@ -137,7 +137,7 @@ func (h *Handler) blockedJobAttentionItems(namespace string, agents []*job.Agent
 			list = append(list, api.AttentionItem{Kind: "type_paused", Type: t.Name, Count: n, Since: t.PausedAt})
 		}
 	}
-	for w, n := range pendingWithoutAgent(waiting, agents) {
+	for w, n := range dropPendingServedByAgents(waiting, agents) {
 		list = append(list, api.AttentionItem{Kind: "no_agent", Type: w.jobType, Queue: w.queue, Count: n})
 	}
 	return list
@@ -146,8 +146,8 @@ func (h *Handler) blockedJobAttentionItems(namespace string, agents []*job.Agent
 // queueAndType is what agents offer: to take jobs of a type from a queue.
 type queueAndType struct{ queue, jobType string }
 
-// pendingWithoutAgent leaves of what waits what no connected agent takes.
-func pendingWithoutAgent(waiting map[queueAndType]int64, agents []*job.Agent) map[queueAndType]int64 {
+// dropPendingServedByAgents leaves of what waits what no connected agent takes.
+func dropPendingServedByAgents(waiting map[queueAndType]int64, agents []*job.Agent) map[queueAndType]int64 {
 	for _, x := range agents {
 		if len(waiting) == 0 {
 			break

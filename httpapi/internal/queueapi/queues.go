@@ -102,7 +102,7 @@ func (h *Handler) queueRoutes() []rest.Route {
 }
 
 func queueView(info *record.QueueInfo) api.Queue {
-	return api.Queue{Queue: info.Queue, Counts: countsByState(&info.CountsByState)}
+	return api.Queue{Queue: info.Queue, Counts: stateCountsToMap(&info.CountsByState)}
 }
 
 // queueDetailView shows a queue with its types, its tenants, and how much gets done.
@@ -110,7 +110,7 @@ func (h *Handler) queueDetailView(ctx context.Context, info *record.QueueInfo) (
 	q := queueView(info)
 	finder := &oldestPendingJobFinder{h: h, lookupsLeft: maxOldestJobLookups}
 	q.OldestWaitingAt = finder.oldestReadyTimeInQueue(ctx, info)
-	types := slices.DeleteFunc(h.Machine.TypeCounts(info.Namespace), func(x record.TypeCounts) bool { return x.Queue != info.Name })
+	types := slices.DeleteFunc(h.Machine.JobCountsByQueueAndType(info.Namespace), func(x record.TypeCounts) bool { return x.Queue != info.Name })
 	q.Types, q.OmittedTypeCount, q.QueueActivity = h.typeStats(ctx, types, finder, q.QueueActivity)
 	// Without a leader nobody has a turn.
 	if tenants, all, err := h.Scheduler.Tenants(ctx, job.KeyOf(info.Namespace, info.Name), maxTenantsInResponse); err == nil {
@@ -124,7 +124,7 @@ func (h *Handler) listQueues(w *rest.Response, r *http.Request, q *rest.Query) e
 		return err
 	}
 	activityByQueue, now := map[string]*api.QueueActivity{}, job.TimeOf(time.Now())
-	types := h.Machine.TypeCounts(w.Namespace)
+	types := h.Machine.JobCountsByQueueAndType(w.Namespace)
 	for i := range types {
 		x := &types[i]
 		if activityByQueue[x.Queue] == nil {

@@ -42,8 +42,8 @@ func (h *Handler) StatsResource() rest.Resource {
 	}
 }
 
-// countsByState are counts by the names of the states.
-func countsByState(counts *[10]int64) map[job.State]int64 {
+// stateCountsToMap are counts by the names of the states.
+func stateCountsToMap(counts *[10]int64) map[job.State]int64 {
 	named := map[job.State]int64{}
 	for _, s := range job.States {
 		if n := counts[s]; n != 0 {
@@ -73,8 +73,8 @@ func (h *Handler) getStats(w *rest.Response, r *http.Request, q *rest.Query) err
 		}
 		s.OldestWaitingAt = earliestNonZeroTime(s.OldestWaitingAt, finder.oldestReadyTimeInQueue(r.Context(), &info))
 	}
-	s.Counts = countsByState(&counts)
-	types := h.Machine.TypeCounts(w.Namespace)
+	s.Counts = stateCountsToMap(&counts)
+	types := h.Machine.JobCountsByQueueAndType(w.Namespace)
 	for i := range types {
 		for _, n := range types[i].CountsByState {
 			s.Uncounted -= n
@@ -117,7 +117,7 @@ func (h *Handler) typeStats(ctx context.Context, types []record.TypeCounts, find
 	slices.SortStableFunc(totals, func(a, b total) int { return cmp.Compare(b.open, a.open) })
 	list = []api.TypeStats{}
 	for _, t := range totals[:min(len(totals), maxTypesInResponse)] {
-		one := api.TypeStats{Type: t.from[0].Type, Counts: countsByState(&t.counts)}
+		one := api.TypeStats{Type: t.from[0].Type, Counts: stateCountsToMap(&t.counts)}
 		for i := range t.from {
 			addLastMinuteActivity(&one.QueueActivity, &t.from[i], now)
 			one.OldestWaitingAt = earliestNonZeroTime(one.OldestWaitingAt, finder.oldestReadyTimeOfType(ctx, &t.from[i]))

@@ -236,24 +236,24 @@ func (d *Decoder) Timestamp(p FieldPath, raw []byte) job.Time {
 		return 0
 	}
 	var t job.Time
-	d.ParseText(p, raw, &t)
+	d.DecodeTextValue(p, raw, &t)
 	return t
 }
 
-// ParseText decodes a string into to.
-func (d *Decoder) ParseText(p FieldPath, raw []byte, to encoding.TextUnmarshaler) {
+// DecodeTextValue decodes a string into to.
+func (d *Decoder) DecodeTextValue(p FieldPath, raw []byte, to encoding.TextUnmarshaler) {
 	if raw[0] != '"' {
 		d.AddWrongTypeError(p, "a string", raw)
 		return
 	}
 	if err := to.UnmarshalText([]byte(d.String(p, raw))); err != nil {
-		d.AddErrorf("invalid_value", p, "%s", ErrorWithSuggestion(err))
+		d.AddErrorf("invalid_value", p, "%s", ErrorTextWithSuggestion(err))
 	}
 }
 
-// ErrorWithSuggestion returns the text of err. For an unknown enum value, it suggests the most similar
+// ErrorTextWithSuggestion returns the text of err. For an unknown enum value, it suggests the most similar
 // one.
-func ErrorWithSuggestion(err error) string {
+func ErrorTextWithSuggestion(err error) string {
 	if e, ok := errors.AsType[*job.EnumError](err); ok {
 		return e.MessageWithSuggestion(textutil.ClosestMatch(e.Value, e.Known))
 	}

@@ -24,8 +24,8 @@ type HTTPError struct {
 	// StatusOverride, if not zero, overrides the status for the kind of Cause.
 	StatusOverride int
 	FieldErrors    []job.FieldError
-	// allowedMethods is the value of the Allow header.
-	allowedMethods string
+	// allowHeaderValue is the value of the Allow header.
+	allowHeaderValue string
 	// CurrentRevision, if not zero, is sent as the ETag after a failed precondition.
 	CurrentRevision uint64
 }
@@ -139,9 +139,9 @@ func NoRoute(method, path, suggestion string) *HTTPError {
 // MethodNotAllowed returns a 405 error with the Allow header allow.
 func MethodNotAllowed(method, path, allow string) *HTTPError {
 	return &HTTPError{
-		Cause:          job.Errorf(job.Invalid, "method_not_allowed", "%s cannot be used with %s", textutil.Excerpt(method), textutil.Excerpt(path)).WithHint("allowed: %s", allow),
-		StatusOverride: http.StatusMethodNotAllowed,
-		allowedMethods: allow,
+		Cause:            job.Errorf(job.Invalid, "method_not_allowed", "%s cannot be used with %s", textutil.Excerpt(method), textutil.Excerpt(path)).WithHint("allowed: %s", allow),
+		StatusOverride:   http.StatusMethodNotAllowed,
+		allowHeaderValue: allow,
 	}
 }
 
@@ -261,8 +261,8 @@ func (re *Response) WriteError(r *http.Request, err error) {
 		h.Del(name)
 	}
 	if f, isHTTPError := errors.AsType[*HTTPError](err); isHTTPError {
-		if f.allowedMethods != "" {
-			h.Set("Allow", f.allowedMethods)
+		if f.allowHeaderValue != "" {
+			h.Set("Allow", f.allowHeaderValue)
 		}
 		if f.CurrentRevision != 0 {
 			h.Set("ETag", fmt.Sprintf(`"%d"`, f.CurrentRevision))
@@ -333,9 +333,9 @@ func InvalidField(code, pointer, detail string) *HTTPError {
 	return InvalidFields(code, []job.FieldError{{Pointer: pointer, Detail: detail}})
 }
 
-// DescribeNotFound returns a copy of notFound with a more specific message if err is notFound, and
+// ReplaceNotFoundMessage returns a copy of notFound with a more specific message if err is notFound, and
 // err otherwise.
-func DescribeNotFound(err error, notFound *job.Error, format string, args ...any) error {
+func ReplaceNotFoundMessage(err error, notFound *job.Error, format string, args ...any) error {
 	if !errors.Is(err, notFound) {
 		return err
 	}

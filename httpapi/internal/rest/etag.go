@@ -17,9 +17,9 @@ var ETagCRCTable = crc32.MakeTable(crc32.Castagnoli)
 // checksum of the body, which If-None-Match needs because a body can change without its revision.
 func (re *Response) SetETagRevision(rev uint64) { re.etagRevision, re.hasETagRevision = rev, true }
 
-// WriteIfNotModified sets the ETag for body. If that matches If-None-Match, it responds with 304 and
+// Write304IfETagMatches sets the ETag for body. If that matches If-None-Match, it responds with 304 and
 // reports true.
-func (re *Response) WriteIfNotModified(body []byte) bool {
+func (re *Response) Write304IfETagMatches(body []byte) bool {
 	tag := fmt.Sprintf(`"%d-%08x"`, re.etagRevision, crc32.Checksum(body, ETagCRCTable))
 	re.Header().Set("ETag", tag)
 	for _, line := range re.IfNoneMatch {

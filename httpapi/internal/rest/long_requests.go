@@ -12,7 +12,7 @@ import (
 // RegisterLongRequest reserves memoryBytes for a request that waits or streams. The returned context ends
 // with ctx or when the Server closes. The caller must call stop.
 func (re *Response) RegisterLongRequest(ctx context.Context, memoryBytes int64) (_ context.Context, stop func(), err error) {
-	if !re.server.MemoryBudget.Streams.Acquire(memoryBytes) {
+	if !re.server.MemoryBudget.Streams.AcquireOrReject(memoryBytes) {
 		return nil, nil, errTooManyStreams
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
@@ -32,7 +32,7 @@ func (re *Response) RegisterStream(r *http.Request, memoryBytes int64) (_ contex
 		return ctx, release, err
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
-	stopRevokeWatch := context.AfterFunc(re.TokenGrant.UntilRevoked, func() { cancel(token.ErrRevoked) })
+	stopRevokeWatch := context.AfterFunc(re.TokenGrant.RevocationCtx, func() { cancel(token.ErrRevoked) })
 	return ctx, func() {
 		stopRevokeWatch()
 		cancel(nil)
@@ -43,13 +43,13 @@ func (re *Response) RegisterStream(r *http.Request, memoryBytes int64) (_ contex
 // RegisterCall is RegisterStream for a call to agents. It also returns a function that ends the context with a
 // cause.
 func (re *Response) RegisterCall(r *http.Request, memoryBytes int64) (_ context.Context, end context.CancelCauseFunc, stop func(), _ error) {
-	if !re.server.MemoryBudget.Streams.Acquire(memoryBytes) {
+	if !re.server.MemoryBudget.Streams.AcquireOrReject(memoryBytes) {
 		return nil, nil, nil, errTooManyStreams
 	}
 	ctx, end := context.WithCancelCause(r.Context())
 	unregister, stopRevokeWatch := re.server.longRequests.add(end), func() bool { return true }
 	if re.TokenGrant != nil {
-		stopRevokeWatch = context.AfterFunc(re.TokenGrant.UntilRevoked, func() { end(token.ErrRevoked) })
+		stopRevokeWatch = context.AfterFunc(re.TokenGrant.RevocationCtx, func() { end(token.ErrRevoked) })
 	}
 	return ctx, end, func() {
 		stopRevokeWatch()

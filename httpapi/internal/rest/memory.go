@@ -71,7 +71,7 @@ func (m *memoryReservation) TryReserveBodyMemory(n int64) bool {
 	if m.budget == nil || n <= m.bodyBytes {
 		return true
 	}
-	acquire := m.budget.RequestBodies.Acquire
+	acquire := m.budget.RequestBodies.AcquireOrReject
 	if m.AnonymousBudget != nil {
 		acquire = m.AnonymousBudget.Grow
 	}

@@ -54,7 +54,7 @@ func TestWaitForResponseMemoryTimesOut(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		p := memory.NewPool("answers", 100)
-		p.Acquire(100)
+		p.AcquireOrReject(100)
 		h := memoryReservation{budget: &MemoryBudget{Responses: p}}
 		if err := h.WaitForResponseMemory(t.Context(), 1); !errors.Is(err, ErrNoMemory) {
 			t.Errorf("got %v", err)

@@ -39,7 +39,7 @@ func (q *Query) ParsePage(list string) PageRequest {
 	if text, ok := q.String("cursor"); ok {
 		id, valid := decodeIDCursor(text, p.CursorScope)
 		if !valid {
-			q.failInvalidCursor()
+			q.addInvalidCursorError()
 		}
 		p.AfterID = id
 	}
@@ -64,14 +64,14 @@ func (q *Query) CursorScope(list string) string {
 func (q *Query) ParseNameCursor(scope string) (after string) {
 	if text, ok := q.String("cursor"); ok {
 		if after, ok = decodeNameCursor(text, scope); !ok {
-			q.failInvalidCursor()
+			q.addInvalidCursorError()
 		}
 	}
 	return after
 }
 
-// failInvalidCursor records that the cursor does not belong to this list.
-func (q *Query) failInvalidCursor() {
+// addInvalidCursorError records that the cursor does not belong to this list.
+func (q *Query) addInvalidCursorError() {
 	q.AddErrorf("invalid_cursor", "cursor", "is not a cursor of this list with these parameters; leave it out to begin at the top")
 }
 

@@ -46,7 +46,7 @@ func (re *Response) SetWaitPreferenceApplied(wait time.Duration) {
 
 // preferredWait parses "Prefer: wait=30". It ignores invalid values, as RFC 7240 requires.
 func preferredWait(r *http.Request) (time.Duration, bool) {
-	for name, value := range preferences(r) {
+	for name, value := range preferHeaderPairs(r) {
 		if !strings.EqualFold(name, "wait") {
 			continue
 		}
@@ -62,7 +62,7 @@ func preferredWait(r *http.Request) (time.Duration, bool) {
 
 // WantsRepresentation reports whether the request has "Prefer: return=representation".
 func WantsRepresentation(r *http.Request) bool {
-	for name, value := range preferences(r) {
+	for name, value := range preferHeaderPairs(r) {
 		if strings.EqualFold(name, "return") {
 			return strings.EqualFold(value, "representation")
 		}
@@ -70,8 +70,8 @@ func WantsRepresentation(r *http.Request) bool {
 	return false
 }
 
-// preferences yields the names and values in the Prefer header (RFC 7240).
-func preferences(r *http.Request) iter.Seq2[string, string] {
+// preferHeaderPairs yields the names and values in the Prefer header (RFC 7240).
+func preferHeaderPairs(r *http.Request) iter.Seq2[string, string] {
 	return func(yield func(string, string) bool) {
 		for _, line := range r.Header["Prefer"] {
 			for part := range strings.FieldsFuncSeq(line, func(c rune) bool { return c == ',' || c == ';' }) {

@@ -32,7 +32,7 @@ func ParseQuery(raw string, known []string) (*Query, error) {
 	}
 	q := &Query{Values: normalizeDeepObjects(values, known)}
 	for _, name := range slices.Sorted(maps.Keys(values)) {
-		if !IsKnownName(known, name) {
+		if !MatchesNameOrWildcard(known, name) {
 			q.AddErrorf("unknown_parameter", name, "is not a parameter here%s", SpellingHint(q.errorCollector.FieldErrors, name, known))
 		}
 	}
@@ -52,8 +52,8 @@ func normalizeDeepObjects(values url.Values, known []string) url.Values {
 	return values
 }
 
-// IsKnownName reports whether name is in known. An entry that ends in * matches by prefix.
-func IsKnownName(known []string, name string) bool {
+// MatchesNameOrWildcard reports whether name is in known. An entry that ends in * matches by prefix.
+func MatchesNameOrWildcard(known []string, name string) bool {
 	for _, k := range known {
 		if k == name {
 			return true
@@ -199,12 +199,12 @@ func (q *Query) Timestamp(name string, now job.Time) job.Time {
 	return t
 }
 
-// EnumList parses a list of enum values, such as states.
-func EnumList[S any, P EnumPointer[S]](q *Query, name string) (list []S) {
+// ParseEnumListParam parses a list of enum values, such as states.
+func ParseEnumListParam[S any, P EnumPtrConstraint[S]](q *Query, name string) (list []S) {
 	for _, text := range q.List(name) {
 		var s S
 		if err := P(&s).UnmarshalText([]byte(text)); err != nil {
-			q.AddErrorf("invalid_value", name, "%s", ErrorWithSuggestion(err))
+			q.AddErrorf("invalid_value", name, "%s", ErrorTextWithSuggestion(err))
 			continue
 		}
 		list = append(list, s)

@@ -12,11 +12,11 @@ import (
 	"github.com/orrery-io/orrery/internal/jsonscan"
 )
 
-// RequestIDHeader carries the ID by which the cluster recognizes a repeated request. RepeatedHeader
+// RequestIDHeader carries the ID by which the cluster recognizes a repeated request. RepeatedRequestHeader
 // marks the response to such a request.
 const (
-	RequestIDHeader = "Orrery-Request-Id"
-	RepeatedHeader  = "Orrery-Repeated"
+	RequestIDHeader       = "Orrery-Request-Id"
+	RepeatedRequestHeader = "Orrery-Repeated"
 )
 
 // MaxRequestIDBytes limits the length of a request ID.
@@ -39,9 +39,9 @@ func requestID(r *http.Request) (string, error) {
 	return id, nil
 }
 
-// DedupKey returns the request's ID and fingerprint, or nil if it has no ID. The body must have
+// RequestIDAndDigest returns the request's ID and fingerprint, or nil if it has no ID. The body must have
 // been read. The fingerprint ignores white space, field order and the wait parameter.
-func (re *Response) DedupKey(r *http.Request) (*command.Request, error) {
+func (re *Response) RequestIDAndDigest(r *http.Request) (*command.Request, error) {
 	id, err := requestID(r)
 	if id == "" || err != nil {
 		return nil, err
@@ -62,7 +62,7 @@ func (re *Response) DedupKey(r *http.Request) (*command.Request, error) {
 	return command.NewRequest(string(re.NamespacedKey(id)), parts...), nil
 }
 
-// storeRequestBodyDigest stores the digest of the body for DedupKey.
+// storeRequestBodyDigest stores the digest of the body for RequestIDAndDigest.
 func (re *Response) storeRequestBodyDigest(r *http.Request, body []byte) {
 	if r.Header.Get(RequestIDHeader) == "" {
 		return
@@ -85,11 +85,11 @@ func (re *Response) storeRequestBodyDigest(r *http.Request, body []byte) {
 
 // SetRepeatedHeader tells the client that the response is the result of an earlier request with the same
 // ID.
-func (re *Response) SetRepeatedHeader() { re.Header().Set(RepeatedHeader, "true") }
+func (re *Response) SetRepeatedHeader() { re.Header().Set(RepeatedRequestHeader, "true") }
 
 // NewCommandItem pairs a command with the request's ID.
 func (re *Response) NewCommandItem(r *http.Request, c command.Command) (command.Item, error) {
-	q, err := re.DedupKey(r)
+	q, err := re.RequestIDAndDigest(r)
 	return command.Item{Request: q, Command: c}, err
 }
 

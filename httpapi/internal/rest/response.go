@@ -26,8 +26,8 @@ type Response struct {
 	// Status is 0 until the response starts.
 	Status       int
 	bytesWritten int64
-	// Streaming excludes the request from the duration metric.
-	Streaming bool
+	// IsLongRunning excludes the request from the duration metric.
+	IsLongRunning bool
 	// indexHeaderValue is the value of the Orrery-Index header, or zero.
 	indexHeaderValue uint64
 	// requestBodyDigest is the digest of the request body, if the request has an ID.
@@ -47,8 +47,8 @@ type Response struct {
 	BodyFullyRead bool
 	// CaughtUpWithLeader is set when this node has applied all writes acknowledged before the request.
 	CaughtUpWithLeader bool
-	// AdmissionBudget limits the admission of a bulk request. It is nil for other requests.
-	AdmissionBudget *budget.Budget
+	// AdmissionWorkBudget limits the admission of a bulk request. It is nil for other requests.
+	AdmissionWorkBudget *budget.Budget
 }
 
 // statusClientGone is the status in metrics and logs if the client disconnected before the response.
@@ -81,8 +81,8 @@ func (re *Response) Unwrap() http.ResponseWriter { return re.ResponseWriter }
 func (re *Response) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 	conn, rw, err := http.NewResponseController(re.ResponseWriter).Hijack()
 	if err == nil && re.TokenGrant != nil {
-		c := &revocableConn{Conn: conn, tokenCtx: re.TokenGrant.UntilRevoked}
-		c.stopRevocationWatch = context.AfterFunc(re.TokenGrant.UntilRevoked, func() { _ = c.Conn.Close() })
+		c := &revocableConn{Conn: conn, tokenCtx: re.TokenGrant.RevocationCtx}
+		c.stopRevocationWatch = context.AfterFunc(re.TokenGrant.RevocationCtx, func() { _ = c.Conn.Close() })
 		conn = c
 	}
 	return conn, rw, err
@@ -143,7 +143,7 @@ func (re *Response) WriteBody(status int, media string, b *bytes.Buffer) {
 	re.ReleaseBodyMemory()
 	re.ShrinkResponseMemory(int64(b.Cap()))
 	h := re.Header()
-	if re.hasETagRevision && re.WriteIfNotModified(b.Bytes()) {
+	if re.hasETagRevision && re.Write304IfETagMatches(b.Bytes()) {
 		return
 	}
 	h.Set("Content-Type", media)

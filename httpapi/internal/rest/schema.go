@@ -60,15 +60,15 @@ func (ObjectSchema) Schema(huma.Registry) *huma.Schema {
 	return &huma.Schema{Type: huma.TypeObject, AdditionalProperties: true}
 }
 
-// EnumPointer is a pointer to an enum type of package job.
-type EnumPointer[T any] interface {
+// EnumPtrConstraint is a pointer to an enum type of package job.
+type EnumPtrConstraint[T any] interface {
 	*T
 	encoding.TextUnmarshaler
 }
 
 // EnumNames returns the valid names of an enum type of package job, in order. It takes them from the
 // error that the type returns for an invalid name.
-func EnumNames[T any, P EnumPointer[T]]() []string {
+func EnumNames[T any, P EnumPtrConstraint[T]]() []string {
 	e, _ := errors.AsType[*job.EnumError](P(new(T)).UnmarshalText(nil))
 	return e.Known
 }

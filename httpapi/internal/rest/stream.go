@@ -63,7 +63,7 @@ func NewStream(w *Response, r *http.Request, format string) *Stream {
 	if r.ProtoMajor == 1 {
 		h.Set("Connection", "close")
 	}
-	w.Streaming = true
+	w.IsLongRunning = true
 	w.WriteHeader(http.StatusOK)
 	w.ReleaseAllMemory()
 	if r.Method == http.MethodHead {

@@ -24,23 +24,23 @@ func TestStreamReleasesLargeBuffer(t *testing.T) {
 	}
 }
 
-// stuckWriter is a client that does not read.
-type stuckWriter struct {
+// timingOutWriter is a client that does not read.
+type timingOutWriter struct {
 	*httptest.ResponseRecorder
 	setDeadlineCalls int
 }
 
-func (w *stuckWriter) Write([]byte) (int, error) { return 0, context.DeadlineExceeded }
+func (w *timingOutWriter) Write([]byte) (int, error) { return 0, context.DeadlineExceeded }
 
-func (w *stuckWriter) SetWriteDeadline(time.Time) error { w.setDeadlineCalls++; return nil }
+func (w *timingOutWriter) SetWriteDeadline(time.Time) error { w.setDeadlineCalls++; return nil }
 
-func (w *stuckWriter) Hijack() (net.Conn, *bufio.ReadWriter, error) {
+func (w *timingOutWriter) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 	return nil, nil, errors.ErrUnsupported
 }
 
 func TestStreamStuckClient(t *testing.T) {
 	t.Parallel()
-	w := &stuckWriter{ResponseRecorder: httptest.NewRecorder()}
+	w := &timingOutWriter{ResponseRecorder: httptest.NewRecorder()}
 	s := NewStream(&Response{ResponseWriter: w}, httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/", http.NoBody), MediaSSE)
 	var err error
 	for n := 0; err == nil; n++ {

@@ -18,8 +18,8 @@ type Handler struct {
 	Definitions   *runs.Definitions
 	SubmitHandler *submitapi.Handler
 	Auth          *auth.Authenticator
-	// WebhookSecret returns the signing key with the given name.
-	WebhookSecret func(name string) ([]byte, error)
+	// LookupWebhookSecret returns the signing key with the given name.
+	LookupWebhookSecret func(name string) ([]byte, error)
 	// DiskLow reports whether disk space is low. It may be nil.
 	DiskLow func() bool
 }

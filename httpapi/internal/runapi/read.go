@@ -83,9 +83,9 @@ func (h *Handler) listRuns(w *rest.Response, r *http.Request, q *rest.Query) err
 	f := query.RunFilter{
 		Namespace: w.Namespace, Workflow: q.NonEmptyString("workflow", job.MaxNameBytes), Parent: job.ID(q.Integer("parent", 0, 1, 1<<62)), Tags: q.List("tag"),
 	}
-	f.States = rest.EnumList[job.RunState](q, "state")
+	f.States = rest.ParseEnumListParam[job.RunState](q, "state")
 	p := q.ParsePage("runs")
-	if err := h.Backend.PrepareDatabaseRead(w, r, q); err != nil {
+	if err := h.Backend.PrepareJSONReadWithFlush(w, r, q); err != nil {
 		return err
 	}
 	rows, next, err := h.Machine.Query().Runs(r.Context(), f, p.AfterID, p.Limit)
@@ -170,7 +170,7 @@ func (h *Handler) AwaitRunFinished(ctx context.Context, w *rest.Response, id job
 // WriteRun responds with a run. With graph, it includes all steps of the definition.
 func (h *Handler) WriteRun(w *rest.Response, r *http.Request, status int, run *job.Run, graph bool) error {
 	x := RunView(run)
-	x.Steps = h.withDurableSteps(run.Steps)
+	x.Steps = h.withJobStepSummaries(run.Steps)
 	if size := x.Msgsize(); size > rest.UnmeteredResponseBytes && !w.TryReserveResponseMemory(3*int64(size)) {
 		// Drop the run while waiting and read it again, because any number of requests can wait.
 		id := run.ID
@@ -193,8 +193,8 @@ func (h *Handler) WriteRun(w *rest.Response, r *http.Request, status int, run *j
 	return w.WriteJSON(status, x)
 }
 
-// withDurableSteps returns the steps of a run, those that are being done with what their jobs have done in steps.
-func (h *Handler) withDurableSteps(steps []job.RunStep) []job.RunStep {
+// withJobStepSummaries returns the steps of a run, those that are being done with what their jobs have done in steps.
+func (h *Handler) withJobStepSummaries(steps []job.RunStep) []job.RunStep {
 	all := append(make([]job.RunStep, 0, len(steps)), steps...)
 	for i := range all {
 		if s := &all[i]; s.State == job.StepRunning && s.Job != 0 {
@@ -208,7 +208,7 @@ func (h *Handler) withDurableSteps(steps []job.RunStep) []job.RunStep {
 
 func (h *Handler) listRunItems(w *rest.Response, r *http.Request, q *rest.Query) error {
 	step := r.PathValue("step")
-	states, after, limit := rest.EnumList[job.RunStepState](q, "state"), q.Integer("after", 0, 0, 1<<62), int(q.Integer("limit", 50, 1, 1000))
+	states, after, limit := rest.ParseEnumListParam[job.RunStepState](q, "state"), q.Integer("after", 0, 0, 1<<62), int(q.Integer("limit", 50, 1, 1000))
 	run, err := h.runFromRequest(w, r, q)
 	if err != nil {
 		return err

@@ -68,7 +68,7 @@ func (h *Handler) decodeStartRun(ctx context.Context, w *rest.Response, name str
 			case "input":
 				input = bytes.Clone(value)
 			case "version":
-				version = int(d.Integer(at, value, 1, job.MaxWorkflowVersion))
+				version = int(d.Integer(at, value, 1, job.HighestWorkflowVersion))
 			case "tags":
 				tags = d.Strings(at, value, job.MaxTags)
 			case "idempotency_key":
@@ -82,7 +82,7 @@ func (h *Handler) decodeStartRun(ctx context.Context, w *rest.Response, name str
 	if err := d.Err(); err != nil {
 		return nil, err
 	}
-	spec, err := h.Definitions.NewRunSpecWithin(ctx, w.Namespace, name, version, input, w.AdmissionBudget)
+	spec, err := h.Definitions.NewRunSpecWithin(ctx, w.Namespace, name, version, input, w.AdmissionWorkBudget)
 	if inputErr, ok := errors.AsType[*runs.RunInputError](err); ok {
 		return nil, rest.InvalidFields("invalid_input", rest.PrefixFieldErrorPointers(rest.FieldAt(parent, "input"), inputErr.Fields))
 	}

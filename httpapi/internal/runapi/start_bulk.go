@@ -40,7 +40,7 @@ func (h *Handler) startRuns(w *rest.Response, r *http.Request, _ *rest.Query) er
 		return err
 	}
 	defer rest.PutBuffer(b)
-	request, err := w.DedupKey(r)
+	request, err := w.RequestIDAndDigest(r)
 	if err != nil {
 		return err
 	}
@@ -68,7 +68,7 @@ func (h *Handler) startRuns(w *rest.Response, r *http.Request, _ *rest.Query) er
 	if err := cmp.Or(stopErr, d.Err()); err != nil {
 		return err
 	}
-	results, err := h.Backend.Propose(r.Context(), w, items...)
+	results, err := h.Backend.ProposeItems(r.Context(), w, items...)
 	if err != nil {
 		return err
 	}

@@ -93,7 +93,7 @@ func (h *Handler) receiveWebhook(w *rest.Response, r *http.Request, _ *rest.Quer
 		sum := sha256.Sum256([]byte(delivery))
 		c.IdempotencyKey = "webhook/" + name + "/" + hex.EncodeToString(sum[:16])
 	}
-	res, err := h.Backend.ProposeOne(r.Context(), w, command.Item{Command: c})
+	res, err := h.Backend.ProposeItemAndAwaitApply(r.Context(), w, command.Item{Command: c})
 	if err != nil {
 		return err
 	}
@@ -148,7 +148,7 @@ func (h *Handler) verifySignature(r *http.Request, name string, body []byte) err
 	reject := func(reason string) error {
 		return job.Errorf(job.Unauthorized, "bad_signature", "the webhook is not signed as it must be: %s", reason)
 	}
-	secret, err := h.WebhookSecret(name)
+	secret, err := h.LookupWebhookSecret(name)
 	if err != nil {
 		return job.Errorf(job.Unavailable, "no_secret", "this node does not have the secret of the webhook").
 			WithHint("start every node with --webhook-secrets FILE, which has a line %s=SECRET", name)

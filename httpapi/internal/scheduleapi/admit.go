@@ -29,7 +29,7 @@ func (h *Handler) newRunScheduleCommand(ctx context.Context, w *rest.Response, r
 	if err != nil {
 		return nil, err
 	}
-	return &command.RunSchedule{Schedule: row.Name, ExpectedRev: row.Rev, Reason: reason, RunSpec: run, TemplateKeys: command.ChangedKeys(&row.Template, &spec.Template)}, nil
+	return &command.RunSchedule{Schedule: row.Name, ExpectedRev: row.Rev, Reason: reason, RunSpec: run, TemplateKeys: command.TemplateKeysIfChanged(&row.Template, &spec.Template)}, nil
 }
 
 // runSpecForSchedule is what a tick of a schedule begins now; nil for one that makes jobs.

@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	// maxBackfillBytes bounds the jobs or runs that one backfill creates, with defaults applied.
-	maxBackfillBytes = 16 << 20
+	// maxBackfillCreatedBytes bounds the jobs or runs that one backfill creates, with defaults applied.
+	maxBackfillCreatedBytes = 16 << 20
 	// maxTicksCountedForError is how far the ticks of a range that is too long are counted.
 	maxTicksCountedForError = 100_000
 	// backfillSearchTimeout bounds the time spent finding the ticks of one backfill.
@@ -54,10 +54,10 @@ func (h *Handler) backfillSchedule(w *rest.Response, r *http.Request, _ *rest.Qu
 	size := row.Template.Msgsize()
 	if c.RunSpec != nil {
 		size = c.RunSpec.Msgsize()
-	} else if defaults := h.typeDefaults(w.Namespace, row.Template.Type); defaults != nil {
+	} else if defaults := h.jobTypeDefaults(w.Namespace, row.Template.Type); defaults != nil {
 		size += defaults.Msgsize()
 	}
-	times, err := ticksBetween(r.Context(), rule, b.from, b.to, min(job.MaxBackfillJobs, max(1, maxBackfillBytes/size)), backfillSearchTimeout)
+	times, err := ticksBetween(r.Context(), rule, b.from, b.to, min(job.MaxBackfillJobs, max(1, maxBackfillCreatedBytes/size)), backfillSearchTimeout)
 	if err != nil {
 		return err
 	}
@@ -79,7 +79,7 @@ func (h *Handler) backfillSchedule(w *rest.Response, r *http.Request, _ *rest.Qu
 // replayRecordedBackfill answers a request that was recorded before: what is planned in its range
 // may be more by now.
 func (h *Handler) replayRecordedBackfill(w *rest.Response, r *http.Request, b *backfillRequest) (bool, error) {
-	request, err := w.DedupKey(r)
+	request, err := w.RequestIDAndDigest(r)
 	if request == nil || err != nil || b.dryRun {
 		return false, err
 	}

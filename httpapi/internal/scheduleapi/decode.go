@@ -113,7 +113,7 @@ func decodeScheduleField(d *rest.Decoder, s *job.ScheduleSpec, p rest.FieldPath,
 	case "catch_up":
 		s.CatchUp = decodeCatchUp(d, p, value)
 	case "overlap":
-		d.ParseText(p, value, &s.Overlap)
+		d.DecodeTextValue(p, value, &s.Overlap)
 	case "workflow":
 		s.Workflow = d.String(p, value)
 	case "agent":
@@ -125,13 +125,13 @@ func decodeScheduleField(d *rest.Decoder, s *job.ScheduleSpec, p rest.FieldPath,
 
 func decodeCatchUp(d *rest.Decoder, p rest.FieldPath, raw []byte) (c job.CatchUp) {
 	if raw[0] == '"' {
-		d.ParseText(p, raw, &c.Policy)
+		d.DecodeTextValue(p, raw, &c.Policy)
 		return c
 	}
 	d.ForEachField(p, raw, catchUpFields(), func(at rest.FieldPath, value []byte) {
 		switch at.Name {
 		case "policy":
-			d.ParseText(at, value, &c.Policy)
+			d.DecodeTextValue(at, value, &c.Policy)
 		case "window":
 			c.Window = d.Duration(at, value, false)
 		case "max":

@@ -90,7 +90,7 @@ type scheduleFilter struct {
 func parseScheduleFilter(q *rest.Query) (f scheduleFilter) {
 	for _, s := range q.List("state") {
 		if !slices.Contains(scheduleStates(), s) {
-			q.AddErrorf("invalid_value", "state", "%s", rest.ErrorWithSuggestion(&job.EnumError{Value: s, Description: "a state of a schedule", Known: scheduleStates()}))
+			q.AddErrorf("invalid_value", "state", "%s", rest.ErrorTextWithSuggestion(&job.EnumError{Value: s, Description: "a state of a schedule", Known: scheduleStates()}))
 		}
 		f.states = append(f.states, s)
 	}
@@ -195,7 +195,7 @@ func (h *Handler) listTicks(w *rest.Response, r *http.Request, q *rest.Query) er
 		return err
 	}
 	p := q.ParsePage("ticks/" + name + h.Backend.RestoreIndexSuffix()) // a restore reuses the sequence numbers of ticks
-	if err := h.Backend.PrepareDatabaseRead(w, r, q); err != nil {
+	if err := h.Backend.PrepareJSONReadWithFlush(w, r, q); err != nil {
 		return err
 	}
 	if _, err := h.findSchedule(r.Context(), w, name); err != nil {
@@ -236,5 +236,5 @@ func (h *Handler) findSchedule(ctx context.Context, w *rest.Response, name strin
 
 // wrapScheduleNotFound says which schedule it is that does not exist.
 func wrapScheduleNotFound(name string, err error) error {
-	return rest.DescribeNotFound(err, job.ErrScheduleNotFound, "there is no schedule %q", name)
+	return rest.ReplaceNotFoundMessage(err, job.ErrScheduleNotFound, "there is no schedule %q", name)
 }

@@ -33,8 +33,8 @@ func scheduleState(row *job.Schedule) string {
 func (h *Handler) scheduleView(row *job.Schedule, now job.Time, warn bool) *api.Schedule {
 	s := &api.Schedule{Schedule: *row, State: scheduleState(row), NextAt: row.Next}
 	// As its next job has them.
-	defaults := h.typeDefaults(row.Namespace, row.Template.Type)
-	s.Template.Spec = model.TemplateSpec(&row.Template, defaults)
+	defaults := h.jobTypeDefaults(row.Namespace, row.Template.Type)
+	s.Template.Spec = model.TemplateSpecWithDefaults(&row.Template, defaults)
 	if row.Template.OmittedFields&job.FieldFairness != 0 {
 		s.Template.FairnessKeyFrom = ""
 		if defaults != nil {
@@ -61,8 +61,8 @@ func (h *Handler) scheduleView(row *job.Schedule, now job.Time, warn bool) *api.
 	return s
 }
 
-// typeDefaults are those of a type of jobs, nil when there are none.
-func (h *Handler) typeDefaults(namespace, typ string) *job.Defaults {
+// jobTypeDefaults are those of a type of jobs, nil when there are none.
+func (h *Handler) jobTypeDefaults(namespace, typ string) *job.Defaults {
 	if row := h.Machine.Type(job.KeyOf(namespace, typ)); row != nil {
 		return row.Defaults
 	}

@@ -80,7 +80,7 @@ func (h *Handler) setSchedule(w *rest.Response, r *http.Request, buildSpec sched
 	if err != nil {
 		return err
 	}
-	request, err := w.DedupKey(r)
+	request, err := w.RequestIDAndDigest(r)
 	if err != nil {
 		return err
 	}
@@ -137,7 +137,7 @@ func (h *Handler) setSchedule(w *rest.Response, r *http.Request, buildSpec sched
 // trySetSchedule proposes a definition, and answers. It returns false when
 // the schedule was changed meanwhile.
 func (h *Handler) trySetSchedule(w *rest.Response, r *http.Request, name string, item command.Item) (bool, error) {
-	res, err := h.Backend.ProposeOne(r.Context(), w, item)
+	res, err := h.Backend.ProposeItemAndAwaitApply(r.Context(), w, item)
 	switch {
 	case rest.IsRevisionConflict(err), errors.Is(err, job.ErrScheduleNotFound):
 		return false, h.Machine.WaitApplied(r.Context(), res.Index)

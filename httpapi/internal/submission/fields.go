@@ -21,8 +21,8 @@ type submissionField struct {
 	minValue, maxValueOrLength int64
 	// typeDefaultBit identifies the field in a job type's defaults. It is zero if there can be no default.
 	typeDefaultBit job.FieldSet
-	// fieldPointer returns a pointer to the field's destination, whose Go type selects the decoder.
-	fieldPointer func(*Submission) any
+	// destinationIn returns a pointer to the field's destination, whose Go type selects the decoder.
+	destinationIn func(*Submission) any
 }
 
 // submissionFields is derived from the struct tags of api.Submission.
@@ -34,11 +34,11 @@ var submissionFields = func() (fields []submissionField) {
 		"requires": job.FieldRequires, "placement": job.FieldPlacement,
 	}
 	for _, f := range api.SubmissionFields() {
-		field := submissionField{SubmissionField: f, typeDefaultBit: typeDefaults[f.Name], fieldPointer: fieldPointerFunc(f.Name)}
+		field := submissionField{SubmissionField: f, typeDefaultBit: typeDefaults[f.Name], destinationIn: newFieldAccessor(f.Name)}
 		tag := f.Field.Tag
 		field.minValue, _ = strconv.ParseInt(tag.Get("minimum"), 10, 64) // zero without the tag
 		field.maxValueOrLength, _ = strconv.ParseInt(cmp.Or(tag.Get("maximum"), tag.Get("maxItems"), tag.Get("maxLength")), 10, 64)
-		if _, ok := field.fieldPointer(new(Submission)).(*job.Duration); ok && f.Name != "delay" {
+		if _, ok := field.destinationIn(new(Submission)).(*job.Duration); ok && f.Name != "delay" {
 			field.minValue = 1
 		}
 		fields = append(fields, field)
@@ -46,9 +46,9 @@ var submissionFields = func() (fields []submissionField) {
 	return fields
 }()
 
-// fieldPointerFunc returns submissionField.fieldPointer for the named field. With four exceptions, that
+// newFieldAccessor returns submissionField.destinationIn for the named field. With four exceptions, that
 // is the job.Spec field with the same JSON name.
-func fieldPointerFunc(name string) func(*Submission) any {
+func newFieldAccessor(name string) func(*Submission) any {
 	switch name {
 	case "delay":
 		return func(s *Submission) any { return &s.delay }
@@ -88,7 +88,7 @@ func fieldMask(names ...string) (bits uint64) {
 	return bits
 }
 
-// decode decodes a value into the result of f.fieldPointer, according to its Go type.
+// decode decodes a value into the result of f.destinationIn, according to its Go type.
 func (f *submissionField) decode(d *rest.Decoder, p rest.FieldPath, value []byte, to any) {
 	switch to := to.(type) {
 	case *string:

@@ -25,7 +25,7 @@ func decodeConcurrency(d *rest.Decoder, p rest.FieldPath, raw []byte) (list []jo
 			case "units":
 				c.Units = int(d.Integer(at, value, 1, job.MaxLimitUnits))
 			case "when_full":
-				d.ParseText(at, value, &c.WhenFull)
+				d.DecodeTextValue(at, value, &c.WhenFull)
 			}
 		})
 		list = append(list, c)
@@ -46,7 +46,7 @@ func decodeRates(d *rest.Decoder, p rest.FieldPath, raw []byte) (list []job.Rate
 			case "units":
 				r.Units = int(d.Integer(at, value, 1, job.MaxLimitUnits))
 			case "when_full":
-				d.ParseText(at, value, &r.WhenFull)
+				d.DecodeTextValue(at, value, &r.WhenFull)
 			default:
 				decodeRateLimitField(d, at, value, &rateLimit)
 			}

@@ -36,13 +36,13 @@ func decodeUnique(d *rest.Decoder, p rest.FieldPath, raw []byte) *job.Unique {
 		case "states":
 			d.ForEachElement(at, value, "states", len(job.States), func(p rest.FieldPath, raw []byte) {
 				var s job.State
-				d.ParseText(p, raw, &s)
+				d.DecodeTextValue(p, raw, &s)
 				u.States |= 1 << s
 			})
 		case "period":
 			u.Period = d.Duration(at, value, false)
 		case "on_conflict":
-			d.ParseText(at, value, &u.OnConflict)
+			d.DecodeTextValue(at, value, &u.OnConflict)
 		}
 	})
 	return u
@@ -99,7 +99,7 @@ func decodeDependsOn(d *rest.Decoder, p rest.FieldPath, raw []byte) *job.Depends
 				x.Items = append(x.Items, int(d.Integer(p, raw, 0, job.MaxBatchJobs-1)))
 			})
 		case "on_failure":
-			d.ParseText(at, value, &x.OnFailure)
+			d.DecodeTextValue(at, value, &x.OnFailure)
 		}
 	})
 	return x

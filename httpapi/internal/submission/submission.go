@@ -57,7 +57,7 @@ func (s *Submission) Decode(p rest.FieldPath, raw []byte) error {
 	d.ForEachFieldIndex(p, raw, FieldNames, func(n int, value []byte) {
 		s.presentFieldMask |= 1 << n
 		f := &submissionFields[n]
-		switch to := f.fieldPointer(s).(type) {
+		switch to := f.destinationIn(s).(type) {
 		case *job.JSON:
 			if payload = len(value); payload <= job.MaxPayloadBytes {
 				*to = append(job.JSON(nil), value...)
@@ -82,7 +82,7 @@ func decodeRetry(d *rest.Decoder, p rest.FieldPath, raw []byte) (r job.Retry) {
 	d.ForEachField(p, raw, retryFields[:], func(at rest.FieldPath, value []byte) {
 		switch at.Name {
 		case "backoff":
-			d.ParseText(at, value, &r.Backoff)
+			d.DecodeTextValue(at, value, &r.Backoff)
 		case "initial":
 			r.Initial = d.Duration(at, value, false)
 		case "max":

@@ -123,11 +123,11 @@ func TestSubmissionFields(t *testing.T) {
 	}
 	for i := range submissionFields {
 		f := &submissionFields[i]
-		empty := reflect.ValueOf(f.fieldPointer(new(Submission))).Elem()
+		empty := reflect.ValueOf(f.destinationIn(new(Submission))).Elem()
 		s, err := Decode(rest.FieldPath{}, []byte(`{"`+f.Name+`":`+values[empty.Type()]+`}`))
 		if err != nil {
 			t.Errorf("%s: %v", f.Name, err)
-		} else if got := reflect.ValueOf(f.fieldPointer(s)).Elem(); reflect.DeepEqual(got.Interface(), empty.Interface()) {
+		} else if got := reflect.ValueOf(f.destinationIn(s)).Elem(); reflect.DeepEqual(got.Interface(), empty.Interface()) {
 			t.Errorf("%s is not read", f.Name)
 		}
 	}

@@ -26,7 +26,7 @@ func DecodeTypeDefaults(d *rest.Decoder, p rest.FieldPath, raw []byte) *job.Defa
 	d.ForEachFieldIndex(p, raw, TypeDefaultFieldNames, func(n int, value []byte) {
 		f := typeDefaultFields[n]
 		named |= f.typeDefaultBit
-		f.decode(d, rest.FieldAt(parent, f.Name), value, f.fieldPointer(&s))
+		f.decode(d, rest.FieldAt(parent, f.Name), value, f.destinationIn(&s))
 	})
 	out := model.DefaultsOf(&s.Spec, named)
 	if out != nil {

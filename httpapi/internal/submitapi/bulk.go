@@ -75,7 +75,7 @@ func (h *Handler) SubmitBulk(w *rest.Response, r *http.Request, q *rest.Query, t
 	if err != nil {
 		return err
 	}
-	request, err := w.DedupKey(r)
+	request, err := w.RequestIDAndDigest(r)
 	if err != nil {
 		return err
 	}
@@ -90,7 +90,7 @@ func (h *Handler) SubmitBulk(w *rest.Response, r *http.Request, q *rest.Query, t
 	if rest.WantsRepresentation(r) {
 		h.attachJobsToResponse(r.Context(), w, &b.response)
 		if jobs := jobsIfAllCreated(&b.response); jobs != nil && strings.HasPrefix(r.Header.Get("Accept"), job.RowsMediaType+",") {
-			return h.writeJobRows(w, jobs)
+			return h.writeBinaryJobRows(w, jobs)
 		}
 	}
 	return w.WriteJSON(http.StatusOK, &b.response)
@@ -109,8 +109,8 @@ func jobsIfAllCreated(b *api.BatchResult) []*job.Job {
 	return jobs
 }
 
-// writeJobRows answers with jobs as job.RowsMediaType.
-func (h *Handler) writeJobRows(w *rest.Response, jobs []*job.Job) error {
+// writeBinaryJobRows answers with jobs as job.RowsMediaType.
+func (h *Handler) writeBinaryJobRows(w *rest.Response, jobs []*job.Job) error {
 	b := rest.GetBuffer()
 	defer rest.PutBuffer(b)
 	rows, err := job.AppendRows(b.AvailableBuffer(), jobs)
@@ -208,7 +208,7 @@ func (h *Handler) attachJobsToResponse(ctx context.Context, w *rest.Response, re
 			return
 		}
 		item.Job = j
-		w.RaiseIndexHeader(backend.LastChangeIndex(j))
+		w.RaiseIndexHeader(backend.JobLastChangeIndex(j))
 	}
 	w.Header().Set("Preference-Applied", "return=representation")
 }
@@ -298,7 +298,7 @@ func (h *Handler) proposeAtomic(ctx context.Context, w *rest.Response, b *bulkSu
 	for i, s := range b.admittedSubmits {
 		all.Jobs[i] = *s
 	}
-	res, err := h.Backend.ProposeOne(ctx, w, command.Item{Request: request, Command: all})
+	res, err := h.Backend.ProposeItemAndAwaitApply(ctx, w, command.Item{Request: request, Command: all})
 	if err != nil {
 		return err
 	}
@@ -321,7 +321,7 @@ func (h *Handler) proposeEach(ctx context.Context, w *rest.Response, b *bulkSubm
 	for i, s := range b.admittedSubmits {
 		items[i] = command.Item{Request: request, RequestPart: rest.DedupPartNumber(false, b.responseIndexBySubmit[i]), Command: s}
 	}
-	results, err := h.Backend.Propose(ctx, w, items...)
+	results, err := h.Backend.ProposeItems(ctx, w, items...)
 	if err != nil {
 		return err
 	}

@@ -22,8 +22,8 @@ var emptySubmitSize = new(command.Submit).Msgsize()
 // ExpansionBudget bounds the memory and work that a batch request causes. The body limit is not enough,
 // because each item receives its own copy of stored defaults and is validated by stored schemas.
 type ExpansionBudget struct {
-	h        *Handler
-	w        *rest.Response
+	handler  *Handler
+	response *rest.Response
 	itemNoun string // "jobs" or "runs"
 	maxBytes int64
 
@@ -46,11 +46,11 @@ const MaxSelectorMatches = 500_000
 // selectorKey identifies the jobs for which the scheduler keeps one set of matching agents.
 type selectorKey struct{ queue, jobType, selectorText string }
 
-// NewExpansionBudget returns the budget for one bulk request. It also sets w.AdmissionBudget, which ends
+// NewExpansionBudget returns the budget for one bulk request. It also sets w.AdmissionWorkBudget, which ends
 // when ctx is canceled.
 func (h *Handler) NewExpansionBudget(ctx context.Context, w *rest.Response, noun string, bodyLimit int64) *ExpansionBudget {
-	w.AdmissionBudget = budget.New(ctx, admission.MaxRequestCost)
-	return &ExpansionBudget{h: h, w: w, itemNoun: noun, maxBytes: maxBodyExpansionFactor * bodyLimit}
+	w.AdmissionWorkBudget = budget.New(ctx, admission.MaxRequestCost)
+	return &ExpansionBudget{handler: h, response: w, itemNoun: noun, maxBytes: maxBodyExpansionFactor * bodyLimit}
 }
 
 // ChargeJob counts one job. Either c or rejection may be nil.
@@ -76,13 +76,13 @@ func (e *ExpansionBudget) countSelectorMatches(spec *job.Spec) {
 		return // the common case of one selector does not need the agents
 	}
 	if e.agentCountByIndexKey == nil {
-		agents := e.h.Backend.AgentsInNamespace(e.w.Namespace)
+		agents := e.handler.Backend.AgentsInNamespace(e.response.Namespace)
 		e.agentCountByIndexKey = map[selector.IndexKey]int{{}: len(agents)}
 		for _, agent := range agents {
 			selector.EachIndexKey(agent, func(f selector.IndexKey) { e.agentCountByIndexKey[f]++ })
 		}
 	}
-	s, err := e.h.Admitter.WithBudget(e.w.AdmissionBudget).CompileSelector(spec.Requires)
+	s, err := e.handler.Admitter.WithBudget(e.response.AdmissionWorkBudget).CompileSelector(spec.Requires)
 	if err != nil {
 		return // the budget is exhausted, which chargeItem reports
 	}
@@ -113,7 +113,7 @@ func (e *ExpansionBudget) chargeItem(size int, rejection error) error {
 	}
 	e.itemCount++
 	e.usedBytes += int64(size)
-	switch err := e.w.AdmissionBudget.Err(); {
+	switch err := e.response.AdmissionWorkBudget.Err(); {
 	case errors.Is(err, budget.ErrExceeded):
 		return e.tooLargeError(fmt.Sprintf("%d work units for one request", admission.MaxRequestCost), "simplify their schemas, key expressions and selectors")
 	case err != nil:
@@ -122,7 +122,7 @@ func (e *ExpansionBudget) chargeItem(size int, rejection error) error {
 		return e.tooLargeError(fmt.Sprintf("%d matches of agents and distinct selectors for one request", MaxSelectorMatches), "use fewer distinct selectors")
 	case e.usedBytes > e.maxBytes:
 		return e.tooLargeError(fmt.Sprintf("%d MiB for one request, including their defaults and validation errors", e.maxBytes>>20), "make the defaults smaller")
-	case e.usedBytes > rest.UnmeteredBodyBytes && !e.w.TryReserveBodyMemory(e.usedBytes):
+	case e.usedBytes > rest.UnmeteredBodyBytes && !e.response.TryReserveBodyMemory(e.usedBytes):
 		return rest.ErrNoMemory
 	}
 	return nil

@@ -73,14 +73,14 @@ func (h *Handler) submitRoutes() []rest.Route {
 	}
 }
 
-// JoinedHeader reports how a submission was merged into an existing job.
-const JoinedHeader = "Orrery-Joined"
+// DedupOutcomeHeader reports how a submission was merged into an existing job.
+const DedupOutcomeHeader = "Orrery-Joined"
 
 // deduplicatedResponses document the answers of a submission that found a job.
 func deduplicatedResponses() []rest.ResponseSpec {
 	return []rest.ResponseSpec{{
 		Status: http.StatusOK, JSONBodyType: reflect.TypeFor[job.Job](),
-		Doc: "No new job was made: Content-Location says where the one is that the submission has found. " + JoinedHeader + " says how: " +
+		Doc: "No new job was made: Content-Location says where the one is that the submission has found. " + DedupOutcomeHeader + " says how: " +
 			"returned (it is unique), replaced, debounced or collected; without it the idempotency key was used before, with the same body.",
 	}}
 }

@@ -61,7 +61,7 @@ func (h *Handler) writeSubmittedJob(w *rest.Response, r *http.Request, res *comm
 		code = http.StatusOK
 		header.Set("Content-Location", location)
 		if res.DedupOutcome != 0 {
-			header.Set(JoinedHeader, res.DedupOutcome.String())
+			header.Set(DedupOutcomeHeader, res.DedupOutcome.String())
 		}
 	} else {
 		header.Set("Location", location)
@@ -108,7 +108,7 @@ func (h *Handler) admitSingleSubmission(ctx context.Context, w *rest.Response, s
 // still propose a repeated request; see backend.Backend.RequestAlreadyRecorded.
 func (h *Handler) AdmitSubmission(w *rest.Response, s *submission.Submission, p rest.FieldPath, now job.Time) (*command.Submit, error) {
 	t := s.Template()
-	c, rejection := h.Admitter.WithBudget(w.AdmissionBudget).AdmitJob(w.Namespace, &t, now)
+	c, rejection := h.Admitter.WithBudget(w.AdmissionWorkBudget).AdmitJob(w.Namespace, &t, now)
 	if c != nil && s.Spec.IdempotencyKey != "" {
 		c.BodyHash = s.IdempotencyHash()
 	}

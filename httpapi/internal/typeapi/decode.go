@@ -102,7 +102,7 @@ func decodeErrorPolicy(d *rest.Decoder, p rest.FieldPath, raw []byte) (e job.Err
 		case "match":
 			e.Match = d.String(at, value)
 		case "do":
-			d.ParseText(at, value, &e.Action)
+			d.DecodeTextValue(at, value, &e.Action)
 		case "delay":
 			e.Delay = d.Duration(at, value, false)
 		}

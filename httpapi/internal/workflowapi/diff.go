@@ -31,7 +31,7 @@ func (h *Handler) workflowDiffRoute() rest.Route {
 }
 
 func (h *Handler) diffWorkflow(w *rest.Response, r *http.Request, q *rest.Query) error {
-	from, to := int(q.Integer("from", 0, 1, job.MaxWorkflowVersion)), int(q.Integer("to", 0, 1, job.MaxWorkflowVersion))
+	from, to := int(q.Integer("from", 0, 1, job.HighestWorkflowVersion)), int(q.Integer("to", 0, 1, job.HighestWorkflowVersion))
 	row, err := h.workflowFromRequest(w, r, q)
 	if err != nil {
 		return err
@@ -55,11 +55,11 @@ func (h *Handler) diffVersions(r *http.Request, row *job.Workflow, from, to int)
 	if err := r.Context().Err(); err != nil {
 		return "", err
 	}
-	old, err := h.workflowVersion(r, row, from)
+	old, err := h.loadWorkflowVersion(r, row, from)
 	if err != nil {
 		return "", err
 	}
-	next, err := h.workflowVersion(r, row, to)
+	next, err := h.loadWorkflowVersion(r, row, to)
 	if err != nil {
 		return "", err
 	}
@@ -67,8 +67,8 @@ func (h *Handler) diffVersions(r *http.Request, row *job.Workflow, from, to int)
 	return string(diff.Diff(name(from), old.Source, name(to), next.Source)), nil
 }
 
-// workflowVersion returns a definition that a workflow has had.
-func (h *Handler) workflowVersion(r *http.Request, row *job.Workflow, version int) (*job.WorkflowVersion, error) {
+// loadWorkflowVersion returns a definition that a workflow has had.
+func (h *Handler) loadWorkflowVersion(r *http.Request, row *job.Workflow, version int) (*job.WorkflowVersion, error) {
 	v, err := h.Machine.WorkflowVersion(r.Context(), row.Key(), version)
 	if err == nil && v == nil {
 		err = fsm.ErrNoWorkflowVersion(row, version)

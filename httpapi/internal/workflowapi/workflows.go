@@ -215,7 +215,7 @@ func (h *Handler) workflowFromRequest(w *rest.Response, r *http.Request, q *rest
 }
 
 func (h *Handler) getWorkflow(w *rest.Response, r *http.Request, q *rest.Query) error {
-	version := int(q.Integer("version", 0, 1, job.MaxWorkflowVersion))
+	version := int(q.Integer("version", 0, 1, job.HighestWorkflowVersion))
 	row, err := h.workflowFromRequest(w, r, q)
 	if err != nil {
 		return err
@@ -228,7 +228,7 @@ func (h *Handler) writeWorkflow(w *rest.Response, r *http.Request, status int, r
 	if version == 0 {
 		version = row.Version
 	}
-	v, err := h.workflowVersion(r, row, version)
+	v, err := h.loadWorkflowVersion(r, row, version)
 	if err != nil {
 		return err
 	}
@@ -393,7 +393,7 @@ func (h *Handler) deleteWorkflow(w *rest.Response, r *http.Request, _ *rest.Quer
 // runs. It returns e unchanged if it finds none.
 func (h *Handler) addOpenRunsHint(ctx context.Context, e *job.Error, workflow job.Key) *job.Error {
 	const examples = 5
-	open, err := h.Machine.Query().OpenRuns(ctx, workflow, examples)
+	open, err := h.Machine.Query().OpenRunSummaries(ctx, workflow, examples)
 	if err != nil || len(open) == 0 {
 		return e
 	}

@@ -30,9 +30,9 @@ type Queue struct {
 // New returns an empty Queue. It signals Wake only after the first call to PrepareSleep.
 func New() *Queue { return &Queue{wakeup: make(chan struct{}, 1)} }
 
-// Wake returns a channel that is signaled when a timer is set earlier than the last call to
+// WakeupChan returns a channel that is signaled when a timer is set earlier than the last call to
 // PrepareSleep expected.
-func (q *Queue) Wake() <-chan struct{} { return q.wakeup }
+func (q *Queue) WakeupChan() <-chan struct{} { return q.wakeup }
 
 // Set starts tm, or moves it if it is already set.
 func (q *Queue) Set(tm *Timer, at time.Duration) {

@@ -57,10 +57,10 @@ func TestOnlyAnEarlierTimerWakesTheConsumer(t *testing.T) {
 	if wait := q.PrepareSleep(4); wait != 6 {
 		t.Errorf("Rearm = %d, want 6", wait)
 	}
-	if q.Set(&later, 20); len(q.Wake()) != 0 {
+	if q.Set(&later, 20); len(q.WakeupChan()) != 0 {
 		t.Error("a later timer woke the consumer")
 	}
-	if q.Set(&earlier, 5); len(q.Wake()) != 1 {
+	if q.Set(&earlier, 5); len(q.WakeupChan()) != 1 {
 		t.Error("an earlier timer did not wake the consumer")
 	}
 }

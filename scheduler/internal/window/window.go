@@ -98,8 +98,10 @@ func (w *Window) Capacity() int {
 	return min(MaxCapacity, max(minCapacity, free/2))
 }
 
-// OverBudget reports whether all windows together exceed MaxTotalJobs.
-func (w *Window) OverBudget() bool { return w.Usage != nil && w.Usage.TotalJobs > MaxTotalJobs }
+// SharedUsageOverBudget reports whether all windows together exceed MaxTotalJobs.
+func (w *Window) SharedUsageOverBudget() bool {
+	return w.Usage != nil && w.Usage.TotalJobs > MaxTotalJobs
+}
 
 // addUsage adds n jobs to the shared count.
 func (w *Window) addUsage(n int) {
@@ -118,7 +120,7 @@ func (w *Window) Add(e Job) bool {
 	}
 	w.insertOrUpdate(e)
 	maxLen := 2 * w.Capacity()
-	if w.OverBudget() {
+	if w.SharedUsageOverBudget() {
 		maxLen = w.Capacity() * 5 / 4
 	}
 	if len(w.sortPositionByJob) > maxLen {

@@ -41,8 +41,8 @@ type Agent struct {
 	tokenSource  *tokenSource
 	// localSchedules is nil without Config.Outbox.
 	localSchedules *local.Runner
-	// outboxLockPins pins the lock file of Config.Outbox.
-	outboxLockPins atomicfs.Pins
+	// outboxLockFileWatcher pins the lock file of Config.Outbox.
+	outboxLockFileWatcher atomicfs.FileIdentityChecker
 	// dial and isLeaderless are replaced by tests.
 	dial           func(ctx context.Context, addr string) (frameConn, error)
 	isLeaderless   func(ctx context.Context) bool
@@ -271,7 +271,7 @@ func (a *Agent) stopHandlers() {
 		select {
 		case <-idle:
 		case <-grace.C:
-			runs, _ := a.executor.countUnfinished()
+			runs, _ := a.executor.countRunningAndUnacked()
 			a.log.Warn("handlers don't return and are left behind", "count", runs+len(a.callRegistry.handlerDoneChannels()))
 			return
 		}
@@ -304,7 +304,7 @@ func (a *Agent) shutdown(graceful bool) {
 		s.conn.closeGracefully()
 	case <-last.C:
 	}
-	if _, results := a.executor.countUnfinished(); results > 0 {
+	if _, results := a.executor.countRunningAndUnacked(); results > 0 {
 		a.log.Warn("results were not acknowledged", "count", results)
 	}
 }

@@ -76,7 +76,7 @@ type resultDelivery struct {
 
 func newAttempt(d *wire.Dispatch, e *executor) *attempt {
 	at := &attempt{executor: e, sendQueue: e.sendQueue, leaseDuration: durationFromMillis(d.LeaseMillis), dispatchAck: wire.Ack{Job: d.Job, Fence: d.Fence}}
-	at.steps.dispatchedSteps = d.CompletedSteps
+	at.steps.stepsFromEarlierAttempts = d.CompletedSteps
 	at.rawJob = newRawJob(d, at)
 	return at
 }

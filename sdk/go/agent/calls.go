@@ -34,9 +34,9 @@ type activeCall struct {
 	creditAdded   chan struct{} // capacity 1; there is new credit
 	input         *callInput    // nil when the caller sends nothing
 
-	mu          sync.Mutex
-	creditBytes int64
-	replied     bool
+	mu            sync.Mutex
+	creditBytes   int64
+	sendingClosed bool
 }
 
 // startCall has the handler of a call's type answer it.
@@ -148,10 +148,10 @@ func (c *activeCall) reject(kind, message string) {
 func (c *activeCall) sendReply(r *wire.Reply) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.replied {
+	if c.sendingClosed {
 		return
 	}
-	c.replied = true
+	c.sendingClosed = true
 	if !c.fireAndForget {
 		r.CallID = c.id
 		c.sendQueue.queueControl(wire.Message{Reply: r})
@@ -167,7 +167,7 @@ func (c *activeCall) sendChunk(m *wire.Chunk) error {
 	for {
 		c.mu.Lock()
 		switch {
-		case c.replied:
+		case c.sendingClosed:
 			c.mu.Unlock()
 			return errors.New("agent: the call was answered")
 		case c.creditBytes > 0:
@@ -185,15 +185,15 @@ func (c *activeCall) sendChunk(m *wire.Chunk) error {
 	}
 }
 
-// logLines implements handlerSink.
-func (c *activeCall) logLines(now time.Time, level, text string) {
+// writeLogLines implements handlerSink.
+func (c *activeCall) writeLogLines(now time.Time, level, text string) {
 	for one := range splitLines(text) {
-		c.logFragment(now, level, one, false)
+		c.writeLogFragment(now, level, one, false)
 	}
 }
 
-// logFragment implements handlerSink.
-func (c *activeCall) logFragment(now time.Time, level, text string, more bool) {
+// writeLogFragment implements handlerSink.
+func (c *activeCall) writeLogFragment(now time.Time, level, text string, more bool) {
 	for fragment, rest := range splitLongLine(text) {
 		_ = c.sendChunk(&wire.Chunk{LogLine: &wire.LogLine{UnixMillis: int64(job.TimeOf(now)), Level: level, Text: fragment, Continued: rest || more}})
 	}
@@ -246,7 +246,7 @@ func (cs *callRegistry) handleDisconnect() {
 		if !c.fireAndForget {
 			c.cancel(&stopCause{sentinel: ErrCancelled, reason: "the connection to the caller is lost"})
 			c.mu.Lock()
-			c.replied = true
+			c.sendingClosed = true
 			c.mu.Unlock()
 		}
 		delete(cs.callsByID, id)

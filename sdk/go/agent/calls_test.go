@@ -51,9 +51,9 @@ func TestCallWhileDraining(t *testing.T) {
 				n.requestDrain()
 				expectSliceEqual(t, "messages", l.takeMessageKinds(), "drain")
 				if finishes {
-					h.releaseWithErr <- nil
+					h.releaseErrCh <- nil
 				}
-				expectEqual(t, "Run", n.waitForRun(), nil)
+				expectEqual(t, "Run", n.waitForAgentExit(), nil)
 				last := l.takeMessages()
 				if len(last) != 2 || last[0].Reply == nil || (last[0].Reply.Outcome == "completed") != finishes || last[1].Bye == nil {
 					t.Errorf("last words: %+v", last)

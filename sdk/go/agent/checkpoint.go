@@ -21,7 +21,7 @@ type checkpointState struct {
 
 	mu          sync.Mutex // guards the fields below
 	lastSentSeq int64
-	awaitedAck  chan *wire.CheckpointAck
+	ackCh       chan *wire.CheckpointAck
 }
 
 // Checkpoint stores data, at most 256 KiB, for the job's next attempt, which has it in LastCheckpoint
@@ -47,7 +47,7 @@ func (j *RawJob) Checkpoint(ctx context.Context, data []byte) error {
 	acks := make(chan *wire.CheckpointAck, 1)
 	c.mu.Lock()
 	c.lastSentSeq++
-	c.awaitedAck = acks
+	c.ackCh = acks
 	m := wire.Message{Checkpoint: &wire.Checkpoint{Job: j.ID, Fence: j.Fence, Seq: c.lastSentSeq, Data: data}}
 	c.mu.Unlock()
 	retry := time.NewTicker(ackResendInterval)
@@ -73,8 +73,8 @@ func (j *RawJob) Checkpoint(ctx context.Context, data []byte) error {
 func (c *checkpointState) handleAck(ack *wire.CheckpointAck) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.awaitedAck != nil && ack.Seq == c.lastSentSeq {
-		c.awaitedAck <- ack
-		c.awaitedAck = nil
+	if c.ackCh != nil && ack.Seq == c.lastSentSeq {
+		c.ackCh <- ack
+		c.ackCh = nil
 	}
 }

@@ -33,10 +33,10 @@ func TestQueuedAttemptsAreRejected(t *testing.T) {
 			}
 		}
 		expectSliceEqual(t, "handed back behind long jobs", rejected, 3)
-		h.releaseWithErr <- nil
+		h.releaseErrCh <- nil
 		expectEqual(t, "outcome", l.takeOnlyResult().Outcome, "completed")
 		expectEqual(t, "begun after a slot came free", len(h.takeStartedJobIDs()), 0)
-		h.releaseWithErr <- nil
+		h.releaseErrCh <- nil
 		expectEqual(t, "outcome", l.takeOnlyResult().Outcome, "completed")
 	})
 }
@@ -62,10 +62,10 @@ func TestStartDeadline(t *testing.T) {
 		}
 		expectSliceEqual(t, "handed back", rejected, 2)
 		l.send(dispatchMessage(2, 13, "hold"))
-		h.releaseWithErr <- nil
+		h.releaseErrCh <- nil
 		expectSliceEqual(t, "begun the next time", h.takeStartedJobIDs(), 2)
-		h.releaseWithErr <- nil
-		h.releaseWithErr <- nil
+		h.releaseErrCh <- nil
+		h.releaseErrCh <- nil
 	})
 }
 
@@ -78,7 +78,7 @@ func TestStartDeadlineWhileDisconnected(t *testing.T) {
 		expectSliceEqual(t, "begun", h.takeStartedJobIDs(), 1)
 		l.closeNow()
 		time.Sleep(2 * time.Second)
-		h.releaseWithErr <- nil
+		h.releaseErrCh <- nil
 		expectSliceEqual(t, "begun too late", h.takeStartedJobIDs())
 		l = n.acceptAndWelcome()
 		synctest.Wait()
@@ -111,12 +111,12 @@ func TestDrain(t *testing.T) {
 			}
 			l.send(dispatchMessage(3, 12, "hold")) // crossed the drain
 			expectSliceEqual(t, "messages", l.takeMessageKinds(), "reject")
-			h.releaseWithErr <- nil
+			h.releaseErrCh <- nil
 			expectEqual(t, "outcome", l.takeOnlyResult().Outcome, "completed")
 			time.Sleep(time.Second)
-			expectEqual(t, "left before the acknowledgement", len(n.runResult), 0)
+			expectEqual(t, "left before the acknowledgement", len(n.agentRunErrCh), 0)
 			l.send(resultAckMessage(1, 10))
-			expectEqual(t, "Run", n.waitForRun(), nil)
+			expectEqual(t, "Run", n.waitForAgentExit(), nil)
 			expectSliceEqual(t, "last words", l.takeMessageKinds(), "bye")
 			expectEqual(t, "held at last", len(l.lastHeartbeat().HeldAttempts), 0)
 			expectEqual(t, "closed in order", l.closedGracefully, true)
@@ -128,7 +128,7 @@ func TestDrain(t *testing.T) {
 			h, n, l := setup(t, Config{DrainTimeout: 7 * time.Second})
 			start := time.Now()
 			n.requestDrain()
-			expectEqual(t, "Run", n.waitForRun(), nil)
+			expectEqual(t, "Run", n.waitForAgentExit(), nil)
 			expectEqual(t, "after", time.Since(start), 7*time.Second)
 			expectStopCause(t, h, ErrStopped)
 			expectSliceEqual(t, "messages", l.takeMessageKinds(), "drain", "reject", "start", "bye")
@@ -140,14 +140,14 @@ func TestDrain(t *testing.T) {
 			h, n, l := setup(t, Config{DrainTimeout: -1})
 			h.ignoreCancel = true
 			// Another one, because the first looks at its context.
-			h.releaseWithErr <- nil
+			h.releaseErrCh <- nil
 			l.takeOnlyResult()
 			l.send(resultAckMessage(1, 10))
 			expectSliceEqual(t, "begun", h.takeStartedJobIDs(), 2)
 			n.requestDrain()
-			expectEqual(t, "Run", n.waitForRun(), nil)
+			expectEqual(t, "Run", n.waitForAgentExit(), nil)
 			expectEqual(t, "held at last", len(l.lastHeartbeat().HeldAttempts), 1)
-			h.releaseWithErr <- nil
+			h.releaseErrCh <- nil
 		})
 	})
 	t.Run("draining goes on over a new connection", func(t *testing.T) {
@@ -161,10 +161,10 @@ func TestDrain(t *testing.T) {
 			expectEqual(t, "held", len(hello.HeldAttempts), 1)
 			l2.send(wire.Message{Welcome: newWelcome()})
 			synctest.Wait()
-			h.releaseWithErr <- nil
+			h.releaseErrCh <- nil
 			l2.takeOnlyResult()
 			l2.send(resultAckMessage(1, 10))
-			expectEqual(t, "Run", n.waitForRun(), nil)
+			expectEqual(t, "Run", n.waitForAgentExit(), nil)
 		})
 	})
 	t.Run("without a connection and without work it ends at once", func(t *testing.T) {
@@ -176,7 +176,7 @@ func TestDrain(t *testing.T) {
 			synctest.Wait()
 			n.requestDrain()
 			start := time.Now()
-			expectEqual(t, "Run", n.waitForRun(), nil)
+			expectEqual(t, "Run", n.waitForAgentExit(), nil)
 			expectEqual(t, "after", time.Since(start), 0)
 		})
 	})
@@ -185,20 +185,20 @@ func TestDrain(t *testing.T) {
 			h, n, l := setup(t, Config{})
 			l.send(wire.Message{Drain: &wire.Drain{Reason: "maintenance"}})
 			expectSliceEqual(t, "messages", l.takeMessageKinds(), "drain", "reject")
-			h.releaseWithErr <- nil
+			h.releaseErrCh <- nil
 			l.takeOnlyResult()
 			l.send(resultAckMessage(1, 10))
-			expectEqual(t, "Run", n.waitForRun(), nil)
+			expectEqual(t, "Run", n.waitForAgentExit(), nil)
 		})
 	})
 	t.Run("a node can have it begin anew", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			h, n, l := setup(t, Config{})
 			l.send(wire.Message{Drain: &wire.Drain{Restart: true}})
-			h.releaseWithErr <- nil
+			h.releaseErrCh <- nil
 			l.takeOnlyResult()
 			l.send(resultAckMessage(1, 10))
-			expectEqual(t, "Run", n.waitForRun(), ErrRestart)
+			expectEqual(t, "Run", n.waitForAgentExit(), ErrRestart)
 		})
 	})
 	t.Run("Close doesn't wait for the work", func(t *testing.T) {
@@ -210,7 +210,7 @@ func TestDrain(t *testing.T) {
 				t.Fatal(err)
 			}
 			expectStopCause(t, h, ErrStopped)
-			expectEqual(t, "Run", n.waitForRun(), nil)
+			expectEqual(t, "Run", n.waitForAgentExit(), nil)
 			expectSliceEqual(t, "messages", l.takeMessageKinds(), "drain", "reject", "bye")
 		})
 	})

@@ -260,9 +260,9 @@ func TestDispatch(t *testing.T) {
 			l.send(dispatchMessage(5, 1, "hold"), dispatchMessage(3, 2, "hold"), dispatchMessage(4, 3, "hold"), dispatchMessage(1, 4, "hold"))
 			expectSliceEqual(t, "messages", l.takeMessageKinds(), "ack", "ack", "ack", "ack")
 			expectEqual(t, "running", len(h.takeStartedJobIDs()), 2)
-			h.releaseWithErr <- nil
+			h.releaseErrCh <- nil
 			expectSliceEqual(t, "next", h.takeStartedJobIDs(), 4)
-			h.releaseWithErr <- nil
+			h.releaseErrCh <- nil
 			expectSliceEqual(t, "next", h.takeStartedJobIDs(), 1)
 		})
 	})
@@ -274,7 +274,7 @@ func TestDispatch(t *testing.T) {
 			l.send(dispatchMessage(1, 7, "hold"), dispatchMessage(1, 7, "hold"))
 			expectSliceEqual(t, "messages", l.takeMessageKinds(), "ack", "ack")
 			expectSliceEqual(t, "begun", h.takeStartedJobIDs(), 1)
-			h.releaseWithErr <- nil
+			h.releaseErrCh <- nil
 			expectSliceEqual(t, "messages", l.takeMessageKinds(), "result")
 			l.send(dispatchMessage(1, 7, "hold"))
 			expectSliceEqual(t, "before the result is acknowledged", l.takeMessageKinds(), "ack")
@@ -306,10 +306,10 @@ func TestDispatch(t *testing.T) {
 			l.send(dispatchMessage(1, 8, "hold"), dispatchMessage(1, 9, "hold"), dispatchMessage(1, 6, "hold"))
 			expectEqual(t, "begun beside the older one", len(h.takeStartedJobIDs()), 0)
 			expectSliceEqual(t, "messages", l.takeMessageKinds(), "ack", "ack", "ack")
-			h.releaseWithErr <- nil
+			h.releaseErrCh <- nil
 			expectSliceEqual(t, "begun after it", h.takeStartedJobIDs(), 1)
 			expectEqual(t, "messages of the older one", len(l.takeMessages()), 0)
-			h.releaseWithErr <- nil
+			h.releaseErrCh <- nil
 			expectEqual(t, "fence", l.takeOnlyResult().Fence, 9)
 			expectEqual(t, "begun in the end", len(h.takeStartedJobIDs()), 0)
 		})
@@ -321,7 +321,7 @@ func TestDispatch(t *testing.T) {
 			l := n.acceptAndWelcome()
 			l.send(dispatchMessage(1, 7, "hold"))
 			time.Sleep(900 * time.Millisecond)
-			h.releaseWithErr <- nil
+			h.releaseErrCh <- nil
 			expectSliceEqual(t, "short work", l.takeMessageKinds(), "ack", "result")
 			l.send(wire.Message{ResultAck: &wire.ResultAck{Job: 1, Fence: 7, Accepted: true}})
 			l.send(dispatchMessage(2, 8, "hold"))
@@ -365,7 +365,7 @@ func TestCancel(t *testing.T) {
 			h, l := setup(t)
 			l.send(cancel(2, 8, false))
 			expectEqual(t, "outcome", l.takeOnlyResult().Outcome, "cancelled")
-			h.releaseWithErr <- nil
+			h.releaseErrCh <- nil
 			expectEqual(t, "begun", len(h.takeStartedJobIDs()), 0)
 		})
 	})
@@ -376,7 +376,7 @@ func TestCancel(t *testing.T) {
 			expectStopCause(t, h, ErrDropped)
 			expectEqual(t, "messages", len(l.takeMessages()), 0)
 			expectEqual(t, "begun", len(h.takeStartedJobIDs()), 0)
-			time.Sleep(testHeartbeat)
+			time.Sleep(testHeartbeatInterval)
 			expectEqual(t, "held", len(l.lastHeartbeat().HeldAttempts), 0)
 		})
 	})

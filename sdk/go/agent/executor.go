@@ -48,8 +48,8 @@ type executor struct {
 	// leaseChanged is closed when a lease may have changed; nil when nobody waits for that.
 	leaseChanged   chan struct{}
 	heartbeatState heartbeatState
-	// highestNodeMessageSeq is the greatest number that a node has sent, over all connections.
-	highestNodeMessageSeq uint64
+	// highestDispatchSeq is the greatest number that a node has sent, over all connections.
+	highestDispatchSeq uint64
 	// connected is true between a welcome and the loss of that connection.
 	connected bool
 	// draining is set when the executor rejects new dispatches, and startsDisabled when it starts
@@ -63,7 +63,7 @@ type executor struct {
 func (e *executor) handleDispatch(d *wire.Dispatch) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.highestNodeMessageSeq = max(e.highestNodeMessageSeq, d.DispatchSeq)
+	e.highestDispatchSeq = max(e.highestDispatchSeq, d.DispatchSeq)
 	ack := wire.Message{Ack: &wire.Ack{Job: d.Job, Fence: d.Fence}}
 	newest := e.newestAttemptByJob[d.Job]
 	switch {
@@ -284,7 +284,7 @@ func (e *executor) revoke(at *attempt) {
 			e.hooks.Dropped(&at.rawJob)
 		}
 	}
-	at.detachLog(true) // a moment after the end lines are still taken
+	at.closeLogOnRemoval(true) // a moment after the end lines are still taken
 	e.removeAttempt(at)
 }
 
@@ -308,7 +308,7 @@ func (e *executor) removeAttempt(at *attempt) {
 		e.markFileObsolete(at)
 	}
 	at.phase = phaseFinished
-	at.detachLog(false)
+	at.closeLogOnRemoval(false)
 	e.recentlyRemoved.add(at.id(), at.fence())
 	newest := e.newestAttemptByJob[at.id()]
 	if newest == at {
@@ -346,12 +346,12 @@ func (e *executor) forEachAttempt(f func(*attempt)) {
 	}
 }
 
-// heldAttempts lists the attempts that the agent has: those that wait or run, and those in the
+// listHeldAndUnacked lists the attempts that the agent has: those that wait or run, and those in the
 // outbox in the order of their results. A revoked attempt is listed until its handler has
 // returned, because the cluster may give it to another agent after that; but no longer than
 // the lease's margin, or a handler that ignores its context would keep the job for ever. One
 // that has lost its lease is listed too, so that nobody else gets it before.
-func (e *executor) heldAttempts() (held, outbox []wire.HeldAttempt) {
+func (e *executor) listHeldAndUnacked() (held, outbox []wire.HeldAttempt) {
 	var done []*attempt
 	now := e.now()
 	e.forEachAttempt(func(at *attempt) {

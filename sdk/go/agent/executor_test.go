@@ -24,12 +24,12 @@ func BenchmarkJobs(b *testing.B) {
 			name   string
 			window int
 		}{{"one at a time", 1}, {"256 at once", 256}} {
-			b.Run(format.String()+"/"+bb.name, func(b *testing.B) { benchmarkJobs(b, format, bb.window) })
+			b.Run(format.String()+"/"+bb.name, func(b *testing.B) { runJobBenchmark(b, format, bb.window) })
 		}
 	}
 }
 
-func benchmarkJobs(b *testing.B, format wire.Format, window int) {
+func runJobBenchmark(b *testing.B, format wire.Format, window int) {
 	credits := make(chan struct{}, window)
 	work := make(chan job.ID, window)
 	for range window {
@@ -37,7 +37,7 @@ func benchmarkJobs(b *testing.B, format wire.Format, window int) {
 	}
 	ready := make(chan struct{})
 	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		serveBenchmark(b, w, r, format, ready, work, credits)
+		serveFakeBenchmarkNode(b, w, r, format, ready, work, credits)
 	}))
 	defer node.Close()
 
@@ -69,8 +69,8 @@ func benchmarkJobs(b *testing.B, format wire.Format, window int) {
 	close(work)
 }
 
-// serveBenchmark is the node: one goroutine sends dispatches, one takes results.
-func serveBenchmark(b *testing.B, w http.ResponseWriter, r *http.Request, format wire.Format, ready chan struct{}, work chan job.ID, credits chan struct{}) {
+// serveFakeBenchmarkNode is the node: one goroutine sends dispatches, one takes results.
+func serveFakeBenchmarkNode(b *testing.B, w http.ResponseWriter, r *http.Request, format wire.Format, ready chan struct{}, work chan job.ID, credits chan struct{}) {
 	ws, err := websocket.Accept(w, r, &websocket.AcceptOptions{Subprotocols: []string{format.Subprotocol()}})
 	if err != nil {
 		b.Error(err)

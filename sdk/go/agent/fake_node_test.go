@@ -17,9 +17,9 @@ import (
 
 // Times of the fake node's leases.
 const (
-	testLease     = 15 * time.Second
-	testMargin    = 3 * time.Second
-	testHeartbeat = 5 * time.Second
+	testLease             = 15 * time.Second
+	testLeaseMargin       = 3 * time.Second
+	testHeartbeatInterval = 5 * time.Second
 )
 
 // fakeNode is a node whose side of the protocol a test plays. It lives in the
@@ -33,9 +33,9 @@ type fakeNode struct {
 	// dialErr, if set, is returned for every connection attempt. dialTimes records the attempts.
 	dialErr   error
 	dialTimes []time.Time
-	// runResult gets what Run returned.
-	runResult    chan error
-	requestDrain context.CancelFunc
+	// agentRunErrCh gets what Run returned.
+	agentRunErrCh chan error
+	requestDrain  context.CancelFunc
 }
 
 // fakeConn is the node's end of one connection. It implements frameConn for the agent.
@@ -172,7 +172,7 @@ func (c *fakeConn) takeOnlyResult() *wire.Result {
 func newWelcome() *wire.Welcome {
 	return &wire.Welcome{
 		SessionID: "s", NodeID: "n1", ClusterID: "c",
-		LeaseMillis: testLease.Milliseconds(), LeaseMarginMillis: testMargin.Milliseconds(), HeartbeatIntervalMillis: testHeartbeat.Milliseconds(),
+		LeaseMillis: testLease.Milliseconds(), LeaseMarginMillis: testLeaseMargin.Milliseconds(), HeartbeatIntervalMillis: testHeartbeatInterval.Milliseconds(),
 	}
 }
 
@@ -192,11 +192,11 @@ func startAgent(t *testing.T, cfg Config, begin func(*Agent)) *fakeNode {
 		t.Fatal(err)
 	}
 	begin(a)
-	n := &fakeNode{t: t, agent: a, dialedConns: make(chan *fakeConn, 100), runResult: make(chan error, 1)}
+	n := &fakeNode{t: t, agent: a, dialedConns: make(chan *fakeConn, 100), agentRunErrCh: make(chan error, 1)}
 	a.dial, a.isLeaderless = n.dial, func(context.Context) bool { return false }
 	ctx, cancel := context.WithCancel(t.Context())
 	n.requestDrain = cancel
-	go func() { n.runResult <- a.Run(ctx) }()
+	go func() { n.agentRunErrCh <- a.Run(ctx) }()
 	t.Cleanup(func() {
 		if err := a.Close(); err != nil {
 			t.Error(err)
@@ -251,11 +251,11 @@ func (n *fakeNode) acceptAndWelcome() *fakeConn {
 	return l
 }
 
-// waitForRun returns what Run returned.
-func (n *fakeNode) waitForRun() error {
+// waitForAgentExit returns what Run returned.
+func (n *fakeNode) waitForAgentExit() error {
 	n.t.Helper()
 	select {
-	case err := <-n.runResult:
+	case err := <-n.agentRunErrCh:
 		return err
 	case <-time.After(time.Hour):
 		n.t.Fatal("Run does not return")
@@ -278,16 +278,16 @@ func withPayload(json string) func(*wire.Dispatch) {
 
 // blockingHandler is a handler that runs until the test lets it go or its context ends.
 type blockingHandler struct {
-	startedJobCh   chan *Job[job.JSON]
-	releaseWithErr chan error
-	// stopCauses gets the cause of the context's end.
-	stopCauses chan error
+	startedJobCh chan *Job[job.JSON]
+	releaseErrCh chan error
+	// stopCauseCh gets the cause of the context's end.
+	stopCauseCh chan error
 	// ignoreCancel doesn't look at the context.
 	ignoreCancel bool
 }
 
 func newBlockingHandler() *blockingHandler {
-	return &blockingHandler{startedJobCh: make(chan *Job[job.JSON], 100), releaseWithErr: make(chan error), stopCauses: make(chan error, 100)}
+	return &blockingHandler{startedJobCh: make(chan *Job[job.JSON], 100), releaseErrCh: make(chan error), stopCauseCh: make(chan error, 100)}
 }
 
 func (h *blockingHandler) run(ctx context.Context, j *Job[job.JSON]) (string, error) {
@@ -297,10 +297,10 @@ func (h *blockingHandler) run(ctx context.Context, j *Job[job.JSON]) (string, er
 		done = nil
 	}
 	select {
-	case err := <-h.releaseWithErr:
+	case err := <-h.releaseErrCh:
 		return "done", err
 	case <-done:
-		h.stopCauses <- context.Cause(ctx)
+		h.stopCauseCh <- context.Cause(ctx)
 		return "", ctx.Err()
 	}
 }
@@ -337,7 +337,7 @@ func expectStopCause(t *testing.T, h *blockingHandler, want error) {
 	t.Helper()
 	synctest.Wait()
 	select {
-	case got := <-h.stopCauses:
+	case got := <-h.stopCauseCh:
 		if !errors.Is(got, want) {
 			t.Fatalf("the handler's context ended with %v, want %v", got, want)
 		}

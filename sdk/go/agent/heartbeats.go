@@ -223,15 +223,15 @@ func (e *executor) sendHeartbeat(gauges map[string]float64) {
 	// The time is taken before the message is sent: the lease may be longer than the agent
 	// believes, but never shorter.
 	seq := e.lease.recordHeartbeat(e.now())
-	held, outbox := e.heldAttempts()
-	e.sendQueue.queueControl(wire.Message{Heartbeat: &wire.Heartbeat{Seq: seq, HeldAttempts: held, UnackedResults: outbox, HighestDispatchSeq: e.highestNodeMessageSeq, Gauges: gauges}})
+	held, outbox := e.listHeldAndUnacked()
+	e.sendQueue.queueControl(wire.Message{Heartbeat: &wire.Heartbeat{Seq: seq, HeldAttempts: held, UnackedResults: outbox, HighestDispatchSeq: e.highestDispatchSeq, Gauges: gauges}})
 }
 
 // handleHeartbeatAck handles the leader's answer to a heartbeat.
 func (e *executor) handleHeartbeatAck(beat *wire.Beat) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.highestNodeMessageSeq = max(e.highestNodeMessageSeq, beat.DispatchSeq)
+	e.highestDispatchSeq = max(e.highestDispatchSeq, beat.DispatchSeq)
 	e.revokeListed(beat.RevokedAttempts) // before any of them can begin
 	if now := e.now(); !e.lease.validAt(0, now) {
 		e.lastHandlerStartAt = now // nothing could begin until now, however many slots were free
@@ -245,14 +245,14 @@ func (e *executor) handleHeartbeatAck(beat *wire.Beat) {
 func (e *executor) handleWelcome(w *wire.Welcome, sent time.Time) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.highestNodeMessageSeq = max(e.highestNodeMessageSeq, w.DispatchSeq)
+	e.highestDispatchSeq = max(e.highestDispatchSeq, w.DispatchSeq)
 	e.revokeListed(w.RevokedAttempts)
 	length, margin, heartbeat := leaseFromWelcome(w)
 	e.lease.startSession(length, margin, heartbeat, sent)
 	e.notifyLeaseChange()
 	e.connected, e.heartbeatState.earlySendRequested = true, false
 	e.heartbeatState.immediateSendRequested = true // the leader waits for what a heartbeat over this connection lists
-	e.sendQueue.startSession(e.prepareResend())
+	e.sendQueue.startSession(e.markAllForResend())
 	if e.draining {
 		e.sendQueue.queueControl(wire.Message{Drain: &wire.Drain{}})
 	}
@@ -265,11 +265,11 @@ func (e *executor) handleWelcome(w *wire.Welcome, sent time.Time) {
 func (e *executor) handleNewLeader(w *wire.Welcome) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.highestNodeMessageSeq = max(e.highestNodeMessageSeq, w.DispatchSeq)
+	e.highestDispatchSeq = max(e.highestDispatchSeq, w.DispatchSeq)
 	e.revokeListed(w.RevokedAttempts)
 	e.lease.updateDurations(leaseFromWelcome(w))
 	e.notifyLeaseChange()
-	e.sendQueue.requeueResults(e.prepareResend())
+	e.sendQueue.requeueResults(e.markAllForResend())
 	e.startQueuedAttempts()
 	e.requestHeartbeat()
 }
@@ -281,9 +281,9 @@ func leaseFromWelcome(w *wire.Welcome) (length, margin, heartbeat time.Duration)
 	return length, margin, cmp.Or(durationFromMillis(w.HeartbeatIntervalMillis), max(length/3, busyTickInterval))
 }
 
-// prepareResend has everything reported again that the leader may not know: it returns the
+// markAllForResend has everything reported again that the leader may not know: it returns the
 // outbox in order, and marks lines and starts as not sent.
-func (e *executor) prepareResend() (outbox []*attempt) {
+func (e *executor) markAllForResend() (outbox []*attempt) {
 	now := e.now()
 	e.forEachAttempt(func(at *attempt) {
 		at.startSent = false
@@ -346,8 +346,8 @@ func (e *executor) cancelAll() {
 	})
 }
 
-// countUnfinished returns how many handlers run, and how many results are not acknowledged.
-func (e *executor) countUnfinished() (runs, results int) {
+// countRunningAndUnacked returns how many handlers run, and how many results are not acknowledged.
+func (e *executor) countRunningAndUnacked() (runs, results int) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return e.runningHandlerCount, e.outbox.resultCount

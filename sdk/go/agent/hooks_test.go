@@ -29,8 +29,8 @@ func TestHooks(t *testing.T) {
 		l.send(wire.Message{Welcome: newWelcome()})
 		l.send(dispatchMessage(1, 10, "hold", withPayload(`"a"`)), dispatchMessage(2, 11, "hold"))
 		synctest.Wait()
-		h.releaseWithErr <- nil
-		h.releaseWithErr <- nil
+		h.releaseErrCh <- nil
+		h.releaseErrCh <- nil
 		synctest.Wait()
 		l.send(resultAckMessage(1, 10))
 		l.send(resultAckMessage(1, 10)) // once more, which changes nothing
@@ -40,7 +40,7 @@ func TestHooks(t *testing.T) {
 		// is no result to speak of.
 		l.send(dispatchMessage(3, 12, "hold"))
 		synctest.Wait()
-		h.releaseWithErr <- nil
+		h.releaseErrCh <- nil
 		synctest.Wait()
 		l.send(dispatchMessage(4, 13, "hold"))
 		synctest.Wait()

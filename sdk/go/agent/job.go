@@ -63,10 +63,10 @@ type RawJob struct {
 
 // handlerSink is where what a handler says goes: to its job, or to whoever has called it.
 type handlerSink interface {
-	// logLines splits text into lines and logs them. logFragment logs a single line, which the next
+	// writeLogLines splits text into lines and logs them. writeLogFragment logs a single line, which the next
 	// fragment continues if more is set.
-	logLines(now time.Time, level, text string)
-	logFragment(now time.Time, level, text string, more bool)
+	writeLogLines(now time.Time, level, text string)
+	writeLogFragment(now time.Time, level, text string, more bool)
 	reportProgress(p wire.Progress)
 	// sendChunk passes on a part of the answer or output, and waits for credit.
 	sendChunk(m *wire.Chunk) error
@@ -111,7 +111,7 @@ func (j *RawJob) Logf(format string, args ...any) { j.Line("info", fmt.Sprintf(f
 // of more those in the middle are left out, and the log says how many.
 func (j *RawJob) Line(level, text string) {
 	if j.hasSink() {
-		j.sink.logLines(time.Now(), level, text)
+		j.sink.writeLogLines(time.Now(), level, text)
 	}
 }
 

@@ -18,7 +18,7 @@ func TestLease(t *testing.T) {
 			h := newBlockingHandler()
 			n := startAgent(t, Config{Slots: 1, Gauges: func() map[string]float64 { return map[string]float64{"cpu": 0.5} }}, func(a *Agent) { Handle(a, "hold", h.run) })
 			l := n.acceptAndWelcome()
-			time.Sleep(testHeartbeat - time.Second)
+			time.Sleep(testHeartbeatInterval - time.Second)
 			l.send(dispatchMessage(1, 10, "hold"), dispatchMessage(2, 11, "hold"))
 			time.Sleep(time.Second + time.Millisecond)
 			hb := l.lastHeartbeat()
@@ -26,7 +26,7 @@ func TestLease(t *testing.T) {
 			for _, held := range hb.HeldAttempts {
 				expectEqual(t, "waiting", held.NotStarted, held.Job == 2)
 			}
-			time.Sleep(9 * testHeartbeat)
+			time.Sleep(9 * testHeartbeatInterval)
 			expectEqual(t, "gauge", hb.Gauges["cpu"], 0.5)
 			l.mu.Lock()
 			defer l.mu.Unlock()
@@ -53,7 +53,7 @@ func TestLease(t *testing.T) {
 			expectSliceEqual(t, "begun", h.takeStartedJobIDs(), 1)
 			for range 3 {
 				left, changed := raw.Lease()
-				if left <= 0 || left > testLease-testMargin {
+				if left <= 0 || left > testLease-testLeaseMargin {
 					t.Errorf("left %s", left)
 				}
 				<-changed // by the answer to a heartbeat
@@ -104,7 +104,7 @@ func TestLease(t *testing.T) {
 			})
 			l := n.acceptAndWelcome()
 			l.send(dispatchMessage(1, 10, "late"))
-			time.Sleep(testHeartbeat)
+			time.Sleep(testHeartbeatInterval)
 			expectEqual(t, "held", len(l.lastHeartbeat().HeldAttempts), 0)
 			expectEqual(t, "messages", strings.Contains(strings.Join(l.takeMessageKinds(), " "), "result"), false)
 		})
@@ -122,19 +122,19 @@ func TestLease(t *testing.T) {
 				})
 				l := n.acceptAndWelcome()
 				l.send(dispatchMessage(1, 10, "slow"))
-				time.Sleep(testHeartbeat)
+				time.Sleep(testHeartbeatInterval)
 				l.send(wire.Message{Cancel: &wire.Cancel{Job: 1, Fence: 10, Revoked: true}})
 				b := n.agent.executor
 				listed := func() int {
 					synctest.Wait()
 					b.mu.Lock()
 					defer b.mu.Unlock()
-					held, _ := b.heldAttempts()
+					held, _ := b.listHeldAndUnacked()
 					return len(held)
 				}
 				expectEqual(t, "held while the handler ends", listed(), 1)
 				if ignoreHeartbeats {
-					time.Sleep(testMargin)
+					time.Sleep(testLeaseMargin)
 					expectEqual(t, "held after the margin", listed(), 0)
 					close(returns)
 					return
@@ -156,11 +156,11 @@ func TestLease(t *testing.T) {
 			expectSliceEqual(t, "begun", h.takeStartedJobIDs(), 1)
 			l.closeNow()
 			n.failDialsWith(errors.New("no route"))
-			cause := <-h.stopCauses
+			cause := <-h.stopCauseCh
 			if !errors.Is(cause, ErrLeaseLost) {
 				t.Fatalf("cause: %v", cause)
 			}
-			if after := time.Since(welcomed); after < testLease-testMargin || after > testLease-testMargin+busyTickInterval {
+			if after := time.Since(welcomed); after < testLease-testLeaseMargin || after > testLease-testLeaseMargin+busyTickInterval {
 				t.Errorf("told after %s", after)
 			}
 			expectEqual(t, "what waited has begun", len(h.takeStartedJobIDs()), 0)
@@ -190,7 +190,7 @@ func TestLease(t *testing.T) {
 			l2, hello := n.nextConn()
 			expectEqual(t, "held while it runs", len(hello.HeldAttempts), 1)
 			l2.send(wire.Message{Welcome: newWelcome()})
-			h.releaseWithErr <- nil
+			h.releaseErrCh <- nil
 			expectEqual(t, "outcome", l2.takeOnlyResult().Outcome, "completed")
 		})
 	})
@@ -199,7 +199,7 @@ func TestLease(t *testing.T) {
 		t0 := time.Now()
 		at := func(s int) time.Time { return t0.Add(time.Duration(s) * time.Second) }
 		expectEqual(t, "valid before a welcome", l.validAt(0, t0), false)
-		l.startSession(testLease, testMargin, testHeartbeat, t0)
+		l.startSession(testLease, testLeaseMargin, testHeartbeatInterval, t0)
 		expectEqual(t, "valid", l.validAt(0, at(11)), true)
 		expectEqual(t, "valid at the end", l.validAt(0, at(12)), false)
 		first := l.recordHeartbeat(at(5))
@@ -213,10 +213,10 @@ func TestLease(t *testing.T) {
 		expectEqual(t, "end of a longer lease", l.expiresAt(time.Minute), at(10+57))
 		expectEqual(t, "end of a shorter lease", l.expiresAt(time.Second), at(22))
 		late := l.recordHeartbeat(at(15))
-		l.updateDurations(testLease, testMargin, testHeartbeat)
+		l.updateDurations(testLease, testLeaseMargin, testHeartbeatInterval)
 		l.handleAck(late)
 		expectEqual(t, "end after an old leader's answer", l.expiresAt(0), at(22))
-		l.startSession(testLease, testMargin, testHeartbeat, at(1))
+		l.startSession(testLease, testLeaseMargin, testHeartbeatInterval, at(1))
 		expectEqual(t, "end after an older hello", l.expiresAt(0), at(22))
 	})
 	t.Run("a shorter lease counts from the next answer on", func(t *testing.T) {
@@ -241,12 +241,12 @@ func TestLease(t *testing.T) {
 			n := startAgent(t, Config{Slots: 1}, func(a *Agent) { Handle(a, "hold", h.run) })
 			l := n.acceptAndWelcome()
 			l.send(dispatchMessage(1, 10, "hold"))
-			time.Sleep(testHeartbeat - time.Second)
+			time.Sleep(testHeartbeatInterval - time.Second)
 			shorter := newWelcome()
 			shorter.LeaseMillis, shorter.LeaseMarginMillis, shorter.HeartbeatIntervalMillis = 3000, 600, 1000
 			l.send(wire.Message{Welcome: shorter})
 			time.Sleep(time.Minute)
-			h.releaseWithErr <- nil
+			h.releaseErrCh <- nil
 			expectEqual(t, "outcome", l.takeOnlyResult().Outcome, "completed")
 		})
 	})
@@ -260,11 +260,11 @@ func TestLease(t *testing.T) {
 			synctest.Wait()
 			n.failDialsWith(errors.New("no route"))
 			l.closeNow()
-			<-h.stopCauses
+			<-h.stopCauseCh
 			if after := time.Since(start); after > testLease {
 				t.Errorf("the ordinary one was told after %s", after)
 			}
-			<-h.stopCauses
+			<-h.stopCauseCh
 			if after := time.Since(start); after < 50*time.Second || after > time.Minute {
 				t.Errorf("the one with the longer lease was told after %s", after)
 			}
@@ -286,7 +286,7 @@ func TestLease(t *testing.T) {
 			b.now = func() time.Time { return time.Now().Add(time.Minute) }
 			b.mu.Unlock()
 			l.send(dispatchMessage(4, 13, "hold"))
-			h.releaseWithErr <- nil
+			h.releaseErrCh <- nil
 			expectEqual(t, "begun with a lease that has ended", len(h.takeStartedJobIDs()), 0)
 
 			time.Sleep(busyTickInterval)

@@ -20,7 +20,7 @@ const partialLineTimeout = time.Second
 func (j *RawJob) Output(level string) io.WriteCloser {
 	return &lineWriter{emitLine: func(text string, more bool) {
 		if j.hasSink() {
-			j.sink.logFragment(time.Now(), level, text, more)
+			j.sink.writeLogFragment(time.Now(), level, text, more)
 		}
 	}}
 }

@@ -24,7 +24,7 @@ func (a *Agent) openOutboxDir() (io.Closer, error) {
 	if err != nil {
 		return nil, err
 	}
-	a.outboxLockPins.SetGroup("lock", atomicfs.LockPath(dir))
+	a.outboxLockFileWatcher.SetGroup("lock", atomicfs.LockPath(dir))
 	if err = a.executor.loadSpool(dir); err == nil {
 		a.localSchedules, err = local.Open(local.Config{
 			Dir: dir, MaxTickBytes: a.cfg.OutboxSize, MaxConcurrentAttempts: a.cfg.Slots, ExecuteAttempt: a.executeLocal, SendToNode: a.executor.sendQueue.queueControl, Log: a.log,
@@ -41,7 +41,7 @@ func (a *Agent) openOutboxDir() (io.Closer, error) {
 // watchOutboxDir returns an error when the directory of Config.Outbox is no longer the one that the
 // agent has claimed, or nil when ctx is cancelled.
 func (a *Agent) watchOutboxDir(ctx context.Context) error {
-	if err := a.outboxLockPins.Watch(ctx); err != nil {
+	if err := a.outboxLockFileWatcher.Watch(ctx); err != nil {
 		return fmt.Errorf("agent: the outbox can no longer keep results and local schedules: %w; put the directory back if it still exists, and start the agent again", err)
 	}
 	return nil
@@ -96,16 +96,16 @@ func (a *Agent) executeLocal(ctx context.Context, of *local.Attempt) {
 	returned = true
 }
 
-// logLines implements handlerSink.
-func (at *localAttempt) logLines(now time.Time, level, text string) {
+// writeLogLines implements handlerSink.
+func (at *localAttempt) writeLogLines(now time.Time, level, text string) {
 	for one := range splitLines(text) {
-		at.logFragment(now, level, one, false)
+		at.writeLogFragment(now, level, one, false)
 	}
 }
 
-// logFragment implements handlerSink. If the log is too large, it keeps the oldest and the newest
+// writeLogFragment implements handlerSink. If the log is too large, it keeps the oldest and the newest
 // lines.
-func (at *localAttempt) logFragment(now time.Time, level, text string, more bool) {
+func (at *localAttempt) writeLogFragment(now time.Time, level, text string, more bool) {
 	b := &at.logBuffer
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -57,10 +57,10 @@ type logBuffer struct {
 	spaceFreed chan struct{}
 }
 
-// logLines adds text to the log, line by line.
-func (at *attempt) logLines(now time.Time, level, text string) {
+// writeLogLines adds text to the log, line by line.
+func (at *attempt) writeLogLines(now time.Time, level, text string) {
 	for one := range splitLines(text) {
-		at.logFragment(now, level, one, false)
+		at.writeLogFragment(now, level, one, false)
 	}
 }
 
@@ -90,9 +90,9 @@ func splitLongLine(text string) iter.Seq2[string, bool] {
 	}
 }
 
-// logFragment adds one line, or several when it is too long for one. more means that it
+// writeLogFragment adds one line, or several when it is too long for one. more means that it
 // goes on with what is added next.
-func (at *attempt) logFragment(now time.Time, level, text string, more bool) {
+func (at *attempt) writeLogFragment(now time.Time, level, text string, more bool) {
 	for fragment, rest := range splitLongLine(text) {
 		at.appendLogLine(wire.LogLine{UnixMillis: int64(job.TimeOf(now)), Level: level, Text: fragment, Continued: rest || more})
 	}
@@ -238,10 +238,10 @@ func (b *logBuffer) close() {
 	b.signalSpace()
 }
 
-// detachLog closes the log of an attempt that is being removed and can no longer receive
+// closeLogOnRemoval closes the log of an attempt that is being removed and can no longer receive
 // acknowledgements. Unsent lines are sent once. Unacknowledged lines are discarded, or sent once
 // more if resend is set.
-func (at *attempt) detachLog(resend bool) {
+func (at *attempt) closeLogOnRemoval(resend bool) {
 	b := &at.logBuffer
 	b.mu.Lock()
 	b.closed, b.discardAfterSend, b.pendingProgress = true, true, nil

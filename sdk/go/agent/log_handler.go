@@ -38,7 +38,7 @@ func (h *jobLogHandler) Handle(_ context.Context, r slog.Record) error {
 	if at.IsZero() {
 		at = time.Now()
 	}
-	h.sink.logLines(at, levelName(r.Level), string(b))
+	h.sink.writeLogLines(at, levelName(r.Level), string(b))
 	return nil
 }
 

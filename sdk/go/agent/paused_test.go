@@ -23,10 +23,10 @@ const nodeAddrEnv = "ORRERY_TEST_NODE"
 // goes on it must tell running work to stop and begin nothing that waits.
 func TestPausedProcess(t *testing.T) {
 	if addr := os.Getenv(nodeAddrEnv); addr != "" {
-		runPausedAgent(t, addr)
+		runAgentSubprocess(t, addr)
 		return
 	}
-	n := newWSNode(t, httptest.NewServer)
+	n := newFakeWSNode(t, httptest.NewServer)
 	cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestPausedProcess$", "-test.v")
 	cmd.Env = append(os.Environ(), nodeAddrEnv+"="+n.URL)
 	var out strings.Builder
@@ -93,8 +93,8 @@ func TestPausedProcess(t *testing.T) {
 	}
 }
 
-// runPausedAgent is the agent. The test ends it.
-func runPausedAgent(t *testing.T, addr string) {
+// runAgentSubprocess is the agent. The test ends it.
+func runAgentSubprocess(t *testing.T, addr string) {
 	a, err := New(Config{Addrs: []string{addr}, Slots: 1})
 	if err != nil {
 		t.Fatal(err)

@@ -113,7 +113,7 @@ func (s *session) handshake() (*wire.Welcome, []wire.Message, error) {
 			case m.Error != nil && m.Error.IgnoredMessageKind == "":
 				return nil, nil, s.errorFromNode(m.Error)
 			case m.Bye != nil:
-				return nil, nil, byeError(m.Bye)
+				return nil, nil, errorFromBye(m.Bye)
 			}
 		}
 	}
@@ -176,7 +176,7 @@ func (s *session) handleMessage(m *wire.Message) {
 		s.agent.handleDrain(m.Drain)
 	case m.Bye != nil:
 		s.conn.closeGracefully()
-		s.fail(byeError(m.Bye))
+		s.fail(errorFromBye(m.Bye))
 	case m.Error != nil && m.Error.IgnoredMessageKind != "":
 		s.agent.log.Warn("the node has ignored a message", "kind", m.Error.IgnoredMessageKind, "reason", m.Error.Message)
 	case m.Error != nil:
@@ -197,7 +197,7 @@ func (s *session) errorFromNode(e *wire.Error) error {
 	return err
 }
 
-func byeError(b *wire.Bye) error {
+func errorFromBye(b *wire.Bye) error {
 	err := errors.New("the node said goodbye")
 	if b.Reason != "" {
 		err = fmt.Errorf("the node said goodbye: %s", b.Reason)
@@ -260,11 +260,11 @@ func (a *Agent) buildHello() *wire.Hello {
 	h := &wire.Hello{
 		ProtocolVersion: wire.ProtocolVersion, ID: a.cfg.ID, Name: a.cfg.Name, Group: a.cfg.Group, Labels: a.cfg.Labels,
 		Capabilities: a.capabilities, Queues: a.cfg.Queues, Slots: a.cfg.Slots, AgentVersion: a.cfg.Version, SDKVersion: sdkName, AcceptsPosts: a.messageInbox.handler != nil,
-		TwinVersion: a.twin.seenVersion(),
+		TwinVersion: a.twin.twinVersionForHello(),
 	}
 	a.executor.mu.Lock()
 	defer a.executor.mu.Unlock()
-	h.HeldAttempts, h.UnackedResults = a.executor.heldAttempts()
-	h.Draining, h.HighestDispatchSeq = a.executor.draining, a.executor.highestNodeMessageSeq
+	h.HeldAttempts, h.UnackedResults = a.executor.listHeldAndUnacked()
+	h.Draining, h.HighestDispatchSeq = a.executor.draining, a.executor.highestDispatchSeq
 	return h
 }

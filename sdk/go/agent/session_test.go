@@ -28,7 +28,7 @@ func TestReconnect(t *testing.T) {
 			l := n.acceptAndWelcome()
 			l.send(dispatchMessage(1, 10, "hold"), dispatchMessage(2, 11, "hold"), dispatchMessage(3, 12, "hold"))
 			expectEqual(t, "running", len(h.takeStartedJobIDs()), 2)
-			h.releaseWithErr <- nil // one of them; its result goes out and is not acknowledged
+			h.releaseErrCh <- nil // one of them; its result goes out and is not acknowledged
 			sent := l.takeOnlyResult()
 			expectSliceEqual(t, "begun", h.takeStartedJobIDs(), 3)
 			l.closeNow()
@@ -36,13 +36,13 @@ func TestReconnect(t *testing.T) {
 			l2, hello := n.nextConn()
 			expectEqual(t, "outbox", fmt.Sprint(hello.UnackedResults), fmt.Sprintf("[{%d %d false}]", sent.Job, sent.Fence))
 			expectEqual(t, "held", len(hello.HeldAttempts), 2)
-			expectEqual(t, "the handlers were told to stop", len(h.stopCauses), 0)
-			h.releaseWithErr <- nil // ends before the welcome
+			expectEqual(t, "the handlers were told to stop", len(h.stopCauseCh), 0)
+			h.releaseErrCh <- nil // ends before the welcome
 			expectEqual(t, "messages before the welcome", len(l2.takeMessages()), 0)
 			l2.send(wire.Message{Welcome: newWelcome()})
 			expectSliceEqual(t, "messages after it", l2.takeMessageKinds(), "result", "result")
 			l2.send(resultAckMessage(sent.Job, sent.Fence))
-			h.releaseWithErr <- nil
+			h.releaseErrCh <- nil
 			expectSliceEqual(t, "the last", l2.takeMessageKinds(), "result")
 			l2.closeNow()
 
@@ -58,7 +58,7 @@ func TestReconnect(t *testing.T) {
 			l := n.acceptAndWelcome()
 			l.send(dispatchMessage(1, 10, "hold"), dispatchMessage(2, 11, "hold"), dispatchMessage(3, 12, "hold"))
 			synctest.Wait()
-			h.releaseWithErr <- nil
+			h.releaseErrCh <- nil
 			done := l.takeOnlyResult()
 			l.closeNow()
 			l2, hello := n.nextConn()
@@ -69,7 +69,7 @@ func TestReconnect(t *testing.T) {
 			expectStopCause(t, h, ErrDropped)
 			expectEqual(t, "messages", len(l2.takeMessages()), 0)
 			l2.send(resultAckMessage(done.Job, done.Fence)) // comes too late and changes nothing
-			time.Sleep(testHeartbeat)
+			time.Sleep(testHeartbeatInterval)
 			expectEqual(t, "held", len(l2.lastHeartbeat().HeldAttempts), 0)
 		})
 	})
@@ -80,14 +80,14 @@ func TestReconnect(t *testing.T) {
 			l := n.acceptAndWelcome()
 			l.send(dispatchMessage(1, 10, "hold"))
 			synctest.Wait()
-			h.releaseWithErr <- nil
+			h.releaseErrCh <- nil
 			expectSliceEqual(t, "messages", l.takeMessageKinds(), "ack", "result")
-			time.Sleep(testHeartbeat)
+			time.Sleep(testHeartbeatInterval)
 			expectEqual(t, "listed", len(l.lastHeartbeat().UnackedResults), 1)
-			time.Sleep(2 * testHeartbeat)
+			time.Sleep(2 * testHeartbeatInterval)
 			expectSliceEqual(t, "messages", l.takeMessageKinds(), "result")
 			l.send(resultAckMessage(1, 10))
-			time.Sleep(5 * testHeartbeat)
+			time.Sleep(5 * testHeartbeatInterval)
 			expectEqual(t, "after the answer", len(l.takeMessages()), 0)
 		})
 	})
@@ -98,7 +98,7 @@ func TestReconnect(t *testing.T) {
 			l := n.acceptAndWelcome()
 			l.send(dispatchMessage(1, 10, "hold"), dispatchMessage(2, 11, "hold"), dispatchMessage(3, 12, "hold"))
 			synctest.Wait()
-			h.releaseWithErr <- nil
+			h.releaseErrCh <- nil
 			time.Sleep(1100 * time.Millisecond)
 			expectSliceEqual(t, "messages", l.takeMessageKinds(), "ack", "ack", "ack", "result", "start", "start")
 			w := newWelcome()
@@ -204,7 +204,7 @@ func TestReconnect(t *testing.T) {
 			l.setIgnoreHeartbeats(true)
 			_, hello := n.nextConn()
 			expectEqual(t, "held", len(hello.HeldAttempts), 1)
-			expectEqual(t, "told to stop", len(h.stopCauses), 0)
+			expectEqual(t, "told to stop", len(h.stopCauseCh), 0)
 		})
 	})
 }
@@ -227,7 +227,7 @@ func TestNodeRejectsAgent(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				n := startAgent(t, Config{}, func(*Agent) {})
 				tt.fail(n)
-				err := n.waitForRun()
+				err := n.waitForAgentExit()
 				refused, ok := errors.AsType[*RefusedError](err)
 				if !ok || refused.Code != "protocol" || !strings.Contains(err.Error(), "http://one refuses the agent: too old") {
 					t.Fatalf("Run returned %v", err)

@@ -82,7 +82,7 @@ func (s resultSpool) read(name string, e *executor) (*attempt, error) {
 // loadSpool adds the spooled results to the outbox. It is called before the first connection.
 func (e *executor) loadSpool(dir string) error {
 	e.spool = resultSpool{dir: dir, writeRequested: make(chan struct{}, 1), cleanupRequested: make(chan struct{}, 1)}
-	files, err := atomicfs.ListCompleteFiles(dir, spoolFileSuffix)
+	files, err := atomicfs.ListFilesAndRemovePartial(dir, spoolFileSuffix)
 	if err != nil {
 		return err
 	}

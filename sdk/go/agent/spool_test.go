@@ -24,7 +24,7 @@ func TestResultSpool(t *testing.T) {
 		handle := func(a *Agent) { Handle(a, "hold", h.run) }
 		l := startAgent(t, Config{ID: "a", Outbox: dir}, handle).acceptAndWelcome()
 		l.send(dispatchMessage(1, 10, "hold"))
-		h.releaseWithErr <- nil
+		h.releaseErrCh <- nil
 		<-time.After(unackedSpoolDelay + 2*busyTickInterval)
 		synctest.Wait()
 		if err := os.CopyFS(after, os.DirFS(dir)); err != nil {

@@ -25,12 +25,12 @@ const maxInProcessSleep = time.Second
 
 // stepState are those of an attempt. The zero value has none.
 type stepState struct {
-	dispatchedSteps []wire.CompletedStep // what came with the dispatch
+	stepsFromEarlierAttempts []wire.CompletedStep // what came with the dispatch
 
 	mu            sync.Mutex // guards the fields below
 	resultsByName map[string]job.JSON
-	// awaitedAcksByName are awaited by those who have a step recorded.
-	awaitedAcksByName map[string]chan *wire.StepAck
+	// ackChansByStepName are awaited by those who have a step recorded.
+	ackChansByStepName map[string]chan *wire.StepAck
 	// lastStepName is the step that the handler called last. waitCountsByLabel numbers the sleeps
 	// and signal waits that share a label.
 	lastStepName      string
@@ -170,13 +170,13 @@ func WaitForTimeout(ctx context.Context, signal string, d time.Duration) (job.JS
 	return payload, err
 }
 
-// indexDispatchedSteps takes what earlier attempts have done; s.mu is held.
-func (s *stepState) indexDispatchedSteps() {
+// indexEarlierSteps takes what earlier attempts have done; s.mu is held.
+func (s *stepState) indexEarlierSteps() {
 	if s.resultsByName != nil {
 		return
 	}
-	s.resultsByName, s.waitCountsByLabel = make(map[string]job.JSON, len(s.dispatchedSteps)), make(map[string]int)
-	for _, d := range s.dispatchedSteps {
+	s.resultsByName, s.waitCountsByLabel = make(map[string]job.JSON, len(s.stepsFromEarlierAttempts)), make(map[string]int)
+	for _, d := range s.stepsFromEarlierAttempts {
 		s.resultsByName[d.Name] = d.Result
 	}
 }
@@ -186,7 +186,7 @@ func (s *stepState) indexDispatchedSteps() {
 func (s *stepState) enterStep(name string) (result job.JSON, ended bool, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.indexDispatchedSteps()
+	s.indexEarlierSteps()
 	if s.suspendErr != nil {
 		return nil, false, s.suspendErr
 	}
@@ -199,7 +199,7 @@ func (s *stepState) enterStep(name string) (result job.JSON, ended bool, err err
 func (s *stepState) resultOrSuspend(label, signal string, d time.Duration) (job.JSON, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.indexDispatchedSteps()
+	s.indexEarlierSteps()
 	if s.suspendErr != nil {
 		return nil, s.suspendErr
 	}
@@ -235,10 +235,10 @@ func (at *attempt) saveStep(ctx context.Context, name string, result job.JSON) e
 	defer retry.Stop()
 	for {
 		s.mu.Lock()
-		if s.awaitedAcksByName == nil {
-			s.awaitedAcksByName = make(map[string]chan *wire.StepAck)
+		if s.ackChansByStepName == nil {
+			s.ackChansByStepName = make(map[string]chan *wire.StepAck)
 		}
-		s.awaitedAcksByName[name] = acks // also after a step of the same name has taken its place
+		s.ackChansByStepName[name] = acks // also after a step of the same name has taken its place
 		s.mu.Unlock()
 		at.sendQueue.queueControl(wire.Message{Step: &wire.Step{Job: at.id(), Fence: at.fence(), Name: name, Result: result}})
 		select {
@@ -263,12 +263,12 @@ func (at *attempt) saveStep(ctx context.Context, name string, result job.JSON) e
 func (s *stepState) handleAck(ack *wire.StepAck) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if acks := s.awaitedAcksByName[ack.Name]; acks != nil {
+	if acks := s.ackChansByStepName[ack.Name]; acks != nil {
 		select {
 		case acks <- ack:
 		default: // it has one
 		}
-		delete(s.awaitedAcksByName, ack.Name)
+		delete(s.ackChansByStepName, ack.Name)
 	}
 }
 

@@ -17,7 +17,7 @@ func TestWaitStepNamesAreUnique(t *testing.T) {
 	for _, before := range []string{"charge", strings.Repeat("é", job.MaxNameBytes/2)} {
 		var done []wire.CompletedStep
 		for n := range 3 {
-			s := &stepState{dispatchedSteps: done}
+			s := &stepState{stepsFromEarlierAttempts: done}
 			if _, _, err := s.enterStep(before); err != nil {
 				t.Fatal(err)
 			}
@@ -42,7 +42,7 @@ func TestWaitStepNamesAreUnique(t *testing.T) {
 // delivers without a result.
 func TestStepReplaysNullResult(t *testing.T) {
 	at := new(attempt)
-	at.steps.dispatchedSteps = []wire.CompletedStep{{Name: "send"}}
+	at.steps.stepsFromEarlierAttempts = []wire.CompletedStep{{Name: "send"}}
 	ctx := context.WithValue(t.Context(), attemptContextKey{}, at)
 	out, err := Step(ctx, "send", func(context.Context) (*int, error) { return new(1), nil })
 	if out != nil || err != nil {

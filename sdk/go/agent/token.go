@@ -45,7 +45,7 @@ func (s *tokenSource) currentToken(ctx context.Context, log *slog.Logger) (strin
 	if last == "" {
 		return blocking.Call(ctx, s.readTimeoutGuard, read)
 	}
-	secret, err := blocking.Reread(ctx, s.readTimeoutGuard, read, s.file)
+	secret, err := blocking.CallRejectingPipes(ctx, s.readTimeoutGuard, read, s.file)
 	if errors.Is(err, blocking.ErrTimeout) || errors.Is(err, blocking.ErrNamedPipe) {
 		log.Warn("cannot read the token file; using the previous token", "error", err)
 		return last, nil

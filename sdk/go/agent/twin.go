@@ -35,7 +35,7 @@ type twinState struct {
 	desiredVersion uint64
 	desiredState   job.JSON
 	lastReportSeq  uint64
-	awaitedAck     chan *wire.TwinAck
+	reportAckCh    chan *wire.TwinAck
 }
 
 // HandleTwin registers what makes the agent as it should be. fn gets all of the desired state, by
@@ -101,7 +101,7 @@ func (t *twinState) reportUntilAcked(ctx context.Context, done <-chan struct{}, 
 	acks := make(chan *wire.TwinAck, 1)
 	t.mu.Lock()
 	t.lastReportSeq++
-	t.awaitedAck, m.ReportSeq = acks, t.lastReportSeq
+	t.reportAckCh, m.ReportSeq = acks, t.lastReportSeq
 	t.mu.Unlock()
 	retry := time.NewTicker(ackResendInterval)
 	defer retry.Stop()
@@ -127,9 +127,9 @@ func (t *twinState) reportUntilAcked(ctx context.Context, done <-chan struct{}, 
 func (t *twinState) handleAck(ack *wire.TwinAck) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.awaitedAck != nil && ack.ReportSeq == t.lastReportSeq {
-		t.awaitedAck <- ack
-		t.awaitedAck = nil
+	if t.reportAckCh != nil && ack.ReportSeq == t.lastReportSeq {
+		t.reportAckCh <- ack
+		t.reportAckCh = nil
 	}
 }
 
@@ -153,8 +153,8 @@ func notifyNonBlocking(c chan struct{}) {
 	}
 }
 
-// seenVersion is what the hello says; nil for an agent that does not care.
-func (t *twinState) seenVersion() *wire.TwinVersion {
+// twinVersionForHello is what the hello says; nil for an agent that does not care.
+func (t *twinState) twinVersionForHello() *wire.TwinVersion {
 	if t.handler == nil {
 		return nil
 	}

@@ -79,7 +79,7 @@ func (a *Agent) dialWebSocket(ctx context.Context, addr string) (frameConn, erro
 		CompressionMode: websocket.CompressionDisabled,
 	})
 	if err != nil {
-		return nil, handshakeError(addr, resp, err)
+		return nil, explainHandshakeError(addr, resp, err)
 	}
 	format, ok := wire.FormatForSubprotocol(ws.Subprotocol())
 	if !ok {
@@ -90,9 +90,9 @@ func (a *Agent) dialWebSocket(ctx context.Context, addr string) (frameConn, erro
 	return &webSocketConn{ws: ws, coalescer: corked, wireFormat: format}, nil
 }
 
-// dialError says why a handshake got no answer, without the words of each layer that it
+// explainDialError says why a handshake got no answer, without the words of each layer that it
 // went through.
-func dialError(addr string, err error) error {
+func explainDialError(addr string, err error) error {
 	if text, hint := trust.ExplainTLSError(addr, err); text != "" {
 		return fmt.Errorf("%s; %s", text, hint)
 	}
@@ -109,10 +109,10 @@ func dialError(addr string, err error) error {
 	return fmt.Errorf("connect to %s: %w", addr, cause)
 }
 
-// handshakeError finds the node's own words in a refused handshake.
-func handshakeError(addr string, resp *http.Response, err error) error {
+// explainHandshakeError finds the node's own words in a refused handshake.
+func explainHandshakeError(addr string, resp *http.Response, err error) error {
 	if resp == nil || resp.StatusCode == http.StatusSwitchingProtocols {
-		return dialError(addr, err)
+		return explainDialError(addr, err)
 	}
 	var problem struct {
 		Code   string `json:"code"`

@@ -19,16 +19,16 @@ import (
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
-// wsNode is a node over real connections. A test gets each of them and speaks.
-type wsNode struct {
+// fakeWSNode is a node over real connections. A test gets each of them and speaks.
+type fakeWSNode struct {
 	*httptest.Server
 	t             *testing.T
-	acceptedConns chan *wsConn
+	acceptedConns chan *fakeWSNodeConn
 	// interceptHandshake, when set, answers the handshake; false means that it has.
 	interceptHandshake func(http.ResponseWriter, *http.Request) bool
 }
 
-type wsConn struct {
+type fakeWSNodeConn struct {
 	t              *testing.T
 	ws             *websocket.Conn
 	format         wire.Format
@@ -36,15 +36,15 @@ type wsConn struct {
 	closeRequested chan struct{}
 }
 
-func newWSNode(t *testing.T, serve func(http.Handler) *httptest.Server) *wsNode {
+func newFakeWSNode(t *testing.T, serve func(http.Handler) *httptest.Server) *fakeWSNode {
 	t.Helper()
-	n := &wsNode{t: t, acceptedConns: make(chan *wsConn, 10)}
+	n := &fakeWSNode{t: t, acceptedConns: make(chan *fakeWSNodeConn, 10)}
 	n.Server = serve(http.HandlerFunc(n.handle))
 	t.Cleanup(n.Close)
 	return n
 }
 
-func (n *wsNode) handle(w http.ResponseWriter, r *http.Request) {
+func (n *fakeWSNode) handle(w http.ResponseWriter, r *http.Request) {
 	if r.URL.Path != wire.ConnectPath {
 		n.t.Errorf("the agent asks for %s", r.URL.Path)
 	}
@@ -58,14 +58,14 @@ func (n *wsNode) handle(w http.ResponseWriter, r *http.Request) {
 	}
 	ws.SetReadLimit(wire.MaxFrameSize)
 	format, _ := wire.FormatForSubprotocol(ws.Subprotocol())
-	l := &wsConn{t: n.t, ws: ws, format: format, closeRequested: make(chan struct{})}
+	l := &fakeWSNodeConn{t: n.t, ws: ws, format: format, closeRequested: make(chan struct{})}
 	n.acceptedConns <- l
 	<-l.closeRequested
 	_ = ws.CloseNow()
 }
 
 // nextNonHeartbeat returns the next message that is no heartbeat.
-func (c *wsConn) nextNonHeartbeat() wire.Message {
+func (c *fakeWSNodeConn) nextNonHeartbeat() wire.Message {
 	c.t.Helper()
 	for {
 		if m := c.nextMessage(); m.Heartbeat == nil {
@@ -75,7 +75,7 @@ func (c *wsConn) nextNonHeartbeat() wire.Message {
 }
 
 // nextMessage returns the next message.
-func (c *wsConn) nextMessage() wire.Message {
+func (c *fakeWSNodeConn) nextMessage() wire.Message {
 	c.t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second) //nolint:usetesting // used in cleanups
 	defer cancel()
@@ -97,7 +97,7 @@ func (c *wsConn) nextMessage() wire.Message {
 }
 
 // nextResult returns the next result.
-func (c *wsConn) nextResult() *wire.Result {
+func (c *fakeWSNodeConn) nextResult() *wire.Result {
 	c.t.Helper()
 	for {
 		if m := c.nextMessage(); m.Result != nil {
@@ -106,7 +106,7 @@ func (c *wsConn) nextResult() *wire.Result {
 	}
 }
 
-func (c *wsConn) send(msgs ...wire.Message) {
+func (c *fakeWSNodeConn) send(msgs ...wire.Message) {
 	c.t.Helper()
 	b, err := wire.AppendFrame(nil, c.format, msgs)
 	if err != nil {
@@ -122,7 +122,7 @@ func (c *wsConn) send(msgs ...wire.Message) {
 }
 
 // acceptAndWelcome waits for a connection and welcomes it.
-func (n *wsNode) acceptAndWelcome() (*wsConn, *wire.Hello) {
+func (n *fakeWSNode) acceptAndWelcome() (*fakeWSNodeConn, *wire.Hello) {
 	n.t.Helper()
 	l := <-n.acceptedConns
 	hello := l.nextMessage().Hello
@@ -134,7 +134,7 @@ func (n *wsNode) acceptAndWelcome() (*wsConn, *wire.Hello) {
 }
 
 // closeNow breaks the connection.
-func (c *wsConn) closeNow() { close(c.closeRequested) }
+func (c *fakeWSNodeConn) closeNow() { close(c.closeRequested) }
 
 // runAgent runs an agent until the test ends, and returns what Run will return.
 func runAgent(t *testing.T, cfg Config, begin func(*Agent)) <-chan error {
@@ -165,7 +165,7 @@ func registerEchoHandler(a *Agent) {
 func TestWebSocket(t *testing.T) {
 	for _, format := range []wire.Format{wire.Msgpack, wire.JSON} {
 		t.Run("a job in "+format.String(), func(t *testing.T) {
-			n := newWSNode(t, httptest.NewServer)
+			n := newFakeWSNode(t, httptest.NewServer)
 			n.interceptHandshake = func(_ http.ResponseWriter, r *http.Request) bool {
 				if got := r.Header.Get("Authorization"); got != "Bearer tok" {
 					t.Errorf("Authorization: %q", got)
@@ -188,7 +188,7 @@ func TestWebSocket(t *testing.T) {
 			expectEqual(t, "bytes", string(l.nextResult().ResultBytes), "\x00\xff")
 		})
 		t.Run("payloads and results of the largest size in "+format.String(), func(t *testing.T) {
-			n := newWSNode(t, httptest.NewServer)
+			n := newFakeWSNode(t, httptest.NewServer)
 			runAgent(t, Config{Addrs: []string{n.URL}, Format: format}, registerEchoHandler)
 			l, _ := n.acceptAndWelcome()
 			defer l.closeNow()
@@ -205,13 +205,13 @@ func TestWebSocket(t *testing.T) {
 		})
 	}
 	t.Run("TLS", func(t *testing.T) {
-		n := newWSNode(t, httptest.NewTLSServer)
+		n := newFakeWSNode(t, httptest.NewTLSServer)
 		runAgent(t, Config{Addrs: []string{"wss" + strings.TrimPrefix(n.URL, "https")}, HTTP: n.Client()}, registerEchoHandler)
 		l, _ := n.acceptAndWelcome()
 		l.closeNow()
 	})
 	t.Run("a result survives the connection on which it was lost", func(t *testing.T) {
-		n := newWSNode(t, httptest.NewServer)
+		n := newFakeWSNode(t, httptest.NewServer)
 		runAgent(t, Config{Addrs: []string{n.URL}}, registerEchoHandler)
 		l, _ := n.acceptAndWelcome()
 		l.send(dispatchMessage(1, 7, "echo", withPayload(`1`)))
@@ -223,7 +223,7 @@ func TestWebSocket(t *testing.T) {
 		expectEqual(t, "again", string(l2.nextResult().Result), "1")
 	})
 	t.Run("a node that is down is passed over", func(t *testing.T) {
-		n := newWSNode(t, httptest.NewServer)
+		n := newFakeWSNode(t, httptest.NewServer)
 		dead, err := net.Listen("tcp", "127.0.0.1:0")
 		if err != nil {
 			t.Fatal(err)
@@ -237,7 +237,7 @@ func TestWebSocket(t *testing.T) {
 		l2.closeNow()
 	})
 	t.Run("frames that are no frames end the connection", func(t *testing.T) {
-		n := newWSNode(t, httptest.NewServer)
+		n := newFakeWSNode(t, httptest.NewServer)
 		runAgent(t, Config{Addrs: []string{n.URL}}, registerEchoHandler)
 		l, _ := n.acceptAndWelcome()
 		_ = l.ws.Write(t.Context(), websocket.MessageBinary, []byte("\xc1nonsense"))
@@ -262,7 +262,7 @@ func TestHandshakeRefused(t *testing.T) {
 		_, _ = w.Write([]byte(`{"title":"Unauthorized","code":"bad_token","detail":"the token is not known","hint":"look at --token-file"}`))
 	}
 	t.Run("a wrong token ends Run with the node's words", func(t *testing.T) {
-		n := newWSNode(t, httptest.NewServer)
+		n := newFakeWSNode(t, httptest.NewServer)
 		n.interceptHandshake = func(w http.ResponseWriter, _ *http.Request) bool { problem(w, http.StatusUnauthorized); return false }
 		err := <-runAgent(t, Config{Addrs: []string{n.URL}}, registerEchoHandler)
 		refused, ok := errors.AsType[*RefusedError](err)
@@ -271,7 +271,7 @@ func TestHandshakeRefused(t *testing.T) {
 		}
 	})
 	t.Run("so does one without words", func(t *testing.T) {
-		n := newWSNode(t, httptest.NewServer)
+		n := newFakeWSNode(t, httptest.NewServer)
 		n.interceptHandshake = func(w http.ResponseWriter, _ *http.Request) bool { w.WriteHeader(http.StatusForbidden); return false }
 		err := <-runAgent(t, Config{Addrs: []string{n.URL}}, registerEchoHandler)
 		if err == nil || err.Error() != "agent: "+n.URL+" refuses the agent: 403 Forbidden (forbidden)" {
@@ -279,7 +279,7 @@ func TestHandshakeRefused(t *testing.T) {
 		}
 	})
 	t.Run("a token that is refused after a welcome is tried again", func(t *testing.T) {
-		n := newWSNode(t, httptest.NewServer)
+		n := newFakeWSNode(t, httptest.NewServer)
 		var tries atomic.Int32
 		n.interceptHandshake = func(w http.ResponseWriter, _ *http.Request) bool {
 			if tries.Add(1) == 2 {
@@ -295,7 +295,7 @@ func TestHandshakeRefused(t *testing.T) {
 		l2.closeNow()
 	})
 	t.Run("a node that is busy is tried again", func(t *testing.T) {
-		n := newWSNode(t, httptest.NewServer)
+		n := newFakeWSNode(t, httptest.NewServer)
 		var tries atomic.Int32
 		n.interceptHandshake = func(w http.ResponseWriter, _ *http.Request) bool {
 			if tries.Add(1) == 1 {

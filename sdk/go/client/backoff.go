@@ -16,7 +16,7 @@ type reconnectBackoff struct {
 }
 
 const (
-	reconnectTimeout      = time.Minute
+	reconnectGiveUpAfter  = time.Minute
 	initialReconnectDelay = 50 * time.Millisecond
 	maxReconnectDelay     = 2 * time.Second
 )
@@ -29,7 +29,7 @@ func (b *reconnectBackoff) waitIfRetryable(ctx context.Context, err error) bool 
 		return false
 	}
 	if b.giveUpAt.IsZero() {
-		b.giveUpAt, b.nextDelay = time.Now().Add(reconnectTimeout), initialReconnectDelay
+		b.giveUpAt, b.nextDelay = time.Now().Add(reconnectGiveUpAfter), initialReconnectDelay
 	}
 	if time.Now().After(b.giveUpAt) {
 		return false

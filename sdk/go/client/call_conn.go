@@ -21,15 +21,15 @@ import (
 type CallConn struct {
 	client *Client
 
-	mu     sync.Mutex
-	stream *callStream // nil when there is none
+	mu  sync.Mutex
+	mux *callMux // nil when there is none
 }
 
 // NewCallConn returns a line for calls. The caller closes it.
 func (c *Client) NewCallConn() *CallConn { return &CallConn{client: c} }
 
-// callStream is one connection of a CallConn.
-type callStream struct {
+// callMux is one connection of a CallConn.
+type callMux struct {
 	cancel     context.CancelCauseFunc
 	writerWake chan struct{} // capacity 1; there is something to send, or the end
 
@@ -60,7 +60,7 @@ func (c *CallConn) Ask(ctx context.Context, agent, typ string, args any, timeout
 		}
 		call.Payload = job.JSON(payload)
 	}
-	conn := c.getOrOpenStream()
+	conn := c.getOrOpenMux()
 	replyCh := make(chan callReply, 1)
 	if err := conn.startCall(&call, replyCh); err != nil {
 		return nil, err
@@ -81,35 +81,35 @@ func (c *CallConn) Ask(ctx context.Context, agent, typ string, args any, timeout
 func (c *CallConn) Close() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.stream != nil {
-		c.stream.fail(errors.New("the line is closed"))
-		c.stream = nil
+	if c.mux != nil {
+		c.mux.fail(errors.New("the line is closed"))
+		c.mux = nil
 	}
 }
 
-// getOrOpenStream returns the connection, a new one when there is none.
-func (c *CallConn) getOrOpenStream() *callStream {
+// getOrOpenMux returns the connection, a new one when there is none.
+func (c *CallConn) getOrOpenMux() *callMux {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.stream != nil && c.stream.alive() {
-		return c.stream
+	if c.mux != nil && c.mux.alive() {
+		return c.mux
 	}
 	ctx, cancel := context.WithCancelCause(context.Background())
-	conn := &callStream{cancel: cancel, writerWake: make(chan struct{}, 1), replyChansByCallID: make(map[uint64]chan callReply)}
-	c.stream = conn
+	conn := &callMux{cancel: cancel, writerWake: make(chan struct{}, 1), replyChansByCallID: make(map[uint64]chan callReply)}
+	c.mux = conn
 	go func() { conn.fail(conn.run(ctx, c.client)) }()
 	return conn
 }
 
-func (s *callStream) alive() bool {
+func (s *callMux) alive() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.closeCause == nil
 }
 
 // run sends what is there, and passes on what comes, until the connection ends.
-func (s *callStream) run(ctx context.Context, c *Client) error {
-	body := &callStreamBody{stream: s}
+func (s *callMux) run(ctx context.Context, c *Client) error {
+	body := &callMuxRequestBody{mux: s}
 	r := request{method: http.MethodPost, path: "/v1/calls", streamsResponse: true, header: http.Header{}, openBody: func() io.Reader { return body }, bodySize: -1, bodyConsumed: body.hasStarted}
 	r.header.Set("Content-Type", "application/x-ndjson")
 	r.header.Set("Accept", "application/x-ndjson")
@@ -129,7 +129,7 @@ func (s *callStream) run(ctx context.Context, c *Client) error {
 		}
 		var r callReply
 		if err := json.Unmarshal(line, &r); err != nil {
-			return streamDecodeError(err)
+			return unreadableStreamError(err)
 		}
 		if r.ID == 0 && r.Error != nil {
 			return &Error{Code: r.Error.Kind, Detail: r.Error.Message}
@@ -145,7 +145,7 @@ func (s *callStream) run(ctx context.Context, c *Client) error {
 }
 
 // startCall sends a call, whose number it fills in.
-func (s *callStream) startCall(c *api.MultiplexedCall, replyCh chan callReply) error {
+func (s *callMux) startCall(c *api.MultiplexedCall, replyCh chan callReply) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.closeCause != nil {
@@ -161,7 +161,7 @@ func (s *callStream) startCall(c *api.MultiplexedCall, replyCh chan callReply) e
 }
 
 // queueCall appends a call to sendBuffer. The caller holds s.mu.
-func (s *callStream) queueCall(c *api.MultiplexedCall) error {
+func (s *callMux) queueCall(c *api.MultiplexedCall) error {
 	line, err := encodeJSON(c)
 	if err != nil {
 		return err
@@ -172,7 +172,7 @@ func (s *callStream) queueCall(c *api.MultiplexedCall) error {
 }
 
 // cancelCall says that nobody waits for a call any more.
-func (s *callStream) cancelCall(id uint64) {
+func (s *callMux) cancelCall(id uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.replyChansByCallID[id] != nil {
@@ -182,7 +182,7 @@ func (s *callStream) cancelCall(id uint64) {
 }
 
 // fail ends the connection, and all calls that have no answer.
-func (s *callStream) fail(err error) {
+func (s *callMux) fail(err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.closeCause != nil {
@@ -197,42 +197,42 @@ func (s *callStream) fail(err error) {
 	s.wakeWriter()
 }
 
-func (s *callStream) wakeWriter() {
+func (s *callMux) wakeWriter() {
 	select {
 	case s.writerWake <- struct{}{}:
 	default:
 	}
 }
 
-// callStreamBody is what a connection sends: all that is there at the moment at which it is read.
-type callStreamBody struct {
-	stream *callStream
+// callMuxRequestBody is what a connection sends: all that is there at the moment at which it is read.
+type callMuxRequestBody struct {
+	mux    *callMux
 	unread []byte
 
 	mu          sync.Mutex
 	readStarted bool
 }
 
-func (b *callStreamBody) hasStarted() bool {
+func (b *callMuxRequestBody) hasStarted() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.readStarted
 }
 
 // Read implements io.Reader.
-func (b *callStreamBody) Read(p []byte) (int, error) {
+func (b *callMuxRequestBody) Read(p []byte) (int, error) {
 	for len(b.unread) == 0 {
-		b.stream.mu.Lock()
-		b.unread, b.stream.sendBuffer = b.stream.sendBuffer, nil
-		err := b.stream.closeCause
-		b.stream.mu.Unlock()
+		b.mux.mu.Lock()
+		b.unread, b.mux.sendBuffer = b.mux.sendBuffer, nil
+		err := b.mux.closeCause
+		b.mux.mu.Unlock()
 		if len(b.unread) > 0 {
 			break
 		}
 		if err != nil {
 			return 0, io.EOF
 		}
-		<-b.stream.writerWake
+		<-b.mux.writerWake
 		runtime.Gosched() // calls that are about to be made go into the same write
 	}
 	b.mu.Lock()

@@ -118,7 +118,7 @@ func (c *Client) Call(ctx context.Context, typ string, args any, opts CallOption
 				yield(api.CallPart{}, &Error{Code: CodeNoResponse, Detail: "the call broke off", Hint: "the node's log may say why"})
 				return
 			default:
-				yield(api.CallPart{}, streamDecodeError(err))
+				yield(api.CallPart{}, unreadableStreamError(err))
 				return
 			}
 			if !yield(p, nil) || p.End != nil {
@@ -151,7 +151,7 @@ func newCallRequest(typ string, args any, opts CallOptions) (request, error) {
 	}
 	if raw, ok := args.([]byte); ok {
 		r.header.Set("Content-Type", "application/octet-stream")
-		r.body = rawJSONBody(raw)
+		r.body = encodedBody(raw)
 		return r, nil
 	}
 	if args != nil {

@@ -86,8 +86,8 @@ func reprDigestHeader(b []byte) string {
 	return "sha-256=:" + base64.StdEncoding.EncodeToString(sum[:]) + ":"
 }
 
-// backupHandler answers with content, and says that it has the digest given.
-func backupHandler(content []byte, digest string) http.HandlerFunc {
+// respondWithBackup answers with content, and says that it has the digest given.
+func respondWithBackup(content []byte, digest string) http.HandlerFunc {
 	return func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Repr-Digest", digest)
 		w.Header().Set("Content-Length", fmt.Sprint(len(content)))
@@ -127,7 +127,7 @@ func TestBackup(t *testing.T) {
 		want   string
 	}{
 		{"it breaks off", breaks, "the backup broke off after 1000 of 1000000 bytes from http://"},
-		{"it was changed on the way", backupHandler(content, reprDigestHeader([]byte("x"))), "another checksum"},
+		{"it was changed on the way", respondWithBackup(content, reprDigestHeader([]byte("x"))), "another checksum"},
 		{"it is refused", respondWith(409, `{"code":"c","detail":"not now"}`), "not now"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
@@ -142,7 +142,7 @@ func TestBackup(t *testing.T) {
 		})
 	}
 
-	b := newFakeServer(t, backupHandler(content, reprDigestHeader(content)))
+	b := newFakeServer(t, respondWithBackup(content, reprDigestHeader(content)))
 	last, total := int64(0), int64(0)
 	got, err := b.client.Backup(t.Context(), path, func(done, all int64) { last, total = done, all })
 	size := got.Size
@@ -210,15 +210,15 @@ func TestRestoreRejected(t *testing.T) {
 		t.Fatal(err)
 	}
 	sent := int64(0)
-	b := rejectingClient(t)
+	b := newClientOfRejectingServer(t)
 	_, err := b.Restore(t.Context(), path, client.RestoreOptions{Progress: func(done, _ int64) { sent = done }})
 	if e, ok := errors.AsType[*client.Error](err); !ok || e.Status != 409 || sent != 0 {
 		t.Errorf("error %v, %d bytes were sent", err, sent)
 	}
 }
 
-// rejectingClient is a client of a node that refuses without reading.
-func rejectingClient(t *testing.T) *client.Client {
+// newClientOfRejectingServer is a client of a node that refuses without reading.
+func newClientOfRejectingServer(t *testing.T) *client.Client {
 	t.Helper()
 	srv := httptest.NewServer(respondWith(409, `{"code":"no","detail":"not now"}`))
 	t.Cleanup(srv.Close)

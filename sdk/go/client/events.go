@@ -81,9 +81,9 @@ func (c *Client) Events(ctx context.Context, opts EventOptions) iter.Seq2[job.Ev
 	}
 }
 
-// latestEventCursor fetches the place of the newest event, and what happened while it was
+// fetchLatestEventsAndCursor fetches the place of the newest event, and what happened while it was
 // asked for.
-func (c *Client) latestEventCursor(ctx context.Context, q url.Values) (events []job.Event, next string, err error) {
+func (c *Client) fetchLatestEventsAndCursor(ctx context.Context, q url.Values) (events []job.Event, next string, err error) {
 	q.Set("after", cursorLatest)
 	var page api.EventList
 	err = c.doAndDecode(ctx, request{method: http.MethodGet, path: "/v1/events", query: q}, &page)
@@ -97,7 +97,7 @@ func (c *Client) followEvents(ctx context.Context, opts EventOptions, yield func
 	if opts.After == nil {
 		// The place is fetched first: a stream that broke off before its first
 		// event would otherwise be taken up too late.
-		events, next, err := c.latestEventCursor(ctx, opts.query())
+		events, next, err := c.fetchLatestEventsAndCursor(ctx, opts.query())
 		if err != nil {
 			return err
 		}
@@ -110,18 +110,18 @@ func (c *Client) followEvents(ctx context.Context, opts EventOptions, yield func
 		q.Set("after", next)
 	} else {
 		last = *opts.After
-		q.Set("after", eventCursor(last))
+		q.Set("after", formatEventCursor(last))
 	}
 	onEvent := func(ev sseEvent) (bool, error) {
 		switch ev.Name {
 		case "error":
-			return false, decodeStreamError(ev.Data)
+			return false, decodeErrorEvent(ev.Data)
 		case "end":
 			return false, nil
 		}
 		var e job.Event
 		if err := json.Unmarshal(ev.Data, &e); err != nil {
-			return false, streamDecodeError(err)
+			return false, unreadableStreamError(err)
 		}
 		if !last.Less(e.ID) {
 			return true, nil
@@ -133,19 +133,19 @@ func (c *Client) followEvents(ctx context.Context, opts EventOptions, yield func
 	return c.followSSE(ctx, r, onEvent)
 }
 
-// eventCursor writes where to begin.
-func eventCursor(id job.EventID) string {
+// formatEventCursor writes where to begin.
+func formatEventCursor(id job.EventID) string {
 	if id == (job.EventID{}) {
 		return cursorOldest
 	}
 	return id.String()
 }
 
-// decodeStreamError makes an Error of one that came inside a stream.
-func decodeStreamError(data []byte) error {
+// decodeErrorEvent makes an Error of one that came inside a stream.
+func decodeErrorEvent(data []byte) error {
 	e := &Error{}
 	if err := json.Unmarshal(data, e); err != nil {
-		return streamDecodeError(err)
+		return unreadableStreamError(err)
 	}
 	return e
 }

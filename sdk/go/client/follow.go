@@ -58,7 +58,7 @@ func (c *Client) readSSEStream(ctx context.Context, r request, lastID *string, o
 		ev, err := events.Next()
 		switch {
 		case errors.Is(err, errEventTooLong):
-			return true, n, streamDecodeError(err)
+			return true, n, unreadableStreamError(err)
 		case err != nil && ctx.Err() != nil:
 			return true, n, context.Cause(ctx)
 		case errors.Is(err, io.EOF):
@@ -77,6 +77,6 @@ func (c *Client) readSSEStream(ctx context.Context, r request, lastID *string, o
 	}
 }
 
-func streamDecodeError(err error) error {
+func unreadableStreamError(err error) error {
 	return &Error{Code: CodeBadResponse, cause: err, Detail: fmt.Sprintf("the stream cannot be read: %v", err)}
 }

@@ -42,11 +42,11 @@ func (c *Client) Watch(ctx context.Context, id job.ID, opts WatchOptions) iter.S
 		r := request{method: http.MethodGet, path: jobPath(id) + "/stream", query: opts.query(), streamsResponse: true, lastEventID: opts.After}
 		err := c.followSSE(ctx, r, func(ev sseEvent) (more bool, err error) {
 			if ev.Name == "error" {
-				return false, decodeStreamError(ev.Data)
+				return false, decodeErrorEvent(ev.Data)
 			}
 			var p api.JobPart
 			if err := json.Unmarshal(ev.Data, &p); err != nil {
-				return false, streamDecodeError(err)
+				return false, unreadableStreamError(err)
 			}
 			return yield(p, nil) && p.End == nil, nil
 		})

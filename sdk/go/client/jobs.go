@@ -23,15 +23,15 @@ func (c *Client) Explain(ctx context.Context, id job.ID) (*api.Explanation, erro
 	return requestAndDecodeNew[api.Explanation](ctx, c, request{method: http.MethodGet, path: jobPath(id) + "/explain"})
 }
 
-// emptyJob is for an answer to be read into: whatever that leaves out, its fields can be read.
-func emptyJob() *job.Job { return &job.Job{Spec: new(job.Spec)} }
+// newJobToDecodeInto is for an answer to be read into: whatever that leaves out, its fields can be read.
+func newJobToDecodeInto() *job.Job { return &job.Job{Spec: new(job.Spec)} }
 
 func (c *Client) getJob(ctx context.Context, id job.ID, wait time.Duration) (*job.Job, error) {
 	r := request{method: http.MethodGet, path: jobPath(id), longPollWait: wait}
 	if wait > 0 {
 		r.query = url.Values{"wait": {wait.String()}}
 	}
-	j := emptyJob()
+	j := newJobToDecodeInto()
 	if err := c.doAndDecode(ctx, r, j); err != nil {
 		return nil, err
 	}
@@ -118,7 +118,7 @@ type ActionOption func(*Precondition)
 func AtRevision(rev uint64) ActionOption { return func(w *Precondition) { w.Revision = rev } }
 
 func (c *Client) jobAction(ctx context.Context, id job.ID, verb string, body any, opts []ActionOption) (*job.Job, error) {
-	j := emptyJob()
+	j := newJobToDecodeInto()
 	var when Precondition
 	for _, o := range opts {
 		o(&when)

@@ -115,7 +115,7 @@ func (c *Client) followLog(ctx context.Context, id job.ID, opts LogOptions, yiel
 		case "log":
 			var l api.LogLine
 			if err := json.Unmarshal(ev.Data, &l); err != nil {
-				return false, streamDecodeError(err)
+				return false, unreadableStreamError(err)
 			}
 			// After a reconnection some may come again.
 			if l.Fence < seen.Fence || l.Fence == seen.Fence && l.Seq <= seen.Seq {
@@ -127,7 +127,7 @@ func (c *Client) followLog(ctx context.Context, id job.ID, opts LogOptions, yiel
 		case "progress":
 			var p job.Progress
 			if err := json.Unmarshal(ev.Data, &p); err != nil {
-				return false, streamDecodeError(err)
+				return false, unreadableStreamError(err)
 			}
 			if opts.OnProgress != nil {
 				opts.OnProgress(p)
@@ -135,7 +135,7 @@ func (c *Client) followLog(ctx context.Context, id job.ID, opts LogOptions, yiel
 		case "end":
 			return false, nil
 		case "error":
-			return false, decodeStreamError(ev.Data)
+			return false, decodeErrorEvent(ev.Data)
 		}
 		return true, nil
 	}

@@ -19,7 +19,7 @@ func (c *Client) SendMessage(ctx context.Context, agent, topic string, message a
 	}
 	if raw, ok := message.([]byte); ok {
 		r.header.Set("Content-Type", "application/octet-stream")
-		r.body = rawJSONBody(raw)
+		r.body = encodedBody(raw)
 	}
 	return c.doAndDecode(ctx, r, nil)
 }
@@ -32,7 +32,7 @@ func (c *Client) Messages(ctx context.Context, agent string) iter.Seq2[api.Agent
 		err := c.followSSE(ctx, r, func(ev sseEvent) (more bool, err error) {
 			var m api.AgentMessage
 			if err := json.Unmarshal(ev.Data, &m); err != nil {
-				return false, streamDecodeError(err)
+				return false, unreadableStreamError(err)
 			}
 			return yield(m, nil), nil
 		})

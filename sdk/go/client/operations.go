@@ -18,7 +18,7 @@ func (c *Client) Set(ctx context.Context, id job.ID, patch api.JobPatch, opts ..
 	for _, o := range opts {
 		o(&when)
 	}
-	j := emptyJob()
+	j := newJobToDecodeInto()
 	r := request{method: http.MethodPatch, path: jobPath(id), body: patch, header: when.header(), idempotent: true}
 	if err := c.doAndDecode(ctx, r, j); err != nil {
 		return nil, err

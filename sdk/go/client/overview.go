@@ -26,11 +26,11 @@ func (c *Client) Changes(ctx context.Context, every time.Duration) iter.Seq2[api
 		q := url.Values{"every": {job.DurationOf(every).String()}, "namespace": {cmp.Or(c.namespace, job.DefaultNamespace)}}
 		err := c.followSSE(ctx, request{method: http.MethodGet, path: "/v1/changes", query: q, streamsResponse: true}, func(ev sseEvent) (bool, error) {
 			if ev.Name == "error" {
-				return false, decodeStreamError(ev.Data)
+				return false, decodeErrorEvent(ev.Data)
 			}
 			var m api.Changes
 			if err := json.Unmarshal(ev.Data, &m); err != nil {
-				return false, streamDecodeError(err)
+				return false, unreadableStreamError(err)
 			}
 			return yield(m, nil), nil
 		})

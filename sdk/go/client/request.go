@@ -308,12 +308,12 @@ func (b *cancelOnCloseBody) Close() error {
 	return err
 }
 
-// rawJSONBody is a body that is JSON already.
-type rawJSONBody []byte
+// encodedBody is a body that is JSON already.
+type encodedBody []byte
 
 // encodeJSON returns the body of a request.
-func encodeJSON(v any) (rawJSONBody, error) {
-	if text, ok := v.(rawJSONBody); ok {
+func encodeJSON(v any) (encodedBody, error) {
+	if text, ok := v.(encodedBody); ok {
 		return text, nil
 	}
 	var buf bytes.Buffer

@@ -108,7 +108,7 @@ func (c *Client) DeleteSchedule(ctx context.Context, name string, when Precondit
 // RunSchedule makes a job of a schedule now, beside the planned ones, and returns it
 // as recorded. The reason is kept in the history and may be empty.
 func (c *Client) RunSchedule(ctx context.Context, name, reason string) (*job.Job, error) {
-	j := emptyJob()
+	j := newJobToDecodeInto()
 	r := request{method: http.MethodPost, path: schedulePath(name, "run"), body: api.ReasonRequest{Reason: reason}, idempotent: true}
 	if err := c.doAndDecode(ctx, r, j); err != nil {
 		return nil, err

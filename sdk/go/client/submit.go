@@ -36,7 +36,7 @@ func (c *Client) Submit(ctx context.Context, s api.Submission) (*job.Job, error)
 func (c *Client) SubmitWithOutcome(ctx context.Context, s api.Submission) (*job.Job, job.DedupOutcome, error) {
 	var heads http.Header
 	var outcome job.DedupOutcome
-	j := emptyJob()
+	j := newJobToDecodeInto()
 	err := c.doAndDecode(ctx, request{method: http.MethodPost, path: "/v1/jobs", body: s, idempotent: true, responseHeaderOut: &heads}, j)
 	if err != nil {
 		return nil, 0, err
@@ -48,8 +48,8 @@ func (c *Client) SubmitWithOutcome(ctx context.Context, s api.Submission) (*job.
 }
 
 // submitUnbatched submits one job in a request of its own.
-func (c *Client) submitUnbatched(ctx context.Context, body rawJSONBody) (*job.Job, error) {
-	j := emptyJob()
+func (c *Client) submitUnbatched(ctx context.Context, body encodedBody) (*job.Job, error) {
+	j := newJobToDecodeInto()
 	if err := c.doAndDecode(ctx, request{method: http.MethodPost, path: "/v1/jobs", body: body, idempotent: true}, j); err != nil {
 		return nil, err
 	}
@@ -128,7 +128,7 @@ func (c *Client) submitBatch(ctx context.Context, n int, r request) (*api.BatchR
 }
 
 // encodeSubmission calls MarshalJSON directly, so that the result is not scanned a second time.
-func encodeSubmission(s *api.Submission) (rawJSONBody, error) {
+func encodeSubmission(s *api.Submission) (encodedBody, error) {
 	body, err := s.MarshalJSON()
 	if err != nil {
 		return nil, fmt.Errorf("encode the request: %w", err)
@@ -137,8 +137,8 @@ func encodeSubmission(s *api.Submission) (rawJSONBody, error) {
 }
 
 // encodeSubmissions returns a JSON array.
-func encodeSubmissions(jobs []api.Submission) (rawJSONBody, error) {
-	body := rawJSONBody("[")
+func encodeSubmissions(jobs []api.Submission) (encodedBody, error) {
+	body := encodedBody("[")
 	for i := range jobs {
 		one, err := encodeSubmission(&jobs[i])
 		if err != nil {

@@ -32,9 +32,9 @@ const (
 type submitBatcher struct {
 	client *Client
 
-	mu               sync.Mutex
-	inflightRequests int // requests under way
-	queuedSubmits    []*pendingSubmit
+	mu                   sync.Mutex
+	inflightRequestCount int // requests under way
+	queuedSubmits        []*pendingSubmit
 	// oldestQueuedAt is when the first of queuedSubmits arrived. flushTimer calls startSender
 	// batchMaxDelay later.
 	oldestQueuedAt time.Time
@@ -44,22 +44,22 @@ type submitBatcher struct {
 // pendingSubmit is a call of Submit that shares a request with others.
 type pendingSubmit struct {
 	ctx  context.Context //nolint:containedctx // of the caller, who may leave
-	body rawJSONBody
+	body encodedBody
 	done chan struct{} // closed when there is a job or an error
 	job  *job.Job
 	err  error
 }
 
 // submit submits a job alone, or with others while other requests are under way.
-func (s *submitBatcher) submit(ctx context.Context, body rawJSONBody) (*job.Job, error) {
+func (s *submitBatcher) submit(ctx context.Context, body encodedBody) (*job.Job, error) {
 	if len(body) > maxBatchableJobBytes {
 		return s.client.submitUnbatched(ctx, body)
 	}
 	s.mu.Lock()
-	if s.inflightRequests == 0 {
-		s.inflightRequests++
+	if s.inflightRequestCount == 0 {
+		s.inflightRequestCount++
 		s.mu.Unlock()
-		defer s.finishRequest()
+		defer s.handOffOrReleaseSlot()
 		return s.client.submitUnbatched(ctx, body)
 	}
 	x := &pendingSubmit{ctx: ctx, body: body, done: make(chan struct{})}
@@ -84,18 +84,18 @@ func (s *submitBatcher) submit(ctx context.Context, body rawJSONBody) (*job.Job,
 func (s *submitBatcher) startSender() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if len(s.queuedSubmits) > 0 && s.inflightRequests < maxInflightBatches {
-		s.inflightRequests++
+	if len(s.queuedSubmits) > 0 && s.inflightRequestCount < maxInflightBatches {
+		s.inflightRequestCount++
 		go s.sendLoop()
 	}
 }
 
-// finishRequest ends a request. Those who wait get the next one.
-func (s *submitBatcher) finishRequest() {
+// handOffOrReleaseSlot ends a request. Those who wait get the next one.
+func (s *submitBatcher) handOffOrReleaseSlot() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if len(s.queuedSubmits) == 0 {
-		s.inflightRequests--
+		s.inflightRequestCount--
 		return
 	}
 	go s.sendLoop()
@@ -128,8 +128,8 @@ func (s *submitBatcher) nextBatch() (batch []*pendingSubmit) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.yieldToSubmitters()
-	if s.inflightRequests > 1 && len(s.queuedSubmits) < batchFlushThreshold && time.Since(s.oldestQueuedAt) < batchMaxDelay {
-		s.inflightRequests-- // another request is under way, and they can wait for it
+	if s.inflightRequestCount > 1 && len(s.queuedSubmits) < batchFlushThreshold && time.Since(s.oldestQueuedAt) < batchMaxDelay {
+		s.inflightRequestCount-- // another request is under way, and they can wait for it
 		return nil
 	}
 	batch = make([]*pendingSubmit, 0, min(len(s.queuedSubmits), maxBatchJobs))
@@ -149,7 +149,7 @@ func (s *submitBatcher) nextBatch() (batch []*pendingSubmit) {
 		s.flushTimer.Reset(0) // the rest need not wait for this request
 	}
 	if len(batch) == 0 {
-		s.inflightRequests--
+		s.inflightRequestCount--
 	}
 	return batch
 }
@@ -162,7 +162,7 @@ func (s *submitBatcher) sendBatch(batch []*pendingSubmit) {
 	}
 	ctx, cancel := contextUntilAllCancel(batch)
 	defer cancel()
-	res, err := s.client.submitCoalesced(ctx, batch)
+	res, err := s.client.submitPendingAsBatch(ctx, batch)
 	var rest sync.WaitGroup
 	for i, x := range batch {
 		var item api.BatchItem
@@ -203,8 +203,8 @@ func isRequestRejected(err error) bool {
 	return ok && e.Status >= 400 && e.Status < 500 && e.Status != http.StatusUnauthorized && e.Status != http.StatusTooManyRequests
 }
 
-// submitCoalesced submits a batch of which each gets its own answer.
-func (c *Client) submitCoalesced(ctx context.Context, batch []*pendingSubmit) (*api.BatchResult, error) {
+// submitPendingAsBatch submits a batch of which each gets its own answer.
+func (c *Client) submitPendingAsBatch(ctx context.Context, batch []*pendingSubmit) (*api.BatchResult, error) {
 	size := len("]")
 	for _, x := range batch {
 		size += len(",") + len(x.body)
@@ -215,7 +215,7 @@ func (c *Client) submitCoalesced(ctx context.Context, batch []*pendingSubmit) (*
 	}
 	body[len(body)-1] = ']'
 	return c.submitBatch(ctx, len(batch), request{
-		method: http.MethodPost, path: "/v1/jobs/batch", body: rawJSONBody(body), idempotent: true,
+		method: http.MethodPost, path: "/v1/jobs/batch", body: encodedBody(body), idempotent: true,
 		header: http.Header{"Prefer": {"return=representation"}, "Accept": {job.RowsMediaType + ", application/json"}},
 	})
 }

@@ -20,8 +20,8 @@ import (
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
-// batchingServer answers submissions in this process, the first ones only when it is let.
-type batchingServer struct {
+// fakeSubmitTransport answers submissions in this process, the first ones only when it is let.
+type fakeSubmitTransport struct {
 	t                *testing.T
 	responsesAllowed chan struct{} // closed when it may answer
 	requestCount     atomic.Int64
@@ -30,7 +30,7 @@ type batchingServer struct {
 }
 
 // RoundTrip implements http.RoundTripper.
-func (b *batchingServer) RoundTrip(r *http.Request) (*http.Response, error) {
+func (b *fakeSubmitTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	b.requestCount.Add(1)
 	body, err := io.ReadAll(r.Body)
 	if err != nil {
@@ -45,7 +45,7 @@ func (b *batchingServer) RoundTrip(r *http.Request) (*http.Response, error) {
 	w.Header().Set("Content-Type", "application/json")
 	switch {
 	case r.URL.Path == "/v1/jobs":
-		item := b.itemFor(body, false)
+		item := b.resultForSubmission(body, false)
 		w.WriteHeader(item.Status)
 		if item.Problem != nil {
 			_ = json.NewEncoder(w).Encode(item.Problem)
@@ -61,7 +61,7 @@ func (b *batchingServer) RoundTrip(r *http.Request) (*http.Response, error) {
 		}
 		var res api.BatchResult
 		for _, raw := range list {
-			res.Items = append(res.Items, b.itemFor(raw, true))
+			res.Items = append(res.Items, b.resultForSubmission(raw, true))
 		}
 		var jobs []*job.Job
 		for _, item := range res.Items {
@@ -81,7 +81,7 @@ func (b *batchingServer) RoundTrip(r *http.Request) (*http.Response, error) {
 	return resp, nil
 }
 
-func (b *batchingServer) itemFor(raw []byte, shared bool) api.BatchItem {
+func (b *fakeSubmitTransport) resultForSubmission(raw []byte, shared bool) api.BatchItem {
 	var s struct{ Type string }
 	if err := json.Unmarshal(raw, &s); err != nil {
 		b.t.Error(err)
@@ -114,7 +114,7 @@ func TestConcurrentSubmitsAreBatched(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				n := &batchingServer{t: t, responsesAllowed: make(chan struct{}), rejectBatches: tt.whole}
+				n := &fakeSubmitTransport{t: t, responsesAllowed: make(chan struct{}), rejectBatches: tt.whole}
 				c := n.newClient()
 				var wg sync.WaitGroup
 				for i := range callers {
@@ -138,7 +138,7 @@ func TestConcurrentSubmitsAreBatched(t *testing.T) {
 	}
 	t.Run("a slow request holds others up for a moment only, and ends when all have left", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
-			n := &batchingServer{t: t, responsesAllowed: make(chan struct{})}
+			n := &fakeSubmitTransport{t: t, responsesAllowed: make(chan struct{})}
 			c := n.newClient()
 			for round := range int64(3) {
 				for range 5 {
@@ -154,7 +154,7 @@ func TestConcurrentSubmitsAreBatched(t *testing.T) {
 	})
 	t.Run("who leaves does not take the others along", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
-			n := &batchingServer{t: t, responsesAllowed: make(chan struct{})}
+			n := &fakeSubmitTransport{t: t, responsesAllowed: make(chan struct{})}
 			c := n.newClient()
 			cancelCtx, leave := context.WithCancel(t.Context())
 			var wg sync.WaitGroup
@@ -178,7 +178,7 @@ func TestConcurrentSubmitsAreBatched(t *testing.T) {
 	})
 }
 
-func (b *batchingServer) newClient() *client.Client {
+func (b *fakeSubmitTransport) newClient() *client.Client {
 	c, err := client.New(client.Config{HTTP: &http.Client{Transport: b}})
 	if err != nil {
 		b.t.Fatal(err)

@@ -72,7 +72,7 @@ func (d WorkflowDefinition) MarshalJSON() ([]byte, error) {
 	all.putIf("on_failure", d.OnFailure, d.OnFailure != "")
 	all.putIf("steps", d.Steps, true)
 	all.putIf("finally", d.Finally, d.Finally != nil)
-	return all.marshalWith(d.Fields)
+	return all.marshalWithExtraFields(d.Fields)
 }
 
 // MarshalJSON writes the step as the API reads it.
@@ -97,7 +97,7 @@ func (s StepDefinition) MarshalJSON() ([]byte, error) {
 	all.putIf("foreach", s.ForEach, s.ForEach != nil)
 	all.putIf("limit", s.Limit, s.Limit > 0)
 	all.putIf("on_error", "continue", s.ContinueOnError)
-	return all.marshalWith(s.Fields)
+	return all.marshalWithExtraFields(s.Fields)
 }
 
 // definitionObject is an object of a definition.
@@ -131,8 +131,8 @@ func (d definitionObject) putSubmission(s *api.Submission) error {
 	return nil
 }
 
-// marshalWith adds the fields that have no name of their own in Go.
-func (d definitionObject) marshalWith(fields map[string]any) ([]byte, error) {
+// marshalWithExtraFields adds the fields that have no name of their own in Go.
+func (d definitionObject) marshalWithExtraFields(fields map[string]any) ([]byte, error) {
 	for name, value := range fields {
 		if d[name] != nil {
 			return nil, fmt.Errorf("the field %q is there twice", name)

@@ -122,14 +122,14 @@ func TestRandomRuns(t *testing.T) {
 	states := make(map[job.RunState]int)
 	compensated := 0
 	for seed := range uint64(count) {
-		state, n := runRandomWorkflow(t, seed)
+		state, n := runAndCheckRandomWorkflow(t, seed)
 		states[state]++
 		compensated += n
 		if t.Failed() {
 			return
 		}
 	}
-	t.Logf("%v, %d steps undone; after another try %v", states, compensated, retriedRunStates)
+	t.Logf("%v, %d steps undone; after another try %v", states, compensated, retriedRunCountByState)
 	for _, s := range []job.RunState{job.RunCompleted, job.RunFailed, job.RunCancelled, job.RunTimedOut} {
 		if states[s] == 0 {
 			t.Errorf("no run has ended as %s", s)
@@ -137,7 +137,7 @@ func TestRandomRuns(t *testing.T) {
 	}
 }
 
-func runRandomWorkflow(t *testing.T, seed uint64) (job.RunState, int) {
+func runAndCheckRandomWorkflow(t *testing.T, seed uint64) (job.RunState, int) {
 	t.Helper()
 	random := rand.New(rand.NewPCG(seed, 1))
 	w := &workflowGenerator{Rand: random}
@@ -200,13 +200,13 @@ func runRandomWorkflow(t *testing.T, seed uint64) (job.RunState, int) {
 		if n := m.RunEvents(200_000); n == 200_000 || !m.Run(id).State.Ended() {
 			t.Fatalf("seed %d: told to go on the run is %s: %q\n%s\n%s", seed, m.Run(id).State, m.Explain(id), formatRun(m.Run(id)), text)
 		}
-		retriedRunStates[m.Run(id).State]++
+		retriedRunCountByState[m.Run(id).State]++
 	}
 	return state, compensated
 }
 
-// retriedRunStates counts how runs have ended that went on where they had failed.
-var retriedRunStates = make(map[job.RunState]int)
+// retriedRunCountByState counts how runs have ended that went on where they had failed.
+var retriedRunCountByState = make(map[job.RunState]int)
 
 func formatRun(r *job.Run) string {
 	var b strings.Builder

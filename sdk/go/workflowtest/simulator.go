@@ -81,13 +81,13 @@ func (s StartedStep) String() string {
 
 // simulatedRun is a run with what belongs to it.
 type simulatedRun struct {
-	sim           *Simulator
-	definition    *Definition
-	runRow        *job.Run
-	itemsByStep   map[string]map[int64]*job.RunItem
-	foreachLists  map[string]job.JSON
-	loopCache     workflow.LoopCache
-	attemptCounts map[string]int
+	sim               *Simulator
+	definition        *Definition
+	runRow            *job.Run
+	itemsByStep       map[string]map[int64]*job.RunItem
+	foreachListByStep map[string]job.JSON
+	loopCache         workflow.LoopCache
+	attemptCounts     map[string]int
 	// stepsByUnfinishedJob are jobs that end when they are asked to.
 	stepsByUnfinishedJob map[job.ID]job.StepRef
 	// performedActions are the tries that the machine has done itself.
@@ -139,7 +139,7 @@ func (si *Simulator) start(d *Definition, spec job.RunSpec) job.ID {
 	r.State = job.RunRunning
 	si.runs[r.ID] = &simulatedRun{
 		sim: si, definition: d, runRow: r, itemsByStep: make(map[string]map[int64]*job.RunItem), attemptCounts: make(map[string]int),
-		stepsByUnfinishedJob: make(map[job.ID]job.StepRef), performedActions: make(map[string]bool), foreachLists: make(map[string]job.JSON),
+		stepsByUnfinishedJob: make(map[job.ID]job.StepRef), performedActions: make(map[string]bool), foreachListByStep: make(map[string]job.JSON),
 	}
 	si.scheduleAdvance(r.ID)
 	return r.ID
@@ -233,8 +233,8 @@ func (si *Simulator) advance(r *simulatedRun) {
 	for i := range t.EndedItems {
 		r.setItem(t.EndedItems[i].Step, t.EndedItems[i].Item, &t.EndedItems[i])
 	}
-	for _, l := range t.ItemLists {
-		r.foreachLists[l.StepID] = l.Items
+	for _, l := range t.ForeachItemLists {
+		r.foreachListByStep[l.StepID] = l.Items
 	}
 	for _, s := range t.ChangedSteps {
 		if s.WaitStartLogIndex == 0 && s.State == job.StepWaiting {
@@ -251,7 +251,7 @@ func (si *Simulator) advance(r *simulatedRun) {
 	if w := r.runRow.WakeAt; w > 0 {
 		si.ScheduleAt(w, func() { si.advance(r) })
 	}
-	r.performActions()
+	r.performCallsAndNotifies()
 }
 
 // applyEffects does what a turn has decided besides the run's own part.
@@ -270,7 +270,7 @@ func (r *simulatedRun) applyEffects(t *Transition) {
 		r.sim.Send(o.Run, job.RunMessage{Kind: o.MessageKind})
 	}
 	for _, s := range t.Cancellations {
-		r.cancel(s)
+		r.applyCancellation(s)
 	}
 	if t.MessageForChildRuns != 0 {
 		for _, id := range r.runningChildren() {
@@ -375,8 +375,8 @@ func (r *simulatedRun) runningChildren() (all []job.ID) {
 	return all
 }
 
-// cancel asks jobs and runs to stop. Jobs do at once.
-func (r *simulatedRun) cancel(s workflow.Cancellation) {
+// applyCancellation asks jobs and runs to stop. Jobs do at once.
+func (r *simulatedRun) applyCancellation(s workflow.Cancellation) {
 	if s.Run != 0 {
 		r.sim.Send(s.Run, job.RunMessage{Kind: job.RunCancel, Text: s.Reason})
 		return
@@ -419,8 +419,8 @@ func (r *simulatedRun) notifyParent() {
 	})
 }
 
-// performActions does what a node does itself: calls and requests.
-func (r *simulatedRun) performActions() {
+// performCallsAndNotifies does what a node does itself: calls and requests.
+func (r *simulatedRun) performCallsAndNotifies() {
 	for _, a := range r.definition.EngineActions(r.runRow, r) {
 		key := fmt.Sprint(a.Step, "/", a.Attempt)
 		if a.Call == nil && a.Notify == nil || r.performedActions[key] {
@@ -518,7 +518,7 @@ func (r *simulatedRun) ItemNumbers(step string, state job.RunStepState, from int
 
 // Item implements workflow.Env.
 func (r *simulatedRun) Item(step string, item int64) *job.RunItem {
-	if list := r.foreachLists[step]; item == model.ItemListNumber && list != nil {
+	if list := r.foreachListByStep[step]; item == model.ItemListRunItemNumber && list != nil {
 		return &job.RunItem{Output: list}
 	}
 	return r.itemsByStep[step][item]

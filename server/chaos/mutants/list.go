@@ -5,7 +5,7 @@ var mutants = []mutant{
 	{
 		name: "fence", removedSafeguard: "apply and the scheduler accept a result with a stale fence",
 		detectingInvariants: "3", chaosFaults: "agent-pause,agent-cut", chaosRunDuration: "40s",
-		sourceEdits: []edit{
+		sourceEdits: []sourceEdit{
 			{"fsm/apply.go", `(j.Fence != fence || !j.State.Active())`, `!j.State.Active()`},
 			{"scheduler/attempt_table.go", `if att == nil || att.fence != fence || att.agent != a {`, `if att == nil {`},
 		},
@@ -13,17 +13,17 @@ var mutants = []mutant{
 	{
 		name: "request", removedSafeguard: "a repeated request ID is executed again",
 		detectingInvariants: "1 5 9", chaosFaults: "lose-answers,kill-leader", chaosRunDuration: "20s",
-		sourceEdits: []edit{{"fsm/internal/requestlog/log.go", `if x.covers(it.RequestPart) {`, `if false {`}},
+		sourceEdits: []sourceEdit{{"fsm/internal/requestlog/log.go", `if x.covers(it.RequestPart) {`, `if false {`}},
 	},
 	{
 		name: "digest", removedSafeguard: "a different request with the same ID gets the stored result",
 		detectingInvariants: "9", chaosFaults: "kill-leader", chaosRunDuration: "15s",
-		sourceEdits: []edit{{"fsm/internal/requestlog/log.go", `if x.digest != it.Request.Digest {`, `if false {`}},
+		sourceEdits: []sourceEdit{{"fsm/internal/requestlog/log.go", `if x.digest != it.Request.Digest {`, `if false {`}},
 	},
 	{
 		name: "ack", removedSafeguard: "cancel and retry are acknowledged before they are committed",
 		detectingInvariants: "5", chaosFaults: "kill-leader,isolate-leader", chaosRunDuration: "25s",
-		sourceEdits: []edit{
+		sourceEdits: []sourceEdit{
 			{"cluster/proposer/proposer.go", "		e.future = p.cfg.Apply(data)\n", "		e.future = p.cfg.Apply(data)\n		p.acknowledgeEarly(e)\n"},
 			// The results of cancel and retry are predictable; those of submissions are not.
 			{"cluster/proposer/proposer.go", "// encode returns a log entry", `func (p *Proposer) acknowledgeEarly(e *inflightEntry) {
@@ -50,7 +50,7 @@ var mutants = []mutant{
 	{
 		name: "time", removedSafeguard: "apply reads the local clock",
 		detectingInvariants: "4", chaosFaults: "transfer", chaosRunDuration: "8s",
-		sourceEdits: []edit{
+		sourceEdits: []sourceEdit{
 			{"fsm/entries.go", "	\"fmt\"\n", "	\"fmt\"\n	\"time\"\n\n	\"github.com/orrery-io/orrery/api/job\"\n"},
 			{"fsm/entries.go", "	a := newEntryApplier(", "	decoded.Time = job.TimeOf(time.Now())\n	a := newEntryApplier("},
 		},
@@ -58,17 +58,17 @@ var mutants = []mutant{
 	{
 		name: "read", removedSafeguard: "a linearizable read does not confirm leadership",
 		detectingInvariants: "5", chaosFaults: "pause-leader", chaosRunDuration: "40s",
-		sourceEdits: []edit{{"cluster/read_index.go", `		if err := rib.confirmQuorum(ctx, r, term); err != nil {`, `		if err := error(nil); err != nil {`}},
+		sourceEdits: []sourceEdit{{"cluster/read_index.go", `		if err := rib.confirmQuorum(ctx, r, term); err != nil {`, `		if err := error(nil); err != nil {`}},
 	},
 	{
 		name: "index", removedSafeguard: "a linearizable read waits for the applied index, not the commit index",
-		testPackage: "./cluster", testPrefix: "TestThreeNodes",
-		sourceEdits: []edit{{"cluster/read_index.go", `for i := r.CommitIndex(); i > rib`, `for i := uint64(0); i > rib`}},
+		testPackage: "./cluster", testNamePrefix: "TestThreeNodes",
+		sourceEdits: []sourceEdit{{"cluster/read_index.go", `for i := r.CommitIndex(); i > rib`, `for i := uint64(0); i > rib`}},
 	},
 	{
 		name: "cursor", removedSafeguard: "apply accepts a tick with a stale cursor or revision",
 		detectingInvariants: "8", chaosFaults: "kill-leader,transfer", chaosRunDuration: "30s",
-		sourceEdits: []edit{
+		sourceEdits: []sourceEdit{
 			{"fsm/apply_tick.go", "Tick, r *command.Result) error {\n\told, err := a.requireSchedule(c.Schedule, c.Rev)", "Tick, r *command.Result) error {\n\told, err := a.requireSchedule(c.Schedule, 0)"},
 			{"fsm/apply_tick.go", `if c.Planned <= old.TickCursor {`, `if false {`},
 		},
@@ -76,42 +76,42 @@ var mutants = []mutant{
 	{
 		name: "unique", removedSafeguard: "apply creates a job although its deduplication key is held",
 		detectingInvariants: "13", chaosFaults: "transfer", chaosRunDuration: "8s",
-		sourceEdits: []edit{{"fsm/apply_dedup_keys.go", "	return row.Job, nil\n", "	return 0, nil\n"}},
+		sourceEdits: []sourceEdit{{"fsm/apply_dedup_keys.go", "	return row.Job, nil\n", "	return 0, nil\n"}},
 	},
 	{
 		name: "limit", removedSafeguard: "running jobs do not count against a concurrency limit",
 		detectingInvariants: "14", chaosFaults: "transfer", chaosRunDuration: "20s",
-		sourceEdits: []edit{{"scheduler/limiters.go", "		c.runningUnits += c.unitsPerJob\n", "		c.runningUnits += 0 * c.unitsPerJob\n"}},
+		sourceEdits: []sourceEdit{{"scheduler/limiters.go", "		c.runningUnits += c.unitsPerJob\n", "		c.runningUnits += 0 * c.unitsPerJob\n"}},
 	},
 	{
 		name: "pace", removedSafeguard: "a new leader ignores the stored state of rate limits",
 		detectingInvariants: "15", chaosFaults: "transfer", chaosRunDuration: "20s",
-		sourceEdits: []edit{{"scheduler/limiters.go", "li.store.NextRateStart(key) -", "0*li.store.NextRateStart(key) -"}},
+		sourceEdits: []sourceEdit{{"scheduler/limiters.go", "li.store.NextRateStart(key) -", "0*li.store.NextRateStart(key) -"}},
 	},
 	{
 		name: "callback", removedSafeguard: "a batch fires its callbacks again when it ends a second time",
-		testPackage: "./fsm", testPrefix: "TestBatchEndsAgainAfterRetry",
-		sourceEdits: []edit{{"fsm/apply_batch_completion.go", "	first := !old.State.Ended()\n", "	first := true\n"}},
+		testPackage: "./fsm", testNamePrefix: "TestBatchEndsAgainAfterRetry",
+		sourceEdits: []sourceEdit{{"fsm/apply_batch_completion.go", "	first := !old.State.Ended()\n", "	first := true\n"}},
 	},
 	{
 		name: "wake", removedSafeguard: "the leader ignores the events that wake workflow runs",
 		detectingInvariants: "20", chaosFaults: "agent-kill", chaosRunDuration: "8s",
-		sourceEdits: []edit{{"scheduler/runs/service.go", `if events[i].Type != job.RunEnded {`, `if events[i].Type == job.RunSubmitted {`}},
+		sourceEdits: []sourceEdit{{"scheduler/runs/service.go", `if events[i].Type != job.RunEnded {`, `if events[i].Type == job.RunSubmitted {`}},
 	},
 	{
 		name: "step", removedSafeguard: "the third transition of a run submits its jobs twice",
 		detectingInvariants: "21", chaosFaults: "agent-kill", chaosRunDuration: "8s",
-		sourceEdits: []edit{{"scheduler/runs/transition.go", `for i := range change.Runs {`, `if r.TransitionCount == 2 { c.Jobs = append(c.Jobs, c.Jobs...) }; for i := range change.Runs {`}},
+		sourceEdits: []sourceEdit{{"scheduler/runs/transition.go", `for i := range change.Runs {`, `if r.TransitionCount == 2 { c.Jobs = append(c.Jobs, c.Jobs...) }; for i := range change.Runs {`}},
 	},
 	{
 		name: "turn", removedSafeguard: "apply accepts a stale transition of a run",
-		testPackage: "./scheduler/runs", testPrefix: "TestOnlyOneConcurrentTransitionCommits",
-		sourceEdits: []edit{{"fsm/apply_run.go", `if old.TransitionCount != c.ExpectedTransition {`, `if false {`}},
+		testPackage: "./scheduler/runs", testNamePrefix: "TestOnlyOneConcurrentTransitionCommits",
+		sourceEdits: []sourceEdit{{"fsm/apply_run.go", `if old.TransitionCount != c.ExpectedTransition {`, `if false {`}},
 	},
 	{
 		name: "lines", removedSafeguard: "log lines are acknowledged before they are committed",
 		detectingInvariants: "10", chaosFaults: "kill-leader", chaosRunDuration: "25s",
-		sourceEdits: []edit{{
+		sourceEdits: []sourceEdit{{
 			"scheduler/logs.go", "	att.acceptedLogSeq, att.logResendCount = last, 0\n",
 			"	att.acceptedLogSeq, att.logResendCount = last, 0\n	fx.sendToAgent(att.agent, wire.Message{LogAck: &wire.LogAck{Job: att.jobID, Fence: att.fence, AckedThroughSeq: last}})\n",
 		}},
@@ -119,7 +119,7 @@ var mutants = []mutant{
 	{
 		name: "slot", removedSafeguard: "a repeated request leaks its reserved slot",
 		detectingInvariants: "11", chaosFaults: "repeat-requests,lose-answers", chaosRunDuration: "15s",
-		sourceEdits: []edit{
+		sourceEdits: []sourceEdit{
 			{"scheduler/prepare.go", `if err == nil && x.itemIndex < len(results) && dispatchedByEntry(&results[x.itemIndex], entryIndex, e.appliedIndex) {`, `if true {`},
 			// The periodic audit would free the leaked slot.
 			{"scheduler/audit.go", "	freed, running := 0, 0\n", "	if true {\n		return\n	}\n	freed, running := 0, 0\n"},
@@ -127,19 +127,19 @@ var mutants = []mutant{
 	},
 	{
 		name: "list", removedSafeguard: "a stale heartbeat marks newer attempts as missing",
-		testPackage: "./scheduler", testPrefix: "TestSequenceNumbers",
-		sourceEdits: []edit{{"scheduler/attempt_table.go", `return att.dispatchSeq != 0 && att.dispatchSeq <= seen`, `return true`}},
+		testPackage: "./scheduler", testNamePrefix: "TestSequenceNumbers",
+		sourceEdits: []sourceEdit{{"scheduler/attempt_table.go", `return att.dispatchSeq != 0 && att.dispatchSeq <= seen`, `return true`}},
 	},
 	{
 		name: "confirm", removedSafeguard: "a heartbeat is acknowledged without confirming a quorum",
-		testPackage: "./scheduler", testPrefix: "TestLeadershipConfirmation",
-		sourceEdits: []edit{{"scheduler/confirm.go", "			if err == nil {\n", "			if true {\n"}},
+		testPackage: "./scheduler", testNamePrefix: "TestLeadershipConfirmation",
+		sourceEdits: []sourceEdit{{"scheduler/confirm.go", "			if err == nil {\n", "			if true {\n"}},
 	},
 	{
 		name: "grace", removedSafeguard: "a command gets its grace period after its lease has expired",
 		detectingInvariants: "12", chaosFaults: "agent-pause", chaosRunDuration: "25s",
 		needsRootReason: "to run commands on agents",
-		sourceEdits: []edit{
+		sourceEdits: []sourceEdit{
 			{"sdk/go/agent/builtin/exec.go", "			left, changed := p.job.Lease()\n", "			left, changed := p.job.Lease()\n			left += h.cfg.Grace\n"},
 			{"sdk/go/agent/builtin/exec.go", "if errors.Is(cause, agent.ErrLeaseLost) || errors.Is(cause, agent.ErrDropped) {\n		return 0\n", "if false {\n		return 0\n"},
 		},
@@ -148,67 +148,67 @@ var mutants = []mutant{
 		name: "overdue", removedSafeguard: "an overdue attempt is finished before its agent has stopped it",
 		detectingInvariants: "12", chaosFaults: "agent-pause", chaosRunDuration: "40s",
 		needsRootReason: "to run commands on agents",
-		sourceEdits:     []edit{{"scheduler/cancel.go", "	t.sendDropOrder(att, reason, fx)\n}\n", "	t.sendDropOrder(att, reason, fx)\n	t.finishIfOverdue(att, fx)\n}\n"}},
+		sourceEdits:     []sourceEdit{{"scheduler/cancel.go", "	t.sendDropOrder(att, reason, fx)\n}\n", "	t.sendDropOrder(att, reason, fx)\n	t.finishIfOverdue(att, fx)\n}\n"}},
 	},
 	{
 		name: "answer", removedSafeguard: "all calls to an agent have the same ID",
 		detectingInvariants: "17", chaosFaults: "transfer", chaosRunDuration: "10s",
-		sourceEdits: []edit{{"agentconn/calls.go", "	s.calls.lastCallID++\n", "	s.calls.lastCallID = 1\n"}},
+		sourceEdits: []sourceEdit{{"agentconn/calls.go", "	s.calls.lastCallID++\n", "	s.calls.lastCallID = 1\n"}},
 	},
 	{
 		name: "again", removedSafeguard: "a call is retried after its agent disconnected while handling it",
-		testPackage: "./httpapi", testPrefix: "TestCallAgents",
-		sourceEdits: []edit{{"httpapi/internal/callapi/execute.go", `[]string{"agent_not_connected",`, `[]string{"agent_gone", "agent_not_connected",`}},
+		testPackage: "./httpapi", testNamePrefix: "TestCallAgents",
+		sourceEdits: []sourceEdit{{"httpapi/internal/callapi/execute.go", `[]string{"agent_not_connected",`, `[]string{"agent_gone", "agent_not_connected",`}},
 	},
 	{
 		name: "reason", removedSafeguard: "a call that timed out is reported as answered",
 		detectingInvariants: "17", chaosFaults: "agent-pause", chaosRunDuration: "10s",
-		sourceEdits: []edit{{"httpapi/internal/callapi/execute.go", `		end.Reason = "timeout"`, `		end.Reason = "answered"`}},
+		sourceEdits: []sourceEdit{{"httpapi/internal/callapi/execute.go", `		end.Reason = "timeout"`, `		end.Reason = "answered"`}},
 	},
 	{
 		name: "gap", removedSafeguard: "a job stream does not report gaps in the output",
 		detectingInvariants: "18", chaosFaults: "kill-follower,kill-leader", chaosRunDuration: "20s",
-		sourceEdits: []edit{{"httpapi/internal/outputapi/job_stream.go", "	missing := c.OutputOffset - s.outputOffset\n", "	missing := int64(0)\n"}},
+		sourceEdits: []sourceEdit{{"httpapi/internal/outputapi/job_stream.go", "	missing := c.OutputOffset - s.outputOffset\n", "	missing := int64(0)\n"}},
 	},
 	{
 		name: "faster", removedSafeguard: "a conditional twin update ignores the version",
 		detectingInvariants: "19", chaosFaults: "transfer", chaosRunDuration: "20s",
-		sourceEdits: []edit{{"fsm/apply_twin.go", `if !c.Precondition.Holds(side.Version) {`, `if false {`}},
+		sourceEdits: []sourceEdit{{"fsm/apply_twin.go", `if !c.Precondition.Holds(side.Version) {`, `if false {`}},
 	},
 	{
 		name: "away", removedSafeguard: "a reconnecting agent is not sent its changed twin",
 		detectingInvariants: "19", chaosFaults: "transfer", chaosRunDuration: "5s",
-		sourceEdits: []edit{{"scheduler/session.go", "	t.sendTwin(a, fx)\n", ""}},
+		sourceEdits: []sourceEdit{{"scheduler/session.go", "	t.sendTwin(a, fx)\n", ""}},
 	},
 	{
 		name: "nosync", removedSafeguard: "the Raft log is not synced to disk",
 		detectingInvariants: "0 1 7", chaosFaults: "power-all", chaosRunDuration: "20s",
 		needsRootReason: "to simulate a power failure",
-		sourceEdits: []edit{
+		sourceEdits: []sourceEdit{
 			{"cluster/logstore/file.go", "	return raftboltdb.New(raftboltdb.Options{\n", "	return raftboltdb.New(raftboltdb.Options{\n		NoSync: true,\n"},
 			{"cluster/logstore/datasync_linux.go", "	for {\n", "	for {\n		if f != nil {\n			return nil\n		}\n"},
 		},
 	},
 	{
 		name: "schedule-edit", removedSafeguard: "a queued tick ignores an edit of its schedule's target",
-		testPackage: "./server/simulation", testPrefix: "TestSimulation",
-		sourceEdits: []edit{
+		testPackage: "./server/simulation", testNamePrefix: "TestSimulation",
+		sourceEdits: []sourceEdit{
 			{"fsm/apply_schedule.go", "	if next.Queued != 0 {\n		next.QueuedRun = c.Run", "	if false {\n		next.QueuedRun = c.Run"},
 			{"fsm/apply_tick.go", `if !matchesScheduleTarget(s, run) {`, `if false {`},
 		},
 	},
 	{
 		name: "empty-checkpoint", removedSafeguard: "an empty checkpoint is encoded differently from a nil one",
-		testPackage: "./server/simulation", testPrefix: "TestSimulation",
-		sourceEdits: []edit{
+		testPackage: "./server/simulation", testNamePrefix: "TestSimulation",
+		sourceEdits: []sourceEdit{
 			{"fsm/command/job_gen.go", `if len(z.Data) == 0 {`, `if z.Data == nil {`},
 			{"api/job/checkpoint_gen.go", `if len(z.Data) == 0 {`, `if z.Data == nil {`},
 		},
 	},
 	{
 		name: "stale-definition", removedSafeguard: "a cached workflow definition survives the deletion of its workflow",
-		testPackage: "./scheduler/runs", testPrefix: "TestDefinitionIsNotStaleAfterRecreate",
-		sourceEdits: []edit{
+		testPackage: "./scheduler/runs", testNamePrefix: "TestDefinitionIsNotStaleAfterRecreate",
+		sourceEdits: []sourceEdit{
 			// Pruning would evict most stale entries before they are used.
 			{"scheduler/runs/definitions.go", "return w == nil || !w.HasVersion(key.version)", "return w != nil && key.version < 0"},
 			// The entry is valid as long as the workflow has not been deleted and created again.

@@ -24,15 +24,15 @@ type mutant struct {
 	// run with chaosFaults and chaosRunDuration. It is empty if a package test detects the mutant
 	// instead.
 	detectingInvariants, chaosFaults, chaosRunDuration string
-	// testPackage and testPrefix select the tests that must fail.
-	testPackage, testPrefix string
+	// testPackage and testNamePrefix select the tests that must fail.
+	testPackage, testNamePrefix string
 	// needsRootReason is the reason why the run requires root, or empty.
 	needsRootReason string
-	sourceEdits     []edit
+	sourceEdits     []sourceEdit
 }
 
-// edit replaces a fragment that must occur exactly once in a file.
-type edit struct{ file, oldText, newText string }
+// sourceEdit replaces a fragment that must occur exactly once in a file.
+type sourceEdit struct{ file, oldText, newText string }
 
 // mutatedFiles returns the contents of the changed files, keyed by path relative to root.
 func (m *mutant) mutatedFiles(root string) (map[string]string, error) {
@@ -81,7 +81,7 @@ func run(args []string) error {
 	case len(args) == 1 && args[0] == "list":
 		for i := range mutants {
 			m := &mutants[i]
-			fmt.Println(strings.Join([]string{m.name, m.removedSafeguard, m.detectingInvariants, m.chaosFaults, m.chaosRunDuration, m.testPackage, m.testPrefix, m.needsRootReason}, "|"))
+			fmt.Println(strings.Join([]string{m.name, m.removedSafeguard, m.detectingInvariants, m.chaosFaults, m.chaosRunDuration, m.testPackage, m.testNamePrefix, m.needsRootReason}, "|"))
 		}
 		return nil
 	case len(args) == 3 && args[0] == "make":

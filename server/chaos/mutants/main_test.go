@@ -37,11 +37,11 @@ func TestMutants(t *testing.T) {
 				t.Error("duplicate mutant name")
 			}
 			seen[m.name] = true
-			if (m.detectingInvariants == "") == (m.testPrefix == "") {
+			if (m.detectingInvariants == "") == (m.testNamePrefix == "") {
 				t.Error("set either detectingInvariants or testPrefix, but not both")
 			}
-			if m.testPrefix != "" && !hasTest(t, m.testPackage, m.testPrefix) {
-				t.Errorf("%s has no test that starts with %s", m.testPackage, m.testPrefix)
+			if m.testNamePrefix != "" && !hasTest(t, m.testPackage, m.testNamePrefix) {
+				t.Errorf("%s has no test that starts with %s", m.testPackage, m.testNamePrefix)
 			}
 			changed, err := m.mutatedFiles(repoRoot)
 			if err != nil {
@@ -63,7 +63,7 @@ func TestMutants(t *testing.T) {
 
 func TestEditMustMatchExactlyOnce(t *testing.T) {
 	for name, old := range map[string]string{"missing": "no such words", "ambiguous": "module"} {
-		m := mutant{name: "m", sourceEdits: []edit{{"server/chaos/mutants/testdata/twice.txt", old, ""}}}
+		m := mutant{name: "m", sourceEdits: []sourceEdit{{"server/chaos/mutants/testdata/twice.txt", old, ""}}}
 		if _, err := m.mutatedFiles(repoRoot); err == nil || !strings.Contains(err.Error(), "want exactly once") {
 			t.Errorf("%s: %v", name, err)
 		}

@@ -36,7 +36,7 @@ type Dir struct {
 	// isNewNode is set if the directory had no node before.
 	isNewNode bool
 	// pinnedFiles holds every file that a restart needs.
-	pinnedFiles atomicfs.Pins
+	pinnedFiles atomicfs.FileIdentityChecker
 
 	mu             sync.Mutex // guards lastSaveFailed and identity
 	lastSaveFailed bool
@@ -183,9 +183,9 @@ func (d *Dir) EntryPath(name string) string { return filepath.Join(d.path, name)
 // IsNew reports whether Open found no node in the directory and created one.
 func (d *Dir) IsNew() bool { return d.isNewNode }
 
-// Pins returns the set of files that a restart needs. The database and the Raft log add theirs,
+// PinnedFiles returns the set of files that a restart needs. The database and the Raft log add theirs,
 // and the node stops if one of them is deleted or replaced.
-func (d *Dir) Pins() *atomicfs.Pins { return &d.pinnedFiles }
+func (d *Dir) PinnedFiles() *atomicfs.FileIdentityChecker { return &d.pinnedFiles }
 
 // Close releases the lock.
 func (d *Dir) Close() error { return d.lockFile.Close() }

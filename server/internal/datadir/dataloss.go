@@ -6,10 +6,10 @@ import (
 	"path/filepath"
 )
 
-// ExplainLostFiles returns the error of a node that has stopped because a pinned file disappeared.
+// RescueAndExplainLostFiles returns the error of a node that has stopped because a pinned file disappeared.
 // lost is the error from Pins. The open database may be the last copy, so it first calls backup to
 // save it outside the directory.
-func (d *Dir) ExplainLostFiles(lost error, standalone bool, backup func(path string) error) error {
+func (d *Dir) RescueAndExplainLostFiles(lost error, standalone bool, backup func(path string) error) error {
 	advice := "If the files still exist, put them back or mount the volume, and start the node again"
 	path, err := d.saveRescueBackup(backup)
 	switch {

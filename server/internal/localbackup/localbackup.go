@@ -46,14 +46,14 @@ type Config struct {
 
 // Service writes and prunes a node's automatic backups.
 type Service struct {
-	cfg               Config
-	periodicBackups   *backup.Service
-	pruneTimeoutGuard *blocking.Guard
+	cfg             Config
+	periodicBackups *backup.Service
+	pruneHangGuard  *blocking.Guard
 }
 
 // New returns a service that does nothing until Run is called.
 func New(cfg Config) (s *Service, err error) {
-	s = &Service{cfg: cfg, pruneTimeoutGuard: blocking.NewGuard(pruneTimeout)}
+	s = &Service{cfg: cfg, pruneHangGuard: blocking.NewGuard(pruneTimeout)}
 	s.periodicBackups, err = backup.New(backup.Config{
 		Dir:               s.cfg.DataDir.EntryPath(datadir.BackupsDir),
 		WriteBackup:       s.Write,
@@ -70,7 +70,7 @@ func New(cfg Config) (s *Service, err error) {
 // without a database keeps its backups, because they may be the last copy.
 func (s *Service) Prune(ctx context.Context, target int64) {
 	// After a timeout, the next disk check finds the space that was freed in the meantime.
-	_, _ = blocking.Call(ctx, s.pruneTimeoutGuard, func() (struct{}, error) {
+	_, _ = blocking.Call(ctx, s.pruneHangGuard, func() (struct{}, error) {
 		if s.cfg.Machine.ClusterID() != "" {
 			s.periodicBackups.PruneToFreeSpace(ctx, target)
 		}
@@ -152,5 +152,5 @@ func copyDurably(ctx context.Context, from, to string) error {
 
 // requiredFreeBytes returns the free space in bytes that an automatic backup needs.
 func (s *Service) requiredFreeBytes() int64 {
-	return s.cfg.Machine.Stats().DatabaseBytes + s.cfg.DiskBudget.BackupHeadroom()
+	return s.cfg.Machine.Stats().DatabaseBytes + s.cfg.DiskBudget.MinFreeAfterBackup()
 }

@@ -21,12 +21,12 @@ func (n *Network) PeerIDs() []string {
 	return ids
 }
 
-// peerSyncInterval is how often SyncMembers runs in the absence of gossip changes.
+// peerSyncInterval is how often SyncMembersLoop runs in the absence of gossip changes.
 const peerSyncInterval = 2 * time.Second
 
-// SyncMembers keeps a link open to every other member and saves their addresses for the next start,
+// SyncMembersLoop keeps a link open to every other member and saves their addresses for the next start,
 // until ctx ends. It returns an error if the data directory turns out to be an outdated copy.
-func (n *Network) SyncMembers(ctx context.Context) error {
+func (n *Network) SyncMembersLoop(ctx context.Context) error {
 	changed := make(chan struct{}, 1)
 	n.gossip.OnChange(func() {
 		select {
@@ -59,7 +59,7 @@ func (n *Network) SyncMembers(ctx context.Context) error {
 			warned = true
 			n.cfg.Log.WarnContext(ctx, "replace --bootstrap-expect 1 with --join now that the cluster has other nodes; if this node loses its data while they are unreachable, it starts a second cluster")
 		}
-		if err := n.saveMembers(nodes); isOutOfDescriptors(err) {
+		if err := n.writeMembersToIdentityFile(nodes); isOutOfDescriptors(err) {
 			n.cfg.Log.WarnContext(ctx, "node.json could not be updated; retrying", obs.Err(err))
 		} else if err != nil {
 			return err
@@ -67,7 +67,7 @@ func (n *Network) SyncMembers(ctx context.Context) error {
 		n.gossip.UpdateMeta()
 		select {
 		case <-ctx.Done():
-			n.SaveMembers(ctx)
+			n.SaveMembersOrWarn(ctx)
 			return nil
 		case <-tick.C:
 		case <-changed:
@@ -75,8 +75,8 @@ func (n *Network) SyncMembers(ctx context.Context) error {
 	}
 }
 
-// saveMembers writes the cluster ID and the members' addresses to node.json.
-func (n *Network) saveMembers(nodes []string) error {
+// writeMembersToIdentityFile writes the cluster ID and the members' addresses to node.json.
+func (n *Network) writeMembersToIdentityFile(nodes []string) error {
 	if len(nodes) > 0 {
 		var addrs []string
 		for _, id := range nodes {
@@ -91,11 +91,11 @@ func (n *Network) saveMembers(nodes []string) error {
 	return n.cfg.DataDir.SetClusterID(n.cfg.Machine.ClusterID())
 }
 
-// SaveMembers updates node.json without waiting for SyncMembers, and logs a failure. Until
+// SaveMembersOrWarn updates node.json without waiting for SyncMembersLoop, and logs a failure. Until
 // node.json names the cluster, a node that loses its log and database would look new and vote again
 // under its old ID.
-func (n *Network) SaveMembers(ctx context.Context) {
-	if err := n.saveMembers(n.PeerIDs()); err != nil {
+func (n *Network) SaveMembersOrWarn(ctx context.Context) {
+	if err := n.writeMembersToIdentityFile(n.PeerIDs()); err != nil {
 		n.cfg.Log.WarnContext(ctx, "node.json could not be updated", obs.Err(err))
 	}
 }

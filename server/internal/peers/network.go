@@ -38,7 +38,7 @@ type Config struct {
 	// IsDraining reports whether this node is being drained, and SetDraining changes that.
 	IsDraining  func() bool
 	SetDraining func(ctx context.Context, on bool) error
-	// OnMembersSynced is called after each pass of SyncMembers, when PeerURLs may have changed.
+	// OnMembersSynced is called after each pass of SyncMembersLoop, when PeerURLs may have changed.
 	OnMembersSynced func()
 
 	// MaxHandshakes limits the unauthenticated connections on the cluster port.
@@ -65,19 +65,19 @@ type Node interface {
 
 // Network is the cluster port and the protocols that run over it.
 type Network struct {
-	cfg                Config
-	localNodeID        string
-	raftNode           Node // nil until AttachNode
-	keyring            *keyring.Ring
-	clusterPort        *port.Port
-	linkMesh           *link.Mesh
-	gossip             *gossip.Gossip
-	bootstrapper       *bootstrap.Bootstrapper
-	raftTransport      *transport.Transport
-	identityConflicts  *membership.Conflicts
-	openedAt           time.Time
-	outdatedDataDirErr atomic.Pointer[error] // see admitPeer
-	addressClaim       addressClaim
+	cfg                     Config
+	localNodeID             string
+	raftNode                Node // nil until AttachNode
+	keyring                 *keyring.Ring
+	clusterPort             *port.Port
+	linkMesh                *link.Mesh
+	gossip                  *gossip.Gossip
+	bootstrapper            *bootstrap.Bootstrapper
+	raftTransport           *transport.Transport
+	identityConflictTracker *membership.Conflicts
+	openedAt                time.Time
+	outdatedDataDirErr      atomic.Pointer[error] // see admitPeerUnlessDataOutdated
+	addressClaim            addressClaim
 }
 
 // Open validates cfg and opens the cluster port. It starts nothing.
@@ -85,7 +85,7 @@ func Open(cfg Config) (*Network, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
-	n := &Network{cfg: cfg, localNodeID: cfg.DataDir.NodeID(), openedAt: time.Now(), identityConflicts: membership.NewConflicts(cfg.Log)}
+	n := &Network{cfg: cfg, localNodeID: cfg.DataDir.NodeID(), openedAt: time.Now(), identityConflictTracker: membership.NewConflicts(cfg.Log)}
 	if err := n.open(); err != nil {
 		n.Close()
 		return nil, err
@@ -107,7 +107,7 @@ func (n *Network) open() (err error) {
 		Version:              cfg.ProgramVersion,
 		ClusterID:            n.storedOrPendingClusterID,
 		Keyring:              n.keyring,
-		AllowPeer:            n.admitPeer,
+		AllowPeer:            n.admitPeerUnlessDataOutdated,
 		OnClone:              n.onClone,
 		OnPeerMismatch:       n.onPeerMismatch,
 		MaxPendingHandshakes: cfg.MaxHandshakes,
@@ -142,7 +142,7 @@ func (n *Network) open() (err error) {
 		LocalMeta:        n.gossipMeta,
 		SeedAddresses:    cfg.JoinAddrs,
 		KnownAddresses:   n.cfg.DataDir.PeerAddresses,
-		OnDuplicateID:    n.identityConflicts.RecordDuplicateID,
+		OnDuplicateID:    n.identityConflictTracker.RecordDuplicateID,
 		Log:              cfg.Log,
 		Registerer:       cfg.Registerer,
 	}); err != nil {
@@ -248,7 +248,7 @@ func (n *Network) addressOf(node string) string {
 		return p.Address
 	}
 	member, _ := membership.FindServer(n.raftNode.Status().Servers, node)
-	return cmp.Or(membership.KnownAddress(member), p.Address)
+	return cmp.Or(membership.AddressUnlessPlaceholder(member), p.Address)
 }
 
 // StartComponents passes the network's components to start, in dependency order.
@@ -277,7 +277,7 @@ func (n *Network) ConfigureRaftNode(cfg *cluster.Config) {
 	cfg.Transport, cfg.SnapshotProgress = n.raftTransport, n.raftTransport.SnapshotProgress
 	cfg.Bootstrap, cfg.SeedNodeIDs = n.bootstrapper.Run, n.bootstrapper.SeedNodeIDs
 	cfg.WasMember = n.cfg.DataDir.HasSeenMember
-	cfg.Peers, cfg.RaftAddress, cfg.Conflicts = n.linkMesh, n.clusterPort.AdvertisedAddress(), n.identityConflicts
+	cfg.Peers, cfg.RaftAddress, cfg.Conflicts = n.linkMesh, n.clusterPort.AdvertisedAddress(), n.identityConflictTracker
 }
 
 // AttachNode connects the Raft node that was created after ConfigureRaftNode, and registers the RPC

@@ -58,17 +58,17 @@ func (n *Network) onPeerMismatch(peer port.PeerMismatch) {
 		n.gossip.JoinInBackground(peer.Address)
 		return
 	}
-	n.identityConflicts.RecordForeignNode(peer.NodeID, peer.Address, peer.ClusterID)
+	n.identityConflictTracker.RecordForeignNode(peer.NodeID, peer.Address, peer.ClusterID)
 }
 
 func (n *Network) onClone(address string, older bool) {
-	n.identityConflicts.RecordClone(n.localNodeID, n.clusterPort.AdvertisedAddress(), address, older)
+	n.identityConflictTracker.RecordClone(n.localNodeID, n.clusterPort.AdvertisedAddress(), address, older)
 }
 
-// admitPeer rejects a node of this cluster if this node is the only member and has never seen it. The data
+// admitPeerUnlessDataOutdated rejects a node of this cluster if this node is the only member and has never seen it. The data
 // directory is then a copy from before that node joined. It would lead alone, reject the real members as
 // removed, and write entries that Raft cannot tell from theirs, so this node has to stop.
-func (n *Network) admitPeer(node, address string) bool {
+func (n *Network) admitPeerUnlessDataOutdated(node, address string) bool {
 	if n.cfg.DataDir.HasSeenMember(node) {
 		return true
 	}
@@ -107,7 +107,7 @@ func (n *Network) CheckSplitBrain() error {
 	if !n.gossip.TriedAllSeeds() && time.Since(n.openedAt) < cloneSearchTimeout && len(n.PeerIDs()) == 0 {
 		return job.Errorf(job.Unavailable, "joining", "this node is starting and has not tried its --join addresses yet").WithHint("try again in a few seconds")
 	}
-	if n.identityConflicts.HasOlderClone() && len(n.PeerIDs()) == 0 {
+	if n.identityConflictTracker.HasOlderClone() && len(n.PeerIDs()) == 0 {
 		return job.Errorf(job.Unavailable, "duplicate_node", "this node is a copy of another running node, and is about to stop").WithHint("use the other node")
 	}
 	if err := n.outdatedDataDirErr.Load(); err != nil {

@@ -10,8 +10,8 @@ import (
 	"github.com/orrery-io/orrery/internal/obs"
 )
 
-// source is a part of the configuration that can be read again.
-type source struct {
+// reloadableSource is a part of the configuration that can be read again.
+type reloadableSource struct {
 	name string
 	// reread reports whether the source has changed. After an error, the old value stays in effect.
 	reread        func(context.Context) (changed bool, err error)
@@ -24,7 +24,7 @@ type source struct {
 type Registry struct {
 	log     *slog.Logger
 	mu      sync.Mutex // serializes reads
-	sources []source
+	sources []reloadableSource
 }
 
 // NewRegistry returns an empty registry that logs the outcome of each reload.
@@ -34,10 +34,10 @@ func NewRegistry(log *slog.Logger) *Registry { return &Registry{log: log} }
 const ReadTimeout = 2 * time.Second
 
 // newSource wraps read, which reads the given files, so that it cannot block its caller for long.
-func newSource(name string, read func() (changed bool, err error), paths []string) source {
+func newSource(name string, read func() (changed bool, err error), paths []string) reloadableSource {
 	guard := blocking.NewGuard(ReadTimeout)
-	return source{name: name, reread: func(ctx context.Context) (bool, error) {
-		return blocking.Reread(ctx, guard, read, paths...)
+	return reloadableSource{name: name, reread: func(ctx context.Context) (bool, error) {
+		return blocking.CallRejectingPipes(ctx, guard, read, paths...)
 	}}
 }
 

@@ -17,7 +17,7 @@ func WebhookLookup(file string) func(name string) ([]byte, error) {
 	guard := blocking.NewGuard(reload.ReadTimeout)
 	return func(name string) ([]byte, error) {
 		read := func() ([]byte, error) { return readWebhookSecret(file, name) }
-		return blocking.Reread(context.Background(), guard, read, file)
+		return blocking.CallRejectingPipes(context.Background(), guard, read, file)
 	}
 }
 

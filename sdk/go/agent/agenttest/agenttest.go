@@ -228,7 +228,7 @@ func (at *Attempt) Cancel(reason string) {
 func (at *Attempt) waitForStart() {
 	select {
 	case <-at.handlerStarted:
-	case <-at.node.jobRejected:
+	case <-at.node.jobRejectedCh:
 	case <-at.agentDone:
 	}
 }
@@ -261,7 +261,7 @@ func (at *Attempt) Wait() Outcome {
 	at.t.Helper()
 	select {
 	case <-at.handlerReturned:
-	case <-at.node.jobRejected:
+	case <-at.node.jobRejectedCh:
 		at.t.Fatalf("agenttest: the agent refuses the job: %s", at.node.getRejectReason())
 	case <-at.agentDone:
 	}

@@ -31,7 +31,7 @@ func shipOrder(ctx context.Context, j *agent.Job[Order]) (Receipt, error) {
 
 // A handler is executed once, and what it gave is compared.
 func ExampleRun() {
-	t, end := exampleT() // func TestShip(t *testing.T)
+	t, end := newExampleTB() // func TestShip(t *testing.T)
 	defer end()
 
 	got := agenttest.Run(t, shipOrder, agenttest.Job{Payload: Order{Item: "lamp"}, Attempt: 2})
@@ -49,7 +49,7 @@ func ExampleRun() {
 
 // Start returns while the handler runs, so that a test can have something happen to it.
 func ExampleStart() {
-	t, end := exampleT() // func TestShip_cancelled(t *testing.T)
+	t, end := newExampleTB() // func TestShip_cancelled(t *testing.T)
 	defer end()
 
 	at := agenttest.Start(t, shipOrder, agenttest.Job{Payload: Order{Item: "piano"}, Timeout: time.Hour})
@@ -63,8 +63,8 @@ func ExampleStart() {
 	// the attempt is cancelled: the job was cancelled: the customer has moved
 }
 
-// exampleT stands for the *testing.T of a test, which an example does not have.
-func exampleT() (t testing.TB, end func()) {
+// newExampleTB stands for the *testing.T of a test, which an example does not have.
+func newExampleTB() (t testing.TB, end func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	e := &exampleTB{ctx: ctx}
 	return e, func() {

@@ -28,17 +28,17 @@ type fakeNode struct {
 	ctx       context.Context //nolint:containedctx // it is the node's own
 	cancelCtx context.CancelFunc
 	connWG    sync.WaitGroup
-	// jobRejected is closed when the agent hands the job back.
-	jobRejected chan struct{}
+	// jobRejectedCh is closed when the agent hands the job back.
+	jobRejectedCh chan struct{}
 
 	mu sync.Mutex
 	// currentConn is nil while the agent is disconnected. writeMu serializes writes to it.
 	currentConn *websocket.Conn
 	writeMu     sync.Mutex
-	// partitioned makes the node reject connections. sessionReady is closed while a welcomed
+	// partitioned makes the node reject connections. sessionReadyCh is closed while a welcomed
 	// connection exists.
-	partitioned  bool
-	sessionReady chan struct{}
+	partitioned    bool
+	sessionReadyCh chan struct{}
 	// jobDispatched is set once the job has been sent, and hasResult once its result has arrived.
 	jobDispatched, hasResult bool
 	rejectReason             string
@@ -47,7 +47,7 @@ type fakeNode struct {
 }
 
 func newFakeNode(d *wire.Dispatch, isCall bool, lease time.Duration) *fakeNode {
-	n := &fakeNode{jobDispatch: d, isCall: isCall, resultReady: make(chan struct{}), leaseDuration: lease, jobRejected: make(chan struct{}), sessionReady: make(chan struct{})}
+	n := &fakeNode{jobDispatch: d, isCall: isCall, resultReady: make(chan struct{}), leaseDuration: lease, jobRejectedCh: make(chan struct{}), sessionReadyCh: make(chan struct{})}
 	n.ctx, n.cancelCtx = context.WithCancel(context.Background())
 	return n
 }
@@ -175,7 +175,7 @@ func (n *fakeNode) handleMessage(replies []wire.Message, m *wire.Message) []wire
 	case m.Reject != nil:
 		if n.rejectReason == "" {
 			n.rejectReason = m.Reject.Reason
-			close(n.jobRejected)
+			close(n.jobRejectedCh)
 		}
 	}
 	return replies
@@ -245,9 +245,9 @@ func (n *fakeNode) markConnected() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	select {
-	case <-n.sessionReady:
+	case <-n.sessionReadyCh:
 	default:
-		close(n.sessionReady)
+		close(n.sessionReadyCh)
 	}
 }
 
@@ -266,11 +266,11 @@ func (n *fakeNode) handleDisconnect(ws *websocket.Conn) {
 	}
 }
 
-// markDisconnected replaces sessionReady with an open channel.
+// markDisconnected replaces sessionReadyCh with an open channel.
 func (n *fakeNode) markDisconnected() {
 	select {
-	case <-n.sessionReady:
-		n.sessionReady = make(chan struct{})
+	case <-n.sessionReadyCh:
+		n.sessionReadyCh = make(chan struct{})
 	default:
 	}
 }
@@ -311,7 +311,7 @@ func (n *fakeNode) allowConnections() <-chan struct{} {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.partitioned = false
-	return n.sessionReady
+	return n.sessionReadyCh
 }
 
 func (n *fakeNode) getRejectReason() string {

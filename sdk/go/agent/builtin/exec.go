@@ -119,7 +119,7 @@ type execResult struct {
 	Stdout   string `json:"stdout"`
 	Stderr   string `json:"stderr"`
 	// Files are what the payload's outputs have named.
-	Files map[string]fileContent `json:"files,omitempty"`
+	Files map[string]textOrBase64 `json:"files,omitempty"`
 }
 
 // execHandler runs programs for exec.

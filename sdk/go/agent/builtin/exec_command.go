@@ -32,8 +32,8 @@ type execPayload struct {
 	Raw bool `json:"raw"`
 	// Files are put into a folder of its own before, and Outputs taken out of it after. Without
 	// any it has no such folder.
-	Files   map[string]fileContent `json:"files"`
-	Outputs []string               `json:"outputs"`
+	Files   map[string]textOrBase64 `json:"files"`
+	Outputs []string                `json:"outputs"`
 }
 
 // stringOrNumber is a text, which may be written as a number: [sleep, 5] in YAML has one.

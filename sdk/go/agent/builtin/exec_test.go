@@ -30,7 +30,7 @@ func TestMain(m *testing.M) {
 		runHelperProcess(os.Args[2], os.Args[3:])
 		os.Exit(0)
 	}
-	os.Exit(testenv.RunParallel(m, 6))
+	os.Exit(testenv.RunMainWithParallelism(m, 6))
 }
 
 func runHelperProcess(part string, args []string) {
@@ -261,9 +261,9 @@ func TestExec(t *testing.T) {
 	}
 }
 
-// collectPIDs collects the process ids that the players tell, and calls then when there
+// newPIDCollector collects the process ids that the players tell, and calls then when there
 // are so many.
-func collectPIDs(count int, then func()) (*[]int, func(wire.Message)) {
+func newPIDCollector(count int, then func()) (*[]int, func(wire.Message)) {
 	var ids []int
 	return &ids, func(m wire.Message) {
 		if m.Log == nil {
@@ -318,7 +318,7 @@ func TestExecKillsProcessGroup(t *testing.T) {
 	t.Run("on cancel, with children that ignore SIGTERM", func(t *testing.T) {
 		n := startDefaultAgent(t)
 		id := n.dispatchJob("exec", helperProcessPayload("parent", "2"))
-		ids, seen := collectPIDs(3, func() { n.sendCancel(id) })
+		ids, seen := newPIDCollector(3, func() { n.sendCancel(id) })
 		o := n.waitForOutcome(seen)
 		if o.Outcome != "cancelled" {
 			t.Errorf("got %s, %+v", o.Outcome, o.Error)
@@ -328,7 +328,7 @@ func TestExecKillsProcessGroup(t *testing.T) {
 	t.Run("on the payload's timeout", func(t *testing.T) {
 		n := startDefaultAgent(t)
 		n.dispatchJob("exec", strings.Replace(helperProcessPayload("parent", "1"), "{", `{"timeout":"500ms",`, 1))
-		ids, seen := collectPIDs(2, func() {})
+		ids, seen := newPIDCollector(2, func() {})
 		o := n.waitForOutcome(seen)
 		if o.Outcome != "failed" || o.Error.Kind != "timeout" {
 			t.Errorf("got %s, %+v", o.Outcome, o.Error)
@@ -338,7 +338,7 @@ func TestExecKillsProcessGroup(t *testing.T) {
 	t.Run("on the job's timeout", func(t *testing.T) {
 		n := startDefaultAgent(t)
 		n.dispatchJob("exec", helperProcessPayload("parent", "1"), func(d *wire.Dispatch) { d.TimeoutMillis = 500 })
-		ids, seen := collectPIDs(2, func() {})
+		ids, seen := newPIDCollector(2, func() {})
 		o := n.waitForOutcome(seen)
 		if o.Outcome != "timed_out" || o.Error.Kind != "timeout" {
 			t.Errorf("got %s, %+v", o.Outcome, o.Error)
@@ -348,7 +348,7 @@ func TestExecKillsProcessGroup(t *testing.T) {
 	t.Run("after its own good end, when it leaves a child that holds the output", func(t *testing.T) {
 		n := startDefaultAgent(t)
 		n.dispatchJob("exec", helperProcessPayload("leave"))
-		ids, seen := collectPIDs(1, func() {})
+		ids, seen := newPIDCollector(1, func() {})
 		o := n.waitForOutcome(seen)
 		if out := execResultOf(t, o); !strings.Contains(out.Stdout, "done\n") {
 			t.Errorf("got %+v", out)
@@ -361,7 +361,7 @@ func TestExecKillsProcessGroup(t *testing.T) {
 	t.Run("a program that obeys SIGTERM may finish", func(t *testing.T) {
 		n := startDefaultAgent(t)
 		id := n.dispatchJob("exec", helperProcessPayload("polite"))
-		ids, seen := collectPIDs(1, func() { n.sendCancel(id) })
+		ids, seen := newPIDCollector(1, func() { n.sendCancel(id) })
 		o := n.waitForOutcome(seen)
 		if o.Outcome != "cancelled" || o.logLines[len(o.logLines)-1].Text != "bye" {
 			t.Errorf("got %s, %+v", o.Outcome, o.logLines)

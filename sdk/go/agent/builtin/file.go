@@ -77,9 +77,9 @@ func cleanRelativePath(name string) (string, error) {
 	return name, nil
 }
 
-// fileHandlerError is the failure for an error of the file system. What is not there, or not allowed, will not
+// handlerErrorFromFSError is the failure for an error of the file system. What is not there, or not allowed, will not
 // be another time.
-func fileHandlerError(name string, err error) error {
+func handlerErrorFromFSError(name string, err error) error {
 	if _, ok := errors.AsType[*agent.Error](err); ok {
 		return err
 	}
@@ -166,7 +166,7 @@ func (f *fileHandler) handleInfo(ctx context.Context, j *agent.Job[job.JSON]) (*
 	}
 	i, err := f.stat(ctx, name, p.Sum)
 	if err != nil {
-		return nil, fileHandlerError(name, err)
+		return nil, handlerErrorFromFSError(name, err)
 	}
 	return i, nil
 }
@@ -232,7 +232,7 @@ func (f *fileHandler) handleList(ctx context.Context, j *agent.Job[job.JSON]) (*
 		return skip
 	})
 	if err != nil {
-		return nil, fileHandlerError(top, err)
+		return nil, handlerErrorFromFSError(top, err)
 	}
 	return l, nil
 }
@@ -270,12 +270,12 @@ func (f *fileHandler) handleGet(ctx context.Context, j *agent.Job[job.JSON]) ([]
 	}
 	file, err := f.openRegular(name)
 	if err != nil {
-		return nil, fileHandlerError(name, err)
+		return nil, handlerErrorFromFSError(name, err)
 	}
 	defer file.Close()
 	info, err := file.Stat()
 	if err != nil {
-		return nil, fileHandlerError(name, err)
+		return nil, handlerErrorFromFSError(name, err)
 	}
 	left := max(info.Size()-p.Offset, 0)
 	if p.Size > 0 {
@@ -301,7 +301,7 @@ func (f *fileHandler) handleGet(ctx context.Context, j *agent.Job[job.JSON]) ([]
 		case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
 			return nil, nil
 		case err != nil:
-			return nil, fileHandlerError(name, err)
+			return nil, handlerErrorFromFSError(name, err)
 		case ctx.Err() != nil:
 			return nil, context.Cause(ctx)
 		}
@@ -329,7 +329,7 @@ func (f *fileHandler) handleDelete(_ context.Context, j *agent.Job[job.JSON]) (a
 		err = nil // an attempt before this one may have done it
 	}
 	if err != nil {
-		return nil, fileHandlerError(name, err)
+		return nil, handlerErrorFromFSError(name, err)
 	}
 	return map[string]string{"deleted": name}, nil
 }

@@ -17,8 +17,8 @@ import (
 
 // filePutPayload is the payload of file.put: a whole file, or a part of one.
 type filePutPayload struct {
-	Path string      `json:"path"`
-	Data fileContent `json:"data"`
+	Path string       `json:"path"`
+	Data textOrBase64 `json:"data"`
 	// Folder makes an empty folder instead.
 	Folder bool `json:"folder"`
 	// Mode is for a new file, as in "755".
@@ -66,21 +66,21 @@ func (f *fileHandler) handlePut(ctx context.Context, j *agent.Job[job.JSON]) (*F
 	if err := decodePayload(j, &p, `{"path":"hello.txt","data":"hello"}`); err != nil {
 		return nil, err
 	}
-	mode, err := p.validate()
+	mode, err := p.normalizeAndParseMode()
 	if err != nil {
 		return nil, err
 	}
 	f.putMu.Lock()
 	defer f.putMu.Unlock()
-	r, err := f.writePart(ctx, &p, mode)
+	r, err := f.writePartAndMaybeCommit(ctx, &p, mode)
 	if err != nil {
-		return nil, fileHandlerError(p.Path, err)
+		return nil, handlerErrorFromFSError(p.Path, err)
 	}
 	return r, nil
 }
 
-// validate completes the payload. A file without size and checksum is whole.
-func (p *filePutPayload) validate() (fs.FileMode, error) {
+// normalizeAndParseMode completes the payload. A file without size and checksum is whole.
+func (p *filePutPayload) normalizeAndParseMode() (fs.FileMode, error) {
 	name, err := cleanRelativePath(p.Path)
 	if err != nil {
 		return 0, err
@@ -121,8 +121,8 @@ func (p *filePutPayload) validate() (fs.FileMode, error) {
 	return mode & fs.ModePerm, nil
 }
 
-// writePart writes a part, and gives the file its name when nothing is missing.
-func (f *fileHandler) writePart(ctx context.Context, p *filePutPayload, mode fs.FileMode) (*FilePutResult, error) {
+// writePartAndMaybeCommit writes a part, and gives the file its name when nothing is missing.
+func (f *fileHandler) writePartAndMaybeCommit(ctx context.Context, p *filePutPayload, mode fs.FileMode) (*FilePutResult, error) {
 	if p.Folder {
 		return &FilePutResult{Path: p.Path, Done: true}, f.mkdirAll(p.Path)
 	}

@@ -14,8 +14,8 @@ import (
 	"github.com/orrery-io/orrery/sdk/go/agent"
 )
 
-// setupFileHandlers runs an agent with a folder in which links lead outside, and returns what is beside it.
-func setupFileHandlers(t *testing.T) (n *fakeNode, jail, outside string) {
+// startFileAgentWithSymlinks runs an agent with a folder in which links lead outside, and returns what is beside it.
+func startFileAgentWithSymlinks(t *testing.T) (n *fakeNode, jail, outside string) {
 	t.Helper()
 	top := t.TempDir()
 	jail, outside = filepath.Join(top, "jail"), filepath.Join(top, "outside")
@@ -42,7 +42,7 @@ func setupFileHandlers(t *testing.T) (n *fakeNode, jail, outside string) {
 
 func TestFilePathsCannotEscapeRoot(t *testing.T) {
 	t.Parallel()
-	n, jail, outside := setupFileHandlers(t)
+	n, jail, outside := startFileAgentWithSymlinks(t)
 	for _, name := range []string{"../outside/secret", "/etc/passwd", "abs/secret", "up/outside/secret", "file", "a/../../outside/secret", "..", "a\x00b", `..\outside`} {
 		for _, typ := range []string{"file.get", "file.put", "file.list", "file.delete", "file.info"} {
 			o := n.runJob(typ, fmt.Sprintf(`{"path":%q%s}`, strings.ReplaceAll(name, "\x00", "\\u0000"), map[bool]string{true: `,"data":"x"`}[typ == "file.put"]))
@@ -65,7 +65,7 @@ func TestFilePathsCannotEscapeRoot(t *testing.T) {
 
 func TestFileChunkedTransfer(t *testing.T) {
 	t.Parallel()
-	n, jail, _ := setupFileHandlers(t)
+	n, jail, _ := startFileAgentWithSymlinks(t)
 	data := strings.Repeat("0123456789", 10)
 	sum := sha256.Sum256([]byte(data))
 	part := func(offset int, text string) string {
@@ -102,7 +102,7 @@ func TestFileChunkedTransfer(t *testing.T) {
 
 func TestFileListPagination(t *testing.T) {
 	t.Parallel()
-	n, jail, _ := setupFileHandlers(t)
+	n, jail, _ := startFileAgentWithSymlinks(t)
 	want := 0
 	for _, dir := range []string{"a", "a-b", "a/c"} {
 		if err := os.Mkdir(filepath.Join(jail, dir), 0o755); err != nil {
@@ -155,9 +155,9 @@ func TestFilePutSyncsNewDirectories(t *testing.T) {
 		{filePutPayload{Path: "a/c/d", Folder: true}, "[a a/c]"},
 	} {
 		synced = nil
-		mode, err := tt.put.validate()
+		mode, err := tt.put.normalizeAndParseMode()
 		if err == nil {
-			_, err = f.writePart(t.Context(), &tt.put, mode)
+			_, err = f.writePartAndMaybeCommit(t.Context(), &tt.put, mode)
 		}
 		if slices.Sort(synced); err != nil || fmt.Sprint(synced) != tt.want {
 			t.Errorf("%s: synced %v, want %s; error %v", tt.put.Path, synced, tt.want, err)

@@ -75,7 +75,7 @@ type httpPayload struct {
 	Headers map[string]stringOrNumber `json:"headers"`
 	// JSON and Body are what is sent; at most one of them.
 	JSON json.RawMessage `json:"json"`
-	Body fileContent     `json:"body"`
+	Body textOrBase64    `json:"body"`
 	// Expect are the statuses that are a success; 200-299 when empty.
 	Expect    []stringOrNumber `json:"expect"`
 	Redirects *int             `json:"redirects"`
@@ -88,7 +88,7 @@ type httpResult struct {
 	Status  int               `json:"status"`
 	Headers map[string]string `json:"headers"`
 	JSON    json.RawMessage   `json:"json,omitempty"`
-	Body    *fileContent      `json:"body,omitempty"`
+	Body    *textOrBase64     `json:"body,omitempty"`
 }
 
 func (h *httpHandler) run(ctx context.Context, j *agent.Job[job.JSON]) (*httpResult, error) {
@@ -306,7 +306,7 @@ func newHTTPResult(resp *http.Response, body []byte) *httpResult {
 	case (kind == "application/json" || strings.HasSuffix(kind, "+json")) && json.Valid(body):
 		r.JSON = body
 	default:
-		r.Body = (*fileContent)(&body)
+		r.Body = (*textOrBase64)(&body)
 	}
 	return r
 }

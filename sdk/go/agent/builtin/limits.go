@@ -64,16 +64,16 @@ func (l Limits) boundedBy(ceiling Limits) (Limits, error) {
 	reject := func(name string, requested, allowed any) {
 		err = notAllowedError("limits.%s is %v, and this agent allows %v at most", name, requested, allowed)
 	}
-	applyCeiling(&l.Memory, ceiling.Memory, "memory", reject)
-	applyCeiling(&l.CPUs, ceiling.CPUs, "cpus", reject)
-	applyCeiling(&l.Processes, ceiling.Processes, "processes", reject)
-	applyCeiling(&l.CPUTime, ceiling.CPUTime, "cpu_time", reject)
-	applyCeiling(&l.OpenFiles, ceiling.OpenFiles, "open_files", reject)
-	applyCeiling(&l.FileSize, ceiling.FileSize, "file_size", reject)
+	defaultOrCheckCeiling(&l.Memory, ceiling.Memory, "memory", reject)
+	defaultOrCheckCeiling(&l.CPUs, ceiling.CPUs, "cpus", reject)
+	defaultOrCheckCeiling(&l.Processes, ceiling.Processes, "processes", reject)
+	defaultOrCheckCeiling(&l.CPUTime, ceiling.CPUTime, "cpu_time", reject)
+	defaultOrCheckCeiling(&l.OpenFiles, ceiling.OpenFiles, "open_files", reject)
+	defaultOrCheckCeiling(&l.FileSize, ceiling.FileSize, "file_size", reject)
 	return l, err
 }
 
-func applyCeiling[T Size | float64 | int64 | job.Duration](requested *T, ceiling T, name string, reject func(name string, requested, allowed any)) {
+func defaultOrCheckCeiling[T Size | float64 | int64 | job.Duration](requested *T, ceiling T, name string, reject func(name string, requested, allowed any)) {
 	switch {
 	case ceiling == 0:
 	case *requested == 0:

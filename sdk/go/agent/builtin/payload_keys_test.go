@@ -9,9 +9,9 @@ import (
 
 func TestDecodeRejectsAmbiguousKeys(t *testing.T) {
 	var v struct {
-		Argv   []string               `json:"argv"`
-		Limits *Limits                `json:"limits"`
-		Files  map[string]fileContent `json:"files"`
+		Argv   []string                `json:"argv"`
+		Limits *Limits                 `json:"limits"`
+		Files  map[string]textOrBase64 `json:"files"`
 	}
 	for payload, want := range map[string]string{
 		`{"argv":["false"],"ARGV":["echo"]}`: "only in case",

@@ -28,8 +28,8 @@ var unitSuffixes = []string{".service", ".socket", ".timer", ".target", ".path",
 // serviceHandler are the units of systemd that jobs may start and stop.
 type serviceHandler struct{ allowedUnits []string }
 
-// serviceActions are what can be done to a unit.
-var serviceActions = map[string]func(c *dbus.Conn, ctx context.Context, unit, mode string, done chan<- string) (int, error){
+// dbusMethodsByAction are what can be done to a unit.
+var dbusMethodsByAction = map[string]func(c *dbus.Conn, ctx context.Context, unit, mode string, done chan<- string) (int, error){
 	"start":   (*dbus.Conn).StartUnitContext,
 	"stop":    (*dbus.Conn).StopUnitContext,
 	"restart": (*dbus.Conn).RestartUnitContext,
@@ -49,7 +49,7 @@ func RegisterService(a *agent.Agent, cfg ServiceConfig) error {
 	agent.Handle(a, "service.status", func(ctx context.Context, j *agent.Job[job.JSON]) (*ServiceStatus, error) {
 		return s.run(ctx, j, "")
 	})
-	for action := range serviceActions {
+	for action := range dbusMethodsByAction {
 		agent.Handle(a, "service."+action, func(ctx context.Context, j *agent.Job[job.JSON]) (*ServiceStatus, error) {
 			return s.run(ctx, j, action)
 		})
@@ -107,7 +107,7 @@ func (s *serviceHandler) run(ctx context.Context, j *agent.Job[job.JSON], action
 			return nil, err
 		}
 	}
-	st, err := unitStatus(ctx, conn, unit)
+	st, err := readUnitStatus(ctx, conn, unit)
 	if err != nil {
 		return nil, systemdError(unit, err)
 	}
@@ -120,7 +120,7 @@ func (s *serviceHandler) run(ctx context.Context, j *agent.Job[job.JSON], action
 // runUnitAction starts a job of systemd, and waits for its end.
 func runUnitAction(ctx context.Context, conn *dbus.Conn, unit, action string) (string, error) {
 	done := make(chan string, 1)
-	if _, err := serviceActions[action](conn, ctx, unit, "replace", done); err != nil {
+	if _, err := dbusMethodsByAction[action](conn, ctx, unit, "replace", done); err != nil {
 		return "", systemdError(unit, err)
 	}
 	select {
@@ -150,7 +150,7 @@ func systemdError(unit string, err error) error {
 	return newHandlerError("service", "%s: %s", unit, e.Error())
 }
 
-func unitStatus(ctx context.Context, conn *dbus.Conn, unit string) (*ServiceStatus, error) {
+func readUnitStatus(ctx context.Context, conn *dbus.Conn, unit string) (*ServiceStatus, error) {
 	p, err := conn.GetUnitPropertiesContext(ctx, unit)
 	if err != nil {
 		return nil, err

@@ -15,11 +15,11 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 )
 
-// fileContent is that of a file or a body: a text, or {"base64":"…"} when it is none.
-type fileContent []byte
+// textOrBase64 is that of a file or a body: a text, or {"base64":"…"} when it is none.
+type textOrBase64 []byte
 
 // MarshalJSON implements json.Marshaler.
-func (c fileContent) MarshalJSON() ([]byte, error) {
+func (c textOrBase64) MarshalJSON() ([]byte, error) {
 	if utf8.Valid(c) {
 		return json.Marshal(string(c))
 	}
@@ -27,9 +27,9 @@ func (c fileContent) MarshalJSON() ([]byte, error) {
 }
 
 // UnmarshalJSON implements json.Unmarshaler.
-func (c *fileContent) UnmarshalJSON(b []byte) error {
+func (c *textOrBase64) UnmarshalJSON(b []byte) error {
 	if len(b) > 0 && b[0] == '"' {
-		return json.Unmarshal(b, (*jsonStringBytes)(c))
+		return json.Unmarshal(b, (*bytesAsJSONString)(c))
 	}
 	var raw struct {
 		Base64 *[]byte `json:"base64"`
@@ -41,14 +41,14 @@ func (c *fileContent) UnmarshalJSON(b []byte) error {
 	return nil
 }
 
-// jsonStringBytes are the bytes of a text.
-type jsonStringBytes []byte
+// bytesAsJSONString are the bytes of a text.
+type bytesAsJSONString []byte
 
 // UnmarshalJSON implements json.Unmarshaler.
-func (j *jsonStringBytes) UnmarshalJSON(b []byte) error {
+func (j *bytesAsJSONString) UnmarshalJSON(b []byte) error {
 	var s string
 	err := json.Unmarshal(b, &s)
-	*j = jsonStringBytes(s)
+	*j = bytesAsJSONString(s)
 	return err
 }
 
@@ -60,7 +60,7 @@ type workdir struct {
 }
 
 // newWorkdir makes one with these files. They belong to who the program runs as.
-func newWorkdir(files map[string]fileContent, owner *processUser) (w *workdir, err error) {
+func newWorkdir(files map[string]textOrBase64, owner *processUser) (w *workdir, err error) {
 	dir, err := os.MkdirTemp("", "orrery-exec-")
 	if err != nil {
 		return nil, err
@@ -120,8 +120,8 @@ func escapesDir(name string) bool {
 
 // collectOutputs reads the files that fit the patterns. What the program has made is not trusted: no link
 // leads out of the folder, and only what belongs to its user is read.
-func (w *workdir) collectOutputs(patterns []string) (map[string]fileContent, error) {
-	files := make(map[string]fileContent)
+func (w *workdir) collectOutputs(patterns []string) (map[string]textOrBase64, error) {
+	files := make(map[string]textOrBase64)
 	left := int64(job.MaxPayloadBytes)
 	for _, pattern := range patterns {
 		names, err := fs.Glob(w.root.FS(), pattern)

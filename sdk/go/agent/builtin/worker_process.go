@@ -30,7 +30,7 @@ type workerProcess struct {
 	stdin     *os.File
 	// stderrCapture keeps the last lines. Read it only after exited is closed.
 	stderrCapture *outputCapture
-	stopSignal    chan struct{}
+	stopCh        chan struct{}
 	// exited is closed when the process and its children have exited and exitStatus is set.
 	exited     chan struct{}
 	exitStatus supervise.Exit
@@ -50,7 +50,7 @@ func (w *Worker) startProcess(ctx context.Context) (*workerProcess, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := &workerProcess{worker: w, startedAt: time.Now(), stopSignal: make(chan struct{}), exited: make(chan struct{}), jobChanged: make(chan struct{}), jobMessages: make(chan workerMessage)}
+	p := &workerProcess{worker: w, startedAt: time.Now(), stopCh: make(chan struct{}), exited: make(chan struct{}), jobChanged: make(chan struct{}), jobMessages: make(chan workerMessage)}
 	p.stderrCapture = newOutputCapture(16<<10, &workerStderr{p})
 	pipes := &stdioPipes{outputDrained: make(chan struct{})}
 	stdout, err1 := pipes.newOutputPipe()
@@ -72,7 +72,7 @@ func (w *Worker) startProcess(ctx context.Context) (*workerProcess, error) {
 	failed := make(chan error, 1)
 	go func() {
 		exit, err := w.supervisorPool.Run(cmd, supervise.Lifetime{
-			Deadline: p.leaseDeadline, Stop: p.stopSignal, StopGrace: func() time.Duration { return sigtermGracePeriod },
+			Deadline: p.leaseDeadline, Stop: p.stopCh, StopGrace: func() time.Duration { return sigtermGracePeriod },
 			OnStarted: pipes.closeChildEnds, OutputDrained: pipes.outputDrained, OutputDrainTimeout: time.Second,
 		})
 		pipes.drainAndClose(time.Second)
@@ -125,7 +125,7 @@ func (p *workerProcess) terminate() {
 	defer p.mu.Unlock()
 	if !p.stopRequested {
 		p.stopRequested = true
-		close(p.stopSignal)
+		close(p.stopCh)
 	}
 }
 

@@ -54,8 +54,8 @@ func (a *Attempt) Finish(result *wire.Result, lines []wire.LogLine) {
 	})
 }
 
-// fillSlots begins attempts while there are slots, that of the oldest tick first.
-func (r *Runner) fillSlots(ctx context.Context) error {
+// startRunnableAttempts begins attempts while there are slots, that of the oldest tick first.
+func (r *Runner) startRunnableAttempts(ctx context.Context) error {
 	for len(r.cancelByRunningTick) < r.cfg.MaxConcurrentAttempts {
 		var oldest *tickEntry
 		for _, s := range r.schedules {
@@ -106,7 +106,7 @@ func (r *Runner) startAttempt(ctx context.Context, e *tickEntry) error {
 	}
 	ctx, r.cancelByRunningTick[e] = context.WithCancelCause(ctx)
 	go r.cfg.ExecuteAttempt(ctx, &Attempt{
-		ScheduleName: e.schedule.Row.Name, PlannedAt: e.plannedAt, Spec: e.Spec, Number: number, SnoozeCount: e.Snoozed, LastCheckpoint: e.Checkpoint,
+		ScheduleName: e.schedule.Row.Name, PlannedAt: e.plannedAt, Spec: e.Spec, Number: number, SnoozeCount: e.SnoozeCount, LastCheckpoint: e.Checkpoint,
 		runner: r, tickEntry: e,
 	})
 	return nil
@@ -138,23 +138,23 @@ func (e *tickEntry) countOutcomeAndPlanRetry(result *wire.Result) (job.Duration,
 	case outcome == job.OutcomeCompleted.String():
 		return 0, false
 	case outcome == job.OutcomeLost.String():
-		e.Lost++
-		return 0, e.Spec.MaxAttempts > 1 && int64(e.Lost) <= bounds.MaxLostAttempts
-	case outcome == job.OutcomeSnoozed.String() && int64(e.Snoozed) < bounds.MaxSnoozes:
-		e.Snoozed++
+		e.LostAttemptCount++
+		return 0, e.Spec.MaxAttempts > 1 && int64(e.LostAttemptCount) <= bounds.MaxLostAttempts
+	case outcome == job.OutcomeSnoozed.String() && int64(e.SnoozeCount) < bounds.MaxSnoozes:
+		e.SnoozeCount++
 		return max(job.Duration(result.SnoozeMillis), job.Second), true
 	}
-	e.Failures++
+	e.FailureCount++
 	f := result.Error
 	switch {
-	case e.Failures >= e.Spec.MaxAttempts, f != nil && f.Permanent:
+	case e.FailureCount >= e.Spec.MaxAttempts, f != nil && f.Permanent:
 		return 0, false
 	case f != nil && f.RetryAfterMillis > 0:
 		return job.Duration(f.RetryAfterMillis), true
 	case e.Spec.Retry.NoJitter:
-		return e.Spec.Retry.Delay(e.Failures), true
+		return e.Spec.Retry.Delay(e.FailureCount), true
 	}
-	return job.Duration(float64(e.Spec.Retry.Delay(e.Failures)) * (0.75 + 0.5*rand.Float64())), true //nolint:gosec // not a secret
+	return job.Duration(float64(e.Spec.Retry.Delay(e.FailureCount)) * (0.75 + 0.5*rand.Float64())), true //nolint:gosec // not a secret
 }
 
 // supersede has a job make way for a newer tick: it is stopped, and gets no further attempt.

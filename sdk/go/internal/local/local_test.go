@@ -55,7 +55,7 @@ func (f *runnerFixture) startRunner() {
 	go r.Run(ctx)
 }
 
-func (f *runnerFixture) execute(ctx context.Context, a *Attempt) {
+func (f *runnerFixture) fakeExecuteAttempt(ctx context.Context, a *Attempt) {
 	f.mu.Lock()
 	f.executedTickLabels = append(f.executedTickLabels, fmt.Sprint(f.minutesSinceStart(int64(a.PlannedAt)))+string(a.LastCheckpoint))
 	f.mu.Unlock()
@@ -92,7 +92,7 @@ func (f *runnerFixture) sendSchedules() {
 	f.scheduleRow.Rev++
 	text, err := json.Marshal(&f.scheduleRow)
 	f.must(err)
-	f.deliverToRunner(wire.Message{Schedules: &wire.Schedules{LeaderUnixMillis: int64(now()), LocalSchedules: []wire.LocalSchedule{{Schedule: text, RecordedThroughMillis: int64(f.startedAt)}}}})
+	f.deliverToRunner(wire.Message{Schedules: &wire.Schedules{LeaderUnixMillis: int64(now()), LocalSchedules: []wire.LocalSchedule{{ScheduleJSON: text, RecordedThroughMillis: int64(f.startedAt)}}}})
 }
 
 // advancePastMinute moves the bubble's clock to half past a minute.
@@ -101,8 +101,8 @@ func (f *runnerFixture) advancePastMinute(minute time.Duration) {
 	synctest.Wait()
 }
 
-// expectReports connects, acknowledges all there is, and compares it.
-func (f *runnerFixture) expectReports(want string) {
+// ackAndExpectReports connects, acknowledges all there is, and compares it.
+func (f *runnerFixture) ackAndExpectReports(want string) {
 	f.t.Helper()
 	var got []string
 	f.deliverToRunner(wire.Message{Welcome: new(wire.Welcome)})
@@ -174,7 +174,7 @@ func TestRunner(t *testing.T) {
 			name: "what was acknowledged does not fire again",
 			play: func(b *runnerFixture) {
 				b.advancePastMinute(1)
-				b.expectReports("1 completed")
+				b.ackAndExpectReports("1 completed")
 				b.killRunner()
 				b.startRunner()
 				b.advancePastMinute(2)
@@ -304,7 +304,7 @@ func TestRunner(t *testing.T) {
 				b.scheduleRow.Expressions, b.scheduleRow.Template.Type = []string{"* * * * *"}, "t"
 				model.NormalizeScheduleSpec(&b.scheduleRow.ScheduleSpec)
 				b.cfg = Config{
-					Dir: t.TempDir(), MaxTickBytes: 1 << 20, MaxConcurrentAttempts: 4, ExecuteAttempt: b.execute, SendToNode: b.captureReport,
+					Dir: t.TempDir(), MaxTickBytes: 1 << 20, MaxConcurrentAttempts: 4, ExecuteAttempt: b.fakeExecuteAttempt, SendToNode: b.captureReport,
 					SupersededCause: errors.New("superseded"), Log: slog.New(slog.DiscardHandler),
 				}
 				if tt.setup != nil {
@@ -313,7 +313,7 @@ func TestRunner(t *testing.T) {
 				b.startRunner()
 				b.sendSchedules()
 				tt.play(b)
-				b.expectReports(tt.reported)
+				b.ackAndExpectReports(tt.reported)
 				b.killRunner()
 				if got := strings.Join(b.executedTickLabels, " "); got != tt.executed {
 					t.Errorf("executed %q, want %q", got, tt.executed)

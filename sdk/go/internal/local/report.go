@@ -22,20 +22,20 @@ type tickReport struct {
 	schedule       *schedule
 	sentAt         time.Time
 	resendBackoff  time.Duration
-	// roundRobinIndex is the place of the schedule that reported last.
-	roundRobinIndex int
+	// lastReportedScheduleIndex is the place of the schedule that reported last.
+	lastReportedScheduleIndex int
 }
 
 // sendRequestsAndReports asks for the schedules and reports ticks, when it is time to.
 func (r *Runner) sendRequestsAndReports() {
 	if time.Since(r.schedulesRequestedAt) >= scheduleRefreshInterval {
 		r.schedulesRequestedAt = time.Now()
-		r.cfg.SendToNode(wire.Message{Schedules: &wire.Schedules{ListVersion: r.schedulesVersion}})
+		r.cfg.SendToNode(wire.Message{Schedules: &wire.Schedules{ListVersion: r.scheduleListVersion}})
 	}
 	p := &r.currentReport
 	for i := 0; i < len(r.schedules) && p.unackedMessage == nil; i++ {
-		p.roundRobinIndex = (p.roundRobinIndex + 1) % len(r.schedules)
-		p.schedule, p.resendBackoff = r.schedules[p.roundRobinIndex], 0
+		p.lastReportedScheduleIndex = (p.lastReportedScheduleIndex + 1) % len(r.schedules)
+		p.schedule, p.resendBackoff = r.schedules[p.lastReportedScheduleIndex], 0
 		p.unackedMessage = r.nextReport(p.schedule)
 	}
 	if p.unackedMessage != nil && time.Since(p.sentAt) >= p.resendBackoff {

@@ -54,8 +54,8 @@ type Runner struct {
 	loopWake          chan struct{}
 
 	schedules []*schedule
-	// schedulesVersion is that of the list that they are from; "" before this process has got one.
-	schedulesVersion     string
+	// scheduleListVersion is that of the list that they are from; "" before this process has got one.
+	scheduleListVersion  string
 	schedulesRequestedAt time.Time
 	openedAt             time.Time
 	tickBytesOnDisk      int64
@@ -115,12 +115,12 @@ func (r *Runner) processDueTicks(ctx context.Context) error {
 	for _, s := range r.schedules {
 		errs = append(errs, r.enqueueDueTicks(s, now()))
 	}
-	return errors.Join(append(errs, r.fillSlots(ctx))...)
+	return errors.Join(append(errs, r.startRunnableAttempts(ctx))...)
 }
 
 // initialSyncRemaining returns how much longer this process waits for its schedules.
 func (r *Runner) initialSyncRemaining() time.Duration {
-	if r.schedulesVersion != "" {
+	if r.scheduleListVersion != "" {
 		return 0
 	}
 	return initialSyncTimeout - time.Since(r.openedAt)

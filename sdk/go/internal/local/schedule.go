@@ -57,7 +57,7 @@ func (s *schedule) nextFireTime() job.Time {
 // dueTicks returns the ticks that can be decided now.
 func (s *schedule) dueTicks(now job.Time) []job.Tick {
 	const reason = "it was planned before the agent had the schedule in its present folder"
-	if before := due.SkippedRange(s.cronRule, s.decidedThrough(), s.ReceivedAt, job.TickUnknown, reason); before != nil {
+	if before := due.SummarizeSkippedTicks(s.cronRule, s.decidedThrough(), s.ReceivedAt, job.TickUnknown, reason); before != nil {
 		return before
 	}
 	if until := s.Row.PausedUntil; s.Row.Paused && until != 0 && until <= now {
@@ -134,10 +134,10 @@ func (s *schedule) appendTick(e *tickEntry, through job.Time) {
 
 // replaceSchedules makes the schedules those of a list. After an error the list is asked for again.
 func (r *Runner) replaceSchedules(m *wire.Schedules) error {
-	r.schedulesVersion = ""
+	r.scheduleListVersion = ""
 	rows := make([]job.Schedule, len(m.LocalSchedules))
 	for i, x := range m.LocalSchedules {
-		if err := json.Unmarshal(x.Schedule, &rows[i]); err != nil {
+		if err := json.Unmarshal(x.ScheduleJSON, &rows[i]); err != nil {
 			return fmt.Errorf("read a schedule: %w", err)
 		}
 		rows[i].TickCursor = job.Time(x.RecordedThroughMillis)
@@ -156,7 +156,7 @@ func (r *Runner) replaceSchedules(m *wire.Schedules) error {
 		}
 	}
 	if err == nil {
-		r.schedulesVersion = m.ListVersion
+		r.scheduleListVersion = m.ListVersion
 	}
 	return err
 }
@@ -183,7 +183,7 @@ func (r *Runner) upsertSchedule(row *job.Schedule, sent job.Time) error {
 	s.Cursor = max(s.Cursor, row.TickCursor) // the folder may be an old copy
 	changed := !model.SameTickTimes(&s.Row.ScheduleSpec, &row.ScheduleSpec)
 	if changed {
-		for _, t := range due.SkippedRange(s.cronRule, s.decidedThrough(), sent, job.TickChanged, "the schedule got other times before it fired") {
+		for _, t := range due.SummarizeSkippedTicks(s.cronRule, s.decidedThrough(), sent, job.TickChanged, "the schedule got other times before it fired") {
 			if err := r.enqueueTick(s, t); err != nil {
 				return err
 			}

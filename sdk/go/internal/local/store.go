@@ -28,12 +28,12 @@ const (
 type storedTick struct {
 	Tick wire.Tick `json:"tick"`
 	// Spec is the job that is to be executed; nil when it has ended, or the tick has none.
-	Spec       *job.Spec `json:"spec,omitempty"`
-	NotBefore  job.Time  `json:"not_before,omitzero"`
-	Failures   int       `json:"failures,omitempty"`
-	Lost       int       `json:"lost,omitempty"`
-	Snoozed    int       `json:"snoozed,omitempty"`
-	Checkpoint []byte    `json:"checkpoint,omitempty"`
+	Spec             *job.Spec `json:"spec,omitempty"`
+	NotBefore        job.Time  `json:"not_before,omitzero"`
+	FailureCount     int       `json:"failures,omitempty"`
+	LostAttemptCount int       `json:"lost,omitempty"`
+	SnoozeCount      int       `json:"snoozed,omitempty"`
+	Checkpoint       []byte    `json:"checkpoint,omitempty"`
 }
 
 // tickEntry is a tick in the queue of its schedule.
@@ -83,7 +83,7 @@ func (r *Runner) saveTick(e *tickEntry) error {
 	}
 	size, err := writeChecksummed(r.tickFile(e), e.storedTick)
 	if err == nil {
-		r.accountTickFile(e, size)
+		r.accountAndUnloadIfFinished(e, size)
 	}
 	return err
 }
@@ -96,8 +96,8 @@ func (r *Runner) saveTickOrWarn(e *tickEntry) {
 	}
 }
 
-// accountTickFile counts the file of a tick.
-func (r *Runner) accountTickFile(e *tickEntry, size int) {
+// accountAndUnloadIfFinished counts the file of a tick.
+func (r *Runner) accountAndUnloadIfFinished(e *tickEntry, size int) {
 	r.tickBytesOnDisk -= e.diskBytes
 	e.diskBytes = int64(size+diskBlockSize-1) / diskBlockSize * diskBlockSize
 	r.tickBytesOnDisk += e.diskBytes
@@ -130,7 +130,7 @@ func (r *Runner) removeSchedule(s *schedule) {
 
 // loadSchedules reads the folder.
 func (r *Runner) loadSchedules() error {
-	names, err := atomicfs.ListCompleteFiles(r.cfg.Dir, scheduleFileSuffix)
+	names, err := atomicfs.ListFilesAndRemovePartial(r.cfg.Dir, scheduleFileSuffix)
 	if err != nil {
 		return err
 	}
@@ -153,7 +153,7 @@ func (r *Runner) loadSchedules() error {
 
 // loadTicks reads the ticks of a schedule, and ends the attempts that ran when a process ended.
 func (r *Runner) loadTicks(s *schedule) error {
-	names, err := atomicfs.ListCompleteFiles(r.cfg.Dir, tickFileSuffix)
+	names, err := atomicfs.ListFilesAndRemovePartial(r.cfg.Dir, tickFileSuffix)
 	if err != nil {
 		return err
 	}
@@ -169,7 +169,7 @@ func (r *Runner) loadTicks(s *schedule) error {
 		}
 		e.storedTick = rec
 		s.appendTick(e, job.Time(max(planned, rec.Tick.LastPlannedMillis)))
-		r.accountTickFile(e, size)
+		r.accountAndUnloadIfFinished(e, size)
 		if !e.finished() && e.lastAttempt() != nil && e.lastAttempt().Outcome == "" {
 			r.finishAttempt(e, nil)
 		}
