@@ -13,18 +13,18 @@ var mutants = []mutant{
 	{
 		name: "request", removedSafeguard: "a repeated request ID is executed again",
 		detectingInvariants: "1 5 9", chaosFaults: "lose-answers,kill-leader", chaosRunDuration: "20s",
-		sourceEdits: []sourceEdit{{"fsm/internal/requestlog/log.go", `if x.covers(it.RequestPart) {`, `if false {`}},
+		sourceEdits: []sourceEdit{{"fsm/internal/requestlog/log.go", `if x.coversPart(it.RequestPart) {`, `if false {`}},
 	},
 	{
 		name: "digest", removedSafeguard: "a different request with the same ID gets the stored result",
 		detectingInvariants: "9", chaosFaults: "kill-leader", chaosRunDuration: "15s",
-		sourceEdits: []sourceEdit{{"fsm/internal/requestlog/log.go", `if x.digest != it.Request.Digest {`, `if false {`}},
+		sourceEdits: []sourceEdit{{"fsm/internal/requestlog/log.go", `if x.requestDigest != it.Request.Digest {`, `if false {`}},
 	},
 	{
 		name: "ack", removedSafeguard: "cancel and retry are acknowledged before they are committed",
 		detectingInvariants: "5", chaosFaults: "kill-leader,isolate-leader", chaosRunDuration: "25s",
 		sourceEdits: []sourceEdit{
-			{"cluster/proposer/proposer.go", "		e.future = p.cfg.Apply(data)\n", "		e.future = p.cfg.Apply(data)\n		p.acknowledgeEarly(e)\n"},
+			{"cluster/proposer/proposer.go", "		e.future = p.cfg.ApplyToRaft(data)\n", "		e.future = p.cfg.ApplyToRaft(data)\n		p.acknowledgeEarly(e)\n"},
 			// The results of cancel and retry are predictable; those of submissions are not.
 			{"cluster/proposer/proposer.go", "// encode returns a log entry", `func (p *Proposer) acknowledgeEarly(e *inflightEntry) {
 	results := make([]command.Result, len(e.items))
@@ -52,7 +52,7 @@ var mutants = []mutant{
 		detectingInvariants: "4", chaosFaults: "transfer", chaosRunDuration: "8s",
 		sourceEdits: []sourceEdit{
 			{"fsm/entries.go", "	\"fmt\"\n", "	\"fmt\"\n	\"time\"\n\n	\"github.com/orrery-io/orrery/api/job\"\n"},
-			{"fsm/entries.go", "	a := newEntryApplier(", "	decoded.Time = job.TimeOf(time.Now())\n	a := newEntryApplier("},
+			{"fsm/entries.go", "	a := newEntryApplier(", "	decoded.LeaderTime = job.TimeOf(time.Now())\n	a := newEntryApplier("},
 		},
 	},
 	{
@@ -69,14 +69,14 @@ var mutants = []mutant{
 		name: "cursor", removedSafeguard: "apply accepts a tick with a stale cursor or revision",
 		detectingInvariants: "8", chaosFaults: "kill-leader,transfer", chaosRunDuration: "30s",
 		sourceEdits: []sourceEdit{
-			{"fsm/apply_tick.go", "Tick, r *command.Result) error {\n\told, err := a.requireSchedule(c.Schedule, c.Rev)", "Tick, r *command.Result) error {\n\told, err := a.requireSchedule(c.Schedule, 0)"},
+			{"fsm/apply_tick.go", "Tick, r *command.Result) error {\n\told, err := a.requireSchedule(c.Schedule, c.ScheduleRev)", "Tick, r *command.Result) error {\n\told, err := a.requireSchedule(c.Schedule, 0)"},
 			{"fsm/apply_tick.go", `if c.Planned <= old.TickCursor {`, `if false {`},
 		},
 	},
 	{
 		name: "unique", removedSafeguard: "apply creates a job although its deduplication key is held",
 		detectingInvariants: "13", chaosFaults: "transfer", chaosRunDuration: "8s",
-		sourceEdits: []sourceEdit{{"fsm/apply_dedup_keys.go", "	return row.Job, nil\n", "	return 0, nil\n"}},
+		sourceEdits: []sourceEdit{{"fsm/apply_dedup_keys.go", "	return row.JobOrRunID, nil\n", "	return 0, nil\n"}},
 	},
 	{
 		name: "limit", removedSafeguard: "running jobs do not count against a concurrency limit",
@@ -86,7 +86,7 @@ var mutants = []mutant{
 	{
 		name: "pace", removedSafeguard: "a new leader ignores the stored state of rate limits",
 		detectingInvariants: "15", chaosFaults: "transfer", chaosRunDuration: "20s",
-		sourceEdits: []sourceEdit{{"scheduler/limiters.go", "li.store.NextRateStart(key) -", "0*li.store.NextRateStart(key) -"}},
+		sourceEdits: []sourceEdit{{"scheduler/limiters.go", "li.store.NextRateStartMicros(key) -", "0*li.store.NextRateStartMicros(key) -"}},
 	},
 	{
 		name: "callback", removedSafeguard: "a batch fires its callbacks again when it ends a second time",
@@ -101,12 +101,12 @@ var mutants = []mutant{
 	{
 		name: "step", removedSafeguard: "the third transition of a run submits its jobs twice",
 		detectingInvariants: "21", chaosFaults: "agent-kill", chaosRunDuration: "8s",
-		sourceEdits: []sourceEdit{{"scheduler/runs/transition.go", `for i := range change.Runs {`, `if r.TransitionCount == 2 { c.Jobs = append(c.Jobs, c.Jobs...) }; for i := range change.Runs {`}},
+		sourceEdits: []sourceEdit{{"scheduler/runs/transition.go", `for i := range change.RunsToStart {`, `if r.TransitionCount == 2 { c.JobsToSubmit = append(c.JobsToSubmit, c.JobsToSubmit...) }; for i := range change.RunsToStart {`}},
 	},
 	{
 		name: "turn", removedSafeguard: "apply accepts a stale transition of a run",
 		testPackage: "./scheduler/runs", testNamePrefix: "TestOnlyOneConcurrentTransitionCommits",
-		sourceEdits: []sourceEdit{{"fsm/apply_run.go", `if old.TransitionCount != c.ExpectedTransition {`, `if false {`}},
+		sourceEdits: []sourceEdit{{"fsm/apply_run.go", `if old.TransitionCount != c.ExpectedTransitionCount {`, `if false {`}},
 	},
 	{
 		name: "lines", removedSafeguard: "log lines are acknowledged before they are committed",
@@ -193,7 +193,7 @@ var mutants = []mutant{
 		name: "schedule-edit", removedSafeguard: "a queued tick ignores an edit of its schedule's target",
 		testPackage: "./server/simulation", testNamePrefix: "TestSimulation",
 		sourceEdits: []sourceEdit{
-			{"fsm/apply_schedule.go", "	if next.Queued != 0 {\n		next.QueuedRun = c.Run", "	if false {\n		next.QueuedRun = c.Run"},
+			{"fsm/apply_schedule.go", "	if next.Queued != 0 {\n		next.QueuedRun = c.QueuedRunSpec", "	if false {\n		next.QueuedRun = c.QueuedRunSpec"},
 			{"fsm/apply_tick.go", `if !matchesScheduleTarget(s, run) {`, `if false {`},
 		},
 	},
