@@ -93,7 +93,7 @@ func (z *AdvanceRun) MarshalMsg(b []byte) (o []byte, err error) {
 			for za0003 := range z.StepEndedMessages {
 				o, err = z.StepEndedMessages[za0003].MarshalMsg(o)
 				if err != nil {
-					err = msgp.WrapError(err, "EndedSteps", za0003)
+					err = msgp.WrapError(err, "StepEndedMessages", za0003)
 					return
 				}
 			}
@@ -248,7 +248,7 @@ func (z *AdvanceRun) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			var zb0005 uint32
 			zb0005, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "EndedSteps")
+				err = msgp.WrapError(err, "StepEndedMessages")
 				return
 			}
 			if cap(z.StepEndedMessages) >= int(zb0005) {
@@ -259,7 +259,7 @@ func (z *AdvanceRun) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			for za0003 := range z.StepEndedMessages {
 				bts, err = z.StepEndedMessages[za0003].UnmarshalMsg(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "EndedSteps", za0003)
+					err = msgp.WrapError(err, "StepEndedMessages", za0003)
 					return
 				}
 			}
@@ -1195,7 +1195,7 @@ func (z *StartRun) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				var zb0002 int64
 				zb0002, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "OriginRun")
+					err = msgp.WrapError(err, "TriggeringRunID")
 					return
 				}
 				z.TriggeringRunID = job.ID(zb0002)

@@ -1190,7 +1190,7 @@ func (z *TemplateKeys) MarshalMsg(b []byte) (o []byte, err error) {
 			for za0001 := range z.ConcurrencyLimits {
 				o, err = z.ConcurrencyLimits[za0001].MarshalMsg(o)
 				if err != nil {
-					err = msgp.WrapError(err, "Concurrency", za0001)
+					err = msgp.WrapError(err, "ConcurrencyLimits", za0001)
 					return
 				}
 			}
@@ -1205,7 +1205,7 @@ func (z *TemplateKeys) MarshalMsg(b []byte) (o []byte, err error) {
 			for za0002 := range z.RateLimits {
 				o, err = z.RateLimits[za0002].MarshalMsg(o)
 				if err != nil {
-					err = msgp.WrapError(err, "Rate", za0002)
+					err = msgp.WrapError(err, "RateLimits", za0002)
 					return
 				}
 			}
@@ -1250,7 +1250,7 @@ func (z *TemplateKeys) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			var zb0002 uint32
 			zb0002, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Concurrency")
+				err = msgp.WrapError(err, "ConcurrencyLimits")
 				return
 			}
 			if zb0002 > z895b4810limitArrays {
@@ -1265,7 +1265,7 @@ func (z *TemplateKeys) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			for za0001 := range z.ConcurrencyLimits {
 				bts, err = z.ConcurrencyLimits[za0001].UnmarshalMsg(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "Concurrency", za0001)
+					err = msgp.WrapError(err, "ConcurrencyLimits", za0001)
 					return
 				}
 			}
@@ -1273,7 +1273,7 @@ func (z *TemplateKeys) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			var zb0003 uint32
 			zb0003, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Rate")
+				err = msgp.WrapError(err, "RateLimits")
 				return
 			}
 			if zb0003 > z895b4810limitArrays {
@@ -1288,7 +1288,7 @@ func (z *TemplateKeys) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			for za0002 := range z.RateLimits {
 				bts, err = z.RateLimits[za0002].UnmarshalMsg(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "Rate", za0002)
+					err = msgp.WrapError(err, "RateLimits", za0002)
 					return
 				}
 			}

@@ -235,7 +235,7 @@ func (z *RunTransition) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			var zb0004 uint32
 			zb0004, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "ItemLists")
+				err = msgp.WrapError(err, "ForeachItemLists")
 				return
 			}
 			if cap(z.ForeachItemLists) >= int(zb0004) {
@@ -247,21 +247,21 @@ func (z *RunTransition) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				var zb0005 uint32
 				zb0005, bts, err = msgp.ReadMapHeaderBytes(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "ItemLists", za0003)
+					err = msgp.WrapError(err, "ForeachItemLists", za0003)
 					return
 				}
 				for zb0005 > 0 {
 					zb0005--
 					field, bts, err = msgp.ReadMapKeyZC(bts)
 					if err != nil {
-						err = msgp.WrapError(err, "ItemLists", za0003)
+						err = msgp.WrapError(err, "ForeachItemLists", za0003)
 						return
 					}
 					switch msgp.UnsafeString(field) {
 					case "s":
 						z.ForeachItemLists[za0003].StepID, bts, err = msgp.ReadStringBytes(bts)
 						if err != nil {
-							err = msgp.WrapError(err, "ItemLists", za0003, "StepID")
+							err = msgp.WrapError(err, "ForeachItemLists", za0003, "StepID")
 							return
 						}
 					case "i":
@@ -269,7 +269,7 @@ func (z *RunTransition) UnmarshalMsg(bts []byte) (o []byte, err error) {
 							var zb0006 []byte
 							zb0006, bts, err = msgp.ReadBytesBytes(bts, []byte(z.ForeachItemLists[za0003].Items))
 							if err != nil {
-								err = msgp.WrapError(err, "ItemLists", za0003, "Items")
+								err = msgp.WrapError(err, "ForeachItemLists", za0003, "Items")
 								return
 							}
 							z.ForeachItemLists[za0003].Items = job.JSON(zb0006)
@@ -277,7 +277,7 @@ func (z *RunTransition) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					default:
 						bts, err = msgp.Skip(bts)
 						if err != nil {
-							err = msgp.WrapError(err, "ItemLists", za0003)
+							err = msgp.WrapError(err, "ForeachItemLists", za0003)
 							return
 						}
 					}

@@ -55,7 +55,7 @@ func (z *Envelope) MarshalMsg(b []byte) (o []byte, err error) {
 			} else {
 				o, err = z.OpenSessionHello.MarshalMsg(o)
 				if err != nil {
-					err = msgp.WrapError(err, "OpenSession")
+					err = msgp.WrapError(err, "OpenSessionHello")
 					return
 				}
 			}
@@ -85,7 +85,7 @@ func (z *Envelope) MarshalMsg(b []byte) (o []byte, err error) {
 			} else {
 				o, err = z.CloseSessionError.MarshalMsg(o)
 				if err != nil {
-					err = msgp.WrapError(err, "CloseSession")
+					err = msgp.WrapError(err, "CloseSessionError")
 					return
 				}
 			}
@@ -155,7 +155,7 @@ func (z *Envelope) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 				bts, err = z.OpenSessionHello.UnmarshalMsg(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "OpenSession")
+					err = msgp.WrapError(err, "OpenSessionHello")
 					return
 				}
 			}
@@ -197,7 +197,7 @@ func (z *Envelope) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 				bts, err = z.CloseSessionError.UnmarshalMsg(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "CloseSession")
+					err = msgp.WrapError(err, "CloseSessionError")
 					return
 				}
 			}

@@ -43,7 +43,7 @@ func (z *LocalSchedule) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				var zb0002 []byte
 				zb0002, bts, err = msgp.ReadBytesBytes(bts, []byte(z.ScheduleJSON))
 				if err != nil {
-					err = msgp.WrapError(err, "Schedule")
+					err = msgp.WrapError(err, "ScheduleJSON")
 					return
 				}
 				z.ScheduleJSON = job.JSON(zb0002)
@@ -186,7 +186,7 @@ func (z *Schedules) UnmarshalMsg(bts []byte) (o []byte, err error) {
 							var zb0004 []byte
 							zb0004, bts, err = msgp.ReadBytesBytes(bts, []byte(z.LocalSchedules[za0001].ScheduleJSON))
 							if err != nil {
-								err = msgp.WrapError(err, "LocalSchedules", za0001, "Schedule")
+								err = msgp.WrapError(err, "LocalSchedules", za0001, "ScheduleJSON")
 								return
 							}
 							z.LocalSchedules[za0001].ScheduleJSON = job.JSON(zb0004)
