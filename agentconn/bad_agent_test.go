@@ -14,32 +14,32 @@ import (
 // connectWelcomed connects an agent that holds attempt 2 of job 1, as a leader that agrees.
 func (hf *hubFixture) connectWelcomed(t *testing.T, id string) *fakeAgent {
 	t.Helper()
-	p := hf.dial(t, wire.Msgpack)
+	a := hf.dial(t, wire.Msgpack)
 	h := newHello(id)
 	h.HeldAttempts, h.AcceptsPosts = []wire.HeldAttempt{{Job: 1, Fence: 2}}, true
-	p.send(t, wire.Message{Hello: h})
+	a.send(t, wire.Message{Hello: h})
 	up := hf.leader.waitSessionUp(t)
 	hf.hub.Deliver([]wire.Envelope{{Session: up.Session, Messages: []wire.Message{{Welcome: &wire.Welcome{LeaseMillis: 15000, HeartbeatIntervalMillis: 60000}}}}})
-	if got := p.mustReadFrame(t); len(got) != 1 || got[0].Welcome == nil {
+	if got := a.mustReadFrame(t); len(got) != 1 || got[0].Welcome == nil {
 		t.Fatalf("got %s, want a welcome", formatAsJSON(got))
 	}
-	return p
+	return a
 }
 
 // startCall calls an agent, and returns the ActiveCall and its number.
-func (hf *hubFixture) startCall(t *testing.T, p *fakeAgent, id job.Key) (*ActiveCall, uint64) {
+func (hf *hubFixture) startCall(t *testing.T, a *fakeAgent, id job.Key) (*ActiveCall, uint64) {
 	t.Helper()
-	x, err := hf.hub.Call(t.Context(), id, wire.Call{Type: "echo"})
+	c, err := hf.hub.Call(t.Context(), id, wire.Call{Type: "echo"})
 	if err != nil {
 		t.Fatal(err)
 	}
-	return x, p.mustReadFrame(t)[0].Call.CallID
+	return c, a.mustReadFrame(t)[0].Call.CallID
 }
 
 // waitUntilHubReadsAgentInput waits until the node has read all that an agent has sent.
-func (hf *hubFixture) waitUntilHubReadsAgentInput(t *testing.T, p *fakeAgent) {
+func (hf *hubFixture) waitUntilHubReadsAgentInput(t *testing.T, a *fakeAgent) {
 	t.Helper()
-	p.send(t, wire.Message{Ack: &wire.Ack{Job: 1, Fence: 2}})
+	a.send(t, wire.Message{Ack: &wire.Ack{Job: 1, Fence: 2}})
 	if env := hf.leader.nextEnvelope(t); len(env.Messages) != 1 || env.Messages[0].Ack == nil {
 		t.Fatalf("the leader was told %s", formatAsJSON(env))
 	}
@@ -47,25 +47,25 @@ func (hf *hubFixture) waitUntilHubReadsAgentInput(t *testing.T, p *fakeAgent) {
 
 // TestAgentCannotAnswerOtherAgentsCalls, which have the same number on another connection.
 func TestAgentCannotAnswerOtherAgentsCalls(t *testing.T) {
-	b := newHubFixture(t)
-	good, bad := b.connectWelcomed(t, "good"), b.connectWelcomed(t, "bad")
-	x, call := b.startCall(t, good, "good")
-	defer x.Close("")
+	f := newHubFixture(t)
+	good, bad := f.connectWelcomed(t, "good"), f.connectWelcomed(t, "bad")
+	c, call := f.startCall(t, good, "good")
+	defer c.Close("")
 	bad.send(t, wire.Message{Chunk: &wire.Chunk{CallID: call, Bytes: []byte("forged")}}, wire.Message{Credit: &wire.Credit{CallID: call, Bytes: 1 << 60}},
 		wire.Message{Reply: &wire.Reply{CallID: call, Outcome: "completed", Result: job.JSON(`"forged"`)}})
-	b.waitUntilHubReadsAgentInput(t, bad)
-	own, callID := b.startCall(t, bad, "bad")
+	f.waitUntilHubReadsAgentInput(t, bad)
+	own, callID := f.startCall(t, bad, "bad")
 	defer own.Close("")
 	bad.send(t, wire.Message{Reply: &wire.Reply{CallID: callID, Outcome: "completed"}})
 	if m, err := own.Next(t.Context()); err != nil || m.Reply == nil {
 		t.Fatalf("%s, %v", formatAsJSON(m), err)
 	}
 	good.send(t, wire.Message{Reply: &wire.Reply{CallID: call, Outcome: "completed", Result: job.JSON(`"true"`)}})
-	if m, err := x.Next(t.Context()); err != nil || m.Reply == nil || string(m.Reply.Result) != `"true"` {
+	if m, err := c.Next(t.Context()); err != nil || m.Reply == nil || string(m.Reply.Result) != `"true"` {
 		t.Errorf("the caller got %s, %v", formatAsJSON(m), err)
 	}
 	var counted dto.Metric
-	if err := b.hub.metrics.unknownCallMessages.Write(&counted); err != nil || counted.Counter.GetValue() != 3 {
+	if err := f.hub.metrics.unknownCallMessages.Write(&counted); err != nil || counted.Counter.GetValue() != 3 {
 		t.Errorf("%v messages were counted, want 3", counted.Counter.GetValue())
 	}
 }
@@ -78,11 +78,11 @@ func TestAgentExceedingCreditIsDisconnected(t *testing.T) {
 		"of a job":  func(uint64) *wire.Chunk { return &wire.Chunk{Job: 1, Fence: 2, Bytes: part} },
 	} {
 		t.Run(name, func(t *testing.T) {
-			b := newHubFixture(t)
-			good, bad := b.connectWelcomed(t, "good"), b.connectWelcomed(t, "bad")
-			x, call := b.startCall(t, bad, "bad")
+			f := newHubFixture(t)
+			good, bad := f.connectWelcomed(t, "good"), f.connectWelcomed(t, "bad")
+			x, call := f.startCall(t, bad, "bad")
 			defer x.Close("")
-			out := b.hub.NewOutputReader(OutputOptions{Job: 1, Fence: 2}) // who reads nothing
+			out := f.hub.NewOutputReader(OutputOptions{Job: 1, Fence: 2}) // who reads nothing
 			defer out.Close()
 			for range 10 {
 				bad.send(t, wire.Message{Chunk: flood(call)})
@@ -90,10 +90,10 @@ func TestAgentExceedingCreditIsDisconnected(t *testing.T) {
 			if e, _ := bad.waitForCloseAndLastError(t); e == nil || e.Code != "credit_exceeded" || !e.Fatal {
 				t.Errorf("it was told %s", formatAsJSON(e))
 			}
-			if kept := b.hub.jobOutputs.totalBytes; kept > wire.InitialOutputCredit+2*int64(len(part)) {
+			if kept := f.hub.jobOutputs.totalBytes; kept > wire.InitialOutputCredit+2*int64(len(part)) {
 				t.Errorf("%d bytes are kept", kept)
 			}
-			y, callID := b.startCall(t, good, "good")
+			y, callID := f.startCall(t, good, "good")
 			defer y.Close("")
 			good.send(t, wire.Message{Reply: &wire.Reply{CallID: callID, Outcome: "completed"}})
 			if m, err := y.Next(t.Context()); err != nil || m.Reply == nil {
@@ -115,32 +115,32 @@ func TestAgentExceedingCreditIsDisconnected(t *testing.T) {
 // TestUnreadOutputIsBounded while nobody reads, and none of it is lost on one who does.
 func TestUnreadOutputIsBounded(t *testing.T) {
 	t.Parallel()
-	b := newHubFixture(t)
-	p := b.connectWelcomed(t, "a")
+	f := newHubFixture(t)
+	a := f.connectWelcomed(t, "a")
 	part, credit, sent := make([]byte, 50_000), int64(wire.InitialOutputCredit), int64(0)
 	write := func(n int) {
 		for range n {
 			c := &wire.Chunk{Job: 1, Fence: 2, OutputOffset: sent, Bytes: part}
 			for credit <= 0 {
-				for _, m := range p.mustReadFrame(t) {
+				for _, m := range a.mustReadFrame(t) {
 					credit += m.Credit.Bytes
 				}
 			}
-			p.send(t, wire.Message{Chunk: c})
+			a.send(t, wire.Message{Chunk: c})
 			sent += c.OutputLength()
 			credit -= c.CreditCost()
 		}
 	}
 	write(100)
-	b.waitUntilHubReadsAgentInput(t, p)
-	b.hub.jobOutputs.mu.Lock()
-	if kept := b.hub.jobOutputs.totalBytes; kept > maxRetainedBytesPerAttempt+wire.InitialOutputCredit {
+	f.waitUntilHubReadsAgentInput(t, a)
+	f.hub.jobOutputs.mu.Lock()
+	if kept := f.hub.jobOutputs.totalBytes; kept > maxRetainedBytesPerAttempt+wire.InitialOutputCredit {
 		t.Errorf("%d bytes are kept for nobody", kept)
 	}
-	b.hub.jobOutputs.mu.Unlock()
+	f.hub.jobOutputs.mu.Unlock()
 
 	read := func(at int64) (first, length int64) {
-		out := b.hub.NewOutputReader(OutputOptions{Job: 1, Fence: 2, Offset: at, AttemptEnded: true})
+		out := f.hub.NewOutputReader(OutputOptions{Job: 1, Fence: 2, Offset: at, AttemptEnded: true})
 		defer out.Close()
 		first = -1
 		for {
@@ -161,7 +161,7 @@ func TestUnreadOutputIsBounded(t *testing.T) {
 		t.Errorf("who comes late gets %d bytes from %d on, of %d", length, first, sent)
 	}
 
-	out := b.hub.NewOutputReader(OutputOptions{Job: 1, Fence: 2, Offset: sent})
+	out := f.hub.NewOutputReader(OutputOptions{Job: 1, Fence: 2, Offset: sent})
 	defer out.Close()
 	lost, at := make(chan int64), sent
 	go func() {
@@ -185,18 +185,18 @@ func TestUnreadOutputIsBounded(t *testing.T) {
 func TestOutputOfFinishedJobsIsLimited(t *testing.T) {
 	t.Parallel()
 	const limit = 1 << 20
-	l := outputRegistry{maxTotalBytes: limit}
+	r := outputRegistry{maxTotalBytes: limit}
 	for id := range job.ID(2 * limit / outputOverheadBytes) {
-		l.getOrCreate(attemptKey{id, 1})
-		l.markAttemptEnded(attemptKey{id, 1})
+		r.getOrCreate(attemptKey{id, 1})
+		r.markAttemptEnded(attemptKey{id, 1})
 	}
-	if l.totalBytes > limit || len(l.byAttempt) != limit/outputOverheadBytes {
-		t.Errorf("%d outputs with %d bytes are kept", len(l.byAttempt), l.totalBytes)
+	if r.totalBytes > limit || len(r.byAttempt) != limit/outputOverheadBytes {
+		t.Errorf("%d outputs with %d bytes are kept", len(r.byAttempt), r.totalBytes)
 	}
-	for _, o := range l.byAttempt {
-		l.expire(o)
+	for _, o := range r.byAttempt {
+		r.expire(o)
 	}
-	if l.totalBytes != 0 {
-		t.Errorf("%d bytes are still counted", l.totalBytes)
+	if r.totalBytes != 0 {
+		t.Errorf("%d bytes are still counted", r.totalBytes)
 	}
 }

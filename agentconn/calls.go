@@ -69,7 +69,7 @@ func (h *Hub) Call(ctx context.Context, agent job.Key, c wire.Call) (_ *ActiveCa
 	if s == nil {
 		return nil, job.Errorf(job.Unavailable, "agent_not_connected", "agent %q is not connected", id)
 	}
-	x := &ActiveCall{session: s, messageAvailable: make(chan struct{}, 1), inputCreditAvailable: make(chan struct{}, 1)}
+	call := &ActiveCall{session: s, messageAvailable: make(chan struct{}, 1), inputCreditAvailable: make(chan struct{}, 1)}
 	s.mu.Lock()
 	switch {
 	case s.closeReason != nil || !s.welcomeSent:
@@ -84,12 +84,12 @@ func (h *Hub) Call(ctx context.Context, agent job.Key, c wire.Call) (_ *ActiveCa
 	}
 	s.calls.lastCallID++
 	c.CallID = s.calls.lastCallID
-	if x.id = c.CallID; !c.FireAndForget {
+	if call.id = c.CallID; !c.FireAndForget {
 		c.InitialCreditBytes = callFlowWindowBytes
 		if s.calls.openCallsByID == nil {
 			s.calls.openCallsByID = make(map[uint64]*ActiveCall)
 		}
-		s.calls.openCallsByID[c.CallID] = x
+		s.calls.openCallsByID[c.CallID] = call
 	}
 	s.mu.Unlock()
 	h.metrics.callsSent.Inc()
@@ -97,7 +97,7 @@ func (h *Hub) Call(ctx context.Context, agent job.Key, c wire.Call) (_ *ActiveCa
 	if c.FireAndForget {
 		return nil, nil //nolint:nilnil // there is nothing to wait for
 	}
-	return x, nil
+	return call, nil
 }
 
 // Next returns the next chunk or, as the last, the reply. The error is the cause of ctx's end,
@@ -236,13 +236,13 @@ func (s *session) failOpenCalls() {
 	s.hub.payloadBudget.release(&s.queuedPayloads)
 	s.hub.payloadBudget.release(&s.writingPayloads)
 	s.mu.Unlock()
-	for _, x := range all {
-		x.mu.Lock()
-		if !x.finished {
-			x.finished, x.err = true, job.Errorf(job.Unavailable, "agent_gone", "the agent's connection has ended before it answered")
+	for _, c := range all {
+		c.mu.Lock()
+		if !c.finished {
+			c.finished, c.err = true, job.Errorf(job.Unavailable, "agent_gone", "the agent's connection has ended before it answered")
 		}
-		x.wakeWaiters()
-		x.mu.Unlock()
+		c.wakeWaiters()
+		c.mu.Unlock()
 	}
 }
 

@@ -27,35 +27,35 @@ type hubFixture struct {
 
 func newHubFixture(t testing.TB, change ...func(*Config)) *hubFixture {
 	t.Helper()
-	b := &hubFixture{leader: newFakeLeader(), hubStopped: make(chan struct{})}
+	fixture := &hubFixture{leader: newFakeLeader(), hubStopped: make(chan struct{})}
 	cfg := Config{
 		NodeID:       "n1",
 		ClusterID:    func() string { return "c1" },
-		SendToLeader: b.leader.recordEnvelopes,
+		SendToLeader: fixture.leader.recordEnvelopes,
 		NodeURLs:     func() []string { return []string{"http://127.0.0.1:7700"} },
 		Registerer:   prometheus.NewRegistry(),
 	}
 	for _, f := range change {
 		f(&cfg)
 	}
-	b.hub = New(cfg)
-	srv := httptest.NewServer(b.hub)
+	fixture.hub = New(cfg)
+	srv := httptest.NewServer(fixture.hub)
 	t.Cleanup(srv.Close)
-	b.url = srv.URL
+	fixture.url = srv.URL
 	ctx, cancel := context.WithCancel(context.Background()) //nolint:usetesting // it ends in the cleanup, before the server
-	b.stopHub = cancel
+	fixture.stopHub = cancel
 	go func() {
-		defer close(b.hubStopped)
-		if err := b.hub.Run(ctx); err != nil {
+		defer close(fixture.hubStopped)
+		if err := fixture.hub.Run(ctx); err != nil {
 			t.Errorf("run: %v", err)
 		}
 	}()
 	t.Cleanup(func() {
 		cancel()
-		<-b.hubStopped
+		<-fixture.hubStopped
 	})
-	<-b.hub.runStarted
-	return b
+	<-fixture.hub.runStarted
+	return fixture
 }
 
 // fakeLeader records what it is told, and waits for it.
@@ -143,9 +143,9 @@ func (hf *hubFixture) dial(t testing.TB, f wire.Format) *fakeAgent {
 // connect dials, says hello, and returns when the leader knows.
 func (hf *hubFixture) connect(t testing.TB, f wire.Format, id string) (*fakeAgent, wire.Envelope) {
 	t.Helper()
-	p := hf.dial(t, f)
-	p.send(t, wire.Message{Hello: newHello(id)})
-	return p, hf.leader.waitSessionUp(t)
+	a := hf.dial(t, f)
+	a.send(t, wire.Message{Hello: newHello(id)})
+	return a, hf.leader.waitSessionUp(t)
 }
 
 func newHello(id string) *wire.Hello {
@@ -233,7 +233,7 @@ func forEachFormat(t *testing.T, run func(t *testing.T, f wire.Format)) {
 
 // assignAttempts has the leader welcome the agent and give it attempts, and waits until the agent
 // has them.
-func (hf *hubFixture) assignAttempts(t testing.TB, p *fakeAgent, env wire.Envelope, attempts ...wire.HeldAttempt) {
+func (hf *hubFixture) assignAttempts(t testing.TB, agent *fakeAgent, env wire.Envelope, attempts ...wire.HeldAttempt) {
 	t.Helper()
 	msgs := []wire.Message{{Welcome: &wire.Welcome{LeaseMillis: 15000, LeaseMarginMillis: 3000, HeartbeatIntervalMillis: 5000}}}
 	for _, a := range attempts {
@@ -241,7 +241,7 @@ func (hf *hubFixture) assignAttempts(t testing.TB, p *fakeAgent, env wire.Envelo
 	}
 	hf.deliverToSession(env, msgs...)
 	for n := len(msgs); n > 0; {
-		n -= len(p.mustReadFrame(t))
+		n -= len(agent.mustReadFrame(t))
 	}
 }
 

@@ -17,14 +17,14 @@ func TestOversizedHelloIsRejected(t *testing.T) {
 	for i := range maxCapabilities {
 		h.Capabilities = append(h.Capabilities, job.Capability{Type: fmt.Sprintf("t%d", i), Version: strings.Repeat("v", 60)})
 	}
-	if e := validateHello(h); e != nil {
-		t.Fatalf("a hello within the bound ends with %+v", e)
+	if r := validateHello(h); r != nil {
+		t.Fatalf("a hello within the bound ends with %+v", r)
 	}
 	for i := range h.Capabilities {
 		h.Capabilities[i].Version = strings.Repeat("v", maxVersionBytes)
 	}
-	if e := validateHello(h); e == nil || !strings.Contains(e.reason, "the limit is 65536") {
-		t.Fatalf("a hello of %d bytes ends with %+v", helloIdentityBytes(h), e)
+	if r := validateHello(h); r == nil || !strings.Contains(r.reason, "the limit is 65536") {
+		t.Fatalf("a hello of %d bytes ends with %+v", helloIdentityBytes(h), r)
 	}
 }
 

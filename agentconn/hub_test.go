@@ -52,7 +52,7 @@ func TestHandshake(t *testing.T) {
 		}
 		return h
 	}
-	b := newHubFixture(t)
+	f := newHubFixture(t)
 	for _, tt := range []struct {
 		name   string
 		header map[string]string
@@ -67,7 +67,7 @@ func TestHandshake(t *testing.T) {
 		{"with a bad key", with("Sec-WebSocket-Protocol", wire.SubprotocolJSON, "Sec-WebSocket-Key", "x"), http.StatusBadRequest, nil},
 	} {
 		t.Run(strings.ReplaceAll(tt.name, " ", "_"), func(t *testing.T) {
-			resp, problem := request(t, b.url, tt.header)
+			resp, problem := request(t, f.url, tt.header)
 			if resp.StatusCode != tt.status || tt.code != nil && problem["code"] != tt.code {
 				t.Errorf("got %d %v, want %d %v", resp.StatusCode, problem, tt.status, tt.code)
 			}
@@ -75,7 +75,7 @@ func TestHandshake(t *testing.T) {
 	}
 
 	t.Run("prefers_MessagePack", func(t *testing.T) {
-		conn, _, err := websocket.Dial(t.Context(), b.url, &websocket.DialOptions{
+		conn, _, err := websocket.Dial(t.Context(), f.url, &websocket.DialOptions{
 			Subprotocols: []string{"x", wire.SubprotocolJSON, wire.SubprotocolMsgpack},
 		})
 		if err != nil {
@@ -88,9 +88,9 @@ func TestHandshake(t *testing.T) {
 	})
 
 	t.Run("is_refused_when_the_node_is_full", func(t *testing.T) {
-		b := newHubFixture(t, func(c *Config) { c.MaxSessions = 1 })
-		b.connect(t, wire.JSON, "a1")
-		resp, problem := request(t, b.url, with("Sec-WebSocket-Protocol", wire.SubprotocolJSON))
+		f := newHubFixture(t, func(c *Config) { c.MaxSessions = 1 })
+		f.connect(t, wire.JSON, "a1")
+		resp, problem := request(t, f.url, with("Sec-WebSocket-Protocol", wire.SubprotocolJSON))
 		if resp.StatusCode != http.StatusServiceUnavailable || problem["code"] != "too_many_agents" || resp.Header.Get("Retry-After") == "" {
 			t.Errorf("got %d %v", resp.StatusCode, problem)
 		}
@@ -109,8 +109,8 @@ func TestHandshake(t *testing.T) {
 func TestSessionLifecycle(t *testing.T) {
 	t.Parallel()
 	forEachFormat(t, func(t *testing.T, f wire.Format) {
-		b := newHubFixture(t)
-		p, up := b.connect(t, f, "a1")
+		fixture := newHubFixture(t)
+		a, up := fixture.connect(t, f, "a1")
 		if up.Session == "" || up.Node != "n1" || up.Agent != "a1" {
 			t.Errorf("up: %s", formatAsJSON(up))
 		}
@@ -119,8 +119,8 @@ func TestSessionLifecycle(t *testing.T) {
 		assertJSONEqual(t, "hello with its defaults", up.OpenSessionHello, want)
 
 		given := &wire.Welcome{LeaseMillis: 15000, LeaseMarginMillis: 2000, HeartbeatIntervalMillis: 5000, RevokedAttempts: []wire.HeldAttempt{{Job: 1, Fence: 2}}}
-		b.deliverToSession(up, wire.Message{Welcome: given})
-		assertJSONEqual(t, "welcome", p.mustReadFrame(t), []wire.Message{{Welcome: &wire.Welcome{
+		fixture.deliverToSession(up, wire.Message{Welcome: given})
+		assertJSONEqual(t, "welcome", a.mustReadFrame(t), []wire.Message{{Welcome: &wire.Welcome{
 			SessionID: up.Session, NodeID: "n1", ClusterID: "c1", LeaseMillis: 15000, LeaseMarginMillis: 2000, HeartbeatIntervalMillis: 5000,
 			NodeURLs: []string{"http://127.0.0.1:7700"}, RevokedAttempts: given.RevokedAttempts,
 		}}})
@@ -135,8 +135,8 @@ func TestSessionLifecycle(t *testing.T) {
 			{Beat: &wire.Beat{HeartbeatSeq: 1}},
 			{Cancel: &wire.Cancel{Job: 1, Fence: 7, GraceMillis: 10}},
 		}
-		b.deliverToSession(up, down...)
-		assertJSONEqual(t, "frame", p.mustReadFrame(t), down)
+		fixture.deliverToSession(up, down...)
+		assertJSONEqual(t, "frame", a.mustReadFrame(t), down)
 
 		// What comes in one frame goes on in one envelope.
 		sent := []wire.Message{
@@ -148,62 +148,62 @@ func TestSessionLifecycle(t *testing.T) {
 			{Heartbeat: &wire.Heartbeat{Seq: 2, Gauges: map[string]float64{"cpu": 0.5}}},
 			{Drain: &wire.Drain{Reason: "enough"}},
 		}
-		p.send(t, sent...)
-		env := b.leader.nextEnvelope(t)
+		a.send(t, sent...)
+		env := fixture.leader.nextEnvelope(t)
 		assertJSONEqual(t, "envelope", env, wire.Envelope{Session: up.Session, Node: "n1", Agent: "a1", Messages: sent})
 
-		p.send(t, wire.Message{Bye: &wire.Bye{Reason: "done"}})
-		assertJSONEqual(t, "bye", b.leader.nextEnvelope(t).Messages, []wire.Message{{Bye: &wire.Bye{Reason: "done"}}})
-		if _, status := p.waitForCloseAndLastError(t); status != websocket.StatusNormalClosure {
+		a.send(t, wire.Message{Bye: &wire.Bye{Reason: "done"}})
+		assertJSONEqual(t, "bye", fixture.leader.nextEnvelope(t).Messages, []wire.Message{{Bye: &wire.Bye{Reason: "done"}}})
+		if _, status := a.waitForCloseAndLastError(t); status != websocket.StatusNormalClosure {
 			t.Errorf("closed with %v", status)
 		}
-		if code := b.leader.waitSessionDown(t); code != "bye" {
+		if code := fixture.leader.waitSessionDown(t); code != "bye" {
 			t.Errorf("down with %s", code)
 		}
 	})
 
 	t.Run("ends_when_the_agent_closes", func(t *testing.T) {
-		b := newHubFixture(t)
-		p, _ := b.connect(t, wire.JSON, "a1")
-		p.conn.Close(websocket.StatusNormalClosure, "")
-		if code := b.leader.waitSessionDown(t); code != "closed" {
+		fixture := newHubFixture(t)
+		a, _ := fixture.connect(t, wire.JSON, "a1")
+		a.conn.Close(websocket.StatusNormalClosure, "")
+		if code := fixture.leader.waitSessionDown(t); code != "closed" {
 			t.Errorf("down with %s", code)
 		}
 	})
 
 	t.Run("ends_when_the_connection_breaks", func(t *testing.T) {
-		b := newHubFixture(t)
-		p, _ := b.connect(t, wire.JSON, "a1")
-		p.conn.CloseNow()
-		if code := b.leader.waitSessionDown(t); code != "lost" {
+		fixture := newHubFixture(t)
+		a, _ := fixture.connect(t, wire.JSON, "a1")
+		a.conn.CloseNow()
+		if code := fixture.leader.waitSessionDown(t); code != "lost" {
 			t.Errorf("down with %s", code)
 		}
 	})
 
 	t.Run("of_an_agent_that_falls_silent_ends", func(t *testing.T) {
-		b := newHubFixture(t)
-		p, up := b.connect(t, wire.JSON, "a1")
-		b.deliverToSession(up, wire.Message{Welcome: &wire.Welcome{HeartbeatIntervalMillis: 5}})
-		if e, _ := p.waitForCloseAndLastError(t); e == nil || e.Code != "silent" || e.Fatal {
+		fixture := newHubFixture(t)
+		a, up := fixture.connect(t, wire.JSON, "a1")
+		fixture.deliverToSession(up, wire.Message{Welcome: &wire.Welcome{HeartbeatIntervalMillis: 5}})
+		if e, _ := a.waitForCloseAndLastError(t); e == nil || e.Code != "silent" || e.Fatal {
 			t.Errorf("got %s", formatAsJSON(e))
 		}
-		if code := b.leader.waitSessionDown(t); code != "silent" {
+		if code := fixture.leader.waitSessionDown(t); code != "silent" {
 			t.Errorf("down with %s", code)
 		}
 	})
 
 	t.Run("without_a_hello_ends", func(t *testing.T) {
-		b := newHubFixture(t, func(c *Config) { c.HelloTimeout = 10 * time.Millisecond })
-		if e, _ := b.dial(t, wire.JSON).waitForCloseAndLastError(t); e == nil || e.Code != "hello_timeout" || e.Fatal {
+		fixture := newHubFixture(t, func(c *Config) { c.HelloTimeout = 10 * time.Millisecond })
+		if e, _ := fixture.dial(t, wire.JSON).waitForCloseAndLastError(t); e == nil || e.Code != "hello_timeout" || e.Fatal {
 			t.Errorf("got %s", formatAsJSON(e))
 		}
 	})
 
 	t.Run("answers_pings", func(t *testing.T) {
-		b := newHubFixture(t)
-		p, _ := b.connect(t, wire.JSON, "a1")
-		ctx := p.conn.CloseRead(t.Context())
-		if err := p.conn.Ping(ctx); err != nil {
+		fixture := newHubFixture(t)
+		a, _ := fixture.connect(t, wire.JSON, "a1")
+		ctx := a.conn.CloseRead(t.Context())
+		if err := a.conn.Ping(ctx); err != nil {
 			t.Error(err)
 		}
 	})
@@ -211,14 +211,14 @@ func TestSessionLifecycle(t *testing.T) {
 
 func TestReplacedSession(t *testing.T) {
 	t.Parallel()
-	b := newHubFixture(t)
-	old, first := b.connect(t, wire.Msgpack, "a1")
-	now, second := b.connect(t, wire.Msgpack, "a1")
+	f := newHubFixture(t)
+	old, first := f.connect(t, wire.Msgpack, "a1")
+	now, second := f.connect(t, wire.Msgpack, "a1")
 	if first.Session == second.Session {
 		t.Fatal("two connections have one session")
 	}
 	why := &wire.Error{Code: "replaced", Message: "the agent connected again", Fatal: true}
-	b.hub.Deliver([]wire.Envelope{{Session: first.Session, Messages: []wire.Message{{Beat: &wire.Beat{HeartbeatSeq: 3}}}, CloseSessionError: why}})
+	f.hub.Deliver([]wire.Envelope{{Session: first.Session, Messages: []wire.Message{{Beat: &wire.Beat{HeartbeatSeq: 3}}}, CloseSessionError: why}})
 	if msgs := old.mustReadFrame(t); len(msgs) != 2 || msgs[0].Beat == nil {
 		t.Errorf("got %s before the end", formatAsJSON(msgs))
 	} else {
@@ -227,44 +227,44 @@ func TestReplacedSession(t *testing.T) {
 	if _, err := old.readFrame(t.Context()); websocket.CloseStatus(err) != websocket.StatusPolicyViolation {
 		t.Errorf("the old connection ended with %v", err)
 	}
-	if code := b.leader.waitSessionDown(t); code != "replaced" {
+	if code := f.leader.waitSessionDown(t); code != "replaced" {
 		t.Errorf("down with %s", code)
 	}
-	b.deliverToSession(second, wire.Message{Beat: &wire.Beat{HeartbeatSeq: 4}})
+	f.deliverToSession(second, wire.Message{Beat: &wire.Beat{HeartbeatSeq: 4}})
 	assertJSONEqual(t, "the new connection", now.mustReadFrame(t), []wire.Message{{Beat: &wire.Beat{HeartbeatSeq: 4}}})
-	b.deliverToSession(first, wire.Message{Beat: &wire.Beat{HeartbeatSeq: 5}}) // to nobody
+	f.deliverToSession(first, wire.Message{Beat: &wire.Beat{HeartbeatSeq: 5}}) // to nobody
 }
 
 func TestShutdown(t *testing.T) {
 	t.Parallel()
-	b := newHubFixture(t, func(c *Config) { c.CloseTimeout, c.StopTimeout = time.Minute, time.Minute })
+	f := newHubFixture(t, func(c *Config) { c.CloseTimeout, c.StopTimeout = time.Minute, time.Minute })
 	var peers []*fakeAgent
 	for i := range 20 {
-		p, up := b.connect(t, wire.Format(i%2), fmt.Sprintf("a%d", i))
-		b.deliverToSession(up, wire.Message{Welcome: &wire.Welcome{HeartbeatIntervalMillis: 5000}})
-		p.mustReadFrame(t) // or it may share its frame with the last words
-		peers = append(peers, p)
+		a, up := f.connect(t, wire.Format(i%2), fmt.Sprintf("a%d", i))
+		f.deliverToSession(up, wire.Message{Welcome: &wire.Welcome{HeartbeatIntervalMillis: 5000}})
+		a.mustReadFrame(t) // or it may share its frame with the last words
+		peers = append(peers, a)
 	}
-	silent := b.dial(t, wire.JSON) // has not said hello
+	silent := f.dial(t, wire.JSON) // has not said hello
 	go func() {
 		silent.readFrame(context.Background()) //nolint:usetesting // the bye
 		silent.conn.Close(websocket.StatusNormalClosure, "")
 	}()
-	subscriber := b.hub.SubscribeLog(1)
-	b.stopHub()
-	for _, p := range peers {
-		assertJSONEqual(t, "last words", p.mustReadFrame(t), []wire.Message{{Bye: &wire.Bye{Reason: "the node is shutting down", Reconnect: true}}})
+	subscriber := f.hub.SubscribeLog(1)
+	f.stopHub()
+	for _, a := range peers {
+		assertJSONEqual(t, "last words", a.mustReadFrame(t), []wire.Message{{Bye: &wire.Bye{Reason: "the node is shutting down", Reconnect: true}}})
 		// A result that was under way is still taken.
-		p.send(t, wire.Message{Result: &wire.Result{Job: 1, Fence: 2, Outcome: "completed"}})
-		p.conn.Close(websocket.StatusNormalClosure, "")
+		a.send(t, wire.Message{Result: &wire.Result{Job: 1, Fence: 2, Outcome: "completed"}})
+		a.conn.Close(websocket.StatusNormalClosure, "")
 	}
-	<-b.hubStopped
+	<-f.hubStopped
 	if _, ok := <-subscriber.C; ok {
 		t.Error("the follower goes on")
 	}
 	results, downs := 0, 0
 	for range 2 * len(peers) {
-		env := b.leader.nextEnvelope(t)
+		env := f.leader.nextEnvelope(t)
 		if env.CloseSessionError != nil {
 			downs++
 			if env.CloseSessionError.Code != "shutdown" {
@@ -276,24 +276,24 @@ func TestShutdown(t *testing.T) {
 	if downs != len(peers) || results != len(peers) {
 		t.Errorf("%d downs and %d results, want %d of each", downs, results, len(peers))
 	}
-	if n := len(b.hub.listSessions()); n != 0 {
+	if n := len(f.hub.listSessions()); n != 0 {
 		t.Errorf("%d sessions are left", n)
 	}
 }
 
 func TestShutdownDoesNotWaitForUnresponsiveAgent(t *testing.T) {
 	t.Parallel()
-	b := newHubFixture(t, func(c *Config) { c.CloseTimeout, c.StopTimeout = 300*time.Millisecond, time.Minute })
-	b.connect(t, wire.JSON, "a1") // and never reads
-	p, _ := b.connect(t, wire.JSON, "a2")
-	b.stopHub()
-	assertJSONEqual(t, "last words", p.mustReadFrame(t)[0].Bye, &wire.Bye{Reason: "the node is shutting down", Reconnect: true})
-	if _, err := p.readFrame(t.Context()); websocket.CloseStatus(err) != websocket.StatusGoingAway {
+	f := newHubFixture(t, func(c *Config) { c.CloseTimeout, c.StopTimeout = 300*time.Millisecond, time.Minute })
+	f.connect(t, wire.JSON, "a1") // and never reads
+	a, _ := f.connect(t, wire.JSON, "a2")
+	f.stopHub()
+	assertJSONEqual(t, "last words", a.mustReadFrame(t)[0].Bye, &wire.Bye{Reason: "the node is shutting down", Reconnect: true})
+	if _, err := a.readFrame(t.Context()); websocket.CloseStatus(err) != websocket.StatusGoingAway {
 		t.Errorf("an agent that does not close was closed with %v", err)
 	}
-	<-b.hubStopped
+	<-f.hubStopped
 	for range 2 {
-		if code := b.leader.waitSessionDown(t); code != "shutdown" {
+		if code := f.leader.waitSessionDown(t); code != "shutdown" {
 			t.Errorf("down with %s", code)
 		}
 	}
@@ -301,39 +301,39 @@ func TestShutdownDoesNotWaitForUnresponsiveAgent(t *testing.T) {
 
 func TestShutdownIsBounded(t *testing.T) {
 	t.Parallel()
-	b := newHubFixture(t, func(c *Config) {
+	f := newHubFixture(t, func(c *Config) {
 		c.CloseTimeout, c.WriteTimeout, c.HelloTimeout, c.StopTimeout = time.Hour, time.Hour, time.Hour, 10*time.Millisecond
 	})
-	b.connect(t, wire.JSON, "a1") // and never reads
-	b.dial(t, wire.JSON)          // and never says hello
-	b.stopHub()
-	<-b.hubStopped
-	if code := b.leader.waitSessionDown(t); code != "shutdown" {
+	f.connect(t, wire.JSON, "a1") // and never reads
+	f.dial(t, wire.JSON)          // and never says hello
+	f.stopHub()
+	<-f.hubStopped
+	if code := f.leader.waitSessionDown(t); code != "shutdown" {
 		t.Errorf("down with %s", code)
 	}
 }
 
 func TestShutdownDoesNotWaitForASlowAgent(t *testing.T) {
 	t.Parallel()
-	b := newHubFixture(t, func(c *Config) { c.CloseTimeout, c.WriteTimeout = 10*time.Millisecond, time.Hour })
-	_, up := b.connect(t, wire.Msgpack, "a1") // and never reads
-	b.deliverToSession(up, wire.Message{Welcome: &wire.Welcome{}})
+	f := newHubFixture(t, func(c *Config) { c.CloseTimeout, c.WriteTimeout = 10*time.Millisecond, time.Hour })
+	_, up := f.connect(t, wire.Msgpack, "a1") // and never reads
+	f.deliverToSession(up, wire.Message{Welcome: &wire.Welcome{}})
 	for range 40 {
-		b.deliverToSession(up, wire.Message{Dispatch: &wire.Dispatch{Job: 1, Fence: 1, PayloadBytes: make([]byte, job.MaxPayloadBytes)}})
+		f.deliverToSession(up, wire.Message{Dispatch: &wire.Dispatch{Job: 1, Fence: 1, PayloadBytes: make([]byte, job.MaxPayloadBytes)}})
 	}
-	b.stopHub()
-	<-b.hubStopped
-	if code := b.leader.waitSessionDown(t); code != "shutdown" {
+	f.stopHub()
+	<-f.hubStopped
+	if code := f.leader.waitSessionDown(t); code != "shutdown" {
 		t.Errorf("down with %s", code)
 	}
 }
 
 func TestLargeFrameExtendsReadDeadline(t *testing.T) {
 	t.Parallel()
-	b := newHubFixture(t)
-	p, up := b.connect(t, wire.Msgpack, "a1")
-	b.deliverToSession(up, wire.Message{Welcome: &wire.Welcome{HeartbeatIntervalMillis: 400}})
-	p.mustReadFrame(t)
+	f := newHubFixture(t)
+	a, up := f.connect(t, wire.Msgpack, "a1")
+	f.deliverToSession(up, wire.Message{Welcome: &wire.Welcome{HeartbeatIntervalMillis: 400}})
+	a.mustReadFrame(t)
 	frame, err := wire.AppendFrame(nil, wire.Msgpack, []wire.Message{{Result: &wire.Result{
 		Job: 1, Fence: 2, Outcome: "completed", ResultBytes: make([]byte, job.MaxPayloadBytes),
 	}}})
@@ -341,7 +341,7 @@ func TestLargeFrameExtendsReadDeadline(t *testing.T) {
 		t.Fatal(err)
 	}
 	// As on a slow line: the whole takes longer than three heartbeats, no part does.
-	w, err := p.conn.Writer(t.Context(), websocket.MessageBinary)
+	w, err := a.conn.Writer(t.Context(), websocket.MessageBinary)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -358,7 +358,7 @@ func TestLargeFrameExtendsReadDeadline(t *testing.T) {
 	if err := w.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if env := b.leader.nextEnvelope(t); len(env.Messages) != 1 {
+	if env := f.leader.nextEnvelope(t); len(env.Messages) != 1 {
 		t.Errorf("got %s", formatAsJSON(env))
 	}
 }
@@ -367,44 +367,44 @@ func TestSlowAgentIsDisconnected(t *testing.T) {
 	t.Parallel()
 	big := wire.Message{Dispatch: &wire.Dispatch{Job: 1, Fence: 1, PayloadBytes: make([]byte, job.MaxPayloadBytes)}}
 	t.Run("that_takes_no_frame_in_time_is_disconnected", func(t *testing.T) {
-		b := newHubFixture(t, func(c *Config) { c.WriteTimeout = 20 * time.Millisecond })
-		_, up := b.connect(t, wire.Msgpack, "a1")
-		b.deliverToSession(up, wire.Message{Welcome: &wire.Welcome{}})
+		f := newHubFixture(t, func(c *Config) { c.WriteTimeout = 20 * time.Millisecond })
+		_, up := f.connect(t, wire.Msgpack, "a1")
+		f.deliverToSession(up, wire.Message{Welcome: &wire.Welcome{}})
 		for range 40 { // more than the sockets' buffers hold
-			b.deliverToSession(up, big)
+			f.deliverToSession(up, big)
 		}
-		if code := b.leader.waitSessionDown(t); code != "slow_agent" {
+		if code := f.leader.waitSessionDown(t); code != "slow_agent" {
 			t.Errorf("down with %s", code)
 		}
 	})
 
 	t.Run("that_has_too_much_waiting_is_disconnected", func(t *testing.T) {
-		b := newHubFixture(t, func(c *Config) { c.MaxSendQueueMessages = 1000 })
-		_, up := b.connect(t, wire.Msgpack, "a1")
-		b.deliverToSession(up, wire.Message{Welcome: &wire.Welcome{}})
+		f := newHubFixture(t, func(c *Config) { c.MaxSendQueueMessages = 1000 })
+		_, up := f.connect(t, wire.Msgpack, "a1")
+		f.deliverToSession(up, wire.Message{Welcome: &wire.Welcome{}})
 		for range 40 {
-			b.deliverToSession(up, big)
+			f.deliverToSession(up, big)
 		}
 		for range 1100 {
-			b.deliverToSession(up, wire.Message{Beat: &wire.Beat{}})
+			f.deliverToSession(up, wire.Message{Beat: &wire.Beat{}})
 		}
-		if code := b.leader.waitSessionDown(t); code != "slow_agent" {
+		if code := f.leader.waitSessionDown(t); code != "slow_agent" {
 			t.Errorf("down with %s", code)
 		}
 	})
 
 	t.Run("does_not_fill_the_memory_with_dispatches", func(t *testing.T) {
-		b := newHubFixture(t, func(c *Config) { c.MaxSendQueueBytes = 3 << 20 })
-		p, up := b.connect(t, wire.Msgpack, "a1")
-		b.deliverToSession(up, wire.Message{Welcome: &wire.Welcome{}})
-		p.mustReadFrame(t)
+		f := newHubFixture(t, func(c *Config) { c.MaxSendQueueBytes = 3 << 20 })
+		a, up := f.connect(t, wire.Msgpack, "a1")
+		f.deliverToSession(up, wire.Message{Welcome: &wire.Welcome{}})
+		a.mustReadFrame(t)
 		for range 100 {
-			b.deliverToSession(up, big)
+			f.deliverToSession(up, big)
 		}
-		b.deliverToSession(up, wire.Message{Beat: &wire.Beat{HeartbeatSeq: 9}})
+		f.deliverToSession(up, wire.Message{Beat: &wire.Beat{HeartbeatSeq: 9}})
 		got := 0
 		for {
-			msgs := p.mustReadFrame(t)
+			msgs := a.mustReadFrame(t)
 			if n := len(msgs); msgs[n-1].Beat != nil {
 				got += n - 1
 				break
@@ -416,8 +416,8 @@ func TestSlowAgentIsDisconnected(t *testing.T) {
 		}
 		// What was written makes room again.
 		for range 10 {
-			b.deliverToSession(up, big)
-			if msgs := p.mustReadFrame(t); len(msgs) != 1 || msgs[0].Dispatch == nil {
+			f.deliverToSession(up, big)
+			if msgs := a.mustReadFrame(t); len(msgs) != 1 || msgs[0].Dispatch == nil {
 				t.Fatalf("got %d messages", len(msgs))
 			}
 		}
@@ -427,12 +427,12 @@ func TestSlowAgentIsDisconnected(t *testing.T) {
 // The node closes in order although it must not take long.
 func TestShutdownSendsCloseFrame(t *testing.T) {
 	t.Parallel()
-	b := newHubFixture(t)
-	p, _ := b.connect(t, wire.JSON, "a1")
-	b.stopHub()
-	assertJSONEqual(t, "last words", p.mustReadFrame(t)[0].Bye, &wire.Bye{Reason: "the node is shutting down", Reconnect: true})
-	if _, err := p.readFrame(t.Context()); websocket.CloseStatus(err) != websocket.StatusGoingAway {
+	f := newHubFixture(t)
+	a, _ := f.connect(t, wire.JSON, "a1")
+	f.stopHub()
+	assertJSONEqual(t, "last words", a.mustReadFrame(t)[0].Bye, &wire.Bye{Reason: "the node is shutting down", Reconnect: true})
+	if _, err := a.readFrame(t.Context()); websocket.CloseStatus(err) != websocket.StatusGoingAway {
 		t.Errorf("an agent that waits was closed with %v", err)
 	}
-	<-b.hubStopped
+	<-f.hubStopped
 }

@@ -90,10 +90,10 @@ func (s *session) handleOutputChunk(c *wire.Chunk) *closeReason {
 	if len(c.Data) > 0 && !c.Data.Valid() {
 		c.Data, c.Bytes = nil, append(c.Data, '\n')
 	}
-	l := &s.hub.jobOutputs
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	o := l.getOrCreate(a)
+	r := &s.hub.jobOutputs
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	o := r.getOrCreate(a)
 	if o.session != s {
 		o.session, o.creditUsedBytes, o.creditWindowBytes, o.firstUncreditedChunk = s, 0, wire.InitialOutputCredit, o.endChunkIndex()
 	}
@@ -108,9 +108,9 @@ func (s *session) handleOutputChunk(c *wire.Chunk) *closeReason {
 	o.creditUsedBytes += cost
 	o.chunks = append(o.chunks, *c)
 	o.bufferedBytes += cost
-	l.totalBytes += cost + chunkOverheadBytes
+	r.totalBytes += cost + chunkOverheadBytes
 	o.wakeReaders()
-	l.grantCreditAndTrim(o)
+	r.grantCreditAndTrim(o)
 	return nil
 }
 
@@ -250,11 +250,11 @@ type OutputReader struct {
 // NewOutputReader returns a reader of what an attempt sends whose agent is connected here, and of what is
 // kept of that. The caller closes it.
 func (h *Hub) NewOutputReader(opts OutputOptions) *OutputReader {
-	l := &h.jobOutputs
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	o := l.getOrCreate(attemptKey{opts.Job, opts.Fence})
-	r := &OutputReader{registry: l, output: o, nextChunkIndex: o.firstChunkIndex, byteOffset: opts.Offset, lossy: opts.Lossy, attemptEnded: opts.AttemptEnded}
+	registry := &h.jobOutputs
+	registry.mu.Lock()
+	defer registry.mu.Unlock()
+	o := registry.getOrCreate(attemptKey{opts.Job, opts.Fence})
+	r := &OutputReader{registry: registry, output: o, nextChunkIndex: o.firstChunkIndex, byteOffset: opts.Offset, lossy: opts.Lossy, attemptEnded: opts.AttemptEnded}
 	for r.nextChunkIndex < o.endChunkIndex() { // the one part in which At is, or what follows it
 		if c := &o.chunks[r.nextChunkIndex-o.firstChunkIndex]; c.OutputOffset+c.OutputLength() > opts.Offset {
 			break
@@ -282,18 +282,18 @@ func (r *OutputReader) adjustReaderCountAtChunk(by int) (last bool) {
 // Next returns the next part, which the reader must not change, io.EOF when the attempt has ended,
 // job.Unavailable when its agent has left this node, or the cause of ctx's end. At of the part tells whether something is missing before it.
 func (r *OutputReader) Next(ctx context.Context) (wire.Chunk, error) {
-	l, o := r.registry, r.output
+	registry, o := r.registry, r.output
 	for {
-		l.mu.Lock()
+		registry.mu.Lock()
 		if r.nextChunkIndex = max(r.nextChunkIndex, o.firstChunkIndex); r.nextChunkIndex < o.endChunkIndex() {
 			c := o.chunks[r.nextChunkIndex-o.firstChunkIndex]
 			last := r.adjustReaderCountAtChunk(-1)
 			r.nextChunkIndex++
 			r.adjustReaderCountAtChunk(+1)
 			if last {
-				l.grantCreditAndTrim(o)
+				registry.grantCreditAndTrim(o)
 			}
-			l.mu.Unlock()
+			registry.mu.Unlock()
 			if skip := r.byteOffset - c.OutputOffset; skip > 0 { // it was read up to the middle of the part
 				if skip >= c.OutputLength() {
 					continue
@@ -304,7 +304,7 @@ func (r *OutputReader) Next(ctx context.Context) (wire.Chunk, error) {
 			return c, nil
 		}
 		ended, gone, changed := o.attemptEnded || r.attemptEnded, o.session == nil && o.endChunkIndex() > 0, o.stateChanged
-		l.mu.Unlock()
+		registry.mu.Unlock()
 		switch {
 		case ended:
 			return wire.Chunk{}, io.EOF
@@ -332,15 +332,15 @@ func trimChunkPrefix(c wire.Chunk, n int64) wire.Chunk {
 
 // Close means that the reader wants nothing more: the handler does not wait for it.
 func (r *OutputReader) Close() {
-	l, o := r.registry, r.output
-	l.mu.Lock()
-	defer l.mu.Unlock()
+	registry, o := r.registry, r.output
+	registry.mu.Lock()
+	defer registry.mu.Unlock()
 	if _, open := o.readers[r]; open {
 		r.adjustReaderCountAtChunk(-1)
 	}
 	delete(o.readers, r)
-	l.grantCreditAndTrim(o)
+	registry.grantCreditAndTrim(o)
 	if len(o.readers) == 0 && o.endChunkIndex() == 0 { // nothing came
-		l.remove(o)
+		registry.remove(o)
 	}
 }

@@ -83,50 +83,50 @@ func containsLogOrProgress(msgs []wire.Message) bool {
 
 // logBufferFor returns what waits of an attempt.
 func (s *session) logBufferFor(a attemptKey) *logBuffer {
-	g := s.logBuffers[a]
-	if g == nil {
+	b := s.logBuffers[a]
+	if b == nil {
 		if s.logBuffers == nil {
 			s.logBuffers = make(map[attemptKey]*logBuffer)
 		}
-		g = new(logBuffer)
-		s.logBuffers[a] = g
+		b = new(logBuffer)
+		s.logBuffers[a] = b
 	}
-	return g
+	return b
 }
 
 // bufferLog takes lines in, and appends chunks that are full to out.
 func (s *session) bufferLog(out []wire.Message, l *wire.Log) []wire.Message {
 	s.hub.metrics.logLinesReceived.Add(float64(len(l.Lines)))
 	a := attemptKey{l.Job, l.Fence}
-	g := s.logBufferFor(a)
+	b := s.logBufferFor(a)
 	for _, line := range l.Lines {
-		if n := len(g.lines); n > 0 && line.Seq <= g.lines[n-1].Seq {
+		if n := len(b.lines); n > 0 && line.Seq <= b.lines[n-1].Seq {
 			continue // it waits here already, and was sent again
 		}
 		size := len(line.Text) + logLineOverheadBytes
-		overBudget := g.burstBytesUsed+g.bufferedBytes+size > logBurstBytes
-		if !overBudget && g.bufferedBytes+size > logChunkBytes || overBudget && g.burstBytesUsed+g.bufferedBytes <= logBurstBytes {
-			out = s.flushLogBuffer(out, a, g)
+		overBudget := b.burstBytesUsed+b.bufferedBytes+size > logBurstBytes
+		if !overBudget && b.bufferedBytes+size > logChunkBytes || overBudget && b.burstBytesUsed+b.bufferedBytes <= logBurstBytes {
+			out = s.flushLogBuffer(out, a, b)
 		}
-		g.lines = append(g.lines, line)
-		g.bufferedBytes += size
+		b.lines = append(b.lines, line)
+		b.bufferedBytes += size
 		s.bufferedLogBytes += size
 		if overBudget {
-			s.dropOldestLogLines(g)
+			s.dropOldestLogLines(b)
 		}
 	}
 	return out
 }
 
 // dropOldestLogLines leaves out the oldest lines that wait, until the newest are few enough.
-func (s *session) dropOldestLogLines(g *logBuffer) {
-	for g.bufferedBytes > throttledLogTailBytes && len(g.lines) > 1 {
-		old, next := &g.lines[0], &g.lines[1]
+func (s *session) dropOldestLogLines(b *logBuffer) {
+	for b.bufferedBytes > throttledLogTailBytes && len(b.lines) > 1 {
+		old, next := &b.lines[0], &b.lines[1]
 		size := len(old.Text) + logLineOverheadBytes
 		next.DroppedLinesBefore += old.DroppedLinesBefore + 1
 		next.DroppedBytesBefore += old.DroppedBytesBefore + int64(len(old.Text))
-		g.lines = g.lines[1:]
-		g.bufferedBytes -= size
+		b.lines = b.lines[1:]
+		b.bufferedBytes -= size
 		s.bufferedLogBytes -= size
 		s.droppedLogBytes += size
 		s.hub.metrics.logLinesDropped.Inc()
@@ -134,32 +134,32 @@ func (s *session) dropOldestLogLines(g *logBuffer) {
 }
 
 // flushLogBuffer appends what waits of an attempt to out.
-func (s *session) flushLogBuffer(out []wire.Message, a attemptKey, g *logBuffer) []wire.Message {
-	if len(g.lines) > 0 {
-		out = append(out, wire.Message{Log: &wire.Log{Job: a.jobID, Fence: a.fence, Lines: g.lines}})
-		s.bufferedLogBytes -= g.bufferedBytes
-		g.burstBytesUsed += g.bufferedBytes
-		g.lines, g.bufferedBytes = nil, 0
+func (s *session) flushLogBuffer(out []wire.Message, a attemptKey, b *logBuffer) []wire.Message {
+	if len(b.lines) > 0 {
+		out = append(out, wire.Message{Log: &wire.Log{Job: a.jobID, Fence: a.fence, Lines: b.lines}})
+		s.bufferedLogBytes -= b.bufferedBytes
+		b.burstBytesUsed += b.bufferedBytes
+		b.lines, b.bufferedBytes = nil, 0
 	}
-	if g.latestProgress != nil {
-		out = append(out, wire.Message{Progress: g.latestProgress})
-		g.latestProgress = nil
+	if b.latestProgress != nil {
+		out = append(out, wire.Message{Progress: b.latestProgress})
+		b.latestProgress = nil
 	}
 	return out
 }
 
 // flushAttemptLogs passes on what waits of an attempt that has ended.
 func (s *session) flushAttemptLogs(out []wire.Message, a attemptKey) []wire.Message {
-	if g := s.logBuffers[a]; g != nil {
-		out = s.flushLogBuffer(out, a, g)
+	if b := s.logBuffers[a]; b != nil {
+		out = s.flushLogBuffer(out, a, b)
 		delete(s.logBuffers, a)
 	}
 	return out
 }
 
 func (s *session) flushAllLogs(out []wire.Message) []wire.Message {
-	for a, g := range s.logBuffers {
-		out = s.flushLogBuffer(out, a, g)
+	for a, b := range s.logBuffers {
+		out = s.flushLogBuffer(out, a, b)
 	}
 	return out
 }
@@ -180,8 +180,8 @@ func (s *session) onLogTimer() {
 		return
 	}
 	s.sendBufferedLogs()
-	for a, g := range s.logBuffers {
-		if g.burstBytesUsed -= logBytesPerInterval; g.burstBytesUsed <= 0 {
+	for a, b := range s.logBuffers {
+		if b.burstBytesUsed -= logBytesPerInterval; b.burstBytesUsed <= 0 {
 			delete(s.logBuffers, a)
 		}
 	}

@@ -55,9 +55,9 @@ func (u LogUpdate) ToWireMessage() wire.Message {
 		}}
 	}
 	l := &wire.Log{Job: u.Job, Fence: u.Fence, Lines: make([]wire.LogLine, len(u.Lines))}
-	for i, x := range u.Lines {
+	for i, line := range u.Lines {
 		l.Lines[i] = wire.LogLine{
-			Seq: x.Seq, UnixMillis: int64(x.Time), Level: x.Level, Text: x.Text, Continued: x.Continued, DroppedLinesBefore: x.DroppedLines, DroppedBytesBefore: x.DroppedBytes,
+			Seq: line.Seq, UnixMillis: int64(line.Time), Level: line.Level, Text: line.Text, Continued: line.Continued, DroppedLinesBefore: line.DroppedLines, DroppedBytesBefore: line.DroppedBytes,
 		}
 	}
 	return wire.Message{Log: l}
@@ -140,36 +140,36 @@ type logSubscriberRegistry struct {
 
 func (l *logSubscriberRegistry) add(id job.ID) *LogSubscriber {
 	c := make(chan LogUpdate, logSubscriberQueueLen)
-	f := &LogSubscriber{C: c, updates: c, registry: l, jobID: id, done: make(chan struct{})}
+	s := &LogSubscriber{C: c, updates: c, registry: l, jobID: id, done: make(chan struct{})}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.closed {
-		f.closed = true
+		s.closed = true
 		close(c)
-		close(f.done)
-		return f
+		close(s.done)
+		return s
 	}
 	if l.byJob == nil {
 		l.byJob = make(map[job.ID][]*LogSubscriber)
 	}
-	l.byJob[id] = append(slices.Clip(l.byJob[id]), f)
+	l.byJob[id] = append(slices.Clip(l.byJob[id]), s)
 	l.subscriberCount.Add(1)
-	return f
+	return s
 }
 
-func (l *logSubscriberRegistry) remove(f *LogSubscriber) {
+func (l *logSubscriberRegistry) remove(s *LogSubscriber) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	i := slices.Index(l.byJob[f.jobID], f)
+	i := slices.Index(l.byJob[s.jobID], s)
 	if i < 0 {
 		return
 	}
 	l.subscriberCount.Add(-1)
-	if len(l.byJob[f.jobID]) == 1 {
-		delete(l.byJob, f.jobID)
+	if len(l.byJob[s.jobID]) == 1 {
+		delete(l.byJob, s.jobID)
 		return
 	}
-	l.byJob[f.jobID] = slices.Delete(slices.Clone(l.byJob[f.jobID]), i, i+1)
+	l.byJob[s.jobID] = slices.Delete(slices.Clone(l.byJob[s.jobID]), i, i+1)
 }
 
 func (l *logSubscriberRegistry) forJob(id job.ID) []*LogSubscriber {
@@ -186,8 +186,8 @@ func (l *logSubscriberRegistry) closeAll() {
 		all = append(all, fs...)
 	}
 	l.mu.Unlock()
-	for _, f := range all {
-		f.Close()
+	for _, s := range all {
+		s.Close()
 	}
 }
 
@@ -237,8 +237,8 @@ func (l *logSubscriberRegistry) sendInChunks(to []*LogSubscriber, u LogUpdate) {
 			n++
 		}
 		u.Lines, lines = lines[:n:n], lines[n:]
-		for _, f := range to {
-			f.enqueueDroppingOldest(u, l.droppedLinesMetric)
+		for _, s := range to {
+			s.enqueueDroppingOldest(u, l.droppedLinesMetric)
 		}
 		if len(lines) == 0 {
 			return

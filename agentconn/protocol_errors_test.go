@@ -16,7 +16,7 @@ func TestInvalidHelloIsRejected(t *testing.T) {
 	for i := range job.MaxLabels + 1 {
 		labels[fmt.Sprint("k", i)] = "v"
 	}
-	b := newHubFixture(t)
+	fixture := newHubFixture(t)
 	t.Run("all", func(t *testing.T) { // returns when its parallel subtests have finished
 		for _, tt := range []struct {
 			name   string
@@ -48,11 +48,11 @@ func TestInvalidHelloIsRejected(t *testing.T) {
 			t.Run(tt.name, func(t *testing.T) {
 				t.Parallel()
 				forEachFormat(t, func(t *testing.T, f wire.Format) {
-					p := b.dial(t, f)
+					a := fixture.dial(t, f)
 					h := newHello("a1")
 					tt.change(h)
-					p.send(t, wire.Message{Hello: h})
-					e, status := p.waitForCloseAndLastError(t)
+					a.send(t, wire.Message{Hello: h})
+					e, status := a.waitForCloseAndLastError(t)
 					if e == nil || e.Code != tt.code || !strings.Contains(e.Message, tt.says) || !e.Fatal {
 						t.Errorf("got %s, want %s that says %q", formatAsJSON(e), tt.code, tt.says)
 					}
@@ -64,7 +64,7 @@ func TestInvalidHelloIsRejected(t *testing.T) {
 		}
 	})
 	// None of them was a session to the leader.
-	_, up := b.connect(t, wire.JSON, "good")
+	_, up := fixture.connect(t, wire.JSON, "good")
 	if up.Agent != "good" {
 		t.Errorf("the leader was told of %s", formatAsJSON(up))
 	}
@@ -106,16 +106,16 @@ func TestProtocolViolationsCloseSession(t *testing.T) {
 	} {
 		t.Run(tt.name+"/"+tt.format.String(), func(t *testing.T) {
 			b := newHubFixture(t)
-			p := b.dial(t, tt.format)
+			a := b.dial(t, tt.format)
 			if !tt.first {
-				p.send(t, wire.Message{Hello: newHello("a1")})
+				a.send(t, wire.Message{Hello: newHello("a1")})
 				b.leader.waitSessionUp(t)
 				// What came before the fault is not lost with it.
-				p.send(t, ack)
+				a.send(t, ack)
 				assertJSONEqual(t, "before", b.leader.nextEnvelope(t).Messages, []wire.Message{ack})
 			}
-			p.sendRaw(t, tt.binary, tt.frame)
-			e, status := p.waitForCloseAndLastError(t)
+			a.sendRaw(t, tt.binary, tt.frame)
+			e, status := a.waitForCloseAndLastError(t)
 			if e == nil || e.Code != tt.code || !strings.Contains(e.Message, tt.says) || !e.Fatal {
 				t.Errorf("got %s, want %s that says %q", formatAsJSON(e), tt.code, tt.says)
 			}
@@ -132,18 +132,18 @@ func TestProtocolViolationsCloseSession(t *testing.T) {
 
 	t.Run("leave_what_came_before_in_the_frame", func(t *testing.T) {
 		b := newHubFixture(t)
-		p, _ := b.connect(t, wire.JSON, "a1")
-		p.send(t, ack, wire.Message{Ack: &wire.Ack{}}, ack)
+		a, _ := b.connect(t, wire.JSON, "a1")
+		a.send(t, ack, wire.Message{Ack: &wire.Ack{}}, ack)
 		assertJSONEqual(t, "before", b.leader.nextEnvelope(t).Messages, []wire.Message{ack})
-		if e, _ := p.waitForCloseAndLastError(t); e == nil || e.Code != "invalid_message" {
+		if e, _ := a.waitForCloseAndLastError(t); e == nil || e.Code != "invalid_message" {
 			t.Errorf("got %s", formatAsJSON(e))
 		}
 	})
 
 	t.Run("are_not_what_is_merely_unknown", func(t *testing.T) {
 		b := newHubFixture(t)
-		p, _ := b.connect(t, wire.JSON, "a1")
-		p.sendRaw(t, false, []byte(`[{"shadow":{"x":[1]}},{"ack":{"job":1,"fence":2,"mood":"good"}}]`))
+		a, _ := b.connect(t, wire.JSON, "a1")
+		a.sendRaw(t, false, []byte(`[{"shadow":{"x":[1]}},{"ack":{"job":1,"fence":2,"mood":"good"}}]`))
 		assertJSONEqual(t, "known", b.leader.nextEnvelope(t).Messages, []wire.Message{ack})
 	})
 }

@@ -73,8 +73,8 @@ func (r *rejectTracker) trackAndInsertUnacked(msgs []wire.Message, lastAcked uin
 // unackedMessages returns them as messages.
 func (r *rejectTracker) unackedMessages() []wire.Message {
 	var msgs []wire.Message
-	for _, x := range r.unacked {
-		msgs = append(msgs, wire.Message{Reject: x.reject})
+	for _, reject := range r.unacked {
+		msgs = append(msgs, wire.Message{Reject: reject.reject})
 	}
 	return msgs
 }

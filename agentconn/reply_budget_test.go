@@ -15,20 +15,20 @@ func TestUnreadRepliesAreLimited(t *testing.T) {
 	h.cfg.MaxUnreadReplyBytes, h.sessionsByAgent["a"], s.welcomeSent = 3*size, s, true
 	call := func(m wire.Message, want error) *ActiveCall {
 		t.Helper()
-		x, err := h.Call(t.Context(), "a", wire.Call{Type: "t"})
+		c, err := h.Call(t.Context(), "a", wire.Call{Type: "t"})
 		if err != nil {
 			t.Fatal(err)
 		}
 		if m.Reply != nil {
-			m.Reply.CallID = x.id
+			m.Reply.CallID = c.id
 		} else {
-			m.Chunk.CallID = x.id
+			m.Chunk.CallID = c.id
 		}
 		s.handleCallMessage(&m)
-		if _, err := x.Next(t.Context()); !errors.Is(err, want) {
-			t.Errorf("call %d: got %v, want %v", x.id, err, want)
+		if _, err := c.Next(t.Context()); !errors.Is(err, want) {
+			t.Errorf("call %d: got %v, want %v", c.id, err, want)
 		}
-		return x
+		return c
 	}
 	reply := func(n int) wire.Message {
 		return wire.Message{Reply: &wire.Reply{Outcome: "completed", ResultBytes: make([]byte, n)}}
@@ -60,14 +60,14 @@ func TestAgentCannotReplyWithNodeErrorKinds(t *testing.T) {
 		"draining":            "draining",
 		"smtp":                "smtp",
 	} {
-		x, err := s.hub.Call(t.Context(), "a", wire.Call{Type: "t"})
+		c, err := s.hub.Call(t.Context(), "a", wire.Call{Type: "t"})
 		if err != nil {
 			t.Fatal(err)
 		}
-		s.handleCallMessage(&wire.Message{Reply: &wire.Reply{CallID: x.id, Outcome: "failed", Error: &wire.Failure{Kind: sent}}})
-		if m, err := x.Next(t.Context()); err != nil || m.Reply.Error.Kind != want {
+		s.handleCallMessage(&wire.Message{Reply: &wire.Reply{CallID: c.id, Outcome: "failed", Error: &wire.Failure{Kind: sent}}})
+		if m, err := c.Next(t.Context()); err != nil || m.Reply.Error.Kind != want {
 			t.Errorf("kind %q: got %+v, %v, want %q", sent, m.Reply.Error, err, want)
 		}
-		x.Close("")
+		c.Close("")
 	}
 }

@@ -10,9 +10,9 @@ import (
 // handleMessages passes on what the agent sent to where the table of package wire says. What it
 // returns is how to end the session when not all was right.
 func (s *session) handleMessages(msgs []wire.Message) *closeReason {
-	forLeader, forSubscribers, e := s.routeMessages(msgs)
+	forLeader, forSubscribers, r := s.routeMessages(msgs)
 	if len(forLeader) == 0 {
-		return e
+		return r
 	}
 	if !s.trackAttempts(forLeader) {
 		return protocolViolation("too_many_attempts", "the agent speaks of more attempts than it can have", websocket.StatusPolicyViolation, true)
@@ -21,20 +21,20 @@ func (s *session) handleMessages(msgs []wire.Message) *closeReason {
 		s.publishToLogSubscribers(forLeader)
 	}
 	s.forwardToLeader(forLeader)
-	return e
+	return r
 }
 
 // routeMessages returns what of msgs goes to the leader, checked and in order, and whether some of
 // it is for followers too.
-func (s *session) routeMessages(msgs []wire.Message) (forLeader []wire.Message, forSubscribers bool, e *closeReason) {
+func (s *session) routeMessages(msgs []wire.Message) (forLeader []wire.Message, forSubscribers bool, r *closeReason) {
 	n := 0
 	for i := range msgs {
 		m := &msgs[i]
 		kind := m.Kind()
 		to := kind.Route()
 		if to&wire.ToCaller != 0 {
-			if e := s.handleCallMessage(m); e != nil {
-				return msgs[:n], forSubscribers, e
+			if r := s.handleCallMessage(m); r != nil {
+				return msgs[:n], forSubscribers, r
 			}
 			continue
 		}
@@ -46,8 +46,8 @@ func (s *session) routeMessages(msgs []wire.Message) (forLeader []wire.Message, 
 			s.ignoreUnexpected(kind)
 			continue
 		}
-		if e := s.validateAndSanitizeMessage(kind, m); e != nil {
-			return msgs[:n], forSubscribers, e
+		if r := s.validateAndSanitizeMessage(kind, m); r != nil {
+			return msgs[:n], forSubscribers, r
 		}
 		forSubscribers = forSubscribers || to&wire.ToJobSubscribers != 0
 		if kind == wire.KindResult {

@@ -49,14 +49,14 @@ func TestEveryMessageKindIsRouted(t *testing.T) {
 				f := s.hub.SubscribeLog(1)
 				defer f.Close()
 
-				e := s.handleMessages([]wire.Message{m, m})
+				r := s.handleMessages([]wire.Message{m, m})
 				s.upstreamMu.Lock()
 				s.sendBufferedLogs()
 				s.stopLogTimer()
 				s.upstreamMu.Unlock()
 
-				if e != nil && e.code != "bye" {
-					t.Errorf("the connection ends: %s", e.reason)
+				if r != nil && r.code != "bye" {
+					t.Errorf("the connection ends: %s", r.reason)
 				}
 				forwarded := strings.Contains(strings.Join(l.takeMessageSummaries(), "\n"), kind.String())
 				if want := kind.Route()&wire.ToLeader != 0; forwarded != want {
@@ -97,15 +97,15 @@ func TestEveryMessageKindIsRouted(t *testing.T) {
 func TestIgnoredMessageKeepsRestOfFrame(t *testing.T) {
 	t.Parallel()
 	forEachFormat(t, func(t *testing.T, f wire.Format) {
-		b := newHubFixture(t)
-		p, _ := b.connect(t, f, "a1")
+		fixture := newHubFixture(t)
+		a, _ := fixture.connect(t, f, "a1")
 		before, after := wire.Message{Ack: &wire.Ack{Job: 1, Fence: 2}}, wire.Message{Ack: &wire.Ack{Job: 3, Fence: 4}}
-		p.send(t, before, wire.Message{Hello: newHello("a2")}, after)
-		assertJSONEqual(t, "to the leader", b.leader.nextEnvelope(t).Messages, []wire.Message{before, after})
-		if got := p.mustReadFrame(t); len(got) != 1 || got[0].Error == nil || got[0].Error.IgnoredMessageKind != "hello" {
+		a.send(t, before, wire.Message{Hello: newHello("a2")}, after)
+		assertJSONEqual(t, "to the leader", fixture.leader.nextEnvelope(t).Messages, []wire.Message{before, after})
+		if got := a.mustReadFrame(t); len(got) != 1 || got[0].Error == nil || got[0].Error.IgnoredMessageKind != "hello" {
 			t.Errorf("the agent was told %s", formatAsJSON(got))
 		}
-		p.send(t, after)
-		assertJSONEqual(t, "afterwards", b.leader.nextEnvelope(t).Messages, []wire.Message{after})
+		a.send(t, after)
+		assertJSONEqual(t, "afterwards", fixture.leader.nextEnvelope(t).Messages, []wire.Message{after})
 	})
 }

@@ -18,9 +18,9 @@ import (
 func TestGoSDK(t *testing.T) {
 	t.Parallel()
 	forEachFormat(t, func(t *testing.T, f wire.Format) {
-		b := newHubFixture(t)
+		fixture := newHubFixture(t)
 		mux := http.NewServeMux()
-		mux.Handle(wire.ConnectPath, b.hub)
+		mux.Handle(wire.ConnectPath, fixture.hub)
 		srv := httptest.NewServer(mux)
 		defer srv.Close()
 
@@ -38,12 +38,12 @@ func TestGoSDK(t *testing.T) {
 		ran := make(chan error, 1)
 		go func() { ran <- a.Run(ctx) }()
 
-		up := b.leader.waitSessionUp(t)
+		up := fixture.leader.waitSessionUp(t)
 		if up.Agent != "sdk" || up.OpenSessionHello.Capabilities[0].Type != "greet" || up.OpenSessionHello.Slots != 2 {
 			t.Errorf("up: %s", formatAsJSON(up.OpenSessionHello))
 		}
 		welcome := wire.Message{Welcome: &wire.Welcome{LeaseMillis: 15000, LeaseMarginMillis: 3000, HeartbeatIntervalMillis: 5000}}
-		b.deliverToSession(up, welcome, wire.Message{Dispatch: &wire.Dispatch{
+		fixture.deliverToSession(up, welcome, wire.Message{Dispatch: &wire.Dispatch{
 			Job: 7, Fence: 9, Type: "greet", Queue: "default", Attempt: 1, MaxAttempts: 1, Payload: job.JSON(`{"Name":"you"}`),
 			Schedule: "nightly", PlannedTickMillis: 1798761600000,
 		}})
@@ -51,7 +51,7 @@ func TestGoSDK(t *testing.T) {
 		until := func(is func(wire.Message) bool) (wire.Message, map[string]bool) {
 			before := map[string]bool{}
 			for {
-				for _, m := range b.leader.nextEnvelope(t).Messages {
+				for _, m := range fixture.leader.nextEnvelope(t).Messages {
 					if is(m) {
 						return m, before
 					}
@@ -66,19 +66,19 @@ func TestGoSDK(t *testing.T) {
 			t.Errorf("before the result came %v", before)
 		}
 
-		b.hub.ReannounceSessions()
-		again := b.leader.waitSessionUp(t)
+		fixture.hub.ReannounceSessions()
+		again := fixture.leader.waitSessionUp(t)
 		assertJSONEqual(t, "outbox", again.OpenSessionHello.UnackedResults, []wire.HeldAttempt{{Job: 7, Fence: 9}})
-		b.deliverToSession(up, welcome)
+		fixture.deliverToSession(up, welcome)
 		m, _ = until(isResult)
-		b.deliverToSession(up, wire.Message{ResultAck: &wire.ResultAck{Job: m.Result.Job, Fence: m.Result.Fence, Accepted: true}})
+		fixture.deliverToSession(up, wire.Message{ResultAck: &wire.ResultAck{Job: m.Result.Job, Fence: m.Result.Fence, Accepted: true}})
 
 		cancel()
 		until(func(m wire.Message) bool { return m.Bye != nil })
 		if err := <-ran; err != nil {
 			t.Errorf("run: %v", err)
 		}
-		if code := b.leader.waitSessionDown(t); code != "bye" {
+		if code := fixture.leader.waitSessionDown(t); code != "bye" {
 			t.Errorf("down with %s", code)
 		}
 	})

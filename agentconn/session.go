@@ -115,24 +115,24 @@ func protocolViolation(code, reason string, status websocket.StatusCode, fatal b
 }
 
 // beginClose makes the session end. The first call counts.
-func (s *session) beginClose(e closeReason) {
+func (s *session) beginClose(r closeReason) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.beginCloseLocked(e)
+	s.beginCloseLocked(r)
 }
 
-func (s *session) beginCloseLocked(e closeReason) {
+func (s *session) beginCloseLocked(r closeReason) {
 	if s.closeReason != nil {
 		return
 	}
-	s.closeReason = &e
-	if e.skipCloseHandshake {
+	s.closeReason = &r
+	if r.skipCloseHandshake {
 		s.sendQueue.msgs = nil
 		_ = s.socket.SetDeadline(time.Unix(1, 0)) // never blocks, as Close may
 	} else {
 		_ = s.socket.SetWriteDeadline(time.Now().Add(s.hub.cfg.CloseTimeout))
-		if e.finalMessage.Kind() != 0 {
-			s.sendQueue.msgs = append(s.sendQueue.msgs, e.finalMessage)
+		if r.finalMessage.Kind() != 0 {
+			s.sendQueue.msgs = append(s.sendQueue.msgs, r.finalMessage)
 		}
 	}
 	s.startWriter()
@@ -160,17 +160,17 @@ func (s *session) extendReadDeadline() {
 func (s *session) readLoop(ctx context.Context) {
 	defer s.cleanUp(ctx)
 	for {
-		msgs, e := s.readFrame(ctx)
-		if e == nil && s.announcedHello == nil && len(msgs) > 0 {
-			e = s.openSession(ctx, msgs[0])
+		msgs, r := s.readFrame(ctx)
+		if r == nil && s.announcedHello == nil && len(msgs) > 0 {
+			r = s.openSession(ctx, msgs[0])
 			msgs = msgs[1:]
 		}
-		if e == nil {
-			e = s.handleMessages(msgs)
+		if r == nil {
+			r = s.handleMessages(msgs)
 		}
 		s.throttleAndReleaseFrame(ctx)
-		if e != nil {
-			s.beginClose(*e)
+		if r != nil {
+			s.beginClose(*r)
 			return
 		}
 		if s.announcedHello != nil {
@@ -188,8 +188,8 @@ func (s *session) openSession(ctx context.Context, m wire.Message) *closeReason 
 	if m.Hello == nil {
 		return protocolViolation("hello_expected", "the first message must be hello, and was "+m.Kind().String(), websocket.StatusPolicyViolation, true)
 	}
-	if e := validateHello(m.Hello); e != nil {
-		return e
+	if r := validateHello(m.Hello); r != nil {
+		return r
 	}
 	s.id, s.agentKey, s.agentSlots = rand.Text(), string(job.KeyOf(s.namespace, m.Hello.ID)), m.Hello.Slots
 	s.pauseForPenalty(ctx) // it may have been here before
@@ -314,7 +314,7 @@ func (s *session) cleanUp(ctx context.Context) {
 	_ = s.socket.Close()
 	_ = s.conn.CloseNow()
 	s.mu.Lock()
-	e := s.closeReason
+	r := s.closeReason
 	s.mu.Unlock()
 
 	s.upstreamMu.Lock()
@@ -323,7 +323,7 @@ func (s *session) cleanUp(ctx context.Context) {
 		s.takeAndTrackQueuedRejects()
 		last := wire.Envelope{
 			Session: s.id, Node: s.hub.cfg.NodeID, Agent: s.agentKey,
-			Messages: s.rejectTracker.unackedMessages(), CloseSessionError: &wire.Error{Code: e.code, Message: e.reason}, UnackedDispatches: s.listTrackedAttempts(),
+			Messages: s.rejectTracker.unackedMessages(), CloseSessionError: &wire.Error{Code: r.code, Message: r.reason}, UnackedDispatches: s.listTrackedAttempts(),
 		}
 		s.hub.closedSessions.add(last, time.Now())
 		s.sendToLeader(last)
@@ -335,15 +335,15 @@ func (s *session) cleanUp(ctx context.Context) {
 	s.hub.jobOutputs.detachSession(s)
 
 	s.hub.removeSession(s)
-	s.hub.metrics.connectionsClosed.WithLabelValues(e.code).Inc()
-	if e.finalMessage.Error != nil {
-		s.hub.abuseThrottle.penalizeProtocolError(s.agentKey, s.remoteAddr, e.finalMessage.Error)
+	s.hub.metrics.connectionsClosed.WithLabelValues(r.code).Inc()
+	if r.finalMessage.Error != nil {
+		s.hub.abuseThrottle.penalizeProtocolError(s.agentKey, s.remoteAddr, r.finalMessage.Error)
 	}
 	level := slog.LevelInfo
-	if e.finalMessage.Error != nil {
+	if r.finalMessage.Error != nil {
 		level = slog.LevelWarn
 	}
-	s.hub.log.LogAttrs(ctx, level, "agent disconnected", s.logAttrs(slog.String("code", e.code), obs.Reason(e.reason))...)
+	s.hub.log.LogAttrs(ctx, level, "agent disconnected", s.logAttrs(slog.String("code", r.code), obs.Reason(r.reason))...)
 }
 
 // logAttrs are the attributes that name a session in the log.

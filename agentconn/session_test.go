@@ -66,8 +66,8 @@ func TestLogBatching(t *testing.T) {
 	t.Parallel()
 	relay := func(t *testing.T, s *session, msgs ...wire.Message) {
 		t.Helper()
-		if e := s.handleMessages(msgs); e != nil {
-			t.Fatal(e.reason)
+		if r := s.handleMessages(msgs); r != nil {
+			t.Fatal(r.reason)
 		}
 	}
 	want := func(t *testing.T, when string, l *fakeLeader, want ...string) {
@@ -241,15 +241,15 @@ func TestLogBatching(t *testing.T) {
 	})
 
 	t.Run("passes_the_rest_on_before_the_end", func(t *testing.T) {
-		b := newHubFixture(t)
-		p, _ := b.connect(t, wire.Msgpack, "a1")
-		p.send(t, logMessage(1, 2, "last words"))
-		p.send(t, wire.Message{Bye: &wire.Bye{}})
-		b.leader.nextEnvelope(t) // bye
-		if env := b.leader.nextEnvelope(t); len(env.Messages) != 1 || env.Messages[0].Log == nil {
+		f := newHubFixture(t)
+		a, _ := f.connect(t, wire.Msgpack, "a1")
+		a.send(t, logMessage(1, 2, "last words"))
+		a.send(t, wire.Message{Bye: &wire.Bye{}})
+		f.leader.nextEnvelope(t) // bye
+		if env := f.leader.nextEnvelope(t); len(env.Messages) != 1 || env.Messages[0].Log == nil {
 			t.Errorf("got %s", formatAsJSON(env))
 		}
-		if env := b.leader.nextEnvelope(t); env.CloseSessionError == nil {
+		if env := f.leader.nextEnvelope(t); env.CloseSessionError == nil {
 			t.Errorf("got %s", formatAsJSON(env))
 		}
 	})
@@ -258,22 +258,22 @@ func TestLogBatching(t *testing.T) {
 func TestLeaderChangeReannouncesSessions(t *testing.T) {
 	t.Parallel()
 	forEachFormat(t, func(t *testing.T, f wire.Format) {
-		b := newHubFixture(t)
-		p := b.dial(t, f)
+		fixture := newHubFixture(t)
+		a := fixture.dial(t, f)
 		h := newHello("a1")
 		h.HeldAttempts = []wire.HeldAttempt{{Job: 1, Fence: 2}, {Job: 2, Fence: 2, NotStarted: true}}
 		h.UnackedResults = []wire.HeldAttempt{{Job: 3, Fence: 2}}
-		p.send(t, wire.Message{Hello: h})
-		up := b.leader.waitSessionUp(t)
+		a.send(t, wire.Message{Hello: h})
+		up := fixture.leader.waitSessionUp(t)
 		send := func(msgs ...wire.Message) {
 			t.Helper()
-			p.send(t, msgs...)
-			b.leader.nextEnvelope(t)
+			a.send(t, msgs...)
+			fixture.leader.nextEnvelope(t)
 		}
 		expect := func(when string, held, outbox []wire.HeldAttempt) {
 			t.Helper()
-			b.hub.ReannounceSessions()
-			env := b.leader.waitSessionUp(t)
+			fixture.hub.ReannounceSessions()
+			env := fixture.leader.waitSessionUp(t)
 			if env.Session != up.Session {
 				t.Errorf("%s: another session", when)
 			}
@@ -290,27 +290,27 @@ func TestLeaderChangeReannouncesSessions(t *testing.T) {
 			[]wire.HeldAttempt{{Job: 2, Fence: 2, NotStarted: true}, {Job: 4, Fence: 5}, {Job: 6, Fence: 5, NotStarted: true}},
 			[]wire.HeldAttempt{{Job: 1, Fence: 2}, {Job: 3, Fence: 2}})
 
-		b.deliverToSession(up, wire.Message{ResultAck: &wire.ResultAck{Job: 1, Fence: 2, Accepted: true}})
-		p.mustReadFrame(t)
+		fixture.deliverToSession(up, wire.Message{ResultAck: &wire.ResultAck{Job: 1, Fence: 2, Accepted: true}})
+		a.mustReadFrame(t)
 		send(wire.Message{Heartbeat: &wire.Heartbeat{Seq: 1, HeldAttempts: []wire.HeldAttempt{{Job: 2, Fence: 2}, {Job: 3, Fence: 2}}}})
 		expect("heartbeat and acknowledgement", []wire.HeldAttempt{{Job: 2, Fence: 2}}, []wire.HeldAttempt{{Job: 3, Fence: 2}})
 
-		b.deliverToSession(up, wire.Message{Beat: &wire.Beat{HeartbeatSeq: 1, RevokedAttempts: []wire.HeldAttempt{{Job: 3, Fence: 2}}}}, wire.Message{Cancel: &wire.Cancel{Job: 2, Fence: 2, Revoked: true}})
-		p.mustReadFrame(t)
+		fixture.deliverToSession(up, wire.Message{Beat: &wire.Beat{HeartbeatSeq: 1, RevokedAttempts: []wire.HeldAttempt{{Job: 3, Fence: 2}}}}, wire.Message{Cancel: &wire.Cancel{Job: 2, Fence: 2, Revoked: true}})
+		a.mustReadFrame(t)
 		expect("drops", nil, nil)
 
 		send(wire.Message{Drain: &wire.Drain{}})
-		b.hub.ReannounceSessions()
-		if env := b.leader.waitSessionUp(t); !env.OpenSessionHello.Draining {
+		fixture.hub.ReannounceSessions()
+		if env := fixture.leader.waitSessionUp(t); !env.OpenSessionHello.Draining {
 			t.Error("the new leader is not told that the agent drains")
 		}
 	})
 
 	t.Run("says_nothing_of_connections_without_hello", func(t *testing.T) {
-		b := newHubFixture(t)
-		b.dial(t, wire.JSON)
-		b.hub.ReannounceSessions()
-		if got := b.leader.takeMessageSummaries(); len(got) != 0 {
+		fixture := newHubFixture(t)
+		fixture.dial(t, wire.JSON)
+		fixture.hub.ReannounceSessions()
+		if got := fixture.leader.takeMessageSummaries(); len(got) != 0 {
 			t.Errorf("got %q", got)
 		}
 	})
@@ -322,8 +322,8 @@ func TestTooManyAttempts(t *testing.T) {
 	for i := range maxTrackedAttempts {
 		s.trackAttempts([]wire.Message{{Ack: &wire.Ack{Job: job.ID(i + 1), Fence: 1}}})
 	}
-	if e := s.handleMessages([]wire.Message{{Ack: &wire.Ack{Job: maxTrackedAttempts + 1, Fence: 1}}}); e == nil || e.code != "too_many_attempts" {
-		t.Errorf("got %v", e)
+	if r := s.handleMessages([]wire.Message{{Ack: &wire.Ack{Job: maxTrackedAttempts + 1, Fence: 1}}}); r == nil || r.code != "too_many_attempts" {
+		t.Errorf("got %v", r)
 	}
 }
 
@@ -408,8 +408,8 @@ func TestMessageSanitizing(t *testing.T) {
 		t.Run("result/"+strings.ReplaceAll(tt.name, " ", "_"), func(t *testing.T) {
 			s, l := newDetachedSession(wire.Msgpack)
 			tt.in.Job, tt.in.Fence, tt.want.Job, tt.want.Fence = 1, 2, 1, 2
-			if e := s.handleMessages([]wire.Message{{Result: &tt.in}}); e != nil {
-				t.Fatal(e.reason)
+			if r := s.handleMessages([]wire.Message{{Result: &tt.in}}); r != nil {
+				t.Fatal(r.reason)
 			}
 			assertJSONEqual(t, "result", l.nextEnvelope(t).Messages[0].Result, tt.want)
 		})
@@ -457,13 +457,13 @@ func TestMessageSanitizing(t *testing.T) {
 func TestLogSubscriber(t *testing.T) {
 	t.Parallel()
 	t.Run("sees_lines_and_progress_at_once", func(t *testing.T) {
-		b := newHubFixture(t)
-		p, env := b.connect(t, wire.JSON, "a1")
-		b.assignAttempts(t, p, env, wire.HeldAttempt{Job: 1, Fence: 2}, wire.HeldAttempt{Job: 2, Fence: 2})
-		f, other, same := b.hub.SubscribeLog(1), b.hub.SubscribeLog(2), b.hub.SubscribeLog(1)
+		fixture := newHubFixture(t)
+		a, env := fixture.connect(t, wire.JSON, "a1")
+		fixture.assignAttempts(t, a, env, wire.HeldAttempt{Job: 1, Fence: 2}, wire.HeldAttempt{Job: 2, Fence: 2})
+		f, other, same := fixture.hub.SubscribeLog(1), fixture.hub.SubscribeLog(2), fixture.hub.SubscribeLog(1)
 		defer other.Close()
 		defer same.Close()
-		p.send(t, logMessage(1, 2, "a", "b"), progressMessage(1, 2, 50), logMessage(3, 2, "nobody looks"), logMessage(2, 2, "other"))
+		a.send(t, logMessage(1, 2, "a", "b"), progressMessage(1, 2, 50), logMessage(3, 2, "nobody looks"), logMessage(2, 2, "other"))
 		assertJSONEqual(t, "lines", <-f.C, LogUpdate{Job: 1, Fence: 2, Lines: []job.LogLine{{Seq: 1, Time: 1, Level: "info", Text: "a"}, {Seq: 2, Time: 1, Level: "info", Text: "b"}}})
 		assertJSONEqual(t, "progress", <-f.C, LogUpdate{Job: 1, Fence: 2, Progress: &job.Progress{Percent: 50}})
 		assertJSONEqual(t, "the other job", (<-other.C).Lines[0].Text, "other")
@@ -473,7 +473,7 @@ func TestLogSubscriber(t *testing.T) {
 		if _, ok := <-f.C; ok {
 			t.Error("a closed follower goes on")
 		}
-		p.send(t, logMessage(1, 2, "c"))
+		a.send(t, logMessage(1, 2, "c"))
 		if u := <-same.C; u.Progress == nil {
 			t.Errorf("got %s", formatAsJSON(u))
 		}
@@ -481,23 +481,23 @@ func TestLogSubscriber(t *testing.T) {
 	})
 
 	t.Run("sees_nothing_of_attempts_that_are_not_the_agents", func(t *testing.T) {
-		b := newHubFixture(t)
-		p := b.dial(t, wire.JSON)
+		fixture := newHubFixture(t)
+		a := fixture.dial(t, wire.JSON)
 		h := newHello("a1")
 		h.HeldAttempts = []wire.HeldAttempt{{Job: 1, Fence: 2}, {Job: 1, Fence: 3}}
 		h.UnackedResults = []wire.HeldAttempt{{Job: 1, Fence: 8}}
-		p.send(t, wire.Message{Hello: h})
-		env := b.leader.waitSessionUp(t)
-		f := b.hub.SubscribeLog(1)
+		a.send(t, wire.Message{Hello: h})
+		env := fixture.leader.waitSessionUp(t)
+		f := fixture.hub.SubscribeLog(1)
 		defer f.Close()
-		b.deliverToSession(env, wire.Message{Welcome: &wire.Welcome{LeaseMillis: 15000, LeaseMarginMillis: 3000, HeartbeatIntervalMillis: 5000, RevokedAttempts: []wire.HeldAttempt{{Job: 1, Fence: 3}}}})
-		p.mustReadFrame(t)
-		p.send(
+		fixture.deliverToSession(env, wire.Message{Welcome: &wire.Welcome{LeaseMillis: 15000, LeaseMarginMillis: 3000, HeartbeatIntervalMillis: 5000, RevokedAttempts: []wire.HeldAttempt{{Job: 1, Fence: 3}}}})
+		a.mustReadFrame(t)
+		a.send(
 			t, logMessage(1, 3, "dropped"), progressMessage(1, 3, 3), logMessage(1, 4, "never given"), progressMessage(1, 4, 4),
 			wire.Message{Ack: &wire.Ack{Job: 1, Fence: 5}}, wire.Message{Start: &wire.Start{Job: 1, Fence: 6}},
 			wire.Message{Heartbeat: &wire.Heartbeat{Seq: 1, HeldAttempts: []wire.HeldAttempt{{Job: 1, Fence: 2}, {Job: 1, Fence: 7}}, UnackedResults: []wire.HeldAttempt{{Job: 1, Fence: 9}}}},
 		)
-		p.send(t, logMessage(1, 8, "claimed"), logMessage(1, 9, "claimed"), logMessage(1, 5, "claimed"), logMessage(1, 6, "claimed"), progressMessage(1, 7, 7), logMessage(1, 2, "its own"))
+		a.send(t, logMessage(1, 8, "claimed"), logMessage(1, 9, "claimed"), logMessage(1, 5, "claimed"), logMessage(1, 6, "claimed"), progressMessage(1, 7, 7), logMessage(1, 2, "its own"))
 		assertJSONEqual(t, "shown", (<-f.C).Lines[0].Text, "its own")
 	})
 
@@ -536,10 +536,10 @@ func TestLogSubscriber(t *testing.T) {
 	})
 
 	t.Run("of_a_hub_that_has_ended_ends_at_once", func(t *testing.T) {
-		b := newHubFixture(t)
-		b.stopHub()
-		<-b.hubStopped
-		if _, ok := <-b.hub.SubscribeLog(1).C; ok {
+		fixture := newHubFixture(t)
+		fixture.stopHub()
+		<-fixture.hubStopped
+		if _, ok := <-fixture.hub.SubscribeLog(1).C; ok {
 			t.Error("it goes on")
 		}
 	})

@@ -14,7 +14,7 @@ import (
 
 func TestAbuseThrottle(t *testing.T) {
 	t.Parallel()
-	var l abuseThrottle
+	var throttle abuseThrottle
 	now := time.Unix(1000, 0)
 	for _, tt := range []struct {
 		name  string
@@ -31,28 +31,28 @@ func TestAbuseThrottle(t *testing.T) {
 		{"it was quiet for long", maxPenaltyDebt, "a", 1, 0},
 	} {
 		now = now.Add(tt.after)
-		if got := l.addPenalty(now, tt.agent, tt.n); got != tt.want {
+		if got := throttle.addPenalty(now, tt.agent, tt.n); got != tt.want {
 			t.Errorf("%s: a pause of %s, want %s", tt.name, got, tt.want)
 		}
 	}
-	if l.addPenalty(now, "quiet", 0); len(l.penaltyPaidOffAt) != 2 {
-		t.Errorf("an agent without a fault is remembered: %v", l.penaltyPaidOffAt)
+	if throttle.addPenalty(now, "quiet", 0); len(throttle.penaltyPaidOffAt) != 2 {
+		t.Errorf("an agent without a fault is remembered: %v", throttle.penaltyPaidOffAt)
 	}
 	for i := range 2 * debtPruneThreshold {
 		now = now.Add(time.Second)
-		l.addPenalty(now, string(rune('c'+i)), 1)
+		throttle.addPenalty(now, string(rune('c'+i)), 1)
 	}
-	if len(l.penaltyPaidOffAt) > debtPruneThreshold+1 {
-		t.Errorf("%d agents are remembered", len(l.penaltyPaidOffAt))
+	if len(throttle.penaltyPaidOffAt) > debtPruneThreshold+1 {
+		t.Errorf("%d agents are remembered", len(throttle.penaltyPaidOffAt))
 	}
 }
 
 // TestFloodAfterProtocolErrorIsCutOff is cut off, though there is time left for an orderly close.
 func TestFloodAfterProtocolErrorIsCutOff(t *testing.T) {
-	b := newHubFixture(t, func(c *Config) { c.CloseTimeout = time.Hour })
-	p, _ := b.connect(t, wire.Msgpack, "a1")
+	f := newHubFixture(t, func(c *Config) { c.CloseTimeout = time.Hour })
+	a, _ := f.connect(t, wire.Msgpack, "a1")
 	garbage := make([]byte, 64<<10)
-	for sent := 0; p.conn.Write(t.Context(), websocket.MessageBinary, garbage) == nil; sent += len(garbage) {
+	for sent := 0; a.conn.Write(t.Context(), websocket.MessageBinary, garbage) == nil; sent += len(garbage) {
 		if sent > 128<<20 { // far more than the buffers of the sockets hold
 			t.Fatalf("the node has taken %d bytes after the fault", sent)
 		}
@@ -70,9 +70,9 @@ func TestFloodingAgentIsThrottled(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			b := newHubFixture(t)
-			bad := b.connectWelcomed(t, "bad")
-			b.hub.abuseThrottle.addPenalty(time.Now(), "bad", allowedPenaltyBurst) // as if it had sent so much before
+			f := newHubFixture(t)
+			bad := f.connectWelcomed(t, "bad")
+			f.hub.abuseThrottle.addPenalty(time.Now(), "bad", allowedPenaltyBurst) // as if it had sent so much before
 			many := make([]wire.Message, allowedPenaltyPerSecond)
 			for i := range many {
 				many[i] = m(i)
@@ -85,7 +85,7 @@ func TestFloodingAgentIsThrottled(t *testing.T) {
 				}
 			}
 			var counted dto.Metric
-			if err := b.hub.metrics.throttlePauses.Write(&counted); err != nil || counted.Counter.GetValue() != 1 {
+			if err := f.hub.metrics.throttlePauses.Write(&counted); err != nil || counted.Counter.GetValue() != 1 {
 				t.Errorf("%v pauses, want 1", counted.Counter.GetValue())
 			}
 		})
@@ -96,14 +96,14 @@ func TestFloodingAgentIsThrottled(t *testing.T) {
 // follows them arrives.
 func TestExcessiveLoggingIsThrottled(t *testing.T) {
 	const line, surplus = 32 << 10, droppedLogBytesPerSecond / 2
-	b := newHubFixture(t)
-	p := b.connectWelcomed(t, "a1")
+	f := newHubFixture(t)
+	a := f.connectWelcomed(t, "a1")
 	text, start := strings.Repeat("x", line), time.Now()
 	for seq := range int64((logBurstBytes + throttledLogTailBytes + surplus) / line) {
-		p.send(t, wire.Message{Log: &wire.Log{Job: 1, Fence: 7, Lines: []wire.LogLine{{Seq: seq + 1, Level: "info", Text: text}}}})
+		a.send(t, wire.Message{Log: &wire.Log{Job: 1, Fence: 7, Lines: []wire.LogLine{{Seq: seq + 1, Level: "info", Text: text}}}})
 	}
-	p.send(t, wire.Message{Beat: &wire.Beat{}})
-	if e := p.mustReadFrame(t)[0].Error; e == nil || e.Code != "unexpected_message" {
+	a.send(t, wire.Message{Beat: &wire.Beat{}})
+	if e := a.mustReadFrame(t)[0].Error; e == nil || e.Code != "unexpected_message" {
 		t.Fatalf("the answer to what follows the lines is %+v", e)
 	}
 	if elapsed := time.Since(start); elapsed < time.Second/2 { // a slow machine can't make this fail
@@ -113,20 +113,20 @@ func TestExcessiveLoggingIsThrottled(t *testing.T) {
 
 // TestHostWithRepeatedViolationsIsDelayed breaks a rule under a new id each time: its machine has to wait, and still gets in.
 func TestHostWithRepeatedViolationsIsDelayed(t *testing.T) {
-	b := newHubFixture(t)
+	f := newHubFixture(t)
 	var pauses dto.Metric
 	for i := 0; pauses.GetCounter().GetValue() == 0; i++ {
 		if i == 50*allowedPenaltyBurst/protocolErrorPenalty {
 			t.Fatalf("no pause after %d faults", i)
 		}
-		p := b.connectWelcomed(t, fmt.Sprint("bad-", i))
-		if err := p.conn.Write(t.Context(), websocket.MessageBinary, []byte("no frame")); err != nil {
+		a := f.connectWelcomed(t, fmt.Sprint("bad-", i))
+		if err := a.conn.Write(t.Context(), websocket.MessageBinary, []byte("no frame")); err != nil {
 			t.Fatal(err)
 		}
-		p.mustReadFrame(t) // the reason
-		p.conn.CloseNow()
-		b.leader.waitSessionDown(t)
-		if err := b.hub.metrics.throttlePauses.Write(&pauses); err != nil {
+		a.mustReadFrame(t) // the reason
+		a.conn.CloseNow()
+		f.leader.waitSessionDown(t)
+		if err := f.hub.metrics.throttlePauses.Write(&pauses); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -121,9 +121,9 @@ func (s *closedSession) attemptCount() int {
 func (c *closedSessionCache) add(env wire.Envelope, now time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	f := closedSession{env, now}
-	c.sessions = append(c.sessions, f)
-	c.totalAttemptCount += f.attemptCount()
+	s := closedSession{env, now}
+	c.sessions = append(c.sessions, s)
+	c.totalAttemptCount += s.attemptCount()
 	c.trim(now)
 }
 

@@ -65,14 +65,14 @@ func TestDispatchIsRejectedWhenQueueIsFull(t *testing.T) {
 // A dispatch that cannot be written in the agent's format goes back, too.
 func TestUnencodableDispatchIsRejected(t *testing.T) {
 	t.Parallel()
-	b := newHubFixture(t)
-	p, up := b.connect(t, wire.JSON, "a1")
-	b.deliverToSession(up, wire.Message{Welcome: &wire.Welcome{}},
+	f := newHubFixture(t)
+	a, up := f.connect(t, wire.JSON, "a1")
+	f.deliverToSession(up, wire.Message{Welcome: &wire.Welcome{}},
 		wire.Message{Dispatch: &wire.Dispatch{Job: 7, Fence: 5, Payload: job.JSON("{")}}, wire.Message{Beat: &wire.Beat{HeartbeatSeq: 1}})
 	for got := 0; got < 2; {
-		got += len(p.mustReadFrame(t))
+		got += len(a.mustReadFrame(t))
 	}
-	env := b.leader.nextEnvelope(t)
+	env := f.leader.nextEnvelope(t)
 	if len(env.Messages) != 1 || env.Messages[0].Reject == nil || env.Messages[0].Reject.Job != 7 {
 		t.Errorf("the leader was told %s", formatAsJSON(env))
 	}
@@ -81,28 +81,28 @@ func TestUnencodableDispatchIsRejected(t *testing.T) {
 // A leader that has not heard of a session's end is told again.
 func TestClosedSessionsAreReannounced(t *testing.T) {
 	t.Parallel()
-	b := newHubFixture(t)
-	p, up := b.connect(t, wire.Msgpack, "a1")
-	b.assignAttempts(t, p, up, wire.HeldAttempt{Job: 1, Fence: 5})
-	p.conn.CloseNow()
+	f := newHubFixture(t)
+	a, up := f.connect(t, wire.Msgpack, "a1")
+	f.assignAttempts(t, a, up, wire.HeldAttempt{Job: 1, Fence: 5})
+	a.conn.CloseNow()
 	ended := func(label string) wire.Envelope {
 		t.Helper()
-		env := b.leader.nextEnvelope(t)
+		env := f.leader.nextEnvelope(t)
 		if env.Session != up.Session || env.CloseSessionError == nil {
 			t.Fatalf("%s: the leader was told %s", label, formatAsJSON(env))
 		}
 		return env
 	}
 	first := ended("the end")
-	b.hub.ReannounceSessions()
+	f.hub.ReannounceSessions()
 	assertJSONEqual(t, "a new leader", ended("a new leader"), first)
-	b.deliverToSession(up, dispatchMessage(2, 6, 10))
+	f.deliverToSession(up, dispatchMessage(2, 6, 10))
 	assertJSONEqual(t, "a dispatch", ended("a dispatch"), first)
-	b.deliverToSession(up, wire.Message{Beat: &wire.Beat{HeartbeatSeq: 1}}) // crosses with the end
+	f.deliverToSession(up, wire.Message{Beat: &wire.Beat{HeartbeatSeq: 1}}) // crosses with the end
 
-	b.hub.closedSessions.sessions[0].closedAt = time.Now().Add(-2 * closedSessionTTL)
-	b.hub.ReannounceSessions()
-	b.deliverToSession(up, dispatchMessage(3, 6, 10))
+	f.hub.closedSessions.sessions[0].closedAt = time.Now().Add(-2 * closedSessionTTL)
+	f.hub.ReannounceSessions()
+	f.deliverToSession(up, dispatchMessage(3, 6, 10))
 	unknown := ended("a session that nobody knows")
 	if !unknown.Reannounced || len(unknown.Messages) != 1 || unknown.Messages[0].Reject.Job != 3 {
 		t.Errorf("the leader was told %s", formatAsJSON(unknown))
@@ -111,19 +111,19 @@ func TestClosedSessionsAreReannounced(t *testing.T) {
 
 func TestClosedSessionCacheIsBounded(t *testing.T) {
 	t.Parallel()
-	var e closedSessionCache
+	var c closedSessionCache
 	now := time.Now()
 	for i := range 2 * maxClosedSessions {
-		e.add(wire.Envelope{Session: fmt.Sprint(i)}, now)
+		c.add(wire.Envelope{Session: fmt.Sprint(i)}, now)
 	}
-	if all := e.finalEnvelopes(now); len(all) != maxClosedSessions || all[0].Session != fmt.Sprint(maxClosedSessions) {
+	if all := c.finalEnvelopes(now); len(all) != maxClosedSessions || all[0].Session != fmt.Sprint(maxClosedSessions) {
 		t.Errorf("%d are kept, from %s on", len(all), all[0].Session)
 	}
-	e.add(wire.Envelope{Session: "large", UnackedDispatches: make([]wire.HeldAttempt, maxClosedSessionAttempts+1)}, now)
-	if all := e.finalEnvelopes(now); len(all) != 1 {
+	c.add(wire.Envelope{Session: "large", UnackedDispatches: make([]wire.HeldAttempt, maxClosedSessionAttempts+1)}, now)
+	if all := c.finalEnvelopes(now); len(all) != 1 {
 		t.Errorf("%d are kept with a large one", len(all))
 	}
-	if all := e.finalEnvelopes(now.Add(2 * closedSessionTTL)); len(all) != 0 {
+	if all := c.finalEnvelopes(now.Add(2 * closedSessionTTL)); len(all) != 0 {
 		t.Errorf("%d are kept for ever", len(all))
 	}
 }

@@ -158,8 +158,8 @@ func (s *session) setWriteDeadline() {
 // writeLoop sends what is queued, until there is no more or the session ends.
 func (s *session) writeLoop(ctx context.Context) {
 	for more := true; more; {
-		msgs, e := s.takeSendQueue()
-		if s.writeBatch(ctx, msgs, e) {
+		msgs, r := s.takeSendQueue()
+		if s.writeBatch(ctx, msgs, r) {
 			close(s.writerDone)
 			return
 		}
@@ -173,10 +173,10 @@ func (s *session) writeLoop(ctx context.Context) {
 	}
 }
 
-// writeBatch writes msgs, then ends the session when e says so; true means that
+// writeBatch writes msgs, then ends the session when r says so; true means that
 // nothing more is to be written.
-func (s *session) writeBatch(ctx context.Context, msgs []wire.Message, e *closeReason) bool {
-	if e != nil && e.skipCloseHandshake {
+func (s *session) writeBatch(ctx context.Context, msgs []wire.Message, r *closeReason) bool {
+	if r != nil && r.skipCloseHandshake {
 		return true
 	}
 	if err := s.writeAsFrames(ctx, msgs); err != nil {
@@ -188,25 +188,25 @@ func (s *session) writeBatch(ctx context.Context, msgs []wire.Message, e *closeR
 		_ = s.socket.SetDeadline(time.Unix(1, 0)) // also when it was ending already
 		return true
 	}
-	if e == nil {
+	if r == nil {
 		return false
 	}
-	if e.waitForAgentToClose {
+	if r.waitForAgentToClose {
 		select {
 		case <-s.readerDone:
 		case <-time.After(min(s.hub.cfg.CloseTimeout, s.hub.cfg.StopTimeout) / 2):
 		}
 	}
-	s.closeGracefully(e)
+	s.closeGracefully(r)
 	return true
 }
 
 // closeGracefully is the orderly end: both sides say that they close, within CloseTimeout.
-func (s *session) closeGracefully(e *closeReason) {
+func (s *session) closeGracefully(r *closeReason) {
 	_ = s.socket.SetDeadline(time.Now().Add(s.hub.cfg.CloseTimeout))
 	// An agent that sends too large a frame may not read the reason before it has sent all of it.
-	s.socket.discardingInput.Store(e.finalMessage.Error != nil && e.webSocketStatus != websocket.StatusMessageTooBig)
-	_ = s.conn.Close(e.webSocketStatus, textutil.ValidUTF8Prefix(e.reason, 120))
+	s.socket.discardingInput.Store(r.finalMessage.Error != nil && r.webSocketStatus != websocket.StatusMessageTooBig)
+	_ = s.conn.Close(r.webSocketStatus, textutil.ValidUTF8Prefix(r.reason, 120))
 	_ = s.socket.SetDeadline(time.Unix(1, 0))
 }
 

@@ -94,9 +94,9 @@ func (a *app) listAgents(cmd *cobra.Command, selector string) error {
 func (a *app) warnOutdatedHandlers(agents []api.Agent) {
 	by := make(map[string][]string)
 	for i := range agents {
-		for _, b := range agents[i].OutdatedTypes {
-			text := fmt.Sprintf("%s is %s at", b.Type, b.Newest)
-			by[text] = append(by[text], fmt.Sprintf("%s (%s)", agents[i].ID, cmp.Or(b.Version, "no version")))
+		for _, t := range agents[i].OutdatedTypes {
+			text := fmt.Sprintf("%s is %s at", t.Type, t.Newest)
+			by[text] = append(by[text], fmt.Sprintf("%s (%s)", agents[i].ID, cmp.Or(t.Version, "no version")))
 		}
 	}
 	for _, text := range slices.Sorted(maps.Keys(by)) {
@@ -112,8 +112,8 @@ func (a *app) warnOutdatedHandlers(agents []api.Agent) {
 // outdatedHandlersText is what an agent handles in an older version than others.
 func outdatedHandlersText(ag api.Agent) string {
 	var parts []string
-	for _, b := range ag.OutdatedTypes {
-		parts = append(parts, fmt.Sprintf("%s %s, others have %s", b.Type, cmp.Or(b.Version, "without a version"), b.Newest))
+	for _, t := range ag.OutdatedTypes {
+		parts = append(parts, fmt.Sprintf("%s %s, others have %s", t.Type, cmp.Or(t.Version, "without a version"), t.Newest))
 	}
 	return strings.Join(parts, "; ")
 }

@@ -24,11 +24,11 @@ type agentActionCmdSpec struct {
 	resultText func(ag *api.Agent) string
 }
 
-func newAgentActionCmd(a *app, v agentActionCmdSpec) *cobra.Command {
+func newAgentActionCmd(a *app, spec agentActionCmdSpec) *cobra.Command {
 	var selector string
 	var dryRun bool
 	cmd := &cobra.Command{
-		Use: v.use, Short: v.shortHelp, Long: v.longHelp, Example: v.example,
+		Use: spec.use, Short: spec.shortHelp, Long: spec.longHelp, Example: spec.example,
 		RunE: a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			if (selector == "") == (len(args) == 0) {
 				return exit.Usagef("name agents, or choose them with --select")
@@ -36,10 +36,10 @@ func newAgentActionCmd(a *app, v agentActionCmdSpec) *cobra.Command {
 			if selector != "" {
 				s := c.AgentsBy(selector)
 				s.DryRun = dryRun
-				return a.applyToSelectedAgents(ctx, s, v.applyToSelected)
+				return a.applyToSelectedAgents(ctx, s, spec.applyToSelected)
 			}
 			for _, id := range args {
-				ag, err := v.applyToOne(ctx, c, id)
+				ag, err := spec.applyToOne(ctx, c, id)
 				if err != nil {
 					return err
 				}
@@ -48,32 +48,32 @@ func newAgentActionCmd(a *app, v agentActionCmdSpec) *cobra.Command {
 						return err
 					}
 				}
-				a.out.PrintfUnlessJSON("agent %s %s\n", ag.ID, v.resultText(ag))
+				a.out.PrintfUnlessJSON("agent %s %s\n", ag.ID, spec.resultText(ag))
 			}
 			return nil
 		}),
 	}
 	cmd.Flags().StringVar(&selector, "select", "", selectorFlagHelp)
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "with --select, only show which agents it would be")
-	if v.addFlags != nil {
-		v.addFlags(cmd)
+	if spec.addFlags != nil {
+		spec.addFlags(cmd)
 	}
 	return cmd
 }
 
 func (a *app) applyToSelectedAgents(ctx context.Context, s *client.SelectedAgents, apply func(context.Context, *client.SelectedAgents) (*api.AgentActionResult, error)) error {
-	x, err := apply(ctx, s)
+	r, err := apply(ctx, s)
 	switch {
 	case err != nil:
 		return err
 	case a.out.JSONMode:
-		return a.out.PrintJSON(x)
-	case len(x.Agents) == 0:
+		return a.out.PrintJSON(r)
+	case len(r.Agents) == 0:
 		a.out.StderrPrintf("no agent fits\n")
 	case s.DryRun:
-		a.out.Printf("%s\n", strings.Join(x.Agents, "\n"))
+		a.out.Printf("%s\n", strings.Join(r.Agents, "\n"))
 	default:
-		a.out.Printf("%d agents fit, %d are changed\n", len(x.Agents), x.Changed)
+		a.out.Printf("%d agents fit, %d are changed\n", len(r.Agents), r.Changed)
 	}
 	return nil
 }
@@ -128,7 +128,7 @@ func newAgentsUncordonCmd(a *app) *cobra.Command {
 }
 
 func newAgentsStopCmd(a *app, action job.OrderAction, short, extraHelp string) *cobra.Command {
-	var o api.AgentStopRequest
+	var r api.AgentStopRequest
 	return newAgentActionCmd(a, agentActionCmdSpec{
 		use: action.String() + " [ID...]", shortHelp: short,
 		longHelp: short + `.
@@ -138,15 +138,15 @@ takes; with --now they have as long as the agent gives them when it is stopped. 
 that is away is told when it comes back, unless its process has ended by then.` + extraHelp,
 		example: "  orrery agents " + action.String() + " web-1\n  orrery agents " + action.String() + " --select group=web",
 		addFlags: func(cmd *cobra.Command) {
-			cmd.Flags().StringVar(&o.Reason, "reason", "", "`why`, for people")
-			cmd.Flags().BoolVar(&o.Immediate, "now", false, "don't wait until its jobs have ended")
-			cmd.Flags().Var(flagtypes.Duration(&o.Within), "within", "wait no longer than this `duration` for the end of its jobs")
+			cmd.Flags().StringVar(&r.Reason, "reason", "", "`why`, for people")
+			cmd.Flags().BoolVar(&r.Immediate, "now", false, "don't wait until its jobs have ended")
+			cmd.Flags().Var(flagtypes.Duration(&r.Within), "within", "wait no longer than this `duration` for the end of its jobs")
 		},
 		applyToOne: func(ctx context.Context, c *client.Client, id string) (*api.Agent, error) {
-			return c.OrderAgent(ctx, id, action, o)
+			return c.OrderAgent(ctx, id, action, r)
 		},
 		applyToSelected: func(ctx context.Context, s *client.SelectedAgents) (*api.AgentActionResult, error) {
-			return s.Order(ctx, action, o)
+			return s.Order(ctx, action, r)
 		},
 		resultText: func(ag *api.Agent) string {
 			switch {

@@ -89,8 +89,8 @@ func newAgentsHistoryCmd(a *app) *cobra.Command {
 			now := time.Now()
 			return output.ListFormat[job.AgentChange]{
 				Header: []string{"WHEN", "WHAT", "DETAIL", "NODE", "BY"},
-				RowCells: func(x job.AgentChange) []any {
-					return []any{output.FormatAge(x.At, now), x.Event, x.Detail, x.Node, x.By}
+				RowCells: func(change job.AgentChange) []any {
+					return []any{output.FormatAge(change.At, now), change.Event, change.Detail, change.Node, change.By}
 				},
 			}.Print(a.out, output.SliceSeq(c.AgentHistory(ctx, args[0])))
 		}),

@@ -18,9 +18,9 @@ func TestBackupAndRestoreReportAnomalies(t *testing.T) {
 			io.WriteString(w, `{"anomalies":`+count+`}`)
 		}))
 		t.Cleanup(node.Close)
-		b, path := newFixture(t), filepath.Join(t.TempDir(), "backup.db")
+		f, path := newFixture(t), filepath.Join(t.TempDir(), "backup.db")
 		for _, args := range [][]string{{"backup", path}, {"backup", "-"}, {"restore", "-y", path}} {
-			code, out, errs := b.runCLI(append(args, "--addr", node.URL)...)
+			code, out, errs := f.runCLI(append(args, "--addr", node.URL)...)
 			warned := strings.Contains(errs, "anomalies in the backup: "+count) && strings.Contains(errs, "orrery cluster verify")
 			if code != 0 || warned != (count != "0") || strings.Contains(out, "warning") {
 				t.Errorf("%v with %s anomalies: exit code %d\n%s%s", args, count, code, out, errs)

@@ -87,11 +87,11 @@ func newBatchShowCmd(a *app) *cobra.Command {
 			}
 			var reasons []string
 			if !b.State.Ended() {
-				x, err := c.ExplainBatch(ctx, id)
+				e, err := c.ExplainBatch(ctx, id)
 				if err != nil {
 					return err
 				}
-				reasons = x.Reasons
+				reasons = e.Reasons
 			}
 			return a.showBatch(b, reasons, time.Now())
 		}),

@@ -142,8 +142,8 @@ func (a *app) warnStuckBatch(ctx context.Context, c *client.Client, b *api.Batch
 	}
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
-	if x, err := c.ExplainBatch(ctx, b.ID); err == nil {
-		a.warnWhyBlocked(x.Stuck, x.Reasons)
+	if e, err := c.ExplainBatch(ctx, b.ID); err == nil {
+		a.warnWhyBlocked(e.Stuck, e.Reasons)
 	}
 }
 

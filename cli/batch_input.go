@@ -50,19 +50,19 @@ func (f *batchInputFlags) openSubmissionReader(a *app, args []string) (*submissi
 	if f.submitterAttempt.Fence != 0 && f.submitterAttempt.Job == 0 {
 		return nil, exit.Usagef("--fence goes with --from")
 	}
-	x := &submissionReader{flags: f, eof: len(args) == 0}
+	r := &submissionReader{flags: f, eof: len(args) == 0}
 	switch {
-	case x.eof:
+	case r.eof:
 	case args[0] == "-":
-		x.reader = bufio.NewReader(a.stdin)
+		r.reader = bufio.NewReader(a.stdin)
 	default:
 		file, err := os.Open(args[0])
 		if err != nil {
 			return nil, exit.Failuref("", "%s", err)
 		}
-		x.file, x.reader = file, bufio.NewReader(file)
+		r.file, r.reader = file, bufio.NewReader(file)
 	}
-	return x, nil
+	return r, nil
 }
 
 func (r *submissionReader) close() {

@@ -153,42 +153,42 @@ func validateBenchFlags(cmd *cobra.Command, cfg *bench.Config) error {
 // registerBenchFlags declares the flags that mean something in a mode.
 func registerBenchFlags(cmd *cobra.Command, mode bench.Mode, cfg *bench.Config, f *benchFlags) {
 	flags := cmd.Flags()
-	d := bench.Config{Mode: mode}.WithModeDefaults()
+	c := bench.Config{Mode: mode}.WithModeDefaults()
 	idle := mode == bench.ModeIdleAgents
 	connections := "how many connections send requests at the same time"
 	if idle {
 		connections = "how many agents connect at the same time"
 	}
-	flags.IntVar(&cfg.Connections, "connections", d.Connections, connections)
+	flags.IntVar(&cfg.Connections, "connections", c.Connections, connections)
 	if mode != bench.ModeProcess {
-		f.duration = d.Duration
+		f.duration = c.Duration
 		flags.Var(flagtypes.Duration(&f.duration), "duration", "for how long to measure")
 	}
 	if mode == bench.ModeCalls {
 		flags.BoolVar(&cfg.CallAllAgents, "all", false, "call all agents at once")
 		flags.IntVar(&cfg.SharedCallConnections, "shared", 0, "how many connections the callers share (default: each has one)")
-		f.payloadBytes = int64(d.PayloadBytes)
-		flags.Var(flagtypes.ByteSize(&f.payloadBytes, 0), "payload", fmt.Sprintf("`size` of a call's payload (default %dB)", d.PayloadBytes))
+		f.payloadBytes = int64(c.PayloadBytes)
+		flags.Var(flagtypes.ByteSize(&f.payloadBytes, 0), "payload", fmt.Sprintf("`size` of a call's payload (default %dB)", c.PayloadBytes))
 	}
 	if !idle && mode != bench.ModeCalls {
-		flags.IntVar(&cfg.BatchSize, "batch", d.BatchSize, "how many jobs one request submits")
-		f.payloadBytes = int64(d.PayloadBytes)
-		flags.Var(flagtypes.ByteSize(&f.payloadBytes, 0), "payload", fmt.Sprintf("`size` of a job's payload (default %dB)", d.PayloadBytes))
-		flags.Int64Var(&cfg.TotalJobs, "jobs", d.TotalJobs, "how many to submit in all, instead of a duration")
+		flags.IntVar(&cfg.BatchSize, "batch", c.BatchSize, "how many jobs one request submits")
+		f.payloadBytes = int64(c.PayloadBytes)
+		flags.Var(flagtypes.ByteSize(&f.payloadBytes, 0), "payload", fmt.Sprintf("`size` of a job's payload (default %dB)", c.PayloadBytes))
+		flags.Int64Var(&cfg.TotalJobs, "jobs", c.TotalJobs, "how many to submit in all, instead of a duration")
 		flags.Var(flagtypes.Duration(&f.jobRetention), "retention", "for how long the cluster keeps an ended job (default: until it has been counted)")
 		flags.BoolVar(&cfg.KeepJobs, "keep", false, "leave the jobs in the cluster, as they are")
 	}
 	if !idle && mode != bench.ModeProcess {
-		f.warmup = d.Warmup
+		f.warmup = c.Warmup
 		flags.Var(flagtypes.Duration(&f.warmup), "warmup", "for how long there is load before the measurement")
 		flags.Float64Var(&cfg.OpenLoopJobsPerSecond, "rate", 0, "how many jobs or calls per second are due, in an open loop (default: a closed loop)")
 	}
 	if mode != bench.ModeSubmit {
-		flags.IntVar(&cfg.AgentCount, "agents", d.AgentCount, "how many agents connect")
-		flags.IntVar(&cfg.SlotsPerAgent, "slots", d.SlotsPerAgent, "how many jobs an agent runs at once")
+		flags.IntVar(&cfg.AgentCount, "agents", c.AgentCount, "how many agents connect")
+		flags.IntVar(&cfg.SlotsPerAgent, "slots", c.SlotsPerAgent, "how many jobs an agent runs at once")
 	}
 	if mode == bench.ModeEndToEnd {
-		flags.IntVar(&cfg.MaxJobsInFlight, "in-flight", d.MaxJobsInFlight, "most jobs between submission and result in a closed loop; -1 for no bound")
+		flags.IntVar(&cfg.MaxJobsInFlight, "in-flight", c.MaxJobsInFlight, "most jobs between submission and result in a closed loop; -1 for no bound")
 	}
 	flags.StringVar(&f.cpuProfilePath, "cpuprofile", "", "write a profile of the bench itself to this `file`")
 	_ = flags.MarkHidden("cpuprofile")

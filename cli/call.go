@@ -158,7 +158,7 @@ func (a *app) runCall(ctx context.Context, typ string, payload any, opts client.
 	if err != nil {
 		return err
 	}
-	s := callPrinter{app: a, multipleAgents: targetsMultipleAgents(opts), isExec: typ == "exec"}
+	printer := callPrinter{app: a, multipleAgents: targetsMultipleAgents(opts), isExec: typ == "exec"}
 	for p, err := range c.Call(ctx, typ, payload, opts) {
 		if err != nil {
 			return err
@@ -168,12 +168,12 @@ func (a *app) runCall(ctx context.Context, typ string, payload any, opts client.
 				return err
 			}
 		}
-		s.printAndTallyCallPart(&p)
+		printer.printAndTallyCallPart(&p)
 		if err := a.out.Err(); err != nil {
 			return err
 		}
 	}
-	return s.reportFailures()
+	return printer.reportFailures()
 }
 
 // callPrinter shows a call.
@@ -248,15 +248,15 @@ func (c *callPrinter) reportFailures() error {
 		return nil
 	}
 	if !c.multipleAgents && len(c.failedReplies) == 1 {
-		f := c.failedReplies[0]
-		if f.Error != nil && f.Error.ExitCode != nil && c.isExec {
-			return &exit.Error{Code: *f.Error.ExitCode} // what it has written says why
+		a := c.failedReplies[0]
+		if a.Error != nil && a.Error.ExitCode != nil && c.isExec {
+			return &exit.Error{Code: *a.Error.ExitCode} // what it has written says why
 		}
-		return exit.Failuref("", "%s", (&client.CallError{Answer: f}).Error())
+		return exit.Failuref("", "%s", (&client.CallError{Answer: a}).Error())
 	}
 	if !c.app.out.JSONMode {
-		for _, f := range c.failedReplies {
-			c.app.out.StderrPrintf("%s\n", (&client.CallError{Answer: f}).Error())
+		for _, a := range c.failedReplies {
+			c.app.out.StderrPrintf("%s\n", (&client.CallError{Answer: a}).Error())
 		}
 	}
 	if n := len(c.endSummary.UnresponsiveAgents); n > 0 {

@@ -36,18 +36,18 @@ type stubNodeFixture struct {
 
 func newFixture(t *testing.T) *stubNodeFixture {
 	t.Helper()
-	b := &stubNodeFixture{t: t, stubMux: http.NewServeMux(), env: map[string]string{}, stdin: strings.NewReader("")}
+	f := &stubNodeFixture{t: t, stubMux: http.NewServeMux(), env: map[string]string{}, stdin: strings.NewReader("")}
 	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
-		b.mu.Lock()
-		b.requestLog = append(b.requestLog, strings.TrimSpace(fmt.Sprintf("%s %s %s", r.Method, r.URL.RequestURI(), body)))
-		b.mu.Unlock()
-		b.stubMux.ServeHTTP(w, r)
+		f.mu.Lock()
+		f.requestLog = append(f.requestLog, strings.TrimSpace(fmt.Sprintf("%s %s %s", r.Method, r.URL.RequestURI(), body)))
+		f.mu.Unlock()
+		f.stubMux.ServeHTTP(w, r)
 	}))
 	t.Cleanup(srv.Close)
-	b.stubNodeURL = srv.URL
-	b.env["ORRERY_ADDR"] = srv.URL
-	return b
+	f.stubNodeURL = srv.URL
+	f.env["ORRERY_ADDR"] = srv.URL
+	return f
 }
 
 // requests returns the requests received since the last resetRequests.
@@ -192,9 +192,9 @@ func TestUsage(t *testing.T) {
 }
 
 func TestHelp(t *testing.T) {
-	b := newFixture(t)
+	f := newFixture(t)
 	for _, args := range [][]string{{}, {"job"}, {"job", "submit", "--help"}, {"demo", "--help"}, {"help", "dead"}, {"completion", "bash"}} {
-		code, out, errs := b.runCLI(args...)
+		code, out, errs := f.runCLI(args...)
 		if code != exit.OK || out == "" || errs != "" {
 			t.Errorf("%v: exit code %d\n%s%s", args, code, out, errs)
 		}
@@ -205,22 +205,22 @@ func TestHelp(t *testing.T) {
 }
 
 func TestVersion(t *testing.T) {
-	b := newFixture(t)
-	if code, out, _ := b.runCLI("--version"); code != 0 || out != versionLine() {
+	f := newFixture(t)
+	if code, out, _ := f.runCLI("--version"); code != 0 || out != versionLine() {
 		t.Errorf("--version: code %d, %q", code, out)
 	}
-	if code, out, _ := b.runCLI("version"); code != 0 || !strings.HasPrefix(out, "orrery ") {
+	if code, out, _ := f.runCLI("version"); code != 0 || !strings.HasPrefix(out, "orrery ") {
 		t.Errorf("%d %s", code, out)
 	}
 	var v map[string]any
-	if code, out, _ := b.runCLI("version", "--json"); code != 0 || json.Unmarshal([]byte(out), &v) != nil || v["go"] == "" {
+	if code, out, _ := f.runCLI("version", "--json"); code != 0 || json.Unmarshal([]byte(out), &v) != nil || v["go"] == "" {
 		t.Errorf("%d %s", code, out)
 	}
 }
 
 func TestUnreachableNode(t *testing.T) {
-	b := newFixture(t)
-	code, out, errs := b.runCLI("job", "ls", "--addr", "127.0.0.1:1")
+	f := newFixture(t)
+	code, out, errs := f.runCLI("job", "ls", "--addr", "127.0.0.1:1")
 	want := "orrery: no node listens at http://127.0.0.1:1\nhint: start a node with `orrery dev`, or name a running one with --addr or ORRERY_ADDR\n"
 	if code != exit.Failure || out != "" || errs != want {
 		t.Errorf("exit code %d\n%s%s", code, out, errs)
@@ -234,20 +234,20 @@ func TestWrongAddress(t *testing.T) {
 	secure.StartTLS()
 	t.Cleanup(secure.Close)
 	for _, args := range [][]string{{"events", "-f"}, {"job", "submit", "echo", "--wait"}, {"bench", "latency"}} {
-		b := newFixture(t)
-		plain := b.stubNodeURL
-		b.env["ORRERY_ADDR"] = strings.Replace(secure.URL, "https", "http", 1)
-		code, _, errs := b.runCLI(args...)
-		if want := "orrery: " + b.env["ORRERY_ADDR"] + " speaks https\nhint: use " + secure.URL + "\n"; code != exit.Failure || errs != want {
+		f := newFixture(t)
+		plain := f.stubNodeURL
+		f.env["ORRERY_ADDR"] = strings.Replace(secure.URL, "https", "http", 1)
+		code, _, errs := f.runCLI(args...)
+		if want := "orrery: " + f.env["ORRERY_ADDR"] + " speaks https\nhint: use " + secure.URL + "\n"; code != exit.Failure || errs != want {
 			t.Errorf("%q, http to https: %d %s", args, code, errs)
 		}
-		b.env["ORRERY_ADDR"] = strings.Replace(plain, "http", "https", 1)
-		code, _, errs = b.runCLI(args...)
+		f.env["ORRERY_ADDR"] = strings.Replace(plain, "http", "https", 1)
+		code, _, errs = f.runCLI(args...)
 		if want := "hint: use " + plain; code != exit.Failure || !strings.Contains(errs, want) {
 			t.Errorf("%q, https to http: %d %s", args, code, errs)
 		}
-		b.env["ORRERY_ADDR"] = "http://nosuch.invalid"
-		code, _, errs = b.runCLI(args...)
+		f.env["ORRERY_ADDR"] = "http://nosuch.invalid"
+		code, _, errs = f.runCLI(args...)
 		if code != exit.Failure || !strings.Contains(errs, "hint: check the address and the network\n") {
 			t.Errorf("%q, an unknown host: %d %s", args, code, errs)
 		}
@@ -255,9 +255,9 @@ func TestWrongAddress(t *testing.T) {
 }
 
 func TestToken(t *testing.T) {
-	b := newFixture(t)
+	f := newFixture(t)
 	var got string
-	b.stubMux.HandleFunc("GET /v1/queues", func(w http.ResponseWriter, r *http.Request) {
+	f.stubMux.HandleFunc("GET /v1/queues", func(w http.ResponseWriter, r *http.Request) {
 		got = r.Header.Get("Authorization")
 		_, _ = io.WriteString(w, `{"queues":[]}`)
 	})
@@ -278,14 +278,14 @@ func TestToken(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			b.env = map[string]string{"ORRERY_ADDR": b.stubNodeURL}
-			maps.Copy(b.env, tt.env)
-			if code, _, errs := b.runCLI(append([]string{"queue", "ls"}, tt.args...)...); code != 0 || got != tt.want {
+			f.env = map[string]string{"ORRERY_ADDR": f.stubNodeURL}
+			maps.Copy(f.env, tt.env)
+			if code, _, errs := f.runCLI(append([]string{"queue", "ls"}, tt.args...)...); code != 0 || got != tt.want {
 				t.Errorf("exit code %d, sent %q, want %q\n%s", code, got, tt.want, errs)
 			}
 		})
 	}
-	if code, _, errs := b.runCLI("queue", "ls", "--token-file", file+"x"); code != exit.Failure || !strings.Contains(errs, "there is no token file") {
+	if code, _, errs := f.runCLI("queue", "ls", "--token-file", file+"x"); code != exit.Failure || !strings.Contains(errs, "there is no token file") {
 		t.Errorf("a missing file: %d %s", code, errs)
 	}
 }

@@ -171,8 +171,8 @@ func (a *app) showVerification(v *api.Verification) error {
 	}
 	if v.Anomalies != nil {
 		a.out.Printf("\nanomalies: %d (backups and restores still work)\n", v.Anomalies.Count)
-		for _, x := range v.Anomalies.List {
-			a.out.Printf("\n%s %s\n  repair: %s\n", x.Resource, x.Problem, x.Repair)
+		for _, anomaly := range v.Anomalies.List {
+			a.out.Printf("\n%s %s\n  repair: %s\n", anomaly.Resource, anomaly.Problem, anomaly.Repair)
 		}
 		if n := v.Anomalies.Count - len(v.Anomalies.List); n > 0 {
 			a.out.Printf("\n%d more are not shown\n", n)

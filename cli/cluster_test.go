@@ -27,9 +27,9 @@ const threeNodeClusterJSON = `{"cluster_id":"c-abc","version":"v1","node":"n-two
 	`{"id":"n-three","address":"10.0.0.3:7701","voter":true,"http":"http://10.0.0.3:7700","version":"v1","alive":true,"applied":90,"lag":0}]}`
 
 func TestClusterStatus(t *testing.T) {
-	b := newFixture(t)
-	b.stubResponse("GET /v1/cluster", 200, threeNodeClusterJSON)
-	code, out, errs := b.runCLI("cluster", "status")
+	f := newFixture(t)
+	f.stubResponse("GET /v1/cluster", 200, threeNodeClusterJSON)
+	code, out, errs := f.runCLI("cluster", "status")
 	want := `cluster c-abc, 3 nodes, n-one leads in term 4
 
 ID       ROLE    STATE  ADDRESS        API                   VERSION  APPLIED  LAG  MEMORY           CONTACT
@@ -40,13 +40,13 @@ n-three  voter   ready  10.0.0.3:7701  http://10.0.0.3:7700  v1       90       0
 	if code != 0 || out != want || errs != "" {
 		t.Errorf("exit code %d\n%s%s\nwant\n%s", code, out, errs, want)
 	}
-	if code, out, _ := b.runCLI("cluster", "status", "--json"); code != 0 || !strings.Contains(out, `"members_error"`) && !strings.Contains(out, `"lag": 2`) {
+	if code, out, _ := f.runCLI("cluster", "status", "--json"); code != 0 || !strings.Contains(out, `"members_error"`) && !strings.Contains(out, `"lag": 2`) {
 		t.Errorf("%d %s", code, out)
 	}
-	if code, out, _ := b.runCLI("cluster", "members", "--json"); code != 0 || strings.Count(out, "\n") != 3 {
+	if code, out, _ := f.runCLI("cluster", "members", "--json"); code != 0 || strings.Count(out, "\n") != 3 {
 		t.Errorf("%d %s", code, out)
 	}
-	if code, out, _ := b.runCLI("cluster", "members"); code != 0 || !strings.HasPrefix(out, "ID ") {
+	if code, out, _ := f.runCLI("cluster", "members"); code != 0 || !strings.HasPrefix(out, "ID ") {
 		t.Errorf("%d %s", code, out)
 	}
 }
@@ -128,11 +128,11 @@ func TestClusterWarnings(t *testing.T) {
 }
 
 func TestClusterStatusWithoutLeader(t *testing.T) {
-	b := newFixture(t)
-	b.stubResponse("GET /v1/cluster", 200, `{"cluster_id":"c-abc","version":"v1","node":"n-two","leader":"","state":"candidate","term":5,"applied":90,`+
+	f := newFixture(t)
+	f.stubResponse("GET /v1/cluster", 200, `{"cluster_id":"c-abc","version":"v1","node":"n-two","leader":"","state":"candidate","term":5,"applied":90,`+
 		`"servers":[{"id":"n-one","address":"10.0.0.1:7701","voter":true},{"id":"n-two","address":"10.0.0.2:7701","voter":true},{"id":"n-three","address":"10.0.0.3:7701","voter":true}],`+
 		`"members_error":"the cluster has no leader at the moment"}`)
-	code, out, errs := b.runCLI("cluster", "status")
+	code, out, errs := f.runCLI("cluster", "status")
 	want := `cluster c-abc, 3 nodes, no leader
 
 ID       ROLE   STATE    ADDRESS        API  VERSION  APPLIED  LAG  MEMORY  CONTACT
@@ -146,19 +146,19 @@ when that many are gone for good: ` + "`orrery cluster recover --help`\n"
 	if code != exit.Failure || out != want || errs != "" {
 		t.Errorf("exit code %d\n%s%s\nwant\n%s", code, out, errs, want)
 	}
-	if code, _, errs := b.runCLI("cluster", "members"); code != exit.Failure || !strings.Contains(errs, "no leader at the moment") {
+	if code, _, errs := f.runCLI("cluster", "members"); code != exit.Failure || !strings.Contains(errs, "no leader at the moment") {
 		t.Errorf("%d %s", code, errs)
 	}
 }
 
 func TestClusterAdminCommands(t *testing.T) {
-	b := newFixture(t)
-	b.stubResponse("GET /v1/cluster", 200, threeNodeClusterJSON)
+	f := newFixture(t)
+	f.stubResponse("GET /v1/cluster", 200, threeNodeClusterJSON)
 	for _, verb := range []string{"join", "remove", "drain"} {
-		b.stubResponse("POST /v1/cluster/"+verb, 200, threeNodeClusterJSON)
+		f.stubResponse("POST /v1/cluster/"+verb, 200, threeNodeClusterJSON)
 	}
-	b.stubResponse("POST /v1/cluster/transfer", 200, `{"leader":"n-two"}`)
-	b.stubResponse("POST /v1/cluster/snapshot", 200, `{"index":77}`)
+	f.stubResponse("POST /v1/cluster/transfer", 200, `{"leader":"n-two"}`)
+	f.stubResponse("POST /v1/cluster/snapshot", 200, `{"index":77}`)
 	for _, tt := range []struct {
 		args       string
 		in         string
@@ -174,13 +174,13 @@ func TestClusterAdminCommands(t *testing.T) {
 		{"cluster transfer n-tw", "", `POST /v1/cluster/transfer {"to":"n-two"}`, "n-two leads now"},
 		{"cluster snapshot", "", `POST /v1/cluster/snapshot`, "everything up to 77 is in the database"},
 	} {
-		b.resetRequests()
-		b.stdin = strings.NewReader(tt.in)
-		code, out, errs := b.runCLI(strings.Fields(tt.args)...)
-		if code != 0 || lastRequest(b) != tt.call || !strings.Contains(out, tt.want) {
-			t.Errorf("%s: exit code %d, %q\n%s%s", tt.args, code, b.requests(), out, errs)
+		f.resetRequests()
+		f.stdin = strings.NewReader(tt.in)
+		code, out, errs := f.runCLI(strings.Fields(tt.args)...)
+		if code != 0 || lastRequest(f) != tt.call || !strings.Contains(out, tt.want) {
+			t.Errorf("%s: exit code %d, %q\n%s%s", tt.args, code, f.requests(), out, errs)
 		}
-		if code, out, _ := b.runCLI(append(strings.Fields(tt.args), "--json")...); tt.in == "" && (code != 0 || !strings.HasPrefix(out, "{")) {
+		if code, out, _ := f.runCLI(append(strings.Fields(tt.args), "--json")...); tt.in == "" && (code != 0 || !strings.HasPrefix(out, "{")) {
 			t.Errorf("%s --json: %d %s", tt.args, code, out)
 		}
 	}
@@ -193,21 +193,21 @@ func TestClusterAdminCommands(t *testing.T) {
 		{"cluster drain x", "", `no node of the cluster is called "x"`},
 		{"cluster transfer n-", "", "is the beginning of several"},
 	} {
-		b.resetRequests()
-		b.stdin = strings.NewReader(tt.in)
-		code, out, errs := b.runCLI(strings.Fields(tt.args)...)
-		if code != exit.Failure || len(b.requests()) != 1 || out != "" || !strings.Contains(errs, tt.want) {
-			t.Errorf("%s: exit code %d, %q\n%s%s", tt.args, code, b.requests(), out, errs)
+		f.resetRequests()
+		f.stdin = strings.NewReader(tt.in)
+		code, out, errs := f.runCLI(strings.Fields(tt.args)...)
+		if code != exit.Failure || len(f.requests()) != 1 || out != "" || !strings.Contains(errs, tt.want) {
+			t.Errorf("%s: exit code %d, %q\n%s%s", tt.args, code, f.requests(), out, errs)
 		}
 	}
-	b.stdin = strings.NewReader("")
-	if _, _, errs := b.runCLI("cluster", "remove", "n-one"); !strings.Contains(errs, "n-one (10.0.0.1:7701) leads. It will hand that on, stop") {
+	f.stdin = strings.NewReader("")
+	if _, _, errs := f.runCLI("cluster", "remove", "n-one"); !strings.Contains(errs, "n-one (10.0.0.1:7701) leads. It will hand that on, stop") {
 		t.Error(errs)
 	}
 }
 
-func lastRequest(b *stubNodeFixture) string {
-	all := b.requests()
+func lastRequest(f *stubNodeFixture) string {
+	all := f.requests()
 	if len(all) == 0 {
 		return ""
 	}
@@ -232,22 +232,22 @@ func TestClusterVerify(t *testing.T) {
 		},
 		{`{"index":7,"faults":{"n1":"why"}}`, 1, "ID  HASH AT 7\nn1  why\n", "restore an earlier backup"},
 	} {
-		b := newFixture(t)
-		b.stubResponse("POST /v1/cluster/verify", 200, tt.answer)
-		code, out, errs := b.runCLI("cluster", "verify")
+		f := newFixture(t)
+		f.stubResponse("POST /v1/cluster/verify", 200, tt.answer)
+		code, out, errs := f.runCLI("cluster", "verify")
 		if code != tt.code || out != tt.out || !strings.Contains(errs, tt.errs) || (tt.errs == "") != (errs == "") {
 			t.Errorf("exit code %d\n%s%s", code, out, errs)
 		}
-		if code, out, _ := b.runCLI("cluster", "verify", "--json"); code != tt.code || !strings.HasPrefix(out, "{") {
+		if code, out, _ := f.runCLI("cluster", "verify", "--json"); code != tt.code || !strings.HasPrefix(out, "{") {
 			t.Errorf("exit code %d\n%s", code, out)
 		}
 	}
 }
 
 func TestClusterKey(t *testing.T) {
-	b := newFixture(t)
+	f := newFixture(t)
 	path := filepath.Join(t.TempDir(), "cluster.key")
-	if code, out, errs := b.runCLI("cluster", "key", "--out", path); code != 0 || !strings.Contains(out, "copy it to every node") {
+	if code, out, errs := f.runCLI("cluster", "key", "--out", path); code != 0 || !strings.Contains(out, "copy it to every node") {
 		t.Fatalf("%d %s%s", code, out, errs)
 	}
 	info, err := os.Stat(path)
@@ -258,75 +258,75 @@ func TestClusterKey(t *testing.T) {
 		t.Error(err)
 	}
 	before, _ := os.ReadFile(path)
-	if code, _, errs := b.runCLI("cluster", "key", "--out", path); code != exit.Failure || !strings.Contains(errs, "is there already") || !strings.Contains(errs, "orrery cluster key >> ") {
+	if code, _, errs := f.runCLI("cluster", "key", "--out", path); code != exit.Failure || !strings.Contains(errs, "is there already") || !strings.Contains(errs, "orrery cluster key >> ") {
 		t.Errorf("%d %s", code, errs)
 	}
 	if after, _ := os.ReadFile(path); string(after) != string(before) {
 		t.Error("the key was replaced")
 	}
-	_, out, _ := b.runCLI("cluster", "key")
+	_, out, _ := f.runCLI("cluster", "key")
 	if _, err := keyring.New(strings.TrimSpace(out)); err != nil || out == string(before) {
 		t.Errorf("%q %v", out, err)
 	}
-	if code, out, _ := b.runCLI("cluster", "key", "--json"); code != 0 || !strings.Contains(out, `"key"`) {
+	if code, out, _ := f.runCLI("cluster", "key", "--json"); code != 0 || !strings.Contains(out, `"key"`) {
 		t.Errorf("%d %s", code, out)
 	}
 }
 
 func TestBackup(t *testing.T) {
-	b := newFixture(t)
+	f := newFixture(t)
 	content := strings.Repeat("0123456789", 1000)
 	sum := sha256.Sum256([]byte(content))
-	b.stubMux.HandleFunc("POST /v1/cluster/backup", func(w http.ResponseWriter, _ *http.Request) {
+	f.stubMux.HandleFunc("POST /v1/cluster/backup", func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Length", fmt.Sprint(len(content)))
 		w.Header().Set("Repr-Digest", "sha-256=:"+base64.StdEncoding.EncodeToString(sum[:])+":")
 		_, _ = io.WriteString(w, content)
 	})
 	path := filepath.Join(t.TempDir(), "b.db")
-	code, out, errs := b.runCLI("backup", path)
+	code, out, errs := f.runCLI("backup", path)
 	if code != 0 || !strings.HasPrefix(out, "10 kB in "+path+" after ") || errs != "" {
 		t.Errorf("%d %s%s", code, out, errs)
 	}
 	if got, _ := os.ReadFile(path); string(got) != content {
 		t.Errorf("%d bytes", len(got))
 	}
-	if code, out, errs := b.runCLI("backup", "-"); code != 0 || out != content || errs != "" {
+	if code, out, errs := f.runCLI("backup", "-"); code != 0 || out != content || errs != "" {
 		t.Errorf("%d, %d bytes, %s", code, len(out), errs)
 	}
-	if code, _, errs := b.runCLI("backup", filepath.Dir(path)); code != exit.Usage || !strings.Contains(errs, "is no file that could be replaced") {
+	if code, _, errs := f.runCLI("backup", filepath.Dir(path)); code != exit.Usage || !strings.Contains(errs, "is no file that could be replaced") {
 		t.Errorf("%d %s", code, errs)
 	}
-	if code, out, _ := b.runCLI("backup", path, "--json"); code != 0 || !strings.Contains(out, `"bytes": 10000`) {
+	if code, out, _ := f.runCLI("backup", path, "--json"); code != 0 || !strings.Contains(out, `"bytes": 10000`) {
 		t.Errorf("%d %s", code, out)
 	}
 }
 
 func TestRestore(t *testing.T) {
-	b := newFixture(t)
-	b.stubResponse("GET /v1/cluster", 200, threeNodeClusterJSON)
-	b.stubResponse("POST /v1/cluster/restore", 200, threeNodeClusterJSON)
+	f := newFixture(t)
+	f.stubResponse("GET /v1/cluster", 200, threeNodeClusterJSON)
+	f.stubResponse("POST /v1/cluster/restore", 200, threeNodeClusterJSON)
 	path := filepath.Join(t.TempDir(), "b.db")
 	if err := os.WriteFile(path, []byte("a database"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	b.stdin = strings.NewReader("no\n")
-	code, _, errs := b.runCLI("restore", path)
-	if code != exit.Failure || !strings.Contains(errs, "Everything in cluster c-abc (3 nodes, applied up to 90) will be replaced with the 10 B of "+path) || len(b.requests()) != 1 {
-		t.Errorf("%d %s %q", code, errs, b.requests())
+	f.stdin = strings.NewReader("no\n")
+	code, _, errs := f.runCLI("restore", path)
+	if code != exit.Failure || !strings.Contains(errs, "Everything in cluster c-abc (3 nodes, applied up to 90) will be replaced with the 10 B of "+path) || len(f.requests()) != 1 {
+		t.Errorf("%d %s %q", code, errs, f.requests())
 	}
-	b.stdin = strings.NewReader("yes\n")
-	if code, out, errs := b.runCLI("restore", path); code != 0 || !strings.HasPrefix(out, "cluster c-abc holds what "+path+" holds") {
+	f.stdin = strings.NewReader("yes\n")
+	if code, out, errs := f.runCLI("restore", path); code != 0 || !strings.HasPrefix(out, "cluster c-abc holds what "+path+" holds") {
 		t.Errorf("%d %s%s", code, out, errs)
 	}
-	if got := lastRequest(b); got != "POST /v1/cluster/restore?confirm=true a database" {
+	if got := lastRequest(f); got != "POST /v1/cluster/restore?confirm=true a database" {
 		t.Error(got)
 	}
-	if code, out, _ := b.runCLI("restore", path, "--yes", "--json"); code != 0 || !strings.HasPrefix(out, "{") {
+	if code, out, _ := f.runCLI("restore", path, "--yes", "--json"); code != 0 || !strings.HasPrefix(out, "{") {
 		t.Errorf("%d %s", code, out)
 	}
-	b.resetRequests()
+	f.resetRequests()
 	for _, tt := range []struct{ path, want string }{{path + "x", "no such file"}, {filepath.Dir(path), "is no file"}, {os.DevNull, "is no file"}} {
-		if code, _, errs := b.runCLI("restore", tt.path, "--yes"); code == 0 || !strings.Contains(errs, tt.want) || len(b.requests()) != 0 {
+		if code, _, errs := f.runCLI("restore", tt.path, "--yes"); code == 0 || !strings.Contains(errs, tt.want) || len(f.requests()) != 0 {
 			t.Errorf("%s: %d %s", tt.path, code, errs)
 		}
 	}
@@ -334,15 +334,15 @@ func TestRestore(t *testing.T) {
 
 // TestRestoreWithUnknownOutcome says so.
 func TestRestoreWithUnknownOutcome(t *testing.T) {
-	b := newFixture(t)
-	b.stubMux.HandleFunc("POST /v1/cluster/restore", func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) })
+	f := newFixture(t)
+	f.stubMux.HandleFunc("POST /v1/cluster/restore", func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) })
 	path := filepath.Join(t.TempDir(), "b.db")
 	if err := os.WriteFile(path, []byte("a database"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	code, _, errs := b.runCLI("restore", path, "--yes")
-	if code != exit.Failure || !strings.Contains(errs, "the cluster may be restored, or as it was") || len(b.requests()) != 1 {
-		t.Errorf("%d %s %q", code, errs, b.requests())
+	code, _, errs := f.runCLI("restore", path, "--yes")
+	if code != exit.Failure || !strings.Contains(errs, "the cluster may be restored, or as it was") || len(f.requests()) != 1 {
+		t.Errorf("%d %s %q", code, errs, f.requests())
 	}
 }
 
@@ -355,29 +355,29 @@ func TestServerSettings(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	b := newFixture(t)
+	f := newFixture(t)
 	// What is wrong is found before anything is started.
 	write("data: " + dir + "\nhttp: 127.0.0.1:0\nlog-level: wran\n")
-	if code, _, errs := b.runCLI("server", "--config", file); code != exit.Usage || !strings.Contains(errs, `server.yaml:3: log-level: "wran" is not a level; did you mean "warn"?`) {
+	if code, _, errs := f.runCLI("server", "--config", file); code != exit.Usage || !strings.Contains(errs, `server.yaml:3: log-level: "wran" is not a level; did you mean "warn"?`) {
 		t.Errorf("%d %s", code, errs)
 	}
-	b.env["ORRERY_CONFIG"] = file
+	f.env["ORRERY_CONFIG"] = file
 	write("bootstrap-expct: 3\n")
-	if code, _, errs := b.runCLI("server"); code != exit.Usage || !strings.Contains(errs, `server.yaml:1: "bootstrap-expct" is not a setting; did you mean bootstrap-expect?`) {
+	if code, _, errs := f.runCLI("server"); code != exit.Usage || !strings.Contains(errs, `server.yaml:1: "bootstrap-expct" is not a setting; did you mean bootstrap-expect?`) {
 		t.Errorf("%d %s", code, errs)
 	}
 	write("addr: http://a\n")
-	if code, _, errs := b.runCLI("server"); code != exit.Usage || !strings.Contains(errs, `"addr" is not a setting`) {
+	if code, _, errs := f.runCLI("server"); code != exit.Usage || !strings.Contains(errs, `"addr" is not a setting`) {
 		t.Errorf("%d %s", code, errs)
 	}
 	write("")
-	b.env["ORRERY_BACKUP_KEEP"] = "few"
-	if code, _, errs := b.runCLI("server"); code != exit.Usage || !strings.Contains(errs, `ORRERY_BACKUP_KEEP=few in the environment: "few" is not a whole number`) {
+	f.env["ORRERY_BACKUP_KEEP"] = "few"
+	if code, _, errs := f.runCLI("server"); code != exit.Usage || !strings.Contains(errs, `ORRERY_BACKUP_KEEP=few in the environment: "few" is not a whole number`) {
 		t.Errorf("%d %s", code, errs)
 	}
-	delete(b.env, "ORRERY_BACKUP_KEEP")
+	delete(f.env, "ORRERY_BACKUP_KEEP")
 	write("join: [a:1]\n")
-	if code, _, errs := b.runCLI("server"); code != exit.Usage || !strings.Contains(errs, "--join is for nodes of a cluster") {
+	if code, _, errs := f.runCLI("server"); code != exit.Usage || !strings.Contains(errs, "--join is for nodes of a cluster") {
 		t.Errorf("%d %s", code, errs)
 	}
 }

@@ -28,9 +28,9 @@ func TestArgumentsAreCompleted(t *testing.T) {
 
 // TestCompleteFlags shows what is completed without a node.
 func TestCompleteFlags(t *testing.T) {
-	b := newFixture(t)
-	b.stubResponse("GET /v1/limits", 200, `{"limits":[{"key":"tenant:acme","concurrency":3,"declared":true}]}`)
-	b.stubResponse("GET /v1/namespaces", 200, `{"namespaces":[{"name":"team-a","description":"of team A"}]}`)
+	f := newFixture(t)
+	f.stubResponse("GET /v1/limits", 200, `{"limits":[{"key":"tenant:acme","concurrency":3,"declared":true}]}`)
+	f.stubResponse("GET /v1/namespaces", 200, `{"namespaces":[{"name":"team-a","description":"of team A"}]}`)
 	for _, tt := range []struct {
 		name string
 		args []string
@@ -42,7 +42,7 @@ func TestCompleteFlags(t *testing.T) {
 		{"namespaces", []string{"job", "ls", "--namespace", "t"}, "team-a\tof team A\n"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			_, out, _ := b.runCLI(append([]string{"__complete"}, tt.args...)...)
+			_, out, _ := f.runCLI(append([]string{"__complete"}, tt.args...)...)
 			if !regexp.MustCompile(`(?m)^` + regexp.QuoteMeta(tt.want)).MatchString(out) {
 				t.Errorf("got %q, want %q", out, tt.want)
 			}

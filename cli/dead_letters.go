@@ -196,35 +196,35 @@ func (a *app) redriveOrPurgeDeadLetters(cmd *cobra.Command, f deadLetterFlags, a
 	}
 	if f.dryRun || sel.Filter != nil && !f.skipConfirmation {
 		sel.DryRun = true
-		n, err := do(c, cmd.Context(), sel)
+		r, err := do(c, cmd.Context(), sel)
 		if err != nil {
 			return err
 		}
 		switch {
 		case f.dryRun && a.out.JSONMode:
-			return a.out.PrintJSON(n)
-		case f.dryRun || n.Matched == 0:
-			a.out.Printf("%s would be %s\n", textutil.Plural(n.Matched, "dead letter"), all)
+			return a.out.PrintJSON(r)
+		case f.dryRun || r.Matched == 0:
+			a.out.Printf("%s would be %s\n", textutil.Plural(r.Matched, "dead letter"), all)
 			return nil
 		}
-		question := fmt.Sprintf("%s will be %s. Go on?", textutil.Plural(n.Matched, "dead letter"), all)
+		question := fmt.Sprintf("%s will be %s. Go on?", textutil.Plural(r.Matched, "dead letter"), all)
 		if err := a.confirm(cmd.Context(), question); err != nil {
 			return err
 		}
 		sel.DryRun = false
 	}
-	n, err := do(c, cmd.Context(), sel)
+	r, err := do(c, cmd.Context(), sel)
 	if err != nil {
 		return err
 	}
-	if n.Operation != nil {
-		return a.followOperation(cmd.Context(), c, n.Operation, done)
+	if r.Operation != nil {
+		return a.followOperation(cmd.Context(), c, r.Operation, done)
 	}
 	if a.out.JSONMode {
-		return a.out.PrintJSON(n)
+		return a.out.PrintJSON(r)
 	}
-	a.out.Printf("%s %s\n", textutil.Plural(n.Changed, "dead letter"), done)
-	if missed := int64(len(ids)) - n.Changed; missed > 0 {
+	a.out.Printf("%s %s\n", textutil.Plural(r.Changed, "dead letter"), done)
+	if missed := int64(len(ids)) - r.Changed; missed > 0 {
 		return exit.Failuref("`orrery dead ls` shows what there is", "%d of %d are no dead letters (any more)", missed, len(ids))
 	}
 	return nil

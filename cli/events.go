@@ -86,9 +86,9 @@ goes on behind one, without a gap and without a repetition.`,
 func parseEventTypes(names []string) (list []job.EventType, err error) {
 	for _, name := range names {
 		t, err := job.ParseEventType(name)
-		if w, ok := errors.AsType[*job.EnumError](err); ok {
-			suggestion := cmp.Or(textutil.ClosestMatch(name, w.Known), textutil.ClosestMatch("job."+name, w.Known))
-			return nil, exit.Usagef("--type: %s", w.MessageWithSuggestion(suggestion))
+		if e, ok := errors.AsType[*job.EnumError](err); ok {
+			suggestion := cmp.Or(textutil.ClosestMatch(name, e.Known), textutil.ClosestMatch("job."+name, e.Known))
+			return nil, exit.Usagef("--type: %s", e.MessageWithSuggestion(suggestion))
 		}
 		list = append(list, t)
 	}

@@ -21,9 +21,9 @@ func TestRepeatedFlagsAreRejected(t *testing.T) {
 		"job ls --json --json=false",
 		"server --data a --data b",
 	} {
-		b := newFixture(t)
-		code, _, errs := b.runCLI(strings.Fields(line)...)
-		if code != exit.Usage || !strings.Contains(errs, "given twice") || len(b.requests()) > 0 {
+		f := newFixture(t)
+		code, _, errs := f.runCLI(strings.Fields(line)...)
+		if code != exit.Usage || !strings.Contains(errs, "given twice") || len(f.requests()) > 0 {
 			t.Errorf("%s: exit code %d, %s", line, code, errs)
 		}
 	}
@@ -38,15 +38,15 @@ func TestApplyReadsEveryFile(t *testing.T) {
 	}
 	first, second := filepath.Join(dir, "a"), filepath.Join(dir, "b")
 	for _, kind := range []string{"schedule", "type"} {
-		b := newFixture(t)
-		b.stubResponse("/", 200, `{}`)
-		code, _, errs := b.runCLI(kind, "apply", "-f", first, "-f", second)
-		seen := strings.Join(b.requests(), "\n")
+		f := newFixture(t)
+		f.stubResponse("/", 200, `{}`)
+		code, _, errs := f.runCLI(kind, "apply", "-f", first, "-f", second)
+		seen := strings.Join(f.requests(), "\n")
 		if code != 0 || !strings.Contains(seen, "PUT /v1/"+kind+"s/a") || !strings.Contains(seen, "PUT /v1/"+kind+"s/b") {
 			t.Errorf("%s: exit code %d, %s\n%s", kind, code, errs, seen)
 		}
-		b.resetRequests()
-		if code, _, errs := b.runCLI(kind, "apply", "-f", first, "-f", first); code != exit.Usage || len(b.requests()) > 0 {
+		f.resetRequests()
+		if code, _, errs := f.runCLI(kind, "apply", "-f", first, "-f", first); code != exit.Usage || len(f.requests()) > 0 {
 			t.Errorf("%s defined twice: exit code %d, %s", kind, code, errs)
 		}
 	}

@@ -55,25 +55,25 @@ func TestInterruptedCommands(t *testing.T) {
 		{"cluster snapshot", "orrery: interrupted\n"},
 	} {
 		t.Run(tt.line, func(t *testing.T) {
-			b := newFixture(t)
-			b.stubMux.HandleFunc("POST /v1/jobs", func(w http.ResponseWriter, r *http.Request) {
+			f := newFixture(t)
+			f.stubMux.HandleFunc("POST /v1/jobs", func(w http.ResponseWriter, r *http.Request) {
 				if r.Header.Get("Prefer") != "" {
-					cancel, _ := b.interruptFunc.Load().(func())
+					cancel, _ := f.interruptFunc.Load().(func())
 					cancel()
 					<-r.Context().Done() // as a node does until the job has ended
 				}
 				w.WriteHeader(http.StatusCreated)
 				_, _ = w.Write([]byte(pending))
 			})
-			b.stubResponse("POST /v1/schedules/s/run", 201, pending)
-			if code, _, errs := b.runInterrupted("", strings.Fields(tt.line)...); code != exit.Interrupted || errs != tt.want {
+			f.stubResponse("POST /v1/schedules/s/run", 201, pending)
+			if code, _, errs := f.runInterrupted("", strings.Fields(tt.line)...); code != exit.Interrupted || errs != tt.want {
 				t.Errorf("code %d, %q", code, errs)
 			}
 		})
 	}
 	t.Run("before the node has answered", func(t *testing.T) {
-		b := newFixture(t)
-		code, _, errs := b.runInterrupted("", "job", "submit", "echo", "--wait")
+		f := newFixture(t)
+		code, _, errs := f.runInterrupted("", "job", "submit", "echo", "--wait")
 		if code != exit.Interrupted || !strings.Contains(errs, "the job may have been recorded") || !strings.Contains(errs, "orrery job ls --type echo") {
 			t.Errorf("code %d, %q", code, errs)
 		}

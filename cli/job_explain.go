@@ -18,16 +18,16 @@ func newJobExplainCmd(a *app) *cobra.Command {
   orrery job explain 42 --json | jq .reasons`,
 		Args: requireArgCount(1, 1, "the id of a job"),
 		RunE: a.withID("job", func(ctx context.Context, c *client.Client, id job.ID) error {
-			x, err := c.Explain(ctx, id)
+			e, err := c.Explain(ctx, id)
 			if err != nil {
 				return err
 			}
 			if a.out.JSONMode {
-				return a.out.PrintJSON(x)
+				return a.out.PrintJSON(e)
 			}
-			a.out.Printf("job %d is %s\n", x.Job, x.State)
-			a.out.PrintSection("why", strings.Join(x.Reasons, "\n"))
-			a.out.PrintSection("what can be done", a.rewriteHintForCLI(strings.Join(x.Next, "\n")))
+			a.out.Printf("job %d is %s\n", e.Job, e.State)
+			a.out.PrintSection("why", strings.Join(e.Reasons, "\n"))
+			a.out.PrintSection("what can be done", a.rewriteHintForCLI(strings.Join(e.Next, "\n")))
 			return nil
 		}),
 	}
@@ -40,26 +40,26 @@ func (a *app) explainSubmission(ctx context.Context, s api.Submission) error {
 	if err != nil {
 		return err
 	}
-	x, err := c.ExplainSubmission(ctx, s)
+	r, err := c.ExplainSubmission(ctx, s)
 	switch {
 	case err != nil:
 		return err
 	case a.out.JSONMode:
-		return a.out.PrintJSON(x)
-	case x.Problem != nil:
-		return client.ProblemError(x.Problem)
+		return a.out.PrintJSON(r)
+	case r.Problem != nil:
+		return client.ProblemError(r.Problem)
 	}
-	switch x.Outcome {
+	switch r.Outcome {
 	case "starts":
 		a.out.Printf("it would begin at once\n")
 	case "joins":
-		a.out.Printf("it would make no job: the answer would be job %d\n", x.Job)
+		a.out.Printf("it would make no job: the answer would be job %d\n", r.Job)
 	case "fails":
 		a.out.Printf("it would fail at once\n")
 	default:
 		a.out.Printf("it would wait\n")
 	}
-	a.out.PrintSection("why", strings.Join(x.Reasons, "\n"))
-	a.out.PrintSection("what can be done", a.rewriteHintForCLI(strings.Join(x.Next, "\n")))
+	a.out.PrintSection("why", strings.Join(r.Reasons, "\n"))
+	a.out.PrintSection("what can be done", a.rewriteHintForCLI(strings.Join(r.Next, "\n")))
 	return nil
 }

@@ -78,41 +78,41 @@ func (f *jobFlags) register(cmd *cobra.Command, s *api.Submission, template bool
 	}
 	flags := cmd.Flags()
 	for _, field := range api.SubmissionFields() {
-		x := flagForSubmissionField(field)
-		if x.name == "" || template && field.NotInTemplate {
+		flag := flagForSubmissionField(field)
+		if flag.name == "" || template && field.NotInTemplate {
 			continue
 		}
 		switch to := fields[field.Name].(type) {
 		case *any:
-			flags.StringVar(&f.payloadArg, x.name, "", x.usage)
+			flags.StringVar(&f.payloadArg, flag.name, "", flag.usage)
 		case *string:
-			flags.StringVar(to, x.name, "", x.usage)
+			flags.StringVar(to, flag.name, "", flag.usage)
 		case *int:
-			flags.IntVar(to, x.name, 0, x.usage)
+			flags.IntVar(to, flag.name, 0, flag.usage)
 		case **int:
-			flags.Var(flagtypes.OptionalInt(to), x.name, x.usage)
+			flags.Var(flagtypes.OptionalInt(to), flag.name, flag.usage)
 		case *time.Duration:
-			flags.Var(flagtypes.Duration(to), x.name, x.usage)
+			flags.Var(flagtypes.Duration(to), flag.name, flag.usage)
 		case *time.Time:
-			flags.Var(flagtypes.FutureTime(to), x.name, x.usage)
+			flags.Var(flagtypes.FutureTime(to), flag.name, flag.usage)
 		case *[]string:
-			flags.StringSliceVar(to, x.name, nil, x.usage)
+			flags.StringSliceVar(to, flag.name, nil, flag.usage)
 		case *job.ID:
-			flags.Var(flagtypes.ID(to), x.name, x.usage)
+			flags.Var(flagtypes.ID(to), flag.name, flag.usage)
 		case *map[string]string:
-			flags.Var(flagtypes.KeyValues(to), x.name, x.usage)
+			flags.Var(flagtypes.KeyValues(to), flag.name, flag.usage)
 		case *[]job.Concurrency:
-			flags.Var(flagtypes.Concurrency(to), x.name, x.usage)
+			flags.Var(flagtypes.Concurrency(to), flag.name, flag.usage)
 		case *[]job.Rate:
-			flags.Var(flagtypes.Rate(to), x.name, x.usage)
+			flags.Var(flagtypes.Rate(to), flag.name, flag.usage)
 		case **api.UniquePolicy, **api.DebouncePolicy, **api.CollectPolicy:
 			parts := flagtypes.NewStructFlag(to)
-			flags.Var(parts, x.name, x.usage)
-			_ = cmd.RegisterFlagCompletionFunc(x.name, parts.Complete)
+			flags.Var(parts, flag.name, flag.usage)
+			_ = cmd.RegisterFlagCompletionFunc(flag.name, parts.Complete)
 		case **job.DependsOn:
-			flags.Var(flagtypes.NewStructFlag(to), x.name, x.usage)
+			flags.Var(flagtypes.NewStructFlag(to), flag.name, flag.usage)
 		default:
-			panic(fmt.Sprintf("--%s has no field %s in api.Submission that it could set", x.name, field.Name))
+			panic(fmt.Sprintf("--%s has no field %s in api.Submission that it could set", flag.name, field.Name))
 		}
 	}
 	flags.Lookup("unique").NoOptDefVal = "payload" // as without any part

@@ -34,11 +34,11 @@ func newJobShowCmd(a *app) *cobra.Command {
 			}
 			var reasons []string
 			if !j.State.Terminal() && !j.State.Active() {
-				x, err := c.Explain(ctx, j.ID)
+				e, err := c.Explain(ctx, j.ID)
 				if err != nil {
 					return err
 				}
-				reasons = x.Reasons
+				reasons = e.Reasons
 			}
 			return a.showJob(j, time.Now(), reasons)
 		}),
@@ -168,8 +168,8 @@ func stateOrEmpty(s job.State) string {
 
 func labelsText(l job.Labels) string {
 	parts := make([]string, len(l))
-	for i, x := range l {
-		parts[i] = x.Key + "=" + x.Value
+	for i, label := range l {
+		parts[i] = label.Key + "=" + label.Value
 	}
 	return strings.Join(parts, ", ")
 }

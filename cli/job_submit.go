@@ -171,8 +171,8 @@ func (a *app) warnStuckJob(ctx context.Context, c *client.Client, j *job.Job) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
-	if x, err := c.Explain(ctx, j.ID); err == nil {
-		a.warnWhyBlocked(x.Stuck, x.Reasons)
+	if e, err := c.Explain(ctx, j.ID); err == nil {
+		a.warnWhyBlocked(e.Stuck, e.Reasons)
 	}
 }
 

@@ -47,14 +47,14 @@ func TestJobSubmit(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			b := newFixture(t)
-			b.stdin = strings.NewReader(tt.in)
-			b.stubResponse("POST /v1/jobs", 201, `{"id":7,"type":"echo","queue":"default","state":"pending"}`)
-			code, out, errs := b.runCLI(append([]string{"job", "submit"}, tt.args...)...)
+			f := newFixture(t)
+			f.stdin = strings.NewReader(tt.in)
+			f.stubResponse("POST /v1/jobs", 201, `{"id":7,"type":"echo","queue":"default","state":"pending"}`)
+			code, out, errs := f.runCLI(append([]string{"job", "submit"}, tt.args...)...)
 			if code != 0 || out != "job 7 pending: echo in queue default\n" || errs != "" {
 				t.Errorf("exit code %d\n%s%s", code, out, errs)
 			}
-			if got := strings.TrimPrefix(b.requestLog[0], "POST /v1/jobs "); got != tt.want {
+			if got := strings.TrimPrefix(f.requestLog[0], "POST /v1/jobs "); got != tt.want {
 				t.Errorf("sent %s\nwant %s", got, tt.want)
 			}
 		})
@@ -62,9 +62,9 @@ func TestJobSubmit(t *testing.T) {
 }
 
 func TestJobSubmit_tooLarge(t *testing.T) {
-	b := newFixture(t)
-	b.stdin = strings.NewReader(`"` + strings.Repeat("x", job.MaxPayloadBytes) + `"`)
-	if code, _, errs := b.runCLI("job", "submit", "a", "--payload", "-"); code != exit.Failure || !strings.Contains(errs, "more than 1048576 bytes") || len(b.requestLog) != 0 {
+	f := newFixture(t)
+	f.stdin = strings.NewReader(`"` + strings.Repeat("x", job.MaxPayloadBytes) + `"`)
+	if code, _, errs := f.runCLI("job", "submit", "a", "--payload", "-"); code != exit.Failure || !strings.Contains(errs, "more than 1048576 bytes") || len(f.requestLog) != 0 {
 		t.Errorf("exit code %d\n%s", code, errs)
 	}
 }
@@ -85,9 +85,9 @@ func TestJobSubmit_wait(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			b := newFixture(t)
-			b.stubResponse("POST /v1/jobs", 201, tt.answer)
-			code, out, errs := b.runCLI(append([]string{"job", "submit", "x", "--wait"}, tt.args...)...)
+			f := newFixture(t)
+			f.stubResponse("POST /v1/jobs", 201, tt.answer)
+			code, out, errs := f.runCLI(append([]string{"job", "submit", "x", "--wait"}, tt.args...)...)
 			if code != tt.code || out != tt.out || errs != tt.errs {
 				t.Errorf("exit code %d\n%s%s\nwant %d\n%s%s", code, out, errs, tt.code, tt.out, tt.errs)
 			}
@@ -96,21 +96,21 @@ func TestJobSubmit_wait(t *testing.T) {
 }
 
 func TestJobSubmit_follow(t *testing.T) {
-	b := newFixture(t)
-	b.stubResponse("POST /v1/jobs", 201, `{"id":7,"type":"exec","queue":"default","state":"pending"}`)
-	b.stubResponse("GET /v1/jobs/7/logs", 200, "event: log\ndata: {\"attempt\":1,\"fence\":9,\"seq\":1,\"time\":\"2027-01-31T08:00:00.000Z\",\"level\":\"stdout\",\"text\":\"Linux\"}\n\nevent: end\ndata: {}\n\n")
-	b.stubResponse("GET /v1/jobs/7", 200, completedJobJSON)
-	code, out, errs := b.runCLI("job", "submit", "exec", "--follow", "--", "uname")
+	f := newFixture(t)
+	f.stubResponse("POST /v1/jobs", 201, `{"id":7,"type":"exec","queue":"default","state":"pending"}`)
+	f.stubResponse("GET /v1/jobs/7/logs", 200, "event: log\ndata: {\"attempt\":1,\"fence\":9,\"seq\":1,\"time\":\"2027-01-31T08:00:00.000Z\",\"level\":\"stdout\",\"text\":\"Linux\"}\n\nevent: end\ndata: {}\n\n")
+	f.stubResponse("GET /v1/jobs/7", 200, completedJobJSON)
+	code, out, errs := f.runCLI("job", "submit", "exec", "--follow", "--", "uname")
 	if code != 0 || !strings.Contains(out, "stdout Linux\n") || !strings.HasSuffix(out, "\"b\": 2\n}\n") || errs != "" {
 		t.Errorf("exit code %d\n%s%s", code, out, errs)
 	}
 }
 
 func TestJobWait_interrupted(t *testing.T) {
-	b := newFixture(t)
+	f := newFixture(t)
 	ctx, cancel := context.WithCancelCause(t.Context())
 	first := true
-	b.stubMux.HandleFunc("GET /v1/jobs/7", func(w http.ResponseWriter, r *http.Request) {
+	f.stubMux.HandleFunc("GET /v1/jobs/7", func(w http.ResponseWriter, r *http.Request) {
 		if first {
 			first = false
 			_, _ = io.WriteString(w, `{"id":7,"state":"running"}`)
@@ -120,25 +120,25 @@ func TestJobWait_interrupted(t *testing.T) {
 		<-r.Context().Done()
 	})
 	var out, errs bytes.Buffer
-	code := Run(ctx, Env{In: b.stdin, Out: &out, Err: &errs, Getenv: func(k string) string { return b.env[k] }}, []string{"job", "wait", "7"})
+	code := Run(ctx, Env{In: f.stdin, Out: &out, Err: &errs, Getenv: func(k string) string { return f.env[k] }}, []string{"job", "wait", "7"})
 	if code != exit.Interrupted || !strings.Contains(errs.String(), "interrupted; job 7 goes on") {
 		t.Errorf("exit code %d\n%s", code, errs.String())
 	}
 }
 
 func TestJobWait_timeout(t *testing.T) {
-	b := newFixture(t)
-	b.stubMux.HandleFunc("GET /v1/jobs/7", func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() })
-	code, _, errs := b.runCLI("job", "wait", "7", "--timeout", "20ms")
+	f := newFixture(t)
+	f.stubMux.HandleFunc("GET /v1/jobs/7", func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() })
+	code, _, errs := f.runCLI("job", "wait", "7", "--timeout", "20ms")
 	if code != exit.Failure || !strings.Contains(errs, "job 7 has not ended within 20ms") {
 		t.Errorf("exit code %d\n%s", code, errs)
 	}
 }
 
 func TestJobLs(t *testing.T) {
-	b := newFixture(t)
-	b.stubResponse("GET /v1/jobs", 200, `{"jobs":[`+failedJobJSON+`,`+completedJobJSON+`]}`)
-	code, out, errs := b.runCLI("job", "ls", "--limit", "1", "--type", "a,b", "--state", "failed", "--state", "completed", "--meta", "k=v")
+	f := newFixture(t)
+	f.stubResponse("GET /v1/jobs", 200, `{"jobs":[`+failedJobJSON+`,`+completedJobJSON+`]}`)
+	code, out, errs := f.runCLI("job", "ls", "--limit", "1", "--type", "a,b", "--state", "failed", "--state", "completed", "--meta", "k=v")
 	rows := strings.Split(out, "\n")
 	if code != 0 || !strings.HasPrefix(rows[0], "ID  TYPE  QUEUE") || !strings.HasPrefix(rows[1], "8   fail  default  failed") || len(rows) != 3 {
 		t.Errorf("exit code %d\n%s", code, out)
@@ -146,71 +146,71 @@ func TestJobLs(t *testing.T) {
 	if errs != "there are more; --limit 0 shows all\n" {
 		t.Errorf("stderr %q", errs)
 	}
-	if want := "GET /v1/jobs?consistency=linearizable&limit=2&meta.k=v&state=failed%2Ccompleted&type=a%2Cb"; b.requestLog[0] != want {
-		t.Errorf("asked %s\nwant  %s", b.requestLog[0], want)
+	if want := "GET /v1/jobs?consistency=linearizable&limit=2&meta.k=v&state=failed%2Ccompleted&type=a%2Cb"; f.requestLog[0] != want {
+		t.Errorf("asked %s\nwant  %s", f.requestLog[0], want)
 	}
-	code, out, errs = b.runCLI("job", "ls", "--json", "--limit", "0")
+	code, out, errs = f.runCLI("job", "ls", "--json", "--limit", "0")
 	if rows := strings.Split(strings.TrimSpace(out), "\n"); code != 0 || len(rows) != 2 || !json.Valid([]byte(rows[0])) || errs != "" {
 		t.Errorf("exit code %d\n%s%s", code, out, errs)
 	}
 }
 
 func TestJobLs_emptyList(t *testing.T) {
-	b := newFixture(t)
-	b.stubResponse("GET /v1/jobs", 200, `{"jobs":[]}`)
-	if code, out, errs := b.runCLI("job", "ls", "--type", "a"); code != 0 || out != "" || errs != "no jobs like that\n" {
+	f := newFixture(t)
+	f.stubResponse("GET /v1/jobs", 200, `{"jobs":[]}`)
+	if code, out, errs := f.runCLI("job", "ls", "--type", "a"); code != 0 || out != "" || errs != "no jobs like that\n" {
 		t.Errorf("exit code %d\n%s%s", code, out, errs)
 	}
 }
 
 func TestJobShow(t *testing.T) {
-	b := newFixture(t)
-	b.stubResponse("GET /v1/jobs/7", 200, completedJobJSON)
-	b.stubResponse("GET /v1/jobs/9", 404, `{"status":404,"code":"job_not_found","detail":"there is no job 9","hint":"GET /v1/jobs lists those that there are"}`)
-	code, out, _ := b.runCLI("job", "show", "7")
+	f := newFixture(t)
+	f.stubResponse("GET /v1/jobs/7", 200, completedJobJSON)
+	f.stubResponse("GET /v1/jobs/9", 404, `{"status":404,"code":"job_not_found","detail":"there is no job 9","hint":"GET /v1/jobs lists those that there are"}`)
+	code, out, _ := f.runCLI("job", "show", "7")
 	for _, want := range []string{"state     completed\n", "\nTRY  OUTCOME    AGENT", "1    completed  a1 ", "\npayload\n  {\n    \"a\": 1\n  }\n", "\nresult\n"} {
 		if code != 0 || !strings.Contains(out, want) {
 			t.Errorf("exit code %d, no %q in\n%s", code, want, out)
 		}
 	}
-	if code, out, _ := b.runCLI("job", "show", "7", "--json"); code != 0 || !json.Valid([]byte(out)) {
+	if code, out, _ := f.runCLI("job", "show", "7", "--json"); code != 0 || !json.Valid([]byte(out)) {
 		t.Errorf("exit code %d\n%s", code, out)
 	}
-	if code, _, errs := b.runCLI("job", "show", "9"); code != exit.Failure || errs != "orrery: there is no job 9\nhint: jobs are deleted some time after they finish, and a restore or recovery can discard them; `orrery job ls` lists the existing ones\n" {
+	if code, _, errs := f.runCLI("job", "show", "9"); code != exit.Failure || errs != "orrery: there is no job 9\nhint: jobs are deleted some time after they finish, and a restore or recovery can discard them; `orrery job ls` lists the existing ones\n" {
 		t.Errorf("exit code %d\n%s", code, errs)
 	}
 }
 
 func TestJobExplain(t *testing.T) {
-	b := newFixture(t)
-	b.stubResponse("GET /v1/jobs/7/explain", 200, `{"job":7,"state":"pending","reasons":["agent a is busy","agent b is busy"],"next":["more agents help"]}`)
-	code, out, _ := b.runCLI("job", "explain", "7")
+	f := newFixture(t)
+	f.stubResponse("GET /v1/jobs/7/explain", 200, `{"job":7,"state":"pending","reasons":["agent a is busy","agent b is busy"],"next":["more agents help"]}`)
+	code, out, _ := f.runCLI("job", "explain", "7")
 	if want := "job 7 is pending\n\nwhy\n  agent a is busy\n  agent b is busy\n\nwhat can be done\n  more agents help\n"; code != 0 || out != want {
 		t.Errorf("exit code %d, got\n%s\nwant\n%s", code, out, want)
 	}
 }
 
 func TestJobLogs(t *testing.T) {
-	b := newFixture(t)
-	b.stubResponse("GET /v1/jobs/7/logs", 200, `{"lines":[{"attempt":1,"fence":9,"seq":1,"time":"2027-01-31T08:00:00.000Z","level":"info","text":"a\u001b[2Jb"}]}`)
-	if code, out, _ := b.runCLI("job", "logs", "7"); code != 0 || !strings.HasSuffix(out, " info   a·[2Jb\n") {
+	f := newFixture(t)
+	f.stubResponse("GET /v1/jobs/7/logs", 200, `{"lines":[{"attempt":1,"fence":9,"seq":1,"time":"2027-01-31T08:00:00.000Z","level":"info","text":"a\u001b[2Jb"}]}`)
+	if code, out, _ := f.runCLI("job", "logs", "7"); code != 0 || !strings.HasSuffix(out, " info   a·[2Jb\n") {
 		t.Errorf("exit code %d %q", code, out)
 	}
-	if code, out, _ := b.runCLI("job", "logs", "7", "--raw"); code != 0 || out != "a\x1b[2Jb\n" {
+	if code, out, _ := f.runCLI("job", "logs", "7", "--raw"); code != 0 || out != "a\x1b[2Jb\n" {
 		t.Errorf("exit code %d %q", code, out)
 	}
 }
 
 func TestJobCancel(t *testing.T) {
-	b := newFixture(t)
-	b.stubResponse("POST /v1/jobs/7/cancel", 200, `{"id":7,"state":"running","cancel_requested":true}`)
-	b.stubResponse("POST /v1/jobs/8/cancel", 409, `{"status":409,"code":"wrong_state","detail":"job 8 is completed and cannot be cancelled"}`)
-	code, out, errs := b.runCLI("job", "cancel", "8", "7", "--reason", "no longer needed")
+	f := newFixture(t)
+	f.stubResponse("POST /v1/jobs/7/cancel", 200, `{"id":7,"state":"running","cancel_requested":true}`)
+	f.stubResponse("POST /v1/jobs/8/cancel", 409, `{"status":409,"code":"wrong_state","detail":"job 8 is completed and cannot be cancelled"}`)
+	code, out, errs := f.runCLI("job", "cancel", "8", "7", "--reason", "no longer needed")
 	if code != exit.Failure || out != "job 7 is running, asked to stop\n" || !strings.HasPrefix(errs, "orrery: job 8: job 8 is completed and cannot be cancelled\n") {
 		t.Errorf("exit code %d\n%s%s", code, out, errs)
 	}
-	if b.requestLog[1] != `POST /v1/jobs/7/cancel {"reason":"no longer needed"}` {
-		t.Errorf("sent %s", b.requestLog[1])
+	if f.requestLog[1] != `POST /v1/jobs/7/cancel {"reason":"no longer needed"}` {
+		t.Errorf("sent %s", f.requestLog[1])
 	}
 }
 
@@ -255,9 +255,9 @@ func TestJobLogs_empty(t *testing.T) {
 		{"as JSON", "--json", `"state":"pending"`, ""},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			b := newFixture(t)
-			b.stubResponse("GET /v1/jobs/7", 200, `{"id":7,"type":"x","queue":"default","created_at":"2027-01-31T08:00:00.000Z",`+tt.rest+`}`)
-			b.stubMux.HandleFunc("GET /v1/jobs/7/logs", func(w http.ResponseWriter, r *http.Request) {
+			f := newFixture(t)
+			f.stubResponse("GET /v1/jobs/7", 200, `{"id":7,"type":"x","queue":"default","created_at":"2027-01-31T08:00:00.000Z",`+tt.rest+`}`)
+			f.stubMux.HandleFunc("GET /v1/jobs/7/logs", func(w http.ResponseWriter, r *http.Request) {
 				if r.URL.Query().Get("follow") != "" {
 					w.Header().Set("Content-Type", "text/event-stream")
 					_, _ = io.WriteString(w, "event: end\ndata: {\"job\":7}\n\n")
@@ -265,7 +265,7 @@ func TestJobLogs_empty(t *testing.T) {
 				}
 				_, _ = io.WriteString(w, `{"attempt":1,"lines":[]}`)
 			})
-			code, out, errs := b.runCLI(strings.Fields("job logs 7 " + tt.flags)...)
+			code, out, errs := f.runCLI(strings.Fields("job logs 7 " + tt.flags)...)
 			if code != exit.OK || out != "" || errs != tt.want {
 				t.Errorf("exit code %d\n%s%s\nwant %s", code, out, errs, tt.want)
 			}
@@ -276,11 +276,11 @@ func TestJobLogs_empty(t *testing.T) {
 // TestJobSubmit_warnsWhenStuck: whoever waits for a job that nobody will run is told so, a script too.
 func TestJobSubmit_warnsWhenStuck(t *testing.T) {
 	for flags, warned := range map[string]bool{"": true, "--wait": true, "--wait --json": true, "--wait -q": true, "--json": false, "-q": false} {
-		b := newFixture(t)
-		b.stubResponse("POST /v1/jobs", 201, `{"id":7,"type":"ech","queue":"default","state":"pending","created_at":"2027-01-31T08:00:00.000Z"}`)
-		b.stubResponse("GET /v1/jobs/7/explain", 200, `{"job":7,"state":"pending","stuck":true,"reasons":["no agent handles jobs of type ech"],"next":[]}`)
-		b.stubResponse("GET /v1/jobs/7", 200, completedJobJSON)
-		code, _, errs := b.runCLI(strings.Fields("job submit ech " + flags)...)
+		f := newFixture(t)
+		f.stubResponse("POST /v1/jobs", 201, `{"id":7,"type":"ech","queue":"default","state":"pending","created_at":"2027-01-31T08:00:00.000Z"}`)
+		f.stubResponse("GET /v1/jobs/7/explain", 200, `{"job":7,"state":"pending","stuck":true,"reasons":["no agent handles jobs of type ech"],"next":[]}`)
+		f.stubResponse("GET /v1/jobs/7", 200, completedJobJSON)
+		code, _, errs := f.runCLI(strings.Fields("job submit ech " + flags)...)
 		if code != exit.OK || strings.Contains(errs, "no agent handles jobs of type ech") != warned {
 			t.Errorf("%q: exit code %d, %q", flags, code, errs)
 		}
@@ -288,22 +288,22 @@ func TestJobSubmit_warnsWhenStuck(t *testing.T) {
 }
 
 func TestJobSubmit_explain(t *testing.T) {
-	b := newFixture(t)
-	b.stubResponse("POST /v1/explain", 200, `{"outcome":"waits","reasons":["queue slow is paused"],"next":["POST /v1/queues/slow/resume lets its jobs go on"]}`)
-	code, out, errs := b.runCLI("job", "submit", "x", "--queue", "slow", "--explain")
+	f := newFixture(t)
+	f.stubResponse("POST /v1/explain", 200, `{"outcome":"waits","reasons":["queue slow is paused"],"next":["POST /v1/queues/slow/resume lets its jobs go on"]}`)
+	code, out, errs := f.runCLI("job", "submit", "x", "--queue", "slow", "--explain")
 	if want := "it would wait\n\nwhy\n  queue slow is paused\n\nwhat can be done\n  `orrery queue resume slow` lets its jobs go on\n"; code != exit.OK || out != want {
 		t.Errorf("exit code %d\n%s%s", code, out, errs)
 	}
-	if b.requestLog[0] != `POST /v1/explain {"type":"x","queue":"slow"}` {
-		t.Errorf("sent %s", b.requestLog[0])
+	if f.requestLog[0] != `POST /v1/explain {"type":"x","queue":"slow"}` {
+		t.Errorf("sent %s", f.requestLog[0])
 	}
-	if code, _, errs := b.runCLI("job", "submit", "x", "--explain", "--wait"); code != exit.Usage || !strings.Contains(errs, "--explain submits nothing") {
+	if code, _, errs := f.runCLI("job", "submit", "x", "--explain", "--wait"); code != exit.Usage || !strings.Contains(errs, "--explain submits nothing") {
 		t.Errorf("exit code %d %s", code, errs)
 	}
 
-	b = newFixture(t)
-	b.stubResponse("POST /v1/explain", 200, `{"outcome":"refused","reasons":["priority is 10"],"next":[],"problem":{"status":400,"code":"invalid_value","detail":"priority is 10"}}`)
-	if code, _, errs := b.runCLI("job", "submit", "x", "--priority", "9", "--explain"); code != exit.Usage || errs != "orrery: priority is 10\n" {
+	f = newFixture(t)
+	f.stubResponse("POST /v1/explain", 200, `{"outcome":"refused","reasons":["priority is 10"],"next":[],"problem":{"status":400,"code":"invalid_value","detail":"priority is 10"}}`)
+	if code, _, errs := f.runCLI("job", "submit", "x", "--priority", "9", "--explain"); code != exit.Usage || errs != "orrery: priority is 10\n" {
 		t.Errorf("exit code %d %s", code, errs)
 	}
 }

@@ -78,8 +78,8 @@ func effectiveLimitTexts(l *api.Limit) (concurrency, rate string) {
 func limitRunningText(u *api.KeyUsage) string {
 	n := u.RunningUnits
 	if u.Concurrency == 0 {
-		for _, x := range u.TenantUsageByQueue {
-			n += x.RunningJobs
+		for _, usage := range u.TenantUsageByQueue {
+			n += usage.RunningJobs
 		}
 		if len(u.TenantUsageByQueue) == 0 && n == 0 {
 			return ""
@@ -96,7 +96,7 @@ func limitWaitingText(u *api.KeyUsage) string {
 }
 
 func newLimitSetCmd(a *app) *cobra.Command {
-	var x client.LimitChange
+	var change client.LimitChange
 	var description string
 	cmd := &cobra.Command{
 		Use:   "set KEY",
@@ -111,9 +111,9 @@ pattern: each key that begins so has the limit for itself. Where nothing is decl
 		Args: requireArgCount(1, 1, "the key of a limit"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if cmd.Flags().Changed("description") {
-				x.Description = &description
+				change.Description = &description
 			}
-			if x == (client.LimitChange{}) {
+			if change == (client.LimitChange{}) {
 				return exit.Usagef("say what is declared: --concurrency, --rate or --weight; `orrery limit rm` takes a limit back")
 			}
 			if fieldErrs := model.ValidateLimit(&job.Limit{Key: args[0]}); len(fieldErrs) > 0 {
@@ -123,7 +123,7 @@ pattern: each key that begins so has the limit for itself. Where nothing is decl
 			if err != nil {
 				return err
 			}
-			l, err := c.ChangeLimit(cmd.Context(), args[0], x)
+			l, err := c.ChangeLimit(cmd.Context(), args[0], change)
 			if err != nil {
 				return err
 			}
@@ -131,9 +131,9 @@ pattern: each key that begins so has the limit for itself. Where nothing is decl
 		},
 	}
 	flags := cmd.Flags()
-	flags.Var(flagtypes.PositiveIntOrNone(&x.Concurrency, job.MaxLimitUnits), "concurrency", "how many units may run at once")
-	flags.Var(flagtypes.RateLimit(&x.Rate), "rate", "how many units may start per time, such as 100/1m or 100/1m,burst=10")
-	flags.Var(flagtypes.PositiveIntOrNone(&x.Weight, job.MaxFairnessWeight), "weight", "how many turns the tenant of this name has where others have one")
+	flags.Var(flagtypes.PositiveIntOrNone(&change.Concurrency, job.MaxLimitUnits), "concurrency", "how many units may run at once")
+	flags.Var(flagtypes.RateLimit(&change.Rate), "rate", "how many units may start per time, such as 100/1m or 100/1m,burst=10")
+	flags.Var(flagtypes.PositiveIntOrNone(&change.Weight, job.MaxFairnessWeight), "weight", "how many turns the tenant of this name has where others have one")
 	flags.StringVar(&description, "description", "", "what it is for")
 	return cmd
 }
@@ -156,8 +156,8 @@ func (a *app) showLimit(l *api.Limit, now time.Time) error {
 	var turns []string
 	if u := l.Usage; u != nil {
 		running, waiting, next = limitRunningText(u), limitWaitingText(u), output.DurationOrEmpty(u.StartsIn)
-		for _, x := range u.TenantUsageByQueue {
-			turns = append(turns, fmt.Sprintf("%s: %s with agents, weight %d", x.Queue, textutil.Plural(x.RunningJobs, "job"), x.Weight))
+		for _, usage := range u.TenantUsageByQueue {
+			turns = append(turns, fmt.Sprintf("%s: %s with agents, weight %d", usage.Queue, textutil.Plural(usage.RunningJobs, "job"), usage.Weight))
 		}
 	}
 	return a.out.PrintFields(

@@ -19,17 +19,17 @@ func (diskFullWriter) Write([]byte) (int, error) { return 0, errors.New("no spac
 // TestWriteErrorFailsCommand: what was asked for and could not be written is a failure, and ends what
 // would go on for ever.
 func TestWriteErrorFailsCommand(t *testing.T) {
-	b := newFixture(t)
-	b.stubResponse("POST /v1/jobs", 201, completedJobJSON)
-	b.stubResponse("GET /v1/jobs/7", 200, completedJobJSON)
-	b.stubResponse("GET /v1/jobs", 200, `{"jobs":[`+completedJobJSON+`]}`)
-	b.stubMux.HandleFunc("GET /v1/jobs/7/logs", func(w http.ResponseWriter, r *http.Request) {
+	f := newFixture(t)
+	f.stubResponse("POST /v1/jobs", 201, completedJobJSON)
+	f.stubResponse("GET /v1/jobs/7", 200, completedJobJSON)
+	f.stubResponse("GET /v1/jobs", 200, `{"jobs":[`+completedJobJSON+`]}`)
+	f.stubMux.HandleFunc("GET /v1/jobs/7/logs", func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Content-Type", "text/event-stream")
 		_, _ = io.WriteString(w, "event: log\ndata: {\"attempt\":1,\"fence\":9,\"seq\":1,\"text\":\"x\"}\n\n")
 		_ = http.NewResponseController(w).Flush()
 		<-r.Context().Done()
 	})
-	b.stubMux.HandleFunc("GET /v1/events", func(w http.ResponseWriter, r *http.Request) {
+	f.stubMux.HandleFunc("GET /v1/events", func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Content-Type", "text/event-stream")
 		_, _ = io.WriteString(w, "id: 1.0\nevent: job.ready\ndata: {\"id\":\"1.0\",\"type\":\"job.ready\"}\n\n")
 		_ = http.NewResponseController(w).Flush()
@@ -37,16 +37,16 @@ func TestWriteErrorFailsCommand(t *testing.T) {
 	})
 	for _, line := range []string{"--help", "help job", "job", "version", "job wait 7", "job show 7", "job ls", "job ls --json", "job logs 7 --follow", "job logs 7 -f --raw", "events --follow --after oldest", "events --follow --json --after oldest"} {
 		var e bytes.Buffer
-		code := Run(t.Context(), Env{In: b.stdin, Out: diskFullWriter{}, Err: &e, Getenv: func(k string) string { return b.env[k] }}, strings.Fields(line))
+		code := Run(t.Context(), Env{In: f.stdin, Out: diskFullWriter{}, Err: &e, Getenv: func(k string) string { return f.env[k] }}, strings.Fields(line))
 		if code != exit.Failure || e.String() != "orrery: no space left on device\n" {
 			t.Errorf("%s: exit code %d, %q", line, code, e.String())
 		}
 	}
 	// Who doesn't learn that the job was recorded submits it again.
-	b.stubResponse("POST /v1/schedules/s/run", 201, completedJobJSON)
+	f.stubResponse("POST /v1/schedules/s/run", 201, completedJobJSON)
 	for _, line := range []string{"job submit echo", "job submit echo -q", "job submit echo --json", "job submit echo --wait --json", "schedule run s -q"} {
 		var e bytes.Buffer
-		code := Run(t.Context(), Env{In: b.stdin, Out: diskFullWriter{}, Err: &e, Getenv: func(k string) string { return b.env[k] }}, strings.Fields(line))
+		code := Run(t.Context(), Env{In: f.stdin, Out: diskFullWriter{}, Err: &e, Getenv: func(k string) string { return f.env[k] }}, strings.Fields(line))
 		if code != exit.Failure || !strings.HasPrefix(e.String(), "orrery: job 7 was submitted, but its id could not be written: no space left on device\nhint: don't submit it again") {
 			t.Errorf("%s: exit code %d, %q", line, code, e.String())
 		}

@@ -70,15 +70,15 @@ func (a *app) showQueue(q *api.Queue, now time.Time) error {
 	}
 	a.out.Printf("\n")
 	t := a.out.NewTable("TENANT", "WEIGHT", "ACTIVE", "PENDING")
-	for _, x := range q.Tenants {
-		name, waiting := x.Tenant, fmt.Sprint(x.Waiting)
+	for _, s := range q.Tenants {
+		name, waiting := s.Tenant, fmt.Sprint(s.Waiting)
 		if name == "" {
 			name = "(none)"
 		}
-		if x.WaitingIsLowerBound {
+		if s.WaitingIsLowerBound {
 			waiting += "+"
 		}
-		t.AddRow(name, x.Weight, x.Running, waiting)
+		t.AddRow(name, s.Weight, s.Running, waiting)
 	}
 	if err := t.Flush(); err != nil {
 		return err

@@ -11,15 +11,15 @@ import (
 )
 
 func TestQueue(t *testing.T) {
-	b := newFixture(t)
-	b.stubResponse("GET /v1/queues", 200, `{"queues":[{"name":"mail","paused":true,"reason":"provider is down","counts":{"pending":3,"running":1,"dispatched":1,"failed":2}}]}`)
-	b.stubResponse("GET /v1/queues/mail", 200, `{"name":"mail"}`)
-	b.stubResponse("POST /v1/queues/mail/pause", 200, `{"name":"mail"}`)
-	code, out, _ := b.runCLI("queue", "ls")
+	f := newFixture(t)
+	f.stubResponse("GET /v1/queues", 200, `{"queues":[{"name":"mail","paused":true,"reason":"provider is down","counts":{"pending":3,"running":1,"dispatched":1,"failed":2}}]}`)
+	f.stubResponse("GET /v1/queues/mail", 200, `{"name":"mail"}`)
+	f.stubResponse("POST /v1/queues/mail/pause", 200, `{"name":"mail"}`)
+	code, out, _ := f.runCLI("queue", "ls")
 	if rows := strings.Split(out, "\n"); code != 0 || strings.Join(strings.Fields(rows[1]), " ") != "mail 0 3 2 0 2 0 - 0 (provider is down)" {
 		t.Errorf("exit code %d\n%s", code, out)
 	}
-	if code, out, _ := b.runCLI("queue", "pause", "mail", "--reason", "x"); code != 0 || out != "queue mail is paused\n" {
+	if code, out, _ := f.runCLI("queue", "pause", "mail", "--reason", "x"); code != 0 || out != "queue mail is paused\n" {
 		t.Errorf("exit code %d %s", code, out)
 	}
 }
@@ -43,58 +43,58 @@ func TestDeadPurge(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			b := newFixture(t)
-			b.stdin = strings.NewReader(tt.in)
-			b.stubMux.HandleFunc("POST /v1/dead-letters/purge", func(w http.ResponseWriter, r *http.Request) {
+			f := newFixture(t)
+			f.stdin = strings.NewReader(tt.in)
+			f.stubMux.HandleFunc("POST /v1/dead-letters/purge", func(w http.ResponseWriter, r *http.Request) {
 				if r.URL.Query().Has("dry_run") {
 					_, _ = io.WriteString(w, `{"matched":2,"changed":0}`)
 					return
 				}
 				_, _ = io.WriteString(w, `{"matched":2,"changed":2}`)
 			})
-			code, out, errs := b.runCLI(append([]string{"dead", "purge"}, tt.args...)...)
+			code, out, errs := f.runCLI(append([]string{"dead", "purge"}, tt.args...)...)
 			if code != tt.code || out != tt.out {
 				t.Errorf("exit code %d\n%s%s", code, out, errs)
 			}
-			if strings.Join(b.requestLog, "\n") != strings.Join(tt.calls, "\n") {
-				t.Errorf("sent\n%s", strings.Join(b.requestLog, "\n"))
+			if strings.Join(f.requestLog, "\n") != strings.Join(tt.calls, "\n") {
+				t.Errorf("sent\n%s", strings.Join(f.requestLog, "\n"))
 			}
 		})
 	}
 }
 
 func TestDeadPurgeWithoutTerminal(t *testing.T) {
-	b := newFixture(t)
-	b.stubResponse("POST /v1/dead-letters/purge", 200, `{"matched":2,"changed":0}`)
+	f := newFixture(t)
+	f.stubResponse("POST /v1/dead-letters/purge", 200, `{"matched":2,"changed":0}`)
 	r, w, err := os.Pipe()
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer r.Close()
 	defer w.Close()
-	b.stdin = r
-	if code, _, errs := b.runCLI("dead", "purge", "--all"); code != exit.Usage || !strings.Contains(errs, "--yes goes on without asking") {
+	f.stdin = r
+	if code, _, errs := f.runCLI("dead", "purge", "--all"); code != exit.Usage || !strings.Contains(errs, "--yes goes on without asking") {
 		t.Errorf("exit code %d\n%s", code, errs)
 	}
 }
 
 func TestDeadLs(t *testing.T) {
-	b := newFixture(t)
-	b.stubResponse("GET /v1/dead-letters", 200, `{"groups":[{"type":"fail","error_kind":"exit","message":"exit code 3","count":12}],"total":12,"jobs":[`+failedJobJSON+`]}`)
-	code, out, _ := b.runCLI("dead", "ls", "--since", "1h")
+	f := newFixture(t)
+	f.stubResponse("GET /v1/dead-letters", 200, `{"groups":[{"type":"fail","error_kind":"exit","message":"exit code 3","count":12}],"total":12,"jobs":[`+failedJobJSON+`]}`)
+	code, out, _ := f.runCLI("dead", "ls", "--since", "1h")
 	if code != 0 || !strings.Contains(out, "fail  exit   12 ") || !strings.Contains(out, "\n12 dead letters; the newest:\n") || !strings.Contains(out, "exit: exit code 3") {
 		t.Errorf("exit code %d\n%s", code, out)
 	}
-	if !strings.HasPrefix(b.requestLog[0], "GET /v1/dead-letters?consistency=linearizable&created_after=20") {
-		t.Errorf("asked %s", b.requestLog[0])
+	if !strings.HasPrefix(f.requestLog[0], "GET /v1/dead-letters?consistency=linearizable&created_after=20") {
+		t.Errorf("asked %s", f.requestLog[0])
 	}
 }
 
 func TestAgents(t *testing.T) {
-	b := newFixture(t)
-	b.stubResponse("GET /v1/agents", 200, `{"agents":[{"id":"a1","name":"n","status":"ready","slots":4,"queues":["default"],"capabilities":[{"type":"echo"},{"type":"exec"}],`+
+	f := newFixture(t)
+	f.stubResponse("GET /v1/agents", 200, `{"agents":[{"id":"a1","name":"n","status":"ready","slots":4,"queues":["default"],"capabilities":[{"type":"echo"},{"type":"exec"}],`+
 		`"load":{"held":3,"waiting":1,"credit":0,"held_back":{"reason":"lost","failures":3,"window":1}}},{"id":"a2","status":"lost","slots":2}]}`)
-	code, out, _ := b.runCLI("agents")
+	code, out, _ := f.runCLI("agents")
 	rows := strings.Split(out, "\n")
 	if code != 0 || strings.Join(strings.Fields(rows[1]), " ") != "a1 n - ready, held back 2/4 +1 0 default echo,exec -" || !strings.Contains(rows[2], "lost              -/2") {
 		t.Errorf("exit code %d\n%s", code, out)
@@ -102,14 +102,14 @@ func TestAgents(t *testing.T) {
 }
 
 func TestEvents(t *testing.T) {
-	b := newFixture(t)
-	b.stubResponse("GET /v1/events", 200, "event: job.failed\nid: 4.1\ndata: {\"id\":\"4.1\",\"time\":\"2027-01-31T08:00:00.000Z\",\"type\":\"job.failed\",\"job\":8,\"job_type\":\"fail\","+
+	f := newFixture(t)
+	f.stubResponse("GET /v1/events", 200, "event: job.failed\nid: 4.1\ndata: {\"id\":\"4.1\",\"time\":\"2027-01-31T08:00:00.000Z\",\"type\":\"job.failed\",\"job\":8,\"job_type\":\"fail\","+
 		"\"queue\":\"q\",\"attempt\":1,\"agent\":\"a1\",\"detail\":\"no\"}\n\nevent: end\ndata: {}\n\n")
-	code, out, errs := b.runCLI("events", "--type", "job.failed")
+	code, out, errs := f.runCLI("events", "--type", "job.failed")
 	if code != 0 || !strings.HasPrefix(out, "4.1 ") || !strings.HasSuffix(out, "job.failed         job 8 fail in q attempt 1 on a1: no\n") {
 		t.Errorf("exit code %d\n%s%s", code, out, errs)
 	}
-	if want := "GET /v1/events?after=oldest&follow=false&types=job.failed"; b.requestLog[0] != want {
-		t.Errorf("asked %s, want %s", b.requestLog[0], want)
+	if want := "GET /v1/events?after=oldest&follow=false&types=job.failed"; f.requestLog[0] != want {
+		t.Errorf("asked %s, want %s", f.requestLog[0], want)
 	}
 }

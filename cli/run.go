@@ -157,12 +157,12 @@ func newRunItemsCmd(a *app) *cobra.Command {
 			}
 			return output.ListFormat[*job.RunItem]{
 				Header: []string{"ITEM", "STATE", "JOB", "RUN", "ERROR"},
-				RowCells: func(x *job.RunItem) []any {
+				RowCells: func(i *job.RunItem) []any {
 					errorText := ""
-					if x.Error != nil {
-						errorText = x.Error.Message
+					if i.Error != nil {
+						errorText = i.Error.Message
 					}
-					return []any{x.Item, x.State, output.NumberOrEmpty(int(x.Job)), output.NumberOrEmpty(int(x.Child)), errorText}
+					return []any{i.Item, i.State, output.NumberOrEmpty(int(i.Job)), output.NumberOrEmpty(int(i.Child)), errorText}
 				},
 			}.Print(a.out, c.RunItems(cmd.Context(), id, args[1], states...))
 		},

@@ -162,7 +162,7 @@ func (a *app) pendingApprovalStep(ctx context.Context, c *client.Client, id job.
 	}
 	var steps []string
 	for _, s := range r.Graph {
-		if x := r.Step(s.ID); s.Kind == "approval" && x != nil && x.State == job.StepWaiting {
+		if step := r.Step(s.ID); s.Kind == "approval" && step != nil && step.State == job.StepWaiting {
 			steps = append(steps, s.ID)
 		}
 	}

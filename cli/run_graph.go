@@ -42,11 +42,11 @@ func formatWorkflowGraph(steps []api.WorkflowStep, r *api.Run, now time.Time) st
 		mark, text := "·", ""
 		var inner *job.Steps
 		if r != nil {
-			if x := r.Step(s.ID); x != nil {
-				mark, text, inner = stepStateSymbols[x.State], stepStatusText(x, now), x.JobSteps
+			if step := r.Step(s.ID); step != nil {
+				mark, text, inner = stepStateSymbols[step.State], stepStatusText(step, now), step.JobSteps
 			}
-			if x := r.Step(job.CompensationPrefix + s.ID); x != nil {
-				text += "; undone: " + x.State.String()
+			if step := r.Step(job.CompensationPrefix + s.ID); step != nil {
+				text += "; undone: " + step.State.String()
 			}
 		} else {
 			text = stepDescriptionText(&s, last[branchKey])
@@ -107,29 +107,29 @@ func stepDescriptionText(s *api.WorkflowStep, before string) string {
 }
 
 // stepStatusText is how far a step is.
-func stepStatusText(x *job.RunStep, now time.Time) string {
-	parts := []string{x.State.String()}
-	if x.StartedAt != 0 {
-		end := cmp.Or(x.EndedAt, job.TimeOf(now))
-		if d := end.Sub(x.StartedAt).Duration(); d >= time.Millisecond {
+func stepStatusText(s *job.RunStep, now time.Time) string {
+	parts := []string{s.State.String()}
+	if s.StartedAt != 0 {
+		end := cmp.Or(s.EndedAt, job.TimeOf(now))
+		if d := end.Sub(s.StartedAt).Duration(); d >= time.Millisecond {
 			parts[0] += " " + output.FormatElapsed(d)
 		}
 	}
-	if l := x.Loop; l != nil {
+	if l := s.Loop; l != nil {
 		text := fmt.Sprintf("%d of %d", l.Completed, l.Total)
 		if l.Failed > 0 {
 			text += fmt.Sprintf(", %d failed", l.Failed)
 		}
 		parts = append(parts, text)
 	}
-	if x.StartCount > 1 {
-		parts = append(parts, fmt.Sprintf("begun %d times", x.StartCount))
+	if s.StartCount > 1 {
+		parts = append(parts, fmt.Sprintf("begun %d times", s.StartCount))
 	}
 	switch {
-	case x.Error != nil:
-		parts = append(parts, x.Error.Message)
-	case x.Reason != "" && x.State != job.StepCompleted:
-		parts = append(parts, x.Reason)
+	case s.Error != nil:
+		parts = append(parts, s.Error.Message)
+	case s.Reason != "" && s.State != job.StepCompleted:
+		parts = append(parts, s.Reason)
 	}
 	return output.CollapseAndTruncate(strings.Join(parts, "; "), 160)
 }

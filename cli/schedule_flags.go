@@ -27,9 +27,9 @@ func scheduleFieldPathsByFlag() map[string]string {
 		"timezone": "timezone", "start": "start", "end": "end", "exclude": "exclude", "jitter": "jitter", "overlap": "overlap", "description": "description",
 		"type": "template.type", "agent": "agent",
 	}
-	for _, x := range api.SubmissionFields() {
-		if flag := flagForSubmissionField(x).name; flag != "" && !x.NotInTemplate {
-			fields[flag] = "template." + x.Name
+	for _, f := range api.SubmissionFields() {
+		if flag := flagForSubmissionField(f).name; flag != "" && !f.NotInTemplate {
+			fields[flag] = "template." + f.Name
 		}
 	}
 	return fields

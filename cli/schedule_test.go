@@ -43,15 +43,15 @@ func TestScheduleCreate(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			b := newFixture(t)
-			b.stubResponse("PUT /v1/schedules/{name}", 201, nightlyScheduleJSON)
-			b.stubResponse("GET /v1/schedules/{name}/next", 200, plannedTimesJSON)
-			code, out, errs := b.runCLI(append([]string{"schedule", "create"}, tt.args...)...)
+			f := newFixture(t)
+			f.stubResponse("PUT /v1/schedules/{name}", 201, nightlyScheduleJSON)
+			f.stubResponse("GET /v1/schedules/{name}/next", 200, plannedTimesJSON)
+			code, out, errs := f.runCLI(append([]string{"schedule", "create"}, tt.args...)...)
 			if code != 0 || errs != "" {
 				t.Fatalf("exit code %d\n%s", code, errs)
 			}
-			if b.requestLog[0] != tt.sent {
-				t.Errorf("sent\n%s, want\n%s", b.requestLog[0], tt.sent)
+			if f.requestLog[0] != tt.sent {
+				t.Errorf("sent\n%s, want\n%s", f.requestLog[0], tt.sent)
 			}
 			want := "schedule nightly is set: at 03:00 every day, Europe/Berlin\nwarning: watch· out\n\nnext\nThu 2999-03-28 03:00:00 CEST  in "
 			if !strings.HasPrefix(out, want) || !strings.HasSuffix(out, "with a jitter of 1m30s\n") {
@@ -78,9 +78,9 @@ func TestScheduleCreate_usageErrors(t *testing.T) {
 		"replaced and kept":     {[]string{"s", "@daily", "--type", "x", "--replace", "--if-not-exists"}, "not both"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			b := newFixture(t)
-			code, out, errs := b.runCLI(append([]string{"schedule", "create"}, tt.args...)...)
-			if code != exit.Usage || out != "" || !strings.Contains(errs, tt.want) || len(b.requestLog) != 0 {
+			f := newFixture(t)
+			code, out, errs := f.runCLI(append([]string{"schedule", "create"}, tt.args...)...)
+			if code != exit.Usage || out != "" || !strings.Contains(errs, tt.want) || len(f.requestLog) != 0 {
 				t.Errorf("exit code %d\n%s%s", code, out, errs)
 			}
 		})
@@ -88,39 +88,39 @@ func TestScheduleCreate_usageErrors(t *testing.T) {
 	for _, args := range [][]string{
 		{"backfill", "s"}, {"pause"}, {"pause", "s", "--for", "1h", "--until", "2h"}, {"next", "s", "-n", "0"}, {"ticks", "s", "--limit", "-1"}, {"apply"}, {"edit", "s"}, {"show"}, {"rm"}, {"run"},
 	} {
-		b := newFixture(t)
-		if code, _, errs := b.runCLI(append([]string{"schedule"}, args...)...); code != exit.Usage || len(b.requestLog) != 0 {
+		f := newFixture(t)
+		if code, _, errs := f.runCLI(append([]string{"schedule"}, args...)...); code != exit.Usage || len(f.requestLog) != 0 {
 			t.Errorf("%v: exit code %d\n%s", args, code, errs)
 		}
 	}
 }
 
 func TestScheduleCreate_alreadyExists(t *testing.T) {
-	b := newFixture(t)
-	b.stubResponse("PUT /v1/schedules/s", 412, `{"code":"precondition_failed","detail":"schedule s is there already"}`)
-	b.stubResponse("GET /v1/schedules/s", 200, nightlyScheduleJSON)
-	code, out, errs := b.runCLI("schedule", "create", "s", "@daily", "--type", "x")
+	f := newFixture(t)
+	f.stubResponse("PUT /v1/schedules/s", 412, `{"code":"precondition_failed","detail":"schedule s is there already"}`)
+	f.stubResponse("GET /v1/schedules/s", 200, nightlyScheduleJSON)
+	code, out, errs := f.runCLI("schedule", "create", "s", "@daily", "--type", "x")
 	if code != exit.Failure || out != "" || !strings.HasPrefix(errs, "orrery: schedule s is there already\nhint: --replace gives it this definition") {
 		t.Errorf("exit code %d\n%s%s", code, out, errs)
 	}
-	code, out, errs = b.runCLI("schedule", "create", "s", "@daily", "--type", "x", "--if-not-exists")
+	code, out, errs = f.runCLI("schedule", "create", "s", "@daily", "--type", "x", "--if-not-exists")
 	if code != 0 || errs != "" || !strings.Contains(out, "is there already and stays as it is") {
 		t.Errorf("exit code %d\n%s%s", code, out, errs)
 	}
 }
 
 func TestScheduleExpressionErrors(t *testing.T) {
-	b := newFixture(t)
-	b.stubResponse("PUT /v1/schedules/s", 400, `{"code":"invalid_schedule","detail":"things are wrong","errors":[{"pointer":"/expressions/1","detail":"at position 4: ü is no hour","position":4},`+
+	f := newFixture(t)
+	f.stubResponse("PUT /v1/schedules/s", 400, `{"code":"invalid_schedule","detail":"things are wrong","errors":[{"pointer":"/expressions/1","detail":"at position 4: ü is no hour","position":4},`+
 		`{"pointer":"/timezone","detail":"\"x\" is no time zone"},{"pointer":"/exclude/0","detail":"at position 1: no day","position":1}]}`)
-	code, out, errs := b.runCLI("schedule", "create", "s", "@daily", "0 ü\u001b ä * *", "--exclude", "32-24", "--type", "x")
+	code, out, errs := f.runCLI("schedule", "create", "s", "@daily", "0 ü\u001b ä * *", "--exclude", "32-24", "--type", "x")
 	want := "orrery: it is not clear when it fires:\n  timezone: \"x\" is no time zone\n  0 ü· ä * *\n     ^ ü is no hour\n  32-24\n  ^ no day\nhint: nothing was changed"
 	if code != exit.Failure || out != "" || !strings.HasPrefix(errs, want) {
 		t.Errorf("exit code %d\n%s%s", code, out, errs)
 	}
-	b = newFixture(t)
-	b.stubResponse("PUT /v1/schedules/s", 400, `{"code":"invalid_value","detail":"one thing in the request is wrong","errors":[{"pointer":"/jitter","detail":"is 25h"}]}`)
-	if _, _, errs := b.runCLI("schedule", "create", "s", "@daily", "--type", "x", "--jitter", "25h"); !strings.HasPrefix(errs, "orrery: one thing in the request is wrong: jitter is 25h\n") {
+	f = newFixture(t)
+	f.stubResponse("PUT /v1/schedules/s", 400, `{"code":"invalid_value","detail":"one thing in the request is wrong","errors":[{"pointer":"/jitter","detail":"is 25h"}]}`)
+	if _, _, errs := f.runCLI("schedule", "create", "s", "@daily", "--type", "x", "--jitter", "25h"); !strings.HasPrefix(errs, "orrery: one thing in the request is wrong: jitter is 25h\n") {
 		t.Errorf("%s", errs)
 	}
 }
@@ -139,12 +139,12 @@ func TestScheduleEdit(t *testing.T) {
 		"inside of others": {[]string{"--catch-up-max", "7", "--catch-up-window", "1h"}, `{"catch_up":{"max":7,"window":"1h"}}`},
 	} {
 		t.Run(name, func(t *testing.T) {
-			b := newFixture(t)
-			b.stubResponse("PATCH /v1/schedules/s", 200, nightlyScheduleJSON)
-			b.stubResponse("GET /v1/schedules/{name}/next", 200, plannedTimesJSON)
-			code, _, errs := b.runCLI(append([]string{"schedule", "edit", "s"}, tt.args...)...)
-			if code != 0 || b.requestLog[0] != "PATCH /v1/schedules/s "+tt.want {
-				t.Errorf("exit code %d\n%s\nsent %s, want %s", code, errs, b.requestLog[0], tt.want)
+			f := newFixture(t)
+			f.stubResponse("PATCH /v1/schedules/s", 200, nightlyScheduleJSON)
+			f.stubResponse("GET /v1/schedules/{name}/next", 200, plannedTimesJSON)
+			code, _, errs := f.runCLI(append([]string{"schedule", "edit", "s"}, tt.args...)...)
+			if code != 0 || f.requestLog[0] != "PATCH /v1/schedules/s "+tt.want {
+				t.Errorf("exit code %d\n%s\nsent %s, want %s", code, errs, f.requestLog[0], tt.want)
 			}
 		})
 	}
@@ -167,9 +167,9 @@ func TestScheduleFlags(t *testing.T) {
 }
 
 func TestScheduleLs(t *testing.T) {
-	b := newFixture(t)
-	b.stubResponse("GET /v1/schedules", 200, `{"schedules":[`+nightlyScheduleJSON+`,`+pausedScheduleJSON+`]}`)
-	code, out, _ := b.runCLI("schedule", "ls", "--state", "active,paused", "--text", "x")
+	f := newFixture(t)
+	f.stubResponse("GET /v1/schedules", 200, `{"schedules":[`+nightlyScheduleJSON+`,`+pausedScheduleJSON+`]}`)
+	code, out, _ := f.runCLI("schedule", "ls", "--state", "active,paused", "--text", "x")
 	rows := strings.Split(out, "\n")
 	if code != 0 || !strings.Contains(rows[1], "at 03:00 every day  Europe/Berlin  in ") || !strings.HasSuffix(rows[1], "7     active") {
 		t.Errorf("exit code %d\n%s", code, out)
@@ -177,21 +177,21 @@ func TestScheduleLs(t *testing.T) {
 	if got := strings.Join(strings.Fields(rows[2]), " "); got != "old at 00:00 every day UTC - - 0 paused (too loud)" {
 		t.Errorf("%s", got)
 	}
-	if b.requestLog[0] != "GET /v1/schedules?consistency=linearizable&limit=500&state=active%2Cpaused&text=x" {
-		t.Errorf("asked %s", b.requestLog[0])
+	if f.requestLog[0] != "GET /v1/schedules?consistency=linearizable&limit=500&state=active%2Cpaused&text=x" {
+		t.Errorf("asked %s", f.requestLog[0])
 	}
 }
 
 func TestScheduleShow(t *testing.T) {
-	b := newFixture(t)
-	b.stubResponse("GET /v1/schedules/nightly", 200, nightlyScheduleJSON)
-	b.stubResponse("GET /v1/schedules/old", 200, pausedScheduleJSON)
-	b.stubResponse("GET /v1/schedules/nightly/next", 200, plannedTimesJSON)
-	b.stubResponse("GET /v1/schedules/old/next", 200, `{"paused":true,`+plannedTimesJSON[1:])
-	b.stubResponse("GET /v1/schedules/old/ticks", 200, `{"ticks":[]}`)
-	b.stubResponse("GET /v1/schedules/nightly/ticks", 200, `{"ticks":[{"seq":3,"planned_at":"2027-01-31T02:00:00.000Z","count":1,"action":"caught_up","late":"1m30s","job":9},`+
+	f := newFixture(t)
+	f.stubResponse("GET /v1/schedules/nightly", 200, nightlyScheduleJSON)
+	f.stubResponse("GET /v1/schedules/old", 200, pausedScheduleJSON)
+	f.stubResponse("GET /v1/schedules/nightly/next", 200, plannedTimesJSON)
+	f.stubResponse("GET /v1/schedules/old/next", 200, `{"paused":true,`+plannedTimesJSON[1:])
+	f.stubResponse("GET /v1/schedules/old/ticks", 200, `{"ticks":[]}`)
+	f.stubResponse("GET /v1/schedules/nightly/ticks", 200, `{"ticks":[{"seq":3,"planned_at":"2027-01-31T02:00:00.000Z","count":1,"action":"caught_up","late":"1m30s","job":9},`+
 		`{"seq":2,"planned_at":"2027-01-29T02:00:00.000Z","through":"2027-01-30T02:00:00.000Z","count":2,"at_least":true,"action":"missed","reason":"too late"}]}`)
-	code, out, _ := b.runCLI("schedule", "show", "nightly")
+	code, out, _ := f.runCLI("schedule", "show", "nightly")
 	for _, want := range []string{
 		"when         at 03:00 every day, Europe/Berlin\n", "expressions  0 3 * * * | @every 7d\n", "catch up     all, up to 2h late, 5 at once\n",
 		"job          report in queue slow, priority 4, up to 5 attempts\n", "ticks        4 fired, 2 missed, 1 skipped\n", "open         7 jobs: 5, 6, 7, 8, 9 and 2 more\n",
@@ -205,17 +205,17 @@ func TestScheduleShow(t *testing.T) {
 	if code != 0 || t.Failed() {
 		t.Errorf("exit code %d\n%s", code, out)
 	}
-	code, out, _ = b.runCLI("schedule", "show", "old")
+	code, out, _ = f.runCLI("schedule", "show", "old")
 	if code != 0 || !strings.Contains(out, " by ci: too loud\n") || !strings.Contains(out, "\nnext, if it were resumed\n") || strings.Contains(out, "history") {
 		t.Errorf("exit code %d\n%s", code, out)
 	}
 }
 
 func TestScheduleActionCommands(t *testing.T) {
-	b := newFixture(t)
-	b.stubResponse("POST /v1/schedules/{name}/pause", 200, pausedScheduleJSON)
-	b.stubResponse("POST /v1/schedules/{name}/resume", 200, nightlyScheduleJSON)
-	b.stubResponse("DELETE /v1/schedules/{name}", 204, "")
+	f := newFixture(t)
+	f.stubResponse("POST /v1/schedules/{name}/pause", 200, pausedScheduleJSON)
+	f.stubResponse("POST /v1/schedules/{name}/resume", 200, nightlyScheduleJSON)
+	f.stubResponse("DELETE /v1/schedules/{name}", 204, "")
 	for _, tt := range []struct {
 		args []string
 		out  string
@@ -226,13 +226,13 @@ func TestScheduleActionCommands(t *testing.T) {
 		{[]string{"rm", "a", "b"}, "schedule a is gone\nschedule b is gone\n", "DELETE /v1/schedules/a|DELETE /v1/schedules/b"},
 		{[]string{"rm", "a", "--json"}, "", "DELETE /v1/schedules/a"},
 	} {
-		b.resetRequests()
-		code, out, errs := b.runCLI(append([]string{"schedule"}, tt.args...)...)
-		if code != 0 || out != tt.out || strings.Join(b.requestLog, "|") != tt.sent {
-			t.Errorf("%v: exit code %d\n%s%s\nsent %s", tt.args, code, out, errs, strings.Join(b.requestLog, "|"))
+		f.resetRequests()
+		code, out, errs := f.runCLI(append([]string{"schedule"}, tt.args...)...)
+		if code != 0 || out != tt.out || strings.Join(f.requestLog, "|") != tt.sent {
+			t.Errorf("%v: exit code %d\n%s%s\nsent %s", tt.args, code, out, errs, strings.Join(f.requestLog, "|"))
 		}
 	}
-	if code, out, _ := b.runCLI("schedule", "resume", "a"); code != 0 || !strings.HasPrefix(out, "schedule a is resumed, it fires in ") {
+	if code, out, _ := f.runCLI("schedule", "resume", "a"); code != 0 || !strings.HasPrefix(out, "schedule a is resumed, it fires in ") {
 		t.Errorf("exit code %d\n%s", code, out)
 	}
 }
@@ -252,38 +252,38 @@ func TestScheduleBackfill(t *testing.T) {
 		"only counted":        {[]string{"--dry-run"}, "", 0, "2 jobs would be made, for 2027-01-01T00:00:00.000Z to 2027-01-02T00:00:00.000Z\n", 1},
 	} {
 		t.Run(name, func(t *testing.T) {
-			b := newFixture(t)
-			b.stdin = strings.NewReader(tt.in)
-			b.stubResponse("POST /v1/schedules/s/backfill", 200, `{"count":2,"first":"2027-01-01T00:00:00.000Z","last":"2027-01-02T00:00:00.000Z","jobs":[7,8]}`)
-			code, out, errs := b.runCLI(append([]string{"schedule", "backfill", "s", "--from", from, "--to", "2027-01-03T00:00:00Z"}, tt.args...)...)
-			if code != tt.code || out != tt.out || len(b.requestLog) != tt.n {
-				t.Errorf("exit code %d\n%s%s%q", code, out, errs, b.requestLog)
+			f := newFixture(t)
+			f.stdin = strings.NewReader(tt.in)
+			f.stubResponse("POST /v1/schedules/s/backfill", 200, `{"count":2,"first":"2027-01-01T00:00:00.000Z","last":"2027-01-02T00:00:00.000Z","jobs":[7,8]}`)
+			code, out, errs := f.runCLI(append([]string{"schedule", "backfill", "s", "--from", from, "--to", "2027-01-03T00:00:00Z"}, tt.args...)...)
+			if code != tt.code || out != tt.out || len(f.requestLog) != tt.n {
+				t.Errorf("exit code %d\n%s%s%q", code, out, errs, f.requestLog)
 			}
-			if isDryRun := strings.Contains(b.requestLog[0], `"dry_run":true`); isDryRun != (name != "not asked") {
-				t.Errorf("%q", b.requestLog)
+			if isDryRun := strings.Contains(f.requestLog[0], `"dry_run":true`); isDryRun != (name != "not asked") {
+				t.Errorf("%q", f.requestLog)
 			}
 		})
 	}
-	b := newFixture(t)
-	b.stubResponse("POST /v1/schedules/s/backfill", 200, `{"count":0,"jobs":[]}`)
-	if code, out, _ := b.runCLI("schedule", "backfill", "s", "--from", from); code != 0 || out != "0 jobs would be made: nothing was planned then\n" || len(b.requestLog) != 1 {
-		t.Errorf("exit code %d\n%s%q", code, out, b.requestLog)
+	f := newFixture(t)
+	f.stubResponse("POST /v1/schedules/s/backfill", 200, `{"count":0,"jobs":[]}`)
+	if code, out, _ := f.runCLI("schedule", "backfill", "s", "--from", from); code != 0 || out != "0 jobs would be made: nothing was planned then\n" || len(f.requestLog) != 1 {
+		t.Errorf("exit code %d\n%s%q", code, out, f.requestLog)
 	}
 }
 
 func TestScheduleCompletion(t *testing.T) {
-	b := newFixture(t)
-	b.stubResponse("GET /v1/schedules", 200, `{"schedules":[`+nightlyScheduleJSON+`]}`)
+	f := newFixture(t)
+	f.stubResponse("GET /v1/schedules", 200, `{"schedules":[`+nightlyScheduleJSON+`]}`)
 	for _, args := range []string{"schedule show n", "schedule pause other n", "job ls --schedule n", "schedule edit n"} {
-		b.resetRequests()
-		code, out, _ := b.runCLI(append([]string{"__complete"}, strings.Fields(args)...)...)
-		if code != 0 || !strings.HasPrefix(out, "nightly\tat 03:00 every day") || !strings.HasPrefix(b.requestLog[0], "GET /v1/schedules?limit=200&prefix=n") {
-			t.Errorf("%s: exit code %d\n%s%q", args, code, out, b.requestLog)
+		f.resetRequests()
+		code, out, _ := f.runCLI(append([]string{"__complete"}, strings.Fields(args)...)...)
+		if code != 0 || !strings.HasPrefix(out, "nightly\tat 03:00 every day") || !strings.HasPrefix(f.requestLog[0], "GET /v1/schedules?limit=200&prefix=n") {
+			t.Errorf("%s: exit code %d\n%s%q", args, code, out, f.requestLog)
 		}
 	}
 	for args, want := range map[string]string{"schedule create n": ":4\n", "schedule show a n": ":4\n", "schedule create s --overlap ": "allow\nskip\nqueue_one\ncancel_running\n:4\n"} {
 		parts := strings.Split(args, " ")
-		if code, out, _ := b.runCLI(append([]string{"__complete"}, parts...)...); code != 0 || !strings.HasPrefix(out, want) {
+		if code, out, _ := f.runCLI(append([]string{"__complete"}, parts...)...); code != 0 || !strings.HasPrefix(out, want) {
 			t.Errorf("%s: exit code %d\n%s", args, code, out)
 		}
 	}

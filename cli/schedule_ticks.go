@@ -91,27 +91,27 @@ func newScheduleTicksCmd(a *app) *cobra.Command {
 
 func (a *app) showTicks(ticks []*api.Tick) error {
 	t := a.out.NewTable("PLANNED", "DID", "LATE", "JOB", "WHY")
-	for _, x := range ticks {
-		action, late, id := x.Action.String(), "", ""
-		if x.Count > 1 || x.CountIsLowerBound {
-			action += fmt.Sprintf(" ×%d", x.Count)
-			if x.CountIsLowerBound {
+	for _, tick := range ticks {
+		action, late, id := tick.Action.String(), "", ""
+		if tick.Count > 1 || tick.CountIsLowerBound {
+			action += fmt.Sprintf(" ×%d", tick.Count)
+			if tick.CountIsLowerBound {
 				action += "+"
 			}
 		}
-		if x.Action == job.TickFired || x.Action == job.TickCaughtUp {
-			late = output.FormatElapsed(x.Late.Duration())
+		if tick.Action == job.TickFired || tick.Action == job.TickCaughtUp {
+			late = output.FormatElapsed(tick.Late.Duration())
 		}
-		if x.Job != 0 {
-			id = x.Job.String()
-		} else if x.Run != 0 {
-			id = "run " + x.Run.String()
+		if tick.Job != 0 {
+			id = tick.Job.String()
+		} else if tick.Run != 0 {
+			id = "run " + tick.Run.String()
 		}
-		reason := x.Reason
-		if x.Through != 0 {
-			reason = strings.TrimSuffix("up to "+x.Through.String()+": "+reason, ": ")
+		reason := tick.Reason
+		if tick.Through != 0 {
+			reason = strings.TrimSuffix("up to "+tick.Through.String()+": "+reason, ": ")
 		}
-		t.AddRow(x.Planned, action, late, id, reason)
+		t.AddRow(tick.Planned, action, late, id, reason)
 	}
 	return t.Flush()
 }

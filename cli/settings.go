@@ -50,8 +50,8 @@ func showSettings(a *app, s *api.Settings) error {
 		return a.out.PrintJSON(s)
 	}
 	t := a.out.NewTable("SETTING", "VALUE", "DEFAULT", "MEANING")
-	for _, x := range s.Settings {
-		t.AddRow(x.Name, x.Value, x.Default, x.Description)
+	for _, setting := range s.Settings {
+		t.AddRow(setting.Name, setting.Value, setting.Default, setting.Description)
 	}
 	return t.Flush()
 }
@@ -64,8 +64,8 @@ func newSettingsLimitsCmd(a *app) *cobra.Command {
 		RunE: a.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
 			return output.ListFormat[job.SystemLimit]{
 				Header: []string{"LIMIT", "VALUE", "MEANING"},
-				RowCells: func(x job.SystemLimit) []any {
-					return []any{x.Name, (&model.Setting{Unit: x.Unit}).Format(x.Value), x.Description}
+				RowCells: func(l job.SystemLimit) []any {
+					return []any{l.Name, (&model.Setting{Unit: l.Unit}).Format(l.Value), l.Description}
 				},
 			}.Print(a.out, output.SliceSeq(c.SystemLimits(ctx)))
 		}),
@@ -80,8 +80,8 @@ func newSettingsSetCmd(a *app) *cobra.Command {
 		Args:    requireArgCount(1, -1, "settings with their values, such as retention_completed=7d"),
 		ValidArgsFunction: func(*cobra.Command, []string, string) ([]string, cobra.ShellCompDirective) {
 			var names []string
-			for _, x := range model.AllSettings() {
-				names = append(names, x.Name+"=\t"+x.Description)
+			for _, s := range model.AllSettings() {
+				names = append(names, s.Name+"=\t"+s.Description)
 			}
 			return names, cobra.ShellCompDirectiveNoSpace | cobra.ShellCompDirectiveNoFileComp
 		},
@@ -135,9 +135,9 @@ func changeSettings(cmd *cobra.Command, a *app, change client.SettingsChange) er
 		_, set := change.Values[name]
 		return set || slices.Contains(change.Reset, name)
 	}
-	for _, x := range s.Settings {
-		if named(x.Name) {
-			a.out.Printf("%s is %s\n", x.Name, x.Value)
+	for _, setting := range s.Settings {
+		if named(setting.Name) {
+			a.out.Printf("%s is %s\n", setting.Name, setting.Value)
 		}
 	}
 	return nil

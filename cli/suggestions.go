@@ -79,8 +79,8 @@ func nearestFlag(cmd *cobra.Command, name string) string {
 // invalidValueText says why a flag can't have a value.
 func invalidValueText(invalid *pflag.InvalidValueError) string {
 	err, value := invalid.Unwrap(), output.CollapseAndTruncate(invalid.GetValue(), 40)
-	if w, ok := errors.AsType[*job.EnumError](err); ok {
-		return enumErrorText(w)
+	if e, ok := errors.AsType[*job.EnumError](err); ok {
+		return enumErrorText(e)
 	}
 	// What strconv says is meant for programmers.
 	number, isNumber := errors.AsType[*strconv.NumError](err)

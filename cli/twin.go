@@ -37,12 +37,12 @@ func newTwinLsCmd(a *app) *cobra.Command {
 			now := time.Now()
 			return output.ListFormat[api.TwinSummary]{
 				Header: []string{"AGENT", "AS DESIRED", "DESIRED", "REPORTED", "SEEN", "CHANGED", "ERROR"},
-				RowCells: func(x api.TwinSummary) []any {
+				RowCells: func(s api.TwinSummary) []any {
 					as := "yes"
-					if x.Differs {
+					if s.Differs {
 						as = "no"
 					}
-					return []any{x.Agent, as, output.NumberOrEmpty(x.Desired), output.NumberOrEmpty(x.Reported), output.NumberOrEmpty(x.Seen), output.FormatAge(x.Changed, now), x.Error}
+					return []any{s.Agent, as, output.NumberOrEmpty(s.Desired), output.NumberOrEmpty(s.Reported), output.NumberOrEmpty(s.Seen), output.FormatAge(s.Changed, now), s.Error}
 				},
 				EmptyMessage: "no twins yet; `orrery twin set AGENT FIELD=VALUE` makes one",
 			}.Print(a.out, output.SliceSeq(c.Twins(ctx)))

@@ -38,12 +38,12 @@ func newTypeLsCmd(a *app) *cobra.Command {
 			now := time.Now()
 			return output.ListFormat[*api.JobType]{
 				Header: []string{"TYPE", "AGENTS", "SCHEMA", "DEFAULTS", "ERRORS", "PAUSED", "DESCRIPTION"},
-				RowCells: func(x *api.JobType) []any {
+				RowCells: func(t *api.JobType) []any {
 					schema := ""
-					if len(x.Schema) > 0 {
+					if len(t.Schema) > 0 {
 						schema = "yes"
 					}
-					return []any{x.Name, x.Agents, schema, typeDefaultsText(x.Defaults), output.NumberOrEmpty(len(x.Errors)), typePauseText(x, now), x.Description}
+					return []any{t.Name, t.Agents, schema, typeDefaultsText(t.Defaults), output.NumberOrEmpty(len(t.Errors)), typePauseText(t, now), t.Description}
 				},
 				EmptyMessage: "nothing is said of any type; `orrery type apply -f FILE` does it",
 			}.Print(a.out, output.SliceSeq(collectItems(c.Types(ctx, client.TypeOptions{}))))

@@ -101,8 +101,8 @@ func (a *app) showWorkflowTestResult(path string, r *workflowtest.Result, verbos
 		a.out.Printf("%s: %s: ok\n", path, r.Name)
 	}
 	if verbose && r.Run != nil {
-		for _, b := range r.Started {
-			a.out.Printf("  %8s  %s\n", b.At.Sub(workflowtest.StartTime), b)
+		for _, s := range r.Started {
+			a.out.Printf("  %8s  %s\n", s.At.Sub(workflowtest.StartTime), s)
 		}
 		a.out.Printf("  %8s  %s\n", r.Run.EndedAt.Sub(workflowtest.StartTime), r.Run.State)
 	}

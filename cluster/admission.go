@@ -370,33 +370,33 @@ type commandFilter struct {
 
 // currentCommandFilter returns the current restrictions for a call of the given size in bytes. Unmeasured is the
 // size of all admitted commands that the disk level does not include yet, including this call.
-func (a *admissionControl) currentCommandFilter(service bool, size, unmeasured int64) (s commandFilter) {
+func (a *admissionControl) currentCommandFilter(service bool, size, unmeasured int64) (f commandFilter) {
 	allowance := a.unmeasuredWrites.diskAllowance.Load()
 	switch level := a.node.DiskLevel(); {
 	case a.node.activeLeaderTerm.Load() == 0:
-		return s // another node decides
+		return f // another node decides
 	case level == disk.Full, service && unmeasured > allowance.AnyWriteBytes:
-		s.newWorkRejection, s.machineIfDiskFull, s.cleanupBytesUsed = command.ErrDiskFull, a.cfg.Machine, &a.cleanupBytesByDiskLevel[disk.Full]
+		f.newWorkRejection, f.machineIfDiskFull, f.cleanupBytesUsed = command.ErrDiskFull, a.cfg.Machine, &a.cleanupBytesByDiskLevel[disk.Full]
 	case level != disk.OK:
-		s.newWorkRejection, s.limitPayloadSize, s.cleanupBytesUsed = errDiskLow, true, &a.cleanupBytesByDiskLevel[level]
+		f.newWorkRejection, f.limitPayloadSize, f.cleanupBytesUsed = errDiskLow, true, &a.cleanupBytesByDiskLevel[level]
 	case size > allowance.NewWorkBytes:
-		s.newWorkRejection, s.limitPayloadSize = errRequestExceedsDisk, true
+		f.newWorkRejection, f.limitPayloadSize = errRequestExceedsDisk, true
 	case unmeasured > allowance.NewWorkBytes:
-		s.newWorkRejection, s.limitPayloadSize = errWriteBurstExceedsDisk, true
+		f.newWorkRejection, f.limitPayloadSize = errWriteBurstExceedsDisk, true
 	case a.cfg.IsMemoryFull():
-		s.newWorkRejection = errMemoryFull
+		f.newWorkRejection = errMemoryFull
 	case a.throttlingNewJobs.Load() && a.throttledByOwnQueue.Load():
-		s.newWorkRejection = errProposalBacklog
+		f.newWorkRejection = errProposalBacklog
 	case a.throttlingNewJobs.Load():
-		s.newWorkRejection = errFollowersLagging
+		f.newWorkRejection = errFollowersLagging
 	}
 	if a.cfg.Machine.CostEstimator().ResidentMemoryFull() {
-		s.machineIfResidentFull = a.cfg.Machine
+		f.machineIfResidentFull = a.cfg.Machine
 	}
 	if have := a.cfg.Machine.SchemaVersion(); have < a.cfg.newestSchemaVersion {
-		s.olderClusterSchema = have
+		f.olderClusterSchema = have
 	}
-	return s
+	return f
 }
 
 // rejectionFor returns the error that rejects the item, or nil if it may be proposed.
@@ -447,22 +447,22 @@ func (a *admissionControl) filterAndReserveDisk(service bool, items []command.It
 }
 
 // applyFilter applies the restrictions s to items. See filterAndReserveDisk for the results.
-func (a *admissionControl) applyFilter(s commandFilter, service bool, items []command.Item) (accepted []command.Item, mergeResults func([]command.Result) []command.Result, err error) {
+func (a *admissionControl) applyFilter(f commandFilter, service bool, items []command.Item) (accepted []command.Item, mergeResults func([]command.Result) []command.Result, err error) {
 	if a.node.activeLeaderTerm.Load() != 0 && slices.ContainsFunc(items, hasEventTriggers) {
-		s.machineIfHasTriggers = a.cfg.Machine
+		f.machineIfHasTriggers = a.cfg.Machine
 	}
-	if s == (commandFilter{}) {
+	if f == (commandFilter{}) {
 		return items, nil, nil
 	}
-	s.fromLeaderService = service
+	f.fromLeaderService = service
 	rejections := make([]*job.Error, len(items))
 	rejected, full := 0, 0
 	for i := range items {
-		if rejections[i] = s.rejectionFor(&items[i]); rejections[i] == nil {
+		if rejections[i] = f.rejectionFor(&items[i]); rejections[i] == nil {
 			continue
 		}
 		rejected++
-		if rejections[i] == s.newWorkRejection {
+		if rejections[i] == f.newWorkRejection {
 			full++
 		}
 	}

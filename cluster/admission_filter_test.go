@@ -60,7 +60,7 @@ func TestNewerCommandsAreRejectedWhileAnOlderNodeIsAMember(t *testing.T) {
 func TestCommandFilterRejectsNewWorkWhenMemoryIsFull(t *testing.T) {
 	t.Parallel()
 	// Passing the check for event triggers must not exempt a command from the other checks.
-	s := commandFilter{newWorkRejection: errMemoryFull, machineIfHasTriggers: &machinetest.Machine{}}
+	f := commandFilter{newWorkRejection: errMemoryFull, machineIfHasTriggers: &machinetest.Machine{}}
 	for _, k := range command.Kinds() {
 		want := map[command.Kind]*job.Error{
 			command.KindSubmit: errMemoryFull, command.KindSubmitAll: errMemoryFull, command.KindSetSchedule: errMemoryFull,
@@ -68,11 +68,11 @@ func TestCommandFilterRejectsNewWorkWhenMemoryIsFull(t *testing.T) {
 			command.KindSetType: errMemoryFull, command.KindSetLimit: errMemoryFull, command.KindChangeTwin: errMemoryFull,
 			command.KindSetWorkflow: errMemoryFull, command.KindStartRun: errMemoryFull, command.KindReportTicks: errMemoryFull,
 		}[k]
-		if got := s.rejectionFor(&command.Item{Command: command.New(k)}); got != want {
+		if got := f.rejectionFor(&command.Item{Command: command.New(k)}); got != want {
 			t.Errorf("%s: %v, want %v", k, got, want)
 		}
 	}
-	if s.rejectionFor(&command.Item{}) != nil {
+	if f.rejectionFor(&command.Item{}) != nil {
 		t.Error("no command at all is refused for want of room")
 	}
 }

@@ -25,12 +25,12 @@ type admissionHarness struct {
 }
 
 func newAdmissionHarness() *admissionHarness {
-	w := &admissionHarness{
+	h := &admissionHarness{
 		admissionControl: newAdmissionControl(nodeDeps{}), followerAlive: true, currentSample: logSample{at: time.Unix(1000, 0)},
 		limits: lagLimits{maxLagEntries: 1000, maxLagBytes: 50 << 20, catchUpGrace: 30 * time.Second},
 	}
-	w.tick(0)
-	return w
+	h.tick(0)
+	return h
 }
 
 // tick lets a moment pass in which the follower applies some entries.
@@ -47,147 +47,147 @@ func (h *admissionHarness) tick(applies uint64) {
 func TestAdmissionThrottlesOnFollowerLag(t *testing.T) {
 	t.Parallel()
 	t.Run("who follows is not noticed", func(t *testing.T) {
-		w := newAdmissionHarness()
+		h := newAdmissionHarness()
 		for range 1000 {
-			if w.tick(100); w.throttlingNewJobs.Load() {
+			if h.tick(100); h.throttlingNewJobs.Load() {
 				t.Fatal("closed")
 			}
 		}
 	})
 	t.Run("who falls behind closes it until it has caught up", func(t *testing.T) {
-		w := newAdmissionHarness()
-		for n := 0; !w.throttlingNewJobs.Load(); n++ {
-			if w.tick(50); n > 50 {
+		h := newAdmissionHarness()
+		for n := 0; !h.throttlingNewJobs.Load(); n++ {
+			if h.tick(50); n > 50 {
 				t.Fatal("never closed")
 			}
 		}
-		if behind := w.currentSample.lastIndex - w.followerAppliedIndex; behind < 1000 || behind > 1200 {
+		if behind := h.currentSample.lastIndex - h.followerAppliedIndex; behind < 1000 || behind > 1200 {
 			t.Errorf("closed at %d", behind)
 		}
-		for n := 0; w.throttlingNewJobs.Load(); n++ {
-			if w.tick(150); n > 50 {
+		for n := 0; h.throttlingNewJobs.Load(); n++ {
+			if h.tick(150); n > 50 {
 				t.Fatal("never opened")
 			}
 		}
-		if behind := w.currentSample.lastIndex - w.followerAppliedIndex; behind > 500 {
+		if behind := h.currentSample.lastIndex - h.followerAppliedIndex; behind > 500 {
 			t.Errorf("opened at %d", behind)
 		}
 	})
 	t.Run("bytes count too", func(t *testing.T) {
-		w := newAdmissionHarness()
-		w.limits.maxLagBytes = 1 << 20
-		for n := 0; !w.throttlingNewJobs.Load(); n++ {
-			if w.tick(50); n > 50 {
+		h := newAdmissionHarness()
+		h.limits.maxLagBytes = 1 << 20
+		for n := 0; !h.throttlingNewJobs.Load(); n++ {
+			if h.tick(50); n > 50 {
 				t.Fatal("never closed")
 			}
 		}
-		if behind := w.currentSample.lastIndex - w.followerAppliedIndex; behind > 400 {
+		if behind := h.currentSample.lastIndex - h.followerAppliedIndex; behind > 400 {
 			t.Errorf("closed at %d", behind)
 		}
 	})
 	t.Run("who was away and catches up fast is left alone, and who doesn't is not", func(t *testing.T) {
-		w := newAdmissionHarness()
+		h := newAdmissionHarness()
 		for range 100 {
-			w.tick(100)
+			h.tick(100)
 		}
-		w.followerAlive = false
+		h.followerAlive = false
 		for range 400 {
-			if w.tick(0); w.throttlingNewJobs.Load() {
+			if h.tick(0); h.throttlingNewJobs.Load() {
 				t.Fatal("a dead server closed it")
 			}
 		}
-		w.followerAlive = true
-		for w.followerAppliedIndex < w.currentSample.lastIndex {
-			if w.tick(3000); w.throttlingNewJobs.Load() {
+		h.followerAlive = true
+		for h.followerAppliedIndex < h.currentSample.lastIndex {
+			if h.tick(3000); h.throttlingNewJobs.Load() {
 				t.Fatal("closed while it catches up")
 			}
 		}
-		w.followerAlive = false
+		h.followerAlive = false
 		for range 400 {
-			w.tick(0)
+			h.tick(0)
 		}
-		w.followerAlive = true
-		for n := 0; !w.throttlingNewJobs.Load(); n++ {
-			if w.tick(110); n > 10 {
+		h.followerAlive = true
+		for n := 0; !h.throttlingNewJobs.Load(); n++ {
+			if h.tick(110); n > 10 {
 				t.Fatal("never closed")
 			}
 		}
 	})
 	t.Run("who was told to stop holds nobody up", func(t *testing.T) {
-		w := newAdmissionHarness()
-		for w.followerStopping = false; !w.throttlingNewJobs.Load(); {
-			w.tick(50)
+		h := newAdmissionHarness()
+		for h.followerStopping = false; !h.throttlingNewJobs.Load(); {
+			h.tick(50)
 		}
-		w.followerStopping = true
+		h.followerStopping = true
 		for range 100 {
-			if w.tick(10); w.throttlingNewJobs.Load() {
+			if h.tick(10); h.throttlingNewJobs.Load() {
 				t.Fatal("closed")
 			}
 		}
 	})
 	t.Run("who stands still holds nobody up for longer than a moment", func(t *testing.T) {
-		w := newAdmissionHarness()
+		h := newAdmissionHarness()
 		for range 100 {
-			w.tick(100)
+			h.tick(100)
 		}
 		closed := 0
 		for range 1000 {
-			if w.tick(0); w.throttlingNewJobs.Load() {
+			if h.tick(0); h.throttlingNewJobs.Load() {
 				closed++
 			}
 		}
 		if limit := int(followerStallTimeout / admissionCheckInterval); closed > limit {
 			t.Errorf("closed in %d looks, want at most %d", closed, limit)
 		}
-		for n := 0; !w.throttlingNewJobs.Load(); n++ { // it moves again, and doesn't come nearer
-			if w.tick(50); n > 10 {
+		for n := 0; !h.throttlingNewJobs.Load(); n++ { // it moves again, and doesn't come nearer
+			if h.tick(50); n > 10 {
 				t.Fatal("never closed")
 			}
 		}
 	})
 	t.Run("who is too slow is left behind after a while, until it has caught up", func(t *testing.T) {
-		w := newAdmissionHarness()
+		h := newAdmissionHarness()
 		closed, left := 0, 0
 		for range 1000 {
-			if w.tick(90); w.throttlingNewJobs.Load() {
+			if h.tick(90); h.throttlingNewJobs.Load() {
 				closed++
 			}
-			left += len(w.newlyTooSlowFollowers)
+			left += len(h.newlyTooSlowFollowers)
 		}
 		if limit := int(maxThrottleDuration/admissionCheckInterval) + 1; closed == 0 || closed > limit || left != 1 {
 			t.Errorf("closed in %d looks, want at most %d; left behind %d times", closed, limit, left)
 		}
-		for w.followerAppliedIndex < w.currentSample.lastIndex {
-			w.tick(1000)
+		for h.followerAppliedIndex < h.currentSample.lastIndex {
+			h.tick(1000)
 		}
-		for n := 0; !w.throttlingNewJobs.Load(); n++ {
-			if w.tick(50); n > 50 {
+		for n := 0; !h.throttlingNewJobs.Load(); n++ {
+			if h.tick(50); n > 50 {
 				t.Fatal("never closed again")
 			}
 		}
 	})
 	t.Run("a queue that stands closes it until it moves", func(t *testing.T) {
-		w := newAdmissionHarness()
+		h := newAdmissionHarness()
 		for range 20 {
-			w.currentSample.totalQueuedCommands += 100
-			w.queuedCommands = 100 // of the last moment: that is no long time
-			if w.tick(100); w.throttlingNewJobs.Load() {
+			h.currentSample.totalQueuedCommands += 100
+			h.queuedCommands = 100 // of the last moment: that is no long time
+			if h.tick(100); h.throttlingNewJobs.Load() {
 				t.Fatal("closed")
 			}
 		}
-		for n := 0; !w.throttlingNewJobs.Load(); n++ {
-			w.currentSample.totalQueuedCommands += 100
-			w.queuedCommands += 100
-			if w.tick(100); n > 20 {
+		for n := 0; !h.throttlingNewJobs.Load(); n++ {
+			h.currentSample.totalQueuedCommands += 100
+			h.queuedCommands += 100
+			if h.tick(100); n > 20 {
 				t.Fatal("never closed")
 			}
 		}
-		w.queuedCommands = 100
+		h.queuedCommands = 100
 		for range 3 {
-			w.currentSample.totalQueuedCommands += 100
-			w.tick(100)
+			h.currentSample.totalQueuedCommands += 100
+			h.tick(100)
 		}
-		if w.throttlingNewJobs.Load() {
+		if h.throttlingNewJobs.Load() {
 			t.Error("still closed")
 		}
 	})
@@ -195,30 +195,30 @@ func TestAdmissionThrottlesOnFollowerLag(t *testing.T) {
 
 func TestThrottlingRejectsOnlyNewJobs(t *testing.T) {
 	t.Parallel()
-	r := startNode(t, Config{})
-	r.awaitLeadership(t)
-	r.admission.throttlingNewJobs.Store(true)
+	n := startNode(t, Config{})
+	n.awaitLeadership(t)
+	n.admission.throttlingNewJobs.Store(true)
 	cancel := func() command.Item { return command.Item{Command: &command.Cancel{Job: 1}} }
-	if _, err := r.Propose(t.Context(), newSubmitItem("1")); job.KindOf(err) != job.Overloaded {
+	if _, err := n.Propose(t.Context(), newSubmitItem("1")); job.KindOf(err) != job.Overloaded {
 		t.Errorf("Submit: %v", err)
 	}
-	if _, err := r.Propose(t.Context(), command.Item{Command: &command.SubmitAll{}}); !errors.Is(err, errFollowersLagging) {
+	if _, err := n.Propose(t.Context(), command.Item{Command: &command.SubmitAll{}}); !errors.Is(err, errFollowersLagging) {
 		t.Errorf("SubmitAll: %v", err)
 	}
-	if results, err := r.Propose(t.Context(), cancel()); err != nil || results[0].Err != nil {
+	if results, err := n.Propose(t.Context(), cancel()); err != nil || results[0].Err != nil {
 		t.Errorf("Cancel: %+v, %v", results, err)
 	}
-	results, err := r.Propose(t.Context(), cancel(), newSubmitItem("2"), cancel())
+	results, err := n.Propose(t.Context(), cancel(), newSubmitItem("2"), cancel())
 	if err != nil || len(results) != 3 || results[0].Err != nil || results[2].Index == 0 || !errors.Is(results[1].Error(), errFollowersLagging) {
 		t.Errorf("mixed: %+v, %v", results, err)
 	}
-	r.admission.throttledByOwnQueue.Store(true)
-	if s := r.admission.currentCommandFilter(false, 0, 0); s.newWorkRejection != errProposalBacklog {
-		t.Errorf("with a backlog in the leader's queue: %v", s.newWorkRejection)
+	n.admission.throttledByOwnQueue.Store(true)
+	if f := n.admission.currentCommandFilter(false, 0, 0); f.newWorkRejection != errProposalBacklog {
+		t.Errorf("with a backlog in the leader's queue: %v", f.newWorkRejection)
 	}
-	r.admission.throttlingNewJobs.Store(false)
-	r.mustPropose(t, newSubmitItem("3"))
-	if got := fmt.Sprint(r.machine.JobPayloads()); got != "[3]" {
+	n.admission.throttlingNewJobs.Store(false)
+	n.mustPropose(t, newSubmitItem("3"))
+	if got := fmt.Sprint(n.machine.JobPayloads()); got != "[3]" {
 		t.Errorf("jobs %s", got)
 	}
 }

@@ -201,7 +201,7 @@ func (re *restorer) restoreThroughRaft(ctx context.Context, r *raft.Raft, req *r
 	if err != nil {
 		return err
 	}
-	p := snapshot.NewBackupFile(f, req.path)
+	file := snapshot.NewBackupFile(f, req.path)
 	if re.cfg.Peers != nil {
 		monitorCtx, cancel := context.WithCancel(ctx)
 		defer cancel()
@@ -209,14 +209,14 @@ func (re *restorer) restoreThroughRaft(ctx context.Context, r *raft.Raft, req *r
 	}
 	re.log.InfoContext(ctx, "restoring a backup", obs.LogIndex(before))
 	// Raft installs the snapshot at the index after the given one.
-	err = r.Restore(&raft.SnapshotMeta{Version: raft.SnapshotVersionMax, Index: base - 1, Term: req.backupInfo.AppliedTerm, Size: req.backupInfo.SizeBytes}, p, 0)
+	err = r.Restore(&raft.SnapshotMeta{Version: raft.SnapshotVersionMax, Index: base - 1, Term: req.backupInfo.AppliedTerm, Size: req.backupInfo.SizeBytes}, file, 0)
 	applied, _ := re.cfg.Machine.AppliedPosition()
 	switch {
 	case err == nil:
 		re.metrics.backupsRestored.Inc()
 		re.log.WarnContext(ctx, "a backup was restored: what was recorded since it was made is gone", obs.LogIndex(applied))
 		return nil
-	case p.MovedToSink():
+	case file.MovedToSink():
 		re.log.ErrorContext(ctx, "a backup was restored here, but the others may not have it", obs.LogIndex(applied), obs.Err(err))
 		return job.ErrOutcomeUnknown
 	case errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrLeadershipLost), errors.Is(err, raft.ErrLeadershipTransferInProgress):

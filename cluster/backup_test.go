@@ -21,8 +21,8 @@ func backUpBetweenSubmissions(t *testing.T, c *dbCluster) (path string, before, 
 	for i := range 30 {
 		before = append(before, c.submitJob(t, 0, fmt.Sprint(i)))
 	}
-	l := c.node(c.awaitLeaderIndex(t))
-	if _, err := l.Propose(t.Context(), command.Item{Command: &command.Dispatch{Job: before[0], Assign: command.Assign{Agent: "a", Session: "s", Node: "n1"}}}); err != nil {
+	n := c.node(c.awaitLeaderIndex(t))
+	if _, err := n.Propose(t.Context(), command.Item{Command: &command.Dispatch{Job: before[0], Assign: command.Assign{Agent: "a", Session: "s", Node: "n1"}}}); err != nil {
 		t.Fatal(err)
 	}
 	path = filepath.Join(t.TempDir(), "backup.db")
@@ -166,50 +166,50 @@ func TestRestore(t *testing.T) {
 
 	run("on a node alone", func(t *testing.T) {
 		dir := t.TempDir()
-		w := startDBNode(t, dir, nil)
-		c := &dbCluster{nodes: []*dbNode{w}}
-		w.awaitLeadership(t)
+		n := startDBNode(t, dir, nil)
+		c := &dbCluster{nodes: []*dbNode{n}}
+		n.awaitLeadership(t)
 		path, before, after := backUpBetweenSubmissions(t, c)
-		if _, err := w.Restore(t.Context(), path, RestoreOptions{}); err != nil {
+		if _, err := n.Restore(t.Context(), path, RestoreOptions{}); err != nil {
 			t.Fatal(err)
 		}
-		w.awaitLeadership(t)
+		n.awaitLeadership(t)
 		c.submitJob(t, 0, `"x"`)
 		c.assertRestored(t, before, after)
-		if err := w.stop(); err != nil {
+		if err := n.stop(); err != nil {
 			t.Fatal(err)
 		}
-		w = startDBNode(t, dir, nil)
-		c.nodes[0] = w
-		w.awaitLeadership(t)
+		n = startDBNode(t, dir, nil)
+		c.nodes[0] = n
+		n.awaitLeadership(t)
 		c.assertRestored(t, before, after)
-		if got := w.machine.appliedEntryCount.Load(); got != 1 { // the Verify command of verifyReplicasEqual
+		if got := n.machine.appliedEntryCount.Load(); got != 1 { // the Verify command of verifyReplicasEqual
 			t.Errorf("%d entries were replayed", got-1)
 		}
 	})
 
 	run("while the node is told to stop", func(t *testing.T) {
 		dir := t.TempDir()
-		var w *dbNode
-		w = startDBNode(t, dir, func(cfg *Config) {
+		var n *dbNode
+		n = startDBNode(t, dir, func(cfg *Config) {
 			cfg.failpoint = func(step string) error {
 				if step == "announced" {
-					go w.stop()
-					<-w.runCtx().Done()
+					go n.stop()
+					<-n.runCtx().Done()
 				}
 				return nil
 			}
 		})
-		c := &dbCluster{nodes: []*dbNode{w}}
-		w.awaitLeadership(t)
+		c := &dbCluster{nodes: []*dbNode{n}}
+		n.awaitLeadership(t)
 		path, before, after := backUpBetweenSubmissions(t, c)
-		_, _ = w.Restore(t.Context(), path, RestoreOptions{}) // whether it was is not known
-		if err := w.stop(); err != nil {
+		_, _ = n.Restore(t.Context(), path, RestoreOptions{}) // whether it was is not known
+		if err := n.stop(); err != nil {
 			t.Error(err)
 		}
-		w = startDBNode(t, dir, nil)
-		c.nodes[0] = w
-		w.awaitLeadership(t)
+		n = startDBNode(t, dir, nil)
+		c.nodes[0] = n
+		n.awaitLeadership(t)
 		c.assertRestored(t, before, after)
 	})
 

@@ -77,16 +77,16 @@ func TestBootstrap(t *testing.T) {
 	run("a node that is stopped while it waits just ends", func(t *testing.T) {
 		waiting := make(chan struct{})
 		_, trans := raft.NewInmemTransport("n1")
-		r := startNode(t, Config{Transport: trans, Bootstrap: func(ctx context.Context) ([]raft.Server, string, error) {
+		node := startNode(t, Config{Transport: trans, Bootstrap: func(ctx context.Context) ([]raft.Server, string, error) {
 			close(waiting)
 			<-ctx.Done()
 			return nil, "", fmt.Errorf("wait for founders: %w", context.Cause(ctx))
 		}})
 		<-waiting
-		if rep := r.statusReport(); rep.RaftState != "starting" || rep.ID != "n1" {
+		if rep := node.statusReport(); rep.RaftState != "starting" || rep.ID != "n1" {
 			t.Errorf("report %+v", rep)
 		}
-		if err := r.stop(); err != nil {
+		if err := node.stop(); err != nil {
 			t.Error(err)
 		}
 	})

@@ -15,21 +15,21 @@ import (
 func TestCommitNotify(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		w := newMemCluster(t, 3, nil)
-		w.submitJob("first")
+		c := newMemCluster(t, 3, nil)
+		c.submitJob("first")
 		time.Sleep(time.Second)
-		ids, start := w.otherIDs(""), time.Now()
+		ids, start := c.otherIDs(""), time.Now()
 		for round := range 60 {
 			var callers sync.WaitGroup
 			for i := range 1 + round%5 {
 				callers.Go(func() {
-					if _, err := w.runningNode(ids[(round+i)%3]).Propose(t.Context(), newSubmitItem("x")); err != nil {
+					if _, err := c.runningNode(ids[(round+i)%3]).Propose(t.Context(), newSubmitItem("x")); err != nil {
 						t.Error(err)
 					}
 				})
 			}
 			callers.Wait()
-			w.awaitConvergence(ids...)
+			c.awaitConvergence(ids...)
 		}
 		if took := time.Since(start); took > 0 {
 			t.Errorf("somebody has waited for raft's own timer: %s", took)
@@ -51,14 +51,14 @@ func (p dropCommitNotifyPeers) Call(ctx context.Context, node, method string, bo
 func TestCommitNotificationIsPiggybackedOnReply(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		w := newMemCluster(t, 3, func(cfg *Config) { cfg.Peers = dropCommitNotifyPeers{cfg.Peers} })
-		w.submitJob("first")
+		c := newMemCluster(t, 3, func(cfg *Config) { cfg.Peers = dropCommitNotifyPeers{cfg.Peers} })
+		c.submitJob("first")
 		time.Sleep(time.Second)
-		follower, start := w.otherIDs(w.awaitLeader().cfg.ID)[0], time.Now()
-		if _, err := w.runningNode(follower).Propose(t.Context(), newSubmitItem("x")); err != nil {
+		follower, start := c.otherIDs(c.awaitLeader().cfg.ID)[0], time.Now()
+		if _, err := c.runningNode(follower).Propose(t.Context(), newSubmitItem("x")); err != nil {
 			t.Fatal(err)
 		}
-		w.awaitConvergence(follower)
+		c.awaitConvergence(follower)
 		if took := time.Since(start); took > 0 {
 			t.Errorf("it has waited for raft's own timer: %s", took)
 		}

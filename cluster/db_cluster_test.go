@@ -224,18 +224,18 @@ func (c *dbCluster) addVoter(t *testing.T, i int) {
 	if c.node(i) == nil {
 		c.start(t, i)
 	}
-	l := c.node(c.awaitLeaderIndex(t))
-	if err := l.raft.Load().AddNonvoter(dbNodeID(i), raft.ServerAddress(dbNodeID(i)), 0, 0).Error(); err != nil {
+	n := c.node(c.awaitLeaderIndex(t))
+	if err := n.raft.Load().AddNonvoter(dbNodeID(i), raft.ServerAddress(dbNodeID(i)), 0, 0).Error(); err != nil {
 		t.Fatal(err)
 	}
-	index, err := l.ReadIndex(t.Context())
+	index, err := n.ReadIndex(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
 	if err := c.node(i).machine.WaitApplied(t.Context(), index); err != nil {
 		t.Fatal(err)
 	}
-	if err := l.raft.Load().AddVoter(dbNodeID(i), raft.ServerAddress(dbNodeID(i)), 0, 0).Error(); err != nil {
+	if err := n.raft.Load().AddVoter(dbNodeID(i), raft.ServerAddress(dbNodeID(i)), 0, 0).Error(); err != nil {
 		t.Fatal(err)
 	}
 }

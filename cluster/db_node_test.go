@@ -52,10 +52,10 @@ type dbNode struct {
 func startDBNode(t testing.TB, dir string, change func(*Config)) *dbNode {
 	t.Helper()
 	log := slog.New(slog.DiscardHandler)
-	w := &dbNode{becameLeader: make(chan struct{}, 64), done: make(chan struct{})}
+	n := &dbNode{becameLeader: make(chan struct{}, 64), done: make(chan struct{})}
 	cfg := Config{
 		ID: "n1", LogDir: filepath.Join(dir, "raft"), Version: "test", Log: log,
-		OnLeadership: func(ctx context.Context, _ uint64) error { w.becameLeader <- struct{}{}; <-ctx.Done(); return nil },
+		OnLeadership: func(ctx context.Context, _ uint64) error { n.becameLeader <- struct{}{}; <-ctx.Done(); return nil },
 	}
 	if change != nil {
 		change(&cfg)
@@ -64,9 +64,9 @@ func startDBNode(t testing.TB, dir string, change func(*Config)) *dbNode {
 	if err != nil {
 		t.Fatal(err)
 	}
-	w.machine = &countingMachine{Machine: m}
-	cfg.Machine = w.machine
-	if w.Node, err = New(cfg); err != nil {
+	n.machine = &countingMachine{Machine: m}
+	cfg.Machine = n.machine
+	if n.Node, err = New(cfg); err != nil {
 		t.Fatal(errors.Join(err, m.Close()))
 	}
 	ctx, cancel := context.WithCancel(context.WithoutCancel(t.Context()))
@@ -74,20 +74,20 @@ func startDBNode(t testing.TB, dir string, change func(*Config)) *dbNode {
 	var flushed sync.WaitGroup
 	var nodeErr, machineErr error
 	flushed.Go(func() { machineErr = m.Run(flush) })
-	go func() { defer close(w.done); nodeErr = w.Run(ctx) }()
-	w.stop = sync.OnceValue(func() error {
+	go func() { defer close(n.done); nodeErr = n.Run(ctx) }()
+	n.stop = sync.OnceValue(func() error {
 		cancel()
-		<-w.done
+		<-n.done
 		endFlush()
 		flushed.Wait()
 		return errors.Join(nodeErr, machineErr, m.Close())
 	})
 	t.Cleanup(func() {
-		if err := w.stop(); err != nil && !w.expectRunError {
+		if err := n.stop(); err != nil && !n.expectRunError {
 			t.Error(err)
 		}
 	})
-	return w
+	return n
 }
 
 func (n *dbNode) awaitLeadership(t testing.TB) {
@@ -111,27 +111,27 @@ func validSubmitItem(payload string) command.Item {
 func TestRestartWithRealDatabase(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	w := startDBNode(t, dir, nil)
-	w.awaitLeadership(t)
-	results, err := w.Propose(t.Context(), validSubmitItem("1"), validSubmitItem("2"))
+	node := startDBNode(t, dir, nil)
+	node.awaitLeadership(t)
+	results, err := node.Propose(t.Context(), validSubmitItem("1"), validSubmitItem("2"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := w.stop(); err != nil {
+	if err := node.stop(); err != nil {
 		t.Fatal(err)
 	}
-	w = startDBNode(t, dir, nil)
-	w.awaitLeadership(t)
-	if n := w.machine.appliedEntryCount.Load(); n != 0 {
+	node = startDBNode(t, dir, nil)
+	node.awaitLeadership(t)
+	if n := node.machine.appliedEntryCount.Load(); n != 0 {
 		t.Errorf("%d entries were replayed", n)
 	}
 	for i, r := range results {
-		j, err := w.machine.Job(t.Context(), r.Job)
+		j, err := node.machine.Job(t.Context(), r.Job)
 		if err != nil || string(j.Payload) != fmt.Sprint(i+1) {
 			t.Errorf("job %d: %+v, %v", r.Job, j, err)
 		}
 	}
-	if index, err := w.ReadIndex(t.Context()); err != nil || index < results[1].Index {
+	if index, err := node.ReadIndex(t.Context()); err != nil || index < results[1].Index {
 		t.Errorf("ReadIndex = %d, %v", index, err)
 	}
 }
@@ -145,15 +145,15 @@ func TestKilledProcessChild(t *testing.T) {
 	if dir == "" {
 		t.Skip("runs as a child of TestKill only")
 	}
-	w := startDBNode(t, dir, func(cfg *Config) { cfg.SnapshotThresholdBytes = 32 << 10 })
-	w.awaitLeadership(t)
+	n := startDBNode(t, dir, func(cfg *Config) { cfg.SnapshotThresholdBytes = 32 << 10 })
+	n.awaitLeadership(t)
 	var out sync.Mutex
 	var wg sync.WaitGroup
 	for c := range 8 {
 		wg.Go(func() {
 			for i := 0; ; i++ {
 				payload := fmt.Sprintf(`"%d-%d-%d"`, os.Getpid(), c, i)
-				results, err := w.Propose(t.Context(), validSubmitItem(payload))
+				results, err := n.Propose(t.Context(), validSubmitItem(payload))
 				if err != nil {
 					return
 				}
@@ -175,15 +175,15 @@ func TestKilledProcessKeepsAcknowledgedJobs(t *testing.T) {
 	acked := map[job.ID]string{}
 	for round := range 4 {
 		runAndKillChild(t, dir, acked, 200*(round+1))
-		w := startDBNode(t, dir, nil)
-		w.awaitLeadership(t)
+		n := startDBNode(t, dir, nil)
+		n.awaitLeadership(t)
 		for id, payload := range acked {
-			j, err := w.machine.Job(t.Context(), id)
+			j, err := n.machine.Job(t.Context(), id)
 			if err != nil || string(j.Payload) != payload {
 				t.Fatalf("round %d: job %d was acknowledged with payload %s and is %+v, %v", round, id, payload, j, err)
 			}
 		}
-		if err := w.stop(); err != nil {
+		if err := n.stop(); err != nil {
 			t.Fatal(err)
 		}
 	}

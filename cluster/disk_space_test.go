@@ -17,15 +17,15 @@ func TestDiskLevelFollowsTheMajority(t *testing.T) {
 	t.Parallel()
 	runSynctestCase(t, "three nodes", func(t *testing.T) {
 		var levels sync.Map
-		w := newMemCluster(t, 3, func(cfg *Config) {
+		c := newMemCluster(t, 3, func(cfg *Config) {
 			id := cfg.ID
 			cfg.DiskLevel = func() disk.Level {
 				level, _ := levels.LoadOrStore(id, disk.OK)
 				return level.(disk.Level)
 			}
 		})
-		w.submitJob("1")
-		leader := w.awaitLeader()
+		c.submitJob("1")
+		leader := c.awaitLeader()
 		followers := withoutID([]string{"n1", "n2", "n3"}, leader.cfg.ID)
 		expect := func(when string, want disk.Level) {
 			t.Helper()
@@ -44,7 +44,7 @@ func TestDiskLevelFollowsTheMajority(t *testing.T) {
 		expect("two nodes are short of space", disk.Low)
 		levels.Store(leader.cfg.ID, disk.OK)
 		expect("the leader has space again", disk.OK)
-		if err := w.stop(followers[1]); err != nil {
+		if err := c.stop(followers[1]); err != nil {
 			t.Fatal(err)
 		}
 		expect("the full node is needed for the quorum", disk.Critical)
@@ -55,12 +55,12 @@ func TestCleanupCommandsCannotFillTheDisk(t *testing.T) {
 	t.Parallel()
 	runSynctestCase(t, "one node", func(t *testing.T) {
 		var level atomic.Int32
-		w := newMemCluster(t, 1, func(cfg *Config) {
+		cluster := newMemCluster(t, 1, func(cfg *Config) {
 			cfg.DiskLevel = func() disk.Level { return disk.Level(level.Load()) }
 		})
-		w.submitJob("1")
+		cluster.submitJob("1")
 		propose := func(c command.Command) error {
-			_, err := w.awaitLeader().Propose(t.Context(), command.Item{Command: c})
+			_, err := cluster.awaitLeader().Propose(t.Context(), command.Item{Command: c})
 			return err
 		}
 		setLevel := func(l disk.Level) {
@@ -97,7 +97,7 @@ func TestBurstIsLimitedToTheQuorumDiskAllowance(t *testing.T) {
 	runSynctestCase(t, "three nodes", func(t *testing.T) {
 		const size, fits = 100 << 10, 4
 		var leaderID atomic.Value
-		w := newMemCluster(t, 3, func(cfg *Config) {
+		c := newMemCluster(t, 3, func(cfg *Config) {
 			id := cfg.ID
 			cfg.DiskAllowance = func() disk.Allowance {
 				if leaderID.Load() == id {
@@ -106,8 +106,8 @@ func TestBurstIsLimitedToTheQuorumDiskAllowance(t *testing.T) {
 				return disk.Allowance{NewWorkBytes: fits*size + size/2, AnyWriteBytes: 100 * size}
 			}
 		})
-		w.submitJob("1")
-		leader := w.awaitLeader()
+		c.submitJob("1")
+		leader := c.awaitLeader()
 		leaderID.Store(leader.cfg.ID)
 		submitBytes := func(n *testNode, size int) error {
 			_, err := n.Propose(t.Context(), command.Item{Command: &command.Submit{Spec: job.Spec{Type: "t", Payload: make([]byte, size)}}})
@@ -119,7 +119,7 @@ func TestBurstIsLimitedToTheQuorumDiskAllowance(t *testing.T) {
 			var clients sync.WaitGroup
 			for range 20 {
 				clients.Go(func() {
-					if err := submitBytes(w.runningNode(id), size); err == nil {
+					if err := submitBytes(c.runningNode(id), size); err == nil {
 						accepted.Add(1)
 					} else if !errors.Is(err, errWriteBurstExceedsDisk) {
 						t.Errorf("a submission to %s returned %v", id, err)
@@ -146,14 +146,14 @@ func TestBurstIsLimitedToTheQuorumDiskAllowance(t *testing.T) {
 func TestForwardedCallReportsRejectedChunks(t *testing.T) {
 	t.Parallel()
 	runSynctestCase(t, "three nodes", func(t *testing.T) {
-		w := newMemCluster(t, 3, func(cfg *Config) {
+		c := newMemCluster(t, 3, func(cfg *Config) {
 			cfg.DiskAllowance = func() disk.Allowance {
 				return disk.Allowance{NewWorkBytes: maxForwardChunkBytes, AnyWriteBytes: 10 * maxForwardChunkBytes}
 			}
 		})
-		w.submitJob("1")
+		c.submitJob("1")
 		large := func() command.Item { return newSubmitItem(strings.Repeat("1", maxForwardChunkBytes*3/4)) }
-		results, err := w.runningNode(w.otherRunningNodeID(w.awaitLeader().cfg.ID)).Propose(t.Context(), large(), large(), large())
+		results, err := c.runningNode(c.otherRunningNodeID(c.awaitLeader().cfg.ID)).Propose(t.Context(), large(), large(), large())
 		if err != nil || len(results) != 3 {
 			t.Fatalf("got %d results and the error %v", len(results), err)
 		}

@@ -113,12 +113,12 @@ type digestReply struct {
 
 func (d *divergenceDetector) handlers() map[string]Handler {
 	return map[string]Handler{
-		methodGetDigest: peers.JSONHandler(func(_ context.Context, _ string, q digestRequest) (digestReply, error) {
+		methodGetDigest: peers.JSONHandler(func(_ context.Context, _ string, r digestRequest) (digestReply, error) {
 			if d.cfg.Machine.HasCorruptSnapshot() {
 				// Otherwise a corrupt node and its copy could outvote the only intact node.
 				return digestReply{}, nil
 			}
-			return digestReply{Digest: d.cfg.Machine.Digest(q.Index), ClusterID: d.cfg.Machine.ClusterID()}, nil
+			return digestReply{Digest: d.cfg.Machine.Digest(r.Index), ClusterID: d.cfg.Machine.ClusterID()}, nil
 		}),
 		methodGetVoters: peers.JSONHandler(func(context.Context, string, struct{}) ([]string, error) {
 			return d.localVoters(), nil

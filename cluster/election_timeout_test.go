@@ -30,30 +30,30 @@ func TestElectionOnSlowDisks(t *testing.T) {
 	for _, fsync := range []time.Duration{10 * time.Millisecond, 100 * time.Millisecond, 300 * time.Millisecond} {
 		t.Run(fsync.String(), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				w := newMemCluster(t, 0, nil)
-				w.rpcTimeout = 3 * time.Second
+				c := newMemCluster(t, 0, nil)
+				c.rpcTimeout = 3 * time.Second
 				initialVoters := []raft.Server{{ID: "n1", Address: "n1:1"}, {ID: "n2", Address: "n2:1"}, {ID: "n3", Address: "n3:1"}}
 				for _, s := range initialVoters {
-					w.addNode(string(s.ID), func(cfg *Config) {
+					c.addNode(string(s.ID), func(cfg *Config) {
 						cfg.InitialVoters = initialVoters
 						cfg.wrapLogBackend = func(b logstore.Backend) logstore.Backend { return slowStableStore{b, fsync} }
 					})
 				}
 				for _, s := range initialVoters {
-					w.start(string(s.ID))
+					c.start(string(s.ID))
 				}
-				first := w.awaitLeader().cfg.ID
-				w.submitJob("before the failover")
-				w.setIsolated(first, true)
-				w.awaitLeader(first)
-				if warned, want := w.logOutput.count("--election-timeout") > 0, fsync >= 100*time.Millisecond; warned != want {
+				first := c.awaitLeader().cfg.ID
+				c.submitJob("before the failover")
+				c.setIsolated(first, true)
+				c.awaitLeader(first)
+				if warned, want := c.logOutput.count("--election-timeout") > 0, fsync >= 100*time.Millisecond; warned != want {
 					t.Errorf("logged a warning that names the flag: %v, want %v", warned, want)
 				}
 				// Let pending RPCs expire: the in-memory transport cannot interrupt them at shutdown.
 				for _, s := range initialVoters {
-					w.setIsolated(string(s.ID), true)
+					c.setIsolated(string(s.ID), true)
 				}
-				time.Sleep(w.rpcTimeout)
+				time.Sleep(c.rpcTimeout)
 			})
 		})
 	}

@@ -11,15 +11,15 @@ import (
 func TestNodeLeaksNoGoroutines(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		r := startNode(t, Config{})
-		r.awaitLeadership(t)
-		r.mustPropose(t, newSubmitItem("1"))
+		n := startNode(t, Config{})
+		n.awaitLeadership(t)
+		n.mustPropose(t, newSubmitItem("1"))
 		time.Sleep(time.Hour) // markers are set meanwhile
-		if m, ok := r.machine.LatestSnapshotMarker(); !ok || m.Index == 0 {
+		if m, ok := n.machine.LatestSnapshotMarker(); !ok || m.Index == 0 {
 			t.Errorf("marker %+v, %v", m, ok)
 		}
-		r.mustPropose(t, newSubmitItem("2"))
-		if err := r.stop(); err != nil {
+		n.mustPropose(t, newSubmitItem("2"))
+		if err := n.stop(); err != nil {
 			t.Error(err)
 		}
 	})

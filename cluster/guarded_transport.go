@@ -92,9 +92,9 @@ func (g *guardedTransport) rejectUnsafeRPC(rpc raft.RPC) bool {
 			rpc.Respond(nil, errors.New("the content of an entry is missing"))
 			return true
 		}
-		if m := g.node.snapshotStore.MarkerPosition(); req.Term >= g.currentTerm() && conflictsWithMarker(req, m) {
+		if p := g.node.snapshotStore.MarkerPosition(); req.Term >= g.currentTerm() && conflictsWithMarker(req, p) {
 			rpc.Respond(nil, errors.New("this node has another history"))
-			g.node.stopOnLogConflict(m)
+			g.node.stopOnLogConflict(p)
 			return true
 		}
 		if n := len(req.Entries); n > 0 {
@@ -127,16 +127,16 @@ func (g *guardedTransport) lastIndex() uint64 {
 // committed entry, so its log must reach the marker and have the same term there. This includes a leader
 // of the marker's own term: nodes that were rolled back can hold a second election for that term.
 func (g *guardedTransport) checkLeaderLogHasMarker(leader []byte, term, index uint64) {
-	m := g.node.snapshotStore.MarkerPosition()
-	if index >= m.Index || term < m.Term || g.node.cfg.Peers == nil || !g.leaderLogCheckActive.CompareAndSwap(false, true) {
+	p := g.node.snapshotStore.MarkerPosition()
+	if index >= p.Index || term < p.Term || g.node.cfg.Peers == nil || !g.leaderLogCheckActive.CompareAndSwap(false, true) {
 		return
 	}
 	go func() {
 		ctx, cancel := context.WithTimeout(g.node.runCtx(), readIndexRoundTimeout)
 		defer cancel()
-		remote, last, at, err := g.node.readIndexBatcher.fetchPeerEntryTerm(ctx, string(leader), m.Index)
-		if err == nil && remote == term && (last < m.Index || at > 0 && at != m.Term) && g.node.snapshotStore.MarkerPosition() == m {
-			g.node.stopOnLogConflict(m)
+		remote, last, at, err := g.node.readIndexBatcher.fetchPeerEntryTerm(ctx, string(leader), p.Index)
+		if err == nil && remote == term && (last < p.Index || at > 0 && at != p.Term) && g.node.snapshotStore.MarkerPosition() == p {
+			g.node.stopOnLogConflict(p)
 		}
 		time.AfterFunc(readIndexRoundTimeout, func() { g.leaderLogCheckActive.Store(false) })
 	}()
@@ -200,39 +200,39 @@ func (g *guardedTransport) Close() error {
 	return nil
 }
 
-// conflictsWithMarker reports whether a leader's log proves that marker m was never agreed
+// conflictsWithMarker reports whether a leader's log proves that marker p was never agreed
 // on: it has an entry of another term there. That happens to a leader that began to
 // restore a backup and failed before another node had it.
-func conflictsWithMarker(req *raft.AppendEntriesRequest, m logstore.Position) bool {
-	if m.Index == 0 {
+func conflictsWithMarker(req *raft.AppendEntriesRequest, p logstore.Position) bool {
+	if p.Index == 0 {
 		return false
 	}
-	if req.PrevLogEntry == m.Index {
-		return req.PrevLogTerm != m.Term
+	if req.PrevLogEntry == p.Index {
+		return req.PrevLogTerm != p.Term
 	}
-	if n := len(req.Entries); n == 0 || req.Entries[0].Index > m.Index || req.Entries[n-1].Index < m.Index {
+	if n := len(req.Entries); n == 0 || req.Entries[0].Index > p.Index || req.Entries[n-1].Index < p.Index {
 		return false
 	}
-	return req.Entries[m.Index-req.Entries[0].Index].Term != m.Term
+	return req.Entries[p.Index-req.Entries[0].Index].Term != p.Term
 }
 
-// stopOnLogConflict stops the node because the leader lacks its snapshot at m. That is expected if the
+// stopOnLogConflict stops the node because the leader lacks its snapshot at p. That is expected if the
 // snapshot is a restore that never reached a majority. Otherwise the leader has lost committed entries.
-func (n *Node) stopOnLogConflict(m logstore.Position) {
-	if installed, err := n.logStore.Uint64OrZero(logstore.KeyInstalledSnapshotIndex); err == nil && m.Index > installed {
+func (n *Node) stopOnLogConflict(p logstore.Position) {
+	if installed, err := n.logStore.Uint64OrZero(logstore.KeyInstalledSnapshotIndex); err == nil && p.Index > installed {
 		n.lifecycle.fail(logstore.ErrLostCommits)
 		return
 	}
-	n.stopAndResyncOnRestart(m)
+	n.stopAndResyncOnRestart(p)
 }
 
 // stopAndResyncOnRestart has the next start drop what this node has and get the leader's, and ends
 // the node.
-func (n *Node) stopAndResyncOnRestart(m logstore.Position) {
+func (n *Node) stopAndResyncOnRestart(p logstore.Position) {
 	if err := n.logStore.SetUint64(logstore.KeyDiscardDatabase, 1); err != nil {
 		return // the node ends for that
 	}
-	n.lifecycle.fail(fmt.Errorf("the state of this node at entry %d was never confirmed by the others: a backup that it began to restore did not reach them; %w", m.Index, ErrRestartToResync))
+	n.lifecycle.fail(fmt.Errorf("the state of this node at entry %d was never confirmed by the others: a backup that it began to restore did not reach them; %w", p.Index, ErrRestartToResync))
 }
 
 // Raft bounds the entries of one request by their number, and an entry may have

@@ -50,7 +50,7 @@ func (c *dbCluster) fillDatabase(t *testing.T, size int64) (jobs int) {
 	t.Helper()
 	random := rand.NewChaCha8([32]byte{1})
 	i := c.awaitLeaderIndex(t)
-	l := c.node(i)
+	n := c.node(i)
 	for {
 		var dbs []string
 		if jobs%1000 == 0 {
@@ -76,7 +76,7 @@ func (c *dbCluster) fillDatabase(t *testing.T, size int64) (jobs int) {
 			s.Payload, s.PayloadBytes = nil, payload
 			batch.Jobs[i].Spec = s
 		}
-		if _, err := l.Propose(t.Context(), command.Item{Command: batch}); err != nil {
+		if _, err := n.Propose(t.Context(), command.Item{Command: batch}); err != nil {
 			t.Fatal(err)
 		}
 		jobs += len(batch.Jobs)

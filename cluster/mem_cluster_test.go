@@ -61,7 +61,7 @@ func (l *logBuffer) count(s string) int {
 // newMemCluster bootstraps a cluster with the given number of voters, named n1, n2 and so on.
 func newMemCluster(t *testing.T, initialVoters int, change func(*Config)) *memCluster {
 	t.Helper()
-	w := &memCluster{t: t, nodes: map[string]*memNode{}, partitionedPairs: map[[2]string]bool{}, raftBlockedByID: map[string]bool{}}
+	c := &memCluster{t: t, nodes: map[string]*memNode{}, partitionedPairs: map[[2]string]bool{}, raftBlockedByID: map[string]bool{}}
 	t.Cleanup(func() { time.Sleep(10 * time.Second) }) // raft has questions open when it has shut down
 	var list []raft.Server
 	for i := range initialVoters {
@@ -69,7 +69,7 @@ func newMemCluster(t *testing.T, initialVoters int, change func(*Config)) *memCl
 		list = append(list, raft.Server{ID: raft.ServerID(id), Address: raft.ServerAddress(id + ":1")})
 	}
 	for _, s := range list {
-		w.addNode(string(s.ID), func(cfg *Config) {
+		c.addNode(string(s.ID), func(cfg *Config) {
 			cfg.InitialVoters = list
 			if change != nil {
 				change(cfg)
@@ -77,26 +77,26 @@ func newMemCluster(t *testing.T, initialVoters int, change func(*Config)) *memCl
 		})
 	}
 	for _, s := range list {
-		w.start(string(s.ID))
+		c.start(string(s.ID))
 	}
-	return w
+	return c
 }
 
 // addNode makes the folder of a node, which isn't started yet.
 func (mc *memCluster) addNode(id string, change func(*Config)) *memNode {
 	mc.t.Helper()
-	h := &memNode{addr: raft.ServerAddress(id + ":1"), cfg: Config{
+	n := &memNode{addr: raft.ServerAddress(id + ":1"), cfg: Config{
 		ID: id, LogDir: mc.t.TempDir(), Machine: machinetest.New(nil), RaftAddress: id + ":1", HTTPAddress: "http://" + id, Version: "v1",
 		Peers: memPeers{mc, id}, SeedNodeIDs: func() []string { return mc.otherIDs(id) },
 		Log: slog.New(slog.NewTextHandler(io.MultiWriter(&mc.logOutput, mc.t.Output()), &slog.HandlerOptions{Level: slog.LevelDebug})),
 	}}
 	if change != nil {
-		change(&h.cfg)
+		change(&n.cfg)
 	}
 	mc.mu.Lock()
 	defer mc.mu.Unlock()
-	mc.nodes[id] = h
-	return h
+	mc.nodes[id] = n
+	return n
 }
 
 func (mc *memCluster) otherIDs(id string) (ids []string) {
@@ -114,22 +114,22 @@ func (mc *memCluster) otherIDs(id string) (ids []string) {
 // start starts a node on what it has, at the address that its configuration says.
 func (mc *memCluster) start(id string) *testNode {
 	mc.t.Helper()
-	h := mc.nodeByID(id)
-	mc.attachTransport(h)
-	n := startNode(mc.t, h.cfg)
+	node := mc.nodeByID(id)
+	mc.attachTransport(node)
+	n := startNode(mc.t, node.cfg)
 	mc.mu.Lock()
 	defer mc.mu.Unlock()
-	h.runningNode = n
+	node.runningNode = n
 	return n
 }
 
 // attachTransport gives a node a new transport, at its address.
-func (mc *memCluster) attachTransport(h *memNode) {
+func (mc *memCluster) attachTransport(n *memNode) {
 	mc.mu.Lock()
 	defer mc.mu.Unlock()
-	h.addr = raft.ServerAddress(h.cfg.RaftAddress)
-	_, h.transport = raft.NewInmemTransportWithTimeout(h.addr, cmp.Or(mc.rpcTimeout, 200*time.Millisecond))
-	h.cfg.Transport = &memTransport{InmemTransport: h.transport, cluster: mc, from: h.cfg.ID}
+	n.addr = raft.ServerAddress(n.cfg.RaftAddress)
+	_, n.transport = raft.NewInmemTransportWithTimeout(n.addr, cmp.Or(mc.rpcTimeout, 200*time.Millisecond))
+	n.cfg.Transport = &memTransport{InmemTransport: n.transport, cluster: mc, from: n.cfg.ID}
 	mc.applyPartitions()
 }
 
@@ -150,13 +150,13 @@ func (mc *memCluster) applyPartitions() {
 
 // stop stops a node and returns what its Run returned.
 func (mc *memCluster) stop(id string) error {
-	h := mc.nodeByID(id)
-	err := h.runningNode.stop()
-	h.runningNode.machine.Flush()
+	n := mc.nodeByID(id)
+	err := n.runningNode.stop()
+	n.runningNode.machine.Flush()
 	mc.mu.Lock()
 	defer mc.mu.Unlock()
-	h.cfg.Machine = machinetest.New(h.runningNode.machine.Disk)
-	h.runningNode, h.transport = nil, nil
+	n.cfg.Machine = machinetest.New(n.runningNode.machine.Disk)
+	n.runningNode, n.transport = nil, nil
 	mc.applyPartitions()
 	return err
 }
@@ -201,8 +201,8 @@ func (mc *memCluster) awaitLeader(except ...string) *testNode {
 	var found *testNode
 	mc.await("a leader", func() bool {
 		for _, id := range mc.otherIDs("") {
-			if h := mc.nodeByID(id); h.runningNode != nil && !slices.Contains(except, id) && h.runningNode.IsLeader() {
-				found = h.runningNode
+			if n := mc.nodeByID(id); n.runningNode != nil && !slices.Contains(except, id) && n.runningNode.IsLeader() {
+				found = n.runningNode
 			}
 		}
 		return found != nil

@@ -50,14 +50,14 @@ func (n *Node) Members(ctx context.Context) ([]api.Member, error) {
 // Refusals are *job.Error of kind job.Conflict with the codes "foreign_cluster",
 // "schema_too_new", "node_removed", "duplicate_node" and "address_taken".
 func (n *Node) Join(ctx context.Context, j membership.JoinRequest) (membership.JoinReply, error) {
-	a, err := callLeaderJSON[membership.JoinReply](ctx, n, membership.MethodJoinOnLeader, j)
+	reply, err := callLeaderJSON[membership.JoinReply](ctx, n, membership.MethodJoinOnLeader, j)
 	if err == nil {
 		n.awaitChangeVisibleLocally(ctx, func(r *raft.Raft) bool {
 			s, ok := membership.FindServer(membership.Servers(r), j.ID)
 			return ok && s.Address == j.Address
 		})
 	}
-	return a, err
+	return reply, err
 }
 
 // Remove takes a server out of the cluster; it stops when it learns of it, and can't

@@ -118,8 +118,8 @@ func (po *portCluster) startNode(id, dir string, initialVoters []raft.Server) *p
 			po.t.Errorf("links of %s: %v", id, err)
 		}
 	})
-	s := &portNode{id: id, dir: dir, dbNode: w}
-	s.stop = sync.OnceValue(func() error {
+	n := &portNode{id: id, dir: dir, dbNode: w}
+	n.stop = sync.OnceValue(func() error {
 		err := w.stop()
 		endLinks()
 		links.Wait()
@@ -129,14 +129,14 @@ func (po *portCluster) startNode(id, dir string, initialVoters []raft.Server) *p
 		return err
 	})
 	po.t.Cleanup(func() {
-		if err := s.stop(); err != nil {
+		if err := n.stop(); err != nil {
 			po.t.Errorf("%s: %v", id, err)
 		}
 	})
 	po.mu.Lock()
 	defer po.mu.Unlock()
-	po.nodes[id] = s
-	return s
+	po.nodes[id] = n
+	return n
 }
 
 func (po *portCluster) await(description string, is func() bool) {
@@ -186,33 +186,33 @@ func TestMembershipOverRealPorts(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	h := &portCluster{t: t, ring: ring, ports: map[string]*port.Port{}, nodes: map[string]*portNode{}}
+	c := &portCluster{t: t, ring: ring, ports: map[string]*port.Port{}, nodes: map[string]*portNode{}}
 	var initialVoters []raft.Server
 	for i := range 3 {
 		id := "n" + strconv.Itoa(i+1)
-		initialVoters = append(initialVoters, raft.Server{ID: raft.ServerID(id), Address: raft.ServerAddress(h.openPort(id).AdvertisedAddress())})
+		initialVoters = append(initialVoters, raft.Server{ID: raft.ServerID(id), Address: raft.ServerAddress(c.openPort(id).AdvertisedAddress())})
 	}
 	for _, f := range initialVoters {
-		h.startNode(string(f.ID), t.TempDir(), initialVoters)
+		c.startNode(string(f.ID), t.TempDir(), initialVoters)
 	}
-	n1 := h.nodes["n1"]
+	n1 := c.nodes["n1"]
 	var last job.ID
 	for i := range 100 {
-		last = h.submitJob(n1, strconv.Itoa(i))
+		last = c.submitJob(n1, strconv.Itoa(i))
 	}
-	for _, s := range h.nodes {
-		if err := s.machine.WaitApplied(t.Context(), n1.applier.LastCommandIndex()); err != nil {
+	for _, n := range c.nodes {
+		if err := n.machine.WaitApplied(t.Context(), n1.applier.LastCommandIndex()); err != nil {
 			t.Fatal(err)
 		}
-		if err := s.takeSnapshot(s.raft.Load()); err != nil {
+		if err := n.takeSnapshot(n.raft.Load()); err != nil {
 			t.Fatal(err)
 		}
 	}
 
 	// A node joins. What it needs is in the log no more.
-	h.openPort("n4")
-	n4 := h.startNode("n4", t.TempDir(), nil)
-	h.awaitMember(n4, "n4", func(m api.Member) bool { return m.Voter && m.Alive && m.HTTP == "http://n4" })
+	c.openPort("n4")
+	n4 := c.startNode("n4", t.TempDir(), nil)
+	c.awaitMember(n4, "n4", func(m api.Member) bool { return m.Voter && m.Alive && m.HTTP == "http://n4" })
 	a, err := n1.machine.Job(t.Context(), last)
 	if err != nil {
 		t.Fatal(err)
@@ -225,19 +225,19 @@ func TestMembershipOverRealPorts(t *testing.T) {
 	}
 
 	// One moves.
-	n2 := h.nodes["n2"]
+	n2 := c.nodes["n2"]
 	if !raceDetector {
 		if err := n2.stop(); err != nil {
 			t.Fatal(err)
 		}
-		before := h.address("n2")
-		h.openPort("n2")
-		n2 = h.startNode("n2", n2.dir, initialVoters)
-		h.awaitMember(n4, "n2", func(m api.Member) bool { return m.Voter && m.Address == h.address("n2") && m.Address != before })
+		before := c.address("n2")
+		c.openPort("n2")
+		n2 = c.startNode("n2", n2.dir, initialVoters)
+		c.awaitMember(n4, "n2", func(m api.Member) bool { return m.Voter && m.Address == c.address("n2") && m.Address != before })
 	}
 
 	// The leader goes, asked at another node.
-	leader, caller := h.nodes[n4.Leader()], n4
+	leader, caller := c.nodes[n4.Leader()], n4
 	if leader == nil {
 		t.Fatalf("no leader: %q", n4.Leader())
 	}
@@ -253,7 +253,7 @@ func TestMembershipOverRealPorts(t *testing.T) {
 	}
 	leader.stop = func() error { return nil }
 	leader.dbNode.stop = leader.stop
-	h.submitJob(caller, "101")
+	c.submitJob(caller, "101")
 	list, err := caller.Members(t.Context())
 	if err != nil || len(list) != 3 {
 		t.Errorf("members %+v, %v", list, err)

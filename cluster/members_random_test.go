@@ -49,16 +49,16 @@ func testRandomMembershipChanges(t *testing.T, seed uint64) {
 	short := func(cfg *Config) {
 		cfg.TrailingLogs, cfg.SnapshotInterval, cfg.SnapshotLogRetention = 8, 3*time.Second, 2*time.Second
 	}
-	w := &membershipFuzzer{memCluster: newMemCluster(t, 3, short), rnd: rand.New(rand.NewPCG(seed, 0)), removedNodes: map[string]bool{}, configure: short} //nolint:gosec // a test
-	w.submitJob("start")
+	f := &membershipFuzzer{memCluster: newMemCluster(t, 3, short), rnd: rand.New(rand.NewPCG(seed, 0)), removedNodes: map[string]bool{}, configure: short} //nolint:gosec // a test
+	f.submitJob("start")
 	for range 60 {
-		w.randomAction()
-		for range w.rnd.IntN(4) {
-			w.submitToRandomNode()
+		f.randomAction()
+		for range f.rnd.IntN(4) {
+			f.submitToRandomNode()
 		}
-		time.Sleep(time.Duration(w.rnd.IntN(4000)) * time.Millisecond)
+		time.Sleep(time.Duration(f.rnd.IntN(4000)) * time.Millisecond)
 	}
-	w.healAndVerify()
+	f.healAndVerify()
 }
 
 func (f *membershipFuzzer) pickRandomNode(is func(*memNode) bool) string {
@@ -74,8 +74,8 @@ func (f *membershipFuzzer) pickRandomNode(is func(*memNode) bool) string {
 	return ids[f.rnd.IntN(len(ids))]
 }
 
-func isRunning(h *memNode) bool {
-	return h.runningNode != nil && h.runningNode.lifecycle.failureCtx.Err() == nil
+func isRunning(n *memNode) bool {
+	return n.runningNode != nil && n.runningNode.lifecycle.failureCtx.Err() == nil
 }
 
 // randomAction does one thing.
@@ -116,7 +116,7 @@ func (f *membershipFuzzer) randomAction() {
 			f.t.Logf("transfer to %s: %v", to, err)
 		}
 	case 8:
-		victim := f.pickRandomNode(func(h *memNode) bool { return !f.removedNodes[h.cfg.ID] })
+		victim := f.pickRandomNode(func(node *memNode) bool { return !f.removedNodes[node.cfg.ID] })
 		err := n.Remove(ctx, victim, false)
 		f.t.Logf("%s removes %s: %v", id, victim, err)
 		if err == nil {
@@ -136,16 +136,16 @@ func (f *membershipFuzzer) stopNode(id string) {
 // restartRandomNode starts a node that has stopped, if it wasn't removed.
 func (f *membershipFuzzer) restartRandomNode() {
 	f.t.Helper()
-	id := f.pickRandomNode(func(h *memNode) bool { return h.runningNode == nil && !f.wasRemoved(h) })
+	id := f.pickRandomNode(func(n *memNode) bool { return n.runningNode == nil && !f.wasRemoved(n) })
 	if id != "" {
 		f.start(id)
 	}
 }
 
 // wasRemoved reports whether a node that is stopped knows that it was removed.
-func (f *membershipFuzzer) wasRemoved(h *memNode) bool {
+func (f *membershipFuzzer) wasRemoved(node *memNode) bool {
 	f.t.Helper()
-	n, err := New(h.cfg)
+	n, err := New(node.cfg)
 	if errors.Is(err, ErrRemoved) {
 		return true
 	}
@@ -183,10 +183,10 @@ func (f *membershipFuzzer) healAndVerify() {
 	t.Helper()
 	f.healPartitions()
 	for _, id := range f.otherIDs("") {
-		if h := f.nodeByID(id); h.runningNode != nil && !isRunning(h) {
+		if n := f.nodeByID(id); n.runningNode != nil && !isRunning(n) {
 			f.stopNode(id)
 		}
-		if h := f.nodeByID(id); h.runningNode == nil && !f.wasRemoved(h) {
+		if n := f.nodeByID(id); n.runningNode == nil && !f.wasRemoved(n) {
 			f.start(id)
 		}
 	}

@@ -18,79 +18,79 @@ func TestMembershipLifecycle(t *testing.T) {
 }
 
 func testMembershipLifecycle(t *testing.T) {
-	w := newMemCluster(t, 3, func(cfg *Config) { cfg.deadNodeCleanupAfter = time.Minute })
-	w.submitJob("1")
+	c := newMemCluster(t, 3, func(cfg *Config) { cfg.deadNodeCleanupAfter = time.Minute })
+	c.submitJob("1")
 
 	// Two join, at the same time.
 	quick := func(cfg *Config) { cfg.deadNodeCleanupAfter = time.Minute }
-	w.addNode("n4", quick)
-	w.addNode("n5", quick)
-	w.start("n4")
-	w.start("n5")
-	w.awaitVoters("n1", "n2", "n3", "n4", "n5")
-	w.submitJob("2")
-	w.awaitConvergence("n1", "n2", "n3", "n4", "n5")
+	c.addNode("n4", quick)
+	c.addNode("n5", quick)
+	c.start("n4")
+	c.start("n5")
+	c.awaitVoters("n1", "n2", "n3", "n4", "n5")
+	c.submitJob("2")
+	c.awaitConvergence("n1", "n2", "n3", "n4", "n5")
 
 	// The leader goes.
-	old := w.awaitLeader()
-	caller := w.runningNode("n1")
+	old := c.awaitLeader()
+	caller := c.runningNode("n1")
 	if old == caller {
-		caller = w.runningNode("n2")
+		caller = c.runningNode("n2")
 	}
 	if err := caller.Remove(t.Context(), old.cfg.ID, false); err != nil {
 		t.Fatal(err)
 	}
 	<-old.lifecycle.done
-	if err := w.stop(old.cfg.ID); !errors.Is(err, ErrRemoved) {
+	if err := c.stop(old.cfg.ID); !errors.Is(err, ErrRemoved) {
 		t.Errorf("the removed leader ended with %v", err)
 	}
-	if _, err := New(w.nodeByID(old.cfg.ID).cfg); !errors.Is(err, ErrRemoved) {
+	if _, err := New(c.nodeByID(old.cfg.ID).cfg); !errors.Is(err, ErrRemoved) {
 		t.Errorf("a removed node started again: %v", err)
 	}
 	rest := []string{"n1", "n2", "n3", "n4", "n5"}
 	rest = withoutID(rest, old.cfg.ID)
-	w.awaitVoters(rest...)
-	w.submitJob("3")
-	w.awaitConvergence(rest...)
+	c.awaitVoters(rest...)
+	c.submitJob("3")
+	c.awaitConvergence(rest...)
 
 	// One dies, and is cleaned up: three voters stay. The next one isn't.
-	l := w.awaitLeader().cfg.ID
+	l := c.awaitLeader().cfg.ID
 	dead := withoutID(rest, l)[0]
-	if err := w.stop(dead); err != nil {
+	if err := c.stop(dead); err != nil {
 		t.Fatal(err)
 	}
 	rest = withoutID(rest, dead)
-	w.awaitVoters(rest...)
-	w.submitJob("4")
-	next := withoutID(rest, w.awaitLeader().cfg.ID)[0]
-	if err := w.stop(next); err != nil {
+	c.awaitVoters(rest...)
+	c.submitJob("4")
+	next := withoutID(rest, c.awaitLeader().cfg.ID)[0]
+	if err := c.stop(next); err != nil {
 		t.Fatal(err)
 	}
 	time.Sleep(5 * time.Minute)
-	w.awaitVoters(rest...)
+	c.awaitVoters(rest...)
 
 	// It is replaced: a new one joins, the old one is removed.
-	w.addNode("n6", quick)
-	w.start("n6")
-	w.awaitMember("n6", func(m api.Member) bool { return m.Voter })
-	if err := w.awaitLeader().Remove(t.Context(), next, false); err != nil {
+	c.addNode("n6", quick)
+	c.start("n6")
+	c.awaitMember("n6", func(m api.Member) bool { return m.Voter })
+	if err := c.awaitLeader().Remove(t.Context(), next, false); err != nil {
 		if e := (&job.Error{}); !errors.As(err, &e) || e.Code != "member_not_found" { // cleaned up already
 			t.Fatal(err)
 		}
 	}
 	rest = append(withoutID(rest, next), "n6")
-	w.awaitVoters(rest...)
-	w.submitJob("5")
-	w.awaitConvergence(rest...)
+	c.awaitVoters(rest...)
+	c.submitJob("5")
+	c.awaitConvergence(rest...)
 
 	// Those who were removed while they were away are told when they come back.
 	for _, id := range []string{dead, next} {
-		n := w.start(id)
+		n := c.start(id)
 		<-n.lifecycle.done
-		if err := w.stop(id); !errors.Is(err, ErrRemoved) {
+		if err := c.stop(id); !errors.Is(err, ErrRemoved) {
 			t.Errorf("%s ended with %v", id, err)
 		}
-		if _, err := New(w.nodeByID(id).cfg); !errors.Is(err, ErrRemoved) {
+		if _, err := New(c.nodeByID(id).cfg); !errors.Is(err, ErrRemoved) {
 			t.Errorf("%s started again: %v", id, err)
 		}
 	}
@@ -128,12 +128,12 @@ func assertErrorCode(t *testing.T, err error, code string) {
 func TestMembers(t *testing.T) {
 	t.Parallel()
 	runSynctestCase(t, "are the same on every node", func(t *testing.T) {
-		w := newMemCluster(t, 3, func(cfg *Config) { cfg.IsDraining = func() bool { return cfg.ID == "n2" } })
-		w.submitJob("1")
-		l := w.awaitLeader().cfg.ID
-		w.awaitMember("n3", func(m api.Member) bool { return m.Lag == 0 })
+		c := newMemCluster(t, 3, func(cfg *Config) { cfg.IsDraining = func() bool { return cfg.ID == "n2" } })
+		c.submitJob("1")
+		l := c.awaitLeader().cfg.ID
+		c.awaitMember("n3", func(m api.Member) bool { return m.Lag == 0 })
 		for _, id := range []string{"n1", "n2", "n3"} {
-			list, err := w.runningNode(id).Members(t.Context())
+			list, err := c.runningNode(id).Members(t.Context())
 			if err != nil || len(list) != 3 {
 				t.Fatalf("members %+v, %v", list, err)
 			}
@@ -145,16 +145,16 @@ func TestMembers(t *testing.T) {
 		}
 	})
 	runSynctestCase(t, "without a leader are what the node knows itself", func(t *testing.T) {
-		w := newMemCluster(t, 3, nil)
-		w.submitJob("1")
+		c := newMemCluster(t, 3, nil)
+		c.submitJob("1")
 		for _, id := range []string{"n1", "n2"} {
-			if err := w.stop(id); err != nil {
+			if err := c.stop(id); err != nil {
 				t.Fatal(err)
 			}
 		}
 		time.Sleep(5 * time.Second)
 		start := time.Now()
-		list, err := w.runningNode("n3").Members(t.Context())
+		list, err := c.runningNode("n3").Members(t.Context())
 		if err != nil || len(list) != 3 {
 			t.Fatalf("members %+v, %v", list, err)
 		}
@@ -172,11 +172,11 @@ func TestMembers(t *testing.T) {
 func TestMembersWithoutLeader(t *testing.T) {
 	t.Parallel()
 	runSynctestCase(t, "an election is waited for, but not for long", func(t *testing.T) {
-		w := newMemCluster(t, 3, nil)
-		w.submitJob("1")
-		l := w.awaitLeader().cfg.ID
-		other := w.runningNode(w.otherRunningNodeID(l))
-		if err := w.stop(l); err != nil {
+		c := newMemCluster(t, 3, nil)
+		c.submitJob("1")
+		l := c.awaitLeader().cfg.ID
+		other := c.runningNode(c.otherRunningNodeID(l))
+		if err := c.stop(l); err != nil {
 			t.Fatal(err)
 		}
 		for {
@@ -194,9 +194,9 @@ func TestMembersWithoutLeader(t *testing.T) {
 		}
 	})
 	runSynctestCase(t, "a node that waits for its cluster says so at once", func(t *testing.T) {
-		w := newMemCluster(t, 0, nil)
-		w.addNode("n1", nil)
-		n := w.start("n1")
+		c := newMemCluster(t, 0, nil)
+		c.addNode("n1", nil)
+		n := c.start("n1")
 		for range 5 {
 			start := time.Now()
 			list, err := n.Members(t.Context())
@@ -214,36 +214,38 @@ func TestMembersWithoutLeader(t *testing.T) {
 func TestSchemaMigratesWhenAllMembersSupportIt(t *testing.T) {
 	t.Parallel()
 	runSynctestCase(t, "the schema becomes newer when every server knows it", func(t *testing.T) {
-		w := newMemCluster(t, 3, nil)
-		w.submitJob("1")
+		cluster := newMemCluster(t, 3, nil)
+		cluster.submitJob("1")
 		upgrade := func(id string) {
-			if err := w.stop(id); err != nil {
+			if err := cluster.stop(id); err != nil {
 				t.Fatal(err)
 			}
 			time.Sleep(time.Minute)
-			w.nodeByID(id).cfg.newestSchemaVersion = schema.NewestSupportedVersion + 1
-			w.start(id)
-			w.submitJob(id)
-			w.awaitConvergence(id)
+			cluster.nodeByID(id).cfg.newestSchemaVersion = schema.NewestSupportedVersion + 1
+			cluster.start(id)
+			cluster.submitJob(id)
+			cluster.awaitConvergence(id)
 		}
 		upgrade("n1")
 		upgrade("n2")
 		time.Sleep(time.Minute)
 		for _, id := range []string{"n1", "n2", "n3"} {
-			if v := w.runningNode(id).machine.SchemaVersion(); v != schema.NewestSupportedVersion {
+			if v := cluster.runningNode(id).machine.SchemaVersion(); v != schema.NewestSupportedVersion {
 				t.Fatalf("%s has schema %d", id, v)
 			}
 		}
 		upgrade("n3")
-		w.await("the newer schema", func() bool { return w.runningNode("n3").machine.SchemaVersion() == schema.NewestSupportedVersion+1 })
-		if c := w.logOutput.count("every node knows the newer schema"); c != 1 {
+		cluster.await("the newer schema", func() bool {
+			return cluster.runningNode("n3").machine.SchemaVersion() == schema.NewestSupportedVersion+1
+		})
+		if c := cluster.logOutput.count("every node knows the newer schema"); c != 1 {
 			t.Errorf("the log says so %d times", c)
 		}
 		// A node with the older program can't join any more.
-		w.addNode("n4", nil)
-		n := w.start("n4")
+		cluster.addNode("n4", nil)
+		n := cluster.start("n4")
 		<-n.lifecycle.done
-		if err := w.stop("n4"); err == nil || !strings.Contains(err.Error(), "schema version") {
+		if err := cluster.stop("n4"); err == nil || !strings.Contains(err.Error(), "schema version") {
 			t.Errorf("it ended with %v", err)
 		}
 	})

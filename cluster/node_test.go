@@ -48,10 +48,10 @@ func startNode(t testing.TB, cfg Config) *testNode {
 	if cfg.Log == nil {
 		cfg.Log = newTestLogger(t)
 	}
-	r := &testNode{machine: m, leaderTermCh: make(chan uint64, 16)}
+	node := &testNode{machine: m, leaderTermCh: make(chan uint64, 16)}
 	lead := cfg.OnLeadership
 	cfg.OnLeadership = func(ctx context.Context, term uint64) error {
-		r.leaderTermCh <- term
+		node.leaderTermCh <- term
 		if lead != nil {
 			return lead(ctx, term)
 		}
@@ -62,12 +62,12 @@ func startNode(t testing.TB, cfg Config) *testNode {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r.Node = n
+	node.Node = n
 	ctx, cancel := context.WithCancel(context.WithoutCancel(t.Context()))
 	done := make(chan error, 1)
 	go func() { done <- n.Run(ctx) }()
 	stopped := false
-	r.stop = func() error {
+	node.stop = func() error {
 		if stopped {
 			return nil
 		}
@@ -76,11 +76,11 @@ func startNode(t testing.TB, cfg Config) *testNode {
 		return <-done
 	}
 	t.Cleanup(func() {
-		if err := r.stop(); err != nil {
+		if err := node.stop(); err != nil {
 			t.Errorf("Run: %v", err)
 		}
 	})
-	return r
+	return node
 }
 
 // awaitLeadership waits until the node leads.
@@ -119,24 +119,24 @@ func numberedPayloads(from, to int) []string {
 func TestNode(t *testing.T) {
 	t.Parallel()
 	t.Run("an empty folder becomes a cluster of one", func(t *testing.T) {
-		r := startNode(t, Config{Version: "v1"})
-		term := r.awaitLeadership(t)
-		if !r.IsLeader() {
+		n := startNode(t, Config{Version: "v1"})
+		term := n.awaitLeadership(t)
+		if !n.IsLeader() {
 			t.Error("IsLeader is false in Lead")
 		}
-		results := r.mustPropose(t, newSubmitItem("1"), newSubmitItem("2"))
+		results := n.mustPropose(t, newSubmitItem("1"), newSubmitItem("2"))
 		if len(results) != 2 || results[0].Job != 1 || results[1].Job != 2 {
 			t.Errorf("results %+v", results)
 		}
-		st := r.Status()
+		st := n.Status()
 		if st.ID != "n1" || st.State != "leader" || st.Leader != "n1" || st.Term != term || len(st.ClusterID) != 26 ||
 			st.AppliedIndex != results[0].Index || st.CommitIndex != st.AppliedIndex || st.LastLogIndex != st.AppliedIndex || len(st.Servers) != 1 || !st.Servers[0].Voter {
 			t.Errorf("status %+v", st)
 		}
-		if r.machine.SchemaVersion() != schema.NewestSupportedVersion {
-			t.Errorf("schema %d", r.machine.SchemaVersion())
+		if n.machine.SchemaVersion() != schema.NewestSupportedVersion {
+			t.Errorf("schema %d", n.machine.SchemaVersion())
 		}
-		index, err := r.ReadIndex(t.Context())
+		index, err := n.ReadIndex(t.Context())
 		if err != nil || index != results[0].Index {
 			t.Errorf("ReadIndex = %d, %v; want %d", index, err, results[0].Index)
 		}
@@ -144,52 +144,52 @@ func TestNode(t *testing.T) {
 
 	t.Run("a restart replays nothing and keeps everything", func(t *testing.T) {
 		dir, disk := t.TempDir(), &machinetest.Disk{}
-		r := startNode(t, Config{LogDir: dir, Machine: machinetest.New(disk)})
-		r.awaitLeadership(t)
-		id := r.Status().ClusterID
+		n := startNode(t, Config{LogDir: dir, Machine: machinetest.New(disk)})
+		n.awaitLeadership(t)
+		id := n.Status().ClusterID
 		for i := range 50 {
-			r.mustPropose(t, newSubmitItem(strconv.Itoa(i+1)))
+			n.mustPropose(t, newSubmitItem(strconv.Itoa(i+1)))
 		}
-		if err := r.stop(); err != nil {
+		if err := n.stop(); err != nil {
 			t.Fatal(err)
 		}
-		r.machine.Flush()
-		before, _ := r.machine.AppliedPosition()
+		n.machine.Flush()
+		before, _ := n.machine.AppliedPosition()
 
-		r = startNode(t, Config{LogDir: dir, Machine: machinetest.New(disk)})
-		r.awaitLeadership(t)
-		if appliedIndexes := r.machine.AppliedIndexes(); len(appliedIndexes) != 0 {
+		n = startNode(t, Config{LogDir: dir, Machine: machinetest.New(disk)})
+		n.awaitLeadership(t)
+		if appliedIndexes := n.machine.AppliedIndexes(); len(appliedIndexes) != 0 {
 			t.Errorf("%d entries were replayed", len(appliedIndexes))
 		}
-		if m, ok := r.machine.LatestSnapshotMarker(); !ok || m.Index != before {
+		if m, ok := n.machine.LatestSnapshotMarker(); !ok || m.Index != before {
 			t.Errorf("marker %+v, %v; want %d", m, ok, before)
 		}
-		r.mustPropose(t, newSubmitItem("51"))
-		if got, want := fmt.Sprint(r.machine.JobPayloads()), fmt.Sprint(numberedPayloads(1, 51)); got != want {
+		n.mustPropose(t, newSubmitItem("51"))
+		if got, want := fmt.Sprint(n.machine.JobPayloads()), fmt.Sprint(numberedPayloads(1, 51)); got != want {
 			t.Errorf("jobs %s, want %s", got, want)
 		}
-		if got := r.Status().ClusterID; got != id {
+		if got := n.Status().ClusterID; got != id {
 			t.Errorf("cluster id %s, want %s", got, id)
 		}
 	})
 
 	t.Run("a database behind the log is brought up", func(t *testing.T) {
 		dir, disk := t.TempDir(), &machinetest.Disk{}
-		r := startNode(t, Config{LogDir: dir, Machine: machinetest.New(disk)})
-		r.awaitLeadership(t)
-		r.mustPropose(t, newSubmitItem("1"))
-		r.machine.Flush()
-		r.mustPropose(t, newSubmitItem("2"))
-		r.mustPropose(t, newSubmitItem("3"))
-		if err := r.stop(); err != nil {
+		n := startNode(t, Config{LogDir: dir, Machine: machinetest.New(disk)})
+		n.awaitLeadership(t)
+		n.mustPropose(t, newSubmitItem("1"))
+		n.machine.Flush()
+		n.mustPropose(t, newSubmitItem("2"))
+		n.mustPropose(t, newSubmitItem("3"))
+		if err := n.stop(); err != nil {
 			t.Fatal(err)
 		}
-		r = startNode(t, Config{LogDir: dir, Machine: machinetest.New(disk)})
-		r.awaitLeadership(t)
-		if got := fmt.Sprint(r.machine.JobPayloads()); got != "[1 2 3]" {
+		n = startNode(t, Config{LogDir: dir, Machine: machinetest.New(disk)})
+		n.awaitLeadership(t)
+		if got := fmt.Sprint(n.machine.JobPayloads()); got != "[1 2 3]" {
 			t.Errorf("jobs %s", got)
 		}
-		if appliedIndexes := r.machine.AppliedIndexes(); len(appliedIndexes) != 2 {
+		if appliedIndexes := n.machine.AppliedIndexes(); len(appliedIndexes) != 2 {
 			t.Errorf("%d entries were replayed, want 2", len(appliedIndexes))
 		}
 	})

@@ -54,15 +54,15 @@ func (tn *testNode) awaitInFlight(t testing.TB, n int) {
 
 // startWithBlockedApply starts a node whose machine holds the first entry, so that whatever is
 // proposed next waits in the queue.
-func startWithBlockedApply(t *testing.T, cfg Config) (r *testNode, first <-chan proposeResult, release func()) {
+func startWithBlockedApply(t *testing.T, cfg Config) (n *testNode, first <-chan proposeResult, release func()) {
 	t.Helper()
-	r = startNode(t, cfg)
-	r.awaitLeadership(t)
-	release = r.machine.BlockApply()
+	n = startNode(t, cfg)
+	n.awaitLeadership(t)
+	release = n.machine.BlockApply()
 	t.Cleanup(release)
-	first = r.proposeAsync(t.Context(), newSubmitItem("first"))
-	<-r.machine.ApplyBlockedCh
-	return r, first, release
+	first = n.proposeAsync(t.Context(), newSubmitItem("first"))
+	<-n.machine.ApplyBlockedCh
+	return n, first, release
 }
 
 // minItemsToPipeline is how many commands have to wait for a second entry to follow the first.
@@ -71,17 +71,17 @@ const minItemsToPipeline = 256
 func TestPropose(t *testing.T) {
 	t.Parallel()
 	t.Run("what waits together goes into one entry, in order", func(t *testing.T) {
-		r, first, release := startWithBlockedApply(t, Config{})
+		node, first, release := startWithBlockedApply(t, Config{})
 		var outcomes []<-chan proposeResult
 		for i, p := range numberedPayloads(1, 100) {
 			// Bypass admission control, which rejects new jobs once the queue has stalled for a while.
 			done := make(chan proposeResult, 1)
 			go func() {
-				results, err := r.proposer.Propose(t.Context(), []command.Item{newSubmitItem(p)})
+				results, err := node.proposer.Propose(t.Context(), []command.Item{newSubmitItem(p)})
 				done <- proposeResult{results, err}
 			}()
 			outcomes = append(outcomes, done)
-			r.awaitQueued(t, i+1)
+			node.awaitQueued(t, i+1)
 		}
 		release()
 		if o := <-first; o.err != nil {
@@ -100,49 +100,49 @@ func TestPropose(t *testing.T) {
 				t.Errorf("call %d is in entry %d, the first in %d", i, o.results[0].Index, index)
 			}
 		}
-		if got := strings.Join(r.machine.JobPayloads(), " "); got != "first "+strings.Join(numberedPayloads(1, 100), " ") {
+		if got := strings.Join(node.machine.JobPayloads(), " "); got != "first "+strings.Join(numberedPayloads(1, 100), " ") {
 			t.Errorf("jobs %s", got)
 		}
 	})
 
 	t.Run("a second entry follows while the first is in flight when much waits", func(t *testing.T) {
-		r, first, release := startWithBlockedApply(t, Config{})
+		node, first, release := startWithBlockedApply(t, Config{})
 		var many []command.Item
 		for _, p := range numberedPayloads(1, minItemsToPipeline) {
 			many = append(many, newSubmitItem(p))
 		}
-		second := r.proposeAsync(t.Context(), many...)
-		r.awaitInFlight(t, 2)
-		third := r.proposeAsync(t.Context(), many...)
-		r.awaitQueued(t, minItemsToPipeline)
+		second := node.proposeAsync(t.Context(), many...)
+		node.awaitInFlight(t, 2)
+		third := node.proposeAsync(t.Context(), many...)
+		node.awaitQueued(t, minItemsToPipeline)
 		release()
 		for _, ch := range []<-chan proposeResult{first, second, third} {
 			if o := <-ch; o.err != nil {
 				t.Error(o.err)
 			}
 		}
-		if n := len(r.machine.JobPayloads()); n != 1+2*minItemsToPipeline {
+		if n := len(node.machine.JobPayloads()); n != 1+2*minItemsToPipeline {
 			t.Errorf("%d jobs", n)
 		}
 	})
 
 	t.Run("ten thousand items give ten thousand results", func(t *testing.T) {
-		r := startNode(t, Config{})
-		r.awaitLeadership(t)
+		node := startNode(t, Config{})
+		node.awaitLeadership(t)
 		var many []command.Item
 		for _, p := range numberedPayloads(1, 10_000) {
 			many = append(many, newSubmitItem(p))
 		}
 		var wg sync.WaitGroup
 		for range 4 {
-			wg.Go(func() { r.mustPropose(t, newSubmitItem("x")) })
+			wg.Go(func() { node.mustPropose(t, newSubmitItem("x")) })
 		}
-		results := r.mustPropose(t, many...)
+		results := node.mustPropose(t, many...)
 		wg.Wait()
 		if len(results) != len(many) {
 			t.Fatalf("%d results", len(results))
 		}
-		jobs := r.machine.JobPayloads()
+		jobs := node.machine.JobPayloads()
 		for i, res := range results {
 			if jobs[res.Job-1] != string(many[i].Command.(*command.Submit).Spec.Payload) {
 				t.Fatalf("result %d names job %d with payload %s", i, res.Job, jobs[res.Job-1])
@@ -154,26 +154,26 @@ func TestPropose(t *testing.T) {
 	})
 
 	t.Run("an item larger than an entry gets its own", func(t *testing.T) {
-		r := startNode(t, Config{MaxEntryBytes: 1 << 10})
-		r.awaitLeadership(t)
+		node := startNode(t, Config{MaxEntryBytes: 1 << 10})
+		node.awaitLeadership(t)
 		big := `"` + strings.Repeat("x", 5<<10) + `"`
-		results := r.mustPropose(t, newSubmitItem("1"), newSubmitItem(big), newSubmitItem("2"))
+		results := node.mustPropose(t, newSubmitItem("1"), newSubmitItem(big), newSubmitItem("2"))
 		if results[0].Index == results[1].Index || results[1].Index == results[2].Index {
 			t.Errorf("entries %d %d %d", results[0].Index, results[1].Index, results[2].Index)
 		}
-		if got := fmt.Sprint(r.machine.JobPayloads()); got != "[1 "+big+" 2]" {
+		if got := fmt.Sprint(node.machine.JobPayloads()); got != "[1 "+big+" 2]" {
 			t.Errorf("jobs %.80s", got)
 		}
 	})
 
 	t.Run("a caller that has gone leaves nothing behind", func(t *testing.T) {
-		r, first, release := startWithBlockedApply(t, Config{})
+		node, first, release := startWithBlockedApply(t, Config{})
 		ctx, cancel := context.WithCancelCause(t.Context())
 		cause := errors.New("the caller has gone")
-		gone := r.proposeAsync(ctx, newSubmitItem("gone"))
-		r.awaitQueued(t, 1)
-		stays := r.proposeAsync(t.Context(), newSubmitItem("stays"))
-		r.awaitQueued(t, 2)
+		gone := node.proposeAsync(ctx, newSubmitItem("gone"))
+		node.awaitQueued(t, 1)
+		stays := node.proposeAsync(t.Context(), newSubmitItem("stays"))
+		node.awaitQueued(t, 2)
 		cancel(cause)
 		if o := <-gone; !errors.Is(o.err, cause) || errors.Is(o.err, job.ErrOutcomeUnknown) {
 			t.Errorf("gone: %v", o.err)
@@ -183,22 +183,22 @@ func TestPropose(t *testing.T) {
 		if o := <-stays; o.err != nil {
 			t.Error(o.err)
 		}
-		if got := fmt.Sprint(r.machine.JobPayloads()); got != "[first stays]" {
+		if got := fmt.Sprint(node.machine.JobPayloads()); got != "[first stays]" {
 			t.Errorf("jobs %s", got)
 		}
-		if _, err := r.Propose(ctx, newSubmitItem("late")); !errors.Is(err, cause) {
+		if _, err := node.Propose(ctx, newSubmitItem("late")); !errors.Is(err, cause) {
 			t.Errorf("late: %v", err)
 		}
 	})
 
 	t.Run("a caller that goes while its entry is in flight learns that nobody knows", func(t *testing.T) {
-		r := startNode(t, Config{})
-		r.awaitLeadership(t)
-		release := r.machine.BlockApply()
+		node := startNode(t, Config{})
+		node.awaitLeadership(t)
+		release := node.machine.BlockApply()
 		defer release()
 		ctx, cancel := context.WithCancel(t.Context())
-		o := r.proposeAsync(ctx, newSubmitItem("1"))
-		<-r.machine.ApplyBlockedCh
+		o := node.proposeAsync(ctx, newSubmitItem("1"))
+		<-node.machine.ApplyBlockedCh
 		cancel()
 		if got := <-o; !errors.Is(got.err, job.ErrOutcomeUnknown) || !errors.Is(got.err, context.Canceled) || job.KindOf(got.err) != job.Unknown {
 			t.Errorf("error %v", got.err)
@@ -206,23 +206,23 @@ func TestPropose(t *testing.T) {
 	})
 
 	t.Run("a full queue lets callers wait", func(t *testing.T) {
-		r, first, release := startWithBlockedApply(t, Config{MaxQueuedItems: 3})
-		a := r.proposeAsync(t.Context(), newSubmitItem("a"), newSubmitItem("b"))
-		r.awaitQueued(t, 2)
+		node, first, release := startWithBlockedApply(t, Config{MaxQueuedItems: 3})
+		a := node.proposeAsync(t.Context(), newSubmitItem("a"), newSubmitItem("b"))
+		node.awaitQueued(t, 2)
 		ctx, cancel := context.WithCancel(t.Context())
-		gone := r.proposeAsync(ctx, newSubmitItem("x"), newSubmitItem("y"))
+		gone := node.proposeAsync(ctx, newSubmitItem("x"), newSubmitItem("y"))
 		cancel()
 		if o := <-gone; !errors.Is(o.err, context.Canceled) {
 			t.Errorf("gone: %v", o.err)
 		}
-		c := r.proposeAsync(t.Context(), newSubmitItem("c"), newSubmitItem("d"))
+		c := node.proposeAsync(t.Context(), newSubmitItem("c"), newSubmitItem("d"))
 		release()
 		for _, ch := range []<-chan proposeResult{first, a, c} {
 			if o := <-ch; o.err != nil {
 				t.Error(o.err)
 			}
 		}
-		if n := len(r.machine.JobPayloads()); n != 5 {
+		if n := len(node.machine.JobPayloads()); n != 5 {
 			t.Errorf("%d jobs", n)
 		}
 	})
@@ -245,11 +245,11 @@ func TestPropose(t *testing.T) {
 	})
 
 	t.Run("at the end what waits is refused, and what is in flight is answered", func(t *testing.T) {
-		r, first, release := startWithBlockedApply(t, Config{})
-		waits := r.proposeAsync(t.Context(), newSubmitItem("waits"))
-		r.awaitQueued(t, 1)
+		node, first, release := startWithBlockedApply(t, Config{})
+		waits := node.proposeAsync(t.Context(), newSubmitItem("waits"))
+		node.awaitQueued(t, 1)
 		stopped := make(chan error, 1)
-		go func() { stopped <- r.stop() }()
+		go func() { stopped <- node.stop() }()
 		if o := <-waits; !errors.Is(o.err, job.ErrClosed) && !errors.Is(o.err, job.ErrNotLeader) {
 			t.Errorf("waits: %v", o.err)
 		}
@@ -260,26 +260,26 @@ func TestPropose(t *testing.T) {
 		if err := <-stopped; err != nil {
 			t.Error(err)
 		}
-		if _, err := r.Propose(t.Context(), newSubmitItem("late")); !errors.Is(err, job.ErrClosed) {
+		if _, err := node.Propose(t.Context(), newSubmitItem("late")); !errors.Is(err, job.ErrClosed) {
 			t.Errorf("late: %v", err)
 		}
-		if _, err := r.ReadIndex(t.Context()); !errors.Is(err, job.ErrClosed) {
+		if _, err := node.ReadIndex(t.Context()); !errors.Is(err, job.ErrClosed) {
 			t.Errorf("ReadIndex: %v", err)
 		}
 	})
 
 	t.Run("what the decoder would refuse is not proposed", func(t *testing.T) {
-		r := startNode(t, Config{})
-		r.awaitLeadership(t)
-		if _, err := r.Propose(t.Context(), command.Item{}); err == nil {
+		node := startNode(t, Config{})
+		node.awaitLeadership(t)
+		if _, err := node.Propose(t.Context(), command.Item{}); err == nil {
 			t.Error("an item without a command was taken")
 		}
 		it := newSubmitItem("1")
 		it.Request = command.NewRequest(strings.Repeat("x", command.MaxRequestIDBytes+1))
-		if _, err := r.Propose(t.Context(), it); job.KindOf(err) != job.Invalid {
+		if _, err := node.Propose(t.Context(), it); job.KindOf(err) != job.Invalid {
 			t.Errorf("long request id: %v", err)
 		}
-		if results, err := r.Propose(t.Context()); results != nil || err != nil {
+		if results, err := node.Propose(t.Context()); results != nil || err != nil {
 			t.Errorf("no items: %v, %v", results, err)
 		}
 	})
@@ -287,7 +287,7 @@ func TestPropose(t *testing.T) {
 	t.Run("Prepare sees each entry, may assign, and hears the results in order", func(t *testing.T) {
 		var mu sync.Mutex
 		var done []job.ID
-		r := startNode(t, Config{PrepareEntry: func(items []command.Item) func([]command.Result, error) {
+		node := startNode(t, Config{PrepareEntry: func(items []command.Item) func([]command.Result, error) {
 			for _, it := range items {
 				it.Command.(*command.Submit).Assign = &command.Assign{Agent: "a"}
 			}
@@ -303,12 +303,12 @@ func TestPropose(t *testing.T) {
 				}
 			}
 		}})
-		r.awaitLeadership(t)
+		node.awaitLeadership(t)
 		var wg sync.WaitGroup
 		for range 8 {
 			wg.Go(func() {
 				for range 50 {
-					r.mustPropose(t, newSubmitItem("1"))
+					node.mustPropose(t, newSubmitItem("1"))
 				}
 			})
 		}

@@ -147,15 +147,15 @@ func TestRecover(t *testing.T) {
 			if _, err := database.Quarantine(filepath.Join(dir, "db")); err != nil {
 				t.Fatal(err)
 			}
-			editLog(t, filepath.Join(dir, "raft"), func(s *offlineLog) {
+			editLog(t, filepath.Join(dir, "raft"), func(log *offlineLog) {
 				var l raft.Log
-				for i := s.LastPosition().Index; i == s.LastPosition().Index || l.Type != raft.LogCommand; i-- {
-					if err := errors.Join(s.rawBackend.GetLog(i, &l), s.rawBackend.DeleteRange(i, i)); err != nil {
+				for i := log.LastPosition().Index; i == log.LastPosition().Index || l.Type != raft.LogCommand; i-- {
+					if err := errors.Join(log.rawBackend.GetLog(i, &l), log.rawBackend.DeleteRange(i, i)); err != nil {
 						t.Fatal(err)
 					}
 				}
 				l.Data = append(l.Data, 0)
-				if err := s.rawBackend.StoreLog(&l); err != nil {
+				if err := log.rawBackend.StoreLog(&l); err != nil {
 					t.Fatal(err)
 				}
 			})

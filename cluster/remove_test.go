@@ -15,20 +15,20 @@ import (
 func TestRemoveMember(t *testing.T) {
 	t.Parallel()
 	runSynctestCase(t, "refuses what would stop the cluster", func(t *testing.T) {
-		w := newMemCluster(t, 3, nil)
-		w.submitJob("1")
-		caller := w.runningNode("n1")
+		c := newMemCluster(t, 3, nil)
+		c.submitJob("1")
+		caller := c.runningNode("n1")
 		assertErrorCode(t, caller.Remove(t.Context(), "n9", false), "member_not_found")
-		l := w.awaitLeader().cfg.ID
+		l := c.awaitLeader().cfg.ID
 		rest := withoutID([]string{"n1", "n2", "n3"}, l)
-		if err := w.stop(rest[0]); err != nil {
+		if err := c.stop(rest[0]); err != nil {
 			t.Fatal(err)
 		}
-		w.awaitMember(rest[0], func(m api.Member) bool { return !m.Alive })
-		leader := w.awaitLeader()
+		c.awaitMember(rest[0], func(m api.Member) bool { return !m.Alive })
+		leader := c.awaitLeader()
 		assertErrorCode(t, leader.Remove(t.Context(), rest[1], false), "no_majority")
 		assertErrorCode(t, leader.Remove(t.Context(), l, false), "no_majority")
-		w.awaitVoters("n1", "n2", "n3")
+		c.awaitVoters("n1", "n2", "n3")
 		// The dead one may go.
 		if err := leader.Remove(t.Context(), rest[0], false); err != nil {
 			t.Fatal(err)
@@ -38,62 +38,62 @@ func TestRemoveMember(t *testing.T) {
 			t.Fatal(err)
 		}
 		<-leader.lifecycle.done
-		if err := w.stop(l); !errors.Is(err, ErrRemoved) {
+		if err := c.stop(l); !errors.Is(err, ErrRemoved) {
 			t.Errorf("it ended with %v", err)
 		}
-		w.awaitVoters(rest[1])
-		assertErrorCode(t, w.runningNode(rest[1]).Remove(t.Context(), rest[1], false), "last_voter")
-		assertErrorCode(t, w.runningNode(rest[1]).Remove(t.Context(), rest[1], true), "last_voter")
-		w.submitJob("2")
+		c.awaitVoters(rest[1])
+		assertErrorCode(t, c.runningNode(rest[1]).Remove(t.Context(), rest[1], false), "last_voter")
+		assertErrorCode(t, c.runningNode(rest[1]).Remove(t.Context(), rest[1], true), "last_voter")
+		c.submitJob("2")
 	})
 
 	runSynctestCase(t, "with force it happens when a majority is back", func(t *testing.T) {
-		w := newMemCluster(t, 3, nil)
-		w.submitJob("1")
-		leader := w.awaitLeader()
+		c := newMemCluster(t, 3, nil)
+		c.submitJob("1")
+		leader := c.awaitLeader()
 		rest := withoutID([]string{"n1", "n2", "n3"}, leader.cfg.ID)
-		if err := w.stop(rest[0]); err != nil {
+		if err := c.stop(rest[0]); err != nil {
 			t.Fatal(err)
 		}
-		w.awaitMember(rest[0], func(m api.Member) bool { return !m.Alive })
+		c.awaitMember(rest[0], func(m api.Member) bool { return !m.Alive })
 		if err := leader.Remove(t.Context(), rest[1], true); !errors.Is(err, job.ErrOutcomeUnknown) {
 			t.Errorf("Remove: %v", err)
 		}
 		// The old leader's entry stays, or a new leader without it drops it.
-		w.start(rest[0])
-		w.submitJob("2")
+		c.start(rest[0])
+		c.submitJob("2")
 		time.Sleep(time.Minute)
-		_, still := w.member(rest[1])
-		err := w.stop(rest[1])
+		_, still := c.member(rest[1])
+		err := c.stop(rest[1])
 		if still && err != nil || !still && !errors.Is(err, ErrRemoved) {
 			t.Errorf("a member: %v, ended with %v", still, err)
 		}
 	})
 
 	runSynctestCase(t, "a node that catches up may go at any time", func(t *testing.T) {
-		w := newMemCluster(t, 1, nil)
-		w.submitJob("1")
-		w.addNode("n2", func(cfg *Config) { cfg.DiskLevel = lowDiskLevel })
-		n := w.start("n2")
-		w.awaitMember("n2", func(m api.Member) bool { return m.Applied > 0 })
+		c := newMemCluster(t, 1, nil)
+		c.submitJob("1")
+		c.addNode("n2", func(cfg *Config) { cfg.DiskLevel = lowDiskLevel })
+		n := c.start("n2")
+		c.awaitMember("n2", func(m api.Member) bool { return m.Applied > 0 })
 		if err := n.Remove(t.Context(), "n2", false); err != nil {
 			t.Fatal(err)
 		}
 		<-n.lifecycle.done
-		if err := w.stop("n2"); !errors.Is(err, ErrRemoved) {
+		if err := c.stop("n2"); !errors.Is(err, ErrRemoved) {
 			t.Errorf("it ended with %v", err)
 		}
-		w.awaitVoters("n1")
+		c.awaitVoters("n1")
 	})
 
 	runSynctestCase(t, "nobody believes a stranger who says so", func(t *testing.T) {
-		w := newMemCluster(t, 1, nil)
-		w.submitJob("1")
-		_, err := peers.CallJSON[struct{}](t.Context(), memPeers{w, "n9"}, "n1", membership.MethodNotifyRemoved, "OTHER")
+		c := newMemCluster(t, 1, nil)
+		c.submitJob("1")
+		_, err := peers.CallJSON[struct{}](t.Context(), memPeers{c, "n9"}, "n1", membership.MethodNotifyRemoved, "OTHER")
 		if e, ok := errors.AsType[*job.Error](err); !ok || e.Code != "foreign_cluster" {
 			t.Errorf("the answer is %v", err)
 		}
-		w.submitJob("2")
+		c.submitJob("2")
 	})
 }
 
@@ -101,36 +101,36 @@ func TestDeadServerCleanup(t *testing.T) {
 	t.Parallel()
 	minute := func(cfg *Config) { cfg.deadNodeCleanupAfter = time.Minute }
 	runSynctestCase(t, "three voters stay", func(t *testing.T) {
-		w := newMemCluster(t, 3, minute)
-		w.submitJob("1")
-		dead := withoutID([]string{"n1", "n2", "n3"}, w.awaitLeader().cfg.ID)[0]
-		if err := w.stop(dead); err != nil {
+		c := newMemCluster(t, 3, minute)
+		c.submitJob("1")
+		dead := withoutID([]string{"n1", "n2", "n3"}, c.awaitLeader().cfg.ID)[0]
+		if err := c.stop(dead); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(testenv.NormalOrLong(3*time.Minute, 10*time.Minute))
-		w.awaitVoters("n1", "n2", "n3")
-		w.start(dead)
-		w.submitJob("2")
-		w.awaitConvergence(dead)
+		c.awaitVoters("n1", "n2", "n3")
+		c.start(dead)
+		c.submitJob("2")
+		c.awaitConvergence(dead)
 	})
 	runSynctestCase(t, "as many stay as were to begin the cluster", func(t *testing.T) {
-		w := newMemCluster(t, 5, func(cfg *Config) { cfg.deadNodeCleanupAfter, cfg.MinVotersAfterCleanup = time.Minute, 5 })
-		w.submitJob("1")
-		dead := withoutID([]string{"n1", "n2", "n3", "n4", "n5"}, w.awaitLeader().cfg.ID)[0]
-		if err := w.stop(dead); err != nil {
+		c := newMemCluster(t, 5, func(cfg *Config) { cfg.deadNodeCleanupAfter, cfg.MinVotersAfterCleanup = time.Minute, 5 })
+		c.submitJob("1")
+		dead := withoutID([]string{"n1", "n2", "n3", "n4", "n5"}, c.awaitLeader().cfg.ID)[0]
+		if err := c.stop(dead); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(testenv.NormalOrLong(3*time.Minute, 10*time.Minute))
-		w.awaitVoters("n1", "n2", "n3", "n4", "n5")
+		c.awaitVoters("n1", "n2", "n3", "n4", "n5")
 	})
 	runSynctestCase(t, "two of five go one by one, and nobody when it is switched off", func(t *testing.T) {
 		for _, after := range []time.Duration{time.Minute, -1} {
-			w := newMemCluster(t, 5, func(cfg *Config) { cfg.deadNodeCleanupAfter = after })
-			w.submitJob("1")
+			c := newMemCluster(t, 5, func(cfg *Config) { cfg.deadNodeCleanupAfter = after })
+			c.submitJob("1")
 			all := []string{"n1", "n2", "n3", "n4", "n5"}
-			dead := withoutID(all, w.awaitLeader().cfg.ID)[:2]
+			dead := withoutID(all, c.awaitLeader().cfg.ID)[:2]
 			for _, id := range dead {
-				if err := w.stop(id); err != nil {
+				if err := c.stop(id); err != nil {
 					t.Fatal(err)
 				}
 			}
@@ -138,10 +138,10 @@ func TestDeadServerCleanup(t *testing.T) {
 			if after > 0 {
 				all = withoutID(withoutID(all, dead[0]), dead[1])
 			}
-			w.awaitVoters(all...)
+			c.awaitVoters(all...)
 			for _, id := range all {
-				if n := w.runningNode(id); n != nil {
-					if err := w.stop(id); err != nil {
+				if n := c.runningNode(id); n != nil {
+					if err := c.stop(id); err != nil {
 						t.Fatal(err)
 					}
 				}
@@ -149,43 +149,43 @@ func TestDeadServerCleanup(t *testing.T) {
 		}
 	})
 	runSynctestCase(t, "a node that never became a voter is forgotten sooner", func(t *testing.T) {
-		w := newMemCluster(t, 1, nil)
-		w.submitJob("1")
-		w.addNode("n2", func(cfg *Config) { cfg.DiskLevel = lowDiskLevel })
-		w.start("n2")
-		w.awaitMember("n2", func(m api.Member) bool { return m.Applied > 0 })
-		if err := w.stop("n2"); err != nil {
+		c := newMemCluster(t, 1, nil)
+		c.submitJob("1")
+		c.addNode("n2", func(cfg *Config) { cfg.DiskLevel = lowDiskLevel })
+		c.start("n2")
+		c.awaitMember("n2", func(m api.Member) bool { return m.Applied > 0 })
+		if err := c.stop("n2"); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(59 * time.Minute)
-		if _, ok := w.member("n2"); !ok {
+		if _, ok := c.member("n2"); !ok {
 			t.Error("it was forgotten too soon")
 		}
-		w.awaitVoters("n1")
+		c.awaitVoters("n1")
 	})
 }
 
 func TestMembershipChangeIsVisibleToCaller(t *testing.T) {
 	t.Parallel()
 	runSynctestCase(t, "on the node that was asked", func(t *testing.T) {
-		w := newMemCluster(t, 5, nil)
-		w.submitJob("1")
+		c := newMemCluster(t, 5, nil)
+		c.submitJob("1")
 		for range 3 {
-			old := w.awaitLeader().cfg.ID
-			caller := w.runningNode(w.otherRunningNodeID(old))
+			old := c.awaitLeader().cfg.ID
+			caller := c.runningNode(c.otherRunningNodeID(old))
 			if err := caller.Remove(t.Context(), old, false); err != nil {
 				t.Fatal(err)
 			}
 			if _, ok := membership.FindServer(caller.Status().Servers, old); ok {
 				t.Errorf("%s still has %s", caller.cfg.ID, old)
 			}
-			<-w.runningNode(old).lifecycle.done
-			if err := w.stop(old); !errors.Is(err, ErrRemoved) {
+			<-c.runningNode(old).lifecycle.done
+			if err := c.stop(old); !errors.Is(err, ErrRemoved) {
 				t.Errorf("%s ended with %v", old, err)
 			}
 		}
-		to := w.otherRunningNodeID(w.awaitLeader().cfg.ID)
-		caller := w.awaitLeader()
+		to := c.otherRunningNodeID(c.awaitLeader().cfg.ID)
+		caller := c.awaitLeader()
 		if _, err := caller.TransferLeadership(t.Context(), to); err != nil || caller.Status().Leader != to {
 			t.Errorf("Transfer: %v, leader %s", err, caller.Status().Leader)
 		}
@@ -205,32 +205,32 @@ func (mc *memCluster) otherRunningNodeID(id string) string {
 func TestTransferLeadership(t *testing.T) {
 	t.Parallel()
 	runSynctestCase(t, "to a node that was named, or to the best", func(t *testing.T) {
-		w := newMemCluster(t, 3, nil)
-		w.submitJob("1")
+		c := newMemCluster(t, 3, nil)
+		c.submitJob("1")
 		for _, to := range []string{"n1", "n2", "n3", "n3"} {
-			got, err := w.runningNode("n2").TransferLeadership(t.Context(), to)
+			got, err := c.runningNode("n2").TransferLeadership(t.Context(), to)
 			if err != nil || got != to {
 				t.Fatalf("Transfer to %s: %s, %v", to, got, err)
 			}
-			w.submitJob(to)
+			c.submitJob(to)
 		}
-		got, err := w.runningNode("n1").TransferLeadership(t.Context(), "")
+		got, err := c.runningNode("n1").TransferLeadership(t.Context(), "")
 		if err != nil || got == "n3" || got == "" {
 			t.Errorf("Transfer: %s, %v", got, err)
 		}
 	})
 	runSynctestCase(t, "refuses who can't lead", func(t *testing.T) {
-		w := newMemCluster(t, 3, nil)
-		w.submitJob("1")
-		leader := w.awaitLeader()
-		w.addNode("n4", func(cfg *Config) { cfg.DiskLevel = lowDiskLevel })
-		w.start("n4")
-		w.awaitMember("n4", func(m api.Member) bool { return m.Applied > 0 })
+		c := newMemCluster(t, 3, nil)
+		c.submitJob("1")
+		leader := c.awaitLeader()
+		c.addNode("n4", func(cfg *Config) { cfg.DiskLevel = lowDiskLevel })
+		c.start("n4")
+		c.awaitMember("n4", func(m api.Member) bool { return m.Applied > 0 })
 		dead := withoutID([]string{"n1", "n2", "n3"}, leader.cfg.ID)[0]
-		if err := w.stop(dead); err != nil {
+		if err := c.stop(dead); err != nil {
 			t.Fatal(err)
 		}
-		w.awaitMember(dead, func(m api.Member) bool { return !m.Alive })
+		c.awaitMember(dead, func(m api.Member) bool { return !m.Alive })
 		for to, code := range map[string]string{"n9": "member_not_found", "n4": "not_a_voter", dead: "member_unreachable"} {
 			_, err := leader.TransferLeadership(t.Context(), to)
 			assertErrorCode(t, err, code)
@@ -240,14 +240,14 @@ func TestTransferLeadership(t *testing.T) {
 		}
 	})
 	runSynctestCase(t, "a node alone has nobody", func(t *testing.T) {
-		r := startNode(t, Config{})
-		r.awaitLeadership(t)
-		_, err := r.TransferLeadership(t.Context(), "")
+		n := startNode(t, Config{})
+		n.awaitLeadership(t)
+		_, err := n.TransferLeadership(t.Context(), "")
 		assertErrorCode(t, err, "no_successor")
-		list, err := r.Members(t.Context())
+		list, err := n.Members(t.Context())
 		if err != nil || len(list) != 1 || !list[0].Leader || !list[0].Alive || list[0].Stale {
 			t.Errorf("members %+v, %v", list, err)
 		}
-		assertErrorCode(t, r.Remove(t.Context(), "n1", false), "last_voter")
+		assertErrorCode(t, n.Remove(t.Context(), "n1", false), "last_voter")
 	})
 }

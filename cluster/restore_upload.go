@@ -75,41 +75,41 @@ func (re *restorer) uploadBackupToLeader(ctx context.Context, leader, path strin
 	}
 	defer f.Close()
 	sum := sha256.New()
-	p := uploadChunk{UploadID: rand.Text(), TotalBytes: info.SizeBytes, Data: make([]byte, uploadChunkBytes)}
-	buffer := p.Data
-	for p.Offset < p.TotalBytes {
+	c := uploadChunk{UploadID: rand.Text(), TotalBytes: info.SizeBytes, Data: make([]byte, uploadChunkBytes)}
+	buffer := c.Data
+	for c.Offset < c.TotalBytes {
 		k, err := io.ReadFull(f, buffer)
 		if err != nil && !errors.Is(err, io.ErrUnexpectedEOF) {
 			return uploadReply{}, fmt.Errorf("read the backup: %w", err)
 		}
-		p.Data = buffer[:k]
-		sum.Write(p.Data)
-		if _, err := peers.CallJSON[uploadReply](ctx, re.cfg.Peers, leader, methodUploadRestoreChunk, p); err != nil {
+		c.Data = buffer[:k]
+		sum.Write(c.Data)
+		if _, err := peers.CallJSON[uploadReply](ctx, re.cfg.Peers, leader, methodUploadRestoreChunk, c); err != nil {
 			if job.KindOf(err) == job.Unknown { // nothing was restored by a piece alone
 				err = job.Errorf(job.Unavailable, codeUnreachable, "the leader was lost while the backup was sent to it")
 			}
 			return uploadReply{}, err
 		}
-		p.Offset += int64(k)
+		c.Offset += int64(k)
 	}
-	p.RestoreOptions = opts
-	p.Data, p.SHA256 = nil, hex.EncodeToString(sum.Sum(nil))
-	return peers.CallJSON[uploadReply](ctx, re.cfg.Peers, leader, methodUploadRestoreChunk, p)
+	c.RestoreOptions = opts
+	c.Data, c.SHA256 = nil, hex.EncodeToString(sum.Sum(nil))
+	return peers.CallJSON[uploadReply](ctx, re.cfg.Peers, leader, methodUploadRestoreChunk, c)
 }
 
 // handleUploadChunk takes a piece of a backup from another node.
-func (re *restorer) handleUploadChunk(ctx context.Context, _ string, p uploadChunk) (uploadReply, error) {
+func (re *restorer) handleUploadChunk(ctx context.Context, _ string, c uploadChunk) (uploadReply, error) {
 	if re.node.activeLeaderTerm.Load() == 0 {
 		return uploadReply{}, job.ErrNotLeader
 	}
-	if p.SHA256 == "" {
-		return uploadReply{}, re.incomingUpload.writeChunk(re.node.snapshotStore, &p)
+	if c.SHA256 == "" {
+		return uploadReply{}, re.incomingUpload.writeChunk(re.node.snapshotStore, &c)
 	}
-	path, err := re.incomingUpload.finish(&p)
+	path, err := re.incomingUpload.finish(&c)
 	if err != nil {
 		return uploadReply{}, err
 	}
-	anomalies, err := re.restoreOnLeader(ctx, path, p.RestoreOptions)
+	anomalies, err := re.restoreOnLeader(ctx, path, c.RestoreOptions)
 	if err != nil {
 		return uploadReply{}, err
 	}
@@ -117,42 +117,42 @@ func (re *restorer) handleUploadChunk(ctx context.Context, _ string, p uploadChu
 	return uploadReply{AppliedIndex: applied, AnomalyCount: anomalies}, nil
 }
 
-func (u *backupUpload) writeChunk(s *snapshot.Store, p *uploadChunk) error {
+func (u *backupUpload) writeChunk(s *snapshot.Store, c *uploadChunk) error {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	switch {
-	case p.Offset == 0 && u.id == "":
-		f, err := s.CreateBackupFile(p.TotalBytes)
+	case c.Offset == 0 && u.id == "":
+		f, err := s.CreateBackupFile(c.TotalBytes)
 		if err != nil {
 			return err
 		}
-		u.id, u.file, u.hasher, u.receivedBytes = p.UploadID, f, sha256.New(), 0
-		u.idleTimer = time.AfterFunc(uploadIdleTimeout, func() { u.discardIdleUpload(p.UploadID) })
-	case u.id != "" && u.id != p.UploadID:
+		u.id, u.file, u.hasher, u.receivedBytes = c.UploadID, f, sha256.New(), 0
+		u.idleTimer = time.AfterFunc(uploadIdleTimeout, func() { u.discardIdleUpload(c.UploadID) })
+	case u.id != "" && u.id != c.UploadID:
 		return job.Errorf(job.Conflict, "restore_running", "another backup is being sent to the leader at the moment").WithHint("try again in a minute")
-	case u.id == "" || p.Offset != u.receivedBytes:
+	case u.id == "" || c.Offset != u.receivedBytes:
 		return job.Errorf(job.Unavailable, "restore_interrupted", "the backup did not reach the leader in one piece").WithHint("try again")
 	}
 	u.idleTimer.Reset(uploadIdleTimeout)
-	if u.receivedBytes+int64(len(p.Data)) > p.TotalBytes {
+	if u.receivedBytes+int64(len(c.Data)) > c.TotalBytes {
 		u.discard()
 		return job.Errorf(job.Invalid, "backup_damaged", "more came than was announced")
 	}
-	if _, err := u.file.Write(p.Data); err != nil {
+	if _, err := u.file.Write(c.Data); err != nil {
 		u.discard()
 		return err
 	}
-	u.hasher.Write(p.Data)
-	u.receivedBytes += int64(len(p.Data))
+	u.hasher.Write(c.Data)
+	u.receivedBytes += int64(len(c.Data))
 	return nil
 }
 
 // finish returns the file when it is whole.
-func (u *backupUpload) finish(p *uploadChunk) (path string, err error) {
+func (u *backupUpload) finish(c *uploadChunk) (path string, err error) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	if u.id == "" || u.id != p.UploadID || u.receivedBytes != p.TotalBytes || hex.EncodeToString(u.hasher.Sum(nil)) != p.SHA256 {
-		if u.id == p.UploadID {
+	if u.id == "" || u.id != c.UploadID || u.receivedBytes != c.TotalBytes || hex.EncodeToString(u.hasher.Sum(nil)) != c.SHA256 {
+		if u.id == c.UploadID {
 			u.discard()
 		}
 		return "", job.Errorf(job.Unavailable, "restore_interrupted", "the backup did not reach the leader in one piece").WithHint("try again")

@@ -31,9 +31,9 @@ func TestRestoreSucceedsWhenRetried(t *testing.T) {
 				leader := c.awaitLeaderIndex(t)
 				follower := (leader + 1) % 3
 				var err error
-				for _, p := range tt.pieces {
+				for _, chunk := range tt.pieces {
 					mustSucceed(t, err)
-					_, err = peers.CallJSON[uploadReply](t.Context(), dbPeers{c, follower}, string(dbNodeID(leader)), methodUploadRestoreChunk, p)
+					_, err = peers.CallJSON[uploadReply](t.Context(), dbPeers{c, follower}, string(dbNodeID(leader)), methodUploadRestoreChunk, chunk)
 				}
 				if e, ok := errors.AsType[*job.Error](err); !ok || e.Code != tt.code {
 					t.Fatalf("got %v, want %s", err, tt.code)

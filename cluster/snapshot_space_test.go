@@ -15,18 +15,18 @@ func TestSnapshotWithoutDiskSpace(t *testing.T) {
 	t.Parallel()
 	runSynctestCase(t, "the leader backs off and both nodes report the cause", func(t *testing.T) {
 		var reserve atomic.Int64
-		w := newMemCluster(t, 3, func(cfg *Config) {
+		c := newMemCluster(t, 3, func(cfg *Config) {
 			cfg.TrailingLogs, cfg.SnapshotThresholdBytes, cfg.SnapshotLogRetention = 1, 1<<40, time.Hour
 			cfg.DiskReserveBytes = reserve.Load
 		})
-		w.submitJob("0")
+		c.submitJob("0")
 		all := []string{"n1", "n2", "n3"}
-		offline := withoutID([]string{"n1", "n2", "n3"}, w.awaitLeader().cfg.ID)[0]
-		mustSucceed(t, w.stop(offline))
+		offline := withoutID([]string{"n1", "n2", "n3"}, c.awaitLeader().cfg.ID)[0]
+		mustSucceed(t, c.stop(offline))
 		for _, p := range numberedPayloads(1, 200) {
-			w.submitJob(p)
+			c.submitJob(p)
 		}
-		leader := w.awaitLeader()
+		leader := c.awaitLeader()
 		leader.machine.Flush()
 		mustSucceed(t, leader.takeSnapshot(leader.raft.Load()))
 
@@ -36,9 +36,9 @@ func TestSnapshotWithoutDiskSpace(t *testing.T) {
 			leader.machine.CopyErr = err
 		}
 		failCopies(&disk.SpaceError{FreeBytes: 30 << 20, WriteBytes: 100 << 20, MinFreeBytes: 16 << 20})
-		w.start(offline)
+		c.start(offline)
 		time.Sleep(20 * time.Second)
-		if n := w.countSnapshotCopies(leader.cfg.ID); n < 2 || n > 5 {
+		if n := c.countSnapshotCopies(leader.cfg.ID); n < 2 || n > 5 {
 			t.Errorf("the leader tried to copy the database %d times in 20 seconds", n)
 		}
 		if got := leader.statusReport().DiskProblem; !strings.Contains(got, "(30 MiB free, 116 MiB needed); add disk space") {
@@ -48,15 +48,15 @@ func TestSnapshotWithoutDiskSpace(t *testing.T) {
 		reserve.Store(1 << 60)
 		failCopies(nil)
 		time.Sleep(10 * time.Second)
-		if got := w.runningNode(offline).statusReport().DiskProblem; !strings.Contains(got, "this node cannot catch up") {
+		if got := c.runningNode(offline).statusReport().DiskProblem; !strings.Contains(got, "this node cannot catch up") {
 			t.Errorf("the follower reports %q", got)
 		}
 
 		reserve.Store(0)
 		time.Sleep(15 * time.Second)
-		w.awaitConvergence(offline)
+		c.awaitConvergence(offline)
 		for _, id := range all {
-			if got := w.runningNode(id).statusReport().DiskProblem; got != "" {
+			if got := c.runningNode(id).statusReport().DiskProblem; got != "" {
 				t.Errorf("%s still reports %q", id, got)
 			}
 		}

@@ -45,14 +45,14 @@ func TestStuckLeaderStepsDown(t *testing.T) {
 		t.Run(stage, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				prepare, done := newOneShotBlocker(), newOneShotBlocker()
-				w := newMemCluster(t, 3, func(cfg *Config) {
+				c := newMemCluster(t, 3, func(cfg *Config) {
 					cfg.PrepareEntry = func([]command.Item) func([]command.Result, error) {
 						prepare.blockIfArmed()
 						return func([]command.Result, error) { done.blockIfArmed() }
 					}
 				})
-				w.submitJob("1")
-				stuck := w.awaitLeader()
+				c.submitJob("1")
+				stuck := c.awaitLeader()
 				var release func()
 				switch stage {
 				case "preparing":
@@ -70,18 +70,18 @@ func TestStuckLeaderStepsDown(t *testing.T) {
 				if st := stuck.Status(); st.State != "follower" || !strings.HasPrefix(st.StallCause, stage) {
 					t.Fatalf("the status is %+v", st)
 				}
-				if n := w.logOutput.count("the write path is stuck"); n != 1 {
+				if n := c.logOutput.count("the write path is stuck"); n != 1 {
 					t.Errorf("the stall was logged %d times", n)
 				}
-				w.submitJob("3")
+				c.submitJob("3")
 
 				// If it becomes leader again, it steps down again.
-				_, _ = w.awaitLeader().TransferLeadership(t.Context(), stuck.cfg.ID)
+				_, _ = c.awaitLeader().TransferLeadership(t.Context(), stuck.cfg.ID)
 				time.Sleep(3 * stallCheckInterval)
 				if st := stuck.Status(); st.State != "follower" {
 					t.Fatalf("the status after a transfer is %+v", st)
 				}
-				if m, _ := w.member(stuck.cfg.ID); m.Stuck == "" || m.State != "troubled" {
+				if m, _ := c.member(stuck.cfg.ID); m.Stuck == "" || m.State != "troubled" {
 					t.Errorf("the member is %+v", m)
 				}
 
@@ -90,8 +90,8 @@ func TestStuckLeaderStepsDown(t *testing.T) {
 				if cause := stuck.Status().StallCause; cause != "" {
 					t.Errorf("it is still stuck: %s", cause)
 				}
-				w.submitJob("4")
-				w.awaitConvergence("n1", "n2", "n3")
+				c.submitJob("4")
+				c.awaitConvergence("n1", "n2", "n3")
 			})
 		})
 	}
@@ -102,21 +102,21 @@ func TestLeaderStepsDownIfPreviousTermIsStuck(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		lead := newOneShotBlocker()
 		defer lead.release()
-		w := newMemCluster(t, 3, func(cfg *Config) {
+		c := newMemCluster(t, 3, func(cfg *Config) {
 			cfg.OnLeadership = func(ctx context.Context, _ uint64) error { <-ctx.Done(); lead.blockIfArmed(); return nil }
 		})
-		w.submitJob("1")
-		stuck := w.awaitLeader()
+		c.submitJob("1")
+		stuck := c.awaitLeader()
 		lead.armed.Store(true)
 		_, err := stuck.TransferLeadership(t.Context(), "")
 		mustSucceed(t, err)
-		_, err = w.awaitLeader().TransferLeadership(t.Context(), stuck.cfg.ID)
+		_, err = c.awaitLeader().TransferLeadership(t.Context(), stuck.cfg.ID)
 		mustSucceed(t, err)
 		time.Sleep(stallDetectionWait)
 		if st := stuck.Status(); st.State != "follower" || !strings.Contains(st.StallCause, "previous term") {
 			t.Fatalf("the status is %+v", st)
 		}
-		w.submitJob("2")
+		c.submitJob("2")
 	})
 }
 
@@ -124,7 +124,7 @@ func TestSlowLeaderKeepsLeading(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		var slow atomic.Bool
-		w := newMemCluster(t, 3, func(cfg *Config) {
+		c := newMemCluster(t, 3, func(cfg *Config) {
 			cfg.MaxEntryItems = 1
 			cfg.PrepareEntry = func([]command.Item) func([]command.Result, error) {
 				if slow.Load() {
@@ -133,8 +133,8 @@ func TestSlowLeaderKeepsLeading(t *testing.T) {
 				return func([]command.Result, error) {}
 			}
 		})
-		w.submitJob("1")
-		leader := w.awaitLeader()
+		c.submitJob("1")
+		leader := c.awaitLeader()
 		term := leader.Status().Term
 
 		// The queue is never empty for much longer than the limit, but entries complete.
@@ -149,7 +149,7 @@ func TestSlowLeaderKeepsLeading(t *testing.T) {
 		_, err = leader.Propose(t.Context(), newSubmitItem("5"))
 		mustSucceed(t, err)
 
-		if st := leader.Status(); st.Term != term || w.logOutput.count("the write path is stuck") > 0 {
+		if st := leader.Status(); st.Term != term || c.logOutput.count("the write path is stuck") > 0 {
 			t.Errorf("the status is %+v, and the term was %d", st, term)
 		}
 	})

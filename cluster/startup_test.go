@@ -18,22 +18,22 @@ import (
 func populatedDataDir(t *testing.T) (dir string, disk *machinetest.Disk) {
 	t.Helper()
 	dir, disk = t.TempDir(), &machinetest.Disk{}
-	r := startNode(t, Config{LogDir: dir, Machine: machinetest.New(disk)})
-	r.awaitLeadership(t)
+	n := startNode(t, Config{LogDir: dir, Machine: machinetest.New(disk)})
+	n.awaitLeadership(t)
 	for _, p := range numberedPayloads(1, 20) {
-		r.mustPropose(t, newSubmitItem(p))
+		n.mustPropose(t, newSubmitItem(p))
 	}
-	r.machine.Flush()
-	if err := r.takeSnapshot(r.raft.Load()); err != nil {
+	n.machine.Flush()
+	if err := n.takeSnapshot(n.raft.Load()); err != nil {
 		t.Fatal(err)
 	}
 	for _, p := range numberedPayloads(21, 25) {
-		r.mustPropose(t, newSubmitItem(p))
+		n.mustPropose(t, newSubmitItem(p))
 	}
-	if err := r.stop(); err != nil {
+	if err := n.stop(); err != nil {
 		t.Fatal(err)
 	}
-	r.machine.Flush()
+	n.machine.Flush()
 	return dir, disk
 }
 
@@ -85,9 +85,9 @@ func TestStartupChecks(t *testing.T) {
 		{
 			name: "log cut at the end",
 			change: func(t *testing.T, dir string, _ *machinetest.Disk) {
-				editLog(t, dir, func(s *offlineLog) {
-					last, _ := s.rawBackend.LastIndex()
-					if err := s.rawBackend.DeleteRange(last, last); err != nil {
+				editLog(t, dir, func(l *offlineLog) {
+					last, _ := l.rawBackend.LastIndex()
+					if err := l.rawBackend.DeleteRange(last, last); err != nil {
 						t.Fatal(err)
 					}
 				})
@@ -97,8 +97,8 @@ func TestStartupChecks(t *testing.T) {
 		{
 			name: "all entries lost",
 			change: func(t *testing.T, dir string, _ *machinetest.Disk) {
-				editLog(t, dir, func(s *offlineLog) {
-					if err := s.rawBackend.DeleteRange(0, 1<<40); err != nil {
+				editLog(t, dir, func(l *offlineLog) {
+					if err := l.rawBackend.DeleteRange(0, 1<<40); err != nil {
 						t.Fatal(err)
 					}
 				})
@@ -114,11 +114,11 @@ func TestStartupChecks(t *testing.T) {
 			name: "database lost and log cut at the start",
 			change: func(t *testing.T, dir string, disk *machinetest.Disk) {
 				disk.State = machinetest.State{}
-				editLog(t, dir, func(s *offlineLog) {
-					if err := s.rawBackend.DeleteRange(1, 3); err != nil {
+				editLog(t, dir, func(l *offlineLog) {
+					if err := l.rawBackend.DeleteRange(1, 3); err != nil {
 						t.Fatal(err)
 					}
-					if err := s.rawBackend.SetUint64(logstore.KeyHighestMarkerIndex, 0); err != nil {
+					if err := l.rawBackend.SetUint64(logstore.KeyHighestMarkerIndex, 0); err != nil {
 						t.Fatal(err)
 					}
 				})
@@ -148,8 +148,8 @@ func TestStartupChecks(t *testing.T) {
 		{
 			name: "log of another node put in place",
 			change: func(t *testing.T, dir string, _ *machinetest.Disk) {
-				editLog(t, dir, func(s *offlineLog) {
-					if err := s.rawBackend.Set(logstore.KeyNodeID, []byte("n2")); err != nil {
+				editLog(t, dir, func(l *offlineLog) {
+					if err := l.rawBackend.Set(logstore.KeyNodeID, []byte("n2")); err != nil {
 						t.Fatal(err)
 					}
 				})
@@ -171,8 +171,8 @@ func TestStartupChecks(t *testing.T) {
 			change: func(t *testing.T, dir string, disk *machinetest.Disk) {
 				disk.State.AppliedIndex, disk.State.AppliedTerm = 1000, 7
 				disk.State.SnapshotMarker = &fsm.SnapshotMarker{Index: 990, Term: 7, Configuration: disk.State.RaftConfiguration, ConfigurationIndex: 1}
-				editLog(t, dir, func(s *offlineLog) {
-					if err := s.rawBackend.SetUint64(logstore.KeyInstalledSnapshotIndex, 1<<63); err != nil {
+				editLog(t, dir, func(l *offlineLog) {
+					if err := l.rawBackend.SetUint64(logstore.KeyInstalledSnapshotIndex, 1<<63); err != nil {
 						t.Fatal(err)
 					}
 				})
@@ -203,8 +203,8 @@ func TestStartupChecks(t *testing.T) {
 
 	t.Run("a log is its node's from the beginning", func(t *testing.T) {
 		dir, _ := populatedDataDir(t)
-		editLog(t, dir, func(s *offlineLog) {
-			if owner, err := s.StringOrEmpty(logstore.KeyNodeID); owner != "n1" || err != nil {
+		editLog(t, dir, func(l *offlineLog) {
+			if owner, err := l.StringOrEmpty(logstore.KeyNodeID); owner != "n1" || err != nil {
 				t.Errorf("the owner is %q, %v", owner, err)
 			}
 		})
@@ -214,33 +214,33 @@ func TestStartupChecks(t *testing.T) {
 		dir, disk := populatedDataDir(t)
 		disk.State.AppliedIndex, disk.State.AppliedTerm = 1000, 7
 		disk.State.SnapshotMarker = &fsm.SnapshotMarker{Index: 990, Term: 7, Configuration: disk.State.RaftConfiguration, ConfigurationIndex: 1}
-		editLog(t, dir, func(s *offlineLog) {
-			if err := s.rawBackend.SetUint64(logstore.KeyInstalledSnapshotIndex, 1<<63); err != nil {
+		editLog(t, dir, func(l *offlineLog) {
+			if err := l.rawBackend.SetUint64(logstore.KeyInstalledSnapshotIndex, 1<<63); err != nil {
 				t.Fatal(err)
 			}
 		})
-		r := startNode(t, Config{LogDir: dir, Machine: machinetest.New(disk)})
-		r.awaitLeadership(t)
-		if st := r.Status(); st.FirstLogIndex != 991 {
+		node := startNode(t, Config{LogDir: dir, Machine: machinetest.New(disk)})
+		node.awaitLeadership(t)
+		if st := node.Status(); st.FirstLogIndex != 991 {
 			t.Errorf("log starts at %d, want 991", st.FirstLogIndex)
 		}
 	})
 
 	t.Run("a founder that died before its first entry founds again", func(t *testing.T) {
 		dir := t.TempDir()
-		editLog(t, dir, func(s *offlineLog) {
-			if err := s.rawBackend.SetUint64(logstore.KeyCurrentTerm, 1); err != nil {
+		editLog(t, dir, func(l *offlineLog) {
+			if err := l.rawBackend.SetUint64(logstore.KeyCurrentTerm, 1); err != nil {
 				t.Fatal(err)
 			}
 		})
-		r := startNode(t, Config{LogDir: dir})
-		r.awaitLeadership(t)
+		node := startNode(t, Config{LogDir: dir})
+		node.awaitLeadership(t)
 	})
 
 	t.Run("a second node in the same folder is refused", func(t *testing.T) {
-		r := startNode(t, Config{})
-		r.awaitLeadership(t)
-		_, err := New(Config{ID: "n2", LogDir: r.cfg.LogDir, Machine: machinetest.New(nil)})
+		node := startNode(t, Config{})
+		node.awaitLeadership(t)
+		_, err := New(Config{ID: "n2", LogDir: node.cfg.LogDir, Machine: machinetest.New(nil)})
 		if err == nil || !strings.Contains(err.Error(), "another process uses the log") {
 			t.Errorf("New: %v", err)
 		}

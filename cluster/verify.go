@@ -37,8 +37,8 @@ type stateHashReply struct {
 }
 
 func (n *Node) stateHashHandlers() map[string]Handler {
-	return map[string]Handler{methodGetStateHash: peers.JSONHandler(func(ctx context.Context, _ string, q stateHashRequest) (stateHashReply, error) {
-		return n.localStateHash(ctx, q.Index)
+	return map[string]Handler{methodGetStateHash: peers.JSONHandler(func(ctx context.Context, _ string, r stateHashRequest) (stateHashReply, error) {
+		return n.localStateHash(ctx, r.Index)
 	})}
 }
 
@@ -91,12 +91,12 @@ func (n *Node) Verify(ctx context.Context) (api.Verification, error) {
 	for _, s := range servers {
 		id := string(s.ID)
 		wg.Go(func() {
-			var a stateHashReply
+			var r stateHashReply
 			var err error
 			if id == n.cfg.ID {
-				a, err = n.localStateHash(ctx, v.Index)
+				r, err = n.localStateHash(ctx, v.Index)
 			} else {
-				a, err = peers.CallJSON[stateHashReply](ctx, n.cfg.Peers, id, methodGetStateHash, stateHashRequest{v.Index})
+				r, err = peers.CallJSON[stateHashReply](ctx, n.cfg.Peers, id, methodGetStateHash, stateHashRequest{v.Index})
 			}
 			mu.Lock()
 			defer mu.Unlock()
@@ -110,9 +110,9 @@ func (n *Node) Verify(ctx context.Context) (api.Verification, error) {
 				v.Missing = append(v.Missing, id)
 				return
 			}
-			v.Hashes[id] = a.Hash
-			if a.Anomalies.Count > 0 && (v.Anomalies == nil || a.Anomalies.Count > v.Anomalies.Count) {
-				v.Anomalies = &a.Anomalies
+			v.Hashes[id] = r.Hash
+			if r.Anomalies.Count > 0 && (v.Anomalies == nil || r.Anomalies.Count > v.Anomalies.Count) {
+				v.Anomalies = &r.Anomalies
 			}
 		})
 	}

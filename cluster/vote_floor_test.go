@@ -68,8 +68,8 @@ func TestVoteFloor(t *testing.T) {
 	run("two of three, one with its database lost, elect nobody who lacks what was acknowledged", func(t *testing.T) {
 		c, a, b, offline := stoppedClusterWithLaggard(t, nil)
 		c.cfg[a].Machine = machinetest.New(nil) // the database is lost
-		editLog(t, c.cfg[a].LogDir, func(s *offlineLog) {
-			if err := s.rawBackend.SetUint64(logstore.KeyHighestMarkerIndex, 5); err != nil { // there was one
+		editLog(t, c.cfg[a].LogDir, func(log *offlineLog) {
+			if err := log.rawBackend.SetUint64(logstore.KeyHighestMarkerIndex, 5); err != nil { // there was one
 				t.Fatal(err)
 			}
 		})
@@ -103,12 +103,12 @@ func TestVoteFloor(t *testing.T) {
 		// The others know of a as much as b does: only a and c had the entries.
 		c, a, b, offline := stoppedClusterWithLaggard(t, nil)
 		c.cfg[a].Machine = machinetest.New(nil)
-		editLog(t, c.cfg[a].LogDir, func(s *offlineLog) {
-			if err := s.rawBackend.SetUint64(logstore.KeyHighestMarkerIndex, 5); err != nil {
+		editLog(t, c.cfg[a].LogDir, func(log *offlineLog) {
+			if err := log.rawBackend.SetUint64(logstore.KeyHighestMarkerIndex, 5); err != nil {
 				t.Fatal(err)
 			}
 			never := binary.BigEndian.AppendUint64(nil, 1<<20)
-			if err := s.rawBackend.Set(logstore.KeyVoteFloor, append(never, never...)); err != nil {
+			if err := log.rawBackend.Set(logstore.KeyVoteFloor, append(never, never...)); err != nil {
 				t.Fatal(err)
 			}
 		})
@@ -139,9 +139,9 @@ func TestVoteFloor(t *testing.T) {
 		steps := []string{"floor", "quarantine", "log", string(logstore.KeyInstalledSnapshotIndex), string(logstore.KeyHighestMarkerIndex), string(logstore.KeyDiscardDatabase)}
 		c, a, b, offline := stoppedClusterWithLaggard(t, nil)
 		var want logstore.Position
-		editLog(t, c.cfg[a].LogDir, func(s *offlineLog) {
-			want = s.LastPosition()
-			if err := s.rawBackend.SetUint64(logstore.KeyHighestMarkerIndex, 5); err != nil {
+		editLog(t, c.cfg[a].LogDir, func(log *offlineLog) {
+			want = log.LastPosition()
+			if err := log.rawBackend.SetUint64(logstore.KeyHighestMarkerIndex, 5); err != nil {
 				t.Fatal(err)
 			}
 		})
@@ -165,8 +165,8 @@ func TestVoteFloor(t *testing.T) {
 			if err := n.Run(t.Context()); !errors.Is(err, killed) && at != string(logstore.KeyDiscardDatabase) {
 				t.Fatalf("at %q: %v", at, err)
 			}
-			editLog(t, c.cfg[a].LogDir, func(s *offlineLog) {
-				if floor, err := s.VoteFloor(); err != nil || floor != want {
+			editLog(t, c.cfg[a].LogDir, func(log *offlineLog) {
+				if floor, err := log.VoteFloor(); err != nil || floor != want {
 					t.Errorf("after %q the floor is %v, %v; want %v", at, floor, err, want)
 				}
 			})
@@ -233,7 +233,7 @@ func TestConflictsWithMarker(t *testing.T) {
 		}
 		return logs
 	}
-	m := logstore.Position{Term: 3, Index: 10}
+	p := logstore.Position{Term: 3, Index: 10}
 	for i, tt := range []struct {
 		req  raft.AppendEntriesRequest
 		want bool
@@ -247,7 +247,7 @@ func TestConflictsWithMarker(t *testing.T) {
 		{raft.AppendEntriesRequest{PrevLogEntry: 11, PrevLogTerm: 4, Entries: entries(4, 12)}, false},
 	} {
 		t.Run(fmt.Sprint(i), func(t *testing.T) {
-			if got := conflictsWithMarker(&tt.req, m); got != tt.want {
+			if got := conflictsWithMarker(&tt.req, p); got != tt.want {
 				t.Errorf("it says %v", got)
 			}
 			if conflictsWithMarker(&tt.req, logstore.Position{}) {

@@ -11,30 +11,30 @@ import (
 
 func TestAgentHistory(t *testing.T) {
 	t.Parallel()
-	b := newHarnessWithLatestSchema(t)
+	h := newHarnessWithLatestSchema(t)
 	here := func(session, node, version string, status job.AgentStatus) {
-		b.mustApply(&command.SetAgent{Agent: job.Agent{ID: "a", Session: session, Node: node, Version: version, Status: status}})
+		h.mustApply(&command.SetAgent{Agent: job.Agent{ID: "a", Session: session, Node: node, Version: version, Status: status}})
 	}
 	here("1", "n1", "1.0", job.AgentReady)
 	here("1", "n1", "1.0", job.AgentReady) // nothing new
 	here("2", "n2", "1.0", job.AgentReady)
-	b.mustApply(&command.CordonAgents{IDs: []string{"a"}, Cordoned: true, Reason: "disk"})
-	b.mustApply(&command.AgentGone{AgentKey: "a", Session: "2", Status: job.AgentLost})
+	h.mustApply(&command.CordonAgents{IDs: []string{"a"}, Cordoned: true, Reason: "disk"})
+	h.mustApply(&command.AgentGone{AgentKey: "a", Session: "2", Status: job.AgentLost})
 	here("3", "n2", "1.1", job.AgentReady)
-	b.mustApply(&command.OrderAgents{IDs: []string{"a"}, Action: job.OrderDrain, Reason: "old"})
+	h.mustApply(&command.OrderAgents{IDs: []string{"a"}, Action: job.OrderDrain, Reason: "old"})
 	here("3", "n2", "1.1", job.AgentDraining)
-	b.mustApply(&command.AgentGone{AgentKey: "a", Session: "3", Status: job.AgentLeft})
+	h.mustApply(&command.AgentGone{AgentKey: "a", Session: "3", Status: job.AgentLeft})
 	history := func() []job.AgentChange {
 		t.Helper()
-		row, err := b.machine.Agent("a")
+		row, err := h.machine.Agent("a")
 		if err != nil {
 			t.Fatal(err)
 		}
 		return row.History
 	}
 	var got []string
-	for _, x := range history() {
-		got = append(got, strings.TrimSpace(fmt.Sprint(x.Event, " ", x.Node, " ", x.Detail)))
+	for _, c := range history() {
+		got = append(got, strings.TrimSpace(fmt.Sprint(c.Event, " ", c.Node, " ", c.Detail)))
 	}
 	want := []string{
 		"connected n1 for the first time", "moved n2 from node n1", "cordoned n2 disk", "lost n2 nothing was heard of it for longer than its lease",

@@ -43,12 +43,12 @@ func restoreIntoNew(t *testing.T, path string) (*harness, job.AnomalyReport) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	b := newHarness(t, Config{})
-	if _, err := b.machine.InstallSnapshot(t.Context(), path, SnapshotMarker{Index: info.AppliedIndex + 1, Term: 1}); err != nil {
+	h := newHarness(t, Config{})
+	if _, err := h.machine.InstallSnapshot(t.Context(), path, SnapshotMarker{Index: info.AppliedIndex + 1, Term: 1}); err != nil {
 		t.Fatal(err)
 	}
-	b.lastIndex, b.now = info.AppliedIndex+1, b.machine.LastEntryTime()
-	return b, info.Anomalies
+	h.lastIndex, h.now = info.AppliedIndex+1, h.machine.LastEntryTime()
+	return h, info.Anomalies
 }
 
 // Rows that fail today's validation are reported by verify, backup and restore, and can be removed.

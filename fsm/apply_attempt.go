@@ -224,13 +224,13 @@ const maxAttemptsWithFullError = 5
 func shortenOldErrors(attempts []job.Attempt) {
 	newer := 0
 	for i := range slices.Backward(attempts) {
-		e := attempts[i].Error
-		if e == nil {
+		f := attempts[i].Error
+		if f == nil {
 			continue
 		}
-		if newer++; newer > maxAttemptsWithFullError && (e.Stack != "" || len(e.Message) > record.MaxEventDetailBytes+len("…")) {
-			short := *e
-			short.Message, short.Stack = record.TruncateDetail(e.Message), ""
+		if newer++; newer > maxAttemptsWithFullError && (f.Stack != "" || len(f.Message) > record.MaxEventDetailBytes+len("…")) {
+			short := *f
+			short.Message, short.Stack = record.TruncateDetail(f.Message), ""
 			attempts[i].Error = &short
 		}
 	}

@@ -37,11 +37,11 @@ func (ha *harness) lastEvent(id job.ID) job.Event {
 
 func TestStaleFenceIsRejected(t *testing.T) {
 	t.Parallel()
-	b := newHarnessWithLatestSchema(t)
-	id := b.mustApply(submitCommand(nil)).Job
-	old := b.dispatch(id)
-	b.finishAttempt(id, job.OutcomeLost, job.Pending, nil)
-	if j := b.job(id); j.Fence != old {
+	h := newHarnessWithLatestSchema(t)
+	id := h.mustApply(submitCommand(nil)).Job
+	old := h.dispatch(id)
+	h.finishAttempt(id, job.OutcomeLost, job.Pending, nil)
+	if j := h.job(id); j.Fence != old {
 		t.Errorf("the fence is %d after the attempt's end, want %d", j.Fence, old)
 	}
 	commands := func(f job.Fence) []command.Command {
@@ -54,50 +54,50 @@ func TestStaleFenceIsRejected(t *testing.T) {
 		}
 	}
 	for _, c := range commands(old) {
-		b.mustReject(c, "stale_fence") // the attempt has ended
+		h.mustReject(c, "stale_fence") // the attempt has ended
 	}
-	now := b.dispatch(id)
+	now := h.dispatch(id)
 	if now <= old {
 		t.Errorf("fence %d after %d", now, old)
 	}
 	for _, c := range commands(old) {
-		b.mustReject(c, "stale_fence") // there is a newer one
+		h.mustReject(c, "stale_fence") // there is a newer one
 	}
-	b.mustReject(&command.Finish{Job: 99, Fence: now, Outcome: job.OutcomeCompleted, NextState: job.Completed}, "job_not_found")
-	b.finishAttempt(id, job.OutcomeCompleted, job.Completed, nil)
-	b.mustReject(&command.Finish{Job: id, Fence: now, Outcome: job.OutcomeCompleted, NextState: job.Completed}, "stale_fence")
+	h.mustReject(&command.Finish{Job: 99, Fence: now, Outcome: job.OutcomeCompleted, NextState: job.Completed}, "job_not_found")
+	h.finishAttempt(id, job.OutcomeCompleted, job.Completed, nil)
+	h.mustReject(&command.Finish{Job: id, Fence: now, Outcome: job.OutcomeCompleted, NextState: job.Completed}, "stale_fence")
 }
 
 func TestSaveCheckpoint(t *testing.T) {
 	t.Parallel()
-	b := newHarnessWithLatestSchema(t)
-	id := b.mustApply(submitCommand(nil)).Job
+	h := newHarnessWithLatestSchema(t)
+	id := h.mustApply(submitCommand(nil)).Job
 	save := func(seq int64, data string) {
 		t.Helper()
-		b.mustApply(&command.SaveCheckpoint{Job: id, Fence: b.job(id).Fence, Seq: seq, Data: []byte(data)})
+		h.mustApply(&command.SaveCheckpoint{Job: id, Fence: h.job(id).Fence, Seq: seq, Data: []byte(data)})
 	}
-	b.dispatch(id)
-	before := b.job(id).Rev
+	h.dispatch(id)
+	before := h.job(id).Rev
 	save(1, "one")
 	save(2, "two")
 	save(1, "one") // it comes late, a second time
-	if j := b.job(id); string(j.CheckpointData()) != "two" || j.Checkpoint.Bytes != 3 || j.Rev != before {
+	if j := h.job(id); string(j.CheckpointData()) != "two" || j.Checkpoint.Bytes != 3 || j.Rev != before {
 		t.Errorf("%+v, revision %d after %d", j.Checkpoint, j.Rev, before)
 	}
-	b.finishAttempt(id, job.OutcomeFailed, job.Pending, nil)
-	b.dispatch(id)
-	if s := b.job(id).CheckpointData(); string(s) != "two" {
+	h.finishAttempt(id, job.OutcomeFailed, job.Pending, nil)
+	h.dispatch(id)
+	if s := h.job(id).CheckpointData(); string(s) != "two" {
 		t.Errorf("the next attempt has %q", s)
 	}
 	save(1, "three") // each attempt counts anew
-	b.finishAttempt(id, job.OutcomeFailed, job.Failed, nil)
-	if s := b.job(id).CheckpointData(); string(s) != "three" {
+	h.finishAttempt(id, job.OutcomeFailed, job.Failed, nil)
+	if s := h.job(id).CheckpointData(); string(s) != "three" {
 		t.Errorf("a dead letter has %q, for a retry", s)
 	}
-	b.mustApply(&command.Retry{Job: id})
-	b.dispatch(id)
-	b.finishAttempt(id, job.OutcomeCompleted, job.Completed, nil)
-	if j := b.job(id); j.Checkpoint != nil {
+	h.mustApply(&command.Retry{Job: id})
+	h.dispatch(id)
+	h.finishAttempt(id, job.OutcomeCompleted, job.Completed, nil)
+	if j := h.job(id); j.Checkpoint != nil {
 		t.Errorf("%+v was kept", j.Checkpoint)
 	}
 }
@@ -106,105 +106,105 @@ func TestFinish(t *testing.T) {
 	t.Parallel()
 	failure := &job.Failure{Kind: "error", Message: "no route to host"}
 	t.Run("a failure is counted and retried later", func(t *testing.T) {
-		b := newHarness(t, Config{})
-		id := b.mustApply(submitCommand(nil)).Job
-		b.dispatch(id)
-		at := b.now.Add(job.Minute)
-		b.finishAttempt(id, job.OutcomeFailed, job.Scheduled, func(c *command.Finish) { c.RunAt, c.Error = at, failure })
-		j := b.job(id)
+		h := newHarness(t, Config{})
+		id := h.mustApply(submitCommand(nil)).Job
+		h.dispatch(id)
+		at := h.now.Add(job.Minute)
+		h.finishAttempt(id, job.OutcomeFailed, job.Scheduled, func(c *command.Finish) { c.RunAt, c.Error = at, failure })
+		j := h.job(id)
 		if j.State != job.Scheduled || j.ReadyAt != at || j.Failures != 1 || j.Lost != 0 || j.Error.Kind != "error" || j.FinishedAt != 0 {
 			t.Errorf("got %+v", j)
 		}
 		a := j.Attempts[0]
-		if a.Outcome != job.OutcomeFailed || a.FinishedAt != b.now || a.Error.Message != failure.Message || a.Number != 1 {
+		if a.Outcome != job.OutcomeFailed || a.FinishedAt != h.now || a.Error.Message != failure.Message || a.Number != 1 {
 			t.Errorf("attempt %+v", a)
 		}
-		if e := b.lastEvent(id); e.Type != job.JobRetrying || e.Detail != failure.Message || e.Attempt != 1 || e.Agent != "agent-1" {
+		if e := h.lastEvent(id); e.Type != job.JobRetrying || e.Detail != failure.Message || e.Attempt != 1 || e.Agent != "agent-1" {
 			t.Errorf("event %+v", e)
 		}
 	})
 	t.Run("lost is counted apart and keeps the place in the queue", func(t *testing.T) {
-		b := newHarness(t, Config{})
-		id := b.mustApply(submitCommand(nil)).Job
-		ready := b.job(id).ReadyAt
-		b.dispatch(id)
-		b.finishAttempt(id, job.OutcomeLost, job.Pending, nil)
-		if j := b.job(id); j.Lost != 1 || j.Failures != 0 || j.ReadyAt != ready {
+		h := newHarness(t, Config{})
+		id := h.mustApply(submitCommand(nil)).Job
+		ready := h.job(id).ReadyAt
+		h.dispatch(id)
+		h.finishAttempt(id, job.OutcomeLost, job.Pending, nil)
+		if j := h.job(id); j.Lost != 1 || j.Failures != 0 || j.ReadyAt != ready {
 			t.Errorf("got %+v", j)
 		}
-		if e := b.lastEvent(id); e.Type != job.JobLost {
+		if e := h.lastEvent(id); e.Type != job.JobLost {
 			t.Errorf("event %v", e.Type)
 		}
 	})
 	t.Run("revoked counts for nothing", func(t *testing.T) {
-		b := newHarness(t, Config{})
-		id := b.mustApply(submitCommand(nil)).Job
-		b.dispatch(id)
-		b.finishAttempt(id, job.OutcomeRevoked, job.Pending, nil)
-		if j := b.job(id); j.Lost != 0 || j.Failures != 0 || j.EverStarted() {
+		h := newHarness(t, Config{})
+		id := h.mustApply(submitCommand(nil)).Job
+		h.dispatch(id)
+		h.finishAttempt(id, job.OutcomeRevoked, job.Pending, nil)
+		if j := h.job(id); j.Lost != 0 || j.Failures != 0 || j.EverStarted() {
 			t.Errorf("got %+v", j)
 		}
-		if e := b.lastEvent(id); e.Type != job.JobRevoked {
+		if e := h.lastEvent(id); e.Type != job.JobRevoked {
 			t.Errorf("event %v", e.Type)
 		}
 	})
 	t.Run("a result after failures clears the error", func(t *testing.T) {
-		b := newHarness(t, Config{})
-		id := b.mustApply(submitCommand(nil)).Job
-		b.dispatch(id)
-		b.mustApply(&command.Progress{Job: id, Fence: b.job(id).Fence, Progress: job.Progress{Percent: 10}})
-		b.finishAttempt(id, job.OutcomeFailed, job.Pending, func(c *command.Finish) { c.Error = failure })
-		b.dispatch(id)
-		if j := b.job(id); j.Progress != nil {
+		h := newHarness(t, Config{})
+		id := h.mustApply(submitCommand(nil)).Job
+		h.dispatch(id)
+		h.mustApply(&command.Progress{Job: id, Fence: h.job(id).Fence, Progress: job.Progress{Percent: 10}})
+		h.finishAttempt(id, job.OutcomeFailed, job.Pending, func(c *command.Finish) { c.Error = failure })
+		h.dispatch(id)
+		if j := h.job(id); j.Progress != nil {
 			t.Error("the progress of the attempt before was kept")
 		}
-		b.finishAttempt(id, job.OutcomeCompleted, job.Completed, func(c *command.Finish) { c.ResultBytes = []byte{1} })
-		if j := b.job(id); j.Error != nil || len(j.ResultBytes) != 1 || j.Failures != 1 || j.LatestAttemptNumber() != 2 {
+		h.finishAttempt(id, job.OutcomeCompleted, job.Completed, func(c *command.Finish) { c.ResultBytes = []byte{1} })
+		if j := h.job(id); j.Error != nil || len(j.ResultBytes) != 1 || j.Failures != 1 || j.LatestAttemptNumber() != 2 {
 			t.Errorf("got %+v", j)
 		}
 	})
 	t.Run("a cancel that came after the leader's decision wins", func(t *testing.T) {
-		b := newHarness(t, Config{})
-		id := b.mustApply(submitCommand(nil)).Job
-		b.dispatch(id)
-		b.mustApply(&command.Cancel{Job: id, Reason: "not needed"})
-		b.finishAttempt(id, job.OutcomeFailed, job.Scheduled, func(c *command.Finish) { c.RunAt = b.now + 1000 })
-		j := b.job(id)
+		h := newHarness(t, Config{})
+		id := h.mustApply(submitCommand(nil)).Job
+		h.dispatch(id)
+		h.mustApply(&command.Cancel{Job: id, Reason: "not needed"})
+		h.finishAttempt(id, job.OutcomeFailed, job.Scheduled, func(c *command.Finish) { c.RunAt = h.now + 1000 })
+		j := h.job(id)
 		if j.State != job.Cancelled || j.CancelRequested || j.CancelReason != "not needed" || j.Attempts[0].Outcome != job.OutcomeFailed {
 			t.Errorf("got %+v", j)
 		}
-		if e := b.lastEvent(id); e.Type != job.JobCancelled {
+		if e := h.lastEvent(id); e.Type != job.JobCancelled {
 			t.Errorf("event %v", e.Type)
 		}
 	})
 	t.Run("a result wins over a cancel", func(t *testing.T) {
-		b := newHarness(t, Config{})
-		id := b.mustApply(submitCommand(nil)).Job
-		b.dispatch(id)
-		b.mustApply(&command.Cancel{Job: id, Reason: "late"})
-		b.finishAttempt(id, job.OutcomeCompleted, job.Completed, nil)
-		if j := b.job(id); j.State != job.Completed || j.CancelRequested || j.CancelReason != "" {
+		h := newHarness(t, Config{})
+		id := h.mustApply(submitCommand(nil)).Job
+		h.dispatch(id)
+		h.mustApply(&command.Cancel{Job: id, Reason: "late"})
+		h.finishAttempt(id, job.OutcomeCompleted, job.Completed, nil)
+		if j := h.job(id); j.State != job.Completed || j.CancelRequested || j.CancelReason != "" {
 			t.Errorf("got %+v", j)
 		}
 	})
 	t.Run("an unknown outcome is refused", func(t *testing.T) {
-		b := newHarness(t, Config{})
-		id := b.mustApply(submitCommand(nil)).Job
-		f := b.dispatch(id)
+		h := newHarness(t, Config{})
+		id := h.mustApply(submitCommand(nil)).Job
+		f := h.dispatch(id)
 		for _, o := range []job.Outcome{0, 8, 255} {
-			b.mustReject(&command.Finish{Job: id, Fence: f, Outcome: o, NextState: job.Completed}, "unknown_outcome")
+			h.mustReject(&command.Finish{Job: id, Fence: f, Outcome: o, NextState: job.Completed}, "unknown_outcome")
 		}
 	})
 	t.Run("a long message is shortened in the event only", func(t *testing.T) {
-		b := newHarness(t, Config{})
-		id := b.mustApply(submitCommand(nil)).Job
-		b.dispatch(id)
+		h := newHarness(t, Config{})
+		id := h.mustApply(submitCommand(nil)).Job
+		h.dispatch(id)
 		long := strings.Repeat("é", 400)
-		b.finishAttempt(id, job.OutcomeFailed, job.Failed, func(c *command.Finish) { c.Error = &job.Failure{Kind: "error", Message: long} })
-		if d := b.lastEvent(id).Detail; len(d) > record.MaxEventDetailBytes+3 || !strings.HasPrefix(long, strings.TrimSuffix(d, "…")) {
+		h.finishAttempt(id, job.OutcomeFailed, job.Failed, func(c *command.Finish) { c.Error = &job.Failure{Kind: "error", Message: long} })
+		if d := h.lastEvent(id).Detail; len(d) > record.MaxEventDetailBytes+3 || !strings.HasPrefix(long, strings.TrimSuffix(d, "…")) {
 			t.Errorf("detail of %d bytes", len(d))
 		}
-		if b.job(id).Error.Message != long {
+		if h.job(id).Error.Message != long {
 			t.Error("the row's message was shortened")
 		}
 	})
@@ -212,40 +212,40 @@ func TestFinish(t *testing.T) {
 
 func TestAttemptsAreBounded(t *testing.T) {
 	t.Parallel()
-	b := newHarness(t, Config{})
-	id := b.mustApply(submitCommand(nil)).Job
+	h := newHarness(t, Config{})
+	id := h.mustApply(submitCommand(nil)).Job
 	const more = 5
 	for i := range job.MaxAttemptsKept + more {
-		f := b.dispatch(id)
+		f := h.dispatch(id)
 		if i == 0 {
-			b.mustApply(&command.AppendLog{Job: id, Fence: f, Lines: []job.LogLine{{Seq: 1, Text: "first"}}})
+			h.mustApply(&command.AppendLog{Job: id, Fence: f, Lines: []job.LogLine{{Seq: 1, Text: "first"}}})
 		}
-		b.finishAttempt(id, job.OutcomeRevoked, job.Pending, nil)
+		h.finishAttempt(id, job.OutcomeRevoked, job.Pending, nil)
 	}
-	j := b.job(id)
+	j := h.job(id)
 	if len(j.Attempts) != job.MaxAttemptsKept || j.AttemptsDropped != more || j.LatestAttemptNumber() != job.MaxAttemptsKept+more || j.Attempts[0].Number != more+1 {
 		t.Errorf("kept %d, dropped %d, newest %d", len(j.Attempts), j.AttemptsDropped, j.LatestAttemptNumber())
 	}
 	if len(j.EventIndexes) != job.MaxEventIndexes {
 		t.Errorf("trail of %d", len(j.EventIndexes))
 	}
-	b.flush()
+	h.flush()
 	var n int
-	if err := b.machine.liveStore.DB.ScanPool.QueryRowContext(t.Context(), "SELECT (SELECT count(*) FROM log_heads) + (SELECT count(*) FROM log_chunks)").Scan(&n); err != nil || n != 0 {
+	if err := h.machine.liveStore.DB.ScanPool.QueryRowContext(t.Context(), "SELECT (SELECT count(*) FROM log_heads) + (SELECT count(*) FROM log_chunks)").Scan(&n); err != nil || n != 0 {
 		t.Errorf("the log of a dropped attempt was kept: %d rows, %v", n, err)
 	}
 }
 
 func TestOnlyTheLatestErrorsAreKeptInFull(t *testing.T) {
 	t.Parallel()
-	b := newHarness(t, Config{})
-	id := b.mustApply(submitCommand(nil)).Job
+	h := newHarness(t, Config{})
+	id := h.mustApply(submitCommand(nil)).Job
 	full := job.Failure{Kind: "panic", Message: strings.Repeat("m", 8000), Stack: strings.Repeat("s", 32000)}
 	const shortened = 3
 	for range maxAttemptsWithFullError + shortened {
-		b.mustApply(&command.Finish{Job: id, Fence: b.dispatch(id), Outcome: job.OutcomeFailed, NextState: job.Pending, Error: new(full)})
+		h.mustApply(&command.Finish{Job: id, Fence: h.dispatch(id), Outcome: job.OutcomeFailed, NextState: job.Pending, Error: new(full)})
 	}
-	for i, at := range b.job(id).Attempts {
+	for i, at := range h.job(id).Attempts {
 		want := full
 		if i < shortened {
 			want.Message, want.Stack = full.Message[:record.MaxEventDetailBytes]+"…", ""

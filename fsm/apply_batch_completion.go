@@ -69,8 +69,8 @@ func (a *entryApplier) endBatchIfFinished(id job.ID) error {
 	}
 	callbacks := a.reserveCallbackJobIDs(b, first)
 	a.events.emitBatch(job.BatchEnded, b, batchEndDetail(b))
-	for _, c := range callbacks {
-		a.createCallback(b, c)
+	for _, t := range callbacks {
+		a.createCallback(b, t)
 	}
 	return a.batches.countEndInParent(b, first)
 }
@@ -98,8 +98,8 @@ func (a *entryApplier) reserveCallbackJobIDs(b *job.Batch, first bool) (list []*
 
 // createCallback makes a callback of a batch. It is a job of the batch's parent: that waits for
 // what the callback does, and the callback may add to it.
-func (a *entryApplier) createCallback(b *job.Batch, c *job.Template) {
-	j := a.newJobFromTemplate(b.Namespace, c)
+func (a *entryApplier) createCallback(b *job.Batch, t *job.Template) {
+	j := a.newJobFromTemplate(b.Namespace, t)
 	j.CallbackOf, j.MutableSpec().Batch = b.ID, b.Parent
 	a.updateJobCounters(nil, j)
 	if j.Batch != 0 {

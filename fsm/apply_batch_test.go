@@ -29,11 +29,11 @@ func createBatchCommand(n int) *command.CreateBatch {
 
 func (ha *harness) batch(id job.ID) *job.Batch {
 	ha.t.Helper()
-	x, err := ha.machine.Batch(ha.t.Context(), id)
+	b, err := ha.machine.Batch(ha.t.Context(), id)
 	if err != nil {
 		ha.t.Fatal(err)
 	}
-	return x
+	return b
 }
 
 // failJob ends a job badly.
@@ -57,101 +57,101 @@ func (ha *harness) callbackJobTypes(of job.ID) (types []string) {
 // wantBatch fails the test when a batch is in another state, or has made other callbacks.
 func (ha *harness) wantBatch(id job.ID, state job.BatchState, callbacks ...string) {
 	ha.t.Helper()
-	x := ha.batch(id)
-	if got := ha.callbackJobTypes(id); x.State != state || !slices.Equal(got, callbacks) {
-		ha.t.Errorf("batch %d is %s with %+v and has made %q, want %s and %q", id, x.State, x.Jobs, got, state, callbacks)
+	b := ha.batch(id)
+	if got := ha.callbackJobTypes(id); b.State != state || !slices.Equal(got, callbacks) {
+		ha.t.Errorf("batch %d is %s with %+v and has made %q, want %s and %q", id, b.State, b.Jobs, got, state, callbacks)
 	}
-	if x.State.Ended() != (x.EndedAt != 0) {
-		ha.t.Errorf("batch %d is %s and ended at %q", id, x.State, x.EndedAt)
+	if b.State.Ended() != (b.EndedAt != 0) {
+		ha.t.Errorf("batch %d is %s and ended at %q", id, b.State, b.EndedAt)
 	}
 }
 
 func TestBatch(t *testing.T) {
 	t.Parallel()
 	t.Run("ends with the last of its jobs, and makes its callbacks once", func(t *testing.T) {
-		b := newHarnessWithLatestSchema(t)
-		r := b.mustApply(createBatchCommand(3))
+		h := newHarnessWithLatestSchema(t)
+		r := h.mustApply(createBatchCommand(3))
 		if len(r.Jobs) != 3 || r.AffectedCount != 3 || r.Jobs[0] != r.Job+1 {
 			t.Fatalf("result %+v", r)
 		}
-		b.completeJob(r.Jobs[0])
-		b.completeJob(r.Jobs[1])
-		if got := b.batch(r.Job).Jobs; got[job.Completed] != 2 || got[job.Pending] != 1 {
+		h.completeJob(r.Jobs[0])
+		h.completeJob(r.Jobs[1])
+		if got := h.batch(r.Job).Jobs; got[job.Completed] != 2 || got[job.Pending] != 1 {
 			t.Errorf("counts %+v", got)
 		}
-		b.wantBatch(r.Job, job.BatchRunning)
-		b.completeJob(r.Jobs[2])
-		b.wantBatch(r.Job, job.BatchSucceeded, "on-success", "on-complete")
-		x := b.batch(r.Job)
-		if j := b.job(x.Callbacks.Success); j.Type != "on-success" || j.State != job.Pending || j.Batch != 0 {
+		h.wantBatch(r.Job, job.BatchRunning)
+		h.completeJob(r.Jobs[2])
+		h.wantBatch(r.Job, job.BatchSucceeded, "on-success", "on-complete")
+		batch := h.batch(r.Job)
+		if j := h.job(batch.Callbacks.Success); j.Type != "on-success" || j.State != job.Pending || j.Batch != 0 {
 			t.Errorf("the callback is %+v", j)
 		}
-		if j := b.job(x.Callbacks.Complete); j.Type != "on-complete" || x.Callbacks.Failure != 0 {
-			t.Errorf("callbacks %+v", x.Callbacks)
+		if j := h.job(batch.Callbacks.Complete); j.Type != "on-complete" || batch.Callbacks.Failure != 0 {
+			t.Errorf("callbacks %+v", batch.Callbacks)
 		}
-		b.completeJob(x.Callbacks.Success)
-		b.wantBatch(r.Job, job.BatchSucceeded, "on-success", "on-complete")
+		h.completeJob(batch.Callbacks.Success)
+		h.wantBatch(r.Job, job.BatchSucceeded, "on-success", "on-complete")
 	})
 	t.Run("without jobs ends at once, unless it is open", func(t *testing.T) {
-		b := newHarnessWithLatestSchema(t)
-		b.wantBatch(b.mustApply(createBatchCommand(0)).Job, job.BatchSucceeded, "on-success", "on-complete")
+		h := newHarnessWithLatestSchema(t)
+		h.wantBatch(h.mustApply(createBatchCommand(0)).Job, job.BatchSucceeded, "on-success", "on-complete")
 		c := createBatchCommand(0)
 		c.KeepOpen = true
-		id := b.mustApply(c).Job
-		b.wantBatch(id, job.BatchOpen)
-		b.mustApply(&command.CloseBatch{Batch: id})
-		b.wantBatch(id, job.BatchSucceeded, "on-success", "on-complete")
-		b.mustApply(&command.CloseBatch{Batch: id})
-		b.wantBatch(id, job.BatchSucceeded, "on-success", "on-complete")
+		id := h.mustApply(c).Job
+		h.wantBatch(id, job.BatchOpen)
+		h.mustApply(&command.CloseBatch{Batch: id})
+		h.wantBatch(id, job.BatchSucceeded, "on-success", "on-complete")
+		h.mustApply(&command.CloseBatch{Batch: id})
+		h.wantBatch(id, job.BatchSucceeded, "on-success", "on-complete")
 	})
 	t.Run("that is open does not end before it is closed", func(t *testing.T) {
-		b := newHarnessWithLatestSchema(t)
+		h := newHarnessWithLatestSchema(t)
 		c := createBatchCommand(1)
 		c.KeepOpen = true
-		r := b.mustApply(c)
-		b.completeJob(r.Jobs[0])
-		b.wantBatch(r.Job, job.BatchOpen)
-		more := b.mustApply(submitCommand(func(s *job.Spec) { s.Batch = r.Job })).Job
-		b.mustApply(&command.CloseBatch{Batch: r.Job})
-		b.wantBatch(r.Job, job.BatchRunning)
-		b.completeJob(more)
-		b.wantBatch(r.Job, job.BatchSucceeded, "on-success", "on-complete")
+		r := h.mustApply(c)
+		h.completeJob(r.Jobs[0])
+		h.wantBatch(r.Job, job.BatchOpen)
+		more := h.mustApply(submitCommand(func(s *job.Spec) { s.Batch = r.Job })).Job
+		h.mustApply(&command.CloseBatch{Batch: r.Job})
+		h.wantBatch(r.Job, job.BatchRunning)
+		h.completeJob(more)
+		h.wantBatch(r.Job, job.BatchSucceeded, "on-success", "on-complete")
 	})
 	t.Run("ends however its jobs do", func(t *testing.T) {
-		b := newHarnessWithLatestSchema(t)
+		h := newHarnessWithLatestSchema(t)
 		c := createBatchCommand(5)
-		c.Jobs[4].Spec.ExpiresAt = b.now + 20
-		r := b.mustApply(c)
-		b.completeJob(r.Jobs[0])
-		b.failJob(r.Jobs[1])
-		b.mustApply(&command.Cancel{Job: r.Jobs[2]})
+		c.Jobs[4].Spec.ExpiresAt = h.now + 20
+		r := h.mustApply(c)
+		h.completeJob(r.Jobs[0])
+		h.failJob(r.Jobs[1])
+		h.mustApply(&command.Cancel{Job: r.Jobs[2]})
 		// Asked to stop while it runs, it ends when the agent says so.
-		b.dispatch(r.Jobs[3])
-		b.mustApply(&command.Cancel{Job: r.Jobs[3]})
-		b.now += 30
-		b.mustApply(&command.Expire{Job: r.Jobs[4]})
-		b.wantBatch(r.Job, job.BatchRunning)
-		b.mustApply(&command.Finish{Job: r.Jobs[3], Fence: b.job(r.Jobs[3]).Fence, Outcome: job.OutcomeCancelled, NextState: job.Cancelled})
-		b.wantBatch(r.Job, job.BatchFailed, "on-failure", "on-complete")
-		if got := b.batch(r.Job).Jobs; got[job.Completed] != 1 || got[job.Failed] != 1 || got[job.Cancelled] != 2 || got[job.Expired] != 1 || got.Total() != 5 {
+		h.dispatch(r.Jobs[3])
+		h.mustApply(&command.Cancel{Job: r.Jobs[3]})
+		h.now += 30
+		h.mustApply(&command.Expire{Job: r.Jobs[4]})
+		h.wantBatch(r.Job, job.BatchRunning)
+		h.mustApply(&command.Finish{Job: r.Jobs[3], Fence: h.job(r.Jobs[3]).Fence, Outcome: job.OutcomeCancelled, NextState: job.Cancelled})
+		h.wantBatch(r.Job, job.BatchFailed, "on-failure", "on-complete")
+		if got := h.batch(r.Job).Jobs; got[job.Completed] != 1 || got[job.Failed] != 1 || got[job.Cancelled] != 2 || got[job.Expired] != 1 || got.Total() != 5 {
 			t.Errorf("counts %+v", got)
 		}
 	})
 	t.Run("waits for an attempt that is made again", func(t *testing.T) {
-		b := newHarnessWithLatestSchema(t)
-		r := b.mustApply(createBatchCommand(1))
+		h := newHarnessWithLatestSchema(t)
+		r := h.mustApply(createBatchCommand(1))
 		for _, end := range []command.Finish{
-			{Outcome: job.OutcomeFailed, NextState: job.Scheduled, RunAt: b.now + 50}, {Outcome: job.OutcomeLost, NextState: job.Pending}, {Outcome: job.OutcomeRevoked, NextState: job.Pending},
+			{Outcome: job.OutcomeFailed, NextState: job.Scheduled, RunAt: h.now + 50}, {Outcome: job.OutcomeLost, NextState: job.Pending}, {Outcome: job.OutcomeRevoked, NextState: job.Pending},
 		} {
-			b.now += 100
-			b.mustApply(&command.Ready{Jobs: r.Jobs})
-			b.dispatch(r.Jobs[0])
-			end.Job, end.Fence = r.Jobs[0], b.job(r.Jobs[0]).Fence
-			b.mustApply(&end)
-			b.wantBatch(r.Job, job.BatchRunning)
+			h.now += 100
+			h.mustApply(&command.Ready{Jobs: r.Jobs})
+			h.dispatch(r.Jobs[0])
+			end.Job, end.Fence = r.Jobs[0], h.job(r.Jobs[0]).Fence
+			h.mustApply(&end)
+			h.wantBatch(r.Job, job.BatchRunning)
 		}
-		b.completeJob(r.Jobs[0])
-		b.wantBatch(r.Job, job.BatchSucceeded, "on-success", "on-complete")
+		h.completeJob(r.Jobs[0])
+		h.wantBatch(r.Job, job.BatchSucceeded, "on-success", "on-complete")
 	})
 }
 
@@ -159,63 +159,63 @@ func TestBatch(t *testing.T) {
 func TestBatchEndsAgainAfterRetry(t *testing.T) {
 	t.Parallel()
 	t.Run("what had failed is retried, and the batch succeeds", func(t *testing.T) {
-		b := newHarnessWithLatestSchema(t)
-		r := b.mustApply(createBatchCommand(3))
-		b.completeJob(r.Jobs[0])
-		b.failJob(r.Jobs[1])
-		b.failJob(r.Jobs[2])
-		b.wantBatch(r.Job, job.BatchFailed, "on-failure", "on-complete")
-		ended := b.batch(r.Job).EndedAt
-		b.mustApply(&command.Retry{Job: r.Jobs[1]})
-		if x := b.batch(r.Job); x.Jobs[job.Pending] != 1 || x.Jobs[job.Failed] != 1 {
-			t.Errorf("counts %+v", x.Jobs)
+		h := newHarnessWithLatestSchema(t)
+		r := h.mustApply(createBatchCommand(3))
+		h.completeJob(r.Jobs[0])
+		h.failJob(r.Jobs[1])
+		h.failJob(r.Jobs[2])
+		h.wantBatch(r.Job, job.BatchFailed, "on-failure", "on-complete")
+		ended := h.batch(r.Job).EndedAt
+		h.mustApply(&command.Retry{Job: r.Jobs[1]})
+		if batch := h.batch(r.Job); batch.Jobs[job.Pending] != 1 || batch.Jobs[job.Failed] != 1 {
+			t.Errorf("counts %+v", batch.Jobs)
 		}
-		b.failJob(r.Jobs[1])
-		b.wantBatch(r.Job, job.BatchFailed, "on-failure", "on-complete")
-		b.mustApply(&command.Redrive{Jobs: r.Jobs})
-		b.completeJob(r.Jobs[1])
-		b.wantBatch(r.Job, job.BatchFailed, "on-failure", "on-complete")
-		b.completeJob(r.Jobs[2])
-		b.wantBatch(r.Job, job.BatchSucceeded, "on-failure", "on-complete", "on-success")
-		if b.batch(r.Job).EndedAt != ended {
+		h.failJob(r.Jobs[1])
+		h.wantBatch(r.Job, job.BatchFailed, "on-failure", "on-complete")
+		h.mustApply(&command.Redrive{Jobs: r.Jobs})
+		h.completeJob(r.Jobs[1])
+		h.wantBatch(r.Job, job.BatchFailed, "on-failure", "on-complete")
+		h.completeJob(r.Jobs[2])
+		h.wantBatch(r.Job, job.BatchSucceeded, "on-failure", "on-complete", "on-success")
+		if h.batch(r.Job).EndedAt != ended {
 			t.Error("it ended a second time")
 		}
 	})
 	t.Run("a job that was deleted stays counted", func(t *testing.T) {
-		b := newHarnessWithLatestSchema(t)
-		r := b.mustApply(createBatchCommand(3))
-		b.completeJob(r.Jobs[0])
-		b.failJob(r.Jobs[1])
-		b.mustApply(&command.Delete{Jobs: r.Jobs})
-		b.wantBatch(r.Job, job.BatchRunning)
-		b.completeJob(r.Jobs[2])
-		b.wantBatch(r.Job, job.BatchFailed, "on-failure", "on-complete")
-		b.mustApply(&command.Delete{Jobs: r.Jobs})
-		if got := b.batch(r.Job).Jobs; got[job.Completed] != 2 || got[job.Failed] != 1 {
+		h := newHarnessWithLatestSchema(t)
+		r := h.mustApply(createBatchCommand(3))
+		h.completeJob(r.Jobs[0])
+		h.failJob(r.Jobs[1])
+		h.mustApply(&command.Delete{Jobs: r.Jobs})
+		h.wantBatch(r.Job, job.BatchRunning)
+		h.completeJob(r.Jobs[2])
+		h.wantBatch(r.Job, job.BatchFailed, "on-failure", "on-complete")
+		h.mustApply(&command.Delete{Jobs: r.Jobs})
+		if got := h.batch(r.Job).Jobs; got[job.Completed] != 2 || got[job.Failed] != 1 {
 			t.Errorf("counts %+v", got)
 		}
 	})
 	t.Run("a batch that was deleted troubles no job", func(t *testing.T) {
-		b := newHarnessWithLatestSchema(t)
-		r := b.mustApply(createBatchCommand(2))
-		b.completeJob(r.Jobs[0])
-		if n := b.mustApply(&command.DeleteBatches{Batches: []job.ID{r.Job}}).AffectedCount; n != 0 {
+		h := newHarnessWithLatestSchema(t)
+		r := h.mustApply(createBatchCommand(2))
+		h.completeJob(r.Jobs[0])
+		if n := h.mustApply(&command.DeleteBatches{Batches: []job.ID{r.Job}}).AffectedCount; n != 0 {
 			t.Error("a batch was deleted that has not ended")
 		}
-		b.failJob(r.Jobs[1])
-		b.mustApply(&command.Retry{Job: r.Jobs[1]})
-		if n := b.mustApply(&command.DeleteBatches{Batches: []job.ID{r.Job}}).AffectedCount; n != 0 {
+		h.failJob(r.Jobs[1])
+		h.mustApply(&command.Retry{Job: r.Jobs[1]})
+		if n := h.mustApply(&command.DeleteBatches{Batches: []job.ID{r.Job}}).AffectedCount; n != 0 {
 			t.Error("a batch was deleted of which a job runs again")
 		}
-		b.failJob(r.Jobs[1])
-		if n := b.mustApply(&command.DeleteBatches{Batches: []job.ID{r.Job, 99}}).AffectedCount; n != 1 {
+		h.failJob(r.Jobs[1])
+		if n := h.mustApply(&command.DeleteBatches{Batches: []job.ID{r.Job, 99}}).AffectedCount; n != 1 {
 			t.Errorf("%d batches were deleted", n)
 		}
-		_, err := b.machine.Batch(t.Context(), r.Job)
+		_, err := h.machine.Batch(t.Context(), r.Job)
 		wantCode(t, err, "batch_not_found")
-		b.mustApply(&command.Retry{Job: r.Jobs[1]})
-		b.completeJob(r.Jobs[1])
-		b.mustReject(submitCommand(func(s *job.Spec) { s.Batch = r.Job }), "batch_not_found")
+		h.mustApply(&command.Retry{Job: r.Jobs[1]})
+		h.completeJob(r.Jobs[1])
+		h.mustReject(submitCommand(func(s *job.Spec) { s.Batch = r.Job }), "batch_not_found")
 	})
 }
 
@@ -228,85 +228,85 @@ func TestAddJobsToBatch(t *testing.T) {
 		return c
 	}
 	t.Run("a running job adds to its closed batch", func(t *testing.T) {
-		b := newHarnessWithLatestSchema(t)
-		r := b.mustApply(createBatchCommand(2))
-		unrelated := b.mustApply(submitCommand(nil)).Job
-		b.dispatch(unrelated)
-		fence := b.dispatch(r.Jobs[0])
-		b.mustReject(in(r.Job, nil), "batch_closed")
-		b.mustReject(in(r.Job, &command.Attempt{Job: unrelated}), "batch_closed")
-		b.mustReject(in(r.Job, &command.Attempt{Job: r.Jobs[1]}), "stale_fence") // it waits
-		b.mustReject(in(r.Job, &command.Attempt{Job: r.Jobs[0], Fence: fence - 1}), "stale_fence")
-		b.mustReject(&command.SubmitAll{Jobs: []command.Submit{*submitCommand(nil), *in(r.Job, nil)}}, "batch_closed")
-		b.mustApply(in(r.Job, &command.Attempt{Job: r.Jobs[0], Fence: fence}))
-		more := b.mustApply(&command.SubmitAll{Jobs: []command.Submit{*in(r.Job, &command.Attempt{Job: r.Jobs[0]})}}).Jobs
-		if got := b.batch(r.Job).Jobs; got.Total() != 4 {
+		h := newHarnessWithLatestSchema(t)
+		r := h.mustApply(createBatchCommand(2))
+		unrelated := h.mustApply(submitCommand(nil)).Job
+		h.dispatch(unrelated)
+		fence := h.dispatch(r.Jobs[0])
+		h.mustReject(in(r.Job, nil), "batch_closed")
+		h.mustReject(in(r.Job, &command.Attempt{Job: unrelated}), "batch_closed")
+		h.mustReject(in(r.Job, &command.Attempt{Job: r.Jobs[1]}), "stale_fence") // it waits
+		h.mustReject(in(r.Job, &command.Attempt{Job: r.Jobs[0], Fence: fence - 1}), "stale_fence")
+		h.mustReject(&command.SubmitAll{Jobs: []command.Submit{*submitCommand(nil), *in(r.Job, nil)}}, "batch_closed")
+		h.mustApply(in(r.Job, &command.Attempt{Job: r.Jobs[0], Fence: fence}))
+		more := h.mustApply(&command.SubmitAll{Jobs: []command.Submit{*in(r.Job, &command.Attempt{Job: r.Jobs[0]})}}).Jobs
+		if got := h.batch(r.Job).Jobs; got.Total() != 4 {
 			t.Errorf("counts %+v", got)
 		}
-		b.completeJob(r.Jobs[1])
-		b.mustApply(&command.Finish{Job: r.Jobs[0], Fence: fence, Outcome: job.OutcomeCompleted, NextState: job.Completed})
-		b.completeJob(more[0] - 1)
-		b.wantBatch(r.Job, job.BatchRunning)
-		b.completeJob(more[0])
-		b.wantBatch(r.Job, job.BatchSucceeded, "on-success", "on-complete")
+		h.completeJob(r.Jobs[1])
+		h.mustApply(&command.Finish{Job: r.Jobs[0], Fence: fence, Outcome: job.OutcomeCompleted, NextState: job.Completed})
+		h.completeJob(more[0] - 1)
+		h.wantBatch(r.Job, job.BatchRunning)
+		h.completeJob(more[0])
+		h.wantBatch(r.Job, job.BatchSucceeded, "on-success", "on-complete")
 	})
 	t.Run("in the entry in which the last job ends, before or after", func(t *testing.T) {
 		for _, before := range []bool{true, false} {
-			b := newHarnessWithLatestSchema(t)
-			r := b.mustApply(createBatchCommand(1))
-			fence := b.dispatch(r.Jobs[0])
+			h := newHarnessWithLatestSchema(t)
+			r := h.mustApply(createBatchCommand(1))
+			fence := h.dispatch(r.Jobs[0])
 			add := in(r.Job, &command.Attempt{Job: r.Jobs[0], Fence: fence})
 			end := &command.Finish{Job: r.Jobs[0], Fence: fence, Outcome: job.OutcomeCompleted, NextState: job.Completed}
 			if before {
-				results := b.apply(add, end)
+				results := h.apply(add, end)
 				if results[0].Err != nil {
 					t.Fatal(results[0].Err)
 				}
-				b.wantBatch(r.Job, job.BatchRunning)
-				b.completeJob(results[0].Job)
-			} else if results := b.apply(end, add); results[1].Err == nil {
+				h.wantBatch(r.Job, job.BatchRunning)
+				h.completeJob(results[0].Job)
+			} else if results := h.apply(end, add); results[1].Err == nil {
 				t.Error("a job was added to a batch that had ended")
 			}
-			b.wantBatch(r.Job, job.BatchSucceeded, "on-success", "on-complete")
+			h.wantBatch(r.Job, job.BatchSucceeded, "on-success", "on-complete")
 		}
 	})
 	t.Run("a job with an idempotency key is in the batch, or refused", func(t *testing.T) {
-		b := newHarnessWithLatestSchema(t)
+		h := newHarnessWithLatestSchema(t)
 		keyed := func(batch job.ID) *command.Submit {
 			return submitCommand(func(s *job.Spec) { s.IdempotencyKey, s.Batch = "once", batch })
 		}
 		c := createBatchCommand(0)
 		c.KeepOpen, c.Jobs = true, []command.Submit{*keyed(0)}
-		r := b.mustApply(c)
-		if again := b.mustApply(keyed(r.Job)); again.Job != r.Jobs[0] || !again.Existing {
+		r := h.mustApply(c)
+		if again := h.mustApply(keyed(r.Job)); again.Job != r.Jobs[0] || !again.Existing {
 			t.Errorf("the same job again is %+v", again)
 		}
-		b.mustApply(&command.CloseBatch{Batch: r.Job})
-		if again := b.mustApply(keyed(r.Job)); again.Job != r.Jobs[0] {
+		h.mustApply(&command.CloseBatch{Batch: r.Job})
+		if again := h.mustApply(keyed(r.Job)); again.Job != r.Jobs[0] {
 			t.Errorf("the same job again, after the batch was closed, is %+v", again)
 		}
-		b.mustReject(c, "idempotency_key_reused")
+		h.mustReject(c, "idempotency_key_reused")
 		other := createBatchCommand(0)
 		other.KeepOpen = true
-		b.mustReject(keyed(b.mustApply(other).Job), "idempotency_key_reused")
+		h.mustReject(keyed(h.mustApply(other).Job), "idempotency_key_reused")
 		c = createBatchCommand(0)
 		c.Jobs = []command.Submit{*submitCommand(func(s *job.Spec) { s.IdempotencyKey = "x" }), *submitCommand(func(s *job.Spec) { s.IdempotencyKey = "x" })}
-		b.mustReject(c, "idempotency_key_reused")
+		h.mustReject(c, "idempotency_key_reused")
 	})
 	t.Run("only in its namespace", func(t *testing.T) {
-		b := newHarnessWithLatestSchema(t)
-		b.mustApply(&command.SetNamespace{Name: "a"})
+		h := newHarnessWithLatestSchema(t)
+		h.mustApply(&command.SetNamespace{Name: "a"})
 		c := createBatchCommand(0)
 		c.KeepOpen = true
-		id := b.applyInNamespace("a", c).Job
-		b.mustReject(in(id, nil), "batch_not_found")
-		b.mustReject(&command.CloseBatch{Batch: id}, "batch_not_found")
-		b.mustReject(&command.CancelBatch{Batch: id}, "batch_not_found")
-		b.mustReject(&command.CreateBatch{Spec: job.BatchSpec{Parent: id}}, "batch_not_found")
-		j := b.applyInNamespace("a", in(id, nil)).Job
-		b.applyInNamespace("a", &command.Cancel{Job: j})
-		b.applyInNamespace("a", &command.CloseBatch{Batch: id})
-		if created := b.job(b.batch(id).Callbacks.Failure); created.Namespace != "a" {
+		id := h.applyInNamespace("a", c).Job
+		h.mustReject(in(id, nil), "batch_not_found")
+		h.mustReject(&command.CloseBatch{Batch: id}, "batch_not_found")
+		h.mustReject(&command.CancelBatch{Batch: id}, "batch_not_found")
+		h.mustReject(&command.CreateBatch{Spec: job.BatchSpec{Parent: id}}, "batch_not_found")
+		j := h.applyInNamespace("a", in(id, nil)).Job
+		h.applyInNamespace("a", &command.Cancel{Job: j})
+		h.applyInNamespace("a", &command.CloseBatch{Batch: id})
+		if created := h.job(h.batch(id).Callbacks.Failure); created.Namespace != "a" {
 			t.Errorf("the callback is %+v", created)
 		}
 	})
@@ -319,103 +319,103 @@ func TestBatch_nested(t *testing.T) {
 		return c
 	}
 	t.Run("a batch waits for those in it, and for their callbacks", func(t *testing.T) {
-		b := newHarnessWithLatestSchema(t)
+		h := newHarnessWithLatestSchema(t)
 		outer := createBatchCommand(0)
 		outer.KeepOpen = true
-		o := b.mustApply(outer).Job
-		first := b.mustApply(inside(createBatchCommand(1), o))
-		b.mustApply(&command.CloseBatch{Batch: o})
-		b.mustReject(inside(createBatchCommand(1), o), "batch_closed")
-		b.completeJob(first.Jobs[0])
-		b.wantBatch(first.Job, job.BatchSucceeded, "on-success", "on-complete")
-		b.wantBatch(o, job.BatchRunning)
+		o := h.mustApply(outer).Job
+		first := h.mustApply(inside(createBatchCommand(1), o))
+		h.mustApply(&command.CloseBatch{Batch: o})
+		h.mustReject(inside(createBatchCommand(1), o), "batch_closed")
+		h.completeJob(first.Jobs[0])
+		h.wantBatch(first.Job, job.BatchSucceeded, "on-success", "on-complete")
+		h.wantBatch(o, job.BatchRunning)
 		// The callback of the first step makes the second one.
-		created := b.batch(first.Job).Callbacks
-		fence := b.dispatch(created.Success)
+		created := h.batch(first.Job).Callbacks
+		fence := h.dispatch(created.Success)
 		next := inside(createBatchCommand(1), o)
 		next.CallerAttempt = &command.Attempt{Job: created.Success, Fence: fence}
-		second := b.mustApply(next)
-		b.mustApply(&command.Finish{Job: created.Success, Fence: fence, Outcome: job.OutcomeCompleted, NextState: job.Completed})
-		b.completeJob(created.Complete)
-		b.wantBatch(o, job.BatchRunning)
-		b.failJob(second.Jobs[0])
-		created = b.batch(second.Job).Callbacks
-		b.completeJob(created.Failure)
-		b.wantBatch(o, job.BatchRunning)
-		b.completeJob(created.Complete)
-		b.wantBatch(o, job.BatchFailed, "on-failure", "on-complete")
-		if got := b.batch(o).Batches; got != (job.NestedCounts{Succeeded: 1, Failed: 1}) {
+		second := h.mustApply(next)
+		h.mustApply(&command.Finish{Job: created.Success, Fence: fence, Outcome: job.OutcomeCompleted, NextState: job.Completed})
+		h.completeJob(created.Complete)
+		h.wantBatch(o, job.BatchRunning)
+		h.failJob(second.Jobs[0])
+		created = h.batch(second.Job).Callbacks
+		h.completeJob(created.Failure)
+		h.wantBatch(o, job.BatchRunning)
+		h.completeJob(created.Complete)
+		h.wantBatch(o, job.BatchFailed, "on-failure", "on-complete")
+		if got := h.batch(o).Batches; got != (job.NestedCounts{Succeeded: 1, Failed: 1}) {
 			t.Errorf("it counts %+v", got)
 		}
 		// And succeeds with it.
-		b.mustApply(&command.Retry{Job: second.Jobs[0]})
-		b.completeJob(second.Jobs[0])
-		b.wantBatch(o, job.BatchFailed, "on-failure", "on-complete")
-		b.completeJob(b.batch(second.Job).Callbacks.Success)
-		b.wantBatch(o, job.BatchSucceeded, "on-failure", "on-complete", "on-success")
+		h.mustApply(&command.Retry{Job: second.Jobs[0]})
+		h.completeJob(second.Jobs[0])
+		h.wantBatch(o, job.BatchFailed, "on-failure", "on-complete")
+		h.completeJob(h.batch(second.Job).Callbacks.Success)
+		h.wantBatch(o, job.BatchSucceeded, "on-failure", "on-complete", "on-success")
 	})
 	t.Run("no deeper than it may be", func(t *testing.T) {
-		b := newHarnessWithLatestSchema(t)
+		h := newHarnessWithLatestSchema(t)
 		parent := job.ID(0)
 		for range job.MaxBatchDepth {
-			parent = b.mustApply(&command.CreateBatch{KeepOpen: true, Spec: job.BatchSpec{Parent: parent}}).Job
+			parent = h.mustApply(&command.CreateBatch{KeepOpen: true, Spec: job.BatchSpec{Parent: parent}}).Job
 		}
-		b.mustReject(&command.CreateBatch{Spec: job.BatchSpec{Parent: parent}}, "batch_too_deep")
+		h.mustReject(&command.CreateBatch{Spec: job.BatchSpec{Parent: parent}}, "batch_too_deep")
 		// All of them end with the innermost one.
 		for id := job.ID(1); id <= parent; id++ {
-			b.mustApply(&command.CloseBatch{Batch: id})
+			h.mustApply(&command.CloseBatch{Batch: id})
 		}
 		for id := job.ID(1); id <= parent; id++ {
-			b.wantBatch(id, job.BatchSucceeded)
+			h.wantBatch(id, job.BatchSucceeded)
 		}
 	})
 }
 
 func TestCancelBatch(t *testing.T) {
 	t.Parallel()
-	b := newHarnessWithLatestSchema(t)
+	h := newHarnessWithLatestSchema(t)
 	c := createBatchCommand(2)
 	c.KeepOpen = true
-	r := b.mustApply(c)
-	b.mustApply(&command.CancelBatch{Batch: r.Job, Reason: "wrong file"})
-	b.mustApply(&command.CancelBatch{Batch: r.Job, Reason: "again"})
-	b.wantBatch(r.Job, job.BatchCancelling)
-	fence := b.dispatch(r.Jobs[0])
+	r := h.mustApply(c)
+	h.mustApply(&command.CancelBatch{Batch: r.Job, Reason: "wrong file"})
+	h.mustApply(&command.CancelBatch{Batch: r.Job, Reason: "again"})
+	h.wantBatch(r.Job, job.BatchCancelling)
+	fence := h.dispatch(r.Jobs[0])
 	add := submitCommand(func(s *job.Spec) { s.Batch = r.Job })
 	add.CallerAttempt = &command.Attempt{Job: r.Jobs[0], Fence: fence}
-	b.mustReject(add, "batch_cancelled")
-	b.mustApply(&command.Finish{Job: r.Jobs[0], Fence: fence, Outcome: job.OutcomeCompleted, NextState: job.Completed})
-	b.mustApply(&command.Cancel{Job: r.Jobs[1]})
-	b.wantBatch(r.Job, job.BatchCancelled, "on-failure", "on-complete")
-	if x := b.batch(r.Job); x.CancelReason != "wrong file" {
-		t.Errorf("it says %q", x.CancelReason)
+	h.mustReject(add, "batch_cancelled")
+	h.mustApply(&command.Finish{Job: r.Jobs[0], Fence: fence, Outcome: job.OutcomeCompleted, NextState: job.Completed})
+	h.mustApply(&command.Cancel{Job: r.Jobs[1]})
+	h.wantBatch(r.Job, job.BatchCancelled, "on-failure", "on-complete")
+	if batch := h.batch(r.Job); batch.CancelReason != "wrong file" {
+		t.Errorf("it says %q", batch.CancelReason)
 	}
-	b.mustReject(&command.CancelBatch{Batch: r.Job}, "batch_ended")
+	h.mustReject(&command.CancelBatch{Batch: r.Job}, "batch_ended")
 	// It stays cancelled, whatever its jobs do.
-	b.mustApply(&command.Retry{Job: r.Jobs[1]})
-	b.completeJob(r.Jobs[1])
-	b.wantBatch(r.Job, job.BatchCancelled, "on-failure", "on-complete")
+	h.mustApply(&command.Retry{Job: r.Jobs[1]})
+	h.completeJob(r.Jobs[1])
+	h.wantBatch(r.Job, job.BatchCancelled, "on-failure", "on-complete")
 
 	empty := createBatchCommand(0)
 	empty.KeepOpen = true
-	id := b.mustApply(empty).Job
-	b.mustApply(&command.CancelBatch{Batch: id})
-	b.wantBatch(id, job.BatchCancelled, "on-failure", "on-complete")
+	id := h.mustApply(empty).Job
+	h.mustApply(&command.CancelBatch{Batch: id})
+	h.wantBatch(id, job.BatchCancelled, "on-failure", "on-complete")
 }
 
 // TestBatch_events: what happened is told in its order.
 func TestBatch_events(t *testing.T) {
 	t.Parallel()
-	b := newHarnessWithLatestSchema(t)
-	from := b.machine.Feed().LastEvent()
+	h := newHarnessWithLatestSchema(t)
+	from := h.machine.Feed().LastEvent()
 	c := createBatchCommand(1)
 	c.Spec.Description, c.KeepOpen = "import", true
-	r := b.mustApply(c)
-	b.mustApply(&command.CloseBatch{Batch: r.Job})
-	b.failJob(r.Jobs[0])
-	b.mustApply(&command.DeleteBatches{Batches: []job.ID{r.Job}})
+	r := h.mustApply(c)
+	h.mustApply(&command.CloseBatch{Batch: r.Job})
+	h.failJob(r.Jobs[0])
+	h.mustApply(&command.DeleteBatches{Batches: []job.ID{r.Job}})
 	var got []string
-	for _, e := range allFeedEvents(t, b.machine) {
+	for _, e := range allFeedEvents(t, h.machine) {
 		if from.Less(e.ID) {
 			got = append(got, e.Type.String()+" "+e.Detail)
 			if e.Subject.Kind == job.KindBatch && (e.Subject.ID != r.Job || e.Subject.Namespace != job.DefaultNamespace || e.Job != 0) {
@@ -436,15 +436,15 @@ func TestBatch_events(t *testing.T) {
 // what it has missed.
 func TestBatch_restart(t *testing.T) {
 	t.Parallel()
-	b := newHarnessWithLatestSchema(t)
-	r := b.mustApply(createBatchCommand(4))
+	h := newHarnessWithLatestSchema(t)
+	r := h.mustApply(createBatchCommand(4))
 	for _, id := range r.Jobs[:3] {
-		b.completeJob(id)
+		h.completeJob(id)
 	}
-	b.failJob(r.Jobs[3])
-	b.mustApply(&command.Retry{Job: r.Jobs[3]})
-	b.completeJob(r.Jobs[3])
-	want, log := b.batch(r.Job), b.appliedEntries
+	h.failJob(r.Jobs[3])
+	h.mustApply(&command.Retry{Job: r.Jobs[3]})
+	h.completeJob(r.Jobs[3])
+	want, log := h.batch(r.Job), h.appliedEntries
 	for n := 2; n < len(log); n++ {
 		replica := newHarness(t, Config{})
 		replica.stopFlusher()
@@ -466,14 +466,14 @@ func TestBatch_restart(t *testing.T) {
 
 func TestListBatches(t *testing.T) {
 	t.Parallel()
-	b := newHarnessWithLatestSchema(t)
-	b.mustApply(&command.SetNamespace{Name: "a"})
-	b.applyInNamespace("a", createBatchCommand(1))
+	h := newHarnessWithLatestSchema(t)
+	h.mustApply(&command.SetNamespace{Name: "a"})
+	h.applyInNamespace("a", createBatchCommand(1))
 	var open, all []job.ID
 	for i := range 25 {
 		c := createBatchCommand(i % 2)
 		c.Spec.Tags = []string{"t", string(rune('a' + i%5))}
-		id := b.mustApply(c).Job
+		id := h.mustApply(c).Job
 		all = append(all, id)
 		if i%2 == 1 {
 			open = append(open, id)
@@ -481,21 +481,21 @@ func TestListBatches(t *testing.T) {
 	}
 	child := createBatchCommand(0)
 	child.KeepOpen = true
-	parent := b.mustApply(child).Job
+	parent := h.mustApply(child).Job
 	nested := createBatchCommand(0)
 	nested.Spec.Parent = parent
-	id := b.mustApply(nested).Job
+	id := h.mustApply(nested).Job
 	all = append(all, parent, id)
-	b.flush()
+	h.flush()
 	list := func(f query.BatchFilter, limit int) (ids []job.ID) {
 		t.Helper()
 		for after := job.ID(0); ; {
-			rows, next, err := b.machine.Query().Batches(t.Context(), f, after, limit)
+			rows, next, err := h.machine.Query().Batches(t.Context(), f, after, limit)
 			if err != nil || len(rows) > limit {
 				t.Fatalf("%d rows, %v", len(rows), err)
 			}
-			for _, x := range rows {
-				ids = append(ids, x.ID)
+			for _, batch := range rows {
+				ids = append(ids, batch.ID)
 			}
 			if after = next; next == 0 {
 				slices.Reverse(ids)
@@ -520,13 +520,13 @@ func TestListBatches(t *testing.T) {
 	if got := list(query.BatchFilter{Namespace: "a"}, 10); len(got) != 1 {
 		t.Errorf("in another namespace are %v", got)
 	}
-	jobs, _, err := b.machine.Query().ListJobsWithoutTimeout(t.Context(), model.Filter{Batches: []job.ID{open[0], open[1]}}, 0, 10)
+	jobs, _, err := h.machine.Query().ListJobsWithoutTimeout(t.Context(), model.Filter{Batches: []job.ID{open[0], open[1]}}, 0, 10)
 	if err != nil || len(jobs) != 2 || jobs[0].Batch != open[1] {
 		t.Errorf("jobs %+v, %v", jobs, err)
 	}
-	counts := b.machine.CountBatches()
-	b.reopen()
-	if again := b.machine.CountBatches(); again != counts || counts[job.BatchRunning] != int64(len(open)+1) || counts[job.BatchOpen] != 1 {
+	counts := h.machine.CountBatches()
+	h.reopen()
+	if again := h.machine.CountBatches(); again != counts || counts[job.BatchRunning] != int64(len(open)+1) || counts[job.BatchOpen] != 1 {
 		t.Errorf("counted are %v, and after opening again %v", counts, again)
 	}
 }
@@ -535,25 +535,25 @@ func TestListBatches(t *testing.T) {
 func TestBatchesAreEvictedFromCache(t *testing.T) {
 	t.Parallel()
 	skipIfShort(t)
-	b := newHarnessWithLatestSchema(t)
+	h := newHarnessWithLatestSchema(t)
 	const n = 2 * tables.MaxCachedBatches / 500 * 500
 	for range n / 500 {
 		commands := make([]command.Command, 500)
 		for i := range commands {
 			commands[i] = &command.CreateBatch{KeepOpen: true, Spec: job.BatchSpec{Description: "one of many"}}
 		}
-		b.apply(commands...)
+		h.apply(commands...)
 	}
-	b.flush()
+	h.flush()
 	held := 0
-	b.machine.liveStore.Tables.Batches.Each(func(job.ID, *job.Batch) { held++ })
+	h.machine.liveStore.Tables.Batches.Each(func(job.ID, *job.Batch) { held++ })
 	if held > tables.MaxCachedBatches+tables.MaxCachedBatches/4 {
 		t.Errorf("%d of %d batches are in memory", held, n)
 	}
-	b.wantBatch(1, job.BatchOpen)
-	b.mustApply(&command.CloseBatch{Batch: 1})
-	b.wantBatch(1, job.BatchSucceeded)
-	if got := b.machine.CountBatches(); got[job.BatchOpen] != n-1 || got[job.BatchSucceeded] != 1 {
+	h.wantBatch(1, job.BatchOpen)
+	h.mustApply(&command.CloseBatch{Batch: 1})
+	h.wantBatch(1, job.BatchSucceeded)
+	if got := h.machine.CountBatches(); got[job.BatchOpen] != n-1 || got[job.BatchSucceeded] != 1 {
 		t.Errorf("counts %v", got)
 	}
 }

@@ -18,9 +18,9 @@ func TestEveryCommandHasHandler(t *testing.T) {
 		t.Errorf("%d appliers, want %d", len(commandHandlers), n)
 	}
 	for _, k := range command.Kinds() {
-		b := newHarness(t, Config{})
-		b.setSetting("lease", 20_000) // the newest schema
-		b.apply(command.New(k))
+		h := newHarness(t, Config{})
+		h.setSetting("lease", 20_000) // the newest schema
+		h.apply(command.New(k))
 	}
 }
 
@@ -28,15 +28,15 @@ func TestEveryCommandHasHandler(t *testing.T) {
 func TestCommandsRequireTheirSchema(t *testing.T) {
 	t.Parallel()
 	for version := 1; version <= schema.NewestSupportedVersion; version++ {
-		b := newHarness(t, Config{})
+		h := newHarness(t, Config{})
 		if version > 1 {
-			b.mustApply(&command.Migrate{ToVersion: version})
+			h.mustApply(&command.Migrate{ToVersion: version})
 		}
 		for _, k := range command.Kinds() {
 			if k == command.KindMigrate || k.MinSchemaVersion() <= version {
 				continue
 			}
-			b.mustReject(command.New(k), "schema_too_old")
+			h.mustReject(command.New(k), "schema_too_old")
 		}
 	}
 	for _, k := range command.Kinds() {
@@ -48,9 +48,9 @@ func TestCommandsRequireTheirSchema(t *testing.T) {
 
 func TestCommandNamespaceAndActor(t *testing.T) {
 	t.Parallel()
-	b := newHarness(t, Config{})
-	b.setSetting("lease", 20_000)
-	one := func(it command.Item) command.Result { return b.applyItems(it)[0] }
+	h := newHarness(t, Config{})
+	h.setSetting("lease", 20_000)
+	one := func(it command.Item) command.Result { return h.applyItems(it)[0] }
 
 	t.Run("another namespace than the default is refused, and again when it is repeated", func(t *testing.T) {
 		it := command.Item{Namespace: "other", Command: &command.SetQueue{Queue: "q", Paused: true}, Request: command.NewRequest("r")}
@@ -59,35 +59,35 @@ func TestCommandNamespaceAndActor(t *testing.T) {
 				t.Errorf("it gave %+v", r)
 			}
 		}
-		if _, err := b.machine.Queue("q"); err == nil {
+		if _, err := h.machine.Queue("q"); err == nil {
 			t.Error("there is a queue")
 		}
 	})
 	t.Run("who paused a queue", func(t *testing.T) {
 		pause := &command.SetQueue{Queue: "q", Paused: true}
 		// Every item has its own actor, whatever was applied before it.
-		b.applyItems(command.Item{Namespace: job.DefaultNamespace, Actor: "ci", Command: pause}, command.Item{Command: &command.SetQueue{Queue: "q2", Paused: true}})
+		h.applyItems(command.Item{Namespace: job.DefaultNamespace, Actor: "ci", Command: pause}, command.Item{Command: &command.SetQueue{Queue: "q2", Paused: true}})
 		for name, want := range map[string]string{"q": "ci", "q2": ""} {
-			if q, err := b.machine.Queue(job.Key(name)); err != nil || !q.Paused || q.PausedBy != want {
+			if q, err := h.machine.Queue(job.Key(name)); err != nil || !q.Paused || q.PausedBy != want {
 				t.Errorf("queue %+v, %v", q, err)
 			}
 		}
-		b.reopen()
-		if q, _ := b.machine.Queue("q"); q.PausedBy != "ci" {
+		h.reopen()
+		if q, _ := h.machine.Queue("q"); q.PausedBy != "ci" {
 			t.Errorf("after a restart it is %+v", q)
 		}
 		one(command.Item{Actor: "ops", Command: &command.SetQueue{Queue: "q"}})
-		if q, _ := b.machine.Queue("q"); q.Paused || q.PausedBy != "" {
+		if q, _ := h.machine.Queue("q"); q.Paused || q.PausedBy != "" {
 			t.Errorf("resumed it is %+v", q)
 		}
 	})
 	t.Run("who paused a schedule", func(t *testing.T) {
-		b.mustApply(&command.SetSchedule{Name: "s"})
+		h.mustApply(&command.SetSchedule{Name: "s"})
 		for _, paused := range []bool{true, false} {
 			if r := one(command.Item{Actor: "ci", Command: &command.PauseSchedule{Name: "s", Paused: paused}}); r.Err != nil {
 				t.Fatal(r.Err)
 			}
-			if s, err := b.machine.Schedule("s"); err != nil || (s.PausedBy == "ci") != paused {
+			if s, err := h.machine.Schedule("s"); err != nil || (s.PausedBy == "ci") != paused {
 				t.Errorf("schedule %+v, %v", s, err)
 			}
 		}

@@ -39,154 +39,154 @@ func (ha *harness) checkConsistency() {
 func TestUnique(t *testing.T) {
 	t.Parallel()
 	t.Run("there is one until it has ended", func(t *testing.T) {
-		b := newHarnessWithLatestSchema(t)
-		first := b.mustApply(uniqueSubmit("a", nil)).Job
+		h := newHarnessWithLatestSchema(t)
+		first := h.mustApply(uniqueSubmit("a", nil)).Job
 		for range 2 {
-			if r := b.mustApply(uniqueSubmit("a", nil)); r.Job != first || !r.Existing || r.DedupOutcome != job.DedupReturned {
+			if r := h.mustApply(uniqueSubmit("a", nil)); r.Job != first || !r.Existing || r.DedupOutcome != job.DedupReturned {
 				t.Errorf("a second one gave %+v", r)
 			}
-			b.reopen()
+			h.reopen()
 		}
-		if r := b.mustApply(uniqueSubmit("b", nil)); r.Existing {
+		if r := h.mustApply(uniqueSubmit("b", nil)); r.Existing {
 			t.Error("another one is taken for the same")
 		}
-		b.dispatch(first)
-		if r := b.mustApply(uniqueSubmit("a", nil)); r.Job != first {
+		h.dispatch(first)
+		if r := h.mustApply(uniqueSubmit("a", nil)); r.Job != first {
 			t.Errorf("while it runs: %+v", r)
 		}
-		b.finishAttempt(first, job.OutcomeFailed, job.Scheduled, func(c *command.Finish) { c.RunAt = b.now + 1000 })
-		if r := b.mustApply(uniqueSubmit("a", nil)); r.Job != first {
+		h.finishAttempt(first, job.OutcomeFailed, job.Scheduled, func(c *command.Finish) { c.RunAt = h.now + 1000 })
+		if r := h.mustApply(uniqueSubmit("a", nil)); r.Job != first {
 			t.Errorf("between two attempts: %+v", r)
 		}
-		b.mustApply(&command.Cancel{Job: first})
-		second := b.mustApply(uniqueSubmit("a", nil))
+		h.mustApply(&command.Cancel{Job: first})
+		second := h.mustApply(uniqueSubmit("a", nil))
 		if second.Existing || second.DedupOutcome != 0 {
 			t.Errorf("after its end: %+v", second)
 		}
-		b.checkConsistency()
+		h.checkConsistency()
 	})
 	t.Run("namespaces are apart", func(t *testing.T) {
-		b := newHarnessWithLatestSchema(t)
-		b.mustApply(&command.SetNamespace{Name: "team-a"})
-		here, there := b.applyInNamespace("", uniqueSubmit("a", nil)).Job, b.applyInNamespace("team-a", uniqueSubmit("a", nil)).Job
-		if here == there || b.applyInNamespace("team-a", uniqueSubmit("a", nil)).Job != there {
+		h := newHarnessWithLatestSchema(t)
+		h.mustApply(&command.SetNamespace{Name: "team-a"})
+		here, there := h.applyInNamespace("", uniqueSubmit("a", nil)).Job, h.applyInNamespace("team-a", uniqueSubmit("a", nil)).Job
+		if here == there || h.applyInNamespace("team-a", uniqueSubmit("a", nil)).Job != there {
 			t.Errorf("jobs %d and %d", here, there)
 		}
-		b.checkConsistency()
+		h.checkConsistency()
 	})
 	t.Run("a refusal names the one in the way", func(t *testing.T) {
-		b := newHarnessWithLatestSchema(t)
-		first := b.mustApply(uniqueSubmit("a", nil)).Job
-		if err := b.mustReject(uniqueSubmit("a", withConflictPolicy(job.ConflictReject)), "not_unique"); err.Job != first || err.Kind != job.Conflict {
+		h := newHarnessWithLatestSchema(t)
+		first := h.mustApply(uniqueSubmit("a", nil)).Job
+		if err := h.mustReject(uniqueSubmit("a", withConflictPolicy(job.ConflictReject)), "not_unique"); err.Job != first || err.Kind != job.Conflict {
 			t.Errorf("refused with %+v", err)
 		}
 	})
 	t.Run("in chosen states", func(t *testing.T) {
-		b := newHarnessWithLatestSchema(t)
+		h := newHarnessWithLatestSchema(t)
 		waiting := func(u *job.Unique) { u.States = job.StatesOf(job.Scheduled, job.Pending) }
-		first := b.mustApply(uniqueSubmit("a", waiting)).Job
-		b.dispatch(first)
-		second := b.mustApply(uniqueSubmit("a", waiting))
+		first := h.mustApply(uniqueSubmit("a", waiting)).Job
+		h.dispatch(first)
+		second := h.mustApply(uniqueSubmit("a", waiting))
 		if second.Existing {
 			t.Error("one that runs is in the way although it should not be")
 		}
 		// It comes back and finds its key taken.
-		b.finishAttempt(first, job.OutcomeFailed, job.Pending, nil)
-		if r := b.mustApply(uniqueSubmit("a", waiting)); r.Job != second.Job {
+		h.finishAttempt(first, job.OutcomeFailed, job.Pending, nil)
+		if r := h.mustApply(uniqueSubmit("a", waiting)); r.Job != second.Job {
 			t.Errorf("there are jobs %d and %d, and a submission meets %d", first, second.Job, r.Job)
 		}
-		b.mustApply(&command.Cancel{Job: second.Job})
-		b.dispatch(first)
-		b.finishAttempt(first, job.OutcomeFailed, job.Pending, nil)
-		if r := b.mustApply(uniqueSubmit("a", waiting)); r.Job != first {
+		h.mustApply(&command.Cancel{Job: second.Job})
+		h.dispatch(first)
+		h.finishAttempt(first, job.OutcomeFailed, job.Pending, nil)
+		if r := h.mustApply(uniqueSubmit("a", waiting)); r.Job != first {
 			t.Errorf("the key is free, and %d waits again, but a submission gave %+v", first, r)
 		}
-		b.checkConsistency()
+		h.checkConsistency()
 	})
 	t.Run("finished ones count when they are named, until they are deleted", func(t *testing.T) {
-		b := newHarnessWithLatestSchema(t)
+		h := newHarnessWithLatestSchema(t)
 		forever := func(u *job.Unique) { u.States = job.StatesOf(job.States...) }
-		first := b.mustApply(uniqueSubmit("a", forever)).Job
-		b.dispatchAndFinish(first, job.OutcomeCompleted, job.Completed)
-		b.submitAndCompleteJobs(segment.MinJobsPerSegment)
-		b.reopen()
-		if r := b.mustApply(uniqueSubmit("a", forever)); r.Job != first {
+		first := h.mustApply(uniqueSubmit("a", forever)).Job
+		h.dispatchAndFinish(first, job.OutcomeCompleted, job.Completed)
+		h.submitAndCompleteJobs(segment.MinJobsPerSegment)
+		h.reopen()
+		if r := h.mustApply(uniqueSubmit("a", forever)); r.Job != first {
 			t.Errorf("got %+v", r)
 		}
-		if err := b.mustReject(uniqueSubmit("a", withConflictPolicy(job.ConflictReplace)), "not_unique"); !strings.Contains(err.Message, "completed") {
+		if err := h.mustReject(uniqueSubmit("a", withConflictPolicy(job.ConflictReplace)), "not_unique"); !strings.Contains(err.Message, "completed") {
 			t.Errorf("refused with %v", err)
 		}
-		b.checkConsistency()
-		b.mustApply(&command.Delete{Jobs: []job.ID{first}})
-		if r := b.mustApply(uniqueSubmit("a", forever)); r.Existing {
+		h.checkConsistency()
+		h.mustApply(&command.Delete{Jobs: []job.ID{first}})
+		if r := h.mustApply(uniqueSubmit("a", forever)); r.Existing {
 			t.Error("its key has outlived it")
 		}
-		b.checkConsistency()
+		h.checkConsistency()
 	})
 	t.Run("for a period", func(t *testing.T) {
-		b := newHarnessWithLatestSchema(t)
+		h := newHarnessWithLatestSchema(t)
 		hour := func(u *job.Unique) { u.Period = job.Hour }
-		first := b.mustApply(uniqueSubmit("a", hour)).Job
-		b.dispatchAndFinish(first, job.OutcomeCompleted, job.Completed)
-		b.now += job.Time(job.Hour) - 100
-		if r := b.mustApply(uniqueSubmit("a", hour)); r.Job != first {
+		first := h.mustApply(uniqueSubmit("a", hour)).Job
+		h.dispatchAndFinish(first, job.OutcomeCompleted, job.Completed)
+		h.now += job.Time(job.Hour) - 100
+		if r := h.mustApply(uniqueSubmit("a", hour)); r.Job != first {
 			t.Errorf("within the hour: %+v", r)
 		}
-		b.checkConsistency()
-		rows, _, err := b.machine.Query().FinishedJobs(t.Context(), query.FinishedJobsQuery{Limit: 10, Now: b.now})
-		if err != nil || len(rows) != 1 || rows[0].UniqueUntil != b.job(first).CreatedAt.Add(job.Hour) || rows[0].HasIdempotencyKey {
+		h.checkConsistency()
+		rows, _, err := h.machine.Query().FinishedJobs(t.Context(), query.FinishedJobsQuery{Limit: 10, Now: h.now})
+		if err != nil || len(rows) != 1 || rows[0].UniqueUntil != h.job(first).CreatedAt.Add(job.Hour) || rows[0].HasIdempotencyKey {
 			t.Errorf("what retention hears: %+v, %v", rows, err)
 		}
-		b.now += 200
-		second := b.mustApply(uniqueSubmit("a", hour))
+		h.now += 200
+		second := h.mustApply(uniqueSubmit("a", hour))
 		if second.Existing {
 			t.Error("it is in the way after the hour")
 		}
-		b.checkConsistency()
-		b.mustApply(&command.Delete{Jobs: []job.ID{first}})
-		if r := b.mustApply(uniqueSubmit("a", hour)); r.Job != second.Job {
+		h.checkConsistency()
+		h.mustApply(&command.Delete{Jobs: []job.ID{first}})
+		if r := h.mustApply(uniqueSubmit("a", hour)); r.Job != second.Job {
 			t.Errorf("deleting the first one has freed the key of the second: %+v", r)
 		}
-		b.checkConsistency()
+		h.checkConsistency()
 	})
 	t.Run("one that has ended comes back only while nobody has its place", func(t *testing.T) {
-		b := newHarnessWithLatestSchema(t)
-		first := b.mustApply(uniqueSubmit("a", nil)).Job
-		b.dispatchAndFinish(first, job.OutcomeFailed, job.Failed)
-		second := b.mustApply(uniqueSubmit("a", nil)).Job
-		if err := b.mustReject(&command.Retry{Job: first}, "not_unique"); err.Job != second {
+		h := newHarnessWithLatestSchema(t)
+		first := h.mustApply(uniqueSubmit("a", nil)).Job
+		h.dispatchAndFinish(first, job.OutcomeFailed, job.Failed)
+		second := h.mustApply(uniqueSubmit("a", nil)).Job
+		if err := h.mustReject(&command.Retry{Job: first}, "not_unique"); err.Job != second {
 			t.Errorf("refused with %+v", err)
 		}
-		b.dispatchAndFinish(second, job.OutcomeFailed, job.Failed)
-		if r := b.mustApply(&command.Redrive{Jobs: []job.ID{first, second}}); r.AffectedCount != 1 || b.job(first).State != job.Pending || b.job(second).State != job.Failed {
-			t.Errorf("both are redriven: %+v, %s and %s", r, b.job(first).State, b.job(second).State)
+		h.dispatchAndFinish(second, job.OutcomeFailed, job.Failed)
+		if r := h.mustApply(&command.Redrive{Jobs: []job.ID{first, second}}); r.AffectedCount != 1 || h.job(first).State != job.Pending || h.job(second).State != job.Failed {
+			t.Errorf("both are redriven: %+v, %s and %s", r, h.job(first).State, h.job(second).State)
 		}
-		if r := b.mustApply(uniqueSubmit("a", nil)); r.Job != first {
+		if r := h.mustApply(uniqueSubmit("a", nil)); r.Job != first {
 			t.Errorf("the one that came back is not met: %+v", r)
 		}
-		b.checkConsistency()
+		h.checkConsistency()
 	})
 	t.Run("a tick is skipped while the same job is there", func(t *testing.T) {
-		b := newHarnessWithLatestSchema(t)
-		c := &command.SetSchedule{Name: "s", IntervalAnchor: 1000, TickCursor: b.now, NextTickAt: b.now + 100, Spec: job.ScheduleSpec{
+		h := newHarnessWithLatestSchema(t)
+		c := &command.SetSchedule{Name: "s", IntervalAnchor: 1000, TickCursor: h.now, NextTickAt: h.now + 100, Spec: job.ScheduleSpec{
 			Expressions: []string{"@daily"}, Template: job.Template{Spec: uniqueSubmit("a", nil).Spec},
 		}}
 		model.NormalizeScheduleSpec(&c.Spec)
-		b.mustApply(c)
-		by := b.mustApply(uniqueSubmit("a", nil)).Job
-		if r := b.mustApply(b.tickCommand("s", 100, job.TickFired)); r.Job != 0 {
+		h.mustApply(c)
+		by := h.mustApply(uniqueSubmit("a", nil)).Job
+		if r := h.mustApply(h.tickCommand("s", 100, job.TickFired)); r.Job != 0 {
 			t.Errorf("the tick made job %d", r.Job)
 		}
-		b.mustReject(&command.RunSchedule{Schedule: "s"}, "not_unique")
-		b.mustApply(&command.Cancel{Job: by})
-		created := b.mustApply(b.tickCommand("s", 200, job.TickFired)).Job
-		if created == 0 || b.mustApply(uniqueSubmit("a", nil)).Job != created {
+		h.mustReject(&command.RunSchedule{Schedule: "s"}, "not_unique")
+		h.mustApply(&command.Cancel{Job: by})
+		created := h.mustApply(h.tickCommand("s", 200, job.TickFired)).Job
+		if created == 0 || h.mustApply(uniqueSubmit("a", nil)).Job != created {
 			t.Errorf("the tick made job %d, which nobody meets", created)
 		}
-		if got := b.tickActions("s"); !slices.Equal(got, []job.TickAction{job.TickSkipped, job.TickFired}) {
+		if got := h.tickActions("s"); !slices.Equal(got, []job.TickAction{job.TickSkipped, job.TickFired}) {
 			t.Errorf("the history is %v", got)
 		}
-		b.checkConsistency()
+		h.checkConsistency()
 	})
 }
 
@@ -201,87 +201,87 @@ func TestUnique_replace(t *testing.T) {
 		return c
 	}
 	t.Run("a waiting one in its place", func(t *testing.T) {
-		b := newHarnessWithLatestSchema(t)
-		first := b.mustApply(uniqueSubmitWithIdempotencyKey("k")).Job
-		was := b.job(first)
-		r := b.mustApply(replace(`2`, func(s *job.Spec) { s.IdempotencyKey, s.Tags = "other", []string{"new"} }))
-		j := b.job(first)
+		h := newHarnessWithLatestSchema(t)
+		first := h.mustApply(uniqueSubmitWithIdempotencyKey("k")).Job
+		was := h.job(first)
+		r := h.mustApply(replace(`2`, func(s *job.Spec) { s.IdempotencyKey, s.Tags = "other", []string{"new"} }))
+		j := h.job(first)
 		if r.Job != first || r.DedupOutcome != job.DedupReplaced || string(j.Payload) != "2" || len(j.Tags) != 1 || j.IdempotencyKey != "k" || j.ReadyAt != was.ReadyAt || j.Rev != was.Rev+1 {
 			t.Errorf("got %+v, %+v", r, j)
 		}
-		if e := b.lastEvent(first); e.Type != job.JobMerged || e.Detail == "" {
+		if e := h.lastEvent(first); e.Type != job.JobMerged || e.Detail == "" {
 			t.Errorf("the last event is %+v", e)
 		}
-		at := b.now.Add(job.Hour)
-		b.mustApply(replace(`3`, func(s *job.Spec) { s.RunAt = at }))
-		if j := b.job(first); j.State != job.Scheduled || j.ReadyAt != at {
+		at := h.now.Add(job.Hour)
+		h.mustApply(replace(`3`, func(s *job.Spec) { s.RunAt = at }))
+		if j := h.job(first); j.State != job.Scheduled || j.ReadyAt != at {
 			t.Errorf("with another time it is %s, ready at %s", j.State, j.ReadyAt)
 		}
-		b.mustApply(replace(`4`, nil))
-		if j := b.job(first); j.State != job.Pending || j.ReadyAt != b.now || string(j.Payload) != "4" {
+		h.mustApply(replace(`4`, nil))
+		if j := h.job(first); j.State != job.Pending || j.ReadyAt != h.now || string(j.Payload) != "4" {
 			t.Errorf("without one it is %+v", j)
 		}
-		b.mustApply(replace(`5`, func(s *job.Spec) { s.Queue = "other" }))
-		if j, e := b.job(first), b.lastEvent(first); j.Queue != "other" || !j.QueueChanged || e.FromQueue != "default" {
+		h.mustApply(replace(`5`, func(s *job.Spec) { s.Queue = "other" }))
+		if j, e := h.job(first), h.lastEvent(first); j.Queue != "other" || !j.QueueChanged || e.FromQueue != "default" {
 			t.Errorf("in another queue it is %+v, and the event %+v", j, e)
 		}
-		b.mustReject(replace(`6`, func(s *job.Spec) { s.FairnessKey = "x" }), "not_unique")
-		b.checkConsistency()
+		h.mustReject(replace(`6`, func(s *job.Spec) { s.FairnessKey = "x" }), "not_unique")
+		h.checkConsistency()
 	})
 	t.Run("behind one that runs", func(t *testing.T) {
-		b := newHarnessWithLatestSchema(t)
-		first := b.mustApply(uniqueSubmit("a", nil)).Job
-		b.dispatch(first)
-		second := b.mustApply(replace(`2`, nil))
-		if j := b.job(second.Job); second.Existing || j.State != job.Scheduled || !slices.Equal(j.WaitingFor, []job.ID{first}) {
+		h := newHarnessWithLatestSchema(t)
+		first := h.mustApply(uniqueSubmit("a", nil)).Job
+		h.dispatch(first)
+		second := h.mustApply(replace(`2`, nil))
+		if j := h.job(second.Job); second.Existing || j.State != job.Scheduled || !slices.Equal(j.WaitingFor, []job.ID{first}) {
 			t.Fatalf("got %+v, %+v", second, j)
 		}
-		third := b.mustApply(replace(`3`, nil))
-		if j := b.job(second.Job); third.Job != second.Job || third.DedupOutcome != job.DedupReplaced || j.State != job.Scheduled || string(j.Payload) != "3" {
+		third := h.mustApply(replace(`3`, nil))
+		if j := h.job(second.Job); third.Job != second.Job || third.DedupOutcome != job.DedupReplaced || j.State != job.Scheduled || string(j.Payload) != "3" {
 			t.Errorf("the newest does not take the place of the one that waits: %+v, %+v", third, j)
 		}
-		b.checkConsistency()
-		b.finishAttempt(first, job.OutcomeFailed, job.Pending, nil)
-		if b.job(second.Job).State != job.Scheduled {
+		h.checkConsistency()
+		h.finishAttempt(first, job.OutcomeFailed, job.Pending, nil)
+		if h.job(second.Job).State != job.Scheduled {
 			t.Error("both may run at once")
 		}
-		b.dispatchAndFinish(first, job.OutcomeFailed, job.Failed)
-		if j := b.job(second.Job); j.State != job.Pending || j.WaitingFor != nil {
+		h.dispatchAndFinish(first, job.OutcomeFailed, job.Failed)
+		if j := h.job(second.Job); j.State != job.Pending || j.WaitingFor != nil {
 			t.Errorf("after the end of the first the second is %+v", j)
 		}
-		b.checkConsistency()
+		h.checkConsistency()
 	})
 }
 
 func TestUniqueKeyReturnsToRunningJobWhenSuccessorEnds(t *testing.T) {
 	t.Parallel()
-	for name, end := range map[string]func(b *harness, id job.ID){
-		"cancelled": func(b *harness, id job.ID) { b.mustApply(&command.Cancel{Job: id}) },
-		"expired":   func(b *harness, id job.ID) { b.mustApply(&command.Expire{Job: id}) },
+	for name, end := range map[string]func(h *harness, id job.ID){
+		"cancelled": func(h *harness, id job.ID) { h.mustApply(&command.Cancel{Job: id}) },
+		"expired":   func(h *harness, id job.ID) { h.mustApply(&command.Expire{Job: id}) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			b := newHarnessWithLatestSchema(t)
-			first := b.mustApply(uniqueSubmit("d", nil)).Job
-			b.dispatch(first)
+			h := newHarnessWithLatestSchema(t)
+			first := h.mustApply(uniqueSubmit("d", nil)).Job
+			h.dispatch(first)
 			c := uniqueSubmit("d", withConflictPolicy(job.ConflictReplace))
-			c.Spec.ExpiresAt = b.now + 1
-			next := b.mustApply(c).Job
+			c.Spec.ExpiresAt = h.now + 1
+			next := h.mustApply(c).Job
 			if next == first {
 				t.Fatal("no job behind the one that runs")
 			}
-			b.now += 10
-			end(b, next)
-			if !b.job(next).State.Terminal() {
-				t.Fatalf("the second is %s", b.job(next).State)
+			h.now += 10
+			end(h, next)
+			if !h.job(next).State.Terminal() {
+				t.Fatalf("the second is %s", h.job(next).State)
 			}
-			if r := b.mustApply(uniqueSubmit("d", nil)); r.Job != first {
+			if r := h.mustApply(uniqueSubmit("d", nil)); r.Job != first {
 				t.Errorf("job %d was made while job %d runs", r.Job, first)
 			}
-			b.finishAttempt(first, job.OutcomeCompleted, job.Completed, nil)
-			if r := b.mustApply(uniqueSubmit("d", nil)); r.Existing {
+			h.finishAttempt(first, job.OutcomeCompleted, job.Completed, nil)
+			if r := h.mustApply(uniqueSubmit("d", nil)); r.Existing {
 				t.Error("nobody can have the key any more")
 			}
-			b.checkConsistency()
+			h.checkConsistency()
 		})
 	}
 }
@@ -294,7 +294,7 @@ func uniqueSubmitWithIdempotencyKey(key string) *command.Submit {
 
 func TestUniqueInAtomicSubmit(t *testing.T) {
 	t.Parallel()
-	b := newHarnessWithLatestSchema(t)
+	h := newHarnessWithLatestSchema(t)
 	all := func(jobs ...*command.Submit) *command.SubmitAll {
 		c := &command.SubmitAll{}
 		for _, s := range jobs {
@@ -302,17 +302,17 @@ func TestUniqueInAtomicSubmit(t *testing.T) {
 		}
 		return c
 	}
-	r := b.mustApply(all(uniqueSubmit("a", nil), uniqueSubmit("b", nil), uniqueSubmit("a", nil)))
+	r := h.mustApply(all(uniqueSubmit("a", nil), uniqueSubmit("b", nil), uniqueSubmit("a", nil)))
 	if r.Jobs[0] != r.Jobs[2] || r.Jobs[0] == r.Jobs[1] || r.AffectedCount != 2 {
 		t.Errorf("got %+v", r)
 	}
-	before := b.machine.Stats().Jobs[job.Pending]
-	b.mustReject(all(submitCommand(nil), uniqueSubmit("c", nil), uniqueSubmit("c", withConflictPolicy(job.ConflictReject))), "not_unique")
-	b.mustReject(all(submitCommand(nil), uniqueSubmit("a", withConflictPolicy(job.ConflictReject))), "not_unique")
-	if n := b.machine.Stats().Jobs[job.Pending]; n != before {
+	before := h.machine.Stats().Jobs[job.Pending]
+	h.mustReject(all(submitCommand(nil), uniqueSubmit("c", nil), uniqueSubmit("c", withConflictPolicy(job.ConflictReject))), "not_unique")
+	h.mustReject(all(submitCommand(nil), uniqueSubmit("a", withConflictPolicy(job.ConflictReject))), "not_unique")
+	if n := h.machine.Stats().Jobs[job.Pending]; n != before {
 		t.Errorf("refused batches have left %d jobs", n-before)
 	}
-	b.checkConsistency()
+	h.checkConsistency()
 }
 
 func debouncedSubmit(payload string) *command.Submit {
@@ -323,33 +323,33 @@ func debouncedSubmit(payload string) *command.Submit {
 
 func TestDebounce(t *testing.T) {
 	t.Parallel()
-	b := newHarnessWithLatestSchema(t)
-	first := b.mustApply(debouncedSubmit(`1`)).Job
-	start := b.now
-	if j := b.job(first); j.State != job.Scheduled || j.ReadyAt != start+1000 {
+	h := newHarnessWithLatestSchema(t)
+	first := h.mustApply(debouncedSubmit(`1`)).Job
+	start := h.now
+	if j := h.job(first); j.State != job.Scheduled || j.ReadyAt != start+1000 {
 		t.Fatalf("it is %s, ready at %d", j.State, j.ReadyAt-start)
 	}
 	for i, want := range []job.Time{1900, 2500, 2500} { // never later than max_wait after the first
-		b.now = start + job.Time(i+1)*900 - 1
-		r := b.mustApply(debouncedSubmit(fmt.Sprint(i)))
-		if j := b.job(first); r.Job != first || r.DedupOutcome != job.DedupDebounced || j.ReadyAt != start+want || string(j.Payload) != fmt.Sprint(i) {
+		h.now = start + job.Time(i+1)*900 - 1
+		r := h.mustApply(debouncedSubmit(fmt.Sprint(i)))
+		if j := h.job(first); r.Job != first || r.DedupOutcome != job.DedupDebounced || j.ReadyAt != start+want || string(j.Payload) != fmt.Sprint(i) {
 			t.Errorf("submission %d: %+v, ready at %d, payload %s", i, r, j.ReadyAt-start, j.Payload)
 		}
-		b.reopen()
+		h.reopen()
 	}
-	b.checkConsistency()
-	b.now = start + 2500
-	b.mustApply(&command.Ready{Jobs: []job.ID{first}})
-	if r := b.mustApply(debouncedSubmit(`9`)); r.Existing {
+	h.checkConsistency()
+	h.now = start + 2500
+	h.mustApply(&command.Ready{Jobs: []job.ID{first}})
+	if r := h.mustApply(debouncedSubmit(`9`)); r.Existing {
 		t.Errorf("one that is ready is put off: %+v", r)
 	}
 	// Between two attempts it is not met any more.
-	b.dispatch(first)
-	b.finishAttempt(first, job.OutcomeFailed, job.Scheduled, func(c *command.Finish) { c.RunAt = b.now + 1000 })
-	if r := b.mustApply(debouncedSubmit(`10`)); r.Job == first {
+	h.dispatch(first)
+	h.finishAttempt(first, job.OutcomeFailed, job.Scheduled, func(c *command.Finish) { c.RunAt = h.now + 1000 })
+	if r := h.mustApply(debouncedSubmit(`10`)); r.Job == first {
 		t.Error("one that has begun is put off")
 	}
-	b.checkConsistency()
+	h.checkConsistency()
 }
 
 func collectingSubmit(payload string, maxPayloads int) *command.Submit {
@@ -361,56 +361,56 @@ func collectingSubmit(payload string, maxPayloads int) *command.Submit {
 func TestCollect(t *testing.T) {
 	t.Parallel()
 	t.Run("ready with the last payload that it takes", func(t *testing.T) {
-		b := newHarnessWithLatestSchema(t)
-		first := b.mustApply(collectingSubmit(`{"n":1}`, 3)).Job
-		if j := b.job(first); j.State != job.Scheduled || j.ReadyAt != b.now+1000 || len(j.Payload) != 0 {
+		h := newHarnessWithLatestSchema(t)
+		first := h.mustApply(collectingSubmit(`{"n":1}`, 3)).Job
+		if j := h.job(first); j.State != job.Scheduled || j.ReadyAt != h.now+1000 || len(j.Payload) != 0 {
 			t.Fatalf("got %+v", j)
 		}
-		if r := b.mustApply(collectingSubmit(``, 3)); r.Job != first || r.DedupOutcome != job.DedupCollected {
+		if r := h.mustApply(collectingSubmit(``, 3)); r.Job != first || r.DedupOutcome != job.DedupCollected {
 			t.Errorf("got %+v", r)
 		}
-		b.checkConsistency()
-		b.reopen()
-		b.mustApply(collectingSubmit(`"x"`, 3))
-		if j := b.job(first); j.State != job.Pending || j.ReadyAt != b.now || string(j.Payload) != `[{"n":1},null,"x"]` || j.Collected != nil {
+		h.checkConsistency()
+		h.reopen()
+		h.mustApply(collectingSubmit(`"x"`, 3))
+		if j := h.job(first); j.State != job.Pending || j.ReadyAt != h.now || string(j.Payload) != `[{"n":1},null,"x"]` || j.Collected != nil {
 			t.Errorf("got %s, %s", j.State, j.Payload)
 		}
-		if r := b.mustApply(collectingSubmit(`2`, 3)); r.Existing {
+		if r := h.mustApply(collectingSubmit(`2`, 3)); r.Existing {
 			t.Error("a full one was given more")
 		}
-		b.checkConsistency()
+		h.checkConsistency()
 	})
 	t.Run("ready when its time has come", func(t *testing.T) {
-		b := newHarnessWithLatestSchema(t)
-		first := b.mustApply(collectingSubmit(`1`, 3)).Job
-		b.now += 1000
-		b.mustApply(&command.Ready{Jobs: []job.ID{first}})
-		if j := b.job(first); j.State != job.Pending || string(j.Payload) != `[1]` {
+		h := newHarnessWithLatestSchema(t)
+		first := h.mustApply(collectingSubmit(`1`, 3)).Job
+		h.now += 1000
+		h.mustApply(&command.Ready{Jobs: []job.ID{first}})
+		if j := h.job(first); j.State != job.Pending || string(j.Payload) != `[1]` {
 			t.Errorf("got %s, %s", j.State, j.Payload)
 		}
 	})
 	t.Run("what does not fit begins the next one", func(t *testing.T) {
-		b := newHarnessWithLatestSchema(t)
+		h := newHarnessWithLatestSchema(t)
 		half := `"` + strings.Repeat("x", job.MaxPayloadBytes/2) + `"`
-		first := b.mustApply(collectingSubmit(half, 9)).Job
-		second := b.mustApply(collectingSubmit(half, 9))
-		if second.Existing || b.job(first).State != job.Pending || len(b.job(first).Payload) != len(half)+2 {
-			t.Errorf("got %+v; the first one is %s with %d bytes", second, b.job(first).State, len(b.job(first).Payload))
+		first := h.mustApply(collectingSubmit(half, 9)).Job
+		second := h.mustApply(collectingSubmit(half, 9))
+		if second.Existing || h.job(first).State != job.Pending || len(h.job(first).Payload) != len(half)+2 {
+			t.Errorf("got %+v; the first one is %s with %d bytes", second, h.job(first).State, len(h.job(first).Payload))
 		}
-		if r := b.mustApply(collectingSubmit(`1`, 9)); r.Job != second.Job {
+		if r := h.mustApply(collectingSubmit(`1`, 9)); r.Job != second.Job {
 			t.Errorf("got %+v", r)
 		}
-		b.checkConsistency()
+		h.checkConsistency()
 	})
 	t.Run("a cancelled one keeps what it has", func(t *testing.T) {
-		b := newHarnessWithLatestSchema(t)
-		first := b.mustApply(collectingSubmit(`1`, 3)).Job
-		b.mustApply(&command.Cancel{Job: first})
-		b.mustApply(&command.Retry{Job: first})
-		if j := b.job(first); j.State != job.Pending || string(j.Payload) != `[1]` {
+		h := newHarnessWithLatestSchema(t)
+		first := h.mustApply(collectingSubmit(`1`, 3)).Job
+		h.mustApply(&command.Cancel{Job: first})
+		h.mustApply(&command.Retry{Job: first})
+		if j := h.job(first); j.State != job.Pending || string(j.Payload) != `[1]` {
 			t.Errorf("got %s, %s", j.State, j.Payload)
 		}
-		b.checkConsistency()
+		h.checkConsistency()
 	})
 }
 
@@ -418,10 +418,10 @@ func TestCollect(t *testing.T) {
 // it.
 func TestRelationsRequireTheirSchema(t *testing.T) {
 	t.Parallel()
-	b := newHarness(t, Config{})
+	h := newHarness(t, Config{})
 	for _, c := range []command.Command{
 		uniqueSubmit("a", nil), debouncedSubmit(`1`), collectingSubmit(`1`, 3), dependentSubmit(1), &command.Release{Job: 1}, &command.SubmitAll{Jobs: []command.Submit{*uniqueSubmit("a", nil)}},
 	} {
-		b.mustReject(c, "schema_too_old")
+		h.mustReject(c, "schema_too_old")
 	}
 }

@@ -86,9 +86,9 @@ func (a *entryApplier) drainRelationUpdates() (err error) {
 	for err == nil {
 		switch {
 		case len(a.pendingUnlinks) > 0:
-			x := a.pendingUnlinks[0]
+			u := a.pendingUnlinks[0]
 			a.pendingUnlinks = a.pendingUnlinks[1:]
-			err = a.unlinkDependent(x)
+			err = a.unlinkDependent(u)
 		case len(a.dedupReacquireQueue) > 0:
 			id := a.dedupReacquireQueue[0]
 			a.dedupReacquireQueue = a.dedupReacquireQueue[1:]
@@ -105,9 +105,9 @@ func (a *entryApplier) drainRelationUpdates() (err error) {
 }
 
 // unlinkDependent takes a job off the lists of those that it has waited for.
-func (a *entryApplier) unlinkDependent(x pendingUnlink) error {
-	for _, id := range x.dependencies {
-		if id == x.skipDependencyID {
+func (a *entryApplier) unlinkDependent(u pendingUnlink) error {
+	for _, id := range u.dependencies {
+		if id == u.skipDependencyID {
 			continue
 		}
 		old, err := a.findJob(id)
@@ -118,10 +118,10 @@ func (a *entryApplier) unlinkDependent(x pendingUnlink) error {
 			continue
 		}
 		relations := model.CopyRelations(old)
-		relations.Dependents, relations.DependentsAwaitingRetry = withoutID(relations.Dependents, x.dependentID), withoutID(relations.DependentsAwaitingRetry, x.dependentID)
+		relations.Dependents, relations.DependentsAwaitingRetry = withoutID(relations.Dependents, u.dependentID), withoutID(relations.DependentsAwaitingRetry, u.dependentID)
 		a.storeRelations(old, relations)
 		if old.Unique != nil {
-			a.dedupReacquireQueue = append(a.dedupReacquireQueue, id) // x was its successor, and had its key
+			a.dedupReacquireQueue = append(a.dedupReacquireQueue, id) // u was its successor, and had its key
 		}
 	}
 	return nil
@@ -304,18 +304,18 @@ func (a *entryApplier) loadDependency(id job.ID) (*job.Job, error) {
 // first of them whose failure makes the dependent fail, or nil.
 func (a *entryApplier) pendingDependencies(s *job.Spec, on []job.ID) (waits []*job.Job, failed *job.Job, err error) {
 	for _, id := range on {
-		x, err := a.loadDependency(id)
+		j, err := a.loadDependency(id)
 		if err != nil {
 			return nil, nil, err
 		}
-		switch statusOfDependency(x, s) {
+		switch statusOfDependency(j, s) {
 		case dependencySatisfied:
 			continue
 		case dependencyFailed:
-			failed = cmp.Or(failed, x)
+			failed = cmp.Or(failed, j)
 		case dependencyPending:
 		}
-		waits = append(waits, x)
+		waits = append(waits, j)
 	}
 	return waits, failed, nil
 }
@@ -399,14 +399,14 @@ func (a *entryApplier) checkDependencies(c *command.Submit, itemIndex int) error
 		if slices.Contains(c.CompletedDeps, id) {
 			continue
 		}
-		x, err := a.loadDependency(id)
+		j, err := a.loadDependency(id)
 		switch {
 		case err != nil:
 			return err
-		case x == nil || x.Namespace != a.namespace:
+		case j == nil || j.Namespace != a.namespace:
 			return reject(job.Errorf(job.Invalid, "unknown_dependency", "depends_on names job %d, which is not there", id).
 				WithHint("submit the jobs that others depend on first, or all of them in one atomic batch; jobs are deleted some time after they ended"))
-		case x.Relations != nil && len(x.Relations.Dependents)+len(x.Relations.DependentsAwaitingRetry) >= job.MaxDependents:
+		case j.Relations != nil && len(j.Relations.Dependents)+len(j.Relations.DependentsAwaitingRetry) >= job.MaxDependents:
 			return reject(job.Errorf(job.Overloaded, "too_many_dependents", "%d jobs wait for job %d already, which is the limit", job.MaxDependents, id).
 				WithHint("have one job wait for it, and the others for that one"))
 		}

@@ -34,24 +34,24 @@ func TestDigest(t *testing.T) {
 		}
 	})
 	t.Run("it starts at the migration", func(t *testing.T) {
-		b := newHarness(t, Config{})
-		b.mustApply(&command.Migrate{ToVersion: schema.VersionDigest - 1})
-		b.mustApply(keyed)
-		b.reopen()
-		if got := b.digest(); got != (Digest{}) {
+		h := newHarness(t, Config{})
+		h.mustApply(&command.Migrate{ToVersion: schema.VersionDigest - 1})
+		h.mustApply(keyed)
+		h.reopen()
+		if got := h.digest(); got != (Digest{}) {
 			t.Errorf("the digest before the migration is %+v", got)
 		}
-		b.mustApply(&command.Migrate{ToVersion: schema.VersionDigest})
-		if got := b.digest(); got.Index != b.lastIndex || got.Term != 1 {
-			t.Errorf("the digest after the migration at %d is %+v", b.lastIndex, got)
+		h.mustApply(&command.Migrate{ToVersion: schema.VersionDigest})
+		if got := h.digest(); got.Index != h.lastIndex || got.Term != 1 {
+			t.Errorf("the digest after the migration at %d is %+v", h.lastIndex, got)
 		}
 	})
 	t.Run("a marker does not move it", func(t *testing.T) {
-		b := newHarnessWithLatestSchema(t)
-		want := b.digest()
-		b.markSnapshot(b.lastIndex + 5)
-		b.reopen()
-		if got := b.digest(); got != want {
+		h := newHarnessWithLatestSchema(t)
+		want := h.digest()
+		h.markSnapshot(h.lastIndex + 5)
+		h.reopen()
+		if got := h.digest(); got != want {
 			t.Errorf("got %+v, want %+v", got, want)
 		}
 	})

@@ -73,21 +73,21 @@ func (buf *eventBuffer) emitScheduleFired(s *job.Schedule, j *job.Job) {
 }
 
 // emitUnfiredTicks appends an event about ticks that made no job, or none yet.
-func (buf *eventBuffer) emitUnfiredTicks(t job.EventType, s *job.Schedule, x *job.Tick) {
-	text := x.Action.String() + " " + x.Planned.String()
-	if x.Through != 0 {
-		text += " to " + x.Through.String()
+func (buf *eventBuffer) emitUnfiredTicks(t job.EventType, s *job.Schedule, tick *job.Tick) {
+	text := tick.Action.String() + " " + tick.Planned.String()
+	if tick.Through != 0 {
+		text += " to " + tick.Through.String()
 	}
 	switch {
-	case x.CountIsLowerBound && x.Count == 1:
+	case tick.CountIsLowerBound && tick.Count == 1:
 		text += ", at least 1 tick"
-	case x.CountIsLowerBound:
-		text += fmt.Sprintf(", at least %d ticks", x.Count)
-	case x.Count > 1:
-		text += fmt.Sprintf(", %d ticks", x.Count)
+	case tick.CountIsLowerBound:
+		text += fmt.Sprintf(", at least %d ticks", tick.Count)
+	case tick.Count > 1:
+		text += fmt.Sprintf(", %d ticks", tick.Count)
 	}
-	if x.Reason != "" {
-		text += ": " + x.Reason
+	if tick.Reason != "" {
+		text += ": " + tick.Reason
 	}
 	buf.emit(t, s.Key(), text)
 }

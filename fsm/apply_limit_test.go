@@ -11,7 +11,7 @@ import (
 // paused key.
 func TestPauseLimit(t *testing.T) {
 	t.Parallel()
-	b := newHarnessWithLatestSchema(t)
+	h := newHarnessWithLatestSchema(t)
 	named := func(change func(*job.Spec)) *command.Submit {
 		c := submitCommand(nil)
 		change(&c.Spec)
@@ -24,27 +24,27 @@ func TestPauseLimit(t *testing.T) {
 		named(func(s *job.Spec) { s.FairnessKey = "tenant:a" }),
 	}
 	for _, key := range []string{"tenant:a", "tenant:*"} {
-		b.mustApply(&command.PauseLimit{Key: key, Paused: true, Reason: "moving"})
-		b.reopen()
+		h.mustApply(&command.PauseLimit{Key: key, Paused: true, Reason: "moving"})
+		h.reopen()
 		for _, c := range jobs {
-			r := b.mustApply(new(*c))
+			r := h.mustApply(new(*c))
 			if r.Dispatched {
 				t.Errorf("%s: job %d was dispatched with its submission", key, r.Job)
 			}
-			b.mustReject(&command.Dispatch{Job: r.Job, Assign: *c.Assign}, CodeDispatchPaused)
+			h.mustReject(&command.Dispatch{Job: r.Job, Assign: *c.Assign}, CodeDispatchPaused)
 		}
-		if r := b.mustApply(named(func(s *job.Spec) { s.FairnessKey = "b" })); !r.Dispatched {
+		if r := h.mustApply(named(func(s *job.Spec) { s.FairnessKey = "b" })); !r.Dispatched {
 			t.Errorf("%s holds up others", key)
 		}
-		b.mustApply(&command.PauseLimit{Key: key, Until: 7}) // decided for another end
-		if l, _ := b.machine.Limit(job.Key(key)); l == nil || l.Paused == nil {
+		h.mustApply(&command.PauseLimit{Key: key, Until: 7}) // decided for another end
+		if l, _ := h.machine.Limit(job.Key(key)); l == nil || l.Paused == nil {
 			t.Errorf("%s goes on too early", key)
 		}
-		b.mustApply(&command.PauseLimit{Key: key})
-		if l, there := b.machine.Limit(job.Key(key)); there {
+		h.mustApply(&command.PauseLimit{Key: key})
+		if l, there := h.machine.Limit(job.Key(key)); there {
 			t.Errorf("of %s there is still %+v", key, l)
 		}
-		if r := b.mustApply(new(*jobs[0])); !r.Dispatched {
+		if r := h.mustApply(new(*jobs[0])); !r.Dispatched {
 			t.Errorf("%s is resumed, and the job isn't dispatched", key)
 		}
 	}

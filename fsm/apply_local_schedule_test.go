@@ -24,51 +24,51 @@ func executedTick(after, planned job.Time, end job.State) command.LocalTick {
 
 func TestLocalSchedule(t *testing.T) {
 	t.Parallel()
-	b := newHarnessWithLatestSchema(t)
+	h := newHarnessWithLatestSchema(t)
 	set := func(name, agent string, rev uint64, cursor job.Time) *command.SetSchedule {
 		c := &command.SetSchedule{Name: name, ExpectedRev: rev, TickCursor: cursor, Spec: job.ScheduleSpec{Expressions: []string{"@daily"}, Agent: agent}}
 		c.Spec.Template.Type = "other"
 		model.NormalizeScheduleSpec(&c.Spec)
 		return c
 	}
-	b.mustApply(set("s", "edge", 0, 10))
-	first, _ := b.machine.Schedule("s")
+	h.mustApply(set("s", "edge", 0, 10))
+	first, _ := h.machine.Schedule("s")
 	report := func(agent string, ticks ...command.LocalTick) *command.ReportTicks {
 		return &command.ReportTicks{Schedule: "s", ScheduleID: first.ID, Agent: agent, AgentRev: first.Rev, Ticks: ticks}
 	}
-	b.mustReject(set("s", "", first.Rev, 0), "agent_fixed")
-	b.mustReject(report("stranger", executedTick(10, 20, job.Completed)), job.ErrScheduleNotFound.Code)
+	h.mustReject(set("s", "", first.Rev, 0), "agent_fixed")
+	h.mustReject(report("stranger", executedTick(10, 20, job.Completed)), job.ErrScheduleNotFound.Code)
 
 	// The schedule gets other times while the agent is away; an answer is lost, and then a report.
-	b.mustApply(set("s", "edge", first.Rev, 1000))
-	b.mustApply(report("edge", executedTick(10, 20, job.Completed)))
-	b.mustApply(report("edge", executedTick(10, 20, job.Completed), executedTick(20, 30, job.Completed)))
-	b.mustApply(report("edge", executedTick(40, 50, job.Failed)))
-	s, _ := b.machine.Schedule("s")
+	h.mustApply(set("s", "edge", first.Rev, 1000))
+	h.mustApply(report("edge", executedTick(10, 20, job.Completed)))
+	h.mustApply(report("edge", executedTick(10, 20, job.Completed), executedTick(20, 30, job.Completed)))
+	h.mustApply(report("edge", executedTick(40, 50, job.Failed)))
+	s, _ := h.machine.Schedule("s")
 	if s.Ticks != (job.TickCounts{Fired: 3, Unknown: 1}) || s.Open != 0 || s.AgentRev != first.Rev {
 		t.Errorf("got %+v", s)
 	}
-	j, err := b.machine.Job(t.Context(), s.LastJob)
+	j, err := h.machine.Job(t.Context(), s.LastJob)
 	if err != nil || j.Type != "measure" || j.Tick != 50 || j.Failures != 2 || j.ErrorGroup == "" || j.Requires != "id=edge" {
 		t.Errorf("got %+v, %v", j, err)
 	}
 
-	b.mustApply(&command.DeleteSchedule{Name: "s"})
-	b.mustApply(set("s", "edge", 0, 10))
-	b.mustReject(report("edge", executedTick(40, 50, job.Failed)), job.ErrScheduleNotFound.Code)
+	h.mustApply(&command.DeleteSchedule{Name: "s"})
+	h.mustApply(set("s", "edge", 0, 10))
+	h.mustReject(report("edge", executedTick(40, 50, job.Failed)), job.ErrScheduleNotFound.Code)
 	for i := 1; i < job.MaxLocalSchedules; i++ {
-		b.mustApply(set(fmt.Sprint("s", i), "edge", 0, 10))
+		h.mustApply(set(fmt.Sprint("s", i), "edge", 0, 10))
 	}
-	b.mustReject(set("more", "edge", 0, 10), "too_many_schedules")
+	h.mustReject(set("more", "edge", 0, 10), "too_many_schedules")
 }
 
 func TestReportedJobMustMatchScheduleToRunAgain(t *testing.T) {
 	t.Parallel()
-	b := newHarnessWithLatestSchema(t)
+	h := newHarnessWithLatestSchema(t)
 	set := &command.SetSchedule{Name: "s", TickCursor: 10, Spec: job.ScheduleSpec{Expressions: []string{"@daily"}, Agent: "edge"}}
 	set.Spec.Template.Type, set.Spec.Template.Payload = "measure", job.JSON(`{"a": 1}`)
 	model.NormalizeScheduleSpec(&set.Spec)
-	b.mustApply(set)
+	h.mustApply(set)
 	for name, tt := range map[string]struct {
 		edit    func(*command.LocalTick)
 		allowed bool
@@ -79,23 +79,23 @@ func TestReportedJobMustMatchScheduleToRunAgain(t *testing.T) {
 		"binary":        {func(c *command.LocalTick) { c.Payload, c.PayloadBytes = nil, []byte("x") }, false},
 	} {
 		report := func() job.ID {
-			s, _ := b.machine.Schedule("s")
+			s, _ := h.machine.Schedule("s")
 			tick := executedTick(s.TickCursor, s.TickCursor+10, job.Failed)
 			tick.Payload = job.JSON(`{"a":1}`)
 			tt.edit(&tick)
-			b.mustApply(&command.ReportTicks{Schedule: "s", ScheduleID: s.ID, Agent: "edge", AgentRev: s.Rev, Ticks: []command.LocalTick{tick}})
-			b.flush()
-			s, _ = b.machine.Schedule("s")
+			h.mustApply(&command.ReportTicks{Schedule: "s", ScheduleID: s.ID, Agent: "edge", AgentRev: s.Rev, Ticks: []command.LocalTick{tick}})
+			h.flush()
+			s, _ = h.machine.Schedule("s")
 			return s.LastJob
 		}
 		if retry := (&command.Retry{Job: report()}); tt.allowed {
-			b.mustApply(retry)
+			h.mustApply(retry)
 		} else {
-			b.mustReject(retry, "schedule_mismatch")
+			h.mustReject(retry, "schedule_mismatch")
 		}
 		id := report()
-		b.mustApply(&command.Redrive{Jobs: []job.ID{id}})
-		if state := b.job(id).State; (state == job.Pending) != tt.allowed {
+		h.mustApply(&command.Redrive{Jobs: []job.ID{id}})
+		if state := h.job(id).State; (state == job.Pending) != tt.allowed {
 			t.Errorf("%s: state is %s after a redrive", name, state)
 		}
 	}

@@ -25,23 +25,23 @@ func formatLogGaps(rows []query.LogRow) string {
 
 func TestLogGaps(t *testing.T) {
 	t.Parallel()
-	begin := func(t *testing.T) (b *harness, id job.ID, f job.Fence) {
-		b = newHarness(t, Config{})
-		id = b.mustApply(submitCommand(nil)).Job
-		return b, id, b.dispatch(id)
+	begin := func(t *testing.T) (h *harness, id job.ID, f job.Fence) {
+		h = newHarness(t, Config{})
+		id = h.mustApply(submitCommand(nil)).Job
+		return h, id, h.dispatch(id)
 	}
 	cut := func(l []job.LogLine, n int64) []job.LogLine {
 		l[0].DroppedLines, l[0].DroppedBytes = n, 10*n
 		return l
 	}
-	want := func(t *testing.T, b *harness, id job.ID, want string) {
+	want := func(t *testing.T, h *harness, id job.ID, want string) {
 		t.Helper()
-		if got := formatLogGaps(b.readJobLog(id, query.LogQuery{})); got != want {
+		if got := formatLogGaps(h.readJobLog(id, query.LogQuery{})); got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}
 	t.Run("what follows a gap that nobody explains is not stored", func(t *testing.T) {
-		b, id, f := begin(t)
+		h, id, f := begin(t)
 		for _, step := range []struct {
 			lines []job.LogLine
 			last  int64
@@ -52,35 +52,35 @@ func TestLogGaps(t *testing.T) {
 			{logLines(3, 1, 10), 3},
 			{logLines(3, 3, 10), 5},
 		} {
-			if r := b.mustApply(&command.AppendLog{Job: id, Fence: f, Lines: step.lines}); r.LastLogLineSeq != step.last {
+			if r := h.mustApply(&command.AppendLog{Job: id, Fence: f, Lines: step.lines}); r.LastLogLineSeq != step.last {
 				t.Errorf("after lines from %d the last one is %d, want %d", step.lines[0].Seq, r.LastLogLineSeq, step.last)
 			}
 		}
-		want(t, b, id, "1 2 3 4 5 ")
+		want(t, h, id, "1 2 3 4 5 ")
 	})
 	t.Run("a gap that is explained is kept, as far as it is one", func(t *testing.T) {
-		b, id, f := begin(t)
-		b.mustApply(&command.AppendLog{Job: id, Fence: f, Lines: cut(logLines(3, 2, 10), 2)})
-		b.mustApply(&command.AppendLog{Job: id, Fence: f, Lines: cut(logLines(10, 1, 10), 8)})
-		want(t, b, id, "+2 3 4 +5 10 ")
-		if rows := b.readJobLog(id, query.LogQuery{BeforeSeq: 10, TailLines: 1}); len(rows) != 1 || rows[0].Seq != 4 {
+		h, id, f := begin(t)
+		h.mustApply(&command.AppendLog{Job: id, Fence: f, Lines: cut(logLines(3, 2, 10), 2)})
+		h.mustApply(&command.AppendLog{Job: id, Fence: f, Lines: cut(logLines(10, 1, 10), 8)})
+		want(t, h, id, "+2 3 4 +5 10 ")
+		if rows := h.readJobLog(id, query.LogQuery{BeforeSeq: 10, TailLines: 1}); len(rows) != 1 || rows[0].Seq != 4 {
 			t.Errorf("before the last line: %v", rows)
 		}
-		if rows := b.readJobLog(id, query.LogQuery{AfterSeq: 4}); rows[0].DroppedBytes != 50 {
+		if rows := h.readJobLog(id, query.LogQuery{AfterSeq: 4}); rows[0].DroppedBytes != 50 {
 			t.Errorf("%d bytes are said to be missing", rows[0].DroppedBytes)
 		}
 	})
 	t.Run("gaps in what is left out of the middle are counted", func(t *testing.T) {
-		b := newHarness(t, Config{})
-		b.setSetting("attempt_log_size", 100<<10)
-		id := b.mustApply(submitCommand(nil)).Job
-		f := b.dispatch(id)
+		h := newHarness(t, Config{})
+		h.setSetting("attempt_log_size", 100<<10)
+		id := h.mustApply(submitCommand(nil)).Job
+		f := h.dispatch(id)
 		const total = 3000
 		for seq := 1; seq <= total; seq += 10 {
-			b.mustApply(&command.AppendLog{Job: id, Fence: f, Lines: cut(logLines(seq+4, 6, 100), 4)})
+			h.mustApply(&command.AppendLog{Job: id, Fence: f, Lines: cut(logLines(seq+4, 6, 100), 4)})
 		}
 		last := int64(0)
-		for _, r := range b.readJobLog(id, query.LogQuery{}) {
+		for _, r := range h.readJobLog(id, query.LogQuery{}) {
 			if r.Seq != last+r.DroppedLines+1 {
 				t.Fatalf("line %d after %d, cut %d", r.Seq, last, r.DroppedLines)
 			}
@@ -91,36 +91,36 @@ func TestLogGaps(t *testing.T) {
 		}
 	})
 	t.Run("an end that did not come is stated", func(t *testing.T) {
-		b, id, f := begin(t)
-		b.mustApply(&command.AppendLog{Job: id, Fence: f, Lines: logLines(1, 2, 10)})
-		b.finishAttempt(id, job.OutcomeFailed, job.Pending, func(c *command.Finish) { c.LastLogLineSeq = 5 })
-		want(t, b, id, "1 2 +3 6 ")
-		b.dispatch(id)
-		b.finishAttempt(id, job.OutcomeCompleted, job.Completed, func(c *command.Finish) { c.LastLogLineSeq = 2 })
-		b.reopen()
-		want(t, b, id, "+2 3 ")
-		if b.job(id).Attempts[1].HasLog != true {
+		h, id, f := begin(t)
+		h.mustApply(&command.AppendLog{Job: id, Fence: f, Lines: logLines(1, 2, 10)})
+		h.finishAttempt(id, job.OutcomeFailed, job.Pending, func(c *command.Finish) { c.LastLogLineSeq = 5 })
+		want(t, h, id, "1 2 +3 6 ")
+		h.dispatch(id)
+		h.finishAttempt(id, job.OutcomeCompleted, job.Completed, func(c *command.Finish) { c.LastLogLineSeq = 2 })
+		h.reopen()
+		want(t, h, id, "+2 3 ")
+		if h.job(id).Attempts[1].HasLog != true {
 			t.Error("the attempt is said to have no log")
 		}
 	})
 	t.Run("lines of an attempt that has ended are taken for a minute, from its agent", func(t *testing.T) {
-		b, id, f := begin(t)
-		b.finishAttempt(id, job.OutcomeLost, job.Pending, nil)
-		second := b.dispatch(id)
+		h, id, f := begin(t)
+		h.finishAttempt(id, job.OutcomeLost, job.Pending, nil)
+		second := h.dispatch(id)
 		late := func(agent string, from int) *command.AppendLog {
 			return &command.AppendLog{Job: id, Fence: f, Agent: agent, Lines: logLines(from, 1, 10)}
 		}
-		b.mustReject(late("", 1), job.ErrStaleFence.Code)
-		b.mustReject(late("agent-2", 1), job.ErrStaleFence.Code)
-		b.mustApply(late("agent-1", 1))
-		b.mustApply(&command.AppendLog{Job: id, Fence: second, Lines: logLines(1, 2, 10)})
-		b.now += lateLogGraceMillis - 10
-		b.mustApply(late("agent-1", 2))
-		b.now += 10
-		b.mustReject(late("agent-1", 3), job.ErrStaleFence.Code)
-		if got := formatLogGaps(b.readJobLog(id, query.LogQuery{AttemptNumber: 1})); got != "1 2 " {
+		h.mustReject(late("", 1), job.ErrStaleFence.Code)
+		h.mustReject(late("agent-2", 1), job.ErrStaleFence.Code)
+		h.mustApply(late("agent-1", 1))
+		h.mustApply(&command.AppendLog{Job: id, Fence: second, Lines: logLines(1, 2, 10)})
+		h.now += lateLogGraceMillis - 10
+		h.mustApply(late("agent-1", 2))
+		h.now += 10
+		h.mustReject(late("agent-1", 3), job.ErrStaleFence.Code)
+		if got := formatLogGaps(h.readJobLog(id, query.LogQuery{AttemptNumber: 1})); got != "1 2 " {
 			t.Errorf("the first attempt has %q", got)
 		}
-		want(t, b, id, "1 2 ")
+		want(t, h, id, "1 2 ")
 	})
 }

@@ -41,24 +41,24 @@ func lineSeqs(rows []query.LogRow) []int64 {
 func TestAttemptLog(t *testing.T) {
 	t.Parallel()
 	t.Run("lines are kept in order, and read before and after a flush", func(t *testing.T) {
-		b := newHarness(t, Config{})
-		id := b.mustApply(submitCommand(nil)).Job
-		f := b.dispatch(id)
-		if rows := b.readJobLog(id, query.LogQuery{}); len(rows) != 0 {
+		h := newHarness(t, Config{})
+		id := h.mustApply(submitCommand(nil)).Job
+		f := h.dispatch(id)
+		if rows := h.readJobLog(id, query.LogQuery{}); len(rows) != 0 {
 			t.Errorf("a log before the first line: %v", rows)
 		}
-		rev := b.job(id).Rev
+		rev := h.job(id).Rev
 		for i := range 10 {
-			b.mustApply(&command.AppendLog{Job: id, Fence: f, Lines: logLines(i*10+1, 10, 50)})
+			h.mustApply(&command.AppendLog{Job: id, Fence: f, Lines: logLines(i*10+1, 10, 50)})
 			if i == 4 {
-				b.reopen()
+				h.reopen()
 			}
 		}
-		if got := b.job(id).Rev; got != rev {
+		if got := h.job(id).Rev; got != rev {
 			t.Errorf("log lines changed the revision from %d to %d", rev, got)
 		}
 		for range 2 {
-			rows := b.readJobLog(id, query.LogQuery{})
+			rows := h.readJobLog(id, query.LogQuery{})
 			if len(rows) != 100 {
 				t.Fatalf("%d lines", len(rows))
 			}
@@ -67,38 +67,38 @@ func TestAttemptLog(t *testing.T) {
 					t.Fatalf("line %d: %+v", i, r)
 				}
 			}
-			b.reopen()
+			h.reopen()
 		}
-		if head := b.logHead(id, f); len(head.Chunks) != 1 {
+		if head := h.logHead(id, f); len(head.Chunks) != 1 {
 			t.Errorf("small additions made %d chunks", len(head.Chunks))
 		}
 	})
 	t.Run("lines that come again are dropped", func(t *testing.T) {
-		b := newHarness(t, Config{})
-		id := b.mustApply(submitCommand(nil)).Job
-		f := b.dispatch(id)
-		b.mustApply(&command.AppendLog{Job: id, Fence: f, Lines: logLines(1, 5, 10)})
-		b.mustApply(&command.AppendLog{Job: id, Fence: f, Lines: logLines(1, 5, 10)})
-		b.mustApply(&command.AppendLog{Job: id, Fence: f, Lines: logLines(3, 5, 10)})
-		b.mustApply(&command.AppendLog{Job: id, Fence: f, Lines: []job.LogLine{{Text: "without a number"}}})
-		if got := fmt.Sprint(lineSeqs(b.readJobLog(id, query.LogQuery{}))); got != "[1 2 3 4 5 6 7 8]" {
+		h := newHarness(t, Config{})
+		id := h.mustApply(submitCommand(nil)).Job
+		f := h.dispatch(id)
+		h.mustApply(&command.AppendLog{Job: id, Fence: f, Lines: logLines(1, 5, 10)})
+		h.mustApply(&command.AppendLog{Job: id, Fence: f, Lines: logLines(1, 5, 10)})
+		h.mustApply(&command.AppendLog{Job: id, Fence: f, Lines: logLines(3, 5, 10)})
+		h.mustApply(&command.AppendLog{Job: id, Fence: f, Lines: []job.LogLine{{Text: "without a number"}}})
+		if got := fmt.Sprint(lineSeqs(h.readJobLog(id, query.LogQuery{}))); got != "[1 2 3 4 5 6 7 8]" {
 			t.Errorf("got %v", got)
 		}
 	})
 	t.Run("over the cap the middle is cut, and the cut is stated", func(t *testing.T) {
 		const limit = 200 << 10
-		b := newHarness(t, Config{})
-		b.setSetting("attempt_log_size", limit)
-		id := b.mustApply(submitCommand(nil)).Job
-		f := b.dispatch(id)
+		h := newHarness(t, Config{})
+		h.setSetting("attempt_log_size", limit)
+		id := h.mustApply(submitCommand(nil)).Job
+		f := h.dispatch(id)
 		const total = 5000
 		for i := 0; i < total; i += 100 {
-			b.mustApply(&command.AppendLog{Job: id, Fence: f, Lines: logLines(i+1, 100, 100)})
+			h.mustApply(&command.AppendLog{Job: id, Fence: f, Lines: logLines(i+1, 100, 100)})
 			if i%1000 == 0 {
-				b.reopen()
+				h.reopen()
 			}
 		}
-		rows := b.readJobLog(id, query.LogQuery{})
+		rows := h.readJobLog(id, query.LogQuery{})
 		kept, gaps := int64(0), 0
 		for i, r := range rows {
 			kept += int64(len(r.Text)) + record.LogLineOverhead
@@ -119,32 +119,32 @@ func TestAttemptLog(t *testing.T) {
 		if kept > limit || kept < limit-2*maxLogChunkBytes {
 			t.Errorf("%d bytes kept, the cap is %d", kept, limit)
 		}
-		b.flush()
+		h.flush()
 		var n int
-		if err := b.machine.liveStore.DB.ScanPool.QueryRowContext(t.Context(), "SELECT count(*) FROM log_chunks").Scan(&n); err != nil || n != len(b.logHead(id, f).Chunks) {
-			t.Errorf("%d chunks are stored, %v; the head knows %d", n, err, len(b.logHead(id, f).Chunks))
+		if err := h.machine.liveStore.DB.ScanPool.QueryRowContext(t.Context(), "SELECT count(*) FROM log_chunks").Scan(&n); err != nil || n != len(h.logHead(id, f).Chunks) {
+			t.Errorf("%d chunks are stored, %v; the head knows %d", n, err, len(h.logHead(id, f).Chunks))
 		}
 	})
 	t.Run("a line larger than half the cap", func(t *testing.T) {
-		b := newHarness(t, Config{})
-		b.setSetting("attempt_log_size", 10<<10)
-		id := b.mustApply(submitCommand(nil)).Job
-		f := b.dispatch(id)
-		b.mustApply(&command.AppendLog{Job: id, Fence: f, Lines: logLines(1, 3, 6<<10)})
-		rows := b.readJobLog(id, query.LogQuery{})
+		h := newHarness(t, Config{})
+		h.setSetting("attempt_log_size", 10<<10)
+		id := h.mustApply(submitCommand(nil)).Job
+		f := h.dispatch(id)
+		h.mustApply(&command.AppendLog{Job: id, Fence: f, Lines: logLines(1, 3, 6<<10)})
+		rows := h.readJobLog(id, query.LogQuery{})
 		if len(rows) != 1 || rows[0].Seq != 3 || rows[0].DroppedLines != 2 {
 			t.Errorf("got lines %v, cut %d", lineSeqs(rows), rows[0].DroppedLines)
 		}
 	})
 	t.Run("each attempt has its own", func(t *testing.T) {
-		b := newHarness(t, Config{})
-		id := b.mustApply(submitCommand(nil)).Job
+		h := newHarness(t, Config{})
+		id := h.mustApply(submitCommand(nil)).Job
 		for i := range 3 {
-			f := b.dispatch(id)
+			f := h.dispatch(id)
 			if i != 1 {
-				b.mustApply(&command.AppendLog{Job: id, Fence: f, Lines: logLines(1, i+1, 20)})
+				h.mustApply(&command.AppendLog{Job: id, Fence: f, Lines: logLines(1, i+1, 20)})
 			}
-			b.finishAttempt(id, job.OutcomeFailed, job.Pending, nil)
+			h.finishAttempt(id, job.OutcomeFailed, job.Pending, nil)
 		}
 		for _, tt := range []struct {
 			name string
@@ -161,11 +161,11 @@ func TestAttemptLog(t *testing.T) {
 			{"limit", query.LogQuery{Limit: 2}, "[1 2]"},
 			{"tail and limit", query.LogQuery{TailLines: 2, Limit: 1}, "[2]"},
 		} {
-			if got := fmt.Sprint(lineSeqs(b.readJobLog(id, tt.q))); got != tt.want {
+			if got := fmt.Sprint(lineSeqs(h.readJobLog(id, tt.q))); got != tt.want {
 				t.Errorf("%s: got %v, want %s", tt.name, got, tt.want)
 			}
 		}
-		if _, err := b.machine.Query().JobLog(t.Context(), 77, query.LogQuery{}); err == nil {
+		if _, err := h.machine.Query().JobLog(t.Context(), 77, query.LogQuery{}); err == nil {
 			t.Error("the log of an unknown job was read")
 		}
 	})

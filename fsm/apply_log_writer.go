@@ -31,11 +31,11 @@ func (l attemptLogStore) copyOfHead(id job.ID, at *job.Attempt) (*record.LogHead
 }
 
 // delete removes the log of an attempt.
-func (l attemptLogStore) delete(id job.ID, t *job.Attempt) error {
-	if !t.HasLog {
+func (l attemptLogStore) delete(id job.ID, a *job.Attempt) error {
+	if !a.HasLog {
 		return nil
 	}
-	key := record.AttemptKey{Job: id, Fence: t.Fence}
+	key := record.AttemptKey{Job: id, Fence: a.Fence}
 	h, err := l.state.tables.LogHeads.Get(context.Background(), key)
 	if err != nil || h == nil {
 		return err

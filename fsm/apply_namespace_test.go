@@ -28,55 +28,55 @@ func (ha *harness) applyInNamespace(namespace string, c command.Command) command
 
 func TestNamespaces(t *testing.T) {
 	t.Parallel()
-	b := newHarnessWithLatestSchema(t)
-	b.mustApply(&command.SetNamespace{Name: "team-a", Description: "of team A"})
+	h := newHarnessWithLatestSchema(t)
+	h.mustApply(&command.SetNamespace{Name: "team-a", Description: "of team A"})
 	keyed := func() *command.Submit { return submitCommand(func(s *job.Spec) { s.IdempotencyKey = "once" }) }
-	here, there := b.applyInNamespace("", keyed()).Job, b.applyInNamespace("team-a", keyed()).Job
-	if here == there || b.applyInNamespace("team-a", keyed()).Job != there {
+	here, there := h.applyInNamespace("", keyed()).Job, h.applyInNamespace("team-a", keyed()).Job
+	if here == there || h.applyInNamespace("team-a", keyed()).Job != there {
 		t.Errorf("jobs %d and %d for one key in two namespaces", here, there)
 	}
-	b.applyInNamespace("team-a", &command.SetQueue{Queue: "default", Paused: true})
+	h.applyInNamespace("team-a", &command.SetQueue{Queue: "default", Paused: true})
 	for key, paused := range map[job.Key]bool{"default": false, job.KeyOf("team-a", "default"): true} {
-		q, err := b.machine.Queue(key)
+		q, err := h.machine.Queue(key)
 		if err != nil || q.Paused != paused || q.CountsByState[job.Pending] != 1 || q.Name != "default" {
 			t.Errorf("queue %s: %+v, %v", key, q, err)
 		}
 	}
-	b.applyInNamespace("", nightlySchedule())
-	b.applyInNamespace("team-a", nightlySchedule())
-	b.applyInNamespace("", &command.DeleteSchedule{Name: "nightly"})
-	if _, err := b.machine.Schedule(job.KeyOf("team-a", "nightly")); err != nil {
+	h.applyInNamespace("", nightlySchedule())
+	h.applyInNamespace("team-a", nightlySchedule())
+	h.applyInNamespace("", &command.DeleteSchedule{Name: "nightly"})
+	if _, err := h.machine.Schedule(job.KeyOf("team-a", "nightly")); err != nil {
 		t.Errorf("with the schedule of one namespace that of the other is gone: %v", err)
 	}
 
 	for _, c := range []command.Command{&command.Cancel{Job: there}, &command.Retry{Job: there}, &command.Promote{Job: there}} {
-		b.mustReject(c, job.ErrJobNotFound.Code)
+		h.mustReject(c, job.ErrJobNotFound.Code)
 	}
-	b.mustReject(&command.DeleteNamespace{Name: "nowhere"}, "namespace_not_found")
-	b.mustReject(&command.DeleteNamespace{Name: job.DefaultNamespace}, "default_namespace")
-	b.mustReject(&command.SetNamespace{Name: job.DefaultNamespace}, "default_namespace")
-	if r := b.applyItems(command.Item{Namespace: "nowhere", Command: submitCommand(nil)})[0]; r.Err == nil || r.Err.Code != "namespace_not_found" {
+	h.mustReject(&command.DeleteNamespace{Name: "nowhere"}, "namespace_not_found")
+	h.mustReject(&command.DeleteNamespace{Name: job.DefaultNamespace}, "default_namespace")
+	h.mustReject(&command.SetNamespace{Name: job.DefaultNamespace}, "default_namespace")
+	if r := h.applyItems(command.Item{Namespace: "nowhere", Command: submitCommand(nil)})[0]; r.Err == nil || r.Err.Code != "namespace_not_found" {
 		t.Errorf("a job in a namespace that isn't there: %+v", r)
 	}
 
 	for range 2 {
 		for _, namespace := range []string{"", "team-a"} {
-			b.flush()
-			jobs, _, err := b.machine.Query().ListJobsWithoutTimeout(t.Context(), model.Filter{Namespace: namespace}, 0, 10)
+			h.flush()
+			jobs, _, err := h.machine.Query().ListJobsWithoutTimeout(t.Context(), model.Filter{Namespace: namespace}, 0, 10)
 			if err != nil || len(jobs) != 1 || jobs[0].Namespace != namespace {
 				t.Errorf("%q lists %+v, %v", namespace, jobs, err)
 			}
-			if n, err := b.machine.Query().CountJobs(t.Context(), model.Filter{Namespace: namespace}); n != 1 || err != nil {
+			if n, err := h.machine.Query().CountJobs(t.Context(), model.Filter{Namespace: namespace}); n != 1 || err != nil {
 				t.Errorf("%q counts %d jobs, %v", namespace, n, err)
 			}
-			jobs, _, err = b.machine.Query().ListJobsWithoutTimeout(t.Context(), model.Filter{Namespace: namespace, Queues: []string{"default"}, Types: []string{jobs[0].Type}}, 0, 10)
+			jobs, _, err = h.machine.Query().ListJobsWithoutTimeout(t.Context(), model.Filter{Namespace: namespace, Queues: []string{"default"}, Types: []string{jobs[0].Type}}, 0, 10)
 			if err != nil || len(jobs) != 1 {
 				t.Errorf("%q lists %+v of the queue, %v", namespace, jobs, err)
 			}
 		}
-		b.reopen()
+		h.reopen()
 	}
-	path := b.writeBackupFile()
+	path := h.writeBackupFile()
 	info, err := backupfile.Check(t.Context(), path)
 	if err == nil {
 		err = strictDryRunRestore(t.Context(), path, info)
@@ -88,33 +88,33 @@ func TestNamespaces(t *testing.T) {
 
 func TestDeleteNamespace(t *testing.T) {
 	t.Parallel()
-	b := newHarnessWithLatestSchema(t)
-	b.mustApply(&command.SetNamespace{Name: "a"})
-	id := b.applyInNamespace("a", submitCommand(nil)).Job
-	b.applyInNamespace("a", nightlySchedule())
-	b.applyInNamespace("a", &command.SetLimit{Limit: job.Limit{Key: "k", Concurrency: 1}})
-	b.mustApply(&command.SetAgent{Agent: job.Agent{Namespace: "a", ID: "x", Status: job.AgentReady, Session: "s"}})
-	e := b.mustReject(&command.DeleteNamespace{Name: "a"}, "namespace_not_empty")
+	h := newHarnessWithLatestSchema(t)
+	h.mustApply(&command.SetNamespace{Name: "a"})
+	id := h.applyInNamespace("a", submitCommand(nil)).Job
+	h.applyInNamespace("a", nightlySchedule())
+	h.applyInNamespace("a", &command.SetLimit{Limit: job.Limit{Key: "k", Concurrency: 1}})
+	h.mustApply(&command.SetAgent{Agent: job.Agent{Namespace: "a", ID: "x", Status: job.AgentReady, Session: "s"}})
+	e := h.mustReject(&command.DeleteNamespace{Name: "a"}, "namespace_not_empty")
 	for _, want := range []string{"1 schedules", "1 connected agents", "1 pending jobs"} {
 		if !strings.Contains(e.Message, want) {
 			t.Errorf("refused with %q, want %q", e.Message, want)
 		}
 	}
-	b.applyInNamespace("a", &command.DeleteSchedule{Name: "nightly"})
-	b.mustApply(&command.AgentGone{AgentKey: string(job.KeyOf("a", "x")), Session: "s", Status: job.AgentLeft})
-	b.applyInNamespace("a", &command.Cancel{Job: id})
-	b.mustReject(&command.DeleteNamespace{Name: "a"}, "namespace_not_empty")
-	b.mustApply(&command.Delete{Jobs: []job.ID{id}})
-	b.mustApply(&command.DeleteNamespace{Name: "a"})
+	h.applyInNamespace("a", &command.DeleteSchedule{Name: "nightly"})
+	h.mustApply(&command.AgentGone{AgentKey: string(job.KeyOf("a", "x")), Session: "s", Status: job.AgentLeft})
+	h.applyInNamespace("a", &command.Cancel{Job: id})
+	h.mustReject(&command.DeleteNamespace{Name: "a"}, "namespace_not_empty")
+	h.mustApply(&command.Delete{Jobs: []job.ID{id}})
+	h.mustApply(&command.DeleteNamespace{Name: "a"})
 	for range 2 {
-		if all := b.machine.Namespaces(); len(all) != 1 || b.machine.HasNamespace("a") || len(b.machine.Agents()) != 0 || len(b.machine.Queues()) != 0 || len(b.machine.Limits()) != 0 {
-			t.Errorf("left are %+v, %d agents, %d queues", all, len(b.machine.Agents()), len(b.machine.Queues()))
+		if all := h.machine.Namespaces(); len(all) != 1 || h.machine.HasNamespace("a") || len(h.machine.Agents()) != 0 || len(h.machine.Queues()) != 0 || len(h.machine.Limits()) != 0 {
+			t.Errorf("left are %+v, %d agents, %d queues", all, len(h.machine.Agents()), len(h.machine.Queues()))
 		}
-		b.reopen()
+		h.reopen()
 	}
 	// An agent that was about to connect.
-	b.mustReject(&command.SetAgent{Agent: job.Agent{Namespace: "a", ID: "x", Status: job.AgentReady}}, "namespace_not_found")
-	events := allFeedEvents(t, b.machine)
+	h.mustReject(&command.SetAgent{Agent: job.Agent{Namespace: "a", ID: "x", Status: job.AgentReady}}, "namespace_not_found")
+	events := allFeedEvents(t, h.machine)
 	if last := events[len(events)-1]; last.Type != job.NamespaceDeleted || last.Subject != (job.Subject{Kind: "namespace", Name: "a"}) {
 		t.Errorf("the last event is %+v", last)
 	}
@@ -123,10 +123,10 @@ func TestDeleteNamespace(t *testing.T) {
 // TestDeleteNamespace_workflow: its runs could not go on, and its triggers would.
 func TestDeleteNamespace_workflow(t *testing.T) {
 	t.Parallel()
-	b := newHarnessWithLatestSchema(t)
-	b.mustApply(&command.SetNamespace{Name: "a"})
-	b.applyItems(command.Item{Namespace: "a", Command: &command.SetWorkflow{Name: "w", Source: []byte("workflow: w")}})
-	b.mustReject(&command.DeleteNamespace{Name: "a"}, "namespace_not_empty")
-	b.applyItems(command.Item{Namespace: "a", Command: &command.DeleteWorkflow{Name: "w"}})
-	b.mustApply(&command.DeleteNamespace{Name: "a"})
+	h := newHarnessWithLatestSchema(t)
+	h.mustApply(&command.SetNamespace{Name: "a"})
+	h.applyItems(command.Item{Namespace: "a", Command: &command.SetWorkflow{Name: "w", Source: []byte("workflow: w")}})
+	h.mustReject(&command.DeleteNamespace{Name: "a"}, "namespace_not_empty")
+	h.applyItems(command.Item{Namespace: "a", Command: &command.DeleteWorkflow{Name: "w"}})
+	h.mustApply(&command.DeleteNamespace{Name: "a"})
 }

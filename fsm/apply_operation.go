@@ -62,8 +62,8 @@ func (a *entryApplier) stepOperation(c *command.StepOperation, r *command.Result
 	o := new(*old)
 	o.Rev = a.nextRev(o.ID, o.Rev)
 	o.Position, o.JobsToRevisit = min(max(old.Position, c.ScannedThroughID), old.MaxJobID), nil
-	for _, x := range c.RejectedJobs {
-		recordOperationFailure(o, x.Job, x.Message)
+	for _, e := range c.RejectedJobs {
+		recordOperationFailure(o, e.Job, e.Message)
 	}
 	for i, id := range c.Jobs {
 		j, err := a.findJob(id)

@@ -30,59 +30,59 @@ func (ha *harness) stepOperationCommand(id job.ID, jobs ...job.ID) *command.Step
 
 func TestOperation(t *testing.T) {
 	t.Parallel()
-	b := newHarnessWithLatestSchema(t)
+	h := newHarnessWithLatestSchema(t)
 	var ids []job.ID
 	for range 6 {
-		ids = append(ids, b.mustApply(submitCommand(nil)).Job)
+		ids = append(ids, h.mustApply(submitCommand(nil)).Job)
 	}
-	r := b.applyItems(command.Item{Actor: "ops", Command: &command.StartOperation{Action: job.BulkCancel, Filter: "state=pending", Reason: "why", MatchedJobCount: 6}})[0]
+	r := h.applyItems(command.Item{Actor: "ops", Command: &command.StartOperation{Action: job.BulkCancel, Filter: "state=pending", Reason: "why", MatchedJobCount: 6}})[0]
 	id := r.Job
-	o := b.operation(id)
+	o := h.operation(id)
 	if o.ID != 7 || o.MaxJobID != 6 || o.State != job.OperationRunning || o.Rev != 1 || o.CreatedBy != "ops" || o.Total != 6 {
 		t.Fatalf("it is %+v", o)
 	}
 
 	// One job was changed between the look and the step, and another one ended by itself.
-	step := b.stepOperationCommand(id, ids[0], ids[1], ids[2])
-	b.mustApply(&command.SetJob{Job: ids[1], Change: job.Change{Priority: new(9)}})
-	if r := b.mustApply(step); r.AffectedCount != 2 {
+	step := h.stepOperationCommand(id, ids[0], ids[1], ids[2])
+	h.mustApply(&command.SetJob{Job: ids[1], Change: job.Change{Priority: new(9)}})
+	if r := h.mustApply(step); r.AffectedCount != 2 {
 		t.Errorf("the step has changed %d jobs", r.AffectedCount)
 	}
-	o = b.operation(id)
+	o = h.operation(id)
 	if o.Done != 2 || !slices.Equal(o.JobsToRevisit, []job.ID{ids[1]}) || o.Position != ids[2] || o.Rev != 2 {
 		t.Errorf("it is %+v", o)
 	}
-	if j := b.job(ids[0]); j.State != job.Cancelled || j.CancelReason != "why" {
+	if j := h.job(ids[0]); j.State != job.Cancelled || j.CancelReason != "why" {
 		t.Errorf("the first job is %+v", j)
 	}
 	t.Run("a step that comes twice is refused", func(t *testing.T) {
-		b.mustReject(step, "revision_conflict")
-		if now := b.operation(id); now != o {
+		h.mustReject(step, "revision_conflict")
+		if now := h.operation(id); now != o {
 			t.Errorf("it is %+v", now)
 		}
 	})
 
-	last := b.stepOperationCommand(id, ids[1], ids[3], ids[4], ids[5])
+	last := h.stepOperationCommand(id, ids[1], ids[3], ids[4], ids[5])
 	last.IsLastStep = true
-	b.mustApply(&command.Cancel{Job: ids[5]})
-	b.mustApply(last)
-	o = b.operation(id)
+	h.mustApply(&command.Cancel{Job: ids[5]})
+	h.mustApply(last)
+	o = h.operation(id)
 	if o.State != job.OperationRunning || o.Done != 5 || len(o.JobsToRevisit) != 1 {
 		t.Errorf("with a job to be looked at again it is %+v", o)
 	}
-	b.mustApply(&command.StepOperation{Operation: id, ExpectedRev: o.Rev, ScannedThroughID: ids[5], IsLastStep: true})
-	o = b.operation(id)
-	if o.State != job.OperationCompleted || o.FinishedAt != b.now || o.Done != 5 || o.Skipped != 0 {
+	h.mustApply(&command.StepOperation{Operation: id, ExpectedRev: o.Rev, ScannedThroughID: ids[5], IsLastStep: true})
+	o = h.operation(id)
+	if o.State != job.OperationCompleted || o.FinishedAt != h.now || o.Done != 5 || o.Skipped != 0 {
 		t.Errorf("it is %+v", o)
 	}
-	b.mustReject(&command.EndOperation{Operation: id}, "operation_ended")
-	b.mustReject(&command.StepOperation{Operation: id, ExpectedRev: o.Rev}, "operation_ended")
-	b.reopen()
-	if again := b.operation(id); again.Done != 5 || again.State != job.OperationCompleted {
+	h.mustReject(&command.EndOperation{Operation: id}, "operation_ended")
+	h.mustReject(&command.StepOperation{Operation: id, ExpectedRev: o.Rev}, "operation_ended")
+	h.reopen()
+	if again := h.operation(id); again.Done != 5 || again.State != job.OperationCompleted {
 		t.Errorf("after a restart it is %+v", again)
 	}
-	if r := b.mustApply(&command.ForgetOperations{Keys: []string{string(o.Key())}}); r.AffectedCount != 1 || len(b.machine.Operations()) != 0 {
-		t.Errorf("%d were forgotten, there are %+v", r.AffectedCount, b.machine.Operations())
+	if r := h.mustApply(&command.ForgetOperations{Keys: []string{string(o.Key())}}); r.AffectedCount != 1 || len(h.machine.Operations()) != 0 {
+		t.Errorf("%d were forgotten, there are %+v", r.AffectedCount, h.machine.Operations())
 	}
 }
 
@@ -111,18 +111,18 @@ func TestOperation_actions(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			b := newHarnessWithLatestSchema(t)
-			j := b.jobInState(tt.in)
+			h := newHarnessWithLatestSchema(t)
+			j := h.jobInState(tt.in)
 			if tt.counts[2] > 0 {
-				j = b.job(b.mustApply(submitCommand(func(s *job.Spec) { s.ExpiresAt = b.now.Add(job.Hour) })).Job)
+				j = h.job(h.mustApply(submitCommand(func(s *job.Spec) { s.ExpiresAt = h.now.Add(job.Hour) })).Job)
 			}
-			id := b.mustApply(&command.StartOperation{Action: tt.action, JobChange: tt.set}).Job
-			b.mustApply(b.stepOperationCommand(id, j.ID))
-			o := b.operation(id)
+			id := h.mustApply(&command.StartOperation{Action: tt.action, JobChange: tt.set}).Job
+			h.mustApply(h.stepOperationCommand(id, j.ID))
+			o := h.operation(id)
 			if got := [3]int64{o.Done, o.Skipped, o.Failed}; got != tt.counts || len(o.Errors) != int(o.Failed) {
 				t.Errorf("counted %v, %v", got, o.Errors)
 			}
-			now, err := b.machine.Job(t.Context(), j.ID)
+			now, err := h.machine.Job(t.Context(), j.ID)
 			switch {
 			case tt.want == 0 && err == nil, tt.want != 0 && (err != nil || now.State != tt.want):
 				t.Errorf("the job is %+v, %v", now, err)
@@ -135,24 +135,24 @@ func TestOperation_actions(t *testing.T) {
 
 func TestOperationRejections(t *testing.T) {
 	t.Parallel()
-	b := newHarnessWithLatestSchema(t)
-	b.mustReject(&command.StartOperation{Action: 99}, "unknown_action")
-	b.mustReject(&command.EndOperation{Operation: 99}, "operation_not_found")
-	b.mustApply(&command.SetNamespace{Name: "team-a"})
-	id := b.applyInNamespace("team-a", &command.StartOperation{Action: job.BulkCancel}).Job
-	b.mustReject(&command.EndOperation{Operation: id}, "operation_not_found") // it is another namespace's
-	b.applyInNamespace("team-a", &command.EndOperation{Operation: id, Error: "no way"})
-	o, err := b.machine.Operation(job.OperationKey("team-a", id))
+	h := newHarnessWithLatestSchema(t)
+	h.mustReject(&command.StartOperation{Action: 99}, "unknown_action")
+	h.mustReject(&command.EndOperation{Operation: 99}, "operation_not_found")
+	h.mustApply(&command.SetNamespace{Name: "team-a"})
+	id := h.applyInNamespace("team-a", &command.StartOperation{Action: job.BulkCancel}).Job
+	h.mustReject(&command.EndOperation{Operation: id}, "operation_not_found") // it is another namespace's
+	h.applyInNamespace("team-a", &command.EndOperation{Operation: id, Error: "no way"})
+	o, err := h.machine.Operation(job.OperationKey("team-a", id))
 	if err != nil || o.State != job.OperationFailed || o.Error != "no way" {
 		t.Errorf("it is %+v, %v", o, err)
 	}
 	for range job.MaxRunningOperations {
-		b.mustApply(&command.StartOperation{Action: job.BulkCancel})
+		h.mustApply(&command.StartOperation{Action: job.BulkCancel})
 	}
-	b.mustReject(&command.StartOperation{Action: job.BulkCancel}, "too_many_operations")
+	h.mustReject(&command.StartOperation{Action: job.BulkCancel}, "too_many_operations")
 	// With the namespace they go.
-	b.mustApply(&command.DeleteNamespace{Name: "team-a"})
-	if _, err := b.machine.Operation(job.OperationKey("team-a", id)); err == nil {
+	h.mustApply(&command.DeleteNamespace{Name: "team-a"})
+	if _, err := h.machine.Operation(job.OperationKey("team-a", id)); err == nil {
 		t.Error("an operation outlives its namespace")
 	}
 }

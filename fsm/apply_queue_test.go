@@ -14,10 +14,10 @@ import (
 // submitToMailQueue submits a job to the queue of the tests.
 func (ha *harness) submitToMailQueue(change func(*job.Spec)) job.ID {
 	ha.t.Helper()
-	return ha.mustApply(submitCommand(func(x *job.Spec) {
-		x.Queue = "mail"
+	return ha.mustApply(submitCommand(func(s *job.Spec) {
+		s.Queue = "mail"
 		if change != nil {
-			change(x)
+			change(s)
 		}
 	})).Job
 }
@@ -53,69 +53,69 @@ func TestDeleteQueue(t *testing.T) {
 	t.Parallel()
 	tests := []struct {
 		name string
-		fill func(b *harness)
+		fill func(h *harness)
 		want string // in the refusal; "" when it is removed
 		hint string
 	}{
-		{"only paused", func(b *harness) { b.mustApply(&command.SetQueue{Queue: "mail", Paused: true}) }, "", ""},
-		{"a completed job", func(b *harness) { b.dispatchAndFinish(b.submitToMailQueue(nil), job.OutcomeCompleted, job.Completed) }, "", ""},
-		{"a cancelled job", func(b *harness) { b.mustApply(&command.Cancel{Job: b.submitToMailQueue(nil)}) }, "", ""},
-		{"a pending job", func(b *harness) { b.submitToMailQueue(nil) }, "1 pending", "let its jobs end or cancel them, then remove it"},
-		{"a delayed job", func(b *harness) { b.submitToMailQueue(func(x *job.Spec) { x.RunAt = b.now + 1000 }) }, "1 scheduled", "let its jobs end"},
-		{"a job that runs", func(b *harness) {
-			id := b.submitToMailQueue(nil)
-			b.mustApply(&command.Start{Job: id, Fence: b.dispatch(id)})
+		{"only paused", func(h *harness) { h.mustApply(&command.SetQueue{Queue: "mail", Paused: true}) }, "", ""},
+		{"a completed job", func(h *harness) { h.dispatchAndFinish(h.submitToMailQueue(nil), job.OutcomeCompleted, job.Completed) }, "", ""},
+		{"a cancelled job", func(h *harness) { h.mustApply(&command.Cancel{Job: h.submitToMailQueue(nil)}) }, "", ""},
+		{"a pending job", func(h *harness) { h.submitToMailQueue(nil) }, "1 pending", "let its jobs end or cancel them, then remove it"},
+		{"a delayed job", func(h *harness) { h.submitToMailQueue(func(s *job.Spec) { s.RunAt = h.now + 1000 }) }, "1 scheduled", "let its jobs end"},
+		{"a job that runs", func(h *harness) {
+			id := h.submitToMailQueue(nil)
+			h.mustApply(&command.Start{Job: id, Fence: h.dispatch(id)})
 		}, "1 running", "let its jobs end"},
-		{"a dead letter", func(b *harness) { b.dispatchAndFinish(b.submitToMailQueue(nil), job.OutcomeFailed, job.Failed) }, "1 failed", "redrive or purge its dead letters, then remove it"},
-		{"all of it", func(b *harness) {
-			b.dispatchAndFinish(b.submitToMailQueue(nil), job.OutcomeTimedOut, job.TimedOut)
-			b.submitToMailQueue(nil)
-			b.dispatch(b.submitToMailQueue(nil))
+		{"a dead letter", func(h *harness) { h.dispatchAndFinish(h.submitToMailQueue(nil), job.OutcomeFailed, job.Failed) }, "1 failed", "redrive or purge its dead letters, then remove it"},
+		{"all of it", func(h *harness) {
+			h.dispatchAndFinish(h.submitToMailQueue(nil), job.OutcomeTimedOut, job.TimedOut)
+			h.submitToMailQueue(nil)
+			h.dispatch(h.submitToMailQueue(nil))
 		}, `queue "mail" is not empty: it has jobs that are 1 pending, 1 dispatched, 1 timed_out`, "let its jobs end or cancel them, redrive or purge its dead letters, then remove it"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			b := newHarnessWithLatestSchema(t)
-			tt.fill(b)
+			h := newHarnessWithLatestSchema(t)
+			tt.fill(h)
 			if tt.want != "" {
-				e := b.mustReject(&command.DeleteQueue{Queue: "mail"}, "queue_not_empty")
+				e := h.mustReject(&command.DeleteQueue{Queue: "mail"}, "queue_not_empty")
 				if e.Kind != job.Conflict || !strings.Contains(e.Message, tt.want) || !strings.Contains(e.Hint, tt.hint) {
 					t.Errorf("refused with %q, %q", e.Message, e.Hint)
 				}
-				if _, err := b.machine.Queue("mail"); err != nil {
+				if _, err := h.machine.Queue("mail"); err != nil {
 					t.Error(err)
 				}
 				return
 			}
-			b.mustApply(&command.DeleteQueue{Queue: "mail"})
+			h.mustApply(&command.DeleteQueue{Queue: "mail"})
 			for range 2 {
-				b.wantNoQueue()
-				b.reopen()
+				h.wantNoQueue()
+				h.reopen()
 			}
-			b.mustReject(&command.DeleteQueue{Queue: "mail"}, "queue_not_found")
-			b.mustReject(&command.SetQueue{Queue: "mail"}, "queue_not_found")
+			h.mustReject(&command.DeleteQueue{Queue: "mail"}, "queue_not_found")
+			h.mustReject(&command.SetQueue{Queue: "mail"}, "queue_not_found")
 		})
 	}
 	t.Run("of an old schema", func(t *testing.T) {
-		b := newHarness(t, Config{})
-		b.submitToMailQueue(nil)
-		b.mustReject(&command.DeleteQueue{Queue: "mail"}, "schema_too_old")
+		h := newHarness(t, Config{})
+		h.submitToMailQueue(nil)
+		h.mustReject(&command.DeleteQueue{Queue: "mail"}, "schema_too_old")
 	})
 	t.Run("is told by the feed", func(t *testing.T) {
-		b := newHarnessWithLatestSchema(t)
-		b.mustApply(&command.SetQueue{Queue: "mail", Paused: true})
-		b.mustApply(&command.DeleteQueue{Queue: "mail"})
-		events := allFeedEvents(t, b.machine)
-		if e := events[len(events)-1]; e.Type != job.QueueDeleted || e.Subject != (job.Subject{Kind: job.KindQueue, Namespace: job.DefaultNamespace, Name: "mail"}) || e.Time != b.now {
+		h := newHarnessWithLatestSchema(t)
+		h.mustApply(&command.SetQueue{Queue: "mail", Paused: true})
+		h.mustApply(&command.DeleteQueue{Queue: "mail"})
+		events := allFeedEvents(t, h.machine)
+		if e := events[len(events)-1]; e.Type != job.QueueDeleted || e.Subject != (job.Subject{Kind: job.KindQueue, Namespace: job.DefaultNamespace, Name: "mail"}) || e.Time != h.now {
 			t.Errorf("got %+v", events)
 		}
 	})
 	t.Run("a repeated request gets the first answer", func(t *testing.T) {
-		b := newHarnessWithLatestSchema(t)
-		b.mustApply(&command.SetQueue{Queue: "mail", Paused: true})
+		h := newHarnessWithLatestSchema(t)
+		h.mustApply(&command.SetQueue{Queue: "mail", Paused: true})
 		item := command.Item{Request: command.NewRequest("r", []byte("remove")), Command: &command.DeleteQueue{Queue: "mail"}}
 		for range 2 {
-			if r := b.applyItems(item)[0]; r.Err != nil {
+			if r := h.applyItems(item)[0]; r.Err != nil {
 				t.Fatal(r.Err)
 			}
 		}
@@ -125,92 +125,92 @@ func TestDeleteQueue(t *testing.T) {
 func TestRemovedQueue(t *testing.T) {
 	t.Parallel()
 	t.Run("counts the jobs that ended until they are gone", func(t *testing.T) {
-		b := newHarnessWithLatestSchema(t)
-		kept, other := b.submitToMailQueue(nil), b.submitToMailQueue(nil)
-		b.dispatchAndFinish(kept, job.OutcomeCompleted, job.Completed)
-		b.dispatchAndFinish(other, job.OutcomeCompleted, job.Completed)
-		b.mustApply(&command.DeleteQueue{Queue: "mail"})
-		b.mustApply(&command.Delete{Jobs: []job.ID{other}})
+		h := newHarnessWithLatestSchema(t)
+		kept, other := h.submitToMailQueue(nil), h.submitToMailQueue(nil)
+		h.dispatchAndFinish(kept, job.OutcomeCompleted, job.Completed)
+		h.dispatchAndFinish(other, job.OutcomeCompleted, job.Completed)
+		h.mustApply(&command.DeleteQueue{Queue: "mail"})
+		h.mustApply(&command.Delete{Jobs: []job.ID{other}})
 		for range 2 {
-			b.wantNoQueue()
-			if n, err := b.machine.Query().CountJobs(t.Context(), model.Filter{Queues: []string{"mail"}}); n != 1 || err != nil || b.machine.Stats().Jobs[job.Completed] != 1 {
-				t.Errorf("%d jobs are counted, %v, and %v", n, err, b.machine.Stats().Jobs)
+			h.wantNoQueue()
+			if n, err := h.machine.Query().CountJobs(t.Context(), model.Filter{Queues: []string{"mail"}}); n != 1 || err != nil || h.machine.Stats().Jobs[job.Completed] != 1 {
+				t.Errorf("%d jobs are counted, %v, and %v", n, err, h.machine.Stats().Jobs)
 			}
-			if n := b.queueRowCount(); n != 1 {
+			if n := h.queueRowCount(); n != 1 {
 				t.Errorf("SQLite has %d rows", n)
 			}
-			b.reopen()
+			h.reopen()
 		}
-		b.mustApply(&command.Delete{Jobs: []job.ID{kept}})
+		h.mustApply(&command.Delete{Jobs: []job.ID{kept}})
 		for range 2 {
-			b.wantNoQueue()
-			if n := b.queueRowCount(); n != 0 || b.machine.Stats().Jobs != [10]int64{} {
-				t.Errorf("SQLite has %d rows, counted are %v", n, b.machine.Stats().Jobs)
+			h.wantNoQueue()
+			if n := h.queueRowCount(); n != 0 || h.machine.Stats().Jobs != [10]int64{} {
+				t.Errorf("SQLite has %d rows, counted are %v", n, h.machine.Stats().Jobs)
 			}
-			b.reopen()
+			h.reopen()
 		}
 	})
-	revive := map[string]func(b *harness, ended job.ID){
-		"a submission": func(b *harness, _ job.ID) { b.submitToMailQueue(nil) },
-		"a retry":      func(b *harness, ended job.ID) { b.mustApply(&command.Retry{Job: ended}) },
-		"a redrive": func(b *harness, _ job.ID) {
-			id := b.mustApply(submitCommand(nil)).Job
-			b.dispatchAndFinish(id, job.OutcomeFailed, job.Failed)
-			b.mustApply(&command.Redrive{Jobs: []job.ID{id}, NewQueue: "mail"})
+	revive := map[string]func(h *harness, ended job.ID){
+		"a submission": func(h *harness, _ job.ID) { h.submitToMailQueue(nil) },
+		"a retry":      func(h *harness, ended job.ID) { h.mustApply(&command.Retry{Job: ended}) },
+		"a redrive": func(h *harness, _ job.ID) {
+			id := h.mustApply(submitCommand(nil)).Job
+			h.dispatchAndFinish(id, job.OutcomeFailed, job.Failed)
+			h.mustApply(&command.Redrive{Jobs: []job.ID{id}, NewQueue: "mail"})
 		},
 	}
 	for name, do := range revive {
 		t.Run(name+" makes it anew", func(t *testing.T) {
-			b := newHarnessWithLatestSchema(t)
-			id := b.submitToMailQueue(nil)
-			b.mustApply(&command.Cancel{Job: id})
-			b.mustApply(&command.SetQueue{Queue: "mail", Paused: true, Reason: "maintenance"})
-			b.mustApply(&command.DeleteQueue{Queue: "mail"})
-			do(b, id)
+			h := newHarnessWithLatestSchema(t)
+			id := h.submitToMailQueue(nil)
+			h.mustApply(&command.Cancel{Job: id})
+			h.mustApply(&command.SetQueue{Queue: "mail", Paused: true, Reason: "maintenance"})
+			h.mustApply(&command.DeleteQueue{Queue: "mail"})
+			do(h, id)
 			for range 2 {
-				q, err := b.machine.Queue("mail")
+				q, err := h.machine.Queue("mail")
 				if err != nil || q.Paused || q.Reason != "" || q.Removed || q.CountsByState[job.Pending] != 1 {
 					t.Errorf("got %+v, %v", q, err)
 				}
-				b.reopen()
+				h.reopen()
 			}
 		})
 	}
 	t.Run("a pause makes it anew", func(t *testing.T) {
-		b := newHarnessWithLatestSchema(t)
-		b.mustApply(&command.Cancel{Job: b.submitToMailQueue(nil)})
-		b.mustApply(&command.DeleteQueue{Queue: "mail"})
-		b.mustApply(&command.SetQueue{Queue: "mail", Paused: true})
-		if q, err := b.machine.Queue("mail"); err != nil || !q.Paused || q.CountsByState[job.Cancelled] != 1 {
+		h := newHarnessWithLatestSchema(t)
+		h.mustApply(&command.Cancel{Job: h.submitToMailQueue(nil)})
+		h.mustApply(&command.DeleteQueue{Queue: "mail"})
+		h.mustApply(&command.SetQueue{Queue: "mail", Paused: true})
+		if q, err := h.machine.Queue("mail"); err != nil || !q.Paused || q.CountsByState[job.Cancelled] != 1 {
 			t.Errorf("got %+v, %v", q, err)
 		}
 	})
 	t.Run("within one entry", func(t *testing.T) {
-		b := newHarnessWithLatestSchema(t)
+		h := newHarnessWithLatestSchema(t)
 		pause, remove := &command.SetQueue{Queue: "mail", Paused: true}, &command.DeleteQueue{Queue: "mail"}
-		b.apply(pause, remove, pause, remove)
-		if n := b.queueRowCount(); n != 0 {
+		h.apply(pause, remove, pause, remove)
+		if n := h.queueRowCount(); n != 0 {
 			t.Errorf("SQLite has %d rows", n)
 		}
-		b.apply(pause, remove, pause)
-		if n := b.queueRowCount(); n != 1 {
+		h.apply(pause, remove, pause)
+		if n := h.queueRowCount(); n != 1 {
 			t.Errorf("SQLite has %d rows", n)
 		}
-		b.apply(remove, submitCommand(func(x *job.Spec) { x.Queue = "mail" }))
-		b.reopen()
-		if q, err := b.machine.Queue("mail"); err != nil || q.Paused || q.CountsByState[job.Pending] != 1 {
+		h.apply(remove, submitCommand(func(s *job.Spec) { s.Queue = "mail" }))
+		h.reopen()
+		if q, err := h.machine.Queue("mail"); err != nil || q.Paused || q.CountsByState[job.Pending] != 1 {
 			t.Errorf("got %+v, %v", q, err)
 		}
 	})
 	t.Run("stays so after a kill", func(t *testing.T) {
-		b := newHarnessWithLatestSchema(t)
-		b.dispatchAndFinish(b.submitToMailQueue(nil), job.OutcomeCompleted, job.Completed)
-		b.mustApply(&command.SetQueue{Queue: "other", Paused: true})
-		b.flush()
-		b.mustApply(&command.DeleteQueue{Queue: "mail"})
-		b.mustApply(&command.DeleteQueue{Queue: "other"})
-		want := b.verifyAndHash()
-		log := b.appliedEntries
+		h := newHarnessWithLatestSchema(t)
+		h.dispatchAndFinish(h.submitToMailQueue(nil), job.OutcomeCompleted, job.Completed)
+		h.mustApply(&command.SetQueue{Queue: "other", Paused: true})
+		h.flush()
+		h.mustApply(&command.DeleteQueue{Queue: "mail"})
+		h.mustApply(&command.DeleteQueue{Queue: "other"})
+		want := h.verifyAndHash()
+		log := h.appliedEntries
 		for _, flushed := range []bool{false, true} {
 			other := newHarness(t, Config{})
 			other.stopFlusher()
@@ -233,12 +233,12 @@ func TestRemovedQueue(t *testing.T) {
 
 func TestResumeUnknownQueue(t *testing.T) {
 	t.Parallel()
-	b := newHarnessWithLatestSchema(t)
-	e := b.mustReject(&command.SetQueue{Queue: "mail"}, "queue_not_found")
+	h := newHarnessWithLatestSchema(t)
+	e := h.mustReject(&command.SetQueue{Queue: "mail"}, "queue_not_found")
 	if e.Message != `there is no queue "mail"` {
 		t.Errorf("refused with %q", e.Message)
 	}
-	if len(b.machine.Queues()) != 0 || slices.Contains(eventTypes(allFeedEvents(t, b.machine)), job.QueueResumed) {
-		t.Errorf("there are %+v", b.machine.Queues())
+	if len(h.machine.Queues()) != 0 || slices.Contains(eventTypes(allFeedEvents(t, h.machine)), job.QueueResumed) {
+		t.Errorf("there are %+v", h.machine.Queues())
 	}
 }

@@ -107,8 +107,8 @@ func (a *entryApplier) applyInlineTransition(c *command.AdvanceRun, id job.ID, r
 		c.JobsToSubmit[i].RunStep.Run = id
 	}
 	for i := range c.RunsToStart {
-		if p := c.RunsToStart[i].Parent; p != nil {
-			p.Run = id
+		if ref := c.RunsToStart[i].Parent; ref != nil {
+			ref.Run = id
 		} else {
 			c.RunsToStart[i].Cause.ID = id.String()
 		}

@@ -13,9 +13,9 @@ import (
 // harnessWithSchedule makes a machine whose schema knows schedules, with one named "s".
 func harnessWithSchedule(t *testing.T, overlap job.OverlapPolicy) *harness {
 	t.Helper()
-	b := newHarnessWithLatestSchema(t)
-	b.setSchedule("s", overlap)
-	return b
+	h := newHarnessWithLatestSchema(t)
+	h.setSchedule("s", overlap)
+	return h
 }
 
 // setSchedule records a schedule, from what it is now.
@@ -65,8 +65,8 @@ func (ha *harness) tickActions(name string) (all []job.TickAction) {
 	if err != nil {
 		ha.t.Fatal(err)
 	}
-	for _, x := range slices.Backward(list) {
-		all = append(all, x.Action)
+	for _, t := range slices.Backward(list) {
+		all = append(all, t.Action)
 	}
 	return all
 }
@@ -74,110 +74,110 @@ func (ha *harness) tickActions(name string) (all []job.TickAction) {
 func TestTick(t *testing.T) {
 	t.Parallel()
 	t.Run("makes its job once", func(t *testing.T) {
-		b := harnessWithSchedule(t, job.OverlapAllow)
-		c := b.tickCommand("s", 10, job.TickFired)
-		r := b.mustApply(c)
-		s := b.scheduleRow("s")
+		h := harnessWithSchedule(t, job.OverlapAllow)
+		c := h.tickCommand("s", 10, job.TickFired)
+		r := h.mustApply(c)
+		s := h.scheduleRow("s")
 		if r.Job == 0 || s.LastJob != r.Job || s.TickCursor != c.Planned || s.Next != c.NextTickAt || s.Open != 1 || s.Ticks.Fired != 1 {
 			t.Fatalf("result %+v, row %+v", r, s)
 		}
-		if j := b.job(r.Job); j.Schedule != "s" || j.Tick != c.Planned || j.Type != "email.send" || j.State != job.Pending {
+		if j := h.job(r.Job); j.Schedule != "s" || j.Tick != c.Planned || j.Type != "email.send" || j.State != job.Pending {
 			t.Errorf("job %+v", j)
 		}
-		b.mustReject(c, "tick_decided")
+		h.mustReject(c, "tick_decided")
 		c.Planned--
-		b.mustReject(c, "tick_decided")
-		b.reopen()
-		b.mustReject(c, "tick_decided")
-		if got := b.scheduleRow("s"); !reflect.DeepEqual(got, s) {
+		h.mustReject(c, "tick_decided")
+		h.reopen()
+		h.mustReject(c, "tick_decided")
+		if got := h.scheduleRow("s"); !reflect.DeepEqual(got, s) {
 			t.Errorf("after opening again %+v, want %+v", got, s)
 		}
 	})
 	t.Run("that was decided for another definition is refused", func(t *testing.T) {
-		b := harnessWithSchedule(t, job.OverlapAllow)
-		c := b.tickCommand("s", 10, job.TickFired)
-		b.mustApply(&command.PauseSchedule{Name: "s", Paused: true})
-		b.mustReject(c, "revision_conflict")
-		b.mustApply(&command.PauseSchedule{Name: "s"})
-		b.mustReject(c, "revision_conflict")
-		b.setSchedule("s", job.OverlapSkip)
-		b.mustReject(c, "revision_conflict")
-		b.mustApply(b.tickCommand("s", 10, job.TickFired))
-		b.mustApply(&command.DeleteSchedule{Name: "s"})
-		b.mustReject(c, "schedule_not_found")
+		h := harnessWithSchedule(t, job.OverlapAllow)
+		c := h.tickCommand("s", 10, job.TickFired)
+		h.mustApply(&command.PauseSchedule{Name: "s", Paused: true})
+		h.mustReject(c, "revision_conflict")
+		h.mustApply(&command.PauseSchedule{Name: "s"})
+		h.mustReject(c, "revision_conflict")
+		h.setSchedule("s", job.OverlapSkip)
+		h.mustReject(c, "revision_conflict")
+		h.mustApply(h.tickCommand("s", 10, job.TickFired))
+		h.mustApply(&command.DeleteSchedule{Name: "s"})
+		h.mustReject(c, "schedule_not_found")
 	})
 	t.Run("may not fire over open jobs", func(t *testing.T) {
-		b := harnessWithSchedule(t, job.OverlapSkip)
-		id := b.mustApply(b.tickCommand("s", 10, job.TickFired)).Job
-		b.mustReject(b.tickCommand("s", 10, job.TickFired), "jobs_open")
-		b.mustReject(b.tickCommand("s", 10, job.TickCaughtUp), "jobs_open")
-		b.mustApply(b.tickCommand("s", 10, job.TickSkipped))
-		b.completeJob(id)
-		b.mustApply(b.tickCommand("s", 10, job.TickFired))
-		if got, want := b.tickActions("s"), []job.TickAction{job.TickFired, job.TickSkipped, job.TickFired}; !slices.Equal(got, want) {
+		h := harnessWithSchedule(t, job.OverlapSkip)
+		id := h.mustApply(h.tickCommand("s", 10, job.TickFired)).Job
+		h.mustReject(h.tickCommand("s", 10, job.TickFired), "jobs_open")
+		h.mustReject(h.tickCommand("s", 10, job.TickCaughtUp), "jobs_open")
+		h.mustApply(h.tickCommand("s", 10, job.TickSkipped))
+		h.completeJob(id)
+		h.mustApply(h.tickCommand("s", 10, job.TickFired))
+		if got, want := h.tickActions("s"), []job.TickAction{job.TickFired, job.TickSkipped, job.TickFired}; !slices.Equal(got, want) {
 			t.Errorf("history %v, want %v", got, want)
 		}
 	})
 	t.Run("that waits fires in the entry that ends the last open job", func(t *testing.T) {
-		b := harnessWithSchedule(t, job.OverlapQueueOne)
-		first := b.mustApply(b.tickCommand("s", 10, job.TickFired)).Job
-		second := b.mustApply(&command.RunSchedule{Schedule: "s"}).Job
-		queued := b.tickCommand("s", 10, job.TickQueued)
-		b.mustApply(queued)
-		b.completeJob(first)
-		if s := b.scheduleRow("s"); s.Open != 1 || s.Queued != queued.Planned {
+		h := harnessWithSchedule(t, job.OverlapQueueOne)
+		first := h.mustApply(h.tickCommand("s", 10, job.TickFired)).Job
+		second := h.mustApply(&command.RunSchedule{Schedule: "s"}).Job
+		queued := h.tickCommand("s", 10, job.TickQueued)
+		h.mustApply(queued)
+		h.completeJob(first)
+		if s := h.scheduleRow("s"); s.Open != 1 || s.Queued != queued.Planned {
 			t.Fatalf("row %+v", s)
 		}
-		b.reopen()
-		r := b.apply(&command.Cancel{Job: second}, b.tickCommand("s", 10, job.TickSkipped))
-		s := b.scheduleRow("s")
+		h.reopen()
+		r := h.apply(&command.Cancel{Job: second}, h.tickCommand("s", 10, job.TickSkipped))
+		s := h.scheduleRow("s")
 		if r[1].Err != nil || s.Queued != 0 || s.Open != 1 || s.LastJob <= second {
 			t.Fatalf("results %+v, row %+v", r, s)
 		}
-		if j := b.job(s.LastJob); j.Tick != queued.Planned || j.CreatedAt != b.now {
+		if j := h.job(s.LastJob); j.Tick != queued.Planned || j.CreatedAt != h.now {
 			t.Errorf("job %+v", j)
 		}
 		want := []job.TickAction{job.TickFired, job.TickManual, job.TickQueued, job.TickFired, job.TickSkipped}
-		if got := b.tickActions("s"); !slices.Equal(got, want) {
+		if got := h.tickActions("s"); !slices.Equal(got, want) {
 			t.Errorf("history %v, want %v", got, want)
 		}
 	})
 	t.Run("that is queued when nothing is open any more fires at once", func(t *testing.T) {
-		b := harnessWithSchedule(t, job.OverlapQueueOne)
-		b.mustApply(b.tickCommand("s", 10, job.TickQueued))
-		if s := b.scheduleRow("s"); s.Queued != 0 || s.Open != 1 {
+		h := harnessWithSchedule(t, job.OverlapQueueOne)
+		h.mustApply(h.tickCommand("s", 10, job.TickQueued))
+		if s := h.scheduleRow("s"); s.Queued != 0 || s.Open != 1 {
 			t.Errorf("row %+v", s)
 		}
 	})
 	t.Run("replaces one that waits", func(t *testing.T) {
-		b := harnessWithSchedule(t, job.OverlapCancelRunning)
-		b.mustApply(b.tickCommand("s", 10, job.TickFired))
-		b.mustApply(b.tickCommand("s", 10, job.TickQueued))
-		b.mustApply(b.tickCommand("s", 10, job.TickQueued))
-		if s := b.scheduleRow("s"); s.Queued != s.TickCursor || s.Ticks.Skipped != 1 {
+		h := harnessWithSchedule(t, job.OverlapCancelRunning)
+		h.mustApply(h.tickCommand("s", 10, job.TickFired))
+		h.mustApply(h.tickCommand("s", 10, job.TickQueued))
+		h.mustApply(h.tickCommand("s", 10, job.TickQueued))
+		if s := h.scheduleRow("s"); s.Queued != s.TickCursor || s.Ticks.Skipped != 1 {
 			t.Errorf("row %+v", s)
 		}
-		if got, want := b.tickActions("s"), []job.TickAction{job.TickFired, job.TickQueued, job.TickSkipped, job.TickQueued}; !slices.Equal(got, want) {
+		if got, want := h.tickActions("s"), []job.TickAction{job.TickFired, job.TickQueued, job.TickSkipped, job.TickQueued}; !slices.Equal(got, want) {
 			t.Errorf("history %v, want %v", got, want)
 		}
 	})
 	t.Run("with an action that no decision has is refused", func(t *testing.T) {
-		b := harnessWithSchedule(t, job.OverlapAllow)
+		h := harnessWithSchedule(t, job.OverlapAllow)
 		for _, action := range []job.TickAction{0, job.TickManual, job.TickBackfilled, job.TickChanged, 99} {
-			b.mustReject(b.tickCommand("s", 10, action), "unknown_action")
+			h.mustReject(h.tickCommand("s", 10, action), "unknown_action")
 		}
-		if s := b.scheduleRow("s"); s.LastHistorySeq != 0 || s.Next == 0 {
+		if s := h.scheduleRow("s"); s.LastHistorySeq != 0 || s.Next == 0 {
 			t.Errorf("row %+v", s)
 		}
 	})
 	t.Run("tells the feed", func(t *testing.T) {
-		b := harnessWithSchedule(t, job.OverlapAllow)
-		from := b.machine.Feed().LastEvent()
-		fired := b.tickCommand("s", 10, job.TickFired)
-		id := b.mustApply(fired).Job
-		b.mustApply(b.tickCommand("s", 10, job.TickMissed))
-		b.flush()
-		for _, sub := range []*feed.Subscription{b.machine.Feed().Subscribe(from), b.machine.Feed().Subscribe(from)} {
+		h := harnessWithSchedule(t, job.OverlapAllow)
+		from := h.machine.Feed().LastEvent()
+		fired := h.tickCommand("s", 10, job.TickFired)
+		id := h.mustApply(fired).Job
+		h.mustApply(h.tickCommand("s", 10, job.TickMissed))
+		h.flush()
+		for _, sub := range []*feed.Subscription{h.machine.Feed().Subscribe(from), h.machine.Feed().Subscribe(from)} {
 			var got []job.Event
 			for len(got) < 3 {
 				events, err := sub.Next(t.Context())
@@ -191,7 +191,7 @@ func TestTick(t *testing.T) {
 				got[1].Agent != "" || got[1].Detail != fired.Planned.String() || got[2].Type != job.ScheduleSkipped || got[2].Subject != subject {
 				t.Errorf("events %+v", got)
 			}
-			b.reopen() // the next subscription reads what was stored
+			h.reopen() // the next subscription reads what was stored
 			from = job.EventID{Index: from.Index, N: from.N}
 		}
 	})
@@ -204,56 +204,56 @@ func TestTicksEmitEvents(t *testing.T) {
 	tests := []struct {
 		name    string
 		overlap job.OverlapPolicy
-		do      func(b *harness) (want []string)
+		do      func(h *harness) (want []string)
 	}{
-		{"several that were missed", job.OverlapAllow, func(b *harness) []string {
-			c := b.tickCommand("s", 10, job.TickMissed)
+		{"several that were missed", job.OverlapAllow, func(h *harness) []string {
+			c := h.tickCommand("s", 10, job.TickMissed)
 			c.LastPlanned, c.Count, c.Reason = c.Planned+20, 3, "late"
-			b.mustApply(c)
+			h.mustApply(c)
 			return []string{"missed " + planned(c.Planned) + " to " + planned(c.LastPlanned) + ", 3 ticks: late"}
 		}},
-		{"more than were counted", job.OverlapAllow, func(b *harness) []string {
-			c := b.tickCommand("s", 10, job.TickPaused)
+		{"more than were counted", job.OverlapAllow, func(h *harness) []string {
+			c := h.tickCommand("s", 10, job.TickPaused)
 			c.LastPlanned, c.Count, c.CountIsLowerBound = c.Planned+20, 2, true
-			b.mustApply(c)
+			h.mustApply(c)
 			return []string{"paused " + planned(c.Planned) + " to " + planned(c.LastPlanned) + ", at least 2 ticks"}
 		}},
-		{"one that waits makes way for a newer one", job.OverlapCancelRunning, func(b *harness) []string {
-			b.mustApply(b.tickCommand("s", 10, job.TickFired))
-			first, second := b.tickCommand("s", 10, job.TickQueued), b.tickCommand("s", 20, job.TickQueued)
-			b.mustApply(first)
-			b.mustApply(second)
+		{"one that waits makes way for a newer one", job.OverlapCancelRunning, func(h *harness) []string {
+			h.mustApply(h.tickCommand("s", 10, job.TickFired))
+			first, second := h.tickCommand("s", 10, job.TickQueued), h.tickCommand("s", 20, job.TickQueued)
+			h.mustApply(first)
+			h.mustApply(second)
 			return []string{
 				"queued " + planned(first.Planned),
 				"skipped " + planned(first.Planned) + ": a newer tick took its place while it waited",
 				"queued " + planned(second.Planned),
 			}
 		}},
-		{"one that waits when the schedule is paused", job.OverlapQueueOne, func(b *harness) []string {
-			b.mustApply(b.tickCommand("s", 10, job.TickFired))
-			c := b.tickCommand("s", 10, job.TickQueued)
-			b.mustApply(c)
-			b.mustApply(&command.PauseSchedule{Name: "s", Paused: true})
+		{"one that waits when the schedule is paused", job.OverlapQueueOne, func(h *harness) []string {
+			h.mustApply(h.tickCommand("s", 10, job.TickFired))
+			c := h.tickCommand("s", 10, job.TickQueued)
+			h.mustApply(c)
+			h.mustApply(&command.PauseSchedule{Name: "s", Paused: true})
 			return []string{"queued " + planned(c.Planned), "paused " + planned(c.Planned) + ": the schedule was paused while the tick waited"}
 		}},
-		{"one that was due when the schedule gets other times", job.OverlapAllow, func(b *harness) []string {
-			s := b.scheduleRow("s")
-			b.mustApply(&command.SetSchedule{Name: "s", ExpectedRev: s.Rev, Spec: s.ScheduleSpec, TickCursor: s.Next + 5, NextTickAt: s.Next + 20})
+		{"one that was due when the schedule gets other times", job.OverlapAllow, func(h *harness) []string {
+			s := h.scheduleRow("s")
+			h.mustApply(&command.SetSchedule{Name: "s", ExpectedRev: s.Rev, Spec: s.ScheduleSpec, TickCursor: s.Next + 5, NextTickAt: s.Next + 20})
 			return []string{"changed " + planned(s.Next) + ", at least 1 tick: the schedule got other times before it fired"}
 		}},
-		{"one that was due in a pause, when the schedule gets other times", job.OverlapAllow, func(b *harness) []string {
-			b.mustApply(&command.PauseSchedule{Name: "s", Paused: true})
-			s := b.scheduleRow("s")
-			b.mustApply(&command.SetSchedule{Name: "s", ExpectedRev: s.Rev, Spec: s.ScheduleSpec, TickCursor: s.Next + 5, NextTickAt: s.Next + 20})
+		{"one that was due in a pause, when the schedule gets other times", job.OverlapAllow, func(h *harness) []string {
+			h.mustApply(&command.PauseSchedule{Name: "s", Paused: true})
+			s := h.scheduleRow("s")
+			h.mustApply(&command.SetSchedule{Name: "s", ExpectedRev: s.Rev, Spec: s.ScheduleSpec, TickCursor: s.Next + 5, NextTickAt: s.Next + 20})
 			return []string{"paused " + planned(s.Next) + ", at least 1 tick: the schedule was paused, and then got other times"}
 		}},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			b := harnessWithSchedule(t, tt.overlap)
-			want := tt.do(b)
-			b.flush()
-			sub := b.machine.Feed().Subscribe(job.EventID{})
+			h := harnessWithSchedule(t, tt.overlap)
+			want := tt.do(h)
+			h.flush()
+			sub := h.machine.Feed().Subscribe(job.EventID{})
 			var got []string
 			for n := len(want); len(got) < n; {
 				events, err := sub.Next(t.Context())
@@ -269,7 +269,7 @@ func TestTicksEmitEvents(t *testing.T) {
 			if !slices.Equal(got, want) {
 				t.Errorf("the feed says %q, want %q", got, want)
 			}
-			if n := len(b.tickActions("s")); n < len(want) {
+			if n := len(h.tickActions("s")); n < len(want) {
 				t.Errorf("the history has %d entries", n)
 			}
 		})
@@ -279,46 +279,46 @@ func TestTicksEmitEvents(t *testing.T) {
 func TestScheduleTracksOpenJobs(t *testing.T) {
 	t.Parallel()
 	t.Run("a job that runs again is open again", func(t *testing.T) {
-		b := harnessWithSchedule(t, job.OverlapSkip)
-		id := b.mustApply(b.tickCommand("s", 10, job.TickFired)).Job
-		b.completeJob(id)
-		b.mustApply(b.tickCommand("s", 10, job.TickFired))
-		id = b.scheduleRow("s").LastJob
-		b.mustApply(&command.Cancel{Job: id})
-		if s := b.scheduleRow("s"); s.Open != 0 || len(s.OpenJobs) != 0 {
+		h := harnessWithSchedule(t, job.OverlapSkip)
+		id := h.mustApply(h.tickCommand("s", 10, job.TickFired)).Job
+		h.completeJob(id)
+		h.mustApply(h.tickCommand("s", 10, job.TickFired))
+		id = h.scheduleRow("s").LastJob
+		h.mustApply(&command.Cancel{Job: id})
+		if s := h.scheduleRow("s"); s.Open != 0 || len(s.OpenJobs) != 0 {
 			t.Errorf("row %+v", s)
 		}
-		b.mustApply(&command.Retry{Job: id})
-		if s := b.scheduleRow("s"); s.Open != 1 || !slices.Equal(s.OpenJobs, []job.ID{id}) {
+		h.mustApply(&command.Retry{Job: id})
+		if s := h.scheduleRow("s"); s.Open != 1 || !slices.Equal(s.OpenJobs, []job.ID{id}) {
 			t.Errorf("row %+v", s)
 		}
-		b.mustApply(&command.Cancel{Job: id})
-		b.mustApply(&command.Delete{Jobs: []job.ID{id}})
-		if s := b.scheduleRow("s"); s.Open != 0 {
+		h.mustApply(&command.Cancel{Job: id})
+		h.mustApply(&command.Delete{Jobs: []job.ID{id}})
+		if s := h.scheduleRow("s"); s.Open != 0 {
 			t.Errorf("row %+v", s)
 		}
 	})
 	t.Run("jobs of a schedule that was deleted don't count for one of the same name", func(t *testing.T) {
-		b := harnessWithSchedule(t, job.OverlapSkip)
-		old := b.mustApply(b.tickCommand("s", 10, job.TickFired)).Job
-		b.mustApply(&command.DeleteSchedule{Name: "s"})
-		b.setSchedule("s", job.OverlapSkip)
-		b.mustApply(b.tickCommand("s", 10, job.TickFired))
-		b.completeJob(old)
-		if s := b.scheduleRow("s"); s.Open != 1 {
+		h := harnessWithSchedule(t, job.OverlapSkip)
+		old := h.mustApply(h.tickCommand("s", 10, job.TickFired)).Job
+		h.mustApply(&command.DeleteSchedule{Name: "s"})
+		h.setSchedule("s", job.OverlapSkip)
+		h.mustApply(h.tickCommand("s", 10, job.TickFired))
+		h.completeJob(old)
+		if s := h.scheduleRow("s"); s.Open != 1 {
 			t.Errorf("row %+v", s)
 		}
 	})
 	t.Run("the count is exact beyond the ids that are kept", func(t *testing.T) {
-		b := harnessWithSchedule(t, job.OverlapAllow)
-		r := b.mustApply(&command.RunSchedule{Schedule: "s", BackfillTimes: make([]job.Time, job.MaxOpenJobs+50)})
-		if s := b.scheduleRow("s"); s.Open != job.MaxOpenJobs+50 || len(s.OpenJobs) != job.MaxOpenJobs || s.OpenJobs[0] != r.Jobs[50] {
+		h := harnessWithSchedule(t, job.OverlapAllow)
+		r := h.mustApply(&command.RunSchedule{Schedule: "s", BackfillTimes: make([]job.Time, job.MaxOpenJobs+50)})
+		if s := h.scheduleRow("s"); s.Open != job.MaxOpenJobs+50 || len(s.OpenJobs) != job.MaxOpenJobs || s.OpenJobs[0] != r.Jobs[50] {
 			t.Errorf("open %d, ids %v", s.Open, s.OpenJobs)
 		}
 		for _, id := range r.Jobs {
-			b.mustApply(&command.Cancel{Job: id})
+			h.mustApply(&command.Cancel{Job: id})
 		}
-		if s := b.scheduleRow("s"); s.Open != 0 || len(s.OpenJobs) != 0 {
+		if s := h.scheduleRow("s"); s.Open != 0 || len(s.OpenJobs) != 0 {
 			t.Errorf("open %d, ids %v", s.Open, s.OpenJobs)
 		}
 	})
@@ -327,67 +327,67 @@ func TestScheduleTracksOpenJobs(t *testing.T) {
 func TestSetSchedule(t *testing.T) {
 	t.Parallel()
 	t.Run("before the schema has them they are refused", func(t *testing.T) {
-		b := newHarness(t, Config{})
-		b.mustReject(&command.SetSchedule{Name: "s"}, "schema_too_old")
-		b.reopen()
+		h := newHarness(t, Config{})
+		h.mustReject(&command.SetSchedule{Name: "s"}, "schema_too_old")
+		h.reopen()
 	})
 	t.Run("with another revision it is refused", func(t *testing.T) {
-		b := harnessWithSchedule(t, job.OverlapAllow)
-		rev := b.scheduleRow("s").Rev
-		b.mustReject(&command.SetSchedule{Name: "s"}, "revision_conflict")
-		b.mustReject(&command.SetSchedule{Name: "s", ExpectedRev: rev + 1}, "revision_conflict")
-		b.mustReject(&command.SetSchedule{Name: "other", ExpectedRev: rev}, "schedule_not_found")
-		b.mustReject(&command.PauseSchedule{Name: "s", Paused: true, ExpectedRev: rev - 1}, "revision_conflict")
-		b.mustReject(&command.DeleteSchedule{Name: "s", ExpectedRev: rev - 1}, "revision_conflict")
-		b.mustApply(&command.SetSchedule{Name: "s", ExpectedRev: rev})
-		b.mustReject(&command.SetSchedule{Name: "s", ExpectedRev: rev}, "revision_conflict")
+		h := harnessWithSchedule(t, job.OverlapAllow)
+		rev := h.scheduleRow("s").Rev
+		h.mustReject(&command.SetSchedule{Name: "s"}, "revision_conflict")
+		h.mustReject(&command.SetSchedule{Name: "s", ExpectedRev: rev + 1}, "revision_conflict")
+		h.mustReject(&command.SetSchedule{Name: "other", ExpectedRev: rev}, "schedule_not_found")
+		h.mustReject(&command.PauseSchedule{Name: "s", Paused: true, ExpectedRev: rev - 1}, "revision_conflict")
+		h.mustReject(&command.DeleteSchedule{Name: "s", ExpectedRev: rev - 1}, "revision_conflict")
+		h.mustApply(&command.SetSchedule{Name: "s", ExpectedRev: rev})
+		h.mustReject(&command.SetSchedule{Name: "s", ExpectedRev: rev}, "revision_conflict")
 	})
 	t.Run("keeps what the ticks have done", func(t *testing.T) {
-		b := harnessWithSchedule(t, job.OverlapAllow)
-		b.mustApply(b.tickCommand("s", 10, job.TickFired))
-		old := b.scheduleRow("s")
-		s := b.setSchedule("s", job.OverlapSkip)
+		h := harnessWithSchedule(t, job.OverlapAllow)
+		h.mustApply(h.tickCommand("s", 10, job.TickFired))
+		old := h.scheduleRow("s")
+		s := h.setSchedule("s", job.OverlapSkip)
 		if s.ID != old.ID || s.TickCursor != old.TickCursor || s.Next != old.Next || s.Open != 1 || s.CreatedAt != old.CreatedAt || s.IntervalAnchor != old.IntervalAnchor || s.Rev <= old.Rev {
 			t.Errorf("row %+v, before %+v", s, old)
 		}
 	})
 	t.Run("a tick that was due under the old times is told", func(t *testing.T) {
-		b := harnessWithSchedule(t, job.OverlapAllow)
-		s := b.scheduleRow("s")
-		b.mustApply(&command.SetSchedule{Name: "s", ExpectedRev: s.Rev, Spec: s.ScheduleSpec, TickCursor: s.Next + 5, NextTickAt: s.Next + 20})
-		if got, want := b.tickActions("s"), []job.TickAction{job.TickChanged}; !slices.Equal(got, want) {
+		h := harnessWithSchedule(t, job.OverlapAllow)
+		s := h.scheduleRow("s")
+		h.mustApply(&command.SetSchedule{Name: "s", ExpectedRev: s.Rev, Spec: s.ScheduleSpec, TickCursor: s.Next + 5, NextTickAt: s.Next + 20})
+		if got, want := h.tickActions("s"), []job.TickAction{job.TickChanged}; !slices.Equal(got, want) {
 			t.Errorf("history %v, want %v", got, want)
 		}
 	})
 	t.Run("other times that were reckoned before a tick are refused", func(t *testing.T) {
-		b := harnessWithSchedule(t, job.OverlapAllow)
-		old := b.scheduleRow("s")
-		tick := b.tickCommand("s", 10, job.TickFired)
+		h := harnessWithSchedule(t, job.OverlapAllow)
+		old := h.scheduleRow("s")
+		tick := h.tickCommand("s", 10, job.TickFired)
 		late := &command.SetSchedule{Name: "s", ExpectedRev: old.Rev, Spec: old.ScheduleSpec, TickCursor: tick.Planned - 1, NextTickAt: tick.Planned}
-		b.mustApply(tick)
-		b.mustReject(late, "revision_conflict")
-		if s := b.scheduleRow("s"); s.Next <= s.TickCursor {
+		h.mustApply(tick)
+		h.mustReject(late, "revision_conflict")
+		if s := h.scheduleRow("s"); s.Next <= s.TickCursor {
 			t.Errorf("the next tick is %s, and all are decided up to %s", s.Next, s.TickCursor)
 		}
 	})
 	t.Run("a deleted one leaves nothing but its jobs", func(t *testing.T) {
-		b := harnessWithSchedule(t, job.OverlapAllow)
-		id := b.mustApply(&command.RunSchedule{Schedule: "s", BackfillTimes: []job.Time{5, 7, 9}, Reason: "why"}).Jobs[0]
-		b.flush()
-		history, err := b.machine.Query().Ticks(t.Context(), "s", 0, 9)
+		h := harnessWithSchedule(t, job.OverlapAllow)
+		id := h.mustApply(&command.RunSchedule{Schedule: "s", BackfillTimes: []job.Time{5, 7, 9}, Reason: "why"}).Jobs[0]
+		h.flush()
+		history, err := h.machine.Query().Ticks(t.Context(), "s", 0, 9)
 		if err != nil || len(history) != 1 {
 			t.Fatalf("history %+v, %v", history, err)
 		}
 		if got := history[0]; got.Planned != 5 || got.Through != 9 || got.Count != 3 || got.Job != id || got.Reason != "why" || got.Action != job.TickBackfilled {
 			t.Errorf("history %+v", got)
 		}
-		b.mustApply(&command.DeleteSchedule{Name: "s"})
-		if got := b.tickActions("s"); len(got) != 0 {
+		h.mustApply(&command.DeleteSchedule{Name: "s"})
+		if got := h.tickActions("s"); len(got) != 0 {
 			t.Errorf("history %v", got)
 		}
-		b.job(id)
-		b.reopen()
-		if list := b.machine.Schedules(); len(list) != 0 {
+		h.job(id)
+		h.reopen()
+		if list := h.machine.Schedules(); len(list) != 0 {
 			t.Errorf("schedules %v", list)
 		}
 	})
@@ -395,17 +395,17 @@ func TestSetSchedule(t *testing.T) {
 
 func TestTickHistory(t *testing.T) {
 	t.Parallel()
-	b := harnessWithSchedule(t, job.OverlapAllow)
+	h := harnessWithSchedule(t, job.OverlapAllow)
 	const extra = 30
 	for range job.MaxTicksKept + extra {
-		b.mustApply(b.tickCommand("s", 1, job.TickMissed))
+		h.mustApply(h.tickCommand("s", 1, job.TickMissed))
 	}
-	b.flush()
-	first, err := b.machine.Query().Ticks(t.Context(), "s", 0, 50)
+	h.flush()
+	first, err := h.machine.Query().Ticks(t.Context(), "s", 0, 50)
 	if err != nil || len(first) != 50 || first[0].Seq != job.MaxTicksKept+extra {
 		t.Fatalf("%d entries, the first %+v, %v", len(first), first[0], err)
 	}
-	rest, err := b.machine.Query().Ticks(t.Context(), "s", first[49].Seq, 1000)
+	rest, err := h.machine.Query().Ticks(t.Context(), "s", first[49].Seq, 1000)
 	if err != nil || len(rest) != job.MaxTicksKept-50 || rest[len(rest)-1].Seq != extra+1 {
 		t.Fatalf("%d more, the last %+v, %v", len(rest), rest[len(rest)-1], err)
 	}
@@ -414,19 +414,19 @@ func TestTickHistory(t *testing.T) {
 // A schedule that names a workflow has no template, so it must never create a job.
 func TestScheduleChangedToWorkflowCreatesNoJob(t *testing.T) {
 	t.Parallel()
-	b := harnessWithSchedule(t, job.OverlapQueueOne)
-	open := b.mustApply(b.tickCommand("s", 10, job.TickFired)).Job
-	b.mustApply(b.tickCommand("s", 10, job.TickQueued))
-	before := b.scheduleRow("s").Rev
-	b.mustApply(&command.SetSchedule{Name: "s", ExpectedRev: before, Spec: job.ScheduleSpec{Expressions: []string{"@daily"}, Overlap: job.OverlapQueueOne, Workflow: "w"}})
+	h := harnessWithSchedule(t, job.OverlapQueueOne)
+	open := h.mustApply(h.tickCommand("s", 10, job.TickFired)).Job
+	h.mustApply(h.tickCommand("s", 10, job.TickQueued))
+	before := h.scheduleRow("s").Rev
+	h.mustApply(&command.SetSchedule{Name: "s", ExpectedRev: before, Spec: job.ScheduleSpec{Expressions: []string{"@daily"}, Overlap: job.OverlapQueueOne, Workflow: "w"}})
 
-	b.mustReject(&command.RunSchedule{Schedule: "s"}, "revision_conflict")
-	b.mustReject(&command.RunSchedule{Schedule: "s", BackfillTimes: []job.Time{5}, RunSpec: &job.RunSpec{Workflow: "other"}}, "revision_conflict")
-	b.mustReject(&command.RunSchedule{Schedule: "s", ExpectedRev: before, RunSpec: &job.RunSpec{Workflow: "w"}}, "revision_conflict")
+	h.mustReject(&command.RunSchedule{Schedule: "s"}, "revision_conflict")
+	h.mustReject(&command.RunSchedule{Schedule: "s", BackfillTimes: []job.Time{5}, RunSpec: &job.RunSpec{Workflow: "other"}}, "revision_conflict")
+	h.mustReject(&command.RunSchedule{Schedule: "s", ExpectedRev: before, RunSpec: &job.RunSpec{Workflow: "w"}}, "revision_conflict")
 
-	b.completeJob(open)
+	h.completeJob(open)
 	want := []job.TickAction{job.TickFired, job.TickQueued, job.TickSkipped}
-	if s, got := b.scheduleRow("s"), b.tickActions("s"); s.Open != 0 || s.Ticks.Skipped != 1 || !slices.Equal(got, want) {
+	if s, got := h.scheduleRow("s"), h.tickActions("s"); s.Open != 0 || s.Ticks.Skipped != 1 || !slices.Equal(got, want) {
 		t.Errorf("history %v, row %+v", got, s)
 	}
 }
@@ -434,21 +434,21 @@ func TestScheduleChangedToWorkflowCreatesNoJob(t *testing.T) {
 // The leader decides a tick before it is applied, and a queued tick long before.
 func TestScheduleDoesNotStartDeletedWorkflow(t *testing.T) {
 	t.Parallel()
-	b := newHarnessWithLatestSchema(t)
-	b.mustApply(&command.SetWorkflow{Name: "w", Source: []byte("x")})
-	b.mustApply(&command.SetSchedule{Name: "s", TickCursor: b.now, Spec: job.ScheduleSpec{Expressions: []string{"@daily"}, Overlap: job.OverlapQueueOne, Workflow: "w"}})
-	b.mustApply(&command.DeleteWorkflow{Name: "w"})
+	h := newHarnessWithLatestSchema(t)
+	h.mustApply(&command.SetWorkflow{Name: "w", Source: []byte("x")})
+	h.mustApply(&command.SetSchedule{Name: "s", TickCursor: h.now, Spec: job.ScheduleSpec{Expressions: []string{"@daily"}, Overlap: job.OverlapQueueOne, Workflow: "w"}})
+	h.mustApply(&command.DeleteWorkflow{Name: "w"})
 	run := &job.RunSpec{Workflow: "w", Version: 1}
 
 	for _, action := range []job.TickAction{job.TickFired, job.TickCaughtUp, job.TickQueued} {
-		c := b.tickCommand("s", 10, action)
+		c := h.tickCommand("s", 10, action)
 		c.RunSpec = run
-		b.mustApply(c)
+		h.mustApply(c)
 	}
 	want := []job.TickAction{job.TickSkipped, job.TickSkipped, job.TickQueued, job.TickSkipped}
-	if s, got := b.scheduleRow("s"), b.tickActions("s"); s.Open != 0 || !slices.Equal(got, want) {
+	if s, got := h.scheduleRow("s"), h.tickActions("s"); s.Open != 0 || !slices.Equal(got, want) {
 		t.Errorf("history %v, want %v; row %+v", got, want, s)
 	}
-	b.mustReject(&command.RunSchedule{Schedule: "s", RunSpec: run}, ErrNoWorkflow("w").Code)
-	b.mustReject(&command.RunSchedule{Schedule: "s", RunSpec: run, BackfillTimes: []job.Time{5}}, ErrNoWorkflow("w").Code)
+	h.mustReject(&command.RunSchedule{Schedule: "s", RunSpec: run}, ErrNoWorkflow("w").Code)
+	h.mustReject(&command.RunSchedule{Schedule: "s", RunSpec: run, BackfillTimes: []job.Time{5}}, ErrNoWorkflow("w").Code)
 }

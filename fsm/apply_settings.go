@@ -54,21 +54,21 @@ func (a *entryApplier) resetLongestLease(c *command.NarrowLease) error {
 // describeSettingsChange says which settings differ, and how.
 func describeSettingsChange(old, next *model.SettingsRow) string {
 	var parts []string
-	for _, x := range model.AllSettings() {
-		was, set := old.Value(x.Name)
-		is, still := next.Value(x.Name)
+	for _, s := range model.AllSettings() {
+		was, set := old.Value(s.Name)
+		is, still := next.Value(s.Name)
 		if was == is && set == still {
 			continue
 		}
-		part := x.Name + " " + formatSetting(&x, was, set) + " → " + formatSetting(&x, is, still)
+		part := s.Name + " " + formatSetting(&s, was, set) + " → " + formatSetting(&s, is, still)
 		parts = append(parts, part)
 	}
 	return strings.Join(parts, ", ")
 }
 
-func formatSetting(x *model.Setting, v int64, set bool) string {
+func formatSetting(s *model.Setting, v int64, set bool) string {
 	if !set {
-		return x.Format(x.Default) + " (default)"
+		return s.Format(s.Default) + " (default)"
 	}
-	return x.Format(v)
+	return s.Format(v)
 }

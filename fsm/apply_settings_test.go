@@ -14,98 +14,98 @@ func TestSettings(t *testing.T) {
 		return &command.SetSettings{Set: []model.SettingValue{{Name: name, Value: v}}}
 	}
 	t.Run("defaults count until something is set", func(t *testing.T) {
-		b := newHarness(t, Config{})
-		if row := b.machine.Settings(); row.Rev != 0 || len(row.Overrides) != 0 || row.EffectiveSettings().MaxLostAttempts != 5 {
+		h := newHarness(t, Config{})
+		if row := h.machine.Settings(); row.Rev != 0 || len(row.Overrides) != 0 || row.EffectiveSettings().MaxLostAttempts != 5 {
 			t.Errorf("got %+v", row)
 		}
 	})
 	t.Run("what was set is there after a restart, and the event says what changed", func(t *testing.T) {
-		b := newHarness(t, Config{})
-		b.setSetting("max_lost", 2)
-		b.mustApply(set("attempt_log_size", 1<<15))
-		rev := b.lastIndex
-		b.reopen()
-		row := b.machine.Settings()
-		if s := row.EffectiveSettings(); row.Rev != rev || row.UpdatedAt != b.now || s.MaxLostAttempts != 2 || s.AttemptLogBytes != 1<<15 || s.EventFeedBytes != 64<<20 {
+		h := newHarness(t, Config{})
+		h.setSetting("max_lost", 2)
+		h.mustApply(set("attempt_log_size", 1<<15))
+		rev := h.lastIndex
+		h.reopen()
+		row := h.machine.Settings()
+		if s := row.EffectiveSettings(); row.Rev != rev || row.UpdatedAt != h.now || s.MaxLostAttempts != 2 || s.AttemptLogBytes != 1<<15 || s.EventFeedBytes != 64<<20 {
 			t.Errorf("got %+v", row)
 		}
-		if b.machine.state.activeSettings.AttemptLogBytes != 1<<15 {
+		if h.machine.state.activeSettings.AttemptLogBytes != 1<<15 {
 			t.Error("apply does not work by what was loaded")
 		}
-		events := allFeedEvents(t, b.machine)
+		events := allFeedEvents(t, h.machine)
 		if e := events[len(events)-1]; e.Type != job.SettingsChanged || e.Detail != "attempt_log_size 1MiB (default) → 32KiB" || e.Job != 0 {
 			t.Errorf("got %+v", e)
 		}
 	})
 	t.Run("a reset returns to the default", func(t *testing.T) {
-		b := newHarness(t, Config{})
-		b.setSetting("max_lost", 2)
-		b.mustApply(&command.SetSettings{ResetNames: []string{"max_lost"}})
-		row := b.machine.Settings()
-		if _, is := row.Value("max_lost"); is || row.Rev != b.lastIndex || row.EffectiveSettings().MaxLostAttempts != 5 {
+		h := newHarness(t, Config{})
+		h.setSetting("max_lost", 2)
+		h.mustApply(&command.SetSettings{ResetNames: []string{"max_lost"}})
+		row := h.machine.Settings()
+		if _, is := row.Value("max_lost"); is || row.Rev != h.lastIndex || row.EffectiveSettings().MaxLostAttempts != 5 {
 			t.Errorf("got %+v", row)
 		}
 	})
 	t.Run("what changes nothing leaves the revision and the feed alone", func(t *testing.T) {
-		b := newHarness(t, Config{})
-		b.setSetting("max_lost", 2)
-		rev, events := b.machine.Settings().Rev, len(allFeedEvents(t, b.machine))
-		b.mustApply(set("max_lost", 2))
-		b.mustApply(&command.SetSettings{ResetNames: []string{"ack_timeout"}})
-		if b.machine.Settings().Rev != rev || len(allFeedEvents(t, b.machine)) != events {
-			t.Errorf("got %+v", b.machine.Settings())
+		h := newHarness(t, Config{})
+		h.setSetting("max_lost", 2)
+		rev, events := h.machine.Settings().Rev, len(allFeedEvents(t, h.machine))
+		h.mustApply(set("max_lost", 2))
+		h.mustApply(&command.SetSettings{ResetNames: []string{"ack_timeout"}})
+		if h.machine.Settings().Rev != rev || len(allFeedEvents(t, h.machine)) != events {
+			t.Errorf("got %+v", h.machine.Settings())
 		}
 	})
 	t.Run("another revision than the one that is meant is refused", func(t *testing.T) {
-		b := newHarness(t, Config{})
-		b.setSetting("max_lost", 2)
+		h := newHarness(t, Config{})
+		h.setSetting("max_lost", 2)
 		c := set("max_lost", 3)
-		c.CheckRev, c.ExpectedRev = true, b.lastIndex-1
-		b.mustReject(c, "revision_conflict")
-		c.ExpectedRev = b.machine.Settings().Rev
-		b.mustApply(c)
-		if b.machine.Settings().EffectiveSettings().MaxLostAttempts != 3 {
-			t.Errorf("got %+v", b.machine.Settings())
+		c.CheckRev, c.ExpectedRev = true, h.lastIndex-1
+		h.mustReject(c, "revision_conflict")
+		c.ExpectedRev = h.machine.Settings().Rev
+		h.mustApply(c)
+		if h.machine.Settings().EffectiveSettings().MaxLostAttempts != 3 {
+			t.Errorf("got %+v", h.machine.Settings())
 		}
 	})
 	t.Run("a setting of a newer version is kept", func(t *testing.T) {
-		b := newHarness(t, Config{})
-		b.setSetting("from_the_future", 7)
-		b.mustApply(set("max_lost", 3))
-		b.reopen()
-		if v, is := b.machine.Settings().Value("from_the_future"); !is || v != 7 {
-			t.Errorf("got %+v", b.machine.Settings())
+		h := newHarness(t, Config{})
+		h.setSetting("from_the_future", 7)
+		h.mustApply(set("max_lost", 3))
+		h.reopen()
+		if v, is := h.machine.Settings().Value("from_the_future"); !is || v != 7 {
+			t.Errorf("got %+v", h.machine.Settings())
 		}
 	})
 	t.Run("a cluster whose nodes do not all know settings refuses", func(t *testing.T) {
-		b := newHarness(t, Config{})
-		b.mustReject(set("max_lost", 2), "schema_too_old")
+		h := newHarness(t, Config{})
+		h.mustReject(set("max_lost", 2), "schema_too_old")
 	})
 }
 
 func TestLongestLease(t *testing.T) {
 	t.Parallel()
-	b := newHarness(t, Config{})
-	longest := func() job.Duration { return b.machine.Settings().EffectiveSettings().LongestLease }
-	b.setSetting("lease", int64(6*job.Second))
-	first := b.machine.Settings().Rev
-	b.setSetting("lease", int64(3*job.Second))
-	b.setSetting("max_lost", 2)
-	b.reopen()
+	h := newHarness(t, Config{})
+	longest := func() job.Duration { return h.machine.Settings().EffectiveSettings().LongestLease }
+	h.setSetting("lease", int64(6*job.Second))
+	first := h.machine.Settings().Rev
+	h.setSetting("lease", int64(3*job.Second))
+	h.setSetting("max_lost", 2)
+	h.reopen()
 	if longest() != 15*job.Second {
 		t.Errorf("after two shorter leases an agent may hold one of %s", longest())
 	}
-	b.mustApply(&command.NarrowLease{SettingsRev: first})
+	h.mustApply(&command.NarrowLease{SettingsRev: first})
 	if longest() != 15*job.Second {
 		t.Errorf("narrowed to %s for a revision that is out of date", longest())
 	}
-	rev, events := b.machine.Settings().Rev, len(allFeedEvents(t, b.machine))
-	b.mustApply(&command.NarrowLease{SettingsRev: rev})
-	b.reopen()
-	if longest() != 3*job.Second || b.machine.Settings().Rev != rev || len(allFeedEvents(t, b.machine)) != events {
-		t.Errorf("narrowed to %s, %+v", longest(), b.machine.Settings())
+	rev, events := h.machine.Settings().Rev, len(allFeedEvents(t, h.machine))
+	h.mustApply(&command.NarrowLease{SettingsRev: rev})
+	h.reopen()
+	if longest() != 3*job.Second || h.machine.Settings().Rev != rev || len(allFeedEvents(t, h.machine)) != events {
+		t.Errorf("narrowed to %s, %+v", longest(), h.machine.Settings())
 	}
-	b.setSetting("lease", int64(job.Minute))
+	h.setSetting("lease", int64(job.Minute))
 	if longest() != job.Minute {
 		t.Errorf("a longer lease counts as %s", longest())
 	}

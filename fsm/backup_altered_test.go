@@ -25,32 +25,32 @@ import (
 // populatedHarness is a machine with something in every table.
 func populatedHarness(t *testing.T, seed uint64) *harness {
 	t.Helper()
-	b := newHarness(t, Config{})
-	b.mustApply(&command.Init{ClusterID: "c"})
-	b.setSetting("attempt_log_size", 16<<10)
-	a := newLogGenerator(seed, b)
-	a.applyRandomEntries(25)
-	b.flush()
-	b.submitAndCompleteJobs(segment.MinJobsPerSegment)
+	h := newHarness(t, Config{})
+	h.mustApply(&command.Init{ClusterID: "c"})
+	h.setSetting("attempt_log_size", 16<<10)
+	g := newLogGenerator(seed, h)
+	g.applyRandomEntries(25)
+	h.flush()
+	h.submitAndCompleteJobs(segment.MinJobsPerSegment)
 	for i := range 3 {
-		id := b.mustApply(idempotentSubmit(fmt.Sprint("k", i), "h")).Job
-		b.mustApply(&command.SetQueue{Queue: b.job(id).Queue})
-		fence := b.dispatch(id)
+		id := h.mustApply(idempotentSubmit(fmt.Sprint("k", i), "h")).Job
+		h.mustApply(&command.SetQueue{Queue: h.job(id).Queue})
+		fence := h.dispatch(id)
 		for range i + 1 {
-			b.mustApply(&command.AppendLog{Job: id, Fence: fence, Lines: logLines(int(b.lastLogLineSeq(id, fence))+1, 40, 200)})
+			h.mustApply(&command.AppendLog{Job: id, Fence: fence, Lines: logLines(int(h.lastLogLineSeq(id, fence))+1, 40, 200)})
 		}
 	}
-	schedule := &command.SetSchedule{Name: "every", TickCursor: b.now, NextTickAt: b.now + 1, Spec: job.ScheduleSpec{
+	schedule := &command.SetSchedule{Name: "every", TickCursor: h.now, NextTickAt: h.now + 1, Spec: job.ScheduleSpec{
 		Expressions: []string{"@daily"}, Template: job.Template{Spec: job.Spec{Type: "x"}},
 	}}
 	model.NormalizeScheduleSpec(&schedule.Spec)
-	b.mustApply(schedule)
-	b.mustApply(&command.RunSchedule{Schedule: "every"})
-	b.mustApply(&command.SetAgent{Agent: job.Agent{ID: "agent-1", Session: "s1", Status: job.AgentReady, Slots: 2, ConnectedAt: b.now}})
-	b.mustApply(createBatchCommand(2))
-	b.mustApply(&command.StartOperation{Action: job.BulkCancel, Filter: "type=none"})
-	b.markSnapshot(b.lastIndex)
-	return b
+	h.mustApply(schedule)
+	h.mustApply(&command.RunSchedule{Schedule: "every"})
+	h.mustApply(&command.SetAgent{Agent: job.Agent{ID: "agent-1", Session: "s1", Status: job.AgentReady, Slots: 2, ConnectedAt: h.now}})
+	h.mustApply(createBatchCommand(2))
+	h.mustApply(&command.StartOperation{Action: job.BulkCancel, Filter: "type=none"})
+	h.markSnapshot(h.lastIndex)
+	return h
 }
 
 // submitAndCompleteJobs takes so many jobs to their end at once.
@@ -126,44 +126,44 @@ func validateBackup(t *testing.T, path string) (backupfile.Info, error) {
 // can be verified and opened again. Nothing of that may stop the machine.
 func restoreAndUseAlteredBackup(t *testing.T, path string, info backupfile.Info) {
 	t.Helper()
-	b := newHarness(t, Config{})
-	b.allowAnomalies = info.Anomalies.Count > 0
-	if _, err := b.machine.InstallSnapshot(t.Context(), path, SnapshotMarker{Index: info.AppliedIndex + 1, Term: 1}); err != nil {
+	h := newHarness(t, Config{})
+	h.allowAnomalies = info.Anomalies.Count > 0
+	if _, err := h.machine.InstallSnapshot(t.Context(), path, SnapshotMarker{Index: info.AppliedIndex + 1, Term: 1}); err != nil {
 		t.Fatal(err)
 	}
-	b.lastIndex, b.now = info.AppliedIndex+1, b.machine.LastEntryTime()
-	b.mustApply(&command.SetQueue{Queue: "new", Paused: true}) // it may be, may not be, or may not be there
-	b.mustApply(&command.SetQueue{Queue: "new"})
-	id := b.mustApply(submitCommand(func(s *job.Spec) { s.Queue = "new" })).Job
-	fence := b.dispatch(id)
-	b.mustApply(&command.Finish{Job: id, Fence: fence, Outcome: job.OutcomeCompleted, NextState: job.Completed})
+	h.lastIndex, h.now = info.AppliedIndex+1, h.machine.LastEntryTime()
+	h.mustApply(&command.SetQueue{Queue: "new", Paused: true}) // it may be, may not be, or may not be there
+	h.mustApply(&command.SetQueue{Queue: "new"})
+	id := h.mustApply(submitCommand(func(s *job.Spec) { s.Queue = "new" })).Job
+	fence := h.dispatch(id)
+	h.mustApply(&command.Finish{Job: id, Fence: fence, Outcome: job.OutcomeCompleted, NextState: job.Completed})
 	for i := range min(id, 1000) + 1 { // ids may go on from far away
-		j, err := b.machine.Job(t.Context(), i)
+		j, err := h.machine.Job(t.Context(), i)
 		if err != nil {
 			continue
 		}
 		if j.State.Active() {
-			b.apply(&command.AppendLog{Job: i, Fence: j.Fence, Lines: logLines(int(b.lastLogLineSeq(i, j.Fence))+1, 30, 400)})
-			b.apply(&command.Finish{Job: i, Fence: j.Fence, Outcome: job.OutcomeFailed, NextState: job.Failed, LastLogLineSeq: b.lastLogLineSeq(i, j.Fence) + 2})
+			h.apply(&command.AppendLog{Job: i, Fence: j.Fence, Lines: logLines(int(h.lastLogLineSeq(i, j.Fence))+1, 30, 400)})
+			h.apply(&command.Finish{Job: i, Fence: j.Fence, Outcome: job.OutcomeFailed, NextState: job.Failed, LastLogLineSeq: h.lastLogLineSeq(i, j.Fence) + 2})
 		}
-		if _, err := b.machine.Query().JobLog(t.Context(), i, query.LogQuery{AttemptNumber: -1}); err != nil {
+		if _, err := h.machine.Query().JobLog(t.Context(), i, query.LogQuery{AttemptNumber: -1}); err != nil {
 			t.Fatal(err)
 		}
 		if j.IdempotencyKey != "" {
-			b.apply(idempotentSubmit(j.IdempotencyKey, "h"))
+			h.apply(idempotentSubmit(j.IdempotencyKey, "h"))
 		}
 	}
 	for i := range min(id, 1000) + 1 {
-		b.apply(&command.CloseBatch{Batch: i}, &command.CancelBatch{Batch: i})
+		h.apply(&command.CloseBatch{Batch: i}, &command.CancelBatch{Batch: i})
 	}
-	for _, s := range b.machine.Schedules() {
-		b.apply(&command.RunSchedule{Schedule: s.Name}, &command.PauseSchedule{Name: s.Name, ExpectedRev: s.Rev, Paused: true})
+	for _, s := range h.machine.Schedules() {
+		h.apply(&command.RunSchedule{Schedule: s.Name}, &command.PauseSchedule{Name: s.Name, ExpectedRev: s.Rev, Paused: true})
 	}
-	b.apply(&command.Retry{Job: 1}, &command.Delete{Jobs: []job.ID{1, 2, 3, 4, 5, 6, 7, 8, id}})
-	b.verifyAndHash()
-	b.reopen()
-	b.verifyAndHash()
-	if found, err := integrity.FindAnomaliesAndCorrections(t.Context(), b.machine.liveStore.DB, b.lastIndex); err != nil || found.HasCorrections() {
+	h.apply(&command.Retry{Job: 1}, &command.Delete{Jobs: []job.ID{1, 2, 3, 4, 5, 6, 7, 8, id}})
+	h.verifyAndHash()
+	h.reopen()
+	h.verifyAndHash()
+	if found, err := integrity.FindAnomaliesAndCorrections(t.Context(), h.machine.liveStore.DB, h.lastIndex); err != nil || found.HasCorrections() {
 		t.Errorf("afterwards %+v, %v", found, err)
 	}
 }
@@ -316,8 +316,8 @@ func TestAlteredBackups(t *testing.T) {
 func TestBackupWithNonTextKeysIsRejected(t *testing.T) {
 	t.Parallel()
 	skipIfShort(t)
-	b := populatedHarness(t, 1)
-	content, err := os.ReadFile(b.writeBackupFile())
+	h := populatedHarness(t, 1)
+	content, err := os.ReadFile(h.writeBackupFile())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -424,9 +424,9 @@ func putJob(t *testing.T, db *sql.DB, id int64, j *job.Job) {
 // A queue of a user must not stand in the way of the trial's job.
 func TestRestoreCheckWithPausedQueue(t *testing.T) {
 	t.Parallel()
-	b := newHarness(t, Config{})
-	b.mustApply(&command.SetQueue{Queue: "trial", Paused: true})
-	if _, err := validateBackup(t, b.writeBackupFile()); err != nil {
+	h := newHarness(t, Config{})
+	h.mustApply(&command.SetQueue{Queue: "trial", Paused: true})
+	if _, err := validateBackup(t, h.writeBackupFile()); err != nil {
 		t.Error(err)
 	}
 }

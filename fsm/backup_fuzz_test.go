@@ -161,8 +161,8 @@ func TestRandomlyAlteredBackups(t *testing.T) {
 	n := backupFuzzIterations(t, testenv.NormalOrLong(15, 60))
 	s := uint64(time.Now().UnixNano())
 	t.Logf("seed %d", s)
-	b := populatedHarness(t, s)
-	content, err := os.ReadFile(b.writeBackupFile())
+	h := populatedHarness(t, s)
+	content, err := os.ReadFile(h.writeBackupFile())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -171,9 +171,9 @@ func TestRandomlyAlteredBackups(t *testing.T) {
 	for i := range n {
 		var mutations []string
 		path := alteredBackup(t, content, func(db *sql.DB) {
-			a := &rowMutator{t: t, rng: random, db: db}
+			m := &rowMutator{t: t, rng: random, db: db}
 			for range 1 + random.IntN(2) {
-				mutations = append(mutations, a.mutateRandomRow())
+				mutations = append(mutations, m.mutateRandomRow())
 			}
 		})
 		// A panic of a goroutine would not say which.

@@ -17,11 +17,11 @@ func TestBackupReleasesPreallocatedSpace(t *testing.T) {
 		return s.Size, s.Blocks * 512
 	}
 
-	b := newHarness(t, Config{})
+	h := newHarness(t, Config{})
 	for range 100 {
-		b.mustApply(submitCommand(nil))
+		h.mustApply(submitCommand(nil))
 	}
-	if size, given := allocation(b.writeBackupFile()); given > size+1<<20 {
+	if size, given := allocation(h.writeBackupFile()); given > size+1<<20 {
 		t.Errorf("a backup of %d bytes keeps %d of the disk", size, given)
 	}
 }

@@ -157,13 +157,13 @@ func copyFile(t *testing.T, path string) string {
 
 func TestBackupRejectsBadInput(t *testing.T) {
 	t.Parallel()
-	b := newHarness(t, Config{})
+	h := newHarness(t, Config{})
 	for range 300 {
-		b.mustApply(submitCommand(nil))
+		h.mustApply(submitCommand(nil))
 	}
-	b.applyItems(command.Item{Request: command.NewRequest("r"), Command: submitCommand(nil)})
-	b.markSnapshot(b.lastIndex)
-	good := b.writeBackupFile()
+	h.applyItems(command.Item{Request: command.NewRequest("r"), Command: submitCommand(nil)})
+	h.markSnapshot(h.lastIndex)
+	good := h.writeBackupFile()
 	content, err := os.ReadFile(good)
 	if err != nil {
 		t.Fatal(err)
@@ -196,7 +196,7 @@ func TestBackupRejectsBadInput(t *testing.T) {
 		{"damaged", file(t, flipped, ""), "backup_damaged"},
 		{"another program's", file(t, content, "PRAGMA application_id = 1"), "backup_foreign"},
 		{"of a newer version", file(t, content, "PRAGMA user_version = 50"), "schema_too_new"},
-		{"a snapshot", b.copyDatabase(), "backup_incomplete"},
+		{"a snapshot", h.copyDatabase(), "backup_incomplete"},
 		{"one bit of a job is wrong", turned, "backup_damaged"},
 		{"one bit of a request is wrong", request, "backup_damaged"},
 		{"a table is missing", file(t, content, "DROP TABLE queues"), "backup_damaged"},
@@ -236,9 +236,9 @@ func TestBackupRejectsBadInput(t *testing.T) {
 		dir := newDataDirWithJob(t)
 		flipBit(t, firstGenerationDBPath(dir), "jobs")
 		var damageErrs []error
-		b := newHarness(t, Config{Dir: dir, OnDamage: func(err error) { damageErrs = append(damageErrs, err) }})
+		h := newHarness(t, Config{Dir: dir, OnDamage: func(err error) { damageErrs = append(damageErrs, err) }})
 		to := t.TempDir()
-		if _, err := b.machine.Backup(t.Context(), filepath.Join(to, "b"), time.Now(), ""); !database.IsMissingOrDamaged(err) {
+		if _, err := h.machine.Backup(t.Context(), filepath.Join(to, "b"), time.Now(), ""); !database.IsMissingOrDamaged(err) {
 			t.Errorf("it says %v", err)
 		}
 		if len(damageErrs) != 1 {
@@ -252,7 +252,7 @@ func TestBackupRejectsBadInput(t *testing.T) {
 		dir := t.TempDir()
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
-		if _, err := b.machine.Backup(ctx, filepath.Join(dir, "b"), time.Now(), ""); !errors.Is(err, context.Canceled) {
+		if _, err := h.machine.Backup(ctx, filepath.Join(dir, "b"), time.Now(), ""); !errors.Is(err, context.Canceled) {
 			t.Errorf("it says %v", err)
 		}
 		if left, err := os.ReadDir(dir); err != nil || len(left) > 0 {
@@ -260,7 +260,7 @@ func TestBackupRejectsBadInput(t *testing.T) {
 		}
 	})
 	t.Run("no folder, no room", func(t *testing.T) {
-		_, err := b.machine.Backup(t.Context(), filepath.Join(t.TempDir(), "none", "b"), time.Now(), "")
+		_, err := h.machine.Backup(t.Context(), filepath.Join(t.TempDir(), "none", "b"), time.Now(), "")
 		wantCode(t, err, "backup_folder")
 		wantCode(t, backupfile.CheckFreeSpace(good, 1<<60, 0), "disk_full")
 	})
@@ -352,14 +352,14 @@ func TestDamagedBackups(t *testing.T) {
 
 func TestPauseSchedules(t *testing.T) {
 	t.Parallel()
-	b := newHarnessWithLatestSchema(t)
+	h := newHarnessWithLatestSchema(t)
 	for _, name := range []string{"active", "paused"} {
 		spec := job.ScheduleSpec{Expressions: []string{"@daily"}, Template: job.Template{Spec: job.Spec{Type: "echo"}}}
 		model.NormalizeScheduleSpec(&spec)
-		b.mustApply(&command.SetSchedule{Name: name, Spec: spec})
+		h.mustApply(&command.SetSchedule{Name: name, Spec: spec})
 	}
-	b.mustApply(&command.PauseSchedule{Name: "paused", Paused: true, Reason: "by hand"})
-	path := b.writeBackupFile()
+	h.mustApply(&command.PauseSchedule{Name: "paused", Paused: true, Reason: "by hand"})
+	path := h.writeBackupFile()
 	n, err := backupfile.PauseSchedules(t.Context(), path, "restored")
 	if err != nil || n != 1 {
 		t.Fatalf("%d paused, %v", n, err)
@@ -371,11 +371,11 @@ func TestPauseSchedules(t *testing.T) {
 	if err := strictDryRunRestore(t.Context(), path, info); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := b.machine.InstallSnapshot(t.Context(), path, SnapshotMarker{Index: b.lastIndex + 1, Term: 1}); err != nil {
+	if _, err := h.machine.InstallSnapshot(t.Context(), path, SnapshotMarker{Index: h.lastIndex + 1, Term: 1}); err != nil {
 		t.Fatal(err)
 	}
 	for name, reason := range map[string]string{"active": "restored", "paused": "by hand"} {
-		s, err := b.machine.Schedule(job.Key(name))
+		s, err := h.machine.Schedule(job.Key(name))
 		if err != nil || !s.Paused || s.PauseReason != reason || s.PausedAt == 0 {
 			t.Errorf("%s: %+v, %v", name, s, err)
 		}
@@ -389,13 +389,13 @@ func TestRestoreResetsTime(t *testing.T) {
 	from.now = job.TimeOf(time.Now().Add(24 * time.Hour))
 	from.mustApply(submitCommand(nil))
 	path := from.writeBackupFile()
-	b := newHarness(t, Config{})
-	b.now = from.now
-	b.mustApply(&command.Init{ClusterID: "new"})
-	if _, err := b.machine.InstallSnapshot(t.Context(), path, SnapshotMarker{Index: 1000, Term: 2, Configuration: []byte("conf")}); err != nil {
+	h := newHarness(t, Config{})
+	h.now = from.now
+	h.mustApply(&command.Init{ClusterID: "new"})
+	if _, err := h.machine.InstallSnapshot(t.Context(), path, SnapshotMarker{Index: 1000, Term: 2, Configuration: []byte("conf")}); err != nil {
 		t.Fatal(err)
 	}
-	if got := b.machine.LastEntryTime(); got > job.TimeOf(time.Now()) {
+	if got := h.machine.LastEntryTime(); got > job.TimeOf(time.Now()) {
 		t.Errorf("the log is still %d ms ahead", got-job.TimeOf(time.Now()))
 	}
 }
@@ -414,19 +414,19 @@ func TestRestoreKeepsLongestLease(t *testing.T) {
 			}
 			from.mustApply(submitCommand(nil))
 			path := from.writeBackupFile()
-			b := newHarness(t, Config{})
-			b.mustApply(&command.Migrate{ToVersion: schema.NewestSupportedVersion})
-			b.setSetting("lease", int64(40*job.Second))
-			b.setSetting("lease", int64(20*job.Second))
-			if _, err := b.machine.InstallSnapshot(t.Context(), path, SnapshotMarker{Index: 1000, Term: 1, Configuration: []byte("conf")}); err != nil {
+			h := newHarness(t, Config{})
+			h.mustApply(&command.Migrate{ToVersion: schema.NewestSupportedVersion})
+			h.setSetting("lease", int64(40*job.Second))
+			h.setSetting("lease", int64(20*job.Second))
+			if _, err := h.machine.InstallSnapshot(t.Context(), path, SnapshotMarker{Index: 1000, Term: 1, Configuration: []byte("conf")}); err != nil {
 				t.Fatal(err)
 			}
-			b.lastIndex = 1000
-			before := b.machine.Settings().EffectiveSettings()
+			h.lastIndex = 1000
+			before := h.machine.Settings().EffectiveSettings()
 			if before.LongestLease != 40*job.Second || before.Lease > 15*job.Second {
 				t.Errorf("the lease is %s, and an agent may hold one of %s", before.Lease, before.LongestLease)
 			}
-			path = b.writeBackupFile()
+			path = h.writeBackupFile()
 			info, err := backupfile.Check(t.Context(), path)
 			if err == nil {
 				err = strictDryRunRestore(t.Context(), path, info)
@@ -434,8 +434,8 @@ func TestRestoreKeepsLongestLease(t *testing.T) {
 			if err != nil {
 				t.Error(err)
 			}
-			b.mustApply(&command.NarrowLease{SettingsRev: before.Rev})
-			if s := b.machine.Settings().EffectiveSettings(); s.LongestLease != s.Lease {
+			h.mustApply(&command.NarrowLease{SettingsRev: before.Rev})
+			if s := h.machine.Settings().EffectiveSettings(); s.LongestLease != s.Lease {
 				t.Errorf("the longest lease stays at %s", s.LongestLease)
 			}
 		})
@@ -445,27 +445,27 @@ func TestRestoreKeepsLongestLease(t *testing.T) {
 // TestRestoreWaitsForActiveLeases restores while an agent executes what the backup knows nothing of.
 func TestRestoreWaitsForActiveLeases(t *testing.T) {
 	t.Parallel()
-	b := newHarnessWithLatestSchema(t)
-	path := b.writeBackupFile()
+	h := newHarnessWithLatestSchema(t)
+	path := h.writeBackupFile()
 	silent := func() job.Duration {
 		t.Helper()
-		b.lastIndex += 1000
-		if _, err := b.machine.InstallSnapshot(t.Context(), path, SnapshotMarker{Index: b.lastIndex, Term: 1, Configuration: []byte("conf")}); err != nil {
+		h.lastIndex += 1000
+		if _, err := h.machine.InstallSnapshot(t.Context(), path, SnapshotMarker{Index: h.lastIndex, Term: 1, Configuration: []byte("conf")}); err != nil {
 			t.Fatal(err)
 		}
-		return b.machine.Settings().RestoreHoldDuration
+		return h.machine.Settings().RestoreHoldDuration
 	}
 	if got := silent(); got != 0 {
 		t.Errorf("nobody had anything, and agents may be silent for %s", got)
 	}
-	path = b.writeBackupFile() // a copy is used up
-	id := b.mustApply(submitCommand(func(s *job.Spec) { s.Lease = job.Minute })).Job
-	b.mustApply(&command.Dispatch{Job: id, Assign: testAssignment()}) // a moment before
+	path = h.writeBackupFile() // a copy is used up
+	id := h.mustApply(submitCommand(func(s *job.Spec) { s.Lease = job.Minute })).Job
+	h.mustApply(&command.Dispatch{Job: id, Assign: testAssignment()}) // a moment before
 	if got := silent(); got != job.Minute {
 		t.Errorf("an agent has a job for a minute, and may be silent for %s", got)
 	}
-	b.setSetting("cancel_grace", 20_000)
-	if got := b.machine.Settings().RestoreHoldDuration; got != job.Minute {
+	h.setSetting("cancel_grace", 20_000)
+	if got := h.machine.Settings().RestoreHoldDuration; got != job.Minute {
 		t.Errorf("after a change of the settings agents may be silent for %s", got)
 	}
 }
@@ -478,17 +478,17 @@ func TestCopiesRespectDiskReserve(t *testing.T) {
 		t.Fatal(err)
 	}
 	reserve := 2 * free
-	b := newHarness(t, Config{DiskReserve: func() int64 { return reserve }})
-	if _, err := b.machine.Backup(t.Context(), filepath.Join(dir, "backup"), time.Now(), ""); err != nil {
+	h := newHarness(t, Config{DiskReserve: func() int64 { return reserve }})
+	if _, err := h.machine.Backup(t.Context(), filepath.Join(dir, "backup"), time.Now(), ""); err != nil {
 		t.Errorf("backup with half of the reserve free: %v", err)
 	}
-	if _, err := b.machine.CopyDatabaseTo(t.Context(), filepath.Join(dir, "snapshot")); err != nil {
+	if _, err := h.machine.CopyDatabaseTo(t.Context(), filepath.Join(dir, "snapshot")); err != nil {
 		t.Errorf("snapshot with half of the reserve free: %v", err)
 	}
 	reserve = 8 * free
-	_, err = b.machine.Backup(t.Context(), filepath.Join(dir, "backup"), time.Now(), "")
+	_, err = h.machine.Backup(t.Context(), filepath.Join(dir, "backup"), time.Now(), "")
 	wantCode(t, err, "disk_full")
-	if _, err := b.machine.CopyDatabaseTo(t.Context(), filepath.Join(dir, "snapshot")); err == nil {
+	if _, err := h.machine.CopyDatabaseTo(t.Context(), filepath.Join(dir, "snapshot")); err == nil {
 		t.Error("a snapshot may use the space of the Raft log")
 	}
 }

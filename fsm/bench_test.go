@@ -112,12 +112,12 @@ func BenchmarkApply(b *testing.B) {
 	ctx, cancel := context.WithCancel(b.Context())
 	done := make(chan error, 1)
 	go func() { done <- m.Run(ctx) }()
-	c := &lifecycleGenerator{lastIndex: 1, now: 1_700_000_000_000}
+	g := &lifecycleGenerator{lastIndex: 1, now: 1_700_000_000_000}
 	t := &benchTimer{b: b}
 	b.ReportAllocs()
 	for b.Loop() {
 		b.StopTimer()
-		entries := slices.Concat(c.nextLifecycleEntries(b), c.nextLifecycleEntries(b), c.nextLifecycleEntries(b), c.nextLifecycleEntries(b))
+		entries := slices.Concat(g.nextLifecycleEntries(b), g.nextLifecycleEntries(b), g.nextLifecycleEntries(b), g.nextLifecycleEntries(b))
 		t.start()
 		if _, err := m.Apply(entries); err != nil {
 			b.Fatal(err)
@@ -137,7 +137,7 @@ func BenchmarkApply(b *testing.B) {
 // timed.
 func BenchmarkApplyOnly(b *testing.B) {
 	m := benchMachine(b)
-	c := &lifecycleGenerator{lastIndex: 1, now: 1_700_000_000_000}
+	g := &lifecycleGenerator{lastIndex: 1, now: 1_700_000_000_000}
 	t := &benchTimer{b: b}
 	b.ReportAllocs()
 	for b.Loop() {
@@ -145,7 +145,7 @@ func BenchmarkApplyOnly(b *testing.B) {
 		if err := m.Flush(b.Context()); err != nil {
 			b.Fatal(err)
 		}
-		entries := c.nextLifecycleEntries(b)
+		entries := g.nextLifecycleEntries(b)
 		t.start()
 		if _, err := m.Apply(entries); err != nil {
 			b.Fatal(err)
@@ -158,14 +158,14 @@ func BenchmarkApplyOnly(b *testing.B) {
 }
 
 // timeFlushes measures a flush of what prepare has applied to that many jobs.
-func timeFlushes(b *testing.B, prepare func(m *Machine, c *lifecycleGenerator) (jobs int)) {
+func timeFlushes(b *testing.B, prepare func(m *Machine, g *lifecycleGenerator) (jobs int)) {
 	m := benchMachine(b)
-	c := &lifecycleGenerator{lastIndex: 1, now: 1_700_000_000_000}
+	g := &lifecycleGenerator{lastIndex: 1, now: 1_700_000_000_000}
 	t := &benchTimer{b: b}
 	b.ReportAllocs()
 	for b.Loop() {
 		b.StopTimer()
-		t.jobCount += prepare(m, c)
+		t.jobCount += prepare(m, g)
 		t.start()
 		if err := m.Flush(b.Context()); err != nil {
 			b.Fatal(err)
@@ -185,9 +185,9 @@ func applyAll(b *testing.B, m *Machine, entries []Entry) {
 // BenchmarkFlush writes jobs that are new and completed, about as many as come
 // together in 20 ms at 100,000 jobs/s, with their events.
 func BenchmarkFlush(b *testing.B) {
-	timeFlushes(b, func(m *Machine, c *lifecycleGenerator) int {
+	timeFlushes(b, func(m *Machine, g *lifecycleGenerator) int {
 		for range 4 {
-			applyAll(b, m, c.nextLifecycleEntries(b))
+			applyAll(b, m, g.nextLifecycleEntries(b))
 		}
 		return 4 * jobsPerEntry
 	})
@@ -197,9 +197,9 @@ func BenchmarkFlush(b *testing.B) {
 // of the flush before.
 func BenchmarkFlushPendingJobs(b *testing.B) {
 	var rest []Entry
-	timeFlushes(b, func(m *Machine, c *lifecycleGenerator) int {
+	timeFlushes(b, func(m *Machine, g *lifecycleGenerator) int {
 		applyAll(b, m, rest)
-		entries := c.nextLifecycleEntries(b)
+		entries := g.nextLifecycleEntries(b)
 		applyAll(b, m, entries[:1])
 		rest = entries[1:]
 		return jobsPerEntry
@@ -209,8 +209,8 @@ func BenchmarkFlushPendingJobs(b *testing.B) {
 // BenchmarkFlushCompletionOfStoredJobs writes the end of jobs that have waited for longer than a flush, so
 // that they have rows.
 func BenchmarkFlushCompletionOfStoredJobs(b *testing.B) {
-	timeFlushes(b, func(m *Machine, c *lifecycleGenerator) int {
-		entries := c.nextLifecycleEntries(b)
+	timeFlushes(b, func(m *Machine, g *lifecycleGenerator) int {
+		entries := g.nextLifecycleEntries(b)
 		applyAll(b, m, entries[:1])
 		if err := m.Flush(b.Context()); err != nil {
 			b.Fatal(err)
@@ -223,9 +223,9 @@ func BenchmarkFlushCompletionOfStoredJobs(b *testing.B) {
 // BenchmarkReadJobByID reads jobs by id while apply works.
 func BenchmarkReadJobByID(b *testing.B) {
 	m := benchMachine(b)
-	c := &lifecycleGenerator{lastIndex: 1, now: 1_700_000_000_000}
+	g := &lifecycleGenerator{lastIndex: 1, now: 1_700_000_000_000}
 	for range 8 {
-		if _, err := m.Apply(c.nextLifecycleEntries(b)); err != nil {
+		if _, err := m.Apply(g.nextLifecycleEntries(b)); err != nil {
 			b.Fatal(err)
 		}
 		if err := m.Flush(b.Context()); err != nil {
@@ -260,23 +260,23 @@ func BenchmarkCommandToEventLatency(b *testing.B) {
 // does: their rows are no longer in memory.
 func BenchmarkDelete(b *testing.B) {
 	m := benchMachine(b)
-	c := &lifecycleGenerator{lastIndex: 1, now: 1_700_000_000_000}
+	g := &lifecycleGenerator{lastIndex: 1, now: 1_700_000_000_000}
 	t := &benchTimer{b: b}
 	b.ReportAllocs()
 	for b.Loop() {
 		b.StopTimer()
-		first := c.lastJobID + 1
-		if _, err := m.Apply(c.nextLifecycleEntries(b)); err != nil {
+		first := g.lastJobID + 1
+		if _, err := m.Apply(g.nextLifecycleEntries(b)); err != nil {
 			b.Fatal(err)
 		}
 		if err := m.Flush(b.Context()); err != nil {
 			b.Fatal(err)
 		}
 		del := &command.Delete{}
-		for id := first; id <= c.lastJobID; id++ {
+		for id := first; id <= g.lastJobID; id++ {
 			del.Jobs = append(del.Jobs, id)
 		}
-		entry := c.encodeEntry(b, []command.Item{{Command: del}})
+		entry := g.encodeEntry(b, []command.Item{{Command: del}})
 		t.start()
 		results, err := m.Apply([]Entry{entry})
 		if err != nil || results[0][0].AffectedCount != jobsPerEntry {
@@ -295,9 +295,9 @@ func BenchmarkDelete(b *testing.B) {
 // BenchmarkVerify hashes a database of 20,000 jobs.
 func BenchmarkVerify(b *testing.B) {
 	m := benchMachine(b)
-	c := &lifecycleGenerator{lastIndex: 1, now: 1_700_000_000_000}
+	g := &lifecycleGenerator{lastIndex: 1, now: 1_700_000_000_000}
 	for range 40 {
-		if _, err := m.Apply(c.nextLifecycleEntries(b)); err != nil {
+		if _, err := m.Apply(g.nextLifecycleEntries(b)); err != nil {
 			b.Fatal(err)
 		}
 	}

@@ -39,11 +39,11 @@ func TestRowChecksums(t *testing.T) {
 		dir := newDataDirWithJob(t)
 		flipBit(t, firstGenerationDBPath(dir), "jobs")
 		var damageErrs []error
-		b := newHarness(t, Config{Dir: dir, OnDamage: func(err error) { damageErrs = append(damageErrs, err) }})
-		if _, err := b.machine.Job(t.Context(), 1); !database.IsMissingOrDamaged(err) {
+		h := newHarness(t, Config{Dir: dir, OnDamage: func(err error) { damageErrs = append(damageErrs, err) }})
+		if _, err := h.machine.Job(t.Context(), 1); !database.IsMissingOrDamaged(err) {
 			t.Errorf("reading the job says %v", err)
 		}
-		if _, _, err := b.machine.Query().ListJobsWithoutTimeout(t.Context(), model.Filter{}, 0, 10); !database.IsMissingOrDamaged(err) {
+		if _, _, err := h.machine.Query().ListJobsWithoutTimeout(t.Context(), model.Filter{}, 0, 10); !database.IsMissingOrDamaged(err) {
 			t.Errorf("listing jobs says %v", err)
 		}
 		if len(damageErrs) != 2 || !database.IsMissingOrDamaged(damageErrs[0]) {
@@ -52,12 +52,12 @@ func TestRowChecksums(t *testing.T) {
 	})
 	t.Run("an index that differs from its rows is noticed when the rows of all nodes are compared", func(t *testing.T) {
 		var damageErrs []error
-		b := newHarness(t, Config{OnDamage: func(err error) { damageErrs = append(damageErrs, err) }})
-		b.mustApply(submitCommand(nil))
-		b.flush()
+		h := newHarness(t, Config{OnDamage: func(err error) { damageErrs = append(damageErrs, err) }})
+		h.mustApply(submitCommand(nil))
+		h.flush()
 		// Whoever opens the database now looks for jobs that are pending in an index without them.
-		execSQLOnFile(t, firstGenerationDBPath(b.machine.cfg.Dir), `PRAGMA writable_schema = on; UPDATE sqlite_schema SET sql = 'CREATE INDEX jobs_due ON jobs (ready_at) WHERE state = 2' WHERE name = 'jobs_due'`)
-		if _, err := b.machine.WaitForStateHash(t.Context(), b.mustApply(&command.Verify{}).Index); !database.IsMissingOrDamaged(err) {
+		execSQLOnFile(t, firstGenerationDBPath(h.machine.cfg.Dir), `PRAGMA writable_schema = on; UPDATE sqlite_schema SET sql = 'CREATE INDEX jobs_due ON jobs (ready_at) WHERE state = 2' WHERE name = 'jobs_due'`)
+		if _, err := h.machine.WaitForStateHash(t.Context(), h.mustApply(&command.Verify{}).Index); !database.IsMissingOrDamaged(err) {
 			t.Errorf("the hash says %v", err)
 		}
 		if len(damageErrs) != 1 || !database.IsMissingOrDamaged(damageErrs[0]) {
@@ -68,9 +68,9 @@ func TestRowChecksums(t *testing.T) {
 		dir := newDataDirWithJob(t)
 		flipBit(t, firstGenerationDBPath(dir), "jobs")
 		var damageErrs []error
-		b := newHarness(t, Config{Dir: dir, OnDamage: func(err error) { damageErrs = append(damageErrs, err) }})
-		b.lastIndex, _ = b.machine.AppliedPosition()
-		if _, err := b.machine.WaitForStateHash(t.Context(), b.mustApply(&command.Verify{}).Index); !database.IsMissingOrDamaged(err) {
+		h := newHarness(t, Config{Dir: dir, OnDamage: func(err error) { damageErrs = append(damageErrs, err) }})
+		h.lastIndex, _ = h.machine.AppliedPosition()
+		if _, err := h.machine.WaitForStateHash(t.Context(), h.mustApply(&command.Verify{}).Index); !database.IsMissingOrDamaged(err) {
 			t.Errorf("the hash says %v", err)
 		}
 		if len(damageErrs) != 1 || !database.IsMissingOrDamaged(damageErrs[0]) {
@@ -78,27 +78,27 @@ func TestRowChecksums(t *testing.T) {
 		}
 	})
 	t.Run("and one in a segment", func(t *testing.T) {
-		b := newHarness(t, Config{})
-		b.mustApply(&command.Migrate{ToVersion: schema.NewestSupportedVersion})
-		id := b.submitAndCompleteJobs(segment.MinJobsPerSegment)[3]
-		b.close()
-		flipBit(t, firstGenerationDBPath(b.cfg.Dir), "segments")
-		b.open()
-		if _, err := b.machine.Job(t.Context(), id); !database.IsMissingOrDamaged(err) {
+		h := newHarness(t, Config{})
+		h.mustApply(&command.Migrate{ToVersion: schema.NewestSupportedVersion})
+		id := h.submitAndCompleteJobs(segment.MinJobsPerSegment)[3]
+		h.close()
+		flipBit(t, firstGenerationDBPath(h.cfg.Dir), "segments")
+		h.open()
+		if _, err := h.machine.Job(t.Context(), id); !database.IsMissingOrDamaged(err) {
 			t.Errorf("reading the job says %v", err)
 		}
-		if _, _, err := b.machine.Query().ListJobsWithoutTimeout(t.Context(), model.Filter{}, 0, 10); !database.IsMissingOrDamaged(err) {
+		if _, _, err := h.machine.Query().ListJobsWithoutTimeout(t.Context(), model.Filter{}, 0, 10); !database.IsMissingOrDamaged(err) {
 			t.Errorf("listing jobs says %v", err)
 		}
-		if _, err := b.machine.WaitForStateHash(t.Context(), b.mustApply(&command.Verify{}).Index); !database.IsMissingOrDamaged(err) {
+		if _, err := h.machine.WaitForStateHash(t.Context(), h.mustApply(&command.Verify{}).Index); !database.IsMissingOrDamaged(err) {
 			t.Errorf("the hash says %v", err)
 		}
 	})
 	t.Run("and one in an event", func(t *testing.T) {
 		dir := newDataDirWithJob(t)
 		flipBit(t, firstGenerationDBPath(dir), "feed")
-		b := newHarness(t, Config{Dir: dir})
-		s := b.machine.Feed().Subscribe(job.EventID{})
+		h := newHarness(t, Config{Dir: dir})
+		s := h.machine.Feed().Subscribe(job.EventID{})
 		if _, err := s.Next(t.Context()); !database.IsMissingOrDamaged(err) {
 			t.Errorf("the feed says %v", err)
 		}
@@ -122,13 +122,13 @@ func TestRaftConfigurationChecksum(t *testing.T) {
 	t.Parallel()
 	for _, column := range []string{"conf", "marker_conf"} {
 		t.Run(column, func(t *testing.T) {
-			b := newHarness(t, Config{Dir: t.TempDir()})
-			b.mustApply(submitCommand(nil))
-			b.machine.StoreConfiguration(1, []byte("servers"))
-			b.markSnapshot(b.lastIndex)
-			b.close()
-			execSQLOnFile(t, firstGenerationDBPath(b.cfg.Dir), "UPDATE meta SET "+column+" = x'736572766572730a0a0a0a'")
-			_, err := Open(t.Context(), b.cfg)
+			h := newHarness(t, Config{Dir: t.TempDir()})
+			h.mustApply(submitCommand(nil))
+			h.machine.StoreConfiguration(1, []byte("servers"))
+			h.markSnapshot(h.lastIndex)
+			h.close()
+			execSQLOnFile(t, firstGenerationDBPath(h.cfg.Dir), "UPDATE meta SET "+column+" = x'736572766572730a0a0a0a'")
+			_, err := Open(t.Context(), h.cfg)
 			wantCode(t, err, "database_damaged")
 			if !database.IsMissingOrDamaged(err) {
 				t.Error("it is not taken for lost")

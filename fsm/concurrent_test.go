@@ -20,19 +20,19 @@ import (
 func TestConcurrentReaders(t *testing.T) {
 	t.Parallel()
 	reference := newHarness(t, Config{})
-	work := func(b *harness, n int) {
+	work := func(h *harness, n int) {
 		for range n {
-			id := b.mustApply(submitCommand(nil)).Job
-			b.dispatch(id)
-			b.finishAttempt(id, job.OutcomeCompleted, job.Completed, nil)
+			id := h.mustApply(submitCommand(nil)).Job
+			h.dispatch(id)
+			h.finishAttempt(id, job.OutcomeCompleted, job.Completed, nil)
 		}
 	}
 	work(reference, 100)
 	reference.markSnapshot(reference.lastIndex)
 	snapshot := reference.copyDatabase()
 
-	b := newHarness(t, Config{MinFlushInterval: 1, MaxCachedJobs: 64, MaxDirtyJobs: 20})
-	b.replay(reference.appliedEntries[:30])
+	h := newHarness(t, Config{MinFlushInterval: 1, MaxCachedJobs: 64, MaxDirtyJobs: 20})
+	h.replay(reference.appliedEntries[:30])
 	ctx, cancel := context.WithCancel(t.Context())
 	var wg sync.WaitGroup
 	runQuery := func(queryFn func() error) {
@@ -48,14 +48,14 @@ func TestConcurrentReaders(t *testing.T) {
 	last := job.ID(0)
 	runQuery(func() error {
 		last = last%150 + 1
-		j, err := b.machine.Job(ctx, last)
+		j, err := h.machine.Job(ctx, last)
 		if err == nil && j.ID != last {
 			return errors.New("another job")
 		}
 		return err
 	})
 	runQuery(func() error {
-		jobs, _, err := b.machine.Query().ListJobsWithoutTimeout(ctx, model.Filter{States: []job.State{job.Pending, job.Completed}}, 0, 20)
+		jobs, _, err := h.machine.Query().ListJobsWithoutTimeout(ctx, model.Filter{States: []job.State{job.Pending, job.Completed}}, 0, 20)
 		for i := 1; i < len(jobs); i++ {
 			if jobs[i].ID >= jobs[i-1].ID {
 				return errors.New("not in order")
@@ -64,29 +64,29 @@ func TestConcurrentReaders(t *testing.T) {
 		return err
 	})
 	runQuery(func() error {
-		_, err := b.machine.Query().ReadyJobs(ctx, query.ReadyGroup{Queue: "default", Type: "email.send"}, query.ReadyPos{}, 20)
+		_, err := h.machine.Query().ReadyJobs(ctx, query.ReadyGroup{Queue: "default", Type: "email.send"}, query.ReadyPos{}, 20)
 		return err
 	})
 	runQuery(func() error {
-		_, err := b.machine.queryReader.ActiveJobs(ctx, 0, 20)
+		_, err := h.machine.queryReader.ActiveJobs(ctx, 0, 20)
 		return err
 	})
 	runQuery(func() error {
-		index, _ := b.machine.AppliedPosition()
-		if err := b.machine.Flush(ctx); err != nil {
+		index, _ := h.machine.AppliedPosition()
+		if err := h.machine.Flush(ctx); err != nil {
 			return err
 		}
-		if s := b.machine.Stats(); s.FlushedIndex < index || s.AppliedIndex < s.FlushedIndex {
+		if s := h.machine.Stats(); s.FlushedIndex < index || s.AppliedIndex < s.FlushedIndex {
 			return errors.New("indexes out of order")
 		}
-		b.machine.Queues()
-		b.machine.Agents()
-		b.machine.SyncedIndex()
-		b.machine.LatestSnapshotMarker()
-		b.machine.FeedTrimIndex(math.MaxUint64)
-		return b.machine.WaitApplied(ctx, index)
+		h.machine.Queues()
+		h.machine.Agents()
+		h.machine.SyncedIndex()
+		h.machine.LatestSnapshotMarker()
+		h.machine.FeedTrimIndex(math.MaxUint64)
+		return h.machine.WaitApplied(ctx, index)
 	})
-	feed := b.machine.Feed().Subscribe(job.EventID{})
+	feed := h.machine.Feed().Subscribe(job.EventID{})
 	seen := job.EventID{}
 	runQuery(func() error {
 		events, err := feed.Next(ctx)
@@ -99,16 +99,16 @@ func TestConcurrentReaders(t *testing.T) {
 		}
 		return err
 	})
-	b.replay(reference.appliedEntries[30:60])
-	if _, err := b.machine.InstallSnapshot(t.Context(), snapshot, SnapshotMarker{}); err != nil {
+	h.replay(reference.appliedEntries[30:60])
+	if _, err := h.machine.InstallSnapshot(t.Context(), snapshot, SnapshotMarker{}); err != nil {
 		t.Fatal(err)
 	}
-	b.lastIndex = reference.lastIndex
-	b.now = reference.now
+	h.lastIndex = reference.lastIndex
+	h.now = reference.now
 	for range 3 {
-		work(b, 30)
-		b.markSnapshot(b.lastIndex)
-		if _, err := b.machine.CopyDatabaseTo(t.Context(), filepath.Join(t.TempDir(), "copy")); err != nil {
+		work(h, 30)
+		h.markSnapshot(h.lastIndex)
+		if _, err := h.machine.CopyDatabaseTo(t.Context(), filepath.Join(t.TempDir(), "copy")); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -120,15 +120,15 @@ func TestConcurrentReaders(t *testing.T) {
 // is the judge. Whoever sees that entry applied sees the id.
 func TestClusterIDDuringInit(t *testing.T) {
 	t.Parallel()
-	b := newHarness(t, Config{})
+	h := newHarness(t, Config{})
 	var wg sync.WaitGroup
 	wg.Go(func() {
-		for b.machine.ClusterID() == "" && t.Context().Err() == nil {
+		for h.machine.ClusterID() == "" && t.Context().Err() == nil {
 		}
 	})
-	b.mustApply(&command.Init{ClusterID: "c1"})
+	h.mustApply(&command.Init{ClusterID: "c1"})
 	wg.Wait()
-	if id := b.machine.ClusterID(); id != "c1" {
+	if id := h.machine.ClusterID(); id != "c1" {
 		t.Errorf("the id is %q", id)
 	}
 }

@@ -44,32 +44,32 @@ func TestNextCounterBase(t *testing.T) {
 }
 
 func TestRecoveredInit(t *testing.T) {
-	b := newHarnessWithLatestSchema(t)
-	b.mustApply(&command.Init{ClusterID: "old"})
-	id := b.mustApply(submitCommand(nil)).Job
-	cursor := b.machine.Feed().LastEvent()
+	h := newHarnessWithLatestSchema(t)
+	h.mustApply(&command.Init{ClusterID: "old"})
+	id := h.mustApply(submitCommand(nil)).Job
+	cursor := h.machine.Feed().LastEvent()
 
 	const base = 1 << 42
-	b.lastIndex = base - 1
-	b.mustApply(&command.Init{ClusterID: "new", PreviousClusterID: "old", AfterRecovery: true})
-	b.reopen()
+	h.lastIndex = base - 1
+	h.mustApply(&command.Init{ClusterID: "new", PreviousClusterID: "old", AfterRecovery: true})
+	h.reopen()
 
-	_, err := b.machine.Feed().Subscribe(cursor).Next(t.Context())
+	_, err := h.machine.Feed().Subscribe(cursor).Next(t.Context())
 	wantCode(t, err, "events_trimmed")
-	events, err := b.machine.Feed().SubscribeIncludingTrimmed(job.EventID{}, job.JobSubmitted).Poll(t.Context())
+	events, err := h.machine.Feed().SubscribeIncludingTrimmed(job.EventID{}, job.JobSubmitted).Poll(t.Context())
 	if err != nil || len(events) != 1 || events[0].Job != id {
 		t.Errorf("triggers get %v, %v; want the submission of job %d", events, err, id)
 	}
-	if row := b.machine.Settings(); row.RestoreHoldDuration != row.EffectiveSettings().Lease {
+	if row := h.machine.Settings(); row.RestoreHoldDuration != row.EffectiveSettings().Lease {
 		t.Errorf("dispatch is on hold for %s, want one lease", row.RestoreHoldDuration)
 	}
-	fresh := b.mustApply(submitCommand(nil)).Job
+	fresh := h.mustApply(submitCommand(nil)).Job
 	if fresh <= base {
 		t.Errorf("new ID %d is not above the base", fresh)
 	}
 	for id, want := range map[job.ID]uint64{id: base, fresh: 2} {
-		b.dispatch(id)
-		if j, err := b.machine.Job(t.Context(), id); err != nil || j.Rev != want {
+		h.dispatch(id)
+		if j, err := h.machine.Job(t.Context(), id); err != nil || j.Rev != want {
 			t.Errorf("job %d: %+v, %v; want revision %d", id, j, err, want)
 		}
 	}

@@ -20,35 +20,35 @@ func (ha *harness) diskUsage() disk.DatabaseUsage {
 
 func TestShrinkReturnsFreePages(t *testing.T) {
 	t.Parallel()
-	b := newHarnessWithLatestSchema(t)
+	h := newHarnessWithLatestSchema(t)
 	var ids []job.ID
 	for range 50 {
-		ids = append(ids, b.mustApply(submitCommand(func(s *job.Spec) { s.PayloadBytes = make([]byte, 128<<10) })).Job)
+		ids = append(ids, h.mustApply(submitCommand(func(s *job.Spec) { s.PayloadBytes = make([]byte, 128<<10) })).Job)
 	}
-	kept := b.mustApply(submitCommand(nil)).Job
-	b.flush()
+	kept := h.mustApply(submitCommand(nil)).Job
+	h.flush()
 	for _, id := range ids {
-		b.mustApply(&command.Cancel{Job: id})
+		h.mustApply(&command.Cancel{Job: id})
 	}
-	b.mustApply(&command.Delete{Jobs: ids})
-	b.flush()
-	if d := b.diskUsage(); d.FreePageBytes < 6<<20 {
+	h.mustApply(&command.Delete{Jobs: ids})
+	h.flush()
+	if d := h.diskUsage(); d.FreePageBytes < 6<<20 {
 		t.Fatalf("before shrinking: %+v", d)
 	}
 	for range 2 {
-		if err := b.machine.ShrinkDatabase(); err != nil {
+		if err := h.machine.ShrinkDatabase(); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if d, size := b.diskUsage(), b.machine.Stats().DatabaseBytes; d.FreePageBytes != 0 || size != d.UsedBytes || size > 1<<20 {
+	if d, size := h.diskUsage(), h.machine.Stats().DatabaseBytes; d.FreePageBytes != 0 || size != d.UsedBytes || size > 1<<20 {
 		t.Errorf("after shrinking, the files have %d bytes: %+v", size, d)
 	}
-	if info, err := os.Stat(b.writeBackupFile()); err != nil || info.Size() > 1<<20 {
+	if info, err := os.Stat(h.writeBackupFile()); err != nil || info.Size() > 1<<20 {
 		t.Errorf("backup: %v, %v", info, err)
 	}
-	b.reopen()
-	b.job(kept)
-	b.verifyAndHash()
+	h.reopen()
+	h.job(kept)
+	h.verifyAndHash()
 }
 
 // createBatchesWithLargeCallbacks creates n batches whose only job depends on gate.
@@ -65,29 +65,29 @@ func (ha *harness) createBatchesWithLargeCallbacks(n int, gate job.ID) (jobs []j
 func TestCallbacksCountBeforeTheyAreCreated(t *testing.T) {
 	t.Parallel()
 	const n = 20
-	b := newHarnessWithLatestSchema(t)
-	gate := b.mustApply(submitCommand(nil)).Job
-	jobs := b.createBatchesWithLargeCallbacks(n, gate)
-	promised := b.diskUsage().ProjectedBytes
+	h := newHarnessWithLatestSchema(t)
+	gate := h.mustApply(submitCommand(nil)).Job
+	jobs := h.createBatchesWithLargeCallbacks(n, gate)
+	promised := h.diskUsage().ProjectedBytes
 	if promised < n*512<<10 {
 		t.Errorf("%d bytes are promised", promised)
 	}
-	if got := b.machine.CostEstimator().JobCost(jobs[n-1]); got < 1<<20 {
+	if got := h.machine.CostEstimator().JobCost(jobs[n-1]); got < 1<<20 {
 		t.Errorf("the last job of a batch weighs %d bytes", got)
 	}
-	b.reopen()
-	if got := b.diskUsage().ProjectedBytes; got != promised {
+	h.reopen()
+	if got := h.diskUsage().ProjectedBytes; got != promised {
 		t.Errorf("%d bytes are promised after a restart, want %d", got, promised)
 	}
 
-	b.mustApply(&command.Cancel{Job: gate})
-	if got := b.diskUsage().ProjectedBytes; got < promised/2 || got == promised {
+	h.mustApply(&command.Cancel{Job: gate})
+	if got := h.diskUsage().ProjectedBytes; got < promised/2 || got == promised {
 		t.Errorf("one entry left %d of %d bytes; it should create some callbacks but not most", got, promised)
 	}
 	for range n {
-		b.mustApply(&command.Release{Job: gate})
+		h.mustApply(&command.Release{Job: gate})
 	}
-	if got := b.diskUsage().ProjectedBytes; got != 0 {
+	if got := h.diskUsage().ProjectedBytes; got != 0 {
 		t.Errorf("%d bytes are promised after all batches ended", got)
 	}
 }

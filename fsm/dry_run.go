@@ -33,14 +33,14 @@ func (m *Machine) DryRunSubmit(ctx context.Context, namespace string, c *command
 	a := newEntryApplier(m.state, 0, now, nil)
 	a.namespace = namespace
 	own := *c
-	p, err := a.dryRunSubmit(&own)
+	r, err := a.dryRunSubmit(&own)
 	if no, ok := errors.AsType[rejection](err); ok {
 		return nil, no.cause
 	}
 	if err != nil {
 		return nil, m.liveStore.HandleReadError(err)
 	}
-	return p, nil
+	return r, nil
 }
 
 // dryRunSubmit is like submitJob, but stores nothing.

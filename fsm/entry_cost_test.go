@@ -16,8 +16,8 @@ import (
 // how large they are.
 func TestFitEntry(t *testing.T) {
 	t.Parallel()
-	b := newHarness(t, Config{})
-	id := b.mustApply(submitCommand(func(s *job.Spec) { s.Payload = job.JSON(`"` + strings.Repeat("x", 2*copyOfLargeRowBytes) + `"`) })).Job
+	h := newHarness(t, Config{})
+	id := h.mustApply(submitCommand(func(s *job.Spec) { s.Payload = job.JSON(`"` + strings.Repeat("x", 2*copyOfLargeRowBytes) + `"`) })).Job
 	for _, k := range command.Kinds() {
 		c := command.New(k)
 		v := reflect.ValueOf(c).Elem()
@@ -33,7 +33,7 @@ func TestFitEntry(t *testing.T) {
 		if k == command.KindAppendLog || k == command.KindDelete {
 			want = 0 // they leave no row of a job in memory
 		}
-		if _, got := b.machine.CostEstimator().ItemsFittingInEntry([]command.Item{{Command: c}}, cost.MaxRelatedBytes); got < want || want == 0 && got != 0 {
+		if _, got := h.machine.CostEstimator().ItemsFittingInEntry([]command.Item{{Command: c}}, cost.MaxRelatedBytes); got < want || want == 0 && got != 0 {
 			t.Errorf("%s touches %d bytes, want %d or more", k, got, want)
 		}
 	}
@@ -41,11 +41,11 @@ func TestFitEntry(t *testing.T) {
 
 func TestFitEntryCountsRelatedJobs(t *testing.T) {
 	t.Parallel()
-	b := newHarnessWithLatestSchema(t)
+	h := newHarnessWithLatestSchema(t)
 	const size = 2 * copyOfLargeRowBytes
 	payload := job.JSON(`"` + strings.Repeat("x", size) + `"`)
 	debounce := &job.Debounce{Key: "k", Wait: job.Hour}
-	large := b.mustApply(submitCommand(func(s *job.Spec) { s.Payload, s.Debounce = payload, debounce })).Job
+	large := h.mustApply(submitCommand(func(s *job.Spec) { s.Payload, s.Debounce = payload, debounce })).Job
 	dependent := func() *command.Submit {
 		return submitCommand(func(s *job.Spec) { s.DependsOn = &job.DependsOn{Jobs: []job.ID{large}} })
 	}
@@ -54,9 +54,9 @@ func TestFitEntryCountsRelatedJobs(t *testing.T) {
 		"debounced":    submitCommand(func(s *job.Spec) { s.Debounce = debounce }),
 		"atomic batch": &command.SubmitAll{Jobs: []command.Submit{*dependent(), *dependent()}},
 		"new batch":    &command.CreateBatch{Jobs: []command.Submit{*dependent(), *dependent()}},
-		"cancellation": &command.Cancel{Job: b.mustApply(dependent()).Job},
+		"cancellation": &command.Cancel{Job: h.mustApply(dependent()).Job},
 	} {
-		if _, got := b.machine.CostEstimator().ItemsFittingInEntry([]command.Item{{Command: c}}, cost.MaxRelatedBytes); got < size || got >= 2*size {
+		if _, got := h.machine.CostEstimator().ItemsFittingInEntry([]command.Item{{Command: c}}, cost.MaxRelatedBytes); got < size || got >= 2*size {
 			t.Errorf("%s touches %d bytes, want one row of about %d", name, got, size)
 		}
 	}
@@ -64,21 +64,21 @@ func TestFitEntryCountsRelatedJobs(t *testing.T) {
 
 func TestFitEntryCountsSharedJobsOnce(t *testing.T) {
 	t.Parallel()
-	b := newHarnessWithLatestSchema(t)
+	h := newHarnessWithLatestSchema(t)
 	const size = 1_000_000
 	const fit = cost.MaxRelatedBytes / size
 	payload := job.JSON(`"` + strings.Repeat("x", size) + `"`)
 	var submits, cancels []command.Item
 	for range fit + 1 {
-		large := b.mustApply(submitCommand(func(s *job.Spec) { s.Payload = payload })).Job
+		large := h.mustApply(submitCommand(func(s *job.Spec) { s.Payload = payload })).Job
 		c := submitCommand(func(s *job.Spec) { s.DependsOn = &job.DependsOn{Jobs: []job.ID{large}} })
 		submits = append(submits, command.Item{Command: c})
-		cancels = append(cancels, command.Item{Command: &command.Cancel{Job: b.mustApply(c).Job}})
+		cancels = append(cancels, command.Item{Command: &command.Cancel{Job: h.mustApply(c).Job}})
 	}
 	for name, items := range map[string][]command.Item{"submissions": submits, "cancellations": cancels} {
 		const limit, rounds = 2 << 20, 20
 		items = append(slices.Repeat(items[:fit], rounds), items[fit])
-		if got, _ := b.machine.CostEstimator().ItemsFittingInEntry(items, limit); got != fit*rounds {
+		if got, _ := h.machine.CostEstimator().ItemsFittingInEntry(items, limit); got != fit*rounds {
 			t.Errorf("%d %s share an entry, want %d", got, name, fit*rounds)
 		}
 	}
@@ -86,19 +86,19 @@ func TestFitEntryCountsSharedJobsOnce(t *testing.T) {
 
 func TestFailureCascadeCountsOtherDependencies(t *testing.T) {
 	t.Parallel()
-	b := newHarnessWithLatestSchema(t)
+	h := newHarnessWithLatestSchema(t)
 	const size, sharing = 1_000_000, 3
 	const perEntry = maxUnlinkedBytes / size // the first dependent of the next job exceeds the limit
-	root := b.mustApply(submitCommand(nil)).Job
+	root := h.mustApply(submitCommand(nil)).Job
 	payload := job.JSON(`"` + strings.Repeat("x", size) + `"`)
 	for range perEntry + 1 {
-		large := b.mustApply(submitCommand(func(s *job.Spec) { s.Payload = payload })).Job
+		large := h.mustApply(submitCommand(func(s *job.Spec) { s.Payload = payload })).Job
 		for range sharing {
-			b.mustApply(submitCommand(func(s *job.Spec) { s.DependsOn = &job.DependsOn{Jobs: []job.ID{root, large}} }))
+			h.mustApply(submitCommand(func(s *job.Spec) { s.DependsOn = &job.DependsOn{Jobs: []job.ID{root, large}} }))
 		}
 	}
-	b.mustApply(&command.Cancel{Job: root})
-	j, err := b.machine.Job(t.Context(), root)
+	h.mustApply(&command.Cancel{Job: root})
+	j, err := h.machine.Job(t.Context(), root)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -109,14 +109,14 @@ func TestFailureCascadeCountsOtherDependencies(t *testing.T) {
 
 func TestEntryLoadsDependencyOnce(t *testing.T) {
 	t.Parallel()
-	b := newHarness(t, Config{MaxJobCacheBytes: 1 << 20})
+	h := newHarness(t, Config{MaxJobCacheBytes: 1 << 20})
 	payload := job.JSON(`"` + strings.Repeat("x", 100_000) + `"`)
 	var ids []job.ID
 	for range 40 {
-		ids = append(ids, b.mustApply(submitCommand(func(s *job.Spec) { s.Payload = payload })).Job)
+		ids = append(ids, h.mustApply(submitCommand(func(s *job.Spec) { s.Payload = payload })).Job)
 	}
-	b.reopen()
-	a := newEntryApplier(b.machine.state, 0, 0, nil)
+	h.reopen()
+	a := newEntryApplier(h.machine.state, 0, 0, nil)
 	loaded := map[*job.Job]bool{}
 	for _, id := range slices.Repeat(ids, 3) {
 		j, err := a.loadDependency(id)

@@ -12,13 +12,13 @@ import (
 
 func TestSmallCommandsCountAtExpandedSize(t *testing.T) {
 	t.Parallel()
-	b := newHarnessWithLatestSchema(t)
+	h := newHarnessWithLatestSchema(t)
 	const size = 30 << 10
 	text := job.JSON(`{"a":"` + strings.Repeat("x", size) + `"}`)
 	spec := job.ScheduleSpec{Expressions: []string{"* * * * *"}, Template: job.Template{Spec: submitCommand(func(s *job.Spec) { s.Payload = text }).Spec}}
 	model.NormalizeScheduleSpec(&spec)
-	b.mustApply(&command.SetSchedule{Name: "s", Spec: spec})
-	b.mustApply(&command.ChangeTwin{Agents: []job.Key{"a", "b"}, Side: job.TwinDesired, Patch: text})
+	h.mustApply(&command.SetSchedule{Name: "s", Spec: spec})
+	h.mustApply(&command.ChangeTwin{Agents: []job.Key{"a", "b"}, Side: job.TwinDesired, Patch: text})
 	fired := command.LocalTick{Attempts: make([]job.Attempt, 1)}
 	for name, c := range map[string]struct {
 		command command.Command
@@ -34,7 +34,7 @@ func TestSmallCommandsCountAtExpandedSize(t *testing.T) {
 		"twins":            {&command.ChangeTwin{Agents: []job.Key{"a", "b"}, Patch: job.JSON("{}")}, 2},
 		"redrive":          {&command.Redrive{Jobs: make([]job.ID, 4), NewPayload: text}, 3},
 	} {
-		if _, got := b.machine.CostEstimator().ItemsFittingInEntry([]command.Item{{Command: c.command}}, cost.MaxRelatedBytes); got/size != c.copies {
+		if _, got := h.machine.CostEstimator().ItemsFittingInEntry([]command.Item{{Command: c.command}}, cost.MaxRelatedBytes); got/size != c.copies {
 			t.Errorf("%s touches %d bytes, want %d copies of %d", name, got, c.copies, size)
 		}
 	}

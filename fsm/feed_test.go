@@ -45,44 +45,44 @@ func eventsWithoutJobRows(events []job.Event) []job.Event {
 func TestFeed(t *testing.T) {
 	t.Parallel()
 	// fill makes entries of several events each.
-	fill := func(b *harness, entries int) {
+	fill := func(h *harness, entries int) {
 		for range entries {
-			b.apply(submitCommand(nil), submitCommand(nil), submitCommand(nil))
+			h.apply(submitCommand(nil), submitCommand(nil), submitCommand(nil))
 		}
 	}
 	t.Run("the ring, SQLite and a restart tell the same", func(t *testing.T) {
-		b := newHarness(t, Config{})
-		fill(b, 50)
-		live := eventsWithoutJobRows(readEvents(t, b.machine.Feed().Subscribe(job.EventID{}), 150))
+		h := newHarness(t, Config{})
+		fill(h, 50)
+		live := eventsWithoutJobRows(readEvents(t, h.machine.Feed().Subscribe(job.EventID{}), 150))
 		for i := 1; i < len(live); i++ {
 			if !live[i-1].ID.Less(live[i].ID) {
 				t.Fatalf("%s before %s", live[i-1].ID, live[i].ID)
 			}
 		}
-		b.reopen()
-		if stored := readEvents(t, b.machine.Feed().Subscribe(job.EventID{}), 150); !reflect.DeepEqual(live, stored) {
+		h.reopen()
+		if stored := readEvents(t, h.machine.Feed().Subscribe(job.EventID{}), 150); !reflect.DeepEqual(live, stored) {
 			t.Errorf("stored events differ:\n%+v\n%+v", live[0], stored[0])
 		}
 	})
 	t.Run("a listener resumes anywhere without a gap or a repeat", func(t *testing.T) {
-		b := newHarness(t, Config{})
-		fill(b, 5)
-		all := eventsWithoutJobRows(readEvents(t, b.machine.Feed().Subscribe(job.EventID{}), 15))
+		h := newHarness(t, Config{})
+		fill(h, 5)
+		all := eventsWithoutJobRows(readEvents(t, h.machine.Feed().Subscribe(job.EventID{}), 15))
 		for range 2 {
 			for i, e := range all[:14] {
-				if got := eventsWithoutJobRows(readEvents(t, b.machine.Feed().Subscribe(e.ID), 14-i)); !reflect.DeepEqual(got, all[i+1:]) {
+				if got := eventsWithoutJobRows(readEvents(t, h.machine.Feed().Subscribe(e.ID), 14-i)); !reflect.DeepEqual(got, all[i+1:]) {
 					t.Errorf("after %s: %v", e.ID, got)
 				}
 			}
-			b.reopen()
+			h.reopen()
 		}
 	})
 	t.Run("between ring and SQLite there is no seam", func(t *testing.T) {
-		b := newHarness(t, Config{})
-		fill(b, 30)
-		b.reopen()
-		fill(b, 30) // these are in the ring
-		all := readEvents(t, b.machine.Feed().Subscribe(job.EventID{}), 180)
+		h := newHarness(t, Config{})
+		fill(h, 30)
+		h.reopen()
+		fill(h, 30) // these are in the ring
+		all := readEvents(t, h.machine.Feed().Subscribe(job.EventID{}), 180)
 		for i, e := range all {
 			if want := (job.EventID{Index: uint64(i/3 + 1), N: uint32(i % 3)}); e.ID != want {
 				t.Fatalf("event %d has id %s, want %s", i, e.ID, want)
@@ -90,16 +90,16 @@ func TestFeed(t *testing.T) {
 		}
 	})
 	t.Run("the ring is bounded by count and reads on from SQLite", func(t *testing.T) {
-		b := newHarness(t, Config{})
+		h := newHarness(t, Config{})
 		batch := make([]command.Command, 1000)
 		for i := range batch {
 			batch[i] = submitCommand(nil)
 		}
-		slow := b.machine.Feed().Subscribe(job.EventID{})
+		slow := h.machine.Feed().Subscribe(job.EventID{})
 		const entries = copyOfMaxRingEvents/1000 + 20
 		for range entries {
-			b.apply(batch...)
-			b.flush()
+			h.apply(batch...)
+			h.flush()
 		}
 		seen := readEvents(t, slow, 1000*entries)
 		for i, e := range seen {
@@ -109,23 +109,23 @@ func TestFeed(t *testing.T) {
 		}
 	})
 	t.Run("events that exceed the ring are read from SQLite", func(t *testing.T) {
-		b := newHarness(t, Config{})
+		h := newHarness(t, Config{})
 		big := job.JSON(`"` + string(make([]byte, job.MaxPayloadBytes-2)) + `"`)
-		for range 2 * b.machine.cfg.MaxEventRingBytes / job.MaxPayloadBytes {
-			b.mustApply(submitCommand(func(x *job.Spec) { x.Payload = big }))
-			b.flush()
+		for range 2 * h.machine.cfg.MaxEventRingBytes / job.MaxPayloadBytes {
+			h.mustApply(submitCommand(func(spec *job.Spec) { spec.Payload = big }))
+			h.flush()
 		}
-		readEvents(t, b.machine.Feed().Subscribe(job.EventID{}), 2*b.machine.cfg.MaxEventRingBytes/job.MaxPayloadBytes)
+		readEvents(t, h.machine.Feed().Subscribe(job.EventID{}), 2*h.machine.cfg.MaxEventRingBytes/job.MaxPayloadBytes)
 	})
 	t.Run("waits for the next event and for its context", func(t *testing.T) {
-		b := newHarness(t, Config{})
-		s := b.machine.Feed().Subscribe(b.machine.Feed().LastEvent())
+		h := newHarness(t, Config{})
+		s := h.machine.Feed().Subscribe(h.machine.Feed().LastEvent())
 		got := make(chan []job.Event)
 		go func() {
 			events, _ := s.Next(t.Context())
 			got <- events
 		}()
-		b.mustApply(submitCommand(nil))
+		h.mustApply(submitCommand(nil))
 		if events := <-got; len(events) != 1 || events[0].Row == nil {
 			t.Errorf("got %+v", events)
 		}
@@ -137,59 +137,59 @@ func TestFeed(t *testing.T) {
 		}
 	})
 	t.Run("what is trimmed is refused, what is kept is not", func(t *testing.T) {
-		b := newHarness(t, Config{})
-		fill(b, 10)
-		b.mustApply(&command.TrimFeed{ThroughIndex: 4})
+		h := newHarness(t, Config{})
+		fill(h, 10)
+		h.mustApply(&command.TrimFeed{ThroughIndex: 4})
 		for range 2 {
 			for _, after := range []job.EventID{{}, {Index: 2, N: math.MaxUint32}, {Index: 4, N: 1}} {
-				_, err := b.machine.Feed().Subscribe(after).Next(t.Context())
+				_, err := h.machine.Feed().Subscribe(after).Next(t.Context())
 				wantCode(t, err, "events_trimmed")
 			}
-			if first := b.machine.Feed().OldestCursor(); first != lastEventIDOfEntry(4) {
+			if first := h.machine.Feed().OldestCursor(); first != lastEventIDOfEntry(4) {
 				t.Errorf("first event %s", first)
 			}
-			events := readEvents(t, b.machine.Feed().Subscribe(b.machine.Feed().OldestCursor()), 18)
+			events := readEvents(t, h.machine.Feed().Subscribe(h.machine.Feed().OldestCursor()), 18)
 			if events[0].ID.Index != 5 {
 				t.Errorf("begins with %s", events[0].ID)
 			}
-			if events, err := b.machine.JobEvents(t.Context(), 1); err != nil || len(events) > 1 {
+			if events, err := h.machine.JobEvents(t.Context(), 1); err != nil || len(events) > 1 {
 				t.Errorf("events of an old job: %v, %v", events, err)
 			}
-			b.reopen()
+			h.reopen()
 		}
-		b.mustApply(&command.TrimFeed{ThroughIndex: 2}) // backwards: nothing happens
-		b.mustApply(&command.TrimFeed{ThroughIndex: math.MaxUint64})
-		b.flush()
-		if got := b.machine.Feed().OldestCursor(); got != lastEventIDOfEntry(b.lastIndex-1) {
+		h.mustApply(&command.TrimFeed{ThroughIndex: 2}) // backwards: nothing happens
+		h.mustApply(&command.TrimFeed{ThroughIndex: math.MaxUint64})
+		h.flush()
+		if got := h.machine.Feed().OldestCursor(); got != lastEventIDOfEntry(h.lastIndex-1) {
 			t.Errorf("first event %s, a trim reaches up to the entry before its own", got)
 		}
-		if n := b.machine.Stats().FeedBytes; n != 0 {
+		if n := h.machine.Stats().FeedBytes; n != 0 {
 			t.Errorf("%d bytes are said to be stored", n)
 		}
 	})
 	t.Run("the leader is asked to trim when it is over its size", func(t *testing.T) {
-		b := newHarness(t, Config{})
-		b.setSetting("event_feed_size", 2000)
-		if _, ok := b.machine.FeedTrimIndex(math.MaxUint64); ok {
+		h := newHarness(t, Config{})
+		h.setSetting("event_feed_size", 2000)
+		if _, ok := h.machine.FeedTrimIndex(math.MaxUint64); ok {
 			t.Error("an empty feed is to be trimmed")
 		}
-		fill(b, 200)
-		b.flush()
-		size := b.machine.Stats().FeedBytes
-		through, ok := b.machine.FeedTrimIndex(math.MaxUint64)
-		if !ok || through == 0 || through >= b.lastIndex {
+		fill(h, 200)
+		h.flush()
+		size := h.machine.Stats().FeedBytes
+		through, ok := h.machine.FeedTrimIndex(math.MaxUint64)
+		if !ok || through == 0 || through >= h.lastIndex {
 			t.Fatalf("through %d, %v; the feed has %d bytes", through, ok, size)
 		}
-		b.mustApply(&command.TrimFeed{ThroughIndex: through})
-		b.flush()
-		if n := b.machine.Stats().FeedBytes; n > 2000 || n < 1000 {
+		h.mustApply(&command.TrimFeed{ThroughIndex: through})
+		h.flush()
+		if n := h.machine.Stats().FeedBytes; n > 2000 || n < 1000 {
 			t.Errorf("%d bytes are left", n)
 		}
 		var sum int64
-		if err := b.machine.liveStore.DB.ScanPool.QueryRowContext(t.Context(), "SELECT sum(length(doc)) FROM feed").Scan(&sum); err != nil || sum != b.machine.Stats().FeedBytes {
-			t.Errorf("the size is kept as %d, and is %d, %v", b.machine.Stats().FeedBytes, sum, err)
+		if err := h.machine.liveStore.DB.ScanPool.QueryRowContext(t.Context(), "SELECT sum(length(doc)) FROM feed").Scan(&sum); err != nil || sum != h.machine.Stats().FeedBytes {
+			t.Errorf("the size is kept as %d, and is %d, %v", h.machine.Stats().FeedBytes, sum, err)
 		}
-		if _, ok := b.machine.FeedTrimIndex(math.MaxUint64); ok {
+		if _, ok := h.machine.FeedTrimIndex(math.MaxUint64); ok {
 			t.Error("it is to be trimmed again")
 		}
 	})
@@ -197,15 +197,15 @@ func TestFeed(t *testing.T) {
 
 func TestFeedFilteredByEventType(t *testing.T) {
 	t.Parallel()
-	b := newHarness(t, Config{})
+	h := newHarness(t, Config{})
 	changed := func() {
-		b.mustApply(&command.SetQueue{Queue: "q", Paused: true})
-		b.mustApply(&command.SetQueue{Queue: "q"})
+		h.mustApply(&command.SetQueue{Queue: "q", Paused: true})
+		h.mustApply(&command.SetQueue{Queue: "q"})
 	}
 	types := []job.EventType{job.QueuePaused, job.QueueResumed}
-	live := b.machine.Feed().SubscribeTypes(b.machine.Feed().LastEvent(), types...)
+	live := h.machine.Feed().SubscribeTypes(h.machine.Feed().LastEvent(), types...)
 	for range 3 {
-		b.apply(submitCommand(nil), submitCommand(nil))
+		h.apply(submitCommand(nil), submitCommand(nil))
 		changed()
 	}
 	got := readEvents(t, live, 6)
@@ -215,13 +215,13 @@ func TestFeedFilteredByEventType(t *testing.T) {
 		}
 	}
 	// The same from the store, and what follows from the ring.
-	b.flush()
-	b.machine.feed.Reset(b.lastIndex, 0, b.machine.feed.SizeOnDisk())
-	late := b.machine.Feed().SubscribeTypes(job.EventID{}, types...)
+	h.flush()
+	h.machine.feed.Reset(h.lastIndex, 0, h.machine.feed.SizeOnDisk())
+	late := h.machine.Feed().SubscribeTypes(job.EventID{}, types...)
 	if again := readEvents(t, late, 6); !reflect.DeepEqual(eventsWithoutJobRows(got), eventsWithoutJobRows(again)) {
 		t.Errorf("got %v, want %v", again, got)
 	}
-	b.apply(submitCommand(nil))
+	h.apply(submitCommand(nil))
 	changed()
 	readEvents(t, late, 2)
 }

@@ -12,21 +12,21 @@ import (
 func TestFlushIntervalGrowsUnderLoad(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		b := newHarness(t, Config{})
+		h := newHarness(t, Config{})
 		submit := func(n int) {
 			t.Helper()
 			list := make([]command.Command, n)
 			for i := range list {
 				list[i] = submitCommand(nil)
 			}
-			b.apply(list...)
+			h.apply(list...)
 			synctest.Wait()
 		}
 		after := func(d time.Duration, flushed bool) {
 			t.Helper()
 			time.Sleep(d)
 			synctest.Wait()
-			if got := b.machine.flusher.flushedIndex.Load() == b.lastIndex; got != flushed {
+			if got := h.machine.flusher.flushedIndex.Load() == h.lastIndex; got != flushed {
 				t.Errorf("after %s, flushed is %t", d, got)
 			}
 		}

@@ -60,9 +60,9 @@ func (ha *harness) encodeJob(row *job.Job) []byte {
 
 // checkRowsImmutable proves that rows are immutable: whoever reads one does so without a lock.
 func (ha *harness) checkRowsImmutable() {
-	for _, x := range ha.rowSnapshots {
-		if !bytes.Equal(x.encodedAtCreation, ha.encodeJob(x.row)) {
-			ha.t.Errorf("job %d was changed after revision %d had been stored", x.row.ID, x.row.Rev)
+	for _, s := range ha.rowSnapshots {
+		if !bytes.Equal(s.encodedAtCreation, ha.encodeJob(s.row)) {
+			ha.t.Errorf("job %d was changed after revision %d had been stored", s.row.ID, s.row.Rev)
 		}
 	}
 	ha.rowSnapshots = nil
@@ -73,10 +73,10 @@ func newHarness(t testing.TB, cfg Config) *harness {
 	if cfg.Dir == "" {
 		cfg.Dir = t.TempDir()
 	}
-	b := &harness{t: t, cfg: cfg, now: 1_700_000_000_000}
-	b.open()
-	t.Cleanup(b.close)
-	return b
+	h := &harness{t: t, cfg: cfg, now: 1_700_000_000_000}
+	h.open()
+	t.Cleanup(h.close)
+	return h
 }
 
 // skipIfShort skips a test in the short run, which is that of the race detector.
@@ -90,9 +90,9 @@ func skipIfShort(t *testing.T) {
 // newHarnessWithLatestSchema is a machine whose schema has everything.
 func newHarnessWithLatestSchema(t testing.TB) *harness {
 	t.Helper()
-	b := newHarness(t, Config{})
-	b.mustApply(&command.Migrate{ToVersion: schema.NewestSupportedVersion})
-	return b
+	h := newHarness(t, Config{})
+	h.mustApply(&command.Migrate{ToVersion: schema.NewestSupportedVersion})
+	return h
 }
 
 func (ha *harness) open() {

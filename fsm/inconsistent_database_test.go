@@ -25,12 +25,12 @@ func TestInconsistentDatabaseIsReported(t *testing.T) {
 		"UPDATE segments SET types = '|x|'",
 	} {
 		t.Run(change, func(t *testing.T) {
-			b := newHarnessWithLatestSchema(t)
-			b.machine.cfg.OnDamage = func(err error) { t.Errorf("the node would give up its database: %v", err) }
-			b.submitAndCompleteJobs(segment.MinJobsPerSegment)
-			b.mustApply(idempotentSubmit("k", "h"))
-			b.verifyAndHash()
-			db, err := sql.Open("sqlite", b.machine.liveStore.DB.Path)
+			h := newHarnessWithLatestSchema(t)
+			h.machine.cfg.OnDamage = func(err error) { t.Errorf("the node would give up its database: %v", err) }
+			h.submitAndCompleteJobs(segment.MinJobsPerSegment)
+			h.mustApply(idempotentSubmit("k", "h"))
+			h.verifyAndHash()
+			db, err := sql.Open("sqlite", h.machine.liveStore.DB.Path)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -38,8 +38,8 @@ func TestInconsistentDatabaseIsReported(t *testing.T) {
 			mustExecSQL(t, db, change)
 
 			path := filepath.Join(t.TempDir(), "backup")
-			_, verified := b.machine.WaitForStateHash(t.Context(), b.mustApply(&command.Verify{}).Index)
-			_, saved := b.machine.Backup(t.Context(), path, time.Now(), "v")
+			_, verified := h.machine.WaitForStateHash(t.Context(), h.mustApply(&command.Verify{}).Index)
+			_, saved := h.machine.Backup(t.Context(), path, time.Now(), "v")
 			for _, err := range []error{verified, saved} {
 				if e, ok := errors.AsType[*job.Error](err); !ok || e.Code != integrity.CodeInconsistent {
 					t.Errorf("got %v", err)

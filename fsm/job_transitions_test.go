@@ -66,13 +66,13 @@ var outcomeByAction = map[model.Action]job.Outcome{
 }
 
 // commandForAction makes the command for an action that shall end in next.
-func commandForAction(b *harness, a model.Action, j *job.Job, next job.State) command.Command {
+func commandForAction(h *harness, a model.Action, j *job.Job, next job.State) command.Command {
 	if o, ok := outcomeByAction[a]; ok {
-		return &command.Finish{Job: j.ID, Fence: j.Fence, Outcome: o, NextState: next, RunAt: b.now}
+		return &command.Finish{Job: j.ID, Fence: j.Fence, Outcome: o, NextState: next, RunAt: h.now}
 	}
 	switch a {
 	case model.ActMakeReady:
-		b.now = max(b.now, j.ReadyAt) // it is passed over before its time
+		h.now = max(h.now, j.ReadyAt) // it is passed over before its time
 		return &command.Ready{Jobs: []job.ID{j.ID}}
 	case model.ActDispatch:
 		return &command.Dispatch{Job: j.ID, Assign: testAssignment()}
@@ -97,7 +97,7 @@ func commandForAction(b *harness, a model.Action, j *job.Job, next job.State) co
 	case model.ActChange:
 		return &command.SetJob{Job: j.ID, Change: job.Change{Priority: new(9)}}
 	default:
-		b.t.Fatalf("no command for action %v", a)
+		h.t.Fatalf("no command for action %v", a)
 		return nil
 	}
 }
@@ -111,7 +111,7 @@ var actionsWithoutCommand = []model.Action{model.ActReplace, model.ActAbandon}
 func TestJobStateTransitions(t *testing.T) {
 	t.Parallel()
 	skipIfShort(t)
-	b := newHarnessWithLatestSchema(t)
+	h := newHarnessWithLatestSchema(t)
 	walked := 0
 	for _, s := range job.States {
 		for _, a := range model.Actions {
@@ -129,13 +129,13 @@ func TestJobStateTransitions(t *testing.T) {
 					name += " to " + next.String()
 				}
 				t.Run(name, func(t *testing.T) {
-					b.t = t
-					b.checkTransition(s, a, next)
+					h.t = t
+					h.checkTransition(s, a, next)
 				})
 			}
 		}
 	}
-	b.t = t
+	h.t = t
 	if want := len(job.States) * (len(model.Actions) - len(actionsWithoutCommand) - len(outcomeByAction) + len(outcomeByAction)*len(job.States)); walked != want {
 		t.Errorf("walked %d pairs, want %d", walked, want)
 	}
@@ -195,10 +195,10 @@ func (ha *harness) checkTransition(s job.State, a model.Action, next job.State) 
 // jobPastStartDeadline is a waiting job whose deadline for the first start has
 // passed.
 func (ha *harness) jobPastStartDeadline(s job.State) *job.Job {
-	id := ha.mustApply(submitCommand(func(x *job.Spec) {
-		x.ExpiresAt = ha.now + 2
+	id := ha.mustApply(submitCommand(func(spec *job.Spec) {
+		spec.ExpiresAt = ha.now + 2
 		if s == job.Scheduled {
-			x.RunAt = ha.now.Add(job.Hour)
+			spec.RunAt = ha.now.Add(job.Hour)
 		}
 	})).Job
 	ha.now += 10

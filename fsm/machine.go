@@ -248,9 +248,9 @@ func (m *Machine) StoreConfiguration(index uint64, conf []byte) {
 
 // adoptMarkerRaftConfig takes the configuration of a marker, when it is the newest. The caller
 // holds live.ApplyMu.
-func (m *Machine) adoptMarkerRaftConfig(x SnapshotMarker) {
-	if x.ConfigurationIndex > m.state.raftConfig.logIndex {
-		m.state.raftConfig = raftConfiguration{x.ConfigurationIndex, x.Configuration}
+func (m *Machine) adoptMarkerRaftConfig(marker SnapshotMarker) {
+	if marker.ConfigurationIndex > m.state.raftConfig.logIndex {
+		m.state.raftConfig = raftConfiguration{marker.ConfigurationIndex, marker.Configuration}
 	}
 }
 

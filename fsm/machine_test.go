@@ -14,33 +14,33 @@ import (
 func TestMachine(t *testing.T) {
 	t.Parallel()
 	t.Run("a job goes from submission to its result, and survives a restart", func(t *testing.T) {
-		b := newHarness(t, Config{})
-		id := b.mustApply(submitCommand(nil)).Job
-		if got := b.job(id).State; got != job.Pending {
+		h := newHarness(t, Config{})
+		id := h.mustApply(submitCommand(nil)).Job
+		if got := h.job(id).State; got != job.Pending {
 			t.Fatalf("after submit: %s", got)
 		}
 		a := testAssignment()
-		b.mustApply(&command.Dispatch{Job: id, Assign: a})
-		fence := b.job(id).Fence
-		if fence != job.Fence(b.lastIndex) {
-			t.Errorf("fence %d, want the log index %d", fence, b.lastIndex)
+		h.mustApply(&command.Dispatch{Job: id, Assign: a})
+		fence := h.job(id).Fence
+		if fence != job.Fence(h.lastIndex) {
+			t.Errorf("fence %d, want the log index %d", fence, h.lastIndex)
 		}
-		b.mustApply(&command.Start{Job: id, Fence: fence})
-		b.mustApply(&command.Finish{Job: id, Fence: fence, Outcome: job.OutcomeCompleted, NextState: job.Completed, Result: job.JSON(`1`)})
+		h.mustApply(&command.Start{Job: id, Fence: fence})
+		h.mustApply(&command.Finish{Job: id, Fence: fence, Outcome: job.OutcomeCompleted, NextState: job.Completed, Result: job.JSON(`1`)})
 		for range 2 {
-			j := b.job(id)
+			j := h.job(id)
 			if j.State != job.Completed || string(j.Result) != "1" || j.Rev != 4 || len(j.Attempts) != 1 || len(j.EventIndexes) != 4 {
 				t.Errorf("got %+v", j)
 			}
-			q, err := b.machine.Queue("default")
+			q, err := h.machine.Queue("default")
 			if err != nil || q.CountsByState[job.Completed] != 1 || q.CountsByState[job.Pending] != 0 {
 				t.Errorf("queue %+v, %v", q, err)
 			}
-			events, err := b.machine.JobEvents(t.Context(), id)
+			events, err := h.machine.JobEvents(t.Context(), id)
 			if err != nil || len(events) != 4 {
 				t.Errorf("events %v, %v", events, err)
 			}
-			b.reopen()
+			h.reopen()
 		}
 	})
 }
@@ -52,10 +52,10 @@ func TestBackPressure(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		b := &harness{t: t, machine: m, now: 1, stopFlusher: func() {}}
-		t.Cleanup(b.close)
+		h := &harness{t: t, machine: m, now: 1, stopFlusher: func() {}}
+		t.Cleanup(h.close)
 		for range 50 {
-			b.apply(submitCommand(nil), submitCommand(nil), submitCommand(nil))
+			h.apply(submitCommand(nil), submitCommand(nil), submitCommand(nil))
 			if n := m.Stats().DirtyJobs; n > 12 {
 				t.Fatalf("%d jobs are dirty", n)
 			}
@@ -66,28 +66,28 @@ func TestBackPressure(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		b := &harness{t: t, machine: m, now: 1, stopFlusher: func() {}}
-		t.Cleanup(b.close)
-		b.mustApply(&command.Migrate{ToVersion: schema.NewestSupportedVersion})
+		h := &harness{t: t, machine: m, now: 1, stopFlusher: func() {}}
+		t.Cleanup(h.close)
+		h.mustApply(&command.Migrate{ToVersion: schema.NewestSupportedVersion})
 		big := submitCommand(func(x *job.Spec) { x.Payload = make([]byte, 10_000) })
 		for range 50 {
-			b.mustApply(big)
+			h.mustApply(big)
 			if n := m.Stats().DirtyBytes; n > 130_000 {
 				t.Fatalf("%d bytes are dirty", n)
 			}
 		}
-		id := b.mustApply(big).Job
+		id := h.mustApply(big).Job
 		for i := range 50 {
-			b.mustApply(&command.SetJob{Job: id, Change: job.Change{Payload: job.JSON(fmt.Sprintf("%10000d", i))}})
+			h.mustApply(&command.SetJob{Job: id, Change: job.Change{Payload: job.JSON(fmt.Sprintf("%10000d", i))}})
 			if x := m.Stats(); x.AppliedIndex-x.FlushedIndex > 12 { // each event keeps the payload of its time
 				t.Fatalf("%d payloads of one job are in memory", x.AppliedIndex-x.FlushedIndex)
 			}
 		}
-		b.flush()
-		id = b.mustApply(submitCommand(nil)).Job
+		h.flush()
+		id = h.mustApply(submitCommand(nil)).Job
 		before := dirtyJobBytes(m)
-		b.dispatch(id)
-		b.finishAttempt(id, job.OutcomeCompleted, job.Completed, nil)
+		h.dispatch(id)
+		h.finishAttempt(id, job.OutcomeCompleted, job.Completed, nil)
 		if after := dirtyJobBytes(m); after > 2*before {
 			t.Errorf("one job weighs %d bytes in its third version, %d in its first", after, before)
 		}
@@ -97,9 +97,9 @@ func TestBackPressure(t *testing.T) {
 func TestMetrics(t *testing.T) {
 	t.Parallel()
 	r := prometheus.NewPedanticRegistry()
-	b := newHarness(t, Config{Registerer: r})
-	b.mustApply(submitCommand(nil))
-	b.flush()
+	h := newHarness(t, Config{Registerer: r})
+	h.mustApply(submitCommand(nil))
+	h.flush()
 	families, err := r.Gather()
 	if err != nil {
 		t.Fatal(err)
@@ -121,7 +121,7 @@ func TestMetrics(t *testing.T) {
 			t.Errorf("%s is %v, want %v", name, got[name], want)
 		}
 	}
-	b.reopen() // a closed machine leaves nothing behind in the registry
+	h.reopen() // a closed machine leaves nothing behind in the registry
 }
 
 func dirtyJobBytes(m *Machine) int {

@@ -19,29 +19,29 @@ func TestLargeJobsAreBoundedInBytes(t *testing.T) {
 	t.Parallel()
 	skipIfShort(t)
 	const count = 40
-	b := newHarness(t, Config{MaxJobCacheBytes: 8 << 20, MaxDirtyBytes: 4 << 20, MaxEventRingBytes: 4 << 20})
+	h := newHarness(t, Config{MaxJobCacheBytes: 8 << 20, MaxDirtyBytes: 4 << 20, MaxEventRingBytes: 4 << 20})
 	var all []job.ID
 	for range count {
-		all = append(all, b.mustApply(submitCommand(func(s *job.Spec) { s.Payload = maxSizePayload })).Job)
+		all = append(all, h.mustApply(submitCommand(func(s *job.Spec) { s.Payload = maxSizePayload })).Job)
 	}
-	b.flush()
+	h.flush()
 	slices.Reverse(all)
 	within := func(t *testing.T, when string) {
 		t.Helper()
-		b.flush()
-		if held := b.machine.liveStore.Tables.Jobs.Stats.Bytes(); held > 9<<20 || held < 0 {
+		h.flush()
+		if held := h.machine.liveStore.Tables.Jobs.Stats.Bytes(); held > 9<<20 || held < 0 {
 			t.Errorf("%s: %d bytes of jobs are in memory", when, held)
 		}
 		sum := int64(0)
-		b.machine.liveStore.Tables.Jobs.Each(func(_ job.ID, j *job.Job) { sum += int64(record.JobSize(j)) })
-		if held := b.machine.liveStore.Tables.Jobs.Stats.Bytes(); sum != held {
+		h.machine.liveStore.Tables.Jobs.Each(func(_ job.ID, j *job.Job) { sum += int64(record.JobSize(j)) })
+		if held := h.machine.liveStore.Tables.Jobs.Stats.Bytes(); sum != held {
 			t.Errorf("%s: %d bytes are counted, there are %d", when, held, sum)
 		}
 	}
 	within(t, "submitted")
 	t.Run("read one by one", func(t *testing.T) {
 		for _, id := range all {
-			if j := b.job(id); len(j.Payload) != job.MaxPayloadBytes {
+			if j := h.job(id); len(j.Payload) != job.MaxPayloadBytes {
 				t.Fatalf("job %d has %d bytes", id, len(j.Payload))
 			}
 		}
@@ -51,7 +51,7 @@ func TestLargeJobsAreBoundedInBytes(t *testing.T) {
 		t.Run("listed", func(t *testing.T) {
 			var got []job.ID
 			for after := job.ID(0); ; {
-				page, next, err := b.machine.Query().ListJobsWithoutTimeout(t.Context(), f, after, 1000)
+				page, next, err := h.machine.Query().ListJobsWithoutTimeout(t.Context(), f, after, 1000)
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -72,7 +72,7 @@ func TestLargeJobsAreBoundedInBytes(t *testing.T) {
 		})
 	}
 	t.Run("ready", func(t *testing.T) {
-		ready, err := b.machine.Query().ReadyJobs(t.Context(), query.ReadyGroup{Queue: "default", Type: "email.send"}, query.ReadyPos{}, 1000)
+		ready, err := h.machine.Query().ReadyJobs(t.Context(), query.ReadyGroup{Queue: "default", Type: "email.send"}, query.ReadyPos{}, 1000)
 		if err != nil || len(ready) != count || ready[0].MemoryBytes < job.MaxPayloadBytes {
 			t.Fatalf("got %d, %v", len(ready), err)
 		}
@@ -80,15 +80,15 @@ func TestLargeJobsAreBoundedInBytes(t *testing.T) {
 	})
 	t.Run("active", func(t *testing.T) {
 		for i, id := range all {
-			fence := b.dispatch(id)
+			fence := h.dispatch(id)
 			if i%2 == 0 {
-				b.mustApply(&command.Start{Job: id, Fence: fence})
+				h.mustApply(&command.Start{Job: id, Fence: fence})
 			}
 		}
-		b.flush()
+		h.flush()
 		var got []job.ID
 		for after := job.ID(0); ; {
-			page, err := b.machine.queryReader.ActiveJobs(t.Context(), after, 1000)
+			page, err := h.machine.queryReader.ActiveJobs(t.Context(), after, 1000)
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -24,60 +24,60 @@ func futureMigrations() []schema.Migration {
 
 func TestMigrate(t *testing.T) {
 	t.Parallel()
-	version := func(b *harness) (v int) {
-		if err := b.machine.liveStore.DB.ScanPool.QueryRowContext(b.t.Context(), "PRAGMA user_version").Scan(&v); err != nil {
-			b.t.Fatal(err)
+	version := func(h *harness) (v int) {
+		if err := h.machine.liveStore.DB.ScanPool.QueryRowContext(h.t.Context(), "PRAGMA user_version").Scan(&v); err != nil {
+			h.t.Fatal(err)
 		}
 		return v
 	}
 	t.Run("an empty database begins with version 1", func(t *testing.T) {
-		b := newHarness(t, Config{migrations: futureMigrations()})
-		if b.machine.SchemaVersion() != 1 || version(b) != 1 {
-			t.Errorf("version %d, stored %d", b.machine.SchemaVersion(), version(b))
+		h := newHarness(t, Config{migrations: futureMigrations()})
+		if h.machine.SchemaVersion() != 1 || version(h) != 1 {
+			t.Errorf("version %d, stored %d", h.machine.SchemaVersion(), version(h))
 		}
 	})
 	t.Run("the command migrates with the rows of its entry, in one transaction", func(t *testing.T) {
-		b := newHarness(t, Config{migrations: futureMigrations()})
-		first := b.mustApply(submitCommand(nil)).Job
-		r := b.apply(submitCommand(nil), &command.Migrate{ToVersion: schema.NewestSupportedVersion + 2}, submitCommand(nil))
-		if r[1].Err != nil || b.machine.SchemaVersion() != schema.NewestSupportedVersion+2 {
-			t.Fatalf("%+v, version %d", r, b.machine.SchemaVersion())
+		h := newHarness(t, Config{migrations: futureMigrations()})
+		first := h.mustApply(submitCommand(nil)).Job
+		r := h.apply(submitCommand(nil), &command.Migrate{ToVersion: schema.NewestSupportedVersion + 2}, submitCommand(nil))
+		if r[1].Err != nil || h.machine.SchemaVersion() != schema.NewestSupportedVersion+2 {
+			t.Fatalf("%+v, version %d", r, h.machine.SchemaVersion())
 		}
 		for range 2 {
 			var name string
-			if err := b.machine.liveStore.DB.ScanPool.QueryRowContext(t.Context(), "SELECT name FROM two WHERE id = 7").Scan(&name); err != nil || name != "seven" {
+			if err := h.machine.liveStore.DB.ScanPool.QueryRowContext(t.Context(), "SELECT name FROM two WHERE id = 7").Scan(&name); err != nil || name != "seven" {
 				t.Errorf("got %q, %v", name, err)
 			}
-			if version(b) != schema.NewestSupportedVersion+2 || b.machine.SchemaVersion() != schema.NewestSupportedVersion+2 {
-				t.Errorf("version %d, stored %d", b.machine.SchemaVersion(), version(b))
+			if version(h) != schema.NewestSupportedVersion+2 || h.machine.SchemaVersion() != schema.NewestSupportedVersion+2 {
+				t.Errorf("version %d, stored %d", h.machine.SchemaVersion(), version(h))
 			}
 			for id := first; id < first+3; id++ {
-				b.job(id)
+				h.job(id)
 			}
-			b.reopen()
+			h.reopen()
 		}
-		b.mustApply(&command.Migrate{ToVersion: schema.NewestSupportedVersion + 1}) // backwards: nothing happens
-		if b.machine.SchemaVersion() != schema.NewestSupportedVersion+2 {
-			t.Errorf("version %d", b.machine.SchemaVersion())
+		h.mustApply(&command.Migrate{ToVersion: schema.NewestSupportedVersion + 1}) // backwards: nothing happens
+		if h.machine.SchemaVersion() != schema.NewestSupportedVersion+2 {
+			t.Errorf("version %d", h.machine.SchemaVersion())
 		}
-		b.dispatch(first) // the statements still work
-		b.reopen()
+		h.dispatch(first) // the statements still work
+		h.reopen()
 	})
 	t.Run("step by step", func(t *testing.T) {
-		b := newHarness(t, Config{migrations: futureMigrations()})
-		b.mustApply(&command.Migrate{ToVersion: schema.NewestSupportedVersion + 1})
-		b.reopen()
-		b.mustApply(&command.Migrate{ToVersion: schema.NewestSupportedVersion + 2})
-		b.reopen()
-		if b.machine.SchemaVersion() != schema.NewestSupportedVersion+2 {
-			t.Errorf("version %d", b.machine.SchemaVersion())
+		h := newHarness(t, Config{migrations: futureMigrations()})
+		h.mustApply(&command.Migrate{ToVersion: schema.NewestSupportedVersion + 1})
+		h.reopen()
+		h.mustApply(&command.Migrate{ToVersion: schema.NewestSupportedVersion + 2})
+		h.reopen()
+		if h.machine.SchemaVersion() != schema.NewestSupportedVersion+2 {
+			t.Errorf("version %d", h.machine.SchemaVersion())
 		}
 	})
 	t.Run("a program that doesn't know the version refuses the database", func(t *testing.T) {
-		b := newHarness(t, Config{migrations: futureMigrations()})
-		b.mustApply(&command.Migrate{ToVersion: schema.NewestSupportedVersion + 2})
-		b.close()
-		_, err := Open(t.Context(), Config{Dir: b.cfg.Dir})
+		h := newHarness(t, Config{migrations: futureMigrations()})
+		h.mustApply(&command.Migrate{ToVersion: schema.NewestSupportedVersion + 2})
+		h.close()
+		_, err := Open(t.Context(), Config{Dir: h.cfg.Dir})
 		wantCode(t, err, "schema_too_new")
 		if !strings.Contains(err.Error(), fmt.Sprint("version ", schema.NewestSupportedVersion+2)) || !strings.Contains(err.Error(), fmt.Sprint("up to ", schema.NewestSupportedVersion)) {
 			t.Errorf("got %q", err)
@@ -90,9 +90,9 @@ func TestMigrate(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		b := &harness{t: t, machine: m, now: 1}
-		b.mustApply(submitCommand(nil))
-		b.flush()
+		h := &harness{t: t, machine: m, now: 1}
+		h.mustApply(submitCommand(nil))
+		h.flush()
 		e := command.Entry{LeaderTime: 5, Items: []command.Item{{Command: submitCommand(nil)}, {Command: &command.Migrate{ToVersion: schema.NewestSupportedVersion + 1}}}}
 		data, err := e.Append(nil)
 		if err != nil {
@@ -107,9 +107,9 @@ func TestMigrate(t *testing.T) {
 		if err := m.Close(); err != nil {
 			t.Error(err)
 		}
-		b = newHarness(t, Config{Dir: dir, migrations: list})
-		if index, _ := b.machine.AppliedPosition(); index != 1 || version(b) != 1 || b.machine.Stats().Jobs[job.Pending] != 1 {
-			t.Errorf("applied %d, version %d, %v", index, version(b), b.machine.Stats().Jobs)
+		h = newHarness(t, Config{Dir: dir, migrations: list})
+		if index, _ := h.machine.AppliedPosition(); index != 1 || version(h) != 1 || h.machine.Stats().Jobs[job.Pending] != 1 {
+			t.Errorf("applied %d, version %d, %v", index, version(h), h.machine.Stats().Jobs)
 		}
 	})
 }
@@ -119,17 +119,17 @@ func TestMigrate(t *testing.T) {
 func TestMigrateWithConcurrentReaders(t *testing.T) {
 	t.Parallel()
 	for range 10 {
-		b := newHarness(t, Config{})
-		group := query.ReadyGroupOf(b.job(b.mustApply(submitCommand(nil)).Job))
-		b.flush()
+		h := newHarness(t, Config{})
+		group := query.ReadyGroupOf(h.job(h.mustApply(submitCommand(nil)).Job))
+		h.flush()
 		done, failed := make(chan struct{}), make(chan error, 1)
 		go func() {
 			defer close(failed)
 			for {
-				_, _, jobs := b.machine.Query().ListJobsWithoutTimeout(t.Context(), model.Filter{Queues: []string{"default"}}, 0, 10)
-				_, ready := b.machine.Query().ReadyJobs(t.Context(), group, query.ReadyPos{}, 10)
-				_, groups := readyGroups(t.Context(), b.machine)
-				_, _, ended := b.machine.Query().FinishedJobs(t.Context(), query.FinishedJobsQuery{Limit: 10, WithQueueAndType: true})
+				_, _, jobs := h.machine.Query().ListJobsWithoutTimeout(t.Context(), model.Filter{Queues: []string{"default"}}, 0, 10)
+				_, ready := h.machine.Query().ReadyJobs(t.Context(), group, query.ReadyPos{}, 10)
+				_, groups := readyGroups(t.Context(), h.machine)
+				_, _, ended := h.machine.Query().FinishedJobs(t.Context(), query.FinishedJobsQuery{Limit: 10, WithQueueAndType: true})
 				if err := errors.Join(jobs, ready, groups, ended); err != nil {
 					failed <- err
 					return
@@ -141,11 +141,11 @@ func TestMigrateWithConcurrentReaders(t *testing.T) {
 				}
 			}
 		}()
-		b.mustApply(&command.Migrate{ToVersion: schema.NewestSupportedVersion})
+		h.mustApply(&command.Migrate{ToVersion: schema.NewestSupportedVersion})
 		close(done)
 		if err := <-failed; err != nil {
 			t.Fatal(err)
 		}
-		b.close()
+		h.close()
 	}
 }

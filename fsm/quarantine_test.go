@@ -77,49 +77,49 @@ func TestQuarantine(t *testing.T) {
 
 func TestReset(t *testing.T) {
 	t.Parallel()
-	b := newHarness(t, Config{})
-	b.mustApply(submitCommand(nil))
-	b.markSnapshot(1)
-	quarantined, err := b.machine.Reset(t.Context())
+	h := newHarness(t, Config{})
+	h.mustApply(submitCommand(nil))
+	h.markSnapshot(1)
+	quarantined, err := h.machine.Reset(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
 	if _, err := os.Stat(filepath.Join(quarantined, "gen-1", database.FileName)); err != nil {
 		t.Error(err)
 	}
-	if _, err := b.machine.Job(t.Context(), 1); err == nil {
+	if _, err := h.machine.Job(t.Context(), 1); err == nil {
 		t.Error("the job is still there")
 	}
-	if _, ok := b.machine.LatestSnapshotMarker(); ok {
+	if _, ok := h.machine.LatestSnapshotMarker(); ok {
 		t.Error("the marker is still there")
 	}
 	for range 2 {
-		b.lastIndex, b.appliedEntries = 0, nil
-		b.replay(nil)
-		if index, _ := b.machine.AppliedPosition(); index != 0 {
+		h.lastIndex, h.appliedEntries = 0, nil
+		h.replay(nil)
+		if index, _ := h.machine.AppliedPosition(); index != 0 {
 			t.Errorf("applied %d", index)
 		}
-		b.reopen()
+		h.reopen()
 	}
-	b.mustApply(submitCommand(nil))
-	b.flush()
-	b.reopen()
-	b.job(1)
+	h.mustApply(submitCommand(nil))
+	h.flush()
+	h.reopen()
+	h.job(1)
 }
 
 func TestTimeNeverGoesBack(t *testing.T) {
 	t.Parallel()
-	b := newHarness(t, Config{})
-	first := b.now + 1
-	id := b.mustApply(submitCommand(nil)).Job
-	b.now -= 1000 // another leader's clock
-	again := b.mustApply(submitCommand(nil)).Job
-	if got := b.job(again).CreatedAt; got != first || b.machine.LastEntryTime() != first {
+	h := newHarness(t, Config{})
+	first := h.now + 1
+	id := h.mustApply(submitCommand(nil)).Job
+	h.now -= 1000 // another leader's clock
+	again := h.mustApply(submitCommand(nil)).Job
+	if got := h.job(again).CreatedAt; got != first || h.machine.LastEntryTime() != first {
 		t.Errorf("job %d was made at %d, job %d before it at %d", again, got, id, first)
 	}
-	b.now += 5000
-	b.mustApply(&command.SetQueue{Queue: "q"})
-	if got := b.machine.LastEntryTime(); got != b.now || got <= first {
+	h.now += 5000
+	h.mustApply(&command.SetQueue{Queue: "q"})
+	if got := h.machine.LastEntryTime(); got != h.now || got <= first {
 		t.Errorf("the time is %v", got)
 	}
 }
@@ -127,15 +127,15 @@ func TestTimeNeverGoesBack(t *testing.T) {
 func TestResetKeepsEveryQuarantine(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	b := newHarness(t, Config{Dir: dir})
+	h := newHarness(t, Config{Dir: dir})
 	for _, name := range []string{"quarantine-2", "quarantine-9"} {
 		if err := os.Mkdir(filepath.Join(dir, name), 0o700); err != nil {
 			t.Fatal(err)
 		}
 	}
-	b.mustApply(submitCommand(nil))
+	h.mustApply(submitCommand(nil))
 	for range 2 { // the second time, the database is empty
-		if _, err := b.machine.Reset(t.Context()); err != nil {
+		if _, err := h.machine.Reset(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		got, _ := filepath.Glob(filepath.Join(dir, "quarantine-*"))

@@ -30,35 +30,35 @@ func idsOfJobs(jobs []*job.Job) []job.ID {
 
 // harnessWithMixedJobs is a database with jobs of all kinds, among them many of each state.
 func harnessWithMixedJobs(t *testing.T) *harness {
-	b := newHarness(t, Config{})
+	h := newHarness(t, Config{})
 	for i := range 3 {
 		for _, s := range job.States {
-			b.now += 1000
-			j := b.jobInState(s)
+			h.now += 1000
+			j := h.jobInState(s)
 			_ = j
 			_ = i
 		}
 	}
-	id := b.mustApply(submitCommand(func(x *job.Spec) {
-		x.Type, x.Queue, x.Tags, x.CorrelationID = "report.make", "reports", []string{"big", "q3"}, "order-7"
-		x.Metadata = job.Labels{{Key: "env", Value: "prod"}, {Key: "team", Value: "Blue"}}
-		x.Payload = job.JSON(`{"title":"Quarterly Figures"}`)
+	id := h.mustApply(submitCommand(func(spec *job.Spec) {
+		spec.Type, spec.Queue, spec.Tags, spec.CorrelationID = "report.make", "reports", []string{"big", "q3"}, "order-7"
+		spec.Metadata = job.Labels{{Key: "env", Value: "prod"}, {Key: "team", Value: "Blue"}}
+		spec.Payload = job.JSON(`{"title":"Quarterly Figures"}`)
 	})).Job
-	b.dispatch(id)
-	b.finishAttempt(id, job.OutcomeFailed, job.Failed, func(c *command.Finish) {
+	h.dispatch(id)
+	h.finishAttempt(id, job.OutcomeFailed, job.Failed, func(c *command.Finish) {
 		c.Error = &job.Failure{Kind: "exit", Message: "Printer on fire"}
 	})
-	b.flush()
-	return b
+	h.flush()
+	return h
 }
 
 func TestListJobs(t *testing.T) {
 	t.Parallel()
-	b := harnessWithMixedJobs(t)
+	h := harnessWithMixedJobs(t)
 	const last = 28
 	all := make(map[job.ID]*job.Job)
 	for id := job.ID(1); id <= last; id++ {
-		all[id] = b.job(id)
+		all[id] = h.job(id)
 	}
 	tests := []struct {
 		name  string
@@ -103,7 +103,7 @@ func TestListJobs(t *testing.T) {
 				var got []job.ID
 				after := job.ID(0)
 				for pages := 0; ; pages++ {
-					jobs, next, err := b.machine.Query().ListJobsWithoutTimeout(t.Context(), tt.f, after, limit)
+					jobs, next, err := h.machine.Query().ListJobsWithoutTimeout(t.Context(), tt.f, after, limit)
 					if err != nil {
 						t.Fatal(err)
 					}
@@ -120,7 +120,7 @@ func TestListJobs(t *testing.T) {
 					t.Errorf("limit %d: got %v, want %v", limit, got, want)
 				}
 			}
-			if n, err := b.machine.Query().CountJobs(t.Context(), tt.f); err != nil || n != int64(len(want)) {
+			if n, err := h.machine.Query().CountJobs(t.Context(), tt.f); err != nil || n != int64(len(want)) {
 				t.Errorf("counted %d, %v; want %d", n, err, len(want))
 			}
 		})
@@ -129,7 +129,7 @@ func TestListJobs(t *testing.T) {
 		gone := errors.New("gone")
 		ctx, cancel := context.WithCancelCause(t.Context())
 		cancel(gone)
-		if _, _, err := b.machine.Query().ListJobsWithoutTimeout(ctx, model.Filter{}, 0, 10); err == nil {
+		if _, _, err := h.machine.Query().ListJobsWithoutTimeout(ctx, model.Filter{}, 0, 10); err == nil {
 			t.Error("was answered")
 		}
 	})
@@ -137,16 +137,16 @@ func TestListJobs(t *testing.T) {
 
 func TestDeadLetterGroups(t *testing.T) {
 	t.Parallel()
-	b := harnessWithMixedJobs(t)
+	h := harnessWithMixedJobs(t)
 	for range 2 { // more of the same kind; the newest one's message is shown
-		j := b.jobInState(job.Pending)
-		b.dispatch(j.ID)
-		b.finishAttempt(j.ID, job.OutcomeFailed, job.Failed, func(c *command.Finish) {
+		j := h.jobInState(job.Pending)
+		h.dispatch(j.ID)
+		h.finishAttempt(j.ID, job.OutcomeFailed, job.Failed, func(c *command.Finish) {
 			c.Error = &job.Failure{Kind: "error", Message: fmt.Sprint("message ", j.ID)}
 		})
 	}
-	b.flush()
-	all, err := b.machine.Query().DeadLetterGroups(t.Context(), model.Filter{}, 0)
+	h.flush()
+	all, err := h.machine.Query().DeadLetterGroups(t.Context(), model.Filter{}, 0)
 	if err != nil || len(all.Groups) != 3 || all.Total != 9 || all.TotalIsLowerBound || all.ScannedJobCount != 9 {
 		t.Fatalf("%+v, %v", all, err)
 	}
@@ -167,7 +167,7 @@ func TestDeadLetterGroups(t *testing.T) {
 		{"timed out", model.Filter{States: []job.State{job.TimedOut, job.Pending}}, 3},
 		{"no dead letters", model.Filter{States: []job.State{job.Pending}}, 0},
 	} {
-		some, err := b.machine.Query().DeadLetterGroups(t.Context(), tt.f, 0)
+		some, err := h.machine.Query().DeadLetterGroups(t.Context(), tt.f, 0)
 		var n int64
 		for _, g := range some.Groups {
 			n += g.Count
@@ -180,9 +180,9 @@ func TestDeadLetterGroups(t *testing.T) {
 
 func TestReadyJobs(t *testing.T) {
 	t.Parallel()
-	b := newHarness(t, Config{})
+	h := newHarness(t, Config{})
 	for i := range 60 {
-		b.mustApply(submitCommand(func(x *job.Spec) {
+		h.mustApply(submitCommand(func(x *job.Spec) {
 			x.Priority = i % 4
 			x.Type = []string{"a", "b"}[i%3%2]
 			if i%5 == 0 {
@@ -190,12 +190,12 @@ func TestReadyJobs(t *testing.T) {
 			}
 		}))
 	}
-	b.mustApply(submitCommand(func(x *job.Spec) { x.RunAt = b.now.Add(job.Hour); x.Type = "delayed" }))
-	b.flush()
+	h.mustApply(submitCommand(func(x *job.Spec) { x.RunAt = h.now.Add(job.Hour); x.Type = "delayed" }))
+	h.flush()
 	want := func(queue, typ string) []job.ID {
 		var list []*job.Job
 		for id := job.ID(1); id <= 60; id++ {
-			if j := b.job(id); j.State == job.Pending && j.Queue == queue && j.Type == typ {
+			if j := h.job(id); j.State == job.Pending && j.Queue == queue && j.Type == typ {
 				list = append(list, j)
 			}
 		}
@@ -211,7 +211,7 @@ func TestReadyJobs(t *testing.T) {
 				var got []job.ID
 				var after query.ReadyPos
 				for {
-					jobs, err := b.machine.Query().ReadyJobs(t.Context(), g, after, limit)
+					jobs, err := h.machine.Query().ReadyJobs(t.Context(), g, after, limit)
 					if err != nil || len(jobs) > limit {
 						t.Fatalf("%d jobs, %v", len(jobs), err)
 					}
@@ -231,33 +231,33 @@ func TestReadyJobs(t *testing.T) {
 	}
 	t.Run("in the order of priority, then age", check)
 	t.Run("the groups that wait", func(t *testing.T) {
-		groups, err := readyGroups(t.Context(), b.machine)
+		groups, err := readyGroups(t.Context(), h.machine)
 		if err != nil || !slices.Equal(groups, []query.ReadyGroup{{Queue: "default", Type: "a"}, {Queue: "default", Type: "b"}, {Queue: "other", Type: "a"}, {Queue: "other", Type: "b"}}) {
 			t.Errorf("got %v, %v", groups, err)
 		}
 	})
 	t.Run("without those that were dispatched since the flush", func(t *testing.T) {
-		b.stopFlusher() // nothing is flushed from here on
-		b.stopFlusher = func() {}
+		h.stopFlusher() // nothing is flushed from here on
+		h.stopFlusher = func() {}
 		for id := job.ID(1); id < 40; id++ {
-			b.dispatch(id)
+			h.dispatch(id)
 		}
 		check(t)
 	})
 	t.Run("the rows that were read are in memory for apply", func(t *testing.T) {
-		b := newHarness(t, Config{})
+		h := newHarness(t, Config{})
 		for range 100 {
-			b.mustApply(submitCommand(nil))
+			h.mustApply(submitCommand(nil))
 		}
-		b.reopen()
-		if _, err := b.machine.Query().ReadyJobs(t.Context(), query.ReadyGroup{Queue: "default", Type: "email.send"}, query.ReadyPos{}, 100); err != nil {
+		h.reopen()
+		if _, err := h.machine.Query().ReadyJobs(t.Context(), query.ReadyGroup{Queue: "default", Type: "email.send"}, query.ReadyPos{}, 100); err != nil {
 			t.Fatal(err)
 		}
-		_, before := b.machine.jobCacheLookups()
+		_, before := h.machine.jobCacheLookups()
 		for id := job.ID(1); id <= 100; id++ {
-			b.dispatch(id)
+			h.dispatch(id)
 		}
-		if _, after := b.machine.jobCacheLookups(); after != before {
+		if _, after := h.machine.jobCacheLookups(); after != before {
 			t.Errorf("%d rows were read again", after-before)
 		}
 	})
@@ -265,49 +265,49 @@ func TestReadyJobs(t *testing.T) {
 
 func TestDueJobs(t *testing.T) {
 	t.Parallel()
-	b := newHarness(t, Config{})
-	base := b.now.Add(job.Hour)
+	h := newHarness(t, Config{})
+	base := h.now.Add(job.Hour)
 	for i := range 10 {
-		b.mustApply(submitCommand(func(x *job.Spec) { x.RunAt = base + job.Time(10*((i*7)%10)) }))
+		h.mustApply(submitCommand(func(x *job.Spec) { x.RunAt = base + job.Time(10*((i*7)%10)) }))
 	}
-	b.flush()
-	due, next, err := b.machine.Query().DueJobIDs(t.Context(), base+35, 100)
+	h.flush()
+	due, next, err := h.machine.Query().DueJobIDs(t.Context(), base+35, 100)
 	if err != nil || len(due) != 4 || next != base+40 {
 		t.Errorf("due %v, next %d, %v", due, next-base, err)
 	}
-	if !slices.IsSortedFunc(due, func(x, y job.ID) int { return cmp.Compare(b.job(x).ReadyAt, b.job(y).ReadyAt) }) {
+	if !slices.IsSortedFunc(due, func(x, y job.ID) int { return cmp.Compare(h.job(x).ReadyAt, h.job(y).ReadyAt) }) {
 		t.Errorf("not in order: %v", due)
 	}
-	if due, next, _ := b.machine.Query().DueJobIDs(t.Context(), base+35, 2); len(due) != 2 || next != base+20 {
+	if due, next, _ := h.machine.Query().DueJobIDs(t.Context(), base+35, 2); len(due) != 2 || next != base+20 {
 		t.Errorf("limited: due %v, next %d", due, next-base)
 	}
-	b.mustApply(&command.Promote{Job: due[0]}) // not flushed, perhaps
-	if again, _, _ := b.machine.Query().DueJobIDs(t.Context(), base+35, 100); slices.Contains(again, due[0]) {
+	h.mustApply(&command.Promote{Job: due[0]}) // not flushed, perhaps
+	if again, _, _ := h.machine.Query().DueJobIDs(t.Context(), base+35, 100); slices.Contains(again, due[0]) {
 		t.Errorf("a promoted job is due: %v", again)
 	}
-	if due, next, err := b.machine.Query().DueJobIDs(t.Context(), base+1000, 100); err != nil || len(due) != 9 || next != 0 {
+	if due, next, err := h.machine.Query().DueJobIDs(t.Context(), base+1000, 100); err != nil || len(due) != 9 || next != 0 {
 		t.Errorf("due %v, next %d, %v", due, next, err)
 	}
-	if _, next, _ := b.machine.Query().DueJobIDs(t.Context(), 0, 100); next == 0 {
+	if _, next, _ := h.machine.Query().DueJobIDs(t.Context(), 0, 100); next == 0 {
 		t.Error("nothing is next")
 	}
 }
 
 func TestExpiringJobs(t *testing.T) {
 	t.Parallel()
-	b := newHarness(t, Config{})
-	at := b.now.Add(job.Hour)
+	h := newHarness(t, Config{})
+	at := h.now.Add(job.Hour)
 	submit := func(when job.Time) job.ID {
-		return b.mustApply(submitCommand(func(x *job.Spec) { x.ExpiresAt = when })).Job
+		return h.mustApply(submitCommand(func(s *job.Spec) { s.ExpiresAt = when })).Job
 	}
 	first, second, started, revoked, later := submit(at), submit(at+1), submit(at+2), submit(at+3), submit(at+100)
 	submit(0)
-	b.dispatch(started)
-	b.finishAttempt(started, job.OutcomeFailed, job.Pending, nil)
-	b.dispatch(revoked)
-	b.finishAttempt(revoked, job.OutcomeRevoked, job.Pending, nil)
-	b.flush()
-	got, next, err := b.machine.Query().JobIDsDueForCheck(t.Context(), at+50, 100)
+	h.dispatch(started)
+	h.finishAttempt(started, job.OutcomeFailed, job.Pending, nil)
+	h.dispatch(revoked)
+	h.finishAttempt(revoked, job.OutcomeRevoked, job.Pending, nil)
+	h.flush()
+	got, next, err := h.machine.Query().JobIDsDueForCheck(t.Context(), at+50, 100)
 	if err != nil || !slices.Equal(got, []job.ID{first, second, revoked}) || next != at+100 {
 		t.Errorf("got %v, next %d, %v", got, next-at, err)
 	}
@@ -316,10 +316,10 @@ func TestExpiringJobs(t *testing.T) {
 
 func TestActiveAndEndedJobs(t *testing.T) {
 	t.Parallel()
-	b := harnessWithMixedJobs(t)
+	h := harnessWithMixedJobs(t)
 	var active, ended []job.ID
 	for id := job.ID(1); id <= 28; id++ {
-		switch s := b.job(id).State; {
+		switch s := h.job(id).State; {
 		case s.Active():
 			active = append(active, id)
 		case s.Terminal():
@@ -330,7 +330,7 @@ func TestActiveAndEndedJobs(t *testing.T) {
 		var got []job.ID
 		after := job.ID(0)
 		for {
-			jobs, err := b.machine.queryReader.ActiveJobs(t.Context(), after, limit)
+			jobs, err := h.machine.queryReader.ActiveJobs(t.Context(), after, limit)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -345,12 +345,12 @@ func TestActiveAndEndedJobs(t *testing.T) {
 		}
 		got, after = nil, 0
 		for {
-			rows, next, err := b.machine.Query().FinishedJobs(t.Context(), query.FinishedJobsQuery{AfterID: after, Limit: limit, Now: b.now})
+			rows, next, err := h.machine.Query().FinishedJobs(t.Context(), query.FinishedJobsQuery{AfterID: after, Limit: limit, Now: h.now})
 			if err != nil {
 				t.Fatal(err)
 			}
 			for _, e := range rows {
-				j := b.job(e.ID)
+				j := h.job(e.ID)
 				if e.State != j.State || e.FinishedAt != j.FinishedAt || e.Retention != j.Retention || e.CreatedAt != j.CreatedAt {
 					t.Errorf("row %+v of job %+v", e, j)
 				}
@@ -370,21 +370,21 @@ func TestActiveAndEndedJobs(t *testing.T) {
 // TestQueueCountersMatchRows compares the maintained counters with a count of the rows.
 func TestQueueCountersMatchRows(t *testing.T) {
 	t.Parallel()
-	b := harnessWithMixedJobs(t)
+	h := harnessWithMixedJobs(t)
 	for range 2 {
-		for _, q := range b.machine.Queues() {
+		for _, q := range h.machine.Queues() {
 			for _, s := range job.States {
 				var n int64
-				err := b.machine.liveStore.DB.ScanPool.QueryRowContext(t.Context(), "SELECT count(*) FROM jobs WHERE queue = ? AND state = ?", q.Name, s).Scan(&n)
+				err := h.machine.liveStore.DB.ScanPool.QueryRowContext(t.Context(), "SELECT count(*) FROM jobs WHERE queue = ? AND state = ?", q.Name, s).Scan(&n)
 				if err != nil || n != q.CountsByState[s] {
 					t.Errorf("queue %s: %d jobs are %s, counted %d, %v", q.Name, n, s, q.CountsByState[s], err)
 				}
 			}
 		}
-		b.reopen()
+		h.reopen()
 	}
-	s := b.machine.Stats()
-	if s.Queues != 2 || s.Jobs[job.Failed] != 4 || s.AppliedIndex != b.lastIndex || s.FlushedIndex != b.lastIndex || s.DatabaseBytes == 0 || s.SchemaVersion != 1 {
+	s := h.machine.Stats()
+	if s.Queues != 2 || s.Jobs[job.Failed] != 4 || s.AppliedIndex != h.lastIndex || s.FlushedIndex != h.lastIndex || s.DatabaseBytes == 0 || s.SchemaVersion != 1 {
 		t.Errorf("stats %+v", s)
 	}
 }
@@ -394,23 +394,23 @@ func TestColumnsMatchDocuments(t *testing.T) {
 	t.Parallel()
 	for _, version := range []int{1, schema.VersionSchedules, schema.NewestSupportedVersion} {
 		t.Run(fmt.Sprint("schema ", version), func(t *testing.T) {
-			b := harnessWithMixedJobs(t)
-			b.mustApply(&command.Migrate{ToVersion: version})
+			h := harnessWithMixedJobs(t)
+			h.mustApply(&command.Migrate{ToVersion: version})
 			if version >= schema.VersionSchedules {
-				b.mustApply(&command.SetSchedule{Name: "nightly", Spec: job.ScheduleSpec{Expressions: []string{"@daily"}, Template: job.Template{Spec: submitCommand(nil).Spec}}})
-				b.mustApply(&command.RunSchedule{Schedule: "nightly", BackfillTimes: []job.Time{5, 6}})
-				b.mustApply(&command.RunSchedule{Schedule: "nightly"})
+				h.mustApply(&command.SetSchedule{Name: "nightly", Spec: job.ScheduleSpec{Expressions: []string{"@daily"}, Template: job.Template{Spec: submitCommand(nil).Spec}}})
+				h.mustApply(&command.RunSchedule{Schedule: "nightly", BackfillTimes: []job.Time{5, 6}})
+				h.mustApply(&command.RunSchedule{Schedule: "nightly"})
 			}
-			b.flush()
-			checkColumnsMatchDocuments(t, b, 28+3*min(version-1, 1))
+			h.flush()
+			checkColumnsMatchDocuments(t, h, 28+3*min(version-1, 1))
 		})
 	}
 }
 
-func checkColumnsMatchDocuments(t *testing.T, b *harness, rows int) {
+func checkColumnsMatchDocuments(t *testing.T, h *harness, rows int) {
 	t.Helper()
-	n, jobColumns := 0, strings.Count(record.JobColumnsSQL(b.machine.SchemaVersion()), ",")+1
-	err := b.machine.liveStore.DB.ForEachRow(t.Context(), "SELECT * FROM jobs ORDER BY id", func(r database.Row) error {
+	n, jobColumns := 0, strings.Count(record.JobColumnsSQL(h.machine.SchemaVersion()), ",")+1
+	err := h.machine.liveStore.DB.ForEachRow(t.Context(), "SELECT * FROM jobs ORDER BY id", func(r database.Row) error {
 		n++
 		got := make([]any, jobColumns)
 		to := make([]any, jobColumns)
@@ -441,11 +441,11 @@ func checkColumnsMatchDocuments(t *testing.T, b *harness, rows int) {
 
 func TestListJobsBySchedule(t *testing.T) {
 	t.Parallel()
-	b := harnessWithMixedJobs(t)
+	h := harnessWithMixedJobs(t)
 	list := func(f model.Filter, after job.ID, limit int) ([]job.ID, job.ID) {
 		t.Helper()
-		b.flush()
-		jobs, next, err := b.machine.Query().ListJobsWithoutTimeout(t.Context(), f, after, limit)
+		h.flush()
+		jobs, next, err := h.machine.Query().ListJobsWithoutTimeout(t.Context(), f, after, limit)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -454,26 +454,26 @@ func TestListJobsBySchedule(t *testing.T) {
 	if got, _ := list(model.Filter{Schedules: []string{"a"}}, 0, 9); len(got) != 0 {
 		t.Errorf("before there were schedules: %v", got)
 	}
-	if n, err := b.machine.Query().CountJobs(t.Context(), model.Filter{Schedules: []string{"a"}}); n != 0 || err != nil {
+	if n, err := h.machine.Query().CountJobs(t.Context(), model.Filter{Schedules: []string{"a"}}); n != 0 || err != nil {
 		t.Errorf("before there were schedules: %d, %v", n, err)
 	}
-	b.mustApply(&command.Migrate{ToVersion: schema.NewestSupportedVersion})
+	h.mustApply(&command.Migrate{ToVersion: schema.NewestSupportedVersion})
 	created := map[string][]job.ID{}
 	for _, name := range []string{"a", "b", "c"} {
-		b.mustApply(&command.SetSchedule{Name: name, Spec: job.ScheduleSpec{Expressions: []string{"@daily"}, Template: job.Template{Spec: submitCommand(nil).Spec}}})
+		h.mustApply(&command.SetSchedule{Name: name, Spec: job.ScheduleSpec{Expressions: []string{"@daily"}, Template: job.Template{Spec: submitCommand(nil).Spec}}})
 	}
 	for range 3 {
 		for _, name := range []string{"a", "b", "c"} {
-			created[name] = append(created[name], b.mustApply(&command.RunSchedule{Schedule: name, BackfillTimes: []job.Time{5, 6}}).Jobs...)
+			created[name] = append(created[name], h.mustApply(&command.RunSchedule{Schedule: name, BackfillTimes: []job.Time{5, 6}}).Jobs...)
 		}
-		b.mustApply(submitCommand(nil))
+		h.mustApply(submitCommand(nil))
 	}
 	for _, x := range created {
 		slices.Reverse(x)
 	}
 	both := slices.Concat(created["a"], created["c"])
 	slices.SortFunc(both, func(x, y job.ID) int { return cmp.Compare(y, x) })
-	b.mustApply(&command.Cancel{Job: created["a"][2]})
+	h.mustApply(&command.Cancel{Job: created["a"][2]})
 	tests := []struct {
 		name   string
 		filter model.Filter
@@ -501,7 +501,7 @@ func TestListJobsBySchedule(t *testing.T) {
 			if !slices.Equal(paged, tt.want) {
 				t.Errorf("in pages %v, want %v", paged, tt.want)
 			}
-			if n, err := b.machine.Query().CountJobs(t.Context(), tt.filter); err != nil || n != int64(len(tt.want)) {
+			if n, err := h.machine.Query().CountJobs(t.Context(), tt.filter); err != nil || n != int64(len(tt.want)) {
 				t.Errorf("counted %d, %v, want %d", n, err, len(tt.want))
 			}
 		})

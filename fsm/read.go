@@ -390,8 +390,8 @@ func (m *Machine) RunInMemory(id job.ID) *job.Run {
 func (m *Machine) RunItem(ctx context.Context, ref job.StepRef) (*job.RunItem, error) {
 	m.liveStore.SwapMu.RLock()
 	defer m.liveStore.SwapMu.RUnlock()
-	x, err := m.liveStore.Tables.RunItems.Get(ctx, ref)
-	return x, m.liveStore.HandleReadError(err)
+	i, err := m.liveStore.Tables.RunItems.Get(ctx, ref)
+	return i, m.liveStore.HandleReadError(err)
 }
 
 // LastID returns the highest ID that has been issued or skipped.

@@ -96,7 +96,7 @@ func TestReplicasConverge(t *testing.T) {
 			replica.kill()
 			replica.reopenAndReplay()
 			third := newHarness(t, cfg(10))
-			a := newLogGenerator(seed, model)
+			g := newLogGenerator(seed, model)
 			if seed%4 == 3 { // an upgrade in the middle
 				model.mustApply(&command.Migrate{ToVersion: schema.VersionTypesBatchesLimits - 1})
 			} else {
@@ -106,12 +106,12 @@ func TestReplicasConverge(t *testing.T) {
 				if round == 2 {
 					model.mustApply(&command.Migrate{ToVersion: schema.NewestSupportedVersion})
 				}
-				a.applyRandomEntries(50)
+				g.applyRandomEntries(50)
 				// The replica gets the entries in pieces, dies in between, and gets what it
 				// had not flushed again.
 				for range 3 {
 					missing := model.appliedEntries[replica.lastIndex:]
-					n := a.rng.IntN(len(missing) + 1)
+					n := g.rng.IntN(len(missing) + 1)
 					results, err := replica.machine.Apply(missing[:n])
 					if err != nil {
 						t.Fatal(err)
@@ -119,10 +119,10 @@ func TestReplicasConverge(t *testing.T) {
 					if want := model.resultsByEntry[replica.lastIndex:][:n]; n > 0 && !reflect.DeepEqual(results, want) {
 						t.Fatalf("entries after %d gave %+v, want %+v", replica.lastIndex, results, want)
 					}
-					if a.rng.IntN(2) == 0 {
+					if g.rng.IntN(2) == 0 {
 						replica.flush()
 					}
-					if a.rng.IntN(2) == 0 {
+					if g.rng.IntN(2) == 0 {
 						replica.kill()
 						replica.reopenAndReplay()
 					} else {
@@ -153,7 +153,7 @@ func TestReplicasConverge(t *testing.T) {
 					t.Fatalf("a backup of this would be refused: %v", err)
 				}
 			}
-			t.Logf("refused were %v", a.rejectionsByCode)
+			t.Logf("refused were %v", g.rejectionsByCode)
 		})
 	}
 }
@@ -165,38 +165,38 @@ func compareReplicas(t *testing.T, harnesses ...*harness) {
 	want := first.verifyAndHash()
 	entry := first.appliedEntries[len(first.appliedEntries)-1]
 	feed := allFeedEvents(t, first.machine)
-	for i, b := range harnesses[1:] {
-		b.now = first.now
-		if _, err := b.machine.Apply([]Entry{entry}); err != nil {
+	for i, h := range harnesses[1:] {
+		h.now = first.now
+		if _, err := h.machine.Apply([]Entry{entry}); err != nil {
 			t.Fatal(err)
 		}
-		b.lastIndex = entry.Index
-		if got := b.stateHashAt(entry.Index); !bytes.Equal(got, want) {
+		h.lastIndex = entry.Index
+		if got := h.stateHashAt(entry.Index); !bytes.Equal(got, want) {
 			t.Errorf("machine %d: hash %x, want %x", i+1, got, want)
-			diffTables(t, first, b)
+			diffTables(t, first, h)
 			t.FailNow()
 		}
-		if got, want := b.digest(), first.digest(); got != want {
+		if got, want := h.digest(), first.digest(); got != want {
 			t.Errorf("machine %d: digest is %+v, want %+v", i+1, got, want)
 		}
-		if !reflect.DeepEqual(b.machine.Queues(), first.machine.Queues()) {
+		if !reflect.DeepEqual(h.machine.Queues(), first.machine.Queues()) {
 			t.Errorf("machine %d: queues differ", i+1)
 		}
-		if got, want := b.machine.Schedules(), first.machine.Schedules(); !reflect.DeepEqual(got, want) {
+		if got, want := h.machine.Schedules(), first.machine.Schedules(); !reflect.DeepEqual(got, want) {
 			t.Errorf("machine %d: schedules are %+v, want %+v", i+1, got, want)
 		}
-		if got, want := b.machine.Settings(), first.machine.Settings(); !reflect.DeepEqual(got, want) {
+		if got, want := h.machine.Settings(), first.machine.Settings(); !reflect.DeepEqual(got, want) {
 			t.Errorf("machine %d: settings are %+v, want %+v", i+1, got, want)
 		}
-		if got, want := b.machine.CountBatches(), first.machine.CountBatches(); got != want {
+		if got, want := h.machine.CountBatches(), first.machine.CountBatches(); got != want {
 			t.Errorf("machine %d: counts batches as %v, want %v", i+1, got, want)
 		}
-		if got := allFeedEvents(t, b.machine); !reflect.DeepEqual(got, feed) {
+		if got := allFeedEvents(t, h.machine); !reflect.DeepEqual(got, feed) {
 			t.Errorf("machine %d: %d events, want %d", i+1, len(got), len(feed))
 		}
 		for id := job.ID(1); id <= first.machine.state.lastIssuedID; id += 7 {
 			x, err1 := first.machine.Job(t.Context(), id)
-			y, err2 := b.machine.Job(t.Context(), id)
+			y, err2 := h.machine.Job(t.Context(), id)
 			if !errors.Is(err1, err2) || x != nil && (x.Rev != y.Rev || x.State != y.State) {
 				t.Errorf("machine %d: job %d is %+v (%v), want %+v (%v)", i+1, id, y, err2, x, err1)
 			}

@@ -12,17 +12,17 @@ import (
 
 func TestResidentMemoryFull(t *testing.T) {
 	t.Parallel()
-	b := newHarness(t, Config{MaxResidentBytes: 20_000})
+	h := newHarness(t, Config{MaxResidentBytes: 20_000})
 	agent := func(id string, bytes int) *command.SetAgent {
 		return &command.SetAgent{Agent: job.Agent{ID: id, Session: "s", Status: job.AgentLost, Labels: job.Labels{{Key: "k", Value: strings.Repeat("x", bytes)}}}}
 	}
-	b.mustApply(agent("a", 9_000))
-	b.mustApply(&command.SetQueue{Queue: "q", Paused: true})
-	if b.machine.CostEstimator().ResidentMemoryFull() {
+	h.mustApply(agent("a", 9_000))
+	h.mustApply(&command.SetQueue{Queue: "q", Paused: true})
+	if h.machine.CostEstimator().ResidentMemoryFull() {
 		t.Error("half of the room is too much")
 	}
-	b.mustApply(agent("b", 17_000))
-	if !b.machine.CostEstimator().ResidentMemoryFull() {
+	h.mustApply(agent("b", 17_000))
+	if !h.machine.CostEstimator().ResidentMemoryFull() {
 		t.Error("more than the room is not too much")
 	}
 	for c, want := range map[command.Command]bool{
@@ -39,31 +39,31 @@ func TestResidentMemoryFull(t *testing.T) {
 		&command.Submit{Spec: job.Spec{Queue: job.DefaultQueue}}:                                                 false,
 		&command.CreateBatch{Jobs: []command.Submit{{Spec: job.Spec{Queue: "new"}}}}:                             true,
 	} {
-		if got := b.machine.CostEstimator().GrowsResidentMemory(&command.Item{Command: c}); got != want {
+		if got := h.machine.CostEstimator().GrowsResidentMemory(&command.Item{Command: c}); got != want {
 			t.Errorf("%s: stays %v, want %v", c.Kind(), got, want)
 		}
 	}
-	b.mustApply(&command.ForgetAgents{IDs: []string{"a", "b"}})
-	b.flush()
-	if b.machine.CostEstimator().ResidentMemoryFull() {
+	h.mustApply(&command.ForgetAgents{IDs: []string{"a", "b"}})
+	h.flush()
+	if h.machine.CostEstimator().ResidentMemoryFull() {
 		t.Error("what was forgotten counts")
 	}
-	b.mustApply(&command.Migrate{ToVersion: schema.NewestSupportedVersion})
+	h.mustApply(&command.Migrate{ToVersion: schema.NewestSupportedVersion})
 	for i := range 60 {
-		b.mustApply(&command.SetNamespace{Name: fmt.Sprint("n", i), Description: strings.Repeat("x", 200)})
+		h.mustApply(&command.SetNamespace{Name: fmt.Sprint("n", i), Description: strings.Repeat("x", 200)})
 	}
-	if !b.machine.CostEstimator().ResidentMemoryFull() {
+	if !h.machine.CostEstimator().ResidentMemoryFull() {
 		t.Error("namespaces do not count")
 	}
 }
 
 func TestOtherRowsCannotLockOutAgents(t *testing.T) {
 	t.Parallel()
-	b := newHarness(t, Config{MaxResidentBytes: 20 << 10})
-	for i := 0; !b.machine.CostEstimator().ResidentMemoryFull(); i++ {
-		b.mustApply(&command.SetQueue{Queue: fmt.Sprint("q", i), Paused: true})
+	h := newHarness(t, Config{MaxResidentBytes: 20 << 10})
+	for i := 0; !h.machine.CostEstimator().ResidentMemoryFull(); i++ {
+		h.mustApply(&command.SetQueue{Queue: fmt.Sprint("q", i), Paused: true})
 	}
-	if b.machine.CostEstimator().GrowsResidentMemory(&command.Item{Command: &command.SetAgent{Agent: job.Agent{ID: "first"}}}) {
+	if h.machine.CostEstimator().GrowsResidentMemory(&command.Item{Command: &command.SetAgent{Agent: job.Agent{ID: "first"}}}) {
 		t.Error("the first agent is rejected")
 	}
 }

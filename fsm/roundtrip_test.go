@@ -171,18 +171,18 @@ func checkRoundTrip(t *testing.T, typ reflect.Type, seed uint64) {
 func TestEmptyValuesHashEquallyAfterRestart(t *testing.T) {
 	t.Parallel()
 	hash := func(restart bool) []byte {
-		b := newHarnessWithLatestSchema(t)
-		running, failed := b.mustApply(submitCommand(nil)).Job, b.mustApply(submitCommand(nil)).Job
-		b.dispatch(running)
-		b.dispatch(failed)
-		b.mustApply(&command.SaveCheckpoint{Job: running, Fence: b.job(running).Fence, Seq: 1, Data: []byte{}})
-		b.mustApply(&command.SaveCheckpoint{Job: failed, Fence: b.job(failed).Fence, Seq: 1, Data: []byte{}})
+		h := newHarnessWithLatestSchema(t)
+		running, failed := h.mustApply(submitCommand(nil)).Job, h.mustApply(submitCommand(nil)).Job
+		h.dispatch(running)
+		h.dispatch(failed)
+		h.mustApply(&command.SaveCheckpoint{Job: running, Fence: h.job(running).Fence, Seq: 1, Data: []byte{}})
+		h.mustApply(&command.SaveCheckpoint{Job: failed, Fence: h.job(failed).Fence, Seq: 1, Data: []byte{}})
 		if restart {
-			b.reopen()
+			h.reopen()
 		}
-		b.mustApply(&command.SignalJob{Job: running, Name: "x", Payload: job.JSON("1")})
-		b.finishAttempt(failed, job.OutcomeFailed, job.Failed, nil)
-		return b.verifyAndHash()
+		h.mustApply(&command.SignalJob{Job: running, Name: "x", Payload: job.JSON("1")})
+		h.finishAttempt(failed, job.OutcomeFailed, job.Failed, nil)
+		return h.verifyAndHash()
 	}
 	if with, without := hash(true), hash(false); !bytes.Equal(with, without) {
 		t.Errorf("hash is %x with a restart and %x without", with, without)

@@ -66,17 +66,17 @@ func checkDirtyRowsRoundTrip[K comparable, V any](t testing.TB, name string, tab
 func TestRunRowIsIdenticalAfterRestart(t *testing.T) {
 	t.Parallel()
 	ended := func(restart bool) []byte {
-		b := newHarnessWithLatestSchema(t)
-		b.mustApply(&command.SetWorkflow{Name: "w", Source: []byte("steps: []")})
-		id := b.mustApply(&command.StartRun{Spec: job.RunSpec{Workflow: "w", Version: 1, Depth: 1}}).Job
-		b.mustApply(&command.TellRun{Run: id, Message: job.RunMessage{Kind: job.RunCancel}})
-		b.mustApply(&command.AdvanceRun{Run: id, Transition: model.RunTransition{ConsumedMessageCount: 1, Status: job.RunStatus{State: job.RunRunning}}})
+		h := newHarnessWithLatestSchema(t)
+		h.mustApply(&command.SetWorkflow{Name: "w", Source: []byte("steps: []")})
+		id := h.mustApply(&command.StartRun{Spec: job.RunSpec{Workflow: "w", Version: 1, Depth: 1}}).Job
+		h.mustApply(&command.TellRun{Run: id, Message: job.RunMessage{Kind: job.RunCancel}})
+		h.mustApply(&command.AdvanceRun{Run: id, Transition: model.RunTransition{ConsumedMessageCount: 1, Status: job.RunStatus{State: job.RunRunning}}})
 		if restart {
-			b.close()
-			b.open()
+			h.close()
+			h.open()
 		}
-		b.mustApply(&command.AdvanceRun{Run: id, ExpectedTransitionCount: 1, Transition: model.RunTransition{Status: job.RunStatus{State: job.RunCancelled}, RunEnded: true}})
-		r, err := b.machine.WorkflowRun(t.Context(), id)
+		h.mustApply(&command.AdvanceRun{Run: id, ExpectedTransitionCount: 1, Transition: model.RunTransition{Status: job.RunStatus{State: job.RunCancelled}, RunEnded: true}})
+		r, err := h.machine.WorkflowRun(t.Context(), id)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -40,18 +40,18 @@ func TestSizesCountVariableFields(t *testing.T) {
 
 func TestLongInboxShortensStepResults(t *testing.T) {
 	t.Parallel()
-	b := newHarness(t, Config{})
-	b.mustApply(&command.Migrate{ToVersion: schema.VersionRuns})
-	b.mustApply(&command.SetWorkflow{Name: "w", Source: []byte("steps: []")})
-	id := b.mustApply(&command.StartRun{Spec: job.RunSpec{Workflow: "w", Version: 1, Depth: 1}}).Job
+	h := newHarness(t, Config{})
+	h.mustApply(&command.Migrate{ToVersion: schema.VersionRuns})
+	h.mustApply(&command.SetWorkflow{Name: "w", Source: []byte("steps: []")})
+	id := h.mustApply(&command.StartRun{Spec: job.RunSpec{Workflow: "w", Version: 1, Depth: 1}}).Job
 	text := strings.Repeat("m", 4096)
 	for range minInboxLengthToShorten + 1 {
-		b.mustApply(&command.TellRun{Run: id, Message: job.RunMessage{
+		h.mustApply(&command.TellRun{Run: id, Message: job.RunMessage{
 			Kind: job.RunStepEnded, Step: "a", State: job.StepFailed,
 			Error: &job.RunError{Kind: "error", Message: text}, JobSteps: &job.Steps{Done: []job.Step{{Name: "s"}}},
 		}})
 	}
-	r, err := b.machine.WorkflowRun(t.Context(), id)
+	r, err := h.machine.WorkflowRun(t.Context(), id)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -65,15 +65,15 @@ func TestLongInboxShortensStepResults(t *testing.T) {
 
 func TestBacklogSpillsSmallOutputs(t *testing.T) {
 	t.Parallel()
-	b := newHarness(t, Config{})
-	b.mustApply(&command.Migrate{ToVersion: schema.VersionRuns})
-	b.mustApply(&command.SetWorkflow{Name: "w", Source: []byte("steps: []")})
-	id := b.mustApply(&command.StartRun{Spec: job.RunSpec{Workflow: "w", Version: 1, Depth: 1}}).Job
+	h := newHarness(t, Config{})
+	h.mustApply(&command.Migrate{ToVersion: schema.VersionRuns})
+	h.mustApply(&command.SetWorkflow{Name: "w", Source: []byte("steps: []")})
+	id := h.mustApply(&command.StartRun{Spec: job.RunSpec{Workflow: "w", Version: 1, Depth: 1}}).Job
 	output := job.JSON(`"` + strings.Repeat("x", maxBacklogOutputBytes) + `"`)
 	for range backlogInboxLength + 1 {
-		b.mustApply(&command.TellRun{Run: id, Message: job.RunMessage{Kind: job.RunStepEnded, Step: "a", State: job.StepCompleted, Payload: output}})
+		h.mustApply(&command.TellRun{Run: id, Message: job.RunMessage{Kind: job.RunStepEnded, Step: "a", State: job.StepCompleted, Payload: output}})
 	}
-	r, err := b.machine.WorkflowRun(t.Context(), id)
+	r, err := h.machine.WorkflowRun(t.Context(), id)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -21,7 +21,7 @@ func BenchmarkList(b *testing.B) {
 		n = 100_000
 	}
 	m := benchMachine(b)
-	c := lifecycleGenerator{lastIndex: 1}
+	g := lifecycleGenerator{lastIndex: 1}
 	for done := 0; done < n; done += jobsPerEntry {
 		items := make([]command.Item, jobsPerEntry)
 		for i := range items {
@@ -34,7 +34,7 @@ func BenchmarkList(b *testing.B) {
 			}
 			items[i].Command = &command.Submit{Spec: s}
 		}
-		if _, err := m.Apply([]Entry{c.encodeEntry(b, items)}); err != nil {
+		if _, err := m.Apply([]Entry{g.encodeEntry(b, items)}); err != nil {
 			b.Fatal(err)
 		}
 	}

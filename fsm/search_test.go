@@ -15,12 +15,12 @@ import (
 )
 
 // searchFixture is a machine with jobs of many kinds, in rows and in segments, in two namespaces.
-func searchFixture(t *testing.T, n int) (b *harness, all []*job.Job) {
+func searchFixture(t *testing.T, n int) (h *harness, all []*job.Job) {
 	t.Helper()
-	b = newHarnessWithLatestSchema(t)
+	h = newHarnessWithLatestSchema(t)
 	r := rand.New(rand.NewPCG(3, 4))
-	b.mustApply(&command.SetNamespace{Name: "team"})
-	b.mustApply(&command.SetSchedule{Name: "nightly", Spec: job.ScheduleSpec{Expressions: []string{"@daily"}, Template: job.Template{Spec: submitCommand(nil).Spec}}})
+	h.mustApply(&command.SetNamespace{Name: "team"})
+	h.mustApply(&command.SetSchedule{Name: "nightly", Spec: job.ScheduleSpec{Expressions: []string{"@daily"}, Template: job.Template{Spec: submitCommand(nil).Spec}}})
 	var ids []job.ID
 	for len(ids) < n {
 		items := make([]command.Item, 500)
@@ -39,22 +39,22 @@ func searchFixture(t *testing.T, n int) (b *harness, all []*job.Job) {
 				case 3:
 					s.Payload = job.JSON(`{"to":"Grüße"}`)
 				case 4:
-					s.RunAt = b.now.Add(job.Hour)
+					s.RunAt = h.now.Add(job.Hour)
 				}
 			})}
 		}
-		for _, x := range b.applyItems(items...) {
+		for _, x := range h.applyItems(items...) {
 			ids = append(ids, x.Job)
 		}
-		ids = append(ids, b.mustApply(&command.RunSchedule{Schedule: "nightly"}).Job)
-		b.now += job.Time(r.IntN(5000))
+		ids = append(ids, h.mustApply(&command.RunSchedule{Schedule: "nightly"}).Job)
+		h.now += job.Time(r.IntN(5000))
 		var dispatches, ends []command.Command
 		for _, id := range ids[max(0, len(ids)-501):] {
-			if j := b.job(id); j.State == job.Pending && r.IntN(4) > 0 {
+			if j := h.job(id); j.State == job.Pending && r.IntN(4) > 0 {
 				dispatches = append(dispatches, &command.Dispatch{Job: id, Assign: command.Assign{Agent: fmt.Sprint("a", r.IntN(3))}})
 			}
 		}
-		fence := job.Fence(b.apply(dispatches...)[0].Index)
+		fence := job.Fence(h.apply(dispatches...)[0].Index)
 		for _, c := range dispatches {
 			end := &command.Finish{Job: c.(*command.Dispatch).Job, Fence: fence, Outcome: job.OutcomeCompleted, NextState: job.Completed}
 			switch r.IntN(10) {
@@ -65,22 +65,22 @@ func searchFixture(t *testing.T, n int) (b *harness, all []*job.Job) {
 			}
 			ends = append(ends, end)
 		}
-		b.apply(ends...)
+		h.apply(ends...)
 		if r.IntN(2) == 0 {
-			b.flush()
+			h.flush()
 		}
 	}
-	b.flush()
+	h.flush()
 	for _, id := range slices.Backward(ids) {
-		all = append(all, b.job(id))
+		all = append(all, h.job(id))
 	}
-	return b, all
+	return h, all
 }
 
 func TestSearch(t *testing.T) {
 	t.Parallel()
 	skipIfShort(t)
-	b, all := searchFixture(t, testenv.NormalOrLong(1000, 6000))
+	h, all := searchFixture(t, testenv.NormalOrLong(1000, 6000))
 	mid := all[len(all)/2]
 	group := all[slices.IndexFunc(all, func(j *job.Job) bool { return j.ErrorGroup != "" && j.Namespace == "" })].ErrorGroup
 	var found int
@@ -123,15 +123,15 @@ func TestSearch(t *testing.T) {
 		}
 		found += len(want)
 		for _, timeout := range []time.Duration{0, 1, time.Minute} {
-			if got := b.listAllPages(f, timeout); !slices.Equal(got, want) {
+			if got := h.listAllPages(f, timeout); !slices.Equal(got, want) {
 				t.Errorf("%q of %q in %s: %d jobs, want %d", f.String(), f.Namespace, timeout, len(got), len(want))
 			}
 		}
-		if n, err := b.machine.Query().CountJobs(t.Context(), f); err != nil || n != int64(len(want)) {
+		if n, err := h.machine.Query().CountJobs(t.Context(), f); err != nil || n != int64(len(want)) {
 			t.Errorf("%q of %q: counted %d, %v, want %d", f.String(), f.Namespace, n, err, len(want))
 		}
 		slices.Reverse(want)
-		if got := b.selectAllJobIDs(f); !slices.Equal(got, want) {
+		if got := h.selectAllJobIDs(f); !slices.Equal(got, want) {
 			t.Errorf("%q of %q upwards: %d jobs, want %d", f.String(), f.Namespace, len(got), len(want))
 		}
 	}
@@ -184,17 +184,17 @@ func (ha *harness) selectAllJobIDs(f model.Filter) (ids []job.ID) {
 // TestSearchSeesUnflushedChanges selects jobs that were changed since the last flush.
 func TestSearchSeesUnflushedChanges(t *testing.T) {
 	t.Parallel()
-	b := newHarnessWithLatestSchema(t)
+	h := newHarnessWithLatestSchema(t)
 	for range 10 {
-		b.mustApply(submitCommand(nil))
+		h.mustApply(submitCommand(nil))
 	}
-	b.flush()
-	b.stopFlusher() // nothing is flushed from here on
-	b.stopFlusher = func() {}
-	b.mustApply(&command.Cancel{Job: 3})
-	b.mustApply(&command.SetJob{Job: 4, Change: job.Change{Priority: new(9)}})
-	b.mustApply(&command.SetJob{Job: 5, Change: job.Change{Queue: "mail"}})
-	if got := b.selectAllJobIDs(model.Filter{States: []job.State{job.Pending}, Queues: []string{"default"}}); !slices.Equal(got, []job.ID{1, 2, 4, 6, 7, 8, 9, 10}) {
+	h.flush()
+	h.stopFlusher() // nothing is flushed from here on
+	h.stopFlusher = func() {}
+	h.mustApply(&command.Cancel{Job: 3})
+	h.mustApply(&command.SetJob{Job: 4, Change: job.Change{Priority: new(9)}})
+	h.mustApply(&command.SetJob{Job: 5, Change: job.Change{Queue: "mail"}})
+	if got := h.selectAllJobIDs(model.Filter{States: []job.State{job.Pending}, Queues: []string{"default"}}); !slices.Equal(got, []job.ID{1, 2, 4, 6, 7, 8, 9, 10}) {
 		t.Errorf("selected %v", got)
 	}
 }
@@ -203,7 +203,7 @@ func TestSearchSeesUnflushedChanges(t *testing.T) {
 func TestSearchReportsScannedCount(t *testing.T) {
 	t.Parallel()
 	skipIfShort(t)
-	b, all := searchFixture(t, 4000)
+	h, all := searchFixture(t, 4000)
 	for _, tt := range []struct {
 		f     model.Filter
 		scans bool
@@ -215,7 +215,7 @@ func TestSearchReportsScannedCount(t *testing.T) {
 		{model.Filter{States: []job.State{job.Pending}, Tags: []string{"none"}}, true},
 		{model.Filter{Text: "nowhere"}, true},
 	} {
-		page, err := b.machine.Query().ListJobs(t.Context(), tt.f, 0, 10, time.Minute)
+		page, err := h.machine.Query().ListJobs(t.Context(), tt.f, 0, 10, time.Minute)
 		if err != nil || (page.ScannedJobCount > 0) != tt.scans || page.ScannedJobCount > int64(len(all)) {
 			t.Errorf("%q has looked at %d jobs, %v", tt.f.String(), page.ScannedJobCount, err)
 		}
@@ -226,16 +226,16 @@ func TestSearchReportsScannedCount(t *testing.T) {
 func TestSearchAcrossManyQueues(t *testing.T) {
 	t.Parallel()
 	skipIfShort(t)
-	b := newHarnessWithLatestSchema(t)
+	h := newHarnessWithLatestSchema(t)
 	var want []job.ID
 	for i := range 3 * copyOfMaxIndexSeeks {
-		id := b.mustApply(submitCommand(func(s *job.Spec) { s.Queue, s.Type = fmt.Sprint("q", i), fmt.Sprint("t", i%2) })).Job
+		id := h.mustApply(submitCommand(func(s *job.Spec) { s.Queue, s.Type = fmt.Sprint("q", i), fmt.Sprint("t", i%2) })).Job
 		if i%2 == 0 {
 			want = append([]job.ID{id}, want...)
 		}
 	}
-	b.flush()
-	if got := b.listAllPages(model.Filter{Types: []string{"t0"}}, time.Minute); !slices.Equal(got, want) {
+	h.flush()
+	if got := h.listAllPages(model.Filter{Types: []string{"t0"}}, time.Minute); !slices.Equal(got, want) {
 		t.Errorf("listed %d jobs, want %d", len(got), len(want))
 	}
 }
@@ -247,7 +247,7 @@ func TestSearchChecksDeadlineByBytes(t *testing.T) {
 		jobs, size int
 		complete   bool
 	}{"rows": {8, 500_000, false}, "segments": {1000, 3000, true}} {
-		b := newHarnessWithLatestSchema(t)
+		h := newHarnessWithLatestSchema(t)
 		f := model.Filter{Text: strings.Repeat("a", 199) + "b"}
 		var submits, dispatches, ends []command.Command
 		for i := range tt.jobs {
@@ -258,29 +258,29 @@ func TestSearchChecksDeadlineByBytes(t *testing.T) {
 			submits = append(submits, submitCommand(func(s *job.Spec) { s.Payload = job.JSON(`"` + text + `"`) }))
 			dispatches = append(dispatches, &command.Dispatch{Job: job.ID(i + 1), Assign: command.Assign{Agent: "a"}})
 		}
-		b.apply(submits...)
+		h.apply(submits...)
 		if tt.complete {
-			fence := job.Fence(b.apply(dispatches...)[0].Index)
+			fence := job.Fence(h.apply(dispatches...)[0].Index)
 			for i := range tt.jobs {
 				ends = append(ends, &command.Finish{Job: job.ID(i + 1), Fence: fence, Outcome: job.OutcomeCompleted, NextState: job.Completed})
 			}
-			b.apply(ends...)
+			h.apply(ends...)
 		}
-		b.flush()
+		h.flush()
 
-		page, err := b.machine.Query().ListJobs(t.Context(), f, 0, 10, time.Nanosecond)
+		page, err := h.machine.Query().ListJobs(t.Context(), f, 0, 10, time.Nanosecond)
 		if err != nil {
 			t.Fatal(err)
 		}
 		if page.NextAfterID == 0 || page.ScannedJobCount*int64(tt.size) > 2*copyOfDeadlineCheckBytes {
 			t.Errorf("%s: scanned %d jobs after the deadline, next is %d", name, page.ScannedJobCount, page.NextAfterID)
 		}
-		for _, got := range [][]job.ID{b.listAllPages(f, time.Nanosecond), b.listAllPages(f, 0), b.selectAllJobIDs(f)} {
+		for _, got := range [][]job.ID{h.listAllPages(f, time.Nanosecond), h.listAllPages(f, 0), h.selectAllJobIDs(f)} {
 			if !slices.Equal(got, []job.ID{1}) {
 				t.Errorf("%s: found %v, want job 1", name, got)
 			}
 		}
-		if n, err := b.machine.Query().CountJobs(t.Context(), model.Filter{Text: "aa"}); n != int64(tt.jobs) || err != nil {
+		if n, err := h.machine.Query().CountJobs(t.Context(), model.Filter{Text: "aa"}); n != int64(tt.jobs) || err != nil {
 			t.Errorf("%s: counted %d jobs, %v", name, n, err)
 		}
 	}

@@ -21,9 +21,9 @@ func BenchmarkReadSegmentJobs(b *testing.B) {
 	}
 	m := benchMachine(b)
 	r := rand.New(rand.NewPCG(1, 2)) //nolint:gosec // a benchmark
-	c := &lifecycleGenerator{lastIndex: 1, now: 1_700_000_000_000}
+	g := &lifecycleGenerator{lastIndex: 1, now: 1_700_000_000_000}
 	for done := 0; done < n; done += jobsPerEntry {
-		applyAll(b, m, c.nextWithPayload(b, func() job.JSON {
+		applyAll(b, m, g.nextWithPayload(b, func() job.JSON {
 			bytes := make([]byte, 148)
 			for i := range bytes {
 				bytes[i] = byte(r.Uint32())
@@ -47,7 +47,7 @@ func BenchmarkReadSegmentJobs(b *testing.B) {
 			}
 		}
 	})
-	middle := c.now - 1000
+	middle := g.now - 1000
 	for _, f := range []model.Filter{{}, {Types: []string{"email.send"}, CreatedBefore: middle}, {Types: []string{"none"}}} {
 		b.Run(f.String(), func(b *testing.B) {
 			b.ReportAllocs()

@@ -34,10 +34,10 @@ type segmentComparison struct {
 
 func newSegmentComparison(t *testing.T) *segmentComparison {
 	t.Helper()
-	x := &segmentComparison{t: t, rng: rand.New(rand.NewPCG(1, 2)), withoutSegments: newHarness(t, Config{}), withSegments: newHarness(t, Config{}), activeAttempts: map[job.ID]job.Fence{}}
-	x.withoutSegments.mustApply(&command.Migrate{ToVersion: schema.VersionSegments - 1})
-	x.withSegments.mustApply(&command.Migrate{ToVersion: schema.VersionSegments})
-	return x
+	c := &segmentComparison{t: t, rng: rand.New(rand.NewPCG(1, 2)), withoutSegments: newHarness(t, Config{}), withSegments: newHarness(t, Config{}), activeAttempts: map[job.ID]job.Fence{}}
+	c.withoutSegments.mustApply(&command.Migrate{ToVersion: schema.VersionSegments - 1})
+	c.withSegments.mustApply(&command.Migrate{ToVersion: schema.VersionSegments})
+	return c
 }
 
 func (c *segmentComparison) apply(commands ...command.Command) []command.Result {
@@ -196,20 +196,20 @@ func (c *segmentComparison) compareQueryResults() {
 }
 
 // jobsPastRetention lists the completed jobs that may be forgotten when they are kept for so long.
-func jobsPastRetention(b *harness, keep job.Duration) (ids []job.ID) {
-	b.t.Helper()
+func jobsPastRetention(h *harness, keep job.Duration) (ids []job.ID) {
+	h.t.Helper()
 	for after := job.ID(0); ; {
-		rows, next, err := b.machine.Query().FinishedJobs(b.t.Context(), query.FinishedJobsQuery{AfterID: after, Limit: 700, Now: b.now, MinRetention: keep})
+		rows, next, err := h.machine.Query().FinishedJobs(h.t.Context(), query.FinishedJobsQuery{AfterID: after, Limit: 700, Now: h.now, MinRetention: keep})
 		if err != nil {
-			b.t.Fatal(err)
+			h.t.Fatal(err)
 		}
-		for _, r := range rows {
-			until := r.FinishedAt.Add(keep)
-			if r.Retention != 0 {
-				until = r.FinishedAt.Add(r.Retention)
+		for _, j := range rows {
+			until := j.FinishedAt.Add(keep)
+			if j.Retention != 0 {
+				until = j.FinishedAt.Add(j.Retention)
 			}
-			if r.State == job.Completed && until <= b.now {
-				ids = append(ids, r.ID)
+			if j.State == job.Completed && until <= h.now {
+				ids = append(ids, j.ID)
 			}
 		}
 		if after = next; next == 0 {
@@ -221,54 +221,54 @@ func jobsPastRetention(b *harness, keep job.Duration) (ids []job.ID) {
 func TestSegments(t *testing.T) {
 	t.Parallel()
 	skipIfShort(t)
-	x := newSegmentComparison(t)
+	c := newSegmentComparison(t)
 	for range testenv.NormalOrLong(2, 12) {
-		x.runWorkload(1000)
+		c.runWorkload(1000)
 	}
-	x.compareQueryResults()
-	if n, loose := x.countSegments(); n == 0 || loose > 2000 {
+	c.compareQueryResults()
+	if n, loose := c.countSegments(); n == 0 || loose > 2000 {
 		t.Fatalf("%d segments, and %d completed jobs outside", n, loose)
 	}
 
 	// Jobs are forgotten: some here and there, then all of one block.
 	var all []job.ID
-	for id := job.ID(1); id <= x.lastID; id++ {
-		if id < testenv.NormalOrLong[job.ID](1100, 5000) || x.rng.IntN(50) == 0 {
+	for id := job.ID(1); id <= c.lastID; id++ {
+		if id < testenv.NormalOrLong[job.ID](1100, 5000) || c.rng.IntN(50) == 0 {
 			all = append(all, id)
 		}
 	}
-	x.rng.Shuffle(len(all), func(i, k int) { all[i], all[k] = all[k], all[i] })
+	c.rng.Shuffle(len(all), func(i, k int) { all[i], all[k] = all[k], all[i] })
 	for ids := range slices.Chunk(all, 500) {
-		x.apply(&command.Delete{Jobs: ids})
-		if x.rng.IntN(3) == 0 {
-			x.withSegments.flush()
+		c.apply(&command.Delete{Jobs: ids})
+		if c.rng.IntN(3) == 0 {
+			c.withSegments.flush()
 		}
 	}
 	if testenv.IsLongRun() {
-		x.compareQueryResults()
+		c.compareQueryResults()
 	}
-	x.withSegments.reopen()
-	x.compareQueryResults()
+	c.withSegments.reopen()
+	c.compareQueryResults()
 
 	// Completed one by one they are rows at first, and packed when there are many.
-	before, _ := x.countSegments()
+	before, _ := c.countSegments()
 	for i := range testenv.NormalOrLong(2000, 6000) {
-		id := x.apply(submitCommand(nil))[0].Job
-		fence := x.apply(&command.Dispatch{Job: id, Assign: testAssignment()})[0].Index
-		x.apply(&command.Finish{Job: id, Fence: job.Fence(fence), Outcome: job.OutcomeCompleted, NextState: job.Completed})
-		x.lastID = id
+		id := c.apply(submitCommand(nil))[0].Job
+		fence := c.apply(&command.Dispatch{Job: id, Assign: testAssignment()})[0].Index
+		c.apply(&command.Finish{Job: id, Fence: job.Fence(fence), Outcome: job.OutcomeCompleted, NextState: job.Completed})
+		c.lastID = id
 		if i%20 == 0 {
-			x.withSegments.flush()
+			c.withSegments.flush()
 		}
 	}
-	if n, loose := x.countSegments(); n <= before || loose > testenv.NormalOrLong(1700, 5000) {
+	if n, loose := c.countSegments(); n <= before || loose > testenv.NormalOrLong(1700, 5000) {
 		t.Errorf("%d segments after %d, and %d completed jobs outside", n, before, loose)
 	}
-	x.compareQueryResults()
+	c.compareQueryResults()
 
 	// A backup is accepted, and has all of them.
 	path := filepath.Join(t.TempDir(), "backup")
-	if _, err := x.withSegments.machine.Backup(t.Context(), path, time.Now(), "test"); err != nil {
+	if _, err := c.withSegments.machine.Backup(t.Context(), path, time.Now(), "test"); err != nil {
 		t.Fatal(err)
 	}
 	info, err := backupfile.Check(t.Context(), path)

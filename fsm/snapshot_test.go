@@ -70,45 +70,45 @@ func (ha *harness) replay(log []Entry) {
 
 func TestMarkSnapshot(t *testing.T) {
 	t.Parallel()
-	b := newHarness(t, Config{})
-	if _, ok := b.machine.LatestSnapshotMarker(); ok {
+	h := newHarness(t, Config{})
+	if _, ok := h.machine.LatestSnapshotMarker(); ok {
 		t.Error("an empty database has a marker")
 	}
-	b.mustApply(submitCommand(nil))
-	synced := b.machine.SyncedIndex()
-	b.mustApply(submitCommand(nil))
-	b.flush()
-	if b.machine.SyncedIndex() != synced {
+	h.mustApply(submitCommand(nil))
+	synced := h.machine.SyncedIndex()
+	h.mustApply(submitCommand(nil))
+	h.flush()
+	if h.machine.SyncedIndex() != synced {
 		t.Error("a plain flush says that it synced")
 	}
-	b.machine.StoreConfiguration(2, []byte("newer"))
-	b.markSnapshot(5) // with a barrier before it
-	b.lastIndex = 5
+	h.machine.StoreConfiguration(2, []byte("newer"))
+	h.markSnapshot(5) // with a barrier before it
+	h.lastIndex = 5
 	for range 2 {
-		m, ok := b.machine.LatestSnapshotMarker()
+		m, ok := h.machine.LatestSnapshotMarker()
 		if !ok || m.Index != 5 || m.Term != 1 || m.ConfigurationIndex != 1 || string(m.Configuration) != "conf" {
 			t.Errorf("marker %+v, %v", m, ok)
 		}
-		if index, term := b.machine.AppliedPosition(); index != 5 || term != 1 {
+		if index, term := h.machine.AppliedPosition(); index != 5 || term != 1 {
 			t.Errorf("applied %d, %d", index, term)
 		}
-		if b.machine.SyncedIndex() != 5 {
-			t.Errorf("synced %d", b.machine.SyncedIndex())
+		if h.machine.SyncedIndex() != 5 {
+			t.Errorf("synced %d", h.machine.SyncedIndex())
 		}
-		if i, conf := b.machine.Configuration(); i != 2 || string(conf) != "newer" {
+		if i, conf := h.machine.Configuration(); i != 2 || string(conf) != "newer" {
 			t.Errorf("configuration %d %q", i, conf)
 		}
-		b.reopen()
+		h.reopen()
 	}
-	if err := b.machine.MarkSnapshot(t.Context(), SnapshotMarker{Index: 4}); err == nil {
+	if err := h.machine.MarkSnapshot(t.Context(), SnapshotMarker{Index: 4}); err == nil {
 		t.Error("a marker went back")
 	}
-	if err := b.machine.WaitApplied(t.Context(), 5); err != nil {
+	if err := h.machine.WaitApplied(t.Context(), 5); err != nil {
 		t.Error(err)
 	}
-	b.mustApply(submitCommand(nil))
-	b.machine.StoreConfiguration(1, []byte("old")) // passed over
-	if i, _ := b.machine.Configuration(); i != 2 {
+	h.mustApply(submitCommand(nil))
+	h.machine.StoreConfiguration(1, []byte("old")) // passed over
+	if i, _ := h.machine.Configuration(); i != 2 {
 		t.Errorf("configuration went back to %d", i)
 	}
 }
@@ -254,28 +254,28 @@ func TestInstallRejectsBadFiles(t *testing.T) {
 			return path
 		}, "database_foreign"},
 	}
-	b := newHarness(t, Config{})
-	b.replay(leader.appliedEntries[:2])
+	h := newHarness(t, Config{})
+	h.replay(leader.appliedEntries[:2])
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			_, err := b.machine.InstallSnapshot(t.Context(), tt.path(t), SnapshotMarker{})
+			_, err := h.machine.InstallSnapshot(t.Context(), tt.path(t), SnapshotMarker{})
 			wantCode(t, err, tt.code)
-			if index, _ := b.machine.AppliedPosition(); index != 2 {
+			if index, _ := h.machine.AppliedPosition(); index != 2 {
 				t.Errorf("applied %d", index)
 			}
-			if _, err := b.machine.Job(t.Context(), 2); err != nil {
+			if _, err := h.machine.Job(t.Context(), 2); err != nil {
 				t.Error(err)
 			}
 		})
 	}
-	b.reopen()
-	if _, err := b.machine.InstallSnapshot(t.Context(), filepath.Join(t.TempDir(), "none"), SnapshotMarker{}); err == nil {
+	h.reopen()
+	if _, err := h.machine.InstallSnapshot(t.Context(), filepath.Join(t.TempDir(), "none"), SnapshotMarker{}); err == nil {
 		t.Error("a missing file was installed")
 	}
-	if _, err := b.machine.InstallSnapshot(t.Context(), good, SnapshotMarker{}); err != nil {
+	if _, err := h.machine.InstallSnapshot(t.Context(), good, SnapshotMarker{}); err != nil {
 		t.Error(err)
 	}
-	if index, _ := b.machine.AppliedPosition(); index != 3 {
+	if index, _ := h.machine.AppliedPosition(); index != 3 {
 		t.Errorf("applied %d", index)
 	}
 }
@@ -294,11 +294,11 @@ func TestInstallSnapshotWithDamagedIndex(t *testing.T) {
 	} {
 		execSQLOnFile(t, path, change)
 	}
-	b := newHarness(t, Config{})
-	if _, err := b.machine.InstallSnapshot(t.Context(), path, SnapshotMarker{}); err != nil {
+	h := newHarness(t, Config{})
+	if _, err := h.machine.InstallSnapshot(t.Context(), path, SnapshotMarker{}); err != nil {
 		t.Fatal(err)
 	}
-	if jobs, err := b.machine.Query().ReadyJobs(t.Context(), query.ReadyGroup{Queue: "default", Type: "email.send"}, query.ReadyPos{}, 10); err != nil || len(jobs) != 1 {
+	if jobs, err := h.machine.Query().ReadyJobs(t.Context(), query.ReadyGroup{Queue: "default", Type: "email.send"}, query.ReadyPos{}, 10); err != nil || len(jobs) != 1 {
 		t.Errorf("the index has %v, %v", jobs, err)
 	}
 }
@@ -312,8 +312,8 @@ func TestInstallInterrupted(t *testing.T) {
 		}
 		writeFile(t, filepath.Join(dir, "gen-2", database.FileName), "half a file")
 		writeFile(t, filepath.Join(dir, "CURRENT.new"), "gen-")
-		b := newHarness(t, Config{Dir: dir})
-		b.job(1)
+		h := newHarness(t, Config{Dir: dir})
+		h.job(1)
 		if _, err := os.Stat(filepath.Join(dir, "gen-2")); !errors.Is(err, os.ErrNotExist) {
 			t.Errorf("gen-2 was left: %v", err)
 		}
@@ -324,8 +324,8 @@ func TestInstallInterrupted(t *testing.T) {
 			t.Fatal(err)
 		}
 		writeFile(t, filepath.Join(dir, database.CurrentFileName), "gen-2\n")
-		b := newHarness(t, Config{Dir: dir})
-		b.job(1)
+		h := newHarness(t, Config{Dir: dir})
+		h.job(1)
 		if _, err := os.Stat(filepath.Join(dir, "gen-1")); !errors.Is(err, os.ErrNotExist) {
 			t.Errorf("gen-1 was left: %v", err)
 		}
@@ -382,10 +382,10 @@ func TestCopyWhileWriting(t *testing.T) {
 
 func TestClose(t *testing.T) {
 	t.Parallel()
-	b := newHarness(t, Config{})
-	b.mustApply(submitCommand(nil))
-	m := b.machine
-	b.close()
+	h := newHarness(t, Config{})
+	h.mustApply(submitCommand(nil))
+	m := h.machine
+	h.close()
 	if err := m.Close(); err != nil {
 		t.Errorf("a second close: %v", err)
 	}
@@ -425,23 +425,23 @@ func TestInstallThatCannotBeOpenedChangesNothing(t *testing.T) {
 	received := leader.copyDatabase()
 	flipBit(t, received, "agents")
 
-	b := newHarness(t, Config{})
-	first := b.mustApply(submitCommand(nil)).Job
-	want := b.logicalRows()
-	if _, err := b.machine.InstallSnapshot(t.Context(), received, SnapshotMarker{}); !database.IsMissingOrDamaged(err) {
+	h := newHarness(t, Config{})
+	first := h.mustApply(submitCommand(nil)).Job
+	want := h.logicalRows()
+	if _, err := h.machine.InstallSnapshot(t.Context(), received, SnapshotMarker{}); !database.IsMissingOrDamaged(err) {
 		t.Fatalf("it says %v", err)
 	}
-	if got := b.logicalRows(); !slices.Equal(got, want) {
+	if got := h.logicalRows(); !slices.Equal(got, want) {
 		t.Error("the rows are others")
 	}
-	if next := b.mustApply(submitCommand(nil)).Job; next != first+1 {
+	if next := h.mustApply(submitCommand(nil)).Job; next != first+1 {
 		t.Errorf("the next job is %d", next)
 	}
-	b.reopen()
-	if b.job(first).State != job.Pending {
+	h.reopen()
+	if h.job(first).State != job.Pending {
 		t.Error("the job is not there")
 	}
-	if left, err := filepath.Glob(filepath.Join(b.cfg.Dir, database.GenerationPrefix+"*")); err != nil || len(left) != 1 {
+	if left, err := filepath.Glob(filepath.Join(h.cfg.Dir, database.GenerationPrefix+"*")); err != nil || len(left) != 1 {
 		t.Errorf("there are %q, %v", left, err)
 	}
 }

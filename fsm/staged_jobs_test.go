@@ -12,24 +12,24 @@ import (
 // TestOpenPromotesStagedJobs opens a database in which an earlier build has left jobs in the table young.
 func TestOpenPromotesStagedJobs(t *testing.T) {
 	t.Parallel()
-	b := newHarnessWithLatestSchema(t)
+	h := newHarnessWithLatestSchema(t)
 	var doc []byte
 	for i := range 5 {
-		j := b.job(b.mustApply(submitCommand(nil)).Job)
+		j := h.job(h.mustApply(submitCommand(nil)).Job)
 		if i >= 2 {
 			doc, _ = j.MarshalMsg(doc)
 		}
 	}
-	b.close()
-	execSQLOnFile(t, firstGenerationDBPath(b.cfg.Dir), fmt.Sprintf("DELETE FROM jobs WHERE id > 2; INSERT INTO young (id, doc) VALUES (1, x'%x')", record.AppendChecksum(doc)))
+	h.close()
+	execSQLOnFile(t, firstGenerationDBPath(h.cfg.Dir), fmt.Sprintf("DELETE FROM jobs WHERE id > 2; INSERT INTO young (id, doc) VALUES (1, x'%x')", record.AppendChecksum(doc)))
 
 	for range 2 {
-		b.open()
-		jobs, _, err := b.machine.Query().ListJobsWithoutTimeout(t.Context(), model.Filter{States: []job.State{job.Pending}}, 0, 10)
+		h.open()
+		jobs, _, err := h.machine.Query().ListJobsWithoutTimeout(t.Context(), model.Filter{States: []job.State{job.Pending}}, 0, 10)
 		if err != nil || len(jobs) != 5 {
 			t.Fatalf("listed %d jobs, %v; want 5", len(jobs), err)
 		}
-		b.verifyAndHash() // fails if the table young is not empty
-		b.close()
+		h.verifyAndHash() // fails if the table young is not empty
+		h.close()
 	}
 }

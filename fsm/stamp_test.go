@@ -132,11 +132,11 @@ func TestOpenDetectsMismatchedWAL(t *testing.T) {
 // foreignWAL is the write-ahead log of a database that is not new.
 func foreignWAL(t *testing.T) string {
 	t.Helper()
-	b := newHarness(t, Config{})
-	b.mustApply(submitCommand(nil))
-	b.reopen()
-	b.mustApply(submitCommand(nil))
-	return fileContent(t, firstGenerationDBPath(b.copyDirAsAfterCrash())+"-wal")
+	h := newHarness(t, Config{})
+	h.mustApply(submitCommand(nil))
+	h.reopen()
+	h.mustApply(submitCommand(nil))
+	return fileContent(t, firstGenerationDBPath(h.copyDirAsAfterCrash())+"-wal")
 }
 
 // TestGenerationsHaveDistinctStamps looks for the write-ahead log of one generation in the next
@@ -148,25 +148,25 @@ func TestGenerationsHaveDistinctStamps(t *testing.T) {
 		source.mustApply(submitCommand(nil))
 	}
 	source.markSnapshot(20)
-	fresh := func(t *testing.T) (b *harness, received string) {
-		b = newHarness(t, Config{Dir: t.TempDir()})
-		b.replay(source.appliedEntries[:10])
-		return b, source.copyDatabase()
+	fresh := func(t *testing.T) (h *harness, received string) {
+		h = newHarness(t, Config{Dir: t.TempDir()})
+		h.replay(source.appliedEntries[:10])
+		return h, source.copyDatabase()
 	}
 	whole := func(t *testing.T, dir string, jobs uint64) {
 		t.Helper()
-		b := newHarness(t, Config{Dir: dir})
-		if at, _ := b.machine.AppliedPosition(); at != jobs {
+		h := newHarness(t, Config{Dir: dir})
+		if at, _ := h.machine.AppliedPosition(); at != jobs {
 			t.Fatalf("applied %d, want %d", at, jobs)
 		}
-		b.replay(source.appliedEntries[jobs:])
+		h.replay(source.appliedEntries[jobs:])
 		for id := job.ID(1); id <= 20; id++ {
-			b.job(id)
+			h.job(id)
 		}
 	}
 	t.Run("an install that was killed before its commit", func(t *testing.T) {
-		b, received := fresh(t)
-		dir := b.copyDirAsAfterCrash()
+		h, received := fresh(t)
+		dir := h.copyDirAsAfterCrash()
 		if _, err := (database.Generation{DataDir: dir, Number: 1}).MoveIntoNextGeneration(received); err != nil {
 			t.Fatal(err)
 		}
@@ -177,20 +177,20 @@ func TestGenerationsHaveDistinctStamps(t *testing.T) {
 		}
 	})
 	t.Run("an install after one that was killed", func(t *testing.T) {
-		b, received := fresh(t)
-		log := fileContent(t, firstGenerationDBPath(b.copyDirAsAfterCrash())+"-wal")
-		if err := os.Mkdir(filepath.Join(b.cfg.Dir, "gen-2"), 0o700); err != nil {
+		h, received := fresh(t)
+		log := fileContent(t, firstGenerationDBPath(h.copyDirAsAfterCrash())+"-wal")
+		if err := os.Mkdir(filepath.Join(h.cfg.Dir, "gen-2"), 0o700); err != nil {
 			t.Fatal(err)
 		}
-		writeFile(t, filepath.Join(b.cfg.Dir, "gen-2", database.FileName+"-wal"), log)
-		if _, err := b.machine.InstallSnapshot(t.Context(), received, SnapshotMarker{}); err != nil {
+		writeFile(t, filepath.Join(h.cfg.Dir, "gen-2", database.FileName+"-wal"), log)
+		if _, err := h.machine.InstallSnapshot(t.Context(), received, SnapshotMarker{}); err != nil {
 			t.Fatal(err)
 		}
-		whole(t, b.copyDirAsAfterCrash(), 20)
+		whole(t, h.copyDirAsAfterCrash(), 20)
 	})
 	t.Run("an install that was killed after its commit", func(t *testing.T) {
-		b, received := fresh(t)
-		dir := b.copyDirAsAfterCrash()
+		h, received := fresh(t)
+		dir := h.copyDirAsAfterCrash()
 		next, err := (database.Generation{DataDir: dir, Number: 1}).MoveIntoNextGeneration(received)
 		if err != nil {
 			t.Fatal(err)
@@ -201,14 +201,14 @@ func TestGenerationsHaveDistinctStamps(t *testing.T) {
 		whole(t, dir, 20)
 	})
 	t.Run("a received file beside a log", func(t *testing.T) {
-		b, received := fresh(t)
+		h, received := fresh(t)
 		writeFile(t, received+"-wal", foreignWAL(t))
-		_, err := b.machine.InstallSnapshot(t.Context(), received, SnapshotMarker{})
+		_, err := h.machine.InstallSnapshot(t.Context(), received, SnapshotMarker{})
 		wantCode(t, err, "database_damaged")
 	})
 	t.Run("quarantined with its log", func(t *testing.T) {
-		b, _ := fresh(t)
-		dir := b.copyDirAsAfterCrash()
+		h, _ := fresh(t)
+		dir := h.copyDirAsAfterCrash()
 		quarantined, err := database.Quarantine(dir)
 		if err != nil {
 			t.Fatal(err)
@@ -217,12 +217,12 @@ func TestGenerationsHaveDistinctStamps(t *testing.T) {
 		whole(t, quarantined, 10) // it is kept whole
 	})
 	t.Run("reset and killed", func(t *testing.T) {
-		b, _ := fresh(t)
-		b.flush()
-		if _, err := b.machine.Reset(t.Context()); err != nil {
+		h, _ := fresh(t)
+		h.flush()
+		if _, err := h.machine.Reset(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		b.replay(source.appliedEntries[:5])
-		whole(t, b.copyDirAsAfterCrash(), 5)
+		h.replay(source.appliedEntries[:5])
+		whole(t, h.copyDirAsAfterCrash(), 5)
 	})
 }

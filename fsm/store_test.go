@@ -18,9 +18,9 @@ import (
 func newDataDirWithJob(t *testing.T) (dir string) {
 	t.Helper()
 	dir = t.TempDir()
-	b := newHarness(t, Config{Dir: dir})
-	b.mustApply(submitCommand(nil))
-	b.close()
+	h := newHarness(t, Config{Dir: dir})
+	h.mustApply(submitCommand(nil))
+	h.close()
 	return dir
 }
 
@@ -158,12 +158,12 @@ func TestOpenUnreadable(t *testing.T) {
 func TestOpenContinuesAnInterruptedFirstStart(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	b := newHarness(t, Config{Dir: dir})
-	b.close()
+	h := newHarness(t, Config{Dir: dir})
+	h.close()
 	if err := os.Remove(filepath.Join(dir, database.CurrentFileName)); err != nil {
 		t.Fatal(err)
 	}
-	b.open()
+	h.open()
 	if _, err := os.Stat(filepath.Join(dir, database.CurrentFileName)); err != nil {
 		t.Error(err)
 	}
@@ -178,9 +178,9 @@ func TestFullDisk(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	b := &harness{t: t, machine: m, now: 1}
-	b.mustApply(submitCommand(nil))
-	b.flush()
+	h := &harness{t: t, machine: m, now: 1}
+	h.mustApply(submitCommand(nil))
+	h.flush()
 	var pages int
 	if err := m.liveStore.DB.ScanPool.QueryRowContext(t.Context(), "PRAGMA page_count").Scan(&pages); err != nil {
 		t.Fatal(err)
@@ -191,7 +191,7 @@ func TestFullDisk(t *testing.T) {
 	}
 	done := make(chan error, 1)
 	go func() { done <- m.Run(t.Context()) }()
-	big := submitCommand(func(x *job.Spec) { x.Payload = job.JSON(`"` + strings.Repeat("x", 100_000) + `"`) })
+	big := submitCommand(func(s *job.Spec) { s.Payload = job.JSON(`"` + strings.Repeat("x", 100_000) + `"`) })
 	e := command.Entry{LeaderTime: 5, Items: []command.Item{{Command: big}}}
 	data, err := e.Append(nil)
 	if err != nil {
@@ -214,11 +214,11 @@ func TestFullDisk(t *testing.T) {
 	if err := m.Close(); err != nil {
 		t.Error(err)
 	}
-	b = newHarness(t, Config{Dir: dir})
-	if index, _ := b.machine.AppliedPosition(); index != 1 {
+	h = newHarness(t, Config{Dir: dir})
+	if index, _ := h.machine.AppliedPosition(); index != 1 {
 		t.Errorf("applied %d after the restart, want 1: what was not written comes again", index)
 	}
-	if err := database.IntegrityCheck(t.Context(), b.machine.liveStore.DB.ScanPool, dir); err != nil {
+	if err := database.IntegrityCheck(t.Context(), h.machine.liveStore.DB.ScanPool, dir); err != nil {
 		t.Error(err)
 	}
 }
@@ -226,10 +226,10 @@ func TestFullDisk(t *testing.T) {
 func TestPathsWithOddCharacters(t *testing.T) {
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "a b?c#d%20'e")
-	b := newHarness(t, Config{Dir: dir})
-	id := b.mustApply(submitCommand(nil)).Job
-	b.reopen()
-	b.job(id)
+	h := newHarness(t, Config{Dir: dir})
+	id := h.mustApply(submitCommand(nil)).Job
+	h.reopen()
+	h.job(id)
 	if _, err := os.Stat(firstGenerationDBPath(dir)); err != nil {
 		t.Error(err)
 	}

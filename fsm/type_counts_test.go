@@ -43,10 +43,10 @@ func (ha *harness) checkCountersMatchJobs() {
 		if name == job.DefaultNamespace {
 			name = ""
 		}
-		for _, x := range ha.machine.JobCountsByQueueAndType(name) {
+		for _, c := range ha.machine.JobCountsByQueueAndType(name) {
 			n++
-			if want := types[record.QueueTypeKey{Queue: job.KeyOf(x.Namespace, x.Queue), Type: x.Type}]; want == nil || x.CountsByState != *want {
-				ha.t.Errorf("%s in %s counts %v, want %v", x.Type, x.Queue, x.CountsByState, want)
+			if want := types[record.QueueTypeKey{Queue: job.KeyOf(c.Namespace, c.Queue), Type: c.Type}]; want == nil || c.CountsByState != *want {
+				ha.t.Errorf("%s in %s counts %v, want %v", c.Type, c.Queue, c.CountsByState, want)
 			}
 		}
 	}
@@ -67,26 +67,26 @@ func (ha *harness) checkCountersMatchJobs() {
 
 func TestTypeCounts(t *testing.T) {
 	t.Parallel()
-	b := newHarnessWithLatestSchema(t)
-	b.mustApply(&command.SetNamespace{Name: "team-a"})
-	b.applyInNamespace("team-a", submitCommand(nil))
+	h := newHarnessWithLatestSchema(t)
+	h.mustApply(&command.SetNamespace{Name: "team-a"})
+	h.applyInNamespace("team-a", submitCommand(nil))
 	var all []job.ID
 	for range 2 {
 		for _, s := range job.States {
-			all = append(all, b.jobInState(s).ID)
+			all = append(all, h.jobInState(s).ID)
 		}
 	}
-	b.checkCountersMatchJobs()
-	b.reopen()
-	b.checkCountersMatchJobs()
-	b.mustApply(&command.SetJob{Job: all[1], Change: job.Change{Queue: "mail"}})
-	b.mustApply(&command.Redrive{Jobs: all, NewQueue: "again"})
-	b.checkCountersMatchJobs()
-	b.mustApply(&command.Delete{Jobs: all})
-	b.checkCountersMatchJobs()
+	h.checkCountersMatchJobs()
+	h.reopen()
+	h.checkCountersMatchJobs()
+	h.mustApply(&command.SetJob{Job: all[1], Change: job.Change{Queue: "mail"}})
+	h.mustApply(&command.Redrive{Jobs: all, NewQueue: "again"})
+	h.checkCountersMatchJobs()
+	h.mustApply(&command.Delete{Jobs: all})
+	h.checkCountersMatchJobs()
 
 	t.Run("a backup whose counters are right is taken", func(t *testing.T) {
-		path := b.writeBackupFile()
+		path := h.writeBackupFile()
 		info, err := backupfile.Check(t.Context(), path)
 		if err == nil {
 			err = strictDryRunRestore(t.Context(), path, info)
@@ -100,32 +100,32 @@ func TestTypeCounts(t *testing.T) {
 // TestTypeCountsAfterMigration begins to count when there are jobs.
 func TestTypeCountsAfterMigration(t *testing.T) {
 	t.Parallel()
-	b := newHarness(t, Config{})
-	old := b.jobInState(job.Pending)
-	dead := b.jobInState(job.Failed)
-	b.mustApply(&command.Migrate{ToVersion: schema.NewestSupportedVersion})
-	fresh := b.jobInState(job.Pending)
-	b.flush()
+	h := newHarness(t, Config{})
+	old := h.jobInState(job.Pending)
+	dead := h.jobInState(job.Failed)
+	h.mustApply(&command.Migrate{ToVersion: schema.NewestSupportedVersion})
+	fresh := h.jobInState(job.Pending)
+	h.flush()
 	for range 2 {
-		if all := b.machine.JobCountsByQueueAndType(""); len(all) != 1 || all[0].CountsByState[job.Pending] != 1 {
+		if all := h.machine.JobCountsByQueueAndType(""); len(all) != 1 || all[0].CountsByState[job.Pending] != 1 {
 			t.Errorf("counted %+v", all)
 		}
-		if n, err := b.machine.Query().CountJobs(t.Context(), model.Filter{Types: []string{"email.send"}}); n != 3 || err != nil {
+		if n, err := h.machine.Query().CountJobs(t.Context(), model.Filter{Types: []string{"email.send"}}); n != 3 || err != nil {
 			t.Errorf("there are %d, %v", n, err) // by looking
 		}
-		groups, err := b.machine.Query().DeadLetterGroups(t.Context(), model.Filter{}, 0)
+		groups, err := h.machine.Query().DeadLetterGroups(t.Context(), model.Filter{}, 0)
 		if err != nil || groups.Total != 1 || groups.ScannedJobCount != 1 {
 			t.Errorf("dead letters %+v, %v", groups, err)
 		}
-		b.reopen()
+		h.reopen()
 	}
-	b.mustApply(&command.Cancel{Job: old.ID})
-	b.mustApply(&command.Redrive{Jobs: []job.ID{dead.ID}})
-	b.mustApply(&command.Cancel{Job: fresh.ID})
-	if all := b.machine.JobCountsByQueueAndType(""); len(all) != 1 || all[0].CountsByState[job.Pending] != 0 || all[0].CountsByState[job.Cancelled] != 1 {
+	h.mustApply(&command.Cancel{Job: old.ID})
+	h.mustApply(&command.Redrive{Jobs: []job.ID{dead.ID}})
+	h.mustApply(&command.Cancel{Job: fresh.ID})
+	if all := h.machine.JobCountsByQueueAndType(""); len(all) != 1 || all[0].CountsByState[job.Pending] != 0 || all[0].CountsByState[job.Cancelled] != 1 {
 		t.Errorf("counted %+v", all)
 	}
-	path := b.writeBackupFile()
+	path := h.writeBackupFile()
 	info, err := backupfile.Check(t.Context(), path)
 	if err == nil {
 		err = strictDryRunRestore(t.Context(), path, info)
@@ -137,47 +137,47 @@ func TestTypeCountsAfterMigration(t *testing.T) {
 
 func TestRecentCounts(t *testing.T) {
 	t.Parallel()
-	b := newHarnessWithLatestSchema(t)
-	b.now = 1_700_000_000_000
+	h := newHarnessWithLatestSchema(t)
+	h.now = 1_700_000_000_000
 	end := func(n int, outcome job.Outcome, next job.State) {
 		for range n {
-			id := b.mustApply(submitCommand(nil)).Job
-			b.dispatch(id)
-			b.finishAttempt(id, outcome, next, nil)
+			id := h.mustApply(submitCommand(nil)).Job
+			h.dispatch(id)
+			h.finishAttempt(id, outcome, next, nil)
 		}
 	}
 	is := func(completed, failed int64) {
 		t.Helper()
-		x := b.machine.JobCountsByQueueAndType("")[0]
-		if c, f := record.RecentCounts(x.RecentCompleted).LastMinute(b.now), record.RecentCounts(x.RecentFailed).LastMinute(b.now); c != completed || f != failed {
+		counts := h.machine.JobCountsByQueueAndType("")[0]
+		if c, f := record.RecentCounts(counts.RecentCompleted).LastMinute(h.now), record.RecentCounts(counts.RecentFailed).LastMinute(h.now); c != completed || f != failed {
 			t.Errorf("%d completed and %d failed, want %d and %d", c, f, completed, failed)
 		}
 	}
 	end(3, job.OutcomeCompleted, job.Completed)
 	end(2, job.OutcomeFailed, job.Pending)
 	is(0, 0) // this slot is being filled
-	b.now = b.now.Add(record.RecentSlotWidth)
+	h.now = h.now.Add(record.RecentSlotWidth)
 	is(3, 2)
 	end(1, job.OutcomeCompleted, job.Completed)
-	b.now = b.now.Add(5 * record.RecentSlotWidth)
+	h.now = h.now.Add(5 * record.RecentSlotWidth)
 	is(4, 2)
-	b.reopen()
-	b.now = b.now.Add(record.RecentSlotWidth)
+	h.reopen()
+	h.now = h.now.Add(record.RecentSlotWidth)
 	is(1, 0)
 	end(1, job.OutcomeFailed, job.Failed) // takes the place of the oldest slot
-	b.now = b.now.Add(record.RecentSlotWidth)
+	h.now = h.now.Add(record.RecentSlotWidth)
 	is(0, 1)
-	b.now = b.now.Add(job.Day)
+	h.now = h.now.Add(job.Day)
 	is(0, 0)
 }
 
 func TestErrorGroups(t *testing.T) {
 	t.Parallel()
-	b := newHarnessWithLatestSchema(t)
+	h := newHarnessWithLatestSchema(t)
 	die := func(queue, kind, message string) job.ID {
-		id := b.mustApply(submitCommand(func(s *job.Spec) { s.Queue = queue })).Job
-		b.dispatch(id)
-		b.finishAttempt(id, job.OutcomeFailed, job.Failed, func(c *command.Finish) {
+		id := h.mustApply(submitCommand(func(s *job.Spec) { s.Queue = queue })).Job
+		h.dispatch(id)
+		h.finishAttempt(id, job.OutcomeFailed, job.Failed, func(c *command.Finish) {
 			c.Error = &job.Failure{Kind: kind, Message: message}
 			c.ErrorPattern = model.ErrorPattern(message)
 		})
@@ -189,12 +189,12 @@ func TestErrorGroups(t *testing.T) {
 	last := die("reports", "smtp", "user 7 is unknown")
 	die("mail", "smtp", "mailbox is full")
 	die("mail", "panic", "user 7 is unknown")
-	groups, err := b.machine.Query().DeadLetterGroups(t.Context(), model.Filter{}, 0)
+	groups, err := h.machine.Query().DeadLetterGroups(t.Context(), model.Filter{}, 0)
 	if err != nil || groups.Total != 6 || len(groups.Groups) != 3 || groups.ScannedJobCount != 0 {
 		t.Fatalf("%+v, %v", groups, err)
 	}
 	g := groups.Groups[0]
-	if g.Count != 4 || g.ErrorKind != "smtp" || g.NewestMessage != "user 7 is unknown" || g.NewestJob != last || g.LastFailedAt != b.job(last).FinishedAt {
+	if g.Count != 4 || g.ErrorKind != "smtp" || g.NewestMessage != "user 7 is unknown" || g.NewestJob != last || g.LastFailedAt != h.job(last).FinishedAt {
 		t.Errorf("the largest is %+v", g)
 	}
 	for _, tt := range []struct {
@@ -207,29 +207,29 @@ func TestErrorGroups(t *testing.T) {
 		{model.Filter{Queues: []string{"reports"}}, 1},
 		{model.Filter{ErrorGroup: g.ID, Text: "user 1"}, 1},
 	} {
-		b.flush()
-		jobs, _, err := b.machine.Query().ListJobsWithoutTimeout(t.Context(), tt.f, 0, 100)
+		h.flush()
+		jobs, _, err := h.machine.Query().ListJobsWithoutTimeout(t.Context(), tt.f, 0, 100)
 		if err != nil || int64(len(jobs)) != tt.want {
 			t.Errorf("%s lists %d, %v, want %d", tt.f.String(), len(jobs), err, tt.want)
 		}
-		groups, err := b.machine.Query().DeadLetterGroups(t.Context(), tt.f, 0)
+		groups, err := h.machine.Query().DeadLetterGroups(t.Context(), tt.f, 0)
 		if err != nil || groups.Total != tt.want {
 			t.Errorf("%s groups %+v, %v, want %d", tt.f.String(), groups, err, tt.want)
 		}
 	}
-	b.checkCountersMatchJobs()
+	h.checkCountersMatchJobs()
 
 	t.Run("there are only so many", func(t *testing.T) {
-		b.machine.liveStore.Tables.ErrorGroups.GroupCount = tables.MaxPatternErrorGroups
-		a, c := b.job(die("mail", "smtp", "no route")), b.job(die("mail", "smtp", "no disk"))
+		h.machine.liveStore.Tables.ErrorGroups.GroupCount = tables.MaxPatternErrorGroups
+		a, c := h.job(die("mail", "smtp", "no route")), h.job(die("mail", "smtp", "no disk"))
 		if a.ErrorGroup != c.ErrorGroup || a.ErrorGroup == "" {
 			t.Errorf("their groups are %q and %q", a.ErrorGroup, c.ErrorGroup)
 		}
-		b.machine.liveStore.Tables.ErrorGroups.GroupCount = tables.MaxErrorGroups
-		if x := b.job(die("mail", "other", "x")); x.ErrorGroup != "" {
+		h.machine.liveStore.Tables.ErrorGroups.GroupCount = tables.MaxErrorGroups
+		if x := h.job(die("mail", "other", "x")); x.ErrorGroup != "" {
 			t.Errorf("its group is %q", x.ErrorGroup)
 		}
-		if x := b.job(die("mail", "smtp", "user 9 is unknown")); x.ErrorGroup != g.ID {
+		if x := h.job(die("mail", "smtp", "user 9 is unknown")); x.ErrorGroup != g.ID {
 			t.Errorf("its group is %q, which was there", x.ErrorGroup)
 		}
 	})

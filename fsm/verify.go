@@ -22,10 +22,10 @@ func (m *Machine) WaitForStateHash(ctx context.Context, index uint64) ([]byte, e
 	for {
 		more := m.verifier.NextStartSignal()
 		applied := m.appliedIndex.Load() // before the look at the list
-		if x := m.verifier.Find(index); x != nil {
+		if v := m.verifier.Find(index); v != nil {
 			select {
-			case <-x.Done:
-				return x.StateHash, x.Err
+			case <-v.Done:
+				return v.StateHash, v.Err
 			case <-ctx.Done():
 				return nil, context.Cause(ctx)
 			}
@@ -47,12 +47,12 @@ func (m *Machine) WaitForStateHash(ctx context.Context, index uint64) ([]byte, e
 // Anomalies returns the anomalies that were found while the rows were hashed at a log index. Call it
 // after WaitForStateHash has succeeded for that index.
 func (m *Machine) Anomalies(index uint64) job.AnomalyReport {
-	x := m.verifier.Find(index)
-	if x == nil {
+	v := m.verifier.Find(index)
+	if v == nil {
 		return job.AnomalyReport{}
 	}
-	<-x.Done
-	return x.Anomalies
+	<-v.Done
+	return v.Anomalies
 }
 
 // startVerification starts to hash and check the rows. Apply calls it between two entries, after a flush.

@@ -14,7 +14,7 @@ import (
 func TestWALCheckpointThresholdFollowsLoad(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		b := newHarness(t, Config{})
+		h := newHarness(t, Config{})
 		longest := func(flushes, jobs int) (pages int64) {
 			t.Helper()
 			for range flushes {
@@ -22,11 +22,11 @@ func TestWALCheckpointThresholdFollowsLoad(t *testing.T) {
 				for i := range list {
 					list[i] = submitCommand(nil)
 				}
-				b.apply(list...)
+				h.apply(list...)
 				time.Sleep(busyFlushInterval)
 				synctest.Wait()
 			}
-			info, err := os.Stat(b.machine.liveStore.DB.Path + "-wal") // it doesn't shrink
+			info, err := os.Stat(h.machine.liveStore.DB.Path + "-wal") // it doesn't shrink
 			if err != nil {
 				t.Fatal(err)
 			}

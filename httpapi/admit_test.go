@@ -22,14 +22,14 @@ const (
 // TestAdmission sends payloads through every route that creates, edits or calls a job.
 func TestAdmission(t *testing.T) {
 	t.Parallel()
-	b := newCallTestAPI(t)
+	a := newCallTestAPI(t)
 	// Each schedule is saved before the type has a schema.
 	payloads := []string{invalidArgvPayload, validArgvPayload}
 	for i, payload := range payloads {
-		b.sendRequest(http.MethodPut, fmt.Sprint("/v1/schedules/old", i), `{"expressions":"@daily","template":{"type":"echo","payload":`+payload+`}}`).wantStatus(201)
+		a.sendRequest(http.MethodPut, fmt.Sprint("/v1/schedules/old", i), `{"expressions":"@daily","template":{"type":"echo","payload":`+payload+`}}`).wantStatus(201)
 	}
-	b.sendRequest(http.MethodPut, "/v1/types/echo", argvJobTypeJSON).wantStatus(201)
-	waiting := b.submitJob()
+	a.sendRequest(http.MethodPut, "/v1/types/echo", argvJobTypeJSON).wantStatus(201)
+	waiting := a.submitJob()
 
 	for _, tt := range []struct {
 		// In target and body, $P is the payload, $S its schedule, $W a waiting job and $D a dead letter.
@@ -54,28 +54,28 @@ func TestAdmission(t *testing.T) {
 		{"POST", "/v1/call/echo", `$P`, nil},
 		{"POST", "/v1/calls", `{"id":1,"agent":"a2","type":"echo","payload":$P}`, []string{"Content-Type", rest.MediaNDJSON}},
 	} {
-		dead := b.createDeadLetter()
+		dead := a.createDeadLetter()
 		for i, payload := range payloads {
 			expand := strings.NewReplacer("$P", payload, "$S", fmt.Sprint("old", i), "$W", waiting.String(), "$D", dead.String()).Replace
-			before := b.node.proposedCount()
-			r := b.sendRequest(tt.method, expand(tt.target), expand(tt.body), tt.headers...)
+			before := a.node.proposedCount()
+			r := a.sendRequest(tt.method, expand(tt.target), expand(tt.body), tt.headers...)
 			rejected := strings.Contains(string(r.body), "invalid_payload")
-			if payload == validArgvPayload && (rejected || r.status >= 300) || payload != validArgvPayload && (!rejected || b.node.proposedCount() != before) {
+			if payload == validArgvPayload && (rejected || r.status >= 300) || payload != validArgvPayload && (!rejected || a.node.proposedCount() != before) {
 				t.Errorf("%s %s %s: %d %s", tt.method, expand(tt.target), expand(tt.body), r.status, r.body)
 			}
 		}
 	}
 
-	b.sendRequest(http.MethodPatch, "/v1/jobs/"+waiting.String(), `{"payload_bytes":"AA=="}`).wantProblem(400, "invalid_payload")
-	b.post("/v1/agents/a2/call/echo", invalidArgvPayload, "Content-Type", rest.MediaBinary).wantProblem(400, "invalid_payload")
-	b.post("/v1/agents/a2/call/echo?input=true", "", callapi.PayloadHeader, invalidArgvPayload).wantProblem(400, "invalid_payload")
+	a.sendRequest(http.MethodPatch, "/v1/jobs/"+waiting.String(), `{"payload_bytes":"AA=="}`).wantProblem(400, "invalid_payload")
+	a.post("/v1/agents/a2/call/echo", invalidArgvPayload, "Content-Type", rest.MediaBinary).wantProblem(400, "invalid_payload")
+	a.post("/v1/agents/a2/call/echo?input=true", "", callapi.PayloadHeader, invalidArgvPayload).wantProblem(400, "invalid_payload")
 }
 
 func TestAdmissionOfWorkflowCall(t *testing.T) {
 	t.Parallel()
-	b := newCallTestAPI(t)
-	b.sendRequest(http.MethodPut, "/v1/types/echo", argvJobTypeJSON).wantStatus(201)
-	_, err := b.ExecuteCallStep(t.Context(), "", &workflow.Call{Type: "echo", Payload: job.JSON(invalidArgvPayload), Timeout: job.Minute})
+	a := newCallTestAPI(t)
+	a.sendRequest(http.MethodPut, "/v1/types/echo", argvJobTypeJSON).wantStatus(201)
+	_, err := a.ExecuteCallStep(t.Context(), "", &workflow.Call{Type: "echo", Payload: job.JSON(invalidArgvPayload), Timeout: job.Minute})
 	if err == nil || err.Kind != "invalid_payload" {
 		t.Errorf("got %+v", err)
 	}
@@ -83,23 +83,23 @@ func TestAdmissionOfWorkflowCall(t *testing.T) {
 
 func TestAdmissionOfBulkEdit(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
-	b.sendRequest(http.MethodPut, "/v1/types/echo", argvJobTypeJSON).wantStatus(201)
-	b.startOperationsService()
+	a := newTestAPI(t)
+	a.sendRequest(http.MethodPut, "/v1/types/echo", argvJobTypeJSON).wantStatus(201)
+	a.startOperationsService()
 	untyped := func(s *job.Spec) { s.Type = "other" }
 	for _, tt := range []struct {
 		action string
 		create func(...func(*job.Spec)) job.ID
-	}{{"set", b.submitJob}, {"redrive", b.createDeadLetter}} {
+	}{{"set", a.submitJob}, {"redrive", a.createDeadLetter}} {
 		checked, free := tt.create(), tt.create(untyped)
 		var o api.Operation
-		b.post("/v1/operations", `{"action":"`+tt.action+`","filter":{},"set":{"payload":`+invalidArgvPayload+`}}`).wantStatus(202).decode(&o)
-		b.get("/v1/operations/" + o.ID.String() + "?wait=1m").wantStatus(200).decode(&o)
+		a.post("/v1/operations", `{"action":"`+tt.action+`","filter":{},"set":{"payload":`+invalidArgvPayload+`}}`).wantStatus(202).decode(&o)
+		a.get("/v1/operations/" + o.ID.String() + "?wait=1m").wantStatus(200).decode(&o)
 		if o.State != job.OperationCompleted || o.Done != 1 || o.Failed != 1 || o.Errors[0].Job != checked || !strings.Contains(o.Errors[0].Message, "payload/argv") {
 			t.Errorf("%s: %+v", tt.action, o)
 		}
 		for id, want := range map[job.ID]string{checked: "", free: invalidArgvPayload} {
-			if got := b.get("/v1/jobs/" + id.String()).job().Payload; string(got) != want {
+			if got := a.get("/v1/jobs/" + id.String()).job().Payload; string(got) != want {
 				t.Errorf("%s: job %d has payload %s, want %s", tt.action, id, got, want)
 			}
 		}
@@ -108,37 +108,37 @@ func TestAdmissionOfBulkEdit(t *testing.T) {
 
 func TestRejectedRedriveChangesNothing(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
-	b.sendRequest(http.MethodPut, "/v1/types/echo", argvJobTypeJSON).wantStatus(201)
+	a := newTestAPI(t)
+	a.sendRequest(http.MethodPut, "/v1/types/echo", argvJobTypeJSON).wantStatus(201)
 	// These jobs fill a chunk, so the rejected job is in a later one.
 	var ids []string
 	for size := 0; size < rest.MaxPageBytes; size += job.MaxPayloadBytes {
-		ids = append(ids, b.createDeadLetter(func(s *job.Spec) { s.Type, s.PayloadBytes = "other", make([]byte, job.MaxPayloadBytes) }).String())
+		ids = append(ids, a.createDeadLetter(func(s *job.Spec) { s.Type, s.PayloadBytes = "other", make([]byte, job.MaxPayloadBytes) }).String())
 	}
-	ids = append(ids, b.createDeadLetter().String())
-	before := b.node.proposedCount()
-	b.post("/v1/dead-letters/redrive", `{"ids":[`+strings.Join(ids, ",")+`],"payload":`+invalidArgvPayload+`}`).wantProblem(400, "invalid_payload")
-	if b.node.proposedCount() != before {
+	ids = append(ids, a.createDeadLetter().String())
+	before := a.node.proposedCount()
+	a.post("/v1/dead-letters/redrive", `{"ids":[`+strings.Join(ids, ",")+`],"payload":`+invalidArgvPayload+`}`).wantProblem(400, "invalid_payload")
+	if a.node.proposedCount() != before {
 		t.Error("some jobs were redriven")
 	}
 }
 
 func TestNoEditChangesComputedKey(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
-	b.startOperationsService()
-	id := b.post("/v1/jobs", `{"type":"keyed","delay":"1h","payload":{"tenant":"a"},"concurrency":[{"key_from":"queue + payload.tenant","limit":1}]}`).job().ID
+	a := newTestAPI(t)
+	a.startOperationsService()
+	id := a.post("/v1/jobs", `{"type":"keyed","delay":"1h","payload":{"tenant":"a"},"concurrency":[{"key_from":"queue + payload.tenant","limit":1}]}`).job().ID
 	path := "/v1/jobs/" + id.String()
-	b.sendRequest(http.MethodPatch, path, `{"payload":{"tenant":"b"}}`).wantProblem(400, "key_changed")
-	b.sendRequest(http.MethodPatch, path, `{"payload":{"tenant":"a","n":1}}`).wantStatus(200)
+	a.sendRequest(http.MethodPatch, path, `{"payload":{"tenant":"b"}}`).wantProblem(400, "key_changed")
+	a.sendRequest(http.MethodPatch, path, `{"payload":{"tenant":"a","n":1}}`).wantStatus(200)
 
 	var o api.Operation
-	b.post("/v1/operations", `{"action":"set","filter":{},"set":{"queue":"other"}}`).wantStatus(202).decode(&o)
-	b.get("/v1/operations/" + o.ID.String() + "?wait=1m").wantStatus(200).decode(&o)
+	a.post("/v1/operations", `{"action":"set","filter":{},"set":{"queue":"other"}}`).wantStatus(202).decode(&o)
+	a.get("/v1/operations/" + o.ID.String() + "?wait=1m").wantStatus(200).decode(&o)
 	if o.Done != 0 || o.Failed != 1 {
 		t.Errorf("bulk edit: %+v", o)
 	}
 
-	dead := b.createDeadLetter(func(s *job.Spec) { s.KeyExpressions = []string{"queue"} })
-	b.post("/v1/dead-letters/redrive", `{"ids":[`+dead.String()+`],"queue":"other"}`).wantProblem(400, "key_changed")
+	dead := a.createDeadLetter(func(s *job.Spec) { s.KeyExpressions = []string{"queue"} })
+	a.post("/v1/dead-letters/redrive", `{"ids":[`+dead.String()+`],"queue":"other"}`).wantProblem(400, "key_changed")
 }

@@ -68,13 +68,13 @@ func TestAgentActions(t *testing.T) {
 		{"shutdown?selector=env=none", "", 0},
 		{"uncordon?selector=id=*", "a1 a2 a3", 3},
 	} {
-		var x api.AgentActionResult
-		if err := json.Unmarshal(b.post("/v1/agents/"+tt.path, "").wantStatus(http.StatusOK).body, &x); err != nil {
+		var result api.AgentActionResult
+		if err := json.Unmarshal(b.post("/v1/agents/"+tt.path, "").wantStatus(http.StatusOK).body, &result); err != nil {
 			t.Fatal(err)
 		}
-		slices.Sort(x.Agents)
-		if strings.Join(x.Agents, " ") != tt.agents || x.Changed != tt.changed {
-			t.Errorf("%s: %+v", tt.path, x)
+		slices.Sort(result.Agents)
+		if strings.Join(result.Agents, " ") != tt.agents || result.Changed != tt.changed {
+			t.Errorf("%s: %+v", tt.path, result)
 		}
 	}
 	b.post("/v1/agents/cordon", "").wantProblem(http.StatusBadRequest, "missing_parameter")
@@ -89,14 +89,14 @@ func TestAgentActions(t *testing.T) {
 	}
 	b.post("/v1/agents/a3/uncordon", "").wantStatus(http.StatusOK)
 
-	var x api.AgentActionResult
-	b.sendRequest("PATCH", "/v1/twins?selector=env=prod&dry_run=true", `{"fan":3}`).wantStatus(http.StatusOK).decode(&x)
-	if len(x.Agents) != 2 || x.Changed != 0 {
-		t.Errorf("%+v", x)
+	var result api.AgentActionResult
+	b.sendRequest("PATCH", "/v1/twins?selector=env=prod&dry_run=true", `{"fan":3}`).wantStatus(http.StatusOK).decode(&result)
+	if len(result.Agents) != 2 || result.Changed != 0 {
+		t.Errorf("%+v", result)
 	}
 	for _, changed := range []int64{2, 0} {
-		if b.sendRequest("PATCH", "/v1/twins?selector=env=prod", `{"fan":3}`).wantStatus(http.StatusOK).decode(&x); x.Changed != changed {
-			t.Errorf("%+v, want %d changed", x, changed)
+		if b.sendRequest("PATCH", "/v1/twins?selector=env=prod", `{"fan":3}`).wantStatus(http.StatusOK).decode(&result); result.Changed != changed {
+			t.Errorf("%+v, want %d changed", result, changed)
 		}
 	}
 	var page api.TwinList

@@ -17,7 +17,7 @@ import (
 func TestAgentGroupsOfLargeFleet(t *testing.T) {
 	t.Parallel()
 	const size = 1100
-	b := newTestAPI(t)
+	a := newTestAPI(t)
 	var fleet []command.Command
 	for i := range size {
 		id, group := fmt.Sprintf("a%04d", i), "web"
@@ -28,11 +28,11 @@ func TestAgentGroupsOfLargeFleet(t *testing.T) {
 			ID: id, Name: id, Group: group, Labels: job.Labels{{Key: "host", Value: id}}, Slots: 4, Status: job.AgentReady, Session: id,
 		}})
 	}
-	b.propose(fleet...)
-	b.agentLoads["a0010"] = api.AgentLoad{Held: 1}
-	b.agentLoads["a1099"] = api.AgentLoad{Held: 3, Gauges: map[string]float64{"cpu": 7}}
+	a.propose(fleet...)
+	a.agentLoads["a0010"] = api.AgentLoad{Held: 1}
+	a.agentLoads["a1099"] = api.AgentLoad{Held: 3, Gauges: map[string]float64{"cpu": 7}}
 	groups := func(query string) (sum api.AgentGroups) {
-		b.get("/v1/agent-groups" + query).wantStatus(200).decode(&sum)
+		a.get("/v1/agent-groups" + query).wantStatus(200).decode(&sum)
 		return sum
 	}
 
@@ -53,7 +53,7 @@ func TestAgentGroupsOfLargeFleet(t *testing.T) {
 	var ids []string
 	for cursor, more := "", true; more; {
 		var page api.AgentList
-		if b.get("/v1/agents?selector=group=web&limit=400" + cursor).wantStatus(200).decode(&page); len(page.Agents) > 400 {
+		if a.get("/v1/agents?selector=group=web&limit=400" + cursor).wantStatus(200).decode(&page); len(page.Agents) > 400 {
 			t.Fatalf("a page of %d", len(page.Agents))
 		}
 		for i := range page.Agents {
@@ -69,24 +69,24 @@ func TestAgentGroupsOfLargeFleet(t *testing.T) {
 func TestLargeLabels(t *testing.T) {
 	t.Parallel()
 	const size = 60
-	b := newTestAPI(t)
+	a := newTestAPI(t)
 	for i := range size {
-		b.propose(&command.SetAgent{Agent: job.Agent{ID: fmt.Sprintf("a%02d", i), Status: job.AgentReady, Session: "s"}})
+		a.propose(&command.SetAgent{Agent: job.Agent{ID: fmt.Sprintf("a%02d", i), Status: job.AgentReady, Session: "s"}})
 	}
 	var labels []string
 	for i := range 50 {
 		labels = append(labels, fmt.Sprintf(`"k%d":"%s"`, i, strings.Repeat("<", 1000)))
 	}
-	before := b.node.proposedCount()
-	b.sendRequest(http.MethodPatch, "/v1/agents?selector=id=*", `{"server_labels":{`+strings.Join(labels, ",")+`}}`, "Content-Type", rest.MediaJSON).wantStatus(200)
-	if n := b.node.proposedCount() - before; n < 3 {
+	before := a.node.proposedCount()
+	a.sendRequest(http.MethodPatch, "/v1/agents?selector=id=*", `{"server_labels":{`+strings.Join(labels, ",")+`}}`, "Content-Type", rest.MediaJSON).wantStatus(200)
+	if n := a.node.proposedCount() - before; n < 3 {
 		t.Errorf("3 MB of labels were proposed in %d commands, so memory was not checked in between", n)
 	}
 
 	var all, page api.AgentList
-	r := b.get("/v1/agents").wantStatus(200)
+	r := a.get("/v1/agents").wantStatus(200)
 	r.decode(&all)
-	b.get("/v1/agents?limit=20").wantStatus(200).decode(&page)
+	a.get("/v1/agents?limit=20").wantStatus(200).decode(&page)
 	if r.header.Get("Content-Length") != "" || len(all.Agents) != size || all.NextCursor != "" || len(all.Agents[size-1].ServerLabels) != len(labels) {
 		t.Errorf("the list has %d agents, the cursor %q and the headers %v", len(all.Agents), all.NextCursor, r.header)
 	}

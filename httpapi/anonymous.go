@@ -19,26 +19,26 @@ var errTooManyConnections = job.Errorf(job.Unavailable, "too_many_connections", 
 
 // serveOverConnLimit serves an authenticated request for whose connection there is no slot. It answers
 // health checks and metrics, rejects everything else, and closes the connection.
-func (a *API) serveOverConnLimit(w *rest.Response, r *http.Request) {
-	w.Header().Set("Connection", "close")
+func (a *API) serveOverConnLimit(response *rest.Response, r *http.Request) {
+	response.Header().Set("Connection", "close")
 	switch r.URL.Path {
 	case "/healthz", "/readyz", "/metrics":
-		a.serveAnonymous(w, r, a.mux)
+		a.serveAnonymous(response, r, a.mux)
 	default:
 		connlimit.CountRejection(r)
-		a.serveAnonymous(w, r, http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
-			w.WriteError(r, errTooManyConnections)
+		a.serveAnonymous(response, r, http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
+			response.WriteError(r, errTooManyConnections)
 		}))
 	}
 }
 
 // serveAnonymous serves a request without valid credentials, within the budget that all such
 // requests share and with deadlines in both directions.
-func (a *API) serveAnonymous(w *rest.Response, r *http.Request, handler http.Handler) {
+func (a *API) serveAnonymous(response *rest.Response, r *http.Request, handler http.Handler) {
 	share, ok := connlimit.ReserveRequest(r)
 	defer share.Release()
-	w.AnonymousBudget = share
-	rc := http.NewResponseController(w.ResponseWriter)
+	response.AnonymousBudget = share
+	rc := http.NewResponseController(response.ResponseWriter)
 	if r.ProtoMajor == 1 {
 		_ = rc.SetWriteDeadline(time.Now().Add(rest.ResponseTimeout))
 	} else {
@@ -50,11 +50,11 @@ func (a *API) serveAnonymous(w *rest.Response, r *http.Request, handler http.Han
 		_ = rc.SetReadDeadline(time.Now().Add(rest.AnonymousBodyTimeout))
 	}
 	if !ok {
-		w.BodyFullyRead = true // do not drain the body, since that would hold memory outside the budget
-		w.WriteError(r, errTooManyAnonymousRequests)
+		response.BodyFullyRead = true // do not drain the body, since that would hold memory outside the budget
+		response.WriteError(r, errTooManyAnonymousRequests)
 		return
 	}
-	handler.ServeHTTP(w, r)
+	handler.ServeHTTP(response, r)
 	if r.ProtoMajor > 1 {
 		// The client can stall the response with flow control. Keep the request charged until then.
 		_ = rc.Flush()

@@ -143,8 +143,8 @@ func New(cfg Config) *API {
 	a.registerRoutes(a.routes)
 	a.registerDashboard(&auth.SessionHandler{Auth: a.authenticator, NodeVersion: cfg.Version})
 	a.mux.HandleFunc("/", func(rw http.ResponseWriter, r *http.Request) {
-		w := responseOf(rw)
-		w.WriteError(r, a.unmatchedRouteError(w, r))
+		response := responseOf(rw)
+		response.WriteError(r, a.unmatchedRouteError(response, r))
 	})
 	return a
 }

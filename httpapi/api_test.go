@@ -192,24 +192,24 @@ func newTestAPIWithMachine(t testing.TB, conf fsm.Config, change ...func(*Config
 			t.Error(err)
 		}
 	})
-	b := &testAPI{t: t, node: &fakeNode{machine: m}, agentLoads: fakeAgentLoads{}, explainer: fakeExplainer{}, keyUsage: new(fakeKeyAndTenantUsage), metricsRegistry: prometheus.NewRegistry()}
-	b.node.status = cluster.Status{ID: "n1", ClusterID: "c1", Leader: "n1", State: "leader", Servers: []api.Server{{ID: "n1", Voter: true}}}
-	b.hub = agentconn.New(agentconn.Config{NodeID: "n1", SendToLeader: func(envs []wire.Envelope) {}})
+	a := &testAPI{t: t, node: &fakeNode{machine: m}, agentLoads: fakeAgentLoads{}, explainer: fakeExplainer{}, keyUsage: new(fakeKeyAndTenantUsage), metricsRegistry: prometheus.NewRegistry()}
+	a.node.status = cluster.Status{ID: "n1", ClusterID: "c1", Leader: "n1", State: "leader", Servers: []api.Server{{ID: "n1", Voter: true}}}
+	a.hub = agentconn.New(agentconn.Config{NodeID: "n1", SendToLeader: func(envs []wire.Envelope) {}})
 	sched := struct {
 		fakeAgentLoads
 		fakeExplainer
 		*fakeKeyAndTenantUsage
-	}{b.agentLoads, b.explainer, b.keyUsage}
-	cfg := Config{Machine: m, Node: b.node, Scheduler: sched, Hub: localHub{b.hub}, Version: "1.2.3", MetricsGatherer: b.metricsRegistry, MetricsRegisterer: b.metricsRegistry}
+	}{a.agentLoads, a.explainer, a.keyUsage}
+	cfg := Config{Machine: m, Node: a.node, Scheduler: sched, Hub: localHub{a.hub}, Version: "1.2.3", MetricsGatherer: a.metricsRegistry, MetricsRegisterer: a.metricsRegistry}
 	for _, c := range change {
 		c(&cfg)
 	}
 	cfg.setDefaults()
-	b.API, b.cfg = New(cfg), cfg
-	t.Cleanup(func() { b.Close() })
-	b.propose(&command.Migrate{ToVersion: schema.NewestSupportedVersion}, &command.Init{ClusterID: "c1"})
-	b.node.proposedItemCount = 0
-	return b
+	a.API, a.cfg = New(cfg), cfg
+	t.Cleanup(func() { a.Close() })
+	a.propose(&command.Migrate{ToVersion: schema.NewestSupportedVersion}, &command.Init{ClusterID: "c1"})
+	a.node.proposedItemCount = 0
+	return a
 }
 
 // reconfigure replaces the API with one that has a changed Config and the same state machine.

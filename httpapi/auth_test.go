@@ -17,12 +17,12 @@ import (
 
 func TestAuthChecksHost(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t, func(c *Config) { c.AllowedHosts = []string{"orrery.test"} })
+	a := newTestAPI(t, func(c *Config) { c.AllowedHosts = []string{"orrery.test"} })
 	for _, host := range []string{
 		"127.0.0.1", "127.0.0.1:7700", "127.9.9.9:80", "localhost", "LOCALHOST:7700", "dev.localhost:1", "localhost.", "[::1]:7700", "[::1]",
 		"[::ffff:127.0.0.1]:7700", "orrery.test", "Orrery.Test:7700",
 	} {
-		r := b.get("/v1/queues", "Host", host)
+		r := a.get("/v1/queues", "Host", host)
 		if r.status != 200 {
 			t.Errorf("%q is refused: %s", host, r.body)
 		}
@@ -31,7 +31,7 @@ func TestAuthChecksHost(t *testing.T) {
 		"evil.example", "evil.example:7700", "127.0.0.1.evil.example", "localhost.evil.example", "evillocalhost", "192.168.1.7:7700", "[fe80::1]:7700", "", "0.0.0.0", "2130706433",
 	} {
 		for _, path := range []string{"/v1/queues", "/healthz", "/docs", "/nowhere", "/metrics"} {
-			r := b.get(path, "Host", host)
+			r := a.get(path, "Host", host)
 			if r.status != 403 {
 				t.Errorf("%q gets %s: %d", host, path, r.status)
 				continue
@@ -40,36 +40,36 @@ func TestAuthChecksHost(t *testing.T) {
 		}
 	}
 	// With a token, whoever knows it may come from anywhere.
-	b = newTestAPI(t, func(c *Config) { c.Tokens = token.NewSet(token.Token{Name: "ci", Secret: "secret"}) })
-	b.get("/v1/queues", "Host", "cluster.example", "Authorization", "Bearer secret").wantStatus(200)
+	a = newTestAPI(t, func(c *Config) { c.Tokens = token.NewSet(token.Token{Name: "ci", Secret: "secret"}) })
+	a.get("/v1/queues", "Host", "cluster.example", "Authorization", "Bearer secret").wantStatus(200)
 }
 
 // TestCommandsRecordTokenName finds in every command which token its request came with.
 func TestCommandsRecordTokenName(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t, func(c *Config) { c.Tokens = token.NewSet(token.Token{Name: "ci", Secret: "secret"}) })
+	a := newTestAPI(t, func(c *Config) { c.Tokens = token.NewSet(token.Token{Name: "ci", Secret: "secret"}) })
 	with := []string{"Authorization", "Bearer secret"}
-	clear(b.node.itemCountByActor) // of what prepared the machine
-	b.post("/v1/jobs", `{"type":"echo"}`, with...).wantStatus(201)
+	clear(a.node.itemCountByActor) // of what prepared the machine
+	a.post("/v1/jobs", `{"type":"echo"}`, with...).wantStatus(201)
 	for _, query := range []string{"", "?atomic=true"} {
-		b.post("/v1/jobs/batch"+query, `[{"type":"echo"},{"type":"echo"}]`, with...)
+		a.post("/v1/jobs/batch"+query, `[{"type":"echo"},{"type":"echo"}]`, with...)
 	}
-	b.post("/v1/jobs/1/cancel", "", with...).wantStatus(200)
-	b.post("/v1/queues/q/pause", "", with...).wantStatus(200)
-	b.post("/v1/jobs", `{"type":"echo","queue":"q"}`, with...).wantStatus(201)
-	if r := b.get("/v1/queues/q", with...).wantStatus(200); !strings.Contains(string(r.body), `"paused_by":"ci"`) {
+	a.post("/v1/jobs/1/cancel", "", with...).wantStatus(200)
+	a.post("/v1/queues/q/pause", "", with...).wantStatus(200)
+	a.post("/v1/jobs", `{"type":"echo","queue":"q"}`, with...).wantStatus(201)
+	if r := a.get("/v1/queues/q", with...).wantStatus(200); !strings.Contains(string(r.body), `"paused_by":"ci"`) {
 		t.Errorf("the queue is %s", r.body)
 	}
-	settings, _ := b.patch("/v1/settings", `{"max_lost":2}`, with...).wantStatus(200).decodeSettingsAndFind("max_lost")
+	settings, _ := a.patch("/v1/settings", `{"max_lost":2}`, with...).wantStatus(200).decodeSettingsAndFind("max_lost")
 	if settings.UpdatedBy != "ci" {
 		t.Errorf("settings %+v", settings)
 	}
-	b.node.mu.Lock()
-	defer b.node.mu.Unlock()
-	if len(b.node.itemCountByActor) != 1 || b.node.itemCountByActor["ci"] < 6 {
-		t.Errorf("commands by actor: %v", b.node.itemCountByActor)
+	a.node.mu.Lock()
+	defer a.node.mu.Unlock()
+	if len(a.node.itemCountByActor) != 1 || a.node.itemCountByActor["ci"] < 6 {
+		t.Errorf("commands by actor: %v", a.node.itemCountByActor)
 	}
-	if q, err := b.node.machine.Queue("q"); err != nil || q.PausedBy != "ci" {
+	if q, err := a.node.machine.Queue("q"); err != nil || q.PausedBy != "ci" {
 		t.Errorf("queue %+v, %v", q, err)
 	}
 }
@@ -77,9 +77,9 @@ func TestCommandsRecordTokenName(t *testing.T) {
 // TestEveryRouteHasPermission that fits what they do.
 func TestEveryRouteHasPermission(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
-	for i := range b.routes {
-		rt := &b.routes[i]
+	a := newTestAPI(t)
+	for i := range a.routes {
+		rt := &a.routes[i]
 		changes := rt.Method != http.MethodGet && rt.OperationID != "previewSchedule" && rt.OperationID != "explainSubmission" && rt.OperationID != "validateWorkflow" && rt.OperationID != "receiveWebhook" && rt.OperationID != "planRun"
 		switch rt.Permission {
 		case access.Public, access.View:
@@ -95,13 +95,13 @@ func TestEveryRouteHasPermission(t *testing.T) {
 		}
 	}
 	// Were it forgotten nevertheless:
-	b.registerRoutes([]rest.Route{{Method: "GET", Path: "/forgotten", Handle: func(*rest.Response, *http.Request, *rest.Query) error { return nil }}})
-	b.get("/forgotten").wantProblem(403, "not_permitted")
+	a.registerRoutes([]rest.Route{{Method: "GET", Path: "/forgotten", Handle: func(*rest.Response, *http.Request, *rest.Query) error { return nil }}})
+	a.get("/forgotten").wantProblem(403, "not_permitted")
 }
 
 func TestAuthRejectsCrossOrigin(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
+	a := newTestAPI(t)
 	const good = `{"type":"echo"}`
 	rejected := [][]string{
 		{"Sec-Fetch-Site", "cross-site"},
@@ -111,29 +111,29 @@ func TestAuthRejectsCrossOrigin(t *testing.T) {
 		{"Origin", "null"},
 	}
 	for _, headers := range rejected {
-		b.post("/v1/jobs", good, headers...).wantProblem(403, "cross_origin")
-		b.post("/v1/queues/default/pause", "", headers...).wantProblem(403, "cross_origin")
+		a.post("/v1/jobs", good, headers...).wantProblem(403, "cross_origin")
+		a.post("/v1/queues/default/pause", "", headers...).wantProblem(403, "cross_origin")
 		// An upgrade is a GET that does things.
-		b.get(wire.ConnectPath, headers...).wantProblem(403, "cross_origin")
+		a.get(wire.ConnectPath, headers...).wantProblem(403, "cross_origin")
 		// So do lists, waits and streams, which cost something; a link is no danger.
-		b.get("/v1/jobs", headers...).wantProblem(403, "cross_origin")
-		b.get("/v1/events", headers...).wantProblem(403, "cross_origin")
-		b.get("/v1/queues", append([]string{"Sec-Fetch-Mode", "navigate"}, headers...)...).wantStatus(200)
-		b.get("/healthz", headers...).wantStatus(200)
+		a.get("/v1/jobs", headers...).wantProblem(403, "cross_origin")
+		a.get("/v1/events", headers...).wantProblem(403, "cross_origin")
+		a.get("/v1/queues", append([]string{"Sec-Fetch-Mode", "navigate"}, headers...)...).wantStatus(200)
+		a.get("/healthz", headers...).wantStatus(200)
 		// A body that needs no preflight does not help.
-		b.post("/v1/jobs", good, append([]string{"Content-Type", "text/plain"}, headers...)...).wantProblem(403, "cross_origin")
+		a.post("/v1/jobs", good, append([]string{"Content-Type", "text/plain"}, headers...)...).wantProblem(403, "cross_origin")
 	}
-	if n := b.node.proposedCount(); n != 0 {
+	if n := a.node.proposedCount(); n != 0 {
 		t.Errorf("%d commands were proposed", n)
 	}
 	for _, headers := range [][]string{{"Sec-Fetch-Site", "same-origin"}, {"Sec-Fetch-Site", "none"}, {"Origin", "http://127.0.0.1:7700"}, {}} {
-		b.post("/v1/jobs", good, headers...).wantStatus(201)
+		a.post("/v1/jobs", good, headers...).wantStatus(201)
 	}
 }
 
 func TestAuthChecksToken(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t, func(c *Config) { c.Tokens = token.NewSet(token.Token{Name: "ci", Secret: "secret"}) })
+	a := newTestAPI(t, func(c *Config) { c.Tokens = token.NewSet(token.Token{Name: "ci", Secret: "secret"}) })
 	tests := []struct{ name, header, code string }{
 		{"none", "", "no_token"},
 		{"basic", "Basic c2VjcmV0", "no_token"},
@@ -145,7 +145,7 @@ func TestAuthChecksToken(t *testing.T) {
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			for _, path := range []string{"/v1/jobs", "/v1/cluster", "/metrics", "/nowhere", wire.ConnectPath} {
-				r := b.get(path, "Authorization", tt.header)
+				r := a.get(path, "Authorization", tt.header)
 				r.t = t
 				r.wantProblem(401, tt.code)
 				if got := r.header.Get("WWW-Authenticate"); !strings.HasPrefix(got, "Bearer") {
@@ -155,26 +155,26 @@ func TestAuthChecksToken(t *testing.T) {
 		})
 	}
 	for _, path := range []string{"/healthz", "/readyz", "/docs", "/openapi.json"} {
-		b.get(path).wantStatus(200)
+		a.get(path).wantStatus(200)
 	}
 	for _, header := range []string{"Bearer secret", "bearer secret", "Bearer  secret"} {
-		b.get("/v1/jobs", "Authorization", header).wantStatus(200)
+		a.get("/v1/jobs", "Authorization", header).wantStatus(200)
 	}
-	b.post("/v1/jobs", `{"type":"echo"}`, "Sec-Fetch-Site", "cross-site", "Authorization", "Bearer secret").wantProblem(403, "cross_origin")
+	a.post("/v1/jobs", `{"type":"echo"}`, "Sec-Fetch-Site", "cross-site", "Authorization", "Bearer secret").wantProblem(403, "cross_origin")
 }
 
 func TestInternalErrorsAreHidden(t *testing.T) {
 	t.Parallel()
 	var log strings.Builder
-	b := newTestAPI(t, func(c *Config) { c.Log = newTextLogger(&log) })
+	a := newTestAPI(t, func(c *Config) { c.Log = newTextLogger(&log) })
 	for _, err := range []error{
 		errors.New("disk /var/secret is full"),
 		fmt.Errorf("wrapped: %w", errors.New("/var/secret")),
 		&job.Error{Kind: job.Internal, Code: "x", Message: "/var/secret"},
 	} {
 		log.Reset()
-		b.node.failProposals(err)
-		r := b.post("/v1/jobs", `{"type":"echo"}`)
+		a.node.failProposals(err)
+		r := a.post("/v1/jobs", `{"type":"echo"}`)
 		p := r.wantProblem(500, "internal")
 		if strings.Contains(string(r.body), "secret") {
 			t.Errorf("the client reads %s", r.body)
@@ -188,16 +188,16 @@ func TestInternalErrorsAreHidden(t *testing.T) {
 func TestPanicReturns500(t *testing.T) {
 	t.Parallel()
 	var log strings.Builder
-	b := newTestAPI(t, func(c *Config) { c.Log = newTextLogger(&log) })
-	b.registerRoutes([]rest.Route{{Method: "GET", Path: "/boom", Permission: access.Public, Handle: func(*rest.Response, *http.Request, *rest.Query) error { panic("secret") }}})
-	r := b.get("/boom")
+	a := newTestAPI(t, func(c *Config) { c.Log = newTextLogger(&log) })
+	a.registerRoutes([]rest.Route{{Method: "GET", Path: "/boom", Permission: access.Public, Handle: func(*rest.Response, *http.Request, *rest.Query) error { panic("secret") }}})
+	r := a.get("/boom")
 	r.wantProblem(500, "internal")
 	if strings.Contains(string(r.body), "secret") || !strings.Contains(log.String(), "secret") {
 		t.Errorf("client: %s; log: %s", r.body, log.String())
 	}
 	// Half an answer is cut off rather than ended well.
-	b.registerRoutes([]rest.Route{{Method: "GET", Path: "/half", Permission: access.Public, Handle: func(w *rest.Response, _ *http.Request, _ *rest.Query) error {
-		_, _ = w.Write([]byte("{"))
+	a.registerRoutes([]rest.Route{{Method: "GET", Path: "/half", Permission: access.Public, Handle: func(response *rest.Response, _ *http.Request, _ *rest.Query) error {
+		_, _ = response.Write([]byte("{"))
 		panic("later")
 	}}})
 	defer func() {
@@ -205,17 +205,17 @@ func TestPanicReturns500(t *testing.T) {
 			t.Errorf("panicked with %v", v)
 		}
 	}()
-	b.get("/half")
+	a.get("/half")
 }
 
 func TestMetrics(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
-	b.post("/v1/jobs", `{"type":"echo"}`).wantStatus(201)
-	b.post("/v1/jobs", `{`).wantStatus(400)
-	b.get("/v1/jobs/7").wantStatus(404)
-	b.get("/some/scanner/path")
-	text := string(b.get("/metrics").wantStatus(200).body)
+	a := newTestAPI(t)
+	a.post("/v1/jobs", `{"type":"echo"}`).wantStatus(201)
+	a.post("/v1/jobs", `{`).wantStatus(400)
+	a.get("/v1/jobs/7").wantStatus(404)
+	a.get("/some/scanner/path")
+	text := string(a.get("/metrics").wantStatus(200).body)
 	for _, line := range []string{
 		`orrery_httpapi_requests_total{route="POST /v1/jobs",status="201"} 1`,
 		`orrery_httpapi_requests_total{route="POST /v1/jobs",status="400"} 1`,
@@ -231,25 +231,25 @@ func TestMetrics(t *testing.T) {
 
 func TestHealth(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
+	a := newTestAPI(t)
 	var h api.Health
-	b.get("/healthz").wantStatus(200).decode(&h)
+	a.get("/healthz").wantStatus(200).decode(&h)
 	if h.Status != "ok" || h.Version != "1.2.3" {
 		t.Errorf("%+v", h)
 	}
-	b.get("/readyz").wantStatus(200)
-	b.node.status.Leader = ""
-	r := b.get("/readyz")
+	a.get("/readyz").wantStatus(200)
+	a.node.status.Leader = ""
+	r := a.get("/readyz")
 	r.wantProblem(503, "no_leader")
 	if r.header.Get("Retry-After") == "" {
 		t.Error("no Retry-After")
 	}
-	b.get("/healthz").wantStatus(200)
-	b.node.status.Leader = "n1"
-	b.Close()
-	b.get("/readyz").wantProblem(503, "shutting_down")
+	a.get("/healthz").wantStatus(200)
+	a.node.status.Leader = "n1"
+	a.Close()
+	a.get("/readyz").wantProblem(503, "shutting_down")
 	var c api.ClusterInfo
-	b.get("/v1/cluster").wantStatus(200).decode(&c)
+	a.get("/v1/cluster").wantStatus(200).decode(&c)
 	if c.Node != "n1" || c.Leader != "n1" || len(c.Servers) != 1 || c.Version != "1.2.3" {
 		t.Errorf("%+v", c)
 	}

@@ -32,9 +32,9 @@ func sha256DigestHeaderValue(b []byte) string {
 
 func TestBackup(t *testing.T) {
 	t.Parallel()
-	b, c := newClusterTestAPI(t)
+	a, c := newClusterTestAPI(t)
 	c.backupContent = bytes.Repeat([]byte("0123456789"), 300_000)
-	r := b.post("/v1/cluster/backup", "").wantStatus(200)
+	r := a.post("/v1/cluster/backup", "").wantStatus(200)
 	if !bytes.Equal(r.body, c.backupContent) {
 		t.Errorf("%d bytes, want %d", len(r.body), len(c.backupContent))
 	}
@@ -43,27 +43,27 @@ func TestBackup(t *testing.T) {
 		!strings.HasPrefix(h.Get("Content-Disposition"), `attachment; filename="orrery-2`) {
 		t.Errorf("%v", h)
 	}
-	b.post("/v1/cluster/backup", "", "Accept", "application/json").wantProblem(406, "not_acceptable")
-	b.post("/v1/cluster/backup?x=1", "").wantProblem(400, "unknown_parameter")
-	b.get("/v1/cluster/backup").wantProblem(405, "method_not_allowed")
+	a.post("/v1/cluster/backup", "", "Accept", "application/json").wantProblem(406, "not_acceptable")
+	a.post("/v1/cluster/backup?x=1", "").wantProblem(400, "unknown_parameter")
+	a.get("/v1/cluster/backup").wantProblem(405, "method_not_allowed")
 }
 
 // TestBackupRejectsConcurrentBackup: each is a whole copy on the disk for as long as a client
 // reads.
 func TestBackupRejectsConcurrentBackup(t *testing.T) {
 	t.Parallel()
-	b, c := newClusterTestAPI(t)
+	a, c := newClusterTestAPI(t)
 	file, err := os.Create(filepath.Join(t.TempDir(), "b"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	c.backupFunc = func() (*os.File, error) {
-		b.post("/v1/cluster/backup", "").wantProblem(409, "backup_runs")
+		a.post("/v1/cluster/backup", "").wantProblem(409, "backup_runs")
 		return file, nil
 	}
-	b.post("/v1/cluster/backup", "").wantStatus(200)
+	a.post("/v1/cluster/backup", "").wantStatus(200)
 	c.backupFunc = nil
-	b.post("/v1/cluster/backup", "").wantStatus(200)
+	a.post("/v1/cluster/backup", "").wantStatus(200)
 }
 
 func TestChunkDeadline(t *testing.T) {
@@ -89,7 +89,7 @@ func TestChunkDeadline(t *testing.T) {
 // TestBackupInterrupted is seen by the client as an answer that broke off.
 func TestBackupInterrupted(t *testing.T) {
 	t.Parallel()
-	b, c := newClusterTestAPI(t)
+	a, c := newClusterTestAPI(t)
 	path := filepath.Join(t.TempDir(), "b")
 	c.backupFunc = func() (*os.File, error) {
 		if err := os.WriteFile(path, make([]byte, 64<<20), 0o600); err != nil {
@@ -97,7 +97,7 @@ func TestBackupInterrupted(t *testing.T) {
 		}
 		return os.Open(path)
 	}
-	srv := httptest.NewServer(b)
+	srv := httptest.NewServer(a)
 	defer srv.Close()
 	conn, err := net.Dial("tcp", srv.Listener.Addr().String())
 	if err != nil {
@@ -133,22 +133,22 @@ func TestBackupInterrupted(t *testing.T) {
 
 func TestRestore(t *testing.T) {
 	t.Parallel()
-	b, c := newClusterTestAPI(t)
+	a, c := newClusterTestAPI(t)
 	file := bytes.Repeat([]byte("abcdefghij"), 200_000)
 	const target = "/v1/cluster/restore?confirm=true"
 	post := func(target string, headers ...string) *testResponse {
-		return b.post(target, string(file), append([]string{"Content-Type", rest.MediaBinary}, headers...)...)
+		return a.post(target, string(file), append([]string{"Content-Type", rest.MediaBinary}, headers...)...)
 	}
 	if r := post(target).wantStatus(200); !bytes.Contains(r.body, []byte(`"anomalies":3`)) {
 		t.Errorf("no anomalies in %s", r.body)
 	}
-	if !bytes.Equal(c.restoredContent, file) || filepath.Dir(c.restorePath) != b.cfg.TempDir {
+	if !bytes.Equal(c.restoredContent, file) || filepath.Dir(c.restorePath) != a.cfg.TempDir {
 		t.Errorf("%d bytes in %s", len(c.restoredContent), c.restorePath)
 	}
-	checkDirEmpty(t, b.cfg.TempDir)
+	checkDirEmpty(t, a.cfg.TempDir)
 	post(target, "Repr-Digest", sha256DigestHeaderValue(file)).wantStatus(200)
 	post(target, "Repr-Digest", "sha-512=:AA==:, "+sha256DigestHeaderValue(file)).wantStatus(200)
-	b.post(target, string(file), "Content-Type", "").wantStatus(200) // curl -T
+	a.post(target, string(file), "Content-Type", "").wantStatus(200) // curl -T
 	c.callLog = nil
 
 	if post(target).wantStatus(200); c.restoreOptions.PauseSchedules {
@@ -164,18 +164,18 @@ func TestRestore(t *testing.T) {
 	post(target, "Repr-Digest", sha256DigestHeaderValue([]byte("x"))).wantProblem(400, "digest_mismatch")
 	post(target, "Repr-Digest", "sha-256=:x:").wantProblem(400, "invalid_header")
 	post(target, "Content-Digest", "sha-256=:AAAA:").wantProblem(400, "invalid_header")
-	b.post(target, "{}").wantProblem(415, "unsupported_media_type")
-	b.post(target, "", "Content-Type", rest.MediaBinary).wantProblem(400, "no_body")
+	a.post(target, "{}").wantProblem(415, "unsupported_media_type")
+	a.post(target, "", "Content-Type", rest.MediaBinary).wantProblem(400, "no_body")
 	if c.joinedCallLog() != "" {
 		t.Errorf("asked %s", c.joinedCallLog())
 	}
-	checkDirEmpty(t, b.cfg.TempDir)
+	checkDirEmpty(t, a.cfg.TempDir)
 }
 
 // TestRestoreRejectsConcurrentRestore and goes on when the client leaves.
 func TestRestoreRejectsConcurrentRestore(t *testing.T) {
 	t.Parallel()
-	b, c := newClusterTestAPI(t)
+	a, c := newClusterTestAPI(t)
 	entered, release := make(chan struct{}), make(chan struct{})
 	c.onRestore = func(ctx context.Context) {
 		close(entered)
@@ -190,26 +190,26 @@ func TestRestoreRejectsConcurrentRestore(t *testing.T) {
 		defer close(done)
 		r := httptest.NewRequestWithContext(ctx, "POST", "/v1/cluster/restore?confirm=true", strings.NewReader("x"))
 		r.Host = "localhost"
-		b.ServeHTTP(httptest.NewRecorder(), r)
+		a.ServeHTTP(httptest.NewRecorder(), r)
 	}()
 	<-entered
-	b.post("/v1/cluster/restore?confirm=true", "x", "Content-Type", rest.MediaBinary).wantProblem(409, "restore_runs")
+	a.post("/v1/cluster/restore?confirm=true", "x", "Content-Type", rest.MediaBinary).wantProblem(409, "restore_runs")
 	cancel()
 	close(release)
 	<-done
 	if c.joinedCallLog() != "restore" {
 		t.Errorf("asked %s", c.joinedCallLog())
 	}
-	checkDirEmpty(t, b.cfg.TempDir)
+	checkDirEmpty(t, a.cfg.TempDir)
 }
 
 func TestRestoreRejectsTruncatedBody(t *testing.T) {
 	t.Parallel()
-	b, c := newClusterTestAPI(t)
+	a, c := newClusterTestAPI(t)
 	done := make(chan struct{})
 	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		defer close(done)
-		b.ServeHTTP(w, r)
+		a.ServeHTTP(w, r)
 	}))
 	defer srv.Close()
 	for _, head := range []string{"Content-Length: 100", "Transfer-Encoding: chunked"} {
@@ -230,25 +230,25 @@ func TestRestoreRejectsTruncatedBody(t *testing.T) {
 	if c.joinedCallLog() != "" {
 		t.Errorf("asked %s", c.joinedCallLog())
 	}
-	checkDirEmpty(t, b.cfg.TempDir)
+	checkDirEmpty(t, a.cfg.TempDir)
 }
 
 func TestRestoreChecksDiskSpace(t *testing.T) {
 	t.Parallel()
-	b, c := newClusterTestAPI(t)
+	a, c := newClusterTestAPI(t)
 	r := httptest.NewRequestWithContext(t.Context(), "POST", "/v1/cluster/restore?confirm=true", strings.NewReader("x"))
 	r.Host, r.ContentLength = "localhost", 1<<40 // more than the disk has
 	w := httptest.NewRecorder()
-	b.ServeHTTP(w, r)
+	a.ServeHTTP(w, r)
 	(&testResponse{t, w.Code, w.Header(), w.Body.Bytes()}).wantProblem(507, "disk_full")
 	r.ContentLength++
 	w = httptest.NewRecorder()
-	b.ServeHTTP(w, r)
+	a.ServeHTTP(w, r)
 	(&testResponse{t, w.Code, w.Header(), w.Body.Bytes()}).wantProblem(413, "too_large")
 	if c.joinedCallLog() != "" {
 		t.Errorf("asked %s", c.joinedCallLog())
 	}
-	checkDirEmpty(t, b.cfg.TempDir)
+	checkDirEmpty(t, a.cfg.TempDir)
 }
 
 func TestFormatBytes(t *testing.T) {
@@ -262,15 +262,15 @@ func TestFormatBytes(t *testing.T) {
 
 func TestBackupAndRestoreRespectDiskReserve(t *testing.T) {
 	t.Parallel()
-	b, c := newClusterTestAPI(t)
-	b.reconfigure(func(c *Config) {
+	a, c := newClusterTestAPI(t)
+	a.reconfigure(func(c *Config) {
 		c.DiskReserveBytes = func() int64 { return 1 << 60 }
 	})
-	b.post("/v1/cluster/backup", "").wantProblem(507, "disk_full")
+	a.post("/v1/cluster/backup", "").wantProblem(507, "disk_full")
 
 	// The reserve is reached during an upload of unknown length.
 	var reserve int64
-	b.reconfigure(func(c *Config) {
+	a.reconfigure(func(c *Config) {
 		c.DiskReserveBytes = func() int64 {
 			defer func() { reserve = 1 << 60 }()
 			return reserve
@@ -279,12 +279,12 @@ func TestBackupAndRestoreRespectDiskReserve(t *testing.T) {
 	r := httptest.NewRequestWithContext(t.Context(), "POST", "/v1/cluster/restore?confirm=true", strings.NewReader("x"))
 	r.Host, r.ContentLength = "localhost", -1
 	w := httptest.NewRecorder()
-	b.ServeHTTP(w, r)
+	a.ServeHTTP(w, r)
 	(&testResponse{t, w.Code, w.Header(), w.Body.Bytes()}).wantProblem(507, "disk_full")
 	if c.joinedCallLog() != "" {
 		t.Errorf("the cluster received %s", c.joinedCallLog())
 	}
-	checkDirEmpty(t, b.cfg.TempDir)
+	checkDirEmpty(t, a.cfg.TempDir)
 }
 
 // stalledWriter blocks every write until its write deadline is moved into the past.
@@ -309,10 +309,10 @@ func (w stalledWriter) SetWriteDeadline(at time.Time) error {
 
 func TestStalledBackupIsAbortedWhenDiskFills(t *testing.T) {
 	t.Parallel()
-	b, c := newClusterTestAPI(t)
+	a, c := newClusterTestAPI(t)
 	c.backupContent = []byte("backup")
 	var reserve atomic.Int64
-	b.reconfigure(func(c *Config) {
+	a.reconfigure(func(c *Config) {
 		c.DiskReserveBytes = reserve.Load
 	})
 	r := httptest.NewRequestWithContext(t.Context(), "POST", "/v1/cluster/backup", nil)
@@ -322,5 +322,5 @@ func TestStalledBackupIsAbortedWhenDiskFills(t *testing.T) {
 			t.Errorf("the connection was not aborted: %v", err)
 		}
 	}()
-	b.ServeHTTP(stalledWriter{httptest.NewRecorder(), func() { reserve.Store(1 << 60) }, make(chan struct{})}, r)
+	a.ServeHTTP(stalledWriter{httptest.NewRecorder(), func() { reserve.Store(1 << 60) }, make(chan struct{})}, r)
 }

@@ -13,49 +13,49 @@ import (
 
 func (r *testResponse) batch() *api.CreatedBatch {
 	r.t.Helper()
-	x := &api.CreatedBatch{}
-	r.decode(x)
-	return x
+	b := &api.CreatedBatch{}
+	r.decode(b)
+	return b
 }
 
 func TestBatches(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
-	r := b.post("/v1/batches", `{"description":"import","tags":["x"],"metadata":{"k":"v"},
+	a := newTestAPI(t)
+	r := a.post("/v1/batches", `{"description":"import","tags":["x"],"metadata":{"k":"v"},
 		"jobs":[{"type":"echo","payload":1},{"type":"echo","queue":"slow"}],
 		"on_success":{"type":"report","payload":{"a":1},"delay":"1h"},"on_complete":{"type":"clean"}}`).wantStatus(201)
-	x := r.batch()
-	at := fmt.Sprintf("/v1/batches/%d", x.ID)
-	if r.header.Get("Location") != at || x.State != job.BatchRunning || len(x.JobIDs) != 2 || x.Progress != (api.BatchProgress{Total: 2}) || x.Jobs[job.Pending] != 2 {
+	batch := r.batch()
+	at := fmt.Sprintf("/v1/batches/%d", batch.ID)
+	if r.header.Get("Location") != at || batch.State != job.BatchRunning || len(batch.JobIDs) != 2 || batch.Progress != (api.BatchProgress{Total: 2}) || batch.Jobs[job.Pending] != 2 {
 		t.Fatalf("%s: %s", r.header.Get("Location"), r.body)
 	}
 	var jobs api.JobList
-	b.get(fmt.Sprintf("/v1/jobs?batch=%d&consistency=linearizable", x.ID)).wantStatus(200).decode(&jobs)
-	if len(jobs.Jobs) != 2 || jobs.Jobs[0].Batch != x.ID || jobs.Jobs[1].ID != x.JobIDs[0] {
+	a.get(fmt.Sprintf("/v1/jobs?batch=%d&consistency=linearizable", batch.ID)).wantStatus(200).decode(&jobs)
+	if len(jobs.Jobs) != 2 || jobs.Jobs[0].Batch != batch.ID || jobs.Jobs[1].ID != batch.JobIDs[0] {
 		t.Errorf("its jobs are %+v", jobs)
 	}
-	b.finishJob(x.JobIDs[0], b.dispatchJob(x.JobIDs[0]), job.Completed)
-	if x = b.get(at).wantStatus(200).batch(); x.Progress != (api.BatchProgress{Total: 2, Ended: 1, Percent: 50}) {
-		t.Errorf("half of it is %+v", x.Progress)
+	a.finishJob(batch.JobIDs[0], a.dispatchJob(batch.JobIDs[0]), job.Completed)
+	if batch = a.get(at).wantStatus(200).batch(); batch.Progress != (api.BatchProgress{Total: 2, Ended: 1, Percent: 50}) {
+		t.Errorf("half of it is %+v", batch.Progress)
 	}
-	b.finishJob(x.ID+2, b.dispatchJob(x.ID+2), job.Completed)
-	x = b.get(at).wantStatus(200).batch()
-	if x.State != job.BatchSucceeded || x.Callbacks.Success == 0 || x.Callbacks.Complete == 0 || x.OnSuccess.Delay != job.Hour {
-		t.Errorf("ended it is %+v", x)
+	a.finishJob(batch.ID+2, a.dispatchJob(batch.ID+2), job.Completed)
+	batch = a.get(at).wantStatus(200).batch()
+	if batch.State != job.BatchSucceeded || batch.Callbacks.Success == 0 || batch.Callbacks.Complete == 0 || batch.OnSuccess.Delay != job.Hour {
+		t.Errorf("ended it is %+v", batch)
 	}
-	if j := b.get(fmt.Sprintf("/v1/jobs/%d", x.Callbacks.Success)).wantStatus(200).job(); j.State != job.Scheduled || j.CallbackOf != x.ID || string(j.Payload) != `{"a":1}` {
+	if j := a.get(fmt.Sprintf("/v1/jobs/%d", batch.Callbacks.Success)).wantStatus(200).job(); j.State != job.Scheduled || j.CallbackOf != batch.ID || string(j.Payload) != `{"a":1}` {
 		t.Errorf("the callback is %+v", j)
 	}
-	b.post(at+"/close", "").wantStatus(200)
-	b.post(at+"/cancel", `{"reason":"too late"}`).wantProblem(409, "batch_ended")
-	b.sendRequest("DELETE", at, "").wantStatus(204)
-	b.get(at).wantProblem(404, "batch_not_found")
-	b.get("/v1/batches/x").wantProblem(400, "invalid_id")
+	a.post(at+"/close", "").wantStatus(200)
+	a.post(at+"/cancel", `{"reason":"too late"}`).wantProblem(409, "batch_ended")
+	a.sendRequest("DELETE", at, "").wantStatus(204)
+	a.get(at).wantProblem(404, "batch_not_found")
+	a.get("/v1/batches/x").wantProblem(400, "invalid_id")
 }
 
 func TestCreateBatchRejectsBadInput(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
+	a := newTestAPI(t)
 	for _, tc := range []struct{ name, body, pointer, code string }{
 		{"an unknown field", `{"job":[]}`, "/job", "unknown_field"},
 		{"a job of another batch", `{"jobs":[{"type":"x"},{"type":"x","batch":7}]}`, "/jobs/1/batch", "invalid_value"},
@@ -67,63 +67,63 @@ func TestCreateBatchRejectsBadInput(t *testing.T) {
 		{"a parent that is none", `{"parent":0}`, "/parent", "out_of_range"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			p := b.post("/v1/batches", tc.body).wantProblem(400, tc.code)
+			p := a.post("/v1/batches", tc.body).wantProblem(400, tc.code)
 			if len(p.Errors) != 1 || p.Errors[0].Pointer != tc.pointer {
 				t.Errorf("%+v", p.Errors)
 			}
 		})
 	}
-	b.post("/v1/batches", `{"parent":99}`).wantProblem(404, "batch_not_found")
-	b.post("/v1/batches", `{}`, "Idempotency-Key", "k").wantProblem(400, "invalid_header")
-	b.post("/v1/batches?fence=3", `{}`).wantProblem(400, "invalid_value")
-	if n := b.machine.Stats().Jobs[job.Pending]; n != 0 {
+	a.post("/v1/batches", `{"parent":99}`).wantProblem(404, "batch_not_found")
+	a.post("/v1/batches", `{}`, "Idempotency-Key", "k").wantProblem(400, "invalid_header")
+	a.post("/v1/batches?fence=3", `{}`).wantProblem(400, "invalid_value")
+	if n := a.machine.Stats().Jobs[job.Pending]; n != 0 {
 		t.Errorf("%d jobs were made", n)
 	}
 }
 
 func TestAddJobsToBatch(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
-	x := b.post("/v1/batches", `{"open":true}`, "Orrery-Request-Id", "r").wantStatus(201).batch()
-	if again := b.post("/v1/batches", `{"open":true}`, "Orrery-Request-Id", "r").wantStatus(201).batch(); again.ID != x.ID {
+	a := newTestAPI(t)
+	batch := a.post("/v1/batches", `{"open":true}`, "Orrery-Request-Id", "r").wantStatus(201).batch()
+	if again := a.post("/v1/batches", `{"open":true}`, "Orrery-Request-Id", "r").wantStatus(201).batch(); again.ID != batch.ID {
 		t.Errorf("the same request again made batch %d", again.ID)
 	}
-	at := fmt.Sprintf("/v1/batches/%d", x.ID)
+	at := fmt.Sprintf("/v1/batches/%d", batch.ID)
 	var result api.BatchResult
-	b.post(at+"/jobs", `[{"type":"echo"},{"typ":"echo"},{"type":"echo","batch":7}]`).wantStatus(200).decode(&result)
+	a.post(at+"/jobs", `[{"type":"echo"},{"typ":"echo"},{"type":"echo","batch":7}]`).wantStatus(200).decode(&result)
 	if result.Accepted != 1 || result.Refused != 2 || result.Items[2].Problem.Errors[0].Pointer != "/batch" {
 		t.Errorf("%+v", result)
 	}
-	b.post(at+"/jobs?atomic=true", `[{"type":"echo"},{"typ":"echo"}]`).wantProblem(400, "unknown_field")
-	b.post("/v1/jobs", fmt.Sprintf(`{"type":"echo","batch":%d}`, x.ID)).wantStatus(201)
-	b.post(at+"/jobs", `{"type":"echo"}`+"\n"+`{"type":"echo"}`, "Content-Type", "application/x-ndjson").wantStatus(200).decode(&result)
+	a.post(at+"/jobs?atomic=true", `[{"type":"echo"},{"typ":"echo"}]`).wantProblem(400, "unknown_field")
+	a.post("/v1/jobs", fmt.Sprintf(`{"type":"echo","batch":%d}`, batch.ID)).wantStatus(201)
+	a.post(at+"/jobs", `{"type":"echo"}`+"\n"+`{"type":"echo"}`, "Content-Type", "application/x-ndjson").wantStatus(200).decode(&result)
 	first := result.Items[0].ID
-	if x = b.post(at+"/close", "").wantStatus(200).batch(); x.Jobs[job.Pending] != 4 || x.State != job.BatchRunning {
-		t.Errorf("closed it is %+v", x)
+	if batch = a.post(at+"/close", "").wantStatus(200).batch(); batch.Jobs[job.Pending] != 4 || batch.State != job.BatchRunning {
+		t.Errorf("closed it is %+v", batch)
 	}
 	for _, query := range []string{"", "?atomic=true", "?from=99999"} {
-		r := b.post(at+"/jobs"+query, `[{"type":"echo"}]`)
+		r := a.post(at+"/jobs"+query, `[{"type":"echo"}]`)
 		if r.status != 409 && r.status != 404 {
 			t.Errorf("%q: %d %s", query, r.status, r.body)
 		}
 	}
-	b.post("/v1/batches/99999/jobs", `[{"type":"echo"}]`).wantProblem(404, "batch_not_found")
-	fence := b.dispatchJob(first)
-	b.post(fmt.Sprintf("%s/jobs?from=%d&fence=%d", at, first, fence-1), `[{"type":"echo"}]`).wantProblem(409, "stale_fence")
-	b.post(fmt.Sprintf("%s/jobs?from=%d&fence=%d", at, first, fence), `[{"type":"echo"}]`).wantStatus(200).decode(&result)
+	a.post("/v1/batches/99999/jobs", `[{"type":"echo"}]`).wantProblem(404, "batch_not_found")
+	fence := a.dispatchJob(first)
+	a.post(fmt.Sprintf("%s/jobs?from=%d&fence=%d", at, first, fence-1), `[{"type":"echo"}]`).wantProblem(409, "stale_fence")
+	a.post(fmt.Sprintf("%s/jobs?from=%d&fence=%d", at, first, fence), `[{"type":"echo"}]`).wantStatus(200).decode(&result)
 	if result.Accepted != 1 {
 		t.Errorf("%+v", result)
 	}
-	b.sendRequest("DELETE", at, "").wantProblem(409, "batch_not_ended")
+	a.sendRequest("DELETE", at, "").wantProblem(409, "batch_not_ended")
 }
 
 func TestWaitForBatch(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
-	x := b.post("/v1/batches", `{"jobs":[{"type":"echo"}]}`).wantStatus(201).batch()
+	a := newTestAPI(t)
+	batch := a.post("/v1/batches", `{"jobs":[{"type":"echo"}]}`).wantStatus(201).batch()
 	done := make(chan *testResponse)
-	go func() { done <- b.get(fmt.Sprintf("/v1/batches/%d?wait=1m", x.ID)) }()
-	b.finishJob(x.JobIDs[0], b.dispatchJob(x.JobIDs[0]), job.Failed)
+	go func() { done <- a.get(fmt.Sprintf("/v1/batches/%d?wait=1m", batch.ID)) }()
+	a.finishJob(batch.JobIDs[0], a.dispatchJob(batch.JobIDs[0]), job.Failed)
 	if got := (<-done).wantStatus(200).batch(); got.State != job.BatchFailed {
 		t.Errorf("waited for, it is %s", got.State)
 	}
@@ -131,42 +131,42 @@ func TestWaitForBatch(t *testing.T) {
 
 func TestListBatches(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
+	a := newTestAPI(t)
 	for i := range 5 {
-		b.post("/v1/batches", fmt.Sprintf(`{"open":%v,"description":"Number %d"}`, i%2 == 0, i)).wantStatus(201)
+		a.post("/v1/batches", fmt.Sprintf(`{"open":%v,"description":"Number %d"}`, i%2 == 0, i)).wantStatus(201)
 	}
 	var list api.BatchList
-	b.get("/v1/batches?state=open&limit=2&consistency=linearizable").wantStatus(200).decode(&list)
+	a.get("/v1/batches?state=open&limit=2&consistency=linearizable").wantStatus(200).decode(&list)
 	if len(list.Batches) != 2 || list.Batches[0].Description != "Number 4" || list.NextCursor == "" {
 		t.Fatalf("%+v", list)
 	}
 	next := list.NextCursor
 	list = api.BatchList{}
-	b.get("/v1/batches?state=open&limit=2&cursor=" + next).wantStatus(200).decode(&list)
+	a.get("/v1/batches?state=open&limit=2&cursor=" + next).wantStatus(200).decode(&list)
 	if len(list.Batches) != 1 || list.Batches[0].Description != "Number 0" {
 		t.Errorf("%+v", list)
 	}
 	list = api.BatchList{}
-	if b.get("/v1/batches?text=number+3").wantStatus(200).decode(&list); len(list.Batches) != 1 {
+	if a.get("/v1/batches?text=number+3").wantStatus(200).decode(&list); len(list.Batches) != 1 {
 		t.Errorf("%+v", list)
 	}
-	b.get("/v1/batches?state=opn").wantProblem(400, "invalid_value")
+	a.get("/v1/batches?state=opn").wantProblem(400, "invalid_value")
 }
 
 // TestExplainBatch: every reason names what to change, and after the change it is gone.
 func TestExplainBatchCancellationBlockedByCallback(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
-	outer := b.post("/v1/batches", `{"open":true}`).wantStatus(201).batch()
+	a := newTestAPI(t)
+	outer := a.post("/v1/batches", `{"open":true}`).wantStatus(201).batch()
 	at := fmt.Sprintf("/v1/batches/%d", outer.ID)
-	nested := b.post("/v1/batches", fmt.Sprintf(`{"parent":%d,"open":true,"on_complete":{"type":"echo"}}`, outer.ID)).wantStatus(201).batch()
-	b.propose(&command.CancelBatch{Batch: outer.ID})
-	b.propose(&command.CancelBatch{Batch: nested.ID})
-	callback := b.get(fmt.Sprintf("/v1/batches/%d", nested.ID)).wantStatus(200).batch().Callbacks.Complete
-	b.machine.Flush(t.Context())
+	nested := a.post("/v1/batches", fmt.Sprintf(`{"parent":%d,"open":true,"on_complete":{"type":"echo"}}`, outer.ID)).wantStatus(201).batch()
+	a.propose(&command.CancelBatch{Batch: outer.ID})
+	a.propose(&command.CancelBatch{Batch: nested.ID})
+	callback := a.get(fmt.Sprintf("/v1/batches/%d", nested.ID)).wantStatus(200).batch().Callbacks.Complete
+	a.machine.Flush(t.Context())
 
 	var e api.BatchExplanation
-	b.get(at + "/explain").wantStatus(200).decode(&e)
+	a.get(at + "/explain").wantStatus(200).decode(&e)
 	text := strings.Join(append(e.Reasons, e.Next...), "\n")
 	cancel := fmt.Sprintf("/v1/jobs/%d/cancel", callback)
 	for _, want := range []string{fmt.Sprintf("job %d is a callback of batch %d", callback, nested.ID), cancel} {
@@ -174,46 +174,46 @@ func TestExplainBatchCancellationBlockedByCallback(t *testing.T) {
 			t.Errorf("%q is missing in %s", want, text)
 		}
 	}
-	b.post(cancel, "").wantStatus(200)
-	if got := b.get(at).wantStatus(200).batch().State; got != job.BatchCancelled {
+	a.post(cancel, "").wantStatus(200)
+	if got := a.get(at).wantStatus(200).batch().State; got != job.BatchCancelled {
 		t.Errorf("the batch is %s after its callback was cancelled", got)
 	}
 }
 
 func TestExplainBatch(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
-	x := b.post("/v1/batches", `{"open":true}`).wantStatus(201).batch()
-	at := fmt.Sprintf("/v1/batches/%d", x.ID)
+	a := newTestAPI(t)
+	batch := a.post("/v1/batches", `{"open":true}`).wantStatus(201).batch()
+	at := fmt.Sprintf("/v1/batches/%d", batch.ID)
 	explain := func() (e api.BatchExplanation) {
 		t.Helper()
-		b.machine.Flush(t.Context())
-		b.get(at + "/explain").wantStatus(200).decode(&e)
+		a.machine.Flush(t.Context())
+		a.get(at + "/explain").wantStatus(200).decode(&e)
 		return e
 	}
 	if e := explain(); !e.Stuck || len(e.Reasons) != 1 || !strings.Contains(e.Next[0], at+"/close") {
 		t.Errorf("open: %+v", e)
 	}
 	var result api.BatchResult
-	b.post(at+"/jobs", `[{"type":"echo"}]`).wantStatus(200).decode(&result)
-	nested := b.post("/v1/batches", fmt.Sprintf(`{"parent":%d,"open":true}`, x.ID)).wantStatus(201).batch()
-	b.post(at+"/close", "").wantStatus(200)
+	a.post(at+"/jobs", `[{"type":"echo"}]`).wantStatus(200).decode(&result)
+	nested := a.post("/v1/batches", fmt.Sprintf(`{"parent":%d,"open":true}`, batch.ID)).wantStatus(201).batch()
+	a.post(at+"/close", "").wantStatus(200)
 	id := result.Items[0].ID
-	b.explainer[id] = []scheduler.Reason{{Kind: scheduler.NoAgent, Text: "no agent handles echo"}}
+	a.explainer[id] = []scheduler.Reason{{Kind: scheduler.NoAgent, Text: "no agent handles echo"}}
 	e := explain()
 	text := strings.Join(append(e.Reasons, e.Next...), "\n")
-	for _, want := range []string{"1 of its jobs are pending", "no agent handles echo", "start an agent", "1 batches in it", fmt.Sprintf("parent=%d", x.ID)} {
+	for _, want := range []string{"1 of its jobs are pending", "no agent handles echo", "start an agent", "1 batches in it", fmt.Sprintf("parent=%d", batch.ID)} {
 		if !strings.Contains(text, want) {
 			t.Errorf("%q is missing in %s", want, text)
 		}
 	}
-	b.finishJob(id, b.dispatchJob(id), job.Failed)
-	b.post(fmt.Sprintf("/v1/batches/%d/close", nested.ID), "").wantStatus(200)
+	a.finishJob(id, a.dispatchJob(id), job.Failed)
+	a.post(fmt.Sprintf("/v1/batches/%d/close", nested.ID), "").wantStatus(200)
 	if e := explain(); e.State != job.BatchFailed || !strings.Contains(e.Next[0], "state=failed,timed_out") {
 		t.Errorf("ended: %+v", e)
 	}
-	b.propose(&command.Retry{Job: id})
-	b.finishJob(id, b.dispatchJob(id), job.Completed)
+	a.propose(&command.Retry{Job: id})
+	a.finishJob(id, a.dispatchJob(id), job.Completed)
 	if e := explain(); e.State != job.BatchSucceeded || len(e.Next) != 0 {
 		t.Errorf("after the retry: %+v", e)
 	}

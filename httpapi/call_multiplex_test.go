@@ -75,8 +75,8 @@ func TestMultiplexedCalls(t *testing.T) {
 // TestMultiplexedCallsShareConnection asks again after each answer, and hangs up.
 func TestMultiplexedCallsShareConnection(t *testing.T) {
 	t.Parallel()
-	b := newCallTestAPI(t)
-	url := b.startServer()
+	a := newCallTestAPI(t)
+	url := a.startServer()
 	in, out := io.Pipe()
 	defer out.Close()
 	req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, url+"/v1/calls", in)
@@ -103,7 +103,7 @@ func TestMultiplexedCallsShareConnection(t *testing.T) {
 	if replies.Scan() {
 		t.Errorf("another answer: %s", replies.Text())
 	}
-	b.waitForNoLongRequests()
+	a.waitForNoLongRequests()
 }
 
 func TestMultiplexedCallsOutlastReadTimeout(t *testing.T) {

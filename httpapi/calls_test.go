@@ -68,57 +68,57 @@ func newCallTestAPI(t *testing.T) *testAPI { return newCallTestAPIWithMemory(t, 
 
 func newCallTestAPIWithMemory(t *testing.T, budget MemoryBudget) *testAPI {
 	t.Helper()
-	b := newTestAPI(t, func(c *Config) { c.Caller, c.MemoryBudget = new(fakeAgentCaller), budget })
+	a := newTestAPI(t, func(c *Config) { c.Caller, c.MemoryBudget = new(fakeAgentCaller), budget })
 	for id, env := range map[string]string{"a1": "prod", "a2": "prod", "a3": "test"} {
 		var capabilities []job.Capability
 		for _, typ := range []string{"echo", "fail", "late", "parts", "away", "gone", "silent"} {
 			capabilities = append(capabilities, job.Capability{Type: typ})
 		}
-		b.propose(&command.SetAgent{Agent: job.Agent{
+		a.propose(&command.SetAgent{Agent: job.Agent{
 			ID: id, Name: id, Slots: 1, Queues: []string{"default"}, Capabilities: capabilities, Labels: job.LabelsOf(map[string]string{"env": env}),
 			Status: job.AgentReady, Session: id, Node: "n1",
 		}})
 	}
-	return b
+	return a
 }
 
 func TestCallAgent(t *testing.T) {
 	t.Parallel()
-	b := newCallTestAPI(t)
+	a := newCallTestAPI(t)
 	const at = "/v1/agents/a1/call/"
-	if r := b.sendRequest("POST", at+"echo", `{"a": 1}`).wantStatus(200); strings.TrimSpace(string(r.body)) != `{"a": 1}` || r.header.Get("Content-Type") != "application/json" {
+	if r := a.sendRequest("POST", at+"echo", `{"a": 1}`).wantStatus(200); strings.TrimSpace(string(r.body)) != `{"a": 1}` || r.header.Get("Content-Type") != "application/json" {
 		t.Errorf("%q, %v", r.body, r.header)
 	}
-	if r := b.sendRequest("POST", at+"echo", "\x00x", "Content-Type", "application/octet-stream").wantStatus(200); string(r.body) != "\x00x" || r.header.Get("Content-Type") != "application/octet-stream" {
+	if r := a.sendRequest("POST", at+"echo", "\x00x", "Content-Type", "application/octet-stream").wantStatus(200); string(r.body) != "\x00x" || r.header.Get("Content-Type") != "application/octet-stream" {
 		t.Errorf("%q, %v", r.body, r.header)
 	}
-	if r := b.sendRequest("POST", at+"parts", `3`).wantStatus(200); string(r.body) != "1\n2\n3\n" || r.header.Get("Content-Type") != "application/x-ndjson" {
+	if r := a.sendRequest("POST", at+"parts", `3`).wantStatus(200); string(r.body) != "1\n2\n3\n" || r.header.Get("Content-Type") != "application/x-ndjson" {
 		t.Errorf("%q, %v", r.body, r.header)
 	}
-	if r := b.sendRequest("POST", at+"parts?sentinel=2", `3`).wantStatus(200); string(r.body) != "1\n2\n" {
+	if r := a.sendRequest("POST", at+"parts?sentinel=2", `3`).wantStatus(200); string(r.body) != "1\n2\n" {
 		t.Errorf("up to the sentinel: %q", r.body)
 	}
-	b.sendRequest("POST", at+"echo?sentinel=done", `1`).wantProblem(http.StatusBadRequest, "invalid_value")
-	b.sendRequest("POST", at+"fail", `{}`).wantProblem(http.StatusBadGateway, "handler_failed")
-	b.sendRequest("POST", at+"late", `{}`).wantProblem(http.StatusGatewayTimeout, "call_timed_out")
-	b.sendRequest("POST", at+"away", `{}`).wantProblem(http.StatusServiceUnavailable, "agent_not_connected")
-	b.sendRequest("POST", at+"echo", `{`).wantProblem(http.StatusBadRequest, "invalid_json")
-	b.sendRequest("POST", at+"echo?timeout=2d", `1`).wantProblem(http.StatusBadRequest, "invalid_value")
-	b.sendRequest("POST", "/v1/agents/nobody/call/echo", `1`).wantProblem(http.StatusNotFound, "agent_not_found")
-	b.sendRequest("POST", at+"silent?timeout=1ms", `1`).wantStatus(200)
-	b.sendRequest("POST", "/v1/agents/a2/call/silent?timeout=1ms", `1`).wantProblem(http.StatusGatewayTimeout, "call_timed_out")
+	a.sendRequest("POST", at+"echo?sentinel=done", `1`).wantProblem(http.StatusBadRequest, "invalid_value")
+	a.sendRequest("POST", at+"fail", `{}`).wantProblem(http.StatusBadGateway, "handler_failed")
+	a.sendRequest("POST", at+"late", `{}`).wantProblem(http.StatusGatewayTimeout, "call_timed_out")
+	a.sendRequest("POST", at+"away", `{}`).wantProblem(http.StatusServiceUnavailable, "agent_not_connected")
+	a.sendRequest("POST", at+"echo", `{`).wantProblem(http.StatusBadRequest, "invalid_json")
+	a.sendRequest("POST", at+"echo?timeout=2d", `1`).wantProblem(http.StatusBadRequest, "invalid_value")
+	a.sendRequest("POST", "/v1/agents/nobody/call/echo", `1`).wantProblem(http.StatusNotFound, "agent_not_found")
+	a.sendRequest("POST", at+"silent?timeout=1ms", `1`).wantStatus(200)
+	a.sendRequest("POST", "/v1/agents/a2/call/silent?timeout=1ms", `1`).wantProblem(http.StatusGatewayTimeout, "call_timed_out")
 }
 
 func TestCallAgents(t *testing.T) {
 	t.Parallel()
-	b := newCallTestAPI(t)
+	a := newCallTestAPI(t)
 	call := func(query string) (res api.CallResult, agentIDs []string) {
 		t.Helper()
-		if err := json.Unmarshal(b.sendRequest("POST", "/v1/call/"+query, `1`).wantStatus(200).body, &res); err != nil {
+		if err := json.Unmarshal(a.sendRequest("POST", "/v1/call/"+query, `1`).wantStatus(200).body, &res); err != nil {
 			t.Fatal(err)
 		}
-		for _, x := range res.Answers {
-			agentIDs = append(agentIDs, x.Agent)
+		for _, answer := range res.Answers {
+			agentIDs = append(agentIDs, answer.Agent)
 		}
 		slices.Sort(agentIDs)
 		return res, agentIDs
@@ -145,14 +145,14 @@ func TestCallAgents(t *testing.T) {
 			t.Errorf("%s: %+v", tt.query, res)
 		}
 	}
-	before := b.cfg.Caller.(*fakeAgentCaller).callCount.Load()
-	if res, _ := call("gone"); len(res.Answers) != 1 || res.Answers[0].Error == nil || b.cfg.Caller.(*fakeAgentCaller).callCount.Load() != before+1 {
+	before := a.cfg.Caller.(*fakeAgentCaller).callCount.Load()
+	if res, _ := call("gone"); len(res.Answers) != 1 || res.Answers[0].Error == nil || a.cfg.Caller.(*fakeAgentCaller).callCount.Load() != before+1 {
 		t.Errorf("an agent has gone in the middle, and perhaps done it: %+v", res)
 	}
 	if res, agentIDs := call("echo?target=50%25"); res.CalledAgentCount != 2 || len(agentIDs) != 2 {
 		t.Errorf("half of three: %+v", res)
 	}
-	r := b.sendRequest("POST", "/v1/call/parts?selector=id=a1", `3`, "Accept", "application/x-ndjson").wantStatus(200)
+	r := a.sendRequest("POST", "/v1/call/parts?selector=id=a1", `3`, "Accept", "application/x-ndjson").wantStatus(200)
 	var names []string
 	for line := range strings.Lines(string(r.body)) {
 		var p api.CallPart
@@ -173,7 +173,7 @@ func TestCallAgents(t *testing.T) {
 		"echo?target=101%25":     "a number, a percentage",
 		"echo?target=all&enough": "must be a whole number",
 	} {
-		r := b.sendRequest("POST", "/v1/call/"+query, `1`)
+		r := a.sendRequest("POST", "/v1/call/"+query, `1`)
 		if r.status < 400 || !strings.Contains(string(r.body), strings.ReplaceAll(detail, `"`, `\"`)) {
 			t.Errorf("%s: %d %s", query, r.status, r.body)
 		}
@@ -182,10 +182,10 @@ func TestCallAgents(t *testing.T) {
 
 func TestCollectedRepliesUseStreamMemory(t *testing.T) {
 	t.Parallel()
-	b := newCallTestAPIWithMemory(t, MemoryBudget{Streams: memory.NewPool("streams", 5*callapi.BaseCallMemoryBytes)})
+	a := newCallTestAPIWithMemory(t, MemoryBudget{Streams: memory.NewPool("streams", 5*callapi.BaseCallMemoryBytes)})
 	payload := `"` + strings.Repeat("x", 2*callapi.BaseCallMemoryBytes) + `"`
-	b.post("/v1/call/echo?target=all", payload).wantProblem(413, "too_large")
-	b.post("/v1/call/echo?target=2", payload).wantStatus(200)
+	a.post("/v1/call/echo?target=all", payload).wantProblem(413, "too_large")
+	a.post("/v1/call/echo?target=2", payload).wantStatus(200)
 }
 
 // busyCaller rejects the first calls as a node without capacity does.
@@ -205,15 +205,15 @@ func (c *busyCaller) CallAgents(ctx context.Context, req *agentconn.CallAgentsRe
 func TestCallStepWaitsForCapacity(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		b := newCallTestAPI(t)
-		busy := &busyCaller{Caller: b.cfg.Caller, remainingRejections: 10}
-		b.reconfigure(func(c *Config) { c.Caller = busy })
+		a := newCallTestAPI(t)
+		busy := &busyCaller{Caller: a.cfg.Caller, remainingRejections: 10}
+		a.reconfigure(func(c *Config) { c.Caller = busy })
 		call := &workflow.Call{Type: "echo", AgentSelector: "id=a1", Payload: job.JSON("7"), Timeout: job.Minute}
-		if output, err := b.ExecuteCallStep(t.Context(), "", call); err != nil || string(output) != "7" {
+		if output, err := a.ExecuteCallStep(t.Context(), "", call); err != nil || string(output) != "7" {
 			t.Errorf("got %s, %+v", output, err)
 		}
 		busy.remainingRejections = 1000
-		if _, err := b.ExecuteCallStep(t.Context(), "", call); err == nil || err.Kind != "too_many_streams" {
+		if _, err := a.ExecuteCallStep(t.Context(), "", call); err == nil || err.Kind != "too_many_streams" {
 			t.Errorf("after the timeout: got %+v", err)
 		}
 	})

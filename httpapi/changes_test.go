@@ -19,29 +19,29 @@ import (
 )
 
 // openChangesStream opens the stream of changes, and returns what reads its next message.
-func openChangesStream(b *testAPI, target string) func() api.Changes {
-	b.t.Helper()
-	server := httptest.NewServer(b)
-	b.t.Cleanup(server.Close)
-	b.t.Cleanup(b.Close) // before the server, which waits for its requests
-	r, err := http.NewRequestWithContext(b.t.Context(), http.MethodGet, server.URL+target, http.NoBody)
+func openChangesStream(a *testAPI, target string) func() api.Changes {
+	a.t.Helper()
+	server := httptest.NewServer(a)
+	a.t.Cleanup(server.Close)
+	a.t.Cleanup(a.Close) // before the server, which waits for its requests
+	r, err := http.NewRequestWithContext(a.t.Context(), http.MethodGet, server.URL+target, http.NoBody)
 	if err != nil {
-		b.t.Fatal(err)
+		a.t.Fatal(err)
 	}
 	r.Header.Set("Accept", rest.MediaNDJSON)
 	resp, err := server.Client().Do(r)
 	if err != nil {
-		b.t.Fatal(err)
+		a.t.Fatal(err)
 	}
-	b.t.Cleanup(func() { _ = resp.Body.Close() })
+	a.t.Cleanup(func() { _ = resp.Body.Close() })
 	lines := bufio.NewScanner(resp.Body)
 	return func() (c api.Changes) {
-		b.t.Helper()
+		a.t.Helper()
 		if !lines.Scan() {
-			b.t.Fatalf("the stream has ended: %v", lines.Err())
+			a.t.Fatalf("the stream has ended: %v", lines.Err())
 		}
 		if err := json.Unmarshal(lines.Bytes(), &c); err != nil {
-			b.t.Fatalf("%v in %s", err, lines.Bytes())
+			a.t.Fatalf("%v in %s", err, lines.Bytes())
 		}
 		return c
 	}
@@ -65,12 +65,12 @@ func mergeChangesUntil(next func() api.Changes, done func(sum *api.Changes) bool
 
 func TestChanges(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
-	b.propose(&command.SetNamespace{Name: "team-a"})
-	next := openChangesStream(b, "/v1/changes?every=100ms&namespace=default")
-	id := b.submitJob()
-	b.post("/v1/jobs?namespace=team-a", `{"type":"echo"}`).wantStatus(201)
-	b.finishJob(id, b.dispatchJob(id), job.Completed)
+	a := newTestAPI(t)
+	a.propose(&command.SetNamespace{Name: "team-a"})
+	next := openChangesStream(a, "/v1/changes?every=100ms&namespace=default")
+	id := a.submitJob()
+	a.post("/v1/jobs?namespace=team-a", `{"type":"echo"}`).wantStatus(201)
+	a.finishJob(id, a.dispatchJob(id), job.Completed)
 	sum := mergeChangesUntil(next, func(sum *api.Changes) bool { return sum.Events["job.completed"] > 0 })
 	if sum.Events["job.submitted"] != 1 || sum.Leader != "n1" || sum.Index == 0 {
 		t.Errorf("the changes are %+v", sum)
@@ -84,27 +84,27 @@ func TestChanges(t *testing.T) {
 // message, so a message that came before the flush left the list out of date indefinitely.
 func TestChangesAreReportedOnlyWhenListsShowThem(t *testing.T) {
 	t.Parallel()
-	b := newTestAPIWithMachine(t, fsm.Config{MinFlushInterval: 400 * time.Millisecond})
+	a := newTestAPIWithMachine(t, fsm.Config{MinFlushInterval: 400 * time.Millisecond})
 	expectListed := func(when string, id job.ID) {
 		t.Helper()
-		jobs, _, err := b.node.machine.Query().ListJobsWithoutTimeout(t.Context(), model.Filter{}, 0, 1)
+		jobs, _, err := a.node.machine.Query().ListJobsWithoutTimeout(t.Context(), model.Filter{}, 0, 1)
 		if err != nil || len(jobs) == 0 || jobs[0].ID != id {
 			t.Errorf("%s, the list does not start with job %d: %v, %v", when, id, jobs, err)
 		}
 	}
-	b.submitJob()
-	id := b.submitJob()
-	next := openChangesStream(b, "/v1/changes?every=100ms")
+	a.submitJob()
+	id := a.submitJob()
+	next := openChangesStream(a, "/v1/changes?every=100ms")
 	expectListed("when the stream opened", id)
-	id = b.submitJob()
+	id = a.submitJob()
 	mergeChangesUntil(next, func(sum *api.Changes) bool { return sum.Events["job.submitted"] > 0 })
 	expectListed("after the message", id)
 }
 
 func TestChangesRejectsBadParameters(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
-	b.get("/v1/changes", "Accept", "text/csv").wantProblem(406, "not_acceptable")
-	b.get("/v1/changes").wantStatus(200)
-	b.get("/v1/changes?every=1ms", "Accept", rest.MediaSSE).wantProblem(400, "invalid_value")
+	a := newTestAPI(t)
+	a.get("/v1/changes", "Accept", "text/csv").wantProblem(406, "not_acceptable")
+	a.get("/v1/changes").wantStatus(200)
+	a.get("/v1/changes?every=1ms", "Accept", rest.MediaSSE).wantProblem(400, "invalid_value")
 }

@@ -112,7 +112,7 @@ func newClusterTestAPI(t *testing.T) (*testAPI, *fakeCluster) {
 
 func TestClusterRoutesCallCluster(t *testing.T) {
 	t.Parallel()
-	b, c := newClusterTestAPI(t)
+	a, c := newClusterTestAPI(t)
 	for _, tt := range []struct{ path, body, want, answer string }{
 		{"join", `{"address":"10.0.0.2:7701"}`, "join 10.0.0.2:7701", `"members":[`},
 		{"remove", `{"id":"n2"}`, "remove n2 false", `"members":[`},
@@ -125,13 +125,13 @@ func TestClusterRoutesCallCluster(t *testing.T) {
 		{"snapshot", ``, "snapshot", `"index":7`},
 	} {
 		c.callLog = nil
-		r := b.post("/v1/cluster/"+tt.path, tt.body).wantStatus(200)
+		r := a.post("/v1/cluster/"+tt.path, tt.body).wantStatus(200)
 		if c.joinedCallLog() != tt.want || !strings.Contains(string(r.body), tt.answer) {
 			t.Errorf("%s %s: asked %s, answered %s", tt.path, tt.body, c.joinedCallLog(), r.body)
 		}
 	}
 	var info api.ClusterInfo
-	r := b.get("/v1/cluster").wantStatus(200)
+	r := a.get("/v1/cluster").wantStatus(200)
 	r.decode(&info)
 	if len(info.Members) != 2 || info.MembersError != "" || info.Members[1].Installing.Size != 4 || r.header.Get("Orrery-Index") == "" {
 		t.Errorf("%s %v", r.body, r.header)
@@ -140,7 +140,7 @@ func TestClusterRoutesCallCluster(t *testing.T) {
 
 func TestClusterRoutesRejectBadInput(t *testing.T) {
 	t.Parallel()
-	b, c := newClusterTestAPI(t)
+	a, c := newClusterTestAPI(t)
 	for _, tt := range []struct{ path, body, code, pointer string }{
 		{"join", `{"address":"here"}`, "invalid_value", "/address"},
 		{"join", `{"address":":7701"}`, "invalid_value", "/address"},
@@ -155,7 +155,7 @@ func TestClusterRoutesRejectBadInput(t *testing.T) {
 		{"transfer", `{"to":""}`, "invalid_value", "/to"},
 		{"verify", `{"all":true}`, "unknown_field", "/all"},
 	} {
-		p := b.post("/v1/cluster/"+tt.path, tt.body).wantProblem(400, tt.code)
+		p := a.post("/v1/cluster/"+tt.path, tt.body).wantProblem(400, tt.code)
 		if len(p.Errors) != 1 || p.Errors[0].Pointer != tt.pointer {
 			t.Errorf("%s %s: %+v", tt.path, tt.body, p)
 		}
@@ -163,33 +163,33 @@ func TestClusterRoutesRejectBadInput(t *testing.T) {
 	if c.joinedCallLog() != "" {
 		t.Errorf("asked %s", c.joinedCallLog())
 	}
-	b.post("/v1/cluster/remove", "").wantProblem(415, "unsupported_media_type")
+	a.post("/v1/cluster/remove", "").wantProblem(415, "unsupported_media_type")
 }
 
 func TestClusterRoutesReportErrors(t *testing.T) {
 	t.Parallel()
-	b, c := newClusterTestAPI(t)
+	a, c := newClusterTestAPI(t)
 	c.injectedErr = job.Errorf(job.Conflict, "last_voter", "this is the only voter")
 	for _, path := range []string{"join", "remove", "transfer", "drain", "verify", "snapshot"} {
 		body := map[string]string{"join": `{"address":"a:1"}`, "remove": `{"id":"n2"}`, "drain": `{"id":"n2"}`}[path]
-		b.post("/v1/cluster/"+path, body).wantProblem(409, "last_voter")
+		a.post("/v1/cluster/"+path, body).wantProblem(409, "last_voter")
 	}
-	b.post("/v1/cluster/backup", "").wantProblem(409, "last_voter")
-	b.post("/v1/cluster/restore?confirm=true", "x", "Content-Type", rest.MediaBinary).wantProblem(409, "last_voter")
+	a.post("/v1/cluster/backup", "").wantProblem(409, "last_voter")
+	a.post("/v1/cluster/restore?confirm=true", "x", "Content-Type", rest.MediaBinary).wantProblem(409, "last_voter")
 
 	// How the cluster looks can be seen all the same.
 	var info api.ClusterInfo
-	b.get("/v1/cluster").wantStatus(200).decode(&info)
+	a.get("/v1/cluster").wantStatus(200).decode(&info)
 	if info.MembersError != "this is the only voter" || info.Members != nil || len(info.Servers) != 1 {
 		t.Errorf("%+v", info)
 	}
 	c.injectedErr = fmt.Errorf("%w: an election", job.ErrOutcomeUnknown)
-	if p := b.post("/v1/cluster/restore?confirm=true", "x", "Content-Type", rest.MediaBinary).wantProblem(504, "outcome_unknown"); !strings.Contains(p.Hint, "does no harm") {
+	if p := a.post("/v1/cluster/restore?confirm=true", "x", "Content-Type", rest.MediaBinary).wantProblem(504, "outcome_unknown"); !strings.Contains(p.Hint, "does no harm") {
 		t.Error(p.Hint)
 	}
 	c.injectedErr = errors.New("a secret")
-	b.post("/v1/cluster/verify", "").wantProblem(500, "internal")
-	r := b.get("/v1/cluster").wantStatus(200)
+	a.post("/v1/cluster/verify", "").wantProblem(500, "internal")
+	r := a.get("/v1/cluster").wantStatus(200)
 	if strings.Contains(string(r.body), "secret") {
 		t.Errorf("%s", r.body)
 	}
@@ -197,12 +197,12 @@ func TestClusterRoutesReportErrors(t *testing.T) {
 
 func TestClusterRoutesOnStandaloneNode(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
+	a := newTestAPI(t)
 	for _, path := range []string{"join", "remove", "transfer", "drain", "verify", "snapshot", "restore"} {
-		b.post("/v1/cluster/"+path, "").wantProblem(409, "node_alone")
+		a.post("/v1/cluster/"+path, "").wantProblem(409, "node_alone")
 	}
-	b.post("/v1/cluster/backup", "").wantProblem(409, "node_alone")
-	b.get("/v1/cluster").wantStatus(200)
+	a.post("/v1/cluster/backup", "").wantProblem(409, "node_alone")
+	a.get("/v1/cluster").wantStatus(200)
 }
 
 // TestRoutesBeforeJoiningCluster asks a node for everything that belongs to no cluster yet: it has
@@ -214,13 +214,13 @@ func TestRoutesBeforeJoiningCluster(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer empty.Close()
-	b := newTestAPI(t, func(c *Config) {
+	a := newTestAPI(t, func(c *Config) {
 		c.Machine, c.BootstrapStatus = empty, func() string { return "waiting for 2 more nodes" }
 	})
-	b.node.status = cluster.Status{ID: "n1", State: "starting"}
+	a.node.status = cluster.Status{ID: "n1", State: "starting"}
 	servedPaths := []string{"/healthz", "/readyz", "/metrics", "/openapi.json", "/docs", "/v1/cluster", "/v1/cluster/join", "/v1/agents/connect"}
-	for i := range b.routes {
-		rt := &b.routes[i]
+	for i := range a.routes {
+		rt := &a.routes[i]
 		if slices.Contains(servedPaths, rt.Path) {
 			if rt.OperationID != "readiness" && !rt.ServedWithoutCluster {
 				t.Errorf("%s is refused", rt.MuxPattern())
@@ -228,79 +228,79 @@ func TestRoutesBeforeJoiningCluster(t *testing.T) {
 			continue
 		}
 		path := strings.NewReplacer("{id}", "1", "{name}", "x").Replace(rt.Path)
-		p := b.sendRequest(rt.Method, path, "{}").wantProblem(503, "no_cluster")
+		p := a.sendRequest(rt.Method, path, "{}").wantProblem(503, "no_cluster")
 		if !strings.Contains(p.Detail, "waiting for 2 more nodes") || p.Hint == "" {
 			t.Errorf("%s: %+v", rt.MuxPattern(), p)
 		}
 	}
 	for _, path := range []string{"/healthz", "/v1/cluster", "/openapi.json"} {
-		b.get(path).wantStatus(200)
+		a.get(path).wantStatus(200)
 	}
-	b.node.status.AwaitingLostDatabase = true
-	b.get("/v1/jobs").wantProblem(503, "database_lost")
-	b.node.status.SnapshotProgress = &api.SnapshotProgress{Bytes: 1, Size: 2}
-	b.get("/v1/jobs").wantProblem(503, "receiving_database")
+	a.node.status.AwaitingLostDatabase = true
+	a.get("/v1/jobs").wantProblem(503, "database_lost")
+	a.node.status.SnapshotProgress = &api.SnapshotProgress{Bytes: 1, Size: 2}
+	a.get("/v1/jobs").wantProblem(503, "receiving_database")
 }
 
 func TestReadiness(t *testing.T) {
 	t.Parallel()
 	draining := false
-	b := newTestAPI(t, func(c *Config) {
+	a := newTestAPI(t, func(c *Config) {
 		c.Draining = func() bool { return draining }
 		c.BootstrapStatus = func() string { return "waiting for 2 more nodes" }
 	})
-	b.get("/readyz").wantStatus(200)
-	healthy := b.node.status
+	a.get("/readyz").wantStatus(200)
+	healthy := a.node.status
 
-	b.node.status.SnapshotProgress = &api.SnapshotProgress{Bytes: 500_000_000, Size: 2_000_000_000}
-	if p := b.get("/readyz").wantProblem(503, "receiving_database"); !strings.Contains(p.Detail, "500 MB of 2.0 GB (25 %)") {
+	a.node.status.SnapshotProgress = &api.SnapshotProgress{Bytes: 500_000_000, Size: 2_000_000_000}
+	if p := a.get("/readyz").wantProblem(503, "receiving_database"); !strings.Contains(p.Detail, "500 MB of 2.0 GB (25 %)") {
 		t.Error(p.Detail)
 	}
-	b.node.status = cluster.Status{ID: "n1", State: "starting"}
-	if p := b.get("/readyz").wantProblem(503, "no_cluster"); !strings.Contains(p.Detail, "waiting for 2 more nodes") {
+	a.node.status = cluster.Status{ID: "n1", State: "starting"}
+	if p := a.get("/readyz").wantProblem(503, "no_cluster"); !strings.Contains(p.Detail, "waiting for 2 more nodes") {
 		t.Error(p.Detail)
 	}
 	var info api.ClusterInfo
-	if b.get("/v1/cluster").wantStatus(200).decode(&info); info.Waiting == "" {
+	if a.get("/v1/cluster").wantStatus(200).decode(&info); info.Waiting == "" {
 		t.Errorf("%+v", info)
 	}
-	b.node.status.AwaitingLostDatabase = true
-	b.get("/readyz").wantProblem(503, "database_lost")
+	a.node.status.AwaitingLostDatabase = true
+	a.get("/readyz").wantProblem(503, "database_lost")
 	var lost api.ClusterInfo
-	if b.get("/v1/cluster").wantStatus(200).decode(&lost); !lost.Refetching || lost.Waiting != "" {
+	if a.get("/v1/cluster").wantStatus(200).decode(&lost); !lost.Refetching || lost.Waiting != "" {
 		t.Errorf("%+v", lost)
 	}
-	b.node.status = healthy
-	b.node.status.Leader = ""
-	b.get("/readyz").wantProblem(503, "no_leader")
-	b.node.status = healthy
+	a.node.status = healthy
+	a.node.status.Leader = ""
+	a.get("/readyz").wantProblem(503, "no_leader")
+	a.node.status = healthy
 
-	b.node.status.StallCause = "applying a log entry does not finish"
-	b.get("/readyz").wantProblem(503, "write_path_stuck")
-	b.node.status = healthy
+	a.node.status.StallCause = "applying a log entry does not finish"
+	a.get("/readyz").wantProblem(503, "write_path_stuck")
+	a.node.status = healthy
 	draining = true
-	b.get("/readyz").wantProblem(503, "draining")
+	a.get("/readyz").wantProblem(503, "draining")
 	draining = false
 
 	// A follower that doesn't get abreast of the leader in time, and one that the
 	// leader doesn't answer.
-	b.node.onReadIndex = func(ctx context.Context) error { return context.DeadlineExceeded }
-	r := b.get("/readyz")
+	a.node.onReadIndex = func(ctx context.Context) error { return context.DeadlineExceeded }
+	r := a.get("/readyz")
 	r.wantProblem(503, "behind")
 	if r.header.Get("Retry-After") != "1" {
 		t.Errorf("%v", r.header)
 	}
-	b.node.onReadIndex = func(ctx context.Context) error {
+	a.node.onReadIndex = func(ctx context.Context) error {
 		return job.Errorf(job.Unavailable, "node_unreachable", "n2 is not reached")
 	}
-	b.get("/readyz").wantProblem(503, "node_unreachable")
+	a.get("/readyz").wantProblem(503, "node_unreachable")
 }
 
 func TestOverloadedSetsRetryAfter(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
-	b.node.failProposals(job.Errorf(job.Overloaded, "overloaded", "a follower is far behind"))
-	r := b.post("/v1/jobs", `{"type":"echo"}`)
+	a := newTestAPI(t)
+	a.node.failProposals(job.Errorf(job.Overloaded, "overloaded", "a follower is far behind"))
+	r := a.post("/v1/jobs", `{"type":"echo"}`)
 	r.wantProblem(429, "overloaded")
 	if r.header.Get("Retry-After") != "1" {
 		t.Errorf("%v", r.header)
@@ -311,47 +311,47 @@ func TestOverloadedSetsRetryAfter(t *testing.T) {
 // found, and a read can ask for everything that was.
 func TestReadsOnFollower(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
+	a := newTestAPI(t)
 	late := job.ID(0)
-	b.node.onReadIndex = func(context.Context) error {
+	a.node.onReadIndex = func(context.Context) error {
 		if late == 0 {
-			late = b.submitJob() // arrives while the leader is asked how far the log is
+			late = a.submitJob() // arrives while the leader is asked how far the log is
 		}
 		return nil
 	}
-	id := b.submitJob() + 1
-	if j := b.get(fmt.Sprintf("/v1/jobs/%d", id)).wantStatus(200).job(); j.ID != id || late != id {
+	id := a.submitJob() + 1
+	if j := a.get(fmt.Sprintf("/v1/jobs/%d", id)).wantStatus(200).job(); j.ID != id || late != id {
 		t.Errorf("job %d, late %d", j.ID, late)
 	}
-	reads := b.node.readIndexCalls
-	b.get(fmt.Sprintf("/v1/jobs/%d", id)).wantStatus(200)
-	if b.node.readIndexCalls != reads {
+	reads := a.node.readIndexCalls
+	a.get(fmt.Sprintf("/v1/jobs/%d", id)).wantStatus(200)
+	if a.node.readIndexCalls != reads {
 		t.Error("the leader was asked about a job that is known")
 	}
-	b.get("/v1/jobs/99").wantProblem(404, "job_not_found")
-	b.get("/v1/jobs/99/logs").wantProblem(404, "job_not_found")
-	b.get("/v1/jobs/99/events").wantProblem(404, "job_not_found")
+	a.get("/v1/jobs/99").wantProblem(404, "job_not_found")
+	a.get("/v1/jobs/99/logs").wantProblem(404, "job_not_found")
+	a.get("/v1/jobs/99/events").wantProblem(404, "job_not_found")
 
 	// Whether there is such a job is not known without a leader.
-	b.node.failProposals(job.ErrNotLeader)
-	b.get("/v1/jobs/99").wantProblem(503, "no_leader")
-	b.get(fmt.Sprintf("/v1/jobs/%d", id)).wantStatus(200)
-	b.post("/v1/dead-letters/purge", `{"filter":{}}`).wantProblem(503, "no_leader")
-	b.node.failProposals(nil)
+	a.node.failProposals(job.ErrNotLeader)
+	a.get("/v1/jobs/99").wantProblem(503, "no_leader")
+	a.get(fmt.Sprintf("/v1/jobs/%d", id)).wantStatus(200)
+	a.post("/v1/dead-letters/purge", `{"filter":{}}`).wantProblem(503, "no_leader")
+	a.node.failProposals(nil)
 
 	for _, target := range []string{
 		"/v1/jobs", fmt.Sprintf("/v1/jobs/%d", id), fmt.Sprintf("/v1/jobs/%d/logs", id), fmt.Sprintf("/v1/jobs/%d/events", id),
 		"/v1/queues", "/v1/queues/default", "/v1/dead-letters", "/v1/agents", "/v1/events",
 	} {
-		before := b.node.readIndexCalls
-		r := b.get(target + "?consistency=linearizable").wantStatus(200)
-		if b.node.readIndexCalls != before+1 || r.header.Get("Orrery-Index") == "" {
-			t.Errorf("%s: %d reads, %v", target, b.node.readIndexCalls-before, r.header)
+		before := a.node.readIndexCalls
+		r := a.get(target + "?consistency=linearizable").wantStatus(200)
+		if a.node.readIndexCalls != before+1 || r.header.Get("Orrery-Index") == "" {
+			t.Errorf("%s: %d reads, %v", target, a.node.readIndexCalls-before, r.header)
 		}
-		if b.get(target+"?min_index=1").wantStatus(200).header.Get("Orrery-Index") == "" {
+		if a.get(target+"?min_index=1").wantStatus(200).header.Get("Orrery-Index") == "" {
 			t.Errorf("%s: no Orrery-Index", target)
 		}
-		b.get(target+"?consistency=fast").wantProblem(400, "invalid_value")
+		a.get(target+"?consistency=fast").wantProblem(400, "invalid_value")
 	}
 }
 

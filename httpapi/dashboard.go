@@ -15,37 +15,37 @@ import (
 // without accepting HTML are redirected to /docs.
 func (a *API) registerDashboard(sessions *auth.SessionHandler) {
 	site := dashboard.Load()
-	public := func(serve func(w *rest.Response, r *http.Request) error) http.HandlerFunc {
+	public := func(serve func(response *rest.Response, r *http.Request) error) http.HandlerFunc {
 		return func(rw http.ResponseWriter, r *http.Request) {
-			w := responseOf(rw)
-			err := a.authenticator.Authorize(w, r, access.Public)
+			response := responseOf(rw)
+			err := a.authenticator.Authorize(response, r, access.Public)
 			if err == nil {
-				err = serve(w, r)
+				err = serve(response, r)
 			}
 			if err != nil {
-				w.WriteError(r, err)
+				response.WriteError(r, err)
 			}
 		}
 	}
-	a.mux.HandleFunc("GET /{$}", public(func(w *rest.Response, r *http.Request) error {
-		w.Header().Set("Vary", "Accept")
+	a.mux.HandleFunc("GET /{$}", public(func(response *rest.Response, r *http.Request) error {
+		response.Header().Set("Vary", "Accept")
 		if strings.Contains(r.Header.Get("Accept"), "text/html") {
-			site.ServeIndexPage(w, r)
+			site.ServeIndexPage(response, r)
 		} else {
-			http.Redirect(w, r, "/docs", http.StatusFound)
+			http.Redirect(response, r, "/docs", http.StatusFound)
 		}
 		return nil
 	}))
-	a.mux.HandleFunc("GET "+dashboard.AssetPrefix+"{version}/{file...}", public(func(w *rest.Response, r *http.Request) error {
-		if !site.ServeAsset(w, r, r.PathValue("version"), r.PathValue("file")) {
+	a.mux.HandleFunc("GET "+dashboard.AssetPrefix+"{version}/{file...}", public(func(response *rest.Response, r *http.Request) error {
+		if !site.ServeAsset(response, r, r.PathValue("version"), r.PathValue("file")) {
 			return rest.NoRoute(r.Method, r.URL.Path, "")
 		}
 		return nil
 	}))
-	a.mux.HandleFunc("GET "+auth.SessionPath, public(func(w *rest.Response, _ *http.Request) error { return sessions.WriteSession(w) }))
+	a.mux.HandleFunc("GET "+auth.SessionPath, public(func(response *rest.Response, _ *http.Request) error { return sessions.WriteSession(response) }))
 	a.mux.HandleFunc("PUT "+auth.SessionPath, public(sessions.SignIn))
-	a.mux.HandleFunc("DELETE "+auth.SessionPath, public(func(w *rest.Response, _ *http.Request) error {
-		auth.SignOut(w)
+	a.mux.HandleFunc("DELETE "+auth.SessionPath, public(func(response *rest.Response, _ *http.Request) error {
+		auth.SignOut(response)
 		return nil
 	}))
 }

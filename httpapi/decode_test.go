@@ -127,8 +127,8 @@ func TestSubmitRejectsBadInput(t *testing.T) {
 
 func TestSubmitReportsAllFieldErrors(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
-	p := b.post("/v1/jobs", `{"typ":"echo","priority":-1,"tags":7}`).wantProblem(400, "invalid_request")
+	a := newTestAPI(t)
+	p := a.post("/v1/jobs", `{"typ":"echo","priority":-1,"tags":7}`).wantProblem(400, "invalid_request")
 	var got []string
 	for _, e := range p.Errors {
 		got = append(got, e.Pointer)
@@ -140,7 +140,7 @@ func TestSubmitReportsAllFieldErrors(t *testing.T) {
 
 func TestSubmitRejectsBadHeaders(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
+	a := newTestAPI(t)
 	const good = `{"type":"echo"}`
 	tests := []struct {
 		name, header, value string
@@ -158,21 +158,21 @@ func TestSubmitRejectsBadHeaders(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			r := b.post("/v1/jobs", good, tt.header, tt.value)
+			r := a.post("/v1/jobs", good, tt.header, tt.value)
 			r.t = t
 			if p := r.wantProblem(tt.status, tt.code); p.Hint == "" && len(p.Errors) == 0 {
 				t.Errorf("nothing says what to do: %s", r.body)
 			}
 		})
 	}
-	if n := b.node.proposedCount(); n != 0 {
+	if n := a.node.proposedCount(); n != 0 {
 		t.Errorf("%d commands were proposed", n)
 	}
 	for _, ok := range []string{"application/json", "application/json; charset=utf-8", "application/json;charset=UTF-8"} {
-		b.post("/v1/jobs", good, "Content-Type", ok).wantStatus(201)
+		a.post("/v1/jobs", good, "Content-Type", ok).wantStatus(201)
 	}
 	for _, ok := range []string{"*/*", "application/*", "text/html, application/json;q=0.5", "application/json"} {
-		b.post("/v1/jobs", good, "Accept", ok).wantStatus(201)
+		a.post("/v1/jobs", good, "Accept", ok).wantStatus(201)
 	}
 }
 
@@ -219,7 +219,7 @@ func FuzzJSONScan(f *testing.F) {
 
 func TestUnknownRoutes(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
+	a := newTestAPI(t)
 	tests := []struct {
 		method, path string
 		status       int
@@ -238,7 +238,7 @@ func TestUnknownRoutes(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.method+tt.path, func(t *testing.T) {
-			r := b.sendRequest(tt.method, tt.path, "")
+			r := a.sendRequest(tt.method, tt.path, "")
 			r.t = t
 			p := r.wantProblem(tt.status, tt.code)
 			if !strings.Contains(p.Hint, tt.hint) {
@@ -253,7 +253,7 @@ func TestUnknownRoutes(t *testing.T) {
 
 func TestUnknownParameters(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
+	a := newTestAPI(t)
 	tests := []struct{ target, code, pointer, detail string }{
 		{"/v1/jobs?stat=failed", "unknown_parameter", "?stat", `did you mean "state"?`},
 		{"/v1/jobs?meta.=x", "unknown_parameter", "?meta.", ""},
@@ -277,7 +277,7 @@ func TestUnknownParameters(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.target, func(t *testing.T) {
-			r := b.get(tt.target)
+			r := a.get(tt.target)
 			r.t = t
 			p := r.wantProblem(400, tt.code)
 			if len(p.Errors) == 0 || p.Errors[0].Pointer != tt.pointer || !strings.Contains(p.Errors[0].Detail, tt.detail) {
@@ -285,9 +285,9 @@ func TestUnknownParameters(t *testing.T) {
 			}
 		})
 	}
-	b.get("/v1/jobs?state=%zz").wantProblem(400, "invalid_query")
-	b.sendRequest(http.MethodPost, "/v1/jobs?wiat=3s", `{"type":"echo"}`).wantProblem(400, "unknown_parameter")
-	if n := b.node.proposedCount(); n != 0 {
+	a.get("/v1/jobs?state=%zz").wantProblem(400, "invalid_query")
+	a.sendRequest(http.MethodPost, "/v1/jobs?wiat=3s", `{"type":"echo"}`).wantProblem(400, "unknown_parameter")
+	if n := a.node.proposedCount(); n != 0 {
 		t.Errorf("%d commands were proposed", n)
 	}
 }

@@ -44,8 +44,8 @@ func postFullBodyThenRead(t *testing.T, addr, path string, body int) (*http.Resp
 
 func TestErrorReachesClientWithUnreadBody(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t, func(c *Config) { c.MemoryBudget.RequestBodies = memory.NewPool("bodies", 1<<20) })
-	srv := httptest.NewServer(b.API)
+	a := newTestAPI(t, func(c *Config) { c.MemoryBudget.RequestBodies = memory.NewPool("bodies", 1<<20) })
+	srv := httptest.NewServer(a.API)
 	defer srv.Close()
 	addr := srv.Listener.Addr().String()
 	for _, test := range []struct {
@@ -74,9 +74,9 @@ func TestErrorReachesClientWithUnreadBody(t *testing.T) {
 // connection for long.
 func TestBodyDrainTimesOut(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
-	b.restServer.BodyDrainTimeout = 50 * time.Millisecond
-	srv := httptest.NewServer(b.API)
+	a := newTestAPI(t)
+	a.restServer.BodyDrainTimeout = 50 * time.Millisecond
+	srv := httptest.NewServer(a.API)
 	defer srv.Close()
 	for _, size := range []int{1000, rest.MaxBulkBodyBytes} {
 		conn, err := net.Dial("tcp", srv.Listener.Addr().String())
@@ -107,17 +107,17 @@ func (*endlessBody) Close() error { return nil }
 
 func TestBodyDrainIsBounded(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
+	a := newTestAPI(t)
 	body := new(endlessBody)
 	r := httptest.NewRequest(http.MethodPost, "http://127.0.0.1/v1/nothing", body)
-	b.API.ServeHTTP(httptest.NewRecorder(), r)
+	a.API.ServeHTTP(httptest.NewRecorder(), r)
 	if body.bytesRead < rest.MaxBulkBodyBytes || body.bytesRead > rest.MaxBulkBodyBytes+2<<20 {
 		t.Errorf("%d bytes were read", body.bytesRead)
 	}
 	waits := new(endlessBody)
 	r = httptest.NewRequest(http.MethodPost, "http://127.0.0.1/v1/nothing", waits)
 	r.Header.Set("Expect", "100-continue")
-	if b.API.ServeHTTP(httptest.NewRecorder(), r); waits.bytesRead != 0 {
+	if a.API.ServeHTTP(httptest.NewRecorder(), r); waits.bytesRead != 0 {
 		t.Errorf("%d bytes were read of a client that waits to be told to send them", waits.bytesRead)
 	}
 }

@@ -15,14 +15,14 @@ import (
 // TestSubmissionDryRun compares what is said of submissions with what becomes of them.
 func TestSubmissionDryRun(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
-	b.explainer[0] = nil // an agent is free
-	dead, open := b.createDeadLetter(), b.submitJob()
+	a := newTestAPI(t)
+	a.explainer[0] = nil // an agent is free
+	dead, open := a.createDeadLetter(), a.submitJob()
 	for _, before := range []string{
 		`{"type":"u","payload":1,"unique":true}`, `{"type":"r","payload":1,"unique":{"on_conflict":"reject"}}`,
 		`{"type":"d","debounce":{"wait":"1h"}}`, `{"type":"c","payload":1,"collect":{"wait":"1h"}}`, `{"type":"k","idempotency_key":"k"}`,
 	} {
-		b.post("/v1/jobs", before).wantStatus(http.StatusCreated)
+		a.post("/v1/jobs", before).wantStatus(http.StatusCreated)
 	}
 	for _, tt := range []struct {
 		name, body, outcome, says string
@@ -45,62 +45,62 @@ func TestSubmissionDryRun(t *testing.T) {
 		{"no JSON", `{"type":`, "refused", "", 400},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			proposed := b.node.proposedCount()
-			var x api.SubmissionDryRun
-			b.post("/v1/explain", tt.body).wantStatus(http.StatusOK).decode(&x)
-			if b.node.proposedCount() != proposed {
+			proposed := a.node.proposedCount()
+			var run api.SubmissionDryRun
+			a.post("/v1/explain", tt.body).wantStatus(http.StatusOK).decode(&run)
+			if a.node.proposedCount() != proposed {
 				t.Error("something was recorded")
 			}
-			if x.Outcome != tt.outcome || !strings.Contains(strings.Join(x.Reasons, "; "), tt.says) {
-				t.Errorf("%+v", x)
+			if run.Outcome != tt.outcome || !strings.Contains(strings.Join(run.Reasons, "; "), tt.says) {
+				t.Errorf("%+v", run)
 			}
-			if x.Problem != nil && x.Problem.Status != tt.status {
-				t.Errorf("refused with %d", x.Problem.Status)
+			if run.Problem != nil && run.Problem.Status != tt.status {
+				t.Errorf("refused with %d", run.Problem.Status)
 			}
-			for _, next := range x.Next {
+			for _, next := range run.Next {
 				if strings.Contains(next, "/jobs/0/") {
 					t.Errorf("%q is about a job that isn't there", next)
 				}
 			}
-			r := b.post("/v1/jobs", tt.body).wantStatus(tt.status)
+			r := a.post("/v1/jobs", tt.body).wantStatus(tt.status)
 			switch {
-			case x.Problem != nil:
-				if p := r.wantProblem(tt.status, x.Problem.Code); p.Detail != x.Problem.Detail {
-					t.Errorf("%q, and foreseen was %q", p.Detail, x.Problem.Detail)
+			case run.Problem != nil:
+				if p := r.wantProblem(tt.status, run.Problem.Code); p.Detail != run.Problem.Detail {
+					t.Errorf("%q, and foreseen was %q", p.Detail, run.Problem.Detail)
 				}
-			case x.Job != 0:
-				if j := r.job(); j.ID != x.Job || r.header.Get(submitapi.DedupOutcomeHeader) != x.DedupOutcome.String() {
+			case run.Job != 0:
+				if j := r.job(); j.ID != run.Job || r.header.Get(submitapi.DedupOutcomeHeader) != run.DedupOutcome.String() {
 					t.Errorf("job %d, %s", j.ID, r.header.Get(submitapi.DedupOutcomeHeader))
 				}
-			case (r.job().State == job.Failed) != (x.Outcome == "fails"):
+			case (r.job().State == job.Failed) != (run.Outcome == "fails"):
 				t.Errorf("the job is %s", r.job().State)
 			}
 		})
 	}
-	b.post("/v1/explain", `x`, "Content-Type", "text/plain").wantProblem(http.StatusUnsupportedMediaType, "unsupported_media_type")
+	a.post("/v1/explain", `x`, "Content-Type", "text/plain").wantProblem(http.StatusUnsupportedMediaType, "unsupported_media_type")
 }
 
 func TestSubmissionDryRunUsesScheduler(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
-	dryRun := func(body string) (x api.SubmissionDryRun) {
+	a := newTestAPI(t)
+	dryRun := func(body string) (r api.SubmissionDryRun) {
 		t.Helper()
-		b.post("/v1/explain", body).wantStatus(http.StatusOK).decode(&x)
-		return x
+		a.post("/v1/explain", body).wantStatus(http.StatusOK).decode(&r)
+		return r
 	}
-	if x := dryRun(`{"type":"x"}`); x.Outcome != "waits" || x.Reasons[0] != "there is no leader to ask, and without one no job is dispatched" {
-		t.Errorf("%+v", x)
+	if r := dryRun(`{"type":"x"}`); r.Outcome != "waits" || r.Reasons[0] != "there is no leader to ask, and without one no job is dispatched" {
+		t.Errorf("%+v", r)
 	}
-	b.explainer[0] = []scheduler.Reason{{Kind: scheduler.NoAgent, Text: "no agent handles x"}}
-	if x := dryRun(`{"type":"x"}`); x.Outcome != "waits" || !x.Stuck || x.Reasons[0] != "no agent handles x" || !strings.HasPrefix(x.Next[0], "start an agent") {
-		t.Errorf("%+v", x)
+	a.explainer[0] = []scheduler.Reason{{Kind: scheduler.NoAgent, Text: "no agent handles x"}}
+	if r := dryRun(`{"type":"x"}`); r.Outcome != "waits" || !r.Stuck || r.Reasons[0] != "no agent handles x" || !strings.HasPrefix(r.Next[0], "start an agent") {
+		t.Errorf("%+v", r)
 	}
-	if x := dryRun(`{"type":"x","delay":"1h"}`); len(x.Reasons) != 2 || !strings.HasSuffix(x.Reasons[1], "it would not begin then either: no agent handles x") {
-		t.Errorf("%+v", x)
+	if r := dryRun(`{"type":"x","delay":"1h"}`); len(r.Reasons) != 2 || !strings.HasSuffix(r.Reasons[1], "it would not begin then either: no agent handles x") {
+		t.Errorf("%+v", r)
 	}
 	// What the type adds is shown.
-	b.put("/v1/types/x", `{"defaults":{"queue":"slow","timeout":"1m"}}`).wantStatus(http.StatusCreated)
-	if x := dryRun(`{"type":"x","payload":"large"}`); x.Submission.Queue != "slow" || x.Submission.Timeout != job.Minute || x.Submission.Payload != nil {
-		t.Errorf("%+v", x.Submission)
+	a.put("/v1/types/x", `{"defaults":{"queue":"slow","timeout":"1m"}}`).wantStatus(http.StatusCreated)
+	if r := dryRun(`{"type":"x","payload":"large"}`); r.Submission.Queue != "slow" || r.Submission.Timeout != job.Minute || r.Submission.Payload != nil {
+		t.Errorf("%+v", r.Submission)
 	}
 }

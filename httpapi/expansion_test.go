@@ -23,33 +23,33 @@ func repeatedJSONArray(item string, n int) string {
 }
 
 // putWorkflowWithLargeDefault saves the workflow w, whose input has a default of 250 KB.
-func putWorkflowWithLargeDefault(b *testAPI) {
-	b.put("/v1/workflows/w", `{"workflow":"w","input":{"a":{"default":"`+strings.Repeat("a", 250_000)+`"}},"steps":[{"log":"x"}]}`).wantStatus(201)
+func putWorkflowWithLargeDefault(a *testAPI) {
+	a.put("/v1/workflows/w", `{"workflow":"w","input":{"a":{"default":"`+strings.Repeat("a", 250_000)+`"}},"steps":[{"log":"x"}]}`).wantStatus(201)
 }
 
-func wantExpansionError(b *testAPI, target, body, limit string) *api.Problem {
-	b.t.Helper()
-	before := b.node.proposedCount()
-	p := b.post(target, body).wantProblem(413, "too_large")
+func wantExpansionError(a *testAPI, target, body, limit string) *api.Problem {
+	a.t.Helper()
+	before := a.node.proposedCount()
+	p := a.post(target, body).wantProblem(413, "too_large")
 	if !strings.Contains(p.Detail, limit) || !strings.Contains(p.Hint, "send at most") {
-		b.t.Errorf("%s: %+v", target, p)
+		a.t.Errorf("%s: %+v", target, p)
 	}
-	if b.node.proposedCount() != before {
-		b.t.Errorf("%s: a rejected request was proposed", target)
+	if a.node.proposedCount() != before {
+		a.t.Errorf("%s: a rejected request was proposed", target)
 	}
 	return p
 }
 
 func TestRunBatchLimitsExpandedSize(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
-	putWorkflowWithLargeDefault(b)
-	p := wantExpansionError(b, "/v1/workflows/w/runs/batch", repeatedJSONArray("{}", runapi.MaxRunsPerRequest), "8 MiB")
+	a := newTestAPI(t)
+	putWorkflowWithLargeDefault(a)
+	p := wantExpansionError(a, "/v1/workflows/w/runs/batch", repeatedJSONArray("{}", runapi.MaxRunsPerRequest), "8 MiB")
 	if !strings.Contains(p.Hint, "at most 33 of these runs") {
 		t.Errorf("hint: %s", p.Hint)
 	}
 	var got api.StartRunsResult
-	b.post("/v1/workflows/w/runs/batch", repeatedJSONArray("{}", 33)).wantStatus(200).decode(&got)
+	a.post("/v1/workflows/w/runs/batch", repeatedJSONArray("{}", 33)).wantStatus(200).decode(&got)
 	if len(got.Runs) != 33 || got.Runs[32].ID == 0 {
 		t.Errorf("%+v", got)
 	}
@@ -57,91 +57,91 @@ func TestRunBatchLimitsExpandedSize(t *testing.T) {
 
 func TestRunBatchChargesDefaultsToRequestMemory(t *testing.T) {
 	t.Parallel()
-	b, _ := newLowMemoryTestAPI(t)
-	putWorkflowWithLargeDefault(b)
-	b.post("/v1/workflows/w/runs/batch", repeatedJSONArray("{}", 20)).wantProblem(429, "memory_full")
+	a, _ := newLowMemoryTestAPI(t)
+	putWorkflowWithLargeDefault(a)
+	a.post("/v1/workflows/w/runs/batch", repeatedJSONArray("{}", 20)).wantProblem(429, "memory_full")
 }
 
 func TestRunBatchStopsWhenTheClientDisconnects(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
-	putWorkflowWithLargeDefault(b)
-	before := b.node.proposedCount()
+	a := newTestAPI(t)
+	putWorkflowWithLargeDefault(a)
+	before := a.node.proposedCount()
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	r := httptest.NewRequestWithContext(ctx, http.MethodPost, "http://127.0.0.1:7700/v1/workflows/w/runs/batch", strings.NewReader("[{}]"))
 	r.Header.Set("Content-Type", rest.MediaJSON)
-	b.ServeHTTP(httptest.NewRecorder(), r)
-	if b.node.proposedCount() != before {
+	a.ServeHTTP(httptest.NewRecorder(), r)
+	if a.node.proposedCount() != before {
 		t.Error("the runs were proposed")
 	}
 }
 
 func TestJobBatchesLimitExpandedSize(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
+	a := newTestAPI(t)
 	tags := make([]string, job.MaxTags)
 	for i := range tags {
 		tags[i] = fmt.Sprintf(`"%0*d"`, job.MaxTagBytes, i)
 	}
-	b.put("/v1/types/x", `{"defaults":{"tags":[`+strings.Join(tags, ",")+`],"requires":"a=`+strings.Repeat("b", 100)+`"}}`).wantStatus(201)
+	a.put("/v1/types/x", `{"defaults":{"tags":[`+strings.Join(tags, ",")+`],"requires":"a=`+strings.Repeat("b", 100)+`"}}`).wantStatus(201)
 	jobs := repeatedJSONArray(`{"type":"x"}`, job.MaxBatchJobs)
-	wantExpansionError(b, "/v1/jobs/batch", jobs, "32 MiB")
-	wantExpansionError(b, "/v1/jobs/batch?atomic=true", jobs, "8 MiB")
-	wantExpansionError(b, "/v1/batches", `{"jobs":`+jobs+`}`, "8 MiB")
+	wantExpansionError(a, "/v1/jobs/batch", jobs, "32 MiB")
+	wantExpansionError(a, "/v1/jobs/batch?atomic=true", jobs, "8 MiB")
+	wantExpansionError(a, "/v1/batches", `{"jobs":`+jobs+`}`, "8 MiB")
 }
 
 func TestBackfillCountsWorkflowInput(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
-	putWorkflowWithLargeDefault(b)
-	b.put("/v1/schedules/s", `{"expressions":"@daily","workflow":"w"}`).wantStatus(201)
-	b.post("/v1/schedules/s/backfill", `{"from":"2020-01-01T00:00:00Z","to":"2021-01-01T00:00:00Z","dry_run":true}`).wantProblem(422, "too_many_ticks")
+	a := newTestAPI(t)
+	putWorkflowWithLargeDefault(a)
+	a.put("/v1/schedules/s", `{"expressions":"@daily","workflow":"w"}`).wantStatus(201)
+	a.post("/v1/schedules/s/backfill", `{"from":"2020-01-01T00:00:00Z","to":"2021-01-01T00:00:00Z","dry_run":true}`).wantProblem(422, "too_many_ticks")
 }
 
 func TestRedriveSplitsCopiesOfALargePayload(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
+	a := newTestAPI(t)
 	const n = rest.MaxPageBytes/job.MaxPayloadBytes + 1
 	for range n {
-		b.createDeadLetter()
+		a.createDeadLetter()
 	}
-	before := b.node.proposedCount()
+	before := a.node.proposedCount()
 	var got api.DeadLetterResult
-	b.post("/v1/dead-letters/redrive", `{"filter":{},"payload":"`+strings.Repeat("x", job.MaxPayloadBytes-2)+`"}`).wantStatus(200).decode(&got)
-	if commands := b.node.proposedCount() - before; got.Changed != n || commands != 2 {
+	a.post("/v1/dead-letters/redrive", `{"filter":{},"payload":"`+strings.Repeat("x", job.MaxPayloadBytes-2)+`"}`).wantStatus(200).decode(&got)
+	if commands := a.node.proposedCount() - before; got.Changed != n || commands != 2 {
 		t.Errorf("changed %d jobs in %d commands, want %d in 2", got.Changed, commands, n)
 	}
 }
 
 func TestBulkRequestsHaveWorkBudget(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
+	a := newTestAPI(t)
 	// Each check uses up its own limit without taking the time, because patterns are charged in advance.
 	const schema = `{"type":"string","pattern":"a{1000}b{1000}"}`
 	text := `"` + strings.Repeat("a", 3500) + `"`
-	b.put("/v1/types/x", `{"schema":`+schema+`}`).wantStatus(201)
+	a.put("/v1/types/x", `{"schema":`+schema+`}`).wantStatus(201)
 	jobs := repeatedJSONArray(`{"type":"x","payload":`+text+`}`, 1000)
-	wantExpansionError(b, "/v1/jobs/batch", jobs, "work units")
-	wantExpansionError(b, "/v1/batches", `{"jobs":`+jobs+`}`, "work units")
-	b.put("/v1/workflows/w", `{"workflow":"w","input":{"a":`+schema+`},"steps":[{"log":"x"}]}`).wantStatus(201)
-	wantExpansionError(b, "/v1/workflows/w/runs/batch", repeatedJSONArray(`{"input":{"a":`+text+`}}`, 1000), "work units")
+	wantExpansionError(a, "/v1/jobs/batch", jobs, "work units")
+	wantExpansionError(a, "/v1/batches", `{"jobs":`+jobs+`}`, "work units")
+	a.put("/v1/workflows/w", `{"workflow":"w","input":{"a":`+schema+`},"steps":[{"log":"x"}]}`).wantStatus(201)
+	wantExpansionError(a, "/v1/workflows/w/runs/batch", repeatedJSONArray(`{"input":{"a":`+text+`}}`, 1000), "work units")
 }
 
 // addAgents registers n agents whose IDs are a0, a1 and so on.
-func addAgents(b *testAPI, n int) {
+func addAgents(a *testAPI, n int) {
 	var fleet []command.Command
 	for i := range n {
 		fleet = append(fleet, &command.SetAgent{Agent: job.Agent{ID: fmt.Sprint("a", i), Slots: 1, Status: job.AgentReady, Session: "s"}})
 	}
-	b.propose(fleet...)
+	a.propose(fleet...)
 }
 
 func TestBatchLimitsSelectorMatches(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
+	a := newTestAPI(t)
 	const agents = 500
-	addAgents(b, agents)
+	addAgents(a, agents)
 	batch := func(selector string) string {
 		jobs := make([]string, submitapi.MaxSelectorMatches/agents+2)
 		for i := range jobs {
@@ -149,41 +149,41 @@ func TestBatchLimitsSelectorMatches(t *testing.T) {
 		}
 		return "[" + strings.Join(jobs, ",") + "]"
 	}
-	wantExpansionError(b, "/v1/jobs/batch", batch("id!=a"), "distinct selectors")
-	b.post("/v1/jobs/batch", batch("id=a")).wantStatus(200)
+	wantExpansionError(a, "/v1/jobs/batch", batch("id!=a"), "distinct selectors")
+	a.post("/v1/jobs/batch", batch("id=a")).wantStatus(200)
 }
 
 func TestTwinPatchIsSplit(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
-	addAgents(b, agentapi.MaxTwinsPerCommand+1)
-	before := b.node.proposedCount()
+	a := newTestAPI(t)
+	addAgents(a, agentapi.MaxTwinsPerCommand+1)
+	before := a.node.proposedCount()
 	var got api.AgentActionResult
-	b.sendRequest("PATCH", "/v1/twins?selector=id=*", `{"fan":3}`).wantStatus(200).decode(&got)
-	if commands := b.node.proposedCount() - before; got.Changed != agentapi.MaxTwinsPerCommand+1 || commands != 2 {
+	a.sendRequest("PATCH", "/v1/twins?selector=id=*", `{"fan":3}`).wantStatus(200).decode(&got)
+	if commands := a.node.proposedCount() - before; got.Changed != agentapi.MaxTwinsPerCommand+1 || commands != 2 {
 		t.Errorf("changed %d twins in %d commands", got.Changed, commands)
 	}
 }
 
 func TestSubmissionLimitsRelatedJobs(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
+	a := newTestAPI(t)
 	large := `{"type":"a","payload":"` + strings.Repeat("x", job.MaxPayloadBytes-2) + `"}`
 	var ids, dependents []string
 	for range cost.MaxRelatedBytes/job.MaxPayloadBytes + 1 {
-		id := b.post("/v1/jobs", large).wantStatus(201).job().ID.String()
+		id := a.post("/v1/jobs", large).wantStatus(201).job().ID.String()
 		ids, dependents = append(ids, id), append(dependents, `{"type":"b","depends_on":[`+id+`]}`)
 	}
 	batch := "[" + strings.Join(dependents, ",") + "]"
-	b.post("/v1/jobs", `{"type":"b","depends_on":[`+strings.Join(ids, ",")+`]}`).wantProblem(413, "too_large")
-	b.post("/v1/jobs/batch?atomic=true", batch).wantProblem(413, "too_large")
-	b.post("/v1/batches", `{"jobs":`+batch+`}`).wantProblem(413, "too_large")
-	b.post("/v1/jobs/batch", batch).wantProblem(413, "too_large")
+	a.post("/v1/jobs", `{"type":"b","depends_on":[`+strings.Join(ids, ",")+`]}`).wantProblem(413, "too_large")
+	a.post("/v1/jobs/batch?atomic=true", batch).wantProblem(413, "too_large")
+	a.post("/v1/batches", `{"jobs":`+batch+`}`).wantProblem(413, "too_large")
+	a.post("/v1/jobs/batch", batch).wantProblem(413, "too_large")
 	shared := "[" + strings.Repeat(dependents[0]+",", len(ids)) + dependents[0] + "]"
-	b.post("/v1/jobs/batch", shared).wantStatus(200)
+	a.post("/v1/jobs/batch", shared).wantStatus(200)
 
 	var explained api.SubmissionDryRun
-	b.post("/v1/explain", `{"type":"b","depends_on":[`+strings.Join(ids, ",")+`]}`).wantStatus(200).decode(&explained)
+	a.post("/v1/explain", `{"type":"b","depends_on":[`+strings.Join(ids, ",")+`]}`).wantStatus(200).decode(&explained)
 	if explained.Outcome != "refused" || explained.Problem.Code != "too_large" {
 		t.Errorf("explain returned %+v, want a rejection with too_large", explained)
 	}
@@ -191,22 +191,22 @@ func TestSubmissionLimitsRelatedJobs(t *testing.T) {
 
 func TestNewBatchLimitsDependencies(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
+	a := newTestAPI(t)
 	var ids []string
 	for range job.MaxDependencies {
-		ids = append(ids, b.post("/v1/jobs", `{"type":"a"}`).wantStatus(201).job().ID.String())
+		ids = append(ids, a.post("/v1/jobs", `{"type":"a"}`).wantStatus(201).job().ID.String())
 	}
 	dependent := `{"type":"b","depends_on":[` + strings.Join(ids, ",") + `]}`
-	b.post("/v1/batches", `{"jobs":[`+strings.Repeat(dependent+",", job.MaxBatchJobs/len(ids))+dependent+`]}`).wantStatus(413)
+	a.post("/v1/batches", `{"jobs":[`+strings.Repeat(dependent+",", job.MaxBatchJobs/len(ids))+dependent+`]}`).wantStatus(413)
 }
 
 func TestBackfillIsChargedAtExpandedSize(t *testing.T) {
 	t.Parallel()
-	b, budget := newLowMemoryTestAPI(t)
+	a, budget := newLowMemoryTestAPI(t)
 	budget.RequestBodies.AcquireOrReject(1) // an empty pool admits a request of any size
 	defer budget.RequestBodies.Release(1)
-	putWorkflowWithLargeDefault(b)
-	b.put("/v1/schedules/s", `{"expressions":"0 0 * * *","workflow":"w"}`).wantStatus(201)
-	b.post("/v1/schedules/s/backfill", `{"from":"1999-01-01T00:00:00Z","to":"1999-01-21T00:00:00Z"}`).wantProblem(429, "memory_full")
-	b.post("/v1/schedules/s/backfill", `{"from":"1999-01-01T00:00:00Z","to":"1999-01-02T00:00:00Z"}`).wantStatus(200)
+	putWorkflowWithLargeDefault(a)
+	a.put("/v1/schedules/s", `{"expressions":"0 0 * * *","workflow":"w"}`).wantStatus(201)
+	a.post("/v1/schedules/s/backfill", `{"from":"1999-01-01T00:00:00Z","to":"1999-01-21T00:00:00Z"}`).wantProblem(429, "memory_full")
+	a.post("/v1/schedules/s/backfill", `{"from":"1999-01-01T00:00:00Z","to":"1999-01-02T00:00:00Z"}`).wantStatus(200)
 }

@@ -14,21 +14,21 @@ import (
 
 func TestExplain(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
+	a := newTestAPI(t)
 	explain := func(id job.ID) api.Explanation {
 		t.Helper()
-		var x api.Explanation
-		b.get("/v1/jobs/" + id.String() + "/explain").wantStatus(http.StatusOK).decode(&x)
-		return x
+		var e api.Explanation
+		a.get("/v1/jobs/" + id.String() + "/explain").wantStatus(http.StatusOK).decode(&e)
+		return e
 	}
-	check := func(x api.Explanation, stuck bool, want string) {
+	check := func(e api.Explanation, stuck bool, want string) {
 		t.Helper()
-		if got := strings.Join(x.Reasons, "; "); got != want || x.Stuck != stuck {
-			t.Errorf("stuck %v: %q, want %q", x.Stuck, got, want)
+		if got := strings.Join(e.Reasons, "; "); got != want || e.Stuck != stuck {
+			t.Errorf("stuck %v: %q, want %q", e.Stuck, got, want)
 		}
 	}
 	email := func(s *job.Spec) { s.Type = "email.send" }
-	id := b.submitJob(email)
+	id := a.submitJob(email)
 	check(explain(id), false, "there is no leader to ask, and without one no job is dispatched")
 
 	const busy, drains, free = "agent a1 is busy", "agent a2 takes nothing new", "an agent is free: it is about to be dispatched"
@@ -45,26 +45,26 @@ func TestExplain(t *testing.T) {
 		{[]scheduler.Reason{{Kind: scheduler.AgentBusy, Text: busy}, {Kind: scheduler.AgentDraining, Text: drains}}, false, busy + "; " + drains, "it begins when a slot is free"},
 		{[]scheduler.Reason{{Kind: scheduler.QueuePaused, Text: "paused"}, {Kind: scheduler.AgentBusy, Text: busy}}, true, "paused; " + busy, "POST /v1/queues/default/resume"},
 	} {
-		b.explainer[id] = tt.reasons
-		x := explain(id)
-		check(x, tt.stuck, tt.want)
-		if next := strings.Join(x.Next, "; "); !strings.HasPrefix(next, tt.next) || tt.next == "" && next != "" {
+		a.explainer[id] = tt.reasons
+		e := explain(id)
+		check(e, tt.stuck, tt.want)
+		if next := strings.Join(e.Next, "; "); !strings.HasPrefix(next, tt.next) || tt.next == "" && next != "" {
 			t.Errorf("%s: next is %q, want %q", tt.want, next, tt.next)
 		}
 	}
 
-	later := b.submitJob(func(s *job.Spec) { s.RunAt = job.TimeOf(time.Now().Add(time.Hour)) })
-	if x := explain(later); x.Stuck || x.State != job.Scheduled || !strings.Contains(x.Reasons[0], "its time has not come") || len(x.Next) != 1 {
-		t.Errorf("%+v", x)
+	later := a.submitJob(func(s *job.Spec) { s.RunAt = job.TimeOf(time.Now().Add(time.Hour)) })
+	if e := explain(later); e.Stuck || e.State != job.Scheduled || !strings.Contains(e.Reasons[0], "its time has not come") || len(e.Next) != 1 {
+		t.Errorf("%+v", e)
 	}
 	// Beyond what a time.Duration can be, which is 292 years.
-	far := b.submitJob(func(s *job.Spec) { s.RunAt = job.TimeOf(time.Date(2500, 1, 1, 0, 0, 0, 0, time.UTC)) })
-	if x := explain(far); !regexp.MustCompile(`it is ready at 2500-01-01T00:00:00.000Z, in 1[0-9]{5}d$`).MatchString(x.Reasons[0]) {
-		t.Errorf("%+v", x)
+	far := a.submitJob(func(s *job.Spec) { s.RunAt = job.TimeOf(time.Date(2500, 1, 1, 0, 0, 0, 0, time.UTC)) })
+	if e := explain(far); !regexp.MustCompile(`it is ready at 2500-01-01T00:00:00.000Z, in 1[0-9]{5}d$`).MatchString(e.Reasons[0]) {
+		t.Errorf("%+v", e)
 	}
-	dead := b.createDeadLetter()
-	if x := explain(dead); x.Stuck || x.Reasons[0] != "it has ended as failed" || len(x.Next) != 1 {
-		t.Errorf("%+v", x)
+	dead := a.createDeadLetter()
+	if e := explain(dead); e.Stuck || e.Reasons[0] != "it has ended as failed" || len(e.Next) != 1 {
+		t.Errorf("%+v", e)
 	}
-	b.get("/v1/jobs/999/explain").wantProblem(http.StatusNotFound, "job_not_found")
+	a.get("/v1/jobs/999/explain").wantProblem(http.StatusNotFound, "job_not_found")
 }

@@ -12,14 +12,14 @@ import (
 
 func TestListJobs(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
+	a := newTestAPI(t)
 	var list api.JobList
-	b.get("/v1/jobs").wantStatus(200).decode(&list)
+	a.get("/v1/jobs").wantStatus(200).decode(&list)
 	if list.Jobs == nil || len(list.Jobs) != 0 || list.NextCursor != "" {
 		t.Errorf("an empty list is %+v", list)
 	}
 	for i := range 25 {
-		b.submitJob(func(s *job.Spec) {
+		a.submitJob(func(s *job.Spec) {
 			s.Queue = fmt.Sprintf("q%d", i%2)
 			s.Metadata = job.Labels{{Key: "n", Value: fmt.Sprint(i)}}
 		})
@@ -27,7 +27,7 @@ func TestListJobs(t *testing.T) {
 	var seen []job.ID
 	target := "/v1/jobs?queue=q1&limit=5&consistency=linearizable"
 	for pages := 0; ; pages++ {
-		r := b.get(target).wantStatus(200)
+		r := a.get(target).wantStatus(200)
 		var page api.JobList
 		r.decode(&page)
 		for _, j := range page.Jobs {
@@ -57,14 +57,14 @@ func TestListJobs(t *testing.T) {
 	if len(seen) != 12 {
 		t.Errorf("%d jobs", len(seen))
 	}
-	if b.node.readIndexCalls == 0 {
+	if a.node.readIndexCalls == 0 {
 		t.Error("a linearizable list did not ask for the index")
 	}
 	// A cursor goes with its parameters.
-	b.get("/v1/jobs?queue=q0&limit=5&consistency=linearizable").wantStatus(200).decode(&list)
-	b.get("/v1/jobs?queue=q1&cursor="+list.NextCursor).wantProblem(400, "invalid_cursor")
-	b.get("/v1/dead-letters?queue=q0&cursor="+list.NextCursor).wantProblem(400, "invalid_cursor")
-	b.get("/v1/jobs?meta.n=7&consistency=linearizable").wantStatus(200).decode(&list)
+	a.get("/v1/jobs?queue=q0&limit=5&consistency=linearizable").wantStatus(200).decode(&list)
+	a.get("/v1/jobs?queue=q1&cursor="+list.NextCursor).wantProblem(400, "invalid_cursor")
+	a.get("/v1/dead-letters?queue=q0&cursor="+list.NextCursor).wantProblem(400, "invalid_cursor")
+	a.get("/v1/jobs?meta.n=7&consistency=linearizable").wantStatus(200).decode(&list)
 	if len(list.Jobs) != 1 {
 		t.Errorf("%d jobs have the metadata", len(list.Jobs))
 	}
@@ -72,14 +72,14 @@ func TestListJobs(t *testing.T) {
 
 func TestListJobsLargePayloads(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
+	a := newTestAPI(t)
 	large := job.JSON(`"` + strings.Repeat("x", 1_000_000) + `"`)
 	for range 8 {
-		b.submitJob(func(s *job.Spec) { s.Payload = large })
+		a.submitJob(func(s *job.Spec) { s.Payload = large })
 	}
 	seen, cursor := 0, ""
 	for {
-		r := b.get("/v1/jobs?consistency=linearizable" + cursor).wantStatus(200)
+		r := a.get("/v1/jobs?consistency=linearizable" + cursor).wantStatus(200)
 		if len(r.body) > 6<<20 {
 			t.Errorf("a page has %d bytes", len(r.body))
 		}

@@ -9,33 +9,33 @@ import (
 
 func TestJobBlobs(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
-	id := b.submitJob(func(s *job.Spec) { s.Payload = job.JSON(`{"a":1}`) })
+	a := newTestAPI(t)
+	id := a.submitJob(func(s *job.Spec) { s.Payload = job.JSON(`{"a":1}`) })
 	at := "/v1/jobs/" + id.String()
-	f := b.dispatchJob(id)
-	b.propose(&command.SaveCheckpoint{Job: id, Fence: f, Seq: 1, Data: []byte("0123456789")})
-	if r := b.get(at + "/checkpoint").wantStatus(200); string(r.body) != "0123456789" || r.header.Get("Content-Type") != "application/octet-stream" {
+	f := a.dispatchJob(id)
+	a.propose(&command.SaveCheckpoint{Job: id, Fence: f, Seq: 1, Data: []byte("0123456789")})
+	if r := a.get(at + "/checkpoint").wantStatus(200); string(r.body) != "0123456789" || r.header.Get("Content-Type") != "application/octet-stream" {
 		t.Errorf("%q, %v", r.body, r.header)
 	}
-	part := b.get(at+"/checkpoint", "Range", "bytes=2-4").wantStatus(206)
+	part := a.get(at+"/checkpoint", "Range", "bytes=2-4").wantStatus(206)
 	if string(part.body) != "234" || part.header.Get("Content-Range") != "bytes 2-4/10" {
 		t.Errorf("%q, %v", part.body, part.header)
 	}
-	if r := b.get(at+"/checkpoint", "Range", "bytes=2-4", "If-Range", `"another"`).wantStatus(200); len(r.body) != 10 {
+	if r := a.get(at+"/checkpoint", "Range", "bytes=2-4", "If-Range", `"another"`).wantStatus(200); len(r.body) != 10 {
 		t.Errorf("%q", r.body)
 	}
-	b.get(at+"/checkpoint", "If-None-Match", part.header.Get("ETag")).wantStatus(304)
-	if r := b.get(at+"/checkpoint", "Range", "bytes=10-"); r.header.Get("Content-Range") != "bytes */10" {
+	a.get(at+"/checkpoint", "If-None-Match", part.header.Get("ETag")).wantStatus(304)
+	if r := a.get(at+"/checkpoint", "Range", "bytes=10-"); r.header.Get("Content-Range") != "bytes */10" {
 		t.Errorf("%v", r.header)
 	} else {
 		r.wantProblem(416, "range_not_satisfiable")
 	}
-	b.get(at+"/checkpoint", "Accept", "application/json").wantProblem(406, "not_acceptable")
-	if r := b.get(at + "/payload").wantStatus(200); !job.JSON(r.body).Valid() || r.header.Get("Content-Type") != "application/json" {
+	a.get(at+"/checkpoint", "Accept", "application/json").wantProblem(406, "not_acceptable")
+	if r := a.get(at + "/payload").wantStatus(200); !job.JSON(r.body).Valid() || r.header.Get("Content-Type") != "application/json" {
 		t.Errorf("%q, %v", r.body, r.header)
 	}
-	b.get(at+"/result").wantProblem(404, "no_result")
-	b.get("/v1/jobs/99/result").wantProblem(404, "job_not_found")
-	b.finishJob(id, f, job.Completed)
-	b.get(at+"/checkpoint").wantProblem(404, "no_checkpoint")
+	a.get(at+"/result").wantProblem(404, "no_result")
+	a.get("/v1/jobs/99/result").wantProblem(404, "job_not_found")
+	a.finishJob(id, f, job.Completed)
+	a.get(at+"/checkpoint").wantProblem(404, "no_checkpoint")
 }

@@ -12,33 +12,33 @@ import (
 // TestJobActionsIfMatch: an action is done only on the revision that the client has seen.
 func TestJobActionsIfMatch(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
-	id := b.submitJob()
+	a := newTestAPI(t)
+	id := a.submitJob()
 	path := "/v1/jobs/" + id.String()
-	tag := b.get(path).wantStatus(200).header.Get("ETag")
+	tag := a.get(path).wantStatus(200).header.Get("ETag")
 	rev, _ := rest.ParseETag(tag)
 	other := fmt.Sprintf(`"%d"`, rev+1)
 
-	p := b.post(path+"/cancel", "", "If-Match", other)
+	p := a.post(path+"/cancel", "", "If-Match", other)
 	problem := p.wantProblem(412, "precondition_failed")
 	if got, ok := rest.ParseETag(p.header.Get("ETag")); !ok || got != rev || !strings.Contains(problem.Detail, fmt.Sprint(rev)) {
 		t.Errorf("ETag %s, %+v", p.header.Get("ETag"), problem)
 	}
-	if j := b.get(path).wantStatus(200).job(); j.State != job.Pending {
+	if j := a.get(path).wantStatus(200).job(); j.State != job.Pending {
 		t.Errorf("it is %s", j.State)
 	}
-	b.post(path+"/promote", "", "If-Match", other).wantProblem(412, "precondition_failed")
-	b.post(path+"/promote", "", "If-Match", tag).wantProblem(409, "wrong_state")
-	b.post(path+"/cancel", "", "If-Match", "7").wantProblem(400, "invalid_header")
-	b.post(path+"/cancel", "", "If-Match", `"0"`).wantProblem(400, "invalid_header")
-	b.post(path+"/cancel", "", "If-None-Match", "*").wantProblem(400, "invalid_header")
-	b.post("/v1/jobs/999/cancel", "", "If-Match", "*").wantProblem(404, "job_not_found")
+	a.post(path+"/promote", "", "If-Match", other).wantProblem(412, "precondition_failed")
+	a.post(path+"/promote", "", "If-Match", tag).wantProblem(409, "wrong_state")
+	a.post(path+"/cancel", "", "If-Match", "7").wantProblem(400, "invalid_header")
+	a.post(path+"/cancel", "", "If-Match", `"0"`).wantProblem(400, "invalid_header")
+	a.post(path+"/cancel", "", "If-None-Match", "*").wantProblem(400, "invalid_header")
+	a.post("/v1/jobs/999/cancel", "", "If-Match", "*").wantProblem(404, "job_not_found")
 
-	r := b.post(path+"/cancel", `{"reason":"no"}`, "If-Match", tag, "Orrery-Request-Id", "a").wantStatus(200)
-	b.post(path+"/cancel", `{"reason":"no"}`, "If-Match", tag, "Orrery-Request-Id", "a").wantStatus(200)
-	b.post(path+"/retry", "", "If-Match", tag).wantProblem(412, "precondition_failed")
-	if again := b.post(path+"/retry", "", "If-Match", r.header.Get("ETag")).wantStatus(200).job(); again.State != job.Pending {
+	r := a.post(path+"/cancel", `{"reason":"no"}`, "If-Match", tag, "Orrery-Request-Id", "a").wantStatus(200)
+	a.post(path+"/cancel", `{"reason":"no"}`, "If-Match", tag, "Orrery-Request-Id", "a").wantStatus(200)
+	a.post(path+"/retry", "", "If-Match", tag).wantProblem(412, "precondition_failed")
+	if again := a.post(path+"/retry", "", "If-Match", r.header.Get("ETag")).wantStatus(200).job(); again.State != job.Pending {
 		t.Errorf("it is %s", again.State)
 	}
-	b.post(path+"/cancel", "", "If-Match", "*").wantStatus(200)
+	a.post(path+"/cancel", "", "If-Match", "*").wantStatus(200)
 }

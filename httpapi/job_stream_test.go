@@ -15,14 +15,14 @@ import (
 // TestJobStreamReportsMissingTail reads the stream of a job whose output nobody has any more.
 func TestJobStreamReportsMissingTail(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
-	id := b.submitJob()
-	b.propose(&command.Finish{Job: id, Fence: b.dispatchJob(id), NextState: job.Completed, Outcome: job.OutcomeCompleted, OutputBytes: 500})
+	a := newTestAPI(t)
+	id := a.submitJob()
+	a.propose(&command.Finish{Job: id, Fence: a.dispatchJob(id), NextState: job.Completed, Outcome: job.OutcomeCompleted, OutputBytes: 500})
 	for _, tt := range []struct{ after, want string }{
 		{"", `"missing":500`},
 		{"1.0.200", `"missing":300`},
 	} {
-		got := b.sendRequest("GET", "/v1/jobs/1/stream", "", "Last-Event-ID", tt.after)
+		got := a.sendRequest("GET", "/v1/jobs/1/stream", "", "Last-Event-ID", tt.after)
 		if got.status != 200 || !strings.Contains(string(got.body), tt.want) {
 			t.Errorf("after %q: %d %s, want %s", tt.after, got.status, got.body, tt.want)
 		}
@@ -46,11 +46,11 @@ func (h *busyHub) StreamOutput(_ context.Context, _ string, _ agentconn.OutputOp
 // TestJobStreamRetriesBusyNode reads the end of an output from a node that is asked for many at once.
 func TestJobStreamRetriesBusyNode(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
-	b.reconfigure(func(c *Config) { c.Hub = &busyHub{localHub: localHub{b.hub}} })
-	id := b.submitJob()
-	b.propose(&command.Finish{Job: id, Fence: b.dispatchJob(id), NextState: job.Completed, Outcome: job.OutcomeCompleted, OutputBytes: 9})
-	if got := b.sendRequest("GET", "/v1/jobs/1/stream", "", "Accept", rest.MediaBinary); string(got.body) != "all of it" {
+	a := newTestAPI(t)
+	a.reconfigure(func(c *Config) { c.Hub = &busyHub{localHub: localHub{a.hub}} })
+	id := a.submitJob()
+	a.propose(&command.Finish{Job: id, Fence: a.dispatchJob(id), NextState: job.Completed, Outcome: job.OutcomeCompleted, OutputBytes: 9})
+	if got := a.sendRequest("GET", "/v1/jobs/1/stream", "", "Accept", rest.MediaBinary); string(got.body) != "all of it" {
 		t.Errorf("%d %s", got.status, got.body)
 	}
 }

@@ -18,10 +18,10 @@ import (
 
 func TestTypeResource(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
+	a := newTestAPI(t)
 	const body = `{"description":"mail","schema":{"type":"object","required":["to"]},"defaults":{"queue":"mail","priority":0,"timeout":"30s","tags":["m"]},` +
 		`"errors":[{"match":"smtp: 4*","do":"snooze","delay":"5m"}],"retention":{"failed":"90d"}}`
-	r := b.sendRequest("PUT", "/v1/types/email.send", body).wantStatus(http.StatusCreated)
+	r := a.sendRequest("PUT", "/v1/types/email.send", body).wantStatus(http.StatusCreated)
 	if at := r.header.Get("Location"); at != "/v1/types/email.send" {
 		t.Errorf("it is at %q", at)
 	}
@@ -32,42 +32,42 @@ func TestTypeResource(t *testing.T) {
 		t.Errorf("%s", r.body)
 	}
 	tag := r.header.Get("ETag")
-	b.get("/v1/types/email.send", "If-None-Match", tag).wantStatus(http.StatusNotModified)
-	b.sendRequest("PUT", "/v1/types/email.send", body, "If-None-Match", "*").wantProblem(http.StatusPreconditionFailed, "precondition_failed")
-	b.sendRequest("PUT", "/v1/types/email.send", `{}`, "If-Match", tag).wantStatus(http.StatusOK)
-	p := b.sendRequest("PUT", "/v1/types/email.send", body, "If-Match", tag).wantProblem(http.StatusPreconditionFailed, "precondition_failed")
+	a.get("/v1/types/email.send", "If-None-Match", tag).wantStatus(http.StatusNotModified)
+	a.sendRequest("PUT", "/v1/types/email.send", body, "If-None-Match", "*").wantProblem(http.StatusPreconditionFailed, "precondition_failed")
+	a.sendRequest("PUT", "/v1/types/email.send", `{}`, "If-Match", tag).wantStatus(http.StatusOK)
+	p := a.sendRequest("PUT", "/v1/types/email.send", body, "If-Match", tag).wantProblem(http.StatusPreconditionFailed, "precondition_failed")
 	if !strings.Contains(p.Detail, "was changed meanwhile") {
 		t.Errorf("%+v", p)
 	}
-	b.sendRequest("PUT", "/v1/types/other", body, "If-Match", "*").wantProblem(http.StatusPreconditionFailed, "precondition_failed")
-	b.get("/v1/types/other").wantProblem(http.StatusNotFound, "type_not_found")
-	b.sendRequest("DELETE", "/v1/types/other", "").wantProblem(http.StatusNotFound, "type_not_found")
+	a.sendRequest("PUT", "/v1/types/other", body, "If-Match", "*").wantProblem(http.StatusPreconditionFailed, "precondition_failed")
+	a.get("/v1/types/other").wantProblem(http.StatusNotFound, "type_not_found")
+	a.sendRequest("DELETE", "/v1/types/other", "").wantProblem(http.StatusNotFound, "type_not_found")
 
-	b.post("/v1/types/other/pause", `{"reason":"wrong","for":"1h"}`).wantStatus(http.StatusOK).decode(&row)
+	a.post("/v1/types/other/pause", `{"reason":"wrong","for":"1h"}`).wantStatus(http.StatusOK).decode(&row)
 	if !row.Paused || row.PauseReason != "wrong" || row.PausedUntil == 0 {
 		t.Errorf("%+v", row)
 	}
 	var list api.JobTypeList
-	if b.get("/v1/types?paused=true").wantStatus(http.StatusOK).decode(&list); len(list.Types) != 1 || list.Types[0].Name != "other" {
+	if a.get("/v1/types?paused=true").wantStatus(http.StatusOK).decode(&list); len(list.Types) != 1 || list.Types[0].Name != "other" {
 		t.Errorf("paused are %+v", list.Types)
 	}
-	r = b.get("/v1/types?limit=1").wantStatus(http.StatusOK)
+	r = a.get("/v1/types?limit=1").wantStatus(http.StatusOK)
 	r.decode(&list)
 	var second api.JobTypeList
-	if b.get("/v1/types?limit=1&cursor=" + list.NextCursor).wantStatus(http.StatusOK).decode(&second); len(second.Types) != 1 || second.Types[0].Name != "other" || second.NextCursor != "" {
+	if a.get("/v1/types?limit=1&cursor=" + list.NextCursor).wantStatus(http.StatusOK).decode(&second); len(second.Types) != 1 || second.Types[0].Name != "other" || second.NextCursor != "" {
 		t.Errorf("the second page is %+v", second)
 	}
-	b.post("/v1/types/other/resume", "").wantStatus(http.StatusOK).decode(&row)
+	a.post("/v1/types/other/resume", "").wantStatus(http.StatusOK).decode(&row)
 	if row.Paused {
 		t.Errorf("%+v", row)
 	}
-	b.sendRequest("DELETE", "/v1/types/other", "").wantStatus(http.StatusNoContent)
-	b.get("/v1/types/other").wantProblem(http.StatusNotFound, "type_not_found")
+	a.sendRequest("DELETE", "/v1/types/other", "").wantStatus(http.StatusNoContent)
+	a.get("/v1/types/other").wantProblem(http.StatusNotFound, "type_not_found")
 }
 
 func TestTypeResourceRejectsBadInput(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
+	a := newTestAPI(t)
 	for body, want := range map[string]string{
 		`{"schema":{"type":"strin"}}`:                                  "/schema/type",
 		`{"schema":{"$ref":"https://example.com"}}`:                    "/schema",
@@ -80,10 +80,10 @@ func TestTypeResourceRejectsBadInput(t *testing.T) {
 		`{"schema":"` + strings.Repeat("x", job.MaxSchemaBytes) + `"}`: "/schema",
 		`{"schema":7}`:                                                 "/schema",
 	} {
-		if p := b.sendRequest("PUT", "/v1/types/a", body).wantStatus(http.StatusBadRequest); true {
+		if r := a.sendRequest("PUT", "/v1/types/a", body).wantStatus(http.StatusBadRequest); true {
 			var got api.Problem
-			if err := json.Unmarshal(p.body, &got); err != nil || len(got.Errors) == 0 || got.Errors[0].Pointer != want {
-				t.Errorf("%.60s: %s", body, p.body)
+			if err := json.Unmarshal(r.body, &got); err != nil || len(got.Errors) == 0 || got.Errors[0].Pointer != want {
+				t.Errorf("%.60s: %s", body, r.body)
 			}
 		}
 	}
@@ -92,65 +92,65 @@ func TestTypeResourceRejectsBadInput(t *testing.T) {
 // TestTypeAppliesToSubmissions submits jobs of a type with a schema and defaults.
 func TestTypeAppliesToSubmissions(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
-	b.sendRequest("PUT", "/v1/types/email.send", `{"schema":{"type":"object","required":["to"],"properties":{"to":{"type":"string"}}},
+	a := newTestAPI(t)
+	a.sendRequest("PUT", "/v1/types/email.send", `{"schema":{"type":"object","required":["to"],"properties":{"to":{"type":"string"}}},
 		"defaults":{"queue":"mail","max_attempts":3,"retry":{"backoff":"fixed","initial":"5s"}}}`).wantStatus(http.StatusCreated)
-	j := b.post("/v1/jobs", `{"type":"email.send","payload":{"to":"a"},"max_attempts":5,"idempotency_key":"k"}`).wantStatus(http.StatusCreated).job()
+	j := a.post("/v1/jobs", `{"type":"email.send","payload":{"to":"a"},"max_attempts":5,"idempotency_key":"k"}`).wantStatus(http.StatusCreated).job()
 	if j.Queue != "mail" || j.MaxAttempts != 5 || j.Retry.Initial != 5*job.Second || j.Priority != job.DefaultPriority {
 		t.Errorf("%+v", j.Spec)
 	}
-	p := b.post("/v1/jobs", `{"type":"email.send","payload":{"to":7}}`).wantProblem(http.StatusBadRequest, "invalid_payload")
+	p := a.post("/v1/jobs", `{"type":"email.send","payload":{"to":7}}`).wantProblem(http.StatusBadRequest, "invalid_payload")
 	if len(p.Errors) != 1 || p.Errors[0].Pointer != "/payload/to" || p.Errors[0].Detail != "must be a string, not a number" {
 		t.Errorf("%+v", p.Errors)
 	}
-	if p := b.post("/v1/jobs", `{"type":"email.send"}`).wantProblem(http.StatusBadRequest, "invalid_payload"); p.Errors[0].Pointer != "/payload" {
+	if p := a.post("/v1/jobs", `{"type":"email.send"}`).wantProblem(http.StatusBadRequest, "invalid_payload"); p.Errors[0].Pointer != "/payload" {
 		t.Errorf("%+v", p.Errors)
 	}
-	b.post("/v1/jobs", `{"type":"email.send","payload_bytes":"AAEC"}`).wantProblem(http.StatusBadRequest, "invalid_payload")
+	a.post("/v1/jobs", `{"type":"email.send","payload_bytes":"AAEC"}`).wantProblem(http.StatusBadRequest, "invalid_payload")
 
 	var batch api.BatchResult
-	b.post("/v1/jobs/batch", `[{"type":"email.send","payload":{}},{"type":"email.send","payload":{"to":"b"}}]`).wantStatus(http.StatusOK).decode(&batch)
+	a.post("/v1/jobs/batch", `[{"type":"email.send","payload":{}},{"type":"email.send","payload":{"to":"b"}}]`).wantStatus(http.StatusOK).decode(&batch)
 	if batch.Accepted != 1 || batch.Items[0].Problem == nil || batch.Items[0].Problem.Errors[0].Pointer != "/payload/to" {
 		t.Errorf("%+v", batch)
 	}
-	p = b.post("/v1/jobs/batch?atomic=true", `[{"type":"email.send","payload":{"to":"b"}},{"type":"email.send","payload":{}}]`).wantProblem(http.StatusBadRequest, "invalid_payload")
+	p = a.post("/v1/jobs/batch?atomic=true", `[{"type":"email.send","payload":{"to":"b"}},{"type":"email.send","payload":{}}]`).wantProblem(http.StatusBadRequest, "invalid_payload")
 	if p.Errors[0].Pointer != "/1/payload/to" {
 		t.Errorf("%+v", p.Errors)
 	}
 
 	// The first submission is found by its key although the type wants something else now.
-	b.sendRequest("PUT", "/v1/types/email.send", `{"schema":{"required":["cc"]},"defaults":{"queue":"other"}}`).wantStatus(http.StatusOK)
-	again := b.post("/v1/jobs", `{"type":"email.send","payload":{"to":"a"},"max_attempts":5,"idempotency_key":"k"}`).wantStatus(http.StatusOK).job()
+	a.sendRequest("PUT", "/v1/types/email.send", `{"schema":{"required":["cc"]},"defaults":{"queue":"other"}}`).wantStatus(http.StatusOK)
+	again := a.post("/v1/jobs", `{"type":"email.send","payload":{"to":"a"},"max_attempts":5,"idempotency_key":"k"}`).wantStatus(http.StatusOK).job()
 	if again.ID != j.ID {
 		t.Errorf("it is job %d, not %d", again.ID, j.ID)
 	}
-	b.post("/v1/jobs", `{"type":"email.send","payload":{"to":"a"}}`).wantProblem(http.StatusBadRequest, "invalid_payload")
+	a.post("/v1/jobs", `{"type":"email.send","payload":{"to":"a"}}`).wantProblem(http.StatusBadRequest, "invalid_payload")
 }
 
 // TestTypeAppliesToSchedules compares the job of a schedule with its type.
 func TestTypeAppliesToSchedules(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
-	b.sendRequest("PUT", "/v1/types/report", `{"schema":{"required":["day"]},"defaults":{"queue":"slow","priority":8}}`).wantStatus(http.StatusCreated)
+	a := newTestAPI(t)
+	a.sendRequest("PUT", "/v1/types/report", `{"schema":{"required":["day"]},"defaults":{"queue":"slow","priority":8}}`).wantStatus(http.StatusCreated)
 	const bad = `{"expressions":"@daily","template":{"type":"report","payload":{}}}`
-	p := b.sendRequest("PUT", "/v1/schedules/nightly", bad).wantProblem(http.StatusBadRequest, "invalid_payload")
+	p := a.sendRequest("PUT", "/v1/schedules/nightly", bad).wantProblem(http.StatusBadRequest, "invalid_payload")
 	if p.Errors[0].Pointer != "/template/payload/day" {
 		t.Errorf("%+v", p.Errors)
 	}
-	b.post("/v1/schedules/preview", bad).wantProblem(http.StatusBadRequest, "invalid_payload")
+	a.post("/v1/schedules/preview", bad).wantProblem(http.StatusBadRequest, "invalid_payload")
 	var s api.Schedule
-	b.sendRequest("PUT", "/v1/schedules/nightly", `{"expressions":"@daily","template":{"type":"report","priority":1,"payload":{"day":1}}}`).wantStatus(http.StatusCreated).decode(&s)
+	a.sendRequest("PUT", "/v1/schedules/nightly", `{"expressions":"@daily","template":{"type":"report","priority":1,"payload":{"day":1}}}`).wantStatus(http.StatusCreated).decode(&s)
 	if s.Template.Queue != "slow" || s.Template.Priority != 1 {
 		t.Errorf("it shows %+v", s.Template)
 	}
 	// A patch of something else leaves it to the type, and one may give it back.
-	b.sendRequest("PATCH", "/v1/schedules/nightly", `{"jitter":"1m","template":{"priority":null}}`).wantStatus(http.StatusOK)
-	b.sendRequest("PUT", "/v1/types/report", `{"defaults":{"queue":"slower","priority":9}}`).wantStatus(http.StatusOK)
-	if j := b.post("/v1/schedules/nightly/run", "").wantStatus(http.StatusCreated).job(); j.Queue != "slower" || j.Priority != 9 {
+	a.sendRequest("PATCH", "/v1/schedules/nightly", `{"jitter":"1m","template":{"priority":null}}`).wantStatus(http.StatusOK)
+	a.sendRequest("PUT", "/v1/types/report", `{"defaults":{"queue":"slower","priority":9}}`).wantStatus(http.StatusOK)
+	if j := a.post("/v1/schedules/nightly/run", "").wantStatus(http.StatusCreated).job(); j.Queue != "slower" || j.Priority != 9 {
 		t.Errorf("its job is %+v", j.Spec)
 	}
-	b.sendRequest("PUT", "/v1/types/report", `{"schema":{"required":["week"]}}`).wantStatus(http.StatusOK)
-	b.get("/v1/schedules/nightly").wantStatus(http.StatusOK).decode(&s)
+	a.sendRequest("PUT", "/v1/types/report", `{"schema":{"required":["week"]}}`).wantStatus(http.StatusOK)
+	a.get("/v1/schedules/nightly").wantStatus(http.StatusOK).decode(&s)
 	if !slices.ContainsFunc(s.Warnings, func(w string) bool { return strings.Contains(w, "does not fit the schema of type report any more") }) {
 		t.Errorf("it warns of %q", s.Warnings)
 	}
@@ -176,68 +176,68 @@ func TestJobTypeBody(t *testing.T) {
 
 func TestPauseJobs(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
-	id := b.submitJob()
+	a := newTestAPI(t)
+	id := a.submitJob()
 	path := "/v1/jobs/" + id.String()
-	j := b.post(path+"/pause", `{"reason":"the customer asked"}`).wantStatus(http.StatusOK).job()
+	j := a.post(path+"/pause", `{"reason":"the customer asked"}`).wantStatus(http.StatusOK).job()
 	if j.State != job.Scheduled || j.Paused == nil || j.Paused.Reason != "the customer asked" {
 		t.Errorf("%+v", j)
 	}
-	var x api.Explanation
-	b.get(path + "/explain").wantStatus(http.StatusOK).decode(&x)
-	if !x.Stuck || x.Reasons[0] != "it is paused since "+j.Paused.At.String()+": the customer asked" || x.Next[0] != "POST "+path+"/resume lets it go on" {
-		t.Errorf("%+v", x)
+	var e api.Explanation
+	a.get(path + "/explain").wantStatus(http.StatusOK).decode(&e)
+	if !e.Stuck || e.Reasons[0] != "it is paused since "+j.Paused.At.String()+": the customer asked" || e.Next[0] != "POST "+path+"/resume lets it go on" {
+		t.Errorf("%+v", e)
 	}
-	b.post(path+"/promote", "").wantProblem(http.StatusConflict, "job_paused")
-	b.post(path+"/resume", "", "If-Match", `"99"`).wantProblem(http.StatusPreconditionFailed, "precondition_failed")
-	if j := b.post(path+"/resume", "").wantStatus(http.StatusOK).job(); j.State != job.Pending || j.Paused != nil {
+	a.post(path+"/promote", "").wantProblem(http.StatusConflict, "job_paused")
+	a.post(path+"/resume", "", "If-Match", `"99"`).wantProblem(http.StatusPreconditionFailed, "precondition_failed")
+	if j := a.post(path+"/resume", "").wantStatus(http.StatusOK).job(); j.State != job.Pending || j.Paused != nil {
 		t.Errorf("%+v", j)
 	}
-	b.dispatchJob(id)
-	if p := b.post(path+"/pause", "").wantProblem(http.StatusConflict, "wrong_state"); !strings.Contains(p.Hint, "pause its queue") {
+	a.dispatchJob(id)
+	if p := a.post(path+"/pause", "").wantProblem(http.StatusConflict, "wrong_state"); !strings.Contains(p.Hint, "pause its queue") {
 		t.Errorf("%+v", p)
 	}
-	b.post(path+"/pause", `{"until":"2000-01-01T00:00:00Z"}`).wantProblem(http.StatusBadRequest, "invalid_value")
+	a.post(path+"/pause", `{"until":"2000-01-01T00:00:00Z"}`).wantProblem(http.StatusBadRequest, "invalid_value")
 }
 
 func TestRetentionRoutes(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
+	a := newTestAPI(t)
 	var q api.Queue
-	b.sendRequest("PUT", "/v1/queues/mail/retention", `{"completed":"1h"}`).wantStatus(http.StatusOK).decode(&q)
+	a.sendRequest("PUT", "/v1/queues/mail/retention", `{"completed":"1h"}`).wantStatus(http.StatusOK).decode(&q)
 	if *q.Retention != (job.Retention{Completed: job.Hour}) {
 		t.Errorf("%+v", q)
 	}
-	b.sendRequest("PUT", "/v1/queues/mail/retention", `"7d"`).wantStatus(http.StatusOK).decode(&q)
+	a.sendRequest("PUT", "/v1/queues/mail/retention", `"7d"`).wantStatus(http.StatusOK).decode(&q)
 	if q.Retention.Expired != 7*job.Day || q.Retention.Failed != 7*job.Day {
 		t.Errorf("%+v", q.Retention)
 	}
 	q.Retention = nil
-	if b.sendRequest("PUT", "/v1/queues/mail/retention", `{}`).wantStatus(http.StatusOK).decode(&q); q.Retention != nil {
+	if a.sendRequest("PUT", "/v1/queues/mail/retention", `{}`).wantStatus(http.StatusOK).decode(&q); q.Retention != nil {
 		t.Errorf("%+v", q)
 	}
-	b.sendRequest("PUT", "/v1/queues/nowhere/retention", `{}`).wantProblem(http.StatusNotFound, "queue_not_found")
-	b.sendRequest("PUT", "/v1/queues/mail/retention", `{"running":"1h"}`).wantProblem(http.StatusBadRequest, "unknown_field")
-	b.sendRequest("PUT", "/v1/namespaces/default/retention", `"7d"`).wantProblem(http.StatusConflict, "default_namespace")
-	b.sendRequest("PUT", "/v1/namespaces/team-a/retention", `"7d"`).wantProblem(http.StatusNotFound, "namespace_not_found")
-	b.propose(&command.SetNamespace{Name: "team-a"})
+	a.sendRequest("PUT", "/v1/queues/nowhere/retention", `{}`).wantProblem(http.StatusNotFound, "queue_not_found")
+	a.sendRequest("PUT", "/v1/queues/mail/retention", `{"running":"1h"}`).wantProblem(http.StatusBadRequest, "unknown_field")
+	a.sendRequest("PUT", "/v1/namespaces/default/retention", `"7d"`).wantProblem(http.StatusConflict, "default_namespace")
+	a.sendRequest("PUT", "/v1/namespaces/team-a/retention", `"7d"`).wantProblem(http.StatusNotFound, "namespace_not_found")
+	a.propose(&command.SetNamespace{Name: "team-a"})
 	var n api.Namespace
-	if b.sendRequest("PUT", "/v1/namespaces/team-a/retention", `"7d"`).wantStatus(http.StatusOK).decode(&n); n.Retention.Completed != 7*job.Day {
+	if a.sendRequest("PUT", "/v1/namespaces/team-a/retention", `"7d"`).wantStatus(http.StatusOK).decode(&n); n.Retention.Completed != 7*job.Day {
 		t.Errorf("%+v", n)
 	}
 }
 
 func TestSystemLimits(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
+	a := newTestAPI(t)
 	var all api.SystemLimits
-	b.get("/v1/limits/system").wantStatus(http.StatusOK).decode(&all)
+	a.get("/v1/limits/system").wantStatus(http.StatusOK).decode(&all)
 	have := map[string]int64{}
-	for _, x := range all.Limits {
-		if _, duplicate := have[x.Name]; duplicate {
-			t.Errorf("%s is there twice", x.Name)
+	for _, l := range all.Limits {
+		if _, duplicate := have[l.Name]; duplicate {
+			t.Errorf("%s is there twice", l.Name)
 		}
-		have[x.Name] = x.Value
+		have[l.Name] = l.Value
 	}
 	if have["payload"] != job.MaxPayloadBytes || have["page"] != rest.MaxPageItems || have["agent_queues"] == 0 {
 		t.Errorf("%v", have)

@@ -14,40 +14,40 @@ import (
 
 func TestGetJob(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
-	id := b.submitJob()
-	r := b.get("/v1/jobs/" + id.String()).wantStatus(200)
+	a := newTestAPI(t)
+	id := a.submitJob()
+	r := a.get("/v1/jobs/" + id.String()).wantStatus(200)
 	if j := r.job(); j.ID != id || j.State != job.Pending {
 		t.Errorf("%s", r.body)
 	}
 	if r.header.Get("Orrery-Index") == "" {
 		t.Error("no Orrery-Index")
 	}
-	p := b.get("/v1/jobs/99").wantProblem(404, "job_not_found")
+	p := a.get("/v1/jobs/99").wantProblem(404, "job_not_found")
 	if p.Hint == "" || !strings.Contains(p.Detail, "99") {
 		t.Errorf("%+v", p)
 	}
 	for _, bad := range []string{"x", "0", "-1", "+1", "1.5", "99999999999999999999", "%20"} {
-		b.get("/v1/jobs/"+bad).wantProblem(400, "invalid_id")
+		a.get("/v1/jobs/"+bad).wantProblem(400, "invalid_id")
 	}
 }
 
 func TestGetJobWaits(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
-	id := b.submitJob()
+	a := newTestAPI(t)
+	id := a.submitJob()
 	got := make(chan *testResponse, 1)
-	go func() { got <- b.get(fmt.Sprintf("/v1/jobs/%d?wait=1m", id)) }()
-	b.finishJob(id, b.dispatchJob(id), job.Completed)
+	go func() { got <- a.get(fmt.Sprintf("/v1/jobs/%d?wait=1m", id)) }()
+	a.finishJob(id, a.dispatchJob(id), job.Completed)
 	if j := (<-got).wantStatus(200).job(); j.State != job.Completed {
 		t.Errorf("state %v", j.State)
 	}
 	// One that has ended is answered at once.
-	if j := b.get(fmt.Sprintf("/v1/jobs/%d?wait=10m", id)).wantStatus(200).job(); j.State != job.Completed {
+	if j := a.get(fmt.Sprintf("/v1/jobs/%d?wait=10m", id)).wantStatus(200).job(); j.State != job.Completed {
 		t.Errorf("state %v", j.State)
 	}
-	b.get("/v1/jobs/99?wait=1m").wantProblem(404, "job_not_found")
-	if j := b.get(fmt.Sprintf("/v1/jobs/%d?wait=1ms", b.submitJob())).wantStatus(200).job(); j.State != job.Pending {
+	a.get("/v1/jobs/99?wait=1m").wantProblem(404, "job_not_found")
+	if j := a.get(fmt.Sprintf("/v1/jobs/%d?wait=1ms", a.submitJob())).wantStatus(200).job(); j.State != job.Pending {
 		t.Errorf("state %v", j.State)
 	}
 }
@@ -56,18 +56,18 @@ func TestGetJobWaits(t *testing.T) {
 // than its own command had made: the next read may not show an older one.
 func TestIndexHeaderCoversResponseBody(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
-	id := b.submitJob()
+	a := newTestAPI(t)
+	id := a.submitJob()
 	again := func() (rev, index uint64) {
 		t.Helper()
-		r := b.sendRequest("POST", fmt.Sprintf("/v1/jobs/%d/cancel", id), "", "Orrery-Request-Id", "the-same").wantStatus(200)
+		r := a.sendRequest("POST", fmt.Sprintf("/v1/jobs/%d/cancel", id), "", "Orrery-Request-Id", "the-same").wantStatus(200)
 		if _, err := fmt.Sscan(r.header.Get("Orrery-Index"), &index); err != nil {
 			t.Fatal(err)
 		}
 		return r.job().Rev, index
 	}
 	first, before := again()
-	b.sendRequest("POST", fmt.Sprintf("/v1/jobs/%d/retry", id), "").wantStatus(200)
+	a.sendRequest("POST", fmt.Sprintf("/v1/jobs/%d/retry", id), "").wantStatus(200)
 	newer, index := again()
 	if newer <= first || index <= before {
 		t.Errorf("revision %d at Orrery-Index %d, then revision %d at %d", first, before, newer, index)
@@ -76,17 +76,17 @@ func TestIndexHeaderCoversResponseBody(t *testing.T) {
 
 func TestGetJobWaitsForChange(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
-	id := b.submitJob()
-	r := b.get("/v1/jobs/" + id.String()).wantStatus(200)
+	a := newTestAPI(t)
+	id := a.submitJob()
+	r := a.get("/v1/jobs/" + id.String()).wantStatus(200)
 	var index uint64
 	if _, err := fmt.Sscan(r.header.Get("Orrery-Index"), &index); err != nil {
 		t.Fatal(err)
 	}
-	b.submitJob() // something else happens
+	a.submitJob() // something else happens
 	got := make(chan *testResponse, 1)
-	go func() { got <- b.get(fmt.Sprintf("/v1/jobs/%d?wait=1m&min_index=%d", id, index+1)) }()
-	b.dispatchJob(id)
+	go func() { got <- a.get(fmt.Sprintf("/v1/jobs/%d?wait=1m&min_index=%d", id, index+1)) }()
+	a.dispatchJob(id)
 	r = (<-got).wantStatus(200)
 	if j := r.job(); j.State != job.Dispatched {
 		t.Errorf("state %v", j.State)
@@ -96,31 +96,31 @@ func TestGetJobWaitsForChange(t *testing.T) {
 		t.Errorf("Orrery-Index %d after %d", next, index)
 	}
 	// An index that the node has not applied yet.
-	applied, _ := b.machine.AppliedPosition()
+	applied, _ := a.machine.AppliedPosition()
 	go func() {
 		for range 3 {
-			b.submitJob()
+			a.submitJob()
 		}
 	}()
-	b.get(fmt.Sprintf("/v1/jobs/%d?min_index=%d", id, applied+3)).wantStatus(200)
-	if p := b.get(fmt.Sprintf("/v1/jobs/%d?min_index=-1", id)).wantProblem(400, "out_of_range"); len(p.Errors) != 1 {
+	a.get(fmt.Sprintf("/v1/jobs/%d?min_index=%d", id, applied+3)).wantStatus(200)
+	if p := a.get(fmt.Sprintf("/v1/jobs/%d?min_index=-1", id)).wantProblem(400, "out_of_range"); len(p.Errors) != 1 {
 		t.Errorf("one mistake is said as %+v", p.Errors)
 	}
 	many := `{"type":"echo"` + strings.Repeat(`,"no":1`, 50) + "}"
-	if p := b.post("/v1/jobs", many).wantProblem(400, "unknown_field"); !strings.HasSuffix(p.Detail, "(and at least 19 more faults)") {
+	if p := a.post("/v1/jobs", many).wantProblem(400, "unknown_field"); !strings.HasSuffix(p.Detail, "(and at least 19 more faults)") {
 		t.Error(p.Detail)
 	}
-	b.get(fmt.Sprintf("/v1/queues?min_index=%d", applied+3)).wantStatus(200)
+	a.get(fmt.Sprintf("/v1/queues?min_index=%d", applied+3)).wantStatus(200)
 }
 
 func TestCloseReleasesWaitingRequests(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
-	id := b.submitJob()
+	a := newTestAPI(t)
+	id := a.submitJob()
 	got := make(chan *testResponse, 1)
-	go func() { got <- b.get(fmt.Sprintf("/v1/jobs/%d?wait=10m", id)) }()
-	b.waitForLongRequests(1)
-	b.Close()
+	go func() { got <- a.get(fmt.Sprintf("/v1/jobs/%d?wait=10m", id)) }()
+	a.waitForLongRequests(1)
+	a.Close()
 	if j := (<-got).wantStatus(200).job(); j.State != job.Pending {
 		t.Errorf("state %v", j.State)
 	}
@@ -128,72 +128,72 @@ func TestCloseReleasesWaitingRequests(t *testing.T) {
 
 func TestJobActions(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
+	a := newTestAPI(t)
 	later := func(s *job.Spec) { s.RunAt = job.TimeOf(time.Now().Add(time.Hour)) }
-	id := b.submitJob(later)
-	if j := b.post(fmt.Sprintf("/v1/jobs/%d/promote", id), "").wantStatus(200).job(); j.State != job.Pending {
+	id := a.submitJob(later)
+	if j := a.post(fmt.Sprintf("/v1/jobs/%d/promote", id), "").wantStatus(200).job(); j.State != job.Pending {
 		t.Errorf("promoted: %v", j.State)
 	}
-	if j := b.post(fmt.Sprintf("/v1/jobs/%d/cancel", id), `{"reason":"not needed"}`).wantStatus(200).job(); j.State != job.Cancelled || j.CancelReason != "not needed" {
+	if j := a.post(fmt.Sprintf("/v1/jobs/%d/cancel", id), `{"reason":"not needed"}`).wantStatus(200).job(); j.State != job.Cancelled || j.CancelReason != "not needed" {
 		t.Errorf("cancelled: %v, %q", j.State, j.CancelReason)
 	}
-	if j := b.post(fmt.Sprintf("/v1/jobs/%d/retry", id), "{}").wantStatus(200).job(); j.State != job.Pending {
+	if j := a.post(fmt.Sprintf("/v1/jobs/%d/retry", id), "{}").wantStatus(200).job(); j.State != job.Pending {
 		t.Errorf("retried: %v", j.State)
 	}
-	b.dispatchJob(id)
-	if j := b.post(fmt.Sprintf("/v1/jobs/%d/cancel", id), "").wantStatus(200).job(); j.State != job.Dispatched || !j.CancelRequested {
+	a.dispatchJob(id)
+	if j := a.post(fmt.Sprintf("/v1/jobs/%d/cancel", id), "").wantStatus(200).job(); j.State != job.Dispatched || !j.CancelRequested {
 		t.Errorf("cancelled while active: %v, %v", j.State, j.CancelRequested)
 	}
-	done := b.submitJob()
-	b.finishJob(done, b.dispatchJob(done), job.Completed)
+	done := a.submitJob()
+	a.finishJob(done, a.dispatchJob(done), job.Completed)
 	for _, tt := range []struct{ action, detail string }{
 		{"cancel", "is completed and cannot be cancelled"}, {"retry", "is completed and cannot be retried"}, {"promote", "is completed and cannot be promoted"},
 	} {
-		p := b.post(fmt.Sprintf("/v1/jobs/%d/%s", done, tt.action), "").wantProblem(409, "wrong_state")
+		p := a.post(fmt.Sprintf("/v1/jobs/%d/%s", done, tt.action), "").wantProblem(409, "wrong_state")
 		if !strings.Contains(p.Detail, tt.detail) || p.Hint == "" {
 			t.Errorf("%+v", p)
 		}
-		b.post("/v1/jobs/99/"+tt.action, "").wantProblem(404, "job_not_found")
-		b.post("/v1/jobs/x/"+tt.action, "").wantProblem(400, "invalid_id")
+		a.post("/v1/jobs/99/"+tt.action, "").wantProblem(404, "job_not_found")
+		a.post("/v1/jobs/x/"+tt.action, "").wantProblem(400, "invalid_id")
 	}
-	before := b.node.proposedCount()
-	b.post(fmt.Sprintf("/v1/jobs/%d/cancel", id), `{"why":"x"}`).wantProblem(400, "unknown_field")
-	b.post(fmt.Sprintf("/v1/jobs/%d/cancel", id), `{"reason":7}`).wantProblem(400, "wrong_type")
-	b.post(fmt.Sprintf("/v1/jobs/%d/cancel", id), `{"reason":"`+strings.Repeat("x", 501)+`"}`).wantProblem(400, "out_of_range")
-	b.post(fmt.Sprintf("/v1/jobs/%d/retry", id), `{"reason":"x"}`).wantProblem(400, "unknown_field")
-	b.post(fmt.Sprintf("/v1/jobs/%d/retry", id), `reason=x`, "Content-Type", "application/x-www-form-urlencoded").wantProblem(415, "unsupported_media_type")
-	if n := b.node.proposedCount() - before; n != 0 {
+	before := a.node.proposedCount()
+	a.post(fmt.Sprintf("/v1/jobs/%d/cancel", id), `{"why":"x"}`).wantProblem(400, "unknown_field")
+	a.post(fmt.Sprintf("/v1/jobs/%d/cancel", id), `{"reason":7}`).wantProblem(400, "wrong_type")
+	a.post(fmt.Sprintf("/v1/jobs/%d/cancel", id), `{"reason":"`+strings.Repeat("x", 501)+`"}`).wantProblem(400, "out_of_range")
+	a.post(fmt.Sprintf("/v1/jobs/%d/retry", id), `{"reason":"x"}`).wantProblem(400, "unknown_field")
+	a.post(fmt.Sprintf("/v1/jobs/%d/retry", id), `reason=x`, "Content-Type", "application/x-www-form-urlencoded").wantProblem(415, "unsupported_media_type")
+	if n := a.node.proposedCount() - before; n != 0 {
 		t.Errorf("%d commands were proposed", n)
 	}
 }
 
 func TestQueues(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
-	b.submitJob()
-	b.submitJob(func(s *job.Spec) { s.Queue = "mail/out:eu" })
+	a := newTestAPI(t)
+	a.submitJob()
+	a.submitJob(func(s *job.Spec) { s.Queue = "mail/out:eu" })
 	var list api.QueueList
-	b.get("/v1/queues").wantStatus(200).decode(&list)
+	a.get("/v1/queues").wantStatus(200).decode(&list)
 	if len(list.Queues) != 2 || list.Queues[0].Name != "default" || list.Queues[0].Counts[job.Pending] != 1 {
 		t.Errorf("%+v", list)
 	}
 	var q api.Queue
-	b.post("/v1/queues/default/pause", `{"reason":"maintenance"}`).wantStatus(200).decode(&q)
+	a.post("/v1/queues/default/pause", `{"reason":"maintenance"}`).wantStatus(200).decode(&q)
 	if !q.Paused || q.Reason != "maintenance" || q.PausedAt == 0 {
 		t.Errorf("%+v", q)
 	}
-	b.post("/v1/queues/default/resume", "").wantStatus(200).decode(&q)
-	b.get("/v1/queues/default").wantStatus(200).decode(&q)
-	b.post("/v1/queues/mail%2Fout:eu/pause", "").wantStatus(200).decode(&q)
+	a.post("/v1/queues/default/resume", "").wantStatus(200).decode(&q)
+	a.get("/v1/queues/default").wantStatus(200).decode(&q)
+	a.post("/v1/queues/mail%2Fout:eu/pause", "").wantStatus(200).decode(&q)
 	if q.Name != "mail/out:eu" || !q.Paused {
 		t.Errorf("%+v", q)
 	}
-	b.post("/v1/queues/later/pause", "").wantStatus(200) // it need not exist yet
-	if p := b.get("/v1/queues/nowhere").wantProblem(404, "queue_not_found"); p.Hint == "" {
+	a.post("/v1/queues/later/pause", "").wantStatus(200) // it need not exist yet
+	if p := a.get("/v1/queues/nowhere").wantProblem(404, "queue_not_found"); p.Hint == "" {
 		t.Errorf("%+v", p)
 	}
-	b.get("/v1/queues/a%20b").wantProblem(400, "invalid_name")
-	b.post("/v1/queues/"+strings.Repeat("x", 201)+"/pause", "").wantProblem(400, "invalid_name")
+	a.get("/v1/queues/a%20b").wantProblem(400, "invalid_name")
+	a.post("/v1/queues/"+strings.Repeat("x", 201)+"/pause", "").wantProblem(400, "invalid_name")
 }
 
 func TestAgents(t *testing.T) {
@@ -291,7 +291,7 @@ func TestDeadLettersInChunks(t *testing.T) {
 
 func TestDeadLettersBadInput(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
+	a := newTestAPI(t)
 	tests := []struct{ name, path, body, code, pointer string }{
 		{"nothing selected", "purge", `{}`, "invalid_value", ""},
 		{"both", "purge", `{"ids":[1],"filter":{}}`, "invalid_value", ""},
@@ -315,7 +315,7 @@ func TestDeadLettersBadInput(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			r := b.post("/v1/dead-letters/"+tt.path, tt.body)
+			r := a.post("/v1/dead-letters/"+tt.path, tt.body)
 			r.t = t
 			status := 400
 			if tt.code == "unsupported_media_type" {
@@ -327,27 +327,27 @@ func TestDeadLettersBadInput(t *testing.T) {
 			}
 		})
 	}
-	b.post("/v1/dead-letters/redrive", `{"ids":[1],"payload":"`+strings.Repeat("x", job.MaxPayloadBytes)+`"}`).wantProblem(413, "too_large")
-	if n := b.node.proposedCount(); n != 0 {
+	a.post("/v1/dead-letters/redrive", `{"ids":[1],"payload":"`+strings.Repeat("x", job.MaxPayloadBytes)+`"}`).wantProblem(413, "too_large")
+	if n := a.node.proposedCount(); n != 0 {
 		t.Errorf("%d commands were proposed", n)
 	}
 }
 
 func TestListJobsBrief(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
-	id := b.submitJob(func(s *job.Spec) { s.Payload = job.JSON(`{"a":1}`) })
-	b.finishJob(id, b.dispatchJob(id), job.Completed)
+	a := newTestAPI(t)
+	id := a.submitJob(func(s *job.Spec) { s.Payload = job.JSON(`{"a":1}`) })
+	a.finishJob(id, a.dispatchJob(id), job.Completed)
 	var full, brief api.JobList
-	b.get("/v1/jobs?consistency=linearizable").wantStatus(200).decode(&full)
-	b.get("/v1/jobs?brief=true&consistency=linearizable").wantStatus(200).decode(&brief)
+	a.get("/v1/jobs?consistency=linearizable").wantStatus(200).decode(&full)
+	a.get("/v1/jobs?brief=true&consistency=linearizable").wantStatus(200).decode(&brief)
 	if j := full.Jobs[0]; j.Payload == nil || j.Attempts == nil {
 		t.Fatalf("the job has nothing long: %+v", j)
 	}
 	if j := brief.Jobs[0]; j.ID != id || j.State != job.Completed || j.Payload != nil || j.Attempts != nil || j.Result != nil {
 		t.Errorf("%+v", j)
 	}
-	if j := b.get("/v1/jobs/" + id.String()).job(); j.Payload == nil {
+	if j := a.get("/v1/jobs/" + id.String()).job(); j.Payload == nil {
 		t.Error("the job itself has lost its payload")
 	}
 }

@@ -22,7 +22,7 @@ func limitAndFairnessKeys(s *job.Spec) (keys []string) {
 
 func TestKeyFrom(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
+	a := newTestAPI(t)
 	const tenant = `"\"tenant:\" + payload.tenant"`
 	keys := func(r *testResponse) []string { return limitAndFairnessKeys(r.job().Spec) }
 	check := func(label string, got, want []string) {
@@ -31,40 +31,40 @@ func TestKeyFrom(t *testing.T) {
 			t.Errorf("%s: %q, want %q", label, got, want)
 		}
 	}
-	check("what a submission says", keys(b.post("/v1/jobs", `{"type":"x","payload":{"tenant":"a"},
+	check("what a submission says", keys(a.post("/v1/jobs", `{"type":"x","payload":{"tenant":"a"},
 		"concurrency":[{"key_from":`+tenant+`,"limit":2},{"key":"plain"}],"rate":[{"key_from":"type"}],"fairness_key_from":`+tenant+`}`).wantStatus(201)),
 		[]string{"tenant:a", "plain", "x", "tenant:a"})
 
 	// An operator limits a type, and nobody else has to know.
-	b.put("/v1/types/mail", `{"defaults":{"concurrency":[{"key_from":`+tenant+`,"limit":2}],"rate":[{"key":"smtp","n":1,"per":"1s"}],"fairness_key_from":"payload.tenant"}}`).wantStatus(201)
-	check("the type's", keys(b.post("/v1/jobs", `{"type":"mail","payload":{"tenant":"a"}}`).wantStatus(201)), []string{"tenant:a", "smtp", "a"})
-	check("the type's beside its own", keys(b.post("/v1/jobs", `{"type":"mail","payload":{"tenant":"a"},"concurrency":[],"fairness_key":"own"}`).wantStatus(201)), []string{"smtp", "own"})
+	a.put("/v1/types/mail", `{"defaults":{"concurrency":[{"key_from":`+tenant+`,"limit":2}],"rate":[{"key":"smtp","n":1,"per":"1s"}],"fairness_key_from":"payload.tenant"}}`).wantStatus(201)
+	check("the type's", keys(a.post("/v1/jobs", `{"type":"mail","payload":{"tenant":"a"}}`).wantStatus(201)), []string{"tenant:a", "smtp", "a"})
+	check("the type's beside its own", keys(a.post("/v1/jobs", `{"type":"mail","payload":{"tenant":"a"},"concurrency":[],"fairness_key":"own"}`).wantStatus(201)), []string{"smtp", "own"})
 	var result api.BatchResult
-	b.post("/v1/jobs/batch", `[{"type":"mail","payload":{"tenant":"b"}}]`, "Prefer", "return=representation").wantStatus(200).decode(&result)
+	a.post("/v1/jobs/batch", `[{"type":"mail","payload":{"tenant":"b"}}]`, "Prefer", "return=representation").wantStatus(200).decode(&result)
 	check("in a request with many", limitAndFairnessKeys(result.Items[0].Job.Spec), []string{"tenant:b", "smtp", "b"})
 	var created api.CreatedBatch
-	b.post("/v1/batches", `{"jobs":[{"type":"mail","payload":{"tenant":"c"}}],"on_complete":{"type":"mail","payload":{"tenant":"d"}}}`).wantStatus(201).decode(&created)
-	j, err := b.machine.Job(t.Context(), created.JobIDs[0])
+	a.post("/v1/batches", `{"jobs":[{"type":"mail","payload":{"tenant":"c"}}],"on_complete":{"type":"mail","payload":{"tenant":"d"}}}`).wantStatus(201).decode(&created)
+	j, err := a.machine.Job(t.Context(), created.JobIDs[0])
 	if err != nil {
 		t.Fatal(err)
 	}
 	check("in a new batch", limitAndFairnessKeys(j.Spec), []string{"tenant:c", "smtp", "c"})
-	b.finishJob(j.ID, b.dispatchJob(j.ID), job.Completed)
-	if j, err = b.machine.Job(t.Context(), j.ID+1); err != nil {
+	a.finishJob(j.ID, a.dispatchJob(j.ID), job.Completed)
+	if j, err = a.machine.Job(t.Context(), j.ID+1); err != nil {
 		t.Fatal(err)
 	}
 	check("the callback's", limitAndFairnessKeys(j.Spec), []string{"tenant:d", "smtp", "d"})
-	if x := b.post("/v1/explain", `{"type":"mail","payload":{"tenant":"a"}}`).wantStatus(200); !strings.Contains(string(x.body), `"key":"tenant:a"`) {
+	if x := a.post("/v1/explain", `{"type":"mail","payload":{"tenant":"a"}}`).wantStatus(200); !strings.Contains(string(x.body), `"key":"tenant:a"`) {
 		t.Errorf("foreseen is %s", x.body)
 	}
 }
 
 func TestKeyFromInSchedules(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
+	a := newTestAPI(t)
 	run := func() []string {
 		t.Helper()
-		return limitAndFairnessKeys(b.post("/v1/schedules/s/run", "").wantStatus(201).job().Spec)
+		return limitAndFairnessKeys(a.post("/v1/schedules/s/run", "").wantStatus(201).job().Spec)
 	}
 	check := func(label string, want ...string) {
 		t.Helper()
@@ -72,22 +72,22 @@ func TestKeyFromInSchedules(t *testing.T) {
 			t.Errorf("%s: %q, want %q", label, got, want)
 		}
 	}
-	b.put("/v1/types/x", `{"defaults":{"rate":[{"key_from":"payload.tenant","n":1,"per":"1s"}]}}`).wantStatus(201)
-	b.put("/v1/schedules/s", `{"expressions":"@daily","template":{"type":"x","payload":{"tenant":"a"},"concurrency":[{"key_from":"payload.tenant","limit":1}]}}`).wantStatus(201)
+	a.put("/v1/types/x", `{"defaults":{"rate":[{"key_from":"payload.tenant","n":1,"per":"1s"}]}}`).wantStatus(201)
+	a.put("/v1/schedules/s", `{"expressions":"@daily","template":{"type":"x","payload":{"tenant":"a"},"concurrency":[{"key_from":"payload.tenant","limit":1}]}}`).wantStatus(201)
 	check("as it was set", "a", "a", "")
-	b.patch("/v1/schedules/s", `{"template":{"payload":{"tenant":"b"}}}`).wantStatus(200)
+	a.patch("/v1/schedules/s", `{"template":{"payload":{"tenant":"b"}}}`).wantStatus(200)
 	check("with another payload", "b", "b", "")
-	if s := b.get("/v1/schedules/s").wantStatus(200).schedule(); s.Template.Concurrency[0].KeyFrom != "payload.tenant" || s.Template.Rate[0].Key != "b" {
+	if s := a.get("/v1/schedules/s").wantStatus(200).schedule(); s.Template.Concurrency[0].KeyFrom != "payload.tenant" || s.Template.Rate[0].Key != "b" {
 		t.Errorf("it is shown as %+v", s.Template)
 	}
-	b.put("/v1/types/x", `{"defaults":{"rate":[{"key":"plain","n":1,"per":"1s"}]}}`).wantStatus(200)
+	a.put("/v1/types/x", `{"defaults":{"rate":[{"key":"plain","n":1,"per":"1s"}]}}`).wantStatus(200)
 	check("with other limits of the type", "b", "plain", "")
-	b.put("/v1/schedules/s", `{"expressions":"@daily","template":{"type":"x","concurrency":[{"key_from":"payload.tenant"}]}}`).wantProblem(http.StatusBadRequest, "invalid_value")
+	a.put("/v1/schedules/s", `{"expressions":"@daily","template":{"type":"x","concurrency":[{"key_from":"payload.tenant"}]}}`).wantProblem(http.StatusBadRequest, "invalid_value")
 }
 
 func TestKeyFromRejectsBadExpressions(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
+	a := newTestAPI(t)
 	for _, tt := range []struct {
 		name, target, body, pointer, detail string
 		position                            int
@@ -101,7 +101,7 @@ func TestKeyFromRejectsBadExpressions(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			method, path, _ := strings.Cut(tt.target, " ")
-			p := b.sendRequest(method, path, tt.body).wantProblem(http.StatusBadRequest, "invalid_value")
+			p := a.sendRequest(method, path, tt.body).wantProblem(http.StatusBadRequest, "invalid_value")
 			if e := p.Errors[0]; len(p.Errors) != 1 || e.Pointer != tt.pointer || !strings.HasPrefix(e.Detail, tt.detail) || e.Position != tt.position {
 				t.Errorf("%+v", p.Errors)
 			}

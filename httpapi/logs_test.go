@@ -27,17 +27,17 @@ func makeLogLines(first int64, texts ...string) []job.LogLine {
 
 func TestLogs(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
-	id := b.submitJob()
+	a := newTestAPI(t)
+	id := a.submitJob()
 	target := fmt.Sprintf("/v1/jobs/%d/logs", id)
 	var log api.JobLog
-	b.get(target).wantStatus(200).decode(&log)
+	a.get(target).wantStatus(200).decode(&log)
 	if log.Attempt != 0 || log.Lines == nil || log.State != job.Pending {
 		t.Errorf("%+v", log)
 	}
-	fence := b.dispatchJob(id)
-	b.propose(&command.AppendLog{Job: id, Fence: fence, Lines: makeLogLines(1, "one", "two\nlines", "three", "four")})
-	b.get(target).wantStatus(200).decode(&log)
+	fence := a.dispatchJob(id)
+	a.propose(&command.AppendLog{Job: id, Fence: fence, Lines: makeLogLines(1, "one", "two\nlines", "three", "four")})
+	a.get(target).wantStatus(200).decode(&log)
 	if len(log.Lines) != 4 || log.Lines[0].Text != "one" || log.Lines[3].Seq != 4 || log.Attempt != 1 || log.Lines[0].Attempt != 1 || log.Lines[0].Fence != fence {
 		t.Errorf("%+v", log)
 	}
@@ -45,7 +45,7 @@ func TestLogs(t *testing.T) {
 		"?tail=2": "3,4", "?after=3": "4", "?limit=3": "1,2,3", "?after=1&limit=2": "2,3", "?attempt=1&after=9": "", "?tail=1&limit=5": "4",
 	} {
 		log = api.JobLog{}
-		b.get(target + query).wantStatus(200).decode(&log)
+		a.get(target + query).wantStatus(200).decode(&log)
 		var got []string
 		for _, l := range log.Lines {
 			got = append(got, fmt.Sprint(l.Seq))
@@ -54,20 +54,20 @@ func TestLogs(t *testing.T) {
 			t.Errorf("%s: %q", query, got)
 		}
 	}
-	b.get(target + "?limit=3").wantStatus(200).decode(&log)
+	a.get(target + "?limit=3").wantStatus(200).decode(&log)
 	if log.NextAfter != 3 {
 		t.Errorf("next_after %d", log.NextAfter)
 	}
-	r := b.get(target, "Accept", "text/plain").wantStatus(200)
+	r := a.get(target, "Accept", "text/plain").wantStatus(200)
 	if want := "2027-01-15T08:00:00.000Z info   two\\nlines\n"; !strings.Contains(string(r.body), want) || strings.Count(string(r.body), "\n") != 4 {
 		t.Errorf("plain: %q", r.body)
 	}
-	if r = b.get(target, "Accept", "application/x-ndjson").wantStatus(200); strings.Count(string(r.body), "\n") != 4 {
+	if r = a.get(target, "Accept", "application/x-ndjson").wantStatus(200); strings.Count(string(r.body), "\n") != 4 {
 		t.Errorf("NDJSON: %q", r.body)
 	}
 	for query, want := range map[string]string{"?before=4&tail=2": "2,3", "?before=2&tail=2": "1", "?before=3": "1,2", "?before=1": ""} {
 		log = api.JobLog{}
-		b.get(target + query).wantStatus(200).decode(&log)
+		a.get(target + query).wantStatus(200).decode(&log)
 		var got []string
 		for _, l := range log.Lines {
 			got = append(got, fmt.Sprint(l.Seq))
@@ -76,40 +76,40 @@ func TestLogs(t *testing.T) {
 			t.Errorf("%s: %q", query, got)
 		}
 	}
-	b.get(target+"?attempt=2").wantProblem(404, "attempt_not_found")
-	b.get("/v1/jobs/99/logs").wantProblem(404, "job_not_found")
-	b.get("/v1/jobs/99/logs", "Accept", "text/event-stream").wantProblem(404, "job_not_found")
-	b.get(target, "Last-Event-ID", "x", "Accept", "text/event-stream").wantProblem(400, "invalid_header")
-	b.get(target+"?limit=3", "Accept", "text/event-stream").wantProblem(400, "invalid_value")
-	b.get(target+"?before=3", "Accept", "text/event-stream").wantProblem(400, "invalid_value")
+	a.get(target+"?attempt=2").wantProblem(404, "attempt_not_found")
+	a.get("/v1/jobs/99/logs").wantProblem(404, "job_not_found")
+	a.get("/v1/jobs/99/logs", "Accept", "text/event-stream").wantProblem(404, "job_not_found")
+	a.get(target, "Last-Event-ID", "x", "Accept", "text/event-stream").wantProblem(400, "invalid_header")
+	a.get(target+"?limit=3", "Accept", "text/event-stream").wantProblem(400, "invalid_value")
+	a.get(target+"?before=3", "Accept", "text/event-stream").wantProblem(400, "invalid_value")
 }
 
 func TestLogsReportGaps(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
-	id := b.submitJob()
+	a := newTestAPI(t)
+	id := a.submitJob()
 	target := fmt.Sprintf("/v1/jobs/%d/logs", id)
-	fence := b.dispatchJob(id)
+	fence := a.dispatchJob(id)
 	line := func(seq, cut int64) job.LogLine {
 		return job.LogLine{Seq: seq, Time: 1_800_000_000_000, Level: "info", Text: "text", DroppedLines: cut, DroppedBytes: 10 * cut, Continued: seq == 1}
 	}
-	b.propose(&command.AppendLog{Job: id, Fence: fence, Lines: []job.LogLine{line(1, 0), line(5, 3), line(6, 0), line(9, 2)}})
+	a.propose(&command.AppendLog{Job: id, Fence: fence, Lines: []job.LogLine{line(1, 0), line(5, 3), line(6, 0), line(9, 2)}})
 	var log api.JobLog
-	b.get(target).wantStatus(200).decode(&log)
-	if c := log.Gap; c == nil || c.Lines != 5 || c.Bytes != 50 || c.After != 1 || log.Lines[1].DroppedLines != 3 || log.Lines[3].DroppedBytes != 20 || !log.Lines[0].Continued {
+	a.get(target).wantStatus(200).decode(&log)
+	if g := log.Gap; g == nil || g.Lines != 5 || g.Bytes != 50 || g.After != 1 || log.Lines[1].DroppedLines != 3 || log.Lines[3].DroppedBytes != 20 || !log.Lines[0].Continued {
 		t.Errorf("%+v, cut %+v", log, log.Gap)
 	}
 	log = api.JobLog{}
-	b.get(target + "?tail=2").wantStatus(200).decode(&log)
-	if c := log.Gap; c == nil || c.Lines != 2 || c.After != 6 || c.Attempt != 1 {
+	a.get(target + "?tail=2").wantStatus(200).decode(&log)
+	if g := log.Gap; g == nil || g.Lines != 2 || g.After != 6 || g.Attempt != 1 {
 		t.Errorf("the tail: %+v", log.Gap)
 	}
-	r := b.get(target, "Accept", "text/plain").wantStatus(200)
+	r := a.get(target, "Accept", "text/plain").wantStatus(200)
 	if s := string(r.body); !strings.Contains(s, "text …\n… 3 lines of 30 bytes are missing here\n2027-") || strings.Count(s, "missing") != 2 {
 		t.Errorf("plain: %q", s)
 	}
-	b.finishJob(id, fence, job.Completed)
-	r = b.get(target, "Accept", "text/event-stream").wantStatus(200)
+	a.finishJob(id, fence, job.Completed)
+	r = a.get(target, "Accept", "text/event-stream").wantStatus(200)
 	if s := string(r.body); !strings.Contains(s, "event: cut\ndata: {\"attempt\":1,\"lines\":3,\"bytes\":30,\"after\":1}\n\nid: 1.5\nevent: log\n") || strings.Count(s, "event: cut") != 2 {
 		t.Errorf("stream: %q", s)
 	}
@@ -173,23 +173,23 @@ func (p *testAPI) dispatchToAgent(c *websocket.Conn, session string, id job.ID, 
 
 func TestLogsFollow(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t, func(c *Config) { c.Hub = nil })
+	a := newTestAPI(t, func(c *Config) { c.Hub = nil })
 	sessions := make(chan string, 10)
-	b.hub = agentconn.New(agentconn.Config{NodeID: "n1", SendToLeader: func(envs []wire.Envelope) {
+	a.hub = agentconn.New(agentconn.Config{NodeID: "n1", SendToLeader: func(envs []wire.Envelope) {
 		if envs[0].OpenSessionHello != nil {
 			sessions <- envs[0].Session
 		}
 	}})
-	b.reconfigure(func(c *Config) { c.Hub = localHub{b.hub} })
-	url := b.startServer()
-	c := b.connectTestAgent(url)
-	id := b.submitJob()
-	fence := b.dispatchJob(id)
+	a.reconfigure(func(c *Config) { c.Hub = localHub{a.hub} })
+	url := a.startServer()
+	c := a.connectTestAgent(url)
+	id := a.submitJob()
+	fence := a.dispatchJob(id)
 	session := <-sessions
-	b.dispatchToAgent(c, session, id, fence)
-	b.propose(&command.AppendLog{Job: id, Fence: fence, Lines: makeLogLines(1, "kept")})
+	a.dispatchToAgent(c, session, id, fence)
+	a.propose(&command.AppendLog{Job: id, Fence: fence, Lines: makeLogLines(1, "kept")})
 	target := fmt.Sprintf("%s/v1/jobs/%d/logs", url, id)
-	l := openStreamClient(t, target, "Accept", "text/event-stream")
+	client := openStreamClient(t, target, "Accept", "text/event-stream")
 	text := func(ev sseEvent) string {
 		var line api.LogLine
 		if err := json.Unmarshal([]byte(ev.data), &line); err != nil {
@@ -197,60 +197,60 @@ func TestLogsFollow(t *testing.T) {
 		}
 		return line.Text
 	}
-	if ev := l.wantEvent("log"); text(ev) != "kept" || ev.id != "1.1" {
+	if ev := client.wantEvent("log"); text(ev) != "kept" || ev.id != "1.1" {
 		t.Errorf("%+v", ev)
 	}
 	logged := func(fence job.Fence, seq int64, text string) {
-		b.sendAgentMessage(c, wire.Message{Log: &wire.Log{Job: id, Fence: fence, Lines: []wire.LogLine{{Seq: seq, UnixMillis: 1, Level: "info", Text: text}}}})
+		a.sendAgentMessage(c, wire.Message{Log: &wire.Log{Job: id, Fence: fence, Lines: []wire.LogLine{{Seq: seq, UnixMillis: 1, Level: "info", Text: text}}}})
 	}
 	logged(fence, 2, "live")
-	ev := l.wantEvent("log")
+	ev := client.wantEvent("log")
 	if text(ev) != "live" || ev.id != "1.2" {
 		t.Errorf("%+v", ev)
 	}
-	b.sendAgentMessage(c, wire.Message{Progress: &wire.Progress{Job: id, Fence: fence, Percent: 50}})
-	if ev := l.wantEvent("progress"); !strings.Contains(ev.data, `"percent":50`) {
+	a.sendAgentMessage(c, wire.Message{Progress: &wire.Progress{Job: id, Fence: fence, Percent: 50}})
+	if ev := client.wantEvent("progress"); !strings.Contains(ev.data, `"percent":50`) {
 		t.Errorf("%+v", ev)
 	}
 	// Line 3 was dropped on the way: what follows waits until it is kept.
 	logged(fence, 4, "four")
-	b.propose(&command.AppendLog{Job: id, Fence: fence, Lines: makeLogLines(2, "live", "three")})
-	if ev := l.wantEvent("log"); text(ev) != "three" {
+	a.propose(&command.AppendLog{Job: id, Fence: fence, Lines: makeLogLines(2, "live", "three")})
+	if ev := client.wantEvent("log"); text(ev) != "three" {
 		t.Errorf("%+v", ev)
 	}
-	if ev := l.wantEvent("log"); text(ev) != "four" {
+	if ev := client.wantEvent("log"); text(ev) != "four" {
 		t.Errorf("%+v", ev)
 	}
 	// The next attempt is followed too.
-	b.propose(&command.Finish{Job: id, Fence: fence, Outcome: job.OutcomeFailed, NextState: job.Pending, Error: &job.Failure{Kind: "error"}})
-	second := b.dispatchJob(id)
-	b.dispatchToAgent(c, session, id, second)
+	a.propose(&command.Finish{Job: id, Fence: fence, Outcome: job.OutcomeFailed, NextState: job.Pending, Error: &job.Failure{Kind: "error"}})
+	second := a.dispatchJob(id)
+	a.dispatchToAgent(c, session, id, second)
 	logged(second, 1, "again")
-	if ev := l.wantEvent("log"); text(ev) != "again" || ev.id != "2.1" {
+	if ev := client.wantEvent("log"); text(ev) != "again" || ev.id != "2.1" {
 		t.Errorf("%+v", ev)
 	}
-	b.propose(&command.AppendLog{Job: id, Fence: second, Lines: makeLogLines(1, "again", "last")})
-	b.finishJob(id, second, job.Completed)
-	if ev := l.wantEvent("log"); text(ev) != "last" {
+	a.propose(&command.AppendLog{Job: id, Fence: second, Lines: makeLogLines(1, "again", "last")})
+	a.finishJob(id, second, job.Completed)
+	if ev := client.wantEvent("log"); text(ev) != "last" {
 		t.Errorf("%+v", ev)
 	}
-	if ev := l.wantEvent("end"); !strings.Contains(ev.data, `"state":"completed"`) {
+	if ev := client.wantEvent("end"); !strings.Contains(ev.data, `"state":"completed"`) {
 		t.Errorf("%+v", ev)
 	}
-	if _, ok := l.nextEvent(); ok {
+	if _, ok := client.nextEvent(); ok {
 		t.Error("the stream goes on")
 	}
 	// Resumed, nothing comes again; in plain text, everything of one attempt.
-	l = openStreamClient(t, target, "Accept", "text/event-stream", "Last-Event-ID", "1.2")
+	client = openStreamClient(t, target, "Accept", "text/event-stream", "Last-Event-ID", "1.2")
 	var got []string
-	for ev, ok := l.nextEvent(); ok; ev, ok = l.nextEvent() {
+	for ev, ok := client.nextEvent(); ok; ev, ok = client.nextEvent() {
 		got = append(got, ev.id+ev.name)
 	}
 	if want := "1.3log 2.1log 2.2log 2.2end"; strings.Join(got, " ") != want && strings.Join(got, " ") != "1.3log 2.1log 2.2log end" {
 		t.Errorf("resumed: %q", got)
 	}
-	l = openStreamClient(t, target+"?attempt=1&follow=true", "Accept", "text/plain")
-	all, err := io.ReadAll(l.r)
+	client = openStreamClient(t, target+"?attempt=1&follow=true", "Accept", "text/plain")
+	all, err := io.ReadAll(client.r)
 	if err != nil || strings.Count(string(all), "\n") != 3 {
 		t.Errorf("%q, %v", all, err)
 	}

@@ -23,13 +23,13 @@ func newLowMemoryTestAPI(t *testing.T) (*testAPI, *MemoryBudget) {
 	r := &MemoryBudget{RequestBodies: memory.NewPool("bodies", 4<<20), Responses: memory.NewPool("answers", 8<<20), Streams: memory.NewPool("streams", 4*rest.WaitingRequestMemoryBytes)}
 	full := false
 	r.NodeMemoryExhausted = func() bool { return full }
-	b := newTestAPI(t, func(c *Config) { c.MemoryBudget = *r })
+	a := newTestAPI(t, func(c *Config) { c.MemoryBudget = *r })
 	t.Cleanup(func() {
 		if n := r.RequestBodies.UsedBytes() + r.Responses.UsedBytes() + r.Streams.UsedBytes(); n != 0 {
 			t.Errorf("%d bytes were not given back", n)
 		}
 	})
-	return b, r
+	return a, r
 }
 
 const largeBodyPrefix = `{"type":"echo","payload":"`
@@ -40,45 +40,45 @@ func largeSubmissionBody() string {
 
 func TestBodyMemoryLimit(t *testing.T) {
 	t.Parallel()
-	b, r := newLowMemoryTestAPI(t)
-	b.post("/v1/jobs", largeSubmissionBody()).wantStatus(201)
+	a, r := newLowMemoryTestAPI(t)
+	a.post("/v1/jobs", largeSubmissionBody()).wantStatus(201)
 	r.RequestBodies.AcquireOrReject(3 << 20)
-	p := b.post("/v1/jobs", largeSubmissionBody())
-	p.wantProblem(429, "memory_full")
-	if p.header.Get("Retry-After") == "" {
+	response := a.post("/v1/jobs", largeSubmissionBody())
+	response.wantProblem(429, "memory_full")
+	if response.header.Get("Retry-After") == "" {
 		t.Error("no Retry-After")
 	}
-	b.post("/v1/jobs/batch", "["+largeSubmissionBody()+"]").wantProblem(429, "memory_full")
-	b.post("/v1/jobs", `{"type":"echo"}`).wantStatus(201) // what is small goes through
+	a.post("/v1/jobs/batch", "["+largeSubmissionBody()+"]").wantProblem(429, "memory_full")
+	a.post("/v1/jobs", `{"type":"echo"}`).wantStatus(201) // what is small goes through
 	r.RequestBodies.Release(3 << 20)
-	b.post("/v1/jobs/batch", "["+largeSubmissionBody()+"]").wantStatus(200)
+	a.post("/v1/jobs/batch", "["+largeSubmissionBody()+"]").wantStatus(200)
 }
 
 func TestExhaustedMemoryRejectsRequests(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t, func(c *Config) { c.MemoryBudget.NodeMemoryExhausted = func() bool { return true } })
-	id := b.submitJob()
-	b.post("/v1/jobs", `{"type":"echo"}`).wantProblem(429, "memory_full")
-	b.post("/v1/jobs/batch", `[{"type":"echo"}]`).wantProblem(429, "memory_full")
-	b.put("/v1/schedules/s", nightlyScheduleJSON).wantProblem(429, "memory_full")
-	b.get("/v1/jobs/" + id.String()).wantStatus(200)
-	b.post("/v1/jobs/"+id.String()+"/cancel", "").wantStatus(200)
-	b.post("/v1/operations", `{"action":"cancel","filter":{}}`).wantStatus(202)
-	b.post("/v1/operations", `{"action":"delete","filter":{}}`).wantStatus(202)
-	b.post("/v1/operations", `{"action":"retry","filter":{}}`).wantProblem(429, "memory_full")
+	a := newTestAPI(t, func(c *Config) { c.MemoryBudget.NodeMemoryExhausted = func() bool { return true } })
+	id := a.submitJob()
+	a.post("/v1/jobs", `{"type":"echo"}`).wantProblem(429, "memory_full")
+	a.post("/v1/jobs/batch", `[{"type":"echo"}]`).wantProblem(429, "memory_full")
+	a.put("/v1/schedules/s", nightlyScheduleJSON).wantProblem(429, "memory_full")
+	a.get("/v1/jobs/" + id.String()).wantStatus(200)
+	a.post("/v1/jobs/"+id.String()+"/cancel", "").wantStatus(200)
+	a.post("/v1/operations", `{"action":"cancel","filter":{}}`).wantStatus(202)
+	a.post("/v1/operations", `{"action":"delete","filter":{}}`).wantStatus(202)
+	a.post("/v1/operations", `{"action":"retry","filter":{}}`).wantProblem(429, "memory_full")
 }
 
 func TestResponseMemoryLimit(t *testing.T) {
 	t.Parallel()
-	b, r := newLowMemoryTestAPI(t)
+	a, r := newLowMemoryTestAPI(t)
 	for range 5 {
-		b.post("/v1/jobs", largeSubmissionBody()).wantStatus(201)
+		a.post("/v1/jobs", largeSubmissionBody()).wantStatus(201)
 	}
 	path := "/v1/jobs?limit=500&consistency=linearizable"
 	count := 0
 	for pages := 0; path != ""; pages++ {
 		var list api.JobList
-		b.get(path).wantStatus(200).decode(&list)
+		a.get(path).wantStatus(200).decode(&list)
 		if len(list.Jobs) > 1 || pages > 6 {
 			t.Fatalf("page %d has %d jobs", pages, len(list.Jobs))
 		}
@@ -95,15 +95,15 @@ func TestResponseMemoryLimit(t *testing.T) {
 
 func TestStreamMemoryLimit(t *testing.T) {
 	t.Parallel()
-	b, r := newLowMemoryTestAPI(t)
-	id := b.submitJob()
+	a, r := newLowMemoryTestAPI(t)
+	id := a.submitJob()
 	r.Streams.AcquireOrReject(4 * rest.WaitingRequestMemoryBytes)
-	b.get("/v1/jobs/"+id.String()+"?wait=10s").wantProblem(503, "too_many_streams")
-	b.sendRequest(http.MethodGet, "/v1/events", "", "Accept", rest.MediaSSE).wantProblem(503, "too_many_streams")
-	b.sendRequest(http.MethodGet, "/v1/jobs/"+id.String()+"/logs", "", "Accept", rest.MediaSSE).wantProblem(503, "too_many_streams")
-	b.sendRequest(http.MethodGet, "/v1/jobs/"+id.String()+"/events", "", "Accept", rest.MediaSSE).wantProblem(503, "too_many_streams")
+	a.get("/v1/jobs/"+id.String()+"?wait=10s").wantProblem(503, "too_many_streams")
+	a.sendRequest(http.MethodGet, "/v1/events", "", "Accept", rest.MediaSSE).wantProblem(503, "too_many_streams")
+	a.sendRequest(http.MethodGet, "/v1/jobs/"+id.String()+"/logs", "", "Accept", rest.MediaSSE).wantProblem(503, "too_many_streams")
+	a.sendRequest(http.MethodGet, "/v1/jobs/"+id.String()+"/events", "", "Accept", rest.MediaSSE).wantProblem(503, "too_many_streams")
 	r.Streams.Release(4 * rest.WaitingRequestMemoryBytes)
-	b.get("/v1/jobs/" + id.String() + "?wait=1ms").wantStatus(200)
+	a.get("/v1/jobs/" + id.String() + "?wait=1ms").wantStatus(200)
 }
 
 // TestWaitingRequestRetainsNoRow has many requests wait, for the end of a large job and
@@ -119,12 +119,12 @@ func TestWaitingRequestRetainsNoRow(t *testing.T) {
 func checkWaiterRetainsNoRow(t *testing.T, query string) {
 	const count = 32
 	responsePool := memory.NewPool("answers", 8<<20)
-	b := newTestAPIWithMachine(t, fsm.Config{MaxJobCacheBytes: 1 << 20, MaxDirtyBytes: 1 << 20, MaxEventRingBytes: 1 << 20}, func(c *Config) { c.MemoryBudget.Responses = responsePool })
+	a := newTestAPIWithMachine(t, fsm.Config{MaxJobCacheBytes: 1 << 20, MaxDirtyBytes: 1 << 20, MaxEventRingBytes: 1 << 20}, func(c *Config) { c.MemoryBudget.Responses = responsePool })
 	var ids []job.ID
 	for range count {
-		ids = append(ids, b.submitJob(func(s *job.Spec) { s.Payload = job.JSON(`"` + strings.Repeat("x", job.MaxPayloadBytes-2) + `"`) }))
+		ids = append(ids, a.submitJob(func(s *job.Spec) { s.Payload = job.JSON(`"` + strings.Repeat("x", job.MaxPayloadBytes-2) + `"`) }))
 	}
-	if err := b.machine.Flush(t.Context()); err != nil {
+	if err := a.machine.Flush(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	live := func() int64 {
@@ -143,7 +143,7 @@ func checkWaiterRetainsNoRow(t *testing.T, query string) {
 		all.Go(func() {
 			r := httptest.NewRequestWithContext(ctx, http.MethodGet, "/v1/jobs/"+id.String()+query, http.NoBody)
 			r.Host = "localhost"
-			b.ServeHTTP(httptest.NewRecorder(), r)
+			a.ServeHTTP(httptest.NewRecorder(), r)
 			responded.Add(1)
 		})
 	}
@@ -158,13 +158,13 @@ func checkWaiterRetainsNoRow(t *testing.T, query string) {
 func TestHTTP2RequestsAreLimitedByMemory(t *testing.T) {
 	t.Parallel()
 	pool := memory.NewPool("http2_requests", 100<<10)
-	b := newTestAPI(t, func(c *Config) { c.MemoryBudget.HTTP2Requests = pool })
+	a := newTestAPI(t, func(c *Config) { c.MemoryBudget.HTTP2Requests = pool })
 	status := func(protoMajor, headerBytes int) int {
 		r := httptest.NewRequestWithContext(t.Context(), http.MethodGet, "http://localhost/v1/queues", nil)
 		r.ProtoMajor = protoMajor
 		r.Header.Set("Cookie", strings.Repeat("x", headerBytes))
 		w := httptest.NewRecorder()
-		b.ServeHTTP(w, r)
+		a.ServeHTTP(w, r)
 		return w.Code
 	}
 	pool.AcquireOrReject(40 << 10)
@@ -179,13 +179,13 @@ func TestHTTP2RequestsAreLimitedByMemory(t *testing.T) {
 func TestUnpagedListsReserveMemory(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		b, r := newLowMemoryTestAPI(t)
+		a, r := newLowMemoryTestAPI(t)
 		r.Responses.AcquireOrReject(8 << 20)
 		defer r.Responses.Release(8 << 20)
 		for _, path := range []string{"/v1/queues", "/v1/limits", "/v1/operations", "/v1/namespaces", "/v1/overview", "/v1/workflows/w/versions"} {
-			b.get(path).wantProblem(429, "memory_full")
+			a.get(path).wantProblem(429, "memory_full")
 		}
-		b.get("/healthz").wantStatus(200)
-		b.get("/v1/jobs/" + b.submitJob().String()).wantStatus(200)
+		a.get("/healthz").wantStatus(200)
+		a.get("/v1/jobs/" + a.submitJob().String()).wantStatus(200)
 	})
 }

@@ -15,7 +15,7 @@ import (
 // reached can't be made.
 func TestValidNamesAreRoutable(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
+	a := newTestAPI(t)
 	for name, good := range map[string]bool{
 		"plain": true, "a.b": true, "...": true, ".hidden": true, "team/app": true, "a/b/c": true, "x@y:z": true, "-": true,
 		"preview": true, "a..b": true, strings.Repeat("n", job.MaxNameBytes): true,
@@ -28,17 +28,17 @@ func TestValidNamesAreRoutable(t *testing.T) {
 			}
 			if !good {
 				text, _ := json.Marshal(name)
-				b.post("/v1/jobs", `{"type":`+string(text)+`}`).wantStatus(http.StatusBadRequest)
+				a.post("/v1/jobs", `{"type":`+string(text)+`}`).wantStatus(http.StatusBadRequest)
 				return
 			}
 			path := url.PathEscape(name)
-			b.put("/v1/schedules/"+path, `{"expressions":"@daily","template":{"type":"echo"}}`).wantStatus(http.StatusCreated)
-			if s := b.get("/v1/schedules/" + path).wantStatus(http.StatusOK).schedule(); s.Name != name {
+			a.put("/v1/schedules/"+path, `{"expressions":"@daily","template":{"type":"echo"}}`).wantStatus(http.StatusCreated)
+			if s := a.get("/v1/schedules/" + path).wantStatus(http.StatusOK).schedule(); s.Name != name {
 				t.Errorf("the schedule is called %q", s.Name)
 			}
 			var q api.Queue
-			b.post("/v1/queues/"+path+"/pause", "").wantStatus(http.StatusOK)
-			if b.get("/v1/queues/" + path).wantStatus(http.StatusOK).decode(&q); q.Name != name {
+			a.post("/v1/queues/"+path+"/pause", "").wantStatus(http.StatusOK)
+			if a.get("/v1/queues/" + path).wantStatus(http.StatusOK).decode(&q); q.Name != name {
 				t.Errorf("the queue is called %q", q.Name)
 			}
 		})

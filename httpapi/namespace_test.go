@@ -11,8 +11,8 @@ import (
 
 func TestEveryRouteIsNamespaced(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
-	for _, rt := range b.routes {
+	a := newTestAPI(t)
+	for _, rt := range a.routes {
 		target := strings.NewReplacer("{id}", "1", "{name}", "x").Replace(rt.Path)
 		kind, _, _ := strings.Cut(strings.TrimPrefix(rt.Path, "/v1/"), "/")
 		if !rt.Namespaced {
@@ -21,22 +21,22 @@ func TestEveryRouteIsNamespaced(t *testing.T) {
 			}
 			continue
 		}
-		b.sendRequest(rt.Method, target+"?namespace=elsewhere", "").wantProblem(404, "namespace_not_found")
-		b.sendRequest(rt.Method, target, "", job.NamespaceHeader, "elsewhere").wantProblem(404, "namespace_not_found")
-		b.sendRequest(rt.Method, target+"?namespace=No", "").wantProblem(400, "invalid_name")
+		a.sendRequest(rt.Method, target+"?namespace=elsewhere", "").wantProblem(404, "namespace_not_found")
+		a.sendRequest(rt.Method, target, "", job.NamespaceHeader, "elsewhere").wantProblem(404, "namespace_not_found")
+		a.sendRequest(rt.Method, target+"?namespace=No", "").wantProblem(400, "invalid_name")
 	}
 }
 
 func TestNamespacesDefault(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
-	b.post("/v1/jobs?namespace=default", `{"type":"echo"}`).wantStatus(201)
-	b.sendRequest("POST", "/v1/jobs", `{"type":"echo"}`, job.NamespaceHeader, "default").wantStatus(201)
+	a := newTestAPI(t)
+	a.post("/v1/jobs?namespace=default", `{"type":"echo"}`).wantStatus(201)
+	a.sendRequest("POST", "/v1/jobs", `{"type":"echo"}`, job.NamespaceHeader, "default").wantStatus(201)
 	var list api.JobList
-	if b.get("/v1/jobs?consistency=linearizable").wantStatus(200).decode(&list); len(list.Jobs) != 2 {
+	if a.get("/v1/jobs?consistency=linearizable").wantStatus(200).decode(&list); len(list.Jobs) != 2 {
 		t.Errorf("%+v", list)
 	}
-	if r := b.get("/v1/jobs/1"); strings.Contains(string(r.body), "namespace") {
+	if r := a.get("/v1/jobs/1"); strings.Contains(string(r.body), "namespace") {
 		t.Errorf("a job of the default namespace tells of it: %s", r.body)
 	}
 }

@@ -11,50 +11,50 @@ import (
 
 func TestNamespaceResource(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
+	a := newTestAPI(t)
 	var n api.Namespace
-	b.sendRequest("PUT", "/v1/namespaces/team-a", `{"description":"of team A"}`).wantStatus(201).decode(&n)
+	a.sendRequest("PUT", "/v1/namespaces/team-a", `{"description":"of team A"}`).wantStatus(201).decode(&n)
 	if n.Name != "team-a" || n.Description != "of team A" || n.CreatedAt == 0 {
 		t.Errorf("%+v", n)
 	}
-	if b.sendRequest("PUT", "/v1/namespaces/team-a", "").wantStatus(200).decode(&n); n.Description != "of team A" {
+	if a.sendRequest("PUT", "/v1/namespaces/team-a", "").wantStatus(200).decode(&n); n.Description != "of team A" {
 		t.Errorf("made again it has the description %q", n.Description)
 	}
-	b.sendRequest("PUT", "/v1/namespaces/Team", "").wantProblem(400, "invalid_name")
-	b.sendRequest("PUT", "/v1/namespaces/default", "").wantProblem(409, "default_namespace")
-	b.get("/v1/namespaces/nowhere").wantProblem(404, "namespace_not_found")
+	a.sendRequest("PUT", "/v1/namespaces/Team", "").wantProblem(400, "invalid_name")
+	a.sendRequest("PUT", "/v1/namespaces/default", "").wantProblem(409, "default_namespace")
+	a.get("/v1/namespaces/nowhere").wantProblem(404, "namespace_not_found")
 
-	b.post("/v1/jobs?namespace=team-a", `{"type":"echo"}`).wantStatus(201)
+	a.post("/v1/jobs?namespace=team-a", `{"type":"echo"}`).wantStatus(201)
 	var list api.NamespaceList
-	b.get("/v1/namespaces").wantStatus(200).decode(&list)
+	a.get("/v1/namespaces").wantStatus(200).decode(&list)
 	if len(list.Namespaces) != 2 || list.Namespaces[0].Name != "default" || list.Namespaces[1].Jobs[job.Pending] != 1 {
 		t.Errorf("%+v", list)
 	}
-	b.sendRequest("DELETE", "/v1/namespaces/team-a", "").wantProblem(409, "namespace_not_empty")
-	b.propose(&command.Delete{Jobs: []job.ID{1}}) // waits: it stays
-	b.post("/v1/jobs/1/cancel?namespace=team-a", "").wantStatus(200)
-	b.propose(&command.Delete{Jobs: []job.ID{1}})
-	b.sendRequest("DELETE", "/v1/namespaces/team-a", "").wantStatus(204)
-	b.get("/v1/jobs?namespace=team-a").wantProblem(404, "namespace_not_found")
+	a.sendRequest("DELETE", "/v1/namespaces/team-a", "").wantProblem(409, "namespace_not_empty")
+	a.propose(&command.Delete{Jobs: []job.ID{1}}) // waits: it stays
+	a.post("/v1/jobs/1/cancel?namespace=team-a", "").wantStatus(200)
+	a.propose(&command.Delete{Jobs: []job.ID{1}})
+	a.sendRequest("DELETE", "/v1/namespaces/team-a", "").wantStatus(204)
+	a.get("/v1/jobs?namespace=team-a").wantProblem(404, "namespace_not_found")
 }
 
 // TestNamespacesAreIsolated looks from one namespace for what is in another.
 func TestNamespacesAreIsolated(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
-	b.sendRequest("PUT", "/v1/namespaces/team-a", "").wantStatus(201)
+	a := newTestAPI(t)
+	a.sendRequest("PUT", "/v1/namespaces/team-a", "").wantStatus(201)
 	const defaultNS, otherNS = "", "?namespace=team-a"
 	schedule := `{"expressions":"@daily","template":{"type":"echo"}}`
 	for _, in := range []string{defaultNS, otherNS} {
-		b.post("/v1/jobs"+in, `{"type":"echo","idempotency_key":"k"}`).wantStatus(201)
-		b.sendRequest("PUT", "/v1/schedules/nightly"+in, schedule).wantStatus(201)
+		a.post("/v1/jobs"+in, `{"type":"echo","idempotency_key":"k"}`).wantStatus(201)
+		a.sendRequest("PUT", "/v1/schedules/nightly"+in, schedule).wantStatus(201)
 	}
 	for id, other := range map[string]string{"1": otherNS, "2": defaultNS} {
 		for _, path := range []string{"", "/logs", "/events", "/explain"} {
-			b.get("/v1/jobs/"+id+path+other).wantProblem(404, "job_not_found")
+			a.get("/v1/jobs/"+id+path+other).wantProblem(404, "job_not_found")
 		}
 		for _, verb := range []string{"/cancel", "/retry", "/promote"} {
-			b.post("/v1/jobs/"+id+verb+other, "").wantProblem(404, "job_not_found")
+			a.post("/v1/jobs/"+id+verb+other, "").wantProblem(404, "job_not_found")
 		}
 	}
 	for _, in := range []string{defaultNS, otherNS} {
@@ -65,36 +65,36 @@ func TestNamespacesAreIsolated(t *testing.T) {
 		if in != "" {
 			fresh = in + "&consistency=linearizable"
 		}
-		b.get("/v1/jobs" + fresh).wantStatus(200).decode(&jobs)
-		b.get("/v1/queues" + fresh).wantStatus(200).decode(&queues)
-		b.get("/v1/schedules" + fresh).wantStatus(200).decode(&schedules)
+		a.get("/v1/jobs" + fresh).wantStatus(200).decode(&jobs)
+		a.get("/v1/queues" + fresh).wantStatus(200).decode(&queues)
+		a.get("/v1/schedules" + fresh).wantStatus(200).decode(&schedules)
 		if len(jobs.Jobs) != 1 || len(queues.Queues) != 1 || len(schedules.Schedules) != 1 {
 			t.Errorf("%q has %d jobs, %d queues, %d schedules", in, len(jobs.Jobs), len(queues.Queues), len(schedules.Schedules))
 		}
 	}
 	// What an answer leads to is in the namespace.
-	r := b.sendRequest("POST", "/v1/jobs", `{"type":"echo"}`, job.NamespaceHeader, "team-a").wantStatus(201)
-	b.get(r.header.Get("Location")).wantStatus(200)
-	r = b.sendRequest("GET", "/v1/jobs?limit=1&consistency=linearizable", "", job.NamespaceHeader, "team-a").wantStatus(200)
+	r := a.sendRequest("POST", "/v1/jobs", `{"type":"echo"}`, job.NamespaceHeader, "team-a").wantStatus(201)
+	a.get(r.header.Get("Location")).wantStatus(200)
+	r = a.sendRequest("GET", "/v1/jobs?limit=1&consistency=linearizable", "", job.NamespaceHeader, "team-a").wantStatus(200)
 	next, _, _ := strings.Cut(strings.TrimPrefix(r.header.Get("Link"), "<"), ">")
 	var page api.JobList
-	if b.get(next).wantStatus(200).decode(&page); len(page.Jobs) != 1 || page.Jobs[0].Namespace != "team-a" {
+	if a.get(next).wantStatus(200).decode(&page); len(page.Jobs) != 1 || page.Jobs[0].Namespace != "team-a" {
 		t.Errorf("%s leads to %+v", next, page)
 	}
-	b.sendRequest("GET", "/v1/jobs"+otherNS, "", job.NamespaceHeader, "default").wantProblem(400, "invalid_header")
-	b.sendRequest("DELETE", "/v1/schedules/nightly", "").wantStatus(204)
-	b.get("/v1/schedules/nightly" + otherNS).wantStatus(200)
+	a.sendRequest("GET", "/v1/jobs"+otherNS, "", job.NamespaceHeader, "default").wantProblem(400, "invalid_header")
+	a.sendRequest("DELETE", "/v1/schedules/nightly", "").wantStatus(204)
+	a.get("/v1/schedules/nightly" + otherNS).wantStatus(200)
 
 	// The same id of a request is another request there, however the namespace is named.
-	first := b.sendRequest("POST", "/v1/jobs", `{"type":"echo"}`, "Orrery-Request-Id", "r").wantStatus(201).job().ID
-	second := b.sendRequest("POST", "/v1/jobs", `{"type":"echo"}`, "Orrery-Request-Id", "r", job.NamespaceHeader, "team-a").wantStatus(201).job().ID
-	if r := b.sendRequest("POST", "/v1/jobs"+otherNS, `{"type":"echo"}`, "Orrery-Request-Id", "r").wantStatus(201); first == second || r.job().ID != second {
+	first := a.sendRequest("POST", "/v1/jobs", `{"type":"echo"}`, "Orrery-Request-Id", "r").wantStatus(201).job().ID
+	second := a.sendRequest("POST", "/v1/jobs", `{"type":"echo"}`, "Orrery-Request-Id", "r", job.NamespaceHeader, "team-a").wantStatus(201).job().ID
+	if r := a.sendRequest("POST", "/v1/jobs"+otherNS, `{"type":"echo"}`, "Orrery-Request-Id", "r").wantStatus(201); first == second || r.job().ID != second {
 		t.Errorf("jobs %d, %d, and again %s", first, second, r.body)
 	}
-	if r := b.sendRequest("POST", "/v1/jobs?namespace=default", `{"type":"echo"}`, "Orrery-Request-Id", "r").wantStatus(201); r.job().ID != first {
+	if r := a.sendRequest("POST", "/v1/jobs?namespace=default", `{"type":"echo"}`, "Orrery-Request-Id", "r").wantStatus(201); r.job().ID != first {
 		t.Errorf("job %d, and again %s", first, r.body)
 	}
-	p := b.sendRequest("POST", "/v1/jobs"+otherNS, `{"type":"sleep"}`, "Orrery-Request-Id", "r").wantProblem(422, "request_id_reused")
+	p := a.sendRequest("POST", "/v1/jobs"+otherNS, `{"type":"sleep"}`, "Orrery-Request-Id", "r").wantProblem(422, "request_id_reused")
 	if p.Detail != `the request id "r" was used before for a different request` {
 		t.Errorf("%+v", p)
 	}

@@ -156,7 +156,7 @@ func (r *responseValidator) validateResponse(a *API, pattern string, status int,
 
 func TestValidatorRejectsWrongResponses(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
+	a := newTestAPI(t)
 	for _, tt := range []struct {
 		status      int
 		media, body string
@@ -170,7 +170,7 @@ func TestValidatorRejectsWrongResponses(t *testing.T) {
 		{201, rest.MediaJSON, `{"operations":[]}`, false},
 		{500, "application/problem+json", `{}`, false},
 	} {
-		if err := sharedResponseValidator.validateResponse(b.API, "GET /v1/operations", tt.status, tt.media, []byte(tt.body)); (err == nil) != tt.valid {
+		if err := sharedResponseValidator.validateResponse(a.API, "GET /v1/operations", tt.status, tt.media, []byte(tt.body)); (err == nil) != tt.valid {
 			t.Errorf("%d %s %s: %v", tt.status, tt.media, tt.body, err)
 		}
 	}

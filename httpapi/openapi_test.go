@@ -50,9 +50,9 @@ type openAPIDocument struct {
 	Tags []struct{ Name string }
 }
 
-func loadOpenAPI(t *testing.T, b *testAPI) (*openAPIDocument, []byte) {
+func loadOpenAPI(t *testing.T, a *testAPI) (*openAPIDocument, []byte) {
 	t.Helper()
-	r := b.get("/openapi.json").wantStatus(200)
+	r := a.get("/openapi.json").wantStatus(200)
 	doc := new(openAPIDocument)
 	r.decode(doc)
 	return doc, r.body
@@ -62,8 +62,8 @@ func loadOpenAPI(t *testing.T, b *testAPI) (*openAPIDocument, []byte) {
 // directions.
 func TestOpenAPIListsEveryRoute(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
-	doc, _ := loadOpenAPI(t, b)
+	a := newTestAPI(t)
+	doc, _ := loadOpenAPI(t, a)
 	var listed []string
 	for path, item := range doc.Paths {
 		for method := range item {
@@ -77,12 +77,12 @@ func TestOpenAPIListsEveryRoute(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, got := b.mux.Handler(r); got != pattern {
+		if _, got := a.mux.Handler(r); got != pattern {
 			t.Errorf("%s is documented, and answered by %q", pattern, got)
 		}
 	}
-	for i := range b.routes {
-		if p := b.routes[i].MuxPattern(); !slices.Contains(listed, p) {
+	for i := range a.routes {
+		if p := a.routes[i].MuxPattern(); !slices.Contains(listed, p) {
 			t.Errorf("%s is not documented", p)
 		}
 	}
@@ -110,8 +110,8 @@ func TestOpenAPIListsEveryRoute(t *testing.T) {
 
 func TestOpenAPIIsValid(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
-	doc, raw := loadOpenAPI(t, b)
+	a := newTestAPI(t)
+	doc, raw := loadOpenAPI(t, a)
 	if doc.OpenAPI != "3.1.0" || doc.Info.Title == "" || doc.Info.Version != "1.2.3" {
 		t.Errorf("%+v", doc)
 	}
@@ -186,9 +186,9 @@ func checkOperationDocumented(t *testing.T, at, path string, op *openAPIOperatio
 // TestOpenAPIMatchesResponses holds answers against their schemas.
 func TestOpenAPIMatchesResponses(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t, func(c *Config) { c.Cluster = newFakeCluster() })
-	doc, _ := loadOpenAPI(t, b)
-	id := b.createDeadLetter(func(s *job.Spec) {
+	a := newTestAPI(t, func(c *Config) { c.Cluster = newFakeCluster() })
+	doc, _ := loadOpenAPI(t, a)
+	id := a.createDeadLetter(func(s *job.Spec) {
 		s.Payload, s.Tags, s.Metadata, s.Timeout = job.JSON(`{}`), []string{"a"}, job.Labels{{Key: "k", Value: "v"}}, job.Second
 		s.Retry = job.Retry{Backoff: job.BackoffFixed, Initial: job.Second}
 	})
@@ -217,7 +217,7 @@ func TestOpenAPIMatchesResponses(t *testing.T) {
 	}
 	get := func(target string) map[string]any {
 		var v map[string]any
-		b.get(target).wantStatus(200).decode(&v)
+		a.get(target).wantStatus(200).decode(&v)
 		return v
 	}
 	j := get(fmt.Sprintf("/v1/jobs/%d", id))
@@ -225,23 +225,23 @@ func TestOpenAPIMatchesResponses(t *testing.T) {
 	check("Attempt", j["attempts"].([]any)[0])
 	check("Failure", j["error"])
 	check("QueueList", get("/v1/queues"))
-	b.explainer[0] = nil
+	a.explainer[0] = nil
 	var dryRun map[string]any
-	b.post("/v1/explain", `{"type":"x","concurrency":[{"key":"k","limit":1}]}`).wantStatus(200).decode(&dryRun)
+	a.post("/v1/explain", `{"type":"x","concurrency":[{"key":"k","limit":1}]}`).wantStatus(200).decode(&dryRun)
 	check("SubmissionDryRun", dryRun)
 	check("Spec", dryRun["submission"])
-	b.put("/v1/limits/k", `{"description":"d","concurrency":1,"rate":{"n":1,"per":"1s"},"weight":2}`).wantStatus(201)
-	b.keyUsage.keyUsages = []api.KeyUsage{{Key: "k", RunningUnits: 1, Waiting: 2, TenantUsageByQueue: []api.TenantUsage{{Queue: "q", Weight: 2}}}}
+	a.put("/v1/limits/k", `{"description":"d","concurrency":1,"rate":{"n":1,"per":"1s"},"weight":2}`).wantStatus(201)
+	a.keyUsage.keyUsages = []api.KeyUsage{{Key: "k", RunningUnits: 1, Waiting: 2, TenantUsageByQueue: []api.TenantUsage{{Queue: "q", Weight: 2}}}}
 	limit := get("/v1/limits/k")
 	check("Limit", limit)
 	check("KeyUsage", limit["use"])
 	check("LimitList", get("/v1/limits"))
-	b.put("/v1/types/t", `{"description":"d","schema":{},"defaults":{"rate":[{"key_from":"queue","n":1,"per":"1s"}]},"errors":[{"match":"a","do":"fail"}],"retention":"1h"}`).wantStatus(201)
+	a.put("/v1/types/t", `{"description":"d","schema":{},"defaults":{"rate":[{"key_from":"queue","n":1,"per":"1s"}]},"errors":[{"match":"a","do":"fail"}],"retention":"1h"}`).wantStatus(201)
 	typ := get("/v1/types/t")
 	check("JobType", typ)
 	check("Defaults", typ["defaults"])
 	var created map[string]any
-	b.post("/v1/batches", `{"description":"d","tags":["a"],"metadata":{"k":"v"},"on_complete":{"type":"x"}}`).wantStatus(201).decode(&created)
+	a.post("/v1/batches", `{"description":"d","tags":["a"],"metadata":{"k":"v"},"on_complete":{"type":"x"}}`).wantStatus(201).decode(&created)
 	check("CreatedBatch", created)
 	check("Callbacks", created["callbacks"])
 	batches := get("/v1/batches?consistency=linearizable")
@@ -252,34 +252,34 @@ func TestOpenAPIMatchesResponses(t *testing.T) {
 	check("Stats", get("/v1/stats"))
 	check("Overview", get("/v1/overview"))
 	var o map[string]any
-	b.post("/v1/operations", `{"action":"set","filter":{"state":"pending"},"set":{"priority":1,"queue":"q"},"per_second":5}`).wantStatus(202).decode(&o)
+	a.post("/v1/operations", `{"action":"set","filter":{"state":"pending"},"set":{"priority":1,"queue":"q"},"per_second":5}`).wantStatus(202).decode(&o)
 	check("Operation", o)
 	check("OperationList", get("/v1/operations"))
 	check("AgentList", get("/v1/agents"))
 	check("Agent", get("/v1/agents/a1"))
-	b.propose(&command.ChangeTwin{Agents: []job.Key{"a1"}, Side: job.TwinReported, Patch: job.JSON(`{"a":0}`), SeenDesiredVersion: 1, Error: "e"})
-	b.sendRequest("PATCH", "/v1/agents/a1/twin/desired", `{"a":1}`).wantStatus(200)
+	a.propose(&command.ChangeTwin{Agents: []job.Key{"a1"}, Side: job.TwinReported, Patch: job.JSON(`{"a":0}`), SeenDesiredVersion: 1, Error: "e"})
+	a.sendRequest("PATCH", "/v1/agents/a1/twin/desired", `{"a":1}`).wantStatus(200)
 	twin := get("/v1/agents/a1/twin")
 	check("Twin", twin)
 	check("TwinState", twin["desired"])
 	list := get("/v1/twins")
 	check("TwinList", list)
 	check("TwinSummary", list["twins"].([]any)[0])
-	checkScheduleResponses(b, get, check)
+	checkScheduleResponses(a, get, check)
 	info := get("/v1/cluster")
 	check("ClusterInfo", info)
 	check("Server", info["servers"].([]any)[0])
 	check("Member", info["members"].([]any)[1])
 	check("SnapshotProgress", info["members"].([]any)[1].(map[string]any)["installing"])
 	var v map[string]any
-	b.sendRequest("POST", "/v1/cluster/verify", "").wantStatus(200).decode(&v)
+	a.sendRequest("POST", "/v1/cluster/verify", "").wantStatus(200).decode(&v)
 	check("Verification", v)
 	events := get("/v1/events")
 	check("EventList", events)
 	check("Event", events["events"].([]any)[0])
 	check("JobLog", get(fmt.Sprintf("/v1/jobs/%d/logs", id)))
 	var p map[string]any
-	if err := json.Unmarshal(b.post("/v1/jobs", `{"x":1}`).body, &p); err != nil {
+	if err := json.Unmarshal(a.post("/v1/jobs", `{"x":1}`).body, &p); err != nil {
 		t.Fatal(err)
 	}
 	check("Problem", p)
@@ -307,12 +307,12 @@ func TestOpenAPIMatchesResponses(t *testing.T) {
 }
 
 // checkScheduleResponses holds what is answered about schedules against the schemas.
-func checkScheduleResponses(b *testAPI, get func(string) map[string]any, check func(string, any)) {
-	b.put("/v1/schedules/s", `{"description":"d","expressions":["@hourly"],"start":"2020-01-01T00:00:00Z","end":"2100-01-01T00:00:00Z","exclude":["12-24"],"jitter":"1m",`+
+func checkScheduleResponses(a *testAPI, get func(string) map[string]any, check func(string, any)) {
+	a.put("/v1/schedules/s", `{"description":"d","expressions":["@hourly"],"start":"2020-01-01T00:00:00Z","end":"2100-01-01T00:00:00Z","exclude":["12-24"],"jitter":"1m",`+
 		`"template":{"type":"x","delay":"1s","expires_in":"1h","payload_bytes":"AA==","tags":["a"],"metadata":{"k":"v"},"retry":{"initial":"1s"}}}`).wantStatus(201)
-	b.post("/v1/schedules/s/run", `{"reason":"r"}`).wantStatus(201)
-	b.post("/v1/schedules/s/pause", `{"reason":"r","for":"1h"}`).wantStatus(200)
-	b.patch("/v1/schedules/s", `{"timezone":"Europe/Berlin"}`).wantStatus(200)
+	a.post("/v1/schedules/s/run", `{"reason":"r"}`).wantStatus(201)
+	a.post("/v1/schedules/s/pause", `{"reason":"r","for":"1h"}`).wantStatus(200)
+	a.patch("/v1/schedules/s", `{"timezone":"Europe/Berlin"}`).wantStatus(200)
 	s := get("/v1/schedules/s")
 	check("Schedule", s)
 	check("CatchUp", s["catch_up"])
@@ -328,14 +328,14 @@ func checkScheduleResponses(b *testAPI, get func(string) map[string]any, check f
 	check("TickList", ticks)
 	check("Tick", ticks["ticks"].([]any)[0])
 	var v map[string]any
-	b.post("/v1/schedules/preview", nightlyScheduleJSON).wantStatus(200).decode(&v)
+	a.post("/v1/schedules/preview", nightlyScheduleJSON).wantStatus(200).decode(&v)
 	check("SchedulePreview", v)
 	v = nil
-	b.post("/v1/schedules/s/backfill", `{"from":"2020-01-01T00:00:00Z","to":"2020-01-01T02:00:00Z"}`).wantStatus(200).decode(&v)
+	a.post("/v1/schedules/s/backfill", `{"from":"2020-01-01T00:00:00Z","to":"2020-01-01T02:00:00Z"}`).wantStatus(200).decode(&v)
 	check("BackfillResult", v)
 	v = nil
-	if err := json.Unmarshal(b.put("/v1/schedules/s", `{"expressions":"x","template":{"type":"x"}}`).body, &v); err != nil {
-		b.t.Fatal(err)
+	if err := json.Unmarshal(a.put("/v1/schedules/s", `{"expressions":"x","template":{"type":"x"}}`).body, &v); err != nil {
+		a.t.Fatal(err)
 	}
 	check("FieldError", v["errors"].([]any)[0])
 }
@@ -361,8 +361,8 @@ func jsonSchemaTypeName(v any) string {
 
 func TestDocsNeedNoNetwork(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
-	r := b.get("/docs").wantStatus(200)
+	a := newTestAPI(t)
+	r := a.get("/docs").wantStatus(200)
 	page := string(r.body)
 	if !strings.Contains(page, `fetch("openapi.json")`) || regexp.MustCompile(`(?i)(src|href)\s*=\s*["']?(https?:)?//`).MatchString(page) || strings.Contains(page, "@import") {
 		t.Error("the page loads something from elsewhere, or not the document")

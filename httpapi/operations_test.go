@@ -35,63 +35,63 @@ func (p *testAPI) startOperationsService() (stop func()) {
 
 func TestOperations(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
+	a := newTestAPI(t)
 	for range 3 {
-		b.submitJob(func(s *job.Spec) { s.Type = "mail" })
+		a.submitJob(func(s *job.Spec) { s.Type = "mail" })
 	}
-	other := b.submitJob()
+	other := a.submitJob()
 	const body = `{"action":"cancel","filter":{"type":"mail"},"reason":"not wanted"}`
 
 	var p api.OperationPreview
-	b.post("/v1/operations?dry_run=true", body).wantStatus(200).decode(&p)
-	if !p.DryRun || p.Matched != 3 || p.MatchedIsLowerBound || p.Filter != "state=scheduled,pending,dispatched,running&type=mail" || b.node.proposedCount() != 4 {
-		t.Errorf("%+v, and %d commands were proposed", p, b.node.proposedCount())
+	a.post("/v1/operations?dry_run=true", body).wantStatus(200).decode(&p)
+	if !p.DryRun || p.Matched != 3 || p.MatchedIsLowerBound || p.Filter != "state=scheduled,pending,dispatched,running&type=mail" || a.node.proposedCount() != 4 {
+		t.Errorf("%+v, and %d commands were proposed", p, a.node.proposedCount())
 	}
 
 	var o api.Operation
-	r := b.post("/v1/operations", body, "Orrery-Request-Id", "a").wantStatus(202)
+	r := a.post("/v1/operations", body, "Orrery-Request-Id", "a").wantStatus(202)
 	r.decode(&o)
 	if o.State != job.OperationRunning || o.Total != 3 || o.Progress != 0 || r.header.Get("Location") != "/v1/operations/"+o.ID.String() {
 		t.Errorf("%s, %v", r.body, r.header)
 	}
 	var again api.Operation
-	if r := b.post("/v1/operations", body, "Orrery-Request-Id", "a").wantStatus(202); r.header.Get("Orrery-Repeated") != "true" {
+	if r := a.post("/v1/operations", body, "Orrery-Request-Id", "a").wantStatus(202); r.header.Get("Orrery-Repeated") != "true" {
 		t.Errorf("%v", r.header)
 	} else if r.decode(&again); again.ID != o.ID {
 		t.Errorf("repeated it is operation %d, first %d", again.ID, o.ID)
 	}
 
-	stop := b.startOperationsService()
-	b.get("/v1/operations/" + o.ID.String() + "?wait=1m").wantStatus(200).decode(&o)
+	stop := a.startOperationsService()
+	a.get("/v1/operations/" + o.ID.String() + "?wait=1m").wantStatus(200).decode(&o)
 	if o.State != job.OperationCompleted || o.Done != 3 || o.Progress != 100 {
 		t.Errorf("it is %+v", o)
 	}
-	if j := b.get("/v1/jobs/1").wantStatus(200).job(); j.State != job.Cancelled || j.CancelReason != "not wanted" {
+	if j := a.get("/v1/jobs/1").wantStatus(200).job(); j.State != job.Cancelled || j.CancelReason != "not wanted" {
 		t.Errorf("the job is %+v", j)
 	}
-	if j := b.get("/v1/jobs/" + other.String()).wantStatus(200).job(); j.State != job.Pending {
+	if j := a.get("/v1/jobs/" + other.String()).wantStatus(200).job(); j.State != job.Pending {
 		t.Errorf("the other job is %s", j.State)
 	}
 	stop()
 
-	b.post("/v1/operations/"+o.ID.String()+"/cancel", "").wantProblem(409, "operation_ended")
-	b.post("/v1/operations", `{"action":"set","filter":"queue=default","set":{"priority":9}}`).wantStatus(202).decode(&o)
-	b.post("/v1/operations/"+o.ID.String()+"/cancel", "").wantStatus(200).decode(&o)
+	a.post("/v1/operations/"+o.ID.String()+"/cancel", "").wantProblem(409, "operation_ended")
+	a.post("/v1/operations", `{"action":"set","filter":"queue=default","set":{"priority":9}}`).wantStatus(202).decode(&o)
+	a.post("/v1/operations/"+o.ID.String()+"/cancel", "").wantStatus(200).decode(&o)
 	if o.State != job.OperationCancelled {
 		t.Errorf("it is %+v", o)
 	}
 	var list api.OperationList
-	b.get("/v1/operations").wantStatus(200).decode(&list)
+	a.get("/v1/operations").wantStatus(200).decode(&list)
 	if len(list.Operations) != 2 || list.Operations[0].ID != o.ID {
 		t.Errorf("%+v", list)
 	}
-	b.get("/v1/operations/1").wantProblem(404, "operation_not_found")
-	b.get("/v1/operations/x").wantProblem(400, "invalid_id")
+	a.get("/v1/operations/1").wantProblem(404, "operation_not_found")
+	a.get("/v1/operations/x").wantProblem(400, "invalid_id")
 }
 
 func TestOperationsBadInput(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
+	a := newTestAPI(t)
 	for _, tt := range []struct{ name, body, code, pointer, detail string }{
 		{"no action", `{"filter":{}}`, "invalid_value", "/action", "is required"},
 		{"no filter", `{"action":"cancel"}`, "invalid_value", "/filter", "{} selects all"},
@@ -105,7 +105,7 @@ func TestOperationsBadInput(t *testing.T) {
 		{"a pace of nothing", `{"action":"cancel","filter":{},"per_second":0}`, "out_of_range", "/per_second", ""},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			r := b.post("/v1/operations", tt.body)
+			r := a.post("/v1/operations", tt.body)
 			r.t = t
 			p := r.wantProblem(400, tt.code)
 			if len(p.Errors) == 0 || p.Errors[0].Pointer != tt.pointer || !strings.Contains(p.Errors[0].Detail, tt.detail) {
@@ -113,7 +113,7 @@ func TestOperationsBadInput(t *testing.T) {
 			}
 		})
 	}
-	if n := b.node.proposedCount(); n != 0 {
+	if n := a.node.proposedCount(); n != 0 {
 		t.Errorf("%d commands were proposed", n)
 	}
 }
@@ -149,18 +149,18 @@ func TestLargeRedriveStartsOperation(t *testing.T) {
 
 func TestPatchJob(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
-	id := b.submitJob()
+	a := newTestAPI(t)
+	id := a.submitJob()
 	path := "/v1/jobs/" + id.String()
 	patch := func(body string, headers ...string) *testResponse {
-		return b.sendRequest(http.MethodPatch, path, body, headers...)
+		return a.sendRequest(http.MethodPatch, path, body, headers...)
 	}
 
 	r := patch(`{"priority":0,"queue":"mail","payload":{"a":[1, 2]},"delay":"1h"}`, "Content-Type", rest.MediaMergePatch).wantStatus(200)
 	if j := r.job(); j.Priority != 0 || j.Queue != "mail" || j.State != job.Scheduled {
 		t.Errorf("%s", r.body)
 	}
-	if j, err := b.machine.Job(t.Context(), id); err != nil || string(j.Payload) != `{"a":[1, 2]}` { // as it was sent
+	if j, err := a.machine.Job(t.Context(), id); err != nil || string(j.Payload) != `{"a":[1, 2]}` { // as it was sent
 		t.Errorf("the payload is %s, %v", j.Payload, err)
 	}
 	if j := patch(`{"run_at":null}`).wantStatus(200).job(); j.State != job.Pending || j.Queue != "mail" {
@@ -169,7 +169,7 @@ func TestPatchJob(t *testing.T) {
 	if j := patch(`{"payload_bytes":"AA=="}`).wantStatus(200).job(); len(j.Payload) != 0 || len(j.PayloadBytes) != 1 {
 		t.Errorf("%+v", j)
 	}
-	rev, _ := rest.ParseETag(b.get(path).header.Get("ETag"))
+	rev, _ := rest.ParseETag(a.get(path).header.Get("ETag"))
 	patch(`{"priority":7}`, "If-Match", fmt.Sprintf(`"%d"`, rev-1)).wantProblem(412, "precondition_failed")
 	patch(`{"priority":7}`, "If-Match", fmt.Sprintf(`"%d"`, rev)).wantStatus(200)
 
@@ -185,42 +185,42 @@ func TestPatchJob(t *testing.T) {
 			t.Errorf("%s: %+v", tt.body, p)
 		}
 	}
-	fence := job.Fence(b.propose(&command.Dispatch{Job: id, Assign: command.Assign{Agent: "a1"}, ExpectedQueue: "mail"})[0].Index)
+	fence := job.Fence(a.propose(&command.Dispatch{Job: id, Assign: command.Assign{Agent: "a1"}, ExpectedQueue: "mail"})[0].Index)
 	if p := patch(`{"priority":1}`).wantProblem(409, "wrong_state"); !strings.Contains(p.Detail, "is dispatched and cannot be changed") || p.Hint == "" {
 		t.Errorf("%+v", p)
 	}
 
-	b.sendRequest(http.MethodDelete, path, "").wantProblem(409, "wrong_state")
-	b.finishJob(id, fence, job.Failed)
-	b.sendRequest(http.MethodDelete, path, "", "Orrery-Request-Id", "d").wantStatus(204)
-	b.sendRequest(http.MethodDelete, path, "", "Orrery-Request-Id", "d").wantStatus(204)
-	b.sendRequest(http.MethodDelete, path, "").wantProblem(404, "job_not_found")
+	a.sendRequest(http.MethodDelete, path, "").wantProblem(409, "wrong_state")
+	a.finishJob(id, fence, job.Failed)
+	a.sendRequest(http.MethodDelete, path, "", "Orrery-Request-Id", "d").wantStatus(204)
+	a.sendRequest(http.MethodDelete, path, "", "Orrery-Request-Id", "d").wantStatus(204)
+	a.sendRequest(http.MethodDelete, path, "").wantProblem(404, "job_not_found")
 }
 
 func TestStats(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
+	a := newTestAPI(t)
 	for range 2 {
-		b.createDeadLetter(func(s *job.Spec) { s.Type, s.Queue = "mail", "out" })
+		a.createDeadLetter(func(s *job.Spec) { s.Type, s.Queue = "mail", "out" })
 	}
-	b.submitJob()
-	waiting := b.submitJob(func(s *job.Spec) { s.Type = "mail" })
-	if err := b.machine.Flush(t.Context()); err != nil {
+	a.submitJob()
+	waiting := a.submitJob(func(s *job.Spec) { s.Type = "mail" })
+	if err := a.machine.Flush(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	var s api.Stats
-	b.get("/v1/stats").wantStatus(200).decode(&s)
-	since := b.get("/v1/jobs/" + waiting.String()).wantStatus(200).job().ReadyAt
+	a.get("/v1/stats").wantStatus(200).decode(&s)
+	since := a.get("/v1/jobs/" + waiting.String()).wantStatus(200).job().ReadyAt
 	if s.Counts[job.Failed] != 2 || s.Counts[job.Pending] != 2 || s.Queues != 2 || len(s.Types) != 2 || s.Uncounted != 0 || s.OldestWaitingAt == 0 {
 		t.Errorf("%+v", s)
 	}
-	for _, x := range s.Types {
-		if x.Type == "mail" && (x.Counts[job.Failed] != 2 || x.Counts[job.Pending] != 1 || x.OldestWaitingAt != since) {
-			t.Errorf("%+v, waiting since %s", x, since)
+	for _, stats := range s.Types {
+		if stats.Type == "mail" && (stats.Counts[job.Failed] != 2 || stats.Counts[job.Pending] != 1 || stats.OldestWaitingAt != since) {
+			t.Errorf("%+v, waiting since %s", stats, since)
 		}
 	}
 	var q api.Queue
-	b.get("/v1/queues/out").wantStatus(200).decode(&q)
+	a.get("/v1/queues/out").wantStatus(200).decode(&q)
 	if len(q.Types) != 1 || q.Types[0].Type != "mail" || q.Types[0].Counts[job.Failed] != 2 || q.OldestWaitingAt != 0 {
 		t.Errorf("%+v", q)
 	}
@@ -228,14 +228,14 @@ func TestStats(t *testing.T) {
 
 func TestOperationsDoNotAccumulatePayloads(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
+	a := newTestAPI(t)
 	var o api.Operation
-	b.post("/v1/operations", `{"action":"set","filter":"type=x","set":{"payload":"`+strings.Repeat("x", 100_000)+`"}}`).wantStatus(202).decode(&o)
+	a.post("/v1/operations", `{"action":"set","filter":"type=x","set":{"payload":"`+strings.Repeat("x", 100_000)+`"}}`).wantStatus(202).decode(&o)
 	path := "/v1/operations/" + o.ID.String()
-	if one, list := len(b.get(path).wantStatus(200).body), len(b.get("/v1/operations").wantStatus(200).body); one < 100_000 || list > 1000 {
+	if one, list := len(a.get(path).wantStatus(200).body), len(a.get("/v1/operations").wantStatus(200).body); one < 100_000 || list > 1000 {
 		t.Errorf("the running operation has %d bytes, and the list %d", one, list)
 	}
-	if n := len(b.post(path+"/cancel", "").wantStatus(200).body); n > 1000 {
+	if n := len(a.post(path+"/cancel", "").wantStatus(200).body); n > 1000 {
 		t.Errorf("the cancelled operation has %d bytes", n)
 	}
 }

@@ -12,17 +12,17 @@ import (
 
 func TestOverview(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
-	id := b.submitJob()
-	b.finishJob(id, b.dispatchJob(id), job.Completed)
-	id = b.submitJob()
-	b.finishJob(id, b.dispatchJob(id), job.Failed)
-	b.post("/v1/jobs", `{"type":"video.encode","queue":"media"}`).wantStatus(201)
-	b.post("/v1/jobs", `{"type":"echo","queue":"slow"}`).wantStatus(201)
-	b.post("/v1/queues/slow/pause", `{}`).wantStatus(200)
+	a := newTestAPI(t)
+	id := a.submitJob()
+	a.finishJob(id, a.dispatchJob(id), job.Completed)
+	id = a.submitJob()
+	a.finishJob(id, a.dispatchJob(id), job.Failed)
+	a.post("/v1/jobs", `{"type":"video.encode","queue":"media"}`).wantStatus(201)
+	a.post("/v1/jobs", `{"type":"echo","queue":"slow"}`).wantStatus(201)
+	a.post("/v1/queues/slow/pause", `{}`).wantStatus(200)
 
 	var o api.Overview
-	b.get("/v1/overview").wantStatus(200).decode(&o)
+	a.get("/v1/overview").wantStatus(200).decode(&o)
 	var sum api.MinuteStats
 	for _, m := range o.Minutes {
 		sum.Submitted += m.Submitted
@@ -41,7 +41,7 @@ func TestOverview(t *testing.T) {
 		{Kind: "no_agent", Type: "video.encode", Queue: "media", Count: 1},
 		{Kind: "queue_paused", Queue: "slow", Count: 1},
 	} {
-		if !slices.ContainsFunc(o.Attention, func(x api.AttentionItem) bool { x.Since = 0; return x == want }) {
+		if !slices.ContainsFunc(o.Attention, func(i api.AttentionItem) bool { i.Since = 0; return i == want }) {
 			t.Errorf("%+v is missing in %+v", want, o.Attention)
 		}
 	}
@@ -51,9 +51,9 @@ func TestOverviewWarnsOfExpiringCertificate(t *testing.T) {
 	t.Parallel()
 	for left, want := range map[time.Duration]bool{-time.Hour: true, 24 * time.Hour: true, 2 * overviewapi.CertificateWarningPeriod: false} {
 		end := time.Now().Add(left)
-		b := newTestAPI(t, func(c *Config) { c.CertificateExpiry = func() time.Time { return end } })
+		a := newTestAPI(t, func(c *Config) { c.CertificateExpiry = func() time.Time { return end } })
 		var o api.Overview
-		b.get("/v1/overview").wantStatus(200).decode(&o)
+		a.get("/v1/overview").wantStatus(200).decode(&o)
 		if slices.Contains(o.Attention, api.AttentionItem{Kind: "certificate", Count: 1, Until: job.TimeOf(end)}) != want {
 			t.Errorf("with %s left: %+v", left, o.Attention)
 		}

@@ -12,45 +12,45 @@ import (
 
 func TestDeleteQueue(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
+	a := newTestAPI(t)
 	mail := func(s *job.Spec) { s.Queue = "mail/eu" }
-	id := b.submitJob(mail)
-	p := b.sendRequest("DELETE", "/v1/queues/mail%2Feu", "").wantProblem(409, "queue_not_empty")
+	id := a.submitJob(mail)
+	p := a.sendRequest("DELETE", "/v1/queues/mail%2Feu", "").wantProblem(409, "queue_not_empty")
 	if p.Detail != `queue "mail/eu" is not empty: it has jobs that are 1 pending` || p.Hint != "let its jobs end or cancel them, then remove it" {
 		t.Errorf("%+v", p)
 	}
-	b.propose(&command.Cancel{Job: id})
-	r := b.sendRequest("DELETE", "/v1/queues/mail%2Feu", "", "Orrery-Request-Id", "r").wantStatus(204)
+	a.propose(&command.Cancel{Job: id})
+	r := a.sendRequest("DELETE", "/v1/queues/mail%2Feu", "", "Orrery-Request-Id", "r").wantStatus(204)
 	if len(r.body) != 0 || r.header.Get("Orrery-Index") == "" {
 		t.Errorf("%v %s", r.header, r.body)
 	}
-	if again := b.sendRequest("DELETE", "/v1/queues/mail%2Feu", "", "Orrery-Request-Id", "r").wantStatus(204); again.header.Get("Orrery-Repeated") != "true" {
+	if again := a.sendRequest("DELETE", "/v1/queues/mail%2Feu", "", "Orrery-Request-Id", "r").wantStatus(204); again.header.Get("Orrery-Repeated") != "true" {
 		t.Errorf("%v", again.header)
 	}
 	var list api.QueueList
-	if b.get("/v1/queues").wantStatus(200).decode(&list); len(list.Queues) != 0 {
+	if a.get("/v1/queues").wantStatus(200).decode(&list); len(list.Queues) != 0 {
 		t.Errorf("%+v", list)
 	}
-	b.get("/v1/queues/mail%2Feu").wantProblem(404, "queue_not_found")
-	if p := b.sendRequest("DELETE", "/v1/queues/mail%2Feu", "").wantProblem(404, "queue_not_found"); p.Detail != `there is no queue "mail/eu"` || p.Hint == "" {
+	a.get("/v1/queues/mail%2Feu").wantProblem(404, "queue_not_found")
+	if p := a.sendRequest("DELETE", "/v1/queues/mail%2Feu", "").wantProblem(404, "queue_not_found"); p.Detail != `there is no queue "mail/eu"` || p.Hint == "" {
 		t.Errorf("%+v", p)
 	}
-	b.get("/v1/jobs?queue=mail/eu").wantStatus(200)
-	b.submitJob(mail)
-	b.get("/v1/queues/mail%2Feu").wantStatus(200)
-	b.sendRequest("DELETE", "/v1/queues/a%20b", "").wantProblem(400, "invalid_name")
-	b.sendRequest("DELETE", "/v1/queues/mail%2Feu", `{"force":true}`).wantProblem(400, "unknown_field")
+	a.get("/v1/jobs?queue=mail/eu").wantStatus(200)
+	a.submitJob(mail)
+	a.get("/v1/queues/mail%2Feu").wantStatus(200)
+	a.sendRequest("DELETE", "/v1/queues/a%20b", "").wantProblem(400, "invalid_name")
+	a.sendRequest("DELETE", "/v1/queues/mail%2Feu", `{"force":true}`).wantProblem(400, "unknown_field")
 }
 
 // TestStatsCountJobsOfDeletedQueues checks that the totals agree with the counts by type, which
 // include the finished jobs of a deleted queue.
 func TestStatsCountJobsOfDeletedQueues(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
-	b.propose(&command.Cancel{Job: b.submitJob(func(s *job.Spec) { s.Queue = "mail" })})
-	b.sendRequest("DELETE", "/v1/queues/mail", "").wantStatus(204)
+	a := newTestAPI(t)
+	a.propose(&command.Cancel{Job: a.submitJob(func(s *job.Spec) { s.Queue = "mail" })})
+	a.sendRequest("DELETE", "/v1/queues/mail", "").wantStatus(204)
 	var s api.Stats
-	b.get("/v1/stats").wantStatus(200).decode(&s)
+	a.get("/v1/stats").wantStatus(200).decode(&s)
 	if s.Counts[job.Cancelled] != 1 || s.Queues != 0 || len(s.Types) != 1 || s.Types[0].Counts[job.Cancelled] != 1 {
 		t.Errorf("%+v", s)
 	}
@@ -58,12 +58,12 @@ func TestStatsCountJobsOfDeletedQueues(t *testing.T) {
 
 func TestResumeQueueUnknown(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
-	p := b.post("/v1/queues/nowhere/resume", "").wantProblem(404, "queue_not_found")
+	a := newTestAPI(t)
+	p := a.post("/v1/queues/nowhere/resume", "").wantProblem(404, "queue_not_found")
 	if p.Detail != `there is no queue "nowhere"` {
 		t.Errorf("%+v", p)
 	}
-	b.get("/v1/queues/nowhere").wantProblem(404, "queue_not_found")
+	a.get("/v1/queues/nowhere").wantProblem(404, "queue_not_found")
 }
 
 // queueRemovingNode removes a queue as soon as it was paused or resumed.
@@ -79,8 +79,8 @@ func (n queueRemovingNode) Propose(ctx context.Context, items ...command.Item) (
 
 func TestPauseQueueRemovedConcurrently(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t, func(c *Config) { c.Node = queueRemovingNode{c.Node.(*fakeNode)} })
-	p := b.post("/v1/queues/mail/pause", "").wantProblem(404, "queue_not_found")
+	a := newTestAPI(t, func(c *Config) { c.Node = queueRemovingNode{c.Node.(*fakeNode)} })
+	p := a.post("/v1/queues/mail/pause", "").wantProblem(404, "queue_not_found")
 	if !strings.Contains(p.Detail, "was paused, and has been removed since") {
 		t.Errorf("%+v", p)
 	}

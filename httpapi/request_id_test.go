@@ -49,7 +49,7 @@ func TestRequestIDReuseIsRejected(t *testing.T) {
 		{"backfill", "POST", "/v1/schedules/s/backfill", `{"from":"2026-01-01T00:00:00Z","to":"2026-01-03T00:00:00Z"}`},
 		{"delete a schedule", "DELETE", "/v1/schedules/s", ""},
 	}
-	b := newTestAPI(t)
+	a := newTestAPI(t)
 	n := 0
 	for _, first := range requests {
 		for _, second := range requests {
@@ -58,12 +58,12 @@ func TestRequestIDReuseIsRejected(t *testing.T) {
 			}
 			n++
 			request := fmt.Sprint(id, n)
-			b.put("/v1/schedules/s", nightlyScheduleJSON)
-			if r := b.sendRequest(first.method, first.target, first.body, "Orrery-Request-Id", request); r.header.Get("Orrery-Repeated") != "" || r.status == 422 {
+			a.put("/v1/schedules/s", nightlyScheduleJSON)
+			if r := a.sendRequest(first.method, first.target, first.body, "Orrery-Request-Id", request); r.header.Get("Orrery-Repeated") != "" || r.status == 422 {
 				t.Fatalf("%s: %d %s", first.name, r.status, r.body)
 			}
-			before := b.machine.Feed().LastEvent()
-			p := b.sendRequest(second.method, second.target, second.body, "Orrery-Request-Id", request)
+			before := a.machine.Feed().LastEvent()
+			p := a.sendRequest(second.method, second.target, second.body, "Orrery-Request-Id", request)
 			if p.status != 422 {
 				t.Errorf("%s after %s: %d %s", second.name, first.name, p.status, p.body)
 				continue
@@ -71,7 +71,7 @@ func TestRequestIDReuseIsRejected(t *testing.T) {
 			if got := p.wantProblem(422, "request_id_reused"); got.Hint == "" {
 				t.Errorf("%s after %s: no hint", second.name, first.name)
 			}
-			if after := b.machine.Feed().LastEvent(); after != before {
+			if after := a.machine.Feed().LastEvent(); after != before {
 				t.Errorf("%s after %s did something: %v", second.name, first.name, after)
 			}
 		}
@@ -81,67 +81,67 @@ func TestRequestIDReuseIsRejected(t *testing.T) {
 func TestRepeatedRequestReturnsFirstResult(t *testing.T) {
 	t.Parallel()
 	t.Run("whatever the white space, the order of fields, and how long the answer may wait", func(t *testing.T) {
-		b := newTestAPI(t)
-		r := b.post("/v1/jobs", `{"type":"echo","payload":{"a":1,"b":"x"}}`, "Orrery-Request-Id", "a").wantStatus(201)
+		a := newTestAPI(t)
+		r := a.post("/v1/jobs", `{"type":"echo","payload":{"a":1,"b":"x"}}`, "Orrery-Request-Id", "a").wantStatus(201)
 		if r.header.Get("Orrery-Repeated") != "" {
 			t.Error("the first one is called repeated")
 		}
 		for _, body := range []string{`{"payload": {"b":"\u0078", "a":1}, "type":"echo"}`, `{"type":"echo","payload":{"a":1,"b":"x"}}`} {
-			again := b.post("/v1/jobs?wait=1ms", body, "Orrery-Request-Id", "a").wantStatus(201)
+			again := a.post("/v1/jobs?wait=1ms", body, "Orrery-Request-Id", "a").wantStatus(201)
 			if again.job().ID != r.job().ID || again.header.Get("Orrery-Repeated") != "true" || again.header.Get("Location") != r.header.Get("Location") {
 				t.Errorf("%v %s", again.header, again.body)
 			}
 		}
 	})
 	t.Run("a batch, as an array and as lines", func(t *testing.T) {
-		b := newTestAPI(t)
+		a := newTestAPI(t)
 		var first, again api.BatchResult
 		const batch = `[{"type":"echo"},{"type":"echo","priority":99},{"type":"echo"}]`
-		b.post("/v1/jobs/batch", batch, "Orrery-Request-Id", "a").wantStatus(200).decode(&first)
-		r := b.post("/v1/jobs/batch", batch, "Orrery-Request-Id", "a").wantStatus(200)
+		a.post("/v1/jobs/batch", batch, "Orrery-Request-Id", "a").wantStatus(200).decode(&first)
+		r := a.post("/v1/jobs/batch", batch, "Orrery-Request-Id", "a").wantStatus(200)
 		r.decode(&again)
 		if r.header.Get("Orrery-Repeated") != "true" || again.Items[0].ID != first.Items[0].ID || again.Items[2].ID != first.Items[2].ID || again.Items[1].Status != 400 {
 			t.Errorf("%v %+v, first %+v", r.header, again, first)
 		}
-		if n := b.machine.RequestStats().ResultCount; n != 2 {
+		if n := a.machine.RequestStats().ResultCount; n != 2 {
 			t.Errorf("%d answers", n)
 		}
 		lines := "{\"type\":\"echo\"}\n{\"type\":\"echo\"}\n"
-		b.sendRequest("POST", "/v1/jobs/batch", lines, "Content-Type", rest.MediaNDJSON, "Orrery-Request-Id", "b").wantStatus(200).decode(&first)
-		b.sendRequest("POST", "/v1/jobs/batch", lines, "Content-Type", rest.MediaNDJSON, "Orrery-Request-Id", "b").wantStatus(200).decode(&again)
+		a.sendRequest("POST", "/v1/jobs/batch", lines, "Content-Type", rest.MediaNDJSON, "Orrery-Request-Id", "b").wantStatus(200).decode(&first)
+		a.sendRequest("POST", "/v1/jobs/batch", lines, "Content-Type", rest.MediaNDJSON, "Orrery-Request-Id", "b").wantStatus(200).decode(&again)
 		if first.Items[1].ID != again.Items[1].ID {
 			t.Errorf("%+v, first %+v", again, first)
 		}
-		b.sendRequest("POST", "/v1/jobs/batch", lines+lines, "Content-Type", rest.MediaNDJSON, "Orrery-Request-Id", "b").wantProblem(422, "request_id_reused")
+		a.sendRequest("POST", "/v1/jobs/batch", lines+lines, "Content-Type", rest.MediaNDJSON, "Orrery-Request-Id", "b").wantProblem(422, "request_id_reused")
 	})
 	t.Run("an id that looks like that of a part is another one", func(t *testing.T) {
-		b := newTestAPI(t)
-		b.post("/v1/jobs/batch", `[{"type":"echo"},{"type":"echo"}]`, "Orrery-Request-Id", "a").wantStatus(200)
-		r := b.post("/v1/jobs", `{"type":"echo"}`, "Orrery-Request-Id", "a/1").wantStatus(201)
+		a := newTestAPI(t)
+		a.post("/v1/jobs/batch", `[{"type":"echo"},{"type":"echo"}]`, "Orrery-Request-Id", "a").wantStatus(200)
+		r := a.post("/v1/jobs", `{"type":"echo"}`, "Orrery-Request-Id", "a/1").wantStatus(201)
 		if r.job().ID != 3 || r.header.Get("Orrery-Repeated") != "" {
 			t.Errorf("%v %s", r.header, r.body)
 		}
 	})
 	t.Run("a condition that was met is not asked again", func(t *testing.T) {
-		b := newTestAPI(t)
-		b.put("/v1/schedules/s", nightlyScheduleJSON, "If-None-Match", "*", "Orrery-Request-Id", "a").wantStatus(201)
-		r := b.put("/v1/schedules/s", nightlyScheduleJSON, "If-None-Match", "*", "Orrery-Request-Id", "a").wantStatus(201)
+		a := newTestAPI(t)
+		a.put("/v1/schedules/s", nightlyScheduleJSON, "If-None-Match", "*", "Orrery-Request-Id", "a").wantStatus(201)
+		r := a.put("/v1/schedules/s", nightlyScheduleJSON, "If-None-Match", "*", "Orrery-Request-Id", "a").wantStatus(201)
 		if r.header.Get("Orrery-Repeated") != "true" {
 			t.Errorf("%v", r.header)
 		}
 		match := r.header.Get("ETag")
-		b.patch("/v1/schedules/s", `{"overlap":"skip"}`, "If-Match", match, "Orrery-Request-Id", "b").wantStatus(200)
-		b.patch("/v1/schedules/s", `{"overlap":"skip"}`, "If-Match", match, "Orrery-Request-Id", "b").wantStatus(200)
-		b.patch("/v1/schedules/s", `{"overlap":"skip"}`, "If-Match", match).wantProblem(412, "precondition_failed")
+		a.patch("/v1/schedules/s", `{"overlap":"skip"}`, "If-Match", match, "Orrery-Request-Id", "b").wantStatus(200)
+		a.patch("/v1/schedules/s", `{"overlap":"skip"}`, "If-Match", match, "Orrery-Request-Id", "b").wantStatus(200)
+		a.patch("/v1/schedules/s", `{"overlap":"skip"}`, "If-Match", match).wantProblem(412, "precondition_failed")
 	})
 	t.Run("what changed nothing is bound, too", func(t *testing.T) {
-		b := newTestAPI(t)
-		rev := b.put("/v1/schedules/s", nightlyScheduleJSON).wantStatus(201).header.Get("ETag")
-		if r := b.put("/v1/schedules/s", nightlyScheduleJSON, "Orrery-Request-Id", "a").wantStatus(200); r.header.Get("ETag") != rev {
+		a := newTestAPI(t)
+		rev := a.put("/v1/schedules/s", nightlyScheduleJSON).wantStatus(201).header.Get("ETag")
+		if r := a.put("/v1/schedules/s", nightlyScheduleJSON, "Orrery-Request-Id", "a").wantStatus(200); r.header.Get("ETag") != rev {
 			t.Errorf("it changed from %s to %s", rev, r.header.Get("ETag"))
 		}
-		b.patch("/v1/schedules/s", `{"overlap":"skip"}`).wantStatus(200)
-		if r := b.put("/v1/schedules/s", nightlyScheduleJSON, "Orrery-Request-Id", "a").wantStatus(200); r.schedule().Overlap != job.OverlapSkip {
+		a.patch("/v1/schedules/s", `{"overlap":"skip"}`).wantStatus(200)
+		if r := a.put("/v1/schedules/s", nightlyScheduleJSON, "Orrery-Request-Id", "a").wantStatus(200); r.schedule().Overlap != job.OverlapSkip {
 			t.Errorf("a late repetition undid somebody's change: %s", r.body)
 		}
 	})
@@ -151,51 +151,51 @@ func TestRepeatedRequestReturnsFirstResult(t *testing.T) {
 func TestRepeatedRequestAfterDeadline(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		b := newTestAPI(t)
+		a := newTestAPI(t)
 		soon := time.Now().Add(time.Minute).UTC().Format(time.RFC3339)
 		body := `{"type":"echo","start_by":"` + soon + `"}`
 		delayed := `{"type":"echo","delay":"30s","start_by":"` + soon + `","idempotency_key":"k"}`
 		batch := `[{"type":"echo"},` + body + `]`
-		first := b.post("/v1/jobs", body, "Orrery-Request-Id", "a").wantStatus(201).job()
-		keyed := b.post("/v1/jobs", delayed).wantStatus(201).job()
+		first := a.post("/v1/jobs", body, "Orrery-Request-Id", "a").wantStatus(201).job()
+		keyed := a.post("/v1/jobs", delayed).wantStatus(201).job()
 		var each, all, again api.BatchResult
-		b.post("/v1/jobs/batch", batch, "Orrery-Request-Id", "b").wantStatus(200).decode(&each)
-		b.post("/v1/jobs/batch?atomic=true", batch, "Orrery-Request-Id", "c").wantStatus(200).decode(&all)
-		b.put("/v1/schedules/s", nightlyScheduleJSON).wantStatus(201)
-		b.post("/v1/schedules/s/pause", `{"until":"`+soon+`"}`, "Orrery-Request-Id", "d").wantStatus(200)
+		a.post("/v1/jobs/batch", batch, "Orrery-Request-Id", "b").wantStatus(200).decode(&each)
+		a.post("/v1/jobs/batch?atomic=true", batch, "Orrery-Request-Id", "c").wantStatus(200).decode(&all)
+		a.put("/v1/schedules/s", nightlyScheduleJSON).wantStatus(201)
+		a.post("/v1/schedules/s/pause", `{"until":"`+soon+`"}`, "Orrery-Request-Id", "d").wantStatus(200)
 
 		time.Sleep(2 * time.Minute)
-		if j := b.post("/v1/jobs", body, "Orrery-Request-Id", "a").wantStatus(201).job(); j.ID != first.ID {
+		if j := a.post("/v1/jobs", body, "Orrery-Request-Id", "a").wantStatus(201).job(); j.ID != first.ID {
 			t.Errorf("job %d, first %d", j.ID, first.ID)
 		}
-		if j := b.post("/v1/jobs", delayed).wantStatus(200).job(); j.ID != keyed.ID {
+		if j := a.post("/v1/jobs", delayed).wantStatus(200).job(); j.ID != keyed.ID {
 			t.Errorf("job %d, first %d", j.ID, keyed.ID)
 		}
-		b.post("/v1/jobs/batch", batch, "Orrery-Request-Id", "b").wantStatus(200).decode(&again)
+		a.post("/v1/jobs/batch", batch, "Orrery-Request-Id", "b").wantStatus(200).decode(&again)
 		if !slices.Equal(again.Items, each.Items) {
 			t.Errorf("%+v, first %+v", again, each)
 		}
-		b.post("/v1/jobs/batch?atomic=true", batch, "Orrery-Request-Id", "c").wantStatus(200).decode(&again)
+		a.post("/v1/jobs/batch?atomic=true", batch, "Orrery-Request-Id", "c").wantStatus(200).decode(&again)
 		if !slices.Equal(again.Items, all.Items) {
 			t.Errorf("%+v, first %+v", again, all)
 		}
-		b.post("/v1/schedules/s/pause", `{"until":"`+soon+`"}`, "Orrery-Request-Id", "d").wantStatus(200)
+		a.post("/v1/schedules/s/pause", `{"until":"`+soon+`"}`, "Orrery-Request-Id", "d").wantStatus(200)
 
 		// What was not asked for before is too late, and says so.
-		b.post("/v1/jobs", body, "Orrery-Request-Id", "e").wantProblem(400, "invalid_value")
-		b.post("/v1/jobs", body).wantProblem(400, "invalid_value")
-		b.post("/v1/jobs", body, "Orrery-Request-Id", "d").wantProblem(422, "request_id_reused")
-		b.post("/v1/schedules/s/pause", `{"until":"`+soon+`"}`, "Orrery-Request-Id", "f").wantProblem(400, "invalid_value")
+		a.post("/v1/jobs", body, "Orrery-Request-Id", "e").wantProblem(400, "invalid_value")
+		a.post("/v1/jobs", body).wantProblem(400, "invalid_value")
+		a.post("/v1/jobs", body, "Orrery-Request-Id", "d").wantProblem(422, "request_id_reused")
+		a.post("/v1/schedules/s/pause", `{"until":"`+soon+`"}`, "Orrery-Request-Id", "f").wantProblem(400, "invalid_value")
 	})
 }
 
 func TestRepeatedRequestAfterJobDeletion(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
-	j := b.post("/v1/jobs", `{"type":"echo"}`, "Orrery-Request-Id", "a").wantStatus(201).job()
-	b.post(fmt.Sprintf("/v1/jobs/%d/cancel", j.ID), "").wantStatus(200)
-	b.propose(&command.Delete{Jobs: []job.ID{j.ID}})
-	if p := b.post("/v1/jobs", `{"type":"echo"}`, "Orrery-Request-Id", "a").wantProblem(404, "job_not_found"); !strings.Contains(p.Detail, "as job 1, which was deleted") {
+	a := newTestAPI(t)
+	j := a.post("/v1/jobs", `{"type":"echo"}`, "Orrery-Request-Id", "a").wantStatus(201).job()
+	a.post(fmt.Sprintf("/v1/jobs/%d/cancel", j.ID), "").wantStatus(200)
+	a.propose(&command.Delete{Jobs: []job.ID{j.ID}})
+	if p := a.post("/v1/jobs", `{"type":"echo"}`, "Orrery-Request-Id", "a").wantProblem(404, "job_not_found"); !strings.Contains(p.Detail, "as job 1, which was deleted") {
 		t.Errorf("%+v", p)
 	}
 }
@@ -205,33 +205,33 @@ func TestRepeatedDeadLetterRequest(t *testing.T) {
 	t.Parallel()
 	for _, by := range []string{"filter", "ids"} {
 		t.Run(by, func(t *testing.T) {
-			b := newTestAPI(t)
+			a := newTestAPI(t)
 			var ids []string
 			for range 2*operationapi.MaxDeadLettersPerCommand + 10 {
-				ids = append(ids, fmt.Sprint(b.createDeadLetter()))
+				ids = append(ids, fmt.Sprint(a.createDeadLetter()))
 			}
 			body := `{"filter":{}}`
 			if by == "ids" {
 				body = `{"ids":[` + strings.Join(ids, ",") + `]}`
 			}
 			send := func() *testResponse {
-				return b.post("/v1/dead-letters/redrive", body, "Orrery-Request-Id", "r")
+				return a.post("/v1/dead-letters/redrive", body, "Orrery-Request-Id", "r")
 			}
-			b.node.failProposalsAfter(1, job.ErrOutcomeUnknown)
+			a.node.failProposalsAfter(1, job.ErrOutcomeUnknown)
 			send().wantProblem(504, "outcome_unknown")
-			b.node.failProposals(nil)
+			a.node.failProposals(nil)
 			var first, again api.DeadLetterResult
 			send().wantStatus(200).decode(&first)
 			if first.Matched != 2*operationapi.MaxDeadLettersPerCommand+10 || first.Changed != first.Matched || len(first.IDs) != operationapi.MaxIDsInResponse {
 				t.Errorf("matched %d, changed %d", first.Matched, first.Changed)
 			}
-			b.createDeadLetter()
+			a.createDeadLetter()
 			r := send().wantStatus(200)
 			r.decode(&again)
 			if again.Matched != first.Matched || again.Changed != first.Changed || !slices.Equal(again.IDs, first.IDs) || r.header.Get("Orrery-Repeated") != "true" {
 				t.Errorf("again: matched %d, changed %d", again.Matched, again.Changed)
 			}
-			if n := b.machine.Stats().Jobs[job.Failed]; n != 1 {
+			if n := a.machine.Stats().Jobs[job.Failed]; n != 1 {
 				t.Errorf("%d dead letters are left", n)
 			}
 		})
@@ -245,8 +245,8 @@ func TestEveryWriteAcceptsRequestID(t *testing.T) {
 	// What isn't recorded by commands: nothing is changed, or it is asked for what shall
 	// be true, and may be asked twice.
 	without := []string{"previewSchedule", "explainSubmission", "validateWorkflow", "receiveWebhook", "planRun", "callMany", "callAgent", "callAgents", "sendMessage", "joinCluster", "removeMember", "transferLeadership", "drainNode", "verifyCluster", "takeSnapshot", "makeBackup", "restoreBackup"}
-	b := newTestAPI(t)
-	for _, rt := range b.routes {
+	a := newTestAPI(t)
+	for _, rt := range a.routes {
 		if rt.Method == http.MethodGet || slices.Contains(without, rt.OperationID) {
 			continue
 		}

@@ -16,21 +16,21 @@ import (
 
 func TestLogPagesAreLimitedInBytes(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
-	id := b.submitJob()
+	a := newTestAPI(t)
+	id := a.submitJob()
 	// The text is 400 KB, and 2.4 MB as JSON.
 	texts := slices.Repeat([]string{strings.Repeat("\x01", 4000)}, 100)
-	b.propose(&command.AppendLog{Job: id, Fence: b.dispatchJob(id), Lines: makeLogLines(1, texts...)})
+	a.propose(&command.AppendLog{Job: id, Fence: a.dispatchJob(id), Lines: makeLogLines(1, texts...)})
 	path := "/v1/jobs/" + id.String() + "/logs"
 	for query, first := range map[string]int64{"": 1, "?tail=90": 11, "?tail=60&before=71": 11} {
 		var page api.JobLog
-		b.get(path + query).wantStatus(200).decode(&page)
+		a.get(path + query).wantStatus(200).decode(&page)
 		if n := int64(len(page.Lines)); n == 0 || n > 50 || page.Lines[0].Seq != first || page.NextAfter != first+n-1 {
 			t.Errorf("%q returns %d lines and next_after %d", query, n, page.NextAfter)
 		}
 	}
 	for query, want := range map[string]int{"": 100, "?tail=90": 90, "?limit=70": 70, "?tail=60&before=71": 60} {
-		if n := strings.Count(string(b.get(path+query, "Accept", rest.MediaText).wantStatus(200).body), "\n"); n != want {
+		if n := strings.Count(string(a.get(path+query, "Accept", rest.MediaText).wantStatus(200).body), "\n"); n != want {
 			t.Errorf("%q returns %d lines of text, want %d", query, n, want)
 		}
 	}
@@ -40,14 +40,14 @@ func TestStreamedCallsReserveTheirPayload(t *testing.T) {
 	t.Parallel()
 	pool := memory.NewPool("streams", 3*callapi.BaseCallMemoryBytes)
 	pool.AcquireOrReject(1) // an empty pool accepts any size
-	b := newCallTestAPIWithMemory(t, MemoryBudget{Streams: pool})
-	b.post("/v1/call/echo", `"`+strings.Repeat("x", 2*callapi.BaseCallMemoryBytes)+`"`, "Accept", rest.MediaNDJSON).wantProblem(503, "too_many_streams")
-	b.post("/v1/call/echo", `"x"`, "Accept", rest.MediaNDJSON).wantStatus(200)
+	a := newCallTestAPIWithMemory(t, MemoryBudget{Streams: pool})
+	a.post("/v1/call/echo", `"`+strings.Repeat("x", 2*callapi.BaseCallMemoryBytes)+`"`, "Accept", rest.MediaNDJSON).wantProblem(503, "too_many_streams")
+	a.post("/v1/call/echo", `"x"`, "Accept", rest.MediaNDJSON).wantStatus(200)
 }
 
 func TestSchedulePagesCountWorkflowInputs(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
+	a := newTestAPI(t)
 	input := job.JSON(`{"text":"` + strings.Repeat("x", 600_000) + `"}`)
 	for _, name := range []string{"a", "b", "c"} {
 		spec, err := scheduleapi.DecodeSchedule([]byte(`{"expressions":"0 3 * * *","workflow":"w"}`))
@@ -60,10 +60,10 @@ func TestSchedulePagesCountWorkflowInputs(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.QueuedRunSpec = &job.RunSpec{Workflow: "w", Version: 1}
-		b.propose(c)
+		a.propose(c)
 	}
 	var list api.ScheduleList
-	b.get("/v1/schedules").wantStatus(200).decode(&list)
+	a.get("/v1/schedules").wantStatus(200).decode(&list)
 	if len(list.Schedules) != 2 || list.NextCursor == "" {
 		t.Errorf("the page has %d schedules and the cursor %q", len(list.Schedules), list.NextCursor)
 	}

@@ -18,61 +18,61 @@ import (
 // ServeHTTP implements http.Handler.
 func (a *API) ServeHTTP(rw http.ResponseWriter, r *http.Request) {
 	start := time.Now()
-	w := a.restServer.NewResponse(rw)
-	defer w.ReleaseAllMemory()
+	response := a.restServer.NewResponse(rw)
+	defer response.ReleaseAllMemory()
 	a.metrics.requestsInFlight.Inc()
 	defer a.metrics.requestsInFlight.Dec()
 	defer func() {
 		if v := recover(); v != nil {
-			a.handlePanic(w, r, v)
+			a.handlePanic(response, r, v)
 		}
 		took := time.Since(start)
-		a.metrics.observeRequest(r.Pattern, w, took)
+		a.metrics.observeRequest(r.Pattern, response, took)
 		if ctx := r.Context(); a.log.Enabled(ctx, slog.LevelDebug) {
-			a.log.DebugContext(ctx, "request answered", rest.MethodAttr(r.Method), rest.URLPathAttr(r.URL.Path), statusAttr(w.Status), obs.Elapsed(took), tokenNameAttr(w.Principal))
+			a.log.DebugContext(ctx, "request answered", rest.MethodAttr(r.Method), rest.URLPathAttr(r.URL.Path), statusAttr(response.Status), obs.Elapsed(took), tokenNameAttr(response.Principal))
 		}
 	}()
-	w.Header().Set("X-Content-Type-Options", "nosniff")
+	response.Header().Set("X-Content-Type-Options", "nosniff")
 	if !a.authenticator.IsAuthenticated(r) {
-		a.serveAnonymous(w, r, a.mux)
+		a.serveAnonymous(response, r, a.mux)
 		return
 	}
 	if !connlimit.MarkAuthenticated(r) {
-		a.serveOverConnLimit(w, r)
+		a.serveOverConnLimit(response, r)
 		return
 	}
 	if r.ProtoMajor > 1 {
-		a.serveHTTP2WithinBudget(w, r)
+		a.serveHTTP2WithinBudget(response, r)
 		return
 	}
-	a.mux.ServeHTTP(w, r)
+	a.mux.ServeHTTP(response, r)
 }
 
 // handlePanic responds with status 500 after a panic. It passes http.ErrAbortHandler on to the server.
-func (a *API) handlePanic(w *rest.Response, r *http.Request, v any) {
+func (a *API) handlePanic(response *rest.Response, r *http.Request, v any) {
 	if v == http.ErrAbortHandler { //nolint:errorlint // it is a value that was panicked with, never wrapped
 		panic(v)
 	}
-	w.WriteError(r, fmt.Errorf("panic: %v\n%s", v, debug.Stack()))
-	if w.IsLongRunning || w.Status != http.StatusInternalServerError {
+	response.WriteError(r, fmt.Errorf("panic: %v\n%s", v, debug.Stack()))
+	if response.IsLongRunning || response.Status != http.StatusInternalServerError {
 		// Part of an answer is out; cutting the connection says that it is not all.
 		panic(http.ErrAbortHandler)
 	}
 }
 
 // serveHTTP2WithinBudget serves an authenticated HTTP/2 request within MemoryBudget.HTTP2Requests.
-func (a *API) serveHTTP2WithinBudget(w *rest.Response, r *http.Request) {
+func (a *API) serveHTTP2WithinBudget(response *rest.Response, r *http.Request) {
 	size := connlimit.EstimateRequestBytes(r)
 	if !a.restServer.MemoryBudget.HTTP2Requests.AcquireOrReject(size) {
 		// The response has no body, because the client could stall one with flow control.
-		w.Header().Set("Retry-After", "1")
-		w.WriteHeader(http.StatusTooManyRequests)
+		response.Header().Set("Retry-After", "1")
+		response.WriteHeader(http.StatusTooManyRequests)
 		return
 	}
 	defer a.restServer.MemoryBudget.HTTP2Requests.Release(size)
-	a.mux.ServeHTTP(w, r)
+	a.mux.ServeHTTP(response, r)
 	// Keep the request charged until the client has accepted the response.
-	rc := http.NewResponseController(w.ResponseWriter)
+	rc := http.NewResponseController(response.ResponseWriter)
 	defer limitHTTP2WriteTime(rc)()
 	_ = rc.Flush()
 }
@@ -85,31 +85,31 @@ func (a *API) registerRoutes(routes []rest.Route) {
 		names := rt.QueryParamNames()
 		reserves := rt.ReservesListMemory()
 		a.mux.HandleFunc(rt.MuxPattern(), func(rw http.ResponseWriter, r *http.Request) {
-			w := responseOf(rw)
-			if err := a.authenticator.Authorize(w, r, rt.Permission); err != nil {
-				w.WriteError(r, err)
+			response := responseOf(rw)
+			if err := a.authenticator.Authorize(response, r, rt.Permission); err != nil {
+				response.WriteError(r, err)
 				return
 			}
 			if err := a.nodeHandler.CheckRouteAvailable(rt); err != nil {
-				w.WriteError(r, err)
+				response.WriteError(r, err)
 				return
 			}
 			if rt.Method == http.MethodGet {
-				w.IfNoneMatch = r.Header["If-None-Match"]
+				response.IfNoneMatch = r.Header["If-None-Match"]
 			}
 			q, err := rest.ParseQuery(r.URL.RawQuery, names)
 			if err == nil && rt.Namespaced {
-				w.Namespace, err = a.resolveNamespace(r.Context(), r, q)
-				q.Namespace = w.Namespace
+				response.Namespace, err = a.resolveNamespace(r.Context(), r, q)
+				q.Namespace = response.Namespace
 			}
 			if err == nil && reserves {
-				err = w.WaitForResponseMemory(r.Context(), rest.ListMemoryBytes)
+				err = response.WaitForResponseMemory(r.Context(), rest.ListMemoryBytes)
 			}
 			if err == nil {
-				err = rt.Handle(w, r, q)
+				err = rt.Handle(response, r, q)
 			}
 			if err != nil {
-				w.WriteError(r, err)
+				response.WriteError(r, err)
 			}
 		})
 	}
@@ -117,9 +117,9 @@ func (a *API) registerRoutes(routes []rest.Route) {
 
 // unmatchedRouteError returns the error for a request that matches no route: 405 if the path exists
 // with another method, and 404 otherwise.
-func (a *API) unmatchedRouteError(w *rest.Response, r *http.Request) error {
+func (a *API) unmatchedRouteError(response *rest.Response, r *http.Request) error {
 	// What is refused must not tell a stranger which routes there are.
-	if err := a.authenticator.Authorize(w, r, access.View); err != nil {
+	if err := a.authenticator.Authorize(response, r, access.View); err != nil {
 		return err
 	}
 	var allow []string
@@ -161,8 +161,8 @@ func (a *API) suggestRoute(path string) string {
 
 // responseOf returns the writer that ServeHTTP passed to the mux.
 func responseOf(rw http.ResponseWriter) *rest.Response {
-	w, _ := rw.(*rest.Response)
-	return w
+	r, _ := rw.(*rest.Response)
+	return r
 }
 
 // tokenNameAttr returns the log attribute with the name of the request's token. The token itself is never

@@ -34,10 +34,10 @@ func TestListedRunWithoutStepsHasAnEmptyArray(t *testing.T) {
 
 func TestDeeplyNestedValuesCannotEnterARun(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
+	a := newTestAPI(t)
 	deep := strings.Repeat("[", job.MaxJSONDepth+1) + strings.Repeat("]", job.MaxJSONDepth+1)
-	b.post("/v1/runs/1/steps/s/approve", `{"form":`+deep+`}`).wantProblem(400, "too_deep")
-	b.post("/v1/runs/1/steps/s/reject", `{"form":`+deep+`}`).wantProblem(400, "too_deep")
-	b.post("/v1/runs/1/retry", `{"input":`+deep+`}`).wantProblem(400, "too_deep")
-	b.post("/v1/runs/1/signals/s", deep).wantProblem(400, "too_deep")
+	a.post("/v1/runs/1/steps/s/approve", `{"form":`+deep+`}`).wantProblem(400, "too_deep")
+	a.post("/v1/runs/1/steps/s/reject", `{"form":`+deep+`}`).wantProblem(400, "too_deep")
+	a.post("/v1/runs/1/retry", `{"input":`+deep+`}`).wantProblem(400, "too_deep")
+	a.post("/v1/runs/1/signals/s", deep).wantProblem(400, "too_deep")
 }

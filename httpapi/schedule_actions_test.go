@@ -19,41 +19,41 @@ func (r *testResponse) decodeTickList() *api.TickList {
 
 func TestRunSchedule(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
-	b.put("/v1/schedules/s", `{"expressions":"@yearly","overlap":"skip","template":{"type":"echo","payload":{"a":1},"delay":"1h"}}`).wantStatus(201)
-	r := b.post("/v1/schedules/s/run", `{"reason":"data came late"}`, "Orrery-Request-Id", "r1").wantStatus(201)
+	a := newTestAPI(t)
+	a.put("/v1/schedules/s", `{"expressions":"@yearly","overlap":"skip","template":{"type":"echo","payload":{"a":1},"delay":"1h"}}`).wantStatus(201)
+	r := a.post("/v1/schedules/s/run", `{"reason":"data came late"}`, "Orrery-Request-Id", "r1").wantStatus(201)
 	j := r.job()
 	if r.header.Get("Location") != "/v1/jobs/"+j.ID.String() || j.Schedule != "s" || j.Tick != 0 || j.State != job.Scheduled || string(j.Payload) != `{"a":1}` {
 		t.Errorf("%v %s", r.header, r.body)
 	}
-	if again := b.post("/v1/schedules/s/run", `{"reason":"data came late"}`, "Orrery-Request-Id", "r1").wantStatus(201).job(); again.ID != j.ID {
+	if again := a.post("/v1/schedules/s/run", `{"reason":"data came late"}`, "Orrery-Request-Id", "r1").wantStatus(201).job(); again.ID != j.ID {
 		t.Errorf("a request that was repeated made job %d beside %d", again.ID, j.ID)
 	}
 	// Neither a pause nor an open job keeps it from running.
-	b.post("/v1/schedules/s/pause", "").wantStatus(200)
-	b.post("/v1/schedules/s/run", "").wantStatus(201)
-	list := b.get("/v1/schedules/s/ticks?consistency=linearizable").wantStatus(200).decodeTickList()
+	a.post("/v1/schedules/s/pause", "").wantStatus(200)
+	a.post("/v1/schedules/s/run", "").wantStatus(201)
+	list := a.get("/v1/schedules/s/ticks?consistency=linearizable").wantStatus(200).decodeTickList()
 	if len(list.Ticks) != 2 || list.Ticks[1].Action != job.TickManual || list.Ticks[1].Job != j.ID || list.Ticks[1].Reason != "data came late" || list.Ticks[1].Late != 0 {
 		t.Errorf("%+v", list)
 	}
-	if s := b.get("/v1/schedules/s").wantStatus(200).schedule(); s.Open != 2 || len(s.OpenJobs) != 2 || s.LastJob == 0 || s.LastTick != 0 {
+	if s := a.get("/v1/schedules/s").wantStatus(200).schedule(); s.Open != 2 || len(s.OpenJobs) != 2 || s.LastJob == 0 || s.LastTick != 0 {
 		t.Errorf("%+v", s)
 	}
-	b.post("/v1/schedules/none/run", "").wantProblem(404, "schedule_not_found")
-	b.post("/v1/schedules/s/run", `{"reason":"`+strings.Repeat("x", 501)+`"}`).wantProblem(400, "out_of_range")
-	b.post("/v1/schedules/s/run", `{"payload":1}`).wantProblem(400, "unknown_field")
-	b.sendRequest("GET", "/v1/schedules/s/run", "").wantProblem(405, "method_not_allowed")
+	a.post("/v1/schedules/none/run", "").wantProblem(404, "schedule_not_found")
+	a.post("/v1/schedules/s/run", `{"reason":"`+strings.Repeat("x", 501)+`"}`).wantProblem(400, "out_of_range")
+	a.post("/v1/schedules/s/run", `{"payload":1}`).wantProblem(400, "unknown_field")
+	a.sendRequest("GET", "/v1/schedules/s/run", "").wantProblem(405, "method_not_allowed")
 }
 
 func TestRunScheduleWaits(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
-	b.put("/v1/schedules/s", nightlyScheduleJSON).wantStatus(201)
+	a := newTestAPI(t)
+	a.put("/v1/schedules/s", nightlyScheduleJSON).wantStatus(201)
 	got := make(chan *testResponse, 1)
-	go func() { got <- b.post("/v1/schedules/s/run", "", "Prefer", "wait=60") }()
-	b.waitForLongRequests(1)
-	id := b.storedSchedule("s").LastJob
-	b.finishJob(id, b.dispatchJob(id), job.Completed)
+	go func() { got <- a.post("/v1/schedules/s/run", "", "Prefer", "wait=60") }()
+	a.waitForLongRequests(1)
+	id := a.storedSchedule("s").LastJob
+	a.finishJob(id, a.dispatchJob(id), job.Completed)
 	r := (<-got).wantStatus(201)
 	if j := r.job(); j.ID != id || j.State != job.Completed || r.header.Get("Preference-Applied") != "wait=60" {
 		t.Errorf("%v %s", r.header, r.body)
@@ -62,28 +62,28 @@ func TestRunScheduleWaits(t *testing.T) {
 
 func TestPauseSchedule(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
-	b.put("/v1/schedules/s", nightlyScheduleJSON).wantStatus(201)
-	s := b.post("/v1/schedules/s/pause", `{"reason":"migration"}`).wantStatus(200).schedule()
+	a := newTestAPI(t)
+	a.put("/v1/schedules/s", nightlyScheduleJSON).wantStatus(201)
+	s := a.post("/v1/schedules/s/pause", `{"reason":"migration"}`).wantStatus(200).schedule()
 	if !s.Paused || s.State != "paused" || s.PauseReason != "migration" || s.PausedAt == 0 || s.PausedUntil != 0 || s.NextAt != 0 {
 		t.Errorf("%+v", s)
 	}
 	until := job.TimeOf(time.Now().Add(240 * time.Hour))
-	s = b.post("/v1/schedules/s/pause", fmt.Sprintf(`{"until":%q}`, until)).wantStatus(200).schedule()
+	s = a.post("/v1/schedules/s/pause", fmt.Sprintf(`{"until":%q}`, until)).wantStatus(200).schedule()
 	if s.PausedUntil != until || s.PauseReason != "" || s.NextAt <= until {
 		t.Errorf("%+v", s)
 	}
 	before := now()
-	r := b.post("/v1/schedules/s/pause", `{"for":"1h"}`).wantStatus(200)
+	r := a.post("/v1/schedules/s/pause", `{"for":"1h"}`).wantStatus(200)
 	if s = r.schedule(); s.PausedUntil < before.Add(job.Hour) || s.PausedUntil > now().Add(job.Hour) {
 		t.Errorf("until %s", s.PausedUntil)
 	}
-	b.post("/v1/schedules/s/resume", "", "If-Match", `"3"`).wantProblem(412, "precondition_failed")
-	s = b.post("/v1/schedules/s/resume", "", "If-Match", r.header.Get("ETag")).wantStatus(200).schedule()
+	a.post("/v1/schedules/s/resume", "", "If-Match", `"3"`).wantProblem(412, "precondition_failed")
+	s = a.post("/v1/schedules/s/resume", "", "If-Match", r.header.Get("ETag")).wantStatus(200).schedule()
 	if s.Paused || s.State != "active" || s.NextAt == 0 || s.PausedUntil != 0 {
 		t.Errorf("%+v", s)
 	}
-	b.post("/v1/schedules/s/resume", "").wantStatus(200)
+	a.post("/v1/schedules/s/resume", "").wantStatus(200)
 
 	for body, code := range map[string]string{
 		`{"until":"2020-01-01T00:00:00Z"}`:              "invalid_value",
@@ -93,12 +93,12 @@ func TestPauseSchedule(t *testing.T) {
 		`{"reson":""}`:                                  "unknown_field",
 		`{"reason":"` + strings.Repeat("x", 501) + `"}`: "out_of_range",
 	} {
-		b.post("/v1/schedules/s/pause", body).wantProblem(400, code)
+		a.post("/v1/schedules/s/pause", body).wantProblem(400, code)
 	}
-	b.post("/v1/schedules/s/resume", `{"reason":"x"}`).wantProblem(400, "unknown_field")
-	b.post("/v1/schedules/none/pause", "").wantProblem(404, "schedule_not_found")
-	b.post("/v1/schedules/none/resume", "").wantProblem(404, "schedule_not_found")
-	if b.storedSchedule("s").Paused {
+	a.post("/v1/schedules/s/resume", `{"reason":"x"}`).wantProblem(400, "unknown_field")
+	a.post("/v1/schedules/none/pause", "").wantProblem(404, "schedule_not_found")
+	a.post("/v1/schedules/none/resume", "").wantProblem(404, "schedule_not_found")
+	if a.storedSchedule("s").Paused {
 		t.Error("it is paused")
 	}
 }

@@ -24,8 +24,8 @@ const hourlyScheduleJSON = `{"expressions":"@every 1h from 2020-01-01T00:00:00Z"
 
 func TestBackfill(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
-	b.put("/v1/schedules/s", hourlyScheduleJSON).wantStatus(201)
+	a := newTestAPI(t)
+	a.put("/v1/schedules/s", hourlyScheduleJSON).wantStatus(201)
 	at := func(hour int) job.Time { return job.TimeOf(time.Date(2020, 1, 1, hour, 0, 0, 0, time.UTC)) }
 	body := func(from, to job.Time, more string) string {
 		return fmt.Sprintf(`{"from":%q,"to":%q%s}`, from, to, more)
@@ -42,37 +42,37 @@ func TestBackfill(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			b.useSubtest(t)
-			before := b.node.proposedCount()
-			dry := b.post("/v1/schedules/s/backfill", body(tt.from, tt.to, `,"dry_run":true`)).wantStatus(200).decodeBackfillResult()
-			if dry.Count != tt.want || !dry.DryRun || len(dry.Jobs) != 0 || b.node.proposedCount() != before {
+			a.useSubtest(t)
+			before := a.node.proposedCount()
+			dry := a.post("/v1/schedules/s/backfill", body(tt.from, tt.to, `,"dry_run":true`)).wantStatus(200).decodeBackfillResult()
+			if dry.Count != tt.want || !dry.DryRun || len(dry.Jobs) != 0 || a.node.proposedCount() != before {
 				t.Fatalf("%+v", dry)
 			}
-			got := b.post("/v1/schedules/s/backfill", body(tt.from, tt.to, `,"reason":"again"`)).wantStatus(200).decodeBackfillResult()
+			got := a.post("/v1/schedules/s/backfill", body(tt.from, tt.to, `,"reason":"again"`)).wantStatus(200).decodeBackfillResult()
 			if got.Count != tt.want || len(got.Jobs) != tt.want || got.DryRun || got.First != dry.First || got.Last != dry.Last {
 				t.Fatalf("%+v", got)
 			}
 			for i, id := range got.Jobs {
-				j, err := b.machine.Job(t.Context(), id)
+				j, err := a.machine.Job(t.Context(), id)
 				if want := got.First.Add(job.Duration(i) * job.Hour); err != nil || j.Schedule != "s" || j.Tick != want {
 					t.Errorf("job %d stands for %s, want %s, %v", id, j.Tick, want, err)
 				}
 			}
 		})
 	}
-	list := b.get("/v1/schedules/s/ticks?limit=1&consistency=linearizable").wantStatus(200).decodeTickList()
+	list := a.get("/v1/schedules/s/ticks?limit=1&consistency=linearizable").wantStatus(200).decodeTickList()
 	if x := list.Ticks[0]; x.Action != job.TickBackfilled || x.Planned != at(4) || x.Through != at(5) || x.Count != 2 || x.Job == 0 || x.Reason != "again" || x.Late != 0 {
 		t.Errorf("%+v", x)
 	}
 	t.Run("repeated, it happens once", func(t *testing.T) {
-		first := b.post("/v1/schedules/s/backfill", body(at(3), at(5), ""), "Orrery-Request-Id", "r").wantStatus(200).decodeBackfillResult()
-		again := b.post("/v1/schedules/s/backfill", body(at(3), at(5), ""), "Orrery-Request-Id", "r").wantStatus(200).decodeBackfillResult()
+		first := a.post("/v1/schedules/s/backfill", body(at(3), at(5), ""), "Orrery-Request-Id", "r").wantStatus(200).decodeBackfillResult()
+		again := a.post("/v1/schedules/s/backfill", body(at(3), at(5), ""), "Orrery-Request-Id", "r").wantStatus(200).decodeBackfillResult()
 		if fmt.Sprint(first.Jobs) != fmt.Sprint(again.Jobs) {
 			t.Errorf("jobs %v, then %v", first.Jobs, again.Jobs)
 		}
 	})
 	t.Run("without an end it goes up to now", func(t *testing.T) {
-		got := b.post("/v1/schedules/s/backfill", fmt.Sprintf(`{"from":%q,"dry_run":true}`, now().Add(-10*job.Hour))).wantStatus(200).decodeBackfillResult()
+		got := a.post("/v1/schedules/s/backfill", fmt.Sprintf(`{"from":%q,"dry_run":true}`, now().Add(-10*job.Hour))).wantStatus(200).decodeBackfillResult()
 		if got.Count != 10 {
 			t.Errorf("%+v", got)
 		}
@@ -86,41 +86,41 @@ func TestBackfill(t *testing.T) {
 		"an unknown field":   {`{"from":"2020-01-01T00:00:00Z","until":"x"}`, "unknown_field", "/until"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			b.useSubtest(t)
-			if p := b.post("/v1/schedules/s/backfill", x.body).wantProblem(400, x.code); p.Errors[0].Pointer != x.pointer {
+			a.useSubtest(t)
+			if p := a.post("/v1/schedules/s/backfill", x.body).wantProblem(400, x.code); p.Errors[0].Pointer != x.pointer {
 				t.Errorf("%+v", p)
 			}
 		})
 	}
-	b.post("/v1/schedules/none/backfill", body(at(3), at(5), "")).wantProblem(404, "schedule_not_found")
+	a.post("/v1/schedules/none/backfill", body(at(3), at(5), "")).wantProblem(404, "schedule_not_found")
 }
 
 func TestBackfillLimits(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
-	b.put("/v1/schedules/s", strings.Replace(hourlyScheduleJSON, "1h", "1s", 1)).wantStatus(201)
+	a := newTestAPI(t)
+	a.put("/v1/schedules/s", strings.Replace(hourlyScheduleJSON, "1h", "1s", 1)).wantStatus(201)
 	from := job.TimeOf(time.Date(2020, 1, 1, 0, 0, 0, 0, time.UTC))
 	body := func(n int, more string) string {
 		return fmt.Sprintf(`{"from":%q,"to":%q%s}`, from, from.Add(job.Duration(n)*job.Second), more)
 	}
-	p := b.post("/v1/schedules/s/backfill", body(25_000, "")).wantProblem(422, "too_many_ticks")
+	p := a.post("/v1/schedules/s/backfill", body(25_000, "")).wantProblem(422, "too_many_ticks")
 	if !strings.Contains(p.Detail, "25000 planned times") || !strings.Contains(p.Detail, "at most 10000") || !strings.Contains(p.Hint, `"2020-01-01T02:46:40.000Z" it has 10000`) {
 		t.Errorf("%+v", p)
 	}
-	if p := b.post("/v1/schedules/s/backfill", body(2_000_000, "")).wantProblem(422, "too_many_ticks"); !strings.Contains(p.Detail, "more than 100000 planned times") {
+	if p := a.post("/v1/schedules/s/backfill", body(2_000_000, "")).wantProblem(422, "too_many_ticks"); !strings.Contains(p.Detail, "more than 100000 planned times") {
 		t.Errorf("%+v", p)
 	}
-	got := b.post("/v1/schedules/s/backfill", body(job.MaxBackfillJobs, "")).wantStatus(200).decodeBackfillResult()
-	if got.Count != job.MaxBackfillJobs || len(got.Jobs) != job.MaxBackfillJobs || b.storedSchedule("s").Open != job.MaxBackfillJobs {
-		t.Errorf("count %d, %d jobs, %d open", got.Count, len(got.Jobs), b.storedSchedule("s").Open)
+	got := a.post("/v1/schedules/s/backfill", body(job.MaxBackfillJobs, "")).wantStatus(200).decodeBackfillResult()
+	if got.Count != job.MaxBackfillJobs || len(got.Jobs) != job.MaxBackfillJobs || a.storedSchedule("s").Open != job.MaxBackfillJobs {
+		t.Errorf("count %d, %d jobs, %d open", got.Count, len(got.Jobs), a.storedSchedule("s").Open)
 	}
 	// Large payloads are copied into each job: fewer fit.
 	payload, err := json.Marshal(strings.Repeat("x", 1<<20-2))
 	if err != nil {
 		t.Fatal(err)
 	}
-	b.put("/v1/schedules/s", fmt.Sprintf(`{"expressions":"@every 1s from 2020-01-01T00:00:00Z","template":{"type":"echo","payload":%s}}`, payload)).wantStatus(200)
-	if p := b.post("/v1/schedules/s/backfill", body(65, `,"dry_run":true`)).wantProblem(422, "too_many_ticks"); !strings.Contains(p.Detail, "at most 15 jobs of this schedule") {
+	a.put("/v1/schedules/s", fmt.Sprintf(`{"expressions":"@every 1s from 2020-01-01T00:00:00Z","template":{"type":"echo","payload":%s}}`, payload)).wantStatus(200)
+	if p := a.post("/v1/schedules/s/backfill", body(65, `,"dry_run":true`)).wantProblem(422, "too_many_ticks"); !strings.Contains(p.Detail, "at most 15 jobs of this schedule") {
 		t.Errorf("%+v", p)
 	}
 }

@@ -35,33 +35,33 @@ func TestQueuedTickFollowsScheduleEdit(t *testing.T) {
 		{"new input", workflowScheduleJSON, `{"expressions":"@daily","overlap":"queue_one","workflow":"w","input":{"n":2}}`, `{"n":2}`},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			b := newTestAPI(t)
-			b.sendRequest(http.MethodPut, "/v1/workflows/w", `{"workflow":"w","input":{"n":{"type":"integer","default":0}},"steps":[{"log":"x"}]}`).wantStatus(201)
-			b.sendRequest(http.MethodPut, "/v1/schedules/s", jobScheduleJSON).wantStatus(201)
-			open := b.post("/v1/schedules/s/run", "").wantStatus(201).job().ID
-			b.sendRequest(http.MethodPut, "/v1/schedules/s", tt.before).wantStatus(200)
-			row := b.mustGetScheduleRow("s")
+			a := newTestAPI(t)
+			a.sendRequest(http.MethodPut, "/v1/workflows/w", `{"workflow":"w","input":{"n":{"type":"integer","default":0}},"steps":[{"log":"x"}]}`).wantStatus(201)
+			a.sendRequest(http.MethodPut, "/v1/schedules/s", jobScheduleJSON).wantStatus(201)
+			open := a.post("/v1/schedules/s/run", "").wantStatus(201).job().ID
+			a.sendRequest(http.MethodPut, "/v1/schedules/s", tt.before).wantStatus(200)
+			row := a.mustGetScheduleRow("s")
 			var run *job.RunSpec
 			if row.Workflow != "" {
 				var err error
-				if run, err = b.cfg.WorkflowDefinitions.NewRunSpec(t.Context(), "", row.Workflow, 0, row.Input); err != nil {
+				if run, err = a.cfg.WorkflowDefinitions.NewRunSpec(t.Context(), "", row.Workflow, 0, row.Input); err != nil {
 					t.Fatal(err)
 				}
 			}
-			b.propose(&command.Tick{Schedule: "s", ScheduleRev: row.Rev, Planned: row.TickCursor + 1, Action: job.TickQueued, RunSpec: run})
+			a.propose(&command.Tick{Schedule: "s", ScheduleRev: row.Rev, Planned: row.TickCursor + 1, Action: job.TickQueued, RunSpec: run})
 
-			b.sendRequest(http.MethodPut, "/v1/schedules/s", tt.after).wantStatus(200)
-			b.propose(&command.Cancel{Job: open})
+			a.sendRequest(http.MethodPut, "/v1/schedules/s", tt.after).wantStatus(200)
+			a.propose(&command.Cancel{Job: open})
 
-			created := b.mustGetScheduleRow("s").OpenJobs
+			created := a.mustGetScheduleRow("s").OpenJobs
 			if len(created) != 1 {
 				t.Fatalf("the queued tick created %v", created)
 			}
 			if tt.wantInput == "" {
-				if j, err := b.machine.Job(t.Context(), created[0]); err != nil || j.Type != "echo" {
+				if j, err := a.machine.Job(t.Context(), created[0]); err != nil || j.Type != "echo" {
 					t.Errorf("job %+v, %v", j, err)
 				}
-			} else if r, err := b.machine.WorkflowRun(t.Context(), created[0]); err != nil || string(r.RunSpec.Input) != tt.wantInput {
+			} else if r, err := a.machine.WorkflowRun(t.Context(), created[0]); err != nil || string(r.RunSpec.Input) != tt.wantInput {
 				t.Errorf("run %+v, %v", r, err)
 			}
 		})
@@ -70,12 +70,12 @@ func TestQueuedTickFollowsScheduleEdit(t *testing.T) {
 
 func TestRepeatedRunNowAfterScheduleEdit(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
-	b.sendRequest(http.MethodPut, "/v1/workflows/w", `{"workflow":"w","steps":[{"log":"x"}]}`).wantStatus(201)
-	b.sendRequest(http.MethodPut, "/v1/schedules/s", jobScheduleJSON).wantStatus(201)
-	first := b.post("/v1/schedules/s/run", "", rest.RequestIDHeader, "r1").wantStatus(201).job()
-	b.sendRequest(http.MethodPut, "/v1/schedules/s", workflowScheduleJSON).wantStatus(200)
-	if again := b.post("/v1/schedules/s/run", "", rest.RequestIDHeader, "r1").wantStatus(201).job(); again.ID != first.ID {
+	a := newTestAPI(t)
+	a.sendRequest(http.MethodPut, "/v1/workflows/w", `{"workflow":"w","steps":[{"log":"x"}]}`).wantStatus(201)
+	a.sendRequest(http.MethodPut, "/v1/schedules/s", jobScheduleJSON).wantStatus(201)
+	first := a.post("/v1/schedules/s/run", "", rest.RequestIDHeader, "r1").wantStatus(201).job()
+	a.sendRequest(http.MethodPut, "/v1/schedules/s", workflowScheduleJSON).wantStatus(200)
+	if again := a.post("/v1/schedules/s/run", "", rest.RequestIDHeader, "r1").wantStatus(201).job(); again.ID != first.ID {
 		t.Errorf("got job %d, want %d", again.ID, first.ID)
 	}
 }

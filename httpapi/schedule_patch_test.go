@@ -10,12 +10,12 @@ import (
 
 func TestPatchSchedule(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
+	a := newTestAPI(t)
 	const full = `{"description":"d","expressions":["0 3 * * *","@every 1h"],"timezone":"Europe/Berlin","start":"2027-01-01T00:00:00Z",` +
 		`"exclude":["12-24"],"jitter":"5m","catch_up":{"policy":"all","window":"2h","max":7},"overlap":"skip",` +
 		`"template":{"type":"report","queue":"slow","payload":{"b": 1.0, "a":[1,2], "html":"<&>"},"priority":0,"max_attempts":3,"delay":"10s","expires_in":"1h","retry":{"backoff":"fixed","initial":"2s"},` +
 		`"timeout":"1m","lease":"30s","tags":["x"],"metadata":{"k":"v"},"correlation_id":"c","retention":"1d"}}`
-	spec := func() job.ScheduleSpec { return b.storedSchedule("s").ScheduleSpec }
+	spec := func() job.ScheduleSpec { return a.storedSchedule("s").ScheduleSpec }
 	tests := []struct {
 		name  string
 		patch string
@@ -45,12 +45,12 @@ func TestPatchSchedule(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			b.useSubtest(t)
-			b.put("/v1/schedules/s", full)
+			a.useSubtest(t)
+			a.put("/v1/schedules/s", full)
 			want := spec()
 			tt.want(&want)
 			for _, media := range []string{rest.MediaMergePatch, rest.MediaJSON} {
-				b.patch("/v1/schedules/s", tt.patch, "Content-Type", media).wantStatus(200)
+				a.patch("/v1/schedules/s", tt.patch, "Content-Type", media).wantStatus(200)
 				if got := spec(); !reflect.DeepEqual(got, want) {
 					t.Errorf("%s: got\n%+v, want\n%+v", media, got, want)
 				}
@@ -61,9 +61,9 @@ func TestPatchSchedule(t *testing.T) {
 
 func TestPatchScheduleRejectsBadInput(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
-	b.put("/v1/schedules/s", nightlyScheduleJSON).wantStatus(201)
-	rev := b.storedSchedule("s").Rev
+	a := newTestAPI(t)
+	a.put("/v1/schedules/s", nightlyScheduleJSON).wantStatus(201)
+	rev := a.storedSchedule("s").Rev
 	tests := []struct{ name, patch, code, pointer string }{
 		{"an unknown field that is to be taken away", `{"overlapp":null}`, "unknown_field", "/overlapp"},
 		{"one inside the template", `{"template":{"payloads":null}}`, "unknown_field", "/template/payloads"},
@@ -80,16 +80,16 @@ func TestPatchScheduleRejectsBadInput(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			b.useSubtest(t)
-			if p := b.patch("/v1/schedules/s", tt.patch).wantProblem(400, tt.code); p.Errors[0].Pointer != tt.pointer {
+			a.useSubtest(t)
+			if p := a.patch("/v1/schedules/s", tt.patch).wantProblem(400, tt.code); p.Errors[0].Pointer != tt.pointer {
 				t.Errorf("%+v", p.Errors)
 			}
 		})
 	}
-	b.patch("/v1/schedules/none", `{"overlap":"skip"}`).wantProblem(404, "schedule_not_found")
-	b.patch("/v1/schedules/s", `{`, "Content-Type", rest.MediaMergePatch).wantProblem(400, "invalid_json")
-	b.patch("/v1/schedules/s", `{}`, "Content-Type", "application/json-patch+json").wantProblem(415, "unsupported_media_type")
-	if got := b.storedSchedule("s").Rev; got != rev {
+	a.patch("/v1/schedules/none", `{"overlap":"skip"}`).wantProblem(404, "schedule_not_found")
+	a.patch("/v1/schedules/s", `{`, "Content-Type", rest.MediaMergePatch).wantProblem(400, "invalid_json")
+	a.patch("/v1/schedules/s", `{}`, "Content-Type", "application/json-patch+json").wantProblem(415, "unsupported_media_type")
+	if got := a.storedSchedule("s").Rev; got != rev {
 		t.Errorf("revision %d, was %d", got, rev)
 	}
 }

@@ -14,11 +14,11 @@ import (
 
 func TestPreviewSchedule(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
+	a := newTestAPI(t)
 	preview := func(body string) *api.SchedulePreview {
 		t.Helper()
 		result := new(api.SchedulePreview)
-		b.post("/v1/schedules/preview", body).wantStatus(200).decode(result)
+		a.post("/v1/schedules/preview", body).wantStatus(200).decode(result)
 		return result
 	}
 	got := preview(`{"expressions":["30 2 * * *"],"timezone":"Europe/Berlin","template":{"type":"x"},"n":2,"from":"2027-03-27T01:30:00Z"}`)
@@ -42,14 +42,14 @@ func TestPreviewSchedule(t *testing.T) {
 	if one.ExpandedExpressions[0] == two.ExpandedExpressions[0] || strings.Contains(one.ExpandedExpressions[0], "H") || one.Next[0].FiresAt < one.Next[0].PlannedAt {
 		t.Errorf("%+v, %+v", one, two)
 	}
-	b.put("/v1/schedules/one", `{"expressions":"H H * * *","jitter":"1h","template":{"type":"x"}}`).wantStatus(201)
+	a.put("/v1/schedules/one", `{"expressions":"H H * * *","jitter":"1h","template":{"type":"x"}}`).wantStatus(201)
 	next := new(api.NextTicks)
-	b.get("/v1/schedules/one/next").wantStatus(200).decode(next)
+	a.get("/v1/schedules/one/next").wantStatus(200).decode(next)
 	if fmt.Sprint(next.Next) != fmt.Sprint(one.Next) {
 		t.Errorf("planned is\n%v, previewed was\n%v", next.Next, one.Next)
 	}
 	// An interval counts from where the schedule of that name counts from.
-	b.propose(&command.SetSchedule{Name: "old", IntervalAnchor: 1_500_000_000_000, TickCursor: 1_500_000_000_000, Spec: job.ScheduleSpec{Expressions: []string{"@every 7d"}, Template: job.Template{Spec: job.Spec{Type: "x"}}}})
+	a.propose(&command.SetSchedule{Name: "old", IntervalAnchor: 1_500_000_000_000, TickCursor: 1_500_000_000_000, Spec: job.ScheduleSpec{Expressions: []string{"@every 7d"}, Template: job.Template{Spec: job.Spec{Type: "x"}}}})
 	if got = preview(`{"name":"old","expressions":"@every 7d","template":{"type":"x"}}`); (got.Next[0].PlannedAt-1_500_000_000_000)%job.Time(7*job.Day) != 0 {
 		t.Errorf("%+v", got.Next[0])
 	}
@@ -60,21 +60,21 @@ func TestPreviewSchedule(t *testing.T) {
 		`{"expressions":"@daily","template":{"type":"x"},"form":"x"}`:   "unknown_field",
 		`{"expressions":"@daily"}`:                                      "missing_field",
 	} {
-		b.post("/v1/schedules/preview", body).wantProblem(400, code)
+		a.post("/v1/schedules/preview", body).wantProblem(400, code)
 	}
-	if n := b.node.proposedCount(); n != 2 {
+	if n := a.node.proposedCount(); n != 2 {
 		t.Errorf("%d commands were proposed, want the two of PUT and this test", n)
 	}
 }
 
 func TestNextTicks(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
-	b.put("/v1/schedules/s", strings.Replace(hourlyScheduleJSON, `"overlap"`, `"jitter":"10m","overlap"`, 1)).wantStatus(201)
+	a := newTestAPI(t)
+	a.put("/v1/schedules/s", strings.Replace(hourlyScheduleJSON, `"overlap"`, `"jitter":"10m","overlap"`, 1)).wantStatus(201)
 	next := func(query string) *api.NextTicks {
 		t.Helper()
 		list := new(api.NextTicks)
-		b.get("/v1/schedules/s/next" + query).wantStatus(200).decode(list)
+		a.get("/v1/schedules/s/next" + query).wantStatus(200).decode(list)
 		return list
 	}
 	first := func(query string) string {
@@ -100,16 +100,16 @@ func TestNextTicks(t *testing.T) {
 	if got := next("?from=24h&n=1").Next[0].PlannedAt; got < now().Add(23*job.Hour) {
 		t.Errorf("from tomorrow on: %s", got)
 	}
-	b.post("/v1/schedules/s/pause", `{"for":"30d"}`).wantStatus(200)
+	a.post("/v1/schedules/s/pause", `{"for":"30d"}`).wantStatus(200)
 	if list = next("?n=1"); !list.Paused || list.Next[0].PlannedAt <= list.PausedUntil || list.PausedUntil == 0 {
 		t.Errorf("%+v", list)
 	}
-	b.post("/v1/schedules/s/pause", "").wantStatus(200)
+	a.post("/v1/schedules/s/pause", "").wantStatus(200)
 	if list = next("?n=1"); !list.Paused || len(list.Next) != 1 || list.PausedUntil != 0 {
 		t.Errorf("%+v", list)
 	}
-	b.get("/v1/schedules/s/next?n=0").wantProblem(400, "out_of_range")
-	b.get("/v1/schedules/s/next?n=1001").wantProblem(400, "out_of_range")
-	b.get("/v1/schedules/s/next?from=soon").wantProblem(400, "invalid_value")
-	b.get("/v1/schedules/none/next").wantProblem(404, "schedule_not_found")
+	a.get("/v1/schedules/s/next?n=0").wantProblem(400, "out_of_range")
+	a.get("/v1/schedules/s/next?n=1001").wantProblem(400, "out_of_range")
+	a.get("/v1/schedules/s/next?from=soon").wantProblem(400, "invalid_value")
+	a.get("/v1/schedules/none/next").wantProblem(404, "schedule_not_found")
 }

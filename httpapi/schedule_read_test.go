@@ -13,23 +13,23 @@ import (
 
 func TestTicks(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
-	b.put("/v1/schedules/s", hourlyScheduleJSON).wantStatus(201)
-	row := b.storedSchedule("s")
+	a := newTestAPI(t)
+	a.put("/v1/schedules/s", hourlyScheduleJSON).wantStatus(201)
+	row := a.storedSchedule("s")
 	planned := row.Next
 	tick := func(c command.Tick) {
 		t.Helper()
 		c.Schedule, c.ScheduleRev, c.Planned = "s", row.Rev, planned
 		c.NextTickAt = max(c.Planned, c.LastPlanned).Add(job.Hour)
 		planned = c.NextTickAt
-		b.propose(&c)
+		a.propose(&c)
 	}
 	tick(command.Tick{Action: job.TickFired})
 	tick(command.Tick{Action: job.TickSkipped, Reason: "job 2 has not ended"})
 	tick(command.Tick{Action: job.TickMissed, Count: 3, CountIsLowerBound: true, LastPlanned: planned.Add(2 * job.Hour), Reason: "too late"})
-	b.post("/v1/schedules/s/run", "").wantStatus(201)
+	a.post("/v1/schedules/s/run", "").wantStatus(201)
 
-	all := b.get("/v1/schedules/s/ticks?consistency=linearizable").wantStatus(200).decodeTickList()
+	all := a.get("/v1/schedules/s/ticks?consistency=linearizable").wantStatus(200).decodeTickList()
 	if len(all.Ticks) != 4 || all.NextCursor != "" {
 		t.Fatalf("%+v", all)
 	}
@@ -43,7 +43,7 @@ func TestTicks(t *testing.T) {
 	var seqs []int64
 	target := "/v1/schedules/s/ticks?limit=3&consistency=linearizable"
 	for {
-		r := b.get(target).wantStatus(200)
+		r := a.get(target).wantStatus(200)
 		page := r.decodeTickList()
 		for _, x := range page.Ticks {
 			seqs = append(seqs, x.Seq)
@@ -60,39 +60,39 @@ func TestTicks(t *testing.T) {
 	if fmt.Sprint(seqs) != "[4 3 2 1]" {
 		t.Errorf("in pages %v", seqs)
 	}
-	b.put("/v1/schedules/other", hourlyScheduleJSON).wantStatus(201)
-	cursor := b.get("/v1/schedules/s/ticks?limit=1").wantStatus(200).decodeTickList().NextCursor
-	b.get("/v1/schedules/other/ticks?limit=1&cursor="+cursor).wantProblem(400, "invalid_cursor")
-	b.get("/v1/schedules/none/ticks").wantProblem(404, "schedule_not_found")
+	a.put("/v1/schedules/other", hourlyScheduleJSON).wantStatus(201)
+	cursor := a.get("/v1/schedules/s/ticks?limit=1").wantStatus(200).decodeTickList().NextCursor
+	a.get("/v1/schedules/other/ticks?limit=1&cursor="+cursor).wantProblem(400, "invalid_cursor")
+	a.get("/v1/schedules/none/ticks").wantProblem(404, "schedule_not_found")
 }
 
 func TestTickLateness(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
-	b.put("/v1/schedules/s", hourlyScheduleJSON).wantStatus(201)
-	row := *b.storedSchedule("s")
+	a := newTestAPI(t)
+	a.put("/v1/schedules/s", hourlyScheduleJSON).wantStatus(201)
+	row := *a.storedSchedule("s")
 	// A schedule that has counted for an hour.
-	b.propose(&command.DeleteSchedule{Name: "s"}, &command.SetSchedule{Name: "s", Spec: row.ScheduleSpec, TickCursor: 1})
+	a.propose(&command.DeleteSchedule{Name: "s"}, &command.SetSchedule{Name: "s", Spec: row.ScheduleSpec, TickCursor: 1})
 	at := now().Add(-90 * job.Second)
-	b.propose(&command.Tick{Schedule: "s", ScheduleRev: b.storedSchedule("s").Rev, Planned: at, Action: job.TickCaughtUp})
-	x := b.get("/v1/schedules/s/ticks?consistency=linearizable").wantStatus(200).decodeTickList().Ticks[0]
-	if x.Late < 90*job.Second || x.Late != x.At.Sub(at) {
-		t.Errorf("%+v", x)
+	a.propose(&command.Tick{Schedule: "s", ScheduleRev: a.storedSchedule("s").Rev, Planned: at, Action: job.TickCaughtUp})
+	tick := a.get("/v1/schedules/s/ticks?consistency=linearizable").wantStatus(200).decodeTickList().Ticks[0]
+	if tick.Late < 90*job.Second || tick.Late != tick.At.Sub(at) {
+		t.Errorf("%+v", tick)
 	}
 }
 
 func TestListSchedules(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
+	a := newTestAPI(t)
 	for _, s := range []struct{ name, body string }{
 		{"report/daily", `{"expressions":"@daily","description":"For the Board","template":{"type":"report","queue":"slow","tags":["a","b"]}}`},
 		{"report/hourly", `{"expressions":"@hourly","template":{"type":"report","tags":["a"]}}`},
 		{"cleanup", `{"expressions":"@every 90s","template":{"type":"exec"}}`},
 		{"once", `{"expressions":"@at 2020-01-01T00:00:00Z","template":{"type":"exec"}}`},
 	} {
-		b.put("/v1/schedules/"+strings.ReplaceAll(s.name, "/", "%2F"), s.body).wantStatus(201)
+		a.put("/v1/schedules/"+strings.ReplaceAll(s.name, "/", "%2F"), s.body).wantStatus(201)
 	}
-	b.post("/v1/schedules/cleanup/pause", `{"reason":"x"}`).wantStatus(200)
+	a.post("/v1/schedules/cleanup/pause", `{"reason":"x"}`).wantStatus(200)
 	for query, want := range map[string]string{
 		"":                           "cleanup once report/daily report/hourly",
 		"?state=paused":              "cleanup",
@@ -109,7 +109,7 @@ func TestListSchedules(t *testing.T) {
 	} {
 		var names []string
 		var list api.ScheduleList
-		b.get("/v1/schedules" + query).wantStatus(200).decode(&list)
+		a.get("/v1/schedules" + query).wantStatus(200).decode(&list)
 		for _, s := range list.Schedules {
 			if s.Summary == "" || s.Warnings != nil {
 				t.Errorf("%+v", s)
@@ -122,7 +122,7 @@ func TestListSchedules(t *testing.T) {
 	}
 	var names []string
 	for target := "/v1/schedules?limit=3&type=report,exec"; target != ""; {
-		r := b.get(target).wantStatus(200)
+		r := a.get(target).wantStatus(200)
 		var list api.ScheduleList
 		r.decode(&list)
 		for _, s := range list.Schedules {
@@ -138,23 +138,23 @@ func TestListSchedules(t *testing.T) {
 		t.Errorf("in pages %s", got)
 	}
 	var list api.ScheduleList
-	b.get("/v1/schedules?limit=1").wantStatus(200).decode(&list)
-	b.get("/v1/schedules?limit=1&state=active&cursor="+list.NextCursor).wantProblem(400, "invalid_cursor")
-	b.get("/v1/schedules?cursor=x").wantProblem(400, "invalid_cursor")
-	b.get("/v1/schedules?state=pause").wantProblem(400, "invalid_value")
-	b.get("/v1/schedules?paused=true").wantProblem(400, "unknown_parameter")
+	a.get("/v1/schedules?limit=1").wantStatus(200).decode(&list)
+	a.get("/v1/schedules?limit=1&state=active&cursor="+list.NextCursor).wantProblem(400, "invalid_cursor")
+	a.get("/v1/schedules?cursor=x").wantProblem(400, "invalid_cursor")
+	a.get("/v1/schedules?state=pause").wantProblem(400, "invalid_value")
+	a.get("/v1/schedules?paused=true").wantProblem(400, "unknown_parameter")
 }
 
 // TestListSchedulesEndsPageEarly: large payloads don't add up.
 func TestListSchedulesEndsPageEarly(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
+	a := newTestAPI(t)
 	payload := `"` + strings.Repeat("x", 1<<20-2) + `"`
 	for i := range 6 {
-		b.put(fmt.Sprintf("/v1/schedules/s%d", i), `{"expressions":"@daily","template":{"type":"x","payload":`+payload+`}}`).wantStatus(201)
+		a.put(fmt.Sprintf("/v1/schedules/s%d", i), `{"expressions":"@daily","template":{"type":"x","payload":`+payload+`}}`).wantStatus(201)
 	}
 	var list api.ScheduleList
-	b.get("/v1/schedules?limit=6").wantStatus(200).decode(&list)
+	a.get("/v1/schedules?limit=6").wantStatus(200).decode(&list)
 	if n := len(list.Schedules); n != 1 || list.NextCursor == "" {
 		t.Errorf("%d schedules on a page", n)
 	}
@@ -162,32 +162,32 @@ func TestListSchedulesEndsPageEarly(t *testing.T) {
 
 func TestSchedulesInOtherLists(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
-	b.put("/v1/schedules/s", nightlyScheduleJSON).wantStatus(201)
-	b.put("/v1/schedules/t", nightlyScheduleJSON).wantStatus(201)
-	id := b.post("/v1/schedules/s/run", "").wantStatus(201).job().ID
-	b.post("/v1/schedules/t/run", "").wantStatus(201)
-	b.submitJob()
+	a := newTestAPI(t)
+	a.put("/v1/schedules/s", nightlyScheduleJSON).wantStatus(201)
+	a.put("/v1/schedules/t", nightlyScheduleJSON).wantStatus(201)
+	id := a.post("/v1/schedules/s/run", "").wantStatus(201).job().ID
+	a.post("/v1/schedules/t/run", "").wantStatus(201)
+	a.submitJob()
 	var jobs api.JobList
-	b.get("/v1/jobs?schedule=s&consistency=linearizable").wantStatus(200).decode(&jobs)
+	a.get("/v1/jobs?schedule=s&consistency=linearizable").wantStatus(200).decode(&jobs)
 	if len(jobs.Jobs) != 1 || jobs.Jobs[0].ID != id || jobs.Jobs[0].Schedule != "s" {
 		t.Errorf("%+v", jobs)
 	}
 	var events api.EventList
-	b.get("/v1/events?schedule=s").wantStatus(200).decode(&events)
+	a.get("/v1/events?schedule=s").wantStatus(200).decode(&events)
 	if len(events.Events) != 2 || events.Events[0].Type != job.ScheduleSet || events.Events[1].Type != job.ScheduleFired || events.Events[1].Job != id {
 		t.Errorf("%+v", events.Events)
 	}
-	b.get("/v1/jobs?schedule=a%20b").wantProblem(400, "invalid_value")
+	a.get("/v1/jobs?schedule=a%20b").wantProblem(400, "invalid_value")
 }
 
 func TestSchedulesRejectOtherMethods(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
-	if r := b.sendRequest(http.MethodPost, "/v1/schedules", nightlyScheduleJSON); r.status != 405 || r.header.Get("Allow") != "GET, HEAD" {
+	a := newTestAPI(t)
+	if r := a.sendRequest(http.MethodPost, "/v1/schedules", nightlyScheduleJSON); r.status != 405 || r.header.Get("Allow") != "GET, HEAD" {
 		t.Errorf("%d %v", r.status, r.header)
 	}
-	if r := b.sendRequest(http.MethodPost, "/v1/schedules/s", nightlyScheduleJSON); r.status != 405 || !strings.Contains(r.header.Get("Allow"), "PUT") {
+	if r := a.sendRequest(http.MethodPost, "/v1/schedules/s", nightlyScheduleJSON); r.status != 405 || !strings.Contains(r.header.Get("Allow"), "PUT") {
 		t.Errorf("%d %v", r.status, r.header)
 	}
 }

@@ -46,8 +46,8 @@ func (p *testAPI) storedSchedule(name string) *job.Schedule {
 
 func TestPutSchedule(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
-	r := b.put("/v1/schedules/nightly", nightlyScheduleJSON).wantStatus(201)
+	a := newTestAPI(t)
+	r := a.put("/v1/schedules/nightly", nightlyScheduleJSON).wantStatus(201)
 	s := r.schedule()
 	if r.header.Get("Location") != "/v1/schedules/nightly" || !strings.HasPrefix(r.header.Get("ETag"), fmt.Sprintf(`"%d-`, s.Rev)) || r.header.Get("Orrery-Index") == "" {
 		t.Errorf("headers %v", r.header)
@@ -59,48 +59,48 @@ func TestPutSchedule(t *testing.T) {
 	if slices.ContainsFunc(s.Warnings, func(w string) bool { return !strings.Contains(w, "Europe/Berlin") }) {
 		t.Errorf("warnings %q", s.Warnings)
 	}
-	if again := b.get("/v1/schedules/nightly").wantStatus(200); again.header.Get("ETag") != r.header.Get("ETag") || again.schedule().Rev != s.Rev {
+	if again := a.get("/v1/schedules/nightly").wantStatus(200); again.header.Get("ETag") != r.header.Get("ETag") || again.schedule().Rev != s.Rev {
 		t.Errorf("%s", again.body)
 	}
 
 	// The same again changes nothing, whatever it looks like.
-	before := b.node.proposedCount()
+	before := a.node.proposedCount()
 	same := `{ "timezone":"Europe/Berlin", "template":{"payload":{"a":1},"type":"echo"},"overlap":"allow","catch_up":"last","expressions":["0 3 * * *"]}`
-	if got := b.put("/v1/schedules/nightly", same).wantStatus(200).schedule(); got.Rev != s.Rev || b.node.proposedCount() != before {
-		t.Errorf("revision %d, was %d; %d commands", got.Rev, s.Rev, b.node.proposedCount()-before)
+	if got := a.put("/v1/schedules/nightly", same).wantStatus(200).schedule(); got.Rev != s.Rev || a.node.proposedCount() != before {
+		t.Errorf("revision %d, was %d; %d commands", got.Rev, s.Rev, a.node.proposedCount()-before)
 	}
-	other := b.put("/v1/schedules/nightly", strings.Replace(nightlyScheduleJSON, "0 3", "0 4", 1)).wantStatus(200).schedule()
+	other := a.put("/v1/schedules/nightly", strings.Replace(nightlyScheduleJSON, "0 3", "0 4", 1)).wantStatus(200).schedule()
 	if other.Rev <= s.Rev || other.Summary != "at 04:00 every day, Europe/Berlin" || other.CreatedAt != s.CreatedAt || other.ID != s.ID {
 		t.Errorf("%+v", other)
 	}
-	b.put("/v1/schedules/a%2Fb:c", nightlyScheduleJSON).wantStatus(201)
-	if got := b.get("/v1/schedules/a%2Fb:c").wantStatus(200).schedule(); got.Name != "a/b:c" {
+	a.put("/v1/schedules/a%2Fb:c", nightlyScheduleJSON).wantStatus(201)
+	if got := a.get("/v1/schedules/a%2Fb:c").wantStatus(200).schedule(); got.Name != "a/b:c" {
 		t.Errorf("name %q", got.Name)
 	}
-	b.put("/v1/schedules/a%20b", nightlyScheduleJSON).wantProblem(400, "invalid_name")
-	b.put("/v1/schedules/x", nightlyScheduleJSON, "Content-Type", "text/plain").wantProblem(415, "unsupported_media_type")
-	b.put("/v1/schedules/x", "").wantProblem(415, "unsupported_media_type")
-	b.put("/v1/schedules/x", "{").wantProblem(400, "invalid_json")
-	if p := b.get("/v1/schedules/x").wantProblem(404, "schedule_not_found"); !strings.Contains(p.Detail, `"x"`) || p.Hint == "" {
+	a.put("/v1/schedules/a%20b", nightlyScheduleJSON).wantProblem(400, "invalid_name")
+	a.put("/v1/schedules/x", nightlyScheduleJSON, "Content-Type", "text/plain").wantProblem(415, "unsupported_media_type")
+	a.put("/v1/schedules/x", "").wantProblem(415, "unsupported_media_type")
+	a.put("/v1/schedules/x", "{").wantProblem(400, "invalid_json")
+	if p := a.get("/v1/schedules/x").wantProblem(404, "schedule_not_found"); !strings.Contains(p.Detail, `"x"`) || p.Hint == "" {
 		t.Errorf("%+v", p)
 	}
 }
 
 func TestPutScheduleConditions(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
+	a := newTestAPI(t)
 	changed := func(n int) string { return strings.Replace(nightlyScheduleJSON, `"a":1`, fmt.Sprintf(`"a":%d`, n), 1) }
-	b.put("/v1/schedules/s", nightlyScheduleJSON, "If-Match", "*").wantProblem(412, "precondition_failed")
-	b.put("/v1/schedules/s", nightlyScheduleJSON, "If-Match", `"7"`).wantProblem(412, "precondition_failed")
-	first := b.put("/v1/schedules/s", nightlyScheduleJSON, "If-None-Match", "*").wantStatus(201).header.Get("ETag")
-	if p := b.put("/v1/schedules/s", changed(2), "If-None-Match", "*").wantProblem(412, "precondition_failed"); !strings.Contains(p.Detail, "is there already") {
+	a.put("/v1/schedules/s", nightlyScheduleJSON, "If-Match", "*").wantProblem(412, "precondition_failed")
+	a.put("/v1/schedules/s", nightlyScheduleJSON, "If-Match", `"7"`).wantProblem(412, "precondition_failed")
+	first := a.put("/v1/schedules/s", nightlyScheduleJSON, "If-None-Match", "*").wantStatus(201).header.Get("ETag")
+	if p := a.put("/v1/schedules/s", changed(2), "If-None-Match", "*").wantProblem(412, "precondition_failed"); !strings.Contains(p.Detail, "is there already") {
 		t.Errorf("%+v", p)
 	}
-	second := b.put("/v1/schedules/s", changed(2), "If-Match", first).wantStatus(200).header.Get("ETag")
-	if p := b.put("/v1/schedules/s", changed(3), "If-Match", first).wantProblem(412, "precondition_failed"); !strings.Contains(p.Detail, strings.Split(strings.Trim(second, `"`), "-")[0]) {
+	second := a.put("/v1/schedules/s", changed(2), "If-Match", first).wantStatus(200).header.Get("ETag")
+	if p := a.put("/v1/schedules/s", changed(3), "If-Match", first).wantProblem(412, "precondition_failed"); !strings.Contains(p.Detail, strings.Split(strings.Trim(second, `"`), "-")[0]) {
 		t.Errorf("%+v", p)
 	}
-	b.put("/v1/schedules/s", changed(3), "If-Match", "*").wantStatus(200)
+	a.put("/v1/schedules/s", changed(3), "If-Match", "*").wantStatus(200)
 	for name, headers := range map[string][]string{
 		"a bare number":        {"If-Match", "7"},
 		"a weak tag":           {"If-Match", `W/"7"`},
@@ -112,11 +112,11 @@ func TestPutScheduleConditions(t *testing.T) {
 		"one and the other":    {"If-Match", "*", "If-None-Match", "*"},
 		"no printable request": {"Orrery-Request-Id", "a b"},
 	} {
-		if p := b.put("/v1/schedules/s", nightlyScheduleJSON, headers...).wantProblem(400, "invalid_header"); p.Errors[0].Pointer == "" {
+		if p := a.put("/v1/schedules/s", nightlyScheduleJSON, headers...).wantProblem(400, "invalid_header"); p.Errors[0].Pointer == "" {
 			t.Errorf("%s: %+v", name, p)
 		}
 	}
-	if got := b.storedSchedule("s"); string(got.Template.Payload) != `{"a":3}` {
+	if got := a.storedSchedule("s"); string(got.Template.Payload) != `{"a":3}` {
 		t.Errorf("payload %s", got.Template.Payload)
 	}
 }
@@ -124,26 +124,26 @@ func TestPutScheduleConditions(t *testing.T) {
 // TestPutScheduleStartsTicksFromNow: only other times begin anew.
 func TestPutScheduleStartsTicksFromNow(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
+	a := newTestAPI(t)
 	before := now()
-	b.put("/v1/schedules/s", nightlyScheduleJSON).wantStatus(201)
-	created := b.storedSchedule("s")
+	a.put("/v1/schedules/s", nightlyScheduleJSON).wantStatus(201)
+	created := a.storedSchedule("s")
 	if created.TickCursor < before || created.Next <= created.TickCursor || created.IntervalAnchor%1000 != 0 || created.IntervalAnchor > created.TickCursor {
 		t.Fatalf("cursor %s, next %s, anchor %s", created.TickCursor, created.Next, created.IntervalAnchor)
 	}
-	b.patch("/v1/schedules/s", `{"jitter":"1m","overlap":"skip","description":"x","template":{"type":"other"}}`).wantStatus(200)
-	if row := b.storedSchedule("s"); row.TickCursor != created.TickCursor || row.Next != created.Next || row.Jitter != job.Minute || row.Template.Type != "other" {
+	a.patch("/v1/schedules/s", `{"jitter":"1m","overlap":"skip","description":"x","template":{"type":"other"}}`).wantStatus(200)
+	if row := a.storedSchedule("s"); row.TickCursor != created.TickCursor || row.Next != created.Next || row.Jitter != job.Minute || row.Template.Type != "other" {
 		t.Errorf("cursor %s, next %s", row.TickCursor, row.Next)
 	}
 	for _, patch := range []string{`{"expressions":"@every 1h"}`, `{"timezone":"UTC"}`, `{"exclude":["12-24"]}`, `{"start":"2020-01-01T00:00:00Z"}`} {
-		previous := b.storedSchedule("s")
-		b.patch("/v1/schedules/s", patch).wantStatus(200)
-		if row := b.storedSchedule("s"); row.TickCursor < previous.TickCursor || row.Rev <= previous.Rev || row.Next <= row.TickCursor || row.IntervalAnchor != created.IntervalAnchor {
+		previous := a.storedSchedule("s")
+		a.patch("/v1/schedules/s", patch).wantStatus(200)
+		if row := a.storedSchedule("s"); row.TickCursor < previous.TickCursor || row.Rev <= previous.Rev || row.Next <= row.TickCursor || row.IntervalAnchor != created.IntervalAnchor {
 			t.Errorf("%s: cursor %s, next %s, anchor %s", patch, row.TickCursor, row.Next, row.IntervalAnchor)
 		}
 	}
 	// Without a time left it ends, and says so.
-	s := b.patch("/v1/schedules/s", `{"end":"2020-01-02T00:00:00Z"}`).wantStatus(200).schedule()
+	s := a.patch("/v1/schedules/s", `{"end":"2020-01-02T00:00:00Z"}`).wantStatus(200).schedule()
 	if s.State != "ended" || s.NextAt != 0 || len(s.Warnings) == 0 || !strings.HasPrefix(s.Warnings[0], "fires 0 times") {
 		t.Errorf("state %s, next %s, warnings %q", s.State, s.NextAt, s.Warnings)
 	}
@@ -173,12 +173,12 @@ func (n *racingNode) Propose(ctx context.Context, items ...command.Item) ([]comm
 
 func TestSetScheduleWithConcurrentChanges(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
+	a := newTestAPI(t)
 	race := func(f func(try int) command.Command) {
-		b.setNode(&racingNode{fakeNode: b.node, competingCommandForTry: f})
+		a.setNode(&racingNode{fakeNode: a.node, competingCommandForTry: f})
 	}
 	set := func(change func(*job.ScheduleSpec)) command.Command {
-		c := &command.SetSchedule{Name: "s", Spec: b.storedSchedule("s").ScheduleSpec, ExpectedRev: b.storedSchedule("s").Rev}
+		c := &command.SetSchedule{Name: "s", Spec: a.storedSchedule("s").ScheduleSpec, ExpectedRev: a.storedSchedule("s").Rev}
 		change(&c.Spec)
 		return c
 	}
@@ -189,8 +189,8 @@ func TestSetScheduleWithConcurrentChanges(t *testing.T) {
 			}
 			return &command.SetSchedule{Name: "s", IntervalAnchor: 1000, Spec: job.ScheduleSpec{Expressions: []string{"@daily"}, Template: job.Template{Spec: job.Spec{Type: "x", Queue: "q"}}}}
 		})
-		b.put("/v1/schedules/s", nightlyScheduleJSON, "Orrery-Request-Id", "r1").wantStatus(200)
-		if row := b.storedSchedule("s"); row.Expressions[0] != "0 3 * * *" || row.Next == 0 {
+		a.put("/v1/schedules/s", nightlyScheduleJSON, "Orrery-Request-Id", "r1").wantStatus(200)
+		if row := a.storedSchedule("s"); row.Expressions[0] != "0 3 * * *" || row.Next == 0 {
 			t.Errorf("%+v", row)
 		}
 	})
@@ -201,14 +201,14 @@ func TestSetScheduleWithConcurrentChanges(t *testing.T) {
 			}
 			return set(func(s *job.ScheduleSpec) { s.Description += "x" })
 		})
-		s := b.patch("/v1/schedules/s", `{"overlap":"skip"}`, "Orrery-Request-Id", "r2").wantStatus(200).schedule()
+		s := a.patch("/v1/schedules/s", `{"overlap":"skip"}`, "Orrery-Request-Id", "r2").wantStatus(200).schedule()
 		if s.Overlap != job.OverlapSkip || s.Description != "xx" {
 			t.Errorf("overlap %s, description %q", s.Overlap, s.Description)
 		}
-		before := b.storedSchedule("s").Rev
-		b.setNode(b.node)
-		b.patch("/v1/schedules/s", `{"overlap":"skip"}`, "Orrery-Request-Id", "r2").wantStatus(200)
-		if b.storedSchedule("s").Rev != before {
+		before := a.storedSchedule("s").Rev
+		a.setNode(a.node)
+		a.patch("/v1/schedules/s", `{"overlap":"skip"}`, "Orrery-Request-Id", "r2").wantStatus(200)
+		if a.storedSchedule("s").Rev != before {
 			t.Error("a request that was repeated has happened twice")
 		}
 	})
@@ -219,57 +219,57 @@ func TestSetScheduleWithConcurrentChanges(t *testing.T) {
 			}
 			return &command.DeleteSchedule{Name: "s"}
 		})
-		b.patch("/v1/schedules/s", `{"overlap":"allow"}`).wantProblem(404, "schedule_not_found")
+		a.patch("/v1/schedules/s", `{"overlap":"allow"}`).wantProblem(404, "schedule_not_found")
 	})
 	t.Run("a revision is meant", func(t *testing.T) {
-		b.setNode(b.node)
-		tag := b.put("/v1/schedules/s", nightlyScheduleJSON).wantStatus(201).header.Get("ETag")
+		a.setNode(a.node)
+		tag := a.put("/v1/schedules/s", nightlyScheduleJSON).wantStatus(201).header.Get("ETag")
 		race(func(int) command.Command {
 			return set(func(s *job.ScheduleSpec) { s.Description += "x" })
 		})
-		b.patch("/v1/schedules/s", `{"overlap":"skip"}`, "If-Match", tag).wantProblem(412, "precondition_failed")
+		a.patch("/v1/schedules/s", `{"overlap":"skip"}`, "If-Match", tag).wantProblem(412, "precondition_failed")
 	})
 	t.Run("they never stop", func(t *testing.T) {
 		race(func(int) command.Command {
 			return set(func(s *job.ScheduleSpec) { s.Description += "x" })
 		})
-		b.patch("/v1/schedules/s", `{"overlap":"skip"}`).wantProblem(409, "revision_conflict")
+		a.patch("/v1/schedules/s", `{"overlap":"skip"}`).wantProblem(409, "revision_conflict")
 	})
 }
 
 // TestSetScheduleOnLaggingNode: what the leader knows counts.
 func TestSetScheduleOnLaggingNode(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
+	a := newTestAPI(t)
 	spec := job.ScheduleSpec{Expressions: []string{"0 3 * * *"}, Template: job.Template{Spec: job.Spec{Type: "echo"}}}
 	model.NormalizeScheduleSpec(&spec)
 	// What comes with the next question to the leader.
 	behind := func(c command.Command) {
-		b.node.onReadIndex = func(context.Context) error {
-			b.node.onReadIndex = nil
-			b.propose(c)
+		a.node.onReadIndex = func(context.Context) error {
+			a.node.onReadIndex = nil
+			a.propose(c)
 			return nil
 		}
 	}
 	behind(&command.SetSchedule{Name: "s", IntervalAnchor: 1000, Spec: spec})
-	b.put("/v1/schedules/s", nightlyScheduleJSON, "If-Match", "*").wantStatus(200)
+	a.put("/v1/schedules/s", nightlyScheduleJSON, "If-Match", "*").wantStatus(200)
 	behind(&command.SetSchedule{Name: "t", IntervalAnchor: 1000, Spec: spec})
-	b.get("/v1/schedules/t").wantStatus(200)
+	a.get("/v1/schedules/t").wantStatus(200)
 	behind(&command.SetSchedule{Name: "u", IntervalAnchor: 1000, Spec: spec})
-	b.patch("/v1/schedules/u", `{"overlap":"skip"}`).wantStatus(200)
+	a.patch("/v1/schedules/u", `{"overlap":"skip"}`).wantStatus(200)
 	// Here it is as the body says; at the leader it is not any more.
 	other := spec
 	other.Description = "changed meanwhile"
-	behind(&command.SetSchedule{Name: "s", Spec: other, ExpectedRev: b.storedSchedule("s").Rev})
-	b.put("/v1/schedules/s", nightlyScheduleJSON).wantStatus(200)
-	if row := b.storedSchedule("s"); row.Description != "" || b.node.onReadIndex != nil {
+	behind(&command.SetSchedule{Name: "s", Spec: other, ExpectedRev: a.storedSchedule("s").Rev})
+	a.put("/v1/schedules/s", nightlyScheduleJSON).wantStatus(200)
+	if row := a.storedSchedule("s"); row.Description != "" || a.node.onReadIndex != nil {
 		t.Errorf("description %q", row.Description)
 	}
 }
 
 func TestPutScheduleReportsAllFieldErrors(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
+	a := newTestAPI(t)
 	field := func(pointer, detail string) job.FieldError { return job.FieldError{Pointer: pointer, Detail: detail} }
 	tests := []struct {
 		name string
@@ -316,7 +316,7 @@ func TestPutScheduleReportsAllFieldErrors(t *testing.T) {
 				if method == http.MethodPost && strings.Contains(body, `"name"`) {
 					continue // is a field of a preview
 				}
-				p := b.sendRequest(method, path, body).wantProblem(400, tt.code)
+				p := a.sendRequest(method, path, body).wantProblem(400, tt.code)
 				if len(p.Errors) != len(tt.want) {
 					t.Errorf("%s: got %+v", target, p.Errors)
 					continue
@@ -331,29 +331,29 @@ func TestPutScheduleReportsAllFieldErrors(t *testing.T) {
 		})
 	}
 	huge := fmt.Sprintf(`{"expressions":"@daily","template":{"type":"a","payload":"%s"}}`, strings.Repeat("x", job.MaxPayloadBytes))
-	if p := b.put("/v1/schedules/s", huge).wantProblem(413, "too_large"); p.Errors[0].Pointer != "/template/payload" {
+	if p := a.put("/v1/schedules/s", huge).wantProblem(413, "too_large"); p.Errors[0].Pointer != "/template/payload" {
 		t.Errorf("%+v", p)
 	}
-	if n := b.node.proposedCount(); n != 0 {
+	if n := a.node.proposedCount(); n != 0 {
 		t.Errorf("%d commands were proposed", n)
 	}
 }
 
 func TestDeleteSchedule(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
-	tag := b.put("/v1/schedules/s", nightlyScheduleJSON).wantStatus(201).header.Get("ETag")
-	b.post("/v1/schedules/s/run", "").wantStatus(201)
-	b.sendRequest("DELETE", "/v1/schedules/s", "", "If-Match", `"999"`).wantProblem(412, "precondition_failed")
-	b.sendRequest("DELETE", "/v1/schedules/s", "", "If-None-Match", "*").wantProblem(400, "invalid_header")
-	if r := b.sendRequest("DELETE", "/v1/schedules/s", "", "If-Match", tag).wantStatus(204); len(r.body) != 0 {
+	a := newTestAPI(t)
+	tag := a.put("/v1/schedules/s", nightlyScheduleJSON).wantStatus(201).header.Get("ETag")
+	a.post("/v1/schedules/s/run", "").wantStatus(201)
+	a.sendRequest("DELETE", "/v1/schedules/s", "", "If-Match", `"999"`).wantProblem(412, "precondition_failed")
+	a.sendRequest("DELETE", "/v1/schedules/s", "", "If-None-Match", "*").wantProblem(400, "invalid_header")
+	if r := a.sendRequest("DELETE", "/v1/schedules/s", "", "If-Match", tag).wantStatus(204); len(r.body) != 0 {
 		t.Errorf("body %s", r.body)
 	}
-	b.sendRequest("DELETE", "/v1/schedules/s", "").wantProblem(404, "schedule_not_found")
-	b.sendRequest("DELETE", "/v1/schedules/s", "", "If-Match", tag).wantProblem(404, "schedule_not_found")
-	b.get("/v1/schedules/s/ticks").wantProblem(404, "schedule_not_found")
+	a.sendRequest("DELETE", "/v1/schedules/s", "").wantProblem(404, "schedule_not_found")
+	a.sendRequest("DELETE", "/v1/schedules/s", "", "If-Match", tag).wantProblem(404, "schedule_not_found")
+	a.get("/v1/schedules/s/ticks").wantProblem(404, "schedule_not_found")
 	var jobs api.JobList
-	b.get("/v1/jobs?schedule=s&consistency=linearizable").wantStatus(200).decode(&jobs)
+	a.get("/v1/jobs?schedule=s&consistency=linearizable").wantStatus(200).decode(&jobs)
 	if len(jobs.Jobs) != 1 {
 		t.Errorf("%d jobs are left", len(jobs.Jobs))
 	}
@@ -361,17 +361,17 @@ func TestDeleteSchedule(t *testing.T) {
 
 func TestScheduleWarnsWithoutAgent(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
+	a := newTestAPI(t)
 	agent := job.Agent{ID: "a1", Queues: []string{"default"}, Capabilities: []job.Capability{{Type: "report"}}, Status: job.AgentReady, Session: "s"}
 	warning := func(template string) string {
 		t.Helper()
-		s := b.put("/v1/schedules/s", `{"expressions":"@daily","template":`+template+`}`).schedule()
+		s := a.put("/v1/schedules/s", `{"expressions":"@daily","template":`+template+`}`).schedule()
 		return strings.Join(s.Warnings, "; ")
 	}
 	if got := warning(`{"type":"repot"}`); got != "" {
 		t.Errorf("without agents: %q", got)
 	}
-	b.propose(&command.SetAgent{Agent: agent})
+	a.propose(&command.SetAgent{Agent: agent})
 	for template, want := range map[string]string{
 		`{"type":"report"}`:                "",
 		`{"type":"repot"}`:                 `no connected agent handles jobs of type repot; did you mean "report"?`,
@@ -382,7 +382,7 @@ func TestScheduleWarnsWithoutAgent(t *testing.T) {
 		}
 	}
 	agent.Status = job.AgentLost
-	b.propose(&command.SetAgent{Agent: agent})
+	a.propose(&command.SetAgent{Agent: agent})
 	if got := warning(`{"type":"repot"}`); got != "" {
 		t.Errorf("with a lost agent: %q", got)
 	}

@@ -15,31 +15,31 @@ const browserAcceptHeader = "text/html,application/xhtml+xml,*/*;q=0.8"
 
 func TestHomeIsDashboardForBrowsers(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t, func(c *Config) { c.Tokens = token.NewSet(token.Token{Name: "ci", Secret: "secret"}) })
-	r := b.get("/", "Accept", browserAcceptHeader).wantStatus(200)
+	a := newTestAPI(t, func(c *Config) { c.Tokens = token.NewSet(token.Token{Name: "ci", Secret: "secret"}) })
+	r := a.get("/", "Accept", browserAcceptHeader).wantStatus(200)
 	if !strings.HasPrefix(r.header.Get("Content-Type"), "text/html") || !strings.Contains(string(r.body), "app.js") {
 		t.Errorf("%s: %.200s", r.header.Get("Content-Type"), r.body)
 	}
 	_, after, _ := strings.Cut(string(r.body), `src="`)
 	script, _, _ := strings.Cut(after, `"`)
-	b.get("/" + script).wantStatus(200)
-	b.get("/dashboard/x/nothing.js").wantProblem(404, "no_such_route")
+	a.get("/" + script).wantStatus(200)
+	a.get("/dashboard/x/nothing.js").wantProblem(404, "no_such_route")
 }
 
 // signInCookie signs in and returns what a browser sends from then on.
-func signInCookie(b *testAPI, secret, origin string) string {
-	b.t.Helper()
+func signInCookie(a *testAPI, secret, origin string) string {
+	a.t.Helper()
 	body, err := json.Marshal(map[string]string{"token": secret})
 	if err != nil {
-		b.t.Fatal(err)
+		a.t.Fatal(err)
 	}
-	r := b.put(auth.SessionPath, string(body), "Origin", origin).wantStatus(200)
+	r := a.put(auth.SessionPath, string(body), "Origin", origin).wantStatus(200)
 	c, err := http.ParseSetCookie(r.header.Get("Set-Cookie"))
 	if err != nil {
-		b.t.Fatal(err)
+		a.t.Fatal(err)
 	}
 	if !c.HttpOnly || c.SameSite != http.SameSiteStrictMode || c.Path != "/" || c.Domain != "" || c.Secure != strings.HasPrefix(c.Name, "__Host-") {
-		b.t.Errorf("the cookie is %v", c)
+		a.t.Errorf("the cookie is %v", c)
 	}
 	return c.Name + "=" + c.Value
 }
@@ -47,12 +47,12 @@ func signInCookie(b *testAPI, secret, origin string) string {
 func TestSession(t *testing.T) {
 	t.Parallel()
 	const secret = `a "token"; with=all, kinds`
-	b := newTestAPI(t, func(c *Config) {
+	a := newTestAPI(t, func(c *Config) {
 		c.Tokens = token.NewSet(token.Token{Name: "ci", Secret: secret})
 		c.AllowedHosts = []string{"example.org"}
 	})
 	getSession := func(headers ...string) (s auth.Session) {
-		if err := json.Unmarshal(b.get(auth.SessionPath, headers...).wantStatus(200).body, &s); err != nil {
+		if err := json.Unmarshal(a.get(auth.SessionPath, headers...).wantStatus(200).body, &s); err != nil {
 			t.Fatal(err)
 		}
 		return s
@@ -60,30 +60,30 @@ func TestSession(t *testing.T) {
 	if s := getSession(); s.SignedIn || !slices.Equal(s.Permissions, []string{"public"}) {
 		t.Errorf("a stranger is %+v", s)
 	}
-	b.put(auth.SessionPath, `{"token":"wrong"}`).wantProblem(401, "wrong_token")
+	a.put(auth.SessionPath, `{"token":"wrong"}`).wantProblem(401, "wrong_token")
 
 	const origin = "http://127.0.0.1:7700"
-	cookie := signInCookie(b, secret, origin)
+	cookie := signInCookie(a, secret, origin)
 	if !strings.HasPrefix(cookie, auth.SecureCookieName+"=") {
 		t.Errorf("on the machine itself the cookie is %s", cookie)
 	}
 	if s := getSession("Cookie", cookie); !s.SignedIn || s.TokenName != "ci" || !slices.Contains(s.Permissions, "admin") {
 		t.Errorf("who is signed in is %+v", s)
 	}
-	b.get("/v1/jobs", "Cookie", cookie).wantStatus(200)
-	b.get("/v1/jobs", "Cookie", cookie+"x").wantProblem(401, "wrong_token")
-	b.get("/v1/jobs", "Cookie", auth.SecureCookieName+"=~").wantProblem(401, "no_token")
+	a.get("/v1/jobs", "Cookie", cookie).wantStatus(200)
+	a.get("/v1/jobs", "Cookie", cookie+"x").wantProblem(401, "wrong_token")
+	a.get("/v1/jobs", "Cookie", auth.SecureCookieName+"=~").wantProblem(401, "no_token")
 
 	// What changes something must come from a page of this node, and say so.
 	const work = `{"type":"echo"}`
-	b.post("/v1/jobs", work, "Cookie", cookie, "Origin", origin).wantStatus(201)
-	b.post("/v1/jobs", work, "Cookie", cookie, "Sec-Fetch-Site", "same-origin").wantStatus(201)
-	b.post("/v1/jobs", work, "Cookie", cookie).wantProblem(401, "no_token")
-	b.post("/v1/jobs", work, "Cookie", cookie, "Origin", "http://127.0.0.1:8080").wantProblem(403, "cross_origin")
-	b.post("/v1/jobs", work, "Cookie", cookie, "Sec-Fetch-Site", "same-site").wantProblem(403, "cross_origin")
-	b.get("/v1/jobs", "Cookie", cookie, "Sec-Fetch-Site", "cross-site", "Sec-Fetch-Mode", "no-cors").wantProblem(403, "cross_origin")
+	a.post("/v1/jobs", work, "Cookie", cookie, "Origin", origin).wantStatus(201)
+	a.post("/v1/jobs", work, "Cookie", cookie, "Sec-Fetch-Site", "same-origin").wantStatus(201)
+	a.post("/v1/jobs", work, "Cookie", cookie).wantProblem(401, "no_token")
+	a.post("/v1/jobs", work, "Cookie", cookie, "Origin", "http://127.0.0.1:8080").wantProblem(403, "cross_origin")
+	a.post("/v1/jobs", work, "Cookie", cookie, "Sec-Fetch-Site", "same-site").wantProblem(403, "cross_origin")
+	a.get("/v1/jobs", "Cookie", cookie, "Sec-Fetch-Site", "cross-site", "Sec-Fetch-Mode", "no-cors").wantProblem(403, "cross_origin")
 
-	out := b.sendRequest("DELETE", auth.SessionPath, "", "Cookie", cookie, "Origin", origin).wantStatus(204)
+	out := a.sendRequest("DELETE", auth.SessionPath, "", "Cookie", cookie, "Origin", origin).wantStatus(204)
 	for _, line := range out.header.Values("Set-Cookie") {
 		if !strings.Contains(line, "Max-Age=0") {
 			t.Errorf("signing out leaves %s", line)
@@ -94,8 +94,8 @@ func TestSession(t *testing.T) {
 // TestSessionWithoutTokens: whoever reaches such a node may do everything, and needs no cookie.
 func TestSessionWithoutTokens(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
-	if r := b.put(auth.SessionPath, `{"token":"any"}`).wantStatus(200); r.header.Get("Set-Cookie") != "" || !strings.Contains(string(r.body), `"signed_in":true`) {
+	a := newTestAPI(t)
+	if r := a.put(auth.SessionPath, `{"token":"any"}`).wantStatus(200); r.header.Get("Set-Cookie") != "" || !strings.Contains(string(r.body), `"signed_in":true`) {
 		t.Errorf("%v %s", r.header, r.body)
 	}
 }

@@ -14,9 +14,9 @@ func (r *testResponse) decodeSettingsAndFind(name string) (api.Settings, api.Set
 	r.t.Helper()
 	var all api.Settings
 	r.decode(&all)
-	for _, x := range all.Settings {
-		if x.Name == name {
-			return all, x
+	for _, s := range all.Settings {
+		if s.Name == name {
+			return all, s
 		}
 	}
 	r.t.Fatalf("no %s in %s", name, r.body)
@@ -25,39 +25,39 @@ func (r *testResponse) decodeSettingsAndFind(name string) (api.Settings, api.Set
 
 func TestSettings(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
-	r := b.get("/v1/settings").wantStatus(200)
-	all, x := r.decodeSettingsAndFind("retention_failed")
+	a := newTestAPI(t)
+	r := a.get("/v1/settings").wantStatus(200)
+	all, s := r.decodeSettingsAndFind("retention_failed")
 	if all.Revision != 0 || !strings.HasPrefix(r.header.Get("ETag"), `"0-`) || len(all.Settings) != len(model.AllSettings()) ||
-		x.Value != "30d" || x.Default != "30d" || x.Set || x.Unit != "duration" || x.Range != "1s to 36500d" || x.Description == "" {
-		t.Errorf("got %+v", x)
+		s.Value != "30d" || s.Default != "30d" || s.Set || s.Unit != "duration" || s.Range != "1s to 36500d" || s.Description == "" {
+		t.Errorf("got %+v", s)
 	}
-	r = b.patch("/v1/settings", `{"retention_failed":"7d","event_feed_size":134217728,"max_lost":"2"}`, "If-Match", `"0"`).wantStatus(200)
-	all, x = r.decodeSettingsAndFind("retention_failed")
-	if x.Value != "7d" || !x.Set || all.Revision == 0 || all.UpdatedAt == 0 || !strings.HasPrefix(r.header.Get("ETag"), fmt.Sprintf(`"%d-`, all.Revision)) {
-		t.Errorf("got %+v, revision %d", x, all.Revision)
+	r = a.patch("/v1/settings", `{"retention_failed":"7d","event_feed_size":134217728,"max_lost":"2"}`, "If-Match", `"0"`).wantStatus(200)
+	all, s = r.decodeSettingsAndFind("retention_failed")
+	if s.Value != "7d" || !s.Set || all.Revision == 0 || all.UpdatedAt == 0 || !strings.HasPrefix(r.header.Get("ETag"), fmt.Sprintf(`"%d-`, all.Revision)) {
+		t.Errorf("got %+v, revision %d", s, all.Revision)
 	}
-	if _, x = r.decodeSettingsAndFind("event_feed_size"); x.Value != "128MiB" {
-		t.Errorf("got %+v", x)
+	if _, s = r.decodeSettingsAndFind("event_feed_size"); s.Value != "128MiB" {
+		t.Errorf("got %+v", s)
 	}
-	b.patch("/v1/settings", `{"retention_failed":"8d"}`, "If-Match", `"0"`).wantProblem(412, "precondition_failed")
-	r = b.patch("/v1/settings", `{"retention_failed":null,"ack_timeout":null}`, "If-Match", fmt.Sprintf(`"%d"`, all.Revision)).wantStatus(200)
-	if _, x = r.decodeSettingsAndFind("retention_failed"); x.Value != "30d" || x.Set {
-		t.Errorf("after a null: %+v", x)
+	a.patch("/v1/settings", `{"retention_failed":"8d"}`, "If-Match", `"0"`).wantProblem(412, "precondition_failed")
+	r = a.patch("/v1/settings", `{"retention_failed":null,"ack_timeout":null}`, "If-Match", fmt.Sprintf(`"%d"`, all.Revision)).wantStatus(200)
+	if _, s = r.decodeSettingsAndFind("retention_failed"); s.Value != "30d" || s.Set {
+		t.Errorf("after a null: %+v", s)
 	}
-	if _, x = b.get("/v1/settings?consistency=linearizable").wantStatus(200).decodeSettingsAndFind("max_lost"); x.Value != "2" {
-		t.Errorf("got %+v", x)
+	if _, s = a.get("/v1/settings?consistency=linearizable").wantStatus(200).decodeSettingsAndFind("max_lost"); s.Value != "2" {
+		t.Errorf("got %+v", s)
 	}
-	before := b.machine.Settings().Rev
-	b.patch("/v1/settings", `{}`, "If-Match", "*").wantStatus(200)
-	if b.machine.Settings().Rev != before {
+	before := a.machine.Settings().Rev
+	a.patch("/v1/settings", `{}`, "If-Match", "*").wantStatus(200)
+	if a.machine.Settings().Rev != before {
 		t.Error("an empty patch changed something")
 	}
 }
 
 func TestSettingsRejectBadInput(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
+	a := newTestAPI(t)
 	tests := []struct {
 		name, body, pointer, detail string
 	}{
@@ -72,31 +72,31 @@ func TestSettingsRejectBadInput(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			b.useSubtest(t)
-			r := b.patch("/v1/settings", tt.body)
+			a.useSubtest(t)
+			r := a.patch("/v1/settings", tt.body)
 			if r.status != 400 {
 				t.Fatalf("status %d: %s", r.status, r.body)
 			}
 			if text := string(r.body); !strings.Contains(text, `"pointer":"`+tt.pointer) || !strings.Contains(strings.ReplaceAll(text, `\"`, `"`), tt.detail) {
 				t.Errorf("got %s", text)
 			}
-			if b.machine.Settings().Rev != 0 {
+			if a.machine.Settings().Rev != 0 {
 				t.Error("something was changed")
 			}
 		})
 	}
-	b.patch("/v1/settings", `{}`, "If-Match", `5`).wantProblem(400, "invalid_header")
+	a.patch("/v1/settings", `{}`, "If-Match", `5`).wantProblem(400, "invalid_header")
 }
 
 // TestUnknownSettingSuggestsNames names the nearest setting, or all of them.
 func TestUnknownSettingSuggestsNames(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
+	a := newTestAPI(t)
 	for body, want := range map[string]string{
 		`{"retention_complted":"1d"}`: `retention_complted is not a setting; did you mean "retention_completed"?`,
 		`{"foo":null}`:                "foo is not a setting; the settings are ack_timeout, agent_retention,",
 	} {
-		if p := decodeProblem(t, b.sendRequest("PATCH", "/v1/settings", body).wantStatus(400)); p.Code != "unknown_field" || !strings.HasPrefix(p.Detail, want) {
+		if p := decodeProblem(t, a.sendRequest("PATCH", "/v1/settings", body).wantStatus(400)); p.Code != "unknown_field" || !strings.HasPrefix(p.Detail, want) {
 			t.Errorf("%s: %s %q, want %q", body, p.Code, p.Detail, want)
 		}
 	}

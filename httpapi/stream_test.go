@@ -96,14 +96,14 @@ func (c *streamClient) wantEvent(name string) sseEvent {
 
 func TestEventsPage(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
-	id := b.submitJob()
-	other := b.submitJob(func(s *job.Spec) { s.Queue, s.Type = "other", "mail" })
-	b.finishJob(id, b.dispatchJob(id), job.Completed)
+	a := newTestAPI(t)
+	id := a.submitJob()
+	other := a.submitJob(func(s *job.Spec) { s.Queue, s.Type = "other", "mail" })
+	a.finishJob(id, a.dispatchJob(id), job.Completed)
 	types := func(target string) (got []string, next string) {
 		t.Helper()
 		var list api.EventList
-		b.get(target).wantStatus(200).decode(&list)
+		a.get(target).wantStatus(200).decode(&list)
 		for _, e := range list.Events {
 			got = append(got, e.Type.String())
 		}
@@ -131,83 +131,83 @@ func TestEventsPage(t *testing.T) {
 			t.Errorf("%s: %q", target, got)
 		}
 	}
-	if p := b.get("/v1/events?kind=jbo").wantProblem(400, "invalid_value"); !strings.Contains(p.Detail, `did you mean "job"`) {
+	if p := a.get("/v1/events?kind=jbo").wantProblem(400, "invalid_value"); !strings.Contains(p.Detail, `did you mean "job"`) {
 		t.Errorf("got %+v", p)
 	}
 	// NDJSON and server-sent events, without following.
-	r := b.get("/v1/events", "Accept", "application/x-ndjson").wantStatus(200)
+	r := a.get("/v1/events", "Accept", "application/x-ndjson").wantStatus(200)
 	if lines := strings.Split(strings.TrimSpace(string(r.body)), "\n"); len(lines) != 5 || !json.Valid([]byte(lines[4])) {
 		t.Errorf("NDJSON: %s", r.body)
 	}
-	r = b.get("/v1/events?follow=false&after=oldest", "Accept", "text/event-stream").wantStatus(200)
+	r = a.get("/v1/events?follow=false&after=oldest", "Accept", "text/event-stream").wantStatus(200)
 	if text := string(r.body); strings.Count(text, "data: ") != 6 || !strings.HasSuffix(text, "event: end\ndata: {\"next\":\""+next+"\"}\n\n") {
 		t.Errorf("SSE: %s", text)
 	}
-	if r := b.sendRequest(http.MethodHead, "/v1/events", "", "Accept", "text/event-stream").wantStatus(200); len(r.body) != 0 {
+	if r := a.sendRequest(http.MethodHead, "/v1/events", "", "Accept", "text/event-stream").wantStatus(200); len(r.body) != 0 {
 		t.Errorf("HEAD answered with %s", r.body)
 	}
-	b.get("/v1/events", "Accept", "application/xml").wantProblem(406, "not_acceptable")
+	a.get("/v1/events", "Accept", "application/xml").wantProblem(406, "not_acceptable")
 }
 
 func TestEventsTrimmed(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
-	b.submitJob()
-	index := uint64(b.dispatchJob(b.submitJob()))
-	b.propose(&command.TrimFeed{ThroughIndex: index - 1})
-	p := b.get("/v1/events?after=1.0").wantProblem(404, "events_trimmed")
+	a := newTestAPI(t)
+	a.submitJob()
+	index := uint64(a.dispatchJob(a.submitJob()))
+	a.propose(&command.TrimFeed{ThroughIndex: index - 1})
+	p := a.get("/v1/events?after=1.0").wantProblem(404, "events_trimmed")
 	if p.Hint == "" {
 		t.Errorf("%+v", p)
 	}
 	var list api.EventList
-	b.get("/v1/events").wantStatus(200).decode(&list)
+	a.get("/v1/events").wantStatus(200).decode(&list)
 	if len(list.Events) != 1 {
 		t.Errorf("%+v", list)
 	}
-	l := openStreamClient(t, b.startServer()+"/v1/events?after=1.0", "Accept", "text/event-stream")
-	if ev := l.wantEvent("error"); !strings.Contains(ev.data, "events_trimmed") {
+	c := openStreamClient(t, a.startServer()+"/v1/events?after=1.0", "Accept", "text/event-stream")
+	if ev := c.wantEvent("error"); !strings.Contains(ev.data, "events_trimmed") {
 		t.Errorf("%+v", ev)
 	}
 }
 
 func TestEventsFollowAndResume(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
-	b.submitJob() // before the stream: not shown
-	url := b.startServer()
-	l := openStreamClient(t, url+"/v1/events", "Accept", "text/event-stream")
-	if got := l.resp.Header.Get("Content-Type"); got != "text/event-stream" {
+	a := newTestAPI(t)
+	a.submitJob() // before the stream: not shown
+	url := a.startServer()
+	c := openStreamClient(t, url+"/v1/events", "Accept", "text/event-stream")
+	if got := c.resp.Header.Get("Content-Type"); got != "text/event-stream" {
 		t.Errorf("Content-Type %q", got)
 	}
-	b.waitForLongRequests(1)
-	id := b.submitJob()
-	ev := l.wantEvent("job.submitted")
+	a.waitForLongRequests(1)
+	id := a.submitJob()
+	ev := c.wantEvent("job.submitted")
 	var e job.Event
 	if err := json.Unmarshal([]byte(ev.data), &e); err != nil || e.Job != id || e.ID.String() != ev.id {
 		t.Errorf("%+v, %v", ev, err)
 	}
-	l.resp.Body.Close()
+	c.resp.Body.Close()
 	// While nobody listens, things happen.
-	fence := b.dispatchJob(id)
-	b.finishJob(id, fence, job.Completed)
-	l = openStreamClient(t, url+"/v1/events?after=latest&types=job.*", "Accept", "text/event-stream", "Last-Event-ID", ev.id)
-	l.wantEvent("job.dispatched")
-	l.wantEvent("job.completed")
-	b.submitJob()
-	l.wantEvent("job.submitted")
+	fence := a.dispatchJob(id)
+	a.finishJob(id, fence, job.Completed)
+	c = openStreamClient(t, url+"/v1/events?after=latest&types=job.*", "Accept", "text/event-stream", "Last-Event-ID", ev.id)
+	c.wantEvent("job.dispatched")
+	c.wantEvent("job.completed")
+	a.submitJob()
+	c.wantEvent("job.submitted")
 	// Closing the API ends the stream.
-	b.Close()
-	if ev, ok := l.nextEvent(); ok {
+	a.Close()
+	if ev, ok := c.nextEvent(); ok {
 		t.Errorf("after Close: %+v", ev)
 	}
 }
 
 func TestEventsFollowNDJSON(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
-	l := openStreamClient(t, b.startServer()+"/v1/events?follow=true&after=oldest", "Accept", "application/x-ndjson")
-	b.submitJob()
-	line, err := l.r.ReadString('\n')
+	a := newTestAPI(t)
+	c := openStreamClient(t, a.startServer()+"/v1/events?follow=true&after=oldest", "Accept", "application/x-ndjson")
+	a.submitJob()
+	line, err := c.r.ReadString('\n')
 	if err != nil || !strings.Contains(line, `"type":"job.submitted"`) {
 		t.Errorf("%q, %v", line, err)
 	}
@@ -215,48 +215,48 @@ func TestEventsFollowNDJSON(t *testing.T) {
 
 func TestJobEvents(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
-	id := b.submitJob()
-	b.submitJob()
-	url := b.startServer()
-	l := openStreamClient(t, fmt.Sprintf("%s/v1/jobs/%d/events", url, id), "Accept", "text/event-stream")
-	first := l.wantEvent("job.submitted")
-	fence := b.dispatchJob(id)
-	l.wantEvent("job.dispatched")
-	b.finishJob(id, fence, job.Completed)
-	l.wantEvent("job.completed")
-	if ev := l.wantEvent("end"); ev.data != fmt.Sprintf(`{"job":%d,"state":"completed"}`, id) {
+	a := newTestAPI(t)
+	id := a.submitJob()
+	a.submitJob()
+	url := a.startServer()
+	c := openStreamClient(t, fmt.Sprintf("%s/v1/jobs/%d/events", url, id), "Accept", "text/event-stream")
+	first := c.wantEvent("job.submitted")
+	fence := a.dispatchJob(id)
+	c.wantEvent("job.dispatched")
+	a.finishJob(id, fence, job.Completed)
+	c.wantEvent("job.completed")
+	if ev := c.wantEvent("end"); ev.data != fmt.Sprintf(`{"job":%d,"state":"completed"}`, id) {
 		t.Errorf("%+v", ev)
 	}
-	if _, ok := l.nextEvent(); ok {
+	if _, ok := c.nextEvent(); ok {
 		t.Error("the stream goes on")
 	}
 	var list api.JobEvents
-	b.get(fmt.Sprintf("/v1/jobs/%d/events", id)).wantStatus(200).decode(&list)
+	a.get(fmt.Sprintf("/v1/jobs/%d/events", id)).wantStatus(200).decode(&list)
 	if len(list.Events) != 3 {
 		t.Errorf("%+v", list)
 	}
-	l = openStreamClient(t, fmt.Sprintf("%s/v1/jobs/%d/events", url, id), "Accept", "text/event-stream", "Last-Event-ID", first.id)
-	l.wantEvent("job.dispatched")
-	b.get("/v1/jobs/99/events").wantProblem(404, "job_not_found")
-	b.get("/v1/jobs/99/events", "Accept", "text/event-stream").wantProblem(404, "job_not_found")
-	b.get(fmt.Sprintf("/v1/jobs/%d/events", id), "Last-Event-ID", "x").wantProblem(400, "invalid_header")
-	b.get("/v1/events", "Last-Event-ID", "x").wantProblem(400, "invalid_header")
+	c = openStreamClient(t, fmt.Sprintf("%s/v1/jobs/%d/events", url, id), "Accept", "text/event-stream", "Last-Event-ID", first.id)
+	c.wantEvent("job.dispatched")
+	a.get("/v1/jobs/99/events").wantProblem(404, "job_not_found")
+	a.get("/v1/jobs/99/events", "Accept", "text/event-stream").wantProblem(404, "job_not_found")
+	a.get(fmt.Sprintf("/v1/jobs/%d/events", id), "Last-Event-ID", "x").wantProblem(400, "invalid_header")
+	a.get("/v1/events", "Last-Event-ID", "x").wantProblem(400, "invalid_header")
 }
 
 // TestStreamsEndWithClient leaves nothing behind.
 func TestStreamsEndWithClient(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
-	url := b.startServer()
-	id := b.submitJob()
+	a := newTestAPI(t)
+	url := a.startServer()
+	id := a.submitJob()
 	for _, target := range []string{"/v1/events", fmt.Sprintf("/v1/jobs/%d/events", id), fmt.Sprintf("/v1/jobs/%d/logs", id)} {
-		l := openStreamClient(t, url+target, "Accept", "text/event-stream")
-		b.waitForLongRequests(1)
-		l.resp.Body.Close()
-		b.waitForNoLongRequests()
+		c := openStreamClient(t, url+target, "Accept", "text/event-stream")
+		a.waitForLongRequests(1)
+		c.resp.Body.Close()
+		a.waitForNoLongRequests()
 	}
-	if n := b.backend.WatchedIDCount(); n != 0 {
+	if n := a.backend.WatchedIDCount(); n != 0 {
 		t.Errorf("%d jobs are still watched", n)
 	}
 }
@@ -276,21 +276,21 @@ func TestStreamsEndWhenTokenIsRevoked(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	b := newTestAPI(t, func(c *Config) { c.Tokens = tokens })
-	url := b.startServer()
-	l := openStreamClient(t, url+"/v1/events", "Accept", "text/event-stream", "Authorization", "Bearer "+secret)
-	b.waitForLongRequests(1)
-	l.resp.Body.Close()
-	b.waitForNoLongRequests()
+	a := newTestAPI(t, func(c *Config) { c.Tokens = tokens })
+	url := a.startServer()
+	client := openStreamClient(t, url+"/v1/events", "Accept", "text/event-stream", "Authorization", "Bearer "+secret)
+	a.waitForLongRequests(1)
+	client.resp.Body.Close()
+	a.waitForNoLongRequests()
 
-	l = openStreamClient(t, url+"/v1/events", "Accept", "text/event-stream", "Authorization", "Bearer "+secret)
-	b.waitForLongRequests(1)
+	client = openStreamClient(t, url+"/v1/events", "Accept", "text/event-stream", "Authorization", "Bearer "+secret)
+	a.waitForLongRequests(1)
 	write(strings.Repeat("o", 32) + "\n")
 	if _, err := tokens.Reload(); err != nil {
 		t.Fatal(err)
 	}
 	for ok := true; ok; {
-		_, ok = l.nextEvent()
+		_, ok = client.nextEvent()
 	}
-	b.waitForNoLongRequests()
+	a.waitForNoLongRequests()
 }

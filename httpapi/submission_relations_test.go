@@ -33,17 +33,17 @@ func TestUniqueJobs(t *testing.T) {
 
 	var a api.BatchResult
 	b.post("/v1/jobs/batch", `[{"type":"echo","payload":{"a":1,"b":[2]},"unique":true},{"type":"echo","payload":{"a":1,"b":[2]},"unique":{"on_conflict":"reject"}}]`).wantStatus(http.StatusOK).decode(&a)
-	if x := a.Items[0]; x.Status != http.StatusOK || x.ID != first.ID || x.DedupOutcome != job.DedupReturned {
-		t.Errorf("%+v", x)
+	if i := a.Items[0]; i.Status != http.StatusOK || i.ID != first.ID || i.DedupOutcome != job.DedupReturned {
+		t.Errorf("%+v", i)
 	}
-	if x := a.Items[1]; x.Status != http.StatusConflict || x.Problem.Job != first.ID {
-		t.Errorf("%+v", x)
+	if i := a.Items[1]; i.Status != http.StatusConflict || i.Problem.Job != first.ID {
+		t.Errorf("%+v", i)
 	}
 }
 
 func TestJobRelationsRejectBadInput(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
+	a := newTestAPI(t)
 	for _, tt := range []struct{ body, pointer, detail string }{
 		{`"unique":1`, "/unique", "must be an object"},
 		{`"unique":{"by":["body"]}`, "/unique/by/0", `is "body"; it must be payload`},
@@ -67,15 +67,15 @@ func TestJobRelationsRejectBadInput(t *testing.T) {
 		{`"depends_on":{"jobs":[0]}`, "/depends_on/jobs/0", "it must be 1 to"},
 		{`"depends_on":{"items":[0]}`, "/depends_on/items", "this is none"},
 	} {
-		r := b.post("/v1/jobs", `{"type":"echo",`+tt.body+`}`).wantStatus(http.StatusBadRequest)
+		r := a.post("/v1/jobs", `{"type":"echo",`+tt.body+`}`).wantStatus(http.StatusBadRequest)
 		if !strings.Contains(string(r.body), `"pointer":"`+tt.pointer+`"`) || !strings.Contains(strings.ReplaceAll(string(r.body), `\"`, `"`), tt.detail) {
 			t.Errorf("%s: %s", tt.body, r.body)
 		}
 	}
 	for _, x := range []string{`"debounce":{"wait":"1s"}`, `"collect":{"wait":"1s"}`, `"depends_on":[1]`} {
-		b.put("/v1/schedules/s", `{"expressions":"@daily","template":{"type":"echo",`+x+`}}`).wantStatus(http.StatusBadRequest)
+		a.put("/v1/schedules/s", `{"expressions":"@daily","template":{"type":"echo",`+x+`}}`).wantStatus(http.StatusBadRequest)
 	}
-	if n := b.node.proposedCount(); n != 0 {
+	if n := a.node.proposedCount(); n != 0 {
 		t.Errorf("%d commands were proposed", n)
 	}
 }
@@ -83,16 +83,16 @@ func TestJobRelationsRejectBadInput(t *testing.T) {
 // TestCollectPolicy has everybody who waits hear of the end of the job that they share.
 func TestCollectPolicy(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
+	a := newTestAPI(t)
 	responses := make(chan *testResponse, 3)
 	for i := range cap(responses) {
 		go func() {
-			responses <- b.post("/v1/jobs?wait=30s", fmt.Sprintf(`{"type":"echo","payload":%d,"collect":{"key":"k","max":3,"wait":"1h"}}`, i))
+			responses <- a.post("/v1/jobs?wait=30s", fmt.Sprintf(`{"type":"echo","payload":%d,"collect":{"key":"k","max":3,"wait":"1h"}}`, i))
 		}()
 	}
-	b.waitForLongRequests(cap(responses))
+	a.waitForLongRequests(cap(responses))
 	id := job.ID(1)
-	b.finishJob(id, b.dispatchJob(id), job.Completed)
+	a.finishJob(id, a.dispatchJob(id), job.Completed)
 	var codes []int
 	for range cap(responses) {
 		r := <-responses
@@ -137,32 +137,32 @@ func TestDependsOn(t *testing.T) {
 
 func TestExplainJobRelations(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
-	explain := func(body string) (x api.Explanation) {
+	a := newTestAPI(t)
+	explain := func(body string) (e api.Explanation) {
 		t.Helper()
-		j := b.post("/v1/jobs", body).job()
-		b.get("/v1/jobs/" + j.ID.String() + "/explain").wantStatus(http.StatusOK).decode(&x)
-		return x
+		j := a.post("/v1/jobs", body).job()
+		a.get("/v1/jobs/" + j.ID.String() + "/explain").wantStatus(http.StatusOK).decode(&e)
+		return e
 	}
-	check := func(x api.Explanation, stuck bool, reason, next string) {
+	check := func(e api.Explanation, stuck bool, reason, next string) {
 		t.Helper()
-		if x.Stuck != stuck || !strings.Contains(strings.Join(x.Reasons, "; "), reason) || !strings.Contains(strings.Join(x.Next, "; "), next) {
-			t.Errorf("got %+v, want %q and %q", x, reason, next)
+		if e.Stuck != stuck || !strings.Contains(strings.Join(e.Reasons, "; "), reason) || !strings.Contains(strings.Join(e.Next, "; "), next) {
+			t.Errorf("got %+v, want %q and %q", e, reason, next)
 		}
 	}
-	first, dead := b.submitJob(), b.createDeadLetter()
+	first, dead := a.submitJob(), a.createDeadLetter()
 	check(explain(fmt.Sprintf(`{"type":"echo","depends_on":[%d]}`, first)), false, "it waits for the end of job 1, which is pending", "/v1/jobs/1/explain")
-	x := explain(fmt.Sprintf(`{"type":"echo","depends_on":{"jobs":[%d],"on_failure":"wait"}}`, dead))
-	check(x, true, "it waits for job 2, which has ended as failed and must complete", "POST /v1/jobs/2/retry")
+	e := explain(fmt.Sprintf(`{"type":"echo","depends_on":{"jobs":[%d],"on_failure":"wait"}}`, dead))
+	check(e, true, "it waits for job 2, which has ended as failed and must complete", "POST /v1/jobs/2/retry")
 	// What it says helps.
-	b.post("/v1/jobs/2/retry", "").wantStatus(http.StatusOK)
-	b.finishJob(dead, b.dispatchJob(dead), job.Completed)
-	if j := b.get("/v1/jobs/" + x.Job.String()).job(); j.State != job.Pending {
+	a.post("/v1/jobs/2/retry", "").wantStatus(http.StatusOK)
+	a.finishJob(dead, a.dispatchJob(dead), job.Completed)
+	if j := a.get("/v1/jobs/" + e.Job.String()).job(); j.State != job.Pending {
 		t.Errorf("afterwards it is %s", j.State)
 	}
-	x = explain(`{"type":"echo","debounce":{"key":"k","wait":"1h","max_wait":"2h"}}`)
-	check(x, false, `no job with the key "k" was submitted for 1h`, fmt.Sprintf("POST /v1/jobs/%d/promote", x.Job))
-	b.post(fmt.Sprintf("/v1/jobs/%d/promote", x.Job), "").wantStatus(http.StatusOK)
+	e = explain(`{"type":"echo","debounce":{"key":"k","wait":"1h","max_wait":"2h"}}`)
+	check(e, false, `no job with the key "k" was submitted for 1h`, fmt.Sprintf("POST /v1/jobs/%d/promote", e.Job))
+	a.post(fmt.Sprintf("/v1/jobs/%d/promote", e.Job), "").wantStatus(http.StatusOK)
 	explain(`{"type":"echo","collect":{"wait":"1h"}}`)
 	check(explain(`{"type":"echo","collect":{"wait":"1h"}}`), false, "has 2 of 100", "runs it now")
 }

@@ -13,9 +13,9 @@ import (
 
 func TestSubmit(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
+	a := newTestAPI(t)
 	before := job.TimeOf(time.Now())
-	r := b.post("/v1/jobs", `{
+	r := a.post("/v1/jobs", `{
 		"type": "email.send", "queue": "mail", "payload": {"b":1, "a":[1.0,"<é>"]}, "priority": 0, "delay": "1h",
 		"max_attempts": 3, "retry": {"backoff":"list","delays":["1s","2m"],"no_jitter":true}, "timeout": "30s", "lease": "1m",
 		"expires_in": "2h", "tags": ["a","b"], "metadata": {"z":"1","a":"2"}, "correlation_id": "c", "retention": "7d"}`,
@@ -28,7 +28,7 @@ func TestSubmit(t *testing.T) {
 		t.Errorf("Orrery-Index %q", r.header.Get("Orrery-Index"))
 	}
 	// Payloads are stored as they were written, but for white space when shown.
-	stored, err := b.machine.Job(t.Context(), j.ID)
+	stored, err := a.machine.Job(t.Context(), j.ID)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -49,23 +49,23 @@ func TestSubmit(t *testing.T) {
 		t.Errorf("metadata %v", s.Metadata)
 	}
 
-	j = b.post("/v1/jobs", `{"type":"echo","queue":null,"payload":null,"payload_bytes":"AAEC"}`).wantStatus(201).job()
+	j = a.post("/v1/jobs", `{"type":"echo","queue":null,"payload":null,"payload_bytes":"AAEC"}`).wantStatus(201).job()
 	switch {
 	case j.Queue != "default", j.Priority != job.DefaultPriority, j.MaxAttempts != job.DefaultMaxAttempts, j.State != job.Pending,
 		!bytes.Equal(j.PayloadBytes, []byte{0, 1, 2}), len(j.Payload) > 0:
 		t.Errorf("defaults %+v", j)
 	}
 	// A malformed trace context is as if there were none.
-	if j := b.post("/v1/jobs", `{"type":"echo"}`, "Traceparent", "nonsense").wantStatus(201).job(); j.Traceparent != "" {
+	if j := a.post("/v1/jobs", `{"type":"echo"}`, "Traceparent", "nonsense").wantStatus(201).job(); j.Traceparent != "" {
 		t.Errorf("traceparent %q", j.Traceparent)
 	}
 }
 
 func TestSubmitIdempotency(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
+	a := newTestAPI(t)
 	const body = `{"type":"echo","payload":{"a":1,"b":[true,"x"]},"delay":"1h"}`
-	first := b.post("/v1/jobs", body, "Idempotency-Key", "k1").wantStatus(201).job()
+	first := a.post("/v1/jobs", body, "Idempotency-Key", "k1").wantStatus(201).job()
 	same := []struct{ name, body, header string }{
 		{"the same", body, "k1"},
 		{"white space", "{ \"type\" : \"echo\",\n\"payload\": {\"a\": 1, \"b\": [ true, \"x\" ]}, \"delay\":\"1h\" }", "k1"},
@@ -81,7 +81,7 @@ func TestSubmitIdempotency(t *testing.T) {
 			if tt.header != "" {
 				headers = []string{"Idempotency-Key", tt.header}
 			}
-			r := b.post("/v1/jobs", tt.body, headers...)
+			r := a.post("/v1/jobs", tt.body, headers...)
 			r.t = t
 			if j := r.wantStatus(200).job(); j.ID != first.ID {
 				t.Errorf("job %d, want %d", j.ID, first.ID)
@@ -97,26 +97,26 @@ func TestSubmitIdempotency(t *testing.T) {
 	}
 	for _, tt := range other {
 		t.Run(tt.name, func(t *testing.T) {
-			r := b.post("/v1/jobs", tt.body, "Idempotency-Key", "k1")
+			r := a.post("/v1/jobs", tt.body, "Idempotency-Key", "k1")
 			r.t = t
 			r.wantProblem(422, "idempotency_key_reused")
 		})
 	}
-	p := b.post("/v1/jobs", `{"idempotency_key":"k2",`+body[1:], "Idempotency-Key", "k1").wantProblem(400, "idempotency_key_differs")
+	p := a.post("/v1/jobs", `{"idempotency_key":"k2",`+body[1:], "Idempotency-Key", "k1").wantProblem(400, "idempotency_key_differs")
 	if p.Errors[0].Pointer != "/idempotency_key" {
 		t.Errorf("pointer %q", p.Errors[0].Pointer)
 	}
-	b.post("/v1/jobs", body, "Idempotency-Key", "a", "Idempotency-Key", "b").wantProblem(400, "invalid_header")
-	if n, err := b.machine.Query().CountJobs(t.Context(), jobFilter{}); err != nil || n != 1 {
+	a.post("/v1/jobs", body, "Idempotency-Key", "a", "Idempotency-Key", "b").wantProblem(400, "invalid_header")
+	if n, err := a.machine.Query().CountJobs(t.Context(), jobFilter{}); err != nil || n != 1 {
 		t.Errorf("%d jobs, %v", n, err)
 	}
 }
 
 func TestSubmitRepeatedRequest(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
-	first := b.post("/v1/jobs", `{"type":"echo"}`, "Orrery-Request-Id", "r1").wantStatus(201).job()
-	again := b.post("/v1/jobs", `{"type":"echo"}`, "Orrery-Request-Id", "r1").job()
+	a := newTestAPI(t)
+	first := a.post("/v1/jobs", `{"type":"echo"}`, "Orrery-Request-Id", "r1").wantStatus(201).job()
+	again := a.post("/v1/jobs", `{"type":"echo"}`, "Orrery-Request-Id", "r1").job()
 	if again.ID != first.ID {
 		t.Errorf("job %d, want %d", again.ID, first.ID)
 	}
@@ -136,10 +136,10 @@ func TestSubmitReportsClusterErrors(t *testing.T) {
 		{job.Errorf(job.Overloaded, "overloaded", "too much"), 429, "overloaded", "1"},
 		{fmt.Errorf("submit: %w", job.ErrNotLeader), 503, "no_leader", "1"},
 	}
-	b := newTestAPI(t)
+	a := newTestAPI(t)
 	for _, tt := range tests {
-		b.node.failProposals(tt.err)
-		r := b.post("/v1/jobs", `{"type":"echo"}`)
+		a.node.failProposals(tt.err)
+		r := a.post("/v1/jobs", `{"type":"echo"}`)
 		r.wantProblem(tt.status, tt.code)
 		if got := r.header.Get("Retry-After"); got != tt.retry {
 			t.Errorf("%s: Retry-After %q, want %q", tt.code, got, tt.retry)
@@ -158,17 +158,17 @@ func TestSubmitWaits(t *testing.T) {
 		{"query", "/v1/jobs?wait=30s", ""},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			b := newTestAPI(t)
+			a := newTestAPI(t)
 			got := make(chan *testResponse)
 			go func() {
 				headers := []string{}
 				if tc.header != "" {
 					headers = []string{"Prefer", tc.header}
 				}
-				got <- b.post(tc.target, `{"type":"echo"}`, headers...)
+				got <- a.post(tc.target, `{"type":"echo"}`, headers...)
 			}()
 			// The job is there as soon as its submission is in the feed.
-			sub := b.machine.Feed().Subscribe(b.machine.Feed().OldestCursor())
+			sub := a.machine.Feed().Subscribe(a.machine.Feed().OldestCursor())
 			var id job.ID
 			for id == 0 {
 				events, err := sub.Next(t.Context())
@@ -181,7 +181,7 @@ func TestSubmitWaits(t *testing.T) {
 					}
 				}
 			}
-			b.finishJob(id, b.dispatchJob(id), job.Completed)
+			a.finishJob(id, a.dispatchJob(id), job.Completed)
 			r := <-got
 			r.t = t
 			j := r.wantStatus(201).job()
@@ -201,8 +201,8 @@ func TestSubmitWaits(t *testing.T) {
 
 func TestSubmitWaitTimesOut(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
-	j := b.post("/v1/jobs?wait=1ms", `{"type":"echo"}`).wantStatus(201).job()
+	a := newTestAPI(t)
+	j := a.post("/v1/jobs?wait=1ms", `{"type":"echo"}`).wantStatus(201).job()
 	if j.State != job.Pending {
 		t.Errorf("state %v", j.State)
 	}

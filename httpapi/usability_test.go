@@ -15,7 +15,7 @@ import (
 // TestProblemDetailIsFirstFieldError: whoever reads only the detail knows what to change.
 func TestProblemDetailIsFirstFieldError(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
+	a := newTestAPI(t)
 	for _, tc := range []struct{ name, method, target, body, want string }{
 		{"a parameter", "GET", "/v1/jobs?stat=failed", "", `stat is not a parameter here; did you mean "state"?`},
 		{"a field", "POST", "/v1/jobs", `{"typ":"echo"}`, `typ is not a field here; did you mean "type"?`},
@@ -27,7 +27,7 @@ func TestProblemDetailIsFirstFieldError(t *testing.T) {
 		{"an atomic batch", "POST", "/v1/jobs/batch?atomic=true", `[{"type":"x"},{"typ":"x"}]`, "1/typ is not a field here"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			p := decodeProblem(t, b.sendRequest(tc.method, tc.target, tc.body))
+			p := decodeProblem(t, a.sendRequest(tc.method, tc.target, tc.body))
 			if p.Status < 400 || !strings.HasPrefix(p.Detail, tc.want) {
 				t.Errorf("%d %q, want %q", p.Status, p.Detail, tc.want)
 			}
@@ -47,47 +47,47 @@ func decodeProblem(t *testing.T, r *testResponse) *api.Problem {
 // TestGetNotModified: whoever has an answer already is told so in a few bytes.
 func TestGetNotModified(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
-	id := b.createDeadLetter()
-	b.put("/v1/schedules/s", nightlyScheduleJSON).wantStatus(201)
+	a := newTestAPI(t)
+	id := a.createDeadLetter()
+	a.put("/v1/schedules/s", nightlyScheduleJSON).wantStatus(201)
 	for _, target := range []string{fmt.Sprintf("/v1/jobs/%d", id), "/v1/schedules/s", "/v1/settings", "/openapi.json", "/docs"} {
-		tag := b.get(target).wantStatus(200).header.Get("ETag")
+		tag := a.get(target).wantStatus(200).header.Get("ETag")
 		if tag == "" {
 			t.Errorf("%s has no ETag", target)
 		}
 		for _, method := range []string{"GET", "HEAD"} {
-			r := b.sendRequest(method, target, "", "If-None-Match", `"other", W/`+tag).wantStatus(304)
+			r := a.sendRequest(method, target, "", "If-None-Match", `"other", W/`+tag).wantStatus(304)
 			if len(r.body) > 0 || r.header.Get("ETag") != tag || r.header.Get("Content-Type") != "" {
 				t.Errorf("%s %s: %q, %v", method, target, r.body, r.header)
 			}
 		}
-		b.get(target, "If-None-Match", `"other"`).wantStatus(200)
+		a.get(target, "If-None-Match", `"other"`).wantStatus(200)
 	}
 	// What a schedule shows changes without its definition.
-	before := b.get("/v1/schedules/s").header.Get("ETag")
-	b.post("/v1/schedules/s/run", "").wantStatus(201)
-	after := b.get("/v1/schedules/s", "If-None-Match", before).wantStatus(200).header.Get("ETag")
-	b.post("/v1/schedules/s/pause", "", "If-Match", before).wantStatus(200)
-	b.post("/v1/schedules/s/resume", "", "If-Match", after).wantStatus(412)
-	b.post("/v1/jobs", `{"type":"x"}`, "If-None-Match", "*").wantStatus(201)
+	before := a.get("/v1/schedules/s").header.Get("ETag")
+	a.post("/v1/schedules/s/run", "").wantStatus(201)
+	after := a.get("/v1/schedules/s", "If-None-Match", before).wantStatus(200).header.Get("ETag")
+	a.post("/v1/schedules/s/pause", "", "If-Match", before).wantStatus(200)
+	a.post("/v1/schedules/s/resume", "", "If-Match", after).wantStatus(412)
+	a.post("/v1/jobs", `{"type":"x"}`, "If-None-Match", "*").wantStatus(201)
 	// A condition that nobody looks at must not seem to hold.
-	b.post(fmt.Sprintf("/v1/jobs/%d/cancel", id), "", "If-None-Match", `"1"`).wantProblem(400, "invalid_header")
+	a.post(fmt.Sprintf("/v1/jobs/%d/cancel", id), "", "If-None-Match", `"1"`).wantProblem(400, "invalid_header")
 }
 
 func TestRootRedirectsToDocs(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
-	if r := b.get("/").wantStatus(302); r.header.Get("Location") != "/docs" {
+	a := newTestAPI(t)
+	if r := a.get("/").wantStatus(302); r.header.Get("Location") != "/docs" {
 		t.Errorf("Location %q", r.header.Get("Location"))
 	}
-	if r := b.sendRequest("POST", "/", "").wantStatus(405); r.header.Get("Allow") != "GET, HEAD" {
+	if r := a.sendRequest("POST", "/", "").wantStatus(405); r.header.Get("Allow") != "GET, HEAD" {
 		t.Errorf("Allow %q", r.header.Get("Allow"))
 	}
 }
 
 func TestUnknownRouteSuggestsNearest(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
+	a := newTestAPI(t)
 	for path, want := range map[string]string{
 		"/v1/jobs/42/log":          "/v1/jobs/42/logs",
 		"/v1/jobs/42/":             "/v1/jobs/42",
@@ -98,7 +98,7 @@ func TestUnknownRouteSuggestsNearest(t *testing.T) {
 		"/v1/deadletters":          "/v1/dead-letters",
 		"/v1/queues/mail/pauze":    "/v1/queues/mail/pause",
 	} {
-		p := decodeProblem(t, b.get(path).wantStatus(404))
+		p := decodeProblem(t, a.get(path).wantStatus(404))
 		if !strings.HasPrefix(p.Hint, "did you mean "+want+"?") {
 			t.Errorf("%s: %q, want %s", path, p.Hint, want)
 		}
@@ -108,11 +108,11 @@ func TestUnknownRouteSuggestsNearest(t *testing.T) {
 // TestHeadRequests on everything that can be read at once.
 func TestHeadRequests(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
-	id := b.createDeadLetter()
-	b.put("/v1/schedules/s", nightlyScheduleJSON).wantStatus(201)
-	for i := range b.routes {
-		rt := &b.routes[i]
+	a := newTestAPI(t)
+	id := a.createDeadLetter()
+	a.put("/v1/schedules/s", nightlyScheduleJSON).wantStatus(201)
+	for i := range a.routes {
+		rt := &a.routes[i]
 		if rt.Method != "GET" || rt.Path == "/v1/agents/connect" || rt.Path == "/v1/agents/{id}/messages" || strings.HasPrefix(rt.Path, "/v1/cluster") {
 			continue
 		}
@@ -125,8 +125,8 @@ func TestHeadRequests(t *testing.T) {
 			jobID = "a1"
 		}
 		target := strings.NewReplacer("{id}", jobID, "{name}", name).Replace(rt.Path)
-		want := b.get(target)
-		if r := b.sendRequest("HEAD", target, ""); r.status != want.status || r.header.Get("Content-Type") != want.header.Get("Content-Type") {
+		want := a.get(target)
+		if r := a.sendRequest("HEAD", target, ""); r.status != want.status || r.header.Get("Content-Type") != want.header.Get("Content-Type") {
 			t.Errorf("HEAD %s: %d %v, GET %d %v", target, r.status, r.header, want.status, want.header)
 		}
 	}
@@ -134,19 +134,19 @@ func TestHeadRequests(t *testing.T) {
 
 func TestDeepObjectQueryParameters(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
-	b.post("/v1/jobs", `{"type":"x","metadata":{"env":"prod"}}`).wantStatus(201)
-	b.post("/v1/jobs", `{"type":"x","metadata":{"env":"test"}}`).wantStatus(201)
+	a := newTestAPI(t)
+	a.post("/v1/jobs", `{"type":"x","metadata":{"env":"prod"}}`).wantStatus(201)
+	a.post("/v1/jobs", `{"type":"x","metadata":{"env":"test"}}`).wantStatus(201)
 	for _, q := range []string{"meta.env=prod", "meta[env]=prod", "meta%5Benv%5D=prod"} {
 		var list api.JobList
-		b.get("/v1/jobs?consistency=linearizable&" + q).wantStatus(200).decode(&list)
+		a.get("/v1/jobs?consistency=linearizable&" + q).wantStatus(200).decode(&list)
 		if len(list.Jobs) != 1 {
 			t.Errorf("%s: %d jobs", q, len(list.Jobs))
 		}
 	}
-	b.get("/v1/jobs?meta[env]=prod&meta.env=test").wantStatus(400)
-	b.get("/v1/jobs?meta[]=prod").wantStatus(400)
-	b.get("/v1/jobs?state[a]=failed").wantStatus(400)
+	a.get("/v1/jobs?meta[env]=prod&meta.env=test").wantStatus(400)
+	a.get("/v1/jobs?meta[]=prod").wantStatus(400)
+	a.get("/v1/jobs?state[a]=failed").wantStatus(400)
 }
 
 // schemaKeywords are what JSON Schema and OpenAPI know and this document uses.
@@ -159,8 +159,8 @@ var schemaKeywords = []string{
 // clients want.
 func TestOpenAPIWorksWithCodeGenerators(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
-	doc, raw := loadOpenAPI(t, b)
+	a := newTestAPI(t)
+	doc, raw := loadOpenAPI(t, a)
 	var all map[string]any
 	if err := json.Unmarshal(raw, &all); err != nil {
 		t.Fatal(err)
@@ -228,8 +228,8 @@ func checkErrorStatusesDocumented(t *testing.T, at, path string, op *openAPIOper
 // TestDocsHavePayloadsOfBuiltInHandlers, every field of them.
 func TestDocsHavePayloadsOfBuiltInHandlers(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
-	_, raw := loadOpenAPI(t, b)
+	a := newTestAPI(t)
+	_, raw := loadOpenAPI(t, a)
 	text, err := os.ReadFile("../docs/handlers.md")
 	if err != nil {
 		t.Fatal(err)

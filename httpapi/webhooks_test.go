@@ -18,7 +18,7 @@ import (
 
 func TestWebhook(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t, func(c *Config) {
+	a := newTestAPI(t, func(c *Config) {
 		c.WebhookSecret = func(name string) ([]byte, error) {
 			if name != "s" {
 				return nil, errors.New("no such secret")
@@ -27,10 +27,10 @@ func TestWebhook(t *testing.T) {
 		}
 	})
 	source := "workflow: w\ninput: {ref: {type: string}}\ntriggers: [{webhook: {name: hook, secret: s}, input: {ref: \"${{ body.ref }}\"}}]\nsteps: [{id: a, job: one}]\n"
-	b.sendRequest(http.MethodPut, "/v1/workflows/w", source, "Content-Type", "application/yaml").wantStatus(http.StatusCreated)
+	a.sendRequest(http.MethodPut, "/v1/workflows/w", source, "Content-Type", "application/yaml").wantStatus(http.StatusCreated)
 	const body = `{"ref":"main"}`
 	post := func(headers ...string) *testResponse {
-		return b.sendRequest(http.MethodPost, "/v1/hooks/hook", body, append([]string{"Content-Type", "application/json"}, headers...)...)
+		return a.sendRequest(http.MethodPost, "/v1/hooks/hook", body, append([]string{"Content-Type", "application/json"}, headers...)...)
 	}
 	post().wantProblem(http.StatusUnauthorized, "bad_signature")
 	post("X-Hub-Signature-256", "sha256=00").wantProblem(http.StatusUnauthorized, "bad_signature")
@@ -45,7 +45,7 @@ func TestWebhook(t *testing.T) {
 	if again.Run != first.Run {
 		t.Errorf("a replay with another id has begun run %d", again.Run)
 	}
-	b.sendRequest(http.MethodPut, "/v1/workflows/a", "{workflow: a, triggers: [{webhook: {name: hook}}], steps: [{job: one}]}", "Content-Type", "application/yaml").
+	a.sendRequest(http.MethodPut, "/v1/workflows/a", "{workflow: a, triggers: [{webhook: {name: hook}}], steps: [{job: one}]}", "Content-Type", "application/yaml").
 		wantProblem(http.StatusConflict, "webhook_taken")
 	sign := func(at time.Time) []string {
 		seconds := strconv.FormatInt(at.Unix(), 10)
@@ -59,11 +59,11 @@ func TestWebhook(t *testing.T) {
 		t.Errorf("another delivery has begun run %+v", again)
 	}
 	var run api.Run
-	b.get("/v1/runs/" + first.Run.String()).wantStatus(http.StatusOK).decode(&run)
+	a.get("/v1/runs/" + first.Run.String()).wantStatus(http.StatusOK).decode(&run)
 	if run.Cause != (job.RunCause{Kind: "webhook", Name: "hook", ID: "1"}) || string(run.RunSpec.Input) != body {
 		t.Errorf("run %+v", run)
 	}
-	b.sendRequest(http.MethodPost, "/v1/hooks/other", body, "Content-Type", "application/json").wantProblem(http.StatusNotFound, "webhook_not_found")
+	a.sendRequest(http.MethodPost, "/v1/hooks/other", body, "Content-Type", "application/json").wantProblem(http.StatusNotFound, "webhook_not_found")
 }
 
 // hmacSHA256 returns the HMAC-SHA256 of the concatenated parts.

@@ -12,14 +12,14 @@ import (
 
 func TestPlanRun(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
-	b.put("/v1/workflows/deploy", `{"workflow":"deploy","input":{"n":{"type":"integer","default":2}},"steps":[
+	a := newTestAPI(t)
+	a.put("/v1/workflows/deploy", `{"workflow":"deploy","input":{"n":{"type":"integer","default":2}},"steps":[
 		{"id":"a","job":"x"},{"id":"b","if":"${{ input.n > 5 }}","job":"x"},{"id":"c","if":"${{ steps.a.output.ok }}","job":"x"}]}`).wantStatus(201)
 	var plan struct {
 		Input map[string]int
 		Steps []api.PlannedStep
 	}
-	b.post("/v1/workflows/deploy/plan", "").wantStatus(200).decode(&plan)
+	a.post("/v1/workflows/deploy/plan", "").wantStatus(200).decode(&plan)
 	var outcomes []string
 	for _, s := range plan.Steps {
 		outcomes = append(outcomes, s.ID+" "+s.Prediction)
@@ -27,31 +27,31 @@ func TestPlanRun(t *testing.T) {
 	if len(outcomes) != 3 || outcomes[0] != "a run" || outcomes[1] != "b skip" || outcomes[2] != "c maybe" || plan.Input["n"] != 2 {
 		t.Errorf("%q, %v", outcomes, plan.Input)
 	}
-	b.post("/v1/workflows/deploy/plan", `{"input":{"n":"two"}}`).wantStatus(400)
-	b.post("/v1/workflows/none/plan", "").wantStatus(404)
+	a.post("/v1/workflows/deploy/plan", `{"input":{"n":"two"}}`).wantStatus(400)
+	a.post("/v1/workflows/none/plan", "").wantStatus(404)
 }
 
 func TestValidateWorkflowDryRun(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
+	a := newTestAPI(t)
 	const source = `{"workflow":"w","input":{"n":{"type":"integer","default":2}},"steps":[{"id":"a","if":"${{ input.n > 5 }}","job":"x"}]}`
 	for input, want := range map[string]string{`{}`: "skip", `{"n":6}`: "run"} {
 		var check struct{ Plan []api.PlannedStep }
-		b.post("/v1/workflows/validate?input="+url.QueryEscape(input), source).wantStatus(200).decode(&check)
+		a.post("/v1/workflows/validate?input="+url.QueryEscape(input), source).wantStatus(200).decode(&check)
 		if len(check.Plan) != 1 || check.Plan[0].Prediction != want {
 			t.Errorf("%s: %+v, want %s", input, check.Plan, want)
 		}
 	}
 	for _, input := range []string{`{"n":"two"}`, `{`} {
-		b.post("/v1/workflows/validate?input="+url.QueryEscape(input), source).wantStatus(400)
+		a.post("/v1/workflows/validate?input="+url.QueryEscape(input), source).wantStatus(400)
 	}
 }
 
 func TestDiffWorkflow(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
+	a := newTestAPI(t)
 	for _, step := range []string{"one", "two", "three"} {
-		b.sendRequest(http.MethodPut, "/v1/workflows/w", "workflow: w\nsteps:\n  - job: "+step+"\n", "Content-Type", "application/yaml")
+		a.sendRequest(http.MethodPut, "/v1/workflows/w", "workflow: w\nsteps:\n  - job: "+step+"\n", "Content-Type", "application/yaml")
 	}
 	for query, want := range map[string]api.WorkflowDiff{
 		"":             {From: 2, To: 3, Diff: "-  - job: two\n+  - job: three\n"},
@@ -60,19 +60,19 @@ func TestDiffWorkflow(t *testing.T) {
 		"?to=1":        {From: 1, To: 1},
 	} {
 		var got api.WorkflowDiff
-		b.get("/v1/workflows/w/diff" + query).wantStatus(200).decode(&got)
+		a.get("/v1/workflows/w/diff" + query).wantStatus(200).decode(&got)
 		if got.From != want.From || got.To != want.To || !strings.Contains(got.Diff, want.Diff) || want.Diff == "" && got.Diff != "" {
 			t.Errorf("%q: %+v", query, got)
 		}
 	}
-	b.get("/v1/workflows/w/diff?to=4").wantProblem(404, "version_not_found")
+	a.get("/v1/workflows/w/diff?to=4").wantProblem(404, "version_not_found")
 }
 
 // TestWorkflowSchema has the schema know every field that a job step may have of a submission.
 func TestWorkflowSchema(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t)
-	s, fieldErrs := schema.New(b.get("/v1/schemas/workflow.json").wantStatus(200).body)
+	a := newTestAPI(t)
+	s, fieldErrs := schema.New(a.get("/v1/schemas/workflow.json").wantStatus(200).body)
 	if len(fieldErrs) > 0 {
 		t.Fatal(fieldErrs)
 	}

@@ -56,24 +56,24 @@ func queuesAndTypesKeyOf(a *job.Agent) string {
 }
 
 // addToFairQueue puts a group among those whose tenants take turns.
-func (c *agentClass) addToFairQueue(m *groupClassLink, first window.Job) {
-	queueLink := c.fairQueueLinks[m.group.key.queue]
+func (c *agentClass) addToFairQueue(l *groupClassLink, first window.Job) {
+	queueLink := c.fairQueueLinks[l.group.key.queue]
 	if queueLink == nil {
 		queueLink = &groupClassLink{class: c, fairQueue: new(fairQueue)}
 		if c.fairQueueLinks == nil {
 			c.fairQueueLinks = make(map[job.Key]*groupClassLink)
 		}
-		c.fairQueueLinks[m.group.key.queue] = queueLink
+		c.fairQueueLinks[l.group.key.queue] = queueLink
 	}
-	queueLink.fairQueue.push(m, first)
+	queueLink.fairQueue.push(l, first)
 	c.readyGroupLinks.insertOrPromote(queueLink, first)
 }
 
 // removeReadyLink takes a group out of the class's work.
-func (c *agentClass) removeReadyLink(m *groupClassLink) {
-	if m.lane != nil {
-		m.lane.fairQueue.remove(m)
+func (c *agentClass) removeReadyLink(l *groupClassLink) {
+	if l.lane != nil {
+		l.lane.fairQueue.remove(l)
 	} else {
-		c.readyGroupLinks.remove(m)
+		c.readyGroupLinks.remove(l)
 	}
 }

@@ -49,15 +49,15 @@ func (tb *attemptTable) add(a *agent, row *job.Job) *attempt {
 
 // acquireConstraints counts the attempt against its job's limits, tenant and placement.
 func (tb *attemptTable) acquireConstraints(att *attempt, a *agent, row *job.Job) {
-	d := groupKeyOf(row)
-	if d.constraintKey == "" && len(tb.limiters.virtualTimeByFairQueue) == 0 {
+	k := groupKeyOf(row)
+	if k.constraintKey == "" && len(tb.limiters.virtualTimeByFairQueue) == 0 {
 		return
 	}
-	if g := tb.readyGroups.groups[d]; g != nil && g.constraints != nil {
+	if g := tb.readyGroups.groups[k]; g != nil && g.constraints != nil {
 		att.constraints = g.constraints
 		att.constraints.refCount++
 	} else {
-		att.constraints = tb.limiters.retainConstraints(d)
+		att.constraints = tb.limiters.retainConstraints(k)
 	}
 	if att.constraints != nil {
 		att.spreadZone = tb.limiters.acquireForAttempt(att.constraints, a)

@@ -97,9 +97,9 @@ func (t *leaderTerm) auditAttempts(ctx context.Context, before map[auditMismatch
 			if row != nil && row.Fence == att.fence && row.Agent == att.agent.id {
 				continue
 			}
-			d := auditMismatch{jobID: att.jobID, fence: att.fence}
-			if !before[d] {
-				found[d] = true
+			m := auditMismatch{jobID: att.jobID, fence: att.fence}
+			if !before[m] {
+				found[m] = true
 				continue
 			}
 			t.reportAuditRepair(att.agent, "held", 1, 0)
@@ -110,9 +110,9 @@ func (t *leaderTerm) auditAttempts(ctx context.Context, before map[auditMismatch
 			if att := t.attempts.byJobID[id]; att != nil && att.fence == row.Fence {
 				continue
 			}
-			d := auditMismatch{jobID: id, fence: row.Fence, onlyInStore: true}
-			if !before[d] {
-				found[d] = true
+			m := auditMismatch{jobID: id, fence: row.Fence, onlyInStore: true}
+			if !before[m] {
+				found[m] = true
 				continue
 			}
 			a := t.getOrAddAgent(row.AgentKey())

@@ -42,17 +42,17 @@ func TestAuditRepairsAgentAccounting(t *testing.T) {
 	} {
 		t.Run(tt.name+" is found with the next heartbeat, and the agent gets work", func(t *testing.T) {
 			reg := prometheus.NewRegistry()
-			runWithHarness(t, Config{Registerer: reg}, func(b *harness) {
-				x := b.connectAgent("x", 1)
-				b.corruptTermState(func(tm *leaderTerm) {
+			runWithHarness(t, Config{Registerer: reg}, func(h *harness) {
+				x := h.connectAgent("x", 1)
+				h.corruptTermState(func(tm *leaderTerm) {
 					tt.wrong(tm.agents.byKey["x"])
 					tm.credits.updateAvailability(tm.agents.byKey["x"])
 				})
-				id := b.submitJob(job.Spec{})
+				id := h.submitJob(job.Spec{})
 				x.sendHeartbeat()
-				b.wantOneAuditRepair(t, tt.want)
+				h.wantOneAuditRepair(t, tt.want)
 				x.completeAttempt(x.acceptOnlyDispatch())
-				b.wantJobState(id, job.Completed)
+				h.wantJobState(id, job.Completed)
 				families, err := reg.Gather()
 				if err != nil {
 					t.Fatal(err)
@@ -68,14 +68,14 @@ func TestAuditRepairsAgentAccounting(t *testing.T) {
 	}
 
 	t.Run("a slot is not given back while its dispatch is being recorded", func(t *testing.T) {
-		runWithHarness(t, Config{}, func(b *harness) {
-			x := b.connectAgent("x", 1)
-			tm := b.scheduler.activeTerm.Load()
+		runWithHarness(t, Config{}, func(h *harness) {
+			x := h.connectAgent("x", 1)
+			tm := h.scheduler.activeTerm.Load()
 			tm.withLockThenRunEffects(t.Context(), func(*deferredEffects) { tm.credits.reserveCredit(tm.agents.byKey["x"], 1) })
 			x.sendHeartbeat()
 			tm.withLockThenRunEffects(t.Context(), func(*deferredEffects) { tm.credits.settleReservation(tm.agents.byKey["x"], tm.feedCursor.logIndex+1) })
 			x.sendHeartbeat()
-			if l, _ := b.scheduler.AgentLoad("x"); l.Credit != 0 {
+			if l, _ := h.scheduler.AgentLoad("x"); l.Credit != 0 {
 				t.Errorf("got %+v", l)
 			}
 			tm.withLockThenRunEffects(t.Context(), func(*deferredEffects) { tm.credits.releaseCredit(tm.agents.byKey["x"]) })
@@ -83,51 +83,51 @@ func TestAuditRepairsAgentAccounting(t *testing.T) {
 	})
 
 	t.Run("an attempt that only the leader knows is let go", func(t *testing.T) {
-		runWithHarness(t, Config{AuditInterval: 10 * time.Second}, func(b *harness) {
-			x := b.connectAgent("x", 1)
-			id := b.submitJob(job.Spec{})
+		runWithHarness(t, Config{AuditInterval: 10 * time.Second}, func(h *harness) {
+			x := h.connectAgent("x", 1)
+			id := h.submitJob(job.Spec{})
 			x.completeAttempt(x.acceptOnlyDispatch())
-			b.advanceClock(11 * time.Second)
-			b.corruptTermState(func(tm *leaderTerm) {
-				tm.attempts.markDispatchAcked(tm.attempts.add(tm.agents.byKey["x"], b.getJob(id)))
+			h.advanceClock(11 * time.Second)
+			h.corruptTermState(func(tm *leaderTerm) {
+				tm.attempts.markDispatchAcked(tm.attempts.add(tm.agents.byKey["x"], h.getJob(id)))
 			})
-			b.advanceClock(10 * time.Second)
-			if len(b.auditRepairs) != 0 {
-				t.Errorf("found %q at once", b.auditRepairs)
+			h.advanceClock(10 * time.Second)
+			if len(h.auditRepairs) != 0 {
+				t.Errorf("found %q at once", h.auditRepairs)
 			}
-			b.advanceClock(10 * time.Second)
-			b.wantOneAuditRepair(t, "held was 1 and is 0")
+			h.advanceClock(10 * time.Second)
+			h.wantOneAuditRepair(t, "held was 1 and is 0")
 		})
 	})
 
 	t.Run("all that is recorded is read, however large", func(t *testing.T) {
-		runWithHarness(t, Config{AuditInterval: 10 * time.Second}, func(b *harness) {
-			x := b.connectAgent("x", 10)
+		runWithHarness(t, Config{AuditInterval: 10 * time.Second}, func(h *harness) {
+			x := h.connectAgent("x", 10)
 			for range 10 {
-				b.submitJob(job.Spec{Payload: job.JSON(`"` + strings.Repeat("x", 900_000) + `"`)})
+				h.submitJob(job.Spec{Payload: job.JSON(`"` + strings.Repeat("x", 900_000) + `"`)})
 				x.acceptOnlyDispatch()
 			}
 			for range 12 {
-				b.advanceClock(2 * time.Second)
+				h.advanceClock(2 * time.Second)
 				x.sendHeartbeat()
 			}
-			if l, _ := b.scheduler.AgentLoad("x"); l.Held != 10 {
+			if l, _ := h.scheduler.AgentLoad("x"); l.Held != 10 {
 				t.Errorf("got %+v", l)
 			}
 		})
 	})
 
 	t.Run("an attempt that only the log knows is found", func(t *testing.T) {
-		runWithHarness(t, Config{AuditInterval: 10 * time.Second}, func(b *harness) {
-			x := b.connectAgent("x", 1)
-			id := b.submitJob(job.Spec{})
+		runWithHarness(t, Config{AuditInterval: 10 * time.Second}, func(h *harness) {
+			x := h.connectAgent("x", 1)
+			id := h.submitJob(job.Spec{})
 			x.takeDispatches()
-			b.corruptTermState(func(tm *leaderTerm) { tm.removeAttempt(tm.attempts.byJobID[id]) })
-			b.advanceClock(21 * time.Second)
-			b.wantOneAuditRepair(t, "held was 0 and is 1")
-			b.advanceClock(20 * time.Second)
+			h.corruptTermState(func(tm *leaderTerm) { tm.removeAttempt(tm.attempts.byJobID[id]) })
+			h.advanceClock(21 * time.Second)
+			h.wantOneAuditRepair(t, "held was 0 and is 1")
+			h.advanceClock(20 * time.Second)
 			x.completeAttempt(x.acceptOnlyDispatch())
-			b.wantJobState(id, job.Completed)
+			h.wantJobState(id, job.Completed)
 		})
 	})
 }

@@ -31,14 +31,14 @@ type benchProposal struct {
 }
 
 func (p *benchProposer) propose(ctx context.Context, items ...command.Item) ([]command.Result, error) {
-	x := benchProposal{items, make(chan []command.Result, 1)}
+	proposal := benchProposal{items, make(chan []command.Result, 1)}
 	select {
-	case p.queue <- x:
+	case p.queue <- proposal:
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
 	select {
-	case results := <-x.results:
+	case results := <-proposal.results:
 		return results, nil
 	case <-ctx.Done():
 		return nil, ctx.Err()
@@ -52,8 +52,8 @@ func (p *benchProposer) run(ctx context.Context) {
 	for {
 		items, batch = items[:0], batch[:0]
 		select {
-		case x := <-p.queue:
-			batch = append(batch, x)
+		case proposal := <-p.queue:
+			batch = append(batch, proposal)
 		case <-ctx.Done():
 			return
 		}
@@ -61,15 +61,15 @@ func (p *benchProposer) run(ctx context.Context) {
 	more:
 		for n := len(batch[0].items); n < 1000; {
 			select {
-			case x := <-p.queue:
-				batch = append(batch, x)
-				n += len(x.items)
+			case proposal := <-p.queue:
+				batch = append(batch, proposal)
+				n += len(proposal.items)
 			default:
 				break more
 			}
 		}
-		for _, x := range batch {
-			items = append(items, x.items...)
+		for _, proposal := range batch {
+			items = append(items, proposal.items...)
 		}
 		done := p.scheduler.Prepare(items)
 		p.lastLogIndex++
@@ -86,9 +86,9 @@ func (p *benchProposer) run(ctx context.Context) {
 		}
 		done(results[0], nil)
 		rest := results[0]
-		for _, x := range batch {
-			x.results <- rest[:len(x.items):len(x.items)]
-			rest = rest[len(x.items):]
+		for _, proposal := range batch {
+			proposal.results <- rest[:len(proposal.items):len(proposal.items)]
+			rest = rest[len(proposal.items):]
 		}
 	}
 }

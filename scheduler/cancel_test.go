@@ -21,90 +21,90 @@ func TestCancel(t *testing.T) {
 	}
 
 	t.Run("the agent is asked, stops, and the job is cancelled", func(t *testing.T) {
-		runWithHarness(t, Config{}, func(b *harness) {
-			x := b.connectAgent("x", 1)
-			id := b.submitJob(job.Spec{})
+		runWithHarness(t, Config{}, func(h *harness) {
+			x := h.connectAgent("x", 1)
+			id := h.submitJob(job.Spec{})
 			d := x.acceptOnlyDispatch()
-			b.mustApply(&command.Cancel{Job: id, Reason: "not needed"})
-			b.wantJobState(id, job.Dispatched)
+			h.mustApply(&command.Cancel{Job: id, Reason: "not needed"})
+			h.wantJobState(id, job.Dispatched)
 			if c := cancelOf(x); c == nil || c.Fence != d.Fence || c.Reason != "not needed" || c.GraceMillis != 10_000 || c.Revoked {
 				t.Errorf("got %+v", c)
 			}
 			if a := x.sendResult(d, "cancelled", nil); a == nil || !a.Accepted {
 				t.Errorf("answered with %+v", a)
 			}
-			if j := b.wantJobState(id, job.Cancelled); j.CancelReason != "not needed" {
+			if j := h.wantJobState(id, job.Cancelled); j.CancelReason != "not needed" {
 				t.Errorf("the reason is %q", j.CancelReason)
 			}
 		})
 	})
 
 	t.Run("one that fails after it was asked is cancelled, not retried", func(t *testing.T) {
-		runWithHarness(t, Config{}, func(b *harness) {
-			x := b.connectAgent("x", 1)
-			id := b.submitJob(job.Spec{})
+		runWithHarness(t, Config{}, func(h *harness) {
+			x := h.connectAgent("x", 1)
+			id := h.submitJob(job.Spec{})
 			d := x.acceptOnlyDispatch()
-			b.mustApply(&command.Cancel{Job: id})
+			h.mustApply(&command.Cancel{Job: id})
 			x.sendResult(d, "failed", nil)
-			b.wantJobState(id, job.Cancelled)
+			h.wantJobState(id, job.Cancelled)
 		})
 	})
 
 	t.Run("one that completes all the same is completed", func(t *testing.T) {
-		runWithHarness(t, Config{}, func(b *harness) {
-			x := b.connectAgent("x", 1)
-			id := b.submitJob(job.Spec{})
+		runWithHarness(t, Config{}, func(h *harness) {
+			x := h.connectAgent("x", 1)
+			id := h.submitJob(job.Spec{})
 			d := x.acceptOnlyDispatch()
-			b.mustApply(&command.Cancel{Job: id})
+			h.mustApply(&command.Cancel{Job: id})
 			x.completeAttempt(d)
-			b.wantJobState(id, job.Completed)
+			h.wantJobState(id, job.Completed)
 		})
 	})
 
 	t.Run("one that does not stop within its grace is dropped", func(t *testing.T) {
-		runWithHarness(t, Config{}, func(b *harness) {
-			x := b.connectAgent("x", 1)
-			id := b.submitJob(job.Spec{})
+		runWithHarness(t, Config{}, func(h *harness) {
+			x := h.connectAgent("x", 1)
+			id := h.submitJob(job.Spec{})
 			d := x.acceptOnlyDispatch()
-			b.mustApply(&command.Cancel{Job: id})
+			h.mustApply(&command.Cancel{Job: id})
 			x.takeInbox()
-			b.advanceClock(12 * time.Second)
-			b.wantJobState(id, job.Running)
-			b.advanceClock(2 * time.Second)
+			h.advanceClock(12 * time.Second)
+			h.wantJobState(id, job.Running)
+			h.advanceClock(2 * time.Second)
 			if c := cancelOf(x); c == nil || !c.Revoked || c.Fence != d.Fence {
 				t.Errorf("got %+v", c)
 			}
-			b.wantJobState(id, job.Running)
+			h.wantJobState(id, job.Running)
 			x.sendHeartbeat() // without it
-			b.wantJobState(id, job.Cancelled)
+			h.wantJobState(id, job.Cancelled)
 		})
 	})
 
 	t.Run("one whose agent is silent ends with the lease, and nobody has the job before", func(t *testing.T) {
-		runWithHarness(t, Config{}, func(b *harness) {
-			b.setSetting("cancel_grace", 1000)
-			x := b.connectAgent("x", 1)
-			id := b.submitJob(job.Spec{Lease: job.Minute})
+		runWithHarness(t, Config{}, func(h *harness) {
+			h.setSetting("cancel_grace", 1000)
+			x := h.connectAgent("x", 1)
+			id := h.submitJob(job.Spec{Lease: job.Minute})
 			x.acceptOnlyDispatch()
 			x.sendHeartbeat()
 			x.skipHeartbeats = true // stopped, perhaps; its connection is open and its work goes on
-			b.mustApply(&command.Cancel{Job: id})
-			b.advanceClock(55 * time.Second)
-			if j := b.getJob(id); !j.State.Active() {
+			h.mustApply(&command.Cancel{Job: id})
+			h.advanceClock(55 * time.Second)
+			if j := h.getJob(id); !j.State.Active() {
 				t.Fatalf("it is %s while its agent may execute it", j.State)
 			}
-			b.advanceClock(6 * time.Second)
-			b.wantJobState(id, job.Cancelled)
+			h.advanceClock(6 * time.Second)
+			h.wantJobState(id, job.Cancelled)
 		})
 	})
 
 	t.Run("an agent that comes back is asked again", func(t *testing.T) {
-		runWithHarness(t, Config{}, func(b *harness) {
-			x := b.connectAgent("x", 1)
-			id := b.submitJob(job.Spec{})
+		runWithHarness(t, Config{}, func(h *harness) {
+			x := h.connectAgent("x", 1)
+			id := h.submitJob(job.Spec{})
 			d := x.acceptOnlyDispatch()
 			x.disconnect()
-			b.mustApply(&command.Cancel{Job: id})
+			h.mustApply(&command.Cancel{Job: id})
 			x.connect()
 			if c := cancelOf(x); c == nil || c.Fence != d.Fence {
 				t.Errorf("got %+v", c)
@@ -113,20 +113,20 @@ func TestCancel(t *testing.T) {
 	})
 
 	t.Run("the next leader asks again", func(t *testing.T) {
-		runWithHarness(t, Config{}, func(b *harness) {
-			x := b.connectAgent("x", 1)
-			id := b.submitJob(job.Spec{})
+		runWithHarness(t, Config{}, func(h *harness) {
+			x := h.connectAgent("x", 1)
+			id := h.submitJob(job.Spec{})
 			d := x.acceptOnlyDispatch()
-			b.mustApply(&command.Cancel{Job: id})
-			b.restartTerm()
+			h.mustApply(&command.Cancel{Job: id})
+			h.restartTerm()
 			x.takeInbox()
 			x.announceSession()
 			if c := cancelOf(x); c == nil || c.Fence != d.Fence {
 				t.Errorf("got %+v", c)
 			}
-			b.advanceClock(14 * time.Second)
+			h.advanceClock(14 * time.Second)
 			x.sendHeartbeat()
-			b.wantJobState(id, job.Cancelled)
+			h.wantJobState(id, job.Cancelled)
 		})
 	})
 }

@@ -174,13 +174,13 @@ func TestChaosKeepsGuarantees(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(6) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
-			runWithHarness(t, Config{}, func(b *harness) {
+			runWithHarness(t, Config{}, func(h *harness) {
 				c := &chaosDriver{
-					harness: b, rnd: rand.New(rand.NewPCG(seed, 99)), //nolint:gosec // not a secret
+					harness: h, rnd: rand.New(rand.NewPCG(seed, 99)), //nolint:gosec // not a secret
 					atMostOnce: make(map[job.ID]bool), startCountByJob: make(map[job.ID]int),
 				}
 				for i := range 4 {
-					c.agents = append(c.agents, &chaosAgent{fakeAgent: b.connectAgent(fmt.Sprint("agent-", i), 1+i), connected: true, leaseRenewedAt: time.Now()})
+					c.agents = append(c.agents, &chaosAgent{fakeAgent: h.connectAgent(fmt.Sprint("agent-", i), 1+i), connected: true, leaseRenewedAt: time.Now()})
 				}
 				for range 500 {
 					c.step()
@@ -190,15 +190,15 @@ func TestChaosKeepsGuarantees(t *testing.T) {
 					c.step()
 				}
 				for _, id := range c.jobs {
-					if j := b.getJob(id); !j.State.Terminal() {
+					if j := h.getJob(id); !j.State.Terminal() {
 						t.Errorf("job %d is %s at the end: %+v", id, j.State, j.Attempts)
 					}
 					if c.atMostOnce[id] && c.startCountByJob[id] > 1 {
-						t.Errorf("job %d was begun %d times: %+v", id, c.startCountByJob[id], b.getJob(id).Attempts)
+						t.Errorf("job %d was begun %d times: %+v", id, c.startCountByJob[id], h.getJob(id).Attempts)
 					}
 				}
 				for _, a := range c.agents {
-					l, ok := b.scheduler.AgentLoad(job.Key(a.id))
+					l, ok := h.scheduler.AgentLoad(job.Key(a.id))
 					// One that has failed several times in a row, and was given nothing
 					// since, has credit for the one job with which it can show better.
 					full := a.hello.Slots

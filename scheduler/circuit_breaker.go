@@ -90,49 +90,49 @@ func (cr *creditTracker) recordBreakerFailure(att *attempt, failure deliveryFail
 	if att.dispatchSessionID != a.sessionID || a.registration.Status != job.AgentReady {
 		return
 	}
-	x := &a.breaker
-	pause := x.recordFailure(failure, now)
+	b := &a.breaker
+	pause := b.recordFailure(failure, now)
 	if pause == 0 {
 		return
 	}
-	cr.timers.Set(&x.pauseTimer, x.pausedUntil)
+	cr.timers.Set(&b.pauseTimer, b.pausedUntil)
 	cr.breakerTripCounters[failure].Inc()
 	cr.log.Warn("agent held back: it does not take what it is given",
-		obs.Agent(a.id), obs.Session(a.sessionID), obs.Reason(string(failure)), obs.Count(x.consecutiveFailures), obs.Elapsed(pause))
+		obs.Agent(a.id), obs.Session(a.sessionID), obs.Reason(string(failure)), obs.Count(b.consecutiveFailures), obs.Elapsed(pause))
 	cr.updateAvailability(a)
 }
 
 // recordBreakerSuccess records that an agent has started or finished a job.
 func (cr *creditTracker) recordBreakerSuccess(a *agent) {
-	x := &a.breaker
-	limited, tripped := x.maxUnstartedJobs > 0, x.tripped()
-	x.recordSuccess(a.registration.Slots)
+	b := &a.breaker
+	limited, tripped := b.maxUnstartedJobs > 0, b.tripped()
+	b.recordSuccess(a.registration.Slots)
 	if !limited {
 		return
 	}
-	if x.maxUnstartedJobs == 0 {
+	if b.maxUnstartedJobs == 0 {
 		if tripped {
 			cr.log.Info("agent is no longer held back", obs.Agent(a.id), obs.Session(a.sessionID))
 		}
-		cr.timers.Stop(&x.pauseTimer)
+		cr.timers.Stop(&b.pauseTimer)
 	}
 	cr.updateAvailability(a)
 }
 
 // breakerAllows reports whether the agent's breaker permits another job.
 func (cr *creditTracker) breakerAllows(a *agent) bool {
-	x := &a.breaker
-	return x.maxUnstartedJobs == 0 || cr.clock.now() >= x.pausedUntil && a.inflightJobs() < a.startedAttempts+x.maxUnstartedJobs
+	b := &a.breaker
+	return b.maxUnstartedJobs == 0 || cr.clock.now() >= b.pausedUntil && a.inflightJobs() < a.startedAttempts+b.maxUnstartedJobs
 }
 
 // trippedBreakerStatus describes a tripped breaker, and returns nil for any other.
 func (cr *creditTracker) trippedBreakerStatus(a *agent) *api.HeldBack {
-	x := &a.breaker
-	if !x.tripped() {
+	b := &a.breaker
+	if !b.tripped() {
 		return nil
 	}
-	h := &api.HeldBack{Reason: string(x.lastFailure), Failures: x.consecutiveFailures, Window: x.maxUnstartedJobs}
-	if wait := x.pausedUntil - cr.clock.now(); wait > 0 {
+	h := &api.HeldBack{Reason: string(b.lastFailure), Failures: b.consecutiveFailures, Window: b.maxUnstartedJobs}
+	if wait := b.pausedUntil - cr.clock.now(); wait > 0 {
 		h.Until = job.TimeOf(time.Now().Add(wait))
 	}
 	return h

@@ -25,18 +25,18 @@ func TestCircuitBreaker(t *testing.T) {
 	for _, tt := range []struct {
 		name string
 		// live takes what the agent has been given.
-		live   func(b *harness, x *fakeAgent)
+		live   func(b *harness, a *fakeAgent)
 		reason string
 	}{
-		{"acknowledges", func(_ *harness, x *fakeAgent) { x.takeInbox() }, "unacknowledged"},
-		{"rejects", func(_ *harness, x *fakeAgent) {
-			for _, d := range x.takeDispatches() {
-				x.sendMessages(wire.Message{Reject: &wire.Reject{Job: d.Job, Fence: d.Fence}})
+		{"acknowledges", func(_ *harness, a *fakeAgent) { a.takeInbox() }, "unacknowledged"},
+		{"rejects", func(_ *harness, a *fakeAgent) {
+			for _, d := range a.takeDispatches() {
+				a.sendMessages(wire.Message{Reject: &wire.Reject{Job: d.Job, Fence: d.Fence}})
 			}
 		}, "rejected"},
-		{"loses", func(_ *harness, x *fakeAgent) {
-			for _, d := range x.takeDispatches() {
-				x.sendMessages(wire.Message{Ack: &wire.Ack{Job: d.Job, Fence: d.Fence}})
+		{"loses", func(_ *harness, a *fakeAgent) {
+			for _, d := range a.takeDispatches() {
+				a.sendMessages(wire.Message{Ack: &wire.Ack{Job: d.Job, Fence: d.Fence}})
 			}
 		}, "lost"},
 	} {
@@ -81,18 +81,18 @@ func TestCircuitBreaker(t *testing.T) {
 
 	t.Run("one that has come to its senses gets all its slots again", func(t *testing.T) {
 		runWithHarness(t, Config{}, func(b *harness) {
-			x := b.connectAgent("x", 8)
+			a := b.connectAgent("x", 8)
 			var ids []job.ID
 			for range 30 {
 				ids = append(ids, b.submitJob(job.Spec{}))
 			}
-			x.takeInbox()
+			a.takeInbox()
 			b.advanceClock(12 * time.Second)
 			if l, _ := b.scheduler.AgentLoad("x"); l.HeldBack == nil {
 				t.Fatalf("got %+v", l)
 			}
 			for range 120 {
-				x.completeAllDispatches()
+				a.completeAllDispatches()
 				b.advanceClock(time.Second)
 			}
 			for _, id := range ids {
@@ -133,14 +133,14 @@ func TestCircuitBreaker(t *testing.T) {
 
 	t.Run("one that nobody knows gets all its slots with its first jobs", func(t *testing.T) {
 		runWithHarness(t, Config{}, func(b *harness) {
-			x := b.connectAgent("x", 1000)
+			a := b.connectAgent("x", 1000)
 			for range 2000 {
 				b.submitJob(job.Spec{})
 			}
 			startedCount := 0
 			for range 5 {
-				for _, d := range x.takeDispatches() {
-					x.sendMessages(wire.Message{Ack: &wire.Ack{Job: d.Job, Fence: d.Fence}}, wire.Message{Start: &wire.Start{Job: d.Job, Fence: d.Fence}})
+				for _, d := range a.takeDispatches() {
+					a.sendMessages(wire.Message{Ack: &wire.Ack{Job: d.Job, Fence: d.Fence}}, wire.Message{Start: &wire.Start{Job: d.Job, Fence: d.Fence}})
 					startedCount++
 				}
 				synctest.Wait()
@@ -153,16 +153,16 @@ func TestCircuitBreaker(t *testing.T) {
 
 	t.Run("one that is busy and hands back what waits is not blamed", func(t *testing.T) {
 		runWithHarness(t, Config{}, func(b *harness) {
-			x := b.connectAgent("x", 4)
+			a := b.connectAgent("x", 4)
 			b.submitJob(job.Spec{})
-			x.acceptOnlyDispatch()
+			a.acceptOnlyDispatch()
 			b.advanceClock(6 * time.Second) // it runs, as a heartbeat tells
 			for range 9 {
 				b.submitJob(job.Spec{})
 			}
 			for range 5 {
-				for _, d := range x.takeDispatches() {
-					x.sendMessages(wire.Message{Ack: &wire.Ack{Job: d.Job, Fence: d.Fence}}, wire.Message{Reject: &wire.Reject{Job: d.Job, Fence: d.Fence}})
+				for _, d := range a.takeDispatches() {
+					a.sendMessages(wire.Message{Ack: &wire.Ack{Job: d.Job, Fence: d.Fence}}, wire.Message{Reject: &wire.Reject{Job: d.Job, Fence: d.Fence}})
 				}
 				b.advanceClock(time.Second)
 			}

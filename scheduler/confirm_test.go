@@ -27,45 +27,45 @@ func (q *fakeQuorum) confirm(context.Context, uint64) error {
 // TestLeadershipConfirmation is about a leader that may have been deposed without knowing it.
 func TestLeadershipConfirmation(t *testing.T) {
 	t.Parallel()
-	on := func(t *testing.T, f func(b *harness, v *fakeQuorum)) {
+	on := func(t *testing.T, f func(h *harness, q *fakeQuorum)) {
 		t.Helper()
-		v := new(fakeQuorum)
-		runWithHarness(t, Config{ConfirmLeadership: v.confirm}, func(b *harness) { f(b, v) })
+		q := new(fakeQuorum)
+		runWithHarness(t, Config{ConfirmLeadership: q.confirm}, func(h *harness) { f(h, q) })
 	}
 
 	t.Run("a heartbeat renews nothing without a majority, and the lease ends", func(t *testing.T) {
-		on(t, func(b *harness, v *fakeQuorum) {
-			x := b.connectAgent("x", 1)
-			id := b.submitJob(job.Spec{})
-			x.acceptOnlyDispatch()
-			v.unreachable.Store(true)
-			x.takeInbox()
+		on(t, func(h *harness, q *fakeQuorum) {
+			a := h.connectAgent("x", 1)
+			id := h.submitJob(job.Spec{})
+			a.acceptOnlyDispatch()
+			q.unreachable.Store(true)
+			a.takeInbox()
 			for range 3 {
 				time.Sleep(4 * time.Second)
-				if beat := x.sendHeartbeat(); beat != nil {
+				if beat := a.sendHeartbeat(); beat != nil {
 					t.Errorf("answered with %+v", beat)
 				}
 			}
-			b.wantJobState(id, job.Running)
-			x.skipHeartbeats = true
-			b.advanceClock(4 * time.Second)
-			b.wantJobState(id, job.Pending)
-			if x.closeErr == nil || x.closeErr.Code != "lease_expired" {
-				t.Errorf("closed with %+v", x.closeErr)
+			h.wantJobState(id, job.Running)
+			a.skipHeartbeats = true
+			h.advanceClock(4 * time.Second)
+			h.wantJobState(id, job.Pending)
+			if a.closeErr == nil || a.closeErr.Code != "lease_expired" {
+				t.Errorf("closed with %+v", a.closeErr)
 			}
 		})
 	})
 
 	t.Run("it is answered as soon as there is one", func(t *testing.T) {
-		on(t, func(b *harness, v *fakeQuorum) {
-			x := b.connectAgent("x", 1)
-			v.unreachable.Store(true)
-			x.takeInbox()
-			x.sendHeartbeat()
-			v.unreachable.Store(false)
+		on(t, func(h *harness, q *fakeQuorum) {
+			a := h.connectAgent("x", 1)
+			q.unreachable.Store(true)
+			a.takeInbox()
+			a.sendHeartbeat()
+			q.unreachable.Store(false)
 			time.Sleep(time.Second)
 			beats := 0
-			for _, m := range x.takeInbox() {
+			for _, m := range a.takeInbox() {
 				if m.Beat != nil {
 					beats++
 				}
@@ -77,47 +77,47 @@ func TestLeadershipConfirmation(t *testing.T) {
 	})
 
 	t.Run("a session that is announced again is not welcomed by a leader without a majority", func(t *testing.T) {
-		on(t, func(b *harness, v *fakeQuorum) {
-			x := b.connectAgent("x", 1)
-			v.unreachable.Store(true)
-			x.takeInbox()
-			x.sendEnvelope(wire.Envelope{OpenSessionHello: &x.hello, Reannounced: true})
+		on(t, func(h *harness, q *fakeQuorum) {
+			a := h.connectAgent("x", 1)
+			q.unreachable.Store(true)
+			a.takeInbox()
+			a.sendEnvelope(wire.Envelope{OpenSessionHello: &a.hello, Reannounced: true})
 			time.Sleep(time.Second)
-			if msgs := x.takeInbox(); len(msgs) != 0 {
+			if msgs := a.takeInbox(); len(msgs) != 0 {
 				t.Errorf("it is told %+v", msgs)
 			}
 		})
 	})
 
 	t.Run("nor is a result refused, whose attempt another leader may know", func(t *testing.T) {
-		on(t, func(b *harness, v *fakeQuorum) {
-			x := b.connectAgent("x", 1)
-			v.unreachable.Store(true)
-			x.takeInbox()
-			x.sendMessages(wire.Message{Result: &wire.Result{Job: 77, Fence: 99, Outcome: "completed"}})
+		on(t, func(h *harness, q *fakeQuorum) {
+			a := h.connectAgent("x", 1)
+			q.unreachable.Store(true)
+			a.takeInbox()
+			a.sendMessages(wire.Message{Result: &wire.Result{Job: 77, Fence: 99, Outcome: "completed"}})
 			time.Sleep(time.Second)
-			if msgs := x.takeInbox(); len(msgs) != 0 {
+			if msgs := a.takeInbox(); len(msgs) != 0 {
 				t.Errorf("it is told %+v", msgs)
 			}
-			v.unreachable.Store(false)
+			q.unreachable.Store(false)
 			time.Sleep(time.Second)
-			if msgs := x.takeInbox(); len(msgs) != 1 || msgs[0].ResultAck == nil || msgs[0].ResultAck.Accepted {
+			if msgs := a.takeInbox(); len(msgs) != 1 || msgs[0].ResultAck == nil || msgs[0].ResultAck.Accepted {
 				t.Errorf("it is told %+v", msgs)
 			}
 		})
 	})
 
 	t.Run("many heartbeats share one question", func(t *testing.T) {
-		on(t, func(b *harness, v *fakeQuorum) {
+		on(t, func(h *harness, q *fakeQuorum) {
 			var all []wire.Envelope
 			for i := range 100 {
-				x := b.connectAgent(string(rune('a'+i%26))+string(rune('a'+i/26)), 1)
-				all = append(all, wire.Envelope{Session: x.sessionID, Node: "n1", Agent: x.id, Messages: []wire.Message{{Heartbeat: &wire.Heartbeat{Seq: 1, HighestDispatchSeq: x.seenSeq}}}})
+				a := h.connectAgent(string(rune('a'+i%26))+string(rune('a'+i/26)), 1)
+				all = append(all, wire.Envelope{Session: a.sessionID, Node: "n1", Agent: a.id, Messages: []wire.Message{{Heartbeat: &wire.Heartbeat{Seq: 1, HighestDispatchSeq: a.seenSeq}}}})
 			}
-			before := v.confirmCalls.Load()
-			b.scheduler.Deliver(all)
+			before := q.confirmCalls.Load()
+			h.scheduler.Deliver(all)
 			time.Sleep(time.Second)
-			if n := v.confirmCalls.Load() - before; n < 1 || n > 2 {
+			if n := q.confirmCalls.Load() - before; n < 1 || n > 2 {
 				t.Errorf("%d questions", n)
 			}
 		})

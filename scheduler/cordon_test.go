@@ -24,48 +24,48 @@ func TestCordon(t *testing.T) {
 	t.Parallel()
 	cordon := &command.CordonAgents{IDs: []string{"a"}, Cordoned: true, Reason: "new disk"}
 	t.Run("what runs goes on, and nothing new comes until it is uncordoned", func(t *testing.T) {
-		runWithHarness(t, Config{}, func(b *harness) {
-			a := b.connectAgent("a", 5)
-			b.submitJob(job.Spec{})
+		runWithHarness(t, Config{}, func(h *harness) {
+			a := h.connectAgent("a", 5)
+			h.submitJob(job.Spec{})
 			d := a.acceptOnlyDispatch()
-			b.mustApply(cordon)
-			id := b.submitJob(job.Spec{})
+			h.mustApply(cordon)
+			id := h.submitJob(job.Spec{})
 			a.completeAttempt(d)
-			b.wantJobState(id, job.Pending)
-			if reasons, err := b.scheduler.Explain(t.Context(), id); err != nil || len(reasons) != 1 || reasons[0].Kind != AgentCordoned || !strings.HasSuffix(reasons[0].Text, "Z: new disk") {
+			h.wantJobState(id, job.Pending)
+			if reasons, err := h.scheduler.Explain(t.Context(), id); err != nil || len(reasons) != 1 || reasons[0].Kind != AgentCordoned || !strings.HasSuffix(reasons[0].Text, "Z: new disk") {
 				t.Errorf("%+v, %v", reasons, err)
 			}
-			b.mustApply(&command.CordonAgents{IDs: []string{"a"}})
+			h.mustApply(&command.CordonAgents{IDs: []string{"a"}})
 			if d := a.acceptOnlyDispatch(); d.Job != id {
 				t.Errorf("got job %d", d.Job)
 			}
 		})
 	})
 	t.Run("it holds for one that was away, and under the next leader", func(t *testing.T) {
-		runWithHarness(t, Config{}, func(b *harness) {
-			a := b.connectAgent("a", 5)
+		runWithHarness(t, Config{}, func(h *harness) {
+			a := h.connectAgent("a", 5)
 			a.disconnect()
-			b.mustApply(cordon)
+			h.mustApply(cordon)
 			a.connect()
-			b.wantJobState(b.submitJob(job.Spec{}), job.Pending)
-			b.restartTerm()
+			h.wantJobState(h.submitJob(job.Spec{}), job.Pending)
+			h.restartTerm()
 			a.announceSession()
-			b.wantJobState(b.submitJob(job.Spec{}), job.Pending)
+			h.wantJobState(h.submitJob(job.Spec{}), job.Pending)
 			// What the agent says of itself changes nothing of it.
 			a.hello.AgentVersion = "2"
 			a.connect()
-			b.advanceClock(time.Minute)
-			b.wantJobState(b.submitJob(job.Spec{}), job.Pending)
+			h.advanceClock(time.Minute)
+			h.wantJobState(h.submitJob(job.Spec{}), job.Pending)
 		})
 	})
 	t.Run("a job that was being given to it goes to another one", func(t *testing.T) {
-		runWithHarness(t, Config{}, func(b *harness) {
-			a := b.connectAgent("a", 5)
-			id := b.mustApply(cordon, &command.Submit{Spec: specWithTestDefaults(job.Spec{MaxAttempts: 1})})[1].Job
+		runWithHarness(t, Config{}, func(h *harness) {
+			a := h.connectAgent("a", 5)
+			id := h.mustApply(cordon, &command.Submit{Spec: specWithTestDefaults(job.Spec{MaxAttempts: 1})})[1].Job
 			if ds := a.takeDispatches(); len(ds) > 0 {
 				t.Errorf("it got %+v", ds)
 			}
-			if d := b.connectAgent("b", 1).acceptOnlyDispatch(); d.Job != id {
+			if d := h.connectAgent("b", 1).acceptOnlyDispatch(); d.Job != id {
 				t.Errorf("got job %d", d.Job)
 			}
 		})
@@ -76,14 +76,14 @@ func TestStopAndRestartOrders(t *testing.T) {
 	t.Parallel()
 	restart := &command.OrderAgents{IDs: []string{"a"}, Action: job.OrderRestart, Reason: "upgrade"}
 	t.Run("an agent restarts when its jobs have ended", func(t *testing.T) {
-		runWithHarness(t, Config{}, func(b *harness) {
-			a := b.connectAgent("a", 5)
-			b.submitJob(job.Spec{})
+		runWithHarness(t, Config{}, func(h *harness) {
+			a := h.connectAgent("a", 5)
+			h.submitJob(job.Spec{})
 			d := a.acceptOnlyDispatch()
-			b.mustApply(restart)
-			id := b.submitJob(job.Spec{})
-			b.advanceClock(time.Minute)
-			b.wantJobState(id, job.Pending)
+			h.mustApply(restart)
+			id := h.submitJob(job.Spec{})
+			h.advanceClock(time.Minute)
+			h.wantJobState(id, job.Pending)
 			if got := a.takeLastDrainOrder(); got != nil {
 				t.Fatalf("told %+v before", got)
 			}
@@ -102,48 +102,48 @@ func TestStopAndRestartOrders(t *testing.T) {
 		})
 	})
 	t.Run("one that is to go now is told at once", func(t *testing.T) {
-		runWithHarness(t, Config{}, func(b *harness) {
-			a := b.connectAgent("a", 5)
-			b.submitJob(job.Spec{})
+		runWithHarness(t, Config{}, func(h *harness) {
+			a := h.connectAgent("a", 5)
+			h.submitJob(job.Spec{})
 			a.acceptOnlyDispatch()
-			b.mustApply(&command.OrderAgents{IDs: []string{"a"}, Action: job.OrderShutdown, Immediate: true})
+			h.mustApply(&command.OrderAgents{IDs: []string{"a"}, Action: job.OrderShutdown, Immediate: true})
 			if got := a.takeLastDrainOrder(); got == nil || got.Restart {
 				t.Fatalf("told %+v", got)
 			}
 		})
 	})
 	t.Run("one that drains is waited for no longer than was said", func(t *testing.T) {
-		runWithHarness(t, Config{}, func(b *harness) {
-			a := b.connectAgent("a", 5)
-			first := b.submitJob(job.Spec{})
+		runWithHarness(t, Config{}, func(h *harness) {
+			a := h.connectAgent("a", 5)
+			first := h.submitJob(job.Spec{})
 			a.acceptOnlyDispatch()
-			b.mustApply(&command.OrderAgents{IDs: []string{"a"}, Action: job.OrderDrain, Deadline: job.TimeOf(time.Now().Add(time.Minute))})
-			b.advanceClock(50 * time.Second)
+			h.mustApply(&command.OrderAgents{IDs: []string{"a"}, Action: job.OrderDrain, Deadline: job.TimeOf(time.Now().Add(time.Minute))})
+			h.advanceClock(50 * time.Second)
 			if a.takeLastDrainOrder() != nil {
 				t.Fatal("it is to go before the time is over")
 			}
-			b.wantJobState(b.submitJob(job.Spec{}), job.Pending)
-			b.advanceClock(20 * time.Second)
+			h.wantJobState(h.submitJob(job.Spec{}), job.Pending)
+			h.advanceClock(20 * time.Second)
 			if a.takeLastDrainOrder() == nil {
 				t.Fatal("it was not told to go")
 			}
-			b.wantJobState(first, job.Running)
+			h.wantJobState(first, job.Running)
 			a.seenSeq = 0 // another process, and the agent is still cordoned
 			a.connect()
-			b.wantJobState(b.submitJob(job.Spec{}), job.Pending)
+			h.wantJobState(h.submitJob(job.Spec{}), job.Pending)
 		})
 	})
 	t.Run("one that was away is told when it comes back", func(t *testing.T) {
-		runWithHarness(t, Config{}, func(b *harness) {
-			a := b.connectAgent("a", 5)
+		runWithHarness(t, Config{}, func(h *harness) {
+			a := h.connectAgent("a", 5)
 			a.disconnect()
-			b.mustApply(restart)
+			h.mustApply(restart)
 			a.connect()
 			if a.takeLastDrainOrder() == nil {
 				t.Error("it was not told")
 			}
 			// So does the next leader, who can't know whether it was.
-			b.restartTerm()
+			h.restartTerm()
 			a.announceSession()
 			if a.takeLastDrainOrder() == nil {
 				t.Error("it was not told by the next leader")
@@ -151,34 +151,34 @@ func TestStopAndRestartOrders(t *testing.T) {
 		})
 	})
 	t.Run("a new process has nothing to do with the order for the one before", func(t *testing.T) {
-		runWithHarness(t, Config{}, func(b *harness) {
-			a := b.connectAgent("a", 5)
+		runWithHarness(t, Config{}, func(h *harness) {
+			a := h.connectAgent("a", 5)
 			a.disconnect()
-			b.mustApply(restart)
+			h.mustApply(restart)
 			a.seenSeq = 0
 			a.connect()
 			if got := a.takeLastDrainOrder(); got != nil {
 				t.Errorf("told %+v", got)
 			}
-			b.submitJob(job.Spec{})
+			h.submitJob(job.Spec{})
 			a.acceptOnlyDispatch()
-			if row := b.machine.Agents()[0]; row.Order != nil {
+			if row := h.machine.Agents()[0]; row.Order != nil {
 				t.Errorf("the order is still there: %+v", row.Order)
 			}
 		})
 	})
 	t.Run("it can be called off", func(t *testing.T) {
-		runWithHarness(t, Config{}, func(b *harness) {
-			a := b.connectAgent("a", 5)
-			b.submitJob(job.Spec{})
+		runWithHarness(t, Config{}, func(h *harness) {
+			a := h.connectAgent("a", 5)
+			h.submitJob(job.Spec{})
 			d := a.acceptOnlyDispatch()
-			b.mustApply(restart)
-			b.mustApply(&command.CordonAgents{IDs: []string{"a"}})
+			h.mustApply(restart)
+			h.mustApply(&command.CordonAgents{IDs: []string{"a"}})
 			a.completeAttempt(d)
 			if got := a.takeLastDrainOrder(); got != nil {
 				t.Errorf("told %+v", got)
 			}
-			b.submitJob(job.Spec{})
+			h.submitJob(job.Spec{})
 			a.acceptOnlyDispatch()
 		})
 	})

@@ -67,16 +67,16 @@ func (cr *creditTracker) updateAvailability(a *agent) {
 	}
 	if a.inflightJobs() >= a.maxInflightJobs(cr.maxPrefetch) || !cr.breakerAllows(a) || cr.agentInflightBytesFull(a) {
 		c.availableAgents.remove(&a.classHeapEntry)
-		for _, p := range a.poolHeapEntries {
-			p.class.markUnavailable(p)
+		for _, e := range a.poolHeapEntries {
+			e.class.markUnavailable(e)
 		}
 		return
 	}
 	c.availableAgents.insertOrFix(&a.classHeapEntry)
 	cr.readyGroups.queueClassForMatching(c)
-	for _, p := range a.poolHeapEntries {
-		p.class.markAvailable(p)
-		cr.readyGroups.queueClassForMatching(p.class)
+	for _, e := range a.poolHeapEntries {
+		e.class.markAvailable(e)
+		cr.readyGroups.queueClassForMatching(e.class)
 	}
 }
 

@@ -47,17 +47,17 @@ func TestBytesInFlightLimitOneAgentThenAll(t *testing.T) {
 
 func TestBreakerPauseAndWindowDouble(t *testing.T) {
 	t.Parallel()
-	var x circuitBreaker
+	var b circuitBreaker
 	var pauses []time.Duration
 	for _, now := range []time.Duration{0, 0, 0, time.Second - 1, time.Second} {
-		pauses = append(pauses, x.recordFailure(failureLost, now))
+		pauses = append(pauses, b.recordFailure(failureLost, now))
 	}
 	if want := []time.Duration{0, 0, time.Second, 0, 2 * time.Second}; !slices.Equal(pauses, want) {
 		t.Errorf("pauses = %v, want %v", pauses, want)
 	}
 	for _, want := range []int{2, 4, 0} {
-		if x.recordSuccess(8); x.maxUnstartedJobs != want || x.tripped() != (want > 0) {
-			t.Fatalf("window = %d, tripped = %t; want a window of %d", x.maxUnstartedJobs, x.tripped(), want)
+		if b.recordSuccess(8); b.maxUnstartedJobs != want || b.tripped() != (want > 0) {
+			t.Fatalf("window = %d, tripped = %t; want a window of %d", b.maxUnstartedJobs, b.tripped(), want)
 		}
 	}
 }

@@ -12,36 +12,36 @@ import (
 func TestDispatch(t *testing.T) {
 	t.Parallel()
 	t.Run("a job goes to a free agent and ends", func(t *testing.T) {
-		runWithHarness(t, Config{}, func(b *harness) {
-			a := b.connectAgent("a", 1)
-			id := b.submitJob(job.Spec{Payload: job.JSON(`{"x":1}`), Metadata: job.LabelsOf(map[string]string{"k": "v"}), Tags: []string{"t"}})
+		runWithHarness(t, Config{}, func(h *harness) {
+			a := h.connectAgent("a", 1)
+			id := h.submitJob(job.Spec{Payload: job.JSON(`{"x":1}`), Metadata: job.LabelsOf(map[string]string{"k": "v"}), Tags: []string{"t"}})
 			d := a.acceptOnlyDispatch()
 			if d.Job != id || d.Attempt != 1 || string(d.Payload) != `{"x":1}` || d.Metadata["k"] != "v" || d.Fence == 0 {
 				t.Errorf("got %+v", d)
 			}
-			b.wantJobState(id, job.Dispatched)
+			h.wantJobState(id, job.Dispatched)
 			a.completeAttempt(d)
-			b.wantJobState(id, job.Completed)
+			h.wantJobState(id, job.Completed)
 		})
 	})
 
 	t.Run("a job that waits goes to the agent that comes", func(t *testing.T) {
-		runWithHarness(t, Config{}, func(b *harness) {
-			id := b.submitJob(job.Spec{})
-			b.wantJobState(id, job.Pending)
-			if d := b.connectAgent("a", 1).acceptOnlyDispatch(); d.Job != id {
+		runWithHarness(t, Config{}, func(h *harness) {
+			id := h.submitJob(job.Spec{})
+			h.wantJobState(id, job.Pending)
+			if d := h.connectAgent("a", 1).acceptOnlyDispatch(); d.Job != id {
 				t.Errorf("got job %d", d.Job)
 			}
 		})
 	})
 
 	t.Run("waiting jobs come by priority, then in the order of their submission", func(t *testing.T) {
-		runWithHarness(t, Config{}, func(b *harness) {
-			a := b.connectAgent("a", 1)
-			b.submitJob(job.Spec{})
+		runWithHarness(t, Config{}, func(h *harness) {
+			a := h.connectAgent("a", 1)
+			h.submitJob(job.Spec{})
 			d := a.acceptOnlyDispatch()
 			var want []job.ID
-			low, first, second, high := b.submitJob(job.Spec{Priority: 1}), b.submitJob(job.Spec{}), b.submitJob(job.Spec{}), b.submitJob(job.Spec{Priority: 9})
+			low, first, second, high := h.submitJob(job.Spec{Priority: 1}), h.submitJob(job.Spec{}), h.submitJob(job.Spec{}), h.submitJob(job.Spec{Priority: 9})
 			want = append(want, high, first, second, low)
 			for _, id := range want {
 				time.Sleep(100 * time.Millisecond) // too slow for prefetch
@@ -54,11 +54,11 @@ func TestDispatch(t *testing.T) {
 	})
 
 	t.Run("the slot of a result is free for the next job before the result is recorded", func(t *testing.T) {
-		runWithHarness(t, Config{}, func(b *harness) {
-			a := b.connectAgent("a", 1)
-			b.submitJob(job.Spec{})
+		runWithHarness(t, Config{}, func(h *harness) {
+			a := h.connectAgent("a", 1)
+			h.submitJob(job.Spec{})
 			d := a.acceptOnlyDispatch()
-			next := b.submitJob(job.Spec{})
+			next := h.submitJob(job.Spec{})
 			a.completeAttempt(d)
 			if d := a.acceptOnlyDispatch(); d.Job != next {
 				t.Errorf("got job %d", d.Job)
@@ -67,13 +67,13 @@ func TestDispatch(t *testing.T) {
 	})
 
 	t.Run("an agent with short jobs gets some ahead", func(t *testing.T) {
-		runWithHarness(t, Config{}, func(b *harness) {
-			a := b.connectAgent("a", 1)
-			b.submitJob(job.Spec{})
+		runWithHarness(t, Config{}, func(h *harness) {
+			a := h.connectAgent("a", 1)
+			h.submitJob(job.Spec{})
 			d := a.acceptOnlyDispatch()
 			time.Sleep(2 * time.Millisecond)
 			for range 5 {
-				b.submitJob(job.Spec{})
+				h.submitJob(job.Spec{})
 			}
 			a.completeAttempt(d)
 			if n := len(a.takeDispatches()); n != 5 {
@@ -83,12 +83,12 @@ func TestDispatch(t *testing.T) {
 	})
 
 	t.Run("a paused queue waits until it is resumed", func(t *testing.T) {
-		runWithHarness(t, Config{}, func(b *harness) {
-			a := b.connectAgent("a", 5)
-			b.mustApply(&command.SetQueue{Queue: "default", Paused: true})
-			id := b.submitJob(job.Spec{})
-			b.wantJobState(id, job.Pending)
-			b.mustApply(&command.SetQueue{Queue: "default"})
+		runWithHarness(t, Config{}, func(h *harness) {
+			a := h.connectAgent("a", 5)
+			h.mustApply(&command.SetQueue{Queue: "default", Paused: true})
+			id := h.submitJob(job.Spec{})
+			h.wantJobState(id, job.Pending)
+			h.mustApply(&command.SetQueue{Queue: "default"})
 			if d := a.acceptOnlyDispatch(); d.Job != id {
 				t.Errorf("got job %d", d.Job)
 			}
@@ -96,11 +96,11 @@ func TestDispatch(t *testing.T) {
 	})
 
 	t.Run("a paused queue that was removed and made again is not paused", func(t *testing.T) {
-		runWithHarness(t, Config{}, func(b *harness) {
-			a := b.connectAgent("a", 5)
-			b.mustApply(&command.SetQueue{Queue: "default", Paused: true})
-			b.mustApply(&command.DeleteQueue{Queue: "default"})
-			id := b.submitJob(job.Spec{})
+		runWithHarness(t, Config{}, func(h *harness) {
+			a := h.connectAgent("a", 5)
+			h.mustApply(&command.SetQueue{Queue: "default", Paused: true})
+			h.mustApply(&command.DeleteQueue{Queue: "default"})
+			id := h.submitJob(job.Spec{})
 			if d := a.acceptOnlyDispatch(); d.Job != id {
 				t.Errorf("got job %d", d.Job)
 			}
@@ -108,65 +108,65 @@ func TestDispatch(t *testing.T) {
 	})
 
 	t.Run("a draining agent gets nothing new and ends what it has", func(t *testing.T) {
-		runWithHarness(t, Config{}, func(b *harness) {
-			a := b.connectAgent("a", 5)
-			b.submitJob(job.Spec{})
+		runWithHarness(t, Config{}, func(h *harness) {
+			a := h.connectAgent("a", 5)
+			h.submitJob(job.Spec{})
 			d := a.acceptOnlyDispatch()
 			a.sendMessages(wire.Message{Drain: &wire.Drain{}})
-			id := b.submitJob(job.Spec{})
-			b.wantJobState(id, job.Pending)
+			id := h.submitJob(job.Spec{})
+			h.wantJobState(id, job.Pending)
 			a.completeAttempt(d)
-			b.wantJobState(id, job.Pending)
-			if row := b.machine.Agents()[0]; row.Status != job.AgentDraining {
+			h.wantJobState(id, job.Pending)
+			if row := h.machine.Agents()[0]; row.Status != job.AgentDraining {
 				t.Errorf("the agent is %s", row.Status)
 			}
 		})
 	})
 
 	t.Run("an agent that drains does so under the next leader too", func(t *testing.T) {
-		runWithHarness(t, Config{}, func(b *harness) {
-			a := b.connectAgent("a", 5)
+		runWithHarness(t, Config{}, func(h *harness) {
+			a := h.connectAgent("a", 5)
 			a.sendMessages(wire.Message{Drain: &wire.Drain{}})
-			b.restartTerm()
+			h.restartTerm()
 			a.announceSession()
-			b.wantJobState(b.submitJob(job.Spec{}), job.Pending)
+			h.wantJobState(h.submitJob(job.Spec{}), job.Pending)
 		})
 	})
 
 	t.Run("an agent that comes draining gets nothing", func(t *testing.T) {
-		runWithHarness(t, Config{}, func(b *harness) {
-			a := b.connectAgent("a", 5)
+		runWithHarness(t, Config{}, func(h *harness) {
+			a := h.connectAgent("a", 5)
 			a.hello.Draining = true
 			a.connect()
-			b.wantJobState(b.submitJob(job.Spec{}), job.Pending)
+			h.wantJobState(h.submitJob(job.Spec{}), job.Pending)
 		})
 	})
 
 	t.Run("a cancelled job that waited is not dispatched", func(t *testing.T) {
-		runWithHarness(t, Config{}, func(b *harness) {
-			id := b.submitJob(job.Spec{})
-			b.mustApply(&command.Cancel{Job: id})
-			a := b.connectAgent("a", 5)
+		runWithHarness(t, Config{}, func(h *harness) {
+			id := h.submitJob(job.Spec{})
+			h.mustApply(&command.Cancel{Job: id})
+			a := h.connectAgent("a", 5)
 			if ds := a.takeDispatches(); len(ds) > 0 {
 				t.Errorf("got %+v", ds)
 			}
-			b.wantJobState(id, job.Cancelled)
+			h.wantJobState(id, job.Cancelled)
 		})
 	})
 
 	t.Run("a refused proposal is made again", func(t *testing.T) {
-		runWithHarness(t, Config{}, func(b *harness) {
-			id := b.submitJob(job.Spec{})
+		runWithHarness(t, Config{}, func(h *harness) {
+			id := h.submitJob(job.Spec{})
 			rejections := 0
-			b.setProposeHook(func(items []command.Item) error {
+			h.setProposeHook(func(items []command.Item) error {
 				if _, ok := items[0].Command.(*command.Dispatch); ok && rejections < 3 {
 					rejections++
 					return &job.Error{Kind: job.Overloaded, Code: "overloaded", Message: "later"}
 				}
 				return nil
 			})
-			a := b.connectAgent("a", 5)
-			b.advanceClock(time.Second)
+			a := h.connectAgent("a", 5)
+			h.advanceClock(time.Second)
 			if d := a.acceptOnlyDispatch(); d.Job != id || rejections != 3 {
 				t.Errorf("got job %d after %d refusals", d.Job, rejections)
 			}
@@ -177,46 +177,46 @@ func TestDispatch(t *testing.T) {
 func TestAgentRejectsDispatch(t *testing.T) {
 	t.Parallel()
 	t.Run("another agent gets the job at once", func(t *testing.T) {
-		runWithHarness(t, Config{}, func(b *harness) {
-			x := b.connectAgent("x", 5)
-			id := b.submitJob(job.Spec{MaxAttempts: 1})
+		runWithHarness(t, Config{}, func(h *harness) {
+			x := h.connectAgent("x", 5)
+			id := h.submitJob(job.Spec{MaxAttempts: 1})
 			d := x.takeDispatches()[0]
-			y := b.connectAgent("y", 1)
+			y := h.connectAgent("y", 1)
 			x.sendMessages(wire.Message{Reject: &wire.Reject{Job: d.Job, Fence: d.Fence, Reason: "no"}})
 			if d := y.acceptOnlyDispatch(); d.Job != id {
 				t.Errorf("got job %d", d.Job)
 			}
-			if at := b.getJob(id).Attempts[0]; at.Outcome != job.OutcomeRevoked || at.Error.Message != "no" {
+			if at := h.getJob(id).Attempts[0]; at.Outcome != job.OutcomeRevoked || at.Error.Message != "no" {
 				t.Errorf("got %+v", at)
 			}
 		})
 	})
 
 	t.Run("the same agent gets it again after a while that grows", func(t *testing.T) {
-		runWithHarness(t, Config{}, func(b *harness) {
-			x := b.connectAgent("x", 1)
-			id := b.submitJob(job.Spec{})
+		runWithHarness(t, Config{}, func(h *harness) {
+			x := h.connectAgent("x", 1)
+			id := h.submitJob(job.Spec{})
 			for _, backOff := range []time.Duration{time.Second, 2 * time.Second, 4 * time.Second} {
 				ds := x.takeDispatches()
 				if len(ds) != 1 || ds[0].Job != id {
 					t.Fatalf("before the back-off of %s: got %v", backOff, ds)
 				}
 				x.sendMessages(wire.Message{Reject: &wire.Reject{Job: id, Fence: ds[0].Fence}})
-				b.advanceClock(backOff - 10*time.Millisecond)
-				b.wantJobState(id, job.Pending)
-				b.advanceClock(20 * time.Millisecond)
-				b.wantJobState(id, job.Dispatched)
+				h.advanceClock(backOff - 10*time.Millisecond)
+				h.wantJobState(id, job.Pending)
+				h.advanceClock(20 * time.Millisecond)
+				h.wantJobState(id, job.Dispatched)
 			}
 		})
 	})
 
 	t.Run("other jobs still go to the agent", func(t *testing.T) {
-		runWithHarness(t, Config{}, func(b *harness) {
-			x := b.connectAgent("x", 1)
-			b.submitJob(job.Spec{})
+		runWithHarness(t, Config{}, func(h *harness) {
+			x := h.connectAgent("x", 1)
+			h.submitJob(job.Spec{})
 			d := x.takeDispatches()[0]
 			x.sendMessages(wire.Message{Reject: &wire.Reject{Job: d.Job, Fence: d.Fence}})
-			id := b.submitJob(job.Spec{})
+			id := h.submitJob(job.Spec{})
 			if d := x.acceptOnlyDispatch(); d.Job != id {
 				t.Errorf("got job %d", d.Job)
 			}
@@ -227,14 +227,14 @@ func TestAgentRejectsDispatch(t *testing.T) {
 func TestAckTimeout(t *testing.T) {
 	t.Parallel()
 	t.Run("a dispatch that a live agent neither acknowledges nor lists is taken back", func(t *testing.T) {
-		runWithHarness(t, Config{}, func(b *harness) {
-			a := b.connectAgent("a", 1)
-			id := b.submitJob(job.Spec{})
+		runWithHarness(t, Config{}, func(h *harness) {
+			a := h.connectAgent("a", 1)
+			id := h.submitJob(job.Spec{})
 			d := a.takeDispatches()[0]
-			b.advanceClock(4 * time.Second)
-			b.wantJobState(id, job.Dispatched)
-			b.advanceClock(8 * time.Second)
-			j := b.getJob(id)
+			h.advanceClock(4 * time.Second)
+			h.wantJobState(id, job.Dispatched)
+			h.advanceClock(8 * time.Second)
+			j := h.getJob(id)
 			if at := j.Attempts[0]; at.Outcome != job.OutcomeRevoked || j.Failures != 0 || j.Lost != 0 {
 				t.Errorf("got %+v", at)
 			}
@@ -249,38 +249,38 @@ func TestAckTimeout(t *testing.T) {
 	})
 
 	t.Run("an agent that lists the dispatch keeps it", func(t *testing.T) {
-		runWithHarness(t, Config{}, func(b *harness) {
-			a := b.connectAgent("a", 1)
-			id := b.submitJob(job.Spec{})
+		runWithHarness(t, Config{}, func(h *harness) {
+			a := h.connectAgent("a", 1)
+			id := h.submitJob(job.Spec{})
 			a.holdAttempt(a.takeDispatches()[0])
-			b.advanceClock(time.Minute)
-			if j := b.getJob(id); len(j.Attempts) != 1 || !j.State.Active() {
+			h.advanceClock(time.Minute)
+			if j := h.getJob(id); len(j.Attempts) != 1 || !j.State.Active() {
 				t.Errorf("got %s with %d attempts", j.State, len(j.Attempts))
 			}
 		})
 	})
 
 	t.Run("from a silent agent it is taken by the lease only", func(t *testing.T) {
-		runWithHarness(t, Config{}, func(b *harness) {
-			a := b.connectAgent("a", 1)
+		runWithHarness(t, Config{}, func(h *harness) {
+			a := h.connectAgent("a", 1)
 			a.skipHeartbeats = true
-			id := b.submitJob(job.Spec{})
-			b.advanceClock(14 * time.Second)
-			b.wantJobState(id, job.Dispatched)
-			b.advanceClock(2 * time.Second)
-			if at := b.wantJobState(id, job.Pending).Attempts[0]; at.Outcome != job.OutcomeLost {
+			id := h.submitJob(job.Spec{})
+			h.advanceClock(14 * time.Second)
+			h.wantJobState(id, job.Dispatched)
+			h.advanceClock(2 * time.Second)
+			if at := h.wantJobState(id, job.Pending).Attempts[0]; at.Outcome != job.OutcomeLost {
 				t.Errorf("got %+v", at)
 			}
 		})
 	})
 
 	t.Run("a job that may be executed only once has failed, because it may have begun", func(t *testing.T) {
-		runWithHarness(t, Config{}, func(b *harness) {
-			a := b.connectAgent("a", 1)
-			id := b.submitJob(job.Spec{MaxAttempts: 1})
+		runWithHarness(t, Config{}, func(h *harness) {
+			a := h.connectAgent("a", 1)
+			id := h.submitJob(job.Spec{MaxAttempts: 1})
 			a.takeInbox()
-			b.advanceClock(12 * time.Second)
-			j := b.wantJobState(id, job.Failed)
+			h.advanceClock(12 * time.Second)
+			j := h.wantJobState(id, job.Failed)
 			if j.Error.Kind != "lost" || len(j.Attempts) != 1 {
 				t.Errorf("got %+v", j.Error)
 			}

@@ -36,27 +36,27 @@ func (s *Scheduler) DryRun(ctx context.Context, namespace string, spec *job.Spec
 	return t.waitExplainer.dryRun(row, matches), nil
 }
 
-func (ex *waitExplainer) dryRun(row *job.Job, matches selectorMatches) (x DryRunResult) {
-	d := groupKeyOf(row)
+func (ex *waitExplainer) dryRun(row *job.Job, matches selectorMatches) (r DryRunResult) {
+	k := groupKeyOf(row)
 	// It would be behind all that waits: that is where a group without any jobs stands.
-	g := &readyGroup{key: d, jobWindow: window.Window{HoldsAllJobs: true}, constraints: ex.limiters.retainConstraints(d)}
+	g := &readyGroup{key: k, jobWindow: window.Window{HoldsAllJobs: true}, constraints: ex.limiters.retainConstraints(k)}
 	if g.constraints != nil {
 		defer ex.limiters.unrefConstraints(g.constraints)
 	}
-	x.Reasons = ex.explainGates(g)
+	r.Reasons = ex.explainGates(g)
 	for _, c := range ex.readyGroups.classesByKey {
-		queueLink := c.fairQueueLinks[d.queue]
-		if queueLink == nil || !c.servesGroup(d) {
+		queueLink := c.fairQueueLinks[k.queue]
+		if queueLink == nil || !c.servesGroup(k) {
 			continue
 		}
 		if fairnessReasons := explainFairness(g, queueLink.fairQueue); len(fairnessReasons) > 0 {
-			x.Reasons = append(x.Reasons, fairnessReasons...)
+			r.Reasons = append(r.Reasons, fairnessReasons...)
 			break
 		}
 	}
 	agentReasons, free := ex.findAgentOrReasons(row, matches)
-	if x.Reasons = append(x.Reasons, agentReasons...); len(x.Reasons) == 0 && free != nil {
-		x.Agent, x.PlacementReason = free.id, ex.explainPlacement(row, free)
+	if r.Reasons = append(r.Reasons, agentReasons...); len(r.Reasons) == 0 && free != nil {
+		r.Agent, r.PlacementReason = free.id, ex.explainPlacement(row, free)
 	}
-	return x
+	return r
 }

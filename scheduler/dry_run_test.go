@@ -13,19 +13,19 @@ import (
 // TestDryRun compares what is said of a job with what becomes of it.
 func TestDryRun(t *testing.T) {
 	t.Parallel()
-	runWithHarness(t, Config{}, func(b *harness) {
+	runWithHarness(t, Config{}, func(h *harness) {
 		dryRun := func(s job.Spec) (agent string, kinds []WaitReasonKind) {
 			t.Helper()
 			s.Type = "work"
 			model.NormalizeSpec(&s)
-			x, err := b.scheduler.DryRun(t.Context(), "", &s)
+			result, err := h.scheduler.DryRun(t.Context(), "", &s)
 			if err != nil {
 				t.Fatal(err)
 			}
-			for _, r := range x.Reasons {
+			for _, r := range result.Reasons {
 				kinds = append(kinds, r.Kind)
 			}
-			return x.Agent, kinds
+			return result.Agent, kinds
 		}
 		check := func(s job.Spec, agent string, want ...WaitReasonKind) {
 			t.Helper()
@@ -33,31 +33,31 @@ func TestDryRun(t *testing.T) {
 			if got != agent || !slices.Equal(kinds, want) {
 				t.Errorf("agent %q, %v; want %q, %v", got, kinds, agent, want)
 			}
-			id := b.submitJob(s)
-			if dispatched := b.getJob(id).State.Active(); dispatched != (agent != "") {
-				t.Errorf("job %d is %s", id, b.getJob(id).State)
+			id := h.submitJob(s)
+			if dispatched := h.getJob(id).State.Active(); dispatched != (agent != "") {
+				t.Errorf("job %d is %s", id, h.getJob(id).State)
 			}
 		}
 		check(job.Spec{}, "", NoAgent)
-		b.connectAgent("x", 3)
+		h.connectAgent("x", 3)
 		check(job.Spec{}, "x") // beside the first, which it gets as well
 		check(concurrencyLimitedSpec("k", 1), "x")
 		check(concurrencyLimitedSpec("k", 1), "", LimitFull, AgentBusy)
-		b.mustApply(&command.SetQueue{Queue: "default", Paused: true})
-		b.connectAgent("y", 9)
+		h.mustApply(&command.SetQueue{Queue: "default", Paused: true})
+		h.connectAgent("y", 9)
 		check(job.Spec{}, "", QueuePaused)
-		b.mustApply(&command.SetQueue{Queue: "default"})
+		h.mustApply(&command.SetQueue{Queue: "default"})
 		if agent, reasons := dryRun(job.Spec{}); agent != "y" || reasons != nil {
 			t.Errorf("agent %q, %v", agent, reasons)
 		}
-		b.scheduler.activeTerm.Load().mu.Lock()
-		keys := len(b.scheduler.activeTerm.Load().limiters.semaphores)
-		b.scheduler.activeTerm.Load().mu.Unlock()
-		if _, reasons := dryRun(concurrencyLimitedSpec("never", 1)); reasons != nil || len(b.scheduler.activeTerm.Load().limiters.semaphores) != keys {
+		h.scheduler.activeTerm.Load().mu.Lock()
+		keys := len(h.scheduler.activeTerm.Load().limiters.semaphores)
+		h.scheduler.activeTerm.Load().mu.Unlock()
+		if _, reasons := dryRun(concurrencyLimitedSpec("never", 1)); reasons != nil || len(h.scheduler.activeTerm.Load().limiters.semaphores) != keys {
 			t.Errorf("%v, and the key is counted now", reasons)
 		}
-		b.stopTerm()
-		if _, err := b.scheduler.DryRun(t.Context(), "", &job.Spec{}); !errors.Is(err, job.ErrNotLeader) {
+		h.stopTerm()
+		if _, err := h.scheduler.DryRun(t.Context(), "", &job.Spec{}); !errors.Is(err, job.ErrNotLeader) {
 			t.Errorf("without a leader: %v", err)
 		}
 	})

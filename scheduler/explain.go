@@ -118,23 +118,23 @@ type waitExplainer struct {
 
 func (ex *waitExplainer) explainPendingJob(row *job.Job, matches selectorMatches) []Reason {
 	var reasons []Reason
-	d := groupKeyOf(row)
-	if ex.readyGroups.groups[d] == nil && ex.readyGroups.memoryBudget.mayBeSpilled(d) {
-		g := ex.readyGroups.getOrAddGroup(d) // only to ask the gates
+	k := groupKeyOf(row)
+	if ex.readyGroups.groups[k] == nil && ex.readyGroups.memoryBudget.mayBeSpilled(k) {
+		g := ex.readyGroups.getOrAddGroup(k) // only to ask the gates
 		reasons = ex.explainGates(g)
-		if d.constraintKey != "" {
-			reasons = append(reasons, Reason{Kind: FairnessWait, Text: "queue " + nameWithoutNamespace(d.queue) + " has more distinct selectors and keys than fit in the leader's memory, so its jobs take turns"})
+		if k.constraintKey != "" {
+			reasons = append(reasons, Reason{Kind: FairnessWait, Text: "queue " + nameWithoutNamespace(k.queue) + " has more distinct selectors and keys than fit in the leader's memory, so its jobs take turns"})
 		}
 		if !g.refilling {
 			ex.readyGroups.removeGroup(g)
 		}
-	} else if g := ex.readyGroups.groups[d]; g != nil {
+	} else if g := ex.readyGroups.groups[k]; g != nil {
 		reasons = ex.explainGates(g)
-		for _, m := range g.classLinks {
-			if m.lane == nil {
+		for _, l := range g.classLinks {
+			if l.lane == nil {
 				continue
 			}
-			if fairnessReasons := explainFairness(g, m.lane.fairQueue); len(fairnessReasons) > 0 {
+			if fairnessReasons := explainFairness(g, l.lane.fairQueue); len(fairnessReasons) > 0 {
 				reasons = append(reasons, fairnessReasons...)
 				break
 			}
@@ -147,37 +147,37 @@ func (ex *waitExplainer) explainPendingJob(row *job.Job, matches selectorMatches
 // explainGates returns a reason for each gate that blocks a group.
 func (ex *waitExplainer) explainGates(g *readyGroup) (reasons []Reason) {
 	for _, x := range ex.readyGroups.gates {
-		if r := x.blockerFor(g); r != nil {
-			reasons = append(reasons, ex.explainBlocker(r))
+		if b := x.blockerFor(g); b != nil {
+			reasons = append(reasons, ex.explainBlocker(b))
 		}
 	}
 	return reasons
 }
 
-func (ex *waitExplainer) explainBlocker(r *dispatchBlocker) Reason {
-	switch l := r.limiter.(type) {
+func (ex *waitExplainer) explainBlocker(b *dispatchBlocker) Reason {
+	switch l := b.limiter.(type) {
 	case *semaphore:
 		return ex.explainSemaphore(l)
 	case *rateLimiter:
 		return ex.explainRateLimit(l)
 	default:
-		return r.explain()
+		return b.explain()
 	}
 }
 
 // explainSemaphore lists the jobs that hold a full semaphore.
-func (ex *waitExplainer) explainSemaphore(c *semaphore) Reason {
+func (ex *waitExplainer) explainSemaphore(s *semaphore) Reason {
 	var holders []job.ID
 	for _, att := range ex.attempts.byJobID {
-		if att.constraints != nil && slices.ContainsFunc(att.constraints.semaphoreClaims, func(o semaphoreClaim) bool { return o.semaphore == c }) {
+		if att.constraints != nil && slices.ContainsFunc(att.constraints.semaphoreClaims, func(claim semaphoreClaim) bool { return claim.semaphore == s }) {
 			holders = append(holders, att.jobID)
 		}
 	}
 	slices.Sort(holders)
-	_, name := c.key.Split()
-	text := fmt.Sprintf("limit %s is full: %d in use", name, c.runningUnits+c.reservedUnits)
-	if c.declaredLimit > 0 {
-		text += fmt.Sprintf(" of %d", c.declaredLimit)
+	_, name := s.key.Split()
+	text := fmt.Sprintf("limit %s is full: %d in use", name, s.runningUnits+s.reservedUnits)
+	if s.declaredLimit > 0 {
+		text += fmt.Sprintf(" of %d", s.declaredLimit)
 	}
 	if len(holders) > 0 {
 		text += ", by " + formatJobIDs(holders)
@@ -201,26 +201,26 @@ func formatJobIDs(ids []job.ID) string {
 }
 
 // explainRateLimit describes when a rate limiter lets the next job start.
-func (ex *waitExplainer) explainRateLimit(m *rateLimiter) Reason {
-	_, name := m.key.Split()
+func (ex *waitExplainer) explainRateLimit(l *rateLimiter) Reason {
+	_, name := l.key.Split()
 	text := "rate " + name + " is used up"
-	if m.declaredRate != nil {
-		text += ", " + m.declaredRate.String()
+	if l.declaredRate != nil {
+		text += ", " + l.declaredRate.String()
 	}
-	if first := m.blockedGroups.nextLink(); first != nil {
-		in := time.Duration(max(0, m.claimOf(first.group.constraints).earliestStartMicros()-ex.limiters.rateClockMicros())) * time.Microsecond
+	if first := l.blockedGroups.nextLink(); first != nil {
+		in := time.Duration(max(0, l.claimOf(first.group.constraints).earliestStartMicros()-ex.limiters.rateClockMicros())) * time.Microsecond
 		text += fmt.Sprintf("; the next job starts in %s", job.DurationOf(in))
 	}
 	return Reason{Kind: RateLimited, Text: text, Key: name}
 }
 
-// explainFairness describes the tenant that is ahead of the group's tenant in r, if there is one.
-func explainFairness(g *readyGroup, r *fairQueue) []Reason {
+// explainFairness describes the tenant that is ahead of the group's tenant in q, if there is one.
+func explainFairness(g *readyGroup, q *fairQueue) []Reason {
 	own := g.tenant()
-	if own == nil || !r.hasGroupBefore(g) {
+	if own == nil || !q.hasGroupBefore(g) {
 		return nil
 	}
-	first := r.nextLink().group.tenant()
+	first := q.nextLink().group.tenant()
 	if first == own {
 		return nil
 	}
@@ -228,11 +228,11 @@ func explainFairness(g *readyGroup, r *fairQueue) []Reason {
 		nameWithoutNamespace(g.key.queue), describeTenant(own), own.inflightJobs, describeTenant(first), first.inflightJobs)}}
 }
 
-func describeTenant(x *tenant) string {
-	if x.fairnessKey == "" {
+func describeTenant(t *tenant) string {
+	if t.fairnessKey == "" {
 		return "what has no fairness key"
 	}
-	return "tenant " + x.fairnessKey
+	return "tenant " + t.fairnessKey
 }
 
 // explainPlacement returns a clause that says why the job's placement chooses an agent. It is empty
@@ -348,9 +348,9 @@ func (ex *waitExplainer) explainAgentUnavailable(a *agent, row *job.Job) (r Reas
 
 // lastErrorOnAgent returns how the job's last attempt at an agent failed.
 func lastErrorOnAgent(row *job.Job, agent string) string {
-	for _, x := range slices.Backward(row.Attempts) {
-		if x.Agent == agent && x.Error != nil {
-			return x.Error.Message
+	for _, a := range slices.Backward(row.Attempts) {
+		if a.Agent == agent && a.Error != nil {
+			return a.Error.Message
 		}
 	}
 	return ""

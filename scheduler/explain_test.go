@@ -14,10 +14,10 @@ import (
 
 func TestExplain(t *testing.T) {
 	t.Parallel()
-	runWithHarness(t, Config{}, func(b *harness) {
+	runWithHarness(t, Config{}, func(h *harness) {
 		wantExplanation := func(id job.ID, want ...string) {
 			t.Helper()
-			reasons, err := b.scheduler.Explain(t.Context(), id)
+			reasons, err := h.scheduler.Explain(t.Context(), id)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -29,36 +29,36 @@ func TestExplain(t *testing.T) {
 				t.Errorf("got\n\t%s\nwant\n\t%s", strings.Join(got, "\n\t"), strings.Join(want, "\n\t"))
 			}
 		}
-		id := b.submitJob(job.Spec{})
+		id := h.submitJob(job.Spec{})
 		wantExplanation(id, "no_agent: no agent is connected")
 
-		x := b.connectAgent("x", 1)
-		d := x.acceptOnlyDispatch()
+		a := h.connectAgent("x", 1)
+		d := a.acceptOnlyDispatch()
 		wantExplanation(id) // an agent has it
-		wantExplanation(b.submitJob(job.Spec{Type: "walk"}), "no_agent: no connected agent handles jobs of type walk")
-		wantExplanation(b.submitJob(job.Spec{Type: "wrok"}), `no_agent: no connected agent handles jobs of type wrok; did you mean "work"?`)
-		wantExplanation(b.submitJob(job.Spec{Queue: "mail"}), "no_agent: no connected agent that handles work takes jobs of queue mail")
+		wantExplanation(h.submitJob(job.Spec{Type: "walk"}), "no_agent: no connected agent handles jobs of type walk")
+		wantExplanation(h.submitJob(job.Spec{Type: "wrok"}), `no_agent: no connected agent handles jobs of type wrok; did you mean "work"?`)
+		wantExplanation(h.submitJob(job.Spec{Queue: "mail"}), "no_agent: no connected agent that handles work takes jobs of queue mail")
 
-		id = b.submitJob(job.Spec{})
+		id = h.submitJob(job.Spec{})
 		wantExplanation(id, "agent_busy: agent x is busy: it has 1 jobs and 1 slots")
 
-		b.propose(t.Context(), command.Item{Actor: "ci", Command: &command.SetQueue{Queue: "default", Paused: true, Reason: "moving"}})
-		b.advanceClock(time.Second)
-		since := b.getQueue("default").PausedAt.String()
+		h.propose(t.Context(), command.Item{Actor: "ci", Command: &command.SetQueue{Queue: "default", Paused: true, Reason: "moving"}})
+		h.advanceClock(time.Second)
+		since := h.getQueue("default").PausedAt.String()
 		wantExplanation(id, "queue_paused: queue default is paused since "+since+" by ci: moving", "agent_busy: agent x is busy: it has 1 jobs and 1 slots")
-		x.completeAttempt(d)
+		a.completeAttempt(d)
 		wantExplanation(id, "queue_paused: queue default is paused since "+since+" by ci: moving")
 
-		b.mustApply(&command.SetQueue{Queue: "default"})
-		d = x.takeDispatches()[0]
-		x.sendMessages(wire.Message{Reject: &wire.Reject{Job: d.Job, Fence: d.Fence, Reason: "no disk"}})
+		h.mustApply(&command.SetQueue{Queue: "default"})
+		d = a.takeDispatches()[0]
+		a.sendMessages(wire.Message{Reject: &wire.Reject{Job: d.Job, Fence: d.Fence, Reason: "no disk"}})
 		wantExplanation(id, "agent_rejected: agent x did not take it: no disk; it may be offered to it again in 1s")
 
-		x.sendMessages(wire.Message{Drain: &wire.Drain{}})
+		a.sendMessages(wire.Message{Drain: &wire.Drain{}})
 		wantExplanation(id, "agent_draining: agent x takes nothing new: it is draining")
 
-		b.stopTerm()
-		if _, err := b.scheduler.Explain(t.Context(), id); !errors.Is(err, job.ErrNotLeader) {
+		h.stopTerm()
+		if _, err := h.scheduler.Explain(t.Context(), id); !errors.Is(err, job.ErrNotLeader) {
 			t.Errorf("without a leader: %v", err)
 		}
 	})

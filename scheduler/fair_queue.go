@@ -35,8 +35,8 @@ func (t *tenant) servedBefore(o *tenant) bool {
 
 // fixHeapPositions repositions the tenant in its fair queues after its counts or weight have changed.
 func (t *tenant) fixHeapPositions() {
-	for _, p := range t.lanes {
-		minheap.Put(&p.fairQueue.lanes, p, laneBefore)
+	for _, l := range t.lanes {
+		minheap.Put(&l.fairQueue.lanes, l, laneBefore)
 	}
 }
 
@@ -64,24 +64,24 @@ type tenantLane struct {
 	positionInTenantLanes int
 }
 
-// push inserts m, or moves it forward if its first job is now earlier.
-func (q *fairQueue) push(m *groupClassLink, first window.Job) {
-	if m.lane == nil {
-		x := m.group.tenant()
-		if m.lane = q.findLane(x); m.lane == nil {
-			m.lane = q.addLane(x)
+// push inserts l, or moves it forward if its first job is now earlier.
+func (q *fairQueue) push(l *groupClassLink, first window.Job) {
+	if l.lane == nil {
+		t := l.group.tenant()
+		if l.lane = q.findLane(t); l.lane == nil {
+			l.lane = q.addLane(t)
 		}
 	}
-	m.lane.groupLinks.insertOrPromote(m, first)
+	l.lane.groupLinks.insertOrPromote(l, first)
 }
 
-func (q *fairQueue) findLane(x *tenant) *tenantLane {
+func (q *fairQueue) findLane(t *tenant) *tenantLane {
 	if q.laneByTenant != nil {
-		return q.laneByTenant[x]
+		return q.laneByTenant[t]
 	}
-	for _, p := range q.lanes {
-		if p.tenant == x {
-			return p
+	for _, l := range q.lanes {
+		if l.tenant == t {
+			return l
 		}
 	}
 	return nil
@@ -89,40 +89,40 @@ func (q *fairQueue) findLane(x *tenant) *tenantLane {
 
 // addLane adds a lane for a tenant. A tenant tracks only the lanes that compete with others, so
 // reordering it is cheap even if it waits for many keys of its own.
-func (q *fairQueue) addLane(x *tenant) *tenantLane {
-	p := &tenantLane{fairQueue: q, tenant: x}
+func (q *fairQueue) addLane(t *tenant) *tenantLane {
+	l := &tenantLane{fairQueue: q, tenant: t}
 	if len(q.lanes) == 1 {
 		q.lanes[0].addToTenant()
 	}
-	minheap.Put(&q.lanes, p, laneBefore)
+	minheap.Put(&q.lanes, l, laneBefore)
 	if len(q.lanes) > 1 {
-		p.addToTenant()
+		l.addToTenant()
 	}
 	if q.laneByTenant != nil {
-		q.laneByTenant[x] = p
+		q.laneByTenant[t] = l
 	} else if len(q.lanes) == laneMapThreshold {
 		q.laneByTenant = make(map[*tenant]*tenantLane)
-		for _, p := range q.lanes {
-			q.laneByTenant[p.tenant] = p
+		for _, l := range q.lanes {
+			q.laneByTenant[l.tenant] = l
 		}
 	}
-	return p
+	return l
 }
 
 // removeLane removes an empty lane.
-func (q *fairQueue) removeLane(p *tenantLane) {
-	minheap.Remove(&q.lanes, p, laneBefore)
-	delete(q.laneByTenant, p.tenant)
-	p.removeFromTenant()
+func (q *fairQueue) removeLane(l *tenantLane) {
+	minheap.Remove(&q.lanes, l, laneBefore)
+	delete(q.laneByTenant, l.tenant)
+	l.removeFromTenant()
 	if len(q.lanes) == 1 {
 		q.lanes[0].removeFromTenant()
 	}
 }
 
 func (l *tenantLane) addToTenant() {
-	if x := l.tenant; x != nil {
-		x.lanes = append(x.lanes, l)
-		l.positionInTenantLanes = len(x.lanes)
+	if t := l.tenant; t != nil {
+		t.lanes = append(t.lanes, l)
+		l.positionInTenantLanes = len(t.lanes)
 	}
 }
 
@@ -130,11 +130,11 @@ func (l *tenantLane) removeFromTenant() {
 	if l.positionInTenantLanes == 0 {
 		return
 	}
-	x, last := l.tenant, len(l.tenant.lanes)-1
-	x.lanes[l.positionInTenantLanes-1] = x.lanes[last]
-	x.lanes[l.positionInTenantLanes-1].positionInTenantLanes = l.positionInTenantLanes
-	x.lanes[last] = nil
-	x.lanes = x.lanes[:last]
+	t, last := l.tenant, len(l.tenant.lanes)-1
+	t.lanes[l.positionInTenantLanes-1] = t.lanes[last]
+	t.lanes[l.positionInTenantLanes-1].positionInTenantLanes = l.positionInTenantLanes
+	t.lanes[last] = nil
+	t.lanes = t.lanes[:last]
 	l.positionInTenantLanes = 0
 }
 
@@ -146,28 +146,28 @@ func (q *fairQueue) nextLink() *groupClassLink {
 	return q.lanes[0].groupLinks[0]
 }
 
-func (q *fairQueue) remove(m *groupClassLink) {
-	p := m.lane
-	if p == nil || p.fairQueue != q {
+func (q *fairQueue) remove(l *groupClassLink) {
+	lane := l.lane
+	if lane == nil || lane.fairQueue != q {
 		return
 	}
-	p.groupLinks.remove(m)
-	m.lane = nil
-	if len(p.groupLinks) == 0 {
-		q.removeLane(p)
+	lane.groupLinks.remove(l)
+	l.lane = nil
+	if len(lane.groupLinks) == 0 {
+		q.removeLane(lane)
 	}
 }
 
 // drain removes and returns all groups, in no particular order.
 func (q *fairQueue) drain() (groups []*readyGroup) {
 	for len(q.lanes) > 0 {
-		p := q.lanes[len(q.lanes)-1]
-		for _, m := range p.groupLinks {
-			m.Position, m.lane = minheap.Position{}, nil
-			groups = append(groups, m.group)
+		lane := q.lanes[len(q.lanes)-1]
+		for _, l := range lane.groupLinks {
+			l.Position, l.lane = minheap.Position{}, nil
+			groups = append(groups, l.group)
 		}
-		p.groupLinks = nil
-		q.removeLane(p)
+		lane.groupLinks = nil
+		q.removeLane(lane)
 	}
 	return groups
 }
@@ -175,14 +175,14 @@ func (q *fairQueue) drain() (groups []*readyGroup) {
 // hasGroupBefore reports whether another group in the queue strictly precedes g. In a tie neither
 // does, or each would wait for the other.
 func (q *fairQueue) hasGroupBefore(g *readyGroup) bool {
-	m := q.nextLink()
-	if m == nil || m.group == g {
+	l := q.nextLink()
+	if l == nil || l.group == g {
 		return false
 	}
-	if x, o := m.group.tenant(), g.tenant(); x != o {
+	if x, o := l.group.tenant(), g.tenant(); x != o {
 		return x.servedBefore(o)
 	}
-	return m.sortKeyJob.Before(g.firstJob())
+	return l.sortKeyJob.Before(g.firstJob())
 }
 
 func laneBefore(a, b *tenantLane) bool { return a.tenant.servedBefore(b.tenant) }

@@ -8,8 +8,8 @@ import (
 	"github.com/orrery-io/orrery/scheduler/internal/window"
 )
 
-func pushTenantGroup(q *fairQueue, x *tenant, first job.ID) *groupClassLink {
-	link := &groupClassLink{group: &readyGroup{constraints: &dispatchConstraints{tenant: x}}}
+func pushTenantGroup(q *fairQueue, t *tenant, first job.ID) *groupClassLink {
+	link := &groupClassLink{group: &readyGroup{constraints: &dispatchConstraints{tenant: t}}}
 	q.push(link, window.Job{ID: first})
 	return link
 }

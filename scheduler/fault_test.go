@@ -77,76 +77,76 @@ func (s *faultySubscription) Next(ctx context.Context) ([]job.Event, error) {
 
 func TestStateMachineReadFaults(t *testing.T) {
 	t.Parallel()
-	on := func(t *testing.T, f func(b *harness, m *faultyMachine)) {
+	on := func(t *testing.T, f func(h *harness, m *faultyMachine)) {
 		t.Helper()
 		m := &faultyMachine{feedTrimmedCh: make(chan struct{})}
 		runWithWrappedMachine(t, Config{}, func(real stateMachine) stateMachine {
 			m.stateMachine = real
 			return m
-		}, func(b *harness) { f(b, m) })
+		}, func(h *harness) { f(h, m) })
 	}
 
 	t.Run("a group that cannot be read does not stop the others or the term", func(t *testing.T) {
-		on(t, func(b *harness, m *faultyMachine) {
-			b.submitJob(job.Spec{Type: "bad"})
-			id := b.submitJob(job.Spec{})
-			b.stopTerm()
+		on(t, func(h *harness, m *faultyMachine) {
+			h.submitJob(job.Spec{Type: "bad"})
+			id := h.submitJob(job.Spec{})
+			h.stopTerm()
 			m.unreadableJobType = "bad"
-			b.startTerm()
-			a := b.connectAgent("a", 5)
+			h.startTerm()
+			a := h.connectAgent("a", 5)
 			a.hello.Capabilities = append(a.hello.Capabilities, job.Capability{Type: "bad"})
 			a.connect()
-			b.advanceClock(time.Second)
-			b.wantJobState(id, job.Dispatched)
-			b.wantJobState(b.submitJob(job.Spec{}), job.Dispatched)
+			h.advanceClock(time.Second)
+			h.wantJobState(id, job.Dispatched)
+			h.wantJobState(h.submitJob(job.Spec{}), job.Dispatched)
 		})
 	})
 
 	t.Run("due jobs that cannot be read are read later", func(t *testing.T) {
-		on(t, func(b *harness, m *faultyMachine) {
+		on(t, func(h *harness, m *faultyMachine) {
 			m.failScans.Store(true)
-			id := b.submitJob(job.Spec{RunAt: job.TimeOf(time.Now().Add(time.Second))})
-			b.advanceClock(5 * time.Second)
-			b.wantJobState(id, job.Scheduled)
+			id := h.submitJob(job.Spec{RunAt: job.TimeOf(time.Now().Add(time.Second))})
+			h.advanceClock(5 * time.Second)
+			h.wantJobState(id, job.Scheduled)
 			m.failScans.Store(false)
-			b.advanceClock(2 * time.Second)
-			b.wantJobState(id, job.Pending)
+			h.advanceClock(2 * time.Second)
+			h.wantJobState(id, job.Pending)
 		})
 	})
 
 	t.Run("events without rows are completed from the state machine", func(t *testing.T) {
-		on(t, func(b *harness, _ *faultyMachine) {
-			a := b.connectAgent("a", 1)
-			first, second := b.submitJob(job.Spec{}), b.submitJob(job.Spec{})
+		on(t, func(h *harness, _ *faultyMachine) {
+			a := h.connectAgent("a", 1)
+			first, second := h.submitJob(job.Spec{}), h.submitJob(job.Spec{})
 			a.completeAttempt(a.acceptOnlyDispatch())
 			a.completeAttempt(a.acceptOnlyDispatch())
-			b.wantJobState(first, job.Completed)
-			b.wantJobState(second, job.Completed)
+			h.wantJobState(first, job.Completed)
+			h.wantJobState(second, job.Completed)
 		})
 	})
 
 	t.Run("a term that cannot be loaded says so", func(t *testing.T) {
-		on(t, func(b *harness, m *faultyMachine) {
-			b.stopTerm()
+		on(t, func(h *harness, m *faultyMachine) {
+			h.stopTerm()
 			m.failScans.Store(true)
-			b.allowLeadError = true
-			b.startTerm()
-			if !errors.Is(b.leadErr, errInjectedDiskFault) || !strings.Contains(b.leadErr.Error(), "load: ") {
-				t.Errorf("got %v", b.leadErr)
+			h.allowLeadError = true
+			h.startTerm()
+			if !errors.Is(h.leadErr, errInjectedDiskFault) || !strings.Contains(h.leadErr.Error(), "load: ") {
+				t.Errorf("got %v", h.leadErr)
 			}
-			if b.scheduler.activeTerm.Load() != nil {
+			if h.scheduler.activeTerm.Load() != nil {
 				t.Error("it still leads")
 			}
 		})
 	})
 
 	t.Run("a term that has lost its place in the feed ends with an error", func(t *testing.T) {
-		on(t, func(b *harness, m *faultyMachine) {
-			b.allowLeadError = true
+		on(t, func(h *harness, m *faultyMachine) {
+			h.allowLeadError = true
 			close(m.feedTrimmedCh)
-			b.submitJob(job.Spec{})
-			if job.KindOf(b.leadErr) != job.NotFound {
-				t.Errorf("got %v", b.leadErr)
+			h.submitJob(job.Spec{})
+			if job.KindOf(h.leadErr) != job.NotFound {
+				t.Errorf("got %v", h.leadErr)
 			}
 		})
 	})
@@ -155,14 +155,14 @@ func TestStateMachineReadFaults(t *testing.T) {
 func TestMetricsCountEvents(t *testing.T) {
 	t.Parallel()
 	reg := prometheus.NewRegistry()
-	runWithHarness(t, Config{Registerer: reg}, func(b *harness) {
-		a := b.connectAgent("a", 1)
-		b.submitJob(job.Spec{})
-		b.submitJob(job.Spec{})
+	runWithHarness(t, Config{Registerer: reg}, func(h *harness) {
+		a := h.connectAgent("a", 1)
+		h.submitJob(job.Spec{})
+		h.submitJob(job.Spec{})
 		a.completeAttempt(a.acceptOnlyDispatch())
 		a.sendResult(a.acceptOnlyDispatch(), "failed", nil)
-		b.submitJob(job.Spec{Queue: "other"})
-		b.mustApply(&command.SetQueue{Queue: "other", Paused: true})
+		h.submitJob(job.Spec{Queue: "other"})
+		h.mustApply(&command.SetQueue{Queue: "other", Paused: true})
 
 		families, err := reg.Gather()
 		if err != nil {

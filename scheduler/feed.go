@@ -128,9 +128,9 @@ func (t *leaderTerm) handleFeedEvent(events []job.Event, i int, now time.Duratio
 		return
 	}
 	if e.Type == job.JobChanged || e.Type == job.JobMerged && e.Row != nil {
-		d := groupKeyOfEvent(e)
-		d.queue = e.Subject.KeyFor(cmp.Or(e.FromQueue, e.Queue))
-		t.readyGroups.removeJob(d, e.Job)
+		k := groupKeyOfEvent(e)
+		k.queue = e.Subject.KeyFor(cmp.Or(e.FromQueue, e.Queue))
+		t.readyGroups.removeJob(k, e.Job)
 	}
 	switch {
 	case e.State == job.Pending:

@@ -38,18 +38,18 @@ func (rg *readyGroups) passGatesOrBlock(g *readyGroup) bool {
 		}
 		g.blockedBy = rg.gates[i].blockerFor(g)
 	}
-	r := g.blockedBy
-	r.blockedGroups.push(&g.blockerWaitLink, g.firstJob())
-	if r.limiter != nil {
-		r.limiter.armWakeup(r.blockedGroups.nextLink().group.constraints)
+	b := g.blockedBy
+	b.blockedGroups.push(&g.blockerWaitLink, g.firstJob())
+	if b.limiter != nil {
+		b.limiter.armWakeup(b.blockedGroups.nextLink().group.constraints)
 		rg.limiters.queueWhenFullCheck(g)
 	}
 	return false
 }
 
-// unblockGroups lets all groups that wait for r check the gates again.
-func (rg *readyGroups) unblockGroups(r *dispatchBlocker) {
-	for _, g := range r.blockedGroups.drain() {
+// unblockGroups lets all groups that wait for b check the gates again.
+func (rg *readyGroups) unblockGroups(b *dispatchBlocker) {
+	for _, g := range b.blockedGroups.drain() {
 		g.blockedBy = nil
 		rg.offerGroupToClasses(g)
 	}
@@ -93,13 +93,13 @@ func (p queuePauseGate) blockerFor(g *readyGroup) *dispatchBlocker {
 
 // setQueuePaused blocks or unblocks the groups of a queue.
 func (dg *dispatchGates) setQueuePaused(queue job.Key, paused bool) {
-	r := dg.queuePauseGate[queue]
+	b := dg.queuePauseGate[queue]
 	switch {
-	case paused && r == nil:
+	case paused && b == nil:
 		dg.queuePauseGate[queue] = newBlocker(func() Reason { return dg.explainQueuePause(queue) })
-	case !paused && r != nil:
+	case !paused && b != nil:
 		delete(dg.queuePauseGate, queue)
-		dg.readyGroups.unblockGroups(r)
+		dg.readyGroups.unblockGroups(b)
 	}
 }
 

@@ -13,26 +13,26 @@ import (
 func TestCriticalDiskStopsDispatchButNotResults(t *testing.T) {
 	t.Parallel()
 	var critical atomic.Bool
-	runWithHarness(t, Config{DiskCritical: critical.Load}, func(b *harness) {
-		x := b.connectAgent("x", 2)
-		first := b.submitJob(job.Spec{})
-		running := x.acceptOnlyDispatch()
+	runWithHarness(t, Config{DiskCritical: critical.Load}, func(h *harness) {
+		a := h.connectAgent("x", 2)
+		first := h.submitJob(job.Spec{})
+		running := a.acceptOnlyDispatch()
 
 		critical.Store(true)
-		b.advanceClock(time.Second)
-		second := b.submitJob(job.Spec{})
-		x.completeAttempt(running)
-		b.wantJobState(first, job.Completed)
-		b.advanceClock(time.Second)
-		b.wantJobState(second, job.Pending)
-		if reasons, err := b.scheduler.Explain(t.Context(), second); err != nil || len(reasons) != 1 || reasons[0].Kind != DiskCritical {
+		h.advanceClock(time.Second)
+		second := h.submitJob(job.Spec{})
+		a.completeAttempt(running)
+		h.wantJobState(first, job.Completed)
+		h.advanceClock(time.Second)
+		h.wantJobState(second, job.Pending)
+		if reasons, err := h.scheduler.Explain(t.Context(), second); err != nil || len(reasons) != 1 || reasons[0].Kind != DiskCritical {
 			t.Errorf("Explain returned %v, %v", reasons, err)
 		}
 
 		critical.Store(false)
-		b.advanceClock(time.Second)
-		x.completeAttempt(x.acceptOnlyDispatch())
-		b.wantJobState(second, job.Completed)
+		h.advanceClock(time.Second)
+		a.completeAttempt(a.acceptOnlyDispatch())
+		h.wantJobState(second, job.Completed)
 	})
 }
 
@@ -67,16 +67,16 @@ func (f *fakeAgent) connectExpectingRejection(code string) {
 
 func TestReconnectingOnAFullDiskWritesNothing(t *testing.T) {
 	t.Parallel()
-	runWithHarness(t, Config{}, func(b *harness) {
-		busy := b.connectAgent("busy", 2)
-		first := b.submitJob(job.Spec{})
+	runWithHarness(t, Config{}, func(h *harness) {
+		busy := h.connectAgent("busy", 2)
+		first := h.submitJob(job.Spec{})
 		running := busy.acceptOnlyDispatch()
-		idle := b.connectAgent("idle", 1)
+		idle := h.connectAgent("idle", 1)
 		idle.disconnect()
 
-		accepted := b.failSetAgentAndCountOthers(command.ErrDiskFull)
+		accepted := h.failSetAgentAndCountOthers(command.ErrDiskFull)
 		busy.connect()
-		if row, err := b.machine.Agent("busy"); err != nil || row.Status != job.AgentDisconnected {
+		if row, err := h.machine.Agent("busy"); err != nil || row.Status != job.AgentDisconnected {
 			t.Fatalf("the replaced session is stored as %+v, %v", row, err)
 		}
 		accepted.Store(0)
@@ -89,37 +89,37 @@ func TestReconnectingOnAFullDiskWritesNothing(t *testing.T) {
 			t.Errorf("reconnections wrote %d commands", n)
 		}
 
-		second := b.submitJob(job.Spec{})
-		b.advanceClock(5 * time.Minute)
+		second := h.submitJob(job.Spec{})
+		h.advanceClock(5 * time.Minute)
 		busy.completeAttempt(running)
-		if j := b.wantJobState(first, job.Completed); len(j.Attempts) != 1 {
+		if j := h.wantJobState(first, job.Completed); len(j.Attempts) != 1 {
 			t.Errorf("the job needed %d attempts", len(j.Attempts))
 		}
-		b.wantJobState(second, job.Pending)
+		h.wantJobState(second, job.Pending)
 
-		b.setProposeHook(nil)
+		h.setProposeHook(nil)
 		busy.sendHeartbeat()
-		if row, err := b.machine.Agent("busy"); err != nil || row.Session != busy.sessionID || row.Status != job.AgentReady {
+		if row, err := h.machine.Agent("busy"); err != nil || row.Session != busy.sessionID || row.Status != job.AgentReady {
 			t.Errorf("the session is stored as %+v, %v", row, err)
 		}
 		busy.completeAttempt(busy.acceptOnlyDispatch())
-		b.wantJobState(second, job.Completed)
+		h.wantJobState(second, job.Completed)
 	})
 }
 
 func TestRejectedConnectionDoesNotRenewTheLease(t *testing.T) {
 	t.Parallel()
-	runWithHarness(t, Config{}, func(b *harness) {
-		x := b.connectAgent("x", 1)
-		id := b.submitJob(job.Spec{})
-		x.acceptOnlyDispatch()
-		x.disconnect()
-		b.failSetAgentAndCountOthers(job.Errorf(job.TooLarge, "resident_memory_full", "no memory"))
+	runWithHarness(t, Config{}, func(h *harness) {
+		a := h.connectAgent("x", 1)
+		id := h.submitJob(job.Spec{})
+		a.acceptOnlyDispatch()
+		a.disconnect()
+		h.failSetAgentAndCountOthers(job.Errorf(job.TooLarge, "resident_memory_full", "no memory"))
 		for range 120 {
-			x.connectExpectingRejection("resident_memory_full")
-			b.advanceClock(time.Second)
+			a.connectExpectingRejection("resident_memory_full")
+			h.advanceClock(time.Second)
 		}
-		if j := b.getJob(id); j.State.Active() {
+		if j := h.getJob(id); j.State.Active() {
 			t.Errorf("the job is still %s on an agent that was never welcomed", j.State)
 		}
 	})

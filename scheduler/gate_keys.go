@@ -34,9 +34,9 @@ func (p *keyPauseGate) pausedLimit(g *readyGroup) *job.Limit {
 			return l
 		}
 	}
-	if x := g.constraints.tenant; x != nil && x.fairnessKey != "" {
-		namespace, _ := x.queue.Split()
-		return p.pausedKeys.PausingLimitForKey(job.KeyOf(namespace, x.fairnessKey))
+	if t := g.constraints.tenant; t != nil && t.fairnessKey != "" {
+		namespace, _ := t.queue.Split()
+		return p.pausedKeys.PausingLimitForKey(job.KeyOf(namespace, t.fairnessKey))
 	}
 	return nil
 }
@@ -56,9 +56,9 @@ func (dg *dispatchGates) setPausedKeys(limits []*job.Limit) {
 			p.blockersByLimit[id] = newBlocker(func() Reason { return dg.explainKeyPause(id) })
 		}
 	}
-	for id, r := range before {
+	for id, b := range before {
 		if p.blockersByLimit[id] == nil {
-			dg.readyGroups.unblockGroups(r)
+			dg.readyGroups.unblockGroups(b)
 		}
 	}
 }
@@ -66,14 +66,14 @@ func (dg *dispatchGates) setPausedKeys(limits []*job.Limit) {
 // explainKeyPause describes who paused a limit, and when.
 func (dg *dispatchGates) explainKeyPause(id job.Key) Reason {
 	_, name := id.Split()
-	x := Reason{Kind: KeyPaused, Key: name, Text: "limit " + name + " is paused"}
+	r := Reason{Kind: KeyPaused, Key: name, Text: "limit " + name + " is paused"}
 	if l := dg.keyPauseGate.pausedKeys.PausingLimitForKey(id); l != nil {
-		x.Text += " since " + l.Paused.At.String()
+		r.Text += " since " + l.Paused.At.String()
 		if l.Paused.By != "" {
-			x.Text += " by " + l.Paused.By
+			r.Text += " by " + l.Paused.By
 		}
-		x.Text += untilSuffix(l.Paused.Until) + reasonSuffix(l.Paused.Reason)
-		x.Until = l.Paused.Until
+		r.Text += untilSuffix(l.Paused.Until) + reasonSuffix(l.Paused.Reason)
+		r.Until = l.Paused.Until
 	}
-	return x
+	return r
 }

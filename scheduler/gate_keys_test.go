@@ -17,26 +17,26 @@ func TestPausedLimitKeyBlocksDispatch(t *testing.T) {
 	} {
 		for _, key := range []string{"tenant:a", "tenant:*"} {
 			t.Run(name+" by "+key, func(t *testing.T) {
-				runWithHarness(t, Config{}, func(b *harness) {
-					x := b.connectAgent("x", 9)
-					b.wantJobState(b.submitJob(spec), job.Dispatched)
-					b.propose(t.Context(), command.Item{Actor: "ci", Command: &command.PauseLimit{Key: key, Paused: true, Reason: "moving"}})
-					b.advanceClock(time.Second)
-					id := b.submitJob(spec)
-					b.wantJobState(b.submitJob(concurrencyLimitedSpec("other", 5)), job.Dispatched) // nobody else is held up
-					b.wantJobState(id, job.Pending)
-					row, _ := b.machine.Limit(job.Key(key))
+				runWithHarness(t, Config{}, func(h *harness) {
+					a := h.connectAgent("x", 9)
+					h.wantJobState(h.submitJob(spec), job.Dispatched)
+					h.propose(t.Context(), command.Item{Actor: "ci", Command: &command.PauseLimit{Key: key, Paused: true, Reason: "moving"}})
+					h.advanceClock(time.Second)
+					id := h.submitJob(spec)
+					h.wantJobState(h.submitJob(concurrencyLimitedSpec("other", 5)), job.Dispatched) // nobody else is held up
+					h.wantJobState(id, job.Pending)
+					row, _ := h.machine.Limit(job.Key(key))
 					want := "limit " + key + " is paused since " + row.Paused.At.String() + " by ci: moving"
-					reasons, err := b.scheduler.Explain(t.Context(), id)
+					reasons, err := h.scheduler.Explain(t.Context(), id)
 					if err != nil || len(reasons) != 1 || reasons[0].Kind != KeyPaused || reasons[0].Text != want {
 						t.Errorf("%+v, %v, want %s", reasons, err, want)
 					}
-					b.restartTerm() // whoever leads next knows it
-					x.announceSession()
-					b.advanceClock(time.Second)
-					b.wantJobState(id, job.Pending)
-					b.mustApply(&command.PauseLimit{Key: key})
-					b.wantJobState(id, job.Dispatched)
+					h.restartTerm() // whoever leads next knows it
+					a.announceSession()
+					h.advanceClock(time.Second)
+					h.wantJobState(id, job.Pending)
+					h.mustApply(&command.PauseLimit{Key: key})
+					h.wantJobState(id, job.Dispatched)
 				})
 			})
 		}
@@ -53,26 +53,26 @@ func TestPauseBetweenDecisionAndCommit(t *testing.T) {
 		"limit": func(on bool) command.Command { return &command.PauseLimit{Key: "a", Paused: on} },
 	} {
 		t.Run(name, func(t *testing.T) {
-			runWithHarness(t, Config{}, func(b *harness) {
-				id := b.submitJob(concurrencyLimitedSpec("a", 5))
+			runWithHarness(t, Config{}, func(h *harness) {
+				id := h.submitJob(concurrencyLimitedSpec("a", 5))
 				overtaken := false
-				b.setProposeHook(func(items []command.Item) error {
+				h.setProposeHook(func(items []command.Item) error {
 					if _, ok := items[0].Command.(*command.Dispatch); !ok || overtaken {
 						return nil
 					}
 					overtaken = true
-					b.logMu.Unlock()
-					defer b.logMu.Lock()
-					_, err := b.propose(t.Context(), command.Item{Command: pause(true)})
+					h.logMu.Unlock()
+					defer h.logMu.Lock()
+					_, err := h.propose(t.Context(), command.Item{Command: pause(true)})
 					return err
 				})
-				b.connectAgent("x", 1)
-				b.advanceClock(time.Second)
-				if b.wantJobState(id, job.Pending); !overtaken {
+				h.connectAgent("x", 1)
+				h.advanceClock(time.Second)
+				if h.wantJobState(id, job.Pending); !overtaken {
 					t.Fatal("nothing was to be dispatched")
 				}
-				b.mustApply(pause(false))
-				b.wantJobState(id, job.Dispatched)
+				h.mustApply(pause(false))
+				h.wantJobState(id, job.Dispatched)
 			})
 		})
 	}

@@ -23,16 +23,16 @@ func TestDispatchIsHeldAfterRestore(t *testing.T) {
 		m.stateMachine = real
 		m.settings = &model.SettingsRow{RestoredAt: job.TimeOf(time.Now()), RestoreHoldDuration: 20 * job.Second}
 		return m
-	}, func(b *harness) {
-		x := b.connectAgent("x", 1)
-		id := b.submitJob(job.Spec{})
-		b.advanceClock(19 * time.Second)
-		b.wantJobState(id, job.Pending)
-		if reasons, err := b.scheduler.Explain(t.Context(), id); err != nil || len(reasons) != 1 || reasons[0].Kind != RestoreHold {
+	}, func(h *harness) {
+		a := h.connectAgent("x", 1)
+		id := h.submitJob(job.Spec{})
+		h.advanceClock(19 * time.Second)
+		h.wantJobState(id, job.Pending)
+		if reasons, err := h.scheduler.Explain(t.Context(), id); err != nil || len(reasons) != 1 || reasons[0].Kind != RestoreHold {
 			t.Errorf("it waits because of %v, %v", reasons, err)
 		}
-		b.advanceClock(2 * time.Second)
-		x.completeAttempt(x.acceptOnlyDispatch())
-		b.wantJobState(id, job.Completed)
+		h.advanceClock(2 * time.Second)
+		a.completeAttempt(a.acceptOnlyDispatch())
+		h.wantJobState(id, job.Completed)
 	})
 }

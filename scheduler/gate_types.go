@@ -20,29 +20,29 @@ func (k groupKey) namespacedTypeKey() job.Key {
 
 // setTypePaused stops or resumes the groups of a type.
 func (dg *dispatchGates) setTypePaused(key job.Key, paused bool) {
-	r := dg.typePauseGate[key]
+	b := dg.typePauseGate[key]
 	switch {
-	case paused && r == nil:
+	case paused && b == nil:
 		dg.typePauseGate[key] = newBlocker(func() Reason { return dg.explainTypePause(key) })
-	case !paused && r != nil:
+	case !paused && b != nil:
 		delete(dg.typePauseGate, key)
-		dg.readyGroups.unblockGroups(r)
+		dg.readyGroups.unblockGroups(b)
 	}
 }
 
 // explainTypePause describes who paused a job type, and when.
 func (dg *dispatchGates) explainTypePause(key job.Key) Reason {
 	_, name := key.Split()
-	x := Reason{Kind: TypePaused, Text: "type " + name + " is paused"}
+	r := Reason{Kind: TypePaused, Text: "type " + name + " is paused"}
 	if row := dg.store.Type(key); row != nil && row.Paused {
-		x.Text += " since " + row.PausedAt.String()
+		r.Text += " since " + row.PausedAt.String()
 		if row.PausedBy != "" {
-			x.Text += " by " + row.PausedBy
+			r.Text += " by " + row.PausedBy
 		}
-		x.Text += untilSuffix(row.PausedUntil) + reasonSuffix(row.PauseReason)
-		x.Until = row.PausedUntil
+		r.Text += untilSuffix(row.PausedUntil) + reasonSuffix(row.PauseReason)
+		r.Until = row.PausedUntil
 	}
-	return x
+	return r
 }
 
 func untilSuffix(t job.Time) string {

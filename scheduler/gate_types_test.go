@@ -10,52 +10,52 @@ import (
 
 func TestPausedType(t *testing.T) {
 	t.Parallel()
-	runWithHarness(t, Config{}, func(b *harness) {
-		x := b.connectAgent("x", 4)
-		x.hello.Capabilities = append(x.hello.Capabilities, job.Capability{Type: "walk"})
-		x.disconnect()
-		x.connect()
-		b.propose(t.Context(), command.Item{Actor: "ci", Command: &command.PauseType{Name: "work", Paused: true, Reason: "moving"}})
-		b.advanceClock(time.Second)
-		id := b.submitJob(job.Spec{})
-		b.wantJobState(b.submitJob(job.Spec{Type: "walk"}), job.Dispatched) // nobody else is held up
-		b.wantJobState(id, job.Pending)
-		reasons, err := b.scheduler.Explain(t.Context(), id)
-		want := "type work is paused since " + b.machine.Type("work").PausedAt.String() + " by ci: moving"
+	runWithHarness(t, Config{}, func(h *harness) {
+		a := h.connectAgent("x", 4)
+		a.hello.Capabilities = append(a.hello.Capabilities, job.Capability{Type: "walk"})
+		a.disconnect()
+		a.connect()
+		h.propose(t.Context(), command.Item{Actor: "ci", Command: &command.PauseType{Name: "work", Paused: true, Reason: "moving"}})
+		h.advanceClock(time.Second)
+		id := h.submitJob(job.Spec{})
+		h.wantJobState(h.submitJob(job.Spec{Type: "walk"}), job.Dispatched) // nobody else is held up
+		h.wantJobState(id, job.Pending)
+		reasons, err := h.scheduler.Explain(t.Context(), id)
+		want := "type work is paused since " + h.machine.Type("work").PausedAt.String() + " by ci: moving"
 		if err != nil || len(reasons) != 1 || reasons[0].Kind != TypePaused || reasons[0].Text != want {
 			t.Errorf("%+v, %v", reasons, err)
 		}
-		b.restartTerm() // whoever leads next knows it
-		x.announceSession()
-		b.advanceClock(time.Second)
-		b.wantJobState(id, job.Pending)
-		b.mustApply(&command.PauseType{Name: "work"})
-		b.wantJobState(id, job.Dispatched)
+		h.restartTerm() // whoever leads next knows it
+		a.announceSession()
+		h.advanceClock(time.Second)
+		h.wantJobState(id, job.Pending)
+		h.mustApply(&command.PauseType{Name: "work"})
+		h.wantJobState(id, job.Dispatched)
 
-		b.mustApply(&command.PauseType{Name: "work", Paused: true})
-		id = b.submitJob(job.Spec{})
-		b.wantJobState(id, job.Pending)
-		b.mustApply(&command.DeleteType{Name: "work"})
-		b.wantJobState(id, job.Dispatched)
+		h.mustApply(&command.PauseType{Name: "work", Paused: true})
+		id = h.submitJob(job.Spec{})
+		h.wantJobState(id, job.Pending)
+		h.mustApply(&command.DeleteType{Name: "work"})
+		h.wantJobState(id, job.Dispatched)
 	})
 }
 
 func TestPausedJob(t *testing.T) {
 	t.Parallel()
-	runWithHarness(t, Config{}, func(b *harness) {
-		first, second := b.submitJob(job.Spec{}), b.submitJob(job.Spec{})
-		b.mustApply(&command.PauseJob{Job: first, Paused: true, Until: job.TimeOf(time.Now().Add(time.Hour))})
-		x := b.connectAgent("x", 1)
-		d := x.acceptOnlyDispatch()
+	runWithHarness(t, Config{}, func(h *harness) {
+		first, second := h.submitJob(job.Spec{}), h.submitJob(job.Spec{})
+		h.mustApply(&command.PauseJob{Job: first, Paused: true, Until: job.TimeOf(time.Now().Add(time.Hour))})
+		a := h.connectAgent("x", 1)
+		d := a.acceptOnlyDispatch()
 		if d.Job != second {
 			t.Errorf("job %d was dispatched", d.Job)
 		}
-		x.completeAttempt(d)
-		b.advanceClock(59 * time.Minute)
-		b.wantJobState(first, job.Scheduled)
-		b.restartTerm()
-		x.announceSession()
-		b.advanceClock(time.Minute + time.Second)
-		b.wantJobState(first, job.Dispatched)
+		a.completeAttempt(d)
+		h.advanceClock(59 * time.Minute)
+		h.wantJobState(first, job.Scheduled)
+		h.restartTerm()
+		a.announceSession()
+		h.advanceClock(time.Minute + time.Second)
+		h.wantJobState(first, job.Dispatched)
 	})
 }

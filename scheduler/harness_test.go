@@ -50,30 +50,30 @@ func (m chanMutex) Lock()   { m <- struct{}{} }
 func (m chanMutex) Unlock() { <-m }
 
 // runWithHarness runs a test in a bubble, with a scheduler that leads.
-func runWithHarness(t *testing.T, cfg Config, f func(b *harness)) {
+func runWithHarness(t *testing.T, cfg Config, f func(h *harness)) {
 	t.Helper()
 	runWithWrappedMachine(t, cfg, func(m stateMachine) stateMachine { return m }, f)
 }
 
 // runWithWrappedMachine does the same on a state machine with faults.
-func runWithWrappedMachine(t *testing.T, cfg Config, wrap func(stateMachine) stateMachine, f func(b *harness)) {
+func runWithWrappedMachine(t *testing.T, cfg Config, wrap func(stateMachine) stateMachine, f func(h *harness)) {
 	t.Helper()
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
-		b := &harness{t: t, logMu: make(chanMutex, 1), sessions: make(map[string]*fakeAgent)}
+		h := &harness{t: t, logMu: make(chanMutex, 1), sessions: make(map[string]*fakeAgent)}
 		m, stopMachine := fsmtest.StartMachine(t, dir)
-		b.machine = m
-		cfg.Machine, cfg.Propose, cfg.SendToAgents = m, b.propose, b.deliverToAgents
-		cfg.OnAuditRepair = b.recordRepair
-		b.scheduler = newScheduler(cfg, wrap(newMachineAdapter(m)))
+		h.machine = m
+		cfg.Machine, cfg.Propose, cfg.SendToAgents = m, h.propose, h.deliverToAgents
+		cfg.OnAuditRepair = h.recordRepair
+		h.scheduler = newScheduler(cfg, wrap(newMachineAdapter(m)))
 		defer func() { // also when f ends the test
-			b.stopTerm()
+			h.stopTerm()
 			stopMachine()
 		}()
-		b.stopTerm = func() {}
-		b.mustApply(&command.Migrate{ToVersion: schema.NewestSupportedVersion}, &command.Init{ClusterID: "test"})
-		b.startTerm()
-		f(b)
+		h.stopTerm = func() {}
+		h.mustApply(&command.Migrate{ToVersion: schema.NewestSupportedVersion}, &command.Init{ClusterID: "test"})
+		h.startTerm()
+		f(h)
 	})
 }
 
@@ -189,19 +189,19 @@ func (h *harness) deliverToAgents(envelopes []wire.Envelope) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for _, env := range envelopes {
-		p := h.sessions[env.Session]
-		if p == nil {
+		a := h.sessions[env.Session]
+		if a == nil {
 			continue
 		}
-		if env.Agent != p.id || env.Node != "n1" {
+		if env.Agent != a.id || env.Node != "n1" {
 			h.t.Errorf("envelope to session %s is for agent %s on %s", env.Session, env.Agent, env.Node)
 		}
 		for _, m := range env.Messages {
-			p.receive(m)
+			a.receive(m)
 		}
 		if env.CloseSessionError != nil {
-			if p.sessionID == env.Session {
-				p.closeErr = env.CloseSessionError
+			if a.sessionID == env.Session {
+				a.closeErr = env.CloseSessionError
 			}
 			delete(h.sessions, env.Session)
 		}
@@ -240,13 +240,13 @@ type fakeAgent struct {
 // connectAgent connects one that handles "work" in the default queue, and is welcomed.
 func (h *harness) connectAgent(id string, slots int) *fakeAgent {
 	h.t.Helper()
-	p := &fakeAgent{harness: h, id: id, hello: wire.Hello{
+	a := &fakeAgent{harness: h, id: id, hello: wire.Hello{
 		ProtocolVersion: wire.ProtocolVersion, ID: id, Slots: slots, Queues: []string{"default"},
 		Capabilities: []job.Capability{{Type: "work"}},
 	}}
-	h.agents = append(h.agents, p)
-	p.connect()
-	return p
+	h.agents = append(h.agents, a)
+	a.connect()
+	return a
 }
 
 // connect opens a new session, and returns the welcome.
@@ -516,9 +516,9 @@ func (h *harness) advanceClock(d time.Duration) {
 		time.Sleep(step)
 		synctest.Wait()
 		d -= step
-		for _, p := range h.agents {
-			if !p.skipHeartbeats && !p.sessionClosed() && time.Now().Unix()%p.heartbeatIntervalSeconds() == 0 {
-				p.sendHeartbeat()
+		for _, a := range h.agents {
+			if !a.skipHeartbeats && !a.sessionClosed() && time.Now().Unix()%a.heartbeatIntervalSeconds() == 0 {
+				a.sendHeartbeat()
 			}
 		}
 	}

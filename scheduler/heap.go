@@ -19,29 +19,29 @@ func (h *agentHeap) first() *agentHeapEntry {
 	return h.entries[0]
 }
 
-// insertOrFix inserts p, or moves it to its correct position.
-func (h *agentHeap) insertOrFix(p *agentHeapEntry) { minheap.Put(&h.entries, p, h.order.prefers) }
+// insertOrFix inserts e, or moves it to its correct position.
+func (h *agentHeap) insertOrFix(e *agentHeapEntry) { minheap.Put(&h.entries, e, h.order.prefers) }
 
-func (h *agentHeap) remove(p *agentHeapEntry) { minheap.Remove(&h.entries, p, h.order.prefers) }
+func (h *agentHeap) remove(e *agentHeapEntry) { minheap.Remove(&h.entries, e, h.order.prefers) }
 
 // groupLinkHeap orders groups by their first job. A position is updated immediately when the first job
 // becomes earlier (insertOrPromote). When it becomes later, readyGroups.nextDispatchableGroup corrects
 // the position once the group reaches the top.
 type groupLinkHeap []*groupClassLink
 
-// insertOrPromote inserts m, or moves it forward if its first job is now earlier.
-func (h *groupLinkHeap) insertOrPromote(m *groupClassLink, first window.Job) {
-	if !m.InHeap() || first.Before(m.sortKeyJob) {
-		h.setSortKey(m, first)
+// insertOrPromote inserts l, or moves it forward if its first job is now earlier.
+func (h *groupLinkHeap) insertOrPromote(l *groupClassLink, first window.Job) {
+	if !l.InHeap() || first.Before(l.sortKeyJob) {
+		h.setSortKey(l, first)
 	}
 }
 
-// setSortKey sorts m by first, inserting m if necessary.
-func (h *groupLinkHeap) setSortKey(m *groupClassLink, first window.Job) {
-	m.sortKeyJob = first
-	minheap.Put(h, m, linkSortsBefore)
+// setSortKey sorts l by first, inserting l if necessary.
+func (h *groupLinkHeap) setSortKey(l *groupClassLink, first window.Job) {
+	l.sortKeyJob = first
+	minheap.Put(h, l, linkSortsBefore)
 }
 
-func (h *groupLinkHeap) remove(m *groupClassLink) { minheap.Remove(h, m, linkSortsBefore) }
+func (h *groupLinkHeap) remove(l *groupClassLink) { minheap.Remove(h, l, linkSortsBefore) }
 
 func linkSortsBefore(a, b *groupClassLink) bool { return a.sortKeyJob.Before(b.sortKeyJob) }

@@ -12,15 +12,15 @@ import (
 func TestLease(t *testing.T) {
 	t.Parallel()
 	t.Run("expiry requeues exactly once, and another agent finishes", func(t *testing.T) {
-		runWithHarness(t, Config{}, func(b *harness) {
-			x := b.connectAgent("x", 1)
-			id := b.submitJob(job.Spec{})
+		runWithHarness(t, Config{}, func(h *harness) {
+			x := h.connectAgent("x", 1)
+			id := h.submitJob(job.Spec{})
 			d := x.acceptOnlyDispatch()
-			y := b.connectAgent("y", 1)
+			y := h.connectAgent("y", 1)
 			x.skipHeartbeats = true
-			b.advanceClock(14 * time.Second)
-			b.wantJobState(id, job.Dispatched)
-			b.advanceClock(2 * time.Second)
+			h.advanceClock(14 * time.Second)
+			h.wantJobState(id, job.Dispatched)
+			h.advanceClock(2 * time.Second)
 			again := y.acceptOnlyDispatch()
 			if again.Job != id || again.Fence <= d.Fence || again.Attempt != 2 {
 				t.Fatalf("got %+v after %+v", again, d)
@@ -29,24 +29,24 @@ func TestLease(t *testing.T) {
 				t.Errorf("the lost agent's session: %+v", x.closeErr)
 			}
 			y.completeAttempt(again)
-			j := b.wantJobState(id, job.Completed)
+			j := h.wantJobState(id, job.Completed)
 			if len(j.Attempts) != 2 || j.Lost != 1 || j.Failures != 0 || j.Attempts[0].Outcome != job.OutcomeLost {
 				t.Errorf("got %d attempts, %d lost: %+v", len(j.Attempts), j.Lost, j.Attempts)
 			}
-			if row, _ := b.machine.Agent("x"); row.Status != job.AgentLost {
+			if row, _ := h.machine.Agent("x"); row.Status != job.AgentLost {
 				t.Errorf("the agent is %s", row.Status)
 			}
 		})
 	})
 
 	t.Run("a late result of a lost attempt is refused with a reason", func(t *testing.T) {
-		runWithHarness(t, Config{}, func(b *harness) {
-			x := b.connectAgent("x", 1)
-			id := b.submitJob(job.Spec{})
+		runWithHarness(t, Config{}, func(h *harness) {
+			x := h.connectAgent("x", 1)
+			id := h.submitJob(job.Spec{})
 			d := x.acceptOnlyDispatch()
 			x.skipHeartbeats = true
-			b.advanceClock(16 * time.Second)
-			b.wantJobState(id, job.Pending)
+			h.advanceClock(16 * time.Second)
+			h.wantJobState(id, job.Pending)
 			x.connect()
 			if a := x.sendResult(d, "completed", nil); a == nil || a.Accepted || a.Reason == "" {
 				t.Errorf("answered with %+v", a)
@@ -55,82 +55,82 @@ func TestLease(t *testing.T) {
 	})
 
 	t.Run("a hello renews it", func(t *testing.T) {
-		runWithHarness(t, Config{}, func(b *harness) {
-			x := b.connectAgent("x", 1)
-			id := b.submitJob(job.Spec{})
+		runWithHarness(t, Config{}, func(h *harness) {
+			x := h.connectAgent("x", 1)
+			id := h.submitJob(job.Spec{})
 			x.acceptOnlyDispatch()
 			x.skipHeartbeats = true
-			b.advanceClock(14 * time.Second)
+			h.advanceClock(14 * time.Second)
 			x.connect()
 			x.skipHeartbeats = true
-			b.advanceClock(14 * time.Second)
-			b.wantJobState(id, job.Dispatched)
-			b.advanceClock(2 * time.Second)
-			b.wantJobState(id, job.Pending)
+			h.advanceClock(14 * time.Second)
+			h.wantJobState(id, job.Dispatched)
+			h.advanceClock(2 * time.Second)
+			h.wantJobState(id, job.Pending)
 		})
 	})
 
 	t.Run("heartbeats renew it", func(t *testing.T) {
-		runWithHarness(t, Config{}, func(b *harness) {
-			x := b.connectAgent("x", 1)
-			id := b.submitJob(job.Spec{})
+		runWithHarness(t, Config{}, func(h *harness) {
+			x := h.connectAgent("x", 1)
+			id := h.submitJob(job.Spec{})
 			x.acceptOnlyDispatch()
-			b.advanceClock(5 * time.Minute)
-			b.wantJobState(id, job.Running)
+			h.advanceClock(5 * time.Minute)
+			h.wantJobState(id, job.Running)
 		})
 	})
 
 	t.Run("a job may ask for a longer one than its agent has", func(t *testing.T) {
-		runWithHarness(t, Config{}, func(b *harness) {
-			x := b.connectAgent("x", 2)
-			longLease, plain := b.submitJob(job.Spec{Lease: job.Minute}), b.submitJob(job.Spec{})
+		runWithHarness(t, Config{}, func(h *harness) {
+			x := h.connectAgent("x", 2)
+			longLease, plain := h.submitJob(job.Spec{Lease: job.Minute}), h.submitJob(job.Spec{})
 			for _, d := range x.takeDispatches() {
 				x.holdAttempt(d)
 				x.sendMessages(wire.Message{Ack: &wire.Ack{Job: d.Job, Fence: d.Fence}})
 			}
 			x.skipHeartbeats = true
-			b.advanceClock(16 * time.Second)
-			b.wantJobState(longLease, job.Dispatched)
-			b.wantJobState(plain, job.Pending)
-			b.advanceClock(40 * time.Second)
-			b.wantJobState(longLease, job.Dispatched)
-			b.advanceClock(10 * time.Second)
-			b.wantJobState(longLease, job.Pending)
+			h.advanceClock(16 * time.Second)
+			h.wantJobState(longLease, job.Dispatched)
+			h.wantJobState(plain, job.Pending)
+			h.advanceClock(40 * time.Second)
+			h.wantJobState(longLease, job.Dispatched)
+			h.advanceClock(10 * time.Second)
+			h.wantJobState(longLease, job.Pending)
 		})
 	})
 
 	t.Run("an agent that went dark keeps such a job when it comes back", func(t *testing.T) {
-		runWithHarness(t, Config{}, func(b *harness) {
-			x := b.connectAgent("x", 1)
-			id := b.submitJob(job.Spec{Lease: 10 * job.Minute})
+		runWithHarness(t, Config{}, func(h *harness) {
+			x := h.connectAgent("x", 1)
+			id := h.submitJob(job.Spec{Lease: 10 * job.Minute})
 			d := x.acceptOnlyDispatch()
 			x.disconnect()
-			b.advanceClock(time.Minute)
+			h.advanceClock(time.Minute)
 			x.connect()
-			b.advanceClock(time.Hour)
+			h.advanceClock(time.Hour)
 			x.completeAttempt(d)
-			if j := b.wantJobState(id, job.Completed); len(j.Attempts) != 1 {
+			if j := h.wantJobState(id, job.Completed); len(j.Attempts) != 1 {
 				t.Errorf("took %d attempts", len(j.Attempts))
 			}
 		})
 	})
 
 	t.Run("a job that loses its agents again and again is poison", func(t *testing.T) {
-		runWithHarness(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(h *harness) {
 			const maxLost = 5 // the default
-			x := b.connectAgent("x", 1)
-			id := b.submitJob(job.Spec{MaxAttempts: 2})
+			x := h.connectAgent("x", 1)
+			id := h.submitJob(job.Spec{MaxAttempts: 2})
 			for range maxLost {
 				x.acceptOnlyDispatch()
 				x.skipHeartbeats = true
-				b.advanceClock(20 * time.Second)
-				b.wantJobState(id, job.Pending)
+				h.advanceClock(20 * time.Second)
+				h.wantJobState(id, job.Pending)
 				x.heldList = nil
 				x.connect()
 			}
 			x.skipHeartbeats = true
-			b.advanceClock(20 * time.Second)
-			j := b.wantJobState(id, job.Failed)
+			h.advanceClock(20 * time.Second)
+			j := h.wantJobState(id, job.Failed)
 			if j.Error.Kind != "lost" || j.Lost != maxLost+1 || j.Failures != 0 {
 				t.Errorf("got %+v after %d lost", j.Error, j.Lost)
 			}
@@ -138,28 +138,28 @@ func TestLease(t *testing.T) {
 	})
 
 	t.Run("a lost attempt ends a job that may be executed only once", func(t *testing.T) {
-		runWithHarness(t, Config{}, func(b *harness) {
-			x := b.connectAgent("x", 1)
-			id := b.submitJob(job.Spec{MaxAttempts: 1})
+		runWithHarness(t, Config{}, func(h *harness) {
+			x := h.connectAgent("x", 1)
+			id := h.submitJob(job.Spec{MaxAttempts: 1})
 			x.acceptOnlyDispatch()
 			x.skipHeartbeats = true
-			b.advanceClock(20 * time.Second)
-			if j := b.wantJobState(id, job.Failed); j.Error.Kind != "lost" {
+			h.advanceClock(20 * time.Second)
+			if j := h.wantJobState(id, job.Failed); j.Error.Kind != "lost" {
 				t.Errorf("got %+v", j.Error)
 			}
 		})
 	})
 
 	t.Run("a lost attempt of a job that shall be cancelled cancels it", func(t *testing.T) {
-		runWithHarness(t, Config{}, func(b *harness) {
-			x := b.connectAgent("x", 1)
-			id := b.submitJob(job.Spec{})
+		runWithHarness(t, Config{}, func(h *harness) {
+			x := h.connectAgent("x", 1)
+			id := h.submitJob(job.Spec{})
 			x.acceptOnlyDispatch()
 			x.disconnect()
-			b.mustApply(&command.Cancel{Job: id})
-			b.wantJobState(id, job.Dispatched)
-			b.advanceClock(20 * time.Second)
-			b.wantJobState(id, job.Cancelled)
+			h.mustApply(&command.Cancel{Job: id})
+			h.wantJobState(id, job.Dispatched)
+			h.advanceClock(20 * time.Second)
+			h.wantJobState(id, job.Cancelled)
 		})
 	})
 }
@@ -167,25 +167,25 @@ func TestLease(t *testing.T) {
 func TestHeartbeat(t *testing.T) {
 	t.Parallel()
 	t.Run("an attempt that the agent no longer has is lost", func(t *testing.T) {
-		runWithHarness(t, Config{}, func(b *harness) {
-			x := b.connectAgent("x", 1)
-			id := b.submitJob(job.Spec{})
+		runWithHarness(t, Config{}, func(h *harness) {
+			x := h.connectAgent("x", 1)
+			id := h.submitJob(job.Spec{})
 			d := x.acceptOnlyDispatch()
-			b.advanceClock(3 * time.Second)
+			h.advanceClock(3 * time.Second)
 			x.releaseAttempt(d.Job)
 			x.sendHeartbeat()
-			b.advanceClock(2 * time.Second)
-			if j := b.getJob(id); j.Attempts[0].Outcome != job.OutcomeLost || len(j.Attempts) != 2 {
+			h.advanceClock(2 * time.Second)
+			if j := h.getJob(id); j.Attempts[0].Outcome != job.OutcomeLost || len(j.Attempts) != 2 {
 				t.Errorf("got %+v", j.Attempts)
 			}
 		})
 	})
 
 	t.Run("an attempt that the agent does not own is dropped", func(t *testing.T) {
-		runWithHarness(t, Config{}, func(b *harness) {
-			x := b.connectAgent("x", 1)
-			y := b.connectAgent("y", 1)
-			b.submitJob(job.Spec{})
+		runWithHarness(t, Config{}, func(h *harness) {
+			x := h.connectAgent("x", 1)
+			y := h.connectAgent("y", 1)
+			h.submitJob(job.Spec{})
 			d := x.acceptOnlyDispatch()
 			foreign := wire.HeldAttempt{Job: d.Job, Fence: d.Fence}
 			y.heldList = []wire.HeldAttempt{foreign, {Job: 999, Fence: 1}}
@@ -197,8 +197,8 @@ func TestHeartbeat(t *testing.T) {
 	})
 
 	t.Run("a session that the leader does not know is closed so that it comes again", func(t *testing.T) {
-		runWithHarness(t, Config{}, func(b *harness) {
-			x := b.connectAgent("x", 1)
+		runWithHarness(t, Config{}, func(h *harness) {
+			x := h.connectAgent("x", 1)
 			x.sendEnvelope(wire.Envelope{CloseSessionError: &wire.Error{}})
 			x.sendHeartbeat()
 			if x.closeErr == nil || x.closeErr.Code != "unknown_session" || x.closeErr.Fatal {
@@ -208,9 +208,9 @@ func TestHeartbeat(t *testing.T) {
 	})
 
 	t.Run("a heartbeat that overtakes the announcement to a new leader costs no connection", func(t *testing.T) {
-		runWithHarness(t, Config{}, func(b *harness) {
-			x := b.connectAgent("x", 1)
-			b.restartTerm()
+		runWithHarness(t, Config{}, func(h *harness) {
+			x := h.connectAgent("x", 1)
+			h.restartTerm()
 			if beat := x.sendHeartbeat(); beat != nil || x.closeErr != nil {
 				t.Fatalf("before the announcement: answered %+v, closed %+v", beat, x.closeErr)
 			}
@@ -221,24 +221,24 @@ func TestHeartbeat(t *testing.T) {
 	})
 
 	t.Run("a long attempt is recorded as running even if its start is never told", func(t *testing.T) {
-		runWithHarness(t, Config{}, func(b *harness) {
-			x := b.connectAgent("x", 1)
-			id := b.submitJob(job.Spec{})
+		runWithHarness(t, Config{}, func(h *harness) {
+			x := h.connectAgent("x", 1)
+			id := h.submitJob(job.Spec{})
 			x.acceptOnlyDispatch()
-			b.advanceClock(12 * time.Second)
-			b.wantJobState(id, job.Running)
+			h.advanceClock(12 * time.Second)
+			h.wantJobState(id, job.Running)
 		})
 	})
 
 	t.Run("one that waits in the agent's queue is not", func(t *testing.T) {
-		runWithHarness(t, Config{}, func(b *harness) {
-			x := b.connectAgent("x", 1)
-			id := b.submitJob(job.Spec{})
+		runWithHarness(t, Config{}, func(h *harness) {
+			x := h.connectAgent("x", 1)
+			id := h.submitJob(job.Spec{})
 			x.acceptOnlyDispatch()
 			x.heldList[0].NotStarted = true
-			b.advanceClock(30 * time.Second)
-			b.wantJobState(id, job.Dispatched)
-			if l, ok := b.scheduler.AgentLoad("x"); !ok || l.Waiting != 1 || l.Held != 1 || l.Credit != 0 || !l.Connected || l.LastHeartbeat == 0 {
+			h.advanceClock(30 * time.Second)
+			h.wantJobState(id, job.Dispatched)
+			if l, ok := h.scheduler.AgentLoad("x"); !ok || l.Waiting != 1 || l.Held != 1 || l.Credit != 0 || !l.Connected || l.LastHeartbeat == 0 {
 				t.Errorf("got %+v", l)
 			}
 		})

@@ -48,40 +48,40 @@ func (li *limiters) collectKeyUsage(namespace, prefix string, use func(name stri
 		}
 		return nil
 	}
-	for key, c := range li.semaphores {
+	for key, s := range li.semaphores {
 		if u := find(key); u != nil {
-			u.Concurrency = cmp.Or(c.declaredLimit, c.requestedLimit)
-			u.RunningUnits += c.runningUnits + c.reservedUnits
-			addWaitingJobsToUsage(u, &c.blockedGroups)
+			u.Concurrency = cmp.Or(s.declaredLimit, s.requestedLimit)
+			u.RunningUnits += s.runningUnits + s.reservedUnits
+			addWaitingJobsToUsage(u, &s.blockedGroups)
 		}
 	}
-	for key, m := range li.rateLimiters {
+	for key, l := range li.rateLimiters {
 		if u := find(key); u != nil {
-			if u.Rate = m.declaredRate; u.Rate == nil && m.requestedRate.N > 0 {
-				u.Rate = new(m.requestedRate)
+			if u.Rate = l.declaredRate; u.Rate == nil && l.requestedRate.N > 0 {
+				u.Rate = new(l.requestedRate)
 			}
-			addWaitingJobsToUsage(u, &m.blockedGroups)
-			if first := m.blockedGroups.nextLink(); first != nil {
-				u.StartsIn = job.DurationOf(time.Duration(max(0, m.claimOf(first.group.constraints).earliestStartMicros()-li.rateClockMicros())) * time.Microsecond)
+			addWaitingJobsToUsage(u, &l.blockedGroups)
+			if first := l.blockedGroups.nextLink(); first != nil {
+				u.StartsIn = job.DurationOf(time.Duration(max(0, l.claimOf(first.group.constraints).earliestStartMicros()-li.rateClockMicros())) * time.Microsecond)
 			}
 		}
 	}
-	for key, a := range li.tenants {
+	for key, t := range li.tenants {
 		if in, _ := key.queue.Split(); in != namespace || key.fairnessKey == "" {
 			continue
 		}
 		if u := find(job.KeyOf(namespace, key.fairnessKey)); u != nil {
-			u.TenantUsageByQueue = append(u.TenantUsageByQueue, api.TenantUsage{Queue: nameWithoutNamespace(key.queue), Weight: a.weight, RunningJobs: a.inflightJobs})
+			u.TenantUsageByQueue = append(u.TenantUsageByQueue, api.TenantUsage{Queue: nameWithoutNamespace(key.queue), Weight: t.weight, RunningJobs: t.inflightJobs})
 		}
 	}
 }
 
 // addWaitingJobsToUsage adds the jobs of a line.
-func addWaitingJobsToUsage(u *api.KeyUsage, r *fairQueue) {
-	for _, p := range r.lanes {
-		for _, m := range p.groupLinks {
-			u.Waiting += m.group.jobWindow.Len()
-			u.WaitingIsLowerBound = u.WaitingIsLowerBound || !m.group.jobWindow.HoldsAllJobs
+func addWaitingJobsToUsage(u *api.KeyUsage, q *fairQueue) {
+	for _, lane := range q.lanes {
+		for _, l := range lane.groupLinks {
+			u.Waiting += l.group.jobWindow.Len()
+			u.WaitingIsLowerBound = u.WaitingIsLowerBound || !l.group.jobWindow.HoldsAllJobs
 		}
 	}
 }

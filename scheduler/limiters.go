@@ -160,19 +160,19 @@ func (li *limiters) updateLogClockSkew() int64 {
 
 // retainConstraints returns the constraints for a group key, or nil if it has none. The caller must
 // call unrefConstraints.
-func (li *limiters) retainConstraints(d groupKey) *dispatchConstraints {
-	_, fair := li.virtualTimeByFairQueue[d.queue]
-	if d.constraintKey == "" && !fair {
+func (li *limiters) retainConstraints(k groupKey) *dispatchConstraints {
+	_, fair := li.virtualTimeByFairQueue[k.queue]
+	if k.constraintKey == "" && !fair {
 		return nil
 	}
-	c, err := d.constraintKey.Constraints()
+	c, err := k.constraintKey.Constraints()
 	if err != nil {
 		return nil // it was made by ConstraintKey
 	}
-	namespace, _ := d.queue.Split()
-	s := &dispatchConstraints{refCount: 1, tenant: li.retainTenant(tenantKey{d.queue, c.FairnessKey})}
+	namespace, _ := k.queue.Split()
+	s := &dispatchConstraints{refCount: 1, tenant: li.retainTenant(tenantKey{k.queue, c.FairnessKey})}
 	if p, _ := model.ParsePlacement(c.Placement); p.Strategy == model.Sticky || p.Strategy == model.Spread {
-		li.placement.retainStickyOrSpread(s, d, p)
+		li.placement.retainStickyOrSpread(s, k, p)
 	}
 	for _, a := range c.Concurrency {
 		c := semaphoreClaim{li.retainSemaphore(job.KeyOf(namespace, a.Key)), max(1, a.Units), a.Limit, a.WhenFull}
@@ -200,37 +200,37 @@ func (li *limiters) retainConstraints(d groupKey) *dispatchConstraints {
 }
 
 func (li *limiters) retainSemaphore(key job.Key) *semaphore {
-	c := li.semaphores[key]
-	if c == nil {
-		c = &semaphore{key: key}
-		c.limiter = c
+	s := li.semaphores[key]
+	if s == nil {
+		s = &semaphore{key: key}
+		s.limiter = s
 		if l := li.declaredLimits.find(key); l != nil {
-			c.declaredLimit = l.Concurrency
+			s.declaredLimit = l.Concurrency
 		}
-		li.semaphores[key] = c
+		li.semaphores[key] = s
 	}
-	c.refCount++
-	return c
+	s.refCount++
+	return s
 }
 
 func (li *limiters) retainRateLimiter(key job.Key) *rateLimiter {
-	m := li.rateLimiters[key]
-	if m == nil {
+	limiter := li.rateLimiters[key]
+	if limiter == nil {
 		next, ok := li.idleRateNextStarts[key]
 		if !ok {
 			next = li.store.NextRateStartMicros(key) - li.updateLogClockSkew()
 		}
 		delete(li.idleRateNextStarts, key)
-		m = &rateLimiter{key: key, limiters: li, nextStartMicros: next}
-		m.limiter = m
-		m.wakeupTimer.Owner = m
+		limiter = &rateLimiter{key: key, limiters: li, nextStartMicros: next}
+		limiter.limiter = limiter
+		limiter.wakeupTimer.Owner = limiter
 		if l := li.declaredLimits.find(key); l != nil {
-			m.declaredRate = l.Rate
+			limiter.declaredRate = l.Rate
 		}
-		li.rateLimiters[key] = m
+		li.rateLimiters[key] = limiter
 	}
-	m.refCount++
-	return m
+	limiter.refCount++
+	return limiter
 }
 
 // clampNextStartToRate moves the next start earlier if necessary, so that no job waits longer than the new rate
@@ -242,14 +242,14 @@ func (l *rateLimiter) clampNextStartToRate(rate job.RateLimit) {
 }
 
 func (li *limiters) retainTenant(key tenantKey) *tenant {
-	a := li.tenants[key]
-	if a == nil {
+	t := li.tenants[key]
+	if t == nil {
 		// It begins with the others, however long they have been at it.
-		a = &tenant{queue: key.queue, fairnessKey: key.fairnessKey, weight: li.tenantWeight(key), virtualTime: li.virtualTimeByFairQueue[key.queue]}
-		li.tenants[key] = a
+		t = &tenant{queue: key.queue, fairnessKey: key.fairnessKey, weight: li.tenantWeight(key), virtualTime: li.virtualTimeByFairQueue[key.queue]}
+		li.tenants[key] = t
 	}
-	a.refCount++
-	return a
+	t.refCount++
+	return t
 }
 
 func (li *limiters) tenantWeight(key tenantKey) int {
@@ -286,9 +286,9 @@ func (li *limiters) unrefConstraints(s *dispatchConstraints) {
 	if s.stickyKey != nil || s.spreadZones != nil {
 		li.placement.unrefStickyOrSpread(s)
 	}
-	if a := s.tenant; a != nil {
-		if a.refCount--; a.refCount == 0 {
-			delete(li.tenants, tenantKey{a.queue, a.fairnessKey})
+	if t := s.tenant; t != nil {
+		if t.refCount--; t.refCount == 0 {
+			delete(li.tenants, tenantKey{t.queue, t.fairnessKey})
 		}
 	}
 }
@@ -310,37 +310,37 @@ func (li *limiters) reserveForDispatch(s *dispatchConstraints, to *agent) (res l
 			charges = append(charges, command.RateCharge{Key: c.rateLimiter.key, DelayMicros: c.nextStartMicros - li.rateClockMicros()})
 		}
 	}
-	if a := s.tenant; a != nil {
-		a.inflightJobs++
-		a.virtualTime = max(a.virtualTime, li.virtualTimeByFairQueue[a.queue]-1) + 1/float64(a.weight)
-		if _, fair := li.virtualTimeByFairQueue[a.queue]; fair {
-			li.virtualTimeByFairQueue[a.queue] = max(li.virtualTimeByFairQueue[a.queue], a.virtualTime)
+	if t := s.tenant; t != nil {
+		t.inflightJobs++
+		t.virtualTime = max(t.virtualTime, li.virtualTimeByFairQueue[t.queue]-1) + 1/float64(t.weight)
+		if _, fair := li.virtualTimeByFairQueue[t.queue]; fair {
+			li.virtualTimeByFairQueue[t.queue] = max(li.virtualTimeByFairQueue[t.queue], t.virtualTime)
 		}
-		a.fixHeapPositions()
+		t.fixHeapPositions()
 	}
 	return res, charges
 }
 
 // settleReservation records the outcome of a proposed dispatch. index is the entry that committed it, and the
 // reservation then lasts until the feed reports that entry. Zero releases the reservation.
-func (li *limiters) settleReservation(s limitReservation, index uint64) {
+func (li *limiters) settleReservation(r limitReservation, index uint64) {
 	switch {
-	case s.constraints == nil:
+	case r.constraints == nil:
 	case index > li.feedCursor.logIndex:
-		li.committedReservations = append(li.committedReservations, committedReservation{index, s})
+		li.committedReservations = append(li.committedReservations, committedReservation{index, r})
 	default:
-		li.releaseReservation(s)
+		li.releaseReservation(r)
 	}
 }
 
 // releaseReportedReservations releases the reservations whose entries the feed has reported.
 func (li *limiters) releaseReportedReservations() {
 	kept := li.committedReservations[:0]
-	for _, d := range li.committedReservations {
-		if d.logIndex > li.feedCursor.logIndex {
-			kept = append(kept, d)
+	for _, r := range li.committedReservations {
+		if r.logIndex > li.feedCursor.logIndex {
+			kept = append(kept, r)
 		} else {
-			li.releaseReservation(d.reservation)
+			li.releaseReservation(r.reservation)
 		}
 	}
 	clear(li.committedReservations[len(kept):])
@@ -394,10 +394,10 @@ func (li *limiters) releaseForAttempt(s *dispatchConstraints, freed bool, zone *
 }
 
 // queueRecheck makes the dispatch loop check whether a limit has capacity for its waiters.
-func (li *limiters) queueRecheck(r *dispatchBlocker) {
-	if !r.recheckQueued && len(r.blockedGroups.lanes) > 0 {
-		r.recheckQueued = true
-		li.limitsToRecheck = append(li.limitsToRecheck, r)
+func (li *limiters) queueRecheck(b *dispatchBlocker) {
+	if !b.recheckQueued && len(b.blockedGroups.lanes) > 0 {
+		b.recheckQueued = true
+		li.limitsToRecheck = append(li.limitsToRecheck, b)
 		notifyNonBlocking(li.dispatchWakeup)
 	}
 }

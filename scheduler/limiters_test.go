@@ -15,63 +15,63 @@ func newTestLimiters(store *fakeStore) *limiters {
 }
 
 // newGroupWithLimits returns a group that holds a reference to the limits of spec.
-func newGroupWithLimits(x *limiters, spec job.Spec) *readyGroup {
+func newGroupWithLimits(l *limiters, spec job.Spec) *readyGroup {
 	key := groupKeyOf(testJob(1, spec))
-	return &readyGroup{key: key, constraints: x.retainConstraints(key)}
+	return &readyGroup{key: key, constraints: l.retainConstraints(key)}
 }
 
 func TestSemaphoreIsHeldFromReservationToRelease(t *testing.T) {
 	t.Parallel()
-	x := newTestLimiters(new(fakeStore))
-	g := newGroupWithLimits(x, job.Spec{Concurrency: []job.Concurrency{{Key: "db", Limit: 1}}})
+	l := newTestLimiters(new(fakeStore))
+	g := newGroupWithLimits(l, job.Spec{Concurrency: []job.Concurrency{{Key: "db", Limit: 1}}})
 	wantBlocked := func(when string, want bool) {
 		t.Helper()
-		if got := x.blockerFor(g) != nil; got != want {
+		if got := l.blockerFor(g) != nil; got != want {
 			t.Fatalf("%s: blocked = %t", when, got)
 		}
 	}
-	r, _ := x.reserveForDispatch(g.constraints, nil)
+	r, _ := l.reserveForDispatch(g.constraints, nil)
 	wantBlocked("after reserve", true)
-	x.settleReservation(r, 0)
+	l.settleReservation(r, 0)
 	wantBlocked("after a rejected dispatch", false)
 
-	r, _ = x.reserveForDispatch(g.constraints, nil)
-	x.settleReservation(r, 7)
-	x.feedCursor.logIndex = 6
-	x.releaseReportedReservations()
+	r, _ = l.reserveForDispatch(g.constraints, nil)
+	l.settleReservation(r, 7)
+	l.feedCursor.logIndex = 6
+	l.releaseReportedReservations()
 	wantBlocked("before the feed reports the dispatch", true)
 
-	held := x.retainConstraints(g.key)
-	x.acquireForAttempt(held, nil)
-	x.feedCursor.logIndex = 7
-	x.releaseReportedReservations()
+	held := l.retainConstraints(g.key)
+	l.acquireForAttempt(held, nil)
+	l.feedCursor.logIndex = 7
+	l.releaseReportedReservations()
 	wantBlocked("while the attempt runs", true)
-	x.releaseForAttempt(held, false, nil)
+	l.releaseForAttempt(held, false, nil)
 	wantBlocked("after the attempt", false)
 
-	if x.unrefConstraints(g.constraints); len(x.semaphores)+len(x.tenants) != 0 {
-		t.Errorf("%d semaphores and %d tenants are left", len(x.semaphores), len(x.tenants))
+	if l.unrefConstraints(g.constraints); len(l.semaphores)+len(l.tenants) != 0 {
+		t.Errorf("%d semaphores and %d tenants are left", len(l.semaphores), len(l.tenants))
 	}
 }
 
 func TestRateLimiterOutlivesItsLastGroup(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		x := newTestLimiters(new(fakeStore))
+		l := newTestLimiters(new(fakeStore))
 		spec := job.Spec{Rate: []job.Rate{{Key: "api", N: 1, Per: job.Second}}}
-		g := newGroupWithLimits(x, spec)
-		r, charges := x.reserveForDispatch(g.constraints, nil)
+		g := newGroupWithLimits(l, spec)
+		r, charges := l.reserveForDispatch(g.constraints, nil)
 		if len(charges) != 1 || charges[0].DelayMicros != time.Second.Microseconds() {
 			t.Fatalf("charges = %+v", charges)
 		}
-		x.settleReservation(r, 0)
-		x.unrefConstraints(g.constraints)
+		l.settleReservation(r, 0)
+		l.unrefConstraints(g.constraints)
 
-		g = newGroupWithLimits(x, spec)
-		if x.blockerFor(g) == nil {
+		g = newGroupWithLimits(l, spec)
+		if l.blockerFor(g) == nil {
 			t.Error("a second job may start within the interval")
 		}
-		if time.Sleep(time.Second); x.blockerFor(g) != nil {
+		if time.Sleep(time.Second); l.blockerFor(g) != nil {
 			t.Error("still blocked after the interval")
 		}
 	})
@@ -80,8 +80,8 @@ func TestRateLimiterOutlivesItsLastGroup(t *testing.T) {
 func TestRateLimiterResumesFromTheStoredTime(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		x := newTestLimiters(&fakeStore{nextRateStarts: map[job.Key]int64{"api": time.Second.Microseconds()}})
-		if g := newGroupWithLimits(x, job.Spec{Rate: []job.Rate{{Key: "api", N: 1, Per: job.Second}}}); x.blockerFor(g) == nil {
+		l := newTestLimiters(&fakeStore{nextRateStarts: map[job.Key]int64{"api": time.Second.Microseconds()}})
+		if g := newGroupWithLimits(l, job.Spec{Rate: []job.Rate{{Key: "api", N: 1, Per: job.Second}}}); l.blockerFor(g) == nil {
 			t.Error("the previous leader's start was ignored")
 		}
 	})

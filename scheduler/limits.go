@@ -59,9 +59,9 @@ func (c *semaphoreClaim) hasCapacity() bool {
 	return b == 0 || c.runningUnits+c.reservedUnits+min(c.unitsPerJob, b) <= b
 }
 
-func (se *semaphore) hasCapacity(s *dispatchConstraints) bool {
-	i := slices.IndexFunc(s.semaphoreClaims, func(x semaphoreClaim) bool { return x.semaphore == se })
-	return i < 0 || s.semaphoreClaims[i].hasCapacity()
+func (se *semaphore) hasCapacity(c *dispatchConstraints) bool {
+	i := slices.IndexFunc(c.semaphoreClaims, func(claim semaphoreClaim) bool { return claim.semaphore == se })
+	return i < 0 || c.semaphoreClaims[i].hasCapacity()
 }
 
 func (se *semaphore) armWakeup(*dispatchConstraints) {}
@@ -78,19 +78,19 @@ func (c *rateClaim) intervalMicros() int64 { return c.effectiveRate().IntervalMi
 
 // earliestStartMicros is when the next job may start.
 func (c *rateClaim) earliestStartMicros() int64 {
-	p := c.effectiveRate()
-	if p.IntervalMicros() == 0 {
+	l := c.effectiveRate()
+	if l.IntervalMicros() == 0 {
 		return 0
 	}
-	return c.nextStartMicros + (c.unitsPerJob-p.EffectiveBurst())*p.IntervalMicros()
+	return c.nextStartMicros + (c.unitsPerJob-l.EffectiveBurst())*l.IntervalMicros()
 }
 
-func (l *rateLimiter) claimOf(s *dispatchConstraints) *rateClaim {
-	i := slices.IndexFunc(s.rateClaims, func(x rateClaim) bool { return x.rateLimiter == l })
+func (l *rateLimiter) claimOf(c *dispatchConstraints) *rateClaim {
+	i := slices.IndexFunc(c.rateClaims, func(claim rateClaim) bool { return claim.rateLimiter == l })
 	if i < 0 {
 		return nil
 	}
-	return &s.rateClaims[i]
+	return &c.rateClaims[i]
 }
 
 func (l *rateLimiter) hasCapacity(s *dispatchConstraints) bool {
@@ -128,21 +128,21 @@ func (li *limiters) blockerFor(g *readyGroup) *dispatchBlocker {
 // unblockLimitWaiters unblocks the groups that wait for limits with free capacity, one at a time, until a
 // class becomes active. It returns false if none does.
 func (rg *readyGroups) unblockLimitWaiters() bool {
-	x := rg.limiters
-	for len(x.limitsToRecheck) > 0 {
-		r := x.limitsToRecheck[len(x.limitsToRecheck)-1]
-		m := r.blockedGroups.nextLink()
-		if m == nil || !r.limiter.hasCapacity(m.group.constraints) {
-			r.recheckQueued = false
-			x.limitsToRecheck = x.limitsToRecheck[:len(x.limitsToRecheck)-1]
-			if m != nil {
-				r.limiter.armWakeup(m.group.constraints)
+	limiters := rg.limiters
+	for len(limiters.limitsToRecheck) > 0 {
+		b := limiters.limitsToRecheck[len(limiters.limitsToRecheck)-1]
+		l := b.blockedGroups.nextLink()
+		if l == nil || !b.limiter.hasCapacity(l.group.constraints) {
+			b.recheckQueued = false
+			limiters.limitsToRecheck = limiters.limitsToRecheck[:len(limiters.limitsToRecheck)-1]
+			if l != nil {
+				b.limiter.armWakeup(l.group.constraints)
 			}
 			continue
 		}
-		r.blockedGroups.remove(m)
-		m.group.blockedBy = nil
-		if rg.offerGroupToClasses(m.group); len(rg.classesToMatch) > 0 {
+		b.blockedGroups.remove(l)
+		l.group.blockedBy = nil
+		if rg.offerGroupToClasses(l.group); len(rg.classesToMatch) > 0 {
 			return true
 		}
 	}
@@ -191,29 +191,29 @@ func (d *declaredLimits) find(key job.Key) *job.Limit {
 // setDeclaredLimits takes over what is declared now, also for what waits already.
 func (li *limiters) setDeclaredLimits(list []*job.Limit) {
 	li.declaredLimits = indexLimits(list)
-	for key, c := range li.semaphores {
-		c.declaredLimit = 0
+	for key, s := range li.semaphores {
+		s.declaredLimit = 0
 		if l := li.declaredLimits.find(key); l != nil {
-			c.declaredLimit = l.Concurrency
+			s.declaredLimit = l.Concurrency
 		}
-		li.queueRecheck(&c.dispatchBlocker)
+		li.queueRecheck(&s.dispatchBlocker)
 	}
-	for key, m := range li.rateLimiters {
-		m.declaredRate = nil
+	for key, limiter := range li.rateLimiters {
+		limiter.declaredRate = nil
 		if l := li.declaredLimits.find(key); l != nil {
-			m.declaredRate = l.Rate
+			limiter.declaredRate = l.Rate
 		}
-		if m.declaredRate != nil {
-			m.clampNextStartToRate(*m.declaredRate)
+		if limiter.declaredRate != nil {
+			limiter.clampNextStartToRate(*limiter.declaredRate)
 		} else {
-			m.clampNextStartToRate(m.requestedRate)
+			limiter.clampNextStartToRate(limiter.requestedRate)
 		}
-		li.queueRecheck(&m.dispatchBlocker)
+		li.queueRecheck(&limiter.dispatchBlocker)
 	}
-	for key, a := range li.tenants {
-		if w := li.tenantWeight(key); w != a.weight {
-			a.weight = w
-			a.fixHeapPositions()
+	for key, t := range li.tenants {
+		if w := li.tenantWeight(key); w != t.weight {
+			t.weight = w
+			t.fixHeapPositions()
 		}
 	}
 }

@@ -57,148 +57,148 @@ func (f *fakeAgent) completeHeldJob(id job.ID) {
 func TestConcurrencyLimits(t *testing.T) {
 	t.Parallel()
 	t.Run("no more run at once than the limit says, in order", func(t *testing.T) {
-		runWithHarness(t, Config{}, func(b *harness) {
-			a := b.connectAgent("a", 10)
+		runWithHarness(t, Config{}, func(h *harness) {
+			a := h.connectAgent("a", 10)
 			var ids []job.ID
 			for range 5 {
-				ids = append(ids, b.submitJob(concurrencyLimitedSpec("k", 2)))
+				ids = append(ids, h.submitJob(concurrencyLimitedSpec("k", 2)))
 			}
-			other := b.submitJob(job.Spec{})
-			b.wantJobState(other, job.Dispatched) // nobody waits for the limit of others
+			other := h.submitJob(job.Spec{})
+			h.wantJobState(other, job.Dispatched) // nobody waits for the limit of others
 			a.acceptAllDispatches()
-			if got := b.filterActiveJobIDs(ids...); !slices.Equal(got, ids[:2]) {
+			if got := h.filterActiveJobIDs(ids...); !slices.Equal(got, ids[:2]) {
 				t.Fatalf("%v run", got)
 			}
 			a.completeHeldJob(ids[0])
 			a.acceptAllDispatches()
-			if got := b.filterActiveJobIDs(ids...); !slices.Equal(got, ids[1:3]) {
+			if got := h.filterActiveJobIDs(ids...); !slices.Equal(got, ids[1:3]) {
 				t.Fatalf("%v run after the first has ended", got)
 			}
 		})
 	})
 
 	t.Run("jobs that are there before the agents obey it too", func(t *testing.T) {
-		runWithHarness(t, Config{}, func(b *harness) {
+		runWithHarness(t, Config{}, func(h *harness) {
 			var ids []job.ID
 			for range 5 {
-				ids = append(ids, b.submitJob(concurrencyLimitedSpec("k", 2)))
+				ids = append(ids, h.submitJob(concurrencyLimitedSpec("k", 2)))
 			}
-			b.connectAgent("a", 10)
-			b.connectAgent("b", 10)
-			if got := b.filterActiveJobIDs(ids...); len(got) != 2 {
+			h.connectAgent("a", 10)
+			h.connectAgent("b", 10)
+			if got := h.filterActiveJobIDs(ids...); len(got) != 2 {
 				t.Fatalf("%v run", got)
 			}
 		})
 	})
 
 	t.Run("the next leader counts what runs", func(t *testing.T) {
-		runWithHarness(t, Config{}, func(b *harness) {
-			a := b.connectAgent("a", 10)
-			ids := []job.ID{b.submitJob(concurrencyLimitedSpec("k", 2)), b.submitJob(concurrencyLimitedSpec("k", 2)), b.submitJob(concurrencyLimitedSpec("k", 2))}
+		runWithHarness(t, Config{}, func(h *harness) {
+			a := h.connectAgent("a", 10)
+			ids := []job.ID{h.submitJob(concurrencyLimitedSpec("k", 2)), h.submitJob(concurrencyLimitedSpec("k", 2)), h.submitJob(concurrencyLimitedSpec("k", 2))}
 			a.acceptAllDispatches()
-			b.restartTerm()
+			h.restartTerm()
 			a.announceSession()
-			ids = append(ids, b.submitJob(concurrencyLimitedSpec("k", 2)))
-			if got := b.filterActiveJobIDs(ids...); !slices.Equal(got, ids[:2]) {
+			ids = append(ids, h.submitJob(concurrencyLimitedSpec("k", 2)))
+			if got := h.filterActiveJobIDs(ids...); !slices.Equal(got, ids[:2]) {
 				t.Fatalf("%v run", got)
 			}
 			a.completeHeldJob(ids[1])
 			a.acceptAllDispatches()
-			if got := b.filterActiveJobIDs(ids...); !slices.Equal(got, []job.ID{ids[0], ids[2]}) {
+			if got := h.filterActiveJobIDs(ids...); !slices.Equal(got, []job.ID{ids[0], ids[2]}) {
 				t.Fatalf("%v run after one has ended", got)
 			}
 		})
 	})
 
 	t.Run("what is declared wins, and counts at once", func(t *testing.T) {
-		runWithHarness(t, Config{}, func(b *harness) {
-			b.connectAgent("a", 10)
-			set := func(key string, n int) { b.mustApply(&command.SetLimit{Limit: job.Limit{Key: key, Concurrency: n}}) }
+		runWithHarness(t, Config{}, func(h *harness) {
+			h.connectAgent("a", 10)
+			set := func(key string, n int) { h.mustApply(&command.SetLimit{Limit: job.Limit{Key: key, Concurrency: n}}) }
 			set("tenant:*", 1)
 			var ids, others []job.ID
 			for range 6 {
-				ids = append(ids, b.submitJob(concurrencyLimitedSpec("tenant:a", 5)))
-				others = append(others, b.submitJob(concurrencyLimitedSpec("tenant:b", 5)))
+				ids = append(ids, h.submitJob(concurrencyLimitedSpec("tenant:a", 5)))
+				others = append(others, h.submitJob(concurrencyLimitedSpec("tenant:b", 5)))
 			}
-			if x, y := b.filterActiveJobIDs(ids...), b.filterActiveJobIDs(others...); len(x) != 1 || len(y) != 1 {
+			if x, y := h.filterActiveJobIDs(ids...), h.filterActiveJobIDs(others...); len(x) != 1 || len(y) != 1 {
 				t.Fatalf("%v and %v run", x, y)
 			}
 			set("tenant:a", 3)
-			if x, y := b.filterActiveJobIDs(ids...), b.filterActiveJobIDs(others...); len(x) != 3 || len(y) != 1 {
+			if x, y := h.filterActiveJobIDs(ids...), h.filterActiveJobIDs(others...); len(x) != 3 || len(y) != 1 {
 				t.Errorf("%v and %v run after more was declared", x, y)
 			}
-			b.mustApply(&command.DeleteLimit{Key: "tenant:a"}, &command.DeleteLimit{Key: "tenant:*"})
-			if x, y := b.filterActiveJobIDs(ids...), b.filterActiveJobIDs(others...); len(x) != 5 || len(y) != 5 {
+			h.mustApply(&command.DeleteLimit{Key: "tenant:a"}, &command.DeleteLimit{Key: "tenant:*"})
+			if x, y := h.filterActiveJobIDs(ids...), h.filterActiveJobIDs(others...); len(x) != 5 || len(y) != 5 {
 				t.Errorf("%v and %v run with what they carry", x, y)
 			}
 		})
 	})
 
 	t.Run("a job that takes several units waits for them, and none passes it by", func(t *testing.T) {
-		runWithHarness(t, Config{}, func(b *harness) {
-			a := b.connectAgent("a", 10)
-			one, two := b.submitJob(concurrencyLimitedSpec("k", 3)), b.submitJob(concurrencyLimitedSpec("k", 3))
+		runWithHarness(t, Config{}, func(h *harness) {
+			a := h.connectAgent("a", 10)
+			one, two := h.submitJob(concurrencyLimitedSpec("k", 3)), h.submitJob(concurrencyLimitedSpec("k", 3))
 			big := concurrencyLimitedSpec("k", 3)
 			big.Concurrency[0].Units = 2
-			large := b.submitJob(big)
-			small := b.submitJob(concurrencyLimitedSpec("k", 3))
+			large := h.submitJob(big)
+			small := h.submitJob(concurrencyLimitedSpec("k", 3))
 			a.acceptAllDispatches()
-			if got := b.filterActiveJobIDs(one, two, large, small); !slices.Equal(got, []job.ID{one, two}) {
+			if got := h.filterActiveJobIDs(one, two, large, small); !slices.Equal(got, []job.ID{one, two}) {
 				t.Fatalf("%v run", got)
 			}
 			a.completeHeldJob(one)
 			a.acceptAllDispatches()
-			if got := b.filterActiveJobIDs(two, large, small); !slices.Equal(got, []job.ID{two, large}) {
+			if got := h.filterActiveJobIDs(two, large, small); !slices.Equal(got, []job.ID{two, large}) {
 				t.Fatalf("%v run after one has ended", got)
 			}
 			big.Concurrency[0].Units = 100
-			huge := b.submitJob(big)
+			huge := h.submitJob(big)
 			for _, id := range []job.ID{two, large, small} {
-				b.wantJobState(huge, job.Pending)
+				h.wantJobState(huge, job.Pending)
 				a.completeHeldJob(id)
 				a.acceptAllDispatches()
 			}
-			b.wantJobState(huge, job.Dispatched) // with more units than there are it takes all
+			h.wantJobState(huge, job.Dispatched) // with more units than there are it takes all
 		})
 	})
 
 	t.Run("a lost agent gives back what its jobs held, once", func(t *testing.T) {
-		runWithHarness(t, Config{}, func(b *harness) {
-			a := b.connectAgent("a", 10)
-			ids := []job.ID{b.submitJob(concurrencyLimitedSpec("k", 1)), b.submitJob(concurrencyLimitedSpec("k", 1)), b.submitJob(concurrencyLimitedSpec("k", 1))}
+		runWithHarness(t, Config{}, func(h *harness) {
+			a := h.connectAgent("a", 10)
+			ids := []job.ID{h.submitJob(concurrencyLimitedSpec("k", 1)), h.submitJob(concurrencyLimitedSpec("k", 1)), h.submitJob(concurrencyLimitedSpec("k", 1))}
 			a.acceptAllDispatches()
 			a.partitionFromLeader()
-			c := b.connectAgent("c", 10)
+			c := h.connectAgent("c", 10)
 			for range 60 {
-				b.advanceClock(time.Second)
+				h.advanceClock(time.Second)
 				c.acceptAllDispatches()
 			}
-			if got := b.filterActiveJobIDs(ids...); len(got) != 1 {
+			if got := h.filterActiveJobIDs(ids...); len(got) != 1 {
 				t.Fatalf("%v run", got)
 			}
 			for range ids {
 				c.acceptAllDispatches()
-				c.completeHeldJob(b.filterActiveJobIDs(ids...)[0])
+				c.completeHeldJob(h.filterActiveJobIDs(ids...)[0])
 			}
-			if got := b.filterActiveJobIDs(ids...); len(got) != 0 {
+			if got := h.filterActiveJobIDs(ids...); len(got) != 0 {
 				t.Errorf("%v run still", got)
 			}
-			if uses, _, _ := b.scheduler.KeyUsage("", "", 10); len(uses) != 0 {
+			if uses, _, _ := h.scheduler.KeyUsage("", "", 10); len(uses) != 0 {
 				t.Errorf("nobody names a key any more, and these are known: %+v", uses)
 			}
 		})
 	})
 
 	t.Run("two limits", func(t *testing.T) {
-		runWithHarness(t, Config{}, func(b *harness) {
-			a := b.connectAgent("a", 100)
+		runWithHarness(t, Config{}, func(h *harness) {
+			a := h.connectAgent("a", 100)
 			var ids []job.ID
 			for i := range 12 {
-				ids = append(ids, b.submitJob(job.Spec{Concurrency: []job.Concurrency{{Key: fmt.Sprint("own", i%3), Limit: 2}, {Key: "all", Limit: 3}}}))
+				ids = append(ids, h.submitJob(job.Spec{Concurrency: []job.Concurrency{{Key: fmt.Sprint("own", i%3), Limit: 2}, {Key: "all", Limit: 3}}}))
 			}
 			for len(ids) > 0 {
 				a.acceptAllDispatches()
-				got := b.filterActiveJobIDs(ids...)
+				got := h.filterActiveJobIDs(ids...)
 				if len(got) != min(3, len(ids)) {
 					t.Fatalf("%v run of %v", got, ids)
 				}
@@ -217,42 +217,42 @@ func TestWhenFull(t *testing.T) {
 		return s
 	}
 	t.Run("drop", func(t *testing.T) {
-		runWithHarness(t, Config{}, func(b *harness) {
-			a := b.connectAgent("a", 10)
-			first, second := b.submitJob(spec(job.DropWhenFull)), b.submitJob(spec(job.DropWhenFull))
+		runWithHarness(t, Config{}, func(h *harness) {
+			a := h.connectAgent("a", 10)
+			first, second := h.submitJob(spec(job.DropWhenFull)), h.submitJob(spec(job.DropWhenFull))
 			a.acceptAllDispatches()
-			b.wantJobState(first, job.Dispatched)
-			if j := b.wantJobState(second, job.Cancelled); !strings.Contains(j.CancelReason, "limit k was full") {
+			h.wantJobState(first, job.Dispatched)
+			if j := h.wantJobState(second, job.Cancelled); !strings.Contains(j.CancelReason, "limit k was full") {
 				t.Errorf("it says %q", j.CancelReason)
 			}
 			a.completeHeldJob(first)
-			b.wantJobState(b.submitJob(spec(job.DropWhenFull)), job.Dispatched)
+			h.wantJobState(h.submitJob(spec(job.DropWhenFull)), job.Dispatched)
 		})
 	})
 	t.Run("keep the newest", func(t *testing.T) {
-		runWithHarness(t, Config{}, func(b *harness) {
-			a := b.connectAgent("a", 10)
-			ids := []job.ID{b.submitJob(spec(job.KeepNewest)), b.submitJob(spec(job.KeepNewest)), b.submitJob(spec(job.KeepNewest)), b.submitJob(spec(job.KeepNewest))}
+		runWithHarness(t, Config{}, func(h *harness) {
+			a := h.connectAgent("a", 10)
+			ids := []job.ID{h.submitJob(spec(job.KeepNewest)), h.submitJob(spec(job.KeepNewest)), h.submitJob(spec(job.KeepNewest)), h.submitJob(spec(job.KeepNewest))}
 			a.acceptAllDispatches()
-			b.wantJobState(ids[0], job.Dispatched)
-			b.wantJobState(ids[1], job.Cancelled)
-			b.wantJobState(ids[2], job.Cancelled)
-			b.wantJobState(ids[3], job.Pending)
+			h.wantJobState(ids[0], job.Dispatched)
+			h.wantJobState(ids[1], job.Cancelled)
+			h.wantJobState(ids[2], job.Cancelled)
+			h.wantJobState(ids[3], job.Pending)
 			a.completeHeldJob(ids[0])
-			b.wantJobState(ids[3], job.Dispatched)
+			h.wantJobState(ids[3], job.Dispatched)
 		})
 	})
 	t.Run("cancel the oldest", func(t *testing.T) {
-		runWithHarness(t, Config{}, func(b *harness) {
-			a := b.connectAgent("a", 10)
-			old, next := b.submitJob(spec(job.CancelOldest)), b.submitJob(spec(job.CancelOldest))
+		runWithHarness(t, Config{}, func(h *harness) {
+			a := h.connectAgent("a", 10)
+			old, next := h.submitJob(spec(job.CancelOldest)), h.submitJob(spec(job.CancelOldest))
 			a.acceptAllDispatches()
-			if j := b.getJob(old); !j.CancelRequested {
+			if j := h.getJob(old); !j.CancelRequested {
 				t.Fatalf("the oldest goes on: %+v", j)
 			}
-			b.wantJobState(next, job.Pending) // until the agent has stopped the other one
+			h.wantJobState(next, job.Pending) // until the agent has stopped the other one
 			a.completeHeldJob(old)
-			b.wantJobState(next, job.Dispatched)
+			h.wantJobState(next, job.Dispatched)
 		})
 	})
 }
@@ -263,112 +263,112 @@ func TestRateLimits(t *testing.T) {
 		return job.Spec{Rate: []job.Rate{{Key: "r", N: n, Per: per, Burst: burst}}}
 	}
 	// started is how many have been dispatched.
-	started := func(b *harness, ids []job.ID) (n int) {
+	started := func(h *harness, ids []job.ID) (n int) {
 		for _, id := range ids {
-			if b.getJob(id).StartedAt != 0 {
+			if h.getJob(id).StartedAt != 0 {
 				n++
 			}
 		}
 		return n
 	}
 	t.Run("starts are spread evenly", func(t *testing.T) {
-		runWithHarness(t, Config{}, func(b *harness) {
-			b.connectAgent("a", 100)
+		runWithHarness(t, Config{}, func(h *harness) {
+			h.connectAgent("a", 100)
 			var ids []job.ID
 			for range 10 {
-				ids = append(ids, b.submitJob(rate(2, job.Second, 0)))
+				ids = append(ids, h.submitJob(rate(2, job.Second, 0)))
 			}
 			for i := range 9 {
-				if got := started(b, ids); got != 1+i {
+				if got := started(h, ids); got != 1+i {
 					t.Fatalf("%d have started after %d half seconds", got, i)
 				}
-				b.advanceClock(500 * time.Millisecond)
+				h.advanceClock(500 * time.Millisecond)
 			}
 		})
 	})
 	t.Run("a burst after a pause, and through a change of leaders", func(t *testing.T) {
-		runWithHarness(t, Config{}, func(b *harness) {
-			a := b.connectAgent("a", 100)
+		runWithHarness(t, Config{}, func(h *harness) {
+			a := h.connectAgent("a", 100)
 			var ids []job.ID
 			for range 10 {
-				ids = append(ids, b.submitJob(rate(1, job.Second, 3)))
+				ids = append(ids, h.submitJob(rate(1, job.Second, 3)))
 			}
-			if got := started(b, ids); got != 3 {
+			if got := started(h, ids); got != 3 {
 				t.Fatalf("%d have started at once", got)
 			}
-			b.restartTerm()
+			h.restartTerm()
 			a.announceSession()
-			if got := started(b, ids); got != 3 {
+			if got := started(h, ids); got != 3 {
 				t.Fatalf("%d have started with the next leader", got)
 			}
-			b.advanceClock(2100 * time.Millisecond)
-			if got := started(b, ids); got != 5 {
+			h.advanceClock(2100 * time.Millisecond)
+			if got := started(h, ids); got != 5 {
 				t.Fatalf("%d have started after two seconds", got)
 			}
 		})
 	})
 	t.Run("a faster one counts at once for what waits, also with the next leader", func(t *testing.T) {
-		runWithHarness(t, Config{}, func(b *harness) {
-			a := b.connectAgent("a", 100)
+		runWithHarness(t, Config{}, func(h *harness) {
+			a := h.connectAgent("a", 100)
 			var ids []job.ID
 			for range 3 {
-				ids = append(ids, b.submitJob(rate(1, job.Hour, 0)))
+				ids = append(ids, h.submitJob(rate(1, job.Hour, 0)))
 			}
-			b.mustApply(&command.SetLimit{Limit: job.Limit{Key: "r", Rate: &job.RateLimit{N: 1, Per: job.Second}}})
-			b.advanceClock(1100 * time.Millisecond)
-			if got := started(b, ids); got != 2 {
+			h.mustApply(&command.SetLimit{Limit: job.Limit{Key: "r", Rate: &job.RateLimit{N: 1, Per: job.Second}}})
+			h.advanceClock(1100 * time.Millisecond)
+			if got := started(h, ids); got != 2 {
 				t.Errorf("%d have started after a second", got)
 			}
-			b.restartTerm()
+			h.restartTerm()
 			a.announceSession()
-			b.advanceClock(2100 * time.Millisecond)
-			if got := started(b, ids); got != 3 {
+			h.advanceClock(2100 * time.Millisecond)
+			if got := started(h, ids); got != 3 {
 				t.Errorf("%d have started with the next leader", got)
 			}
 		})
 	})
 	t.Run("no new burst with a leader that comes after a quiet time", func(t *testing.T) {
-		runWithHarness(t, Config{}, func(b *harness) {
-			a := b.connectAgent("a", 100)
-			b.submitJob(job.Spec{})
-			b.advanceClock(time.Hour) // the log's clock stands
-			b.restartTerm()
+		runWithHarness(t, Config{}, func(h *harness) {
+			a := h.connectAgent("a", 100)
+			h.submitJob(job.Spec{})
+			h.advanceClock(time.Hour) // the log's clock stands
+			h.restartTerm()
 			a.announceSession()
 			var ids []job.ID
 			for range 10 {
-				ids = append(ids, b.submitJob(rate(1, job.Minute, 3)))
+				ids = append(ids, h.submitJob(rate(1, job.Minute, 3)))
 			}
-			b.restartTerm()
+			h.restartTerm()
 			a.announceSession()
-			b.advanceClock(time.Second)
-			if got := started(b, ids); got != 3 {
+			h.advanceClock(time.Second)
+			if got := started(h, ids); got != 3 {
 				t.Errorf("%d have started", got)
 			}
 		})
 	})
 	t.Run("an idle period before a leader change does not delay later jobs", func(t *testing.T) {
-		runWithHarness(t, Config{}, func(b *harness) {
-			a := b.connectAgent("a", 100)
-			b.advanceClock(time.Hour)
-			b.restartTerm()
+		runWithHarness(t, Config{}, func(h *harness) {
+			a := h.connectAgent("a", 100)
+			h.advanceClock(time.Hour)
+			h.restartTerm()
 			a.announceSession()
 			for i := range 3 {
-				id := b.submitJob(rate(1, job.Second, 0))
-				if started(b, []job.ID{id}) != 1 {
+				id := h.submitJob(rate(1, job.Second, 0))
+				if started(h, []job.ID{id}) != 1 {
 					t.Fatalf("job %d did not start", i)
 				}
 				a.completeAttempt(a.acceptOnlyDispatch())
-				b.advanceClock(15 * time.Second)
+				h.advanceClock(15 * time.Second)
 			}
 		})
 	})
 	t.Run("an agent is told by when to begin, from its heartbeat on, and once", func(t *testing.T) {
-		runWithHarness(t, Config{}, func(b *harness) {
-			a := b.connectAgent("a", 100)
-			b.advanceClock(time.Second)
+		runWithHarness(t, Config{}, func(h *harness) {
+			a := h.connectAgent("a", 100)
+			h.advanceClock(time.Second)
 			a.sendHeartbeat()
-			b.advanceClock(time.Second)
-			plain, paced := b.submitJob(job.Spec{}), b.submitJob(rate(100, job.Second, 0))
+			h.advanceClock(time.Second)
+			plain, paced := h.submitJob(job.Spec{}), h.submitJob(rate(100, job.Second, 0))
 			within := func(id job.ID) int64 {
 				t.Helper()
 				for _, d := range a.takeDispatches() {
@@ -383,24 +383,24 @@ func TestRateLimits(t *testing.T) {
 			if got := within(paced); got != 3000 {
 				t.Errorf("it may begin %d ms after the heartbeat", got)
 			}
-			b.advanceClock(2 * time.Second)
+			h.advanceClock(2 * time.Second)
 			if got := within(paced); got != 0 {
 				t.Errorf("the second time it has %d ms", got)
 			}
-			if row := b.getJob(plain); row.State != job.Dispatched {
+			if row := h.getJob(plain); row.State != job.Dispatched {
 				t.Errorf("the other job is %s", row.State)
 			}
 		})
 	})
 	t.Run("what bounds nothing any more is forgotten", func(t *testing.T) {
-		runWithHarness(t, Config{}, func(b *harness) {
-			b.connectAgent("a", 100)
-			b.submitJob(rate(1, job.Second, 0))
-			if b.machine.NextRateStartMicros("r") == 0 {
+		runWithHarness(t, Config{}, func(h *harness) {
+			h.connectAgent("a", 100)
+			h.submitJob(rate(1, job.Second, 0))
+			if h.machine.NextRateStartMicros("r") == 0 {
 				t.Error("the log does not know of the rate")
 			}
-			b.advanceClock(time.Minute)
-			if b.machine.NextRateStartMicros("r") != 0 {
+			h.advanceClock(time.Minute)
+			if h.machine.NextRateStartMicros("r") != 0 {
 				t.Error("the log remembers the rate")
 			}
 		})
@@ -538,22 +538,22 @@ func TestFairQueuing(t *testing.T) {
 
 func TestExplainLimits(t *testing.T) {
 	t.Parallel()
-	runWithHarness(t, Config{}, func(b *harness) {
-		b.connectAgent("a", 100)
+	runWithHarness(t, Config{}, func(h *harness) {
+		h.connectAgent("a", 100)
 		explain := func(id job.ID) string {
-			reasons, err := b.scheduler.Explain(t.Context(), id)
+			reasons, err := h.scheduler.Explain(t.Context(), id)
 			if err != nil || len(reasons) == 0 {
 				t.Fatalf("got %v, %v", reasons, err)
 			}
 			return fmt.Sprint(reasons[0].Kind, " ", reasons[0].Key, ": ", reasons[0].Text)
 		}
-		one := b.submitJob(concurrencyLimitedSpec("k", 1))
-		if got := explain(b.submitJob(concurrencyLimitedSpec("k", 1))); got != fmt.Sprintf("limit_full k: limit k is full: 1 in use, by job %d", one) {
+		one := h.submitJob(concurrencyLimitedSpec("k", 1))
+		if got := explain(h.submitJob(concurrencyLimitedSpec("k", 1))); got != fmt.Sprintf("limit_full k: limit k is full: 1 in use, by job %d", one) {
 			t.Error(got)
 		}
 		paced := job.Spec{Rate: []job.Rate{{Key: "r", N: 1, Per: job.Minute}}}
-		b.submitJob(paced)
-		if got := explain(b.submitJob(paced)); !strings.HasPrefix(got, "rate_full r: rate r is used up") {
+		h.submitJob(paced)
+		if got := explain(h.submitJob(paced)); !strings.HasPrefix(got, "rate_full r: rate r is used up") {
 			t.Error(got)
 		}
 	})

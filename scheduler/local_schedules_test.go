@@ -15,7 +15,7 @@ import (
 )
 
 func TestLocalSchedulesAreSentInRounds(t *testing.T) {
-	runWithHarness(t, Config{ConfirmLeadership: func(context.Context, uint64) error { return nil }}, func(b *harness) {
+	runWithHarness(t, Config{ConfirmLeadership: func(context.Context, uint64) error { return nil }}, func(h *harness) {
 		var agents []*fakeAgent
 		for i := range 4 {
 			id := fmt.Sprint("a", i)
@@ -23,26 +23,26 @@ func TestLocalSchedulesAreSentInRounds(t *testing.T) {
 			template := specWithTestDefaults(job.Spec{Payload: job.JSON(`"` + strings.Repeat("x", maxScheduleBytesPerRound/2) + `"`)})
 			spec := job.ScheduleSpec{Expressions: []string{"* * * * *"}, Agent: id, Template: job.Template{Spec: template}}
 			model.NormalizeScheduleSpec(&spec)
-			b.mustApply(&command.SetSchedule{Name: id, Spec: spec})
-			b.advanceClock(leaderConfirmInterval)
-			agents = append(agents, b.connectAgent(id, 1))
+			h.mustApply(&command.SetSchedule{Name: id, Spec: spec})
+			h.advanceClock(leaderConfirmInterval)
+			agents = append(agents, h.connectAgent(id, 1))
 		}
-		for _, p := range agents { // during the pause after the last welcome
-			p.sendMessages(wire.Message{Schedules: &wire.Schedules{}})
+		for _, a := range agents { // during the pause after the last welcome
+			a.sendMessages(wire.Message{Schedules: &wire.Schedules{}})
 		}
 		served := func() (n int) {
-			for _, p := range agents {
-				if slices.ContainsFunc(p.peekInbox(), func(m wire.Message) bool { return m.Schedules != nil }) {
+			for _, a := range agents {
+				if slices.ContainsFunc(a.peekInbox(), func(m wire.Message) bool { return m.Schedules != nil }) {
 					n++
 				}
 			}
 			return n
 		}
-		b.advanceClock(leaderConfirmInterval)
+		h.advanceClock(leaderConfirmInterval)
 		if n := served(); n != 2 {
 			t.Errorf("%d agents received their schedules in the first round, want 2", n)
 		}
-		b.advanceClock(time.Second)
+		h.advanceClock(time.Second)
 		if n := served(); n != len(agents) {
 			t.Errorf("%d agents received their schedules, want %d", n, len(agents))
 		}

@@ -83,7 +83,7 @@ func (t *leaderTerm) handleLateLog(a *agent, m *wire.Log, fx *deferredEffects) {
 		}
 		recent := false
 		if err == nil {
-			i := slices.IndexFunc(row.Attempts, func(x job.Attempt) bool { return x.Fence == m.Fence && x.Agent == a.id })
+			i := slices.IndexFunc(row.Attempts, func(attempt job.Attempt) bool { return attempt.Fence == m.Fence && attempt.Agent == a.id })
 			if i >= 0 && row.Attempts[i].FinishedAt == 0 {
 				return // it has not ended, and the agent sends them again
 			}

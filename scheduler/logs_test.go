@@ -58,27 +58,27 @@ func (f *fakeAgent) wantLogAcks(description string, want ...wire.LogAck) {
 func TestLogs(t *testing.T) {
 	t.Parallel()
 	t.Run("lines are acknowledged when they are recorded", func(t *testing.T) {
-		runWithHarness(t, Config{}, func(b *harness) {
-			x := b.connectAgent("x", 1)
-			id := b.submitJob(job.Spec{})
+		runWithHarness(t, Config{}, func(h *harness) {
+			x := h.connectAgent("x", 1)
+			id := h.submitJob(job.Spec{})
 			d := x.acceptOnlyDispatch()
 			x.takeInbox()
-			b.setProposeHook(func([]command.Item) error { return job.ErrNotLeader })
+			h.setProposeHook(func([]command.Item) error { return job.ErrNotLeader })
 			x.sendMessages(newLogLinesMessage(d, 1, 3))
 			x.wantLogAcks("not recorded yet")
-			b.setProposeHook(nil)
-			b.advanceClock(time.Second)
+			h.setProposeHook(nil)
+			h.advanceClock(time.Second)
 			x.wantLogAcks("recorded", wire.LogAck{Job: id, Fence: d.Fence, AckedThroughSeq: 3})
-			if got := b.storedLogSeqs(id); len(got) != 3 {
+			if got := h.storedLogSeqs(id); len(got) != 3 {
 				t.Errorf("lines %v", got)
 			}
 		})
 	})
 
 	t.Run("lines behind a gap are asked for again, at a pace", func(t *testing.T) {
-		runWithHarness(t, Config{}, func(b *harness) {
-			x := b.connectAgent("x", 1)
-			id := b.submitJob(job.Spec{})
+		runWithHarness(t, Config{}, func(h *harness) {
+			x := h.connectAgent("x", 1)
+			id := h.submitJob(job.Spec{})
 			d := x.acceptOnlyDispatch()
 			x.takeInbox()
 			x.sendMessages(newLogLinesMessage(d, 3, 4))
@@ -86,43 +86,43 @@ func TestLogs(t *testing.T) {
 			x.wantLogAcks("a gap", wire.LogAck{Job: id, Fence: d.Fence, Resend: true})
 			x.sendMessages(newLogLinesMessage(d, 1, 6))
 			x.wantLogAcks("all of them", wire.LogAck{Job: id, Fence: d.Fence, AckedThroughSeq: 6})
-			if got := b.storedLogSeqs(id); len(got) != 6 {
+			if got := h.storedLogSeqs(id); len(got) != 6 {
 				t.Errorf("lines %v", got)
 			}
 		})
 	})
 
 	t.Run("a result waits for the lines before it", func(t *testing.T) {
-		runWithHarness(t, Config{}, func(b *harness) {
-			x := b.connectAgent("x", 1)
-			id := b.submitJob(job.Spec{})
+		runWithHarness(t, Config{}, func(h *harness) {
+			x := h.connectAgent("x", 1)
+			id := h.submitJob(job.Spec{})
 			d := x.acceptOnlyDispatch()
 			x.takeInbox()
 			result := wire.Message{Result: &wire.Result{Job: d.Job, Fence: d.Fence, Outcome: "completed", LastLogSeq: 2}}
 			x.sendMessages(result)
 			x.wantLogAcks("without the lines", wire.LogAck{Job: id, Fence: d.Fence, Resend: true})
-			b.wantJobState(id, job.Dispatched)
+			h.wantJobState(id, job.Dispatched)
 			x.sendMessages(newLogLinesMessage(d, 1, 2), result)
-			b.wantJobState(id, job.Completed)
+			h.wantJobState(id, job.Completed)
 			x.wantLogAcks("the result's answer is enough")
-			if got := b.storedLogSeqs(id); len(got) != 2 {
+			if got := h.storedLogSeqs(id); len(got) != 2 {
 				t.Errorf("lines %v", got)
 			}
 		})
 	})
 
 	t.Run("a result does not wait for ever", func(t *testing.T) {
-		runWithHarness(t, Config{}, func(b *harness) {
-			x := b.connectAgent("x", 1)
-			id := b.submitJob(job.Spec{})
+		runWithHarness(t, Config{}, func(h *harness) {
+			x := h.connectAgent("x", 1)
+			id := h.submitJob(job.Spec{})
 			d := x.acceptOnlyDispatch()
 			for range maxLogResends {
 				x.sendMessages(wire.Message{Result: &wire.Result{Job: d.Job, Fence: d.Fence, Outcome: "completed", LastLogSeq: 2}})
-				b.wantJobState(id, job.Dispatched)
+				h.wantJobState(id, job.Dispatched)
 			}
 			x.sendMessages(wire.Message{Result: &wire.Result{Job: d.Job, Fence: d.Fence, Outcome: "completed", LastLogSeq: 2}})
-			b.wantJobState(id, job.Completed)
-			rows, err := b.machine.Query().JobLog(t.Context(), id, query.LogQuery{})
+			h.wantJobState(id, job.Completed)
+			rows, err := h.machine.Query().JobLog(t.Context(), id, query.LogQuery{})
 			if err != nil || len(rows) != 1 || rows[0].DroppedLines != 2 {
 				t.Errorf("the log has %+v, %v", rows, err)
 			}
@@ -130,26 +130,26 @@ func TestLogs(t *testing.T) {
 	})
 
 	t.Run("a new leader knows what is recorded", func(t *testing.T) {
-		runWithHarness(t, Config{}, func(b *harness) {
-			x := b.connectAgent("x", 1)
-			id := b.submitJob(job.Spec{})
+		runWithHarness(t, Config{}, func(h *harness) {
+			x := h.connectAgent("x", 1)
+			id := h.submitJob(job.Spec{})
 			d := x.acceptOnlyDispatch()
 			x.sendMessages(newLogLinesMessage(d, 1, 2))
-			b.restartTerm()
+			h.restartTerm()
 			x.announceSession()
 			x.takeInbox()
 			x.sendMessages(newLogLinesMessage(d, 3, 4), wire.Message{Result: &wire.Result{Job: d.Job, Fence: d.Fence, Outcome: "completed", LastLogSeq: 4}})
-			b.wantJobState(id, job.Completed)
-			if got := b.storedLogSeqs(id); len(got) != 4 {
+			h.wantJobState(id, job.Completed)
+			if got := h.storedLogSeqs(id); len(got) != 4 {
 				t.Errorf("lines %v", got)
 			}
 		})
 	})
 
 	t.Run("lines come late, and only of the agent's own", func(t *testing.T) {
-		runWithHarness(t, Config{}, func(b *harness) {
-			x, y := b.connectAgent("x", 1), b.connectAgent("y", 0)
-			id := b.submitJob(job.Spec{MaxAttempts: 1})
+		runWithHarness(t, Config{}, func(h *harness) {
+			x, y := h.connectAgent("x", 1), h.connectAgent("y", 0)
+			id := h.submitJob(job.Spec{MaxAttempts: 1})
 			d := x.acceptOnlyDispatch()
 			x.sendMessages(newLogLinesMessage(d, 1, 1))
 			x.completeAttempt(d)
@@ -157,12 +157,12 @@ func TestLogs(t *testing.T) {
 			x.takeInbox()
 			y.sendMessages(newLogLinesMessage(d, 2, 2))
 			y.wantLogAcks("never recorded, so forgotten", wire.LogAck{Job: id, Fence: d.Fence, AckedThroughSeq: 2})
-			if got := b.storedLogSeqs(id); len(got) != 1 {
+			if got := h.storedLogSeqs(id); len(got) != 1 {
 				t.Errorf("lines of another agent: %v", got)
 			}
 			x.sendMessages(newLogLinesMessage(d, 2, 3))
 			x.wantLogAcks("late", wire.LogAck{Job: id, Fence: d.Fence, AckedThroughSeq: 3})
-			if got := b.storedLogSeqs(id); len(got) != 3 {
+			if got := h.storedLogSeqs(id); len(got) != 3 {
 				t.Errorf("lines %v", got)
 			}
 		})

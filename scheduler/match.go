@@ -84,21 +84,21 @@ func (mt *dispatchMatcher) matchJobsToAgents(decisions []dispatchDecision, limit
 			mt.readyGroups.classesToMatch = mt.readyGroups.classesToMatch[:len(mt.readyGroups.classesToMatch)-1]
 			continue
 		}
-		e, _ := g.jobWindow.Pop()
+		j, _ := g.jobWindow.Pop()
 		if g.jobWindow.NeedsRefill() {
 			mt.readyGroups.requestRefill(g)
 		}
-		if e.StartDeadline != 0 && e.StartDeadline <= now {
+		if j.StartDeadline != 0 && j.StartDeadline <= now {
 			continue // the expiry loop ends it
 		}
-		a := mt.chooseAgent(g, e.ID)
+		a := mt.chooseAgent(g, j.ID)
 		if a == nil {
-			mt.rejectBackoffs.parkJob(g, e)
+			mt.rejectBackoffs.parkJob(g, j)
 			continue
 		}
-		mt.credits.reserveCredit(a, e.SizeKiBAtLeastOne())
-		s, charges := mt.limiters.reserveForDispatch(g.constraints, a)
-		decisions = append(decisions, dispatchDecision{e, g, a, s, charges})
+		mt.credits.reserveCredit(a, j.SizeKiBAtLeastOne())
+		r, charges := mt.limiters.reserveForDispatch(g.constraints, a)
+		decisions = append(decisions, dispatchDecision{j, g, a, r, charges})
 		mt.placement.assignStickyKey(g, a)
 	}
 	return decisions
@@ -123,8 +123,8 @@ func (mt *dispatchMatcher) preferEarlierGroup(g *readyGroup, c *agentClass) *rea
 		}
 	}
 	consider(a.class)
-	for _, p := range a.poolHeapEntries {
-		consider(p.class)
+	for _, e := range a.poolHeapEntries {
+		consider(e.class)
 	}
 	return g
 }

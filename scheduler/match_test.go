@@ -29,25 +29,25 @@ func newTestAgent(m *dispatchMatcher, key job.Key) *agent {
 }
 
 // addTestAgent makes an agent that is ready for work.
-func addTestAgent(t *dispatchMatcher, id string, slots int, queues, types []string) *agent {
-	a := newTestAgent(t, job.Key(id))
+func addTestAgent(m *dispatchMatcher, id string, slots int, queues, types []string) *agent {
+	a := newTestAgent(m, job.Key(id))
 	a.registration = job.Agent{ID: id, Slots: slots, Queues: queues}
 	for _, typ := range types {
 		a.registration.Capabilities = append(a.registration.Capabilities, job.Capability{Type: typ})
 	}
 	a.connected, a.welcomeSent = true, true
-	t.placement.enableAgent(a)
+	m.placement.enableAgent(a)
 	return a
 }
 
-func addPendingJobs(t *dispatchMatcher, queue, typ string, ids ...job.ID) {
+func addPendingJobs(m *dispatchMatcher, queue, typ string, ids ...job.ID) {
 	for _, id := range ids {
-		t.readyGroups.addJob(&job.Job{ID: id, ReadyAt: job.Time(id), State: job.Pending, Spec: &job.Spec{Queue: queue, Type: typ, Priority: 4}})
+		m.readyGroups.addJob(&job.Job{ID: id, ReadyAt: job.Time(id), State: job.Pending, Spec: &job.Spec{Queue: queue, Type: typ, Priority: 4}})
 	}
 }
 
-func matchJobAgentPairs(t *dispatchMatcher) (pairs []string) {
-	for _, d := range t.matchJobsToAgents(nil, 1000, 1) {
+func matchJobAgentPairs(m *dispatchMatcher) (pairs []string) {
+	for _, d := range m.matchJobsToAgents(nil, 1000, 1) {
 		pairs = append(pairs, fmt.Sprintf("%d→%s", d.job.ID, d.agent.id))
 	}
 	return pairs
@@ -233,19 +233,19 @@ func TestPrefetchCanBeLimitedOrDisabled(t *testing.T) {
 func BenchmarkMatch(b *testing.B) {
 	for _, agents := range []int{1, 100, 10_000} {
 		b.Run(fmt.Sprintf("%d agents, 8 groups", agents), func(b *testing.B) {
-			t := newTestMatcher()
+			m := newTestMatcher()
 			types := []string{"a", "b", "c", "d", "e", "f", "g", "h"}
 			for i := range agents {
-				addTestAgent(t, fmt.Sprint("agent-", i), 100, []string{"default"}, types)
+				addTestAgent(m, fmt.Sprint("agent-", i), 100, []string{"default"}, types)
 			}
 			id := job.ID(0)
 			var decisions []dispatchDecision
 			b.ReportAllocs()
 			for b.Loop() {
 				id++
-				t.readyGroups.addToWindow(t.readyGroups.getOrAddGroup(groupKey{queue: "default", jobType: types[id%8]}), window.Job{ID: id, ReadyAt: job.Time(id)})
-				decisions = t.matchJobsToAgents(decisions[:0], 10, 1)
-				t.credits.releaseCredit(decisions[0].agent)
+				m.readyGroups.addToWindow(m.readyGroups.getOrAddGroup(groupKey{queue: "default", jobType: types[id%8]}), window.Job{ID: id, ReadyAt: job.Time(id)})
+				decisions = m.matchJobsToAgents(decisions[:0], 10, 1)
+				m.credits.releaseCredit(decisions[0].agent)
 			}
 		})
 	}
@@ -253,15 +253,15 @@ func BenchmarkMatch(b *testing.B) {
 
 // BenchmarkMatchWithManyLimitKeys has 10,000 groups whose jobs name keys of their own, half of them full.
 func BenchmarkMatchWithManyLimitKeys(b *testing.B) {
-	t := newTestMatcher()
-	addTestAgent(t, "agent", 100, []string{"default"}, []string{"a"})
+	m := newTestMatcher()
+	addTestAgent(m, "agent", 100, []string{"default"}, []string{"a"})
 	groups := make([]*readyGroup, 10_000)
 	for i := range groups {
 		spec := job.Spec{Type: "a", Queue: "default", Concurrency: []job.Concurrency{{Key: fmt.Sprint("key-", i), Limit: 1}}}
-		groups[i] = t.readyGroups.getOrAddGroup(groupKeyOf(&job.Job{Spec: &spec}))
+		groups[i] = m.readyGroups.getOrAddGroup(groupKeyOf(&job.Job{Spec: &spec}))
 		if i%2 == 0 {
 			groups[i].constraints.semaphoreClaims[0].runningUnits = 1
-			t.readyGroups.addToWindow(groups[i], window.Job{ID: job.ID(i + 1), ReadyAt: 1})
+			m.readyGroups.addToWindow(groups[i], window.Job{ID: job.ID(i + 1), ReadyAt: 1})
 		}
 	}
 	id := job.ID(len(groups))
@@ -269,9 +269,9 @@ func BenchmarkMatchWithManyLimitKeys(b *testing.B) {
 	b.ReportAllocs()
 	for b.Loop() {
 		id++
-		t.readyGroups.addToWindow(groups[int(id)%len(groups)|1], window.Job{ID: id, ReadyAt: job.Time(id)})
-		decisions = t.matchJobsToAgents(decisions[:0], 10, 1)
-		t.credits.releaseCredit(decisions[0].agent)
-		t.limiters.settleReservation(decisions[0].reservation, 0)
+		m.readyGroups.addToWindow(groups[int(id)%len(groups)|1], window.Job{ID: id, ReadyAt: job.Time(id)})
+		decisions = m.matchJobsToAgents(decisions[:0], 10, 1)
+		m.credits.releaseCredit(decisions[0].agent)
+		m.limiters.settleReservation(decisions[0].reservation, 0)
 	}
 }

@@ -61,15 +61,15 @@ func (m metricValues) assertValues(t *testing.T, want metricValues) {
 func TestMetrics_queues(t *testing.T) {
 	t.Parallel()
 	reg := prometheus.NewRegistry()
-	runWithHarness(t, Config{Registerer: reg, MaxMetricLabels: 2}, func(b *harness) {
+	runWithHarness(t, Config{Registerer: reg, MaxMetricLabels: 2}, func(h *harness) {
 		submit := func(queue string, n, priority int) {
 			for range n {
-				b.submitJob(job.Spec{Type: fmt.Sprintf("t%d", n), Queue: queue, Priority: priority})
+				h.submitJob(job.Spec{Type: fmt.Sprintf("t%d", n), Queue: queue, Priority: priority})
 			}
 		}
 		submit("a", 1, 5)
 		submit("b", 2, 5)
-		b.advanceClock(30 * time.Second)
+		h.advanceClock(30 * time.Second)
 		scrapeMetrics(t, reg).assertValues(t, metricValues{
 			"queue_jobs a pending": 1, "queue_jobs b pending": 2, "queues_unnamed": 0, "queue_jobs _other pending": -1,
 			"queue_oldest_waiting_seconds a": 30,
@@ -78,17 +78,17 @@ func TestMetrics_queues(t *testing.T) {
 		submit("c", 3, 5)
 		submit("d", 1, 5)
 		submit("_other", 9, 5)
-		b.advanceClock(30 * time.Second)
-		// c has more than twice as many as a, and not more than twice as many as b.
+		h.advanceClock(30 * time.Second)
+		// c has more than twice as many as a, and not more than twice as many as h.
 		scrapeMetrics(t, reg).assertValues(t, metricValues{
 			"queue_jobs a pending": -1, "queue_jobs b pending": 2, "queue_jobs c pending": 3, "queue_jobs _other pending": 11, "queues_unnamed": 3,
 			"queue_oldest_waiting_seconds b": 60, "queue_oldest_waiting_seconds c": 30, "queue_oldest_waiting_seconds a": -1, "queue_oldest_waiting_seconds _other": -1,
 			"type_jobs pending t1": 2, "type_jobs pending t9": 9, "type_jobs pending _other": 5, "types_unnamed": 2,
 		})
 		submit("b", 1, 9) // comes first, and is not the oldest
-		b.advanceClock(30 * time.Second)
+		h.advanceClock(30 * time.Second)
 		scrapeMetrics(t, reg).assertValues(t, metricValues{"queue_oldest_waiting_seconds b": 90, "queue_jobs b pending": 3})
-		b.stopTerm()
+		h.stopTerm()
 		scrapeMetrics(t, reg).assertValues(t, metricValues{"queue_jobs b pending": -1, "queue_oldest_waiting_seconds b": -1, "queues_unnamed": -1, "type_jobs pending t1": -1, "leading_terms": 0})
 	})
 }
@@ -100,11 +100,11 @@ func TestQueueAgeQueriesAreLimited(t *testing.T) {
 	runWithWrappedMachine(t, Config{Registerer: reg}, func(m stateMachine) stateMachine {
 		counting.stateMachine = m
 		return counting
-	}, func(b *harness) {
+	}, func(h *harness) {
 		for i := range 3 * maxSeeksPerJobAgeQuery {
-			b.submitJob(job.Spec{Type: fmt.Sprintf("t%d", i), Queue: "q"})
+			h.submitJob(job.Spec{Type: fmt.Sprintf("t%d", i), Queue: "q"})
 		}
-		b.advanceClock(30 * time.Second)
+		h.advanceClock(30 * time.Second)
 		for range 3 {
 			scrapeMetrics(t, reg).assertValues(t, metricValues{"queue_oldest_waiting_seconds q": 30})
 		}
@@ -154,8 +154,8 @@ func (m *fixedQueuesMachine) Queues() []record.QueueInfo { return slices.Clone(m
 func TestMetrics_types(t *testing.T) {
 	t.Parallel()
 	reg := prometheus.NewRegistry()
-	runWithHarness(t, Config{Registerer: reg, MaxMetricLabels: 2}, func(b *harness) {
-		m := b.scheduler.metrics
+	runWithHarness(t, Config{Registerer: reg, MaxMetricLabels: 2}, func(h *harness) {
+		m := h.scheduler.metrics
 		end := func(typ string, outcome job.Outcome, kind string) {
 			fin := &command.Finish{Outcome: outcome, NextState: job.Completed}
 			if kind != "" {
@@ -176,14 +176,14 @@ func TestMetrics_types(t *testing.T) {
 			"type_failures_total kind10 a": -1, "type_failures_total _other a": 10, "types_named": 2,
 			"attempt_duration_seconds a": 21, "attempt_duration_seconds _other": 1,
 		})
-		b.advanceClock(typeSeriesIdleTimeout / 2)
+		h.advanceClock(typeSeriesIdleTimeout / 2)
 		end("a", job.OutcomeCompleted, "")
 		scrapeMetrics(t, reg)
-		b.advanceClock(typeSeriesIdleTimeout / 2)
+		h.advanceClock(typeSeriesIdleTimeout / 2)
 		scrapeMetrics(t, reg) // the series may have been gathered before the place was taken
 		scrapeMetrics(t, reg).assertValues(t, metricValues{"types_named": 1, "type_attempts_total failed b": -1, "type_failures_total disk b": -1, "attempt_duration_seconds b": -1})
 		end("c", job.OutcomeFailed, "disk")
-		b.advanceClock(typeSeriesIdleTimeout)
+		h.advanceClock(typeSeriesIdleTimeout)
 		scrapeMetrics(t, reg).assertValues(t, metricValues{"types_named": 2, "type_attempts_total failed c": 1, "type_attempts_total completed a": 2})
 	})
 }
@@ -191,14 +191,14 @@ func TestMetrics_types(t *testing.T) {
 func TestTypeMetricsCountAttempts(t *testing.T) {
 	t.Parallel()
 	reg := prometheus.NewRegistry()
-	runWithHarness(t, Config{Registerer: reg}, func(b *harness) {
-		p := b.connectAgent("a1", 1)
-		b.submitJob(job.Spec{})
-		d := p.acceptOnlyDispatch()
-		b.advanceClock(2 * time.Second)
-		p.completeAttempt(d)
-		b.submitJob(job.Spec{MaxAttempts: 1})
-		p.sendResult(p.acceptOnlyDispatch(), "failed", &wire.Failure{Kind: "disk", Message: "full"})
+	runWithHarness(t, Config{Registerer: reg}, func(h *harness) {
+		a := h.connectAgent("a1", 1)
+		h.submitJob(job.Spec{})
+		d := a.acceptOnlyDispatch()
+		h.advanceClock(2 * time.Second)
+		a.completeAttempt(d)
+		h.submitJob(job.Spec{MaxAttempts: 1})
+		a.sendResult(a.acceptOnlyDispatch(), "failed", &wire.Failure{Kind: "disk", Message: "full"})
 		scrapeMetrics(t, reg).assertValues(t, metricValues{
 			"type_attempts_total completed work": 1, "type_attempts_total failed work": 1, "type_failures_total disk work": 1, "attempt_duration_seconds work": 2,
 		})

@@ -79,55 +79,55 @@ func (m *typeMetrics) seriesFor(name string) *jobTypeSeries {
 	if m.lastUsedSeries != nil && m.lastUsedSeries.jobType == name {
 		return m.lastUsedSeries
 	}
-	c := m.seriesByType[name]
+	s := m.seriesByType[name]
 	switch {
-	case c != nil:
+	case s != nil:
 	case name == overflowMetricLabel:
 		return m.overflowSeries
 	case len(m.seriesByType) >= m.maxLabeledTypes:
 		m.typeLimitExceeded = true
 		return m.overflowSeries
 	default:
-		c = m.newSeries(name)
-		m.seriesByType[name] = c
+		s = m.newSeries(name)
+		m.seriesByType[name] = s
 	}
-	m.lastUsedSeries = c
-	return c
+	m.lastUsedSeries = s
+	return s
 }
 
 // observeAttempt counts the end of an attempt.
 func (m *typeMetrics) observeAttempt(typ string, fin *command.Finish, took time.Duration) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	c := m.seriesFor(typ)
-	c.attemptCount++
-	n := c.attemptsByOutcome[fin.Outcome]
+	s := m.seriesFor(typ)
+	s.attemptCount++
+	n := s.attemptsByOutcome[fin.Outcome]
 	if n == nil {
-		n = m.attempts.WithLabelValues(c.jobType, fin.Outcome.String())
-		c.attemptsByOutcome[fin.Outcome] = n
+		n = m.attempts.WithLabelValues(s.jobType, fin.Outcome.String())
+		s.attemptsByOutcome[fin.Outcome] = n
 	}
 	n.Inc()
 	if took >= 0 && fin.Outcome != job.OutcomeLost && fin.Outcome != job.OutcomeRevoked {
-		c.attemptDuration.Observe(took.Seconds())
+		s.attemptDuration.Observe(took.Seconds())
 	}
 	if fin.Error != nil {
-		m.failureCounter(c, fin.Error.Kind).Inc()
+		m.failureCounter(s, fin.Error.Kind).Inc()
 	}
 }
 
 // failureCounter returns the counter of a kind of failures. The caller holds the mutex.
-func (m *typeMetrics) failureCounter(c *jobTypeSeries, kind string) prometheus.Counter {
-	if n := c.failuresByKind[kind]; n != nil {
+func (m *typeMetrics) failureCounter(s *jobTypeSeries, kind string) prometheus.Counter {
+	if n := s.failuresByKind[kind]; n != nil {
 		return n
 	}
-	if len(c.failuresByKind) >= maxErrorKindsPerType {
+	if len(s.failuresByKind) >= maxErrorKindsPerType {
 		kind = overflowMetricLabel
-		if n := c.failuresByKind[kind]; n != nil {
+		if n := s.failuresByKind[kind]; n != nil {
 			return n
 		}
 	}
-	n := m.failures.WithLabelValues(c.jobType, kind)
-	c.failuresByKind[kind] = n
+	n := m.failures.WithLabelValues(s.jobType, kind)
+	s.failuresByKind[kind] = n
 	return n
 }
 
@@ -136,12 +136,12 @@ func (m *typeMetrics) failureCounter(c *jobTypeSeries, kind string) prometheus.C
 func (m *typeMetrics) evictIdleTypes(now time.Time) int {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	for name, c := range m.seriesByType {
-		if c.idleSince.IsZero() || c.attemptCount != c.attemptCountAtLastScrape {
-			c.attemptCountAtLastScrape, c.idleSince = c.attemptCount, now
+	for name, s := range m.seriesByType {
+		if s.idleSince.IsZero() || s.attemptCount != s.attemptCountAtLastScrape {
+			s.attemptCountAtLastScrape, s.idleSince = s.attemptCount, now
 			continue
 		}
-		if m.typeLimitExceeded && now.Sub(c.idleSince) >= typeSeriesIdleTimeout {
+		if m.typeLimitExceeded && now.Sub(s.idleSince) >= typeSeriesIdleTimeout {
 			delete(m.seriesByType, name)
 			labels := prometheus.Labels{"type": name}
 			m.attempts.DeletePartialMatch(labels)

@@ -11,18 +11,18 @@ import (
 // TestNamespaces has two agents with one id, in two namespaces with the same queue.
 func TestNamespaces(t *testing.T) {
 	t.Parallel()
-	runWithHarness(t, Config{}, func(b *harness) {
-		b.mustApply(&command.SetNamespace{Name: "team-a"})
+	runWithHarness(t, Config{}, func(h *harness) {
+		h.mustApply(&command.SetNamespace{Name: "team-a"})
 		within := func(namespace string, c command.Command) job.ID {
 			t.Helper()
-			results, err := b.propose(t.Context(), command.Item{Namespace: namespace, Command: c})
+			results, err := h.propose(t.Context(), command.Item{Namespace: namespace, Command: c})
 			if err != nil || results[0].Err != nil {
 				t.Fatalf("%v, %v", err, results)
 			}
 			synctest.Wait()
 			return results[0].Job
 		}
-		defaultAgent, teamAgent := b.connectAgent("x", 2), b.connectAgent(string(job.KeyOf("team-a", "x")), 2)
+		defaultAgent, teamAgent := h.connectAgent("x", 2), h.connectAgent(string(job.KeyOf("team-a", "x")), 2)
 		for range 2 {
 			for _, tt := range []struct {
 				namespace   string
@@ -37,12 +37,12 @@ func TestNamespaces(t *testing.T) {
 					t.Errorf("the agent got %+v, want job %d", d, id)
 				}
 				tt.gets.completeAttempt(d)
-				b.wantJobState(id, job.Completed)
-				if j := b.getJob(id); j.Agent != "x" || j.Namespace != tt.namespace {
+				h.wantJobState(id, job.Completed)
+				if j := h.getJob(id); j.Agent != "x" || j.Namespace != tt.namespace {
 					t.Errorf("the job says %q in %q", j.Agent, j.Namespace)
 				}
 			}
-			b.restartTerm()
+			h.restartTerm()
 			defaultAgent.announceSession()
 			teamAgent.announceSession()
 		}
@@ -50,7 +50,7 @@ func TestNamespaces(t *testing.T) {
 		waits := within("team-a", &command.Submit{Spec: specWithTestDefaults(job.Spec{})})
 		within("", &command.Submit{Spec: specWithTestDefaults(job.Spec{})})
 		defaultAgent.completeAttempt(defaultAgent.acceptOnlyDispatch())
-		b.wantJobState(waits, job.Pending)
+		h.wantJobState(waits, job.Pending)
 	})
 }
 
@@ -61,21 +61,21 @@ func TestRecreatedNamespaceInheritsNoPauses(t *testing.T) {
 		"limit": &command.PauseLimit{Key: "k", Paused: true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			runWithHarness(t, Config{}, func(b *harness) {
+			runWithHarness(t, Config{}, func(h *harness) {
 				within := func(c command.Command) job.ID {
-					results, err := b.propose(b.t.Context(), command.Item{Namespace: "team", Command: c})
+					results, err := h.propose(h.t.Context(), command.Item{Namespace: "team", Command: c})
 					if err != nil || results[0].Err != nil {
-						b.t.Fatalf("%T: %v, %v", c, err, results)
+						h.t.Fatalf("%T: %v, %v", c, err, results)
 					}
 					synctest.Wait()
 					return results[0].Job
 				}
-				b.mustApply(&command.SetNamespace{Name: "team"})
+				h.mustApply(&command.SetNamespace{Name: "team"})
 				within(pause)
-				b.mustApply(&command.DeleteNamespace{Name: "team"})
-				b.mustApply(&command.SetNamespace{Name: "team"})
-				b.connectAgent(string(job.KeyOf("team", "a")), 1)
-				b.wantJobState(within(&command.Submit{Spec: specWithTestDefaults(concurrencyLimitedSpec("k", 1))}), job.Dispatched)
+				h.mustApply(&command.DeleteNamespace{Name: "team"})
+				h.mustApply(&command.SetNamespace{Name: "team"})
+				h.connectAgent(string(job.KeyOf("team", "a")), 1)
+				h.wantJobState(within(&command.Submit{Spec: specWithTestDefaults(concurrencyLimitedSpec("k", 1))}), job.Dispatched)
 			})
 		})
 	}

@@ -70,25 +70,25 @@ func (pl *placement) disableAgent(a *agent) {
 }
 
 // retainStickyOrSpread gives s the sticky key or the spread zones that p names.
-func (pl *placement) retainStickyOrSpread(s *dispatchConstraints, d groupKey, p model.Placement) {
+func (pl *placement) retainStickyOrSpread(c *dispatchConstraints, k groupKey, p model.Placement) {
 	if p.Strategy == model.Sticky {
-		namespace, _ := d.queue.Split()
-		s.stickyKey = pl.retainStickyKey(job.KeyOf(namespace, p.Argument))
+		namespace, _ := k.queue.Split()
+		c.stickyKey = pl.retainStickyKey(job.KeyOf(namespace, p.Argument))
 		return
 	}
-	s.spreadZones = pl.getOrAddPool(requirementOf(d)).spreadZones
-	s.spreadZones.refCount++
+	c.spreadZones = pl.getOrAddPool(requirementOf(k)).spreadZones
+	c.spreadZones.refCount++
 }
 
 // unrefStickyOrSpread reverses retainStickyOrSpread.
-func (pl *placement) unrefStickyOrSpread(s *dispatchConstraints) {
-	if s.stickyKey != nil {
-		if s.stickyKey.refCount--; s.stickyKey.refCount == 0 {
-			delete(pl.stickyKeys, s.stickyKey.key)
+func (pl *placement) unrefStickyOrSpread(c *dispatchConstraints) {
+	if c.stickyKey != nil {
+		if c.stickyKey.refCount--; c.stickyKey.refCount == 0 {
+			delete(pl.stickyKeys, c.stickyKey.key)
 		}
 	}
-	if s.spreadZones != nil {
-		s.spreadZones.refCount--
+	if c.spreadZones != nil {
+		c.spreadZones.refCount--
 	}
 }
 
@@ -162,9 +162,9 @@ func (a *agent) gaugeRank(o *placementOrder) float64 {
 // bestAgent returns the agent that is first in line for g, nil when there is none.
 func (g *readyGroup) bestAgent() *agent {
 	var best *agentHeapEntry
-	for _, m := range g.classLinks {
-		if p := m.class.availableAgents.first(); p != nil && (best == nil || m.class.availableAgents.order.prefers(p, best)) {
-			best = p
+	for _, l := range g.classLinks {
+		if e := l.class.availableAgents.first(); e != nil && (best == nil || l.class.availableAgents.order.prefers(e, best)) {
+			best = e
 		}
 	}
 	if best == nil {
@@ -177,10 +177,10 @@ func (g *readyGroup) bestAgent() *agent {
 // examines every available agent.
 func (g *readyGroup) bestAgentWhere(allowed func(*agent) bool) *agent {
 	var best *agentHeapEntry
-	for _, m := range g.classLinks {
-		m.class.forEachAvailable(func(p *agentHeapEntry) {
-			if allowed(p.agent) && (best == nil || m.class.availableAgents.order.prefers(p, best)) {
-				best = p
+	for _, l := range g.classLinks {
+		l.class.forEachAvailable(func(e *agentHeapEntry) {
+			if allowed(e.agent) && (best == nil || l.class.availableAgents.order.prefers(e, best)) {
+				best = e
 			}
 		})
 	}
@@ -192,8 +192,8 @@ func (g *readyGroup) bestAgentWhere(allowed func(*agent) bool) *agent {
 
 // preferredAgent returns the agent in free that the job's placement would choose.
 func (pl *placement) preferredAgent(row *job.Job, free []*agent) *agent {
-	o := requirementOf(groupKeyOf(row))
-	if o.placement == "" {
+	r := requirementOf(groupKeyOf(row))
+	if r.placement == "" {
 		return slices.MinFunc(free, func(a, b *agent) int {
 			if a.lessLoaded(b) {
 				return -1
@@ -201,11 +201,11 @@ func (pl *placement) preferredAgent(row *job.Job, free []*agent) *agent {
 			return 1
 		})
 	}
-	c := pl.getOrAddPool(o)
+	c := pl.getOrAddPool(r)
 	var best *agentHeapEntry
-	c.forEachAvailable(func(p *agentHeapEntry) {
-		if slices.Contains(free, p.agent) && (best == nil || c.availableAgents.order.prefers(p, best)) {
-			best = p
+	c.forEachAvailable(func(e *agentHeapEntry) {
+		if slices.Contains(free, e.agent) && (best == nil || c.availableAgents.order.prefers(e, best)) {
+			best = e
 		}
 	})
 	if best == nil {

@@ -13,11 +13,11 @@ import (
 )
 
 // placeJobsAndListAgentIDs gives n jobs with a placement to the agents of a matcher, and returns who got them.
-func placeJobsAndListAgentIDs(t *dispatchMatcher, placement string, n int) (ids []string) {
+func placeJobsAndListAgentIDs(m *dispatchMatcher, placement string, n int) (ids []string) {
 	for i := range n {
-		t.readyGroups.addJob(&job.Job{ID: job.ID(i + 1), ReadyAt: job.Time(i + 1), State: job.Pending, Spec: &job.Spec{Queue: "default", Type: "work", Placement: placement}})
+		m.readyGroups.addJob(&job.Job{ID: job.ID(i + 1), ReadyAt: job.Time(i + 1), State: job.Pending, Spec: &job.Spec{Queue: "default", Type: "work", Placement: placement}})
 	}
-	for _, d := range t.matchJobsToAgents(nil, 1000, 1) {
+	for _, d := range m.matchJobsToAgents(nil, 1000, 1) {
 		ids = append(ids, d.agent.id)
 	}
 	return ids
@@ -70,32 +70,32 @@ func TestPlacement(t *testing.T) {
 
 func TestSpreadCountsRunningJobs(t *testing.T) {
 	t.Parallel()
-	runWithHarness(t, Config{}, func(b *harness) {
-		east := b.connectLabeledAgent("east", 10, map[string]string{"zone": "east"})
+	runWithHarness(t, Config{}, func(h *harness) {
+		east := h.connectLabeledAgent("east", 10, map[string]string{"zone": "east"})
 		var had []*wire.Dispatch
 		for range 3 {
-			b.submitJob(job.Spec{Placement: "spread zone"})
+			h.submitJob(job.Spec{Placement: "spread zone"})
 			had = append(had, east.acceptOnlyDispatch())
 		}
-		west := b.connectLabeledAgent("west", 10, map[string]string{"zone": "west"})
+		west := h.connectLabeledAgent("west", 10, map[string]string{"zone": "west"})
 		for range 3 { // until there are as many
-			b.submitJob(job.Spec{Placement: "spread zone"})
+			h.submitJob(job.Spec{Placement: "spread zone"})
 			west.acceptOnlyDispatch()
 		}
 		for _, d := range had[:2] {
 			east.completeAttempt(d)
 		}
-		b.advanceClock(time.Second)
+		h.advanceClock(time.Second)
 		for range 2 {
-			b.submitJob(job.Spec{Placement: "spread zone"})
+			h.submitJob(job.Spec{Placement: "spread zone"})
 			east.acceptOnlyDispatch()
 		}
 		// The next leader knows where they are.
-		b.restartTerm()
+		h.restartTerm()
 		east.announceSession()
 		west.announceSession()
-		b.submitJob(job.Spec{Placement: "spread zone"})
-		b.submitJob(job.Spec{Placement: "spread zone"})
+		h.submitJob(job.Spec{Placement: "spread zone"})
+		h.submitJob(job.Spec{Placement: "spread zone"})
 		east.acceptOnlyDispatch()
 		west.acceptOnlyDispatch()
 	})
@@ -105,20 +105,20 @@ func TestStickyPlacement(t *testing.T) {
 	t.Parallel()
 	one := job.Spec{Placement: "sticky user-1"}
 	t.Run("jobs with one key go to one agent, and wait for it", func(t *testing.T) {
-		runWithHarness(t, Config{}, func(b *harness) {
-			a := b.connectAgent("a", 1)
-			b.submitJob(one)
+		runWithHarness(t, Config{}, func(h *harness) {
+			a := h.connectAgent("a", 1)
+			h.submitJob(one)
 			d := a.acceptOnlyDispatch()
-			other := b.connectAgent("b", 5)
-			second := b.submitJob(one)
-			b.wantJobState(second, job.Pending)
-			reasons, err := b.scheduler.Explain(t.Context(), second)
+			other := h.connectAgent("b", 5)
+			second := h.submitJob(one)
+			h.wantJobState(second, job.Pending)
+			reasons, err := h.scheduler.Explain(t.Context(), second)
 			if err != nil || len(reasons) != 1 || !strings.Contains(reasons[0].Text, "agent a is busy") || !strings.Contains(reasons[0].Text, `"user-1"`) {
 				t.Errorf("explained as %+v, %v", reasons, err)
 			}
-			b.submitJob(job.Spec{Placement: "sticky user-2"})
+			h.submitJob(job.Spec{Placement: "sticky user-2"})
 			other.acceptOnlyDispatch()
-			b.advanceClock(time.Second)
+			h.advanceClock(time.Second)
 			a.completeAttempt(d)
 			if d = a.acceptOnlyDispatch(); d.Job != second {
 				t.Errorf("a got job %d", d.Job)
@@ -126,19 +126,19 @@ func TestStickyPlacement(t *testing.T) {
 		})
 	})
 	t.Run("a new leader knows who has a key", func(t *testing.T) {
-		runWithHarness(t, Config{}, func(b *harness) {
-			a := b.connectAgent("a", 2)
-			b.submitJob(one)
+		runWithHarness(t, Config{}, func(h *harness) {
+			a := h.connectAgent("a", 2)
+			h.submitJob(one)
 			a.completeAttempt(a.acceptOnlyDispatch())
-			other := b.connectAgent("b", 50)
-			b.restartTerm()
+			other := h.connectAgent("b", 50)
+			h.restartTerm()
 			other.announceSession()
-			first := b.submitJob(one)
-			b.wantJobState(first, job.Pending) // a has not come yet
+			first := h.submitJob(one)
+			h.wantJobState(first, job.Pending) // a has not come yet
 			a.announceSession()
 			a.completeAttempt(a.acceptOnlyDispatch())
 			for range 3 {
-				b.submitJob(one)
+				h.submitJob(one)
 				a.completeAttempt(a.acceptOnlyDispatch())
 			}
 			if len(other.takeDispatches()) > 0 {
@@ -147,23 +147,23 @@ func TestStickyPlacement(t *testing.T) {
 		})
 	})
 	t.Run("another agent takes the key over when the first is cordoned, drains or is gone", func(t *testing.T) {
-		for name, removeAgent := range map[string]func(b *harness, a *fakeAgent){
-			"cordoned": func(b *harness, _ *fakeAgent) { b.mustApply(&command.CordonAgents{IDs: []string{"a"}, Cordoned: true}) },
-			"lost":     func(b *harness, a *fakeAgent) { a.partitionFromLeader(); b.advanceClock(time.Minute) },
-			"label": func(b *harness, _ *fakeAgent) {
-				b.mustApply(&command.LabelAgents{IDs: []string{"a"}, Set: job.LabelsOf(map[string]string{"env": "test"})})
+		for name, removeAgent := range map[string]func(h *harness, a *fakeAgent){
+			"cordoned": func(h *harness, _ *fakeAgent) { h.mustApply(&command.CordonAgents{IDs: []string{"a"}, Cordoned: true}) },
+			"lost":     func(h *harness, a *fakeAgent) { a.partitionFromLeader(); h.advanceClock(time.Minute) },
+			"label": func(h *harness, _ *fakeAgent) {
+				h.mustApply(&command.LabelAgents{IDs: []string{"a"}, Set: job.LabelsOf(map[string]string{"env": "test"})})
 			},
 		} {
 			t.Run(name, func(t *testing.T) {
-				runWithHarness(t, Config{}, func(b *harness) {
+				runWithHarness(t, Config{}, func(h *harness) {
 					spec := job.Spec{Placement: "sticky user-1", Requires: "env!=test"}
-					a := b.connectAgent("a", 1)
-					b.submitJob(spec)
+					a := h.connectAgent("a", 1)
+					h.submitJob(spec)
 					a.acceptOnlyDispatch()
-					other := b.connectAgent("b", 2) // the job of a lost agent comes back, and may be first
-					second := b.submitJob(spec)
-					b.wantJobState(second, job.Pending)
-					removeAgent(b, a)
+					other := h.connectAgent("b", 2) // the job of a lost agent comes back, and may be first
+					second := h.submitJob(spec)
+					h.wantJobState(second, job.Pending)
+					removeAgent(h, a)
 					got := other.takeDispatches()
 					if !slices.ContainsFunc(got, func(d *wire.Dispatch) bool { return d.Job == second }) {
 						t.Errorf("b got %v", got)
@@ -179,20 +179,20 @@ func BenchmarkPlacement(b *testing.B) {
 	for _, placement := range []string{"", "round_robin", "pack", "lowest gpu", "spread serial", "spread env"} {
 		for _, agents := range []int{100, 10_000} {
 			b.Run(fmt.Sprintf("%s/%d", placement, agents), func(b *testing.B) {
-				t := matcherWithAgents(agents)
+				m := matcherWithAgents(agents)
 				for i := range agents {
-					a := t.placement.agents.byKey[job.Key(fmt.Sprint("agent-", i))]
+					a := m.placement.agents.byKey[job.Key(fmt.Sprint("agent-", i))]
 					a.registration.Slots, a.gauges, a.breaker.maxUnstartedJobs = 1000, map[string]float64{"gpu": float64(i)}, 0
-					t.credits.updateAvailability(a)
+					m.credits.updateAvailability(a)
 				}
-				g := t.readyGroups.getOrAddGroup(groupKeyOf(&job.Job{Spec: &job.Spec{Type: "work", Queue: "default", Placement: placement}}))
+				g := m.readyGroups.getOrAddGroup(groupKeyOf(&job.Job{Spec: &job.Spec{Type: "work", Queue: "default", Placement: placement}}))
 				b.ReportAllocs()
 				for b.Loop() {
-					a := t.chooseAgent(g, 0)
-					t.credits.reserveCredit(a, 1)
-					s, _ := t.limiters.reserveForDispatch(g.constraints, a)
-					t.limiters.settleReservation(s, 0)
-					t.credits.settleReservation(a, 0)
+					a := m.chooseAgent(g, 0)
+					m.credits.reserveCredit(a, 1)
+					r, _ := m.limiters.reserveForDispatch(g.constraints, a)
+					m.limiters.settleReservation(r, 0)
+					m.credits.settleReservation(a, 0)
 				}
 			})
 		}
@@ -204,12 +204,12 @@ func TestStoredStickyKeyMovesWhenItsAgentLeaves(t *testing.T) {
 	m := newTestMatcher()
 	m.placement.store = &fakeStore{stickyAgents: map[job.Key]string{"k": "b"}}
 	addDefaultAgent(m, "a", 5)
-	b := addDefaultAgent(m, "b", 1)
+	a := addDefaultAgent(m, "b", 1)
 	m.readyGroups.addJob(testJob(1, job.Spec{Placement: "sticky k"}))
 	m.readyGroups.addJob(testJob(2, job.Spec{Placement: "sticky k"}))
 	wantMatches(t, m, "1→b")
 
-	b.byeReceived = true
-	m.placement.recheckStickyGroups(b)
+	a.byeReceived = true
+	m.placement.recheckStickyGroups(a)
 	wantMatches(t, m, "2→a")
 }

@@ -25,20 +25,20 @@ type agentHeapEntry struct {
 }
 
 // requirementOf returns what a group needs from an agent, apart from its sticky key.
-func requirementOf(d groupKey) agentRequirement {
-	o := agentRequirement{queue: d.queue, jobType: d.jobType}
-	if d.constraintKey != "" {
-		c, _ := d.constraintKey.Constraints() // it was made by ConstraintKey
-		o.selectorText = c.AgentSelector
+func requirementOf(k groupKey) agentRequirement {
+	r := agentRequirement{queue: k.queue, jobType: k.jobType}
+	if k.constraintKey != "" {
+		c, _ := k.constraintKey.Constraints() // it was made by ConstraintKey
+		r.selectorText = c.AgentSelector
 		if p, _ := model.ParsePlacement(c.Placement); placementOrderOf(p) != nil {
-			o.placement = c.Placement
+			r.placement = c.Placement
 		}
 	}
-	return o
+	return r
 }
 
 // findPool returns the pool for a requirement, or nil.
-func (pl *placement) findPool(o agentRequirement) *agentClass { return pl.pools[o] }
+func (pl *placement) findPool(r agentRequirement) *agentClass { return pl.pools[r] }
 
 func (pl *placement) poolCount() int { return len(pl.pools) }
 
@@ -57,17 +57,17 @@ func removeFromSet[K, V comparable](from map[K]map[V]struct{}, key K, v V) {
 
 // getOrAddPool returns the pool for a requirement. A new pool may be empty until selectionLoop has
 // filled it.
-func (pl *placement) getOrAddPool(o agentRequirement) *agentClass {
-	if c := pl.pools[o]; c != nil {
+func (pl *placement) getOrAddPool(r agentRequirement) *agentClass {
+	if c := pl.pools[r]; c != nil {
 		return c
 	}
 	pl.closeIdlePools()
-	c := &agentClass{poolRequirement: &o, servedQueues: map[job.Key]struct{}{o.queue: {}}, servedJobTypes: map[string]struct{}{o.jobType: {}}}
-	strategy, _ := model.ParsePlacement(o.placement)
+	c := &agentClass{poolRequirement: &r, servedQueues: map[job.Key]struct{}{r.queue: {}}, servedJobTypes: map[string]struct{}{r.jobType: {}}}
+	strategy, _ := model.ParsePlacement(r.placement)
 	c.availableAgents.order, c.spreadZones = placementOrderOf(strategy), newSpreadZonesIfSpread(c, strategy)
-	pl.pools[o] = c
-	if c.selectorIsSimple = selector.IsSimple(o.selectorText); c.selectorIsSimple {
-		s, err := pl.selectorCache.Parse(o.selectorText)
+	pl.pools[r] = c
+	if c.selectorIsSimple = selector.IsSimple(r.selectorText); c.selectorIsSimple {
+		s, err := pl.selectorCache.Parse(r.selectorText)
 		pl.initPool(c, s, err)
 	} else {
 		pl.queueSelectorEvaluation(c)
@@ -96,7 +96,7 @@ func (pl *placement) updatePoolMemoryCharge(c *agentClass) {
 
 // initPool indexes a pool whose selector has been parsed, and finds its members.
 func (pl *placement) initPool(c *agentClass, s *selector.Selector, err error) {
-	o := c.poolRequirement
+	r := c.poolRequirement
 	// A stored selector may exceed limits that were introduced later. Explain reports that.
 	c.selectorIsInvalid, c.selectorCompiled = err != nil, true
 	if s.NeedsGauges() || c.availableAgents.order.usesGauges() {
@@ -104,12 +104,12 @@ func (pl *placement) initPool(c *agentClass, s *selector.Selector, err error) {
 	}
 	candidates := pl.agentsByIndexKey[selector.IndexKey{}]
 	facts := s.IndexKeys()
-	if o.onlyAgentID != "" {
-		facts = []selector.IndexKey{agentIDIndexKey(o.onlyAgentID)}
+	if r.onlyAgentID != "" {
+		facts = []selector.IndexKey{agentIDIndexKey(r.onlyAgentID)}
 	}
-	for _, f := range facts {
-		if of := pl.agentsByIndexKey[f]; len(of) <= len(candidates) {
-			c.selectorIndexKey, candidates = f, of
+	for _, k := range facts {
+		if of := pl.agentsByIndexKey[k]; len(of) <= len(candidates) {
+			c.selectorIndexKey, candidates = k, of
 		}
 	}
 	addToSet(pl.poolsByIndexKey, c.selectorIndexKey, c)
@@ -135,9 +135,9 @@ func (pl *placement) initPool(c *agentClass, s *selector.Selector, err error) {
 func (pl *placement) indexAgent(a *agent) {
 	a.registrationSnapshot = new(a.registration)
 	a.selectorIndexKeys = append(a.selectorIndexKeys[:0], selector.IndexKey{})
-	selector.EachIndexKey(&a.registration, func(f selector.IndexKey) { a.selectorIndexKeys = append(a.selectorIndexKeys, f) })
-	for _, f := range a.selectorIndexKeys {
-		addToSet(pl.agentsByIndexKey, f, a)
+	selector.EachIndexKey(&a.registration, func(k selector.IndexKey) { a.selectorIndexKeys = append(a.selectorIndexKeys, k) })
+	for _, k := range a.selectorIndexKeys {
+		addToSet(pl.agentsByIndexKey, k, a)
 	}
 }
 
@@ -145,8 +145,8 @@ func (pl *placement) indexAgent(a *agent) {
 func (pl *placement) joinPools(a *agent) {
 	pl.indexAgent(a)
 	b := budget.WithLimit(inlineSelectorCostLimit)
-	for _, f := range a.selectorIndexKeys {
-		for c := range pl.poolsByIndexKey[f] {
+	for _, k := range a.selectorIndexKeys {
+		for c := range pl.poolsByIndexKey[k] {
 			c.soleAgentMismatched = c.selectorIsInvalid
 			pl.updateMembership(a, c, b)
 		}
@@ -170,38 +170,38 @@ func (a *agent) selectorInput() selector.Agent {
 
 // setPoolMembership adds an agent to a pool or removes it.
 func (pl *placement) setPoolMembership(a *agent, c *agentClass, member bool) {
-	switch p := c.members[a]; {
-	case member && p == nil:
+	switch e := c.members[a]; {
+	case member && e == nil:
 		pl.joinPool(a, c)
-	case !member && p != nil:
-		pl.leavePool(a, slices.Index(a.poolHeapEntries, p))
+	case !member && e != nil:
+		pl.leavePool(a, slices.Index(a.poolHeapEntries, e))
 	}
 }
 
 func (pl *placement) joinPool(a *agent, c *agentClass) {
-	p := &agentHeapEntry{agent: a, class: c}
+	e := &agentHeapEntry{agent: a, class: c}
 	if c.members == nil {
 		c.members = make(map[*agent]*agentHeapEntry)
 	}
-	c.members[a] = p
+	c.members[a] = e
 	pl.updatePoolMemoryCharge(c)
 	if c.spreadZones != nil {
-		p.spreadZone = c.spreadZones.zoneOf(a)
+		e.spreadZone = c.spreadZones.zoneOf(a)
 	}
-	a.poolHeapEntries = append(a.poolHeapEntries, p)
+	a.poolHeapEntries = append(a.poolHeapEntries, e)
 	if a.classHeapEntry.InHeap() { // it has credit
-		c.markAvailable(p)
+		c.markAvailable(e)
 	}
 	pl.readyGroups.addClassMember(c)
 }
 
 func (pl *placement) leavePool(a *agent, i int) {
-	p := a.poolHeapEntries[i]
-	p.class.markUnavailable(p)
-	delete(p.class.members, a)
-	pl.updatePoolMemoryCharge(p.class)
+	e := a.poolHeapEntries[i]
+	e.class.markUnavailable(e)
+	delete(e.class.members, a)
+	pl.updatePoolMemoryCharge(e.class)
 	a.poolHeapEntries = slices.Delete(a.poolHeapEntries, i, i+1)
-	pl.readyGroups.removeClassMember(p.class)
+	pl.readyGroups.removeClassMember(e.class)
 }
 
 // leavePools removes an agent from all pools and from the index.
@@ -209,8 +209,8 @@ func (pl *placement) leavePools(a *agent) {
 	for len(a.poolHeapEntries) > 0 {
 		pl.leavePool(a, len(a.poolHeapEntries)-1)
 	}
-	for _, f := range a.selectorIndexKeys {
-		removeFromSet(pl.agentsByIndexKey, f, a)
+	for _, k := range a.selectorIndexKeys {
+		removeFromSet(pl.agentsByIndexKey, k, a)
 	}
 	a.selectorIndexKeys = nil
 }
@@ -236,13 +236,13 @@ func (pl *placement) closeIdlePools() {
 		return
 	}
 	members := make(map[*agent]struct{})
-	for o, c := range pl.pools {
-		if len(pl.readyGroups.byRequirement[o]) > 0 || c.spreadZones != nil && c.spreadZones.refCount > 0 {
+	for r, c := range pl.pools {
+		if len(pl.readyGroups.byRequirement[r]) > 0 || c.spreadZones != nil && c.spreadZones.refCount > 0 {
 			continue
 		}
 		c.closed = true
 		pl.updatePoolMemoryCharge(c)
-		delete(pl.pools, o)
+		delete(pl.pools, r)
 		delete(pl.gaugeDependentPools, c)
 		removeFromSet(pl.poolsByIndexKey, c.selectorIndexKey, c)
 		for a := range c.members {
@@ -250,7 +250,7 @@ func (pl *placement) closeIdlePools() {
 		}
 	}
 	for a := range members {
-		a.poolHeapEntries = slices.DeleteFunc(a.poolHeapEntries, func(x *agentHeapEntry) bool { return x.class.closed })
+		a.poolHeapEntries = slices.DeleteFunc(a.poolHeapEntries, func(e *agentHeapEntry) bool { return e.class.closed })
 	}
 	pl.idlePoolSweepThreshold = 2 * len(pl.pools)
 }

@@ -17,45 +17,45 @@ import (
 // connectLabeledAgent connects an agent with labels.
 func (h *harness) connectLabeledAgent(id string, slots int, labels map[string]string) *fakeAgent {
 	h.t.Helper()
-	p := &fakeAgent{harness: h, id: id, hello: wire.Hello{
+	a := &fakeAgent{harness: h, id: id, hello: wire.Hello{
 		ProtocolVersion: wire.ProtocolVersion, ID: id, Slots: slots, Queues: []string{"default"}, Labels: labels,
 		Capabilities: []job.Capability{{Type: "work"}},
 	}}
-	h.agents = append(h.agents, p)
-	p.connect()
-	return p
+	h.agents = append(h.agents, a)
+	a.connect()
+	return a
 }
 
 func TestAgentSelectors(t *testing.T) {
 	t.Parallel()
 	t.Run("a job goes to an agent that fits, whoever comes first", func(t *testing.T) {
-		runWithHarness(t, Config{}, func(b *harness) {
-			early := b.submitJob(job.Spec{Requires: "env=prod"})
-			dev := b.connectLabeledAgent("dev", 5, map[string]string{"env": "dev"})
-			other := b.submitJob(job.Spec{})
+		runWithHarness(t, Config{}, func(h *harness) {
+			early := h.submitJob(job.Spec{Requires: "env=prod"})
+			dev := h.connectLabeledAgent("dev", 5, map[string]string{"env": "dev"})
+			other := h.submitJob(job.Spec{})
 			if d := dev.acceptOnlyDispatch(); d.Job != other {
 				t.Errorf("dev got job %d", d.Job)
 			}
-			prod := b.connectLabeledAgent("prod", 5, map[string]string{"env": "prod"})
+			prod := h.connectLabeledAgent("prod", 5, map[string]string{"env": "prod"})
 			if d := prod.acceptOnlyDispatch(); d.Job != early {
 				t.Errorf("prod got job %d", d.Job)
 			}
-			late := b.submitJob(job.Spec{Requires: `labels.env == "prod" && id != "x"`})
+			late := h.submitJob(job.Spec{Requires: `labels.env == "prod" && id != "x"`})
 			if d := prod.acceptOnlyDispatch(); d.Job != late {
 				t.Errorf("prod got job %d", d.Job)
 			}
 		})
 	})
 	t.Run("an agent gets what comes first of all that it may have", func(t *testing.T) {
-		runWithHarness(t, Config{}, func(b *harness) {
-			a := b.connectAgent("a", 1)
-			b.submitJob(job.Spec{})
+		runWithHarness(t, Config{}, func(h *harness) {
+			a := h.connectAgent("a", 1)
+			h.submitJob(job.Spec{})
 			d := a.acceptOnlyDispatch()
-			low := b.submitJob(job.Spec{Priority: 2, Requires: "id=a"})
-			middle := b.submitJob(job.Spec{Priority: 3})
-			high := b.submitJob(job.Spec{Priority: 5, Requires: "name=a"})
+			low := h.submitJob(job.Spec{Priority: 2, Requires: "id=a"})
+			middle := h.submitJob(job.Spec{Priority: 3})
+			high := h.submitJob(job.Spec{Priority: 5, Requires: "name=a"})
 			for _, want := range []job.ID{high, middle, low} {
-				b.advanceClock(time.Second) // short jobs would wait at the agent
+				h.advanceClock(time.Second) // short jobs would wait at the agent
 				a.completeAttempt(d)
 				if d = a.acceptOnlyDispatch(); d.Job != want {
 					t.Fatalf("got job %d, want %d", d.Job, want)
@@ -64,34 +64,34 @@ func TestAgentSelectors(t *testing.T) {
 		})
 	})
 	t.Run("labels of the server count at once, and gauges with the next heartbeat", func(t *testing.T) {
-		runWithHarness(t, Config{}, func(b *harness) {
-			a := b.connectAgent("a", 5)
-			first := b.submitJob(job.Spec{Requires: "env=prod"})
-			b.wantJobState(first, job.Pending)
-			b.mustApply(&command.LabelAgents{IDs: []string{"a"}, Set: job.LabelsOf(map[string]string{"env": "prod"})})
+		runWithHarness(t, Config{}, func(h *harness) {
+			a := h.connectAgent("a", 5)
+			first := h.submitJob(job.Spec{Requires: "env=prod"})
+			h.wantJobState(first, job.Pending)
+			h.mustApply(&command.LabelAgents{IDs: []string{"a"}, Set: job.LabelsOf(map[string]string{"env": "prod"})})
 			if d := a.acceptOnlyDispatch(); d.Job != first {
 				t.Errorf("got job %d", d.Job)
 			}
-			second := b.submitJob(job.Spec{Requires: "gpu<50"})
-			b.wantJobState(second, job.Pending)
+			second := h.submitJob(job.Spec{Requires: "gpu<50"})
+			h.wantJobState(second, job.Pending)
 			a.sendMessages(wire.Message{Heartbeat: &wire.Heartbeat{Seq: 100, HeldAttempts: a.heldList, HighestDispatchSeq: a.seenSeq, Gauges: map[string]float64{"gpu": 40}}})
 			if d := a.acceptOnlyDispatch(); d.Job != second {
 				t.Errorf("got job %d", d.Job)
 			}
 			a.sendMessages(wire.Message{Heartbeat: &wire.Heartbeat{Seq: 101, HeldAttempts: a.heldList, HighestDispatchSeq: a.seenSeq, Gauges: map[string]float64{"gpu": 60}}})
-			b.wantJobState(b.submitJob(job.Spec{Requires: "gpu<50"}), job.Pending)
+			h.wantJobState(h.submitJob(job.Spec{Requires: "gpu<50"}), job.Pending)
 		})
 	})
 	t.Run("explain says why nobody fits", func(t *testing.T) {
-		runWithHarness(t, Config{}, func(b *harness) {
-			b.connectLabeledAgent("a", 5, map[string]string{"env": "dev"})
-			b.connectLabeledAgent("b", 5, map[string]string{"env": "dev"})
+		runWithHarness(t, Config{}, func(h *harness) {
+			h.connectLabeledAgent("a", 5, map[string]string{"env": "dev"})
+			h.connectLabeledAgent("b", 5, map[string]string{"env": "dev"})
 			for requires, want := range map[string]string{
 				"env=prod":             `none of the 2 connected agents that could have it is what it requires (env=prod): env is "dev" (a, b)`,
 				"evn=dev":              `(evn=dev): no agent has the label "evn"; did you mean "env"?`,
 				`labels.env == "prod"`: `is what it requires (labels.env == "prod"): env is "dev" (a, b)`,
 			} {
-				reasons, err := b.scheduler.Explain(t.Context(), b.submitJob(job.Spec{Requires: requires}))
+				reasons, err := h.scheduler.Explain(t.Context(), h.submitJob(job.Spec{Requires: requires}))
 				if err != nil || len(reasons) != 1 || reasons[0].Kind != NoAgent || !strings.Contains(reasons[0].Text, want) {
 					t.Errorf("%s: %+v, %v", requires, reasons, err)
 				}
@@ -104,7 +104,7 @@ func TestAgentSelectors(t *testing.T) {
 // may have what with a look at all of them.
 func TestRequiresMatchesReferenceModel(t *testing.T) {
 	t.Parallel()
-	runWithHarness(t, Config{}, func(b *harness) {
+	runWithHarness(t, Config{}, func(h *harness) {
 		r := rand.New(rand.NewPCG(1, 2)) //nolint:gosec // a test repeats itself
 		label := func() string { return fmt.Sprint("v", r.IntN(4)) }
 		requires := func() string {
@@ -117,19 +117,19 @@ func TestRequiresMatchesReferenceModel(t *testing.T) {
 			switch n := fmt.Sprint("a", r.IntN(12)); r.IntN(4) {
 			case 0:
 				var p *fakeAgent
-				for _, x := range b.agents {
+				for _, x := range h.agents {
 					if x.id == n {
 						p = x
 					}
 				}
 				if p == nil {
-					b.connectLabeledAgent(n, 1, map[string]string{"x": label(), "y": label()})
+					h.connectLabeledAgent(n, 1, map[string]string{"x": label(), "y": label()})
 				} else {
 					p.hello.Labels, p.hello.Group = map[string]string{"x": label()}, label()
 					p.connect()
 				}
 			case 1:
-				for _, x := range b.agents {
+				for _, x := range h.agents {
 					if x.id == n && x.welcomed {
 						for _, d := range x.takeDispatches() {
 							x.completeAttempt(d)
@@ -137,11 +137,11 @@ func TestRequiresMatchesReferenceModel(t *testing.T) {
 					}
 				}
 			case 2:
-				b.mustApply(&command.LabelAgents{IDs: []string{n}, Set: job.LabelsOf(map[string]string{"y": label()})})
+				h.mustApply(&command.LabelAgents{IDs: []string{n}, Set: job.LabelsOf(map[string]string{"y": label()})})
 			default:
-				b.submitJob(job.Spec{Requires: requires(), Placement: placement(), Priority: 1 + r.IntN(8)})
+				h.submitJob(job.Spec{Requires: requires(), Placement: placement(), Priority: 1 + r.IntN(8)})
 			}
-			b.checkSelectorInvariants()
+			h.checkSelectorInvariants()
 		}
 	})
 }
@@ -168,23 +168,23 @@ func (h *harness) checkSelectorInvariants() {
 			}
 		}
 	}
-	for o, c := range t.placement.pools {
-		s, _ := selector.Parse(o.selectorText) // isPoolCandidate covers invalid selectors
+	for r, c := range t.placement.pools {
+		s, _ := selector.Parse(r.selectorText) // isPoolCandidate covers invalid selectors
 		n := 0
 		for _, a := range t.agents.byKey {
 			in := false
-			for _, p := range a.poolHeapEntries {
-				in = in || p.class == c
+			for _, e := range a.poolHeapEntries {
+				in = in || e.class == c
 			}
 			if should := a.class != nil && c.isPoolCandidate(a) && s.Matches(a.selectorInput()); in != should {
-				h.t.Fatalf("agent %s is in the pool %q: %t", a.id, o.selectorText, in)
+				h.t.Fatalf("agent %s is in the pool %q: %t", a.id, r.selectorText, in)
 			}
 			if in {
 				n++
 			}
 		}
 		if n != c.enabledAgentCount {
-			h.t.Fatalf("pool %q counts %d agents and has %d", o.selectorText, c.enabledAgentCount, n)
+			h.t.Fatalf("pool %q counts %d agents and has %d", r.selectorText, c.enabledAgentCount, n)
 		}
 	}
 }
@@ -194,16 +194,16 @@ func (h *harness) checkSelectorInvariants() {
 func BenchmarkAgentSelector(b *testing.B) {
 	for _, agents := range []int{100, 10_000} {
 		b.Run(fmt.Sprint(agents), func(b *testing.B) {
-			t := matcherWithAgents(agents)
+			m := matcherWithAgents(agents)
 			b.ReportAllocs()
 			for i := 0; b.Loop(); i++ {
-				d := groupKeyOf(&job.Job{Spec: &job.Spec{Type: "work", Queue: "default", Requires: fmt.Sprint("serial=", i%agents)}})
-				g := t.readyGroups.getOrAddGroup(d)
-				a := t.chooseAgent(g, 0)
+				k := groupKeyOf(&job.Job{Spec: &job.Spec{Type: "work", Queue: "default", Requires: fmt.Sprint("serial=", i%agents)}})
+				g := m.readyGroups.getOrAddGroup(k)
+				a := m.chooseAgent(g, 0)
 				if a == nil || a.id != fmt.Sprint("agent-", i%agents) {
 					b.Fatal("the wrong agent")
 				}
-				t.readyGroups.removeIfUnused(g)
+				m.readyGroups.removeIfUnused(g)
 			}
 		})
 	}
@@ -211,13 +211,13 @@ func BenchmarkAgentSelector(b *testing.B) {
 
 // matcherWithAgents returns a matcher with labeled agents and no jobs.
 func matcherWithAgents(agents int) *dispatchMatcher {
-	t := newTestMatcher()
+	m := newTestMatcher()
 	for i := range agents {
 		id := fmt.Sprint("agent-", i)
-		a := newTestAgent(t, job.Key(id))
+		a := newTestAgent(m, job.Key(id))
 		a.registration.Name, a.registration.Queues, a.registration.Capabilities = id, []string{"default"}, []job.Capability{{Type: "work"}}
 		a.registration.Labels = job.LabelsOf(map[string]string{"serial": fmt.Sprint(i), "env": "prod"})
-		t.placement.enableAgent(a)
+		m.placement.enableAgent(a)
 	}
-	return t
+	return m
 }

@@ -94,10 +94,10 @@ func (s *Scheduler) Prepare(items []command.Item) func([]command.Result, error) 
 // tryAssign assigns an agent to a submission if it may have one now.
 func (e *preparedDispatches) tryAssign(item int, namespace string, sub *command.Submit) {
 	t := e.term
-	d := groupKey{job.KeyOf(namespace, sub.Spec.Queue), sub.Spec.Type, model.ConstraintKeyOf(&sub.Spec)}
-	g := t.readyGroups.groups[d]
+	k := groupKey{job.KeyOf(namespace, sub.Spec.Queue), sub.Spec.Type, model.ConstraintKeyOf(&sub.Spec)}
+	g := t.readyGroups.groups[k]
 	if g == nil {
-		if g = t.readyGroups.addGroupIfServed(d); g == nil {
+		if g = t.readyGroups.addGroupIfServed(k); g == nil {
 			return
 		}
 	}
@@ -109,10 +109,10 @@ func (e *preparedDispatches) tryAssign(item int, namespace string, sub *command.
 			kib := 1 + (len(sub.Spec.Payload)+len(sub.Spec.PayloadBytes))>>10
 			t.credits.reserveCredit(a, kib)
 			assign := a.toAssignCommand()
-			s, charges := t.limiters.reserveForDispatch(g.constraints, a)
+			r, charges := t.limiters.reserveForDispatch(g.constraints, a)
 			assign.RateCharges = charges
 			sub.Assign = &assign
-			e.assignments = append(e.assignments, preparedAssignment{item, a, s})
+			e.assignments = append(e.assignments, preparedAssignment{item, a, r})
 			t.placement.assignStickyKey(g, a)
 			return
 		}
@@ -129,8 +129,8 @@ func (g *readyGroup) fairQueueHasBacklog() bool {
 	if g.constraints == nil {
 		return false
 	}
-	return slices.ContainsFunc(g.classLinks, func(m *groupClassLink) bool {
-		queueLink := m.class.fairQueueLinks[g.key.queue]
+	return slices.ContainsFunc(g.classLinks, func(l *groupClassLink) bool {
+		queueLink := l.class.fairQueueLinks[g.key.queue]
 		return queueLink != nil && queueLink.fairQueue.nextLink() != nil
 	})
 }
@@ -146,13 +146,13 @@ func (e *preparedDispatches) settleReservations(results []command.Result, err er
 	for i := range results {
 		entryIndex = max(entryIndex, results[i].Index)
 	}
-	for _, x := range e.assignments {
-		if err == nil && x.itemIndex < len(results) && dispatchedByEntry(&results[x.itemIndex], entryIndex, e.appliedIndex) {
-			t.credits.settleReservation(x.agent, entryIndex)
-			t.limiters.settleReservation(x.reservation, entryIndex)
+	for _, a := range e.assignments {
+		if err == nil && a.itemIndex < len(results) && dispatchedByEntry(&results[a.itemIndex], entryIndex, e.appliedIndex) {
+			t.credits.settleReservation(a.agent, entryIndex)
+			t.limiters.settleReservation(a.reservation, entryIndex)
 		} else {
-			t.credits.settleReservation(x.agent, 0)
-			t.limiters.settleReservation(x.reservation, 0)
+			t.credits.settleReservation(a.agent, 0)
+			t.limiters.settleReservation(a.reservation, 0)
 		}
 	}
 	for _, g := range e.skippedGroups {

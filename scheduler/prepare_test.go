@@ -32,20 +32,20 @@ func TestPrepareAssignsAgentsAtSubmit(t *testing.T) {
 	queues, types := []string{"default"}, []string{"work"}
 
 	t.Run("one log entry carries a submission and its dispatch when an agent is free", func(t *testing.T) {
-		runWithHarness(t, Config{}, func(b *harness) {
-			x := b.connectAgent("x", 1)
-			index := b.logSequencer.LastIndex
-			id := b.submitJob(job.Spec{})
-			if d := x.acceptOnlyDispatch(); d.Job != id || uint64(d.Fence) != index+1 {
+		runWithHarness(t, Config{}, func(h *harness) {
+			agent := h.connectAgent("x", 1)
+			index := h.logSequencer.LastIndex
+			id := h.submitJob(job.Spec{})
+			if d := agent.acceptOnlyDispatch(); d.Job != id || uint64(d.Fence) != index+1 {
 				t.Errorf("dispatched by entry %d, submitted by %d", d.Fence, index+1)
 			}
 		})
 	})
 
 	t.Run("what cannot run now is left alone", func(t *testing.T) {
-		s, m := newLoadedScheduler(t)
-		addTestAgent(m.matcher, "x", 10, queues, types)
-		m.gates.setQueuePaused("paused", true)
+		s, term := newLoadedScheduler(t)
+		addTestAgent(term.matcher, "x", 10, queues, types)
+		term.gates.setQueuePaused("paused", true)
 		items := []command.Item{
 			submitItem(job.Spec{RunAt: job.TimeOf(time.Now().Add(time.Hour))}),
 			submitItem(job.Spec{Type: "other"}),
@@ -64,8 +64,8 @@ func TestPrepareAssignsAgentsAtSubmit(t *testing.T) {
 	})
 
 	t.Run("credit is not spent twice, and comes back when an assignment was not carried out", func(t *testing.T) {
-		s, m := newLoadedScheduler(t)
-		a := addTestAgent(m.matcher, "x", 2, queues, types)
+		s, term := newLoadedScheduler(t)
+		a := addTestAgent(term.matcher, "x", 2, queues, types)
 		items := []command.Item{submitItem(job.Spec{}), submitItem(job.Spec{}), submitItem(job.Spec{})}
 		done := s.Prepare(items)
 		if assignOf(items[0]) == nil || assignOf(items[1]) == nil || assignOf(items[2]) != nil || a.inflightJobs() != 2 {
@@ -83,9 +83,9 @@ func TestPrepareAssignsAgentsAtSubmit(t *testing.T) {
 	})
 
 	t.Run("the answer of a request that was recorded before spends nothing", func(t *testing.T) {
-		s, m := newLoadedScheduler(t)
-		a := addTestAgent(m.matcher, "x", 2, queues, types)
-		m.feedCursor.logIndex = 8
+		s, term := newLoadedScheduler(t)
+		a := addTestAgent(term.matcher, "x", 2, queues, types)
+		term.feedCursor.logIndex = 8
 		done := s.Prepare([]command.Item{submitItem(job.Spec{}), submitItem(job.Spec{})})
 		done([]command.Result{{Index: 7, Job: 1, Dispatched: true}, {Index: 9, Job: 2, Dispatched: true}}, nil)
 		if a.inflightJobs() != 1 {
@@ -98,35 +98,35 @@ func TestPrepareAssignsAgentsAtSubmit(t *testing.T) {
 	})
 
 	t.Run("a request that is repeated again and again leaves its agent the slot", func(t *testing.T) {
-		runWithHarness(t, Config{}, func(b *harness) {
-			x := b.connectAgent("x", 1)
+		runWithHarness(t, Config{}, func(h *harness) {
+			agent := h.connectAgent("x", 1)
 			item := submitItem(job.Spec{})
 			item.Request = command.NewRequest("once")
 			for range 5 {
-				if _, err := b.propose(t.Context(), item); err != nil {
+				if _, err := h.propose(t.Context(), item); err != nil {
 					t.Fatal(err)
 				}
 			}
-			b.advanceClock(time.Second)
-			x.completeAttempt(x.acceptOnlyDispatch())
+			h.advanceClock(time.Second)
+			agent.completeAttempt(agent.acceptOnlyDispatch())
 			for range 5 {
-				if _, err := b.propose(t.Context(), item); err != nil {
+				if _, err := h.propose(t.Context(), item); err != nil {
 					t.Fatal(err)
 				}
 			}
-			b.advanceClock(6 * time.Second)
-			if l, ok := b.scheduler.AgentLoad("x"); !ok || l.Held != 0 || l.Credit < 1 {
+			h.advanceClock(6 * time.Second)
+			if l, ok := h.scheduler.AgentLoad("x"); !ok || l.Held != 0 || l.Credit < 1 {
 				t.Errorf("got %+v", l)
 			}
-			b.submitJob(job.Spec{})
-			x.completeAttempt(x.acceptOnlyDispatch())
+			h.submitJob(job.Spec{})
+			agent.completeAttempt(agent.acceptOnlyDispatch())
 		})
 	})
 
 	t.Run("it does not overtake what waits", func(t *testing.T) {
-		s, m := newLoadedScheduler(t)
-		addPendingJobs(m.matcher, "default", "work", 1)
-		addTestAgent(m.matcher, "x", 2, queues, types)
+		s, term := newLoadedScheduler(t)
+		addPendingJobs(term.matcher, "default", "work", 1)
+		addTestAgent(term.matcher, "x", 2, queues, types)
 		items := []command.Item{submitItem(job.Spec{Priority: 9}), submitItem(job.Spec{})}
 		s.Prepare(items)
 		if assignOf(items[0]) == nil || assignOf(items[1]) != nil {
@@ -135,11 +135,11 @@ func TestPrepareAssignsAgentsAtSubmit(t *testing.T) {
 	})
 
 	t.Run("it does not overtake a submission that the feed has not told of yet", func(t *testing.T) {
-		s, m := newLoadedScheduler(t)
-		a := addTestAgent(m.matcher, "x", 1, queues, types)
+		s, term := newLoadedScheduler(t)
+		a := addTestAgent(term.matcher, "x", 1, queues, types)
 		first := s.Prepare([]command.Item{submitItem(job.Spec{}), submitItem(job.Spec{})})
-		m.removeAttempt(m.attempts.add(a, &job.Job{ID: 1, Spec: new(job.Spec)}))
-		m.credits.releaseCredit(a) // the agent is free again
+		term.removeAttempt(term.attempts.add(a, &job.Job{ID: 1, Spec: new(job.Spec)}))
+		term.credits.releaseCredit(a) // the agent is free again
 		try := func() bool {
 			items := []command.Item{submitItem(job.Spec{})}
 			s.Prepare(items)(nil, errors.New("no"))
@@ -152,7 +152,7 @@ func TestPrepareAssignsAgentsAtSubmit(t *testing.T) {
 		if try() {
 			t.Error("overtook one that is recorded")
 		}
-		m.feedCursor.logIndex = 7
+		term.feedCursor.logIndex = 7
 		if !try() {
 			t.Error("does not go on when the feed has told")
 		}

@@ -12,92 +12,92 @@ import (
 func TestProgressReports(t *testing.T) {
 	t.Parallel()
 	t.Run("a start is recorded once", func(t *testing.T) {
-		runWithHarness(t, Config{}, func(b *harness) {
-			x := b.connectAgent("x", 1)
-			id := b.submitJob(job.Spec{})
-			d := x.acceptOnlyDispatch()
-			x.sendMessages(wire.Message{Start: &wire.Start{Job: d.Job, Fence: d.Fence, ElapsedMillis: 1000}})
-			rev := b.wantJobState(id, job.Running).Rev
-			x.sendMessages(wire.Message{Start: &wire.Start{Job: d.Job, Fence: d.Fence, ElapsedMillis: 1000}})
-			if j := b.getJob(id); j.Rev != rev {
+		runWithHarness(t, Config{}, func(h *harness) {
+			agent := h.connectAgent("x", 1)
+			id := h.submitJob(job.Spec{})
+			d := agent.acceptOnlyDispatch()
+			agent.sendMessages(wire.Message{Start: &wire.Start{Job: d.Job, Fence: d.Fence, ElapsedMillis: 1000}})
+			rev := h.wantJobState(id, job.Running).Rev
+			agent.sendMessages(wire.Message{Start: &wire.Start{Job: d.Job, Fence: d.Fence, ElapsedMillis: 1000}})
+			if j := h.getJob(id); j.Rev != rev {
 				t.Error("recorded twice")
 			}
 		})
 	})
 
 	t.Run("progress is recorded at once, then once a second with the newest", func(t *testing.T) {
-		runWithHarness(t, Config{}, func(b *harness) {
-			x := b.connectAgent("x", 1)
-			id := b.submitJob(job.Spec{})
-			d := x.acceptOnlyDispatch()
+		runWithHarness(t, Config{}, func(h *harness) {
+			agent := h.connectAgent("x", 1)
+			id := h.submitJob(job.Spec{})
+			d := agent.acceptOnlyDispatch()
 			for i := range 10 {
-				x.sendMessages(wire.Message{Progress: &wire.Progress{Job: d.Job, Fence: d.Fence, Percent: float64(i), Message: "m"}})
+				agent.sendMessages(wire.Message{Progress: &wire.Progress{Job: d.Job, Fence: d.Fence, Percent: float64(i), Message: "m"}})
 			}
-			if p := b.getJob(id).Progress; p == nil || p.Percent != 0 {
+			if p := h.getJob(id).Progress; p == nil || p.Percent != 0 {
 				t.Errorf("at first: %+v", p)
 			}
-			rev := b.getJob(id).Rev
-			b.advanceClock(1100 * time.Millisecond)
-			if j := b.getJob(id); j.Progress.Percent != 9 || j.Rev != rev+1 {
+			rev := h.getJob(id).Rev
+			h.advanceClock(1100 * time.Millisecond)
+			if j := h.getJob(id); j.Progress.Percent != 9 || j.Rev != rev+1 {
 				t.Errorf("after a second: %+v, %d changes", j.Progress, j.Rev-rev)
 			}
 		})
 	})
 
 	t.Run("the last progress is recorded before the end", func(t *testing.T) {
-		runWithHarness(t, Config{}, func(b *harness) {
-			x := b.connectAgent("x", 1)
-			id := b.submitJob(job.Spec{})
-			d := x.acceptOnlyDispatch()
+		runWithHarness(t, Config{}, func(h *harness) {
+			agent := h.connectAgent("x", 1)
+			id := h.submitJob(job.Spec{})
+			d := agent.acceptOnlyDispatch()
 			for _, percent := range []float64{1, 100} {
-				x.sendMessages(wire.Message{Progress: &wire.Progress{Job: d.Job, Fence: d.Fence, Percent: percent}})
+				agent.sendMessages(wire.Message{Progress: &wire.Progress{Job: d.Job, Fence: d.Fence, Percent: percent}})
 			}
-			x.completeAttempt(d)
-			if p := b.wantJobState(id, job.Completed).Progress; p == nil || p.Percent != 100 {
+			agent.completeAttempt(d)
+			if p := h.wantJobState(id, job.Completed).Progress; p == nil || p.Percent != 100 {
 				t.Errorf("got %+v", p)
 			}
 		})
 	})
 
 	t.Run("a checkpoint is answered for when it is recorded, and goes to the next attempt", func(t *testing.T) {
-		runWithHarness(t, Config{}, func(b *harness) {
-			x := b.connectAgent("x", 1)
-			id := b.submitJob(job.Spec{Retry: job.Retry{NoJitter: true, Initial: job.Second}})
-			d := x.acceptOnlyDispatch()
-			x.takeInbox()
+		runWithHarness(t, Config{}, func(h *harness) {
+			agent := h.connectAgent("x", 1)
+			id := h.submitJob(job.Spec{Retry: job.Retry{NoJitter: true, Initial: job.Second}})
+			d := agent.acceptOnlyDispatch()
+			agent.takeInbox()
 			m := wire.Message{Checkpoint: &wire.Checkpoint{Job: d.Job, Fence: d.Fence, Seq: 1, Data: []byte("here")}}
-			x.sendMessages(m, m)
+			agent.sendMessages(m, m)
 			acks := 0
-			for _, got := range x.takeInbox() {
+			for _, got := range agent.takeInbox() {
 				if a := got.CheckpointAck; a != nil && a.Seq == 1 && a.RejectionReason == "" {
 					acks++
 				}
 			}
-			if acks == 0 || string(b.getJob(id).CheckpointData()) != "here" {
-				t.Errorf("%d answers, %+v", acks, b.getJob(id).Checkpoint)
+			if acks == 0 || string(h.getJob(id).CheckpointData()) != "here" {
+				t.Errorf("%d answers, %+v", acks, h.getJob(id).Checkpoint)
 			}
-			x.sendResult(d, "failed", &wire.Failure{Kind: "error", Message: "no"})
-			b.advanceClock(time.Second)
-			if d = x.acceptOnlyDispatch(); string(d.Checkpoint) != "here" {
+			agent.sendResult(d, "failed", &wire.Failure{Kind: "error", Message: "no"})
+			h.advanceClock(time.Second)
+			if d = agent.acceptOnlyDispatch(); string(d.Checkpoint) != "here" {
 				t.Errorf("the next attempt gets %q", d.Checkpoint)
 			}
 		})
 	})
 
 	t.Run("log lines are recorded before the end, each once", func(t *testing.T) {
-		runWithHarness(t, Config{}, func(b *harness) {
-			x := b.connectAgent("x", 1)
-			id := b.submitJob(job.Spec{})
-			d := x.acceptOnlyDispatch()
+		runWithHarness(t, Config{}, func(h *harness) {
+			agent := h.connectAgent("x", 1)
+			id := h.submitJob(job.Spec{})
+			d := agent.acceptOnlyDispatch()
 			lines := []wire.LogLine{{Seq: 1, Level: "info", Text: "one"}, {Seq: 2, Level: "info", Text: "two"}, {Seq: 3, Level: "info", Text: "three"}}
-			x.sendMessages(
+			agent.sendMessages(
 				wire.Message{Log: &wire.Log{Job: d.Job, Fence: d.Fence, Lines: lines[:2]}},
 				wire.Message{Log: &wire.Log{Job: d.Job, Fence: d.Fence, Lines: lines}},
 				wire.Message{Log: &wire.Log{Job: d.Job, Fence: d.Fence + 1, Lines: lines}},
 				wire.Message{Result: &wire.Result{Job: d.Job, Fence: d.Fence, Outcome: "completed"}},
 			)
-			b.wantJobState(id, job.Completed)
-			page, err := b.machine.Query().JobLog(t.Context(), id, query.LogQuery{Limit: 100})
+			h.wantJobState(id, job.Completed)
+			page, err := h.machine.Query().JobLog(t.Context(), id, query.LogQuery{Limit: 100})
 			if err != nil || len(page) != 3 || page[2].Text != "three" {
 				t.Errorf("got %+v, %v", page, err)
 			}
@@ -108,59 +108,59 @@ func TestProgressReports(t *testing.T) {
 func TestAttemptTimeout(t *testing.T) {
 	t.Parallel()
 	t.Run("an attempt that its agent does not end is ended by the leader after a grace", func(t *testing.T) {
-		runWithHarness(t, Config{}, func(b *harness) {
-			x := b.connectAgent("x", 1)
-			id := b.submitJob(job.Spec{Timeout: 20 * job.Second, MaxAttempts: 1})
-			d := x.acceptOnlyDispatch()
+		runWithHarness(t, Config{}, func(h *harness) {
+			a := h.connectAgent("x", 1)
+			id := h.submitJob(job.Spec{Timeout: 20 * job.Second, MaxAttempts: 1})
+			d := a.acceptOnlyDispatch()
 			if d.TimeoutMillis != 20_000 {
 				t.Errorf("the agent is told %d ms", d.TimeoutMillis)
 			}
-			x.sendMessages(wire.Message{Start: &wire.Start{Job: d.Job, Fence: d.Fence}})
-			b.advanceClock(29 * time.Second)
-			b.wantJobState(id, job.Running)
-			b.advanceClock(2 * time.Second)
-			x.sendHeartbeat()
-			if j := b.wantJobState(id, job.TimedOut); j.Error.Kind != "timeout" {
+			a.sendMessages(wire.Message{Start: &wire.Start{Job: d.Job, Fence: d.Fence}})
+			h.advanceClock(29 * time.Second)
+			h.wantJobState(id, job.Running)
+			h.advanceClock(2 * time.Second)
+			a.sendHeartbeat()
+			if j := h.wantJobState(id, job.TimedOut); j.Error.Kind != "timeout" {
 				t.Errorf("got %+v", j.Error)
 			}
-			if len(x.heldList) != 0 {
+			if len(a.heldList) != 0 {
 				t.Error("the agent was not told to drop it")
 			}
 		})
 	})
 
 	t.Run("time in the agent's own queue does not count", func(t *testing.T) {
-		runWithHarness(t, Config{}, func(b *harness) {
-			x := b.connectAgent("x", 1)
-			id := b.submitJob(job.Spec{Timeout: 20 * job.Second})
-			x.acceptOnlyDispatch()
-			x.heldList[0].NotStarted = true
-			b.advanceClock(5 * time.Minute)
-			b.wantJobState(id, job.Dispatched)
-			x.heldList[0].NotStarted = false
-			b.advanceClock(25 * time.Second)
-			b.wantJobState(id, job.Running)
-			b.advanceClock(15 * time.Second)
-			if at := b.getJob(id).Attempts[0]; at.Outcome != job.OutcomeTimedOut {
+		runWithHarness(t, Config{}, func(h *harness) {
+			a := h.connectAgent("x", 1)
+			id := h.submitJob(job.Spec{Timeout: 20 * job.Second})
+			a.acceptOnlyDispatch()
+			a.heldList[0].NotStarted = true
+			h.advanceClock(5 * time.Minute)
+			h.wantJobState(id, job.Dispatched)
+			a.heldList[0].NotStarted = false
+			h.advanceClock(25 * time.Second)
+			h.wantJobState(id, job.Running)
+			h.advanceClock(15 * time.Second)
+			if at := h.getJob(id).Attempts[0]; at.Outcome != job.OutcomeTimedOut {
 				t.Errorf("got %+v", at)
 			}
 		})
 	})
 
 	t.Run("without a connection the lease decides instead", func(t *testing.T) {
-		runWithHarness(t, Config{}, func(b *harness) {
-			x := b.connectAgent("x", 1)
-			id := b.submitJob(job.Spec{Timeout: job.Second, Lease: 5 * job.Minute})
-			d := x.acceptOnlyDispatch()
-			x.sendMessages(wire.Message{Start: &wire.Start{Job: d.Job, Fence: d.Fence}})
-			x.disconnect()
-			b.advanceClock(2 * time.Minute)
-			b.wantJobState(id, job.Running)
-			x.releaseAttempt(id)
-			x.hello.UnackedResults = []wire.HeldAttempt{{Job: d.Job, Fence: d.Fence}}
-			x.connect()
-			x.completeAttempt(d)
-			b.wantJobState(id, job.Completed)
+		runWithHarness(t, Config{}, func(h *harness) {
+			a := h.connectAgent("x", 1)
+			id := h.submitJob(job.Spec{Timeout: job.Second, Lease: 5 * job.Minute})
+			d := a.acceptOnlyDispatch()
+			a.sendMessages(wire.Message{Start: &wire.Start{Job: d.Job, Fence: d.Fence}})
+			a.disconnect()
+			h.advanceClock(2 * time.Minute)
+			h.wantJobState(id, job.Running)
+			a.releaseAttempt(id)
+			a.hello.UnackedResults = []wire.HeldAttempt{{Job: d.Job, Fence: d.Fence}}
+			a.connect()
+			a.completeAttempt(d)
+			h.wantJobState(id, job.Completed)
 		})
 	})
 }

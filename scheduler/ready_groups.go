@@ -57,21 +57,21 @@ func (rg *readyGroups) addJob(row *job.Job) {
 }
 
 // addToWindow adds a job to the window of g, or of the group that has replaced g.
-func (rg *readyGroups) addToWindow(g *readyGroup, e window.Job) {
+func (rg *readyGroups) addToWindow(g *readyGroup, j window.Job) {
 	if g = rg.getGroupOrMarkSpilled(g.key); g == nil {
 		return
 	}
 	g.arrivalCount++
-	if !g.jobWindow.Add(e) && g.refilling {
-		g.arrivedDuringRefill = append(g.arrivedDuringRefill, e)
+	if !g.jobWindow.Add(j) && g.refilling {
+		g.arrivedDuringRefill = append(g.arrivedDuringRefill, j)
 	}
 	g.clearLargeWindowIfUnserved()
 	rg.offerGroupToClasses(g)
 }
 
 // removeJob removes a job from its group's window.
-func (rg *readyGroups) removeJob(d groupKey, id job.ID) {
-	if g := rg.groups[d]; g != nil {
+func (rg *readyGroups) removeJob(k groupKey, id job.ID) {
+	if g := rg.groups[k]; g != nil {
 		g.jobWindow.Remove(id)
 		rg.removeIfUnused(g)
 	}
@@ -116,7 +116,7 @@ func (rg *readyGroups) addGroup(g *readyGroup) {
 	if g.constraints != nil && g.constraints.stickyKey != nil {
 		g.constraints.stickyKey.groups = append(g.constraints.stickyKey.groups, g)
 	}
-	if x := g.tenant(); x != nil && x.fairnessKey != "" {
+	if t := g.tenant(); t != nil && t.fairnessKey != "" {
 		if _, fair := rg.limiters.virtualTimeByFairQueue[g.key.queue]; !fair {
 			rg.enableFairness(g.key.queue)
 		}
@@ -128,12 +128,12 @@ func (rg *readyGroups) addGroup(g *readyGroup) {
 }
 
 // indexAndLinkGroup links a group to the classes or the pool that meet a requirement.
-func (rg *readyGroups) indexAndLinkGroup(g *readyGroup, o agentRequirement) {
-	g.agentRequirement, g.indexInRequirementList = o, len(rg.byRequirement[o])
-	rg.byRequirement[o] = append(rg.byRequirement[o], g)
-	if o.needsPool() {
-		if c := rg.placement.findPool(o); c == nil {
-			rg.placement.getOrAddPool(o) // which links it
+func (rg *readyGroups) indexAndLinkGroup(g *readyGroup, r agentRequirement) {
+	g.agentRequirement, g.indexInRequirementList = r, len(rg.byRequirement[r])
+	rg.byRequirement[r] = append(rg.byRequirement[r], g)
+	if r.needsPool() {
+		if c := rg.placement.findPool(r); c == nil {
+			rg.placement.getOrAddPool(r) // which links it
 		} else if c.enabledAgentCount > 0 {
 			rg.linkGroupToClass(g, c)
 		}
@@ -148,13 +148,13 @@ func (rg *readyGroups) indexAndLinkGroup(g *readyGroup, o agentRequirement) {
 
 // unindexGroup reverses indexAndLinkGroup for a group whose links are already removed.
 func (rg *readyGroups) unindexGroup(g *readyGroup) {
-	o := g.agentRequirement
-	list := rg.byRequirement[o]
+	r := g.agentRequirement
+	list := rg.byRequirement[r]
 	last := len(list) - 1
 	list[g.indexInRequirementList], list[last].indexInRequirementList = list[last], g.indexInRequirementList
 	list[last] = nil
-	if rg.byRequirement[o] = list[:last]; last == 0 {
-		delete(rg.byRequirement, o)
+	if rg.byRequirement[r] = list[:last]; last == 0 {
+		delete(rg.byRequirement, r)
 	}
 }
 
@@ -197,8 +197,8 @@ func (rg *readyGroups) retryDeferredRemovals() {
 
 // removeGroup deletes a group whose window is empty.
 func (rg *readyGroups) removeGroup(g *readyGroup) {
-	for _, m := range g.classLinks {
-		m.class.removeReadyLink(m)
+	for _, l := range g.classLinks {
+		l.class.removeReadyLink(l)
 	}
 	g.classLinks = nil
 	delete(rg.groups, g.key)
@@ -212,8 +212,8 @@ func (rg *readyGroups) removeGroup(g *readyGroup) {
 		g.blockedBy.blockedGroups.remove(&g.blockerWaitLink)
 	}
 	if g.constraints != nil {
-		if x := g.constraints.stickyKey; x != nil {
-			x.groups = slices.DeleteFunc(x.groups, func(o *readyGroup) bool { return o == g })
+		if k := g.constraints.stickyKey; k != nil {
+			k.groups = slices.DeleteFunc(k.groups, func(o *readyGroup) bool { return o == g })
 		}
 		rg.limiters.unrefConstraints(g.constraints)
 	}
@@ -262,7 +262,7 @@ func (rg *readyGroups) removeClassMember(c *agentClass) {
 		delete(rg.classesByKey, c.queuesAndTypesKey)
 	}
 	rg.forEachGroupOfClass(c, func(g *readyGroup) {
-		i := slices.IndexFunc(g.classLinks, func(m *groupClassLink) bool { return m.class == c })
+		i := slices.IndexFunc(g.classLinks, func(l *groupClassLink) bool { return l.class == c })
 		c.removeReadyLink(g.classLinks[i])
 		g.classLinks = slices.Delete(g.classLinks, i, i+1)
 		g.clearLargeWindowIfUnserved()
@@ -302,13 +302,13 @@ func (rg *readyGroups) offerGroupToClasses(g *readyGroup) {
 		return
 	}
 	_, fair := rg.limiters.virtualTimeByFairQueue[g.key.queue]
-	for _, m := range g.classLinks {
+	for _, l := range g.classLinks {
 		if fair {
-			m.class.addToFairQueue(m, first)
+			l.class.addToFairQueue(l, first)
 		} else {
-			m.class.readyGroupLinks.insertOrPromote(m, first)
+			l.class.readyGroupLinks.insertOrPromote(l, first)
 		}
-		rg.queueClassForMatching(m.class)
+		rg.queueClassForMatching(l.class)
 	}
 }
 
@@ -329,8 +329,8 @@ func (rg *readyGroups) enableFairness(queue job.Key) {
 		if g.key.queue != queue {
 			continue
 		}
-		for _, m := range g.classLinks {
-			m.class.removeReadyLink(m)
+		for _, l := range g.classLinks {
+			l.class.removeReadyLink(l)
 		}
 		if g.constraints == nil {
 			g.constraints = rg.limiters.retainConstraints(g.key)
@@ -342,37 +342,37 @@ func (rg *readyGroups) enableFairness(queue job.Key) {
 // nextDispatchableGroup returns the class's group with the earliest job that passes the gates, or nil.
 func (rg *readyGroups) nextDispatchableGroup(c *agentClass) *readyGroup {
 	for len(c.readyGroupLinks) > 0 {
-		m := c.readyGroupLinks[0]
-		g := m.group
-		if m.fairQueue != nil {
-			g = rg.nextFairGroup(m.fairQueue)
+		l := c.readyGroupLinks[0]
+		g := l.group
+		if l.fairQueue != nil {
+			g = rg.nextFairGroup(l.fairQueue)
 		} else if _, ok := g.jobWindow.Head(); !ok || !rg.passGatesOrBlock(g) {
 			g = nil
 		}
 		if g == nil {
-			c.readyGroupLinks.remove(m)
+			c.readyGroupLinks.remove(l)
 			continue
 		}
 		first, _ := g.jobWindow.Head()
-		if first == m.sortKeyJob {
+		if first == l.sortKeyJob {
 			return g
 		}
-		c.readyGroupLinks.setSortKey(m, first)
+		c.readyGroupLinks.setSortKey(l, first)
 	}
 	return nil
 }
 
 // nextFairGroup returns the group of the next tenant that passes the gates, or nil.
-func (rg *readyGroups) nextFairGroup(r *fairQueue) *readyGroup {
-	for m := r.nextLink(); m != nil; m = r.nextLink() {
-		first, ok := m.group.jobWindow.Head()
+func (rg *readyGroups) nextFairGroup(q *fairQueue) *readyGroup {
+	for l := q.nextLink(); l != nil; l = q.nextLink() {
+		first, ok := l.group.jobWindow.Head()
 		switch {
-		case !ok || !rg.passGatesOrBlock(m.group):
-			r.remove(m)
-		case first != m.sortKeyJob:
-			m.lane.groupLinks.setSortKey(m, first)
+		case !ok || !rg.passGatesOrBlock(l.group):
+			q.remove(l)
+		case first != l.sortKeyJob:
+			l.lane.groupLinks.setSortKey(l, first)
 		default:
-			return m.group
+			return l.group
 		}
 	}
 	return nil

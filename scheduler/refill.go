@@ -107,10 +107,10 @@ func (gl *groupLoader) fillWindow(ctx context.Context, g *readyGroup, flushed er
 		gl.readyGroups.offerGroupToClasses(g)
 		return nil
 	}
-	entries = slices.DeleteFunc(entries, func(e window.Job) bool { return gl.attempts.byJobID[e.ID] != nil })
+	entries = slices.DeleteFunc(entries, func(j window.Job) bool { return gl.attempts.byJobID[j.ID] != nil })
 	g.jobWindow.Fill(entries, reached, all)
-	for _, e := range late {
-		g.jobWindow.Add(e)
+	for _, j := range late {
+		g.jobWindow.Add(j)
 	}
 	gl.readyGroups.offerGroupToClasses(g)
 	gl.readyGroups.removeIfUnused(g)

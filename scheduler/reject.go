@@ -88,8 +88,8 @@ func (rb *rejectBackoffs) add(att *attempt, now time.Duration) {
 
 // parkJob holds a job that no available agent may have. It returns to its group when the first backoff
 // ends, or after minRejectBackoff, because another agent may have become free.
-func (rb *rejectBackoffs) parkJob(g *readyGroup, e window.Job) {
-	av := rb.byJob[e.ID]
+func (rb *rejectBackoffs) parkJob(g *readyGroup, j window.Job) {
+	av := rb.byJob[j.ID]
 	now := rb.clock.now()
 	earliest := now + minRejectBackoff
 	for _, at := range av.untilByAgent {
@@ -97,7 +97,7 @@ func (rb *rejectBackoffs) parkJob(g *readyGroup, e window.Job) {
 			earliest = min(earliest, at)
 		}
 	}
-	av.parkedGroup, av.parkedJob = g, e
+	av.parkedGroup, av.parkedJob = g, j
 	rb.timers.Set(&av.timer, earliest)
 }
 

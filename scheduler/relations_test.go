@@ -10,22 +10,22 @@ import (
 
 func TestDebounce(t *testing.T) {
 	t.Parallel()
-	runWithHarness(t, Config{}, func(b *harness) {
-		x := b.connectAgent("x", 10)
+	runWithHarness(t, Config{}, func(h *harness) {
+		a := h.connectAgent("x", 10)
 		submit := func(payload string) command.Result {
-			return b.mustApply(&command.Submit{Spec: specWithTestDefaults(job.Spec{Payload: job.JSON(payload), Debounce: &job.Debounce{Wait: 10 * job.Second}})})[0]
+			return h.mustApply(&command.Submit{Spec: specWithTestDefaults(job.Spec{Payload: job.JSON(payload), Debounce: &job.Debounce{Wait: 10 * job.Second}})})[0]
 		}
 		id := submit(`1`).Job
 		for _, payload := range []string{`2`, `3`} {
-			b.advanceClock(9 * time.Second)
+			h.advanceClock(9 * time.Second)
 			if r := submit(payload); r.Job != id {
 				t.Errorf("got %+v", r)
 			}
 		}
-		b.advanceClock(9 * time.Second)
-		b.wantJobState(id, job.Scheduled)
-		b.advanceClock(time.Second)
-		if d := x.acceptOnlyDispatch(); d.Job != id || string(d.Payload) != `3` {
+		h.advanceClock(9 * time.Second)
+		h.wantJobState(id, job.Scheduled)
+		h.advanceClock(time.Second)
+		if d := a.acceptOnlyDispatch(); d.Job != id || string(d.Payload) != `3` {
 			t.Errorf("the agent got job %d with %s", d.Job, d.Payload)
 		}
 	})
@@ -35,10 +35,10 @@ func TestDebounce(t *testing.T) {
 // when a submission is deduplicated. Otherwise the harness reports an audit repair.
 func TestDeduplicatedSubmitReleasesReservation(t *testing.T) {
 	t.Parallel()
-	runWithHarness(t, Config{}, func(b *harness) {
-		x := b.connectAgent("x", 3)
+	runWithHarness(t, Config{}, func(h *harness) {
+		x := h.connectAgent("x", 3)
 		submit := func(x job.OnConflict) command.Result {
-			return b.mustApply(&command.Submit{Spec: specWithTestDefaults(job.Spec{Unique: &job.Unique{Digest: "d", OnConflict: x}})})[0]
+			return h.mustApply(&command.Submit{Spec: specWithTestDefaults(job.Spec{Unique: &job.Unique{Digest: "d", OnConflict: x}})})[0]
 		}
 		first := submit(job.ConflictReturn).Job
 		for range 20 {
@@ -47,12 +47,12 @@ func TestDeduplicatedSubmitReleasesReservation(t *testing.T) {
 			}
 		}
 		second := submit(job.ConflictReplace).Job
-		b.wantJobState(second, job.Scheduled)
+		h.wantJobState(second, job.Scheduled)
 		x.completeAttempt(x.acceptOnlyDispatch())
-		b.wantJobState(second, job.Dispatched)
+		h.wantJobState(second, job.Dispatched)
 		x.completeAttempt(x.acceptOnlyDispatch())
 		for range 3 {
-			b.submitJob(job.Spec{})
+			h.submitJob(job.Spec{})
 		}
 		if n := len(x.takeDispatches()); n != 3 {
 			t.Errorf("the agent has 3 slots, and got %d jobs", n)
@@ -63,23 +63,23 @@ func TestDeduplicatedSubmitReleasesReservation(t *testing.T) {
 // TestUniqueReplaceUpdatesPriority has a job that waits in the leader's window get another priority.
 func TestUniqueReplaceUpdatesPriority(t *testing.T) {
 	t.Parallel()
-	runWithHarness(t, Config{}, func(b *harness) {
+	runWithHarness(t, Config{}, func(h *harness) {
 		submit := func(priority int, payload string) job.ID {
-			return b.submitJob(job.Spec{Priority: priority, Payload: job.JSON(payload), Unique: &job.Unique{Digest: "d", OnConflict: job.ConflictReplace}})
+			return h.submitJob(job.Spec{Priority: priority, Payload: job.JSON(payload), Unique: &job.Unique{Digest: "d", OnConflict: job.ConflictReplace}})
 		}
 		id := submit(1, `1`)
-		other := b.submitJob(job.Spec{Priority: 5})
-		b.advanceClock(time.Second)
+		other := h.submitJob(job.Spec{Priority: 5})
+		h.advanceClock(time.Second)
 		if submit(9, `2`) != id {
 			t.Error("it was not replaced")
 		}
-		x := b.connectAgent("x", 1)
-		d := x.acceptOnlyDispatch()
+		a := h.connectAgent("x", 1)
+		d := a.acceptOnlyDispatch()
 		if d.Job != id || string(d.Payload) != `2` {
 			t.Errorf("the first one is %d with %s", d.Job, d.Payload)
 		}
-		x.completeAttempt(d)
-		if d := x.acceptOnlyDispatch(); d.Job != other {
+		a.completeAttempt(d)
+		if d := a.acceptOnlyDispatch(); d.Job != other {
 			t.Errorf("the second one is %d", d.Job)
 		}
 	})
@@ -88,46 +88,46 @@ func TestUniqueReplaceUpdatesPriority(t *testing.T) {
 func TestDependsOn(t *testing.T) {
 	t.Parallel()
 	t.Run("a job begins when the one before has ended", func(t *testing.T) {
-		runWithHarness(t, Config{}, func(b *harness) {
-			x := b.connectAgent("x", 10)
-			first := b.submitJob(job.Spec{})
-			second := b.submitJob(job.Spec{DependsOn: &job.DependsOn{Jobs: []job.ID{first}}})
-			d := x.acceptOnlyDispatch()
-			b.advanceClock(time.Minute)
-			b.wantJobState(second, job.Scheduled)
-			x.completeAttempt(d)
-			b.wantJobState(second, job.Dispatched)
+		runWithHarness(t, Config{}, func(h *harness) {
+			a := h.connectAgent("x", 10)
+			first := h.submitJob(job.Spec{})
+			second := h.submitJob(job.Spec{DependsOn: &job.DependsOn{Jobs: []job.ID{first}}})
+			d := a.acceptOnlyDispatch()
+			h.advanceClock(time.Minute)
+			h.wantJobState(second, job.Scheduled)
+			a.completeAttempt(d)
+			h.wantJobState(second, job.Dispatched)
 		})
 	})
 	t.Run("many hear of it in steps, without a pause", func(t *testing.T) {
-		runWithHarness(t, Config{}, func(b *harness) {
-			first := b.submitJob(job.Spec{})
+		runWithHarness(t, Config{}, func(h *harness) {
+			first := h.submitJob(job.Spec{})
 			all := &command.SubmitAll{Jobs: make([]command.Submit, 3000)}
 			for i := range all.Jobs {
 				all.Jobs[i].Spec = specWithTestDefaults(job.Spec{Type: "nobody's", DependsOn: &job.DependsOn{Jobs: []job.ID{first}}})
 			}
-			b.mustApply(all)
-			x := b.connectAgent("x", 1)
-			x.completeAttempt(x.acceptOnlyDispatch())
-			b.advanceClock(time.Second)
-			if q, err := b.machine.Queue("default"); err != nil || q.CountsByState[job.Pending] != 3000 {
+			h.mustApply(all)
+			a := h.connectAgent("x", 1)
+			a.completeAttempt(a.acceptOnlyDispatch())
+			h.advanceClock(time.Second)
+			if q, err := h.machine.Queue("default"); err != nil || q.CountsByState[job.Pending] != 3000 {
 				t.Errorf("got %v, %v", q.CountsByState, err)
 			}
 		})
 	})
 	t.Run("a new leader goes on with it", func(t *testing.T) {
-		runWithHarness(t, Config{}, func(b *harness) {
-			first := b.submitJob(job.Spec{})
+		runWithHarness(t, Config{}, func(h *harness) {
+			first := h.submitJob(job.Spec{})
 			all := &command.SubmitAll{Jobs: make([]command.Submit, 3000)}
 			for i := range all.Jobs {
 				all.Jobs[i].Spec = specWithTestDefaults(job.Spec{DependsOn: &job.DependsOn{Jobs: []job.ID{first}}})
 			}
-			b.mustApply(all)
-			b.stopTerm()
-			b.mustApply(&command.Cancel{Job: first})
-			b.startTerm()
-			b.advanceClock(time.Second)
-			if q, err := b.machine.Queue("default"); err != nil || q.CountsByState[job.Failed] != 3000 {
+			h.mustApply(all)
+			h.stopTerm()
+			h.mustApply(&command.Cancel{Job: first})
+			h.startTerm()
+			h.advanceClock(time.Second)
+			if q, err := h.machine.Queue("default"); err != nil || q.CountsByState[job.Failed] != 3000 {
 				t.Errorf("got %v, %v", q.CountsByState, err)
 			}
 		})

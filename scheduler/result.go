@@ -116,7 +116,7 @@ func (t *leaderTerm) resultMatchesStoredJob(ctx context.Context, duplicate dupli
 	case err != nil:
 		return false, "", err
 	}
-	i := slices.IndexFunc(row.Attempts, func(x job.Attempt) bool { return x.Fence == duplicate.result.Fence })
+	i := slices.IndexFunc(row.Attempts, func(a job.Attempt) bool { return a.Fence == duplicate.result.Fence })
 	if i < 0 || job.KeyOf(row.Namespace, row.Attempts[i].Agent) != job.Key(duplicate.senderEnvelope.Agent) {
 		return false, job.ErrStaleFence.Message, nil
 	}

@@ -124,9 +124,9 @@ func (s *Scheduler) Lead(ctx context.Context, number uint64) error {
 	t.sequencer.lastSeq = max(t.sequencer.lastSeq, s.lastMessageSeq)
 	defer func() { s.lastMessageSeq = t.sequencer.lastSeq }()
 	s.preTermMu.Lock()
-	for _, a := range s.preTermEnvelopes {
-		if time.Since(a.receivedAt) < preTermEnvelopeTTL {
-			t.pushToInbox([]wire.Envelope{a.envelope})
+	for _, e := range s.preTermEnvelopes {
+		if time.Since(e.receivedAt) < preTermEnvelopeTTL {
+			t.pushToInbox([]wire.Envelope{e.envelope})
 		}
 	}
 	s.preTermEnvelopes = nil
@@ -161,7 +161,7 @@ func (s *Scheduler) Deliver(envelopes []wire.Envelope) {
 		return
 	}
 	now := time.Now()
-	s.preTermEnvelopes = slices.DeleteFunc(s.preTermEnvelopes, func(a preTermEnvelope) bool { return now.Sub(a.receivedAt) >= preTermEnvelopeTTL })
+	s.preTermEnvelopes = slices.DeleteFunc(s.preTermEnvelopes, func(e preTermEnvelope) bool { return now.Sub(e.receivedAt) >= preTermEnvelopeTTL })
 	size := int64(0)
 	for i := range s.preTermEnvelopes {
 		size += envelopeResultBytes(&s.preTermEnvelopes[i].envelope)

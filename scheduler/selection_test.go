@@ -30,15 +30,15 @@ func requirementWithSelector(requires string) agentRequirement {
 func TestOnlyCheapSelectorsAreEvaluatedUnderTheMutex(t *testing.T) {
 	t.Parallel()
 	const agents = 2 * inlineSelectorCostLimit
-	x := matcherWithAgents(agents)
+	m := matcherWithAgents(agents)
 	for requires, want := range map[string]struct{ inline, later int }{
 		"serial=7":               {1, 1},
 		"env=prod":               {0, agents},
 		`(labels.serial == "7")`: {0, 1},
 	} {
-		c := x.placement.getOrAddPool(requirementWithSelector(requires))
+		c := m.placement.getOrAddPool(requirementWithSelector(requires))
 		inline := c.enabledAgentCount
-		if x.runSelectionRounds(); inline != want.inline || c.enabledAgentCount != want.later {
+		if m.runSelectionRounds(); inline != want.inline || c.enabledAgentCount != want.later {
 			t.Errorf("%s: %d members under the mutex and %d later, want %+v", requires, inline, c.enabledAgentCount, want)
 		}
 	}
@@ -46,34 +46,34 @@ func TestOnlyCheapSelectorsAreEvaluatedUnderTheMutex(t *testing.T) {
 
 func TestEnablingAnAgentHasOneBudgetForAllPools(t *testing.T) {
 	t.Parallel()
-	x := matcherWithAgents(1)
+	m := matcherWithAgents(1)
 	for i := range inlineSelectorCostLimit {
-		o := requirementWithSelector(fmt.Sprint("env!=", i))
-		x.readyGroups.byRequirement[o] = []*readyGroup{{jobWindow: window.Window{HoldsAllJobs: true}, agentRequirement: o}}
-		x.placement.getOrAddPool(o)
+		r := requirementWithSelector(fmt.Sprint("env!=", i))
+		m.readyGroups.byRequirement[r] = []*readyGroup{{jobWindow: window.Window{HoldsAllJobs: true}, agentRequirement: r}}
+		m.placement.getOrAddPool(r)
 	}
-	a := x.placement.agents.byKey["agent-0"]
-	x.placement.enableAgent(a)
+	a := m.placement.agents.byKey["agent-0"]
+	m.placement.enableAgent(a)
 	inline := len(a.poolHeapEntries)
-	if x.runSelectionRounds(); inline == inlineSelectorCostLimit || len(a.poolHeapEntries) != inlineSelectorCostLimit {
+	if m.runSelectionRounds(); inline == inlineSelectorCostLimit || len(a.poolHeapEntries) != inlineSelectorCostLimit {
 		t.Errorf("the agent joined %d pools under the mutex and %d in total", inline, len(a.poolHeapEntries))
 	}
 }
 
 func TestResultForAnOutdatedAgentIsDiscarded(t *testing.T) {
 	t.Parallel()
-	x := matcherWithAgents(1)
-	c := x.placement.getOrAddPool(requirementWithSelector(`labels.env.startsWith("prod")`))
-	x.runSelectionRounds()
-	a := x.placement.agents.byKey["agent-0"]
-	x.placement.enableAgent(a)
+	m := matcherWithAgents(1)
+	c := m.placement.getOrAddPool(requirementWithSelector(`labels.env.startsWith("prod")`))
+	m.runSelectionRounds()
+	a := m.placement.agents.byKey["agent-0"]
+	m.placement.enableAgent(a)
 	rounds := make(map[string]*selectionRound)
-	x.placement.startSelectionRounds(rounds)
+	m.placement.startSelectionRounds(rounds)
 	a.registration.Labels = job.LabelsOf(map[string]string{"env": "dev"})
-	x.placement.enableAgent(a)
+	m.placement.enableAgent(a)
 	for _, r := range rounds {
-		r.evaluateSlice(&x.placement.selectorCache)
-		x.placement.finishSelectionRound(r)
+		r.evaluateSlice(&m.placement.selectorCache)
+		m.placement.finishSelectionRound(r)
 	}
 	if len(rounds) != 1 || c.enabledAgentCount != 0 {
 		t.Errorf("after %d rounds with its old labels, the pool has %d members", len(rounds), c.enabledAgentCount)
@@ -82,17 +82,17 @@ func TestResultForAnOutdatedAgentIsDiscarded(t *testing.T) {
 
 func TestStoredSelectorOverTheLimitAffectsOnlyItsJob(t *testing.T) {
 	t.Parallel()
-	runWithHarness(t, Config{}, func(b *harness) {
-		poison := b.submitJob(job.Spec{Requires: "[[1]]" + strings.Repeat(".map(a,[a,a,a,a,a,a,a,a])", 12) + ".all(a,a==a)"})
-		b.restartTerm()
-		if reasons, err := b.scheduler.Explain(t.Context(), poison); err != nil || len(reasons) != 1 || reasons[0].Kind != InvalidSelector {
+	runWithHarness(t, Config{}, func(h *harness) {
+		poison := h.submitJob(job.Spec{Requires: "[[1]]" + strings.Repeat(".map(a,[a,a,a,a,a,a,a,a])", 12) + ".all(a,a==a)"})
+		h.restartTerm()
+		if reasons, err := h.scheduler.Explain(t.Context(), poison); err != nil || len(reasons) != 1 || reasons[0].Kind != InvalidSelector {
 			t.Errorf("explanation without agents: %+v, %v", reasons, err)
 		}
-		a := b.connectAgent("a", 5)
-		if plain := b.submitJob(job.Spec{}); a.acceptOnlyDispatch().Job != plain {
+		a := h.connectAgent("a", 5)
+		if plain := h.submitJob(job.Spec{}); a.acceptOnlyDispatch().Job != plain {
 			t.Error("the plain job was not dispatched")
 		}
-		reasons, err := b.scheduler.Explain(t.Context(), poison)
+		reasons, err := h.scheduler.Explain(t.Context(), poison)
 		if err != nil || len(reasons) != 1 || !strings.Contains(reasons[0].Text, "can't build lists") {
 			t.Errorf("explanation: %+v, %v", reasons, err)
 		}
@@ -101,31 +101,31 @@ func TestStoredSelectorOverTheLimitAffectsOnlyItsJob(t *testing.T) {
 
 func TestDeferredSelectorFollowsGauges(t *testing.T) {
 	t.Parallel()
-	runWithHarness(t, Config{}, func(b *harness) {
-		a := b.connectAgent("a", 5)
+	runWithHarness(t, Config{}, func(h *harness) {
+		a := h.connectAgent("a", 5)
 		spec := job.Spec{Requires: "(gauges.gpu < 50)"}
-		id := b.submitJob(spec)
-		b.wantJobState(id, job.Pending)
+		id := h.submitJob(spec)
+		h.wantJobState(id, job.Pending)
 		a.sendMessages(wire.Message{Heartbeat: &wire.Heartbeat{Seq: 100, HighestDispatchSeq: a.seenSeq, Gauges: map[string]float64{"gpu": 40}}})
 		if d := a.acceptOnlyDispatch(); d.Job != id {
 			t.Errorf("got job %d", d.Job)
 		}
 		a.sendMessages(wire.Message{Heartbeat: &wire.Heartbeat{Seq: 101, HeldAttempts: a.heldList, HighestDispatchSeq: a.seenSeq, Gauges: map[string]float64{"gpu": 60}}})
-		b.wantJobState(b.submitJob(spec), job.Pending)
+		h.wantJobState(h.submitJob(spec), job.Pending)
 	})
 }
 
 func TestStickyKeyMovesWhenADeferredSelectorRejectsItsAgent(t *testing.T) {
 	t.Parallel()
-	runWithHarness(t, Config{}, func(b *harness) {
-		dev := b.connectLabeledAgent("dev", 5, map[string]string{"env": "dev"})
-		b.submitJob(job.Spec{Placement: "sticky k"})
+	runWithHarness(t, Config{}, func(h *harness) {
+		dev := h.connectLabeledAgent("dev", 5, map[string]string{"env": "dev"})
+		h.submitJob(job.Spec{Placement: "sticky k"})
 		dev.acceptOnlyDispatch()
-		prod := b.connectLabeledAgent("prod", 5, map[string]string{"env": "prod"})
-		if id := b.submitJob(job.Spec{Placement: "sticky k", Requires: `(labels.env != "x")`}); dev.acceptOnlyDispatch().Job != id {
+		prod := h.connectLabeledAgent("prod", 5, map[string]string{"env": "prod"})
+		if id := h.submitJob(job.Spec{Placement: "sticky k", Requires: `(labels.env != "x")`}); dev.acceptOnlyDispatch().Job != id {
 			t.Error("a matching agent lost its key")
 		}
-		if id := b.submitJob(job.Spec{Placement: "sticky k", Requires: `(labels.env == "prod")`}); prod.acceptOnlyDispatch().Job != id {
+		if id := h.submitJob(job.Spec{Placement: "sticky k", Requires: `(labels.env == "prod")`}); prod.acceptOnlyDispatch().Job != id {
 			t.Error("the key did not move")
 		}
 	})

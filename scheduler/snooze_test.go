@@ -27,76 +27,76 @@ func (f *fakeAgent) sendSnoozeResult(d *wire.Dispatch, wait job.Duration) *wire.
 func TestSnooze(t *testing.T) {
 	t.Parallel()
 	t.Run("it counts no failure, and the job waits as long as the handler says", func(t *testing.T) {
-		runWithHarness(t, Config{}, func(b *harness) {
-			x := b.connectAgent("x", 1)
-			id := b.submitJob(job.Spec{MaxAttempts: 1})
-			d := x.acceptOnlyDispatch()
-			if a := x.sendSnoozeResult(d, job.Minute); a == nil || !a.Accepted {
+		runWithHarness(t, Config{}, func(h *harness) {
+			agent := h.connectAgent("x", 1)
+			id := h.submitJob(job.Spec{MaxAttempts: 1})
+			d := agent.acceptOnlyDispatch()
+			if a := agent.sendSnoozeResult(d, job.Minute); a == nil || !a.Accepted {
 				t.Errorf("answered with %+v", a)
 			}
-			if a := x.sendSnoozeResult(d, job.Minute); a == nil || !a.Accepted { // it comes again
+			if a := agent.sendSnoozeResult(d, job.Minute); a == nil || !a.Accepted { // it comes again
 				t.Errorf("again answered with %+v", a)
 			}
-			b.advanceClock(59 * time.Second)
-			if j := b.wantJobState(id, job.Scheduled); j.Failures != 0 || j.Snoozed != 1 {
+			h.advanceClock(59 * time.Second)
+			if j := h.wantJobState(id, job.Scheduled); j.Failures != 0 || j.Snoozed != 1 {
 				t.Errorf("%+v", j)
 			}
-			b.advanceClock(time.Second)
-			if d = x.acceptOnlyDispatch(); d.SnoozeCount != 1 || d.Attempt != 2 {
+			h.advanceClock(time.Second)
+			if d = agent.acceptOnlyDispatch(); d.SnoozeCount != 1 || d.Attempt != 2 {
 				t.Errorf("%+v", d)
 			}
-			x.sendSnoozeResult(d, 0)
-			if d := b.wantJobState(id, job.Scheduled).ReadyAt.Sub(job.TimeOf(time.Now())); d != job.MinSnooze {
+			agent.sendSnoozeResult(d, 0)
+			if d := h.wantJobState(id, job.Scheduled).ReadyAt.Sub(job.TimeOf(time.Now())); d != job.MinSnooze {
 				t.Errorf("the least time is %s", d)
 			}
 		})
 	})
 
 	t.Run("as often as max_snoozes says, then each time is a failure", func(t *testing.T) {
-		runWithHarness(t, Config{}, func(b *harness) {
-			b.setSetting("max_snoozes", 2)
-			x := b.connectAgent("x", 1)
-			id := b.submitJob(job.Spec{MaxAttempts: 2})
+		runWithHarness(t, Config{}, func(h *harness) {
+			h.setSetting("max_snoozes", 2)
+			agent := h.connectAgent("x", 1)
+			id := h.submitJob(job.Spec{MaxAttempts: 2})
 			for range 3 {
-				x.sendSnoozeResult(x.acceptOnlyDispatch(), job.Second)
-				b.advanceClock(time.Second)
+				agent.sendSnoozeResult(agent.acceptOnlyDispatch(), job.Second)
+				h.advanceClock(time.Second)
 			}
-			j := b.wantJobState(id, job.Dispatched)
+			j := h.wantJobState(id, job.Dispatched)
 			if j.Failures != 1 || j.Snoozed != 2 || !strings.Contains(j.Error.Message, "max_snoozes is 2") {
 				t.Errorf("%+v, %+v", j, j.Error)
 			}
-			x.sendSnoozeResult(x.acceptOnlyDispatch(), job.Second)
-			b.wantJobState(id, job.Failed)
+			agent.sendSnoozeResult(agent.acceptOnlyDispatch(), job.Second)
+			h.wantJobState(id, job.Failed)
 		})
 	})
 
 	t.Run("one that was to be cancelled is", func(t *testing.T) {
-		runWithHarness(t, Config{}, func(b *harness) {
-			x := b.connectAgent("x", 1)
-			id := b.submitJob(job.Spec{})
-			d := x.acceptOnlyDispatch()
-			b.mustApply(&command.Cancel{Job: id})
-			x.sendSnoozeResult(d, job.Minute)
-			b.wantJobState(id, job.Cancelled)
+		runWithHarness(t, Config{}, func(h *harness) {
+			agent := h.connectAgent("x", 1)
+			id := h.submitJob(job.Spec{})
+			d := agent.acceptOnlyDispatch()
+			h.mustApply(&command.Cancel{Job: id})
+			agent.sendSnoozeResult(d, job.Minute)
+			h.wantJobState(id, job.Cancelled)
 		})
 	})
 }
 
 func TestErrorPolicies(t *testing.T) {
 	t.Parallel()
-	runWithHarness(t, Config{}, func(b *harness) {
-		b.mustApply(&command.SetType{Name: "work", Spec: job.TypeSpec{Errors: []job.ErrorPolicy{
+	runWithHarness(t, Config{}, func(h *harness) {
+		h.mustApply(&command.SetType{Name: "work", Spec: job.TypeSpec{Errors: []job.ErrorPolicy{
 			{Match: "smtp: 4*", Action: job.ErrorSnooze, Delay: job.Hour},
 			{Match: "smtp", Action: job.ErrorFail},
 			{Match: "timeout", Action: job.ErrorRetry, Delay: 2 * job.Hour},
 		}}})
-		x := b.connectAgent("x", 1)
+		a := h.connectAgent("x", 1)
 		exact := job.Spec{MaxAttempts: 2, Retry: job.Retry{NoJitter: true, Initial: 5 * job.Second}}
 		after := func(outcome string, f *wire.Failure, want job.State, delay job.Duration, failures int) {
 			t.Helper()
-			id := b.submitJob(exact)
-			x.sendResult(x.acceptOnlyDispatch(), outcome, f)
-			j := b.wantJobState(id, want)
+			id := h.submitJob(exact)
+			a.sendResult(a.acceptOnlyDispatch(), outcome, f)
+			j := h.wantJobState(id, want)
 			if j.Failures != failures {
 				t.Errorf("%+v: %d failures", f, j.Failures)
 			}
@@ -113,9 +113,9 @@ func TestErrorPolicies(t *testing.T) {
 		after("failed", &wire.Failure{Kind: "smtp", Message: "550 no", RetryAfterMillis: 7000}, job.Scheduled, 7*job.Second, 1)
 
 		// A change counts for a job that is there already.
-		id := b.submitJob(exact)
-		b.mustApply(&command.SetType{Name: "work"})
-		x.sendResult(x.acceptOnlyDispatch(), "failed", &wire.Failure{Kind: "smtp", Message: "550 no such user"})
-		b.wantJobState(id, job.Scheduled)
+		id := h.submitJob(exact)
+		h.mustApply(&command.SetType{Name: "work"})
+		a.sendResult(a.acceptOnlyDispatch(), "failed", &wire.Failure{Kind: "smtp", Message: "550 no such user"})
+		h.wantJobState(id, job.Scheduled)
 	})
 }

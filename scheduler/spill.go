@@ -94,41 +94,41 @@ func (b *groupMemoryBudget) charge(queue job.Key, bytes int) {
 
 // hasRoomForGroup reports whether a new group may be created outside a scan. In a spilled queue, part of the
 // space is reserved for the scan, so that new jobs cannot starve old ones.
-func (b *groupMemoryBudget) hasRoomForGroup(d groupKey) bool {
-	if d.constraintKey == "" {
+func (b *groupMemoryBudget) hasRoomForGroup(k groupKey) bool {
+	if k.constraintKey == "" {
 		return b.queueUsageBelowFreeFraction(unservedGroupsAccount, 3)
 	}
-	if b.spilledQueues[d.queue] != nil {
-		return b.queueUsageBelowFreeFraction(d.queue, 2)
+	if b.spilledQueues[k.queue] != nil {
+		return b.queueUsageBelowFreeFraction(k.queue, 2)
 	}
-	return b.queueUsageBelowFreeFraction(d.queue, 1)
+	return b.queueUsageBelowFreeFraction(k.queue, 1)
 }
 
-// mayBeSpilled reports whether the database may have jobs for d although there is no group.
-func (b *groupMemoryBudget) mayBeSpilled(d groupKey) bool {
-	if d.constraintKey == "" {
+// mayBeSpilled reports whether the database may have jobs for k although there is no group.
+func (b *groupMemoryBudget) mayBeSpilled(k groupKey) bool {
+	if k.constraintKey == "" {
 		return b.unservedGroupsSpilled
 	}
-	return b.spilledQueues[d.queue] != nil
+	return b.spilledQueues[k.queue] != nil
 }
 
-// markGroupSpilled records that d has pending jobs without a group.
-func (b *groupMemoryBudget) markGroupSpilled(d groupKey) {
-	if d.constraintKey == "" {
+// markGroupSpilled records that k has pending jobs without a group.
+func (b *groupMemoryBudget) markGroupSpilled(k groupKey) {
+	if k.constraintKey == "" {
 		b.unservedGroupsSpilled = true
 	} else {
-		b.markQueueSpilled(d.queue)
+		b.markQueueSpilled(k.queue)
 	}
 }
 
-// exemptFromBudget reports whether d has no constraints and an agent, so that its group is created in
+// exemptFromBudget reports whether k has no constraints and an agent, so that its group is created in
 // any case.
-func (rg *readyGroups) exemptFromBudget(d groupKey) bool {
-	if d.constraintKey != "" {
+func (rg *readyGroups) exemptFromBudget(k groupKey) bool {
+	if k.constraintKey != "" {
 		return false
 	}
 	for _, c := range rg.classesByKey {
-		if c.servesGroup(d) {
+		if c.servesGroup(k) {
 			return true
 		}
 	}
@@ -169,21 +169,21 @@ func (g *readyGroup) estimateBytes() int {
 }
 
 // getGroupOrMarkSpilled returns the group for a pending job, or nil if the job is left to spillLoop.
-func (rg *readyGroups) getGroupOrMarkSpilled(d groupKey) *readyGroup {
-	if g := rg.groups[d]; g != nil {
+func (rg *readyGroups) getGroupOrMarkSpilled(k groupKey) *readyGroup {
+	if g := rg.groups[k]; g != nil {
 		return g
 	}
 	// A when_full policy must be applied now, so such a group may exceed its queue's share.
-	if b := &rg.memoryBudget; !b.hasRoomForGroup(d) && !rg.exemptFromBudget(d) && (b.usedBytes >= b.maxBytes || !hasWhenFullPolicy(d)) {
-		b.markGroupSpilled(d)
+	if b := &rg.memoryBudget; !b.hasRoomForGroup(k) && !rg.exemptFromBudget(k) && (b.usedBytes >= b.maxBytes || !hasWhenFullPolicy(k)) {
+		b.markGroupSpilled(k)
 		return nil
 	}
-	return rg.getOrAddGroup(d)
+	return rg.getOrAddGroup(k)
 }
 
-// hasWhenFullPolicy reports whether any limit of d has a when_full policy other than waiting.
-func hasWhenFullPolicy(d groupKey) bool {
-	c, err := d.constraintKey.Constraints()
+// hasWhenFullPolicy reports whether any limit of k has a when_full policy other than waiting.
+func hasWhenFullPolicy(k groupKey) bool {
+	c, err := k.constraintKey.Constraints()
 	return err == nil &&
 		(slices.ContainsFunc(c.Concurrency, func(x job.Concurrency) bool { return x.WhenFull != job.QueueWhenFull }) ||
 			slices.ContainsFunc(c.Rate, func(x job.Rate) bool { return x.WhenFull != job.QueueWhenFull }))
@@ -196,10 +196,10 @@ func (gl *groupLoader) loadGroups(ctx context.Context) error {
 		if found, err := gl.store.NextReadyGroup(ctx, &at); err != nil || !found {
 			return err
 		}
-		if d := (groupKey{at.Queue, at.Type, at.ConstraintKey}); gl.readyGroups.memoryBudget.hasRoomForGroup(d) || gl.readyGroups.exemptFromBudget(d) {
-			gl.readyGroups.addGroup(&readyGroup{key: d, jobWindow: window.Window{CoveredThrough: window.BeforeFirst}})
+		if k := (groupKey{at.Queue, at.Type, at.ConstraintKey}); gl.readyGroups.memoryBudget.hasRoomForGroup(k) || gl.readyGroups.exemptFromBudget(k) {
+			gl.readyGroups.addGroup(&readyGroup{key: k, jobWindow: window.Window{CoveredThrough: window.BeforeFirst}})
 		} else {
-			gl.readyGroups.memoryBudget.markGroupSpilled(d)
+			gl.readyGroups.memoryBudget.markGroupSpilled(k)
 		}
 	}
 }
@@ -295,17 +295,17 @@ func (gl *groupLoader) scanSpilledQueue(ctx context.Context, queue job.Key, s *s
 	return true, nil
 }
 
-// loadSpilledGroup creates the group for d if it is spilled. It returns false if there is no space.
-func (gl *groupLoader) loadSpilledGroup(d groupKey) bool {
+// loadSpilledGroup creates the group for k if it is spilled. It returns false if there is no space.
+func (gl *groupLoader) loadSpilledGroup(k groupKey) bool {
 	gl.mu.Lock()
 	defer gl.mu.Unlock()
-	if gl.readyGroups.groups[d] != nil || d.constraintKey == "" && !gl.readyGroups.exemptFromBudget(d) {
+	if gl.readyGroups.groups[k] != nil || k.constraintKey == "" && !gl.readyGroups.exemptFromBudget(k) {
 		return true
 	}
-	if d.constraintKey != "" && !gl.readyGroups.memoryBudget.queueUsageBelowFreeFraction(d.queue, 1) {
+	if k.constraintKey != "" && !gl.readyGroups.memoryBudget.queueUsageBelowFreeFraction(k.queue, 1) {
 		return false
 	}
-	gl.readyGroups.removeIfUnused(gl.readyGroups.getOrAddGroup(d)) // its jobs may have been canceled since they were read
+	gl.readyGroups.removeIfUnused(gl.readyGroups.getOrAddGroup(k)) // its jobs may have been canceled since they were read
 	return true
 }
 

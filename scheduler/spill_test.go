@@ -30,19 +30,19 @@ func (h *harness) groupBytesPoolsAndSpills() (bytes, pools, spilled int) {
 func TestSpilledJobsAreDispatchedPastBlockedOnes(t *testing.T) {
 	t.Parallel()
 	for _, restart := range []bool{false, true} {
-		runWithHarness(t, Config{MaxGroupBytes: smallMaxGroupBytes}, func(b *harness) {
+		runWithHarness(t, Config{MaxGroupBytes: smallMaxGroupBytes}, func(h *harness) {
 			runnable := make(map[job.ID]bool)
 			for i := range 30 {
-				b.submitJob(job.Spec{Requires: fmt.Sprintf(`(labels.env == "%d")`, i)})
+				h.submitJob(job.Spec{Requires: fmt.Sprintf(`(labels.env == "%d")`, i)})
 			}
 			for i := range 30 {
-				runnable[b.submitJob(job.Spec{Requires: fmt.Sprintf(`(labels.env != "%d")`, i%20)})] = true
+				runnable[h.submitJob(job.Spec{Requires: fmt.Sprintf(`(labels.env != "%d")`, i%20)})] = true
 			}
 			if restart {
-				b.restartTerm()
+				h.restartTerm()
 			}
-			a := b.connectLabeledAgent("a", 5, map[string]string{"env": "prod"})
-			plain := b.submitJob(job.Spec{})
+			a := h.connectLabeledAgent("a", 5, map[string]string{"env": "prod"})
+			plain := h.submitJob(job.Spec{})
 			for second := 0; len(runnable) > 0; second++ {
 				for ds := a.takeDispatches(); len(ds) > 0; ds = a.takeDispatches() {
 					for _, d := range ds {
@@ -53,11 +53,11 @@ func TestSpilledJobsAreDispatchedPastBlockedOnes(t *testing.T) {
 						a.sendMessages(wire.Message{Result: &wire.Result{Job: d.Job, Fence: d.Fence, Outcome: "completed"}})
 					}
 				}
-				b.wantJobState(plain, job.Completed)
-				if bytes, _, _ := b.groupBytesPoolsAndSpills(); bytes > smallMaxGroupBytes || second > 120 {
+				h.wantJobState(plain, job.Completed)
+				if bytes, _, _ := h.groupBytesPoolsAndSpills(); bytes > smallMaxGroupBytes || second > 120 {
 					t.Fatalf("after %d s, groups use %d bytes and %d jobs wait", second, bytes, len(runnable))
 				}
-				b.advanceClock(time.Second)
+				h.advanceClock(time.Second)
 			}
 		})
 	}
@@ -66,39 +66,39 @@ func TestSpilledJobsAreDispatchedPastBlockedOnes(t *testing.T) {
 func TestUnservedGroupsAreSpilledUntilAnAgentConnects(t *testing.T) {
 	t.Parallel()
 	for _, restart := range []bool{false, true} {
-		runWithHarness(t, Config{MaxGroupBytes: smallMaxGroupBytes}, func(b *harness) {
+		runWithHarness(t, Config{MaxGroupBytes: smallMaxGroupBytes}, func(h *harness) {
 			for i := range 60 {
-				b.submitJob(job.Spec{Queue: fmt.Sprint("q", i), Type: fmt.Sprint("t", i)})
+				h.submitJob(job.Spec{Queue: fmt.Sprint("q", i), Type: fmt.Sprint("t", i)})
 			}
-			first := b.submitJob(job.Spec{Queue: "z"})
+			first := h.submitJob(job.Spec{Queue: "z"})
 			if restart {
-				b.restartTerm()
+				h.restartTerm()
 			}
-			b.advanceClock(time.Second)
-			x := b.scheduler.activeTerm.Load()
-			x.mu.Lock()
-			groups := len(x.readyGroups.groups)
-			x.mu.Unlock()
-			if _, _, spilled := b.groupBytesPoolsAndSpills(); groups > 15 || spilled != 0 {
+			h.advanceClock(time.Second)
+			term := h.scheduler.activeTerm.Load()
+			term.mu.Lock()
+			groups := len(term.readyGroups.groups)
+			term.mu.Unlock()
+			if _, _, spilled := h.groupBytesPoolsAndSpills(); groups > 15 || spilled != 0 {
 				t.Fatalf("%d groups and %d spilled queues are in memory", groups, spilled)
 			}
-			if reasons, err := b.scheduler.Explain(t.Context(), first); err != nil || len(reasons) == 0 || reasons[0].Kind == FairnessWait {
+			if reasons, err := h.scheduler.Explain(t.Context(), first); err != nil || len(reasons) == 0 || reasons[0].Kind == FairnessWait {
 				t.Errorf("explanation of a job without an agent: %+v, %v", reasons, err)
 			}
-			other := b.connectAgent("other", 5)
+			other := h.connectAgent("other", 5)
 			for _, spec := range []job.Spec{{}, {FairnessKey: "k"}} {
-				id := b.submitJob(spec)
-				b.advanceClock(time.Second)
+				id := h.submitJob(spec)
+				h.advanceClock(time.Second)
 				if other.acceptOnlyDispatch().Job != id {
 					t.Errorf("job %d was not dispatched", id)
 				}
 			}
-			a := &fakeAgent{harness: b, id: "a", hello: wire.Hello{
+			a := &fakeAgent{harness: h, id: "a", hello: wire.Hello{
 				ProtocolVersion: wire.ProtocolVersion, ID: "a", Slots: 5, Queues: []string{"z"}, Capabilities: []job.Capability{{Type: "work"}},
 			}}
-			b.agents = append(b.agents, a)
+			h.agents = append(h.agents, a)
 			a.connect()
-			b.advanceClock(time.Second)
+			h.advanceClock(time.Second)
 			if d := a.acceptOnlyDispatch(); d.Job != first {
 				t.Errorf("job %d was dispatched instead of %d", d.Job, first)
 			}
@@ -108,16 +108,16 @@ func TestUnservedGroupsAreSpilledUntilAnAgentConnects(t *testing.T) {
 
 func TestSpilledQueueLeavesSpaceForOtherQueues(t *testing.T) {
 	t.Parallel()
-	runWithHarness(t, Config{MaxGroupBytes: smallMaxGroupBytes}, func(b *harness) {
+	runWithHarness(t, Config{MaxGroupBytes: smallMaxGroupBytes}, func(h *harness) {
 		var last job.ID
 		for i := range 30 {
-			last = b.submitJob(job.Spec{Queue: "crowded", Requires: fmt.Sprint("env=", i)})
+			last = h.submitJob(job.Spec{Queue: "crowded", Requires: fmt.Sprint("env=", i)})
 		}
-		if reasons, err := b.scheduler.Explain(t.Context(), last); err != nil || len(reasons) == 0 || reasons[0].Kind != FairnessWait {
+		if reasons, err := h.scheduler.Explain(t.Context(), last); err != nil || len(reasons) == 0 || reasons[0].Kind != FairnessWait {
 			t.Errorf("explanation of a spilled job: %+v, %v", reasons, err)
 		}
-		a := b.connectAgent("a", 5)
-		if id := b.submitJob(job.Spec{FairnessKey: "k"}); a.acceptOnlyDispatch().Job != id {
+		a := h.connectAgent("a", 5)
+		if id := h.submitJob(job.Spec{FairnessKey: "k"}); a.acceptOnlyDispatch().Job != id {
 			t.Error("the job in the other queue was not dispatched")
 		}
 	})
@@ -129,18 +129,18 @@ func TestCanceledJobsReleaseTheirGroupsAndPools(t *testing.T) {
 		limit   int
 		restart bool
 	}{{0, false}, {0, true}, {smallMaxGroupBytes, false}} {
-		runWithHarness(t, Config{MaxGroupBytes: c.limit}, func(b *harness) {
+		runWithHarness(t, Config{MaxGroupBytes: c.limit}, func(h *harness) {
 			var cancels []command.Command
 			for i := range 2 * maxIdlePools {
-				cancels = append(cancels, &command.Cancel{Job: b.submitJob(job.Spec{Requires: fmt.Sprint("env=", i)})})
+				cancels = append(cancels, &command.Cancel{Job: h.submitJob(job.Spec{Requires: fmt.Sprint("env=", i)})})
 			}
 			if c.restart {
-				b.restartTerm()
+				h.restartTerm()
 			}
-			b.advanceClock(5 * time.Second)
-			b.mustApply(cancels...)
-			b.advanceClock(time.Minute)
-			if bytes, pools, spilled := b.groupBytesPoolsAndSpills(); bytes != 0 || pools >= maxIdlePools || spilled != 0 {
+			h.advanceClock(5 * time.Second)
+			h.mustApply(cancels...)
+			h.advanceClock(time.Minute)
+			if bytes, pools, spilled := h.groupBytesPoolsAndSpills(); bytes != 0 || pools >= maxIdlePools || spilled != 0 {
 				t.Errorf("%+v: %d bytes, %d pools and %d spilled queues remain", c, bytes, pools, spilled)
 			}
 		})
@@ -177,21 +177,21 @@ func TestGroupEstimateCoversRetainedHeap(t *testing.T) { //nolint:paralleltest /
 			}
 		}},
 	} {
-		runWithHarness(t, Config{}, func(b *harness) {
-			x := newTerm(b.scheduler, 1).matcher
+		runWithHarness(t, Config{}, func(h *harness) {
+			matcher := newTerm(h.scheduler, 1).matcher
 			before := heap()
 			for i := range c.n {
 				spec := &job.Spec{Type: "work", Queue: "default"}
 				c.set(spec, i)
-				x.readyGroups.addToWindow(x.readyGroups.getOrAddGroup(groupKeyOf(&job.Job{Spec: spec})), window.Job{ID: job.ID(i + 1)})
+				matcher.readyGroups.addToWindow(matcher.readyGroups.getOrAddGroup(groupKeyOf(&job.Job{Spec: spec})), window.Job{ID: job.ID(i + 1)})
 			}
-			x.runSelectionRounds()
-			x.placement.selectorCache = selector.Cache{}
+			matcher.runSelectionRounds()
+			matcher.placement.selectorCache = selector.Cache{}
 			retained := heap() - before
-			t.Logf("%s: %d bytes per group, estimated %d", c.name, retained/c.n, x.readyGroups.memoryBudget.usedBytes/c.n)
+			t.Logf("%s: %d bytes per group, estimated %d", c.name, retained/c.n, matcher.readyGroups.memoryBudget.usedBytes/c.n)
 			const noise = 1 << 20 // includes the CEL environment
-			if retained > x.readyGroups.memoryBudget.usedBytes+noise {
-				t.Errorf("%s: groups retain %d bytes but are charged %d", c.name, retained, x.readyGroups.memoryBudget.usedBytes)
+			if retained > matcher.readyGroups.memoryBudget.usedBytes+noise {
+				t.Errorf("%s: groups retain %d bytes but are charged %d", c.name, retained, matcher.readyGroups.memoryBudget.usedBytes)
 			}
 		})
 	}
@@ -199,17 +199,17 @@ func TestGroupEstimateCoversRetainedHeap(t *testing.T) { //nolint:paralleltest /
 
 func TestPoolMembersCountTowardTheBudget(t *testing.T) {
 	t.Parallel()
-	runWithHarness(t, Config{MaxGroupBytes: smallMaxGroupBytes}, func(b *harness) {
+	runWithHarness(t, Config{MaxGroupBytes: smallMaxGroupBytes}, func(h *harness) {
 		const agents = 60
 		for i := range agents {
-			b.connectLabeledAgent(fmt.Sprint("a", i), 1, map[string]string{"env": "prod"}).holdAllWithoutAck()
-			b.submitJob(job.Spec{}) // occupies the agent
+			h.connectLabeledAgent(fmt.Sprint("a", i), 1, map[string]string{"env": "prod"}).holdAllWithoutAck()
+			h.submitJob(job.Spec{}) // occupies the agent
 		}
 		for i := range 40 {
-			b.submitJob(job.Spec{Requires: fmt.Sprintf(`(labels.env != "%d")`, i)})
+			h.submitJob(job.Spec{Requires: fmt.Sprintf(`(labels.env != "%d")`, i)})
 		}
-		b.advanceClock(time.Second / 2)
-		if _, pools, _ := b.groupBytesPoolsAndSpills(); pools == 0 || pools*agents*poolMemberBytes > smallMaxGroupBytes/2 {
+		h.advanceClock(time.Second / 2)
+		if _, pools, _ := h.groupBytesPoolsAndSpills(); pools == 0 || pools*agents*poolMemberBytes > smallMaxGroupBytes/2 {
 			t.Errorf("there are %d pools of %d agents", pools, agents)
 		}
 	})
@@ -217,17 +217,17 @@ func TestPoolMembersCountTowardTheBudget(t *testing.T) {
 
 func TestErrorsCountTowardTheBacklogOfResults(t *testing.T) {
 	t.Parallel()
-	runWithHarness(t, Config{}, func(b *harness) {
-		a := b.connectAgent("a", 1)
-		b.submitJob(job.Spec{})
+	runWithHarness(t, Config{}, func(h *harness) {
+		a := h.connectAgent("a", 1)
+		h.submitJob(job.Spec{})
 		d := a.acceptOnlyDispatch()
 		var during int64
-		b.setProposeHook(func([]command.Item) error {
-			during = max(during, b.scheduler.ResultBacklogBytes())
+		h.setProposeHook(func([]command.Item) error {
+			during = max(during, h.scheduler.ResultBacklogBytes())
 			return nil
 		})
 		a.sendResult(d, "failed", &wire.Failure{Kind: "panic", Stack: strings.Repeat("s", 30_000)})
-		if after := b.scheduler.ResultBacklogBytes(); during < 30_000 || after != 0 {
+		if after := h.scheduler.ResultBacklogBytes(); during < 30_000 || after != 0 {
 			t.Errorf("the backlog was %d bytes while the result was proposed, and is %d now", during, after)
 		}
 	})
@@ -235,19 +235,19 @@ func TestErrorsCountTowardTheBacklogOfResults(t *testing.T) {
 
 func TestGroupsAreEvictedWhenTheirPoolsGrow(t *testing.T) {
 	t.Parallel()
-	runWithHarness(t, Config{MaxGroupBytes: smallMaxGroupBytes}, func(b *harness) {
+	runWithHarness(t, Config{MaxGroupBytes: smallMaxGroupBytes}, func(h *harness) {
 		const agents = 120
 		for range agents {
-			b.submitJob(job.Spec{Priority: 9}) // these occupy the agents
+			h.submitJob(job.Spec{Priority: 9}) // these occupy the agents
 		}
 		for i := range 8 {
-			b.submitJob(job.Spec{Requires: fmt.Sprintf(`(labels.env != "%d")`, i)})
+			h.submitJob(job.Spec{Requires: fmt.Sprintf(`(labels.env != "%d")`, i)})
 		}
 		for i := range agents {
-			b.connectLabeledAgent(fmt.Sprint("a", i), 1, map[string]string{"env": "prod"}).holdAllWithoutAck()
+			h.connectLabeledAgent(fmt.Sprint("a", i), 1, map[string]string{"env": "prod"}).holdAllWithoutAck()
 		}
-		b.advanceClock(2 * groupCleanupInterval)
-		if bytes, _, _ := b.groupBytesPoolsAndSpills(); bytes > smallMaxGroupBytes {
+		h.advanceClock(2 * groupCleanupInterval)
+		if bytes, _, _ := h.groupBytesPoolsAndSpills(); bytes > smallMaxGroupBytes {
 			t.Errorf("groups and pools use %d bytes", bytes)
 		}
 	})

@@ -60,23 +60,23 @@ func (z *spreadZone) addJobs(n int) {
 }
 
 // markAvailable puts the place of an agent with credit into line, or where it belongs there.
-func (c *agentClass) markAvailable(p *agentHeapEntry) {
-	if p.spreadZone != nil {
-		p.spreadZone.availableAgents.insertOrFix(p)
-		p.spreadZone.updatePoolEntry()
+func (c *agentClass) markAvailable(e *agentHeapEntry) {
+	if e.spreadZone != nil {
+		e.spreadZone.availableAgents.insertOrFix(e)
+		e.spreadZone.updatePoolEntry()
 		return
 	}
-	c.availableAgents.insertOrFix(p)
+	c.availableAgents.insertOrFix(e)
 }
 
 // markUnavailable takes it out.
-func (c *agentClass) markUnavailable(p *agentHeapEntry) {
-	if p.spreadZone != nil {
-		p.spreadZone.availableAgents.remove(p)
-		p.spreadZone.updatePoolEntry()
+func (c *agentClass) markUnavailable(e *agentHeapEntry) {
+	if e.spreadZone != nil {
+		e.spreadZone.availableAgents.remove(e)
+		e.spreadZone.updatePoolEntry()
 		return
 	}
-	c.availableAgents.remove(p)
+	c.availableAgents.remove(e)
 }
 
 // updatePoolEntry has the zone stand in line for its first agent.

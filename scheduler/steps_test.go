@@ -13,16 +13,16 @@ import (
 // row grow for ever.
 func TestWaitBeyondStepLimitFails(t *testing.T) {
 	t.Parallel()
-	runWithHarness(t, Config{}, func(b *harness) {
-		x := b.connectAgent("x", 1)
-		id := b.submitJob(job.Spec{MaxAttempts: 5})
-		d := x.acceptOnlyDispatch()
+	runWithHarness(t, Config{}, func(h *harness) {
+		a := h.connectAgent("x", 1)
+		id := h.submitJob(job.Spec{MaxAttempts: 5})
+		d := a.acceptOnlyDispatch()
 		for i := range job.MaxSteps {
-			b.mustApply(&command.SaveStep{Job: id, Fence: d.Fence, Name: fmt.Sprint("step ", i), Result: job.JSON("1")})
+			h.mustApply(&command.SaveStep{Job: id, Fence: d.Fence, Name: fmt.Sprint("step ", i), Result: job.JSON("1")})
 		}
-		x.releaseAttempt(d.Job)
-		x.sendMessages(wire.Message{Result: &wire.Result{Job: d.Job, Fence: d.Fence, Outcome: "snoozed", SnoozeMillis: 60_000, StepWait: &wire.StepWait{Step: "sleep 1"}}})
-		if j := b.wantJobState(id, job.Failed); j.Error == nil || j.Error.Kind != "too_many_steps" {
+		a.releaseAttempt(d.Job)
+		a.sendMessages(wire.Message{Result: &wire.Result{Job: d.Job, Fence: d.Fence, Outcome: "snoozed", SnoozeMillis: 60_000, StepWait: &wire.StepWait{Step: "sleep 1"}}})
+		if j := h.wantJobState(id, job.Failed); j.Error == nil || j.Error.Kind != "too_many_steps" {
 			t.Errorf("it failed for %+v", j.Error)
 		}
 	})

@@ -38,36 +38,36 @@ func (pl *placement) retainStickyKey(key job.Key) *stickyKey {
 }
 
 // stickyAgentEligible reports whether the holder of a sticky key may run jobs with a requirement.
-func (pl *placement) stickyAgentEligible(s *stickyKey, o agentRequirement) bool {
+func (pl *placement) stickyAgentEligible(s *stickyKey, r agentRequirement) bool {
 	namespace, _ := s.key.Split()
 	a := pl.agents.byKey[job.KeyOf(namespace, s.agentID)]
 	if s.agentID == "" || a == nil || a.leaseExpired || a.byeReceived || !a.registration.AcceptsJobs() || a.registration.Status == job.AgentDraining {
 		return false
 	}
-	_, queue := o.queue.Split()
-	if !servesQueueAndType(&a.registration, &job.Spec{Type: o.jobType, Queue: queue}) {
+	_, queue := r.queue.Split()
+	if !servesQueueAndType(&a.registration, &job.Spec{Type: r.jobType, Queue: queue}) {
 		return false
 	}
-	if selector.IsSimple(o.selectorText) {
+	if selector.IsSimple(r.selectorText) {
 		b := budget.WithLimit(inlineSelectorCostLimit)
-		fits, err := pl.selectorCache.Parse(o.selectorText)
+		fits, err := pl.selectorCache.Parse(r.selectorText)
 		if matches := err == nil && fits.MatchesWithin(a.selectorInput(), b); b.Err() == nil {
 			return matches
 		}
 	}
 	// The jobs wait for the agent until selectionLoop finds that it does not match.
-	o.onlyAgentID = s.agentID
-	c := pl.pools[o]
+	r.onlyAgentID = s.agentID
+	c := pl.pools[r]
 	return c == nil || !c.soleAgentMismatched
 }
 
 // requirementFor returns what a group needs from an agent, including the holder of its sticky key.
 func (pl *placement) requirementFor(g *readyGroup) agentRequirement {
-	o := requirementOf(g.key)
-	if g.constraints != nil && g.constraints.stickyKey != nil && pl.stickyAgentEligible(g.constraints.stickyKey, o) {
-		o.onlyAgentID = g.constraints.stickyKey.agentID
+	r := requirementOf(g.key)
+	if g.constraints != nil && g.constraints.stickyKey != nil && pl.stickyAgentEligible(g.constraints.stickyKey, r) {
+		r.onlyAgentID = g.constraints.stickyKey.agentID
 	}
-	return o
+	return r
 }
 
 // assignStickyKey gives the group's sticky key, if it has one, to the agent that receives its job.
@@ -96,27 +96,27 @@ func (pl *placement) recheckStickyGroups(a *agent) {
 
 // reindexGroup links a group to the agents that may run its jobs now.
 func (pl *placement) reindexGroup(g *readyGroup) {
-	o := pl.requirementFor(g)
-	if o == g.agentRequirement {
+	r := pl.requirementFor(g)
+	if r == g.agentRequirement {
 		return
 	}
-	for _, m := range g.classLinks {
-		m.class.removeReadyLink(m)
+	for _, l := range g.classLinks {
+		l.class.removeReadyLink(l)
 	}
 	g.classLinks = nil
 	pl.readyGroups.unindexGroup(g)
-	pl.readyGroups.indexAndLinkGroup(g, o)
+	pl.readyGroups.indexAndLinkGroup(g, r)
 }
 
 // stickyAgentID returns the ID of the agent that a job must wait for, or "" if any agent may run it.
 func (pl *placement) stickyAgentID(row *job.Job) string {
-	d := groupKeyOf(row)
+	k := groupKeyOf(row)
 	if row.Placement == "" {
 		return ""
 	}
-	limits := pl.readyGroups.limiters.retainConstraints(d)
+	limits := pl.readyGroups.limiters.retainConstraints(k)
 	defer pl.readyGroups.limiters.unrefConstraints(limits)
-	if s := limits.stickyKey; s != nil && pl.stickyAgentEligible(s, requirementOf(d)) {
+	if s := limits.stickyKey; s != nil && pl.stickyAgentEligible(s, requirementOf(k)) {
 		return s.agentID
 	}
 	return ""

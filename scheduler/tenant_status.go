@@ -54,4 +54,4 @@ func (s *Scheduler) Tenants(queue job.Key, limit int) (turns []api.TenantStatus,
 	return turns, len(list), nil
 }
 
-func tenantHasWaitingJobs(x *api.TenantStatus) bool { return x.Waiting > 0 || x.WaitingIsLowerBound }
+func tenantHasWaitingJobs(s *api.TenantStatus) bool { return s.Waiting > 0 || s.WaitingIsLowerBound }

@@ -15,13 +15,13 @@ func TestLeaderTermChanges(t *testing.T) {
 	t.Parallel()
 	t.Run("a new leader lets agents go on with what they run", func(t *testing.T) {
 		runWithHarness(t, Config{}, func(b *harness) {
-			x := b.connectAgent("x", 2)
+			a := b.connectAgent("x", 2)
 			id := b.submitJob(job.Spec{})
-			d := x.acceptOnlyDispatch()
+			d := a.acceptOnlyDispatch()
 			b.restartTerm()
-			x.announceSession()
+			a.announceSession()
 			b.advanceClock(30 * time.Second)
-			x.completeAttempt(d)
+			a.completeAttempt(d)
 			if j := b.wantJobState(id, job.Completed); len(j.Attempts) != 1 {
 				t.Errorf("took %d attempts", len(j.Attempts))
 			}
@@ -30,11 +30,11 @@ func TestLeaderTermChanges(t *testing.T) {
 
 	t.Run("an Up that comes before Lead counts", func(t *testing.T) {
 		runWithHarness(t, Config{}, func(b *harness) {
-			x := b.connectAgent("x", 2)
+			a := b.connectAgent("x", 2)
 			b.stopTerm()
-			x.takeInbox()
-			h := x.hello
-			x.sendEnvelope(wire.Envelope{OpenSessionHello: &h})
+			a.takeInbox()
+			h := a.hello
+			a.sendEnvelope(wire.Envelope{OpenSessionHello: &h})
 			b.startTerm()
 			b.wantJobState(b.submitJob(job.Spec{}), job.Dispatched)
 		})
@@ -42,10 +42,10 @@ func TestLeaderTermChanges(t *testing.T) {
 
 	t.Run("an Up that came long before Lead does not", func(t *testing.T) {
 		runWithHarness(t, Config{}, func(b *harness) {
-			x := b.connectAgent("x", 2)
+			a := b.connectAgent("x", 2)
 			b.stopTerm()
-			h := x.hello
-			x.sendEnvelope(wire.Envelope{OpenSessionHello: &h})
+			h := a.hello
+			a.sendEnvelope(wire.Envelope{OpenSessionHello: &h})
 			time.Sleep(time.Minute)
 			b.startTerm()
 			b.wantJobState(b.submitJob(job.Spec{}), job.Pending)
@@ -54,10 +54,10 @@ func TestLeaderTermChanges(t *testing.T) {
 
 	t.Run("an agent that does not come to the new leader loses its work after a lease", func(t *testing.T) {
 		runWithHarness(t, Config{}, func(b *harness) {
-			x := b.connectAgent("x", 2)
+			a := b.connectAgent("x", 2)
 			id := b.submitJob(job.Spec{})
-			x.acceptOnlyDispatch()
-			x.skipHeartbeats = true
+			a.acceptOnlyDispatch()
+			a.skipHeartbeats = true
 			b.restartTerm()
 			b.advanceClock(14 * time.Second)
 			b.wantJobState(id, job.Dispatched)
@@ -75,14 +75,14 @@ func TestLeaderTermChanges(t *testing.T) {
 			first, second := b.submitJob(job.Spec{}), b.submitJob(job.Spec{})
 			later := b.submitJob(job.Spec{RunAt: job.TimeOf(time.Now().Add(time.Minute))})
 			b.restartTerm()
-			x := b.connectAgent("x", 10)
-			x.hello.Queues = []string{"default", "paused"}
-			x.connect()
+			a := b.connectAgent("x", 10)
+			a.hello.Queues = []string{"default", "paused"}
+			a.connect()
 			b.wantJobState(first, job.Dispatched)
 			b.wantJobState(second, job.Dispatched)
 			b.wantJobState(b.submitJob(job.Spec{Queue: "paused"}), job.Pending)
 			b.advanceClock(6 * time.Second)
-			x.holdAllWithoutAck()
+			a.holdAllWithoutAck()
 			b.advanceClock(time.Minute + time.Second)
 			b.wantJobState(later, job.Dispatched)
 		})
@@ -90,10 +90,10 @@ func TestLeaderTermChanges(t *testing.T) {
 
 	t.Run("without a term nothing is decided and nothing blocks", func(t *testing.T) {
 		runWithHarness(t, Config{}, func(b *harness) {
-			x := b.connectAgent("x", 2)
+			a := b.connectAgent("x", 2)
 			b.stopTerm()
 			b.wantJobState(b.submitJob(job.Spec{}), job.Pending)
-			if _, ok := b.scheduler.AgentLoad(job.Key(x.id)); ok {
+			if _, ok := b.scheduler.AgentLoad(job.Key(a.id)); ok {
 				t.Error("knows an agent's load without leading")
 			}
 		})
@@ -110,10 +110,10 @@ func TestLeaderTermChanges(t *testing.T) {
 				b.mustApply(batch...)
 			}
 			b.restartTerm()
-			x := b.connectAgent("x", 200)
+			a := b.connectAgent("x", 200)
 			var expect job.ID
 			for done := 0; done < n; {
-				ds := x.takeDispatches()
+				ds := a.takeDispatches()
 				if len(ds) == 0 {
 					t.Fatalf("nothing comes after %d", done)
 				}
@@ -126,7 +126,7 @@ func TestLeaderTermChanges(t *testing.T) {
 					results[i] = wire.Message{Result: &wire.Result{Job: d.Job, Fence: d.Fence, Outcome: "completed"}}
 				}
 				done += len(ds)
-				x.sendMessages(results...)
+				a.sendMessages(results...)
 			}
 			if q, err := b.machine.Queue("default"); err != nil || q.CountsByState[job.Completed] < int64(n) {
 				t.Errorf("got %+v, %v", q, err)

@@ -159,9 +159,9 @@ func (li *limiters) recheckWhenFullWaiters(c *semaphoreClaim) {
 	if c.whenFull != job.CancelOldest && c.whenFull != job.KeepNewest {
 		return
 	}
-	for _, p := range c.blockedGroups.lanes {
-		for _, m := range p.groupLinks {
-			li.queueWhenFullCheck(m.group)
+	for _, lane := range c.blockedGroups.lanes {
+		for _, l := range lane.groupLinks {
+			li.queueWhenFullCheck(l.group)
 		}
 	}
 }

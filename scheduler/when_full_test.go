@@ -26,28 +26,28 @@ func TestRequeuedJobNeverDisplacesANewerOne(t *testing.T) {
 	for _, policy := range []job.WhenFull{job.CancelOldest, job.KeepNewest} {
 		for _, tt := range cases {
 			t.Run(policy.String()+"/"+tt.name, func(t *testing.T) {
-				runWithHarness(t, Config{}, func(b *harness) {
+				runWithHarness(t, Config{}, func(h *harness) {
 					spec := concurrencyLimitedSpec("k", 1)
 					spec.Concurrency[0].WhenFull = policy
-					a := b.connectAgent("a", 10)
-					old := b.submitJob(spec)
+					a := h.connectAgent("a", 10)
+					old := h.submitJob(spec)
 					end := &command.Finish{Job: old, Fence: a.acceptOnlyDispatch().Fence, Outcome: tt.outcome, NextState: tt.next}
 					if tt.next == job.Scheduled {
 						end.RunAt = job.TimeOf(time.Now().Add(time.Second))
 					}
 					a.releaseAttempt(old)
-					b.mustApply(end)
+					h.mustApply(end)
 
-					newer := b.submitJob(spec)
+					newer := h.submitJob(spec)
 					a.acceptOnlyDispatch()
 					if tt.requeue != nil {
-						b.mustApply(tt.requeue(old))
+						h.mustApply(tt.requeue(old))
 					}
-					b.advanceClock(2 * time.Second)
-					if j := b.getJob(newer); !j.State.Active() || j.CancelRequested {
-						b.t.Errorf("newer job: state %s, cancel requested %t", j.State, j.CancelRequested)
+					h.advanceClock(2 * time.Second)
+					if j := h.getJob(newer); !j.State.Active() || j.CancelRequested {
+						h.t.Errorf("newer job: state %s, cancel requested %t", j.State, j.CancelRequested)
 					}
-					b.wantJobState(old, job.Cancelled)
+					h.wantJobState(old, job.Cancelled)
 				})
 			})
 		}
@@ -59,33 +59,33 @@ func TestWhenFullAppliesToJobsThatAreNotInMemory(t *testing.T) {
 	for _, policy := range []job.WhenFull{job.DropWhenFull, job.KeepNewest, job.CancelOldest} {
 		for _, cause := range []string{"spilled queue", "leader change"} {
 			t.Run(policy.String()+"/"+cause, func(t *testing.T) {
-				runWithHarness(t, Config{MaxGroupBytes: smallMaxGroupBytes}, func(b *harness) {
+				runWithHarness(t, Config{MaxGroupBytes: smallMaxGroupBytes}, func(h *harness) {
 					spec := concurrencyLimitedSpec("k", 1)
 					spec.Concurrency[0].WhenFull = policy
-					a := b.connectAgent("a", 10)
+					a := h.connectAgent("a", 10)
 					first := concurrencyLimitedSpec("k", 1) // in a group of its own
-					running := b.submitJob(first)
+					running := h.submitJob(first)
 					a.acceptOnlyDispatch()
 					if cause == "spilled queue" {
 						for i := range 100 {
-							b.submitJob(job.Spec{Requires: fmt.Sprint("env=", i)})
+							h.submitJob(job.Spec{Requires: fmt.Sprint("env=", i)})
 						}
 					} else {
-						b.mustApply(&command.SetQueue{Queue: job.DefaultQueue, Paused: true})
+						h.mustApply(&command.SetQueue{Queue: job.DefaultQueue, Paused: true})
 					}
-					older, newer := b.submitJob(spec), b.submitJob(spec)
+					older, newer := h.submitJob(spec), h.submitJob(spec)
 					if cause == "leader change" {
-						b.restartTerm()
+						h.restartTerm()
 						a.announceSession()
-						b.mustApply(&command.SetQueue{Queue: job.DefaultQueue})
+						h.mustApply(&command.SetQueue{Queue: job.DefaultQueue})
 					}
-					b.advanceClock(time.Second)
-					b.wantJobState(older, job.Cancelled)
+					h.advanceClock(time.Second)
+					h.wantJobState(older, job.Cancelled)
 					if policy == job.DropWhenFull {
-						b.wantJobState(newer, job.Cancelled)
+						h.wantJobState(newer, job.Cancelled)
 					}
-					if got := b.getJob(running).CancelRequested; got != (policy == job.CancelOldest) {
-						b.t.Errorf("cancellation of the running job was requested: %t", got)
+					if got := h.getJob(running).CancelRequested; got != (policy == job.CancelOldest) {
+						h.t.Errorf("cancellation of the running job was requested: %t", got)
 					}
 				})
 			})

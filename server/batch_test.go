@@ -19,11 +19,11 @@ func TestBatchCallbacksFireOnceAcrossFailovers(t *testing.T) {
 	const first, more = 2000, 200
 	ctx, cancel := context.WithTimeout(t.Context(), 3*testTimeout)
 	defer cancel()
-	f := newTestCluster(t)
-	nodes := f.startAndBootstrap(3)
+	cluster := newTestCluster(t)
+	nodes := cluster.startAndBootstrap(3)
 	var urls []string
-	for _, v := range nodes {
-		urls = append(urls, "http://"+v.httpAddr)
+	for _, n := range nodes {
+		urls = append(urls, "http://"+n.httpAddr)
 	}
 	c, err := client.New(client.Config{Addrs: urls})
 	if err != nil {
@@ -77,12 +77,12 @@ func TestBatchCallbacksFireOnceAcrossFailovers(t *testing.T) {
 				t.Fatal("no job ends any more")
 			}
 		}
-		leader := f.waitForAgreement(3, nodes...).Leader
-		for _, v := range nodes {
-			if v.fetchNodeID() == leader {
-				v.kill()
-				v.spawn(joinEnvFor(nodes...), bootstrapExpectEnvFor(3))
-				waitForNodesReady(t, v)
+		leader := cluster.waitForAgreement(3, nodes...).Leader
+		for _, n := range nodes {
+			if n.fetchNodeID() == leader {
+				n.kill()
+				n.spawn(joinEnvFor(nodes...), bootstrapExpectEnvFor(3))
+				waitForNodesReady(t, n)
 				break
 			}
 		}

@@ -17,8 +17,8 @@ import (
 // were answered last, and takes jobs again when there is a leader.
 func TestCallsWorkWithoutQuorum(t *testing.T) {
 	t.Parallel()
-	f := newTestCluster(t)
-	nodes := f.startAndBootstrap(3)
+	cluster := newTestCluster(t)
+	nodes := cluster.startAndBootstrap(3)
 	c := nodes[0].client
 	a, err := agent.New(agent.Config{Addrs: []string{"http://" + nodes[0].httpAddr}, ID: "stays", Log: slog.New(slog.DiscardHandler)})
 	if err != nil {
@@ -31,7 +31,7 @@ func TestCallsWorkWithoutQuorum(t *testing.T) {
 		got, err := client.Ask[string](timeoutContext(t), c, "ping", nil, client.CallOptions{Agent: "stays"})
 		return got == "pong", fmt.Sprint(err)
 	}
-	f.eventually("the agent answers", respondsToCall)
+	cluster.eventually("the agent answers", respondsToCall)
 	nodes[1].kill()
 	nodes[2].kill()
 	time.Sleep(12 * time.Second) // more than two heartbeats
@@ -39,7 +39,7 @@ func TestCallsWorkWithoutQuorum(t *testing.T) {
 		t.Fatalf("without a majority: %s", reason)
 	}
 	nodes[1].spawn()
-	f.eventually("the agent executes a job", func() (bool, string) {
+	cluster.eventually("the agent executes a job", func() (bool, string) {
 		j, err := c.SubmitAndWait(timeoutContext(t), api.Submission{Type: "ping"})
 		return err == nil && j.State == job.Completed, fmt.Sprint(err)
 	})

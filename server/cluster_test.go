@@ -26,27 +26,27 @@ func TestClusterBootstrap(t *testing.T) {
 			if n > 3 {
 				testenv.RequireLong(t, "starts five nodes twice")
 			}
-			f := newTestCluster(t)
-			list := f.addNodes(n)
-			for i, v := range list {
+			c := newTestCluster(t)
+			list := c.addNodes(n)
+			for i, node := range list {
 				env := []string{bootstrapExpectEnvFor(n)}
 				if i > 0 {
 					env = append(env, joinEnvFor(list[0])) // one address is enough
 				}
-				v.spawn(env...)
+				node.spawn(env...)
 			}
 			waitForNodesReady(t, list...)
-			f.waitForAgreement(n, list...)
+			c.waitForAgreement(n, list...)
 			submitToEachAndReadOnAll(t, list...)
-			for _, v := range list {
-				v.stop()
+			for _, node := range list {
+				node.stop()
 			}
 			// A member needs to be told of nobody.
-			for _, v := range list {
-				v.spawn()
+			for _, node := range list {
+				node.spawn()
 			}
 			waitForNodesReady(t, list...)
-			f.waitForAgreement(n, list...)
+			c.waitForAgreement(n, list...)
 			submitToEachAndReadOnAll(t, list...)
 		})
 	}
@@ -61,20 +61,20 @@ func TestNodesKilledDuringBootstrap(t *testing.T) {
 			seed := rand.Uint64()
 			t.Logf("seed %d", seed)
 			rng := rand.New(rand.NewPCG(seed, 0))
-			f := newTestCluster(t)
-			list := f.addNodes(3)
-			start := func(v *testNode) { v.spawn(joinEnvFor(list...), bootstrapExpectEnvFor(3)) }
-			for _, v := range list {
-				start(v)
+			c := newTestCluster(t)
+			list := c.addNodes(3)
+			start := func(n *testNode) { n.spawn(joinEnvFor(list...), bootstrapExpectEnvFor(3)) }
+			for _, n := range list {
+				start(n)
 			}
 			for range 8 {
 				time.Sleep(time.Duration(rng.IntN(600)) * time.Millisecond)
-				v := list[rng.IntN(len(list))]
-				v.kill()
-				start(v)
+				n := list[rng.IntN(len(list))]
+				n.kill()
+				start(n)
 			}
 			waitForNodesReady(t, list...)
-			f.waitForAgreement(3, list...)
+			c.waitForAgreement(3, list...)
 			submitToEachAndReadOnAll(t, list...)
 		})
 	}
@@ -82,42 +82,42 @@ func TestNodesKilledDuringBootstrap(t *testing.T) {
 
 func TestKilledNodeRejoinsAtNewAddress(t *testing.T) {
 	t.Parallel()
-	f := newTestCluster(t)
-	list := f.startAndBootstrap(3)
+	c := newTestCluster(t)
+	list := c.startAndBootstrap(3)
 	submitToEachAndReadOnAll(t, list...)
-	for _, v := range list { // the leader too
-		v.kill()
-		v.httpAddr, v.clusterAddr = freeAddr(t), freeAddr(t)
-		v.spawn()
-		waitForNodesReady(t, v)
-		f.waitForAgreement(3, list...)
+	for _, n := range list { // the leader too
+		n.kill()
+		n.httpAddr, n.clusterAddr = freeAddr(t), freeAddr(t)
+		n.spawn()
+		waitForNodesReady(t, n)
+		c.waitForAgreement(3, list...)
 		submitToEachAndReadOnAll(t, list...)
 	}
 }
 
 func TestFourthNodeJoins(t *testing.T) {
 	t.Parallel()
-	f := newTestCluster(t)
-	list := f.startAndBootstrap(3)
+	c := newTestCluster(t)
+	list := c.startAndBootstrap(3)
 	submitToEachAndReadOnAll(t, list...)
-	fourth := f.addNodes(1)[0]
+	fourth := c.addNodes(1)[0]
 	fourth.spawn(joinEnvFor(list[1]))
 	waitForNodesReady(t, fourth)
 	list = append(list, fourth)
-	f.waitForAgreement(4, list...)
+	c.waitForAgreement(4, list...)
 	submitToEachAndReadOnAll(t, list...)
 }
 
 func TestNodeIsRemovedAndReplaced(t *testing.T) {
 	t.Parallel()
-	f := newTestCluster(t)
-	list := f.startAndBootstrap(3)
+	c := newTestCluster(t)
+	list := c.startAndBootstrap(3)
 	submitToEachAndReadOnAll(t, list...)
 	gone := list[2]
 	id := gone.fetchNodeID()
 	gone.kill()
 	unknown := false
-	f.eventually("removed", func() (bool, string) {
+	c.eventually("removed", func() (bool, string) {
 		_, err := list[0].client.RemoveMember(timeoutContext(t), id, false)
 		e, ok := errors.AsType[*client.Error](err)
 		switch {
@@ -130,12 +130,12 @@ func TestNodeIsRemovedAndReplaced(t *testing.T) {
 		t.Fatal(err)
 		return false, ""
 	})
-	f.waitForAgreement(2, list[:2]...)
-	fresh := f.addNodes(1)[0]
+	c.waitForAgreement(2, list[:2]...)
+	fresh := c.addNodes(1)[0]
 	fresh.spawn(joinEnvFor(list[:2]...))
 	waitForNodesReady(t, fresh)
 	now := []*testNode{list[0], list[1], fresh}
-	f.waitForAgreement(3, now...)
+	c.waitForAgreement(3, now...)
 	submitToEachAndReadOnAll(t, now...)
 
 	// The one that was removed doesn't come back.
@@ -148,15 +148,15 @@ func TestNodeIsRemovedAndReplaced(t *testing.T) {
 	if text := gone.stderr.String(); gone.childProcess.exitErr == nil || !strings.Contains(text, "removed") {
 		t.Errorf("a removed node says:\n%s", text)
 	}
-	f.waitForAgreement(3, now...)
+	c.waitForAgreement(3, now...)
 }
 
 // TestOutdatedDatabaseIsNeverServed has a node start with a database that is older than its
 // log says: it gets another one, and nobody sees what was in the old.
 func TestOutdatedDatabaseIsNeverServed(t *testing.T) {
 	t.Parallel()
-	f := newTestCluster(t)
-	list := f.startAndBootstrap(3)
+	cluster := newTestCluster(t)
+	list := cluster.startAndBootstrap(3)
 	submitToEachAndReadOnAll(t, list...)
 	stale, db := list[2], filepath.Join(list[2].dataDir, "db")
 	stale.stop()
@@ -173,7 +173,7 @@ func TestOutdatedDatabaseIsNeverServed(t *testing.T) {
 	}
 	stale.spawn()
 	minIndex := uint64(0)
-	f.eventually("it has a database again", func() (bool, string) {
+	cluster.eventually("it has a database again", func() (bool, string) {
 		// Much more often than eventually looks.
 		for end := time.Now().Add(time.Second); time.Now().Before(end); {
 			c, err := fetchClusterInfoOnce(t, stale)
@@ -188,14 +188,14 @@ func TestOutdatedDatabaseIsNeverServed(t *testing.T) {
 		return strings.Contains(stale.stderr.String(), "has again what it had"), ""
 	})
 	waitForNodesReady(t, stale)
-	f.waitForAgreement(3, list...)
+	cluster.waitForAgreement(3, list...)
 	submitToEachAndReadOnAll(t, list...)
 }
 
 // fetchClusterInfoOnce is what a node says of the cluster at this moment.
-func fetchClusterInfoOnce(t *testing.T, v *testNode) (*api.ClusterInfo, error) {
+func fetchClusterInfoOnce(t *testing.T, n *testNode) (*api.ClusterInfo, error) {
 	t.Helper()
-	req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+v.httpAddr+"/v1/cluster", http.NoBody)
+	req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+n.httpAddr+"/v1/cluster", http.NoBody)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -210,8 +210,8 @@ func fetchClusterInfoOnce(t *testing.T, v *testNode) (*api.ClusterInfo, error) {
 
 func TestStandaloneNodeGrowsIntoCluster(t *testing.T) {
 	t.Parallel()
-	f := newTestCluster(t)
-	first := f.addNodes(1)[0]
+	c := newTestCluster(t)
+	first := c.addNodes(1)[0]
 	// It has worked alone, without a cluster port.
 	first.spawn(clusterAddrEnv+"=", clusterKeyFileEnv+"=")
 	waitForNodesReady(t, first)
@@ -222,10 +222,10 @@ func TestStandaloneNodeGrowsIntoCluster(t *testing.T) {
 	first.stop()
 	first.spawn(bootstrapExpectEnvFor(1))
 	waitForNodesReady(t, first)
-	second := f.addNodes(1)[0]
+	second := c.addNodes(1)[0]
 	second.spawn(joinEnvFor(first))
 	waitForNodesReady(t, second)
-	f.waitForAgreement(2, first, second)
+	c.waitForAgreement(2, first, second)
 	second.waitForJob(j.ID)
 	submitToEachAndReadOnAll(t, first, second)
 
@@ -242,19 +242,19 @@ func TestForeignNodesAreRejected(t *testing.T) {
 	list := f.startAndBootstrap(1)
 	t.Run("with another key", func(t *testing.T) {
 		g := &testCluster{t: t, keyFile: newKeyFile(t)}
-		v := g.addNodes(1)[0]
-		v.spawn(joinEnvFor(list[0]))
-		v.waitForOutput("cluster key")
+		n := g.addNodes(1)[0]
+		n.spawn(joinEnvFor(list[0]))
+		n.waitForOutput("cluster key")
 	})
 	t.Run("of another cluster", func(t *testing.T) {
 		g := &testCluster{t: t, keyFile: f.keyFile}
-		v := g.startAndBootstrap(1)[0]
-		v.stop()
-		v.spawn(joinEnvFor(list[0]))
-		waitForNodesReady(t, v)
-		v.waitForOutput("belongs to another cluster")
-		g.waitForAgreement(1, v)
-		submitToEachAndReadOnAll(t, v)
+		n := g.startAndBootstrap(1)[0]
+		n.stop()
+		n.spawn(joinEnvFor(list[0]))
+		waitForNodesReady(t, n)
+		n.waitForOutput("belongs to another cluster")
+		g.waitForAgreement(1, n)
+		submitToEachAndReadOnAll(t, n)
 	})
 	f.waitForAgreement(1, list...)
 	submitToEachAndReadOnAll(t, list...)
@@ -262,16 +262,16 @@ func TestForeignNodesAreRejected(t *testing.T) {
 
 func TestSplitGroupsDoNotBootstrap(t *testing.T) {
 	t.Parallel()
-	f := newTestCluster(t)
-	four := f.addNodes(4)
+	cluster := newTestCluster(t)
+	four := cluster.addNodes(4)
 	for i := range four {
 		four[i].spawn(joinEnvFor(four[i^1]), bootstrapExpectEnvFor(3)) // two that know each other, and two
 	}
-	for _, v := range four {
-		v.waitForOutput("waiting for 3 nodes to begin the cluster, 2 seen")
+	for _, n := range four {
+		n.waitForOutput("waiting for 3 nodes to begin the cluster, 2 seen")
 	}
-	for _, v := range four {
-		if c, err := v.fetchClusterInfo(); err == nil && (c.ClusterID != "" || len(c.Servers) > 0) {
+	for _, n := range four {
+		if c, err := n.fetchClusterInfo(); err == nil && (c.ClusterID != "" || len(c.Servers) > 0) {
 			t.Errorf("a half has begun: %+v", c)
 		}
 	}
@@ -279,6 +279,6 @@ func TestSplitGroupsDoNotBootstrap(t *testing.T) {
 	four[0].kill()
 	four[0].spawn(joinEnvFor(four[1], four[2]), bootstrapExpectEnvFor(3))
 	waitForNodesReady(t, four...)
-	f.waitForAgreement(4, four...)
+	cluster.waitForAgreement(4, four...)
 	submitToEachAndReadOnAll(t, four...)
 }

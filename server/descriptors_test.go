@@ -109,36 +109,36 @@ func TestHealthChecksAtTheConnectionLimit(t *testing.T) {
 func TestFollowerRejoinsWhileClientsHoldEveryConnection(t *testing.T) {
 	t.Parallel()
 	const limit = 256
-	f := newTestCluster(t)
-	list := f.addNodes(3)
+	c := newTestCluster(t)
+	list := c.addNodes(3)
 	env := []string{joinEnvFor(list...), bootstrapExpectEnvFor(3), fmt.Sprint(openFileLimitEnv, "=", limit), maxConnectionsEnv + "=5000"}
-	for _, v := range list {
-		v.spawn(env...)
+	for _, n := range list {
+		n.spawn(env...)
 	}
 	waitForNodesReady(t, list...)
 	restarted := list[0]
-	if f.waitForAgreement(3, list...).Leader == restarted.fetchNodeID() {
+	if c.waitForAgreement(3, list...).Leader == restarted.fetchNodeID() {
 		restarted = list[1]
 	}
 	restarted.waitForOutput("--max-connections was lowered")
 	restarted.kill()
-	for _, v := range list {
-		for i := 0; v != restarted && i < limit; i++ {
-			sendRawHTTPRequest(t, dialIdle(t, v.httpAddr), "GET", "/healthz", "", 0)
+	for _, n := range list {
+		for i := 0; n != restarted && i < limit; i++ {
+			sendRawHTTPRequest(t, dialIdle(t, n.httpAddr), "GET", "/healthz", "", 0)
 		}
-		for i := 0; v != restarted && i < limit; i++ {
-			dialIdle(t, v.httpAddr)
-			dialIdle(t, v.clusterAddr)
+		for i := 0; n != restarted && i < limit; i++ {
+			dialIdle(t, n.httpAddr)
+			dialIdle(t, n.clusterAddr)
 		}
 	}
 	restarted.spawn(env...)
 	waitForNodesReady(t, restarted)
-	for _, v := range list {
-		f.eventually("the node is ready", func() (bool, string) {
-			resp, body := sendRawHTTPRequest(t, dialIdle(t, v.httpAddr), "GET", "/readyz", "", 0)
+	for _, n := range list {
+		c.eventually("the node is ready", func() (bool, string) {
+			resp, body := sendRawHTTPRequest(t, dialIdle(t, n.httpAddr), "GET", "/readyz", "", 0)
 			return resp.StatusCode == http.StatusOK, body
 		})
-		if log := v.stderr.String(); strings.Contains(log, "too many open files") {
+		if log := n.stderr.String(); strings.Contains(log, "too many open files") {
 			t.Errorf("a node ran out of file descriptors:\n%s", log)
 		}
 	}

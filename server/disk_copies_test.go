@@ -28,35 +28,35 @@ func startSmallDiskCluster(t *testing.T, n, size int) (*testCluster, []*testNode
 	if os.Geteuid() != 0 {
 		t.Skip("needs root to mount a small file system")
 	}
-	f := newTestCluster(t)
-	nodes := f.addNodes(n)
-	for _, v := range nodes {
+	c := newTestCluster(t)
+	nodes := c.addNodes(n)
+	for _, node := range nodes {
 		mount := t.TempDir()
 		if err := mountSmallDisk(t.Context(), t, mount, fmt.Sprint(size, "m")); err != nil {
 			t.Skipf("cannot mount a small file system: %v", err)
 		}
-		v.dataDir = filepath.Join(mount, "data")
+		node.dataDir = filepath.Join(mount, "data")
 	}
-	for _, v := range nodes {
+	for _, node := range nodes {
 		if n == 1 {
-			v.spawn(clusterAddrEnv+"=", clusterKeyFileEnv+"=")
+			node.spawn(clusterAddrEnv+"=", clusterKeyFileEnv+"=")
 		} else {
-			v.spawn(joinEnvFor(nodes...), bootstrapExpectEnvFor(n))
+			node.spawn(joinEnvFor(nodes...), bootstrapExpectEnvFor(n))
 		}
 	}
 	waitForNodesReady(t, nodes...)
-	return f, nodes
+	return c, nodes
 }
 
 // submitUntilDiskLow submits large jobs until one is rejected with disk_low, and returns the last
 // accepted job. It uses plain HTTP because the client would retry the rejection.
-func submitUntilDiskLow(t *testing.T, v *testNode) (last job.ID) {
+func submitUntilDiskLow(t *testing.T, n *testNode) (last job.ID) {
 	t.Helper()
 	random, payload := rand.NewChaCha8([32]byte{}), make([]byte, 128<<10)
 	for {
 		_, _ = random.Read(payload)
 		body, _ := json.Marshal(map[string]any{"type": "unhandled", "payload": payload})
-		res, err := http.Post("http://"+v.httpAddr+"/v1/jobs", "application/json", bytes.NewReader(body))
+		res, err := http.Post("http://"+n.httpAddr+"/v1/jobs", "application/json", bytes.NewReader(body))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -99,17 +99,17 @@ func TestBackupAtLowDiskRestoresOnSameSizeDisks(t *testing.T) {
 				testenv.RequireLong(t, "fills the disks of three nodes")
 				n = 3
 			}
-			f, nodes := startSmallDiskCluster(t, n, size)
+			c, nodes := startSmallDiskCluster(t, n, size)
 			target := nodes[0]
 			if n > 1 {
-				leader := f.waitForLeader(nodes...)
-				target = nodes[slices.IndexFunc(nodes, func(v *testNode) bool { return (v == leader) == (via == "leader") })]
+				leader := c.waitForLeader(nodes...)
+				target = nodes[slices.IndexFunc(nodes, func(node *testNode) bool { return (node == leader) == (via == "leader") })]
 			}
 			if _, err := target.client.Restore(timeoutContext(t), path, client.RestoreOptions{}); err != nil {
 				t.Fatal(err)
 			}
-			for _, v := range nodes {
-				v.waitForJob(last)
+			for _, node := range nodes {
+				node.waitForJob(last)
 			}
 		})
 	}
@@ -118,20 +118,20 @@ func TestBackupAtLowDiskRestoresOnSameSizeDisks(t *testing.T) {
 func TestStatusExplainsSnapshotThatDoesNotFit(t *testing.T) {
 	t.Parallel()
 	testenv.RequireLong(t, "fills the disks of three nodes")
-	f, nodes := startSmallDiskCluster(t, 3, 128)
-	leader := f.waitForLeader(nodes...)
-	follower := nodes[slices.IndexFunc(nodes, func(v *testNode) bool { return v != leader })]
+	cluster, nodes := startSmallDiskCluster(t, 3, 128)
+	leader := cluster.waitForLeader(nodes...)
+	follower := nodes[slices.IndexFunc(nodes, func(n *testNode) bool { return n != leader })]
 	followerID := follower.fetchNodeID()
 	follower.stop()
 	last := submitUntilDiskLow(t, leader)
 
 	// occupy leaves too little space for a snapshot, but enough for the Raft log.
-	occupy := func(v *testNode) (release func()) {
-		free, err := disk.FreeBytes(v.dataDir)
+	occupy := func(n *testNode) (release func()) {
+		free, err := disk.FreeBytes(n.dataDir)
 		if err != nil {
 			t.Fatal(err)
 		}
-		path := filepath.Join(filepath.Dir(v.dataDir), "filler")
+		path := filepath.Join(filepath.Dir(n.dataDir), "filler")
 		if err := os.WriteFile(path, make([]byte, free-20<<20), 0o600); err != nil {
 			t.Fatal(err)
 		}
@@ -142,7 +142,7 @@ func TestStatusExplainsSnapshotThatDoesNotFit(t *testing.T) {
 		}
 	}
 	reports := func(id, text string) {
-		f.eventually("cluster status reports that "+text, func() (bool, string) {
+		cluster.eventually("cluster status reports that "+text, func() (bool, string) {
 			c, err := leader.fetchClusterInfo()
 			if err != nil {
 				return false, err.Error()

@@ -32,13 +32,13 @@ func TestFullDiskWithholdsResults(t *testing.T) {
 	if err := mountSmallDisk(ctx, t, mount, "256m"); err != nil {
 		t.Skipf("cannot mount a small file system: %v", err)
 	}
-	f := newTestCluster(t)
-	v := f.addNodes(1)[0]
-	v.dataDir = filepath.Join(mount, "data")
-	v.spawn(clusterAddrEnv+"=", clusterKeyFileEnv+"=")
-	waitForNodesReady(t, v)
+	c := newTestCluster(t)
+	n := c.addNodes(1)[0]
+	n.dataDir = filepath.Join(mount, "data")
+	n.spawn(clusterAddrEnv+"=", clusterKeyFileEnv+"=")
+	waitForNodesReady(t, n)
 
-	a, err := agent.New(agent.Config{Addrs: []string{"http://" + v.httpAddr}, ID: "worker", Slots: jobs})
+	a, err := agent.New(agent.Config{Addrs: []string{"http://" + n.httpAddr}, ID: "worker", Slots: jobs})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -59,13 +59,13 @@ func TestFullDiskWithholdsResults(t *testing.T) {
 	go func() { _ = a.Run(agentCtx) }()
 	var ids []job.ID
 	for range jobs {
-		j, err := v.client.Submit(ctx, api.Submission{Type: "large", Payload: struct{}{}})
+		j, err := n.client.Submit(ctx, api.Submission{Type: "large", Payload: struct{}{}})
 		if err != nil {
 			t.Fatal(err)
 		}
 		ids = append(ids, j.ID)
 	}
-	f.eventually("all jobs run", func() (bool, string) { return started.Load() == int64(jobs), fmt.Sprint(started.Load()) })
+	c.eventually("all jobs run", func() (bool, string) { return started.Load() == int64(jobs), fmt.Sprint(started.Load()) })
 
 	// Leave 12 MiB above the full level, which starts at 32 MiB.
 	free, err := disk.FreeBytes(mount)
@@ -77,16 +77,16 @@ func TestFullDiskWithholdsResults(t *testing.T) {
 		t.Fatal(err)
 	}
 	close(release)
-	f.eventually("the disk is full", func() (bool, string) {
-		return strings.Contains(v.stderr.String(), "the disk is almost full"), v.stderr.String()
+	c.eventually("the disk is full", func() (bool, string) {
+		return strings.Contains(n.stderr.String(), "the disk is almost full"), n.stderr.String()
 	})
-	v.stop()
-	v.spawn(clusterAddrEnv+"=", clusterKeyFileEnv+"=")
-	waitForNodesReady(t, v)
+	n.stop()
+	n.spawn(clusterAddrEnv+"=", clusterKeyFileEnv+"=")
+	waitForNodesReady(t, n)
 
 	var withheld []job.ID
 	for _, id := range ids {
-		j, err := v.client.Get(ctx, id)
+		j, err := n.client.Get(ctx, id)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -97,13 +97,13 @@ func TestFullDiskWithholdsResults(t *testing.T) {
 	if len(withheld) < 2 {
 		t.Fatalf("%d results were withheld", len(withheld))
 	}
-	if _, err := v.client.Cancel(ctx, withheld[0], ""); err != nil {
+	if _, err := n.client.Cancel(ctx, withheld[0], ""); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := v.client.Wait(ctx, withheld[0]); err != nil {
+	if _, err := n.client.Wait(ctx, withheld[0]); err != nil {
 		t.Fatal(err)
 	}
-	if err := v.client.Delete(ctx, withheld[0]); err != nil {
+	if err := n.client.Delete(ctx, withheld[0]); err != nil {
 		t.Fatal(err)
 	}
 
@@ -111,25 +111,25 @@ func TestFullDiskWithholdsResults(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, id := range withheld[1:] {
-		if j, err := v.client.Wait(ctx, id); err != nil || j.State != job.Completed || len(j.Attempts) != 1 {
-			t.Fatalf("job %d did not complete in one attempt: %v\n%s", id, err, v.stderr)
+		if j, err := n.client.Wait(ctx, id); err != nil || j.State != job.Completed || len(j.Attempts) != 1 {
+			t.Fatalf("job %d did not complete in one attempt: %v\n%s", id, err, n.stderr)
 		}
 	}
 	for _, id := range withheld[1:] { // in the long run, the results alone leave the disk low
-		if err := v.client.Delete(ctx, id); err != nil {
+		if err := n.client.Delete(ctx, id); err != nil {
 			t.Fatal(err)
 		}
 	}
 	// The agent reconnected while the disk was full. It must get new jobs again.
 	var last *job.Job
-	f.eventually("jobs are accepted again", func() (bool, string) {
-		last, err = v.client.Submit(ctx, api.Submission{Type: "large", Payload: struct{}{}})
+	c.eventually("jobs are accepted again", func() (bool, string) {
+		last, err = n.client.Submit(ctx, api.Submission{Type: "large", Payload: struct{}{}})
 		return err == nil, fmt.Sprint(err)
 	})
-	if j, err := v.client.Wait(ctx, last.ID); err != nil || j.State != job.Completed {
-		t.Fatalf("a new job did not complete: %v\n%s", err, v.stderr)
+	if j, err := n.client.Wait(ctx, last.ID); err != nil || j.State != job.Completed {
+		t.Fatalf("a new job did not complete: %v\n%s", err, n.stderr)
 	}
 	stopAgent()
-	v.stop()
-	checkDatabaseIntegrity(t, v.dataDir)
+	n.stop()
+	checkDatabaseIntegrity(t, n.dataDir)
 }

@@ -30,16 +30,16 @@ func TestDiskBudget(t *testing.T) {
 	if err := mountSmallDisk(ctx, t, mount, fmt.Sprint(size, "m")); err != nil {
 		t.Skipf("cannot mount a small file system: %v", err)
 	}
-	f := newTestCluster(t)
-	v := f.addNodes(1)[0]
-	v.dataDir = filepath.Join(mount, "data")
-	v.spawn(clusterAddrEnv+"=", clusterKeyFileEnv+"=")
-	waitForNodesReady(t, v)
+	c := newTestCluster(t)
+	n := c.addNodes(1)[0]
+	n.dataDir = filepath.Join(mount, "data")
+	n.spawn(clusterAddrEnv+"=", clusterKeyFileEnv+"=")
+	waitForNodesReady(t, n)
 	requested := filepath.Join(t.TempDir(), "backup.db")
-	if _, err := v.client.Backup(ctx, requested, nil); err != nil {
+	if _, err := n.client.Backup(ctx, requested, nil); err != nil {
 		t.Errorf("backup on a small, empty disk: %v", err)
 	}
-	backup := filepath.Join(v.dataDir, "backups", "orrery-20260101T000000Z.db")
+	backup := filepath.Join(n.dataDir, "backups", "orrery-20260101T000000Z.db")
 	if err := os.MkdirAll(filepath.Dir(backup), 0o700); err != nil {
 		t.Fatal(err)
 	}
@@ -48,21 +48,21 @@ func TestDiskBudget(t *testing.T) {
 	}
 
 	release := filepath.Join(t.TempDir(), "release")
-	startChild(t, "agent", httpAddrEnv+"="+v.httpAddr, agentIDEnv+"=worker")
-	running, err := v.client.Submit(ctx, api.Submission{Type: "hold", Payload: holdPayload{release}})
+	startChild(t, "agent", httpAddrEnv+"="+n.httpAddr, agentIDEnv+"=worker")
+	running, err := n.client.Submit(ctx, api.Submission{Type: "hold", Payload: holdPayload{release}})
 	if err != nil {
 		t.Fatal(err)
 	}
-	waitForEvent(ctx, t, v.client, running.ID, job.JobStarted)
+	waitForEvent(ctx, t, n.client, running.ID, job.JobStarted)
 
 	// The client would retry a 429, so use plain HTTP.
 	random, payload := rand.NewChaCha8([32]byte{}), make([]byte, 128<<10)
 	submit := func() (id job.ID, code string) {
 		_, _ = random.Read(payload)
 		body, _ := json.Marshal(map[string]any{"type": "unhandled", "payload": payload})
-		res, err := http.Post("http://"+v.httpAddr+"/v1/jobs", "application/json", bytes.NewReader(body))
+		res, err := http.Post("http://"+n.httpAddr+"/v1/jobs", "application/json", bytes.NewReader(body))
 		if err != nil {
-			t.Fatalf("%v\n%s", err, v.stderr)
+			t.Fatalf("%v\n%s", err, n.stderr)
 		}
 		defer res.Body.Close()
 		var response struct {
@@ -90,7 +90,7 @@ func TestDiskBudget(t *testing.T) {
 	const untriggered = "steps: [{log: x}]"
 	apply := func(name, source string, want int) {
 		t.Helper()
-		req, _ := http.NewRequestWithContext(ctx, http.MethodPut, "http://"+v.httpAddr+"/v1/workflows/"+name, bytes.NewBufferString("{workflow: "+name+", "+source+"}"))
+		req, _ := http.NewRequestWithContext(ctx, http.MethodPut, "http://"+n.httpAddr+"/v1/workflows/"+name, bytes.NewBufferString("{workflow: "+name+", "+source+"}"))
 		req.Header.Set("Content-Type", "application/yaml")
 		res, err := http.DefaultClient.Do(req)
 		if err != nil {
@@ -108,21 +108,21 @@ func TestDiskBudget(t *testing.T) {
 	if _, err := os.Stat(backup); err == nil {
 		t.Error("new work was rejected while an automatic backup still used space")
 	}
-	v.waitForOutput("deleted an automatic backup")
+	n.waitForOutput("deleted an automatic backup")
 
 	writeFile(t, release, "")
-	if j, err := v.client.Wait(ctx, running.ID); err != nil || j.State != job.Completed {
+	if j, err := n.client.Wait(ctx, running.ID); err != nil || j.State != job.Completed {
 		t.Fatalf("the running job did not complete: %+v, %v", j, err)
 	}
 	for _, id := range ids {
-		if _, err := v.client.Cancel(ctx, id, ""); err != nil {
+		if _, err := n.client.Cancel(ctx, id, ""); err != nil {
 			t.Fatal(err)
 		}
-		if err := v.client.Delete(ctx, id); err != nil {
+		if err := n.client.Delete(ctx, id); err != nil {
 			t.Fatal(err)
 		}
 	}
-	f.eventually("new jobs are accepted again", func() (bool, string) {
+	c.eventually("new jobs are accepted again", func() (bool, string) {
 		_, code := submit()
 		return code == "", code
 	})
@@ -132,6 +132,6 @@ func TestDiskBudget(t *testing.T) {
 			t.Errorf("only %d jobs fit after %d were deleted", len(again), len(ids))
 		}
 	}
-	v.stop()
-	checkDatabaseIntegrity(t, v.dataDir)
+	n.stop()
+	checkDatabaseIntegrity(t, n.dataDir)
 }

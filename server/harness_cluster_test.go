@@ -67,8 +67,8 @@ func (n *testNode) spawn(env ...string) {
 // waitForNodesReady waits until all these nodes are.
 func waitForNodesReady(t *testing.T, list ...*testNode) {
 	t.Helper()
-	for _, v := range list {
-		if !v.waitReady() {
+	for _, n := range list {
+		if !n.waitReady() {
 			t.FailNow()
 		}
 	}
@@ -76,8 +76,8 @@ func waitForNodesReady(t *testing.T, list ...*testNode) {
 
 func joinEnvFor(list ...*testNode) string {
 	var addrs []string
-	for _, v := range list {
-		addrs = append(addrs, v.clusterAddr)
+	for _, n := range list {
+		addrs = append(addrs, n.clusterAddr)
 	}
 	return joinAddrsEnv + "=" + strings.Join(addrs, ",")
 }
@@ -88,11 +88,11 @@ func bootstrapExpectEnvFor(n int) string { return fmt.Sprintf("%s=%d", bootstrap
 func (t *testCluster) startAndBootstrap(n int) []*testNode {
 	t.t.Helper()
 	list := t.addNodes(n)
-	for _, v := range list {
+	for _, node := range list {
 		if n == 1 {
-			v.spawn(bootstrapExpectEnvFor(n))
+			node.spawn(bootstrapExpectEnvFor(n))
 		} else {
-			v.spawn(joinEnvFor(list...), bootstrapExpectEnvFor(n))
+			node.spawn(joinEnvFor(list...), bootstrapExpectEnvFor(n))
 		}
 	}
 	waitForNodesReady(t.t, list...)
@@ -112,9 +112,9 @@ func (t *testCluster) eventually(description string, ok func() (bool, string)) {
 		select {
 		case <-time.After(100 * time.Millisecond):
 		case <-limit:
-			for _, v := range t.nodes {
-				if v.childProcess != nil {
-					t.t.Logf("node at %s:\n%s", v.httpAddr, v.stderr)
+			for _, n := range t.nodes {
+				if n.childProcess != nil {
+					t.t.Logf("node at %s:\n%s", n.httpAddr, n.stderr)
 				}
 			}
 			t.t.Fatalf("still not: %s; %s", description, state)
@@ -144,12 +144,12 @@ func (t *testCluster) waitForAgreement(voters int, list ...*testNode) *api.Clust
 	var seen *api.ClusterInfo
 	t.eventually(fmt.Sprintf("%d voters", voters), func() (bool, string) {
 		seen = nil
-		for _, v := range list {
-			c, err := v.fetchClusterInfo()
+		for _, n := range list {
+			c, err := n.fetchClusterInfo()
 			if err != nil {
 				return false, err.Error()
 			}
-			state := fmt.Sprintf("%s sees %+v, members %+v", v.httpAddr, *c, c.Members)
+			state := fmt.Sprintf("%s sees %+v, members %+v", n.httpAddr, *c, c.Members)
 			if len(c.Members) != voters || c.Leader == "" || seen != nil && (c.ClusterID != seen.ClusterID || c.Leader != seen.Leader) {
 				return false, state
 			}
@@ -159,7 +159,7 @@ func (t *testCluster) waitForAgreement(voters int, list ...*testNode) *api.Clust
 				}
 			}
 			if !slices.ContainsFunc(c.Members, func(m api.Member) bool {
-				return m.ID == c.Node && m.Address == v.clusterAddr && m.HTTP == "http://"+v.httpAddr
+				return m.ID == c.Node && m.Address == n.clusterAddr && m.HTTP == "http://"+n.httpAddr
 			}) {
 				return false, state
 			}
@@ -173,10 +173,10 @@ func (t *testCluster) waitForAgreement(voters int, list ...*testNode) *api.Clust
 // submitToEachAndReadOnAll submits a job to each of the nodes and reads it on all.
 func submitToEachAndReadOnAll(t *testing.T, list ...*testNode) {
 	t.Helper()
-	for i, v := range list {
-		j, err := v.client.Submit(timeoutContext(t), api.Submission{Type: "none", Payload: i})
+	for i, n := range list {
+		j, err := n.client.Submit(timeoutContext(t), api.Submission{Type: "none", Payload: i})
 		if err != nil {
-			t.Fatalf("submit to %s: %v", v.httpAddr, err)
+			t.Fatalf("submit to %s: %v", n.httpAddr, err)
 		}
 		for _, other := range list {
 			other.waitForJob(j.ID)
@@ -203,9 +203,9 @@ func (n *testNode) waitForOutput(text string) {
 func (t *testCluster) waitForLeader(list ...*testNode) *testNode {
 	t.t.Helper()
 	c := t.waitForAgreement(len(list), list...)
-	for _, v := range list {
-		if v.fetchNodeID() == c.Leader {
-			return v
+	for _, n := range list {
+		if n.fetchNodeID() == c.Leader {
+			return n
 		}
 	}
 	t.t.Fatalf("no node is the leader %s", c.Leader)

@@ -28,13 +28,13 @@ while [ ! -e "$1/end" ]; do sleep 0.05; done`
 func TestGrantedLeaseSurvivesShorterSettingAndRestart(t *testing.T) {
 	t.Parallel()
 	ctx := timeoutContext(t)
-	f := newTestCluster(t)
-	list := f.addNodes(3)
-	for _, v := range list {
-		v.spawn(joinEnvFor(list...), bootstrapExpectEnvFor(3), leaseEnv+"=7s")
+	c := newTestCluster(t)
+	list := c.addNodes(3)
+	for _, node := range list {
+		node.spawn(joinEnvFor(list...), bootstrapExpectEnvFor(3), leaseEnv+"=7s")
 	}
 	waitForNodesReady(t, list...)
-	f.waitForAgreement(3, list...)
+	c.waitForAgreement(3, list...)
 
 	dir := t.TempDir()
 	attemptsStarted := func(n int) func() (bool, string) {
@@ -53,19 +53,19 @@ func TestGrantedLeaseSurvivesShorterSettingAndRestart(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	f.eventually("the program runs", attemptsStarted(1))
+	c.eventually("the program runs", attemptsStarted(1))
 	first.signal(sigstop)
 	if err := setLease(ctx, client.Config{Addr: "http://" + list[1].httpAddr}, testLease); err != nil {
 		t.Fatal(err)
 	}
-	for _, v := range list {
-		v.kill()
+	for _, node := range list {
+		node.kill()
 	}
-	for _, v := range list {
-		v.spawn()
+	for _, node := range list {
+		node.spawn()
 	}
 	startChild(t, "worker", httpAddrEnv+"="+list[1].httpAddr, agentIDEnv+"=second")
-	f.eventually("the program has ended with its agent's lease", func() (bool, string) {
+	c.eventually("the program has ended with its agent's lease", func() (bool, string) {
 		files, err := filepath.Glob(filepath.Join(dir, "attempt-*[0-9]"))
 		if err != nil || len(files) != 1 {
 			return true, "" // said below
@@ -77,13 +77,13 @@ func TestGrantedLeaseSurvivesShorterSettingAndRestart(t *testing.T) {
 		return exec.CommandContext(ctx, "sh", "-c", "kill -0 "+strings.TrimSpace(string(pid))).Run() != nil, ""
 	})
 	first.signal(sigcont) // it says that it does not have the job any more
-	f.eventually("the program runs again", attemptsStarted(2))
+	c.eventually("the program runs again", attemptsStarted(2))
 	if _, err := os.Stat(filepath.Join(dir, "overlap")); err == nil {
 		t.Error("two agents executed the job at the same time")
 	}
 	writeFile(t, filepath.Join(dir, "end"), "")
 	var ended *job.Job
-	f.eventually("the job has ended", func() (bool, string) {
+	c.eventually("the job has ended", func() (bool, string) {
 		ended, err = list[1].client.Get(ctx, j.ID)
 		return err == nil && ended.State.Terminal(), ""
 	})

@@ -34,10 +34,10 @@ func newLowMemoryCluster(t *testing.T) *lowMemoryCluster {
 	}
 	c := &lowMemoryCluster{testCluster: newTestCluster(t)}
 	list := c.addNodes(3)
-	for _, v := range list {
-		v.client = newClient(t, "http://"+v.httpAddr)
-		n := &lowMemoryNode{testNode: v, rejectionCountByCode: map[string]int{}, extraEnv: []string{
-			clusterAddrEnv + "=" + v.clusterAddr, clusterKeyFileEnv + "=" + c.keyFile, joinEnvFor(list...), bootstrapExpectEnvFor(len(list)),
+	for _, node := range list {
+		node.client = newClient(t, "http://"+node.httpAddr)
+		n := &lowMemoryNode{testNode: node, rejectionCountByCode: map[string]int{}, extraEnv: []string{
+			clusterAddrEnv + "=" + node.clusterAddr, clusterKeyFileEnv + "=" + c.keyFile, joinEnvFor(list...), bootstrapExpectEnvFor(len(list)),
 		}}
 		c.lowMemoryNodes = append(c.lowMemoryNodes, n)
 		n.spawnWithMemoryLimit()
@@ -160,8 +160,8 @@ func (c *lowMemoryCluster) requireAlive(phase string) {
 
 // fetchClusterInfoOrEmpty is how a node sees the cluster.
 func (n *lowMemoryNode) fetchClusterInfoOrEmpty() *api.ClusterInfo {
-	if s, err := n.fetchClusterInfo(); err == nil {
-		return s
+	if i, err := n.fetchClusterInfo(); err == nil {
+		return i
 	}
 	return &api.ClusterInfo{}
 }

@@ -48,9 +48,9 @@ func newLowMemoryNode(t *testing.T) *lowMemoryNode {
 	if raceEnabled {
 		t.Skip("the race detector multiplies what a node needs")
 	}
-	v := newTestCluster(t).addNodes(1)[0]
-	v.client = newClient(t, "http://"+v.httpAddr)
-	n := &lowMemoryNode{testNode: v, rejectionCountByCode: map[string]int{}}
+	node := newTestCluster(t).addNodes(1)[0]
+	node.client = newClient(t, "http://"+node.httpAddr)
+	n := &lowMemoryNode{testNode: node, rejectionCountByCode: map[string]int{}}
 	n.start()
 	return n
 }

@@ -103,11 +103,11 @@ func generateMetricActivity(ctx context.Context, t *testing.T, s *Server) {
 	defer wg.Wait()
 	defer end()
 	c := newClient(t, s.Addr())
-	x, err := c.Submit(ctx, api.Submission{Type: "fail", MaxAttempts: 1})
+	j, err := c.Submit(ctx, api.Submission{Type: "fail", MaxAttempts: 1})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := c.Wait(ctx, x.ID); err != nil {
+	if _, err := c.Wait(ctx, j.ID); err != nil {
 		t.Fatal(err)
 	}
 }

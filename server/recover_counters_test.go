@@ -21,14 +21,14 @@ import (
 func TestCountersIncreaseAfterRestoreAndRecovery(t *testing.T) {
 	testenv.RequireLong(t, "dispatch waits for a lease after each disaster")
 	t.Parallel()
-	ctx, f := t.Context(), newTestCluster(t)
+	ctx, cluster := t.Context(), newTestCluster(t)
 	must := func(_ any, err error) {
 		t.Helper()
 		if err != nil {
 			t.Fatal(err)
 		}
 	}
-	nodes := f.startAndBootstrap(3)
+	nodes := cluster.startAndBootstrap(3)
 	lagging, node := nodes[0], nodes[1]
 	held, err := lagging.client.Submit(ctx, api.Submission{Type: "hold", Payload: holdPayload{ReleaseFile: filepath.Join(t.TempDir(), "never")}})
 	must(held, err)
@@ -70,7 +70,7 @@ func TestCountersIncreaseAfterRestoreAndRecovery(t *testing.T) {
 		c := node.client
 		var running *job.Job
 		var position string
-		f.eventually(stage+": the agent runs the job", func() (bool, string) {
+		cluster.eventually(stage+": the agent runs the job", func() (bool, string) {
 			_, rest, _ := strings.Cut(get(logs, ""), "id: ")
 			position, _, _ = strings.Cut(rest, "\n")
 			running, err = c.Get(ctx, held.ID)
@@ -124,7 +124,7 @@ func TestCountersIncreaseAfterRestoreAndRecovery(t *testing.T) {
 	check("recovered")
 
 	for _, stage := range []string{"new_cluster", "second_new_cluster"} {
-		replace(f.addNodes(1)[0], bootstrapExpectEnvFor(1))
+		replace(cluster.addNodes(1)[0], bootstrapExpectEnvFor(1))
 		must(node.client.Restore(ctx, backup, client.RestoreOptions{}))
 		check(stage)
 	}

@@ -72,8 +72,8 @@ func submitContinuously(t *testing.T, nodes []*testNode) (stop func() map[job.ID
 	var mu sync.Mutex
 	var submitters sync.WaitGroup
 	acked := map[job.ID]int{}
-	for i, v := range nodes {
-		c := newClient(t, "http://"+v.httpAddr)
+	for i, node := range nodes {
+		c := newClient(t, "http://"+node.httpAddr)
 		submitters.Go(func() {
 			for n := i; ctx.Err() == nil; n += len(nodes) {
 				if j, err := c.Submit(ctx, api.Submission{Type: "none", Payload: n}); err == nil {
@@ -128,25 +128,25 @@ func TestRollingReplacement(t *testing.T) {
 			if tt.long {
 				testenv.RequireLong(t, "replaces three nodes")
 			}
-			f := newTestCluster(t)
-			nodes := f.addNodes(3)
+			c := newTestCluster(t)
+			nodes := c.addNodes(3)
 			var flags [][]string
-			for i, v := range nodes {
+			for i, node := range nodes {
 				flags = append(flags, tt.flags(nodes, i))
-				v.spawn(flags[i]...)
+				node.spawn(flags[i]...)
 			}
-			for _, v := range nodes {
-				f.eventually("ready", v.probeReadyz)
+			for _, node := range nodes {
+				c.eventually("ready", node.probeReadyz)
 			}
-			before := f.waitForAgreement(3, nodes...)
+			before := c.waitForAgreement(3, nodes...)
 			stop := submitContinuously(t, nodes)
-			for i, v := range nodes {
-				v.killAndWipeData()
-				v.spawn(flags[i]...)
-				f.eventually("ready after the replacement", v.probeReadyz)
+			for i, node := range nodes {
+				node.killAndWipeData()
+				node.spawn(flags[i]...)
+				c.eventually("ready after the replacement", node.probeReadyz)
 			}
 			acked := stop()
-			if after := f.waitForAgreement(3, nodes...); after.ClusterID != before.ClusterID {
+			if after := c.waitForAgreement(3, nodes...); after.ClusterID != before.ClusterID {
 				t.Errorf("the cluster ID changed from %s to %s", before.ClusterID, after.ClusterID)
 			}
 			if len(acked) == 0 {
@@ -164,35 +164,35 @@ func TestRollingReplacement(t *testing.T) {
 // A replacement at a new address cannot retire the old ID, so it must not signal that it is safe to continue.
 func TestReplacementAtNewAddressWaitsForRemoval(t *testing.T) {
 	t.Parallel()
-	f := newTestCluster(t)
-	nodes := f.startAndBootstrap(3)
-	v, old := nodes[2], nodes[2].fetchNodeID()
-	v.killAndWipeData()
-	v.clusterAddr = freeAddr(t)
-	v.spawn(joinEnvFor(nodes[0]))
-	v.waitUntilUnready("orrery cluster remove " + old)
-	if _, err := v.client.RemoveMember(timeoutContext(t), old, false); err != nil {
+	c := newTestCluster(t)
+	nodes := c.startAndBootstrap(3)
+	n, old := nodes[2], nodes[2].fetchNodeID()
+	n.killAndWipeData()
+	n.clusterAddr = freeAddr(t)
+	n.spawn(joinEnvFor(nodes[0]))
+	n.waitUntilUnready("orrery cluster remove " + old)
+	if _, err := n.client.RemoveMember(timeoutContext(t), old, false); err != nil {
 		t.Fatal(err)
 	}
-	f.eventually("ready", v.probeReadyz)
-	f.waitForAgreement(3, nodes...)
+	c.eventually("ready", n.probeReadyz)
+	c.waitForAgreement(3, nodes...)
 }
 
 // A wiped founder cannot find its cluster while the other nodes are down.
 func TestSecondClusterIsReportedAndRejectsWrites(t *testing.T) {
 	t.Parallel()
-	f := newTestCluster(t)
-	nodes := f.startAndBootstrap(3)
+	c := newTestCluster(t)
+	nodes := c.startAndBootstrap(3)
 	submitToEachAndReadOnAll(t, nodes...)
-	for _, v := range nodes[1:] {
-		v.kill()
+	for _, n := range nodes[1:] {
+		n.kill()
 	}
 	bootstrapNode := nodes[0]
 	bootstrapNode.killAndWipeData()
 	bootstrapNode.spawn(bootstrapExpectEnvFor(1))
 	waitForNodesReady(t, bootstrapNode)
-	for _, v := range nodes[1:] {
-		v.spawn()
+	for _, n := range nodes[1:] {
+		n.spawn()
 	}
 	bootstrapNode.waitUntilUnready("second_cluster")
 	req, err := http.NewRequestWithContext(timeoutContext(t), http.MethodPost, "http://"+bootstrapNode.httpAddr+"/v1/jobs", strings.NewReader(`{"type":"none"}`))
@@ -207,23 +207,23 @@ func TestSecondClusterIsReportedAndRejectsWrites(t *testing.T) {
 	if _ = resp.Body.Close(); resp.StatusCode != http.StatusServiceUnavailable {
 		t.Errorf("a submission to the second cluster got %s", resp.Status)
 	}
-	for _, v := range nodes {
-		v.waitForConflict("belongs to another cluster")
+	for _, n := range nodes {
+		n.waitForConflict("belongs to another cluster")
 	}
 
 	// Follow the hint.
 	bootstrapNode.killAndWipeData()
 	bootstrapNode.spawn(joinEnvFor(nodes[1]))
-	f.eventually("ready", bootstrapNode.probeReadyz)
-	f.waitForAgreement(3, nodes...)
+	c.eventually("ready", bootstrapNode.probeReadyz)
+	c.waitForAgreement(3, nodes...)
 	bootstrapNode.waitForJob(1)
 }
 
 func TestClonedDataDirectory(t *testing.T) {
 	t.Parallel()
-	f := newTestCluster(t)
-	nodes := f.startAndBootstrap(3)
-	original, clone := nodes[0], f.addNodes(1)[0]
+	c := newTestCluster(t)
+	nodes := c.startAndBootstrap(3)
+	original, clone := nodes[0], c.addNodes(1)[0]
 	id := original.fetchNodeID()
 	original.stop()
 	if err := os.CopyFS(clone.dataDir, os.DirFS(original.dataDir)); err != nil {
@@ -231,13 +231,13 @@ func TestClonedDataDirectory(t *testing.T) {
 	}
 	original.spawn()
 	waitForNodesReady(t, original)
-	f.waitForAgreement(3, nodes...)
+	c.waitForAgreement(3, nodes...)
 
 	clone.spawn()
 	nodes[1].waitForConflict("duplicate node ID " + id)
 	clone.waitForOutput("this data directory is a copy")
 	<-clone.exited
-	f.waitForAgreement(3, nodes...)
+	c.waitForAgreement(3, nodes...)
 	submitToEachAndReadOnAll(t, nodes...)
 
 	// The copy lacks acknowledged entries, so it may not take over when the original is down.
@@ -250,21 +250,21 @@ func TestClonedDataDirectory(t *testing.T) {
 	// Follow the hint.
 	clone.killAndWipeData()
 	clone.spawn(joinEnvFor(nodes...))
-	f.waitForAgreement(4, f.nodes...)
+	c.waitForAgreement(4, c.nodes...)
 }
 
 // Cloning the machine is a tempting way to grow a single node. Each clone would lead its own cluster.
 func TestCloneOfSingleNode(t *testing.T) {
 	t.Parallel()
-	f := newTestCluster(t)
-	nodes := f.addNodes(2)
+	c := newTestCluster(t)
+	nodes := c.addNodes(2)
 	original, clone := nodes[0], nodes[1]
 	startChild(t, "node", dataDirEnv+"="+original.dataDir, httpAddrEnv+"="+original.httpAddr).stop()
 	if err := os.CopyFS(clone.dataDir, os.DirFS(original.dataDir)); err != nil {
 		t.Fatal(err)
 	}
 	original.spawn(joinEnvFor(nodes...))
-	f.eventually("ready", original.probeReadyz)
+	c.eventually("ready", original.probeReadyz)
 	clone.spawn(joinEnvFor(nodes...))
 	clone.waitForOutput("this data directory is a copy")
 	<-clone.exited
@@ -273,15 +273,15 @@ func TestCloneOfSingleNode(t *testing.T) {
 	// Follow the hint.
 	clone.killAndWipeData()
 	clone.spawn(joinEnvFor(nodes...))
-	f.waitForAgreement(2, nodes...)
+	c.waitForAgreement(2, nodes...)
 }
 
 // A rolled-back node and a lagging one can elect a leader that lacks committed entries. The node that
 // still has them must keep them and say so.
 func TestRolledBackMajority(t *testing.T) {
 	t.Parallel()
-	f := newTestCluster(t)
-	nodes := f.startAndBootstrap(3)
+	c := newTestCluster(t)
+	nodes := c.startAndBootstrap(3)
 	rolledBack, lagging, intact := nodes[0], nodes[1], nodes[2]
 	rolledBack.stop()
 	old := newDataDir(t)
@@ -335,20 +335,20 @@ func TestRolledBackMajority(t *testing.T) {
 // Restoring a follower's rescue backup would roll back the whole cluster.
 func TestNewMemberThatLosesItsDirectoryIsToldToRejoin(t *testing.T) {
 	t.Parallel()
-	f := newTestCluster(t)
-	nodes := f.addNodes(3)
-	for _, v := range nodes {
-		v.spawn(joinEnvFor(nodes...), bootstrapExpectEnvFor(3))
+	c := newTestCluster(t)
+	nodes := c.addNodes(3)
+	for _, n := range nodes {
+		n.spawn(joinEnvFor(nodes...), bootstrapExpectEnvFor(3))
 	}
 	waitForNodesReady(t, nodes...)
-	v := nodes[2]
-	if err := os.Rename(v.dataDir, v.dataDir+".moved"); err != nil {
+	n := nodes[2]
+	if err := os.Rename(n.dataDir, n.dataDir+".moved"); err != nil {
 		t.Fatal(err)
 	}
-	v.waitForOutput("provided that a majority of the nodes still have their data")
-	<-v.exited
-	v.spawn(joinEnvFor(nodes...), bootstrapExpectEnvFor(3))
-	f.waitForAgreement(3, nodes...)
+	n.waitForOutput("provided that a majority of the nodes still have their data")
+	<-n.exited
+	n.spawn(joinEnvFor(nodes...), bootstrapExpectEnvFor(3))
+	c.waitForAgreement(3, nodes...)
 }
 
 func TestRestoreEndsOpenJobStreams(t *testing.T) {
@@ -400,11 +400,11 @@ func TestRestoreEndsOpenJobStreams(t *testing.T) {
 
 func TestCopyFromBeforeTheClusterGrew(t *testing.T) {
 	t.Parallel()
-	f := newTestCluster(t)
-	pair := f.startAndBootstrap(2)
+	c := newTestCluster(t)
+	pair := c.startAndBootstrap(2)
 	first, removed, old := pair[0], pair[1], newDataDir(t)
 	removedID := removed.fetchNodeID()
-	f.eventually("the member is recorded", func() (bool, string) {
+	c.eventually("the member is recorded", func() (bool, string) {
 		b, err := os.ReadFile(filepath.Join(first.dataDir, "node.json"))
 		return strings.Contains(string(b), removedID), fmt.Sprint(string(b), err)
 	})
@@ -413,23 +413,23 @@ func TestCopyFromBeforeTheClusterGrew(t *testing.T) {
 	}
 	removed.waitForOutput("removed from its cluster")
 	first.stop()
-	nodes := append([]*testNode{first}, f.addNodes(2)...)
+	nodes := append([]*testNode{first}, c.addNodes(2)...)
 	if err := os.CopyFS(old, os.DirFS(first.dataDir)); err != nil {
 		t.Fatal(err)
 	}
-	for _, v := range nodes {
-		v.spawn(joinEnvFor(nodes...))
+	for _, n := range nodes {
+		n.spawn(joinEnvFor(nodes...))
 	}
-	f.waitForAgreement(3, nodes...)
+	c.waitForAgreement(3, nodes...)
 	submitToEachAndReadOnAll(t, nodes...)
-	for _, v := range nodes {
-		v.kill()
+	for _, n := range nodes {
+		n.kill()
 	}
 	first.dataDir = old
 	first.spawn(joinEnvFor(nodes...))
-	f.eventually("ready", first.probeReadyz) // it cannot know while the others are down
-	for _, v := range nodes[1:] {
-		v.spawn(joinEnvFor(nodes...))
+	c.eventually("ready", first.probeReadyz) // it cannot know while the others are down
+	for _, n := range nodes[1:] {
+		n.spawn(joinEnvFor(nodes...))
 	}
 	first.waitForOutput("this data directory is a copy from before node")
 	<-first.exited
@@ -437,8 +437,8 @@ func TestCopyFromBeforeTheClusterGrew(t *testing.T) {
 	// Follow the hint.
 	first.killAndWipeData()
 	first.spawn(joinEnvFor(nodes...))
-	f.eventually("ready", first.probeReadyz)
-	f.waitForAgreement(3, nodes...)
+	c.eventually("ready", first.probeReadyz)
+	c.waitForAgreement(3, nodes...)
 	first.waitForJob(3)
 }
 
@@ -446,8 +446,8 @@ func TestCopyFromBeforeTheClusterGrew(t *testing.T) {
 func TestOldCopyDoesNotEvictUnknownMembers(t *testing.T) {
 	t.Parallel()
 	testenv.RequireLong(t, "grows a cluster twice")
-	f := newTestCluster(t)
-	nodes := f.addNodes(3)
+	c := newTestCluster(t)
+	nodes := c.addNodes(3)
 	first, member, late, old := nodes[0], nodes[1], nodes[2], newDataDir(t)
 	startChild(t, "node", dataDirEnv+"="+first.dataDir, httpAddrEnv+"="+first.httpAddr).stop()
 	if err := os.CopyFS(old, os.DirFS(first.dataDir)); err != nil {
@@ -455,14 +455,14 @@ func TestOldCopyDoesNotEvictUnknownMembers(t *testing.T) {
 	}
 	first.spawn(joinEnvFor(nodes...))
 	member.spawn(joinEnvFor(nodes...))
-	f.waitForAgreement(2, first, member)
+	c.waitForAgreement(2, first, member)
 	member.waitForOutput("this node is a member of the cluster")
 	first.kill()
 	member.kill()
 	first.dataDir = old
 	first.spawn(joinEnvFor(nodes...))
 	late.spawn(joinEnvFor(nodes...))
-	f.waitForAgreement(2, first, late)
+	c.waitForAgreement(2, first, late)
 	member.spawn()
 	first.waitForConflict("the leader has no record of it")
 	member.waitForOutput("the leader has no record of it")

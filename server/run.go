@@ -35,18 +35,18 @@ type component struct {
 // its error, which stops the node.
 func startComponent(name string, run func(context.Context) error, fail context.CancelCauseFunc) *component {
 	ctx, stop := context.WithCancel(context.Background())
-	p := &component{name: name, cancel: stop, done: make(chan struct{})}
+	c := &component{name: name, cancel: stop, done: make(chan struct{})}
 	go func() {
-		defer close(p.done)
-		p.runErr = run(ctx)
+		defer close(c.done)
+		c.runErr = run(ctx)
 		if ctx.Err() == nil {
-			if p.runErr == nil {
-				p.runErr = errors.New("ended unexpectedly")
+			if c.runErr == nil {
+				c.runErr = errors.New("ended unexpectedly")
 			}
-			fail(fmt.Errorf("%s: %w", p.name, p.runErr))
+			fail(fmt.Errorf("%s: %w", c.name, c.runErr))
 		}
 	}()
-	return p
+	return c
 }
 
 // stopAndWait cancels the component, waits for it and returns its error.
@@ -120,16 +120,16 @@ func (s *Server) stopComponents(ctx context.Context, components []*component) (e
 	start := time.Now()
 	s.stopping.Store(true)
 	s.httpAPI.Close()
-	for _, p := range components {
-		if p.stopEarly {
-			p.cancel()
+	for _, c := range components {
+		if c.stopEarly {
+			c.cancel()
 		}
 	}
-	for _, p := range slices.Backward(components) {
+	for _, c := range slices.Backward(components) {
 		since := time.Now()
-		err = errors.Join(err, p.stopAndWait())
+		err = errors.Join(err, c.stopAndWait())
 		if took := time.Since(since); took > slowStopThreshold {
-			s.log.WarnContext(ctx, "a part of this node took long to stop", obs.Component(p.name), obs.Elapsed(took))
+			s.log.WarnContext(ctx, "a part of this node took long to stop", obs.Component(c.name), obs.Elapsed(took))
 		}
 	}
 	s.log.InfoContext(ctx, "node stopped", obs.Node(s.dataDir.NodeID()), obs.Elapsed(time.Since(start)))

@@ -67,11 +67,11 @@ func runChildStepAgent(ctx context.Context) error {
 // once. No step that had returned is done again, and the result is that of all.
 func TestCompletedStepsAreNotRepeated(t *testing.T) {
 	t.Parallel()
-	f := newTestCluster(t)
-	nodes := f.startAndBootstrap(3)
+	cluster := newTestCluster(t)
+	nodes := cluster.startAndBootstrap(3)
 	var urls []string
-	for _, v := range nodes {
-		urls = append(urls, "http://"+v.httpAddr)
+	for _, n := range nodes {
+		urls = append(urls, "http://"+n.httpAddr)
 	}
 	c, err := client.New(client.Config{Addrs: urls})
 	if err != nil {
@@ -95,17 +95,17 @@ func TestCompletedStepsAreNotRepeated(t *testing.T) {
 		worker := startChild(t, "stepper", httpAddrEnv+"="+strings.Join(urls, ","), agentIDEnv+"="+fmt.Sprint("w", kills))
 		// Dead after some more steps, wherever it is then.
 		until := len(lines()) + 2 + rand.IntN(16)
-		f.eventually("more steps", func() (bool, string) {
+		cluster.eventually("more steps", func() (bool, string) {
 			j, err := c.Get(ctx, j.ID)
 			return len(lines()) >= until || err == nil && j.State.Terminal(), ""
 		})
 		worker.kill()
 		if kills == 1 {
-			f.waitForLeader(nodes...).kill()
+			cluster.waitForLeader(nodes...).kill()
 		}
 	}
 	startChild(t, "stepper", httpAddrEnv+"="+strings.Join(urls, ","), agentIDEnv+"=last")
-	f.eventually("the job ends", func() (bool, string) {
+	cluster.eventually("the job ends", func() (bool, string) {
 		j, err = c.Get(ctx, j.ID)
 		return err == nil && j.State.Terminal(), fmt.Sprint(err)
 	})

@@ -59,14 +59,14 @@ func TestSuggestionsForConfiguration(t *testing.T) {
 		{"public address, --insecure added", 1, true, public(`{"Token":"` + token + `"}`), "without TLS", withToken(`allow it with --insecure`, false)},
 		{"no private address to advertise", 3, true, func(in *incident) string {
 			in.requireRoot("create a network namespace")
-			v := in.nodes[0]
-			in.stop(v)
-			in.envOverrides = []string{clusterAddrEnv + "=" + strings.Replace(v.clusterAddr, "127.0.0.1", "", 1)}
+			n := in.nodes[0]
+			in.stop(n)
+			in.envOverrides = []string{clusterAddrEnv + "=" + strings.Replace(n.clusterAddr, "127.0.0.1", "", 1)}
 			if out, err := exec.CommandContext(timeoutContext(in.t), "unshare", "-n", "ip", "link", "set", "lo", "up").CombinedOutput(); err != nil {
 				in.t.Skipf("cannot create a network namespace: %v: %s", err, out)
 			}
 			cmd := exec.CommandContext(timeoutContext(in.t), "unshare", "-n", "sh", "-c", `ip link set lo up && exec "$0"`, os.Args[0])
-			cmd.Env = slices.Concat(os.Environ(), in.nodeEnv(v), []string{roleEnv + "=node"})
+			cmd.Env = slices.Concat(os.Environ(), in.nodeEnv(n), []string{roleEnv + "=node"})
 			out, _ := cmd.CombinedOutput()
 			return string(out)
 		}, "has no private one", suggestion{`with --advertise HOST:PORT`, func(in *incident, _ []string) {
@@ -159,21 +159,21 @@ func TestSuggestionsForConfiguration(t *testing.T) {
 			in.start(in.nodes...)
 		}}},
 		{"wrong key", 3, true, func(in *incident) string {
-			v := in.nodes[0]
-			in.stop(v)
-			v.spawn(clusterKeyFileEnv+"="+newKeyFile(in.t), joinEnvFor(in.nodes...))
-			v.waitForOutput("another cluster key")
-			in.stop(v)
-			return v.stderr.String()
+			n := in.nodes[0]
+			in.stop(n)
+			n.spawn(clusterKeyFileEnv+"="+newKeyFile(in.t), joinEnvFor(in.nodes...))
+			n.waitForOutput("another cluster key")
+			in.stop(n)
+			return n.stderr.String()
 		}, "another cluster key", suggestRestartWithEnv(`all nodes need the same key file`)},
 		{"member of another cluster", 3, true, func(in *incident) string {
-			v := in.nodes[0].testCluster.startAndBootstrap(1)[0]
-			in.stop(v)
-			v.spawn(joinEnvFor(in.nodes...))
-			in.nodes = append(in.nodes, v)
-			v.waitForOutput("another cluster")
-			in.stop(v)
-			return v.stderr.String()
+			n := in.nodes[0].testCluster.startAndBootstrap(1)[0]
+			in.stop(n)
+			n.spawn(joinEnvFor(in.nodes...))
+			in.nodes = append(in.nodes, n)
+			n.waitForOutput("another cluster")
+			in.stop(n)
+			return n.stderr.String()
 		}, "another cluster", suggestion{`move the data directory of the node that should join it aside`, func(in *incident, _ []string) {
 			in.rejoin(in.nodes[3], in.nodes[0])
 		}}},
@@ -235,27 +235,27 @@ func TestSuggestionsForBootstrap(t *testing.T) {
 	t.Parallel()
 	testenv.RequireLong(t, "starts many processes, and waits 30 s for a lost founder")
 	withBootstrapFile := func(in *incident, content string) *testNode {
-		v := in.nodes[0]
-		d, err := datadir.Open(v.dataDir, "test")
+		n := in.nodes[0]
+		d, err := datadir.Open(n.dataDir, "test")
 		in.must(err)
 		in.must(d.Close())
-		writeFile(in.t, filepath.Join(v.dataDir, datadir.BootstrapFile), strings.ReplaceAll(content, "SELF", d.NodeID()))
-		return v
+		writeFile(in.t, filepath.Join(n.dataDir, datadir.BootstrapFile), strings.ReplaceAll(content, "SELF", d.NodeID()))
+		return n
 	}
 	// Each function provokes the message and follows it until the nodes only need to be started.
 	for name, follow := range map[string]func(in *incident){
 		"no --bootstrap-expect": func(in *incident) {
-			v := in.nodes[0]
-			v.spawn(joinEnvFor(in.nodes...))
-			v.waitUntilUnready("start every one of its nodes with --bootstrap-expect N")
-			in.stop(v)
+			n := in.nodes[0]
+			n.spawn(joinEnvFor(in.nodes...))
+			n.waitUntilUnready("start every one of its nodes with --bootstrap-expect N")
+			in.stop(n)
 		},
 		"too few nodes": func(in *incident) {
-			v := in.nodes[0]
-			v.spawn(bootstrapExpectEnvFor(3))
-			v.waitUntilUnready("start the others with --bootstrap-expect 3 --join " + v.clusterAddr)
+			n := in.nodes[0]
+			n.spawn(bootstrapExpectEnvFor(3))
+			n.waitUntilUnready("start the others with --bootstrap-expect 3 --join " + n.clusterAddr)
 			for _, other := range in.nodes[1:] {
-				other.spawn(bootstrapExpectEnvFor(3), joinEnvFor(v))
+				other.spawn(bootstrapExpectEnvFor(3), joinEnvFor(n))
 			}
 			waitForNodesReady(in.t, in.nodes...)
 			in.stop(in.nodes...)
@@ -267,19 +267,19 @@ func TestSuggestionsForBootstrap(t *testing.T) {
 			in.stop(in.nodes...)
 		},
 		"founding.json damaged": func(in *incident) {
-			v := withBootstrapFile(in, "garbage")
-			if got := in.startExpectingError(v); !strings.Contains(got, "if the cluster has never started, stop all its nodes, move their data directories aside") {
+			n := withBootstrapFile(in, "garbage")
+			if got := in.startExpectingError(n); !strings.Contains(got, "if the cluster has never started, stop all its nodes, move their data directories aside") {
 				in.t.Fatalf("unexpected error: %s", got)
 			}
-			in.moveAside(v.dataDir)
+			in.moveAside(n.dataDir)
 		},
 		"founder lost": func(in *incident) {
-			v := withBootstrapFile(in, fmt.Sprintf(`{"layout":1,"promised":{"proposer":"n-lost","number":1,"cluster":"LOST","servers":[`+
+			n := withBootstrapFile(in, fmt.Sprintf(`{"layout":1,"promised":{"proposer":"n-lost","number":1,"cluster":"LOST","servers":[`+
 				`{"id":"n-lost","address":%q},{"id":"SELF","address":%q},{"id":"n-third","address":%q}]}}`, in.nodes[1].clusterAddr, in.nodes[0].clusterAddr, in.nodes[2].clusterAddr))
-			in.spawn(v)
-			v.waitUntilUnready("if it is gone for good and the cluster has never started, stop this node, move its data directory aside and start it again")
-			in.stop(v)
-			in.moveAside(v.dataDir)
+			in.spawn(n)
+			n.waitUntilUnready("if it is gone for good and the cluster has never started, stop this node, move its data directory aside and start it again")
+			in.stop(n)
+			in.moveAside(n.dataDir)
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

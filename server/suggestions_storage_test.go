@@ -135,8 +135,8 @@ func TestSuggestionsForStorage(t *testing.T) {
 			"log moved at run time, the other nodes lost", 3, true, provokeMovedLogDir, "can no longer keep its data",
 			suggestion{"If none does, start a new cluster and use the newest rescued database; this node's was saved to (\\S+) for `orrery restore`", func(in *incident, m []string) {
 				in.stop(in.nodes...)
-				for _, v := range in.nodes {
-					in.moveAside(v.dataDir)
+				for _, n := range in.nodes {
+					in.moveAside(n.dataDir)
 				}
 				in.start(in.nodes...)
 				in.must(in.restoreBackupFile(m[1]))
@@ -199,9 +199,9 @@ func TestQuarantinesArePrunedOnlyAfterCatchingUp(t *testing.T) {
 	t.Parallel()
 	testenv.RequireLong(t, "starts a cluster twice")
 	in := newIncident(t, 3)
-	v := in.nodes[0]
+	n := in.nodes[0]
 	kept := func() []string {
-		paths, err := filepath.Glob(filepath.Join(v.dataDir, "db/quarantine-*"))
+		paths, err := filepath.Glob(filepath.Join(n.dataDir, "db/quarantine-*"))
 		in.must(err)
 		for i, path := range paths {
 			paths[i] = strings.TrimPrefix(filepath.Base(path), "quarantine-")
@@ -210,17 +210,17 @@ func TestQuarantinesArePrunedOnlyAfterCatchingUp(t *testing.T) {
 	}
 	in.stop(in.nodes...)
 	for _, name := range []string{"db/quarantine-2", "db/quarantine-9"} {
-		in.must(os.Mkdir(filepath.Join(v.dataDir, name), 0o700))
+		in.must(os.Mkdir(filepath.Join(n.dataDir, name), 0o700))
 	}
-	overwriteWithGarbage(stateDatabasePath)(in, v.dataDir)
-	in.spawn(v)
-	v.waitUntilUnready("database_lost")
+	overwriteWithGarbage(stateDatabasePath)(in, n.dataDir)
+	in.spawn(n)
+	n.waitUntilUnready("database_lost")
 	if got, want := kept(), []string{"10", "2", "9"}; !slices.Equal(got, want) {
 		t.Fatalf("without a leader, kept %v, want %v", got, want)
 	}
 	in.start(in.nodes[1:]...)
-	waitForNodesReady(t, v)
-	v.testCluster.eventually("only the first and the latest are kept", func() (bool, string) {
+	waitForNodesReady(t, n)
+	n.testCluster.eventually("only the first and the latest are kept", func() (bool, string) {
 		got := kept()
 		return slices.Equal(got, []string{"10", "2"}), strings.Join(got, " ")
 	})
@@ -310,13 +310,13 @@ func (in *incident) submitToBrokenDisk() {
 // provokeHungDisk freezes the first node's file system until the node gives up.
 func provokeHungDisk(in *incident) string {
 	_, mount := in.moveToExt4()
-	v := in.nodes[0]
+	n := in.nodes[0]
 	in.runCommand("fsfreeze", "--freeze", mount)
 	defer in.runCommand("fsfreeze", "--unfreeze", mount)
 	in.submitToBrokenDisk()
-	v.waitForOutput("the disk has held up")
-	in.removeCause = func() { <-v.exited } // the kernel keeps the process until its writes return
-	return v.stderr.String()
+	n.waitForOutput("the disk has held up")
+	in.removeCause = func() { <-n.exited } // the kernel keeps the process until its writes return
+	return n.stderr.String()
 }
 
 // provokeFailedDisk shuts down the first node's file system, as ext4 does when its device fails.
@@ -421,40 +421,40 @@ func installForeignDatabase(in *incident, dir string) {
 
 // provokeMovedLogDir renames the log directory of the running first node and returns its last output.
 func provokeMovedLogDir(in *incident) string {
-	v := in.nodes[0]
-	path := filepath.Join(v.dataDir, "raft")
+	n := in.nodes[0]
+	path := filepath.Join(n.dataDir, "raft")
 	in.moveAside(path)
 	in.removeCause = func() { in.must(os.Rename(path+".old", path)) }
-	v.waitForOutput("can no longer keep its data")
-	<-v.exited
-	return v.stderr.String()
+	n.waitForOutput("can no longer keep its data")
+	<-n.exited
+	return n.stderr.String()
 }
 
 // provokeDamagedRow damages a finished job, which the first node does not read at startup, and then reads it.
 func provokeDamagedRow(in *incident) string {
-	v := in.nodes[0]
-	j, err := v.client.Submit(timeoutContext(in.t), api.Submission{Type: "damaged"})
+	n := in.nodes[0]
+	j, err := n.client.Submit(timeoutContext(in.t), api.Submission{Type: "damaged"})
 	in.must(err)
-	_, err = v.client.Cancel(timeoutContext(in.t), j.ID, "")
+	_, err = n.client.Cancel(timeoutContext(in.t), j.ID, "")
 	in.must(err)
-	in.stop(v)
-	if in.queryStoppedDatabase(v.dataDir, "UPDATE jobs SET doc = zeroblob(length(doc)) WHERE id = (SELECT max(id) FROM jobs) RETURNING id") != fmt.Sprint(j.ID) {
+	in.stop(n)
+	if in.queryStoppedDatabase(n.dataDir, "UPDATE jobs SET doc = zeroblob(length(doc)) WHERE id = (SELECT max(id) FROM jobs) RETURNING id") != fmt.Sprint(j.ID) {
 		in.t.Fatalf("job %d is not the last row", j.ID)
 	}
-	in.start(v)
+	in.start(n)
 	ctx, cancel := context.WithCancel(timeoutContext(in.t))
 	defer cancel()
-	go func(exited <-chan struct{}) { <-exited; cancel() }(v.exited)
-	if _, err := v.client.Get(ctx, j.ID); err == nil {
+	go func(exited <-chan struct{}) { <-exited; cancel() }(n.exited)
+	if _, err := n.client.Get(ctx, j.ID); err == nil {
 		in.t.Fatal("the damaged job was returned")
 	}
-	v.waitForOutput("is damaged")
+	n.waitForOutput("is damaged")
 	if len(in.nodes) > 1 {
-		<-v.exited
+		<-n.exited
 	} else {
-		v.waitForOutput("no other node has it")
+		n.waitForOutput("no other node has it")
 	}
-	return v.stderr.String()
+	return n.stderr.String()
 }
 
 func (in *incident) restoreBackupFile(path string) error {

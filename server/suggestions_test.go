@@ -143,11 +143,11 @@ func TestSuggestions(t *testing.T) {
 			}},
 		},
 		{"node removed", 3, true, func(in *incident) string {
-			v := in.nodes[0]
-			_, err := in.nodes[1].client.RemoveMember(timeoutContext(in.t), v.fetchNodeID(), false)
+			n := in.nodes[0]
+			_, err := in.nodes[1].client.RemoveMember(timeoutContext(in.t), n.fetchNodeID(), false)
 			in.must(err)
-			<-v.exited
-			return in.startExpectingError(v)
+			<-n.exited
+			return in.startExpectingError(n)
 		}, "removed from its cluster", suggestRejoin},
 		{"member started without the key", 3, true, func(in *incident) string {
 			in.stop(in.nodes[0])
@@ -232,10 +232,10 @@ func (in *incident) must(err error) {
 	}
 }
 
-func (in *incident) submit(v *testNode) {
+func (in *incident) submit(n *testNode) {
 	in.t.Helper()
 	kind := "job" + strconv.Itoa(len(in.ackedJobTypes))
-	j, err := v.client.Submit(timeoutContext(in.t), api.Submission{Type: kind})
+	j, err := n.client.Submit(timeoutContext(in.t), api.Submission{Type: kind})
 	in.must(err)
 	in.ackedJobTypes[j.ID] = kind
 }
@@ -244,8 +244,8 @@ func (in *incident) submit(v *testNode) {
 func (in *incident) snapshotAllNodes() {
 	in.t.Helper()
 	in.checkJobs()
-	for _, v := range in.nodes {
-		_, err := v.client.Snapshot(timeoutContext(in.t))
+	for _, n := range in.nodes {
+		_, err := n.client.Snapshot(timeoutContext(in.t))
 		in.must(err)
 	}
 }
@@ -254,8 +254,8 @@ func (in *incident) snapshotAllNodes() {
 func (in *incident) checkRecovered() {
 	in.t.Helper()
 	in.checkJobs()
-	for _, v := range in.nodes {
-		in.submit(v)
+	for _, n := range in.nodes {
+		in.submit(n)
 	}
 	if testenv.IsLongRun() {
 		in.stop(in.nodes...)
@@ -266,34 +266,34 @@ func (in *incident) checkRecovered() {
 
 func (in *incident) checkJobs() {
 	in.t.Helper()
-	for _, v := range in.nodes {
+	for _, n := range in.nodes {
 		for id, kind := range in.ackedJobTypes {
-			if j, err := v.client.Get(timeoutContext(in.t), id); err != nil || j.Type != kind {
-				in.t.Fatalf("job %d on %s: got %+v, %v; want type %s", id, v.httpAddr, j, err, kind)
+			if j, err := n.client.Get(timeoutContext(in.t), id); err != nil || j.Type != kind {
+				in.t.Fatalf("job %d on %s: got %+v, %v; want type %s", id, n.httpAddr, j, err, kind)
 			}
 		}
 	}
 }
 
 // nodeEnv returns the configuration with which a node is started.
-func (in *incident) nodeEnv(v *testNode) []string {
-	env := []string{dataDirEnv + "=" + v.dataDir, httpAddrEnv + "=" + v.httpAddr}
+func (in *incident) nodeEnv(n *testNode) []string {
+	env := []string{dataDirEnv + "=" + n.dataDir, httpAddrEnv + "=" + n.httpAddr}
 	if len(in.nodes) > 1 {
-		env = append(env, clusterAddrEnv+"="+v.clusterAddr, clusterKeyFileEnv+"="+v.testCluster.keyFile, joinEnvFor(in.nodes...), bootstrapExpectEnvFor(len(in.nodes)))
+		env = append(env, clusterAddrEnv+"="+n.clusterAddr, clusterKeyFileEnv+"="+n.testCluster.keyFile, joinEnvFor(in.nodes...), bootstrapExpectEnvFor(len(in.nodes)))
 	}
 	return append(env, in.envOverrides...)
 }
 
 func (in *incident) spawn(nodes ...*testNode) {
-	for _, v := range nodes {
-		cfg := client.Config{Addr: "http://" + v.httpAddr}
+	for _, n := range nodes {
+		cfg := client.Config{Addr: "http://" + n.httpAddr}
 		if in.caFile != "" {
-			cfg = client.Config{Addr: "https://" + v.httpAddr, CAFile: in.caFile}
+			cfg = client.Config{Addr: "https://" + n.httpAddr, CAFile: in.caFile}
 		}
 		cfg.Token = in.token
 		c, err := client.New(cfg)
 		in.must(err)
-		v.client, v.childProcess = c, spawnChild(in.t, "node", in.nodeEnv(v)...)
+		n.client, n.childProcess = c, spawnChild(in.t, "node", in.nodeEnv(n)...)
 	}
 }
 
@@ -309,10 +309,10 @@ func (in *incident) start(nodes ...*testNode) {
 // awaitVoters waits until each of the nodes sees itself as a voter.
 func (in *incident) awaitVoters(nodes ...*testNode) {
 	in.t.Helper()
-	for _, v := range nodes {
-		v.testCluster.eventually("a voter", func() (bool, string) {
-			c, err := v.fetchClusterInfo()
-			return err == nil && slices.ContainsFunc(c.Servers, func(m api.Server) bool { return m.ID == c.Node && m.Voter }), v.httpAddr
+	for _, n := range nodes {
+		n.testCluster.eventually("a voter", func() (bool, string) {
+			c, err := n.fetchClusterInfo()
+			return err == nil && slices.ContainsFunc(c.Servers, func(s api.Server) bool { return s.ID == c.Node && s.Voter }), n.httpAddr
 		})
 	}
 }
@@ -320,24 +320,24 @@ func (in *incident) awaitVoters(nodes ...*testNode) {
 // stop stops those of the nodes that are running.
 func (in *incident) stop(nodes ...*testNode) {
 	in.t.Helper()
-	for _, v := range nodes {
+	for _, n := range nodes {
 		select {
-		case <-v.exited:
+		case <-n.exited:
 		default:
-			v.stop()
+			n.stop()
 		}
 	}
 }
 
 // startExpectingError starts a node with env added to its flags, and returns its startup error.
-func (in *incident) startExpectingError(v *testNode, env ...string) string {
+func (in *incident) startExpectingError(n *testNode, env ...string) string {
 	in.t.Helper()
-	return runUntilStartupError(timeoutContext(in.t), in.t, append(in.nodeEnv(v), env...)...)
+	return runUntilStartupError(timeoutContext(in.t), in.t, append(in.nodeEnv(n), env...)...)
 }
 
-func (in *incident) openRecoveryExpectingError(v *testNode) string {
+func (in *incident) openRecoveryExpectingError(n *testNode) string {
 	in.t.Helper()
-	r, err := recovery.Open(in.t.Context(), recovery.Config{Data: v.dataDir})
+	r, err := recovery.Open(in.t.Context(), recovery.Config{Data: n.dataDir})
 	if err == nil {
 		in.t.Fatalf("the recovery was accepted: %+v (%v)", r, r.Close())
 	}
@@ -349,18 +349,18 @@ func (in *incident) moveAside(path string) {
 	in.must(os.Rename(path, path+".old"))
 }
 
-func (in *incident) rejoin(v, healthy *testNode) {
+func (in *incident) rejoin(n, healthy *testNode) {
 	in.t.Helper()
-	in.moveAside(v.dataDir)
-	v.spawn(joinEnvFor(healthy))
-	waitForNodesReady(in.t, v)
-	in.awaitVoters(v)
+	in.moveAside(n.dataDir)
+	n.spawn(joinEnvFor(healthy))
+	waitForNodesReady(in.t, n)
+	in.awaitVoters(n)
 }
 
 func (in *incident) restoreOntoEmptyNodes([]string) {
 	in.t.Helper()
-	for _, v := range in.nodes {
-		in.moveAside(v.dataDir)
+	for _, n := range in.nodes {
+		in.moveAside(n.dataDir)
 	}
 	in.start(in.nodes...)
 	_, err := in.nodes[0].client.Restore(timeoutContext(in.t), filepath.Join(in.nodes[0].dataDir+".old", incidentBackupPath), client.RestoreOptions{})
@@ -382,11 +382,11 @@ func (in *incident) recoverMostRecent([]string) {
 	in.stop(in.nodes...)
 	var best *testNode
 	var latest logstore.Position
-	for _, v := range in.nodes {
-		r, err := recovery.Open(in.t.Context(), recovery.Config{Data: v.dataDir})
+	for _, n := range in.nodes {
+		r, err := recovery.Open(in.t.Context(), recovery.Config{Data: n.dataDir})
 		in.must(err)
 		if pos := (logstore.Position{Term: r.LastUsableTerm, Index: r.LastUsableIndex}); latest.Before(pos) {
-			best, latest = v, pos
+			best, latest = n, pos
 		}
 		in.must(r.Close())
 	}
@@ -394,9 +394,9 @@ func (in *incident) recoverMostRecent([]string) {
 }
 
 // recoverNode runs the recovery and then the steps that `orrery cluster recover` prints.
-func (in *incident) recoverNode(v *testNode) {
+func (in *incident) recoverNode(n *testNode) {
 	in.t.Helper()
-	r, err := recovery.Open(in.t.Context(), recovery.Config{Data: v.dataDir})
+	r, err := recovery.Open(in.t.Context(), recovery.Config{Data: n.dataDir})
 	in.must(err)
 	done, err := r.Run(in.t.Context())
 	in.must(errors.Join(err, r.Close()))
@@ -407,10 +407,10 @@ func (in *incident) recoverNode(v *testNode) {
 		_, err := os.Stat(path)
 		in.must(err)
 	}
-	in.start(v)
+	in.start(n)
 	for _, other := range in.nodes {
-		if other != v {
-			in.rejoin(other, v)
+		if other != n {
+			in.rejoin(other, n)
 		}
 	}
 }
@@ -422,8 +422,8 @@ type damageFunc func(in *incident, dir string)
 func damageAllNodes(d damageFunc) func(*incident) string {
 	return func(in *incident) string {
 		in.stop(in.nodes...)
-		for _, v := range in.nodes {
-			d(in, v.dataDir)
+		for _, n := range in.nodes {
+			d(in, n.dataDir)
 		}
 		return in.startExpectingError(in.nodes[0])
 	}
@@ -445,16 +445,16 @@ func damageAllDatabasesAndReadReadyz(d damageFunc) func(*incident) string {
 		// These jobs are in the logs but probably not yet in the databases.
 		in.submit(in.nodes[0])
 		in.checkJobs()
-		for _, v := range in.nodes {
-			v.kill()
+		for _, n := range in.nodes {
+			n.kill()
 		}
-		for _, v := range in.nodes {
-			d(in, v.dataDir)
+		for _, n := range in.nodes {
+			d(in, n.dataDir)
 		}
 		in.spawn(in.nodes...)
-		for _, v := range in.nodes {
-			v.testCluster.eventually("waiting for a database", func() (bool, string) {
-				req, err := http.NewRequestWithContext(timeoutContext(in.t), http.MethodGet, "http://"+v.httpAddr+"/readyz", nil)
+		for _, n := range in.nodes {
+			n.testCluster.eventually("waiting for a database", func() (bool, string) {
+				req, err := http.NewRequestWithContext(timeoutContext(in.t), http.MethodGet, "http://"+n.httpAddr+"/readyz", nil)
 				in.must(err)
 				resp, err := http.DefaultClient.Do(req)
 				if err != nil {
@@ -483,12 +483,12 @@ func (in *incident) compactLogsByRestore() {
 	first := in.nodes[0]
 	_, err := first.client.Restore(timeoutContext(in.t), filepath.Join(first.dataDir, incidentBackupPath), client.RestoreOptions{})
 	in.must(err)
-	for _, v := range in.nodes {
-		v.testCluster.eventually("the restored database", func() (bool, string) {
-			current, err := os.ReadFile(filepath.Join(v.dataDir, "db/CURRENT"))
+	for _, n := range in.nodes {
+		n.testCluster.eventually("the restored database", func() (bool, string) {
+			current, err := os.ReadFile(filepath.Join(n.dataDir, "db/CURRENT"))
 			return err == nil && !bytes.HasPrefix(current, []byte("gen-1\n")), string(current)
 		})
-		_, err := v.client.Backup(timeoutContext(in.t), filepath.Join(in.t.TempDir(), "b"), nil) // waits until the node has caught up
+		_, err := n.client.Backup(timeoutContext(in.t), filepath.Join(in.t.TempDir(), "b"), nil) // waits until the node has caught up
 		in.must(err)
 	}
 }
@@ -496,14 +496,14 @@ func (in *incident) compactLogsByRestore() {
 // provokeOutdatedDatabase puts an earlier copy of the database back.
 func provokeOutdatedDatabase(compact bool) func(*incident) string {
 	return func(in *incident) string {
-		v, old := in.nodes[0], in.t.TempDir()
-		in.stop(v)
-		in.must(os.CopyFS(old, os.DirFS(filepath.Join(v.dataDir, "db"))))
-		in.start(v)
+		n, old := in.nodes[0], in.t.TempDir()
+		in.stop(n)
+		in.must(os.CopyFS(old, os.DirFS(filepath.Join(n.dataDir, "db"))))
+		in.start(n)
 		if compact {
 			in.compactLogsByRestore()
 		} else {
-			in.submit(v)
+			in.submit(n)
 			in.snapshotAllNodes()
 		}
 		return damageAllNodes(func(in *incident, dir string) {

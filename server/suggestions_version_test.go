@@ -29,8 +29,8 @@ func TestSuggestionsForOtherSchema(t *testing.T) {
 		in.start(in.nodes...)
 		in.nodes[0].testCluster.eventually("the schema is migrated", func() (bool, string) {
 			// A single node migrates before it is ready.
-			return len(in.nodes) == 1 || slices.ContainsFunc(in.nodes, func(v *testNode) bool {
-				return strings.Contains(v.stderr.String(), "every node knows the newer schema")
+			return len(in.nodes) == 1 || slices.ContainsFunc(in.nodes, func(n *testNode) bool {
+				return strings.Contains(n.stderr.String(), "every node knows the newer schema")
 			}), ""
 		})
 		in.submit(in.nodes[0])
@@ -43,21 +43,21 @@ func TestSuggestionsForOtherSchema(t *testing.T) {
 		}, "schema version", suggestRestartWithEnv(`with the version of Orrery that wrote it`)},
 		{"joining a newer cluster", 3, true, func(in *incident) string {
 			upgrade(in)
-			v := in.nodes[0]
-			in.stop(v)
-			in.moveAside(v.dataDir)
-			return in.startExpectingError(v, alternateBinaryEnv+"=")
+			n := in.nodes[0]
+			in.stop(n)
+			in.moveAside(n.dataDir)
+			return in.startExpectingError(n, alternateBinaryEnv+"=")
 		}, "schema version", suggestRestartWithEnv(`start it with the version of Orrery that the cluster runs`)},
 		{"backup of a newer version", 1, true, func(in *incident) string {
 			upgrade(in)
-			v := in.nodes[0]
+			n := in.nodes[0]
 			backup = filepath.Join(in.t.TempDir(), "backup.db")
-			_, err := v.client.Backup(timeoutContext(in.t), backup, nil)
+			_, err := n.client.Backup(timeoutContext(in.t), backup, nil)
 			in.must(err)
-			in.stop(v)
-			in.moveAside(v.dataDir)
+			in.stop(n)
+			in.moveAside(n.dataDir)
 			in.envOverrides = nil
-			in.start(v)
+			in.start(n)
 			return fmt.Sprint(in.restoreBackupFile(backup))
 		}, "schema version", suggestion{`restore it with the version of Orrery that made it`, func(in *incident, _ []string) {
 			in.stop(in.nodes...)
@@ -80,12 +80,12 @@ func TestSuggestionForOtherProtocol(t *testing.T) {
 	newer := alternateBinaryEnv + "=" + buildPatchedTestBinary(t, file,
 		strings.Replace(string(source), fmt.Sprintf(declaration, port.NodeProtocol), fmt.Sprintf(declaration, port.NodeProtocol+1), 1))
 	runSuggestionCases(t, []suggestionCase{{"one node upgraded", 3, true, func(in *incident) string {
-		v := in.nodes[0]
-		in.stop(v)
+		n := in.nodes[0]
+		in.stop(n)
 		in.envOverrides = []string{newer}
-		in.spawn(v)
-		v.waitForOutput("node protocol")
-		return v.stderr.String()
+		in.spawn(n)
+		n.waitForOutput("node protocol")
+		return n.stderr.String()
 	}, "node protocol", suggestion{`stop all nodes, then start them all with the newer version`, func(in *incident, _ []string) {
 		in.stop(in.nodes...)
 		in.start(in.nodes...)
@@ -118,22 +118,22 @@ func TestSuggestionForLegacyJournal(t *testing.T) {
 		t.Skip("needs the git history")
 	}
 	in := &incident{t: t, nodes: newTestCluster(t).addNodes(1), ackedJobTypes: map[job.ID]string{}}
-	source, v := t.TempDir(), in.nodes[0]
+	source, n := t.TempDir(), in.nodes[0]
 	in.runCommand("sh", "-c", `git -C .. archive "$0" | tar -x -C "$1" && go -C "$1" build -o orrery .`, commit, source)
 	runOld := func(stop syscall.Signal) {
-		cmd := exec.CommandContext(t.Context(), filepath.Join(source, "orrery"), "server", "--data", v.dataDir, "--http", v.httpAddr)
+		cmd := exec.CommandContext(t.Context(), filepath.Join(source, "orrery"), "server", "--data", n.dataDir, "--http", n.httpAddr)
 		in.must(cmd.Start())
-		v.client = newClient(t, "http://"+v.httpAddr)
-		v.testCluster.eventually("the old version is ready", v.probeReadyz)
-		in.submit(v)
+		n.client = newClient(t, "http://"+n.httpAddr)
+		n.testCluster.eventually("the old version is ready", n.probeReadyz)
+		in.submit(n)
 		in.must(cmd.Process.Signal(stop))
 		_ = cmd.Wait()
 	}
 	runOld(syscall.SIGKILL)
-	if got := in.startExpectingError(v); !strings.Contains(got, "start that version once, stop it with SIGTERM, then start this version again") {
+	if got := in.startExpectingError(n); !strings.Contains(got, "start that version once, stop it with SIGTERM, then start this version again") {
 		t.Fatalf("unexpected error: %s", got)
 	}
 	runOld(syscall.SIGTERM)
-	in.start(v)
+	in.start(n)
 	in.checkRecovered()
 }

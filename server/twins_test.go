@@ -30,11 +30,11 @@ func TestConcurrentTwinUpdatesSurviveFailover(t *testing.T) {
 	const writers, rounds = 64, 2
 	ctx, cancel := context.WithTimeout(t.Context(), 3*testTimeout)
 	defer cancel()
-	f := newTestCluster(t)
-	nodes := f.startAndBootstrap(3)
+	cluster := newTestCluster(t)
+	nodes := cluster.startAndBootstrap(3)
 	var urls []string
-	for _, v := range nodes {
-		urls = append(urls, "http://"+v.httpAddr)
+	for _, node := range nodes {
+		urls = append(urls, "http://"+node.httpAddr)
 	}
 
 	a, err := agent.New(agent.Config{Addrs: urls, ID: "pump"})
@@ -82,7 +82,7 @@ func TestConcurrentTwinUpdatesSurviveFailover(t *testing.T) {
 	for range writers / 2 {
 		<-half
 	}
-	leader := f.waitForLeader(nodes...)
+	leader := cluster.waitForLeader(nodes...)
 	leader.kill()
 	writing.Wait()
 
@@ -94,7 +94,7 @@ func TestConcurrentTwinUpdatesSurviveFailover(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	f.eventually("the agent is as desired", func() (bool, string) {
+	cluster.eventually("the agent is as desired", func() (bool, string) {
 		twin, err := c.Twin(ctx, "pump")
 		if err != nil {
 			return false, err.Error()

@@ -38,19 +38,19 @@ func (r *Relay) CallAgents(ctx context.Context, req *agentconn.CallAgentsRequest
 		}
 		byNode[node].agents = append(byNode[node].agents, a.Key())
 	}
-	for node, x := range byNode { // all readers of the input are there before one reads
-		x.attachInput(req.Input, node != r.nodeID)
-		defer x.closeInputReaders()
+	for node, request := range byNode { // all readers of the input are there before one reads
+		request.attachInput(req.Input, node != r.nodeID)
+		defer request.closeInputReaders()
 	}
 	if len(byNode) == 1 {
-		for node, x := range byNode {
-			r.callAgentsOnNode(ctx, node, x, &sink)
+		for node, request := range byNode {
+			r.callAgentsOnNode(ctx, node, request, &sink)
 		}
 		return context.Cause(ctx)
 	}
 	var calls sync.WaitGroup
-	for node, x := range byNode {
-		calls.Go(func() { r.callAgentsOnNode(ctx, node, x, &sink) })
+	for node, request := range byNode {
+		calls.Go(func() { r.callAgentsOnNode(ctx, node, request, &sink) })
 	}
 	calls.Wait()
 	return context.Cause(ctx)
@@ -126,19 +126,19 @@ func failureReply(err error) *wire.Message {
 }
 
 // callAgentsOnNode calls the agents of one node.
-func (r *Relay) callAgentsOnNode(ctx context.Context, node string, x *perNodeCallRequest, sink *replySink) {
+func (r *Relay) callAgentsOnNode(ctx context.Context, node string, request *perNodeCallRequest, sink *replySink) {
 	if node == r.nodeID {
-		r.callLocalAgents(ctx, x, sink)
+		r.callLocalAgents(ctx, request, sink)
 		return
 	}
-	unanswered := make(map[job.Key]bool, len(x.agents))
-	envs := make([]wire.Envelope, len(x.agents))
-	for i, a := range x.agents {
+	unanswered := make(map[job.Key]bool, len(request.agents))
+	envs := make([]wire.Envelope, len(request.agents))
+	for i, a := range request.agents {
 		unanswered[a], envs[i].Agent = true, string(a)
 	}
-	envs[0].Messages = []wire.Message{{Call: x.call}}
-	if len(x.inputReaders) > 0 {
-		id := r.callInputRegistry.add(x.inputReaders[0])
+	envs[0].Messages = []wire.Message{{Call: request.call}}
+	if len(request.inputReaders) > 0 {
+		id := r.callInputRegistry.add(request.inputReaders[0])
 		defer r.callInputRegistry.take(id)
 		envs[0].Session = id
 	}
@@ -178,18 +178,18 @@ func (r *Relay) callAgentsOnNode(ctx context.Context, node string, x *perNodeCal
 }
 
 // callLocalAgents calls agents that are connected to this node.
-func (r *Relay) callLocalAgents(ctx context.Context, x *perNodeCallRequest, sink *replySink) {
+func (r *Relay) callLocalAgents(ctx context.Context, request *perNodeCallRequest, sink *replySink) {
 	input := func(i int) *agentconn.CallInputReader {
-		if i < len(x.inputReaders) {
-			return x.inputReaders[i]
+		if i < len(request.inputReaders) {
+			return request.inputReaders[i]
 		}
 		return nil
 	}
-	if len(x.agents) == 1 {
-		r.callAgent(ctx, x.agents[0], x.call, input(0), sink)
+	if len(request.agents) == 1 {
+		r.callAgent(ctx, request.agents[0], request.call, input(0), sink)
 		return
 	}
-	runInWaves(ctx, len(x.agents), func(i int) { r.callAgent(ctx, x.agents[i], x.call, input(i), sink) })
+	runInWaves(ctx, len(request.agents), func(i int) { r.callAgent(ctx, request.agents[i], request.call, input(i), sink) })
 }
 
 // callAgent calls one local agent. input is nil if the caller streams no input.
@@ -197,12 +197,12 @@ func (r *Relay) callAgent(ctx context.Context, agent job.Key, call *wire.Call, i
 	if input != nil {
 		defer input.Close()
 	}
-	x, err := r.hub.Call(ctx, agent, *call)
+	c, err := r.hub.Call(ctx, agent, *call)
 	if err != nil {
 		sink.deliver(ctx, agent, failureReply(err))
 		return
 	}
-	if x == nil { // nobody waits for the answer
+	if c == nil { // nobody waits for the answer
 		sink.deliver(ctx, agent, &wire.Message{Reply: &wire.Reply{Outcome: job.OutcomeCompleted.String()}})
 		return
 	}
@@ -211,11 +211,11 @@ func (r *Relay) callAgent(ctx context.Context, agent job.Key, call *wire.Call, i
 		var inputWG sync.WaitGroup
 		defer inputWG.Wait()
 		defer stop()
-		inputWG.Go(func() { x.SendInput(feed, input) })
+		inputWG.Go(func() { c.SendInput(feed, input) })
 	}
-	defer x.Close("nobody waits for the answer any more")
+	defer c.Close("nobody waits for the answer any more")
 	for {
-		m, err := x.Next(ctx)
+		m, err := c.Next(ctx)
 		if err != nil {
 			m = *failureReply(err)
 		}
@@ -239,22 +239,22 @@ func (r *Relay) serveCall(ctx context.Context, from string, body []byte, send fu
 		return job.Errorf(job.Overloaded, "too_many_streams", "node %s has reached its memory limit for streams and calls", r.nodeID)
 	}
 	defer r.streamMemory.Release(size)
-	x := perNodeCallRequest{agents: make([]job.Key, len(envs)), call: envs[0].Messages[0].Call}
+	request := perNodeCallRequest{agents: make([]job.Key, len(envs)), call: envs[0].Messages[0].Call}
 	for i := range envs {
-		x.agents[i] = job.Key(envs[i].Agent)
+		request.agents[i] = job.Key(envs[i].Agent)
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	if x.call.StreamsInput {
+	if request.call.StreamsInput {
 		in := agentconn.NewCallInput()
-		x.attachInput(in, false)
-		defer x.closeInputReaders()
+		request.attachInput(in, false)
+		defer request.closeInputReaders()
 		var fetchWG sync.WaitGroup
 		defer fetchWG.Wait()
 		defer cancel(nil)
 		fetchWG.Go(func() { r.fetchCallInput(ctx, from, envs[0].Session, in, cancel) })
 	}
-	r.callLocalAgents(ctx, &x, &replySink{cancelCall: cancel, onMessage: func(agent job.Key, m *wire.Message) error {
+	r.callLocalAgents(ctx, &request, &replySink{cancelCall: cancel, onMessage: func(agent job.Key, m *wire.Message) error {
 		b, err := wire.AppendEnvelopes(nil, []wire.Envelope{{Agent: string(agent), Messages: []wire.Message{*m}}})
 		if err != nil {
 			return err

@@ -22,28 +22,28 @@ import (
 // TestCallsReachAgentsOnEveryNode has agents on all nodes answer whoever asks, on any node, with a leader or not.
 func TestCallsReachAgentsOnEveryNode(t *testing.T) {
 	t.Parallel()
-	runSimCluster(t, 3, func(w *simCluster) {
+	runSimCluster(t, 3, func(c *simCluster) {
 		var agents []*job.Agent
-		for i, x := range w.nodes {
+		for i, n := range c.nodes {
 			id := fmt.Sprint("a", i)
-			w.startAgent(id, 1, []string{x.url}, func(_ context.Context, j *agent.Job[job.JSON]) error {
+			c.startAgent(id, 1, []string{n.url}, func(_ context.Context, j *agent.Job[job.JSON]) error {
 				j.Logf("%s at %s", j.Args, id)
 				if !j.IsCall() || j.ID != 0 {
 					t.Errorf("it is job %d", j.ID)
 				}
 				return agent.Permanent(errors.New(id))
 			})
-			w.waitUntil(id+" is connected", func() bool { return w.nodeIDOfAgent(id) != "" })
-			row, err := w.sharedStateMachine.Agent(job.Key(id))
+			c.waitUntil(id+" is connected", func() bool { return c.nodeIDOfAgent(id) != "" })
+			row, err := c.sharedStateMachine.Agent(job.Key(id))
 			if err != nil {
 				t.Fatal(err)
 			}
 			agents = append(agents, row)
 		}
-		w.setLeader(nil) // nobody leads
-		for _, x := range w.nodes {
+		c.setLeader(nil) // nobody leads
+		for _, n := range c.nodes {
 			chunkCounts := map[string]int{}
-			err := x.relay.CallAgents(w.t.Context(), &agentconn.CallAgentsRequest{Agents: agents, Call: wire.Call{Type: "work", Payload: job.JSON(`"hello"`), TimeoutMillis: 1000}}, func(by job.Key, m *wire.Message) error {
+			err := n.relay.CallAgents(c.t.Context(), &agentconn.CallAgentsRequest{Agents: agents, Call: wire.Call{Type: "work", Payload: job.JSON(`"hello"`), TimeoutMillis: 1000}}, func(by job.Key, m *wire.Message) error {
 				switch {
 				case m.Chunk != nil && m.Chunk.LogLine != nil:
 					chunkCounts[m.Chunk.LogLine.Text]++
@@ -53,13 +53,13 @@ func TestCallsReachAgentsOnEveryNode(t *testing.T) {
 				return nil
 			})
 			if err != nil || len(chunkCounts) != 6 || chunkCounts[`"hello" at a1`] != 1 || chunkCounts["a2 answers failed a2"] != 1 {
-				t.Errorf("asked by %s: %v, %v", x.id, chunkCounts, err)
+				t.Errorf("asked by %s: %v, %v", n.id, chunkCounts, err)
 			}
 		}
 		// One that is not where the record says it is has an answer, too.
 		gone := *agents[1]
 		gone.ID = "gone"
-		if err := w.nodes[0].relay.CallAgents(w.t.Context(), &agentconn.CallAgentsRequest{Agents: []*job.Agent{&gone}, Call: wire.Call{Type: "work"}}, func(_ job.Key, m *wire.Message) error {
+		if err := c.nodes[0].relay.CallAgents(c.t.Context(), &agentconn.CallAgentsRequest{Agents: []*job.Agent{&gone}, Call: wire.Call{Type: "work"}}, func(_ job.Key, m *wire.Message) error {
 			if m.Reply.Error.Kind != "agent_not_connected" {
 				t.Errorf("%+v", m.Reply.Error)
 			}
@@ -73,10 +73,10 @@ func TestCallsReachAgentsOnEveryNode(t *testing.T) {
 // TestRemoteCallAppliesBackpressure reads slowly what a handler sends fast, over two nodes, and leaves.
 func TestRemoteCallAppliesBackpressure(t *testing.T) {
 	t.Parallel()
-	runSimCluster(t, 2, func(w *simCluster) {
+	runSimCluster(t, 2, func(c *simCluster) {
 		var sent atomic.Int64
 		ended := make(chan error, 1)
-		w.startAgent("a", 1, []string{w.nodes[1].url}, func(ctx context.Context, j *agent.Job[job.JSON]) error {
+		c.startAgent("a", 1, []string{c.nodes[1].url}, func(ctx context.Context, j *agent.Job[job.JSON]) error {
 			part := bytes.Repeat([]byte{'x'}, 32<<10)
 			for {
 				if err := j.Send(part); err != nil {
@@ -86,13 +86,13 @@ func TestRemoteCallAppliesBackpressure(t *testing.T) {
 				sent.Add(int64(len(part)))
 			}
 		})
-		w.waitUntil("the agent is connected", func() bool { return w.nodeIDOfAgent("a") != "" })
-		row, err := w.sharedStateMachine.Agent("a")
+		c.waitUntil("the agent is connected", func() bool { return c.nodeIDOfAgent("a") != "" })
+		row, err := c.sharedStateMachine.Agent("a")
 		if err != nil {
 			t.Fatal(err)
 		}
 		cancel, read := errors.New("enough"), 0
-		err = w.nodes[0].relay.CallAgents(w.t.Context(), &agentconn.CallAgentsRequest{Agents: []*job.Agent{row}, Call: wire.Call{Type: "work"}}, func(_ job.Key, m *wire.Message) error {
+		err = c.nodes[0].relay.CallAgents(c.t.Context(), &agentconn.CallAgentsRequest{Agents: []*job.Agent{row}, Call: wire.Call{Type: "work"}}, func(_ job.Key, m *wire.Message) error {
 			synctest.Wait()
 			if ahead := int(sent.Load()) - read; ahead > 2<<20 {
 				t.Errorf("%d bytes were sent before they were read", ahead)
@@ -120,14 +120,14 @@ func TestRemoteCallAppliesBackpressure(t *testing.T) {
 // TestCallInputReachesAllNodes gives agents on two nodes the same input, at the pace of the slowest.
 func TestCallInputReachesAllNodes(t *testing.T) {
 	t.Parallel()
-	runSimCluster(t, 2, func(w *simCluster) {
+	runSimCluster(t, 2, func(c *simCluster) {
 		const parts, size = 200, 32 << 10
 		var mu sync.Mutex
 		read := map[string]int{}
 		step := make(chan struct{})
 		var agents []*job.Agent
 		for i, id := range []string{"here", "there", "slow"} {
-			w.startAgent(id, 1, []string{w.nodes[i%2].url}, func(_ context.Context, j *agent.Job[job.JSON]) error {
+			c.startAgent(id, 1, []string{c.nodes[i%2].url}, func(_ context.Context, j *agent.Job[job.JSON]) error {
 				buf := make([]byte, size)
 				for n := 0; ; n++ {
 					if id == "slow" {
@@ -144,8 +144,8 @@ func TestCallInputReachesAllNodes(t *testing.T) {
 					mu.Unlock()
 				}
 			})
-			w.waitUntil(id+" is connected", func() bool { return w.nodeIDOfAgent(id) != "" })
-			row, err := w.sharedStateMachine.Agent(job.Key(id))
+			c.waitUntil(id+" is connected", func() bool { return c.nodeIDOfAgent(id) != "" })
+			row, err := c.sharedStateMachine.Agent(job.Key(id))
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -154,7 +154,7 @@ func TestCallInputReachesAllNodes(t *testing.T) {
 		in := agentconn.NewCallInput()
 		go func() {
 			for i := range parts {
-				if err := in.Put(w.t.Context(), wire.Chunk{Bytes: bytes.Repeat([]byte{byte(i)}, size)}); err != nil {
+				if err := in.Put(c.t.Context(), wire.Chunk{Bytes: bytes.Repeat([]byte{byte(i)}, size)}); err != nil {
 					t.Error(err)
 				}
 			}
@@ -172,7 +172,7 @@ func TestCallInputReachesAllNodes(t *testing.T) {
 			}
 		}()
 		replies := 0
-		err := w.nodes[0].relay.CallAgents(w.t.Context(), &agentconn.CallAgentsRequest{Agents: agents, Call: wire.Call{Type: "work", StreamsInput: true}, Input: in}, func(by job.Key, m *wire.Message) error {
+		err := c.nodes[0].relay.CallAgents(c.t.Context(), &agentconn.CallAgentsRequest{Agents: agents, Call: wire.Call{Type: "work", StreamsInput: true}, Input: in}, func(by job.Key, m *wire.Message) error {
 			if m.Reply == nil || m.Reply.Error == nil || m.Reply.Error.Message != fmt.Sprint(parts, " parts: EOF") {
 				t.Errorf("%s: %+v", by, m.Reply)
 			}

@@ -31,25 +31,25 @@ func (s *simCluster) breakRandomConnsLoop(ctx context.Context, random *rand.Rand
 // break. Each answer is the one to its own question, and who has none is told so.
 func TestCallsUnderConnectionFaults(t *testing.T) {
 	t.Parallel()
-	runSimCluster(t, 3, func(w *simCluster) {
+	runSimCluster(t, 3, func(c *simCluster) {
 		var agents []*job.Agent
-		for i, x := range w.nodes {
+		for i, node := range c.nodes {
 			id := fmt.Sprint("a", i)
-			w.startAgent(id, 1, []string{x.url}, func(_ context.Context, j *agent.Job[job.JSON]) error {
+			c.startAgent(id, 1, []string{node.url}, func(_ context.Context, j *agent.Job[job.JSON]) error {
 				time.Sleep(50 * time.Millisecond)
 				return agent.Permanent(errors.New(id + string(j.Args)))
 			})
-			w.waitUntil(id+" is connected", func() bool { return w.nodeIDOfAgent(id) != "" })
-			row, err := w.sharedStateMachine.Agent(job.Key(id))
+			c.waitUntil(id+" is connected", func() bool { return c.nodeIDOfAgent(id) != "" })
+			row, err := c.sharedStateMachine.Agent(job.Key(id))
 			if err != nil {
 				t.Fatal(err)
 			}
 			agents = append(agents, row)
 		}
-		ctx, stop := context.WithTimeout(w.t.Context(), 5*time.Second)
+		ctx, stop := context.WithTimeout(c.t.Context(), 5*time.Second)
 		defer stop()
 		var all sync.WaitGroup
-		all.Go(func() { w.breakRandomConnsLoop(ctx, rand.New(rand.NewPCG(3, 4))) })
+		all.Go(func() { c.breakRandomConnsLoop(ctx, rand.New(rand.NewPCG(3, 4))) })
 		var mu sync.Mutex
 		good, bad := 0, 0
 		for i := range 12 {
@@ -57,7 +57,7 @@ func TestCallsUnderConnectionFaults(t *testing.T) {
 				for n := i; ctx.Err() == nil; n += 12 {
 					payload := strconv.Itoa(n)
 					replyCounts := map[job.Key]int{}
-					err := w.nodes[i%3].relay.CallAgents(w.t.Context(), &agentconn.CallAgentsRequest{Agents: agents, Call: wire.Call{Type: "work", Payload: job.JSON(payload), TimeoutMillis: 5000}}, func(by job.Key, m *wire.Message) error {
+					err := c.nodes[i%3].relay.CallAgents(c.t.Context(), &agentconn.CallAgentsRequest{Agents: agents, Call: wire.Call{Type: "work", Payload: job.JSON(payload), TimeoutMillis: 5000}}, func(by job.Key, m *wire.Message) error {
 						replyCounts[by]++
 						mu.Lock()
 						defer mu.Unlock()
@@ -90,8 +90,8 @@ func TestCallsUnderConnectionFaults(t *testing.T) {
 func TestOutputUnderConnectionFaults(t *testing.T) {
 	t.Parallel()
 	const parts, size = 1000, 1000
-	runSimCluster(t, 3, func(w *simCluster) {
-		w.startAgent("a", 1, []string{"http://n2", "http://n3"}, func(_ context.Context, j *agent.Job[job.JSON]) error {
+	runSimCluster(t, 3, func(cluster *simCluster) {
+		cluster.startAgent("a", 1, []string{"http://n2", "http://n3"}, func(_ context.Context, j *agent.Job[job.JSON]) error {
 			for i := range parts {
 				if err := j.Send(bytes.Repeat(binary.BigEndian.AppendUint32(nil, uint32(i)), size/4)); err != nil {
 					return err
@@ -100,20 +100,20 @@ func TestOutputUnderConnectionFaults(t *testing.T) {
 			}
 			return nil
 		})
-		w.waitUntil("the agent is connected", func() bool { return w.nodeIDOfAgent("a") != "" })
-		id := w.submit(job.Spec{MaxAttempts: 1})
-		w.waitUntil("the job runs", func() bool { return w.getJob(id).LatestAttemptNumber() == 1 })
-		ctx, stop := context.WithCancel(w.t.Context())
+		cluster.waitUntil("the agent is connected", func() bool { return cluster.nodeIDOfAgent("a") != "" })
+		id := cluster.submit(job.Spec{MaxAttempts: 1})
+		cluster.waitUntil("the job runs", func() bool { return cluster.getJob(id).LatestAttemptNumber() == 1 })
+		ctx, stop := context.WithCancel(cluster.t.Context())
 		var breaking sync.WaitGroup
-		breaking.Go(func() { w.breakRandomConnsLoop(ctx, rand.New(rand.NewPCG(5, 6))) })
+		breaking.Go(func() { cluster.breakRandomConnsLoop(ctx, rand.New(rand.NewPCG(5, 6))) })
 
-		opts := agentconn.OutputOptions{Job: id, Fence: w.getJob(id).Attempts[0].Fence}
+		opts := agentconn.OutputOptions{Job: id, Fence: cluster.getJob(id).Attempts[0].Fence}
 		var read, missing int64
 		for {
-			over := w.getJob(id).State.Terminal()
+			over := cluster.getJob(id).State.Terminal()
 			opts.AttemptEnded = over
 			readCtx, cancel := context.WithTimeout(ctx, time.Second)
-			err := w.nodes[0].relay.StreamOutput(readCtx, w.nodeIDOfAgentOrDefault("a", w.nodes[0].id), opts, func(c *wire.Chunk) error {
+			err := cluster.nodes[0].relay.StreamOutput(readCtx, cluster.nodeIDOfAgentOrDefault("a", cluster.nodes[0].id), opts, func(c *wire.Chunk) error {
 				if c.OutputOffset < opts.Offset {
 					t.Errorf("byte %d comes after %d", c.OutputOffset, opts.Offset)
 				}
@@ -136,7 +136,7 @@ func TestOutputUnderConnectionFaults(t *testing.T) {
 		}
 		stop()
 		breaking.Wait()
-		sent := w.getJob(id).Attempts[0].OutputBytes
+		sent := cluster.getJob(id).Attempts[0].OutputBytes
 		missing += sent - opts.Offset
 		if read == 0 || sent != parts*size || read+missing != sent {
 			t.Errorf("%d bytes were read and %d missing, of %d", read, missing, sent)

@@ -63,31 +63,31 @@ type simNode struct {
 }
 
 // runSimCluster runs f in a bubble with n nodes, of which the first leads.
-func runSimCluster(t *testing.T, n int, f func(w *simCluster)) {
+func runSimCluster(t *testing.T, n int, f func(c *simCluster)) {
 	t.Helper()
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
-		w := &simCluster{t: t, endTerm: func() {}}
-		w.network.listeners = make(map[string]*simListener)
+		c := &simCluster{t: t, endTerm: func() {}}
+		c.network.listeners = make(map[string]*simListener)
 		var stopMachine func()
-		w.sharedStateMachine, stopMachine = fsmtest.StartMachine(t, dir)
+		c.sharedStateMachine, stopMachine = fsmtest.StartMachine(t, dir)
 		for i := range n {
-			w.addNode(fmt.Sprintf("n%d", i+1))
+			c.addNode(fmt.Sprintf("n%d", i+1))
 		}
 		defer func() {
-			w.endTerm()
-			for _, x := range w.nodes {
-				x.stop()
+			c.endTerm()
+			for _, node := range c.nodes {
+				node.stop()
 			}
 			time.Sleep(2 * time.Minute) // attempts to connect that nobody waits for any more
 			stopMachine()
 		}()
-		w.mustApply(&command.Migrate{ToVersion: schema.NewestSupportedVersion}, &command.Init{ClusterID: "sim"})
-		for _, x := range w.nodes {
-			x.run()
+		c.mustApply(&command.Migrate{ToVersion: schema.NewestSupportedVersion}, &command.Init{ClusterID: "sim"})
+		for _, node := range c.nodes {
+			node.run()
 		}
-		w.setLeader(w.nodes[0])
-		f(w)
+		c.setLeader(c.nodes[0])
+		f(c)
 	})
 }
 
@@ -128,9 +128,9 @@ func (s *simCluster) addNode(id string) {
 func (s *simCluster) agentNodeURLs() (urls []string) {
 	s.drainMu.Lock()
 	defer s.drainMu.Unlock()
-	for _, x := range s.nodes {
-		if !s.drainingNodes[x.id] {
-			urls = append(urls, x.url)
+	for _, n := range s.nodes {
+		if !s.drainingNodes[n.id] {
+			urls = append(urls, n.url)
 		}
 	}
 	return urls
@@ -177,8 +177,8 @@ func (n *simNode) run() {
 	start(hubCtx, n.hub.Run)
 	srv := &http.Server{Handler: n.hub, ReadHeaderTimeout: time.Minute}
 	wg.Go(func() { _ = srv.Serve(n.cluster.network.listen(n.id)) })
-	for _, y := range n.cluster.nodes {
-		n.mesh.Connect(y.id)
+	for _, node := range n.cluster.nodes {
+		n.mesh.Connect(node.id)
 	}
 	n.stop = sync.OnceFunc(func() {
 		cancel()
@@ -188,15 +188,15 @@ func (n *simNode) run() {
 }
 
 // stopHub has a node take no agents any more, and send its own away.
-func (s *simCluster) stopHub(x *simNode) {
-	x.stopHub()
+func (s *simCluster) stopHub(n *simNode) {
+	n.stopHub()
 	synctest.Wait()
 }
 
 // killNode takes a node away at once: nobody hears of it again.
-func (s *simCluster) killNode(x *simNode) {
-	s.network.isolate(x.id)
-	if s.leader == x {
+func (s *simCluster) killNode(n *simNode) {
+	s.network.isolate(n.id)
+	if s.leader == n {
 		s.setLeader(nil)
 	}
 }
@@ -240,16 +240,16 @@ func (s *simCluster) setLeader(x *simNode) {
 }
 
 func (n *simNode) propose(ctx context.Context, items ...command.Item) ([]command.Result, error) {
-	w := n.cluster
+	c := n.cluster
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
-	w.fakeRaftLogMu.Lock()
-	defer w.fakeRaftLogMu.Unlock()
-	if w.leader != n {
+	c.fakeRaftLogMu.Lock()
+	defer c.fakeRaftLogMu.Unlock()
+	if c.leader != n {
 		return nil, job.ErrNotLeader
 	}
-	return w.fakeRaftLog.Apply(w.t, w.sharedStateMachine, n.scheduler.Prepare, items)
+	return c.fakeRaftLog.Apply(c.t, c.sharedStateMachine, n.scheduler.Prepare, items)
 }
 
 // mustApply applies commands, whether or not there is a leader.

@@ -21,15 +21,15 @@ const streamMemoryBytes = 256 << 10
 // SubscribeLog streams a job's log lines and progress from now on, whichever node its agent is
 // connected to. The caller must close the follower.
 func (r *Relay) SubscribeLog(id job.ID) *agentconn.LogSubscriber {
-	f := r.hub.SubscribeLog(id)
+	s := r.hub.SubscribeLog(id)
 	if r.mesh != nil {
-		go r.subscribeToRemoteLogs(f, id)
+		go r.subscribeToRemoteLogs(s, id)
 	}
-	return f
+	return s
 }
 
-// subscribeToRemoteLogs publishes the updates from all other nodes to f, until f is closed.
-func (r *Relay) subscribeToRemoteLogs(f *agentconn.LogSubscriber, id job.ID) {
+// subscribeToRemoteLogs publishes the updates from all other nodes to s, until s is closed.
+func (r *Relay) subscribeToRemoteLogs(s *agentconn.LogSubscriber, id job.ID) {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	subscribed := make(map[string]bool)
@@ -43,7 +43,7 @@ func (r *Relay) subscribeToRemoteLogs(f *agentconn.LogSubscriber, id job.ID) {
 			}
 			subscribed[node] = true
 			go func() {
-				r.streamLogFromNode(ctx, f, node, id)
+				r.streamLogFromNode(ctx, s, node, id)
 				select {
 				case ended <- node:
 				case <-ctx.Done():
@@ -52,7 +52,7 @@ func (r *Relay) subscribeToRemoteLogs(f *agentconn.LogSubscriber, id job.ID) {
 		}
 		for waiting := true; waiting; {
 			select {
-			case <-f.Done():
+			case <-s.Done():
 				return
 			case node := <-ended:
 				delete(subscribed, node) // again at the next look
@@ -63,8 +63,8 @@ func (r *Relay) subscribeToRemoteLogs(f *agentconn.LogSubscriber, id job.ID) {
 	}
 }
 
-// streamLogFromNode publishes the updates from one node to f, until the stream ends.
-func (r *Relay) streamLogFromNode(ctx context.Context, f *agentconn.LogSubscriber, node string, id job.ID) {
+// streamLogFromNode publishes the updates from one node to s, until the stream ends.
+func (r *Relay) streamLogFromNode(ctx context.Context, s *agentconn.LogSubscriber, node string, id job.ID) {
 	for b, err := range r.mesh.Stream(ctx, node, methodLogStream, binary.AppendVarint(nil, int64(id))) {
 		if err != nil {
 			if ctx.Err() == nil {
@@ -78,7 +78,7 @@ func (r *Relay) streamLogFromNode(ctx context.Context, f *agentconn.LogSubscribe
 			return
 		}
 		for _, u := range updates {
-			f.Publish(u)
+			s.Publish(u)
 		}
 	}
 }
@@ -93,13 +93,13 @@ func (r *Relay) serveLogStream(ctx context.Context, _ string, body []byte, send 
 		return job.Errorf(job.Unavailable, "too_many_streams", "node %s has reached its memory limit for streams and calls", r.nodeID)
 	}
 	defer r.streamMemory.Release(streamMemoryBytes)
-	f := r.hub.SubscribeLog(job.ID(id))
-	defer f.Close()
+	s := r.hub.SubscribeLog(job.ID(id))
+	defer s.Close()
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
-		case u, ok := <-f.C:
+		case u, ok := <-s.C:
 			if !ok {
 				return job.ErrClosed
 			}

@@ -33,9 +33,9 @@ func (s *simCluster) checkAndCountJobLogLines(id job.ID, attempt int) (lines, mi
 
 // mustFindNodeOfAgent returns the node that an agent is connected to.
 func (s *simCluster) mustFindNodeOfAgent(id string) *simNode {
-	for _, x := range s.nodes {
-		if x.id == s.nodeIDOfAgent(id) {
-			return x
+	for _, n := range s.nodes {
+		if n.id == s.nodeIDOfAgent(id) {
+			return n
 		}
 	}
 	s.t.Fatalf("agent %s is nowhere", id)
@@ -64,43 +64,43 @@ func TestLogsSurviveNodeAndMessageLoss(t *testing.T) {
 	const count, pace = 1000, 10 * time.Millisecond
 	for _, tt := range []struct {
 		name  string
-		fault func(w *simCluster, random *rand.Rand)
+		fault func(c *simCluster, random *rand.Rand)
 	}{
 		{"nothing happens", func(*simCluster, *rand.Rand) {}},
-		{"the leader is killed", func(w *simCluster, _ *rand.Rand) {
-			w.killNode(w.nodes[0])
+		{"the leader is killed", func(c *simCluster, _ *rand.Rand) {
+			c.killNode(c.nodes[0])
 			time.Sleep(2 * time.Second)
-			w.setLeader(w.nodes[2])
+			c.setLeader(c.nodes[2])
 		}},
-		{"the agent's node is killed", func(w *simCluster, _ *rand.Rand) { w.killNode(w.mustFindNodeOfAgent("a")) }},
-		{"the agent's node shuts down", func(w *simCluster, _ *rand.Rand) { w.stopHub(w.mustFindNodeOfAgent("a")) }},
-		{"the lead moves", func(w *simCluster, _ *rand.Rand) { w.setLeader(w.nodes[1]) }},
-		{"messages and links are lost", func(w *simCluster, random *rand.Rand) {
+		{"the agent's node is killed", func(c *simCluster, _ *rand.Rand) { c.killNode(c.mustFindNodeOfAgent("a")) }},
+		{"the agent's node shuts down", func(c *simCluster, _ *rand.Rand) { c.stopHub(c.mustFindNodeOfAgent("a")) }},
+		{"the lead moves", func(c *simCluster, _ *rand.Rand) { c.setLeader(c.nodes[1]) }},
+		{"messages and links are lost", func(c *simCluster, random *rand.Rand) {
 			for range 10 {
-				w.nodes[random.IntN(3)].lossyMessagesLeft.Store(20)
+				c.nodes[random.IntN(3)].lossyMessagesLeft.Store(20)
 				time.Sleep(100 * time.Millisecond)
-				w.network.closeMatchingConns(func(f, t string) bool { return f[0] == 'n' && t[0] == 'n' })
+				c.network.closeMatchingConns(func(f, t string) bool { return f[0] == 'n' && t[0] == 'n' })
 				time.Sleep(time.Duration(random.IntN(400)) * time.Millisecond)
 			}
-			for _, x := range w.nodes {
-				x.lossyMessagesLeft.Store(0)
+			for _, n := range c.nodes {
+				n.lossyMessagesLeft.Store(0)
 			}
 		}},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			runSimCluster(t, 3, func(w *simCluster) {
-				w.startAgent("a", 1, []string{"http://n2", "http://n3"}, newNumberedLogLinesHandler(count, pace))
-				for w.nodeIDOfAgent("a") == "" {
+			runSimCluster(t, 3, func(c *simCluster) {
+				c.startAgent("a", 1, []string{"http://n2", "http://n3"}, newNumberedLogLinesHandler(count, pace))
+				for c.nodeIDOfAgent("a") == "" {
 					time.Sleep(10 * time.Millisecond)
 				}
-				id := w.submit(job.Spec{MaxAttempts: 1})
+				id := c.submit(job.Spec{MaxAttempts: 1})
 				time.Sleep(3*time.Second + 300*time.Millisecond)
-				tt.fault(w, rand.New(rand.NewPCG(1, 2)))
-				w.waitUntil("the job has ended", func() bool { return w.getJob(id).State.Terminal() })
-				if j := w.getJob(id); j.State != job.Completed {
+				tt.fault(c, rand.New(rand.NewPCG(1, 2)))
+				c.waitUntil("the job has ended", func() bool { return c.getJob(id).State.Terminal() })
+				if j := c.getJob(id); j.State != job.Completed {
 					t.Errorf("the job is %s: %+v", j.State, j.Error)
 				}
-				if lines, missing := w.checkAndCountJobLogLines(id, 1); lines != count || missing != 0 {
+				if lines, missing := c.checkAndCountJobLogLines(id, 1); lines != count || missing != 0 {
 					t.Errorf("%d lines, %d missing", lines, missing)
 				}
 			})
@@ -112,27 +112,27 @@ func TestLogsSurviveNodeAndMessageLoss(t *testing.T) {
 // and the end are there, and it is said how many lines are not.
 func TestLogFloodWithoutLeaderIsTruncated(t *testing.T) {
 	t.Parallel()
-	runSimCluster(t, 3, func(w *simCluster) {
+	runSimCluster(t, 3, func(c *simCluster) {
 		const count = 50_000
-		w.startAgent("a", 1, []string{"http://n2"}, func(_ context.Context, j *agent.Job[job.JSON]) error {
+		c.startAgent("a", 1, []string{"http://n2"}, func(_ context.Context, j *agent.Job[job.JSON]) error {
 			time.Sleep(time.Second)
 			for i := range count {
 				j.Logf("line %d", i+1)
 			}
 			return errors.New("the end")
 		})
-		w.waitUntil("the agent is connected", func() bool { return w.nodeIDOfAgent("a") != "" })
-		id := w.submit(job.Spec{MaxAttempts: 1})
+		c.waitUntil("the agent is connected", func() bool { return c.nodeIDOfAgent("a") != "" })
+		id := c.submit(job.Spec{MaxAttempts: 1})
 		time.Sleep(500 * time.Millisecond)
-		w.setLeader(nil)
+		c.setLeader(nil)
 		time.Sleep(5 * time.Second)
-		w.setLeader(w.nodes[2])
-		w.waitUntil("the job has ended", func() bool { return w.getJob(id).State.Terminal() })
-		lines, missing := w.checkAndCountJobLogLines(id, 1)
+		c.setLeader(c.nodes[2])
+		c.waitUntil("the job has ended", func() bool { return c.getJob(id).State.Terminal() })
+		lines, missing := c.checkAndCountJobLogLines(id, 1)
 		if lines+missing != count || lines < 5000 {
 			t.Errorf("%d lines, %d missing", lines, missing)
 		}
-		if rows, err := w.sharedStateMachine.Query().JobLog(t.Context(), id, query.LogQuery{TailLines: 1}); err != nil || rows[0].Seq != count {
+		if rows, err := c.sharedStateMachine.Query().JobLog(t.Context(), id, query.LogQuery{TailLines: 1}); err != nil || rows[0].Seq != count {
 			t.Errorf("the last line is %+v, %v", rows, err)
 		}
 	})
@@ -142,18 +142,18 @@ func TestLogFloodWithoutLeaderIsTruncated(t *testing.T) {
 // then comes when it is back, to the attempt that has ended.
 func TestLateLogsReachFinishedAttempt(t *testing.T) {
 	t.Parallel()
-	runSimCluster(t, 3, func(w *simCluster) {
-		w.startAgent("a", 1, []string{"http://n2"}, newNumberedLogLinesHandler(1000, 10*time.Millisecond))
-		w.waitUntil("the agent is connected", func() bool { return w.nodeIDOfAgent("a") != "" })
-		id := w.submit(job.Spec{MaxAttempts: 1, Lease: job.DurationOf(10 * time.Second)})
+	runSimCluster(t, 3, func(c *simCluster) {
+		c.startAgent("a", 1, []string{"http://n2"}, newNumberedLogLinesHandler(1000, 10*time.Millisecond))
+		c.waitUntil("the agent is connected", func() bool { return c.nodeIDOfAgent("a") != "" })
+		id := c.submit(job.Spec{MaxAttempts: 1, Lease: job.DurationOf(10 * time.Second)})
 		time.Sleep(3 * time.Second)
-		w.network.isolate("a")
-		w.waitUntil("the job has ended", func() bool { return w.getJob(id).State.Terminal() })
-		before, _ := w.checkAndCountJobLogLines(id, 1)
-		w.network.rejoin("a")
-		w.waitUntil("the agent is back", func() bool { return w.nodeIDOfAgent("a") != "" })
+		c.network.isolate("a")
+		c.waitUntil("the job has ended", func() bool { return c.getJob(id).State.Terminal() })
+		before, _ := c.checkAndCountJobLogLines(id, 1)
+		c.network.rejoin("a")
+		c.waitUntil("the agent is back", func() bool { return c.nodeIDOfAgent("a") != "" })
 		time.Sleep(5 * time.Second)
-		if lines, missing := w.checkAndCountJobLogLines(id, 1); lines < before+200 || missing != 0 {
+		if lines, missing := c.checkAndCountJobLogLines(id, 1); lines < before+200 || missing != 0 {
 			t.Errorf("%d lines, %d missing, where there were %d", lines, missing, before)
 		}
 	})

@@ -32,25 +32,25 @@ type (
 // KeyUsage returns the usage of up to limit keys with the given prefix, and the total number of such
 // keys. It queries the leader.
 func (r *Relay) KeyUsage(ctx context.Context, namespace, prefix string, limit int) ([]api.KeyUsage, int, error) {
-	a, err := queryLeader(ctx, r, methodKeyUsage, keyUsageRequest{namespace, prefix, limit}, r.keyUsageLocal)
-	return a.Uses, a.Total, err
+	response, err := queryLeader(ctx, r, methodKeyUsage, keyUsageRequest{namespace, prefix, limit}, r.keyUsageLocal)
+	return response.Uses, response.Total, err
 }
 
 // Tenants returns up to limit tenants of a queue, and the total number of tenants. It queries the
 // leader.
 func (r *Relay) Tenants(ctx context.Context, queue job.Key, limit int) ([]api.TenantStatus, int, error) {
-	a, err := queryLeader(ctx, r, methodTenants, tenantsRequest{queue, limit}, r.tenantsLocal)
-	return a.Tenants, a.Total, err
+	response, err := queryLeader(ctx, r, methodTenants, tenantsRequest{queue, limit}, r.tenantsLocal)
+	return response.Tenants, response.Total, err
 }
 
-func (r *Relay) keyUsageLocal(_ context.Context, q keyUsageRequest) (a keyUsageResponse, err error) {
-	a.Uses, a.Total, err = r.scheduler.KeyUsage(q.Namespace, q.Prefix, q.Limit)
-	return a, err
+func (r *Relay) keyUsageLocal(_ context.Context, request keyUsageRequest) (response keyUsageResponse, err error) {
+	response.Uses, response.Total, err = r.scheduler.KeyUsage(request.Namespace, request.Prefix, request.Limit)
+	return response, err
 }
 
-func (r *Relay) tenantsLocal(_ context.Context, q tenantsRequest) (a tenantsResponse, err error) {
-	a.Tenants, a.Total, err = r.scheduler.Tenants(q.Queue, q.Limit)
-	return a, err
+func (r *Relay) tenantsLocal(_ context.Context, request tenantsRequest) (response tenantsResponse, err error) {
+	response.Tenants, response.Total, err = r.scheduler.Tenants(request.Queue, request.Limit)
+	return response, err
 }
 
 // queryLeader sends a query to the leader. It calls handler directly if this node leads or no leader
@@ -105,11 +105,11 @@ type dryRunRequest struct {
 // DryRun returns the result of a scheduling dry run for s. It queries the leader, without sending
 // the payload.
 func (r *Relay) DryRun(ctx context.Context, namespace string, s *job.Spec) (scheduler.DryRunResult, error) {
-	q := dryRunRequest{namespace, *s}
-	q.Spec.Payload, q.Spec.PayloadBytes = nil, nil
-	return queryLeader(ctx, r, methodDryRun, q, r.dryRunLocal)
+	request := dryRunRequest{namespace, *s}
+	request.Spec.Payload, request.Spec.PayloadBytes = nil, nil
+	return queryLeader(ctx, r, methodDryRun, request, r.dryRunLocal)
 }
 
-func (r *Relay) dryRunLocal(ctx context.Context, q dryRunRequest) (scheduler.DryRunResult, error) {
-	return r.scheduler.DryRun(ctx, q.Namespace, &q.Spec)
+func (r *Relay) dryRunLocal(ctx context.Context, request dryRunRequest) (scheduler.DryRunResult, error) {
+	return r.scheduler.DryRun(ctx, request.Namespace, &request.Spec)
 }

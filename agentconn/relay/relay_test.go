@@ -70,25 +70,25 @@ func (s *simCluster) allFinished(ids []job.ID) bool {
 // TestJobsRunOnAgentsOfEveryNode has agents on all nodes do the work of a leader.
 func TestJobsRunOnAgentsOfEveryNode(t *testing.T) {
 	t.Parallel()
-	runSimCluster(t, 3, func(w *simCluster) {
-		d := newExecutionTracker(t)
-		for i, x := range w.nodes {
-			w.startAgent(fmt.Sprint("a", i), 2, []string{x.url}, d.handler(fmt.Sprint("a", i), 0, 100*time.Millisecond))
+	runSimCluster(t, 3, func(c *simCluster) {
+		tracker := newExecutionTracker(t)
+		for i, n := range c.nodes {
+			c.startAgent(fmt.Sprint("a", i), 2, []string{n.url}, tracker.handler(fmt.Sprint("a", i), 0, 100*time.Millisecond))
 		}
-		w.waitUntil("all agents are connected", func() bool {
-			return w.nodeIDOfAgent("a0") != "" && w.nodeIDOfAgent("a1") != "" && w.nodeIDOfAgent("a2") != ""
+		c.waitUntil("all agents are connected", func() bool {
+			return c.nodeIDOfAgent("a0") != "" && c.nodeIDOfAgent("a1") != "" && c.nodeIDOfAgent("a2") != ""
 		})
-		if w.nodeIDOfAgent("a2") != "n3" {
-			t.Errorf("agent a2 is at %q", w.nodeIDOfAgent("a2"))
+		if c.nodeIDOfAgent("a2") != "n3" {
+			t.Errorf("agent a2 is at %q", c.nodeIDOfAgent("a2"))
 		}
 		var ids []job.ID
 		for range 60 {
-			ids = append(ids, w.submit(job.Spec{MaxAttempts: 1}))
+			ids = append(ids, c.submit(job.Spec{MaxAttempts: 1}))
 		}
-		w.waitUntil("all jobs have ended", func() bool { return w.allFinished(ids) })
+		c.waitUntil("all jobs have ended", func() bool { return c.allFinished(ids) })
 		by := map[string]int{}
 		for _, id := range ids {
-			j := w.getJob(id)
+			j := c.getJob(id)
 			if j.State != job.Completed {
 				t.Errorf("job %d is %s", id, j.State)
 			}
@@ -99,25 +99,25 @@ func TestJobsRunOnAgentsOfEveryNode(t *testing.T) {
 		}
 
 		// How busy the agents are, every node can tell.
-		for _, x := range w.nodes {
-			load, ok := x.relay.AgentLoad("a1")
+		for _, n := range c.nodes {
+			load, ok := n.relay.AgentLoad("a1")
 			if !ok || !load.Connected || load.Node != "n2" || load.Credit < 2 {
-				t.Errorf("%s says of a1: %+v, %v", x.id, load, ok)
+				t.Errorf("%s says of a1: %+v, %v", n.id, load, ok)
 			}
-			if _, ok := x.relay.AgentLoad("nobody"); ok {
-				t.Errorf("%s knows nobody", x.id)
+			if _, ok := n.relay.AgentLoad("nobody"); ok {
+				t.Errorf("%s knows nobody", n.id)
 			}
 		}
 		// So can it why a job waits.
-		id := w.submit(job.Spec{Queue: "elsewhere"})
-		for _, x := range w.nodes {
-			reasons, err := x.relay.Explain(w.t.Context(), id)
+		id := c.submit(job.Spec{Queue: "elsewhere"})
+		for _, n := range c.nodes {
+			reasons, err := n.relay.Explain(c.t.Context(), id)
 			if err != nil || len(reasons) != 1 || reasons[0].Kind != scheduler.NoAgent {
-				t.Errorf("%s says of the job: %v, %v", x.id, reasons, err)
+				t.Errorf("%s says of the job: %v, %v", n.id, reasons, err)
 			}
-			dryRun, err := x.relay.DryRun(w.t.Context(), "", w.getJob(id).Spec)
+			dryRun, err := n.relay.DryRun(c.t.Context(), "", c.getJob(id).Spec)
 			if err != nil || len(dryRun.Reasons) != 1 || dryRun.Reasons[0] != reasons[0] {
-				t.Errorf("%s says of another one like it: %+v, %v", x.id, dryRun, err)
+				t.Errorf("%s says of another one like it: %+v, %v", n.id, dryRun, err)
 			}
 		}
 	})
@@ -126,27 +126,27 @@ func TestJobsRunOnAgentsOfEveryNode(t *testing.T) {
 // TestSubscribeLogFromEveryNode follows a job from every node; its agent is on one of them.
 func TestSubscribeLogFromEveryNode(t *testing.T) {
 	t.Parallel()
-	runSimCluster(t, 3, func(w *simCluster) {
+	runSimCluster(t, 3, func(c *simCluster) {
 		begin, end := make(chan struct{}), make(chan struct{})
-		w.startAgent("a", 1, []string{"http://n2"}, func(_ context.Context, j *agent.Job[job.JSON]) error {
+		c.startAgent("a", 1, []string{"http://n2"}, func(_ context.Context, j *agent.Job[job.JSON]) error {
 			<-begin
 			j.Logf("hello")
 			j.Progress(50, "half")
 			<-end
 			return nil
 		})
-		w.waitUntil("the agent is connected", func() bool { return w.nodeIDOfAgent("a") != "" })
-		id := w.submit(job.Spec{})
+		c.waitUntil("the agent is connected", func() bool { return c.nodeIDOfAgent("a") != "" })
+		id := c.submit(job.Spec{})
 		var subscribers sync.WaitGroup
-		for _, x := range w.nodes {
-			f := x.relay.SubscribeLog(id)
+		for _, node := range c.nodes {
+			s := node.relay.SubscribeLog(id)
 			subscribers.Go(func() {
-				defer f.Close()
+				defer s.Close()
 				lines, progress := 0, 0
 				for lines == 0 || progress == 0 {
-					u := <-f.C
+					u := <-s.C
 					if u.Job != id || u.Fence == 0 {
-						t.Errorf("%s shows %+v", x.id, u)
+						t.Errorf("%s shows %+v", node.id, u)
 					}
 					for _, l := range u.Lines {
 						if l.Text == "hello" && l.Seq == 1 {
@@ -163,21 +163,21 @@ func TestSubscribeLogFromEveryNode(t *testing.T) {
 		close(begin)
 		subscribers.Wait()
 		synctest.Wait()
-		for _, x := range w.nodes {
-			if n := x.hub.LogSubscriberCount(); n != 0 {
-				t.Errorf("%s still has %d followers", x.id, n)
+		for _, node := range c.nodes {
+			if n := node.hub.LogSubscriberCount(); n != 0 {
+				t.Errorf("%s still has %d followers", node.id, n)
 			}
 		}
 		close(end)
-		w.waitUntil("the job has ended", func() bool { return w.getJob(id).State == job.Completed })
+		c.waitUntil("the job has ended", func() bool { return c.getJob(id).State == job.Completed })
 	})
 }
 
 // TestRemoteLogSubscribersAreLimited follows from elsewhere more often than a node has memory for.
 func TestRemoteLogSubscribersAreLimited(t *testing.T) {
 	t.Parallel()
-	runSimCluster(t, 2, func(w *simCluster) {
-		at, from := w.nodes[1], w.nodes[0]
+	runSimCluster(t, 2, func(c *simCluster) {
+		at, from := c.nodes[1], c.nodes[0]
 		at.relay.streamMemory = memory.NewPool("streams", 2*streamMemoryBytes)
 		var all []*agentconn.LogSubscriber
 		for range 5 {
@@ -187,14 +187,14 @@ func TestRemoteLogSubscribersAreLimited(t *testing.T) {
 		if n := at.hub.LogSubscriberCount(); n != 2 {
 			t.Errorf("%d followers at the other node", n)
 		}
-		for _, f := range all[:3] {
-			f.Close()
+		for _, s := range all[:3] {
+			s.Close()
 		}
-		w.waitUntil("the others follow", func() bool { return at.hub.LogSubscriberCount() == 2 })
-		for _, f := range all[3:] {
-			f.Close()
+		c.waitUntil("the others follow", func() bool { return at.hub.LogSubscriberCount() == 2 })
+		for _, s := range all[3:] {
+			s.Close()
 		}
-		w.waitUntil("nobody follows", func() bool { return at.hub.LogSubscriberCount() == 0 })
+		c.waitUntil("nobody follows", func() bool { return at.hub.LogSubscriberCount() == 0 })
 		if used := at.relay.streamMemory.UsedBytes(); used != 0 {
 			t.Errorf("%d bytes are taken in the end", used)
 		}
@@ -209,50 +209,50 @@ func TestLossyLinksLoseNoAttempts(t *testing.T) {
 	t.Parallel()
 	for seed := range testenv.NormalOrLong[uint64](2, 8) {
 		t.Run(fmt.Sprintf("seed_%d", seed), func(t *testing.T) {
-			runSimCluster(t, 3, func(w *simCluster) { runLossyScenario(w, rand.New(rand.NewPCG(seed, 1))) })
+			runSimCluster(t, 3, func(c *simCluster) { runLossyScenario(c, rand.New(rand.NewPCG(seed, 1))) })
 		})
 	}
 }
 
-func runLossyScenario(w *simCluster, random *rand.Rand) {
-	d := newExecutionTracker(w.t)
+func runLossyScenario(c *simCluster, random *rand.Rand) {
+	tracker := newExecutionTracker(c.t)
 	for i := range 6 {
 		id := fmt.Sprint("a", i)
-		w.startAgent(id, 3, []string{w.nodes[i%3].url}, d.handler(id, 0, 3*time.Second))
+		c.startAgent(id, 3, []string{c.nodes[i%3].url}, tracker.handler(id, 0, 3*time.Second))
 	}
-	w.waitUntil("all agents are connected", func() bool { return len(w.sharedStateMachine.Agents()) == 6 })
+	c.waitUntil("all agents are connected", func() bool { return len(c.sharedStateMachine.Agents()) == 6 })
 	var ids []job.ID
 	for round := range 40 {
 		for range 10 {
 			spec := job.Spec{MaxAttempts: 1 + random.IntN(2)}
-			ids = append(ids, w.submit(spec))
+			ids = append(ids, c.submit(spec))
 		}
-		switch x := w.nodes[random.IntN(3)]; round % 4 {
+		switch n := c.nodes[random.IntN(3)]; round % 4 {
 		case 0:
-			from, to := x.id, w.nodes[random.IntN(3)].id
-			w.network.closeMatchingConns(func(f, t string) bool { return f == from && t == to })
+			from, to := n.id, c.nodes[random.IntN(3)].id
+			c.network.closeMatchingConns(func(f, t string) bool { return f == from && t == to })
 		case 1:
-			x.lossyMessagesLeft.Store(30)
+			n.lossyMessagesLeft.Store(30)
 		case 2:
-			w.network.closeMatchingConns(func(f, t string) bool { return f[0] == 'n' && t[0] == 'n' })
+			c.network.closeMatchingConns(func(f, t string) bool { return f[0] == 'n' && t[0] == 'n' })
 		case 3:
-			w.setLeader(x)
+			c.setLeader(n)
 		}
 		time.Sleep(time.Duration(random.IntN(1500)) * time.Millisecond)
 	}
-	for _, x := range w.nodes {
-		x.lossyMessagesLeft.Store(0)
+	for _, n := range c.nodes {
+		n.lossyMessagesLeft.Store(0)
 	}
-	w.waitUntil("all jobs have ended", func() bool { return w.allFinished(ids) })
+	c.waitUntil("all jobs have ended", func() bool { return c.allFinished(ids) })
 	for _, id := range ids {
-		j := w.getJob(id)
-		if j.State != job.Completed || d.executionCounts[id] != 1 {
-			w.t.Errorf("job %d (at most %d attempts) is %s, executed %d times: %+v", id, j.MaxAttempts, j.State, d.executionCounts[id], j.Error)
+		j := c.getJob(id)
+		if j.State != job.Completed || tracker.executionCounts[id] != 1 {
+			c.t.Errorf("job %d (at most %d attempts) is %s, executed %d times: %+v", id, j.MaxAttempts, j.State, tracker.executionCounts[id], j.Error)
 		}
 		for _, a := range j.Attempts {
 			// Agents hand back what waits behind long jobs.
 			if a.Outcome != job.OutcomeCompleted && (a.Error == nil || a.Error.Kind != "rejected") {
-				w.t.Errorf("job %d: %+v %+v", id, a, a.Error)
+				c.t.Errorf("job %d: %+v %+v", id, a, a.Error)
 			}
 		}
 	}
@@ -261,14 +261,14 @@ func runLossyScenario(w *simCluster, random *rand.Rand) {
 // TestUserMessagesCrossNodes sends messages from node to node, both ways.
 func TestUserMessagesCrossNodes(t *testing.T) {
 	t.Parallel()
-	runSimCluster(t, 2, func(w *simCluster) {
-		w.startAgent("a", 1, []string{w.nodes[1].url}, func(context.Context, *agent.Job[job.JSON]) error { return nil })
-		w.waitUntil("the agent is connected", func() bool { return w.nodeIDOfAgent("a") != "" })
-		row, err := w.sharedStateMachine.Agent("a")
+	runSimCluster(t, 2, func(c *simCluster) {
+		c.startAgent("a", 1, []string{c.nodes[1].url}, func(context.Context, *agent.Job[job.JSON]) error { return nil })
+		c.waitUntil("the agent is connected", func() bool { return c.nodeIDOfAgent("a") != "" })
+		row, err := c.sharedStateMachine.Agent("a")
 		if err != nil {
 			t.Fatal(err)
 		}
-		err = w.nodes[0].relay.SendUserMessage(w.t.Context(), row, &wire.Post{Topic: "x"})
+		err = c.nodes[0].relay.SendUserMessage(c.t.Context(), row, &wire.Post{Topic: "x"})
 		if e, ok := errors.AsType[*job.Error](err); !ok || e.Code != "takes_no_messages" {
 			t.Errorf("an agent without OnMessage: %v", err)
 		}

@@ -18,9 +18,9 @@ type EventID struct {
 // String returns "index.n".
 func (e EventID) String() string { return fmt.Sprintf("%d.%d", e.Index, e.N) }
 
-// Less reports whether e comes before o in the feed.
-func (e EventID) Less(o EventID) bool {
-	return e.Index < o.Index || e.Index == o.Index && e.N < o.N
+// Less reports whether e comes before i in the feed.
+func (e EventID) Less(i EventID) bool {
+	return e.Index < i.Index || e.Index == i.Index && e.N < i.N
 }
 
 // ParseEventID is the inverse of String. A bare "index" means all of that entry.
@@ -44,11 +44,11 @@ func (e EventID) MarshalText() ([]byte, error) { return []byte(e.String()), nil 
 
 // UnmarshalText implements encoding.TextUnmarshaler.
 func (e *EventID) UnmarshalText(b []byte) error {
-	v, err := ParseEventID(string(b))
+	i, err := ParseEventID(string(b))
 	if err != nil {
 		return err
 	}
-	*e = v
+	*e = i
 	return nil
 }
 

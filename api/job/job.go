@@ -209,9 +209,9 @@ type Job struct {
 // Clone returns a copy whose scalar fields and slice of attempts may be changed.
 // What else it points to (payload, labels, failures) is shared and immutable.
 func (j *Job) Clone() *Job {
-	c := *j
-	c.Attempts = append(make([]Attempt, 0, len(j.Attempts)+1), j.Attempts...)
-	return &c
+	job := *j
+	job.Attempts = append(make([]Attempt, 0, len(j.Attempts)+1), j.Attempts...)
+	return &job
 }
 
 // MutableSpec gives a new version of a job a copy of its spec, and returns it to be changed.

@@ -34,23 +34,23 @@ func appendPatched(to JSON, target, patch *jsonNode) JSON {
 		}
 		to = append(append(to, key...), ':')
 	}
-	for _, f := range target.children {
-		change := patch.field(f.name)
+	for _, n := range target.children {
+		change := patch.field(n.name)
 		switch {
 		case change == nil:
-			appendKey(f.quotedName)
-			to = append(to, f.raw...)
+			appendKey(n.quotedName)
+			to = append(to, n.raw...)
 			continue
-		case !used[f.name] && !change.raw.isNull():
-			appendKey(f.quotedName)
-			to = appendPatched(to, f, change)
+		case !used[n.name] && !change.raw.isNull():
+			appendKey(n.quotedName)
+			to = appendPatched(to, n, change)
 		}
-		used[f.name] = true
+		used[n.name] = true
 	}
-	for _, f := range patch.children {
-		if change := patch.field(f.name); !used[f.name] && !change.raw.isNull() {
-			used[f.name] = true
-			appendKey(f.quotedName)
+	for _, n := range patch.children {
+		if change := patch.field(n.name); !used[n.name] && !change.raw.isNull() {
+			used[n.name] = true
+			appendKey(n.quotedName)
 			to = appendPatched(to, nil, change)
 		}
 	}
@@ -71,13 +71,13 @@ func diffJSONNodes(have, want *jsonNode) JSON {
 		return want.raw
 	}
 	var to JSON
-	for _, f := range want.children {
-		if want.field(f.name) != f {
+	for _, n := range want.children {
+		if want.field(n.name) != n {
 			continue // the last one counts
 		}
-		part := f.raw
-		if value := have.field(f.name); value != nil {
-			part = diffJSONNodes(value, f)
+		part := n.raw
+		if value := have.field(n.name); value != nil {
+			part = diffJSONNodes(value, n)
 		}
 		if part == nil {
 			continue
@@ -87,7 +87,7 @@ func diffJSONNodes(have, want *jsonNode) JSON {
 		} else {
 			to = append(to, ',')
 		}
-		to = append(append(append(to, f.quotedName...), ':'), part...)
+		to = append(append(append(to, n.quotedName...), ':'), part...)
 	}
 	if to != nil {
 		to = append(to, '}')
@@ -197,25 +197,25 @@ func parseJSONTree(j JSON, lists bool) *jsonNode {
 		if depth > maxMergeDepth || kind != '{' && (kind != '[' || !lists) {
 			return &jsonNode{raw: value()}
 		}
-		t := &jsonNode{isObject: kind == '{', isArray: kind == '['}
+		n := &jsonNode{isObject: kind == '{', isArray: kind == '['}
 		_, err = d.ReadToken()
 		start := d.InputOffset() - 1
 		for err == nil && d.PeekKind() != '}' && d.PeekKind() != ']' {
 			var key JSON
-			if t.isObject {
+			if n.isObject {
 				key = value()
 			}
 			child := parse(depth + 1)
-			if t.isObject {
+			if n.isObject {
 				name, _ := jsontext.AppendUnquote(nil, key)
 				child.name, child.quotedName = string(name), key
 			}
-			t.children = append(t.children, child)
+			n.children = append(n.children, child)
 		}
 		_, err = d.ReadToken()
 		end := d.InputOffset()
-		t.raw = j[start:end:end]
-		return t
+		n.raw = j[start:end:end]
+		return n
 	}
 	return parse(0)
 }
@@ -224,17 +224,17 @@ func parseJSONTree(j JSON, lists bool) *jsonNode {
 func (n *jsonNode) field(name string) *jsonNode {
 	const small = 8
 	if len(n.children) <= small {
-		for _, f := range slices.Backward(n.children) {
-			if f.name == name {
-				return f
+		for _, node := range slices.Backward(n.children) {
+			if node.name == name {
+				return node
 			}
 		}
 		return nil
 	}
 	if n.byName == nil {
 		n.byName = make(map[string]*jsonNode, len(n.children))
-		for _, f := range n.children {
-			n.byName[f.name] = f
+		for _, node := range n.children {
+			n.byName[node.name] = node
 		}
 	}
 	return n.byName[name]

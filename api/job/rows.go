@@ -25,24 +25,24 @@ func AppendRows(b []byte, jobs []*Job) (_ []byte, err error) {
 
 // withoutInternalFields returns the job without the fields that JSON leaves out.
 func (j *Job) withoutInternalFields() Job {
-	p := *j
-	p.Relations, p.QueueChanged, p.ExcludedFromTypeCounts, p.UnvalidatedInput, p.EventIndexes = nil, false, false, false, nil
-	if p.Checkpoint != nil {
-		p.Checkpoint = new(*p.Checkpoint)
-		p.Checkpoint.Seq, p.Checkpoint.Data = 0, nil
+	job := *j
+	job.Relations, job.QueueChanged, job.ExcludedFromTypeCounts, job.UnvalidatedInput, job.EventIndexes = nil, false, false, false, nil
+	if job.Checkpoint != nil {
+		job.Checkpoint = new(*job.Checkpoint)
+		job.Checkpoint.Seq, job.Checkpoint.Data = 0, nil
 	}
-	if p.Collected != nil {
-		p.Collected = new(*p.Collected)
-		p.Collected.Bytes = 0
+	if job.Collected != nil {
+		job.Collected = new(*job.Collected)
+		job.Collected.Bytes = 0
 	}
-	if p.KeyExpressions != nil {
-		p.MutableSpec().KeyExpressions = nil
+	if job.KeyExpressions != nil {
+		job.MutableSpec().KeyExpressions = nil
 	}
-	if p.Unique != nil {
-		p.MutableSpec().Unique = new(*j.Unique)
-		p.Unique.Digest = ""
+	if job.Unique != nil {
+		job.MutableSpec().Unique = new(*j.Unique)
+		job.Unique.Digest = ""
 	}
-	return p
+	return job
 }
 
 // DecodeRows reads what AppendRows wrote. The jobs share no memory with b.

@@ -55,7 +55,7 @@ type Signal struct {
 
 // HasFinished reports whether the named step has finished.
 func (s *Steps) HasFinished(name string) bool {
-	return slices.ContainsFunc(s.Done, func(x Step) bool { return x.Name == name })
+	return slices.ContainsFunc(s.Done, func(step Step) bool { return step.Name == name })
 }
 
 // Waiting reports whether the job waits for a signal, or until a time, that a step has named.

@@ -258,15 +258,15 @@ func (l Labels) Map() map[string]string {
 		return nil
 	}
 	m := make(map[string]string, len(l))
-	for _, x := range l {
-		m[x.Key] = x.Value
+	for _, label := range l {
+		m[label.Key] = label.Value
 	}
 	return m
 }
 
 // Get returns the value of key.
 func (l Labels) Get(key string) (string, bool) {
-	i, ok := slices.BinarySearchFunc(l, key, func(x Label, k string) int { return strings.Compare(x.Key, k) })
+	i, ok := slices.BinarySearchFunc(l, key, func(label Label, k string) int { return strings.Compare(label.Key, k) })
 	if !ok {
 		return "", false
 	}

@@ -63,14 +63,14 @@ func New(cfg Config) (*Service, error) {
 	if cfg.diskFree == nil {
 		cfg.diskFree = disk.FreeBytes
 	}
-	b := &Service{
+	s := &Service{
 		cfg:                    cfg,
 		backupsCreated:         metric.Counter(cfg.Registerer, "orrery_cluster_backups_total", "Backups that this node has made of itself on schedule."),
 		backupsFailed:          metric.Counter(cfg.Registerer, "orrery_cluster_backups_failed_total", "Backups on schedule that could not be made."),
 		backupsSkippedForSpace: metric.Counter(cfg.Registerer, "orrery_cluster_backups_skipped_total", "Automatic backups that were skipped for lack of disk space."),
 		backupsPrunedForSpace:  metric.Counter(cfg.Registerer, "orrery_cluster_backups_pruned_total", "Automatic backups that were deleted early to free disk space."),
 	}
-	return b, nil
+	return s, nil
 }
 
 // maxRetryDelay is when a backup that failed is tried again, at the latest.

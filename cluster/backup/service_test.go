@@ -15,12 +15,12 @@ import (
 
 func TestScheduleAndRetention(t *testing.T) {
 	// The clock of a bubble begins at 2000-01-01.
-	run := func(name string, test func(t *testing.T, dir string, b *Service, broken *error)) {
+	run := func(name string, test func(t *testing.T, dir string, s *Service, broken *error)) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				var broken error
 				dir := filepath.Join(t.TempDir(), "backups")
-				b, err := New(Config{Dir: dir, WriteBackup: func(_ context.Context, path string, _ time.Time) (backupfile.Info, error) {
+				s, err := New(Config{Dir: dir, WriteBackup: func(_ context.Context, path string, _ time.Time) (backupfile.Info, error) {
 					if broken != nil {
 						return backupfile.Info{}, broken
 					}
@@ -29,7 +29,7 @@ func TestScheduleAndRetention(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				test(t, dir, b, &broken)
+				test(t, dir, s, &broken)
 			})
 		})
 	}
@@ -43,50 +43,50 @@ func TestScheduleAndRetention(t *testing.T) {
 		}
 		return names
 	}
-	pass := func(t *testing.T, b *Service, d time.Duration) {
+	pass := func(t *testing.T, s *Service, d time.Duration) {
 		ctx, cancel := context.WithTimeout(t.Context(), d)
 		defer cancel()
-		if err := b.Run(ctx); err != nil {
+		if err := s.Run(ctx); err != nil {
 			t.Error(err)
 		}
 	}
-	run("one after a minute, then one a day, and three are kept", func(t *testing.T, dir string, b *Service, _ *error) {
-		pass(t, b, 2*time.Minute)
+	run("one after a minute, then one a day, and three are kept", func(t *testing.T, dir string, s *Service, _ *error) {
+		pass(t, s, 2*time.Minute)
 		if got := files(t, dir); !slices.Equal(got, []string{"orrery-20000101T000100Z.db"}) {
 			t.Errorf("there are %q", got)
 		}
-		pass(t, b, 100*time.Hour)
+		pass(t, s, 100*time.Hour)
 		if got := files(t, dir); !slices.Equal(got, []string{"orrery-20000103T000100Z.db", "orrery-20000104T000100Z.db", "orrery-20000105T000100Z.db"}) {
 			t.Errorf("there are %q", got)
 		}
 	})
-	run("a restart catches up, and doesn't begin anew", func(t *testing.T, dir string, b *Service, _ *error) {
-		pass(t, b, time.Hour)
-		pass(t, b, time.Hour)
+	run("a restart catches up, and doesn't begin anew", func(t *testing.T, dir string, s *Service, _ *error) {
+		pass(t, s, time.Hour)
+		pass(t, s, time.Hour)
 		time.Sleep(100 * time.Hour) // switched off
-		pass(t, b, time.Hour)
+		pass(t, s, time.Hour)
 		if got := files(t, dir); !slices.Equal(got, []string{"orrery-20000101T000100Z.db", "orrery-20000105T060100Z.db"}) {
 			t.Errorf("there are %q", got)
 		}
 	})
-	run("what is there is kept when one fails", func(t *testing.T, dir string, b *Service, broken *error) {
-		pass(t, b, 60*time.Hour)
+	run("what is there is kept when one fails", func(t *testing.T, dir string, s *Service, broken *error) {
+		pass(t, s, 60*time.Hour)
 		have := files(t, dir)
 		if err := os.WriteFile(filepath.Join(dir, "orrery-20000109T000000Z.db.part"), nil, 0o600); err != nil {
 			t.Fatal(err)
 		}
 		*broken = errors.New("no room")
-		pass(t, b, 100*time.Hour)
+		pass(t, s, 100*time.Hour)
 		if got := files(t, dir); !slices.Equal(got, have) {
 			t.Errorf("there are %q, and were %q", got, have)
 		}
 		*broken = nil
-		pass(t, b, 2*time.Minute)
+		pass(t, s, 2*time.Minute)
 		if got := files(t, dir); len(got) != 3 || !slices.Contains(got, have[len(have)-1]) {
 			t.Errorf("there are %q, and were %q", got, have)
 		}
 	})
-	run("other files are left alone", func(t *testing.T, dir string, b *Service, _ *error) {
+	run("other files are left alone", func(t *testing.T, dir string, s *Service, _ *error) {
 		if err := os.MkdirAll(dir, 0o700); err != nil {
 			t.Fatal(err)
 		}
@@ -96,14 +96,14 @@ func TestScheduleAndRetention(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		pass(t, b, 200*time.Hour+time.Minute)
+		pass(t, s, 200*time.Hour+time.Minute)
 		if got := files(t, dir); len(got) != 5 || !slices.Contains(got, userFiles[0]) || !slices.Contains(got, userFiles[1]) {
 			t.Errorf("there are %q", got)
 		}
 	})
-	run("never is never", func(t *testing.T, dir string, b *Service, _ *error) {
-		b.cfg.Interval = -1
-		pass(t, b, 1000*time.Hour)
+	run("never is never", func(t *testing.T, dir string, s *Service, _ *error) {
+		s.cfg.Interval = -1
+		pass(t, s, 1000*time.Hour)
 		if _, err := os.Stat(dir); !errors.Is(err, os.ErrNotExist) {
 			t.Error("there is a folder")
 		}

@@ -20,15 +20,15 @@ func (s *Service) PruneToFreeSpace(ctx context.Context, target int64) {
 }
 
 func (s *Service) deleteUntilBytesFree(ctx context.Context, candidates []backupFile, target int64) {
-	for _, x := range candidates {
+	for _, f := range candidates {
 		if free, err := s.cfg.diskFree(s.cfg.Dir); err != nil || free >= target {
 			return
 		}
-		if err := os.Remove(x.path); err != nil {
+		if err := os.Remove(f.path); err != nil {
 			continue // already deleted, or not deletable; try the next one
 		}
 		s.backupsPrunedForSpace.Inc()
-		s.cfg.Log.WarnContext(ctx, "deleted an automatic backup to free disk space", obs.Path(x.path))
+		s.cfg.Log.WarnContext(ctx, "deleted an automatic backup to free disk space", obs.Path(f.path))
 	}
 }
 
@@ -47,8 +47,8 @@ func (s *Service) ensureFreeSpace(ctx context.Context) error {
 		return err
 	}
 	older := found[:max(len(found)-1, 0)]
-	for _, x := range older {
-		info, err := os.Stat(x.path)
+	for _, f := range older {
+		info, err := os.Stat(f.path)
 		if err == nil {
 			free += info.Size()
 		} else if !errors.Is(err, fs.ErrNotExist) {

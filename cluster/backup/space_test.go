@@ -19,15 +19,15 @@ func TestBackupsArePrunedToFreeDiskSpace(t *testing.T) {
 		dir := t.TempDir()
 		const size = 10
 		capacity := int64(100)
-		var b *Service
+		var s *Service
 		days := func() (list []int) {
-			found, _ := b.listBackups()
-			for _, x := range found {
-				list = append(list, x.createdAt.Day())
+			found, _ := s.listBackups()
+			for _, f := range found {
+				list = append(list, f.createdAt.Day())
 			}
 			return list
 		}
-		b, err := New(Config{
+		s, err := New(Config{
 			Dir:               dir,
 			RequiredFreeBytes: func() int64 { return size + 20 },
 			diskFree:          func(string) (int64, error) { return capacity - size*int64(len(days())), nil },
@@ -44,7 +44,7 @@ func TestBackupsArePrunedToFreeDiskSpace(t *testing.T) {
 		}
 		backUp := func(wantErr error, wantDays ...int) {
 			t.Helper()
-			if err := b.createBackup(t.Context()); !errors.Is(err, wantErr) || !slices.Equal(days(), wantDays) {
+			if err := s.createBackup(t.Context()); !errors.Is(err, wantErr) || !slices.Equal(days(), wantDays) {
 				t.Fatalf("got %v and the backups of days %v, want %v and %v", err, days(), wantErr, wantDays)
 			}
 			time.Sleep(24 * time.Hour)
@@ -57,16 +57,16 @@ func TestBackupsArePrunedToFreeDiskSpace(t *testing.T) {
 		capacity = 39 // deleting all but the latest would not help, so nothing is deleted
 		backUp(errNoSpace, 3, 4)
 
-		b.PruneToFreeSpace(t.Context(), 25)
+		s.PruneToFreeSpace(t.Context(), 25)
 		if !slices.Equal(days(), []int{4}) {
 			t.Errorf("pruning left the backups of days %v, want only the latest", days())
 		}
-		b.PruneToFreeSpace(t.Context(), 1000)
+		s.PruneToFreeSpace(t.Context(), 1000)
 		if _, err := os.Stat(manual); err != nil || len(days()) != 0 {
 			t.Errorf("pruning everything left days %v; the operator's own file: %v", days(), err)
 		}
 		var pruned dto.Metric
-		if err := b.backupsPrunedForSpace.Write(&pruned); err != nil || pruned.GetCounter().GetValue() != 4 {
+		if err := s.backupsPrunedForSpace.Write(&pruned); err != nil || pruned.GetCounter().GetValue() != 4 {
 			t.Errorf("%v pruned backups were counted, want 4; %v", pruned.GetCounter(), err)
 		}
 	})

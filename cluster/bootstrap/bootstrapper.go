@@ -106,16 +106,16 @@ func newBootstrapper(cfg Config, s stateStore) (*Bootstrapper, error) {
 		cfg.BootstrapDelayReason = func(time.Duration) string { return "" }
 	}
 	cfg.RetryInterval = cmp.Or(cfg.RetryInterval, 500*time.Millisecond)
-	f := &Bootstrapper{cfg: cfg, log: cfg.Log, store: s, createdAt: time.Now(), wakeSignal: make(chan struct{}, 1), rpcTimeout: minRPCTimeout}
+	b := &Bootstrapper{cfg: cfg, log: cfg.Log, store: s, createdAt: time.Now(), wakeSignal: make(chan struct{}, 1), rpcTimeout: minRPCTimeout}
 	var err error
-	if f.durableState, err = s.load(); err != nil {
+	if b.durableState, err = s.load(); err != nil {
 		return nil, err
 	}
-	f.publishedState.Store(f.durableState.publicState())
+	b.publishedState.Store(b.durableState.publicState())
 	if cfg.OnPeersChange != nil {
-		cfg.OnPeersChange(f.wake)
+		cfg.OnPeersChange(b.wake)
 	}
-	return f, nil
+	return b, nil
 }
 
 // publicState is what the record says to others.
@@ -165,19 +165,19 @@ func (b *Bootstrapper) publishState(waitReason string) {
 }
 
 // saveState writes a record down and makes it count. The caller holds mu.
-func (b *Bootstrapper) saveState(r durableState, err error) error {
+func (b *Bootstrapper) saveState(s durableState, err error) error {
 	if err == nil {
 		err = b.storeErr
 	}
 	if err != nil {
 		return err
 	}
-	if err := b.store.save(r); err != nil {
+	if err := b.store.save(s); err != nil {
 		b.storeErr = err // the old or the new one is on disk
 		b.wake()
 		return err
 	}
-	b.durableState = r
+	b.durableState = s
 	return nil
 }
 
@@ -314,15 +314,15 @@ func (b *Bootstrapper) bootstrapDelayReason() string {
 func (b *Bootstrapper) joinExisting(cluster string) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	r, err := b.durableState.join(cluster)
+	s, err := b.durableState.join(cluster)
 	if err != nil {
 		return b.storeErr
 	}
-	if r.PromisedProposal == nil && b.cfg.ExpectedNodes == 0 {
-		b.durableState = r // it never founds, so there is nothing to remember
+	if s.PromisedProposal == nil && b.cfg.ExpectedNodes == 0 {
+		b.durableState = s // it never founds, so there is nothing to remember
 		return b.storeErr
 	}
-	return b.saveState(r, nil)
+	return b.saveState(s, nil)
 }
 
 // pollProposer asks what became of the proposal that this node has promised.
@@ -392,12 +392,12 @@ func (b *Bootstrapper) requestVotes(ctx context.Context, nodes []Server, method 
 	var wg sync.WaitGroup
 	for i, node := range nodes {
 		wg.Go(func() {
-			a, err := callPeer[voteReply](ctx, b, limit, node.ID, method, req)
+			r, err := callPeer[voteReply](ctx, b, limit, node.ID, method, req)
 			switch {
 			case err != nil:
 				reasons[i] = node.ID + " at " + node.Address + " cannot be asked: " + err.Error()
-			case !a.OK:
-				reasons[i] = node.ID + " at " + node.Address + " is not ready: " + cmp.Or(a.RejectReason, "it gives no reason")
+			case !r.OK:
+				reasons[i] = node.ID + " at " + node.Address + " is not ready: " + cmp.Or(r.RejectReason, "it gives no reason")
 			}
 		})
 	}

@@ -36,19 +36,19 @@ func TestDurableStateTransitions(t *testing.T) {
 		{"who has promised joins that cluster", func() error { _, err := bound.join("c"); return err }, true},
 		{"who proposes promises nobody", func() error { _, err := mine.promise(p); return err }, false},
 		{"what was given up doesn't begin", func() error {
-			r, err := mine.abortOwnProposal("n-a")
+			s, err := mine.abortOwnProposal("n-a")
 			if err != nil {
 				return err
 			}
-			_, err = r.commitOwnProposal("n-a", 1)
+			_, err = s.commitOwnProposal("n-a", 1)
 			return err
 		}, false},
 		{"what has begun isn't given up", func() error {
-			r, err := mine.commitOwnProposal("n-a", 1)
+			s, err := mine.commitOwnProposal("n-a", 1)
 			if err != nil {
 				t.Error(err)
 			}
-			_, err = r.abortOwnProposal("n-a")
+			_, err = s.abortOwnProposal("n-a")
 			return err
 		}, false},
 		{"another's proposal isn't begun", func() error { _, err := bound.commitOwnProposal("n-a", 2); return err }, false},
@@ -60,10 +60,10 @@ func TestDurableStateTransitions(t *testing.T) {
 			}
 		})
 	}
-	if r := bound.releasePromise(later); r.PromisedProposal == nil {
+	if s := bound.releasePromise(later); s.PromisedProposal == nil {
 		t.Error("a promise is gone because of another proposal")
 	}
-	if r := bound.releasePromise(p); r.PromisedProposal != nil {
+	if s := bound.releasePromise(p); s.PromisedProposal != nil {
 		t.Error("a promise stays although it was given up")
 	}
 	gone, _ := mine.abortOwnProposal("n-a")
@@ -79,8 +79,8 @@ func FuzzHandlers(f *testing.F) {
 	f.Add(methodCheckReady, []byte(`{"expect":2,"servers":null}`))
 	f.Add(methodProposalStatus, []byte(`[]`))
 	f.Fuzz(func(t *testing.T, method string, body []byte) {
-		d := &fakeStore{drawTornWrite: func() (bool, bool) { return false, false }}
-		fo, err := newBootstrapper(Config{NodeID: "n-a", Address: "a:1", ExpectedNodes: 2, Peers: func() []gossip.Peer { return nil }, Call: failingCall}, d)
+		s := &fakeStore{drawTornWrite: func() (bool, bool) { return false, false }}
+		fo, err := newBootstrapper(Config{NodeID: "n-a", Address: "a:1", ExpectedNodes: 2, Peers: func() []gossip.Peer { return nil }, Call: failingCall}, s)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -90,7 +90,7 @@ func FuzzHandlers(f *testing.F) {
 			return
 		}
 		_, _ = h(t.Context(), "n-b", body)
-		if p := d.state.PromisedProposal; p != nil && (p.validate("n-b", "n-a", 2) != nil) {
+		if p := s.state.PromisedProposal; p != nil && (p.validate("n-b", "n-a", 2) != nil) {
 			t.Errorf("promised %+v", p)
 		}
 	})

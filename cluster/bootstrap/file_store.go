@@ -35,19 +35,19 @@ func (f fileStore) load() (durableState, error) {
 	if err != nil {
 		return durableState{}, fmt.Errorf("read what this node has promised about a new cluster: %w", err)
 	}
-	var r durableState
-	if err := json.Unmarshal(b, &r); err != nil || r.FileFormatVersion < 1 {
+	var s durableState
+	if err := json.Unmarshal(b, &s); err != nil || s.FileFormatVersion < 1 {
 		return durableState{}, fmt.Errorf("%s is damaged; if this node has already joined its cluster, move the file aside and start the node again; if the cluster has never started, stop all its nodes, move their data directories aside and start them again", f.path)
 	}
-	if r.FileFormatVersion > fileVersion {
+	if s.FileFormatVersion > fileVersion {
 		return durableState{}, fmt.Errorf("%s was written by a newer version of Orrery; start this node with that version", f.path)
 	}
-	return r, nil
+	return s, nil
 }
 
-func (f fileStore) save(r durableState) error {
-	r.FileFormatVersion = fileVersion
-	b, err := json.MarshalIndent(r, "", "  ")
+func (f fileStore) save(s durableState) error {
+	s.FileFormatVersion = fileVersion
+	b, err := json.MarshalIndent(s, "", "  ")
 	if err != nil {
 		return err
 	}

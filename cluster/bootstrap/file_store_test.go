@@ -14,8 +14,8 @@ import (
 func TestFileStoreSaveIsAtomic(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "founding.json")
 	f := fileStore{path: path}
-	if r, err := f.load(); err != nil || !reflect.DeepEqual(r, durableState{}) {
-		t.Fatalf("nothing loads as %+v, %v", r, err)
+	if state, err := f.load(); err != nil || !reflect.DeepEqual(state, durableState{}) {
+		t.Fatalf("nothing loads as %+v, %v", state, err)
 	}
 	first, err := durableState{}.promise(Proposal{ProposerID: "n-b", SequenceNumber: 3, ClusterID: "c", InitialVoters: []Server{{"n-a", "a:1"}, {"n-b", "b:1"}}})
 	if err != nil {
@@ -51,8 +51,8 @@ func TestFileStoreSaveIsAtomic(t *testing.T) {
 				t.Errorf("save = %v", err)
 			}
 			// What a process that died has left behind must not be in the way.
-			if r, err := f.load(); err != nil || !reflect.DeepEqual(r, s.want) {
-				t.Errorf("loads %+v, %v, want %+v", r, err, s.want)
+			if state, err := f.load(); err != nil || !reflect.DeepEqual(state, s.want) {
+				t.Errorf("loads %+v, %v, want %+v", state, err, s.want)
 			}
 		})
 	}

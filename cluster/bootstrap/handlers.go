@@ -92,7 +92,7 @@ func (b *Bootstrapper) inactiveReason() string {
 }
 
 // handleReady says whether this node would promise the list, and promises nothing.
-func (b *Bootstrapper) handleReady(from string, q readyRequest) (voteReply, error) {
+func (b *Bootstrapper) handleReady(from string, r readyRequest) (voteReply, error) {
 	hold := b.bootstrapDelayReason()
 	v := newPeerView(b.cfg, b.cfg.Peers())
 	b.mu.Lock()
@@ -105,13 +105,13 @@ func (b *Bootstrapper) handleReady(from string, q readyRequest) (voteReply, erro
 		return rejectionReply("it has promised to begin a cluster with " + promised.String()), nil
 	}
 	switch {
-	case b.cfg.ExpectedNodes != q.ExpectedNodes:
-		return rejectionReply(fmt.Sprintf("it was started with --bootstrap-expect %d, and %s with %d: start all of them with the same number", b.cfg.ExpectedNodes, from, q.ExpectedNodes)), nil
+	case b.cfg.ExpectedNodes != r.ExpectedNodes:
+		return rejectionReply(fmt.Sprintf("it was started with --bootstrap-expect %d, and %s with %d: start all of them with the same number", b.cfg.ExpectedNodes, from, r.ExpectedNodes)), nil
 	case len(v.existingClusterIDs) > 0:
 		return rejectionReply("it sees a cluster that is there already"), nil
 	case hold != "":
 		return rejectionReply(hold), nil
-	case !slices.Equal(serverIDs(v.initialVoters), serverIDs(q.ProposedVoters)):
+	case !slices.Equal(serverIDs(v.initialVoters), serverIDs(r.ProposedVoters)):
 		return rejectionReply("it sees " + v.describeNewNodes(b.cfg.NodeID)), nil
 	}
 	return voteReply{OK: true}, nil
@@ -127,11 +127,11 @@ func (b *Bootstrapper) handlePromise(from string, p Proposal) (voteReply, error)
 	if reason := b.inactiveReason(); reason != "" {
 		return rejectionReply(reason), nil
 	}
-	r, err := b.durableState.promise(p)
+	s, err := b.durableState.promise(p)
 	if err != nil {
 		return rejectionReply(err.Error()), nil //nolint:nilerr // the answer says it
 	}
-	if err := b.saveState(r, nil); err != nil {
+	if err := b.saveState(s, nil); err != nil {
 		return voteReply{}, err
 	}
 	b.wake()
@@ -139,14 +139,14 @@ func (b *Bootstrapper) handlePromise(from string, p Proposal) (voteReply, error)
 }
 
 // handleStatus says what became of a proposal of this node.
-func (b *Bootstrapper) handleStatus(_ string, q proposalStatusRequest) (proposalStatusReply, error) {
+func (b *Bootstrapper) handleStatus(_ string, r proposalStatusRequest) (proposalStatusReply, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.storeErr != nil {
 		return proposalStatusReply{}, b.storeErr
 	}
-	if q.ClusterID != "" && b.cfg.ClusterID() == q.ClusterID {
+	if r.ClusterID != "" && b.cfg.ClusterID() == r.ClusterID {
 		return proposalStatusReply{Status: statusCommitted}, nil
 	}
-	return proposalStatusReply{Status: b.durableState.proposalStatus(b.cfg.NodeID, q.ProposalNumber)}, nil
+	return proposalStatusReply{Status: b.durableState.proposalStatus(b.cfg.NodeID, r.ProposalNumber)}, nil
 }

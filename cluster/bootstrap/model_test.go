@@ -21,67 +21,67 @@ func TestRandomFaultsNeverBootstrapTwice(t *testing.T) {
 }
 
 func runRandomFaults(t *testing.T, seed uint64) {
-	w := newSimulation(t, seed)
+	s := newSimulation(t, seed)
 	draw := func(n int) int {
-		w.mu.Lock()
-		defer w.mu.Unlock()
-		return w.rng.IntN(n)
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		return s.rng.IntN(n)
 	}
 	expect := 2 + draw(3)
 	total := expect + draw(expect+2) // up to 2n+1 nodes: then two lists may begin
-	w.forceReadyReplies = draw(2) == 0
-	w.lossRate, w.tornWriteRate = float64(draw(30))/100, float64(draw(30))/100
-	w.maxDelay, w.maxGossipStaleness = time.Duration(1+draw(200))*time.Millisecond, time.Duration(draw(3)*draw(2000))*time.Millisecond
+	s.forceReadyReplies = draw(2) == 0
+	s.lossRate, s.tornWriteRate = float64(draw(30))/100, float64(draw(30))/100
+	s.maxDelay, s.maxGossipStaleness = time.Duration(1+draw(200))*time.Millisecond, time.Duration(draw(3)*draw(2000))*time.Millisecond
 	for i := range total {
-		w.start(nodeID(i), expect)
+		s.start(nodeID(i), expect)
 	}
 	for range 100 {
 		id := nodeID(draw(total))
 		switch draw(8) {
 		case 0:
-			w.kill(id)
+			s.kill(id)
 		case 1, 2:
-			w.restartIfDead(id, expect)
+			s.restartIfDead(id, expect)
 		case 3, 4:
-			w.mu.Lock()
-			w.partitionedPairs[[2]string{id, nodeID(w.rng.IntN(total))}] = true
-			w.mu.Unlock()
+			s.mu.Lock()
+			s.partitionedPairs[[2]string{id, nodeID(s.rng.IntN(total))}] = true
+			s.mu.Unlock()
 		case 5:
-			w.mu.Lock()
-			clear(w.partitionedPairs)
-			w.mu.Unlock()
+			s.mu.Lock()
+			clear(s.partitionedPairs)
+			s.mu.Unlock()
 		case 6:
-			w.markMemberIfDecided(id)
+			s.markMemberIfDecided(id)
 		}
 		time.Sleep(time.Duration(draw(1000)) * time.Millisecond)
 	}
-	w.mu.Lock()
-	clear(w.partitionedPairs)
-	w.lossRate, w.tornWriteRate, w.maxGossipStaleness, w.forceReadyReplies = 0, 0, 0, false
-	w.mu.Unlock()
+	s.mu.Lock()
+	clear(s.partitionedPairs)
+	s.lossRate, s.tornWriteRate, s.maxGossipStaleness, s.forceReadyReplies = 0, 0, 0, false
+	s.mu.Unlock()
 	time.Sleep(time.Minute) // who is dying dies
 	all := make([]string, total)
 	for i := range all {
 		all[i] = nodeID(i)
-		w.restartIfDead(all[i], expect)
+		s.restartIfDead(all[i], expect)
 	}
-	w.runUntil("decided", func() bool { return w.allDecided(all...) })
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if n := len(w.votersByBootstrappedCluster); n < 1 || total < 2*expect && n > 1 {
-		t.Errorf("%d of %d nodes each: begun %v", total, expect, w.votersByBootstrappedCluster)
+	s.runUntil("decided", func() bool { return s.allDecided(all...) })
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if n := len(s.votersByBootstrappedCluster); n < 1 || total < 2*expect && n > 1 {
+		t.Errorf("%d of %d nodes each: begun %v", total, expect, s.votersByBootstrappedCluster)
 	}
 }
 
 // restartIfDead begins a new life, unless the node's last one goes on well.
 func (si *simulation) restartIfDead(id string, expect int) {
 	si.mu.Lock()
-	p := si.nodes[id]
-	dead := p.bootstrapper == nil || p.err != nil
+	n := si.nodes[id]
+	dead := n.bootstrapper == nil || n.err != nil
 	if dead {
-		p.incarnation++
+		n.incarnation++
 	}
-	stop := p.stop
+	stop := n.stop
 	si.mu.Unlock()
 	if !dead {
 		return

@@ -73,7 +73,7 @@ func (s *fakeStore) load() (durableState, error) {
 	return s.state, nil
 }
 
-func (s *fakeStore) save(r durableState) error {
+func (s *fakeStore) save(state durableState) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.saveErr != nil {
@@ -81,7 +81,7 @@ func (s *fakeStore) save(r durableState) error {
 	}
 	crash, written := s.drawTornWrite()
 	if !crash || written {
-		s.state = r
+		s.state = state
 	}
 	if crash {
 		return errCrashed
@@ -90,17 +90,17 @@ func (s *fakeStore) save(r durableState) error {
 }
 
 func newSimulation(t *testing.T, seed uint64) *simulation {
-	w := &simulation{
+	s := &simulation{
 		t: t, rng: rand.New(rand.NewPCG(seed, 1)), nodes: make(map[string]*simNode), maxDelay: 5 * time.Millisecond,
 		partitionedPairs: make(map[[2]string]bool), cachedPeerViews: make(map[[2]string]cachedPeer), votersByBootstrappedCluster: make(map[string][]string),
 	}
 	t.Cleanup(func() {
-		for _, id := range w.ids() {
-			w.kill(id)
+		for _, id := range s.ids() {
+			s.kill(id)
 		}
-		w.runWG.Wait()
+		s.runWG.Wait()
 	})
-	return w
+	return s
 }
 
 func (si *simulation) ids() []string {
@@ -126,56 +126,56 @@ func (si *simulation) randomDelay() time.Duration {
 func (si *simulation) start(id string, expect int) *simNode {
 	si.t.Helper()
 	si.mu.Lock()
-	p := si.nodes[id]
-	if p == nil {
-		p = &simNode{sim: si, id: id, disk: &fakeStore{}}
-		si.nodes[id] = p
+	n := si.nodes[id]
+	if n == nil {
+		n = &simNode{sim: si, id: id, disk: &fakeStore{}}
+		si.nodes[id] = n
 	}
-	p.incarnation++
-	generation := p.incarnation
-	p.expectedNodes, p.runResult, p.err, p.logs = expect, "", nil, &logBuffer{}
+	n.incarnation++
+	generation := n.incarnation
+	n.expectedNodes, n.runResult, n.err, n.logs = expect, "", nil, &logBuffer{}
 	si.mu.Unlock()
-	p.disk.mu.Lock()
-	p.disk.drawTornWrite = si.drawTornWrite
-	p.disk.mu.Unlock()
+	n.disk.mu.Lock()
+	n.disk.drawTornWrite = si.drawTornWrite
+	n.disk.mu.Unlock()
 
-	f, err := newBootstrapper(Config{
+	b, err := newBootstrapper(Config{
 		NodeID: id, Address: id + ":7701", StateFile: "unused", ExpectedNodes: expect,
-		ClusterID: func() string { si.mu.Lock(); defer si.mu.Unlock(); return p.clusterID },
+		ClusterID: func() string { si.mu.Lock(); defer si.mu.Unlock(); return n.clusterID },
 		Peers:     func() []gossip.Peer { return si.gossipView(id) },
 		Call: func(ctx context.Context, node, method string, body []byte) ([]byte, error) {
 			return si.call(ctx, id, generation, node, method, body)
 		},
-		Log: slog.New(slog.NewTextHandler(p.logs, nil)),
-	}, p.disk)
+		Log: slog.New(slog.NewTextHandler(n.logs, nil)),
+	}, n.disk)
 	if err != nil {
 		si.t.Fatal(err)
 	}
 	ctx, cancel := context.WithCancel(context.Background()) //nolint:usetesting // ends with the life
 	si.mu.Lock()
-	p.bootstrapper, p.handlers, p.stop = f, f.Handlers(), cancel
-	member := p.clusterID != ""
+	n.bootstrapper, n.handlers, n.stop = b, b.Handlers(), cancel
+	member := n.clusterID != ""
 	si.mu.Unlock()
 	if member {
-		return p
+		return n
 	}
 	si.runWG.Go(func() {
-		initialVoters, cluster, err := f.Run(ctx)
+		initialVoters, cluster, err := b.Run(ctx)
 		si.mu.Lock()
 		defer si.mu.Unlock()
-		if p.incarnation != generation {
+		if n.incarnation != generation {
 			return // it died before it could do anything with the answer
 		}
-		if p.err = err; err != nil {
+		if n.err = err; err != nil {
 			return
 		}
-		p.runResult = "joins " + cluster
+		n.runResult = "joins " + cluster
 		if initialVoters != nil {
-			p.runResult = "begins " + cluster
+			n.runResult = "begins " + cluster
 			si.checkAndRecordBootstrap(cluster, initialVoters)
 		}
 	})
-	return p
+	return n
 }
 
 // checkAndRecordBootstrap checks the invariant: nobody is in two lists that have begun. The caller holds
@@ -203,19 +203,19 @@ func (si *simulation) checkAndRecordBootstrap(cluster string, initialVoters []ra
 func (si *simulation) markMemberIfDecided(id string) {
 	si.mu.Lock()
 	defer si.mu.Unlock()
-	if p := si.nodes[id]; p.runResult != "" {
-		_, p.clusterID, _ = strings.Cut(p.runResult, " ")
+	if n := si.nodes[id]; n.runResult != "" {
+		_, n.clusterID, _ = strings.Cut(n.runResult, " ")
 	}
 }
 
 // kill ends a life at once.
 func (si *simulation) kill(id string) {
 	si.mu.Lock()
-	p := si.nodes[id]
-	p.incarnation++
-	stop := p.stop
-	p.bootstrapper, p.handlers, p.stop = nil, nil, nil
-	p.runResult = ""
+	n := si.nodes[id]
+	n.incarnation++
+	stop := n.stop
+	n.bootstrapper, n.handlers, n.stop = nil, nil, nil
+	n.runResult = ""
 	si.mu.Unlock()
 	if stop != nil {
 		stop()
@@ -231,7 +231,7 @@ func (si *simulation) gossipView(id string) []gossip.Peer {
 	si.mu.Lock()
 	defer si.mu.Unlock()
 	var peers []gossip.Peer
-	for other, p := range si.nodes {
+	for other, n := range si.nodes {
 		if other == id {
 			continue
 		}
@@ -239,11 +239,11 @@ func (si *simulation) gossipView(id string) []gossip.Peer {
 			peers = append(peers, s.peer)
 			continue
 		}
-		peer := gossip.Peer{NodeID: other, Address: other + ":7701", Alive: p.bootstrapper != nil && si.connected(id, other)}
+		peer := gossip.Peer{NodeID: other, Address: other + ":7701", Alive: n.bootstrapper != nil && si.connected(id, other)}
 		if peer.Alive {
-			peer.BootstrapUndecided, peer.BootstrapExpect, peer.ClusterID = p.bootstrapper.Undecided(), p.expectedNodes, p.clusterID
+			peer.BootstrapUndecided, peer.BootstrapExpect, peer.ClusterID = n.bootstrapper.Undecided(), n.expectedNodes, n.clusterID
 			if peer.ClusterID == "" {
-				peer.ClusterID = p.bootstrapper.ClusterID()
+				peer.ClusterID = n.bootstrapper.ClusterID()
 			}
 		}
 		si.cachedPeerViews[[2]string{id, other}] = cachedPeer{peer, time.Now().Add(time.Duration(si.rng.Int64N(int64(si.maxGossipStaleness) + 1)))}
@@ -283,10 +283,10 @@ func (si *simulation) call(ctx context.Context, from string, generation int, to,
 		onRequest(from, to, method)
 	}
 	si.mu.Lock()
-	p, alwaysReady := si.nodes[to], si.forceReadyReplies
+	n, alwaysReady := si.nodes[to], si.forceReadyReplies
 	var h func(context.Context, string, []byte) ([]byte, error)
-	if p != nil {
-		h = p.handlers[method]
+	if n != nil {
+		h = n.handlers[method]
 	}
 	si.mu.Unlock()
 	if h == nil {
@@ -320,9 +320,9 @@ func (si *simulation) runUntil(description string, ok func() bool) {
 	si.mu.Lock()
 	defer si.mu.Unlock()
 	for _, id := range slices.Sorted(maps.Keys(si.nodes)) {
-		p := si.nodes[id]
-		logLines := strings.Split(strings.TrimSpace(p.logs.String()), "\n")
-		si.t.Logf("%s: %q, %v, %+v; it says:\n%s", id, p.runResult, p.err, p.disk.state, logLines[len(logLines)-1])
+		n := si.nodes[id]
+		logLines := strings.Split(strings.TrimSpace(n.logs.String()), "\n")
+		si.t.Logf("%s: %q, %v, %+v; it says:\n%s", id, n.runResult, n.err, n.disk.state, logLines[len(logLines)-1])
 	}
 	si.t.Fatalf("after an hour: not %s; begun: %v", description, si.votersByBootstrappedCluster)
 }
@@ -330,7 +330,7 @@ func (si *simulation) runUntil(description string, ok func() bool) {
 // allDecided reports whether all these nodes know what to do. The caller holds mu.
 func (si *simulation) allDecided(ids ...string) bool {
 	for _, id := range ids {
-		if p := si.nodes[id]; p.runResult == "" && p.clusterID == "" {
+		if n := si.nodes[id]; n.runResult == "" && n.clusterID == "" {
 			return false
 		}
 	}

@@ -113,11 +113,11 @@ func (c *Cluster) Start(i int) {
 	c.t.Helper()
 	n := c.Nodes[i]
 	nodeCtx, kill := context.WithCancel(context.WithoutCancel(c.t.Context()))
-	p := &endpoint{processCtx: nodeCtx}
-	p.transport = &transport{net: c.Net, id: n.ID, incoming: make(chan raft.RPC, 16), ctx: nodeCtx}
+	e := &endpoint{processCtx: nodeCtx}
+	e.transport = &transport{net: c.Net, id: n.ID, incoming: make(chan raft.RPC, 16), ctx: nodeCtx}
 	cfg := cluster.Config{
 		ID: n.ID, LogDir: filepath.Join(n.dir, "raft"), Version: "test", Log: c.cfg.Log,
-		Transport: p.transport, InitialVoters: c.initialVoters, RaftAddress: n.ID,
+		Transport: e.transport, InitialVoters: c.initialVoters, RaftAddress: n.ID,
 		Peers: &peerClient{net: c.Net, id: n.ID, processCtx: nodeCtx},
 	}
 	n.closeMachine = func() error { return nil }
@@ -136,9 +136,9 @@ func (c *Cluster) Start(i int) {
 		kill()
 		c.t.Fatal(errors.Join(err, n.closeMachine()))
 	}
-	p.handlers = node.Handlers()
+	e.handlers = node.Handlers()
 	c.Net.mu.Lock()
-	c.Net.endpoints[n.ID] = p
+	c.Net.endpoints[n.ID] = e
 	c.Net.mu.Unlock()
 	run, stop := context.WithCancel(nodeCtx)
 	n.Node, n.done, n.stop, n.kill = node, make(chan struct{}), stop, kill

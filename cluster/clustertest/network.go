@@ -57,18 +57,18 @@ func NewNetwork(seed uint64) *Network {
 }
 
 // SetLinkFaults tells what happens to messages from one node to another.
-func (n *Network) SetLinkFaults(from, to string, w LinkFaults) {
+func (n *Network) SetLinkFaults(from, to string, f LinkFaults) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.faults[directedLink{from, to}] = w
+	n.faults[directedLink{from, to}] = f
 }
 
 // SetAllLinkFaults forgets what was set and tells what happens to all messages.
-func (n *Network) SetAllLinkFaults(w LinkFaults) {
+func (n *Network) SetAllLinkFaults(f LinkFaults) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	clear(n.faults)
-	n.defaultFaults = w
+	n.defaultFaults = f
 }
 
 // Heal delivers every message again, once and at once.
@@ -76,7 +76,7 @@ func (n *Network) Heal() { n.SetAllLinkFaults(LinkFaults{}) }
 
 // CutOneWay cuts one direction.
 func (n *Network) CutOneWay(from, to string) {
-	n.updateFaults(from, to, func(w *LinkFaults) { w.DropAll = true })
+	n.updateFaults(from, to, func(f *LinkFaults) { f.DropAll = true })
 }
 
 // Cut cuts both directions between two nodes, Reconnect joins them again.
@@ -87,8 +87,8 @@ func (n *Network) Cut(a, b string) {
 
 // Reconnect undoes Cut and CutOneWay between two nodes.
 func (n *Network) Reconnect(a, b string) {
-	n.updateFaults(a, b, func(w *LinkFaults) { w.DropAll = false })
-	n.updateFaults(b, a, func(w *LinkFaults) { w.DropAll = false })
+	n.updateFaults(a, b, func(f *LinkFaults) { f.DropAll = false })
+	n.updateFaults(b, a, func(f *LinkFaults) { f.DropAll = false })
 }
 
 // Isolate cuts a node off from all others.
@@ -137,12 +137,12 @@ func (n *Network) Partition(groups ...[]string) {
 func (n *Network) updateFaults(from, to string, f func(*LinkFaults)) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	w, ok := n.faults[directedLink{from, to}]
+	faults, ok := n.faults[directedLink{from, to}]
 	if !ok {
-		w = n.defaultFaults
+		faults = n.defaultFaults
 	}
-	f(&w)
-	n.faults[directedLink{from, to}] = w
+	f(&faults)
+	n.faults[directedLink{from, to}] = faults
 }
 
 func (n *Network) ids() []string {
@@ -159,8 +159,8 @@ func (n *Network) ids() []string {
 func (n *Network) liveEndpoint(id string) *endpoint {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if p := n.endpoints[id]; p != nil && p.processCtx.Err() == nil {
-		return p
+	if e := n.endpoints[id]; e != nil && e.processCtx.Err() == nil {
+		return e
 	}
 	return nil
 }
@@ -174,41 +174,41 @@ type deliveryPlan struct {
 func (n *Network) planDelivery(from, to string) deliveryPlan {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	w, ok := n.faults[directedLink{from, to}]
+	faults, ok := n.faults[directedLink{from, to}]
 	if !ok {
-		w = n.defaultFaults
+		faults = n.defaultFaults
 	}
-	f := deliveryPlan{lost: w.DropAll, delay: w.Delay}
-	if w.LossRate > 0 && n.rand.Float64() < w.LossRate {
-		f.lost = true
+	p := deliveryPlan{lost: faults.DropAll, delay: faults.Delay}
+	if faults.LossRate > 0 && n.rand.Float64() < faults.LossRate {
+		p.lost = true
 	}
-	if w.DuplicateRate > 0 && n.rand.Float64() < w.DuplicateRate {
-		f.duplicated = true
+	if faults.DuplicateRate > 0 && n.rand.Float64() < faults.DuplicateRate {
+		p.duplicated = true
 	}
-	if w.Jitter > 0 {
-		f.delay += time.Duration(n.rand.Int64N(int64(w.Jitter)))
+	if faults.Jitter > 0 {
+		p.delay += time.Duration(n.rand.Int64N(int64(faults.Jitter)))
 	}
-	return f
+	return p
 }
 
 // planRaftDelivery is what happens to one message of Raft.
 func (n *Network) planRaftDelivery(from, to string) deliveryPlan {
-	f := n.planDelivery(from, to)
+	p := n.planDelivery(from, to)
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	f.lost = f.lost || n.raftBlockedNodes[from] || n.raftBlockedNodes[to]
-	return f
+	p.lost = p.lost || n.raftBlockedNodes[from] || n.raftBlockedNodes[to]
+	return p
 }
 
 // isCut reports whether messages are lost for certain.
 func (n *Network) isCut(from, to string) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	w, ok := n.faults[directedLink{from, to}]
+	f, ok := n.faults[directedLink{from, to}]
 	if !ok {
-		w = n.defaultFaults
+		f = n.defaultFaults
 	}
-	return w.DropAll
+	return f.DropAll
 }
 
 // sleep waits for d. It reports false when ctx has ended before.

@@ -44,26 +44,26 @@ func TestBulkOperationSurvivesFailovers(t *testing.T) {
 	}
 	id := x.MustProposeWithRetry(x.AwaitLeader(), command.Item{Command: &command.StartOperation{Action: job.BulkRedrive, Filter: f.String(), MatchedJobCount: n}})[0].Job
 	for _, done := range []int64{2000, 6000} {
-		l := x.AwaitLeader()
-		for o := awaitOperationOnNode(t, l, id); o.Done < done; o = awaitOperationOnNode(t, l, id) {
+		node := x.AwaitLeader()
+		for o := awaitOperationOnNode(t, node, id); o.Done < done; o = awaitOperationOnNode(t, node, id) {
 			time.Sleep(time.Millisecond)
 		}
-		i := x.NodeIndex(l)
-		l.Crash()
+		i := x.NodeIndex(node)
+		node.Crash()
 		x.AwaitLeader()
 		x.Start(i)
 	}
-	l := x.AwaitLeader()
-	o := awaitOperationOnNode(t, l, id)
-	for ; o.State == job.OperationRunning; o = awaitOperationOnNode(t, l, id) {
+	node := x.AwaitLeader()
+	o := awaitOperationOnNode(t, node, id)
+	for ; o.State == job.OperationRunning; o = awaitOperationOnNode(t, node, id) {
 		time.Sleep(5 * time.Millisecond)
-		l = x.AwaitLeader()
+		node = x.AwaitLeader()
 	}
 	if o.State != job.OperationCompleted || o.Done != n || o.Skipped != 0 || o.Failed != 0 {
 		t.Errorf("it is %+v", o)
 	}
 	for _, id := range ids {
-		if j, err := l.RealMachine.Job(t.Context(), id); err != nil || j.State != job.Pending || j.Rev != 4 {
+		if j, err := node.RealMachine.Job(t.Context(), id); err != nil || j.State != job.Pending || j.Rev != 4 {
 			t.Fatalf("job %d is %+v, %v", id, j, err)
 		}
 	}
@@ -86,10 +86,10 @@ func awaitOperationOnNode(t *testing.T, n *Node, id job.ID) *job.Operation {
 }
 
 // createDeadLetters makes n dead letters.
-func createDeadLetters(t *testing.T, x *Cluster, n int) (ids []job.ID) {
+func createDeadLetters(t *testing.T, c *Cluster, n int) (ids []job.ID) {
 	t.Helper()
 	record := func(items []command.Item) []command.Result {
-		results := x.MustProposeWithRetry(x.AwaitLeader(), items...)
+		results := c.MustProposeWithRetry(c.AwaitLeader(), items...)
 		for _, r := range results {
 			if r.Err != nil {
 				t.Fatal(r.Err)

@@ -60,12 +60,12 @@ func TestOverload(t *testing.T) {
 		}
 	}})
 	slowNode := c.Nodes[2]
-	l := c.AwaitLeader()
-	if l == slowNode { // let one lead that isn't tired
-		if _, err := l.TransferLeadership(t.Context(), c.Nodes[0].ID); err != nil {
+	n := c.AwaitLeader()
+	if n == slowNode { // let one lead that isn't tired
+		if _, err := n.TransferLeadership(t.Context(), c.Nodes[0].ID); err != nil {
 			t.Fatal(err)
 		}
-		l = c.AwaitLeader(slowNode)
+		n = c.AwaitLeader(slowNode)
 	}
 	payload := `"` + strings.Repeat("x", 1000) + `"`
 	var mu sync.Mutex
@@ -101,7 +101,7 @@ func TestOverload(t *testing.T) {
 	}
 	all.Go(func() {
 		for ctx.Err() == nil {
-			leaderApplied, _ := l.RealMachine.AppliedPosition()
+			leaderApplied, _ := n.RealMachine.AppliedPosition()
 			followerApplied, _ := slowNode.RealMachine.AppliedPosition()
 			furthest = max(furthest, leaderApplied-min(leaderApplied, followerApplied))
 			time.Sleep(10 * time.Millisecond)
@@ -115,7 +115,7 @@ func TestOverload(t *testing.T) {
 	}
 	for _, id := range accepted {
 		if _, err := slowNode.RealMachine.Job(t.Context(), id); err != nil {
-			if err := slowNode.RealMachine.WaitApplied(t.Context(), l.Status().AppliedIndex); err != nil {
+			if err := slowNode.RealMachine.WaitApplied(t.Context(), n.Status().AppliedIndex); err != nil {
 				t.Fatal(err)
 			}
 			if _, err := slowNode.RealMachine.Job(t.Context(), id); err != nil {
@@ -131,10 +131,10 @@ func TestOverload(t *testing.T) {
 			}
 		}
 	}
-	if v := metricValue(t, registries[c.NodeIndex(l)], "orrery_cluster_refused_submissions_total"); v < float64(refused) {
+	if v := metricValue(t, registries[c.NodeIndex(n)], "orrery_cluster_refused_submissions_total"); v < float64(refused) {
 		t.Errorf("%v refusals counted, %d seen", v, refused)
 	}
-	t.Logf("%d accepted, %d calls refused, at most %d entries behind, %s", len(accepted), refused, furthest, fmt.Sprint(l.Status().FirstLogIndex))
+	t.Logf("%d accepted, %d calls refused, at most %d entries behind, %s", len(accepted), refused, furthest, fmt.Sprint(n.Status().FirstLogIndex))
 }
 
 // metricValue is a counter or gauge without labels.

@@ -86,23 +86,23 @@ type timedResponse struct {
 // send takes one message to another node, which was sent a while ago. Nil means that it
 // was lost on the way.
 func (t *transport) send(ctx context.Context, sent time.Time, to string, command any, r io.Reader, idempotent bool) (response <-chan timedResponse, err error) {
-	f := t.net.planRaftDelivery(t.id, to)
-	if f.lost {
+	plan := t.net.planRaftDelivery(t.id, to)
+	if plan.lost {
 		return nil, nil
 	}
-	if !sleep(ctx, f.delay-time.Since(sent)) {
+	if !sleep(ctx, plan.delay-time.Since(sent)) {
 		return nil, nil //nolint:nilerr // the message came too late to matter
 	}
-	p := t.net.liveEndpoint(to)
-	if p == nil {
+	e := t.net.liveEndpoint(to)
+	if e == nil {
 		return nil, errConnRefused
 	}
 	ch := make(chan raft.RPCResponse, 1)
-	if !p.transport.deliver(ctx, raft.RPC{Command: command, Reader: r, RespChan: ch}) {
+	if !e.transport.deliver(ctx, raft.RPC{Command: command, Reader: r, RespChan: ch}) {
 		return nil, nil
 	}
-	if f.duplicated && idempotent {
-		p.transport.deliver(ctx, raft.RPC{Command: command, RespChan: make(chan raft.RPCResponse, 1)})
+	if plan.duplicated && idempotent {
+		e.transport.deliver(ctx, raft.RPC{Command: command, RespChan: make(chan raft.RPCResponse, 1)})
 	}
 	replies := make(chan timedResponse, 1)
 	go func() {
@@ -110,7 +110,7 @@ func (t *transport) send(ctx context.Context, sent time.Time, to string, command
 		case got := <-ch:
 			replies <- timedResponse{got, time.Now()}
 		case <-t.ctx.Done():
-		case <-p.processCtx.Done():
+		case <-e.processCtx.Done():
 		}
 	}()
 	return replies, nil
@@ -124,8 +124,8 @@ func (t *transport) awaitResponse(ctx context.Context, from string, response <-c
 	}
 	select {
 	case got := <-response:
-		f := t.net.planRaftDelivery(from, t.id)
-		if f.lost || !sleep(ctx, f.delay-time.Since(got.respondedAt)) {
+		p := t.net.planRaftDelivery(from, t.id)
+		if p.lost || !sleep(ctx, p.delay-time.Since(got.respondedAt)) {
 			<-ctx.Done()
 			return nil, errTimeout
 		}

@@ -59,9 +59,9 @@ func TestConcurrentUniqueSubmissions(t *testing.T) {
 			}
 		}
 		if round%4 == 3 {
-			l := c.AwaitLeader()
-			c.Net.Isolate(l.ID)
-			c.AwaitLeader(l)
+			n := c.AwaitLeader()
+			c.Net.Isolate(n.ID)
+			c.AwaitLeader(n)
 			c.Net.Heal()
 		}
 	}

@@ -51,13 +51,13 @@ func (d delegate) NotifyAlive(n *memberlist.Node) error {
 	if n.Name == d.g.incarnationName {
 		return nil
 	}
-	c, err := decodeWireMeta(n.Meta)
+	m, err := decodeWireMeta(n.Meta)
 	if err != nil {
 		return err
 	}
-	if localCluster := d.g.clusterID(); isForeignCluster(localCluster, c.Meta.ClusterID) {
-		d.g.rejectForeignNode(n, c.Meta.ClusterID)
-		return foreignClusterError(localCluster, c.Meta.ClusterID)
+	if localCluster := d.g.clusterID(); isForeignCluster(localCluster, m.Meta.ClusterID) {
+		d.g.rejectForeignNode(n, m.Meta.ClusterID)
+		return foreignClusterError(localCluster, m.Meta.ClusterID)
 	}
 	return nil
 }
@@ -70,15 +70,15 @@ func (d delegate) NotifyMerge(nodes []*memberlist.Node) error {
 		if n.Name == d.g.incarnationName || n.State != memberlist.StateAlive {
 			continue
 		}
-		c, err := decodeWireMeta(n.Meta)
+		m, err := decodeWireMeta(n.Meta)
 		if err != nil {
 			continue
 		}
-		if !isForeignCluster(localCluster, c.Meta.ClusterID) {
+		if !isForeignCluster(localCluster, m.Meta.ClusterID) {
 			hasLocalPeer = true
 			continue
 		}
-		foreignCluster = c.Meta.ClusterID
+		foreignCluster = m.Meta.ClusterID
 		d.g.rejectForeignNode(n, foreignCluster)
 	}
 	if hasLocalPeer || foreignCluster == "" {

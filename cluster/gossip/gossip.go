@@ -192,8 +192,8 @@ func (g *Gossip) eventLoop(ctx context.Context, s *memberlistSession) {
 		case <-tick.C:
 			g.broadcastMeta(ctx, s)
 			g.knownPeers.pruneDead()
-			for _, c := range g.knownPeers.findDuplicateIDs(probesUntilDuplicateID * g.cfg.ProbeInterval) {
-				g.cfg.OnDuplicateID(c.nodeID, c.oldestAddr, c.newestAddr)
+			for _, n := range g.knownPeers.findDuplicateIDs(probesUntilDuplicateID * g.cfg.ProbeInterval) {
+				g.cfg.OnDuplicateID(n.nodeID, n.oldestAddr, n.newestAddr)
 			}
 		}
 	}

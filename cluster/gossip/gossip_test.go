@@ -148,13 +148,13 @@ func TestSameAddressAfterRestart(t *testing.T) {
 
 func TestDuplicateIDIsReported(t *testing.T) {
 	t.Parallel()
-	a := startTestNode(t, "n-a", nodeOptions{configure: func(cfg *Config) {
+	n := startTestNode(t, "n-a", nodeOptions{configure: func(cfg *Config) {
 		cfg.OnDuplicateID = func(node, _, _ string) { cfg.Log.Error("duplicate", "id", node) }
 	}})
-	startTestNode(t, "n-b", nodeOptions{seedAddresses: []string{a.addr()}})
-	startTestNode(t, "n-b", nodeOptions{seedAddresses: []string{a.addr()}})
-	a.awaitLog("duplicate id=n-b")
-	if p, _ := a.Peer("n-b"); !p.AliveAtOtherAddress {
+	startTestNode(t, "n-b", nodeOptions{seedAddresses: []string{n.addr()}})
+	startTestNode(t, "n-b", nodeOptions{seedAddresses: []string{n.addr()}})
+	n.awaitLog("duplicate id=n-b")
+	if p, _ := n.Peer("n-b"); !p.AliveAtOtherAddress {
 		t.Errorf("got %+v, want an ambiguous address", p)
 	}
 }

@@ -56,12 +56,12 @@ func (m wireMeta) encode() ([]byte, error) {
 
 // decodeWireMeta decodes untrusted metadata from the network.
 func decodeWireMeta(b []byte) (wireMeta, error) {
-	var c wireMeta
+	var m wireMeta
 	if len(b) > maxWireMetaBytes {
-		return c, errors.New("too long")
+		return m, errors.New("too long")
 	}
-	if _, err := c.UnmarshalMsg(b); err != nil {
+	if _, err := m.UnmarshalMsg(b); err != nil {
 		return wireMeta{}, fmt.Errorf("decode what a node tells about itself: %w", err)
 	}
-	return c, nil
+	return m, nil
 }

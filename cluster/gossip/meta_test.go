@@ -22,13 +22,13 @@ func FuzzDecodeWireMeta(f *testing.F) {
 	f.Add([]byte{})
 	f.Add([]byte{0xdf, 0xff, 0xff, 0xff, 0xff})
 	f.Fuzz(func(t *testing.T, b []byte) {
-		c, err := decodeWireMeta(b)
+		m, err := decodeWireMeta(b)
 		if err != nil {
 			return
 		}
-		if again, err := c.encode(); err == nil {
-			if back, err := decodeWireMeta(again); err != nil || back != c {
-				t.Errorf("%+v comes back as %+v, %v", c, back, err)
+		if again, err := m.encode(); err == nil {
+			if back, err := decodeWireMeta(again); err != nil || back != m {
+				t.Errorf("%+v comes back as %+v, %v", m, back, err)
 			}
 		}
 	})
@@ -53,9 +53,9 @@ func TestWireMetaIgnoresUnknownFields(t *testing.T) {
 	t.Parallel()
 	// {"m": {"c": "x", "new": [1, {"a": 2}]}, "also": 1}
 	b := []byte("\x82\xa1m\x82\xa1c\xa1x\xa3new\x92\x01\x81\xa1a\x02\xa4also\x01")
-	c, err := decodeWireMeta(b)
-	if err != nil || c.Meta.ClusterID != "x" {
-		t.Errorf("%+v, %v", c, err)
+	m, err := decodeWireMeta(b)
+	if err != nil || m.Meta.ClusterID != "x" {
+		t.Errorf("%+v, %v", m, err)
 	}
 }
 

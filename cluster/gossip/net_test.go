@@ -67,29 +67,29 @@ func listenTCPAndUDP(t *testing.T, addr string) (net.PacketConn, net.Listener) {
 }
 
 // startTestNode runs a node until the test ends.
-func startTestNode(t *testing.T, id string, s nodeOptions) *testNode {
+func startTestNode(t *testing.T, id string, o nodeOptions) *testNode {
 	t.Helper()
-	if s.listen == "" {
-		s.listen = "127.0.0.1:0"
+	if o.listen == "" {
+		o.listen = "127.0.0.1:0"
 	}
-	if s.keys == nil {
-		s.keys = [][]byte{testKey('a')}
+	if o.keys == nil {
+		o.keys = [][]byte{testKey('a')}
 	}
-	p, l := listenTCPAndUDP(t, s.listen)
+	p, l := listenTCPAndUDP(t, o.listen)
 	n := &testNode{t: t, registry: prometheus.NewRegistry(), log: &logBuffer{}, udp: &lossyPacketConn{PacketConn: p}, changed: make(chan struct{})}
-	n.meta.Store(&s.meta)
-	n.keys.Store(&s.keys)
+	n.meta.Store(&o.meta)
+	n.keys.Store(&o.keys)
 	keys := func() [][]byte { return *n.keys.Load() }
 	cfg := Config{
 		NodeID: id, AdvertiseAddress: l.Addr().String(), PacketConn: n.udp, Listener: &keyCheckingListener{Listener: l, keys: keys},
 		Dial:       func(ctx context.Context, addr, _ string) (net.Conn, error) { return dialWithKey(ctx, addr, keys()[0]) },
-		PacketKeys: keys, LocalMeta: func() Meta { return *n.meta.Load() }, SeedAddresses: s.seedAddresses,
+		PacketKeys: keys, LocalMeta: func() Meta { return *n.meta.Load() }, SeedAddresses: o.seedAddresses,
 		ProbeInterval: 50 * time.Millisecond, JoinRetryInterval: 20 * time.Millisecond, LeaveTimeout: waitTimeout,
 		Log:        slog.New(slog.NewTextHandler(n.log, &slog.HandlerOptions{Level: slog.LevelInfo})),
 		Registerer: n.registry,
 	}
-	if s.configure != nil {
-		s.configure(&cfg)
+	if o.configure != nil {
+		o.configure(&cfg)
 	}
 	g, err := New(cfg)
 	if err != nil {

@@ -62,23 +62,23 @@ type incarnation struct {
 
 // recordIncarnation takes in what memberlist says of a start.
 func (r *peerRegistry) recordIncarnation(n *memberlist.Node, alive bool) {
-	c, err := decodeWireMeta(n.Meta)
+	m, err := decodeWireMeta(n.Meta)
 	if err != nil {
 		return // NotifyAlive has refused it
 	}
-	address := cmp.Or(c.HostnameAddress, net.JoinHostPort(n.Addr.String(), strconv.Itoa(int(n.Port))))
+	address := cmp.Or(m.HostnameAddress, net.JoinHostPort(n.Addr.String(), strconv.Itoa(int(n.Port))))
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	s := r.incarnations[n.Name]
-	if s == nil {
-		s = &incarnation{}
-		s.peer.NodeID, s.startedUnixNano = parseIncarnationName(n.Name)
-		r.incarnations[n.Name] = s
+	i := r.incarnations[n.Name]
+	if i == nil {
+		i = &incarnation{}
+		i.peer.NodeID, i.startedUnixNano = parseIncarnationName(n.Name)
+		r.incarnations[n.Name] = i
 	}
-	if s.peer.Alive != alive || s.peer.StateChangedAt.IsZero() {
-		s.peer.Alive, s.peer.StateChangedAt = alive, time.Now()
+	if i.peer.Alive != alive || i.peer.StateChangedAt.IsZero() {
+		i.peer.Alive, i.peer.StateChangedAt = alive, time.Now()
 	}
-	s.peer.Address, s.peer.Meta = address, c.Meta
+	i.peer.Address, i.peer.Meta = address, m.Meta
 }
 
 // remove forgets a start. It reports whether it was known.
@@ -128,7 +128,7 @@ func (r *peerRegistry) peers(self, cluster string) []Peer {
 		}
 		list = append(list, peer)
 	}
-	slices.SortFunc(list, func(a, b Peer) int { return strings.Compare(a.NodeID, b.NodeID) })
+	slices.SortFunc(list, func(p, b Peer) int { return strings.Compare(p.NodeID, b.NodeID) })
 	return list
 }
 

@@ -11,11 +11,11 @@ import (
 )
 
 // startOnPort runs a node on a real cluster port.
-func startOnPort(t *testing.T, id string, ring *keyring.Ring, s nodeOptions) *testNode {
+func startOnPort(t *testing.T, id string, ring *keyring.Ring, o nodeOptions) *testNode {
 	t.Helper()
 	p, err := port.Listen(port.Config{
 		Listen: "127.0.0.1:0", NodeID: id, Version: "test", Keyring: ring,
-		ClusterID: func() string { return s.meta.ClusterID },
+		ClusterID: func() string { return o.meta.ClusterID },
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -28,7 +28,7 @@ func startOnPort(t *testing.T, id string, ring *keyring.Ring, s nodeOptions) *te
 		}
 	})
 	t.Cleanup(func() { cancel(); running.Wait() })
-	s.configure = func(cfg *Config) {
+	o.configure = func(cfg *Config) {
 		_, _ = cfg.PacketConn.Close(), cfg.Listener.Close()
 		cfg.AdvertiseAddress, cfg.PacketConn, cfg.Listener, cfg.PacketKeys = p.AdvertisedAddress(), p.PacketConn(), p.Listener(port.ProtoGossip), ring.GossipKeys
 		cfg.Dial = func(ctx context.Context, addr, node string) (net.Conn, error) {
@@ -39,7 +39,7 @@ func startOnPort(t *testing.T, id string, ring *keyring.Ring, s nodeOptions) *te
 			return conn, nil
 		}
 	}
-	return startTestNode(t, id, s)
+	return startTestNode(t, id, o)
 }
 
 func newRing(t *testing.T, keys ...string) *keyring.Ring {

@@ -86,31 +86,31 @@ func (m *Mesh) unknownMethodError(method string) error {
 
 // call sends a request and waits for its answer.
 func (c *conn) call(ctx context.Context, method string, body []byte) ([]byte, error) {
-	q := &pendingCall{reply: make(chan callResult, 1)}
-	id, err := c.enqueue(ctx, queuedMessage{message: message{Kind: kindRequest, Method: method, Body: body}, call: q})
+	call := &pendingCall{reply: make(chan callResult, 1)}
+	id, err := c.enqueue(ctx, queuedMessage{message: message{Kind: kindRequest, Method: method, Body: body}, call: call})
 	if err != nil {
 		return nil, unreachableError(c.peerID, err)
 	}
 	select {
-	case a := <-q.reply:
-		return a.body, a.err
+	case r := <-call.reply:
+		return r.body, r.err
 	case <-ctx.Done():
-		return c.cancelCall(ctx, id, q)
+		return c.cancelCall(ctx, id, call)
 	}
 }
 
 // cancelCall gives up waiting for an answer because ctx has ended.
-func (c *conn) cancelCall(ctx context.Context, id uint64, q *pendingCall) ([]byte, error) {
+func (c *conn) cancelCall(ctx context.Context, id uint64, call *pendingCall) ([]byte, error) {
 	c.mu.Lock()
 	if _, open := c.pendingCalls[id]; !open {
 		c.mu.Unlock()
-		a := <-q.reply // it is there, or about to be
-		return a.body, a.err
+		r := <-call.reply // it is there, or about to be
+		return r.body, r.err
 	}
 	defer c.mu.Unlock()
 	delete(c.pendingCalls, id)
-	if !q.handedToWriter {
-		q.canceledBeforeSend = true
+	if !call.handedToWriter {
+		call.canceledBeforeSend = true
 		return nil, unreachableError(c.peerID, context.Cause(ctx))
 	}
 	c.appendToQueue(queuedMessage{message: message{Kind: kindCancel, ID: id}})
@@ -122,11 +122,11 @@ func (c *conn) handleResponse(msg *message) error {
 	c.mu.Lock()
 	switch msg.Kind {
 	case kindReply:
-		q := c.pendingCalls[msg.ID]
+		call := c.pendingCalls[msg.ID]
 		delete(c.pendingCalls, msg.ID)
 		c.mu.Unlock()
-		if q != nil {
-			q.complete(msg.Body, msg.Err.toJobError())
+		if call != nil {
+			call.complete(msg.Body, msg.Err.toJobError())
 		}
 	case kindStreamItem, kindStreamEnd:
 		r := c.streamReaders[msg.ID]

@@ -108,11 +108,11 @@ func (c *conn) close(cause error) {
 	c.pendingCalls, c.streamReaders = nil, nil
 	_ = c.netConn.SetWriteDeadline(time.Now().Add(closeFlushTimeout))
 	close(c.closed)
-	for _, q := range pending {
-		if q.handedToWriter {
-			q.complete(nil, outcomeUnknownError(c.peerID, cause))
+	for _, call := range pending {
+		if call.handedToWriter {
+			call.complete(nil, outcomeUnknownError(c.peerID, cause))
 		} else {
-			q.complete(nil, unreachableError(c.peerID, cause))
+			call.complete(nil, unreachableError(c.peerID, cause))
 		}
 	}
 	c.mu.Unlock()
@@ -132,9 +132,9 @@ func (c *conn) wakeWriter() {
 
 // enqueue queues a message, as soon as there is room. A question or reader that comes
 // with it is registered under the id that is returned.
-func (c *conn) enqueue(ctx context.Context, e queuedMessage) (id uint64, err error) {
+func (c *conn) enqueue(ctx context.Context, m queuedMessage) (id uint64, err error) {
 	for {
-		spaceAvailable, id, err := c.enqueueOrWaitChan(e)
+		spaceAvailable, id, err := c.enqueueOrWaitChan(m)
 		if spaceAvailable == nil {
 			return id, err
 		}
@@ -149,30 +149,30 @@ func (c *conn) enqueue(ctx context.Context, e queuedMessage) (id uint64, err err
 
 // enqueueOrWaitChan queues a message if there is room. Otherwise it returns a channel that is
 // closed when there may be.
-func (c *conn) enqueueOrWaitChan(e queuedMessage) (spaceAvailable <-chan struct{}, id uint64, err error) {
+func (c *conn) enqueueOrWaitChan(m queuedMessage) (spaceAvailable <-chan struct{}, id uint64, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.closeErr != nil {
 		return nil, 0, c.closeErr
 	}
-	if c.queueFull(&e.message) {
+	if c.queueFull(&m.message) {
 		if c.spaceAvailable == nil {
 			c.spaceAvailable = make(chan struct{})
 		}
 		return c.spaceAvailable, 0, nil
 	}
-	if e.call != nil || e.stream != nil {
+	if m.call != nil || m.stream != nil {
 		c.lastRequestID++
-		e.ID = c.lastRequestID
+		m.ID = c.lastRequestID
 		c.lastUsedAt = time.Now()
-		if e.call != nil {
-			c.pendingCalls[e.ID] = e.call
+		if m.call != nil {
+			c.pendingCalls[m.ID] = m.call
 		} else {
-			c.streamReaders[e.ID] = e.stream
+			c.streamReaders[m.ID] = m.stream
 		}
 	}
-	c.appendToQueue(e)
-	return nil, e.ID, nil
+	c.appendToQueue(m)
+	return nil, m.ID, nil
 }
 
 // tryEnqueue queues a message if there is room now.
@@ -213,9 +213,9 @@ func (c *conn) queueFull(m *message) bool {
 }
 
 // appendToQueue queues a message; c.mu is held.
-func (c *conn) appendToQueue(e queuedMessage) {
-	c.sendQueue = append(c.sendQueue, e)
-	c.queuedBytes += e.size()
+func (c *conn) appendToQueue(m queuedMessage) {
+	c.sendQueue = append(c.sendQueue, m)
+	c.queuedBytes += m.size()
 	if len(c.sendQueue) == 1 {
 		c.wakeWriter()
 	}
@@ -228,20 +228,20 @@ func (c *conn) dequeueBatch(batch []message) (_ []message, closing bool) {
 	defer c.mu.Unlock()
 	n, framed, taken := 0, 0, 0
 	for n < len(c.sendQueue) {
-		e := &c.sendQueue[n]
-		size := e.size()
-		if e.call == nil || !e.call.canceledBeforeSend {
+		m := &c.sendQueue[n]
+		size := m.size()
+		if m.call == nil || !m.call.canceledBeforeSend {
 			if framed > 0 && framed+size > targetFrameBytes {
 				break
 			}
-			if e.call != nil {
-				e.call.handedToWriter = true
+			if m.call != nil {
+				m.call.handedToWriter = true
 			}
 			framed += size
-			batch = append(batch, e.message)
+			batch = append(batch, m.message)
 		}
 		taken += size
-		if e.bypassedQueueLimit {
+		if m.bypassedQueueLimit {
 			c.queuedUrgentBytes -= size
 		}
 		n++

@@ -314,14 +314,14 @@ func TestReconnect(t *testing.T) {
 func TestNewConnectionSupersedesOld(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := new(memNetwork)
-		b := n.newMesh("b")
+		m := n.newMesh("b")
 		var got []string
-		b.HandleSend("note", func(_ string, body []byte) {
+		m.HandleSend("note", func(_ string, body []byte) {
 			time.Sleep(time.Second) // so that much waits
 			got = append(got, string(body))
 		})
-		b.Handle("echo", func(_ context.Context, _ string, body []byte) ([]byte, error) { return body, nil })
-		runMesh(t, b)
+		m.Handle("echo", func(_ context.Context, _ string, body []byte) ([]byte, error) { return body, nil })
+		runMesh(t, m)
 		// Two meshes that say they are the same node: an old process and a new one.
 		quiet := func(c *Config) { c.HeartbeatTimeout = time.Hour }
 		older, newer := n.newMesh("a", quiet), n.newMesh("a", quiet)

@@ -143,8 +143,8 @@ func TestProtocolViolationClosesConnection(t *testing.T) {
 // TestUnknownMessagesAreTolerated are things that a node of another version may do.
 func TestUnknownMessagesAreTolerated(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n, _, b := newMeshPair(t)
-		runMesh(t, b)
+		n, _, m := newMeshPair(t)
+		runMesh(t, m)
 		ws, nc := rawDial(t, n, "x", newEpochCounter().next().String())
 		defer nc.Close()
 		odd := encodeTestFrame(t,
@@ -173,8 +173,8 @@ func TestUnknownMessagesAreTolerated(t *testing.T) {
 
 func TestRejectedHandshakes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n, _, b := newMeshPair(t)
-		runMesh(t, b)
+		n, _, m := newMeshPair(t)
+		runMesh(t, m)
 		for name, tt := range map[string]struct {
 			from, epoch, path string
 			status            int

@@ -33,8 +33,8 @@ type connWithPeerID struct {
 }
 
 func peerIDOfConn(c net.Conn) string {
-	if n, ok := c.(*connWithPeerID); ok {
-		return n.peer
+	if i, ok := c.(*connWithPeerID); ok {
+		return i.peer
 	}
 	return ""
 }

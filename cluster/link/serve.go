@@ -27,19 +27,19 @@ func (c *conn) handleRequest(ctx context.Context, msg *message) error {
 		return c.startHandler(ctx, msg)
 	case kindCancel:
 		c.mu.Lock()
-		s := c.inboundRequestsByID[msg.ID]
+		r := c.inboundRequestsByID[msg.ID]
 		c.mu.Unlock()
-		if s != nil {
-			s.cancel(context.Canceled)
+		if r != nil {
+			r.cancel(context.Canceled)
 		}
 	case kindStreamCredit:
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		if s := c.inboundRequestsByID[msg.ID]; s != nil && msg.CreditBytes > 0 {
-			s.streamCreditBytes = min(s.streamCreditBytes+msg.CreditBytes, maxStreamCreditBytes)
-			if s.creditGranted != nil {
-				close(s.creditGranted)
-				s.creditGranted = nil
+		if r := c.inboundRequestsByID[msg.ID]; r != nil && msg.CreditBytes > 0 {
+			r.streamCreditBytes = min(r.streamCreditBytes+msg.CreditBytes, maxStreamCreditBytes)
+			if r.creditGranted != nil {
+				close(r.creditGranted)
+				r.creditGranted = nil
 			}
 		}
 	default:
@@ -60,8 +60,8 @@ func (c *conn) startHandler(ctx context.Context, msg *message) error {
 		return nil
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
-	s := &activeRequest{cancel: cancel, requestBytes: msg.size(), streamCreditBytes: min(msg.CreditBytes, maxStreamCreditBytes)}
-	switch accepted, err := c.trackRequest(msg.ID, s); {
+	r := &activeRequest{cancel: cancel, requestBytes: msg.size(), streamCreditBytes: min(msg.CreditBytes, maxStreamCreditBytes)}
+	switch accepted, err := c.trackRequest(msg.ID, r); {
 	case err != nil:
 		cancel(nil)
 		return err
@@ -73,37 +73,37 @@ func (c *conn) startHandler(ctx context.Context, msg *message) error {
 	}
 	id, method, body := msg.ID, msg.Method, msg.Body
 	if msg.Kind == kindRequest {
-		m.handlerWG.Go(func() { c.serveCall(ctx, s, id, method, body, call) })
+		m.handlerWG.Go(func() { c.serveCall(ctx, r, id, method, body, call) })
 	} else {
-		m.handlerWG.Go(func() { c.serveStream(ctx, s, id, method, body, stream) })
+		m.handlerWG.Go(func() { c.serveStream(ctx, r, id, method, body, stream) })
 	}
 	return nil
 }
 
 // trackRequest registers an active request. accepted is false if the connection is closed or a
 // limit would be exceeded.
-func (c *conn) trackRequest(id uint64, s *activeRequest) (accepted bool, err error) {
+func (c *conn) trackRequest(id uint64, r *activeRequest) (accepted bool, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.inboundRequestsByID[id] != nil {
 		return false, fmt.Errorf("%w: the id %d is used twice", errProtocolViolation, id)
 	}
 	cfg := &c.mesh.cfg
-	if c.closeErr != nil || len(c.inboundRequestsByID) >= cfg.MaxActiveRequestsPerPeer || c.activeRequestBytes > 0 && c.activeRequestBytes+s.requestBytes > cfg.MaxActiveRequestBytes {
+	if c.closeErr != nil || len(c.inboundRequestsByID) >= cfg.MaxActiveRequestsPerPeer || c.activeRequestBytes > 0 && c.activeRequestBytes+r.requestBytes > cfg.MaxActiveRequestBytes {
 		return false, nil
 	}
-	c.inboundRequestsByID[id] = s
-	c.activeRequestBytes += s.requestBytes
+	c.inboundRequestsByID[id] = r
+	c.activeRequestBytes += r.requestBytes
 	return true, nil
 }
 
 // untrackRequest notes that something is no longer under way.
-func (c *conn) untrackRequest(id uint64, s *activeRequest) {
-	s.cancel(nil)
+func (c *conn) untrackRequest(id uint64, r *activeRequest) {
+	r.cancel(nil)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	delete(c.inboundRequestsByID, id)
-	c.activeRequestBytes -= s.requestBytes
+	c.activeRequestBytes -= r.requestBytes
 }
 
 // rejectRequest answers what is not handled.
@@ -116,7 +116,7 @@ func (c *conn) rejectRequest(msg *message, cause error) {
 }
 
 // serveCall handles a request.
-func (c *conn) serveCall(ctx context.Context, s *activeRequest, id uint64, method string, body []byte, h callHandler) {
+func (c *conn) serveCall(ctx context.Context, r *activeRequest, id uint64, method string, body []byte, h callHandler) {
 	var res []byte
 	err := c.mesh.recoverPanic(method, func() (err error) {
 		res, err = h(ctx, c.peerID, body)
@@ -130,17 +130,17 @@ func (c *conn) serveCall(ctx context.Context, s *activeRequest, id uint64, metho
 	if ctx.Err() == nil { // somebody waits for it
 		_, _ = c.enqueue(ctx, queuedMessage{message: message{Kind: kindReply, ID: id, Body: res, Err: toWireError(err)}})
 	}
-	c.untrackRequest(id, s)
+	c.untrackRequest(id, r)
 }
 
 // serveStream handles a stream.
-func (c *conn) serveStream(ctx context.Context, s *activeRequest, id uint64, method string, body []byte, h streamHandler) {
+func (c *conn) serveStream(ctx context.Context, r *activeRequest, id uint64, method string, body []byte, h streamHandler) {
 	err := c.mesh.recoverPanic(method, func() error {
 		return h(ctx, c.peerID, body, func(b []byte) error {
 			if err := c.mesh.checkMessageSize(b); err != nil {
 				return err
 			}
-			if err := c.acquireCredit(ctx, s, int64(len(b)+messageOverheadBytes)); err != nil {
+			if err := c.acquireCredit(ctx, r, int64(len(b)+messageOverheadBytes)); err != nil {
 				return err
 			}
 			_, err := c.enqueue(ctx, queuedMessage{message: message{Kind: kindStreamItem, ID: id, Body: b}})
@@ -150,26 +150,26 @@ func (c *conn) serveStream(ctx context.Context, s *activeRequest, id uint64, met
 	if ctx.Err() == nil {
 		_, _ = c.enqueue(ctx, queuedMessage{message: message{Kind: kindStreamEnd, ID: id, Err: toWireError(err)}})
 	}
-	c.untrackRequest(id, s)
+	c.untrackRequest(id, r)
 }
 
 // acquireCredit waits until there is credit, and takes of it.
-func (c *conn) acquireCredit(ctx context.Context, s *activeRequest, n int64) error {
+func (c *conn) acquireCredit(ctx context.Context, r *activeRequest, n int64) error {
 	for {
 		c.mu.Lock()
 		if ctx.Err() != nil {
 			c.mu.Unlock()
 			return context.Cause(ctx)
 		}
-		if s.streamCreditBytes > 0 {
-			s.streamCreditBytes -= n
+		if r.streamCreditBytes > 0 {
+			r.streamCreditBytes -= n
 			c.mu.Unlock()
 			return nil
 		}
-		if s.creditGranted == nil {
-			s.creditGranted = make(chan struct{})
+		if r.creditGranted == nil {
+			r.creditGranted = make(chan struct{})
 		}
-		more := s.creditGranted
+		more := r.creditGranted
 		c.mu.Unlock()
 		select {
 		case <-more:

@@ -10,11 +10,11 @@ import (
 
 // TestPeerThatDoesNotReadIsDisconnected has a node sent refusals that it never reads.
 func TestPeerThatDoesNotReadIsDisconnected(t *testing.T) {
-	_, a, _ := newMeshPair(t, func(*Config) {})
+	_, m, _ := newMeshPair(t, func(*Config) {})
 	near, far := net.Pipe()
 	defer func() { _ = far.Close() }()
-	c := newConn(a, "b", nil, near, false)
-	bound := max(a.cfg.MaxSendQueueBytes, minUrgentQueueLimitBytes)
+	c := newConn(m, "b", nil, near, false)
+	bound := max(m.cfg.MaxSendQueueBytes, minUrgentQueueLimitBytes)
 	for n := 0; n <= bound/messageOverheadBytes && c.closeErr == nil; n++ {
 		c.rejectRequest(&message{Kind: kindRequest, ID: 1}, job.ErrClosed)
 	}

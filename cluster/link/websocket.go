@@ -57,9 +57,11 @@ func parseEpoch(s string) (connEpoch, error) {
 	return connEpoch{process, n}, nil
 }
 
-// before reports whether e is older than o. Of two processes nobody can tell; the one
+// before reports whether e is older than epoch. Of two processes nobody can tell; the one
 // that comes later is the newer then.
-func (e connEpoch) before(o connEpoch) bool { return e.processID == o.processID && e.seq < o.seq }
+func (e connEpoch) before(epoch connEpoch) bool {
+	return e.processID == epoch.processID && e.seq < epoch.seq
+}
 
 // dial connects to a node.
 func (m *Mesh) dial(ctx context.Context, node string, e connEpoch) (*conn, error) {

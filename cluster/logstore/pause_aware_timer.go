@@ -20,11 +20,11 @@ type pauseAwareTimer struct {
 }
 
 func newPauseAwareTimer(limit time.Duration, onExpire func()) *pauseAwareTimer {
-	o := &pauseAwareTimer{stepDuration: limit / pauseAwareTimerSteps, stepsLeft: pauseAwareTimerSteps, onExpire: onExpire}
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	o.timer = time.AfterFunc(o.stepDuration, o.tick)
-	return o
+	t := &pauseAwareTimer{stepDuration: limit / pauseAwareTimerSteps, stepsLeft: pauseAwareTimerSteps, onExpire: onExpire}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.timer = time.AfterFunc(t.stepDuration, t.tick)
+	return t
 }
 
 func (t *pauseAwareTimer) tick() {

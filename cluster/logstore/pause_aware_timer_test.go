@@ -14,7 +14,7 @@ func TestPauseAwareTimer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var late atomic.Int32
 		start := time.Now()
-		o := newPauseAwareTimer(5*time.Second, func() { late.Add(1) })
+		timer := newPauseAwareTimer(5*time.Second, func() { late.Add(1) })
 		time.Sleep(5*time.Second - time.Nanosecond)
 		synctest.Wait()
 		if late.Load() != 0 {
@@ -25,7 +25,7 @@ func TestPauseAwareTimer(t *testing.T) {
 		if late.Load() != 1 {
 			t.Error("not late after the limit")
 		}
-		o.stop()
+		timer.stop()
 		newPauseAwareTimer(5*time.Second, func() { late.Add(1) }).stop()
 		time.Sleep(time.Minute)
 		synctest.Wait()
@@ -46,9 +46,9 @@ func TestPausedProcessChild(t *testing.T) {
 	if os.Getenv(pausedChildEnv) == "" {
 		t.Skip("runs as a child of TestOverduePaused only")
 	}
-	o := newPauseAwareTimer(pausedChildTimeout, func() { fmt.Println("late"); os.Exit(0) })
+	timer := newPauseAwareTimer(pausedChildTimeout, func() { fmt.Println("late"); os.Exit(0) })
 	fmt.Println("waiting")
 	_, _ = bufio.NewReader(os.Stdin).ReadString('\n')
-	o.stop()
+	timer.stop()
 	fmt.Println("in time")
 }

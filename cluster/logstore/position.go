@@ -3,9 +3,9 @@ package logstore
 // Position is a place in the log, ordered as votes are.
 type Position struct{ Term, Index uint64 }
 
-// Before reports whether p comes before q.
-func (p Position) Before(q Position) bool {
-	return p.Term < q.Term || p.Term == q.Term && p.Index < q.Index
+// Before reports whether p comes before position.
+func (p Position) Before(position Position) bool {
+	return p.Term < position.Term || p.Term == position.Term && p.Index < position.Index
 }
 
 // MaxPosition returns the later one of two positions.

@@ -43,11 +43,11 @@ func (m *Manager) RunAnnouncer(ctx context.Context, r *raft.Raft) {
 	if m.cfg.Peers == nil || m.cfg.Address == "" {
 		return
 	}
-	b := announcer{manager: m, raft: r, leaderLastSeenAt: time.Now()}
+	a := announcer{manager: m, raft: r, leaderLastSeenAt: time.Now()}
 	tick := time.NewTicker(announceInterval)
 	defer tick.Stop()
 	for {
-		if err := b.announceIfNeeded(ctx); err != nil && ctx.Err() == nil {
+		if err := a.announceIfNeeded(ctx); err != nil && ctx.Err() == nil {
 			m.node.Fail(err)
 			return
 		}
@@ -89,36 +89,36 @@ func (an *announcer) recordMembership() error {
 	if an.membershipRecorded {
 		return nil
 	}
-	n := an.manager
-	_, conf := n.cfg.Machine.Configuration()
-	if conf == nil || !slices.ContainsFunc(raft.DecodeConfiguration(conf).Servers, func(s raft.Server) bool { return string(s.ID) == n.cfg.ID }) {
+	m := an.manager
+	_, conf := m.cfg.Machine.Configuration()
+	if conf == nil || !slices.ContainsFunc(raft.DecodeConfiguration(conf).Servers, func(s raft.Server) bool { return string(s.ID) == m.cfg.ID }) {
 		return nil
 	}
 	an.membershipRecorded = true
-	if id, err := n.cfg.LogStore.StringOrEmpty(logstore.KeyWasMember); err != nil || id != "" {
+	if id, err := m.cfg.LogStore.StringOrEmpty(logstore.KeyWasMember); err != nil || id != "" {
 		return err
 	}
-	return n.cfg.LogStore.Set(logstore.KeyWasMember, []byte(n.cfg.ID))
+	return m.cfg.LogStore.Set(logstore.KeyWasMember, []byte(m.cfg.ID))
 }
 
 // announceReason says why this node must speak with the cluster, "" when it need not.
 func (an *announcer) announceReason() string {
-	n := an.manager
-	if leader, _ := n.node.CurrentLeader(); leader != "" {
+	m := an.manager
+	if leader, _ := m.node.CurrentLeader(); leader != "" {
 		an.leaderLastSeenAt = time.Now()
 	}
-	s, member := FindServer(Servers(an.raft), n.cfg.ID)
+	s, member := FindServer(Servers(an.raft), m.cfg.ID)
 	if member && !s.Voter {
-		n.storedJoinPendingReason.CompareAndSwap(nil, new(reasonNotVoter))
+		m.storedJoinPendingReason.CompareAndSwap(nil, new(reasonNotVoter))
 	}
 	switch {
 	case !member:
 		return "it is no member yet"
-	case n.storedJoinPendingReason.Load() != nil:
+	case m.storedJoinPendingReason.Load() != nil:
 		return "it has not finished joining"
 	case an.raft.State() == raft.Leader:
 		return "" // see updateOwnAddress
-	case s.Address != n.cfg.Address:
+	case s.Address != m.cfg.Address:
 		return fmt.Sprintf("the cluster knows it at %s", s.Address)
 	case time.Since(an.leaderLastSeenAt) >= leaderlessCheckDelay:
 		return "it hears of no leader"
@@ -128,7 +128,7 @@ func (an *announcer) announceReason() string {
 
 // announce tells the first node that listens who and where this one is.
 func (an *announcer) announce(ctx context.Context, announceReason string) error {
-	n := an.manager
+	m := an.manager
 	j, err := an.joinRequest()
 	if err != nil {
 		return err
@@ -136,11 +136,11 @@ func (an *announcer) announce(ctx context.Context, announceReason string) error 
 	reason := "no other node is known: name one with --join"
 	for _, id := range an.nodesToAsk() {
 		timeoutCtx, cancel := context.WithTimeout(ctx, announceTimeout)
-		a, err := peers.CallJSON[JoinReply](timeoutCtx, n.cfg.Peers, id, MethodJoin, j)
+		r, err := peers.CallJSON[JoinReply](timeoutCtx, m.cfg.Peers, id, MethodJoin, j)
 		cancel()
 		switch {
 		case err == nil:
-			an.handleJoinReply(ctx, a)
+			an.handleJoinReply(ctx, r)
 			return nil
 		case ctx.Err() != nil:
 			return nil //nolint:nilerr // this node stops
@@ -151,56 +151,56 @@ func (an *announcer) announce(ctx context.Context, announceReason string) error 
 		reason = fmt.Sprintf("node %s answers: %s", id, errorWithHint(err))
 	}
 	if an.shouldLog(announceReason + reason) {
-		n.log.InfoContext(ctx, "this node is not in touch with its cluster: "+announceReason, obs.Reason(reason)) //nolint:sloglint // one of a few sentences
+		m.log.InfoContext(ctx, "this node is not in touch with its cluster: "+announceReason, obs.Reason(reason)) //nolint:sloglint // one of a few sentences
 	}
 	return nil
 }
 
 // handleJoinReply handles the leader's reply. A joining node keeps asking until nothing is pending.
 func (an *announcer) handleJoinReply(ctx context.Context, reply JoinReply) {
-	n := an.manager
+	m := an.manager
 	switch {
-	case reply.Voter && n.storedJoinPendingReason.Load() == nil:
+	case reply.Voter && m.storedJoinPendingReason.Load() == nil:
 		an.nextAnnounceAt = time.Now().Add(reannounceDelayAfterJoin)
 		if an.shouldLog("admitted by " + reply.LeaderID) {
-			n.log.InfoContext(ctx, "the cluster knows this node, which waits for entries", obs.Leader(reply.LeaderID), obs.Cluster(reply.ClusterID))
+			m.log.InfoContext(ctx, "the cluster knows this node, which waits for entries", obs.Leader(reply.LeaderID), obs.Cluster(reply.ClusterID))
 		}
 	case reply.PendingReason == "":
-		n.storedJoinPendingReason.Store(nil)
+		m.storedJoinPendingReason.Store(nil)
 	default:
-		n.storedJoinPendingReason.Store(&reply.PendingReason)
+		m.storedJoinPendingReason.Store(&reply.PendingReason)
 		if an.shouldLog(reply.PendingReason) {
-			n.log.InfoContext(ctx, "this node is joining the cluster", obs.Leader(reply.LeaderID), obs.Cluster(reply.ClusterID), obs.Reason(reply.PendingReason))
+			m.log.InfoContext(ctx, "this node is joining the cluster", obs.Leader(reply.LeaderID), obs.Cluster(reply.ClusterID), obs.Reason(reply.PendingReason))
 		}
 	}
 }
 
 // joinRequest describes this node to the cluster.
 func (an *announcer) joinRequest() (JoinRequest, error) {
-	n := an.manager
-	memberID, err := n.cfg.LogStore.StringOrEmpty(logstore.KeyWasMember)
+	m := an.manager
+	memberID, err := m.cfg.LogStore.StringOrEmpty(logstore.KeyWasMember)
 	return JoinRequest{
-		ID: n.cfg.ID, ProcessInstanceID: n.instanceID, Address: n.cfg.Address, HTTPAddress: n.cfg.HTTPAddress, ClusterID: n.cfg.Machine.ClusterID(), NeverJoined: memberID == "",
-		Version: n.cfg.Version, MaxSchemaVersion: n.cfg.NewestSchemaVersion,
+		ID: m.cfg.ID, ProcessInstanceID: m.instanceID, Address: m.cfg.Address, HTTPAddress: m.cfg.HTTPAddress, ClusterID: m.cfg.Machine.ClusterID(), NeverJoined: memberID == "",
+		Version: m.cfg.Version, MaxSchemaVersion: m.cfg.NewestSchemaVersion,
 	}, err
 }
 
 // nodesToAsk returns whom to ask: the leader, the members as this node knows them, and
 // whoever else may know the cluster.
 func (an *announcer) nodesToAsk() (ids []string) {
-	n := an.manager
+	m := an.manager
 	add := func(id string) {
-		if id != "" && id != n.cfg.ID && !slices.Contains(ids, id) {
+		if id != "" && id != m.cfg.ID && !slices.Contains(ids, id) {
 			ids = append(ids, id)
 		}
 	}
-	leader, _ := n.node.CurrentLeader()
+	leader, _ := m.node.CurrentLeader()
 	add(leader)
 	for _, s := range Servers(an.raft) {
 		add(s.ID)
 	}
-	if n.cfg.SeedNodeIDs != nil {
-		for _, id := range n.cfg.SeedNodeIDs() {
+	if m.cfg.SeedNodeIDs != nil {
+		for _, id := range m.cfg.SeedNodeIDs() {
 			add(id)
 		}
 	}

@@ -59,7 +59,7 @@ func displacedAddress(id, address string) string { return id + "@" + address }
 
 // handleJoin is Join on the leader.
 func (m *Manager) handleJoin(ctx context.Context, j JoinRequest) (JoinReply, error) {
-	r, c, err := m.raftAndHealthIfLeader()
+	r, h, err := m.raftAndHealthIfLeader()
 	if err != nil {
 		return JoinReply{}, err
 	}
@@ -83,7 +83,7 @@ func (m *Manager) handleJoin(ctx context.Context, j JoinRequest) (JoinReply, err
 	case !member && !j.NeverJoined:
 		return JoinReply{}, m.rejectFormerMember(ctx, r, j.ID, j.Address)
 	default:
-		if err := m.addOrMoveServer(ctx, r, c, api.Server{ID: j.ID, Address: j.Address, Voter: s.Voter}); err != nil {
+		if err := m.addOrMoveServer(ctx, r, h, api.Server{ID: j.ID, Address: j.Address, Voter: s.Voter}); err != nil {
 			return JoinReply{}, err
 		}
 		if member {
@@ -92,7 +92,7 @@ func (m *Manager) handleJoin(ctx context.Context, j JoinRequest) (JoinReply, err
 			m.log.InfoContext(ctx, "a node joins; it gets a vote when it has caught up", obs.PeerNode(j.ID), obs.Addr(j.Address))
 		}
 	}
-	return JoinReply{LeaderID: m.cfg.ID, ClusterID: m.cfg.Machine.ClusterID(), Voter: s.Voter, PendingReason: m.joinPendingReason(r, c, s)}, nil
+	return JoinReply{LeaderID: m.cfg.ID, ClusterID: m.cfg.Machine.ClusterID(), Voter: s.Voter, PendingReason: m.joinPendingReason(r, h, s)}, nil
 }
 
 // checkDuplicateID rejects a request from a second process that uses the ID of a running member. Two
@@ -120,12 +120,12 @@ func (m *Manager) checkDuplicateID(ctx context.Context, r *raft.Raft, j JoinRequ
 // joinPendingReason returns why server s has not finished joining, or "" if it has. An operator who waits for a
 // new node and then replaces the next one must not lose the quorum, so s has to be a voter, and either
 // all voters are healthy or the cluster can lose one more.
-func (m *Manager) joinPendingReason(r *raft.Raft, c *peerHealth, s api.Server) string {
+func (m *Manager) joinPendingReason(r *raft.Raft, h *peerHealth, s api.Server) string {
 	if !s.Voter {
 		return reasonNotVoter
 	}
 	changed, _ := m.cfg.Machine.Configuration()
-	followers := c.followers(0)
+	followers := h.followers(0)
 	voters, healthy, problem := 0, 0, ""
 	for _, v := range Servers(r) {
 		if !v.Voter {
@@ -195,13 +195,13 @@ func (m *Manager) rejectFormerMember(ctx context.Context, r *raft.Raft, id, addr
 
 // addOrMoveServer adds a server, or gives it another address. Where another server was at that
 // address it is not any more, or one of the two is wrong about its address.
-func (m *Manager) addOrMoveServer(ctx context.Context, r *raft.Raft, c *peerHealth, s api.Server) error {
+func (m *Manager) addOrMoveServer(ctx context.Context, r *raft.Raft, h *peerHealth, s api.Server) error {
 	for _, other := range Servers(r) {
 		if other.Address != s.Address || other.ID == s.ID {
 			continue
 		}
 		taken := other.ID == m.cfg.ID && m.cfg.Address == s.Address
-		for _, f := range c.followers(0) {
+		for _, f := range h.followers(0) {
 			taken = taken || f.ID == other.ID && f.Alive && f.LastReport.Address == s.Address
 		}
 		if taken {

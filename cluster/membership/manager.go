@@ -127,8 +127,8 @@ func (m *Manager) Handlers() map[string]peers.Handler {
 		MethodMembers:      peers.JSONHandler(func(ctx context.Context, _ string, _ struct{}) ([]api.Member, error) { return m.listMembers(ctx) }),
 		MethodJoin:         peers.JSONHandler(func(ctx context.Context, _ string, j JoinRequest) (JoinReply, error) { return m.node.Join(ctx, j) }),
 		MethodJoinOnLeader: peers.JSONHandler(func(ctx context.Context, _ string, j JoinRequest) (JoinReply, error) { return m.handleJoin(ctx, j) }),
-		MethodRemove: peers.JSONHandler(func(ctx context.Context, _ string, q RemoveRequest) (struct{}, error) {
-			return struct{}{}, m.handleRemove(ctx, q)
+		MethodRemove: peers.JSONHandler(func(ctx context.Context, _ string, r RemoveRequest) (struct{}, error) {
+			return struct{}{}, m.handleRemove(ctx, r)
 		}),
 		MethodTransferLeadership: peers.JSONHandler(func(ctx context.Context, _, to string) (string, error) { return m.handleTransfer(ctx, to) }),
 		MethodNotifyRemoved: peers.JSONHandler(func(_ context.Context, _ string, id string) (struct{}, error) {
@@ -152,20 +152,20 @@ func (m *Manager) ListMembersLeaderWait() time.Duration {
 
 // raftAndHealthIfLeader returns what the leader needs for its work, or job.ErrNotLeader.
 func (m *Manager) raftAndHealthIfLeader() (*raft.Raft, *peerHealth, error) {
-	r, c := m.node.Raft(), m.peerHealth.Load()
-	if r == nil || c == nil || !m.node.IsLeader() {
+	r, h := m.node.Raft(), m.peerHealth.Load()
+	if r == nil || h == nil || !m.node.IsLeader() {
 		return nil, nil, m.node.UnavailableError()
 	}
-	return r, c, nil
+	return r, h, nil
 }
 
 // listMembers implements cluster.Node.Members on the leader.
 func (m *Manager) listMembers(ctx context.Context) ([]api.Member, error) {
-	r, c, err := m.raftAndHealthIfLeader()
+	r, h, err := m.raftAndHealthIfLeader()
 	if err != nil {
 		return nil, err
 	}
-	if err := c.awaitFirstPoll(ctx); err != nil {
+	if err := h.awaitFirstPoll(ctx); err != nil {
 		return nil, err
 	}
 	others := m.Followers()

@@ -78,19 +78,19 @@ func newPeerHealth() *peerHealth {
 // Followers returns what the leader knows of the other servers, by id; nil while this
 // node doesn't lead.
 func (m *Manager) Followers() []Follower {
-	c := m.peerHealth.Load()
-	if c == nil {
+	h := m.peerHealth.Load()
+	if h == nil {
 		return nil
 	}
-	return c.followers(m.node.LastAppliedCommandIndex())
+	return h.followers(m.node.LastAppliedCommandIndex())
 }
 
 func (h *peerHealth) followers(applied uint64) []Follower {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	list := make([]Follower, 0, len(h.stateByServerID))
-	for _, w := range h.stateByServerID {
-		list = append(list, w.toFollower(applied))
+	for _, s := range h.stateByServerID {
+		list = append(list, s.toFollower(applied))
 	}
 	slices.SortFunc(list, func(a, b Follower) int { return cmp.Compare(a.ID, b.ID) })
 	return list
@@ -112,8 +112,8 @@ func (s *peerState) alive() bool {
 func (h *peerHealth) alive(id string) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	w := h.stateByServerID[id]
-	return w != nil && w.alive()
+	s := h.stateByServerID[id]
+	return s != nil && s.alive()
 }
 
 // unresponsiveFor returns for how long a server has said nothing, counted from the beginning of
@@ -123,13 +123,13 @@ func (h *peerHealth) unresponsiveFor(id string) time.Duration {
 	const minMissedPolls = 20
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	w := h.stateByServerID[id]
-	if w == nil || w.missedPolls < minMissedPolls {
+	s := h.stateByServerID[id]
+	if s == nil || s.missedPolls < minMissedPolls {
 		return 0
 	}
-	since := w.firstPolledAt
-	if w.lastContact.After(since) {
-		since = w.lastContact
+	since := s.firstPolledAt
+	if s.lastContact.After(since) {
+		since = s.lastContact
 	}
 	return time.Since(since)
 }
@@ -145,25 +145,25 @@ func (h *peerHealth) awaitFirstPoll(ctx context.Context) error {
 }
 
 // pollLoop asks all servers, as often as PollInterval, until ctx ends.
-func (m *Manager) pollLoop(ctx context.Context, r *raft.Raft, c *peerHealth) {
+func (m *Manager) pollLoop(ctx context.Context, r *raft.Raft, h *peerHealth) {
 	tick := time.NewTicker(PollInterval)
 	defer tick.Stop()
 	var round sync.WaitGroup
 	for first := true; ; first = false {
-		for _, id := range c.beginPoll(Servers(r), m.cfg.ID, m.node.LastAppliedCommandIndex()) {
+		for _, id := range h.beginPoll(Servers(r), m.cfg.ID, m.node.LastAppliedCommandIndex()) {
 			round.Add(1)
-			c.pollWG.Go(func() {
+			h.pollWG.Go(func() {
 				defer round.Done()
-				m.pollPeer(ctx, c, id)
+				m.pollPeer(ctx, h, id)
 			})
 		}
 		if first {
 			round.Wait()
-			close(c.firstPollDone)
+			close(h.firstPollDone)
 		}
 		select {
 		case <-ctx.Done():
-			c.pollWG.Wait()
+			h.pollWG.Wait()
 			return
 		case <-tick.C:
 		}
@@ -173,12 +173,12 @@ func (m *Manager) pollLoop(ctx context.Context, r *raft.Raft, c *peerHealth) {
 // PollAll asks all servers how far they are. Followers doesn't tell: it may be from before
 // the log was cut, and between two terms there is none.
 func (m *Manager) PollAll(ctx context.Context, r *raft.Raft) []Follower {
-	c := newPeerHealth()
-	for _, id := range c.beginPoll(Servers(r), m.cfg.ID, 0) {
-		c.pollWG.Go(func() { m.pollPeer(ctx, c, id) })
+	h := newPeerHealth()
+	for _, id := range h.beginPoll(Servers(r), m.cfg.ID, 0) {
+		h.pollWG.Go(func() { m.pollPeer(ctx, h, id) })
 	}
-	c.pollWG.Wait()
-	return c.followers(0)
+	h.pollWG.Wait()
+	return h.followers(0)
 }
 
 // beginPoll takes note of the configuration and of what the leader has applied, and returns
@@ -198,57 +198,57 @@ func (h *peerHealth) beginPoll(conf []api.Server, self string, applied uint64) (
 		if s.ID == self {
 			continue
 		}
-		w := h.stateByServerID[s.ID]
-		if w == nil {
-			w = &peerState{firstPolledAt: time.Now()}
-			h.stateByServerID[s.ID] = w
+		state := h.stateByServerID[s.ID]
+		if state == nil {
+			state = &peerState{firstPolledAt: time.Now()}
+			h.stateByServerID[s.ID] = state
 		}
-		w.Server = s
-		if !w.pollInFlight {
-			w.pollInFlight = true
+		state.Server = s
+		if !state.pollInFlight {
+			state.pollInFlight = true
 			ids = append(ids, s.ID)
 		}
 	}
 	return ids
 }
 
-func (m *Manager) pollPeer(ctx context.Context, c *peerHealth, id string) {
+func (m *Manager) pollPeer(ctx context.Context, h *peerHealth, id string) {
 	rep, err := StatusReport{}, error(job.ErrNotLeader)
 	select {
-	case c.pollSemaphore <- struct{}{}:
+	case h.pollSemaphore <- struct{}{}:
 		timeoutCtx, cancel := context.WithTimeout(ctx, PollTimeout)
 		rep, err = peers.CallJSON[StatusReport](timeoutCtx, m.cfg.Peers, id, MethodStatus, struct{}{})
 		cancel()
-		<-c.pollSemaphore
+		<-h.pollSemaphore
 	case <-ctx.Done():
 	}
 	clusterID := m.cfg.Machine.ClusterID()
-	c.recordReport(id, rep, err == nil && rep.ID == id && (rep.ClusterID == "" || rep.ClusterID == clusterID))
+	h.recordReport(id, rep, err == nil && rep.ID == id && (rep.ClusterID == "" || rep.ClusterID == clusterID))
 }
 
 // recordReport takes note of an answer.
 func (h *peerHealth) recordReport(id string, rep StatusReport, ok bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	w := h.stateByServerID[id]
-	if w == nil {
+	s := h.stateByServerID[id]
+	if s == nil {
 		return // removed meanwhile
 	}
-	w.pollInFlight = false
+	s.pollInFlight = false
 	if !ok {
-		w.respondingSince = time.Time{}
-		w.missedPolls++
+		s.respondingSince = time.Time{}
+		s.missedPolls++
 		return
 	}
 	now := time.Now()
-	if took := now.Sub(w.lastContact).Seconds(); !w.lastContact.IsZero() && took > 0 && rep.AppliedIndex >= w.lastReport.AppliedIndex {
+	if took := now.Sub(s.lastContact).Seconds(); !s.lastContact.IsZero() && took > 0 && rep.AppliedIndex >= s.lastReport.AppliedIndex {
 		const weight = 0.3 // of the newest of the measurements
-		w.appliedEntriesPerSecond += weight * (float64(rep.AppliedIndex-w.lastReport.AppliedIndex)/took - w.appliedEntriesPerSecond)
+		s.appliedEntriesPerSecond += weight * (float64(rep.AppliedIndex-s.lastReport.AppliedIndex)/took - s.appliedEntriesPerSecond)
 	}
-	if w.respondingSince.IsZero() {
-		w.respondingSince = now
+	if s.respondingSince.IsZero() {
+		s.respondingSince = now
 	}
-	w.lastContact, w.lastReport, w.missedPolls = now, rep, 0
+	s.lastContact, s.lastReport, s.missedPolls = now, rep, 0
 }
 
 // Servers returns the members of raft's configuration.

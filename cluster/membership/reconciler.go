@@ -25,31 +25,31 @@ const (
 // ends that and waits.
 func (m *Manager) StartReconciler(ctx context.Context, r *raft.Raft) (end func()) {
 	ctx, cancel := context.WithCancel(ctx)
-	c := newPeerHealth()
+	h := newPeerHealth()
 	if m.cfg.Peers == nil {
-		close(c.firstPollDone)
+		close(h.firstPollDone)
 	}
-	m.peerHealth.Store(c)
+	m.peerHealth.Store(h)
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
 		if m.cfg.Peers == nil {
-			t := reconciler{manager: m, raft: r, health: c, lastLoggedByNode: map[string]loggedMessage{}}
+			t := reconciler{manager: m, raft: r, health: h, lastLoggedByNode: map[string]loggedMessage{}}
 			t.updateOwnAddress(ctx)
 			return
 		}
 		polled := make(chan struct{})
 		go func() {
 			defer close(polled)
-			m.pollLoop(ctx, r, c)
+			m.pollLoop(ctx, r, h)
 		}()
-		m.reconcileLoop(ctx, r, c)
+		m.reconcileLoop(ctx, r, h)
 		<-polled
 	}()
 	return func() {
 		cancel()
 		<-done
-		m.peerHealth.CompareAndSwap(c, nil)
+		m.peerHealth.CompareAndSwap(h, nil)
 	}
 }
 
@@ -69,9 +69,9 @@ type loggedMessage struct {
 }
 
 // reconcileLoop promotes, cleans up and migrates until ctx ends.
-func (m *Manager) reconcileLoop(ctx context.Context, r *raft.Raft, c *peerHealth) {
-	t := reconciler{manager: m, raft: r, health: c, lastLoggedByNode: map[string]loggedMessage{}}
-	if c.awaitFirstPoll(ctx) != nil {
+func (m *Manager) reconcileLoop(ctx context.Context, r *raft.Raft, h *peerHealth) {
+	t := reconciler{manager: m, raft: r, health: h, lastLoggedByNode: map[string]loggedMessage{}}
+	if h.awaitFirstPoll(ctx) != nil {
 		return
 	}
 	tick := time.NewTicker(PollInterval)
@@ -122,18 +122,18 @@ func (r *reconciler) shouldLog(id, msg string) bool {
 
 // updateOwnAddress brings this node's own address in the configuration up to date.
 func (r *reconciler) updateOwnAddress(ctx context.Context) {
-	n := r.manager
-	s, ok := FindServer(Servers(r.raft), n.cfg.ID)
-	if !ok || n.cfg.Address == "" || s.Address == n.cfg.Address {
+	m := r.manager
+	s, ok := FindServer(Servers(r.raft), m.cfg.ID)
+	if !ok || m.cfg.Address == "" || s.Address == m.cfg.Address {
 		return
 	}
 	err := r.withChangeLock(ctx, func() error {
 		oldAddress := s.Address
-		s.Address = n.cfg.Address
-		if err := n.addOrMoveServer(ctx, r.raft, r.health, s); err != nil {
+		s.Address = m.cfg.Address
+		if err := m.addOrMoveServer(ctx, r.raft, r.health, s); err != nil {
 			return err
 		}
-		n.log.InfoContext(ctx, "the address of a node has changed", obs.PeerNode(s.ID), obs.Addr(s.Address), obs.PreviousValue(oldAddress))
+		m.log.InfoContext(ctx, "the address of a node has changed", obs.PeerNode(s.ID), obs.Addr(s.Address), obs.PreviousValue(oldAddress))
 		return nil
 	})
 	if err != nil {
@@ -143,33 +143,33 @@ func (r *reconciler) updateOwnAddress(ctx context.Context) {
 
 // promoteCaughtUpNonVoter gives a node its vote that has caught up, one at a time.
 func (r *reconciler) promoteCaughtUpNonVoter(ctx context.Context) {
-	n := r.manager
+	m := r.manager
 	for _, s := range Servers(r.raft) {
 		if s.Voter {
 			continue
 		}
-		reason := r.health.promotionBlocker(s.ID, n.cfg.ID, n.cfg.Machine.SchemaVersion())
+		reason := r.health.promotionBlocker(s.ID, m.cfg.ID, m.cfg.Machine.SchemaVersion())
 		if reason != "" {
 			if _, known := r.lastLoggedByNode[s.ID]; !known {
 				r.lastLoggedByNode[s.ID] = loggedMessage{loggedAt: time.Now()} // most need only a moment
 			} else if r.shouldLog(s.ID, reason) {
-				n.log.InfoContext(ctx, "a node catches up and has no vote yet", obs.PeerNode(s.ID), obs.Reason(reason))
+				m.log.InfoContext(ctx, "a node catches up and has no vote yet", obs.PeerNode(s.ID), obs.Reason(reason))
 			}
 			continue
 		}
 		err := r.withChangeLock(ctx, func() error {
 			current, ok := FindServer(Servers(r.raft), s.ID)
-			if !ok || current.Voter || r.health.promotionBlocker(s.ID, n.cfg.ID, n.cfg.Machine.SchemaVersion()) != "" {
+			if !ok || current.Voter || r.health.promotionBlocker(s.ID, m.cfg.ID, m.cfg.Machine.SchemaVersion()) != "" {
 				return nil // removed, or gone, while this waited
 			}
 			if err := r.removeDisplacedServers(ctx, current.Address); err != nil {
 				return err
 			}
 			current.Voter = true
-			if err := n.writeServerConfig(r.raft, current); err != nil {
+			if err := m.writeServerConfig(r.raft, current); err != nil {
 				return err
 			}
-			n.log.InfoContext(ctx, "a node has caught up and is a voter now", obs.PeerNode(s.ID))
+			m.log.InfoContext(ctx, "a node has caught up and is a voter now", obs.PeerNode(s.ID))
 			return nil
 		})
 		if err != nil {
@@ -201,27 +201,27 @@ func (r *reconciler) removeDisplacedServers(ctx context.Context, address string)
 func (h *peerHealth) promotionBlocker(id, self string, schema int) string {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	w := h.stateByServerID[id]
+	s := h.stateByServerID[id]
 	goal, now := h.leaderAppliedHistory[0], h.leaderAppliedHistory[appliedHistoryLen-1]
 	switch {
-	case w == nil || w.lastContact.IsZero():
+	case s == nil || s.lastContact.IsZero():
 		return "it has not answered yet"
-	case !w.alive():
+	case !s.alive():
 		return "it does not answer any more"
-	case w.lastReport.SnapshotProgress != nil:
-		i := w.lastReport.SnapshotProgress
-		return fmt.Sprintf("%s of %s received", obs.FormatBytes(i.Bytes), obs.FormatBytes(i.Size))
-	case w.lastReport.Stopping:
+	case s.lastReport.SnapshotProgress != nil:
+		p := s.lastReport.SnapshotProgress
+		return fmt.Sprintf("%s of %s received", obs.FormatBytes(p.Bytes), obs.FormatBytes(p.Size))
+	case s.lastReport.Stopping:
 		return "it was told to stop"
-	case w.lastReport.DiskProblem != "":
-		return "its disk: " + w.lastReport.DiskProblem
-	case w.lastReport.MaxSchemaVersion < schema:
-		return fmt.Sprintf("its version %s knows the schema only up to %d", w.lastReport.Version, w.lastReport.MaxSchemaVersion)
-	case w.lastReport.ClusterID == "" || h.pollCount < appliedHistoryLen || w.lastReport.AppliedIndex < goal:
-		return fmt.Sprintf("applied %d %%", w.lastReport.AppliedIndex*100/max(now, w.lastReport.AppliedIndex, 1))
-	case w.lastReport.Leader != self || w.lastReport.SinceLeaderContact > LivenessTimeout:
+	case s.lastReport.DiskProblem != "":
+		return "its disk: " + s.lastReport.DiskProblem
+	case s.lastReport.MaxSchemaVersion < schema:
+		return fmt.Sprintf("its version %s knows the schema only up to %d", s.lastReport.Version, s.lastReport.MaxSchemaVersion)
+	case s.lastReport.ClusterID == "" || h.pollCount < appliedHistoryLen || s.lastReport.AppliedIndex < goal:
+		return fmt.Sprintf("applied %d %%", s.lastReport.AppliedIndex*100/max(now, s.lastReport.AppliedIndex, 1))
+	case s.lastReport.Leader != self || s.lastReport.SinceLeaderContact > LivenessTimeout:
 		return "it hears nothing of the leader"
-	case w.respondingSince.IsZero() || time.Since(w.respondingSince) < promotionStablePeriod:
+	case s.respondingSince.IsZero() || time.Since(s.respondingSince) < promotionStablePeriod:
 		return "it answers only since a moment ago"
 	}
 	return ""
@@ -230,12 +230,12 @@ func (h *peerHealth) promotionBlocker(id, self string, schema int) string {
 // removeDeadServer removes a server that has been silent for long: one at a time, while the
 // others are at work, and only as far as enough voters stay.
 func (r *reconciler) removeDeadServer(ctx context.Context) {
-	n := r.manager
+	m := r.manager
 	if r.deadNodeCleanupAfter() < 0 {
 		return
 	}
 	for _, s := range Servers(r.raft) {
-		if s.ID == n.cfg.ID || !r.isDead(s) {
+		if s.ID == m.cfg.ID || !r.isDead(s) {
 			continue
 		}
 		err := r.withChangeLock(ctx, func() error {
@@ -244,11 +244,11 @@ func (r *reconciler) removeDeadServer(ctx context.Context) {
 			if !ok || !r.isDead(current) {
 				return nil
 			}
-			if remaining, alive, _ := n.countVotersExcluding(r.health, conf, s.ID); current.Voter && (remaining < n.cfg.MinVotersAfterCleanup || alive < quorumSize(remaining)) {
+			if remaining, alive, _ := m.countVotersExcluding(r.health, conf, s.ID); current.Voter && (remaining < m.cfg.MinVotersAfterCleanup || alive < quorumSize(remaining)) {
 				return nil
 			}
-			n.log.WarnContext(ctx, "a node has been silent for so long that it is removed", obs.PeerNode(s.ID), obs.Elapsed(r.health.unresponsiveFor(s.ID)))
-			return n.removeServer(ctx, r.raft, r.health, s.ID)
+			m.log.WarnContext(ctx, "a node has been silent for so long that it is removed", obs.PeerNode(s.ID), obs.Elapsed(r.health.unresponsiveFor(s.ID)))
+			return m.removeServer(ctx, r.raft, r.health, s.ID)
 		})
 		if err != nil {
 			r.warn(ctx, "a node that is gone could not be removed", s.ID, err)
@@ -275,30 +275,30 @@ func (r *reconciler) isDead(s api.Server) bool {
 
 // migrateSchema brings the schema to the newest version that every server knows.
 func (r *reconciler) migrateSchema(ctx context.Context) {
-	n := r.manager
-	have := n.cfg.Machine.SchemaVersion()
-	to := n.cfg.NewestSchemaVersion
+	m := r.manager
+	have := m.cfg.Machine.SchemaVersion()
+	to := m.cfg.NewestSchemaVersion
 	if have >= to {
 		return
 	}
-	for _, f := range n.Followers() {
+	for _, f := range m.Followers() {
 		switch {
 		case !f.Alive:
 			if r.shouldLog("schema", f.ID) {
-				n.log.InfoContext(ctx, "the newer schema waits for a node that does not answer", obs.PeerNode(f.ID))
+				m.log.InfoContext(ctx, "the newer schema waits for a node that does not answer", obs.PeerNode(f.ID))
 			}
 			return
 		case f.LastReport.MaxSchemaVersion <= have:
 			if r.shouldLog("schema", f.ID) {
-				n.log.InfoContext(ctx, "the newer schema waits for a node with an older version", obs.PeerNode(f.ID))
+				m.log.InfoContext(ctx, "the newer schema waits for a node with an older version", obs.PeerNode(f.ID))
 			}
 			return
 		}
 		to = min(to, f.LastReport.MaxSchemaVersion)
 	}
-	if err := n.node.MigrateSchema(ctx, to); err != nil {
-		r.warn(ctx, "the schema could not be brought to a newer version", n.cfg.ID, err)
+	if err := m.node.MigrateSchema(ctx, to); err != nil {
+		r.warn(ctx, "the schema could not be brought to a newer version", m.cfg.ID, err)
 		return
 	}
-	n.log.InfoContext(ctx, "every node knows the newer schema, the database has it now", obs.SchemaVersion(to))
+	m.log.InfoContext(ctx, "every node knows the newer schema, the database has it now", obs.SchemaVersion(to))
 }

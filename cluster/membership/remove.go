@@ -40,41 +40,41 @@ type RemoveRequest struct {
 }
 
 // handleRemove is Remove on the leader.
-func (m *Manager) handleRemove(ctx context.Context, q RemoveRequest) error {
-	r, c, err := m.raftAndHealthIfLeader()
+func (m *Manager) handleRemove(ctx context.Context, request RemoveRequest) error {
+	r, h, err := m.raftAndHealthIfLeader()
 	if err != nil {
 		return err
 	}
-	if err := c.awaitFirstPoll(ctx); err != nil {
+	if err := h.awaitFirstPoll(ctx); err != nil {
 		return err
 	}
-	if err := m.removePeerOrResign(ctx, r, c, q); err != nil || q.ID != m.cfg.ID {
+	if err := m.removePeerOrResign(ctx, r, h, request); err != nil || request.ID != m.cfg.ID {
 		return err
 	}
 	// Another leads now.
-	return m.node.Remove(ctx, q.ID, q.Force)
+	return m.node.Remove(ctx, request.ID, request.Force)
 }
 
 // removePeerOrResign removes another server, or hands the leadership over when this one is to
 // be removed.
-func (m *Manager) removePeerOrResign(ctx context.Context, r *raft.Raft, c *peerHealth, q RemoveRequest) error {
+func (m *Manager) removePeerOrResign(ctx context.Context, r *raft.Raft, h *peerHealth, request RemoveRequest) error {
 	release, err := m.lockConfigChanges(ctx)
 	if err != nil {
 		return err
 	}
 	defer release()
 	conf := Servers(r)
-	if _, ok := FindServer(conf, q.ID); !ok {
-		return memberNotFoundError(q.ID)
+	if _, ok := FindServer(conf, request.ID); !ok {
+		return memberNotFoundError(request.ID)
 	}
-	if err := m.checkRemovable(c, conf, q); err != nil {
+	if err := m.checkRemovable(h, conf, request); err != nil {
 		return err
 	}
-	if q.ID == m.cfg.ID {
-		_, err := m.transferTo(ctx, r, c, "")
+	if request.ID == m.cfg.ID {
+		_, err := m.transferTo(ctx, r, h, "")
 		return err
 	}
-	return m.removeServer(ctx, r, c, q.ID)
+	return m.removeServer(ctx, r, h, request.ID)
 }
 
 func memberNotFoundError(id string) error {
@@ -83,17 +83,17 @@ func memberNotFoundError(id string) error {
 }
 
 // checkRemovable refuses the removal of a voter without which the cluster could not work.
-func (m *Manager) checkRemovable(c *peerHealth, conf []api.Server, q RemoveRequest) error {
-	if s, _ := FindServer(conf, q.ID); !s.Voter {
+func (m *Manager) checkRemovable(h *peerHealth, conf []api.Server, r RemoveRequest) error {
+	if s, _ := FindServer(conf, r.ID); !s.Voter {
 		return nil
 	}
-	remaining, alive, unresponsive := m.countVotersExcluding(c, conf, q.ID)
+	remaining, alive, unresponsive := m.countVotersExcluding(h, conf, r.ID)
 	switch {
 	case remaining == 0:
-		return job.Errorf(job.Conflict, "last_voter", "node %s is the only voter; without it there is no cluster", q.ID).
+		return job.Errorf(job.Conflict, "last_voter", "node %s is the only voter; without it there is no cluster", r.ID).
 			WithHint("let another node join first, and wait until it is a voter")
-	case alive < quorumSize(remaining) && !q.Force:
-		return job.Errorf(job.Conflict, "no_majority", "without node %s only %d of the %d remaining voters would be at work, which is no majority: the cluster would stand still", q.ID, alive, remaining).
+	case alive < quorumSize(remaining) && !r.Force:
+		return job.Errorf(job.Conflict, "no_majority", "without node %s only %d of the %d remaining voters would be at work, which is no majority: the cluster would stand still", r.ID, alive, remaining).
 			WithHint("first bring %s back or let other nodes join, or use force", strings.Join(unresponsive, ", "))
 	}
 	return nil
@@ -101,12 +101,12 @@ func (m *Manager) checkRemovable(c *peerHealth, conf []api.Server, q RemoveReque
 
 // countVotersExcluding counts the voters other than id, those of them that answer, and names those
 // that don't.
-func (m *Manager) countVotersExcluding(c *peerHealth, conf []api.Server, id string) (remaining, alive int, unresponsive []string) {
+func (m *Manager) countVotersExcluding(h *peerHealth, conf []api.Server, id string) (remaining, alive int, unresponsive []string) {
 	for _, s := range conf {
 		switch {
 		case !s.Voter || s.ID == id:
 			continue
-		case s.ID == m.cfg.ID || c.alive(s.ID):
+		case s.ID == m.cfg.ID || h.alive(s.ID):
 			alive++
 		default:
 			unresponsive = append(unresponsive, s.ID)
@@ -120,8 +120,8 @@ func quorumSize(voters int) int { return voters/2 + 1 }
 
 // removeServer takes another server out of the configuration, and tells it. The caller
 // holds the right to change the members.
-func (m *Manager) removeServer(ctx context.Context, r *raft.Raft, c *peerHealth, id string) error {
-	alive := c.alive(id)
+func (m *Manager) removeServer(ctx context.Context, r *raft.Raft, h *peerHealth, id string) error {
+	alive := h.alive(id)
 	if err := configChangeError(r.RemoveServer(raft.ServerID(id), 0, configChangeTimeout).Error()); err != nil {
 		return err
 	}

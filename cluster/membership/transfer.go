@@ -35,14 +35,14 @@ var ErrNoTransferTarget = job.Errorf(job.Conflict, "no_successor", "no other vot
 
 // handleTransfer implements cluster.Node.TransferLeadership on the leader.
 func (m *Manager) handleTransfer(ctx context.Context, to string) (string, error) {
-	r, c, err := m.raftAndHealthIfLeader()
+	r, h, err := m.raftAndHealthIfLeader()
 	if err != nil {
 		return "", err
 	}
 	if to == m.cfg.ID {
 		return to, nil
 	}
-	if err := c.awaitFirstPoll(ctx); err != nil {
+	if err := h.awaitFirstPoll(ctx); err != nil {
 		return "", err
 	}
 	release, err := m.lockConfigChanges(ctx)
@@ -50,17 +50,17 @@ func (m *Manager) handleTransfer(ctx context.Context, to string) (string, error)
 		return "", err
 	}
 	defer release()
-	return m.transferTo(ctx, r, c, to)
+	return m.transferTo(ctx, r, h, to)
 }
 
 // transferTo gives the leadership to a voter, "" for the one that is most up to date, and
 // waits until it is known who leads. The caller holds the right to change the members.
-func (m *Manager) transferTo(ctx context.Context, r *raft.Raft, c *peerHealth, to string) (string, error) {
+func (m *Manager) transferTo(ctx context.Context, r *raft.Raft, h *peerHealth, to string) (string, error) {
 	limit, cancel := context.WithTimeout(ctx, transferTimeout)
 	defer cancel()
 	target, err := m.transferWithRetry(limit, r, func() (api.Server, error) {
 		if to != "" {
-			return validateTransferTarget(Servers(r), c, to)
+			return validateTransferTarget(Servers(r), h, to)
 		}
 		return m.chooseTransferTarget(limit, r, PollTimeout, false)
 	})
@@ -142,7 +142,7 @@ func (m *Manager) AwaitOtherLeader(ctx context.Context, r *raft.Raft) string {
 }
 
 // validateTransferTarget checks that a server can lead.
-func validateTransferTarget(conf []api.Server, c *peerHealth, id string) (api.Server, error) {
+func validateTransferTarget(conf []api.Server, h *peerHealth, id string) (api.Server, error) {
 	s, ok := FindServer(conf, id)
 	switch {
 	case !ok:
@@ -150,7 +150,7 @@ func validateTransferTarget(conf []api.Server, c *peerHealth, id string) (api.Se
 	case !s.Voter:
 		return s, job.Errorf(job.Conflict, "not_a_voter", "node %s is still catching up and can't lead", id).
 			WithHint("wait until it has a vote, or name another node")
-	case !c.alive(id):
+	case !h.alive(id):
 		return s, job.Errorf(job.Conflict, "member_unreachable", "node %s does not answer and can't lead", id).
 			WithHint("name another node, or none for the one that is most up to date")
 	}
@@ -182,30 +182,30 @@ func (m *Manager) chooseTransferTarget(ctx context.Context, r *raft.Raft, limit 
 		}
 		pending++
 		go func() {
-			a := candidate{Server: s}
+			c := candidate{Server: s}
 			var rep StatusReport
-			if a.last, a.err = m.node.FetchPeerLastLogIndex(ctx, s.ID); a.err == nil {
-				rep, a.err = peers.CallJSON[StatusReport](ctx, m.cfg.Peers, s.ID, MethodStatus, struct{}{})
+			if c.last, c.err = m.node.FetchPeerLastLogIndex(ctx, s.ID); c.err == nil {
+				rep, c.err = peers.CallJSON[StatusReport](ctx, m.cfg.Peers, s.ID, MethodStatus, struct{}{})
 			}
 			switch {
 			case rep.StallCause != "":
-				a.err = ErrNoTransferTarget // it would step down immediately
+				c.err = ErrNoTransferTarget // it would step down immediately
 			case rep.Stopping, rep.DiskProblem != "":
-				a.rank = unfit
+				c.rank = unfit
 			case rep.Draining:
-				a.rank = draining
+				c.rank = draining
 			}
-			results <- a
+			results <- c
 		}()
 	}
 	var best candidate
 	for range pending {
-		a := <-results
-		if a.err != nil || a.rank == unfit && !allowUnfit {
+		c := <-results
+		if c.err != nil || c.rank == unfit && !allowUnfit {
 			continue
 		}
-		if best.ID == "" || a.rank > best.rank || a.rank == best.rank && a.last > best.last {
-			best = a
+		if best.ID == "" || c.rank > best.rank || c.rank == best.rank && c.last > best.last {
+			best = c
 		}
 	}
 	if best.ID == "" {

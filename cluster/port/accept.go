@@ -19,16 +19,16 @@ import (
 
 // acceptConn begins the handshake of a connection that another side has made.
 func (p *Port) acceptConn(c *net.TCPConn) {
-	w := newTCPConn(c)
-	_ = w.SetDeadline(time.Now().Add(p.cfg.HandshakeTimeout))
-	s := p.handshakeGate.add(w)
-	if s == nil {
-		_ = w.Close()
+	conn := newTCPConn(c)
+	_ = conn.SetDeadline(time.Now().Add(p.cfg.HandshakeTimeout))
+	h := p.handshakeGate.add(conn)
+	if h == nil {
+		_ = conn.Close()
 		return
 	}
 	p.inboundHandshakeWG.Go(func() {
-		defer p.handshakeGate.release(s)
-		p.serverHandshake(s)
+		defer p.handshakeGate.release(h)
+		p.serverHandshake(h)
 	})
 }
 
@@ -177,12 +177,12 @@ func classifyConnError(err error, other string) string {
 // sendHandshakeError lets the other side read why the handshake has failed: a connection that is
 // closed while there is something unread throws away what was sent last. Who speaks
 // HTTP gets an answer in HTTP.
-func (p *Port) sendHandshakeError(w *tcpConn, err error) {
+func (p *Port) sendHandshakeError(c *tcpConn, err error) {
 	if e, ok := errors.AsType[tls.RecordHeaderError](err); ok && e.Conn != nil && looksLikeHTTP(e.RecordHeader) {
-		_, _ = io.WriteString(w, "HTTP/1.0 400 Bad Request\r\nContent-Type: text/plain; charset=utf-8\r\nConnection: close\r\n\r\n"+
+		_, _ = io.WriteString(c, "HTTP/1.0 400 Bad Request\r\nContent-Type: text/plain; charset=utf-8\r\nConnection: close\r\n\r\n"+
 			"This is the cluster port, where Orrery's nodes speak with each other. The API has another one, 7700 by default.\n")
 	}
-	closeWriteAndDrain(w)
+	closeWriteAndDrain(c)
 }
 
 func looksLikeHTTP(start [5]byte) bool {
@@ -197,12 +197,12 @@ const (
 
 // closeWriteAndDrain sends the end of the connection, and waits a moment for that of the other
 // side.
-func closeWriteAndDrain(w *tcpConn) {
-	if w.CloseWrite() != nil {
+func closeWriteAndDrain(c *tcpConn) {
+	if c.CloseWrite() != nil {
 		return
 	}
-	_ = w.SetReadDeadline(time.Now().Add(closeDrainTimeout))
-	_, _ = io.CopyN(io.Discard, w, maxCloseDrainBytes)
+	_ = c.SetReadDeadline(time.Now().Add(closeDrainTimeout))
+	_, _ = io.CopyN(io.Discard, c, maxCloseDrainBytes)
 }
 
 // warningLimiter keeps strangers from filling the log: one warning per reason and interval.

@@ -106,22 +106,22 @@ func (p *Port) dial(ctx context.Context, proto, addr, wantNode string) (*Conn, e
 	if err != nil {
 		return nil, dialError(addr, ErrUnreachable, err, "%s can't be reached at %s: %s", describeNode(wantNode), addr, netErrorText(err))
 	}
-	w := newTCPConn(raw.(*net.TCPConn))
-	_ = w.SetDeadline(time.Now().Add(p.cfg.HandshakeTimeout))
+	conn := newTCPConn(raw.(*net.TCPConn))
+	_ = conn.SetDeadline(time.Now().Add(p.cfg.HandshakeTimeout))
 	// Close works on a connection at any time; a deadline would be overwritten.
-	stop := context.AfterFunc(ctx, func() { _ = w.Close() })
-	c, err := p.clientHandshake(ctx, w, proto, addr, wantNode)
+	stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
+	c, err := p.clientHandshake(ctx, conn, proto, addr, wantNode)
 	if !stop() && err == nil {
 		err = context.Cause(ctx)
 	}
-	if err == nil && (w.SetDeadline(time.Time{}) != nil || !p.trackConn(c)) {
+	if err == nil && (conn.SetDeadline(time.Time{}) != nil || !p.trackConn(c)) {
 		err = net.ErrClosed
 		if !p.isClosed() {
 			err = dialError(addr, ErrWrongKey, nil, "the cluster key of the connection to %s was dropped at this moment", addr)
 		}
 	}
 	if err != nil {
-		_ = w.Close()
+		_ = conn.Close()
 		return nil, err
 	}
 	return c, nil
@@ -134,8 +134,8 @@ func (p *Port) isClosed() bool {
 }
 
 // clientHandshake shakes hands and says hello.
-func (p *Port) clientHandshake(ctx context.Context, w *tcpConn, proto, addr, wantNode string) (*Conn, error) {
-	conn := tls.Client(w, p.cfg.Keyring.ClientConfig(p.cfg.NodeID, proto))
+func (p *Port) clientHandshake(ctx context.Context, c *tcpConn, proto, addr, wantNode string) (*Conn, error) {
+	conn := tls.Client(c, p.cfg.Keyring.ClientConfig(p.cfg.NodeID, proto))
 	if err := conn.HandshakeContext(ctx); err != nil {
 		return nil, p.handshakeError(addr, wantNode, err)
 	}
@@ -178,7 +178,7 @@ func (p *Port) clientHandshake(ctx context.Context, w *tcpConn, proto, addr, wan
 	case h.RejectReason != "":
 		return nil, dialError(addr, ErrBusy, nil, "node %s at %s takes no more connections now (%s)", identity.NodeID, addr, h.RejectReason)
 	}
-	return &Conn{Conn: conn, tcp: w, port: p, peerKeyID: identity.KeyID, peer: Peer{NodeID: identity.NodeID, ClusterID: h.ClusterID, Version: h.Version}}, nil
+	return &Conn{Conn: conn, tcp: c, port: p, peerKeyID: identity.KeyID, peer: Peer{NodeID: identity.NodeID, ClusterID: h.ClusterID, Version: h.Version}}, nil
 }
 
 // handshakeError says what an error before the connection is there means.

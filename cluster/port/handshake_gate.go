@@ -32,23 +32,23 @@ func newHandshakeGate(maxPending int) *handshakeGate {
 }
 
 // add takes a connection in, or returns nil when the gate is closed.
-func (g *handshakeGate) add(w *tcpConn) *pendingHandshake {
-	host, _, err := net.SplitHostPort(w.RemoteAddr().String())
+func (g *handshakeGate) add(c *tcpConn) *pendingHandshake {
+	host, _, err := net.SplitHostPort(c.RemoteAddr().String())
 	if err != nil {
-		host = w.RemoteAddr().String()
+		host = c.RemoteAddr().String()
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.closed {
 		return nil
 	}
-	s := &pendingHandshake{tcp: w, host: host}
-	s.element = g.unauthenticated.PushBack(s)
+	h := &pendingHandshake{tcp: c, host: host}
+	h.element = g.unauthenticated.PushBack(h)
 	g.unauthenticatedByHost[host]++
 	if g.unauthenticated.Len() > g.maxPending {
 		g.evictOldestOfBusiestHost()
 	}
-	return s
+	return h
 }
 
 // evictOldestOfBusiestHost closes one connection. The caller holds mu.
@@ -58,46 +58,46 @@ func (g *handshakeGate) evictOldestOfBusiestHost() {
 		maxCount = max(maxCount, n)
 	}
 	for e := g.unauthenticated.Front(); e != nil; e = e.Next() {
-		if s := e.Value.(*pendingHandshake); g.unauthenticatedByHost[s.host] == maxCount {
-			s.evicted = true
-			_ = s.tcp.Close()
-			g.removeUnauthenticated(s)
+		if h := e.Value.(*pendingHandshake); g.unauthenticatedByHost[h.host] == maxCount {
+			h.evicted = true
+			_ = h.tcp.Close()
+			g.removeUnauthenticated(h)
 			return
 		}
 	}
 }
 
 // removeUnauthenticated takes s out, if it is still in. The caller holds mu.
-func (g *handshakeGate) removeUnauthenticated(s *pendingHandshake) {
-	if s.element == nil {
+func (g *handshakeGate) removeUnauthenticated(h *pendingHandshake) {
+	if h.element == nil {
 		return
 	}
-	g.unauthenticated.Remove(s.element)
-	s.element = nil
-	if g.unauthenticatedByHost[s.host]--; g.unauthenticatedByHost[s.host] == 0 {
-		delete(g.unauthenticatedByHost, s.host)
+	g.unauthenticated.Remove(h.element)
+	h.element = nil
+	if g.unauthenticatedByHost[h.host]--; g.unauthenticatedByHost[h.host] == 0 {
+		delete(g.unauthenticatedByHost, h.host)
 	}
 }
 
 // markAuthenticated takes note that s has shown to have the key: it isn't counted any more, and
 // can't be pushed out. False means that it was, before.
-func (g *handshakeGate) markAuthenticated(s *pendingHandshake) bool {
+func (g *handshakeGate) markAuthenticated(h *pendingHandshake) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.removeUnauthenticated(s)
-	if !s.evicted {
-		g.authenticatedSet[s] = struct{}{}
+	g.removeUnauthenticated(h)
+	if !h.evicted {
+		g.authenticatedSet[h] = struct{}{}
 	}
-	return !s.evicted
+	return !h.evicted
 }
 
 // release takes s out, and reports whether it had to go before.
-func (g *handshakeGate) release(s *pendingHandshake) (evicted bool) {
+func (g *handshakeGate) release(h *pendingHandshake) (evicted bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.removeUnauthenticated(s)
-	delete(g.authenticatedSet, s)
-	return s.evicted
+	g.removeUnauthenticated(h)
+	delete(g.authenticatedSet, h)
+	return h.evicted
 }
 
 // unauthenticatedCount is how many are in of which nothing is known.
@@ -115,7 +115,7 @@ func (g *handshakeGate) close() {
 	for e := g.unauthenticated.Front(); e != nil; e = e.Next() {
 		_ = e.Value.(*pendingHandshake).tcp.Close()
 	}
-	for s := range g.authenticatedSet {
-		_ = s.tcp.Close()
+	for h := range g.authenticatedSet {
+		_ = h.tcp.Close()
 	}
 }

@@ -152,8 +152,8 @@ func TestInvalidHandshakesAreRejected(t *testing.T) {
 			}
 			// The port is as good as before.
 			b.serveEcho(ProtoRaft)
-			a := startTestPort(t, "n1", ring, nil)
-			validConn, err := a.Dial(t.Context(), ProtoRaft, b.Addr(), "n2")
+			p := startTestPort(t, "n1", ring, nil)
+			validConn, err := p.Dial(t.Context(), ProtoRaft, b.Addr(), "n2")
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -195,11 +195,11 @@ func TestHandshakeTimeout(t *testing.T) {
 		"says no hello": func(t *testing.T, addr string) net.Conn { return dialTLS(t, addr, ring, nil) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			b := startTestPort(t, "n2", ring, func(cfg *Config) { cfg.HandshakeTimeout = 100 * time.Millisecond })
-			c := do(t, b.Addr())
+			p := startTestPort(t, "n2", ring, func(cfg *Config) { cfg.HandshakeTimeout = 100 * time.Millisecond })
+			c := do(t, p.Addr())
 			_, _ = io.ReadAll(c) // until the port closes it
 			c.Close()
-			b.awaitMetric(t, "orrery_port_refused_total", reasonTimeout, 1)
+			p.awaitMetric(t, "orrery_port_refused_total", reasonTimeout, 1)
 		})
 	}
 }
@@ -294,14 +294,14 @@ func TestValidNodesConnectDuringFlood(t *testing.T) {
 func TestFloodResourceUseIsBounded(t *testing.T) {
 	const flood, limit = 3000, 64
 	ring := newRing(t)
-	b := startTestPort(t, "n2", ring, func(cfg *Config) { cfg.MaxPendingHandshakes, cfg.HandshakeTimeout = limit, testTimeout })
+	p := startTestPort(t, "n2", ring, func(cfg *Config) { cfg.MaxPendingHandshakes, cfg.HandshakeTimeout = limit, testTimeout })
 	goroutines, files := runtime.NumGoroutine(), openFDCount()
 	for range flood {
-		dialRaw(t, b.Addr())
+		dialRaw(t, p.Addr())
 	}
 	// All but those that may stay were pushed out.
-	b.awaitMetric(t, "orrery_port_refused_total", reasonEvicted, flood-limit)
-	if n := b.handshakeGate.unauthenticatedCount(); n > limit {
+	p.awaitMetric(t, "orrery_port_refused_total", reasonEvicted, flood-limit)
+	if n := p.handshakeGate.unauthenticatedCount(); n > limit {
 		t.Errorf("%d handshakes are under way, at most %d are allowed", n, limit)
 	}
 	for end := time.Now().Add(testTimeout); runtime.NumGoroutine() > goroutines+limit+8; time.Sleep(time.Millisecond) {
@@ -334,15 +334,15 @@ func TestHandshakeGateEvictsFloodingHost(t *testing.T) {
 	g := newHandshakeGate(4)
 	enter := func(host string) *pendingHandshake {
 		c := dialRaw(t, l.Addr().String())
-		s := g.add(newTCPConn(c.(*net.TCPConn)))
+		h := g.add(newTCPConn(c.(*net.TCPConn)))
 		g.mu.Lock()
 		defer g.mu.Unlock()
-		if s != nil && s.element != nil { // as if it came from there
-			g.unauthenticatedByHost[s.host]--
-			s.host = host
+		if h != nil && h.element != nil { // as if it came from there
+			g.unauthenticatedByHost[h.host]--
+			h.host = host
 			g.unauthenticatedByHost[host]++
 		}
-		return s
+		return h
 	}
 	quiet := enter("quiet")
 	var floodConns []*pendingHandshake
@@ -352,8 +352,8 @@ func TestHandshakeGateEvictsFloodingHost(t *testing.T) {
 	if quiet.evicted || g.unauthenticatedCount() != 4 {
 		t.Errorf("quiet evicted: %v, %d are in", quiet.evicted, g.unauthenticatedCount())
 	}
-	for i, s := range floodConns {
-		if evicted := g.release(s); evicted != (i < 47) {
+	for i, h := range floodConns {
+		if evicted := g.release(h); evicted != (i < 47) {
 			t.Errorf("connection %d of the loud host: evicted %v", i, evicted)
 		}
 	}

@@ -59,26 +59,26 @@ func newRing(t testing.TB, keys ...string) *keyring.Ring {
 // startTestPort runs the port of node id on loopback.
 func startTestPort(t testing.TB, id string, ring *keyring.Ring, change func(*Config)) *testPort {
 	t.Helper()
-	r := &testPort{reg: prometheus.NewRegistry()}
-	cfg := Config{Listen: "127.0.0.1:0", NodeID: id, Version: "test", Keyring: ring, Registerer: r.reg}
+	p := &testPort{reg: prometheus.NewRegistry()}
+	cfg := Config{Listen: "127.0.0.1:0", NodeID: id, Version: "test", Keyring: ring, Registerer: p.reg}
 	if change != nil {
 		change(&cfg)
 	}
 	var err error
-	if r.Port, err = Listen(cfg); err != nil {
+	if p.Port, err = Listen(cfg); err != nil {
 		t.Fatal(err)
 	}
 	ctx, cancel := context.WithCancel(context.WithoutCancel(t.Context()))
 	done := make(chan error, 1)
-	go func() { done <- r.Run(ctx) }()
-	r.stop = sync.OnceFunc(func() {
+	go func() { done <- p.Run(ctx) }()
+	p.stop = sync.OnceFunc(func() {
 		cancel()
 		if err := <-done; err != nil {
 			t.Errorf("run: %v", err)
 		}
 	})
-	t.Cleanup(r.stop)
-	return r
+	t.Cleanup(p.stop)
+	return p
 }
 
 // serveEcho answers everything on one protocol.
@@ -287,8 +287,8 @@ func TestDial_errors(t *testing.T) {
 			if tt.proto == "" {
 				tt.proto = ProtoRaft
 			}
-			a := startTestPort(t, "n1", newRing(t, tt.keys...), tt.change)
-			c, err := a.Dial(t.Context(), tt.proto, tt.addr, tt.node)
+			p := startTestPort(t, "n1", newRing(t, tt.keys...), tt.change)
+			c, err := p.Dial(t.Context(), tt.proto, tt.addr, tt.node)
 			if err == nil {
 				c.Close()
 				t.Fatal("connected")
@@ -299,38 +299,38 @@ func TestDial_errors(t *testing.T) {
 			if !strings.Contains(err.Error(), tt.text) {
 				t.Errorf("got %q, want %q", err, tt.text)
 			}
-			if got := a.metric(t, "orrery_port_dials_total", outcomeLabel(err)); got != 1 {
+			if got := p.metric(t, "orrery_port_dials_total", outcomeLabel(err)); got != 1 {
 				t.Errorf("%g dials of outcome %s", got, outcomeLabel(err))
 			}
-			if a.connCount() != 0 {
-				t.Errorf("%d connections are left", a.connCount())
+			if p.connCount() != 0 {
+				t.Errorf("%d connections are left", p.connCount())
 			}
 		})
 	}
 	t.Run("cancelled", func(t *testing.T) {
-		a := startTestPort(t, "n1", newRing(t, key), nil)
+		p := startTestPort(t, "n1", newRing(t, key), nil)
 		stop := errors.New("enough")
 		ctx, cancel := context.WithCancelCause(t.Context())
-		if _, err := a.Dial(ctx, ProtoRaft, startFakeServer(t, func(net.Conn) { cancel(stop) }), ""); !errors.Is(err, stop) {
+		if _, err := p.Dial(ctx, ProtoRaft, startFakeServer(t, func(net.Conn) { cancel(stop) }), ""); !errors.Is(err, stop) {
 			t.Errorf("got %v", err)
 		}
-		a.stop()
-		if _, err := a.Dial(t.Context(), ProtoRaft, target.Addr(), ""); !errors.Is(err, net.ErrClosed) {
+		p.stop()
+		if _, err := p.Dial(t.Context(), ProtoRaft, target.Addr(), ""); !errors.Is(err, net.ErrClosed) {
 			t.Errorf("after the end: %v", err)
 		}
 	})
 	t.Run("the deadline has passed", func(t *testing.T) {
-		a := startTestPort(t, "n1", newRing(t, key), nil)
+		p := startTestPort(t, "n1", newRing(t, key), nil)
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
 		defer cancel()
-		_, err := a.Dial(ctx, ProtoRaft, startFakeServer(t, nil), "n2")
+		_, err := p.Dial(ctx, ProtoRaft, startFakeServer(t, nil), "n2")
 		if !errors.Is(err, ErrUnreachable) || !errors.Is(err, context.DeadlineExceeded) || !strings.Contains(err.Error(), "node n2 can't be reached at") {
 			t.Errorf("got %v", err)
 		}
 	})
 	t.Run("no cluster yet", func(t *testing.T) {
-		a := startTestPort(t, "n1", newRing(t, key), nil)
-		c, err := a.Dial(t.Context(), ProtoRaft, target.Addr(), "n2")
+		p := startTestPort(t, "n1", newRing(t, key), nil)
+		c, err := p.Dial(t.Context(), ProtoRaft, target.Addr(), "n2")
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -97,18 +97,18 @@ type CallResult struct {
 func AppendCallResults(b []byte, applied uint64, callResults []CallResult) (_ []byte, err error) {
 	b = msgp.AppendUint64(b, applied)
 	b = msgp.AppendArrayHeader(b, uint32(len(callResults))) //nolint:gosec // as many as there were calls
-	for _, v := range callResults {
-		if v.Err != nil {
+	for _, r := range callResults {
+		if r.Err != nil {
 			b = msgp.AppendBool(b, false)
-			if b, err = v.Err.MarshalMsg(b); err != nil {
+			if b, err = r.Err.MarshalMsg(b); err != nil {
 				return nil, err
 			}
 			continue
 		}
 		b = msgp.AppendBool(b, true)
-		b = msgp.AppendArrayHeader(b, uint32(len(v.Results))) //nolint:gosec // as many as there were items
-		for i := range v.Results {
-			if b, err = v.Results[i].MarshalMsg(b); err != nil {
+		b = msgp.AppendArrayHeader(b, uint32(len(r.Results))) //nolint:gosec // as many as there were items
+		for i := range r.Results {
+			if b, err = r.Results[i].MarshalMsg(b); err != nil {
 				return nil, err
 			}
 		}

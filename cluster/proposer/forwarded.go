@@ -63,19 +63,19 @@ func (f *Forwarder) sendCallsIndividually(ctx context.Context, leader string, ca
 }
 
 // setForwardedResult gives a forwarded call what the leader says.
-func (c *proposeCall) setForwardedResult(applied uint64, v CallResult) {
+func (c *proposeCall) setForwardedResult(applied uint64, r CallResult) {
 	if !c.state.CompareAndSwap(callInFlight, callFinished) {
 		return
 	}
 	switch {
-	case v.Err != nil:
-		c.err = v.Err
-	case len(v.Results) != len(c.items):
+	case r.Err != nil:
+		c.err = r.Err
+	case len(r.Results) != len(c.items):
 		c.err = job.ErrOutcomeUnknown
 	default:
-		c.results, c.requiredAppliedIndex = v.Results, 0
-		for i := range v.Results {
-			c.requiredAppliedIndex = max(c.requiredAppliedIndex, v.Results[i].Index)
+		c.results, c.requiredAppliedIndex = r.Results, 0
+		for i := range r.Results {
+			c.requiredAppliedIndex = max(c.requiredAppliedIndex, r.Results[i].Index)
 		}
 		if c.requiredAppliedIndex == 0 {
 			c.requiredAppliedIndex = applied

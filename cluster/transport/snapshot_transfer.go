@@ -37,12 +37,12 @@ type snapshotTransfer struct {
 // newSnapshotTransfer begins to follow a database; node is where it goes, "" when it comes.
 func newSnapshotTransfer(t *Transport, node string, size int64) *snapshotTransfer {
 	now := time.Now()
-	p := &snapshotTransfer{log: t.log, outbound: node != "", totalBytes: size, start: now, lastLoggedAt: now}
-	if p.outbound {
-		p.log = p.log.With(obs.PeerNode(node))
+	transfer := &snapshotTransfer{log: t.log, outbound: node != "", totalBytes: size, start: now, lastLoggedAt: now}
+	if transfer.outbound {
+		transfer.log = transfer.log.With(obs.PeerNode(node))
 	}
-	p.lastProgressUnixNano.Store(now.UnixNano())
-	return p
+	transfer.lastProgressUnixNano.Store(now.UnixNano())
+	return transfer
 }
 
 // addBytes counts bytes. Only one goroutine may call it.

@@ -62,8 +62,8 @@ func (s streamLayer) Accept() (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	a := &inboundConn{Conn: c, t: s.t}
-	return a, s.t.trackConn(s.t.ctx, a)
+	conn := &inboundConn{Conn: c, t: s.t}
+	return conn, s.t.trackConn(s.t.ctx, conn)
 }
 
 // Dial implements raft.StreamLayer.
@@ -215,9 +215,9 @@ func (i *inboundConn) Close() error {
 		i.t.untrackConn(i)
 		i.t.mu.Lock()
 		defer i.t.mu.Unlock()
-		for p, c := range i.t.connByInboundSnapshot {
+		for t, c := range i.t.connByInboundSnapshot {
 			if c == i {
-				delete(i.t.connByInboundSnapshot, p)
+				delete(i.t.connByInboundSnapshot, t)
 			}
 		}
 	})
@@ -272,8 +272,8 @@ func (i *inboundConn) readPreamble() error {
 	if n < 0 {
 		return errors.New("a database of negative size")
 	}
-	p := newSnapshotTransfer(i.t, "", n)
-	if !p.attachConn(i) {
+	t := newSnapshotTransfer(i.t, "", n)
+	if !t.attachConn(i) {
 		return errSnapshotInterrupted
 	}
 	i.t.mu.Lock()
@@ -281,8 +281,8 @@ func (i *inboundConn) readPreamble() error {
 	if i.t.outboundCtx.Err() != nil {
 		return errSnapshotInterrupted
 	}
-	i.t.connByInboundSnapshot[p] = i
-	i.snapshot = p
+	i.t.connByInboundSnapshot[t] = i
+	i.snapshot = t
 	return nil
 }
 

@@ -129,11 +129,11 @@ func (t *Transport) Close() error {
 func (t *Transport) AbortOutboundAndSnapshots() {
 	t.mu.Lock()
 	t.cancelOutbound()
-	for _, p := range t.outboundSnapshots {
-		p.interrupt()
+	for _, transfer := range t.outboundSnapshots {
+		transfer.interrupt()
 	}
-	for p := range t.connByInboundSnapshot {
-		p.interrupt()
+	for transfer := range t.connByInboundSnapshot {
+		transfer.interrupt()
 	}
 	var open []closer
 	for c := range t.conns {
@@ -153,9 +153,9 @@ func (t *Transport) SnapshotProgress() (got, size int64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	var newest *snapshotTransfer
-	for p := range t.connByInboundSnapshot {
-		if newest == nil || p.lastProgressUnixNano.Load() > newest.lastProgressUnixNano.Load() {
-			newest = p
+	for transfer := range t.connByInboundSnapshot {
+		if newest == nil || transfer.lastProgressUnixNano.Load() > newest.lastProgressUnixNano.Load() {
+			newest = transfer
 		}
 	}
 	if newest == nil {
@@ -273,7 +273,7 @@ func (t *Transport) TimeoutNow(id raft.ServerID, addr raft.ServerAddress, req *r
 
 // InstallSnapshot implements raft.Transport: it sends the database.
 func (t *Transport) InstallSnapshot(id raft.ServerID, addr raft.ServerAddress, req *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
-	p := newSnapshotTransfer(t, string(id), req.Size)
+	transfer := newSnapshotTransfer(t, string(id), req.Size)
 	t.mu.Lock()
 	if t.outboundCtx.Err() != nil {
 		t.mu.Unlock()
@@ -281,7 +281,7 @@ func (t *Transport) InstallSnapshot(id raft.ServerID, addr raft.ServerAddress, r
 	}
 	t.lastSnapshotTransferID++
 	serial := t.lastSnapshotTransferID
-	t.outboundSnapshots[serial] = p
+	t.outboundSnapshots[serial] = transfer
 	t.mu.Unlock()
 	defer func() {
 		t.mu.Lock()
@@ -289,7 +289,7 @@ func (t *Transport) InstallSnapshot(id raft.ServerID, addr raft.ServerAddress, r
 		delete(t.outboundSnapshots, serial)
 	}()
 	target := destination{nodeID: string(id), addr: t.resolveAddress(id, addr), snapshotTransferID: serial}
-	return p.failureCause(t.raftTransport.InstallSnapshot(id, target.encode(), req, resp, data))
+	return transfer.failureCause(t.raftTransport.InstallSnapshot(id, target.encode(), req, resp, data))
 }
 
 // resolveAddress returns where a node is: at its newest known address, or at the one that the
@@ -304,7 +304,7 @@ func (t *Transport) resolveAddress(id raft.ServerID, addr raft.ServerAddress) st
 	t.lastAddressByNode[string(id)] = newest
 	var old []closer
 	for c := range t.conns {
-		if d, ok := c.(*outboundConn); ok && moved && d.to.nodeID == string(id) && d.to.addr != newest {
+		if conn, ok := c.(*outboundConn); ok && moved && conn.to.nodeID == string(id) && conn.to.addr != newest {
 			old = append(old, c)
 		}
 	}

@@ -201,8 +201,8 @@ func TestSnapshotProgressIsLogged(t *testing.T) {
 
 func TestTransport(t *testing.T) {
 	runSynctest(t, "a vote survives that the other node was started again", func(t *testing.T) {
-		var p network
-		other, candidate := p.transport(t, "n1", nil), p.transport(t, "n2", nil)
+		var n network
+		other, candidate := n.transport(t, "n1", nil), n.transport(t, "n2", nil)
 		go serveAllRPCs(other)
 		// Fill the pool with connections.
 		var wg sync.WaitGroup
@@ -212,17 +212,17 @@ func TestTransport(t *testing.T) {
 			})
 		}
 		wg.Wait()
-		p.listeners["n1"].CloseAcceptedConns()
+		n.listeners["n1"].CloseAcceptedConns()
 		vote := &raft.RequestVoteResponse{}
 		if err := candidate.RequestVote("n1", "n1", &raft.RequestVoteRequest{RPCHeader: transporttest.RPCHeader("n2")}, vote); err != nil || !vote.Granted {
 			t.Errorf("vote %+v, %v", vote, err)
 		}
-		p.listeners["n1"].CloseAcceptedConns()
+		n.listeners["n1"].CloseAcceptedConns()
 		pre := &raft.RequestPreVoteResponse{}
 		if err := candidate.RequestPreVote("n1", "n1", &raft.RequestPreVoteRequest{RPCHeader: transporttest.RPCHeader("n2")}, pre); err != nil || !pre.Granted {
 			t.Errorf("pre-vote %+v, %v", pre, err)
 		}
-		p.listeners["n1"].CloseAcceptedConns()
+		n.listeners["n1"].CloseAcceptedConns()
 		if err := candidate.TimeoutNow("n1", "n1", &raft.TimeoutNowRequest{RPCHeader: transporttest.RPCHeader("n2")}, &raft.TimeoutNowResponse{}); err != nil {
 			t.Errorf("timeout now: %v", err)
 		}
@@ -235,7 +235,7 @@ func TestTransport(t *testing.T) {
 	})
 
 	runSynctest(t, "a node is found where it is now", func(t *testing.T) {
-		var p network
+		var n network
 		var mu sync.Mutex
 		at := map[string]string{}
 		move := func(to string) {
@@ -243,14 +243,14 @@ func TestTransport(t *testing.T) {
 			defer mu.Unlock()
 			at["n1"] = to
 		}
-		go serveAllRPCs(p.transport(t, "old", nil))
-		go serveAllRPCs(p.transport(t, "new", nil))
+		go serveAllRPCs(n.transport(t, "old", nil))
+		go serveAllRPCs(n.transport(t, "new", nil))
 		var dialed []string
-		caller := p.transport(t, "n2", func(cfg *Config) {
+		caller := n.transport(t, "n2", func(cfg *Config) {
 			cfg.LookupAddress = func(node string) string { mu.Lock(); defer mu.Unlock(); return at[node] }
 			cfg.Dial = func(ctx context.Context, node, addr string) (net.Conn, error) {
 				dialed = append(dialed, node+"@"+addr)
-				return p.Dial(ctx, node, addr)
+				return n.Dial(ctx, node, addr)
 			}
 		})
 		call := func() {
@@ -283,8 +283,8 @@ func TestTransport(t *testing.T) {
 	})
 
 	runSynctest(t, "entries wait for a node until it is reached", func(t *testing.T) {
-		var p network
-		leader := p.transport(t, "n2", nil)
+		var n network
+		leader := n.transport(t, "n2", nil)
 		entries := &raft.AppendEntriesRequest{RPCHeader: transporttest.RPCHeader("n2"), Term: 1, LeaderCommitIndex: 1}
 		heartbeat := &raft.AppendEntriesRequest{RPCHeader: transporttest.RPCHeader("n2"), Term: 1}
 		start := time.Now()
@@ -299,7 +299,7 @@ func TestTransport(t *testing.T) {
 		if err := leader.AppendEntries("n1", "n1", heartbeat, &raft.AppendEntriesResponse{}); err == nil {
 			t.Error("a heartbeat has reached nobody")
 		}
-		go serveAllRPCs(p.transport(t, "n1", nil))
+		go serveAllRPCs(n.transport(t, "n1", nil))
 		if err := leader.AppendEntries("n1", "n1", heartbeat, &raft.AppendEntriesResponse{}); err != nil {
 			t.Error(err)
 		}
@@ -316,11 +316,11 @@ func TestTransport(t *testing.T) {
 	})
 
 	runSynctest(t, "nonsense on a connection harms nobody", func(t *testing.T) {
-		var p network
-		receiver := p.transport(t, "n1", nil)
+		var n network
+		receiver := n.transport(t, "n1", nil)
 		go serveAllRPCs(receiver)
 		for _, input := range []string{"", "x", "d", "d\xff\xff\xff\xff\xff\xff\xff\xff", "r\xff", "r\x00\xff\xff\xff", "d\x00\x00\x00\x00\x00\x00\x00\x01\x07"} {
-			c, err := p.Dial(t.Context(), "n1", "n1")
+			c, err := n.Dial(t.Context(), "n1", "n1")
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -328,7 +328,7 @@ func TestTransport(t *testing.T) {
 			c.Close()
 		}
 		synctest.Wait()
-		caller := p.transport(t, "n2", nil)
+		caller := n.transport(t, "n2", nil)
 		if err := caller.AppendEntries("n1", "n1", &raft.AppendEntriesRequest{RPCHeader: transporttest.RPCHeader("n2"), Term: 1}, &raft.AppendEntriesResponse{}); err != nil {
 			t.Error(err)
 		}
@@ -338,8 +338,8 @@ func TestTransport(t *testing.T) {
 	})
 
 	runSynctest(t, "close ends everything", func(t *testing.T) {
-		var p network
-		a, b := p.transport(t, "n1", nil), p.transport(t, "n2", nil)
+		var n network
+		a, b := n.transport(t, "n1", nil), n.transport(t, "n2", nil)
 		go serveAllRPCs(a)
 		pipe, err := b.AppendEntriesPipeline("n1", "n1")
 		if err != nil {

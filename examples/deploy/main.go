@@ -43,11 +43,11 @@ func run(ctx context.Context, args []string) error {
 	flags := flag.NewFlagSet("deploy", flag.ExitOnError)
 	switch {
 	case len(args) > 0 && args[0] == "machine":
-		var m appInstaller
+		var i appInstaller
 		id := flags.String("id", "", "the machine's `name`")
 		label := flags.String("label", "env=test", "`key=value` by which it is chosen")
-		flags.StringVar(&m.artifactsDir, "artifacts", "", "`folder` with a folder for each version")
-		flags.StringVar(&m.installDir, "root", "", "`folder` into which the app is installed")
+		flags.StringVar(&i.artifactsDir, "artifacts", "", "`folder` with a folder for each version")
+		flags.StringVar(&i.installDir, "root", "", "`folder` into which the app is installed")
 		_ = flags.Parse(args[1:])
 		key, value, _ := strings.Cut(*label, "=")
 		a, err := agent.New(agent.Config{
@@ -56,7 +56,7 @@ func run(ctx context.Context, args []string) error {
 		if err != nil {
 			return err
 		}
-		m.registerHandlers(a)
+		i.registerHandlers(a)
 		return a.Run(ctx)
 	case len(args) > 0 && args[0] == "roll":
 		selector := flags.String("select", "env=test", "the `machines`, by label")

@@ -27,8 +27,8 @@ func TestRollOut(t *testing.T) {
 	}
 	node := servertest.Start(t)
 	for id, env := range map[string]string{"web-1": "prod", "web-2": "prod", "web-3": "test"} {
-		m := appInstaller{artifactsDir: artifacts, installDir: t.TempDir()}
-		node.AgentWith(agent.Config{ID: id, Labels: map[string]string{"env": env}}, m.registerHandlers)
+		i := appInstaller{artifactsDir: artifacts, installDir: t.TempDir()}
+		node.AgentWith(agent.Config{ID: id, Labels: map[string]string{"env": env}}, i.registerHandlers)
 	}
 	for _, step := range []struct{ version, says, err string }{
 		{"1.0", "web-1 has 1.0\nweb-2 has 1.0\n", ""},

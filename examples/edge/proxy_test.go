@@ -24,7 +24,7 @@ func newTCPProxy(t *testing.T, node string) *tcpProxy {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := &tcpProxy{listener: l, nodeAddr: strings.TrimPrefix(node, "http://")}
+	p := &tcpProxy{listener: l, nodeAddr: strings.TrimPrefix(node, "http://")}
 	var carrying sync.WaitGroup
 	carrying.Go(func() {
 		for {
@@ -32,15 +32,15 @@ func newTCPProxy(t *testing.T, node string) *tcpProxy {
 			if err != nil {
 				return
 			}
-			carrying.Go(func() { c.forward(near) })
+			carrying.Go(func() { p.forward(near) })
 		}
 	})
 	t.Cleanup(func() {
 		_ = l.Close()
-		c.disconnect()
+		p.disconnect()
 		carrying.Wait()
 	})
-	return c
+	return p
 }
 
 func (p *tcpProxy) url() string { return "http://" + p.listener.Addr().String() }

@@ -43,36 +43,36 @@ func (c *EntryCost) markCountedIfNew(id job.ID) bool {
 // JobCost estimates the bytes that a change to a job loads into memory. It returns 0 for a job that
 // does not exist, and for every job as long as all rows are small.
 func (e *Estimator) JobCost(id job.ID) int {
-	var w EntryCost
-	e.AddJobCost(&w, id)
-	return w.DirectBytes + w.RelatedBytes
+	var c EntryCost
+	e.AddJobCost(&c, id)
+	return c.DirectBytes + c.RelatedBytes
 }
 
-// AddJobCost adds changes to jobs to w. That includes the jobs that they wait for, which are
+// AddJobCost adds changes to jobs to c. That includes the jobs that they wait for, which are
 // rewritten when they stop waiting. It does not load a large job to find those.
-func (e *Estimator) AddJobCost(w *EntryCost, ids ...job.ID) {
+func (e *Estimator) AddJobCost(c *EntryCost, ids ...job.ID) {
 	for _, id := range ids {
-		e.addOneJobCost(w, id)
+		e.addOneJobCost(c, id)
 	}
 }
 
-func (e *Estimator) addOneJobCost(w *EntryCost, id job.ID) {
+func (e *Estimator) addOneJobCost(c *EntryCost, id job.ID) {
 	e.liveStore.SwapMu.RLock()
 	defer e.liveStore.SwapMu.RUnlock()
-	w.DirectBytes += e.batchCostShare(id)
+	c.DirectBytes += e.batchCostShare(id)
 	if e.liveStore.Tables.Jobs.Stats.LargestRowBytes() <= largeRowBytes {
 		return
 	}
 	n := e.liveStore.Tables.Jobs.JobBytesWithoutLoading(id)
-	w.DirectBytes += n
+	c.DirectBytes += n
 	j, _ := e.liveStore.Tables.Jobs.Peek(id)
 	if j == nil && n <= largeRowBytes {
 		j, _ = e.liveStore.Tables.Jobs.Get(context.Background(), id) // apply reports a read error
 	}
 	if j != nil {
 		for _, other := range j.WaitingFor {
-			if w.markCountedIfNew(other) {
-				w.RelatedBytes += e.liveStore.Tables.Jobs.JobBytesWithoutLoading(other)
+			if c.markCountedIfNew(other) {
+				c.RelatedBytes += e.liveStore.Tables.Jobs.JobBytesWithoutLoading(other)
 			}
 		}
 	}
@@ -108,16 +108,16 @@ func (e *Estimator) ItemsFittingInEntry(items []command.Item, limit int) (n, byt
 	if e == nil {
 		return len(items), 0
 	}
-	var w EntryCost
+	var c EntryCost
 	for ; n < len(items); n++ {
-		related := w.RelatedBytes
-		e.addCommandCost(&w, items[n].Namespace, items[n].Command)
-		w.DirectBytes += e.WriteAmplificationBytes(&items[n])
-		work := w.DirectBytes + max(0, w.dependencyCount*costBytesPerDependency-entrySplitCostFactor*w.RelatedBytes)
-		if n > 0 && (work > limit || w.RelatedBytes > max(MaxRelatedBytes, related)) {
+		related := c.RelatedBytes
+		e.addCommandCost(&c, items[n].Namespace, items[n].Command)
+		c.DirectBytes += e.WriteAmplificationBytes(&items[n])
+		work := c.DirectBytes + max(0, c.dependencyCount*costBytesPerDependency-entrySplitCostFactor*c.RelatedBytes)
+		if n > 0 && (work > limit || c.RelatedBytes > max(MaxRelatedBytes, related)) {
 			break
 		}
-		bytes = w.DirectBytes + w.RelatedBytes + w.dependencyCount*costBytesPerDependency
+		bytes = c.DirectBytes + c.RelatedBytes + c.dependencyCount*costBytesPerDependency
 	}
 	return n, bytes
 }
@@ -127,57 +127,57 @@ func (e *Estimator) ItemsFittingInEntry(items []command.Item, limit int) (n, byt
 // MaxRelatedBytes.
 const entrySplitCostFactor = job.MaxBatchJobs*costBytesPerDependency/MaxRelatedBytes + 1
 
-func (e *Estimator) addCommandCost(w *EntryCost, namespace string, c command.Command) {
+func (e *Estimator) addCommandCost(cost *EntryCost, namespace string, c command.Command) {
 	switch c := c.(type) {
 	case *command.Dispatch:
-		e.addOneJobCost(w, c.Job)
+		e.addOneJobCost(cost, c.Job)
 	case *command.Start:
-		e.addOneJobCost(w, c.Job)
+		e.addOneJobCost(cost, c.Job)
 	case *command.Progress:
-		e.addOneJobCost(w, c.Job)
+		e.addOneJobCost(cost, c.Job)
 	case *command.SaveCheckpoint:
-		e.addOneJobCost(w, c.Job)
+		e.addOneJobCost(cost, c.Job)
 	case *command.SaveStep:
-		e.addOneJobCost(w, c.Job)
+		e.addOneJobCost(cost, c.Job)
 	case *command.SignalJob:
-		e.addOneJobCost(w, c.Job)
+		e.addOneJobCost(cost, c.Job)
 	case *command.Finish:
-		e.addOneJobCost(w, c.Job)
+		e.addOneJobCost(cost, c.Job)
 	case *command.Cancel:
-		e.addOneJobCost(w, c.Job)
+		e.addOneJobCost(cost, c.Job)
 	case *command.Expire:
-		e.addOneJobCost(w, c.Job)
+		e.addOneJobCost(cost, c.Job)
 	case *command.Retry:
-		e.addOneJobCost(w, c.Job)
+		e.addOneJobCost(cost, c.Job)
 	case *command.Promote:
-		e.addOneJobCost(w, c.Job)
+		e.addOneJobCost(cost, c.Job)
 	case *command.PauseJob:
-		e.addOneJobCost(w, c.Job)
+		e.addOneJobCost(cost, c.Job)
 	case *command.Release:
-		e.addOneJobCost(w, c.Job)
+		e.addOneJobCost(cost, c.Job)
 	case *command.Ready:
-		e.AddJobCost(w, c.Jobs...)
+		e.AddJobCost(cost, c.Jobs...)
 	case *command.Redrive:
-		e.AddJobCost(w, c.Jobs...)
+		e.AddJobCost(cost, c.Jobs...)
 	case *command.Submit:
-		w.dependencyCount += dependencyCount(&c.Spec)
-		e.addRelatedCost(w, namespace, c)
+		cost.dependencyCount += dependencyCount(&c.Spec)
+		e.addRelatedCost(cost, namespace, c)
 	case *command.SubmitAll:
 		for i := range c.Jobs {
-			e.addRelatedCost(w, namespace, &c.Jobs[i])
+			e.addRelatedCost(cost, namespace, &c.Jobs[i])
 		}
 	case *command.CreateBatch:
 		for i := range c.Jobs {
-			e.addRelatedCost(w, namespace, &c.Jobs[i])
+			e.addRelatedCost(cost, namespace, &c.Jobs[i])
 		}
 	case *command.SetJob:
-		e.addOneJobCost(w, c.Job)
+		e.addOneJobCost(cost, c.Job)
 	case *command.AdvanceRun:
-		w.DirectBytes += e.cachedRunBytes(c.Run)
+		cost.DirectBytes += e.cachedRunBytes(c.Run)
 	case *command.TellRun:
-		w.DirectBytes += e.cachedRunBytes(c.Run)
+		cost.DirectBytes += e.cachedRunBytes(c.Run)
 	case *command.StepOperation:
-		e.AddJobCost(w, c.Jobs...)
+		e.AddJobCost(cost, c.Jobs...)
 	}
 }
 
@@ -188,18 +188,18 @@ const MaxRelatedBytes = 32 << 20
 // RelatedBytes returns the total size of the existing jobs that the submissions among items rewrite:
 // their dependencies, and the jobs that they replace or are collected into. Each job counts once.
 func (e *Estimator) RelatedBytes(items ...command.Item) int {
-	var w EntryCost
+	var cost EntryCost
 	for i := range items {
 		switch c := items[i].Command; c.(type) {
 		case *command.Submit, *command.SubmitAll, *command.CreateBatch:
-			e.addCommandCost(&w, items[i].Namespace, c)
+			e.addCommandCost(&cost, items[i].Namespace, c)
 		}
 	}
-	return w.RelatedBytes
+	return cost.RelatedBytes
 }
 
-// addRelatedCost adds the existing jobs that a submission rewrites to w.
-func (e *Estimator) addRelatedCost(w *EntryCost, namespace string, c *command.Submit) {
+// addRelatedCost adds the existing jobs that a submission rewrites to cost.
+func (e *Estimator) addRelatedCost(cost *EntryCost, namespace string, c *command.Submit) {
 	s := &c.Spec
 	merges := s.Deduplicates() && (s.Unique == nil || s.Unique.OnConflict == job.ConflictReplace)
 	if !merges && s.DependsOn == nil {
@@ -214,8 +214,8 @@ func (e *Estimator) addRelatedCost(w *EntryCost, namespace string, c *command.Su
 		}
 	}
 	for _, id := range ids {
-		if w.markCountedIfNew(id) {
-			w.RelatedBytes += e.liveStore.Tables.Jobs.JobBytesWithoutLoading(id)
+		if cost.markCountedIfNew(id) {
+			cost.RelatedBytes += e.liveStore.Tables.Jobs.JobBytesWithoutLoading(id)
 		}
 	}
 }

@@ -97,10 +97,10 @@ func Open(ctx context.Context, path string, list []schema.Migration) (_ *DB, err
 	if err := CheckWALMatches(path); err != nil {
 		return nil, err
 	}
-	s := &DB{Path: path, migrations: list, writerStatements: map[string]*Statement{}}
+	d := &DB{Path: path, migrations: list, writerStatements: map[string]*Statement{}}
 	defer func() {
 		if err != nil {
-			s.Close()
+			d.Close()
 		}
 	}()
 	wdsn, err := writerDSN(path)
@@ -111,37 +111,37 @@ func Open(ctx context.Context, path string, list []schema.Migration) (_ *DB, err
 	if err != nil {
 		return nil, err
 	}
-	if s.writerPool, err = sql.Open("sqlite", wdsn); err != nil {
+	if d.writerPool, err = sql.Open("sqlite", wdsn); err != nil {
 		return nil, err
 	}
-	s.writerPool.SetMaxOpenConns(1)
-	if s.writerConn, err = s.writerPool.Conn(ctx); err != nil {
+	d.writerPool.SetMaxOpenConns(1)
+	if d.writerConn, err = d.writerPool.Conn(ctx); err != nil {
 		return nil, ExplainError(path, err)
 	}
-	version, err := s.initOrCheckSchema(ctx, list)
+	version, err := d.initOrCheckSchema(ctx, list)
 	if err != nil {
 		return nil, ExplainError(path, err)
 	}
-	s.schemaVersion.Store(int64(version))
-	if err = s.checkIntegrityIfSmall(ctx); err != nil {
+	d.schemaVersion.Store(int64(version))
+	if err = d.checkIntegrityIfSmall(ctx); err != nil {
 		return nil, ExplainError(path, err)
 	}
-	if err = s.readStamp(ctx); err != nil {
+	if err = d.readStamp(ctx); err != nil {
 		return nil, ExplainError(path, err)
 	}
-	if err = s.writerConn.Raw(func(c any) error {
-		s.writerDriverConn = c.(driver.Conn)
+	if err = d.writerConn.Raw(func(c any) error {
+		d.writerDriverConn = c.(driver.Conn)
 		return nil
 	}); err != nil {
 		return nil, ExplainError(path, err)
 	}
-	if s.lookupPool, err = openReaderPool(rdsn, lookupPoolSize); err != nil {
+	if d.lookupPool, err = openReaderPool(rdsn, lookupPoolSize); err != nil {
 		return nil, err
 	}
-	if s.ScanPool, err = openReaderPool(rdsn, scanPoolSize); err != nil {
+	if d.ScanPool, err = openReaderPool(rdsn, scanPoolSize); err != nil {
 		return nil, err
 	}
-	return s, nil
+	return d, nil
 }
 
 func openReaderPool(rdsn string, n int) (*sql.DB, error) {
@@ -258,8 +258,8 @@ func IntegrityCheck(ctx context.Context, c Queryer, path string) error {
 func (d *DB) Close() {
 	if d.writerConn != nil {
 		_ = d.writerConn.Raw(func(any) error {
-			for _, x := range d.writerStatements {
-				_ = x.stmt.Close()
+			for _, s := range d.writerStatements {
+				_ = s.stmt.Close()
 			}
 			clear(d.writerStatements)
 			return nil

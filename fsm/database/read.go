@@ -112,8 +112,8 @@ func (d *DB) LookupRows(ctx context.Context, query string, args []any, f func(Ro
 }
 
 // LookupDoc runs a query for one document and decodes it. It returns nil if there is none.
-func LookupDoc[T any, P record.Document[T]](ctx context.Context, s *DB, query string, args ...any) (v *T, err error) {
-	err = s.LookupRows(ctx, query, args, func(r Row) (_ bool, err error) {
+func LookupDoc[T any, P record.Document[T]](ctx context.Context, d *DB, query string, args ...any) (v *T, err error) {
+	err = d.LookupRows(ctx, query, args, func(r Row) (_ bool, err error) {
 		v, err = DecodeRow[T, P](r)
 		return false, err
 	})

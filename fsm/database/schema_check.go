@@ -123,13 +123,13 @@ var Invariants = []Invariant{
 
 // CheckInvariants describes the first invariant that is violated, or returns "".
 func CheckInvariants(ctx context.Context, q Queryer, list []Invariant) (detail string, err error) {
-	for _, r := range list {
+	for _, i := range list {
 		var n int64
-		if err := q.QueryRowContext(ctx, r.ViolationCountSQL).Scan(&n); err != nil {
-			return "", fmt.Errorf("%s: %w", strings.TrimSpace(r.ViolationCountSQL), err)
+		if err := q.QueryRowContext(ctx, i.ViolationCountSQL).Scan(&n); err != nil {
+			return "", fmt.Errorf("%s: %w", strings.TrimSpace(i.ViolationCountSQL), err)
 		}
 		if n != 0 {
-			return r.ViolationMessage, nil
+			return i.ViolationMessage, nil
 		}
 	}
 	return "", nil

@@ -13,14 +13,14 @@ import (
 // acted when it was prepared, and a flush that was to be on disk was not.
 func TestSynchronousPragma(t *testing.T) {
 	t.Parallel()
-	s, err := Open(t.Context(), filepath.Join(t.TempDir(), FileName), schema.Migrations())
+	d, err := Open(t.Context(), filepath.Join(t.TempDir(), FileName), schema.Migrations())
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer s.Close()
+	defer d.Close()
 	level := func() (n int64) {
 		t.Helper()
-		rows, err := s.writerDriverConn.(driver.QueryerContext).QueryContext(context.WithoutCancel(t.Context()), "PRAGMA synchronous", nil)
+		rows, err := d.writerDriverConn.(driver.QueryerContext).QueryContext(context.WithoutCancel(t.Context()), "PRAGMA synchronous", nil)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -32,13 +32,13 @@ func TestSynchronousPragma(t *testing.T) {
 		n, _ = row[0].(int64)
 		return n
 	}
-	err = s.writerConn.Raw(func(any) error {
+	err = d.writerConn.Raw(func(any) error {
 		for range 2 {
 			for _, want := range []struct {
 				word   string
 				number int64
 			}{{"FULL", 2}, {"NORMAL", 1}} {
-				if err := s.setSynchronous(want.word); err != nil {
+				if err := d.setSynchronous(want.word); err != nil {
 					return err
 				}
 				if got := level(); got != want.number {

@@ -29,14 +29,14 @@ const (
 // follow, and those. The kind of the subject is that of the type. A string is an array of
 // one when it is new, and otherwise the number of the earlier one: most events of an entry
 // have theirs in common.
-func appendEntry(b []byte, x *Entry) []byte {
+func appendEntry(b []byte, entry *Entry) []byte {
 	b = append(b, feedFormat)
-	b = msgp.AppendInt64(b, int64(x.time))
-	b = msgp.AppendInt(b, len(x.events))
-	w := stringTable{}
+	b = msgp.AppendInt64(b, int64(entry.time))
+	b = msgp.AppendInt(b, len(entry.events))
+	t := stringTable{}
 	last, namespace := job.ID(0), job.DefaultNamespace
-	for i := range x.events {
-		e := &x.events[i]
+	for i := range entry.events {
+		e := &entry.events[i]
 		fields := presentFields(e, namespace)
 		b = msgp.AppendUint8(b, uint8(e.Type))
 		b = msgp.AppendUint8(b, fields)
@@ -44,29 +44,29 @@ func appendEntry(b []byte, x *Entry) []byte {
 			b = msgp.AppendInt64(b, int64(e.Job-last))
 			last = e.Job
 			b = msgp.AppendUint8(b, uint8(e.State))
-			b = w.appendString(b, e.JobType)
-			b = w.appendString(b, e.Queue)
+			b = t.appendString(b, e.JobType)
+			b = t.appendString(b, e.Queue)
 		}
 		if fields&fieldAttempt != 0 {
 			b = msgp.AppendUint64(b, uint64(e.Fence))
 			b = msgp.AppendInt(b, e.Attempt)
-			b = w.appendString(b, e.Agent)
+			b = t.appendString(b, e.Agent)
 		}
 		if fields&fieldDetail != 0 {
-			b = w.appendString(b, e.Detail)
+			b = t.appendString(b, e.Detail)
 		}
 		if fields&fieldSubjectName != 0 {
-			b = w.appendString(b, e.Subject.Name)
+			b = t.appendString(b, e.Subject.Name)
 		}
 		if fields&fieldSubjectID != 0 {
 			b = msgp.AppendInt64(b, int64(e.Subject.ID))
 		}
 		if fields&fieldNamespace != 0 {
 			namespace = e.Subject.Namespace
-			b = w.appendString(b, namespace)
+			b = t.appendString(b, namespace)
 		}
 		if fields&fieldFromQueue != 0 {
-			b = w.appendString(b, e.FromQueue)
+			b = t.appendString(b, e.FromQueue)
 		}
 	}
 	return b
@@ -146,12 +146,12 @@ func decodeEntry(index uint64, b []byte) (*Entry, error) {
 	if err != nil || n < 0 || n > len(b) {
 		return nil, errors.Join(errMalformedFeedRow, err)
 	}
-	x := &Entry{logIndex: index, time: job.Time(t), events: make([]job.Event, n)}
+	entry := &Entry{logIndex: index, time: job.Time(t), events: make([]job.Event, n)}
 	r := eventReader{previousNamespace: job.DefaultNamespace}
-	for i := range x.events {
-		e := &x.events[i]
+	for i := range entry.events {
+		e := &entry.events[i]
 		e.ID = job.EventID{Index: index, N: uint32(i)} //nolint:gosec // below len(b)
-		e.Time = x.time
+		e.Time = entry.time
 		if b, err = r.read(e, b); err != nil {
 			return nil, fmt.Errorf("%w: event %d.%d: %w", errMalformedFeedRow, index, i, err)
 		}
@@ -159,7 +159,7 @@ func decodeEntry(index uint64, b []byte) (*Entry, error) {
 	if len(b) != 0 {
 		return nil, errMalformedFeedRow
 	}
-	return x, nil
+	return entry, nil
 }
 
 // eventReader reads the events of a batch, with what they have from those before them.

@@ -11,7 +11,7 @@ import (
 
 func TestFeedEntryEncoding(t *testing.T) {
 	t.Parallel()
-	x := &Entry{logIndex: 77, time: 123456, events: []job.Event{
+	e := &Entry{logIndex: 77, time: 123456, events: []job.Event{
 		{Type: job.JobSubmitted, Job: 5, JobType: "a", Queue: "default", State: job.Pending},
 		{Type: job.JobDispatched, Job: 5, JobType: "a", Queue: "default", State: job.Dispatched, Fence: 77, Attempt: 1, Agent: "g"},
 		{Type: job.JobFailed, Job: 2, JobType: "b", Queue: "default", State: job.Failed, Fence: 9, Attempt: 300, Agent: "g", Detail: "no"},
@@ -24,22 +24,22 @@ func TestFeedEntryEncoding(t *testing.T) {
 		{Type: job.JobSubmitted, Job: 1},
 	}}
 	for i := range 40 { // more words than are looked back for
-		x.events = append(x.events, job.Event{Type: job.JobReady, Job: job.ID(i), JobType: fmt.Sprint("t", i%20), Queue: fmt.Sprint("q", i%3)})
+		e.events = append(e.events, job.Event{Type: job.JobReady, Job: job.ID(i), JobType: fmt.Sprint("t", i%20), Queue: fmt.Sprint("q", i%3)})
 	}
-	for i := range x.events {
-		x.events[i].ID = job.EventID{Index: 77, N: uint32(i)}
-		x.events[i].Time = x.time
-		s := &x.events[i].Subject
-		if s.Kind = x.events[i].Type.Kind(); s.Kind == job.KindJob {
-			s.ID = x.events[i].Job
+	for i := range e.events {
+		e.events[i].ID = job.EventID{Index: 77, N: uint32(i)}
+		e.events[i].Time = e.time
+		s := &e.events[i].Subject
+		if s.Kind = e.events[i].Type.Kind(); s.Kind == job.KindJob {
+			s.ID = e.events[i].Job
 		}
 		if s.Namespace == "" && s.Kind != "settings" {
 			s.Namespace = job.DefaultNamespace
 		}
 	}
-	doc := appendEntry(nil, x)
+	doc := appendEntry(nil, e)
 	got, err := decodeEntry(77, doc)
-	if err != nil || !reflect.DeepEqual(got.events, x.events) || got.time != x.time {
+	if err != nil || !reflect.DeepEqual(got.events, e.events) || got.time != e.time {
 		t.Fatalf("got %+v, %v", got, err)
 	}
 	for n := range doc {
@@ -57,13 +57,13 @@ func FuzzDecodeFeedEntry(f *testing.F) {
 	f.Add(appendEntry(nil, &Entry{time: 1, events: []job.Event{{Type: job.QueuePaused, Subject: job.Subject{Namespace: "n", Name: "q", ID: 7}}}}))
 	f.Add([]byte{feedFormat, 0, 0xdd, 0xff, 0xff, 0xff, 0xff})
 	f.Fuzz(func(t *testing.T, doc []byte) {
-		x, err := decodeEntry(1, doc)
+		e, err := decodeEntry(1, doc)
 		if err != nil {
 			return
 		}
-		again, err := decodeEntry(1, appendEntry(nil, x))
-		if err != nil || !reflect.DeepEqual(x, again) {
-			t.Errorf("%+v became %+v, %v", x, again, err)
+		again, err := decodeEntry(1, appendEntry(nil, e))
+		if err != nil || !reflect.DeepEqual(e, again) {
+			t.Errorf("%+v became %+v, %v", e, again, err)
 		}
 	})
 }

@@ -41,15 +41,15 @@ func (f *Feed) Reset(applied, trimmed uint64, size int64) {
 	f.ring.reset(applied)
 }
 
-// Publish passes the events of a log entry to the subscribers. x is nil if the entry has none.
+// Publish passes the events of a log entry to the subscribers. e is nil if the entry has none.
 // trimmed is the log index up to which events are trimmed, and stored is the one up to which SQLite
 // has them.
-func (f *Feed) Publish(x *Entry, trimmed, stored uint64) {
+func (f *Feed) Publish(e *Entry, trimmed, stored uint64) {
 	if trimmed != f.trimmedThroughIndex.Load() {
 		f.trimmedThroughIndex.Store(trimmed)
 	}
-	if x != nil {
-		f.ring.add(x, stored)
+	if e != nil {
+		f.ring.add(e, stored)
 	}
 }
 
@@ -121,15 +121,15 @@ type Entry struct {
 // NewEntry copies the events of a log entry, so that the result takes no more memory than necessary.
 // replacedBytes is the size of the job specs that only these events still refer to.
 func NewEntry(index uint64, now job.Time, events []job.Event, replacedBytes int) *Entry {
-	x := &Entry{logIndex: index, time: now, events: make([]job.Event, len(events))}
-	x.retainedBytes = 200 * len(events)
-	x.UnsharedMemoryBytes = x.retainedBytes + replacedBytes
-	copy(x.events, events)
+	e := &Entry{logIndex: index, time: now, events: make([]job.Event, len(events))}
+	e.retainedBytes = 200 * len(events)
+	e.UnsharedMemoryBytes = e.retainedBytes + replacedBytes
+	copy(e.events, events)
 	for i := range events {
 		if j := events[i].Row; j != nil {
-			x.retainedBytes += record.JobSize(j)
-			x.UnsharedMemoryBytes += record.JobVersionSize(j)
+			e.retainedBytes += record.JobSize(j)
+			e.UnsharedMemoryBytes += record.JobVersionSize(j)
 		}
 	}
-	return x
+	return e
 }

@@ -33,12 +33,12 @@ type eventRing struct {
 }
 
 // add appends a batch and drops old ones that SQLite has.
-func (r *eventRing) add(x *Entry, flushed uint64) {
+func (r *eventRing) add(e *Entry, flushed uint64) {
 	r.mu.Lock()
-	r.entries = append(r.entries, x)
-	r.eventCount += len(x.events)
-	r.retainedBytes += x.retainedBytes
-	r.lastEventID = x.events[len(x.events)-1].ID
+	r.entries = append(r.entries, e)
+	r.eventCount += len(e.events)
+	r.retainedBytes += e.retainedBytes
+	r.lastEventID = e.events[len(e.events)-1].ID
 	for r.oldestEntryPos < len(r.entries)-1 && (r.eventCount > maxRingEvents || r.retainedBytes > r.maxBytes) && r.entries[r.oldestEntryPos].logIndex <= flushed {
 		old := r.entries[r.oldestEntryPos]
 		r.entries[r.oldestEntryPos] = nil
@@ -150,13 +150,13 @@ func (s eventTypeSet) appendMatching(events, from []job.Event) []job.Event {
 }
 
 // eventsAfterCursor are the events of a batch after the cursor.
-func eventsAfterCursor(x *Entry, cursor job.EventID) []job.Event {
+func eventsAfterCursor(e *Entry, cursor job.EventID) []job.Event {
 	switch {
-	case x.logIndex > cursor.Index:
-		return x.events
-	case x.logIndex < cursor.Index || uint64(cursor.N)+1 >= uint64(len(x.events)):
+	case e.logIndex > cursor.Index:
+		return e.events
+	case e.logIndex < cursor.Index || uint64(cursor.N)+1 >= uint64(len(e.events)):
 		return nil
 	default:
-		return x.events[cursor.N+1:]
+		return e.events[cursor.N+1:]
 	}
 }

@@ -24,8 +24,8 @@ const (
 // after the entry with which it reaches limit events.
 func (f *Feed) storedEvents(ctx context.Context, cursor job.EventID, last uint64, limit int) ([]job.Event, error) {
 	var events []job.Event
-	err := f.eachStoredFeedEntry(ctx, cursor.Index, last, func(x *Entry) bool {
-		events = append(events, eventsAfterCursor(x, cursor)...)
+	err := f.eachStoredFeedEntry(ctx, cursor.Index, last, func(e *Entry) bool {
+		events = append(events, eventsAfterCursor(e, cursor)...)
 		return len(events) < limit
 	})
 	return events, err
@@ -49,11 +49,11 @@ func (f *Feed) eachStoredFeedEntry(ctx context.Context, first, last uint64, visi
 		if err != nil {
 			return false, err
 		}
-		x, err := decodeEntry(uint64(index), doc) //nolint:gosec // a log index
+		e, err := decodeEntry(uint64(index), doc) //nolint:gosec // a log index
 		if err != nil {
 			return false, err
 		}
-		return visit(x), nil
+		return visit(e), nil
 	})
 }
 
@@ -86,10 +86,10 @@ func (f *Feed) TrimIndexForSize(limit int64) (through uint64, err error) {
 func (f *Feed) Write(tx *database.Tx, entries []*Entry, trimmed, restoreIndex uint64) (size int64, err error) {
 	f.storedBytesAfterFlush = f.storedBytes.Load()
 	var doc []byte
-	for _, x := range entries {
-		doc = record.AppendChecksum(appendEntry(doc[:0], x))
+	for _, e := range entries {
+		doc = record.AppendChecksum(appendEntry(doc[:0], e))
 		f.storedBytesAfterFlush += int64(len(doc))
-		if err := tx.Exec(sqlPutFeed, int64(x.logIndex), doc); err != nil { //nolint:gosec // a log index
+		if err := tx.Exec(sqlPutFeed, int64(e.logIndex), doc); err != nil { //nolint:gosec // a log index
 			return 0, err
 		}
 	}
@@ -113,8 +113,8 @@ func (f *Feed) Write(tx *database.Tx, entries []*Entry, trimmed, restoreIndex ui
 // JobEvents returns the retained events of a job, oldest first.
 func (f *Feed) JobEvents(ctx context.Context, j *job.Job) ([]job.Event, error) {
 	var events []job.Event
-	pick := func(x *Entry) {
-		for _, e := range x.events {
+	pick := func(entry *Entry) {
+		for _, e := range entry.events {
 			if e.Job == j.ID {
 				e.Row = nil
 				events = append(events, e)
@@ -126,11 +126,11 @@ func (f *Feed) JobEvents(ctx context.Context, j *job.Job) ([]job.Event, error) {
 		if index <= f.trimmedThroughIndex.Load() {
 			continue
 		}
-		if x := f.ring.entryAt(index); x != nil {
-			pick(x)
+		if entry := f.ring.entryAt(index); entry != nil {
+			pick(entry)
 			continue
 		}
-		err := f.eachStoredFeedEntry(ctx, index, index, func(x *Entry) bool { pick(x); return true })
+		err := f.eachStoredFeedEntry(ctx, index, index, func(entry *Entry) bool { pick(entry); return true })
 		if err != nil {
 			return nil, fmt.Errorf("read events of job %d: %w", j.ID, err)
 		}

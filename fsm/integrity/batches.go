@@ -14,12 +14,12 @@ import (
 )
 
 // checkBatches reads the batches of a backup.
-func (c *checker) checkBatches(ctx context.Context, s *dbView) error {
-	if s.schemaVersion < schema.VersionTypesBatchesLimits {
+func (c *checker) checkBatches(ctx context.Context, v *dbView) error {
+	if v.schemaVersion < schema.VersionTypesBatchesLimits {
 		return nil
 	}
 	unfinished := make(map[job.ID]int64)
-	err := s.forEachRow(ctx, "SELECT id, namespace, state, coalesce(parent, 0), doc FROM batches ORDER BY id", func(r database.Row) error {
+	err := v.forEachRow(ctx, "SELECT id, namespace, state, coalesce(parent, 0), doc FROM batches ORDER BY id", func(r database.Row) error {
 		var id, parent job.ID
 		var namespace string
 		var state job.BatchState

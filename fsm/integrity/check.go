@@ -40,11 +40,11 @@ func (v *dbView) forEachRow(ctx context.Context, query string, f func(database.R
 // Check checks a node's own rows as of a log index, after their checksums have been verified. It
 // returns their anomalies, or an error with CodeInconsistent if they are corrupt.
 func Check(ctx context.Context, q database.Queryer, index uint64) (job.AnomalyReport, error) {
-	s := &dbView{Queryer: q}
-	if err := q.QueryRowContext(ctx, "PRAGMA user_version").Scan(&s.schemaVersion); err != nil {
+	v := &dbView{Queryer: q}
+	if err := q.QueryRowContext(ctx, "PRAGMA user_version").Scan(&v.schemaVersion); err != nil {
 		return job.AnomalyReport{}, err
 	}
-	found, err := s.inspect(ctx, index)
+	found, err := v.inspect(ctx, index)
 	if err == nil {
 		return found.AnomalyReport, nil
 	}

@@ -41,14 +41,14 @@ type multisetHash struct {
 
 var multisetSeed = maphash.MakeSeed()
 
-func addToHash[T comparable](t *multisetHash, x T) {
-	t.count++
-	t.sum += maphash.Comparable(multisetSeed, x)
+func addToHash[T comparable](h *multisetHash, x T) {
+	h.count++
+	h.sum += maphash.Comparable(multisetSeed, x)
 }
 
-func subtractFromHash[T comparable](t *multisetHash, x T) {
-	t.count--
-	t.sum -= maphash.Comparable(multisetSeed, x)
+func subtractFromHash[T comparable](h *multisetHash, x T) {
+	h.count--
+	h.sum -= maphash.Comparable(multisetSeed, x)
 }
 
 // jobKeyPair is an idempotency key with its job.
@@ -67,24 +67,24 @@ func (v *dbView) inspect(ctx context.Context, index uint64) (*Findings, error) {
 	return new(c.Findings), nil
 }
 
-func (c *checker) runAllChecks(ctx context.Context, s *dbView) error {
-	if err := s.QueryRowContext(ctx, "SELECT last_id FROM meta").Scan(&c.lastID); err != nil {
+func (c *checker) runAllChecks(ctx context.Context, v *dbView) error {
+	if err := v.QueryRowContext(ctx, "SELECT last_id FROM meta").Scan(&c.lastID); err != nil {
 		return err
 	}
 	if c.lastID.RaftGroup() != 0 {
 		return fmt.Errorf("the newest id is %d, which is of another group of nodes", c.lastID)
 	}
-	if err := s.checkKeyColumnsAreText(ctx); err != nil {
+	if err := v.checkKeyColumnsAreText(ctx); err != nil {
 		return err
 	}
-	if err := s.checkLegacyTableEmpty(ctx); err != nil {
+	if err := v.checkLegacyTableEmpty(ctx); err != nil {
 		return err
 	}
 	for _, read := range []func(context.Context, *dbView) error{
 		c.checkNamespaces, c.checkTypes, c.checkSchedules, c.checkTicks, c.checkBatches, c.loadCounters, c.checkJobs, c.checkQueues, c.checkIdempotencyKeys, c.checkLogHeads, c.checkLogChunks,
 		c.checkAgents, c.checkTwins, c.checkWorkflows, c.checkRuns, c.checkLimits, c.checkStickyKeys, c.checkSettings, c.checkOperations, c.checkRequests,
 	} {
-		if err := read(ctx, s); err != nil {
+		if err := read(ctx, v); err != nil {
 			return err
 		}
 	}
@@ -95,19 +95,19 @@ func (c *checker) runAllChecks(ctx context.Context, s *dbView) error {
 // one, and Go for the same: such a row could neither be replaced nor deleted.
 func (v *dbView) checkKeyColumnsAreText(ctx context.Context) error {
 	for i := range tables.Specs {
-		k := &tables.Specs[i]
-		if k.SinceSchemaVersion > v.schemaVersion {
+		s := &tables.Specs[i]
+		if s.SinceSchemaVersion > v.schemaVersion {
 			continue
 		}
-		for column := range strings.SplitSeq(k.KeyColumns, ", ") {
+		for column := range strings.SplitSeq(s.KeyColumns, ", ") {
 			query := fmt.Sprintf(`SELECT count(*) FROM pragma_table_info('%s') AS c WHERE c.name = '%s' AND c.type = 'TEXT'
-				AND EXISTS (SELECT 1 FROM %[1]s WHERE typeof(%[2]s) <> 'text')`, k.Name, column)
+				AND EXISTS (SELECT 1 FROM %[1]s WHERE typeof(%[2]s) <> 'text')`, s.Name, column)
 			var wrong int
 			if err := v.QueryRowContext(ctx, query).Scan(&wrong); err != nil {
 				return err
 			}
 			if wrong > 0 {
-				return fmt.Errorf("%s has a row whose %s is no text", k.Name, column)
+				return fmt.Errorf("%s has a row whose %s is no text", s.Name, column)
 			}
 		}
 	}
@@ -140,8 +140,8 @@ func (c *checker) reconcileAll() error {
 }
 
 // eachNamedDoc calls f for the rows of a table whose key is a text, and its document.
-func eachNamedDoc[T any, P record.Document[T]](ctx context.Context, s *dbView, query string, f func(job.Key, *T) error) error {
-	return s.forEachRow(ctx, query, func(r database.Row) error {
+func eachNamedDoc[T any, P record.Document[T]](ctx context.Context, v *dbView, query string, f func(job.Key, *T) error) error {
+	return v.forEachRow(ctx, query, func(r database.Row) error {
 		var key job.Key
 		x, err := database.DecodeRow[T, P](r, &key)
 		if err != nil {

@@ -23,29 +23,29 @@ type counterCheck struct {
 }
 
 // loadCounters reads the counters of a backup, before its jobs.
-func (c *checker) loadCounters(ctx context.Context, s *dbView) error {
+func (c *checker) loadCounters(ctx context.Context, v *dbView) error {
 	c.counterCheck = counterCheck{countedAfterID: math.MaxInt64, unmatchedTypeCounts: make(map[record.QueueTypeKey]*[10]int64), unmatchedGroupCounts: make(map[job.Key]int64)}
-	if s.schemaVersion < schema.VersionTypesBatchesLimits {
+	if v.schemaVersion < schema.VersionTypesBatchesLimits {
 		return nil
 	}
 	c.counterCheck.countedAfterID = 0 // as in TypeCountTable.load, if the row that holds it is missing
-	err := s.forEachRow(ctx, "SELECT queue, type, doc FROM type_counts", func(r database.Row) error {
+	err := v.forEachRow(ctx, "SELECT queue, type, doc FROM type_counts", func(r database.Row) error {
 		var key record.QueueTypeKey
-		x, err := database.DecodeRow[record.TypeCounts](r, &key.Queue, &key.Type)
+		counts, err := database.DecodeRow[record.TypeCounts](r, &key.Queue, &key.Type)
 		if err != nil {
 			return err
 		}
 		if key == (record.QueueTypeKey{}) {
-			c.counterCheck.countedAfterID = x.CountedAfterID
+			c.counterCheck.countedAfterID = counts.CountedAfterID
 		} else {
-			c.counterCheck.unmatchedTypeCounts[key] = &x.CountsByState
+			c.counterCheck.unmatchedTypeCounts[key] = &counts.CountsByState
 		}
 		return nil
 	})
 	if err != nil {
 		return err
 	}
-	return eachNamedDoc(ctx, s, "SELECT name, doc FROM error_groups", func(key job.Key, g *record.ErrorGroup) error {
+	return eachNamedDoc(ctx, v, "SELECT name, doc FROM error_groups", func(key job.Key, g *record.ErrorGroup) error {
 		c.counterCheck.unmatchedGroupCounts[key] = g.Count
 		if record.ErrorGroupKey(job.KeyOf(g.Namespace, g.Queue), g.ID) != key {
 			return fmt.Errorf("dead-letter group %.40q has another name", key)
@@ -81,13 +81,13 @@ func (c *checker) reconcileCounters() {
 			continue
 		}
 		c.reportByKey("queue", key.Queue, fmt.Sprintf("has wrong job counts for type %.200q", key.Type), restoreRepairAdvice)
-		addCorrection(&c.Findings, "type_counts", "queue, type", []any{key.Queue, key.Type}, func(x *record.TypeCounts) bool {
-			x.Namespace, x.Queue = key.Queue.Split()
-			x.Type = key.Type
+		addCorrection(&c.Findings, "type_counts", "queue, type", []any{key.Queue, key.Type}, func(counts *record.TypeCounts) bool {
+			counts.Namespace, counts.Queue = key.Queue.Split()
+			counts.Type = key.Type
 			for state, n := range excess {
-				x.CountsByState[state] -= n
+				counts.CountsByState[state] -= n
 			}
-			return x.CountsByState != [10]int64{}
+			return counts.CountsByState != [10]int64{}
 		})
 	}
 	for _, key := range slices.Sorted(maps.Keys(c.unmatchedGroupCounts)) {

@@ -64,7 +64,7 @@ func (h *rowHasher) hashTable(ctx context.Context, tx database.Queryer, query st
 // hashJobs hashes all jobs as if each had a row.
 func (h *rowHasher) hashJobs(ctx context.Context, tx database.Queryer, query string) error {
 	var sealed []byte
-	x := segment.Scan{DB: tx, Ascending: true, NoSegmentIndex: true, Visit: func(p *segment.PackedJob) (bool, error) {
+	s := segment.Scan{DB: tx, Ascending: true, NoSegmentIndex: true, Visit: func(p *segment.PackedJob) (bool, error) {
 		doc, err := p.Doc()
 		if err != nil {
 			return false, err
@@ -74,7 +74,7 @@ func (h *rowHasher) hashJobs(ctx context.Context, tx database.Queryer, query str
 		h.writeBytes('v', sealed)
 		return true, nil
 	}}
-	return x.MergeWithRows(ctx, query, nil, func(r database.Row) (job.ID, func() (bool, error), error) {
+	return s.MergeWithRows(ctx, query, nil, func(r database.Row) (job.ID, func() (bool, error), error) {
 		if err := h.scanAndVerifyRow(r); err != nil {
 			return 0, nil, err
 		}

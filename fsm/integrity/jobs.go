@@ -187,8 +187,8 @@ func (v *dbView) checkLegacyTableEmpty(ctx context.Context) error {
 	})
 }
 
-func (c *checker) checkIdempotencyKeys(ctx context.Context, s *dbView) error {
-	return s.forEachRow(ctx, "SELECT key, job, hash FROM keys", func(r database.Row) error {
+func (c *checker) checkIdempotencyKeys(ctx context.Context, v *dbView) error {
+	return v.forEachRow(ctx, "SELECT key, job, hash FROM keys", func(r database.Row) error {
 		var key any // text, which a string could be read from a number as well
 		var row record.KeyRow
 		if err := r.Scan(&key, &row.JobOrRunID, &row.BodyHashOrExpiry); err != nil {

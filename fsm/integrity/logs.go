@@ -22,8 +22,8 @@ type chunkSummary struct {
 	lastSeq            int64 // line's number
 }
 
-func (c *checker) checkLogHeads(ctx context.Context, s *dbView) error {
-	return s.forEachRow(ctx, "SELECT job, fence, doc FROM log_heads", func(r database.Row) error {
+func (c *checker) checkLogHeads(ctx context.Context, v *dbView) error {
+	return v.forEachRow(ctx, "SELECT job, fence, doc FROM log_heads", func(r database.Row) error {
 		var k record.AttemptKey
 		h, err := database.DecodeRow[record.LogHead](r, &k.Job, &k.Fence)
 		if err != nil {
@@ -44,35 +44,35 @@ func (c *checker) checkLogHead(h *record.LogHead, fence job.Fence) bool {
 		return false
 	}
 	last, sizes := int64(0), [2]int64{}
-	for i, x := range h.Chunks {
+	for i, r := range h.Chunks {
 		part := 0
 		if i >= h.HeadChunkCount {
 			part = 1
 		}
-		sizes[part] += int64(x.Bytes)
+		sizes[part] += int64(r.Bytes)
 		if i == h.HeadChunkCount {
 			last += h.DroppedLines
 		}
 		before := last
-		last += int64(x.LineCount) + x.DroppedLines
-		if x.LineCount < 1 || x.DroppedLines < 0 || last <= before {
+		last += int64(r.LineCount) + r.DroppedLines
+		if r.LineCount < 1 || r.DroppedLines < 0 || last <= before {
 			return false
 		}
-		addToHash(&c.logChunkBalance, chunkSummary{x.ID, fence, x.LineCount, x.Bytes, x.DroppedLines, x.DroppedBytes, before, last})
+		addToHash(&c.logChunkBalance, chunkSummary{r.ID, fence, r.LineCount, r.Bytes, r.DroppedLines, r.DroppedBytes, before, last})
 	}
 	return last == h.LastSeq && sizes[0] == h.HeadBytes && sizes[1] == h.TailBytes
 }
 
-func (c *checker) checkLogChunks(ctx context.Context, s *dbView) error {
-	return s.forEachRow(ctx, "SELECT id, doc FROM log_chunks", func(r database.Row) error {
+func (c *checker) checkLogChunks(ctx context.Context, v *dbView) error {
+	return v.forEachRow(ctx, "SELECT id, doc FROM log_chunks", func(r database.Row) error {
 		var id int64
-		x, err := database.DecodeRow[model.LogChunk](r, &id)
+		chunk, err := database.DecodeRow[model.LogChunk](r, &id)
 		if err != nil {
 			return err
 		}
-		sum := chunkSummary{id: id, fence: x.Fence, lineCount: len(x.Lines)}
-		for i := range x.Lines {
-			line := &x.Lines[i]
+		sum := chunkSummary{id: id, fence: chunk.Fence, lineCount: len(chunk.Lines)}
+		for i := range chunk.Lines {
+			line := &chunk.Lines[i]
 			if i == 0 {
 				sum.seqBeforeFirstLine = line.Seq - 1 - line.DroppedLines
 			} else if line.Seq != sum.lastSeq+1+line.DroppedLines {

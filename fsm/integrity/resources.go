@@ -15,27 +15,27 @@ import (
 )
 
 // checkNamespaces reads the namespaces of a backup. Everything else must be in one of them.
-func (c *checker) checkNamespaces(ctx context.Context, s *dbView) error {
-	if s.schemaVersion < schema.VersionNamespaces {
+func (c *checker) checkNamespaces(ctx context.Context, v *dbView) error {
+	if v.schemaVersion < schema.VersionNamespaces {
 		return nil
 	}
-	return eachNamedDoc(ctx, s, "SELECT name, doc FROM namespaces", func(key job.Key, x *job.Namespace) error {
-		if job.Key(x.Name) != key || x.Name == "" || x.Name == job.DefaultNamespace {
+	return eachNamedDoc(ctx, v, "SELECT name, doc FROM namespaces", func(key job.Key, n *job.Namespace) error {
+		if job.Key(n.Name) != key || n.Name == "" || n.Name == job.DefaultNamespace {
 			return fmt.Errorf("namespace %.40q has another name", key)
 		}
-		problem := cmp.Or(problemIf(model.ValidateNamespace(x.Name) != "", problemInvalidName), problemIf(!allTimesInRange(x.CreatedAt), problemBadTimestamp))
+		problem := cmp.Or(problemIf(model.ValidateNamespace(n.Name) != "", problemInvalidName), problemIf(!allTimesInRange(n.CreatedAt), problemBadTimestamp))
 		c.reportByKey("namespace", key, problem, "move its work to another namespace and run `orrery namespace rm`")
-		c.reportByKey("namespace", key, validationProblem(model.ValidateRetention(x.Retention, "/retention")), "set it again with `orrery namespace retention`")
+		c.reportByKey("namespace", key, validationProblem(model.ValidateRetention(n.Retention, "/retention")), "set it again with `orrery namespace retention`")
 		return nil
 	})
 }
 
 // checkOperations reads the operations of a backup.
-func (c *checker) checkOperations(ctx context.Context, s *dbView) error {
-	if s.schemaVersion < schema.VersionTypesBatchesLimits {
+func (c *checker) checkOperations(ctx context.Context, v *dbView) error {
+	if v.schemaVersion < schema.VersionTypesBatchesLimits {
 		return nil
 	}
-	return eachNamedDoc(ctx, s, "SELECT name, doc FROM operations", func(key job.Key, o *job.Operation) error {
+	return eachNamedDoc(ctx, v, "SELECT name, doc FROM operations", func(key job.Key, o *job.Operation) error {
 		_, err := model.ParseFilter(o.Filter)
 		switch {
 		case o.Key() != key || o.ID < 1 || o.ID > c.lastID || o.MaxJobID >= o.ID || o.Position > o.MaxJobID:
@@ -52,11 +52,11 @@ func (c *checker) checkOperations(ctx context.Context, s *dbView) error {
 }
 
 // checkLimits reads the limits of a backup.
-func (c *checker) checkLimits(ctx context.Context, s *dbView) error {
-	if s.schemaVersion < schema.VersionTypesBatchesLimits {
+func (c *checker) checkLimits(ctx context.Context, v *dbView) error {
+	if v.schemaVersion < schema.VersionTypesBatchesLimits {
 		return nil
 	}
-	err := eachNamedDoc(ctx, s, "SELECT key, doc FROM limits", func(id job.Key, l *job.Limit) error {
+	err := eachNamedDoc(ctx, v, "SELECT key, doc FROM limits", func(id job.Key, l *job.Limit) error {
 		if l.ID() != id || l.Rev > c.lastLogIndex {
 			return fmt.Errorf("limit %.40q has another key or a revision from the future", id)
 		}
@@ -67,7 +67,7 @@ func (c *checker) checkLimits(ctx context.Context, s *dbView) error {
 	if err != nil {
 		return err
 	}
-	return eachNamedDoc(ctx, s, "SELECT key, doc FROM rates", func(key job.Key, r *record.RateRow) error {
+	return eachNamedDoc(ctx, v, "SELECT key, doc FROM rates", func(key job.Key, r *record.RateRow) error {
 		if r.NextStartMicros < 0 || r.NextStartMicros/1000 > int64(record.MaxTimestamp) {
 			c.reportByKey("rate limiter", key, problemBadTimestamp, restoreRepairAdvice)
 			addCorrection(&c.Findings, "rates", "key", []any{key}, func(*record.RateRow) bool { return false })
@@ -77,11 +77,11 @@ func (c *checker) checkLimits(ctx context.Context, s *dbView) error {
 }
 
 // checkStickyKeys reads the sticky keys of a backup.
-func (c *checker) checkStickyKeys(ctx context.Context, s *dbView) error {
-	if s.schemaVersion < schema.VersionPlacement {
+func (c *checker) checkStickyKeys(ctx context.Context, v *dbView) error {
+	if v.schemaVersion < schema.VersionPlacement {
 		return nil
 	}
-	return eachNamedDoc(ctx, s, "SELECT name, doc FROM sticky", func(key job.Key, r *record.StickyRow) error {
+	return eachNamedDoc(ctx, v, "SELECT name, doc FROM sticky", func(key job.Key, r *record.StickyRow) error {
 		if job.ValidateName(r.Agent) != "" || !allTimesInRange(r.UsedAt) {
 			c.reportByKey("sticky key", key, "has an invalid agent or timestamp", restoreRepairAdvice)
 			addCorrection(&c.Findings, "sticky", "name", []any{key}, func(*record.StickyRow) bool { return false })
@@ -91,11 +91,11 @@ func (c *checker) checkStickyKeys(ctx context.Context, s *dbView) error {
 }
 
 // checkTwins reads the twins of a backup.
-func (c *checker) checkTwins(ctx context.Context, s *dbView) error {
-	if s.schemaVersion < schema.VersionTwins {
+func (c *checker) checkTwins(ctx context.Context, v *dbView) error {
+	if v.schemaVersion < schema.VersionTwins {
 		return nil
 	}
-	return eachNamedDoc(ctx, s, "SELECT name, doc FROM twins", func(key job.Key, t *job.Twin) error {
+	return eachNamedDoc(ctx, v, "SELECT name, doc FROM twins", func(key job.Key, t *job.Twin) error {
 		invalid := job.ValidateName(t.Agent) != "" || t.SeenVersion > c.lastLogIndex || len(t.Error) > job.MaxTwinErrorBytes
 		for _, side := range []*job.TwinState{&t.Desired, &t.Reported} {
 			if t.Key() != key || side.Version > c.lastLogIndex || len(side.State) > 0 && !side.State.Valid() {
@@ -110,29 +110,29 @@ func (c *checker) checkTwins(ctx context.Context, s *dbView) error {
 }
 
 // checkTypes reads the types of a backup.
-func (c *checker) checkTypes(ctx context.Context, s *dbView) error {
-	if s.schemaVersion < schema.VersionTypesBatchesLimits {
+func (c *checker) checkTypes(ctx context.Context, v *dbView) error {
+	if v.schemaVersion < schema.VersionTypesBatchesLimits {
 		return nil
 	}
-	return eachNamedDoc(ctx, s, "SELECT name, doc FROM types", func(key job.Key, x *job.Type) error {
-		switch d := x.Defaults; {
-		case x.Key() != key:
+	return eachNamedDoc(ctx, v, "SELECT name, doc FROM types", func(key job.Key, t *job.Type) error {
+		switch d := t.Defaults; {
+		case t.Key() != key:
 			return fmt.Errorf("type %.40q has another name", key)
-		case len(x.Schema) > 0 && !x.Schema.Valid():
+		case len(t.Schema) > 0 && !t.Schema.Valid():
 			return fmt.Errorf("type %.40q has a schema that is no JSON", key)
 		case d != nil && d.Priority != nil && (*d.Priority < 0 || *d.Priority > job.MaxPriority):
 			return fmt.Errorf("type %.40q has an unknown default priority", key)
-		case x.Rev > c.lastLogIndex:
+		case t.Rev > c.lastLogIndex:
 			return fmt.Errorf("type %.40q was changed after the backup was made", key)
 		}
-		problem := cmp.Or(validationProblem(model.ValidateTypeSpec(&x.TypeSpec)), problemIf(job.ValidateName(x.Name) != "", problemInvalidName),
-			problemIf(!allTimesInRange(x.CreatedAt, x.UpdatedAt, x.PausedAt, x.PausedUntil), problemBadTimestamp))
+		problem := cmp.Or(validationProblem(model.ValidateTypeSpec(&t.TypeSpec)), problemIf(job.ValidateName(t.Name) != "", problemInvalidName),
+			problemIf(!allTimesInRange(t.CreatedAt, t.UpdatedAt, t.PausedAt, t.PausedUntil), problemBadTimestamp))
 		c.reportByKey("type", key, problem, "replace it with `orrery type apply`, or delete it with `orrery type rm`")
 		return nil
 	})
 }
 
-func (c *checker) checkQueues(ctx context.Context, s *dbView) error {
+func (c *checker) checkQueues(ctx context.Context, v *dbView) error {
 	recount := func(key job.Key, counts [10]int64) {
 		c.reportByKey("queue", key, "has wrong job counts", restoreRepairAdvice)
 		addCorrection(&c.Findings, "queues", "name", []any{key}, func(q *record.QueueInfo) bool {
@@ -141,7 +141,7 @@ func (c *checker) checkQueues(ctx context.Context, s *dbView) error {
 			return true
 		})
 	}
-	err := eachNamedDoc(ctx, s, "SELECT name, doc FROM queues", func(key job.Key, q *record.QueueInfo) error {
+	err := eachNamedDoc(ctx, v, "SELECT name, doc FROM queues", func(key job.Key, q *record.QueueInfo) error {
 		if q.Key() != key {
 			return fmt.Errorf("queue %.40q has another name", key)
 		}
@@ -159,8 +159,8 @@ func (c *checker) checkQueues(ctx context.Context, s *dbView) error {
 	return err
 }
 
-func (c *checker) checkAgents(ctx context.Context, s *dbView) error {
-	return eachNamedDoc(ctx, s, "SELECT id, doc FROM agents", func(id job.Key, a *job.Agent) error {
+func (c *checker) checkAgents(ctx context.Context, v *dbView) error {
+	return eachNamedDoc(ctx, v, "SELECT id, doc FROM agents", func(id job.Key, a *job.Agent) error {
 		switch {
 		case a.Key() != id:
 			return fmt.Errorf("agent %.40q has another id", id)
@@ -177,24 +177,24 @@ func (c *checker) checkAgents(ctx context.Context, s *dbView) error {
 	})
 }
 
-func (c *checker) checkSettings(ctx context.Context, s *dbView) error {
-	if s.schemaVersion < schema.VersionSettings {
+func (c *checker) checkSettings(ctx context.Context, v *dbView) error {
+	if v.schemaVersion < schema.VersionSettings {
 		return nil
 	}
-	return eachNamedDoc(ctx, s, "SELECT name, doc FROM settings", func(name job.Key, x *model.SettingsRow) error {
-		switch corruption := x.Validate(); {
+	return eachNamedDoc(ctx, v, "SELECT name, doc FROM settings", func(name job.Key, r *model.SettingsRow) error {
+		switch corruption := r.Validate(); {
 		case corruption != "":
 			return fmt.Errorf("the settings have %s", corruption)
-		case name != record.SettingsKey || max(x.Rev, x.RestoreIndex) > c.lastLogIndex:
-			return fmt.Errorf("the settings are those of %.40q, changed at %d", name, x.Rev)
+		case name != record.SettingsKey || max(r.Rev, r.RestoreIndex) > c.lastLogIndex:
+			return fmt.Errorf("the settings are those of %.40q, changed at %d", name, r.Rev)
 		}
-		if problem := x.DescribeOutOfRange(); problem != "" {
+		if problem := r.DescribeOutOfRange(); problem != "" {
 			c.reportAnomaly("settings", "have "+problem, "store an allowed value with `orrery settings set` or `orrery settings reset`")
 		}
 		return nil
 	})
 }
 
-func (c *checker) checkRequests(ctx context.Context, s *dbView) error {
-	return requestlog.Check(ctx, s, c.lastLogIndex, c.lastID)
+func (c *checker) checkRequests(ctx context.Context, v *dbView) error {
+	return requestlog.Check(ctx, v, c.lastLogIndex, c.lastID)
 }

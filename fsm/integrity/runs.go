@@ -15,14 +15,14 @@ import (
 )
 
 // checkWorkflows reads the workflows of a backup, with all their definitions.
-func (c *checker) checkWorkflows(ctx context.Context, s *dbView) error {
-	if s.schemaVersion < schema.VersionRuns {
+func (c *checker) checkWorkflows(ctx context.Context, view *dbView) error {
+	if view.schemaVersion < schema.VersionRuns {
 		return nil
 	}
 	c.workflowsToReconcile = make(map[job.Key]*job.Workflow)
 	const repair = "delete it with `orrery workflow rm` and apply it again"
 	versions := make(map[job.Key]int)
-	err := eachNamedDoc(ctx, s, "SELECT name, doc FROM workflow_versions", func(key job.Key, v *job.WorkflowVersion) error {
+	err := eachNamedDoc(ctx, view, "SELECT name, doc FROM workflow_versions", func(key job.Key, v *job.WorkflowVersion) error {
 		if v.Key() != key || v.Version < 1 {
 			return fmt.Errorf("workflow version %.40q has another name or number", key)
 		}
@@ -34,7 +34,7 @@ func (c *checker) checkWorkflows(ctx context.Context, s *dbView) error {
 	if err != nil {
 		return err
 	}
-	return eachNamedDoc(ctx, s, "SELECT name, doc FROM workflows", func(key job.Key, w *job.Workflow) error {
+	return eachNamedDoc(ctx, view, "SELECT name, doc FROM workflows", func(key job.Key, w *job.Workflow) error {
 		if w.Key() != key || w.Rev > c.lastLogIndex {
 			return fmt.Errorf("workflow %.40q has another name or a revision from the future", key)
 		}
@@ -96,13 +96,13 @@ func (c *checker) checkRuns(ctx context.Context, s *dbView) error {
 	return s.forEachRow(ctx, "SELECT run, step, item, state, doc FROM run_items", func(r database.Row) error {
 		var ref job.StepRef
 		var state job.RunStepState
-		x, err := database.DecodeRow[job.RunItem](r, &ref.Run, &ref.Step, &ref.Item, &state)
+		i, err := database.DecodeRow[job.RunItem](r, &ref.Run, &ref.Step, &ref.Item, &state)
 		switch {
 		case err != nil:
 			return err
-		case x.StepRef != ref || x.State != state:
+		case i.StepRef != ref || i.State != state:
 			return fmt.Errorf("item %d of a step of run %d differs from its columns", ref.Item, ref.Run)
-		case ref.Item < model.ItemListRunItemNumber || x.Job > c.lastID || x.Child > c.lastID || !allTimesInRange(x.EndedAt):
+		case ref.Item < model.ItemListRunItemNumber || i.Job > c.lastID || i.Child > c.lastID || !allTimesInRange(i.EndedAt):
 			c.reportByID("run", "rm", "", ref.Run, fmt.Sprintf("has an ID or timestamp that is out of range in item %d of step %.200q", ref.Item, ref.Step))
 		}
 		return nil

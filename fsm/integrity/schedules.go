@@ -22,16 +22,16 @@ type scheduleOpenJobs struct {
 	confirmedOpenIDs []job.ID // the listedJobIDs that are open
 }
 
-func (c *checker) checkSchedules(ctx context.Context, s *dbView) error {
-	if s.schemaVersion < schema.VersionSchedules {
+func (c *checker) checkSchedules(ctx context.Context, v *dbView) error {
+	if v.schemaVersion < schema.VersionSchedules {
 		return nil
 	}
-	return eachNamedDoc(ctx, s, "SELECT name, doc FROM schedules", func(key job.Key, x *job.Schedule) error {
-		if problem := c.scheduleCorruption(key, x); problem != "" {
+	return eachNamedDoc(ctx, v, "SELECT name, doc FROM schedules", func(key job.Key, schedule *job.Schedule) error {
+		if problem := c.scheduleCorruption(key, schedule); problem != "" {
 			return fmt.Errorf("schedule %.40q %s", key, problem)
 		}
-		c.reportByKey("schedule", key, scheduleAnomaly(x), scheduleRepairAdvice)
-		c.openJobsBySchedule[key] = &scheduleOpenJobs{scheduleID: x.ID, unmatchedCount: x.Open, listedJobIDs: x.OpenJobs}
+		c.reportByKey("schedule", key, scheduleAnomaly(schedule), scheduleRepairAdvice)
+		c.openJobsBySchedule[key] = &scheduleOpenJobs{scheduleID: schedule.ID, unmatchedCount: schedule.Open, listedJobIDs: schedule.OpenJobs}
 		return nil
 	})
 }
@@ -39,19 +39,19 @@ func (c *checker) checkSchedules(ctx context.Context, s *dbView) error {
 const scheduleRepairAdvice = "delete it with `orrery schedule rm` and create it again"
 
 // scheduleCorruption is like jobCorruption, for a schedule.
-func (c *checker) scheduleCorruption(key job.Key, x *job.Schedule) string {
-	switch t := &x.Template; {
-	case x.Key() != key:
+func (c *checker) scheduleCorruption(key job.Key, s *job.Schedule) string {
+	switch t := &s.Template; {
+	case s.Key() != key:
 		return "has another name"
 	case len(t.Payload) > 0 && !t.Payload.Valid(), t.Priority < 0 || t.Priority > job.MaxPriority:
 		return "has a template with an unknown priority or a payload that is not JSON"
-	case x.ID < 1 || x.ID > c.lastID || x.LastJob > c.lastID:
+	case s.ID < 1 || s.ID > c.lastID || s.LastJob > c.lastID:
 		return "has an id that was never given"
-	case x.Rev > c.lastLogIndex:
+	case s.Rev > c.lastLogIndex:
 		return "was changed after the backup was made"
-	case x.CatchUp.Policy > job.CatchUpAll || x.Overlap > job.OverlapCancelRunning:
+	case s.CatchUp.Policy > job.CatchUpAll || s.Overlap > job.OverlapCancelRunning:
 		return "has an unknown policy"
-	case x.CatchUp.Max < 0 || x.Jitter < 0 || x.LastHistorySeq < 0:
+	case s.CatchUp.Max < 0 || s.Jitter < 0 || s.LastHistorySeq < 0:
 		return "has a negative count or duration"
 	}
 	return ""
@@ -59,24 +59,24 @@ func (c *checker) scheduleCorruption(key job.Key, x *job.Schedule) string {
 
 // scheduleAnomaly is like jobAnomaly, for a schedule. Cron expressions and time zones are not
 // checked here: a schedule that cannot read them shows a warning and does not fire.
-func scheduleAnomaly(x *job.Schedule) string {
-	t := &x.Template
+func scheduleAnomaly(s *job.Schedule) string {
+	t := &s.Template
 	return cmp.Or(
-		validationProblem(model.ValidateScheduleSpec(&x.ScheduleSpec)),
-		problemIf(job.ValidateName(x.Name) != "", problemInvalidName),
+		validationProblem(model.ValidateScheduleSpec(&s.ScheduleSpec)),
+		problemIf(job.ValidateName(s.Name) != "", problemInvalidName),
 		problemIf(min(t.Delay, t.ExpiresIn) < 0 || max(t.Delay, t.ExpiresIn) > job.MaxDuration, "has a delay that is out of range"),
-		problemIf(!allTimesInRange(x.Start, x.End, x.CreatedAt, x.UpdatedAt, x.IntervalAnchor, x.PausedAt, x.PausedUntil, x.LastResumedAt, x.TickCursor, x.Next, x.Queued, x.LastTick), problemBadTimestamp),
+		problemIf(!allTimesInRange(s.Start, s.End, s.CreatedAt, s.UpdatedAt, s.IntervalAnchor, s.PausedAt, s.PausedUntil, s.LastResumedAt, s.TickCursor, s.Next, s.Queued, s.LastTick), problemBadTimestamp),
 	)
 }
 
 // checkTicks reads the histories: each has its newest entries, up to what is kept.
-func (c *checker) checkTicks(ctx context.Context, s *dbView) error {
-	if s.schemaVersion < schema.VersionSchedules {
+func (c *checker) checkTicks(ctx context.Context, v *dbView) error {
+	if v.schemaVersion < schema.VersionSchedules {
 		return nil
 	}
 	const strays = " FROM ticks WHERE schedule NOT IN (SELECT name FROM schedules)"
 	var stray int64
-	switch err := s.QueryRowContext(ctx, "SELECT count(*)"+strays).Scan(&stray); {
+	switch err := v.QueryRowContext(ctx, "SELECT count(*)"+strays).Scan(&stray); {
 	case err != nil:
 		return err
 	case stray > 0:
@@ -87,7 +87,7 @@ func (c *checker) checkTicks(ctx context.Context, s *dbView) error {
 		})
 	}
 	newest := make(map[job.Key]int64)
-	err := s.forEachRow(ctx, sqlTickRows, func(r database.Row) error {
+	err := v.forEachRow(ctx, sqlTickRows, func(r database.Row) error {
 		var key job.Key
 		var seq int64
 		t, err := database.DecodeRow[job.Tick](r, &key, &seq)
@@ -107,8 +107,8 @@ func (c *checker) checkTicks(ctx context.Context, s *dbView) error {
 	if err != nil {
 		return err
 	}
-	return eachNamedDoc(ctx, s, "SELECT name, doc FROM schedules", func(key job.Key, x *job.Schedule) error {
-		c.reportByKey("schedule", key, problemIf(newest[key] != x.LastHistorySeq, "has an incomplete history"), scheduleRepairAdvice)
+	return eachNamedDoc(ctx, v, "SELECT name, doc FROM schedules", func(key job.Key, schedule *job.Schedule) error {
+		c.reportByKey("schedule", key, problemIf(newest[key] != schedule.LastHistorySeq, "has an incomplete history"), scheduleRepairAdvice)
 		return nil
 	})
 }
@@ -119,8 +119,8 @@ func (c *checker) reconcileSchedules() {
 	for _, key := range slices.Sorted(maps.Keys(c.openJobsBySchedule)) {
 		if s := c.openJobsBySchedule[key]; s.unmatchedCount != 0 || len(s.confirmedOpenIDs) != len(s.listedJobIDs) {
 			c.reportByKey("schedule", key, "has the wrong count or list of open jobs", restoreRepairAdvice)
-			addCorrection(&c.Findings, "schedules", "name", []any{key}, func(x *job.Schedule) bool {
-				x.Open, x.OpenJobs = x.Open-s.unmatchedCount, slices.Sorted(slices.Values(s.confirmedOpenIDs))
+			addCorrection(&c.Findings, "schedules", "name", []any{key}, func(schedule *job.Schedule) bool {
+				schedule.Open, schedule.OpenJobs = schedule.Open-s.unmatchedCount, slices.Sorted(slices.Values(s.confirmedOpenIDs))
 				return true
 			})
 		}

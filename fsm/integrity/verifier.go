@@ -62,7 +62,7 @@ func (v *Verifier) Find(index uint64) *Verification {
 // finish is called with the outcome, and returns the error to store in the Verification.
 func (v *Verifier) Start(db *database.DB, index uint64, finish func(context.Context, job.AnomalyReport, error) error) error {
 	sum := sha256.New()
-	w := &rowHasher{hashWriter: bufio.NewWriterSize(sum, 64<<10)}
+	h := &rowHasher{hashWriter: bufio.NewWriterSize(sum, 64<<10)}
 	ctx, cancel := context.WithCancel(context.Background())
 	tx, err := db.BeginSnapshot(ctx)
 	if err != nil {
@@ -82,7 +82,7 @@ func (v *Verifier) Start(db *database.DB, index uint64, finish func(context.Cont
 		defer close(x.Done)
 		defer cancel()
 		defer tx.Close()
-		err := w.hashAll(ctx, tx)
+		err := h.hashAll(ctx, tx)
 		if err == nil {
 			err = database.IntegrityCheck(ctx, tx, db.Path)
 		}

@@ -43,12 +43,12 @@ const (
 
 // candidateIDs returns up to limit ids below another one, newest first, among which are those of the
 // filter.
-func (f *BatchFilter) candidateIDs(ctx context.Context, s *database.DB, before job.ID, limit int) (ids []job.ID, err error) {
+func (f *BatchFilter) candidateIDs(ctx context.Context, d *database.DB, before job.ID, limit int) (ids []job.ID, err error) {
 	read := func(query string, args ...any) {
 		if err != nil {
 			return
 		}
-		err = s.QueryRows(ctx, query+sqlBatchesOrder, append(args, int64(before), limit), func(r database.Row) (bool, error) {
+		err = d.QueryRows(ctx, query+sqlBatchesOrder, append(args, int64(before), limit), func(r database.Row) (bool, error) {
 			ids = append(ids, 0)
 			return true, r.Scan(&ids[len(ids)-1])
 		})

@@ -78,19 +78,19 @@ type deadLetterGrouper struct {
 	groupsByKey map[deadLetterKey]*DeadLetterGroup
 }
 
-// add merges x into the group that it belongs to.
-func (g *deadLetterGrouper) add(x DeadLetterGroup) {
-	g.Total += x.Count
-	key := deadLetterKey{x.ID, x.Type, x.ErrorKind}
+// add merges group into the group that it belongs to.
+func (g *deadLetterGrouper) add(group DeadLetterGroup) {
+	g.Total += group.Count
+	key := deadLetterKey{group.ID, group.Type, group.ErrorKind}
 	old := g.groupsByKey[key]
 	if old == nil {
-		g.groupsByKey[key] = &x
+		g.groupsByKey[key] = &group
 		return
 	}
-	old.Count += x.Count
-	old.FirstFailedAt = min(old.FirstFailedAt, x.FirstFailedAt)
-	if x.LastFailedAt > old.LastFailedAt || x.LastFailedAt == old.LastFailedAt && x.NewestJob > old.NewestJob {
-		old.LastFailedAt, old.NewestJob, old.NewestMessage = x.LastFailedAt, x.NewestJob, x.NewestMessage
+	old.Count += group.Count
+	old.FirstFailedAt = min(old.FirstFailedAt, group.FirstFailedAt)
+	if group.LastFailedAt > old.LastFailedAt || group.LastFailedAt == old.LastFailedAt && group.NewestJob > old.NewestJob {
+		old.LastFailedAt, old.NewestJob, old.NewestMessage = group.LastFailedAt, group.NewestJob, group.NewestMessage
 	}
 }
 
@@ -110,12 +110,12 @@ func (rd *Reader) tryGroupFromCounters(f *model.Filter, g *deadLetterGrouper) bo
 	rd.live.Tables.Queues.EachQueueJobCounts(func(_ job.Key, counts *[10]atomic.Int64) {
 		ungrouped += counts[job.Failed].Load() + counts[job.TimedOut].Load()
 	})
-	rd.live.Tables.ErrorGroups.Each(func(_ job.Key, x *record.ErrorGroup) {
-		ungrouped -= x.Count
-		if x.Namespace == f.Namespace && emptyOrContains(f.Queues, x.Queue) && emptyOrContains(f.Types, x.Type) &&
-			emptyOrContains(f.ErrorKinds, x.ErrorKind) && (f.ErrorGroup == "" || f.ErrorGroup == x.ID) {
+	rd.live.Tables.ErrorGroups.Each(func(_ job.Key, group *record.ErrorGroup) {
+		ungrouped -= group.Count
+		if group.Namespace == f.Namespace && emptyOrContains(f.Queues, group.Queue) && emptyOrContains(f.Types, group.Type) &&
+			emptyOrContains(f.ErrorKinds, group.ErrorKind) && (f.ErrorGroup == "" || f.ErrorGroup == group.ID) {
 			g.add(DeadLetterGroup{
-				ID: x.ID, Type: x.Type, ErrorKind: x.ErrorKind, NewestMessage: x.NewestMessage, Count: x.Count, FirstFailedAt: x.FirstFailedAt, LastFailedAt: x.LastFailedAt, NewestJob: x.NewestJob,
+				ID: group.ID, Type: group.Type, ErrorKind: group.ErrorKind, NewestMessage: group.NewestMessage, Count: group.Count, FirstFailedAt: group.FirstFailedAt, LastFailedAt: group.LastFailedAt, NewestJob: group.NewestJob,
 			})
 		}
 	})
@@ -129,13 +129,13 @@ func emptyOrContains(list []string, s string) bool { return len(list) == 0 || sl
 
 // groupDeadLettersByScan looks at the dead letters one by one.
 func (rd *Reader) groupDeadLettersByScan(ctx context.Context, f *model.Filter, g *deadLetterGrouper, timeout time.Duration) error {
-	x := &jobSearch{filter: f, maxJobs: 1000, maxBytes: maxJobPageBytes}
+	s := &jobSearch{filter: f, maxJobs: 1000, maxBytes: maxJobPageBytes}
 	if timeout > 0 {
-		x.deadline = time.Now().Add(timeout)
+		s.deadline = time.Now().Add(timeout)
 	}
-	return rd.withSearch(ctx, x, func() error {
+	return rd.withSearch(ctx, s, func() error {
 		for {
-			j, _, more, err := x.nextMatch(ctx)
+			j, _, more, err := s.nextMatch(ctx)
 			if err != nil || !more {
 				return err
 			}
@@ -147,7 +147,7 @@ func (rd *Reader) groupDeadLettersByScan(ctx context.Context, f *model.Filter, g
 				}
 				g.add(one)
 			}
-			if j == nil || x.pastDeadline() {
+			if j == nil || s.pastDeadline() {
 				g.TotalIsLowerBound = true
 				return nil
 			}

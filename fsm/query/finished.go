@@ -61,22 +61,22 @@ type FinishedJobsQuery struct {
 func (rd *Reader) FinishedJobs(ctx context.Context, q FinishedJobsQuery) (rows []FinishedJob, next job.ID, err error) {
 	rd.live.SwapMu.RLock()
 	defer rd.live.SwapMu.RUnlock()
-	query, s := sqlFinishedJobs, rd.live.DB
+	query, d := sqlFinishedJobs, rd.live.DB
 	if !q.WithQueueAndType {
 		query = strings.Replace(query, "place", "''", 1)
 	}
-	query = record.AdaptQueryToSchema(s.SchemaVersion(), query)
-	if s.SchemaVersion() < schema.VersionSettings {
+	query = record.AdaptQueryToSchema(d.SchemaVersion(), query)
+	if d.SchemaVersion() < schema.VersionSettings {
 		query = strings.Replace(query, "coalesce(keyed, 0)", "0", 1)
 	}
 	add := func(e FinishedJob) (more bool) {
 		rows = append(rows, e)
 		return len(rows) < q.Limit
 	}
-	err = s.InReadTx(ctx, func(db database.Queryer) error {
-		x := segment.Scan{DB: db, Ascending: true, StartAfterID: q.AfterID, SkipSegments: s.SchemaVersion() < schema.VersionSegments, NoSegmentIndex: s.SchemaVersion() < schema.VersionSegmentIndex, SkipRange: q.SkipRange}
-		x.SegmentWhereSQL, x.SegmentWhereArgs = " AND (finished_from <= ? OR due <= ?)", []any{int64(q.Now.Add(-q.MinRetention)), int64(q.Now)}
-		x.Visit = func(p *segment.PackedJob) (bool, error) {
+	err = d.InReadTx(ctx, func(db database.Queryer) error {
+		scan := segment.Scan{DB: db, Ascending: true, StartAfterID: q.AfterID, SkipSegments: d.SchemaVersion() < schema.VersionSegments, NoSegmentIndex: d.SchemaVersion() < schema.VersionSegmentIndex, SkipRange: q.SkipRange}
+		scan.SegmentWhereSQL, scan.SegmentWhereArgs = " AND (finished_from <= ? OR due <= ?)", []any{int64(q.Now.Add(-q.MinRetention)), int64(q.Now)}
+		scan.Visit = func(p *segment.PackedJob) (bool, error) {
 			j, err := p.Decode()
 			if err != nil {
 				return false, err
@@ -85,7 +85,7 @@ func (rd *Reader) FinishedJobs(ctx context.Context, q FinishedJobsQuery) (rows [
 			e.decodeKeyRetentionColumn(record.KeyFlagAndExpiryColumn(j))
 			return add(e), nil
 		}
-		return x.MergeWithRows(ctx, query, []any{int64(q.AfterID), q.Limit}, func(r database.Row) (job.ID, func() (bool, error), error) {
+		return scan.MergeWithRows(ctx, query, []any{int64(q.AfterID), q.Limit}, func(r database.Row) (job.ID, func() (bool, error), error) {
 			var e FinishedJob
 			var keyed int64
 			var queueType string

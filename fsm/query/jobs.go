@@ -31,18 +31,18 @@ type JobPage struct {
 // so a page that is not the last may be empty.
 func (rd *Reader) ListJobs(ctx context.Context, f model.Filter, after job.ID, limit int, timeout time.Duration) (*JobPage, error) {
 	limit = max(limit, 1)
-	x := &jobSearch{filter: &f, highID: max(after, 0), maxJobs: limit + 1, maxBytes: maxJobPageBytes}
+	s := &jobSearch{filter: &f, highID: max(after, 0), maxJobs: limit + 1, maxBytes: maxJobPageBytes}
 	if timeout > 0 {
-		x.deadline = time.Now().Add(timeout)
+		s.deadline = time.Now().Add(timeout)
 	}
 	page := &JobPage{}
-	err := rd.withSearch(ctx, x, func() error {
+	err := rd.withSearch(ctx, s, func() error {
 		for size := 0; ; {
-			if n := len(page.Jobs); n > 0 && timeout > 0 && x.scannedCount > 0 && (n == limit || size >= maxJobPageBytes) {
+			if n := len(page.Jobs); n > 0 && timeout > 0 && s.scannedCount > 0 && (n == limit || size >= maxJobPageBytes) {
 				page.NextAfterID = page.Jobs[n-1].ID // whether there is another one may take long to find out
 				return nil
 			}
-			j, at, more, err := x.nextMatch(ctx)
+			j, at, more, err := s.nextMatch(ctx)
 			switch n := len(page.Jobs); {
 			case err != nil || !more:
 				return err
@@ -57,7 +57,7 @@ func (rd *Reader) ListJobs(ctx context.Context, f model.Filter, after job.ID, li
 			size += record.JobSize(j)
 		}
 	})
-	page.ScannedJobCount = x.scannedCount
+	page.ScannedJobCount = s.scannedCount
 	if err != nil {
 		return nil, err
 	}
@@ -83,10 +83,10 @@ type JobRevision struct {
 // through], oldest first. It may miss a job that matches only since the last flush. It stops after
 // the given duration; reached is the ID up to which the result is complete.
 func (rd *Reader) SelectJobRevisions(ctx context.Context, f model.Filter, after, through job.ID, limit int, timeout time.Duration) (jobs []JobRevision, reached job.ID, err error) {
-	x := &jobSearch{filter: &f, ascending: true, lowID: after, highID: through + 1, maxJobs: limit, maxBytes: maxJobPageBytes, deadline: time.Now().Add(timeout), shouldPinJobCache: true}
-	err = rd.withSearch(ctx, x, func() error {
+	s := &jobSearch{filter: &f, ascending: true, lowID: after, highID: through + 1, maxJobs: limit, maxBytes: maxJobPageBytes, deadline: time.Now().Add(timeout), shouldPinJobCache: true}
+	err = rd.withSearch(ctx, s, func() error {
 		for {
-			j, at, more, err := x.nextMatch(ctx)
+			j, at, more, err := s.nextMatch(ctx)
 			switch {
 			case err != nil:
 				return err
@@ -131,17 +131,17 @@ func (rd *Reader) CountJobsWithin(ctx context.Context, f model.Filter, timeout t
 	if n, ok := rd.countFromTypeCounters(f); ok {
 		return n, true, nil
 	}
-	x := &jobSearch{filter: &f, maxJobs: math.MaxInt, maxBytes: 4 * maxJobPageBytes}
+	search := &jobSearch{filter: &f, maxJobs: math.MaxInt, maxBytes: 4 * maxJobPageBytes}
 	if timeout > 0 {
-		x.deadline = time.Now().Add(timeout)
+		search.deadline = time.Now().Add(timeout)
 	}
-	err = rd.withSearch(ctx, x, func() error {
-		for _, s := range x.cursors {
+	err = rd.withSearch(ctx, search, func() error {
+		for _, s := range search.cursors {
 			for !s.exhausted || len(s.unscannedSegmentJobs) > 0 {
-				if x.pastDeadline() {
+				if search.pastDeadline() {
 					return nil
 				}
-				count, err := x.countNextChunk(ctx, s)
+				count, err := search.countNextChunk(ctx, s)
 				if err != nil {
 					return err
 				}

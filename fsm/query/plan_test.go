@@ -18,12 +18,12 @@ func TestQueryPlans(t *testing.T) {
 	list := func(change func(*model.Filter), up bool) (list, part string) {
 		f := others
 		change(&f)
-		x := &jobSearch{filter: &f, ascending: up}
-		if err := r.withSearch(t.Context(), x, func() error { return nil }); err != nil {
+		search := &jobSearch{filter: &f, ascending: up}
+		if err := r.withSearch(t.Context(), search, func() error { return nil }); err != nil {
 			t.Fatal(err)
 		}
-		s := x.cursors[0]
-		return "SELECT id, doc" + s.fromWhereSQL + s.residualWhereSQL + x.orderedIDRangeSQL(), "SELECT count(*), min(id) FROM (SELECT id" + s.fromWhereSQL + x.orderedIDRangeSQL() + " LIMIT ?)"
+		s := search.cursors[0]
+		return "SELECT id, doc" + s.fromWhereSQL + s.residualWhereSQL + search.orderedIDRangeSQL(), "SELECT count(*), min(id) FROM (SELECT id" + s.fromWhereSQL + search.orderedIDRangeSQL() + " LIMIT ?)"
 	}
 	byState := func(states ...job.State) func(*model.Filter) { return func(f *model.Filter) { f.States = states } }
 	all, allParts := list(byState(), false)

@@ -47,12 +47,12 @@ const (
 )
 
 // candidateIDs returns up to limit ids below another one, newest first, among which are those of the filter.
-func (f *RunFilter) candidateIDs(ctx context.Context, s *database.DB, before job.ID, limit int) (ids []job.ID, err error) {
+func (f *RunFilter) candidateIDs(ctx context.Context, d *database.DB, before job.ID, limit int) (ids []job.ID, err error) {
 	read := func(query string, args ...any) {
 		if err != nil {
 			return
 		}
-		err = s.QueryRows(ctx, query+sqlRunsOrder, append(args, int64(before), limit), func(r database.Row) (bool, error) {
+		err = d.QueryRows(ctx, query+sqlRunsOrder, append(args, int64(before), limit), func(r database.Row) (bool, error) {
 			ids = append(ids, 0)
 			return true, r.Scan(&ids[len(ids)-1])
 		})
@@ -142,8 +142,8 @@ func (rd *Reader) RunItems(ctx context.Context, run job.ID, step string, states 
 		if err != nil {
 			return false, err
 		}
-		x, err := record.DecodeDoc[job.RunItem](doc)
-		list, size = append(list, x), size+len(doc)
+		item, err := record.DecodeDoc[job.RunItem](doc)
+		list, size = append(list, item), size+len(doc)
 		return size < maxRunPageBytes, err
 	})
 	if err != nil {
@@ -166,8 +166,8 @@ func (rd *Reader) DueRuns(ctx context.Context, until job.Time, after DueRun, lim
 	}
 	err = rd.live.QueryRows(ctx, sqlDueRuns, []any{int64(until), int64(after.WakeAt), int64(after.ID), limit}, func(r database.Row) (bool, error) {
 		list = append(list, DueRun{})
-		x := &list[len(list)-1]
-		return true, r.Scan(&x.ID, &x.WakeAt)
+		run := &list[len(list)-1]
+		return true, r.Scan(&run.ID, &run.WakeAt)
 	})
 	return list, err
 }
@@ -255,11 +255,11 @@ func (rd *Reader) AllRuns(ctx context.Context, after job.ID, limit int) (list []
 	size := 0
 	err = rd.live.QueryRows(ctx, sqlRunsAfterID, []any{int64(after), limit}, func(r database.Row) (bool, error) {
 		var id int64
-		x, err := database.DecodeRow[job.Run](r, &id)
+		run, err := database.DecodeRow[job.Run](r, &id)
 		if err != nil {
 			return false, err
 		}
-		list, size = append(list, x), size+x.Msgsize()
+		list, size = append(list, run), size+run.Msgsize()
 		return size < MaxSweepBytes, nil
 	})
 	return list, err

@@ -77,18 +77,18 @@ const (
 )
 
 // withSearch calls f with a search that has its sources.
-func (rd *Reader) withSearch(ctx context.Context, x *jobSearch, f func() error) error {
+func (rd *Reader) withSearch(ctx context.Context, s *jobSearch, f func() error) error {
 	rd.live.SwapMu.RLock()
 	defer rd.live.SwapMu.RUnlock()
-	x.schemaVersion, x.singleNamespace = rd.live.SchemaVersion(), true
-	rd.live.Tables.Namespaces.Each(func(job.Key, *job.Namespace) { x.singleNamespace = false })
-	if t := rd.live.Tables.Jobs; x.shouldPinJobCache {
+	s.schemaVersion, s.singleNamespace = rd.live.SchemaVersion(), true
+	rd.live.Tables.Namespaces.Each(func(job.Key, *job.Namespace) { s.singleNamespace = false })
+	if t := rd.live.Tables.Jobs; s.shouldPinJobCache {
 		unpin := t.PinFlushedRows()
 		defer unpin()
 	}
 	err := rd.live.DB.InReadTx(ctx, func(q database.Queryer) error {
-		x.readTx = q
-		if err := x.openCursors(ctx); err != nil {
+		s.readTx = q
+		if err := s.openCursors(ctx); err != nil {
 			return err
 		}
 		return f()

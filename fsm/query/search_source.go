@@ -155,8 +155,8 @@ func (js *jobSearch) queueTypeSources(ctx context.Context) (list []indexSource, 
 	if err != nil || !ok {
 		return js.stateSources(), err
 	}
-	for _, p := range ranges {
-		list = append(list, indexSource{fromWhereSQL: sqlFromQueueType + strconv.Itoa(int(p.state)), args: []any{record.QueueTypeColumn(p.queue, p.typ)}, coveredFilterFields: coversQueueTypeState})
+	for _, state := range ranges {
+		list = append(list, indexSource{fromWhereSQL: sqlFromQueueType + strconv.Itoa(int(state.state)), args: []any{record.QueueTypeColumn(state.queue, state.typ)}, coveredFilterFields: coversQueueTypeState})
 	}
 	return list, nil
 }
@@ -190,15 +190,15 @@ type queueTypeState struct {
 // listQueueTypeStates lists those in which there are jobs that the filter may select; false when they
 // are too many to walk each on its own.
 func (js *jobSearch) listQueueTypeStates(ctx context.Context) (list []queueTypeState, ok bool, err error) {
-	w := queueTypeScanner{search: js, ctx: ctx, seeksLeft: maxIndexSeeks}
+	scanner := queueTypeScanner{search: js, ctx: ctx, seeksLeft: maxIndexSeeks}
 	f := js.filter
 	if len(f.Queues) > 0 {
 		queues := job.KeysOf(f.Namespace, f.Queues)
 		slices.Sort(queues)
 		for _, q := range slices.Compact(queues) {
-			w.walkQueue(q)
+			scanner.walkQueue(q)
 		}
-		return w.matchingRanges, w.withinBudget(), w.err
+		return scanner.matchingRanges, scanner.withinBudget(), scanner.err
 	}
 	// Names of other namespaces stand between those of the default one.
 	at, prefix := job.Key(""), ""
@@ -206,20 +206,20 @@ func (js *jobSearch) listQueueTypeStates(ctx context.Context) (list []queueTypeS
 		prefix = string(job.KeyOf(f.Namespace, ""))
 		at = job.Key(prefix)
 	}
-	for w.withinBudget() {
-		p, found := w.seek(sqlNextQueueType, string(at), maxQueueTypeColumn)
-		namespace, _ := p.queue.Split()
+	for scanner.withinBudget() {
+		s, found := scanner.seek(sqlNextQueueType, string(at), maxQueueTypeColumn)
+		namespace, _ := s.queue.Split()
 		switch {
-		case !found || prefix != "" && !strings.HasPrefix(string(p.queue), prefix):
-			return w.matchingRanges, w.withinBudget(), w.err
+		case !found || prefix != "" && !strings.HasPrefix(string(s.queue), prefix):
+			return scanner.matchingRanges, scanner.withinBudget(), scanner.err
 		case namespace != f.Namespace:
 			at = job.Key(namespace + "\x7f")
 			continue
 		}
-		w.walkQueue(p.queue)
-		at = job.Key(record.QueueUpperBound(p.queue))
+		scanner.walkQueue(s.queue)
+		at = job.Key(record.QueueUpperBound(s.queue))
 	}
-	return nil, false, w.err
+	return nil, false, scanner.err
 }
 
 // queueTypeScanner finds places with a bounded number of seeks.
@@ -235,19 +235,19 @@ func (s *queueTypeScanner) withinBudget() bool {
 	return s.err == nil && s.seeksLeft > 0 && len(s.matchingRanges) <= maxMergedIndexRanges
 }
 
-func (s *queueTypeScanner) seek(query string, args ...any) (p queueTypeState, found bool) {
+func (s *queueTypeScanner) seek(query string, args ...any) (state queueTypeState, found bool) {
 	if !s.withinBudget() {
-		return p, false
+		return state, false
 	}
 	s.seeksLeft--
 	s.err = database.QueryRows(s.ctx, s.search.readTx, query, args, func(r database.Row) (bool, error) {
 		found = true
 		var at string
-		err := r.Scan(&at, &p.state)
-		p.queue, p.typ = record.SplitQueueTypeColumn(at)
+		err := r.Scan(&at, &state.state)
+		state.queue, state.typ = record.SplitQueueTypeColumn(at)
 		return false, err
 	})
-	return p, found && s.err == nil
+	return state, found && s.err == nil
 }
 
 // walkQueue finds the places of a queue.
@@ -261,26 +261,26 @@ func (s *queueTypeScanner) walkQueue(queue job.Key) {
 		}
 		return
 	}
-	p, found := s.seek(sqlNextQueueType, record.QueueTypeColumn(queue, ""), record.QueueUpperBound(queue))
+	state, found := s.seek(sqlNextQueueType, record.QueueTypeColumn(queue, ""), record.QueueUpperBound(queue))
 	for found {
-		s.addIfStateMatches(p)
-		s.walkStates(p)
-		p, found = s.seek(sqlNextQueueType, record.QueueTypeColumn(queue, p.typ), record.QueueUpperBound(queue))
+		s.addIfStateMatches(state)
+		s.walkStates(state)
+		state, found = s.seek(sqlNextQueueType, record.QueueTypeColumn(queue, state.typ), record.QueueUpperBound(queue))
 	}
 }
 
 // walkStates finds the places of a queue and type behind one.
-func (s *queueTypeScanner) walkStates(p queueTypeState) {
-	p, found := s.seek(sqlNextStateOfQueueType, record.QueueTypeColumn(p.queue, p.typ), int64(p.state))
+func (s *queueTypeScanner) walkStates(state queueTypeState) {
+	state, found := s.seek(sqlNextStateOfQueueType, record.QueueTypeColumn(state.queue, state.typ), int64(state.state))
 	for found {
-		s.addIfStateMatches(p)
-		p, found = s.seek(sqlNextStateOfQueueType, record.QueueTypeColumn(p.queue, p.typ), int64(p.state))
+		s.addIfStateMatches(state)
+		state, found = s.seek(sqlNextStateOfQueueType, record.QueueTypeColumn(state.queue, state.typ), int64(state.state))
 	}
 }
 
-func (s *queueTypeScanner) addIfStateMatches(p queueTypeState) {
-	if stateFilterAllows(s.search.filter.States, p.state) {
-		s.matchingRanges = append(s.matchingRanges, p)
+func (s *queueTypeScanner) addIfStateMatches(state queueTypeState) {
+	if stateFilterAllows(s.search.filter.States, state.state) {
+		s.matchingRanges = append(s.matchingRanges, state)
 	}
 }
 

@@ -42,10 +42,10 @@ func TestSearchStopsWhenCanceled(t *testing.T) {
 		}
 		r := newTestReader(t, jobs...)
 		ctx, cancel := context.WithCancel(t.Context())
-		x := &jobSearch{filter: &model.Filter{Text: strings.Repeat("a", 199) + "b"}, maxJobs: 10, maxBytes: maxJobPageBytes}
-		err := r.withSearch(ctx, x, func() error {
+		search := &jobSearch{filter: &model.Filter{Text: strings.Repeat("a", 199) + "b"}, maxJobs: 10, maxBytes: maxJobPageBytes}
+		err := r.withSearch(ctx, search, func() error {
 			cancel()
-			_, _, _, err := x.nextMatch(ctx)
+			_, _, _, err := search.nextMatch(ctx)
 			return err
 		})
 		cancel()

@@ -91,18 +91,18 @@ func loadSite(from fs.FS) (*Site, error) {
 }
 
 func newAsset(name string, content []byte) (*asset, error) {
-	f := &asset{contentType: contentTypeByExtension[path.Ext(name)], uncompressed: content, etag: fmt.Sprintf("%x", sha256.Sum256(content))[:16]}
-	if f.contentType == "" {
+	a := &asset{contentType: contentTypeByExtension[path.Ext(name)], uncompressed: content, etag: fmt.Sprintf("%x", sha256.Sum256(content))[:16]}
+	if a.contentType == "" {
 		return nil, fmt.Errorf("%s: files of this kind have no type", name)
 	}
-	f.gzipped = sync.OnceValue(func() []byte {
+	a.gzipped = sync.OnceValue(func() []byte {
 		var b bytes.Buffer
 		z := gzip.NewWriter(&b)
 		_, _ = z.Write(content) // a buffer takes everything
 		_ = z.Close()
 		return b.Bytes()
 	})
-	return f, nil
+	return a, nil
 }
 
 // expandIndexTemplate puts into the page where its files are, and names those that every page needs, so that the browser asks
@@ -137,8 +137,8 @@ func (s *Site) ServeIndexPage(w http.ResponseWriter, r *http.Request) {
 // ServeAsset answers with one of the files, and reports whether there is one of that name. Another version than this
 // node's is asked for while nodes are upgraded one by one: that gets what there is, and doesn't keep it.
 func (s *Site) ServeAsset(w http.ResponseWriter, r *http.Request, version, name string) bool {
-	f := s.assetsByPath[name]
-	if f == nil {
+	a := s.assetsByPath[name]
+	if a == nil {
 		return false
 	}
 	h := w.Header()
@@ -147,7 +147,7 @@ func (s *Site) ServeAsset(w http.ResponseWriter, r *http.Request, version, name 
 	if version == s.contentHash {
 		h.Set("Cache-Control", "public, max-age=31536000, immutable")
 	}
-	f.serve(w, r)
+	a.serve(w, r)
 	return true
 }
 

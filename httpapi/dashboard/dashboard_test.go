@@ -76,12 +76,12 @@ func TestImportsResolve(t *testing.T) {
 	s := Load()
 	imports := regexp.MustCompile(`(?:^|[^"\w.])(?:from|import)\s*\(?["']([\w@./-]+)["']`)
 	statements := regexp.MustCompile(`(?m)^(?:import|export) .* from ["'](.+)["']`)
-	for name, f := range s.assetsByPath {
+	for name, a := range s.assetsByPath {
 		find := imports
 		if path.Dir(name) == "vendor/lazy" {
 			find = statements // their comments have examples
 		}
-		for _, m := range find.FindAllSubmatch(f.uncompressed, -1) {
+		for _, m := range find.FindAllSubmatch(a.uncompressed, -1) {
 			if to := path.Join(path.Dir(name), string(m[1])); s.assetsByPath[to] == nil || !strings.HasPrefix(string(m[1]), ".") {
 				t.Errorf("%s imports %s, which is not there", name, m[1])
 			}
@@ -93,9 +93,9 @@ func TestImportsResolve(t *testing.T) {
 func TestBundleSizeLimit(t *testing.T) {
 	const maxBytes = 300 << 10
 	size := len(Load().indexPage.gzipped())
-	for name, f := range Load().assetsByPath {
+	for name, a := range Load().assetsByPath {
 		if path.Dir(name) != "vendor/lazy" {
-			size += len(f.gzipped())
+			size += len(a.gzipped())
 		}
 	}
 	t.Logf("%d bytes", size)

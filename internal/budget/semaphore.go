@@ -32,9 +32,9 @@ const (
 )
 
 func newSemaphore() *Semaphore {
-	g := new(Semaphore)
-	g.resize(maxSlots)
-	return g
+	s := new(Semaphore)
+	s.resize(maxSlots)
+	return s
 }
 
 func (s *Semaphore) resize(slots int64) { s.slots.Store(new(make(chan struct{}, slots))) }
@@ -42,8 +42,8 @@ func (s *Semaphore) resize(slots int64) { s.slots.Store(new(make(chan struct{}, 
 // ResizeSemaphoresForHeap sizes the semaphores for a heap of the given number of bytes. Like debug.SetMemoryLimit, it
 // affects the whole process.
 func ResizeSemaphoresForHeap(heap int64) {
-	for _, g := range []*Semaphore{ClientParsing, StoredParsing, valueDecodingSemaphore} {
-		g.resize(min(max(heap/heapBytesPerSlot, 1), maxSlots))
+	for _, s := range []*Semaphore{ClientParsing, StoredParsing, valueDecodingSemaphore} {
+		s.resize(min(max(heap/heapBytesPerSlot, 1), maxSlots))
 	}
 }
 

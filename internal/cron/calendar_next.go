@@ -23,38 +23,38 @@ func (c *calendar) searchNextTick(after int64) (tick, planned int64, ok bool) {
 // nextByWallClock makes use of f(c) = min{t: W(t) >= c} being later than after exactly
 // when c is higher than what the clock has ever shown up to after.
 func (c *calendar) nextByWallClock(after int64) (tick, planned int64, ok bool) {
-	wall, s := c.zone.maxWallTime(after)
+	wall, p := c.zone.maxWallTime(after)
 	planned, ok = c.nextCivilTime(wall + 1)
 	if !ok {
 		return 0, 0, false
 	}
-	return c.zone.firstInstantReachingWall(planned, after+1, s), planned, true
+	return c.zone.firstInstantReachingWall(planned, after+1, p), planned, true
 }
 
 // nextByElapsedTime searches the zone's offset periods that follow after. Its invariant is that no
 // matching civil time is in [low, planned).
 func (c *calendar) nextByElapsedTime(after int64) (tick, planned int64, ok bool) {
 	t := after + 1
-	s := c.zone.periodAt(t)
-	low := t + s.utcOffsetSeconds
+	p := c.zone.periodAt(t)
+	low := t + p.utcOffsetSeconds
 	planned, ok = c.nextCivilTime(low)
 	for {
-		if ok && planned-s.utcOffsetSeconds < s.endUnix {
-			return planned - s.utcOffsetSeconds, planned, true
+		if ok && planned-p.utcOffsetSeconds < p.endUnix {
+			return planned - p.utcOffsetSeconds, planned, true
 		}
-		if s.endUnix > maxUnixTime {
+		if p.endUnix > maxUnixTime {
 			return 0, 0, false
 		}
 		// From here on the clock shows at least low.
-		if t = s.endUnix; t >= low+maxOffsetSpreadSeconds/2 {
+		if t = p.endUnix; t >= low+maxOffsetSpreadSeconds/2 {
 			if !ok {
 				return 0, 0, false
 			}
 			// Before this instant it shows less than planned.
 			t = max(t, planned-maxOffsetSpreadSeconds/2)
 		}
-		s = c.zone.periodAt(t)
-		if wall := t + s.utcOffsetSeconds; wall < low || ok && wall > planned {
+		p = c.zone.periodAt(t)
+		if wall := t + p.utcOffsetSeconds; wall < low || ok && wall > planned {
 			low = wall
 			planned, ok = c.nextCivilTime(low)
 		}

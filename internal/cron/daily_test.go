@@ -12,26 +12,26 @@ import (
 // tick that is there already isn't doubled.
 func TestFixedHoursFireOncePerCivilDay(t *testing.T) {
 	times := []int64{0, 2*3600 + 30*60, 12 * 3600, 23*3600 + 59*60}
-	for _, p := range testZones(t) {
-		t.Run(p.name, func(t *testing.T) {
+	for _, z := range testZones(t) {
+		t.Run(z.name, func(t *testing.T) {
 			t.Parallel()
 			for _, second := range times {
-				r := mustNew(t, Config{Zone: p.name, Expressions: []string{
+				r := mustNew(t, Config{Zone: z.name, Expressions: []string{
 					fmt.Sprintf("%d %d * * *", second/60%60, second/3600),
 				}})
-				checkOneTickPerDay(t, p, r, second)
+				checkOneTickPerDay(t, z, r, second)
 			}
 		})
 	}
 }
 
-func checkOneTickPerDay(t *testing.T, p testZone, r *Rule, second int64) {
+func checkOneTickPerDay(t *testing.T, z testZone, r *Rule, second int64) {
 	var at int64
 	shared, moved := 0, 0
 	first, last := year1970/secondsPerDay+2, year2040/secondsPerDay-2
 	for number := first; number < last; number++ {
 		c := number*secondsPerDay + second
-		want, exists := firstInstantAtWallTime(p, c)
+		want, exists := firstInstantAtWallTime(z, c)
 		if number == first {
 			at = want - 1
 		}
@@ -44,25 +44,25 @@ func checkOneTickPerDay(t *testing.T, p testZone, r *Rule, second int64) {
 		}
 		next, ok := r.Next(time.Unix(at, 0))
 		if !ok || next.Unix() != want {
-			t.Fatalf("after %s: %s, want %s for %s", formatInZone(at, p.loc), formatInZone(next.Unix(), p.loc), formatInZone(want, p.loc), civilToTime(c))
+			t.Fatalf("after %s: %s, want %s for %s", formatInZone(at, z.loc), formatInZone(next.Unix(), z.loc), formatInZone(want, z.loc), civilToTime(c))
 		}
 		at = want
-		wall := wallClockAt(at, p.loc)
+		wall := wallClockAt(at, z.loc)
 		if exists != (wall == c) {
-			t.Fatalf("%s fires at %s", civilToTime(c), formatInZone(at, p.loc))
+			t.Fatalf("%s fires at %s", civilToTime(c), formatInZone(at, z.loc))
 		}
 		if !exists {
 			moved++
 		}
 	}
 	skipped := 0
-	for _, c := range p.transitions {
+	for _, c := range z.transitions {
 		if c.offsetAfter-c.offsetBefore >= secondsPerDay {
 			skipped++
 		}
 	}
-	if shared > skipped || moved > len(p.transitions) {
-		t.Fatalf("%d ticks shared with %d skipped days, %d moved by %d changes", shared, skipped, moved, len(p.transitions))
+	if shared > skipped || moved > len(z.transitions) {
+		t.Fatalf("%d ticks shared with %d skipped days, %d moved by %d changes", shared, skipped, moved, len(z.transitions))
 	}
 }
 
@@ -73,12 +73,12 @@ func wallClockAt(t int64, loc *time.Location) int64 {
 
 // firstInstantAtWallTime looks through all stretches of a zone for the first instant at
 // which the clock has reached c, and says whether it shows c at any time.
-func firstInstantAtWallTime(p testZone, c int64) (first int64, exists bool) {
-	offset, start := wallClockAt(year1970, p.loc)-year1970, int64(-1<<40)
-	for i := 0; i <= len(p.transitions); i++ {
+func firstInstantAtWallTime(z testZone, c int64) (first int64, exists bool) {
+	offset, start := wallClockAt(year1970, z.loc)-year1970, int64(-1<<40)
+	for i := 0; i <= len(z.transitions); i++ {
 		end := int64(1 << 40)
-		if i < len(p.transitions) {
-			end = p.transitions[i].at
+		if i < len(z.transitions) {
+			end = z.transitions[i].at
 		}
 		if u := c - offset; u < end {
 			if u >= start {
@@ -86,8 +86,8 @@ func firstInstantAtWallTime(p testZone, c int64) (first int64, exists bool) {
 			}
 			return start, false
 		}
-		if i < len(p.transitions) {
-			start, offset = end, p.transitions[i].offsetAfter
+		if i < len(z.transitions) {
+			start, offset = end, z.transitions[i].offsetAfter
 		}
 	}
 	return 0, false

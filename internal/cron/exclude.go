@@ -47,14 +47,14 @@ type weekdaySet uint8
 // compileExclusions makes parts into what lookups need.
 func compileExclusions(parts []exclusion) exclusions {
 	x := exclusions{parsedEntries: parts}
-	for _, p := range parts {
+	for _, e := range parts {
 		switch {
-		case p.dates != nil:
-			x.dateRanges = append(x.dateRanges, *p.dates)
-		case p.yearlyRange != nil:
-			x.addYearlyRange(p.yearlyRange[0], p.yearlyRange[1])
+		case e.dates != nil:
+			x.dateRanges = append(x.dateRanges, *e.dates)
+		case e.yearlyRange != nil:
+			x.addYearlyRange(e.yearlyRange[0], e.yearlyRange[1])
 		default:
-			x.addWindows(p)
+			x.addWindows(e)
 		}
 	}
 	slices.SortFunc(x.dateRanges, func(a, b dateRange) int { return int(a.firstDay - b.firstDay) })

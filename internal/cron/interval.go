@@ -53,22 +53,22 @@ func (i *interval) next(after int64) (tick, planned int64, ok bool) {
 // searchNextTick returns the first tick later than after that is not excluded.
 func (i *interval) searchNextTick(after int64) (tick, planned int64, ok bool) {
 	t := i.firstTickFrom(after + 1)
-	s := i.zone.periodAt(t)
+	p := i.zone.periodAt(t)
 	for range maxConsecutiveExcludedTicks {
 		if t > maxUnixTime {
 			break
 		}
-		if t >= s.endUnix {
-			s = i.zone.periodAt(t)
+		if t >= p.endUnix {
+			p = i.zone.periodAt(t)
 		}
-		wall := t + s.utcOffsetSeconds
+		wall := t + p.utcOffsetSeconds
 		end := i.exclusions.skipExcluded(wall)
 		if end == wall {
 			return t, wall, true
 		}
 		// Everything up to the end is excluded, as long as the clock runs on
 		// without a change; at the change it shows something else.
-		t = i.firstTickFrom(min(end-s.utcOffsetSeconds, s.endUnix))
+		t = i.firstTickFrom(min(end-p.utcOffsetSeconds, p.endUnix))
 	}
 	return 0, 0, false
 }

@@ -87,18 +87,18 @@ func traceWallClock(loc *time.Location, from, to int64) wallClockTrace {
 
 func mod60(t int64) int64 { return (t%60 + 60) % 60 }
 
-// ticks returns the instants in the trace at which p fires, excluding the lead-in.
-func (tr wallClockTrace) ticks(p *oracleRule) (list []int64) {
+// ticks returns the instants in the trace at which r fires, excluding the lead-in.
+func (tr wallClockTrace) ticks(r *oracleRule) (list []int64) {
 	highest := tr.wallTimes[0]
 	for i, wall := range tr.wallTimes[1:] {
 		t := tr.startUnix + int64(i+1)*tr.stepSeconds
 		fires := false
-		if p.usesElapsedTime {
-			fires = p.matches(wall)
+		if r.usesElapsedTime {
+			fires = r.matches(wall)
 		} else {
 			// All civil times that the clock reaches or passes for the first time.
 			for c := highest + tr.stepSeconds; c <= wall && !fires; c += tr.stepSeconds {
-				fires = p.matches(c)
+				fires = r.matches(c)
 			}
 		}
 		highest = max(highest, wall)
@@ -174,32 +174,32 @@ func testZones(t *testing.T) []testZone {
 			t.Fatal(err)
 		}
 		_, offset := time.Unix(year1970, 0).In(loc).Zone()
-		p := testZone{name, loc, zoneTransitions(loc, year1970, year2040)}
-		if key := fmt.Sprint(offset, p.transitions); !seen[key] {
+		z := testZone{name, loc, zoneTransitions(loc, year1970, year2040)}
+		if key := fmt.Sprint(offset, z.transitions); !seen[key] {
 			seen[key] = true
-			list = append(list, p)
+			list = append(list, z)
 		}
 	}
 	return list
 }
 
 // compareWithOracle holds what Next says about a stretch of time against the oracle.
-func compareWithOracle(t *testing.T, loc *time.Location, p *oracleRule, r *Rule, tr wallClockTrace) {
+func compareWithOracle(t *testing.T, loc *time.Location, rule *oracleRule, r *Rule, tr wallClockTrace) {
 	t.Helper()
-	want := tr.ticks(p)
+	want := tr.ticks(rule)
 	from, to := tr.startUnix+oracleLeadInSeconds-1, tr.startUnix+int64(len(tr.wallTimes)-1)*tr.stepSeconds
 	at := from
 	for i := 0; ; i++ {
 		next, ok := r.Next(time.Unix(at, 0))
 		if ok && next.Unix() <= at {
-			t.Fatalf("%s, %v: Next(%s) = %s is not later", loc, p.cfg.Expressions, formatInZone(at, loc), formatInZone(next.Unix(), loc))
+			t.Fatalf("%s, %v: Next(%s) = %s is not later", loc, rule.cfg.Expressions, formatInZone(at, loc), formatInZone(next.Unix(), loc))
 		}
 		finished := !ok || next.Unix() > to
 		if finished && i == len(want) {
 			return
 		}
 		if finished || i == len(want) || next.Unix() != want[i] {
-			t.Fatalf("%s, %v, without %v: Next(%s) = %s, the oracle's %s", loc, p.cfg.Expressions, p.cfg.Exclude,
+			t.Fatalf("%s, %v, without %v: Next(%s) = %s, the oracle's %s", loc, rule.cfg.Expressions, rule.cfg.Exclude,
 				formatInZone(at, loc), formatInZone(next.Unix(), loc), formatInZone(elementOrZero(want, i), loc))
 		}
 		at = next.Unix()
@@ -207,7 +207,7 @@ func compareWithOracle(t *testing.T, loc *time.Location, p *oracleRule, r *Rule,
 }
 
 // compareNextAt asks Next at an instant that needn't be a tick.
-func compareNextAt(t *testing.T, loc *time.Location, p *oracleRule, r *Rule, want []int64, at, to int64) {
+func compareNextAt(t *testing.T, loc *time.Location, rule *oracleRule, r *Rule, want []int64, at, to int64) {
 	t.Helper()
 	i, found := slices.BinarySearchFunc(want, at, func(a, b int64) int { return cmp.Compare(a, b) })
 	if found {
@@ -216,12 +216,12 @@ func compareNextAt(t *testing.T, loc *time.Location, p *oracleRule, r *Rule, wan
 	next, ok := r.Next(time.Unix(at, 0))
 	if i == len(want) {
 		if ok && next.Unix() <= to {
-			t.Fatalf("%s, %v: Next(%s) = %s, the oracle has none", loc, p.cfg.Expressions, formatInZone(at, loc), formatInZone(next.Unix(), loc))
+			t.Fatalf("%s, %v: Next(%s) = %s, the oracle has none", loc, rule.cfg.Expressions, formatInZone(at, loc), formatInZone(next.Unix(), loc))
 		}
 		return
 	}
 	if !ok || next.Unix() != want[i] {
-		t.Fatalf("%s, %v: Next(%s) = %s, the oracle's %s", loc, p.cfg.Expressions, formatInZone(at, loc), formatInZone(next.Unix(), loc), formatInZone(want[i], loc))
+		t.Fatalf("%s, %v: Next(%s) = %s, the oracle's %s", loc, rule.cfg.Expressions, formatInZone(at, loc), formatInZone(next.Unix(), loc), formatInZone(want[i], loc))
 	}
 }
 

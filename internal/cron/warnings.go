@@ -59,21 +59,21 @@ func (r *Rule) warnNeverFires(now int64) string {
 	return text
 }
 
-// copyWithExclusions returns a copy of t that uses the exclusions x.
-func copyWithExclusions(t tickSource, x *exclusions) tickSource {
+// copyWithExclusions returns a copy of t that uses the exclusions e.
+func copyWithExclusions(t tickSource, e *exclusions) tickSource {
 	switch t := t.(type) {
 	case *calendar:
 		c := *t
-		c.exclusions = x
+		c.exclusions = e
 		c.precompute()
 		return &c
 	case *interval:
 		i := *t
-		i.exclusions, i.searchCache = x, new(searchCache)
+		i.exclusions, i.searchCache = e, new(searchCache)
 		return &i
 	case *oneShot:
 		o := *t
-		o.exclusions = x
+		o.exclusions = e
 		return &o
 	}
 	return t
@@ -155,14 +155,14 @@ func (r *Rule) warnClockChanges(t tickSource, now int64) (warnings []string) {
 		}
 		elapsed = !t.hasFixedHours()
 	}
-	s := r.zone.periodAt(now)
-	for s.endUnix <= now+dstLookaheadSeconds {
-		at := s.endUnix
+	p := r.zone.periodAt(now)
+	for p.endUnix <= now+dstLookaheadSeconds {
+		at := p.endUnix
 		after := r.zone.periodAt(at)
-		low, high := at+s.utcOffsetSeconds, at+after.utcOffsetSeconds
+		low, high := at+p.utcOffsetSeconds, at+after.utcOffsetSeconds
 		gap := low < high
 		first, n := r.countPlannedBetween(t, min(low, high), max(low, high), now)
-		if s = after; n == 0 {
+		if p = after; n == 0 {
 			continue
 		}
 		times, missingPhrase, occurVerb, firesPhrase, skipsPhrase := formatTimeOfDay(first), "doesn't exist", "comes", "it fires", "it doesn't fire"

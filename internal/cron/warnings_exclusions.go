@@ -9,9 +9,9 @@ func (r *Rule) warnUnusedExclusions(now int64) (warnings []string) {
 	remaining := maxExclusionProbes
 	for _, part := range r.exclusions.parsedEntries {
 		hits := false
-		x := compileExclusions([]exclusion{part})
+		e := compileExclusions([]exclusion{part})
 		for _, t := range r.tickSources {
-			hits = hits || r.excludesAnyTick(copyWithExclusions(t, &exclusions{}), &x, max(now, r.startUnix-1), &remaining)
+			hits = hits || r.excludesAnyTick(copyWithExclusions(t, &exclusions{}), &e, max(now, r.startUnix-1), &remaining)
 		}
 		if !hits {
 			warnings = append(warnings, fmt.Sprintf("the exclusion %s removes nothing", quoteTruncated(part.text)))
@@ -24,12 +24,12 @@ func (r *Rule) warnUnusedExclusions(now int64) (warnings []string) {
 // Exclusions that it does not reach get no warning.
 const maxExclusionProbes = 200_000
 
-// excludesAnyTick reports whether x excludes a tick of t after now. It also returns true once
+// excludesAnyTick reports whether e excludes a tick of t after now. It also returns true once
 // *remaining lookups are used up.
-func (r *Rule) excludesAnyTick(t tickSource, x *exclusions, now int64, remaining *int) bool {
+func (r *Rule) excludesAnyTick(t tickSource, e *exclusions, now int64, remaining *int) bool {
 	removed := func(tick, planned int64, ok bool) bool {
 		*remaining--
-		return ok && tick < r.endUnix && x.skipExcluded(planned) != planned || *remaining < 0
+		return ok && tick < r.endUnix && e.skipExcluded(planned) != planned || *remaining < 0
 	}
 	// What fires seldom is asked for its ticks, what fires often for those in
 	// the times that are excluded.
@@ -47,15 +47,15 @@ func (r *Rule) excludesAnyTick(t tickSource, x *exclusions, now int64, remaining
 	}
 	number, _ := splitDayAndSecond(r.zone.toWallTime(now))
 	last := number + days
-	if len(x.dateRanges) > 0 {
-		number = max(number, x.dateRanges[0].firstDay)
-		last = min(x.dateRanges[0].lastDay, number+days)
+	if len(e.dateRanges) > 0 {
+		number = max(number, e.dateRanges[0].firstDay)
+		last = min(e.dateRanges[0].lastDay, number+days)
 	}
 	for ; number <= last; number++ {
 		for c := number * secondsPerDay; c < (number+1)*secondsPerDay; {
-			end := x.skipExcluded(c)
+			end := e.skipExcluded(c)
 			if end == c {
-				if c = x.nextWindowStart(c); c < 0 {
+				if c = e.nextWindowStart(c); c < 0 {
 					break
 				}
 				continue

@@ -71,40 +71,40 @@ func (z zone) periodAt(t int64) offsetPeriod {
 	local := time.Unix(t, 0).In(z.loc)
 	_, offset := local.Zone()
 	_, end := local.ZoneBounds()
-	s := offsetPeriod{utcOffsetSeconds: int64(offset), endUnix: math.MaxInt64}
+	p := offsetPeriod{utcOffsetSeconds: int64(offset), endUnix: math.MaxInt64}
 	if !end.IsZero() {
-		s.endUnix = end.Unix()
+		p.endUnix = end.Unix()
 	}
-	if s.endUnix <= t {
+	if p.endUnix <= t {
 		// Where a zone follows a yearly rule, the time package ends its last
 		// stretch of a year after 365 days, also in a leap year. There is no
 		// change on this day.
-		s.endUnix = t - floorMod(t, secondsPerDay) + secondsPerDay
+		p.endUnix = t - floorMod(t, secondsPerDay) + secondsPerDay
 	}
-	return s
+	return p
 }
 
 // maxWallTime returns the highest civil time that the clock has shown up to t, and the offset
 // period that contains t.
 func (z zone) maxWallTime(t int64) (int64, offsetPeriod) {
 	wall := int64(math.MinInt64)
-	s := z.periodAt(t - maxOffsetSpreadSeconds)
-	for s.endUnix <= t {
-		wall = max(wall, s.endUnix-1+s.utcOffsetSeconds)
-		s = z.periodAt(s.endUnix)
+	p := z.periodAt(t - maxOffsetSpreadSeconds)
+	for p.endUnix <= t {
+		wall = max(wall, p.endUnix-1+p.utcOffsetSeconds)
+		p = z.periodAt(p.endUnix)
 	}
-	return max(wall, t+s.utcOffsetSeconds), s
+	return max(wall, t+p.utcOffsetSeconds), p
 }
 
 // firstInstantReachingWall returns the first instant at which the clock has reached c. The clock must not
 // have reached c before t, which is in the period s or at its end.
-func (z zone) firstInstantReachingWall(c, t int64, s offsetPeriod) int64 {
+func (z zone) firstInstantReachingWall(c, t int64, p offsetPeriod) int64 {
 	for {
-		if u := max(t, c-s.utcOffsetSeconds); u < s.endUnix {
+		if u := max(t, c-p.utcOffsetSeconds); u < p.endUnix {
 			return u
 		}
-		t = max(s.endUnix, c-maxOffsetSpreadSeconds/2)
-		s = z.periodAt(t)
+		t = max(p.endUnix, c-maxOffsetSpreadSeconds/2)
+		p = z.periodAt(t)
 	}
 }
 

@@ -76,11 +76,11 @@ func oracleRules() []*oracleRule {
 }
 
 // compileOracleRules returns the oracle rules and the corresponding compiled rules for one zone.
-func compileOracleRules(t *testing.T, p testZone) ([]*oracleRule, []*Rule) {
+func compileOracleRules(t *testing.T, z testZone) ([]*oracleRule, []*Rule) {
 	list := oracleRules()
 	rules := make([]*Rule, len(list))
 	for i, pattern := range list {
-		pattern.cfg.Zone = p.name
+		pattern.cfg.Zone = z.name
 		pattern.cachedDay = math.MinInt64
 		rules[i] = mustNew(t, pattern.cfg)
 	}
@@ -113,25 +113,25 @@ func randomSeed(t *testing.T) uint64 {
 // 2040, and in stretches between them.
 func TestNextMatchesOracleAroundTransitions(t *testing.T) {
 	s := randomSeed(t)
-	for _, p := range testZones(t) {
-		t.Run(p.name, func(t *testing.T) {
+	for _, z := range testZones(t) {
+		t.Run(z.name, func(t *testing.T) {
 			t.Parallel()
-			list, rules := compileOracleRules(t, p)
-			random := rand.New(rand.NewPCG(s, uint64(len(p.transitions))))
+			list, rules := compileOracleRules(t, z)
+			random := rand.New(rand.NewPCG(s, uint64(len(z.transitions))))
 			compareRange := func(from, to int64) {
-				tr := traceWallClock(p.loc, from, to)
+				tr := traceWallClock(z.loc, from, to)
 				for i := range list {
-					compareWithOracle(t, p.loc, list[i], rules[i], tr)
+					compareWithOracle(t, z.loc, list[i], rules[i], tr)
 				}
 				i := random.IntN(len(list))
 				want := list[i]
 				ticks := tr.ticks(want)
 				for range 20 {
-					compareNextAt(t, p.loc, want, rules[i], ticks, from+random.Int64N(to-from), to)
+					compareNextAt(t, z.loc, want, rules[i], ticks, from+random.Int64N(to-from), to)
 				}
 			}
 			const around = 26 * 3600
-			for _, c := range p.transitions {
+			for _, c := range z.transitions {
 				compareRange(c.at-around, c.at+around)
 			}
 			for range 3 {
@@ -149,18 +149,18 @@ func TestNextMatchesOracleExhaustively(t *testing.T) {
 	}
 	all := testZones(t)
 	var done atomic.Int32
-	for _, p := range all {
-		t.Run(p.name, func(t *testing.T) {
+	for _, z := range all {
+		t.Run(z.name, func(t *testing.T) {
 			t.Parallel()
-			list, rules := compileOracleRules(t, p)
+			list, rules := compileOracleRules(t, z)
 			const month = 30 * secondsPerDay
 			for from := year1970; from < year2040; from += month {
-				tr := traceWallClock(p.loc, from, from+month)
+				tr := traceWallClock(z.loc, from, from+month)
 				for i := range list {
-					compareWithOracle(t, p.loc, list[i], rules[i], tr)
+					compareWithOracle(t, z.loc, list[i], rules[i], tr)
 				}
 			}
-			fmt.Fprintln(os.Stderr, done.Add(1), "of", len(all), "zones:", p.name)
+			fmt.Fprintln(os.Stderr, done.Add(1), "of", len(all), "zones:", z.name)
 		})
 	}
 }

@@ -34,13 +34,13 @@ type Program struct {
 
 // BuildProgram turns a checked tree into a program. The tree must not be used afterwards.
 func (e *Env) BuildProgram(t *Tree) (*Program, *Error) {
-	p := &meterInserter{tree: t, hooksByNodeID: make(map[int64]meterHook)}
-	steps := p.instrument(t.Expr(), 0)
-	program, err := e.celEnv.PlanProgram(t.AST, cel.CustomDecoratorV2(p.replaceWithMeterNode))
+	i := &meterInserter{tree: t, hooksByNodeID: make(map[int64]meterHook)}
+	steps := i.instrument(t.Expr(), 0)
+	program, err := e.celEnv.PlanProgram(t.AST, cel.CustomDecoratorV2(i.replaceWithMeterNode))
 	if err != nil {
 		return nil, &Error{Message: err.Error()}
 	}
-	return &Program{program: program, sourceInfo: t.SourceInfo(), baseCost: steps, argumentSlotCount: p.argumentSlotCount}, nil
+	return &Program{program: program, sourceInfo: t.SourceInfo(), baseCost: steps, argumentSlotCount: i.argumentSlotCount}, nil
 }
 
 // VariableResolver returns the value of a variable as a Go or CEL value, or false if it has none. It is
@@ -94,9 +94,9 @@ func (s *evalState) ResolveName(name string) (any, bool) {
 	if name == stateVariableName {
 		return s, true
 	}
-	for _, b := range s.inlineBindings[:s.inlineBindingCount] {
-		if b.name == name {
-			return b.value, b.value != nil
+	for _, variable := range s.inlineBindings[:s.inlineBindingCount] {
+		if variable.name == name {
+			return variable.value, variable.value != nil
 		}
 	}
 	v, ok := s.overflowBindings[name]

@@ -75,12 +75,12 @@ func (c *limitChecker) checkWorkflow(source, input string) {
 		return ""
 	})
 	c.runWithinLimits("transition", func() string {
-		m := &workflowtest.Simulator{}
-		id := m.Start(d, job.JSON(input))
-		if m.Run(id).TransitionCount == 0 {
-			m.RunEvents(1)
+		s := &workflowtest.Simulator{}
+		id := s.Start(d, job.JSON(input))
+		if s.Run(id).TransitionCount == 0 {
+			s.RunEvents(1)
 		}
-		if err := m.Run(id).Error; err != nil {
+		if err := s.Run(id).Error; err != nil {
 			return err.Message
 		}
 		return ""

@@ -29,8 +29,8 @@ func (w *blockingWriter) Write(p []byte) (int, error) {
 
 func TestBlockedDestinationDropsOldestLinesAndReportsThem(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := &blockingWriter{unblocked: make(chan struct{})}
-		log, q := Wrap(slog.New(slog.NewTextHandler(s, &slog.HandlerOptions{Level: slog.LevelError})))
+		w := &blockingWriter{unblocked: make(chan struct{})}
+		log, q := Wrap(slog.New(slog.NewTextHandler(w, &slog.HandlerOptions{Level: slog.LevelError})))
 		start := time.Now()
 		const lines = 10_000
 		for i := range lines {
@@ -41,9 +41,9 @@ func TestBlockedDestinationDropsOldestLinesAndReportsThem(t *testing.T) {
 		if waited := time.Since(start); waited != urgentLineWait+flushTimeout {
 			t.Errorf("waited %s in total", waited)
 		}
-		close(s.unblocked)
+		close(w.unblocked)
 		synctest.Wait()
-		text, dropped := s.text.String(), q.DroppedLines()
+		text, dropped := w.text.String(), q.DroppedLines()
 		if written := int64(strings.Count(text, "msg=line")); dropped == 0 || written+dropped != lines {
 			t.Errorf("%d lines written and %d dropped, want %d in total", written, dropped, lines)
 		}
@@ -55,14 +55,14 @@ func TestBlockedDestinationDropsOldestLinesAndReportsThem(t *testing.T) {
 
 func TestFailedWritesAreReportedAfterRecovery(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := &blockingWriter{unblocked: make(chan struct{}), err: syscall.EPIPE}
-		close(s.unblocked)
-		log, q := Wrap(slog.New(slog.NewTextHandler(s, nil)))
+		w := &blockingWriter{unblocked: make(chan struct{}), err: syscall.EPIPE}
+		close(w.unblocked)
+		log, q := Wrap(slog.New(slog.NewTextHandler(w, nil)))
 		log.Info("lost")
-		fmt.Fprintln(q.Writer(s), "lost too")
-		s.err = nil
+		fmt.Fprintln(q.Writer(w), "lost too")
+		w.err = nil
 		log.Error("written") // an error needs no flush
-		if text := s.text.String(); !strings.Contains(text, "written") || !strings.Contains(text, "dropped=2") {
+		if text := w.text.String(); !strings.Contains(text, "written") || !strings.Contains(text, "dropped=2") {
 			t.Errorf("log: %s", text)
 		}
 		if _, again := Wrap(log.With("a", 1)); again != q {
@@ -79,8 +79,8 @@ func TestOutputMatchesTheWrappedHandlerAfterValuesChange(t *testing.T) {
 		return a
 	}}
 	for _, newHandler := range []func(*blockingWriter) slog.Handler{
-		func(s *blockingWriter) slog.Handler { return slog.NewTextHandler(s, opts) },
-		func(s *blockingWriter) slog.Handler { return slog.NewJSONHandler(s, opts) },
+		func(w *blockingWriter) slog.Handler { return slog.NewTextHandler(w, opts) },
+		func(w *blockingWriter) slog.Handler { return slog.NewJSONHandler(w, opts) },
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			direct, queued := &blockingWriter{unblocked: make(chan struct{})}, &blockingWriter{unblocked: make(chan struct{})}

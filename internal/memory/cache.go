@@ -29,13 +29,13 @@ func NewCache[K comparable, V any](limit int) *Cache[K, V] {
 func (c *Cache[K, V]) Get(key K) *V {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if x, ok := c.retained[key]; ok {
-		return x.value
+	if value, ok := c.retained[key]; ok {
+		return value.value
 	}
-	x := c.weakEntries[key]
-	v := x.value.Value()
-	if v != nil && x.bytes <= c.limitBytes {
-		c.put(key, v, x.bytes)
+	value := c.weakEntries[key]
+	v := value.value.Value()
+	if v != nil && value.bytes <= c.limitBytes {
+		c.put(key, v, value.bytes)
 	}
 	return v
 }
@@ -60,12 +60,12 @@ func (c *Cache[K, V]) put(key K, v *V, bytes int) {
 		c.weakEntries[key] = sizedValue[weak.Pointer[V]]{weak.Make(v), bytes}
 		return
 	}
-	for other, x := range c.retained {
+	for other, value := range c.retained {
 		if c.retainedBytes+bytes <= c.limitBytes {
 			break
 		}
 		c.remove(other)
-		c.weakEntries[other] = sizedValue[weak.Pointer[V]]{weak.Make(x.value), x.bytes}
+		c.weakEntries[other] = sizedValue[weak.Pointer[V]]{weak.Make(value.value), value.bytes}
 	}
 	c.retained[key], c.retainedBytes = sizedValue[*V]{v, bytes}, c.retainedBytes+bytes
 }
@@ -87,8 +87,8 @@ func (c *Cache[K, V]) remove(key K) {
 // It calls obsolete without holding a lock.
 func (c *Cache[K, V]) Prune(obsolete func(K) bool) {
 	c.mu.Lock()
-	for key, x := range c.weakEntries {
-		if x.value.Value() == nil {
+	for key, v := range c.weakEntries {
+		if v.value.Value() == nil {
 			delete(c.weakEntries, key)
 		}
 	}

@@ -73,8 +73,8 @@ func (f *Filter) queryFields() []filterField {
 // FilterParameterNames lists the names of the grammar, without those for metadata.
 func FilterParameterNames() []string {
 	var names []string
-	for _, x := range new(Filter).queryFields() {
-		names = append(names, x.name)
+	for _, f := range new(Filter).queryFields() {
+		names = append(names, f.name)
 	}
 	return names
 }
@@ -92,9 +92,9 @@ func (f *Filter) String() string {
 		}
 		b.WriteString(readableQueryReplacer.Replace(url.QueryEscape(name) + "=" + url.QueryEscape(value)))
 	}
-	for _, x := range f.queryFields() {
+	for _, field := range f.queryFields() {
 		value := ""
-		switch at := x.fieldPointer.(type) {
+		switch at := field.fieldPointer.(type) {
 		case *[]job.State:
 			names := make([]string, len(*at))
 			for i, s := range *at {
@@ -115,7 +115,7 @@ func (f *Filter) String() string {
 			value = at.String()
 		}
 		if value != "" {
-			put(x.name, value)
+			put(field.name, value)
 		}
 	}
 	for _, l := range f.Metadata {
@@ -142,7 +142,7 @@ func ParseFilter(text string) (Filter, error) {
 			meta[key] = all[0]
 			continue
 		}
-		i := slices.IndexFunc(fields, func(x filterField) bool { return x.name == name })
+		i := slices.IndexFunc(fields, func(field filterField) bool { return field.name == name })
 		if i < 0 {
 			return f, fmt.Errorf("filter: this version does not know %q", textutil.Truncate(name, maxQuotedBytes))
 		}

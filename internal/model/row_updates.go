@@ -16,15 +16,15 @@ func CopyRelations(j *job.Job) job.Relations {
 }
 
 // SetRelations stores a job's relations in canonical form, in which empty values are nil.
-func SetRelations(j *job.Job, t job.Relations) {
-	if len(t.Dependents) == 0 {
-		t.Dependents = nil
+func SetRelations(j *job.Job, r job.Relations) {
+	if len(r.Dependents) == 0 {
+		r.Dependents = nil
 	}
-	if len(t.DependentsAwaitingRetry) == 0 {
-		t.DependentsAwaitingRetry = nil
+	if len(r.DependentsAwaitingRetry) == 0 {
+		r.DependentsAwaitingRetry = nil
 	}
-	if j.Relations = nil; t.DedupKey != "" || t.Dependents != nil || t.DependentsAwaitingRetry != nil {
-		j.Relations = &t
+	if j.Relations = nil; r.DedupKey != "" || r.Dependents != nil || r.DependentsAwaitingRetry != nil {
+		j.Relations = &r
 	}
 }
 

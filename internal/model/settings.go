@@ -129,7 +129,7 @@ func retentionSetting(s job.State, def job.Duration) Setting {
 	return Setting{
 		Name: "retention_" + s.String(), Default: int64(def), Min: int64(job.Second), Max: int64(job.MaxDuration),
 		Description:  "How long a job is kept that ended as " + s.String() + ", unless it has a `retention` of its own.",
-		fieldPointer: func(x *Settings) *int64 { return (*int64)(&x.RetentionByState[s]) },
+		fieldPointer: func(settings *Settings) *int64 { return (*int64)(&settings.RetentionByState[s]) },
 	}
 }
 
@@ -163,11 +163,11 @@ func (r *SettingsRow) EffectiveSettings() *Settings {
 	}
 	if r != nil {
 		for _, v := range r.Overrides {
-			if x, ok := FindSetting(v.Name); ok { // else a newer version knows it
-				*x.fieldPointer(s) = v.Value
+			if setting, ok := FindSetting(v.Name); ok { // else a newer version knows it
+				*setting.fieldPointer(s) = v.Value
 				// The range may have changed since the value was stored. A small positive value still works.
-				if !x.allows(v.Value) && (v.Value <= 0 || v.Value > x.Max) {
-					*x.fieldPointer(s) = min(max(v.Value, x.Min), x.Max)
+				if !setting.allows(v.Value) && (v.Value <= 0 || v.Value > setting.Max) {
+					*setting.fieldPointer(s) = min(max(v.Value, setting.Min), setting.Max)
 				}
 			}
 		}
@@ -319,8 +319,8 @@ func (s *Setting) DescribeRange() string {
 // DescribeOutOfRange describes the first stored value that this version would not accept, or returns "".
 func (r *SettingsRow) DescribeOutOfRange() string {
 	for _, v := range r.Overrides {
-		if x, ok := FindSetting(v.Name); ok && !x.allows(v.Value) {
-			return fmt.Sprintf("%s %s; it must be %s", v.Name, x.Format(v.Value), x.DescribeRange())
+		if s, ok := FindSetting(v.Name); ok && !s.allows(v.Value) {
+			return fmt.Sprintf("%s %s; it must be %s", v.Name, s.Format(v.Value), s.DescribeRange())
 		}
 	}
 	return ""

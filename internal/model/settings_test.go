@@ -16,27 +16,27 @@ func TestAllSettings(t *testing.T) {
 	}
 	s := (*SettingsRow)(nil).EffectiveSettings()
 	seen := map[*int64]string{}
-	for _, x := range AllSettings() {
-		at := x.fieldPointer(s)
+	for _, setting := range AllSettings() {
+		at := setting.fieldPointer(s)
 		if other, duplicate := seen[at]; duplicate {
-			t.Errorf("%s and %s are the same field", x.Name, other)
+			t.Errorf("%s and %s are the same field", setting.Name, other)
 		}
-		seen[at] = x.Name
-		if *at != x.Default || x.Default < x.Min || x.Default > x.Max || x.Description == "" {
-			t.Errorf("%+v", x)
+		seen[at] = setting.Name
+		if *at != setting.Default || setting.Default < setting.Min || setting.Default > setting.Max || setting.Description == "" {
+			t.Errorf("%+v", setting)
 		}
-		values := []int64{x.Default, x.Min, x.Max}
-		if x.CanBeOff {
+		values := []int64{setting.Default, setting.Min, setting.Max}
+		if setting.CanBeOff {
 			values = append(values, SettingOff)
 		}
 		for _, v := range values {
-			if got, err := x.Parse(x.Format(v)); got != v || err != nil {
-				t.Errorf("%s: %d is %q, which is %d, %v", x.Name, v, x.Format(v), got, err)
+			if got, err := setting.Parse(setting.Format(v)); got != v || err != nil {
+				t.Errorf("%s: %d is %q, which is %d, %v", setting.Name, v, setting.Format(v), got, err)
 			}
 		}
-		for _, bad := range []string{"", "-1", "x", "off", "-5s", x.Format(x.Min - 1), x.Format(x.Max + 1), "9999999999999999999GiB"} {
-			if v, err := x.Parse(bad); err == nil && !(x.CanBeOff && bad == "off") {
-				t.Errorf("%s: %q is taken as %d", x.Name, bad, v)
+		for _, bad := range []string{"", "-1", "x", "off", "-5s", setting.Format(setting.Min - 1), setting.Format(setting.Max + 1), "9999999999999999999GiB"} {
+			if v, err := setting.Parse(bad); err == nil && !(setting.CanBeOff && bad == "off") {
+				t.Errorf("%s: %q is taken as %d", setting.Name, bad, v)
 			}
 		}
 	}
@@ -74,8 +74,8 @@ func TestSettingsDocument(t *testing.T) {
 	_, rest, _ := strings.Cut(string(b), "|---|---|---|---|\n")
 	table, _, _ := strings.Cut(rest+"\n\n", "\n\n")
 	var want strings.Builder
-	for _, x := range AllSettings() {
-		fmt.Fprintf(&want, "| `%s` | %s | %s | %s |\n", x.Name, x.Format(x.Default), x.DescribeRange(), x.Description)
+	for _, s := range AllSettings() {
+		fmt.Fprintf(&want, "| `%s` | %s | %s | %s |\n", s.Name, s.Format(s.Default), s.DescribeRange(), s.Description)
 	}
 	if table = strings.TrimSpace(table); table != strings.TrimSpace(want.String()) {
 		t.Errorf("the table must be\n%s", want.String())

@@ -93,9 +93,9 @@ func RunStepSize(s *job.RunStep) int {
 }
 
 // BufferedSignalBytes returns the size of the payloads of the signals that no step has waited for yet.
-func BufferedSignalBytes(h *job.RunStatus) (n int) {
-	for i := range h.Signals {
-		n += len(h.Signals[i].Payload)
+func BufferedSignalBytes(s *job.RunStatus) (n int) {
+	for i := range s.Signals {
+		n += len(s.Signals[i].Payload)
 	}
 	return n
 }

@@ -28,11 +28,11 @@ func TestSystemLimitsListEveryMaximum(t *testing.T) {
 		}
 	}
 	var names []string
-	for _, b := range SystemLimits() {
-		if b.Value <= 0 || !strings.HasSuffix(b.Description, ".") || slices.Contains(names, b.Name) {
-			t.Errorf("%+v", b)
+	for _, l := range SystemLimits() {
+		if l.Value <= 0 || !strings.HasSuffix(l.Description, ".") || slices.Contains(names, l.Name) {
+			t.Errorf("%+v", l)
 		}
-		names = append(names, b.Name)
+		names = append(names, l.Name)
 	}
 }
 

@@ -15,26 +15,26 @@ func TestTemplateInheritsTypeLimits(t *testing.T) {
 		FairnessKeyFrom: "b",
 	}
 	// As it is set while the type says the same for other numbers.
-	x := job.Template{OmittedFields: all, FairnessKeyFrom: "b", Spec: job.Spec{
+	template := job.Template{OmittedFields: all, FairnessKeyFrom: "b", Spec: job.Spec{
 		Type: "x", FairnessKey: "B", Concurrency: []job.Concurrency{{KeyFrom: "a", Key: "A", Limit: 1}},
 	}}
 	want := job.Spec{
 		Type: "x", FairnessKey: "B", KeyExpressions: []string{"a", "a", "b"},
 		Concurrency: []job.Concurrency{{Key: "A", Limit: 3}, {Key: "plain", Limit: 4}}, Rate: []job.Rate{{Key: "A", N: 1, Per: job.Second}},
 	}
-	if got := InstantiateTemplate(&x, 0, d); !reflect.DeepEqual(got, want) {
+	if got := InstantiateTemplate(&template, 0, d); !reflect.DeepEqual(got, want) {
 		t.Errorf("%+v, want %+v", got, want)
 	}
-	if got := InstantiateTemplate(&x, 0, nil); !reflect.DeepEqual(got, job.Spec{Type: "x"}) {
+	if got := InstantiateTemplate(&template, 0, nil); !reflect.DeepEqual(got, job.Spec{Type: "x"}) {
 		t.Errorf("when nothing is said of the type any more: %+v", got)
 	}
 	// What it says itself stays.
-	x.OmittedFields = 0
+	template.OmittedFields = 0
 	want = job.Spec{Type: "x", FairnessKey: "B", KeyExpressions: []string{"a", "b"}, Concurrency: []job.Concurrency{{Key: "A", Limit: 1}}}
-	if got := InstantiateTemplate(&x, 0, d); !reflect.DeepEqual(got, want) {
+	if got := InstantiateTemplate(&template, 0, d); !reflect.DeepEqual(got, want) {
 		t.Errorf("%+v, want %+v", got, want)
 	}
-	if x.Concurrency[0].KeyFrom != "a" || d.Concurrency[0].Key != "" {
+	if template.Concurrency[0].KeyFrom != "a" || d.Concurrency[0].Key != "" {
 		t.Error("the template was changed, or the type")
 	}
 }

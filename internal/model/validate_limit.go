@@ -50,20 +50,20 @@ func ValidateLimit(l *job.Limit) []job.FieldError {
 	return errs
 }
 
-func validateRateLimit(p job.RateLimit, at string) (errs []job.FieldError) {
+func validateRateLimit(l job.RateLimit, at string) (errs []job.FieldError) {
 	bad := func(field, format string, args ...any) {
 		errs = append(errs, job.FieldError{Pointer: at + field, Detail: fmt.Sprintf(format, args...)})
 	}
 	switch {
-	case p.N < 1 || p.N > job.MaxLimitUnits:
-		bad("/n", "is %d; it must be 1 to %d", p.N, job.MaxLimitUnits)
-	case p.Per < job.Millisecond || p.Per > job.MaxDuration:
+	case l.N < 1 || l.N > job.MaxLimitUnits:
+		bad("/n", "is %d; it must be 1 to %d", l.N, job.MaxLimitUnits)
+	case l.Per < job.Millisecond || l.Per > job.MaxDuration:
 		bad("/per", "must be a duration from 1ms to a hundred years")
-	case int64(p.N) > int64(p.Per)*job.MaxRatePerSecond/int64(job.Second):
-		bad("/n", "is %d every %s; the limit is %d a second", p.N, p.Per, job.MaxRatePerSecond)
+	case int64(l.N) > int64(l.Per)*job.MaxRatePerSecond/int64(job.Second):
+		bad("/n", "is %d every %s; the limit is %d a second", l.N, l.Per, job.MaxRatePerSecond)
 	}
-	if p.Burst < 0 || p.Burst > job.MaxLimitUnits {
-		bad("/burst", "is %d; it must be 1 to %d", p.Burst, job.MaxLimitUnits)
+	if l.Burst < 0 || l.Burst > job.MaxLimitUnits {
+		bad("/burst", "is %d; it must be 1 to %d", l.Burst, job.MaxLimitUnits)
 	}
 	return errs
 }

@@ -9,10 +9,10 @@ import (
 
 func TestBatchSpecValidate(t *testing.T) {
 	callback := func(change func(*job.Template)) *job.Template {
-		x := &job.Template{Spec: job.Spec{Type: "x"}}
-		NormalizeSpec(&x.Spec)
-		change(x)
-		return x
+		template := &job.Template{Spec: job.Spec{Type: "x"}}
+		NormalizeSpec(&template.Spec)
+		change(template)
+		return template
 	}
 	for _, tt := range []struct {
 		name string
@@ -20,17 +20,17 @@ func TestBatchSpecValidate(t *testing.T) {
 		want string // the pointers
 	}{
 		{"empty", job.BatchSpec{}, ""},
-		{"full", job.BatchSpec{Description: "two\nlines", Tags: []string{"a"}, OnSuccess: callback(func(x *job.Template) { x.Delay = job.Hour })}, ""},
+		{"full", job.BatchSpec{Description: "two\nlines", Tags: []string{"a"}, OnSuccess: callback(func(template *job.Template) { template.Delay = job.Hour })}, ""},
 		{"texts", job.BatchSpec{Description: "\x00", Tags: []string{"a,b"}, Metadata: job.Labels{{Key: ""}}}, "/description /tags/0 /metadata"},
 		{"callbacks", job.BatchSpec{
-			OnSuccess: callback(func(x *job.Template) { x.Type = "" }), OnFailure: callback(func(x *job.Template) { x.RunAt, x.Batch = 5, 7 }),
-			OnComplete: callback(func(x *job.Template) { x.IdempotencyKey = "k"; x.ExpiresAt = 9 }),
+			OnSuccess: callback(func(template *job.Template) { template.Type = "" }), OnFailure: callback(func(template *job.Template) { template.RunAt, template.Batch = 5, 7 }),
+			OnComplete: callback(func(template *job.Template) { template.IdempotencyKey = "k"; template.ExpiresAt = 9 }),
 		}, "/on_success/type /on_failure/run_at /on_failure/batch /on_complete/start_by /on_complete/idempotency_key"},
 		{"callbacks that others could keep from being made", job.BatchSpec{
-			OnSuccess: callback(func(x *job.Template) { x.Unique = &job.Unique{} }), OnFailure: callback(func(x *job.Template) { x.Debounce = &job.Debounce{Wait: 1} }),
-			OnComplete: callback(func(x *job.Template) { x.DependsOn = &job.DependsOn{Jobs: []job.ID{1}} }),
+			OnSuccess: callback(func(template *job.Template) { template.Unique = &job.Unique{} }), OnFailure: callback(func(template *job.Template) { template.Debounce = &job.Debounce{Wait: 1} }),
+			OnComplete: callback(func(template *job.Template) { template.DependsOn = &job.DependsOn{Jobs: []job.ID{1}} }),
 		}, "/on_success/unique /on_failure/debounce /on_complete/depends_on"},
-		{"too large", job.BatchSpec{OnComplete: callback(func(x *job.Template) { x.PayloadBytes = make([]byte, job.MaxBatchSpecBytes) })}, ""},
+		{"too large", job.BatchSpec{OnComplete: callback(func(template *job.Template) { template.PayloadBytes = make([]byte, job.MaxBatchSpecBytes) })}, ""},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			var pointers []string

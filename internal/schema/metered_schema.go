@@ -91,20 +91,20 @@ func (s *Schema) meterSubschemas() *FieldError {
 }
 
 func (s *Schema) newMeteredSchema(x jsonschema.Schema) *meteredSchema {
-	p := &meteredSchema{rootSchema: s, format: x.Format, uniqueItems: x.UniqueItems, enumStrings: map[string]bool{}}
-	p.propertyNames = propertyNamesOf(&x)
+	schema := &meteredSchema{rootSchema: s, format: x.Format, uniqueItems: x.UniqueItems, enumStrings: map[string]bool{}}
+	schema.propertyNames = propertyNamesOf(&x)
 	if x.Types != nil {
-		p.allowedTypes = x.Types.ToStrings()
+		schema.allowedTypes = x.Types.ToStrings()
 	}
-	p.requiredNamesCost = propertyLookupCost(slices.Collect(maps.Keys(x.DependentSchemas))) + propertyLookupCost(x.Required)
+	schema.requiredNamesCost = propertyLookupCost(slices.Collect(maps.Keys(x.DependentSchemas))) + propertyLookupCost(x.Required)
 	for name, names := range x.DependentRequired {
-		p.requiredNamesCost += propertyLookupCost(names) + propertyLookupCost([]string{name})
+		schema.requiredNamesCost += propertyLookupCost(names) + propertyLookupCost([]string{name})
 	}
 	for name, names := range x.Dependencies {
 		names, _ := names.([]string)
-		p.requiredNamesCost += propertyLookupCost(names) + propertyLookupCost([]string{name})
+		schema.requiredNamesCost += propertyLookupCost(names) + propertyLookupCost([]string{name})
 	}
-	p.bounds = slices.DeleteFunc([]numberBound{
+	schema.bounds = slices.DeleteFunc([]numberBound{
 		{x.Minimum, -1, false, &kind.Minimum{Want: x.Minimum}},
 		{x.Maximum, 1, false, &kind.Maximum{Want: x.Maximum}},
 		{x.ExclusiveMinimum, -1, true, &kind.ExclusiveMinimum{Want: x.ExclusiveMinimum}},
@@ -113,34 +113,34 @@ func (s *Schema) newMeteredSchema(x jsonschema.Schema) *meteredSchema {
 	x.Minimum, x.Maximum, x.ExclusiveMinimum, x.ExclusiveMaximum = nil, nil, nil, nil
 	var values []any
 	if x.Enum != nil {
-		p.hasEnum, values = true, x.Enum.Values
+		schema.hasEnum, values = true, x.Enum.Values
 	}
 	if x.Const != nil {
-		p.hasEnum, values = true, []any{*x.Const}
+		schema.hasEnum, values = true, []any{*x.Const}
 	}
 	for _, v := range values {
 		if text, ok := v.(string); ok {
-			p.enumStrings[text] = true
+			schema.enumStrings[text] = true
 		} else {
-			p.nonStringEnumValues = append(p.nonStringEnumValues, v)
+			schema.nonStringEnumValues = append(schema.nonStringEnumValues, v)
 		}
 	}
-	p.describeEnumValues = sync.OnceValue(func() string {
+	schema.describeEnumValues = sync.OnceValue(func() string {
 		var words []any
-		for _, word := range slices.Sorted(maps.Keys(p.enumStrings)) {
+		for _, word := range slices.Sorted(maps.Keys(schema.enumStrings)) {
 			words = append(words, word)
 		}
-		return describeEnum(append(words, p.nonStringEnumValues...))
+		return describeEnum(append(words, schema.nonStringEnumValues...))
 	})
 	x.Types, x.Enum, x.Const, x.Format, x.UniqueItems = nil, nil, nil, nil, false
 	ignored := []string{"DraftVersion", "Location", "ID", "Anchor", "Title", "Description", "Default", "Comment", "Examples"}
 	for field, v := range reflect.ValueOf(x).Fields() {
 		if field.IsExported() && !v.IsZero() && !slices.Contains(ignored, field.Name) {
-			p.remainingKeywords = &x
+			schema.remainingKeywords = &x
 		}
 	}
-	p.union = taggedUnionOf(&x)
-	return p
+	schema.union = taggedUnionOf(&x)
+	return schema
 }
 
 func propertyLookupCost(names []string) (steps int) {

@@ -36,9 +36,9 @@ func EachIndexKey(a *job.Agent, f func(IndexKey)) {
 }
 
 // indexKey returns what the term says of every agent that it takes.
-func (t *term) indexKey() (f IndexKey, ok bool) {
+func (t *term) indexKey() (k IndexKey, ok bool) {
 	if t.op != opEqual || len(t.operands) != 1 || !t.operands[0].isLiteral() {
-		return f, false
+		return k, false
 	}
 	switch t.source {
 	case sourceID, sourceName, sourceGroup:
@@ -46,7 +46,7 @@ func (t *term) indexKey() (f IndexKey, ok bool) {
 	case sourceLabel:
 		return IndexKey{labelPrefix + t.lookupName, t.operands[0].text}, true
 	default:
-		return f, false
+		return k, false
 	}
 }
 

@@ -85,13 +85,13 @@ func (t *term) describeAgentValue(a Agent) string {
 // returns "".
 func (s *Selector) describeIndexKeyMismatch(a Agent) string {
 	has := make(map[string]string)
-	EachIndexKey(a.Agent, func(f IndexKey) { has[f.Field] = f.Value })
-	for _, f := range s.indexKeys {
-		name := strings.TrimPrefix(f.Field, labelPrefix)
-		switch is, ok := has[f.Field]; {
+	EachIndexKey(a.Agent, func(k IndexKey) { has[k.Field] = k.Value })
+	for _, k := range s.indexKeys {
+		name := strings.TrimPrefix(k.Field, labelPrefix)
+		switch is, ok := has[k.Field]; {
 		case !ok:
 			return name + " is not there"
-		case is != f.Value:
+		case is != k.Value:
 			return fmt.Sprintf("%s is %q", name, textutil.Truncate(is, maxQuotedBytes))
 		}
 	}

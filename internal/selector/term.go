@@ -246,9 +246,9 @@ type termParser struct {
 
 // parseShortForm reads the short form.
 func (s *Selector) parseShortForm() error {
-	r := termParser{text: s.text}
+	p := termParser{text: s.text}
 	for {
-		t, err := r.parseTerm()
+		t, err := p.parseTerm()
 		if err != nil {
 			return err
 		}
@@ -260,16 +260,16 @@ func (s *Selector) parseShortForm() error {
 		default:
 		}
 		s.shortFormTerms = append(s.shortFormTerms, t)
-		if f, ok := t.indexKey(); ok {
-			s.indexKeys = append(s.indexKeys, f)
+		if k, ok := t.indexKey(); ok {
+			s.indexKeys = append(s.indexKeys, k)
 		}
-		if r.skipSpaces(); r.offset == len(r.text) {
+		if p.skipSpaces(); p.offset == len(p.text) {
 			return nil
 		}
-		if r.text[r.offset] != ',' {
-			return r.errorAt(r.offset, "expected a comma before %q", textutil.Truncate(r.text[r.offset:], maxQuotedBytes))
+		if p.text[p.offset] != ',' {
+			return p.errorAt(p.offset, "expected a comma before %q", textutil.Truncate(p.text[p.offset:], maxQuotedBytes))
 		}
-		r.offset++
+		p.offset++
 	}
 }
 

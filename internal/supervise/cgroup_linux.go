@@ -50,9 +50,9 @@ func OpenCgroups(dir string) (*Cgroups, error) {
 	if fs.Type != unix.CGROUP2_SUPER_MAGIC {
 		return nil, fmt.Errorf("%s is no control group of version 2", dir)
 	}
-	g := &Cgroups{dir: dir, enabledControllers: make(map[string]bool)}
-	g.removeStale()
-	return g, g.enableControllers()
+	c := &Cgroups{dir: dir, enabledControllers: make(map[string]bool)}
+	c.removeStale()
+	return c, c.enableControllers()
 }
 
 // delegatedCgroup is the control group of this process, which is left to itself.

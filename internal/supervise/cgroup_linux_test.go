@@ -11,11 +11,11 @@ import (
 )
 
 func TestCgroupLimitsAreWritten(t *testing.T) {
-	g := &Cgroups{dir: t.TempDir(), enabledControllers: map[string]bool{"memory": true, "cpu": true}}
-	if missing := g.MissingController(CgroupLimits{Memory: 1, CPUs: 1, Processes: 1}); missing != "pids" {
+	c := &Cgroups{dir: t.TempDir(), enabledControllers: map[string]bool{"memory": true, "cpu": true}}
+	if missing := c.MissingController(CgroupLimits{Memory: 1, CPUs: 1, Processes: 1}); missing != "pids" {
 		t.Errorf("it lacks %q", missing)
 	}
-	dir, err := g.New(CgroupLimits{Memory: 64 << 20, CPUs: 1.5, Processes: 7})
+	dir, err := c.New(CgroupLimits{Memory: 64 << 20, CPUs: 1.5, Processes: 7})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -49,7 +49,7 @@ func TestCommandRunsInItsCgroup(t *testing.T) {
 		t.Skip(err)
 	}
 	dir := filepath.Join(own, "orrery-test-"+strconv.Itoa(os.Getpid()))
-	g, err := OpenCgroups(dir)
+	c, err := OpenCgroups(dir)
 	if err != nil {
 		t.Skipf("control groups can't be written here: %v", err)
 	}
@@ -58,7 +58,7 @@ func TestCommandRunsInItsCgroup(t *testing.T) {
 			t.Errorf("something is left: %v", err)
 		}
 	}()
-	group, err := g.New(CgroupLimits{})
+	group, err := c.New(CgroupLimits{})
 	if err != nil {
 		t.Fatal(err)
 	}

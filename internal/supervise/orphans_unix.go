@@ -80,22 +80,22 @@ func killOrphans(since Time) (survivors []string, allExited bool) {
 	defer supervisorPIDs.Unlock()
 	all, session := listProcesses(), ownSession()
 	var first []processInfo
-	for _, d := range all[unix.Getpid()] {
+	for _, i := range all[unix.Getpid()] {
 		// Whatever a supervisor starts is in another session than this process, and can't
 		// come back. What this process starts itself is not, unless it asks for that.
-		if d.sessionID != session && d.startedAt >= since && !supervisorPIDs.pids[d.pid] {
-			first = append(first, d)
+		if i.sessionID != session && i.startedAt >= since && !supervisorPIDs.pids[i.pid] {
+			first = append(first, i)
 		}
 	}
-	for _, d := range all.withDescendants(first) {
-		if d.zombie {
+	for _, i := range all.withDescendants(first) {
+		if i.zombie {
 			continue
 		}
-		_ = unix.Kill(d.pid, unix.SIGKILL)
-		survivors = append(survivors, d.String())
+		_ = unix.Kill(i.pid, unix.SIGKILL)
+		survivors = append(survivors, i.String())
 	}
-	for _, d := range first {
-		_, _ = unix.Wait4(d.pid, nil, unix.WNOHANG, nil)
+	for _, i := range first {
+		_, _ = unix.Wait4(i.pid, nil, unix.WNOHANG, nil)
 	}
 	return survivors, len(first) == 0
 }
@@ -127,9 +127,9 @@ func (t processTree) withDescendants(first []processInfo) []processInfo {
 // liveDescendants lists the processes below this one that have not ended.
 func liveDescendants() (all []processInfo) {
 	f := listProcesses()
-	for _, d := range f.withDescendants(f[unix.Getpid()]) {
-		if !d.zombie {
-			all = append(all, d)
+	for _, i := range f.withDescendants(f[unix.Getpid()]) {
+		if !i.zombie {
+			all = append(all, i)
 		}
 	}
 	return all

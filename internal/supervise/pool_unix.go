@@ -54,29 +54,29 @@ type supervisorConn struct {
 func (p *Pool) Run(c *Command, lifetime Lifetime) (Exit, error) {
 	for {
 		deadline, deadlineChanged := lifetime.Deadline()
-		l, isNew, err := p.acquire()
+		conn, isNew, err := p.acquire()
 		if err != nil {
 			return Exit{}, err
 		}
-		pid, err := l.startCommand(c, deadline)
+		pid, err := conn.startCommand(c, deadline)
 		if err == nil {
 			lifetime.OnStarted()
-			exit := (&runningCommand{supervisor: l, pid: pid, lifetime: lifetime, deadlineChanged: deadlineChanged}).wait()
+			exit := (&runningCommand{supervisor: conn, pid: pid, lifetime: lifetime, deadlineChanged: deadlineChanged}).wait()
 			if exit.SupervisorLost || len(exit.UnkillableProcesses) > 0 {
-				l.close()
+				conn.close()
 			} else {
-				p.release(l)
+				p.release(conn)
 			}
 			return exit, nil
 		}
 		if errno := syscall.Errno(0); errors.As(err, &errno) {
-			p.release(l)
+			p.release(conn)
 			return Exit{DeadlineExceeded: errno == errDeadlinePassed}, &os.PathError{Op: "start", Path: c.Path, Err: errno}
 		}
-		l.close()
+		conn.close()
 		if errors.Is(err, errNoResponse) {
 			lifetime.OnStarted() // or not; but nobody may start it once more
-			return l.killOrphanedProcesses(0), nil
+			return conn.killOrphanedProcesses(0), nil
 		}
 		// One that was kept may have been ended by somebody.
 		if isNew {
@@ -85,25 +85,25 @@ func (p *Pool) Run(c *Command, lifetime Lifetime) (Exit, error) {
 	}
 }
 
-func (p *Pool) acquire() (l *supervisorConn, isNew bool, err error) {
+func (p *Pool) acquire() (c *supervisorConn, isNew bool, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if n := len(p.idleSupervisors); n > 0 {
-		l := p.idleSupervisors[n-1]
+		c := p.idleSupervisors[n-1]
 		p.idleSupervisors = p.idleSupervisors[:n-1]
-		l.idleTimer.Stop()
-		return l, false, nil
+		c.idleTimer.Stop()
+		return c, false, nil
 	}
-	l, err = startSupervisor(p.lockSocket)
-	return l, true, err
+	c, err = startSupervisor(p.lockSocket)
+	return c, true, err
 }
 
 // release returns a supervisor to the pool.
-func (p *Pool) release(l *supervisorConn) {
+func (p *Pool) release(c *supervisorConn) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.idleSupervisors = append(p.idleSupervisors, l)
-	l.idleTimer = time.AfterFunc(idleTimeout, func() { p.expireIdle(l) })
+	p.idleSupervisors = append(p.idleSupervisors, c)
+	c.idleTimer = time.AfterFunc(idleTimeout, func() { p.expireIdle(c) })
 }
 
 // expireIdle ends a supervisor if it is still idle.
@@ -135,23 +135,23 @@ func startSupervisor(claim *os.File) (*supervisorConn, error) {
 	if err != nil {
 		return nil, fmt.Errorf("make a socket: %w", err)
 	}
-	l := &supervisorConn{conn: conn.(*net.UnixConn), receivedFrames: make(chan frame, 4), exited: make(chan struct{})} //nolint:forcetypeassert // it was made so
+	c := &supervisorConn{conn: conn.(*net.UnixConn), receivedFrames: make(chan frame, 4), exited: make(chan struct{})} //nolint:forcetypeassert // it was made so
 	// It ends with the socket; a context would only kill it.
-	l.supervisorCmd = exec.Command(path) //nolint:noctx // see above
-	l.supervisorCmd.Args = []string{ProcessTitle}
-	l.supervisorCmd.Env = []string{"GOMAXPROCS=1"} // nothing of the agent's, which may be secret
-	l.supervisorCmd.Stderr = os.Stderr
-	l.supervisorCmd.ExtraFiles = []*os.File{childEnd} // file 3: socket
+	c.supervisorCmd = exec.Command(path) //nolint:noctx // see above
+	c.supervisorCmd.Args = []string{ProcessTitle}
+	c.supervisorCmd.Env = []string{"GOMAXPROCS=1"} // nothing of the agent's, which may be secret
+	c.supervisorCmd.Stderr = os.Stderr
+	c.supervisorCmd.ExtraFiles = []*os.File{childEnd} // file 3: socket
 	if claim != nil {
-		l.supervisorCmd.ExtraFiles = append(l.supervisorCmd.ExtraFiles, claim) // to have it, nothing else
+		c.supervisorCmd.ExtraFiles = append(c.supervisorCmd.ExtraFiles, claim) // to have it, nothing else
 	}
-	l.supervisorCmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
-	if err := l.launch(); err != nil {
-		_ = l.conn.Close()
+	c.supervisorCmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
+	if err := c.launch(); err != nil {
+		_ = c.conn.Close()
 		return nil, fmt.Errorf("start %s as %s: %w", path, ProcessTitle, err)
 	}
-	go l.readLoop()
-	return l, nil
+	go c.readLoop()
+	return c, nil
 }
 
 // socketPair returns two files that are connected.

@@ -185,9 +185,9 @@ func TestKilledSupervisorSparesUnrelatedProcesses(t *testing.T) {
 
 func TestParseStat(t *testing.T) {
 	const text = "77 (a) b (c) S 5 6 9 0 -1 4194560 1 2 3 4 5 6 7 8 20 0 1 0 1234 99 1"
-	parent, d, ok := parseStat(text)
-	if !ok || parent != 5 || d.name != "a) b (c" || d.sessionID != 9 || d.zombie || d.startedAt != Time(1235*10*time.Millisecond) {
-		t.Errorf("got %d, %+v, %t", parent, d, ok)
+	parent, i, ok := parseStat(text)
+	if !ok || parent != 5 || i.name != "a) b (c" || i.sessionID != 9 || i.zombie || i.startedAt != Time(1235*10*time.Millisecond) {
+		t.Errorf("got %d, %+v, %t", parent, i, ok)
 	}
 	for n := range text {
 		_, _, _ = parseStat(text[:n])

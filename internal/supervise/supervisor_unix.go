@@ -326,8 +326,8 @@ func (c *supervisedCommand) killAll() {
 	}
 	all := liveDescendants()
 	killCgroup(c.cgroupDir)
-	for _, d := range all {
-		_ = unix.Kill(d.pid, unix.SIGKILL)
+	for _, i := range all {
+		_ = unix.Kill(i.pid, unix.SIGKILL)
 	}
 	c.killedLeftoverChildren = c.killedLeftoverChildren || c.exitedBeforeKill && (len(all) > 0 || !canListDescendants)
 }
@@ -359,8 +359,8 @@ func (c *supervisedCommand) reap() (allExited bool) {
 // survivingProcessNames names what could not be killed.
 func survivingProcessNames() []string {
 	var names []string
-	for _, d := range liveDescendants() {
-		names = append(names, d.String())
+	for _, i := range liveDescendants() {
+		names = append(names, i.String())
 	}
 	if names == nil {
 		names = []string{"a process that cannot be seen"}

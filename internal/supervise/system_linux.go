@@ -144,32 +144,32 @@ func listProcesses() processTree {
 		if err != nil {
 			continue
 		}
-		if parent, d, ok := parseStat(string(stat)); ok {
-			d.pid = pid
-			children[parent] = append(children[parent], d)
+		if parent, i, ok := parseStat(string(stat)); ok {
+			i.pid = pid
+			children[parent] = append(children[parent], i)
 		}
 	}
 	return children
 }
 
 // parseStat reads a line of /proc/PID/stat.
-func parseStat(text string) (parent int, d processInfo, ok bool) {
+func parseStat(text string) (parent int, i processInfo, ok bool) {
 	// proc_pid_stat(5): the name stands in parentheses, and may contain anything. Field 3 is
 	// the first after it, 6 is the session, 22 the time of the start in hundredths of a
 	// second on the clock of Now.
 	open, closeParen := strings.IndexByte(text, '('), strings.LastIndexByte(text, ')')
 	if open < 0 || closeParen < open {
-		return 0, d, false
+		return 0, i, false
 	}
 	fields := strings.Fields(text[closeParen+1:])
 	if len(fields) < 20 {
-		return 0, d, false
+		return 0, i, false
 	}
 	parent, err1 := strconv.Atoi(fields[1])
 	session, err2 := strconv.Atoi(fields[3])
 	startTicks, err3 := strconv.ParseInt(fields[19], 10, 64)
-	d = processInfo{name: text[open+1 : closeParen], zombie: fields[0] == "Z" || fields[0] == "X", sessionID: session, startedAt: Time(startTicks+1) * Time(10*time.Millisecond)}
-	return parent, d, err1 == nil && err2 == nil && err3 == nil
+	i = processInfo{name: text[open+1 : closeParen], zombie: fields[0] == "Z" || fields[0] == "X", sessionID: session, startedAt: Time(startTicks+1) * Time(10*time.Millisecond)}
+	return parent, i, err1 == nil && err2 == nil && err3 == nil
 }
 
 // ownSession is the session of this process.

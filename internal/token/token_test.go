@@ -56,9 +56,9 @@ func TestReadFile(t *testing.T) {
 				t.Errorf("the error tells the token: %s", err)
 			}
 			var names []string
-			for _, x := range all {
-				names = append(names, x.Name)
-				if text := fmt.Sprintf("%v %+v %#v", x, x, x); strings.Contains(text, x.Secret) {
+			for _, token := range all {
+				names = append(names, token.Name)
+				if text := fmt.Sprintf("%v %+v %#v", token, token, token); strings.Contains(text, token.Secret) {
 					t.Errorf("printed, it tells the token: %s", text)
 				}
 			}
@@ -78,8 +78,8 @@ func TestSet(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	a := s.Find(firstSecret)
-	if a == nil || a.Name != "a" || s.Find(secondSecret) != nil || s.Find("") != nil {
+	g := s.Find(firstSecret)
+	if g == nil || g.Name != "a" || s.Find(secondSecret) != nil || s.Find("") != nil {
 		t.Fatal("the wrong ones are known")
 	}
 	set := func(text string, want bool) {
@@ -93,11 +93,11 @@ func TestSet(t *testing.T) {
 	}
 	set("a: "+firstSecret+"\n\n", false)
 	set("a: "+firstSecret+"\nb: "+secondSecret, true)
-	if s.Find(firstSecret) != a || s.Find(secondSecret).Name != "b" || a.RevocationCtx.Err() != nil {
+	if s.Find(firstSecret) != g || s.Find(secondSecret).Name != "b" || g.RevocationCtx.Err() != nil {
 		t.Fatal("a second token disturbs the first")
 	}
 	set("b: "+secondSecret+"\nc: "+firstSecret, true) // another name is no other token
-	if a.RevocationCtx.Err() != nil || s.Find(firstSecret).Name != "c" {
+	if g.RevocationCtx.Err() != nil || s.Find(firstSecret).Name != "c" {
 		t.Fatal("a new name withdraws the token")
 	}
 	// What can't be read changes nothing.
@@ -108,7 +108,7 @@ func TestSet(t *testing.T) {
 		t.Fatalf("changed %v, %v", changed, err)
 	}
 	set("b: "+secondSecret, true)
-	if s.Find(firstSecret) != nil || !errors.Is(context.Cause(a.RevocationCtx), ErrRevoked) {
+	if s.Find(firstSecret) != nil || !errors.Is(context.Cause(g.RevocationCtx), ErrRevoked) {
 		t.Fatal("the token is still in force")
 	}
 }
@@ -139,9 +139,9 @@ func FuzzReadFile(f *testing.F) {
 		if err == nil && len(all) == 0 {
 			t.Error("no token and no error")
 		}
-		for _, x := range all {
-			if len(x.Secret) < minSecretLength || strings.ContainsAny(x.Secret, " \t\r\n:") {
-				t.Errorf("%q was taken", x.Secret)
+		for _, token := range all {
+			if len(token.Secret) < minSecretLength || strings.ContainsAny(token.Secret, " \t\r\n:") {
+				t.Errorf("%q was taken", token.Secret)
 			}
 		}
 	})

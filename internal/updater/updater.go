@@ -73,29 +73,29 @@ func Run(ctx context.Context, cfg Config) (code int, err error) {
 			return 0, err
 		}
 	}
-	k := &updater{Config: cfg}
-	if k.child, err = cfg.startChild(); err != nil {
+	u := &updater{Config: cfg}
+	if u.child, err = cfg.startChild(); err != nil {
 		return 0, err
 	}
 	for done := ctx.Done(); ; {
 		select {
-		case message := <-k.statusMessages:
-			k.handleMessage(message)
+		case message := <-u.statusMessages:
+			u.handleMessage(message)
 		case <-done:
 			done = nil
-			k.requestStop()
-		case <-k.readyTimeoutCh:
-			k.Log.Error("the new version is not ready in time", "path", k.ExecutablePath)
-			kill(k.cmd.Process)
-			<-k.exited
-			err = k.restartUpdateOrRollBack(ctx.Err() != nil)
-		case <-k.exited:
-			if k.readyTimeoutCh == nil && k.pendingAction == "" {
-				return k.cmd.ProcessState.ExitCode(), nil
+			u.requestStop()
+		case <-u.readyTimeoutCh:
+			u.Log.Error("the new version is not ready in time", "path", u.ExecutablePath)
+			kill(u.cmd.Process)
+			<-u.exited
+			err = u.restartUpdateOrRollBack(ctx.Err() != nil)
+		case <-u.exited:
+			if u.readyTimeoutCh == nil && u.pendingAction == "" {
+				return u.cmd.ProcessState.ExitCode(), nil
 			}
-			err = k.restartUpdateOrRollBack(ctx.Err() != nil)
+			err = u.restartUpdateOrRollBack(ctx.Err() != nil)
 		}
-		if err != nil || k.child == nil {
+		if err != nil || u.child == nil {
 			return 0, err
 		}
 	}

@@ -15,50 +15,50 @@ func Advance(d *Definition, r *job.Run, w Env) *Transition {
 // AdvanceUpTo is like Advance, but leaves further steps and items to the next transition once it has
 // started the given number of jobs and runs. With zero, only steps that are already open can start again.
 func AdvanceUpTo(d *Definition, r *job.Run, w Env, starts int) *Transition {
-	t := &evaluator{
+	e := &evaluator{
 		runView: newRunView(d, r, w), now: w.Now(), stepIsMutable: make([]bool, len(d.steps)), groupHasFailure: make([]bool, len(d.steps)),
 		startBytesLeft: maxStartBytesPerTransition, startsLeft: starts,
 		transition: &Transition{RunTransition: model.RunTransition{ConsumedMessageCount: len(r.Inbox), Status: r.RunStatus}},
 	}
-	if t.transitionBudget == nil {
-		t.transitionBudget = budget.WithLimit(maxTransitionCost)
+	if e.transitionBudget == nil {
+		e.transitionBudget = budget.WithLimit(maxTransitionCost)
 	}
-	t.status = &t.transition.Status
+	e.status = &e.transition.Status
 	before := r.RunStatus.State
-	if before == job.RunRunning && t.status.StartedAt == 0 {
-		t.startRun()
+	if before == job.RunRunning && e.status.StartedAt == 0 {
+		e.startRun()
 	}
-	t.collectFailures()
+	e.collectFailures()
 	timersChecked := false
 	for i := range r.Inbox {
 		// A run that waits for admission takes all messages, because the last one may admit it.
-		if i > 0 && t.transitionBudget.Used() >= yieldAfterCost && before != job.RunPending && !before.Ended() {
-			t.transition.ConsumedMessageCount, t.needsNextTransition = i, true
+		if i > 0 && e.transitionBudget.Used() >= yieldAfterCost && before != job.RunPending && !before.Ended() {
+			e.transition.ConsumedMessageCount, e.needsNextTransition = i, true
 			break
 		}
 		// An earlier leader may have cancelled the jobs of a timeout without recording the timeout.
 		if !timersChecked && r.Inbox[i].State == job.StepCancelled {
-			t.fireTimers()
+			e.fireTimers()
 			timersChecked = true
 		}
-		t.handleMessage(&r.Inbox[i])
+		e.handleMessage(&r.Inbox[i])
 	}
-	t.fireTimers()
-	for state := job.RunState(0); state != t.status.State; {
-		state = t.status.State
-		t.advanceByState()
+	e.fireTimers()
+	for state := job.RunState(0); state != e.status.State; {
+		state = e.status.State
+		e.advanceByState()
 	}
-	t.setWakeTime()
-	t.truncateStepMessages()
-	t.transition.ChangedSteps = make([]job.RunStep, 0, len(t.changedSteps))
-	for _, s := range t.changedSteps {
-		if st := t.stepStates[s.indexInDefinition]; st != nil {
-			t.transition.ChangedSteps = append(t.transition.ChangedSteps, *st)
+	e.setWakeTime()
+	e.truncateStepMessages()
+	e.transition.ChangedSteps = make([]job.RunStep, 0, len(e.changedSteps))
+	for _, s := range e.changedSteps {
+		if st := e.stepStates[s.indexInDefinition]; st != nil {
+			e.transition.ChangedSteps = append(e.transition.ChangedSteps, *st)
 		} else {
-			t.transition.ChangedSteps = append(t.transition.ChangedSteps, job.RunStep{ID: s.id}) // forgotten
+			e.transition.ChangedSteps = append(e.transition.ChangedSteps, job.RunStep{ID: s.id}) // forgotten
 		}
 	}
-	return t.transition
+	return e.transition
 }
 
 // startRun has the time of the run begin.
@@ -176,24 +176,24 @@ func (ev *evaluator) setFinalState(state job.RunState) {
 
 // setWakeTime says when the run has to be looked at if nothing happens before.
 func (ev *evaluator) setWakeTime() {
-	h := ev.status
-	h.WakeAt = 0
-	if h.State.Ended() || h.State == job.RunPending {
+	s := ev.status
+	s.WakeAt = 0
+	if s.State.Ended() || s.State == job.RunPending {
 		return
 	}
 	if ev.needsNextTransition {
-		h.WakeAt = model.WakeImmediately
+		s.WakeAt = model.WakeImmediately
 		return
 	}
-	if h.State == job.RunPaused {
+	if s.State == job.RunPaused {
 		return
 	}
-	if h.State == job.RunRunning {
-		h.WakeAt = h.Deadline
+	if s.State == job.RunRunning {
+		s.WakeAt = s.Deadline
 	}
 	for _, st := range ev.stepStates {
-		if st != nil && !st.State.Ended() && st.Until > 0 && (h.WakeAt == 0 || st.Until < h.WakeAt) {
-			h.WakeAt = st.Until
+		if st != nil && !st.State.Ended() && st.Until > 0 && (s.WakeAt == 0 || st.Until < s.WakeAt) {
+			s.WakeAt = st.Until
 		}
 	}
 }

@@ -24,7 +24,7 @@ func (ev *evaluator) resume(*job.RunMessage) {
 	length := ev.now.Sub(ev.status.PausedAt)
 	ev.status.Deadline = ev.status.Deadline.Add(length)
 	for _, s := range ev.def.steps {
-		if a, ok := s.handler.(*delayStep); ok && a.until != nil {
+		if step, ok := s.handler.(*delayStep); ok && step.until != nil {
 			continue // a point in time stays where it is
 		}
 		if st := ev.stepStates[s.indexInDefinition]; st != nil && !st.State.Ended() && st.Until > 0 {

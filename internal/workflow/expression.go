@@ -325,14 +325,14 @@ func (e *expression) followPath(sc *scope, raw job.JSON) (job.JSON, *evalError) 
 			return nil, e.overBudgetError(sc)
 		}
 		if s.index >= 0 {
-			l, ok := parseArray(raw)
+			a, ok := parseArray(raw)
 			if !ok {
 				return nil, evalErrorf("%s: %s is no list but %s", e.shortText(), e.pathPrefix(i), jsonTypeName(raw))
 			}
-			if s.index >= len(l.elementOffsets) {
-				return nil, evalErrorf("%s: the list has only %d entries", e.shortText(), len(l.elementOffsets))
+			if s.index >= len(a.elementOffsets) {
+				return nil, evalErrorf("%s: the list has only %d entries", e.shortText(), len(a.elementOffsets))
 			}
-			raw = l.elementAt(s.index)
+			raw = a.elementAt(s.index)
 			continue
 		}
 		next, ok := fieldOf(raw, s.name)

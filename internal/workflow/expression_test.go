@@ -17,13 +17,13 @@ func evalExpression(t *testing.T, text, input string) string {
 	if d == nil {
 		return problems[0].Message
 	}
-	m := &workflowtest.Simulator{}
-	id := m.Start(d, job.JSON(input))
-	m.RunEvents(10)
-	if r := m.Run(id); r.Error != nil {
+	s := &workflowtest.Simulator{}
+	id := s.Start(d, job.JSON(input))
+	s.RunEvents(10)
+	if r := s.Run(id); r.Error != nil {
 		return r.Error.Message
 	}
-	return string(m.Run(id).Output)
+	return string(s.Run(id).Output)
 }
 
 func TestExpressions(t *testing.T) {

@@ -48,13 +48,13 @@ func FuzzParse(f *testing.F) {
 		if _, runErr := d.ConcurrencyKey(in, nil); runErr != nil && runErr.Message == "" {
 			t.Error("the key can't be computed, and nobody says why")
 		}
-		m := &workflowtest.Simulator{Execute: func(w workflowtest.Work) workflowtest.Outcome {
+		s := &workflowtest.Simulator{Execute: func(w workflowtest.Work) workflowtest.Outcome {
 			return workflowtest.Outcome{Output: job.JSON(`{"a":[1,"b",null]}`), Duration: job.Second}
 		}}
-		id := m.Start(d, in)
-		m.RunEvents(2000)
-		r := m.Run(id)
-		if !r.State.Ended() && len(m.Explain(id)) == 0 {
+		id := s.Start(d, in)
+		s.RunEvents(2000)
+		r := s.Run(id)
+		if !r.State.Ended() && len(s.Explain(id)) == 0 {
 			t.Error("nothing explains why the run has not ended")
 		}
 		if len(r.Output) > 0 && !json.Valid(r.Output) {
@@ -84,10 +84,10 @@ func FuzzExpression(f *testing.F) {
 		if d == nil {
 			return
 		}
-		m := &workflowtest.Simulator{}
-		id := m.Start(d, job.JSON(input))
-		m.RunEvents(100)
-		r := m.Run(id)
+		s := &workflowtest.Simulator{}
+		id := s.Start(d, job.JSON(input))
+		s.RunEvents(100)
+		r := s.Run(id)
 		if !r.State.Ended() {
 			t.Fatalf("the run is %s", r.State)
 		}

@@ -62,9 +62,9 @@ func (sc *scope) withBudget(steps int) *scope {
 	if total == nil && sc.runView != nil {
 		total = sc.transitionBudget
 	}
-	c := *sc
-	c.expressionBudget, c.chargedValues = total.Sub(steps), nil
-	return &c
+	s := *sc
+	s.expressionBudget, s.chargedValues = total.Sub(steps), nil
+	return &s
 }
 
 // overBudgetError returns the error of an expression that has exhausted its budget.

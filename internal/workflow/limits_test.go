@@ -45,10 +45,10 @@ func mustParse(t *testing.T, source string) *workflow.Definition {
 
 func TestCostlyStepsAreSpreadOverTransitions(t *testing.T) {
 	d := mustParse(t, "workflow: w\nsteps:\n"+strings.Repeat("- {if: "+costlyCondition+", set: 1}\n", 12))
-	m := &workflowtest.Simulator{}
-	id := m.Start(d, costlyInput())
-	m.RunEvents(100)
-	if r := m.Run(id); r.State != job.RunCompleted || r.TransitionCount < 4 {
+	s := &workflowtest.Simulator{}
+	id := s.Start(d, costlyInput())
+	s.RunEvents(100)
+	if r := s.Run(id); r.State != job.RunCompleted || r.TransitionCount < 4 {
 		t.Errorf("the run is %s after %d transitions: %+v", r.State, r.TransitionCount, r.Error)
 	}
 	plan := d.Plan(t.Context(), costlyInput())
@@ -58,10 +58,10 @@ func TestCostlyStepsAreSpreadOverTransitions(t *testing.T) {
 }
 
 func TestExpressionsOfOneValueShareABudget(t *testing.T) {
-	m := &workflowtest.Simulator{}
-	id := m.Start(mustParse(t, "workflow: w\nsteps: [{set: ["+costlyCondition+", "+costlyCondition+"]}]"), costlyInput())
-	m.RunEvents(100)
-	if r := m.Run(id); r.State != job.RunFailed || !strings.Contains(r.Error.Message, "exceeds the work limit") {
+	s := &workflowtest.Simulator{}
+	id := s.Start(mustParse(t, "workflow: w\nsteps: [{set: ["+costlyCondition+", "+costlyCondition+"]}]"), costlyInput())
+	s.RunEvents(100)
+	if r := s.Run(id); r.State != job.RunFailed || !strings.Contains(r.Error.Message, "exceeds the work limit") {
 		t.Errorf("the run is %s: %+v", r.State, r.Error)
 	}
 }
@@ -119,10 +119,10 @@ func TestOutputsCannotNestWithoutLimit(t *testing.T) {
 	for i := range 5 {
 		source += fmt.Sprintf("- {id: s%d, set: %s\"${{ steps.s%d.output }}\"%s}\n", i+1, strings.Repeat("[", 40), i, strings.Repeat("]", 40))
 	}
-	m := &workflowtest.Simulator{}
-	id := m.Start(mustParse(t, source), nil)
-	m.RunEvents(10)
-	if r := m.Run(id); r.State != job.RunFailed || r.Error.Step != "s4" || !strings.Contains(r.Error.Message, "nested 160 levels deep") {
+	s := &workflowtest.Simulator{}
+	id := s.Start(mustParse(t, source), nil)
+	s.RunEvents(10)
+	if r := s.Run(id); r.State != job.RunFailed || r.Error.Step != "s4" || !strings.Contains(r.Error.Message, "nested 160 levels deep") {
 		t.Errorf("the run is %s: %+v", r.State, r.Error)
 	}
 }
@@ -143,10 +143,10 @@ func TestDeletionsCannotTriggerWorkflows(t *testing.T) {
 
 func TestStepErrorsDoNotGrowInJSON(t *testing.T) {
 	t.Parallel()
-	m := &workflowtest.Simulator{}
-	id := m.Start(mustParse(t, `{workflow: w, steps: [{fail: "${{ input.s }}"}]}`), job.JSON(`{"s":"a\u0001b\nc"}`))
-	m.RunEvents(2)
-	if got := m.Run(id).Steps[0].Error.Message; got != "a b\nc" {
+	s := &workflowtest.Simulator{}
+	id := s.Start(mustParse(t, `{workflow: w, steps: [{fail: "${{ input.s }}"}]}`), job.JSON(`{"s":"a\u0001b\nc"}`))
+	s.RunEvents(2)
+	if got := s.Run(id).Steps[0].Error.Message; got != "a b\nc" {
 		t.Errorf("the message is %q", got)
 	}
 }
@@ -158,29 +158,29 @@ func TestApprovalFormsCountTowardTheRunSize(t *testing.T) {
 	for i := range steps {
 		source += fmt.Sprintf("- {id: s%d, approval: {count: 2}, needs: [], on_error: continue}\n", i)
 	}
-	d, m := mustParse(t, source), &workflowtest.Simulator{}
-	id := m.Start(d, nil)
-	m.RunEvents(1)
+	d, s := mustParse(t, source), &workflowtest.Simulator{}
+	id := s.Start(d, nil)
+	s.RunEvents(1)
 	rejected := 0
 	for i := range steps {
 		vote := job.RunMessage{Kind: job.RunVote, Step: fmt.Sprint("s", i), Approve: true, Payload: job.JSON(`"` + strings.Repeat("x", 64000) + `"`)}
-		if err := d.CheckVote(m.Run(id), &vote); err != nil && err.Kind == job.TooLarge {
+		if err := d.CheckVote(s.Run(id), &vote); err != nil && err.Kind == job.TooLarge {
 			rejected++
 		}
-		m.Send(id, vote) // as if it had been checked before the others arrived
-		m.RunEvents(1)
+		s.Send(id, vote) // as if it had been checked before the others arrived
+		s.RunEvents(1)
 	}
-	if size := m.Run(id).Msgsize(); rejected == 0 || size > job.MaxRunSize+steps*1000 {
+	if size := s.Run(id).Msgsize(); rejected == 0 || size > job.MaxRunSize+steps*1000 {
 		t.Errorf("%d answers were rejected, and the run has %d bytes", rejected, size)
 	}
 }
 
 func TestInvalidComputedSelectorIsReported(t *testing.T) {
 	t.Parallel()
-	m := &workflowtest.Simulator{}
-	id := m.Start(mustParse(t, `{workflow: w, steps: [{job: t, agents: {match: "${{ input.s }}"}}]}`), job.JSON(`{"s":"e=x &&& ("}`))
-	m.RunEvents(2)
-	if r := m.Run(id); r.State != job.RunFailed || !strings.Contains(r.Error.Message, "is invalid") {
+	s := &workflowtest.Simulator{}
+	id := s.Start(mustParse(t, `{workflow: w, steps: [{job: t, agents: {match: "${{ input.s }}"}}]}`), job.JSON(`{"s":"e=x &&& ("}`))
+	s.RunEvents(2)
+	if r := s.Run(id); r.State != job.RunFailed || !strings.Contains(r.Error.Message, "is invalid") {
 		t.Errorf("the run is %s: %+v", r.State, r.Error)
 	}
 }

@@ -33,11 +33,11 @@ const itemPageSize = 1000
 
 // Size is about how many bytes it has. What is small is found again as fast.
 func (lc *LoopCache) Size() (n int) {
-	for _, l := range lc.itemListsByStep {
-		n += len(l.raw) + 4*len(l.elementOffsets)
+	for _, a := range lc.itemListsByStep {
+		n += len(a.raw) + 4*len(a.elementOffsets)
 	}
-	for _, c := range lc.itemNumberPages {
-		n += 8 * len(c.itemNumbers)
+	for _, p := range lc.itemNumberPages {
+		n += 8 * len(p.itemNumbers)
 	}
 	return n
 }
@@ -109,29 +109,29 @@ func (ev *evaluator) startLoop(s *step, st *job.RunStep) {
 
 // loadLoopItems returns what a step is done for.
 func (ev *evaluator) loadLoopItems(s *step, st *job.RunStep) (*jsonArray, *evalError) {
-	m := ev.env.LoopCache()
-	if m != nil && m.runRetryCount != ev.status.Retries {
-		*m = LoopCache{runRetryCount: ev.status.Retries}
+	c := ev.env.LoopCache()
+	if c != nil && c.runRetryCount != ev.status.Retries {
+		*c = LoopCache{runRetryCount: ev.status.Retries}
 	}
 	raw, evalErr := ev.recordedItemList(s, st)
 	if evalErr != nil {
 		return nil, evalErr
 	}
 	// The cached list may come from a transition that was never committed.
-	if m != nil && m.itemListsByStep[s.id] != nil && bytes.Equal(m.itemListsByStep[s.id].raw, raw) {
-		return m.itemListsByStep[s.id], nil
+	if c != nil && c.itemListsByStep[s.id] != nil && bytes.Equal(c.itemListsByStep[s.id].raw, raw) {
+		return c.itemListsByStep[s.id], nil
 	}
-	l, ok := parseArray(raw)
+	a, ok := parseArray(raw)
 	if !ok {
 		return nil, evalErrorf("foreach needs a list, and was given %s", jsonTypeName(raw))
 	}
-	if m != nil {
-		if m.itemListsByStep == nil {
-			m.itemListsByStep = make(map[string]*jsonArray)
+	if c != nil {
+		if c.itemListsByStep == nil {
+			c.itemListsByStep = make(map[string]*jsonArray)
 		}
-		m.itemListsByStep[s.id] = &l
+		c.itemListsByStep[s.id] = &a
 	}
-	return &l, nil
+	return &a, nil
 }
 
 // recordedItemList returns the JSON array of a step's items as it was when the step started.
@@ -160,11 +160,11 @@ func (ev *evaluator) recordLegacyItemList(s *step, st *job.RunStep) (job.JSON, *
 	if evalErr != nil {
 		return nil, evalErr
 	}
-	switch l, ok := parseArray(raw); {
+	switch a, ok := parseArray(raw); {
 	case !ok:
 		return nil, evalErrorf("foreach needs a list, and was given %s", jsonTypeName(raw))
-	case int64(len(l.elementOffsets)) != st.Loop.Total:
-		return nil, evalErrorf("the list has %d items but had %d when the step started; retry with the original input, or start a new run", len(l.elementOffsets), st.Loop.Total)
+	case int64(len(a.elementOffsets)) != st.Loop.Total:
+		return nil, evalErrorf("the list has %d items but had %d when the step started; retry with the original input, or start a new run", len(a.elementOffsets), st.Loop.Total)
 	}
 	ev.recordItemList(s, raw)
 	return raw, nil
@@ -304,42 +304,42 @@ type itemPage struct {
 // findItem returns the number of the step's first item after from, or before from if descending is
 // set, that is in one of the states. It returns zero if there is none.
 func (ev *evaluator) findItem(id string, from int64, descending bool, states ...job.RunStepState) int64 {
-	m := ev.env.LoopCache()
-	if m == nil {
-		m = new(LoopCache)
+	cache := ev.env.LoopCache()
+	if cache == nil {
+		cache = new(LoopCache)
 	}
-	if m.itemNumberPages == nil {
-		m.itemNumberPages = make(map[itemPageKey]itemPage)
+	if cache.itemNumberPages == nil {
+		cache.itemNumberPages = make(map[itemPageKey]itemPage)
 	}
 	key, sign := itemPageKey{id, descending}, int64(1)
 	if descending {
 		sign = -1
 	}
-	next := func(c itemPage) int64 {
-		i := slices.IndexFunc(c.itemNumbers, func(n int64) bool { return sign*n > sign*from })
+	next := func(p itemPage) int64 {
+		i := slices.IndexFunc(p.itemNumbers, func(n int64) bool { return sign*n > sign*from })
 		if i < 0 {
 			return 0
 		}
-		return c.itemNumbers[i]
+		return p.itemNumbers[i]
 	}
 	// A turn that was not recorded is made again, from further back.
-	if c, ok := m.itemNumberPages[key]; ok && sign*from >= sign*c.startExclusive {
-		if n := next(c); n != 0 {
+	if p, ok := cache.itemNumberPages[key]; ok && sign*from >= sign*p.startExclusive {
+		if n := next(p); n != 0 {
 			return n
 		}
 	}
-	c, last := itemPage{startExclusive: from}, int64(0) // behind last a list that was full may have others
+	p, last := itemPage{startExclusive: from}, int64(0) // behind last a list that was full may have others
 	for _, state := range states {
 		all := ev.env.ItemNumbers(id, state, from, int(sign)*itemPageSize)
 		if n := len(all); n >= itemPageSize && (last == 0 || sign*all[n-1] < sign*last) {
 			last = all[n-1]
 		}
-		c.itemNumbers = append(c.itemNumbers, all...)
+		p.itemNumbers = append(p.itemNumbers, all...)
 	}
-	slices.SortFunc(c.itemNumbers, func(a, b int64) int { return int(sign * (a - b)) })
-	c.itemNumbers = slices.DeleteFunc(c.itemNumbers, func(n int64) bool { return last != 0 && sign*n > sign*last })
-	m.itemNumberPages[key] = c
-	return next(c)
+	slices.SortFunc(p.itemNumbers, func(a, b int64) int { return int(sign * (a - b)) })
+	p.itemNumbers = slices.DeleteFunc(p.itemNumbers, func(n int64) bool { return last != 0 && sign*n > sign*last })
+	cache.itemNumberPages[key] = p
+	return next(p)
 }
 
 // compensateItems undoes items, the last ones first.

@@ -117,7 +117,7 @@ func (ev *evaluator) handleSignal(m *job.RunMessage) {
 		return
 	}
 	for _, s := range ev.def.steps {
-		if a, ok := s.handler.(*waitStep); ok && a.signalName == m.Name && ev.isWaiting(s) && (m.Step == "" || m.Step == s.id) {
+		if step, ok := s.handler.(*waitStep); ok && step.signalName == m.Name && ev.isWaiting(s) && (m.Step == "" || m.Step == s.id) {
 			ev.completeOrRepeatStep(s, ev.mutableStep(s), orNull(m.Payload))
 			return
 		}

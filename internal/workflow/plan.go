@@ -36,22 +36,22 @@ type planner struct {
 // planBranch plans steps whose group has a verdict.
 func (p *planner) planBranch(b *branch, verdict, inheritedReason string) {
 	for _, s := range b.steps {
-		x := api.PlannedStep{ID: s.id, Prediction: verdict, Reason: inheritedReason}
+		step := api.PlannedStep{ID: s.id, Prediction: verdict, Reason: inheritedReason}
 		if verdict == verdictRun || verdict == verdictMaybe {
 			if ownVerdict, reason := p.planCondition(s.condition); ownVerdict != verdictRun {
-				x.Prediction, x.Reason = ownVerdict, reason
+				step.Prediction, step.Reason = ownVerdict, reason
 			}
 		}
-		if s.loop != nil && s.loop.items != nil && x.Prediction == verdictRun && s.loop.items.readsOnlyInput() {
+		if s.loop != nil && s.loop.items != nil && step.Prediction == verdictRun && s.loop.items.readsOnlyInput() {
 			if raw, evalErr := s.loop.items.render(p.scope); evalErr != nil {
-				x.Prediction, x.Reason = p.verdictForError(evalErr)
-			} else if l, ok := parseArray(raw); ok {
-				x.Items = int64(len(l.elementOffsets))
+				step.Prediction, step.Reason = p.verdictForError(evalErr)
+			} else if a, ok := parseArray(raw); ok {
+				step.Items = int64(len(a.elementOffsets))
 			}
 		}
-		x.Reason = sanitizeAndTruncate(x.Reason, 512) // it can quote the input, and every nested step repeats it
-		p.plannedSteps = append(p.plannedSteps, x)
-		p.planChildren(s, x)
+		step.Reason = sanitizeAndTruncate(step.Reason, 512) // it can quote the input, and every nested step repeats it
+		p.plannedSteps = append(p.plannedSteps, step)
+		p.planChildren(s, step)
 	}
 }
 

@@ -106,21 +106,21 @@ type jsonArray struct {
 }
 
 // parseArray reads an array; ok is false for anything else.
-func parseArray(raw job.JSON) (l jsonArray, ok bool) {
+func parseArray(raw job.JSON) (a jsonArray, ok bool) {
 	i := skipSeparators(raw, 0)
 	if i >= len(raw) || raw[i] != '[' {
-		return l, false
+		return a, false
 	}
-	l.raw = raw
+	a.raw = raw
 	for i = skipSeparators(raw, i+1); i < len(raw) && raw[i] != ']'; i = skipSeparators(raw, i) {
 		end := skipValue(raw, i)
 		if end == i {
 			break
 		}
-		l.elementOffsets = append(l.elementOffsets, uint32(i))
+		a.elementOffsets = append(a.elementOffsets, uint32(i))
 		i = end
 	}
-	return l, true
+	return a, true
 }
 
 // elementAt returns the nth value, from 0.

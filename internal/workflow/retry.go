@@ -33,34 +33,34 @@ func (v *runView) compensatedOrIncomplete() (compensated, incomplete bool) {
 // retry has a run go on where it failed: what has completed keeps its result. One that was undone only undoes what
 // is left.
 func (ev *evaluator) retry(m *job.RunMessage) {
-	h := ev.status
-	if h.State == job.RunCompleted && ev.run.Parent != nil {
+	status := ev.status
+	if status.State == job.RunCompleted && ev.run.Parent != nil {
 		ev.transition.RunEnded = true // it was retried by itself, and now its parent waits for the result
 	}
-	if !h.State.Ended() || h.State == job.RunCompleted || model.IsQueuedRetryCancelled(ev.run) {
+	if !status.State.Ended() || status.State == job.RunCompleted || model.IsQueuedRetryCancelled(ev.run) {
 		return
 	}
 	compensated, incomplete := ev.compensatedOrIncomplete()
 	if compensated && !incomplete {
 		if ev.run.Parent != nil { // the run that waits for it begins another one
-			h.Error = &job.RunError{Kind: compensatedErrorKind, Message: "what it had done was undone"}
+			status.Error = &job.RunError{Kind: compensatedErrorKind, Message: "what it had done was undone"}
 			ev.setFinalState(job.RunFailed)
 		}
 		return
 	}
-	h.Retries++
-	h.EndedAt = 0
+	status.Retries++
+	status.EndedAt = 0
 	if incomplete {
 		ev.retryCompensation()
-		h.State = job.RunCompensating
+		status.State = job.RunCompensating
 		return
 	}
 	if m.Payload != nil {
-		h.Input = m.Payload
+		status.Input = m.Payload
 	}
-	h.State, h.Outcome, h.Error, h.Reason, h.Output = job.RunRunning, 0, nil, "", nil
+	status.State, status.Outcome, status.Error, status.Reason, status.Output = job.RunRunning, 0, nil, "", nil
 	if ev.def.enclosingLoopStep == nil && ev.def.Timeout > 0 {
-		h.Deadline = ev.now.Add(ev.def.Timeout)
+		status.Deadline = ev.now.Add(ev.def.Timeout)
 	}
 	for _, v := range ev.def.visitOrder {
 		if !v.isGroupEnd {

@@ -79,8 +79,8 @@ func (v *runView) effectiveInput() job.JSON {
 }
 
 func (v *runView) rootView() *runView {
-	for o := v.parentView(); o != nil; o = v.parentView() {
-		v = o
+	for view := v.parentView(); view != nil; view = v.parentView() {
+		v = view
 	}
 	return v
 }

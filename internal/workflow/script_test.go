@@ -272,8 +272,8 @@ func (s *scriptRunner) printTransition(_ *workflow.Definition, before, after *jo
 	for _, c := range t.RunsToStart {
 		s.printf("  + run %s %s%s", workflowtest.StartedStep{Step: c.Step, Item: c.Item}, c.Workflow, formatValueSuffix(" with", c.Input))
 	}
-	for _, o := range t.RunsToReopen {
-		s.printf("  + run %d goes on for %s to %s", o.Run, workflowtest.StartedStep{Step: o.Step, Item: o.Item}, map[job.RunMessageKind]string{job.RunCompensate: "undo", job.RunRetry: "try again"}[o.MessageKind])
+	for _, r := range t.RunsToReopen {
+		s.printf("  + run %d goes on for %s to %s", r.Run, workflowtest.StartedStep{Step: r.Step, Item: r.Item}, map[job.RunMessageKind]string{job.RunCompensate: "undo", job.RunRetry: "try again"}[r.MessageKind])
 	}
 	for _, c := range t.Cancellations {
 		s.printf("  - stop %s: %s", workflowtest.StartedStep{Step: c.Step, Item: c.Item}, c.Reason)

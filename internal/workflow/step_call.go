@@ -76,16 +76,16 @@ func (s *notifyStep) start(_ *evaluator, _ *step, sc *scope, _ *job.RunStep) *ev
 }
 
 func (s *notifyStep) buildRequest(sc *scope) (*NotifyRequest, *evalError) {
-	x := &NotifyRequest{Method: s.method, Timeout: s.timeout}
+	r := &NotifyRequest{Method: s.method, Timeout: s.timeout}
 	var evalErr *evalError
-	if x.URL, evalErr = s.url.renderText(sc); evalErr != nil {
+	if r.URL, evalErr = s.url.renderText(sc); evalErr != nil {
 		return nil, evalErr
 	}
-	if !strings.HasPrefix(x.URL, "http://") && !strings.HasPrefix(x.URL, "https://") {
-		return nil, evalErrorf("the address %.100q must begin with https:// or http://", x.URL)
+	if !strings.HasPrefix(r.URL, "http://") && !strings.HasPrefix(r.URL, "https://") {
+		return nil, evalErrorf("the address %.100q must begin with https:// or http://", r.URL)
 	}
 	if s.body != nil {
-		if x.Body, evalErr = s.body.render(sc); evalErr != nil {
+		if r.Body, evalErr = s.body.render(sc); evalErr != nil {
 			return nil, evalErr
 		}
 	}
@@ -95,8 +95,8 @@ func (s *notifyStep) buildRequest(sc *scope) (*NotifyRequest, *evalError) {
 			return nil, evalErr
 		}
 	}
-	x.Headers = job.LabelsOf(headers)
-	return x, nil
+	r.Headers = job.LabelsOf(headers)
+	return r, nil
 }
 
 func (p *parser) readNotify(s *step, _, v *yaml.Node, path string) stepHandler {

@@ -24,7 +24,7 @@ type jobStep struct {
 	parseSubmission   func(raw []byte) (*job.Template, []job.FieldError)
 }
 
-func (j *jobStep) start(t *evaluator, s *step, sc *scope, st *job.RunStep) *evalError {
+func (j *jobStep) start(e *evaluator, s *step, sc *scope, st *job.RunStep) *evalError {
 	tmpl := j.staticTemplate
 	switch {
 	case j.dynamicSubmission != nil:
@@ -32,8 +32,8 @@ func (j *jobStep) start(t *evaluator, s *step, sc *scope, st *job.RunStep) *eval
 		if evalErr != nil {
 			return evalErr
 		}
-		t.transitionBudget.Spend(estimateSubmissionCost(raw))
-		if inlineBudget(t.env).Err() != nil {
+		e.transitionBudget.Spend(estimateSubmissionCost(raw))
+		if inlineBudget(e.env).Err() != nil {
 			return evalErrorf("the job exceeds the work limit")
 		}
 		var fieldErrs []job.FieldError
@@ -55,7 +55,7 @@ func (j *jobStep) start(t *evaluator, s *step, sc *scope, st *job.RunStep) *eval
 		}
 		tmpl.Requires = "id=" + strconv.Quote(id)
 	}
-	t.submitJob(s, sc, tmpl)
+	e.submitJob(s, sc, tmpl)
 	return nil
 }
 
@@ -108,22 +108,22 @@ func (p *parser) readSubmission(n, v *yaml.Node, path string, stepFieldNames []s
 			}
 		}
 	}
-	a := &jobStep{parseSubmission: p.options.ParseSubmission}
+	s := &jobStep{parseSubmission: p.options.ParseSubmission}
 	node := &yaml.Node{Kind: yaml.MappingNode, Content: fields, Line: n.Line, Column: n.Column}
-	p.parseStaticSubmission(node, path, a)
+	p.parseStaticSubmission(node, path, s)
 	before := len(p.pendingExpressions)
 	whole := p.readTemplate(node, at, path)
 	fixed := len(p.pendingExpressions) == before
 	with := mappingValue(n, "with")
 	if raw, _ := whole.constantValue(); fixed && !slices.ContainsFunc(payloadDependentFields, func(name string) bool { return bytes.Contains(raw, []byte(`"`+name+`"`)) }) {
-		if with == nil || a.staticTemplate == nil {
-			return a
+		if with == nil || s.staticTemplate == nil {
+			return s
 		}
-		a.payload = p.readTemplate(with, at, joinPath(path, "with"))
-		if raw, ok := a.payload.constantValue(); ok {
-			a.staticTemplate.Payload, a.payload = raw, nil
+		s.payload = p.readTemplate(with, at, joinPath(path, "with"))
+		if raw, ok := s.payload.constantValue(); ok {
+			s.staticTemplate.Payload, s.payload = raw, nil
 		}
-		return a
+		return s
 	}
 	if with != nil {
 		payload := &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Value: "payload", Line: with.Line, Column: with.Column}
@@ -131,12 +131,12 @@ func (p *parser) readSubmission(n, v *yaml.Node, path string, stepFieldNames []s
 		node.Content = append(node.Content, payload, with)
 		whole = p.readTemplate(node, at, path)
 	}
-	a.dynamicSubmission = whole
-	return a
+	s.dynamicSubmission = whole
+	return s
 }
 
 // parseStaticSubmission reads what of a submission is not computed, and keeps the job.
-func (p *parser) parseStaticSubmission(n *yaml.Node, path string, a *jobStep) {
+func (p *parser) parseStaticSubmission(n *yaml.Node, path string, s *jobStep) {
 	fixed := *n
 	fixed.Content = nil
 	for i := 0; i+1 < len(n.Content); i += 2 {
@@ -152,7 +152,7 @@ func (p *parser) parseStaticSubmission(n *yaml.Node, path string, a *jobStep) {
 		return
 	}
 	p.spendOrAbort(estimateSubmissionCost(raw))
-	tmpl, fieldErrs := a.parseSubmission(raw)
+	tmpl, fieldErrs := s.parseSubmission(raw)
 	for _, f := range fieldErrs {
 		name := strings.TrimPrefix(f.Pointer, "/")
 		if name == "type" {
@@ -160,7 +160,7 @@ func (p *parser) parseStaticSubmission(n *yaml.Node, path string, a *jobStep) {
 		}
 		p.errorf(nodeAtPointer(n, f.Pointer), joinPath(path, name), "%s %s", name, f.Detail)
 	}
-	a.staticTemplate = tmpl
+	s.staticTemplate = tmpl
 }
 
 // hasExpression reports whether a value has expressions.

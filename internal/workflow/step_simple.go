@@ -47,8 +47,8 @@ func (p *parser) readFail(s *step, _, v *yaml.Node, path string) stepHandler {
 // compensateChildStep is a step that undoes what runs have done that did another step.
 type compensateChildStep struct{}
 
-func (c *compensateChildStep) start(t *evaluator, s *step, sc *scope, _ *job.RunStep) *evalError {
-	t.reopenChildRun(s, sc, job.RunCompensate)
+func (c *compensateChildStep) start(e *evaluator, s *step, sc *scope, _ *job.RunStep) *evalError {
+	e.reopenChildRun(s, sc, job.RunCompensate)
 	return nil
 }
 

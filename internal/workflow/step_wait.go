@@ -14,7 +14,7 @@ type delayStep struct {
 	until    *expression
 }
 
-func (s *delayStep) start(t *evaluator, _ *step, sc *scope, st *job.RunStep) *evalError {
+func (s *delayStep) start(e *evaluator, _ *step, sc *scope, st *job.RunStep) *evalError {
 	st.State = job.StepWaiting
 	if s.until != nil {
 		raw, evalErr := s.until.evalJSON(sc)
@@ -25,7 +25,7 @@ func (s *delayStep) start(t *evaluator, _ *step, sc *scope, st *job.RunStep) *ev
 		if err := st.Until.UnmarshalText([]byte(text)); err != nil || st.Until == 0 {
 			return evalErrorf("%s must be a time such as 2027-01-31T08:00:00Z, and is %.100s", s.until.shortText(), raw)
 		}
-		if st.Until <= t.now {
+		if st.Until <= e.now {
 			st.State = job.StepCompleted
 		}
 		return nil
@@ -38,7 +38,7 @@ func (s *delayStep) start(t *evaluator, _ *step, sc *scope, st *job.RunStep) *ev
 	if err != nil {
 		return evalErrorf("the delay %v", err)
 	}
-	st.Until = t.now.Add(d)
+	st.Until = e.now.Add(d)
 	return nil
 }
 
@@ -71,19 +71,19 @@ type waitStep struct {
 	continueOnTimeout bool // when nothing comes in time
 }
 
-func (w *waitStep) start(t *evaluator, _ *step, _ *scope, st *job.RunStep) *evalError {
+func (w *waitStep) start(e *evaluator, _ *step, _ *scope, st *job.RunStep) *evalError {
 	st.State, st.WaitStartLogIndex = job.StepWaiting, 0
 	if w.timeout > 0 {
-		st.Until = t.now.Add(w.timeout)
+		st.Until = e.now.Add(w.timeout)
 	}
 	if w.event != nil {
 		st.Reason = "waits for the event " + strings.Join(w.event.Types, " or ")
 		return nil
 	}
 	st.Reason = "waits for the signal " + w.signalName
-	for i, s := range t.status.Signals {
+	for i, s := range e.status.Signals {
 		if s.Name == w.signalName {
-			t.status.Signals = copyWithoutElement(t.status.Signals, i)
+			e.status.Signals = copyWithoutElement(e.status.Signals, i)
 			st.State, st.Output, st.Reason = job.StepCompleted, orNull(s.Payload), ""
 			return nil
 		}
@@ -166,7 +166,7 @@ type approvalStep struct {
 	onTimeout string
 }
 
-func (a *approvalStep) start(t *evaluator, _ *step, sc *scope, st *job.RunStep) *evalError {
+func (a *approvalStep) start(e *evaluator, _ *step, sc *scope, st *job.RunStep) *evalError {
 	st.State, st.Reason = job.StepWaiting, "waits for an approval"
 	if a.message != nil {
 		text, evalErr := a.message.renderText(sc)
@@ -176,7 +176,7 @@ func (a *approvalStep) start(t *evaluator, _ *step, sc *scope, st *job.RunStep) 
 		st.Reason = truncateStepMessage(text)
 	}
 	if a.timeout > 0 {
-		st.Until = t.now.Add(a.timeout)
+		st.Until = e.now.Add(a.timeout)
 	}
 	return nil
 }

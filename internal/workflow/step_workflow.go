@@ -16,7 +16,7 @@ type workflowStep struct {
 	detached bool
 }
 
-func (w *workflowStep) start(t *evaluator, s *step, sc *scope, _ *job.RunStep) *evalError {
+func (w *workflowStep) start(e *evaluator, s *step, sc *scope, _ *job.RunStep) *evalError {
 	var in job.JSON
 	if w.input != nil {
 		var evalErr *evalError
@@ -24,7 +24,7 @@ func (w *workflowStep) start(t *evaluator, s *step, sc *scope, _ *job.RunStep) *
 			return evalErr
 		}
 	}
-	return t.startChild(s, sc, ChildRun{Workflow: w.workflow, Version: w.version, Input: in, Detached: w.detached})
+	return e.startChild(s, sc, ChildRun{Workflow: w.workflow, Version: w.version, Input: in, Detached: w.detached})
 }
 
 func (p *parser) readWorkflow(s *step, n, v *yaml.Node, path string) stepHandler {
@@ -50,12 +50,12 @@ func (p *parser) readWorkflow(s *step, n, v *yaml.Node, path string) stepHandler
 // loopBodyStep is a step that does others again and again, each time in a run of its own.
 type loopBodyStep struct{ body *Definition }
 
-func (b *loopBodyStep) start(t *evaluator, s *step, sc *scope, st *job.RunStep) *evalError {
+func (b *loopBodyStep) start(e *evaluator, s *step, sc *scope, st *job.RunStep) *evalError {
 	in := sc.loopItem
 	if in == nil { // the steps are repeated
 		in = strconv.AppendInt(nil, int64(st.StartCount-1), 10)
 	}
-	return t.startChild(s, sc, ChildRun{LoopBodyStepID: s.id, Workflow: t.run.Workflow, Version: t.run.Version, Input: in, BodyStepCount: b.body.StepCount()})
+	return e.startChild(s, sc, ChildRun{LoopBodyStepID: s.id, Workflow: e.run.Workflow, Version: e.run.Version, Input: in, BodyStepCount: b.body.StepCount()})
 }
 
 // readGroupOrLoopBody reads a list of steps: done once they are a group, otherwise a definition of their own.

@@ -196,11 +196,11 @@ func (b *templateBuilder) appendScalar(n *yaml.Node, path string) {
 		return
 	}
 	b.pendingJSON = append(b.pendingJSON, '"')
-	for _, x := range pieces {
-		if !x.isExpression {
-			q := appendQuoted(nil, x.text)
+	for _, p := range pieces {
+		if !p.isExpression {
+			q := appendQuoted(nil, p.text)
 			b.pendingJSON = append(b.pendingJSON, q[1:len(q)-1]...)
-		} else if e := b.parser.readExpression(n, x, b.context, path, nil, ""); e != nil {
+		} else if e := b.parser.readExpression(n, p, b.context, path, nil, ""); e != nil {
 			b.appendExpression(e, true)
 		}
 	}
@@ -294,15 +294,15 @@ func findClosingBraces(text string, i int) int {
 }
 
 // readExpression reads one that must give what want says; nil is anything.
-func (p *parser) readExpression(n *yaml.Node, x textPiece, at exprContext, path string, want *cel.Type, in string) *expression {
-	p.spendOrAbort(20 + len(x.text)/4)
-	if strings.TrimSpace(x.text) == "" {
-		line, column := p.lineAndColumnOf(n, x.text, x.offset)
+func (p *parser) readExpression(n *yaml.Node, piece textPiece, at exprContext, path string, want *cel.Type, in string) *expression {
+	p.spendOrAbort(20 + len(piece.text)/4)
+	if strings.TrimSpace(piece.text) == "" {
+		line, column := p.lineAndColumnOf(n, piece.text, piece.offset)
 		p.addProblem(line, column, path, "the expression is empty")
 		return nil
 	}
-	e := &expression{text: x.text}
-	p.pendingExpressions = append(p.pendingExpressions, &pendingExpression{expression: e, context: at, node: n, offsetInScalar: x.offset, sourcePath: path, wantType: want, fieldLabel: in})
+	e := &expression{text: piece.text}
+	p.pendingExpressions = append(p.pendingExpressions, &pendingExpression{expression: e, context: at, node: n, offsetInScalar: piece.offset, sourcePath: path, wantType: want, fieldLabel: in})
 	return e
 }
 

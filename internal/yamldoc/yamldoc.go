@@ -54,7 +54,7 @@ func Read(text []byte, limits Limits) ([]*yaml.Node, error) {
 		return nil, fmt.Errorf("it has more than %d numbers with an exponent of three digits; pass such data as input", maxLargeExponents)
 	}
 	var docs []*yaml.Node
-	m := expansionCounter{limits: limits}
+	c := expansionCounter{limits: limits}
 	for d := yaml.NewDecoder(bytes.NewReader(text)); ; {
 		doc := new(yaml.Node)
 		if err := d.Decode(doc); errors.Is(err, io.EOF) {
@@ -62,7 +62,7 @@ func Read(text []byte, limits Limits) ([]*yaml.Node, error) {
 		} else if err != nil {
 			return nil, trimYAMLErrorPrefix(err)
 		}
-		if err := m.countAndCheckLimits(doc, 0); err != nil {
+		if err := c.countAndCheckLimits(doc, 0); err != nil {
 			return nil, err
 		}
 		docs = append(docs, doc)

@@ -50,8 +50,8 @@ func NewWithCacheSize(types JobTypeStore, cacheBytes int) *Admitter {
 // PruneSchemaCache releases the compiled schemas that no job type has anymore.
 func (a *Admitter) PruneSchemaCache() {
 	a.schemas.compiled.Prune(func(key job.Key) bool {
-		row, x := a.jobTypes.Type(key), a.schemas.compiled.GetIfRetained(key)
-		return row == nil || x != nil && !sameBackingArray(x.source, row.Schema)
+		row, s := a.jobTypes.Type(key), a.schemas.compiled.GetIfRetained(key)
+		return row == nil || s != nil && !sameBackingArray(s.source, row.Schema)
 	})
 }
 
@@ -154,9 +154,9 @@ func (a *Admitter) CheckDefaults(d *job.Defaults) (fieldErrs []job.FieldError) {
 		return nil
 	}
 	s := job.Spec{Concurrency: d.Concurrency, Rate: d.Rate}
-	for _, x := range keyExpressions(&s, &d.FairnessKeyFrom) {
-		if f := a.keyExpressionCache.Check(*x.expressionPtr); f != nil {
-			fieldErrs = append(fieldErrs, job.FieldError{Pointer: x.jsonPointer, Detail: f.Detail, Position: f.Position})
+	for _, e := range keyExpressions(&s, &d.FairnessKeyFrom) {
+		if f := a.keyExpressionCache.Check(*e.expressionPtr); f != nil {
+			fieldErrs = append(fieldErrs, job.FieldError{Pointer: e.jsonPointer, Detail: f.Detail, Position: f.Position})
 		}
 	}
 	return append(fieldErrs, a.validateSelector(d.Requires)...)

@@ -57,8 +57,8 @@ func (a *Admitter) computeLimitKeys(s *job.Spec, fairness string) []job.FieldErr
 	list := keyExpressions(s, new(fairness)) // a copy, so that jobs without such keys allocate nothing
 	fieldErrs := a.evaluateKeyExpressions(s, list)
 	if len(fieldErrs) == 0 {
-		for _, x := range list {
-			s.KeyExpressions, *x.expressionPtr = append(s.KeyExpressions, *x.expressionPtr), ""
+		for _, e := range list {
+			s.KeyExpressions, *e.expressionPtr = append(s.KeyExpressions, *e.expressionPtr), ""
 		}
 	}
 	return fieldErrs
@@ -80,8 +80,8 @@ func keyExpressionVars(s *job.Spec) *expression.KeyVars {
 func (a *Admitter) evaluateKeyExpressions(s *job.Spec, list []keyExpression) (fieldErrs []job.FieldError) {
 	defer budget.AcquireForValue(len(s.Payload))()
 	vars := keyExpressionVars(s)
-	for _, x := range list {
-		key, fieldErr := a.keyExpressionCache.Eval(*x.expressionPtr, vars, a.workBudget)
+	for _, e := range list {
+		key, fieldErr := a.keyExpressionCache.Eval(*e.expressionPtr, vars, a.workBudget)
 		if fieldErr == nil {
 			if problem := model.ValidateLimitKey(key); problem != "" {
 				fieldErr = &expression.FieldError{Detail: fmt.Sprintf("gives %q, which %s", textutil.Excerpt(key), problem)}
@@ -89,11 +89,11 @@ func (a *Admitter) evaluateKeyExpressions(s *job.Spec, list []keyExpression) (fi
 		}
 		if fieldErr != nil {
 			// Who has submitted the job may not have written it: the type may say it.
-			detail := fmt.Sprintf("%s; it is %s, for jobs of the type %s", fieldErr.Detail, textutil.Excerpt(*x.expressionPtr), s.Type)
-			fieldErrs = append(fieldErrs, job.FieldError{Pointer: x.jsonPointer, Detail: detail, Position: fieldErr.Position})
+			detail := fmt.Sprintf("%s; it is %s, for jobs of the type %s", fieldErr.Detail, textutil.Excerpt(*e.expressionPtr), s.Type)
+			fieldErrs = append(fieldErrs, job.FieldError{Pointer: e.jsonPointer, Detail: detail, Position: fieldErr.Position})
 			continue
 		}
-		*x.resultKeyPtr = key
+		*e.resultKeyPtr = key
 	}
 	return fieldErrs
 }

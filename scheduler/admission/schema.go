@@ -60,20 +60,20 @@ type compiledSchema struct {
 // which was recorded by another. Compilation is spent from b.
 func (c *schemaCache) getOrCompile(row *job.Type, b *budget.Budget) *schema.Schema {
 	size := schemaBaseBytes + schemaBytesPerSourceByte*len(row.Schema)
-	x := c.compiled.Get(row.Key())
-	if x == nil || !sameBackingArray(x.source, row.Schema) {
-		x = &compiledSchema{source: row.Schema}
-		c.compiled.Put(row.Key(), x, size)
+	s := c.compiled.Get(row.Key())
+	if s == nil || !sameBackingArray(s.source, row.Schema) {
+		s = &compiledSchema{source: row.Schema}
+		c.compiled.Put(row.Key(), s, size)
 	}
-	x.compileOnce.Do(func() {
+	s.compileOnce.Do(func() {
 		defer budget.StoredParsing.Acquire()()
 		// The result is cached, so it must not depend on b's remaining steps.
 		work := budget.Unlimited()
-		x.schema, _ = schema.NewWithin(x.source, work)
+		s.schema, _ = schema.NewWithin(s.source, work)
 		b.Spend(work.Used())
-		c.compiled.Put(row.Key(), x, size+schemaBytesPerCostUnit*work.Used())
+		c.compiled.Put(row.Key(), s, size+schemaBytesPerCostUnit*work.Used())
 	})
-	return x.schema
+	return s.schema
 }
 
 // sameBackingArray reports whether two rows share a text: versions of a row that was not given

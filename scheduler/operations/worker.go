@@ -189,21 +189,21 @@ func (w *operationWorker) proposeStep(ctx context.Context, o *job.Operation, res
 // operation started.
 func (w *operationWorker) admitIntoStep(ctx context.Context, o *job.Operation, selected []query.JobRevision, c *command.StepOperation) error {
 	edit := w.service.admitter.NewEditAdmitter(&o.Set)
-	for _, x := range selected {
+	for _, r := range selected {
 		if o.Set.MayChangeKeys() {
-			j, err := w.service.machine.Job(ctx, x.ID)
+			j, err := w.service.machine.Job(ctx, r.ID)
 			switch {
 			case errors.Is(err, job.ErrJobNotFound): // apply counts it as skipped
 			case err != nil:
 				return err
 			default:
 				if rejection := edit.Admit(j); rejection != nil {
-					c.RejectedJobs = append(c.RejectedJobs, job.JobError{Job: x.ID, Message: rejection.Error()})
+					c.RejectedJobs = append(c.RejectedJobs, job.JobError{Job: r.ID, Message: rejection.Error()})
 					continue
 				}
 			}
 		}
-		c.Jobs, c.JobRevs = append(c.Jobs, x.ID), append(c.JobRevs, x.Rev)
+		c.Jobs, c.JobRevs = append(c.Jobs, r.ID), append(c.JobRevs, r.Rev)
 	}
 	return nil
 }
@@ -216,9 +216,9 @@ func (w *operationWorker) nextStepJobCount(o *job.Operation, others int) int {
 	}
 	limit = min(len(w.selectedJobs), max(0, limit-others))
 	var weight cost.EntryCost
-	for i, x := range w.selectedJobs[:limit] {
+	for i, r := range w.selectedJobs[:limit] {
 		related := weight.RelatedBytes
-		w.service.machine.CostEstimator().AddJobCost(&weight, x.ID)
+		w.service.machine.CostEstimator().AddJobCost(&weight, r.ID)
 		weight.DirectBytes += len(o.Set.Payload) + len(o.Set.PayloadBytes)
 		// Dependencies that the step already rewrites are no reason to end it.
 		if i > 0 && (weight.DirectBytes > maxStepBytes || weight.RelatedBytes > max(maxStepBytes, related)) {

@@ -113,9 +113,9 @@ func (s *Service) dueResumeCommands(now job.Time) (items []command.Item, next jo
 			consider(l.Paused.Until, l.Namespace, &command.PauseLimit{Key: l.Key, Until: l.Paused.Until})
 		}
 	}
-	for _, x := range s.machine.Agents() {
-		if x.Cordoned != nil {
-			consider(x.Cordoned.Until, x.Namespace, &command.CordonAgents{IDs: []string{string(x.Key())}, Until: x.Cordoned.Until})
+	for _, a := range s.machine.Agents() {
+		if a.Cordoned != nil {
+			consider(a.Cordoned.Until, a.Namespace, &command.CordonAgents{IDs: []string{string(a.Key())}, Until: a.Cordoned.Until})
 		}
 	}
 	return items, next

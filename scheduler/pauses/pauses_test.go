@@ -89,12 +89,12 @@ func TestLimitPauseExpires(t *testing.T) {
 		defer l.StartLeaderService(New(Config{Machine: l.Machine, Propose: l.Propose}).Lead)()
 		l.MustApply(&command.PauseLimit{Key: "tenant:a", Paused: true, Until: timeFromNow(time.Hour)})
 		advanceClock(59 * time.Minute)
-		if x, _ := l.Machine.Limit("tenant:a"); x == nil || x.Paused == nil {
+		if limit, _ := l.Machine.Limit("tenant:a"); limit == nil || limit.Paused == nil {
 			t.Error("it has ended after 59 minutes")
 		}
 		advanceClock(2 * time.Minute)
-		if x, _ := l.Machine.Limit("tenant:a"); x != nil {
-			t.Errorf("after an hour it is %+v", x)
+		if limit, _ := l.Machine.Limit("tenant:a"); limit != nil {
+			t.Errorf("after an hour it is %+v", limit)
 		}
 	})
 }
@@ -109,8 +109,8 @@ func TestCordonExpires(t *testing.T) {
 			cordoned bool
 		}{{59 * time.Minute, true}, {2 * time.Minute, false}} {
 			advanceClock(tt.after)
-			if x, err := l.Machine.Agent("a"); err != nil || (x.Cordoned != nil) != tt.cordoned {
-				t.Errorf("after another %s: %+v, %v", tt.after, x, err)
+			if a, err := l.Machine.Agent("a"); err != nil || (a.Cordoned != nil) != tt.cordoned {
+				t.Errorf("after another %s: %+v, %v", tt.after, a, err)
 			}
 		}
 	})

@@ -41,8 +41,8 @@ func (c *expiryBlockCache) startSweep(r *retentionRules, now job.Time) {
 	if c.blocks == nil || !c.rules.equal(r) {
 		c.blocks = make(map[job.ID]jobBlockExpiry)
 	}
-	for block, x := range c.blocks {
-		if x.earliestExpiry <= now && x.sweepNumber < c.sweepNumber {
+	for block, e := range c.blocks {
+		if e.earliestExpiry <= now && e.sweepNumber < c.sweepNumber {
 			delete(c.blocks, block) // the sweep before has found nothing of it any more
 		}
 	}
@@ -54,8 +54,8 @@ func (c *expiryBlockCache) startSweep(r *retentionRules, now job.Time) {
 // canSkipBlock reports whether nothing is to be forgotten of jobs of a block, by its first id, of
 // which the newest has ended at a time.
 func (c *expiryBlockCache) canSkipBlock(block job.ID, newest job.Time) bool {
-	x, ok := c.blocks[block]
-	return ok && x.sweepNumber != c.sweepNumber && newest <= x.coversFinishedThrough && x.earliestExpiry > c.sweepStartedAt
+	e, ok := c.blocks[block]
+	return ok && e.sweepNumber != c.sweepNumber && newest <= e.coversFinishedThrough && e.earliestExpiry > c.sweepStartedAt
 }
 
 // recordJobExpiry takes in a job that was read.
@@ -64,13 +64,13 @@ func (c *expiryBlockCache) recordJobExpiry(row *query.FinishedJob, until job.Tim
 		return // those are read with every sweep
 	}
 	block := row.IDRangeStart()
-	x, ok := c.blocks[block]
+	e, ok := c.blocks[block]
 	if !ok && len(c.blocks) >= maxCachedBlocks {
 		return
 	}
-	if x.sweepNumber != c.sweepNumber {
-		x = jobBlockExpiry{sweepNumber: c.sweepNumber, coversFinishedThrough: c.coversFinishedThrough, earliestExpiry: math.MaxInt64}
+	if e.sweepNumber != c.sweepNumber {
+		e = jobBlockExpiry{sweepNumber: c.sweepNumber, coversFinishedThrough: c.coversFinishedThrough, earliestExpiry: math.MaxInt64}
 	}
-	x.earliestExpiry = min(x.earliestExpiry, until)
-	c.blocks[block] = x
+	e.earliestExpiry = min(e.earliestExpiry, until)
+	c.blocks[block] = e
 }

@@ -38,10 +38,10 @@ type pageExpirySummary struct {
 	namespaces      []string
 }
 
-func (p *pageExpirySummary) add(v rowExpiry) {
-	p.lastID, p.earliestExpiry = v.id, min(p.earliestExpiry, v.expiresAt)
-	if !slices.Contains(p.namespaces, v.namespace) {
-		p.namespaces = append(p.namespaces, v.namespace)
+func (p *pageExpirySummary) add(e rowExpiry) {
+	p.lastID, p.earliestExpiry = e.id, min(p.earliestExpiry, e.expiresAt)
+	if !slices.Contains(p.namespaces, e.namespace) {
+		p.namespaces = append(p.namespaces, e.namespace)
 	}
 }
 
@@ -85,9 +85,9 @@ func (t *tableSweeper[T]) sweepPage(ctx context.Context, s *Service, after job.I
 	size := 0
 	for _, row := range rows {
 		size += row.Msgsize()
-		v := t.expiryOf(ctx, t.rulesOfCachedPages, row, now)
-		if p.add(v); v.expiresAt <= now || !s.machine.HasNamespace(v.namespace) {
-			ids = append(ids, v.id)
+		e := t.expiryOf(ctx, t.rulesOfCachedPages, row, now)
+		if p.add(e); e.expiresAt <= now || !s.machine.HasNamespace(e.namespace) {
+			ids = append(ids, e.id)
 		}
 	}
 	if len(ids) > 0 {

@@ -49,9 +49,9 @@ func (r *retentionRules) hasOverrides() bool {
 	return len(r.byJobType)+len(r.byQueue)+len(r.byNamespace) > 0
 }
 
-func (r *retentionRules) equal(o *retentionRules) bool {
-	return r.clusterDefaultsByState == o.clusterDefaultsByState && r.idempotencyTTL == o.idempotencyTTL &&
-		maps.Equal(r.byJobType, o.byJobType) && maps.Equal(r.byQueue, o.byQueue) && maps.Equal(r.byNamespace, o.byNamespace)
+func (r *retentionRules) equal(rules *retentionRules) bool {
+	return r.clusterDefaultsByState == rules.clusterDefaultsByState && r.idempotencyTTL == rules.idempotencyTTL &&
+		maps.Equal(r.byJobType, rules.byJobType) && maps.Equal(r.byQueue, rules.byQueue) && maps.Equal(r.byNamespace, rules.byNamespace)
 }
 
 // minCompletedRetention is the least time for which any rule has completed jobs kept.

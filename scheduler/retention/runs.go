@@ -27,26 +27,26 @@ const minChainedRunRetention = 10 * job.Minute
 
 // runExpiry returns when a run may be deleted. The retention comes from its definition, or else is that
 // of a job in the same state. A child is kept as long as its parent, which may need to compensate it.
-func (s *Service) runExpiry(ctx context.Context, r *retentionRules, x *job.Run, now job.Time) rowExpiry {
+func (s *Service) runExpiry(ctx context.Context, r *retentionRules, run *job.Run, now job.Time) rowExpiry {
 	var minimum job.Duration
-	if x.Cause.Kind == "event" || x.Cause.Kind == "run" {
+	if run.Cause.Kind == "event" || run.Cause.Kind == "run" {
 		minimum = minChainedRunRetention
 	}
 	keep := func(state job.State) job.Duration {
-		return max(minimum, cmp.Or(x.Retention, r.namespaceRetention(x.Namespace, state)))
+		return max(minimum, cmp.Or(run.Retention, r.namespaceRetention(run.Namespace, state)))
 	}
 	// It may end at any moment and in any way, also once more.
 	due := now.Add(max(1, min(keep(job.Completed), keep(job.Failed), keep(job.Cancelled), keep(job.TimedOut))))
-	if x.State.Ended() {
-		due = min(due, x.EndedAt.Add(keep(cmp.Or(runStateToJobState[x.State], job.Failed))))
+	if run.State.Ended() {
+		due = min(due, run.EndedAt.Add(keep(cmp.Or(runStateToJobState[run.State], job.Failed))))
 	}
-	if due <= now && x.Parent != nil {
-		switch parent, err := s.machine.WorkflowRun(ctx, x.Parent.Run); {
+	if due <= now && run.Parent != nil {
+		switch parent, err := s.machine.WorkflowRun(ctx, run.Parent.Run); {
 		case err == nil:
 			due = max(now+1, s.runExpiry(ctx, r, parent, now).expiresAt)
 		case job.KindOf(err) != job.NotFound:
 			due = now + 1
 		}
 	}
-	return rowExpiry{x.ID, x.Namespace, due}
+	return rowExpiry{run.ID, run.Namespace, due}
 }

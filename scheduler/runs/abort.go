@@ -52,19 +52,19 @@ func isDefinitionError(err error) bool {
 // ended fails again only if it was asked to resume, because its parent may be waiting for that.
 func (t *leaderTerm) buildAbortTransition(ctx context.Context, r *job.Run, cause error) (*transition, error) {
 	c := &command.AdvanceRun{Run: r.ID, ExpectedTransitionCount: r.TransitionCount, Transition: model.RunTransition{ConsumedMessageCount: len(r.Inbox), Status: r.RunStatus}}
-	w := &runEnv{term: t, ctx: ctx, run: r, now: t.wallNow()}
-	if h := &c.Transition.Status; !h.State.Ended() || r.HasMessage(job.RunCompensate) || r.HasMessage(job.RunRetry) {
-		h.State, h.Outcome, h.EndedAt, h.Error = job.RunFailed, job.RunFailed, w.now, runErrorForAbort(cause)
-		h.NeedsLeader, h.WakeAt, h.Deadline, h.PausedAt, h.PausedBy, h.Signals, h.Output = false, 0, 0, 0, "", nil, nil
+	e := &runEnv{term: t, ctx: ctx, run: r, now: t.wallNow()}
+	if s := &c.Transition.Status; !s.State.Ended() || r.HasMessage(job.RunCompensate) || r.HasMessage(job.RunRetry) {
+		s.State, s.Outcome, s.EndedAt, s.Error = job.RunFailed, job.RunFailed, e.now, runErrorForAbort(cause)
+		s.NeedsLeader, s.WakeAt, s.Deadline, s.PausedAt, s.PausedBy, s.Signals, s.Output = false, 0, 0, 0, "", nil, nil
 		c.Transition.RunEnded = true
 		for i := range r.Steps {
 			if !r.Steps[i].State.Ended() {
-				t.addStepAbortToCommand(c, &r.Steps[i], w)
+				t.addStepAbortToCommand(c, &r.Steps[i], e)
 			}
 		}
 	}
-	if w.firstErr != nil {
-		return nil, w.firstErr
+	if e.firstErr != nil {
+		return nil, e.firstErr
 	}
 	return &transition{runBefore: r, runAfter: model.ApplyTransition(r, &c.Transition), command: c, isAbort: true}, nil
 }
@@ -81,26 +81,26 @@ func runErrorForAbort(cause error) *job.RunError {
 }
 
 // addStepAbortToCommand adds the cancellation of an open step, and of its jobs and runs, to c.
-func (t *leaderTerm) addStepAbortToCommand(c *command.AdvanceRun, open *job.RunStep, w *runEnv) {
+func (t *leaderTerm) addStepAbortToCommand(c *command.AdvanceRun, open *job.RunStep, e *runEnv) {
 	const reason = "the run was aborted"
 	runErr := &job.RunError{Step: open.ID, Kind: "stopped", Message: reason}
 	c.Transition.Status.EndedStepCount++
 	step := job.RunStep{
 		ID: open.ID, State: job.StepCancelled, Job: open.Job, Run: open.Run, StartCount: open.StartCount, Branch: open.Branch,
-		StartedAt: open.StartedAt, EndedAt: w.now, EndOrder: c.Transition.Status.EndedStepCount, Error: runErr,
+		StartedAt: open.StartedAt, EndedAt: e.now, EndOrder: c.Transition.Status.EndedStepCount, Error: runErr,
 	}
 	if open.Job != 0 || open.Run != 0 {
-		t.addCancellation(c, &workflow.Cancellation{Job: open.Job, Run: open.Run, Reason: reason}, w)
+		t.addCancellation(c, &workflow.Cancellation{Job: open.Job, Run: open.Run, Reason: reason}, e)
 	}
 	if open.Loop != nil {
 		step.Loop = new(*open.Loop)
 		step.Loop.Failed, step.Loop.Running = open.Loop.Failed+open.Loop.Running, 0
-		for _, item := range w.runningItems(open.ID) {
+		for _, item := range e.runningItems(open.ID) {
 			if item.Job != 0 || item.Child != 0 {
-				t.addCancellation(c, &workflow.Cancellation{Job: item.Job, Run: item.Child, Reason: reason}, w)
+				t.addCancellation(c, &workflow.Cancellation{Job: item.Job, Run: item.Child, Reason: reason}, e)
 			}
 			cancelled := *item
-			cancelled.State, cancelled.EndedAt, cancelled.Error = job.StepCancelled, w.now, runErr
+			cancelled.State, cancelled.EndedAt, cancelled.Error = job.StepCancelled, e.now, runErr
 			c.Transition.EndedItems = append(c.Transition.EndedItems, cancelled)
 		}
 	}

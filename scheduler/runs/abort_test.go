@@ -26,74 +26,74 @@ func (h *harness) trackLargestTransition() *int {
 }
 
 func TestTransitionInflatedByDefaultsIsSplit(t *testing.T) {
-	runTestInBothModes(t, `{workflow: w, steps: [{id: each, foreach: "${{ range(30) }}", workflow: child}]}`, func(b *harness) {
-		b.setWorkflow("child", `input: {c: {default: "`+strings.Repeat("x", 200<<10)+`"}}, steps: [{log: x}]`)
+	runTestInBothModes(t, `{workflow: w, steps: [{id: each, foreach: "${{ range(30) }}", workflow: child}]}`, func(h *harness) {
+		h.setWorkflow("child", `input: {c: {default: "`+strings.Repeat("x", 200<<10)+`"}}, steps: [{log: x}]`)
 		synctest.Wait()
-		largest := b.trackLargestTransition()
-		id := b.startRun("{}")
-		b.executeJobsAndWantOutcome(id, job.RunCompleted, "")
-		if n := b.getRun(id).Step("each").Loop.Completed; n != 30 || *largest < maxPreparedTransitionBytes || *largest > maxStartBytesPerTransition+64<<10 {
-			b.t.Errorf("%d items completed; the largest transition had %d bytes", n, *largest)
+		largest := h.trackLargestTransition()
+		id := h.startRun("{}")
+		h.executeJobsAndWantOutcome(id, job.RunCompleted, "")
+		if n := h.getRun(id).Step("each").Loop.Completed; n != 30 || *largest < maxPreparedTransitionBytes || *largest > maxStartBytesPerTransition+64<<10 {
+			h.t.Errorf("%d items completed; the largest transition had %d bytes", n, *largest)
 		}
 	})
 }
 
 func TestLargeInboxIsConsumedInParts(t *testing.T) {
-	runTestOnce(t, `{workflow: w, steps: [{foreach: "${{ range(30) }}", job: one}]}`, false, func(b *harness) {
-		id := b.startRun("{}")
+	runTestOnce(t, `{workflow: w, steps: [{foreach: "${{ range(30) }}", job: one}]}`, false, func(h *harness) {
+		id := h.startRun("{}")
 		synctest.Wait()
-		b.stopTerm()
+		h.stopTerm()
 		result := job.JSON(`"` + strings.Repeat("x", 200<<10) + `"`)
 		for item := range job.ID(30) {
-			end := b.dispatchAndBuildFinish(id + 1 + item)
+			end := h.dispatchAndBuildFinish(id + 1 + item)
 			end.Result = result
-			b.MustApply(end)
+			h.MustApply(end)
 		}
-		if size := b.getRun(id).Msgsize(); size > 10*len(result) {
-			b.t.Errorf("the run's row has %d bytes", size)
+		if size := h.getRun(id).Msgsize(); size > 10*len(result) {
+			h.t.Errorf("the run's row has %d bytes", size)
 		}
-		largest := b.trackLargestTransition()
-		b.startTerm()
-		b.executeJobsAndWantOutcome(id, job.RunCompleted, "")
+		largest := h.trackLargestTransition()
+		h.startTerm()
+		h.executeJobsAndWantOutcome(id, job.RunCompleted, "")
 		for item := range int64(30) {
-			row, err := b.Machine.RunItem(b.t.Context(), job.StepRef{Run: id, Step: b.getRun(id).Steps[0].ID, Item: item + 1})
+			row, err := h.Machine.RunItem(h.t.Context(), job.StepRef{Run: id, Step: h.getRun(id).Steps[0].ID, Item: item + 1})
 			if err != nil || len(row.Output) != len(result) {
-				b.t.Fatalf("item %d lost its output: %v", item+1, err)
+				h.t.Fatalf("item %d lost its output: %v", item+1, err)
 			}
-			if row, err := b.Machine.RunItem(b.t.Context(), model.SpilledPayloadItemRef(id, item+1)); row != nil || err != nil {
-				b.t.Fatalf("spilled payload %d was not deleted: %v", item+1, err)
+			if row, err := h.Machine.RunItem(h.t.Context(), model.SpilledPayloadItemRef(id, item+1)); row != nil || err != nil {
+				h.t.Fatalf("spilled payload %d was not deleted: %v", item+1, err)
 			}
 		}
 		if *largest > maxInboxBytesPerTransition+job.MaxStepOutputBytes {
-			b.t.Errorf("the largest transition had %d bytes", *largest)
+			h.t.Errorf("the largest transition had %d bytes", *largest)
 		}
 	})
 }
 
 func TestOversizedTransitionAbortsTheRun(t *testing.T) {
-	runTestOnce(t, "{workflow: w, steps: [{delay: 1h}]}", false, func(b *harness) {
-		r := b.getRun(b.startRun("{}"))
+	runTestOnce(t, "{workflow: w, steps: [{delay: 1h}]}", false, func(h *harness) {
+		r := h.getRun(h.startRun("{}"))
 		synctest.Wait()
-		r = new(*b.getRun(r.ID))
+		r = new(*h.getRun(r.ID))
 		r.Inbox = []job.RunMessage{{Kind: job.RunSignal, Name: "s", Payload: make(job.JSON, maxTransitionBytes)}}
-		leader := b.service.activeTerm.Load()
-		_, err := leader.computeTransitionThatFits(b.t.Context(), r, &runEnv{term: leader, ctx: b.t.Context(), run: r, now: leader.wallNow()})
+		leader := h.service.activeTerm.Load()
+		_, err := leader.computeTransitionThatFits(h.t.Context(), r, &runEnv{term: leader, ctx: h.t.Context(), run: r, now: leader.wallNow()})
 		if !isPermanentTransitionError(err) || runErrorForAbort(err).Kind != "too_large" {
-			b.t.Errorf("error = %v", err)
+			h.t.Errorf("error = %v", err)
 		}
 	})
 }
 
 func TestRejectedTransitionFailsOnlyItsRun(t *testing.T) {
-	runTestOnce(t, "{workflow: w, steps: [{job: one}]}", false, func(b *harness) {
-		b.stopTerm()
+	runTestOnce(t, "{workflow: w, steps: [{job: one}]}", false, func(h *harness) {
+		h.stopTerm()
 		// Enough runs that the bad one shares its shard and its proposal with others.
 		var ids []job.ID
 		for range 3 * numShards {
-			ids = append(ids, b.startRun("{}"))
+			ids = append(ids, h.startRun("{}"))
 		}
 		bad := ids[numShards]
-		b.SetRejectHook(func(items []command.Item) error {
+		h.SetRejectHook(func(items []command.Item) error {
 			for _, it := range items {
 				if c, ok := it.Command.(*command.AdvanceRun); ok && c.Run == bad && len(c.JobsToSubmit) > 0 {
 					return job.Errorf(job.TooLarge, "command_too_large", "too large")
@@ -101,12 +101,12 @@ func TestRejectedTransitionFailsOnlyItsRun(t *testing.T) {
 			}
 			return nil
 		})
-		b.startTerm()
+		h.startTerm()
 		for _, id := range ids {
 			if id == bad {
-				b.executeJobsAndWantOutcome(id, job.RunFailed, "too_large")
+				h.executeJobsAndWantOutcome(id, job.RunFailed, "too_large")
 			} else {
-				b.executeJobsAndWantOutcome(id, job.RunCompleted, "")
+				h.executeJobsAndWantOutcome(id, job.RunCompleted, "")
 			}
 		}
 	})
@@ -121,29 +121,29 @@ steps:
   - {id: go, needs: [], wait: go}
   - {agents: env=prod, job: three}
 `
-	runTestOnce(t, source, false, func(b *harness) {
-		id := b.startRun("{}")
+	runTestOnce(t, source, false, func(h *harness) {
+		id := h.startRun("{}")
 		synctest.Wait()
-		agents := b.service.SelectAgents
-		b.service.SelectAgents = func(string, string) []string { panic("bug") }
+		agents := h.service.SelectAgents
+		h.service.SelectAgents = func(string, string) []string { panic("bug") }
 		signal := &command.TellRun{Run: id, Message: job.RunMessage{Kind: job.RunSignal, Name: "go"}}
-		b.MustApply(signal)
+		h.MustApply(signal)
 		time.Sleep(maxConsecutivePanics * runRetryDelay)
-		b.executeJobsAndWant("[]")
-		b.executeJobsAndWantOutcome(id, job.RunFailed, "internal error")
+		h.executeJobsAndWant("[]")
+		h.executeJobsAndWantOutcome(id, job.RunFailed, "internal error")
 
-		b.service.SelectAgents = agents
-		b.retryRun(id)
-		b.MustApply(signal)
-		b.executeJobsAndWant("[one  two 1 two 2 three ]")
-		b.executeJobsAndWantOutcome(id, job.RunCompleted, "")
+		h.service.SelectAgents = agents
+		h.retryRun(id)
+		h.MustApply(signal)
+		h.executeJobsAndWant("[one  two 1 two 2 three ]")
+		h.executeJobsAndWantOutcome(id, job.RunCompleted, "")
 	})
 }
 
 func TestUnreadableDefinitionAbortsTheRun(t *testing.T) {
-	runTestOnce(t, "{workflow: w, steps: [{job: one}]}", false, func(b *harness) {
-		b.setWorkflow("w", "steps: [{unknown: 1}]")
-		id := b.MustApply(&command.StartRun{Spec: job.RunSpec{Workflow: "w", Version: 2, Depth: 1}})[0].Job
-		b.executeJobsAndWantOutcome(id, job.RunFailed, "can't read version 2")
+	runTestOnce(t, "{workflow: w, steps: [{job: one}]}", false, func(h *harness) {
+		h.setWorkflow("w", "steps: [{unknown: 1}]")
+		id := h.MustApply(&command.StartRun{Spec: job.RunSpec{Workflow: "w", Version: 2, Depth: 1}})[0].Job
+		h.executeJobsAndWantOutcome(id, job.RunFailed, "can't read version 2")
 	})
 }

@@ -44,8 +44,8 @@ func newActionSet() *leaderActionSet {
 }
 
 // sameAttempt reports whether it is the same try of the same step.
-func (a *leaderAction) sameAttempt(x *workflow.Action) bool {
-	return a.spec.Step == x.Step && a.spec.Attempt == x.Attempt
+func (a *leaderAction) sameAttempt(action *workflow.Action) bool {
+	return a.spec.Step == action.Step && a.spec.Attempt == action.Attempt
 }
 
 // syncActionsAndEventWaits begins what a run wants from the leader now, and ends what it wants no more.
@@ -192,8 +192,8 @@ func actionPayloadBytes(a *workflow.Action) (n int) {
 		n = len(a.Call.Payload) + len(a.Call.AgentSelector)
 	case a.Notify != nil:
 		n = len(a.Notify.Body) + len(a.Notify.URL)
-		for _, h := range a.Notify.Headers {
-			n += len(h.Key) + len(h.Value)
+		for _, l := range a.Notify.Headers {
+			n += len(l.Key) + len(l.Value)
 		}
 	}
 	return n

@@ -13,33 +13,33 @@ const schemaCheckedWorkflow = `{workflow: w, input: {n: {type: integer}}, steps:
 var setCheckedTypeCommand = &command.SetType{Name: "checked", Spec: job.TypeSpec{Schema: job.JSON(`{"properties":{"n":{"maximum":1}}}`)}}
 
 func TestRejectedStepFailsAlone(t *testing.T) {
-	runTestInBothModes(t, schemaCheckedWorkflow, func(b *harness) {
-		b.MustApply(setCheckedTypeCommand)
-		bad, good := b.startRun(`{"n":2}`), b.startRun(`{"n":1}`)
-		if done := b.executeAllJobs(); len(done) != 1 || b.getRun(good).State != job.RunCompleted {
-			b.t.Errorf("jobs %q, run %+v", done, b.getRun(good))
+	runTestInBothModes(t, schemaCheckedWorkflow, func(h *harness) {
+		h.MustApply(setCheckedTypeCommand)
+		bad, good := h.startRun(`{"n":2}`), h.startRun(`{"n":1}`)
+		if done := h.executeAllJobs(); len(done) != 1 || h.getRun(good).State != job.RunCompleted {
+			h.t.Errorf("jobs %q, run %+v", done, h.getRun(good))
 		}
-		if r := b.getRun(bad); r.State != job.RunFailed || !strings.Contains(r.Error.Message, "payload/n") {
-			b.t.Errorf("run %+v", r)
+		if r := h.getRun(bad); r.State != job.RunFailed || !strings.Contains(r.Error.Message, "payload/n") {
+			h.t.Errorf("run %+v", r)
 		}
 	})
 }
 
 func TestProposerEvaluatesNoSchema(t *testing.T) {
-	runTestOnce(t, `{workflow: w, steps: [{job: checked}]}`, false, func(b *harness) {
-		b.startRun(`{}`) // loads the definition
-		b.executeAllJobs()
+	runTestOnce(t, `{workflow: w, steps: [{job: checked}]}`, false, func(h *harness) {
+		h.startRun(`{}`) // loads the definition
+		h.executeAllJobs()
 		prepared := func() bool {
 			c := &command.StartRun{Spec: job.RunSpec{Workflow: "w", Version: 1, Input: job.JSON(`{}`)}}
-			b.service.Prepare([]command.Item{{Command: c}})
+			h.service.Prepare([]command.Item{{Command: c}})
 			return c.FirstTransition != nil
 		}
 		if !prepared() {
-			b.t.Fatal("the proposer did not start a step without a schema")
+			h.t.Fatal("the proposer did not start a step without a schema")
 		}
-		b.MustApply(setCheckedTypeCommand)
+		h.MustApply(setCheckedTypeCommand)
 		if prepared() {
-			b.t.Error("the proposer validated a payload")
+			h.t.Error("the proposer validated a payload")
 		}
 	})
 }

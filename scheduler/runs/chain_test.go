@@ -56,12 +56,12 @@ func TestChainDepthIsBounded(t *testing.T) {
 		{"step and trigger", "triggers: [{event: {type: run.ended}}], steps: [{workflow: other, wait: false}]", "steps: [{log: x}]"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			runTestOnce(t, "{workflow: w, "+tt.w+"}", true, func(b *harness) {
-				b.setWorkflow("other", tt.other)
+			runTestOnce(t, "{workflow: w, "+tt.w+"}", true, func(h *harness) {
+				h.setWorkflow("other", tt.other)
 				synctest.Wait()
-				b.startRun("{}")
-				b.executeAllJobs()
-				b.wantChainStoppedAtLimit(1+job.MaxChainDepth, "in sequence; check for a cycle of steps and triggers; if the repetition is intended, use repeat or foreach")
+				h.startRun("{}")
+				h.executeAllJobs()
+				h.wantChainStoppedAtLimit(1+job.MaxChainDepth, "in sequence; check for a cycle of steps and triggers; if the repetition is intended, use repeat or foreach")
 			})
 		})
 	}
@@ -74,9 +74,9 @@ func TestChainRecursionIsBounded(t *testing.T) {
 		"foreach":  "[{workflow: w, foreach: [1, 2, 3]}]",
 	} {
 		t.Run(name, func(t *testing.T) {
-			runTestOnce(t, "{workflow: w, steps: "+steps+"}", false, func(b *harness) {
-				b.startRun("{}")
-				b.wantChainStoppedAtLimit(1+job.MaxChainRecursion, "recursive runs")
+			runTestOnce(t, "{workflow: w, steps: "+steps+"}", false, func(h *harness) {
+				h.startRun("{}")
+				h.wantChainStoppedAtLimit(1+job.MaxChainRecursion, "recursive runs")
 			})
 		})
 	}
@@ -89,15 +89,15 @@ func TestLoopsExceedChainLimits(t *testing.T) {
 		"foreach": fmt.Sprintf(`{steps: [{log: x}], foreach: "${{ range(%d) }}"}`, job.MaxChainRecursion+1),
 	} {
 		t.Run(name, func(t *testing.T) {
-			runTestOnce(t, "{workflow: w, steps: ["+step+", {job: one}]}", false, func(b *harness) {
-				b.startRun("{}")
+			runTestOnce(t, "{workflow: w, steps: ["+step+", {job: one}]}", false, func(h *harness) {
+				h.startRun("{}")
 				var done []string
 				for range 2 * job.MaxChainDepth {
-					done = append(done, b.executeAllJobs()...)
+					done = append(done, h.executeAllJobs()...)
 					time.Sleep(time.Second)
 				}
 				if len(done) == 0 || done[len(done)-1] != "one " {
-					b.t.Errorf("the loop did not finish: %v", done)
+					h.t.Errorf("the loop did not finish: %v", done)
 				}
 			})
 		})
@@ -105,53 +105,53 @@ func TestLoopsExceedChainLimits(t *testing.T) {
 }
 
 func TestChainLimitSurvivesRestoreAndRetention(t *testing.T) {
-	runTestOnce(t, "{workflow: w, steps: [{delay: 1s}, {workflow: w, wait: false}, {workflow: w, wait: false}]}", false, func(b *harness) {
-		root := b.startRun("{}")
+	runTestOnce(t, "{workflow: w, steps: [{delay: 1s}, {workflow: w, wait: false}, {workflow: w, wait: false}]}", false, func(h *harness) {
+		root := h.startRun("{}")
 		time.Sleep(3500 * time.Millisecond)
-		if r := b.MustApply(&command.DeleteRuns{Runs: []job.ID{root}})[0]; r.AffectedCount != 0 || !b.getRun(root).State.Ended() {
-			b.t.Errorf("%d runs deleted; want the finished root to be kept", r.AffectedCount)
+		if r := h.MustApply(&command.DeleteRuns{Runs: []job.ID{root}})[0]; r.AffectedCount != 0 || !h.getRun(root).State.Ended() {
+			h.t.Errorf("%d runs deleted; want the finished root to be kept", r.AffectedCount)
 		}
-		b.stopTerm()
-		b.Restore(b.Backup())
-		b.startTerm()
+		h.stopTerm()
+		h.Restore(h.Backup())
+		h.startTerm()
 		time.Sleep(time.Minute)
-		b.wantChainStoppedAtLimit(1+job.MaxChainRecursion, "recursive runs")
-		if r := b.MustApply(&command.DeleteRuns{Runs: []job.ID{root}})[0]; r.AffectedCount != 1 {
-			b.t.Error("the root of a finished chain was not deleted")
+		h.wantChainStoppedAtLimit(1+job.MaxChainRecursion, "recursive runs")
+		if r := h.MustApply(&command.DeleteRuns{Runs: []job.ID{root}})[0]; r.AffectedCount != 1 {
+			h.t.Error("the root of a finished chain was not deleted")
 		}
 	})
 }
 
 func TestWideRunIsNotRecursive(t *testing.T) {
-	runTestOnce(t, `{workflow: w, steps: [{foreach: "${{ range(1001) }}", limit: 1000, workflow: other}]}`, false, func(b *harness) {
-		b.setWorkflow("other", "steps: [{log: x}]")
-		id := b.startRun("{}")
+	runTestOnce(t, `{workflow: w, steps: [{foreach: "${{ range(1001) }}", limit: 1000, workflow: other}]}`, false, func(h *harness) {
+		h.setWorkflow("other", "steps: [{log: x}]")
+		id := h.startRun("{}")
 		time.Sleep(time.Minute)
-		b.executeJobsAndWantOutcome(id, job.RunCompleted, "")
+		h.executeJobsAndWantOutcome(id, job.RunCompleted, "")
 	})
 }
 
 func TestSlowSelfRestartIsNotBounded(t *testing.T) {
-	runTestOnce(t, "{workflow: w, steps: [{delay: 1m}, {workflow: w, wait: false}]}", false, func(b *harness) {
-		b.startRun("{}")
+	runTestOnce(t, "{workflow: w, steps: [{delay: 1m}, {workflow: w, wait: false}]}", false, func(h *harness) {
+		h.startRun("{}")
 		const generations = job.MaxChainDepth + 5
 		time.Sleep(generations*time.Minute + time.Second)
-		if runs := b.Machine.Workflow("w").Runs; runs[job.RunCompleted] != generations || runs.Open() != 1 {
-			b.t.Errorf("runs = %v", runs)
+		if runs := h.Machine.Workflow("w").Runs; runs[job.RunCompleted] != generations || runs.Open() != 1 {
+			h.t.Errorf("runs = %v", runs)
 		}
 	})
 }
 
 func TestTriggerErrorsDoNotFormACycle(t *testing.T) {
 	const onFault = "triggers: [{event: {type: workflow.untriggered}}], "
-	runTestOnce(t, "{workflow: w, triggers: [{event: {type: [queue.paused, run.ended]}, input: {unknown: 1}}], input: {a: {}}, steps: [{log: x}]}", false, func(b *harness) {
-		b.setWorkflow("alert", onFault+"steps: [{job: page}]")
-		b.setWorkflow("broken1", onFault+"input: {a: {}}, steps: [{log: x}]")
-		b.setWorkflow("broken2", onFault+"input: {a: {}}, steps: [{log: x}]")
-		b.MustApply(&command.SetQueue{Queue: "q", Paused: true})
-		b.executeJobsAndWant("[page ]")
-		if b.Machine.Workflow("broken1").TriggerError == "" {
-			b.t.Error("the error of the second trigger was not recorded")
+	runTestOnce(t, "{workflow: w, triggers: [{event: {type: [queue.paused, run.ended]}, input: {unknown: 1}}], input: {a: {}}, steps: [{log: x}]}", false, func(h *harness) {
+		h.setWorkflow("alert", onFault+"steps: [{job: page}]")
+		h.setWorkflow("broken1", onFault+"input: {a: {}}, steps: [{log: x}]")
+		h.setWorkflow("broken2", onFault+"input: {a: {}}, steps: [{log: x}]")
+		h.MustApply(&command.SetQueue{Queue: "q", Paused: true})
+		h.executeJobsAndWant("[page ]")
+		if h.Machine.Workflow("broken1").TriggerError == "" {
+			h.t.Error("the error of the second trigger was not recorded")
 		}
 	})
 }

@@ -25,49 +25,49 @@ func (h *harness) wantCompleted(id job.ID) {
 
 // TestImmediateTransitionIgnoresClock: a turn that is to follow at once does, whatever the clock of the one before has shown.
 func TestImmediateTransitionIgnoresClock(t *testing.T) {
-	runTestOnce(t, "workflow: w\nsteps: [{id: a, foreach: [1], job: one}]\n", false, func(b *harness) {
-		id := b.startRun("{}")
-		b.setClockOffset(time.Hour)
-		b.stopTerm()
-		b.executePendingJobs()
-		last, err := (&leaderTerm{Service: b.service}).loadRunAndPlanTransition(b.t.Context(), newShard(), id, disk.OK)
+	runTestOnce(t, "workflow: w\nsteps: [{id: a, foreach: [1], job: one}]\n", false, func(h *harness) {
+		id := h.startRun("{}")
+		h.setClockOffset(time.Hour)
+		h.stopTerm()
+		h.executePendingJobs()
+		last, err := (&leaderTerm{Service: h.service}).loadRunAndPlanTransition(h.t.Context(), newShard(), id, disk.OK)
 		if err != nil || last == nil || last.runAfter.State.Ended() {
-			b.t.Fatalf("no turn after which another one follows: %+v, %v", last, err)
+			h.t.Fatalf("no turn after which another one follows: %+v, %v", last, err)
 		}
-		b.MustApply(last.command)
-		b.setClockOffset(0)
-		b.startTerm()
-		b.wantCompleted(id)
+		h.MustApply(last.command)
+		h.setClockOffset(0)
+		h.startTerm()
+		h.wantCompleted(id)
 	})
 }
 
 // TestDelayAfterClockJumpsForward: a short wait is as short right after the clock was set forward.
 func TestDelayAfterClockJumpsForward(t *testing.T) {
-	runTestInBothModes(t, "workflow: w\nsteps: [{id: a, delay: 1s}]\n", func(b *harness) {
-		b.setClockOffset(time.Hour)
-		id := b.startRun("{}")
+	runTestInBothModes(t, "workflow: w\nsteps: [{id: a, delay: 1s}]\n", func(h *harness) {
+		h.setClockOffset(time.Hour)
+		id := h.startRun("{}")
 		time.Sleep(time.Second)
-		b.wantCompleted(id)
+		h.wantCompleted(id)
 	})
 }
 
 // TestWakeupAfterClockJumpsBack: a run that was woken by a clock that is set back before its turn is woken again.
 func TestWakeupAfterClockJumpsBack(t *testing.T) {
-	runTestInBothModes(t, "workflow: w\nsteps: [{id: a, delay: 30s}]\n", func(b *harness) {
-		id := b.startRun("{}")
+	runTestInBothModes(t, "workflow: w\nsteps: [{id: a, delay: 30s}]\n", func(h *harness) {
+		id := h.startRun("{}")
 		time.Sleep(wakeupLoadInterval - time.Millisecond)
-		x := b.service.activeTerm.Load()
-		runShard := x.shards[id%numShards]
+		term := h.service.activeTerm.Load()
+		runShard := term.shards[id%numShards]
 		runShard.mu.Lock()
 		runShard.throttledRuns[id] = struct{}{} // so that it gets no turn meanwhile
 		runShard.mu.Unlock()
-		b.setClockOffset(time.Hour)
+		h.setClockOffset(time.Hour)
 		time.Sleep(2 * time.Second)
-		b.setClockOffset(0)
+		h.setClockOffset(0)
 		runShard.mu.Lock()
 		delete(runShard.throttledRuns, id)
 		runShard.mu.Unlock()
 		time.Sleep(wakeupLoadInterval)
-		b.wantCompleted(id)
+		h.wantCompleted(id)
 	})
 }

@@ -42,9 +42,9 @@ func concurrencyKeyOf(r *job.Run) runConcurrencyKey {
 	return runConcurrencyKey{job.KeyOf(r.Namespace, r.Workflow), r.Key}
 }
 
-func (q *concurrencyRecheckQueue) add(x runConcurrencyKey, needsFlush bool) {
+func (q *concurrencyRecheckQueue) add(k runConcurrencyKey, needsFlush bool) {
 	q.mu.Lock()
-	q.pendingKeys[x] = struct{}{}
+	q.pendingKeys[k] = struct{}{}
 	q.needsFlush = q.needsFlush || needsFlush
 	q.mu.Unlock()
 	q.wake()
@@ -156,13 +156,13 @@ const (
 
 // openRunsForKey returns the runs of a key, oldest first. Of a long queue it returns only the head, which has more than
 // may begin: runs are admitted in order, so none goes on behind one that is pending.
-func (t *leaderTerm) openRunsForKey(ctx context.Context, x runConcurrencyKey) ([]*job.Run, error) {
+func (t *leaderTerm) openRunsForKey(ctx context.Context, k runConcurrencyKey) ([]*job.Run, error) {
 	read := func(limit int) ([]*job.Run, error) {
-		open, err := t.Machine.Query().RunsByConcurrencyKey(ctx, x.workflow, x.key, limit)
+		open, err := t.Machine.Query().RunsByConcurrencyKey(ctx, k.workflow, k.key, limit)
 		return slices.DeleteFunc(open, func(r *job.Run) bool { return r.State.Ended() && !awaitsConcurrencySlot(r) }), err // since the last flush
 	}
-	if w := t.Machine.Workflow(x.workflow); w != nil {
-		d, err := t.Definitions.Get(ctx, x.workflow, w.Version)
+	if w := t.Machine.Workflow(k.workflow); w != nil {
+		d, err := t.Definitions.Get(ctx, k.workflow, w.Version)
 		if err == nil && d.Concurrency != nil && d.Concurrency.WhenFull == job.QueueWhenFull {
 			head, err := read(waitingRunsPageSize + d.Concurrency.Limit)
 			if n := len(head); err != nil || n > d.Concurrency.Limit && head[n-1].State == job.RunPending && len(head[n-1].Inbox) == 0 {
@@ -174,8 +174,8 @@ func (t *leaderTerm) openRunsForKey(ctx context.Context, x runConcurrencyKey) ([
 }
 
 // admitRunsForKey decides for the runs of a key: which begin, and what becomes of others while it is full.
-func (t *leaderTerm) admitRunsForKey(ctx context.Context, x runConcurrencyKey) error {
-	open, err := t.openRunsForKey(ctx, x)
+func (t *leaderTerm) admitRunsForKey(ctx context.Context, k runConcurrencyKey) error {
+	open, err := t.openRunsForKey(ctx, k)
 	if err != nil || len(open) == 0 {
 		return err
 	}

@@ -10,24 +10,24 @@ import (
 func TestRetryOfAnOlderRunIsCancelledByTheKeyPolicy(t *testing.T) {
 	for _, policy := range []string{"cancel_oldest", "keep_newest", "drop"} {
 		t.Run(policy, func(t *testing.T) {
-			runTestOnce(t, "{workflow: w, concurrency: {when_full: "+policy+"}, steps: [{job: one}]}", false, func(b *harness) {
-				b.failingJobTypes["one"] = true
-				old := b.startRun("{}")
-				b.executeJobsAndWantOutcome(old, job.RunFailed, "")
-				b.failingJobTypes["one"] = false
-				newer := b.startRun("{}")
+			runTestOnce(t, "{workflow: w, concurrency: {when_full: "+policy+"}, steps: [{job: one}]}", false, func(h *harness) {
+				h.failingJobTypes["one"] = true
+				old := h.startRun("{}")
+				h.executeJobsAndWantOutcome(old, job.RunFailed, "")
+				h.failingJobTypes["one"] = false
+				newer := h.startRun("{}")
 				synctest.Wait()
 
-				b.retryRun(old)
+				h.retryRun(old)
 				synctest.Wait()
-				if r := b.getRun(old); r.State != job.RunCancelled || r.Reason == "" || len(r.Inbox) > 0 {
-					b.t.Errorf("old run: state %s, reason %q, %d pending messages", r.State, r.Reason, len(r.Inbox))
+				if r := h.getRun(old); r.State != job.RunCancelled || r.Reason == "" || len(r.Inbox) > 0 {
+					h.t.Errorf("old run: state %s, reason %q, %d pending messages", r.State, r.Reason, len(r.Inbox))
 				}
-				b.executeJobsAndWant("[one ]")
-				b.executeJobsAndWantOutcome(newer, job.RunCompleted, "")
+				h.executeJobsAndWant("[one ]")
+				h.executeJobsAndWantOutcome(newer, job.RunCompleted, "")
 
-				b.retryRun(old) // the key is free now
-				b.executeJobsAndWantOutcome(old, job.RunCompleted, "")
+				h.retryRun(old) // the key is free now
+				h.executeJobsAndWantOutcome(old, job.RunCompleted, "")
 			})
 		})
 	}

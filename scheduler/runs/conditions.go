@@ -25,7 +25,7 @@ func newConditionCache() *conditionCache {
 
 // evaluateCondition compares an event with the condition of a wait. An error means that the run could not be
 // read, and that the comparison must be repeated.
-func (t *leaderTerm) evaluateCondition(ctx context.Context, m *eventMatcher, x *eventWait, e *job.Event, text job.JSON) (matches bool, failed *job.RunError, err error) {
+func (t *leaderTerm) evaluateCondition(ctx context.Context, m *eventMatcher, w *eventWait, e *job.Event, text job.JSON) (matches bool, failed *job.RunError, err error) {
 	c := t.eventWaits.conditionCache
 	defer func() {
 		if c.conditions.RetainedBytes() > t.ConditionCacheBytes || c.readErrorCollector.firstErr != nil {
@@ -33,12 +33,12 @@ func (t *leaderTerm) evaluateCondition(ctx context.Context, m *eventMatcher, x *
 		}
 	}()
 	size, decoded := c.conditions.RetainedBytes(), c.conditions.DecodeCost()
-	condition := c.byWait[x]
+	condition := c.byWait[w]
 	if condition == nil {
-		if condition, err = t.loadCondition(ctx, c, x); condition == nil {
+		if condition, err = t.loadCondition(ctx, c, w); condition == nil {
 			return false, nil, ignoreNotFound(err)
 		}
-		c.byWait[x] = condition
+		c.byWait[w] = condition
 	}
 	b := m.workBudget.newBudget(m.workflow, e)
 	matches, failed = condition.Matches(text, b)
@@ -54,13 +54,13 @@ func (t *leaderTerm) evaluateCondition(ctx context.Context, m *eventMatcher, x *
 	return matches, failed, nil
 }
 
-func (t *leaderTerm) loadCondition(ctx context.Context, c *conditionCache, x *eventWait) (*workflow.EventCondition, error) {
-	d, err := t.Definitions.Get(ctx, x.matcher.workflow, x.run.Version)
+func (t *leaderTerm) loadCondition(ctx context.Context, c *conditionCache, w *eventWait) (*workflow.EventCondition, error) {
+	d, err := t.Definitions.Get(ctx, w.matcher.workflow, w.run.Version)
 	if err != nil {
 		return nil, err
 	}
-	return c.conditions.ConditionForStep(d, x.stepID, func() (*job.Run, workflow.Env, error) {
-		r, err := t.Machine.WorkflowRun(ctx, x.run.ID)
+	return c.conditions.ConditionForStep(d, w.stepID, func() (*job.Run, workflow.Env, error) {
+		r, err := t.Machine.WorkflowRun(ctx, w.run.ID)
 		return r, &runEnv{term: t, ctx: ctx, run: r, now: t.wallNow(), forwardErrorsTo: &c.readErrorCollector}, err
 	})
 }

@@ -222,9 +222,9 @@ func (d *Definitions) ExplainRun(ctx context.Context, r *job.Run) ([]string, err
 		return nil, err
 	}
 	defer budget.ClientParsing.Acquire()()
-	w := &runEnv{term: &leaderTerm{Service: &Service{Config: Config{Machine: d.machine, Definitions: d}}}, ctx: ctx, run: r, now: job.TimeOf(wallclock.Now())}
-	reasons := workflow.Explain(def, r, w)
-	return reasons, w.firstErr
+	env := &runEnv{term: &leaderTerm{Service: &Service{Config: Config{Machine: d.machine, Definitions: d}}}, ctx: ctx, run: r, now: job.TimeOf(wallclock.Now())}
+	reasons := workflow.Explain(def, r, env)
+	return reasons, env.firstErr
 }
 
 // ValidateRunMessage says why a run can't be told something as it stands now; nil when it can. It adds the defaults to
@@ -276,9 +276,9 @@ func (d *Definitions) ValidateRunMessage(ctx context.Context, r *job.Run, m *job
 func (d *Definitions) awaitsSignal(ctx context.Context, r *job.Run, signal string) bool {
 	def, err := d.ForRun(ctx, r)
 	find := r.StepFinder(len(r.Steps))
-	return err == nil && slices.ContainsFunc(def.Graph(), func(n api.WorkflowStep) bool {
-		s := find(n.ID)
-		return n.Signal == signal && s != nil && s.State == job.StepWaiting
+	return err == nil && slices.ContainsFunc(def.Graph(), func(step api.WorkflowStep) bool {
+		s := find(step.ID)
+		return step.Signal == signal && s != nil && s.State == job.StepWaiting
 	})
 }
 

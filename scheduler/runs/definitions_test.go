@@ -8,31 +8,31 @@ import (
 )
 
 func TestDefinitionIsNotStaleAfterRestore(t *testing.T) {
-	runTestInBothModes(t, "{workflow: w, steps: [{job: first}]}", func(b *harness) {
-		backup := b.Backup()
-		b.setWorkflow("w", "steps: [{job: bad}]")
-		b.startRun("{}")
-		b.executeJobsAndWant("[bad ]")
+	runTestInBothModes(t, "{workflow: w, steps: [{job: first}]}", func(h *harness) {
+		backup := h.Backup()
+		h.setWorkflow("w", "steps: [{job: bad}]")
+		h.startRun("{}")
+		h.executeJobsAndWant("[bad ]")
 
-		b.stopTerm()
-		b.Restore(backup)
-		b.startTerm()
-		b.setWorkflow("w", "steps: [{job: good}]")
-		b.startRun("{}")
-		b.executeJobsAndWant("[good ]")
+		h.stopTerm()
+		h.Restore(backup)
+		h.startTerm()
+		h.setWorkflow("w", "steps: [{job: good}]")
+		h.startRun("{}")
+		h.executeJobsAndWant("[good ]")
 	})
 }
 
 func TestDefinitionIsNotStaleAfterRecreate(t *testing.T) {
-	runTestInBothModes(t, "{workflow: w, steps: [{job: bad}]}", func(b *harness) {
+	runTestInBothModes(t, "{workflow: w, steps: [{job: bad}]}", func(h *harness) {
 		// Cache the definition without allocating an ID.
-		if _, err := b.definitions.Get(b.t.Context(), "w", 1); err != nil {
-			b.t.Fatal(err)
+		if _, err := h.definitions.Get(h.t.Context(), "w", 1); err != nil {
+			h.t.Fatal(err)
 		}
-		b.MustApply(&command.DeleteWorkflow{Name: "w"})
-		b.setWorkflow("w", "steps: [{job: good}]")
+		h.MustApply(&command.DeleteWorkflow{Name: "w"})
+		h.setWorkflow("w", "steps: [{job: good}]")
 		synctest.Wait()
-		b.startRun("{}")
-		b.executeJobsAndWant("[good ]")
+		h.startRun("{}")
+		h.executeJobsAndWant("[good ]")
 	})
 }

@@ -22,56 +22,56 @@ func (h *harness) proposeAndWantRejected(c command.Command, code string) {
 }
 
 func TestOpenChildRunPreventsWorkflowDeletion(t *testing.T) {
-	runTestOnce(t, "{workflow: w, steps: [{workflow: other}]}", false, func(b *harness) {
-		b.setWorkflow("other", "steps: [{foreach: [1], steps: [{job: one}]}]")
-		id := b.startRun("{}")
+	runTestOnce(t, "{workflow: w, steps: [{workflow: other}]}", false, func(h *harness) {
+		h.setWorkflow("other", "steps: [{foreach: [1], steps: [{job: one}]}]")
+		id := h.startRun("{}")
 		synctest.Wait()
-		b.proposeAndWantRejected(&command.DeleteWorkflow{Name: "other"}, "runs_open")
+		h.proposeAndWantRejected(&command.DeleteWorkflow{Name: "other"}, "runs_open")
 
-		b.stopTerm()
-		b.Restore(b.Backup())
-		b.startTerm()
-		if w := b.Machine.Workflow("other"); w.Runs != (job.RunCounts{}) || w.OpenChildRunCount != 2 {
-			b.t.Errorf("runs = %v, open children = %d; want none and 2", w.Runs, w.OpenChildRunCount)
+		h.stopTerm()
+		h.Restore(h.Backup())
+		h.startTerm()
+		if w := h.Machine.Workflow("other"); w.Runs != (job.RunCounts{}) || w.OpenChildRunCount != 2 {
+			h.t.Errorf("runs = %v, open children = %d; want none and 2", w.Runs, w.OpenChildRunCount)
 		}
-		b.executeJobsAndWantOutcome(id, job.RunCompleted, "")
-		b.MustApply(&command.DeleteWorkflow{Name: "other"})
+		h.executeJobsAndWantOutcome(id, job.RunCompleted, "")
+		h.MustApply(&command.DeleteWorkflow{Name: "other"})
 	})
 }
 
 func TestRetryOfChildOfDeletedWorkflowFailsStep(t *testing.T) {
-	runTestOnce(t, "{workflow: w, steps: [{id: a, workflow: other}]}", false, func(b *harness) {
-		b.setWorkflow("other", "steps: [{job: one}]")
-		b.failingJobTypes["one"] = true
-		id := b.startRun("{}")
-		b.executeJobsAndWantOutcome(id, job.RunFailed, "")
-		b.MustApply(&command.DeleteWorkflow{Name: "other"})
+	runTestOnce(t, "{workflow: w, steps: [{id: a, workflow: other}]}", false, func(h *harness) {
+		h.setWorkflow("other", "steps: [{job: one}]")
+		h.failingJobTypes["one"] = true
+		id := h.startRun("{}")
+		h.executeJobsAndWantOutcome(id, job.RunFailed, "")
+		h.MustApply(&command.DeleteWorkflow{Name: "other"})
 
 		// A transition that was computed before the deletion cannot reopen the child.
-		child := b.getRun(b.getRun(id).Step("a").Run)
+		child := h.getRun(h.getRun(id).Step("a").Run)
 		reopen := &command.AdvanceRun{Run: child.ID, ExpectedTransitionCount: child.TransitionCount, Transition: model.RunTransition{Status: job.RunStatus{State: job.RunRunning}}}
-		b.proposeAndWantRejected(reopen, "workflow_not_found")
+		h.proposeAndWantRejected(reopen, "workflow_not_found")
 
-		b.retryRun(id)
-		b.executeJobsAndWantOutcome(id, job.RunFailed, "no workflow")
+		h.retryRun(id)
+		h.executeJobsAndWantOutcome(id, job.RunFailed, "no workflow")
 	})
 }
 
 func TestChildStartAfterWorkflowDeletionFailsStep(t *testing.T) {
-	runTestOnce(t, "{workflow: w, steps: [{id: a, workflow: other}]}", false, func(b *harness) {
-		b.setWorkflow("other", "steps: [{job: one}]")
-		b.stopTerm()
-		r := b.getRun(b.startRun("{}"))
-		leader := &leaderTerm{Service: New(Config{Machine: b.Machine, Propose: b.Propose, Definitions: b.definitions})}
-		x, err := leader.computeTransitionThatFits(b.t.Context(), r, &runEnv{term: leader, ctx: b.t.Context(), run: r, now: r.CreatedAt})
+	runTestOnce(t, "{workflow: w, steps: [{id: a, workflow: other}]}", false, func(h *harness) {
+		h.setWorkflow("other", "steps: [{job: one}]")
+		h.stopTerm()
+		r := h.getRun(h.startRun("{}"))
+		leader := &leaderTerm{Service: New(Config{Machine: h.Machine, Propose: h.Propose, Definitions: h.definitions})}
+		x, err := leader.computeTransitionThatFits(h.t.Context(), r, &runEnv{term: leader, ctx: h.t.Context(), run: r, now: r.CreatedAt})
 		if err != nil {
-			b.t.Fatal(err)
+			h.t.Fatal(err)
 		}
-		b.MustApply(&command.DeleteWorkflow{Name: "other"}, x.command)
-		if child := b.getRun(r.ID).Step("a").Run; child != 0 {
-			b.t.Errorf("run %d of the deleted workflow was started", child)
+		h.MustApply(&command.DeleteWorkflow{Name: "other"}, x.command)
+		if child := h.getRun(r.ID).Step("a").Run; child != 0 {
+			h.t.Errorf("run %d of the deleted workflow was started", child)
 		}
-		b.startTerm()
-		b.executeJobsAndWantOutcome(r.ID, job.RunFailed, "no workflow")
+		h.startTerm()
+		h.executeJobsAndWantOutcome(r.ID, job.RunFailed, "no workflow")
 	})
 }

@@ -21,20 +21,20 @@ const (
 	stopTransitionBytesPerRow = 1 << 10
 )
 
-// mustWaitForDisk reports whether x must wait until the cluster has disk space again. Large
+// mustWaitForDisk reports whether t must wait until the cluster has disk space again. Large
 // transitions wait at the low level and all others at the critical level, because one run can
 // write any amount of data. Transitions that stop a run and store no new data wait only
 // at the full level, and only if the log would reject them.
-func mustWaitForDisk(x *transition, level disk.Level) bool {
-	c := x.command
+func mustWaitForDisk(t *transition, level disk.Level) bool {
+	c := t.command
 	if level == disk.Full && !command.AllowedOnFullDisk(c, command.Origin{FromLeaderService: true}) {
 		return true
 	}
-	if level == disk.OK || level == disk.Low && c.Msgsize() <= maxLowDiskTransitionBytes || x.isAbort || x.isMinimalStop {
+	if level == disk.OK || level == disk.Low && c.Msgsize() <= maxLowDiskTransitionBytes || t.isAbort || t.isMinimalStop {
 		return false
 	}
 	rows := len(c.Transition.ChangedSteps) + len(c.Transition.EndedItems) + len(c.JobsToCancel) + len(c.ChildMessages)
-	return !isStoppingOrCancelled(x.runBefore) || len(c.JobsToSubmit)+len(c.RunsToStart) > 0 || c.Msgsize() > stopTransitionBaseBytes+rows*stopTransitionBytesPerRow
+	return !isStoppingOrCancelled(t.runBefore) || len(c.JobsToSubmit)+len(c.RunsToStart) > 0 || c.Msgsize() > stopTransitionBaseBytes+rows*stopTransitionBytesPerRow
 }
 
 // isStoppingOrCancelled reports whether r is stopping or has a cancellation in its inbox. Compensation and finally
@@ -46,8 +46,8 @@ func isStoppingOrCancelled(r *job.Run) bool {
 // minimalStopTransition replaces full, a transition of a stopping run that would wait for disk space, with
 // one that never waits. It starts no new steps or items, and it records the results in the inbox
 // by reference, because compensation and retries need them.
-func (t *leaderTerm) minimalStopTransition(ctx context.Context, d *workflow.Definition, w *runEnv, full *transition) (*transition, error) {
-	x, err := t.computeWithStartLimit(ctx, d, w, 0)
+func (t *leaderTerm) minimalStopTransition(ctx context.Context, d *workflow.Definition, e *runEnv, full *transition) (*transition, error) {
+	x, err := t.computeWithStartLimit(ctx, d, e, 0)
 	if _, ok := errors.AsType[*overBudgetError](err); ok {
 		return nil, errTransitionTooLarge
 	}

@@ -94,8 +94,8 @@ func (e *runEnv) forEachItem(step string, states []job.RunStepState, from int64,
 	for e.firstErr == nil {
 		list, more, err := e.term.Machine.Query().RunItems(e.ctx, e.run.ID, step, states, from, descending, itemPageSize)
 		e.recordFirstErr(err)
-		for _, x := range list {
-			if from = x.Item; !f(x) {
+		for _, i := range list {
+			if from = i.Item; !f(i) {
 				return
 			}
 		}
@@ -108,8 +108,8 @@ func (e *runEnv) forEachItem(step string, states []job.RunStepState, from int64,
 // ItemNumbers implements workflow.Env.
 func (e *runEnv) ItemNumbers(step string, state job.RunStepState, from int64, n int) (list []int64) {
 	limit := max(n, -n)
-	e.forEachItem(step, []job.RunStepState{state}, from, n < 0, func(x *job.RunItem) bool {
-		list = append(list, x.Item)
+	e.forEachItem(step, []job.RunStepState{state}, from, n < 0, func(i *job.RunItem) bool {
+		list = append(list, i.Item)
 		return len(list) < limit
 	})
 	return list
@@ -117,8 +117,8 @@ func (e *runEnv) ItemNumbers(step string, state job.RunStepState, from int64, n 
 
 // runningItems are the items of a step that are being done.
 func (e *runEnv) runningItems(step string) (list []*job.RunItem) {
-	e.forEachItem(step, []job.RunStepState{job.StepRunning}, 0, false, func(x *job.RunItem) bool {
-		list = append(list, x)
+	e.forEachItem(step, []job.RunStepState{job.StepRunning}, 0, false, func(i *job.RunItem) bool {
+		list = append(list, i)
 		return true
 	})
 	return list
@@ -130,9 +130,9 @@ func (e *runEnv) Item(step string, item int64) *job.RunItem {
 		e.recordFirstErr(errNeedsStorage)
 		return nil
 	}
-	x, err := e.term.Machine.RunItem(e.ctx, job.StepRef{Run: e.run.ID, Step: step, Item: item})
+	i, err := e.term.Machine.RunItem(e.ctx, job.StepRef{Run: e.run.ID, Step: step, Item: item})
 	e.recordFirstErr(err)
-	return x
+	return i
 }
 
 // ItemOutputs implements workflow.Env.
@@ -148,11 +148,11 @@ func (e *runEnv) ItemOutputs(step string) (job.JSON, *job.RunError) {
 		}
 		list = append(list, output...)
 	}
-	e.forEachItem(step, nil, 0, false, func(x *job.RunItem) bool {
-		for count < x.Item-1 { // items that never started
+	e.forEachItem(step, nil, 0, false, func(i *job.RunItem) bool {
+		for count < i.Item-1 { // items that never started
 			add(nil)
 		}
-		add(x.Output)
+		add(i.Output)
 		return len(list) < job.MaxStepOutputBytes
 	})
 	if len(list) >= job.MaxStepOutputBytes {
@@ -182,9 +182,9 @@ func (e *runEnv) runningChildRunIDs() (list []job.ID) {
 		case s.Run != 0:
 			list = append(list, s.Run)
 		case s.Loop != nil && s.Loop.Running > 0:
-			for _, x := range e.runningItems(s.ID) {
-				if x.Child != 0 {
-					list = append(list, x.Child)
+			for _, item := range e.runningItems(s.ID) {
+				if item.Child != 0 {
+					list = append(list, item.Child)
 				}
 			}
 		}

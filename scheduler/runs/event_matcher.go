@@ -119,9 +119,9 @@ func (t *leaderTerm) runMatcher(ctx context.Context, m *eventMatcher) {
 		w.mu.Lock()
 		m.feedPosition = at
 		if caughtUp || !at.Less(horizon) {
-			for _, d := range due {
-				d.wait.noMatchThroughTime = max(d.wait.noMatchThroughTime, d.deadline)
-				t.enqueueRunInNamespace(d.wait.run.Namespace, d.wait.run.ID)
+			for _, wait := range due {
+				wait.wait.noMatchThroughTime = max(wait.wait.noMatchThroughTime, wait.deadline)
+				t.enqueueRunInNamespace(wait.wait.run.Namespace, wait.wait.run.ID)
 			}
 			due = nil
 		}
@@ -137,19 +137,19 @@ func (t *leaderTerm) runMatcher(ctx context.Context, m *eventMatcher) {
 
 // activateNewWaits activates the added waits and rewinds to the earliest of them. The caller holds eventWaitRegistry.mu.
 func (m *eventMatcher) activateNewWaits() {
-	for _, x := range m.newWaits {
-		if x.closed {
+	for _, w := range m.newWaits {
+		if w.closed {
 			continue
 		}
-		for _, typ := range x.eventTypes {
+		for _, typ := range w.eventTypes {
 			if m.waitsByEventType[typ] == nil {
 				m.waitsByEventType[typ] = make(map[*eventWait]struct{})
 			}
-			m.waitsByEventType[typ][x] = struct{}{}
+			m.waitsByEventType[typ][w] = struct{}{}
 		}
-		x.joinedAtReadRound = m.completedReadRounds
-		if x.lastComparedEvent.Less(m.feedPosition) {
-			m.feedPosition = x.lastComparedEvent
+		w.joinedAtReadRound = m.completedReadRounds
+		if w.lastComparedEvent.Less(m.feedPosition) {
+			m.feedPosition = w.lastComparedEvent
 		}
 	}
 	m.newWaits = nil
@@ -197,7 +197,7 @@ func (t *leaderTerm) matchEvent(ctx context.Context, m *eventMatcher, e *job.Eve
 	var text job.JSON
 	rest := list[:0]
 	m.sliceCostUsed += len(list) / eventCompareCost
-	for i, x := range list {
+	for i, w := range list {
 		if m.sliceCostUsed >= matchCostPerSlice || len(m.pendingMessages) >= maxRunsPerBatch {
 			t.releaseMatchSlotAndPropose(ctx, m)
 			t.acquireMatchSlot(m)
@@ -205,8 +205,8 @@ func (t *leaderTerm) matchEvent(ctx context.Context, m *eventMatcher, e *job.Eve
 				return nil, ctx.Err()
 			}
 		}
-		if !x.lastComparedEvent.Less(e.ID) {
-			rest = append(rest, x)
+		if !w.lastComparedEvent.Less(e.ID) {
+			rest = append(rest, w)
 			continue
 		}
 		if text == nil {
@@ -215,18 +215,18 @@ func (t *leaderTerm) matchEvent(ctx context.Context, m *eventMatcher, e *job.Eve
 			}
 			text, _ = json.Marshal(e) //nolint:errchkjson // nothing in an event can fail
 		}
-		matches, failed, err := t.evaluateCondition(ctx, m, x, e, text)
+		matches, failed, err := t.evaluateCondition(ctx, m, w, e, text)
 		if err != nil {
 			return nil, err
 		}
-		x.lastComparedEvent = e.ID
+		w.lastComparedEvent = e.ID
 		switch {
 		case failed != nil:
-			t.resolveWait(m, x, nil, failed)
+			t.resolveWait(m, w, nil, failed)
 		case matches:
-			t.resolveWait(m, x, text, nil)
+			t.resolveWait(m, w, text, nil)
 		default:
-			rest = append(rest, x)
+			rest = append(rest, w)
 		}
 	}
 	return rest, nil
@@ -237,10 +237,10 @@ func (t *leaderTerm) matchEvent(ctx context.Context, m *eventMatcher, e *job.Eve
 func (t *leaderTerm) failWaitsAfterFeedGap(ctx context.Context, m *eventMatcher, types []job.EventType, first job.EventID) {
 	t.log.WarnContext(ctx, "events were trimmed before this leader matched them with waiting steps", obs.Workflow(string(m.workflow)), obs.LogIndex(first.Index))
 	for _, typ := range types {
-		for _, x := range t.eventWaits.waitsForEventType(m, typ) {
-			processed := !x.lastComparedEvent.Less(first) || x.joinedAtReadRound < m.completedReadRounds && !m.furthestFeedPosition.Less(first)
-			if !processed && (!x.fromEarlierLeader || m.hasReachedFeedEnd) {
-				t.resolveWait(m, x, nil, &job.RunError{Kind: "unknown", Message: "the step fell behind the event feed and may have missed its event; " +
+		for _, w := range t.eventWaits.waitsForEventType(m, typ) {
+			processed := !w.lastComparedEvent.Less(first) || w.joinedAtReadRound < m.completedReadRounds && !m.furthestFeedPosition.Less(first)
+			if !processed && (!w.fromEarlierLeader || m.hasReachedFeedEnd) {
+				t.resolveWait(m, w, nil, &job.RunError{Kind: "unknown", Message: "the step fell behind the event feed and may have missed its event; " +
 					"reduce the number of waiting steps, or raise event_feed_size"})
 			}
 		}
@@ -248,15 +248,15 @@ func (t *leaderTerm) failWaitsAfterFeedGap(ctx context.Context, m *eventMatcher,
 }
 
 // resolveWait closes a wait and queues its event or error for the run.
-func (t *leaderTerm) resolveWait(m *eventMatcher, x *eventWait, event job.JSON, failed *job.RunError) {
+func (t *leaderTerm) resolveWait(m *eventMatcher, w *eventWait, event job.JSON, failed *job.RunError) {
 	t.eventWaits.mu.Lock()
 	defer t.eventWaits.mu.Unlock()
-	if x.closed {
+	if w.closed {
 		return
 	}
-	t.eventWaits.closeWait(x)
-	m.pendingMessages = append(m.pendingMessages, command.Item{Namespace: x.run.Namespace, Command: &command.TellRun{
-		Run: x.run.ID, Message: job.RunMessage{Kind: job.RunEvent, Step: x.stepID, StartCount: x.stepAttempt, Payload: event, Error: failed},
+	t.eventWaits.closeWait(w)
+	m.pendingMessages = append(m.pendingMessages, command.Item{Namespace: w.run.Namespace, Command: &command.TellRun{
+		Run: w.run.ID, Message: job.RunMessage{Kind: job.RunEvent, Step: w.stepID, StartCount: w.stepAttempt, Payload: event, Error: failed},
 	}})
 }
 

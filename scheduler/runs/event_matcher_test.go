@@ -25,46 +25,46 @@ func (h *harness) wantWaitOutcome(id job.ID, state job.RunState, message string)
 
 func TestWaitDeadlineUsesEventTime(t *testing.T) {
 	// Each function keeps the matcher from working until the function that it returns is called.
-	lags := map[string]func(b *harness) func(){
-		"busy matcher": func(b *harness) func() {
-			slot := b.service.activeTerm.Load().eventWaits.matchSemaphore
+	lags := map[string]func(h *harness) func(){
+		"busy matcher": func(h *harness) func() {
+			slot := h.service.activeTerm.Load().eventWaits.matchSemaphore
 			slot <- struct{}{}
 			return func() { <-slot }
 		},
-		"leader change": func(b *harness) func() {
-			b.stopTerm()
-			return b.startTerm
+		"leader change": func(h *harness) func() {
+			h.stopTerm()
+			return h.startTerm
 		},
-		"restore": func(b *harness) func() {
-			b.stopTerm()
+		"restore": func(h *harness) func() {
+			h.stopTerm()
 			return func() {
-				b.Restore(b.Backup())
-				b.startTerm()
+				h.Restore(h.Backup())
+				h.startTerm()
 			}
 		},
 	}
 	for name, lag := range lags {
 		t.Run(name, func(t *testing.T) {
-			runTestInBothModes(t, waitForPauseWorkflow, func(b *harness) {
-				late := b.startRun("{}")
+			runTestInBothModes(t, waitForPauseWorkflow, func(h *harness) {
+				late := h.startRun("{}")
 				time.Sleep(40 * time.Second)
-				inTime := b.startRun("{}")
+				inTime := h.startRun("{}")
 				synctest.Wait()
-				catchUp := lag(b)
+				catchUp := lag(h)
 				time.Sleep(40 * time.Second)
-				b.MustApply(&command.SetQueue{Queue: "q", Paused: true})
+				h.MustApply(&command.SetQueue{Queue: "q", Paused: true})
 				time.Sleep(time.Minute)
 				catchUp()
-				b.wantWaitOutcome(inTime, job.RunCompleted, "")
-				b.wantWaitOutcome(late, job.RunFailed, "nothing came within")
+				h.wantWaitOutcome(inTime, job.RunCompleted, "")
+				h.wantWaitOutcome(late, job.RunFailed, "nothing came within")
 
-				none := b.startRun("{}")
+				none := h.startRun("{}")
 				synctest.Wait()
-				catchUp = lag(b)
-				b.MustApply(&command.SetQueue{Queue: "other", Paused: true})
+				catchUp = lag(h)
+				h.MustApply(&command.SetQueue{Queue: "other", Paused: true})
 				time.Sleep(2 * time.Minute)
 				catchUp()
-				b.wantWaitOutcome(none, job.RunFailed, "nothing came within")
+				h.wantWaitOutcome(none, job.RunFailed, "nothing came within")
 			})
 		})
 	}
@@ -73,25 +73,25 @@ func TestWaitDeadlineUsesEventTime(t *testing.T) {
 func TestCostlyWaitsFailAlone(t *testing.T) {
 	// The condition is charged about 200,000 steps and is never true.
 	condition := `"${{ range(1000).exists(i, '` + strings.Repeat("a", 2000) + `'.size() == i) }}"`
-	runTestOnce(t, "{workflow: w, steps: [{wait: {event: {type: queue.paused, if: "+condition+"}}}]}", false, func(b *harness) {
-		b.setWorkflow("cheap", "steps: [{wait: {event: {type: queue.paused}}}]")
+	runTestOnce(t, "{workflow: w, steps: [{wait: {event: {type: queue.paused, if: "+condition+"}}}]}", false, func(h *harness) {
+		h.setWorkflow("cheap", "steps: [{wait: {event: {type: queue.paused}}}]")
 		var costly []job.ID
 		for range 40 {
-			costly = append(costly, b.startRun("{}"))
+			costly = append(costly, h.startRun("{}"))
 		}
-		cheap := b.startRunOfWorkflow("cheap")
+		cheap := h.startRunOfWorkflow("cheap")
 		synctest.Wait()
-		b.MustApply(&command.SetQueue{Queue: "q", Paused: true})
-		b.wantWaitOutcome(cheap, job.RunCompleted, "")
+		h.MustApply(&command.SetQueue{Queue: "q", Paused: true})
+		h.wantWaitOutcome(cheap, job.RunCompleted, "")
 		failed := 0
 		for _, id := range costly {
-			if b.getRun(id).State != job.RunRunning {
+			if h.getRun(id).State != job.RunRunning {
 				failed++
-				b.wantWaitOutcome(id, job.RunFailed, "exceed their work limit")
+				h.wantWaitOutcome(id, job.RunFailed, "exceed their work limit")
 			}
 		}
 		if failed == 0 || failed == len(costly) {
-			b.t.Errorf("%d of %d costly waits failed, want only those beyond the reserve", failed, len(costly))
+			h.t.Errorf("%d of %d costly waits failed, want only those beyond the reserve", failed, len(costly))
 		}
 	})
 }
@@ -101,11 +101,11 @@ func TestWaitConditionErrors(t *testing.T) {
 		"event.missing == 1": job.RunRunning,
 		"range(4000).exists(i, '" + strings.Repeat("a", 2000) + "'.size() == -i)": job.RunFailed,
 	} {
-		runTestOnce(t, `{workflow: w, steps: [{wait: {event: {type: queue.paused, if: "`+condition+`"}}}]}`, false, func(b *harness) {
-			id := b.startRun("{}")
+		runTestOnce(t, `{workflow: w, steps: [{wait: {event: {type: queue.paused, if: "`+condition+`"}}}]}`, false, func(h *harness) {
+			id := h.startRun("{}")
 			synctest.Wait()
-			b.MustApply(&command.SetQueue{Queue: "q", Paused: true})
-			b.wantWaitOutcome(id, want, "")
+			h.MustApply(&command.SetQueue{Queue: "q", Paused: true})
+			h.wantWaitOutcome(id, want, "")
 		})
 	}
 }
@@ -114,16 +114,16 @@ func TestManyCheapWaitsNeitherFailNorDelayOthers(t *testing.T) {
 	// Each comparison is charged about 2,000 steps, and all of them together more than the reserve.
 	const waits, events = 50, 100
 	condition := `"${{ !range(10).exists(i, '` + strings.Repeat("a", 2000) + `'.size() == i) && event.subject.name == 'last' }}"`
-	runTestOnce(t, "{workflow: w, steps: [{wait: {event: {type: queue.paused, if: "+condition+"}}}]}", false, func(b *harness) {
-		b.setWorkflow("other", "steps: [{wait: {event: {type: queue.resumed}}}]")
+	runTestOnce(t, "{workflow: w, steps: [{wait: {event: {type: queue.paused, if: "+condition+"}}}]}", false, func(h *harness) {
+		h.setWorkflow("other", "steps: [{wait: {event: {type: queue.resumed}}}]")
 		var ids []job.ID
 		for range waits {
-			ids = append(ids, b.startRun("{}"))
+			ids = append(ids, h.startRun("{}"))
 		}
-		other := b.startRunOfWorkflow("other")
+		other := h.startRunOfWorkflow("other")
 		synctest.Wait()
 		var first atomic.Int64
-		b.SetRejectHook(func(items []command.Item) error {
+		h.SetRejectHook(func(items []command.Item) error {
 			if c, ok := items[0].Command.(*command.TellRun); ok {
 				first.CompareAndSwap(0, int64(c.Run))
 			}
@@ -133,37 +133,37 @@ func TestManyCheapWaitsNeitherFailNorDelayOthers(t *testing.T) {
 		for i := range events {
 			commands = append(commands, &command.SetQueue{Queue: fmt.Sprint("q", i), Paused: true})
 		}
-		slot := b.service.activeTerm.Load().eventWaits.matchSemaphore
+		slot := h.service.activeTerm.Load().eventWaits.matchSemaphore
 		slot <- struct{}{}
-		b.MustApply(append(commands, &command.SetQueue{Queue: "last", Paused: true})...)
+		h.MustApply(append(commands, &command.SetQueue{Queue: "last", Paused: true})...)
 		synctest.Wait()
-		b.MustApply(&command.SetQueue{Queue: "last"})
+		h.MustApply(&command.SetQueue{Queue: "last"})
 		synctest.Wait()
 		<-slot
 		for _, id := range append(ids, other) {
-			b.wantWaitOutcome(id, job.RunCompleted, "")
+			h.wantWaitOutcome(id, job.RunCompleted, "")
 		}
 		if got := job.ID(first.Load()); got != other {
-			b.t.Errorf("run %d received its event first, want run %d of the workflow without a backlog", got, other)
+			h.t.Errorf("run %d received its event first, want run %d of the workflow without a backlog", got, other)
 		}
 	})
 }
 
 func TestWaitFailsIfItsEventsWereTrimmed(t *testing.T) {
-	runTestOnce(t, waitForPauseWorkflow, false, func(b *harness) {
+	runTestOnce(t, waitForPauseWorkflow, false, func(h *harness) {
 		const limit = 1 << 20
-		b.MustApply(&command.SetSettings{Set: []model.SettingValue{{Name: "event_feed_size", Value: limit}}})
-		id := b.startRun("{}")
+		h.MustApply(&command.SetSettings{Set: []model.SettingValue{{Name: "event_feed_size", Value: limit}}})
+		id := h.startRun("{}")
 		synctest.Wait()
-		slot := b.service.activeTerm.Load().eventWaits.matchSemaphore
+		slot := h.service.activeTerm.Load().eventWaits.matchSemaphore
 		slot <- struct{}{}
-		b.MustApply(&command.SetQueue{Queue: "q", Paused: true})
+		h.MustApply(&command.SetQueue{Queue: "q", Paused: true})
 		synctest.Wait()
-		b.growFeed(6 * limit) // more than the feed keeps in memory
-		b.growFeed(1)
-		b.trimFeed(b.service.EventWaitIndex())
+		h.growFeed(6 * limit) // more than the feed keeps in memory
+		h.growFeed(1)
+		h.trimFeed(h.service.EventWaitIndex())
 		<-slot
-		b.wantWaitOutcome(id, job.RunFailed, "may have missed its event")
+		h.wantWaitOutcome(id, job.RunFailed, "may have missed its event")
 	})
 }
 

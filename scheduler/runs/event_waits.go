@@ -98,16 +98,16 @@ func (w *eventWaitRegistry) setRunWaits(r *job.Run, want []workflow.Action, inhe
 			continue
 		}
 		st := find(want[i].Step)
-		x := w.find(r.ID, st)
-		if x == nil {
-			x = &eventWait{run: waitingRun{r.ID, r.Namespace, r.Workflow, r.Version}, stepID: st.ID, stepAttempt: st.StartCount, startLogIndex: st.WaitStartLogIndex, fromEarlierLeader: inherited}
-			w.add(x, want[i].Event.Types)
+		wait := w.find(r.ID, st)
+		if wait == nil {
+			wait = &eventWait{run: waitingRun{r.ID, r.Namespace, r.Workflow, r.Version}, stepID: st.ID, stepAttempt: st.StartCount, startLogIndex: st.WaitStartLogIndex, fromEarlierLeader: inherited}
+			w.add(wait, want[i].Event.Types)
 		}
-		next = append(next, x)
+		next = append(next, wait)
 	}
-	for _, x := range old {
-		if !slices.Contains(next, x) {
-			w.closeWait(x)
+	for _, wait := range old {
+		if !slices.Contains(next, wait) {
+			w.closeWait(wait)
 		}
 	}
 	if w.waitsByRun[r.ID] = next; len(next) == 0 {
@@ -117,45 +117,45 @@ func (w *eventWaitRegistry) setRunWaits(r *job.Run, want []workflow.Action, inhe
 
 // find returns the wait of a step, or nil. The caller holds w.mu.
 func (w *eventWaitRegistry) find(run job.ID, st *job.RunStep) *eventWait {
-	for _, x := range w.waitsByRun[run] {
-		if x.stepID == st.ID && x.stepAttempt == st.StartCount && x.startLogIndex == st.WaitStartLogIndex {
-			return x
+	for _, wait := range w.waitsByRun[run] {
+		if wait.stepID == st.ID && wait.stepAttempt == st.StartCount && wait.startLogIndex == st.WaitStartLogIndex {
+			return wait
 		}
 	}
 	return nil
 }
 
 // add gives a new wait to the matcher of its workflow. The caller holds w.mu.
-func (w *eventWaitRegistry) add(x *eventWait, types []string) {
-	x.lastComparedEvent = job.EventID{Index: x.startLogIndex, N: math.MaxUint32}
+func (w *eventWaitRegistry) add(wait *eventWait, types []string) {
+	wait.lastComparedEvent = job.EventID{Index: wait.startLogIndex, N: math.MaxUint32}
 	for _, name := range types {
 		if typ, err := job.ParseEventType(name); err == nil {
-			x.eventTypes = append(x.eventTypes, typ)
+			wait.eventTypes = append(wait.eventTypes, typ)
 		}
 	}
-	key := job.KeyOf(x.run.Namespace, x.run.Workflow)
+	key := job.KeyOf(wait.run.Namespace, wait.run.Workflow)
 	m := w.matchersByWorkflow[key]
 	if m == nil {
-		name := cmp.Or(x.run.Namespace, job.DefaultNamespace)
+		name := cmp.Or(wait.run.Namespace, job.DefaultNamespace)
 		if w.matchersByNamespace[name] == nil {
 			w.matchersByNamespace[name] = &namespaceMatchers{matchSemaphore: make(chan struct{}, 1), matchers: make(map[*eventMatcher]struct{})}
 		}
 		m = &eventMatcher{workflow: key, namespace: name, namespaceMatchers: w.matchersByNamespace[name], waitsByEventType: make(map[job.EventType]map[*eventWait]struct{})}
 		w.matchersByWorkflow[key], m.namespaceMatchers.matchers[m] = m, struct{}{}
 	}
-	x.matcher, m.newWaits = m, append(m.newWaits, x)
+	wait.matcher, m.newWaits = m, append(m.newWaits, wait)
 	w.wakeMatcher(m)
 }
 
 // closeWait stops matching events for a wait. The caller holds w.mu.
-func (w *eventWaitRegistry) closeWait(x *eventWait) {
-	if x.closed {
+func (w *eventWaitRegistry) closeWait(wait *eventWait) {
+	if wait.closed {
 		return
 	}
-	x.closed = true
-	m := x.matcher
-	for _, typ := range x.eventTypes {
-		if delete(m.waitsByEventType[typ], x); len(m.waitsByEventType[typ]) == 0 {
+	wait.closed = true
+	m := wait.matcher
+	for _, typ := range wait.eventTypes {
+		if delete(m.waitsByEventType[typ], wait); len(m.waitsByEventType[typ]) == 0 {
 			delete(m.waitsByEventType, typ)
 		}
 	}
@@ -198,15 +198,15 @@ func (w *eventWaitRegistry) wakeMatcher(m *eventMatcher) {
 func (w *eventWaitRegistry) mayTimeOut(run job.ID, st *job.RunStep) (ok, registered bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	x := w.find(run, st)
-	if x == nil {
+	wait := w.find(run, st)
+	if wait == nil {
 		return false, false
 	}
-	if !x.closed && x.lastReachedDeadline < st.Until {
-		x.lastReachedDeadline, x.matcher.expiredWaits = st.Until, append(x.matcher.expiredWaits, expiredWait{x, st.Until})
-		w.wakeMatcher(x.matcher)
+	if !wait.closed && wait.lastReachedDeadline < st.Until {
+		wait.lastReachedDeadline, wait.matcher.expiredWaits = st.Until, append(wait.matcher.expiredWaits, expiredWait{wait, st.Until})
+		w.wakeMatcher(wait.matcher)
 	}
-	return !x.closed && x.noMatchThroughTime >= st.Until, true
+	return !wait.closed && wait.noMatchThroughTime >= st.Until, true
 }
 
 // EventWaitIndex returns the log index up to which steps that wait for events have processed the feed,
@@ -226,8 +226,8 @@ func (s *Service) EventWaitIndex() uint64 {
 			at = m.feedPosition
 		}
 		seen = min(seen, max(at.Index, 1)-1) // the position may be inside an entry
-		for _, x := range m.newWaits {
-			seen = min(seen, x.startLogIndex)
+		for _, wait := range m.newWaits {
+			seen = min(seen, wait.startLogIndex)
 		}
 	}
 	return seen
@@ -271,9 +271,9 @@ func (w *eventWaitRegistry) wakeForEvents(events []job.Event) {
 			topics[topic{namespace, events[i].Type}] = struct{}{}
 		}
 	}
-	for x := range topics {
-		for m := range x.namespace.matchers {
-			if m.waitsByEventType[x.typ] != nil {
+	for t := range topics {
+		for m := range t.namespace.matchers {
+			if m.waitsByEventType[t.typ] != nil {
 				w.wakeMatcher(m)
 			}
 		}

@@ -15,21 +15,21 @@ func TestLoopOfStepsInFinally(t *testing.T) {
 		"nested":  {`steps: [{foreach: [1], steps: [{foreach: [1], ` + body + `}]}]`, `[a "failed"]`},
 	} {
 		t.Run(name, func(t *testing.T) {
-			runTestInBothModes(t, `{workflow: w, steps: [{fail: planned}], finally: [{`+tc.step+`}]}`, func(b *harness) {
-				id := b.startRun("{}")
+			runTestInBothModes(t, `{workflow: w, steps: [{fail: planned}], finally: [{`+tc.step+`}]}`, func(h *harness) {
+				id := h.startRun("{}")
 				time.Sleep(time.Minute)
-				b.executeJobsAndWant(tc.want)
-				b.executeJobsAndWantOutcome(id, job.RunFailed, "planned")
+				h.executeJobsAndWant(tc.want)
+				h.executeJobsAndWantOutcome(id, job.RunFailed, "planned")
 			})
 		})
 	}
 }
 
 func TestWaitInLoopInFinallyNeedsTimeout(t *testing.T) {
-	runTestOnce(t, threeStepWorkflow, false, func(b *harness) {
+	runTestOnce(t, threeStepWorkflow, false, func(h *harness) {
 		const source = `{workflow: w, steps: [{log: x}], finally: [{foreach: [1], steps: [{wait: {signal: s}}]}]}`
-		if d, _ := b.definitions.Parse(b.t.Context(), []byte(source)); d != nil {
-			b.t.Error("the definition was accepted")
+		if d, _ := h.definitions.Parse(h.t.Context(), []byte(source)); d != nil {
+			h.t.Error("the definition was accepted")
 		}
 	})
 }

@@ -22,18 +22,18 @@ type loopListCache struct {
 func (c *loopListCache) take(id job.ID) *workflow.LoopCache {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	m := c.byRun[id]
-	if m == nil {
+	cache := c.byRun[id]
+	if cache == nil {
 		return new(workflow.LoopCache)
 	}
 	delete(c.byRun, id)
-	c.usedBytes -= m.Size()
-	return m
+	c.usedBytes -= cache.Size()
+	return cache
 }
 
 // put returns lists to the cache after take, and evicts random others to stay within limit bytes.
-func (c *loopListCache) put(id job.ID, m *workflow.LoopCache, limit int) {
-	n := m.Size()
+func (c *loopListCache) put(id job.ID, cache *workflow.LoopCache, limit int) {
+	n := cache.Size()
 	if n < minCachedListBytes || n > limit {
 		return
 	}
@@ -49,5 +49,5 @@ func (c *loopListCache) put(id job.ID, m *workflow.LoopCache, limit int) {
 	if c.byRun == nil {
 		c.byRun = make(map[job.ID]*workflow.LoopCache)
 	}
-	c.byRun[id], c.usedBytes = m, c.usedBytes+n
+	c.byRun[id], c.usedBytes = cache, c.usedBytes+n
 }

@@ -12,25 +12,25 @@ import (
 )
 
 func TestAcknowledgedSignalsAreKept(t *testing.T) {
-	runTestOnce(t, "{workflow: w, steps: [{wait: {signal: first}}, {wait: {signal: last}}]}", false, func(b *harness) {
-		id := b.startRun("{}")
+	runTestOnce(t, "{workflow: w, steps: [{wait: {signal: first}}, {wait: {signal: last}}]}", false, func(h *harness) {
+		id := h.startRun("{}")
 		synctest.Wait()
 		signal := func(name string) {
 			m := job.RunMessage{Kind: job.RunSignal, Name: name}
-			if err := b.definitions.ValidateRunMessage(b.t.Context(), b.getRun(id), &m); err != nil {
-				b.t.Fatal(err)
+			if err := h.definitions.ValidateRunMessage(h.t.Context(), h.getRun(id), &m); err != nil {
+				h.t.Fatal(err)
 			}
-			b.MustApply(&command.TellRun{Run: id, Message: m})
+			h.MustApply(&command.TellRun{Run: id, Message: m})
 		}
-		b.stopTerm() // the signals collect in the inbox
+		h.stopTerm() // the signals collect in the inbox
 		for i := range job.MaxRunSignals {
 			signal("other" + strconv.Itoa(i))
 		}
 		signal("last")
-		b.startTerm()
+		h.startTerm()
 		synctest.Wait()
 		signal("first")
-		b.executeJobsAndWantOutcome(id, job.RunCompleted, "")
+		h.executeJobsAndWantOutcome(id, job.RunCompleted, "")
 	})
 }
 
@@ -45,21 +45,21 @@ func (h *harness) leadWithStricterParser() {
 }
 
 func TestWaitingRunWithUnreadableDefinitionFailsAfterFailover(t *testing.T) {
-	runTestOnce(t, "{workflow: w, steps: [{wait: {event: {type: queue.paused}}}, {job: one}]}", false, func(b *harness) {
-		id := b.startRun("{}")
+	runTestOnce(t, "{workflow: w, steps: [{wait: {event: {type: queue.paused}}}, {job: one}]}", false, func(h *harness) {
+		id := h.startRun("{}")
 		synctest.Wait()
-		b.leadWithStricterParser()
-		if r := b.getRun(id); r.State != job.RunFailed || r.Error.Kind != "definition" {
-			b.t.Errorf("the run is %s with error %v, want a definition error", r.State, r.Error)
+		h.leadWithStricterParser()
+		if r := h.getRun(id); r.State != job.RunFailed || r.Error.Kind != "definition" {
+			h.t.Errorf("the run is %s with error %v, want a definition error", r.State, r.Error)
 		}
 	})
 }
 
 func TestUnreadableTriggersAreReportedOnTheWorkflow(t *testing.T) {
-	runTestOnce(t, "{workflow: w, triggers: [{event: {type: queue.paused}}], steps: [{job: one}]}", false, func(b *harness) {
-		b.leadWithStricterParser()
-		if triggerErr := b.Machine.Workflow(job.KeyOf("", "w")).TriggerError; !strings.Contains(triggerErr, "can't read version 1") {
-			b.t.Errorf("fault = %q, want the parse error", triggerErr)
+	runTestOnce(t, "{workflow: w, triggers: [{event: {type: queue.paused}}], steps: [{job: one}]}", false, func(h *harness) {
+		h.leadWithStricterParser()
+		if triggerErr := h.Machine.Workflow(job.KeyOf("", "w")).TriggerError; !strings.Contains(triggerErr, "can't read version 1") {
+			h.t.Errorf("fault = %q, want the parse error", triggerErr)
 		}
 	})
 }

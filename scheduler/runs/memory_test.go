@@ -55,23 +55,23 @@ func TestWaitsRetainBoundedHeap(t *testing.T) {
 		{`{foreach: "${{ range(100) }}", limit: 100, steps: [` + step + `]}`, 1, 8 << 20},
 		{step, 100, defaultCacheBytes + 8<<20},
 	} {
-		runTestOnce(t, "{workflow: w, input: {x: {type: array}}, steps: ["+c.steps+"]}", false, func(b *harness) {
+		runTestOnce(t, "{workflow: w, input: {x: {type: array}}, steps: ["+c.steps+"]}", false, func(h *harness) {
 			var ids []job.ID
 			for range c.runs {
-				ids = append(ids, b.startRun(input))
+				ids = append(ids, h.startRun(input))
 			}
 			synctest.Wait()
 			before := liveHeapBytes()
-			b.MustApply(&command.SetQueue{Queue: "q", Paused: true})
+			h.MustApply(&command.SetQueue{Queue: "q", Paused: true})
 			synctest.Wait()
 			grown := liveHeapBytes() - before
 			t.Logf("%d runs: the heap grew by %d bytes", c.runs, grown)
 			if grown > c.limit {
 				t.Errorf("want at most %d bytes", c.limit)
 			}
-			b.MustApply(&command.SetQueue{Queue: "last", Paused: true})
+			h.MustApply(&command.SetQueue{Queue: "last", Paused: true})
 			for _, id := range ids {
-				b.wantWaitOutcome(id, job.RunCompleted, "")
+				h.wantWaitOutcome(id, job.RunCompleted, "")
 			}
 		})
 	}
@@ -110,82 +110,82 @@ func TestSizeEstimatesCoverHeap(t *testing.T) {
 }
 
 func TestDefinitionCacheCountsBytes(t *testing.T) {
-	runTestOnce(t, "{workflow: w, steps: [{delay: 1s}]}", false, func(b *harness) {
+	runTestOnce(t, "{workflow: w, steps: [{delay: 1s}]}", false, func(h *harness) {
 		const limit = 200 << 10
-		defs := NewDefinitions(b.Machine, workflow.Options{}, limit)
+		defs := NewDefinitions(h.Machine, workflow.Options{}, limit)
 		for i := range 20 {
 			name := fmt.Sprint("w", i)
-			b.setWorkflow(name, "steps: [{job: t, with: "+strings.Repeat("a", 10_000)+"}]")
-			if _, err := defs.Get(b.t.Context(), job.KeyOf("", name), 1); err != nil {
-				b.t.Fatal(err)
+			h.setWorkflow(name, "steps: [{job: t, with: "+strings.Repeat("a", 10_000)+"}]")
+			if _, err := defs.Get(h.t.Context(), job.KeyOf("", name), 1); err != nil {
+				h.t.Fatal(err)
 			}
 		}
 		if n := defs.cache.Bytes(); n > limit || n < limit/2 {
-			b.t.Errorf("%d bytes are cached, want nearly %d", n, limit)
+			h.t.Errorf("%d bytes are cached, want nearly %d", n, limit)
 		}
 		for i := range 20 {
-			b.MustApply(&command.DeleteWorkflow{Name: fmt.Sprint("w", i)})
+			h.MustApply(&command.DeleteWorkflow{Name: fmt.Sprint("w", i)})
 		}
 		if defs.Prune(); defs.cache.Bytes() != 0 {
-			b.t.Errorf("deleted workflows take %d bytes", defs.cache.Bytes())
+			h.t.Errorf("deleted workflows take %d bytes", defs.cache.Bytes())
 		}
 	})
 }
 
 func TestTriggersWorkOnLeaderWithLessMemory(t *testing.T) {
-	runTestInBothModes(t, "{workflow: w, "+pauseTriggerYAML+"steps: [{job: one}]}", func(b *harness) {
-		b.setWorkflow("x", pauseTriggerYAML+"steps: [{job: one}]")
-		d, err := b.definitions.Get(b.t.Context(), "w", 1)
+	runTestInBothModes(t, "{workflow: w, "+pauseTriggerYAML+"steps: [{job: one}]}", func(h *harness) {
+		h.setWorkflow("x", pauseTriggerYAML+"steps: [{job: one}]")
+		d, err := h.definitions.Get(h.t.Context(), "w", 1)
 		if err != nil {
-			b.t.Fatal(err)
+			h.t.Fatal(err)
 		}
-		b.stopTerm()
-		b.definitions = NewDefinitions(b.Machine, workflow.Options{ParseSubmission: fakeParseSubmission}, 1)
-		b.configure = func(c *Config) { c.MaxTriggerBytes = d.EstimatedHeapBytes() }
-		b.startTerm()
+		h.stopTerm()
+		h.definitions = NewDefinitions(h.Machine, workflow.Options{ParseSubmission: fakeParseSubmission}, 1)
+		h.configure = func(c *Config) { c.MaxTriggerBytes = d.EstimatedHeapBytes() }
+		h.startTerm()
 		synctest.Wait()
 		runtime.GC()
-		if held, loaded := b.definitions.cache.Get(workflowVersionKey{"w", 1}), b.definitions.cache.Get(workflowVersionKey{"x", 1}); held == nil || loaded != nil {
-			b.t.Errorf("in memory: first %v, second %v; want only the first", held != nil, loaded != nil)
+		if held, loaded := h.definitions.cache.Get(workflowVersionKey{"w", 1}), h.definitions.cache.Get(workflowVersionKey{"x", 1}); held == nil || loaded != nil {
+			h.t.Errorf("in memory: first %v, second %v; want only the first", held != nil, loaded != nil)
 		}
-		b.MustApply(&command.SetQueue{Queue: "q", Paused: true})
-		b.executeJobsAndWant("[one  one ]")
+		h.MustApply(&command.SetQueue{Queue: "q", Paused: true})
+		h.executeJobsAndWant("[one  one ]")
 	})
 }
 
 func TestStepPayloadsInFlightAreLimited(t *testing.T) {
 	source := "{workflow: w, steps: [{call: t, with: " + strings.Repeat("a", 2*poolExemptPayloadBytes) + "}]}"
-	runTestInBothModes(t, source, func(b *harness) {
+	runTestInBothModes(t, source, func(h *harness) {
 		pool, reply := memory.NewPool("", poolExemptPayloadBytes), make(chan struct{})
-		b.stopTerm()
-		b.configure = func(c *Config) {
+		h.stopTerm()
+		h.configure = func(c *Config) {
 			c.ActionPayloadPool = pool
 			c.CallAgent = func(context.Context, string, *workflow.Call) (job.JSON, *job.RunError) {
 				<-reply
 				return nil, nil
 			}
 		}
-		b.startTerm()
+		h.startTerm()
 		synctest.Wait()
-		first := b.startRun("{}")
+		first := h.startRun("{}")
 		synctest.Wait()
-		second := b.startRun("{}")
+		second := h.startRun("{}")
 		synctest.Wait()
 		close(reply)
-		b.executeJobsAndWantOutcome(first, job.RunCompleted, "")
-		b.executeJobsAndWantOutcome(second, job.RunFailed, "--memory")
+		h.executeJobsAndWantOutcome(first, job.RunCompleted, "")
+		h.executeJobsAndWantOutcome(second, job.RunFailed, "--memory")
 		if pool.UsedBytes() != 0 {
-			b.t.Errorf("%d bytes were not released", pool.UsedBytes())
+			h.t.Errorf("%d bytes were not released", pool.UsedBytes())
 		}
 	})
 }
 
 func TestNumberOfStepsInFlightIsLimited(t *testing.T) {
-	runTestInBothModes(t, "{workflow: w, steps: [{call: t}]}", func(b *harness) {
+	runTestInBothModes(t, "{workflow: w, steps: [{call: t}]}", func(h *harness) {
 		reply := make(chan struct{})
-		b.stopTerm()
+		h.stopTerm()
 		var calls atomic.Int32
-		b.configure = func(c *Config) {
+		h.configure = func(c *Config) {
 			c.MaxConcurrentActions = 1
 			c.CallAgent = func(context.Context, string, *workflow.Call) (job.JSON, *job.RunError) {
 				calls.Add(1)
@@ -193,48 +193,48 @@ func TestNumberOfStepsInFlightIsLimited(t *testing.T) {
 				return nil, nil
 			}
 		}
-		b.startTerm()
+		h.startTerm()
 		synctest.Wait()
 		var ids []job.ID
 		for range 40 {
-			ids = append(ids, b.startRun("{}"))
+			ids = append(ids, h.startRun("{}"))
 			synctest.Wait()
 		}
 		if calls.Load() != 1 {
-			b.t.Errorf("%d calls are in flight", calls.Load())
+			h.t.Errorf("%d calls are in flight", calls.Load())
 		}
 		close(reply)
-		b.executeJobsAndWantOutcome(ids[0], job.RunCompleted, "")
-		b.executeJobsAndWantOutcome(ids[30], job.RunCompleted, "") // it has waited
-		b.executeJobsAndWantOutcome(ids[39], job.RunFailed, "1 are in flight and 32 are waiting")
-		b.executeJobsAndWantOutcome(b.startRun("{}"), job.RunCompleted, "")
+		h.executeJobsAndWantOutcome(ids[0], job.RunCompleted, "")
+		h.executeJobsAndWantOutcome(ids[30], job.RunCompleted, "") // it has waited
+		h.executeJobsAndWantOutcome(ids[39], job.RunFailed, "1 are in flight and 32 are waiting")
+		h.executeJobsAndWantOutcome(h.startRun("{}"), job.RunCompleted, "")
 	})
 }
 
 func TestListCacheIsLimitedAndReleased(t *testing.T) {
 	const source = `{workflow: w, steps: [{job: t, foreach: "${{ range(2000) }}", limit: 1}]}`
-	runTestOnce(t, source, false, func(b *harness) {
+	runTestOnce(t, source, false, func(h *harness) {
 		const limit = 40 << 10
-		b.stopTerm()
-		b.configure = func(c *Config) { c.LoopListCacheBytes = limit }
-		b.startTerm()
+		h.stopTerm()
+		h.configure = func(c *Config) { c.LoopListCacheBytes = limit }
+		h.startTerm()
 		var ids []job.ID
 		for range 5 {
-			ids = append(ids, b.startRun("{}"))
+			ids = append(ids, h.startRun("{}"))
 		}
-		b.executePendingJobs()
+		h.executePendingJobs()
 		synctest.Wait()
-		lists := &b.service.activeTerm.Load().loopListCache
+		lists := &h.service.activeTerm.Load().loopListCache
 		if lists.usedBytes == 0 || lists.usedBytes > limit {
-			b.t.Errorf("%d bytes are cached, want 1 to %d", lists.usedBytes, limit)
+			h.t.Errorf("%d bytes are cached, want 1 to %d", lists.usedBytes, limit)
 		}
 		for _, id := range ids {
-			b.MustApply(&command.TellRun{Run: id, Message: job.RunMessage{Kind: job.RunCancel}})
+			h.MustApply(&command.TellRun{Run: id, Message: job.RunMessage{Kind: job.RunCancel}})
 		}
-		b.executeAllJobs()
+		h.executeAllJobs()
 		synctest.Wait()
 		if lists.usedBytes != 0 {
-			b.t.Errorf("finished runs take %d bytes", lists.usedBytes)
+			h.t.Errorf("finished runs take %d bytes", lists.usedBytes)
 		}
 	})
 }

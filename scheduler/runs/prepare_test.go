@@ -14,16 +14,16 @@ func TestPrepareLeavesExpensiveTransitionsToTheShard(t *testing.T) {
 		`{job: j, agents: "env=prod"}`:                false,
 		`{workflow: other}`:                           false,
 	} {
-		runTestOnce(t, "workflow: w\nsteps: ["+step+"]", false, func(b *harness) {
-			spec, err := b.definitions.NewRunSpec(b.t.Context(), "", "w", 0, nil)
+		runTestOnce(t, "workflow: w\nsteps: ["+step+"]", false, func(h *harness) {
+			spec, err := h.definitions.NewRunSpec(h.t.Context(), "", "w", 0, nil)
 			if err != nil {
-				b.t.Fatal(err)
+				h.t.Fatal(err)
 			}
 			synctest.Wait()
 			start := &command.StartRun{Spec: *spec}
-			b.service.Prepare([]command.Item{{Command: start}})(nil, nil)
+			h.service.Prepare([]command.Item{{Command: start}})(nil, nil)
 			if (start.FirstTransition != nil) != prepared {
-				b.t.Errorf("%s: prepared is %t", step, !prepared)
+				h.t.Errorf("%s: prepared is %t", step, !prepared)
 			}
 		})
 	}

@@ -22,46 +22,46 @@ steps:
 `
 
 func TestForeachVisitsEachKeyOnceAcrossLeadersAndRestore(t *testing.T) {
-	runTestOnce(t, fmt.Sprintf(foreachHostWorkflow, "input.hosts.filter(h, input.hosts[h])"), true, func(b *harness) {
-		id := b.startRun(`{"hosts":{"a":true,"b":true,"c":true,"d":true,"e":true,"f":true}}`)
-		visited := []string{"visit " + string(b.executePendingJobs()[0].Payload)}
+	runTestOnce(t, fmt.Sprintf(foreachHostWorkflow, "input.hosts.filter(h, input.hosts[h])"), true, func(h *harness) {
+		id := h.startRun(`{"hosts":{"a":true,"b":true,"c":true,"d":true,"e":true,"f":true}}`)
+		visited := []string{"visit " + string(h.executePendingJobs()[0].Payload)}
 		synctest.Wait()
-		b.stopTerm()
-		b.Restore(b.Backup())
-		b.startTerm()
-		visited = append(visited, b.executeAllJobs()...)
+		h.stopTerm()
+		h.Restore(h.Backup())
+		h.startTerm()
+		visited = append(visited, h.executeAllJobs()...)
 		slices.Sort(visited)
 		if got, want := strings.Join(visited, ""), `visit "a"visit "b"visit "c"visit "d"visit "e"visit "f"`; got != want {
-			b.t.Errorf("got %s, want %s", got, want)
+			h.t.Errorf("got %s, want %s", got, want)
 		}
-		b.executeJobsAndWantOutcome(id, job.RunCompleted, "")
+		h.executeJobsAndWantOutcome(id, job.RunCompleted, "")
 	})
 }
 
 func TestForeachKeepsItsItemsWhenTheInputChanges(t *testing.T) {
-	runTestInBothModes(t, fmt.Sprintf(foreachHostWorkflow, "input.hosts"), func(b *harness) {
-		id := b.startRun(`{"hosts":[1,2,3]}`)
-		b.executePendingJobs()
-		b.failingJobTypes["visit"] = true
-		b.executeJobsAndWantOutcome(id, job.RunFailed, "")
-		b.failingJobTypes["visit"] = false
-		b.MustApply(&command.TellRun{Run: id, Message: job.RunMessage{Kind: job.RunRetry, Payload: job.JSON(`{"hosts":[3,1,1]}`)}})
-		b.executeJobsAndWant("[visit 2 visit 3]")
+	runTestInBothModes(t, fmt.Sprintf(foreachHostWorkflow, "input.hosts"), func(h *harness) {
+		id := h.startRun(`{"hosts":[1,2,3]}`)
+		h.executePendingJobs()
+		h.failingJobTypes["visit"] = true
+		h.executeJobsAndWantOutcome(id, job.RunFailed, "")
+		h.failingJobTypes["visit"] = false
+		h.MustApply(&command.TellRun{Run: id, Message: job.RunMessage{Kind: job.RunRetry, Payload: job.JSON(`{"hosts":[3,1,1]}`)}})
+		h.executeJobsAndWant("[visit 2 visit 3]")
 	})
 }
 
 func TestForeachWritesItsItemsOnce(t *testing.T) {
-	runTestOnce(t, fmt.Sprintf(foreachHostWorkflow, "input.hosts"), false, func(b *harness) {
+	runTestOnce(t, fmt.Sprintf(foreachHostWorkflow, "input.hosts"), false, func(h *harness) {
 		lists := 0
-		b.SetRejectHook(func(items []command.Item) error {
+		h.SetRejectHook(func(items []command.Item) error {
 			if c, ok := items[0].Command.(*command.AdvanceRun); ok {
 				lists += len(c.Transition.ForeachItemLists)
 			}
 			return nil
 		})
-		b.executeJobsAndWantOutcome(b.startRun(`{"hosts":[1,2,3]}`), job.RunCompleted, "")
+		h.executeJobsAndWantOutcome(h.startRun(`{"hosts":[1,2,3]}`), job.RunCompleted, "")
 		if lists != 1 {
-			b.t.Errorf("the list was written %d times", lists)
+			h.t.Errorf("the list was written %d times", lists)
 		}
 	})
 }
@@ -87,13 +87,13 @@ func TestForeachWithoutAStoredListContinuesAndCompensates(t *testing.T) {
 	// With a limit of 3, all items start at once and only compensation needs the list again.
 	for _, limit := range []string{"limit: 1", "limit: 3"} {
 		t.Run(limit, func(t *testing.T) {
-			runTestOnce(t, strings.Replace(threeStepWorkflow, "limit: 2", limit, 1), false, func(b *harness) {
-				written := b.omitFirstForeachList()
-				b.failingJobTypes["three"] = true
-				b.startRun("{}")
-				b.executeJobsAndWant(`[one 1 two 10 two 20 two 30 three [10,20,30] undo 30 undo 20 undo 10 undo "a"]`)
+			runTestOnce(t, strings.Replace(threeStepWorkflow, "limit: 2", limit, 1), false, func(h *harness) {
+				written := h.omitFirstForeachList()
+				h.failingJobTypes["three"] = true
+				h.startRun("{}")
+				h.executeJobsAndWant(`[one 1 two 10 two 20 two 30 three [10,20,30] undo 30 undo 20 undo 10 undo "a"]`)
 				if n := written.Load(); n != 1 {
-					b.t.Errorf("the list was written %d times", n)
+					h.t.Errorf("the list was written %d times", n)
 				}
 			})
 		})
@@ -101,56 +101,56 @@ func TestForeachWithoutAStoredListContinuesAndCompensates(t *testing.T) {
 }
 
 func TestForeachWithoutAStoredListRejectsAnotherLength(t *testing.T) {
-	runTestOnce(t, fmt.Sprintf(foreachHostWorkflow, "input.hosts"), false, func(b *harness) {
-		written := b.omitFirstForeachList()
-		b.failingJobTypes["visit"] = true
-		id := b.startRun(`{"hosts":[1,2,3]}`)
-		b.executeJobsAndWantOutcome(id, job.RunFailed, "")
-		b.failingJobTypes["visit"] = false
-		b.MustApply(&command.TellRun{Run: id, Message: job.RunMessage{Kind: job.RunRetry, Payload: job.JSON(`{"hosts":[1]}`)}})
-		b.executeJobsAndWant("[]")
-		if r := b.getRun(id); r.Error == nil || !strings.Contains(r.Error.Message, "had 3 when") || written.Load() != 0 {
-			b.t.Errorf("error = %+v, lists written = %d", r.Error, written.Load())
+	runTestOnce(t, fmt.Sprintf(foreachHostWorkflow, "input.hosts"), false, func(h *harness) {
+		written := h.omitFirstForeachList()
+		h.failingJobTypes["visit"] = true
+		id := h.startRun(`{"hosts":[1,2,3]}`)
+		h.executeJobsAndWantOutcome(id, job.RunFailed, "")
+		h.failingJobTypes["visit"] = false
+		h.MustApply(&command.TellRun{Run: id, Message: job.RunMessage{Kind: job.RunRetry, Payload: job.JSON(`{"hosts":[1]}`)}})
+		h.executeJobsAndWant("[]")
+		if r := h.getRun(id); r.Error == nil || !strings.Contains(r.Error.Message, "had 3 when") || written.Load() != 0 {
+			h.t.Errorf("error = %+v, lists written = %d", r.Error, written.Load())
 		}
-		b.MustApply(&command.TellRun{Run: id, Message: job.RunMessage{Kind: job.RunRetry, Payload: job.JSON(`{"hosts":[1,2,3]}`)}})
-		b.executeJobsAndWant("[visit 1 visit 2 visit 3]")
+		h.MustApply(&command.TellRun{Run: id, Message: job.RunMessage{Kind: job.RunRetry, Payload: job.JSON(`{"hosts":[1,2,3]}`)}})
+		h.executeJobsAndWant("[visit 1 visit 2 visit 3]")
 	})
 }
 
 func TestAgentsStepUsesTheTargetsThatWereCommitted(t *testing.T) {
-	runTestOnce(t, `{workflow: w, steps: [{agents: "env=prod", job: visit, with: "${{ item }}"}]}`, false, func(b *harness) {
+	runTestOnce(t, `{workflow: w, steps: [{agents: "env=prod", job: visit, with: "${{ item }}"}]}`, false, func(h *harness) {
 		synctest.Wait()
 		// The first lookup is large enough to be cached, and its transition is lost.
 		agents := []string{strings.Repeat("x", minCachedListBytes)}
-		b.service.SelectAgents = func(string, string) []string { return agents }
-		b.SetRejectHook(func(items []command.Item) error {
+		h.service.SelectAgents = func(string, string) []string { return agents }
+		h.SetRejectHook(func(items []command.Item) error {
 			if _, ok := items[0].Command.(*command.AdvanceRun); ok && agents[0] != "a" {
 				agents = []string{"a"}
 				return job.ErrOutcomeUnknown
 			}
 			return nil
 		})
-		b.startRun("{}")
+		h.startRun("{}")
 		time.Sleep(2 * time.Second)
-		b.executeJobsAndWant(`[visit "a"]`)
+		h.executeJobsAndWant(`[visit "a"]`)
 	})
 }
 
 func TestRetryCannotChangeAnApprovedInput(t *testing.T) {
-	runTestOnce(t, "{workflow: w, input: {a: {}, b: {}}, steps: [{id: ask, approval: deploy}, {job: deploy}]}", false, func(b *harness) {
-		b.failingJobTypes["deploy"] = true
-		id := b.startRun(`{"a":1,"b":2}`)
+	runTestOnce(t, "{workflow: w, input: {a: {}, b: {}}, steps: [{id: ask, approval: deploy}, {job: deploy}]}", false, func(h *harness) {
+		h.failingJobTypes["deploy"] = true
+		id := h.startRun(`{"a":1,"b":2}`)
 		synctest.Wait()
-		b.MustApply(&command.TellRun{Run: id, Message: job.RunMessage{Kind: job.RunVote, Approve: true}})
-		b.executeJobsAndWantOutcome(id, job.RunFailed, "")
+		h.MustApply(&command.TellRun{Run: id, Message: job.RunMessage{Kind: job.RunVote, Approve: true}})
+		h.executeJobsAndWantOutcome(id, job.RunFailed, "")
 		retry := func(input string) error {
-			return b.definitions.ValidateRunMessage(b.t.Context(), b.getRun(id), &job.RunMessage{Kind: job.RunRetry, Payload: job.JSON(input)})
+			return h.definitions.ValidateRunMessage(h.t.Context(), h.getRun(id), &job.RunMessage{Kind: job.RunRetry, Payload: job.JSON(input)})
 		}
 		if err := retry(`{"b": 2, "a": 1}`); err != nil {
-			b.t.Errorf("retry with the same input: %v", err)
+			h.t.Errorf("retry with the same input: %v", err)
 		}
 		if err := retry(`{"a":1,"b":3}`); job.KindOf(err) != job.Conflict {
-			b.t.Errorf("retry with another input: %v", err)
+			h.t.Errorf("retry with another input: %v", err)
 		}
 	})
 }

@@ -51,24 +51,24 @@ func fakeParseSubmission(raw []byte) (*job.Template, []job.FieldError) {
 }
 
 // runTestInBothModes runs a test twice: with turns that are recorded together with what a run is told, and without.
-func runTestInBothModes(t *testing.T, source string, f func(b *harness)) {
+func runTestInBothModes(t *testing.T, source string, f func(h *harness)) {
 	t.Helper()
 	t.Run("alone", func(t *testing.T) { runTestOnce(t, source, false, f) })
 	t.Run("prepared", func(t *testing.T) { runTestOnce(t, source, true, f) })
 }
 
-func runTestOnce(t *testing.T, source string, prepared bool, f func(b *harness)) {
+func runTestOnce(t *testing.T, source string, prepared bool, f func(h *harness)) {
 	t.Helper()
 	fsmtest.RunInVirtualTime(t, func(t *testing.T, l *fsmtest.Log) {
-		b := &harness{Log: l, t: t, usePrepareHook: prepared, failingJobTypes: map[string]bool{}, definitions: NewDefinitions(l.Machine, workflow.Options{ParseSubmission: fakeParseSubmission}, 0)}
-		d, problems := b.definitions.Parse(t.Context(), []byte(source))
+		h := &harness{Log: l, t: t, usePrepareHook: prepared, failingJobTypes: map[string]bool{}, definitions: NewDefinitions(l.Machine, workflow.Options{ParseSubmission: fakeParseSubmission}, 0)}
+		d, problems := h.definitions.Parse(t.Context(), []byte(source))
 		if d == nil {
 			t.Fatal(problems)
 		}
 		l.MustApply(&command.SetWorkflow{Name: "w", Source: []byte(source), HasTriggers: len(d.Triggers) > 0})
-		b.startTerm()
-		defer func() { b.stopTerm() }()
-		f(b)
+		h.startTerm()
+		defer func() { h.stopTerm() }()
+		f(h)
 	})
 }
 
@@ -167,39 +167,39 @@ steps:
 `
 
 func TestRunCompletesAllSteps(t *testing.T) {
-	runTestInBothModes(t, threeStepWorkflow, func(b *harness) {
-		t := b.t
-		id := b.startRun("{}")
-		if got, want := fmt.Sprint(b.executeAllJobs()), "[one 1 two 10 two 20 two 30 three [10,20,30]]"; got != want {
+	runTestInBothModes(t, threeStepWorkflow, func(h *harness) {
+		t := h.t
+		id := h.startRun("{}")
+		if got, want := fmt.Sprint(h.executeAllJobs()), "[one 1 two 10 two 20 two 30 three [10,20,30]]"; got != want {
 			t.Errorf("done %s, want %s", got, want)
 		}
-		if r := b.getRun(id); r.State != job.RunCompleted || string(r.Output) != "[10,20,30]" || len(r.Inbox) != 0 {
+		if r := h.getRun(id); r.State != job.RunCompleted || string(r.Output) != "[10,20,30]" || len(r.Inbox) != 0 {
 			t.Errorf("run %+v", r)
 		}
-		if w := b.Machine.Workflow("w"); w.Runs[job.RunCompleted] != 1 || w.Runs.Open() != 0 {
+		if w := h.Machine.Workflow("w"); w.Runs[job.RunCompleted] != 1 || w.Runs.Open() != 0 {
 			t.Errorf("counts %v", w.Runs)
 		}
-		if r := b.MustApply(&command.DeleteRuns{Runs: []job.ID{id}})[0]; r.AffectedCount != 1 {
+		if r := h.MustApply(&command.DeleteRuns{Runs: []job.ID{id}})[0]; r.AffectedCount != 1 {
 			t.Errorf("%d deleted", r.AffectedCount)
 		}
-		if err := b.Machine.Flush(t.Context()); err != nil {
+		if err := h.Machine.Flush(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		if items, _, err := b.Machine.Query().RunItems(t.Context(), id, "b", nil, 0, false, 10); len(items) > 0 || err != nil {
+		if items, _, err := h.Machine.Query().RunItems(t.Context(), id, "b", nil, 0, false, 10); len(items) > 0 || err != nil {
 			t.Errorf("%d items are left, %v", len(items), err)
 		}
 	})
 }
 
 func TestRunCompensation(t *testing.T) {
-	runTestInBothModes(t, threeStepWorkflow, func(b *harness) {
-		t := b.t
-		b.failingJobTypes["three"] = true
-		id := b.startRun("{}")
-		if got, want := fmt.Sprint(b.executeAllJobs()[4:]), `[three [10,20,30] undo 30 undo 20 undo 10 undo "a"]`; got != want {
+	runTestInBothModes(t, threeStepWorkflow, func(h *harness) {
+		t := h.t
+		h.failingJobTypes["three"] = true
+		id := h.startRun("{}")
+		if got, want := fmt.Sprint(h.executeAllJobs()[4:]), `[three [10,20,30] undo 30 undo 20 undo 10 undo "a"]`; got != want {
 			t.Errorf("done %s, want %s", got, want)
 		}
-		if r := b.getRun(id); r.State != job.RunFailed || r.Error == nil || r.Error.Step != "c" {
+		if r := h.getRun(id); r.State != job.RunFailed || r.Error == nil || r.Error.Step != "c" {
 			t.Errorf("run %s, %+v", r.State, r.Error)
 		}
 	})
@@ -207,25 +207,25 @@ func TestRunCompensation(t *testing.T) {
 
 // TestLeaderChange: whatever a run was told while nobody led, the next leader hears.
 func TestLeaderChange(t *testing.T) {
-	runTestInBothModes(t, threeStepWorkflow, func(b *harness) {
-		t := b.t
-		id := b.startRun("{}")
+	runTestInBothModes(t, threeStepWorkflow, func(h *harness) {
+		t := h.t
+		id := h.startRun("{}")
 		synctest.Wait()
 		for range 10 {
-			b.stopTerm()
-			jobs, _, err := b.Machine.Query().ListJobsWithoutTimeout(t.Context(), pendingJobsFilter, 0, 1)
+			h.stopTerm()
+			jobs, _, err := h.Machine.Query().ListJobsWithoutTimeout(t.Context(), pendingJobsFilter, 0, 1)
 			if err != nil {
 				t.Fatal(err)
 			}
 			for _, j := range jobs {
-				fence := job.Fence(b.MustApply(&command.Dispatch{Job: j.ID, Assign: command.Assign{Agent: "a", Session: "s", Node: "n"}})[0].Index)
-				b.MustApply(&command.Finish{Job: j.ID, Fence: fence, Outcome: job.OutcomeCompleted, NextState: job.Completed, Result: j.Payload})
+				fence := job.Fence(h.MustApply(&command.Dispatch{Job: j.ID, Assign: command.Assign{Agent: "a", Session: "s", Node: "n"}})[0].Index)
+				h.MustApply(&command.Finish{Job: j.ID, Fence: fence, Outcome: job.OutcomeCompleted, NextState: job.Completed, Result: j.Payload})
 			}
-			b.startTerm()
+			h.startTerm()
 			time.Sleep(time.Second)
 			synctest.Wait()
 		}
-		if r := b.getRun(id); r.State != job.RunCompleted {
+		if r := h.getRun(id); r.State != job.RunCompleted {
 			t.Errorf("run %+v", r)
 		}
 	})
@@ -241,33 +241,33 @@ func TestConcurrencyKeys(t *testing.T) {
 	} {
 		t.Run(tt.full, func(t *testing.T) {
 			source := "workflow: w\nconcurrency: {key: \"${{ input.k }}\", limit: 1, when_full: " + tt.full + "}\ninput: {k: {type: string}}\nsteps: [{id: a, job: one}]\n"
-			runTestInBothModes(t, source, func(b *harness) {
-				t := b.t
+			runTestInBothModes(t, source, func(h *harness) {
+				t := h.t
 				var ids []job.ID
 				states := func() string {
 					var list []string
 					for _, id := range ids {
-						list = append(list, b.getRun(id).State.String())
+						list = append(list, h.getRun(id).State.String())
 					}
 					return strings.Join(list, " ")
 				}
 				for range 3 {
-					ids = append(ids, b.startRun(`{"k":"x"}`))
+					ids = append(ids, h.startRun(`{"k":"x"}`))
 					synctest.Wait()
-					if err := b.Machine.Flush(t.Context()); err != nil {
+					if err := h.Machine.Flush(t.Context()); err != nil {
 						t.Fatal(err)
 					}
 					if len(ids) == 1 { // it has an agent, which is asked to stop and does so late
-						j, _, err := b.Machine.Query().ListJobsWithoutTimeout(t.Context(), pendingJobsFilter, 0, 1)
+						j, _, err := h.Machine.Query().ListJobsWithoutTimeout(t.Context(), pendingJobsFilter, 0, 1)
 						if err != nil || len(j) != 1 {
 							t.Fatal(j, err)
 						}
-						b.MustApply(&command.Dispatch{Job: j[0].ID, Assign: command.Assign{Agent: "a", Session: "s", Node: "n"}})
+						h.MustApply(&command.Dispatch{Job: j[0].ID, Assign: command.Assign{Agent: "a", Session: "s", Node: "n"}})
 					}
 				}
 				got := states()
-				first := b.getRun(ids[0]).Steps[0].Job
-				j, err := b.Machine.Job(t.Context(), first)
+				first := h.getRun(ids[0]).Steps[0].Job
+				j, err := h.Machine.Job(t.Context(), first)
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -275,8 +275,8 @@ func TestConcurrencyKeys(t *testing.T) {
 				if j.CancelRequested {
 					end.Outcome, end.NextState = job.OutcomeCancelled, job.Cancelled
 				}
-				b.MustApply(end)
-				b.executeAllJobs()
+				h.MustApply(end)
+				h.executeAllJobs()
 				if got += " / " + states(); got != tt.want {
 					t.Errorf("got %s, want %s", got, tt.want)
 				}
@@ -287,29 +287,29 @@ func TestConcurrencyKeys(t *testing.T) {
 
 // TestEventWaitSurvivesLeaderChange: a run that waits for an event hears of it, also when the leader has changed since.
 func TestEventWaitSurvivesLeaderChange(t *testing.T) {
-	runTestInBothModes(t, "workflow: w\nsteps:\n  - {id: a, wait: {event: {type: queue.paused, if: \"${{ event.subject.name == 'q' }}\"}, timeout: 1h}}\n", func(b *harness) {
-		t := b.t
-		one, two := b.startRun("{}"), b.startRun("{}")
+	runTestInBothModes(t, "workflow: w\nsteps:\n  - {id: a, wait: {event: {type: queue.paused, if: \"${{ event.subject.name == 'q' }}\"}, timeout: 1h}}\n", func(h *harness) {
+		t := h.t
+		one, two := h.startRun("{}"), h.startRun("{}")
 		synctest.Wait()
-		b.MustApply(&command.SetQueue{Queue: "other", Paused: true}, &command.SetNamespace{Name: "elsewhere"})
-		if _, err := b.Propose(t.Context(), command.Item{Namespace: "elsewhere", Command: &command.SetQueue{Queue: "q", Paused: true}}); err != nil {
+		h.MustApply(&command.SetQueue{Queue: "other", Paused: true}, &command.SetNamespace{Name: "elsewhere"})
+		if _, err := h.Propose(t.Context(), command.Item{Namespace: "elsewhere", Command: &command.SetQueue{Queue: "q", Paused: true}}); err != nil {
 			t.Fatal(err)
 		}
 		synctest.Wait()
-		if r := b.getRun(one); r.State != job.RunRunning || r.Steps[0].State != job.StepWaiting {
+		if r := h.getRun(one); r.State != job.RunRunning || r.Steps[0].State != job.StepWaiting {
 			t.Fatalf("run %+v", r)
 		}
-		b.stopTerm()
-		b.MustApply(&command.SetQueue{Queue: "q", Paused: true})
-		b.startTerm()
+		h.stopTerm()
+		h.MustApply(&command.SetQueue{Queue: "q", Paused: true})
+		h.startTerm()
 		synctest.Wait()
-		if a, c := b.getRun(one), b.getRun(two); a.State != job.RunCompleted || c.State != job.RunCompleted {
+		if a, c := h.getRun(one), h.getRun(two); a.State != job.RunCompleted || c.State != job.RunCompleted {
 			t.Errorf("runs %s and %s", a.State, c.State)
 		}
-		three := b.startRun("{}")
+		three := h.startRun("{}")
 		time.Sleep(2 * time.Hour)
 		synctest.Wait()
-		if r := b.getRun(three); r.State != job.RunFailed {
+		if r := h.getRun(three); r.State != job.RunFailed {
 			t.Errorf("the third one is %s", r.State)
 		}
 	})
@@ -331,23 +331,23 @@ triggers:
     input: {nothing: 1}
 steps: [{id: a, job: one, with: "${{ input.queue }}"}]
 `
-	runTestInBothModes(t, source, func(b *harness) {
-		t := b.t
+	runTestInBothModes(t, source, func(h *harness) {
+		t := h.t
 		synctest.Wait()
-		b.MustApply(&command.SetQueue{Queue: "quiet", Paused: true}, &command.SetQueue{Queue: "loud", Paused: true})
+		h.MustApply(&command.SetQueue{Queue: "quiet", Paused: true}, &command.SetQueue{Queue: "loud", Paused: true})
 		synctest.Wait()
-		b.stopTerm()
-		b.MustApply(&command.SetQueue{Queue: "late", Paused: true})
-		b.startTerm()
+		h.stopTerm()
+		h.MustApply(&command.SetQueue{Queue: "late", Paused: true})
+		h.startTerm()
 		synctest.Wait()
-		b.stopTerm()
-		b.startTerm()
-		if got, want := fmt.Sprint(b.executeAllJobs()), `[one "loud" one "late"]`; got != want {
+		h.stopTerm()
+		h.startTerm()
+		if got, want := fmt.Sprint(h.executeAllJobs()), `[one "loud" one "late"]`; got != want {
 			t.Errorf("done %s, want %s", got, want)
 		}
-		b.MustApply(&command.SetQueue{Queue: "late"})
+		h.MustApply(&command.SetQueue{Queue: "late"})
 		synctest.Wait()
-		if w := b.Machine.Workflow("w"); w.Runs[job.RunCompleted] != 2 || !strings.Contains(w.TriggerError, "trigger wrong") {
+		if w := h.Machine.Workflow("w"); w.Runs[job.RunCompleted] != 2 || !strings.Contains(w.TriggerError, "trigger wrong") {
 			t.Errorf("workflow %+v", w)
 		}
 	})
@@ -355,34 +355,34 @@ steps: [{id: a, job: one, with: "${{ input.queue }}"}]
 
 // TestRetryWaitsForConcurrencyKey: a run that goes on where it failed takes its turn like one that begins.
 func TestRetryWaitsForConcurrencyKey(t *testing.T) {
-	runTestInBothModes(t, "workflow: w\nconcurrency: {key: same, limit: 1}\nsteps: [{id: a, job: one}]\n", func(b *harness) {
-		b.failingJobTypes["one"] = true
-		first := b.startRun("{}")
-		b.executeAllJobs()
-		b.failingJobTypes["one"] = false
-		second := b.startRun("{}")
+	runTestInBothModes(t, "workflow: w\nconcurrency: {key: same, limit: 1}\nsteps: [{id: a, job: one}]\n", func(h *harness) {
+		h.failingJobTypes["one"] = true
+		first := h.startRun("{}")
+		h.executeAllJobs()
+		h.failingJobTypes["one"] = false
+		second := h.startRun("{}")
 		synctest.Wait()
-		b.MustApply(&command.TellRun{Run: first, Message: job.RunMessage{Kind: job.RunRetry}})
+		h.MustApply(&command.TellRun{Run: first, Message: job.RunMessage{Kind: job.RunRetry}})
 		synctest.Wait()
-		if r, s := b.getRun(first), b.getRun(second); r.State != job.RunFailed || s.State != job.RunRunning {
-			b.t.Errorf("while the second one runs the first is %s, the second %s", r.State, s.State)
+		if r, s := h.getRun(first), h.getRun(second); r.State != job.RunFailed || s.State != job.RunRunning {
+			h.t.Errorf("while the second one runs the first is %s, the second %s", r.State, s.State)
 		}
-		b.executeAllJobs()
-		if r, s := b.getRun(first), b.getRun(second); r.State != job.RunCompleted || s.State != job.RunCompleted {
-			b.t.Errorf("at the end they are %s and %s", r.State, s.State)
+		h.executeAllJobs()
+		if r, s := h.getRun(first), h.getRun(second); r.State != job.RunCompleted || s.State != job.RunCompleted {
+			h.t.Errorf("at the end they are %s and %s", r.State, s.State)
 		}
 	})
 }
 
 func TestWaitingSignalsAreLimitedBySize(t *testing.T) {
 	t.Parallel()
-	runTestInBothModes(t, "workflow: w\nsteps: [{wait: {signal: wanted}}]", func(b *harness) {
-		id := b.startRun("")
+	runTestInBothModes(t, "workflow: w\nsteps: [{wait: {signal: wanted}}]", func(h *harness) {
+		id := h.startRun("")
 		signal := func(name string) error {
 			m := job.RunMessage{Kind: job.RunSignal, Name: name, Payload: job.JSON(`"` + strings.Repeat("x", 250_000) + `"`)}
-			err := b.definitions.ValidateRunMessage(b.t.Context(), b.getRun(id), &m)
+			err := h.definitions.ValidateRunMessage(h.t.Context(), h.getRun(id), &m)
 			if err == nil {
-				b.MustApply(&command.TellRun{Run: id, Message: m})
+				h.MustApply(&command.TellRun{Run: id, Message: m})
 				synctest.Wait()
 			}
 			return err
@@ -391,8 +391,8 @@ func TestWaitingSignalsAreLimitedBySize(t *testing.T) {
 		for accepted < job.MaxRunSignals && signal("other") == nil {
 			accepted++
 		}
-		if err := signal("wanted"); accepted != 4 || err != nil || b.getRun(id).State != job.RunCompleted {
-			b.t.Errorf("%d unwanted signals were accepted, the wanted one returned %v, and the run is %s", accepted, err, b.getRun(id).State)
+		if err := signal("wanted"); accepted != 4 || err != nil || h.getRun(id).State != job.RunCompleted {
+			h.t.Errorf("%d unwanted signals were accepted, the wanted one returned %v, and the run is %s", accepted, err, h.getRun(id).State)
 		}
 	})
 }

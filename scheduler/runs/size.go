@@ -52,10 +52,10 @@ type transitionBudget struct {
 	maxAdmissionWork int
 }
 
-func transitionBudgetFor(w *runEnv, starts int) transitionBudget {
+func transitionBudgetFor(e *runEnv, starts int) transitionBudget {
 	limit := transitionBudget{maxCommandBytes: maxTransitionBytes, remainingStartBytes: maxStartBytesPerTransition, admissionWork: budget.Unlimited(), maxAdmissionWork: maxAdmissionCost}
 	switch {
-	case w.memoryOnly:
+	case e.memoryOnly:
 		limit.maxCommandBytes, limit.remainingStartBytes = maxPreparedTransitionBytes, maxPreparedTransitionBytes
 	case starts <= 1: // it cannot be split further
 		limit.remainingStartBytes, limit.maxAdmissionWork = maxTransitionBytes, math.MaxInt

@@ -41,61 +41,61 @@ func (h *harness) executeJobsAndWantOutcome(id job.ID, state job.RunState, messa
 func TestStepThatCannotStartFails(t *testing.T) {
 	for name, fields := range map[string]string{"plain": "id: a", "items": "foreach: [1, 2]", "without waiting": "wait: false"} {
 		t.Run(name, func(t *testing.T) {
-			runTestInBothModes(t, "{workflow: w, steps: [{workflow: other, "+fields+"}]}", func(b *harness) {
+			runTestInBothModes(t, "{workflow: w, steps: [{workflow: other, "+fields+"}]}", func(h *harness) {
 				synctest.Wait()
-				id := b.startRun("{}")
-				b.executeJobsAndWantOutcome(id, job.RunFailed, `no workflow "other"`)
-				b.setWorkflow("other", "steps: [{job: one}]")
-				b.retryRun(id)
-				if len(b.executeAllJobs()) == 0 {
-					b.t.Error("the retry has done nothing")
+				id := h.startRun("{}")
+				h.executeJobsAndWantOutcome(id, job.RunFailed, `no workflow "other"`)
+				h.setWorkflow("other", "steps: [{job: one}]")
+				h.retryRun(id)
+				if len(h.executeAllJobs()) == 0 {
+					h.t.Error("the retry has done nothing")
 				}
-				b.executeJobsAndWantOutcome(id, job.RunCompleted, "")
+				h.executeJobsAndWantOutcome(id, job.RunCompleted, "")
 			})
 		})
 	}
 }
 
 func TestItemThatFailsInTheFirstTransitionIsKept(t *testing.T) {
-	runTestInBothModes(t, `{workflow: w, steps: [{id: a, foreach: [{}], job: one, with: "${{ item.x }}"}]}`, func(b *harness) {
+	runTestInBothModes(t, `{workflow: w, steps: [{id: a, foreach: [{}], job: one, with: "${{ item.x }}"}]}`, func(h *harness) {
 		synctest.Wait()
-		id := b.startRun("{}")
-		b.executeJobsAndWantOutcome(id, job.RunFailed, "item.x")
-		b.retryRun(id)
-		b.executeJobsAndWantOutcome(id, job.RunFailed, "item.x")
+		id := h.startRun("{}")
+		h.executeJobsAndWantOutcome(id, job.RunFailed, "item.x")
+		h.retryRun(id)
+		h.executeJobsAndWantOutcome(id, job.RunFailed, "item.x")
 	})
 }
 
 func TestRetryAfterTheChildWasRetried(t *testing.T) {
-	runTestInBothModes(t, "{workflow: w, steps: [{workflow: other}]}", func(b *harness) {
-		b.setWorkflow("other", "steps: [{job: one}]")
-		b.failingJobTypes["one"] = true
-		id := b.startRun("{}")
-		b.executeJobsAndWantOutcome(id, job.RunFailed, "")
-		b.failingJobTypes["one"] = false
-		child := b.getRun(id).Steps[0].Run
-		b.retryRun(child)
-		b.executeJobsAndWantOutcome(child, job.RunCompleted, "")
-		b.retryRun(id)
-		b.executeJobsAndWantOutcome(id, job.RunCompleted, "")
+	runTestInBothModes(t, "{workflow: w, steps: [{workflow: other}]}", func(h *harness) {
+		h.setWorkflow("other", "steps: [{job: one}]")
+		h.failingJobTypes["one"] = true
+		id := h.startRun("{}")
+		h.executeJobsAndWantOutcome(id, job.RunFailed, "")
+		h.failingJobTypes["one"] = false
+		child := h.getRun(id).Steps[0].Run
+		h.retryRun(child)
+		h.executeJobsAndWantOutcome(child, job.RunCompleted, "")
+		h.retryRun(id)
+		h.executeJobsAndWantOutcome(id, job.RunCompleted, "")
 	})
 }
 
 func TestCompensationOfADeletedWorkflowFails(t *testing.T) {
-	runTestInBothModes(t, "{workflow: w, on_failure: compensate, steps: [{workflow: other}, {job: two}]}", func(b *harness) {
-		b.setWorkflow("other", "steps: [{job: one, compensate: {job: undo}}]")
-		b.failingJobTypes["two"] = true
-		id := b.startRun("{}")
-		b.executePendingJobs()
+	runTestInBothModes(t, "{workflow: w, on_failure: compensate, steps: [{workflow: other}, {job: two}]}", func(h *harness) {
+		h.setWorkflow("other", "steps: [{job: one, compensate: {job: undo}}]")
+		h.failingJobTypes["two"] = true
+		id := h.startRun("{}")
+		h.executePendingJobs()
 		synctest.Wait()
-		b.MustApply(&command.DeleteWorkflow{Name: "other"})
-		b.executeJobsAndWantOutcome(id, job.RunFailed, "could not be undone")
+		h.MustApply(&command.DeleteWorkflow{Name: "other"})
+		h.executeJobsAndWantOutcome(id, job.RunFailed, "could not be undone")
 	})
 }
 
 func TestComputedOutputIsBounded(t *testing.T) {
-	runTestOnce(t, `{workflow: w, steps: [{set: "${{ range(60000) }}"}]}`, false, func(b *harness) {
-		b.executeJobsAndWantOutcome(b.startRun("{}"), job.RunFailed, "256 KiB")
+	runTestOnce(t, `{workflow: w, steps: [{set: "${{ range(60000) }}"}]}`, false, func(h *harness) {
+		h.executeJobsAndWantOutcome(h.startRun("{}"), job.RunFailed, "256 KiB")
 	})
 }
 
@@ -111,7 +111,7 @@ steps: [{id: a, job: one, compensate: {job: undo}}]`
 	compensated, full := in(job.RunFailed), in(job.RunRunning)
 	compensated.Steps = []job.RunStep{{ID: "~a", State: job.StepCompleted}}
 	full.Signals = make([]job.Signal, job.MaxRunSignals)
-	runTestOnce(t, source, false, func(b *harness) {
+	runTestOnce(t, source, false, func(h *harness) {
 		for _, tt := range []struct {
 			name    string
 			run     job.Run
@@ -126,23 +126,23 @@ steps: [{id: a, job: one, compensate: {job: undo}}]`
 			{"one signal too many", full, job.RunMessage{Kind: job.RunSignal, Name: "s"}, "100 signals"},
 		} {
 			tt.run.RunSpec = job.RunSpec{Workflow: "w", Version: 1, Key: "x"}
-			err := b.definitions.ValidateRunMessage(b.t.Context(), &tt.run, &tt.message)
+			err := h.definitions.ValidateRunMessage(h.t.Context(), &tt.run, &tt.message)
 			if got := fmt.Sprintf("%v %s", err, tt.message.Payload); !strings.Contains(got, tt.want) {
-				b.t.Errorf("%s: got %s, want %s", tt.name, got, tt.want)
+				h.t.Errorf("%s: got %s, want %s", tt.name, got, tt.want)
 			}
 		}
 	})
 }
 
 func TestStepJobCannotBeRetriedDirectly(t *testing.T) {
-	runTestOnce(t, "{workflow: w, steps: [{job: one}]}", false, func(b *harness) {
-		b.failingJobTypes["one"] = true
-		b.startRun("{}")
-		id := b.executePendingJobs()[0].ID
-		results, err := b.Propose(b.t.Context(), command.Item{Command: &command.Retry{Job: id}}, command.Item{Command: &command.Redrive{Jobs: []job.ID{id}}})
+	runTestOnce(t, "{workflow: w, steps: [{job: one}]}", false, func(h *harness) {
+		h.failingJobTypes["one"] = true
+		h.startRun("{}")
+		id := h.executePendingJobs()[0].ID
+		results, err := h.Propose(h.t.Context(), command.Item{Command: &command.Retry{Job: id}}, command.Item{Command: &command.Redrive{Jobs: []job.ID{id}}})
 		if err != nil || results[0].Err == nil || results[0].Err.Code != "step_of_run" {
-			b.t.Errorf("results %+v, %v", results, err)
+			h.t.Errorf("results %+v, %v", results, err)
 		}
-		b.executeJobsAndWant("[]")
+		h.executeJobsAndWant("[]")
 	})
 }

@@ -26,9 +26,9 @@ func (t *leaderTerm) watchTargetAgents(ctx context.Context, a *leaderAction) {
 	after := a.spec.AgentTargets.UnreachableAfter
 	offlineSince := make([]time.Time, len(agents))
 	for ctxutil.Sleep(ctx, targetAgentCheckInterval) {
-		w := &runEnv{term: t, ctx: ctx, run: a.runRef}
+		e := &runEnv{term: t, ctx: ctx, run: a.runRef}
 		ready := make(map[string]bool)
-		for _, id := range w.ConnectedAgentIDs("") {
+		for _, id := range e.ConnectedAgentIDs("") {
 			ready[id] = true
 		}
 		var items []command.Item
@@ -39,7 +39,7 @@ func (t *leaderTerm) watchTargetAgents(ctx context.Context, a *leaderAction) {
 			case offlineSince[i].IsZero():
 				offlineSince[i] = time.Now()
 			case time.Since(offlineSince[i]) >= after.Duration():
-				if j := w.pendingJobOfItem(a.spec.Step, int64(i+1)); j != 0 {
+				if j := e.pendingJobOfItem(a.spec.Step, int64(i+1)); j != 0 {
 					reason := fmt.Sprintf("agent %s has been unreachable for %s", id, after)
 					items = append(items, command.Item{Namespace: a.runRef.Namespace, Command: &command.Cancel{Job: j, Reason: reason}})
 				}
@@ -47,10 +47,10 @@ func (t *leaderTerm) watchTargetAgents(ctx context.Context, a *leaderAction) {
 		}
 		if len(items) > 0 {
 			_, err := t.Propose(ctx, items...)
-			w.recordFirstErr(err)
+			e.recordFirstErr(err)
 		}
-		if w.firstErr != nil && ctx.Err() == nil {
-			t.log.ErrorContext(ctx, "jobs of unreachable agents not cancelled", obs.RunID(a.runRef.ID), obs.Err(w.firstErr))
+		if e.firstErr != nil && ctx.Err() == nil {
+			t.log.ErrorContext(ctx, "jobs of unreachable agents not cancelled", obs.RunID(a.runRef.ID), obs.Err(e.firstErr))
 		}
 	}
 }
@@ -58,11 +58,11 @@ func (t *leaderTerm) watchTargetAgents(ctx context.Context, a *leaderAction) {
 // pendingJobOfItem returns the job of an item if it waits for its agent, else zero. One that the agent has is left to
 // its lease.
 func (e *runEnv) pendingJobOfItem(step string, item int64) job.ID {
-	x := e.Item(step, item)
-	if x == nil || x.State != job.StepRunning || x.Job == 0 {
+	i := e.Item(step, item)
+	if i == nil || i.State != job.StepRunning || i.Job == 0 {
 		return 0
 	}
-	j, err := e.term.Machine.Job(e.ctx, x.Job)
+	j, err := e.term.Machine.Job(e.ctx, i.Job)
 	e.recordFirstErr(err)
 	if err != nil || j.State != job.Pending {
 		return 0

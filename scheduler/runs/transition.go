@@ -184,11 +184,11 @@ func (t *leaderTerm) loadRunAndPlanTransition(ctx context.Context, s *runShard, 
 		return nil, nil //nolint:nilnil // others with its key may go on
 	}
 	loopCache := t.loopListCache.take(id)
-	w := &runEnv{term: t, ctx: ctx, loopCache: loopCache, run: r, now: now, diskLevel: level}
-	if x, err = t.computeTransitionThatFits(ctx, r, w); x != nil && !x.runAfter.State.Ended() {
+	e := &runEnv{term: t, ctx: ctx, loopCache: loopCache, run: r, now: now, diskLevel: level}
+	if x, err = t.computeTransitionThatFits(ctx, r, e); x != nil && !x.runAfter.State.Ended() {
 		t.loopListCache.put(id, loopCache, t.LoopListCacheBytes)
 	}
-	if x == nil && err == nil && w.hasUnregisteredEventWait {
+	if x == nil && err == nil && e.hasUnregisteredEventWait {
 		err = t.syncCommittedRun(ctx, r, now)
 	}
 	if s.recordAndCheckPanicLimit(id, err) || isPermanentTransitionError(err) {
@@ -212,7 +212,7 @@ func (t *leaderTerm) syncCommittedRun(ctx context.Context, r *job.Run, now job.T
 }
 
 // computeTransitionThatFits returns what comes next for a run, nil when nothing does.
-func (t *leaderTerm) computeTransitionThatFits(ctx context.Context, r *job.Run, w *runEnv) (x *transition, err error) {
+func (t *leaderTerm) computeTransitionThatFits(ctx context.Context, r *job.Run, e *runEnv) (x *transition, err error) {
 	defer func() {
 		if p := recover(); p != nil { // of one run; the others go on
 			t.log.ErrorContext(ctx, "transition of a run panicked", obs.RunID(r.ID), obs.Err(fmt.Errorf("%v\n%s", p, debug.Stack())))
@@ -226,12 +226,12 @@ func (t *leaderTerm) computeTransitionThatFits(ctx context.Context, r *job.Run, 
 	// Defaults are added to jobs and inputs after Advance has counted their size. If that makes the
 	// transition too large, compute it again with fewer starts.
 	for starts := t.maxStartsPerTransition(r); ; {
-		x, err = t.computeWithStartLimit(ctx, d, w, starts)
-		if x != nil && isStoppingOrCancelled(r) && mustWaitForDisk(x, w.diskLevel) {
-			return t.minimalStopTransition(ctx, d, w, x)
+		x, err = t.computeWithStartLimit(ctx, d, e, starts)
+		if x != nil && isStoppingOrCancelled(r) && mustWaitForDisk(x, e.diskLevel) {
+			return t.minimalStopTransition(ctx, d, e, x)
 		}
 		over, ok := errors.AsType[*overBudgetError](err)
-		if !ok || w.memoryOnly {
+		if !ok || e.memoryOnly {
 			return x, err
 		}
 		if starts == 1 {
@@ -241,26 +241,26 @@ func (t *leaderTerm) computeTransitionThatFits(ctx context.Context, r *job.Run, 
 	}
 }
 
-// computeWithStartLimit computes the next transition of w.run with a limited number of starts, which is zero
+// computeWithStartLimit computes the next transition of e.run with a limited number of starts, which is zero
 // for minimalStopTransition. It returns nil if nothing changes.
-func (t *leaderTerm) computeWithStartLimit(ctx context.Context, d *workflow.Definition, w *runEnv, starts int) (*transition, error) {
-	r := w.run
+func (t *leaderTerm) computeWithStartLimit(ctx context.Context, d *workflow.Definition, e *runEnv, starts int) (*transition, error) {
+	r := e.run
 	prefix, err := t.withInboxPrefix(ctx, r)
 	if err != nil {
 		return nil, err
 	}
-	change := workflow.AdvanceUpTo(d, prefix, w, starts)
-	if w.firstErr != nil {
-		return nil, w.firstErr
+	change := workflow.AdvanceUpTo(d, prefix, e, starts)
+	if e.firstErr != nil {
+		return nil, e.firstErr
 	}
 	next := model.ApplyTransition(r, &change.RunTransition)
-	x := &transition{runBefore: r, runAfter: next, leaderActions: d.EngineActions(next, w)}
+	x := &transition{runBefore: r, runAfter: next, leaderActions: d.EngineActions(next, e)}
 	change.Status.NeedsLeader = len(x.leaderActions) > 0
 	if isNoop(r, change) {
 		return nil, nil //nolint:nilnil // nothing has changed
 	}
-	limit := transitionBudgetFor(w, starts)
-	if err := t.buildCommand(ctx, x, change, w, limit); err != nil {
+	limit := transitionBudgetFor(e, starts)
+	if err := t.buildCommand(ctx, x, change, e, limit); err != nil {
 		return nil, err
 	}
 	if x.command.Msgsize() > limit.maxCommandBytes {
@@ -269,7 +269,7 @@ func (t *leaderTerm) computeWithStartLimit(ctx context.Context, d *workflow.Defi
 	if starts == 0 {
 		replaceOutputsWithInboxRefs(x.command, prefix.Inbox)
 	}
-	t.noteNonBulkTransition(x, w.now)
+	t.noteNonBulkTransition(x, e.now)
 	return x, nil
 }
 
@@ -280,7 +280,7 @@ func isNoop(r *job.Run, t *workflow.Transition) bool {
 }
 
 // buildCommand makes the command of a turn.
-func (t *leaderTerm) buildCommand(ctx context.Context, x *transition, change *workflow.Transition, w *runEnv, limit transitionBudget) error {
+func (t *leaderTerm) buildCommand(ctx context.Context, x *transition, change *workflow.Transition, env *runEnv, limit transitionBudget) error {
 	r := x.runBefore
 	c := &command.AdvanceRun{Run: r.ID, ExpectedTransitionCount: r.TransitionCount, Transition: change.RunTransition}
 	x.command = c
@@ -293,7 +293,7 @@ func (t *leaderTerm) buildCommand(ctx context.Context, x *transition, change *wo
 		if err := limit.checkAdmissionWork(i); err != nil {
 			return err
 		}
-		submit, err := t.admitStepJob(r, j.Template, w, limit.admissionWork)
+		submit, err := t.admitStepJob(r, j.Template, env, limit.admissionWork)
 		if err != nil {
 			fail(j.Step, j.Item, &job.RunError{Kind: "invalid", Message: err.Error()})
 			continue
@@ -306,7 +306,7 @@ func (t *leaderTerm) buildCommand(ctx context.Context, x *transition, change *wo
 	}
 	for i := range change.RunsToStart {
 		child := &change.RunsToStart[i]
-		if w.memoryOnly && child.LoopBodyStepID == "" {
+		if env.memoryOnly && child.LoopBodyStepID == "" {
 			return errNeedsStorage // it parses another definition and evaluates its schema and key
 		}
 		if err := limit.checkAdmissionWork(len(change.JobsToSubmit) + i); err != nil {
@@ -330,22 +330,22 @@ func (t *leaderTerm) buildCommand(ctx context.Context, x *transition, change *wo
 		c.ChildMessages = append(c.ChildMessages, command.ChildRunMessage{Run: reopen.Run, Kind: reopen.MessageKind, NewParentStep: of})
 	}
 	for i := range change.Cancellations {
-		t.addCancellation(c, &change.Cancellations[i], w)
+		t.addCancellation(c, &change.Cancellations[i], env)
 	}
 	if change.MessageForChildRuns != 0 {
 		reason := "" // never the user's text, because every descendant would store it
 		if change.MessageForChildRuns == job.RunPause {
 			reason = fmt.Sprintf("run %d was paused", r.ID)
 		}
-		for _, id := range w.runningChildRunIDs() {
+		for _, id := range env.runningChildRunIDs() {
 			c.ChildMessages = append(c.ChildMessages, command.ChildRunMessage{Run: id, Kind: change.MessageForChildRuns, Text: reason})
 		}
 	}
-	return w.firstErr
+	return env.firstErr
 }
 
 // addCancellation asks what does a step to end.
-func (t *leaderTerm) addCancellation(c *command.AdvanceRun, x *workflow.Cancellation, w *runEnv) {
+func (t *leaderTerm) addCancellation(c *command.AdvanceRun, x *workflow.Cancellation, e *runEnv) {
 	add := func(id, run job.ID) {
 		if id != 0 {
 			c.JobsToCancel = append(c.JobsToCancel, id)
@@ -358,22 +358,22 @@ func (t *leaderTerm) addCancellation(c *command.AdvanceRun, x *workflow.Cancella
 		add(x.Job, x.Run)
 		return
 	}
-	for _, item := range w.runningItems(x.Step) {
+	for _, item := range e.runningItems(x.Step) {
 		add(item.Job, item.Child)
 	}
 }
 
 // admitStepJob returns the command that submits the job of a step. In the proposer, a job that needs a
 // schema, expression or selector evaluated defers the whole transition to the run's shard.
-func (t *leaderTerm) admitStepJob(r *job.Run, template *job.Template, w *runEnv, work *budget.Budget) (*command.Submit, error) {
-	if w.memoryOnly {
-		if c := t.Admitter.AdmitSimpleJob(r.Namespace, template, w.now); c != nil {
+func (t *leaderTerm) admitStepJob(r *job.Run, template *job.Template, e *runEnv, work *budget.Budget) (*command.Submit, error) {
+	if e.memoryOnly {
+		if c := t.Admitter.AdmitSimpleJob(r.Namespace, template, e.now); c != nil {
 			return c, nil
 		}
-		w.recordFirstErr(errNeedsStorage)
+		e.recordFirstErr(errNeedsStorage)
 		return nil, errNeedsStorage
 	}
-	c, rejection := t.Admitter.WithBudget(work).AdmitJob(r.Namespace, template, w.now)
+	c, rejection := t.Admitter.WithBudget(work).AdmitJob(r.Namespace, template, e.now)
 	if rejection != nil {
 		return nil, rejection
 	}

@@ -63,10 +63,10 @@ func (b *triggerBatch) addError(x command.TriggerError) {
 // reportFeedGap reports that the events after from, up to and including to, were deleted unprocessed.
 func (b *triggerBatch) reportFeedGap(ctx context.Context, list []eventTrigger, from, to job.EventID) {
 	before := len(b.triggerErrors)
-	for _, x := range list {
-		if x.startLogIndex < to.Index {
-			b.addError(command.TriggerError{Workflow: x.workflow, Text: fmt.Sprintf(
-				"trigger %s fell behind and may have missed events between %d and %d; consider raising event_feed_size", x.name, from.Index, to.Index)})
+	for _, t := range list {
+		if t.startLogIndex < to.Index {
+			b.addError(command.TriggerError{Workflow: t.workflow, Text: fmt.Sprintf(
+				"trigger %s fell behind and may have missed events between %d and %d; consider raising event_feed_size", t.name, from.Index, to.Index)})
 		}
 	}
 	if len(b.triggerErrors) > before {

@@ -75,7 +75,7 @@ func (t *leaderTerm) loadTriggers(ctx context.Context) (list []eventTrigger, fro
 			if of.Event == nil {
 				continue
 			}
-			x := eventTrigger{
+			trigger := eventTrigger{
 				workflow: w.Key(), namespace: cmp.Or(w.Namespace, job.DefaultNamespace), startLogIndex: t.triggerStartIndex(ctx, w, of),
 				workflowVersion: w.Version, name: strings.Clone(of.Name), definition: held,
 			}
@@ -84,11 +84,11 @@ func (t *leaderTerm) loadTriggers(ctx context.Context) (list []eventTrigger, fro
 				if err != nil {
 					continue
 				}
-				if x.eventTypes = append(x.eventTypes, typ); !slices.Contains(types, typ) {
+				if trigger.eventTypes = append(trigger.eventTypes, typ); !slices.Contains(types, typ) {
 					types = append(types, typ)
 				}
 			}
-			list, from = append(list, x), min(from, x.startLogIndex)
+			list, from = append(list, trigger), min(from, trigger.startLogIndex)
 		}
 	}
 	return list, from, types
@@ -101,7 +101,7 @@ func (t *leaderTerm) triggerStartIndex(ctx context.Context, w *job.Workflow, of 
 		return w.TriggerCursor
 	}
 	before, err := t.Definitions.Get(ctx, w.Key(), w.VersionBefore(w.Version))
-	if err == nil && slices.ContainsFunc(before.Triggers, func(x workflow.Trigger) bool { return x.Name == of.Name && x.Event != nil }) {
+	if err == nil && slices.ContainsFunc(before.Triggers, func(trigger workflow.Trigger) bool { return trigger.Name == of.Name && trigger.Event != nil }) {
 		return w.TriggerCursor
 	}
 	return w.Rev
@@ -123,8 +123,8 @@ func (t *leaderTerm) runTriggersUntilChanged(ctx context.Context) error {
 	sub := t.Machine.Feed().SubscribeIncludingTrimmed(job.EventID{Index: from, N: 1<<32 - 1}, types...)
 	out := &triggerBatch{term: t, lastChainLimitMessages: make(map[job.Key]string)}
 	byNamespace := make(map[string][]eventTrigger)
-	for _, x := range list {
-		byNamespace[x.namespace] = append(byNamespace[x.namespace], x)
+	for _, trigger := range list {
+		byNamespace[trigger.namespace] = append(byNamespace[trigger.namespace], trigger)
 	}
 	var work triggerBudget
 	for recorded := time.Now(); ; {
@@ -241,9 +241,9 @@ func (t *leaderTerm) isItemRunEvent(ctx context.Context, e *job.Event) bool {
 func (t *leaderTerm) fireTriggers(ctx context.Context, list []eventTrigger, e *job.Event, work *triggerBudget, out *triggerBatch) {
 	var text job.JSON
 	var origin *job.Run
-	for _, x := range list {
-		_, name := x.workflow.Split()
-		if e.ID.Index <= x.startLogIndex || !slices.Contains(x.eventTypes, e.Type) {
+	for _, trigger := range list {
+		_, name := trigger.workflow.Split()
+		if e.ID.Index <= trigger.startLogIndex || !slices.Contains(trigger.eventTypes, e.Type) {
 			continue
 		}
 		if text == nil {
@@ -256,24 +256,24 @@ func (t *leaderTerm) fireTriggers(ctx context.Context, list []eventTrigger, e *j
 		if t.causedByWorkflow(ctx, e, origin, name) {
 			continue
 		}
-		f := triggerFiring{workflow: x.workflow, triggerName: x.name, eventID: e.ID, causedByTriggerError: e.Type == job.WorkflowTriggerFailed}
+		f := triggerFiring{workflow: trigger.workflow, triggerName: trigger.name, eventID: e.ID, causedByTriggerError: e.Type == job.WorkflowTriggerFailed}
 		if origin != nil {
 			f.originRunID, f.causedByTriggerError = origin.ID, origin.Chain != nil && origin.Chain.AfterTriggerError
 		}
-		b := work.forEvent(x.workflow, e)
+		b := work.forEvent(trigger.workflow, e)
 		if b.Err() != nil {
 			continue // an earlier trigger of the workflow has reported it
 		}
-		switch spec, err := t.triggerRunSpec(ctx, &x, text, b); {
+		switch spec, err := t.triggerRunSpec(ctx, &trigger, text, b); {
 		case b.Err() != nil:
 			out.addFiringError(f, errTriggerWorkLimit)
 		case err != nil:
 			out.addFiringError(f, err)
 		case spec != nil:
 			work.refundInputCost(spec)
-			spec.Cause = job.RunCause{Kind: "event", Name: x.name, ID: e.ID.String()}
+			spec.Cause = job.RunCause{Kind: "event", Name: trigger.name, ID: e.ID.String()}
 			out.addStart(f, &command.StartRun{
-				Spec: *spec, IdempotencyKey: "trigger/" + name + "/" + x.name + "/" + e.ID.String(), TriggeringRunID: f.originRunID, AfterTriggerError: f.causedByTriggerError,
+				Spec: *spec, IdempotencyKey: "trigger/" + name + "/" + trigger.name + "/" + e.ID.String(), TriggeringRunID: f.originRunID, AfterTriggerError: f.causedByTriggerError,
 			})
 		}
 		if out.sizeBytes > maxBatchBytes && !out.flush(ctx, 0) {
@@ -283,15 +283,15 @@ func (t *leaderTerm) fireTriggers(ctx context.Context, list []eventTrigger, e *j
 }
 
 // triggerRunSpec returns what a trigger begins because of an event, nil when it doesn't want it.
-func (t *leaderTerm) triggerRunSpec(ctx context.Context, x *eventTrigger, event job.JSON, b *budget.Budget) (*job.RunSpec, error) {
-	d := x.definition
+func (t *leaderTerm) triggerRunSpec(ctx context.Context, trigger *eventTrigger, event job.JSON, b *budget.Budget) (*job.RunSpec, error) {
+	d := trigger.definition
 	if d == nil {
 		var err error
-		if d, err = t.Definitions.getCacheEntry(ctx, x.workflow, x.workflowVersion); err != nil {
+		if d, err = t.Definitions.getCacheEntry(ctx, trigger.workflow, trigger.workflowVersion); err != nil {
 			return nil, err
 		}
 	}
-	i := slices.IndexFunc(d.Triggers, func(of workflow.Trigger) bool { return of.Name == x.name && of.Event != nil })
+	i := slices.IndexFunc(d.Triggers, func(of workflow.Trigger) bool { return of.Name == trigger.name && of.Event != nil })
 	if i < 0 {
 		return nil, nil //nolint:nilnil // the workflow was deleted and created again without the trigger
 	}
@@ -303,7 +303,7 @@ func (t *leaderTerm) triggerRunSpec(ctx context.Context, x *eventTrigger, event 
 	if !fits {
 		return nil, nil //nolint:nilnil // it wants others
 	}
-	namespace, name := x.workflow.Split()
+	namespace, name := trigger.workflow.Split()
 	return t.Definitions.TriggeredRunSpec(ctx, namespace, name, of, event, b)
 }
 

@@ -17,91 +17,91 @@ import (
 const pauseTriggerYAML = "triggers: [{name: paused, event: {type: queue.paused}}], "
 
 func TestTriggerIgnoresEarlierEvents(t *testing.T) {
-	runTestInBothModes(t, "{workflow: w, triggers: [{webhook: {name: h}}], steps: [{job: one}]}", func(b *harness) {
-		b.MustApply(&command.SetQueue{Queue: "before", Paused: true})
-		b.setWorkflow("w", pauseTriggerYAML+"steps: [{job: one}]")
-		b.MustApply(&command.SetQueue{Queue: "after", Paused: true})
-		b.executeJobsAndWant("[one ]")
+	runTestInBothModes(t, "{workflow: w, triggers: [{webhook: {name: h}}], steps: [{job: one}]}", func(h *harness) {
+		h.MustApply(&command.SetQueue{Queue: "before", Paused: true})
+		h.setWorkflow("w", pauseTriggerYAML+"steps: [{job: one}]")
+		h.MustApply(&command.SetQueue{Queue: "after", Paused: true})
+		h.executeJobsAndWant("[one ]")
 	})
 }
 
 func TestTriggerOutlivesAVersion(t *testing.T) {
-	runTestInBothModes(t, "{workflow: w, "+pauseTriggerYAML+"steps: [{job: one}]}", func(b *harness) {
-		b.stopTerm()
-		b.MustApply(&command.SetQueue{Queue: "q", Paused: true})
-		b.setWorkflow("w", pauseTriggerYAML+"steps: [{job: two}]")
-		b.startTerm()
-		b.executeJobsAndWant("[two ]")
+	runTestInBothModes(t, "{workflow: w, "+pauseTriggerYAML+"steps: [{job: one}]}", func(h *harness) {
+		h.stopTerm()
+		h.MustApply(&command.SetQueue{Queue: "q", Paused: true})
+		h.setWorkflow("w", pauseTriggerYAML+"steps: [{job: two}]")
+		h.startTerm()
+		h.executeJobsAndWant("[two ]")
 	})
 }
 
 // A new workflow and its first event are read from the feed together.
 func TestTriggerSetWhileTheLeaderIsBehind(t *testing.T) {
-	runTestInBothModes(t, "{workflow: w, "+pauseTriggerYAML+"steps: [{log: x}]}", func(b *harness) {
+	runTestInBothModes(t, "{workflow: w, "+pauseTriggerYAML+"steps: [{log: x}]}", func(h *harness) {
 		synctest.Wait()
-		b.SetRejectHook(func(items []command.Item) error {
+		h.SetRejectHook(func(items []command.Item) error {
 			if _, ok := items[0].Command.(*command.StartRun); ok {
 				if len(items) > 1 {
-					b.t.Error("the place in the feed is proposed with a run that may be refused")
+					h.t.Error("the place in the feed is proposed with a run that may be refused")
 				}
 				return job.Errorf(job.Overloaded, "busy", "not now")
 			}
 			return nil
 		})
-		b.MustApply(&command.SetQueue{Queue: "first", Paused: true})
+		h.MustApply(&command.SetQueue{Queue: "first", Paused: true})
 		synctest.Wait()
-		b.setWorkflow("other", pauseTriggerYAML+"steps: [{job: two}]")
-		b.MustApply(&command.SetQueue{Queue: "second", Paused: true})
-		b.SetRejectHook(nil)
+		h.setWorkflow("other", pauseTriggerYAML+"steps: [{job: two}]")
+		h.MustApply(&command.SetQueue{Queue: "second", Paused: true})
+		h.SetRejectHook(nil)
 		time.Sleep(time.Minute)
-		b.executeJobsAndWant("[two ]")
+		h.executeJobsAndWant("[two ]")
 	})
 }
 
 func TestTriggerIgnoresItsOwnJobs(t *testing.T) {
-	runTestInBothModes(t, "{workflow: w, triggers: [{event: {type: [job.completed, run.ended]}}], steps: [{workflow: other}]}", func(b *harness) {
-		b.setWorkflow("other", "steps: [{job: one}]")
-		b.startRun("{}")
-		b.executePendingJobs()
-		if jobs := b.executePendingJobs(); len(jobs) > 0 {
-			b.t.Error("the workflow has triggered itself")
+	runTestInBothModes(t, "{workflow: w, triggers: [{event: {type: [job.completed, run.ended]}}], steps: [{workflow: other}]}", func(h *harness) {
+		h.setWorkflow("other", "steps: [{job: one}]")
+		h.startRun("{}")
+		h.executePendingJobs()
+		if jobs := h.executePendingJobs(); len(jobs) > 0 {
+			h.t.Error("the workflow has triggered itself")
 		}
 	})
 }
 
 func TestRunWithItemsEndsOnce(t *testing.T) {
-	runTestInBothModes(t, "{workflow: w, steps: [{foreach: [1, 2], steps: [{log: x}]}]}", func(b *harness) {
-		b.setWorkflow("other", `triggers: [{event: {type: run.ended, if: "${{ event.subject.name == 'w' && event.detail == 'completed' }}"}}], steps: [{job: after}]`)
+	runTestInBothModes(t, "{workflow: w, steps: [{foreach: [1, 2], steps: [{log: x}]}]}", func(h *harness) {
+		h.setWorkflow("other", `triggers: [{event: {type: run.ended, if: "${{ event.subject.name == 'w' && event.detail == 'completed' }}"}}], steps: [{job: after}]`)
 		synctest.Wait()
-		b.startRun("{}")
-		b.executeJobsAndWant("[after ]")
+		h.startRun("{}")
+		h.executeJobsAndWant("[after ]")
 	})
 }
 
 func TestTriggerBacklogSurvivesARestore(t *testing.T) {
-	runTestOnce(t, "{workflow: w, "+pauseTriggerYAML+"steps: [{job: one}]}", true, func(b *harness) {
-		b.setWorkflow("waiter", "steps: [{wait: {event: {type: queue.resumed}}}]")
-		waiter := b.MustApply(&command.StartRun{Spec: job.RunSpec{Workflow: "waiter", Version: 1, Depth: 1}})[0].Job
-		b.MustApply(&command.SetQueue{Queue: "processed", Paused: true})
-		b.executeJobsAndWant("[one ]")
-		b.stopTerm()
-		b.MustApply(&command.SetQueue{Queue: "a", Paused: true}, &command.SetQueue{Queue: "b", Paused: true}, &command.SetQueue{Queue: "b"})
+	runTestOnce(t, "{workflow: w, "+pauseTriggerYAML+"steps: [{job: one}]}", true, func(h *harness) {
+		h.setWorkflow("waiter", "steps: [{wait: {event: {type: queue.resumed}}}]")
+		waiter := h.MustApply(&command.StartRun{Spec: job.RunSpec{Workflow: "waiter", Version: 1, Depth: 1}})[0].Job
+		h.MustApply(&command.SetQueue{Queue: "processed", Paused: true})
+		h.executeJobsAndWant("[one ]")
+		h.stopTerm()
+		h.MustApply(&command.SetQueue{Queue: "a", Paused: true}, &command.SetQueue{Queue: "b", Paused: true}, &command.SetQueue{Queue: "b"})
 
 		// The second backup is made before any leader has seen the first restore.
-		b.Restore(b.Backup())
-		b.Restore(b.Backup())
-		if _, err := b.Machine.Feed().Subscribe(job.EventID{}).Next(b.t.Context()); !feed.IsTrimmed(err) {
-			b.t.Errorf("a client reads events from before the restore: %v", err)
+		h.Restore(h.Backup())
+		h.Restore(h.Backup())
+		if _, err := h.Machine.Feed().Subscribe(job.EventID{}).Next(h.t.Context()); !feed.IsTrimmed(err) {
+			h.t.Errorf("a client reads events from before the restore: %v", err)
 		}
-		b.startTerm()
-		b.executeJobsAndWant("[one  one ]")
-		b.executeJobsAndWantOutcome(waiter, job.RunCompleted, "")
+		h.startTerm()
+		h.executeJobsAndWant("[one  one ]")
+		h.executeJobsAndWantOutcome(waiter, job.RunCompleted, "")
 
-		b.stopTerm()
-		b.startTerm()
-		b.executeJobsAndWant("[]")
-		if triggerErr := b.Machine.Workflow("w").TriggerError; triggerErr != "" {
-			b.t.Errorf("trigger error: %s", triggerErr)
+		h.stopTerm()
+		h.startTerm()
+		h.executeJobsAndWant("[]")
+		if triggerErr := h.Machine.Workflow("w").TriggerError; triggerErr != "" {
+			h.t.Errorf("trigger error: %s", triggerErr)
 		}
 	})
 }
@@ -136,45 +136,45 @@ func (h *harness) trimFeed(waitsSeen uint64) int64 {
 
 func TestFeedIsKeptForLaggingTriggers(t *testing.T) {
 	const limit = 1 << 20
-	lagging := func(t *testing.T, f func(b *harness)) {
-		runTestOnce(t, "{workflow: w, "+pauseTriggerYAML+"steps: [{job: one}]}", false, func(b *harness) {
-			b.stopTerm()
-			b.MustApply(&command.SetSettings{Set: []model.SettingValue{{Name: "event_feed_size", Value: limit}}}, &command.SetQueue{Queue: "q", Paused: true})
-			f(b)
+	lagging := func(t *testing.T, f func(h *harness)) {
+		runTestOnce(t, "{workflow: w, "+pauseTriggerYAML+"steps: [{job: one}]}", false, func(h *harness) {
+			h.stopTerm()
+			h.MustApply(&command.SetSettings{Set: []model.SettingValue{{Name: "event_feed_size", Value: limit}}}, &command.SetQueue{Queue: "q", Paused: true})
+			f(h)
 		})
 	}
 	for _, restore := range []bool{false, true} {
 		t.Run(fmt.Sprintf("within the backlog limit, restore %t", restore), func(t *testing.T) {
-			lagging(t, func(b *harness) {
-				b.growFeed(limit + 1)
+			lagging(t, func(h *harness) {
+				h.growFeed(limit + 1)
 				if restore {
-					b.Restore(b.Backup())
+					h.Restore(h.Backup())
 				}
-				b.trimFeed(math.MaxUint64)
-				b.startTerm()
-				b.executeJobsAndWant("[one ]")
+				h.trimFeed(math.MaxUint64)
+				h.startTerm()
+				h.executeJobsAndWant("[one ]")
 
-				b.growFeed(1)
+				h.growFeed(1)
 				time.Sleep(2 * triggerCursorSaveInterval)
-				if size := b.trimFeed(math.MaxUint64); size > limit {
-					b.t.Errorf("the feed still has %d bytes after the trigger caught up", size)
+				if size := h.trimFeed(math.MaxUint64); size > limit {
+					h.t.Errorf("the feed still has %d bytes after the trigger caught up", size)
 				}
 			})
 		})
 	}
 	t.Run("beyond the backlog limit", func(t *testing.T) {
-		lagging(t, func(b *harness) {
-			b.growFeed(4*limit + 1)
-			b.Restore(b.Backup()) // empties the in-memory feed
-			b.growFeed(1)
-			b.growFeed(1) // the newest entry is never trimmed
-			if size := b.trimFeed(math.MaxUint64); size > 4*limit {
-				b.t.Errorf("the feed has %d bytes", size)
+		lagging(t, func(h *harness) {
+			h.growFeed(4*limit + 1)
+			h.Restore(h.Backup()) // empties the in-memory feed
+			h.growFeed(1)
+			h.growFeed(1) // the newest entry is never trimmed
+			if size := h.trimFeed(math.MaxUint64); size > 4*limit {
+				h.t.Errorf("the feed has %d bytes", size)
 			}
-			b.startTerm()
-			b.executeJobsAndWant("[]")
-			if triggerErr := b.Machine.Workflow("w").TriggerError; !strings.Contains(triggerErr, "missed events") {
-				b.t.Errorf("trigger error = %q", triggerErr)
+			h.startTerm()
+			h.executeJobsAndWant("[]")
+			if triggerErr := h.Machine.Workflow("w").TriggerError; !strings.Contains(triggerErr, "missed events") {
+				h.t.Errorf("trigger error = %q", triggerErr)
 			}
 		})
 	})
@@ -183,24 +183,24 @@ func TestFeedIsKeptForLaggingTriggers(t *testing.T) {
 func TestFeedIsKeptForWaitSteps(t *testing.T) {
 	const limit = 1 << 20
 	source := "{workflow: w, steps: [{wait: {event: {type: queue.paused}}}, {job: one}, {wait: {event: {type: queue.resumed}}}]}"
-	runTestOnce(t, source, false, func(b *harness) {
-		b.MustApply(&command.SetSettings{Set: []model.SettingValue{{Name: "event_feed_size", Value: limit}}})
-		b.startRun("{}")
+	runTestOnce(t, source, false, func(h *harness) {
+		h.MustApply(&command.SetSettings{Set: []model.SettingValue{{Name: "event_feed_size", Value: limit}}})
+		h.startRun("{}")
 		synctest.Wait()
-		b.stopTerm()
-		b.MustApply(&command.SetQueue{Queue: "q", Paused: true})
-		b.growFeed(limit + 1)
-		b.Restore(b.Backup()) // empties the in-memory feed
-		b.trimFeed(b.service.EventWaitIndex())
-		b.startTerm()
-		b.executeJobsAndWant("[one ]")
+		h.stopTerm()
+		h.MustApply(&command.SetQueue{Queue: "q", Paused: true})
+		h.growFeed(limit + 1)
+		h.Restore(h.Backup()) // empties the in-memory feed
+		h.trimFeed(h.service.EventWaitIndex())
+		h.startTerm()
+		h.executeJobsAndWant("[one ]")
 
 		// A step that has processed the feed does not hold it back, however long it waits.
-		b.growFeed(limit + 1)
-		b.growFeed(1) // the entry at the position is kept
+		h.growFeed(limit + 1)
+		h.growFeed(1) // the entry at the position is kept
 		synctest.Wait()
-		if size := b.trimFeed(b.service.EventWaitIndex()); size > limit {
-			b.t.Errorf("the feed still has %d bytes after the step caught up", size)
+		if size := h.trimFeed(h.service.EventWaitIndex()); size > limit {
+			h.t.Errorf("the feed still has %d bytes after the step caught up", size)
 		}
 	})
 }
@@ -209,15 +209,15 @@ func TestTriggerLimitAppliesOnlyToNewDefinitions(t *testing.T) {
 	source := func(triggers int) string {
 		return "workflow: w\nsteps: [{log: x}]\ntriggers:\n" + strings.Repeat("- event: {type: queue.paused}\n", triggers)
 	}
-	runTestOnce(t, source(20), false, func(b *harness) {
+	runTestOnce(t, source(20), false, func(h *harness) {
 		tooMany := []byte(source(21))
-		b.MustApply(&command.SetWorkflow{Name: "w", Source: tooMany, HasTriggers: true})
-		if d, err := b.definitions.Get(b.t.Context(), "w", 2); err != nil || len(d.Triggers) != 21 {
-			b.t.Errorf("the stored definition did not load with all its triggers: %v", err)
+		h.MustApply(&command.SetWorkflow{Name: "w", Source: tooMany, HasTriggers: true})
+		if d, err := h.definitions.Get(h.t.Context(), "w", 2); err != nil || len(d.Triggers) != 21 {
+			h.t.Errorf("the stored definition did not load with all its triggers: %v", err)
 		}
-		_, problems := b.definitions.Parse(b.t.Context(), tooMany)
+		_, problems := h.definitions.Parse(h.t.Context(), tooMany)
 		if len(problems) != 1 || !strings.Contains(problems[0].Message, "21 triggers, and the limit is 20") {
-			b.t.Errorf("problems = %v", problems)
+			h.t.Errorf("problems = %v", problems)
 		}
 	})
 }

@@ -141,13 +141,13 @@ func (t *leaderTerm) loadWakeups(ctx context.Context, after *query.DueRun, horiz
 			return err
 		}
 		now := t.wallNow()
-		for _, x := range list {
-			if x.WakeAt <= now {
-				t.enqueueRun(x.ID)
+		for _, r := range list {
+			if r.WakeAt <= now {
+				t.enqueueRun(r.ID)
 			} else {
-				t.wakeups.schedule(x.WakeAt, now, x.ID)
+				t.wakeups.schedule(r.WakeAt, now, r.ID)
 			}
-			*after = x
+			*after = r
 		}
 		if len(list) < wakeupPageSize {
 			// All that wait for a time are read again, also those whose time has come: by a clock

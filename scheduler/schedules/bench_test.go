@@ -47,11 +47,11 @@ func BenchmarkTicks(b *testing.B) {
 	for b.Loop() {
 		at = at.Add(job.Minute)
 		for {
-			r, _ := t.nextTickBatch(b.Context(), at)
-			if len(r.entries) == 0 {
+			batch, _ := t.nextTickBatch(b.Context(), at)
+			if len(batch.entries) == 0 {
 				break
 			}
-			t.commitBatch(b.Context(), r)
+			t.commitBatch(b.Context(), batch)
 		}
 	}
 	b.ReportMetric(float64(b.N*n)/b.Elapsed().Seconds(), "ticks/s")

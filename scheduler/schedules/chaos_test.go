@@ -10,27 +10,27 @@ import (
 
 // checkTicksFireExactlyOnce lets schedules of every catch-up policy fire under leaders that come
 // and go, and a log that refuses.
-func checkTicksFireExactlyOnce(b *harness, seed uint64) {
-	b.t.Helper()
+func checkTicksFireExactlyOnce(h *harness, seed uint64) {
+	h.t.Helper()
 	r := rand.New(rand.NewPCG(seed, 7))
 	which := rand.New(rand.NewPCG(seed, 8)) // by whoever proposes, one at a time
 	policies := map[string]job.CatchUpPolicy{"last": job.CatchUpLast, "none": job.CatchUpNone, "all": job.CatchUpAll}
 	for name, p := range policies {
-		b.putSchedule(name, "* * * * * *", func(s *job.ScheduleSpec) { s.CatchUp.Policy = p })
+		h.putSchedule(name, "* * * * * *", func(s *job.ScheduleSpec) { s.CatchUp.Policy = p })
 	}
 	work := func() {
-		for b.firstPendingJob() != 0 {
-			b.completeJob(b.dispatchPendingJob())
+		for h.firstPendingJob() != 0 {
+			h.completeJob(h.dispatchPendingJob())
 		}
 	}
 	for range 60 {
 		switch r.IntN(4) {
 		case 0:
-			b.stopTerm()
+			h.stopTerm()
 			time.Sleep(time.Duration(r.IntN(5000)) * time.Millisecond)
-			b.startTerm()
+			h.startTerm()
 		case 1:
-			b.SetRejectHook(func(items []command.Item) error {
+			h.SetRejectHook(func(items []command.Item) error {
 				switch {
 				case items[0].Command.Kind() != command.KindTick:
 					return nil
@@ -40,29 +40,29 @@ func checkTicksFireExactlyOnce(b *harness, seed uint64) {
 					return job.ErrOutcomeUnknown
 				}
 			})
-			b.advanceClock(time.Duration(r.IntN(2000)) * time.Millisecond)
-			b.SetRejectHook(nil)
+			h.advanceClock(time.Duration(r.IntN(2000)) * time.Millisecond)
+			h.SetRejectHook(nil)
 		default:
-			b.advanceClock(time.Duration(r.IntN(4000)) * time.Millisecond)
+			h.advanceClock(time.Duration(r.IntN(4000)) * time.Millisecond)
 		}
 		work()
 	}
-	b.advanceClock(2 * time.Second)
+	h.advanceClock(2 * time.Second)
 	for name, p := range policies {
-		row := b.getSchedule(name)
+		row := h.getSchedule(name)
 		var fired int64
-		for at, jobs := range b.jobsByTickTime(name) {
+		for at, jobs := range h.jobsByTickTime(name) {
 			fired++
 			if len(jobs) != 1 || at%1000 != 0 {
-				b.t.Errorf("%s: tick %s has %d jobs", name, formatTimeOfDay(at), len(jobs))
+				h.t.Errorf("%s: tick %s has %d jobs", name, formatTimeOfDay(at), len(jobs))
 			}
 		}
 		planned := int64(row.TickCursor-row.CreatedAt) / 1000
 		if row.Ticks.Fired != fired || fired+row.Ticks.Missed != planned {
-			b.t.Errorf("%s: %d jobs, %+v, of %d planned", name, fired, row.Ticks, planned)
+			h.t.Errorf("%s: %d jobs, %+v, of %d planned", name, fired, row.Ticks, planned)
 		}
 		if p == job.CatchUpAll && row.Ticks.Missed > 0 {
-			b.t.Errorf("%s: %d missed", name, row.Ticks.Missed)
+			h.t.Errorf("%s: %d missed", name, row.Ticks.Missed)
 		}
 	}
 }

@@ -22,14 +22,14 @@ type harness struct {
 }
 
 // runTest runs a test in a bubble, with a service that leads.
-func runTest(t *testing.T, f func(b *harness)) {
+func runTest(t *testing.T, f func(h *harness)) {
 	t.Helper()
 	fsmtest.RunInVirtualTime(t, func(t *testing.T, l *fsmtest.Log) {
 		t.Helper()
-		b := &harness{Log: l, t: t, service: New(Config{Machine: l.Machine, Propose: l.Propose})}
-		b.startTerm()
-		defer func() { b.stopTerm() }()
-		f(b)
+		h := &harness{Log: l, t: t, service: New(Config{Machine: l.Machine, Propose: l.Propose})}
+		h.startTerm()
+		defer func() { h.stopTerm() }()
+		f(h)
 	})
 }
 

@@ -48,9 +48,9 @@ func (t *leaderTerm) tickLoop(ctx context.Context, _ uint64) error {
 	tm := time.NewTimer(maxTickLoopSleep)
 	defer tm.Stop()
 	for ctx.Err() == nil {
-		r, wait := t.nextTickBatch(ctx, wallNow())
-		if len(r.entries) > 0 {
-			t.commitBatch(ctx, r)
+		b, wait := t.nextTickBatch(ctx, wallNow())
+		if len(b.entries) > 0 {
+			t.commitBatch(ctx, b)
 			continue
 		}
 		tm.Reset(min(wait, maxTickLoopSleep))
@@ -85,50 +85,50 @@ func (b *tickBatch) full() bool {
 // nextTickBatch decides due schedules until the batch is full. If none is due, it returns an empty batch
 // and how long to wait.
 func (t *leaderTerm) nextTickBatch(ctx context.Context, now job.Time) (*tickBatch, time.Duration) {
-	r := new(tickBatch)
-	for len(r.entries) < maxSchedulesPerBatch && !r.full() {
-		x, wait := t.queue.popDue(now)
-		if x == nil {
-			return r, wait
+	b := new(tickBatch)
+	for len(b.entries) < maxSchedulesPerBatch && !b.full() {
+		e, wait := t.queue.popDue(now)
+		if e == nil {
+			return b, wait
 		}
-		r.entries = append(r.entries, x)
-		t.addScheduleCommands(ctx, x, now, r)
+		b.entries = append(b.entries, e)
+		t.addScheduleCommands(ctx, e, now, b)
 	}
-	return r, 0
+	return b, 0
 }
 
 // commitBatch proposes a batch, waits until it is applied, and puts its schedules back.
-func (t *leaderTerm) commitBatch(ctx context.Context, r *tickBatch) {
+func (t *leaderTerm) commitBatch(ctx context.Context, b *tickBatch) {
 	t.queue.wake() // the other loop takes the schedules that are due meanwhile
-	if len(r.items) > 0 {
-		results, err := t.propose(ctx, r.items...)
+	if len(b.items) > 0 {
+		results, err := t.propose(ctx, b.items...)
 		switch {
 		case ctx.Err() != nil:
 			return
 		case err != nil:
 			// The outcome is unknown, so the schedules are decided again from their rows.
-			t.log.WarnContext(ctx, "ticks not recorded", obs.Count(len(r.items)), obs.Err(err))
+			t.log.WarnContext(ctx, "ticks not recorded", obs.Count(len(b.items)), obs.Err(err))
 			ctxutil.Sleep(ctx, proposeRetryDelay)
-		case t.handleResults(ctx, r, results):
+		case t.handleResults(ctx, b, results):
 			ctxutil.Sleep(ctx, proposeRetryDelay)
 		}
 	}
-	for _, x := range r.entries {
-		t.updateDueTime(x)
+	for _, e := range b.entries {
+		t.updateDueTime(e)
 	}
-	t.queue.requeue(r.entries)
+	t.queue.requeue(b.entries)
 }
 
-// addScheduleCommands adds the commands of one schedule to r, as far as they fit.
-func (t *leaderTerm) addScheduleCommands(ctx context.Context, x *scheduleEntry, now job.Time, r *tickBatch) {
-	row, err := t.machine.Schedule(x.key)
+// addScheduleCommands adds the commands of one schedule to b, as far as they fit.
+func (t *leaderTerm) addScheduleCommands(ctx context.Context, e *scheduleEntry, now job.Time, b *tickBatch) {
+	row, err := t.machine.Schedule(e.key)
 	if err != nil {
 		return // updateDueTime handles the deleted schedule
 	}
-	rule, err := x.getOrCompileRule(row)
+	rule, err := e.getOrCompileRule(row)
 	if err != nil {
 		// It was checked when it was recorded, by this version or another.
-		t.log.ErrorContext(ctx, "schedule can't be read, it doesn't fire", obs.Schedule(string(x.key)), obs.Err(err))
+		t.log.ErrorContext(ctx, "schedule can't be read, it doesn't fire", obs.Schedule(string(e.key)), obs.Err(err))
 		return
 	}
 	d := tickDecider{schedule: row, cronRule: rule, now: now, isCancelling: func(id job.ID) bool { return t.isCancelling(ctx, id) }}
@@ -142,7 +142,7 @@ func (t *leaderTerm) addScheduleCommands(ctx context.Context, x *scheduleEntry, 
 			}
 			c = t.cancelJobOrRunCommand(ctx, v)
 		case *command.Tick:
-			if r.full() {
+			if b.full() {
 				return // the schedule is still due, so its next turn continues
 			}
 			if v.Action.Fires() || v.Action == job.TickQueued {
@@ -156,8 +156,8 @@ func (t *leaderTerm) addScheduleCommands(ctx context.Context, x *scheduleEntry, 
 			}
 		}
 		item := command.Item{Namespace: row.Namespace, Command: c}
-		r.items, r.sources = append(r.items, item), append(r.sources, commandSource{x, at})
-		r.sizeBytes += item.MaxEncodedSize() + t.machine.CostEstimator().WriteAmplificationBytes(&item)
+		b.items, b.sources = append(b.items, item), append(b.sources, commandSource{e, at})
+		b.sizeBytes += item.MaxEncodedSize() + t.machine.CostEstimator().WriteAmplificationBytes(&item)
 	}
 }
 
@@ -199,38 +199,38 @@ func (a *jobOrRunAdmission) applyToTick(c *command.Tick) {
 // admitJobOrRun admits a schedule's job or run. Its type or workflow may have changed since the schedule
 // was saved. A queued run is stored in the schedule's row, which always stays in memory.
 func (t *leaderTerm) admitJobOrRun(ctx context.Context, row *job.Schedule, now job.Time, queued bool) *jobOrRunAdmission {
-	x := new(jobOrRunAdmission)
+	a := new(jobOrRunAdmission)
 	if row.Workflow == "" {
 		template := row.Template
 		if rejection := t.admitter.AdmitTemplate(row.Namespace, &template, now); rejection != nil {
-			x.rejectReason = "the job was rejected: " + rejection.Error() + "; update the schedule's template or its job type"
+			a.rejectReason = "the job was rejected: " + rejection.Error() + "; update the schedule's template or its job type"
 		}
-		x.templateKeys = command.TemplateKeysIfChanged(&row.Template, &template)
+		a.templateKeys = command.TemplateKeysIfChanged(&row.Template, &template)
 	} else {
 		err := errWorkflowsUnsupported
 		if t.newRunSpec != nil {
-			x.runSpec, err = t.newRunSpec(ctx, row.Namespace, row.Workflow, row.Input)
+			a.runSpec, err = t.newRunSpec(ctx, row.Namespace, row.Workflow, row.Input)
 		}
 		if err != nil {
-			x.rejectReason = "workflow " + row.Workflow + " can't run: " + err.Error()
-		} else if queued && row.QueuedRun == nil && len(x.runSpec.Input) > maxQueuedRunInputBytes && t.machine.CostEstimator().ResidentMemoryFull() {
-			x.rejectReason = "there is no memory left to queue the run's input; use a smaller input or raise --memory"
+			a.rejectReason = "workflow " + row.Workflow + " can't run: " + err.Error()
+		} else if queued && row.QueuedRun == nil && len(a.runSpec.Input) > maxQueuedRunInputBytes && t.machine.CostEstimator().ResidentMemoryFull() {
+			a.rejectReason = "there is no memory left to queue the run's input; use a smaller input or raise --memory"
 		}
 	}
-	if x.rejectReason != "" {
-		t.log.WarnContext(ctx, "tick skipped because its job or run was rejected", obs.Schedule(string(row.Key())), obs.Reason(x.rejectReason))
+	if a.rejectReason != "" {
+		t.log.WarnContext(ctx, "tick skipped because its job or run was rejected", obs.Schedule(string(row.Key())), obs.Reason(a.rejectReason))
 	}
-	return x
+	return a
 }
 
 var errWorkflowsUnsupported = errors.New("this node knows no workflows")
 
 // handleResults processes the results of a batch. It reports whether a tick was rejected because the
 // cluster is overloaded.
-func (t *leaderTerm) handleResults(ctx context.Context, r *tickBatch, results []command.Result) (overloaded bool) {
+func (t *leaderTerm) handleResults(ctx context.Context, b *tickBatch, results []command.Result) (overloaded bool) {
 	now := wallNow()
-	for i, item := range r.items {
-		from := r.sources[i]
+	for i, item := range b.items {
+		from := b.sources[i]
 		if leader.IsDiskFull(results[i].Error()) {
 			from.entry.rejectedForDiskFull = true
 			continue
@@ -275,29 +275,29 @@ func (t *leaderTerm) skipRejectedTick(ctx context.Context, namespace string, c *
 }
 
 // updateDueTime says when to look at a schedule next.
-func (t *leaderTerm) updateDueTime(x *scheduleEntry) {
-	row, err := t.machine.Schedule(x.key)
+func (t *leaderTerm) updateDueTime(e *scheduleEntry) {
+	row, err := t.machine.Schedule(e.key)
 	if err != nil {
-		x.deleted = true
+		e.deleted = true
 		return
 	}
 	if row.Paused || row.Agent != "" {
-		x.dueAt = nextDueTime(row)
+		e.dueAt = nextDueTime(row)
 		return
 	}
-	rule, err := x.getOrCompileRule(row)
+	rule, err := e.getOrCompileRule(row)
 	if err != nil {
-		x.dueAt = maxTime // addScheduleCommands has logged the error
+		e.dueAt = maxTime // addScheduleCommands has logged the error
 		return
 	}
 	next := due.NextTick(rule, max(row.TickCursor, row.LastResumedAt))
 	switch {
 	case row.LastResumedAt > row.TickCursor && due.NextTick(rule, row.TickCursor) != next:
-		x.dueAt = 0 // what fell into the pause is to be recorded
+		e.dueAt = 0 // what fell into the pause is to be recorded
 	case next == 0:
-		x.dueAt = maxTime
+		e.dueAt = maxTime
 	default:
-		x.dueAt = due.JitteredFireTime(row, next)
+		e.dueAt = due.JitteredFireTime(row, next)
 	}
 }
 

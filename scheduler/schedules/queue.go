@@ -68,10 +68,10 @@ func (q *scheduleQueue) wake() {
 // addUnsorted takes in a row that the term begins with. The first moment to look at it is
 // known without its rule, which is expensive to make.
 func (q *scheduleQueue) addUnsorted(row *job.Schedule) {
-	x := &scheduleEntry{key: row.Key(), dueAt: nextDueTime(row)}
-	q.byKey[x.key] = x
-	q.heap = append(q.heap, x)
-	x.heapIndex = len(q.heap)
+	e := &scheduleEntry{key: row.Key(), dueAt: nextDueTime(row)}
+	q.byKey[e.key] = e
+	q.heap = append(q.heap, e)
+	e.heapIndex = len(q.heap)
 }
 
 // heapify puts what was loaded in order.
@@ -99,23 +99,23 @@ func nextDueTime(row *job.Schedule) job.Time {
 func (q *scheduleQueue) markChanged(key job.Key) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	x := q.byKey[key]
+	e := q.byKey[key]
 	switch {
-	case x == nil:
-		x = &scheduleEntry{key: key}
-		q.byKey[key] = x
-		heap.Push(&q.heap, x)
-	case x.heapIndex == 0:
-		x.changedWhileDequeued = true
+	case e == nil:
+		e = &scheduleEntry{key: key}
+		q.byKey[key] = e
+		heap.Push(&q.heap, e)
+	case e.heapIndex == 0:
+		e.changedWhileDequeued = true
 	default:
-		x.dueAt = 0
-		heap.Fix(&q.heap, x.heapIndex-1)
+		e.dueAt = 0
+		heap.Fix(&q.heap, e.heapIndex-1)
 	}
 	q.wake()
 }
 
 // popDue returns the next due entry. If none is due, it returns nil and how long to wait.
-func (q *scheduleQueue) popDue(now job.Time) (x *scheduleEntry, wait time.Duration) {
+func (q *scheduleQueue) popDue(now job.Time) (e *scheduleEntry, wait time.Duration) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	for len(q.heap) > 0 && q.heap[0].dueAt <= now {
@@ -130,9 +130,9 @@ func (q *scheduleQueue) popDue(now job.Time) (x *scheduleEntry, wait time.Durati
 		queue = &q.diskBlockedEntries
 	}
 	if len(*queue) > 0 {
-		x, (*queue)[0] = (*queue)[0], nil
+		e, (*queue)[0] = (*queue)[0], nil
 		*queue = (*queue)[1:]
-		return x, 0
+		return e, 0
 	}
 	if len(q.heap) > 0 && q.heap[0].dueAt != maxTime {
 		wait = min(wait, q.heap[0].dueAt.Sub(now).Duration())
@@ -144,23 +144,23 @@ func (q *scheduleQueue) popDue(now job.Time) (x *scheduleEntry, wait time.Durati
 func (q *scheduleQueue) requeue(entries []*scheduleEntry) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	for _, x := range entries {
-		noSpace := x.rejectedForDiskFull
-		x.rejectedForDiskFull = false
+	for _, e := range entries {
+		noSpace := e.rejectedForDiskFull
+		e.rejectedForDiskFull = false
 		switch {
-		case x.changedWhileDequeued:
-			x.changedWhileDequeued, x.deleted, x.dueAt = false, false, 0
-		case x.deleted:
-			delete(q.byKey, x.key)
+		case e.changedWhileDequeued:
+			e.changedWhileDequeued, e.deleted, e.dueAt = false, false, 0
+		case e.deleted:
+			delete(q.byKey, e.key)
 			continue
 		case noSpace:
-			q.diskBlockedEntries = append(q.diskBlockedEntries, x)
+			q.diskBlockedEntries = append(q.diskBlockedEntries, e)
 			if now := time.Now(); !q.diskRetryAt.After(now) {
 				q.diskRetryAt = now.Add(diskFullRetryDelay)
 			}
 			continue
 		}
-		heap.Push(&q.heap, x)
+		heap.Push(&q.heap, e)
 	}
 }
 
@@ -184,17 +184,17 @@ func (h entryHeap) Swap(i, j int) {
 
 // Push implements heap.Interface.
 func (h *entryHeap) Push(x any) {
-	p := x.(*scheduleEntry)
-	*h = append(*h, p)
-	p.heapIndex = len(*h)
+	e := x.(*scheduleEntry)
+	*h = append(*h, e)
+	e.heapIndex = len(*h)
 }
 
 // Pop implements heap.Interface.
 func (h *entryHeap) Pop() any {
 	s := *h
-	p := s[len(s)-1]
+	e := s[len(s)-1]
 	s[len(s)-1] = nil
 	*h = s[:len(s)-1]
-	p.heapIndex = 0
-	return p
+	e.heapIndex = 0
+	return e
 }

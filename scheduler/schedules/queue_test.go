@@ -8,10 +8,10 @@ import (
 )
 
 func TestFarFutureScheduleDoesNotOverflow(t *testing.T) {
-	p := newScheduleQueue()
-	p.addUnsorted(&job.Schedule{Name: "late", Next: job.TimeOf(time.Date(2500, 1, 1, 0, 0, 0, 0, time.UTC))})
+	q := newScheduleQueue()
+	q.addUnsorted(&job.Schedule{Name: "late", Next: job.TimeOf(time.Date(2500, 1, 1, 0, 0, 0, 0, time.UTC))})
 	now := job.TimeOf(time.Date(2026, 12, 1, 0, 0, 0, 0, time.UTC))
-	if due, wait := p.popDue(now); due != nil || wait < 290*365*24*time.Hour {
+	if due, wait := q.popDue(now); due != nil || wait < 290*365*24*time.Hour {
 		t.Errorf("plan %v is due, the next in %s", due, wait)
 	}
 }

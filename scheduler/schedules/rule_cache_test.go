@@ -9,13 +9,13 @@ import (
 
 func TestOnlySmallRulesStayInMemory(t *testing.T) {
 	t.Parallel()
-	var x scheduleEntry
+	var e scheduleEntry
 	for rev, exclusions := range []int{1, job.MaxExclusions} {
 		row := &job.Schedule{Rev: uint64(rev), ScheduleSpec: job.ScheduleSpec{
 			Expressions: []string{"* * * * *"}, Exclude: slices.Repeat([]string{"2030-01-01"}, exclusions),
 		}}
-		if rule, err := x.getOrCompileRule(row); rule == nil || (x.compiledRule != nil) != (exclusions == 1) {
-			t.Errorf("%d exclusions: cached %t, error %v", exclusions, x.compiledRule != nil, err)
+		if rule, err := e.getOrCompileRule(row); rule == nil || (e.compiledRule != nil) != (exclusions == 1) {
+			t.Errorf("%d exclusions: cached %t, error %v", exclusions, e.compiledRule != nil, err)
 		}
 	}
 }

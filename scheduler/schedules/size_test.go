@@ -61,17 +61,17 @@ func TestSimultaneousLargeTicksAreSplit(t *testing.T) {
 		"input default": func(s *job.ScheduleSpec) { s.Template, s.Workflow = job.Template{}, "w" },
 	} {
 		t.Run(name, func(t *testing.T) {
-			runTest(t, func(b *harness) {
+			runTest(t, func(h *harness) {
 				for i := range schedules {
-					b.putSchedule(fmt.Sprint("s", i), "@every 10s", change)
+					h.putSchedule(fmt.Sprint("s", i), "@every 10s", change)
 				}
 				var ticks atomic.Int64
-				b.restartAfterOutage(11*time.Second, func(ctx context.Context, items ...command.Item) ([]command.Result, error) {
+				h.restartAfterOutage(11*time.Second, func(ctx context.Context, items ...command.Item) ([]command.Result, error) {
 					if len(items)*largePayloadBytes > maxBatchBytes+largePayloadBytes {
 						t.Errorf("%d large ticks were proposed together", len(items))
 					}
 					ticks.Add(int64(len(items)))
-					return b.Propose(ctx, items...)
+					return h.Propose(ctx, items...)
 				})
 				if n := ticks.Load(); n != schedules {
 					t.Errorf("%d ticks were proposed, want %d", n, schedules)
@@ -82,49 +82,49 @@ func TestSimultaneousLargeTicksAreSplit(t *testing.T) {
 }
 
 func TestLargeCatchUpsTakeTurnsWithOtherSchedules(t *testing.T) {
-	runTest(t, func(b *harness) {
+	runTest(t, func(h *harness) {
 		for _, name := range []string{"large1", "large2"} { // one for each loop
-			b.putSchedule(name, "@every 1s", func(s *job.ScheduleSpec) { setLargePayload(s); setCatchUpAll(s) })
+			h.putSchedule(name, "@every 1s", func(s *job.ScheduleSpec) { setLargePayload(s); setCatchUpAll(s) })
 		}
-		b.putSchedule("small", "@every 10s", nil)
-		b.restartAfterOutage(12*time.Second, func(ctx context.Context, items ...command.Item) ([]command.Result, error) {
+		h.putSchedule("small", "@every 10s", nil)
+		h.restartAfterOutage(12*time.Second, func(ctx context.Context, items ...command.Item) ([]command.Result, error) {
 			ctxutil.Sleep(ctx, 10*time.Millisecond)
-			return b.Propose(ctx, items...)
+			return h.Propose(ctx, items...)
 		})
-		b.advanceClock(25 * time.Millisecond) // two rounds of each loop
-		if small, large := b.getSchedule("small").Ticks, b.getSchedule("large1").Ticks; small.Fired != 1 || large.Fired == 12 {
+		h.advanceClock(25 * time.Millisecond) // two rounds of each loop
+		if small, large := h.getSchedule("small").Ticks, h.getSchedule("large1").Ticks; small.Fired != 1 || large.Fired == 12 {
 			t.Errorf("small: %+v, large: %+v; want the small one to fire during the catch-up", small, large)
 		}
 	})
 }
 
 func TestTicksWaitForDiskSpace(t *testing.T) {
-	runTest(t, func(b *harness) {
+	runTest(t, func(h *harness) {
 		large := []string{"large1", "large2", "large3"}
 		for i, name := range large {
-			b.putSchedule(name, fmt.Sprintf("@every %ds", 10+i), setCatchUpAll)
+			h.putSchedule(name, fmt.Sprintf("@every %ds", 10+i), setCatchUpAll)
 		}
-		b.putSchedule("small", "@every 10s", nil)
+		h.putSchedule("small", "@every 10s", nil)
 		var space atomic.Bool
 		var rejected atomic.Int64
-		b.restartAfterOutage(0, b.newDiskFullProposer(func(c *command.Tick) bool {
+		h.restartAfterOutage(0, h.newDiskFullProposer(func(c *command.Tick) bool {
 			if space.Load() || !slices.Contains(large, c.Schedule) {
 				return false
 			}
 			rejected.Add(1)
 			return true
 		}))
-		b.advanceClock(31 * time.Second)
-		if got := b.getSchedule("small").Ticks; got.Fired != 3 {
+		h.advanceClock(31 * time.Second)
+		if got := h.getSchedule("small").Ticks; got.Fired != 3 {
 			t.Errorf("the small schedule has %+v, want 3 fired ticks", got)
 		}
 		if n := rejected.Load(); n == 0 || n > 300 {
 			t.Errorf("%d ticks were rejected, want a few per second", n)
 		}
 		space.Store(true)
-		b.advanceClock(6 * time.Second)
+		h.advanceClock(6 * time.Second)
 		for _, name := range large {
-			if got := b.getSchedule(name).Ticks; got.Fired != 3 || got.Missed+got.Skipped != 0 {
+			if got := h.getSchedule(name).Ticks; got.Fired != 3 || got.Missed+got.Skipped != 0 {
 				t.Errorf("%s has %+v, want 3 fired ticks", name, got)
 			}
 		}
@@ -132,29 +132,29 @@ func TestTicksWaitForDiskSpace(t *testing.T) {
 }
 
 func TestSmallTickDoesNotWaitWithItsBatch(t *testing.T) {
-	runTest(t, func(b *harness) {
-		b.putSchedule("large", "@every 10s", func(s *job.ScheduleSpec) { s.Template, s.Workflow = job.Template{}, "w" })
-		b.putSchedule("small", "@every 10s", nil)
-		b.SetRejectHook(func(items []command.Item) error {
+	runTest(t, func(h *harness) {
+		h.putSchedule("large", "@every 10s", func(s *job.ScheduleSpec) { s.Template, s.Workflow = job.Template{}, "w" })
+		h.putSchedule("small", "@every 10s", nil)
+		h.SetRejectHook(func(items []command.Item) error {
 			if slices.ContainsFunc(items, func(it command.Item) bool { return it.MaxEncodedSize() > largePayloadBytes }) {
 				return command.ErrDiskFull
 			}
 			return nil
 		})
-		b.restartAfterOutage(11*time.Second, b.Propose)
-		if small, large := b.getSchedule("small").Ticks, b.getSchedule("large").Ticks; small.Fired != 1 || large != (job.Schedule{}).Ticks {
+		h.restartAfterOutage(11*time.Second, h.Propose)
+		if small, large := h.getSchedule("small").Ticks, h.getSchedule("large").Ticks; small.Fired != 1 || large != (job.Schedule{}).Ticks {
 			t.Errorf("small: %+v, large: %+v; want one fired and one undecided tick", small, large)
 		}
 	})
 }
 
 func TestTickDoesNotOvertakeRejectedTick(t *testing.T) {
-	runTest(t, func(b *harness) {
-		b.putSchedule("s", "@every 10s", setCatchUpAll)
+	runTest(t, func(h *harness) {
+		h.putSchedule("s", "@every 10s", setCatchUpAll)
 		var seen atomic.Int64
-		b.restartAfterOutage(31*time.Second, b.newDiskFullProposer(func(*command.Tick) bool { return seen.Add(1) == 2 }))
-		b.advanceClock(5 * time.Second)
-		if got := b.getSchedule("s").Ticks; got.Fired != 3 {
+		h.restartAfterOutage(31*time.Second, h.newDiskFullProposer(func(*command.Tick) bool { return seen.Add(1) == 2 }))
+		h.advanceClock(5 * time.Second)
+		if got := h.getSchedule("s").Ticks; got.Fired != 3 {
 			t.Errorf("the schedule has %+v, want 3 fired ticks", got)
 		}
 	})

@@ -58,15 +58,15 @@ func (h *harness) tickHistory(name string) (all []string) {
 	if err != nil {
 		h.t.Fatal(err)
 	}
-	for _, x := range slices.Backward(ticks) {
-		text := x.Action.String() + " " + formatTimeOfDay(x.Planned)
-		if x.Through != 0 {
-			text += "-" + formatTimeOfDay(x.Through)
+	for _, t := range slices.Backward(ticks) {
+		text := t.Action.String() + " " + formatTimeOfDay(t.Planned)
+		if t.Through != 0 {
+			text += "-" + formatTimeOfDay(t.Through)
 		}
-		if x.Count > 1 {
-			text += fmt.Sprint(" ", x.Count)
+		if t.Count > 1 {
+			text += fmt.Sprint(" ", t.Count)
 		}
-		if x.CountIsLowerBound {
+		if t.CountIsLowerBound {
 			text += "+"
 		}
 		all = append(all, text)
@@ -99,42 +99,42 @@ func (h *harness) jobsByTickTime(name string) map[job.Time][]*job.Job {
 // The bubble begins at midnight of 2000-01-01 UTC.
 func TestTicks(t *testing.T) {
 	t.Run("each makes one job, at its time", func(t *testing.T) {
-		runTest(t, func(b *harness) {
-			b.putSchedule("s", "*/5 * * * * *", nil)
-			b.advanceClock(5*time.Second - time.Millisecond)
-			b.wantTickHistory("s")
-			b.advanceClock(time.Millisecond)
-			b.wantTickHistory("s", "fired 00:00:05")
-			b.advanceClock(10 * time.Second)
-			b.wantTickHistory("s", "fired 00:00:05", "fired 00:00:10", "fired 00:00:15")
-			s := b.getSchedule("s")
+		runTest(t, func(h *harness) {
+			h.putSchedule("s", "*/5 * * * * *", nil)
+			h.advanceClock(5*time.Second - time.Millisecond)
+			h.wantTickHistory("s")
+			h.advanceClock(time.Millisecond)
+			h.wantTickHistory("s", "fired 00:00:05")
+			h.advanceClock(10 * time.Second)
+			h.wantTickHistory("s", "fired 00:00:05", "fired 00:00:10", "fired 00:00:15")
+			s := h.getSchedule("s")
 			if s.Ticks.Fired != 3 || s.Open != 3 || formatTimeOfDay(s.Next) != "00:00:20" || formatTimeOfDay(s.LastTick) != "00:00:15" {
 				t.Errorf("row %+v", s)
 			}
-			j := b.wantJobState(s.LastJob, job.Pending)
+			j := h.wantJobState(s.LastJob, job.Pending)
 			if j.Schedule != "s" || j.Tick != s.LastTick || j.CreatedAt != j.Tick {
 				t.Errorf("job %+v", j)
 			}
 		})
 	})
 	t.Run("a time that comes once", func(t *testing.T) {
-		runTest(t, func(b *harness) {
-			b.putSchedule("s", "@at 2000-01-01T00:01:00Z", nil)
-			b.advanceClock(time.Hour)
-			b.wantTickHistory("s", "fired 00:01:00")
-			if s := b.getSchedule("s"); s.Next != 0 {
+		runTest(t, func(h *harness) {
+			h.putSchedule("s", "@at 2000-01-01T00:01:00Z", nil)
+			h.advanceClock(time.Hour)
+			h.wantTickHistory("s", "fired 00:01:00")
+			if s := h.getSchedule("s"); s.Next != 0 {
 				t.Errorf("next is %s", s.Next)
 			}
 		})
 	})
 	t.Run("jitter delays the job and not the planned time", func(t *testing.T) {
-		runTest(t, func(b *harness) {
-			b.putSchedule("s", "@every 10s", func(s *job.ScheduleSpec) { s.Jitter = 30 * job.Second })
-			b.advanceClock(3 * time.Minute)
+		runTest(t, func(h *harness) {
+			h.putSchedule("s", "@every 10s", func(s *job.ScheduleSpec) { s.Jitter = 30 * job.Second })
+			h.advanceClock(3 * time.Minute)
 			var last job.Time
 			late := false
-			ticks := b.jobsByTickTime("s")
-			for at := b.getSchedule("s").IntervalAnchor + 10_000; at <= job.TimeOf(time.Now())-30_000; at += 10_000 {
+			ticks := h.jobsByTickTime("s")
+			for at := h.getSchedule("s").IntervalAnchor + 10_000; at <= job.TimeOf(time.Now())-30_000; at += 10_000 {
 				if len(ticks[at]) != 1 {
 					t.Fatalf("tick %s has %d jobs", formatTimeOfDay(at), len(ticks[at]))
 				}
@@ -151,52 +151,52 @@ func TestTicks(t *testing.T) {
 		})
 	})
 	t.Run("a template's delay and expiry count from the tick", func(t *testing.T) {
-		runTest(t, func(b *harness) {
-			b.putSchedule("s", "@every 10s", func(s *job.ScheduleSpec) {
+		runTest(t, func(h *harness) {
+			h.putSchedule("s", "@every 10s", func(s *job.ScheduleSpec) {
 				s.Template.Delay, s.Template.ExpiresIn = 3*job.Second, 7*job.Second
 			})
-			b.advanceClock(10 * time.Second)
-			j := b.wantJobState(b.getSchedule("s").LastJob, job.Scheduled)
+			h.advanceClock(10 * time.Second)
+			j := h.wantJobState(h.getSchedule("s").LastJob, job.Scheduled)
 			if j.RunAt != j.Tick+3000 || j.ExpiresAt != j.Tick+7000 {
 				t.Errorf("runs at %s, expires at %s", j.RunAt, j.ExpiresAt)
 			}
 		})
 	})
 	t.Run("other times count from the change on", func(t *testing.T) {
-		runTest(t, func(b *harness) {
-			b.putSchedule("s", "0 30 * * * *", nil)
-			b.advanceClock(20 * time.Minute)
-			b.putSchedule("s", "0 */10 * * * *", func(s *job.ScheduleSpec) { s.CatchUp.Policy = job.CatchUpAll })
-			b.advanceClock(11 * time.Minute)
-			b.wantTickHistory("s", "fired 00:30:00")
-			b.putSchedule("s", "0 0 12 * * *", nil)
-			b.advanceClock(time.Hour)
-			b.wantTickHistory("s", "fired 00:30:00")
+		runTest(t, func(h *harness) {
+			h.putSchedule("s", "0 30 * * * *", nil)
+			h.advanceClock(20 * time.Minute)
+			h.putSchedule("s", "0 */10 * * * *", func(s *job.ScheduleSpec) { s.CatchUp.Policy = job.CatchUpAll })
+			h.advanceClock(11 * time.Minute)
+			h.wantTickHistory("s", "fired 00:30:00")
+			h.putSchedule("s", "0 0 12 * * *", nil)
+			h.advanceClock(time.Hour)
+			h.wantTickHistory("s", "fired 00:30:00")
 		})
 	})
 	t.Run("one that was deleted doesn't fire", func(t *testing.T) {
-		runTest(t, func(b *harness) {
-			b.putSchedule("s", "@every 10s", nil)
-			b.advanceClock(15 * time.Second)
-			b.applyCommands(&command.DeleteSchedule{Name: "s"})
-			b.advanceClock(time.Minute)
-			b.putSchedule("s", "@every 1h", nil)
-			b.advanceClock(time.Minute)
-			b.wantTickHistory("s")
-			if n := b.service.scheduleCount(); n != 1 {
+		runTest(t, func(h *harness) {
+			h.putSchedule("s", "@every 10s", nil)
+			h.advanceClock(15 * time.Second)
+			h.applyCommands(&command.DeleteSchedule{Name: "s"})
+			h.advanceClock(time.Minute)
+			h.putSchedule("s", "@every 1h", nil)
+			h.advanceClock(time.Minute)
+			h.wantTickHistory("s")
+			if n := h.service.scheduleCount(); n != 1 {
 				t.Errorf("%d plans", n)
 			}
 		})
 	})
 	t.Run("one whose expressions no node can read leaves the others alone", func(t *testing.T) {
-		runTest(t, func(b *harness) {
-			b.applyCommands(&command.SetSchedule{Name: "bad", TickCursor: 1, NextTickAt: 2, Spec: job.ScheduleSpec{Expressions: []string{"nonsense"}, Template: job.Template{Spec: normalizedWorkJobSpec(job.Spec{})}}})
-			b.putSchedule("s", "@every 10s", nil)
-			b.advanceClock(10 * time.Second)
-			b.wantTickHistory("s", "fired 00:00:10")
-			b.restartTerm()
-			b.advanceClock(10 * time.Second)
-			b.wantTickHistory("s", "fired 00:00:10", "fired 00:00:20")
+		runTest(t, func(h *harness) {
+			h.applyCommands(&command.SetSchedule{Name: "bad", TickCursor: 1, NextTickAt: 2, Spec: job.ScheduleSpec{Expressions: []string{"nonsense"}, Template: job.Template{Spec: normalizedWorkJobSpec(job.Spec{})}}})
+			h.putSchedule("s", "@every 10s", nil)
+			h.advanceClock(10 * time.Second)
+			h.wantTickHistory("s", "fired 00:00:10")
+			h.restartTerm()
+			h.advanceClock(10 * time.Second)
+			h.wantTickHistory("s", "fired 00:00:10", "fired 00:00:20")
 		})
 	})
 }
@@ -240,89 +240,89 @@ func TestCatchUp(t *testing.T) {
 		},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			runTest(t, func(b *harness) {
-				b.putSchedule("s", "@every 10s", tt.change)
-				b.advanceClock(11 * time.Second)
-				b.stopTerm()
+			runTest(t, func(h *harness) {
+				h.putSchedule("s", "@every 10s", tt.change)
+				h.advanceClock(11 * time.Second)
+				h.stopTerm()
 				time.Sleep(tt.away)
-				b.startTerm()
-				b.advanceClock(10 * time.Second)
-				b.wantTickHistory("s", tt.want...)
+				h.startTerm()
+				h.advanceClock(10 * time.Second)
+				h.wantTickHistory("s", tt.want...)
 			})
 		})
 	}
 
 	t.Run("none passes over a single one that is more than a minute late", func(t *testing.T) {
-		runTest(t, func(b *harness) {
-			b.putSchedule("s", "0 0 * * * *", func(s *job.ScheduleSpec) { s.CatchUp.Policy = job.CatchUpNone })
-			b.stopTerm()
+		runTest(t, func(h *harness) {
+			h.putSchedule("s", "0 0 * * * *", func(s *job.ScheduleSpec) { s.CatchUp.Policy = job.CatchUpNone })
+			h.stopTerm()
 			time.Sleep(time.Hour + time.Minute)
-			b.startTerm()
-			b.wantTickHistory("s", "fired 01:00:00")
-			b.stopTerm()
+			h.startTerm()
+			h.wantTickHistory("s", "fired 01:00:00")
+			h.stopTerm()
 			time.Sleep(time.Hour + time.Second)
-			b.startTerm()
-			b.wantTickHistory("s", "fired 01:00:00", "missed 02:00:00")
+			h.startTerm()
+			h.wantTickHistory("s", "fired 01:00:00", "missed 02:00:00")
 		})
 	})
 	t.Run("last catches up a single one within its window", func(t *testing.T) {
-		runTest(t, func(b *harness) {
-			b.putSchedule("s", "0 0 1 * * *", nil)
-			b.stopTerm()
+		runTest(t, func(h *harness) {
+			h.putSchedule("s", "0 0 1 * * *", nil)
+			h.stopTerm()
 			time.Sleep(20 * time.Hour)
-			b.startTerm()
-			b.wantTickHistory("s", "caught_up 01:00:00")
-			b.stopTerm()
+			h.startTerm()
+			h.wantTickHistory("s", "caught_up 01:00:00")
+			h.stopTerm()
 			time.Sleep(24 * time.Hour)
-			b.startTerm()
-			b.wantTickHistory("s", "caught_up 01:00:00", "caught_up 01:00:00")
-			b.putSchedule("s", "0 0 1 * * *", func(s *job.ScheduleSpec) { s.CatchUp.Window = job.Hour })
-			b.stopTerm()
+			h.startTerm()
+			h.wantTickHistory("s", "caught_up 01:00:00", "caught_up 01:00:00")
+			h.putSchedule("s", "0 0 1 * * *", func(s *job.ScheduleSpec) { s.CatchUp.Window = job.Hour })
+			h.stopTerm()
 			time.Sleep(24 * time.Hour)
-			b.startTerm()
-			b.wantTickHistory("s", "caught_up 01:00:00", "caught_up 01:00:00", "missed 01:00:00")
+			h.startTerm()
+			h.wantTickHistory("s", "caught_up 01:00:00", "caught_up 01:00:00", "missed 01:00:00")
 		})
 	})
 }
 
 func TestPause(t *testing.T) {
 	t.Run("what falls into it is recorded when it ends, and never fires", func(t *testing.T) {
-		runTest(t, func(b *harness) {
-			b.putSchedule("s", "@every 10s", func(s *job.ScheduleSpec) { s.CatchUp.Policy = job.CatchUpAll })
-			b.advanceClock(15 * time.Second)
-			b.applyCommands(&command.PauseSchedule{Name: "s", Paused: true, Reason: "maintenance"})
-			b.advanceClock(time.Minute)
-			b.wantTickHistory("s", "fired 00:00:10")
-			b.restartTerm()
-			b.advanceClock(time.Minute)
-			b.applyCommands(&command.PauseSchedule{Name: "s"})
-			b.advanceClock(10 * time.Second)
-			b.wantTickHistory("s", "fired 00:00:10", "paused 00:00:20-00:02:10 12", "fired 00:02:20")
-			if s := b.getSchedule("s"); s.Ticks.Paused != 12 || s.Paused || s.PauseReason != "" {
+		runTest(t, func(h *harness) {
+			h.putSchedule("s", "@every 10s", func(s *job.ScheduleSpec) { s.CatchUp.Policy = job.CatchUpAll })
+			h.advanceClock(15 * time.Second)
+			h.applyCommands(&command.PauseSchedule{Name: "s", Paused: true, Reason: "maintenance"})
+			h.advanceClock(time.Minute)
+			h.wantTickHistory("s", "fired 00:00:10")
+			h.restartTerm()
+			h.advanceClock(time.Minute)
+			h.applyCommands(&command.PauseSchedule{Name: "s"})
+			h.advanceClock(10 * time.Second)
+			h.wantTickHistory("s", "fired 00:00:10", "paused 00:00:20-00:02:10 12", "fired 00:02:20")
+			if s := h.getSchedule("s"); s.Ticks.Paused != 12 || s.Paused || s.PauseReason != "" {
 				t.Errorf("row %+v", s)
 			}
 		})
 	})
 	t.Run("it ends by itself, also under another leader", func(t *testing.T) {
-		runTest(t, func(b *harness) {
-			b.putSchedule("s", "@every 10s", nil)
+		runTest(t, func(h *harness) {
+			h.putSchedule("s", "@every 10s", nil)
 			until := job.TimeOf(time.Now().Add(25 * time.Second))
-			b.applyCommands(&command.PauseSchedule{Name: "s", Paused: true, Until: until})
-			b.advanceClock(5 * time.Second)
-			b.restartTerm()
-			b.advanceClock(26 * time.Second)
-			b.wantTickHistory("s", "paused 00:00:10-00:00:20 2", "fired 00:00:30")
+			h.applyCommands(&command.PauseSchedule{Name: "s", Paused: true, Until: until})
+			h.advanceClock(5 * time.Second)
+			h.restartTerm()
+			h.advanceClock(26 * time.Second)
+			h.wantTickHistory("s", "paused 00:00:10-00:00:20 2", "fired 00:00:30")
 		})
 	})
 	t.Run("without a tick in it nothing is recorded", func(t *testing.T) {
-		runTest(t, func(b *harness) {
-			b.putSchedule("s", "@every 10s", nil)
-			b.applyCommands(&command.PauseSchedule{Name: "s", Paused: true})
-			b.advanceClock(3 * time.Second)
-			b.applyCommands(&command.PauseSchedule{Name: "s"})
-			b.restartTerm()
-			b.advanceClock(8 * time.Second)
-			b.wantTickHistory("s", "fired 00:00:10")
+		runTest(t, func(h *harness) {
+			h.putSchedule("s", "@every 10s", nil)
+			h.applyCommands(&command.PauseSchedule{Name: "s", Paused: true})
+			h.advanceClock(3 * time.Second)
+			h.applyCommands(&command.PauseSchedule{Name: "s"})
+			h.restartTerm()
+			h.advanceClock(8 * time.Second)
+			h.wantTickHistory("s", "fired 00:00:10")
 		})
 	})
 }
@@ -332,103 +332,103 @@ func TestOverlap(t *testing.T) {
 		return func(s *job.ScheduleSpec) { s.Overlap = p }
 	}
 	t.Run("allow makes the job all the same", func(t *testing.T) {
-		runTest(t, func(b *harness) {
-			b.putSchedule("s", "@every 10s", policy(job.OverlapAllow))
-			b.advanceClock(30 * time.Second)
-			if s := b.getSchedule("s"); s.Open != 3 || len(s.OpenJobs) != 3 {
+		runTest(t, func(h *harness) {
+			h.putSchedule("s", "@every 10s", policy(job.OverlapAllow))
+			h.advanceClock(30 * time.Second)
+			if s := h.getSchedule("s"); s.Open != 3 || len(s.OpenJobs) != 3 {
 				t.Errorf("row %+v", s)
 			}
 		})
 	})
 	t.Run("skip makes none while one is open, also under another leader", func(t *testing.T) {
-		runTest(t, func(b *harness) {
-			b.putSchedule("s", "@every 10s", policy(job.OverlapSkip))
-			b.advanceClock(10 * time.Second)
-			d := b.dispatchPendingJob()
-			b.advanceClock(10 * time.Second)
-			b.restartTerm()
-			b.advanceClock(10 * time.Second)
-			b.completeJob(d)
-			b.advanceClock(10 * time.Second)
-			b.wantTickHistory("s", "fired 00:00:10", "skipped 00:00:20", "skipped 00:00:30", "fired 00:00:40")
-			if s := b.getSchedule("s"); s.Ticks.Fired != 2 || s.Ticks.Skipped != 2 || s.Open != 1 {
+		runTest(t, func(h *harness) {
+			h.putSchedule("s", "@every 10s", policy(job.OverlapSkip))
+			h.advanceClock(10 * time.Second)
+			d := h.dispatchPendingJob()
+			h.advanceClock(10 * time.Second)
+			h.restartTerm()
+			h.advanceClock(10 * time.Second)
+			h.completeJob(d)
+			h.advanceClock(10 * time.Second)
+			h.wantTickHistory("s", "fired 00:00:10", "skipped 00:00:20", "skipped 00:00:30", "fired 00:00:40")
+			if s := h.getSchedule("s"); s.Ticks.Fired != 2 || s.Ticks.Skipped != 2 || s.Open != 1 {
 				t.Errorf("row %+v", s)
 			}
 		})
 	})
 	t.Run("a failed attempt with another to come is open", func(t *testing.T) {
-		runTest(t, func(b *harness) {
-			b.putSchedule("s", "@every 10s", policy(job.OverlapSkip))
-			b.advanceClock(10 * time.Second)
-			b.finishAttempt(b.dispatchPendingJob(), job.OutcomeFailed, job.Pending)
-			b.advanceClock(16 * time.Second)
-			b.completeJob(b.dispatchPendingJob())
-			b.advanceClock(5 * time.Second)
-			b.wantTickHistory("s", "fired 00:00:10", "skipped 00:00:20", "fired 00:00:30")
+		runTest(t, func(h *harness) {
+			h.putSchedule("s", "@every 10s", policy(job.OverlapSkip))
+			h.advanceClock(10 * time.Second)
+			h.finishAttempt(h.dispatchPendingJob(), job.OutcomeFailed, job.Pending)
+			h.advanceClock(16 * time.Second)
+			h.completeJob(h.dispatchPendingJob())
+			h.advanceClock(5 * time.Second)
+			h.wantTickHistory("s", "fired 00:00:10", "skipped 00:00:20", "fired 00:00:30")
 		})
 	})
 	t.Run("queue_one has one wait until the job has ended", func(t *testing.T) {
-		runTest(t, func(b *harness) {
-			b.putSchedule("s", "@every 10s", policy(job.OverlapQueueOne))
-			b.advanceClock(10 * time.Second)
-			d := b.dispatchPendingJob()
-			b.advanceClock(25 * time.Second)
-			b.wantTickHistory("s", "fired 00:00:10", "queued 00:00:20", "skipped 00:00:30")
-			b.completeJob(d)
-			b.wantTickHistory("s", "fired 00:00:10", "queued 00:00:20", "skipped 00:00:30", "fired 00:00:20")
-			d = b.dispatchPendingJob()
-			if j := b.wantJobState(d.ID, job.Dispatched); formatTimeOfDay(j.Tick) != "00:00:20" || formatTimeOfDay(j.CreatedAt) != "00:00:35" {
+		runTest(t, func(h *harness) {
+			h.putSchedule("s", "@every 10s", policy(job.OverlapQueueOne))
+			h.advanceClock(10 * time.Second)
+			d := h.dispatchPendingJob()
+			h.advanceClock(25 * time.Second)
+			h.wantTickHistory("s", "fired 00:00:10", "queued 00:00:20", "skipped 00:00:30")
+			h.completeJob(d)
+			h.wantTickHistory("s", "fired 00:00:10", "queued 00:00:20", "skipped 00:00:30", "fired 00:00:20")
+			d = h.dispatchPendingJob()
+			if j := h.wantJobState(d.ID, job.Dispatched); formatTimeOfDay(j.Tick) != "00:00:20" || formatTimeOfDay(j.CreatedAt) != "00:00:35" {
 				t.Errorf("job of %s, made at %s", formatTimeOfDay(j.Tick), formatTimeOfDay(j.CreatedAt))
 			}
 		})
 	})
 	t.Run("cancel_running cancels, and fires when that has ended", func(t *testing.T) {
-		runTest(t, func(b *harness) {
-			b.putSchedule("s", "@every 10s", policy(job.OverlapCancelRunning))
-			b.advanceClock(10 * time.Second)
-			d := b.dispatchPendingJob()
-			b.advanceClock(12 * time.Second)
-			b.wantTickHistory("s", "fired 00:00:10", "queued 00:00:20")
-			if j := b.wantJobState(d.ID, job.Dispatched); !j.CancelRequested || !strings.Contains(j.CancelReason, "schedule s") {
+		runTest(t, func(h *harness) {
+			h.putSchedule("s", "@every 10s", policy(job.OverlapCancelRunning))
+			h.advanceClock(10 * time.Second)
+			d := h.dispatchPendingJob()
+			h.advanceClock(12 * time.Second)
+			h.wantTickHistory("s", "fired 00:00:10", "queued 00:00:20")
+			if j := h.wantJobState(d.ID, job.Dispatched); !j.CancelRequested || !strings.Contains(j.CancelReason, "schedule s") {
 				t.Errorf("job %+v", j)
 			}
-			b.finishAttempt(d, job.OutcomeCancelled, job.Cancelled)
-			b.wantJobState(d.ID, job.Cancelled)
-			b.wantTickHistory("s", "fired 00:00:10", "queued 00:00:20", "fired 00:00:20")
-			b.dispatchPendingJob()
+			h.finishAttempt(d, job.OutcomeCancelled, job.Cancelled)
+			h.wantJobState(d.ID, job.Cancelled)
+			h.wantTickHistory("s", "fired 00:00:10", "queued 00:00:20", "fired 00:00:20")
+			h.dispatchPendingJob()
 		})
 	})
 	t.Run("cancel_running replaces a job that nobody has begun at once", func(t *testing.T) {
-		runTest(t, func(b *harness) {
-			b.putSchedule("s", "@every 10s", policy(job.OverlapCancelRunning))
-			b.advanceClock(20 * time.Second)
-			b.wantTickHistory("s", "fired 00:00:10", "queued 00:00:20", "fired 00:00:20")
-			if s := b.getSchedule("s"); s.Open != 1 || s.Queued != 0 {
+		runTest(t, func(h *harness) {
+			h.putSchedule("s", "@every 10s", policy(job.OverlapCancelRunning))
+			h.advanceClock(20 * time.Second)
+			h.wantTickHistory("s", "fired 00:00:10", "queued 00:00:20", "fired 00:00:20")
+			if s := h.getSchedule("s"); s.Open != 1 || s.Queued != 0 {
 				t.Errorf("row %+v", s)
 			}
 		})
 	})
 	t.Run("what is caught up doesn't overlap either", func(t *testing.T) {
-		runTest(t, func(b *harness) {
-			b.putSchedule("s", "@every 10s", func(s *job.ScheduleSpec) {
+		runTest(t, func(h *harness) {
+			h.putSchedule("s", "@every 10s", func(s *job.ScheduleSpec) {
 				s.Overlap, s.CatchUp.Policy = job.OverlapQueueOne, job.CatchUpAll
 			})
-			b.stopTerm()
+			h.stopTerm()
 			time.Sleep(40 * time.Second)
-			b.startTerm()
-			b.wantTickHistory("s", "caught_up 00:00:10", "queued 00:00:20", "skipped 00:00:30", "skipped 00:00:40")
+			h.startTerm()
+			h.wantTickHistory("s", "caught_up 00:00:10", "queued 00:00:20", "skipped 00:00:30", "skipped 00:00:40")
 		})
 	})
 	t.Run("a pause drops what waits", func(t *testing.T) {
-		runTest(t, func(b *harness) {
-			b.putSchedule("s", "@every 10s", policy(job.OverlapQueueOne))
-			b.advanceClock(10 * time.Second)
-			d := b.dispatchPendingJob()
-			b.advanceClock(10 * time.Second)
-			b.applyCommands(&command.PauseSchedule{Name: "s", Paused: true})
-			b.completeJob(d)
-			b.advanceClock(time.Minute)
-			b.wantTickHistory("s", "fired 00:00:10", "queued 00:00:20", "paused 00:00:20")
+		runTest(t, func(h *harness) {
+			h.putSchedule("s", "@every 10s", policy(job.OverlapQueueOne))
+			h.advanceClock(10 * time.Second)
+			d := h.dispatchPendingJob()
+			h.advanceClock(10 * time.Second)
+			h.applyCommands(&command.PauseSchedule{Name: "s", Paused: true})
+			h.completeJob(d)
+			h.advanceClock(time.Minute)
+			h.wantTickHistory("s", "fired 00:00:10", "queued 00:00:20", "paused 00:00:20")
 		})
 	})
 }
@@ -438,39 +438,39 @@ func TestOverlap(t *testing.T) {
 func TestTicksExactlyOnce(t *testing.T) {
 	for seed := range testenv.NormalOrLong[uint64](2, 6) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
-			runTest(t, func(b *harness) { checkTicksFireExactlyOnce(b, seed) })
+			runTest(t, func(h *harness) { checkTicksFireExactlyOnce(h, seed) })
 		})
 	}
 }
 
 func TestCancelRunningAfterChangeToWorkflow(t *testing.T) {
-	runTest(t, func(b *harness) {
-		b.stopTerm()
-		b.service.newRunSpec = func(_ context.Context, _, workflow string, _ job.JSON) (*job.RunSpec, error) {
+	runTest(t, func(h *harness) {
+		h.stopTerm()
+		h.service.newRunSpec = func(_ context.Context, _, workflow string, _ job.JSON) (*job.RunSpec, error) {
 			return &job.RunSpec{Workflow: workflow, Version: 1}, nil
 		}
-		b.startTerm()
-		b.putSchedule("s", "@every 10s", func(s *job.ScheduleSpec) { s.Overlap = job.OverlapCancelRunning })
-		b.advanceClock(10 * time.Second)
-		open := b.firstPendingJob()
-		row, err := b.Machine.Schedule("s")
+		h.startTerm()
+		h.putSchedule("s", "@every 10s", func(s *job.ScheduleSpec) { s.Overlap = job.OverlapCancelRunning })
+		h.advanceClock(10 * time.Second)
+		open := h.firstPendingJob()
+		row, err := h.Machine.Schedule("s")
 		if err != nil {
-			b.t.Fatal(err)
+			h.t.Fatal(err)
 		}
 		spec := row.ScheduleSpec
 		spec.Template, spec.Workflow = job.Template{}, "w"
-		b.applyCommands(&command.SetWorkflow{Name: "w", Source: []byte("workflow: w")})
-		b.applyCommands(&command.SetSchedule{Name: "s", ExpectedRev: row.Rev, Spec: spec})
+		h.applyCommands(&command.SetWorkflow{Name: "w", Source: []byte("workflow: w")})
+		h.applyCommands(&command.SetSchedule{Name: "s", ExpectedRev: row.Rev, Spec: spec})
 
-		b.advanceClock(10 * time.Second)
-		b.wantJobState(open, job.Cancelled)
-		b.wantTickHistory("s", "fired 00:00:10", "queued 00:00:20", "fired 00:00:20")
+		h.advanceClock(10 * time.Second)
+		h.wantJobState(open, job.Cancelled)
+		h.wantTickHistory("s", "fired 00:00:10", "queued 00:00:20", "fired 00:00:20")
 	})
 }
 
 func TestPermanentlyRejectedTickIsSkipped(t *testing.T) {
-	runTest(t, func(b *harness) {
-		b.SetRejectHook(func(items []command.Item) error {
+	runTest(t, func(h *harness) {
+		h.SetRejectHook(func(items []command.Item) error {
 			for _, it := range items {
 				if c, ok := it.Command.(*command.Tick); ok && c.Schedule == "bad" && c.Action.Fires() {
 					return job.Errorf(job.TooLarge, "command_too_large", "too large")
@@ -478,73 +478,73 @@ func TestPermanentlyRejectedTickIsSkipped(t *testing.T) {
 			}
 			return nil
 		})
-		b.putSchedule("bad", "* * * * *", nil)
-		b.putSchedule("good", "* * * * *", nil)
-		b.advanceClock(time.Minute + time.Second)
-		if bad, good := b.getSchedule("bad").Ticks, b.getSchedule("good").Ticks; bad.Skipped != 1 || good.Fired != 1 {
-			b.t.Errorf("bad: %+v, good: %+v", bad, good)
+		h.putSchedule("bad", "* * * * *", nil)
+		h.putSchedule("good", "* * * * *", nil)
+		h.advanceClock(time.Minute + time.Second)
+		if bad, good := h.getSchedule("bad").Ticks, h.getSchedule("good").Ticks; bad.Skipped != 1 || good.Fired != 1 {
+			h.t.Errorf("bad: %+v, good: %+v", bad, good)
 		}
 	})
 }
 
 func TestRejectedTickIsSkipped(t *testing.T) {
-	runTest(t, func(b *harness) {
-		b.putSchedule("bad", "@every 10s", func(s *job.ScheduleSpec) { s.Overlap = job.OverlapCancelRunning })
-		b.putSchedule("good", "@every 10s", func(s *job.ScheduleSpec) { s.Template.Payload = job.JSON(`{}`) })
-		b.advanceClock(10 * time.Second)
-		b.applyCommands(&command.SetType{Name: "work", Spec: job.TypeSpec{Schema: job.JSON(`{"type":"object"}`)}})
-		b.advanceClock(10 * time.Second)
-		b.wantJobState(b.getSchedule("bad").LastJob, job.Pending) // a skipped tick cancels nothing
-		b.applyCommands(&command.Cancel{Job: b.getSchedule("bad").LastJob})
-		b.advanceClock(10 * time.Second)
+	runTest(t, func(h *harness) {
+		h.putSchedule("bad", "@every 10s", func(s *job.ScheduleSpec) { s.Overlap = job.OverlapCancelRunning })
+		h.putSchedule("good", "@every 10s", func(s *job.ScheduleSpec) { s.Template.Payload = job.JSON(`{}`) })
+		h.advanceClock(10 * time.Second)
+		h.applyCommands(&command.SetType{Name: "work", Spec: job.TypeSpec{Schema: job.JSON(`{"type":"object"}`)}})
+		h.advanceClock(10 * time.Second)
+		h.wantJobState(h.getSchedule("bad").LastJob, job.Pending) // a skipped tick cancels nothing
+		h.applyCommands(&command.Cancel{Job: h.getSchedule("bad").LastJob})
+		h.advanceClock(10 * time.Second)
 
-		b.wantTickHistory("good", "fired 00:00:10", "fired 00:00:20", "fired 00:00:30")
-		b.wantTickHistory("bad", "fired 00:00:10", "skipped 00:00:20", "skipped 00:00:30")
-		if ticks, err := b.Machine.Query().Ticks(b.t.Context(), "bad", 0, 1); err != nil || !strings.Contains(ticks[0].Reason, "payload must be an object") {
-			b.t.Errorf("history %+v, %v", ticks, err)
+		h.wantTickHistory("good", "fired 00:00:10", "fired 00:00:20", "fired 00:00:30")
+		h.wantTickHistory("bad", "fired 00:00:10", "skipped 00:00:20", "skipped 00:00:30")
+		if ticks, err := h.Machine.Query().Ticks(h.t.Context(), "bad", 0, 1); err != nil || !strings.Contains(ticks[0].Reason, "payload must be an object") {
+			h.t.Errorf("history %+v, %v", ticks, err)
 		}
 	})
 }
 
 func TestTickUsesLimitAddedToType(t *testing.T) {
-	runTest(t, func(b *harness) {
-		b.putSchedule("s", "@every 10s", func(s *job.ScheduleSpec) { s.Template.OmittedFields = job.FieldConcurrency })
+	runTest(t, func(h *harness) {
+		h.putSchedule("s", "@every 10s", func(s *job.ScheduleSpec) { s.Template.OmittedFields = job.FieldConcurrency })
 		defaults := &job.Defaults{Concurrency: []job.Concurrency{{KeyFrom: `"in:" + queue`, Limit: 1}}}
-		b.applyCommands(&command.SetType{Name: "work", Spec: job.TypeSpec{Defaults: defaults}})
-		b.advanceClock(10 * time.Second)
-		if got := b.wantJobState(b.getSchedule("s").LastJob, job.Pending).Concurrency; len(got) != 1 || got[0].Key != "in:default" {
-			b.t.Errorf("limits %+v", got)
+		h.applyCommands(&command.SetType{Name: "work", Spec: job.TypeSpec{Defaults: defaults}})
+		h.advanceClock(10 * time.Second)
+		if got := h.wantJobState(h.getSchedule("s").LastJob, job.Pending).Concurrency; len(got) != 1 || got[0].Key != "in:default" {
+			h.t.Errorf("limits %+v", got)
 		}
 	})
 }
 
 func TestSkippedTickExplainsAnInvalidSelector(t *testing.T) {
-	runTest(t, func(b *harness) {
-		b.putSchedule("s", "@every 10s", func(s *job.ScheduleSpec) { s.Template.Requires = `queues.filter(q, q == "a").size() > 0` })
-		b.advanceClock(10 * time.Second)
-		ticks, err := b.Machine.Query().Ticks(b.t.Context(), "s", 0, 1)
+	runTest(t, func(h *harness) {
+		h.putSchedule("s", "@every 10s", func(s *job.ScheduleSpec) { s.Template.Requires = `queues.filter(q, q == "a").size() > 0` })
+		h.advanceClock(10 * time.Second)
+		ticks, err := h.Machine.Query().Ticks(h.t.Context(), "s", 0, 1)
 		if err != nil || len(ticks) != 1 || !strings.Contains(ticks[0].Reason, "map and filter") || !strings.Contains(ticks[0].Reason, "update the schedule") {
-			b.t.Errorf("history %+v, %v", ticks, err)
+			h.t.Errorf("history %+v, %v", ticks, err)
 		}
 	})
 }
 
 func TestLargeCatchUpIsSplit(t *testing.T) {
-	runTest(t, func(b *harness) {
-		b.putSchedule("s", "@every 10s", func(s *job.ScheduleSpec) {
+	runTest(t, func(h *harness) {
+		h.putSchedule("s", "@every 10s", func(s *job.ScheduleSpec) {
 			s.CatchUp.Policy = job.CatchUpAll
 			s.Template.Payload = job.JSON(`"` + strings.Repeat("x", job.MaxPayloadBytes-2) + `"`)
 		})
-		b.stopTerm()
+		h.stopTerm()
 		time.Sleep(125 * time.Second)
-		b.SetRejectHook(func(items []command.Item) error {
+		h.SetRejectHook(func(items []command.Item) error {
 			if len(items)*job.MaxPayloadBytes > maxBatchBytes+job.MaxPayloadBytes {
 				t.Errorf("%d ticks were proposed together", len(items))
 			}
 			return nil
 		})
-		b.startTerm()
-		if n := b.Machine.Stats().Jobs[job.Pending]; n != 12 {
+		h.startTerm()
+		if n := h.Machine.Stats().Jobs[job.Pending]; n != 12 {
 			t.Errorf("%d jobs were created, want 12", n)
 		}
 	})
@@ -553,15 +553,15 @@ func TestLargeCatchUpIsSplit(t *testing.T) {
 // A schedule's row lists only its newest open jobs. The policy applies to all of them.
 func TestCancelRunningAfterALargeBackfill(t *testing.T) {
 	for _, workflow := range []string{"", "w"} {
-		runTest(t, func(b *harness) {
-			b.stopTerm()
-			b.service.newRunSpec = func(context.Context, string, string, job.JSON) (*job.RunSpec, error) {
+		runTest(t, func(h *harness) {
+			h.stopTerm()
+			h.service.newRunSpec = func(context.Context, string, string, job.JSON) (*job.RunSpec, error) {
 				return &job.RunSpec{Workflow: workflow, Version: 1}, nil
 			}
-			b.startTerm()
-			b.applyCommands(&command.SetWorkflow{Name: "w", Source: []byte("workflow: w")})
+			h.startTerm()
+			h.applyCommands(&command.SetWorkflow{Name: "w", Source: []byte("workflow: w")})
 			backfill := &command.RunSchedule{Schedule: "s"}
-			b.putSchedule("s", "@every 10s", func(s *job.ScheduleSpec) {
+			h.putSchedule("s", "@every 10s", func(s *job.ScheduleSpec) {
 				if s.Overlap = job.OverlapCancelRunning; workflow != "" {
 					s.Template, s.Workflow, backfill.RunSpec = job.Template{}, workflow, &job.RunSpec{Workflow: workflow, Version: 1}
 				}
@@ -570,18 +570,18 @@ func TestCancelRunningAfterALargeBackfill(t *testing.T) {
 			for i := range open {
 				backfill.BackfillTimes = append(backfill.BackfillTimes, job.Time(1000*(i+1)))
 			}
-			b.applyCommands(backfill)
-			first := b.getSchedule("s").ID + 1
-			b.advanceClock(11 * time.Second)
+			h.applyCommands(backfill)
+			first := h.getSchedule("s").ID + 1
+			h.advanceClock(11 * time.Second)
 			for id := first; id < first+open; id++ {
 				if workflow == "" {
-					b.wantJobState(id, job.Cancelled)
-				} else if r, err := b.Machine.WorkflowRun(b.t.Context(), id); err != nil || !r.HasMessage(job.RunCancel) {
-					b.t.Fatalf("run %d was not cancelled: %v", id, err)
+					h.wantJobState(id, job.Cancelled)
+				} else if r, err := h.Machine.WorkflowRun(h.t.Context(), id); err != nil || !r.HasMessage(job.RunCancel) {
+					h.t.Fatalf("run %d was not cancelled: %v", id, err)
 				}
 			}
 			if workflow == "" {
-				b.wantJobState(first+open, job.Pending) // the job of the tick
+				h.wantJobState(first+open, job.Pending) // the job of the tick
 			}
 		})
 	}

@@ -58,9 +58,9 @@ type activityLog struct {
 	f       *os.File
 }
 
-func (l *activityLog) write(n activityRecord) {
-	n.Agent, n.PID = l.agentID, os.Getpid()
-	line, err := json.Marshal(n)
+func (l *activityLog) write(r activityRecord) {
+	r.Agent, r.PID = l.agentID, os.Getpid()
+	line, err := json.Marshal(r)
 	if err != nil {
 		panic(err)
 	}
@@ -74,20 +74,20 @@ func (l *activityLog) write(n activityRecord) {
 // registerHandlers has an agent answer calls, send output, and become what its twin desires.
 func (l *activityLog) registerHandlers(a *agent.Agent) {
 	agent.Handle(a, callJobType, func(ctx context.Context, j *agent.Job[callPayload]) (callPart, error) {
-		q := j.Args
-		l.write(activityRecord{Kind: "begin", CallToken: q.Token})
-		defer l.write(activityRecord{Kind: "end", CallToken: q.Token})
-		for n := range q.PartCount {
-			if err := j.Send(callPart{Token: q.Token, Agent: l.agentID, PartNumber: n + 1}); err != nil {
+		p := j.Args
+		l.write(activityRecord{Kind: "begin", CallToken: p.Token})
+		defer l.write(activityRecord{Kind: "end", CallToken: p.Token})
+		for n := range p.PartCount {
+			if err := j.Send(callPart{Token: p.Token, Agent: l.agentID, PartNumber: n + 1}); err != nil {
 				return callPart{}, err
 			}
 		}
-		for range q.SleepSteps {
+		for range p.SleepSteps {
 			if !ctxutil.Sleep(ctx, sleepStepDuration) {
 				return callPart{}, context.Cause(ctx)
 			}
 		}
-		return callPart{Token: q.Token, Agent: l.agentID}, nil
+		return callPart{Token: p.Token, Agent: l.agentID}, nil
 	})
 	agent.Handle(a, outputJobType, func(ctx context.Context, j *agent.Job[outputPayload]) (struct{}, error) {
 		for line := 0; line < j.Args.LineCount; {
@@ -115,8 +115,8 @@ func (l *activityLog) registerHandlers(a *agent.Agent) {
 
 // readActivity reads what the agents did besides their jobs.
 func (ha *harness) readActivity() (out []activityRecord, err error) {
-	for _, w := range ha.agents {
-		f, err := os.Open(w.config.ActivityLogPath)
+	for _, p := range ha.agents {
+		f, err := os.Open(p.config.ActivityLogPath)
 		if err != nil {
 			return nil, err
 		}
@@ -124,11 +124,11 @@ func (ha *harness) readActivity() (out []activityRecord, err error) {
 		lines := bufio.NewScanner(f)
 		lines.Buffer(nil, 2*job.MaxTwinStateBytes)
 		for lines.Scan() {
-			var n activityRecord
-			if err := json.Unmarshal(lines.Bytes(), &n); err != nil {
+			var r activityRecord
+			if err := json.Unmarshal(lines.Bytes(), &r); err != nil {
 				continue // the last line of a process that was killed
 			}
-			out = append(out, n)
+			out = append(out, r)
 		}
 		if err := lines.Err(); err != nil {
 			return nil, err

@@ -119,36 +119,36 @@ func (r *executionRecorder) record(j *agent.RawJob, phase string) {
 
 // runAgent is the process of an agent.
 func runAgent(ctx context.Context) error {
-	var s agentConfig
-	if err := json.Unmarshal([]byte(os.Getenv(agentConfigEnv)), &s); err != nil {
+	var c agentConfig
+	if err := json.Unmarshal([]byte(os.Getenv(agentConfigEnv)), &c); err != nil {
 		return err
 	}
-	f, err := os.OpenFile(s.ExecutionLogPath, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
+	f, err := os.OpenFile(c.ExecutionLogPath, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
 		return err
 	}
 	defer f.Close()
-	rec := &executionRecorder{f: f, agentID: s.ID, loggedLineCounts: map[attemptKey]int{}}
+	rec := &executionRecorder{f: f, agentID: c.ID, loggedLineCounts: map[attemptKey]int{}}
 	log := slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelInfo}))
-	a, err := agent.New(agent.Config{Insecure: true, Addrs: s.Addrs, ID: s.ID, Token: s.APIToken, Slots: s.Slots, Log: log, DrainTimeout: 5 * time.Second})
+	a, err := agent.New(agent.Config{Insecure: true, Addrs: c.Addrs, ID: c.ID, Token: c.APIToken, Slots: c.Slots, Log: log, DrainTimeout: 5 * time.Second})
 	if err != nil {
 		return err
 	}
 	agent.Handle(a, "work", func(ctx context.Context, j *agent.Job[workPayload]) (workResult, error) {
-		return rec.runJob(ctx, j, s)
+		return rec.runJob(ctx, j, c)
 	})
 	agent.Handle(a, tickJobType, func(ctx context.Context, j *agent.Job[workPayload]) (workResult, error) {
 		// All jobs of a schedule have the same payload: how long one takes is up to its
 		// id, and what it is for the agent is told beside it.
 		j.Args.SubmissionToken = tickToken(j.Schedule, job.TimeOf(j.Tick))
 		j.Args.SleepSteps = int(int64(j.ID) % int64(j.Args.SleepSteps+1))
-		return rec.runJob(ctx, j, s)
+		return rec.runJob(ctx, j, c)
 	})
-	if s.RunsCommands {
+	if c.RunsCommands {
 		builtin.RegisterExec(a, builtin.ExecConfig{Log: log})
 	}
 	for _, typ := range []string{concurrencyLimitedType, rateLimitedType} {
-		agent.Handle(a, typ, func(ctx context.Context, j *agent.Job[workPayload]) (workResult, error) { return rec.runJob(ctx, j, s) })
+		agent.Handle(a, typ, func(ctx context.Context, j *agent.Job[workPayload]) (workResult, error) { return rec.runJob(ctx, j, c) })
 	}
 	agent.Handle(a, workflowJobType, func(ctx context.Context, j *agent.Job[stepPayload]) (string, error) {
 		if !ctxutil.Sleep(ctx, time.Duration(j.Args.SleepSteps)*sleepStepDuration) {
@@ -161,25 +161,25 @@ func runAgent(ctx context.Context) error {
 	})
 	agent.Handle(a, callbackJobType, func(context.Context, *agent.Job[struct{}]) (struct{}, error) { return struct{}{}, nil })
 	agent.Handle(a, noopJobType, func(context.Context, *agent.Job[struct{}]) (struct{}, error) { return struct{}{}, nil })
-	activityFile, err := os.OpenFile(s.ActivityLogPath, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
+	activityFile, err := os.OpenFile(c.ActivityLogPath, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
 		return err
 	}
 	defer activityFile.Close()
-	(&activityLog{agentID: s.ID, f: activityFile}).registerHandlers(a)
+	(&activityLog{agentID: c.ID, f: activityFile}).registerHandlers(a)
 	return a.Run(ctx)
 }
 
 // sleepStepDuration is how long a slow job takes between two looks at its context.
 const sleepStepDuration = 50 * time.Millisecond
 
-func (r *executionRecorder) runJob(ctx context.Context, j *agent.Job[workPayload], s agentConfig) (workResult, error) {
+func (r *executionRecorder) runJob(ctx context.Context, j *agent.Job[workPayload], c agentConfig) (workResult, error) {
 	r.record(j.RawJob, "begin")
 	if j.Args.Behavior == behaviorIgnoresCancel {
 		time.Sleep(time.Duration(j.Args.SleepSteps) * sleepStepDuration)
-		return workResult{SubmissionToken: j.Args.SubmissionToken, Agent: s.ID, Fence: uint64(j.Fence)}, nil
+		return workResult{SubmissionToken: j.Args.SubmissionToken, Agent: c.ID, Fence: uint64(j.Fence)}, nil
 	}
-	if err := writeFencedResource(s.FencedResourceAddr, j.ID.String(), uint64(j.Fence)); err != nil {
+	if err := writeFencedResource(c.FencedResourceAddr, j.ID.String(), uint64(j.Fence)); err != nil {
 		r.record(j.RawJob, "quit")
 		return workResult{}, err
 	}
@@ -211,12 +211,12 @@ func (r *executionRecorder) runJob(ctx context.Context, j *agent.Job[workPayload
 			return workResult{}, agent.Permanent(errors.New("the first attempt fails for good"))
 		}
 	}
-	if err := writeFencedResource(s.FencedResourceAddr, j.ID.String(), uint64(j.Fence)); err != nil {
+	if err := writeFencedResource(c.FencedResourceAddr, j.ID.String(), uint64(j.Fence)); err != nil {
 		r.record(j.RawJob, "quit")
 		return workResult{}, err
 	}
 	r.record(j.RawJob, "end")
-	return workResult{SubmissionToken: j.Args.SubmissionToken, Agent: s.ID, Fence: uint64(j.Fence)}, nil
+	return workResult{SubmissionToken: j.Args.SubmissionToken, Agent: c.ID, Fence: uint64(j.Fence)}, nil
 }
 
 // writeFencedResource writes to the fake resource, which refuses a fence older than one
@@ -321,21 +321,21 @@ type monotonicRange struct{ from, to int64 }
 
 func newAgentProcess(c *cluster, i, slots int, resource int, addrs []string) (*agentProcess, error) {
 	id := "a" + strconv.Itoa(i+1)
-	w := &agentProcess{
+	p := &agentProcess{
 		logFile: filepath.Join(c.dir, id+".log"),
 		config: agentConfig{
 			ID: id, Addrs: addrs, ExecutionLogPath: filepath.Join(c.dir, id+".executions.jsonl"), ActivityLogPath: filepath.Join(c.dir, id+".notes.jsonl"),
 			FencedResourceAddr: loopbackAddr(resource), Slots: slots, APIToken: apiToken, RunsCommands: inSandbox(),
 		},
 	}
-	if s := c.net.netNamespaces; s != nil {
-		if err := s.add(id); err != nil {
+	if n := c.net.netNamespaces; n != nil {
+		if err := n.add(id); err != nil {
 			return nil, err
 		}
-		w.netns = s.namespaceByHost[id]
-		w.config.FencedResourceAddr = fmt.Sprintf("%s:%d", routerAddressFor(id), resource)
+		p.netns = n.namespaceByHost[id]
+		p.config.FencedResourceAddr = fmt.Sprintf("%s:%d", routerAddressFor(id), resource)
 	}
-	return w, nil
+	return p, nil
 }
 
 func (a *agentProcess) start() error {

@@ -10,15 +10,15 @@ import (
 	"time"
 )
 
-func newAgentWorkloads(load *jobWorkload, workers []*agentProcess, f *violationLog) agentWorkloads {
+func newAgentWorkloads(load *jobWorkload, workers []*agentProcess, l *violationLog) agentWorkloads {
 	var agents []string
-	for _, w := range workers {
-		agents = append(agents, w.config.ID)
+	for _, p := range workers {
+		agents = append(agents, p.config.ID)
 	}
 	h := &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 8, DialContext: (&net.Dialer{Timeout: 2 * time.Second}).DialContext}}
 	return agentWorkloads{
 		callWorkload:   &callWorkload{jobWorkload: load, http: h, agentIDs: agents},
-		outputWorkload: &outputWorkload{jobWorkload: load, violations: f},
+		outputWorkload: &outputWorkload{jobWorkload: load, violations: l},
 		twinWorkload:   &twinWorkload{jobWorkload: load, agentIDs: agents, perWriterCounters: map[[2]string]*counterBounds{}, sharedCounters: map[[2]string]*counterBounds{}},
 	}
 }
@@ -71,8 +71,8 @@ func (ha *harness) checkAgentWorkloads(ctx context.Context) {
 		return
 	}
 	live := map[int]bool{}
-	for _, w := range ha.agents {
-		live[w.process().pid()] = true
+	for _, p := range ha.agents {
+		live[p.process().pid()] = true
 	}
 	answers := checkCalls(ha.callWorkload.callRecords, activity, live, ha.violations)
 	ha.logf("%d calls with %d answers; %d streams, %d KiB read and %d KiB missing", len(ha.callWorkload.callRecords), answers, ha.outputWorkload.finishedStreamCount, ha.outputWorkload.bytesRead>>10, ha.outputWorkload.bytesMissing>>10)

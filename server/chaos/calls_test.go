@@ -60,83 +60,83 @@ func (w *callWorkload) run(ctx context.Context, seed, workerID uint64) {
 		if n%50 == 49 {
 			c = w.jobWorkload.newShuffledClient(r)
 		}
-		x := w.randomCall(r, fmt.Sprintf("%d-%d", workerID, n))
-		q := callPayload{Token: x.token, PartCount: x.wantPartCount}
+		record := w.randomCall(r, fmt.Sprintf("%d-%d", workerID, n))
+		p := callPayload{Token: record.token, PartCount: record.wantPartCount}
 		limit := callTimeout
 		switch k := r.IntN(20); {
 		case k == 0: // the caller leaves, and the handler would go on for ever
-			q.SleepSteps, x.opts.Timeout, limit = 1<<30, 24*time.Hour, 300*time.Millisecond
-		case k < 6, k < 12 && x.targetAgentID == "" && !x.broadcast:
-			q.SleepSteps = r.IntN(30)
+			p.SleepSteps, record.opts.Timeout, limit = 1<<30, 24*time.Hour, 300*time.Millisecond
+		case k < 6, k < 12 && record.targetAgentID == "" && !record.broadcast:
+			p.SleepSteps = r.IntN(30)
 		}
 		roundCtx, cancel := context.WithTimeout(ctx, limit)
 		start := time.Now()
-		if x.targetAgentID != "" && x.wantPartCount == 0 && r.IntN(2) == 0 {
-			w.callPlain(roundCtx, r, x, q)
+		if record.targetAgentID != "" && record.wantPartCount == 0 && r.IntN(2) == 0 {
+			w.callPlain(roundCtx, r, record, p)
 		} else {
-			w.callStreaming(roundCtx, c, x, q)
+			w.callStreaming(roundCtx, c, record, p)
 		}
-		x.elapsed = time.Since(start)
+		record.elapsed = time.Since(start)
 		cancel()
 		w.mu.Lock()
-		w.callRecords = append(w.callRecords, x)
+		w.callRecords = append(w.callRecords, record)
 		w.mu.Unlock()
 	}
 }
 
 // randomCall says who is asked, and when the call ends.
 func (w *callWorkload) randomCall(r *rand.Rand, token string) *callRecord {
-	x := &callRecord{token: token, opts: client.CallOptions{Timeout: time.Duration(300+r.IntN(1500)) * time.Millisecond}}
+	record := &callRecord{token: token, opts: client.CallOptions{Timeout: time.Duration(300+r.IntN(1500)) * time.Millisecond}}
 	switch r.IntN(5) {
 	case 0, 1:
-		x.targetAgentID = w.agentIDs[r.IntN(len(w.agentIDs))]
-		x.opts.Agent = x.targetAgentID
+		record.targetAgentID = w.agentIDs[r.IntN(len(w.agentIDs))]
+		record.opts.Agent = record.targetAgentID
 	case 2:
-		x.broadcast, x.opts.Target, x.opts.Enough = true, "all", r.IntN(2)
+		record.broadcast, record.opts.Target, record.opts.Enough = true, "all", r.IntN(2)
 	default:
 	}
 	if r.IntN(3) == 0 {
-		x.wantPartCount = 1 + r.IntN(20)
+		record.wantPartCount = 1 + r.IntN(20)
 	}
 	if r.IntN(4) == 0 {
-		x.opts.IdleTimeout = 250 * time.Millisecond
+		record.opts.IdleTimeout = 250 * time.Millisecond
 	}
-	return x
+	return record
 }
 
 // callStreaming makes a call of which everything is heard as it comes.
-func (w *callWorkload) callStreaming(ctx context.Context, c *client.Client, x *callRecord, q callPayload) {
-	for p, err := range c.Call(ctx, callJobType, q, x.opts) {
+func (w *callWorkload) callStreaming(ctx context.Context, c *client.Client, r *callRecord, payload callPayload) {
+	for p, err := range c.Call(ctx, callJobType, payload, r.opts) {
 		if err != nil {
-			x.errorCode = errorCodeOf(err)
+			r.errorCode = errorCodeOf(err)
 			return
 		}
 		switch {
 		case p.Answer != nil:
-			x.answers = append(x.answers, *p.Answer)
+			r.answers = append(r.answers, *p.Answer)
 		case p.End != nil:
-			x.end = p.End
+			r.end = p.End
 		case len(p.Data) > 0:
-			var s callPart
-			if err := json.Unmarshal(p.Data, &s); err != nil {
-				s.Token = string(p.Data)
+			var part callPart
+			if err := json.Unmarshal(p.Data, &part); err != nil {
+				part.Token = string(p.Data)
 			}
-			if s.Agent != p.Agent {
-				s.Agent = fmt.Sprintf("%s, heard of %s", s.Agent, p.Agent)
+			if part.Agent != p.Agent {
+				part.Agent = fmt.Sprintf("%s, heard of %s", part.Agent, p.Agent)
 			}
-			x.receivedParts = append(x.receivedParts, s)
+			r.receivedParts = append(r.receivedParts, part)
 		}
 	}
 }
 
 // callPlain makes a call of which only the answer is heard, as one does with curl.
-func (w *callWorkload) callPlain(ctx context.Context, r *rand.Rand, x *callRecord, q callPayload) {
-	body, err := json.Marshal(q)
+func (w *callWorkload) callPlain(ctx context.Context, r *rand.Rand, record *callRecord, payload callPayload) {
+	body, err := json.Marshal(payload)
 	if err != nil {
 		panic(err)
 	}
-	url := w.jobWorkload.addrs[r.IntN(len(w.jobWorkload.addrs))] + "/v1/agents/" + x.targetAgentID + "/call/" + callJobType + "?timeout=" + strconv.FormatInt(x.opts.Timeout.Milliseconds(), 10) + "ms"
-	x.opts.IdleTimeout = 0
+	url := w.jobWorkload.addrs[r.IntN(len(w.jobWorkload.addrs))] + "/v1/agents/" + record.targetAgentID + "/call/" + callJobType + "?timeout=" + strconv.FormatInt(record.opts.Timeout.Milliseconds(), 10) + "ms"
+	record.opts.IdleTimeout = 0
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, url, bytes.NewReader(body))
 	if err != nil {
 		panic(err)
@@ -146,25 +146,25 @@ func (w *callWorkload) callPlain(ctx context.Context, r *rand.Rand, x *callRecor
 	req.Header.Set("Authorization", "Bearer "+apiToken)
 	resp, err := w.http.Do(req)
 	if err != nil {
-		x.errorCode = client.CodeNoResponse
+		record.errorCode = client.CodeNoResponse
 		return
 	}
 	defer resp.Body.Close()
 	text, err := io.ReadAll(resp.Body)
 	if err != nil {
-		x.errorCode = client.CodeNoResponse
+		record.errorCode = client.CodeNoResponse
 		return
 	}
 	if resp.StatusCode == http.StatusOK {
-		x.answers = []api.CallAnswer{{Agent: x.targetAgentID, Outcome: job.Completed.String(), Result: text}}
-		x.end = &api.CallEnd{Reason: "answered", CalledAgentCount: 1}
+		record.answers = []api.CallAnswer{{Agent: record.targetAgentID, Outcome: job.Completed.String(), Result: text}}
+		record.end = &api.CallEnd{Reason: "answered", CalledAgentCount: 1}
 		return
 	}
 	var p struct {
 		Code string `json:"code"`
 	}
 	_ = json.Unmarshal(text, &p)
-	x.errorCode = cmp.Or(p.Code, resp.Status)
+	record.errorCode = cmp.Or(p.Code, resp.Status)
 }
 
 func errorCodeOf(err error) string {

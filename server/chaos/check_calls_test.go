@@ -26,54 +26,54 @@ type callExecutions struct {
 
 // checkCalls compares what callers heard with what the agents did: invariant 17. live are the
 // processes of the agents.
-func checkCalls(all []*callRecord, activity []activityRecord, live map[int]bool, f *violationLog) (answers int) {
+func checkCalls(all []*callRecord, activity []activityRecord, live map[int]bool, l *violationLog) (answers int) {
 	executions := map[string]*callExecutions{}
-	for _, n := range activity {
-		if n.Kind != "begin" && n.Kind != "end" {
+	for _, r := range activity {
+		if r.Kind != "begin" && r.Kind != "end" {
 			continue
 		}
-		x := executions[n.CallToken]
+		x := executions[r.CallToken]
 		if x == nil {
 			x = &callExecutions{startCountByAgent: map[string]int{}, finishCountByAgent: map[string]int{}, unfinishedAgentByPID: map[int]string{}}
-			executions[n.CallToken] = x
+			executions[r.CallToken] = x
 		}
-		if n.Kind == "begin" {
-			x.startCountByAgent[n.Agent]++
-			x.unfinishedAgentByPID[n.PID] = n.Agent
+		if r.Kind == "begin" {
+			x.startCountByAgent[r.Agent]++
+			x.unfinishedAgentByPID[r.PID] = r.Agent
 		} else {
-			x.finishCountByAgent[n.Agent]++
-			delete(x.unfinishedAgentByPID, n.PID)
+			x.finishCountByAgent[r.Agent]++
+			delete(x.unfinishedAgentByPID, r.PID)
 		}
 	}
 	for _, x := range all {
 		answers += len(x.answers)
-		d := executions[x.token]
-		if d == nil {
-			d = &callExecutions{}
+		e := executions[x.token]
+		if e == nil {
+			e = &callExecutions{}
 		}
-		for _, problem := range slices.Concat(x.executionProblems(d, live), x.answerProblems(d), x.endProblems()) {
-			f.add(17, "call %s (agent %q, all %t, %+v, took %s): %s", x.token, x.targetAgentID, x.broadcast, x.opts, x.elapsed, problem)
+		for _, problem := range slices.Concat(x.executionProblems(e, live), x.answerProblems(e), x.endProblems()) {
+			l.add(17, "call %s (agent %q, all %t, %+v, took %s): %s", x.token, x.targetAgentID, x.broadcast, x.opts, x.elapsed, problem)
 		}
 	}
 	return answers
 }
 
 // executionProblems says what of the handlers' work was not asked for.
-func (r *callRecord) executionProblems(d *callExecutions, live map[int]bool) (problems []string) {
+func (r *callRecord) executionProblems(e *callExecutions, live map[int]bool) (problems []string) {
 	started := 0
-	for agent, n := range d.startCountByAgent {
+	for agent, n := range e.startCountByAgent {
 		started += n
 		if n > 1 || r.targetAgentID != "" && agent != r.targetAgentID {
 			problems = append(problems, fmt.Sprintf("agent %s has begun it %d times", agent, n))
 		}
 	}
 	if started > 1 && !r.broadcast {
-		problems = append(problems, fmt.Sprintf("%d agents have begun it: %v", started, d.startCountByAgent))
+		problems = append(problems, fmt.Sprintf("%d agents have begun it: %v", started, e.startCountByAgent))
 	}
 	if started > 0 && slices.Contains(undeliveredCodes, r.errorCode) {
-		problems = append(problems, fmt.Sprintf("it was refused with %s, and %v have begun it", r.errorCode, d.startCountByAgent))
+		problems = append(problems, fmt.Sprintf("it was refused with %s, and %v have begun it", r.errorCode, e.startCountByAgent))
 	}
-	for run, agent := range d.unfinishedAgentByPID {
+	for run, agent := range e.unfinishedAgentByPID {
 		if live[run] {
 			problems = append(problems, fmt.Sprintf("agent %s still works on it, and nobody waits", agent))
 		}
@@ -82,11 +82,11 @@ func (r *callRecord) executionProblems(d *callExecutions, live map[int]bool) (pr
 }
 
 // answerProblems says which answers are not those of this call.
-func (r *callRecord) answerProblems(d *callExecutions) (problems []string) {
+func (r *callRecord) answerProblems(e *callExecutions) (problems []string) {
 	parts := map[string]int{}
-	for _, s := range r.receivedParts {
-		if parts[s.Agent]++; s.Token != r.token || s.PartNumber != parts[s.Agent] {
-			problems = append(problems, fmt.Sprintf("part %d of %s is %+v", parts[s.Agent], s.Agent, s))
+	for _, p := range r.receivedParts {
+		if parts[p.Agent]++; p.Token != r.token || p.PartNumber != parts[p.Agent] {
+			problems = append(problems, fmt.Sprintf("part %d of %s is %+v", parts[p.Agent], p.Agent, p))
 		}
 	}
 	received := map[string]bool{}
@@ -96,17 +96,17 @@ func (r *callRecord) answerProblems(d *callExecutions) (problems []string) {
 		}
 		received[a.Agent] = true
 		if a.Outcome != job.Completed.String() {
-			if a.Error != nil && slices.Contains(undeliveredCodes, a.Error.Kind) && d.startCountByAgent[a.Agent] > 0 {
+			if a.Error != nil && slices.Contains(undeliveredCodes, a.Error.Kind) && e.startCountByAgent[a.Agent] > 0 {
 				problems = append(problems, fmt.Sprintf("agent %s is said not to have got it (%s), and has begun it", a.Agent, a.Error.Kind))
 			}
 			continue
 		}
-		var s callPart
-		if err := json.Unmarshal(a.Result, &s); err != nil || s != (callPart{Token: r.token, Agent: a.Agent}) {
+		var p callPart
+		if err := json.Unmarshal(a.Result, &p); err != nil || p != (callPart{Token: r.token, Agent: a.Agent}) {
 			problems = append(problems, fmt.Sprintf("the answer of %s is %s", a.Agent, a.Result))
 		}
-		if d.finishCountByAgent[a.Agent] != 1 || parts[a.Agent] != r.wantPartCount {
-			problems = append(problems, fmt.Sprintf("agent %s has completed it with %d of %d parts, and ended it %d times", a.Agent, parts[a.Agent], r.wantPartCount, d.finishCountByAgent[a.Agent]))
+		if e.finishCountByAgent[a.Agent] != 1 || parts[a.Agent] != r.wantPartCount {
+			problems = append(problems, fmt.Sprintf("agent %s has completed it with %d of %d parts, and ended it %d times", a.Agent, parts[a.Agent], r.wantPartCount, e.finishCountByAgent[a.Agent]))
 		}
 	}
 	return problems

@@ -57,12 +57,12 @@ func (ha *harness) describeCreditShortfall(ctx context.Context) string {
 	for _, a := range agents {
 		loads[a.ID] = a.Load
 	}
-	for _, w := range ha.agents {
-		switch l := loads[w.config.ID]; {
+	for _, p := range ha.agents {
+		switch l := loads[p.config.ID]; {
 		case l == nil:
-			return "the leader does not know agent " + w.config.ID
-		case l.Held != 0 || l.Credit < expectedCredit(w.config.Slots, l):
-			return fmt.Sprintf("agent %s with %d slots has %d jobs and credit for %d (%+v)", w.config.ID, w.config.Slots, l.Held, l.Credit, l.HeldBack)
+			return "the leader does not know agent " + p.config.ID
+		case l.Held != 0 || l.Credit < expectedCredit(p.config.Slots, l):
+			return fmt.Sprintf("agent %s with %d slots has %d jobs and credit for %d (%+v)", p.config.ID, p.config.Slots, l.Held, l.Credit, l.HeldBack)
 		}
 	}
 	return ""

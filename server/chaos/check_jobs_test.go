@@ -70,7 +70,7 @@ type submissionOutcomes struct {
 }
 
 // checkAckedJobsExist compares what was acknowledged with what a node has: invariant 1.
-func checkAckedJobsExist(node string, s submissionOutcomes, jobs []*job.Job, f *violationLog) {
+func checkAckedJobsExist(node string, s submissionOutcomes, jobs []*job.Job, l *violationLog) {
 	has := map[string][]job.ID{}
 	for _, j := range jobs {
 		token := submissionTokenOf(j)
@@ -79,21 +79,21 @@ func checkAckedJobsExist(node string, s submissionOutcomes, jobs []*job.Job, f *
 	for token, id := range s.ackedIDsByToken {
 		switch ids := has[token]; {
 		case len(ids) == 0:
-			f.add(1, "%s does not have job %d (%s), which was acknowledged", node, id, token)
+			l.add(1, "%s does not have job %d (%s), which was acknowledged", node, id, token)
 		case len(ids) > 1:
-			f.add(1, "%s has the jobs %v for one submission (%s), acknowledged as %d", node, ids, token, id)
+			l.add(1, "%s has the jobs %v for one submission (%s), acknowledged as %d", node, ids, token, id)
 		case ids[0] != id:
-			f.add(1, "%s has job %d for %s, which was acknowledged as %d", node, ids[0], token, id)
+			l.add(1, "%s has job %d for %s, which was acknowledged as %d", node, ids[0], token, id)
 		}
 	}
 	for token := range s.unknownOutcomeTokens {
 		if ids := has[token]; len(ids) > 1 {
-			f.add(1, "%s has the jobs %v for one submission with an unknown outcome (%s)", node, ids, token)
+			l.add(1, "%s has the jobs %v for one submission with an unknown outcome (%s)", node, ids, token)
 		}
 	}
 	for token, ids := range has {
 		if _, ok := s.ackedIDsByToken[token]; !ok && !s.unknownOutcomeTokens[token] {
-			f.add(1, "%s has job %d, which nobody submitted", node, ids[0])
+			l.add(1, "%s has job %d, which nobody submitted", node, ids[0])
 		}
 	}
 }
@@ -108,19 +108,19 @@ func submissionTokenOf(j *job.Job) string {
 }
 
 // checkSameJobRows compares the rows of two nodes.
-func checkSameJobRows(a, b string, x, y []*job.Job, f *violationLog) {
+func checkSameJobRows(a, b string, x, y []*job.Job, l *violationLog) {
 	rows := map[job.ID]string{}
 	for _, j := range x {
 		rows[j.ID] = jobJSON(j)
 	}
 	for _, j := range y {
 		if text := jobJSON(j); rows[j.ID] != text {
-			f.add(4, "job %d on %s: %s; on %s: %s", j.ID, a, rows[j.ID], b, text)
+			l.add(4, "job %d on %s: %s; on %s: %s", j.ID, a, rows[j.ID], b, text)
 		}
 		delete(rows, j.ID)
 	}
 	for id := range rows {
-		f.add(4, "job %d is on %s and not on %s", id, a, b)
+		l.add(4, "job %d is on %s and not on %s", id, a, b)
 	}
 }
 
@@ -133,29 +133,29 @@ func jobJSON(j *job.Job) string {
 }
 
 // checkResults looks at ended jobs: whose result is it that was recorded.
-func checkResults(jobs []*job.Job, res map[int64][]uint64, f *violationLog) {
+func checkResults(jobs []*job.Job, res map[int64][]uint64, l *violationLog) {
 	for _, j := range jobs {
 		if j.State != job.Completed {
 			continue
 		}
-		var o workResult
-		if err := json.Unmarshal(j.Result, &o); err != nil {
-			f.add(3, "job %d is completed with the result %s", j.ID, j.Result)
+		var r workResult
+		if err := json.Unmarshal(j.Result, &r); err != nil {
+			l.add(3, "job %d is completed with the result %s", j.ID, j.Result)
 			continue
 		}
 		last := j.Attempts[len(j.Attempts)-1]
-		if o.Fence != uint64(j.Fence) || o.Fence != uint64(last.Fence) || o.Agent != last.Agent {
-			f.add(3, "job %d is completed by attempt %d of %s, but its result comes from fence %d of %s", j.ID, last.Fence, last.Agent, o.Fence, o.Agent)
+		if r.Fence != uint64(j.Fence) || r.Fence != uint64(last.Fence) || r.Agent != last.Agent {
+			l.add(3, "job %d is completed by attempt %d of %s, but its result comes from fence %d of %s", j.ID, last.Fence, last.Agent, r.Fence, r.Agent)
 		}
-		if o.SubmissionToken != submissionTokenOf(j) {
-			f.add(1, "job %d (%s) has the result of %s", j.ID, submissionTokenOf(j), o.SubmissionToken)
+		if r.SubmissionToken != submissionTokenOf(j) {
+			l.add(1, "job %d (%s) has the result of %s", j.ID, submissionTokenOf(j), r.SubmissionToken)
 		}
 		w := res[int64(j.ID)]
 		if ignoresCancel(j) {
 			continue
 		}
 		if len(w) == 0 || w[len(w)-1] != uint64(j.Fence) {
-			f.add(3, "job %d is completed with fence %d, but the resource saw last of %v", j.ID, j.Fence, w)
+			l.add(3, "job %d is completed with fence %d, but the resource saw last of %v", j.ID, j.Fence, w)
 		}
 	}
 }
@@ -188,7 +188,7 @@ type attemptKey struct {
 
 // checkJobLifecycles replays all events: leases don't overlap, fences rise, one end per life
 // of a job. It returns all dispatches.
-func checkJobLifecycles(events []job.Event, f *violationLog) map[attemptKey]dispatchRecord {
+func checkJobLifecycles(events []job.Event, log *violationLog) map[attemptKey]dispatchRecord {
 	lifecycles := map[job.ID]*jobLifecycle{}
 	dispatches := map[attemptKey]dispatchRecord{}
 	for _, ev := range events {
@@ -204,7 +204,7 @@ func checkJobLifecycles(events []job.Event, f *violationLog) map[attemptKey]disp
 			dispatches[attemptKey{int64(ev.Job), uint64(ev.Fence)}] = dispatchRecord{ev.Agent, ev.Time.Time()}
 		}
 		if reason := l.apply(ev); reason != "" {
-			f.add(invariantNumberForEvent(ev.Type), "event %s %s of job %d: %s", ev.ID, ev.Type, ev.Job, reason)
+			log.add(invariantNumberForEvent(ev.Type), "event %s %s of job %d: %s", ev.ID, ev.Type, ev.Job, reason)
 		}
 	}
 	return dispatches
@@ -273,9 +273,9 @@ func (l *jobLifecycle) apply(ev job.Event) string {
 
 // checkFeedsMatch compares the feed of a node with the reference: the same ids, the same
 // content, in the same order. A node may have dropped the oldest.
-func checkFeedsMatch(name string, got, want []job.Event, f *violationLog) {
+func checkFeedsMatch(name string, got, want []job.Event, l *violationLog) {
 	if len(got) == 0 && len(want) > 0 {
-		f.add(6, "the feed of %s is empty", name)
+		l.add(6, "the feed of %s is empty", name)
 		return
 	}
 	for len(want) > 0 && len(got) > 0 && want[0].ID.Less(got[0].ID) {
@@ -283,15 +283,15 @@ func checkFeedsMatch(name string, got, want []job.Event, f *violationLog) {
 	}
 	for i := range min(len(got), len(want)) {
 		if got[i].ID != want[i].ID {
-			f.add(6, "the feed of %s has event %s where others have %s", name, got[i].ID, want[i].ID)
+			l.add(6, "the feed of %s has event %s where others have %s", name, got[i].ID, want[i].ID)
 			return
 		}
 		if eventHash(got[i]) != eventHash(want[i]) {
-			f.add(6, "event %s differs: on %s %+v, before %+v", got[i].ID, name, got[i], want[i])
+			l.add(6, "event %s differs: on %s %+v, before %+v", got[i].ID, name, got[i], want[i])
 		}
 	}
 	if len(got) < len(want) {
-		f.add(6, "the feed of %s ends at %s, but a listener saw %s", name, got[len(got)-1].ID, want[len(want)-1].ID)
+		l.add(6, "the feed of %s ends at %s, but a listener saw %s", name, got[len(got)-1].ID, want[len(want)-1].ID)
 	}
 }
 
@@ -309,31 +309,31 @@ type execution struct {
 // other: nobody works on what another has. pauses are when an agent was stopped: it
 // cannot know that its lease is over until it goes on, so what it does in that
 // moment is the resource's to refuse.
-func checkExecutions(records []executionRecord, dispatches map[attemptKey]dispatchRecord, pauses map[string][]monotonicRange, f *violationLog) (executions, late int) {
+func checkExecutions(records []executionRecord, dispatches map[attemptKey]dispatchRecord, pauses map[string][]monotonicRange, l *violationLog) (executions, late int) {
 	type id struct {
 		attemptKey
 		run int
 	}
 	all := map[id]*execution{}
-	for _, s := range records {
-		k := id{attemptKey{s.Job, s.Fence}, s.PID}
+	for _, r := range records {
+		k := id{attemptKey{r.Job, r.Fence}, r.PID}
 		x := all[k]
-		if s.Phase == "begin" {
+		if r.Phase == "begin" {
 			if x != nil {
-				f.add(3, "agent %s began attempt %d of job %d twice", s.Agent, s.Fence, s.Job)
+				l.add(3, "agent %s began attempt %d of job %d twice", r.Agent, r.Fence, r.Job)
 			}
-			x = &execution{key: k.attemptKey, agent: s.Agent, pid: s.PID, startedAt: s.MonotonicNanos}
+			x = &execution{key: k.attemptKey, agent: r.Agent, pid: r.PID, startedAt: r.MonotonicNanos}
 			all[k] = x
-			if d, ok := dispatches[k.attemptKey]; !ok || d.agent != s.Agent {
-				f.add(3, "agent %s began attempt %d of job %d, which the log does not give it", s.Agent, s.Fence, s.Job)
+			if d, ok := dispatches[k.attemptKey]; !ok || d.agent != r.Agent {
+				l.add(3, "agent %s began attempt %d of job %d, which the log does not give it", r.Agent, r.Fence, r.Job)
 			}
 		}
 		if x == nil {
 			continue
 		}
-		x.lastActiveAt = max(x.lastActiveAt, s.MonotonicNanos)
-		if s.Phase != "quit" { // a handler may notice its end as late as it likes
-			x.activityTimes = append(x.activityTimes, s.MonotonicNanos)
+		x.lastActiveAt = max(x.lastActiveAt, r.MonotonicNanos)
+		if r.Phase != "quit" { // a handler may notice its end as late as it likes
+			x.activityTimes = append(x.activityTimes, r.MonotonicNanos)
 		}
 	}
 	byJob := map[int64][]*execution{}
@@ -345,10 +345,10 @@ func checkExecutions(records []executionRecord, dispatches map[attemptKey]dispat
 		for i, x := range list {
 			for _, y := range list[i+1:] {
 				if y.key == x.key {
-					f.add(3, "attempt %d of job %d was begun by two processes", x.key.fence, x.key.job)
+					l.add(3, "attempt %d of job %d was begun by two processes", x.key.fence, x.key.job)
 				}
 				if y.key.fence < x.key.fence && !wasPaused(pauses[y.agent], x.startedAt, y.startedAt) {
-					f.add(3, "agent %s began attempt %d of job %d after attempt %d had begun", y.agent, y.key.fence, y.key.job, x.key.fence)
+					l.add(3, "agent %s began attempt %d of job %d after attempt %d had begun", y.agent, y.key.fence, y.key.job, x.key.fence)
 				}
 				for _, at := range x.activityTimes {
 					if at <= y.startedAt {
@@ -358,7 +358,7 @@ func checkExecutions(records []executionRecord, dispatches map[attemptKey]dispat
 						late++
 						continue
 					}
-					f.add(3, "agent %s still worked on attempt %d of job %d %s after %s had begun attempt %d",
+					l.add(3, "agent %s still worked on attempt %d of job %d %s after %s had begun attempt %d",
 						x.agent, x.key.fence, x.key.job, time.Duration(at-y.startedAt), y.agent, y.key.fence)
 				}
 			}
@@ -369,7 +369,7 @@ func checkExecutions(records []executionRecord, dispatches map[attemptKey]dispat
 
 // wasPaused reports whether an agent was stopped at some time in between.
 func wasPaused(pauses []monotonicRange, from, to int64) bool {
-	return slices.ContainsFunc(pauses, func(p monotonicRange) bool { return p.from < to && (p.to == 0 || p.to > from) })
+	return slices.ContainsFunc(pauses, func(r monotonicRange) bool { return r.from < to && (r.to == 0 || r.to > from) })
 }
 
 // copyOutcomes is what has been asked for up to now.

@@ -79,18 +79,18 @@ func toPorcupineOps(ops []registerOp) []porcupine.Operation {
 }
 
 // checkLinearizable checks all histories. "Unknown" is a violation: nothing was proved.
-func checkLinearizable(all []*register, f *violationLog, dir string) {
-	for _, x := range all {
-		result, info := porcupine.CheckOperationsVerbose(registerModel, toPorcupineOps(x.opHistory), 30*time.Second)
+func checkLinearizable(all []*register, l *violationLog, dir string) {
+	for _, r := range all {
+		result, info := porcupine.CheckOperationsVerbose(registerModel, toPorcupineOps(r.opHistory), 30*time.Second)
 		if result == porcupine.Ok {
 			continue
 		}
-		htmlFile := filepath.Join(dir, fmt.Sprintf("register-%d.html", x.jobID))
+		htmlFile := filepath.Join(dir, fmt.Sprintf("register-%d.html", r.jobID))
 		if out, err := os.Create(htmlFile); err == nil {
 			_ = porcupine.Visualize(registerModel, info, out)
 			_ = out.Close()
 		}
-		f.add(5, "the history of register %d with %d operations, %d of them open: the checker says %s (picture in %s)",
-			x.jobID, len(x.opHistory), x.unknownWriteCount, result, filepath.Base(htmlFile))
+		l.add(5, "the history of register %d with %d operations, %d of them open: the checker says %s (picture in %s)",
+			r.jobID, len(r.opHistory), r.unknownWriteCount, result, filepath.Base(htmlFile))
 	}
 }

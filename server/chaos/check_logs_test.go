@@ -24,9 +24,9 @@ const logReaderCount = 4
 // other, and compares them with what the agents say they logged: invariant 10.
 func (ha *harness) checkLogs(ctx context.Context, jobs []*job.Job, records []executionRecord) {
 	logged := map[attemptKey]int{}
-	for _, s := range records {
-		k := attemptKey{s.Job, s.Fence}
-		logged[k] = max(logged[k], s.LoggedLineCount)
+	for _, r := range records {
+		k := attemptKey{r.Job, r.Fence}
+		logged[k] = max(logged[k], r.LoggedLineCount)
 	}
 	c := newClient(client.Config{Addr: ha.nodes[0].httpAddr})
 	work := make(chan *job.Job)
@@ -78,16 +78,16 @@ func readAttemptLog(ctx context.Context, c *client.Client, id job.ID, attempt in
 // checkAttemptLog looks at the kept log of an attempt, of which the agent logged so many
 // lines: each is there once and in order, or counted as missing right where it is. Of
 // an attempt whose result was recorded all are there, since they are few.
-func checkAttemptLog(j *job.Job, a *job.Attempt, lines []api.LogLine, logged int, f *violationLog) {
+func checkAttemptLog(j *job.Job, a *job.Attempt, lines []api.LogLine, logged int, log *violationLog) {
 	where := fmt.Sprintf("the log of attempt %d (%d) of job %d, %s", a.Number, a.Fence, j.ID, a.Outcome)
 	last, missing := int64(0), int64(0)
 	for _, l := range lines {
 		if l.Seq != last+l.DroppedLines+1 {
-			f.add(10, "%s: line %d comes after line %d, and says that %d are missing", where, l.Seq, last, l.DroppedLines)
+			log.add(10, "%s: line %d comes after line %d, and says that %d are missing", where, l.Seq, last, l.DroppedLines)
 			return
 		}
 		if want := expectedLogLine(uint64(a.Fence), int(l.Seq)); l.Text != want {
-			f.add(10, "%s: line %d is %q", where, l.Seq, l.Text)
+			log.add(10, "%s: line %d is %q", where, l.Seq, l.Text)
 			return
 		}
 		last, missing = l.Seq, missing+l.DroppedLines
@@ -95,11 +95,11 @@ func checkAttemptLog(j *job.Job, a *job.Attempt, lines []api.LogLine, logged int
 	switch a.Outcome {
 	case job.OutcomeCompleted, job.OutcomeFailed:
 		if len(lines) != logged || missing != 0 {
-			f.add(10, "%s: %d lines, and %d said to be missing, of %d", where, len(lines), missing, logged)
+			log.add(10, "%s: %d lines, and %d said to be missing, of %d", where, len(lines), missing, logged)
 		}
 	default:
 		if missing != 0 {
-			f.add(10, "%s: %d lines are said to be missing", where, missing)
+			log.add(10, "%s: %d lines are said to be missing", where, missing)
 		}
 	}
 }

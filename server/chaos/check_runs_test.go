@@ -63,9 +63,9 @@ func (ha *harness) isRunDelayedByClockJump(ctx context.Context, r *api.Run) bool
 			return false
 		}
 		for _, j := range jobs {
-			var w stepPayload
-			if late(j.ReadyAt) && json.Unmarshal(j.Payload, &w) == nil {
-				ha.workflowWorkload.clockDelayedTokensOrWorkflows[w.RunToken] = true
+			var p stepPayload
+			if late(j.ReadyAt) && json.Unmarshal(j.Payload, &p) == nil {
+				ha.workflowWorkload.clockDelayedTokensOrWorkflows[p.RunToken] = true
 			}
 		}
 	}
@@ -116,19 +116,19 @@ func (ha *harness) checkRuns(ctx context.Context) {
 	defer ha.workflowWorkload.mu.Unlock()
 	outcomes := stepOutcomesByRunToken(jobs, ha.workflowWorkload.clockDelayedTokensOrWorkflows, ha.violations)
 	ended := map[job.RunState]int{}
-	for _, x := range ha.workflowWorkload.runs {
-		list := has[x.input.Token]
-		if delete(has, x.input.Token); len(list) != 1 || list[0].ID != x.id {
-			ha.violations.add(22, "there are %d runs with the key %s, which was answered with run %d", len(list), x.input.Token, x.id)
+	for _, run := range ha.workflowWorkload.runs {
+		list := has[run.input.Token]
+		if delete(has, run.input.Token); len(list) != 1 || list[0].ID != run.id {
+			ha.violations.add(22, "there are %d runs with the key %s, which was answered with run %d", len(list), run.input.Token, run.id)
 			continue
 		}
-		if ha.workflowWorkload.clockDelayedTokensOrWorkflows[x.input.Token] {
+		if ha.workflowWorkload.clockDelayedTokensOrWorkflows[run.input.Token] {
 			continue // it still waits
 		}
 		ended[list[0].State]++
-		seen := outcomes[x.input.Token]
+		seen := outcomes[run.input.Token]
 		seen.state, seen.output = list[0].State, string(list[0].Output)
-		checkRun(x, list[0].ID, seen, ha.violations)
+		checkRun(run, list[0].ID, seen, ha.violations)
 	}
 	for key := range has {
 		ha.violations.add(22, "there is a run with the key %q, for which nobody has asked", key)
@@ -139,44 +139,44 @@ func (ha *harness) checkRuns(ctx context.Context) {
 
 // stepOutcomesByRunToken are the jobs that have done steps, by the token of the run and in the order in which they were
 // begun. Some runs go on late.
-func stepOutcomesByRunToken(jobs []*job.Job, late map[string]bool, f *violationLog) map[string]runOutcome {
+func stepOutcomesByRunToken(jobs []*job.Job, late map[string]bool, l *violationLog) map[string]runOutcome {
 	outcomes := map[string]runOutcome{}
 	for _, j := range slices.SortedFunc(slices.Values(jobs), func(a, b *job.Job) int { return int(a.ID - b.ID) }) {
-		var w stepPayload
-		if err := json.Unmarshal(j.Payload, &w); err != nil || j.RunStep == nil {
-			f.add(21, "job %d has the payload %s, and is of no run", j.ID, j.Payload)
+		var p stepPayload
+		if err := json.Unmarshal(j.Payload, &p); err != nil || j.RunStep == nil {
+			l.add(21, "job %d has the payload %s, and is of no run", j.ID, j.Payload)
 			continue
 		}
-		x := outcomes[w.RunToken]
+		o := outcomes[p.RunToken]
 		switch {
-		case j.State == job.Completed && strings.HasPrefix(w.StepLabel, "~"):
-			x.compensationSteps = append(x.compensationSteps, w.StepLabel)
+		case j.State == job.Completed && strings.HasPrefix(p.StepLabel, "~"):
+			o.compensationSteps = append(o.compensationSteps, p.StepLabel)
 		case j.State == job.Completed:
-			x.completedSteps = append(x.completedSteps, w.StepLabel)
+			o.completedSteps = append(o.completedSteps, p.StepLabel)
 		case j.State == job.Failed:
-			x.failedSteps = append(x.failedSteps, w.StepLabel)
-		case !j.State.Terminal() && !late[w.RunToken]:
-			f.add(21, "job %d, which does %s of run %s, is %s after the end of the run", j.ID, w.StepLabel, w.RunToken, j.State)
+			o.failedSteps = append(o.failedSteps, p.StepLabel)
+		case !j.State.Terminal() && !late[p.RunToken]:
+			l.add(21, "job %d, which does %s of run %s, is %s after the end of the run", j.ID, p.StepLabel, p.RunToken, j.State)
 		}
-		outcomes[w.RunToken] = x
+		outcomes[p.RunToken] = o
 	}
 	return outcomes
 }
 
 // checkRun compares a run with its model: how it ended, with which output, and that each step was done once for
 // each try that the model has, and undone in the reverse order.
-func checkRun(x *workflowRun, id job.ID, seen runOutcome, f *violationLog) {
-	want := x.expectedOutcome(&x.input, &seen)
+func checkRun(r *workflowRun, id job.ID, seen runOutcome, l *violationLog) {
+	want := r.expectedOutcome(&r.input, &seen)
 	if seen.state != want.state || want.output != "" && seen.output != want.output {
-		f.add(20, "run %d of %s with %+v is %s with the output %s; it should be %s with %s", id, x.name, x.input, seen.state, seen.output, want.state, want.output)
+		l.add(20, "run %d of %s with %+v is %s with the output %s; it should be %s with %s", id, r.name, r.input, seen.state, seen.output, want.state, want.output)
 	}
 	for _, list := range [][]string{seen.completedSteps, seen.failedSteps, want.completedSteps, want.failedSteps} {
 		slices.Sort(list)
 	}
 	if !slices.Equal(seen.completedSteps, want.completedSteps) || !slices.Equal(seen.failedSteps, want.failedSteps) {
-		f.add(21, "run %d of %s with %+v has done %v, and %v failed; it should be %v and %v", id, x.name, x.input, seen.completedSteps, seen.failedSteps, want.completedSteps, want.failedSteps)
+		l.add(21, "run %d of %s with %+v has done %v, and %v failed; it should be %v and %v", id, r.name, r.input, seen.completedSteps, seen.failedSteps, want.completedSteps, want.failedSteps)
 	}
 	if !slices.Equal(seen.compensationSteps, want.compensationSteps) {
-		f.add(21, "run %d of %s with %+v has undone %v; it should be %v", id, x.name, x.input, seen.compensationSteps, want.compensationSteps)
+		l.add(21, "run %d of %s with %+v has undone %v; it should be %v", id, r.name, r.input, seen.compensationSteps, want.compensationSteps)
 	}
 }

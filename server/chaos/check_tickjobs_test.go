@@ -20,26 +20,26 @@ func tickToken(schedule string, planned job.Time) string { return schedule + " "
 
 // checkTickJobs compares the jobs of schedules that a node has with those of which
 // the feed says that ticks made them.
-func checkTickJobs(node string, jobs []*job.Job, scheduledJobs map[job.ID]*tickJobOrigin, f *violationLog) {
+func checkTickJobs(node string, jobs []*job.Job, scheduledJobs map[job.ID]*tickJobOrigin, l *violationLog) {
 	has := map[job.ID]bool{}
 	for _, j := range jobs {
 		has[j.ID] = true
-		m := scheduledJobs[j.ID]
+		origin := scheduledJobs[j.ID]
 		switch {
-		case m == nil:
-			f.add(8, "%s has job %d of schedule %s (%s), of which the feed says nothing", node, j.ID, j.Schedule, j.Tick)
-		case m.schedule != j.Schedule || m.plannedAt != j.Tick:
-			f.add(8, "%s has job %d of schedule %s (%s), and by the feed it is of %s (%s)", node, j.ID, j.Schedule, j.Tick, m.schedule, m.plannedAt)
+		case origin == nil:
+			l.add(8, "%s has job %d of schedule %s (%s), of which the feed says nothing", node, j.ID, j.Schedule, j.Tick)
+		case origin.schedule != j.Schedule || origin.plannedAt != j.Tick:
+			l.add(8, "%s has job %d of schedule %s (%s), and by the feed it is of %s (%s)", node, j.ID, j.Schedule, j.Tick, origin.schedule, origin.plannedAt)
 		case j.State == job.Completed:
-			var o workResult
-			if err := json.Unmarshal(j.Result, &o); err != nil || o.SubmissionToken != tickToken(j.Schedule, j.Tick) {
-				f.add(8, "job %d of schedule %s (%s) has the result %s", j.ID, j.Schedule, j.Tick, j.Result)
+			var r workResult
+			if err := json.Unmarshal(j.Result, &r); err != nil || r.SubmissionToken != tickToken(j.Schedule, j.Tick) {
+				l.add(8, "job %d of schedule %s (%s) has the result %s", j.ID, j.Schedule, j.Tick, j.Result)
 			}
 		}
 	}
-	for id, m := range scheduledJobs {
-		if !has[id] && !m.deleted {
-			f.add(8, "%s does not have job %d of schedule %s (%s)", node, id, m.schedule, m.plannedAt)
+	for id, origin := range scheduledJobs {
+		if !has[id] && !origin.deleted {
+			l.add(8, "%s does not have job %d of schedule %s (%s)", node, id, origin.schedule, origin.plannedAt)
 		}
 	}
 }

@@ -233,10 +233,10 @@ type tickSummary struct {
 }
 
 // checkTicks replays what the feed says of schedules: invariant 8.
-func checkTicks(events []job.Event, instances []*scheduleInstance, jumps []clockJump, f *violationLog) tickSummary {
+func checkTicks(events []job.Event, instances []*scheduleInstance, jumps []clockJump, l *violationLog) tickSummary {
 	instancesByName := map[string][]*scheduleInstance{}
-	for _, x := range instances {
-		instancesByName[x.name] = append(instancesByName[x.name], x)
+	for _, i := range instances {
+		instancesByName[i.name] = append(instancesByName[i.name], i)
 	}
 	seen := tickSummary{originByJobID: map[job.ID]*tickJobOrigin{}}
 	var all []*tickReplay
@@ -245,18 +245,18 @@ func checkTicks(events []job.Event, instances []*scheduleInstance, jumps []clock
 		switch {
 		case ev.Type == job.ScheduleSet && ev.Detail == "created":
 			if now[ev.Subject.Name] != nil || len(instancesByName[ev.Subject.Name]) == 0 {
-				f.add(8, "event %s: schedule %s was made, and nobody has made one", ev.ID, ev.Subject.Name)
+				l.add(8, "event %s: schedule %s was made, and nobody has made one", ev.ID, ev.Subject.Name)
 				continue
 			}
-			x := instancesByName[ev.Subject.Name][0]
+			i := instancesByName[ev.Subject.Name][0]
 			instancesByName[ev.Subject.Name] = instancesByName[ev.Subject.Name][1:]
-			now[x.name] = newTickReplay(x, jumps, f)
-			all = append(all, now[x.name])
+			now[i.name] = newTickReplay(i, jumps, l)
+			all = append(all, now[i.name])
 		case ev.Subject.Kind == job.KindSchedule:
-			s := now[ev.Subject.Name]
+			r := now[ev.Subject.Name]
 			switch {
-			case s == nil:
-				f.add(8, "event %s %s (%s): there is no schedule %s", ev.ID, ev.Type, ev.Detail, ev.Subject.Name)
+			case r == nil:
+				l.add(8, "event %s %s (%s): there is no schedule %s", ev.ID, ev.Type, ev.Detail, ev.Subject.Name)
 				continue
 			case ev.Type == job.ScheduleDeleted:
 				delete(now, ev.Subject.Name)
@@ -266,84 +266,84 @@ func checkTicks(events []job.Event, instances []*scheduleInstance, jumps []clock
 			case ev.Type == job.SchedulePaused:
 				seen.pauseCount++
 			}
-			s.applyEvent(ev)
+			r.applyEvent(ev)
 			if ev.Type == job.ScheduleFired {
-				owner[ev.Job] = s
-				m := &tickJobOrigin{schedule: ev.Subject.Name}
-				_ = m.plannedAt.UnmarshalText([]byte(ev.Detail)) // applyEvent has reported any error
-				seen.originByJobID[ev.Job] = m
+				owner[ev.Job] = r
+				o := &tickJobOrigin{schedule: ev.Subject.Name}
+				_ = o.plannedAt.UnmarshalText([]byte(ev.Detail)) // applyEvent has reported any error
+				seen.originByJobID[ev.Job] = o
 			}
 		case ev.EndsJob() && owner[ev.Job] != nil:
-			s := owner[ev.Job]
-			delete(s.openJobs, ev.Job)
-			s.lastJobEndedAt = ev.Time
+			r := owner[ev.Job]
+			delete(r.openJobs, ev.Job)
+			r.lastJobEndedAt = ev.Time
 		case ev.Type == job.JobDeleted && seen.originByJobID[ev.Job] != nil:
 			seen.originByJobID[ev.Job].deleted = true
 		}
 	}
 	for name, left := range instancesByName {
 		if len(left) > 0 {
-			f.add(8, "%d schedules named %s were made, of which the feed says nothing", len(left), name)
+			l.add(8, "%d schedules named %s were made, of which the feed says nothing", len(left), name)
 		}
 	}
-	for _, s := range all {
-		s.checkFinalState()
-		seen.counts.Fired += s.expectedTickCounts.Fired
-		seen.counts.Missed += s.expectedTickCounts.Missed
-		seen.counts.Skipped += s.expectedTickCounts.Skipped
-		seen.counts.Paused += s.expectedTickCounts.Paused
+	for _, r := range all {
+		r.checkFinalState()
+		seen.counts.Fired += r.expectedTickCounts.Fired
+		seen.counts.Missed += r.expectedTickCounts.Missed
+		seen.counts.Skipped += r.expectedTickCounts.Skipped
+		seen.counts.Paused += r.expectedTickCounts.Paused
 	}
 	return seen
 }
 
-func newTickReplay(x *scheduleInstance, jumps []clockJump, f *violationLog) *tickReplay {
+func newTickReplay(i *scheduleInstance, jumps []clockJump, l *violationLog) *tickReplay {
 	return &tickReplay{
-		schedule: x, nextUndecidedTick: x.intervalAnchor + tickInterval, maxClockLagAt: maxClockLagFunc(jumps), earliestClockAt: earliestClockFunc(jumps),
+		schedule: i, nextUndecidedTick: i.intervalAnchor + tickInterval, maxClockLagAt: maxClockLagFunc(jumps), earliestClockAt: earliestClockFunc(jumps),
 		jobByFiredTick: map[job.Time]job.ID{}, openJobs: map[job.ID]bool{},
 		reportViolation: func(format string, args ...any) {
-			f.add(8, "schedule %s (%d): %s", x.name, x.id, fmt.Sprintf(format, args...))
+			l.add(8, "schedule %s (%d): %s", i.name, i.id, fmt.Sprintf(format, args...))
 		},
 	}
 }
 
 // checkFinalState compares what the feed said with the row and the history at the end of the run.
 func (r *tickReplay) checkFinalState() {
-	x := r.schedule
-	if x.finalState == nil {
+	instance := r.schedule
+	if instance.finalState == nil {
 		return
 	}
-	if x.finalState.ID != x.id {
-		r.reportViolation("its id is %d at the end", x.finalState.ID)
+	if instance.finalState.ID != instance.id {
+		r.reportViolation("its id is %d at the end", instance.finalState.ID)
 	}
-	if x.finalState.Ticks != r.expectedTickCounts {
-		r.reportViolation("it counts %+v, and the feed has %+v", x.finalState.Ticks, r.expectedTickCounts)
+	if instance.finalState.Ticks != r.expectedTickCounts {
+		r.reportViolation("it counts %+v, and the feed has %+v", instance.finalState.Ticks, r.expectedTickCounts)
 	}
-	if x.finalState.Queued != r.queuedTick {
-		r.reportViolation("%q waits, and by the feed %q", x.finalState.Queued, r.queuedTick)
+	if instance.finalState.Queued != r.queuedTick {
+		r.reportViolation("%q waits, and by the feed %q", instance.finalState.Queued, r.queuedTick)
 	}
-	if last := r.nextUndecidedTick - tickInterval; x.finalStateReadAt.Sub(last) > maxUndecidedAge {
-		r.reportViolation("at %s nothing was said of what was planned after %s", x.finalStateReadAt, last)
+	if last := r.nextUndecidedTick - tickInterval; instance.finalStateReadAt.Sub(last) > maxUndecidedAge {
+		r.reportViolation("at %s nothing was said of what was planned after %s", instance.finalStateReadAt, last)
 	}
-	n := min(len(x.finalTickHistory), len(r.expectedHistory))
-	if len(x.finalTickHistory) != min(len(r.expectedHistory), job.MaxTicksKept) {
-		r.reportViolation("its history has %d entries, and the feed %d", len(x.finalTickHistory), len(r.expectedHistory))
+	n := min(len(instance.finalTickHistory), len(r.expectedHistory))
+	if len(instance.finalTickHistory) != min(len(r.expectedHistory), job.MaxTicksKept) {
+		r.reportViolation("its history has %d entries, and the feed %d", len(instance.finalTickHistory), len(r.expectedHistory))
 	}
 	for i := range n {
-		if h, t := x.finalTickHistory[i], r.expectedHistory[len(r.expectedHistory)-1-i]; !historyTickMatchesEvent(&h.Tick, t) {
-			r.reportViolation("its history says %+v, and the feed: %s", h.Tick, t.description)
+		if tick, t := instance.finalTickHistory[i], r.expectedHistory[len(r.expectedHistory)-1-i]; !historyTickMatchesEvent(&tick.Tick, t) {
+			r.reportViolation("its history says %+v, and the feed: %s", tick.Tick, t.description)
 			return
 		}
 	}
 }
 
 // historyTickMatchesEvent reports whether an entry of a history says what an event said.
-func historyTickMatchesEvent(h *job.Tick, t tickEvent) bool {
-	if h.Job != t.job || t.job != 0 && t.firstPlannedAt == 0 {
-		return h.Job == t.job && h.Action == job.TickManual
+func historyTickMatchesEvent(tick *job.Tick, t tickEvent) bool {
+	if tick.Job != t.job || t.job != 0 && t.firstPlannedAt == 0 {
+		return tick.Job == t.job && tick.Action == job.TickManual
 	}
-	to, action := cmp.Or(h.Through, h.Planned), h.Action
+	to, action := cmp.Or(tick.Through, tick.Planned), tick.Action
 	if action == job.TickCaughtUp {
 		action = job.TickFired
 	}
-	return action == t.action && h.Planned == t.firstPlannedAt && to == t.lastPlannedAt && int64(h.Count) == t.tickCount && h.CountIsLowerBound == t.countIsLowerBound && h.At == t.recordedAt
+	return action == t.action && tick.Planned == t.firstPlannedAt && to == t.lastPlannedAt && int64(tick.Count) == t.tickCount && tick.CountIsLowerBound == t.countIsLowerBound && tick.At == t.recordedAt
 }

@@ -49,7 +49,7 @@ func TestCheckCalls(t *testing.T) {
 	}
 	for _, tt := range tests {
 		tt.call.token, tt.call.opts.Timeout = "t", time.Second
-		if got := violatedInvariants(func(f *violationLog) { checkCalls([]*callRecord{&tt.call}, tt.notes, map[int]bool{'1': true}, f) }); got != tt.want {
+		if got := violatedInvariants(func(l *violationLog) { checkCalls([]*callRecord{&tt.call}, tt.notes, map[int]bool{'1': true}, l) }); got != tt.want {
 			t.Errorf("%s: saw %q, want %q", tt.name, got, tt.want)
 		}
 	}
@@ -78,10 +78,10 @@ func TestStreamChecker(t *testing.T) {
 		{"the attempt before", []api.JobPart{part(2, 0, 40), part(1, 0, 40)}, false},
 		{"the end is not there", []api.JobPart{part(1, 0, 40), end(1, 40)}, false},
 	} {
-		x, problem := streamChecker{jobID: 7, linesPerAttempt: 2}, ""
+		c, problem := streamChecker{jobID: 7, linesPerAttempt: 2}, ""
 		for i := range tt.parts {
 			if problem == "" {
-				problem = x.checkPart(&tt.parts[i])
+				problem = c.checkPart(&tt.parts[i])
 			}
 		}
 		if (problem == "") != tt.good {
@@ -94,7 +94,7 @@ func TestCheckTwin(t *testing.T) {
 	twin := func(desired, reported string) *api.Twin {
 		return &api.Twin{Twin: job.Twin{Desired: job.TwinState{State: job.JSON(desired)}, Reported: job.TwinState{State: job.JSON(reported)}}}
 	}
-	l := &twinWorkload{perWriterCounters: map[[2]string]*counterBounds{{"a1", "w"}: {ackedValue: 3, unknownWriteCount: 1}}, sharedCounters: map[[2]string]*counterBounds{{"a1", "sum"}: {ackedValue: 5}}}
+	w := &twinWorkload{perWriterCounters: map[[2]string]*counterBounds{{"a1", "w"}: {ackedValue: 3, unknownWriteCount: 1}}, sharedCounters: map[[2]string]*counterBounds{{"a1", "sum"}: {ackedValue: 5}}}
 	taken := []activityRecord{{Agent: "a1", Kind: "told", PID: 9, ReportedCounter: 2}, {Agent: "a1", Kind: "twin", Desired: job.JSON(`{"w":3,"sum":5}`)}}
 	for _, tt := range []struct {
 		name string
@@ -106,7 +106,7 @@ func TestCheckTwin(t *testing.T) {
 		{"a lost change", twin(`{"w":3,"sum":4}`, `{"told-9":2}`), "19 19"},
 		{"a lost report", twin(`{"w":3,"sum":5}`, `{"told-9":1}`), "19"},
 	} {
-		if got := violatedInvariants(func(f *violationLog) { l.check("n1", "a1", tt.twin, taken, f) }); got != tt.want {
+		if got := violatedInvariants(func(log *violationLog) { w.check("n1", "a1", tt.twin, taken, log) }); got != tt.want {
 			t.Errorf("%s: saw %q, want %q", tt.name, got, tt.want)
 		}
 	}

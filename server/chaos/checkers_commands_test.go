@@ -27,9 +27,9 @@ func TestCheckCommandOverlap(t *testing.T) {
 		{"one of three lives on", []executionRecord{at(1, 10, "begin", 0), at(2, 11, "begin", 2), at(2, 11, "end", 3), at(3, 12, "begin", 4), at(1, 10, "alive", 5)}, 2},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			f := &violationLog{}
-			checkCommandOverlap(tt.stamps, f)
-			if list, _ := f.all(); len(list) != tt.found {
+			l := &violationLog{}
+			checkCommandOverlap(tt.stamps, l)
+			if list, _ := l.all(); len(list) != tt.found {
 				t.Errorf("found %v, want %d", list, tt.found)
 			}
 		})
@@ -50,11 +50,11 @@ func TestCommandWritesRecords(t *testing.T) {
 	defer f.Close()
 	var phases []string
 	for lines := bufio.NewScanner(f); lines.Scan(); {
-		var s executionRecord
-		if err := json.Unmarshal(lines.Bytes(), &s); err != nil || s.Job != 7 || s.Fence != 9 {
+		var r executionRecord
+		if err := json.Unmarshal(lines.Bytes(), &r); err != nil || r.Job != 7 || r.Fence != 9 {
 			t.Errorf("%s: %v", lines.Text(), err)
 		}
-		phases = append(phases, s.Phase)
+		phases = append(phases, r.Phase)
 	}
 	if len(phases) != 3 || phases[0] != "begin" || phases[1] != "alive" || phases[2] != "end" {
 		t.Errorf("got %v", phases)

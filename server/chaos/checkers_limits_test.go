@@ -25,8 +25,8 @@ func TestCheckConcurrencyLimit(t *testing.T) {
 		{"the first was stopped after", []executionRecord{at(1, "begin", 1), at(1, "step", 8), at(2, "begin", 4), at(2, "end", 9)}, []monotonicRange{{6, 7}}, "14"},
 	}
 	for _, tt := range tests {
-		if got := violatedInvariants(func(f *violationLog) {
-			checkConcurrencyLimit(tt.stamps, map[string][]monotonicRange{"a": tt.pauses}, 1, f)
+		if got := violatedInvariants(func(l *violationLog) {
+			checkConcurrencyLimit(tt.stamps, map[string][]monotonicRange{"a": tt.pauses}, 1, l)
 		}); got != tt.want {
 			t.Errorf("%s: saw %q, want %q", tt.name, got, tt.want)
 		}
@@ -44,7 +44,7 @@ func TestCheckRateLimit(t *testing.T) {
 		{"two bursts", []job.Time{0, 0, 1000, 1000, 1001}, "15"},
 		{"too fast for long", []job.Time{0, 600, 1200, 1800, 2400, 3000, 3600, 4200, 4800, 5400, 6000}, "15"},
 	} {
-		if got := violatedInvariants(func(f *violationLog) { checkRateLimit(tt.starts, rate, f) }); got != tt.want {
+		if got := violatedInvariants(func(l *violationLog) { checkRateLimit(tt.starts, rate, l) }); got != tt.want {
 			t.Errorf("%s: saw %q, want %q", tt.name, got, tt.want)
 		}
 	}

@@ -33,7 +33,7 @@ func TestCheckLog(t *testing.T) {
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			at := &job.Attempt{Number: 1, Fence: 7, Outcome: tt.outcome}
-			got := violatedInvariants(func(f *violationLog) { checkAttemptLog(&job.Job{ID: 1}, at, tt.lines, 3, f) })
+			got := violatedInvariants(func(l *violationLog) { checkAttemptLog(&job.Job{ID: 1}, at, tt.lines, 3, l) })
 			if got != tt.want {
 				t.Errorf("saw %q, want %q", got, tt.want)
 			}

@@ -15,10 +15,10 @@ import (
 // wrong one is seen.
 
 // violatedInvariants returns which invariants check finds violated, in words such as "3 3".
-func violatedInvariants(check func(f *violationLog)) string {
-	var f violationLog
-	check(&f)
-	list, _ := f.all()
+func violatedInvariants(check func(l *violationLog)) string {
+	var l violationLog
+	check(&l)
+	list, _ := l.all()
 	var out []string
 	for _, v := range list {
 		out = append(out, strings.Fields(v)[1])
@@ -48,7 +48,7 @@ func TestCheckJobs(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			if got := violatedInvariants(func(f *violationLog) { checkAckedJobsExist("n1", s, tt.jobs, f) }); got != tt.want {
+			if got := violatedInvariants(func(l *violationLog) { checkAckedJobsExist("n1", s, tt.jobs, l) }); got != tt.want {
 				t.Errorf("saw %q, want %q", got, tt.want)
 			}
 		})
@@ -78,7 +78,7 @@ func TestCheckFeed(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			if got := violatedInvariants(func(f *violationLog) { checkJobLifecycles(append([]job.Event{begin}, tt.rest...), f) }); got != tt.want {
+			if got := violatedInvariants(func(l *violationLog) { checkJobLifecycles(append([]job.Event{begin}, tt.rest...), l) }); got != tt.want {
 				t.Errorf("saw %q, want %q", got, tt.want)
 			}
 		})
@@ -105,7 +105,7 @@ func TestCheckFeedsMatch(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			if got := violatedInvariants(func(f *violationLog) { checkFeedsMatch("n1", tt.have, want, f) }); got != tt.want {
+			if got := violatedInvariants(func(l *violationLog) { checkFeedsMatch("n1", tt.have, want, l) }); got != tt.want {
 				t.Errorf("saw %q, want %q", got, tt.want)
 			}
 		})
@@ -135,7 +135,7 @@ func TestCheckExecutions(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			if got := violatedInvariants(func(f *violationLog) { checkExecutions(tt.stamps, given, tt.pauses, f) }); got != tt.want {
+			if got := violatedInvariants(func(l *violationLog) { checkExecutions(tt.stamps, given, tt.pauses, l) }); got != tt.want {
 				t.Errorf("saw %q, want %q", got, tt.want)
 			}
 		})
@@ -147,7 +147,7 @@ func TestCheckResults(t *testing.T) {
 		j := jobWithToken(1, "t")
 		j.State, j.Fence, j.Result = job.Completed, 9, job.JSON(result)
 		j.Attempts = []job.Attempt{{Fence: 5, Agent: "a"}, {Fence: 9, Agent: "b"}}
-		return violatedInvariants(func(f *violationLog) { checkResults([]*job.Job{j}, map[int64][]uint64{1: resource}, f) })
+		return violatedInvariants(func(l *violationLog) { checkResults([]*job.Job{j}, map[int64][]uint64{1: resource}, l) })
 	}
 	tests := []struct{ name, got, want string }{
 		{"by the newest attempt", done(`{"token":"t","agent":"b","fence":9}`, 5, 9, 9), ""},
@@ -189,9 +189,9 @@ func TestCheckLinearizable(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			x := &register{jobID: 1, opHistory: tt.ops}
+			r := &register{jobID: 1, opHistory: tt.ops}
 			dir := t.TempDir()
-			if got := violatedInvariants(func(f *violationLog) { checkLinearizable([]*register{x}, f, dir) }); got != tt.want {
+			if got := violatedInvariants(func(l *violationLog) { checkLinearizable([]*register{r}, l, dir) }); got != tt.want {
 				t.Errorf("saw %q, want %q", got, tt.want)
 			}
 		})
@@ -269,9 +269,9 @@ func TestCheckUniqueJobs(t *testing.T) {
 		{"beside one that ended later", []*job.Job{newJob(1, "1", 1, 6, job.Cancelled), newJob(2, "1", 5, 7, job.Cancelled)}, 1},
 		{"beside one that has not ended", []*job.Job{newJob(1, "1", 1, 0, job.Pending), newJob(2, "1", 5, 7, job.Cancelled)}, 1},
 	} {
-		f := &violationLog{}
-		if checkUniqueJobs("n1", tt.jobs, f); f.countByInvariant[13] != tt.found {
-			t.Errorf("%s: found %v", tt.name, f.messages)
+		l := &violationLog{}
+		if checkUniqueJobs("n1", tt.jobs, l); l.countByInvariant[13] != tt.found {
+			t.Errorf("%s: found %v", tt.name, l.messages)
 		}
 	}
 }

@@ -154,7 +154,7 @@ func TestCheckTicks(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			events := eventsFromScript(t, "s", tt.script)
 			instances := []*scheduleInstance{{scheduleCase: tt.of, id: 7, intervalAnchor: scheduleEpoch}}
-			if got := violatedInvariants(func(f *violationLog) { checkTicks(events, instances, nil, f) }); got != tt.want {
+			if got := violatedInvariants(func(l *violationLog) { checkTicks(events, instances, nil, l) }); got != tt.want {
 				t.Errorf("saw %q, want %q", got, tt.want)
 			}
 		})
@@ -174,7 +174,7 @@ func TestCheckTicksOfRecreatedSchedule(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			if got := violatedInvariants(func(f *violationLog) { checkTicks(eventsFromScript(t, "s", tt.script), instances, nil, f) }); got != tt.want {
+			if got := violatedInvariants(func(l *violationLog) { checkTicks(eventsFromScript(t, "s", tt.script), instances, nil, l) }); got != tt.want {
 				t.Errorf("saw %q, want %q", got, tt.want)
 			}
 		})
@@ -195,8 +195,8 @@ func TestCheckTicksNearClockJump(t *testing.T) {
 		{"long after", plannedAt(60), "8"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			if got := violatedInvariants(func(f *violationLog) {
-				checkTicks(events, instances, []clockJump{{jumpedAt: tt.at, forwardBy: 5 * job.Second}}, f)
+			if got := violatedInvariants(func(l *violationLog) {
+				checkTicks(events, instances, []clockJump{{jumpedAt: tt.at, forwardBy: 5 * job.Second}}, l)
 			}); got != tt.want {
 				t.Errorf("saw %q, want %q", got, tt.want)
 			}
@@ -220,7 +220,7 @@ func TestCheckTicksResumedAfterClockJump(t *testing.T) {
 		{"back", []clockJump{{jumpedAt: plannedAt(20), forwardBy: 5 * job.Second, backwardBy: 20 * job.Second}}, ""},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			if got := violatedInvariants(func(f *violationLog) { checkTicks(events, instances, tt.jumps, f) }); got != tt.want {
+			if got := violatedInvariants(func(l *violationLog) { checkTicks(events, instances, tt.jumps, l) }); got != tt.want {
 				t.Errorf("saw %q, want %q", got, tt.want)
 			}
 		})
@@ -241,23 +241,23 @@ func TestCheckTicksFinalState(t *testing.T) {
 	const script = "fired 1, queued 2, skipped 3, ended 1, fired 2, queued 4, at 6, skipped 5"
 	tests := []struct {
 		name   string
-		change func(x *scheduleInstance)
+		change func(i *scheduleInstance)
 		want   string
 	}{
 		{"as the feed says", func(*scheduleInstance) {}, ""},
-		{"a wrong counter", func(x *scheduleInstance) { x.finalState.Ticks.Skipped = 1 }, "8"},
-		{"another one waits", func(x *scheduleInstance) { x.finalState.Queued = plannedAt(5) }, "8"},
-		{"another schedule", func(x *scheduleInstance) { x.finalState.ID = 8 }, "8"},
-		{"nothing was decided for long", func(x *scheduleInstance) { x.finalStateReadAt = plannedAt(11) }, "8"},
-		{"an entry is missing", func(x *scheduleInstance) { x.finalTickHistory = x.finalTickHistory[1:] }, "8 8"},
-		{"an entry has another action", func(x *scheduleInstance) { x.finalTickHistory[0].Action = job.TickMissed }, "8"},
-		{"an entry has another job", func(x *scheduleInstance) { x.finalTickHistory[len(x.finalTickHistory)-1].Job++ }, "8"},
+		{"a wrong counter", func(i *scheduleInstance) { i.finalState.Ticks.Skipped = 1 }, "8"},
+		{"another one waits", func(i *scheduleInstance) { i.finalState.Queued = plannedAt(5) }, "8"},
+		{"another schedule", func(i *scheduleInstance) { i.finalState.ID = 8 }, "8"},
+		{"nothing was decided for long", func(i *scheduleInstance) { i.finalStateReadAt = plannedAt(11) }, "8"},
+		{"an entry is missing", func(i *scheduleInstance) { i.finalTickHistory = i.finalTickHistory[1:] }, "8 8"},
+		{"an entry has another action", func(i *scheduleInstance) { i.finalTickHistory[0].Action = job.TickMissed }, "8"},
+		{"an entry has another job", func(i *scheduleInstance) { i.finalTickHistory[len(i.finalTickHistory)-1].Job++ }, "8"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			events := eventsFromScript(t, "s", script)
 			row := &api.Schedule{Schedule: job.Schedule{ID: 7, Queued: plannedAt(4), Ticks: job.TickCounts{Fired: 2, Skipped: 2}}}
-			x := &scheduleInstance{scheduleCase: scheduleCase{name: "s", overlap: job.OverlapQueueOne}, id: 7, intervalAnchor: scheduleEpoch, finalState: row, finalStateReadAt: plannedAt(7)}
+			i := &scheduleInstance{scheduleCase: scheduleCase{name: "s", overlap: job.OverlapQueueOne}, id: 7, intervalAnchor: scheduleEpoch, finalState: row, finalStateReadAt: plannedAt(7)}
 			for _, ev := range events {
 				if ev.Subject.Kind != job.KindSchedule || ev.Type == job.ScheduleSet {
 					continue
@@ -266,10 +266,10 @@ func TestCheckTicksFinalState(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				x.finalTickHistory = append([]*api.Tick{{Tick: job.Tick{Planned: te.firstPlannedAt, Count: 1, At: ev.Time, Action: te.action, Job: ev.Job}}}, x.finalTickHistory...)
+				i.finalTickHistory = append([]*api.Tick{{Tick: job.Tick{Planned: te.firstPlannedAt, Count: 1, At: ev.Time, Action: te.action, Job: ev.Job}}}, i.finalTickHistory...)
 			}
-			tt.change(x)
-			if got := violatedInvariants(func(f *violationLog) { checkTicks(events, []*scheduleInstance{x}, nil, f) }); got != tt.want {
+			tt.change(i)
+			if got := violatedInvariants(func(l *violationLog) { checkTicks(events, []*scheduleInstance{i}, nil, l) }); got != tt.want {
 				t.Errorf("saw %q, want %q", got, tt.want)
 			}
 		})
@@ -299,7 +299,7 @@ func TestCheckTickJobs(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			if got := violatedInvariants(func(f *violationLog) { checkTickJobs("n1", tt.jobs, scheduledJobs, f) }); got != tt.want {
+			if got := violatedInvariants(func(l *violationLog) { checkTickJobs("n1", tt.jobs, scheduledJobs, l) }); got != tt.want {
 				t.Errorf("saw %q, want %q", got, tt.want)
 			}
 		})

@@ -113,9 +113,9 @@ func (ha *harness) startOverdueCommand(ctx context.Context, r *rand.Rand) *agent
 	if err != nil || j.State != job.Running || !ctxutil.Sleep(ctx, 200*time.Millisecond) { // time for the process to start
 		return nil
 	}
-	for _, w := range ha.agents {
-		if w.config.ID == j.Attempts[len(j.Attempts)-1].Agent {
-			return w
+	for _, p := range ha.agents {
+		if p.config.ID == j.Attempts[len(j.Attempts)-1].Agent {
+			return p
 		}
 	}
 	return nil
@@ -174,9 +174,9 @@ func (ha *harness) checkCommands() {
 	defer f.Close()
 	var records []executionRecord
 	for lines := bufio.NewScanner(f); lines.Scan(); {
-		var s executionRecord
-		if err := json.Unmarshal(lines.Bytes(), &s); err == nil {
-			records = append(records, s)
+		var r executionRecord
+		if err := json.Unmarshal(lines.Bytes(), &r); err == nil {
+			records = append(records, r)
 		}
 	}
 	commands, reruns := checkCommandOverlap(records, ha.violations)
@@ -185,7 +185,7 @@ func (ha *harness) checkCommands() {
 
 // checkCommandOverlap demands that no two commands of a job live at the same time, whatever has
 // become of their agents.
-func checkCommandOverlap(records []executionRecord, f *violationLog) (commands, reruns int) {
+func checkCommandOverlap(records []executionRecord, l *violationLog) (commands, reruns int) {
 	type id struct {
 		attemptKey
 		run int
@@ -193,13 +193,13 @@ func checkCommandOverlap(records []executionRecord, f *violationLog) (commands, 
 	type life struct{ first, last executionRecord }
 	all := map[id]*life{}
 	jobs := map[int64][]*life{}
-	for _, s := range records {
-		k := id{attemptKey{s.Job, s.Fence}, s.PID}
+	for _, r := range records {
+		k := id{attemptKey{r.Job, r.Fence}, r.PID}
 		if all[k] == nil {
-			all[k] = &life{first: s}
-			jobs[s.Job] = append(jobs[s.Job], all[k])
+			all[k] = &life{first: r}
+			jobs[r.Job] = append(jobs[r.Job], all[k])
 		}
-		all[k].last = s
+		all[k].last = r
 	}
 	for _, lifetimes := range jobs {
 		slices.SortFunc(lifetimes, func(a, b *life) int { return cmp.Compare(a.first.MonotonicNanos, b.first.MonotonicNanos) })
@@ -207,7 +207,7 @@ func checkCommandOverlap(records []executionRecord, f *violationLog) (commands, 
 			for _, y := range lifetimes[i+1:] {
 				reruns++
 				if overlap := x.last.MonotonicNanos - y.first.MonotonicNanos; overlap > 0 {
-					f.add(12, "the command of attempt %d of job %d lived for %s after that of attempt %d had begun", x.first.Fence, x.first.Job, time.Duration(overlap), y.first.Fence)
+					l.add(12, "the command of attempt %d of job %d lived for %s after that of attempt %d had begun", x.first.Fence, x.first.Job, time.Duration(overlap), y.first.Fence)
 				}
 			}
 		}
@@ -216,8 +216,8 @@ func checkCommandOverlap(records []executionRecord, f *violationLog) (commands, 
 }
 
 // killSupervisors kills the processes that look after the commands of an agent.
-func (ha *harness) killSupervisors(w *agentProcess) {
-	lists, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/children", w.process().pid()))
+func (ha *harness) killSupervisors(p *agentProcess) {
+	lists, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/children", p.process().pid()))
 	for _, file := range lists {
 		pids, _ := os.ReadFile(file)
 		for text := range strings.FieldsSeq(string(pids)) {

@@ -44,10 +44,10 @@ func (ha *harness) reportFailoverTimes(events []job.Event, records []executionRe
 		return
 	}
 	startTimes := map[attemptKey]int64{}
-	for _, s := range records {
-		k := attemptKey{s.Job, s.Fence}
-		if at, ok := startTimes[k]; s.Phase == "begin" && (!ok || s.MonotonicNanos < at) {
-			startTimes[k] = s.MonotonicNanos
+	for _, r := range records {
+		k := attemptKey{r.Job, r.Fence}
+		if at, ok := startTimes[k]; r.Phase == "begin" && (!ok || r.MonotonicNanos < at) {
+			startTimes[k] = r.MonotonicNanos
 		}
 	}
 	var took []time.Duration

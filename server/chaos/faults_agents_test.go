@@ -25,27 +25,27 @@ const maxPauseDuration = 20 * time.Second
 // leaseFaults are about what the leader knows of agents, and what they know of it.
 func leaseFaults() []fault {
 	return []fault{
-		{name: "delay-heartbeats", baseDuration: 3 * time.Second, scalesWithLease: true, inject: func(ctx context.Context, e *harness, r *rand.Rand, duration time.Duration) error {
+		{name: "delay-heartbeats", baseDuration: 3 * time.Second, scalesWithLease: true, inject: func(ctx context.Context, h *harness, r *rand.Rand, duration time.Duration) error {
 			// What agents say waits on its way and comes within their lease, while what they
 			// are told arrives: lists are older than the dispatches behind them.
 			var links []directedLink
-			for _, w := range e.agents {
-				for _, n := range e.nodes {
-					links = append(links, directedLink{w.config.ID, n.name})
+			for _, p := range h.agents {
+				for _, n := range h.nodes {
+					links = append(links, directedLink{p.config.ID, n.name})
 				}
 			}
 			for end := time.Now().Add(duration); time.Now().Before(end) && ctx.Err() == nil; {
-				e.net.block(links...)
-				ctxutil.Sleep(ctx, e.lease*time.Duration(47+r.IntN(30))/100)
-				e.net.heal()
+				h.net.block(links...)
+				ctxutil.Sleep(ctx, h.lease*time.Duration(47+r.IntN(30))/100)
+				h.net.heal()
 				ctxutil.Sleep(ctx, time.Duration(300+r.IntN(400))*time.Millisecond)
 			}
 			return nil
 		}},
-		{name: "pause-leader-lease", baseDuration: 2500 * time.Millisecond, minNodes: 3, scalesWithLease: true, inject: func(ctx context.Context, e *harness, _ *rand.Rand, duration time.Duration) error {
+		{name: "pause-leader-lease", baseDuration: 2500 * time.Millisecond, minNodes: 3, scalesWithLease: true, inject: func(ctx context.Context, h *harness, _ *rand.Rand, duration time.Duration) error {
 			// For about as long as a lease: the heartbeats that wait at the leader when it goes
 			// on are of agents whose work is about to be given away.
-			n, err := e.waitForLeader(ctx)
+			n, err := h.waitForLeader(ctx)
 			if err != nil {
 				return err
 			}
@@ -54,20 +54,20 @@ func leaseFaults() []fault {
 			ctxutil.Sleep(ctx, min(duration, maxPauseDuration))
 			return nil
 		}},
-		{name: "bad-agents", baseDuration: 4 * time.Second, inject: func(ctx context.Context, e *harness, r *rand.Rand, duration time.Duration) error {
+		{name: "bad-agents", baseDuration: 4 * time.Second, inject: func(ctx context.Context, h *harness, r *rand.Rand, duration time.Duration) error {
 			ctx, cancel := context.WithTimeout(ctx, duration)
 			defer cancel()
 			var wg sync.WaitGroup
 			for i, fault := range []string{"silent", "rejects", "invents"} {
-				l := &misbehavingAgent{id: fmt.Sprintf("bad-agent-%d", i+1), misbehavior: fault, nodeAddr: e.nodes[r.IntN(len(e.nodes))].proxyHTTPAddr}
-				wg.Go(func() { l.run(ctx) })
+				a := &misbehavingAgent{id: fmt.Sprintf("bad-agent-%d", i+1), misbehavior: fault, nodeAddr: h.nodes[r.IntN(len(h.nodes))].proxyHTTPAddr}
+				wg.Go(func() { a.run(ctx) })
 			}
 			wg.Wait()
 			return nil
 		}},
-		{name: "repeat-requests", baseDuration: 1500 * time.Millisecond, inject: func(ctx context.Context, e *harness, r *rand.Rand, duration time.Duration) error {
+		{name: "repeat-requests", baseDuration: 1500 * time.Millisecond, inject: func(ctx context.Context, h *harness, r *rand.Rand, duration time.Duration) error {
 			for end := time.Now().Add(duration); time.Now().Before(end) && ctx.Err() == nil; ctxutil.Sleep(ctx, 50*time.Millisecond) {
-				e.jobWorkload.submitWithSameRequestID(ctx, e.shuffledAddrs(r), fmt.Sprintf("repeated-%x", r.Uint64()))
+				h.jobWorkload.submitWithSameRequestID(ctx, h.shuffledAddrs(r), fmt.Sprintf("repeated-%x", r.Uint64()))
 			}
 			return nil
 		}},

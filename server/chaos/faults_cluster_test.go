@@ -20,10 +20,10 @@ import (
 func clusterFaults() []fault {
 	return []fault{
 		{name: "rolling-restart", baseDuration: time.Second, minNodes: 3, inject: rollingRestart},
-		{name: "transfer", baseDuration: 200 * time.Millisecond, minNodes: 3, inject: func(ctx context.Context, e *harness, r *rand.Rand, duration time.Duration) error {
-			c := newClient(client.Config{Addrs: e.shuffledAddrs(r)})
+		{name: "transfer", baseDuration: 200 * time.Millisecond, minNodes: 3, inject: func(ctx context.Context, h *harness, r *rand.Rand, duration time.Duration) error {
+			c := newClient(client.Config{Addrs: h.shuffledAddrs(r)})
 			if _, err := c.TransferLeadership(ctx, ""); err != nil {
-				e.logf("  not transferred: %v", err)
+				h.logf("  not transferred: %v", err)
 			}
 			ctxutil.Sleep(ctx, duration)
 			return nil
@@ -31,93 +31,93 @@ func clusterFaults() []fault {
 		{name: "install", baseDuration: 2 * time.Second, minNodes: 3, inject: forceSnapshotInstall},
 		{name: "install-frozen-leader", baseDuration: 1500 * time.Millisecond, minNodes: 3, inject: freezeLeaderDuringInstall},
 		{name: "wipe", baseDuration: 500 * time.Millisecond, minNodes: 3, inject: wipeNode},
-		{name: "replace", baseDuration: time.Second, minNodes: 3, inject: func(ctx context.Context, e *harness, r *rand.Rand, duration time.Duration) error {
-			n, err := e.randomFollower(ctx, r)
+		{name: "replace", baseDuration: time.Second, minNodes: 3, inject: func(ctx context.Context, h *harness, r *rand.Rand, duration time.Duration) error {
+			n, err := h.randomFollower(ctx, r)
 			if err != nil {
 				return err
 			}
-			st, err := e.cluster.fetchStatus(ctx, n)
+			st, err := h.cluster.fetchStatus(ctx, n)
 			if err != nil {
 				return err
 			}
-			e.killNode(n)
+			h.killNode(n)
 			ctxutil.Sleep(ctx, duration)
-			return e.replaceNode(ctx, n, st.Node)
+			return h.replaceNode(ctx, n, st.Node)
 		}},
 	}
 }
 
 // wipeNode restarts any node with an empty data directory and unchanged flags. When it is ready, its old ID
 // must be gone.
-func wipeNode(ctx context.Context, e *harness, r *rand.Rand, duration time.Duration) error {
-	n := e.nodes[r.IntN(len(e.nodes))]
-	for _, o := range e.nodes {
-		if err := e.cluster.waitReady(ctx, o, 60*time.Second); err != nil {
+func wipeNode(ctx context.Context, h *harness, r *rand.Rand, duration time.Duration) error {
+	n := h.nodes[r.IntN(len(h.nodes))]
+	for _, o := range h.nodes {
+		if err := h.cluster.waitReady(ctx, o, 60*time.Second); err != nil {
 			return err
 		}
 	}
-	e.killNode(n)
+	h.killNode(n)
 	ctxutil.Sleep(ctx, duration)
 	if err := os.RemoveAll(n.dataDir()); err != nil {
 		return err
 	}
-	if err := e.startNode(n); err != nil {
+	if err := h.startNode(n); err != nil {
 		return err
 	}
-	if err := e.cluster.waitReady(ctx, n, 60*time.Second); err != nil {
+	if err := h.cluster.waitReady(ctx, n, 60*time.Second); err != nil {
 		if ctx.Err() == nil {
-			e.violations.add(7, "wiped node: %v", err)
+			h.violations.add(7, "wiped node: %v", err)
 		}
 		return err
 	}
-	st, err := e.cluster.fetchStatus(ctx, n)
-	if err == nil && len(st.Servers) != len(e.nodes) {
-		e.violations.add(7, "%s is ready after a wipe, but the members are %v", n.name, st.Servers)
+	st, err := h.cluster.fetchStatus(ctx, n)
+	if err == nil && len(st.Servers) != len(h.nodes) {
+		h.violations.add(7, "%s is ready after a wipe, but the members are %v", n.name, st.Servers)
 	}
 	return err
 }
 
 // rollingRestart restarts every node as an operator would: one after the other, each once
 // the one before is ready. Clients that retry once must not notice.
-func rollingRestart(ctx context.Context, e *harness, r *rand.Rand, _ time.Duration) error {
-	failed := e.jobWorkload.rollingRestartFailures.Load()
-	e.jobWorkload.inRollingRestart.Store(true)
-	defer e.jobWorkload.inRollingRestart.Store(false)
-	for _, i := range r.Perm(len(e.nodes)) {
-		n := e.nodes[i]
+func rollingRestart(ctx context.Context, h *harness, r *rand.Rand, _ time.Duration) error {
+	failed := h.jobWorkload.rollingRestartFailures.Load()
+	h.jobWorkload.inRollingRestart.Store(true)
+	defer h.jobWorkload.inRollingRestart.Store(false)
+	for _, i := range r.Perm(len(h.nodes)) {
+		n := h.nodes[i]
 		n.allowExit()
 		if err := n.process().stop(40 * time.Second); err != nil {
-			e.violations.add(0, "rolling restart: %v", err)
+			h.violations.add(0, "rolling restart: %v", err)
 		}
-		if err := e.startNode(n); err != nil {
+		if err := h.startNode(n); err != nil {
 			return err
 		}
-		if err := e.cluster.waitReady(ctx, n, 30*time.Second); err != nil {
-			e.violations.add(7, "rolling restart: %v", err)
+		if err := h.cluster.waitReady(ctx, n, 30*time.Second); err != nil {
+			h.violations.add(7, "rolling restart: %v", err)
 			return err
 		}
 		ctxutil.Sleep(ctx, 500*time.Millisecond)
 	}
-	if k := e.jobWorkload.rollingRestartFailures.Load() - failed; k > 0 {
-		e.jobWorkload.mu.Lock()
-		messages := slices.Clone(e.jobWorkload.rollingRestartErrors)
-		e.jobWorkload.mu.Unlock()
-		e.violations.add(7, "rolling restart: %d requests failed, although their clients tried again: %v", k, messages)
+	if k := h.jobWorkload.rollingRestartFailures.Load() - failed; k > 0 {
+		h.jobWorkload.mu.Lock()
+		messages := slices.Clone(h.jobWorkload.rollingRestartErrors)
+		h.jobWorkload.mu.Unlock()
+		h.violations.add(7, "rolling restart: %d requests failed, although their clients tried again: %v", k, messages)
 	}
 	return nil
 }
 
 // forceSnapshotInstall keeps a node away until the others have cut their logs, so that it needs a
 // copy of the database.
-func forceSnapshotInstall(ctx context.Context, e *harness, r *rand.Rand, duration time.Duration) error {
-	n, err := e.makeFollowerLag(ctx, r, duration)
+func forceSnapshotInstall(ctx context.Context, h *harness, r *rand.Rand, duration time.Duration) error {
+	n, err := h.makeFollowerLag(ctx, r, duration)
 	if err != nil {
 		return err
 	}
-	if err := e.startNode(n); err != nil {
+	if err := h.startNode(n); err != nil {
 		return err
 	}
-	return e.waitCaughtUp(ctx, n, 45*time.Second)
+	return h.waitCaughtUp(ctx, n, 45*time.Second)
 }
 
 // makeFollowerLag kills a follower and waits until the log that it would need is cut.
@@ -151,27 +151,27 @@ func (ha *harness) makeFollowerLag(ctx context.Context, r *rand.Rand, duration t
 const snapshotTimeout = 20 * time.Second
 
 // freezeLeaderDuringInstall stops the leader while it sends a copy of the database.
-func freezeLeaderDuringInstall(ctx context.Context, e *harness, r *rand.Rand, duration time.Duration) error {
-	n, err := e.makeFollowerLag(ctx, r, duration)
+func freezeLeaderDuringInstall(ctx context.Context, h *harness, r *rand.Rand, duration time.Duration) error {
+	n, err := h.makeFollowerLag(ctx, r, duration)
 	if err != nil {
 		return err
 	}
-	l, err := e.waitForLeader(ctx)
+	l, err := h.waitForLeader(ctx)
 	if err != nil {
 		return err
 	}
-	e.net.throttle(directedLink{l.name, n.name})
+	h.net.throttle(directedLink{l.name, n.name})
 	before, err := os.ReadFile(l.logFile)
 	if err != nil {
 		return err
 	}
-	if err := e.startNode(n); err != nil {
+	if err := h.startNode(n); err != nil {
 		return err
 	}
 	for end := time.Now().Add(4 * time.Second); time.Now().Before(end) && ctx.Err() == nil; ctxutil.Sleep(ctx, 5*time.Millisecond) {
 		text, err := os.ReadFile(l.logFile)
 		if err == nil && bytes.Contains(text[len(before):], []byte("database copied for another node")) {
-			e.logf("  %s is frozen while it sends its database", l.name)
+			h.logf("  %s is frozen while it sends its database", l.name)
 			ctxutil.Sleep(ctx, 300*time.Millisecond)
 			break
 		}
@@ -179,8 +179,8 @@ func freezeLeaderDuringInstall(ctx context.Context, e *harness, r *rand.Rand, du
 	l.process().pause()
 	ctxutil.Sleep(ctx, duration)
 	l.process().resume()
-	e.net.heal()
-	return e.waitCaughtUp(ctx, n, 60*time.Second)
+	h.net.heal()
+	return h.waitCaughtUp(ctx, n, 60*time.Second)
 }
 
 // waitCaughtUp waits until a node has applied what the leader had committed.

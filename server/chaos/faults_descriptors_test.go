@@ -23,11 +23,11 @@ import (
 const lowOpenFileLimit = 512
 
 func descriptorFaults() []fault {
-	return []fault{{name: "exhaust-descriptors", baseDuration: time.Second, minNodes: 3, inject: func(ctx context.Context, e *harness, r *rand.Rand, duration time.Duration) error {
-		if err := e.floodConnections(ctx, r); err != nil {
+	return []fault{{name: "exhaust-descriptors", baseDuration: time.Second, minNodes: 3, inject: func(ctx context.Context, h *harness, r *rand.Rand, duration time.Duration) error {
+		if err := h.floodConnections(ctx, r); err != nil {
 			return err
 		}
-		return e.failFileOpens(ctx, e.nodes[r.IntN(len(e.nodes))], duration)
+		return h.failFileOpens(ctx, h.nodes[r.IntN(len(h.nodes))], duration)
 	}}}
 }
 

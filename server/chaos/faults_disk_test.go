@@ -20,8 +20,8 @@ const diskHangTimeout = 12 * time.Second
 
 func diskFaults() []fault {
 	return []fault{
-		{name: "slow-disk", baseDuration: 1500 * time.Millisecond, needsOwnDisk: true, inject: func(ctx context.Context, e *harness, r *rand.Rand, duration time.Duration) error {
-			n := e.nodes[r.IntN(len(e.nodes))]
+		{name: "slow-disk", baseDuration: 1500 * time.Millisecond, needsOwnDisk: true, inject: func(ctx context.Context, h *harness, r *rand.Rand, duration time.Duration) error {
+			n := h.nodes[r.IntN(len(h.nodes))]
 			for end := time.Now().Add(duration); time.Now().Before(end) && ctx.Err() == nil; {
 				if err := n.disk.freeze(); err != nil {
 					return err
@@ -36,11 +36,11 @@ func diskFaults() []fault {
 		}},
 		{name: "hung-disk", baseDuration: time.Second, needsOwnDisk: true, inject: hangDisk},
 		{name: "full-disk", baseDuration: time.Second, needsOwnDisk: true, inject: fillDisk},
-		{name: "power", baseDuration: 500 * time.Millisecond, needsOwnDisk: true, inject: func(ctx context.Context, e *harness, r *rand.Rand, duration time.Duration) error {
-			return cutPower(ctx, e, duration, e.nodes[r.IntN(len(e.nodes))])
+		{name: "power", baseDuration: 500 * time.Millisecond, needsOwnDisk: true, inject: func(ctx context.Context, h *harness, r *rand.Rand, duration time.Duration) error {
+			return cutPower(ctx, h, duration, h.nodes[r.IntN(len(h.nodes))])
 		}},
-		{name: "power-all", baseDuration: 500 * time.Millisecond, needsOwnDisk: true, inject: func(ctx context.Context, e *harness, _ *rand.Rand, duration time.Duration) error {
-			return cutPower(ctx, e, duration, e.nodes...)
+		{name: "power-all", baseDuration: 500 * time.Millisecond, needsOwnDisk: true, inject: func(ctx context.Context, h *harness, _ *rand.Rand, duration time.Duration) error {
+			return cutPower(ctx, h, duration, h.nodes...)
 		}},
 		{name: "damage-log", baseDuration: time.Second, minNodes: 3, inject: corruptFileFault("raft/raft.db")},
 		{name: "damage-database", baseDuration: time.Second, minNodes: 3, inject: corruptFileFault("db/gen-*/state.db")},
@@ -50,12 +50,12 @@ func diskFaults() []fault {
 
 // hangDisk freezes the leader's disk until another node leads: a leader that cannot
 // write would still answer heartbeats, so it must end itself.
-func hangDisk(ctx context.Context, e *harness, _ *rand.Rand, duration time.Duration) error {
-	n, err := e.waitForLeader(ctx)
+func hangDisk(ctx context.Context, h *harness, _ *rand.Rand, duration time.Duration) error {
+	n, err := h.waitForLeader(ctx)
 	if err != nil {
 		return err
 	}
-	before, err := e.cluster.fetchStatus(ctx, n)
+	before, err := h.cluster.fetchStatus(ctx, n)
 	if err != nil {
 		return err
 	}
@@ -64,37 +64,37 @@ func hangDisk(ctx context.Context, e *harness, _ *rand.Rand, duration time.Durat
 		return err
 	}
 	defer func() { _ = n.disk.thaw() }()
-	if len(e.nodes) == 1 {
+	if len(h.nodes) == 1 {
 		ctxutil.Sleep(ctx, diskHangTimeout)
 	} else {
 		// Another one takes over while the disk still hangs.
 		taken := false
 		for end := time.Now().Add(diskHangTimeout); time.Now().Before(end) && ctx.Err() == nil && !taken; ctxutil.Sleep(ctx, 50*time.Millisecond) {
-			l := e.cluster.findLeader(ctx)
+			l := h.cluster.findLeader(ctx)
 			if l != nil && l != n {
-				st, err := e.cluster.fetchStatus(ctx, l)
+				st, err := h.cluster.fetchStatus(ctx, l)
 				taken = err == nil && st.Term > before.Term
 			}
 		}
 		if !taken && ctx.Err() == nil {
-			e.violations.add(7, "the disk of the leader %s hung for %s, and no other took over", n.name, diskHangTimeout)
+			h.violations.add(7, "the disk of the leader %s hung for %s, and no other took over", n.name, diskHangTimeout)
 		}
 		ctxutil.Sleep(ctx, duration)
 	}
 	if err := n.disk.thaw(); err != nil {
 		return err
 	}
-	return awaitExitAfterHang(ctx, e, n)
+	return awaitExitAfterHang(ctx, h, n)
 }
 
 // awaitExitAfterHang waits for the end of a node whose disk hung, and looks whether it says why.
 // It may go on instead when all of it stood still, as with a fault in a memory map:
 // then it was silent, and another has taken over just as well.
-func awaitExitAfterHang(ctx context.Context, e *harness, n *node) error {
+func awaitExitAfterHang(ctx context.Context, h *harness, n *node) error {
 	select {
 	case <-n.process().exited:
 	case <-time.After(3 * time.Second):
-		e.logf("  %s stood still and goes on", n.name)
+		h.logf("  %s stood still and goes on", n.name)
 		n.mu.Lock()
 		n.exitAllowed = false
 		n.mu.Unlock()
@@ -103,14 +103,14 @@ func awaitExitAfterHang(ctx context.Context, e *harness, n *node) error {
 		return context.Cause(ctx)
 	}
 	if !strings.Contains(lastLines(n.logFile, 12), "disk") {
-		e.violations.add(0, "%s ended because its disk hung, but does not say so; its log ends with: %s", n.name, lastLines(n.logFile, 4))
+		h.violations.add(0, "%s ended because its disk hung, but does not say so; its log ends with: %s", n.name, lastLines(n.logFile, 4))
 	}
 	return nil
 }
 
 // fillDisk leaves a node no room, until it stops; then there is room again.
-func fillDisk(ctx context.Context, e *harness, r *rand.Rand, duration time.Duration) error {
-	n := e.nodes[r.IntN(len(e.nodes))]
+func fillDisk(ctx context.Context, h *harness, r *rand.Rand, duration time.Duration) error {
+	n := h.nodes[r.IntN(len(h.nodes))]
 	n.allowExit()
 	if err := n.disk.fill(); err != nil {
 		return err
@@ -120,11 +120,11 @@ func fillDisk(ctx context.Context, e *harness, r *rand.Rand, duration time.Durat
 	select {
 	case <-n.process().exited:
 		if text := lastLines(n.logFile, 12); !strings.Contains(text, "full") && !strings.Contains(text, "space") {
-			e.violations.add(0, "%s ended on a full disk and does not say so: %s", n.name, lastLines(n.logFile, 4))
+			h.violations.add(0, "%s ended on a full disk and does not say so: %s", n.name, lastLines(n.logFile, 4))
 		}
 	case <-time.After(duration + 6*time.Second):
-		e.logf("  %s still had room in its files", n.name)
-		e.killNode(n)
+		h.logf("  %s still had room in its files", n.name)
+		h.killNode(n)
 	case <-ctx.Done():
 	}
 	return nil
@@ -132,7 +132,7 @@ func fillDisk(ctx context.Context, e *harness, r *rand.Rand, duration time.Durat
 
 // cutPower takes the power from some nodes at once: what they have not synced is
 // lost, and so are their processes.
-func cutPower(ctx context.Context, e *harness, duration time.Duration, nodes ...*node) error {
+func cutPower(ctx context.Context, h *harness, duration time.Duration, nodes ...*node) error {
 	for _, n := range nodes {
 		n.allowExit()
 		n.process().pause() // nothing may be acknowledged between the two
@@ -143,7 +143,7 @@ func cutPower(ctx context.Context, e *harness, duration time.Duration, nodes ...
 		}
 	}
 	for _, n := range nodes {
-		e.killNode(n)
+		h.killNode(n)
 	}
 	ctxutil.Sleep(ctx, duration)
 	for _, n := range nodes {
@@ -158,19 +158,19 @@ func cutPower(ctx context.Context, e *harness, duration time.Duration, nodes ...
 // or heal itself from the others; when it refuses it is replaced by an empty one, as
 // an operator would do.
 func corruptFileFault(pattern string) func(context.Context, *harness, *rand.Rand, time.Duration) error {
-	return func(ctx context.Context, e *harness, r *rand.Rand, _ time.Duration) error {
-		n, err := e.randomFollower(ctx, r)
+	return func(ctx context.Context, h *harness, r *rand.Rand, _ time.Duration) error {
+		n, err := h.randomFollower(ctx, r)
 		if err != nil {
 			return err
 		}
-		st, err := e.cluster.fetchStatus(ctx, n)
+		st, err := h.cluster.fetchStatus(ctx, n)
 		if err != nil {
 			return err
 		}
-		e.killNode(n)
+		h.killNode(n)
 		files, err := filepath.Glob(filepath.Join(n.dataDir(), pattern))
 		if err != nil || len(files) == 0 {
-			e.logf("  %s has no %s", n.name, pattern)
+			h.logf("  %s has no %s", n.name, pattern)
 			return err
 		}
 		file := files[len(files)-1]
@@ -178,22 +178,22 @@ func corruptFileFault(pattern string) func(context.Context, *harness, *rand.Rand
 		if err != nil {
 			return err
 		}
-		e.logf("  %s: %s of %s", n.name, description, filepath.Base(file))
-		if err := e.startNode(n); err != nil {
+		h.logf("  %s: %s of %s", n.name, description, filepath.Base(file))
+		if err := h.startNode(n); err != nil {
 			return err
 		}
 		n.allowExit()
-		if err := e.cluster.waitReady(ctx, n, 15*time.Second); err == nil {
-			e.logf("  %s starts with it", n.name)
-			return e.checkEqualAfterCorruption(ctx, n, st.Node, description)
+		if err := h.cluster.waitReady(ctx, n, 15*time.Second); err == nil {
+			h.logf("  %s starts with it", n.name)
+			return h.checkEqualAfterCorruption(ctx, n, st.Node, description)
 		}
 		if n.process().alive() {
-			e.logf("  %s runs and is not ready: %s", n.name, lastLines(n.logFile, 2))
-			e.killNode(n)
+			h.logf("  %s runs and is not ready: %s", n.name, lastLines(n.logFile, 2))
+			h.killNode(n)
 		} else {
-			e.logf("  %s refuses: %s", n.name, lastLines(n.logFile, 1))
+			h.logf("  %s refuses: %s", n.name, lastLines(n.logFile, 1))
 		}
-		return e.replaceNode(ctx, n, st.Node)
+		return h.replaceNode(ctx, n, st.Node)
 	}
 }
 

@@ -81,27 +81,27 @@ func logFaults() []fault {
 
 // blockLogs stalls the log reader of every node, and isolates a follower so that Raft has something
 // to log. The cluster must keep accepting jobs, and the leader must still stop on SIGTERM.
-func blockLogs(ctx context.Context, e *harness, r *rand.Rand, duration time.Duration) error {
-	follower, err := e.randomFollower(ctx, r)
+func blockLogs(ctx context.Context, h *harness, r *rand.Rand, duration time.Duration) error {
+	follower, err := h.randomFollower(ctx, r)
 	if err != nil {
 		return err
 	}
-	for _, n := range e.nodes {
+	for _, n := range h.nodes {
 		output := n.process().logPipe
 		output.stall()
 		defer output.resume()
 	}
-	e.net.block(linksBetween([]string{follower.name}, e.otherNodeNames(follower))...)
+	h.net.block(linksBetween([]string{follower.name}, h.otherNodeNames(follower))...)
 	ctxutil.Sleep(ctx, duration)
-	if _, err := e.submitProbeUntilAcked(ctx, maxUnavailability); err != nil && ctx.Err() == nil {
-		e.violations.add(7, "no job could be submitted while the logs were blocked: %v", err)
+	if _, err := h.submitProbeUntilAcked(ctx, maxUnavailability); err != nil && ctx.Err() == nil {
+		h.violations.add(7, "no job could be submitted while the logs were blocked: %v", err)
 	}
-	e.net.heal()
+	h.net.heal()
 	ctxutil.Sleep(ctx, duration)
-	leader, err := e.waitForLeader(ctx)
+	leader, err := h.waitForLeader(ctx)
 	if err != nil {
 		return err
 	}
-	e.stopUnderLoad(ctx, leader)
+	h.stopUnderLoad(ctx, leader)
 	return nil
 }

@@ -20,22 +20,22 @@ const (
 )
 
 func stopFaults() []fault {
-	leader := func(ctx context.Context, e *harness, _ *rand.Rand) (*node, error) { return e.waitForLeader(ctx) }
-	follower := func(ctx context.Context, e *harness, r *rand.Rand) (*node, error) { return e.randomFollower(ctx, r) }
-	stop := func(name string, heals bool, target func(ctx context.Context, e *harness, r *rand.Rand) (*node, error)) fault {
-		return fault{name: name, baseDuration: 2 * time.Second, minNodes: 3, inject: func(ctx context.Context, e *harness, r *rand.Rand, duration time.Duration) error {
-			n, err := target(ctx, e, r)
+	leader := func(ctx context.Context, h *harness, _ *rand.Rand) (*node, error) { return h.waitForLeader(ctx) }
+	follower := func(ctx context.Context, h *harness, r *rand.Rand) (*node, error) { return h.randomFollower(ctx, r) }
+	stop := func(name string, heals bool, target func(ctx context.Context, h *harness, r *rand.Rand) (*node, error)) fault {
+		return fault{name: name, baseDuration: 2 * time.Second, minNodes: 3, inject: func(ctx context.Context, h *harness, r *rand.Rand, duration time.Duration) error {
+			n, err := target(ctx, h, r)
 			if err != nil {
 				return err
 			}
-			e.net.block(linksBetween([]string{n.name}, e.otherNodeNames(n))...)
+			h.net.block(linksBetween([]string{n.name}, h.otherNodeNames(n))...)
 			ctxutil.Sleep(ctx, duration)
 			if heals {
-				e.net.heal()
+				h.net.heal()
 				// From no time to time enough to hear of the new leader.
 				ctxutil.Sleep(ctx, time.Duration(r.IntN(300))*time.Millisecond)
 			}
-			e.stopUnderLoad(ctx, n)
+			h.stopUnderLoad(ctx, n)
 			return nil
 		}}
 	}

@@ -97,69 +97,69 @@ func availableFaults(o runOptions) (available []fault, skipped []string) {
 
 func processFaults() []fault {
 	return []fault{
-		{name: "kill-leader", baseDuration: 300 * time.Millisecond, inject: func(ctx context.Context, e *harness, _ *rand.Rand, duration time.Duration) error {
-			n, err := e.waitForLeader(ctx)
+		{name: "kill-leader", baseDuration: 300 * time.Millisecond, inject: func(ctx context.Context, h *harness, _ *rand.Rand, duration time.Duration) error {
+			n, err := h.waitForLeader(ctx)
 			if err != nil {
 				return err
 			}
-			e.recordLeaderKill()
-			e.killNode(n)
+			h.recordLeaderKill()
+			h.killNode(n)
 			ctxutil.Sleep(ctx, duration)
 			return nil
 		}},
-		{name: "lease-change", baseDuration: 300 * time.Millisecond, inject: func(ctx context.Context, e *harness, r *rand.Rand, duration time.Duration) error {
-			n, err := e.waitForLeader(ctx)
+		{name: "lease-change", baseDuration: 300 * time.Millisecond, inject: func(ctx context.Context, h *harness, r *rand.Rand, duration time.Duration) error {
+			n, err := h.waitForLeader(ctx)
 			if err != nil {
 				return err
 			}
 			lease := []time.Duration{3 * time.Second, 6 * time.Second, 15 * time.Second}[r.IntN(3)]
-			if err := e.cluster.setLease(ctx, lease, 10*time.Second); err != nil {
+			if err := h.cluster.setLease(ctx, lease, 10*time.Second); err != nil {
 				return err
 			}
 			// Whoever leads next knows only what is recorded of what agents were granted.
-			e.recordLeaderKill()
-			e.killNode(n)
+			h.recordLeaderKill()
+			h.killNode(n)
 			ctxutil.Sleep(ctx, duration)
 			return nil
 		}},
-		{name: "kill-follower", baseDuration: time.Second, minNodes: 3, inject: func(ctx context.Context, e *harness, r *rand.Rand, duration time.Duration) error {
-			n, err := e.randomFollower(ctx, r)
+		{name: "kill-follower", baseDuration: time.Second, minNodes: 3, inject: func(ctx context.Context, h *harness, r *rand.Rand, duration time.Duration) error {
+			n, err := h.randomFollower(ctx, r)
 			if err != nil {
 				return err
 			}
-			e.killNode(n)
+			h.killNode(n)
 			ctxutil.Sleep(ctx, duration)
 			return nil
 		}},
-		{name: "kill-all", baseDuration: 300 * time.Millisecond, minNodes: 3, inject: func(ctx context.Context, e *harness, _ *rand.Rand, duration time.Duration) error {
-			for _, n := range e.nodes {
-				e.killNode(n)
+		{name: "kill-all", baseDuration: 300 * time.Millisecond, minNodes: 3, inject: func(ctx context.Context, h *harness, _ *rand.Rand, duration time.Duration) error {
+			for _, n := range h.nodes {
+				h.killNode(n)
 			}
 			ctxutil.Sleep(ctx, duration)
 			return nil
 		}},
-		{name: "pause-leader", baseDuration: 2 * time.Second, inject: func(ctx context.Context, e *harness, r *rand.Rand, duration time.Duration) error {
-			n, err := e.waitForLeader(ctx)
-			if err != nil {
-				return err
-			}
-			n.process().pause()
-			defer n.process().resume()
-			e.readFromPausedNode(ctx, n, duration)
-			return nil
-		}},
-		{name: "pause-follower", baseDuration: time.Second, minNodes: 3, inject: func(ctx context.Context, e *harness, r *rand.Rand, duration time.Duration) error {
-			n, err := e.randomFollower(ctx, r)
+		{name: "pause-leader", baseDuration: 2 * time.Second, inject: func(ctx context.Context, h *harness, r *rand.Rand, duration time.Duration) error {
+			n, err := h.waitForLeader(ctx)
 			if err != nil {
 				return err
 			}
 			n.process().pause()
 			defer n.process().resume()
+			h.readFromPausedNode(ctx, n, duration)
+			return nil
+		}},
+		{name: "pause-follower", baseDuration: time.Second, minNodes: 3, inject: func(ctx context.Context, h *harness, r *rand.Rand, duration time.Duration) error {
+			n, err := h.randomFollower(ctx, r)
+			if err != nil {
+				return err
+			}
+			n.process().pause()
+			defer n.process().resume()
 			ctxutil.Sleep(ctx, duration)
 			return nil
 		}},
-		{name: "clock-jump", baseDuration: 1500 * time.Millisecond, inject: func(ctx context.Context, e *harness, r *rand.Rand, duration time.Duration) error {
-			n, err := e.waitForLeader(ctx)
+		{name: "clock-jump", baseDuration: 1500 * time.Millisecond, inject: func(ctx context.Context, h *harness, r *rand.Rand, duration time.Duration) error {
+			n, err := h.waitForLeader(ctx)
 			if err != nil {
 				return err
 			}
@@ -171,7 +171,7 @@ func processFaults() []fault {
 			if r.IntN(2) == 0 {
 				by = -by
 			}
-			return e.jumpClock(ctx, n, by, duration)
+			return h.jumpClock(ctx, n, by, duration)
 		}},
 	}
 }
@@ -206,43 +206,43 @@ func (ha *harness) readFromPausedNode(ctx context.Context, n *node, duration tim
 	hot = hot[max(0, len(hot)-8):]
 	at := slices.Index(ha.nodes, n)
 	for end := time.Now().Add(duration / 2); time.Now().Before(end); {
-		for _, x := range hot {
-			go ha.registerWorkload.readFromNode(ctx, x, at, 10+int(nextReaderID.Add(1)))
+		for _, r := range hot {
+			go ha.registerWorkload.readFromNode(ctx, r, at, 10+int(nextReaderID.Add(1)))
 		}
 		ctxutil.Sleep(ctx, 100*time.Millisecond)
 	}
 }
 
 func networkFaults() []fault {
-	cut := func(name string, duration time.Duration, nodes int, links func(e *harness, n *node) []directedLink, target func(ctx context.Context, e *harness, r *rand.Rand) (*node, error)) fault {
-		return fault{name: name, baseDuration: duration, minNodes: nodes, inject: func(ctx context.Context, e *harness, r *rand.Rand, duration time.Duration) error {
-			n, err := target(ctx, e, r)
+	cut := func(name string, duration time.Duration, nodes int, links func(h *harness, n *node) []directedLink, target func(ctx context.Context, h *harness, r *rand.Rand) (*node, error)) fault {
+		return fault{name: name, baseDuration: duration, minNodes: nodes, inject: func(ctx context.Context, h *harness, r *rand.Rand, duration time.Duration) error {
+			n, err := target(ctx, h, r)
 			if err != nil {
 				return err
 			}
-			e.net.block(links(e, n)...)
+			h.net.block(links(h, n)...)
 			ctxutil.Sleep(ctx, duration)
 			return nil
 		}}
 	}
-	leader := func(ctx context.Context, e *harness, _ *rand.Rand) (*node, error) { return e.waitForLeader(ctx) }
-	follower := func(ctx context.Context, e *harness, r *rand.Rand) (*node, error) { return e.randomFollower(ctx, r) }
-	fromNodes := func(e *harness, n *node) []directedLink { return linksBetween([]string{n.name}, e.otherNodeNames(n)) }
-	allLinks := func(e *harness, n *node) []directedLink {
-		all := append(e.otherNodeNames(n), clientsHostName)
-		for _, w := range e.agents {
-			all = append(all, w.config.ID)
+	leader := func(ctx context.Context, h *harness, _ *rand.Rand) (*node, error) { return h.waitForLeader(ctx) }
+	follower := func(ctx context.Context, h *harness, r *rand.Rand) (*node, error) { return h.randomFollower(ctx, r) }
+	fromNodes := func(h *harness, n *node) []directedLink { return linksBetween([]string{n.name}, h.otherNodeNames(n)) }
+	allLinks := func(h *harness, n *node) []directedLink {
+		all := append(h.otherNodeNames(n), clientsHostName)
+		for _, p := range h.agents {
+			all = append(all, p.config.ID)
 		}
 		return linksBetween([]string{n.name}, all)
 	}
-	outgoingLinks := func(e *harness, n *node) (out []directedLink) {
-		for _, o := range e.otherNodeNames(n) {
+	outgoingLinks := func(h *harness, n *node) (out []directedLink) {
+		for _, o := range h.otherNodeNames(n) {
 			out = append(out, directedLink{n.name, o})
 		}
 		return out
 	}
-	incomingLinks := func(e *harness, n *node) (out []directedLink) {
-		for _, o := range e.otherNodeNames(n) {
+	incomingLinks := func(h *harness, n *node) (out []directedLink) {
+		for _, o := range h.otherNodeNames(n) {
 			out = append(out, directedLink{o, n.name})
 		}
 		return out
@@ -258,54 +258,54 @@ func networkFaults() []fault {
 		cut("cut-clients", 1500*time.Millisecond, 1, func(_ *harness, n *node) []directedLink {
 			return linksBetween([]string{n.name}, []string{clientsHostName})
 		}, leader),
-		{name: "cut-one-link", baseDuration: 2 * time.Second, minNodes: 3, inject: func(ctx context.Context, e *harness, r *rand.Rand, duration time.Duration) error {
+		{name: "cut-one-link", baseDuration: 2 * time.Second, minNodes: 3, inject: func(ctx context.Context, h *harness, r *rand.Rand, duration time.Duration) error {
 			// The leader and one follower don't hear each other; both hear the third.
-			l, err := e.waitForLeader(ctx)
+			l, err := h.waitForLeader(ctx)
 			if err != nil {
 				return err
 			}
-			e.net.block(linksBetween([]string{l.name}, e.otherNodeNames(l)[:1])...)
+			h.net.block(linksBetween([]string{l.name}, h.otherNodeNames(l)[:1])...)
 			ctxutil.Sleep(ctx, duration)
 			return nil
 		}},
-		{name: "shatter", baseDuration: 2 * time.Second, minNodes: 3, inject: func(ctx context.Context, e *harness, _ *rand.Rand, duration time.Duration) error {
-			e.net.block(linksBetween(e.nodeNames(), e.nodeNames())...)
+		{name: "shatter", baseDuration: 2 * time.Second, minNodes: 3, inject: func(ctx context.Context, h *harness, _ *rand.Rand, duration time.Duration) error {
+			h.net.block(linksBetween(h.nodeNames(), h.nodeNames())...)
 			ctxutil.Sleep(ctx, duration)
 			return nil
 		}},
-		{name: "flap", baseDuration: 2 * time.Second, minNodes: 3, inject: func(ctx context.Context, e *harness, r *rand.Rand, duration time.Duration) error {
+		{name: "flap", baseDuration: 2 * time.Second, minNodes: 3, inject: func(ctx context.Context, h *harness, r *rand.Rand, duration time.Duration) error {
 			for end := time.Now().Add(duration); time.Now().Before(end) && ctx.Err() == nil; {
-				n := e.nodes[r.IntN(len(e.nodes))]
-				e.net.block(fromNodes(e, n)...)
+				n := h.nodes[r.IntN(len(h.nodes))]
+				h.net.block(fromNodes(h, n)...)
 				ctxutil.Sleep(ctx, time.Duration(100+r.IntN(400))*time.Millisecond)
-				e.net.heal()
+				h.net.heal()
 				ctxutil.Sleep(ctx, time.Duration(100+r.IntN(300))*time.Millisecond)
 			}
 			return nil
 		}},
-		{name: "cut-gossip", baseDuration: 3 * time.Second, minNodes: 3, inject: func(ctx context.Context, e *harness, r *rand.Rand, duration time.Duration) error {
+		{name: "cut-gossip", baseDuration: 3 * time.Second, minNodes: 3, inject: func(ctx context.Context, h *harness, r *rand.Rand, duration time.Duration) error {
 			// Only packets: the log goes on, and nothing may follow from what gossip thinks.
-			n := e.nodes[r.IntN(len(e.nodes))]
-			e.net.blockUDP(linksBetween([]string{n.name}, e.otherNodeNames(n))...)
-			before, stall := e.watcher.highestTerm(), time.Duration(0)
+			n := h.nodes[r.IntN(len(h.nodes))]
+			h.net.blockUDP(linksBetween([]string{n.name}, h.otherNodeNames(n))...)
+			before, stall := h.watcher.highestTerm(), time.Duration(0)
 			for end := time.Now().Add(duration); time.Now().Before(end) && ctx.Err() == nil; {
 				start := time.Now()
 				ctxutil.Sleep(ctx, 20*time.Millisecond)
 				stall = max(stall, time.Since(start))
 			}
 			// A machine that stands still makes nodes miss heartbeats too.
-			if after := e.watcher.highestTerm(); after != before && stall < 200*time.Millisecond {
-				e.violations.add(0, "the term went from %d to %d because gossip was cut", before, after)
+			if after := h.watcher.highestTerm(); after != before && stall < 200*time.Millisecond {
+				h.violations.add(0, "the term went from %d to %d because gossip was cut", before, after)
 			}
 			return nil
 		}},
-		{name: "lose-answers", baseDuration: 1500 * time.Millisecond, inject: func(ctx context.Context, e *harness, _ *rand.Rand, duration time.Duration) error {
+		{name: "lose-answers", baseDuration: 1500 * time.Millisecond, inject: func(ctx context.Context, h *harness, _ *rand.Rand, duration time.Duration) error {
 			for end := time.Now().Add(duration); time.Now().Before(end) && ctx.Err() == nil; {
-				for _, n := range e.nodes {
-					e.net.resetOnData(directedLink{n.name, clientsHostName})
+				for _, n := range h.nodes {
+					h.net.resetOnData(directedLink{n.name, clientsHostName})
 				}
 				ctxutil.Sleep(ctx, 30*time.Millisecond)
-				e.net.heal()
+				h.net.heal()
 				ctxutil.Sleep(ctx, 100*time.Millisecond)
 			}
 			return nil
@@ -314,40 +314,40 @@ func networkFaults() []fault {
 }
 
 func agentFaults() []fault {
-	pick := func(e *harness, r *rand.Rand) *agentProcess { return e.agents[r.IntN(len(e.agents))] }
+	pick := func(h *harness, r *rand.Rand) *agentProcess { return h.agents[r.IntN(len(h.agents))] }
 	return []fault{
-		{name: "agent-kill", baseDuration: time.Second, inject: func(ctx context.Context, e *harness, r *rand.Rand, duration time.Duration) error {
-			w := pick(e, r)
-			w.process().kill()
+		{name: "agent-kill", baseDuration: time.Second, inject: func(ctx context.Context, h *harness, r *rand.Rand, duration time.Duration) error {
+			p := pick(h, r)
+			p.process().kill()
 			ctxutil.Sleep(ctx, duration)
-			return w.start()
+			return p.start()
 		}},
-		{name: "supervisor-kill", baseDuration: time.Second, needsRoot: true, inject: func(ctx context.Context, e *harness, r *rand.Rand, duration time.Duration) error {
-			e.killSupervisors(pick(e, r))
+		{name: "supervisor-kill", baseDuration: time.Second, needsRoot: true, inject: func(ctx context.Context, h *harness, r *rand.Rand, duration time.Duration) error {
+			h.killSupervisors(pick(h, r))
 			ctxutil.Sleep(ctx, duration)
 			return nil
 		}},
-		{name: "agent-pause", baseDuration: 5 * time.Second, scalesWithLease: true, inject: func(ctx context.Context, e *harness, r *rand.Rand, duration time.Duration) error {
+		{name: "agent-pause", baseDuration: 5 * time.Second, scalesWithLease: true, inject: func(ctx context.Context, h *harness, r *rand.Rand, duration time.Duration) error {
 			// For longer than its lease: its work is given away meanwhile.
-			w := pick(e, r)
+			p := pick(h, r)
 			if inSandbox() {
-				w = cmp.Or(e.startOverdueCommand(ctx, r), w)
+				p = cmp.Or(h.startOverdueCommand(ctx, r), p)
 			}
-			w.pause()
-			defer w.resume()
+			p.pause()
+			defer p.resume()
 			ctxutil.Sleep(ctx, duration)
 			return nil
 		}},
-		{name: "agent-cut", baseDuration: 4 * time.Second, scalesWithLease: true, inject: func(ctx context.Context, e *harness, r *rand.Rand, duration time.Duration) error {
+		{name: "agent-cut", baseDuration: 4 * time.Second, scalesWithLease: true, inject: func(ctx context.Context, h *harness, r *rand.Rand, duration time.Duration) error {
 			// From all nodes, past its lease: it must stop its work by itself.
-			e.net.block(linksBetween([]string{pick(e, r).config.ID}, e.nodeNames())...)
+			h.net.block(linksBetween([]string{pick(h, r).config.ID}, h.nodeNames())...)
 			ctxutil.Sleep(ctx, duration)
 			return nil
 		}},
-		{name: "agent-cut-from-one", baseDuration: 2 * time.Second, minNodes: 3, inject: func(ctx context.Context, e *harness, r *rand.Rand, duration time.Duration) error {
-			n := e.nodes[r.IntN(len(e.nodes))]
-			for _, w := range e.agents {
-				e.net.block(linksBetween([]string{w.config.ID}, []string{n.name})...)
+		{name: "agent-cut-from-one", baseDuration: 2 * time.Second, minNodes: 3, inject: func(ctx context.Context, h *harness, r *rand.Rand, duration time.Duration) error {
+			n := h.nodes[r.IntN(len(h.nodes))]
+			for _, p := range h.agents {
+				h.net.block(linksBetween([]string{p.config.ID}, []string{n.name})...)
 			}
 			ctxutil.Sleep(ctx, duration)
 			return nil

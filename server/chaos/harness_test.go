@@ -212,9 +212,9 @@ func (ha *harness) startAll() error {
 			}
 		}
 	}
-	for _, w := range ha.agents {
-		if !w.process().alive() {
-			if err := w.start(); err != nil {
+	for _, p := range ha.agents {
+		if !p.process().alive() {
+			if err := p.start(); err != nil {
 				return err
 			}
 		}

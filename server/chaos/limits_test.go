@@ -62,7 +62,7 @@ func (ha *harness) checkLimits(ctx context.Context, events []job.Event, records 
 			callbacks[j.CallbackOf]++
 		}
 	}
-	peak := checkConcurrencyLimit(slices.DeleteFunc(slices.Clone(records), func(s executionRecord) bool { return !limited[s.Job] }), pauses, concurrencyLimit, ha.violations)
+	peak := checkConcurrencyLimit(slices.DeleteFunc(slices.Clone(records), func(r executionRecord) bool { return !limited[r.Job] }), pauses, concurrencyLimit, ha.violations)
 
 	var starts []job.Time
 	for _, ev := range events {
@@ -99,7 +99,7 @@ func (ha *harness) checkBatches(ctx context.Context, callbacks map[job.ID]int) (
 // checkConcurrencyLimit counts how many attempts the agents worked on at once, by their own clocks:
 // invariant 14. Of an attempt whose agent was stopped only the time before counts, because it
 // can't know of the end of its lease until it goes on.
-func checkConcurrencyLimit(records []executionRecord, pauses map[string][]monotonicRange, limit int, f *violationLog) (peak int) {
+func checkConcurrencyLimit(records []executionRecord, pauses map[string][]monotonicRange, limit int, l *violationLog) (peak int) {
 	type edge struct {
 		at int64
 		by int
@@ -110,27 +110,27 @@ func checkConcurrencyLimit(records []executionRecord, pauses map[string][]monoto
 		run int
 	}
 	first, last := map[id]executionRecord{}, map[id]int64{}
-	for _, s := range records {
-		k := id{attemptKey{s.Job, s.Fence}, s.PID}
-		if s.Phase == "begin" {
-			first[k] = s
+	for _, record := range records {
+		i := id{attemptKey{record.Job, record.Fence}, record.PID}
+		if record.Phase == "begin" {
+			first[i] = record
 		}
-		if s.Phase != "quit" {
-			last[k] = max(last[k], s.MonotonicNanos)
+		if record.Phase != "quit" {
+			last[i] = max(last[i], record.MonotonicNanos)
 		}
 	}
 	var edges []edge
-	for k, s := range first {
-		end := last[k]
-		for _, p := range pauses[s.Agent] {
-			if p.from > s.MonotonicNanos {
-				end = min(end, p.from)
-			} else if p.to == 0 || p.to > s.MonotonicNanos {
-				end = s.MonotonicNanos
+	for i, record := range first {
+		end := last[i]
+		for _, r := range pauses[record.Agent] {
+			if r.from > record.MonotonicNanos {
+				end = min(end, r.from)
+			} else if r.to == 0 || r.to > record.MonotonicNanos {
+				end = record.MonotonicNanos
 			}
 		}
-		if end > s.MonotonicNanos {
-			edges = append(edges, edge{s.MonotonicNanos, 1, s}, edge{end, -1, s})
+		if end > record.MonotonicNanos {
+			edges = append(edges, edge{record.MonotonicNanos, 1, record}, edge{end, -1, record})
 		}
 	}
 	slices.SortFunc(edges, func(a, b edge) int { return cmp.Or(cmp.Compare(a.at, b.at), cmp.Compare(a.by, b.by)) })
@@ -138,7 +138,7 @@ func checkConcurrencyLimit(records []executionRecord, pauses map[string][]monoto
 	for _, x := range edges {
 		n += x.by
 		if peak = max(peak, n); x.by > 0 && n > limit {
-			f.add(14, "%d jobs were executed at once when agent %s began attempt %d of job %d; the limit is %d", n, x.s.Agent, x.s.Fence, x.s.Job, limit)
+			l.add(14, "%d jobs were executed at once when agent %s began attempt %d of job %d; the limit is %d", n, x.s.Agent, x.s.Fence, x.s.Job, limit)
 		}
 	}
 	return peak
@@ -146,12 +146,12 @@ func checkConcurrencyLimit(records []executionRecord, pauses map[string][]monoto
 
 // checkRateLimit compares when jobs started, by the time of the log, with how many may in any
 // window: invariant 15. One more is for the moments between a decision and its entry.
-func checkRateLimit(starts []job.Time, rate job.Rate, f *violationLog) {
+func checkRateLimit(starts []job.Time, rate job.Rate, l *violationLog) {
 	for i := range starts {
 		for k := i; k < len(starts); k++ {
 			allowed := rate.Burst + int(int64(starts[k]-starts[i])*int64(rate.N)/int64(rate.Per)) + 1
 			if k-i+1 > allowed {
-				f.add(15, "%d jobs started from %s to %s, where %d may", k-i+1, starts[i], starts[k], allowed)
+				l.add(15, "%d jobs started from %s to %s, where %d may", k-i+1, starts[i], starts[k], allowed)
 				return
 			}
 		}

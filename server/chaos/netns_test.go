@@ -39,12 +39,12 @@ func newNetNamespaces() (*netNamespaces, error) {
 			return nil, err
 		}
 	}
-	s := &netNamespaces{namespaceByHost: map[string]*os.File{}, activeRoutingRules: map[string]bool{}}
+	n := &netNamespaces{namespaceByHost: map[string]*os.File{}, activeRoutingRules: map[string]bool{}}
 	// Whether rules of this kind exist in this kernel is seen by trying.
 	if err := runIP("rule add pref 99 from 10.77.250.2 to 10.77.251.2 ipproto udp blackhole\nrule del pref 99"); err != nil {
 		return nil, err
 	}
-	return s, nil
+	return n, nil
 }
 
 // subnetNumber is the third byte of a party's address.

@@ -125,11 +125,11 @@ func newCluster(ctx context.Context, dir, binary string, n int, lease time.Durat
 
 // attachToNetwork gives a node its place in the network.
 func (c *cluster) attachToNetwork(x *node) (err error) {
-	if s := c.net.netNamespaces; s != nil {
-		if err := s.add(x.name); err != nil {
+	if n := c.net.netNamespaces; n != nil {
+		if err := n.add(x.name); err != nil {
 			return err
 		}
-		x.netns = s.namespaceByHost[x.name]
+		x.netns = n.namespaceByHost[x.name]
 		x.httpAddr, x.clusterAddr = namespaceIPOf(x.name)+":7700", namespaceIPOf(x.name)+":7701"
 		x.httpAddrForAgents, x.proxyClusterAddr = x.httpAddr, x.clusterAddr
 		x.proxyHTTPAddr, err = c.net.proxyTCP(x.name, x.httpAddr)

@@ -53,30 +53,30 @@ func (w *outputWorkload) submitAndFollowLoop(ctx, streamCtx context.Context, see
 	r := rand.New(rand.NewPCG(seed, 9100))
 	c := w.jobWorkload.newShuffledClient(r)
 	for n := uint64(0); ctxutil.Sleep(ctx, time.Duration(300+r.IntN(900))*time.Millisecond); n++ {
-		s := outputPayload{LineCount: 1 + r.IntN(2000), MaxLinesPerChunk: 100, ChunkPauseMillis: 20 + r.IntN(80)}
+		p := outputPayload{LineCount: 1 + r.IntN(2000), MaxLinesPerChunk: 100, ChunkPauseMillis: 20 + r.IntN(80)}
 		if r.IntN(4) == 0 { // more than is kept for who comes late
-			s = outputPayload{LineCount: 20_000 + r.IntN(50_000), MaxLinesPerChunk: 4000, ChunkPauseMillis: 1}
+			p = outputPayload{LineCount: 20_000 + r.IntN(50_000), MaxLinesPerChunk: 4000, ChunkPauseMillis: 1}
 		}
-		j, err := c.Submit(ctx, api.Submission{Type: outputJobType, Payload: s, MaxAttempts: 20, Retry: api.RetryPolicy{Backoff: job.BackoffFixed, Initial: 50 * time.Millisecond}})
+		j, err := c.Submit(ctx, api.Submission{Type: outputJobType, Payload: p, MaxAttempts: 20, Retry: api.RetryPolicy{Backoff: job.BackoffFixed, Initial: 50 * time.Millisecond}})
 		if err != nil {
 			continue // whether it is there or not, nobody follows it
 		}
 		w.streamReaderWG.Go(func() {
-			w.readStream(streamCtx, rand.New(rand.NewPCG(seed, 9200+n)), &streamChecker{jobID: j.ID, linesPerAttempt: s.LineCount})
+			w.readStream(streamCtx, rand.New(rand.NewPCG(seed, 9200+n)), &streamChecker{jobID: j.ID, linesPerAttempt: p.LineCount})
 		})
 	}
 }
 
 // readStream reads all that comes of a job, each connection on another node.
-func (w *outputWorkload) readStream(ctx context.Context, r *rand.Rand, x *streamChecker) {
-	for !x.finished && ctx.Err() == nil {
+func (w *outputWorkload) readStream(ctx context.Context, r *rand.Rand, c *streamChecker) {
+	for !c.finished && ctx.Err() == nil {
 		roundCtx, cancel := context.WithTimeout(ctx, time.Duration(300+r.IntN(3000))*time.Millisecond)
-		for p, err := range w.jobWorkload.newShuffledClient(r).Watch(roundCtx, x.jobID, client.WatchOptions{After: x.lastPartID}) {
+		for p, err := range w.jobWorkload.newShuffledClient(r).Watch(roundCtx, c.jobID, client.WatchOptions{After: c.lastPartID}) {
 			if err != nil {
 				break
 			}
-			if problem := x.checkPart(&p); problem != "" {
-				w.violations.add(18, "job %d, after %q: %s", x.jobID, x.lastPartID, problem)
+			if problem := c.checkPart(&p); problem != "" {
+				w.violations.add(18, "job %d, after %q: %s", c.jobID, c.lastPartID, problem)
 				cancel()
 				return
 			}
@@ -84,12 +84,12 @@ func (w *outputWorkload) readStream(ctx context.Context, r *rand.Rand, x *stream
 		cancel()
 		ctxutil.Sleep(ctx, 10*time.Millisecond)
 	}
-	if !x.finished {
-		w.violations.add(18, "the stream of job %d has not ended", x.jobID)
+	if !c.finished {
+		w.violations.add(18, "the stream of job %d has not ended", c.jobID)
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.finishedStreamCount, w.bytesRead, w.bytesMissing = w.finishedStreamCount+1, w.bytesRead+x.bytesRead, w.bytesMissing+x.bytesMissing
+	w.finishedStreamCount, w.bytesRead, w.bytesMissing = w.finishedStreamCount+1, w.bytesRead+c.bytesRead, w.bytesMissing+c.bytesMissing
 }
 
 // streamChecker is what a reader has of the stream of a job.

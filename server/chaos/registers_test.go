@@ -68,9 +68,9 @@ type registerOp struct {
 	Note           string `json:"note,omitempty"`
 }
 
-func newRegisterWorkload(addrs []string, f *violationLog) *registerWorkload {
+func newRegisterWorkload(addrs []string, l *violationLog) *registerWorkload {
 	return &registerWorkload{
-		addrs: addrs, violations: f,
+		addrs: addrs, violations: l,
 		http: &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 32, DialContext: (&net.Dialer{Timeout: 2 * time.Second}).DialContext}},
 	}
 }
@@ -131,22 +131,22 @@ func (rw *registerWorkload) requestOnce(ctx context.Context, node int, method, p
 		return response{err: err}
 	}
 	defer resp.Body.Close()
-	a := response{status: resp.StatusCode, replayed: resp.Header.Get("Orrery-Repeated") == "true"}
-	a.logIndex, _ = strconv.ParseUint(resp.Header.Get("Orrery-Index"), 10, 64)
+	r := response{status: resp.StatusCode, replayed: resp.Header.Get("Orrery-Repeated") == "true"}
+	r.logIndex, _ = strconv.ParseUint(resp.Header.Get("Orrery-Index"), 10, 64)
 	text, err = io.ReadAll(resp.Body)
 	if err != nil {
 		return response{err: err}
 	}
-	if a.succeeded() {
-		a.err = json.Unmarshal(text, &a.decodedBody)
+	if r.succeeded() {
+		r.err = json.Unmarshal(text, &r.decodedBody)
 	} else {
 		var p struct {
 			Code string `json:"code"`
 		}
 		_ = json.Unmarshal(text, &p)
-		a.errorCode = p.Code
+		r.errorCode = p.Code
 	}
-	return a
+	return r
 }
 
 // requestWithRetry sends a write, and once more to another node when no answer has come, with
@@ -175,9 +175,9 @@ func (rw *registerWorkload) create(ctx context.Context, r *mrand.Rand) (*registe
 	token := rand.Text()
 	body := map[string]any{"type": "register", "queue": "registers", "idempotency_key": token, "metadata": map[string]string{"token": token}}
 	for range 200 {
-		a, _, _ := rw.requestWithRetry(ctx, r, http.MethodPost, "/v1/jobs", body)
-		if a.succeeded() {
-			x := &register{token: token, jobID: a.decodedBody.ID, lastWriteLogIndex: a.logIndex}
+		response, _, _ := rw.requestWithRetry(ctx, r, http.MethodPost, "/v1/jobs", body)
+		if response.succeeded() {
+			x := &register{token: token, jobID: response.decodedBody.ID, lastWriteLogIndex: response.logIndex}
 			rw.mu.Lock()
 			rw.registers = append(rw.registers, x)
 			rw.mu.Unlock()
@@ -201,7 +201,7 @@ const (
 func (rw *registerWorkload) run(ctx context.Context, seed uint64, slot int, interval time.Duration) {
 	r := mrand.New(mrand.NewPCG(seed, 5000+uint64(slot)))
 	for ctx.Err() == nil {
-		x, err := rw.create(ctx, r)
+		register, err := rw.create(ctx, r)
 		if err != nil {
 			continue
 		}
@@ -212,15 +212,15 @@ func (rw *registerWorkload) run(ctx context.Context, seed uint64, slot int, inte
 			wg.Go(func() {
 				for ctxutil.Sleep(roundCtx, time.Duration(rr.Int64N(int64(2*interval)))) {
 					if workerID == 0 || workerID == 1 && rr.IntN(4) == 0 {
-						rw.write(ctx, x, rr, workerID)
+						rw.write(ctx, register, rr, workerID)
 					} else {
-						rw.read(ctx, x, rr, workerID)
+						rw.read(ctx, register, rr, workerID)
 					}
-					x.mu.Lock()
-					if len(x.opHistory) >= maxRegisterOps || x.unknownWriteCount >= maxUnknownWrites {
+					register.mu.Lock()
+					if len(register.opHistory) >= maxRegisterOps || register.unknownWriteCount >= maxUnknownWrites {
 						cancel()
 					}
-					x.mu.Unlock()
+					register.mu.Unlock()
 				}
 			})
 		}
@@ -246,21 +246,21 @@ func (rw *registerWorkload) write(ctx context.Context, x *register, r *mrand.Ran
 		kind, verb = opRetry, "/retry"
 	}
 	call := elapsedNanos()
-	a, open, node := rw.requestWithRetry(ctx, r, http.MethodPost, x.path()+verb, nil)
+	response, open, node := rw.requestWithRetry(ctx, r, http.MethodPost, x.path()+verb, nil)
 	end := elapsedNanos()
 	rw.opCount.Add(1)
 	switch {
-	case a.succeeded(), a.conflicted():
-		x.record(registerOp{Client: workerID, Kind: kind, CalledAt: call, ReturnedAt: end, Succeeded: a.succeeded(), NodeIndex: node})
-		if a.succeeded() {
+	case response.succeeded(), response.conflicted():
+		x.record(registerOp{Client: workerID, Kind: kind, CalledAt: call, ReturnedAt: end, Succeeded: response.succeeded(), NodeIndex: node})
+		if response.succeeded() {
 			x.mu.Lock()
-			x.lastWriteLogIndex = max(x.lastWriteLogIndex, a.logIndex)
+			x.lastWriteLogIndex = max(x.lastWriteLogIndex, response.logIndex)
 			x.mu.Unlock()
-			rw.checkReadYourWrite(ctx, x, r, a)
+			rw.checkReadYourWrite(ctx, x, r, response)
 		}
 	case open:
 		rw.unknownWriteCount.Add(1)
-		x.record(registerOp{Client: workerID, Kind: kind, CalledAt: call, OutcomeUnknown: true, NodeIndex: node, Note: a.describe()})
+		x.record(registerOp{Client: workerID, Kind: kind, CalledAt: call, OutcomeUnknown: true, NodeIndex: node, Note: response.describe()})
 	}
 }
 
@@ -293,12 +293,12 @@ func (rw *registerWorkload) read(ctx context.Context, x *register, r *mrand.Rand
 // readFromNode is a linearizable read of one node.
 func (rw *registerWorkload) readFromNode(ctx context.Context, x *register, node, workerID int) {
 	call := elapsedNanos()
-	a := rw.requestOnce(ctx, node, http.MethodGet, x.path()+"?consistency=linearizable", "", nil)
+	r := rw.requestOnce(ctx, node, http.MethodGet, x.path()+"?consistency=linearizable", "", nil)
 	end := elapsedNanos()
 	rw.opCount.Add(1)
-	if a.succeeded() {
-		x.record(registerOp{Client: workerID, Kind: opRead, CalledAt: call, ReturnedAt: end, Succeeded: true, Rev: a.decodedBody.Rev, State: a.decodedBody.State, NodeIndex: node})
-	} else if a.err == nil && a.status == http.StatusNotFound {
+	if r.succeeded() {
+		x.record(registerOp{Client: workerID, Kind: opRead, CalledAt: call, ReturnedAt: end, Succeeded: true, Rev: r.decodedBody.Rev, State: r.decodedBody.State, NodeIndex: node})
+	} else if r.err == nil && r.status == http.StatusNotFound {
 		x.record(registerOp{Client: workerID, Kind: opRead, CalledAt: call, ReturnedAt: end, Succeeded: true, State: "missing", NodeIndex: node})
 	}
 }

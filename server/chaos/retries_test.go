@@ -51,8 +51,8 @@ type sentRequest struct {
 	firstResponseJobIDs []int64
 }
 
-func newRetryWorkload(regs *registerWorkload, f *violationLog) *retryWorkload {
-	return &retryWorkload{sender: regs, violations: f, jobCountByToken: map[string]int{}, mustBeRejectedTokens: map[string]bool{}}
+func newRetryWorkload(regs *registerWorkload, l *violationLog) *retryWorkload {
+	return &retryWorkload{sender: regs, violations: l, jobCountByToken: map[string]int{}, mustBeRejectedTokens: map[string]bool{}}
 }
 
 // run sends requests until ctx ends.
@@ -84,8 +84,8 @@ func (w *retryWorkload) pickRecentRequest(r *mrand.Rand) *sentRequest {
 	if r.IntN(2) == 0 {
 		back = r.IntN(min(n, 10))
 	}
-	if x := w.requests[n-1-back]; time.Since(x.firstSentAt) < maxRetryAge {
-		return x
+	if request := w.requests[n-1-back]; time.Since(request.firstSentAt) < maxRetryAge {
+		return request
 	}
 	return w.requests[n-1]
 }
@@ -96,42 +96,42 @@ func retriedJobBody(token string) map[string]any {
 
 // sendNew sends a request that was not sent before.
 func (w *retryWorkload) sendNew(ctx context.Context, r *mrand.Rand) {
-	x := &sentRequest{id: rand.Text(), method: http.MethodPost, path: "/v1/jobs", token: rand.Text(), firstSentAt: time.Now()}
+	request := &sentRequest{id: rand.Text(), method: http.MethodPost, path: "/v1/jobs", token: rand.Text(), firstSentAt: time.Now()}
 	n := 1
 	switch k := r.IntN(4); k {
 	case 0, 1:
-		x.body = retriedJobBody(x.token)
+		request.body = retriedJobBody(request.token)
 	default:
 		n = 2 + r.IntN(30)
-		if x.path = "/v1/jobs/batch"; k == 3 {
-			x.path += "?atomic=true"
+		if request.path = "/v1/jobs/batch"; k == 3 {
+			request.path += "?atomic=true"
 		}
-		x.body = slices.Repeat([]map[string]any{retriedJobBody(x.token)}, n)
+		request.body = slices.Repeat([]map[string]any{retriedJobBody(request.token)}, n)
 	}
 	w.mu.Lock()
-	w.requests = append(w.requests, x)
-	w.jobCountByToken[x.token] = n
+	w.requests = append(w.requests, request)
+	w.jobCountByToken[request.token] = n
 	w.mu.Unlock()
-	w.send(ctx, r, x)
+	w.send(ctx, r, request)
 }
 
 // send sends a request to one node, once. Every answer must be like the first.
-func (w *retryWorkload) send(ctx context.Context, r *mrand.Rand, x *sentRequest) {
-	a := w.sender.requestOnce(ctx, r.IntN(len(w.sender.addrs)), x.method, x.path, x.id, x.body)
-	if a.err != nil || a.notApplied() || a.status == http.StatusGatewayTimeout {
+func (w *retryWorkload) send(ctx context.Context, r *mrand.Rand, request *sentRequest) {
+	response := w.sender.requestOnce(ctx, r.IntN(len(w.sender.addrs)), request.method, request.path, request.id, request.body)
+	if response.err != nil || response.notApplied() || response.status == http.StatusGatewayTimeout {
 		return
 	}
-	jobs := a.jobIDs()
+	jobs := response.jobIDs()
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	switch {
-	case !a.succeeded():
-		w.violations.add(9, "%s %s with the id %s was answered with %s", x.method, x.path, x.id, a.describe())
-	case !x.answered:
-		x.answered, x.firstStatus, x.firstResponseJobIDs = true, a.status, jobs
-	case a.status != x.firstStatus || !slices.Equal(jobs, x.firstResponseJobIDs) || !a.replayed:
+	case !response.succeeded():
+		w.violations.add(9, "%s %s with the id %s was answered with %s", request.method, request.path, request.id, response.describe())
+	case !request.answered:
+		request.answered, request.firstStatus, request.firstResponseJobIDs = true, response.status, jobs
+	case response.status != request.firstStatus || !slices.Equal(jobs, request.firstResponseJobIDs) || !response.replayed:
 		w.violations.add(9, "%s %s with the id %s was answered with %d and the jobs %v, and %s later with %d and %v (repeated: %t)",
-			x.method, x.path, x.id, x.firstStatus, x.firstResponseJobIDs, time.Since(x.firstSentAt).Round(time.Millisecond), a.status, jobs, a.replayed)
+			request.method, request.path, request.id, request.firstStatus, request.firstResponseJobIDs, time.Since(request.firstSentAt).Round(time.Millisecond), response.status, jobs, response.replayed)
 	default:
 		w.replayCount++
 	}
@@ -149,7 +149,7 @@ func (r response) jobIDs() (ids []int64) {
 }
 
 // sendMismatched sends another request with the id of one that was answered: it must be refused.
-func (w *retryWorkload) sendMismatched(ctx context.Context, r *mrand.Rand, x *sentRequest) {
+func (w *retryWorkload) sendMismatched(ctx context.Context, r *mrand.Rand, request *sentRequest) {
 	token := rand.Text()
 	w.mu.Lock()
 	w.mustBeRejectedTokens[token] = true
@@ -157,21 +157,21 @@ func (w *retryWorkload) sendMismatched(ctx context.Context, r *mrand.Rand, x *se
 	path, body := "/v1/jobs", any(retriedJobBody(token))
 	switch r.IntN(4) {
 	case 0:
-		path, body = "/v1/jobs/"+strconv.FormatInt(x.firstResponseJobIDs[0], 10)+"/cancel", nil
+		path, body = "/v1/jobs/"+strconv.FormatInt(request.firstResponseJobIDs[0], 10)+"/cancel", nil
 	case 1:
 		path, body = "/v1/jobs/batch", []map[string]any{retriedJobBody(token), retriedJobBody(token)}
 	case 2:
 		path = "/v1/schedules/repeat-" + token + "/run"
 		body = nil
 	}
-	a := w.sender.requestOnce(ctx, r.IntN(len(w.sender.addrs)), http.MethodPost, path, x.id, body)
-	if a.err != nil || a.notApplied() || a.status == http.StatusGatewayTimeout {
+	response := w.sender.requestOnce(ctx, r.IntN(len(w.sender.addrs)), http.MethodPost, path, request.id, body)
+	if response.err != nil || response.notApplied() || response.status == http.StatusGatewayTimeout {
 		return
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.mismatchedRequestCount++; a.status != http.StatusUnprocessableEntity {
-		w.violations.add(9, "POST %s with the id %s of %s %s was answered with %s, not refused", path, x.id, x.method, x.path, a.describe())
+	if w.mismatchedRequestCount++; response.status != http.StatusUnprocessableEntity {
+		w.violations.add(9, "POST %s with the id %s of %s %s was answered with %s, not refused", path, request.id, request.method, request.path, response.describe())
 	}
 }
 
@@ -192,11 +192,11 @@ func (w *retryWorkload) check(node string, jobs []*job.Job) {
 			w.violations.add(9, "job %d on %s is %s, by a request with the id of another one", j.ID, node, j.State)
 		}
 	}
-	for _, x := range w.requests {
-		ids := has[x.token]
+	for _, r := range w.requests {
+		ids := has[r.token]
 		slices.Sort(ids)
-		if x.answered && !slices.Equal(ids, slices.Sorted(slices.Values(x.firstResponseJobIDs))) || len(ids) > w.jobCountByToken[x.token] {
-			w.violations.add(9, "%s has the jobs %v for %s %s with the id %s, which was answered with %v", node, ids, x.method, x.path, x.id, x.firstResponseJobIDs)
+		if r.answered && !slices.Equal(ids, slices.Sorted(slices.Values(r.firstResponseJobIDs))) || len(ids) > w.jobCountByToken[r.token] {
+			w.violations.add(9, "%s has the jobs %v for %s %s with the id %s, which was answered with %v", node, ids, r.method, r.path, r.id, r.firstResponseJobIDs)
 		}
 	}
 }

@@ -31,41 +31,41 @@ var nextReaderID atomic.Int64
 
 // runChaos is one run of the suite, from the first start to the last check.
 func runChaos(t *testing.T, o runOptions) {
-	e := newHarness(t, o)
+	h := newHarness(t, o)
 	available, skipped := availableFaults(o)
 	var plan []plannedFault
 	if o.mode != "failover" {
 		plan = planFaults(o, available)
 	}
-	e.logf("mode %s, seed %d, %d nodes, %d faults, network of %s, folder %s", o.mode, o.seed, o.nodeCount, len(plan), e.net.kind(), e.workDir)
+	h.logf("mode %s, seed %d, %d nodes, %d faults, network of %s, folder %s", o.mode, o.seed, o.nodeCount, len(plan), h.net.kind(), h.workDir)
 	if len(skipped) > 0 {
-		e.logf("left out: %s", strings.Join(skipped, ", "))
+		h.logf("left out: %s", strings.Join(skipped, ", "))
 	}
 	for _, p := range plan {
-		e.debugLog.write("planned", map[string]any{"fault": p.fault.name, "hold": p.duration.String(), "seed": p.seed})
+		h.debugLog.write("planned", map[string]any{"fault": p.fault.name, "hold": p.duration.String(), "seed": p.seed})
 	}
-	defer e.reportViolations(t)
+	defer h.reportViolations(t)
 	ctx, cancel := context.WithTimeoutCause(t.Context(), 3*o.faultPhaseDuration+10*time.Minute, errors.New("the run sticks: it took too long"))
 	defer cancel()
-	defer e.tearDown()
-	if err := e.setUp(ctx); err != nil {
+	defer h.tearDown()
+	if err := h.setUp(ctx); err != nil {
 		t.Error(err)
 		return
 	}
-	stop := e.startWorkloads(ctx)
-	if err := e.injectFaults(ctx, plan); err != nil {
+	stop := h.startWorkloads(ctx)
+	if err := h.injectFaults(ctx, plan); err != nil {
 		stop()
 		t.Error(err) // nothing could be asked of such a cluster
 		return
 	}
-	e.scheduleWorkload.stopSchedules(ctx, e.seed)
-	e.logf("healed; waiting until all work has ended")
-	took := e.waitForJobs(ctx)
-	e.waitForRuns(ctx)
+	h.scheduleWorkload.stopSchedules(ctx, h.seed)
+	h.logf("healed; waiting until all work has ended")
+	took := h.waitForJobs(ctx)
+	h.waitForRuns(ctx)
 	stop()
-	e.logf("all work ended %s after the last fault", took.Round(time.Millisecond))
-	e.checkInvariants(ctx)
-	e.printSummary()
+	h.logf("all work ended %s after the last fault", took.Round(time.Millisecond))
+	h.checkInvariants(ctx)
+	h.printSummary()
 }
 
 // reportViolations reports what was found, and keeps the history when that is something.
@@ -91,13 +91,13 @@ func newHarness(t *testing.T, o runOptions) *harness {
 	if dir == "" {
 		dir = t.TempDir()
 	}
-	e := &harness{runOptions: o, workDir: dir, violations: &violationLog{}, faultCounts: map[string]int{}}
-	e.log = log.New(os.Stdout, "", log.Ltime|log.Lmicroseconds)
+	h := &harness{runOptions: o, workDir: dir, violations: &violationLog{}, faultCounts: map[string]int{}}
+	h.log = log.New(os.Stdout, "", log.Ltime|log.Lmicroseconds)
 	var err error
-	if e.debugLog, err = newDebugLog(dir); err != nil {
+	if h.debugLog, err = newDebugLog(dir); err != nil {
 		t.Fatal(err)
 	}
-	if e.fencedResource, err = newFencedResource(); err != nil {
+	if h.fencedResource, err = newFencedResource(); err != nil {
 		t.Fatal(err)
 	}
 	var s *netNamespaces
@@ -105,39 +105,39 @@ func newHarness(t *testing.T, o runOptions) *harness {
 		if s, err = newNetNamespaces(); err != nil && o.networkKind == "spaces" {
 			t.Fatalf("no network namespaces: %v", err)
 		} else if err != nil {
-			e.logf("SKIPPED: network namespaces (%v); proxies instead", err)
+			h.logf("SKIPPED: network namespaces (%v); proxies instead", err)
 		}
 	}
-	if e.cluster, err = newCluster(t.Context(), dir, o.orreryBinary, o.nodeCount, o.lease, s); err != nil {
+	if h.cluster, err = newCluster(t.Context(), dir, o.orreryBinary, o.nodeCount, o.lease, s); err != nil {
 		t.Fatal(err)
 	}
-	e.nodes, e.net = e.cluster.nodes, e.cluster.net
+	h.nodes, h.net = h.cluster.nodes, h.cluster.net
 	var addrs, forAgents []string
-	for _, n := range e.nodes {
+	for _, n := range h.nodes {
 		addrs = append(addrs, "http://"+n.proxyHTTPAddr)
 		forAgents = append(forAgents, "http://"+n.httpAddrForAgents)
 	}
 	for i, slots := range []int{8, 8, 3} { // the last would miss each one
 		first := i % len(forAgents)
-		w, err := newAgentProcess(e.cluster, i, slots, e.fencedResource.listener.Addr().(*net.TCPAddr).Port, slices.Concat(forAgents[first:], forAgents[:first]))
+		p, err := newAgentProcess(h.cluster, i, slots, h.fencedResource.listener.Addr().(*net.TCPAddr).Port, slices.Concat(forAgents[first:], forAgents[:first]))
 		if err != nil {
 			t.Fatal(err)
 		}
-		e.agents = append(e.agents, w)
+		h.agents = append(h.agents, p)
 	}
 	pause := 60 * time.Millisecond
 	if o.mode == "soak" {
 		pause = 150 * time.Millisecond
 	}
-	e.jobWorkload = newJobWorkload(addrs, pause)
-	e.registerWorkload = newRegisterWorkload(addrs, e.violations)
-	e.retryWorkload = newRetryWorkload(e.registerWorkload, e.violations)
-	e.scheduleWorkload = &scheduleWorkload{jobWorkload: e.jobWorkload, violations: e.violations}
-	e.workflowWorkload = &workflowWorkload{jobWorkload: e.jobWorkload, violations: e.violations, cases: allWorkflows()}
-	e.feedListener = &feedListener{jobWorkload: e.jobWorkload, violations: e.violations}
-	e.agentWorkloads = newAgentWorkloads(e.jobWorkload, e.agents, e.violations)
-	e.watcher = &clusterWatcher{cluster: e.cluster, violations: e.violations}
-	return e
+	h.jobWorkload = newJobWorkload(addrs, pause)
+	h.registerWorkload = newRegisterWorkload(addrs, h.violations)
+	h.retryWorkload = newRetryWorkload(h.registerWorkload, h.violations)
+	h.scheduleWorkload = &scheduleWorkload{jobWorkload: h.jobWorkload, violations: h.violations}
+	h.workflowWorkload = &workflowWorkload{jobWorkload: h.jobWorkload, violations: h.violations, cases: allWorkflows()}
+	h.feedListener = &feedListener{jobWorkload: h.jobWorkload, violations: h.violations}
+	h.agentWorkloads = newAgentWorkloads(h.jobWorkload, h.agents, h.violations)
+	h.watcher = &clusterWatcher{cluster: h.cluster, violations: h.violations}
+	return h
 }
 
 // setUp starts everything and waits until it works.
@@ -164,8 +164,8 @@ func (ha *harness) tearDown() {
 			ha.killNode(n)
 		}
 	}
-	for _, w := range ha.agents {
-		w.process().kill()
+	for _, p := range ha.agents {
+		p.process().kill()
 	}
 	ha.net.close()
 	ha.fencedResource.close()
@@ -202,8 +202,8 @@ func (ha *harness) startWorkloads(ctx context.Context) (stop func()) {
 			wg.Go(func() { ha.workflowWorkload.run(ctx, ha.seed, workerID, 250*time.Millisecond) })
 		}
 	}
-	for i, t := range scheduleCases() {
-		wg.Go(func() { ha.scheduleWorkload.run(ctx, ha.seed, t, uint64(i)) })
+	for i, c := range scheduleCases() {
+		wg.Go(func() { ha.scheduleWorkload.run(ctx, ha.seed, c, uint64(i)) })
 	}
 	watchers.Go(func() { ha.feedListener.follow(streamCtx, ha.seed) })
 	for _, n := range ha.nodes {
@@ -285,8 +285,8 @@ func (ha *harness) checkInvariants(ctx context.Context) {
 		ha.violations.add(3, "%v", err)
 	}
 	pauses := map[string][]monotonicRange{}
-	for _, w := range ha.agents {
-		pauses[w.config.ID] = w.pausedIntervals
+	for _, p := range ha.agents {
+		pauses[p.config.ID] = p.pausedIntervals
 	}
 	executions, late := checkExecutions(records, dispatches, pauses, ha.violations)
 	ha.checkSchedules(ctx, seen)
@@ -311,18 +311,18 @@ func (ha *harness) checkInvariants(ctx context.Context) {
 
 // readExecutionRecords reads what the agents executed.
 func (ha *harness) readExecutionRecords() (out []executionRecord, err error) {
-	for _, w := range ha.agents {
-		f, err := os.Open(w.config.ExecutionLogPath)
+	for _, p := range ha.agents {
+		f, err := os.Open(p.config.ExecutionLogPath)
 		if err != nil {
 			return nil, err
 		}
 		defer f.Close()
 		for lines := bufio.NewScanner(f); lines.Scan(); {
-			var s executionRecord
-			if err := json.Unmarshal(lines.Bytes(), &s); err != nil {
+			var r executionRecord
+			if err := json.Unmarshal(lines.Bytes(), &r); err != nil {
 				continue // the last line of a process that was killed
 			}
-			out = append(out, s)
+			out = append(out, r)
 		}
 	}
 	return out, nil
@@ -351,8 +351,8 @@ func (ha *harness) verifyReplicas(ctx context.Context) {
 
 // stopAll ends agents and nodes as an operator would, and looks at the databases.
 func (ha *harness) stopAll(ctx context.Context) {
-	for _, w := range ha.agents {
-		if err := w.process().stop(30 * time.Second); err != nil {
+	for _, p := range ha.agents {
+		if err := p.process().stop(30 * time.Second); err != nil {
 			ha.violations.add(0, "%v", err)
 		}
 	}

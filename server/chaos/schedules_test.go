@@ -134,20 +134,20 @@ func (w *scheduleWorkload) retryUntilDone(ctx context.Context, r *rand.Rand, des
 }
 
 // create makes a schedule that is not there.
-func (w *scheduleWorkload) create(ctx context.Context, r *rand.Rand, t scheduleCase) (x *scheduleInstance) {
+func (w *scheduleWorkload) create(ctx context.Context, r *rand.Rand, t scheduleCase) (i *scheduleInstance) {
 	w.retryUntilDone(ctx, r, "making schedule "+t.name, func(ctx context.Context, c *client.Client) error {
 		row, err := c.PutSchedule(ctx, t.name, t.definition(), client.Precondition{})
 		if err == nil {
-			x = &scheduleInstance{scheduleCase: t, id: row.ID, intervalAnchor: row.IntervalAnchor}
+			i = &scheduleInstance{scheduleCase: t, id: row.ID, intervalAnchor: row.IntervalAnchor}
 		}
 		return err
 	})
-	if x != nil {
+	if i != nil {
 		w.mu.Lock()
 		defer w.mu.Unlock()
-		w.instances = append(w.instances, x)
+		w.instances = append(w.instances, i)
 	}
-	return x
+	return i
 }
 
 // recreate deletes a schedule and makes it anew.
@@ -171,8 +171,8 @@ const maxNextTickDistance = 30 * time.Second
 // run makes a schedule and uses it until ctx ends.
 func (w *scheduleWorkload) run(ctx context.Context, seed uint64, t scheduleCase, number uint64) {
 	r := rand.New(rand.NewPCG(seed, 500+number))
-	x := w.create(ctx, r, t)
-	for x != nil && sleepUntilNearTick(ctx, r) {
+	i := w.create(ctx, r, t)
+	for i != nil && sleepUntilNearTick(ctx, r) {
 		switch t.periodicAction {
 		case actionNone:
 		case actionRunManually:
@@ -193,11 +193,11 @@ func (w *scheduleWorkload) run(ctx context.Context, seed uint64, t scheduleCase,
 				return err
 			})
 		case actionRecreate:
-			x = w.recreate(ctx, r, t)
+			i = w.recreate(ctx, r, t)
 		}
 		row, err := w.jobWorkload.newShuffledClient(r).Schedule(ctx, t.name)
 		if err == nil && row.NextAt.Sub(job.TimeOf(time.Now())) > job.DurationOf(maxNextTickDistance) {
-			x = w.recreate(ctx, r, t)
+			i = w.recreate(ctx, r, t)
 		}
 	}
 }
@@ -240,12 +240,12 @@ func (w *scheduleWorkload) liveInstances() (out []*scheduleInstance) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	newest := map[string]*scheduleInstance{}
-	for _, x := range w.instances {
-		newest[x.name] = x
+	for _, i := range w.instances {
+		newest[i.name] = i
 	}
-	for _, t := range scheduleCases() {
-		if x := newest[t.name]; x != nil {
-			out = append(out, x)
+	for _, c := range scheduleCases() {
+		if i := newest[c.name]; i != nil {
+			out = append(out, i)
 		}
 	}
 	return out
@@ -257,23 +257,23 @@ const scheduleSettleTime = 2 * time.Second
 // stopSchedules stops the schedules, which nobody uses any more, and notes how they stand.
 func (w *scheduleWorkload) stopSchedules(ctx context.Context, seed uint64) {
 	r := rand.New(rand.NewPCG(seed, 499))
-	for _, x := range w.liveInstances() {
-		w.resume(ctx, r, x.scheduleCase)
+	for _, i := range w.liveInstances() {
+		w.resume(ctx, r, i.scheduleCase)
 	}
 	ctxutil.Sleep(ctx, scheduleSettleTime)
-	for _, x := range w.liveInstances() {
-		x.finalStateReadAt = job.TimeOf(time.Now())
-		w.retryUntilDone(ctx, r, "pausing schedule "+x.name, func(ctx context.Context, c *client.Client) (err error) {
-			x.finalState, err = c.PauseSchedule(ctx, x.name, "the end", time.Time{})
+	for _, i := range w.liveInstances() {
+		i.finalStateReadAt = job.TimeOf(time.Now())
+		w.retryUntilDone(ctx, r, "pausing schedule "+i.name, func(ctx context.Context, c *client.Client) (err error) {
+			i.finalState, err = c.PauseSchedule(ctx, i.name, "the end", time.Time{})
 			return err
 		})
-		w.retryUntilDone(ctx, r, "reading the history of schedule "+x.name, func(ctx context.Context, c *client.Client) error {
-			x.finalTickHistory = nil
-			for t, err := range c.Ticks(ctx, x.name, client.TickOptions{PageSize: job.MaxTicksKept, Linearizable: true}) {
+		w.retryUntilDone(ctx, r, "reading the history of schedule "+i.name, func(ctx context.Context, c *client.Client) error {
+			i.finalTickHistory = nil
+			for t, err := range c.Ticks(ctx, i.name, client.TickOptions{PageSize: job.MaxTicksKept, Linearizable: true}) {
 				if err != nil {
 					return err
 				}
-				x.finalTickHistory = append(x.finalTickHistory, t)
+				i.finalTickHistory = append(i.finalTickHistory, t)
 			}
 			return nil
 		})

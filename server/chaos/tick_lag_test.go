@@ -30,17 +30,17 @@ const tickLagMetricName = "orrery_scheduler_tick_lag_seconds"
 
 // runTickLagMode measures where nothing is broken.
 func runTickLagMode(t *testing.T, o runOptions) {
-	e := newHarness(t, o)
-	e.cluster.useDefaultSettings = true
-	e.agents = e.agents[:min(len(e.agents), o.agentCount)]
-	e.logf("mode %s, %d nodes, %d agents, network of %s, folder %s", o.mode, o.nodeCount, len(e.agents), e.net.kind(), e.workDir)
-	defer e.reportViolations(t)
-	defer e.tearDown()
-	if err := e.setUp(t.Context()); err != nil {
+	h := newHarness(t, o)
+	h.cluster.useDefaultSettings = true
+	h.agents = h.agents[:min(len(h.agents), o.agentCount)]
+	h.logf("mode %s, %d nodes, %d agents, network of %s, folder %s", o.mode, o.nodeCount, len(h.agents), h.net.kind(), h.workDir)
+	defer h.reportViolations(t)
+	defer h.tearDown()
+	if err := h.setUp(t.Context()); err != nil {
 		t.Error(err)
 		return
 	}
-	e.runLagBenchmark(t.Context())
+	h.runLagBenchmark(t.Context())
 }
 
 // runLagBenchmark measures, in a cluster in which nothing is broken, how late ticks become jobs:
@@ -105,11 +105,11 @@ type tickLag struct {
 
 // measureLag watches some minutes, from a second in which nothing fires yet.
 func (ha *harness) measureLag(ctx context.Context, minutes int) error {
-	l, err := ha.waitForLeader(ctx)
+	n, err := ha.waitForLeader(ctx)
 	if err != nil {
 		return err
 	}
-	i := slices.Index(ha.nodes, l)
+	i := slices.Index(ha.nodes, n)
 	follower := ha.nodes[(i+1)%len(ha.nodes)]
 	// From the last half second of a minute to that of a later one: no tick of a
 	// whole second lies near the ends.
@@ -122,7 +122,7 @@ func (ha *harness) measureLag(ctx context.Context, minutes int) error {
 	want := ha.scheduleCount * minutes
 	wg.Go(func() { ticks = collectTickLags(listenCtx, follower, job.TimeOf(from), job.TimeOf(to), want) })
 	ctxutil.Sleep(ctx, time.Until(from))
-	before, err := ha.fetchLagHistogram(ctx, l)
+	before, err := ha.fetchLagHistogram(ctx, n)
 	if err == nil {
 		ctxutil.Sleep(ctx, time.Until(to))
 		wg.Wait()
@@ -132,12 +132,12 @@ func (ha *harness) measureLag(ctx context.Context, minutes int) error {
 	if err != nil {
 		return err
 	}
-	after, err := ha.fetchLagHistogram(ctx, l)
+	after, err := ha.fetchLagHistogram(ctx, n)
 	if err != nil {
 		return err
 	}
-	if now, err := ha.waitForLeader(ctx); err != nil || now != l {
-		return fmt.Errorf("the leader changed from %s while nothing was broken", l.name)
+	if now, err := ha.waitForLeader(ctx); err != nil || now != n {
+		return fmt.Errorf("the leader changed from %s while nothing was broken", n.name)
 	}
 	ha.reportLag(ticks, after.minus(before), want)
 	return nil

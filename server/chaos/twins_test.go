@@ -71,16 +71,16 @@ func boundsFor(all map[[2]string]*counterBounds, agent, name string) *counterBou
 // setOwnCounter sets a field to its next number. It reports whether that was acknowledged.
 func (w *twinWorkload) setOwnCounter(ctx context.Context, c *client.Client, agent, name string) bool {
 	w.mu.Lock()
-	x := boundsFor(w.perWriterCounters, agent, name)
-	x.unknownWriteCount = 1
-	n := x.ackedValue + 1
+	b := boundsFor(w.perWriterCounters, agent, name)
+	b.unknownWriteCount = 1
+	n := b.ackedValue + 1
 	w.mu.Unlock()
 	if _, err := c.PatchDesired(ctx, agent, map[string]int{name: n}, client.Precondition{}); err != nil {
 		return false
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	x.ackedValue, x.unknownWriteCount = n, 0
+	b.ackedValue, b.unknownWriteCount = n, 0
 	return true
 }
 
@@ -95,32 +95,32 @@ func (w *twinWorkload) incrementSharedCounter(ctx context.Context, c *client.Cli
 		return
 	}
 	w.mu.Lock()
-	x := boundsFor(w.sharedCounters, agent, sharedCounterField)
-	x.unknownWriteCount++
+	b := boundsFor(w.sharedCounters, agent, sharedCounterField)
+	b.unknownWriteCount++
 	w.mu.Unlock()
 	_, err = c.PatchDesired(ctx, agent, map[string]int{sharedCounterField: state[sharedCounterField] + 1}, client.Precondition{Revision: t.Desired.Version})
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if err == nil {
-		x.unknownWriteCount--
-		x.ackedValue++
+		b.unknownWriteCount--
+		b.ackedValue++
 	} else if e, ok := asClientError(err); ok && e.Status == http.StatusPreconditionFailed {
-		x.unknownWriteCount--
+		b.unknownWriteCount--
 		w.preconditionFailureCount++
 	}
 }
 
 // changeTwinWhileOffline changes what an agent should be while there is no process of it, and starts one.
 func (ha *harness) changeTwinWhileOffline(ctx context.Context) error {
-	w := ha.agents[ha.seed%uint64(len(ha.agents))]
-	w.process().kill()
+	p := ha.agents[ha.seed%uint64(len(ha.agents))]
+	p.process().kill()
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
 	c := ha.jobWorkload.newShuffledClient(rand.New(rand.NewPCG(ha.seed, 9400)))
-	if !ha.twinWorkload.setOwnCounter(ctx, c, w.config.ID, "away") {
-		return fmt.Errorf("the twin of %s could not be changed although nothing is broken", w.config.ID)
+	if !ha.twinWorkload.setOwnCounter(ctx, c, p.config.ID, "away") {
+		return fmt.Errorf("the twin of %s could not be changed although nothing is broken", p.config.ID)
 	}
-	return w.start()
+	return p.start()
 }
 
 // twinConvergenceTimeout is how long agents may take to become as desired when nothing is broken any more.
@@ -169,46 +169,46 @@ func (ha *harness) checkTwins(ctx context.Context, activity []activityRecord) {
 	}
 	changes := 0
 	for _, all := range []map[[2]string]*counterBounds{ha.twinWorkload.perWriterCounters, ha.twinWorkload.sharedCounters} {
-		for _, x := range all {
-			changes += x.ackedValue
+		for _, b := range all {
+			changes += b.ackedValue
 		}
 	}
 	ha.logf("%d changes of %d twins, %d more refused because somebody was faster", changes, len(ha.twinWorkload.agentIDs), ha.twinWorkload.preconditionFailureCount)
 }
 
 // check compares a twin with what was acknowledged, and with what its agent did: invariant 19.
-func (w *twinWorkload) check(node, agent string, t *api.Twin, activity []activityRecord, f *violationLog) {
+func (w *twinWorkload) check(node, agent string, t *api.Twin, activity []activityRecord, l *violationLog) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	var desired, reported, taken map[string]int
 	if err := json.Unmarshal(t.Desired.State, &desired); err != nil {
-		f.add(19, "%s: the desired state of %s: %v", node, agent, err)
+		l.add(19, "%s: the desired state of %s: %v", node, agent, err)
 	}
 	if err := json.Unmarshal(t.Reported.State, &reported); err != nil {
-		f.add(19, "%s: the reported state of %s: %v", node, agent, err)
+		l.add(19, "%s: the reported state of %s: %v", node, agent, err)
 	}
 	for _, all := range []map[[2]string]*counterBounds{w.perWriterCounters, w.sharedCounters} {
-		for k, x := range all {
-			if got := desired[k[1]]; k[0] == agent && (got < x.ackedValue || got > x.ackedValue+x.unknownWriteCount) {
-				f.add(19, "%s: %s of agent %s is %d, and %d was acknowledged (%d more are open)", node, k[1], agent, got, x.ackedValue, x.unknownWriteCount)
+		for k, b := range all {
+			if got := desired[k[1]]; k[0] == agent && (got < b.ackedValue || got > b.ackedValue+b.unknownWriteCount) {
+				l.add(19, "%s: %s of agent %s is %d, and %d was acknowledged (%d more are open)", node, k[1], agent, got, b.ackedValue, b.unknownWriteCount)
 			}
 		}
 	}
-	for _, n := range activity {
+	for _, r := range activity {
 		switch {
-		case n.Agent != agent:
-		case n.Kind == "twin":
+		case r.Agent != agent:
+		case r.Kind == "twin":
 			taken = nil
-			if err := json.Unmarshal(n.Desired, &taken); err != nil {
-				f.add(19, "agent %s was given %s", agent, n.Desired)
+			if err := json.Unmarshal(r.Desired, &taken); err != nil {
+				l.add(19, "agent %s was given %s", agent, r.Desired)
 			}
-		case n.Kind == "told":
-			if got := reported[fmt.Sprint("told-", n.PID)]; got < n.ReportedCounter {
-				f.add(19, "%s: of agent %s, process %d, %d is reported, and %d was recorded", node, agent, n.PID, got, n.ReportedCounter)
+		case r.Kind == "told":
+			if got := reported[fmt.Sprint("told-", r.PID)]; got < r.ReportedCounter {
+				l.add(19, "%s: of agent %s, process %d, %d is reported, and %d was recorded", node, agent, r.PID, got, r.ReportedCounter)
 			}
 		}
 	}
 	if !reflect.DeepEqual(taken, desired) {
-		f.add(19, "agent %s has become %v, and %s has %v as desired", agent, taken, node, desired)
+		l.add(19, "agent %s has become %v, and %s has %v as desired", agent, taken, node, desired)
 	}
 }

@@ -50,13 +50,13 @@ func (ha *harness) checkUnique(ctx context.Context) {
 
 // checkUniqueJobs looks at when jobs with the same payload were made and ended, by the time of
 // the log, which never falls: invariant 13.
-func checkUniqueJobs(node string, jobs []*job.Job, f *violationLog) {
+func checkUniqueJobs(node string, jobs []*job.Job, l *violationLog) {
 	jobs = slices.SortedFunc(slices.Values(jobs), func(a, b *job.Job) int { return cmp.Compare(a.ID, b.ID) })
 	last := map[string]*job.Job{}
 	for _, j := range jobs {
 		before := last[string(j.Payload)]
 		if before != nil && (!before.State.Terminal() || before.FinishedAt > j.CreatedAt) {
-			f.add(13, "%s has job %d, made at %s, beside job %d with the same payload, which is %s since %s", node, j.ID, j.CreatedAt, before.ID, before.State, before.FinishedAt)
+			l.add(13, "%s has job %d, made at %s, beside job %d with the same payload, which is %s since %s", node, j.ID, j.CreatedAt, before.ID, before.State, before.FinishedAt)
 		}
 		last[string(j.Payload)] = j
 	}

@@ -60,23 +60,23 @@ func (w *clusterWatcher) pollNode(ctx context.Context, n *node) {
 var leaderLogPattern = regexp.MustCompile(`msg="this node leads".*\bterm=(\d+)`)
 
 // checkOneLeaderPerTerm reads from the nodes' logs who has led in which term.
-func checkOneLeaderPerTerm(nodes []*node, f *violationLog) (terms int) {
+func checkOneLeaderPerTerm(nodes []*node, l *violationLog) (terms int) {
 	by := map[string]string{}
 	for _, n := range nodes {
 		text, err := os.ReadFile(n.logFile)
 		if err != nil {
-			f.add(6, "%v", err)
+			l.add(6, "%v", err)
 			continue
 		}
 		for _, m := range leaderLogPattern.FindAllStringSubmatch(string(text), -1) {
 			if other, ok := by[m[1]]; ok {
-				f.add(6, "%s and %s both led in term %s", other, n.name, m[1])
+				l.add(6, "%s and %s both led in term %s", other, n.name, m[1])
 			}
 			by[m[1]] = n.name
 		}
 	}
 	if len(by) == 0 {
-		f.add(6, "no node says in its log that it leads")
+		l.add(6, "no node says in its log that it leads")
 	}
 	return len(by)
 }

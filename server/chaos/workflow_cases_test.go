@@ -88,18 +88,18 @@ func (c *workflowCase) definition() string {
 
 // expectedSequentialOutcome is the model of steps that are done one after the other, and each hand on what the ones before have
 // given with their own name behind it.
-func expectedSequentialOutcome(in *runInput, names ...string) (x runOutcome) {
+func expectedSequentialOutcome(in *runInput, names ...string) (o runOutcome) {
 	var value strings.Builder
 	for i, name := range names {
 		if in.isFailingStep(i + 1) {
-			x.state, x.failedSteps = job.RunFailed, []string{name}
-			return x
+			o.state, o.failedSteps = job.RunFailed, []string{name}
+			return o
 		}
 		value.WriteString(name)
-		x.completedSteps = append(x.completedSteps, name)
+		o.completedSteps = append(o.completedSteps, name)
 	}
-	x.state, x.output = job.RunCompleted, `"`+value.String()+`"`
-	return x
+	o.state, o.output = job.RunCompleted, `"`+value.String()+`"`
+	return o
 }
 
 // reversedCompensationLabels are the names of what undoes others, the last one first.
@@ -146,35 +146,35 @@ steps:
       right: [{id: c, does(c, c, 3)}]
   - {id: d, does(d, ${{ steps.b.output }}${{ steps.c.output }}d, 4)}
 `, expectedOutcome: func(in *runInput, _ *runOutcome) runOutcome {
-			x := expectedSequentialOutcome(in, "a", "b")
+			o := expectedSequentialOutcome(in, "a", "b")
 			if in.isFailingStep(3) {
-				x.state, x.output, x.failedSteps = job.RunFailed, "", append(x.failedSteps, "c")
+				o.state, o.output, o.failedSteps = job.RunFailed, "", append(o.failedSteps, "c")
 			} else {
-				x.completedSteps = append(x.completedSteps, "c")
+				o.completedSteps = append(o.completedSteps, "c")
 			}
-			if x.state == job.RunFailed {
-				return x
+			if o.state == job.RunFailed {
+				return o
 			}
 			if in.isFailingStep(4) {
-				return runOutcome{state: job.RunFailed, completedSteps: x.completedSteps, failedSteps: []string{"d"}}
+				return runOutcome{state: job.RunFailed, completedSteps: o.completedSteps, failedSteps: []string{"d"}}
 			}
-			return runOutcome{state: job.RunCompleted, output: `"abcd"`, completedSteps: append(x.completedSteps, "d")}
+			return runOutcome{state: job.RunCompleted, output: `"abcd"`, completedSteps: append(o.completedSteps, "d")}
 		}},
 		{name: "flow-each", sourceTemplate: `output: "${{ steps.all.outputs }}"
 steps:
   - {id: all, foreach: "${{ input.items }}", limit: 3, tolerate: 3, does(${{ item }}, ${{ item }}${{ index }}, index + 1)}
 `, expectedOutcome: func(in *runInput, _ *runOutcome) runOutcome {
-			x := runOutcome{state: job.RunCompleted}
+			o := runOutcome{state: job.RunCompleted}
 			var out []string
 			for i, item := range in.Items {
 				if in.isFailingStep(i + 1) {
-					x.failedSteps, out = append(x.failedSteps, item), append(out, "null")
+					o.failedSteps, out = append(o.failedSteps, item), append(out, "null")
 				} else {
-					x.completedSteps, out = append(x.completedSteps, item), append(out, fmt.Sprintf("%q", item+fmt.Sprint(i)))
+					o.completedSteps, out = append(o.completedSteps, item), append(out, fmt.Sprintf("%q", item+fmt.Sprint(i)))
 				}
 			}
-			x.output = "[" + strings.Join(out, ",") + "]"
-			return x
+			o.output = "[" + strings.Join(out, ",") + "]"
+			return o
 		}},
 		{name: "flow-bodies", sourceTemplate: `output: "${{ steps.all.outputs }}"
 steps:
@@ -185,13 +185,13 @@ steps:
       - {id: x, does(${{ item }}x, ${{ item }}, 100)}
       - {id: y, does(${{ item }}y, ${{ steps.x.output }}y, 100)}
 `, expectedOutcome: func(in *runInput, _ *runOutcome) runOutcome {
-			x := runOutcome{state: job.RunCompleted}
+			o := runOutcome{state: job.RunCompleted}
 			var out []string
 			for _, item := range in.Items {
-				x.completedSteps, out = append(x.completedSteps, item+"x", item+"y"), append(out, `"`+item+`y"`)
+				o.completedSteps, out = append(o.completedSteps, item+"x", item+"y"), append(out, `"`+item+`y"`)
 			}
-			x.output = "[" + strings.Join(out, ",") + "]"
-			return x
+			o.output = "[" + strings.Join(out, ",") + "]"
+			return o
 		}},
 		{name: "flow-choice", sourceTemplate: `steps:
   - {id: a, if: "${{ input.n > 5 }}", does(a, a, 100)}
@@ -202,17 +202,17 @@ steps:
       - {else: [{id: d, does(d, d, 100)}]}
   - {id: e, does(e, ${{ steps.a.state }}, 100)}
 `, expectedOutcome: func(in *runInput, _ *runOutcome) runOutcome {
-			x := runOutcome{state: job.RunCompleted, output: `"skipped"`, completedSteps: []string{"d", "e"}}
+			o := runOutcome{state: job.RunCompleted, output: `"skipped"`, completedSteps: []string{"d", "e"}}
 			if in.BranchSelector > 3 {
-				x.completedSteps = []string{"c", "e"}
+				o.completedSteps = []string{"c", "e"}
 			}
 			if in.BranchSelector > 7 {
-				x.completedSteps = []string{"b", "e"}
+				o.completedSteps = []string{"b", "e"}
 			}
 			if in.BranchSelector > 5 {
-				x.completedSteps, x.output = append(x.completedSteps, "a"), `"completed"`
+				o.completedSteps, o.output = append(o.completedSteps, "a"), `"completed"`
 			}
-			return x
+			return o
 		}},
 		{name: "flow-repeat", sourceTemplate: `steps:
   - id: again
@@ -228,9 +228,9 @@ steps:
 		{name: "flow-finally", sourceTemplate: threeStepSource + `finally:
   - {id: last, does(last, ${{ run.state }}, 100)}
 `, expectedOutcome: func(in *runInput, _ *runOutcome) runOutcome {
-			x := expectedSequentialOutcome(in, "a", "b", "c")
-			x.completedSteps = append(x.completedSteps, "last")
-			return x
+			o := expectedSequentialOutcome(in, "a", "b", "c")
+			o.completedSteps = append(o.completedSteps, "last")
+			return o
 		}},
 	}
 }
@@ -265,18 +265,18 @@ steps:
   - {id: all, foreach: "${{ input.items }}", limit: 2, does(${{ item }}, ${{ item }}, index + 10)}
   - {id: c, does(c, ${{ steps.a.output }}c, 3)}
 `, expectedOutcome: func(in *runInput, _ *runOutcome) runOutcome {
-			x := runOutcome{state: job.RunCompleted, output: `"ac"`, completedSteps: append([]string{"a", "c"}, in.Items...)}
+			o := runOutcome{state: job.RunCompleted, output: `"ac"`, completedSteps: append([]string{"a", "c"}, in.Items...)}
 			for i, name := range []string{"a", "", "c"} { // one of them has failed, once
 				if in.isFailingStep(i + 1) {
-					x.failedSteps = []string{name}
+					o.failedSteps = []string{name}
 				}
 			}
 			for i := range in.Items {
 				if in.isFailingStep(i + 10) {
-					x.failedSteps = []string{in.Items[i]}
+					o.failedSteps = []string{in.Items[i]}
 				}
 			}
-			return x
+			return o
 		}},
 	}
 }
@@ -285,25 +285,25 @@ steps:
 func compensatingWorkflows() []workflowCase {
 	return []workflowCase{
 		{name: "flow-undone", sourceTemplate: threeCompensatedStepSource, expectedOutcome: func(in *runInput, _ *runOutcome) runOutcome {
-			x := expectedSequentialOutcome(in, "a", "b", "c")
-			if x.state == job.RunFailed {
-				x.compensationSteps = reversedCompensationLabels(x.completedSteps)
+			o := expectedSequentialOutcome(in, "a", "b", "c")
+			if o.state == job.RunFailed {
+				o.compensationSteps = reversedCompensationLabels(o.completedSteps)
 			}
-			return x
+			return o
 		}},
 		{name: "flow-cancelled", driver: driveCancel, sourceTemplate: threeCompensatedStepSource, expectedOutcome: func(in *runInput, seen *runOutcome) runOutcome {
 			// It goes its way as far as it comes, which may be to its end.
-			x := expectedSequentialOutcome(in, "a", "b", "c")
+			o := expectedSequentialOutcome(in, "a", "b", "c")
 			if seen.state == job.RunCancelled {
-				x.state, x.output = job.RunCancelled, ""
+				o.state, o.output = job.RunCancelled, ""
 				if len(seen.failedSteps) == 0 {
-					x.completedSteps, x.failedSteps = x.completedSteps[:min(len(seen.completedSteps), len(x.completedSteps))], nil
+					o.completedSteps, o.failedSteps = o.completedSteps[:min(len(seen.completedSteps), len(o.completedSteps))], nil
 				}
 			}
-			if x.state != job.RunCompleted {
-				x.compensationSteps = reversedCompensationLabels(x.completedSteps)
+			if o.state != job.RunCompleted {
+				o.compensationSteps = reversedCompensationLabels(o.completedSteps)
 			}
-			return x
+			return o
 		}},
 		{name: "flow-deep", sourceTemplate: `on_failure: compensate
 steps:
@@ -312,24 +312,24 @@ steps:
   - {id: s, workflow: flow-inner, with: {token: "${{ input.token }}", n: 0, items: [], bad: []}}
   - {id: d, does(d, d, 1)}
 `, expectedOutcome: func(in *runInput, _ *runOutcome) runOutcome {
-			x := runOutcome{state: job.RunCompleted, output: `"d"`, completedSteps: slices.Concat([]string{"a"}, in.Items, []string{"x", "y"})}
+			o := runOutcome{state: job.RunCompleted, output: `"d"`, completedSteps: slices.Concat([]string{"a"}, in.Items, []string{"x", "y"})}
 			if in.isFailingStep(1) {
-				x.state, x.output, x.failedSteps, x.compensationSteps = job.RunFailed, "", []string{"d"}, reversedCompensationLabels(x.completedSteps)
+				o.state, o.output, o.failedSteps, o.compensationSteps = job.RunFailed, "", []string{"d"}, reversedCompensationLabels(o.completedSteps)
 			} else {
-				x.completedSteps = append(x.completedSteps, "d")
+				o.completedSteps = append(o.completedSteps, "d")
 			}
-			return x
+			return o
 		}},
 		{name: "flow-inner", sourceTemplate: `on_failure: compensate
 steps:
   - {id: x, does(x, x, 1), compensate: {undoes(~x, x)}}
   - {id: y, does(y, ${{ steps.x.output }}y, 2), compensate: {undoes(~y, x)}}
 `, expectedOutcome: func(in *runInput, _ *runOutcome) runOutcome {
-			x := expectedSequentialOutcome(in, "x", "y")
-			if x.state == job.RunFailed {
-				x.compensationSteps = reversedCompensationLabels(x.completedSteps)
+			o := expectedSequentialOutcome(in, "x", "y")
+			if o.state == job.RunFailed {
+				o.compensationSteps = reversedCompensationLabels(o.completedSteps)
 			}
-			return x
+			return o
 		}},
 	}
 }

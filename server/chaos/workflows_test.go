@@ -74,14 +74,14 @@ func (w *workflowWorkload) run(ctx context.Context, seed, workerID uint64, inter
 	var drivers sync.WaitGroup
 	defer drivers.Wait()
 	for n := 0; ctxutil.Sleep(ctx, time.Duration(r.Int64N(int64(2*interval)))); n++ {
-		x := &workflowRun{workflowCase: &w.cases[r.IntN(len(w.cases))], input: randomRunInput(r, fmt.Sprintf("f%d-%d", workerID, n))}
-		if x.name == "flow-retried" {
-			x.input.FailingSteps = []int{[]int{1, 3, 10, 11}[r.IntN(4)]}
+		run := &workflowRun{workflowCase: &w.cases[r.IntN(len(w.cases))], input: randomRunInput(r, fmt.Sprintf("f%d-%d", workerID, n))}
+		if run.name == "flow-retried" {
+			run.input.FailingSteps = []int{[]int{1, 3, 10, 11}[r.IntN(4)]}
 		}
-		w.startRun(ctx, r, x)
-		if x.id != 0 && x.driver != nil {
+		w.startRun(ctx, r, run)
+		if run.id != 0 && run.driver != nil {
 			own := rand.New(rand.NewPCG(r.Uint64(), workerID))
-			drivers.Go(func() { x.driver(ctx, w, own, x) })
+			drivers.Go(func() { run.driver(ctx, w, own, run) })
 		}
 	}
 }
@@ -96,9 +96,9 @@ func randomRunInput(r *rand.Rand, token string) runInput {
 
 // startRun asks for a run with a key, of several nodes at once now and then: there must be one. It asks until it is
 // answered, also when the load ends meanwhile: a run that nobody knows of would wait for its signal for ever.
-func (w *workflowWorkload) startRun(ctx context.Context, r *rand.Rand, x *workflowRun) {
+func (w *workflowWorkload) startRun(ctx context.Context, r *rand.Rand, run *workflowRun) {
 	w.mu.Lock()
-	w.runs = append(w.runs, x)
+	w.runs = append(w.runs, run)
 	w.mu.Unlock()
 	ids := make([]job.ID, 1+r.IntN(3)/2)
 	var wg sync.WaitGroup
@@ -106,7 +106,7 @@ func (w *workflowWorkload) startRun(ctx context.Context, r *rand.Rand, x *workfl
 		own := rand.New(rand.NewPCG(r.Uint64(), 0))
 		wg.Go(func() {
 			w.retryUntilDone(ctx, own, "beginning a run", func(ctx context.Context, c *client.Client) error {
-				got, err := c.StartRun(ctx, x.name, &x.input, client.RunOptions{Tags: []string{x.input.Token}, Key: x.input.Token})
+				got, err := c.StartRun(ctx, run.name, &run.input, client.RunOptions{Tags: []string{run.input.Token}, Key: run.input.Token})
 				if err == nil {
 					ids[i] = got.ID
 				}
@@ -117,10 +117,10 @@ func (w *workflowWorkload) startRun(ctx context.Context, r *rand.Rand, x *workfl
 	wg.Wait()
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	x.id = slices.Max(ids)
+	run.id = slices.Max(ids)
 	for _, id := range ids {
-		if id != 0 && id != x.id {
-			w.violations.add(22, "one key, %s, has begun the runs %d and %d", x.input.Token, id, x.id)
+		if id != 0 && id != run.id {
+			w.violations.add(22, "one key, %s, has begun the runs %d and %d", run.input.Token, id, run.id)
 		}
 	}
 }
@@ -128,17 +128,17 @@ func (w *workflowWorkload) startRun(ctx context.Context, r *rand.Rand, x *workfl
 // runDriver does something to a run. What it does may come at any moment.
 type runDriver func(ctx context.Context, l *workflowWorkload, r *rand.Rand, x *workflowRun)
 
-func driveSignal(ctx context.Context, l *workflowWorkload, r *rand.Rand, x *workflowRun) {
-	l.retryUntilDone(ctx, r, "a signal", func(ctx context.Context, c *client.Client) error {
-		_, err := c.SignalRun(ctx, x.id, "go", x.input.Token)
+func driveSignal(ctx context.Context, w *workflowWorkload, r *rand.Rand, run *workflowRun) {
+	w.retryUntilDone(ctx, r, "a signal", func(ctx context.Context, c *client.Client) error {
+		_, err := c.SignalRun(ctx, run.id, "go", run.input.Token)
 		return err
 	})
 }
 
 // waitForRun waits until a run is as somebody wants it.
-func (w *workflowWorkload) waitForRun(ctx context.Context, r *rand.Rand, x *workflowRun, description string, is func(*api.Run) bool) {
-	w.retryUntilDone(ctx, r, fmt.Sprintf("to see %s of run %d (%s)", description, x.id, x.name), func(ctx context.Context, c *client.Client) error {
-		got, err := c.Run(ctx, x.id)
+func (w *workflowWorkload) waitForRun(ctx context.Context, r *rand.Rand, run *workflowRun, description string, is func(*api.Run) bool) {
+	w.retryUntilDone(ctx, r, fmt.Sprintf("to see %s of run %d (%s)", description, run.id, run.name), func(ctx context.Context, c *client.Client) error {
+		got, err := c.Run(ctx, run.id)
 		if err == nil && !is(got) {
 			return errors.New("not yet")
 		}
@@ -146,55 +146,55 @@ func (w *workflowWorkload) waitForRun(ctx context.Context, r *rand.Rand, x *work
 	})
 }
 
-func isWaitingOrEnded(x *api.Run) bool {
-	return x.State.Ended() || len(x.Steps) > 0 && x.Steps[0].State == job.StepWaiting
+func isWaitingOrEnded(r *api.Run) bool {
+	return r.State.Ended() || len(r.Steps) > 0 && r.Steps[0].State == job.StepWaiting
 }
 
-func driveEvent(ctx context.Context, l *workflowWorkload, r *rand.Rand, x *workflowRun) {
-	l.waitForRun(ctx, r, x, "the beginning", isWaitingOrEnded)
-	l.retryUntilDone(ctx, r, "pausing a queue", func(ctx context.Context, c *client.Client) error {
-		return c.PauseQueue(ctx, x.input.Token, "chaos")
+func driveEvent(ctx context.Context, w *workflowWorkload, r *rand.Rand, run *workflowRun) {
+	w.waitForRun(ctx, r, run, "the beginning", isWaitingOrEnded)
+	w.retryUntilDone(ctx, r, "pausing a queue", func(ctx context.Context, c *client.Client) error {
+		return c.PauseQueue(ctx, run.input.Token, "chaos")
 	})
 }
 
-func driveApproval(ctx context.Context, l *workflowWorkload, r *rand.Rand, x *workflowRun) {
-	l.waitForRun(ctx, r, x, "the question", isWaitingOrEnded)
-	l.retryUntilDone(ctx, r, "an answer", func(ctx context.Context, c *client.Client) (err error) {
-		if x.input.BranchSelector%3 == 0 {
-			_, err = c.Reject(ctx, x.id, "ok", api.VoteRequest{Reason: "chaos"})
+func driveApproval(ctx context.Context, w *workflowWorkload, r *rand.Rand, run *workflowRun) {
+	w.waitForRun(ctx, r, run, "the question", isWaitingOrEnded)
+	w.retryUntilDone(ctx, r, "an answer", func(ctx context.Context, c *client.Client) (err error) {
+		if run.input.BranchSelector%3 == 0 {
+			_, err = c.Reject(ctx, run.id, "ok", api.VoteRequest{Reason: "chaos"})
 		} else {
-			_, err = c.Approve(ctx, x.id, "ok", api.VoteRequest{})
+			_, err = c.Approve(ctx, run.id, "ok", api.VoteRequest{})
 		}
 		return err
 	})
 }
 
-func drivePause(ctx context.Context, l *workflowWorkload, r *rand.Rand, x *workflowRun) {
-	l.retryUntilDone(ctx, r, "a pause", func(ctx context.Context, c *client.Client) error {
-		_, err := c.PauseRun(ctx, x.id, "chaos")
+func drivePause(ctx context.Context, w *workflowWorkload, r *rand.Rand, run *workflowRun) {
+	w.retryUntilDone(ctx, r, "a pause", func(ctx context.Context, c *client.Client) error {
+		_, err := c.PauseRun(ctx, run.id, "chaos")
 		return err
 	})
 	ctxutil.Sleep(ctx, time.Duration(r.IntN(500))*time.Millisecond)
-	l.retryUntilDone(ctx, r, "the end of a pause", func(ctx context.Context, c *client.Client) error {
-		_, err := c.ResumeRun(ctx, x.id)
+	w.retryUntilDone(ctx, r, "the end of a pause", func(ctx context.Context, c *client.Client) error {
+		_, err := c.ResumeRun(ctx, run.id)
 		return err
 	})
 }
 
-func driveRetry(ctx context.Context, l *workflowWorkload, r *rand.Rand, x *workflowRun) {
-	l.waitForRun(ctx, r, x, "the end", func(x *api.Run) bool { return x.State.Ended() })
+func driveRetry(ctx context.Context, w *workflowWorkload, r *rand.Rand, x *workflowRun) {
+	w.waitForRun(ctx, r, x, "the end", func(x *api.Run) bool { return x.State.Ended() })
 	in := x.input
 	in.FailingSteps = []int{}
-	l.retryUntilDone(ctx, r, "another try", func(ctx context.Context, c *client.Client) error {
+	w.retryUntilDone(ctx, r, "another try", func(ctx context.Context, c *client.Client) error {
 		_, err := c.RetryRun(ctx, x.id, &in)
 		return err
 	})
 }
 
-func driveCancel(ctx context.Context, l *workflowWorkload, r *rand.Rand, x *workflowRun) {
+func driveCancel(ctx context.Context, w *workflowWorkload, r *rand.Rand, run *workflowRun) {
 	ctxutil.Sleep(ctx, time.Duration(r.IntN(100))*time.Millisecond)
-	l.retryUntilDone(ctx, r, "a cancellation", func(ctx context.Context, c *client.Client) error {
-		_, err := c.CancelRun(ctx, x.id, "chaos")
+	w.retryUntilDone(ctx, r, "a cancellation", func(ctx context.Context, c *client.Client) error {
+		_, err := c.CancelRun(ctx, run.id, "chaos")
 		return err
 	})
 }

@@ -43,16 +43,16 @@ type simulatedAgent struct {
 }
 
 func (e *episode) startAgent(name string) {
-	if w := e.agents[name]; w != nil {
+	if agent := e.agents[name]; agent != nil {
 		select {
-		case <-w.done:
+		case <-agent.done:
 		default:
 			return
 		}
 	}
-	w := &simulatedAgent{episode: e, done: make(chan struct{})}
-	e.agents[name] = w
-	client := &http.Client{Transport: &http.Transport{DisableKeepAlives: true, DialContext: w.dial}}
+	agent := &simulatedAgent{episode: e, done: make(chan struct{})}
+	e.agents[name] = agent
+	client := &http.Client{Transport: &http.Transport{DisableKeepAlives: true, DialContext: agent.dial}}
 	run := func(ctx context.Context) { runRawAgent(ctx, client) }
 	if name != rawAgent {
 		a := e.newAgent(name, client)
@@ -60,10 +60,10 @@ func (e *episode) startAgent(name string) {
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	go func() {
-		defer close(w.done)
+		defer close(agent.done)
 		run(ctx)
 	}()
-	w.stopAndWait = func() { cancel(); <-w.done }
+	agent.stopAndWait = func() { cancel(); <-agent.done }
 }
 
 func (p *simulatedAgent) dial(ctx context.Context, _, _ string) (net.Conn, error) {
@@ -134,16 +134,16 @@ type jobScript struct {
 	RawResult   map[string]any              `json:"result"`
 }
 
-func parseJobScript(payload []byte) (t jobScript) {
-	_ = json.Unmarshal(payload, &t) // the fields that have the right type are enough
-	t.RunMillis, t.OutputBytes = min(max(t.RunMillis, 0), 20_000), min(max(t.OutputBytes, 0), job.MaxPayloadBytes)
-	return t
+func parseJobScript(payload []byte) (s jobScript) {
+	_ = json.Unmarshal(payload, &s) // the fields that have the right type are enough
+	s.RunMillis, s.OutputBytes = min(max(s.RunMillis, 0), 20_000), min(max(s.OutputBytes, 0), job.MaxPayloadBytes)
+	return s
 }
 
 func runJobScript(ctx context.Context, j *agent.Job[job.JSON]) (result any, err error) {
-	t := parseJobScript(j.Payload)
-	text := strings.Repeat("x", t.OutputBytes)
-	switch t.Action {
+	s := parseJobScript(j.Payload)
+	text := strings.Repeat("x", s.OutputBytes)
+	switch s.Action {
 	case "checkpoint":
 		err = j.Checkpoint(ctx, []byte(text))
 	case "log":
@@ -166,18 +166,18 @@ func runJobScript(ctx context.Context, j *agent.Job[job.JSON]) (result any, err 
 		return nil, err
 	}
 	select {
-	case <-time.After(time.Duration(t.RunMillis) * time.Millisecond):
+	case <-time.After(time.Duration(s.RunMillis) * time.Millisecond):
 	case <-ctx.Done():
 		return nil, context.Cause(ctx)
 	}
 	switch {
-	case t.Outcome == "fail", t.Outcome == "flaky" && j.Attempt == 1:
+	case s.Outcome == "fail", s.Outcome == "flaky" && j.Attempt == 1:
 		return nil, errors.New("planned failure")
-	case t.Outcome == "permanent":
+	case s.Outcome == "permanent":
 		return nil, agent.Permanent(errors.New("planned permanent failure"))
-	case t.Outcome == "snooze" && j.Snoozed < 2:
+	case s.Outcome == "snooze" && j.Snoozed < 2:
 		return nil, agent.Snooze(time.Second)
-	case t.Outcome == "panic":
+	case s.Outcome == "panic":
 		panic("planned panic")
 	}
 	return result, nil
@@ -292,18 +292,18 @@ func (s *rawSession) startAttempt(ctx context.Context, d *wire.Dispatch) {
 		return
 	}
 	s.unackedResults[at] = nil
-	t := parseJobScript(d.Payload)
+	script := parseJobScript(d.Payload)
 	if d.Attempt > 2 {
-		t = jobScript{} // so that every job ends
+		script = jobScript{} // so that every job ends
 	}
-	for _, m := range t.RawMessages {
+	for _, m := range script.RawMessages {
 		for kind, fields := range m {
 			s.queueAttemptMessage(at, kind, fields)
 		}
 	}
 	result := jsonObject{"outcome": "completed"}
-	maps.Copy(result, t.RawResult)
-	time.AfterFunc(time.Duration(t.RunMillis)*time.Millisecond, func() { s.runOnLoop(ctx, func() { s.finishAttempt(at, result) }) })
+	maps.Copy(result, script.RawResult)
+	time.AfterFunc(time.Duration(script.RunMillis)*time.Millisecond, func() { s.runOnLoop(ctx, func() { s.finishAttempt(at, result) }) })
 	// The server ignores an invalid result. Forgetting it makes the attempt count as lost.
 	time.AfterFunc(time.Minute, func() { s.runOnLoop(ctx, func() { delete(s.unackedResults, at) }) })
 }

@@ -121,8 +121,8 @@ func (e *episode) run(ops []operation) {
 
 func (e *episode) stopAll() {
 	e.asyncRequestWG.Wait()
-	for _, w := range e.agents {
-		w.stopAndWait()
+	for _, a := range e.agents {
+		a.stopAndWait()
 	}
 	e.currentNode.Load().stop()
 }
@@ -150,8 +150,8 @@ func (e *episode) execute(o operation) {
 	case doStartAgent:
 		e.startAgent(o.Agent)
 	case doStopAgent, doKillAgent, doDisconnect:
-		if w := e.agents[o.Agent]; w != nil {
-			w.injectFault(o.MethodOrAction)
+		if a := e.agents[o.Agent]; a != nil {
+			a.injectFault(o.MethodOrAction)
 		}
 	default:
 		o.Path, o.Body = e.expandPlaceholders(o.Namespace, o.Path), e.expandPlaceholders(o.Namespace, o.Body)

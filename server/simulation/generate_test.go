@@ -46,42 +46,42 @@ type opBuilder struct {
 
 // generateOperations returns n random operations.
 func generateOperations(seed uint64, n int) []operation {
-	g := &opBuilder{Rand: rand.New(rand.NewPCG(seed, 0))}
+	b := &opBuilder{Rand: rand.New(rand.NewPCG(seed, 0))}
 	// Each episode favors different resources, so that their rare states are reached and combined.
 	var generators []func(*opBuilder)
 	for _, family := range generatorFamilies {
-		generators = append(generators, slices.Repeat(expandWeights(family), pick(g, 1, 1, 2, 4))...)
+		generators = append(generators, slices.Repeat(expandWeights(family), pick(b, 1, 1, 2, 4))...)
 	}
-	g.emitSetupOps()
-	for audit, restore := opsPerAudit, g.IntN(opsPerAudit); len(g.ops) < n; {
-		if len(g.ops) >= audit {
+	b.emitSetupOps()
+	for audit, restore := opsPerAudit, b.IntN(opsPerAudit); len(b.ops) < n; {
+		if len(b.ops) >= audit {
 			audit += opsPerAudit
-			g.add(operation{MethodOrAction: doAudit})
+			b.add(operation{MethodOrAction: doAudit})
 		}
-		if len(g.ops) >= restore {
-			restore += opsPerAudit/2 + g.IntN(2*opsPerAudit)
-			g.add(operation{MethodOrAction: doRestore, BackupsAgo: pick(g, 0, 0, 1), Path: pick(g, "", "", "&pause_schedules=true")})
+		if len(b.ops) >= restore {
+			restore += opsPerAudit/2 + b.IntN(2*opsPerAudit)
+			b.add(operation{MethodOrAction: doRestore, BackupsAgo: pick(b, 0, 0, 1), Path: pick(b, "", "", "&pause_schedules=true")})
 			// State in memory that outlived the restore shows when the resources are used again.
 			for _, family := range longLivedResourceFamilies {
-				g.emitBurstOnResource(family)
+				b.emitBurstOnResource(family)
 			}
 		}
-		if g.chance(2) {
-			g.emitBurstOnResource(pick(g, longLivedResourceFamilies...))
+		if b.chance(2) {
+			b.emitBurstOnResource(pick(b, longLivedResourceFamilies...))
 		}
-		g.namespace = ""
-		if g.chance(8) {
-			g.namespace = pick(g, teamNamespace, teamNamespace, teamNamespace, tempNamespace)
+		b.namespace = ""
+		if b.chance(8) {
+			b.namespace = pick(b, teamNamespace, teamNamespace, teamNamespace, tempNamespace)
 		}
-		pick(g, generators...)(g)
+		pick(b, generators...)(b)
 	}
-	return g.ops[:n]
+	return b.ops[:n]
 }
 
 // expandWeights returns each generator's function as often as its weight.
 func expandWeights(family []weightedGenerator) (generators []func(*opBuilder)) {
-	for _, x := range family {
-		generators = append(generators, slices.Repeat([]func(*opBuilder){x.emit}, x.weight)...)
+	for _, g := range family {
+		generators = append(generators, slices.Repeat([]func(*opBuilder){g.emit}, g.weight)...)
 	}
 	return generators
 }
@@ -109,14 +109,14 @@ func (b *opBuilder) pickName(names ...string) string {
 
 // emitSetupOps starts the agents, defines the workflows and takes the first backup.
 func (b *opBuilder) emitSetupOps() {
-	b.emitVerbatim(func(g *opBuilder) {
-		g.put("/v1/namespaces/"+teamNamespace, nil)
-		g.startAgents()
+	b.emitVerbatim(func(builder *opBuilder) {
+		builder.put("/v1/namespaces/"+teamNamespace, nil)
+		builder.startAgents()
 		for i := range slices.Backward(workflowNames) {
-			g.put("/v1/workflows/"+workflowNames[i], g.workflowWithMarkerStep(workflowNames[i], jsonObject{"job": "work"}))
+			builder.put("/v1/workflows/"+workflowNames[i], builder.workflowWithMarkerStep(workflowNames[i], jsonObject{"job": "work"}))
 		}
-		g.sleep(time.Second)
-		g.add(operation{MethodOrAction: doAudit})
+		builder.sleep(time.Second)
+		builder.add(operation{MethodOrAction: doAudit})
 	})
 }
 
@@ -141,7 +141,7 @@ func (b *opBuilder) patch(path string, body any) {
 }
 func (b *opBuilder) delete(path string)        { b.emitRequestWithMutations(http.MethodDelete, path, nil) }
 func (b *opBuilder) chance(percent int) bool   { return b.IntN(100) < percent }
-func pick[T any](g *opBuilder, choices ...T) T { return choices[g.IntN(len(choices))] }
+func pick[T any](b *opBuilder, choices ...T) T { return choices[b.IntN(len(choices))] }
 func fillerTextPlaceholder(bytes int) string   { return fmt.Sprint("@fill:", bytes) }
 func timePlaceholder(seconds int) string       { return fmt.Sprint("@time:", seconds) }
 func (b *opBuilder) uniqueName(prefix string) string {

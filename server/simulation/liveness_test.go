@@ -103,9 +103,9 @@ func (e *episode) loadUnfinishedWorkView(namespace string) *unfinishedWorkView {
 		Paused    any
 	}
 	for _, kind := range []string{"queues", "types", "limits"} {
-		for _, x := range listAll[pausable](e, namespace, "/v1/"+kind+"?", kind) {
-			if x.Paused != nil && x.Paused != false {
-				v.pausedPaths = append(v.pausedPaths, "/v1/"+kind+"/"+url.PathEscape(x.Name+x.Key))
+		for _, p := range listAll[pausable](e, namespace, "/v1/"+kind+"?", kind) {
+			if p.Paused != nil && p.Paused != false {
+				v.pausedPaths = append(v.pausedPaths, "/v1/"+kind+"/"+url.PathEscape(p.Name+p.Key))
 			}
 		}
 	}

@@ -127,17 +127,17 @@ var scenarios = []weightedGenerator{
 // randomScenarios returns the scenarios as generators for random episodes.
 func randomScenarios() (all []weightedGenerator) {
 	for _, s := range scenarios {
-		all = append(all, weightedGenerator{s.weight, func(g *opBuilder) { g.emitVerbatim(s.emit) }})
+		all = append(all, weightedGenerator{s.weight, func(b *opBuilder) { b.emitVerbatim(s.emit) }})
 	}
 	return all
 }
 
 // allScenarioOps returns the operations of all scenarios, in order. Every request must succeed.
 func allScenarioOps() []operation {
-	g := &opBuilder{Rand: rand.New(rand.NewPCG(0, 0)), mustSucceed: true}
-	g.emitSetupOps()
+	b := &opBuilder{Rand: rand.New(rand.NewPCG(0, 0)), mustSucceed: true}
+	b.emitSetupOps()
 	for _, s := range scenarios {
-		g.emitVerbatim(s.emit)
+		b.emitVerbatim(s.emit)
 	}
-	return g.ops
+	return b.ops
 }

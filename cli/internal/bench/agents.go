@@ -46,13 +46,13 @@ const agentConnectStallTimeout = 30 * time.Second
 // After an error none is.
 func (b *benchmark) connectAgents(ctx context.Context, cfg agentPoolConfig) (*agentPool, error) {
 	agentCtx, end := context.WithCancel(context.WithoutCancel(ctx))
-	w := &agentPool{bench: b, stopAgents: end, httpClient: &http.Client{Transport: &http.Transport{MaxIdleConns: 1, TLSClientConfig: b.tlsConfig}}}
-	err := w.connectAll(ctx, agentCtx, cfg)
+	p := &agentPool{bench: b, stopAgents: end, httpClient: &http.Client{Transport: &http.Transport{MaxIdleConns: 1, TLSClientConfig: b.tlsConfig}}}
+	err := p.connectAll(ctx, agentCtx, cfg)
 	if err != nil {
-		w.disconnectAll()
+		p.disconnectAll()
 		return nil, err
 	}
-	return w, nil
+	return p, nil
 }
 
 func (p *agentPool) connectAll(ctx, agentCtx context.Context, cfg agentPoolConfig) error {
@@ -99,25 +99,25 @@ func (p *agentPool) connectAll(ctx, agentCtx context.Context, cfg agentPoolConfi
 }
 
 func (p *agentPool) newAgent(i int, cfg agentPoolConfig, connected func()) (*agent.Agent, error) {
-	r := p.bench
+	b := p.bench
 	a, err := agent.New(agent.Config{
-		Addrs: []string{r.targetNodes[i%len(r.targetNodes)].baseURL}, Token: r.cfg.Token, Insecure: r.cfg.Insecure,
+		Addrs: []string{b.targetNodes[i%len(b.targetNodes)].baseURL}, Token: b.cfg.Token, Insecure: b.cfg.Insecure,
 		ID: fmt.Sprintf("%s-%05d", cfg.idPrefix, i+1), Name: fmt.Sprintf("%s-%05d", cfg.idPrefix, i+1), Group: cfg.queue,
-		Queues: []string{cfg.queue}, Slots: cfg.slotsPerAgent, DrainTimeout: 5 * time.Second, HTTP: p.httpClient, Log: r.cfg.Log,
+		Queues: []string{cfg.queue}, Slots: cfg.slotsPerAgent, DrainTimeout: 5 * time.Second, HTTP: p.httpClient, Log: b.cfg.Log,
 		Hooks: agent.Hooks{
 			Connected:    func(string) { connected() },
 			Disconnected: func(_ string, err error) { p.onDisconnect(err) },
 			Recorded: func(j *agent.RawJob, accepted bool) {
 				if !accepted {
-					r.counters.rejectedResults.Add(1)
+					b.counters.rejectedResults.Add(1)
 					return
 				}
-				r.counters.recordedResults.Add(1)
-				r.onResultRecorded(i, j)
+				b.counters.recordedResults.Add(1)
+				b.onResultRecorded(i, j)
 			},
 			Dropped: func(j *agent.RawJob) {
-				r.counters.droppedResults.Add(1)
-				r.onResultRecorded(i, j)
+				b.counters.droppedResults.Add(1)
+				b.onResultRecorded(i, j)
 			},
 		},
 	})
@@ -125,7 +125,7 @@ func (p *agentPool) newAgent(i int, cfg agentPoolConfig, connected func()) (*age
 		return nil, err
 	}
 	agent.Handle(a, JobType, func(_ context.Context, j *agent.Job[job.JSON]) (job.JSON, error) {
-		r.onJobStart(i, j.RawJob)
+		b.onJobStart(i, j.RawJob)
 		return nil, nil
 	})
 	return a, nil

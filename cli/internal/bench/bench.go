@@ -70,23 +70,23 @@ const cleanupTimeout = 10 * time.Minute
 // The report is nil when nothing was measured. An error beside it means that the
 // figures must not be trusted.
 func Run(ctx context.Context, cfg Config) (*Report, error) {
-	r, err := newBenchmark(cfg)
+	b, err := newBenchmark(cfg)
 	if err != nil {
 		return nil, err
 	}
-	if r.initialClusterState, err = r.fetchClusterState(ctx); err != nil {
+	if b.initialClusterState, err = b.fetchClusterState(ctx); err != nil {
 		return nil, err
 	}
-	if err := r.checkConnectionLimits(); err != nil {
+	if err := b.checkConnectionLimits(); err != nil {
 		return nil, err
 	}
 	backgroundCtx, end := context.WithCancel(context.WithoutCancel(ctx))
 	var background sync.WaitGroup
 	defer background.Wait()
 	defer end()
-	background.Go(func() { r.reportProgress(backgroundCtx) })
-	background.Go(func() { r.sampler.run(backgroundCtx, r.sampleInterval(), r.elapsed) })
-	return r.measureAndVerify(ctx)
+	background.Go(func() { b.reportProgress(backgroundCtx) })
+	background.Go(func() { b.sampler.run(backgroundCtx, b.sampleInterval(), b.elapsed) })
+	return b.measureAndVerify(ctx)
 }
 
 func newBenchmark(cfg Config) (*benchmark, error) {
@@ -98,25 +98,25 @@ func newBenchmark(cfg Config) (*benchmark, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := &benchmark{
+	b := &benchmark{
 		cfg: cfg, startTime: time.Now(), queueName: "bench-" + strings.ToLower(rand.Text()[:8]),
 		dial: newDialFunc(tlsConfig), sleep: sleepExactly,
 		tlsConfig: tlsConfig, counters: newCounters(), inflightLimiter: newInflightLimiter(cfg.MaxJobsInFlight),
 		ackLatency: newLatencyHistogram("request"), handlerStartLatency: newLatencyHistogram("start"), resultLatency: newLatencyHistogram("recorded"),
 	}
-	if r.client, err = client.New(client.Config{Addrs: cfg.Addrs, Token: cfg.Token, CAFile: cfg.CAFile, Pins: cfg.TLSPins, Insecure: cfg.Insecure, UserAgent: "orrery-bench"}); err != nil {
+	if b.client, err = client.New(client.Config{Addrs: cfg.Addrs, Token: cfg.Token, CAFile: cfg.CAFile, Pins: cfg.TLSPins, Insecure: cfg.Insecure, UserAgent: "orrery-bench"}); err != nil {
 		return nil, err
 	}
-	for _, addr := range r.client.Addrs() {
+	for _, addr := range b.client.Addrs() {
 		t, err := newTargetNode(addr)
 		if err != nil {
 			return nil, err
 		}
-		r.targetNodes = append(r.targetNodes, t)
+		b.targetNodes = append(b.targetNodes, t)
 	}
-	r.sampler = newMetricsSampler(r.targetNodes, cfg.Token)
-	r.sampler.httpClient.Transport = &http.Transport{TLSClientConfig: tlsConfig, ForceAttemptHTTP2: true}
-	return r, nil
+	b.sampler = newMetricsSampler(b.targetNodes, cfg.Token)
+	b.sampler.httpClient.Transport = &http.Transport{TLSClientConfig: tlsConfig, ForceAttemptHTTP2: true}
+	return b, nil
 }
 
 // elapsed is the clock of the measurement: monotonic, from its beginning.

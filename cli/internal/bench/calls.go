@@ -27,26 +27,26 @@ func (b *benchmark) measureCalls(ctx context.Context) error {
 
 // callOverSharedConn has an agent answer over a connection that the callers share.
 func (s *loadWorker) callOverSharedConn(ctx context.Context, t requestTicket) error {
-	r := s.bench
+	b := s.bench
 	s.requestsSent++
-	payload := make(json.RawMessage, r.cfg.PayloadBytes)
+	payload := make(json.RawMessage, b.cfg.PayloadBytes)
 	for i := range payload {
 		payload[i] = 'x'
 	}
 	payload[0], payload[len(payload)-1] = '"', '"'
 	putDigits(payload[1:1+timestampDigits], uint64(max(t.dueOffset, 0)))
-	reply, err := r.sharedCallConns[s.connIndex%len(r.sharedCallConns)].Ask(ctx, fmt.Sprintf("%s-%0*d", r.queueName, agentIDDigits, s.nextAgentNumber()), JobType, payload, 0)
+	reply, err := b.sharedCallConns[s.connIndex%len(b.sharedCallConns)].Ask(ctx, fmt.Sprintf("%s-%0*d", b.queueName, agentIDDigits, s.nextAgentNumber()), JobType, payload, 0)
 	switch {
 	case ctx.Err() != nil:
 		return nil //nolint:nilerr // the time is over
 	case err != nil:
-		r.counters.recordError(networkErrorKind(err), err.Error())
+		b.counters.recordError(networkErrorKind(err), err.Error())
 		s.recordUnackedJobs(t, true)
 		return nil
 	case reply.Outcome != job.Completed.String():
 		return fmt.Errorf("agent %s has answered: %s, %+v", reply.Agent, reply.Outcome, reply.Error)
 	}
-	return s.recordAck(t, rawHTTPResponse{}, r.elapsed())
+	return s.recordAck(t, rawHTTPResponse{}, b.elapsed())
 }
 
 // nextAgentNumber is the number of the agent whose turn it is.
@@ -59,7 +59,7 @@ const agentIDDigits = 5
 
 // newCallTemplate renders a request that calls an agent, or all of them. agent is where the digits of
 // its id are, 0 for all.
-func newCallTemplate(c templateConfig, all bool) (f *requestTemplate, agent int) {
+func newCallTemplate(c templateConfig, all bool) (t *requestTemplate, agent int) {
 	payload := make([]byte, c.payloadBytes-2-timestampDigits)
 	for i := range payload {
 		payload[i] = 'x'
@@ -79,9 +79,9 @@ func newCallTemplate(c templateConfig, all bool) (f *requestTemplate, agent int)
 		fmt.Fprintf(&head, "Authorization: Bearer %s\r\n", c.token)
 	}
 	head.WriteString("\r\n")
-	f = &requestTemplate{bodyOffset: head.Len(), timestampOffsets: []int{head.Len() + 1}}
-	f.raw = append(head.Bytes(), body...)
-	return f, agent
+	t = &requestTemplate{bodyOffset: head.Len(), timestampOffsets: []int{head.Len() + 1}}
+	t.raw = append(head.Bytes(), body...)
+	return t, agent
 }
 
 // fillCallTemplate writes which agent is called, each in its turn, and when the call is due.

@@ -15,9 +15,9 @@ import (
 // went its way, every job has to be completed too.
 func (b *benchmark) verifyCounts(ctx context.Context, rep *Report, complete bool) error {
 	c := &rep.CountCheck
-	n := b.counters
-	c.AckedJobs, c.UnknownOutcomeJobs, c.RejectedJobs = n.ackedJobs.Load(), n.unknownOutcomeJobs.Load(), n.rejectedJobs.Load()
-	c.RecordedResults, c.RejectedResults, c.RepeatedAttempts, c.DroppedResults = n.recordedResults.Load(), n.rejectedResults.Load(), n.repeatedAttempts.Load(), n.droppedResults.Load()
+	counters := b.counters
+	c.AckedJobs, c.UnknownOutcomeJobs, c.RejectedJobs = counters.ackedJobs.Load(), counters.unknownOutcomeJobs.Load(), counters.rejectedJobs.Load()
+	c.RecordedResults, c.RejectedResults, c.RepeatedAttempts, c.DroppedResults = counters.recordedResults.Load(), counters.rejectedResults.Load(), counters.repeatedAttempts.Load(), counters.droppedResults.Load()
 	if !b.cfg.createsJobs() || c.AckedJobs+c.UnknownOutcomeJobs == 0 {
 		c.Consistent = true
 		return nil
@@ -181,8 +181,8 @@ func (b *benchmark) fetchClusterState(ctx context.Context) (clusterCountsSnapsho
 	for _, q := range queues {
 		s.jobCountsByQueue[q.Name] = maps.Clone(q.Counts)
 	}
-	for _, x := range b.sampler.sampleAll(ctx, b.elapsed) {
-		s.deletedJobCount += x.JobsDeletedByRetention
+	for _, sample := range b.sampler.sampleAll(ctx, b.elapsed) {
+		s.deletedJobCount += sample.JobsDeletedByRetention
 	}
 	if err := b.sampler.scrapeError(); err != nil {
 		return clusterCountsSnapshot{}, fmt.Errorf("look at the metrics: %w", err)

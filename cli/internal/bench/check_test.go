@@ -150,14 +150,14 @@ func TestCountsDuringRetentionSweep(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r, err := newBenchmark(Config{Mode: ModeSubmit, Addrs: []string{to.baseURL}, Token: "secret", JobRetention: time.Nanosecond})
+	b, err := newBenchmark(Config{Mode: ModeSubmit, Addrs: []string{to.baseURL}, Token: "secret", JobRetention: time.Nanosecond})
 	if err != nil {
 		t.Fatal(err)
 	}
-	r.initialClusterState.deletedJobCount = 5
-	r.counters.ackedJobs.Store(10)
-	rep := r.buildReport()
-	if err := r.verifyCounts(t.Context(), rep, true); err != nil || rep.CountCheck.JobsDeletedByRetention != 4 || !rep.CountCheck.Consistent {
+	b.initialClusterState.deletedJobCount = 5
+	b.counters.ackedJobs.Store(10)
+	rep := b.buildReport()
+	if err := b.verifyCounts(t.Context(), rep, true); err != nil || rep.CountCheck.JobsDeletedByRetention != 4 || !rep.CountCheck.Consistent {
 		t.Errorf("%+v, %v", rep.CountCheck, err)
 	}
 }
@@ -167,11 +167,11 @@ func TestScrape(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	w := newMetricsSampler([]targetNode{to}, "secret")
-	got := w.sampleAll(t.Context(), func() time.Duration { return 3 * time.Second })[0]
+	s := newMetricsSampler([]targetNode{to}, "secret")
+	got := s.sampleAll(t.Context(), func() time.Duration { return 3 * time.Second })[0]
 	want := timedSample{3 * time.Second, NodeSample{CPUSeconds: 12.5, RSS: 50331648, RaftLogBytes: 4096, isLeader: true, agentMessagesReceived: 7}}
-	if got != want || w.scrapeError() != nil {
-		t.Errorf("got %+v\nwant %+v; trouble %v", got, want, w.scrapeError())
+	if got != want || s.scrapeError() != nil {
+		t.Errorf("got %+v\nwant %+v; trouble %v", got, want, s.scrapeError())
 	}
 }
 
@@ -181,11 +181,11 @@ func TestScrapeFails(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	w := newMetricsSampler([]targetNode{to}, "")
-	w.nodes[0].setBoundarySample(timedSample{time.Second, NodeSample{CPUSeconds: 1}}, true)
-	w.nodes[0].setBoundarySample(w.sampleAll(t.Context(), func() time.Duration { return 1 })[0], true)
-	if w.scrapeError() == nil || !strings.Contains(w.scrapeError().Error(), "404") || w.nodes[0].startSample.CPUSeconds != 1 {
-		t.Errorf("trouble %v, mark %+v", w.scrapeError(), w.nodes[0].startSample)
+	s := newMetricsSampler([]targetNode{to}, "")
+	s.nodes[0].setBoundarySample(timedSample{time.Second, NodeSample{CPUSeconds: 1}}, true)
+	s.nodes[0].setBoundarySample(s.sampleAll(t.Context(), func() time.Duration { return 1 })[0], true)
+	if s.scrapeError() == nil || !strings.Contains(s.scrapeError().Error(), "404") || s.nodes[0].startSample.CPUSeconds != 1 {
+		t.Errorf("trouble %v, mark %+v", s.scrapeError(), s.nodes[0].startSample)
 	}
 	srv.Close()
 }

@@ -153,38 +153,38 @@ const maxRequestBytes = 32 << 20
 
 // WithModeDefaults returns the configuration with the defaults of its mode filled in.
 func (c Config) WithModeDefaults() Config {
-	d := Config{Connections: 64, BatchSize: 1, PayloadBytes: 200, Duration: 10 * time.Second, Warmup: time.Second, AgentCount: 0, SlotsPerAgent: 64, MaxJobsInFlight: -1}
+	config := Config{Connections: 64, BatchSize: 1, PayloadBytes: 200, Duration: 10 * time.Second, Warmup: time.Second, AgentCount: 0, SlotsPerAgent: 64, MaxJobsInFlight: -1}
 	switch c.Mode {
 	case ModeSubmit:
 	case ModeProcess:
-		d.Connections, d.BatchSize, d.TotalJobs, d.AgentCount = 4, 500, 200_000, 4
+		config.Connections, config.BatchSize, config.TotalJobs, config.AgentCount = 4, 500, 200_000, 4
 	case ModeEndToEnd:
-		d.Connections, d.BatchSize, d.AgentCount, d.MaxJobsInFlight = 4, 500, 4, 20_000
+		config.Connections, config.BatchSize, config.AgentCount, config.MaxJobsInFlight = 4, 500, 4, 20_000
 	case ModeLatency:
-		d.Connections, d.AgentCount, d.SlotsPerAgent, d.MaxJobsInFlight = 1, 1, 4, 1
+		config.Connections, config.AgentCount, config.SlotsPerAgent, config.MaxJobsInFlight = 1, 1, 4, 1
 		if c.OpenLoopJobsPerSecond > 0 {
-			d.Connections, d.MaxJobsInFlight = 16, -1
+			config.Connections, config.MaxJobsInFlight = 16, -1
 		}
 	case ModeCalls:
-		d.AgentCount, d.SlotsPerAgent = 100, 1
+		config.AgentCount, config.SlotsPerAgent = 100, 1
 		if c.CallAllAgents {
-			d.Connections = 1
+			config.Connections = 1
 		}
 	case ModeIdleAgents:
-		d.AgentCount, d.SlotsPerAgent, d.Duration = 1000, 1, 20*time.Second
+		config.AgentCount, config.SlotsPerAgent, config.Duration = 1000, 1, 20*time.Second
 	}
-	c.Connections = cmp.Or(c.Connections, d.Connections)
-	c.BatchSize = cmp.Or(c.BatchSize, d.BatchSize)
-	c.PayloadBytes = cmp.Or(c.PayloadBytes, d.PayloadBytes)
-	c.Duration = cmp.Or(c.Duration, d.Duration)
-	c.Warmup = max(cmp.Or(c.Warmup, d.Warmup), 0)
-	c.TotalJobs = cmp.Or(c.TotalJobs, d.TotalJobs)
+	c.Connections = cmp.Or(c.Connections, config.Connections)
+	c.BatchSize = cmp.Or(c.BatchSize, config.BatchSize)
+	c.PayloadBytes = cmp.Or(c.PayloadBytes, config.PayloadBytes)
+	c.Duration = cmp.Or(c.Duration, config.Duration)
+	c.Warmup = max(cmp.Or(c.Warmup, config.Warmup), 0)
+	c.TotalJobs = cmp.Or(c.TotalJobs, config.TotalJobs)
 	if c.TotalJobs > 0 {
 		c.Warmup = 0
 	}
-	c.AgentCount = cmp.Or(c.AgentCount, d.AgentCount)
-	c.SlotsPerAgent = cmp.Or(c.SlotsPerAgent, d.SlotsPerAgent)
-	c.MaxJobsInFlight = cmp.Or(c.MaxJobsInFlight, d.MaxJobsInFlight)
+	c.AgentCount = cmp.Or(c.AgentCount, config.AgentCount)
+	c.SlotsPerAgent = cmp.Or(c.SlotsPerAgent, config.SlotsPerAgent)
+	c.MaxJobsInFlight = cmp.Or(c.MaxJobsInFlight, config.MaxJobsInFlight)
 	if c.OpenLoopJobsPerSecond > 0 {
 		c.MaxJobsInFlight = -1
 	}

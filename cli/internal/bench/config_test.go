@@ -56,13 +56,13 @@ func TestRetentionDefault(t *testing.T) {
 
 // TestRequestTemplate reads a rendered request as a node does.
 func TestRequestTemplate(t *testing.T) {
-	f := newRequestTemplate(templateConfig{
+	template := newRequestTemplate(templateConfig{
 		host: "node:7700", basePath: "/prefix", token: "secret", requestIDPrefix: "bench-x-3", queue: "bench-x",
 		jobRetention: 90 * time.Second, jobCount: 3, payloadBytes: 100, useBatchEndpoint: true,
 	})
 	for _, due := range []time.Duration{0, 1, 20 * time.Second, 100 * 24 * time.Hour} {
-		f.fill(42, due)
-		req, err := http.ReadRequest(bufio.NewReader(bytes.NewReader(f.raw)))
+		template.fill(42, due)
+		req, err := http.ReadRequest(bufio.NewReader(bytes.NewReader(template.raw)))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -101,18 +101,18 @@ func TestParseTimestampRejectsForeignPayloads(t *testing.T) {
 }
 
 func TestTimeRange(t *testing.T) {
-	var s timeRange
-	if s.contains(0) {
+	var r timeRange
+	if r.contains(0) {
 		t.Error("a time that has not begun has a moment")
 	}
-	s.set(10, 20)
-	s.endNoLaterThan(30)
+	r.set(10, 20)
+	r.endNoLaterThan(30)
 	for at, want := range map[time.Duration]bool{9: false, 10: true, 19: true, 20: false} {
-		if s.contains(at) != want {
-			t.Errorf("%d: %v", at, s.contains(at))
+		if r.contains(at) != want {
+			t.Errorf("%d: %v", at, r.contains(at))
 		}
 	}
-	if s.endNoLaterThan(5); s.length() != 0 {
-		t.Errorf("cut before it began, it is %d long", s.length())
+	if r.endNoLaterThan(5); r.length() != 0 {
+		t.Errorf("cut before it began, it is %d long", r.length())
 	}
 }

@@ -39,20 +39,20 @@ func newCounters() *counters { return &counters{errorsByKind: map[string]ErrorCo
 func (c *counters) recordError(kind string, example string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	t := c.errorsByKind[kind]
-	t.Count++
-	if t.FirstMessage == "" {
-		t.FirstMessage = truncate(example, 200)
+	count := c.errorsByKind[kind]
+	count.Count++
+	if count.FirstMessage == "" {
+		count.FirstMessage = truncate(example, 200)
 	}
-	c.errorsByKind[kind] = t
+	c.errorsByKind[kind] = count
 }
 
 // errorCounts is a copy of what failed so far, and how much in all.
 func (c *counters) errorCounts() (kinds map[string]ErrorCount, total int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for _, t := range c.errorsByKind {
-		total += t.Count
+	for _, count := range c.errorsByKind {
+		total += count.Count
 	}
 	return maps.Clone(c.errorsByKind), total
 }

@@ -40,17 +40,17 @@ func (b *benchmark) generateLoad(ctx context.Context) error {
 		}
 	})
 	for i := range b.cfg.Connections {
-		s := &loadWorker{bench: b, connIndex: i, targetNodeIndex: i % len(b.targetNodes), conn: rawHTTPConn{dial: b.dial}}
+		w := &loadWorker{bench: b, connIndex: i, targetNodeIndex: i % len(b.targetNodes), conn: rawHTTPConn{dial: b.dial}}
 		all.Go(func() {
-			defer s.conn.close()
+			defer w.conn.close()
 			for inner.Err() == nil {
 				t, ok := next()
 				if !ok {
 					return
 				}
-				send := s.sendWithRetries
+				send := w.sendWithRetries
 				if len(b.sharedCallConns) > 0 {
-					send = s.callOverSharedConn
+					send = w.callOverSharedConn
 				}
 				if err := send(inner, t); err != nil {
 					fail(err)

@@ -39,21 +39,21 @@ const createdJobJSON = `{"id":1}`
 func (f *fakeNode) runLoadAgainstFake(t *testing.T, ctx context.Context, cfg Config) (*benchmark, error) {
 	t.Helper()
 	cfg.Addrs = []string{"http://node"}
-	r, err := newBenchmark(cfg)
+	b, err := newBenchmark(cfg)
 	if err != nil {
 		t.Fatal(err)
 	}
 	var serving sync.WaitGroup
-	r.sampler = newMetricsSampler(nil, "")
-	r.sleep = time.Sleep
-	r.dial = func(context.Context, targetNode) (net.Conn, error) {
+	b.sampler = newMetricsSampler(nil, "")
+	b.sleep = time.Sleep
+	b.dial = func(context.Context, targetNode) (net.Conn, error) {
 		clientConn, serverConn := net.Pipe()
-		serving.Go(func() { f.serve(serverConn, r.elapsed) })
+		serving.Go(func() { f.serve(serverConn, b.elapsed) })
 		return clientConn, nil
 	}
-	err = r.generateLoad(ctx)
+	err = b.generateLoad(ctx)
 	serving.Wait()
-	return r, err
+	return b, err
 }
 
 func (f *fakeNode) serve(c net.Conn, now func() time.Duration) {
@@ -102,14 +102,14 @@ func newStallOnceResponder(nth int, d time.Duration) func(int) (int, string, str
 func TestOpenLoop(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := &fakeNode{respond: newStallOnceResponder(200, time.Second)}
-		r, err := f.runLoadAgainstFake(t, t.Context(), Config{Mode: ModeSubmit, Connections: 1, OpenLoopJobsPerSecond: 200, Duration: 2 * time.Second, Warmup: -1})
+		b, err := f.runLoadAgainstFake(t, t.Context(), Config{Mode: ModeSubmit, Connections: 1, OpenLoopJobsPerSecond: 200, Duration: 2 * time.Second, Warmup: -1})
 		if err != nil {
 			t.Fatal(err)
 		}
 		// 199 requests took 1 ms. One was due at 995 ms, and was answered at 1995. Those
 		// due at 1000 ms, 1005 ms... waited for it; as many are sent in the 5 ms that are
 		// left, and those of the last 10 ms, which are not late.
-		l := r.ackLatency.summary()
+		l := b.ackLatency.summary()
 		if l.Count != 400 || l.P50Millis != millisOf(time.Millisecond) && l.P50Millis < 1 || !approxEqual(l.MaxMillis, 1000) {
 			t.Errorf("latencies %+v", l)
 		}
@@ -117,11 +117,11 @@ func TestOpenLoop(t *testing.T) {
 			t.Errorf("P90 is %.1f ms, want about 800; P99 is %.1f, want about 980", l.P90Millis, l.P99Millis)
 		}
 		sent := int64(len(f.requests))
-		if late := r.counters.lateRequests.Load(); late < 190 || late > 200 {
+		if late := b.counters.lateRequests.Load(); late < 190 || late > 200 {
 			t.Errorf("%d requests are late", late)
 		}
-		if unsent := r.counters.unsentRequests.Load(); sent+unsent != 400 || r.counters.ackedJobs.Load() != sent {
-			t.Errorf("%d requests were sent, %d were not, %d jobs are acknowledged; there were 400", sent, unsent, r.counters.ackedJobs.Load())
+		if unsent := b.counters.unsentRequests.Load(); sent+unsent != 400 || b.counters.ackedJobs.Load() != sent {
+			t.Errorf("%d requests were sent, %d were not, %d jobs are acknowledged; there were 400", sent, unsent, b.counters.ackedJobs.Load())
 		}
 	})
 }
@@ -129,16 +129,16 @@ func TestOpenLoop(t *testing.T) {
 func TestClosedLoop(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := &fakeNode{respond: newStallOnceResponder(200, time.Second)}
-		r, err := f.runLoadAgainstFake(t, t.Context(), Config{Mode: ModeSubmit, Connections: 1, Duration: 2 * time.Second, Warmup: -1})
+		b, err := f.runLoadAgainstFake(t, t.Context(), Config{Mode: ModeSubmit, Connections: 1, Duration: 2 * time.Second, Warmup: -1})
 		if err != nil {
 			t.Fatal(err)
 		}
-		l := r.ackLatency.summary()
+		l := b.ackLatency.summary()
 		if !approxEqual(l.P99Millis, 1) || !approxEqual(l.MaxMillis, 1000) {
 			t.Errorf("latencies %+v", l)
 		}
-		if n := int64(len(f.requests)); r.counters.ackedJobs.Load() != n || l.Count != n || n < 1000 {
-			t.Errorf("%d requests, %d acknowledged, %d latencies", n, r.counters.ackedJobs.Load(), l.Count)
+		if n := int64(len(f.requests)); b.counters.ackedJobs.Load() != n || l.Count != n || n < 1000 {
+			t.Errorf("%d requests, %d acknowledged, %d latencies", n, b.counters.ackedJobs.Load(), l.Count)
 		}
 	})
 }
@@ -157,19 +157,19 @@ func TestPacerDoesNotDrift(t *testing.T) {
 		f := &fakeNode{respond: func(int) (int, string, string, time.Duration) {
 			return http.StatusOK, "", `{"items":[],"accepted":2,"refused":1}`, time.Millisecond
 		}}
-		r, err := f.runLoadAgainstFake(t, t.Context(), Config{Mode: ModeSubmit, Connections: 4, OpenLoopJobsPerSecond: 300, BatchSize: 3, Duration: time.Second, Warmup: time.Second})
+		b, err := f.runLoadAgainstFake(t, t.Context(), Config{Mode: ModeSubmit, Connections: 4, OpenLoopJobsPerSecond: 300, BatchSize: 3, Duration: time.Second, Warmup: time.Second})
 		if err != nil {
 			t.Fatal(err)
 		}
-		for i, s := range f.requests {
-			if want := time.Duration(i) * 10 * time.Millisecond; s.receivedAt != want || s.jobCount != 3 || s.path != "/v1/jobs/batch" {
-				t.Fatalf("request %d of %d jobs came to %s at %s, want %s", i, s.jobCount, s.path, s.receivedAt, want)
+		for i, request := range f.requests {
+			if want := time.Duration(i) * 10 * time.Millisecond; request.receivedAt != want || request.jobCount != 3 || request.path != "/v1/jobs/batch" {
+				t.Fatalf("request %d of %d jobs came to %s at %s, want %s", i, request.jobCount, request.path, request.receivedAt, want)
 			}
 		}
-		c := r.counters
-		if len(f.requests) != 200 || c.ackedJobs.Load() != 400 || c.measuredAckedJobs.Load() != 200 || c.rejectedJobs.Load() != 200 || r.ackLatency.summary().Count != 100 {
+		c := b.counters
+		if len(f.requests) != 200 || c.ackedJobs.Load() != 400 || c.measuredAckedJobs.Load() != 200 || c.rejectedJobs.Load() != 200 || b.ackLatency.summary().Count != 100 {
 			t.Errorf("%d requests, %d jobs acknowledged, %d of them after the warm-up, %d refused, %d latencies",
-				len(f.requests), c.ackedJobs.Load(), c.measuredAckedJobs.Load(), c.rejectedJobs.Load(), r.ackLatency.summary().Count)
+				len(f.requests), c.ackedJobs.Load(), c.measuredAckedJobs.Load(), c.rejectedJobs.Load(), b.ackLatency.summary().Count)
 		}
 	})
 }
@@ -200,7 +200,7 @@ func TestRetries(t *testing.T) {
 					}
 					return http.StatusCreated, "", createdJobJSON, 0
 				}}
-				r, err := f.runLoadAgainstFake(t, t.Context(), Config{Mode: ModeSubmit, Connections: 1, TotalJobs: 1})
+				b, err := f.runLoadAgainstFake(t, t.Context(), Config{Mode: ModeSubmit, Connections: 1, TotalJobs: 1})
 				if err != nil || len(f.requests) != 2 {
 					t.Fatalf("%d requests, %v", len(f.requests), err)
 				}
@@ -210,11 +210,11 @@ func TestRetries(t *testing.T) {
 				if at := f.requests[1].receivedAt; at < tt.from || at > tt.to {
 					t.Errorf("the second try came after %s", at)
 				}
-				kinds, total := r.counters.errorCounts()
-				if total != 1 || kinds[tt.kind].Count != 1 || (r.counters.throttledRequests.Load() == 1) != (tt.status == 429) {
+				kinds, total := b.counters.errorCounts()
+				if total != 1 || kinds[tt.kind].Count != 1 || (b.counters.throttledRequests.Load() == 1) != (tt.status == 429) {
 					t.Errorf("counted %v", kinds)
 				}
-				if l := r.ackLatency.summary(); l.Count != 1 || !approxEqual(l.MaxMillis, millisOf(f.requests[1].receivedAt)) {
+				if l := b.ackLatency.summary(); l.Count != 1 || !approxEqual(l.MaxMillis, millisOf(f.requests[1].receivedAt)) {
 					t.Errorf("the latency does not count from the first try: %+v", l)
 				}
 			})
@@ -231,8 +231,8 @@ func TestUnansweredJobsCountAsUnknown(t *testing.T) {
 	}{{0, 1, 0}, {504, 1, 0}, {503, 0, 1}, {429, 0, 1}} {
 		synctest.Test(t, func(t *testing.T) {
 			f := &fakeNode{respond: func(int) (int, string, string, time.Duration) { return tt.status, "", "{}", 0 }}
-			r, err := f.runLoadAgainstFake(t, t.Context(), Config{Mode: ModeSubmit, Connections: 1, TotalJobs: 1})
-			c := r.counters
+			b, err := f.runLoadAgainstFake(t, t.Context(), Config{Mode: ModeSubmit, Connections: 1, TotalJobs: 1})
+			c := b.counters
 			if err != nil || c.ackedJobs.Load() != 0 || c.unknownOutcomeJobs.Load() != tt.unknown || c.rejectedJobs.Load() != tt.refused {
 				t.Errorf("status %d: %d unknown, %d refused, %d acknowledged, %v", tt.status, c.unknownOutcomeJobs.Load(), c.rejectedJobs.Load(), c.ackedJobs.Load(), err)
 			}
@@ -280,12 +280,12 @@ func TestLoadStopsOnCancel(t *testing.T) {
 				ctx, cancel := context.WithCancelCause(t.Context())
 				time.AfterFunc(4750*time.Millisecond, func() { cancel(cause) })
 				f := &fakeNode{respond: tt.answer}
-				r, err := f.runLoadAgainstFake(t, ctx, tt.cfg)
+				b, err := f.runLoadAgainstFake(t, ctx, tt.cfg)
 				if !errors.Is(err, cause) {
 					t.Errorf("the error is %v", err)
 				}
-				if r.elapsed() > 6*time.Second || r.counters.ackedJobs.Load() != tt.acked {
-					t.Errorf("ended after %s with %d jobs acknowledged, want %d", r.elapsed(), r.counters.ackedJobs.Load(), tt.acked)
+				if b.elapsed() > 6*time.Second || b.counters.ackedJobs.Load() != tt.acked {
+					t.Errorf("ended after %s with %d jobs acknowledged, want %d", b.elapsed(), b.counters.ackedJobs.Load(), tt.acked)
 				}
 			})
 		})
@@ -295,23 +295,23 @@ func TestLoadStopsOnCancel(t *testing.T) {
 // TestInflightLimiter lets jobs in only as others are recorded.
 func TestInflightLimiter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newInflightLimiter(3)
-		if !w.acquire(2) {
+		l := newInflightLimiter(3)
+		if !l.acquire(2) {
 			t.Fatal("no room in an empty window")
 		}
 		in := make(chan bool, 1)
-		go func() { in <- w.acquire(2) }()
+		go func() { in <- l.acquire(2) }()
 		synctest.Wait()
 		if len(in) != 0 {
 			t.Fatal("four jobs are in a window for three")
 		}
-		w.release(1)
+		l.release(1)
 		if !<-in {
 			t.Fatal("refused")
 		}
-		go func() { in <- w.acquire(3) }()
+		go func() { in <- l.acquire(3) }()
 		ctx, cancel := context.WithCancel(t.Context())
-		defer w.closeWhenDone(ctx)()
+		defer l.closeWhenDone(ctx)()
 		cancel()
 		if <-in {
 			t.Error("let in after the end")

@@ -86,18 +86,18 @@ func TestModes(t *testing.T) {
 			if err != nil {
 				t.Fatalf("%v\n%+v", err, rep)
 			}
-			k := rep.CountCheck
-			if !k.Consistent || k.AckedJobs == 0 || tt.jobs > 0 && k.AckedJobs != tt.jobs || k.UnknownOutcomeJobs+k.RejectedJobs != 0 {
-				t.Errorf("counted %+v", k)
+			check := rep.CountCheck
+			if !check.Consistent || check.AckedJobs == 0 || tt.jobs > 0 && check.AckedJobs != tt.jobs || check.UnknownOutcomeJobs+check.RejectedJobs != 0 {
+				t.Errorf("counted %+v", check)
 			}
 			q := fetchQueue(t, c, rep.Queue)
-			if q.Counts[job.Completed] != k.AckedJobs || len(q.Counts) != 1 || q.Paused {
-				t.Errorf("the node has %v of %d acknowledged jobs, paused %v", q.Counts, k.AckedJobs, q.Paused)
+			if q.Counts[job.Completed] != check.AckedJobs || len(q.Counts) != 1 || q.Paused {
+				t.Errorf("the node has %v of %d acknowledged jobs, paused %v", q.Counts, check.AckedJobs, q.Paused)
 			}
-			if want := tt.cfg.Mode != ModeSubmit; want && k.RecordedResults != k.AckedJobs {
-				t.Errorf("%d of %d results are recorded", k.RecordedResults, k.AckedJobs)
+			if want := tt.cfg.Mode != ModeSubmit; want && check.RecordedResults != check.AckedJobs {
+				t.Errorf("%d of %d results are recorded", check.RecordedResults, check.AckedJobs)
 			}
-			if rep.MeasuredJobs == 0 || rep.JobsPerSecond <= 0 || rep.MeasuredJobs > k.AckedJobs || len(rep.ErrorsByKind) != 0 || len(rep.Caveats) != 0 {
+			if rep.MeasuredJobs == 0 || rep.JobsPerSecond <= 0 || rep.MeasuredJobs > check.AckedJobs || len(rep.ErrorsByKind) != 0 || len(rep.Caveats) != 0 {
 				t.Errorf("report %+v", rep)
 			}
 			if tt.jobs > 0 && rep.MeasuredJobs != tt.jobs {
@@ -156,20 +156,20 @@ func TestInterrupt(t *testing.T) {
 			if mode == ModeProcess {
 				cfg.TotalJobs = 10_000_000
 			}
-			r, err := newBenchmark(cfg)
+			b, err := newBenchmark(cfg)
 			if err != nil {
 				t.Fatal(err)
 			}
-			if r.initialClusterState, err = r.fetchClusterState(ctx); err != nil {
+			if b.initialClusterState, err = b.fetchClusterState(ctx); err != nil {
 				t.Fatal(err)
 			}
 			go func() {
-				for r.counters.ackedJobs.Load() < 100 {
+				for b.counters.ackedJobs.Load() < 100 {
 					time.Sleep(time.Millisecond)
 				}
 				cancel(cause)
 			}()
-			rep, err := r.measureAndVerify(ctx)
+			rep, err := b.measureAndVerify(ctx)
 			if !errors.Is(err, cause) || errors.Is(err, ErrCountMismatch) {
 				t.Errorf("the error is %v", err)
 			}
@@ -179,8 +179,8 @@ func TestInterrupt(t *testing.T) {
 			if rep != nil && (!rep.Interrupted || !rep.CountCheck.Consistent || rep.CountCheck.AckedJobs < 100) {
 				t.Errorf("report %+v", rep)
 			}
-			if q := fetchQueue(t, c, r.queueName); q.Paused || len(q.Counts) != 1 || q.Counts[job.Completed] != r.counters.ackedJobs.Load() {
-				t.Errorf("left behind: %v, paused %v, of %d jobs", q.Counts, q.Paused, r.counters.ackedJobs.Load())
+			if q := fetchQueue(t, c, b.queueName); q.Paused || len(q.Counts) != 1 || q.Counts[job.Completed] != b.counters.ackedJobs.Load() {
+				t.Errorf("left behind: %v, paused %v, of %d jobs", q.Counts, q.Paused, b.counters.ackedJobs.Load())
 			}
 		})
 	}

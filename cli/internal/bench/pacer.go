@@ -73,9 +73,9 @@ type inflightLimiter struct {
 
 // newInflightLimiter has no bound when limit is less than zero.
 func newInflightLimiter(limit int) *inflightLimiter {
-	w := &inflightLimiter{maxJobs: limit}
-	w.capacityFreed.L = &w.mu
-	return w
+	l := &inflightLimiter{maxJobs: limit}
+	l.capacityFreed.L = &l.mu
+	return l
 }
 
 // closeWhenDone lets everybody go, and refuses everybody, once ctx has ended.

@@ -26,8 +26,8 @@ func PrintReport(out *output.Printer, r *Report) error {
 	}
 	out.Printf("\nthe bench itself used %.2f processors\n", r.OwnCPUCoresUsed)
 	for _, kind := range slices.Sorted(maps.Keys(r.ErrorsByKind)) {
-		t := r.ErrorsByKind[kind]
-		out.Printf("error: %s, %s: %s\n", kind, occurrencesText(t.Count), output.Sanitize(t.FirstMessage))
+		c := r.ErrorsByKind[kind]
+		out.Printf("error: %s, %s: %s\n", kind, occurrencesText(c.Count), output.Sanitize(c.FirstMessage))
 	}
 	for _, note := range r.Caveats {
 		out.Printf("note: %s\n", output.Sanitize(note))

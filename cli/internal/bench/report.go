@@ -189,13 +189,13 @@ func (n *nodeSamples) usage(start time.Duration) NodeUsage {
 		s.OffsetSeconds = (s.takenAt - start).Seconds()
 		return s.NodeSample
 	}
-	x := NodeUsage{Addr: n.target.baseURL, IsLeader: n.endSample.isLeader, StartSample: since(n.startSample), EndSample: since(n.endSample)}
+	u := NodeUsage{Addr: n.target.baseURL, IsLeader: n.endSample.isLeader, StartSample: since(n.startSample), EndSample: since(n.endSample)}
 	if d := n.endSample.takenAt - n.startSample.takenAt; d > 0 {
-		x.CPUCoresUsed = (n.endSample.CPUSeconds - n.startSample.CPUSeconds) / d.Seconds()
+		u.CPUCoresUsed = (n.endSample.CPUSeconds - n.startSample.CPUSeconds) / d.Seconds()
 	}
 	for _, s := range n.samples {
-		x.MaxRSS = max(x.MaxRSS, s.RSS)
-		x.Samples = append(x.Samples, since(s))
+		u.MaxRSS = max(u.MaxRSS, s.RSS)
+		u.Samples = append(u.Samples, since(s))
 	}
-	return x
+	return u
 }

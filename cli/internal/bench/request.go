@@ -67,14 +67,14 @@ func newRequestTemplate(c templateConfig) *requestTemplate {
 		fmt.Fprintf(&head, "Authorization: Bearer %s\r\n", c.token)
 	}
 	fmt.Fprintf(&head, "Orrery-Request-Id: %s-", c.requestIDPrefix)
-	f := &requestTemplate{requestIDOffset: head.Len()}
+	t := &requestTemplate{requestIDOffset: head.Len()}
 	head.WriteString(timestampPlaceholder + "\r\n\r\n")
-	f.bodyOffset = head.Len()
+	t.bodyOffset = head.Len()
 	for _, at := range timestampOffsets {
-		f.timestampOffsets = append(f.timestampOffsets, f.bodyOffset+at)
+		t.timestampOffsets = append(t.timestampOffsets, t.bodyOffset+at)
 	}
-	f.raw = append(head.Bytes(), body.Bytes()...)
-	return f
+	t.raw = append(head.Bytes(), body.Bytes()...)
+	return t
 }
 
 const timestampPlaceholder = "0000000000000000"

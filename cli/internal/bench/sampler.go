@@ -81,11 +81,11 @@ func (n *nodeSamples) setBoundarySample(s timedSample, isStart bool) {
 }
 
 func newMetricsSampler(targets []targetNode, token string) *metricsSampler {
-	w := &metricsSampler{token: token, httpClient: trust.WithoutRedirects(&http.Client{Timeout: 10 * time.Second})}
+	s := &metricsSampler{token: token, httpClient: trust.WithoutRedirects(&http.Client{Timeout: 10 * time.Second})}
 	for _, t := range targets {
-		w.nodes = append(w.nodes, &nodeSamples{target: t})
+		s.nodes = append(s.nodes, &nodeSamples{target: t})
 	}
-	return w
+	return s
 }
 
 // sampleAll takes a sample of every node, at the same time.

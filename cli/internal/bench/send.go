@@ -93,27 +93,27 @@ func (s *loadWorker) sendWithRetries(ctx context.Context, t requestTicket) error
 
 // prepareRequest makes the request ready. The same id in every try makes it happen once.
 func (s *loadWorker) prepareRequest(t requestTicket) {
-	r := s.bench
+	b := s.bench
 	key := templateKey{s.targetNodeIndex, t.jobCount}
 	if s.template == nil || s.templateKey != key {
-		to := r.targetNodes[s.targetNodeIndex]
+		to := b.targetNodes[s.targetNodeIndex]
 		s.templateKey = key
 		c := templateConfig{
-			host: to.url.Host, basePath: to.url.EscapedPath(), token: r.cfg.Token,
-			requestIDPrefix: fmt.Sprintf("%s-%d", r.queueName, s.connIndex), queue: r.queueName, jobRetention: r.cfg.JobRetention,
-			jobCount: t.jobCount, payloadBytes: r.cfg.PayloadBytes, useBatchEndpoint: r.cfg.BatchSize > 1,
+			host: to.url.Host, basePath: to.url.EscapedPath(), token: b.cfg.Token,
+			requestIDPrefix: fmt.Sprintf("%s-%d", b.queueName, s.connIndex), queue: b.queueName, jobRetention: b.cfg.JobRetention,
+			jobCount: t.jobCount, payloadBytes: b.cfg.PayloadBytes, useBatchEndpoint: b.cfg.BatchSize > 1,
 		}
-		if r.cfg.Mode == ModeCalls {
-			s.template, s.agentIDOffset = newCallTemplate(c, r.cfg.CallAllAgents)
+		if b.cfg.Mode == ModeCalls {
+			s.template, s.agentIDOffset = newCallTemplate(c, b.cfg.CallAllAgents)
 		} else {
 			s.template = newRequestTemplate(c)
 		}
 	}
-	if s.conn.target.baseURL != r.targetNodes[s.targetNodeIndex].baseURL {
+	if s.conn.target.baseURL != b.targetNodes[s.targetNodeIndex].baseURL {
 		s.conn.close()
-		s.conn.target = r.targetNodes[s.targetNodeIndex]
+		s.conn.target = b.targetNodes[s.targetNodeIndex]
 	}
-	if r.cfg.Mode == ModeCalls {
+	if b.cfg.Mode == ModeCalls {
 		s.fillCallTemplate(t)
 		return
 	}
@@ -135,19 +135,19 @@ func (s *loadWorker) recordAck(t requestTicket, rep rawHTTPResponse, now time.Du
 		}
 		accepted = result.Accepted
 	}
-	r, c := s.bench, s.bench.counters
+	b, c := s.bench, s.bench.counters
 	c.ackedJobs.Add(int64(accepted))
 	if rejected := t.jobCount - accepted; rejected > 0 {
 		c.rejectedJobs.Add(int64(rejected))
 		c.recordError("refused in a batch", string(rep.body))
-		r.inflightLimiter.release(rejected)
+		b.inflightLimiter.release(rejected)
 	}
-	if r.measuredInterval.contains(now) {
+	if b.measuredInterval.contains(now) {
 		c.measuredAckedJobs.Add(int64(accepted))
 		c.measuredRequests.Add(1)
 	}
-	if r.measuredInterval.contains(t.dueOffset) {
-		r.ackLatency.add(s.connIndex, now-t.dueOffset)
+	if b.measuredInterval.contains(t.dueOffset) {
+		b.ackLatency.add(s.connIndex, now-t.dueOffset)
 	}
 	return nil
 }

@@ -132,11 +132,11 @@ func (w *workflowBenchmark) measureLatency(ctx context.Context) (p50, p99 float6
 // measureThroughput returns how many runs end in a second.
 func (w *workflowBenchmark) measureThroughput(ctx context.Context) (rate float64, err error) {
 	ended := func() (int64, error) {
-		x, err := w.client.Workflow(ctx, w.workflowAndQueueName, 0)
+		workflow, err := w.client.Workflow(ctx, w.workflowAndQueueName, 0)
 		if err != nil {
 			return 0, err
 		}
-		return x.Runs[job.RunCompleted] + x.Runs[job.RunFailed], nil
+		return workflow.Runs[job.RunCompleted] + workflow.Runs[job.RunFailed], nil
 	}
 	before, err := ended()
 	if err != nil {

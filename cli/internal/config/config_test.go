@@ -24,21 +24,21 @@ type flagValues struct {
 }
 
 func newTestFlags() (*pflag.FlagSet, *flagValues) {
-	s := new(flagValues)
+	v := new(flagValues)
 	f := pflag.NewFlagSet("test", pflag.ContinueOnError)
-	f.StringVar(&s.dataDir, "data", "default", "")
-	f.StringSliceVar(&s.join, "join", nil, "")
-	f.IntVar(&s.bootstrapExpect, "bootstrap-expect", 0, "")
-	f.DurationVar(&s.lease, "lease", 15*time.Second, "")
-	f.BoolVar(&s.verbose, "verbose", false, "")
-	f.BoolVar(&s.help, "help", false, "")
-	return f, s
+	f.StringVar(&v.dataDir, "data", "default", "")
+	f.StringSliceVar(&v.join, "join", nil, "")
+	f.IntVar(&v.bootstrapExpect, "bootstrap-expect", 0, "")
+	f.DurationVar(&v.lease, "lease", 15*time.Second, "")
+	f.BoolVar(&v.verbose, "verbose", false, "")
+	f.BoolVar(&v.help, "help", false, "")
+	return f, v
 }
 
 // parseAndFillFlags parses a command line and fills in the rest.
 func parseAndFillFlags(t *testing.T, args []string, env map[string]string, file string) (*flagValues, *pflag.FlagSet, error) {
 	t.Helper()
-	f, s := newTestFlags()
+	f, v := newTestFlags()
 	if err := f.Parse(args); err != nil {
 		t.Fatal(err)
 	}
@@ -49,34 +49,34 @@ func parseAndFillFlags(t *testing.T, args []string, env map[string]string, file 
 			t.Fatal(err)
 		}
 	}
-	return s, f, config.FillUnsetFlags(f, src)
+	return v, f, config.FillUnsetFlags(f, src)
 }
 
 func TestFill_precedence(t *testing.T) {
 	env := map[string]string{"ORRERY_DATA": "env", "ORRERY_BOOTSTRAP_EXPECT": "5", "ORRERY_VERBOSE": ""}
 	file := "# a comment\ndata: file\nbootstrap-expect: 7\nlease: 1m30s\nverbose: true\njoin:\n  - a:1\n  - b:2\n"
-	s, f, err := parseAndFillFlags(t, []string{"--data", "flag"}, env, file)
+	v, f, err := parseAndFillFlags(t, []string{"--data", "flag"}, env, file)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if s.dataDir != "flag" || s.bootstrapExpect != 5 || s.lease != 90*time.Second || !s.verbose || !slices.Equal(s.join, []string{"a:1", "b:2"}) {
-		t.Errorf("%+v", s)
+	if v.dataDir != "flag" || v.bootstrapExpect != 5 || v.lease != 90*time.Second || !v.verbose || !slices.Equal(v.join, []string{"a:1", "b:2"}) {
+		t.Errorf("%+v", v)
 	}
 	if !f.Changed("lease") || f.Changed("help") {
 		t.Error("what was filled in must count as changed, and nothing else")
 	}
-	s, _, err = parseAndFillFlags(t, nil, nil, "")
-	if err != nil || s.dataDir != "default" || s.lease != 15*time.Second {
-		t.Errorf("%+v %v", s, err)
+	v, _, err = parseAndFillFlags(t, nil, nil, "")
+	if err != nil || v.dataDir != "default" || v.lease != 15*time.Second {
+		t.Errorf("%+v %v", v, err)
 	}
-	s, _, err = parseAndFillFlags(t, nil, map[string]string{"ORRERY_JOIN": "a:1,b:2"}, "join: c:3\n")
-	if err != nil || !slices.Equal(s.join, []string{"a:1", "b:2"}) {
-		t.Errorf("%+v %v", s, err)
+	v, _, err = parseAndFillFlags(t, nil, map[string]string{"ORRERY_JOIN": "a:1,b:2"}, "join: c:3\n")
+	if err != nil || !slices.Equal(v.join, []string{"a:1", "b:2"}) {
+		t.Errorf("%+v %v", v, err)
 	}
 	// A flag that was given is not added to.
-	s, _, err = parseAndFillFlags(t, []string{"--join", "x:1"}, map[string]string{"ORRERY_JOIN": "a:1"}, "join: [c:3]\n")
-	if err != nil || !slices.Equal(s.join, []string{"x:1"}) {
-		t.Errorf("%+v %v", s, err)
+	v, _, err = parseAndFillFlags(t, []string{"--join", "x:1"}, map[string]string{"ORRERY_JOIN": "a:1"}, "join: [c:3]\n")
+	if err != nil || !slices.Equal(v.join, []string{"x:1"}) {
+		t.Errorf("%+v %v", v, err)
 	}
 }
 

@@ -55,17 +55,17 @@ type caseRun struct {
 
 // newCaseRun has the nodes listen until ctx ends.
 func newCaseRun(ctx context.Context, cfg *Config, id string) (*caseRun, error) {
-	s := &caseRun{
+	r := &caseRun{
 		agentCommand: cfg.AgentCommand, agentID: id, stepTimeout: cfg.StepTimeout, connEvents: make(chan connEvent, 256), startTime: time.Now(),
 		welcomeLeaseFields: map[string]any{"lease_ms": 15000, "margin_ms": 3000, "heartbeat_ms": 1000},
 	}
-	for i := range s.nodes {
+	for i := range r.nodes {
 		var err error
-		if s.nodes[i], err = startNode(ctx, fmt.Sprintf("n%d", i+1), s.connEvents); err != nil {
+		if r.nodes[i], err = startNode(ctx, fmt.Sprintf("n%d", i+1), r.connEvents); err != nil {
 			return nil, err
 		}
 	}
-	return s, nil
+	return r, nil
 }
 
 func (s *caseRun) appendTranscript(format string, args ...any) {
@@ -154,8 +154,8 @@ func (s *caseRun) processEvents(ctx context.Context, length time.Duration, done 
 		case <-ended:
 			return false, newViolation("a program that goes on", "%s", s.agentProcess.exitDescription())
 		case now := <-ticker.C:
-			if f := s.invariants.checkAckTimeouts(now); f != nil && !s.processSuspended {
-				return false, f
+			if v := s.invariants.checkAckTimeouts(now); v != nil && !s.processSuspended {
+				return false, v
 			}
 		case <-timer.C:
 			return false, nil
@@ -269,8 +269,8 @@ func (s *caseRun) handleMessage(ctx context.Context, m *agentMessage, at time.Ti
 	case c.byeReceived:
 		return newViolation("nothing after a bye", "%s", m)
 	case m.decoded.Hello != nil && c.hello == nil:
-		if f := s.checkHello(m); f != nil {
-			return f
+		if v := s.checkHello(m); v != nil {
+			return v
 		}
 		c.hello, c.helloReceivedAt, s.currentConn = m.decoded.Hello, at, c
 	case m.decoded.Hello != nil:
@@ -280,8 +280,8 @@ func (s *caseRun) handleMessage(ctx context.Context, m *agentMessage, at time.Ti
 	case !c.welcomed:
 		return newViolation("nothing before the welcome but the hello", "%s", m)
 	}
-	if f := s.invariants.checkAgentMessage(m, at); f != nil {
-		return f
+	if v := s.invariants.checkAgentMessage(m, at); v != nil {
+		return v
 	}
 	for _, no := range s.forbiddenPatterns {
 		if no.kind == m.kind && matchObject(no.body, m.jsonFields) {

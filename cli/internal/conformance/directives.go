@@ -90,36 +90,36 @@ type skipError string
 
 func (e skipError) Error() string { return string(e) }
 
-func startAgentWithVariant(ctx context.Context, s *caseRun, args []string) error {
-	both := s.nodes[0].baseURL + "," + s.nodes[1].baseURL
+func startAgentWithVariant(ctx context.Context, r *caseRun, args []string) error {
+	both := r.nodes[0].baseURL + "," + r.nodes[1].baseURL
 	switch args[0] {
 	case "":
-		return s.startAgentProcess(ctx, defaultAgentSlots, both)
+		return r.startAgentProcess(ctx, defaultAgentSlots, both)
 	case "1 slot":
-		return s.startAgentProcess(ctx, 1, both)
+		return r.startAgentProcess(ctx, 1, both)
 	case "one address":
-		return s.startAgentProcess(ctx, defaultAgentSlots, s.nodes[0].baseURL)
+		return r.startAgentProcess(ctx, defaultAgentSlots, r.nodes[0].baseURL)
 	}
-	for _, n := range s.nodes {
+	for _, n := range r.nodes {
 		n.preferMsgpack.Store(true)
 	}
-	if err := s.startAgentProcess(ctx, defaultAgentSlots, both); err != nil {
+	if err := r.startAgentProcess(ctx, defaultAgentSlots, both); err != nil {
 		return err
 	}
-	if err := s.awaitOrViolation(ctx, agentStartTimeout, "a connection", func() (bool, error) { return len(s.allConns) > 0, nil }); err != nil {
+	if err := r.awaitOrViolation(ctx, agentStartTimeout, "a connection", func() (bool, error) { return len(r.allConns) > 0, nil }); err != nil {
 		return err
 	}
-	if s.allConns[0].format != wire.Msgpack {
+	if r.allConns[0].format != wire.Msgpack {
 		return skipError("the agent does not offer MessagePack")
 	}
 	return nil
 }
 
-func startSingleSlotAndWelcome(ctx context.Context, s *caseRun, _ []string) error {
-	if err := s.startAgentProcess(ctx, 1, s.nodes[0].baseURL+","+s.nodes[1].baseURL); err != nil {
+func startSingleSlotAndWelcome(ctx context.Context, r *caseRun, _ []string) error {
+	if err := r.startAgentProcess(ctx, 1, r.nodes[0].baseURL+","+r.nodes[1].baseURL); err != nil {
 		return err
 	}
-	return s.startAndWelcomeAgent(ctx)
+	return r.startAndWelcomeAgent(ctx)
 }
 
 // startAndWelcomeAgent starts the agent, if it is not there, and welcomes it.
@@ -138,56 +138,56 @@ func (s *caseRun) startAndWelcomeAgent(ctx context.Context) error {
 	return s.expectMessage(ctx, scriptMessage{"heartbeat", map[string]any{}}, s.stepTimeout)
 }
 
-func setNextMessageNumber(_ context.Context, s *caseRun, args []string) error {
+func setNextMessageNumber(_ context.Context, r *caseRun, args []string) error {
 	n, err := strconv.ParseUint(args[0], 10, 64)
-	s.invariants.lastSentMessageNumber = n - 1
+	r.invariants.lastSentMessageNumber = n - 1
 	return err
 }
 
-func processEventsForDuration(ctx context.Context, s *caseRun, args []string) error {
+func processEventsForDuration(ctx context.Context, r *caseRun, args []string) error {
 	d, err := time.ParseDuration(args[0])
 	if err != nil {
 		return err
 	}
-	_, err = s.processEvents(ctx, d, nil)
+	_, err = r.processEvents(ctx, d, nil)
 	return err
 }
 
-func releaseSleepingJob(_ context.Context, s *caseRun, args []string) error {
-	return os.WriteFile(filepath.Join(s.jobReleaseFileDir, args[0]), nil, 0o600)
+func releaseSleepingJob(_ context.Context, r *caseRun, args []string) error {
+	return os.WriteFile(filepath.Join(r.jobReleaseFileDir, args[0]), nil, 0o600)
 }
 
-func restoreLeader(ctx context.Context, s *caseRun, _ []string) error {
-	s.leaderless, s.autoWelcome = false, true
-	if s.currentConn.closed || s.currentConn.welcomed {
+func restoreLeader(ctx context.Context, r *caseRun, _ []string) error {
+	r.leaderless, r.autoWelcome = false, true
+	if r.currentConn.closed || r.currentConn.welcomed {
 		return nil
 	}
-	s.unmatchedMessages = slices.DeleteFunc(s.unmatchedMessages, func(m *agentMessage) bool { return m.decoded.Hello != nil })
-	return s.sendScriptMessages(ctx, []scriptMessage{{"welcome", nil}})
+	r.unmatchedMessages = slices.DeleteFunc(r.unmatchedMessages, func(m *agentMessage) bool { return m.decoded.Hello != nil })
+	return r.sendScriptMessages(ctx, []scriptMessage{{"welcome", nil}})
 }
 
-func closeConnWithStatus(_ context.Context, s *caseRun, args []string) error {
+func closeConnWithStatus(_ context.Context, r *caseRun, args []string) error {
 	status, err := strconv.Atoi(args[0])
 	if err != nil {
 		return err
 	}
-	c := s.currentConn.ws
+	c := r.currentConn.ws
 	go func() { _ = c.Close(websocket.StatusCode(status), "") }()
 	return nil
 }
 
-func expectAgentClose(ctx context.Context, s *caseRun, _ []string) error {
-	c := s.currentConn
-	return s.awaitOrViolation(ctx, s.stepTimeout, "the agent to close the connection", func() (bool, error) { return c.closed, nil })
+func expectAgentClose(ctx context.Context, r *caseRun, _ []string) error {
+	c := r.currentConn
+	return r.awaitOrViolation(ctx, r.stepTimeout, "the agent to close the connection", func() (bool, error) { return c.closed, nil })
 }
 
-func expectPong(ctx context.Context, s *caseRun, _ []string) error {
-	ctx, cancel := context.WithTimeout(ctx, s.stepTimeout)
+func expectPong(ctx context.Context, r *caseRun, _ []string) error {
+	ctx, cancel := context.WithTimeout(ctx, r.stepTimeout)
 	defer cancel()
 	pong := make(chan error, 1)
-	go func() { pong <- s.currentConn.ws.Ping(ctx) }()
+	go func() { pong <- r.currentConn.ws.Ping(ctx) }()
 	var err error
-	ok, failed := s.processEvents(ctx, s.stepTimeout, func() (bool, error) {
+	ok, failed := r.processEvents(ctx, r.stepTimeout, func() (bool, error) {
 		select {
 		case err = <-pong:
 			return true, nil
@@ -199,31 +199,31 @@ func expectPong(ctx context.Context, s *caseRun, _ []string) error {
 		return failed
 	}
 	if !ok || err != nil {
-		return newViolation("a pong", "none in %s", s.stepTimeout)
+		return newViolation("a pong", "none in %s", r.stepTimeout)
 	}
 	return nil
 }
 
 // expectOtherNodeConnection waits for a connection to the node that the agent was not connected to.
-func expectOtherNodeConnection(ctx context.Context, s *caseRun, _ []string) error {
-	last := s.currentConn
-	return s.awaitOrViolation(ctx, s.stepTimeout, "a connection to the other node", func() (bool, error) {
-		newest := s.allConns[len(s.allConns)-1]
+func expectOtherNodeConnection(ctx context.Context, r *caseRun, _ []string) error {
+	last := r.currentConn
+	return r.awaitOrViolation(ctx, r.stepTimeout, "a connection to the other node", func() (bool, error) {
+		newest := r.allConns[len(r.allConns)-1]
 		if newest != last && newest.node == last.node {
 			return false, newViolation("a connection to the other node first", "one to the same node")
 		}
-		return s.currentConn != last, nil
+		return r.currentConn != last, nil
 	})
 }
 
-func expectNoReconnect(ctx context.Context, s *caseRun, args []string) error {
+func expectNoReconnect(ctx context.Context, r *caseRun, args []string) error {
 	d, err := time.ParseDuration(args[0])
 	if err != nil {
 		return err
 	}
-	s.exitAllowed = true
-	last := s.allConns[len(s.allConns)-1]
-	reconnected, err := s.processEvents(ctx, d, func() (bool, error) { return s.allConns[len(s.allConns)-1] != last, nil })
+	r.exitAllowed = true
+	last := r.allConns[len(r.allConns)-1]
+	reconnected, err := r.processEvents(ctx, d, func() (bool, error) { return r.allConns[len(r.allConns)-1] != last, nil })
 	if reconnected && err == nil {
 		return newViolation("no connection after an error that is fatal", "another one")
 	}
@@ -238,79 +238,79 @@ func (s *caseRun) otherNode() *fakeNode {
 }
 
 // restoreNodesAndAwaitConn waits until the agent has found a node: its pause may have grown to ten seconds.
-func restoreNodesAndAwaitConn(ctx context.Context, s *caseRun, _ []string) error {
-	for _, n := range s.nodes {
+func restoreNodesAndAwaitConn(ctx context.Context, r *caseRun, _ []string) error {
+	for _, n := range r.nodes {
 		n.rejectingAgents.Store(false)
 	}
-	s.autoWelcome = true
-	last := s.currentConn
-	return s.awaitOrViolation(ctx, 2*s.stepTimeout, "a connection", func() (bool, error) { return s.currentConn != last, nil })
+	r.autoWelcome = true
+	last := r.currentConn
+	return r.awaitOrViolation(ctx, 2*r.stepTimeout, "a connection", func() (bool, error) { return r.currentConn != last, nil })
 }
 
-func rejectAtOtherNode(_ context.Context, s *caseRun, args []string) error {
+func rejectAtOtherNode(_ context.Context, r *caseRun, args []string) error {
 	status, err := strconv.ParseInt(args[0], 10, 64)
-	s.otherNode().rejectStatus.Store(status)
-	s.otherNode().rejectingAgents.Store(true)
+	r.otherNode().rejectStatus.Store(status)
+	r.otherNode().rejectingAgents.Store(true)
 	return err
 }
 
-func stopAllNodes(_ context.Context, s *caseRun, _ []string) error {
-	s.rejectedConnEvents = nil
-	for _, n := range s.nodes {
+func stopAllNodes(_ context.Context, r *caseRun, _ []string) error {
+	r.rejectedConnEvents = nil
+	for _, n := range r.nodes {
 		n.rejectStatus.Store(0)
 		n.rejectingAgents.Store(true)
 	}
-	return s.currentConn.ws.CloseNow()
+	return r.currentConn.ws.CloseNow()
 }
 
-func stopCurrentNode(_ context.Context, s *caseRun, _ []string) error {
-	s.currentConn.node.rejectingAgents.Store(true)
-	return s.currentConn.ws.CloseNow()
+func stopCurrentNode(_ context.Context, r *caseRun, _ []string) error {
+	r.currentConn.node.rejectingAgents.Store(true)
+	return r.currentConn.ws.CloseNow()
 }
 
 // suspendProcess stops the program. Its threads stop one after the other, a moment later.
-func suspendProcess(ctx context.Context, s *caseRun, _ []string) error {
-	s.processSuspended = true
-	if err := s.agentProcess.signalGroup(syscall.SIGSTOP); err != nil {
+func suspendProcess(ctx context.Context, r *caseRun, _ []string) error {
+	r.processSuspended = true
+	if err := r.agentProcess.signalGroup(syscall.SIGSTOP); err != nil {
 		return err
 	}
-	_, err := s.processEvents(ctx, 500*time.Millisecond, nil)
+	_, err := r.processEvents(ctx, 500*time.Millisecond, nil)
 	return err
 }
 
-func resumeProcess(_ context.Context, s *caseRun, _ []string) error {
-	s.processSuspended = false
-	s.invariants.processResumedAt = time.Now()
-	return s.agentProcess.signalGroup(syscall.SIGCONT)
+func resumeProcess(_ context.Context, r *caseRun, _ []string) error {
+	r.processSuspended = false
+	r.invariants.processResumedAt = time.Now()
+	return r.agentProcess.signalGroup(syscall.SIGCONT)
 }
 
-func terminateProcess(_ context.Context, s *caseRun, _ []string) error {
-	s.exitAllowed = true
-	return s.agentProcess.signal(syscall.SIGTERM)
+func terminateProcess(_ context.Context, r *caseRun, _ []string) error {
+	r.exitAllowed = true
+	return r.agentProcess.signal(syscall.SIGTERM)
 }
 
-func expectCleanExit(ctx context.Context, s *caseRun, _ []string) error {
+func expectCleanExit(ctx context.Context, r *caseRun, _ []string) error {
 	ended := false
-	err := s.awaitOrViolation(ctx, s.stepTimeout, "the program to end", func() (bool, error) {
+	err := r.awaitOrViolation(ctx, r.stepTimeout, "the program to end", func() (bool, error) {
 		select {
-		case <-s.agentProcess.exited:
+		case <-r.agentProcess.exited:
 			ended = true
 		default:
 		}
 		return ended, nil
 	})
-	if err == nil && s.agentProcess.exitErr != nil {
-		return newViolation("a program that ends with 0", "%s", s.agentProcess.exitDescription())
+	if err == nil && r.agentProcess.exitErr != nil {
+		return newViolation("a program that ends with 0", "%s", r.agentProcess.exitDescription())
 	}
 	return err
 }
 
 // expectBye waits for a bye, right before which a heartbeat says that nothing is left.
-func expectBye(ctx context.Context, s *caseRun, _ []string) error {
-	s.exitAllowed = true
+func expectBye(ctx context.Context, r *caseRun, _ []string) error {
+	r.exitAllowed = true
 	var last *agentMessage
-	return s.awaitOrViolation(ctx, s.stepTimeout, "a bye", func() (bool, error) {
-		for _, m := range s.unmatchedMessages {
+	return r.awaitOrViolation(ctx, r.stepTimeout, "a bye", func() (bool, error) {
+		for _, m := range r.unmatchedMessages {
 			switch {
 			case m.decoded.Heartbeat != nil:
 				last = m
@@ -325,9 +325,9 @@ func expectBye(ctx context.Context, s *caseRun, _ []string) error {
 	})
 }
 
-func expectJobRejected(ctx context.Context, s *caseRun, args []string) error {
-	return s.awaitOrViolation(ctx, s.stepTimeout, fmt.Sprintf("a reject of job %s", args[0]), func() (bool, error) {
-		for _, m := range s.unmatchedMessages {
+func expectJobRejected(ctx context.Context, r *caseRun, args []string) error {
+	return r.awaitOrViolation(ctx, r.stepTimeout, fmt.Sprintf("a reject of job %s", args[0]), func() (bool, error) {
+		for _, m := range r.unmatchedMessages {
 			if m.decoded.Reject != nil && fmt.Sprint(m.jsonFields["job"]) == args[0] && fmt.Sprint(m.jsonFields["fence"]) == args[1] {
 				return true, nil
 			}

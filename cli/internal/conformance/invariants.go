@@ -327,8 +327,8 @@ func (i *invariantChecker) checkHandlerMessage(m *agentMessage, id wire.HeldAtte
 
 func (i *invariantChecker) checkLog(m *agentMessage, l *wire.Log) *Violation {
 	id := wire.HeldAttempt{Job: l.Job, Fence: l.Fence}
-	if f := i.checkHandlerMessage(m, id); f != nil {
-		return f
+	if v := i.checkHandlerMessage(m, id); v != nil {
+		return v
 	}
 	at := i.attempts[id]
 	for _, line := range l.Lines {
@@ -348,8 +348,8 @@ func (i *invariantChecker) checkLog(m *agentMessage, l *wire.Log) *Violation {
 
 func (i *invariantChecker) checkResult(m *agentMessage, w *wire.Result) *Violation {
 	id := wire.HeldAttempt{Job: w.Job, Fence: w.Fence}
-	if f := i.checkHandlerMessage(m, id); f != nil {
-		return f
+	if v := i.checkHandlerMessage(m, id); v != nil {
+		return v
 	}
 	at := i.attempts[id]
 	switch w.Outcome {

@@ -12,13 +12,13 @@ import (
 const minReconnectSamples, maxReconnectSamples = 5, 8
 
 // expectReconnectBackoff watches how an agent looks for a node while there is none.
-func expectReconnectBackoff(ctx context.Context, s *caseRun, _ []string) error {
-	return s.awaitOrViolation(ctx, 2*time.Minute, "further attempts to connect", func() (bool, error) {
-		if len(s.rejectedConnEvents) < minReconnectSamples {
+func expectReconnectBackoff(ctx context.Context, r *caseRun, _ []string) error {
+	return r.awaitOrViolation(ctx, 2*time.Minute, "further attempts to connect", func() (bool, error) {
+		if len(r.rejectedConnEvents) < minReconnectSamples {
 			return false, nil
 		}
-		err := checkReconnects(s.rejectedConnEvents)
-		if len(s.rejectedConnEvents) < maxReconnectSamples {
+		err := checkReconnects(r.rejectedConnEvents)
+		if len(r.rejectedConnEvents) < maxReconnectSamples {
 			return err == nil, nil
 		}
 		return true, err
@@ -28,10 +28,10 @@ func expectReconnectBackoff(ctx context.Context, s *caseRun, _ []string) error {
 func checkReconnects(rejections []connEvent) error {
 	var pauses []time.Duration
 	seen := map[*fakeNode]bool{}
-	for i, r := range rejections {
-		seen[r.node] = true
+	for i, e := range rejections {
+		seen[e.node] = true
 		if i > 0 {
-			pauses = append(pauses, r.at.Sub(rejections[i-1].at))
+			pauses = append(pauses, e.at.Sub(rejections[i-1].at))
 		}
 	}
 	if len(seen) < 2 {

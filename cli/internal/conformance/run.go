@@ -90,28 +90,28 @@ func (cfg *Config) runCase(ctx context.Context, c *Case) (Result, error) {
 		return r, err
 	}
 	defer func() { _ = os.RemoveAll(releaseDir) }()
-	s, err := newCaseRun(caseCtx, cfg, "conformance-"+c.Name)
+	run, err := newCaseRun(caseCtx, cfg, "conformance-"+c.Name)
 	if err != nil {
 		return r, err
 	}
-	s.jobReleaseFileDir = releaseDir
-	err = s.runScript(caseCtx, c)
-	if s.agentProcess != nil {
-		s.agentProcess.stop()
-		r.AgentOutputTail = s.agentProcess.outputTail.String()
+	run.jobReleaseFileDir = releaseDir
+	err = run.runScript(caseCtx, c)
+	if run.agentProcess != nil {
+		run.agentProcess.stop()
+		r.AgentOutputTail = run.agentProcess.outputTail.String()
 	}
 	end()
-	for _, n := range s.nodes {
+	for _, n := range run.nodes {
 		n.close()
 	}
 	r.Elapsed = time.Since(start)
-	r.ElapsedMillis, r.Transcript = r.Elapsed.Milliseconds(), s.transcript
+	r.ElapsedMillis, r.Transcript = r.Elapsed.Milliseconds(), run.transcript
 	if skip, ok := errors.AsType[skipError](err); ok {
 		r.Passed, r.SkipReason = true, string(skip)
 		return r, nil
 	}
-	if f, ok := errors.AsType[*Violation](err); ok {
-		r.Violation = f
+	if v, ok := errors.AsType[*Violation](err); ok {
+		r.Violation = v
 		return r, nil
 	}
 	r.Passed = err == nil

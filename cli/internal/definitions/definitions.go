@@ -20,14 +20,14 @@ type Definition struct {
 // SchedulePreviewBody returns the request body for previewing the schedule. It sets every field that only
 // previews have, so that a definition containing one of them is rejected as a duplicate.
 func (d *Definition) SchedulePreviewBody() json.RawMessage {
-	var w yamlToJSON
-	w.WriteString(`{"n":1,"from":"2000-01-01T00:00:00Z","name":`)
-	w.writeString(d.Name)
+	var j yamlToJSON
+	j.WriteString(`{"n":1,"from":"2000-01-01T00:00:00Z","name":`)
+	j.writeString(d.Name)
 	if len(d.JSONBody) > len("{}") {
-		w.WriteByte(',')
+		j.WriteByte(',')
 	}
-	w.Write(d.JSONBody[1:])
-	return w.Bytes()
+	j.Write(d.JSONBody[1:])
+	return j.Bytes()
 }
 
 // Parse returns the definitions in a YAML or JSON file, skipping empty documents. kind is
@@ -71,11 +71,11 @@ func parseDefinition(n *yaml.Node) (d Definition, err error) {
 	if n.Kind != yaml.MappingNode {
 		return d, fmt.Errorf("line %d: it is no mapping of names to values", n.Line)
 	}
-	var w yamlToJSON
-	if err := w.writeMapping(n, &d.Name); err != nil {
+	var j yamlToJSON
+	if err := j.writeMapping(n, &d.Name); err != nil {
 		return d, err
 	}
-	d.JSONBody = w.Bytes()
+	d.JSONBody = j.Bytes()
 	return d, nil
 }
 

@@ -87,27 +87,27 @@ func (d *demo) startAgent() error {
 		return exit.Failuref("", "find the program itself, to run it as an agent: %s", err)
 	}
 	d.agentsStarted++
-	g := &agentProcess{id: "demo-agent-" + strconv.Itoa(d.agentsStarted), exited: make(chan struct{})}
-	if g.logFile, err = os.Create(filepath.Join(d.tempDir, fmt.Sprintf("agent-%d.log", d.agentsStarted))); err != nil {
+	p := &agentProcess{id: "demo-agent-" + strconv.Itoa(d.agentsStarted), exited: make(chan struct{})}
+	if p.logFile, err = os.Create(filepath.Join(d.tempDir, fmt.Sprintf("agent-%d.log", d.agentsStarted))); err != nil {
 		return exit.Failuref("", "%s", err)
 	}
 	// The process ends with its stdin; a context would only kill it.
-	g.cmd = exec.Command(self, "demo-agent", "--addr", d.nodeURL, "--id", g.id) //nolint:noctx // see above
-	g.cmd.Stdout, g.cmd.Stderr = g.logFile, g.logFile
-	g.cmd.Env = append(os.Environ(), "ORRERY_ADDR=", "ORRERY_TOKEN=", "ORRERY_TOKEN_FILE=")
-	if g.stdin, err = g.cmd.StdinPipe(); err != nil {
+	p.cmd = exec.Command(self, "demo-agent", "--addr", d.nodeURL, "--id", p.id) //nolint:noctx // see above
+	p.cmd.Stdout, p.cmd.Stderr = p.logFile, p.logFile
+	p.cmd.Env = append(os.Environ(), "ORRERY_ADDR=", "ORRERY_TOKEN=", "ORRERY_TOKEN_FILE=")
+	if p.stdin, err = p.cmd.StdinPipe(); err != nil {
 		return exit.Failuref("", "%s", err)
 	}
-	if err := g.cmd.Start(); err != nil {
+	if err := p.cmd.Start(); err != nil {
 		return exit.Failuref("", "start an agent: %s", err)
 	}
 	go func() {
-		_ = g.cmd.Wait()
-		_ = g.logFile.Close()
-		close(g.exited)
+		_ = p.cmd.Wait()
+		_ = p.logFile.Close()
+		close(p.exited)
 	}()
-	d.currentAgent = g
-	d.printf("agent    %s started, process %d\n", g.id, g.pid())
+	d.currentAgent = p
+	d.printf("agent    %s started, process %d\n", p.id, p.pid())
 	return nil
 }
 

@@ -37,8 +37,8 @@ func TestFindFiles(t *testing.T) {
 	}
 	names := func(f *fileScanResult) string {
 		var all []string
-		for _, x := range f.files {
-			all = append(all, x.relPath)
+		for _, file := range f.files {
+			all = append(all, file.relPath)
 		}
 		return strings.Join(all, " ")
 	}
@@ -90,7 +90,7 @@ func TestFindFilesRejectsEmptyInput(t *testing.T) {
 }
 
 func TestJobTracker(t *testing.T) {
-	f := &jobTracker{jobs: map[job.ID]*trackedJob{}}
+	tracker := &jobTracker{jobs: map[job.ID]*trackedJob{}}
 	for _, e := range []job.Event{
 		{Type: job.AgentConnected, Agent: "one"},
 		{Type: job.JobSubmitted, Job: 1, State: job.Pending},
@@ -100,27 +100,27 @@ func TestJobTracker(t *testing.T) {
 		{Type: job.JobDispatched, Job: 2, State: job.Dispatched, Attempt: 1, Agent: "one"},
 		{Type: job.JobCompleted, Job: 2, State: job.Completed},
 	} {
-		f.recordEvent(e)
+		tracker.recordEvent(e)
 	}
-	if !f.isRunning(1) || f.isRunning(2) || f.allFinished([]job.ID{1, 2}) || !f.allFinished([]job.ID{2}) || f.allFinished([]job.ID{3}) {
-		t.Errorf("jobs %+v %+v", f.jobs[1], f.jobs[2])
+	if !tracker.isRunning(1) || tracker.isRunning(2) || tracker.allFinished([]job.ID{1, 2}) || !tracker.allFinished([]job.ID{2}) || tracker.allFinished([]job.ID{3}) {
+		t.Errorf("jobs %+v %+v", tracker.jobs[1], tracker.jobs[2])
 	}
-	if len(f.rescuedJobs()) != 0 {
-		t.Errorf("rescues %+v", f.rescuedJobs())
+	if len(tracker.rescuedJobs()) != 0 {
+		t.Errorf("rescues %+v", tracker.rescuedJobs())
 	}
 	for _, e := range []job.Event{
 		{Type: job.JobLost, Job: 1, State: job.Pending, Attempt: 1, Agent: "one"},
 		{Type: job.JobDispatched, Job: 1, State: job.Dispatched, Attempt: 2, Agent: "two"},
 		{Type: job.JobCompleted, Job: 1, State: job.Completed},
 	} {
-		f.recordEvent(e)
+		tracker.recordEvent(e)
 	}
-	r := f.rescuedJobs()
-	if len(r) != 1 || r[0].FinalAttempt != 2 || r[0].FinalAgentID != "two" || r[0].LostAttempts[0] != (lostAttempt{1, "one", "lost"}) || f.finishedJobCount != 2 {
-		t.Errorf("rescues %+v, %d ended", r, f.finishedJobCount)
+	r := tracker.rescuedJobs()
+	if len(r) != 1 || r[0].FinalAttempt != 2 || r[0].FinalAgentID != "two" || r[0].LostAttempts[0] != (lostAttempt{1, "one", "lost"}) || tracker.finishedJobCount != 2 {
+		t.Errorf("rescues %+v, %d ended", r, tracker.finishedJobCount)
 	}
 	want := []string{"lost     attempt 1 on one; back in the queue: job 1", "rescue   attempt 2 on two: job 1"}
-	for i, n := range f.unprintedNotices {
+	for i, n := range tracker.unprintedNotices {
 		if got := noticeText([]recoveryNotice{n}); i >= len(want) || got != want[i] {
 			t.Errorf("news %q", got)
 		}

@@ -224,12 +224,12 @@ func (d *demo) showReport(rep *report) {
 		lost += len(r.LostAttempts)
 	}
 	d.printf("%s lost with the killed agent, %s run again by another one and recorded once\n", textutil.Plural(lost, "attempt"), textutil.Plural(len(rep.RescuedJobs), "job"))
-	for i, w := range rep.Mismatches {
+	for i, m := range rep.Mismatches {
 		if i == 10 {
 			d.printf("and %d more\n", len(rep.Mismatches)-i)
 			break
 		}
-		d.printf("wrong: job %d, %s: %s, want %s\n", w.Job, output.Sanitize(w.File), w.Got, w.Want)
+		d.printf("wrong: job %d, %s: %s, want %s\n", m.Job, output.Sanitize(m.File), m.Got, m.Want)
 	}
 }
 

@@ -66,28 +66,28 @@ type rescuedJob struct {
 
 func startJobTracker(ctx context.Context, c *client.Client) *jobTracker {
 	ctx, cancel := context.WithCancel(ctx)
-	f := &jobTracker{events: make(chan job.Event, 256), jobs: map[job.ID]*trackedJob{}}
+	t := &jobTracker{events: make(chan job.Event, 256), jobs: map[job.ID]*trackedJob{}}
 	done := make(chan struct{})
-	f.stop = func() {
+	t.stop = func() {
 		cancel()
 		<-done
 	}
 	go func() {
 		defer close(done)
-		defer close(f.events)
+		defer close(t.events)
 		for e, err := range c.Events(ctx, client.EventOptions{After: &job.EventID{}}) {
 			if err != nil {
-				f.eventStreamErr = err
+				t.eventStreamErr = err
 				return
 			}
 			select {
-			case f.events <- e:
+			case t.events <- e:
 			case <-ctx.Done():
 				return
 			}
 		}
 	}()
-	return f
+	return t
 }
 
 // recordEvent records one event.

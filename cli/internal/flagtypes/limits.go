@@ -81,18 +81,18 @@ func (f concurrencyFlag) Set(s string) error {
 }
 
 // parseRate reads N/DURATION.
-func parseRate(s string) (p job.RateLimit, err error) {
+func parseRate(s string) (l job.RateLimit, err error) {
 	n, per, ok := strings.Cut(s, "/")
-	if p.N, err = strconv.Atoi(n); err == nil && ok {
+	if l.N, err = strconv.Atoi(n); err == nil && ok {
 		if per != "" && (per[0] < '0' || per[0] > '9') {
 			per = "1" + per // 100/m is what people write
 		}
-		p.Per, err = job.ParseDuration(per)
+		l.Per, err = job.ParseDuration(per)
 	}
-	if err != nil || !ok || p.N < 1 || p.Per < 1 {
-		return p, fmt.Errorf("%q is not N/DURATION, such as 100/1m", output.CollapseAndTruncate(s, 40))
+	if err != nil || !ok || l.N < 1 || l.Per < 1 {
+		return l, fmt.Errorf("%q is not N/DURATION, such as 100/1m", output.CollapseAndTruncate(s, 40))
 	}
-	return p, nil
+	return l, nil
 }
 
 // Rate returns a flag value that appends a job's rate key:
@@ -115,11 +115,11 @@ func (f rateFlag) Set(s string) error {
 		return err
 	}
 	if rateText != "" {
-		p, err := parseRate(rateText)
+		l, err := parseRate(rateText)
 		if err != nil {
 			return err
 		}
-		r.N, r.Per = p.N, p.Per
+		r.N, r.Per = l.N, l.Per
 	}
 	*f.list = append(*f.list, r)
 	return nil
@@ -147,9 +147,9 @@ func (f rateLimitFlag) Set(s string) error {
 	if err != nil {
 		return err
 	}
-	p, err := parseRate(s)
-	p.Burst = burst
-	*f.p = &p
+	l, err := parseRate(s)
+	l.Burst = burst
+	*f.p = &l
 	return err
 }
 

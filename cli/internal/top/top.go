@@ -52,16 +52,16 @@ type snapshot struct {
 	Cluster   *api.ClusterInfo `json:"cluster"`
 }
 
-func fetchSnapshot(ctx context.Context, c *client.Client) (d snapshot, err error) {
-	d.FetchedAt = time.Now()
-	if d.Overview, err = c.Overview(ctx); err != nil {
-		return d, err
+func fetchSnapshot(ctx context.Context, c *client.Client) (s snapshot, err error) {
+	s.FetchedAt = time.Now()
+	if s.Overview, err = c.Overview(ctx); err != nil {
+		return s, err
 	}
-	if d.Stats, err = c.Stats(ctx); err != nil {
-		return d, err
+	if s.Stats, err = c.Stats(ctx); err != nil {
+		return s, err
 	}
-	d.Cluster, err = c.Cluster(ctx)
-	return d, err
+	s.Cluster, err = c.Cluster(ctx)
+	return s, err
 }
 
 // snapshotUpdate is a new reading, or why there is none.

@@ -116,12 +116,12 @@ func (v *view) summaryLines(width, maxItems int) (all []styledLine) {
 	add(color.Teal, "max wait   %-14s %s", output.FormatElapsed(wait.Duration()), sparkline(waits))
 	all = append(all, styledLine{})
 
-	for i, x := range v.Overview.Attention {
+	for i, item := range v.Overview.Attention {
 		if i == maxItems {
 			add(color.Olive, "! and %d more", len(v.Overview.Attention)-i)
 			break
 		}
-		add(color.Olive, "! %s", v.rewriteHint(attentionText(x)))
+		add(color.Olive, "! %s", v.rewriteHint(attentionText(item)))
 	}
 	if len(v.Overview.Attention) > 0 {
 		all = append(all, styledLine{})
@@ -160,25 +160,25 @@ func nodeSummaryText(c *api.ClusterInfo) (string, color.Color) {
 	return strings.Join(parts, ", "), textColor
 }
 
-func attentionText(x api.AttentionItem) string {
-	jobs := textutil.Plural(x.Count, "job")
-	switch x.Kind {
+func attentionText(i api.AttentionItem) string {
+	jobs := textutil.Plural(i.Count, "job")
+	switch i.Kind {
 	case "agents_away":
-		return textutil.Plural(x.Count, "agent") + " vanished: `orrery agents`"
+		return textutil.Plural(i.Count, "agent") + " vanished: `orrery agents`"
 	case "approvals":
-		return textutil.Plural(x.Count, "run") + " waiting for approval: `orrery run ls`"
+		return textutil.Plural(i.Count, "run") + " waiting for approval: `orrery run ls`"
 	case "certificate":
 		return "the TLS certificate of the node expires soon, or has expired"
 	case "dead_letters":
 		return jobs + " failed for good: `orrery dead ls`"
 	case "no_agent":
-		return fmt.Sprintf("no agent takes %s from queue %s: %s waiting", x.Type, x.Queue, jobs)
+		return fmt.Sprintf("no agent takes %s from queue %s: %s waiting", i.Type, i.Queue, jobs)
 	case "queue_paused":
-		return fmt.Sprintf("queue %s is paused with %s: `orrery queue resume %[1]s`", x.Queue, jobs)
+		return fmt.Sprintf("queue %s is paused with %s: `orrery queue resume %[1]s`", i.Queue, jobs)
 	case "type_paused":
-		return fmt.Sprintf("type %s is paused with %s: `orrery type resume %[1]s`", x.Type, jobs)
+		return fmt.Sprintf("type %s is paused with %s: `orrery type resume %[1]s`", i.Type, jobs)
 	}
-	return fmt.Sprintf("%s: %d", strings.ReplaceAll(x.Kind, "_", " "), x.Count) // of a newer node
+	return fmt.Sprintf("%s: %d", strings.ReplaceAll(i.Kind, "_", " "), i.Count) // of a newer node
 }
 
 // sparkline draws a bar for each value, scaled to the largest. Only zero is a dot.
@@ -199,10 +199,10 @@ func sparkline(values []int64) string {
 // show` use it too.
 func TypeStatsTable(w io.Writer, types []api.TypeStats, now time.Time) *output.Table {
 	t := output.NewTable(w, "TYPE", "SCHEDULED", "PENDING", "OLDEST", "ACTIVE", "DONE/MIN", "FAILED/MIN", "DEAD")
-	for _, x := range types {
-		n := x.Counts
-		t.AddRow(x.Type, n[job.Scheduled], n[job.Pending], output.FormatAge(x.OldestWaitingAt, now), n[job.Dispatched]+n[job.Running],
-			x.CompletedLastMinute, x.FailedLastMinute, n[job.Failed]+n[job.TimedOut])
+	for _, s := range types {
+		n := s.Counts
+		t.AddRow(s.Type, n[job.Scheduled], n[job.Pending], output.FormatAge(s.OldestWaitingAt, now), n[job.Dispatched]+n[job.Running],
+			s.CompletedLastMinute, s.FailedLastMinute, n[job.Failed]+n[job.TimedOut])
 	}
 	return t
 }

@@ -38,9 +38,9 @@ type State struct {
 
 // Clone returns a deep copy.
 func (s *State) Clone() State {
-	c := *s
-	c.JobPayloads, c.ResultByRequestID = slices.Clone(s.JobPayloads), maps.Clone(s.ResultByRequestID)
-	return c
+	state := *s
+	state.JobPayloads, state.ResultByRequestID = slices.Clone(s.JobPayloads), maps.Clone(s.ResultByRequestID)
+	return state
 }
 
 // Disk holds the state that survives a restart of a Machine.

@@ -147,8 +147,8 @@ func (s *Store) MarkerPosition() logstore.Position {
 // MarkerOrPinTermAt returns the term of the entry at the marker, or at that of a copy that is
 // being sent.
 func (s *Store) MarkerOrPinTermAt(index uint64) (term uint64, ok bool) {
-	if m := s.MarkerPosition(); m.Index == index {
-		return m.Term, true
+	if position := s.MarkerPosition(); position.Index == index {
+		return position.Term, true
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -438,14 +438,14 @@ func (s *Store) openCopy() (*raft.SnapshotMeta, io.ReadCloser, error) {
 			return nil, nil, err
 		}
 	}
-	o := &copyReader{store: s, source: c}
+	r := &copyReader{store: s, source: c}
 	f, err := os.Open(c.path)
 	if err != nil {
-		return nil, nil, errors.Join(err, o.Close())
+		return nil, nil, errors.Join(err, r.Close())
 	}
-	o.File = f
+	r.File = f
 	meta := c.meta
-	return &meta, o, nil
+	return &meta, r, nil
 }
 
 // makeCopy copies the database, and keeps the log from its marker on before it begins.

@@ -9,18 +9,18 @@ import (
 func TestBroadcaster(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		var s Broadcaster
-		s.Broadcast() // nobody listens
+		var b Broadcaster
+		b.Broadcast() // nobody listens
 		var woken atomic.Int64
 		for range 5 {
-			ch := s.WaitChan()
+			ch := b.WaitChan()
 			go func() { <-ch; woken.Add(1) }()
 		}
 		synctest.Wait()
 		if n := woken.Load(); n != 0 {
 			t.Errorf("%d woke by themselves", n)
 		}
-		s.Broadcast()
+		b.Broadcast()
 		synctest.Wait()
 		if n := woken.Load(); n != 5 {
 			t.Errorf("%d of 5 woke", n)

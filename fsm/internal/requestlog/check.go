@@ -21,8 +21,8 @@ func Check(ctx context.Context, q database.Queryer, lastIndex uint64, lastID job
 			return err
 		}
 		good := index > 0 && uint64(index) <= lastIndex //nolint:gosec // positive
-		at, err := decodeResults(index, doc, func(at requestTime, x *storedResult) {
-			good = good && x.expiresAt >= at.expiryClock && x.expiresAt-at.expiryClock <= maxRequestTTL && idsWereIssued(lastID, &x.firstPartResult, x.partCount)
+		at, err := decodeResults(index, doc, func(at requestTime, result *storedResult) {
+			good = good && result.expiresAt >= at.expiryClock && result.expiresAt-at.expiryClock <= maxRequestTTL && idsWereIssued(lastID, &result.firstPartResult, result.partCount)
 		})
 		if err != nil {
 			return err

@@ -59,17 +59,17 @@ func (s *storedResult) resultFor(part uint32) command.Result {
 }
 
 // appendOrMergeResult adds an answer to a list, as a part of the last one when it follows it.
-func appendOrMergeResult(list []storedResult, x *storedResult) []storedResult {
+func appendOrMergeResult(list []storedResult, r *storedResult) []storedResult {
 	if n := len(list); n > 0 {
 		last := &list[n-1]
-		if last.key == x.key && last.firstPart+last.partCount == x.firstPart && last.expiresAt == x.expiresAt && last.requestDigest == x.requestDigest &&
-			last.firstPartResult.Index == x.firstPartResult.Index && last.firstPartResult.Job != 0 && last.firstPartResult.Job+job.ID(last.partCount) == x.firstPartResult.Job &&
-			isJobOnlyResult(&last.firstPartResult) && isJobOnlyResult(&x.firstPartResult) {
+		if last.key == r.key && last.firstPart+last.partCount == r.firstPart && last.expiresAt == r.expiresAt && last.requestDigest == r.requestDigest &&
+			last.firstPartResult.Index == r.firstPartResult.Index && last.firstPartResult.Job != 0 && last.firstPartResult.Job+job.ID(last.partCount) == r.firstPartResult.Job &&
+			isJobOnlyResult(&last.firstPartResult) && isJobOnlyResult(&r.firstPartResult) {
 			last.partCount++
 			return list
 		}
 	}
-	return append(list, *x)
+	return append(list, *r)
 }
 
 // rowFormatVersion is the first byte of a stored row of answers.
@@ -91,13 +91,13 @@ func encodeResults(at requestTime, list []storedResult) ([]byte, error) {
 	b := binary.AppendVarint([]byte{rowFormatVersion}, int64(at.entryTime))
 	b = binary.AppendVarint(b, int64(at.expiryClock))
 	for i := range list {
-		x := &list[i]
-		b = append(b, x.key[:]...)
-		b = append(b, x.requestDigest[:]...)
-		b = binary.AppendUvarint(b, uint64(x.firstPart))
-		b = binary.AppendUvarint(b, uint64(x.partCount))
-		b = binary.AppendVarint(b, int64(x.expiresAt-at.expiryClock))
-		r := x.firstPartResult
+		result := &list[i]
+		b = append(b, result.key[:]...)
+		b = append(b, result.requestDigest[:]...)
+		b = binary.AppendUvarint(b, uint64(result.firstPart))
+		b = binary.AppendUvarint(b, uint64(result.partCount))
+		b = binary.AppendVarint(b, int64(result.expiresAt-at.expiryClock))
+		r := result.firstPartResult
 		r.Index, r.Dispatched, r.Run, r.Transitioned = 0, false, 0, false // the row's; see command.Result
 		switch {
 		case isJobOnlyResult(&r):
@@ -132,25 +132,25 @@ func areConsecutive(jobs []job.ID) bool {
 
 // decodeResults calls f with every answer of a row, which is another one after f has
 // returned. It returns when the row was recorded.
-func decodeResults(index int64, b []byte, f func(at requestTime, x *storedResult)) (at requestTime, _ error) {
+func decodeResults(index int64, b []byte, f func(at requestTime, result *storedResult)) (at requestTime, _ error) {
 	r := resultReader{unread: b}
 	if r.byte() != rowFormatVersion {
 		return at, errMalformedRequestRow
 	}
 	at = requestTime{entryTime: job.Time(r.varint()), expiryClock: job.Duration(r.varint())}
-	var x storedResult
+	var result storedResult
 	for len(r.unread) > 0 && !r.malformed {
-		x = storedResult{}
-		copy(x.key[:], r.bytes(len(x.key)))
-		copy(x.requestDigest[:], r.bytes(len(x.requestDigest)))
-		x.firstPart, x.partCount = r.uint32(), r.uint32()
-		x.expiresAt = at.expiryClock + job.Duration(r.varint())
-		r.readResult(&x.firstPartResult)
-		x.firstPartResult.Index = uint64(index) //nolint:gosec // a log index
-		if r.malformed || x.partCount == 0 {
+		result = storedResult{}
+		copy(result.key[:], r.bytes(len(result.key)))
+		copy(result.requestDigest[:], r.bytes(len(result.requestDigest)))
+		result.firstPart, result.partCount = r.uint32(), r.uint32()
+		result.expiresAt = at.expiryClock + job.Duration(r.varint())
+		r.readResult(&result.firstPartResult)
+		result.firstPartResult.Index = uint64(index) //nolint:gosec // a log index
+		if r.malformed || result.partCount == 0 {
 			break
 		}
-		f(at, &x)
+		f(at, &result)
 	}
 	if r.malformed {
 		return at, errMalformedRequestRow

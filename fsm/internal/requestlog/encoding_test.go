@@ -27,9 +27,9 @@ func TestResultEncodingKeepsAllFields(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := decodeResults(0, b, func(_ requestTime, x *storedResult) {
-			if !reflect.DeepEqual(x.firstPartResult, want) {
-				t.Errorf("%s: %+v became %+v", f.Name, want, x.firstPartResult)
+		if _, err := decodeResults(0, b, func(_ requestTime, r *storedResult) {
+			if !reflect.DeepEqual(r.firstPartResult, want) {
+				t.Errorf("%s: %+v became %+v", f.Name, want, r.firstPartResult)
 			}
 		}); err != nil {
 			t.Errorf("%s: %v", f.Name, err)
@@ -51,7 +51,7 @@ func FuzzDecodeResults(f *testing.F) {
 	f.Add([]byte{})
 	f.Fuzz(func(t *testing.T, b []byte) {
 		decode := func(b []byte) (now requestTime, list []storedResult, err error) {
-			now, err = decodeResults(0, b, func(_ requestTime, x *storedResult) { list = append(list, *x) })
+			now, err = decodeResults(0, b, func(_ requestTime, r *storedResult) { list = append(list, *r) })
 			return now, list, err
 		}
 		now, list, err := decode(b)

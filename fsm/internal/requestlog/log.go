@@ -80,14 +80,14 @@ func (l *Log) ReplayOrReject(it *command.Item, r *command.Result, index uint64, 
 		return false, err
 	}
 	for i := range l.lastLookup.results {
-		x := &l.lastLookup.results[i]
-		if x.requestDigest != it.Request.Digest {
+		result := &l.lastLookup.results[i]
+		if result.requestDigest != it.Request.Digest {
 			l.reusedIDCount++
 			*r = command.Result{Index: index, Err: errRequestReused(it.Request.ID)}
 			return true, nil
 		}
-		if x.coversPart(it.RequestPart) {
-			*r = x.resultFor(it.RequestPart)
+		if result.coversPart(it.RequestPart) {
+			*r = result.resultFor(it.RequestPart)
 			return true, nil
 		}
 	}
@@ -141,9 +141,9 @@ func (l *Log) findStoredResults(to []storedResult, key requestKey, clock job.Dur
 	for _, row := range l.index.candidateRows(nil, key, l.expiredThroughIndex) {
 		doc, err := l.readRow(row)
 		if err == nil {
-			_, err = decodeResults(row, doc, func(_ requestTime, x *storedResult) {
-				if x.key == key && x.expiresAt > clock {
-					to = append(to, *x)
+			_, err = decodeResults(row, doc, func(_ requestTime, r *storedResult) {
+				if r.key == key && r.expiresAt > clock {
+					to = append(to, *r)
 				}
 			})
 		}
@@ -156,12 +156,12 @@ func (l *Log) findStoredResults(to []storedResult, key requestKey, clock job.Dur
 
 // Add records the result of an item that was applied. Call it after ReplayOrReject has returned false.
 func (l *Log) Add(it *command.Item, r *command.Result, now job.Time) {
-	x := storedResult{
+	result := storedResult{
 		key: l.lastLookup.key, requestDigest: it.Request.Digest, firstPart: it.RequestPart, partCount: 1,
 		expiresAt: l.clockAt(now).expiryClock + it.Request.TTL, firstPartResult: *r,
 	}
-	l.currentEntryResults = appendOrMergeResult(l.currentEntryResults, &x)
-	l.lastLookup.results = appendOrMergeResult(l.lastLookup.results, &x)
+	l.currentEntryResults = appendOrMergeResult(l.currentEntryResults, &result)
+	l.lastLookup.results = appendOrMergeResult(l.lastLookup.results, &result)
 }
 
 // FinishEntry queues the results of a log entry for the next flush, and drops expired ones. The
@@ -193,10 +193,10 @@ func (l *Log) FinishEntry(index uint64, now job.Time) error {
 }
 
 // indexResult takes an answer of a row into the index.
-func (l *Log) indexResult(sum *requestRowSummary, x *storedResult) {
+func (l *Log) indexResult(sum *requestRowSummary, r *storedResult) {
 	sum.resultCount++
-	sum.expiresAt = max(sum.expiresAt, x.expiresAt)
-	l.index.add(x.key, sum.logIndex, sum.recordedAt.expiryClock)
+	sum.expiresAt = max(sum.expiresAt, r.expiresAt)
+	l.index.add(r.key, sum.logIndex, sum.recordedAt.expiryClock)
 }
 
 func (l *Log) appendSummary(sum requestRowSummary) {
@@ -255,11 +255,11 @@ func (l *Log) Result(r *command.Request, part uint32, now job.Time) (command.Res
 		return command.Result{}, false, err
 	}
 	for i := range found {
-		switch x := &found[i]; {
-		case x.requestDigest != r.Digest:
+		switch result := &found[i]; {
+		case result.requestDigest != r.Digest:
 			return command.Result{}, false, errRequestReused(r.ID)
-		case x.coversPart(part):
-			return x.resultFor(part), true, nil
+		case result.coversPart(part):
+			return result.resultFor(part), true, nil
 		}
 	}
 	return command.Result{}, false, nil

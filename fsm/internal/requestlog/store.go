@@ -74,9 +74,9 @@ func Load(ctx context.Context, db *database.DB, maxBytes int64) (*Log, error) {
 // indexLoadedRow takes in a row of SQLite, the oldest first.
 func (l *Log) indexLoadedRow(row int64, doc []byte) error {
 	sum := requestRowSummary{logIndex: row, bytes: int32(len(doc) + record.ChecksumSize + sqliteRowOverhead)} //nolint:gosec // an entry's
-	at, err := decodeResults(row, doc, func(at requestTime, x *storedResult) {
+	at, err := decodeResults(row, doc, func(at requestTime, r *storedResult) {
 		sum.recordedAt = at
-		l.indexResult(&sum, x)
+		l.indexResult(&sum, r)
 	})
 	if err != nil {
 		return fmt.Errorf("of log entry %d: %w", row, err)
@@ -88,7 +88,7 @@ func (l *Log) indexLoadedRow(row int64, doc []byte) error {
 
 // readRow returns a row, which may not be in SQLite yet.
 func (l *Log) readRow(row int64) ([]byte, error) {
-	if i, ok := slices.BinarySearchFunc(l.uncommittedRows, row, func(x requestRow, row int64) int { return int(x.logIndex - row) }); ok {
+	if i, ok := slices.BinarySearchFunc(l.uncommittedRows, row, func(r requestRow, row int64) int { return int(r.logIndex - row) }); ok {
 		return l.uncommittedRows[i].doc, nil
 	}
 	var doc []byte

@@ -20,12 +20,12 @@ type SortedTable[K comparable, V any] struct {
 // functions, so changes made through t update the index too.
 func WithSortedIndex[K comparable, V any](t *Table[K, V], compare func(a, b K) int) SortedTable[K, V] {
 	const degree = 16
-	x := &sortedIndex[K]{tree: btree.NewG(degree, func(a, b indexItem[K]) bool { return compare(a.key, b.key) < 0 })}
+	i := &sortedIndex[K]{tree: btree.NewG(degree, func(a, b indexItem[K]) bool { return compare(a.key, b.key) < 0 })}
 	update := func(key K, row *V) {
 		if row == nil {
-			x.delete(key)
+			i.delete(key)
 		} else {
-			x.set(key, row)
+			i.set(key, row)
 		}
 	}
 	base := *t
@@ -38,7 +38,7 @@ func WithSortedIndex[K comparable, V any](t *Table[K, V], compare func(a, b K) i
 		return row
 	}
 	return SortedTable[K, V]{Table: t, RowsFrom: func(key K) iter.Seq[*V] {
-		tree := x.snapshot()
+		tree := i.snapshot()
 		return func(yield func(*V) bool) {
 			tree.AscendGreaterOrEqual(indexItem[K]{key: key}, func(item indexItem[K]) bool { return yield(item.row.(*V)) })
 		}

@@ -128,9 +128,9 @@ func New[K comparable, V any](cfg Config[K, V]) *Table[K, V] {
 	}
 	t.MarkFlushed = func(changes []Change[K, V]) {
 		evictable := c.markGenerationCommitted()
-		for _, x := range changes {
-			if x.Row == nil || cfg.IsCold != nil && cfg.IsCold(x.Row) {
-				c.evictKey(x.Key, evictable)
+		for _, change := range changes {
+			if change.Row == nil || cfg.IsCold != nil && cfg.IsCold(change.Row) {
+				c.evictKey(change.Key, evictable)
 			}
 		}
 		c.evictToLimits()

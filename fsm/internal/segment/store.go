@@ -80,19 +80,19 @@ func (s *Store) writeSegmentIfFull(tx *database.Tx) error {
 
 // WriteOpenSegment writes the open segment.
 func (s *Store) WriteOpenSegment(tx *database.Tx) error {
-	g := &s.openSegmentBuilder
-	if g.jobCount == 0 {
+	b := &s.openSegmentBuilder
+	if b.jobCount == 0 {
 		return nil
 	}
-	defer g.reset()
-	doc, err := g.encode()
+	defer b.reset()
+	doc, err := b.encode()
 	if err != nil {
 		return err
 	}
-	columns := g.summaryColumnValues()
+	columns := b.summaryColumnValues()
 	columns[segmentColumnCount-1] = doc
 	if tx.SchemaVersion >= schema.VersionTypesBatchesLimits {
-		return tx.Exec(sqlPutSegmentWithTerms, append(columns[:], g.searchTermHashes.columnValue())...)
+		return tx.Exec(sqlPutSegmentWithTerms, append(columns[:], b.searchTermHashes.columnValue())...)
 	}
 	return tx.Exec(sqlPutSegment, columns[:]...)
 }

@@ -33,9 +33,9 @@ func pendingCallbackBytes(b *job.Batch) (n int64) {
 	if b.State == job.BatchSucceeded || b.State == job.BatchCancelled {
 		return 0
 	}
-	for _, c := range [...]*job.Template{b.OnSuccess, b.OnFailure, b.OnComplete} {
-		if c != nil && (b.State != job.BatchFailed || c == b.OnSuccess) {
-			n += int64(c.Msgsize()) + callbackOverheadBytes
+	for _, t := range [...]*job.Template{b.OnSuccess, b.OnFailure, b.OnComplete} {
+		if t != nil && (b.State != job.BatchFailed || t == b.OnSuccess) {
+			n += int64(t.Msgsize()) + callbackOverheadBytes
 		}
 	}
 	return n
@@ -47,12 +47,12 @@ func (t *BatchTable) AddToTotals(b *job.Batch, sign int64) {
 	t.PendingCallbackBytes.Add(sign * pendingCallbackBytes(b))
 }
 
-func newBatchTable(s *Set, k *Spec, m *tableEnv) stateTable {
+func newBatchTable(s *Set, spec *Spec, e *tableEnv) stateTable {
 	t := rowcache.New(rowcache.Config[job.ID, job.Batch]{
-		Hash: hashID[job.ID], RowBytes: record.BatchSize, Load: m.loadBatch,
-		MaxRows: MaxCachedBatches, MaxBytes: int64(m.cfg.MaxJobCacheBytes) / 16,
+		Hash: hashID[job.ID], RowBytes: record.BatchSize, Load: e.loadBatch,
+		MaxRows: MaxCachedBatches, MaxBytes: int64(e.cfg.MaxJobCacheBytes) / 16,
 	})
-	s.Batches = &BatchTable{Table: t, stateTable: newCachedTable(k, t, rowWriter[job.ID, job.Batch]{
+	s.Batches = &BatchTable{Table: t, stateTable: newCachedTable(spec, t, rowWriter[job.ID, job.Batch]{
 		keyColumns: func(id job.ID) []driver.Value { return []driver.Value{int64(id), nil, nil, nil, nil}[:1] },
 		appendValueColumns: func(tx *database.Tx, columns []driver.Value, row *job.Batch) ([]driver.Value, error) {
 			doc, err := tx.EncodeWithChecksum(row)
@@ -65,8 +65,8 @@ func newBatchTable(s *Set, k *Spec, m *tableEnv) stateTable {
 // load counts the batches that there are.
 func (t *BatchTable) load(ctx context.Context, st *database.DB) error {
 	query := fmt.Sprintf("SELECT doc FROM batches WHERE state IN (%d, %d, %d, %d)", job.BatchOpen, job.BatchRunning, job.BatchCancelling, job.BatchFailed)
-	err := st.ForEachRow(ctx, query, func(x database.Row) error {
-		doc, err := x.ScanDoc()
+	err := st.ForEachRow(ctx, query, func(r database.Row) error {
+		doc, err := r.ScanDoc()
 		if err != nil {
 			return err
 		}
@@ -79,10 +79,10 @@ func (t *BatchTable) load(ctx context.Context, st *database.DB) error {
 	if err != nil {
 		return err
 	}
-	return st.ForEachRow(ctx, "SELECT state, count(*) FROM batches GROUP BY state", func(x database.Row) error {
+	return st.ForEachRow(ctx, "SELECT state, count(*) FROM batches GROUP BY state", func(r database.Row) error {
 		var state job.BatchState
 		var n int64
-		err := x.Scan(&state, &n)
+		err := r.Scan(&state, &n)
 		if err == nil && int(state) < len(t.CountsByState) {
 			t.CountsByState[state].Add(n)
 		}

@@ -11,9 +11,9 @@ import (
 )
 
 // newKeyTable creates the table of idempotency keys, whose rows have columns instead of a document.
-func newKeyTable(s *Set, k *Spec, m *tableEnv) stateTable {
+func newKeyTable(s *Set, k *Spec, e *tableEnv) stateTable {
 	s.IdempotencyAndDedupKeys = rowcache.New(rowcache.Config[job.Key, record.KeyRow]{
-		Hash: m.hashKey, Load: m.loadKey, MaxRows: m.cfg.MaxCachedJobs,
+		Hash: e.hashKey, Load: e.loadKey, MaxRows: e.cfg.MaxCachedJobs,
 		RowBytes: func(k *record.KeyRow) int { return 100 + len(k.BodyHashOrExpiry) },
 	})
 	return newCachedTable(k, s.IdempotencyAndDedupKeys, rowWriter[job.Key, record.KeyRow]{
@@ -24,29 +24,29 @@ func newKeyTable(s *Set, k *Spec, m *tableEnv) stateTable {
 	})
 }
 
-func newLogHeadTable(s *Set, k *Spec, m *tableEnv) stateTable {
+func newLogHeadTable(s *Set, k *Spec, e *tableEnv) stateTable {
 	s.LogHeads = rowcache.New(rowcache.Config[record.AttemptKey, record.LogHead]{
 		Hash:     func(k record.AttemptKey) uint32 { return hashID(k.Job) },
 		RowBytes: func(h *record.LogHead) int { return 100 + 24*len(h.Chunks) },
-		Load:     m.loadLogHead, MaxRows: 4096,
+		Load:     e.loadLogHead, MaxRows: 4096,
 	})
 	return newCachedTable(k, s.LogHeads, documentWriter[record.AttemptKey, record.LogHead](func(k record.AttemptKey) []driver.Value {
 		return []driver.Value{int64(k.Job), int64(k.Fence), nil}[:2] //nolint:gosec // a log index
 	}))
 }
 
-func newLogChunkTable(s *Set, k *Spec, m *tableEnv) stateTable {
+func newLogChunkTable(s *Set, spec *Spec, e *tableEnv) stateTable {
 	s.LogChunks = rowcache.New(rowcache.Config[int64, model.LogChunk]{
-		Hash: hashID[int64], RowBytes: logChunkSize, Load: m.loadLogChunk,
-		MaxRows: 1024, MaxBytes: int64(m.cfg.MaxLogCacheBytes),
+		Hash: hashID[int64], RowBytes: logChunkSize, Load: e.loadLogChunk,
+		MaxRows: 1024, MaxBytes: int64(e.cfg.MaxLogCacheBytes),
 	})
-	return newCachedTable(k, s.LogChunks, documentWriter[int64, model.LogChunk](integerKeyColumn))
+	return newCachedTable(spec, s.LogChunks, documentWriter[int64, model.LogChunk](integerKeyColumn))
 }
 
 // newTickTable creates the table of schedule history. Only unflushed ticks are in memory.
-func newTickTable(s *Set, k *Spec, m *tableEnv) stateTable {
+func newTickTable(s *Set, k *Spec, e *tableEnv) stateTable {
 	s.Ticks = rowcache.New(rowcache.Config[record.TickKey, job.Tick]{
-		Hash:     func(k record.TickKey) uint32 { return m.hashKey(k.Schedule) + hashID(k.Seq) },
+		Hash:     func(k record.TickKey) uint32 { return e.hashKey(k.Schedule) + hashID(k.Seq) },
 		RowBytes: func(t *job.Tick) int { return 150 + len(t.Reason) },
 		IsCold:   func(*job.Tick) bool { return true },
 		MaxRows:  1,
@@ -56,19 +56,19 @@ func newTickTable(s *Set, k *Spec, m *tableEnv) stateTable {
 	}))
 }
 
-func newAgentTable(s *Set, k *Spec, m *tableEnv) stateTable {
-	rows := newResidentTable(&s.Agents.Table, k, m, agentSize)
+func newAgentTable(s *Set, spec *Spec, e *tableEnv) stateTable {
+	rows := newResidentTable(&s.Agents.Table, spec, e, agentSize)
 	s.Agents = rowcache.WithSortedIndex(s.Agents.Table, job.Key.Compare)
 	return rows
 }
 
-func newScheduleTable(s *Set, k *Spec, m *tableEnv) stateTable {
-	rows := newResidentTable(&s.Schedules.Table, k, m, scheduleSize)
+func newScheduleTable(s *Set, spec *Spec, e *tableEnv) stateTable {
+	rows := newResidentTable(&s.Schedules.Table, spec, e, scheduleSize)
 	s.Schedules = rowcache.WithSortedIndex(s.Schedules.Table, job.Key.Compare)
 	return rows
 }
 
-func newQueueTableInSet(s *Set, k *Spec, _ *tableEnv) stateTable {
-	s.Queues = newQueueTable(k)
+func newQueueTableInSet(s *Set, spec *Spec, _ *tableEnv) stateTable {
+	s.Queues = newQueueTable(spec)
 	return s.Queues
 }

@@ -27,9 +27,9 @@ type ErrorGroupTable struct {
 	GroupCount int
 }
 
-func newErrorGroupTable(s *Set, k *Spec, m *tableEnv) stateTable {
+func newErrorGroupTable(s *Set, spec *Spec, e *tableEnv) stateTable {
 	s.ErrorGroups = new(ErrorGroupTable)
-	s.ErrorGroups.stateTable = newResidentTable(&s.ErrorGroups.Table, k, m, errorGroupSize)
+	s.ErrorGroups.stateTable = newResidentTable(&s.ErrorGroups.Table, spec, e, errorGroupSize)
 	return s.ErrorGroups
 }
 
@@ -83,8 +83,8 @@ func (t *ErrorGroupTable) UpdateForJobChange(old, next *job.Job, now job.Time) {
 	}
 	g.Count++
 	g.LastFailedAt, g.NewestJob = now, next.ID
-	if e := next.Error; e != nil {
-		g.ErrorKind, g.NewestMessage = e.Kind, record.TruncateDetail(e.Message)
+	if f := next.Error; f != nil {
+		g.ErrorKind, g.NewestMessage = f.Kind, record.TruncateDetail(f.Message)
 	}
 	t.Put(key, g)
 }

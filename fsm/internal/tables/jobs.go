@@ -33,12 +33,12 @@ type JobTable struct {
 
 type jobChange = rowcache.Change[job.ID, job.Job]
 
-func newJobTable(s *Set, k *Spec, m *tableEnv) stateTable {
-	t := &JobTable{tableSpec: k, db: m.db}
+func newJobTable(s *Set, spec *Spec, e *tableEnv) stateTable {
+	t := &JobTable{tableSpec: spec, db: e.db}
 	t.Table = rowcache.New(rowcache.Config[job.ID, job.Job]{
 		Hash: hashID[job.ID], RowBytes: record.JobSize, Load: t.ReadStored,
 		IsCold:  func(j *job.Job) bool { return j.State.Terminal() },
-		MaxRows: m.cfg.MaxCachedJobs, MaxBytes: int64(m.cfg.MaxJobCacheBytes),
+		MaxRows: e.cfg.MaxCachedJobs, MaxBytes: int64(e.cfg.MaxJobCacheBytes),
 	})
 	s.Jobs = t
 	return t

@@ -42,9 +42,9 @@ func EmptyQueue(key job.Key) (q job.Queue) {
 	return q
 }
 
-func newQueueTable(k *Spec) *QueueTable {
+func newQueueTable(s *Spec) *QueueTable {
 	return &QueueTable{
-		Spec:         k,
+		Spec:         s,
 		writer:       documentWriter[job.Key, record.QueueInfo](textKeyColumn),
 		byKey:        make(map[job.Key]*queueRow),
 		nextFlushGen: 1,
@@ -97,11 +97,11 @@ func (t *QueueTable) IsPaused(key job.Key) bool {
 	return q != nil && q.settings.Load().Paused
 }
 
-func (t *QueueTable) addRow(x record.QueueInfo) *queueRow {
-	q := &queueRow{key: x.Key()}
-	q.settings.Store(&x.Queue)
-	q.removed.Store(x.Removed)
-	for i, n := range x.CountsByState {
+func (t *QueueTable) addRow(info record.QueueInfo) *queueRow {
+	q := &queueRow{key: info.Key()}
+	q.settings.Store(&info.Queue)
+	q.removed.Store(info.Removed)
+	for i, n := range info.CountsByState {
 		q.jobCountsByState[i].Store(n)
 	}
 	t.mu.Lock()
@@ -111,15 +111,15 @@ func (t *QueueTable) addRow(x record.QueueInfo) *queueRow {
 }
 
 func (q *queueRow) snapshot() record.QueueInfo {
-	x := record.QueueInfo{Queue: *q.settings.Load(), Removed: q.removed.Load()}
-	for i := range x.CountsByState {
-		x.CountsByState[i] = q.jobCountsByState[i].Load()
+	info := record.QueueInfo{Queue: *q.settings.Load(), Removed: q.removed.Load()}
+	for i := range info.CountsByState {
+		info.CountsByState[i] = q.jobCountsByState[i].Load()
 	}
-	return x
+	return info
 }
 
-func (t *QueueTable) load(ctx context.Context, s *database.DB) error {
-	return loadDocs(ctx, s, t.Spec, func(_ job.Key, q *record.QueueInfo) { t.addRow(*q) })
+func (t *QueueTable) load(ctx context.Context, d *database.DB) error {
+	return loadDocs(ctx, d, t.Spec, func(_ job.Key, q *record.QueueInfo) { t.addRow(*q) })
 }
 
 // takeDirty takes what is dirty for a flush. The caller excludes apply.
@@ -128,8 +128,8 @@ func (t *QueueTable) takeDirty() {
 	for _, q := range t.dirtyRows {
 		switch t.byKey[q.key] {
 		case q:
-			x := q.snapshot()
-			t.flushingChanges = append(t.flushingChanges, rowcache.Change[job.Key, record.QueueInfo]{Key: q.key, Row: &x, MayExistOnDisk: true})
+			i := q.snapshot()
+			t.flushingChanges = append(t.flushingChanges, rowcache.Change[job.Key, record.QueueInfo]{Key: q.key, Row: &i, MayExistOnDisk: true})
 		case nil:
 			t.flushingChanges = append(t.flushingChanges, rowcache.Change[job.Key, record.QueueInfo]{Key: q.key, MayExistOnDisk: true})
 		default: // made anew since, and dirty as well

@@ -18,13 +18,13 @@ const (
 	maxCachedRunItems         = 16_384
 )
 
-func newRunTable(s *Set, k *Spec, m *tableEnv) stateTable {
+func newRunTable(s *Set, spec *Spec, e *tableEnv) stateTable {
 	s.Runs = rowcache.New(rowcache.Config[job.ID, job.Run]{
-		Hash: hashID[job.ID], RowBytes: record.RunSize, Load: m.loadRun,
+		Hash: hashID[job.ID], RowBytes: record.RunSize, Load: e.loadRun,
 		IsCold:  func(r *job.Run) bool { return r.State.Ended() },
-		MaxRows: maxCachedRuns, MaxBytes: int64(m.cfg.MaxJobCacheBytes) / 8,
+		MaxRows: maxCachedRuns, MaxBytes: int64(e.cfg.MaxJobCacheBytes) / 8,
 	})
-	return newCachedTable(k, s.Runs, rowWriter[job.ID, job.Run]{
+	return newCachedTable(spec, s.Runs, rowWriter[job.ID, job.Run]{
 		keyColumns: func(id job.ID) []driver.Value {
 			return []driver.Value{int64(id), nil, nil, nil, nil, nil, nil, nil, nil}[:1]
 		},
@@ -35,13 +35,13 @@ func newRunTable(s *Set, k *Spec, m *tableEnv) stateTable {
 	})
 }
 
-func newWorkflowVersionTable(s *Set, k *Spec, m *tableEnv) stateTable {
+func newWorkflowVersionTable(s *Set, spec *Spec, e *tableEnv) stateTable {
 	s.WorkflowVersions = rowcache.New(rowcache.Config[job.Key, job.WorkflowVersion]{
-		Hash: m.hashKey, Load: m.loadWorkflowVersion,
+		Hash: e.hashKey, Load: e.loadWorkflowVersion,
 		RowBytes: func(v *job.WorkflowVersion) int { return 300 + len(v.Source) },
-		MaxRows:  maxCachedWorkflowVersions, MaxBytes: int64(m.cfg.MaxJobCacheBytes) / 16,
+		MaxRows:  maxCachedWorkflowVersions, MaxBytes: int64(e.cfg.MaxJobCacheBytes) / 16,
 	})
-	return newCachedTable(k, s.WorkflowVersions, documentWriter[job.Key, job.WorkflowVersion](textKeyColumn))
+	return newCachedTable(spec, s.WorkflowVersions, documentWriter[job.Key, job.WorkflowVersion](textKeyColumn))
 }
 
 // RunItemTable is the table of loop items. Deleting a run deletes all its items with one statement.
@@ -51,23 +51,23 @@ type RunItemTable struct {
 	deletedRuns, flushingDeletedRuns []job.ID // runs deleted since the last flush, and those of the current flush
 }
 
-func newRunItemTable(s *Set, k *Spec, m *tableEnv) stateTable {
+func newRunItemTable(s *Set, spec *Spec, e *tableEnv) stateTable {
 	t := rowcache.New(rowcache.Config[job.StepRef, job.RunItem]{
 		Hash: func(ref job.StepRef) uint32 {
-			return m.hashKey(job.Key(ref.Step)) + hashID(ref.Run)*0x9e3779b1 + uint32(ref.Item) //nolint:gosec // only a hash
+			return e.hashKey(job.Key(ref.Step)) + hashID(ref.Run)*0x9e3779b1 + uint32(ref.Item) //nolint:gosec // only a hash
 		},
-		RowBytes: func(x *job.RunItem) int { return 300 + len(x.Output) + model.RunErrorSize(x.Error) },
-		IsCold:   func(x *job.RunItem) bool { return x.State.Ended() },
-		Load:     m.loadRunItem,
-		MaxRows:  maxCachedRunItems, MaxBytes: int64(m.cfg.MaxJobCacheBytes) / 16,
+		RowBytes: func(i *job.RunItem) int { return 300 + len(i.Output) + model.RunErrorSize(i.Error) },
+		IsCold:   func(i *job.RunItem) bool { return i.State.Ended() },
+		Load:     e.loadRunItem,
+		MaxRows:  maxCachedRunItems, MaxBytes: int64(e.cfg.MaxJobCacheBytes) / 16,
 	})
-	s.RunItems = &RunItemTable{Table: t, stateTable: newCachedTable(k, t, rowWriter[job.StepRef, job.RunItem]{
+	s.RunItems = &RunItemTable{Table: t, stateTable: newCachedTable(spec, t, rowWriter[job.StepRef, job.RunItem]{
 		keyColumns: func(ref job.StepRef) []driver.Value {
 			return []driver.Value{int64(ref.Run), ref.Step, ref.Item, nil, nil}[:3]
 		},
-		appendValueColumns: func(tx *database.Tx, columns []driver.Value, x *job.RunItem) ([]driver.Value, error) {
-			doc, err := tx.EncodeWithChecksum(x)
-			return append(columns, int64(x.State), doc), err
+		appendValueColumns: func(tx *database.Tx, columns []driver.Value, i *job.RunItem) ([]driver.Value, error) {
+			doc, err := tx.EncodeWithChecksum(i)
+			return append(columns, int64(i.State), doc), err
 		},
 	})}
 	return s.RunItems

@@ -29,17 +29,17 @@ func TestSpecsMatchSchemaAndSet(t *testing.T) {
 		t.Fatal(err)
 	}
 	for i := range Specs {
-		k := &Specs[i]
+		s := &Specs[i]
 		var key []string
-		err := db.ForEachRow(t.Context(), "SELECT name FROM pragma_table_info('"+k.Name+"') WHERE pk > 0 ORDER BY pk", func(r database.Row) error {
+		err := db.ForEachRow(t.Context(), "SELECT name FROM pragma_table_info('"+s.Name+"') WHERE pk > 0 ORDER BY pk", func(r database.Row) error {
 			key = append(key, "")
 			return r.Scan(&key[len(key)-1])
 		})
-		if err != nil || strings.Join(key, ", ") != k.KeyColumns {
-			t.Errorf("the key of %s is %q, and the kind says %q; %v", k.Name, key, k.KeyColumns, err)
+		if err != nil || strings.Join(key, ", ") != s.KeyColumns {
+			t.Errorf("the key of %s is %q, and the kind says %q; %v", s.Name, key, s.KeyColumns, err)
 		}
-		if set.allTables[i].spec() != k {
-			t.Errorf("the rows of %s are at another place than their kind", k.Name)
+		if set.allTables[i].spec() != s {
+			t.Errorf("the rows of %s are at another place than their kind", s.Name)
 		}
 	}
 	// Every table in the state belongs to a kind. Otherwise it would be nil, or never flushed.

@@ -76,26 +76,26 @@ func (t *cachedTable[K, V]) residentBytes() int64 {
 }
 
 // newCachedTable returns the stateTable of a table whose rows are loaded on demand.
-func newCachedTable[K comparable, V any](k *Spec, t *rowcache.Table[K, V], w rowWriter[K, V]) stateTable {
-	return &cachedTable[K, V]{tableSpec: k, rowCache: t, writer: w}
+func newCachedTable[K comparable, V any](s *Spec, t *rowcache.Table[K, V], w rowWriter[K, V]) stateTable {
+	return &cachedTable[K, V]{tableSpec: s, rowCache: t, writer: w}
 }
 
 // newResidentTable creates a table of named documents that is entirely in memory, stores it in *table
 // and returns its stateTable.
-func newResidentTable[V any, P record.Document[V]](table **rowcache.Table[job.Key, V], k *Spec, m *tableEnv, size func(*V) int) stateTable {
-	t := rowcache.New(rowcache.Config[job.Key, V]{Hash: m.hashKey, RowBytes: size})
+func newResidentTable[V any, P record.Document[V]](table **rowcache.Table[job.Key, V], s *Spec, e *tableEnv, size func(*V) int) stateTable {
+	t := rowcache.New(rowcache.Config[job.Key, V]{Hash: e.hashKey, RowBytes: size})
 	*table = t
 	return &cachedTable[job.Key, V]{
-		tableSpec: k, rowCache: t, writer: documentWriter[job.Key, V, P](textKeyColumn),
+		tableSpec: s, rowCache: t, writer: documentWriter[job.Key, V, P](textKeyColumn),
 		loadAllRowsFunc: func(ctx context.Context, st *database.DB) error {
-			return loadDocs[V, P](ctx, st, k, func(key job.Key, row *V) { t.CacheIfAbsent(key, row) })
+			return loadDocs[V, P](ctx, st, s, func(key job.Key, row *V) { t.CacheIfAbsent(key, row) })
 		},
 	}
 }
 
 // loadDocs calls f for every row of a table that consists of a key and a document.
-func loadDocs[V any, P record.Document[V]](ctx context.Context, st *database.DB, k *Spec, f func(job.Key, *V)) error {
-	return st.ForEachRow(ctx, k.SelectAllSQL(), func(r database.Row) error {
+func loadDocs[V any, P record.Document[V]](ctx context.Context, st *database.DB, s *Spec, f func(job.Key, *V)) error {
+	return st.ForEachRow(ctx, s.SelectAllSQL(), func(r database.Row) error {
 		var key job.Key
 		row, err := database.DecodeRow[V, P](r, &key)
 		if err == nil {
@@ -122,11 +122,11 @@ func documentWriter[K comparable, V any, P record.Document[V]](key func(K) []dri
 }
 
 // writeChanges inserts, replaces or deletes one row for each change.
-func writeChanges[K comparable, V any](tx *database.Tx, k *Spec, w *rowWriter[K, V], changes []rowcache.Change[K, V]) error {
+func writeChanges[K comparable, V any](tx *database.Tx, s *Spec, w *rowWriter[K, V], changes []rowcache.Change[K, V]) error {
 	if len(changes) == 0 {
 		return nil
 	}
-	putSQL, deleteSQL := k.putSQL(), k.deleteSQL()
+	putSQL, deleteSQL := s.putSQL(), s.deleteSQL()
 	for _, c := range changes {
 		columns := w.keyColumns(c.Key)
 		if c.Row == nil {
@@ -137,7 +137,7 @@ func writeChanges[K comparable, V any](tx *database.Tx, k *Spec, w *rowWriter[K,
 		}
 		columns, err := w.appendValueColumns(tx, columns, c.Row)
 		if err != nil {
-			return fmt.Errorf("encode a row of %s: %w", k.Name, err)
+			return fmt.Errorf("encode a row of %s: %w", s.Name, err)
 		}
 		if err := tx.Exec(putSQL, columns...); err != nil {
 			return err

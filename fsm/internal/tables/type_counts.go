@@ -100,14 +100,14 @@ func (t *TypeCountTable) rowForUpdate(key record.QueueTypeKey) *typeCountRow {
 	return r
 }
 
-func (t *TypeCountTable) addRow(key record.QueueTypeKey, x *record.TypeCounts) *typeCountRow {
+func (t *TypeCountTable) addRow(key record.QueueTypeKey, c *record.TypeCounts) *typeCountRow {
 	r := &typeCountRow{key: key}
-	for i, n := range x.CountsByState {
+	for i, n := range c.CountsByState {
 		r.jobCountsByState[i].Store(n)
 	}
-	for i := range x.RecentCompleted {
-		r.recentCompleted[i].Store(x.RecentCompleted[i])
-		r.recentFailed[i].Store(x.RecentFailed[i])
+	for i := range c.RecentCompleted {
+		r.recentCompleted[i].Store(c.RecentCompleted[i])
+		r.recentFailed[i].Store(c.RecentFailed[i])
 	}
 	t.mu.Lock()
 	t.byKey[key] = r
@@ -162,25 +162,25 @@ func (t *TypeCountTable) dropIfEmpty(r *typeCountRow) {
 }
 
 func (r *typeCountRow) snapshot() record.TypeCounts {
-	x := record.TypeCounts{Type: r.key.Type, RecentCompleted: r.recentCompleted.snapshot(), RecentFailed: r.recentFailed.snapshot()}
-	x.Namespace, x.Queue = r.key.Queue.Split()
-	for i := range x.CountsByState {
-		x.CountsByState[i] = r.jobCountsByState[i].Load()
+	c := record.TypeCounts{Type: r.key.Type, RecentCompleted: r.recentCompleted.snapshot(), RecentFailed: r.recentFailed.snapshot()}
+	c.Namespace, c.Queue = r.key.Queue.Split()
+	for i := range c.CountsByState {
+		c.CountsByState[i] = r.jobCountsByState[i].Load()
 	}
-	return x
+	return c
 }
 
-func (t *TypeCountTable) load(ctx context.Context, s *database.DB) error {
-	return s.ForEachRow(ctx, t.SelectAllSQL(), func(r database.Row) error {
+func (t *TypeCountTable) load(ctx context.Context, d *database.DB) error {
+	return d.ForEachRow(ctx, t.SelectAllSQL(), func(r database.Row) error {
 		var key record.QueueTypeKey
-		x, err := database.DecodeRow[record.TypeCounts](r, &key.Queue, &key.Type)
+		c, err := database.DecodeRow[record.TypeCounts](r, &key.Queue, &key.Type)
 		if err != nil {
 			return err
 		}
 		if key == (record.QueueTypeKey{}) {
-			t.countedAfterID = x.CountedAfterID
+			t.countedAfterID = c.CountedAfterID
 		}
-		t.addRow(key, x)
+		t.addRow(key, c)
 		return nil
 	})
 }
@@ -191,11 +191,11 @@ func (t *TypeCountTable) takeDirty() {
 	for _, r := range t.dirtyRows {
 		switch t.byKey[r.key] {
 		case r:
-			x := r.snapshot()
+			c := r.snapshot()
 			if r.key == (record.QueueTypeKey{}) {
-				x.CountedAfterID = t.countedAfterID
+				c.CountedAfterID = t.countedAfterID
 			}
-			t.flushingChanges = append(t.flushingChanges, rowcache.Change[record.QueueTypeKey, record.TypeCounts]{Key: r.key, Row: &x, MayExistOnDisk: true})
+			t.flushingChanges = append(t.flushingChanges, rowcache.Change[record.QueueTypeKey, record.TypeCounts]{Key: r.key, Row: &c, MayExistOnDisk: true})
 		case nil:
 			t.flushingChanges = append(t.flushingChanges, rowcache.Change[record.QueueTypeKey, record.TypeCounts]{Key: r.key, MayExistOnDisk: true})
 		default: // made anew since, and dirty as well

@@ -36,29 +36,29 @@ type agentActionDecoder func(w *rest.Response, r *http.Request) (func(ids []stri
 // agentActionRoutes has each action twice: for one agent, and for all that a selector takes.
 func (h *Handler) agentActionRoutes() []rest.Route {
 	var all []rest.Route
-	add := func(x rest.Route, verb, singleSummary, bulkSummary string, read agentActionDecoder) {
-		x.Tag, x.Permission = "agents", access.Operate
-		x.ErrorStatuses = []int{http.StatusNotFound}
-		if x.Method == "" {
-			x.Method = http.MethodPost
+	add := func(r rest.Route, verb, singleSummary, bulkSummary string, read agentActionDecoder) {
+		r.Tag, r.Permission = "agents", access.Operate
+		r.ErrorStatuses = []int{http.StatusNotFound}
+		if r.Method == "" {
+			r.Method = http.MethodPost
 		}
-		baseDoc, curl, id := x.Description, x.CurlExample, x.OperationID
-		x.Path, x.Summary, x.Params = "/v1/agents/{id}"+verb, singleSummary, []rest.Param{rest.RequestIDParam()}
-		x.SuccessResponses = []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The agent as it is now.", JSONBodyType: reflect.TypeFor[api.Agent]()}}
-		x.CurlExample, x.Handle = `$ORRERY/v1/agents/laptop`+verb+curl, h.singleAgentActionHandler(read)
+		baseDoc, curl, id := r.Description, r.CurlExample, r.OperationID
+		r.Path, r.Summary, r.Params = "/v1/agents/{id}"+verb, singleSummary, []rest.Param{rest.RequestIDParam()}
+		r.SuccessResponses = []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The agent as it is now.", JSONBodyType: reflect.TypeFor[api.Agent]()}}
+		r.CurlExample, r.Handle = `$ORRERY/v1/agents/laptop`+verb+curl, h.singleAgentActionHandler(read)
 		if curl == "" {
-			x.CurlExample = `-X POST ` + x.CurlExample
+			r.CurlExample = `-X POST ` + r.CurlExample
 		}
-		all = append(all, x)
-		x.OperationID, x.Path, x.Summary = id+"s", "/v1/agents"+verb, bulkSummary
-		x.Description = "All at once, or in steps of 1000. id=* takes every agent. " + baseDoc
-		x.Params = []rest.Param{SelectorParam, {Name: "dry_run", Kind: "boolean", DefaultValue: false, Doc: "Only say which agents it would be."}, rest.RequestIDParam()}
-		x.SuccessResponses = []rest.ResponseSpec{{Status: http.StatusOK, Doc: "Which they were.", JSONBodyType: reflect.TypeFor[api.AgentActionResult]()}}
-		x.CurlExample, x.Handle = `"$ORRERY/v1/agents`+verb+`?selector=env=prod"`+curl, h.bulkAgentActionHandler(read, maxAgentsPerCommand)
+		all = append(all, r)
+		r.OperationID, r.Path, r.Summary = id+"s", "/v1/agents"+verb, bulkSummary
+		r.Description = "All at once, or in steps of 1000. id=* takes every agent. " + baseDoc
+		r.Params = []rest.Param{SelectorParam, {Name: "dry_run", Kind: "boolean", DefaultValue: false, Doc: "Only say which agents it would be."}, rest.RequestIDParam()}
+		r.SuccessResponses = []rest.ResponseSpec{{Status: http.StatusOK, Doc: "Which they were.", JSONBodyType: reflect.TypeFor[api.AgentActionResult]()}}
+		r.CurlExample, r.Handle = `"$ORRERY/v1/agents`+verb+`?selector=env=prod"`+curl, h.bulkAgentActionHandler(read, maxAgentsPerCommand)
 		if curl == "" {
-			x.CurlExample = `-X POST ` + x.CurlExample
+			r.CurlExample = `-X POST ` + r.CurlExample
 		}
-		all = append(all, x)
+		all = append(all, r)
 	}
 	add(rest.Route{
 		Method: http.MethodPatch, OperationID: "patchAgent", RequestBodyType: reflect.TypeFor[agentPatchSchema](), RequestMediaTypes: []string{rest.MediaMergePatch, rest.MediaJSON},
@@ -97,8 +97,8 @@ func (h *Handler) agentActionRoutes() []rest.Route {
 }
 
 // decodeLabelPatch reads a patch of the server's labels.
-func (h *Handler) decodeLabelPatch(w *rest.Response, r *http.Request) (func(ids []string) command.Command, error) {
-	b, err := w.ReadJSONBody(r, rest.MaxSmallBodyBytes, rest.MediaMergePatch, rest.MediaJSON)
+func (h *Handler) decodeLabelPatch(response *rest.Response, r *http.Request) (func(ids []string) command.Command, error) {
+	b, err := response.ReadJSONBody(r, rest.MaxSmallBodyBytes, rest.MediaMergePatch, rest.MediaJSON)
 	if err != nil {
 		return nil, err
 	}
@@ -135,8 +135,8 @@ func (h *Handler) decodeLabelPatch(w *rest.Response, r *http.Request) (func(ids 
 }
 
 func (h *Handler) cordonDecoder(on bool) agentActionDecoder {
-	return func(w *rest.Response, r *http.Request) (func(ids []string) command.Command, error) {
-		p, err := h.Backend.ReadPauseRequest(w, r, on)
+	return func(response *rest.Response, r *http.Request) (func(ids []string) command.Command, error) {
+		p, err := h.Backend.ReadPauseRequest(response, r, on)
 		return func(ids []string) command.Command {
 			return &command.CordonAgents{IDs: ids, Cordoned: on, Reason: p.Reason, Until: p.Until}
 		}, err
@@ -144,9 +144,9 @@ func (h *Handler) cordonDecoder(on bool) agentActionDecoder {
 }
 
 func (h *Handler) stopRequestDecoder(to job.OrderAction) agentActionDecoder {
-	return func(w *rest.Response, r *http.Request) (func(ids []string) command.Command, error) {
+	return func(response *rest.Response, r *http.Request) (func(ids []string) command.Command, error) {
 		c := command.OrderAgents{Action: to}
-		err := w.DecodeBody(r, rest.MaxSmallBodyBytes, true, []string{"reason", "now", "within"}, func(d *rest.Decoder, p rest.FieldPath, name string, value []byte) {
+		err := response.DecodeBody(r, rest.MaxSmallBodyBytes, true, []string{"reason", "now", "within"}, func(d *rest.Decoder, p rest.FieldPath, name string, value []byte) {
 			switch name {
 			case "now":
 				c.Immediate = d.Boolean(p, value)
@@ -166,30 +166,30 @@ func (h *Handler) stopRequestDecoder(to job.OrderAction) agentActionDecoder {
 
 // singleAgentActionHandler records what is said of the agent in the path.
 func (h *Handler) singleAgentActionHandler(read agentActionDecoder) rest.HandlerFunc {
-	return func(w *rest.Response, r *http.Request, _ *rest.Query) error {
+	return func(response *rest.Response, r *http.Request, _ *rest.Query) error {
 		id, err := rest.PathName(r, "id", "an agent")
 		if err != nil {
 			return err
 		}
-		newCommand, err := read(w, r)
+		newCommand, err := read(response, r)
 		if err != nil {
 			return err
 		}
 		if err := h.Backend.CatchUpWithLeader(r.Context()); err != nil {
 			return err
 		}
-		key := w.NamespacedKey(id)
+		key := response.NamespacedKey(id)
 		if _, err := h.Machine.Agent(key); err != nil {
 			return WrapAgentNotFound(id, err)
 		}
-		if _, err := h.Backend.ProposeCommand(w, r, newCommand([]string{string(key)})); err != nil {
+		if _, err := h.Backend.ProposeCommand(response, r, newCommand([]string{string(key)})); err != nil {
 			return err
 		}
 		agent, err := h.Machine.Agent(key)
 		if err != nil {
 			return WrapAgentNotFound(id, err)
 		}
-		return w.WriteJSON(http.StatusOK, h.agentView(agent))
+		return response.WriteJSON(http.StatusOK, h.agentView(agent))
 	}
 }
 
@@ -201,7 +201,7 @@ const maxAgentCommandBytes = 1 << 20
 
 // bulkAgentActionHandler records what is said of all agents that the selector takes.
 func (h *Handler) bulkAgentActionHandler(read agentActionDecoder, perCommand int) rest.HandlerFunc {
-	return func(w *rest.Response, r *http.Request, q *rest.Query) error {
+	return func(response *rest.Response, r *http.Request, q *rest.Query) error {
 		s, dryRun := ParseSelector(q), q.Boolean("dry_run", false)
 		if s == nil && q.Err() == nil {
 			q.AddErrorf("missing_parameter", "selector", "is required; id=* takes every agent")
@@ -209,37 +209,37 @@ func (h *Handler) bulkAgentActionHandler(read agentActionDecoder, perCommand int
 		if err := q.Err(); err != nil {
 			return err
 		}
-		newCommand, err := read(w, r)
+		newCommand, err := read(response, r)
 		if err != nil {
 			return err
 		}
 		if err := h.Backend.CatchUpWithLeader(r.Context()); err != nil {
 			return err
 		}
-		agents, err := h.SelectAgents(r.Context(), s, h.Backend.AgentsInNamespace(w.Namespace))
+		agents, err := h.SelectAgents(r.Context(), s, h.Backend.AgentsInNamespace(response.Namespace))
 		if err != nil {
 			return err
 		}
 		result := &api.AgentActionResult{Agents: []string{}, DryRun: dryRun}
 		var keys []string
-		for _, x := range agents {
-			result.Agents = append(result.Agents, x.ID)
-			keys = append(keys, string(x.Key()))
+		for _, a := range agents {
+			result.Agents = append(result.Agents, a.ID)
+			keys = append(keys, string(a.Key()))
 		}
 		if dryRun {
-			return w.WriteJSON(http.StatusOK, result)
+			return response.WriteJSON(http.StatusOK, result)
 		}
 		// Each agent stores its own copy of the change, and memory is checked before each command.
 		perCommand := max(1, min(perCommand, maxAgentCommandBytes/newCommand(nil).Msgsize()))
 		part := uint32(0)
 		for chunk := range slices.Chunk(keys, perCommand) {
-			item, err := w.NewCommandItem(r, newCommand(chunk))
+			item, err := response.NewCommandItem(r, newCommand(chunk))
 			if err != nil {
 				return err
 			}
 			item.RequestPart = part
 			part++
-			res, err := h.Backend.ProposeItemAndAwaitApply(r.Context(), w, item)
+			res, err := h.Backend.ProposeItemAndAwaitApply(r.Context(), response, item)
 			if e, ok := errors.AsType[*job.Error](err); ok && result.Changed > 0 && e.Kind != job.Unknown {
 				partial := *e
 				partial.Message = fmt.Sprintf("only %d of %d agents were changed: %s", result.Changed, len(keys), e.Message)
@@ -249,28 +249,28 @@ func (h *Handler) bulkAgentActionHandler(read agentActionDecoder, perCommand int
 			}
 			result.Changed += int64(res.AffectedCount)
 		}
-		return w.WriteJSON(http.StatusOK, result)
+		return response.WriteJSON(http.StatusOK, result)
 	}
 }
 
-func (h *Handler) deleteAgent(w *rest.Response, r *http.Request, _ *rest.Query) error {
+func (h *Handler) deleteAgent(response *rest.Response, r *http.Request, _ *rest.Query) error {
 	id, err := rest.PathName(r, "id", "an agent")
 	if err != nil {
 		return err
 	}
-	if err := w.RequireEmptyBody(r); err != nil {
+	if err := response.RequireEmptyBody(r); err != nil {
 		return err
 	}
-	res, err := h.Backend.ProposeCommand(w, r, &command.ForgetAgents{IDs: []string{string(w.NamespacedKey(id))}})
+	res, err := h.Backend.ProposeCommand(response, r, &command.ForgetAgents{IDs: []string{string(response.NamespacedKey(id))}})
 	if err != nil {
 		return err
 	}
 	if res.AffectedCount == 0 {
-		if _, err := h.Machine.Agent(w.NamespacedKey(id)); err != nil {
+		if _, err := h.Machine.Agent(response.NamespacedKey(id)); err != nil {
 			return WrapAgentNotFound(id, err)
 		}
 		return job.Errorf(job.Conflict, "agent_connected", "agent %s is connected", id).WithHint("POST /v1/agents/%s/shutdown ends it", id)
 	}
-	w.WriteHeader(http.StatusNoContent)
+	response.WriteHeader(http.StatusNoContent)
 	return nil
 }

@@ -102,11 +102,11 @@ func (h *Handler) agentView(agent *job.Agent) api.Agent {
 // newestHandlerVersions are those in which connected agents handle each type.
 func newestHandlerVersions(agents []*job.Agent) map[string]string {
 	newest := make(map[string]string)
-	for _, x := range agents {
-		if x.Status.Offline() {
+	for _, a := range agents {
+		if a.Status.Offline() {
 			continue
 		}
-		for _, c := range x.Capabilities {
+		for _, c := range a.Capabilities {
 			if c.Version != "" && selector.CompareVersions(c.Version, newest[c.Type]) > 0 {
 				newest[c.Type] = c.Version
 			}
@@ -136,48 +136,48 @@ func (h *Handler) agentViewWithOutdatedTypes(agent *job.Agent, newest map[string
 	return info
 }
 
-func (h *Handler) listAgents(w *rest.Response, r *http.Request, q *rest.Query) error {
+func (h *Handler) listAgents(response *rest.Response, r *http.Request, q *rest.Query) error {
 	s := ParseSelector(q)
 	limit, scope := int(q.Integer("limit", 0, 1, rest.MaxPageItems)), q.CursorScope("agents")
 	after := q.ParseNameCursor(scope)
-	if err := h.Backend.PrepareJSONRead(w, r, q); err != nil {
+	if err := h.Backend.PrepareJSONRead(response, r, q); err != nil {
 		return err
 	}
-	list, all := api.AgentList{Agents: []api.Agent{}}, h.Backend.AgentsInNamespace(w.Namespace)
+	list, all := api.AgentList{Agents: []api.Agent{}}, h.Backend.AgentsInNamespace(response.Namespace)
 	newest := newestHandlerVersions(all)
 	selected, err := h.SelectAgents(r.Context(), s, all)
 	if err != nil {
 		return err
 	}
-	selected = slices.DeleteFunc(selected, func(x *job.Agent) bool { return x.ID <= after })
+	selected = slices.DeleteFunc(selected, func(a *job.Agent) bool { return a.ID <= after })
 	more := limit > 0 && len(selected) > limit
 	if more {
 		selected = selected[:limit]
 	}
 	if more {
-		list.NextCursor = w.LinkNextNamePage(r, selected[limit-1].ID, scope)
+		list.NextCursor = response.LinkNextNamePage(r, selected[limit-1].ID, scope)
 	}
 	size := 0
 	for _, agent := range selected {
 		size += agent.Msgsize()
 	}
 	if size > rest.MaxPageBytes/2 {
-		h.streamAgentList(w, selected, newest, list.NextCursor)
+		h.streamAgentList(response, selected, newest, list.NextCursor)
 		return nil
 	}
 	for _, agent := range selected {
 		list.Agents = append(list.Agents, h.agentViewWithOutdatedTypes(agent, newest))
 	}
-	return w.WriteJSON(http.StatusOK, &list)
+	return response.WriteJSON(http.StatusOK, &list)
 }
 
 // streamAgentList sends an AgentList one agent at a time. The list has no pages by default, and its JSON
 // can be several times the memory that all agents may use.
-func (h *Handler) streamAgentList(w *rest.Response, agents []*job.Agent, newest map[string]string, nextCursor string) {
-	w.ShrinkResponseMemory(rest.MaxPageBytes)
-	w.Header().Set("Content-Type", rest.MediaJSON)
-	w.WriteHeader(http.StatusOK)
-	rc := http.NewResponseController(w.ResponseWriter)
+func (h *Handler) streamAgentList(r *rest.Response, agents []*job.Agent, newest map[string]string, nextCursor string) {
+	r.ShrinkResponseMemory(rest.MaxPageBytes)
+	r.Header().Set("Content-Type", rest.MediaJSON)
+	r.WriteHeader(http.StatusOK)
+	rc := http.NewResponseController(r.ResponseWriter)
 	_ = rc.SetWriteDeadline(time.Now().Add(rest.ResponseTimeout))
 	defer func() { _ = rc.SetWriteDeadline(time.Time{}) }()
 	b := rest.GetBuffer()
@@ -189,7 +189,7 @@ func (h *Handler) streamAgentList(w *rest.Response, agents []*job.Agent, newest 
 		}
 		err := rest.EncodeJSON(b, h.agentViewWithOutdatedTypes(agent, newest))
 		if err == nil && b.Len() > rest.SocketBufferBytes {
-			_, err = b.WriteTo(w)
+			_, err = b.WriteTo(r)
 		}
 		if err != nil {
 			panic(http.ErrAbortHandler) // the client must not take a part for the whole list
@@ -200,37 +200,37 @@ func (h *Handler) streamAgentList(w *rest.Response, agents []*job.Agent, newest 
 		b.WriteString(`,"next_cursor":` + strconv.Quote(nextCursor))
 	}
 	b.WriteString("}\n")
-	_, _ = b.WriteTo(w)
+	_, _ = b.WriteTo(r)
 }
 
-func (h *Handler) getAgent(w *rest.Response, r *http.Request, q *rest.Query) error {
+func (h *Handler) getAgent(response *rest.Response, r *http.Request, q *rest.Query) error {
 	id, err := rest.PathName(r, "id", "an agent")
 	if err != nil {
 		return err
 	}
-	if err := h.Backend.EnsureReadConsistency(r.Context(), w, q); err != nil {
+	if err := h.Backend.EnsureReadConsistency(r.Context(), response, q); err != nil {
 		return err
 	}
-	agent, err := h.Machine.Agent(w.NamespacedKey(id))
+	agent, err := h.Machine.Agent(response.NamespacedKey(id))
 	if err != nil {
 		return WrapAgentNotFound(id, err)
 	}
-	return w.WriteJSON(http.StatusOK, h.agentView(agent))
+	return response.WriteJSON(http.StatusOK, h.agentView(agent))
 }
 
-func (h *Handler) getAgentHistory(w *rest.Response, r *http.Request, q *rest.Query) error {
+func (h *Handler) getAgentHistory(response *rest.Response, r *http.Request, q *rest.Query) error {
 	id, err := rest.PathName(r, "id", "an agent")
 	if err != nil {
 		return err
 	}
-	if err := h.Backend.EnsureReadConsistency(r.Context(), w, q); err != nil {
+	if err := h.Backend.EnsureReadConsistency(r.Context(), response, q); err != nil {
 		return err
 	}
-	agent, err := h.Machine.Agent(w.NamespacedKey(id))
+	agent, err := h.Machine.Agent(response.NamespacedKey(id))
 	if err != nil {
 		return WrapAgentNotFound(id, err)
 	}
-	return w.WriteJSON(http.StatusOK, &api.AgentHistory{Changes: append([]job.AgentChange{}, agent.History...)})
+	return response.WriteJSON(http.StatusOK, &api.AgentHistory{Changes: append([]job.AgentChange{}, agent.History...)})
 }
 
 // WrapAgentNotFound adds the agent's ID to job.ErrAgentNotFound. It returns other errors unchanged.
@@ -239,9 +239,9 @@ func WrapAgentNotFound(id string, err error) error {
 }
 
 // connectAgent hands the connection over. It lasts as long as the agent stays.
-func (h *Handler) connectAgent(w *rest.Response, r *http.Request, _ *rest.Query) error {
-	w.IsLongRunning = true
-	r.Header.Set(job.NamespaceHeader, w.Namespace)
-	h.WebSocketHandler.ServeHTTP(w, r)
+func (h *Handler) connectAgent(response *rest.Response, r *http.Request, _ *rest.Query) error {
+	response.IsLongRunning = true
+	r.Header.Set(job.NamespaceHeader, response.Namespace)
+	h.WebSocketHandler.ServeHTTP(response, r)
 	return nil
 }

@@ -34,42 +34,42 @@ func (h *Handler) agentGroupsRoute() rest.Route {
 	}
 }
 
-func (h *Handler) groupAgents(w *rest.Response, r *http.Request, q *rest.Query) error {
+func (h *Handler) groupAgents(response *rest.Response, r *http.Request, q *rest.Query) error {
 	s, by, gauge := ParseSelector(q), q.NonEmptyString("by", job.MaxNameBytes), q.NonEmptyString("gauge", job.MaxNameBytes)
-	if err := h.Backend.PrepareJSONRead(w, r, q); err != nil {
+	if err := h.Backend.PrepareJSONRead(response, r, q); err != nil {
 		return err
 	}
-	agents, err := h.SelectAgents(r.Context(), s, h.Backend.AgentsInNamespace(w.Namespace))
+	agents, err := h.SelectAgents(r.Context(), s, h.Backend.AgentsInNamespace(response.Namespace))
 	if err != nil {
 		return err
 	}
-	return w.WriteJSON(http.StatusOK, h.buildAgentGroups(agents, cmp.Or(by, "group"), gauge))
+	return response.WriteJSON(http.StatusOK, h.buildAgentGroups(agents, cmp.Or(by, "group"), gauge))
 }
 
 // buildAgentGroups returns the groups of agents, which are sorted by id.
 func (h *Handler) buildAgentGroups(agents []*job.Agent, by, gauge string) *api.AgentGroups {
 	sum, groups := &api.AgentGroups{Total: len(agents)}, map[string]*agentGroupBuilder{}
 	labels, gauges, types := boundedNameSet{}, boundedNameSet{}, boundedNameSet{}
-	for _, x := range agents {
-		name := agentGroupNameBy(x, by)
+	for _, a := range agents {
+		name := agentGroupNameBy(a, by)
 		g := groups[name]
 		if g == nil {
 			g = &agentGroupBuilder{AgentGroup: api.AgentGroup{Name: name}}
 			groups[name] = g
 		}
-		load, known := h.Scheduler.AgentLoad(x.Key())
+		load, known := h.Scheduler.AgentLoad(a.Key())
 		var value *float64
-		if v, ok := gaugeOrSlotUtilization(x, &load, gauge); known && ok {
+		if v, ok := gaugeOrSlotUtilization(a, &load, gauge); known && ok {
 			value, sum.Max = &v, max(sum.Max, v)
 		}
-		g.addAgent(x, value)
-		for _, l := range x.AllLabels() {
+		g.addAgent(a, value)
+		for _, l := range a.AllLabels() {
 			labels.add(l.Key)
 		}
 		for name := range load.Gauges {
 			gauges.add(name)
 		}
-		for _, c := range x.Capabilities {
+		for _, c := range a.Capabilities {
 			types.add(c.Type)
 		}
 	}
@@ -84,9 +84,9 @@ type agentGroupBuilder struct {
 	meanSampleCount int
 }
 
-func (g *agentGroupBuilder) addAgent(x *job.Agent, value *float64) {
+func (g *agentGroupBuilder) addAgent(a *job.Agent, value *float64) {
 	g.Count++
-	if x.Status.Offline() {
+	if a.Status.Offline() {
 		g.OfflineCount++
 	}
 	if value != nil { // without a sum, which huge gauges would make infinite
@@ -94,7 +94,7 @@ func (g *agentGroupBuilder) addAgent(x *job.Agent, value *float64) {
 		g.Mean += *value/float64(g.meanSampleCount) - g.Mean/float64(g.meanSampleCount)
 	}
 	if len(g.Agents) < maxAgentsListedInGroups {
-		g.Agents = append(g.Agents, api.AgentValue{ID: x.ID, State: x.State(), Value: value})
+		g.Agents = append(g.Agents, api.AgentValue{ID: a.ID, State: a.State(), Value: value})
 	}
 }
 
@@ -116,28 +116,28 @@ func trimToLargestGroups(groups map[string]*agentGroupBuilder) []*api.AgentGroup
 	return list
 }
 
-func agentGroupNameBy(x *job.Agent, by string) string {
+func agentGroupNameBy(a *job.Agent, by string) string {
 	switch by {
 	case "group":
-		return x.Group
+		return a.Group
 	case "node":
-		return x.Node
+		return a.Node
 	case "version":
-		return x.Version
+		return a.Version
 	case "status":
-		return x.Status.String()
+		return a.Status.String()
 	}
-	value, _ := x.Label(by)
+	value, _ := a.Label(by)
 	return value
 }
 
 // gaugeOrSlotUtilization returns a gauge of an agent that is connected; for "" how busy it is.
-func gaugeOrSlotUtilization(x *job.Agent, load *api.AgentLoad, gauge string) (float64, bool) {
+func gaugeOrSlotUtilization(a *job.Agent, load *api.AgentLoad, gauge string) (float64, bool) {
 	if gauge == "" {
-		return float64(load.Held) / float64(max(1, x.Slots)), !x.Status.Offline()
+		return float64(load.Held) / float64(max(1, a.Slots)), !a.Status.Offline()
 	}
 	value, ok := load.Gauges[gauge]
-	return value, ok && !x.Status.Offline()
+	return value, ok && !a.Status.Offline()
 }
 
 // boundedNameSet is a set of at most maxNameSetSize.

@@ -29,12 +29,12 @@ func ParseSelector(q *rest.Query) *selector.Selector {
 
 // selectorInput is what is known of an agent, as far as a selector asks for it.
 func (h *Handler) selectorInput(s *selector.Selector, agent *job.Agent) selector.Agent {
-	k := selector.Agent{Agent: agent}
+	a := selector.Agent{Agent: agent}
 	if s.NeedsGauges() {
 		load, _ := h.Scheduler.AgentLoad(agent.Key())
-		k.Gauges = load.Gauges
+		a.Gauges = load.Gauges
 	}
-	return k
+	return a
 }
 
 // SelectAgents returns the agents that match s.
@@ -58,14 +58,14 @@ func (h *Handler) SelectAgents(ctx context.Context, s *selector.Selector, agents
 func (h *Handler) NoAgentForCallError(ctx context.Context, typ string, s *selector.Selector, agents []*job.Agent) error {
 	var types []string
 	var connected []selector.Agent
-	for _, x := range agents {
-		if x.Status != job.AgentReady {
+	for _, a := range agents {
+		if a.Status != job.AgentReady {
 			continue
 		}
-		for _, c := range x.Capabilities {
+		for _, c := range a.Capabilities {
 			types = append(types, c.Type)
 		}
-		connected = append(connected, h.selectorInput(s, x))
+		connected = append(connected, h.selectorInput(s, a))
 	}
 	matches, err := s.Select(ctx, connected)
 	switch {
@@ -95,9 +95,9 @@ func (h *Handler) ReadyAgentIDs(namespace, text string) []string {
 	// A selector that is too expensive matches no agent, which fails the step.
 	agents, _ := h.SelectAgents(context.Background(), s, h.Backend.AgentsInNamespace(namespace))
 	var ids []string
-	for _, x := range agents {
-		if x.Status == job.AgentReady {
-			ids = append(ids, x.ID)
+	for _, a := range agents {
+		if a.Status == job.AgentReady {
+			ids = append(ids, a.ID)
 		}
 	}
 	slices.Sort(ids)

@@ -138,17 +138,17 @@ func (h *Handler) twinStateRoutes(side job.TwinSide) []rest.Route {
 	}
 }
 
-func (h *Handler) listTwins(w *rest.Response, r *http.Request, q *rest.Query) error {
+func (h *Handler) listTwins(response *rest.Response, r *http.Request, q *rest.Query) error {
 	_, hasFilter := q.String("differs")
 	differs := q.Boolean("differs", false)
 	limit, scope := int(q.Integer("limit", 50, 1, rest.MaxPageItems)), q.CursorScope("twins")
 	after := q.ParseNameCursor(scope)
-	if err := h.Backend.PrepareJSONRead(w, r, q); err != nil {
+	if err := h.Backend.PrepareJSONRead(response, r, q); err != nil {
 		return err
 	}
 	list := api.TwinList{Twins: []api.TwinSummary{}}
 	for _, t := range h.Machine.Twins() {
-		if t.Namespace != w.Namespace || t.Agent <= after {
+		if t.Namespace != response.Namespace || t.Agent <= after {
 			continue
 		}
 		line := api.TwinSummary{
@@ -159,33 +159,33 @@ func (h *Handler) listTwins(w *rest.Response, r *http.Request, q *rest.Query) er
 			continue
 		}
 		if n := len(list.Twins); n == limit {
-			list.NextCursor = w.LinkNextNamePage(r, list.Twins[n-1].Agent, scope)
+			list.NextCursor = response.LinkNextNamePage(r, list.Twins[n-1].Agent, scope)
 			break
 		}
 		list.Twins = append(list.Twins, line)
 	}
-	return w.WriteJSON(http.StatusOK, &list)
+	return response.WriteJSON(http.StatusOK, &list)
 }
 
-func (h *Handler) getTwin(w *rest.Response, r *http.Request, q *rest.Query) error {
+func (h *Handler) getTwin(response *rest.Response, r *http.Request, q *rest.Query) error {
 	id, err := rest.PathName(r, "id", "an agent")
 	if err != nil {
 		return err
 	}
-	if err := h.Backend.EnsureReadConsistency(r.Context(), w, q); err != nil {
+	if err := h.Backend.EnsureReadConsistency(r.Context(), response, q); err != nil {
 		return err
 	}
-	return h.respondWithTwin(w, id, job.TwinDesired)
+	return h.respondWithTwin(response, id, job.TwinDesired)
 }
 
 // respondWithTwin answers with a twin, and with the version of one of its states.
-func (h *Handler) respondWithTwin(w *rest.Response, id string, side job.TwinSide) error {
-	t := h.Machine.Twin(w.NamespacedKey(id))
+func (h *Handler) respondWithTwin(r *rest.Response, id string, side job.TwinSide) error {
+	t := h.Machine.Twin(r.NamespacedKey(id))
 	if t == nil {
 		return fsm.ErrNoTwin(id)
 	}
-	w.SetETagRevision(t.Side(side).Version)
-	return w.WriteJSON(http.StatusOK, &api.Twin{Twin: *t, Difference: t.Difference()})
+	r.SetETagRevision(t.Side(side).Version)
+	return r.WriteJSON(http.StatusOK, &api.Twin{Twin: *t, Difference: t.Difference()})
 }
 
 // twinUpdateHandler returns the handler that patches or replaces a state.
@@ -194,7 +194,7 @@ func (h *Handler) twinUpdateHandler(side job.TwinSide, replace bool) rest.Handle
 	if replace {
 		types = types[1:]
 	}
-	return func(w *rest.Response, r *http.Request, _ *rest.Query) error {
+	return func(response *rest.Response, r *http.Request, _ *rest.Query) error {
 		id, err := rest.PathName(r, "id", "an agent")
 		if err != nil {
 			return err
@@ -204,23 +204,23 @@ func (h *Handler) twinUpdateHandler(side job.TwinSide, replace bool) rest.Handle
 			return err
 		}
 		c := &command.ChangeTwin{
-			Agents: []job.Key{w.NamespacedKey(id)}, Side: side, Replace: replace,
+			Agents: []job.Key{response.NamespacedKey(id)}, Side: side, Replace: replace,
 			Precondition: precondition,
 		}
-		if c.Patch, err = h.readTwinStateBody(w, r, types); err != nil {
+		if c.Patch, err = h.readTwinStateBody(response, r, types); err != nil {
 			return err
 		}
-		res, err := h.Backend.ProposeCommand(w, r, c)
+		res, err := h.Backend.ProposeCommand(response, r, c)
 		if rest.IsRevisionConflict(err) || precondition.MustExist && job.KindOf(err) == job.NotFound {
 			if err := h.Machine.WaitApplied(r.Context(), res.Index); err != nil {
 				return err
 			}
-			return twinPreconditionError(id, h.Machine.Twin(w.NamespacedKey(id)), side)
+			return twinPreconditionError(id, h.Machine.Twin(response.NamespacedKey(id)), side)
 		}
 		if err != nil {
 			return err
 		}
-		return h.respondWithTwin(w, id, side)
+		return h.respondWithTwin(response, id, side)
 	}
 }
 
@@ -229,8 +229,8 @@ func (h *Handler) twinUpdateHandler(side job.TwinSide, replace bool) rest.Handle
 const MaxTwinsPerCommand = 100
 
 // decodeDesiredStatePatch reads a patch of what many agents should be.
-func (h *Handler) decodeDesiredStatePatch(w *rest.Response, r *http.Request) (func(ids []string) command.Command, error) {
-	patch, err := h.readTwinStateBody(w, r, []string{rest.MediaMergePatch, rest.MediaJSON})
+func (h *Handler) decodeDesiredStatePatch(response *rest.Response, r *http.Request) (func(ids []string) command.Command, error) {
+	patch, err := h.readTwinStateBody(response, r, []string{rest.MediaMergePatch, rest.MediaJSON})
 	return func(ids []string) command.Command {
 		c := &command.ChangeTwin{Side: job.TwinDesired, Patch: patch}
 		for _, id := range ids {
@@ -241,8 +241,8 @@ func (h *Handler) decodeDesiredStatePatch(w *rest.Response, r *http.Request) (fu
 }
 
 // readTwinStateBody reads a body that is a state of a twin, or a patch of one.
-func (h *Handler) readTwinStateBody(w *rest.Response, r *http.Request, types []string) (job.JSON, error) {
-	b, err := w.ReadJSONBody(r, rest.MaxSmallBodyBytes, types...)
+func (h *Handler) readTwinStateBody(response *rest.Response, r *http.Request, types []string) (job.JSON, error) {
+	b, err := response.ReadJSONBody(r, rest.MaxSmallBodyBytes, types...)
 	if err != nil {
 		return nil, err
 	}
@@ -255,21 +255,21 @@ func (h *Handler) readTwinStateBody(w *rest.Response, r *http.Request, types []s
 
 // twinPreconditionError refuses a change of a state that has not the version that a request wants.
 func twinPreconditionError(id string, t *job.Twin, side job.TwinSide) error {
-	f := &rest.HTTPError{StatusOverride: http.StatusPreconditionFailed}
+	e := &rest.HTTPError{StatusOverride: http.StatusPreconditionFailed}
 	if t == nil || t.Side(side).Version == 0 {
-		f.Cause = job.Errorf(job.Conflict, "precondition_failed", "agent %s has no %s state", id, side).WithHint("leave If-Match out to make one")
-		return f
+		e.Cause = job.Errorf(job.Conflict, "precondition_failed", "agent %s has no %s state", id, side).WithHint("leave If-Match out to make one")
+		return e
 	}
-	f.CurrentRevision = t.Side(side).Version
-	f.Cause = job.Errorf(job.Conflict, "precondition_failed", "the %s state of agent %s has version %d", side, id, f.CurrentRevision).
+	e.CurrentRevision = t.Side(side).Version
+	e.Cause = job.Errorf(job.Conflict, "precondition_failed", "the %s state of agent %s has version %d", side, id, e.CurrentRevision).
 		WithHint("read it again, and repeat your change on what it is now")
-	return f
+	return e
 }
 
-func (h *Handler) deleteTwin(w *rest.Response, r *http.Request, _ *rest.Query) error {
+func (h *Handler) deleteTwin(response *rest.Response, r *http.Request, _ *rest.Query) error {
 	id, err := rest.PathName(r, "id", "an agent")
 	if err != nil {
 		return err
 	}
-	return h.Backend.ProposeAndWriteNoContent(w, r, &command.DeleteTwin{Agent: w.NamespacedKey(id)})
+	return h.Backend.ProposeAndWriteNoContent(response, r, &command.DeleteTwin{Agent: response.NamespacedKey(id)})
 }

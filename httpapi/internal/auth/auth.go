@@ -31,9 +31,9 @@ func New(tokens *token.Set, hosts []string) *Authenticator {
 	return &Authenticator{tokens: tokens, allowedHosts: hosts}
 }
 
-// Authorize identifies the client, stores the result in w, and returns an error unless the client has the
+// Authorize identifies the client, stores the result in response, and returns an error unless the client has the
 // required permission.
-func (a *Authenticator) Authorize(w *rest.Response, r *http.Request, required access.Permission) error {
+func (a *Authenticator) Authorize(response *rest.Response, r *http.Request, required access.Permission) error {
 	if a.tokens == nil && !a.isLoopbackOrAllowedHost(r.Host) {
 		return &rest.HTTPError{Cause: job.Errorf(job.Forbidden, "foreign_host", "this node does not answer to the name %q", textutil.Excerpt(r.Host)).
 			WithHint("use 127.0.0.1 or localhost; for other names, start the node with a token")}
@@ -44,12 +44,12 @@ func (a *Authenticator) Authorize(w *rest.Response, r *http.Request, required ac
 	}
 	var tokenErr error
 	if a.tokens == nil {
-		w.Principal = access.Principal{Kind: access.LocalWithoutToken}
-	} else if w.TokenGrant, tokenErr = a.lookupRequestToken(r); tokenErr == nil {
-		w.Principal = access.Principal{Kind: access.TokenHolder, TokenName: w.TokenGrant.Name}
+		response.Principal = access.Principal{Kind: access.LocalWithoutToken}
+	} else if response.TokenGrant, tokenErr = a.lookupRequestToken(r); tokenErr == nil {
+		response.Principal = access.Principal{Kind: access.TokenHolder, TokenName: response.TokenGrant.Name}
 	}
 	switch {
-	case w.Principal.HasPermission(required):
+	case response.Principal.HasPermission(required):
 		return nil
 	case tokenErr != nil:
 		return tokenErr

@@ -44,48 +44,48 @@ type Session struct {
 const SessionPath = "/dashboard/session"
 
 // SignOut deletes the token cookie.
-func SignOut(w *rest.Response) {
+func SignOut(r *rest.Response) {
 	for _, name := range []string{SecureCookieName, insecureCookieName} {
-		http.SetCookie(w, newTokenCookie(name, "", -1))
+		http.SetCookie(r, newTokenCookie(name, "", -1))
 	}
-	w.WriteHeader(http.StatusNoContent)
+	r.WriteHeader(http.StatusNoContent)
 }
 
 // WriteSession responds with the client's Session.
-func (h *SessionHandler) WriteSession(w *rest.Response) error {
-	s := Session{SignedIn: w.Principal.Kind != access.Anonymous, TokenName: w.Principal.TokenName, Permissions: []string{}, NodeVersion: h.NodeVersion}
+func (h *SessionHandler) WriteSession(r *rest.Response) error {
+	s := Session{SignedIn: r.Principal.Kind != access.Anonymous, TokenName: r.Principal.TokenName, Permissions: []string{}, NodeVersion: h.NodeVersion}
 	for p := access.Public; p <= access.ConnectAgent; p++ {
-		if w.Principal.HasPermission(p) {
+		if r.Principal.HasPermission(p) {
 			s.Permissions = append(s.Permissions, p.String())
 		}
 	}
-	w.Header().Set("Cache-Control", "no-store")
-	return w.WriteJSON(http.StatusOK, &s)
+	r.Header().Set("Cache-Control", "no-store")
+	return r.WriteJSON(http.StatusOK, &s)
 }
 
 // SignIn checks the token in the request body and stores it in a cookie.
-func (h *SessionHandler) SignIn(w *rest.Response, r *http.Request) error {
+func (h *SessionHandler) SignIn(response *rest.Response, r *http.Request) error {
 	var secret string
-	err := w.DecodeBody(r, rest.MaxSmallBodyBytes, false, []string{"token"}, func(d *rest.Decoder, p rest.FieldPath, _ string, value []byte) {
+	err := response.DecodeBody(r, rest.MaxSmallBodyBytes, false, []string{"token"}, func(d *rest.Decoder, p rest.FieldPath, _ string, value []byte) {
 		secret = d.String(p, value)
 	})
 	if err != nil {
 		return err
 	}
 	if h.Auth.tokens == nil {
-		return h.WriteSession(w) // whoever gets here may do everything
+		return h.WriteSession(response) // whoever gets here may do everything
 	}
 	grant, err := h.Auth.lookupToken(secret)
 	if err != nil {
 		return err
 	}
-	w.Principal = access.Principal{Kind: access.TokenHolder, TokenName: grant.Name}
+	response.Principal = access.Principal{Kind: access.TokenHolder, TokenName: grant.Name}
 	name := insecureCookieName
 	if isSecureContext(r) {
 		name = SecureCookieName
 	}
-	http.SetCookie(w, newTokenCookie(name, base64.RawURLEncoding.EncodeToString([]byte(strings.TrimSpace(secret))), 0))
-	return h.WriteSession(w)
+	http.SetCookie(response, newTokenCookie(name, base64.RawURLEncoding.EncodeToString([]byte(strings.TrimSpace(secret))), 0))
+	return h.WriteSession(response)
 }
 
 func newTokenCookie(name, value string, maxAge int) *http.Cookie {

@@ -12,21 +12,21 @@ import (
 
 // FindJobWithCatchUp returns a job in the request's namespace. Before it reports that the job does not exist, it
 // catches up with the leader, so it finds jobs that were just submitted to another node.
-func (b *Backend) FindJobWithCatchUp(ctx context.Context, w *rest.Response, id job.ID) (*job.Job, error) {
-	j, err := b.findJobLocally(ctx, w, id)
+func (b *Backend) FindJobWithCatchUp(ctx context.Context, r *rest.Response, id job.ID) (*job.Job, error) {
+	j, err := b.findJobLocally(ctx, r, id)
 	if !errors.Is(err, job.ErrJobNotFound) {
 		return j, err
 	}
 	if err := b.CatchUpWithLeader(ctx); err != nil {
 		return nil, err
 	}
-	return b.findJobLocally(ctx, w, id)
+	return b.findJobLocally(ctx, r, id)
 }
 
 // findJobLocally is FindJobWithCatchUp without catching up.
-func (b *Backend) findJobLocally(ctx context.Context, w *rest.Response, id job.ID) (*job.Job, error) {
+func (b *Backend) findJobLocally(ctx context.Context, r *rest.Response, id job.ID) (*job.Job, error) {
 	j, err := b.machine.Job(ctx, id)
-	if err == nil && j.Namespace != w.Namespace {
+	if err == nil && j.Namespace != r.Namespace {
 		return nil, job.ErrJobNotFound
 	}
 	return j, err
@@ -50,29 +50,29 @@ func WrapReplayedJobDeleted(res *command.Result, err error) error {
 
 // WriteJob responds with a job. It raises Orrery-Index to the job's last change, so that a later read
 // at that index cannot return an older version.
-func (b *Backend) WriteJob(ctx context.Context, w *rest.Response, status int, j *job.Job) error {
-	j, err := b.ReserveJobResponseMemory(ctx, w, j)
+func (b *Backend) WriteJob(ctx context.Context, r *rest.Response, status int, j *job.Job) error {
+	j, err := b.ReserveJobResponseMemory(ctx, r, j)
 	if err != nil {
 		return err
 	}
-	w.RaiseIndexHeader(JobLastChangeIndex(j))
-	return w.WriteJSON(status, j)
+	r.RaiseIndexHeader(JobLastChangeIndex(j))
+	return r.WriteJSON(status, j)
 }
 
 // ReserveJobResponseMemory reserves the memory to respond with j. If it has to wait, it drops j and reads
 // the job again, so the result may be newer.
-func (b *Backend) ReserveJobResponseMemory(ctx context.Context, w *rest.Response, j *job.Job) (*job.Job, error) {
+func (b *Backend) ReserveJobResponseMemory(ctx context.Context, r *rest.Response, j *job.Job) (*job.Job, error) {
 	for {
 		n := rest.EstimateJobJSONSize(j)
 		if n <= rest.UnmeteredResponseBytes {
 			return j, nil
 		}
-		w.ReleaseBodyMemory()
-		if w.TryReserveResponseMemory(3 * int64(n)) {
+		r.ReleaseBodyMemory()
+		if r.TryReserveResponseMemory(3 * int64(n)) {
 			return j, nil
 		}
 		id := j.ID
-		if err := w.WaitForResponseMemory(ctx, 3*int64(n)); err != nil {
+		if err := r.WaitForResponseMemory(ctx, 3*int64(n)); err != nil {
 			return nil, err
 		}
 		var err error
@@ -92,11 +92,11 @@ func JobLastChangeIndex(j *job.Job) uint64 {
 
 // AwaitJobFinished returns the job when it finishes. After d, or when the API closes, it returns the job's
 // current state.
-func (b *Backend) AwaitJobFinished(ctx context.Context, w *rest.Response, id job.ID, d time.Duration) (*job.Job, error) {
-	return b.AwaitJob(ctx, w, id, d, true, func(j *job.Job) (bool, error) { return j.State.Terminal(), nil })
+func (b *Backend) AwaitJobFinished(ctx context.Context, r *rest.Response, id job.ID, d time.Duration) (*job.Job, error) {
+	return b.AwaitJob(ctx, r, id, d, true, func(j *job.Job) (bool, error) { return j.State.Terminal(), nil })
 }
 
 // AwaitJob is AwaitRow for a job.
-func (b *Backend) AwaitJob(ctx context.Context, w *rest.Response, id job.ID, d time.Duration, terminalOnly bool, isDone func(*job.Job) (bool, error)) (*job.Job, error) {
-	return AwaitRow(ctx, b, w, id, d, terminalOnly, b.machine.Job, isDone)
+func (b *Backend) AwaitJob(ctx context.Context, r *rest.Response, id job.ID, d time.Duration, terminalOnly bool, isDone func(*job.Job) (bool, error)) (*job.Job, error) {
+	return AwaitRow(ctx, b, r, id, d, terminalOnly, b.machine.Job, isDone)
 }

@@ -18,41 +18,41 @@ type PauseRequest struct {
 // PauseHandler returns the handler of a pause route, or of a resume route if paused is false. The
 // handler decodes the request and passes it to serve.
 func (b *Backend) PauseHandler(paused bool, serve func(*rest.Response, *http.Request, PauseRequest) error) rest.HandlerFunc {
-	return func(w *rest.Response, r *http.Request, _ *rest.Query) error {
-		p, err := b.ReadPauseRequest(w, r, paused)
+	return func(response *rest.Response, r *http.Request, _ *rest.Query) error {
+		p, err := b.ReadPauseRequest(response, r, paused)
 		if err != nil {
 			return err
 		}
-		return serve(w, r, p)
+		return serve(response, r, p)
 	}
 }
 
 // ReadPauseRequest decodes the optional body of a pause request. It rejects an end time in the past, unless
 // the request is a repetition of one that was recorded. If paused is false, the body must be empty.
-func (b *Backend) ReadPauseRequest(w *rest.Response, r *http.Request, paused bool) (x PauseRequest, err error) {
+func (b *Backend) ReadPauseRequest(response *rest.Response, r *http.Request, paused bool) (request PauseRequest, err error) {
 	if !paused {
-		return x, w.RequireEmptyBody(r)
+		return request, response.RequireEmptyBody(r)
 	}
-	x.Paused = true
+	request.Paused = true
 	now, inPast := job.TimeOf(time.Now()), false
-	err = w.DecodeBody(r, rest.MaxSmallBodyBytes, true, []string{"reason", "until", "for"}, func(d *rest.Decoder, p rest.FieldPath, name string, value []byte) {
-		before := x.Until
+	err = response.DecodeBody(r, rest.MaxSmallBodyBytes, true, []string{"reason", "until", "for"}, func(d *rest.Decoder, p rest.FieldPath, name string, value []byte) {
+		before := request.Until
 		switch name {
 		case "reason":
-			x.Reason = rest.DecodeReason(d, p, value)
+			request.Reason = rest.DecodeReason(d, p, value)
 			return
 		case "until":
-			x.Until = d.Timestamp(p, value)
-			inPast = x.Until != 0 && x.Until <= now
+			request.Until = d.Timestamp(p, value)
+			inPast = request.Until != 0 && request.Until <= now
 		case "for":
-			x.Until = now.Add(d.Duration(p, value, false))
+			request.Until = now.Add(d.Duration(p, value, false))
 		}
 		if before != 0 {
 			d.AddErrorf("invalid_value", p, "can't stand beside the other: give until or for, not both")
 		}
 	})
-	if err == nil && inPast && !b.RequestAlreadyRecorded(w, r, 0, "") {
+	if err == nil && inPast && !b.RequestAlreadyRecorded(response, r, 0, "") {
 		err = rest.InvalidField("invalid_value", "/until", "is in the past")
 	}
-	return x, err
+	return request, err
 }

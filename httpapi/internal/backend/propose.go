@@ -18,24 +18,24 @@ const ProposeTimeout = 30 * time.Second
 
 // ProposeCommand is ProposeItemAndAwaitApply for a request that consists of one command. It attaches the request
 // ID, so the body must have been read.
-func (b *Backend) ProposeCommand(w *rest.Response, r *http.Request, c command.Command) (command.Result, error) {
-	item, err := w.NewCommandItem(r, c)
+func (b *Backend) ProposeCommand(response *rest.Response, r *http.Request, c command.Command) (command.Result, error) {
+	item, err := response.NewCommandItem(r, c)
 	if err != nil {
 		return command.Result{}, err
 	}
-	return b.ProposeItemAndAwaitApply(r.Context(), w, item)
+	return b.ProposeItemAndAwaitApply(r.Context(), response, item)
 }
 
 // ProposeItemAndAwaitApply proposes one item, waits until this node has applied it, and sets the Orrery-Index
 // header. If the state machine rejects the command, the result still has its index.
-func (b *Backend) ProposeItemAndAwaitApply(ctx context.Context, w *rest.Response, item command.Item) (command.Result, error) {
-	results, err := b.ProposeItems(ctx, w, item)
+func (b *Backend) ProposeItemAndAwaitApply(ctx context.Context, r *rest.Response, item command.Item) (command.Result, error) {
+	results, err := b.ProposeItems(ctx, r, item)
 	if err != nil {
 		return command.Result{}, err
 	}
 	res := results[0]
 	if res.Replayed {
-		w.SetRepeatedHeader()
+		r.SetRepeatedHeader()
 	}
 	if err := res.Error(); err != nil {
 		return res, err
@@ -43,15 +43,15 @@ func (b *Backend) ProposeItemAndAwaitApply(ctx context.Context, w *rest.Response
 	if err := b.machine.WaitApplied(ctx, res.Index); err != nil {
 		return res, err
 	}
-	w.SetIndexHeader(res.Index)
+	r.SetIndexHeader(res.Index)
 	return res, nil
 }
 
 // ProposeItems proposes items in the request's namespace and in the name of its client, and returns one
 // result for each. After ProposeTimeout it returns job.ErrOutcomeUnknown.
-func (b *Backend) ProposeItems(ctx context.Context, w *rest.Response, items ...command.Item) ([]command.Result, error) {
+func (b *Backend) ProposeItems(ctx context.Context, r *rest.Response, items ...command.Item) ([]command.Result, error) {
 	for i := range items {
-		items[i].Actor, items[i].Namespace = w.Principal.TokenName, w.Namespace
+		items[i].Actor, items[i].Namespace = r.Principal.TokenName, r.Namespace
 		if err := b.CheckCommandSupported(ctx, items[i].Command); err != nil {
 			return nil, err
 		}
@@ -59,7 +59,7 @@ func (b *Backend) ProposeItems(ctx context.Context, w *rest.Response, items ...c
 	if err := b.CheckRelatedJobsSize(items...); err != nil {
 		return nil, err
 	}
-	if size := b.startedRunAndJobBytes(items); size > rest.UnmeteredBodyBytes && !w.TryReserveBodyMemory(size) {
+	if size := b.startedRunAndJobBytes(items); size > rest.UnmeteredBodyBytes && !r.TryReserveBodyMemory(size) {
 		return nil, rest.ErrNoMemory
 	}
 	timeoutCtx, cancel := context.WithTimeout(ctx, ProposeTimeout)
@@ -116,16 +116,16 @@ func (b *Backend) startedRunAndJobBytes(items []command.Item) (size int64) {
 // RequestAlreadyRecorded reports whether a part of the request has been recorded, judging by the request ID
 // or by the idempotency key. Such a request is proposed even if it is no longer valid, so that the
 // client receives the original result.
-func (b *Backend) RequestAlreadyRecorded(w *rest.Response, r *http.Request, part uint32, key string) bool {
-	q, err := w.RequestIDAndDigest(r)
+func (b *Backend) RequestAlreadyRecorded(response *rest.Response, r *http.Request, part uint32, key string) bool {
+	q, err := response.RequestIDAndDigest(r)
 	if err != nil || q == nil && key == "" {
 		return false
 	}
-	if !w.CaughtUpWithLeader {
+	if !response.CaughtUpWithLeader {
 		if b.CatchUpWithLeader(r.Context()) != nil {
 			return false
 		}
-		w.CaughtUpWithLeader = true
+		response.CaughtUpWithLeader = true
 	}
 	if q != nil {
 		// The error may be that the id belongs to another request: that is said then.
@@ -136,18 +136,18 @@ func (b *Backend) RequestAlreadyRecorded(w *rest.Response, r *http.Request, part
 	if key == "" {
 		return false
 	}
-	found, err := b.machine.HasIdempotencyKey(r.Context(), w.NamespacedKey(key))
+	found, err := b.machine.HasIdempotencyKey(r.Context(), response.NamespacedKey(key))
 	return found && err == nil
 }
 
 // ProposeAndWriteNoContent serves a request without a body by proposing c and responding with status 204.
-func (b *Backend) ProposeAndWriteNoContent(w *rest.Response, r *http.Request, c command.Command) error {
-	if err := w.RequireEmptyBody(r); err != nil {
+func (b *Backend) ProposeAndWriteNoContent(response *rest.Response, r *http.Request, c command.Command) error {
+	if err := response.RequireEmptyBody(r); err != nil {
 		return err
 	}
-	if _, err := b.ProposeCommand(w, r, c); err != nil {
+	if _, err := b.ProposeCommand(response, r, c); err != nil {
 		return err
 	}
-	w.WriteHeader(http.StatusNoContent)
+	response.WriteHeader(http.StatusNoContent)
 	return nil
 }

@@ -25,29 +25,29 @@ const catchUpTimeout = 5 * time.Second
 
 // EnsureReadConsistency waits until this node satisfies the request's consistency and min_index parameters,
 // and sets the Orrery-Index header. It first returns any errors that q has collected.
-func (b *Backend) EnsureReadConsistency(ctx context.Context, w *rest.Response, q *rest.Query) error {
-	return b.applyConsistency(ctx, w, q, false)
+func (b *Backend) EnsureReadConsistency(ctx context.Context, r *rest.Response, q *rest.Query) error {
+	return b.applyConsistency(ctx, r, q, false)
 }
 
 // PrepareJSONRead checks that the client accepts JSON and then calls EnsureReadConsistency.
-func (b *Backend) PrepareJSONRead(w *rest.Response, r *http.Request, q *rest.Query) error {
+func (b *Backend) PrepareJSONRead(response *rest.Response, r *http.Request, q *rest.Query) error {
 	if _, err := rest.NegotiateMediaType(r, rest.MediaJSON); err != nil {
 		return err
 	}
-	return b.applyConsistency(r.Context(), w, q, false)
+	return b.applyConsistency(r.Context(), response, q, false)
 }
 
 // PrepareJSONReadWithFlush is PrepareJSONRead for lists that are queried from the database instead of memory.
-func (b *Backend) PrepareJSONReadWithFlush(w *rest.Response, r *http.Request, q *rest.Query) error {
+func (b *Backend) PrepareJSONReadWithFlush(response *rest.Response, r *http.Request, q *rest.Query) error {
 	if _, err := rest.NegotiateMediaType(r, rest.MediaJSON); err != nil {
 		return err
 	}
-	return b.applyConsistency(r.Context(), w, q, true)
+	return b.applyConsistency(r.Context(), response, q, true)
 }
 
 // applyConsistency implements EnsureReadConsistency. With flush, a request that asks for a consistency level
 // also flushes recent changes to the database, from which lists are read.
-func (b *Backend) applyConsistency(ctx context.Context, w *rest.Response, q *rest.Query, flush bool) error {
+func (b *Backend) applyConsistency(ctx context.Context, r *rest.Response, q *rest.Query, flush bool) error {
 	consistency, _ := q.String("consistency")
 	minIndex := uint64(q.Integer("min_index", 0, 0, 1<<62)) //nolint:gosec // not negative
 	switch consistency {
@@ -81,7 +81,7 @@ func (b *Backend) applyConsistency(ctx context.Context, w *rest.Response, q *res
 		caughtUp = true
 	}
 	applied, _ := b.machine.AppliedPosition()
-	w.SetIndexHeader(applied)
+	r.SetIndexHeader(applied)
 	if flush && caughtUp {
 		return b.machine.Flush(ctx)
 	}
@@ -98,5 +98,5 @@ func (b *Backend) CatchUpWithLeader(ctx context.Context) error {
 
 // AgentsInNamespace returns the agents of a namespace, sorted by ID.
 func (b *Backend) AgentsInNamespace(namespace string) []*job.Agent {
-	return slices.DeleteFunc(b.machine.Agents(), func(x *job.Agent) bool { return x.Namespace != namespace })
+	return slices.DeleteFunc(b.machine.Agents(), func(a *job.Agent) bool { return a.Namespace != namespace })
 }

@@ -66,8 +66,8 @@ func (w *Watcher) Close() {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	list := ws.watchersByID[w.watchedID]
-	for i, x := range list {
-		if x == w {
+	for i, watcher := range list {
+		if watcher == w {
 			list[i] = list[len(list)-1]
 			list[len(list)-1] = nil
 			list = list[:len(list)-1]
@@ -159,10 +159,10 @@ func (ws *watcherSet) close() {
 // AwaitRow reads the job, batch or run with the given ID until isDone reports true. After d, or when the
 // API closes, it returns the current row. With terminalOnly, it rereads the row only when it finishes or
 // is deleted.
-func AwaitRow[T any](ctx context.Context, b *Backend, w *rest.Response, id job.ID, d time.Duration, terminalOnly bool, read func(context.Context, job.ID) (*T, error), isDone func(*T) (bool, error)) (*T, error) {
+func AwaitRow[T any](ctx context.Context, b *Backend, r *rest.Response, id job.ID, d time.Duration, terminalOnly bool, read func(context.Context, job.ID) (*T, error), isDone func(*T) (bool, error)) (*T, error) {
 	watch := b.watchers.addWatcher(id, terminalOnly)
 	defer watch.Close()
-	waiting, stop, err := w.RegisterLongRequest(ctx, rest.WaitingRequestMemoryBytes)
+	waiting, stop, err := r.RegisterLongRequest(ctx, rest.WaitingRequestMemoryBytes)
 	if err != nil {
 		return nil, err
 	}

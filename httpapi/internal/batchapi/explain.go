@@ -13,18 +13,18 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-func (h *Handler) explainBatch(w *rest.Response, r *http.Request, q *rest.Query) error {
-	b, err := h.batchFromRequest(w, r, q)
+func (h *Handler) explainBatch(response *rest.Response, r *http.Request, q *rest.Query) error {
+	b, err := h.batchFromRequest(response, r, q)
 	if err != nil {
 		return err
 	}
-	x := &batchExplainer{Batch: b.ID, State: b.State, Reasons: []string{}, Next: []string{}}
+	e := &batchExplainer{Batch: b.ID, State: b.State, Reasons: []string{}, Next: []string{}}
 	if b.State.Ended() {
-		x.explainFinishedBatch(b)
-	} else if err := h.explainUnfinishedBatch(r.Context(), x, b); err != nil {
+		e.explainFinishedBatch(b)
+	} else if err := h.explainUnfinishedBatch(r.Context(), e, b); err != nil {
 		return err
 	}
-	return w.WriteJSON(http.StatusOK, x)
+	return response.WriteJSON(http.StatusOK, e)
 }
 
 // batchExplainer builds the explanation of a batch.
@@ -53,29 +53,29 @@ func (e *batchExplainer) explainFinishedBatch(b *job.Batch) {
 }
 
 // explainUnfinishedBatch is about a batch that has not ended.
-func (h *Handler) explainUnfinishedBatch(ctx context.Context, x *batchExplainer, b *job.Batch) error {
+func (h *Handler) explainUnfinishedBatch(ctx context.Context, e *batchExplainer, b *job.Batch) error {
 	switch b.State {
 	case job.BatchOpen:
-		x.addReason("it is open, and does not end before it is closed")
-		x.addNextStep("POST /v1/batches/%d/close closes it", b.ID)
-		x.Stuck = b.Unfinished() == 0
+		e.addReason("it is open, and does not end before it is closed")
+		e.addNextStep("POST /v1/batches/%d/close closes it", b.ID)
+		e.Stuck = b.Unfinished() == 0
 	case job.BatchCancelling:
-		x.addReason("its jobs are being cancelled, except for callbacks of nested batches")
+		e.addReason("its jobs are being cancelled, except for callbacks of nested batches")
 	default:
 	}
 	for _, s := range job.States {
 		if n := b.Jobs[s]; n > 0 && !s.Terminal() {
-			x.addReason("%d of its jobs are %s", n, s)
+			e.addReason("%d of its jobs are %s", n, s)
 		}
 	}
 	if n := b.Batches.Unfinished; n > 0 {
-		x.addReason("%d batches in it have not ended", n)
-		x.addNextStep("GET /v1/batches?parent=%d&state=open,running,cancelling lists them", b.ID)
+		e.addReason("%d batches in it have not ended", n)
+		e.addNextStep("GET /v1/batches?parent=%d&state=open,running,cancelling lists them", b.ID)
 	}
 	if b.Jobs.Unfinished() == 0 {
 		return nil
 	}
-	x.addNextStep("GET /v1/jobs?batch=%d&state=scheduled,pending,dispatched,running lists them", b.ID)
+	e.addNextStep("GET /v1/jobs?batch=%d&state=scheduled,pending,dispatched,running lists them", b.ID)
 	// What holds one up holds up most of the others.
 	f := model.Filter{Namespace: b.Namespace, Batches: []job.ID{b.ID}, States: []job.State{job.Scheduled, job.Pending}}
 	jobs, _, err := h.Machine.Query().ListJobsWithoutTimeout(ctx, f, 0, 1)
@@ -83,15 +83,15 @@ func (h *Handler) explainUnfinishedBatch(ctx context.Context, x *batchExplainer,
 		return err
 	}
 	if j := jobs[0]; b.State == job.BatchCancelling && j.CallbackOf != 0 {
-		x.addReason("job %d is a callback of batch %d and must finish first, because it may have to clean up", j.ID, j.CallbackOf)
-		x.addNextStep("POST /v1/jobs/%d/cancel cancels the callback", j.ID)
+		e.addReason("job %d is a callback of batch %d and must finish first, because it may have to clean up", j.ID, j.CallbackOf)
+		e.addNextStep("POST /v1/jobs/%d/cancel cancels the callback", j.ID)
 	}
 	one := &jobapi.Explainer{}
 	h.JobHandler.ExplainJobState(ctx, one, jobs[0], job.TimeOf(time.Now()))
 	for _, reason := range one.Reasons {
-		x.addReason("job %d of it waits: %s", jobs[0].ID, reason)
+		e.addReason("job %d of it waits: %s", jobs[0].ID, reason)
 	}
-	x.Next = append(x.Next, one.Next...)
-	x.Stuck = x.Stuck || one.Stuck && b.Jobs[job.Dispatched]+b.Jobs[job.Running] == 0
+	e.Next = append(e.Next, one.Next...)
+	e.Stuck = e.Stuck || one.Stuck && b.Jobs[job.Dispatched]+b.Jobs[job.Running] == 0
 	return nil
 }

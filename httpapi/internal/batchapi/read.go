@@ -65,13 +65,13 @@ func batchResponseSpecs() []rest.ResponseSpec {
 	return []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The batch as it is now.", JSONBodyType: reflect.TypeFor[api.Batch]()}}
 }
 
-func (h *Handler) listBatches(w *rest.Response, r *http.Request, q *rest.Query) error {
+func (h *Handler) listBatches(response *rest.Response, r *http.Request, q *rest.Query) error {
 	f := query.BatchFilter{
-		Namespace: w.Namespace, Parent: job.ID(q.Integer("parent", 0, 1, 1<<62)), Tags: q.List("tag"), DescriptionContains: q.NonEmptyString("text", rest.MaxSearchTextBytes),
+		Namespace: response.Namespace, Parent: job.ID(q.Integer("parent", 0, 1, 1<<62)), Tags: q.List("tag"), DescriptionContains: q.NonEmptyString("text", rest.MaxSearchTextBytes),
 	}
 	f.States = rest.ParseEnumListParam[job.BatchState](q, "state")
 	p := q.ParsePage("batches")
-	if err := h.Backend.PrepareJSONReadWithFlush(w, r, q); err != nil {
+	if err := h.Backend.PrepareJSONReadWithFlush(response, r, q); err != nil {
 		return err
 	}
 	rows, next, err := h.Machine.Query().Batches(r.Context(), f, p.AfterID, p.Limit)
@@ -83,38 +83,38 @@ func (h *Handler) listBatches(w *rest.Response, r *http.Request, q *rest.Query) 
 		list.Batches[i] = batchView(b)
 	}
 	if next != 0 {
-		list.NextCursor = w.LinkNextPage(r, next, p.CursorScope)
+		list.NextCursor = response.LinkNextPage(r, next, p.CursorScope)
 	}
-	return w.WriteJSON(http.StatusOK, &list)
+	return response.WriteJSON(http.StatusOK, &list)
 }
 
-func (h *Handler) getBatch(w *rest.Response, r *http.Request, q *rest.Query) error {
+func (h *Handler) getBatch(response *rest.Response, r *http.Request, q *rest.Query) error {
 	wait := q.WaitDuration()
-	b, err := h.batchFromRequest(w, r, q)
+	b, err := h.batchFromRequest(response, r, q)
 	if err == nil && wait > 0 && !b.State.Ended() {
-		b, err = backend.AwaitRow(r.Context(), h.Backend, w, b.ID, wait, true, h.Machine.Batch, func(b *job.Batch) (bool, error) { return b.State.Ended(), nil })
+		b, err = backend.AwaitRow(r.Context(), h.Backend, response, b.ID, wait, true, h.Machine.Batch, func(b *job.Batch) (bool, error) { return b.State.Ended(), nil })
 		applied, _ := h.Machine.AppliedPosition()
-		w.SetIndexHeader(applied)
+		response.SetIndexHeader(applied)
 	}
 	if err == nil {
-		err = w.ReserveEncodingMemory(r, b.Msgsize())
+		err = response.ReserveEncodingMemory(r, b.Msgsize())
 	}
 	if err != nil {
 		return err
 	}
-	return w.WriteJSON(http.StatusOK, batchView(b))
+	return response.WriteJSON(http.StatusOK, batchView(b))
 }
 
 // batchFromRequest returns the batch that a request to read names.
-func (h *Handler) batchFromRequest(w *rest.Response, r *http.Request, q *rest.Query) (*job.Batch, error) {
+func (h *Handler) batchFromRequest(response *rest.Response, r *http.Request, q *rest.Query) (*job.Batch, error) {
 	id, err := pathBatchID(r)
 	if err != nil {
 		return nil, err
 	}
-	if err := h.Backend.PrepareJSONRead(w, r, q); err != nil {
+	if err := h.Backend.PrepareJSONRead(response, r, q); err != nil {
 		return nil, err
 	}
-	return h.findBatch(r.Context(), w, id)
+	return h.findBatch(r.Context(), response, id)
 }
 
 // pathBatchID parses the batch ID in the path.
@@ -122,10 +122,10 @@ func pathBatchID(r *http.Request) (job.ID, error) { return rest.PathID(r, "a bat
 
 // findBatch returns a batch as this node knows it. That there is none is said only after the
 // leader was asked how far the log has come.
-func (h *Handler) findBatch(ctx context.Context, w *rest.Response, id job.ID) (*job.Batch, error) {
+func (h *Handler) findBatch(ctx context.Context, r *rest.Response, id job.ID) (*job.Batch, error) {
 	for caughtUp := false; ; caughtUp = true {
 		b, err := h.Machine.Batch(ctx, id)
-		if err == nil && b.Namespace != w.Namespace {
+		if err == nil && b.Namespace != r.Namespace {
 			err = job.ErrBatchNotFound
 		}
 		if !errors.Is(err, job.ErrBatchNotFound) {
@@ -143,20 +143,20 @@ func (h *Handler) findBatch(ctx context.Context, w *rest.Response, id job.ID) (*
 }
 
 // writeBatch answers with a batch as it is now.
-func (h *Handler) writeBatch(w *rest.Response, r *http.Request, id job.ID) error {
-	b, err := h.findBatch(r.Context(), w, id)
+func (h *Handler) writeBatch(response *rest.Response, r *http.Request, id job.ID) error {
+	b, err := h.findBatch(r.Context(), response, id)
 	if err != nil {
 		return err
 	}
 	applied, _ := h.Machine.AppliedPosition()
-	w.RaiseIndexHeader(applied)
-	return w.WriteJSON(http.StatusOK, batchView(b))
+	response.RaiseIndexHeader(applied)
+	return response.WriteJSON(http.StatusOK, batchView(b))
 }
 
 // proposeAndWriteBatch proposes a command about a batch, and answers with it.
-func (h *Handler) proposeAndWriteBatch(w *rest.Response, r *http.Request, id job.ID, c command.Command) error {
-	if _, err := h.Backend.ProposeCommand(w, r, c); err != nil {
+func (h *Handler) proposeAndWriteBatch(response *rest.Response, r *http.Request, id job.ID, c command.Command) error {
+	if _, err := h.Backend.ProposeCommand(response, r, c); err != nil {
 		return err
 	}
-	return h.writeBatch(w, r, id)
+	return h.writeBatch(response, r, id)
 }

@@ -95,7 +95,7 @@ func parseCallerAttempt(q *rest.Query) *command.Attempt {
 	return nil
 }
 
-func (h *Handler) createBatch(w *rest.Response, r *http.Request, q *rest.Query) error {
+func (h *Handler) createBatch(response *rest.Response, r *http.Request, q *rest.Query) error {
 	from := parseCallerAttempt(q)
 	if err := q.Err(); err != nil {
 		return err
@@ -106,35 +106,35 @@ func (h *Handler) createBatch(w *rest.Response, r *http.Request, q *rest.Query) 
 	if r.Header.Get("Idempotency-Key") != "" {
 		return rest.InvalidHeader("Idempotency-Key", "is for one job; send Orrery-Request-Id to make a batch once")
 	}
-	b, err := w.ReadJSONBody(r, rest.MaxAtomicBodyBytes, rest.MediaJSON)
+	b, err := response.ReadJSONBody(r, rest.MaxAtomicBodyBytes, rest.MediaJSON)
 	if err != nil {
 		return err
 	}
 	defer rest.PutBuffer(b)
-	c, err := h.decodeBatch(r.Context(), w, b.Bytes(), job.TimeOf(time.Now()))
-	if err != nil && (c == nil || !h.Backend.RequestAlreadyRecorded(w, r, 0, "")) {
+	c, err := h.decodeBatch(r.Context(), response, b.Bytes(), job.TimeOf(time.Now()))
+	if err != nil && (c == nil || !h.Backend.RequestAlreadyRecorded(response, r, 0, "")) {
 		return err
 	}
 	c.CallerAttempt = from
-	res, err := h.Backend.ProposeCommand(w, r, c)
+	res, err := h.Backend.ProposeCommand(response, r, c)
 	if err != nil {
 		return err
 	}
-	row, err := h.findBatch(r.Context(), w, res.Job)
+	row, err := h.findBatch(r.Context(), response, res.Job)
 	if err != nil {
 		return err
 	}
-	w.Header().Set("Location", w.NamespacedURL("/v1/batches/"+res.Job.String()))
+	response.Header().Set("Location", response.NamespacedURL("/v1/batches/"+res.Job.String()))
 	resp := &api.CreatedBatch{Batch: *batchView(row), JobIDs: res.Jobs}
 	if resp.JobIDs == nil {
 		resp.JobIDs = []job.ID{}
 	}
-	return w.WriteJSON(http.StatusCreated, resp)
+	return response.WriteJSON(http.StatusCreated, resp)
 }
 
 // decodeBatch reads what a user says of a batch. What it returns shares no memory with raw.
 // When all that is wrong is that a job comes too late, it returns the command and an error.
-func (h *Handler) decodeBatch(ctx context.Context, w *rest.Response, raw []byte, now job.Time) (*command.CreateBatch, error) {
+func (h *Handler) decodeBatch(ctx context.Context, r *rest.Response, raw []byte, now job.Time) (*command.CreateBatch, error) {
 	var d rest.Decoder
 	c := &command.CreateBatch{}
 	var inner, deadlineErr error
@@ -152,13 +152,13 @@ func (h *Handler) decodeBatch(ctx context.Context, w *rest.Response, raw []byte,
 		case "open":
 			c.KeepOpen = d.Boolean(p, value)
 		case "jobs":
-			c.Jobs, deadlineErr, err = h.decodeBatchJobs(ctx, w, &d, p, value, now)
+			c.Jobs, deadlineErr, err = h.decodeBatchJobs(ctx, r, &d, p, value, now)
 		case "on_success":
-			s.OnSuccess, err = h.decodeCallbackTemplate(w, p, value)
+			s.OnSuccess, err = h.decodeCallbackTemplate(r, p, value)
 		case "on_failure":
-			s.OnFailure, err = h.decodeCallbackTemplate(w, p, value)
+			s.OnFailure, err = h.decodeCallbackTemplate(r, p, value)
 		case "on_complete":
-			s.OnComplete, err = h.decodeCallbackTemplate(w, p, value)
+			s.OnComplete, err = h.decodeCallbackTemplate(r, p, value)
 		}
 		if err = rest.MergeFieldErrors(&d, err); err != nil && inner == nil {
 			inner = err
@@ -185,7 +185,7 @@ func (h *Handler) decodeBatch(ctx context.Context, w *rest.Response, raw []byte,
 	// Mark completed dependencies, which do not count toward related_jobs.
 	states := map[job.ID]job.State{}
 	for _, s := range submits {
-		if h.SubmitHandler.ResolveDependencies(ctx, w, rest.FieldPath{}, s, states) != nil {
+		if h.SubmitHandler.ResolveDependencies(ctx, r, rest.FieldPath{}, s, states) != nil {
 			break // apply checks the rest, and reports a missing dependency
 		}
 	}
@@ -193,19 +193,19 @@ func (h *Handler) decodeBatch(ctx context.Context, w *rest.Response, raw []byte,
 }
 
 // decodeCallbackTemplate reads a job that the end of a batch makes.
-func (h *Handler) decodeCallbackTemplate(w *rest.Response, p rest.FieldPath, raw []byte) (*job.Template, error) {
+func (h *Handler) decodeCallbackTemplate(r *rest.Response, p rest.FieldPath, raw []byte) (*job.Template, error) {
 	t, err := submission.DecodeTemplate(p, raw)
 	model.NormalizeSpec(&t.Spec)
 	if err == nil {
-		err = h.SubmitHandler.AdmitTemplate(w, &t, p)
+		err = h.SubmitHandler.AdmitTemplate(r, &t, p)
 	}
 	return &t, err
 }
 
 // decodeBatchJobs decodes and admits the jobs of a new batch. deadlineErr is set if a job is valid except
 // that its deadline has passed.
-func (h *Handler) decodeBatchJobs(ctx context.Context, w *rest.Response, d *rest.Decoder, p rest.FieldPath, raw []byte, now job.Time) (jobs []command.Submit, deadlineErr, err error) {
-	budget := h.SubmitHandler.NewExpansionBudget(ctx, w, "jobs", rest.MaxAtomicBodyBytes)
+func (h *Handler) decodeBatchJobs(ctx context.Context, r *rest.Response, d *rest.Decoder, p rest.FieldPath, raw []byte, now job.Time) (jobs []command.Submit, deadlineErr, err error) {
+	budget := h.SubmitHandler.NewExpansionBudget(ctx, r, "jobs", rest.MaxAtomicBodyBytes)
 	var stopErr error
 	d.ForEachElement(p, raw, "jobs", job.MaxBatchJobs, func(p rest.FieldPath, raw []byte) {
 		// Each job may evaluate a schema and expressions.
@@ -218,7 +218,7 @@ func (h *Handler) decodeBatchJobs(ctx context.Context, w *rest.Response, d *rest
 			itemErr = rest.InvalidField("invalid_value", rest.FieldAt(p.String(), "batch").String(), "has no place here: the job belongs to the batch that is made")
 		}
 		if itemErr == nil {
-			c, itemErr = h.SubmitHandler.AdmitSubmission(w, s, p, now)
+			c, itemErr = h.SubmitHandler.AdmitSubmission(r, s, p, now)
 		}
 		if stopErr = budget.ChargeJob(c, itemErr); stopErr != nil {
 			return
@@ -238,57 +238,57 @@ func (h *Handler) decodeBatchJobs(ctx context.Context, w *rest.Response, d *rest
 	return jobs, deadlineErr, cmp.Or(stopErr, err)
 }
 
-func (h *Handler) addJobsToBatch(w *rest.Response, r *http.Request, q *rest.Query) error {
+func (h *Handler) addJobsToBatch(response *rest.Response, r *http.Request, q *rest.Query) error {
 	id, err := pathBatchID(r)
 	if err != nil {
 		return err
 	}
-	return h.SubmitHandler.SubmitBulk(w, r, q, submitapi.BatchTarget{BatchID: id, CallerAttempt: parseCallerAttempt(q)})
+	return h.SubmitHandler.SubmitBulk(response, r, q, submitapi.BatchTarget{BatchID: id, CallerAttempt: parseCallerAttempt(q)})
 }
 
-func (h *Handler) closeBatch(w *rest.Response, r *http.Request, _ *rest.Query) error {
+func (h *Handler) closeBatch(response *rest.Response, r *http.Request, _ *rest.Query) error {
 	id, err := pathBatchID(r)
 	if err == nil {
-		err = w.RequireEmptyBody(r)
+		err = response.RequireEmptyBody(r)
 	}
 	if err != nil {
 		return err
 	}
-	return h.proposeAndWriteBatch(w, r, id, &command.CloseBatch{Batch: id})
+	return h.proposeAndWriteBatch(response, r, id, &command.CloseBatch{Batch: id})
 }
 
-func (h *Handler) cancelBatch(w *rest.Response, r *http.Request, _ *rest.Query) error {
+func (h *Handler) cancelBatch(response *rest.Response, r *http.Request, _ *rest.Query) error {
 	id, err := pathBatchID(r)
 	if err != nil {
 		return err
 	}
-	reason, err := w.ReadReasonBody(r)
+	reason, err := response.ReadReasonBody(r)
 	if err != nil {
 		return err
 	}
-	return h.proposeAndWriteBatch(w, r, id, &command.CancelBatch{Batch: id, Reason: reason})
+	return h.proposeAndWriteBatch(response, r, id, &command.CancelBatch{Batch: id, Reason: reason})
 }
 
-func (h *Handler) deleteBatch(w *rest.Response, r *http.Request, _ *rest.Query) error {
+func (h *Handler) deleteBatch(response *rest.Response, r *http.Request, _ *rest.Query) error {
 	id, err := pathBatchID(r)
 	if err == nil {
-		err = w.RequireEmptyBody(r)
+		err = response.RequireEmptyBody(r)
 	}
 	if err != nil {
 		return err
 	}
-	res, err := h.Backend.ProposeCommand(w, r, &command.DeleteBatches{Batches: []job.ID{id}})
+	res, err := h.Backend.ProposeCommand(response, r, &command.DeleteBatches{Batches: []job.ID{id}})
 	if err != nil {
 		return err
 	}
 	if res.AffectedCount == 0 {
-		b, err := h.findBatch(r.Context(), w, id)
+		b, err := h.findBatch(r.Context(), response, id)
 		if err != nil {
 			return err
 		}
 		return job.Errorf(job.Conflict, "batch_not_ended", "batch %d is %s, and %s of its jobs have not ended", id, b.State, strconv.FormatInt(b.Unfinished(), 10)).
 			WithHint("wait for its end, or cancel it first")
 	}
-	w.WriteHeader(http.StatusNoContent)
+	response.WriteHeader(http.StatusNoContent)
 	return nil
 }

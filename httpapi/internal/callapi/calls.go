@@ -141,7 +141,7 @@ type activeCall struct {
 }
 
 // readCallRequest reads what both routes have in common.
-func (h *Handler) readCallRequest(w *rest.Response, r *http.Request, q *rest.Query) (*activeCall, error) {
+func (h *Handler) readCallRequest(response *rest.Response, r *http.Request, q *rest.Query) (*activeCall, error) {
 	typ, err := rest.PathName(r, "type", "a type of jobs")
 	if err != nil {
 		return nil, err
@@ -165,16 +165,16 @@ func (h *Handler) readCallRequest(w *rest.Response, r *http.Request, q *rest.Que
 		}
 		err = c.prepareInput(r)
 	} else {
-		err = h.readCallPayload(w, r, &c.callMessage)
+		err = h.readCallPayload(response, r, &c.callMessage)
 	}
 	if err != nil {
 		return nil, err
 	}
-	return c, h.admitCallPayload(w.Namespace, &c.callMessage)
+	return c, h.admitCallPayload(response.Namespace, &c.callMessage)
 }
 
 // readCallPayload reads the request body, if there is one, into the payload of c.
-func (h *Handler) readCallPayload(w *rest.Response, r *http.Request, c *wire.Call) error {
+func (h *Handler) readCallPayload(response *rest.Response, r *http.Request, c *wire.Call) error {
 	if r.ContentLength == 0 {
 		return nil
 	}
@@ -182,7 +182,7 @@ func (h *Handler) readCallPayload(w *rest.Response, r *http.Request, c *wire.Cal
 	if err != nil {
 		return err
 	}
-	b, err := w.ReadBody(r, job.MaxPayloadBytes)
+	b, err := response.ReadBody(r, job.MaxPayloadBytes)
 	if err != nil {
 		return err
 	}
@@ -192,14 +192,14 @@ func (h *Handler) readCallPayload(w *rest.Response, r *http.Request, c *wire.Cal
 		c.PayloadBytes = body
 		return nil
 	}
-	if f := rest.CheckJSON("the body", body); f != nil {
-		return f
+	if e := rest.CheckJSON("the body", body); e != nil {
+		return e
 	}
 	c.Payload = jsonscan.Trim(body)
 	return nil
 }
 
-func (h *Handler) callAgent(w *rest.Response, r *http.Request, q *rest.Query) error {
+func (h *Handler) callAgent(response *rest.Response, r *http.Request, q *rest.Query) error {
 	id, err := rest.PathName(r, "id", "an agent")
 	if err != nil {
 		return err
@@ -208,40 +208,40 @@ func (h *Handler) callAgent(w *rest.Response, r *http.Request, q *rest.Query) er
 	if err != nil {
 		return err
 	}
-	c, err := h.readCallRequest(w, r, q)
+	c, err := h.readCallRequest(response, r, q)
 	if err == nil {
 		err = q.Err()
 	}
 	if err != nil {
 		return err
 	}
-	agent, err := h.Machine.Agent(w.NamespacedKey(id))
+	agent, err := h.Machine.Agent(response.NamespacedKey(id))
 	if err != nil {
 		return agentapi.WrapAgentNotFound(id, err)
 	}
 	c.targetAgents = []*job.Agent{agent}
 	if format == rest.MediaJSON || format == rest.MediaBinary {
-		return h.callAndWriteRawReply(w, r, c)
+		return h.callAndWriteRawReply(response, r, c)
 	}
-	return h.callAndStreamReplies(w, r, c, format)
+	return h.callAndStreamReplies(response, r, c, format)
 }
 
-func (h *Handler) callAgents(w *rest.Response, r *http.Request, q *rest.Query) error {
+func (h *Handler) callAgents(response *rest.Response, r *http.Request, q *rest.Query) error {
 	format, err := rest.NegotiateMediaType(r, rest.MediaJSON, rest.MediaNDJSON, rest.MediaSSE, rest.MediaText)
 	if err != nil {
 		return err
 	}
-	c, err := h.readCallRequest(w, r, q)
+	c, err := h.readCallRequest(response, r, q)
 	if err != nil {
 		return err
 	}
 	s := agentapi.ParseSelector(q)
 	c.stopAfterReplyCount = int(q.Integer("enough", 0, 1, 1<<20))
 	target, _ := q.String("target")
-	all := h.Backend.AgentsInNamespace(w.Namespace)
-	candidates, err := h.AgentHandler.SelectAgents(r.Context(), s, slices.DeleteFunc(slices.Clone(all), func(x *job.Agent) bool {
-		handles := slices.ContainsFunc(x.Capabilities, func(has job.Capability) bool { return has.Type == c.callMessage.Type })
-		return x.Status != job.AgentReady || !handles
+	all := h.Backend.AgentsInNamespace(response.Namespace)
+	candidates, err := h.AgentHandler.SelectAgents(r.Context(), s, slices.DeleteFunc(slices.Clone(all), func(a *job.Agent) bool {
+		handles := slices.ContainsFunc(a.Capabilities, func(has job.Capability) bool { return has.Type == c.callMessage.Type })
+		return a.Status != job.AgentReady || !handles
 	}))
 	if err != nil {
 		return err
@@ -260,9 +260,9 @@ func (h *Handler) callAgents(w *rest.Response, r *http.Request, q *rest.Query) e
 		c.fallbackAgents = candidates[1:]
 	}
 	if format != rest.MediaJSON {
-		return h.callAndStreamReplies(w, r, c, format)
+		return h.callAndStreamReplies(response, r, c, format)
 	}
-	return h.callAndCollectReplies(w, r, c)
+	return h.callAndCollectReplies(response, r, c)
 }
 
 // admitCallPayload admits the payload of a call. Calls run the same handlers as jobs.

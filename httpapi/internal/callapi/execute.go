@@ -86,9 +86,9 @@ func unansweredAgentIDs(targets []*job.Agent, answered []job.Key) (ids []string)
 	for _, key := range answered {
 		replied[key] = true
 	}
-	for _, x := range targets {
-		if !replied[x.Key()] {
-			ids = append(ids, x.ID)
+	for _, a := range targets {
+		if !replied[a.Key()] {
+			ids = append(ids, a.ID)
 		}
 	}
 	slices.Sort(ids)
@@ -122,16 +122,16 @@ func callPartFromMessage(agent job.Key, m *wire.Message, start time.Time) *api.C
 }
 
 // errorFromCallReply returns why there is no answer, nil when there is one.
-func errorFromCallReply(x *api.CallAnswer, end api.CallEnd) error {
-	if x == nil {
+func errorFromCallReply(a *api.CallAnswer, end api.CallEnd) error {
+	if a == nil {
 		return &rest.HTTPError{Cause: job.Errorf(job.Unknown, "call_timed_out", "agent %s has not answered in time", strings.Join(end.UnresponsiveAgents, ", ")), StatusOverride: http.StatusGatewayTimeout}
 	}
-	if x.Outcome == job.OutcomeCompleted.String() {
+	if a.Outcome == job.OutcomeCompleted.String() {
 		return nil
 	}
 	kind, message := "error", "it gave no reason"
-	if x.Error != nil {
-		kind, message = x.Error.Kind, x.Error.Message
+	if a.Error != nil {
+		kind, message = a.Error.Kind, a.Error.Message
 	}
 	switch kind {
 	case "agent_not_connected", "agent_gone", "draining", "too_many_streams":
@@ -141,7 +141,7 @@ func errorFromCallReply(x *api.CallAnswer, end api.CallEnd) error {
 	case "no_handler":
 		return job.Errorf(job.NotFound, kind, "%s", message)
 	}
-	if x.Outcome == job.OutcomeTimedOut.String() {
+	if a.Outcome == job.OutcomeTimedOut.String() {
 		return &rest.HTTPError{Cause: job.Errorf(job.Unknown, "call_timed_out", "%s", message), StatusOverride: http.StatusGatewayTimeout}
 	}
 	return &rest.HTTPError{Cause: job.Errorf(job.Invalid, "handler_failed", "the handler has failed: %s: %s", kind, message), StatusOverride: http.StatusBadGateway}

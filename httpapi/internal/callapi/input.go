@@ -55,8 +55,8 @@ func (c *activeCall) prepareInput(r *http.Request) error {
 	if len(payload) == 0 {
 		return nil
 	}
-	if f := rest.CheckJSON("the header "+PayloadHeader, payload); f != nil {
-		return f
+	if e := rest.CheckJSON("the header "+PayloadHeader, payload); e != nil {
+		return e
 	}
 	c.callMessage.Payload = jsonscan.Trim(payload)
 	return nil
@@ -65,15 +65,15 @@ func (c *activeCall) prepareInput(r *http.Request) error {
 // startStreamingInput streams the request body to the agents once one of them reads it, and cancels the call if
 // that fails. Long JSON values are charged to the streams pool until stop is called, which ends the copy
 // and waits for it.
-func (c *activeCall) startStreamingInput(ctx context.Context, w *rest.Response, r *http.Request, streams *memory.Pool) (_ context.Context, stop func()) {
+func (c *activeCall) startStreamingInput(ctx context.Context, response *rest.Response, r *http.Request, streams *memory.Pool) (_ context.Context, stop func()) {
 	if c.streamedInput == nil {
 		return ctx, func() {}
 	}
-	rc := http.NewResponseController(w.ResponseWriter)
+	rc := http.NewResponseController(response.ResponseWriter)
 	_ = rc.EnableFullDuplex()           // HTTP/2 always is
 	_ = rc.SetReadDeadline(time.Time{}) // the body is a stream that may outlast BodyTimeout
 	if r.ProtoMajor == 1 {
-		w.Header().Set("Connection", "close") // what is left of the body is no request
+		response.Header().Set("Connection", "close") // what is left of the body is no request
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	done := make(chan struct{})
@@ -162,8 +162,8 @@ func (r *longInputReservation) copyJSONLines(ctx context.Context, in *agentconn.
 			return errTruncatedInput
 		}
 		if value := jsonscan.Trim(line); len(value) > 0 {
-			if f := rest.CheckJSON("a line of the input", value); f != nil {
-				return f
+			if e := rest.CheckJSON("a line of the input", value); e != nil {
+				return e
 			}
 			if err := in.Put(ctx, wire.Chunk{Data: value}); err != nil {
 				return err

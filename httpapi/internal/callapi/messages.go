@@ -46,7 +46,7 @@ func (h *Handler) messageRoutes() []rest.Route {
 	}
 }
 
-func (h *Handler) sendMessage(w *rest.Response, r *http.Request, q *rest.Query) error {
+func (h *Handler) sendMessage(response *rest.Response, r *http.Request, q *rest.Query) error {
 	id, err := rest.PathName(r, "id", "an agent")
 	if err != nil {
 		return err
@@ -65,7 +65,7 @@ func (h *Handler) sendMessage(w *rest.Response, r *http.Request, q *rest.Query) 
 	if err != nil {
 		return err
 	}
-	b, err := w.ReadBody(r, job.MaxPayloadBytes)
+	b, err := response.ReadBody(r, job.MaxPayloadBytes)
 	if err != nil {
 		return err
 	}
@@ -73,12 +73,12 @@ func (h *Handler) sendMessage(w *rest.Response, r *http.Request, q *rest.Query) 
 	if body := bytes.Clone(b.Bytes()); media == rest.MediaBinary {
 		p.Bytes = body
 	} else {
-		if f := rest.CheckJSON("the body", body); f != nil {
-			return f
+		if e := rest.CheckJSON("the body", body); e != nil {
+			return e
 		}
 		p.Data = jsonscan.Trim(body)
 	}
-	agent, err := h.Machine.Agent(w.NamespacedKey(id))
+	agent, err := h.Machine.Agent(response.NamespacedKey(id))
 	if err != nil {
 		return agentapi.WrapAgentNotFound(id, err)
 	}
@@ -87,11 +87,11 @@ func (h *Handler) sendMessage(w *rest.Response, r *http.Request, q *rest.Query) 
 	if err := h.Hub.SendUserMessage(ctx, agent, p); err != nil {
 		return err
 	}
-	w.WriteHeader(http.StatusAccepted)
+	response.WriteHeader(http.StatusAccepted)
 	return nil
 }
 
-func (h *Handler) streamAgentMessages(w *rest.Response, r *http.Request, q *rest.Query) error {
+func (h *Handler) streamAgentMessages(response *rest.Response, r *http.Request, q *rest.Query) error {
 	id, err := rest.PathName(r, "id", "an agent")
 	if err != nil {
 		return err
@@ -103,11 +103,11 @@ func (h *Handler) streamAgentMessages(w *rest.Response, r *http.Request, q *rest
 	if err != nil {
 		return err
 	}
-	key := w.NamespacedKey(id)
+	key := response.NamespacedKey(id)
 	if _, err := h.Machine.Agent(key); err != nil {
 		return agentapi.WrapAgentNotFound(id, err)
 	}
-	ctx, stop, err := w.RegisterStream(r, rest.LogStreamMemoryBytes)
+	ctx, stop, err := response.RegisterStream(r, rest.LogStreamMemoryBytes)
 	if err != nil {
 		return err
 	}
@@ -122,7 +122,7 @@ func (h *Handler) streamAgentMessages(w *rest.Response, r *http.Request, q *rest
 		stop()
 		<-done
 	}()
-	s := rest.NewStream(w, r, format)
+	s := rest.NewStream(response, r, format)
 	if s == nil {
 		return nil
 	}

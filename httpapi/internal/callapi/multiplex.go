@@ -64,40 +64,40 @@ type multiplexSession struct {
 	cancelByCallID   map[uint64]context.CancelCauseFunc
 }
 
-func (h *Handler) serveMultiplexedCalls(w *rest.Response, r *http.Request, _ *rest.Query) error {
+func (h *Handler) serveMultiplexedCalls(response *rest.Response, r *http.Request, _ *rest.Query) error {
 	if _, err := rest.CheckContentType(r, rest.MediaNDJSON); err != nil {
 		return err
 	}
 	if h.Caller == nil {
 		return job.Errorf(job.Unavailable, "no_agents", "this node can't reach agents")
 	}
-	ctx, end, stop, err := w.RegisterCall(r, multiplexSessionMemoryBytes)
+	ctx, end, stop, err := response.RegisterCall(r, multiplexSessionMemoryBytes)
 	if err != nil {
 		return err
 	}
 	defer stop()
-	rc := http.NewResponseController(w.ResponseWriter)
+	rc := http.NewResponseController(response.ResponseWriter)
 	_ = rc.EnableFullDuplex()           // HTTP/2 always is
 	_ = rc.SetReadDeadline(time.Time{}) // the body is a stream that may outlast BodyTimeout
-	s := rest.NewStream(w, r, rest.MediaNDJSON)
+	s := rest.NewStream(response, r, rest.MediaNDJSON)
 	if s == nil {
 		return nil
 	}
-	l := &multiplexSession{h: h, w: w, callSemaphore: make(chan struct{}, MaxMultiplexedCalls), repliesReady: make(chan struct{}, 1), cancelByCallID: make(map[uint64]context.CancelCauseFunc)}
+	session := &multiplexSession{h: h, w: response, callSemaphore: make(chan struct{}, MaxMultiplexedCalls), repliesReady: make(chan struct{}, 1), cancelByCallID: make(map[uint64]context.CancelCauseFunc)}
 	readDone := make(chan struct{})
 	go func() {
 		defer close(readDone)
-		if err := l.readCalls(ctx, r.Body); err != nil {
-			l.abortAllCalls(ctx, err)
+		if err := session.readCalls(ctx, r.Body); err != nil {
+			session.abortAllCalls(ctx, err)
 		}
-		l.callsWG.Wait()
+		session.callsWG.Wait()
 	}()
 	defer func() {
 		end(nil)
 		_ = rc.SetReadDeadline(time.Unix(1, 0)) // ends a read that waits
 		<-readDone
 	}()
-	l.writeReplies(ctx, s, readDone)
+	session.writeReplies(ctx, s, readDone)
 	return nil
 }
 
@@ -181,8 +181,8 @@ var callLineFieldNames = []string{"id", "agent", "type", "payload", "payload_byt
 
 // startCall has the agent of a line called. The error is why the request can't go on.
 func (cs *multiplexSession) startCall(ctx context.Context, line []byte) error {
-	if f := rest.CheckJSON("a line", line); f != nil {
-		return f
+	if e := rest.CheckJSON("a line", line); e != nil {
+		return e
 	}
 	c, d := api.MultiplexedCall{Timeout: job.DurationOf(defaultCallTimeout)}, rest.Decoder{}
 	d.ForEachFieldIndex(rest.FieldPath{}, line, callLineFieldNames, func(n int, value []byte) {

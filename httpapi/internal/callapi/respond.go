@@ -13,16 +13,16 @@ import (
 
 // callAndWriteRawReply answers with what the one agent returns, as it is. Parts of an answer are written
 // as they come: JSON a line each.
-func (h *Handler) callAndWriteRawReply(w *rest.Response, r *http.Request, c *activeCall) error {
-	ctx, end, stop, err := w.RegisterCall(r, c.initialMemoryBytes())
+func (h *Handler) callAndWriteRawReply(response *rest.Response, r *http.Request, c *activeCall) error {
+	ctx, end, stop, err := response.RegisterCall(r, c.initialMemoryBytes())
 	if err != nil {
 		return err
 	}
 	defer stop()
-	ctx, stopInput := c.startStreamingInput(ctx, w, r, w.StreamMemoryPool())
+	ctx, stopInput := c.startStreamingInput(ctx, response, r, response.StreamMemoryPool())
 	defer stopInput()
 	var last *api.CallAnswer
-	rc := http.NewResponseController(w.ResponseWriter)
+	rc := http.NewResponseController(response.ResponseWriter)
 	limited := false // there is a write deadline, which stays on the connection
 	defer func() {
 		if limited {
@@ -30,8 +30,8 @@ func (h *Handler) callAndWriteRawReply(w *rest.Response, r *http.Request, c *act
 		}
 	}()
 	write := func(text job.JSON, raw []byte, more bool) error {
-		if w.Status == 0 {
-			switch header := w.Header(); {
+		if response.Status == 0 {
+			switch header := response.Header(); {
 			case more && len(text) > 0:
 				header.Set("Content-Type", rest.MediaNDJSON)
 			case len(raw) > 0:
@@ -39,7 +39,7 @@ func (h *Handler) callAndWriteRawReply(w *rest.Response, r *http.Request, c *act
 			default:
 				header.Set("Content-Type", rest.MediaJSON)
 			}
-			w.IsLongRunning = more
+			response.IsLongRunning = more
 		}
 		if len(text) > 0 {
 			raw = append(slices.Clip([]byte(text)), '\n')
@@ -48,7 +48,7 @@ func (h *Handler) callAndWriteRawReply(w *rest.Response, r *http.Request, c *act
 			_ = rc.SetWriteDeadline(time.Now().Add(rest.ResponseTimeout))
 			limited = true
 		}
-		if _, err := w.Write(raw); err != nil {
+		if _, err := response.Write(raw); err != nil {
 			return errors.Join(rest.ErrClientWriteFailed, err)
 		}
 		if more {
@@ -73,28 +73,28 @@ func (h *Handler) callAndWriteRawReply(w *rest.Response, r *http.Request, c *act
 		err = errorFromCallReply(last, callEnd)
 	}
 	switch {
-	case err != nil && w.Status != 0:
+	case err != nil && response.Status != 0:
 		panic(http.ErrAbortHandler) // a part is out; that it is not all the client sees by this
 	case err != nil:
 		return err
-	case w.Status != 0 && len(last.Result)+len(last.ResultBytes) == 0:
+	case response.Status != 0 && len(last.Result)+len(last.ResultBytes) == 0:
 		return nil
 	}
 	return write(last.Result, last.ResultBytes, false)
 }
 
 // callAndCollectReplies answers with all that agents return.
-func (h *Handler) callAndCollectReplies(w *rest.Response, r *http.Request, c *activeCall) error {
-	ctx, end, stop, err := w.RegisterCall(r, c.initialMemoryBytes())
+func (h *Handler) callAndCollectReplies(response *rest.Response, r *http.Request, c *activeCall) error {
+	ctx, end, stop, err := response.RegisterCall(r, c.initialMemoryBytes())
 	if err != nil {
 		return err
 	}
 	defer stop()
-	ctx, stopInput := c.startStreamingInput(ctx, w, r, w.StreamMemoryPool())
+	ctx, stopInput := c.startStreamingInput(ctx, response, r, response.StreamMemoryPool())
 	defer stopInput()
 	res, size := api.CallResult{Answers: []api.CallAnswer{}}, 0
 	var held int64 // of Streams, in addition to BaseCallMemoryBytes
-	defer func() { w.StreamMemoryPool().Release(held) }()
+	defer func() { response.StreamMemoryPool().Release(held) }()
 	if res.CallEnd, err = h.executeCall(ctx, end, c, func(p *api.CallPart) error {
 		if p.Answer == nil {
 			return nil
@@ -105,7 +105,7 @@ func (h *Handler) callAndCollectReplies(w *rest.Response, r *http.Request, c *ac
 		}
 		if more := int64(size) - BaseCallMemoryBytes - held; more > 0 {
 			// Not a 429, which clients retry: the handlers have already run.
-			if !w.StreamMemoryPool().AcquireOrReject(more) {
+			if !response.StreamMemoryPool().AcquireOrReject(more) {
 				return job.Errorf(job.TooLarge, "too_large", "the handlers ran, but this node has no memory to collect %d bytes of replies", size).WithHint("stream them with Accept: %s", rest.MediaNDJSON)
 			}
 			held += more
@@ -115,23 +115,23 @@ func (h *Handler) callAndCollectReplies(w *rest.Response, r *http.Request, c *ac
 	}); err != nil {
 		return err
 	}
-	if err := w.ReserveEncodingMemory(r, size); err != nil {
+	if err := response.ReserveEncodingMemory(r, size); err != nil {
 		return err
 	}
-	return w.WriteJSON(http.StatusOK, &res)
+	return response.WriteJSON(http.StatusOK, &res)
 }
 
 // callAndStreamReplies answers with everything as it comes.
-func (h *Handler) callAndStreamReplies(w *rest.Response, r *http.Request, c *activeCall, format string) error {
+func (h *Handler) callAndStreamReplies(response *rest.Response, r *http.Request, c *activeCall, format string) error {
 	// Starting the stream releases the memory for the body, but the call keeps its payload.
-	ctx, end, stop, err := w.RegisterCall(r, c.initialMemoryBytes()+int64(len(c.callMessage.Payload)+len(c.callMessage.PayloadBytes)))
+	ctx, end, stop, err := response.RegisterCall(r, c.initialMemoryBytes()+int64(len(c.callMessage.Payload)+len(c.callMessage.PayloadBytes)))
 	if err != nil {
 		return err
 	}
 	defer stop()
-	ctx, stopInput := c.startStreamingInput(ctx, w, r, w.StreamMemoryPool())
+	ctx, stopInput := c.startStreamingInput(ctx, response, r, response.StreamMemoryPool())
 	defer stopInput()
-	s := rest.NewStream(w, r, format)
+	s := rest.NewStream(response, r, format)
 	if s == nil {
 		return nil
 	}

@@ -43,8 +43,8 @@ func (h *Handler) tryCallStep(ctx context.Context, namespace string, step *workf
 		return nil, toRunError(err)
 	}
 	all := h.Backend.AgentsInNamespace(namespace)
-	candidates, err := h.AgentHandler.SelectAgents(ctx, s, slices.DeleteFunc(slices.Clone(all), func(x *job.Agent) bool {
-		return x.Status != job.AgentReady || !slices.ContainsFunc(x.Capabilities, func(has job.Capability) bool { return has.Type == step.Type })
+	candidates, err := h.AgentHandler.SelectAgents(ctx, s, slices.DeleteFunc(slices.Clone(all), func(a *job.Agent) bool {
+		return a.Status != job.AgentReady || !slices.ContainsFunc(a.Capabilities, func(has job.Capability) bool { return has.Type == step.Type })
 	}))
 	if err != nil {
 		return nil, toRunError(err)
@@ -83,8 +83,8 @@ func (h *Handler) tryCallStep(ctx context.Context, namespace string, step *workf
 }
 
 func toRunError(err error) *job.RunError {
-	if e, ok := rest.PublicProblem(err); ok {
-		return &job.RunError{Kind: e.Code, Message: e.Detail}
+	if p, ok := rest.PublicProblem(err); ok {
+		return &job.RunError{Kind: p.Code, Message: p.Detail}
 	}
 	return &job.RunError{Kind: "internal", Message: err.Error()}
 }

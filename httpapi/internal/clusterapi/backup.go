@@ -79,7 +79,7 @@ func (h *Handler) backupRoutes() []rest.Route {
 
 // downloadBackup sends a copy of the database. When it breaks off in the middle the
 // connection is cut, so that nobody takes a part for the whole.
-func (h *Handler) downloadBackup(w *rest.Response, r *http.Request, _ *rest.Query) error {
+func (h *Handler) downloadBackup(response *rest.Response, r *http.Request, _ *rest.Query) error {
 	if _, err := rest.NegotiateMediaType(r, rest.MediaBinary); err != nil {
 		return err
 	}
@@ -91,7 +91,7 @@ func (h *Handler) downloadBackup(w *rest.Response, r *http.Request, _ *rest.Quer
 	if err := h.checkDiskSpace(h.Machine.Stats().DatabaseBytes, backupSpaceHint); err != nil {
 		return err
 	}
-	w.IsLongRunning = true
+	response.IsLongRunning = true
 	start := time.Now()
 	applied, _ := h.Machine.AppliedPosition()
 	ctx, stop := disk.CancelWhenLow(r.Context(), h.tempDirOrDefault(), h.DiskReserveBytes)
@@ -110,8 +110,8 @@ func (h *Handler) downloadBackup(w *rest.Response, r *http.Request, _ *rest.Quer
 	if err != nil {
 		return wrapBackupErrorIfDiskFull(ctx, fmt.Errorf("read the backup: %w", err))
 	}
-	w.SetIndexHeader(applied)
-	header := w.Header()
+	response.SetIndexHeader(applied)
+	header := response.Header()
 	header.Set("Content-Type", rest.MediaBinary)
 	header.Set("Content-Length", strconv.FormatInt(size, 10))
 	header.Set("Content-Disposition", `attachment; filename="orrery-`+start.UTC().Format("20060102T150405Z")+`.db"`)
@@ -120,8 +120,8 @@ func (h *Handler) downloadBackup(w *rest.Response, r *http.Request, _ *rest.Quer
 	header.Set("Cache-Control", "no-store")
 	// The deadlines below stay on the connection, so it serves no other request.
 	header.Set("Connection", "close")
-	w.WriteHeader(http.StatusOK)
-	rc := http.NewResponseController(w.ResponseWriter)
+	response.WriteHeader(http.StatusOK)
+	rc := http.NewResponseController(response.ResponseWriter)
 	// Interrupt a blocked write, so that a slow client cannot keep the copy on a full disk.
 	interrupted := make(chan struct{})
 	disarm := context.AfterFunc(ctx, func() {
@@ -143,7 +143,7 @@ func (h *Handler) downloadBackup(w *rest.Response, r *http.Request, _ *rest.Quer
 		}
 		_ = rc.SetWriteDeadline(TransferChunkDeadline(transferStart, size-remaining))
 		if err = ctx.Err(); err == nil {
-			_, err = w.Write(chunk[:n])
+			_, err = response.Write(chunk[:n])
 		}
 		if err != nil {
 			if spaceErr, ok := errors.AsType[*disk.SpaceError](context.Cause(ctx)); ok {
@@ -174,7 +174,7 @@ func formatDigestHeader(sum hash.Hash) string {
 }
 
 // restoreBackup takes a file and lets the cluster replace its state with it.
-func (h *Handler) restoreBackup(w *rest.Response, r *http.Request, q *rest.Query) error {
+func (h *Handler) restoreBackup(response *rest.Response, r *http.Request, q *rest.Query) error {
 	confirmed, paused := q.Boolean("confirm", false), q.Boolean("pause_schedules", false)
 	if err := q.Err(); err != nil {
 		return err
@@ -196,8 +196,8 @@ func (h *Handler) restoreBackup(w *rest.Response, r *http.Request, q *rest.Query
 		return job.Errorf(job.Conflict, "restore_runs", "this node is taking another restore at the moment").WithHint("wait until it is done")
 	}
 	defer h.restoreMu.Unlock()
-	w.IsLongRunning = true
-	file, err := h.receiveRestoreFile(w, r, want)
+	response.IsLongRunning = true
+	file, err := h.receiveRestoreFile(response, r, want)
 	if err != nil {
 		return err
 	}
@@ -215,9 +215,9 @@ func (h *Handler) restoreBackup(w *rest.Response, r *http.Request, q *rest.Query
 		}
 		return err
 	}
-	info := h.clusterInfoAndSetIndex(w, r)
+	info := h.clusterInfoAndSetIndex(response, r)
 	info.Anomalies = anomalies
-	return w.WriteJSON(http.StatusOK, info)
+	return response.WriteJSON(http.StatusOK, info)
 }
 
 // parseDigestHeader reads which SHA-256 the client says that the body has; nil when it
@@ -240,7 +240,7 @@ func parseDigestHeader(r *http.Request) ([]byte, error) {
 }
 
 // receiveRestoreFile writes the body into a file and returns its path. The caller removes it.
-func (h *Handler) receiveRestoreFile(w *rest.Response, r *http.Request, want []byte) (_ string, err error) {
+func (h *Handler) receiveRestoreFile(response *rest.Response, r *http.Request, want []byte) (_ string, err error) {
 	if r.ContentLength > maxRestoreBytes {
 		return "", rest.TooLarge("", fmt.Sprintf("the body is %s; the limit is %s", textutil.FormatBytes(r.ContentLength), textutil.FormatBytes(maxRestoreBytes)))
 	}
@@ -258,7 +258,7 @@ func (h *Handler) receiveRestoreFile(w *rest.Response, r *http.Request, want []b
 		}
 	}()
 	sum := sha256.New()
-	size, err := h.copyRestoreBody(w, r, io.MultiWriter(file, sum))
+	size, err := h.copyRestoreBody(response, r, io.MultiWriter(file, sum))
 	switch {
 	case errors.Is(err, syscall.ENOSPC):
 		return "", newDiskFullError(restoreSpaceHint, "the disk of this node became full after %s of the file", textutil.FormatBytes(size))
@@ -273,8 +273,8 @@ func (h *Handler) receiveRestoreFile(w *rest.Response, r *http.Request, want []b
 }
 
 // copyRestoreBody copies the body while the client goes on sending and the disk has room.
-func (h *Handler) copyRestoreBody(w *rest.Response, r *http.Request, to io.Writer) (size int64, err error) {
-	rc := http.NewResponseController(w.ResponseWriter)
+func (h *Handler) copyRestoreBody(response *rest.Response, r *http.Request, to io.Writer) (size int64, err error) {
+	rc := http.NewResponseController(response.ResponseWriter)
 	chunk := make([]byte, transferChunkBytes)
 	start := time.Now()
 	for {

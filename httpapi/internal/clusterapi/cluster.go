@@ -158,11 +158,11 @@ func (h *Handler) clusterRoutes() []rest.Route {
 			Description:      "It answers without a leader too.",
 			SuccessResponses: info("This node and the members of the cluster."),
 			CurlExample:      `$ORRERY/v1/cluster`,
-			Handle: func(w *rest.Response, r *http.Request, _ *rest.Query) error {
+			Handle: func(response *rest.Response, r *http.Request, _ *rest.Query) error {
 				if _, err := rest.NegotiateMediaType(r, rest.MediaJSON); err != nil {
 					return err
 				}
-				return h.writeClusterInfo(w, r)
+				return h.writeClusterInfo(response, r)
 			},
 		},
 		{
@@ -223,21 +223,21 @@ func (h *Handler) clusterRoutes() []rest.Route {
 // requireCluster returns a handler that fails with ErrStandalone if h.Cluster is nil, and otherwise
 // calls next.
 func (h *Handler) requireCluster(next rest.HandlerFunc) rest.HandlerFunc {
-	return func(w *rest.Response, r *http.Request, q *rest.Query) error {
+	return func(response *rest.Response, r *http.Request, q *rest.Query) error {
 		if h.Cluster == nil {
 			return ErrStandalone
 		}
-		return next(w, r, q)
+		return next(response, r, q)
 	}
 }
 
 // writeClusterInfo answers with how the cluster looks from here now.
-func (h *Handler) writeClusterInfo(w *rest.Response, r *http.Request) error {
-	return w.WriteJSON(http.StatusOK, h.clusterInfoAndSetIndex(w, r))
+func (h *Handler) writeClusterInfo(response *rest.Response, r *http.Request) error {
+	return response.WriteJSON(http.StatusOK, h.clusterInfoAndSetIndex(response, r))
 }
 
 // clusterInfoAndSetIndex returns this node's view of the cluster and sets the index header.
-func (h *Handler) clusterInfoAndSetIndex(w *rest.Response, r *http.Request) *api.ClusterInfo {
+func (h *Handler) clusterInfoAndSetIndex(response *rest.Response, r *http.Request) *api.ClusterInfo {
 	var members []api.Member
 	var err error
 	if h.Cluster != nil {
@@ -248,20 +248,20 @@ func (h *Handler) clusterInfoAndSetIndex(w *rest.Response, r *http.Request) *api
 	// This node is looked at last: that the leader is gone is noticed meanwhile.
 	info := newClusterInfo(h.Version, h.Node.Status())
 	if err != nil {
-		info.MembersError = w.ToProblem(r.Context(), err).Detail
+		info.MembersError = response.ToProblem(r.Context(), err).Detail
 	} else {
 		info.Members = members
 	}
 	if info.ClusterID == "" && !info.Refetching && h.BootstrapStatus != nil {
 		info.Waiting = h.BootstrapStatus()
 	}
-	w.SetIndexHeader(info.Applied)
+	response.SetIndexHeader(info.Applied)
 	return info
 }
 
-func (h *Handler) joinNodeByAddress(w *rest.Response, r *http.Request, _ *rest.Query) error {
+func (h *Handler) joinNodeByAddress(response *rest.Response, r *http.Request, _ *rest.Query) error {
 	addr := ""
-	err := w.DecodeBody(r, rest.MaxSmallBodyBytes, false, []string{"address"}, func(d *rest.Decoder, p rest.FieldPath, _ string, value []byte) {
+	err := response.DecodeBody(r, rest.MaxSmallBodyBytes, false, []string{"address"}, func(d *rest.Decoder, p rest.FieldPath, _ string, value []byte) {
 		addr = d.String(p, value)
 	})
 	if err != nil {
@@ -275,7 +275,7 @@ func (h *Handler) joinNodeByAddress(w *rest.Response, r *http.Request, _ *rest.Q
 	if err := h.Cluster.Join(ctx, addr); err != nil {
 		return err
 	}
-	return h.writeClusterInfo(w, r)
+	return h.writeClusterInfo(response, r)
 }
 
 // decodeNodeID reads the id of a node.
@@ -292,9 +292,9 @@ func errMissingNodeID() error {
 	return rest.InvalidField("missing_field", "/id", "is missing: the id of a node, as in GET /v1/cluster")
 }
 
-func (h *Handler) removeMember(w *rest.Response, r *http.Request, _ *rest.Query) error {
+func (h *Handler) removeMember(response *rest.Response, r *http.Request, _ *rest.Query) error {
 	var req api.RemoveRequest
-	err := w.DecodeBody(r, rest.MaxSmallBodyBytes, false, []string{"id", "force"}, func(d *rest.Decoder, p rest.FieldPath, name string, value []byte) {
+	err := response.DecodeBody(r, rest.MaxSmallBodyBytes, false, []string{"id", "force"}, func(d *rest.Decoder, p rest.FieldPath, name string, value []byte) {
 		switch name {
 		case "id":
 			req.ID = decodeNodeID(d, p, value)
@@ -313,12 +313,12 @@ func (h *Handler) removeMember(w *rest.Response, r *http.Request, _ *rest.Query)
 	if err := h.Cluster.Remove(ctx, req.ID, req.Force); err != nil {
 		return err
 	}
-	return h.writeClusterInfo(w, r)
+	return h.writeClusterInfo(response, r)
 }
 
-func (h *Handler) transferLeadership(w *rest.Response, r *http.Request, _ *rest.Query) error {
+func (h *Handler) transferLeadership(response *rest.Response, r *http.Request, _ *rest.Query) error {
 	to := ""
-	err := w.DecodeBody(r, rest.MaxSmallBodyBytes, true, []string{"to"}, func(d *rest.Decoder, p rest.FieldPath, _ string, value []byte) {
+	err := response.DecodeBody(r, rest.MaxSmallBodyBytes, true, []string{"to"}, func(d *rest.Decoder, p rest.FieldPath, _ string, value []byte) {
 		to = decodeNodeID(d, p, value)
 	})
 	if err != nil {
@@ -331,13 +331,13 @@ func (h *Handler) transferLeadership(w *rest.Response, r *http.Request, _ *rest.
 		return err
 	}
 	applied, _ := h.Machine.AppliedPosition()
-	w.SetIndexHeader(applied)
-	return w.WriteJSON(http.StatusOK, &api.TransferResult{Leader: leader})
+	response.SetIndexHeader(applied)
+	return response.WriteJSON(http.StatusOK, &api.TransferResult{Leader: leader})
 }
 
-func (h *Handler) setNodeDraining(w *rest.Response, r *http.Request, _ *rest.Query) error {
+func (h *Handler) setNodeDraining(response *rest.Response, r *http.Request, _ *rest.Query) error {
 	id, on := "", true
-	err := w.DecodeBody(r, rest.MaxSmallBodyBytes, false, []string{"id", "on"}, func(d *rest.Decoder, p rest.FieldPath, name string, value []byte) {
+	err := response.DecodeBody(r, rest.MaxSmallBodyBytes, false, []string{"id", "on"}, func(d *rest.Decoder, p rest.FieldPath, name string, value []byte) {
 		switch name {
 		case "id":
 			id = decodeNodeID(d, p, value)
@@ -356,26 +356,26 @@ func (h *Handler) setNodeDraining(w *rest.Response, r *http.Request, _ *rest.Que
 	if err := h.Cluster.Drain(ctx, id, on); err != nil {
 		return err
 	}
-	return h.writeClusterInfo(w, r)
+	return h.writeClusterInfo(response, r)
 }
 
-func (h *Handler) verifyCluster(w *rest.Response, r *http.Request, _ *rest.Query) error {
-	if err := w.RequireEmptyBody(r); err != nil {
+func (h *Handler) verifyCluster(response *rest.Response, r *http.Request, _ *rest.Query) error {
+	if err := response.RequireEmptyBody(r); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), verifyTimeout)
 	defer cancel()
-	w.IsLongRunning = true // how long it takes says nothing about the API
+	response.IsLongRunning = true // how long it takes says nothing about the API
 	v, err := h.Cluster.Verify(ctx)
 	if err != nil {
 		return err
 	}
-	w.SetIndexHeader(v.Index)
-	return w.WriteJSON(http.StatusOK, &v)
+	response.SetIndexHeader(v.Index)
+	return response.WriteJSON(http.StatusOK, &v)
 }
 
-func (h *Handler) takeSnapshot(w *rest.Response, r *http.Request, _ *rest.Query) error {
-	if err := w.RequireEmptyBody(r); err != nil {
+func (h *Handler) takeSnapshot(response *rest.Response, r *http.Request, _ *rest.Query) error {
+	if err := response.RequireEmptyBody(r); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), snapshotTimeout)
@@ -384,6 +384,6 @@ func (h *Handler) takeSnapshot(w *rest.Response, r *http.Request, _ *rest.Query)
 	if err != nil {
 		return err
 	}
-	w.SetIndexHeader(index)
-	return w.WriteJSON(http.StatusOK, &api.SnapshotResult{Index: index})
+	response.SetIndexHeader(index)
+	return response.WriteJSON(http.StatusOK, &api.SnapshotResult{Index: index})
 }

@@ -49,7 +49,7 @@ func (h *Handler) changesRoute() rest.Route {
 	}
 }
 
-func (h *Handler) followChanges(w *rest.Response, r *http.Request, q *rest.Query) error {
+func (h *Handler) followChanges(response *rest.Response, r *http.Request, q *rest.Query) error {
 	format, err := rest.NegotiateMediaType(r, rest.MediaJSON, rest.MediaSSE, rest.MediaNDJSON)
 	if err != nil {
 		return err
@@ -68,9 +68,9 @@ func (h *Handler) followChanges(w *rest.Response, r *http.Request, q *rest.Query
 	// Before the answer begins: what happens after that is in it.
 	aggregator := &changeAggregator{namespaceFilter: namespace, sub: h.Machine.Feed().SubscribeWithoutRows(h.Machine.Feed().LastEvent())}
 	if format == rest.MediaJSON {
-		return w.WriteJSON(http.StatusOK, h.takeChangesMessage(aggregator))
+		return response.WriteJSON(http.StatusOK, h.takeChangesMessage(aggregator))
 	}
-	ctx, stop, err := w.RegisterStream(r, rest.EventStreamMemoryBytes)
+	ctx, stop, err := response.RegisterStream(r, rest.EventStreamMemoryBytes)
 	if err != nil {
 		return err
 	}
@@ -79,7 +79,7 @@ func (h *Handler) followChanges(w *rest.Response, r *http.Request, q *rest.Query
 	if err := h.Machine.WaitFlushed(ctx); err != nil {
 		return err
 	}
-	s := rest.NewStream(w, r, format)
+	s := rest.NewStream(response, r, format)
 	if s == nil {
 		return nil
 	}
@@ -128,10 +128,10 @@ func (h *Handler) sendChanges(s *rest.Stream, aggregator *changeAggregator) erro
 
 // takeChangesMessage is the message for what was gathered.
 func (h *Handler) takeChangesMessage(aggregator *changeAggregator) *api.Changes {
-	m := aggregator.takeChanges()
-	m.At, m.Leader = job.TimeOf(time.Now()), h.Node.Status().Leader
-	m.Index, _ = h.Machine.AppliedPosition()
-	return m
+	c := aggregator.takeChanges()
+	c.At, c.Leader = job.TimeOf(time.Now()), h.Node.Status().Leader
+	c.Index, _ = h.Machine.AppliedPosition()
+	return c
 }
 
 // changeAggregator gathers what events are about.
@@ -210,19 +210,19 @@ func (c *changeAggregator) addEvent(e *job.Event) {
 
 // takeChanges returns what was gathered, and begins anew.
 func (c *changeAggregator) takeChanges() *api.Changes {
-	m := &api.Changes{Events: map[string]int64{}, Changed: map[string][]string{}}
+	changes := &api.Changes{Events: map[string]int64{}, Changed: map[string][]string{}}
 	for t, n := range c.eventCountsByType {
 		if n > 0 {
-			m.Events[job.EventType(t).String()] = n //nolint:gosec // an index of 256
+			changes.Events[job.EventType(t).String()] = n //nolint:gosec // an index of 256
 		}
 	}
 	for kind, set := range c.changedByKind {
-		m.Changed[kind] = set.orderedKeys
+		changes.Changed[kind] = set.orderedKeys
 		if set.truncated {
-			m.TruncatedKinds = append(m.TruncatedKinds, kind)
+			changes.TruncatedKinds = append(changes.TruncatedKinds, kind)
 		}
 	}
-	slices.Sort(m.TruncatedKinds)
+	slices.Sort(changes.TruncatedKinds)
 	*c = changeAggregator{namespaceFilter: c.namespaceFilter, sub: c.sub, hasBacklog: c.hasBacklog}
-	return m
+	return changes
 }

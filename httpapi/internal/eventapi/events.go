@@ -116,7 +116,7 @@ func (h *Handler) parseStartEventID(r *http.Request, q *rest.Query, follow bool)
 	return id, nil
 }
 
-func (h *Handler) listOrFollowEvents(w *rest.Response, r *http.Request, q *rest.Query) error {
+func (h *Handler) listOrFollowEvents(response *rest.Response, r *http.Request, q *rest.Query) error {
 	format, err := rest.NegotiateMediaType(r, rest.MediaJSON, rest.MediaSSE, rest.MediaNDJSON)
 	if err != nil {
 		return err
@@ -131,7 +131,7 @@ func (h *Handler) listOrFollowEvents(w *rest.Response, r *http.Request, q *rest.
 	if follow && limited {
 		q.AddErrorf("invalid_value", "limit", "is for pages; a stream that is followed has none")
 	}
-	if err := h.Backend.EnsureReadConsistency(r.Context(), w, q); err != nil {
+	if err := h.Backend.EnsureReadConsistency(r.Context(), response, q); err != nil {
 		return err
 	}
 	after, err := h.parseStartEventID(r, q, follow)
@@ -145,7 +145,7 @@ func (h *Handler) listOrFollowEvents(w *rest.Response, r *http.Request, q *rest.
 		return err
 	}
 	if follow {
-		return h.followEvents(w, r, format, after, filter)
+		return h.followEvents(response, r, format, after, filter)
 	}
 	if format == rest.MediaJSON {
 		list := api.EventList{Events: []job.Event{}}
@@ -156,12 +156,12 @@ func (h *Handler) listOrFollowEvents(w *rest.Response, r *http.Request, q *rest.
 		if err != nil {
 			return err
 		}
-		return w.WriteJSON(http.StatusOK, &list)
+		return response.WriteJSON(http.StatusOK, &list)
 	}
 	if !limited {
 		limit = math.MaxInt
 	}
-	return h.streamStoredEvents(w, r, format, after, filter, limit)
+	return h.streamStoredEvents(response, r, format, after, filter, limit)
 }
 
 // rejectFutureEventID rejects an event ID that is beyond the end of the log. Such an ID is from another
@@ -181,8 +181,8 @@ func (h *Handler) rejectFutureEventID(ctx context.Context, after job.EventID) er
 }
 
 // streamStoredEvents streams what there is now.
-func (h *Handler) streamStoredEvents(w *rest.Response, r *http.Request, format string, after job.EventID, filter eventFilter, limit int) error {
-	ctx, stop, err := w.RegisterStream(r, rest.EventStreamMemoryBytes)
+func (h *Handler) streamStoredEvents(response *rest.Response, r *http.Request, format string, after job.EventID, filter eventFilter, limit int) error {
+	ctx, stop, err := response.RegisterStream(r, rest.EventStreamMemoryBytes)
 	if err != nil {
 		return err
 	}
@@ -191,7 +191,7 @@ func (h *Handler) streamStoredEvents(w *rest.Response, r *http.Request, format s
 	var s *rest.Stream
 	next, err := h.forEachStoredEvent(ctx, after, filter, limit, func(e *job.Event) error {
 		if s == nil {
-			if s = rest.NewStream(w, r, format); s == nil {
+			if s = rest.NewStream(response, r, format); s == nil {
 				return errHeadRequest
 			}
 		}
@@ -206,7 +206,7 @@ func (h *Handler) streamStoredEvents(w *rest.Response, r *http.Request, format s
 		s.EndWithError(ctx, err)
 		return nil
 	case s == nil:
-		if s = rest.NewStream(w, r, format); s == nil {
+		if s = rest.NewStream(response, r, format); s == nil {
 			return nil
 		}
 	}
@@ -223,14 +223,14 @@ func (h *Handler) streamStoredEvents(w *rest.Response, r *http.Request, format s
 var errHeadRequest = errors.New("only headers were asked for")
 
 // followEvents streams until the client leaves or the API closes.
-func (h *Handler) followEvents(w *rest.Response, r *http.Request, format string, after job.EventID, filter eventFilter) error {
-	ctx, stop, err := w.RegisterStream(r, rest.EventStreamMemoryBytes)
+func (h *Handler) followEvents(response *rest.Response, r *http.Request, format string, after job.EventID, filter eventFilter) error {
+	ctx, stop, err := response.RegisterStream(r, rest.EventStreamMemoryBytes)
 	if err != nil {
 		return err
 	}
 	defer stop()
 	sub := h.Machine.Feed().SubscribeWithoutRows(after)
-	s := rest.NewStream(w, r, format)
+	s := rest.NewStream(response, r, format)
 	if s == nil {
 		return nil
 	}

@@ -23,12 +23,12 @@ func TestChangesAreTruncated(t *testing.T) {
 	}
 	c.addEvent(&job.Event{Type: job.QueuePaused, Subject: job.Subject{Kind: job.KindQueue, Name: "mail"}})
 	c.addEvent(&job.Event{Type: job.RunEnded, Subject: job.Subject{Kind: job.KindRun, Name: "nightly", ID: 7}})
-	m := c.takeChanges()
-	if !slices.Equal(m.Changed["queue"], []string{"mail"}) || !slices.Equal(m.Changed["run"], []string{"7"}) {
-		t.Errorf("changed are %v and %v", m.Changed["queue"], m.Changed["run"])
+	changes := c.takeChanges()
+	if !slices.Equal(changes.Changed["queue"], []string{"mail"}) || !slices.Equal(changes.Changed["run"], []string{"7"}) {
+		t.Errorf("changed are %v and %v", changes.Changed["queue"], changes.Changed["run"])
 	}
-	if len(m.Changed["job"]) != maxChangedPerKind || !slices.Equal(m.TruncatedKinds, []string{"job"}) || m.Events["job.submitted"] != 3*maxChangedPerKind {
-		t.Errorf("%d jobs are named, partial is %v, events are %v", len(m.Changed["job"]), m.TruncatedKinds, m.Events)
+	if len(changes.Changed["job"]) != maxChangedPerKind || !slices.Equal(changes.TruncatedKinds, []string{"job"}) || changes.Events["job.submitted"] != 3*maxChangedPerKind {
+		t.Errorf("%d jobs are named, partial is %v, events are %v", len(changes.Changed["job"]), changes.TruncatedKinds, changes.Events)
 	}
 	if c.hasChanges() {
 		t.Error("what was taken is there still")

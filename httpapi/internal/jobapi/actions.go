@@ -28,25 +28,25 @@ func parseJobIfMatch(r *http.Request) (uint64, error) {
 
 // jobActionHandler answers requests that do one thing to one job and have no body.
 func (h *Handler) jobActionHandler(newCommand func(id job.ID, rev uint64) command.Command) rest.HandlerFunc {
-	return func(w *rest.Response, r *http.Request, _ *rest.Query) error {
-		if err := w.RequireEmptyBody(r); err != nil {
+	return func(response *rest.Response, r *http.Request, _ *rest.Query) error {
+		if err := response.RequireEmptyBody(r); err != nil {
 			return err
 		}
-		return h.proposeJobAction(w, r, newCommand)
+		return h.proposeJobAction(response, r, newCommand)
 	}
 }
 
-func (h *Handler) cancelJob(w *rest.Response, r *http.Request, _ *rest.Query) error {
-	reason, err := w.ReadReasonBody(r)
+func (h *Handler) cancelJob(response *rest.Response, r *http.Request, _ *rest.Query) error {
+	reason, err := response.ReadReasonBody(r)
 	if err != nil {
 		return err
 	}
-	return h.proposeJobAction(w, r, func(id job.ID, rev uint64) command.Command {
+	return h.proposeJobAction(response, r, func(id job.ID, rev uint64) command.Command {
 		return &command.Cancel{Job: id, Reason: reason, ExpectedRev: rev}
 	})
 }
 
-func (h *Handler) proposeJobAction(w *rest.Response, r *http.Request, newCommand func(id job.ID, rev uint64) command.Command) error {
+func (h *Handler) proposeJobAction(response *rest.Response, r *http.Request, newCommand func(id job.ID, rev uint64) command.Command) error {
 	id, err := rest.PathJobID(r)
 	if err != nil {
 		return err
@@ -55,7 +55,7 @@ func (h *Handler) proposeJobAction(w *rest.Response, r *http.Request, newCommand
 	if err != nil {
 		return err
 	}
-	res, err := h.Backend.ProposeCommand(w, r, newCommand(id, rev))
+	res, err := h.Backend.ProposeCommand(response, r, newCommand(id, rev))
 	switch {
 	case rest.IsRevisionConflict(err):
 		return h.jobRevisionConflictError(r, id, rev, res.Index)
@@ -66,8 +66,8 @@ func (h *Handler) proposeJobAction(w *rest.Response, r *http.Request, newCommand
 	if err != nil {
 		return backend.WrapJobNotFound(id, err)
 	}
-	w.SetETagRevision(j.Rev)
-	return h.Backend.WriteJob(r.Context(), w, http.StatusOK, j)
+	response.SetETagRevision(j.Rev)
+	return h.Backend.WriteJob(r.Context(), response, http.StatusOK, j)
 }
 
 // jobRevisionConflictError is the refusal of an action on a revision that the job did not have at an index.
@@ -110,8 +110,8 @@ func (h *Handler) jobPauseRoutes() []rest.Route {
 	}
 }
 
-func (h *Handler) setJobPaused(w *rest.Response, r *http.Request, p backend.PauseRequest) error {
-	return h.proposeJobAction(w, r, func(id job.ID, rev uint64) command.Command {
+func (h *Handler) setJobPaused(response *rest.Response, r *http.Request, p backend.PauseRequest) error {
+	return h.proposeJobAction(response, r, func(id job.ID, rev uint64) command.Command {
 		return &command.PauseJob{Job: id, Paused: p.Paused, Reason: p.Reason, Until: p.Until, ExpectedRev: rev}
 	})
 }
@@ -130,16 +130,16 @@ func (h *Handler) signalRoutes() []rest.Route {
 	}}
 }
 
-func (h *Handler) signalJob(w *rest.Response, r *http.Request, _ *rest.Query) error {
+func (h *Handler) signalJob(response *rest.Response, r *http.Request, _ *rest.Query) error {
 	name, err := rest.PathName(r, "name", "a signal")
 	if err != nil {
 		return err
 	}
-	payload, err := w.ReadSignalPayload(r)
+	payload, err := response.ReadSignalPayload(r)
 	if err != nil {
 		return err
 	}
-	return h.proposeJobAction(w, r, func(id job.ID, rev uint64) command.Command {
+	return h.proposeJobAction(response, r, func(id job.ID, rev uint64) command.Command {
 		return &command.SignalJob{Job: id, Name: name, Payload: payload, ExpectedRev: rev}
 	})
 }

@@ -91,8 +91,8 @@ func DecodeJobPatch(d *rest.Decoder, p rest.FieldPath, raw []byte) (c job.Change
 // runImmediatelyTime is a time that has passed by every clock.
 const runImmediatelyTime job.Time = 1
 
-func (h *Handler) patchJob(w *rest.Response, r *http.Request, _ *rest.Query) error {
-	b, err := w.ReadJSONBody(r, rest.MaxSubmissionBodyBytes, rest.MediaMergePatch, rest.MediaJSON)
+func (h *Handler) patchJob(response *rest.Response, r *http.Request, _ *rest.Query) error {
+	b, err := response.ReadJSONBody(r, rest.MaxSubmissionBodyBytes, rest.MediaMergePatch, rest.MediaJSON)
 	if err != nil {
 		return err
 	}
@@ -107,36 +107,36 @@ func (h *Handler) patchJob(w *rest.Response, r *http.Request, _ *rest.Query) err
 		return err
 	}
 	// A job's type never changes, so the result still holds when the command is applied.
-	j, err := h.Backend.FindJobWithCatchUp(r.Context(), w, id)
+	j, err := h.Backend.FindJobWithCatchUp(r.Context(), response, id)
 	if err == nil {
 		err = submission.AdmitEdit(h.Admitter.NewEditAdmitter(&c), j)
 	}
-	if err != nil && !h.Backend.RequestAlreadyRecorded(w, r, 0, "") {
+	if err != nil && !h.Backend.RequestAlreadyRecorded(response, r, 0, "") {
 		return backend.WrapJobNotFound(id, err)
 	}
-	return h.proposeJobAction(w, r, func(id job.ID, rev uint64) command.Command {
+	return h.proposeJobAction(response, r, func(id job.ID, rev uint64) command.Command {
 		return &command.SetJob{Job: id, ExpectedRev: rev, Change: c}
 	})
 }
 
-func (h *Handler) deleteJob(w *rest.Response, r *http.Request, _ *rest.Query) error {
+func (h *Handler) deleteJob(response *rest.Response, r *http.Request, _ *rest.Query) error {
 	id, err := rest.PathJobID(r)
 	if err != nil {
 		return err
 	}
-	if err := w.RequireEmptyBody(r); err != nil {
+	if err := response.RequireEmptyBody(r); err != nil {
 		return err
 	}
-	item, err := w.NewCommandItem(r, &command.Delete{Jobs: []job.ID{id}})
+	item, err := response.NewCommandItem(r, &command.Delete{Jobs: []job.ID{id}})
 	if err != nil {
 		return err
 	}
 	// The command itself is for jobs of all namespaces. Whoever repeats the request finds
 	// none any more, and gets the first answer.
-	if _, err := h.Backend.FindJobWithCatchUp(r.Context(), w, id); err != nil && !h.Backend.RequestAlreadyRecorded(w, r, 0, "") {
+	if _, err := h.Backend.FindJobWithCatchUp(r.Context(), response, id); err != nil && !h.Backend.RequestAlreadyRecorded(response, r, 0, "") {
 		return backend.WrapJobNotFound(id, err)
 	}
-	res, err := h.Backend.ProposeItemAndAwaitApply(r.Context(), w, item)
+	res, err := h.Backend.ProposeItemAndAwaitApply(r.Context(), response, item)
 	if err != nil {
 		return err
 	}
@@ -151,6 +151,6 @@ func (h *Handler) deleteJob(w *rest.Response, r *http.Request, _ *rest.Query) er
 		}
 		return model.WrongStateError(id, j.State, model.ActDelete).WithHint("cancel it first: POST /v1/jobs/%d/cancel", id)
 	}
-	w.WriteHeader(http.StatusNoContent)
+	response.WriteHeader(http.StatusNoContent)
 	return nil
 }

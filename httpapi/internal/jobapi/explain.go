@@ -29,21 +29,21 @@ func (h *Handler) explainRoutes() []rest.Route {
 	}}
 }
 
-func (h *Handler) explainJob(w *rest.Response, r *http.Request, q *rest.Query) error {
+func (h *Handler) explainJob(response *rest.Response, r *http.Request, q *rest.Query) error {
 	id, err := rest.PathJobID(r)
 	if err != nil {
 		return err
 	}
-	if err := h.Backend.PrepareJSONRead(w, r, q); err != nil {
+	if err := h.Backend.PrepareJSONRead(response, r, q); err != nil {
 		return err
 	}
-	j, err := h.Backend.FindJobWithCatchUp(r.Context(), w, id)
+	j, err := h.Backend.FindJobWithCatchUp(r.Context(), response, id)
 	if err != nil {
 		return backend.WrapJobNotFound(id, err)
 	}
-	x := &Explainer{Job: id, State: j.State, Reasons: []string{}, Next: []string{}}
-	h.ExplainJobState(r.Context(), x, j, job.TimeOf(time.Now()))
-	return w.WriteJSON(http.StatusOK, x)
+	e := &Explainer{Job: id, State: j.State, Reasons: []string{}, Next: []string{}}
+	h.ExplainJobState(r.Context(), e, j, job.TimeOf(time.Now()))
+	return response.WriteJSON(http.StatusOK, e)
 }
 
 // Explainer collects the reasons for a job's state and the suggested next steps.
@@ -73,47 +73,47 @@ func (e *Explainer) explainStepWait(j *job.Job, now job.Time) {
 	e.suggestJobAction(j, "promote", "runs it now, without waiting")
 }
 
-// ExplainJobState adds the reasons for the state of j to x.
-func (h *Handler) ExplainJobState(ctx context.Context, x *Explainer, j *job.Job, now job.Time) {
+// ExplainJobState adds the reasons for the state of j to e.
+func (h *Handler) ExplainJobState(ctx context.Context, e *Explainer, j *job.Job, now job.Time) {
 	switch {
 	case j.State.Terminal():
-		x.AddReason("it has ended as %s", j.State)
+		e.AddReason("it has ended as %s", j.State)
 		if j.State.DeadLetter() {
-			x.suggestJobAction(j, "retry", "runs it again")
+			e.suggestJobAction(j, "retry", "runs it again")
 		}
 	case j.State.Active() && j.CancelRequested:
-		x.AddReason("agent %s was asked to stop it", j.Agent)
+		e.AddReason("agent %s was asked to stop it", j.Agent)
 	case j.State.Active():
-		x.AddReason("agent %s has it, in attempt %d, for %s", j.Agent, j.LatestAttemptNumber(), now.Sub(j.StartedAt))
+		e.AddReason("agent %s has it, in attempt %d, for %s", j.Agent, j.LatestAttemptNumber(), now.Sub(j.StartedAt))
 		if h.DiskLow != nil && h.DiskLow() {
 			reasons, _ := h.Scheduler.Explain(ctx, j.ID) // the reasons are optional
 			for i := range reasons {
-				x.AddReason("%s", reasons[i].Text)
+				e.AddReason("%s", reasons[i].Text)
 			}
 		}
 	case j.Paused != nil:
-		x.explainPausedJob(j)
+		e.explainPausedJob(j)
 	case j.State == job.Scheduled && j.Steps.Waiting():
-		x.explainStepWait(j, now)
+		e.explainStepWait(j, now)
 	case j.State == job.Scheduled && j.ReadyAt == 0:
-		h.explainDependencies(ctx, x, j)
+		h.explainDependencies(ctx, e, j)
 	case j.State == job.Scheduled && j.ReadyAt > now && (j.Debounce != nil || j.Collected != nil) && j.LatestAttemptNumber() == 0:
-		explainDebounceOrCollect(x, j, now)
+		explainDebounceOrCollect(e, j, now)
 	case j.State == job.Scheduled && j.ReadyAt > now:
 		reason := "its time has not come"
 		if j.LatestAttemptNumber() > 0 {
 			reason = describeLastAttempt(j) + ", and the next one has not come"
 		}
-		x.AddReason("%s: it is ready at %s, in %s", reason, j.ReadyAt, j.ReadyAt.Sub(now).Short())
+		e.AddReason("%s: it is ready at %s, in %s", reason, j.ReadyAt, j.ReadyAt.Sub(now).Short())
 		if j.LatestAttemptNumber() > 0 {
-			x.suggestJobAction(j, "retry", "runs it now")
+			e.suggestJobAction(j, "retry", "runs it now")
 		} else {
-			x.suggestJobAction(j, "promote", "runs it now")
+			e.suggestJobAction(j, "promote", "runs it now")
 		}
 	default:
 		// The leader knows why it is not dispatched.
 		reasons, err := h.Scheduler.Explain(ctx, j.ID)
-		x.ExplainPending(j, reasons, err)
+		e.ExplainPending(j, reasons, err)
 	}
 }
 
@@ -128,8 +128,8 @@ func (e *Explainer) suggestJobAction(j *job.Job, verb, effect string) {
 func describeLastAttempt(j *job.Job) string {
 	if n := len(j.Attempts); n > 0 && j.Attempts[n-1].Outcome == job.OutcomeSnoozed {
 		text := fmt.Sprintf("attempt %d was put off, as %d have been so far", j.LatestAttemptNumber(), j.Snoozed)
-		if e := j.Attempts[n-1].Error; e != nil {
-			text += " (" + e.Message + ")"
+		if f := j.Attempts[n-1].Error; f != nil {
+			text += " (" + f.Message + ")"
 		}
 		return text
 	}

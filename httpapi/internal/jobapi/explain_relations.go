@@ -13,41 +13,41 @@ const maxExplainedDependencies = 10
 
 // explainDependencies is about a job that waits for the end of others. It is stuck when all
 // of them have ended, and one that has not completed must be run again.
-func (h *Handler) explainDependencies(ctx context.Context, x *Explainer, j *job.Job) {
-	x.Stuck = len(j.WaitingFor) > 0
+func (h *Handler) explainDependencies(ctx context.Context, e *Explainer, j *job.Job) {
+	e.Stuck = len(j.WaitingFor) > 0
 	for i, id := range j.WaitingFor {
 		if i == maxExplainedDependencies {
-			x.AddReason("it waits for %d more", len(j.WaitingFor)-i)
-			x.Stuck = false // nobody has looked
+			e.AddReason("it waits for %d more", len(j.WaitingFor)-i)
+			e.Stuck = false // nobody has looked
 			break
 		}
 		on, err := h.Machine.Job(ctx, id)
 		switch {
 		case errors.Is(err, job.ErrJobNotFound):
-			x.AddReason("it waits for job %d, which was deleted a moment ago", id)
-			x.Stuck = false
+			e.AddReason("it waits for job %d, which was deleted a moment ago", id)
+			e.Stuck = false
 		case err != nil:
-			x.AddReason("it waits for job %d", id)
-			x.Stuck = false
+			e.AddReason("it waits for job %d", id)
+			e.Stuck = false
 		case on.State.Terminal() && !on.NotifyingDependents():
-			x.AddReason("it waits for job %d, which has ended as %s and must complete", id, on.State)
-			x.addNextStep("POST /v1/jobs/%d/retry runs that one again", id)
+			e.AddReason("it waits for job %d, which has ended as %s and must complete", id, on.State)
+			e.addNextStep("POST /v1/jobs/%d/retry runs that one again", id)
 		case on.State.Terminal():
-			x.AddReason("it waits for job %d, which has ended: it is about to hear of that", id)
-			x.Stuck = false
+			e.AddReason("it waits for job %d, which has ended: it is about to hear of that", id)
+			e.Stuck = false
 		default:
-			x.AddReason("it waits for the end of job %d, which is %s", id, on.State)
-			x.Stuck = false
+			e.AddReason("it waits for the end of job %d, which is %s", id, on.State)
+			e.Stuck = false
 		}
 	}
-	if !x.Stuck && len(j.WaitingFor) == 1 {
-		x.addNextStep("GET /v1/jobs/%d/explain says the same of that one", j.WaitingFor[0])
+	if !e.Stuck && len(j.WaitingFor) == 1 {
+		e.addNextStep("GET /v1/jobs/%d/explain says the same of that one", j.WaitingFor[0])
 	}
-	x.suggestJobAction(j, "promote", "runs it now, without waiting")
+	e.suggestJobAction(j, "promote", "runs it now, without waiting")
 }
 
 // explainDebounceOrCollect is about a job that waits for more submissions.
-func explainDebounceOrCollect(x *Explainer, j *job.Job, now job.Time) {
+func explainDebounceOrCollect(e *Explainer, j *job.Job, now job.Time) {
 	key := func(key string) string {
 		if key == "" {
 			return "of its type"
@@ -55,13 +55,13 @@ func explainDebounceOrCollect(x *Explainer, j *job.Job, now job.Time) {
 		return `with the key "` + strings.ToValidUTF8(key, "?") + `"`
 	}
 	if d := j.Debounce; d != nil {
-		x.AddReason("it waits until no job %s was submitted for %s: it is ready at %s, in %s", key(d.Key), d.Wait, j.ReadyAt, j.ReadyAt.Sub(now).Short())
+		e.AddReason("it waits until no job %s was submitted for %s: it is ready at %s, in %s", key(d.Key), d.Wait, j.ReadyAt, j.ReadyAt.Sub(now).Short())
 		if d.MaxWait != 0 {
-			x.AddReason("later submissions put it off until %s at most", j.CreatedAt.Add(d.MaxWait))
+			e.AddReason("later submissions put it off until %s at most", j.CreatedAt.Add(d.MaxWait))
 		}
 	}
 	if c := j.Collect; c != nil && j.Collected != nil {
-		x.AddReason("it collects submissions %s, and has %d of %d: it is ready at %s, in %s", key(c.Key), len(j.Collected.Payloads), c.Max, j.ReadyAt, j.ReadyAt.Sub(now).Short())
+		e.AddReason("it collects submissions %s, and has %d of %d: it is ready at %s, in %s", key(c.Key), len(j.Collected.Payloads), c.Max, j.ReadyAt, j.ReadyAt.Sub(now).Short())
 	}
-	x.suggestJobAction(j, "promote", "runs it now")
+	e.suggestJobAction(j, "promote", "runs it now")
 }

@@ -20,9 +20,9 @@ func TestExplainRescheduledJob(t *testing.T) {
 		"full collection": {Spec: &job.Spec{Collect: &job.Collect{Max: 2}}},
 	} {
 		j.State, j.ReadyAt = job.Scheduled, later
-		var x Explainer
-		new(Handler).ExplainJobState(t.Context(), &x, j, now)
-		if got := strings.Join(x.Reasons, "; "); !strings.Contains(got, later.String()) {
+		var e Explainer
+		new(Handler).ExplainJobState(t.Context(), &e, j, now)
+		if got := strings.Join(e.Reasons, "; "); !strings.Contains(got, later.String()) {
 			t.Errorf("%s: %q does not mention %s", name, got, later)
 		}
 	}

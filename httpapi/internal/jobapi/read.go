@@ -10,7 +10,7 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 )
 
-func (h *Handler) getJob(w *rest.Response, r *http.Request, q *rest.Query) error {
+func (h *Handler) getJob(response *rest.Response, r *http.Request, q *rest.Query) error {
 	id, err := rest.PathJobID(r)
 	if err != nil {
 		return err
@@ -27,38 +27,38 @@ func (h *Handler) getJob(w *rest.Response, r *http.Request, q *rest.Query) error
 		// The wait is for the job's change, not for the node to catch up.
 		delete(q.Values, "min_index")
 	}
-	if err := h.Backend.EnsureReadConsistency(r.Context(), w, q); err != nil {
+	if err := h.Backend.EnsureReadConsistency(r.Context(), response, q); err != nil {
 		return err
 	}
-	j, err := h.Backend.FindJobWithCatchUp(r.Context(), w, id)
+	j, err := h.Backend.FindJobWithCatchUp(r.Context(), response, id)
 	switch {
 	case err != nil:
 	case wait > 0 && minIndex > 0:
-		j, err = h.Backend.AwaitJob(r.Context(), w, id, wait, false, func(j *job.Job) (bool, error) {
+		j, err = h.Backend.AwaitJob(r.Context(), response, id, wait, false, func(j *job.Job) (bool, error) {
 			return backend.JobLastChangeIndex(j) >= minIndex || j.State.Terminal(), nil
 		})
 	case wait > 0 && !j.State.Terminal():
-		j, err = h.Backend.AwaitJobFinished(r.Context(), w, id, wait)
+		j, err = h.Backend.AwaitJobFinished(r.Context(), response, id, wait)
 	}
 	if err != nil {
 		return backend.WrapJobNotFound(id, err)
 	}
-	if j, err = h.Backend.ReserveJobResponseMemory(r.Context(), w, j); err != nil {
+	if j, err = h.Backend.ReserveJobResponseMemory(r.Context(), response, j); err != nil {
 		return backend.WrapJobNotFound(id, err)
 	}
 	if wait > 0 {
-		w.SetIndexHeader(backend.JobLastChangeIndex(j))
+		response.SetIndexHeader(backend.JobLastChangeIndex(j))
 	}
-	w.SetETagRevision(j.Rev)
-	return h.Backend.WriteJob(r.Context(), w, http.StatusOK, j)
+	response.SetETagRevision(j.Rev)
+	return h.Backend.WriteJob(r.Context(), response, http.StatusOK, j)
 }
 
-func (h *Handler) listJobs(w *rest.Response, r *http.Request, q *rest.Query) error {
+func (h *Handler) listJobs(response *rest.Response, r *http.Request, q *rest.Query) error {
 	f := ParseFilter(q, job.TimeOf(time.Now()))
-	f.Namespace = w.Namespace
+	f.Namespace = response.Namespace
 	brief := q.Boolean("brief", false)
 	p := q.ParsePage("jobs")
-	if err := h.Backend.PrepareJSONReadWithFlush(w, r, q); err != nil {
+	if err := h.Backend.PrepareJSONReadWithFlush(response, r, q); err != nil {
 		return err
 	}
 	start := time.Now()
@@ -66,7 +66,7 @@ func (h *Handler) listJobs(w *rest.Response, r *http.Request, q *rest.Query) err
 	if err != nil {
 		return err
 	}
-	rest.SetSearchTiming(w, start)
+	rest.SetSearchTiming(response, start)
 	list := api.JobList{Jobs: append([]*job.Job{}, found.Jobs...), Scanned: found.ScannedJobCount}
 	if brief {
 		for i, j := range list.Jobs {
@@ -74,9 +74,9 @@ func (h *Handler) listJobs(w *rest.Response, r *http.Request, q *rest.Query) err
 		}
 	}
 	if found.NextAfterID != 0 {
-		list.NextCursor = w.LinkNextPage(r, found.NextAfterID, p.CursorScope)
+		list.NextCursor = response.LinkNextPage(r, found.NextAfterID, p.CursorScope)
 	}
-	return w.WriteJSON(http.StatusOK, &list)
+	return response.WriteJSON(http.StatusOK, &list)
 }
 
 // withoutLargeFields returns the job without what may be long.
@@ -85,8 +85,8 @@ func withoutLargeFields(j *job.Job) *job.Job {
 	spec.Payload, spec.PayloadBytes = nil, nil
 	short.Spec, short.Result, short.ResultBytes = &spec, nil, nil
 	short.Attempts, short.Steps, short.Collected, short.WaitingFor = nil, nil, nil, nil
-	if e := j.Error; e != nil && e.Stack != "" {
-		trimmed := *e
+	if f := j.Error; f != nil && f.Stack != "" {
+		trimmed := *f
 		trimmed.Stack = ""
 		short.Error = &trimmed
 	}

@@ -153,14 +153,14 @@ func (h *Handler) limitRoutes() []rest.Route {
 	}
 }
 
-func (h *Handler) listLimits(w *rest.Response, r *http.Request, q *rest.Query) error {
+func (h *Handler) listLimits(response *rest.Response, r *http.Request, q *rest.Query) error {
 	prefix, _ := q.String("prefix")
 	maxKeys := int(q.Integer("keys", 100, 0, 1000))
-	if err := h.Backend.PrepareJSONRead(w, r, q); err != nil {
+	if err := h.Backend.PrepareJSONRead(response, r, q); err != nil {
 		return err
 	}
 	list := api.LimitList{Limits: []api.Limit{}}
-	uses, all, err := h.Scheduler.KeyUsage(r.Context(), w.Namespace, prefix, maxKeys)
+	uses, all, err := h.Scheduler.KeyUsage(r.Context(), response.Namespace, prefix, maxKeys)
 	if err != nil && !errors.Is(err, job.ErrNotLeader) {
 		return err // without a leader nothing runs or waits for a limit
 	}
@@ -168,11 +168,11 @@ func (h *Handler) listLimits(w *rest.Response, r *http.Request, q *rest.Query) e
 	var declared []*job.Limit
 	size := 0
 	for _, l := range h.Machine.Limits() {
-		if l.Namespace == w.Namespace && strings.HasPrefix(l.Key, prefix) {
+		if l.Namespace == response.Namespace && strings.HasPrefix(l.Key, prefix) {
 			declared, size = append(declared, l), size+l.Msgsize()+rest.EstimateJSONStringSize(l.Description)-len(l.Description)
 		}
 	}
-	if err := w.ReserveEncodingMemory(r, size); err != nil {
+	if err := response.ReserveEncodingMemory(r, size); err != nil {
 		return err
 	}
 	for _, l := range declared {
@@ -184,10 +184,10 @@ func (h *Handler) listLimits(w *rest.Response, r *http.Request, q *rest.Query) e
 		list.Limits = append(list.Limits, view)
 	}
 	for _, u := range uses {
-		list.Limits = append(list.Limits, api.Limit{Limit: job.Limit{Namespace: w.Namespace, Key: u.Key}, Usage: &u})
+		list.Limits = append(list.Limits, api.Limit{Limit: job.Limit{Namespace: response.Namespace, Key: u.Key}, Usage: &u})
 	}
 	slices.SortFunc(list.Limits, func(a, b api.Limit) int { return strings.Compare(a.Key, b.Key) })
-	return w.WriteJSON(http.StatusOK, &list)
+	return response.WriteJSON(http.StatusOK, &list)
 }
 
 // pathLimitKey reads a key or a pattern from the path.
@@ -202,36 +202,36 @@ func pathLimitKey(r *http.Request) (string, error) {
 	return key, nil
 }
 
-func (h *Handler) getLimit(w *rest.Response, r *http.Request, q *rest.Query) error {
+func (h *Handler) getLimit(response *rest.Response, r *http.Request, q *rest.Query) error {
 	key, err := pathLimitKey(r)
 	if err != nil {
 		return err
 	}
-	if err := h.Backend.EnsureReadConsistency(r.Context(), w, q); err != nil {
+	if err := h.Backend.EnsureReadConsistency(r.Context(), response, q); err != nil {
 		return err
 	}
-	return h.writeLimit(r.Context(), w, http.StatusOK, key)
+	return h.writeLimit(r.Context(), response, http.StatusOK, key)
 }
 
-func (h *Handler) writeLimit(ctx context.Context, w *rest.Response, status int, key string) error {
-	view, err := h.limitView(ctx, w, key)
+func (h *Handler) writeLimit(ctx context.Context, r *rest.Response, status int, key string) error {
+	view, err := h.limitView(ctx, r, key)
 	if err != nil {
 		return err
 	}
 	if !view.Declared && view.Paused == nil && view.Usage == nil {
 		return fsm.ErrNoLimit(key)
 	}
-	w.SetETagRevision(view.Rev)
-	return w.WriteJSON(status, view)
+	r.SetETagRevision(view.Rev)
+	return r.WriteJSON(status, view)
 }
 
 // limitView is what there is to say of a key, were it nothing.
-func (h *Handler) limitView(ctx context.Context, w *rest.Response, key string) (*api.Limit, error) {
-	view := &api.Limit{Limit: job.Limit{Namespace: w.Namespace, Key: key}}
-	if l, ok := h.Machine.Limit(job.KeyOf(w.Namespace, key)); ok {
+func (h *Handler) limitView(ctx context.Context, r *rest.Response, key string) (*api.Limit, error) {
+	view := &api.Limit{Limit: job.Limit{Namespace: r.Namespace, Key: key}}
+	if l, ok := h.Machine.Limit(job.KeyOf(r.Namespace, key)); ok {
 		view.Limit, view.Declared = *l, l.Declared()
 	}
-	uses, _, err := h.Scheduler.KeyUsage(ctx, w.Namespace, key, 1000)
+	uses, _, err := h.Scheduler.KeyUsage(ctx, r.Namespace, key, 1000)
 	if err != nil && !errors.Is(err, job.ErrNotLeader) {
 		return nil, err
 	}
@@ -254,7 +254,7 @@ func parseLimitIfMatch(r *http.Request) (uint64, error) {
 	return rev, nil
 }
 
-func (h *Handler) putLimit(w *rest.Response, r *http.Request, _ *rest.Query) error {
+func (h *Handler) putLimit(response *rest.Response, r *http.Request, _ *rest.Query) error {
 	key, err := pathLimitKey(r)
 	if err != nil {
 		return err
@@ -263,13 +263,13 @@ func (h *Handler) putLimit(w *rest.Response, r *http.Request, _ *rest.Query) err
 	if c.ExpectedRev, err = parseLimitIfMatch(r); err != nil {
 		return err
 	}
-	err = w.DecodeBody(r, rest.MaxSmallBodyBytes, false, limitFieldNames, func(d *rest.Decoder, p rest.FieldPath, name string, value []byte) {
+	err = response.DecodeBody(r, rest.MaxSmallBodyBytes, false, limitFieldNames, func(d *rest.Decoder, p rest.FieldPath, name string, value []byte) {
 		decodeLimitField(d, p, name, value, &c.Limit)
 	})
 	if err != nil {
 		return err
 	}
-	return h.proposeAndWriteLimit(w, r, c, c.ExpectedRev)
+	return h.proposeAndWriteLimit(response, r, c, c.ExpectedRev)
 }
 
 // limitFieldNames are the names of what is declared.
@@ -290,11 +290,11 @@ func decodeLimitField(d *rest.Decoder, p rest.FieldPath, name string, value []by
 
 // proposeAndWriteLimit records what is declared, and answers with it. rev is the revision that the
 // request asked for, 0 for any.
-func (h *Handler) proposeAndWriteLimit(w *rest.Response, r *http.Request, c *command.SetLimit, rev uint64) error {
+func (h *Handler) proposeAndWriteLimit(response *rest.Response, r *http.Request, c *command.SetLimit, rev uint64) error {
 	if fieldErrs := model.ValidateLimit(&c.Limit); len(fieldErrs) > 0 {
 		return rest.InvalidFields("invalid_value", fieldErrs)
 	}
-	res, err := h.proposeLimitChange(r, w, c, rev)
+	res, err := h.proposeLimitChange(r, response, c, rev)
 	if err != nil {
 		return err
 	}
@@ -302,32 +302,32 @@ func (h *Handler) proposeAndWriteLimit(w *rest.Response, r *http.Request, c *com
 	if res.Existing {
 		status = http.StatusOK
 	}
-	return h.writeLimit(r.Context(), w, status, c.Limit.Key)
+	return h.writeLimit(r.Context(), response, status, c.Limit.Key)
 }
 
-func (h *Handler) deleteLimit(w *rest.Response, r *http.Request, _ *rest.Query) error {
+func (h *Handler) deleteLimit(response *rest.Response, r *http.Request, _ *rest.Query) error {
 	key, err := pathLimitKey(r)
 	if err != nil {
 		return err
 	}
-	if err := w.RequireEmptyBody(r); err != nil {
+	if err := response.RequireEmptyBody(r); err != nil {
 		return err
 	}
 	c := &command.DeleteLimit{Key: key}
 	if c.ExpectedRev, err = parseLimitIfMatch(r); err != nil {
 		return err
 	}
-	if _, err := h.proposeLimitChange(r, w, c, c.ExpectedRev); err != nil {
+	if _, err := h.proposeLimitChange(r, response, c, c.ExpectedRev); err != nil {
 		return err
 	}
-	w.WriteHeader(http.StatusNoContent)
+	response.WriteHeader(http.StatusNoContent)
 	return nil
 }
 
 // proposeLimitChange records a change; a revision that was asked for and isn't there is a
 // precondition that failed.
-func (h *Handler) proposeLimitChange(r *http.Request, w *rest.Response, c command.Command, rev uint64) (command.Result, error) {
-	res, err := h.Backend.ProposeCommand(w, r, c)
+func (h *Handler) proposeLimitChange(r *http.Request, response *rest.Response, c command.Command, rev uint64) (command.Result, error) {
+	res, err := h.Backend.ProposeCommand(response, r, c)
 	if rev != 0 && rest.IsRevisionConflict(err) {
 		e, _ := errors.AsType[*job.Error](err)
 		return res, &rest.HTTPError{Cause: e, StatusOverride: http.StatusPreconditionFailed}

@@ -27,7 +27,7 @@ func (limitPatchSchema) Schema(huma.Registry) *huma.Schema {
 // maxPatchAttempts is how often a patch is made anew when somebody else was faster.
 const maxPatchAttempts = 5
 
-func (h *Handler) patchLimit(w *rest.Response, r *http.Request, _ *rest.Query) error {
+func (h *Handler) patchLimit(response *rest.Response, r *http.Request, _ *rest.Query) error {
 	if _, err := rest.CheckContentType(r, rest.MediaMergePatch, rest.MediaJSON); err != nil {
 		return err
 	}
@@ -39,24 +39,24 @@ func (h *Handler) patchLimit(w *rest.Response, r *http.Request, _ *rest.Query) e
 	if err != nil {
 		return err
 	}
-	b, err := w.ReadBody(r, rest.MaxSmallBodyBytes)
+	b, err := response.ReadBody(r, rest.MaxSmallBodyBytes)
 	if err != nil {
 		return err
 	}
 	defer rest.PutBuffer(b)
-	if f := rest.CheckJSON("the body", b.Bytes()); f != nil {
-		return f
+	if e := rest.CheckJSON("the body", b.Bytes()); e != nil {
+		return e
 	}
 	for attempt := 1; ; attempt++ {
 		if err := h.Backend.CatchUpWithLeader(r.Context()); err != nil {
 			return err
 		}
-		c, err := h.commandFromLimitPatch(w.NamespacedKey(key), key, b.Bytes())
+		c, err := h.commandFromLimitPatch(response.NamespacedKey(key), key, b.Bytes())
 		if err != nil {
 			return err
 		}
 		c.ExpectedRev = cmp.Or(rev, c.ExpectedRev)
-		if err := h.proposeAndWriteLimit(w, r, c, rev); !rest.IsRevisionConflict(err) || rev != 0 || attempt == maxPatchAttempts {
+		if err := h.proposeAndWriteLimit(response, r, c, rev); !rest.IsRevisionConflict(err) || rev != 0 || attempt == maxPatchAttempts {
 			return err
 		}
 	}

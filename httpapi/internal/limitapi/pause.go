@@ -37,7 +37,7 @@ func (h *Handler) limitPauseRoutes() []rest.Route {
 	}
 }
 
-func (h *Handler) setLimitPaused(w *rest.Response, r *http.Request, p backend.PauseRequest) (err error) {
+func (h *Handler) setLimitPaused(response *rest.Response, r *http.Request, p backend.PauseRequest) (err error) {
 	c := &command.PauseLimit{Paused: p.Paused, Reason: p.Reason, Until: p.Until}
 	if c.Key, err = pathLimitKey(r); err != nil {
 		return err
@@ -45,13 +45,13 @@ func (h *Handler) setLimitPaused(w *rest.Response, r *http.Request, p backend.Pa
 	if c.ExpectedRev, err = parseLimitIfMatch(r); err != nil {
 		return err
 	}
-	if _, err := h.proposeLimitChange(r, w, c, c.ExpectedRev); err != nil {
+	if _, err := h.proposeLimitChange(r, response, c, c.ExpectedRev); err != nil {
 		return err
 	}
-	view, err := h.limitView(r.Context(), w, c.Key)
+	view, err := h.limitView(r.Context(), response, c.Key)
 	if err != nil {
 		return err
 	}
-	w.SetETagRevision(view.Rev)
-	return w.WriteJSON(http.StatusOK, view)
+	response.SetETagRevision(view.Rev)
+	return response.WriteJSON(http.StatusOK, view)
 }

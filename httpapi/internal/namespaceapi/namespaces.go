@@ -84,26 +84,26 @@ func namespaceView(n *fsm.NamespaceInfo) api.Namespace {
 	return s
 }
 
-func (h *Handler) listNamespaces(w *rest.Response, r *http.Request, q *rest.Query) error {
-	if err := h.Backend.PrepareJSONRead(w, r, q); err != nil {
+func (h *Handler) listNamespaces(response *rest.Response, r *http.Request, q *rest.Query) error {
+	if err := h.Backend.PrepareJSONRead(response, r, q); err != nil {
 		return err
 	}
 	list := api.NamespaceList{Namespaces: []api.Namespace{}}
 	for _, n := range h.Machine.Namespaces() {
 		list.Namespaces = append(list.Namespaces, namespaceView(&n))
 	}
-	return w.WriteJSON(http.StatusOK, &list)
+	return response.WriteJSON(http.StatusOK, &list)
 }
 
-func (h *Handler) getNamespace(w *rest.Response, r *http.Request, q *rest.Query) error {
+func (h *Handler) getNamespace(response *rest.Response, r *http.Request, q *rest.Query) error {
 	name, err := pathNamespace(r)
 	if err != nil {
 		return err
 	}
-	if err := h.Backend.EnsureReadConsistency(r.Context(), w, q); err != nil {
+	if err := h.Backend.EnsureReadConsistency(r.Context(), response, q); err != nil {
 		return err
 	}
-	return h.writeNamespace(w, http.StatusOK, name)
+	return h.writeNamespace(response, http.StatusOK, name)
 }
 
 func pathNamespace(r *http.Request) (string, error) {
@@ -114,16 +114,16 @@ func pathNamespace(r *http.Request) (string, error) {
 	return name, nil
 }
 
-func (h *Handler) writeNamespace(w *rest.Response, status int, name string) error {
+func (h *Handler) writeNamespace(r *rest.Response, status int, name string) error {
 	all := h.Machine.Namespaces()
 	i := slices.IndexFunc(all, func(n fsm.NamespaceInfo) bool { return n.Name == name })
 	if i < 0 {
 		return fsm.ErrNoNamespace(name)
 	}
-	return w.WriteJSON(status, namespaceView(&all[i]))
+	return r.WriteJSON(status, namespaceView(&all[i]))
 }
 
-func (h *Handler) setNamespace(w *rest.Response, r *http.Request, _ *rest.Query) error {
+func (h *Handler) setNamespace(response *rest.Response, r *http.Request, _ *rest.Query) error {
 	name, err := pathNamespace(r)
 	if err != nil {
 		return err
@@ -134,7 +134,7 @@ func (h *Handler) setNamespace(w *rest.Response, r *http.Request, _ *rest.Query)
 			c.Description = n.Description // unless another one is given
 		}
 	}
-	err = w.DecodeBody(r, rest.MaxSmallBodyBytes, true, []string{"description"}, func(d *rest.Decoder, p rest.FieldPath, _ string, value []byte) {
+	err = response.DecodeBody(r, rest.MaxSmallBodyBytes, true, []string{"description"}, func(d *rest.Decoder, p rest.FieldPath, _ string, value []byte) {
 		if c.Description = d.String(p, value); len(c.Description) > job.MaxDescriptionBytes {
 			d.AddErrorf("invalid_value", p, "is %d bytes long; the limit is %d", len(c.Description), job.MaxDescriptionBytes)
 		}
@@ -142,7 +142,7 @@ func (h *Handler) setNamespace(w *rest.Response, r *http.Request, _ *rest.Query)
 	if err != nil {
 		return err
 	}
-	res, err := h.Backend.ProposeCommand(w, r, c)
+	res, err := h.Backend.ProposeCommand(response, r, c)
 	if err != nil {
 		return err
 	}
@@ -150,15 +150,15 @@ func (h *Handler) setNamespace(w *rest.Response, r *http.Request, _ *rest.Query)
 	if res.Existing {
 		status = http.StatusOK
 	}
-	return h.writeNamespace(w, status, name)
+	return h.writeNamespace(response, status, name)
 }
 
-func (h *Handler) deleteNamespace(w *rest.Response, r *http.Request, _ *rest.Query) error {
+func (h *Handler) deleteNamespace(response *rest.Response, r *http.Request, _ *rest.Query) error {
 	name, err := pathNamespace(r)
 	if err != nil {
 		return err
 	}
-	return h.Backend.ProposeAndWriteNoContent(w, r, &command.DeleteNamespace{Name: name})
+	return h.Backend.ProposeAndWriteNoContent(response, r, &command.DeleteNamespace{Name: name})
 }
 
 func (h *Handler) namespaceRetentionRoutes() []rest.Route {
@@ -174,25 +174,25 @@ func (h *Handler) namespaceRetentionRoutes() []rest.Route {
 	}}
 }
 
-func (h *Handler) setNamespaceRetention(w *rest.Response, r *http.Request, _ *rest.Query) error {
+func (h *Handler) setNamespaceRetention(response *rest.Response, r *http.Request, _ *rest.Query) error {
 	name, err := pathNamespace(r)
 	if err != nil {
 		return err
 	}
-	retention, err := w.ReadRetention(r)
+	retention, err := response.ReadRetention(r)
 	if err != nil {
 		return err
 	}
-	item, err := w.NewCommandItem(r, &command.SetRetention{Retention: retention})
+	item, err := response.NewCommandItem(r, &command.SetRetention{Retention: retention})
 	if err != nil {
 		return err
 	}
-	w.Namespace = name // what the command is about
+	response.Namespace = name // what the command is about
 	if name == job.DefaultNamespace {
-		w.Namespace = ""
+		response.Namespace = ""
 	}
-	if _, err := h.Backend.ProposeItemAndAwaitApply(r.Context(), w, item); err != nil {
+	if _, err := h.Backend.ProposeItemAndAwaitApply(r.Context(), response, item); err != nil {
 		return err
 	}
-	return h.writeNamespace(w, http.StatusOK, name)
+	return h.writeNamespace(response, http.StatusOK, name)
 }

@@ -61,8 +61,8 @@ func (h *Handler) nodeRoutes() []rest.Route {
 			Summary:          "Ask whether the process lives",
 			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "It does.", JSONBodyType: reflect.TypeFor[api.Health]()}},
 			CurlExample:      `$ORRERY/healthz`,
-			Handle: func(w *rest.Response, _ *http.Request, _ *rest.Query) error {
-				return w.WriteJSON(http.StatusOK, &api.Health{Status: "ok", Version: h.Version})
+			Handle: func(response *rest.Response, _ *http.Request, _ *rest.Query) error {
+				return response.WriteJSON(http.StatusOK, &api.Health{Status: "ok", Version: h.Version})
 			},
 		},
 		{
@@ -78,8 +78,8 @@ func (h *Handler) nodeRoutes() []rest.Route {
 			Summary:          "Get metrics for Prometheus",
 			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "All metrics of the node.", DocsByMediaType: map[string]string{rest.MediaText: "The text format of Prometheus."}}},
 			CurlExample:      `$ORRERY/metrics`,
-			Handle: func(w *rest.Response, r *http.Request, _ *rest.Query) error {
-				metrics.ServeHTTP(w, r)
+			Handle: func(response *rest.Response, r *http.Request, _ *rest.Query) error {
+				metrics.ServeHTTP(response, r)
 				return nil
 			},
 		},
@@ -88,14 +88,14 @@ func (h *Handler) nodeRoutes() []rest.Route {
 			Summary:          "Get this document",
 			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "OpenAPI 3.1.", JSONBodyType: reflect.TypeFor[map[string]any]()}, rest.NotModifiedResponse()},
 			CurlExample:      `$ORRERY/openapi.json`,
-			Handle: func(w *rest.Response, _ *http.Request, _ *rest.Query) error {
+			Handle: func(response *rest.Response, _ *http.Request, _ *rest.Query) error {
 				b, err := h.OpenAPIDocument()
 				if err != nil {
 					return err
 				}
-				if !w.Write304IfETagMatches(b) {
-					w.Header().Set("Content-Type", rest.MediaJSON)
-					_, _ = w.Write(b)
+				if !response.Write304IfETagMatches(b) {
+					response.Header().Set("Content-Type", rest.MediaJSON)
+					_, _ = response.Write(b)
 				}
 				return nil
 			},
@@ -104,14 +104,14 @@ func (h *Handler) nodeRoutes() []rest.Route {
 			Method: http.MethodGet, Path: "/docs", OperationID: "docs", Tag: "node", Permission: access.Public, ServedWithoutCluster: true,
 			Summary:          "Read this document in a browser",
 			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "A page that needs no network.", DocsByMediaType: map[string]string{"text/html": "The page."}}, rest.NotModifiedResponse()},
-			Handle: func(w *rest.Response, _ *http.Request, _ *rest.Query) error {
-				header := w.Header()
-				if w.Write304IfETagMatches(docsPageHTML) {
+			Handle: func(response *rest.Response, _ *http.Request, _ *rest.Query) error {
+				header := response.Header()
+				if response.Write304IfETagMatches(docsPageHTML) {
 					return nil
 				}
 				header.Set("Content-Type", "text/html; charset=utf-8")
 				header.Set("Content-Security-Policy", "default-src 'none'; script-src 'unsafe-inline'; style-src 'unsafe-inline'; connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'")
-				_, _ = w.Write(docsPageHTML)
+				_, _ = response.Write(docsPageHTML)
 				return nil
 			},
 		},
@@ -124,7 +124,7 @@ const readinessCatchUpTimeout = 2 * time.Second
 
 // serveReadiness says whether requests should be sent here: whether this node knows a leader
 // that a majority follows, and is abreast of it.
-func (h *Handler) serveReadiness(w *rest.Response, r *http.Request, _ *rest.Query) error {
+func (h *Handler) serveReadiness(response *rest.Response, r *http.Request, _ *rest.Query) error {
 	if h.Server.Closed() {
 		return job.ErrClosed
 	}
@@ -155,7 +155,7 @@ func (h *Handler) serveReadiness(w *rest.Response, r *http.Request, _ *rest.Quer
 		}
 		return err
 	}
-	return w.WriteJSON(http.StatusOK, &api.Health{Status: "ready", Version: h.Version})
+	return response.WriteJSON(http.StatusOK, &api.Health{Status: "ready", Version: h.Version})
 }
 
 // CheckRouteAvailable returns an error if this node cannot currently serve rt.

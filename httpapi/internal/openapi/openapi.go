@@ -153,7 +153,7 @@ func allErrorStatuses(rt *rest.Route) []int {
 	if slices.ContainsFunc(rt.Params, func(p rest.Param) bool { return p.Name == rest.RequestIDHeader }) {
 		all = append(all, http.StatusUnprocessableEntity, http.StatusTooManyRequests)
 	}
-	if slices.ContainsFunc(rt.SuccessResponses, func(a rest.ResponseSpec) bool { return a.JSONBodyType != nil }) && rt.Method == http.MethodGet && rt.Permission != access.Public {
+	if slices.ContainsFunc(rt.SuccessResponses, func(s rest.ResponseSpec) bool { return s.JSONBodyType != nil }) && rt.Method == http.MethodGet && rt.Permission != access.Public {
 		all = append(all, http.StatusNotAcceptable)
 	}
 	slices.Sort(all)

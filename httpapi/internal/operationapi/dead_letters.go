@@ -71,14 +71,14 @@ func restrictToDeadLetters(f *model.Filter) bool {
 	return true
 }
 
-func (h *Handler) listDeadLetters(w *rest.Response, r *http.Request, q *rest.Query) error {
+func (h *Handler) listDeadLetters(response *rest.Response, r *http.Request, q *rest.Query) error {
 	f := jobapi.ParseFilter(q, job.TimeOf(time.Now()))
-	f.Namespace = w.Namespace
+	f.Namespace = response.Namespace
 	p := q.ParsePage("dead-letters")
 	if !restrictToDeadLetters(&f) {
 		q.AddErrorf("invalid_value", "state", "must be failed or timed_out: others are no dead letters")
 	}
-	if err := h.Backend.PrepareJSONReadWithFlush(w, r, q); err != nil {
+	if err := h.Backend.PrepareJSONReadWithFlush(response, r, q); err != nil {
 		return err
 	}
 	start := time.Now()
@@ -98,12 +98,12 @@ func (h *Handler) listDeadLetters(w *rest.Response, r *http.Request, q *rest.Que
 	if err != nil {
 		return err
 	}
-	rest.SetSearchTiming(w, start)
+	rest.SetSearchTiming(response, start)
 	list.Jobs, list.Scanned = append([]*job.Job{}, found.Jobs...), max(list.Scanned, found.ScannedJobCount)
 	if found.NextAfterID != 0 {
-		list.NextCursor = w.LinkNextPage(r, found.NextAfterID, p.CursorScope)
+		list.NextCursor = response.LinkNextPage(r, found.NextAfterID, p.CursorScope)
 	}
-	return w.WriteJSON(http.StatusOK, &list)
+	return response.WriteJSON(http.StatusOK, &list)
 }
 
 // maxDeadLetterGroups is how many groups of dead letters an answer has.

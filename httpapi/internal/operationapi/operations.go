@@ -129,58 +129,58 @@ func operationView(o *job.Operation) api.Operation {
 	return x
 }
 
-func (h *Handler) listOperations(w *rest.Response, r *http.Request, q *rest.Query) error {
-	if err := h.Backend.PrepareJSONRead(w, r, q); err != nil {
+func (h *Handler) listOperations(response *rest.Response, r *http.Request, q *rest.Query) error {
+	if err := h.Backend.PrepareJSONRead(response, r, q); err != nil {
 		return err
 	}
 	list, size := api.OperationList{Operations: []api.Operation{}}, 0
 	for _, o := range h.Machine.Operations() {
-		if o.Namespace == w.Namespace {
+		if o.Namespace == response.Namespace {
 			shown := operationView(o)
 			shown.Set.Payload, shown.Set.PayloadBytes = nil, nil
 			list.Operations, size = append(list.Operations, shown), size+shown.Msgsize()
 		}
 	}
-	if err := w.ReserveEncodingMemory(r, size); err != nil {
+	if err := response.ReserveEncodingMemory(r, size); err != nil {
 		return err
 	}
-	return w.WriteJSON(http.StatusOK, &list)
+	return response.WriteJSON(http.StatusOK, &list)
 }
 
-func (h *Handler) getOperation(w *rest.Response, r *http.Request, q *rest.Query) error {
+func (h *Handler) getOperation(response *rest.Response, r *http.Request, q *rest.Query) error {
 	id, err := pathOperationID(r)
 	if err != nil {
 		return err
 	}
 	wait := q.WaitDuration()
-	if err := h.Backend.EnsureReadConsistency(r.Context(), w, q); err != nil {
+	if err := h.Backend.EnsureReadConsistency(r.Context(), response, q); err != nil {
 		return err
 	}
-	o, err := h.Machine.Operation(job.OperationKey(w.Namespace, id))
+	o, err := h.Machine.Operation(job.OperationKey(response.Namespace, id))
 	if errors.Is(err, job.ErrOperationNotFound) {
 		// One that was just begun at another node is found here too.
 		if err := h.Backend.CatchUpWithLeader(r.Context()); err != nil {
 			return err
 		}
-		o, err = h.Machine.Operation(job.OperationKey(w.Namespace, id))
+		o, err = h.Machine.Operation(job.OperationKey(response.Namespace, id))
 	}
 	if err == nil && wait > 0 {
-		o, err = h.awaitOperationFinished(r.Context(), w, o, wait)
+		o, err = h.awaitOperationFinished(r.Context(), response, o, wait)
 	}
 	if err != nil {
 		return wrapOperationNotFound(id, err)
 	}
-	if err := w.ReserveEncodingMemory(r, o.Msgsize()); err != nil {
+	if err := response.ReserveEncodingMemory(r, o.Msgsize()); err != nil {
 		return err
 	}
-	return w.WriteJSON(http.StatusOK, operationView(o))
+	return response.WriteJSON(http.StatusOK, operationView(o))
 }
 
 // awaitOperationFinished returns an operation once it has ended, or as it is when the time has
 // passed or the node closes.
-func (h *Handler) awaitOperationFinished(ctx context.Context, w *rest.Response, o *job.Operation, d time.Duration) (*job.Operation, error) {
+func (h *Handler) awaitOperationFinished(ctx context.Context, r *rest.Response, o *job.Operation, d time.Duration) (*job.Operation, error) {
 	ended := h.Machine.Feed().SubscribeTypes(h.Machine.Feed().LastEvent(), job.OperationEnded)
-	waiting, stop, err := w.RegisterLongRequest(ctx, rest.WaitingRequestMemoryBytes)
+	waiting, stop, err := r.RegisterLongRequest(ctx, rest.WaitingRequestMemoryBytes)
 	if err != nil {
 		return nil, err
 	}
@@ -215,20 +215,20 @@ func wrapOperationNotFound(id job.ID, err error) error {
 	return err
 }
 
-func (h *Handler) startOperation(w *rest.Response, r *http.Request, q *rest.Query) error {
+func (h *Handler) startOperation(response *rest.Response, r *http.Request, q *rest.Query) error {
 	c := &command.StartOperation{}
-	f, dryRun, err := h.readOperationRequest(w, r, q, c)
+	f, dryRun, err := h.readOperationRequest(response, r, q, c)
 	if err != nil {
 		return err
 	}
-	return h.countAndStartOperation(w, r, c, f, dryRun)
+	return h.countAndStartOperation(response, r, c, f, dryRun)
 }
 
 // countJobsTimeout bounds how long the jobs are counted that an operation is about.
 const countJobsTimeout = 2 * time.Second
 
 // countAndStartOperation counts the jobs that an operation is about, and records it unless it is only asked.
-func (h *Handler) countAndStartOperation(w *rest.Response, r *http.Request, c *command.StartOperation, f *model.Filter, dryRun bool) error {
+func (h *Handler) countAndStartOperation(response *rest.Response, r *http.Request, c *command.StartOperation, f *model.Filter, dryRun bool) error {
 	if err := h.Backend.CatchUpWithLeader(r.Context()); err != nil {
 		return err
 	}
@@ -244,39 +244,39 @@ func (h *Handler) countAndStartOperation(w *rest.Response, r *http.Request, c *c
 		return rest.TooLarge("/filter", fmt.Sprintf("is %d bytes long; the limit is %d", len(c.Filter), job.MaxFilterBytes))
 	}
 	if dryRun {
-		return w.WriteJSON(http.StatusOK, &api.OperationPreview{DryRun: true, Action: c.Action, Filter: c.Filter, Matched: n, MatchedIsLowerBound: !all})
+		return response.WriteJSON(http.StatusOK, &api.OperationPreview{DryRun: true, Action: c.Action, Filter: c.Filter, Matched: n, MatchedIsLowerBound: !all})
 	}
-	o, err := h.proposeOperation(w, r, c)
+	o, err := h.proposeOperation(response, r, c)
 	if err != nil {
 		return err
 	}
-	w.Header().Set("Location", w.NamespacedURL("/v1/operations/"+o.ID.String()))
-	return w.WriteJSON(http.StatusAccepted, operationView(o))
+	response.Header().Set("Location", response.NamespacedURL("/v1/operations/"+o.ID.String()))
+	return response.WriteJSON(http.StatusAccepted, operationView(o))
 }
 
 // proposeOperation records a command that answers with an operation, and returns that.
-func (h *Handler) proposeOperation(w *rest.Response, r *http.Request, c command.Command) (*job.Operation, error) {
-	res, err := h.Backend.ProposeCommand(w, r, c)
+func (h *Handler) proposeOperation(response *rest.Response, r *http.Request, c command.Command) (*job.Operation, error) {
+	res, err := h.Backend.ProposeCommand(response, r, c)
 	if err != nil {
 		return nil, err
 	}
-	o, err := h.Machine.Operation(job.OperationKey(w.Namespace, res.Job))
+	o, err := h.Machine.Operation(job.OperationKey(response.Namespace, res.Job))
 	return o, wrapOperationNotFound(res.Job, err)
 }
 
 // readOperationRequest reads the body of POST into c, and returns the filter.
-func (h *Handler) readOperationRequest(w *rest.Response, r *http.Request, q *rest.Query, c *command.StartOperation) (f *model.Filter, dryRun bool, err error) {
+func (h *Handler) readOperationRequest(response *rest.Response, r *http.Request, q *rest.Query, c *command.StartOperation) (f *model.Filter, dryRun bool, err error) {
 	dryRun = q.Boolean("dry_run", false)
 	if err := q.Err(); err != nil {
 		return nil, false, err
 	}
 	now := job.TimeOf(time.Now())
 	// Bulk cancellations and deletions free memory, so a small body is read even when memory is full.
-	limit, full := int64(rest.MaxSubmissionBodyBytes), w.MemoryExhausted()
+	limit, full := int64(rest.MaxSubmissionBodyBytes), response.MemoryExhausted()
 	if full && r.ContentLength <= rest.MaxSmallBodyBytes {
 		limit = rest.MaxSmallBodyBytes
 	}
-	err = w.DecodeBody(r, limit, false, []string{"action", "filter", "set", "reason", "per_second", "dry_run"}, func(d *rest.Decoder, p rest.FieldPath, name string, value []byte) {
+	err = response.DecodeBody(r, limit, false, []string{"action", "filter", "set", "reason", "per_second", "dry_run"}, func(d *rest.Decoder, p rest.FieldPath, name string, value []byte) {
 		switch name {
 		case "action":
 			d.DecodeTextValue(p, value, &c.Action)
@@ -298,7 +298,7 @@ func (h *Handler) readOperationRequest(w *rest.Response, r *http.Request, q *res
 	if full && c.Action != job.BulkCancel && c.Action != job.BulkDelete {
 		return nil, false, rest.ErrNoMemory
 	}
-	return f, dryRun, validateAndRestrictOperation(c, f, w.Namespace)
+	return f, dryRun, validateAndRestrictOperation(c, f, response.Namespace)
 }
 
 // validateAndRestrictOperation says what is wrong with an operation, and narrows its filter to the states
@@ -328,20 +328,20 @@ func validateAndRestrictOperation(c *command.StartOperation, f *model.Filter, na
 	return nil
 }
 
-func (h *Handler) cancelOperation(w *rest.Response, r *http.Request, _ *rest.Query) error {
+func (h *Handler) cancelOperation(response *rest.Response, r *http.Request, _ *rest.Query) error {
 	id, err := pathOperationID(r)
 	if err != nil {
 		return err
 	}
-	if err := w.RequireEmptyBody(r); err != nil {
+	if err := response.RequireEmptyBody(r); err != nil {
 		return err
 	}
-	o, err := h.proposeOperation(w, r, &command.EndOperation{Operation: id})
+	o, err := h.proposeOperation(response, r, &command.EndOperation{Operation: id})
 	if err != nil {
 		return wrapOperationNotFound(id, err)
 	}
-	if err := w.ReserveEncodingMemory(r, o.Msgsize()); err != nil {
+	if err := response.ReserveEncodingMemory(r, o.Msgsize()); err != nil {
 		return err
 	}
-	return w.WriteJSON(http.StatusOK, operationView(o))
+	return response.WriteJSON(http.StatusOK, operationView(o))
 }

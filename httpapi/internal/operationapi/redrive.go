@@ -45,80 +45,80 @@ func (s *deadLetterRequest) admitEdit(j *job.Job) error {
 const MaxDeadLetterIDsPerRequest = 10_000
 
 // readDeadLetterRequest reads the body of redrive and purge.
-func (h *Handler) readDeadLetterRequest(w *rest.Response, r *http.Request, q *rest.Query, names ...string) (*deadLetterRequest, error) {
-	s := &deadLetterRequest{dryRun: q.Boolean("dry_run", false)}
+func (h *Handler) readDeadLetterRequest(response *rest.Response, r *http.Request, q *rest.Query, names ...string) (*deadLetterRequest, error) {
+	request := &deadLetterRequest{dryRun: q.Boolean("dry_run", false)}
 	if err := q.Err(); err != nil {
 		return nil, err
 	}
 	now := job.TimeOf(time.Now())
 	payloadSize := 0
-	err := w.DecodeBody(r, rest.MaxSubmissionBodyBytes, false, names, func(d *rest.Decoder, p rest.FieldPath, name string, value []byte) {
+	err := response.DecodeBody(r, rest.MaxSubmissionBodyBytes, false, names, func(d *rest.Decoder, p rest.FieldPath, name string, value []byte) {
 		switch name {
 		case "ids":
-			s.hasIDs = true
+			request.hasIDs = true
 			d.ForEachElement(p, value, "ids", MaxDeadLetterIDsPerRequest, func(p rest.FieldPath, raw []byte) {
-				s.jobIDs = append(s.jobIDs, job.ID(d.Integer(p, raw, 1, math.MaxInt64)))
+				request.jobIDs = append(request.jobIDs, job.ID(d.Integer(p, raw, 1, math.MaxInt64)))
 			})
 		case "filter":
-			s.hasFilter = true
-			s.filter = jobapi.DecodeFilter(d, p, value, now)
+			request.hasFilter = true
+			request.filter = jobapi.DecodeFilter(d, p, value, now)
 		case "payload":
 			if payloadSize = len(value); payloadSize <= job.MaxPayloadBytes {
-				s.newPayload = append(job.JSON(nil), value...)
+				request.newPayload = append(job.JSON(nil), value...)
 			}
-			check := job.Spec{Type: "x", Queue: "x", MaxAttempts: 1, Payload: s.newPayload}
+			check := job.Spec{Type: "x", Queue: "x", MaxAttempts: 1, Payload: request.newPayload}
 			for _, e := range model.ValidateSpec(&check) {
 				d.AddErrorf("invalid_value", rest.FieldAt(e.Pointer, ""), "%s", e.Detail)
 			}
 		case "queue":
-			if s.newQueue = d.String(p, value); s.newQueue != "" || value[0] == '"' {
-				if detail := job.ValidateName(s.newQueue); detail != "" {
+			if request.newQueue = d.String(p, value); request.newQueue != "" || value[0] == '"' {
+				if detail := job.ValidateName(request.newQueue); detail != "" {
 					d.AddErrorf("invalid_value", p, "%s", detail)
 				}
 			}
 		case "dry_run":
-			s.dryRun = d.Boolean(p, value) || s.dryRun
+			request.dryRun = d.Boolean(p, value) || request.dryRun
 		}
 	})
-	s.filter.Namespace = w.Namespace
+	request.filter.Namespace = response.Namespace
 	switch {
 	case err != nil:
 		return nil, err
 	case payloadSize > job.MaxPayloadBytes:
 		return nil, rest.TooLarge("/payload", fmt.Sprintf("is %d bytes; the limit is %d", payloadSize, job.MaxPayloadBytes))
-	case s.hasIDs == s.hasFilter:
+	case request.hasIDs == request.hasFilter:
 		return nil, rest.InvalidField("invalid_value", "", `give ids or filter, one of them; {"filter":{}} selects all dead letters`)
-	case s.hasFilter && !restrictToDeadLetters(&s.filter):
+	case request.hasFilter && !restrictToDeadLetters(&request.filter):
 		return nil, rest.InvalidField("invalid_value", "/filter/state", "must be failed or timed_out: others are no dead letters")
 	}
-	return s, nil
+	return request, nil
 }
 
-func (h *Handler) redriveDeadLetters(w *rest.Response, r *http.Request, q *rest.Query) error {
-	s, err := h.readDeadLetterRequest(w, r, q, "ids", "filter", "payload", "queue", "dry_run")
+func (h *Handler) redriveDeadLetters(response *rest.Response, r *http.Request, q *rest.Query) error {
+	request, err := h.readDeadLetterRequest(response, r, q, "ids", "filter", "payload", "queue", "dry_run")
 	if err != nil {
 		return err
 	}
-	if started, err := h.startOperationIfLarge(w, r, s, job.BulkRedrive); started || err != nil {
+	if started, err := h.startOperationIfLarge(response, r, request, job.BulkRedrive); started || err != nil {
 		return err
 	}
-	if c := (&job.Change{Payload: s.newPayload, Queue: s.newQueue}); c.MayChangeKeys() {
-		s.editAdmitter = h.Admitter.NewEditAdmitter(c)
+	if c := (&job.Change{Payload: request.newPayload, Queue: request.newQueue}); c.MayChangeKeys() {
+		request.editAdmitter = h.Admitter.NewEditAdmitter(c)
 	}
-	return h.updateDeadLetters(w, r, s, func(ids []job.ID) command.Command {
-		return &command.Redrive{Jobs: ids, NewPayload: s.newPayload, NewQueue: s.newQueue}
+	return h.updateDeadLetters(response, r, request, func(ids []job.ID) command.Command {
+		return &command.Redrive{Jobs: ids, NewPayload: request.newPayload, NewQueue: request.newQueue}
 	})
 }
 
-func (h *Handler) purgeDeadLetters(w *rest.Response, r *http.Request, q *rest.Query) error {
-	s, err := h.readDeadLetterRequest(w, r, q, "ids", "filter", "dry_run")
+func (h *Handler) purgeDeadLetters(response *rest.Response, r *http.Request, q *rest.Query) error {
+	request, err := h.readDeadLetterRequest(response, r, q, "ids", "filter", "dry_run")
 	if err != nil {
 		return err
 	}
-	if started, err := h.startOperationIfLarge(w, r, s, job.BulkDelete); started || err != nil {
+	if started, err := h.startOperationIfLarge(response, r, request, job.BulkDelete); started || err != nil {
 		return err
 	}
-	return h.updateDeadLetters(w, r, s, func(ids []job.ID) command.Command {
+	return h.updateDeadLetters(response, r, request, func(ids []job.ID) command.Command {
 		return &command.Delete{Jobs: ids, OnlyDeadLetters: true}
 	})
 }
@@ -148,8 +148,8 @@ var errConcurrentRetry = errors.New("the same request is being carried out by an
 // updateDeadLetters proposes the command from newCommand for each chunk of the selected dead letters. Each
 // chunk is recorded as one part of the request, and an empty chunk marks the end, so a repeated request
 // resumes where the earlier one stopped.
-func (h *Handler) updateDeadLetters(w *rest.Response, r *http.Request, s *deadLetterRequest, newCommand func([]job.ID) command.Command) error {
-	q, err := w.RequestIDAndDigest(r)
+func (h *Handler) updateDeadLetters(response *rest.Response, r *http.Request, request *deadLetterRequest, newCommand func([]job.ID) command.Command) error {
+	q, err := response.RequestIDAndDigest(r)
 	if err != nil {
 		return err
 	}
@@ -160,32 +160,32 @@ func (h *Handler) updateDeadLetters(w *rest.Response, r *http.Request, s *deadLe
 		return err
 	}
 	for {
-		c := &deadLetterUpdate{request: s, newCommand: newCommand, dedupKey: q}
-		c.response = api.DeadLetterResult{DryRun: s.dryRun, IDs: []job.ID{}}
-		done, err := h.loadRecordedChunkResults(c)
+		u := &deadLetterUpdate{request: request, newCommand: newCommand, dedupKey: q}
+		u.response = api.DeadLetterResult{DryRun: request.dryRun, IDs: []job.ID{}}
+		done, err := h.loadRecordedChunkResults(u)
 		if done {
-			w.SetRepeatedHeader()
+			response.SetRepeatedHeader()
 		} else if err == nil {
-			err = h.processRemainingChunks(r.Context(), w, c)
+			err = h.processRemainingChunks(r.Context(), response, u)
 		}
 		if errors.Is(err, errConcurrentRetry) {
 			continue
 		}
-		if e, ok := errors.AsType[*job.Error](err); ok && e.Kind == job.Overloaded && c.response.Changed > 0 {
-			return e.WithHint("%d jobs were already changed; repeat the request for the rest. %s", c.response.Changed, e.Hint)
+		if e, ok := errors.AsType[*job.Error](err); ok && e.Kind == job.Overloaded && u.response.Changed > 0 {
+			return e.WithHint("%d jobs were already changed; repeat the request for the rest. %s", u.response.Changed, e.Hint)
 		}
 		if err != nil {
 			return err
 		}
-		return w.WriteJSON(http.StatusOK, &c.response)
+		return response.WriteJSON(http.StatusOK, &u.response)
 	}
 }
 
 // loadRecordedChunkResults takes over what the same request has done before, and reports whether that
 // was everything.
-func (h *Handler) loadRecordedChunkResults(c *deadLetterUpdate) (done bool, err error) {
-	for c.dedupKey != nil && !c.request.dryRun {
-		res, found, err := h.Machine.RecordedRequestResult(c.dedupKey, c.nextRequestPart)
+func (h *Handler) loadRecordedChunkResults(u *deadLetterUpdate) (done bool, err error) {
+	for u.dedupKey != nil && !u.request.dryRun {
+		res, found, err := h.Machine.RecordedRequestResult(u.dedupKey, u.nextRequestPart)
 		if err == nil {
 			err = res.Error()
 		}
@@ -195,7 +195,7 @@ func (h *Handler) loadRecordedChunkResults(c *deadLetterUpdate) (done bool, err 
 		if len(res.Jobs) == 0 {
 			return true, nil
 		}
-		c.recordCompletedChunk(res.Jobs, res.AffectedCount)
+		u.recordCompletedChunk(res.Jobs, res.AffectedCount)
 	}
 	return false, nil
 }
@@ -210,9 +210,9 @@ func (u *deadLetterUpdate) recordCompletedChunk(ids []job.ID, changed int) {
 }
 
 // processRemainingChunks does what is left.
-func (h *Handler) processRemainingChunks(ctx context.Context, w *rest.Response, c *deadLetterUpdate) error {
+func (h *Handler) processRemainingChunks(ctx context.Context, r *rest.Response, u *deadLetterUpdate) error {
 	record := func(ids []job.ID) (command.Result, error) {
-		res, err := h.Backend.ProposeItemAndAwaitApply(ctx, w, command.Item{Request: c.dedupKey, RequestPart: c.nextRequestPart, Command: c.newCommand(ids)})
+		res, err := h.Backend.ProposeItemAndAwaitApply(ctx, r, command.Item{Request: u.dedupKey, RequestPart: u.nextRequestPart, Command: u.newCommand(ids)})
 		if err == nil && res.Replayed {
 			err = errConcurrentRetry
 		}
@@ -220,31 +220,31 @@ func (h *Handler) processRemainingChunks(ctx context.Context, w *rest.Response, 
 	}
 	change := func(ids []job.ID) error {
 		// Each job receives a copy of the new payload.
-		for chunk := range slices.Chunk(ids, max(1, rest.MaxPageBytes/max(1, len(c.request.newPayload)))) {
+		for chunk := range slices.Chunk(ids, max(1, rest.MaxPageBytes/max(1, len(u.request.newPayload)))) {
 			changed := 0
-			if !c.request.dryRun {
+			if !u.request.dryRun {
 				res, err := record(chunk)
 				if err != nil {
 					return err
 				}
 				changed = res.AffectedCount
 			}
-			c.recordCompletedChunk(chunk, changed)
+			u.recordCompletedChunk(chunk, changed)
 		}
 		return nil
 	}
 	each := h.forEachChunkByFilter
-	if c.request.hasIDs {
+	if u.request.hasIDs {
 		each = h.forEachChunkByID
 	}
-	if c.request.editAdmitter != nil {
+	if u.request.editAdmitter != nil {
 		// Admit the edit for the whole selection first, so that a rejection changes nothing.
-		if err := each(ctx, c.request, c.lastProcessedJobID, func([]job.ID) error { return nil }); err != nil {
+		if err := each(ctx, u.request, u.lastProcessedJobID, func([]job.ID) error { return nil }); err != nil {
 			return err
 		}
 	}
-	err := each(ctx, c.request, c.lastProcessedJobID, change)
-	if err == nil && c.dedupKey != nil && !c.request.dryRun {
+	err := each(ctx, u.request, u.lastProcessedJobID, change)
+	if err == nil && u.dedupKey != nil && !u.request.dryRun {
 		_, err = record(nil)
 	}
 	return err
@@ -252,9 +252,9 @@ func (h *Handler) processRemainingChunks(ctx context.Context, w *rest.Response, 
 
 // forEachChunkByID hands those of the ids behind after that are dead letters to change, once
 // each.
-func (h *Handler) forEachChunkByID(ctx context.Context, s *deadLetterRequest, after job.ID, change func([]job.ID) error) error {
-	slices.Sort(s.jobIDs)
-	ids := slices.Compact(s.jobIDs)
+func (h *Handler) forEachChunkByID(ctx context.Context, r *deadLetterRequest, after job.ID, change func([]job.ID) error) error {
+	slices.Sort(r.jobIDs)
+	ids := slices.Compact(r.jobIDs)
 	first, found := slices.BinarySearch(ids, after)
 	if found {
 		first++
@@ -270,8 +270,8 @@ func (h *Handler) forEachChunkByID(ctx context.Context, s *deadLetterRequest, af
 			if err != nil {
 				return err
 			}
-			if j.State.DeadLetter() && j.Namespace == s.filter.Namespace {
-				if err := s.admitEdit(j); err != nil {
+			if j.State.DeadLetter() && j.Namespace == r.filter.Namespace {
+				if err := r.admitEdit(j); err != nil {
 					return err
 				}
 				dead = append(dead, id)
@@ -293,18 +293,18 @@ func (h *Handler) forEachChunkByID(ctx context.Context, s *deadLetterRequest, af
 
 // forEachChunkByFilter hands everything that the filter selects behind after to change. Jobs that
 // die in the meantime are not in it.
-func (h *Handler) forEachChunkByFilter(ctx context.Context, s *deadLetterRequest, after job.ID, change func([]job.ID) error) error {
+func (h *Handler) forEachChunkByFilter(ctx context.Context, r *deadLetterRequest, after job.ID, change func([]job.ID) error) error {
 	if err := h.Machine.Flush(ctx); err != nil {
 		return err
 	}
 	for {
-		jobs, next, err := h.Machine.Query().ListJobsWithoutTimeout(ctx, s.filter, after, MaxDeadLettersPerCommand)
+		jobs, next, err := h.Machine.Query().ListJobsWithoutTimeout(ctx, r.filter, after, MaxDeadLettersPerCommand)
 		if err != nil {
 			return err
 		}
 		ids := make([]job.ID, len(jobs))
 		for i, j := range jobs {
-			if err := s.admitEdit(j); err != nil {
+			if err := r.admitEdit(j); err != nil {
 				return err
 			}
 			ids[i] = j.ID
@@ -325,11 +325,11 @@ const MaxInlineDeadLetters = 2000
 
 // startOperationIfLarge begins an operation when the filter selects many dead letters, or has been
 // begun by this request before, and reports whether that was the answer.
-func (h *Handler) startOperationIfLarge(w *rest.Response, r *http.Request, s *deadLetterRequest, action job.BulkAction) (done bool, err error) {
-	if !s.hasFilter || s.dryRun {
+func (h *Handler) startOperationIfLarge(response *rest.Response, r *http.Request, request *deadLetterRequest, action job.BulkAction) (done bool, err error) {
+	if !request.hasFilter || request.dryRun {
 		return false, nil
 	}
-	q, err := w.RequestIDAndDigest(r)
+	q, err := response.RequestIDAndDigest(r)
 	if err != nil {
 		return false, err
 	}
@@ -339,7 +339,7 @@ func (h *Handler) startOperationIfLarge(w *rest.Response, r *http.Request, s *de
 	if err := h.Machine.Flush(r.Context()); err != nil {
 		return false, err
 	}
-	n, all, err := h.Machine.Query().CountJobsWithin(r.Context(), s.filter, countJobsTimeout)
+	n, all, err := h.Machine.Query().CountJobsWithin(r.Context(), request.filter, countJobsTimeout)
 	if err != nil {
 		return false, err
 	}
@@ -355,12 +355,12 @@ func (h *Handler) startOperationIfLarge(w *rest.Response, r *http.Request, s *de
 	if all && n <= MaxInlineDeadLetters {
 		return false, nil
 	}
-	o, err := h.proposeOperation(w, r, &command.StartOperation{
-		Action: action, Filter: s.filter.String(), JobChange: job.Change{Payload: s.newPayload, Queue: s.newQueue}, MatchedJobCount: n, TotalIsLowerBound: !all,
+	o, err := h.proposeOperation(response, r, &command.StartOperation{
+		Action: action, Filter: request.filter.String(), JobChange: job.Change{Payload: request.newPayload, Queue: request.newQueue}, MatchedJobCount: n, TotalIsLowerBound: !all,
 	})
 	if err != nil {
 		return false, err
 	}
-	w.Header().Set("Location", w.NamespacedURL("/v1/operations/"+o.ID.String()))
-	return true, w.WriteJSON(http.StatusAccepted, &api.DeadLetterResult{Matched: o.Total, IDs: []job.ID{}, Operation: new(operationView(o))})
+	response.Header().Set("Location", response.NamespacedURL("/v1/operations/"+o.ID.String()))
+	return true, response.WriteJSON(http.StatusAccepted, &api.DeadLetterResult{Matched: o.Total, IDs: []job.ID{}, Operation: new(operationView(o))})
 }

@@ -28,11 +28,11 @@ var jobBlobRoutes = []jobBlobRoute{
 
 func (h *Handler) blobRoutes() []rest.Route {
 	var all []rest.Route
-	for _, p := range jobBlobRoutes {
+	for _, route := range jobBlobRoutes {
 		all = append(all, rest.Route{
-			Method: http.MethodGet, Path: "/v1/jobs/{id}/" + p.pathSegment, OperationID: p.operationID, Tag: "jobs", Permission: access.View,
-			Summary:     "Read the " + p.pathSegment + " of a job alone, all of it or a range",
-			Description: "The bytes are " + p.doc + ": JSON as it was written, or raw bytes without base64. Range has a part of them sent, with 206.",
+			Method: http.MethodGet, Path: "/v1/jobs/{id}/" + route.pathSegment, OperationID: route.operationID, Tag: "jobs", Permission: access.View,
+			Summary:     "Read the " + route.pathSegment + " of a job alone, all of it or a range",
+			Description: "The bytes are " + route.doc + ": JSON as it was written, or raw bytes without base64. Range has a part of them sent, with 206.",
 			Params: append([]rest.Param{
 				{Name: "Range", In: "header", Kind: "string", Doc: "Which bytes.", Example: "bytes=0-1023"},
 				rest.IfNoneMatchParam(),
@@ -43,29 +43,31 @@ func (h *Handler) blobRoutes() []rest.Route {
 				rest.NotModifiedResponse(),
 			},
 			ErrorStatuses: []int{http.StatusNotFound, http.StatusRequestedRangeNotSatisfiable},
-			CurlExample:   fmt.Sprintf("-r 0-1023 $ORRERY/v1/jobs/42/%s", p.pathSegment),
-			Handle:        func(w *rest.Response, r *http.Request, q *rest.Query) error { return h.getBlob(w, r, q, &p) },
+			CurlExample:   fmt.Sprintf("-r 0-1023 $ORRERY/v1/jobs/42/%s", route.pathSegment),
+			Handle: func(response *rest.Response, r *http.Request, q *rest.Query) error {
+				return h.getBlob(response, r, q, &route)
+			},
 		})
 	}
 	return all
 }
 
-func (h *Handler) getBlob(w *rest.Response, r *http.Request, q *rest.Query, p *jobBlobRoute) error {
+func (h *Handler) getBlob(response *rest.Response, r *http.Request, q *rest.Query, route *jobBlobRoute) error {
 	id, err := rest.PathJobID(r)
 	if err != nil {
 		return err
 	}
-	if err := h.Backend.EnsureReadConsistency(r.Context(), w, q); err != nil {
+	if err := h.Backend.EnsureReadConsistency(r.Context(), response, q); err != nil {
 		return err
 	}
-	j, err := h.Backend.FindJobWithCatchUp(r.Context(), w, id)
+	j, err := h.Backend.FindJobWithCatchUp(r.Context(), response, id)
 	if err == nil {
-		j, err = h.Backend.ReserveJobResponseMemory(r.Context(), w, j)
+		j, err = h.Backend.ReserveJobResponseMemory(r.Context(), response, j)
 	}
 	if err != nil {
 		return backend.WrapJobNotFound(id, err)
 	}
-	text, raw := p.contentOf(j)
+	text, raw := route.contentOf(j)
 	media, data := rest.MediaBinary, raw
 	if len(text) > 0 {
 		media, data = rest.MediaJSON, text
@@ -74,20 +76,20 @@ func (h *Handler) getBlob(w *rest.Response, r *http.Request, q *rest.Query, p *j
 		return err
 	}
 	if len(data) == 0 {
-		return job.Errorf(job.NotFound, "no_"+p.pathSegment, "job %d has no %s", id, p.pathSegment).WithHint("it is %s", j.State)
+		return job.Errorf(job.NotFound, "no_"+route.pathSegment, "job %d has no %s", id, route.pathSegment).WithHint("it is %s", j.State)
 	}
-	w.RaiseIndexHeader(backend.JobLastChangeIndex(j))
-	header := w.Header()
+	response.RaiseIndexHeader(backend.JobLastChangeIndex(j))
+	header := response.Header()
 	header.Set("Content-Type", media)
 	header.Set("ETag", fmt.Sprintf(`"%08x"`, crc32.Checksum(data, rest.ETagCRCTable)))
-	rc := http.NewResponseController(w.ResponseWriter)
+	rc := http.NewResponseController(response.ResponseWriter)
 	_ = rc.SetWriteDeadline(time.Now().Add(rest.ResponseTimeout))
 	defer func() { _ = rc.SetWriteDeadline(time.Time{}) }()
-	to := &rangeErrorInterceptor{Response: w}
+	to := &rangeErrorInterceptor{Response: response}
 	http.ServeContent(to, r, "", time.Time{}, bytes.NewReader(data))
 	if to.rangeUnsatisfiable {
 		return &rest.HTTPError{
-			Cause:          job.Errorf(job.Invalid, "range_not_satisfiable", "the %s of job %d has %d bytes; Range names none of them", p.pathSegment, id, len(data)),
+			Cause:          job.Errorf(job.Invalid, "range_not_satisfiable", "the %s of job %d has %d bytes; Range names none of them", route.pathSegment, id, len(data)),
 			StatusOverride: http.StatusRequestedRangeNotSatisfiable,
 		}
 	}

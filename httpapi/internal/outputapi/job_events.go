@@ -13,7 +13,7 @@ import (
 
 // getJobEvents answers with what happened to a job, and goes on until it ends when
 // asked to.
-func (h *Handler) getJobEvents(w *rest.Response, r *http.Request, q *rest.Query) error {
+func (h *Handler) getJobEvents(response *rest.Response, r *http.Request, q *rest.Query) error {
 	id, err := rest.PathJobID(r)
 	if err != nil {
 		return err
@@ -35,10 +35,10 @@ func (h *Handler) getJobEvents(w *rest.Response, r *http.Request, q *rest.Query)
 			return rest.InvalidHeader("Last-Event-ID", err.Error())
 		}
 	}
-	if err := h.Backend.EnsureReadConsistency(r.Context(), w, q); err != nil {
+	if err := h.Backend.EnsureReadConsistency(r.Context(), response, q); err != nil {
 		return err
 	}
-	if _, err := h.Backend.FindJobWithCatchUp(r.Context(), w, id); err != nil {
+	if _, err := h.Backend.FindJobWithCatchUp(r.Context(), response, id); err != nil {
 		return backend.WrapJobNotFound(id, err)
 	}
 	if last != (job.EventID{}) {
@@ -51,14 +51,14 @@ func (h *Handler) getJobEvents(w *rest.Response, r *http.Request, q *rest.Query)
 		return backend.WrapJobNotFound(id, err)
 	}
 	if format == rest.MediaJSON {
-		return w.WriteJSON(http.StatusOK, &api.JobEvents{Events: append([]job.Event{}, events...)})
+		return response.WriteJSON(http.StatusOK, &api.JobEvents{Events: append([]job.Event{}, events...)})
 	}
-	ctx, stop, err := w.RegisterStream(r, rest.EventStreamMemoryBytes)
+	ctx, stop, err := response.RegisterStream(r, rest.EventStreamMemoryBytes)
 	if err != nil {
 		return err
 	}
 	defer stop()
-	s := rest.NewStream(w, r, format)
+	s := rest.NewStream(response, r, format)
 	if s == nil {
 		return nil
 	}

@@ -53,7 +53,7 @@ func (h *Handler) jobStreamRoute() rest.Route {
 	}
 }
 
-func (h *Handler) streamJob(w *rest.Response, r *http.Request, q *rest.Query) error {
+func (h *Handler) streamJob(response *rest.Response, r *http.Request, q *rest.Query) error {
 	id, err := rest.PathJobID(r)
 	if err != nil {
 		return err
@@ -62,44 +62,44 @@ func (h *Handler) streamJob(w *rest.Response, r *http.Request, q *rest.Query) er
 	if err != nil {
 		return err
 	}
-	f := &jobStream{h: h, dropOutputWhenSlow: q.Boolean("skip", false)}
-	f.logTailer = logTailer{h: h, jobID: id, currentAttempt: int(q.Integer("attempt", 0, 1, 1<<30)), sink: f}
+	s := &jobStream{h: h, dropOutputWhenSlow: q.Boolean("skip", false)}
+	s.logTailer = logTailer{h: h, jobID: id, currentAttempt: int(q.Integer("attempt", 0, 1, 1<<30)), sink: s}
 	if text := r.Header.Get("Last-Event-ID"); text != "" {
-		if err := f.resumeFromLastEventID(text); err != nil {
+		if err := s.resumeFromLastEventID(text); err != nil {
 			return err
 		}
 	}
 	if err := q.Err(); err != nil {
 		return err
 	}
-	j, err := h.Backend.FindJobWithCatchUp(r.Context(), w, id)
+	j, err := h.Backend.FindJobWithCatchUp(r.Context(), response, id)
 	if err != nil {
 		return backend.WrapJobNotFound(id, err)
 	}
-	if f.logTailer.currentAttempt > j.LatestAttemptNumber() {
-		return job.Errorf(job.NotFound, "attempt_not_found", "job %d has no attempt %d; it had %d", id, f.logTailer.currentAttempt, j.LatestAttemptNumber())
+	if s.logTailer.currentAttempt > j.LatestAttemptNumber() {
+		return job.Errorf(job.NotFound, "attempt_not_found", "job %d has no attempt %d; it had %d", id, s.logTailer.currentAttempt, j.LatestAttemptNumber())
 	}
-	ctx, stop, err := w.RegisterStream(r, rest.LogStreamMemoryBytes)
+	ctx, stop, err := response.RegisterStream(r, rest.LogStreamMemoryBytes)
 	if err != nil {
 		return err
 	}
 	defer stop()
-	f.liveLogSubscriber = h.Hub.SubscribeLog(id)
-	defer f.liveLogSubscriber.Close()
-	f.jobWatcher = h.Backend.NewWatcher(id, false)
-	defer f.jobWatcher.Close()
-	if f.stream = rest.NewStream(w, r, format); f.stream == nil {
+	s.liveLogSubscriber = h.Hub.SubscribeLog(id)
+	defer s.liveLogSubscriber.Close()
+	s.jobWatcher = h.Backend.NewWatcher(id, false)
+	defer s.jobWatcher.Close()
+	if s.stream = rest.NewStream(response, r, format); s.stream == nil {
 		return nil
 	}
-	h.Backend.AbortStreamOnRestore(f.stream)
-	f.stream.WriteReconnectDelay()
-	err = f.run(ctx)
+	h.Backend.AbortStreamOnRestore(s.stream)
+	s.stream.WriteReconnectDelay()
+	err = s.run(ctx)
 	if format == rest.MediaBinary && (err != nil || ctx.Err() != nil) {
-		_ = f.stream.Flush()
+		_ = s.stream.Flush()
 		panic(http.ErrAbortHandler) // raw bytes have no other way to show that they are incomplete
 	}
 	if err != nil {
-		f.stream.EndWithError(ctx, err)
+		s.stream.EndWithError(ctx, err)
 	}
 	return nil
 }
@@ -278,8 +278,8 @@ func (h *Handler) fetchOutput(ctx, recordedCtx context.Context, j *job.Job, numb
 		return // so old that it is no longer kept
 	}
 	for retries := 0; ctx.Err() == nil; {
-		if x, err := h.Machine.Agent(job.KeyOf(j.Namespace, at.Agent)); err == nil && x.Node != "" && (!opts.AttemptEnded || at.FinishedAt != 0) {
-			at.Node = x.Node
+		if a, err := h.Machine.Agent(job.KeyOf(j.Namespace, at.Agent)); err == nil && a.Node != "" && (!opts.AttemptEnded || at.FinishedAt != 0) {
+			at.Node = a.Node
 		}
 		err := h.fetchOutputFromNode(ctx, recordedCtx, at.Node, &opts, parts)
 		e, _ := errors.AsType[*job.Error](err)

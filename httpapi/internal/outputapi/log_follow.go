@@ -47,8 +47,8 @@ type logSink interface {
 }
 
 // followLog streams lines until the job ends.
-func (h *Handler) followLog(w *rest.Response, r *http.Request, format string, req logRequest) error {
-	ctx, stop, err := w.RegisterStream(r, rest.LogStreamMemoryBytes)
+func (h *Handler) followLog(response *rest.Response, r *http.Request, format string, req logRequest) error {
+	ctx, stop, err := response.RegisterStream(r, rest.LogStreamMemoryBytes)
 	if err != nil {
 		return err
 	}
@@ -58,17 +58,17 @@ func (h *Handler) followLog(w *rest.Response, r *http.Request, format string, re
 	defer live.Close()
 	watch := h.Backend.NewWatcher(req.jobID, false)
 	defer watch.Close()
-	s := rest.NewStream(w, r, format)
+	s := rest.NewStream(response, r, format)
 	if s == nil {
 		return nil
 	}
 	h.Backend.AbortStreamOnRestore(s)
 	s.WriteReconnectDelay()
-	f := &logTailer{h: h, sink: httpLogSink{s}, jobID: req.jobID, currentAttempt: req.attempt, lastSentSeq: req.afterSeq, initialTailLineCount: req.tailLineCount}
+	t := &logTailer{h: h, sink: httpLogSink{s}, jobID: req.jobID, currentAttempt: req.attempt, lastSentSeq: req.afterSeq, initialTailLineCount: req.tailLineCount}
 	if req.singleAttempt {
-		f.onlyAttempt = req.attempt
+		t.onlyAttempt = req.attempt
 	}
-	if err := f.run(ctx, s, live.C, watch.WakeCh); err != nil && (!errors.Is(err, job.ErrJobNotFound) || s.ClusterRestored()) {
+	if err := t.run(ctx, s, live.C, watch.WakeCh); err != nil && (!errors.Is(err, job.ErrJobNotFound) || s.ClusterRestored()) {
 		s.EndWithError(ctx, err)
 	}
 	return nil

@@ -104,7 +104,7 @@ type logRequest struct {
 	singleAttempt bool
 }
 
-func (h *Handler) getLogs(w *rest.Response, r *http.Request, q *rest.Query) error {
+func (h *Handler) getLogs(response *rest.Response, r *http.Request, q *rest.Query) error {
 	id, err := rest.PathJobID(r)
 	if err != nil {
 		return err
@@ -149,10 +149,10 @@ func (h *Handler) getLogs(w *rest.Response, r *http.Request, q *rest.Query) erro
 	if err := q.Err(); err != nil {
 		return err
 	}
-	if err := h.Backend.EnsureReadConsistency(r.Context(), w, q); err != nil {
+	if err := h.Backend.EnsureReadConsistency(r.Context(), response, q); err != nil {
 		return err
 	}
-	j, err := h.Backend.FindJobWithCatchUp(r.Context(), w, id)
+	j, err := h.Backend.FindJobWithCatchUp(r.Context(), response, id)
 	if err != nil {
 		return backend.WrapJobNotFound(id, err)
 	}
@@ -160,21 +160,21 @@ func (h *Handler) getLogs(w *rest.Response, r *http.Request, q *rest.Query) erro
 		return job.Errorf(job.NotFound, "attempt_not_found", "job %d has no attempt %d; it had %d", id, req.attempt, j.LatestAttemptNumber())
 	}
 	if follow {
-		return h.followLog(w, r, format, req)
+		return h.followLog(response, r, format, req)
 	}
 	if format != rest.MediaJSON {
-		return h.streamStoredLog(w, r, format, minimalJobCopy(j), req)
+		return h.streamStoredLog(response, r, format, minimalJobCopy(j), req)
 	}
 	page, err := h.readLogPage(r.Context(), j, req, rest.MaxPageBytes)
 	if err != nil {
 		return err
 	}
-	return w.WriteJSON(http.StatusOK, page)
+	return response.WriteJSON(http.StatusOK, page)
 }
 
 // streamStoredLog sends up to req.maxLines stored lines, reading one small page at a time.
-func (h *Handler) streamStoredLog(w *rest.Response, r *http.Request, format string, j *job.Job, req logRequest) error {
-	ctx, stop, err := w.RegisterStream(r, rest.EventStreamMemoryBytes)
+func (h *Handler) streamStoredLog(response *rest.Response, r *http.Request, format string, j *job.Job, req logRequest) error {
+	ctx, stop, err := response.RegisterStream(r, rest.EventStreamMemoryBytes)
 	if err != nil {
 		return err
 	}
@@ -183,7 +183,7 @@ func (h *Handler) streamStoredLog(w *rest.Response, r *http.Request, format stri
 	if err != nil {
 		return err
 	}
-	s := rest.NewStream(w, r, format)
+	s := rest.NewStream(response, r, format)
 	if s == nil {
 		return nil
 	}

@@ -46,25 +46,25 @@ func (h *Handler) Route() rest.Route {
 	}
 }
 
-func (h *Handler) getOverview(w *rest.Response, r *http.Request, q *rest.Query) error {
-	if err := h.Backend.PrepareJSONRead(w, r, q); err != nil {
+func (h *Handler) getOverview(response *rest.Response, r *http.Request, q *rest.Query) error {
+	if err := h.Backend.PrepareJSONRead(response, r, q); err != nil {
 		return err
 	}
 	o := api.Overview{Attention: []api.AttentionItem{}}
-	for _, m := range h.Machine.LastHourStats(w.Namespace, job.TimeOf(time.Now())) {
+	for _, m := range h.Machine.LastHourStats(response.Namespace, job.TimeOf(time.Now())) {
 		minute := api.MinuteStats{At: m.Start, Submitted: m.Submitted, Completed: m.Completed, Failed: m.FailedAttempts, Started: m.StartedAttempts, LongestWait: m.MaxWait}
 		if m.StartedAttempts > 0 {
 			minute.MeanWait = m.TotalWait / job.Duration(m.StartedAttempts)
 		}
 		o.Minutes = append(o.Minutes, minute)
 	}
-	agents := h.Backend.AgentsInNamespace(w.Namespace)
+	agents := h.Backend.AgentsInNamespace(response.Namespace)
 	o.Agents = agentTotals(agents)
 	if o.Agents.Offline > 0 {
 		o.Attention = append(o.Attention, api.AttentionItem{Kind: "agents_away", Count: int64(o.Agents.Offline)})
 	}
-	o.Attention = append(o.Attention, h.blockedJobAttentionItems(w.Namespace, agents)...)
-	approvals, err := h.pendingApprovalItems(r.Context(), w.Namespace)
+	o.Attention = append(o.Attention, h.blockedJobAttentionItems(response.Namespace, agents)...)
+	approvals, err := h.pendingApprovalItems(r.Context(), response.Namespace)
 	if err != nil {
 		return err
 	}
@@ -76,19 +76,19 @@ func (h *Handler) getOverview(w *rest.Response, r *http.Request, q *rest.Query) 
 		return cmp.Or(cmp.Compare(x.Kind, y.Kind), cmp.Compare(y.Count, x.Count), cmp.Compare(x.Queue+x.Type+x.Workflow, y.Queue+y.Type+y.Workflow))
 	})
 	o.Attention = o.Attention[:min(len(o.Attention), maxAttentionItems)]
-	return w.WriteJSON(http.StatusOK, &o)
+	return response.WriteJSON(http.StatusOK, &o)
 }
 
 func agentTotals(agents []*job.Agent) (t api.AgentTotals) {
-	for _, x := range agents {
-		switch x.Status {
+	for _, a := range agents {
+		switch a.Status {
 		case job.AgentReady:
-			if x.Cordoned != nil {
+			if a.Cordoned != nil {
 				t.Cordoned++
 				continue
 			}
 			t.Ready++
-			t.Slots += x.Slots
+			t.Slots += a.Slots
 		case job.AgentDraining:
 			t.Draining++
 		case job.AgentDisconnected, job.AgentLost:
@@ -117,9 +117,9 @@ func (h *Handler) blockedJobAttentionItems(namespace string, agents []*job.Agent
 		list = append(list, api.AttentionItem{Kind: "dead_letters", Count: dead})
 	}
 	waiting := map[queueAndType]int64{}
-	for _, x := range h.Machine.JobCountsByQueueAndType(namespace) {
-		if n := x.CountsByState[job.Pending]; n > 0 && !paused[x.Queue] {
-			waiting[queueAndType{x.Queue, x.Type}] = n
+	for _, c := range h.Machine.JobCountsByQueueAndType(namespace) {
+		if n := c.CountsByState[job.Pending]; n > 0 && !paused[c.Queue] {
+			waiting[queueAndType{c.Queue, c.Type}] = n
 		}
 	}
 	for _, t := range h.Machine.Types() {
@@ -148,16 +148,16 @@ type queueAndType struct{ queue, jobType string }
 
 // dropPendingServedByAgents leaves of what waits what no connected agent takes.
 func dropPendingServedByAgents(waiting map[queueAndType]int64, agents []*job.Agent) map[queueAndType]int64 {
-	for _, x := range agents {
+	for _, a := range agents {
 		if len(waiting) == 0 {
 			break
 		}
-		if x.Status != job.AgentReady && x.Status != job.AgentDraining {
+		if a.Status != job.AgentReady && a.Status != job.AgentDraining {
 			continue
 		}
-		for _, queue := range x.Queues {
-			for i := range x.Capabilities {
-				delete(waiting, queueAndType{queue, x.Capabilities[i].Type})
+		for _, queue := range a.Queues {
+			for i := range a.Capabilities {
+				delete(waiting, queueAndType{queue, a.Capabilities[i].Type})
 			}
 		}
 	}

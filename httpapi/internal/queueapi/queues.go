@@ -110,7 +110,7 @@ func (h *Handler) queueDetailView(ctx context.Context, info *record.QueueInfo) (
 	q := queueView(info)
 	finder := &oldestPendingJobFinder{h: h, lookupsLeft: maxOldestJobLookups}
 	q.OldestWaitingAt = finder.oldestReadyTimeInQueue(ctx, info)
-	types := slices.DeleteFunc(h.Machine.JobCountsByQueueAndType(info.Namespace), func(x record.TypeCounts) bool { return x.Queue != info.Name })
+	types := slices.DeleteFunc(h.Machine.JobCountsByQueueAndType(info.Namespace), func(c record.TypeCounts) bool { return c.Queue != info.Name })
 	q.Types, q.OmittedTypeCount, q.QueueActivity = h.typeStats(ctx, types, finder, q.QueueActivity)
 	// Without a leader nobody has a turn.
 	if tenants, all, err := h.Scheduler.Tenants(ctx, job.KeyOf(info.Namespace, info.Name), maxTenantsInResponse); err == nil {
@@ -119,28 +119,28 @@ func (h *Handler) queueDetailView(ctx context.Context, info *record.QueueInfo) (
 	return q, finder.firstErr
 }
 
-func (h *Handler) listQueues(w *rest.Response, r *http.Request, q *rest.Query) error {
-	if err := h.Backend.PrepareJSONRead(w, r, q); err != nil {
+func (h *Handler) listQueues(response *rest.Response, r *http.Request, q *rest.Query) error {
+	if err := h.Backend.PrepareJSONRead(response, r, q); err != nil {
 		return err
 	}
 	activityByQueue, now := map[string]*api.QueueActivity{}, job.TimeOf(time.Now())
-	types := h.Machine.JobCountsByQueueAndType(w.Namespace)
+	types := h.Machine.JobCountsByQueueAndType(response.Namespace)
 	for i := range types {
-		x := &types[i]
-		if activityByQueue[x.Queue] == nil {
-			activityByQueue[x.Queue] = new(api.QueueActivity)
+		c := &types[i]
+		if activityByQueue[c.Queue] == nil {
+			activityByQueue[c.Queue] = new(api.QueueActivity)
 		}
-		addLastMinuteActivity(activityByQueue[x.Queue], x, now)
+		addLastMinuteActivity(activityByQueue[c.Queue], c, now)
 	}
 	list := api.QueueList{Queues: []api.Queue{}}
 	finder := &oldestPendingJobFinder{h: h, lookupsLeft: maxOldestJobLookups}
 	for _, info := range h.Machine.Queues() {
-		if info.Namespace != w.Namespace {
+		if info.Namespace != response.Namespace {
 			continue
 		}
 		one := queueView(&info)
-		if f := activityByQueue[info.Name]; f != nil {
-			one.QueueActivity = *f
+		if a := activityByQueue[info.Name]; a != nil {
+			one.QueueActivity = *a
 		}
 		one.OldestWaitingAt = finder.oldestReadyTimeInQueue(r.Context(), &info)
 		list.Queues = append(list.Queues, one)
@@ -148,18 +148,18 @@ func (h *Handler) listQueues(w *rest.Response, r *http.Request, q *rest.Query) e
 	if finder.firstErr != nil {
 		return finder.firstErr
 	}
-	return w.WriteJSON(http.StatusOK, &list)
+	return response.WriteJSON(http.StatusOK, &list)
 }
 
-func (h *Handler) getQueue(w *rest.Response, r *http.Request, q *rest.Query) error {
+func (h *Handler) getQueue(response *rest.Response, r *http.Request, q *rest.Query) error {
 	name, err := rest.PathName(r, "name", "a queue")
 	if err != nil {
 		return err
 	}
-	if err := h.Backend.EnsureReadConsistency(r.Context(), w, q); err != nil {
+	if err := h.Backend.EnsureReadConsistency(r.Context(), response, q); err != nil {
 		return err
 	}
-	info, err := h.Machine.Queue(w.NamespacedKey(name))
+	info, err := h.Machine.Queue(response.NamespacedKey(name))
 	if errors.Is(err, job.ErrQueueNotFound) {
 		return errQueueNotFound("there is no queue %q", name)
 	}
@@ -170,23 +170,23 @@ func (h *Handler) getQueue(w *rest.Response, r *http.Request, q *rest.Query) err
 	if err != nil {
 		return err
 	}
-	return w.WriteJSON(http.StatusOK, &view)
+	return response.WriteJSON(http.StatusOK, &view)
 }
 
 func (h *Handler) queuePauseHandler(paused bool) rest.HandlerFunc {
-	return func(w *rest.Response, r *http.Request, _ *rest.Query) error {
+	return func(response *rest.Response, r *http.Request, _ *rest.Query) error {
 		name, err := rest.PathName(r, "name", "a queue")
 		if err != nil {
 			return err
 		}
-		p, err := h.Backend.ReadPauseRequest(w, r, paused)
+		p, err := h.Backend.ReadPauseRequest(response, r, paused)
 		if err != nil {
 			return err
 		}
-		if _, err := h.Backend.ProposeCommand(w, r, &command.SetQueue{Queue: name, Paused: paused, Reason: p.Reason, Until: p.Until}); err != nil {
+		if _, err := h.Backend.ProposeCommand(response, r, &command.SetQueue{Queue: name, Paused: paused, Reason: p.Reason, Until: p.Until}); err != nil {
 			return err
 		}
-		info, err := h.Machine.Queue(w.NamespacedKey(name))
+		info, err := h.Machine.Queue(response.NamespacedKey(name))
 		if errors.Is(err, job.ErrQueueNotFound) {
 			done := "resumed"
 			if paused {
@@ -201,16 +201,16 @@ func (h *Handler) queuePauseHandler(paused bool) rest.HandlerFunc {
 		if err != nil {
 			return err
 		}
-		return w.WriteJSON(http.StatusOK, &view)
+		return response.WriteJSON(http.StatusOK, &view)
 	}
 }
 
-func (h *Handler) deleteQueue(w *rest.Response, r *http.Request, _ *rest.Query) error {
+func (h *Handler) deleteQueue(response *rest.Response, r *http.Request, _ *rest.Query) error {
 	name, err := rest.PathName(r, "name", "a queue")
 	if err != nil {
 		return err
 	}
-	return h.Backend.ProposeAndWriteNoContent(w, r, &command.DeleteQueue{Queue: name})
+	return h.Backend.ProposeAndWriteNoContent(response, r, &command.DeleteQueue{Queue: name})
 }
 
 // errQueueNotFound is job.ErrQueueNotFound with another message.
@@ -233,21 +233,21 @@ func (h *Handler) queueRetentionRoutes() []rest.Route {
 	}}
 }
 
-func (h *Handler) setQueueRetention(w *rest.Response, r *http.Request, _ *rest.Query) error {
+func (h *Handler) setQueueRetention(response *rest.Response, r *http.Request, _ *rest.Query) error {
 	name, err := rest.PathName(r, "name", "a queue")
 	if err != nil {
 		return err
 	}
-	retention, err := w.ReadRetention(r)
+	retention, err := response.ReadRetention(r)
 	if err != nil {
 		return err
 	}
-	if _, err := h.Backend.ProposeCommand(w, r, &command.SetRetention{Queue: name, Retention: retention}); err != nil {
+	if _, err := h.Backend.ProposeCommand(response, r, &command.SetRetention{Queue: name, Retention: retention}); err != nil {
 		return err
 	}
-	info, err := h.Machine.Queue(w.NamespacedKey(name))
+	info, err := h.Machine.Queue(response.NamespacedKey(name))
 	if err != nil {
 		return errQueueNotFound("queue %q was changed, and has been removed since", name)
 	}
-	return w.WriteJSON(http.StatusOK, queueView(&info))
+	return response.WriteJSON(http.StatusOK, queueView(&info))
 }

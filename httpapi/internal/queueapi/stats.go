@@ -17,10 +17,10 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 )
 
-// addLastMinuteActivity adds the recently finished jobs of x to f.
-func addLastMinuteActivity(f *api.QueueActivity, x *record.TypeCounts, now job.Time) {
-	f.CompletedLastMinute += record.RecentCounts(x.RecentCompleted).LastMinute(now)
-	f.FailedLastMinute += record.RecentCounts(x.RecentFailed).LastMinute(now)
+// addLastMinuteActivity adds the recently finished jobs of c to a.
+func addLastMinuteActivity(a *api.QueueActivity, c *record.TypeCounts, now job.Time) {
+	a.CompletedLastMinute += record.RecentCounts(c.RecentCompleted).LastMinute(now)
+	a.FailedLastMinute += record.RecentCounts(c.RecentFailed).LastMinute(now)
 }
 
 // maxTypesInResponse is how many types an answer has.
@@ -53,15 +53,15 @@ func stateCountsToMap(counts *[10]int64) map[job.State]int64 {
 	return named
 }
 
-func (h *Handler) getStats(w *rest.Response, r *http.Request, q *rest.Query) error {
-	if err := h.Backend.PrepareJSONRead(w, r, q); err != nil {
+func (h *Handler) getStats(response *rest.Response, r *http.Request, q *rest.Query) error {
+	if err := h.Backend.PrepareJSONRead(response, r, q); err != nil {
 		return err
 	}
 	var counts [10]int64
 	var s api.Stats
 	finder := &oldestPendingJobFinder{h: h, lookupsLeft: maxOldestJobLookups}
 	for _, info := range h.Machine.QueuesIncludingRemoved() {
-		if info.Namespace != w.Namespace {
+		if info.Namespace != response.Namespace {
 			continue
 		}
 		if !info.Removed {
@@ -74,7 +74,7 @@ func (h *Handler) getStats(w *rest.Response, r *http.Request, q *rest.Query) err
 		s.OldestWaitingAt = earliestNonZeroTime(s.OldestWaitingAt, finder.oldestReadyTimeInQueue(r.Context(), &info))
 	}
 	s.Counts = stateCountsToMap(&counts)
-	types := h.Machine.JobCountsByQueueAndType(w.Namespace)
+	types := h.Machine.JobCountsByQueueAndType(response.Namespace)
 	for i := range types {
 		for _, n := range types[i].CountsByState {
 			s.Uncounted -= n
@@ -86,7 +86,7 @@ func (h *Handler) getStats(w *rest.Response, r *http.Request, q *rest.Query) err
 	if finder.firstErr != nil {
 		return finder.firstErr
 	}
-	return w.WriteJSON(http.StatusOK, &s)
+	return response.WriteJSON(http.StatusOK, &s)
 }
 
 // typeStats adds up the counters of types over their queues, and into a sum of all.
@@ -100,14 +100,14 @@ func (h *Handler) typeStats(ctx context.Context, types []record.TypeCounts, find
 	}
 	var totals []total
 	for i := range types {
-		x := &types[i]
-		addLastMinuteActivity(&sum, x, now)
-		if i == 0 || types[i-1].Type != x.Type {
+		c := &types[i]
+		addLastMinuteActivity(&sum, c, now)
+		if i == 0 || types[i-1].Type != c.Type {
 			totals = append(totals, total{})
 		}
 		t := &totals[len(totals)-1]
-		t.from = append(t.from, *x)
-		for state, n := range x.CountsByState {
+		t.from = append(t.from, *c)
+		for state, n := range c.CountsByState {
 			t.counts[state] += n
 			if !job.State(state).Terminal() { //nolint:gosec // an index of ten
 				t.open += n
@@ -164,8 +164,8 @@ func (j *oldestPendingJobFinder) oldestReadyTimeInQueue(ctx context.Context, q *
 	return j.lookupWithinBudget(q.PendingCount(), func() (job.Time, error) { return j.h.Machine.Query().OldestReadyTime(ctx, q.Key(), maxSeeksPerLookup) })
 }
 
-func (j *oldestPendingJobFinder) oldestReadyTimeOfType(ctx context.Context, x *record.TypeCounts) job.Time {
-	return j.lookupWithinBudget(x.CountsByState[job.Pending], func() (job.Time, error) {
-		return j.h.Machine.Query().OldestReadyTimeOfType(ctx, job.KeyOf(x.Namespace, x.Queue), x.Type, maxSeeksPerLookup)
+func (j *oldestPendingJobFinder) oldestReadyTimeOfType(ctx context.Context, c *record.TypeCounts) job.Time {
+	return j.lookupWithinBudget(c.CountsByState[job.Pending], func() (job.Time, error) {
+		return j.h.Machine.Query().OldestReadyTimeOfType(ctx, job.KeyOf(c.Namespace, c.Queue), c.Type, maxSeeksPerLookup)
 	})
 }

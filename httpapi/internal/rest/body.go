@@ -93,8 +93,8 @@ func (re *Response) DecodeBody(r *http.Request, limit int64, optional bool, name
 	if optional && len(jsonscan.Trim(b.Bytes())) == 0 {
 		return nil
 	}
-	if f := CheckJSON("the body", b.Bytes()); f != nil {
-		return f
+	if e := CheckJSON("the body", b.Bytes()); e != nil {
+		return e
 	}
 	var d Decoder
 	d.ForEachField(FieldPath{}, b.Bytes(), names, func(p FieldPath, value []byte) { set(&d, p, p.Name, value) })
@@ -111,9 +111,9 @@ func (re *Response) ReadJSONBody(r *http.Request, limit int64, mediaTypes ...str
 	if err != nil {
 		return nil, err
 	}
-	if f := CheckJSON("the body", b.Bytes()); f != nil {
+	if e := CheckJSON("the body", b.Bytes()); e != nil {
 		PutBuffer(b)
-		return nil, f
+		return nil, e
 	}
 	return b, nil
 }

@@ -260,12 +260,12 @@ func (re *Response) WriteError(r *http.Request, err error) {
 	for _, name := range []string{"Content-Encoding", "Cache-Control", "ETag", "Last-Modified"} {
 		h.Del(name)
 	}
-	if f, isHTTPError := errors.AsType[*HTTPError](err); isHTTPError {
-		if f.allowHeaderValue != "" {
-			h.Set("Allow", f.allowHeaderValue)
+	if e, isHTTPError := errors.AsType[*HTTPError](err); isHTTPError {
+		if e.allowHeaderValue != "" {
+			h.Set("Allow", e.allowHeaderValue)
 		}
-		if f.CurrentRevision != 0 {
-			h.Set("ETag", fmt.Sprintf(`"%d"`, f.CurrentRevision))
+		if e.CurrentRevision != 0 {
+			h.Set("ETag", fmt.Sprintf(`"%d"`, e.CurrentRevision))
 		}
 	}
 	h.Set("Content-Type", "application/problem+json")

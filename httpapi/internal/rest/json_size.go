@@ -26,12 +26,12 @@ func EstimateJobJSONSize(j *job.Job) int {
 	return n
 }
 
-// EstimateFailureJSONSize estimates the size of e, which may be nil, as JSON.
-func EstimateFailureJSONSize(e *job.Failure) int {
-	if e == nil {
+// EstimateFailureJSONSize estimates the size of f, which may be nil, as JSON.
+func EstimateFailureJSONSize(f *job.Failure) int {
+	if f == nil {
 		return 0
 	}
-	return EstimateJSONStringSize(e.Message) + EstimateJSONStringSize(e.Stack)
+	return EstimateJSONStringSize(f.Message) + EstimateJSONStringSize(f.Stack)
 }
 
 // EstimateJSONStringSize estimates the size of s as a JSON string, in which a control character takes up to six bytes.

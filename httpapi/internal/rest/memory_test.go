@@ -17,19 +17,19 @@ import (
 func TestBodyMemoryIsReservedIncrementally(t *testing.T) {
 	t.Parallel()
 	pool := memory.NewPool("bodies", 4<<20)
-	h := memoryReservation{budget: &MemoryBudget{RequestBodies: pool}}
+	r := memoryReservation{budget: &MemoryBudget{RequestBodies: pool}}
 	src := io.MultiReader(strings.NewReader(strings.Repeat("x", 1000)), iotest.ErrReader(errors.New("broken")))
-	b, err := h.readWithReservation(bytes.NewBuffer(make([]byte, 0, 2048)), src, 1<<20, 1<<20)
+	b, err := r.readWithReservation(bytes.NewBuffer(make([]byte, 0, 2048)), src, 1<<20, 1<<20)
 	if err == nil || b.Len() != 1000 || b.Cap() > 4096 || pool.UsedBytes() != 0 {
 		t.Errorf("%d of %d bytes, %d taken, %v", b.Len(), b.Cap(), pool.UsedBytes(), err)
 	}
 	text := strings.Repeat("y", 1<<20)
 	for _, contentLength := range []int64{-1, 1 << 20} {
-		b, err = h.readWithReservation(bytes.NewBuffer(make([]byte, 0, 2048)), iotest.HalfReader(strings.NewReader(text)), contentLength, 2<<20)
-		if err != nil || b.String() != text || h.bodyBytes < 2<<20 {
-			t.Errorf("%d bytes, %d held, %v", b.Len(), h.bodyBytes, err)
+		b, err = r.readWithReservation(bytes.NewBuffer(make([]byte, 0, 2048)), iotest.HalfReader(strings.NewReader(text)), contentLength, 2<<20)
+		if err != nil || b.String() != text || r.bodyBytes < 2<<20 {
+			t.Errorf("%d bytes, %d held, %v", b.Len(), r.bodyBytes, err)
 		}
-		if h.ReleaseAllMemory(); pool.UsedBytes() != 0 {
+		if r.ReleaseAllMemory(); pool.UsedBytes() != 0 {
 			t.Errorf("%d are taken", pool.UsedBytes())
 		}
 	}
@@ -55,8 +55,8 @@ func TestWaitForResponseMemoryTimesOut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := memory.NewPool("answers", 100)
 		p.AcquireOrReject(100)
-		h := memoryReservation{budget: &MemoryBudget{Responses: p}}
-		if err := h.WaitForResponseMemory(t.Context(), 1); !errors.Is(err, ErrNoMemory) {
+		r := memoryReservation{budget: &MemoryBudget{Responses: p}}
+		if err := r.WaitForResponseMemory(t.Context(), 1); !errors.Is(err, ErrNoMemory) {
 			t.Errorf("got %v", err)
 		}
 	})

@@ -101,6 +101,6 @@ func (re *Response) setNextLink(r *http.Request, cursor string) {
 
 // SetSearchTiming reports the duration of a search in the Server-Timing header, so that polling
 // clients can repeat expensive searches less often.
-func SetSearchTiming(w *Response, start time.Time) {
-	w.Header().Set("Server-Timing", fmt.Sprintf("search;dur=%.1f", time.Since(start).Seconds()*1000))
+func SetSearchTiming(r *Response, start time.Time) {
+	r.Header().Set("Server-Timing", fmt.Sprintf("search;dur=%.1f", time.Since(start).Seconds()*1000))
 }

@@ -95,8 +95,8 @@ func (re *Response) NewCommandItem(r *http.Request, c command.Command) (command.
 
 // IsRequestIDError reports whether err rejects the whole request because of its ID.
 func IsRequestIDError(err error) bool {
-	e, ok := PublicProblem(err)
-	return ok && (e.Code == "request_id_reused" || e.Code == "request_ids_full")
+	p, ok := PublicProblem(err)
+	return ok && (p.Code == "request_id_reused" || p.Code == "request_ids_full")
 }
 
 // DedupPartNumber returns the part number under which the item at the given index of a bulk request is

@@ -48,11 +48,11 @@ var errClusterRestored = job.Errorf(job.NotFound, "events_trimmed", "the cluster
 
 // NewStream sends the headers of a streamed response in the media type format. It returns nil for a
 // HEAD request.
-func NewStream(w *Response, r *http.Request, format string) *Stream {
-	s := &Stream{w: w, rc: http.NewResponseController(w.ResponseWriter), MediaType: format}
+func NewStream(response *Response, r *http.Request, format string) *Stream {
+	s := &Stream{w: response, rc: http.NewResponseController(response.ResponseWriter), MediaType: format}
 	s.enc = json.NewEncoder(&s.Buf)
 	s.enc.SetEscapeHTML(false)
-	h := w.Header()
+	h := response.Header()
 	h.Set("Content-Type", format)
 	if format == MediaText {
 		h.Set("Content-Type", MediaText+"; charset=utf-8")
@@ -63,9 +63,9 @@ func NewStream(w *Response, r *http.Request, format string) *Stream {
 	if r.ProtoMajor == 1 {
 		h.Set("Connection", "close")
 	}
-	w.IsLongRunning = true
-	w.WriteHeader(http.StatusOK)
-	w.ReleaseAllMemory()
+	response.IsLongRunning = true
+	response.WriteHeader(http.StatusOK)
+	response.ReleaseAllMemory()
 	if r.Method == http.MethodHead {
 		return nil
 	}

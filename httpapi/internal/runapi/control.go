@@ -27,12 +27,12 @@ func (h *Handler) runControlRoutes() []rest.Route {
 			Method: http.MethodPost, Path: "/v1/runs/{id}/" + path, OperationID: id, Tag: "runs", Permission: access.Submit,
 			Summary: summary, Description: doc, Params: []rest.Param{rest.RequestIDParam()}, RequestBodyType: reflect.TypeFor[api.ReasonRequest](), BodyOptional: true,
 			SuccessResponses: runResponses(), ErrorStatuses: errorStatuses, CurlExample: curl,
-			Handle: func(w *rest.Response, r *http.Request, _ *rest.Query) error {
-				reason, err := w.ReadReasonBody(r)
+			Handle: func(response *rest.Response, r *http.Request, _ *rest.Query) error {
+				reason, err := response.ReadReasonBody(r)
 				if err != nil {
 					return err
 				}
-				return h.sendRunMessage(w, r, &job.RunMessage{Kind: kind, Text: reason})
+				return h.sendRunMessage(response, r, &job.RunMessage{Kind: kind, Text: reason})
 			},
 		}
 	}
@@ -71,9 +71,9 @@ func (h *Handler) approvalRoute(verb string, approve bool, summary string) rest.
 		Summary: summary, Params: []rest.Param{rest.RequestIDParam()}, RequestBodyType: reflect.TypeFor[api.VoteRequest](), BodyOptional: true,
 		SuccessResponses: runResponses(), ErrorStatuses: []int{http.StatusForbidden, http.StatusNotFound, http.StatusConflict, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType},
 		CurlExample: `$ORRERY/v1/runs/42/steps/verify/` + verb + ` --json '{"reason":"looks good"}'`,
-		Handle: func(w *rest.Response, r *http.Request, _ *rest.Query) error {
-			m := &job.RunMessage{Kind: job.RunVote, Step: r.PathValue("step"), Approve: approve, By: w.Principal.TokenName}
-			err := w.DecodeBody(r, rest.MaxSmallBodyBytes, true, []string{"reason", "form"}, func(d *rest.Decoder, p rest.FieldPath, name string, value []byte) {
+		Handle: func(response *rest.Response, r *http.Request, _ *rest.Query) error {
+			m := &job.RunMessage{Kind: job.RunVote, Step: r.PathValue("step"), Approve: approve, By: response.Principal.TokenName}
+			err := response.DecodeBody(r, rest.MaxSmallBodyBytes, true, []string{"reason", "form"}, func(d *rest.Decoder, p rest.FieldPath, name string, value []byte) {
 				if name == "reason" {
 					m.Text = d.String(p, value)
 				} else {
@@ -86,47 +86,47 @@ func (h *Handler) approvalRoute(verb string, approve bool, summary string) rest.
 			if m.Payload.Depth() > job.MaxJSONDepth {
 				return rest.Invalid("too_deep", "the form is nested more than %d levels deep", job.MaxJSONDepth)
 			}
-			return h.sendRunMessage(w, r, m)
+			return h.sendRunMessage(response, r, m)
 		},
 	}
 }
 
-func (h *Handler) retryRun(w *rest.Response, r *http.Request, _ *rest.Query) error {
+func (h *Handler) retryRun(response *rest.Response, r *http.Request, _ *rest.Query) error {
 	m := &job.RunMessage{Kind: job.RunRetry}
-	err := w.DecodeBody(r, rest.MaxSubmissionBodyBytes, true, []string{"input"}, func(_ *rest.Decoder, _ rest.FieldPath, _ string, value []byte) { m.Payload = bytes.Clone(value) })
+	err := response.DecodeBody(r, rest.MaxSubmissionBodyBytes, true, []string{"input"}, func(_ *rest.Decoder, _ rest.FieldPath, _ string, value []byte) { m.Payload = bytes.Clone(value) })
 	if err != nil {
 		return err
 	}
 	if m.Payload.Depth() > job.MaxJSONDepth {
 		return rest.Invalid("too_deep", "the input is nested more than %d levels deep", job.MaxJSONDepth)
 	}
-	err = h.sendRunMessage(w, r, m)
+	err = h.sendRunMessage(response, r, m)
 	if inputErr, ok := errors.AsType[*runs.RunInputError](err); ok {
 		return rest.InvalidFields("invalid_input", rest.PrefixFieldErrorPointers(rest.FieldAt("", "input"), inputErr.Fields))
 	}
 	return err
 }
 
-func (h *Handler) signalRun(w *rest.Response, r *http.Request, _ *rest.Query) error {
+func (h *Handler) signalRun(response *rest.Response, r *http.Request, _ *rest.Query) error {
 	name, err := rest.PathName(r, "name", "a signal")
 	if err != nil {
 		return err
 	}
-	payload, err := w.ReadSignalPayload(r)
+	payload, err := response.ReadSignalPayload(r)
 	if err != nil {
 		return err
 	}
-	return h.sendRunMessage(w, r, &job.RunMessage{Kind: job.RunSignal, Name: name, Payload: payload})
+	return h.sendRunMessage(response, r, &job.RunMessage{Kind: job.RunSignal, Name: name, Payload: payload})
 }
 
 // sendRunMessage tells a run something that it can hear as it stands now, and answers with it once that was
 // heard.
-func (h *Handler) sendRunMessage(w *rest.Response, r *http.Request, m *job.RunMessage) error {
+func (h *Handler) sendRunMessage(response *rest.Response, r *http.Request, m *job.RunMessage) error {
 	id, err := pathRunID(r)
 	if err != nil {
 		return err
 	}
-	run, err := h.findRun(r.Context(), w, id)
+	run, err := h.findRun(r.Context(), response, id)
 	if err != nil {
 		return err
 	}
@@ -135,21 +135,21 @@ func (h *Handler) sendRunMessage(w *rest.Response, r *http.Request, m *job.RunMe
 		if err := h.Backend.CatchUpWithLeader(r.Context()); err != nil {
 			return err
 		}
-		if run, err = h.findRun(r.Context(), w, id); err != nil {
+		if run, err = h.findRun(r.Context(), response, id); err != nil {
 			return err
 		}
 		if err := h.Definitions.ValidateRunMessage(r.Context(), run, m); err != nil {
 			return err
 		}
 	}
-	if _, err := h.Backend.ProposeCommand(w, r, &command.TellRun{Run: id, Message: *m}); err != nil {
+	if _, err := h.Backend.ProposeCommand(response, r, &command.TellRun{Run: id, Message: *m}); err != nil {
 		return err
 	}
-	run, err = backend.AwaitRow(r.Context(), h.Backend, w, id, runMessageProcessingTimeout, false, h.Machine.WorkflowRun, func(r *job.Run) (bool, error) { return len(r.Inbox) == 0, nil })
+	run, err = backend.AwaitRow(r.Context(), h.Backend, response, id, runMessageProcessingTimeout, false, h.Machine.WorkflowRun, func(r *job.Run) (bool, error) { return len(r.Inbox) == 0, nil })
 	if err != nil {
 		return err
 	}
 	applied, _ := h.Machine.AppliedPosition()
-	w.RaiseIndexHeader(applied)
-	return h.WriteRun(w, r, http.StatusOK, run, false)
+	response.RaiseIndexHeader(applied)
+	return h.WriteRun(response, r, http.StatusOK, run, false)
 }

@@ -79,13 +79,13 @@ func runResponses() []rest.ResponseSpec {
 	return []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The run as it is now.", JSONBodyType: reflect.TypeFor[api.Run]()}}
 }
 
-func (h *Handler) listRuns(w *rest.Response, r *http.Request, q *rest.Query) error {
+func (h *Handler) listRuns(response *rest.Response, r *http.Request, q *rest.Query) error {
 	f := query.RunFilter{
-		Namespace: w.Namespace, Workflow: q.NonEmptyString("workflow", job.MaxNameBytes), Parent: job.ID(q.Integer("parent", 0, 1, 1<<62)), Tags: q.List("tag"),
+		Namespace: response.Namespace, Workflow: q.NonEmptyString("workflow", job.MaxNameBytes), Parent: job.ID(q.Integer("parent", 0, 1, 1<<62)), Tags: q.List("tag"),
 	}
 	f.States = rest.ParseEnumListParam[job.RunState](q, "state")
 	p := q.ParsePage("runs")
-	if err := h.Backend.PrepareJSONReadWithFlush(w, r, q); err != nil {
+	if err := h.Backend.PrepareJSONReadWithFlush(response, r, q); err != nil {
 		return err
 	}
 	rows, next, err := h.Machine.Query().Runs(r.Context(), f, p.AfterID, p.Limit)
@@ -98,9 +98,9 @@ func (h *Handler) listRuns(w *rest.Response, r *http.Request, q *rest.Query) err
 		list.Runs[i].Steps = StepsWithoutOutputs(row.Steps)
 	}
 	if next != 0 {
-		list.NextCursor = w.LinkNextPage(r, next, p.CursorScope)
+		list.NextCursor = response.LinkNextPage(r, next, p.CursorScope)
 	}
-	return w.WriteJSON(http.StatusOK, &list)
+	return response.WriteJSON(http.StatusOK, &list)
 }
 
 // StepsWithoutOutputs returns the steps without their outputs and forms, for lists.
@@ -120,10 +120,10 @@ func pathRunID(r *http.Request) (job.ID, error) { return rest.PathID(r, "a run's
 
 // findRun returns a run as this node knows it. That there is none is said only after the leader was
 // asked how far the log has come.
-func (h *Handler) findRun(ctx context.Context, w *rest.Response, id job.ID) (*job.Run, error) {
+func (h *Handler) findRun(ctx context.Context, r *rest.Response, id job.ID) (*job.Run, error) {
 	for caughtUp := false; ; caughtUp = true {
 		run, err := h.Machine.WorkflowRun(ctx, id)
-		if err == nil && run.Namespace != w.Namespace {
+		if err == nil && run.Namespace != r.Namespace {
 			err = fsm.ErrNoRun(id)
 		}
 		if job.KindOf(err) != job.NotFound || caughtUp {
@@ -136,45 +136,45 @@ func (h *Handler) findRun(ctx context.Context, w *rest.Response, id job.ID) (*jo
 }
 
 // runFromRequest returns the run that a request to read names.
-func (h *Handler) runFromRequest(w *rest.Response, r *http.Request, q *rest.Query) (*job.Run, error) {
+func (h *Handler) runFromRequest(response *rest.Response, r *http.Request, q *rest.Query) (*job.Run, error) {
 	id, err := pathRunID(r)
 	if err != nil {
 		return nil, err
 	}
-	if err := h.Backend.PrepareJSONRead(w, r, q); err != nil {
+	if err := h.Backend.PrepareJSONRead(response, r, q); err != nil {
 		return nil, err
 	}
-	return h.findRun(r.Context(), w, id)
+	return h.findRun(r.Context(), response, id)
 }
 
-func (h *Handler) getRun(w *rest.Response, r *http.Request, q *rest.Query) error {
+func (h *Handler) getRun(response *rest.Response, r *http.Request, q *rest.Query) error {
 	wait, graph := q.WaitDuration(), q.Boolean("graph", false)
-	run, err := h.runFromRequest(w, r, q)
+	run, err := h.runFromRequest(response, r, q)
 	if err == nil && wait > 0 {
-		run, err = h.AwaitRunFinished(r.Context(), w, run.ID, wait)
+		run, err = h.AwaitRunFinished(r.Context(), response, run.ID, wait)
 	}
 	if err != nil {
 		return err
 	}
-	return h.WriteRun(w, r, http.StatusOK, run, graph)
+	return h.WriteRun(response, r, http.StatusOK, run, graph)
 }
 
 // AwaitRunFinished returns the run when it finishes, or its current state after wait.
-func (h *Handler) AwaitRunFinished(ctx context.Context, w *rest.Response, id job.ID, wait time.Duration) (*job.Run, error) {
-	run, err := backend.AwaitRow(ctx, h.Backend, w, id, wait, true, h.Machine.WorkflowRun, func(r *job.Run) (bool, error) { return r.State.Ended() && len(r.Inbox) == 0, nil })
+func (h *Handler) AwaitRunFinished(ctx context.Context, response *rest.Response, id job.ID, wait time.Duration) (*job.Run, error) {
+	run, err := backend.AwaitRow(ctx, h.Backend, response, id, wait, true, h.Machine.WorkflowRun, func(r *job.Run) (bool, error) { return r.State.Ended() && len(r.Inbox) == 0, nil })
 	applied, _ := h.Machine.AppliedPosition()
-	w.SetIndexHeader(applied)
+	response.SetIndexHeader(applied)
 	return run, err
 }
 
 // WriteRun responds with a run. With graph, it includes all steps of the definition.
-func (h *Handler) WriteRun(w *rest.Response, r *http.Request, status int, run *job.Run, graph bool) error {
+func (h *Handler) WriteRun(response *rest.Response, r *http.Request, status int, run *job.Run, graph bool) error {
 	x := RunView(run)
 	x.Steps = h.withJobStepSummaries(run.Steps)
-	if size := x.Msgsize(); size > rest.UnmeteredResponseBytes && !w.TryReserveResponseMemory(3*int64(size)) {
+	if size := x.Msgsize(); size > rest.UnmeteredResponseBytes && !response.TryReserveResponseMemory(3*int64(size)) {
 		// Drop the run while waiting and read it again, because any number of requests can wait.
 		id := run.ID
-		if err := w.ReserveEncodingMemory(r, size); err != nil {
+		if err := response.ReserveEncodingMemory(r, size); err != nil {
 			return err
 		}
 		reloaded, err := h.Machine.WorkflowRun(r.Context(), id)
@@ -182,15 +182,15 @@ func (h *Handler) WriteRun(w *rest.Response, r *http.Request, status int, run *j
 			return err
 		}
 		applied, _ := h.Machine.AppliedPosition()
-		w.RaiseIndexHeader(applied)
-		return h.WriteRun(w, r, status, reloaded, graph)
+		response.RaiseIndexHeader(applied)
+		return h.WriteRun(response, r, status, reloaded, graph)
 	}
 	if graph {
 		if d, err := h.Definitions.ForRun(r.Context(), run); err == nil {
 			x.Graph = d.Graph()
 		}
 	}
-	return w.WriteJSON(status, x)
+	return response.WriteJSON(status, x)
 }
 
 // withJobStepSummaries returns the steps of a run, those that are being done with what their jobs have done in steps.
@@ -206,10 +206,10 @@ func (h *Handler) withJobStepSummaries(steps []job.RunStep) []job.RunStep {
 	return all
 }
 
-func (h *Handler) listRunItems(w *rest.Response, r *http.Request, q *rest.Query) error {
+func (h *Handler) listRunItems(response *rest.Response, r *http.Request, q *rest.Query) error {
 	step := r.PathValue("step")
 	states, after, limit := rest.ParseEnumListParam[job.RunStepState](q, "state"), q.Integer("after", 0, 0, 1<<62), int(q.Integer("limit", 50, 1, 1000))
-	run, err := h.runFromRequest(w, r, q)
+	run, err := h.runFromRequest(response, r, q)
 	if err != nil {
 		return err
 	}
@@ -227,7 +227,7 @@ func (h *Handler) listRunItems(w *rest.Response, r *http.Request, q *rest.Query)
 	if more {
 		list.Next = items[len(items)-1].Item
 	}
-	return w.WriteJSON(http.StatusOK, &list)
+	return response.WriteJSON(http.StatusOK, &list)
 }
 
 func errStepNotStarted(run *job.Run, step string) error {
@@ -235,8 +235,8 @@ func errStepNotStarted(run *job.Run, step string) error {
 		WithHint("GET /v1/runs/%d?graph=true has all steps of the definition", run.ID)
 }
 
-func (h *Handler) explainRun(w *rest.Response, r *http.Request, q *rest.Query) error {
-	run, err := h.runFromRequest(w, r, q)
+func (h *Handler) explainRun(response *rest.Response, r *http.Request, q *rest.Query) error {
+	run, err := h.runFromRequest(response, r, q)
 	if err != nil {
 		return err
 	}
@@ -253,5 +253,5 @@ func (h *Handler) explainRun(w *rest.Response, r *http.Request, q *rest.Query) e
 		reasons = slices.Insert(reasons, 0, "Disk space is low, so the run may be paused with signals and results that it has not processed yet. "+
 			"Cancel and delete runs, delete finished jobs or add disk space; `orrery cluster status` names the nodes.")
 	}
-	return w.WriteJSON(http.StatusOK, &api.RunExplanation{State: run.State, Reasons: reasons})
+	return response.WriteJSON(http.StatusOK, &api.RunExplanation{State: run.State, Reasons: reasons})
 }

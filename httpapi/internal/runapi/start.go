@@ -57,7 +57,7 @@ func (h *Handler) runWriteRoutes() []rest.Route {
 }
 
 // decodeStartRun reads what a run is asked for with, at p; nothing is as good as an empty object.
-func (h *Handler) decodeStartRun(ctx context.Context, w *rest.Response, name string, p rest.FieldPath, raw []byte) (*command.StartRun, error) {
+func (h *Handler) decodeStartRun(ctx context.Context, r *rest.Response, name string, p rest.FieldPath, raw []byte) (*command.StartRun, error) {
 	c, version, parent := new(command.StartRun), 0, p.String()
 	var input job.JSON
 	var tags []string
@@ -82,7 +82,7 @@ func (h *Handler) decodeStartRun(ctx context.Context, w *rest.Response, name str
 	if err := d.Err(); err != nil {
 		return nil, err
 	}
-	spec, err := h.Definitions.NewRunSpecWithin(ctx, w.Namespace, name, version, input, w.AdmissionWorkBudget)
+	spec, err := h.Definitions.NewRunSpecWithin(ctx, r.Namespace, name, version, input, r.AdmissionWorkBudget)
 	if inputErr, ok := errors.AsType[*runs.RunInputError](err); ok {
 		return nil, rest.InvalidFields("invalid_input", rest.PrefixFieldErrorPointers(rest.FieldAt(parent, "input"), inputErr.Fields))
 	}
@@ -102,20 +102,20 @@ func (h *Handler) decodeStartRun(ctx context.Context, w *rest.Response, name str
 }
 
 // ReadStartRunRequest decodes the body and the idempotency key of a request to start the named workflow.
-func (h *Handler) ReadStartRunRequest(w *rest.Response, r *http.Request, name string) (*command.StartRun, error) {
+func (h *Handler) ReadStartRunRequest(response *rest.Response, r *http.Request, name string) (*command.StartRun, error) {
 	var raw []byte
 	if r.ContentLength != 0 {
 		if _, err := rest.CheckContentType(r, rest.MediaJSON); err != nil {
 			return nil, err
 		}
-		b, err := w.ReadBody(r, rest.MaxSubmissionBodyBytes)
+		b, err := response.ReadBody(r, rest.MaxSubmissionBodyBytes)
 		if err != nil {
 			return nil, err
 		}
 		defer rest.PutBuffer(b)
 		if raw = jsonscan.Trim(b.Bytes()); len(raw) > 0 {
-			if f := rest.CheckJSON("the body", raw); f != nil {
-				return nil, f
+			if e := rest.CheckJSON("the body", raw); e != nil {
+				return nil, e
 			}
 		}
 	}
@@ -127,7 +127,7 @@ func (h *Handler) ReadStartRunRequest(w *rest.Response, r *http.Request, name st
 		}
 		raw = prependJSONField(raw, "idempotency_key", text)
 	}
-	return h.decodeStartRun(r.Context(), w, name, rest.FieldPath{}, raw)
+	return h.decodeStartRun(r.Context(), response, name, rest.FieldPath{}, raw)
 }
 
 // prependJSONField adds a field to an object, or makes one.
@@ -142,35 +142,35 @@ func prependJSONField(raw []byte, name string, value []byte) []byte {
 
 // PathWorkflowName returns the workflow name in the path. If this node does not have the workflow, it
 // first catches up with the leader.
-func (h *Handler) PathWorkflowName(w *rest.Response, r *http.Request) (string, error) {
+func (h *Handler) PathWorkflowName(response *rest.Response, r *http.Request) (string, error) {
 	name, err := rest.PathName(r, "name", "a workflow")
-	if err == nil && h.Machine.Workflow(w.NamespacedKey(name)) == nil {
+	if err == nil && h.Machine.Workflow(response.NamespacedKey(name)) == nil {
 		err = h.Backend.CatchUpWithLeader(r.Context())
 	}
 	return name, err
 }
 
-func (h *Handler) startRun(w *rest.Response, r *http.Request, q *rest.Query) error {
+func (h *Handler) startRun(response *rest.Response, r *http.Request, q *rest.Query) error {
 	wait, prefer := rest.RequestedWait(r, q)
 	if err := q.Err(); err != nil {
 		return err
 	}
-	name, err := h.PathWorkflowName(w, r)
+	name, err := h.PathWorkflowName(response, r)
 	if err != nil {
 		return err
 	}
-	c, err := h.ReadStartRunRequest(w, r, name)
+	c, err := h.ReadStartRunRequest(response, r, name)
 	if err != nil {
 		return err
 	}
-	res, err := h.Backend.ProposeCommand(w, r, c)
+	res, err := h.Backend.ProposeCommand(response, r, c)
 	if err != nil {
 		return err
 	}
-	w.ReleaseBodyMemory()
+	response.ReleaseBodyMemory()
 	var run *job.Run
 	if wait > 0 {
-		run, err = h.AwaitRunFinished(r.Context(), w, res.Job, wait)
+		run, err = h.AwaitRunFinished(r.Context(), response, res.Job, wait)
 	} else {
 		run, err = h.Machine.WorkflowRun(r.Context(), res.Job)
 	}
@@ -178,32 +178,32 @@ func (h *Handler) startRun(w *rest.Response, r *http.Request, q *rest.Query) err
 		return err
 	}
 	if prefer {
-		w.SetWaitPreferenceApplied(wait)
+		response.SetWaitPreferenceApplied(wait)
 	}
-	location, status := w.NamespacedURL("/v1/runs/"+res.Job.String()), http.StatusCreated
+	location, status := response.NamespacedURL("/v1/runs/"+res.Job.String()), http.StatusCreated
 	if res.Existing {
 		status = http.StatusOK
-		w.Header().Set("Content-Location", location)
+		response.Header().Set("Content-Location", location)
 	} else {
-		w.Header().Set("Location", location)
+		response.Header().Set("Location", location)
 	}
-	return h.WriteRun(w, r, status, run, false)
+	return h.WriteRun(response, r, status, run, false)
 }
 
-func (h *Handler) deleteRun(w *rest.Response, r *http.Request, _ *rest.Query) error {
+func (h *Handler) deleteRun(response *rest.Response, r *http.Request, _ *rest.Query) error {
 	id, err := pathRunID(r)
 	if err == nil {
-		err = w.RequireEmptyBody(r)
+		err = response.RequireEmptyBody(r)
 	}
 	if err != nil {
 		return err
 	}
-	res, err := h.Backend.ProposeCommand(w, r, &command.DeleteRuns{Runs: []job.ID{id}})
+	res, err := h.Backend.ProposeCommand(response, r, &command.DeleteRuns{Runs: []job.ID{id}})
 	if err != nil {
 		return err
 	}
 	if res.AffectedCount == 0 {
-		run, err := h.findRun(r.Context(), w, id)
+		run, err := h.findRun(r.Context(), response, id)
 		if err != nil {
 			return err
 		}
@@ -217,6 +217,6 @@ func (h *Handler) deleteRun(w *rest.Response, r *http.Request, _ *rest.Query) er
 		}
 		return job.Errorf(job.Conflict, "run_not_ended", "run %d is %s", id, run.State).WithHint("wait for its end, or cancel it first")
 	}
-	w.WriteHeader(http.StatusNoContent)
+	response.WriteHeader(http.StatusNoContent)
 	return nil
 }

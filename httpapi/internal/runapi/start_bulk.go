@@ -30,24 +30,24 @@ func (h *Handler) bulkStartRoute() rest.Route {
 	}
 }
 
-func (h *Handler) startRuns(w *rest.Response, r *http.Request, _ *rest.Query) error {
-	name, err := h.PathWorkflowName(w, r)
+func (h *Handler) startRuns(response *rest.Response, r *http.Request, _ *rest.Query) error {
+	name, err := h.PathWorkflowName(response, r)
 	if err != nil {
 		return err
 	}
-	b, err := w.ReadJSONBody(r, maxBulkStartBodyBytes, rest.MediaJSON)
+	b, err := response.ReadJSONBody(r, maxBulkStartBodyBytes, rest.MediaJSON)
 	if err != nil {
 		return err
 	}
 	defer rest.PutBuffer(b)
-	request, err := w.RequestIDAndDigest(r)
+	request, err := response.RequestIDAndDigest(r)
 	if err != nil {
 		return err
 	}
 	var d rest.Decoder
 	resp := api.StartRunsResult{Runs: []api.StartRunResult{}}
 	var items []command.Item
-	budget := h.SubmitHandler.NewExpansionBudget(r.Context(), w, "runs", maxBulkStartBodyBytes)
+	budget := h.SubmitHandler.NewExpansionBudget(r.Context(), response, "runs", maxBulkStartBodyBytes)
 	var stopErr error
 	d.ForEachElement(rest.FieldPath{}, b.Bytes(), "runs", MaxRunsPerRequest, func(p rest.FieldPath, raw []byte) {
 		if stopErr = cmp.Or(stopErr, r.Context().Err()); stopErr != nil {
@@ -55,12 +55,12 @@ func (h *Handler) startRuns(w *rest.Response, r *http.Request, _ *rest.Query) er
 		}
 		index := len(resp.Runs)
 		resp.Runs = append(resp.Runs, api.StartRunResult{})
-		c, err := h.decodeStartRun(r.Context(), w, name, p, raw)
+		c, err := h.decodeStartRun(r.Context(), response, name, p, raw)
 		if stopErr = budget.ChargeRun(c, err); stopErr != nil {
 			return
 		}
 		if err != nil {
-			resp.Runs[index].Problem = w.ToProblem(r.Context(), err)
+			resp.Runs[index].Problem = response.ToProblem(r.Context(), err)
 			return
 		}
 		items = append(items, command.Item{Request: request, RequestPart: rest.DedupPartNumber(false, index), Command: c})
@@ -68,19 +68,19 @@ func (h *Handler) startRuns(w *rest.Response, r *http.Request, _ *rest.Query) er
 	if err := cmp.Or(stopErr, d.Err()); err != nil {
 		return err
 	}
-	results, err := h.Backend.ProposeItems(r.Context(), w, items...)
+	results, err := h.Backend.ProposeItems(r.Context(), response, items...)
 	if err != nil {
 		return err
 	}
 	for i := range results {
-		x := &resp.Runs[items[i].RequestPart]
+		result := &resp.Runs[items[i].RequestPart]
 		if e := results[i].Err; e != nil {
-			x.Problem = w.ToProblem(r.Context(), e)
+			result.Problem = response.ToProblem(r.Context(), e)
 			continue
 		}
-		x.ID, x.Existing = results[i].Job, results[i].Existing
+		result.ID, result.Existing = results[i].Job, results[i].Existing
 	}
 	applied, _ := h.Machine.AppliedPosition()
-	w.RaiseIndexHeader(applied)
-	return w.WriteJSON(http.StatusOK, &resp)
+	response.RaiseIndexHeader(applied)
+	return response.WriteJSON(http.StatusOK, &resp)
 }

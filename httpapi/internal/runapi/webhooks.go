@@ -49,14 +49,14 @@ func (h *Handler) webhookRoute() rest.Route {
 	}
 }
 
-func (h *Handler) receiveWebhook(w *rest.Response, r *http.Request, _ *rest.Query) error {
+func (h *Handler) receiveWebhook(response *rest.Response, r *http.Request, _ *rest.Query) error {
 	name, err := rest.PathName(r, "name", "a webhook")
 	if err != nil {
 		return err
 	}
-	owner, trigger := h.findWebhookTrigger(r.Context(), w.Namespace, name)
+	owner, trigger := h.findWebhookTrigger(r.Context(), response.Namespace, name)
 	if trigger == nil || trigger.Webhook.SecretName == "" {
-		if err := h.Auth.Authorize(w, r, access.Submit); err != nil {
+		if err := h.Auth.Authorize(response, r, access.Submit); err != nil {
 			return err // a stranger does not learn which there are
 		}
 		if trigger == nil {
@@ -66,7 +66,7 @@ func (h *Handler) receiveWebhook(w *rest.Response, r *http.Request, _ *rest.Quer
 	if _, err := rest.CheckContentType(r, rest.MediaJSON); err != nil {
 		return err
 	}
-	b, err := w.ReadBody(r, rest.MaxSubmissionBodyBytes)
+	b, err := response.ReadBody(r, rest.MaxSubmissionBodyBytes)
 	if err != nil {
 		return err
 	}
@@ -76,10 +76,10 @@ func (h *Handler) receiveWebhook(w *rest.Response, r *http.Request, _ *rest.Quer
 			return err
 		}
 	}
-	if f := rest.CheckJSON("the body", b.Bytes()); f != nil {
-		return f
+	if e := rest.CheckJSON("the body", b.Bytes()); e != nil {
+		return e
 	}
-	spec, err := h.Definitions.TriggeredRunSpec(r.Context(), w.Namespace, owner, trigger, bytes.Clone(jsonscan.Trim(b.Bytes())), nil)
+	spec, err := h.Definitions.TriggeredRunSpec(r.Context(), response.Namespace, owner, trigger, bytes.Clone(jsonscan.Trim(b.Bytes())), nil)
 	if err != nil {
 		return rest.Invalid("invalid_webhook", "workflow %s can't begin with this body: %s", owner, err)
 	}
@@ -93,11 +93,11 @@ func (h *Handler) receiveWebhook(w *rest.Response, r *http.Request, _ *rest.Quer
 		sum := sha256.Sum256([]byte(delivery))
 		c.IdempotencyKey = "webhook/" + name + "/" + hex.EncodeToString(sum[:16])
 	}
-	res, err := h.Backend.ProposeItemAndAwaitApply(r.Context(), w, command.Item{Command: c})
+	res, err := h.Backend.ProposeItemAndAwaitApply(r.Context(), response, command.Item{Command: c})
 	if err != nil {
 		return err
 	}
-	return w.WriteJSON(http.StatusAccepted, &api.WebhookResult{Run: res.Job, Existing: res.Existing})
+	return response.WriteJSON(http.StatusAccepted, &api.WebhookResult{Run: res.Job, Existing: res.Existing})
 }
 
 // findWebhookTrigger returns the trigger that has a webhook, and the name of its workflow; nil when none has.
@@ -111,8 +111,8 @@ func (h *Handler) findWebhookTrigger(ctx context.Context, namespace, name string
 			continue
 		}
 		for i := range d.Triggers {
-			if x := &d.Triggers[i]; x.Webhook != nil && x.Webhook.Name == name {
-				return row.Name, x
+			if t := &d.Triggers[i]; t.Webhook != nil && t.Webhook.Name == name {
+				return row.Name, t
 			}
 		}
 	}
@@ -121,12 +121,12 @@ func (h *Handler) findWebhookTrigger(ctx context.Context, namespace, name string
 
 // CheckWebhooksUnique rejects a definition with a webhook name that another workflow uses.
 func (h *Handler) CheckWebhooksUnique(ctx context.Context, namespace string, d *workflow.Definition) error {
-	for _, x := range d.Triggers {
-		if x.Webhook == nil {
+	for _, t := range d.Triggers {
+		if t.Webhook == nil {
 			continue
 		}
-		if owner, trigger := h.findWebhookTrigger(ctx, namespace, x.Webhook.Name); trigger != nil && owner != d.Name {
-			return job.Errorf(job.Conflict, "webhook_taken", "workflow %s has the webhook %q already", owner, x.Webhook.Name).
+		if owner, trigger := h.findWebhookTrigger(ctx, namespace, t.Webhook.Name); trigger != nil && owner != d.Name {
+			return job.Errorf(job.Conflict, "webhook_taken", "workflow %s has the webhook %q already", owner, t.Webhook.Name).
 				WithHint("give this one another name")
 		}
 	}

@@ -73,7 +73,7 @@ func (h *Handler) scheduleActionRoutes() []rest.Route {
 	}
 }
 
-func (h *Handler) runSchedule(w *rest.Response, r *http.Request, q *rest.Query) error {
+func (h *Handler) runSchedule(response *rest.Response, r *http.Request, q *rest.Query) error {
 	name, err := rest.PathName(r, "name", "a schedule")
 	if err != nil {
 		return err
@@ -82,7 +82,7 @@ func (h *Handler) runSchedule(w *rest.Response, r *http.Request, q *rest.Query) 
 	if err := q.Err(); err != nil {
 		return err
 	}
-	reason, err := w.ReadReasonBody(r)
+	reason, err := response.ReadReasonBody(r)
 	if err != nil {
 		return err
 	}
@@ -91,45 +91,45 @@ func (h *Handler) runSchedule(w *rest.Response, r *http.Request, q *rest.Query) 
 		return err
 	}
 	var c *command.RunSchedule
-	row, err := h.Machine.Schedule(w.NamespacedKey(name))
+	row, err := h.Machine.Schedule(response.NamespacedKey(name))
 	if err == nil {
-		c, err = h.newRunScheduleCommand(r.Context(), w, row, reason)
+		c, err = h.newRunScheduleCommand(r.Context(), response, row, reason)
 	}
 	if err != nil {
-		if !h.Backend.RequestAlreadyRecorded(w, r, 0, "") {
+		if !h.Backend.RequestAlreadyRecorded(response, r, 0, "") {
 			return wrapScheduleNotFound(name, err)
 		}
 		c = &command.RunSchedule{Schedule: name} // not applied: the request has a recorded result
 	}
-	res, err := h.Backend.ProposeCommand(w, r, c)
+	res, err := h.Backend.ProposeCommand(response, r, c)
 	if err != nil {
 		return wrapScheduleNotFound(name, err)
 	}
 	// A repeated request may have created a job although the schedule now starts runs, or the reverse.
 	if _, err := h.Machine.WorkflowRun(r.Context(), res.Job); err == nil {
-		return h.writeStartedRun(w, r, res.Job, wait)
+		return h.writeStartedRun(response, r, res.Job, wait)
 	}
 	j, err := h.Machine.Job(r.Context(), res.Job)
 	if err == nil && wait > 0 {
-		j, err = h.Backend.AwaitJobFinished(r.Context(), w, res.Job, wait)
+		j, err = h.Backend.AwaitJobFinished(r.Context(), response, res.Job, wait)
 	}
 	if err != nil {
 		return backend.WrapReplayedJobDeleted(&res, err)
 	}
-	header := w.Header()
+	header := response.Header()
 	if prefer {
-		w.SetWaitPreferenceApplied(wait)
+		response.SetWaitPreferenceApplied(wait)
 	}
-	header.Set("Location", w.NamespacedURL("/v1/jobs/"+res.Job.String()))
-	return h.Backend.WriteJob(r.Context(), w, http.StatusCreated, j)
+	header.Set("Location", response.NamespacedURL("/v1/jobs/"+res.Job.String()))
+	return h.Backend.WriteJob(r.Context(), response, http.StatusCreated, j)
 }
 
-func (h *Handler) setSchedulePaused(w *rest.Response, r *http.Request, p backend.PauseRequest) error {
-	name, err := h.proposeScheduleChange(w, r, func(name string, rev uint64) command.Command {
+func (h *Handler) setSchedulePaused(response *rest.Response, r *http.Request, p backend.PauseRequest) error {
+	name, err := h.proposeScheduleChange(response, r, func(name string, rev uint64) command.Command {
 		return &command.PauseSchedule{Name: name, ExpectedRev: rev, Paused: p.Paused, Reason: p.Reason, Until: p.Until}
 	})
 	if err != nil {
 		return err
 	}
-	return h.writeSchedule(w, r, http.StatusOK, name)
+	return h.writeSchedule(response, r, http.StatusOK, name)
 }

@@ -14,18 +14,18 @@ import (
 
 // admitScheduleTarget validates the target of a schedule: its job template, or its workflow and input.
 // It returns the run that a tick would start now, or nil if the schedule creates jobs.
-func (h *Handler) admitScheduleTarget(ctx context.Context, w *rest.Response, s *job.ScheduleSpec) (*job.RunSpec, error) {
+func (h *Handler) admitScheduleTarget(ctx context.Context, r *rest.Response, s *job.ScheduleSpec) (*job.RunSpec, error) {
 	if s.Workflow == "" {
-		return nil, h.SubmitHandler.AdmitTemplate(w, &s.Template, rest.FieldPath{ParentPointer: "/template"})
+		return nil, h.SubmitHandler.AdmitTemplate(r, &s.Template, rest.FieldPath{ParentPointer: "/template"})
 	}
-	return h.runSpecForSchedule(ctx, w.Namespace, s)
+	return h.runSpecForSchedule(ctx, r.Namespace, s)
 }
 
 // newRunScheduleCommand admits the job or run that a stored schedule would start now, and returns the
 // command that starts it.
-func (h *Handler) newRunScheduleCommand(ctx context.Context, w *rest.Response, row *job.Schedule, reason string) (*command.RunSchedule, error) {
+func (h *Handler) newRunScheduleCommand(ctx context.Context, r *rest.Response, row *job.Schedule, reason string) (*command.RunSchedule, error) {
 	spec := row.ScheduleSpec
-	run, err := h.admitScheduleTarget(ctx, w, &spec)
+	run, err := h.admitScheduleTarget(ctx, r, &spec)
 	if err != nil {
 		return nil, err
 	}
@@ -48,14 +48,14 @@ func (h *Handler) runSpecForSchedule(ctx context.Context, namespace string, s *j
 }
 
 // writeStartedRun answers with a run that was begun by hand.
-func (h *Handler) writeStartedRun(w *rest.Response, r *http.Request, id job.ID, wait time.Duration) error {
+func (h *Handler) writeStartedRun(response *rest.Response, r *http.Request, id job.ID, wait time.Duration) error {
 	run, err := h.Machine.WorkflowRun(r.Context(), id)
 	if err == nil && wait > 0 {
-		run, err = h.RunHandler.AwaitRunFinished(r.Context(), w, id, wait)
+		run, err = h.RunHandler.AwaitRunFinished(r.Context(), response, id, wait)
 	}
 	if err != nil {
 		return err
 	}
-	w.Header().Set("Location", w.NamespacedURL("/v1/runs/"+id.String()))
-	return h.RunHandler.WriteRun(w, r, http.StatusCreated, run, false)
+	response.Header().Set("Location", response.NamespacedURL("/v1/runs/"+id.String()))
+	return h.RunHandler.WriteRun(response, r, http.StatusCreated, run, false)
 }

@@ -23,12 +23,12 @@ const (
 	backfillSearchTimeout = 2 * time.Second
 )
 
-func (h *Handler) backfillSchedule(w *rest.Response, r *http.Request, _ *rest.Query) error {
+func (h *Handler) backfillSchedule(response *rest.Response, r *http.Request, _ *rest.Query) error {
 	name, err := rest.PathName(r, "name", "a schedule")
 	if err != nil {
 		return err
 	}
-	b, err := h.readBackfillRequest(w, r)
+	b, err := h.readBackfillRequest(response, r)
 	if err != nil {
 		return err
 	}
@@ -36,10 +36,10 @@ func (h *Handler) backfillSchedule(w *rest.Response, r *http.Request, _ *rest.Qu
 	if err := h.Backend.CatchUpWithLeader(r.Context()); err != nil {
 		return err
 	}
-	if done, err := h.replayRecordedBackfill(w, r, b); done || err != nil {
+	if done, err := h.replayRecordedBackfill(response, r, b); done || err != nil {
 		return err
 	}
-	row, err := h.Machine.Schedule(w.NamespacedKey(name))
+	row, err := h.Machine.Schedule(response.NamespacedKey(name))
 	if err != nil {
 		return wrapScheduleNotFound(name, err)
 	}
@@ -47,14 +47,14 @@ func (h *Handler) backfillSchedule(w *rest.Response, r *http.Request, _ *rest.Qu
 	if err != nil {
 		return err
 	}
-	c, err := h.newRunScheduleCommand(r.Context(), w, row, b.reason)
+	c, err := h.newRunScheduleCommand(r.Context(), response, row, b.reason)
 	if err != nil {
 		return err
 	}
 	size := row.Template.Msgsize()
 	if c.RunSpec != nil {
 		size = c.RunSpec.Msgsize()
-	} else if defaults := h.jobTypeDefaults(w.Namespace, row.Template.Type); defaults != nil {
+	} else if defaults := h.jobTypeDefaults(response.Namespace, row.Template.Type); defaults != nil {
 		size += defaults.Msgsize()
 	}
 	times, err := ticksBetween(r.Context(), rule, b.from, b.to, min(job.MaxBackfillJobs, max(1, maxBackfillCreatedBytes/size)), backfillSearchTimeout)
@@ -67,19 +67,19 @@ func (h *Handler) backfillSchedule(w *rest.Response, r *http.Request, _ *rest.Qu
 	}
 	if !b.dryRun && len(times) > 0 {
 		c.BackfillTimes = times
-		res, err := h.Backend.ProposeCommand(w, r, c)
+		res, err := h.Backend.ProposeCommand(response, r, c)
 		if err != nil {
 			return wrapScheduleNotFound(name, err)
 		}
 		resp.Jobs = res.Jobs
 	}
-	return w.WriteJSON(http.StatusOK, &resp)
+	return response.WriteJSON(http.StatusOK, &resp)
 }
 
 // replayRecordedBackfill answers a request that was recorded before: what is planned in its range
 // may be more by now.
-func (h *Handler) replayRecordedBackfill(w *rest.Response, r *http.Request, b *backfillRequest) (bool, error) {
-	request, err := w.RequestIDAndDigest(r)
+func (h *Handler) replayRecordedBackfill(response *rest.Response, r *http.Request, b *backfillRequest) (bool, error) {
+	request, err := response.RequestIDAndDigest(r)
 	if request == nil || err != nil || b.dryRun {
 		return false, err
 	}
@@ -90,7 +90,7 @@ func (h *Handler) replayRecordedBackfill(w *rest.Response, r *http.Request, b *b
 	if err != nil || !found {
 		return false, err
 	}
-	w.SetRepeatedHeader()
+	response.SetRepeatedHeader()
 	resp := api.BackfillResult{Count: len(res.Jobs), Jobs: res.Jobs}
 	for _, id := range res.Jobs {
 		j, err := h.Machine.Job(r.Context(), id)
@@ -105,7 +105,7 @@ func (h *Handler) replayRecordedBackfill(w *rest.Response, r *http.Request, b *b
 		}
 		resp.Last = j.Tick
 	}
-	return true, w.WriteJSON(http.StatusOK, &resp)
+	return true, response.WriteJSON(http.StatusOK, &resp)
 }
 
 // backfillRequest is a decoded body.
@@ -115,11 +115,11 @@ type backfillRequest struct {
 	dryRun   bool
 }
 
-func (h *Handler) readBackfillRequest(w *rest.Response, r *http.Request) (*backfillRequest, error) {
+func (h *Handler) readBackfillRequest(response *rest.Response, r *http.Request) (*backfillRequest, error) {
 	now := job.TimeOf(time.Now())
 	b := &backfillRequest{to: now}
 	names := []string{"from", "to", "reason", "dry_run"}
-	err := w.DecodeBody(r, rest.MaxSmallBodyBytes, false, names, func(d *rest.Decoder, p rest.FieldPath, name string, value []byte) {
+	err := response.DecodeBody(r, rest.MaxSmallBodyBytes, false, names, func(d *rest.Decoder, p rest.FieldPath, name string, value []byte) {
 		switch name {
 		case "from":
 			b.from = d.Timestamp(p, value)

@@ -52,7 +52,7 @@ func TestNextTicksSearchIsBounded(t *testing.T) {
 		t.Errorf("the first planned time: got %v, %v", list, err)
 	}
 	_, err = nextTicks(rule, "s", &job.ScheduleSpec{}, time.Now(), 2, 0)
-	if f, ok := errors.AsType[*rest.HTTPError](err); !ok || f.Cause.Code != "range_too_expensive" {
+	if e, ok := errors.AsType[*rest.HTTPError](err); !ok || e.Cause.Code != "range_too_expensive" {
 		t.Errorf("got %v, want range_too_expensive", err)
 	}
 }

@@ -142,8 +142,8 @@ func decodeCatchUp(d *rest.Decoder, p rest.FieldPath, raw []byte) (c job.CatchUp
 }
 
 // readScheduleSpec reads a body of that kind.
-func (h *Handler) readScheduleSpec(w *rest.Response, r *http.Request) (*job.ScheduleSpec, error) {
-	b, err := w.ReadJSONBody(r, rest.MaxSubmissionBodyBytes, rest.MediaJSON)
+func (h *Handler) readScheduleSpec(response *rest.Response, r *http.Request) (*job.ScheduleSpec, error) {
+	b, err := response.ReadJSONBody(r, rest.MaxSubmissionBodyBytes, rest.MediaJSON)
 	if err != nil {
 		return nil, err
 	}

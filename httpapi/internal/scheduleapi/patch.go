@@ -23,34 +23,34 @@ func (schedulePatchSchema) Schema(huma.Registry) *huma.Schema {
 	}
 }
 
-func (h *Handler) patchSchedule(w *rest.Response, r *http.Request, _ *rest.Query) error {
+func (h *Handler) patchSchedule(response *rest.Response, r *http.Request, _ *rest.Query) error {
 	if _, err := rest.CheckContentType(r, rest.MediaMergePatch, rest.MediaJSON); err != nil {
 		return err
 	}
-	b, err := w.ReadBody(r, rest.MaxSubmissionBodyBytes)
+	b, err := response.ReadBody(r, rest.MaxSubmissionBodyBytes)
 	if err != nil {
 		return err
 	}
 	defer rest.PutBuffer(b)
 	patch := b.Bytes()
-	if f := rest.CheckJSON("the body", patch); f != nil {
-		return f
+	if e := rest.CheckJSON("the body", patch); e != nil {
+		return e
 	}
 	if err := rejectUnknownPatchFields(patch); err != nil {
 		return err
 	}
 	name := r.PathValue("name")
-	return h.setSchedule(w, r, func(old *job.Schedule) (*job.ScheduleSpec, error) {
+	return h.setSchedule(response, r, func(old *job.Schedule) (*job.ScheduleSpec, error) {
 		if old == nil {
 			if err := h.Backend.CatchUpWithLeader(r.Context()); err != nil {
 				return nil, err
 			}
-			if old, err = h.Machine.Schedule(w.NamespacedKey(name)); err != nil {
+			if old, err = h.Machine.Schedule(response.NamespacedKey(name)); err != nil {
 				return nil, wrapScheduleNotFound(name, err)
 			}
 		}
 		// Patching copies the whole schedule several times, however small the patch is.
-		if size := old.Msgsize(); size > rest.UnmeteredBodyBytes && !w.TryReserveBodyMemory(int64(2*len(patch)+6*size)) {
+		if size := old.Msgsize(); size > rest.UnmeteredBodyBytes && !response.TryReserveBodyMemory(int64(2*len(patch)+6*size)) {
 			return nil, rest.ErrNoMemory
 		}
 		return applySchedulePatch(&old.ScheduleSpec, patch)

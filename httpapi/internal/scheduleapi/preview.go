@@ -12,8 +12,8 @@ import (
 // previewOnlyFields are those of a preview that a schedule has not.
 func previewOnlyFields() []string { return []string{"name", "n", "from"} }
 
-func (h *Handler) previewSchedule(w *rest.Response, r *http.Request, _ *rest.Query) error {
-	b, err := w.ReadJSONBody(r, rest.MaxSubmissionBodyBytes, rest.MediaJSON)
+func (h *Handler) previewSchedule(response *rest.Response, r *http.Request, _ *rest.Query) error {
+	b, err := response.ReadJSONBody(r, rest.MaxSubmissionBodyBytes, rest.MediaJSON)
 	if err != nil {
 		return err
 	}
@@ -22,15 +22,15 @@ func (h *Handler) previewSchedule(w *rest.Response, r *http.Request, _ *rest.Que
 	if err != nil {
 		return err
 	}
-	if _, err := h.admitScheduleTarget(r.Context(), w, p.spec); err != nil {
+	if _, err := h.admitScheduleTarget(r.Context(), response, p.spec); err != nil {
 		return err
 	}
 	now := job.TimeOf(time.Now())
 	anchor := now - now%job.Time(job.Second)
-	if row, err := h.Machine.Schedule(w.NamespacedKey(p.scheduleName)); err == nil {
+	if row, err := h.Machine.Schedule(response.NamespacedKey(p.scheduleName)); err == nil {
 		anchor = row.IntervalAnchor // what PUT would keep
 	}
-	preview := &job.Schedule{Namespace: w.Namespace, Name: p.scheduleName, IntervalAnchor: anchor, ScheduleSpec: *p.spec}
+	preview := &job.Schedule{Namespace: response.Namespace, Name: p.scheduleName, IntervalAnchor: anchor, ScheduleSpec: *p.spec}
 	rule, err := compileCronRule(preview)
 	if err != nil {
 		return err
@@ -46,7 +46,7 @@ func (h *Handler) previewSchedule(w *rest.Response, r *http.Request, _ *rest.Que
 	if resp.Next, err = nextTicks(rule, preview.Key(), p.spec, after.Time(), p.tickCount, nextTicksSearchTimeout); err != nil {
 		return err
 	}
-	return w.WriteJSON(http.StatusOK, &resp)
+	return response.WriteJSON(http.StatusOK, &resp)
 }
 
 // previewRequest is a decoded body.

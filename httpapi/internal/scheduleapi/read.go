@@ -66,18 +66,18 @@ func (h *Handler) scheduleReadRoutes() []rest.Route {
 	}
 }
 
-func (h *Handler) getSchedule(w *rest.Response, r *http.Request, q *rest.Query) error {
+func (h *Handler) getSchedule(response *rest.Response, r *http.Request, q *rest.Query) error {
 	name, err := rest.PathName(r, "name", "a schedule")
 	if err != nil {
 		return err
 	}
-	if err := h.Backend.PrepareJSONRead(w, r, q); err != nil {
+	if err := h.Backend.PrepareJSONRead(response, r, q); err != nil {
 		return err
 	}
-	if _, err := h.findSchedule(r.Context(), w, name); err != nil {
+	if _, err := h.findSchedule(r.Context(), response, name); err != nil {
 		return err
 	}
-	return h.writeSchedule(w, r, http.StatusOK, name)
+	return h.writeSchedule(response, r, http.StatusOK, name)
 }
 
 // scheduleFilter selects schedules. The zero filter selects all.
@@ -117,47 +117,47 @@ func (f *scheduleFilter) matches(s *job.Schedule) bool {
 // emptyScheduleSize is the fixed part of Schedule.Msgsize. Most of it is omitted from the encoding.
 var emptyScheduleSize = new(job.Schedule).Msgsize()
 
-func (h *Handler) listSchedules(w *rest.Response, r *http.Request, q *rest.Query) error {
+func (h *Handler) listSchedules(response *rest.Response, r *http.Request, q *rest.Query) error {
 	f := parseScheduleFilter(q)
 	limit, scope := int(q.Integer("limit", 50, 1, rest.MaxPageItems)), q.CursorScope("schedules")
 	after := q.ParseNameCursor(scope)
-	if err := h.Backend.PrepareJSONRead(w, r, q); err != nil {
+	if err := h.Backend.PrepareJSONRead(response, r, q); err != nil {
 		return err
 	}
 	list := api.ScheduleList{Schedules: []*api.Schedule{}}
 	now, size := job.TimeOf(time.Now()), 0
-	for row := range h.Machine.SchedulesFrom(w.NamespacedKey(after)) {
-		if row.Namespace != w.Namespace {
+	for row := range h.Machine.SchedulesFrom(response.NamespacedKey(after)) {
+		if row.Namespace != response.Namespace {
 			break
 		}
 		if row.Name == after || !f.matches(row) {
 			continue
 		}
 		if n := len(list.Schedules); n == limit || size >= rest.MaxPageBytes {
-			list.NextCursor = w.LinkNextNamePage(r, list.Schedules[n-1].Name, scope)
+			list.NextCursor = response.LinkNextNamePage(r, list.Schedules[n-1].Name, scope)
 			break
 		}
 		view := h.scheduleView(row, now, false)
 		list.Schedules = append(list.Schedules, view)
 		size += 1024 + view.Msgsize() - emptyScheduleSize
 	}
-	return w.WriteJSON(http.StatusOK, &list)
+	return response.WriteJSON(http.StatusOK, &list)
 }
 
 // maxNextTicks bounds how many planned times one answer lists.
 const maxNextTicks = 1000
 
-func (h *Handler) getNextTicks(w *rest.Response, r *http.Request, q *rest.Query) error {
+func (h *Handler) getNextTicks(response *rest.Response, r *http.Request, q *rest.Query) error {
 	name, err := rest.PathName(r, "name", "a schedule")
 	if err != nil {
 		return err
 	}
 	now := job.TimeOf(time.Now())
 	n, from := int(q.Integer("n", 10, 1, maxNextTicks)), parseFutureTimestamp(q, "from", now)
-	if err := h.Backend.EnsureReadConsistency(r.Context(), w, q); err != nil {
+	if err := h.Backend.EnsureReadConsistency(r.Context(), response, q); err != nil {
 		return err
 	}
-	row, err := h.findSchedule(r.Context(), w, name)
+	row, err := h.findSchedule(r.Context(), response, name)
 	if err != nil {
 		return err
 	}
@@ -176,7 +176,7 @@ func (h *Handler) getNextTicks(w *rest.Response, r *http.Request, q *rest.Query)
 	if list.Next, err = nextTicks(rule, row.Key(), &row.ScheduleSpec, after.Time(), n, nextTicksSearchTimeout); err != nil {
 		return err
 	}
-	return w.WriteJSON(http.StatusOK, &list)
+	return response.WriteJSON(http.StatusOK, &list)
 }
 
 // parseFutureTimestamp returns a time: RFC 3339, or how long after now.
@@ -189,26 +189,26 @@ func parseFutureTimestamp(q *rest.Query, name string, now job.Time) job.Time {
 	return q.Timestamp(name, now)
 }
 
-func (h *Handler) listTicks(w *rest.Response, r *http.Request, q *rest.Query) error {
+func (h *Handler) listTicks(response *rest.Response, r *http.Request, q *rest.Query) error {
 	name, err := rest.PathName(r, "name", "a schedule")
 	if err != nil {
 		return err
 	}
 	p := q.ParsePage("ticks/" + name + h.Backend.RestoreIndexSuffix()) // a restore reuses the sequence numbers of ticks
-	if err := h.Backend.PrepareJSONReadWithFlush(w, r, q); err != nil {
+	if err := h.Backend.PrepareJSONReadWithFlush(response, r, q); err != nil {
 		return err
 	}
-	if _, err := h.findSchedule(r.Context(), w, name); err != nil {
+	if _, err := h.findSchedule(r.Context(), response, name); err != nil {
 		return err
 	}
-	ticks, err := h.Machine.Query().Ticks(r.Context(), w.NamespacedKey(name), int64(p.AfterID), p.Limit+1)
+	ticks, err := h.Machine.Query().Ticks(r.Context(), response.NamespacedKey(name), int64(p.AfterID), p.Limit+1)
 	if err != nil {
 		return err
 	}
 	list := api.TickList{Ticks: []*api.Tick{}}
 	for i, t := range ticks {
 		if i == p.Limit {
-			list.NextCursor = w.LinkNextPage(r, job.ID(ticks[i-1].Seq), p.CursorScope)
+			list.NextCursor = response.LinkNextPage(r, job.ID(ticks[i-1].Seq), p.CursorScope)
 			break
 		}
 		entry := api.Tick{Tick: *t}
@@ -217,20 +217,20 @@ func (h *Handler) listTicks(w *rest.Response, r *http.Request, q *rest.Query) er
 		}
 		list.Ticks = append(list.Ticks, &entry)
 	}
-	return w.WriteJSON(http.StatusOK, &list)
+	return response.WriteJSON(http.StatusOK, &list)
 }
 
 // findSchedule returns a schedule as this node knows it. That there is none is said
 // only after the leader was asked how far the log has come.
-func (h *Handler) findSchedule(ctx context.Context, w *rest.Response, name string) (*job.Schedule, error) {
-	row, err := h.Machine.Schedule(w.NamespacedKey(name))
+func (h *Handler) findSchedule(ctx context.Context, r *rest.Response, name string) (*job.Schedule, error) {
+	row, err := h.Machine.Schedule(r.NamespacedKey(name))
 	if !errors.Is(err, job.ErrScheduleNotFound) {
 		return row, err
 	}
 	if err := h.Backend.CatchUpWithLeader(ctx); err != nil {
 		return nil, err
 	}
-	row, err = h.Machine.Schedule(w.NamespacedKey(name))
+	row, err = h.Machine.Schedule(r.NamespacedKey(name))
 	return row, wrapScheduleNotFound(name, err)
 }
 

@@ -70,19 +70,19 @@ func (h *Handler) jobTypeDefaults(namespace, typ string) *job.Defaults {
 }
 
 // writeSchedule answers with a schedule as it is now.
-func (h *Handler) writeSchedule(w *rest.Response, r *http.Request, status int, name string) error {
-	row, err := h.Machine.Schedule(w.NamespacedKey(name))
+func (h *Handler) writeSchedule(response *rest.Response, r *http.Request, status int, name string) error {
+	row, err := h.Machine.Schedule(response.NamespacedKey(name))
 	if err != nil {
 		return wrapScheduleNotFound(name, err)
 	}
 	// The row is not newer than what is applied now.
 	applied, _ := h.Machine.AppliedPosition()
-	w.RaiseIndexHeader(applied)
-	if err := w.ReserveEncodingMemory(r, row.Msgsize()); err != nil {
+	response.RaiseIndexHeader(applied)
+	if err := response.ReserveEncodingMemory(r, row.Msgsize()); err != nil {
 		return err
 	}
-	w.SetETagRevision(row.Rev)
-	return w.WriteJSON(status, h.scheduleView(row, job.TimeOf(time.Now()), true))
+	response.SetETagRevision(row.Rev)
+	return response.WriteJSON(status, h.scheduleView(row, job.TimeOf(time.Now()), true))
 }
 
 // scheduleWarnings are what a user should know of a schedule that is in order: about its

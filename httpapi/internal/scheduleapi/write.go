@@ -63,24 +63,24 @@ func (h *Handler) scheduleWriteRoutes() []rest.Route {
 // none.
 type scheduleSpecBuilder func(old *job.Schedule) (*job.ScheduleSpec, error)
 
-func (h *Handler) putSchedule(w *rest.Response, r *http.Request, _ *rest.Query) error {
-	spec, err := h.readScheduleSpec(w, r)
+func (h *Handler) putSchedule(response *rest.Response, r *http.Request, _ *rest.Query) error {
+	spec, err := h.readScheduleSpec(response, r)
 	if err != nil {
 		return err
 	}
-	return h.setSchedule(w, r, func(*job.Schedule) (*job.ScheduleSpec, error) { return spec, nil })
+	return h.setSchedule(response, r, func(*job.Schedule) (*job.ScheduleSpec, error) { return spec, nil })
 }
 
 // maxSetScheduleAttempts is how often a change is made anew because somebody else was faster.
 const maxSetScheduleAttempts = 10
 
 // setSchedule records a definition and answers with it.
-func (h *Handler) setSchedule(w *rest.Response, r *http.Request, buildSpec scheduleSpecBuilder) error {
+func (h *Handler) setSchedule(response *rest.Response, r *http.Request, buildSpec scheduleSpecBuilder) error {
 	name, err := rest.PathName(r, "name", "a schedule")
 	if err != nil {
 		return err
 	}
-	request, err := w.RequestIDAndDigest(r)
+	request, err := response.RequestIDAndDigest(r)
 	if err != nil {
 		return err
 	}
@@ -90,23 +90,23 @@ func (h *Handler) setSchedule(w *rest.Response, r *http.Request, buildSpec sched
 	}
 	for attempt := range uint32(maxSetScheduleAttempts) {
 		part := command.Item{Request: request, RequestPart: attempt}
-		if known, done, err := h.replayRecordedSetSchedule(w, r, name, &part); done || err != nil {
+		if known, done, err := h.replayRecordedSetSchedule(response, r, name, &part); done || err != nil {
 			return err
 		} else if known {
 			continue
 		}
-		old, err := h.findScheduleWithPrecondition(r.Context(), w, name, precondition)
+		old, err := h.findScheduleWithPrecondition(r.Context(), response, name, precondition)
 		var spec *job.ScheduleSpec
 		var run *job.RunSpec
 		if err == nil {
 			spec, err = buildSpec(old)
 		}
 		if err == nil {
-			run, err = h.admitScheduleTarget(r.Context(), w, spec)
+			run, err = h.admitScheduleTarget(r.Context(), response, spec)
 		}
 		if err != nil {
 			// The leader was asked: this node may know by now that it is a repetition.
-			if _, done, e := h.replayRecordedSetSchedule(w, r, name, &part); done {
+			if _, done, e := h.replayRecordedSetSchedule(response, r, name, &part); done {
 				return e
 			}
 			return err
@@ -116,8 +116,8 @@ func (h *Handler) setSchedule(w *rest.Response, r *http.Request, buildSpec sched
 			if err := h.Backend.CatchUpWithLeader(r.Context()); err != nil {
 				return err
 			}
-			if row, err := h.Machine.Schedule(w.NamespacedKey(name)); err == nil && row.Rev == old.Rev {
-				return h.writeSchedule(w, r, http.StatusOK, name)
+			if row, err := h.Machine.Schedule(response.NamespacedKey(name)); err == nil && row.Rev == old.Rev {
+				return h.writeSchedule(response, r, http.StatusOK, name)
 			}
 			continue
 		}
@@ -126,7 +126,7 @@ func (h *Handler) setSchedule(w *rest.Response, r *http.Request, buildSpec sched
 			return err
 		}
 		c.QueuedRunSpec, part.Command = run, c
-		done, err := h.trySetSchedule(w, r, name, part)
+		done, err := h.trySetSchedule(response, r, name, part)
 		if done || err != nil {
 			return err
 		}
@@ -136,30 +136,30 @@ func (h *Handler) setSchedule(w *rest.Response, r *http.Request, buildSpec sched
 
 // trySetSchedule proposes a definition, and answers. It returns false when
 // the schedule was changed meanwhile.
-func (h *Handler) trySetSchedule(w *rest.Response, r *http.Request, name string, item command.Item) (bool, error) {
-	res, err := h.Backend.ProposeItemAndAwaitApply(r.Context(), w, item)
+func (h *Handler) trySetSchedule(response *rest.Response, r *http.Request, name string, item command.Item) (bool, error) {
+	res, err := h.Backend.ProposeItemAndAwaitApply(r.Context(), response, item)
 	switch {
 	case rest.IsRevisionConflict(err), errors.Is(err, job.ErrScheduleNotFound):
 		return false, h.Machine.WaitApplied(r.Context(), res.Index)
 	case err != nil:
 		return true, err
 	}
-	return true, h.writeSetScheduleResult(w, r, name, &res)
+	return true, h.writeSetScheduleResult(response, r, name, &res)
 }
 
-func (h *Handler) writeSetScheduleResult(w *rest.Response, r *http.Request, name string, res *command.Result) error {
+func (h *Handler) writeSetScheduleResult(response *rest.Response, r *http.Request, name string, res *command.Result) error {
 	status := http.StatusOK
 	if !res.Existing {
 		status = http.StatusCreated
-		w.Header().Set("Location", w.NamespacedURL(scheduleURLPath(name)))
+		response.Header().Set("Location", response.NamespacedURL(scheduleURLPath(name)))
 	}
-	return h.writeSchedule(w, r, status, name)
+	return h.writeSchedule(response, r, status, name)
 }
 
 // replayRecordedSetSchedule looks for the answer to a try of the same request, before anything is
 // compared with what the schedule is now. It is known; and unless somebody else was
 // faster then, the request is answered.
-func (h *Handler) replayRecordedSetSchedule(w *rest.Response, r *http.Request, name string, part *command.Item) (known, done bool, _ error) {
+func (h *Handler) replayRecordedSetSchedule(response *rest.Response, r *http.Request, name string, part *command.Item) (known, done bool, _ error) {
 	if part.Request == nil {
 		return false, false, nil
 	}
@@ -171,11 +171,11 @@ func (h *Handler) replayRecordedSetSchedule(w *rest.Response, r *http.Request, n
 	if rest.IsRevisionConflict(err) || errors.Is(err, job.ErrScheduleNotFound) {
 		return true, false, nil
 	}
-	w.SetRepeatedHeader()
+	response.SetRepeatedHeader()
 	if err == nil {
 		if err = h.Machine.WaitApplied(r.Context(), res.Index); err == nil {
-			w.SetIndexHeader(res.Index)
-			err = h.writeSetScheduleResult(w, r, name, &res)
+			response.SetIndexHeader(res.Index)
+			err = h.writeSetScheduleResult(response, r, name, &res)
 		}
 	}
 	return true, true, err
@@ -237,9 +237,9 @@ func preconditionError(precondition command.Condition, name string, row *job.Sch
 
 // findScheduleWithPrecondition returns the schedule that a condition is about, nil when there is none and
 // there need not be. A broken condition is said only after the leader was asked.
-func (h *Handler) findScheduleWithPrecondition(ctx context.Context, w *rest.Response, name string, precondition command.Condition) (*job.Schedule, error) {
+func (h *Handler) findScheduleWithPrecondition(ctx context.Context, r *rest.Response, name string, precondition command.Condition) (*job.Schedule, error) {
 	for caughtUp := false; ; caughtUp = true {
-		row, err := h.Machine.Schedule(w.NamespacedKey(name))
+		row, err := h.Machine.Schedule(r.NamespacedKey(name))
 		if err != nil && !errors.Is(err, job.ErrScheduleNotFound) {
 			return nil, err
 		}
@@ -257,7 +257,7 @@ func (h *Handler) findScheduleWithPrecondition(ctx context.Context, w *rest.Resp
 
 // proposeScheduleChange proposes a command about a schedule that is there, for the revision that the
 // request names, and returns the schedule's name.
-func (h *Handler) proposeScheduleChange(w *rest.Response, r *http.Request, newCommand func(name string, rev uint64) command.Command) (string, error) {
+func (h *Handler) proposeScheduleChange(response *rest.Response, r *http.Request, newCommand func(name string, rev uint64) command.Command) (string, error) {
 	name, err := rest.PathName(r, "name", "a schedule")
 	if err != nil {
 		return "", err
@@ -269,31 +269,31 @@ func (h *Handler) proposeScheduleChange(w *rest.Response, r *http.Request, newCo
 	if precondition.MustNotExist {
 		return "", rest.InvalidHeader("If-None-Match", "makes no sense here")
 	}
-	res, err := h.Backend.ProposeCommand(w, r, newCommand(name, precondition.ExpectedRev))
+	res, err := h.Backend.ProposeCommand(response, r, newCommand(name, precondition.ExpectedRev))
 	if !rest.IsRevisionConflict(err) {
 		return name, wrapScheduleNotFound(name, err)
 	}
 	if err := h.Machine.WaitApplied(r.Context(), res.Index); err != nil {
 		return "", err
 	}
-	row, err := h.Machine.Schedule(w.NamespacedKey(name))
+	row, err := h.Machine.Schedule(response.NamespacedKey(name))
 	if err != nil {
 		return "", wrapScheduleNotFound(name, err)
 	}
 	return "", preconditionError(precondition, name, row)
 }
 
-func (h *Handler) deleteSchedule(w *rest.Response, r *http.Request, _ *rest.Query) error {
-	err := w.RequireEmptyBody(r)
+func (h *Handler) deleteSchedule(response *rest.Response, r *http.Request, _ *rest.Query) error {
+	err := response.RequireEmptyBody(r)
 	if err != nil {
 		return err
 	}
-	_, err = h.proposeScheduleChange(w, r, func(name string, rev uint64) command.Command {
+	_, err = h.proposeScheduleChange(response, r, func(name string, rev uint64) command.Command {
 		return &command.DeleteSchedule{Name: name, ExpectedRev: rev}
 	})
 	if err != nil {
 		return err
 	}
-	w.WriteHeader(http.StatusNoContent)
+	response.WriteHeader(http.StatusNoContent)
 	return nil
 }

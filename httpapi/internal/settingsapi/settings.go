@@ -37,8 +37,8 @@ func (settingsPatchSchema) Schema(huma.Registry) *huma.Schema {
 		AdditionalProperties: false,
 		Examples:             []any{map[string]any{"retention_completed": "7d", "cancel_grace": nil}},
 	}
-	for _, x := range model.AllSettings() {
-		s.Properties[x.Name] = &huma.Schema{Type: huma.TypeString, Nullable: true, Description: x.Description + " " + x.DescribeRange() + "; " + x.Format(x.Default) + " when it is not set."}
+	for _, setting := range model.AllSettings() {
+		s.Properties[setting.Name] = &huma.Schema{Type: huma.TypeString, Nullable: true, Description: setting.Description + " " + setting.DescribeRange() + "; " + setting.Format(setting.Default) + " when it is not set."}
 	}
 	return s
 }
@@ -88,33 +88,33 @@ func (h *Handler) settingsRoutes() []rest.Route {
 	}
 }
 
-func (h *Handler) getSettings(w *rest.Response, r *http.Request, q *rest.Query) error {
-	if err := h.Backend.PrepareJSONRead(w, r, q); err != nil {
+func (h *Handler) getSettings(response *rest.Response, r *http.Request, q *rest.Query) error {
+	if err := h.Backend.PrepareJSONRead(response, r, q); err != nil {
 		return err
 	}
-	return h.writeSettings(w)
+	return h.writeSettings(response)
 }
 
-func (h *Handler) writeSettings(w *rest.Response) error {
+func (h *Handler) writeSettings(r *rest.Response) error {
 	row := h.Machine.Settings()
 	applied, _ := h.Machine.AppliedPosition()
-	w.RaiseIndexHeader(applied)
-	w.SetETagRevision(row.Rev)
+	r.RaiseIndexHeader(applied)
+	r.SetETagRevision(row.Rev)
 	s := &api.Settings{Revision: row.Rev, UpdatedAt: row.UpdatedAt, UpdatedBy: row.UpdatedBy}
-	for _, x := range model.AllSettings() {
-		v, set := row.Value(x.Name)
+	for _, setting := range model.AllSettings() {
+		v, set := row.Value(setting.Name)
 		if !set {
-			v = x.Default
+			v = setting.Default
 		}
 		s.Settings = append(s.Settings, api.Setting{
-			Name: x.Name, Value: x.Format(v), Default: x.Format(x.Default), Set: set,
-			Unit: x.Unit.String(), Range: x.DescribeRange(), Description: x.Description,
+			Name: setting.Name, Value: setting.Format(v), Default: setting.Format(setting.Default), Set: set,
+			Unit: setting.Unit.String(), Range: setting.DescribeRange(), Description: setting.Description,
 		})
 	}
-	return w.WriteJSON(http.StatusOK, s)
+	return r.WriteJSON(http.StatusOK, s)
 }
 
-func (h *Handler) patchSettings(w *rest.Response, r *http.Request, _ *rest.Query) error {
+func (h *Handler) patchSettings(response *rest.Response, r *http.Request, _ *rest.Query) error {
 	if _, err := rest.CheckContentType(r, rest.MediaMergePatch, rest.MediaJSON); err != nil {
 		return err
 	}
@@ -122,7 +122,7 @@ func (h *Handler) patchSettings(w *rest.Response, r *http.Request, _ *rest.Query
 	if err != nil {
 		return err
 	}
-	b, err := w.ReadBody(r, rest.MaxSmallBodyBytes)
+	b, err := response.ReadBody(r, rest.MaxSmallBodyBytes)
 	if err != nil {
 		return err
 	}
@@ -133,7 +133,7 @@ func (h *Handler) patchSettings(w *rest.Response, r *http.Request, _ *rest.Query
 	if err := decodeSettingsPatch(c, b.Bytes()); err != nil {
 		return err
 	}
-	_, err = h.Backend.ProposeCommand(w, r, c)
+	_, err = h.Backend.ProposeCommand(response, r, c)
 	if rest.IsRevisionConflict(err) && c.CheckRev {
 		e := job.Errorf(job.Conflict, "precondition_failed", "the settings were changed meanwhile: their revision is not %d any more", c.ExpectedRev).
 			WithHint("read them again, and repeat your change on what they are now")
@@ -142,7 +142,7 @@ func (h *Handler) patchSettings(w *rest.Response, r *http.Request, _ *rest.Query
 	if err != nil {
 		return err
 	}
-	return h.writeSettings(w)
+	return h.writeSettings(response)
 }
 
 // newSetSettingsCommand makes the command for a request, still without changes.
@@ -168,21 +168,21 @@ func decodeSettingsPatch(c *command.SetSettings, patch []byte) error {
 	d := rest.Decoder{FieldNoun: "setting"}
 	names, all := model.SettingNames(), model.AllSettings()
 	d.ForEachFieldIndex(rest.FieldPath{}, patch, names, func(n int, value []byte) {
-		x, p := &all[n], rest.FieldAt("", names[n])
+		s, p := &all[n], rest.FieldAt("", names[n])
 		text := string(value)
 		switch {
 		case value[0] == '"':
 			text = d.String(p, value)
-		case rest.JSONTypeName(value) != "a number" || x.Unit == job.UnitDuration:
-			d.AddWrongTypeError(p, "text such as "+strconv.Quote(x.Format(x.Default)), value)
+		case rest.JSONTypeName(value) != "a number" || s.Unit == job.UnitDuration:
+			d.AddWrongTypeError(p, "text such as "+strconv.Quote(s.Format(s.Default)), value)
 			return
 		}
-		v, err := x.Parse(text)
+		v, err := s.Parse(text)
 		if err != nil {
 			d.AddErrorf("invalid_value", p, "%v", err)
 			return
 		}
-		c.Set = append(c.Set, model.SettingValue{Name: x.Name, Value: v})
+		c.Set = append(c.Set, model.SettingValue{Name: s.Name, Value: v})
 	})
 	if err := d.Err(); err != nil {
 		return err

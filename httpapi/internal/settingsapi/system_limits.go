@@ -41,13 +41,13 @@ func (h *Handler) systemLimitRoutes() []rest.Route {
 		Description:      "They bound the work that one request can make. What can be changed is in GET /v1/settings.",
 		SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "All of them.", JSONBodyType: reflect.TypeFor[api.SystemLimits]()}},
 		CurlExample:      `$ORRERY/v1/limits/system`,
-		Handle: func(w *rest.Response, r *http.Request, _ *rest.Query) error {
+		Handle: func(response *rest.Response, r *http.Request, _ *rest.Query) error {
 			if _, err := rest.NegotiateMediaType(r, rest.MediaJSON); err != nil {
 				return err
 			}
 			all := slices.Concat(model.SystemLimits(), agentconn.Limits(), fsm.SystemLimits(), httpRequestLimits())
 			slices.SortFunc(all, func(a, b job.SystemLimit) int { return strings.Compare(a.Name, b.Name) })
-			return w.WriteJSON(http.StatusOK, &api.SystemLimits{Limits: all})
+			return response.WriteJSON(http.StatusOK, &api.SystemLimits{Limits: all})
 		},
 	}}
 }

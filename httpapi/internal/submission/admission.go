@@ -22,7 +22,7 @@ func AdmitEdit(edit *admission.EditAdmitter, j *job.Job) error {
 	if r == nil {
 		return nil
 	}
-	f := rest.InvalidFields(r.Code, r.Fields)
-	f.Cause.Message += fmt.Sprintf(" (job %d, type %s)", j.ID, j.Type)
-	return f
+	e := rest.InvalidFields(r.Code, r.Fields)
+	e.Cause.Message += fmt.Sprintf(" (job %d, type %s)", j.ID, j.Type)
+	return e
 }

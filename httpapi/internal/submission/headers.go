@@ -11,8 +11,8 @@ import (
 // FromRequest decodes a request body and applies the Idempotency-Key and traceparent headers. The
 // result shares no memory with body.
 func FromRequest(r *http.Request, body []byte) (*Submission, error) {
-	if f := rest.CheckJSON("the body", body); f != nil {
-		return nil, f
+	if e := rest.CheckJSON("the body", body); e != nil {
+		return nil, e
 	}
 	s, err := Decode(rest.FieldPath{}, body)
 	if err != nil {

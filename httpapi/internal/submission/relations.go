@@ -49,46 +49,46 @@ func decodeUnique(d *rest.Decoder, p rest.FieldPath, raw []byte) *job.Unique {
 }
 
 func decodeDebounce(d *rest.Decoder, p rest.FieldPath, raw []byte) *job.Debounce {
-	x := &job.Debounce{}
+	debounce := &job.Debounce{}
 	d.ForEachField(p, raw, debounceFields[:], func(at rest.FieldPath, value []byte) {
 		switch at.Name {
 		case "key":
-			x.Key = d.String(at, value)
+			debounce.Key = d.String(at, value)
 		case "wait":
-			x.Wait = d.Duration(at, value, false)
+			debounce.Wait = d.Duration(at, value, false)
 		case "max_wait":
-			x.MaxWait = d.Duration(at, value, false)
+			debounce.MaxWait = d.Duration(at, value, false)
 		}
 	})
-	return x
+	return debounce
 }
 
 func decodeCollect(d *rest.Decoder, p rest.FieldPath, raw []byte) *job.Collect {
-	x := &job.Collect{Max: job.DefaultCollectedPayloads}
+	c := &job.Collect{Max: job.DefaultCollectedPayloads}
 	d.ForEachField(p, raw, collectFields[:], func(at rest.FieldPath, value []byte) {
 		switch at.Name {
 		case "key":
-			x.Key = d.String(at, value)
+			c.Key = d.String(at, value)
 		case "max":
-			x.Max = int(d.Integer(at, value, 2, job.MaxCollectedPayloads))
+			c.Max = int(d.Integer(at, value, 2, job.MaxCollectedPayloads))
 		case "wait":
-			x.Wait = d.Duration(at, value, false)
+			c.Wait = d.Duration(at, value, false)
 		}
 	})
-	return x
+	return c
 }
 
 // decodeDependsOn reads an object, or the ids alone.
 func decodeDependsOn(d *rest.Decoder, p rest.FieldPath, raw []byte) *job.DependsOn {
-	x := &job.DependsOn{}
+	o := &job.DependsOn{}
 	ids := func(p rest.FieldPath, raw []byte) {
 		d.ForEachElement(p, raw, "ids", job.MaxDependencies, func(p rest.FieldPath, raw []byte) {
-			x.Jobs = append(x.Jobs, job.ID(d.Integer(p, raw, 1, 1<<53)))
+			o.Jobs = append(o.Jobs, job.ID(d.Integer(p, raw, 1, 1<<53)))
 		})
 	}
 	if raw[0] == '[' {
 		ids(p, raw)
-		return x
+		return o
 	}
 	d.ForEachField(p, raw, dependsOnFields[:], func(at rest.FieldPath, value []byte) {
 		switch at.Name {
@@ -96,13 +96,13 @@ func decodeDependsOn(d *rest.Decoder, p rest.FieldPath, raw []byte) *job.Depends
 			ids(at, value)
 		case "items":
 			d.ForEachElement(at, value, "places", job.MaxDependencies, func(p rest.FieldPath, raw []byte) {
-				x.Items = append(x.Items, int(d.Integer(p, raw, 0, job.MaxBatchJobs-1)))
+				o.Items = append(o.Items, int(d.Integer(p, raw, 0, job.MaxBatchJobs-1)))
 			})
 		case "on_failure":
-			d.DecodeTextValue(at, value, &x.OnFailure)
+			d.DecodeTextValue(at, value, &o.OnFailure)
 		}
 	})
-	return x
+	return o
 }
 
 // NestedFieldNames returns the names of the fields inside the given submission field, or nil.

@@ -20,8 +20,8 @@ func DecodeTemplate(p rest.FieldPath, raw []byte) (job.Template, error) {
 // DecodeStepTemplate decodes and validates the job of a workflow step. It rejects the fields that set
 // an absolute time or relate the job to other jobs.
 func DecodeStepTemplate(raw []byte) (*job.Template, []job.FieldError) {
-	if f := rest.CheckJSON("the step", raw); f != nil {
-		return nil, fieldErrorsOf(f)
+	if e := rest.CheckJSON("the step", raw); e != nil {
+		return nil, fieldErrorsOf(e)
 	}
 	t, err := DecodeTemplate(rest.FieldPath{}, raw)
 	if err != nil {
@@ -53,8 +53,8 @@ func DecodeStepTemplate(raw []byte) (*job.Template, []job.FieldError) {
 
 // fieldErrorsOf are the fields that an error of this package is about.
 func fieldErrorsOf(err error) []job.FieldError {
-	if f, ok := errors.AsType[*rest.HTTPError](err); ok && len(f.FieldErrors) > 0 {
-		return f.FieldErrors
+	if e, ok := errors.AsType[*rest.HTTPError](err); ok && len(e.FieldErrors) > 0 {
+		return e.FieldErrors
 	}
 	return []job.FieldError{{Detail: err.Error()}}
 }

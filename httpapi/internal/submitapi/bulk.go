@@ -38,8 +38,8 @@ func (b *bulkSubmission) rejectItem(index int, p *api.Problem) {
 }
 
 // submitBulkWithoutBatch answers POST /v1/jobs/batch.
-func (h *Handler) submitBulkWithoutBatch(w *rest.Response, r *http.Request, q *rest.Query) error {
-	return h.SubmitBulk(w, r, q, BatchTarget{})
+func (h *Handler) submitBulkWithoutBatch(response *rest.Response, r *http.Request, q *rest.Query) error {
+	return h.SubmitBulk(response, r, q, BatchTarget{})
 }
 
 func maxBulkBodyBytes(atomic bool) int64 {
@@ -51,7 +51,7 @@ func maxBulkBodyBytes(atomic bool) int64 {
 
 // SubmitBulk submits the jobs in the request body, optionally into a batch, and responds with the
 // result for each.
-func (h *Handler) SubmitBulk(w *rest.Response, r *http.Request, q *rest.Query, to BatchTarget) error {
+func (h *Handler) SubmitBulk(response *rest.Response, r *http.Request, q *rest.Query, to BatchTarget) error {
 	atomic := q.Boolean("atomic", false)
 	if err := q.Err(); err != nil {
 		return err
@@ -66,34 +66,34 @@ func (h *Handler) SubmitBulk(w *rest.Response, r *http.Request, q *rest.Query, t
 	if err != nil {
 		return err
 	}
-	body, err := w.ReadBody(r, maxBulkBodyBytes(atomic))
+	body, err := response.ReadBody(r, maxBulkBodyBytes(atomic))
 	if err != nil {
 		return err
 	}
-	b, err := h.decodeBulk(w, r, bulkBody{body.Bytes(), media == rest.MediaNDJSON, atomic}, to)
+	b, err := h.decodeBulk(response, r, bulkBody{body.Bytes(), media == rest.MediaNDJSON, atomic}, to)
 	rest.PutBuffer(body)
 	if err != nil {
 		return err
 	}
-	request, err := w.RequestIDAndDigest(r)
+	request, err := response.RequestIDAndDigest(r)
 	if err != nil {
 		return err
 	}
 	if atomic {
-		err = h.proposeAtomic(r.Context(), w, b, request)
+		err = h.proposeAtomic(r.Context(), response, b, request)
 	} else {
-		err = h.proposeEach(r.Context(), w, b, request)
+		err = h.proposeEach(r.Context(), response, b, request)
 	}
 	if err != nil {
 		return err
 	}
 	if rest.WantsRepresentation(r) {
-		h.attachJobsToResponse(r.Context(), w, &b.response)
+		h.attachJobsToResponse(r.Context(), response, &b.response)
 		if jobs := jobsIfAllCreated(&b.response); jobs != nil && strings.HasPrefix(r.Header.Get("Accept"), job.RowsMediaType+",") {
-			return h.writeBinaryJobRows(w, jobs)
+			return h.writeBinaryJobRows(response, jobs)
 		}
 	}
-	return w.WriteJSON(http.StatusOK, &b.response)
+	return response.WriteJSON(http.StatusOK, &b.response)
 }
 
 // jobsIfAllCreated returns the jobs when they are all that there is to say: each submission has made a
@@ -110,7 +110,7 @@ func jobsIfAllCreated(b *api.BatchResult) []*job.Job {
 }
 
 // writeBinaryJobRows answers with jobs as job.RowsMediaType.
-func (h *Handler) writeBinaryJobRows(w *rest.Response, jobs []*job.Job) error {
+func (h *Handler) writeBinaryJobRows(r *rest.Response, jobs []*job.Job) error {
 	b := rest.GetBuffer()
 	defer rest.PutBuffer(b)
 	rows, err := job.AppendRows(b.AvailableBuffer(), jobs)
@@ -118,7 +118,7 @@ func (h *Handler) writeBinaryJobRows(w *rest.Response, jobs []*job.Job) error {
 		return err
 	}
 	b.Write(rows)
-	w.WriteBody(http.StatusOK, job.RowsMediaType, b)
+	r.WriteBody(http.StatusOK, job.RowsMediaType, b)
 	return nil
 }
 
@@ -130,7 +130,7 @@ type bulkBody struct {
 }
 
 // decodeBulk makes the commands of a batch, which share no memory with its text.
-func (h *Handler) decodeBulk(w *rest.Response, r *http.Request, body bulkBody, to BatchTarget) (*bulkSubmission, error) {
+func (h *Handler) decodeBulk(response *rest.Response, r *http.Request, body bulkBody, to BatchTarget) (*bulkSubmission, error) {
 	raw, err := body.splitItems()
 	if err != nil {
 		return nil, err
@@ -144,7 +144,7 @@ func (h *Handler) decodeBulk(w *rest.Response, r *http.Request, body bulkBody, t
 	var fieldErrs []job.FieldError
 	var first error
 	states := map[job.ID]job.State{}
-	expansion := h.NewExpansionBudget(r.Context(), w, "jobs", maxBulkBodyBytes(body.atomic))
+	expansion := h.NewExpansionBudget(r.Context(), response, "jobs", maxBulkBodyBytes(body.atomic))
 	for i := range raw {
 		// Each job may evaluate a schema and expressions.
 		if err := r.Context().Err(); err != nil {
@@ -156,14 +156,14 @@ func (h *Handler) decodeBulk(w *rest.Response, r *http.Request, body bulkBody, t
 			// its own pointers.
 			p = rest.FieldPath{}
 		}
-		submit, err := h.decodeBulkItem(w, b, p, raw[i], now)
+		submit, err := h.decodeBulkItem(response, b, p, raw[i], now)
 		if err == nil && !body.atomic {
 			err = rejectDependsOnItems(p, submit)
 		}
 		if err == nil {
-			err = h.ResolveDependencies(r.Context(), w, p, submit, states)
+			err = h.ResolveDependencies(r.Context(), response, p, submit, states)
 		}
-		if err != nil && submit != nil && h.Backend.RequestAlreadyRecorded(w, r, rest.DedupPartNumber(body.atomic, i), submit.Spec.IdempotencyKey) {
+		if err != nil && submit != nil && h.Backend.RequestAlreadyRecorded(response, r, rest.DedupPartNumber(body.atomic, i), submit.Spec.IdempotencyKey) {
 			err = nil
 		}
 		if err := expansion.ChargeJob(submit, err); err != nil {
@@ -178,7 +178,7 @@ func (h *Handler) decodeBulk(w *rest.Response, r *http.Request, body bulkBody, t
 			}
 			fieldErrs = append(fieldErrs, fieldErrorsOf(err, p)...)
 		default:
-			b.rejectItem(i, w.ToProblem(r.Context(), err))
+			b.rejectItem(i, response.ToProblem(r.Context(), err))
 		}
 	}
 	if first != nil {
@@ -192,8 +192,8 @@ func (h *Handler) decodeBulk(w *rest.Response, r *http.Request, body bulkBody, t
 
 // attachJobsToResponse puts the jobs beside their ids, as far as there is room. Without a job the client
 // has to ask for it.
-func (h *Handler) attachJobsToResponse(ctx context.Context, w *rest.Response, resp *api.BatchResult) {
-	w.ReleaseBodyMemory()
+func (h *Handler) attachJobsToResponse(ctx context.Context, r *rest.Response, resp *api.BatchResult) {
+	r.ReleaseBodyMemory()
 	size := 0
 	for i := range resp.Items {
 		item := &resp.Items[i]
@@ -204,20 +204,20 @@ func (h *Handler) attachJobsToResponse(ctx context.Context, w *rest.Response, re
 		if err != nil {
 			continue // deleted since, or the client's next request hears why
 		}
-		if size += rest.EstimateJobJSONSize(j); size > rest.MaxPageBytes || size > rest.UnmeteredResponseBytes && !w.TryReserveResponseMemory(3*int64(size)) {
+		if size += rest.EstimateJobJSONSize(j); size > rest.MaxPageBytes || size > rest.UnmeteredResponseBytes && !r.TryReserveResponseMemory(3*int64(size)) {
 			return
 		}
 		item.Job = j
-		w.RaiseIndexHeader(backend.JobLastChangeIndex(j))
+		r.RaiseIndexHeader(backend.JobLastChangeIndex(j))
 	}
-	w.Header().Set("Preference-Applied", "return=representation")
+	r.Header().Set("Preference-Applied", "return=representation")
 }
 
 // decodeBulkItem reads one job, which stands at p.
-func (h *Handler) decodeBulkItem(w *rest.Response, b *bulkSubmission, p rest.FieldPath, raw []byte, now job.Time) (*command.Submit, error) {
+func (h *Handler) decodeBulkItem(r *rest.Response, b *bulkSubmission, p rest.FieldPath, raw []byte, now job.Time) (*command.Submit, error) {
 	if b.itemsNeedJSONCheck {
-		if f := rest.CheckJSON("the job", raw); f != nil {
-			return nil, f
+		if e := rest.CheckJSON("the job", raw); e != nil {
+			return nil, e
 		}
 	}
 	s, to := &b.scratchSubmission, &b.batchTarget
@@ -228,7 +228,7 @@ func (h *Handler) decodeBulkItem(w *rest.Response, b *bulkSubmission, p rest.Fie
 	if err != nil {
 		return nil, err
 	}
-	c, err := h.AdmitSubmission(w, s, p, now)
+	c, err := h.AdmitSubmission(r, s, p, now)
 	if c != nil {
 		c.CallerAttempt = to.CallerAttempt
 	}
@@ -248,8 +248,8 @@ func (b bulkBody) splitItems() (items [][]byte, _ error) {
 		}
 		return items, nil
 	}
-	if f := rest.CheckJSON("the body", body); f != nil {
-		return nil, f
+	if e := rest.CheckJSON("the body", body); e != nil {
+		return nil, e
 	}
 	body = jsonscan.Trim(body)
 	if body[0] != '[' {
@@ -293,12 +293,12 @@ func atomicBulkError(first error, fieldErrs []job.FieldError) error {
 }
 
 // proposeAtomic records all jobs in one command, or none.
-func (h *Handler) proposeAtomic(ctx context.Context, w *rest.Response, b *bulkSubmission, request *command.Request) error {
+func (h *Handler) proposeAtomic(ctx context.Context, r *rest.Response, b *bulkSubmission, request *command.Request) error {
 	all := &command.SubmitAll{Jobs: make([]command.Submit, len(b.admittedSubmits))}
 	for i, s := range b.admittedSubmits {
 		all.Jobs[i] = *s
 	}
-	res, err := h.Backend.ProposeItemAndAwaitApply(ctx, w, command.Item{Request: request, Command: all})
+	res, err := h.Backend.ProposeItemAndAwaitApply(ctx, r, command.Item{Request: request, Command: all})
 	if err != nil {
 		return err
 	}
@@ -313,7 +313,7 @@ func (h *Handler) proposeAtomic(ctx context.Context, w *rest.Response, b *bulkSu
 }
 
 // proposeEach records each job on its own.
-func (h *Handler) proposeEach(ctx context.Context, w *rest.Response, b *bulkSubmission, request *command.Request) error {
+func (h *Handler) proposeEach(ctx context.Context, r *rest.Response, b *bulkSubmission, request *command.Request) error {
 	if len(b.admittedSubmits) == 0 {
 		return nil
 	}
@@ -321,7 +321,7 @@ func (h *Handler) proposeEach(ctx context.Context, w *rest.Response, b *bulkSubm
 	for i, s := range b.admittedSubmits {
 		items[i] = command.Item{Request: request, RequestPart: rest.DedupPartNumber(false, b.responseIndexBySubmit[i]), Command: s}
 	}
-	results, err := h.Backend.ProposeItems(ctx, w, items...)
+	results, err := h.Backend.ProposeItems(ctx, r, items...)
 	if err != nil {
 		return err
 	}
@@ -334,7 +334,7 @@ func (h *Handler) proposeEach(ctx context.Context, w *rest.Response, b *bulkSubm
 			if rest.IsRequestIDError(err) || b.response.Accepted == 0 && b.batchTarget.isRequestLevelError(err) {
 				return err
 			}
-			b.rejectItem(index, w.ToProblem(ctx, err))
+			b.rejectItem(index, r.ToProblem(ctx, err))
 			continue
 		}
 		item := api.BatchItem{Index: index, Status: http.StatusCreated, ID: res.Job, Existing: res.Existing}
@@ -349,10 +349,10 @@ func (h *Handler) proposeEach(ctx context.Context, w *rest.Response, b *bulkSubm
 		last = max(last, res.Index)
 	}
 	if allReplayed {
-		w.SetRepeatedHeader()
+		r.SetRepeatedHeader()
 	}
 	if last > 0 {
-		w.SetIndexHeader(last)
+		r.SetIndexHeader(last)
 	}
 	return h.Machine.WaitApplied(ctx, last)
 }
@@ -393,7 +393,7 @@ func (t *BatchTarget) assignToBatch(p rest.FieldPath, s *submission.Submission) 
 
 // isRequestLevelError reports whether a whole request is refused because its batch takes nothing.
 func (t *BatchTarget) isRequestLevelError(err error) bool {
-	e, ok := rest.PublicProblem(err)
+	p, ok := rest.PublicProblem(err)
 	codes := []string{job.ErrBatchNotFound.Code, "batch_closed", "batch_cancelled", job.ErrJobNotFound.Code, job.ErrStaleFence.Code}
-	return ok && t.BatchID != 0 && slices.Contains(codes, e.Code)
+	return ok && t.BatchID != 0 && slices.Contains(codes, p.Code)
 }

@@ -13,61 +13,61 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/submission"
 )
 
-func (h *Handler) explainSubmission(w *rest.Response, r *http.Request, q *rest.Query) error {
-	if err := h.Backend.EnsureReadConsistency(r.Context(), w, q); err != nil {
+func (h *Handler) explainSubmission(response *rest.Response, r *http.Request, q *rest.Query) error {
+	if err := h.Backend.EnsureReadConsistency(r.Context(), response, q); err != nil {
 		return err
 	}
-	b, err := h.readSubmissionBody(w, r)
+	b, err := h.readSubmissionBody(response, r)
 	if err != nil {
 		return err
 	}
 	defer rest.PutBuffer(b)
 	now := job.TimeOf(time.Now())
-	x, err := h.dryRunSubmission(r, w, b.Bytes(), now)
+	run, err := h.dryRunSubmission(r, response, b.Bytes(), now)
 	if err != nil {
 		p, ok := rest.PublicProblem(err)
 		if !ok || p.Status >= http.StatusInternalServerError {
 			return err
 		}
-		x = &api.SubmissionDryRun{Outcome: "refused", Reasons: []string{p.Detail}, Next: []string{}, Job: p.Job, Problem: p}
+		run = &api.SubmissionDryRun{Outcome: "refused", Reasons: []string{p.Detail}, Next: []string{}, Job: p.Job, Problem: p}
 		if p.Hint != "" {
-			x.Next = append(x.Next, p.Hint)
+			run.Next = append(run.Next, p.Hint)
 		}
 	}
-	return w.WriteJSON(http.StatusOK, x)
+	return response.WriteJSON(http.StatusOK, run)
 }
 
 // dryRunSubmission says what would become of a submission. The error is what it would be refused with.
-func (h *Handler) dryRunSubmission(r *http.Request, w *rest.Response, body []byte, now job.Time) (*api.SubmissionDryRun, error) {
+func (h *Handler) dryRunSubmission(r *http.Request, response *rest.Response, body []byte, now job.Time) (*api.SubmissionDryRun, error) {
 	s, err := submission.FromRequest(r, body)
 	if err != nil {
 		return nil, err
 	}
-	c, err := h.admitSingleSubmission(r.Context(), w, s, now)
+	c, err := h.admitSingleSubmission(r.Context(), response, s, now)
 	if err == nil {
 		err = h.Backend.CheckCommandSupported(r.Context(), c)
 	}
 	if err == nil {
-		err = h.Backend.CheckRelatedJobsSize(command.Item{Namespace: w.Namespace, Command: c})
+		err = h.Backend.CheckRelatedJobsSize(command.Item{Namespace: response.Namespace, Command: c})
 	}
 	if err != nil {
 		return nil, err
 	}
-	p, err := h.Machine.DryRunSubmit(r.Context(), w.Namespace, c, now)
+	result, err := h.Machine.DryRunSubmit(r.Context(), response.Namespace, c, now)
 	if err != nil {
 		return nil, err
 	}
-	x := &api.SubmissionDryRun{Outcome: "joins", Reasons: []string{}, Next: []string{}, Job: p.ExistingJob}
-	if p.Job != nil {
-		h.explainPredictedJob(r.Context(), x, p.Job, now)
-		return x, nil
+	run := &api.SubmissionDryRun{Outcome: "joins", Reasons: []string{}, Next: []string{}, Job: result.ExistingJob}
+	if result.Job != nil {
+		h.explainPredictedJob(r.Context(), run, result.Job, now)
+		return run, nil
 	}
-	if p.DedupOutcome != 0 {
-		x.DedupOutcome = p.DedupOutcome
+	if result.DedupOutcome != 0 {
+		run.DedupOutcome = result.DedupOutcome
 	}
-	x.Reasons = append(x.Reasons, describeDeduplication(p.ExistingJob, p.DedupOutcome))
-	x.Next = append(x.Next, "GET /v1/jobs/"+p.ExistingJob.String()+"/explain says where that one stands")
-	return x, nil
+	run.Reasons = append(run.Reasons, describeDeduplication(result.ExistingJob, result.DedupOutcome))
+	run.Next = append(run.Next, "GET /v1/jobs/"+result.ExistingJob.String()+"/explain says where that one stands")
+	return run, nil
 }
 
 // describeDeduplication says how a submission becomes a part of a job.
@@ -88,22 +88,22 @@ func describeDeduplication(id job.ID, outcome job.DedupOutcome) string {
 
 // explainPredictedJob is about a submission that would make a job of its own. It is explained as that
 // job would be.
-func (h *Handler) explainPredictedJob(ctx context.Context, x *api.SubmissionDryRun, j *job.Job, now job.Time) {
+func (h *Handler) explainPredictedJob(ctx context.Context, run *api.SubmissionDryRun, j *job.Job, now job.Time) {
 	spec := *j.Spec
 	spec.Payload, spec.PayloadBytes = nil, nil
-	x.Submission = &spec
+	run.Submission = &spec
 	if j.State == job.Failed {
-		x.Outcome = "fails"
-		x.Reasons = append(x.Reasons, j.Error.Message)
-		x.Next = append(x.Next, "depends_on.on_failure says what becomes of the job then: wait and go_on keep it from failing")
+		run.Outcome = "fails"
+		run.Reasons = append(run.Reasons, j.Error.Message)
+		run.Next = append(run.Next, "depends_on.on_failure says what becomes of the job then: wait and go_on keep it from failing")
 		return
 	}
-	explainer := &jobapi.Explainer{Reasons: x.Reasons, Next: x.Next}
+	explainer := &jobapi.Explainer{Reasons: run.Reasons, Next: run.Next}
 	prediction, err := h.Scheduler.DryRun(ctx, j.Namespace, &spec)
-	if x.Outcome = "waits"; j.State == job.Pending {
+	if run.Outcome = "waits"; j.State == job.Pending {
 		explainer.ExplainPending(j, prediction.Reasons, err)
-		if x.Agent = prediction.Agent; x.Agent != "" {
-			x.Outcome, explainer.Reasons = "starts", []string{"agent " + x.Agent + " is free"}
+		if run.Agent = prediction.Agent; run.Agent != "" {
+			run.Outcome, explainer.Reasons = "starts", []string{"agent " + run.Agent + " is free"}
 			if prediction.PlacementReason != "" {
 				explainer.Reasons[0] += ", and " + prediction.PlacementReason
 			}
@@ -116,5 +116,5 @@ func (h *Handler) explainPredictedJob(ctx context.Context, x *api.SubmissionDryR
 			}
 		}
 	}
-	x.Stuck, x.Reasons, x.Next = explainer.Stuck, explainer.Reasons, explainer.Next
+	run.Stuck, run.Reasons, run.Next = explainer.Stuck, explainer.Reasons, explainer.Next
 }

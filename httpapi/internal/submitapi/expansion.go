@@ -46,11 +46,11 @@ const MaxSelectorMatches = 500_000
 // selectorKey identifies the jobs for which the scheduler keeps one set of matching agents.
 type selectorKey struct{ queue, jobType, selectorText string }
 
-// NewExpansionBudget returns the budget for one bulk request. It also sets w.AdmissionWorkBudget, which ends
+// NewExpansionBudget returns the budget for one bulk request. It also sets r.AdmissionWorkBudget, which ends
 // when ctx is canceled.
-func (h *Handler) NewExpansionBudget(ctx context.Context, w *rest.Response, noun string, bodyLimit int64) *ExpansionBudget {
-	w.AdmissionWorkBudget = budget.New(ctx, admission.MaxRequestCost)
-	return &ExpansionBudget{handler: h, response: w, itemNoun: noun, maxBytes: maxBodyExpansionFactor * bodyLimit}
+func (h *Handler) NewExpansionBudget(ctx context.Context, r *rest.Response, noun string, bodyLimit int64) *ExpansionBudget {
+	r.AdmissionWorkBudget = budget.New(ctx, admission.MaxRequestCost)
+	return &ExpansionBudget{handler: h, response: r, itemNoun: noun, maxBytes: maxBodyExpansionFactor * bodyLimit}
 }
 
 // ChargeJob counts one job. Either c or rejection may be nil.
@@ -79,7 +79,7 @@ func (e *ExpansionBudget) countSelectorMatches(spec *job.Spec) {
 		agents := e.handler.Backend.AgentsInNamespace(e.response.Namespace)
 		e.agentCountByIndexKey = map[selector.IndexKey]int{{}: len(agents)}
 		for _, agent := range agents {
-			selector.EachIndexKey(agent, func(f selector.IndexKey) { e.agentCountByIndexKey[f]++ })
+			selector.EachIndexKey(agent, func(k selector.IndexKey) { e.agentCountByIndexKey[k]++ })
 		}
 	}
 	s, err := e.handler.Admitter.WithBudget(e.response.AdmissionWorkBudget).CompileSelector(spec.Requires)
@@ -87,8 +87,8 @@ func (e *ExpansionBudget) countSelectorMatches(spec *job.Spec) {
 		return // the budget is exhausted, which chargeItem reports
 	}
 	matches := e.agentCountByIndexKey[selector.IndexKey{}]
-	for _, f := range s.IndexKeys() {
-		matches = min(matches, e.agentCountByIndexKey[f])
+	for _, k := range s.IndexKeys() {
+		matches = min(matches, e.agentCountByIndexKey[k])
 	}
 	e.selectorMatchCount += matches
 }

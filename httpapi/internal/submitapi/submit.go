@@ -17,45 +17,45 @@ import (
 )
 
 // submitJob serves POST /v1/jobs, the hot path: decode, admit, propose, respond.
-func (h *Handler) submitJob(w *rest.Response, r *http.Request, q *rest.Query) error {
+func (h *Handler) submitJob(response *rest.Response, r *http.Request, q *rest.Query) error {
 	wait, prefer := rest.RequestedWait(r, q)
 	if err := q.Err(); err != nil {
 		return err
 	}
-	s, err := h.readSubmission(w, r)
+	s, err := h.readSubmission(response, r)
 	if err != nil {
 		return err
 	}
-	submit, err := h.admitSingleSubmission(r.Context(), w, s, job.TimeOf(time.Now()))
-	if err != nil && (submit == nil || !h.Backend.RequestAlreadyRecorded(w, r, 0, submit.Spec.IdempotencyKey)) {
+	submit, err := h.admitSingleSubmission(r.Context(), response, s, job.TimeOf(time.Now()))
+	if err != nil && (submit == nil || !h.Backend.RequestAlreadyRecorded(response, r, 0, submit.Spec.IdempotencyKey)) {
 		return err
 	}
-	res, err := h.Backend.ProposeCommand(w, r, submit)
+	res, err := h.Backend.ProposeCommand(response, r, submit)
 	if err != nil {
 		return err
 	}
-	w.ReleaseBodyMemory()
-	return h.writeSubmittedJob(w, r, &res, wait, prefer)
+	response.ReleaseBodyMemory()
+	return h.writeSubmittedJob(response, r, &res, wait, prefer)
 }
 
 // writeSubmittedJob responds with the job that a submission created or joined, after waiting up to
 // wait for it to finish. prefer is set if the wait came from the Prefer header.
-func (h *Handler) writeSubmittedJob(w *rest.Response, r *http.Request, res *command.Result, wait time.Duration, prefer bool) error {
+func (h *Handler) writeSubmittedJob(response *rest.Response, r *http.Request, res *command.Result, wait time.Duration, prefer bool) error {
 	var j *job.Job
 	var err error
 	if wait > 0 {
-		j, err = h.Backend.AwaitJobFinished(r.Context(), w, res.Job, wait)
+		j, err = h.Backend.AwaitJobFinished(r.Context(), response, res.Job, wait)
 	} else {
 		j, err = h.Machine.Job(r.Context(), res.Job)
 	}
 	if err != nil {
 		return backend.WrapReplayedJobDeleted(res, err)
 	}
-	header := w.Header()
+	header := response.Header()
 	if prefer {
-		w.SetWaitPreferenceApplied(wait)
+		response.SetWaitPreferenceApplied(wait)
 	}
-	location := w.NamespacedURL("/v1/jobs/" + res.Job.String())
+	location := response.NamespacedURL("/v1/jobs/" + res.Job.String())
 	code := http.StatusCreated
 	if res.Existing {
 		code = http.StatusOK
@@ -66,12 +66,12 @@ func (h *Handler) writeSubmittedJob(w *rest.Response, r *http.Request, res *comm
 	} else {
 		header.Set("Location", location)
 	}
-	return h.Backend.WriteJob(r.Context(), w, code, j)
+	return h.Backend.WriteJob(r.Context(), response, code, j)
 }
 
 // readSubmission decodes the body and headers of POST /v1/jobs.
-func (h *Handler) readSubmission(w *rest.Response, r *http.Request) (*submission.Submission, error) {
-	b, err := h.readSubmissionBody(w, r)
+func (h *Handler) readSubmission(response *rest.Response, r *http.Request) (*submission.Submission, error) {
+	b, err := h.readSubmissionBody(response, r)
 	if err != nil {
 		return nil, err
 	}
@@ -80,25 +80,25 @@ func (h *Handler) readSubmission(w *rest.Response, r *http.Request) (*submission
 }
 
 // readSubmissionBody reads the body of a submission. The caller passes it to rest.PutBuffer.
-func (h *Handler) readSubmissionBody(w *rest.Response, r *http.Request) (*bytes.Buffer, error) {
+func (h *Handler) readSubmissionBody(response *rest.Response, r *http.Request) (*bytes.Buffer, error) {
 	if _, err := rest.NegotiateMediaType(r, rest.MediaJSON); err != nil {
 		return nil, err
 	}
 	if _, err := rest.CheckContentType(r, rest.MediaJSON); err != nil {
 		return nil, err
 	}
-	return w.ReadBody(r, rest.MaxSubmissionBodyBytes)
+	return response.ReadBody(r, rest.MaxSubmissionBodyBytes)
 }
 
 // admitSingleSubmission admits a submission that is not part of a bulk request. Like AdmitSubmission, it may
 // return a command together with an error.
-func (h *Handler) admitSingleSubmission(ctx context.Context, w *rest.Response, s *submission.Submission, now job.Time) (*command.Submit, error) {
-	c, err := h.AdmitSubmission(w, s, rest.FieldPath{}, now)
+func (h *Handler) admitSingleSubmission(ctx context.Context, r *rest.Response, s *submission.Submission, now job.Time) (*command.Submit, error) {
+	c, err := h.AdmitSubmission(r, s, rest.FieldPath{}, now)
 	if err == nil {
 		err = rejectDependsOnItems(rest.FieldPath{}, c)
 	}
 	if err == nil {
-		err = h.ResolveDependencies(ctx, w, rest.FieldPath{}, c, nil)
+		err = h.ResolveDependencies(ctx, r, rest.FieldPath{}, c, nil)
 	}
 	return c, err
 }
@@ -106,9 +106,9 @@ func (h *Handler) admitSingleSubmission(ctx context.Context, w *rest.Response, s
 // AdmitSubmission applies defaults to the submission at p, validates it and returns its command. If
 // only a deadline has passed, it returns the command together with an error, so that the caller can
 // still propose a repeated request; see backend.Backend.RequestAlreadyRecorded.
-func (h *Handler) AdmitSubmission(w *rest.Response, s *submission.Submission, p rest.FieldPath, now job.Time) (*command.Submit, error) {
+func (h *Handler) AdmitSubmission(r *rest.Response, s *submission.Submission, p rest.FieldPath, now job.Time) (*command.Submit, error) {
 	t := s.Template()
-	c, rejection := h.Admitter.WithBudget(w.AdmissionWorkBudget).AdmitJob(w.Namespace, &t, now)
+	c, rejection := h.Admitter.WithBudget(r.AdmissionWorkBudget).AdmitJob(r.Namespace, &t, now)
 	if c != nil && s.Spec.IdempotencyKey != "" {
 		c.BodyHash = s.IdempotencyHash()
 	}
@@ -117,7 +117,7 @@ func (h *Handler) AdmitSubmission(w *rest.Response, s *submission.Submission, p 
 
 // ResolveDependencies checks that the dependencies of c exist, and records those that have completed.
 // states, if not nil, caches the lookups of one request, so that each job is read once.
-func (h *Handler) ResolveDependencies(ctx context.Context, w *rest.Response, p rest.FieldPath, c *command.Submit, states map[job.ID]job.State) error {
+func (h *Handler) ResolveDependencies(ctx context.Context, r *rest.Response, p rest.FieldPath, c *command.Submit, states map[job.ID]job.State) error {
 	if c.Spec.DependsOn == nil {
 		return nil
 	}
@@ -125,7 +125,7 @@ func (h *Handler) ResolveDependencies(ctx context.Context, w *rest.Response, p r
 	for i, id := range c.Spec.DependsOn.Jobs {
 		state, ok := states[id]
 		if !ok {
-			j, err := h.Backend.FindJobWithCatchUp(ctx, w, id)
+			j, err := h.Backend.FindJobWithCatchUp(ctx, r, id)
 			if errors.Is(err, job.ErrJobNotFound) {
 				pointer := p.String() + "/depends_on/jobs/" + strconv.Itoa(i)
 				fieldErrs = append(fieldErrs, job.FieldError{Pointer: pointer, Detail: fmt.Sprintf("is %d, and there is no such job", id)})

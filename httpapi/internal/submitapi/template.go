@@ -12,9 +12,9 @@ import (
 const typePoliciesSchemaVersion = 6
 
 // AdmitTemplate admits the template at p and stores its computed keys in it.
-func (h *Handler) AdmitTemplate(w *rest.Response, t *job.Template, p rest.FieldPath) error {
+func (h *Handler) AdmitTemplate(r *rest.Response, t *job.Template, p rest.FieldPath) error {
 	if h.Machine.SchemaVersion() < typePoliciesSchemaVersion {
 		t.OmittedFields = 0
 	}
-	return submission.RejectionError(p, h.Admitter.AdmitTemplate(w.Namespace, t, job.TimeOf(time.Now())))
+	return submission.RejectionError(p, h.Admitter.AdmitTemplate(r.Namespace, t, job.TimeOf(time.Now())))
 }

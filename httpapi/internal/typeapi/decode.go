@@ -43,8 +43,8 @@ func readOnlyTypeFields() []string {
 }
 
 // readTypeSpec reads what is said of a type.
-func (h *Handler) readTypeSpec(w *rest.Response, r *http.Request) (*job.TypeSpec, error) {
-	b, err := w.ReadJSONBody(r, 4*job.MaxSchemaBytes, rest.MediaJSON)
+func (h *Handler) readTypeSpec(response *rest.Response, r *http.Request) (*job.TypeSpec, error) {
+	b, err := response.ReadJSONBody(r, 4*job.MaxSchemaBytes, rest.MediaJSON)
 	if err != nil {
 		return nil, err
 	}

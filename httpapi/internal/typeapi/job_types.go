@@ -142,72 +142,72 @@ func typeIfMatchParam() rest.Param {
 
 // typeView makes the public form of a row.
 func (h *Handler) typeView(row *job.Type) *api.JobType {
-	x := &api.JobType{Type: *row}
-	for _, g := range h.Machine.Agents() {
-		if g.Namespace == row.Namespace && !g.Status.Offline() && slices.ContainsFunc(g.Capabilities, func(c job.Capability) bool { return c.Type == row.Name }) {
-			x.Agents++
+	t := &api.JobType{Type: *row}
+	for _, a := range h.Machine.Agents() {
+		if a.Namespace == row.Namespace && !a.Status.Offline() && slices.ContainsFunc(a.Capabilities, func(c job.Capability) bool { return c.Type == row.Name }) {
+			t.Agents++
 		}
 	}
-	return x
+	return t
 }
 
-func (h *Handler) listTypes(w *rest.Response, r *http.Request, q *rest.Query) error {
+func (h *Handler) listTypes(response *rest.Response, r *http.Request, q *rest.Query) error {
 	prefix, limit, scope := q.NonEmptyString("prefix", job.MaxNameBytes), int(q.Integer("limit", 50, 1, rest.MaxPageItems)), q.CursorScope("types")
 	_, filterByPaused := q.String("paused")
 	paused := q.Boolean("paused", false)
 	after := q.ParseNameCursor(scope)
-	if err := h.Backend.PrepareJSONRead(w, r, q); err != nil {
+	if err := h.Backend.PrepareJSONRead(response, r, q); err != nil {
 		return err
 	}
 	list, size := api.JobTypeList{Types: []*api.JobType{}}, 0
 	for _, row := range h.Machine.Types() {
-		if row.Namespace != w.Namespace || row.Name <= after || !strings.HasPrefix(row.Name, prefix) || filterByPaused && row.Paused != paused {
+		if row.Namespace != response.Namespace || row.Name <= after || !strings.HasPrefix(row.Name, prefix) || filterByPaused && row.Paused != paused {
 			continue
 		}
 		if n := len(list.Types); n == limit || size >= rest.MaxPageBytes {
-			list.NextCursor = w.LinkNextNamePage(r, list.Types[n-1].Name, scope)
+			list.NextCursor = response.LinkNextNamePage(r, list.Types[n-1].Name, scope)
 			break
 		}
 		list.Types = append(list.Types, h.typeView(row))
 		size += row.Msgsize()
 	}
-	return w.WriteJSON(http.StatusOK, &list)
+	return response.WriteJSON(http.StatusOK, &list)
 }
 
-func (h *Handler) getType(w *rest.Response, r *http.Request, q *rest.Query) error {
+func (h *Handler) getType(response *rest.Response, r *http.Request, q *rest.Query) error {
 	name, err := rest.PathName(r, "name", "a type")
 	if err != nil {
 		return err
 	}
-	if err := h.Backend.EnsureReadConsistency(r.Context(), w, q); err != nil {
+	if err := h.Backend.EnsureReadConsistency(r.Context(), response, q); err != nil {
 		return err
 	}
-	if h.Machine.Type(w.NamespacedKey(name)) == nil {
+	if h.Machine.Type(response.NamespacedKey(name)) == nil {
 		if err := h.Backend.CatchUpWithLeader(r.Context()); err != nil {
 			return err
 		}
 	}
-	return h.writeType(w, http.StatusOK, name)
+	return h.writeType(response, http.StatusOK, name)
 }
 
 // writeType answers with a type as it is now.
-func (h *Handler) writeType(w *rest.Response, status int, name string) error {
-	row := h.Machine.Type(w.NamespacedKey(name))
+func (h *Handler) writeType(r *rest.Response, status int, name string) error {
+	row := h.Machine.Type(r.NamespacedKey(name))
 	if row == nil {
 		return fsm.ErrNoType(name)
 	}
 	applied, _ := h.Machine.AppliedPosition()
-	w.RaiseIndexHeader(applied)
-	w.SetETagRevision(row.Rev)
-	return w.WriteJSON(status, h.typeView(row))
+	r.RaiseIndexHeader(applied)
+	r.SetETagRevision(row.Rev)
+	return r.WriteJSON(status, h.typeView(row))
 }
 
-func (h *Handler) putType(w *rest.Response, r *http.Request, _ *rest.Query) error {
-	spec, err := h.readTypeSpec(w, r)
+func (h *Handler) putType(response *rest.Response, r *http.Request, _ *rest.Query) error {
+	spec, err := h.readTypeSpec(response, r)
 	if err != nil {
 		return err
 	}
-	res, name, err := h.proposeTypeChange(w, r, func(name string, precondition command.Condition) command.Command {
+	res, name, err := h.proposeTypeChange(response, r, func(name string, precondition command.Condition) command.Command {
 		return &command.SetType{Name: name, Precondition: precondition, Spec: *spec}
 	})
 	if err != nil {
@@ -216,37 +216,37 @@ func (h *Handler) putType(w *rest.Response, r *http.Request, _ *rest.Query) erro
 	status := http.StatusOK
 	if !res.Existing {
 		status = http.StatusCreated
-		w.Header().Set("Location", w.NamespacedURL("/v1/types/"+url.PathEscape(name)))
+		response.Header().Set("Location", response.NamespacedURL("/v1/types/"+url.PathEscape(name)))
 	}
-	return h.writeType(w, status, name)
+	return h.writeType(response, status, name)
 }
 
-func (h *Handler) deleteType(w *rest.Response, r *http.Request, _ *rest.Query) error {
-	if err := w.RequireEmptyBody(r); err != nil {
+func (h *Handler) deleteType(response *rest.Response, r *http.Request, _ *rest.Query) error {
+	if err := response.RequireEmptyBody(r); err != nil {
 		return err
 	}
-	_, _, err := h.proposeTypeChange(w, r, func(name string, precondition command.Condition) command.Command {
+	_, _, err := h.proposeTypeChange(response, r, func(name string, precondition command.Condition) command.Command {
 		return &command.DeleteType{Name: name, Precondition: precondition}
 	})
 	if err == nil {
-		w.WriteHeader(http.StatusNoContent)
+		response.WriteHeader(http.StatusNoContent)
 	}
 	return err
 }
 
-func (h *Handler) setTypePaused(w *rest.Response, r *http.Request, p backend.PauseRequest) error {
-	_, name, err := h.proposeTypeChange(w, r, func(name string, precondition command.Condition) command.Command {
+func (h *Handler) setTypePaused(response *rest.Response, r *http.Request, p backend.PauseRequest) error {
+	_, name, err := h.proposeTypeChange(response, r, func(name string, precondition command.Condition) command.Command {
 		return &command.PauseType{Name: name, Precondition: precondition, Paused: p.Paused, Reason: p.Reason, Until: p.Until}
 	})
 	if err != nil {
 		return err
 	}
-	return h.writeType(w, http.StatusOK, name)
+	return h.writeType(response, http.StatusOK, name)
 }
 
 // proposeTypeChange proposes a command about the type that a request names, on the request's
 // condition.
-func (h *Handler) proposeTypeChange(w *rest.Response, r *http.Request, newCommand func(name string, precondition command.Condition) command.Command) (res command.Result, name string, err error) {
+func (h *Handler) proposeTypeChange(response *rest.Response, r *http.Request, newCommand func(name string, precondition command.Condition) command.Command) (res command.Result, name string, err error) {
 	if name, err = rest.PathName(r, "name", "a type"); err != nil {
 		return res, name, err
 	}
@@ -254,29 +254,29 @@ func (h *Handler) proposeTypeChange(w *rest.Response, r *http.Request, newComman
 	if err != nil {
 		return res, name, err
 	}
-	res, err = h.Backend.ProposeCommand(w, r, newCommand(name, precondition))
+	res, err = h.Backend.ProposeCommand(response, r, newCommand(name, precondition))
 	if rest.IsRevisionConflict(err) || precondition.MustExist && errors.Is(err, job.ErrTypeNotFound) {
 		if err := h.Machine.WaitApplied(r.Context(), res.Index); err != nil {
 			return res, name, err
 		}
-		err = typePreconditionError(name, h.Machine.Type(w.NamespacedKey(name)), precondition)
+		err = typePreconditionError(name, h.Machine.Type(response.NamespacedKey(name)), precondition)
 	}
 	return res, name, err
 }
 
 // typePreconditionError refuses a change of a type that is not as the request wants it.
 func typePreconditionError(name string, row *job.Type, precondition command.Condition) error {
-	f := &rest.HTTPError{StatusOverride: http.StatusPreconditionFailed}
+	e := &rest.HTTPError{StatusOverride: http.StatusPreconditionFailed}
 	switch {
 	case row == nil:
-		f.Cause = job.Errorf(job.Conflict, "precondition_failed", "nothing is said of the type %q", name).WithHint("leave If-Match out to describe it")
-		return f
+		e.Cause = job.Errorf(job.Conflict, "precondition_failed", "nothing is said of the type %q", name).WithHint("leave If-Match out to describe it")
+		return e
 	case precondition.MustNotExist:
-		f.Cause = job.Errorf(job.Conflict, "precondition_failed", "something is said of the type %s already", name).WithHint("leave If-None-Match out to replace it")
+		e.Cause = job.Errorf(job.Conflict, "precondition_failed", "something is said of the type %s already", name).WithHint("leave If-None-Match out to replace it")
 	default:
-		f.Cause = job.Errorf(job.Conflict, "precondition_failed", "type %s was changed meanwhile: its revision is %d, not %d", name, row.Rev, precondition.ExpectedRev).
+		e.Cause = job.Errorf(job.Conflict, "precondition_failed", "type %s was changed meanwhile: its revision is %d, not %d", name, row.Rev, precondition.ExpectedRev).
 			WithHint("read it again, and repeat your change on what it is now")
 	}
-	f.CurrentRevision = row.Rev
-	return f
+	e.CurrentRevision = row.Rev
+	return e
 }

@@ -30,9 +30,9 @@ func (h *Handler) workflowDiffRoute() rest.Route {
 	}
 }
 
-func (h *Handler) diffWorkflow(w *rest.Response, r *http.Request, q *rest.Query) error {
+func (h *Handler) diffWorkflow(response *rest.Response, r *http.Request, q *rest.Query) error {
 	from, to := int(q.Integer("from", 0, 1, job.HighestWorkflowVersion)), int(q.Integer("to", 0, 1, job.HighestWorkflowVersion))
-	row, err := h.workflowFromRequest(w, r, q)
+	row, err := h.workflowFromRequest(response, r, q)
 	if err != nil {
 		return err
 	}
@@ -46,7 +46,7 @@ func (h *Handler) diffWorkflow(w *rest.Response, r *http.Request, q *rest.Query)
 	if err != nil {
 		return err
 	}
-	return w.WriteJSON(http.StatusOK, &api.WorkflowDiff{From: from, To: to, Diff: text})
+	return response.WriteJSON(http.StatusOK, &api.WorkflowDiff{From: from, To: to, Diff: text})
 }
 
 // diffVersions returns the unified diff between two versions of a workflow.

@@ -29,36 +29,36 @@ func (h *Handler) workflowPlanRoutes() []rest.Route {
 			Summary:          "Get the JSON Schema of definitions, for editors",
 			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The schema.", JSONBodyType: reflect.TypeFor[api.JSONObject]()}},
 			CurlExample:      `$ORRERY/v1/schemas/workflow.json`,
-			Handle: func(w *rest.Response, r *http.Request, _ *rest.Query) error {
+			Handle: func(response *rest.Response, r *http.Request, _ *rest.Query) error {
 				if _, err := rest.NegotiateMediaType(r, rest.MediaJSON); err != nil {
 					return err
 				}
-				return w.WriteJSON(http.StatusOK, api.JSONObject(workflow.Schema))
+				return response.WriteJSON(http.StatusOK, api.JSONObject(workflow.Schema))
 			},
 		},
 	}
 }
 
-func (h *Handler) planRun(w *rest.Response, r *http.Request, _ *rest.Query) error {
-	name, err := h.RunHandler.PathWorkflowName(w, r)
+func (h *Handler) planRun(response *rest.Response, r *http.Request, _ *rest.Query) error {
+	name, err := h.RunHandler.PathWorkflowName(response, r)
 	if err != nil {
 		return err
 	}
-	c, err := h.RunHandler.ReadStartRunRequest(w, r, name)
+	c, err := h.RunHandler.ReadStartRunRequest(response, r, name)
 	if err != nil {
 		return err
 	}
-	d, err := h.Definitions.Get(r.Context(), w.NamespacedKey(name), c.Spec.Version)
+	d, err := h.Definitions.Get(r.Context(), response.NamespacedKey(name), c.Spec.Version)
 	if err != nil {
 		return err
 	}
-	return w.WriteJSON(http.StatusOK, &api.WorkflowPlan{Version: c.Spec.Version, Input: api.JSONObject(c.Spec.Input), Steps: plannedSteps(r.Context(), d, c.Spec.Input)})
+	return response.WriteJSON(http.StatusOK, &api.WorkflowPlan{Version: c.Spec.Version, Input: api.JSONObject(c.Spec.Input), Steps: plannedSteps(r.Context(), d, c.Spec.Input)})
 }
 
 // planForInput checks an input, and returns what a run of d would do with it.
 func planForInput(ctx context.Context, d *workflow.Definition, rawInput []byte) ([]api.PlannedStep, error) {
-	if f := rest.CheckJSON("the input", rawInput); f != nil {
-		return nil, f
+	if e := rest.CheckJSON("the input", rawInput); e != nil {
+		return nil, e
 	}
 	input, fieldErrs := d.ValidateInput(job.JSON(rawInput))
 	if len(fieldErrs) > 0 {

@@ -173,58 +173,58 @@ func (h *Handler) workflowWriteRoutes() []rest.Route {
 	}
 }
 
-func (h *Handler) listWorkflows(w *rest.Response, r *http.Request, q *rest.Query) error {
+func (h *Handler) listWorkflows(response *rest.Response, r *http.Request, q *rest.Query) error {
 	prefix, limit, scope := q.NonEmptyString("prefix", job.MaxNameBytes), int(q.Integer("limit", 50, 1, rest.MaxPageItems)), q.CursorScope("workflows")
 	after := q.ParseNameCursor(scope)
-	if err := h.Backend.PrepareJSONRead(w, r, q); err != nil {
+	if err := h.Backend.PrepareJSONRead(response, r, q); err != nil {
 		return err
 	}
 	list := api.WorkflowList{Workflows: []*api.Workflow{}}
 	for _, row := range h.Machine.Workflows() {
-		if row.Namespace != w.Namespace || row.Name <= after || !strings.HasPrefix(row.Name, prefix) {
+		if row.Namespace != response.Namespace || row.Name <= after || !strings.HasPrefix(row.Name, prefix) {
 			continue
 		}
 		if n := len(list.Workflows); n == limit {
-			list.NextCursor = w.LinkNextNamePage(r, list.Workflows[n-1].Name, scope)
+			list.NextCursor = response.LinkNextNamePage(r, list.Workflows[n-1].Name, scope)
 			break
 		}
 		list.Workflows = append(list.Workflows, &api.Workflow{Workflow: *row})
 	}
-	return w.WriteJSON(http.StatusOK, &list)
+	return response.WriteJSON(http.StatusOK, &list)
 }
 
 // workflowFromRequest returns the workflow that a request to read names.
-func (h *Handler) workflowFromRequest(w *rest.Response, r *http.Request, q *rest.Query) (*job.Workflow, error) {
+func (h *Handler) workflowFromRequest(response *rest.Response, r *http.Request, q *rest.Query) (*job.Workflow, error) {
 	name, err := rest.PathName(r, "name", "a workflow")
 	if err == nil {
-		err = h.Backend.PrepareJSONRead(w, r, q)
+		err = h.Backend.PrepareJSONRead(response, r, q)
 	}
 	if err != nil {
 		return nil, err
 	}
-	row := h.Machine.Workflow(w.NamespacedKey(name))
+	row := h.Machine.Workflow(response.NamespacedKey(name))
 	if row == nil {
 		if err := h.Backend.CatchUpWithLeader(r.Context()); err != nil {
 			return nil, err
 		}
-		if row = h.Machine.Workflow(w.NamespacedKey(name)); row == nil {
+		if row = h.Machine.Workflow(response.NamespacedKey(name)); row == nil {
 			return nil, fsm.ErrNoWorkflow(name)
 		}
 	}
 	return row, nil
 }
 
-func (h *Handler) getWorkflow(w *rest.Response, r *http.Request, q *rest.Query) error {
+func (h *Handler) getWorkflow(response *rest.Response, r *http.Request, q *rest.Query) error {
 	version := int(q.Integer("version", 0, 1, job.HighestWorkflowVersion))
-	row, err := h.workflowFromRequest(w, r, q)
+	row, err := h.workflowFromRequest(response, r, q)
 	if err != nil {
 		return err
 	}
-	return h.writeWorkflow(w, r, http.StatusOK, row, version)
+	return h.writeWorkflow(response, r, http.StatusOK, row, version)
 }
 
 // writeWorkflow answers with a workflow and one of its definitions; the newest for version 0.
-func (h *Handler) writeWorkflow(w *rest.Response, r *http.Request, status int, row *job.Workflow, version int) error {
+func (h *Handler) writeWorkflow(response *rest.Response, r *http.Request, status int, row *job.Workflow, version int) error {
 	if version == 0 {
 		version = row.Version
 	}
@@ -232,19 +232,19 @@ func (h *Handler) writeWorkflow(w *rest.Response, r *http.Request, status int, r
 	if err != nil {
 		return err
 	}
-	x := &api.Workflow{Workflow: *row, Source: string(v.Source)}
-	x.Version = version
+	workflow := &api.Workflow{Workflow: *row, Source: string(v.Source)}
+	workflow.Version = version
 	if d, err := h.Definitions.Get(r.Context(), row.Key(), version); err == nil {
-		x.Steps, x.Input = d.Graph(), api.JSONObject(d.InputSchema())
+		workflow.Steps, workflow.Input = d.Graph(), api.JSONObject(d.InputSchema())
 	}
 	applied, _ := h.Machine.AppliedPosition()
-	w.RaiseIndexHeader(applied)
-	w.SetETagRevision(row.Rev)
-	return w.WriteJSON(status, x)
+	response.RaiseIndexHeader(applied)
+	response.SetETagRevision(row.Rev)
+	return response.WriteJSON(status, workflow)
 }
 
-func (h *Handler) listVersions(w *rest.Response, r *http.Request, q *rest.Query) error {
-	row, err := h.workflowFromRequest(w, r, q)
+func (h *Handler) listVersions(response *rest.Response, r *http.Request, q *rest.Query) error {
+	row, err := h.workflowFromRequest(response, r, q)
 	if err != nil {
 		return err
 	}
@@ -260,15 +260,15 @@ func (h *Handler) listVersions(w *rest.Response, r *http.Request, q *rest.Query)
 			list.Versions = append(list.Versions, v)
 		}
 	}
-	return w.WriteJSON(http.StatusOK, &list)
+	return response.WriteJSON(http.StatusOK, &list)
 }
 
 // readDefinitionSource reads a body that is a definition. What it returns shares no memory with buffers.
-func (h *Handler) readDefinitionSource(w *rest.Response, r *http.Request) ([]byte, error) {
+func (h *Handler) readDefinitionSource(response *rest.Response, r *http.Request) ([]byte, error) {
 	if _, err := rest.CheckContentType(r, definitionMediaTypes...); err != nil {
 		return nil, err
 	}
-	b, err := w.ReadBody(r, job.MaxDefinitionBytes)
+	b, err := response.ReadBody(r, job.MaxDefinitionBytes)
 	if err != nil {
 		return nil, err
 	}
@@ -276,12 +276,12 @@ func (h *Handler) readDefinitionSource(w *rest.Response, r *http.Request) ([]byt
 	return bytes.Clone(b.Bytes()), nil
 }
 
-func (h *Handler) validateWorkflow(w *rest.Response, r *http.Request, q *rest.Query) error {
+func (h *Handler) validateWorkflow(response *rest.Response, r *http.Request, q *rest.Query) error {
 	input, dryRun := q.String("input")
 	if err := q.Err(); err != nil {
 		return err
 	}
-	source, err := h.readDefinitionSource(w, r)
+	source, err := h.readDefinitionSource(response, r)
 	if err != nil {
 		return err
 	}
@@ -295,7 +295,7 @@ func (h *Handler) validateWorkflow(w *rest.Response, r *http.Request, q *rest.Qu
 			return err
 		}
 	}
-	return w.WriteJSON(http.StatusOK, &check)
+	return response.WriteJSON(http.StatusOK, &check)
 }
 
 // errInvalidDefinition refuses a definition that is wrong.
@@ -308,15 +308,15 @@ func errInvalidDefinition(problems []api.WorkflowProblem) error {
 		}
 		fields = append(fields, job.FieldError{Pointer: p.Path, Detail: text})
 	}
-	f := rest.InvalidFields("invalid_workflow", fields)
-	f.Cause.Message = fields[0].Detail
+	e := rest.InvalidFields("invalid_workflow", fields)
+	e.Cause.Message = fields[0].Detail
 	if n := len(problems) - 1; n > 0 {
-		f.Cause.Message += " (and " + strconv.Itoa(n) + " more)"
+		e.Cause.Message += " (and " + strconv.Itoa(n) + " more)"
 	}
-	return f
+	return e
 }
 
-func (h *Handler) putWorkflow(w *rest.Response, r *http.Request, _ *rest.Query) error {
+func (h *Handler) putWorkflow(response *rest.Response, r *http.Request, _ *rest.Query) error {
 	name, err := rest.PathName(r, "name", "a workflow")
 	if err != nil {
 		return err
@@ -325,7 +325,7 @@ func (h *Handler) putWorkflow(w *rest.Response, r *http.Request, _ *rest.Query) 
 	if err != nil {
 		return err
 	}
-	source, err := h.readDefinitionSource(w, r)
+	source, err := h.readDefinitionSource(response, r)
 	if err != nil {
 		return err
 	}
@@ -336,19 +336,19 @@ func (h *Handler) putWorkflow(w *rest.Response, r *http.Request, _ *rest.Query) 
 	if d.Name != "" && d.Name != name {
 		return rest.InvalidField("invalid_workflow", "workflow", fmt.Sprintf("is %s, and the address names %s", d.Name, name))
 	}
-	if err := h.RunHandler.CheckWebhooksUnique(r.Context(), w.Namespace, d); err != nil {
+	if err := h.RunHandler.CheckWebhooksUnique(r.Context(), response.Namespace, d); err != nil {
 		return err
 	}
 	set := command.SetWorkflow{
 		Name: name, Description: d.Description, Source: source, HasTriggers: len(d.Triggers) > 0, TriggerMemoryBytes: d.HeapBytesIfEventTriggered(),
 		Precondition: precondition,
 	}
-	res, err := h.proposeWorkflowChange(w, r, name, precondition, new(set))
+	res, err := h.proposeWorkflowChange(response, r, name, precondition, new(set))
 	if errors.Is(err, command.ErrDiskFull) && !set.HasTriggers && !precondition.MustExist && !precondition.MustNotExist {
 		// Removing triggers is allowed at every disk level, if the command cannot create a workflow.
-		if old := h.Machine.Workflow(w.NamespacedKey(name)); old != nil && old.HasTriggers {
+		if old := h.Machine.Workflow(response.NamespacedKey(name)); old != nil && old.HasTriggers {
 			set.Precondition.MustExist = true
-			res, err = h.proposeWorkflowChange(w, r, name, precondition, &set)
+			res, err = h.proposeWorkflowChange(response, r, name, precondition, &set)
 		}
 	}
 	if err != nil {
@@ -357,19 +357,19 @@ func (h *Handler) putWorkflow(w *rest.Response, r *http.Request, _ *rest.Query) 
 	status := http.StatusOK
 	if !res.Existing {
 		status = http.StatusCreated
-		w.Header().Set("Location", w.NamespacedURL("/v1/workflows/"+url.PathEscape(name)))
+		response.Header().Set("Location", response.NamespacedURL("/v1/workflows/"+url.PathEscape(name)))
 	}
-	row := h.Machine.Workflow(w.NamespacedKey(name))
+	row := h.Machine.Workflow(response.NamespacedKey(name))
 	if row == nil {
 		return fsm.ErrNoWorkflow(name)
 	}
-	return h.writeWorkflow(w, r, status, row, 0)
+	return h.writeWorkflow(response, r, status, row, 0)
 }
 
-func (h *Handler) deleteWorkflow(w *rest.Response, r *http.Request, _ *rest.Query) error {
+func (h *Handler) deleteWorkflow(response *rest.Response, r *http.Request, _ *rest.Query) error {
 	name, err := rest.PathName(r, "name", "a workflow")
 	if err == nil {
-		err = w.RequireEmptyBody(r)
+		err = response.RequireEmptyBody(r)
 	}
 	if err != nil {
 		return err
@@ -379,13 +379,13 @@ func (h *Handler) deleteWorkflow(w *rest.Response, r *http.Request, _ *rest.Quer
 		return err
 	}
 	c := &command.DeleteWorkflow{Name: name, Precondition: precondition}
-	if _, err := h.proposeWorkflowChange(w, r, name, precondition, c); err != nil {
+	if _, err := h.proposeWorkflowChange(response, r, name, precondition, c); err != nil {
 		if e, ok := errors.AsType[*job.Error](err); ok && e.Code == "runs_open" {
-			return h.addOpenRunsHint(r.Context(), e, job.KeyOf(w.Namespace, name))
+			return h.addOpenRunsHint(r.Context(), e, job.KeyOf(response.Namespace, name))
 		}
 		return err
 	}
-	w.WriteHeader(http.StatusNoContent)
+	response.WriteHeader(http.StatusNoContent)
 	return nil
 }
 
@@ -415,17 +415,17 @@ func (h *Handler) addOpenRunsHint(ctx context.Context, e *job.Error, workflow jo
 }
 
 // proposeWorkflowChange proposes a command about a workflow, on the request's condition.
-func (h *Handler) proposeWorkflowChange(w *rest.Response, r *http.Request, name string, precondition command.Condition, c command.Command) (command.Result, error) {
-	res, err := h.Backend.ProposeCommand(w, r, c)
-	e, ok := rest.PublicProblem(err)
-	if !ok || e.Code != "revision_conflict" && !(precondition.MustExist && e.Code == "workflow_not_found") {
+func (h *Handler) proposeWorkflowChange(response *rest.Response, r *http.Request, name string, precondition command.Condition, c command.Command) (command.Result, error) {
+	res, err := h.Backend.ProposeCommand(response, r, c)
+	p, ok := rest.PublicProblem(err)
+	if !ok || p.Code != "revision_conflict" && !(precondition.MustExist && p.Code == "workflow_not_found") {
 		return res, err
 	}
 	if err := h.Machine.WaitApplied(r.Context(), res.Index); err != nil {
 		return res, err
 	}
 	f := &rest.HTTPError{StatusOverride: http.StatusPreconditionFailed}
-	row := h.Machine.Workflow(w.NamespacedKey(name))
+	row := h.Machine.Workflow(response.NamespacedKey(name))
 	if row == nil {
 		f.Cause = job.Errorf(job.Conflict, "precondition_failed", "there is no workflow %q", name).WithHint("leave If-Match out to make it")
 		return res, f

@@ -9,7 +9,7 @@ import (
 func TestTimersFireInOrder(t *testing.T) {
 	t.Parallel()
 	rnd := rand.New(rand.NewPCG(5, 6)) //nolint:gosec // not a secret
-	var h Queue
+	var q Queue
 	all := make([]Timer, 200)
 	set := map[*Timer]time.Duration{}
 	for range 20_000 {
@@ -17,14 +17,14 @@ func TestTimersFireInOrder(t *testing.T) {
 		switch rnd.IntN(4) {
 		case 0, 1:
 			at := time.Duration(rnd.IntN(1000) + 1)
-			h.Set(tm, at)
+			q.Set(tm, at)
 			set[tm] = at
 		case 2:
-			h.Stop(tm)
+			q.Stop(tm)
 			delete(set, tm)
 		default:
 			now := time.Duration(rnd.IntN(1000))
-			got := h.PopDue(now)
+			got := q.PopDue(now)
 			if got == nil {
 				for _, at := range set {
 					if at <= now {
@@ -43,8 +43,8 @@ func TestTimersFireInOrder(t *testing.T) {
 			}
 			delete(set, got)
 		}
-		if len(h.heap) != len(set) {
-			t.Fatalf("%d are set, want %d", len(h.heap), len(set))
+		if len(q.heap) != len(set) {
+			t.Fatalf("%d are set, want %d", len(q.heap), len(set))
 		}
 	}
 }

@@ -35,22 +35,22 @@ type Job struct {
 	SizeKiB uint32
 }
 
-// Before reports whether j is dispatched before o: higher priority first, then longer waiting.
-func (j Job) Before(o Job) bool {
-	if j.Priority != o.Priority {
-		return j.Priority > o.Priority
+// Before reports whether j is dispatched before job: higher priority first, then longer waiting.
+func (j Job) Before(job Job) bool {
+	if j.Priority != job.Priority {
+		return j.Priority > job.Priority
 	}
-	if j.ReadyAt != o.ReadyAt {
-		return j.ReadyAt < o.ReadyAt
+	if j.ReadyAt != job.ReadyAt {
+		return j.ReadyAt < job.ReadyAt
 	}
-	return j.ID < o.ID
+	return j.ID < job.ID
 }
 
-func (j Job) compare(o Job) int {
+func (j Job) compare(job Job) int {
 	switch {
-	case j.Before(o):
+	case j.Before(job):
 		return -1
-	case o.Before(j):
+	case job.Before(j):
 		return 1
 	default:
 		return 0
@@ -110,15 +110,15 @@ func (w *Window) addUsage(n int) {
 	}
 }
 
-// covers reports whether e sorts into the part of the group that the window holds.
-func (w *Window) covers(e Job) bool { return w.HoldsAllJobs || !w.CoveredThrough.Before(e) }
+// covers reports whether j sorts into the part of the group that the window holds.
+func (w *Window) covers(j Job) bool { return w.HoldsAllJobs || !w.CoveredThrough.Before(j) }
 
-// Add inserts e and returns true, unless e sorts after the end of the window.
-func (w *Window) Add(e Job) bool {
-	if !w.covers(e) {
+// Add inserts j and returns true, unless j sorts after the end of the window.
+func (w *Window) Add(j Job) bool {
+	if !w.covers(j) {
 		return false
 	}
-	w.insertOrUpdate(e)
+	w.insertOrUpdate(j)
 	maxLen := 2 * w.Capacity()
 	if w.SharedUsageOverBudget() {
 		maxLen = w.Capacity() * 5 / 4
@@ -129,17 +129,17 @@ func (w *Window) Add(e Job) bool {
 	return true
 }
 
-func (w *Window) insertOrUpdate(e Job) {
-	if at, ok := w.sortPositionByJob[e.ID]; ok && at == e.position() {
+func (w *Window) insertOrUpdate(j Job) {
+	if at, ok := w.sortPositionByJob[j.ID]; ok && at == j.position() {
 		return
 	}
 	if w.sortPositionByJob == nil {
 		w.sortPositionByJob = make(map[job.ID]sortPosition)
 	}
 	before := len(w.sortPositionByJob)
-	w.sortPositionByJob[e.ID] = e.position()
+	w.sortPositionByJob[j.ID] = j.position()
 	w.addUsage(len(w.sortPositionByJob) - before)
-	w.heap = append(w.heap, e)
+	w.heap = append(w.heap, j)
 	w.siftUp(len(w.heap) - 1)
 }
 
@@ -152,14 +152,14 @@ func (w *Window) Remove(id job.ID) {
 	delete(w.sortPositionByJob, id)
 	w.addUsage(len(w.sortPositionByJob) - before)
 	if len(w.heap) > 2*len(w.sortPositionByJob)+64 {
-		w.heap = slices.DeleteFunc(w.heap, func(e Job) bool { return !w.isLiveEntry(e) })
+		w.heap = slices.DeleteFunc(w.heap, func(j Job) bool { return !w.isLiveEntry(j) })
 		w.heapify()
 	}
 }
 
-func (w *Window) isLiveEntry(e Job) bool {
-	at, ok := w.sortPositionByJob[e.ID]
-	return ok && at == e.position()
+func (w *Window) isLiveEntry(j Job) bool {
+	at, ok := w.sortPositionByJob[j.ID]
+	return ok && at == j.position()
 }
 
 // Head returns the first job.
@@ -175,13 +175,13 @@ func (w *Window) Head() (Job, bool) {
 
 // Pop removes and returns the first job.
 func (w *Window) Pop() (Job, bool) {
-	e, ok := w.Head()
+	j, ok := w.Head()
 	if ok {
-		delete(w.sortPositionByJob, e.ID)
+		delete(w.sortPositionByJob, j.ID)
 		w.addUsage(-1)
 		w.dropHead()
 	}
-	return e, ok
+	return j, ok
 }
 
 // HasJobAhead reports whether a new job with this priority would have to wait for others in its
@@ -190,8 +190,8 @@ func (w *Window) HasJobAhead(priority int) bool {
 	if !w.HoldsAllJobs && int(w.CoveredThrough.Priority) >= priority {
 		return true
 	}
-	e, ok := w.Head()
-	return ok && int(e.Priority) >= priority
+	j, ok := w.Head()
+	return ok && int(j.Priority) >= priority
 }
 
 // NeedsRefill reports whether more jobs should be read from the database.
@@ -202,9 +202,9 @@ func (w *Window) NeedsRefill() bool {
 // Fill inserts jobs that were read from the database, and extends the window to reached, or to the
 // whole group if all is set. A job that is already in the window keeps its newer position.
 func (w *Window) Fill(rows []Job, reached Job, all bool) {
-	for _, e := range rows {
-		if _, ok := w.sortPositionByJob[e.ID]; !ok {
-			w.insertOrUpdate(e)
+	for _, j := range rows {
+		if _, ok := w.sortPositionByJob[j.ID]; !ok {
+			w.insertOrUpdate(j)
 		}
 	}
 	w.HoldsAllJobs = all
@@ -251,20 +251,20 @@ func (w *Window) heapify() {
 }
 
 func (w *Window) siftUp(i int) {
-	e := w.heap[i]
+	j := w.heap[i]
 	for i > 0 {
 		parent := (i - 1) / 2
-		if !e.Before(w.heap[parent]) {
+		if !j.Before(w.heap[parent]) {
 			break
 		}
 		w.heap[i] = w.heap[parent]
 		i = parent
 	}
-	w.heap[i] = e
+	w.heap[i] = j
 }
 
 func (w *Window) siftDown(i int) {
-	e := w.heap[i]
+	j := w.heap[i]
 	for {
 		child := 2*i + 1
 		if child >= len(w.heap) {
@@ -273,13 +273,13 @@ func (w *Window) siftDown(i int) {
 		if r := child + 1; r < len(w.heap) && w.heap[r].Before(w.heap[child]) {
 			child = r
 		}
-		if !w.heap[child].Before(e) {
+		if !w.heap[child].Before(j) {
 			break
 		}
 		w.heap[i] = w.heap[child]
 		i = child
 	}
-	w.heap[i] = e
+	w.heap[i] = j
 }
 
 // IDs returns the IDs of the jobs in the window, in ascending order.

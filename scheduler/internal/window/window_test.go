@@ -10,8 +10,8 @@ import (
 
 func drain(w *Window) []job.ID {
 	var ids []job.ID
-	for e, ok := w.Pop(); ok; e, ok = w.Pop() {
-		ids = append(ids, e.ID)
+	for j, ok := w.Pop(); ok; j, ok = w.Pop() {
+		ids = append(ids, j.ID)
 	}
 	return ids
 }
@@ -20,14 +20,14 @@ func TestWindow(t *testing.T) {
 	t.Parallel()
 	t.Run("higher priority comes first, then longer waiting, then the smaller id", func(t *testing.T) {
 		w := Window{HoldsAllJobs: true}
-		for _, e := range []Job{
+		for _, j := range []Job{
 			{ID: 1, ReadyAt: 10, Priority: 4},
 			{ID: 2, ReadyAt: 5, Priority: 4},
 			{ID: 4, ReadyAt: 20, Priority: 9},
 			{ID: 3, ReadyAt: 20, Priority: 9},
 			{ID: 5, ReadyAt: 1},
 		} {
-			w.Add(e)
+			w.Add(j)
 		}
 		if got, want := drain(&w), []job.ID{3, 4, 2, 1, 5}; !slices.Equal(got, want) {
 			t.Errorf("got %v, want %v", got, want)
@@ -63,8 +63,8 @@ func TestWindow(t *testing.T) {
 		w := Window{CoveredThrough: Job{ID: 9, ReadyAt: 5, Priority: 5}}
 		w.Add(Job{ID: 1, ReadyAt: 1, Priority: 9})
 		w.Fill([]Job{{ID: 1, ReadyAt: 1, Priority: 2}, {ID: 2, ReadyAt: 1, Priority: 4}}, Job{}, true)
-		if e, _ := w.Head(); e.ID != 1 || e.Priority != 9 || w.Len() != 2 {
-			t.Errorf("first is %+v of %d", e, w.Len())
+		if j, _ := w.Head(); j.ID != 1 || j.Priority != 9 || w.Len() != 2 {
+			t.Errorf("first is %+v of %d", j, w.Len())
 		}
 	})
 
@@ -166,8 +166,8 @@ func TestWindow(t *testing.T) {
 		}
 		for _, tt := range tests {
 			t.Run(tt.name, func(t *testing.T) {
-				for _, e := range tt.held {
-					tt.w.insertOrUpdate(e)
+				for _, j := range tt.held {
+					tt.w.insertOrUpdate(j)
 				}
 				if got := tt.w.HasJobAhead(tt.priority); got != tt.want {
 					t.Errorf("got %v", got)
@@ -185,12 +185,12 @@ func TestWindowAgreesWithSortedList(t *testing.T) {
 	for range 50_000 {
 		switch rnd.IntN(5) {
 		case 0, 1:
-			e := Job{ID: job.ID(rnd.IntN(500) + 1), ReadyAt: job.Time(rnd.IntN(100) + 1), Priority: int8(rnd.IntN(10))}
-			if _, exists := model[e.ID]; exists {
+			j := Job{ID: job.ID(rnd.IntN(500) + 1), ReadyAt: job.Time(rnd.IntN(100) + 1), Priority: int8(rnd.IntN(10))}
+			if _, exists := model[j.ID]; exists {
 				continue // a waiting job changes its place only by leaving first
 			}
-			w.Add(e)
-			model[e.ID] = e
+			w.Add(j)
+			model[j.ID] = j
 		case 2:
 			id := job.ID(rnd.IntN(500) + 1)
 			w.Remove(id)
@@ -198,9 +198,9 @@ func TestWindowAgreesWithSortedList(t *testing.T) {
 		default:
 			got, ok := w.Pop()
 			var want Job
-			for _, e := range model {
-				if want.ID == 0 || e.Before(want) {
-					want = e
+			for _, j := range model {
+				if want.ID == 0 || j.Before(want) {
+					want = j
 				}
 			}
 			if ok != (want.ID != 0) || ok && (got.ReadyAt != want.ReadyAt || got.ID != want.ID) {

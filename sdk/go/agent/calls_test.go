@@ -24,18 +24,18 @@ func TestCallAfterReconnect(t *testing.T) {
 			})
 		})
 		call := wire.Message{Call: &wire.Call{CallID: 1, Type: "slow", InitialCreditBytes: 1 << 10}}
-		l := n.acceptAndWelcome()
-		l.send(call)
+		c := n.acceptAndWelcome()
+		c.send(call)
 		synctest.Wait()
-		l.closeNow()
-		l = n.acceptAndWelcome()
-		l.send(call)
+		c.closeNow()
+		c = n.acceptAndWelcome()
+		c.send(call)
 		synctest.Wait()
 		free <- "the first" // the older handler waits at the channel for longer
 		synctest.Wait()
-		expectEqual(t, "messages of a call that nobody waits for", len(l.takeMessages()), 0)
+		expectEqual(t, "messages of a call that nobody waits for", len(c.takeMessages()), 0)
 		free <- "the second"
-		expectSliceEqual(t, "messages of the other", l.takeMessageKinds(), "chunk", "chunk", "reply")
+		expectSliceEqual(t, "messages of the other", c.takeMessageKinds(), "chunk", "chunk", "reply")
 	})
 }
 
@@ -45,16 +45,16 @@ func TestCallWhileDraining(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				h := newBlockingHandler()
 				n := startAgent(t, Config{Slots: 1, DrainTimeout: time.Second}, func(a *Agent) { Handle(a, "hold", h.run) })
-				l := n.acceptAndWelcome()
-				l.send(wire.Message{Call: &wire.Call{CallID: 1, Type: "hold"}})
+				c := n.acceptAndWelcome()
+				c.send(wire.Message{Call: &wire.Call{CallID: 1, Type: "hold"}})
 				synctest.Wait()
 				n.requestDrain()
-				expectSliceEqual(t, "messages", l.takeMessageKinds(), "drain")
+				expectSliceEqual(t, "messages", c.takeMessageKinds(), "drain")
 				if finishes {
 					h.releaseErrCh <- nil
 				}
 				expectEqual(t, "Run", n.waitForAgentExit(), nil)
-				last := l.takeMessages()
+				last := c.takeMessages()
 				if len(last) != 2 || last[0].Reply == nil || (last[0].Reply.Outcome == "completed") != finishes || last[1].Bye == nil {
 					t.Errorf("last words: %+v", last)
 				}

@@ -15,29 +15,29 @@ func TestQueuedAttemptsAreRejected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := newBlockingHandler()
 		n := startAgent(t, Config{Slots: 2}, func(a *Agent) { Handle(a, "hold", h.run) })
-		l := n.acceptAndWelcome()
-		l.send(dispatchMessage(1, 10, "hold"), dispatchMessage(2, 11, "hold"), dispatchMessage(3, 12, "hold"))
-		expectSliceEqual(t, "messages", l.takeMessageKinds(), "ack", "ack", "ack")
+		c := n.acceptAndWelcome()
+		c.send(dispatchMessage(1, 10, "hold"), dispatchMessage(2, 11, "hold"), dispatchMessage(3, 12, "hold"))
+		expectSliceEqual(t, "messages", c.takeMessageKinds(), "ack", "ack", "ack")
 		expectEqual(t, "begun", len(h.takeStartedJobIDs()), 2)
 		time.Sleep(maxSlotWait - time.Second/2)
-		for _, m := range l.takeMessages() {
+		for _, m := range c.takeMessages() {
 			if m.Reject != nil {
 				t.Fatalf("job %d was handed back before anything took long", m.Reject.Job)
 			}
 		}
 		time.Sleep(time.Second)
 		var rejected []job.ID
-		for _, m := range l.takeMessages() {
+		for _, m := range c.takeMessages() {
 			if m.Reject != nil {
 				rejected = append(rejected, m.Reject.Job)
 			}
 		}
 		expectSliceEqual(t, "handed back behind long jobs", rejected, 3)
 		h.releaseErrCh <- nil
-		expectEqual(t, "outcome", l.takeOnlyResult().Outcome, "completed")
+		expectEqual(t, "outcome", c.takeOnlyResult().Outcome, "completed")
 		expectEqual(t, "begun after a slot came free", len(h.takeStartedJobIDs()), 0)
 		h.releaseErrCh <- nil
-		expectEqual(t, "outcome", l.takeOnlyResult().Outcome, "completed")
+		expectEqual(t, "outcome", c.takeOnlyResult().Outcome, "completed")
 	})
 }
 
@@ -46,22 +46,22 @@ func TestStartDeadline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := newBlockingHandler()
 		n := startAgent(t, Config{Slots: 2}, func(a *Agent) { Handle(a, "hold", h.run) })
-		l := n.acceptAndWelcome()
+		c := n.acceptAndWelcome()
 		within := func(d *wire.Dispatch) { d.StartWithinMillis = 3000 }
 		time.Sleep(time.Second) // since the first heartbeat
-		l.send(dispatchMessage(1, 10, "hold", within))
+		c.send(dispatchMessage(1, 10, "hold", within))
 		expectSliceEqual(t, "begun in time", h.takeStartedJobIDs(), 1)
 		time.Sleep(2100 * time.Millisecond)
-		l.send(dispatchMessage(2, 11, "hold", within), dispatchMessage(3, 12, "hold"))
+		c.send(dispatchMessage(2, 11, "hold", within), dispatchMessage(3, 12, "hold"))
 		expectSliceEqual(t, "begun when it is late for one of them", h.takeStartedJobIDs(), 3)
 		var rejected []job.ID
-		for _, m := range l.takeMessages() {
+		for _, m := range c.takeMessages() {
 			if m.Reject != nil {
 				rejected = append(rejected, m.Reject.Job)
 			}
 		}
 		expectSliceEqual(t, "handed back", rejected, 2)
-		l.send(dispatchMessage(2, 13, "hold"))
+		c.send(dispatchMessage(2, 13, "hold"))
 		h.releaseErrCh <- nil
 		expectSliceEqual(t, "begun the next time", h.takeStartedJobIDs(), 2)
 		h.releaseErrCh <- nil
@@ -73,17 +73,17 @@ func TestStartDeadlineWhileDisconnected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := newBlockingHandler()
 		n := startAgent(t, Config{Slots: 1}, func(a *Agent) { Handle(a, "hold", h.run) })
-		l := n.acceptAndWelcome()
-		l.send(dispatchMessage(1, 10, "hold"), dispatchMessage(2, 11, "hold", func(d *wire.Dispatch) { d.StartWithinMillis = 1000 }))
+		c := n.acceptAndWelcome()
+		c.send(dispatchMessage(1, 10, "hold"), dispatchMessage(2, 11, "hold", func(d *wire.Dispatch) { d.StartWithinMillis = 1000 }))
 		expectSliceEqual(t, "begun", h.takeStartedJobIDs(), 1)
-		l.closeNow()
+		c.closeNow()
 		time.Sleep(2 * time.Second)
 		h.releaseErrCh <- nil
 		expectSliceEqual(t, "begun too late", h.takeStartedJobIDs())
-		l = n.acceptAndWelcome()
+		c = n.acceptAndWelcome()
 		synctest.Wait()
 		rejected := false
-		for _, m := range l.takeMessages() {
+		for _, m := range c.takeMessages() {
 			rejected = rejected || m.Reject != nil && m.Reject.Job == 2
 		}
 		expectEqual(t, "handed back over the next connection", rejected, true)
@@ -95,67 +95,67 @@ func TestDrain(t *testing.T) {
 		h := newBlockingHandler()
 		cfg.Slots = 1
 		n := startAgent(t, cfg, func(a *Agent) { Handle(a, "hold", h.run) })
-		l := n.acceptAndWelcome()
-		l.send(dispatchMessage(1, 10, "hold"), dispatchMessage(2, 11, "hold"))
-		expectSliceEqual(t, "messages", l.takeMessageKinds(), "ack", "ack")
+		c := n.acceptAndWelcome()
+		c.send(dispatchMessage(1, 10, "hold"), dispatchMessage(2, 11, "hold"))
+		expectSliceEqual(t, "messages", c.takeMessageKinds(), "ack", "ack")
 		expectSliceEqual(t, "begun", h.takeStartedJobIDs(), 1)
-		return h, n, l
+		return h, n, c
 	}
 	t.Run("what waits is handed back, what runs is finished, then goodbye", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
-			h, n, l := setup(t, Config{})
+			h, n, c := setup(t, Config{})
 			n.requestDrain()
-			msgs := l.takeMessages()
+			msgs := c.takeMessages()
 			if len(msgs) != 2 || msgs[0].Drain == nil || msgs[1].Reject == nil || msgs[1].Reject.Job != 2 {
 				t.Fatalf("got %+v", msgs)
 			}
-			l.send(dispatchMessage(3, 12, "hold")) // crossed the drain
-			expectSliceEqual(t, "messages", l.takeMessageKinds(), "reject")
+			c.send(dispatchMessage(3, 12, "hold")) // crossed the drain
+			expectSliceEqual(t, "messages", c.takeMessageKinds(), "reject")
 			h.releaseErrCh <- nil
-			expectEqual(t, "outcome", l.takeOnlyResult().Outcome, "completed")
+			expectEqual(t, "outcome", c.takeOnlyResult().Outcome, "completed")
 			time.Sleep(time.Second)
 			expectEqual(t, "left before the acknowledgement", len(n.agentRunErrCh), 0)
-			l.send(resultAckMessage(1, 10))
+			c.send(resultAckMessage(1, 10))
 			expectEqual(t, "Run", n.waitForAgentExit(), nil)
-			expectSliceEqual(t, "last words", l.takeMessageKinds(), "bye")
-			expectEqual(t, "held at last", len(l.lastHeartbeat().HeldAttempts), 0)
-			expectEqual(t, "closed in order", l.closedGracefully, true)
+			expectSliceEqual(t, "last words", c.takeMessageKinds(), "bye")
+			expectEqual(t, "held at last", len(c.lastHeartbeat().HeldAttempts), 0)
+			expectEqual(t, "closed in order", c.closedGracefully, true)
 			expectEqual(t, "connections", len(n.dialedConns), 0)
 		})
 	})
 	t.Run("what takes too long is told to stop and not reported", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
-			h, n, l := setup(t, Config{DrainTimeout: 7 * time.Second})
+			h, n, c := setup(t, Config{DrainTimeout: 7 * time.Second})
 			start := time.Now()
 			n.requestDrain()
 			expectEqual(t, "Run", n.waitForAgentExit(), nil)
 			expectEqual(t, "after", time.Since(start), 7*time.Second)
 			expectStopCause(t, h, ErrStopped)
-			expectSliceEqual(t, "messages", l.takeMessageKinds(), "drain", "reject", "start", "bye")
-			expectEqual(t, "held at last", len(l.lastHeartbeat().HeldAttempts), 0)
+			expectSliceEqual(t, "messages", c.takeMessageKinds(), "drain", "reject", "start", "bye")
+			expectEqual(t, "held at last", len(c.lastHeartbeat().HeldAttempts), 0)
 		})
 	})
 	t.Run("a handler that doesn't listen is left behind", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
-			h, n, l := setup(t, Config{DrainTimeout: -1})
+			h, n, c := setup(t, Config{DrainTimeout: -1})
 			h.ignoreCancel = true
 			// Another one, because the first looks at its context.
 			h.releaseErrCh <- nil
-			l.takeOnlyResult()
-			l.send(resultAckMessage(1, 10))
+			c.takeOnlyResult()
+			c.send(resultAckMessage(1, 10))
 			expectSliceEqual(t, "begun", h.takeStartedJobIDs(), 2)
 			n.requestDrain()
 			expectEqual(t, "Run", n.waitForAgentExit(), nil)
-			expectEqual(t, "held at last", len(l.lastHeartbeat().HeldAttempts), 1)
+			expectEqual(t, "held at last", len(c.lastHeartbeat().HeldAttempts), 1)
 			h.releaseErrCh <- nil
 		})
 	})
 	t.Run("draining goes on over a new connection", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
-			h, n, l := setup(t, Config{})
+			h, n, c := setup(t, Config{})
 			n.requestDrain()
-			l.takeMessages()
-			l.closeNow()
+			c.takeMessages()
+			c.closeNow()
 			l2, hello := n.nextConn()
 			expectEqual(t, "draining", hello.Draining, true)
 			expectEqual(t, "held", len(hello.HeldAttempts), 1)
@@ -170,9 +170,9 @@ func TestDrain(t *testing.T) {
 	t.Run("without a connection and without work it ends at once", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			n := startAgent(t, Config{}, func(*Agent) {})
-			l := n.acceptAndWelcome()
+			c := n.acceptAndWelcome()
 			n.failDialsWith(errors.New("no route"))
-			l.closeNow()
+			c.closeNow()
 			synctest.Wait()
 			n.requestDrain()
 			start := time.Now()
@@ -182,28 +182,28 @@ func TestDrain(t *testing.T) {
 	})
 	t.Run("a node can ask for it", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
-			h, n, l := setup(t, Config{})
-			l.send(wire.Message{Drain: &wire.Drain{Reason: "maintenance"}})
-			expectSliceEqual(t, "messages", l.takeMessageKinds(), "drain", "reject")
+			h, n, c := setup(t, Config{})
+			c.send(wire.Message{Drain: &wire.Drain{Reason: "maintenance"}})
+			expectSliceEqual(t, "messages", c.takeMessageKinds(), "drain", "reject")
 			h.releaseErrCh <- nil
-			l.takeOnlyResult()
-			l.send(resultAckMessage(1, 10))
+			c.takeOnlyResult()
+			c.send(resultAckMessage(1, 10))
 			expectEqual(t, "Run", n.waitForAgentExit(), nil)
 		})
 	})
 	t.Run("a node can have it begin anew", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
-			h, n, l := setup(t, Config{})
-			l.send(wire.Message{Drain: &wire.Drain{Restart: true}})
+			h, n, c := setup(t, Config{})
+			c.send(wire.Message{Drain: &wire.Drain{Restart: true}})
 			h.releaseErrCh <- nil
-			l.takeOnlyResult()
-			l.send(resultAckMessage(1, 10))
+			c.takeOnlyResult()
+			c.send(resultAckMessage(1, 10))
 			expectEqual(t, "Run", n.waitForAgentExit(), ErrRestart)
 		})
 	})
 	t.Run("Close doesn't wait for the work", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
-			h, n, l := setup(t, Config{})
+			h, n, c := setup(t, Config{})
 			n.requestDrain()
 			synctest.Wait()
 			if err := n.agent.Close(); err != nil {
@@ -211,7 +211,7 @@ func TestDrain(t *testing.T) {
 			}
 			expectStopCause(t, h, ErrStopped)
 			expectEqual(t, "Run", n.waitForAgentExit(), nil)
-			expectSliceEqual(t, "messages", l.takeMessageKinds(), "drain", "reject", "bye")
+			expectSliceEqual(t, "messages", c.takeMessageKinds(), "drain", "reject", "bye")
 		})
 	})
 	t.Run("Run after Close or a second time is refused", func(t *testing.T) {

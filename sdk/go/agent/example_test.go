@@ -86,8 +86,8 @@ func ExampleAgent_Use() {
 		}
 	}
 	var ended expvar.Map // or a prometheus.CounterVec
-	counted := agent.Observe(func(_ context.Context, j *agent.RawJob, e agent.HandlerOutcome) {
-		ended.Add(j.Type+" "+e.Outcome, 1)
+	counted := agent.Observe(func(_ context.Context, j *agent.RawJob, o agent.HandlerOutcome) {
+		ended.Add(j.Type+" "+o.Outcome, 1)
 	})
 	a.Use(traced, counted, agent.LogTo(slog.New(slog.DiscardHandler)))
 	agent.Handle(a, "email.send", func(ctx context.Context, _ *agent.Job[Email]) (any, error) {

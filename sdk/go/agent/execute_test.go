@@ -215,13 +215,13 @@ func TestAttempt(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				n := startAgent(t, Config{Slots: 1}, tt.handle)
-				l := n.acceptAndWelcome()
+				c := n.acceptAndWelcome()
 				// Twice, to see that the slot is free again.
 				for id := job.ID(1); id <= 2; id++ {
-					l.send(dispatchMessage(id, 10, "t", tt.mods...))
+					c.send(dispatchMessage(id, 10, "t", tt.mods...))
 					time.Sleep(2500 * time.Millisecond)
-					r := l.takeOnlyResult()
-					l.send(wire.Message{ResultAck: &wire.ResultAck{Job: id, Fence: 10, Accepted: true}})
+					r := c.takeOnlyResult()
+					c.send(wire.Message{ResultAck: &wire.ResultAck{Job: id, Fence: 10, Accepted: true}})
 					expectEqual(t, "job", r.Job, id)
 					expectEqual(t, "fence", r.Fence, 10)
 					if r.Error != nil {
@@ -256,9 +256,9 @@ func TestDispatch(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			h := newBlockingHandler()
 			n := startAgent(t, Config{Slots: 2}, func(a *Agent) { Handle(a, "hold", h.run) })
-			l := n.acceptAndWelcome()
-			l.send(dispatchMessage(5, 1, "hold"), dispatchMessage(3, 2, "hold"), dispatchMessage(4, 3, "hold"), dispatchMessage(1, 4, "hold"))
-			expectSliceEqual(t, "messages", l.takeMessageKinds(), "ack", "ack", "ack", "ack")
+			c := n.acceptAndWelcome()
+			c.send(dispatchMessage(5, 1, "hold"), dispatchMessage(3, 2, "hold"), dispatchMessage(4, 3, "hold"), dispatchMessage(1, 4, "hold"))
+			expectSliceEqual(t, "messages", c.takeMessageKinds(), "ack", "ack", "ack", "ack")
 			expectEqual(t, "running", len(h.takeStartedJobIDs()), 2)
 			h.releaseErrCh <- nil
 			expectSliceEqual(t, "next", h.takeStartedJobIDs(), 4)
@@ -270,26 +270,26 @@ func TestDispatch(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			h := newBlockingHandler()
 			n := startAgent(t, Config{Slots: 4}, func(a *Agent) { Handle(a, "hold", h.run) })
-			l := n.acceptAndWelcome()
-			l.send(dispatchMessage(1, 7, "hold"), dispatchMessage(1, 7, "hold"))
-			expectSliceEqual(t, "messages", l.takeMessageKinds(), "ack", "ack")
+			c := n.acceptAndWelcome()
+			c.send(dispatchMessage(1, 7, "hold"), dispatchMessage(1, 7, "hold"))
+			expectSliceEqual(t, "messages", c.takeMessageKinds(), "ack", "ack")
 			expectSliceEqual(t, "begun", h.takeStartedJobIDs(), 1)
 			h.releaseErrCh <- nil
-			expectSliceEqual(t, "messages", l.takeMessageKinds(), "result")
-			l.send(dispatchMessage(1, 7, "hold"))
-			expectSliceEqual(t, "before the result is acknowledged", l.takeMessageKinds(), "ack")
-			l.send(wire.Message{ResultAck: &wire.ResultAck{Job: 1, Fence: 7, Accepted: true}})
-			l.send(dispatchMessage(1, 7, "hold"))
-			expectSliceEqual(t, "after it", l.takeMessageKinds(), "ack")
+			expectSliceEqual(t, "messages", c.takeMessageKinds(), "result")
+			c.send(dispatchMessage(1, 7, "hold"))
+			expectSliceEqual(t, "before the result is acknowledged", c.takeMessageKinds(), "ack")
+			c.send(wire.Message{ResultAck: &wire.ResultAck{Job: 1, Fence: 7, Accepted: true}})
+			c.send(dispatchMessage(1, 7, "hold"))
+			expectSliceEqual(t, "after it", c.takeMessageKinds(), "ack")
 			expectEqual(t, "begun again", len(h.takeStartedJobIDs()), 0)
 		})
 	})
 	t.Run("an unknown type is handed back with the reason", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			n := startAgent(t, Config{}, func(*Agent) {})
-			l := n.acceptAndWelcome()
-			l.send(dispatchMessage(1, 7, "what"))
-			msgs := l.takeMessages()
+			c := n.acceptAndWelcome()
+			c.send(dispatchMessage(1, 7, "what"))
+			msgs := c.takeMessages()
 			if len(msgs) != 1 || msgs[0].Reject == nil || !strings.Contains(msgs[0].Reject.Reason, `"what"`) {
 				t.Fatalf("got %+v", msgs)
 			}
@@ -300,17 +300,17 @@ func TestDispatch(t *testing.T) {
 			h := newBlockingHandler()
 			h.ignoreCancel = true
 			n := startAgent(t, Config{Slots: 4}, func(a *Agent) { Handle(a, "hold", h.run) })
-			l := n.acceptAndWelcome()
-			l.send(dispatchMessage(1, 7, "hold"))
+			c := n.acceptAndWelcome()
+			c.send(dispatchMessage(1, 7, "hold"))
 			expectSliceEqual(t, "begun", h.takeStartedJobIDs(), 1)
-			l.send(dispatchMessage(1, 8, "hold"), dispatchMessage(1, 9, "hold"), dispatchMessage(1, 6, "hold"))
+			c.send(dispatchMessage(1, 8, "hold"), dispatchMessage(1, 9, "hold"), dispatchMessage(1, 6, "hold"))
 			expectEqual(t, "begun beside the older one", len(h.takeStartedJobIDs()), 0)
-			expectSliceEqual(t, "messages", l.takeMessageKinds(), "ack", "ack", "ack")
+			expectSliceEqual(t, "messages", c.takeMessageKinds(), "ack", "ack", "ack")
 			h.releaseErrCh <- nil
 			expectSliceEqual(t, "begun after it", h.takeStartedJobIDs(), 1)
-			expectEqual(t, "messages of the older one", len(l.takeMessages()), 0)
+			expectEqual(t, "messages of the older one", len(c.takeMessages()), 0)
 			h.releaseErrCh <- nil
-			expectEqual(t, "fence", l.takeOnlyResult().Fence, 9)
+			expectEqual(t, "fence", c.takeOnlyResult().Fence, 9)
 			expectEqual(t, "begun in the end", len(h.takeStartedJobIDs()), 0)
 		})
 	})
@@ -318,20 +318,20 @@ func TestDispatch(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			h := newBlockingHandler()
 			n := startAgent(t, Config{Slots: 2}, func(a *Agent) { Handle(a, "hold", h.run) })
-			l := n.acceptAndWelcome()
-			l.send(dispatchMessage(1, 7, "hold"))
+			c := n.acceptAndWelcome()
+			c.send(dispatchMessage(1, 7, "hold"))
 			time.Sleep(900 * time.Millisecond)
 			h.releaseErrCh <- nil
-			expectSliceEqual(t, "short work", l.takeMessageKinds(), "ack", "result")
-			l.send(wire.Message{ResultAck: &wire.ResultAck{Job: 1, Fence: 7, Accepted: true}})
-			l.send(dispatchMessage(2, 8, "hold"))
+			expectSliceEqual(t, "short work", c.takeMessageKinds(), "ack", "result")
+			c.send(wire.Message{ResultAck: &wire.ResultAck{Job: 1, Fence: 7, Accepted: true}})
+			c.send(dispatchMessage(2, 8, "hold"))
 			time.Sleep(1500 * time.Millisecond)
-			msgs := l.takeMessages()
+			msgs := c.takeMessages()
 			if len(msgs) != 2 || msgs[1].Start == nil || msgs[1].Start.Job != 2 || msgs[1].Start.ElapsedMillis < 1000 {
 				t.Fatalf("got %+v", msgs)
 			}
 			time.Sleep(10 * time.Second)
-			expectEqual(t, "told again", len(l.takeMessages()), 0)
+			expectEqual(t, "told again", len(c.takeMessages()), 0)
 		})
 	})
 }
@@ -340,21 +340,21 @@ func TestCancel(t *testing.T) {
 	setup := func(t *testing.T) (*blockingHandler, *fakeConn) {
 		h := newBlockingHandler()
 		n := startAgent(t, Config{Slots: 1}, func(a *Agent) { Handle(a, "hold", h.run) })
-		l := n.acceptAndWelcome()
-		l.send(dispatchMessage(1, 7, "hold"), dispatchMessage(2, 8, "hold"))
+		c := n.acceptAndWelcome()
+		c.send(dispatchMessage(1, 7, "hold"), dispatchMessage(2, 8, "hold"))
 		expectSliceEqual(t, "begun", h.takeStartedJobIDs(), 1)
-		expectSliceEqual(t, "messages", l.takeMessageKinds(), "ack", "ack")
-		return h, l
+		expectSliceEqual(t, "messages", c.takeMessageKinds(), "ack", "ack")
+		return h, c
 	}
 	cancel := func(id job.ID, fence job.Fence, drop bool) wire.Message {
 		return wire.Message{Cancel: &wire.Cancel{Job: id, Fence: fence, Reason: "not needed", Revoked: drop}}
 	}
 	t.Run("running work is told the cause and reported as cancelled", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
-			h, l := setup(t)
-			l.send(cancel(1, 7, false))
+			h, c := setup(t)
+			c.send(cancel(1, 7, false))
 			expectStopCause(t, h, ErrCancelled)
-			r := l.takeOnlyResult()
+			r := c.takeOnlyResult()
 			expectEqual(t, "outcome", r.Outcome, "cancelled")
 			expectEqual(t, "message", r.Error.Message, "the job was cancelled: not needed")
 			expectSliceEqual(t, "next", h.takeStartedJobIDs(), 2)
@@ -362,29 +362,29 @@ func TestCancel(t *testing.T) {
 	})
 	t.Run("waiting work is reported as cancelled and never begins", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
-			h, l := setup(t)
-			l.send(cancel(2, 8, false))
-			expectEqual(t, "outcome", l.takeOnlyResult().Outcome, "cancelled")
+			h, c := setup(t)
+			c.send(cancel(2, 8, false))
+			expectEqual(t, "outcome", c.takeOnlyResult().Outcome, "cancelled")
 			h.releaseErrCh <- nil
 			expectEqual(t, "begun", len(h.takeStartedJobIDs()), 0)
 		})
 	})
 	t.Run("dropped work is stopped and nothing is reported", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
-			h, l := setup(t)
-			l.send(cancel(2, 8, true), cancel(1, 7, true))
+			h, c := setup(t)
+			c.send(cancel(2, 8, true), cancel(1, 7, true))
 			expectStopCause(t, h, ErrDropped)
-			expectEqual(t, "messages", len(l.takeMessages()), 0)
+			expectEqual(t, "messages", len(c.takeMessages()), 0)
 			expectEqual(t, "begun", len(h.takeStartedJobIDs()), 0)
 			time.Sleep(testHeartbeatInterval)
-			expectEqual(t, "held", len(l.lastHeartbeat().HeldAttempts), 0)
+			expectEqual(t, "held", len(c.lastHeartbeat().HeldAttempts), 0)
 		})
 	})
 	t.Run("an old fence cancels nothing", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
-			_, l := setup(t)
-			l.send(cancel(1, 6, false), cancel(99, 7, false))
-			expectEqual(t, "messages", len(l.takeMessages()), 0)
+			_, c := setup(t)
+			c.send(cancel(1, 6, false), cancel(99, 7, false))
+			expectEqual(t, "messages", len(c.takeMessages()), 0)
 		})
 	})
 }
@@ -406,9 +406,9 @@ func TestMiddleware(t *testing.T) {
 			a.Use(wrap("outer"), wrap("inner"))
 			Handle(a, "t", func(context.Context, *Job[job.JSON]) (int, error) { return 1, nil })
 		})
-		l := n.acceptAndWelcome()
-		l.send(dispatchMessage(1, 7, "t"))
-		expectEqual(t, "result", string(l.takeOnlyResult().Result), `"outer(inner(1))"`)
+		c := n.acceptAndWelcome()
+		c.send(dispatchMessage(1, 7, "t"))
+		expectEqual(t, "result", string(c.takeOnlyResult().Result), `"outer(inner(1))"`)
 		expectSliceEqual(t, "trace", trace, "outer before t", "inner before t", "inner after", "outer after")
 	})
 }

@@ -319,9 +319,9 @@ func (e *executor) removeAttempt(at *attempt) {
 		}
 		return
 	}
-	for n := newest; n != nil; n = n.olderAttempt {
-		if n.olderAttempt == at {
-			n.olderAttempt = at.olderAttempt
+	for a := newest; a != nil; a = a.olderAttempt {
+		if a.olderAttempt == at {
+			a.olderAttempt = at.olderAttempt
 			return
 		}
 	}

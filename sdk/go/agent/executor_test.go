@@ -149,20 +149,20 @@ func TestOutbox(t *testing.T) {
 		n := startAgent(t, Config{Slots: slots}, func(a *Agent) {
 			Handle(a, "large", func(context.Context, *Job[job.JSON]) (job.JSON, error) { return large, nil })
 		})
-		l := n.acceptAndWelcome()
+		c := n.acceptAndWelcome()
 		for i := range given {
-			l.send(dispatchMessage(job.ID(i+1), 10, "large"))
+			c.send(dispatchMessage(job.ID(i+1), 10, "large"))
 		}
 		synctest.Wait()
 		done, peak := map[job.ID]bool{}, 0
 		rejected := 0
 		for until := time.Now().Add(time.Minute); len(done)+rejected < given && time.Now().Before(until); time.Sleep(time.Second) {
-			b := n.agent.executor
-			b.mu.Lock()
-			peak = max(peak, b.outbox.retainedBytes)
-			b.mu.Unlock()
+			e := n.agent.executor
+			e.mu.Lock()
+			peak = max(peak, e.outbox.retainedBytes)
+			e.mu.Unlock()
 			var acks []wire.Message
-			for _, m := range l.takeMessages() {
+			for _, m := range c.takeMessages() {
 				switch {
 				case m.Reject != nil:
 					rejected++
@@ -172,7 +172,7 @@ func TestOutbox(t *testing.T) {
 				}
 			}
 			if len(acks) > 0 {
-				l.send(acks...)
+				c.send(acks...)
 			}
 		}
 		if peak > maxOutboxBytes+slots*(job.MaxPayloadBytes+1024) || peak < maxOutboxBytes {

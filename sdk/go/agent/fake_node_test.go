@@ -212,9 +212,9 @@ func (n *fakeNode) dial(_ context.Context, addr string) (frameConn, error) {
 	if n.dialErr != nil {
 		return nil, n.dialErr
 	}
-	l := &fakeConn{t: n.t, addr: addr, toAgent: make(chan []byte, 10_000), closed: make(chan struct{})}
-	n.dialedConns <- l
-	return l, nil
+	c := &fakeConn{t: n.t, addr: addr, toAgent: make(chan []byte, 10_000), closed: make(chan struct{})}
+	n.dialedConns <- c
+	return c, nil
 }
 
 // failDialsWith refuses attempts to connect from now on; nil takes them again.
@@ -234,21 +234,21 @@ func (n *fakeNode) recordedDialTimes() []time.Time {
 // nextConn waits for a connection and returns it with its hello.
 func (n *fakeNode) nextConn() (*fakeConn, *wire.Hello) {
 	n.t.Helper()
-	l := <-n.dialedConns
-	msgs := l.takeMessages()
+	c := <-n.dialedConns
+	msgs := c.takeMessages()
 	if len(msgs) != 1 || msgs[0].Hello == nil {
 		n.t.Fatalf("the first frame is %+v", msgs)
 	}
-	return l, msgs[0].Hello
+	return c, msgs[0].Hello
 }
 
 // acceptAndWelcome waits for a connection and welcomes it.
 func (n *fakeNode) acceptAndWelcome() *fakeConn {
 	n.t.Helper()
-	l, _ := n.nextConn()
-	l.send(wire.Message{Welcome: newWelcome()})
+	c, _ := n.nextConn()
+	c.send(wire.Message{Welcome: newWelcome()})
 	synctest.Wait()
-	return l
+	return c
 }
 
 // waitForAgentExit returns what Run returned.

@@ -23,30 +23,30 @@ func TestHooks(t *testing.T) {
 			Recorded:     func(j *RawJob, accepted bool) { record("job %d with %q: %v", j.ID, j.Payload, accepted) },
 			Dropped:      func(j *RawJob) { record("job %d is dropped", j.ID) },
 		}}, func(a *Agent) { Handle(a, "hold", h.run) })
-		l, _ := n.nextConn()
+		c, _ := n.nextConn()
 		synctest.Wait()
 		expectSliceEqual(t, "told before the welcome", calls)
-		l.send(wire.Message{Welcome: newWelcome()})
-		l.send(dispatchMessage(1, 10, "hold", withPayload(`"a"`)), dispatchMessage(2, 11, "hold"))
+		c.send(wire.Message{Welcome: newWelcome()})
+		c.send(dispatchMessage(1, 10, "hold", withPayload(`"a"`)), dispatchMessage(2, 11, "hold"))
 		synctest.Wait()
 		h.releaseErrCh <- nil
 		h.releaseErrCh <- nil
 		synctest.Wait()
-		l.send(resultAckMessage(1, 10))
-		l.send(resultAckMessage(1, 10)) // once more, which changes nothing
-		l.send(wire.Message{ResultAck: &wire.ResultAck{Job: 2, Fence: 11, Reason: "too late"}})
+		c.send(resultAckMessage(1, 10))
+		c.send(resultAckMessage(1, 10)) // once more, which changes nothing
+		c.send(wire.Message{ResultAck: &wire.ResultAck{Job: 2, Fence: 11, Reason: "too late"}})
 		synctest.Wait()
 		// The third ends and is dropped; the fourth is dropped before it ends, so there
 		// is no result to speak of.
-		l.send(dispatchMessage(3, 12, "hold"))
+		c.send(dispatchMessage(3, 12, "hold"))
 		synctest.Wait()
 		h.releaseErrCh <- nil
 		synctest.Wait()
-		l.send(dispatchMessage(4, 13, "hold"))
+		c.send(dispatchMessage(4, 13, "hold"))
 		synctest.Wait()
-		l.send(wire.Message{Beat: &wire.Beat{RevokedAttempts: []wire.HeldAttempt{{Job: 3, Fence: 12}, {Job: 4, Fence: 13}}}}, resultAckMessage(3, 12))
+		c.send(wire.Message{Beat: &wire.Beat{RevokedAttempts: []wire.HeldAttempt{{Job: 3, Fence: 12}, {Job: 4, Fence: 13}}}}, resultAckMessage(3, 12))
 		synctest.Wait()
-		l.closeNow()
+		c.closeNow()
 		n.acceptAndWelcome()
 		synctest.Wait()
 		expectSliceEqual(t, "told", calls, "connected", `job 1 with "\"a\"": true`, `job 2 with "": false`,

@@ -67,10 +67,10 @@ func (l *sessionLease) recordHeartbeat(now time.Time) uint64 {
 // handleAck takes the answer to heartbeat seq. One that was never sent in this
 // session changes nothing.
 func (l *sessionLease) handleAck(seq uint64) {
-	for i, b := range l.unackedHeartbeats {
-		if b.seq == seq {
-			if b.sentAt.After(l.renewedAt) {
-				l.renewedAt = b.sentAt
+	for i, h := range l.unackedHeartbeats {
+		if h.seq == seq {
+			if h.sentAt.After(l.renewedAt) {
+				l.renewedAt = h.sentAt
 			}
 			l.unackedHeartbeats = l.unackedHeartbeats[:copy(l.unackedHeartbeats, l.unackedHeartbeats[i+1:])]
 			return

@@ -124,12 +124,12 @@ func TestLease(t *testing.T) {
 				l.send(dispatchMessage(1, 10, "slow"))
 				time.Sleep(testHeartbeatInterval)
 				l.send(wire.Message{Cancel: &wire.Cancel{Job: 1, Fence: 10, Revoked: true}})
-				b := n.agent.executor
+				e := n.agent.executor
 				listed := func() int {
 					synctest.Wait()
-					b.mu.Lock()
-					defer b.mu.Unlock()
-					held, _ := b.listHeldAndUnacked()
+					e.mu.Lock()
+					defer e.mu.Unlock()
+					held, _ := e.listHeldAndUnacked()
 					return len(held)
 				}
 				expectEqual(t, "held while the handler ends", listed(), 1)
@@ -281,10 +281,10 @@ func TestLease(t *testing.T) {
 
 			// The clock jumps; then the handler, the queue and the reader are all
 			// free to go on.
-			b := n.agent.executor
-			b.mu.Lock()
-			b.now = func() time.Time { return time.Now().Add(time.Minute) }
-			b.mu.Unlock()
+			e := n.agent.executor
+			e.mu.Lock()
+			e.now = func() time.Time { return time.Now().Add(time.Minute) }
+			e.mu.Unlock()
 			l.send(dispatchMessage(4, 13, "hold"))
 			h.releaseErrCh <- nil
 			expectEqual(t, "begun with a lease that has ended", len(h.takeStartedJobIDs()), 0)
@@ -303,10 +303,10 @@ func TestLease(t *testing.T) {
 			l.send(dispatchMessage(1, 10, "hold"))
 			synctest.Wait()
 			l.setIgnoreHeartbeats(true)
-			b := n.agent.executor
-			b.mu.Lock()
-			b.now = func() time.Time { return time.Now().Add(time.Minute) }
-			b.mu.Unlock()
+			e := n.agent.executor
+			e.mu.Lock()
+			e.now = func() time.Time { return time.Now().Add(time.Minute) }
+			e.mu.Unlock()
 			time.Sleep(busyTickInterval)
 			expectStopCause(t, h, ErrLeaseLost)
 			for _, m := range l.takeMessages() {

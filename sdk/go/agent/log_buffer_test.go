@@ -20,11 +20,11 @@ import (
 func runAndCollectMessages(t *testing.T, fn func(context.Context, *Job[job.JSON]) (int, error)) []wire.Message {
 	t.Helper()
 	n := startAgent(t, Config{}, func(a *Agent) { Handle(a, "t", fn) })
-	l := n.acceptAndWelcome()
-	l.send(dispatchMessage(1, 7, "t"))
+	c := n.acceptAndWelcome()
+	c.send(dispatchMessage(1, 7, "t"))
 	time.Sleep(time.Minute)
 	var jobMessages []wire.Message
-	for _, m := range l.takeMessages() {
+	for _, m := range c.takeMessages() {
 		if m.Log != nil || m.Progress != nil || m.Result != nil {
 			jobMessages = append(jobMessages, m)
 			if m.Result != nil {

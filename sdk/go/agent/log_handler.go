@@ -44,13 +44,13 @@ func (h *jobLogHandler) Handle(_ context.Context, r slog.Record) error {
 
 // WithAttrs returns a handler that adds attrs to each record.
 func (h *jobLogHandler) WithAttrs(attrs []slog.Attr) slog.Handler {
-	c := *h
-	b := []byte(c.formattedAttrs)
+	handler := *h
+	b := []byte(handler.formattedAttrs)
 	for _, a := range attrs {
-		b = appendAttr(b, c.groupPrefix, a)
+		b = appendAttr(b, handler.groupPrefix, a)
 	}
-	c.formattedAttrs = string(b)
-	return &c
+	handler.formattedAttrs = string(b)
+	return &handler
 }
 
 // WithGroup returns a handler that puts the group's name before the keys that
@@ -59,9 +59,9 @@ func (h *jobLogHandler) WithGroup(name string) slog.Handler {
 	if name == "" {
 		return h
 	}
-	c := *h
-	c.groupPrefix += name + "."
-	return &c
+	handler := *h
+	handler.groupPrefix += name + "."
+	return &handler
 }
 
 func levelName(l slog.Level) string {

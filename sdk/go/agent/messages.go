@@ -68,26 +68,26 @@ type messageInbox struct {
 }
 
 func (a *Agent) handleUserMessage(p *wire.Post) {
-	b := &a.messageInbox
-	if b.handler == nil {
+	i := &a.messageInbox
+	if i.handler == nil {
 		return
 	}
-	b.mu.Lock()
-	defer b.mu.Unlock()
+	i.mu.Lock()
+	defer i.mu.Unlock()
 	size := len(p.Data) + len(p.Bytes) + wire.ChunkOverheadBytes
-	if b.queuedBytes > 0 && b.queuedBytes+size > maxInboxBytes {
+	if i.queuedBytes > 0 && i.queuedBytes+size > maxInboxBytes {
 		a.log.Warn("message dropped, as too many wait", "topic", p.Topic)
 		return
 	}
-	b.messages, b.queuedBytes = append(b.messages, p), b.queuedBytes+size
-	if !b.deliveryLoopRunning {
-		b.deliveryLoopRunning = true
+	i.messages, i.queuedBytes = append(i.messages, p), i.queuedBytes+size
+	if !i.deliveryLoopRunning {
+		i.deliveryLoopRunning = true
 		go a.deliverMessages()
 	}
 }
 
 func (a *Agent) deliverMessages() {
-	b := &a.messageInbox
+	i := &a.messageInbox
 	ctx, cancel := context.WithCancel(a.executor.baseCtx)
 	defer cancel()
 	go func() {
@@ -98,16 +98,16 @@ func (a *Agent) deliverMessages() {
 		}
 	}()
 	for {
-		b.mu.Lock()
-		if len(b.messages) == 0 || ctx.Err() != nil {
-			b.messages, b.queuedBytes, b.deliveryLoopRunning = nil, 0, false
-			b.mu.Unlock()
+		i.mu.Lock()
+		if len(i.messages) == 0 || ctx.Err() != nil {
+			i.messages, i.queuedBytes, i.deliveryLoopRunning = nil, 0, false
+			i.mu.Unlock()
 			return
 		}
-		p := b.messages[0]
-		b.messages = b.messages[1:]
-		b.queuedBytes -= len(p.Data) + len(p.Bytes) + wire.ChunkOverheadBytes
-		b.mu.Unlock()
-		b.handler(ctx, Message{Topic: p.Topic, Data: p.Data, Bytes: p.Bytes})
+		p := i.messages[0]
+		i.messages = i.messages[1:]
+		i.queuedBytes -= len(p.Data) + len(p.Bytes) + wire.ChunkOverheadBytes
+		i.mu.Unlock()
+		i.handler(ctx, Message{Topic: p.Topic, Data: p.Data, Bytes: p.Bytes})
 	}
 }

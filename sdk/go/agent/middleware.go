@@ -28,7 +28,7 @@ type HandlerOutcome struct {
 // Observe returns a middleware that calls fn when a handler has ended, for metrics and traces. What
 // fn does counts as time of the attempt. A panic of the handler is an error for it, and for the
 // middleware around it; the job's record has its stack all the same.
-func Observe(fn func(ctx context.Context, j *RawJob, e HandlerOutcome)) Middleware {
+func Observe(fn func(ctx context.Context, j *RawJob, o HandlerOutcome)) Middleware {
 	return func(next HandlerFunc) HandlerFunc {
 		return func(ctx context.Context, j *RawJob) (out any, err error) {
 			start, returned := time.Now(), false
@@ -36,12 +36,12 @@ func Observe(fn func(ctx context.Context, j *RawJob, e HandlerOutcome)) Middlewa
 				if !returned {
 					out, err = nil, errorFromPanic(recover())
 				}
-				e := HandlerOutcome{Outcome: "completed", Err: err, Duration: time.Since(start)}
+				o := HandlerOutcome{Outcome: "completed", Err: err, Duration: time.Since(start)}
 				if r := new(wire.Result); err != nil {
 					setErrorOutcome(r, context.Cause(ctx), err)
-					e.Outcome = r.Outcome
+					o.Outcome = r.Outcome
 				}
-				fn(ctx, j, e)
+				fn(ctx, j, o)
 			}()
 			out, err = next(ctx, j)
 			returned = true
@@ -53,16 +53,16 @@ func Observe(fn func(ctx context.Context, j *RawJob, e HandlerOutcome)) Middlewa
 // LogTo returns a middleware that writes a line into the program's own log for each handler that has
 // ended: at level info, and at warn when it has failed or timed out.
 func LogTo(log *slog.Logger) Middleware {
-	return Observe(func(ctx context.Context, j *RawJob, e HandlerOutcome) {
+	return Observe(func(ctx context.Context, j *RawJob, o HandlerOutcome) {
 		level := slog.LevelInfo
-		attrs := []slog.Attr{slog.String("type", j.Type), slog.String("outcome", e.Outcome), slog.Duration("took", e.Duration)}
+		attrs := []slog.Attr{slog.String("type", j.Type), slog.String("outcome", o.Outcome), slog.Duration("took", o.Duration)}
 		if !j.IsCall() {
 			attrs = append(attrs, slog.Int64("job_id", int64(j.ID)), slog.Int("attempt", j.Attempt))
 		}
-		if e.Err != nil {
-			attrs = append(attrs, slog.Any("error", e.Err))
+		if o.Err != nil {
+			attrs = append(attrs, slog.Any("error", o.Err))
 		}
-		if e.Outcome == "failed" || e.Outcome == "timed_out" {
+		if o.Outcome == "failed" || o.Outcome == "timed_out" {
 			level = slog.LevelWarn
 		}
 		log.LogAttrs(ctx, level, "handler ended", attrs...)

@@ -35,7 +35,7 @@ func TestObserve(t *testing.T) {
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			var got []HandlerOutcome
-			h := Observe(func(_ context.Context, j *RawJob, e HandlerOutcome) { got = append(got, e) })(tt.handler)
+			h := Observe(func(_ context.Context, j *RawJob, o HandlerOutcome) { got = append(got, o) })(tt.handler)
 			_, err := h(tt.ctx, &RawJob{Type: "t"})
 			if len(got) != 1 || got[0].Outcome != tt.outcome || !errors.Is(got[0].Err, err) {
 				t.Fatalf("got %+v, %v", got, err)
@@ -54,10 +54,10 @@ func TestObserve(t *testing.T) {
 	})
 	t.Run("sees_a_goroutine_that_ends", func(t *testing.T) {
 		ended := make(chan HandlerOutcome, 1)
-		h := Observe(func(_ context.Context, _ *RawJob, e HandlerOutcome) { ended <- e })(func(context.Context, *RawJob) (any, error) { runtime.Goexit(); return nil, nil })
+		h := Observe(func(_ context.Context, _ *RawJob, o HandlerOutcome) { ended <- o })(func(context.Context, *RawJob) (any, error) { runtime.Goexit(); return nil, nil })
 		go func() { _, _ = h(t.Context(), &RawJob{}) }()
-		if e := <-ended; e.Outcome != "failed" {
-			t.Errorf("got %+v", e)
+		if o := <-ended; o.Outcome != "failed" {
+			t.Errorf("got %+v", o)
 		}
 	})
 }

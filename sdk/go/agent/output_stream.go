@@ -31,32 +31,32 @@ func (at *attempt) sendChunk(m *wire.Chunk) error {
 	at.logBuffer.mu.Lock()
 	m.PrecedingLogSeq = at.logBuffer.lastLineSeq
 	at.logBuffer.mu.Unlock()
-	p := &at.outputStream
+	s := &at.outputStream
 	for {
 		link := at.sendQueue.disconnectCh.Load()
-		p.mu.Lock()
-		if link != p.creditedConnection {
-			p.creditedConnection, p.creditBytes = link, wire.InitialOutputCredit
+		s.mu.Lock()
+		if link != s.creditedConnection {
+			s.creditedConnection, s.creditBytes = link, wire.InitialOutputCredit
 		}
 		switch {
-		case p.closed:
-			p.mu.Unlock()
+		case s.closed:
+			s.mu.Unlock()
 			return errHandlerReturned
-		case link == nil || p.creditBytes > 0:
-			m.OutputOffset = p.nextByteOffset
-			p.nextByteOffset += m.OutputLength()
-			p.creditBytes -= m.CreditCost()
+		case link == nil || s.creditBytes > 0:
+			m.OutputOffset = s.nextByteOffset
+			s.nextByteOffset += m.OutputLength()
+			s.creditBytes -= m.CreditCost()
 			if !at.revoked.Load() {
 				at.sendQueue.queueControl(wire.Message{Chunk: m})
 			}
-			p.mu.Unlock()
+			s.mu.Unlock()
 			return nil
 		}
-		if p.creditAdded == nil {
-			p.creditAdded = make(chan struct{}, 1)
+		if s.creditAdded == nil {
+			s.creditAdded = make(chan struct{}, 1)
 		}
-		more := p.creditAdded
-		p.mu.Unlock()
+		more := s.creditAdded
+		s.mu.Unlock()
 		select {
 		case <-more:
 		case <-*link:

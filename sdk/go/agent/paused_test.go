@@ -44,17 +44,17 @@ func TestPausedProcess(t *testing.T) {
 
 	short := newWelcome()
 	short.LeaseMillis, short.LeaseMarginMillis, short.HeartbeatIntervalMillis = 1500, 300, 300
-	l := <-n.acceptedConns
-	defer l.closeNow()
-	if l.nextMessage().Hello == nil {
+	c := <-n.acceptedConns
+	defer c.closeNow()
+	if c.nextMessage().Hello == nil {
 		t.Fatal("the first message is no hello")
 	}
-	l.send(wire.Message{Welcome: short})
-	l.send(dispatchMessage(1, 10, "hold"), dispatchMessage(2, 11, "hold"))
+	c.send(wire.Message{Welcome: short})
+	c.send(dispatchMessage(1, 10, "hold"), dispatchMessage(2, 11, "hold"))
 	for started := false; !started; {
-		m := l.nextMessage()
+		m := c.nextMessage()
 		if m.Heartbeat != nil {
-			l.send(wire.Message{Beat: &wire.Beat{HeartbeatSeq: m.Heartbeat.Seq}})
+			c.send(wire.Message{Beat: &wire.Beat{HeartbeatSeq: m.Heartbeat.Seq}})
 		}
 		started = m.Log != nil && m.Log.Job == 1
 	}
@@ -67,7 +67,7 @@ func TestPausedProcess(t *testing.T) {
 		t.Fatalf("the process is not stopped: %v, %v", status, err)
 	}
 	time.Sleep(2 * time.Duration(short.LeaseMillis) * time.Millisecond) // the lease has to pass
-	l.send(dispatchMessage(3, 12, "hold"))
+	c.send(dispatchMessage(3, 12, "hold"))
 	if err := cmd.Process.Signal(syscall.SIGCONT); err != nil {
 		t.Fatal(err)
 	}
@@ -75,7 +75,7 @@ func TestPausedProcess(t *testing.T) {
 	// Heartbeats get no answer until the handler has been told.
 	notified := false
 	for {
-		switch m := l.nextMessage(); {
+		switch m := c.nextMessage(); {
 		case m.Log != nil && m.Log.Job == 1:
 			if text := m.Log.Lines[0].Text; text != "ended: "+ErrLeaseLost.Error() {
 				t.Errorf("the handler logged %q", text)
@@ -88,7 +88,7 @@ func TestPausedProcess(t *testing.T) {
 		case m.Result != nil:
 			t.Fatalf("a result was reported: %+v", m.Result)
 		case m.Heartbeat != nil && notified:
-			l.send(wire.Message{Beat: &wire.Beat{HeartbeatSeq: m.Heartbeat.Seq, RevokedAttempts: []wire.HeldAttempt{{Job: 2, Fence: 11}}}})
+			c.send(wire.Message{Beat: &wire.Beat{HeartbeatSeq: m.Heartbeat.Seq, RevokedAttempts: []wire.HeldAttempt{{Job: 2, Fence: 11}}}})
 		}
 	}
 }

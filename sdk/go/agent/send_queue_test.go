@@ -7,18 +7,18 @@ import (
 )
 
 func TestResultIsSentAfterJobOutput(t *testing.T) {
-	o := newSendQueue()
-	o.startSession(nil)
+	q := newSendQueue()
+	q.startSession(nil)
 	for range 3 { // each leaves room in its frame for a result, and none for the next part
-		o.queueControl(wire.Message{Chunk: &wire.Chunk{Job: 1, Fence: 10, Bytes: make([]byte, wire.TargetFrameSize*2/3)}})
+		q.queueControl(wire.Message{Chunk: &wire.Chunk{Job: 1, Fence: 10, Bytes: make([]byte, wire.TargetFrameSize*2/3)}})
 	}
 	for _, r := range []*wire.Result{{Job: 2, Fence: 10, TotalOutputBytes: 1}, {Job: 1, Fence: 10, TotalOutputBytes: 1}} {
-		at := &attempt{sendQueue: o}
+		at := &attempt{sendQueue: q}
 		at.result = r
-		o.queueResult(at)
+		q.queueResult(at)
 	}
 	var kinds []string
-	for f := new(frameBuilder); o.fillNextFrame(f); {
+	for f := new(frameBuilder); q.fillNextFrame(f); {
 		for _, m := range f.msgs {
 			kinds = append(kinds, m.Kind().String())
 		}

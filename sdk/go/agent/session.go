@@ -131,18 +131,18 @@ func (s *session) readFrame(before []wire.Message) ([]wire.Message, error) {
 
 // handleMessage carries out one message.
 func (s *session) handleMessage(m *wire.Message) {
-	b := s.agent.executor
+	e := s.agent.executor
 	switch {
 	case m.Dispatch != nil:
-		b.handleDispatch(m.Dispatch)
+		e.handleDispatch(m.Dispatch)
 	case m.ResultAck != nil:
-		b.handleResultAck(m.ResultAck)
+		e.handleResultAck(m.ResultAck)
 	case m.LogAck != nil:
-		b.handleLogAck(m.LogAck)
+		e.handleLogAck(m.LogAck)
 	case m.CheckpointAck != nil:
-		b.handleCheckpointAck(m.CheckpointAck)
+		e.handleCheckpointAck(m.CheckpointAck)
 	case m.StepAck != nil:
-		b.handleStepAck(m.StepAck)
+		e.handleStepAck(m.StepAck)
 	case m.Twin != nil:
 		s.agent.twin.handleDesired(m.Twin)
 	case m.TwinAck != nil:
@@ -154,18 +154,18 @@ func (s *session) handleMessage(m *wire.Message) {
 	case m.Chunk != nil:
 		s.agent.callRegistry.handleChunk(m.Chunk)
 	case m.Credit != nil && m.Credit.Job != 0:
-		b.handleOutputCredit(m.Credit)
+		e.handleOutputCredit(m.Credit)
 	case m.Credit != nil:
 		s.agent.callRegistry.handleCredit(m.Credit)
 	case m.Hangup != nil:
 		s.agent.callRegistry.handleHangup(m.Hangup)
 	case m.Beat != nil:
-		b.handleHeartbeatAck(m.Beat)
+		e.handleHeartbeatAck(m.Beat)
 	case m.Cancel != nil:
-		b.handleCancel(m.Cancel)
+		e.handleCancel(m.Cancel)
 	case m.Welcome != nil: // of a new leader
 		s.agent.learnNodeAddrs(m.Welcome.NodeURLs, s.nodeAddr)
-		b.handleNewLeader(m.Welcome)
+		e.handleNewLeader(m.Welcome)
 		notifyNonBlocking(s.agent.twin.reconnected)
 		s.agent.forwardToLocalSchedules(m)
 	case m.Schedules != nil, m.TicksAck != nil:

@@ -25,13 +25,13 @@ func TestReconnect(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			h := newBlockingHandler()
 			n := startAgent(t, Config{Slots: 2}, func(a *Agent) { Handle(a, "hold", h.run) })
-			l := n.acceptAndWelcome()
-			l.send(dispatchMessage(1, 10, "hold"), dispatchMessage(2, 11, "hold"), dispatchMessage(3, 12, "hold"))
+			conn := n.acceptAndWelcome()
+			conn.send(dispatchMessage(1, 10, "hold"), dispatchMessage(2, 11, "hold"), dispatchMessage(3, 12, "hold"))
 			expectEqual(t, "running", len(h.takeStartedJobIDs()), 2)
 			h.releaseErrCh <- nil // one of them; its result goes out and is not acknowledged
-			sent := l.takeOnlyResult()
+			sent := conn.takeOnlyResult()
 			expectSliceEqual(t, "begun", h.takeStartedJobIDs(), 3)
-			l.closeNow()
+			conn.closeNow()
 
 			l2, hello := n.nextConn()
 			expectEqual(t, "outbox", fmt.Sprint(hello.UnackedResults), fmt.Sprintf("[{%d %d false}]", sent.Job, sent.Fence))
@@ -55,12 +55,12 @@ func TestReconnect(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			h := newBlockingHandler()
 			n := startAgent(t, Config{Slots: 2}, func(a *Agent) { Handle(a, "hold", h.run) })
-			l := n.acceptAndWelcome()
-			l.send(dispatchMessage(1, 10, "hold"), dispatchMessage(2, 11, "hold"), dispatchMessage(3, 12, "hold"))
+			conn := n.acceptAndWelcome()
+			conn.send(dispatchMessage(1, 10, "hold"), dispatchMessage(2, 11, "hold"), dispatchMessage(3, 12, "hold"))
 			synctest.Wait()
 			h.releaseErrCh <- nil
-			done := l.takeOnlyResult()
-			l.closeNow()
+			done := conn.takeOnlyResult()
+			conn.closeNow()
 			l2, hello := n.nextConn()
 			w := newWelcome()
 			w.RevokedAttempts = append(hello.HeldAttempts, hello.UnackedResults...)
@@ -77,37 +77,37 @@ func TestReconnect(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			h := newBlockingHandler()
 			n := startAgent(t, Config{}, func(a *Agent) { Handle(a, "hold", h.run) })
-			l := n.acceptAndWelcome()
-			l.send(dispatchMessage(1, 10, "hold"))
+			conn := n.acceptAndWelcome()
+			conn.send(dispatchMessage(1, 10, "hold"))
 			synctest.Wait()
 			h.releaseErrCh <- nil
-			expectSliceEqual(t, "messages", l.takeMessageKinds(), "ack", "result")
+			expectSliceEqual(t, "messages", conn.takeMessageKinds(), "ack", "result")
 			time.Sleep(testHeartbeatInterval)
-			expectEqual(t, "listed", len(l.lastHeartbeat().UnackedResults), 1)
+			expectEqual(t, "listed", len(conn.lastHeartbeat().UnackedResults), 1)
 			time.Sleep(2 * testHeartbeatInterval)
-			expectSliceEqual(t, "messages", l.takeMessageKinds(), "result")
-			l.send(resultAckMessage(1, 10))
+			expectSliceEqual(t, "messages", conn.takeMessageKinds(), "result")
+			conn.send(resultAckMessage(1, 10))
 			time.Sleep(5 * testHeartbeatInterval)
-			expectEqual(t, "after the answer", len(l.takeMessages()), 0)
+			expectEqual(t, "after the answer", len(conn.takeMessages()), 0)
 		})
 	})
 	t.Run("a new leader's welcome on the same connection gets results and starts again", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			h := newBlockingHandler()
 			n := startAgent(t, Config{Slots: 2}, func(a *Agent) { Handle(a, "hold", h.run) })
-			l := n.acceptAndWelcome()
-			l.send(dispatchMessage(1, 10, "hold"), dispatchMessage(2, 11, "hold"), dispatchMessage(3, 12, "hold"))
+			conn := n.acceptAndWelcome()
+			conn.send(dispatchMessage(1, 10, "hold"), dispatchMessage(2, 11, "hold"), dispatchMessage(3, 12, "hold"))
 			synctest.Wait()
 			h.releaseErrCh <- nil
 			time.Sleep(1100 * time.Millisecond)
-			expectSliceEqual(t, "messages", l.takeMessageKinds(), "ack", "ack", "ack", "result", "start", "start")
+			expectSliceEqual(t, "messages", conn.takeMessageKinds(), "ack", "ack", "ack", "result", "start", "start")
 			w := newWelcome()
 			w.RevokedAttempts = []wire.HeldAttempt{{Job: 3, Fence: 12}}
-			l.send(wire.Message{Welcome: w})
+			conn.send(wire.Message{Welcome: w})
 			expectStopCause(t, h, ErrDropped)
 			time.Sleep(time.Second)
 			// They are about different jobs, and nothing promises their order.
-			expectSliceEqual(t, "messages", slices.Sorted(slices.Values(l.takeMessageKinds())), "result", "start")
+			expectSliceEqual(t, "messages", slices.Sorted(slices.Values(conn.takeMessageKinds())), "result", "start")
 		})
 	})
 	t.Run("addresses are tried in turn, those learnt from nodes too", func(t *testing.T) {
@@ -115,22 +115,22 @@ func TestReconnect(t *testing.T) {
 			n := startAgent(t, Config{Addrs: []string{"two:1", "http://three/base/"}}, func(*Agent) {})
 			seen := map[string]int{}
 			for range 3 {
-				l, _ := n.nextConn()
-				seen[l.addr]++
-				l.closeNow()
+				conn, _ := n.nextConn()
+				seen[conn.addr]++
+				conn.closeNow()
 			}
 			for _, addr := range []string{"http://one", "http://two:1", "http://three/base"} {
 				expectEqual(t, addr, seen[addr], 1)
 			}
-			l, _ := n.nextConn()
+			conn, _ := n.nextConn()
 			w := newWelcome()
 			w.NodeURLs = []string{"http://four", "http://one", "::bad::", "ftp://five"}
-			l.send(wire.Message{Welcome: w})
-			l.send(wire.Message{Bye: &wire.Bye{Reason: "moving", Reconnect: true}})
+			conn.send(wire.Message{Welcome: w})
+			conn.send(wire.Message{Bye: &wire.Bye{Reason: "moving", Reconnect: true}})
 			for range 4 {
-				l, _ := n.nextConn()
-				seen[l.addr]++
-				l.closeNow()
+				conn, _ := n.nextConn()
+				seen[conn.addr]++
+				conn.closeNow()
 			}
 			expectEqual(t, "tries of the learnt one", seen["http://four"], 1)
 			expectEqual(t, "addresses", len(seen), 4)
@@ -142,12 +142,12 @@ func TestReconnect(t *testing.T) {
 			n := startAgent(t, Config{Addrs: []string{"two:1"}, Log: slog.New(slog.NewTextHandler(&logs, nil))}, func(*Agent) {})
 			var last time.Time
 			for i := range 8 {
-				l := n.acceptAndWelcome()
+				conn := n.acceptAndWelcome()
 				if pause := time.Since(last); i > 0 && pause < duplicateIDMinBackoff<<(i-1)/2 {
 					t.Errorf("connected again after %s, the %d. time", pause, i)
 				}
 				time.Sleep(6 * time.Second) // the other one has waited too
-				l.send(wire.Message{Error: &wire.Error{Code: "replaced", Message: "the agent has connected again"}})
+				conn.send(wire.Message{Error: &wire.Error{Code: "replaced", Message: "the agent has connected again"}})
 				synctest.Wait()
 				last = time.Now()
 			}
@@ -165,7 +165,7 @@ func TestReconnect(t *testing.T) {
 				<-n.dialedConns // the agent may have been faster than the refusal
 			}
 			n.failDialsWith(nil)
-			l := n.acceptAndWelcome()
+			conn := n.acceptAndWelcome()
 			tries := n.recordedDialTimes()
 			longest := time.Duration(0)
 			for i := 2; i < len(tries); i++ {
@@ -179,7 +179,7 @@ func TestReconnect(t *testing.T) {
 				t.Errorf("the longest of the pauses is %s", longest)
 			}
 			time.Sleep(stableSessionDuration)
-			l.closeNow()
+			conn.closeNow()
 			start := time.Now()
 			n.nextConn()
 			if pause := time.Since(start); pause > 3*minReconnectBackoff {
@@ -198,10 +198,10 @@ func TestReconnect(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			h := newBlockingHandler()
 			n := startAgent(t, Config{}, func(a *Agent) { Handle(a, "hold", h.run) })
-			l := n.acceptAndWelcome()
-			l.send(dispatchMessage(1, 10, "hold"))
+			conn := n.acceptAndWelcome()
+			conn.send(dispatchMessage(1, 10, "hold"))
 			expectEqual(t, "running", len(h.takeStartedJobIDs()), 1)
-			l.setIgnoreHeartbeats(true)
+			conn.setIgnoreHeartbeats(true)
 			_, hello := n.nextConn()
 			expectEqual(t, "held", len(hello.HeldAttempts), 1)
 			expectEqual(t, "told to stop", len(h.stopCauseCh), 0)
@@ -215,12 +215,12 @@ func TestNodeRejectsAgent(t *testing.T) {
 		fail func(*fakeNode)
 	}{
 		{"instead of a welcome", func(n *fakeNode) {
-			l, _ := n.nextConn()
-			l.send(wire.Message{Error: &wire.Error{Code: "protocol", Message: "too old", Fatal: true}})
+			c, _ := n.nextConn()
+			c.send(wire.Message{Error: &wire.Error{Code: "protocol", Message: "too old", Fatal: true}})
 		}},
 		{"later", func(n *fakeNode) {
-			l := n.acceptAndWelcome()
-			l.send(wire.Message{Error: &wire.Error{Code: "protocol", Message: "too old", Fatal: true}})
+			c := n.acceptAndWelcome()
+			c.send(wire.Message{Error: &wire.Error{Code: "protocol", Message: "too old", Fatal: true}})
 		}},
 	} {
 		t.Run("an error that is final ends Run, "+tt.name, func(t *testing.T) {
@@ -238,17 +238,17 @@ func TestNodeRejectsAgent(t *testing.T) {
 	t.Run("an error that isn't final doesn't", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			n := startAgent(t, Config{}, func(*Agent) {})
-			l := n.acceptAndWelcome()
-			l.send(wire.Message{Error: &wire.Error{Code: "replaced", Message: "connected twice"}})
+			c := n.acceptAndWelcome()
+			c.send(wire.Message{Error: &wire.Error{Code: "replaced", Message: "connected twice"}})
 			n.acceptAndWelcome()
 		})
 	})
 	t.Run("a message that the node has ignored leaves the connection as it is", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			n := startAgent(t, Config{}, func(a *Agent) { Handle(a, "echo", func(context.Context, *Job[int]) (int, error) { return 1, nil }) })
-			l := n.acceptAndWelcome()
-			l.send(wire.Message{Error: &wire.Error{Code: "unexpected_message", Message: "what is that?", IgnoredMessageKind: "twin"}}, dispatchMessage(1, 10, "echo"))
-			if got := l.takeMessageKinds(); !slices.Contains(got, "result") {
+			c := n.acceptAndWelcome()
+			c.send(wire.Message{Error: &wire.Error{Code: "unexpected_message", Message: "what is that?", IgnoredMessageKind: "twin"}}, dispatchMessage(1, 10, "echo"))
+			if got := c.takeMessageKinds(); !slices.Contains(got, "result") {
 				t.Errorf("the agent answered %q", got)
 			}
 		})

@@ -22,8 +22,8 @@ func TestResultSpool(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h, dir, after := newBlockingHandler(), t.TempDir(), t.TempDir()
 		handle := func(a *Agent) { Handle(a, "hold", h.run) }
-		l := startAgent(t, Config{ID: "a", Outbox: dir}, handle).acceptAndWelcome()
-		l.send(dispatchMessage(1, 10, "hold"))
+		c := startAgent(t, Config{ID: "a", Outbox: dir}, handle).acceptAndWelcome()
+		c.send(dispatchMessage(1, 10, "hold"))
 		h.releaseErrCh <- nil
 		<-time.After(unackedSpoolDelay + 2*busyTickInterval)
 		synctest.Wait()

@@ -58,9 +58,9 @@ func (n *fakeWSNode) handle(w http.ResponseWriter, r *http.Request) {
 	}
 	ws.SetReadLimit(wire.MaxFrameSize)
 	format, _ := wire.FormatForSubprotocol(ws.Subprotocol())
-	l := &fakeWSNodeConn{t: n.t, ws: ws, format: format, closeRequested: make(chan struct{})}
-	n.acceptedConns <- l
-	<-l.closeRequested
+	c := &fakeWSNodeConn{t: n.t, ws: ws, format: format, closeRequested: make(chan struct{})}
+	n.acceptedConns <- c
+	<-c.closeRequested
 	_ = ws.CloseNow()
 }
 
@@ -124,13 +124,13 @@ func (c *fakeWSNodeConn) send(msgs ...wire.Message) {
 // acceptAndWelcome waits for a connection and welcomes it.
 func (n *fakeWSNode) acceptAndWelcome() (*fakeWSNodeConn, *wire.Hello) {
 	n.t.Helper()
-	l := <-n.acceptedConns
-	hello := l.nextMessage().Hello
+	c := <-n.acceptedConns
+	hello := c.nextMessage().Hello
 	if hello == nil {
 		n.t.Fatal("the first message is no hello")
 	}
-	l.send(wire.Message{Welcome: newWelcome()})
-	return l, hello
+	c.send(wire.Message{Welcome: newWelcome()})
+	return c, hello
 }
 
 // closeNow breaks the connection.
@@ -176,30 +176,30 @@ func TestWebSocket(t *testing.T) {
 				Addrs: []string{n.URL}, Token: "tok", ID: "a1", Name: "box", Group: "g", Slots: 3, Format: format,
 				Labels: map[string]string{"gpu": "a100"}, Queues: []string{"q1", "q2"}, Version: "1.2",
 			}, registerEchoHandler)
-			l, hello := n.acceptAndWelcome()
-			defer l.closeNow()
+			c, hello := n.acceptAndWelcome()
+			defer c.closeNow()
 			got, _ := json.Marshal(hello)
 			want := `{"protocol":1,"id":"a1","name":"box","group":"g","labels":{"gpu":"a100"},"capabilities":[{"type":"echo"}],"queues":["q1","q2"],"slots":3,"version":"1.2","sdk":"orrery-go"}`
 			expectEqual(t, "hello", string(got), want)
-			l.send(dispatchMessage(1, 7, "echo", withPayload(`{"a":"<é>"}`)))
-			expectEqual(t, "ack", l.nextNonHeartbeat().Ack.Job, 1)
-			expectEqual(t, "result", string(l.nextResult().Result), `{"a":"<é>"}`)
-			l.send(dispatchMessage(2, 8, "echo", func(d *wire.Dispatch) { d.PayloadBytes = []byte{0, 255} }))
-			expectEqual(t, "bytes", string(l.nextResult().ResultBytes), "\x00\xff")
+			c.send(dispatchMessage(1, 7, "echo", withPayload(`{"a":"<é>"}`)))
+			expectEqual(t, "ack", c.nextNonHeartbeat().Ack.Job, 1)
+			expectEqual(t, "result", string(c.nextResult().Result), `{"a":"<é>"}`)
+			c.send(dispatchMessage(2, 8, "echo", func(d *wire.Dispatch) { d.PayloadBytes = []byte{0, 255} }))
+			expectEqual(t, "bytes", string(c.nextResult().ResultBytes), "\x00\xff")
 		})
 		t.Run("payloads and results of the largest size in "+format.String(), func(t *testing.T) {
 			n := newFakeWSNode(t, httptest.NewServer)
 			runAgent(t, Config{Addrs: []string{n.URL}, Format: format}, registerEchoHandler)
-			l, _ := n.acceptAndWelcome()
-			defer l.closeNow()
+			c, _ := n.acceptAndWelcome()
+			defer c.closeNow()
 			raw := bytes.Repeat([]byte{0xff}, job.MaxPayloadBytes)
-			l.send(dispatchMessage(1, 7, "echo", func(d *wire.Dispatch) { d.PayloadBytes = raw }))
-			if r := l.nextResult(); !bytes.Equal(r.ResultBytes, raw) {
+			c.send(dispatchMessage(1, 7, "echo", func(d *wire.Dispatch) { d.PayloadBytes = raw }))
+			if r := c.nextResult(); !bytes.Equal(r.ResultBytes, raw) {
 				t.Errorf("%d bytes came back", len(r.ResultBytes))
 			}
 			text := `"` + strings.Repeat("x", job.MaxPayloadBytes-2) + `"`
-			l.send(dispatchMessage(2, 8, "echo", withPayload(text)))
-			if r := l.nextResult(); string(r.Result) != text {
+			c.send(dispatchMessage(2, 8, "echo", withPayload(text)))
+			if r := c.nextResult(); string(r.Result) != text {
 				t.Errorf("%d bytes came back", len(r.Result))
 			}
 		})
@@ -207,16 +207,16 @@ func TestWebSocket(t *testing.T) {
 	t.Run("TLS", func(t *testing.T) {
 		n := newFakeWSNode(t, httptest.NewTLSServer)
 		runAgent(t, Config{Addrs: []string{"wss" + strings.TrimPrefix(n.URL, "https")}, HTTP: n.Client()}, registerEchoHandler)
-		l, _ := n.acceptAndWelcome()
-		l.closeNow()
+		c, _ := n.acceptAndWelcome()
+		c.closeNow()
 	})
 	t.Run("a result survives the connection on which it was lost", func(t *testing.T) {
 		n := newFakeWSNode(t, httptest.NewServer)
 		runAgent(t, Config{Addrs: []string{n.URL}}, registerEchoHandler)
-		l, _ := n.acceptAndWelcome()
-		l.send(dispatchMessage(1, 7, "echo", withPayload(`1`)))
-		l.nextResult()
-		l.closeNow()
+		c, _ := n.acceptAndWelcome()
+		c.send(dispatchMessage(1, 7, "echo", withPayload(`1`)))
+		c.nextResult()
+		c.closeNow()
 		l2, hello := n.acceptAndWelcome()
 		defer l2.closeNow()
 		expectSliceEqual(t, "outbox", hello.UnackedResults, wire.HeldAttempt{Job: 1, Fence: 7})
@@ -231,18 +231,18 @@ func TestWebSocket(t *testing.T) {
 		addr := dead.Addr().String()
 		_ = dead.Close()
 		runAgent(t, Config{Addrs: []string{addr, n.URL}}, registerEchoHandler)
-		l, _ := n.acceptAndWelcome()
-		l.closeNow()
+		c, _ := n.acceptAndWelcome()
+		c.closeNow()
 		l2, _ := n.acceptAndWelcome()
 		l2.closeNow()
 	})
 	t.Run("frames that are no frames end the connection", func(t *testing.T) {
 		n := newFakeWSNode(t, httptest.NewServer)
 		runAgent(t, Config{Addrs: []string{n.URL}}, registerEchoHandler)
-		l, _ := n.acceptAndWelcome()
-		_ = l.ws.Write(t.Context(), websocket.MessageBinary, []byte("\xc1nonsense"))
+		c, _ := n.acceptAndWelcome()
+		_ = c.ws.Write(t.Context(), websocket.MessageBinary, []byte("\xc1nonsense"))
 		l2, _ := n.acceptAndWelcome()
-		l.closeNow()
+		c.closeNow()
 		l2.closeNow()
 	})
 }
@@ -289,8 +289,8 @@ func TestHandshakeRefused(t *testing.T) {
 			return true
 		}
 		runAgent(t, Config{Addrs: []string{n.URL}}, registerEchoHandler)
-		l, _ := n.acceptAndWelcome()
-		l.closeNow()
+		c, _ := n.acceptAndWelcome()
+		c.closeNow()
 		l2, _ := n.acceptAndWelcome()
 		l2.closeNow()
 	})
@@ -306,8 +306,8 @@ func TestHandshakeRefused(t *testing.T) {
 		}
 		log := make(lineChanWriter, 100)
 		runAgent(t, Config{Addrs: []string{n.URL}, Log: slog.New(slog.NewTextHandler(log, nil))}, registerEchoHandler)
-		l, _ := n.acceptAndWelcome()
-		defer l.closeNow()
+		c, _ := n.acceptAndWelcome()
+		defer c.closeNow()
 		if line := <-log; !strings.Contains(line, "the answer is 503, Unauthorized: the token is not known") {
 			t.Errorf("log: %s", line)
 		}

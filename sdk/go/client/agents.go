@@ -59,8 +59,8 @@ func (c *Client) UncordonAgent(ctx context.Context, id string) (*api.Agent, erro
 }
 
 // OrderAgent has an agent end, begin anew, or drain, when its jobs have ended.
-func (c *Client) OrderAgent(ctx context.Context, id string, to job.OrderAction, o api.AgentStopRequest) (*api.Agent, error) {
-	return c.changeAgent(ctx, http.MethodPost, id, "/"+to.String(), o)
+func (c *Client) OrderAgent(ctx context.Context, id string, to job.OrderAction, r api.AgentStopRequest) (*api.Agent, error) {
+	return c.changeAgent(ctx, http.MethodPost, id, "/"+to.String(), r)
 }
 
 func (c *Client) changeAgent(ctx context.Context, method, id, verb string, body any) (*api.Agent, error) {
@@ -98,8 +98,8 @@ func (s *SelectedAgents) Uncordon(ctx context.Context) (*api.AgentActionResult, 
 }
 
 // Order is OrderAgent for all of them.
-func (s *SelectedAgents) Order(ctx context.Context, to job.OrderAction, o api.AgentStopRequest) (*api.AgentActionResult, error) {
-	return s.applyAction(ctx, http.MethodPost, "/"+to.String(), o)
+func (s *SelectedAgents) Order(ctx context.Context, to job.OrderAction, r api.AgentStopRequest) (*api.AgentActionResult, error) {
+	return s.applyAction(ctx, http.MethodPost, "/"+to.String(), r)
 }
 
 func (s *SelectedAgents) applyAction(ctx context.Context, method, verb string, body any) (*api.AgentActionResult, error) {

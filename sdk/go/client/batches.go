@@ -127,8 +127,8 @@ func (c *Client) Batches(ctx context.Context, opts BatchListOptions) iter.Seq2[*
 		q.Set("parent", opts.Parent.String())
 	}
 	return paginate(opts.Limit, opts.PageSize, q, func(q url.Values) ([]*api.Batch, string, error) {
-		var p api.BatchList
-		err := c.doAndDecode(ctx, request{method: http.MethodGet, path: "/v1/batches", query: q}, &p)
-		return p.Batches, p.NextCursor, err
+		var l api.BatchList
+		err := c.doAndDecode(ctx, request{method: http.MethodGet, path: "/v1/batches", query: q}, &l)
+		return l.Batches, l.NextCursor, err
 	})
 }

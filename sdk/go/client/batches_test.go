@@ -10,15 +10,15 @@ import (
 )
 
 func TestCreateBatch(t *testing.T) {
-	b := newFakeServer(t, respondWith(201, `{"id":7,"state":"running","jobs":{"pending":2},"progress":{"total":2},"job_ids":[8,9]}`))
-	x, err := b.client.CreateBatch(t.Context(), api.BatchDefinition{
+	s := newFakeServer(t, respondWith(201, `{"id":7,"state":"running","jobs":{"pending":2},"progress":{"total":2},"job_ids":[8,9]}`))
+	batch, err := s.client.CreateBatch(t.Context(), api.BatchDefinition{
 		Description: "d", Parent: 3, Jobs: []api.Submission{{Type: "a", Delay: time.Second}, {Type: "b"}},
 		OnSuccess: &api.ScheduleTemplate{Type: "c", ExpiresIn: time.Hour},
 	}, client.Attempt{Job: 5, Fence: 6})
-	if err != nil || x.ID != 7 || x.State != job.BatchRunning || x.Jobs[job.Pending] != 2 || len(x.JobIDs) != 2 || x.Progress.Total != 2 {
-		t.Fatalf("got %+v, %v", x, err)
+	if err != nil || batch.ID != 7 || batch.State != job.BatchRunning || batch.Jobs[job.Pending] != 2 || len(batch.JobIDs) != 2 || batch.Progress.Total != 2 {
+		t.Fatalf("got %+v, %v", batch, err)
 	}
-	c := b.requests()[0]
+	c := s.requests()[0]
 	want := `{"description":"d","parent":3,"jobs":[{"type":"a","delay":"1s"},{"type":"b"}],"on_success":{"type":"c","expires_in":"1h"}}`
 	if c.body != want || c.path != "/v1/batches" || c.query.Encode() != "fence=6&from=5" {
 		t.Errorf("%s?%s\n%s, want\n%s", c.path, c.query.Encode(), c.body, want)
@@ -26,26 +26,26 @@ func TestCreateBatch(t *testing.T) {
 }
 
 func TestAddToBatch(t *testing.T) {
-	b := newFakeServer(t, respondWith(200, `{"items":[{"status":201,"id":8}],"accepted":1}`))
-	res, err := b.client.AddToBatch(t.Context(), 7, []api.Submission{{Type: "a"}}, client.AddOptions{Atomic: true})
+	s := newFakeServer(t, respondWith(200, `{"items":[{"status":201,"id":8}],"accepted":1}`))
+	res, err := s.client.AddToBatch(t.Context(), 7, []api.Submission{{Type: "a"}}, client.AddOptions{Atomic: true})
 	if err != nil || res.Items[0].ID != 8 {
 		t.Errorf("got %+v, %v", res, err)
 	}
-	if c := b.requests()[0]; c.path != "/v1/batches/7/jobs" || c.query.Encode() != "atomic=true" || c.body != `[{"type":"a"}]` {
+	if c := s.requests()[0]; c.path != "/v1/batches/7/jobs" || c.query.Encode() != "atomic=true" || c.body != `[{"type":"a"}]` {
 		t.Errorf("%s?%s %s", c.path, c.query.Encode(), c.body)
 	}
-	if _, err := b.client.AddToBatch(t.Context(), 7, nil, client.AddOptions{}); err != nil || len(b.requests()) != 1 {
+	if _, err := s.client.AddToBatch(t.Context(), 7, nil, client.AddOptions{}); err != nil || len(s.requests()) != 1 {
 		t.Errorf("nothing was added with %v", err)
 	}
 }
 
 func TestWaitBatch(t *testing.T) {
-	b := newFakeServer(t, respondWith(200, `{"id":7,"state":"running"}`), dropConnection, dropConnection, respondWith(200, `{"id":7,"state":"failed"}`))
-	x, err := b.client.WaitBatch(t.Context(), 7)
-	if err != nil || x.State != job.BatchFailed {
-		t.Errorf("got %+v, %v", x, err)
+	s := newFakeServer(t, respondWith(200, `{"id":7,"state":"running"}`), dropConnection, dropConnection, respondWith(200, `{"id":7,"state":"failed"}`))
+	batch, err := s.client.WaitBatch(t.Context(), 7)
+	if err != nil || batch.State != job.BatchFailed {
+		t.Errorf("got %+v, %v", batch, err)
 	}
-	if got := b.requests()[0].query.Get("wait"); got != "30s" {
+	if got := s.requests()[0].query.Get("wait"); got != "30s" {
 		t.Errorf("wait %q", got)
 	}
 }

@@ -41,21 +41,21 @@ func (s *fakeServer) requests() []recordedRequest {
 // requests with the last handler.
 func newFakeServer(t *testing.T, responses ...http.HandlerFunc) *fakeServer {
 	t.Helper()
-	b := &fakeServer{}
-	b.server = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	s := &fakeServer{}
+	s.server = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
-		b.mu.Lock()
-		n := len(b.recordedRequests)
-		b.recordedRequests = append(b.recordedRequests, recordedRequest{r.Method, r.URL.EscapedPath(), r.URL.Query(), r.Header.Clone(), string(body)})
-		b.mu.Unlock()
+		s.mu.Lock()
+		n := len(s.recordedRequests)
+		s.recordedRequests = append(s.recordedRequests, recordedRequest{r.Method, r.URL.EscapedPath(), r.URL.Query(), r.Header.Clone(), string(body)})
+		s.mu.Unlock()
 		responses[min(n, len(responses)-1)](w, r)
 	}))
-	t.Cleanup(b.server.Close)
+	t.Cleanup(s.server.Close)
 	var err error
-	if b.client, err = client.New(client.Config{Addr: b.server.URL, Token: "secret"}); err != nil {
+	if s.client, err = client.New(client.Config{Addr: s.server.URL, Token: "secret"}); err != nil {
 		t.Fatal(err)
 	}
-	return b
+	return s
 }
 
 func respondWith(status int, body string) http.HandlerFunc {
@@ -128,21 +128,21 @@ func TestNew(t *testing.T) {
 }
 
 func TestQueue(t *testing.T) {
-	b := newFakeServer(t, respondWith(200, `{"name":"a/b","counts":{"completed":3}}`), respondWith(200, `{"name":"c"}`))
-	if q, err := b.client.Queue(t.Context(), "a/b", true); err != nil || q.Name != "a/b" || q.Counts[job.Completed] != 3 {
+	s := newFakeServer(t, respondWith(200, `{"name":"a/b","counts":{"completed":3}}`), respondWith(200, `{"name":"c"}`))
+	if q, err := s.client.Queue(t.Context(), "a/b", true); err != nil || q.Name != "a/b" || q.Counts[job.Completed] != 3 {
 		t.Fatalf("queue %+v, %v", q, err)
 	}
-	if q, err := b.client.Queue(t.Context(), "c", false); err != nil || q.Name != "c" {
+	if q, err := s.client.Queue(t.Context(), "c", false); err != nil || q.Name != "c" {
 		t.Fatalf("queue %+v, %v", q, err)
 	}
-	seen := b.requests()
+	seen := s.requests()
 	if seen[0].path != "/v1/queues/a%2Fb" || seen[0].query.Get("consistency") != "linearizable" || len(seen[1].query) != 0 {
 		t.Errorf("requests %+v", seen)
 	}
 }
 
 func TestQueuesAndDeadLetters(t *testing.T) {
-	b := newFakeServer(t,
+	s := newFakeServer(t,
 		respondWith(200, `{"queues":[{"name":"a/b","paused":true,"reason":"r","counts":{"pending":3,"failed":1}}]}`),
 		respondWith(200, `{}`),
 		respondWith(204, ``),
@@ -150,54 +150,54 @@ func TestQueuesAndDeadLetters(t *testing.T) {
 		respondWith(200, `{"matched":2,"changed":0}`),
 		respondWith(200, `{"matched":2,"changed":2}`),
 	)
-	qs, err := b.client.Queues(t.Context())
+	qs, err := s.client.Queues(t.Context())
 	if err != nil || qs[0].Name != "a/b" || qs[0].Counts[job.Pending] != 3 {
 		t.Fatalf("queues %+v, %v", qs, err)
 	}
-	if err := b.client.PauseQueue(t.Context(), "a/b", "deploy"); err != nil {
+	if err := s.client.PauseQueue(t.Context(), "a/b", "deploy"); err != nil {
 		t.Fatal(err)
 	}
-	if err := b.client.DeleteQueue(t.Context(), "a/b"); err != nil {
+	if err := s.client.DeleteQueue(t.Context(), "a/b"); err != nil {
 		t.Fatal(err)
 	}
-	d, err := b.client.DeadLetters(t.Context(), client.DeadLetterOptions{Filter: client.Filter{Types: []string{"x"}}, Limit: 5, Linearizable: true})
+	d, err := s.client.DeadLetters(t.Context(), client.DeadLetterOptions{Filter: client.Filter{Types: []string{"x"}}, Limit: 5, Linearizable: true})
 	if err != nil || d.Groups[0].Count != 2 || d.Jobs[0].State != job.Failed {
 		t.Fatalf("dead letters %+v, %v", d, err)
 	}
-	if a, err := b.client.Purge(t.Context(), client.DeadLetterSelection{Filter: &client.Filter{}, DryRun: true}); err != nil || a.Matched != 2 {
+	if a, err := s.client.Purge(t.Context(), client.DeadLetterSelection{Filter: &client.Filter{}, DryRun: true}); err != nil || a.Matched != 2 {
 		t.Fatalf("preview %+v, %v", a, err)
 	}
-	if a, err := b.client.Redrive(t.Context(), client.DeadLetterSelection{IDs: []job.ID{3, 4}}); err != nil || a.Changed != 2 {
+	if a, err := s.client.Redrive(t.Context(), client.DeadLetterSelection{IDs: []job.ID{3, 4}}); err != nil || a.Changed != 2 {
 		t.Fatalf("redrive %+v, %v", a, err)
 	}
 	want := []string{
 		"GET /v1/queues ", `POST /v1/queues/a%2Fb/pause {"reason":"deploy"}`, "DELETE /v1/queues/a%2Fb ", "GET /v1/dead-letters ",
 		`POST /v1/dead-letters/purge {"filter":{}}`, `POST /v1/dead-letters/redrive {"ids":[3,4]}`,
 	}
-	for i, c := range b.requests() {
+	for i, c := range s.requests() {
 		if got := c.method + " " + c.path + " " + c.body; got != want[i] {
 			t.Errorf("request %d is %s, want %s", i, got, want[i])
 		}
 	}
-	if got := b.requests()[3].query.Encode(); got != "consistency=linearizable&limit=5&type=x" {
+	if got := s.requests()[3].query.Encode(); got != "consistency=linearizable&limit=5&type=x" {
 		t.Errorf("dead letters were asked for with %s", got)
 	}
-	if q := b.requests()[4].query["dry_run"]; len(q) != 1 || q[0] != "true" {
+	if q := s.requests()[4].query["dry_run"]; len(q) != 1 || q[0] != "true" {
 		t.Errorf("dry_run %v", q)
 	}
 }
 
 func TestAgents(t *testing.T) {
-	b := newFakeServer(t,
+	s := newFakeServer(t,
 		respondWith(200, `{"agents":[{"id":"a1","name":"n","slots":4,"status":"ready","load":{"held":2,"slots":4}},{"id":"a2","status":"lost"}]}`),
 		respondWith(200, `{"id":"x/y","status":"draining"}`),
 	)
-	as, err := b.client.Agents(t.Context())
+	as, err := s.client.Agents(t.Context())
 	if err != nil || as[0].Load.Held != 2 || as[1].Load != nil || as[1].Status != job.AgentLost {
 		t.Errorf("agents %+v, %v", as, err)
 	}
-	a, err := b.client.Agent(t.Context(), "x/y")
-	if err != nil || a.ID != "x/y" || b.requests()[1].path != "/v1/agents/x%2Fy" {
-		t.Errorf("agent %+v, %v, %s", a, err, b.requests()[1].path)
+	a, err := s.client.Agent(t.Context(), "x/y")
+	if err != nil || a.ID != "x/y" || s.requests()[1].path != "/v1/agents/x%2Fy" {
+		t.Errorf("agent %+v, %v, %s", a, err, s.requests()[1].path)
 	}
 }

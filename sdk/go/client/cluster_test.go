@@ -23,31 +23,31 @@ const clusterInfoJSON = `{"cluster_id":"c1","version":"v1","node":"n2","leader":
 	`{"id":"n2","alive":true,"lag":4,"last_contact":"2027-01-31T08:00:00Z","installing":{"bytes":1,"size":4},"draining":true}]}`
 
 func TestCluster(t *testing.T) {
-	b := newFakeServer(t, respondWith(200, clusterInfoJSON))
-	cl, err := b.client.Cluster(t.Context())
+	s := newFakeServer(t, respondWith(200, clusterInfoJSON))
+	cl, err := s.client.Cluster(t.Context())
 	if err != nil || cl.Leader != "n1" || cl.Term != 3 || !cl.Servers[0].Voter || len(cl.Members) != 2 {
 		t.Fatalf("cluster %+v, %v", cl, err)
 	}
 	if m := cl.Members[1]; m.Lag != 4 || m.Installing.Size != 4 || !m.Draining || m.LastContact.IsZero() || m.Voter {
 		t.Errorf("member %+v", m)
 	}
-	members, err := b.client.Members(t.Context())
+	members, err := s.client.Members(t.Context())
 	if err != nil || len(members) != 2 || !members[0].Leader || members[0].ID != "n1" {
 		t.Errorf("members %+v, %v", members, err)
 	}
-	b = newFakeServer(t, respondWith(200, `{"node":"n2","servers":[],"members_error":"the cluster has no leader at the moment"}`))
-	if _, err := b.client.Members(t.Context()); !errors.Is(err, job.ErrNotLeader) || !strings.Contains(err.Error(), "no leader at the moment") {
+	s = newFakeServer(t, respondWith(200, `{"node":"n2","servers":[],"members_error":"the cluster has no leader at the moment"}`))
+	if _, err := s.client.Members(t.Context()); !errors.Is(err, job.ErrNotLeader) || !strings.Contains(err.Error(), "no leader at the moment") {
 		t.Errorf("error %v", err)
 	}
 }
 
 func TestMembershipChanges(t *testing.T) {
-	b := newFakeServer(t,
+	s := newFakeServer(t,
 		respondWith(200, clusterInfoJSON), respondWith(200, clusterInfoJSON), respondWith(200, clusterInfoJSON), respondWith(200, clusterInfoJSON),
 		respondWith(200, `{"leader":"n2"}`), respondWith(200, `{"leader":"n3"}`),
 		respondWith(200, `{"index":7,"equal":false,"hashes":{"n1":"a","n2":"b"},"missing":["n3"]}`), respondWith(200, `{"index":8}`),
 	)
-	c, ctx := b.client, t.Context()
+	c, ctx := s.client, t.Context()
 	if cl, err := c.Join(ctx, "10.0.0.3:7701"); err != nil || len(cl.Members) != 2 {
 		t.Errorf("%+v %v", cl, err)
 	}
@@ -74,7 +74,7 @@ func TestMembershipChanges(t *testing.T) {
 		`join {"address":"10.0.0.3:7701"}`, `remove {"id":"n3"}`, `remove {"id":"n3","force":true}`, `drain {"id":"n2","on":false}`,
 		`transfer `, `transfer {"to":"n3"}`, `verify `, `snapshot `,
 	}
-	for i, got := range b.requests() {
+	for i, got := range s.requests() {
 		if text := got.method + " " + got.path + " " + got.body; text != "POST /v1/cluster/"+want[i] {
 			t.Errorf("request %d is %s, want %s", i, text, want[i])
 		}
@@ -142,9 +142,9 @@ func TestBackup(t *testing.T) {
 		})
 	}
 
-	b := newFakeServer(t, respondWithBackup(content, reprDigestHeader(content)))
+	s := newFakeServer(t, respondWithBackup(content, reprDigestHeader(content)))
 	last, total := int64(0), int64(0)
-	got, err := b.client.Backup(t.Context(), path, func(done, all int64) { last, total = done, all })
+	got, err := s.client.Backup(t.Context(), path, func(done, all int64) { last, total = done, all })
 	size := got.Size
 	if err != nil || size != int64(len(content)) || last != size || total != size {
 		t.Errorf("%d bytes (%d of %d), %v", size, last, total, err)
@@ -152,19 +152,19 @@ func TestBackup(t *testing.T) {
 	if got, _ := os.ReadFile(path); !bytes.Equal(got, content) || len(fileNames(t, dir)) != 1 {
 		t.Errorf("%d bytes, %v", len(got), fileNames(t, dir))
 	}
-	if got := b.requests()[0].header.Get("Accept"); got != "application/octet-stream" {
+	if got := s.requests()[0].header.Get("Accept"); got != "application/octet-stream" {
 		t.Errorf("Accept %q", got)
 	}
-	if _, err := b.client.Backup(t.Context(), filepath.Join(dir, "no", "b.db"), nil); !errors.Is(err, os.ErrNotExist) {
+	if _, err := s.client.Backup(t.Context(), filepath.Join(dir, "no", "b.db"), nil); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("error %v", err)
 	}
 
 	full := errors.New("the disk is full")
-	if _, err := b.client.BackupTo(t.Context(), writerFunc(func([]byte) (int, error) { return 0, full }), nil); !errors.Is(err, full) {
+	if _, err := s.client.BackupTo(t.Context(), writerFunc(func([]byte) (int, error) { return 0, full }), nil); !errors.Is(err, full) {
 		t.Errorf("error %v", err)
 	}
 	ctx, cancel := context.WithCancel(t.Context())
-	_, err = b.client.BackupTo(ctx, writerFunc(func(p []byte) (int, error) { cancel(); return len(p), nil }), nil)
+	_, err = s.client.BackupTo(ctx, writerFunc(func(p []byte) (int, error) { cancel(); return len(p), nil }), nil)
 	if !errors.Is(err, context.Canceled) {
 		t.Errorf("error %v", err)
 	}
@@ -180,13 +180,13 @@ func TestRestore(t *testing.T) {
 	if err := os.WriteFile(path, content, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	b := newFakeServer(t, respondWith(200, clusterInfoJSON))
+	s := newFakeServer(t, respondWith(200, clusterInfoJSON))
 	last := int64(0)
-	cl, err := b.client.Restore(t.Context(), path, client.RestoreOptions{PauseSchedules: true, Progress: func(done, _ int64) { last = done }})
+	cl, err := s.client.Restore(t.Context(), path, client.RestoreOptions{PauseSchedules: true, Progress: func(done, _ int64) { last = done }})
 	if err != nil || cl.ClusterID != "c1" || last != int64(len(content)) {
 		t.Fatalf("%+v %v, %d bytes", cl, err, last)
 	}
-	got := b.requests()[0]
+	got := s.requests()[0]
 	if got.path != "/v1/cluster/restore" || got.query.Get("confirm") != "true" || got.body != string(content) ||
 		got.header.Get("Repr-Digest") != reprDigestHeader(content) || got.header.Get("Content-Type") != "application/octet-stream" ||
 		got.header.Get("Content-Length") != "500000" {
@@ -194,11 +194,11 @@ func TestRestore(t *testing.T) {
 	}
 
 	// It is not sent twice when nobody knows what became of it.
-	b = newFakeServer(t, dropConnection)
-	if _, err := b.client.Restore(t.Context(), path, client.RestoreOptions{}); err == nil || len(b.requests()) != 1 {
-		t.Errorf("%v after %d requests", err, len(b.requests()))
+	s = newFakeServer(t, dropConnection)
+	if _, err := s.client.Restore(t.Context(), path, client.RestoreOptions{}); err == nil || len(s.requests()) != 1 {
+		t.Errorf("%v after %d requests", err, len(s.requests()))
 	}
-	if _, err := b.client.Restore(t.Context(), path+"x", client.RestoreOptions{}); !errors.Is(err, os.ErrNotExist) {
+	if _, err := s.client.Restore(t.Context(), path+"x", client.RestoreOptions{}); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("error %v", err)
 	}
 }
@@ -210,8 +210,8 @@ func TestRestoreRejected(t *testing.T) {
 		t.Fatal(err)
 	}
 	sent := int64(0)
-	b := newClientOfRejectingServer(t)
-	_, err := b.Restore(t.Context(), path, client.RestoreOptions{Progress: func(done, _ int64) { sent = done }})
+	c := newClientOfRejectingServer(t)
+	_, err := c.Restore(t.Context(), path, client.RestoreOptions{Progress: func(done, _ int64) { sent = done }})
 	if e, ok := errors.AsType[*client.Error](err); !ok || e.Status != 409 || sent != 0 {
 		t.Errorf("error %v, %d bytes were sent", err, sent)
 	}

@@ -55,8 +55,8 @@ func TestRetriesIdempotentRequests(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			b := newFakeServer(t, tt.answers...)
-			err := tt.do(t.Context(), b.client)
+			s := newFakeServer(t, tt.answers...)
+			err := tt.do(t.Context(), s.client)
 			e, _ := errors.AsType[*client.Error](err)
 			switch {
 			case tt.code == "" && err != nil:
@@ -64,7 +64,7 @@ func TestRetriesIdempotentRequests(t *testing.T) {
 			case tt.code != "" && (e == nil || e.Code != tt.code):
 				t.Errorf("error %v, want code %s", err, tt.code)
 			}
-			calls := b.requests()
+			calls := s.requests()
 			// The transport repeats a GET by itself when a kept connection was closed.
 			if len(calls) != tt.calls {
 				t.Fatalf("%d requests, want %d", len(calls), tt.calls)
@@ -78,8 +78,8 @@ func TestRetriesIdempotentRequests(t *testing.T) {
 }
 
 func TestFailsOverToNextNode(t *testing.T) {
-	b := newFakeServer(t, respondWith(200, `{"id":7,"state":"cancelled"}`))
-	c, err := client.New(client.Config{Addrs: []string{unusedLoopbackURL(t), unusedLoopbackURL(t), b.server.URL}})
+	s := newFakeServer(t, respondWith(200, `{"id":7,"state":"cancelled"}`))
+	c, err := client.New(client.Config{Addrs: []string{unusedLoopbackURL(t), unusedLoopbackURL(t), s.server.URL}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -89,7 +89,7 @@ func TestFailsOverToNextNode(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if got := b.requests(); len(got) != 2 || got[0].body != `{"reason":"no longer needed"}` || got[0].path != "/v1/jobs/7/cancel" {
+	if got := s.requests(); len(got) != 2 || got[0].body != `{"reason":"no longer needed"}` || got[0].path != "/v1/jobs/7/cancel" {
 		t.Errorf("got %+v", got)
 	}
 }
@@ -124,8 +124,8 @@ func TestErrors(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			b := newFakeServer(t, tt.answer)
-			_, err := b.client.Get(t.Context(), 7)
+			s := newFakeServer(t, tt.answer)
+			_, err := s.client.Get(t.Context(), 7)
 			e, ok := errors.AsType[*client.Error](err)
 			if !ok {
 				t.Fatalf("error %T %v", err, err)
@@ -138,8 +138,8 @@ func TestErrors(t *testing.T) {
 }
 
 func TestErrors_matchSentinels(t *testing.T) {
-	b := newFakeServer(t, respondWith(404, `{"code":"job_not_found","detail":"there is no job 7"}`))
-	_, err := b.client.Get(t.Context(), 7)
+	s := newFakeServer(t, respondWith(404, `{"code":"job_not_found","detail":"there is no job 7"}`))
+	_, err := s.client.Get(t.Context(), 7)
 	if !errors.Is(err, job.ErrJobNotFound) || errors.Is(err, job.ErrQueueNotFound) {
 		t.Errorf("%v does not match the sentinel", err)
 	}
@@ -255,26 +255,26 @@ func TestConnectionRefused(t *testing.T) {
 
 func TestErrors_slowNode(t *testing.T) {
 	release := make(chan struct{})
-	b := newFakeServer(t, func(http.ResponseWriter, *http.Request) { <-release })
+	s := newFakeServer(t, func(http.ResponseWriter, *http.Request) { <-release })
 	defer close(release)
-	c, err := client.New(client.Config{Addr: b.server.URL, Timeout: 10 * time.Millisecond})
+	c, err := client.New(client.Config{Addr: s.server.URL, Timeout: 10 * time.Millisecond})
 	if err != nil {
 		t.Fatal(err)
 	}
 	_, err = c.Get(t.Context(), 7)
-	if err == nil || !strings.Contains(err.Error(), "did not answer in time") || len(b.requests()) != 1 {
-		t.Errorf("error %v after %d requests", err, len(b.requests()))
+	if err == nil || !strings.Contains(err.Error(), "did not answer in time") || len(s.requests()) != 1 {
+		t.Errorf("error %v after %d requests", err, len(s.requests()))
 	}
 }
 
 func TestErrors_cancelled(t *testing.T) {
 	cause := errors.New("enough")
 	ctx, cancel := context.WithCancelCause(t.Context())
-	b := newFakeServer(t, func(_ http.ResponseWriter, r *http.Request) {
+	s := newFakeServer(t, func(_ http.ResponseWriter, r *http.Request) {
 		cancel(cause)
 		<-r.Context().Done()
 	})
-	if _, err := b.client.Get(ctx, 7); !errors.Is(err, cause) {
+	if _, err := s.client.Get(ctx, 7); !errors.Is(err, cause) {
 		t.Errorf("error %v, want the cause of the cancellation", err)
 	}
 }

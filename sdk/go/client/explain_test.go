@@ -9,30 +9,30 @@ import (
 )
 
 func TestExplainSubmission(t *testing.T) {
-	b := newFakeServer(t, respondWith(200, `{"outcome":"joins","reasons":["job 7 is the same"],"next":[],"job":7,"joined":"returned"}`),
+	s := newFakeServer(t, respondWith(200, `{"outcome":"joins","reasons":["job 7 is the same"],"next":[],"job":7,"joined":"returned"}`),
 		respondWith(200, `{"outcome":"refused","reasons":["no"],"next":[],"problem":{"status":400,"code":"invalid_value","detail":"no"}}`))
-	x, err := b.client.ExplainSubmission(t.Context(), api.Submission{Type: "a", Delay: time.Second, Unique: &api.UniquePolicy{}})
-	if err != nil || x.Outcome != "joins" || x.Job != 7 || x.DedupOutcome != job.DedupReturned {
-		t.Errorf("got %+v, %v", x, err)
+	r, err := s.client.ExplainSubmission(t.Context(), api.Submission{Type: "a", Delay: time.Second, Unique: &api.UniquePolicy{}})
+	if err != nil || r.Outcome != "joins" || r.Job != 7 || r.DedupOutcome != job.DedupReturned {
+		t.Errorf("got %+v, %v", r, err)
 	}
-	if c := b.requests()[0]; c.path != "/v1/explain" || c.body != `{"type":"a","delay":"1s","unique":{}}` {
+	if c := s.requests()[0]; c.path != "/v1/explain" || c.body != `{"type":"a","delay":"1s","unique":{}}` {
 		t.Errorf("%s %s", c.path, c.body)
 	}
-	if x, err = b.client.ExplainSubmission(t.Context(), api.Submission{}); err != nil || x.Problem.Code != "invalid_value" {
-		t.Errorf("got %+v, %v", x, err)
+	if r, err = s.client.ExplainSubmission(t.Context(), api.Submission{}); err != nil || r.Problem.Code != "invalid_value" {
+		t.Errorf("got %+v, %v", r, err)
 	}
 }
 
 func TestPauseLimit(t *testing.T) {
-	b := newFakeServer(t, respondWith(200, `{"key":"tenant:*","paused":{"at":"2027-01-31T08:00:00.000Z","reason":"r"}}`), respondWith(200, `{"key":"tenant:*"}`))
-	l, err := b.client.PauseLimit(t.Context(), "tenant:*", "r", time.UnixMilli(1_800_000_000_000).UTC())
+	s := newFakeServer(t, respondWith(200, `{"key":"tenant:*","paused":{"at":"2027-01-31T08:00:00.000Z","reason":"r"}}`), respondWith(200, `{"key":"tenant:*"}`))
+	l, err := s.client.PauseLimit(t.Context(), "tenant:*", "r", time.UnixMilli(1_800_000_000_000).UTC())
 	if err != nil || l.Paused.Reason != "r" {
 		t.Errorf("got %+v, %v", l, err)
 	}
-	if l, err = b.client.ResumeLimit(t.Context(), "tenant:*"); err != nil || l.Paused != nil {
+	if l, err = s.client.ResumeLimit(t.Context(), "tenant:*"); err != nil || l.Paused != nil {
 		t.Errorf("got %+v, %v", l, err)
 	}
-	if c := b.requests()[0]; c.path != "/v1/limits/tenant:%2A/pause" || c.body != `{"reason":"r","until":"2027-01-15T08:00:00Z"}` {
+	if c := s.requests()[0]; c.path != "/v1/limits/tenant:%2A/pause" || c.body != `{"reason":"r","until":"2027-01-15T08:00:00Z"}` {
 		t.Errorf("%s %s", c.path, c.body)
 	}
 }

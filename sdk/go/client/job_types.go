@@ -40,9 +40,9 @@ func (c *Client) Types(ctx context.Context, opts TypeOptions) iter.Seq2[*api.Job
 		q.Set("paused", strconv.FormatBool(*opts.Paused))
 	}
 	return paginate(opts.Limit, opts.PageSize, q, func(q url.Values) ([]*api.JobType, string, error) {
-		var p api.JobTypeList
-		err := c.doAndDecode(ctx, request{method: http.MethodGet, path: "/v1/types", query: q}, &p)
-		return p.Types, p.NextCursor, err
+		var l api.JobTypeList
+		err := c.doAndDecode(ctx, request{method: http.MethodGet, path: "/v1/types", query: q}, &l)
+		return l.Types, l.NextCursor, err
 	})
 }
 

@@ -115,7 +115,7 @@ type ActionOption func(*Precondition)
 
 // AtRevision has it done only while the job has this revision, as Job.Rev was when it was
 // read; otherwise the error has the code CodePreconditionFailed.
-func AtRevision(rev uint64) ActionOption { return func(w *Precondition) { w.Revision = rev } }
+func AtRevision(rev uint64) ActionOption { return func(p *Precondition) { p.Revision = rev } }
 
 func (c *Client) jobAction(ctx context.Context, id job.ID, verb string, body any, opts []ActionOption) (*job.Job, error) {
 	j := newJobToDecodeInto()
@@ -180,8 +180,8 @@ func (c *Client) List(ctx context.Context, opts ListOptions) iter.Seq2[*job.Job,
 		q.Set("consistency", "linearizable")
 	}
 	return paginate(opts.Limit, opts.PageSize, q, func(q url.Values) ([]*job.Job, string, error) {
-		var p api.JobList
-		err := c.doAndDecode(ctx, request{method: http.MethodGet, path: "/v1/jobs", query: q}, &p)
-		return p.Jobs, p.NextCursor, err
+		var l api.JobList
+		err := c.doAndDecode(ctx, request{method: http.MethodGet, path: "/v1/jobs", query: q}, &l)
+		return l.Jobs, l.NextCursor, err
 	})
 }

@@ -15,8 +15,8 @@ import (
 )
 
 func TestSubmit(t *testing.T) {
-	b := newFakeServer(t, respondWith(201, `{"id":7,"type":"echo","queue":"default","state":"pending"}`))
-	j, err := b.client.Submit(t.Context(), api.Submission{
+	s := newFakeServer(t, respondWith(201, `{"id":7,"type":"echo","queue":"default","state":"pending"}`))
+	j, err := s.client.Submit(t.Context(), api.Submission{
 		Type: "echo", Payload: json.RawMessage(`{"a":"<&>"}`), Priority: new(0), Delay: 90 * time.Second,
 		RunAt: time.Unix(1, 0).UTC(), Tags: []string{"x"},
 		Retry: api.RetryPolicy{Backoff: job.BackoffFixed, Initial: time.Second},
@@ -27,7 +27,7 @@ func TestSubmit(t *testing.T) {
 	if j.ID != 7 || j.State != job.Pending {
 		t.Errorf("got job %d %s", j.ID, j.State)
 	}
-	c := b.requests()[0]
+	c := s.requests()[0]
 	want := `{"type":"echo","payload":{"a":"<&>"},"priority":0,"run_at":"1970-01-01T00:00:01Z",` +
 		`"delay":"1m30s","retry":{"backoff":"fixed","initial":"1s"},"tags":["x"]}`
 	if c.body != want {
@@ -40,38 +40,38 @@ func TestSubmit(t *testing.T) {
 }
 
 func TestSubmit_bareTypeSendsNothingElse(t *testing.T) {
-	b := newFakeServer(t, respondWith(201, `{"id":1}`))
-	if _, err := b.client.Submit(t.Context(), api.Submission{Type: "echo"}); err != nil {
+	s := newFakeServer(t, respondWith(201, `{"id":1}`))
+	if _, err := s.client.Submit(t.Context(), api.Submission{Type: "echo"}); err != nil {
 		t.Fatal(err)
 	}
-	if got := b.requests()[0].body; got != `{"type":"echo"}` {
+	if got := s.requests()[0].body; got != `{"type":"echo"}` {
 		t.Errorf("body %s", got)
 	}
 }
 
 func TestSubmit_unencodablePayload(t *testing.T) {
-	b := newFakeServer(t, respondWith(201, `{}`))
-	_, err := b.client.Submit(t.Context(), api.Submission{Type: "echo", Payload: func() {}})
-	if err == nil || !strings.Contains(err.Error(), "encode") || len(b.requests()) != 0 {
-		t.Errorf("error %v after %d requests", err, len(b.requests()))
+	s := newFakeServer(t, respondWith(201, `{}`))
+	_, err := s.client.Submit(t.Context(), api.Submission{Type: "echo", Payload: func() {}})
+	if err == nil || !strings.Contains(err.Error(), "encode") || len(s.requests()) != 0 {
+		t.Errorf("error %v after %d requests", err, len(s.requests()))
 	}
 }
 
 func TestSubmitAndWait(t *testing.T) {
-	b := newFakeServer(t,
+	s := newFakeServer(t,
 		respondWith(201, `{"id":7,"state":"running"}`),
 		respondWith(200, `{"id":7,"state":"running"}`),
 		dropConnection, dropConnection, // one try and its repetition
 		respondWith(200, `{"id":7,"state":"completed","result":{"n":1}}`),
 	)
-	j, err := b.client.SubmitAndWait(t.Context(), api.Submission{Type: "echo"})
+	j, err := s.client.SubmitAndWait(t.Context(), api.Submission{Type: "echo"})
 	if err != nil {
 		t.Fatal(err)
 	}
 	if j.State != job.Completed || string(j.Result) != `{"n":1}` {
 		t.Errorf("got %s %s", j.State, j.Result)
 	}
-	calls := b.requests()
+	calls := s.requests()
 	if got := calls[0].header.Get("Prefer"); got != "" {
 		t.Errorf("Prefer %q: who ends the waiting wouldn't know for which job", got)
 	}
@@ -82,65 +82,65 @@ func TestSubmitAndWait(t *testing.T) {
 
 func TestSubmitAndWait_endsWithContext(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
-	b := newFakeServer(t, respondWith(201, `{"id":7,"state":"running"}`), func(_ http.ResponseWriter, r *http.Request) {
+	s := newFakeServer(t, respondWith(201, `{"id":7,"state":"running"}`), func(_ http.ResponseWriter, r *http.Request) {
 		cancel()
 		<-r.Context().Done()
 	})
-	j, err := b.client.SubmitAndWait(ctx, api.Submission{Type: "echo"})
+	j, err := s.client.SubmitAndWait(ctx, api.Submission{Type: "echo"})
 	if !errors.Is(err, context.Canceled) || j == nil || j.ID != 7 {
 		t.Errorf("got %v, %v; want the job as last seen and the reason", j, err)
 	}
 }
 
 func TestWait_unknownJob(t *testing.T) {
-	b := newFakeServer(t, respondWith(404, `{"code":"job_not_found"}`))
-	if _, err := b.client.Wait(t.Context(), 7); !errors.Is(err, job.ErrJobNotFound) || len(b.requests()) != 1 {
-		t.Errorf("error %v after %d requests", err, len(b.requests()))
+	s := newFakeServer(t, respondWith(404, `{"code":"job_not_found"}`))
+	if _, err := s.client.Wait(t.Context(), 7); !errors.Is(err, job.ErrJobNotFound) || len(s.requests()) != 1 {
+		t.Errorf("error %v after %d requests", err, len(s.requests()))
 	}
 }
 
 func TestActionsAtRevision(t *testing.T) {
 	refused := respondWith(412, `{"code":"precondition_failed","detail":"job 7 was changed meanwhile"}`)
-	b := newFakeServer(t, respondWith(200, `{"id":7}`), refused, refused)
-	if _, err := b.client.Cancel(t.Context(), 7, "no"); err != nil {
+	s := newFakeServer(t, respondWith(200, `{"id":7}`), refused, refused)
+	if _, err := s.client.Cancel(t.Context(), 7, "no"); err != nil {
 		t.Fatal(err)
 	}
-	_, err := b.client.Retry(t.Context(), 7, client.AtRevision(3))
+	_, err := s.client.Retry(t.Context(), 7, client.AtRevision(3))
 	if e, ok := errors.AsType[*client.Error](err); !ok || e.Code != client.CodePreconditionFailed {
 		t.Errorf("error %v", err)
 	}
-	_, _ = b.client.Promote(t.Context(), 7, client.AtRevision(4))
+	_, _ = s.client.Promote(t.Context(), 7, client.AtRevision(4))
 	for i, want := range []string{"", `"3"`, `"4"`} {
-		if got := b.requests()[i].header.Get("If-Match"); got != want {
+		if got := s.requests()[i].header.Get("If-Match"); got != want {
 			t.Errorf("request %d: If-Match %s", i, got)
 		}
 	}
 }
 
 func TestSubmitBatch(t *testing.T) {
-	b := newFakeServer(t, respondWith(200, `{"items":[{"status":201,"job":{"id":7,"state":"pending"}},{"status":200,"id":3},`+
+	s := newFakeServer(t, respondWith(200, `{"items":[{"status":201,"job":{"id":7,"state":"pending"}},{"status":200,"id":3},`+
 		`{"status":422,"problem":{"status":422,"code":"invalid","detail":"no"}}],"accepted":2,"refused":1}`))
 	jobs := []api.Submission{{Type: "a"}, {Type: "b"}, {Type: "?"}}
-	res, err := b.client.SubmitBatch(t.Context(), jobs, client.BatchOptions{Atomic: true})
+	res, err := s.client.SubmitBatch(t.Context(), jobs, client.BatchOptions{Atomic: true})
 	if err != nil {
 		t.Fatal(err)
 	}
 	if res.Items[0].ID != 7 || res.Items[1].ID != 3 || res.Items[2].Problem.Code != "invalid" || res.Accepted != 2 {
 		t.Errorf("got %+v", res)
 	}
-	if q := b.requests()[0].query; q["atomic"][0] != "true" {
+	if q := s.requests()[0].query; q["atomic"][0] != "true" {
 		t.Errorf("query %v", q)
 	}
-	if res, err := b.client.SubmitBatch(t.Context(), nil, client.BatchOptions{}); err != nil || len(res.Items) != 0 || len(b.requests()) != 1 {
-		t.Errorf("an empty batch: %v, %v, %d requests", res, err, len(b.requests()))
+	if res, err := s.client.SubmitBatch(t.Context(), nil, client.BatchOptions{}); err != nil || len(res.Items) != 0 || len(s.requests()) != 1 {
+		t.Errorf("an empty batch: %v, %v, %d requests", res, err, len(s.requests()))
 	}
-	if _, err := b.client.SubmitBatch(t.Context(), jobs[:1], client.BatchOptions{}); err == nil {
+	if _, err := s.client.SubmitBatch(t.Context(), jobs[:1], client.BatchOptions{}); err == nil {
 		t.Error("an answer for another number of jobs was taken")
 	}
 }
 
 func TestList(t *testing.T) {
-	b := newFakeServer(t,
+	s := newFakeServer(t,
 		respondWith(200, `{"jobs":[{"id":9,"state":"failed"},{"id":8,"state":"failed"}],"next_cursor":"c1"}`),
 		respondWith(200, `{"jobs":[{"id":7,"state":"failed"}],"next_cursor":"c2"}`),
 	)
@@ -152,7 +152,7 @@ func TestList(t *testing.T) {
 		Limit: 3, PageSize: 2, Linearizable: true,
 	}
 	var ids []job.ID
-	for j, err := range b.client.List(t.Context(), opts) {
+	for j, err := range s.client.List(t.Context(), opts) {
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -161,7 +161,7 @@ func TestList(t *testing.T) {
 	if len(ids) != 3 || ids[2] != 7 {
 		t.Errorf("ids %v", ids)
 	}
-	first, second := b.requests()[0].query, b.requests()[1].query
+	first, second := s.requests()[0].query, s.requests()[1].query
 	for k, want := range map[string]string{
 		"state": "failed,timed_out", "queue": "a", "meta.env": "prod", "created_after": "1970-01-01T00:00:01.000Z",
 		"limit": "2", "consistency": "linearizable",
@@ -176,15 +176,15 @@ func TestList(t *testing.T) {
 }
 
 func TestList_endsWithAnError(t *testing.T) {
-	b := newFakeServer(t, respondWith(200, `{"jobs":[{"id":9}],"next_cursor":"c1"}`), respondWith(400, `{"code":"bad_cursor"}`))
+	s := newFakeServer(t, respondWith(200, `{"jobs":[{"id":9}],"next_cursor":"c1"}`), respondWith(400, `{"code":"bad_cursor"}`))
 	n, last := 0, error(nil)
-	for _, err := range b.client.List(t.Context(), client.ListOptions{}) {
+	for _, err := range s.client.List(t.Context(), client.ListOptions{}) {
 		n, last = n+1, err
 	}
 	if n != 2 || last == nil {
 		t.Errorf("%d items, then %v", n, last)
 	}
-	for range b.client.List(t.Context(), client.ListOptions{}) {
+	for range s.client.List(t.Context(), client.ListOptions{}) {
 		break // must not panic by yielding once more
 	}
 }

@@ -12,8 +12,8 @@ import (
 
 // A name that means another place in a URL is refused before anything is sent.
 func TestInvalidNamesAreRejected(t *testing.T) {
-	b := newFakeServer(t, respondWith(200, `{}`))
-	c := b.client
+	s := newFakeServer(t, respondWith(200, `{}`))
+	c := s.client
 	for description, do := range map[string]func(context.Context, string) error{
 		"a queue, read":     func(ctx context.Context, n string) error { _, err := c.Queue(ctx, n, false); return err },
 		"a queue, paused":   func(ctx context.Context, n string) error { return c.PauseQueue(ctx, n, "") },
@@ -35,7 +35,7 @@ func TestInvalidNamesAreRejected(t *testing.T) {
 			t.Errorf("%s: %v", description, err)
 		}
 	}
-	if n := len(b.requests()); n != 7 {
+	if n := len(s.requests()); n != 7 {
 		t.Errorf("%d requests were sent, want 7", n)
 	}
 }

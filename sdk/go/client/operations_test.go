@@ -10,28 +10,28 @@ import (
 )
 
 func TestEditAndDeleteJob(t *testing.T) {
-	b := newFakeServer(t, respondWith(200, `{"id":7,"state":"pending","priority":0}`), respondWith(204, ``))
+	s := newFakeServer(t, respondWith(200, `{"id":7,"state":"pending","priority":0}`), respondWith(204, ``))
 	at := time.Date(2030, 1, 2, 3, 4, 5, 0, time.UTC)
-	j, err := b.client.Set(t.Context(), 7, api.JobPatch{Priority: new(0), Queue: "q", RunAt: at, Payload: []int{1}}, client.AtRevision(3))
+	j, err := s.client.Set(t.Context(), 7, api.JobPatch{Priority: new(0), Queue: "q", RunAt: at, Payload: []int{1}}, client.AtRevision(3))
 	if err != nil || j.ID != 7 {
 		t.Fatalf("job %+v, %v", j, err)
 	}
-	if err := b.client.Delete(t.Context(), 7); err != nil {
+	if err := s.client.Delete(t.Context(), 7); err != nil {
 		t.Fatal(err)
 	}
 	want := []string{`PATCH /v1/jobs/7 {"priority":0,"queue":"q","run_at":"2030-01-02T03:04:05Z","payload":[1]}`, "DELETE /v1/jobs/7 "}
-	for i, c := range b.requests() {
+	for i, c := range s.requests() {
 		if got := c.method + " " + c.path + " " + c.body; got != want[i] {
 			t.Errorf("request %d is %s, want %s", i, got, want[i])
 		}
 	}
-	if got := b.requests()[0].header.Get("If-Match"); got != `"3"` {
+	if got := s.requests()[0].header.Get("If-Match"); got != `"3"` {
 		t.Errorf("If-Match is %s", got)
 	}
 }
 
 func TestOperations(t *testing.T) {
-	b := newFakeServer(t,
+	s := newFakeServer(t,
 		respondWith(200, `{"dry_run":true,"filter":"state=failed","matched":12,"at_least":true}`),
 		respondWith(202, `{"id":9,"action":"redrive","filter":"state=failed","state":"running","total":12,"progress":0}`),
 		respondWith(200, `{"operations":[{"id":9,"action":"redrive","state":"running","done":6,"progress":50}]}`),
@@ -39,19 +39,19 @@ func TestOperations(t *testing.T) {
 		respondWith(200, `{"id":9,"action":"redrive","state":"cancelled"}`),
 	)
 	bulk := client.Bulk{Action: job.BulkRedrive, Filter: client.Filter{States: []job.State{job.Failed}}, Set: api.JobPatch{Queue: "again"}, PerSecond: 100}
-	if p, err := b.client.PreviewOperation(t.Context(), bulk); err != nil || p.Matched != 12 || !p.MatchedIsLowerBound {
+	if p, err := s.client.PreviewOperation(t.Context(), bulk); err != nil || p.Matched != 12 || !p.MatchedIsLowerBound {
 		t.Fatalf("preview %+v, %v", p, err)
 	}
-	if o, err := b.client.StartOperation(t.Context(), bulk); err != nil || o.ID != 9 || o.State != job.OperationRunning || o.Total != 12 {
+	if o, err := s.client.StartOperation(t.Context(), bulk); err != nil || o.ID != 9 || o.State != job.OperationRunning || o.Total != 12 {
 		t.Fatalf("operation %+v, %v", o, err)
 	}
-	if all, err := b.client.Operations(t.Context()); err != nil || len(all) != 1 || all[0].Progress != 50 || all[0].Done != 6 {
+	if all, err := s.client.Operations(t.Context()); err != nil || len(all) != 1 || all[0].Progress != 50 || all[0].Done != 6 {
 		t.Fatalf("operations %+v, %v", all, err)
 	}
-	if o, err := b.client.Operation(t.Context(), 9, time.Minute); err != nil || o.State != job.OperationCompleted || o.Errors[0].Job != 3 {
+	if o, err := s.client.Operation(t.Context(), 9, time.Minute); err != nil || o.State != job.OperationCompleted || o.Errors[0].Job != 3 {
 		t.Fatalf("operation %+v, %v", o, err)
 	}
-	if o, err := b.client.CancelOperation(t.Context(), 9); err != nil || o.State != job.OperationCancelled {
+	if o, err := s.client.CancelOperation(t.Context(), 9); err != nil || o.State != job.OperationCancelled {
 		t.Fatalf("operation %+v, %v", o, err)
 	}
 	body := `{"action":"redrive","filter":{"state":"failed"},"set":{"queue":"again"},"per_second":100}`
@@ -59,7 +59,7 @@ func TestOperations(t *testing.T) {
 		"POST /v1/operations?dry_run=true " + body, "POST /v1/operations? " + body, "GET /v1/operations? ",
 		"GET /v1/operations/9?wait=1m ", "POST /v1/operations/9/cancel? ",
 	}
-	for i, c := range b.requests() {
+	for i, c := range s.requests() {
 		if got := c.method + " " + c.path + "?" + c.query.Encode() + " " + c.body; got != want[i] {
 			t.Errorf("request %d is %s, want %s", i, got, want[i])
 		}
@@ -67,26 +67,26 @@ func TestOperations(t *testing.T) {
 }
 
 func TestFilterText(t *testing.T) {
-	b := newFakeServer(t, respondWith(200, `{"jobs":[]}`), respondWith(200, `{"matched":0}`))
+	s := newFakeServer(t, respondWith(200, `{"jobs":[]}`), respondWith(200, `{"matched":0}`))
 	f := client.Filter{Query: "state=failed&tag=a", Tags: []string{"b"}, ErrorGroup: "x-1"}
-	for _, err := range b.client.List(t.Context(), client.ListOptions{Filter: f}) {
+	for _, err := range s.client.List(t.Context(), client.ListOptions{Filter: f}) {
 		t.Fatal(err)
 	}
-	if _, err := b.client.PreviewOperation(t.Context(), client.Bulk{Action: job.BulkRetry, Filter: f}); err != nil {
+	if _, err := s.client.PreviewOperation(t.Context(), client.Bulk{Action: job.BulkRetry, Filter: f}); err != nil {
 		t.Fatal(err)
 	}
-	if got := b.requests()[0].query; len(got["tag"]) != 2 || got.Get("state") != "failed" || got.Get("error_group") != "x-1" {
+	if got := s.requests()[0].query; len(got["tag"]) != 2 || got.Get("state") != "failed" || got.Get("error_group") != "x-1" {
 		t.Errorf("the list was asked for with %v", got)
 	}
-	if got, want := b.requests()[1].body, `{"action":"retry","filter":"error_group=x-1&state=failed&tag=a&tag=b"}`; got != want {
+	if got, want := s.requests()[1].body, `{"action":"retry","filter":"error_group=x-1&state=failed&tag=a&tag=b"}`; got != want {
 		t.Errorf("the preview was asked for with %s, want %s", got, want)
 	}
 }
 
 func TestStats(t *testing.T) {
-	b := newFakeServer(t, respondWith(200, `{"counts":{"pending":3},"completed_last_minute":60,"failed_last_minute":1,"queues":2,
+	server := newFakeServer(t, respondWith(200, `{"counts":{"pending":3},"completed_last_minute":60,"failed_last_minute":1,"queues":2,
 		"types":[{"type":"mail","counts":{"pending":3},"oldest_waiting_at":"2030-01-02T03:04:05Z","completed_last_minute":60,"failed_last_minute":1}]}`))
-	s, err := b.client.Stats(t.Context())
+	s, err := server.client.Stats(t.Context())
 	if err != nil || s.Counts[job.Pending] != 3 || s.CompletedLastMinute != 60 || s.Types[0].OldestWaitingAt == 0 {
 		t.Errorf("stats %+v, %v", s, err)
 	}

@@ -28,11 +28,11 @@ func (c *Client) Changes(ctx context.Context, every time.Duration) iter.Seq2[api
 			if ev.Name == "error" {
 				return false, decodeErrorEvent(ev.Data)
 			}
-			var m api.Changes
-			if err := json.Unmarshal(ev.Data, &m); err != nil {
+			var changes api.Changes
+			if err := json.Unmarshal(ev.Data, &changes); err != nil {
 				return false, unreadableStreamError(err)
 			}
-			return yield(m, nil), nil
+			return yield(changes, nil), nil
 		})
 		if err != errConsumerDone { //nolint:errorlint // it is never wrapped
 			yield(api.Changes{}, err)

@@ -39,9 +39,9 @@ func (c *Client) StartRun(ctx context.Context, workflow string, input any, opts 
 // PlanRun says which steps a run would do if all of them succeed, without beginning one.
 func (c *Client) PlanRun(ctx context.Context, workflow string, input any, version int) ([]api.PlannedStep, error) {
 	body := api.RunRequest{Input: input, Version: version}
-	var x api.WorkflowPlan
-	err := c.doAndDecode(ctx, request{method: http.MethodPost, path: workflowPath(workflow) + "/plan", body: body, idempotent: true}, &x)
-	return x.Steps, err
+	var p api.WorkflowPlan
+	err := c.doAndDecode(ctx, request{method: http.MethodPost, path: workflowPath(workflow) + "/plan", body: body, idempotent: true}, &p)
+	return p.Steps, err
 }
 
 // Run returns a run with its steps, and with the graph of its definition.
@@ -106,9 +106,9 @@ func (c *Client) DeleteRun(ctx context.Context, id job.ID) error {
 
 // ExplainRun says in sentences why a run has not ended, and what to do next.
 func (c *Client) ExplainRun(ctx context.Context, id job.ID) ([]string, error) {
-	var x api.RunExplanation
-	err := c.doAndDecode(ctx, request{method: http.MethodGet, path: runPath(id) + "/explain"}, &x)
-	return x.Reasons, err
+	var e api.RunExplanation
+	err := c.doAndDecode(ctx, request{method: http.MethodGet, path: runPath(id) + "/explain"}, &e)
+	return e.Reasons, err
 }
 
 // RunItems yields the items of a step that does something for many, in their order; with states only those
@@ -125,8 +125,8 @@ func (c *Client) RunItems(ctx context.Context, id job.ID, step string, states ..
 				yield(nil, err)
 				return
 			}
-			for _, x := range page.Items {
-				if !yield(x, nil) {
+			for _, i := range page.Items {
+				if !yield(i, nil) {
 					return
 				}
 			}
@@ -161,15 +161,15 @@ func (c *Client) Runs(ctx context.Context, opts RunListOptions) iter.Seq2[*api.R
 		q.Set("parent", opts.Parent.String())
 	}
 	return paginate(opts.Limit, opts.PageSize, q, func(q url.Values) ([]*api.Run, string, error) {
-		var p api.RunList
-		err := c.doAndDecode(ctx, request{method: http.MethodGet, path: "/v1/runs", query: q}, &p)
-		return p.Runs, p.NextCursor, err
+		var l api.RunList
+		err := c.doAndDecode(ctx, request{method: http.MethodGet, path: "/v1/runs", query: q}, &l)
+		return l.Runs, l.NextCursor, err
 	})
 }
 
 // StartRuns begins up to 1000 runs of a workflow, each on its own. The error is about all of them.
 func (c *Client) StartRuns(ctx context.Context, workflow string, runs []api.RunRequest) ([]api.StartRunResult, error) {
-	var x api.StartRunsResult
-	err := c.doAndDecode(ctx, request{method: http.MethodPost, path: workflowPath(workflow) + "/runs/batch", body: runs, idempotent: true}, &x)
-	return x.Runs, err
+	var r api.StartRunsResult
+	err := c.doAndDecode(ctx, request{method: http.MethodPost, path: workflowPath(workflow) + "/runs/batch", body: runs, idempotent: true}, &r)
+	return r.Runs, err
 }

@@ -48,9 +48,9 @@ func (o *ScheduleOptions) query() url.Values {
 // first error.
 func (c *Client) Schedules(ctx context.Context, opts ScheduleOptions) iter.Seq2[*api.Schedule, error] {
 	return paginate(opts.Limit, opts.PageSize, opts.query(), func(q url.Values) ([]*api.Schedule, string, error) {
-		var p api.ScheduleList
-		err := c.doAndDecode(ctx, request{method: http.MethodGet, path: "/v1/schedules", query: q}, &p)
-		return p.Schedules, p.NextCursor, err
+		var l api.ScheduleList
+		err := c.doAndDecode(ctx, request{method: http.MethodGet, path: "/v1/schedules", query: q}, &l)
+		return l.Schedules, l.NextCursor, err
 	})
 }
 
@@ -187,8 +187,8 @@ type TickOptions struct {
 // ends after the first error.
 func (c *Client) Ticks(ctx context.Context, name string, opts TickOptions) iter.Seq2[*api.Tick, error] {
 	return paginate(opts.Limit, opts.PageSize, listQuery(opts.Linearizable, nil), func(q url.Values) ([]*api.Tick, string, error) {
-		var p api.TickList
-		err := c.doAndDecode(ctx, request{method: http.MethodGet, path: schedulePath(name, "ticks"), query: q}, &p)
-		return p.Ticks, p.NextCursor, err
+		var l api.TickList
+		err := c.doAndDecode(ctx, request{method: http.MethodGet, path: schedulePath(name, "ticks"), query: q}, &l)
+		return l.Ticks, l.NextCursor, err
 	})
 }

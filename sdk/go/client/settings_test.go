@@ -10,8 +10,8 @@ import (
 
 func TestSettings(t *testing.T) {
 	const body = `{"revision":17,"updated_at":"2027-01-31T08:00:00.000Z","settings":[{"name":"max_lost","value":"2","default":"5","set":true,"unit":"count","range":"0 to 100","description":"d"}]}`
-	b := newFakeServer(t, respondWith(200, body), respondWith(200, body))
-	s, err := b.client.Settings(t.Context())
+	server := newFakeServer(t, respondWith(200, body), respondWith(200, body))
+	s, err := server.client.Settings(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -19,13 +19,13 @@ func TestSettings(t *testing.T) {
 	if s.Revision != 17 || s.UpdatedAt == 0 || len(s.Settings) != 1 || s.Settings[0] != want {
 		t.Errorf("got %+v", s)
 	}
-	_, err = b.client.ChangeSettings(t.Context(), client.SettingsChange{
+	_, err = server.client.ChangeSettings(t.Context(), client.SettingsChange{
 		Values: map[string]string{"max_lost": "2"}, Reset: []string{"ack_timeout"}, Revision: new(uint64(0)),
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := b.requests()[1]
+	c := server.requests()[1]
 	if c.method != http.MethodPatch || c.path != "/v1/settings" || c.body != `{"ack_timeout":null,"max_lost":"2"}` || c.header.Get("If-Match") != `"0"` {
 		t.Errorf("%s %s %s with %v", c.method, c.path, c.body, c.header)
 	}

@@ -28,7 +28,7 @@ func sseEventText(index int, kind string) string {
 }
 
 func TestEvents(t *testing.T) {
-	b := newFakeServer(t,
+	s := newFakeServer(t,
 		respondWithSSE(": hello\n\n"+sseEventText(4, "job.submitted")+sseEventText(5, "job.dispatched")+"id: 6.0\ndata: {\"id\":\"6"),
 		respondWith(503, `{"code":"no_leader"}`),
 		dropConnection,
@@ -38,7 +38,7 @@ func TestEvents(t *testing.T) {
 	var got []uint64
 	var last error
 	opts := client.EventOptions{After: &job.EventID{Index: 3}, Types: []job.EventType{job.JobSubmitted, job.JobCompleted}, Jobs: []job.ID{4, 5}, JobTypes: []string{"echo"}}
-	for e, err := range b.client.Events(t.Context(), opts) {
+	for e, err := range s.client.Events(t.Context(), opts) {
 		if err != nil {
 			last = err
 			continue
@@ -51,7 +51,7 @@ func TestEvents(t *testing.T) {
 	if e, ok := errors.AsType[*client.Error](last); !ok || e.Code != "events_trimmed" {
 		t.Errorf("ended with %v", last)
 	}
-	calls := b.requests()
+	calls := s.requests()
 	if q := calls[0].query; q["after"][0] != "3.0" || q["types"][0] != "job.submitted,job.completed" || q["job"][0] != "4,5" || q["job_type"][0] != "echo" {
 		t.Errorf("query %v", q)
 	}
@@ -67,33 +67,33 @@ func TestEvents(t *testing.T) {
 }
 
 func TestEventsStopsOnBreak(t *testing.T) {
-	b := newFakeServer(t, respondWithSSE(sseEventText(4, "job.submitted")+sseEventText(5, "job.dispatched")))
+	s := newFakeServer(t, respondWithSSE(sseEventText(4, "job.submitted")+sseEventText(5, "job.dispatched")))
 	n := 0
-	for range b.client.Events(t.Context(), client.EventOptions{After: &job.EventID{}}) {
+	for range s.client.Events(t.Context(), client.EventOptions{After: &job.EventID{}}) {
 		n++
 		break
 	}
-	if n != 1 || len(b.requests()) != 1 || b.requests()[0].query["after"][0] != "oldest" {
-		t.Errorf("%d events in %d requests", n, len(b.requests()))
+	if n != 1 || len(s.requests()) != 1 || s.requests()[0].query["after"][0] != "oldest" {
+		t.Errorf("%d events in %d requests", n, len(s.requests()))
 	}
 }
 
 // Without After the place is fetched first, so that nothing is missed when the
 // stream breaks off before its first event.
 func TestEvents_startsAtLatest(t *testing.T) {
-	b := newFakeServer(t,
+	s := newFakeServer(t,
 		respondWith(200, `{"events":[{"id":"8.0","type":"job.submitted"}],"next":"8.0"}`),
 		dropConnection,
 		respondWithSSE(sseEventText(9, "job.completed")),
 		respondWith(410, `{"code":"events_trimmed"}`),
 	)
 	var got []uint64
-	for e, err := range b.client.Events(t.Context(), client.EventOptions{}) {
+	for e, err := range s.client.Events(t.Context(), client.EventOptions{}) {
 		if err == nil {
 			got = append(got, e.ID.Index)
 		}
 	}
-	calls := b.requests()
+	calls := s.requests()
 	if q := calls[0].query; q["after"][0] != "latest" || calls[0].header.Get("Accept") != "application/json" {
 		t.Errorf("the place was asked for with %v", q)
 	}
@@ -108,27 +108,27 @@ func TestEvents_startsAtLatest(t *testing.T) {
 }
 
 func TestEvents_noFollow(t *testing.T) {
-	b := newFakeServer(t, respondWithSSE(sseEventText(4, "job.submitted")), respondWithSSE(sseEventText(9, "job.completed")+"event: end\ndata: {\"next\":\"9.0\"}\n\n"))
+	s := newFakeServer(t, respondWithSSE(sseEventText(4, "job.submitted")), respondWithSSE(sseEventText(9, "job.completed")+"event: end\ndata: {\"next\":\"9.0\"}\n\n"))
 	var got []uint64
-	for e, err := range b.client.Events(t.Context(), client.EventOptions{After: &job.EventID{Index: 3}, NoFollow: true}) {
+	for e, err := range s.client.Events(t.Context(), client.EventOptions{After: &job.EventID{Index: 3}, NoFollow: true}) {
 		if err != nil {
 			t.Fatal(err)
 		}
 		got = append(got, e.ID.Index)
 	}
-	calls := b.requests()
+	calls := s.requests()
 	if !slices.Equal(got, []uint64{4, 9}) || len(calls) != 2 || calls[0].query["follow"][0] != "false" || calls[1].header.Get("Last-Event-Id") != "4.0" {
 		t.Errorf("events %v in %d requests", got, len(calls))
 	}
-	for range b.client.Events(t.Context(), client.EventOptions{NoFollow: true}) {
+	for range s.client.Events(t.Context(), client.EventOptions{NoFollow: true}) {
 		t.Error("something has happened after now")
 	}
 }
 
 func TestEvents_errorEvent(t *testing.T) {
-	b := newFakeServer(t, respondWithSSE(sseEventText(4, "job.submitted")+"event: error\ndata: {\"status\":404,\"code\":\"events_trimmed\",\"detail\":\"gone\"}\n\n"))
+	s := newFakeServer(t, respondWithSSE(sseEventText(4, "job.submitted")+"event: error\ndata: {\"status\":404,\"code\":\"events_trimmed\",\"detail\":\"gone\"}\n\n"))
 	n, last := 0, error(nil)
-	for _, err := range b.client.Events(t.Context(), client.EventOptions{After: &job.EventID{}}) {
+	for _, err := range s.client.Events(t.Context(), client.EventOptions{After: &job.EventID{}}) {
 		n, last = n+1, err
 	}
 	if e, ok := errors.AsType[*client.Error](last); !ok || e.Code != "events_trimmed" || n != 2 {
@@ -163,7 +163,7 @@ func withDroppedLines(line string, n int) string {
 }
 
 func TestLogs_follow(t *testing.T) {
-	b := newFakeServer(t,
+	s := newFakeServer(t,
 		respondWithSSE("event: cut\ndata: {\"lines\":3}\n\nevent: log\ndata: "+withDroppedLines(logLineJSON(1, 10, 4), 3)+"\n\nevent: progress\ndata: {\"percent\":50}\n\n"),
 		respondWithSSE("event: log\ndata: "+logLineJSON(1, 10, 4)+"\n\nevent: log\ndata: "+logLineJSON(2, 20, 1)+"\n\nevent: end\ndata: {}\n\n"),
 	)
@@ -173,9 +173,9 @@ func TestLogs_follow(t *testing.T) {
 	opts := client.LogOptions{
 		Follow: true, Tail: 5,
 		OnProgress: func(p job.Progress) { percent = p.Percent },
-		OnGap:      func(c api.LogGap) { cut = c.Lines },
+		OnGap:      func(g api.LogGap) { cut = g.Lines },
 	}
-	for l, err := range b.client.Logs(t.Context(), 7, opts) {
+	for l, err := range s.client.Logs(t.Context(), 7, opts) {
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -184,46 +184,46 @@ func TestLogs_follow(t *testing.T) {
 	if want := []string{"1/4 l4", "2/1 l1"}; !slices.Equal(got, want) || percent != 50 || cut != 3 {
 		t.Errorf("lines %q, progress %v, cut %d", got, percent, cut)
 	}
-	if q := b.requests()[0].query; q["follow"][0] != "true" || q["tail"][0] != "5" {
+	if q := s.requests()[0].query; q["follow"][0] != "true" || q["tail"][0] != "5" {
 		t.Errorf("query %v", q)
 	}
 }
 
 func TestLogs_read(t *testing.T) {
-	b := newFakeServer(t, respondWith(200, `{"lines":[`+logLineJSON(2, 20, 1)+`,`+withDroppedLines(logLineJSON(2, 20, 11), 9)+`],"cut":{"lines":9},"attempt":2}`))
+	s := newFakeServer(t, respondWith(200, `{"lines":[`+logLineJSON(2, 20, 1)+`,`+withDroppedLines(logLineJSON(2, 20, 11), 9)+`],"cut":{"lines":9},"attempt":2}`))
 	n, cut := 0, int64(0)
-	for l, err := range b.client.Logs(t.Context(), 7, client.LogOptions{Attempt: 2, OnGap: func(c api.LogGap) { cut = c.Lines + c.After }}) {
+	for l, err := range s.client.Logs(t.Context(), 7, client.LogOptions{Attempt: 2, OnGap: func(g api.LogGap) { cut = g.Lines + g.After }}) {
 		if err != nil || l.Attempt != 2 || l.Level != "info" {
 			t.Fatalf("line %+v, %v", l, err)
 		}
 		n++
 	}
-	if n != 2 || cut != 10 || len(b.requests()) != 1 {
-		t.Errorf("%d lines, cut %d, %d requests", n, cut, len(b.requests()))
+	if n != 2 || cut != 10 || len(s.requests()) != 1 {
+		t.Errorf("%d lines, cut %d, %d requests", n, cut, len(s.requests()))
 	}
 }
 
 func TestLogs_pages(t *testing.T) {
-	b := newFakeServer(t,
+	s := newFakeServer(t,
 		respondWith(200, `{"attempt":2,"lines":[`+logLineJSON(2, 20, 5)+`],"next_after":5}`),
 		respondWith(200, `{"attempt":2,"lines":[`+logLineJSON(2, 20, 6)+`]}`),
 	)
 	n := 0
-	for _, err := range b.client.Logs(t.Context(), 7, client.LogOptions{Tail: 2}) {
+	for _, err := range s.client.Logs(t.Context(), 7, client.LogOptions{Tail: 2}) {
 		if err != nil {
 			t.Fatal(err)
 		}
 		n++
 	}
-	first, second := b.requests()[0].query, b.requests()[1].query
+	first, second := s.requests()[0].query, s.requests()[1].query
 	if n != 2 || first.Get("tail") != "2" || second.Get("after") != "5" || second.Get("attempt") != "2" || second.Has("tail") {
 		t.Errorf("%d lines, asked with %v, then %v", n, first, second)
 	}
 }
 
 func TestLogs_malformedStream(t *testing.T) {
-	b := newFakeServer(t, respondWithSSE("event: log\ndata: {nonsense\n\n"))
-	for _, err := range b.client.Logs(t.Context(), 7, client.LogOptions{Follow: true}) {
+	s := newFakeServer(t, respondWithSSE("event: log\ndata: {nonsense\n\n"))
+	for _, err := range s.client.Logs(t.Context(), 7, client.LogOptions{Follow: true}) {
 		if e, ok := errors.AsType[*client.Error](err); !ok || e.Code != client.CodeBadResponse {
 			t.Errorf("error %v", err)
 		}

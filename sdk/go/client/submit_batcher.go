@@ -62,8 +62,8 @@ func (s *submitBatcher) submit(ctx context.Context, body encodedBody) (*job.Job,
 		defer s.handOffOrReleaseSlot()
 		return s.client.submitUnbatched(ctx, body)
 	}
-	x := &pendingSubmit{ctx: ctx, body: body, done: make(chan struct{})}
-	s.queuedSubmits = append(s.queuedSubmits, x)
+	submit := &pendingSubmit{ctx: ctx, body: body, done: make(chan struct{})}
+	s.queuedSubmits = append(s.queuedSubmits, submit)
 	n := len(s.queuedSubmits)
 	if n == 1 {
 		s.oldestQueuedAt, s.flushTimer = time.Now(), time.AfterFunc(batchMaxDelay, s.startSender)
@@ -73,8 +73,8 @@ func (s *submitBatcher) submit(ctx context.Context, body encodedBody) (*job.Job,
 		s.startSender()
 	}
 	select {
-	case <-x.done:
-		return x.job, x.err
+	case <-submit.done:
+		return submit.job, submit.err
 	case <-ctx.Done():
 		return nil, context.Cause(ctx)
 	}
@@ -135,10 +135,10 @@ func (s *submitBatcher) nextBatch() (batch []*pendingSubmit) {
 	batch = make([]*pendingSubmit, 0, min(len(s.queuedSubmits), maxBatchJobs))
 	size, n := 0, 0
 	for n < len(s.queuedSubmits) && len(batch) < maxBatchJobs && size < maxBatchBytes {
-		x := s.queuedSubmits[n]
-		if n++; x.ctx.Err() == nil {
-			batch = append(batch, x)
-			size += len(x.body)
+		submit := s.queuedSubmits[n]
+		if n++; submit.ctx.Err() == nil {
+			batch = append(batch, submit)
+			size += len(submit.body)
 		}
 	}
 	clear(s.queuedSubmits[:n])
@@ -164,36 +164,36 @@ func (s *submitBatcher) sendBatch(batch []*pendingSubmit) {
 	defer cancel()
 	res, err := s.client.submitPendingAsBatch(ctx, batch)
 	var rest sync.WaitGroup
-	for i, x := range batch {
+	for i, submit := range batch {
 		var item api.BatchItem
 		if err == nil {
 			item = res.Items[i]
 		}
 		switch {
 		case err != nil && !isRequestRejected(err):
-			x.err = err
+			submit.err = err
 		case item.Job != nil:
-			x.job = item.Job
+			submit.job = item.Job
 		case item.Problem != nil && item.Problem.Status != http.StatusTooManyRequests:
-			x.err = ProblemError(item.Problem)
+			submit.err = ProblemError(item.Problem)
 		default:
 			// Nothing of it was recorded, and alone it may be; or only its id came back.
-			rest.Go(func() { s.sendUnbatched(x, item.ID) })
+			rest.Go(func() { s.sendUnbatched(submit, item.ID) })
 			continue
 		}
-		close(x.done)
+		close(submit.done)
 	}
 	rest.Wait()
 }
 
 // sendUnbatched answers one of a batch with a request of its own: for its job, if that has an id.
-func (s *submitBatcher) sendUnbatched(x *pendingSubmit, id job.ID) {
+func (s *submitBatcher) sendUnbatched(submit *pendingSubmit, id job.ID) {
 	if id != 0 {
-		x.job, x.err = s.client.Get(x.ctx, id)
+		submit.job, submit.err = s.client.Get(submit.ctx, id)
 	} else {
-		x.job, x.err = s.client.submitUnbatched(x.ctx, x.body)
+		submit.job, submit.err = s.client.submitUnbatched(submit.ctx, submit.body)
 	}
-	close(x.done)
+	close(submit.done)
 }
 
 // isRequestRejected reports whether a request was refused as a whole, for what it asks: then each
@@ -206,12 +206,12 @@ func isRequestRejected(err error) bool {
 // submitPendingAsBatch submits a batch of which each gets its own answer.
 func (c *Client) submitPendingAsBatch(ctx context.Context, batch []*pendingSubmit) (*api.BatchResult, error) {
 	size := len("]")
-	for _, x := range batch {
-		size += len(",") + len(x.body)
+	for _, s := range batch {
+		size += len(",") + len(s.body)
 	}
 	body := append(make([]byte, 0, size), '[')
-	for _, x := range batch {
-		body = append(append(body, x.body...), ',')
+	for _, s := range batch {
+		body = append(append(body, s.body...), ',')
 	}
 	body[len(body)-1] = ']'
 	return c.submitBatch(ctx, len(batch), request{
@@ -226,9 +226,9 @@ func contextUntilAllCancel(batch []*pendingSubmit) (context.Context, context.Can
 	ctx, cancel := context.WithCancel(context.WithoutCancel(batch[0].ctx))
 	stop := context.AfterFunc(batch[0].ctx, func() {
 		defer cancel()
-		for _, x := range batch[1:] {
+		for _, s := range batch[1:] {
 			select {
-			case <-x.ctx.Done():
+			case <-s.ctx.Done():
 			case <-ctx.Done():
 				return
 			}

@@ -12,9 +12,9 @@ import (
 func (c *Client) Twins(ctx context.Context) ([]api.TwinSummary, error) {
 	var all []api.TwinSummary
 	for t, err := range paginate(0, 0, url.Values{}, func(q url.Values) ([]api.TwinSummary, string, error) {
-		var p api.TwinList
-		err := c.doAndDecode(ctx, request{method: http.MethodGet, path: "/v1/twins", query: q}, &p)
-		return p.Twins, p.NextCursor, err
+		var l api.TwinList
+		err := c.doAndDecode(ctx, request{method: http.MethodGet, path: "/v1/twins", query: q}, &l)
+		return l.Twins, l.NextCursor, err
 	}) {
 		if err != nil {
 			return nil, err

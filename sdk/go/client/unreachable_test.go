@@ -34,9 +34,9 @@ func TestUnreachableErrorListsAllNodes(t *testing.T) {
 }
 
 func TestBackupErrorNamesTargetFile(t *testing.T) {
-	b := newFakeServer(t, respondWith(200, `{}`))
+	s := newFakeServer(t, respondWith(200, `{}`))
 	path := filepath.Join(t.TempDir(), "no", "such.db")
-	_, err := b.client.Backup(t.Context(), path, nil)
+	_, err := s.client.Backup(t.Context(), path, nil)
 	if err == nil || !strings.Contains(err.Error(), " "+path+": ") || !errors.Is(err, fs.ErrNotExist) {
 		t.Error(err)
 	}

@@ -47,9 +47,9 @@ func (c *Client) Workflow(ctx context.Context, name string, version int) (*api.W
 
 // WorkflowVersions returns the definitions that a workflow has had, newest first, without their text.
 func (c *Client) WorkflowVersions(ctx context.Context, name string) ([]*job.WorkflowVersion, error) {
-	var x api.WorkflowVersions
-	err := c.doAndDecode(ctx, request{method: http.MethodGet, path: workflowPath(name) + "/versions"}, &x)
-	return x.Versions, err
+	var v api.WorkflowVersions
+	err := c.doAndDecode(ctx, request{method: http.MethodGet, path: workflowPath(name) + "/versions"}, &v)
+	return v.Versions, err
 }
 
 // DeleteWorkflow removes a workflow with all versions. It must have no open runs.
@@ -60,8 +60,8 @@ func (c *Client) DeleteWorkflow(ctx context.Context, name string, when Precondit
 // Workflows yields all workflows, by name. It ends after the first error.
 func (c *Client) Workflows(ctx context.Context) iter.Seq2[*api.Workflow, error] {
 	return paginate(0, 0, url.Values{}, func(q url.Values) ([]*api.Workflow, string, error) {
-		var p api.WorkflowList
-		err := c.doAndDecode(ctx, request{method: http.MethodGet, path: "/v1/workflows", query: q}, &p)
-		return p.Workflows, p.NextCursor, err
+		var l api.WorkflowList
+		err := c.doAndDecode(ctx, request{method: http.MethodGet, path: "/v1/workflows", query: q}, &l)
+		return l.Workflows, l.NextCursor, err
 	})
 }

@@ -28,25 +28,25 @@ func (c *Case) Run(d *Definition, others map[string]*Definition) Result {
 		}
 		return res
 	}
-	p := &caseRunner{testCase: c, sim: &Simulator{Workflows: others, Agents: func(string) []string { return c.Agents }}}
-	p.sim.Execute, p.sim.OnTransition = p.executeStub, p.onTransition
-	p.runID = p.sim.Start(d, in)
+	r := &caseRunner{testCase: c, sim: &Simulator{Workflows: others, Agents: func(string) []string { return c.Agents }}}
+	r.sim.Execute, r.sim.OnTransition = r.executeStub, r.onTransition
+	r.runID = r.sim.Start(d, in)
 	for i := range c.Commands {
-		t := &c.Commands[i]
-		if t.Approve == "" && t.Reject == "" && t.After == "" {
-			p.sim.ScheduleAt(StartTime.Add(t.At), func() { p.sendCommand(t) })
+		command := &c.Commands[i]
+		if command.Approve == "" && command.Reject == "" && command.After == "" {
+			r.sim.ScheduleAt(StartTime.Add(command.At), func() { r.sendCommand(command) })
 		} else {
-			p.deferredCommands = append(p.deferredCommands, t)
+			r.deferredCommands = append(r.deferredCommands, command)
 		}
 	}
-	if p.sim.RunEvents(maxEventsPerCase) == maxEventsPerCase {
+	if r.sim.RunEvents(maxEventsPerCase) == maxEventsPerCase {
 		failf("the run never ends: %d things have happened", maxEventsPerCase)
 	}
-	res.Run, res.Started = p.sim.Run(p.runID), p.sim.Started()
-	for _, t := range p.deferredCommands {
-		failf("nothing came of %s: its step never waited for it", strings.TrimSpace(t.Approve+t.Reject+" "+t.After))
+	res.Run, res.Started = r.sim.Run(r.runID), r.sim.Started()
+	for _, command := range r.deferredCommands {
+		failf("nothing came of %s: its step never waited for it", strings.TrimSpace(command.Approve+command.Reject+" "+command.After))
 	}
-	c.checkExpectations(&res, p.sim, p.runID, failf)
+	c.checkExpectations(&res, r.sim, r.runID, failf)
 	return res
 }
 
@@ -88,34 +88,34 @@ func (r *caseRunner) onTransition(_ *Definition, _, after *job.Run, _ *Transitio
 	if after.ID != r.runID {
 		return
 	}
-	r.deferredCommands = slices.DeleteFunc(r.deferredCommands, func(t *Command) bool {
-		id := t.Approve + t.Reject
-		s := after.Step(id + t.After)
+	r.deferredCommands = slices.DeleteFunc(r.deferredCommands, func(c *Command) bool {
+		id := c.Approve + c.Reject
+		s := after.Step(id + c.After)
 		if s == nil || id != "" && s.State != job.StepWaiting {
 			return false
 		}
-		r.sim.ScheduleAt(r.sim.Now().Add(t.At), func() { r.sendCommand(t) })
+		r.sim.ScheduleAt(r.sim.Now().Add(c.At), func() { r.sendCommand(c) })
 		return true
 	})
 }
 
-func (r *caseRunner) sendCommand(t *Command) {
-	m := job.RunMessage{By: t.By, Text: t.Reason, Payload: toJSON(t.Payload)}
+func (r *caseRunner) sendCommand(c *Command) {
+	m := job.RunMessage{By: c.By, Text: c.Reason, Payload: toJSON(c.Payload)}
 	switch {
-	case t.Signal != "":
-		m.Kind, m.Name = job.RunSignal, t.Signal
-	case t.Approve != "", t.Reject != "":
-		m.Kind, m.Step, m.Approve = job.RunVote, t.Approve+t.Reject, t.Approve != ""
-	case t.Pause:
+	case c.Signal != "":
+		m.Kind, m.Name = job.RunSignal, c.Signal
+	case c.Approve != "", c.Reject != "":
+		m.Kind, m.Step, m.Approve = job.RunVote, c.Approve+c.Reject, c.Approve != ""
+	case c.Pause:
 		m.Kind = job.RunPause
-	case t.Resume:
+	case c.Resume:
 		m.Kind = job.RunResume
-	case t.Cancel:
+	case c.Cancel:
 		m.Kind = job.RunCancel
-	case t.Retry:
+	case c.Retry:
 		m.Kind = job.RunRetry
-	case t.Event != nil:
-		r.sim.PublishEvent(toJSON(t.Event))
+	case c.Event != nil:
+		r.sim.PublishEvent(toJSON(c.Event))
 		return
 	default:
 		return

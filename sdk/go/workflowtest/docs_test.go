@@ -34,8 +34,8 @@ func TestDocs(t *testing.T) {
 			if d == nil {
 				t.Fatalf("%+v", problems)
 			}
-			for _, n := range d.Graph() {
-				shown[n.Kind] = true
+			for _, s := range d.Graph() {
+				shown[s.Kind] = true
 			}
 			var c workflowtest.Case
 			if err := yaml.Unmarshal([]byte(m[2]), &c); err != nil || c.Want.State == "" {

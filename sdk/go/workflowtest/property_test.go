@@ -149,12 +149,12 @@ func runAndCheckRandomWorkflow(t *testing.T, seed uint64) (job.RunState, int) {
 	failing := random.IntN(15)
 	done := make(map[job.StepRef]bool)
 	m := &workflowtest.Simulator{DuplicateMessage: func() bool { return random.IntN(4) == 0 }, LoseTransition: func() bool { return random.IntN(4) == 0 }}
-	m.Execute = func(x workflowtest.Work) workflowtest.Outcome {
-		if done[job.StepRef{Run: x.Run, Step: x.Step, Item: x.Item}] {
-			t.Errorf("seed %d: %s[%d] of run %d had completed, and is done again\n%s", seed, x.Step, x.Item, x.Run, text)
+	m.Execute = func(work workflowtest.Work) workflowtest.Outcome {
+		if done[job.StepRef{Run: work.Run, Step: work.Step, Item: work.Item}] {
+			t.Errorf("seed %d: %s[%d] of run %d had completed, and is done again\n%s", seed, work.Step, work.Item, work.Run, text)
 		}
 		o := workflowtest.Outcome{Duration: job.Duration(random.IntN(10_000)), Output: job.JSON("1")}
-		if random.IntN(100) < failing && x.Type == "work" && x.Step != "last" {
+		if random.IntN(100) < failing && work.Type == "work" && work.Step != "last" {
 			o.Fail = "random"
 		}
 		return o
@@ -217,8 +217,8 @@ func formatRun(r *job.Run) string {
 }
 
 func countCompensated(m *workflowtest.Simulator) (n int) {
-	for _, b := range m.Started() {
-		if strings.HasPrefix(b.Step, job.CompensationPrefix) {
+	for _, s := range m.Started() {
+		if strings.HasPrefix(s.Step, job.CompensationPrefix) {
 			n++
 		}
 	}
@@ -229,10 +229,10 @@ func countCompensated(m *workflowtest.Simulator) (n int) {
 func checkStartedSteps(t *testing.T, seed uint64, m *workflowtest.Simulator, text string) {
 	t.Helper()
 	seen := make(map[string]bool)
-	for _, b := range m.Started() {
-		key := fmt.Sprint(b.Run, b)
+	for _, s := range m.Started() {
+		key := fmt.Sprint(s.Run, s)
 		if seen[key] {
-			t.Errorf("seed %d: %s of run %d was done twice\n%s", seed, b, b.Run, text)
+			t.Errorf("seed %d: %s of run %d was done twice\n%s", seed, s, s.Run, text)
 		}
 		seen[key] = true
 	}

@@ -111,9 +111,9 @@ func (e eventHeap) Swap(i, j int) { e[i], e[j] = e[j], e[i] }
 func (e *eventHeap) Push(x any)   { *e = append(*e, x.(timedEvent)) }
 func (e *eventHeap) Pop() any {
 	old := *e
-	x := old[len(old)-1]
+	event := old[len(old)-1]
 	*e = old[:len(old)-1]
-	return x
+	return event
 }
 
 // Now is the time in the machine.
@@ -265,9 +265,9 @@ func (r *simulatedRun) applyEffects(t *Transition) {
 	for _, c := range t.RunsToStart {
 		r.startChild(c)
 	}
-	for _, o := range t.RunsToReopen {
-		r.recordStart(o.Step, o.Item, 0, o.Run)
-		r.sim.Send(o.Run, job.RunMessage{Kind: o.MessageKind})
+	for _, run := range t.RunsToReopen {
+		r.recordStart(run.Step, run.Item, 0, run.Run)
+		r.sim.Send(run.Run, job.RunMessage{Kind: run.MessageKind})
 	}
 	for _, s := range t.Cancellations {
 		r.applyCancellation(s)
@@ -376,14 +376,14 @@ func (r *simulatedRun) runningChildren() (all []job.ID) {
 }
 
 // applyCancellation asks jobs and runs to stop. Jobs do at once.
-func (r *simulatedRun) applyCancellation(s workflow.Cancellation) {
-	if s.Run != 0 {
-		r.sim.Send(s.Run, job.RunMessage{Kind: job.RunCancel, Text: s.Reason})
+func (r *simulatedRun) applyCancellation(c workflow.Cancellation) {
+	if c.Run != 0 {
+		r.sim.Send(c.Run, job.RunMessage{Kind: job.RunCancel, Text: c.Reason})
 		return
 	}
 	var ids []job.ID
 	for id, of := range r.stepsByUnfinishedJob {
-		if id == s.Job || s.Job == 0 && of.Step == s.Step {
+		if id == c.Job || c.Job == 0 && of.Step == c.Step {
 			ids = append(ids, id)
 		}
 	}
@@ -392,30 +392,30 @@ func (r *simulatedRun) applyCancellation(s workflow.Cancellation) {
 		of := r.stepsByUnfinishedJob[id]
 		delete(r.stepsByUnfinishedJob, id)
 		r.sim.Send(r.runRow.ID, job.RunMessage{
-			Kind: job.RunStepEnded, Step: of.Step, Item: of.Item, Job: id, State: job.StepCancelled, Error: &job.RunError{Kind: "cancelled", Message: s.Reason},
+			Kind: job.RunStepEnded, Step: of.Step, Item: of.Item, Job: id, State: job.StepCancelled, Error: &job.RunError{Kind: "cancelled", Message: c.Reason},
 		})
 	}
-	if s.Job != 0 {
+	if c.Job != 0 {
 		return
 	}
-	for _, n := range r.ItemNumbers(s.Step, job.StepRunning, 0, len(r.itemsByStep[s.Step])) {
-		if it := r.itemsByStep[s.Step][n]; it.Child != 0 {
-			r.sim.Send(it.Child, job.RunMessage{Kind: job.RunCancel, Text: s.Reason})
+	for _, n := range r.ItemNumbers(c.Step, job.StepRunning, 0, len(r.itemsByStep[c.Step])) {
+		if it := r.itemsByStep[c.Step][n]; it.Child != 0 {
+			r.sim.Send(it.Child, job.RunMessage{Kind: job.RunCancel, Text: c.Reason})
 		}
 	}
 }
 
 // notifyParent tells the run that waits for this one that it has ended.
 func (r *simulatedRun) notifyParent() {
-	p := r.runRow.Parent
-	if p == nil {
+	ref := r.runRow.Parent
+	if ref == nil {
 		return
 	}
 	states := map[job.RunState]job.RunStepState{
 		job.RunCompleted: job.StepCompleted, job.RunFailed: job.StepFailed, job.RunCancelled: job.StepCancelled, job.RunTimedOut: job.StepTimedOut,
 	}
-	r.sim.Send(p.Run, job.RunMessage{
-		Kind: job.RunStepEnded, Step: p.Step, Item: p.Item, Run: r.runRow.ID, State: states[r.runRow.State], Payload: r.runRow.Output, Error: r.runRow.Error,
+	r.sim.Send(ref.Run, job.RunMessage{
+		Kind: job.RunStepEnded, Step: ref.Step, Item: ref.Item, Run: r.runRow.ID, State: states[r.runRow.State], Payload: r.runRow.Output, Error: r.runRow.Error,
 	})
 }
 
@@ -471,8 +471,8 @@ func (r *simulatedRun) Parent() (*Definition, *job.Run, workflow.Env) {
 	if r.runRow.Parent == nil || r.sim.runs[r.runRow.Parent.Run] == nil {
 		return nil, nil, nil
 	}
-	p := r.sim.runs[r.runRow.Parent.Run]
-	return p.definition, p.runRow, p
+	run := r.sim.runs[r.runRow.Parent.Run]
+	return run.definition, run.runRow, run
 }
 
 // ItemOutputs implements workflow.Env.

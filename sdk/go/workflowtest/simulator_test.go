@@ -52,8 +52,8 @@ func TestSimulator(t *testing.T) {
 		t.Errorf("%s, %+v", r.State, r.Error)
 	}
 	var startedSteps []string
-	for _, b := range m.Started() {
-		startedSteps = append(startedSteps, b.String())
+	for _, s := range m.Started() {
+		startedSteps = append(startedSteps, s.String())
 	}
 	if want := []string{"fetch", "install[1]", "install[2]", "install[3]", "~install[3]", "~install[2]", "~install[1]"}; !slices.Equal(startedSteps, want) {
 		t.Errorf("did %q, want %q", startedSteps, want)

@@ -25,15 +25,15 @@ type Security struct {
 
 // Listen opens the address of the HTTP API. An address other than loopback requires a token, and
 // TLS to protect that token.
-func Listen(ctx context.Context, addr string, a Security) (net.Listener, error) {
+func Listen(ctx context.Context, addr string, s Security) (net.Listener, error) {
 	host, _, err := net.SplitHostPort(addr)
 	if err != nil {
 		return nil, configerr.Errorf("%q is not an address such as 127.0.0.1:7700 or :7700; give one with --http", addr)
 	}
-	if !a.RequiresToken && !trust.IsLoopback(host) {
+	if !s.RequiresToken && !trust.IsLoopback(host) {
 		return nil, configerr.Errorf("--http %s can be reached from other machines, and no token is set: anyone could run jobs here. Make a token and name its file, for example: head -c 24 /dev/urandom | base64 > token && orrery server --http %s --token-file token --tls-cert FILE --tls-key FILE; or listen on 127.0.0.1 only", addr, addr)
 	}
-	if !a.UsesTLS && !a.AllowPublicPlaintext && !trust.IsLoopback(host) {
+	if !s.UsesTLS && !s.AllowPublicPlaintext && !trust.IsLoopback(host) {
 		return nil, configerr.Errorf("--http %s can be reached from other machines, and without TLS everybody on the way reads the token. Name a certificate and its key with --tls-cert FILE and --tls-key FILE; or listen on 127.0.0.1 behind a proxy that speaks https; or allow it with --insecure, in a network that nobody else is in", addr)
 	}
 	l, err := (&net.ListenConfig{}).Listen(ctx, "tcp", addr)

@@ -102,8 +102,8 @@ func roundTrip(ctx context.Context, client *http.Client, n *workflow.NotifyReque
 		req.Header.Set("Content-Type", "application/json")
 	}
 	req.Header.Set("User-Agent", "orrery")
-	for _, h := range n.Headers {
-		req.Header.Set(h.Key, h.Value)
+	for _, l := range n.Headers {
+		req.Header.Set(l.Key, l.Value)
 	}
 	resp, err := client.Do(req)
 	if err != nil {

@@ -18,8 +18,8 @@ type drainRequest struct {
 // DrainPeer asks another member to start or stop draining.
 func (n *Network) DrainPeer(ctx context.Context, id string, on bool) error {
 	known := false
-	for _, m := range n.raftNode.Status().Servers {
-		known = known || m.ID == id
+	for _, s := range n.raftNode.Status().Servers {
+		known = known || s.ID == id
 	}
 	if !known {
 		return job.Errorf(job.NotFound, "node_not_found", "no server of this cluster is called %q", id).
@@ -35,9 +35,9 @@ func (n *Network) DrainPeer(ctx context.Context, id string, on bool) error {
 
 // handleDrain serves DrainPeer on the target node.
 func (n *Network) handleDrain(ctx context.Context, _ string, body []byte) ([]byte, error) {
-	var q drainRequest
-	if err := json.Unmarshal(body, &q); err != nil {
+	var r drainRequest
+	if err := json.Unmarshal(body, &r); err != nil {
 		return nil, job.Errorf(job.Invalid, "malformed_request", "the request to drain cannot be read: %s", err)
 	}
-	return nil, n.cfg.SetDraining(ctx, q.On)
+	return nil, n.cfg.SetDraining(ctx, r.On)
 }

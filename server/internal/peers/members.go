@@ -13,9 +13,9 @@ import (
 // PeerIDs returns the IDs of the other members in the Raft configuration.
 func (n *Network) PeerIDs() []string {
 	var ids []string
-	for _, m := range n.raftNode.Status().Servers {
-		if m.ID != n.cfg.DataDir.NodeID() {
-			ids = append(ids, m.ID)
+	for _, s := range n.raftNode.Status().Servers {
+		if s.ID != n.cfg.DataDir.NodeID() {
+			ids = append(ids, s.ID)
 		}
 	}
 	return ids

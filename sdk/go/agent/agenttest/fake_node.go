@@ -62,8 +62,8 @@ func (n *fakeNode) RoundTrip(r *http.Request) (*http.Response, error) {
 		return nil, errPartitioned
 	}
 	serverConn, clientConn := net.Pipe()
-	w := &upgradeRecorder{conn: serverConn, header: http.Header{}}
-	ws, err := websocket.Accept(w, r, &websocket.AcceptOptions{Subprotocols: wire.Subprotocols()})
+	recorder := &upgradeRecorder{conn: serverConn, header: http.Header{}}
+	ws, err := websocket.Accept(recorder, r, &websocket.AcceptOptions{Subprotocols: wire.Subprotocols()})
 	if err != nil {
 		return nil, err
 	}
@@ -71,7 +71,7 @@ func (n *fakeNode) RoundTrip(r *http.Request) (*http.Response, error) {
 	n.currentConn = ws
 	n.connWG.Go(func() { n.serve(ws) })
 	return &http.Response{
-		StatusCode: w.status, Status: http.StatusText(w.status), Header: w.header,
+		StatusCode: recorder.status, Status: http.StatusText(recorder.status), Header: recorder.header,
 		Proto: "HTTP/1.1", ProtoMajor: 1, ProtoMinor: 1, Body: clientConn, Request: r,
 	}, nil
 }

@@ -20,20 +20,20 @@ type addressFilter struct {
 // looks at the address that is connected with, after a name was looked up: so a name can't say one thing
 // when it is checked and another when it is used.
 func PublicDialer(allow []string) (*net.Dialer, error) {
-	var g addressFilter
+	var f addressFilter
 	for _, text := range allow {
 		text = strings.TrimSpace(text)
 		if service, err := netip.ParseAddrPort(text); err == nil {
-			g.allowedAddrPorts = append(g.allowedAddrPorts, service)
+			f.allowedAddrPorts = append(f.allowedAddrPorts, service)
 		} else if addr, err := netip.ParseAddr(text); err == nil {
-			g.allowedNetworks = append(g.allowedNetworks, netip.PrefixFrom(addr, addr.BitLen()))
+			f.allowedNetworks = append(f.allowedNetworks, netip.PrefixFrom(addr, addr.BitLen()))
 		} else if network, err := netip.ParsePrefix(text); err == nil {
-			g.allowedNetworks = append(g.allowedNetworks, network.Masked())
+			f.allowedNetworks = append(f.allowedNetworks, network.Masked())
 		} else {
 			return nil, fmt.Errorf("%q is no network such as 10.1.0.0/16, nor an address such as 127.0.0.1 or 127.0.0.1:9000", text)
 		}
 	}
-	return &net.Dialer{Timeout: 15 * time.Second, Control: g.dialControl}, nil
+	return &net.Dialer{Timeout: 15 * time.Second, Control: f.dialControl}, nil
 }
 
 // dialControl is called for each address before it is connected with.

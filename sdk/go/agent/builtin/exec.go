@@ -94,15 +94,15 @@ func RegisterExec(a *agent.Agent, cfg ExecConfig) {
 	}
 	cfg.Grace, cfg.MaxOutput, cfg.Log = cmp.Or(cfg.Grace, 5*time.Second), cmp.Or(cfg.MaxOutput, 256<<10), cmp.Or(cfg.Log, slog.Default())
 	cfg.Env = append(slices.Clone(cfg.Env), defaultInheritedEnv...)
-	r := &execHandler{cfg: cfg, clusterEnv: clusterEnv(a)}
-	if r.cgroups, r.cgroupsErr = supervise.OpenCgroups(cfg.Cgroup); r.cgroupsErr != nil && cfg.Cgroup != "" {
-		cfg.Log.Warn("programs of jobs get no control groups", "error", r.cgroupsErr)
+	h := &execHandler{cfg: cfg, clusterEnv: clusterEnv(a)}
+	if h.cgroups, h.cgroupsErr = supervise.OpenCgroups(cfg.Cgroup); h.cgroupsErr != nil && cfg.Cgroup != "" {
+		cfg.Log.Warn("programs of jobs get no control groups", "error", h.cgroupsErr)
 	}
 	if err := supervise.HideProcess("ORRERY_TOKEN"); err != nil {
-		r.cfg.Log.Warn("programs of jobs can look into the agent's process", "error", err)
+		h.cfg.Log.Warn("programs of jobs can look into the agent's process", "error", err)
 	}
-	waitForPreviousAgent(a, &r.supervisorPool, cfg.Log)
-	agent.Handle(a, "exec", r.run)
+	waitForPreviousAgent(a, &h.supervisorPool, cfg.Log)
+	agent.Handle(a, "exec", h.run)
 }
 
 // waitForPreviousAgent waits until the programs of an agent before this one have ended.
@@ -144,31 +144,31 @@ func clusterEnv(a *agent.Agent) []string {
 var errPayloadTimeout = errors.New("the program took longer than the payload's timeout")
 
 func (h *execHandler) run(ctx context.Context, j *agent.Job[job.JSON]) (job.JSON, error) {
-	var c execPayload
-	if err := decodePayload(j, &c, `{"argv":["ls","-l"]}`); err != nil {
+	var payload execPayload
+	if err := decodePayload(j, &payload, `{"argv":["ls","-l"]}`); err != nil {
 		return nil, err
 	}
-	if err := c.validate(); err != nil {
+	if err := payload.validate(); err != nil {
 		return nil, err
 	}
-	if c.Timeout > 0 {
+	if payload.Timeout > 0 {
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeoutCause(ctx, c.Timeout.Duration(), errPayloadTimeout)
+		ctx, cancel = context.WithTimeoutCause(ctx, payload.Timeout.Duration(), errPayloadTimeout)
 		defer cancel()
 	}
 	p := execProcess{job: j, stdout: newOutputCapture(h.cfg.MaxOutput, j.Output("stdout")), stderr: newOutputCapture(h.cfg.MaxOutput, j.Output("stderr"))}
 	defer p.cleanup()
-	if err := h.prepareProcess(&c, &p); err != nil {
+	if err := h.prepareProcess(&payload, &p); err != nil {
 		return nil, err
 	}
-	err := h.runSupervised(ctx, &c, &p)
+	err := h.runSupervised(ctx, &payload, &p)
 	if p.exitStatus.DeadlineExceeded {
 		return nil, fmt.Errorf("the program was stopped: %w", agent.ErrLeaseLost)
 	}
 	if err != nil {
-		return nil, &agent.Error{Kind: "not_started", Message: describeStartError(&c, err), Err: err}
+		return nil, &agent.Error{Kind: "not_started", Message: describeStartError(&payload, err), Err: err}
 	}
-	return h.buildResult(ctx, &c, &p)
+	return h.buildResult(ctx, &payload, &p)
 }
 
 // execProcess is one that was started.
@@ -190,14 +190,14 @@ func (p *execProcess) cleanup() {
 }
 
 // prepareProcess finds out whom the program runs as, and makes its folder.
-func (h *execHandler) prepareProcess(c *execPayload, p *execProcess) (err error) {
-	if c.Limits, err = c.Limits.boundedBy(h.cfg.Limits); err != nil {
+func (h *execHandler) prepareProcess(payload *execPayload, p *execProcess) (err error) {
+	if payload.Limits, err = payload.Limits.boundedBy(h.cfg.Limits); err != nil {
 		return err
 	}
-	if p.runAsUser, err = resolveUser(c.User, c.Group, h.cfg.Users); err != nil || !c.needsWorkdir() {
+	if p.runAsUser, err = resolveUser(payload.User, payload.Group, h.cfg.Users); err != nil || !payload.needsWorkdir() {
 		return err
 	}
-	if p.workdir, err = newWorkdir(c.Files, p.runAsUser); err != nil {
+	if p.workdir, err = newWorkdir(payload.Files, p.runAsUser); err != nil {
 		return newHandlerError("not_started", "the program's folder cannot be made: %s", err)
 	}
 	return nil
@@ -205,21 +205,21 @@ func (h *execHandler) prepareProcess(c *execPayload, p *execProcess) (err error)
 
 // runSupervised runs the program and waits until nothing of it is left. The error says why
 // it was not started.
-func (h *execHandler) runSupervised(ctx context.Context, c *execPayload, p *execProcess) error {
-	cmd, err := h.buildCommand(c, p)
+func (h *execHandler) runSupervised(ctx context.Context, payload *execPayload, p *execProcess) error {
+	cmd, err := h.buildCommand(payload, p)
 	if err != nil {
 		return err
 	}
-	if err := c.Limits.applyToCommand(cmd, h.cgroups, h.cgroupsErr); err != nil {
+	if err := payload.Limits.applyToCommand(cmd, h.cgroups, h.cgroupsErr); err != nil {
 		return err
 	}
 	p.cgroupPath = cmd.CgroupDir
 	var stdin io.Reader
-	if c.Stdin != "" || p.job.IsCall() {
-		stdin = io.MultiReader(strings.NewReader(c.Stdin), p.job.Input())
+	if payload.Stdin != "" || p.job.IsCall() {
+		stdin = io.MultiReader(strings.NewReader(payload.Stdin), p.job.Input())
 	}
 	stdout := io.Writer(p.stdout)
-	if c.Raw {
+	if payload.Raw {
 		stdout = rawOutputWriter{p.job.RawJob}
 	}
 	pipes, err := connectStdio(cmd, stdin, stdout, p.stderr)
@@ -254,7 +254,7 @@ func gracePeriodFor(cause error, grace time.Duration) time.Duration {
 }
 
 // buildResult makes the result or the failure.
-func (h *execHandler) buildResult(ctx context.Context, c *execPayload, p *execProcess) (job.JSON, error) {
+func (h *execHandler) buildResult(ctx context.Context, payload *execPayload, p *execProcess) (job.JSON, error) {
 	if alive := p.exitStatus.UnkillableProcesses; len(alive) > 0 {
 		names := strings.Join(alive, ", ")
 		p.job.Line("error", "processes that the program started cannot be killed and live on: "+names)
@@ -287,14 +287,14 @@ func (h *execHandler) buildResult(ctx context.Context, c *execPayload, p *execPr
 		p.job.Line("warn", "the program has ended, but left others behind; they were killed")
 	}
 	if p.exitStatus.Code != 0 && supervise.OutOfMemory(p.cgroupPath) {
-		return nil, &agent.Error{Kind: "out_of_memory", Message: p.failureMessage("it was killed because it needs more memory than its limit of " + c.Limits.Memory.String()), ExitCode: &p.exitStatus.Code}
+		return nil, &agent.Error{Kind: "out_of_memory", Message: p.failureMessage("it was killed because it needs more memory than its limit of " + payload.Limits.Memory.String()), ExitCode: &p.exitStatus.Code}
 	}
 	if p.exitStatus.Code != 0 {
 		return nil, &agent.Error{Kind: "exit", Message: p.failureMessage(describeExit(p.exitStatus)), ExitCode: &p.exitStatus.Code}
 	}
 	out := execResult{}
-	if len(c.Outputs) > 0 {
-		files, err := p.workdir.collectOutputs(c.Outputs)
+	if len(payload.Outputs) > 0 {
+		files, err := p.workdir.collectOutputs(payload.Outputs)
 		if err != nil {
 			return nil, err
 		}

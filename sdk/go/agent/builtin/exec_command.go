@@ -98,8 +98,8 @@ func (p *execPayload) validate() error {
 func (p *execPayload) needsWorkdir() bool { return len(p.Files)+len(p.Outputs) > 0 }
 
 // buildCommand finds the program and the folder.
-func (h *execHandler) buildCommand(c *execPayload, p *execProcess) (*supervise.Command, error) {
-	dir, base := c.Dir, ""
+func (h *execHandler) buildCommand(payload *execPayload, p *execProcess) (*supervise.Command, error) {
+	dir, base := payload.Dir, ""
 	switch {
 	case p.workdir != nil:
 		base = p.workdir.path
@@ -113,7 +113,7 @@ func (h *execHandler) buildCommand(c *execPayload, p *execProcess) (*supervise.C
 	if err != nil {
 		return nil, err
 	}
-	argv := c.argvStrings()
+	argv := payload.argvStrings()
 	path := argv[0]
 	if filepath.Base(path) == path {
 		if path, err = exec.LookPath(path); err != nil {
@@ -130,7 +130,7 @@ func (h *execHandler) buildCommand(c *execPayload, p *execProcess) (*supervise.C
 		cmd.User = &p.runAsUser.User
 		own = append(own, "HOME="+p.runAsUser.home, "USER="+p.runAsUser.name, "LOGNAME="+p.runAsUser.name)
 	}
-	cmd.Env = buildEnv(append(own, h.clusterEnv...), dir, c.Env, p.job.RawJob)
+	cmd.Env = buildEnv(append(own, h.clusterEnv...), dir, payload.Env, p.job.RawJob)
 	return cmd, nil
 }
 
@@ -198,14 +198,14 @@ func buildEnv(own []string, dir string, added map[string]stringOrNumber, j *agen
 }
 
 // describeStartError says why a program could not be started.
-func describeStartError(c *execPayload, err error) string {
-	if c.Dir != "" {
-		if info, statErr := os.Stat(c.Dir); statErr != nil || !info.IsDir() {
-			return fmt.Sprintf("%s cannot be started: there is no folder %s on this agent", c.Argv[0], c.Dir)
+func describeStartError(p *execPayload, err error) string {
+	if p.Dir != "" {
+		if info, statErr := os.Stat(p.Dir); statErr != nil || !info.IsDir() {
+			return fmt.Sprintf("%s cannot be started: there is no folder %s on this agent", p.Argv[0], p.Dir)
 		}
 	}
 	if errors.Is(err, exec.ErrNotFound) {
-		return fmt.Sprintf("there is no program %s in the PATH of this agent", c.Argv[0])
+		return fmt.Sprintf("there is no program %s in the PATH of this agent", p.Argv[0])
 	}
-	return fmt.Sprintf("%s cannot be started: %s", c.Argv[0], err)
+	return fmt.Sprintf("%s cannot be started: %s", p.Argv[0], err)
 }

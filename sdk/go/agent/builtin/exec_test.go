@@ -373,9 +373,9 @@ func TestExecKillsProcessGroup(t *testing.T) {
 func TestExecReportsUnkillableProcesses(t *testing.T) {
 	t.Parallel()
 	var log strings.Builder
-	r := &execHandler{cfg: ExecConfig{MaxOutput: 100, Log: slog.New(slog.NewTextHandler(&log, nil))}}
+	h := &execHandler{cfg: ExecConfig{MaxOutput: 100, Log: slog.New(slog.NewTextHandler(&log, nil))}}
 	p := &execProcess{job: &agent.Job[job.JSON]{RawJob: &agent.RawJob{ID: 7}}, stdout: newOutputCapture(100, new(closeRecorder)), stderr: newOutputCapture(100, new(closeRecorder)), exitStatus: supervise.Exit{UnkillableProcesses: []string{"12 (su)", "15 (sleep)"}}}
-	if _, err := r.buildResult(t.Context(), &execPayload{}, p); err != nil || !strings.Contains(log.String(), "live on") || !strings.Contains(log.String(), "12 (su), 15 (sleep)") {
+	if _, err := h.buildResult(t.Context(), &execPayload{}, p); err != nil || !strings.Contains(log.String(), "live on") || !strings.Contains(log.String(), "12 (su), 15 (sleep)") {
 		t.Errorf("%v, the log is %s", err, &log)
 	}
 }

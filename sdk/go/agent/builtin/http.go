@@ -52,13 +52,13 @@ func RegisterHTTP(a *agent.Agent, cfg HTTPConfig) error {
 	if err != nil {
 		return err
 	}
-	r := &httpHandler{largeBodySem: make(chan struct{}, maxConcurrentLargeResponses), transport: &http.Transport{
+	h := &httpHandler{largeBodySem: make(chan struct{}, maxConcurrentLargeResponses), transport: &http.Transport{
 		// No proxy: it would look up names itself, and reach what may not be reached.
 		DialContext: dial.DialContext, ForceAttemptHTTP2: true, MaxResponseHeaderBytes: maxResponseHeaderBytes,
 		TLSHandshakeTimeout: 10 * time.Second, IdleConnTimeout: 30 * time.Second, MaxIdleConns: 100,
 		HTTP2: &http.HTTP2Config{MaxReceiveBufferPerStream: 64 << 10}, // instead of 4 MiB for each that waits
 	}}
-	agent.Handle(a, "http", r.run)
+	agent.Handle(a, "http", h.run)
 	return nil
 }
 

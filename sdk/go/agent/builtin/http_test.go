@@ -159,12 +159,12 @@ func TestHTTPRedirectDropsCredentials(t *testing.T) {
 
 func TestLargeResponsesAreLimited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := &httpHandler{largeBodySem: make(chan struct{}, 1)}
-		r.largeBodySem <- struct{}{}
+		h := &httpHandler{largeBodySem: make(chan struct{}, 1)}
+		h.largeBodySem <- struct{}{}
 		read := make(chan int, 2)
 		for _, size := range []int{maxResponseBodyBytes, 10} {
 			go func() {
-				body, _ := r.readBody(t.Context(), strings.NewReader(strings.Repeat("x", size)))
+				body, _ := h.readBody(t.Context(), strings.NewReader(strings.Repeat("x", size)))
 				read <- len(body)
 			}()
 		}
@@ -172,9 +172,9 @@ func TestLargeResponsesAreLimited(t *testing.T) {
 		if len(read) != 1 || <-read != 10 {
 			t.Fatal("not the small one alone was read")
 		}
-		<-r.largeBodySem
-		if n := <-read; n != maxResponseBodyBytes || len(r.largeBodySem) != 0 {
-			t.Errorf("%d bytes were read, and %d turns are taken", n, len(r.largeBodySem))
+		<-h.largeBodySem
+		if n := <-read; n != maxResponseBodyBytes || len(h.largeBodySem) != 0 {
+			t.Errorf("%d bytes were read, and %d turns are taken", n, len(h.largeBodySem))
 		}
 	})
 }

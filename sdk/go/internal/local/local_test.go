@@ -141,18 +141,18 @@ func (f *runnerFixture) filesWithSuffix(suffix string) []string {
 }
 
 func TestRunner(t *testing.T) {
-	killedInTheFirst := func(b *runnerFixture) {
-		b.advancePastMinute(1)
-		b.killRunner()
-		b.startRunner()
-		b.advancePastMinute(2)
+	killedInTheFirst := func(f *runnerFixture) {
+		f.advancePastMinute(1)
+		f.killRunner()
+		f.startRunner()
+		f.advancePastMinute(2)
 	}
 	overlap := func(p job.OverlapPolicy) func(*runnerFixture) {
-		return func(b *runnerFixture) {
-			b.scheduleRow.Overlap, b.scheduleRow.End, b.jobDuration = p, b.startedAt.Add(4*job.Minute), 130*time.Second
+		return func(f *runnerFixture) {
+			f.scheduleRow.Overlap, f.scheduleRow.End, f.jobDuration = p, f.startedAt.Add(4*job.Minute), 130*time.Second
 		}
 	}
-	wait := func(b *runnerFixture) { b.advancePastMinute(6) }
+	wait := func(f *runnerFixture) { f.advancePastMinute(6) }
 	for _, tt := range []struct {
 		name        string
 		setup, play func(*runnerFixture)
@@ -161,39 +161,39 @@ func TestRunner(t *testing.T) {
 	}{
 		{
 			name: "a process goes on without a connection, and catches up",
-			play: func(b *runnerFixture) {
-				b.advancePastMinute(1)
-				b.killRunner()
-				b.advancePastMinute(4)
-				b.startRunner()
-				b.advancePastMinute(5)
+			play: func(f *runnerFixture) {
+				f.advancePastMinute(1)
+				f.killRunner()
+				f.advancePastMinute(4)
+				f.startRunner()
+				f.advancePastMinute(5)
 			},
 			executed: "1 4 5", reported: "1 completed, 2-3 missed, 4 completed, 5 completed",
 		},
 		{
 			name: "what was acknowledged does not fire again",
-			play: func(b *runnerFixture) {
-				b.advancePastMinute(1)
-				b.ackAndExpectReports("1 completed")
-				b.killRunner()
-				b.startRunner()
-				b.advancePastMinute(2)
+			play: func(f *runnerFixture) {
+				f.advancePastMinute(1)
+				f.ackAndExpectReports("1 completed")
+				f.killRunner()
+				f.startRunner()
+				f.advancePastMinute(2)
 			},
 			executed: "1 2", reported: "2 completed",
 		},
 		{
 			name:  "a killed attempt is made again",
-			setup: func(b *runnerFixture) { b.jobDuration = 40 * time.Second }, play: killedInTheFirst,
+			setup: func(f *runnerFixture) { f.jobDuration = 40 * time.Second }, play: killedInTheFirst,
 			executed: "1 1+ 2", reported: "1 lost completed",
 		},
 		{
 			name:  "but not when there may be only one",
-			setup: func(b *runnerFixture) { b.jobDuration, b.scheduleRow.Template.MaxAttempts = 40*time.Second, 1 }, play: killedInTheFirst,
+			setup: func(f *runnerFixture) { f.jobDuration, f.scheduleRow.Template.MaxAttempts = 40*time.Second, 1 }, play: killedInTheFirst,
 			executed: "1 2", reported: "1 lost",
 		},
 		{
 			name:  "failures are tried again up to max_attempts",
-			setup: func(b *runnerFixture) { b.failuresPerJob, b.scheduleRow.Template.MaxAttempts = 9, 2 }, play: func(b *runnerFixture) { b.advancePastMinute(1) },
+			setup: func(f *runnerFixture) { f.failuresPerJob, f.scheduleRow.Template.MaxAttempts = 9, 2 }, play: func(f *runnerFixture) { f.advancePastMinute(1) },
 			executed: "1 1+", reported: "1 failed failed",
 		},
 		{name: "overlap allow", setup: overlap(job.OverlapAllow), play: wait, executed: "1 2 3", reported: "1 completed, 2 completed, 3 completed"},
@@ -202,97 +202,97 @@ func TestRunner(t *testing.T) {
 		{name: "overlap cancel_running", setup: overlap(job.OverlapCancelRunning), play: wait, executed: "1 2 3", reported: "1 cancelled, 2 cancelled, 3 completed"},
 		{
 			name:     "nothing fires while the folder is full",
-			setup:    func(b *runnerFixture) { b.cfg.MaxTickBytes = diskBlockSize },
+			setup:    func(f *runnerFixture) { f.cfg.MaxTickBytes = diskBlockSize },
 			play:     wait,
 			executed: "1 6", reported: "1 completed, 2-5 missed, 6 completed",
 		},
 		{
 			name: "nor while it can't be written",
-			play: func(b *runnerFixture) {
-				b.must(os.Rename(b.cfg.Dir, b.cfg.Dir+"-away"))
-				b.advancePastMinute(3)
-				b.must(os.Rename(b.cfg.Dir+"-away", b.cfg.Dir))
-				b.advancePastMinute(4)
+			play: func(f *runnerFixture) {
+				f.must(os.Rename(f.cfg.Dir, f.cfg.Dir+"-away"))
+				f.advancePastMinute(3)
+				f.must(os.Rename(f.cfg.Dir+"-away", f.cfg.Dir))
+				f.advancePastMinute(4)
 			},
 			executed: "3 4", reported: "1-2 missed, 3 completed, 4 completed",
 		},
 		{
 			name: "a new folder executes nothing that the lost one may have",
-			play: func(b *runnerFixture) {
-				b.advancePastMinute(2)
-				b.killRunner()
-				b.cfg.Dir = b.t.TempDir()
-				b.startRunner()
-				b.sendSchedules()
-				b.advancePastMinute(3)
+			play: func(f *runnerFixture) {
+				f.advancePastMinute(2)
+				f.killRunner()
+				f.cfg.Dir = f.t.TempDir()
+				f.startRunner()
+				f.sendSchedules()
+				f.advancePastMinute(3)
 			},
 			executed: "1 2 3", reported: "1-2 unknown, 3 completed",
 		},
 		{
 			name: "damaged files cost only what was in them",
-			play: func(b *runnerFixture) {
-				b.advancePastMinute(2)
-				b.killRunner()
-				b.must(errors.Join(os.Truncate(b.filesWithSuffix(tickFileSuffix)[1], 30), os.Truncate(b.filesWithSuffix(scheduleFileSuffix)[0], 0)))
-				b.startRunner()
-				b.sendSchedules()
+			play: func(f *runnerFixture) {
+				f.advancePastMinute(2)
+				f.killRunner()
+				f.must(errors.Join(os.Truncate(f.filesWithSuffix(tickFileSuffix)[1], 30), os.Truncate(f.filesWithSuffix(scheduleFileSuffix)[0], 0)))
+				f.startRunner()
+				f.sendSchedules()
 			},
 			executed: "1 2", reported: "1 completed, 2 unknown",
 		},
 		{
 			name: "a pause counts from when the agent hears of it, and ends by itself",
-			play: func(b *runnerFixture) {
-				b.advancePastMinute(1)
-				b.scheduleRow.Paused, b.scheduleRow.PausedUntil = true, now().Add(2*job.Minute)
-				b.sendSchedules()
-				b.advancePastMinute(4)
+			play: func(f *runnerFixture) {
+				f.advancePastMinute(1)
+				f.scheduleRow.Paused, f.scheduleRow.PausedUntil = true, now().Add(2*job.Minute)
+				f.sendSchedules()
+				f.advancePastMinute(4)
 			},
 			executed: "1 4", reported: "1 completed, 2-3 paused, 4 completed",
 		},
 		{
 			name:  "a pause gives up the tick that waits for another one",
 			setup: overlap(job.OverlapQueueOne),
-			play: func(b *runnerFixture) {
-				b.advancePastMinute(2)
-				b.scheduleRow.Paused = true
-				b.sendSchedules()
-				b.advancePastMinute(6)
+			play: func(f *runnerFixture) {
+				f.advancePastMinute(2)
+				f.scheduleRow.Paused = true
+				f.sendSchedules()
+				f.advancePastMinute(6)
 			},
 			executed: "1", reported: "1 completed, 2 paused",
 		},
 		{
 			name: "a process hears what has changed before it catches up",
-			play: func(b *runnerFixture) {
-				b.advancePastMinute(1)
-				b.killRunner()
-				b.advancePastMinute(4)
-				b.startRunner()
+			play: func(f *runnerFixture) {
+				f.advancePastMinute(1)
+				f.killRunner()
+				f.advancePastMinute(4)
+				f.startRunner()
 				synctest.Wait()
-				b.scheduleRow.Paused = true
-				b.sendSchedules()
-				b.advancePastMinute(5)
+				f.scheduleRow.Paused = true
+				f.sendSchedules()
+				f.advancePastMinute(5)
 			},
 			executed: "1", reported: "1 completed",
 		},
 		{
 			name:  "new times plan nothing in the past",
-			setup: func(b *runnerFixture) { b.scheduleRow.Expressions = []string{"@daily"} },
-			play: func(b *runnerFixture) {
-				b.advancePastMinute(3)
-				b.scheduleRow.Expressions = []string{"* * * * *"}
-				b.sendSchedules()
-				b.advancePastMinute(4)
+			setup: func(f *runnerFixture) { f.scheduleRow.Expressions = []string{"@daily"} },
+			play: func(f *runnerFixture) {
+				f.advancePastMinute(3)
+				f.scheduleRow.Expressions = []string{"* * * * *"}
+				f.sendSchedules()
+				f.advancePastMinute(4)
 			},
 			executed: "4", reported: "4 completed",
 		},
 		{
 			name: "a removed schedule leaves nothing",
-			play: func(b *runnerFixture) {
-				b.advancePastMinute(1)
-				b.deliverToRunner(wire.Message{Schedules: new(wire.Schedules)})
-				b.advancePastMinute(3)
-				if left := b.filesWithSuffix(""); len(left) > 0 {
-					b.t.Errorf("left: %v", left)
+			play: func(f *runnerFixture) {
+				f.advancePastMinute(1)
+				f.deliverToRunner(wire.Message{Schedules: new(wire.Schedules)})
+				f.advancePastMinute(3)
+				if left := f.filesWithSuffix(""); len(left) > 0 {
+					f.t.Errorf("left: %v", left)
 				}
 			},
 			executed: "1",
@@ -300,22 +300,22 @@ func TestRunner(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				b := &runnerFixture{t: t, startedAt: now(), scheduleRow: job.Schedule{ID: 7, Name: "s"}}
-				b.scheduleRow.Expressions, b.scheduleRow.Template.Type = []string{"* * * * *"}, "t"
-				model.NormalizeScheduleSpec(&b.scheduleRow.ScheduleSpec)
-				b.cfg = Config{
-					Dir: t.TempDir(), MaxTickBytes: 1 << 20, MaxConcurrentAttempts: 4, ExecuteAttempt: b.fakeExecuteAttempt, SendToNode: b.captureReport,
+				f := &runnerFixture{t: t, startedAt: now(), scheduleRow: job.Schedule{ID: 7, Name: "s"}}
+				f.scheduleRow.Expressions, f.scheduleRow.Template.Type = []string{"* * * * *"}, "t"
+				model.NormalizeScheduleSpec(&f.scheduleRow.ScheduleSpec)
+				f.cfg = Config{
+					Dir: t.TempDir(), MaxTickBytes: 1 << 20, MaxConcurrentAttempts: 4, ExecuteAttempt: f.fakeExecuteAttempt, SendToNode: f.captureReport,
 					SupersededCause: errors.New("superseded"), Log: slog.New(slog.DiscardHandler),
 				}
 				if tt.setup != nil {
-					tt.setup(b)
+					tt.setup(f)
 				}
-				b.startRunner()
-				b.sendSchedules()
-				tt.play(b)
-				b.ackAndExpectReports(tt.reported)
-				b.killRunner()
-				if got := strings.Join(b.executedTickLabels, " "); got != tt.executed {
+				f.startRunner()
+				f.sendSchedules()
+				tt.play(f)
+				f.ackAndExpectReports(tt.reported)
+				f.killRunner()
+				if got := strings.Join(f.executedTickLabels, " "); got != tt.executed {
 					t.Errorf("executed %q, want %q", got, tt.executed)
 				}
 			})

@@ -32,15 +32,15 @@ func (r *Runner) sendRequestsAndReports() {
 		r.schedulesRequestedAt = time.Now()
 		r.cfg.SendToNode(wire.Message{Schedules: &wire.Schedules{ListVersion: r.scheduleListVersion}})
 	}
-	p := &r.currentReport
-	for i := 0; i < len(r.schedules) && p.unackedMessage == nil; i++ {
-		p.lastReportedScheduleIndex = (p.lastReportedScheduleIndex + 1) % len(r.schedules)
-		p.schedule, p.resendBackoff = r.schedules[p.lastReportedScheduleIndex], 0
-		p.unackedMessage = r.nextReport(p.schedule)
+	report := &r.currentReport
+	for i := 0; i < len(r.schedules) && report.unackedMessage == nil; i++ {
+		report.lastReportedScheduleIndex = (report.lastReportedScheduleIndex + 1) % len(r.schedules)
+		report.schedule, report.resendBackoff = r.schedules[report.lastReportedScheduleIndex], 0
+		report.unackedMessage = r.nextReport(report.schedule)
 	}
-	if p.unackedMessage != nil && time.Since(p.sentAt) >= p.resendBackoff {
-		p.sentAt, p.resendBackoff = time.Now(), min(max(2*p.resendBackoff, minReportBackoff), maxReportBackoff)
-		r.cfg.SendToNode(wire.Message{Ticks: p.unackedMessage})
+	if report.unackedMessage != nil && time.Since(report.sentAt) >= report.resendBackoff {
+		report.sentAt, report.resendBackoff = time.Now(), min(max(2*report.resendBackoff, minReportBackoff), maxReportBackoff)
+		r.cfg.SendToNode(wire.Message{Ticks: report.unackedMessage})
 	}
 }
 

@@ -50,7 +50,7 @@ func (e *tickEntry) finished() bool { return e.storedTick == nil || e.Spec == ni
 
 func (e *tickEntry) markFinished() {
 	e.Spec, e.Checkpoint = nil, nil
-	e.schedule.unfinishedTicks = slices.DeleteFunc(e.schedule.unfinishedTicks, func(x *tickEntry) bool { return x == e })
+	e.schedule.unfinishedTicks = slices.DeleteFunc(e.schedule.unfinishedTicks, func(entry *tickEntry) bool { return entry == e })
 }
 
 // lastAttempt returns the newest attempt of the tick's job, nil before the first.
@@ -72,8 +72,8 @@ func (r *Runner) tickFile(e *tickEntry) string {
 	return filepath.Join(r.cfg.Dir, fmt.Sprintf("%d-%015d%s", e.schedule.Row.ID, int64(e.plannedAt), tickFileSuffix))
 }
 
-func (r *Runner) saveSchedule(d *storedSchedule) error {
-	_, err := writeChecksummed(r.scheduleFile(d.Row.ID), d)
+func (r *Runner) saveSchedule(s *storedSchedule) error {
+	_, err := writeChecksummed(r.scheduleFile(s.Row.ID), s)
 	return err
 }
 
