@@ -15,9 +15,9 @@ const (
 	largeFrameCopies = 2
 	// maxUnthrottledFrameBytes is the size in bytes up to which a frame never waits for a congested leader.
 	maxUnthrottledFrameBytes = 4 << 10
-	// maxCongestionWait bounds how long a large frame waits for the leader, and holds its
+	// maxResultBacklogWait bounds how long a large frame waits for the leader, and holds its
 	// memory meanwhile; congestionPollInterval is how often it looks.
-	maxCongestionWait      = 5 * time.Second
+	maxResultBacklogWait   = 5 * time.Second
 	congestionPollInterval = 5 * time.Millisecond
 )
 
@@ -61,7 +61,7 @@ func (s *session) throttleAndReleaseFrame(ctx context.Context) {
 	}
 	tick := time.NewTicker(congestionPollInterval)
 	defer tick.Stop()
-	for until := time.Now().Add(maxCongestionWait); s.hub.cfg.LeaderCongested() && time.Now().Before(until) && !s.isClosing(); {
+	for until := time.Now().Add(maxResultBacklogWait); s.hub.cfg.LeaderCongested() && time.Now().Before(until) && !s.isClosing(); {
 		select {
 		case <-ctx.Done():
 			return

@@ -93,12 +93,12 @@ func newBatchShowCmd(a *app) *cobra.Command {
 				}
 				reasons = e.Reasons
 			}
-			return a.showBatch(b, reasons, time.Now())
+			return a.printBatchDetails(b, reasons, time.Now())
 		}),
 	}
 }
 
-func (a *app) showBatch(b *api.Batch, reasons []string, now time.Time) error {
+func (a *app) printBatchDetails(b *api.Batch, reasons []string, now time.Time) error {
 	return a.out.PrintFields(
 		"batch", b.ID,
 		"description", b.Description,

@@ -201,7 +201,7 @@ func (re *restorer) restoreThroughRaft(ctx context.Context, r *raft.Raft, req *r
 	if err != nil {
 		return err
 	}
-	file := snapshot.NewBackupFile(f, req.path)
+	file := snapshot.NewRestoreSource(f, req.path)
 	if re.cfg.Peers != nil {
 		monitorCtx, cancel := context.WithCancel(ctx)
 		defer cancel()

@@ -42,7 +42,7 @@ func (a *entryApplier) recordTick(c *command.Tick, r *command.Result) error {
 	t := job.Tick{Planned: c.Planned, Through: c.LastPlanned, Count: max(1, c.Count), CountIsLowerBound: c.CountIsLowerBound, Action: c.Action, Reason: c.Reason}
 	switch c.Action {
 	case job.TickFired, job.TickCaughtUp:
-		a.fireTick(s, &t, c.RunSpec)
+		a.createTickJobOrRun(s, &t, c.RunSpec)
 		r.Job, r.Run = t.Job, t.Run
 		a.appendTickHistory(s, t)
 	case job.TickQueued:
@@ -129,7 +129,7 @@ func (a *entryApplier) fireQueuedTicks() error {
 			t.Action, t.Reason = job.TickSkipped, reason
 			a.recordUnfiredTicks(s, t)
 		} else {
-			a.fireTick(s, &t, run)
+			a.createTickJobOrRun(s, &t, run)
 			a.appendTickHistory(s, t)
 		}
 		a.tables.Schedules.Put(s.Key(), s)
@@ -147,8 +147,8 @@ func matchesScheduleTarget(s *job.Schedule, run *job.RunSpec) bool {
 	return run.Workflow == s.Workflow
 }
 
-// fireTick makes the job of a tick, or begins its run, for a row that is not stored yet.
-func (a *entryApplier) fireTick(s *job.Schedule, t *job.Tick, run *job.RunSpec) {
+// createTickJobOrRun makes the job of a tick, or begins its run, for a row that is not stored yet.
+func (a *entryApplier) createTickJobOrRun(s *job.Schedule, t *job.Tick, run *job.RunSpec) {
 	s.Ticks.Fired++
 	s.LastTick = max(s.LastTick, t.Planned)
 	if run != nil {

@@ -99,7 +99,7 @@ func TestBackfillCountsWorkflowInput(t *testing.T) {
 	a.post("/v1/schedules/s/backfill", `{"from":"2020-01-01T00:00:00Z","to":"2021-01-01T00:00:00Z","dry_run":true}`).wantProblem(422, "too_many_ticks")
 }
 
-func TestRedriveSplitsCopiesOfALargePayload(t *testing.T) {
+func TestRedriveWithLargeNewPayloadSplitsCommands(t *testing.T) {
 	t.Parallel()
 	a := newTestAPI(t)
 	const n = rest.MaxPageBytes/job.MaxPayloadBytes + 1

@@ -29,7 +29,7 @@ func (s *Scheduler) AgentLoad(key job.Key) (api.AgentLoad, bool) {
 	if a == nil {
 		return api.AgentLoad{}, false
 	}
-	return t.agentLoad(a), true
+	return t.agentStatusReport(a), true
 }
 
 // AgentLoads returns the load of all agents, by key; false when this node does not
@@ -43,12 +43,12 @@ func (s *Scheduler) AgentLoads() (map[job.Key]api.AgentLoad, bool) {
 	defer t.mu.Unlock()
 	all := make(map[job.Key]api.AgentLoad, len(t.agents.byKey))
 	for key, a := range t.agents.byKey {
-		all[key] = t.agentLoad(a)
+		all[key] = t.agentStatusReport(a)
 	}
 	return all, true
 }
 
-func (t *leaderTerm) agentLoad(a *agent) api.AgentLoad {
+func (t *leaderTerm) agentStatusReport(a *agent) api.AgentLoad {
 	l := api.AgentLoad{
 		Connected: a.connected, Session: a.sessionID, Node: a.nodeID, Since: job.TimeOf(a.connectedAt),
 		Held: len(a.attempts) - a.finishingAttempts, LastHeartbeat: job.TimeOf(a.lease.renewedAtWall), Gauges: maps.Clone(a.gauges),

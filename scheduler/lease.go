@@ -51,8 +51,10 @@ func (l *agentLease) acceptOfferIfSeen(seen uint64) {
 	}
 }
 
-// shorten limits the lease to d. It is only safe for an agent that has never had a lease.
-func (l *agentLease) shorten(d, now time.Duration) { l.grantedDuration, l.expiresAt = d, now+d }
+// resetForNewAgent limits the lease to d. It is only safe for an agent that has never had a lease.
+func (l *agentLease) resetForNewAgent(d, now time.Duration) {
+	l.grantedDuration, l.expiresAt = d, now+d
+}
 
 // mayLastLongerThan reports whether the agent may be using a lease longer than d.
 func (l *agentLease) mayLastLongerThan(d, now time.Duration) bool {

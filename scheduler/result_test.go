@@ -243,9 +243,9 @@ func TestResultAcknowledgment(t *testing.T) {
 	})
 }
 
-// TestUnackedResultIsNotDropped is about results whose acknowledgement is late or lost: the agent hears of
+// TestLostResultAckDoesNotRevokeAttempt is about results whose acknowledgement is late or lost: the agent hears of
 // them what is recorded, and never that they are dropped.
-func TestUnackedResultIsNotDropped(t *testing.T) {
+func TestLostResultAckDoesNotRevokeAttempt(t *testing.T) {
 	t.Parallel()
 	runWithHarness(t, Config{}, func(h *harness) {
 		a := h.connectAgent("x", 1)

@@ -55,7 +55,7 @@ func (t *leaderTerm) openSession(env wire.Envelope, now time.Duration, fx *defer
 	_, alreadyKnown := t.agents.byKey[job.Key(env.Agent)]
 	a := t.getOrAddAgent(job.Key(env.Agent))
 	if !alreadyKnown && !env.Reannounced && env.OpenSessionHello.HighestDispatchSeq == 0 && t.isNewAgent(a.key) {
-		a.lease.shorten(t.settings.Lease.Duration(), now)
+		a.lease.resetForNewAgent(t.settings.Lease.Duration(), now)
 	}
 	if env.Reannounced && a.sessionID != "" && a.sessionID != env.Session {
 		// The node tells of a connection that the agent has left for a newer one, and

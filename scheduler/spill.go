@@ -47,7 +47,7 @@ type groupMemoryBudget struct {
 	maxBytes, usedBytes int
 	bytesByQueue        map[job.Key]int
 	// spilledQueues has the queues that may have pending jobs without a group.
-	spilledQueues map[job.Key]*spillScan
+	spilledQueues map[job.Key]*spilledQueueReload
 	// unservedGroupsSpilled is set for the rest of the term once a group without constraints has been
 	// spilled.
 	unservedGroupsSpilled bool
@@ -56,9 +56,9 @@ type groupMemoryBudget struct {
 	spillWakeup         chan struct{}
 }
 
-// spillScan is a pass over the groups of a spilled queue. Only needsRescan is shared; the other fields
+// spilledQueueReload is a pass over the groups of a spilled queue. Only needsRescan is shared; the other fields
 // belong to spillLoop.
-type spillScan struct {
+type spilledQueueReload struct {
 	// needsRescan is set if a group was spilled since the pass started.
 	needsRescan bool
 	// cursor is the last group that was handled. It is zero between passes.
@@ -66,12 +66,12 @@ type spillScan struct {
 	// waitingForMemorySince is when the pass first had to wait for an eviction, or zero.
 	waitingForMemorySince time.Duration
 	waitingForMemory      bool
-	nextScanAt            time.Duration
+	nextReloadPassAt      time.Duration
 }
 
 func newGroupBudget(limit int) groupMemoryBudget {
 	return groupMemoryBudget{
-		maxBytes: limit, bytesByQueue: make(map[job.Key]int), spilledQueues: make(map[job.Key]*spillScan),
+		maxBytes: limit, bytesByQueue: make(map[job.Key]int), spilledQueues: make(map[job.Key]*spilledQueueReload),
 		possiblyEmptyGroups: make(map[*readyGroup]struct{}), spillWakeup: make(chan struct{}, 1),
 	}
 }
@@ -146,7 +146,7 @@ func (g *readyGroup) budgetAccount() job.Key {
 // markQueueSpilled records that a queue has pending jobs without a group.
 func (b *groupMemoryBudget) markQueueSpilled(queue job.Key) {
 	if b.spilledQueues[queue] == nil {
-		b.spilledQueues[queue] = new(spillScan)
+		b.spilledQueues[queue] = new(spilledQueueReload)
 		notifyNonBlocking(b.spillWakeup)
 	}
 	b.spilledQueues[queue].needsRescan = true
@@ -244,10 +244,10 @@ func (gl *groupLoader) spillLoop(ctx context.Context) error {
 // scanSpilledQueues advances the scan of each spilled queue by a page. It reports whether a scan can
 // continue immediately.
 func (gl *groupLoader) scanSpilledQueues(ctx context.Context) (more bool, err error) {
-	due, flush := make(map[job.Key]*spillScan), false
+	due, flush := make(map[job.Key]*spilledQueueReload), false
 	gl.mu.Lock()
 	for queue, s := range gl.readyGroups.memoryBudget.spilledQueues {
-		if s.nextScanAt > gl.clock.now() {
+		if s.nextReloadPassAt > gl.clock.now() {
 			continue
 		}
 		if s.waitingForMemory = !gl.readyGroups.memoryBudget.queueUsageBelowFreeFraction(queue, 1); s.waitingForMemory {
@@ -275,7 +275,7 @@ func (gl *groupLoader) scanSpilledQueues(ctx context.Context) (more bool, err er
 }
 
 // scanSpilledQueue loads up to a page of groups, and reports whether the scan can continue immediately.
-func (gl *groupLoader) scanSpilledQueue(ctx context.Context, queue job.Key, s *spillScan) (bool, error) {
+func (gl *groupLoader) scanSpilledQueue(ctx context.Context, queue job.Key, s *spilledQueueReload) (bool, error) {
 	for range spillScanPageSize {
 		next := s.cursor
 		next.Queue = queue
@@ -311,7 +311,7 @@ func (gl *groupLoader) loadSpilledGroup(k groupKey) bool {
 
 // finishSpillScan ends a pass. A pass that needed evictions is followed by a pause of the same length,
 // which limits the CPU time spent on jobs that stay blocked.
-func (gl *groupLoader) finishSpillScan(queue job.Key, s *spillScan) {
+func (gl *groupLoader) finishSpillScan(queue job.Key, s *spilledQueueReload) {
 	gl.mu.Lock()
 	defer gl.mu.Unlock()
 	if !s.needsRescan {
@@ -319,7 +319,7 @@ func (gl *groupLoader) finishSpillScan(queue job.Key, s *spillScan) {
 		return
 	}
 	if s.waitingForMemorySince != 0 {
-		s.nextScanAt = 2*gl.clock.now() - s.waitingForMemorySince
+		s.nextReloadPassAt = 2*gl.clock.now() - s.waitingForMemorySince
 	}
 	s.cursor, s.waitingForMemorySince = query.ReadyGroup{}, 0
 }

@@ -135,13 +135,13 @@ func (r *Relay) handleEnvelopesFromLeader(from string, body []byte) {
 	r.hub.Deliver(envs)
 }
 
-// maxCongestionWait limits how long messages from another node's agents are delayed. It is short
+// maxResultBacklogWait limits how long messages from another node's agents are delayed. It is short
 // enough that the node is not considered dead, and that an agent's lease covers several delays.
-const maxCongestionWait = time.Second
+const maxResultBacklogWait = time.Second
 
 // waitWhileCongested applies backpressure while this node has more results than it can record.
 func (r *Relay) waitWhileCongested() {
-	for until := time.Now().Add(maxCongestionWait); r.isResultBacklogFull != nil && r.isResultBacklogFull() && time.Now().Before(until); {
+	for until := time.Now().Add(maxResultBacklogWait); r.isResultBacklogFull != nil && r.isResultBacklogFull() && time.Now().Before(until); {
 		time.Sleep(5 * time.Millisecond)
 	}
 }

@@ -35,7 +35,7 @@ const cgroupPrefix = "orrery-"
 // below it, since only such may have processes that have none below them.
 func OpenCgroups(dir string) (*Cgroups, error) {
 	if dir == "" {
-		own, err := delegatedCgroup()
+		own, err := prepareDelegatedCgroup()
 		if err != nil {
 			return nil, err
 		}
@@ -55,8 +55,8 @@ func OpenCgroups(dir string) (*Cgroups, error) {
 	return c, c.enableControllers()
 }
 
-// delegatedCgroup is the control group of this process, which is left to itself.
-func delegatedCgroup() (string, error) {
+// prepareDelegatedCgroup is the control group of this process, which is left to itself.
+func prepareDelegatedCgroup() (string, error) {
 	own, err := ownCgroup()
 	if err != nil {
 		return "", err

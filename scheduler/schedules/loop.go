@@ -109,7 +109,7 @@ func (t *leaderTerm) commitBatch(ctx context.Context, b *tickBatch) {
 			// The outcome is unknown, so the schedules are decided again from their rows.
 			t.log.WarnContext(ctx, "ticks not recorded", obs.Count(len(b.items)), obs.Err(err))
 			ctxutil.Sleep(ctx, proposeRetryDelay)
-		case t.handleResults(ctx, b, results):
+		case t.recordTickOutcomes(ctx, b, results):
 			ctxutil.Sleep(ctx, proposeRetryDelay)
 		}
 	}
@@ -225,9 +225,9 @@ func (t *leaderTerm) admitJobOrRun(ctx context.Context, row *job.Schedule, now j
 
 var errWorkflowsUnsupported = errors.New("this node knows no workflows")
 
-// handleResults processes the results of a batch. It reports whether a tick was rejected because the
+// recordTickOutcomes processes the results of a batch. It reports whether a tick was rejected because the
 // cluster is overloaded.
-func (t *leaderTerm) handleResults(ctx context.Context, b *tickBatch, results []command.Result) (overloaded bool) {
+func (t *leaderTerm) recordTickOutcomes(ctx context.Context, b *tickBatch, results []command.Result) (overloaded bool) {
 	now := wallNow()
 	for i, item := range b.items {
 		from := b.sources[i]

@@ -30,7 +30,7 @@ type runOptions struct {
 	scheduleCount, agentCount int
 	onlyFaults                []string
 	orreryBinary              string
-	historyDir                string
+	failureArtifactsDir       string
 	networkKind               string // proxies, spaces (network namespaces), or either by the seed
 	lease                     time.Duration
 	fixedLease                bool // the lease stays as it is
@@ -203,8 +203,8 @@ func (n *node) allowExit() {
 	n.exitAllowed = true
 }
 
-// startAll starts all nodes and agents that are not running.
-func (ha *harness) startAll() error {
+// startStoppedProcesses starts all nodes and agents that are not running.
+func (ha *harness) startStoppedProcesses() error {
 	for _, n := range ha.nodes {
 		if !n.process().alive() {
 			if err := ha.startNode(n); err != nil {
@@ -270,7 +270,7 @@ func (ha *harness) healAndCheckRecovery(ctx context.Context, after string) error
 	if err := ha.net.namespaceErr; err != nil {
 		return err
 	}
-	if err := ha.startAll(); err != nil {
+	if err := ha.startStoppedProcesses(); err != nil {
 		return err
 	}
 	took, err := ha.submitProbeUntilAcked(ctx, limit)
@@ -303,7 +303,7 @@ func (n *node) setClockOffset(d time.Duration) error {
 
 // saveFailureArtifacts copies logs and histories of a failed run.
 func (ha *harness) saveFailureArtifacts() (string, error) {
-	to := ha.historyDir
+	to := ha.failureArtifactsDir
 	if to == "" {
 		return "", nil
 	}

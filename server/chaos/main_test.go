@@ -113,7 +113,7 @@ func TestChaos(t *testing.T) {
 	if *flagFaults != "" {
 		only = strings.Split(*flagFaults, ",")
 	}
-	opts := runOptions{mode: *flagMode, seed: seed, faultPhaseDuration: *flagDuration, nodeCount: *flagNodes, leaderKillCount: *flagLeaderKills, scheduleCount: *flagSchedules, agentCount: *flagAgentCount, onlyFaults: only, orreryBinary: *flagBinary, historyDir: *flagHistoryDir, networkKind: *flagNet, lease: *flagLease}
+	opts := runOptions{mode: *flagMode, seed: seed, faultPhaseDuration: *flagDuration, nodeCount: *flagNodes, leaderKillCount: *flagLeaderKills, scheduleCount: *flagSchedules, agentCount: *flagAgentCount, onlyFaults: only, orreryBinary: *flagBinary, failureArtifactsDir: *flagHistoryDir, networkKind: *flagNet, lease: *flagLease}
 	if err := opts.applyDefaults(); err != nil {
 		t.Fatal(err)
 	}

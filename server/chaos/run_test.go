@@ -142,7 +142,7 @@ func newHarness(t *testing.T, o runOptions) *harness {
 
 // setUp starts everything and waits until it works.
 func (ha *harness) setUp(ctx context.Context) error {
-	if err := ha.startAll(); err != nil {
+	if err := ha.startStoppedProcesses(); err != nil {
 		return err
 	}
 	for _, n := range ha.nodes {

@@ -73,13 +73,13 @@ type episode struct {
 	failureCount           atomic.Int64
 
 	mu      sync.Mutex
-	seenIDs map[namespacedKind][]job.ID // in the order in which responses returned them
+	seenIDs map[seenIDsKey][]job.ID // in the order in which responses returned them
 }
 
-type namespacedKind struct{ namespace, kind string }
+type seenIDsKey struct{ namespace, kind string }
 
 func newEpisode(t *testing.T, dir string, seed uint64) *episode {
-	e := &episode{t: t, dir: dir, agents: map[string]*simulatedAgent{}, definitionCheckedRuns: map[job.ID]bool{}, seenIDs: map[namespacedKind][]job.ID{}}
+	e := &episode{t: t, dir: dir, agents: map[string]*simulatedAgent{}, definitionCheckedRuns: map[job.ID]bool{}, seenIDs: map[seenIDsKey][]job.ID{}}
 	e.raftLog = &fakeRaftLog{dir: dir, failTest: e.failf, highestRevisionByJob: map[job.ID]uint64{}, rand: rand.New(rand.NewPCG(seed, 1))}
 	if seed%2 == 1 {
 		e.schedulerMaxGroupBytes = 8 << 10 // so small that most groups are spilled to the database
@@ -240,7 +240,7 @@ func (e *episode) expandPlaceholders(namespace, s string) string {
 		}
 		e.mu.Lock()
 		defer e.mu.Unlock()
-		ids := e.seenIDs[namespacedKind{namespace, kind}]
+		ids := e.seenIDs[seenIDsKey{namespace, kind}]
 		if len(ids) == 0 {
 			return "1"
 		}
@@ -269,7 +269,7 @@ func (e *episode) collectIDs(o operation, w *httptest.ResponseRecorder) {
 	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	key := namespacedKind{o.Namespace, kind}
+	key := seenIDsKey{o.Namespace, kind}
 	// Scanning is much faster than decoding. Payloads and metadata have no numeric "id" field.
 	for rest, found := w.Body.Bytes(), true; found; {
 		if _, rest, found = bytes.Cut(rest, []byte(`"id":`)); found {

@@ -197,7 +197,7 @@ func (l *fakeRaftLog) coinFlip() bool {
 type fakeConsensus struct {
 	seam.Node // nil: the simulation does not change the membership
 
-	cfg            cluster.Config
+	nodeConfig     cluster.Config
 	log            *fakeRaftLog
 	proposer       *proposer.Proposer
 	onLeaderChange func(id string)
@@ -210,7 +210,7 @@ type fakeConsensus struct {
 }
 
 func newFakeConsensus(cfg cluster.Config, log *fakeRaftLog) *fakeConsensus {
-	c := &fakeConsensus{cfg: cfg, log: log, startupChecked: make(chan struct{}), betweenTermsFuncCh: make(chan func(func()))}
+	c := &fakeConsensus{nodeConfig: cfg, log: log, startupChecked: make(chan struct{}), betweenTermsFuncCh: make(chan func(func()))}
 	c.proposer = proposer.New(proposer.Config{
 		Version: cfg.Version, PrepareEntry: cfg.PrepareEntry,
 		ApplyToRaft:     func(data []byte) raft.ApplyFuture { return &commitFuture{consensus: c, data: data} },
@@ -241,7 +241,7 @@ func (f *commitFuture) Error() (err error) {
 		c.inflightEntryLost.Store(true)
 		return raft.ErrLeadershipLost
 	}
-	f.results, err = c.log.commit(c.cfg.Machine, f.data)
+	f.results, err = c.log.commit(c.nodeConfig.Machine, f.data)
 	if deposed {
 		return raft.ErrLeadershipLost // committed by the next leader
 	}
@@ -273,15 +273,15 @@ func (c *fakeConsensus) Run(ctx context.Context) error {
 }
 
 func (c *fakeConsensus) bootstrap() error {
-	if c.cfg.Machine.ClusterID() != "" {
+	if c.nodeConfig.Machine.ClusterID() != "" {
 		return nil
 	}
-	e := command.Entry{LeaderTime: job.TimeOf(time.Now()), WriterVersion: c.cfg.Version, Items: []command.Item{
+	e := command.Entry{LeaderTime: job.TimeOf(time.Now()), WriterVersion: c.nodeConfig.Version, Items: []command.Item{
 		{Command: &command.Migrate{ToVersion: schema.NewestSupportedVersion}}, {Command: &command.Init{ClusterID: "simulation"}},
 	}}
 	data, err := e.Append(nil)
 	if err == nil {
-		_, err = c.log.commit(c.cfg.Machine, data)
+		_, err = c.log.commit(c.nodeConfig.Machine, data)
 	}
 	return err
 }
@@ -292,10 +292,10 @@ func (c *fakeConsensus) startLeading(ctx context.Context, term uint64) (end func
 	c.inflightEntryLost.Store(false)
 	c.leadingTerm.Store(term)
 	c.proposer.StartAccepting()
-	c.onLeaderChange(c.cfg.ID)
+	c.onLeaderChange(c.nodeConfig.ID)
 	var leading sync.WaitGroup
 	leading.Go(func() {
-		if err := c.cfg.OnLeadership(ctx, term); err != nil && ctx.Err() == nil {
+		if err := c.nodeConfig.OnLeadership(ctx, term); err != nil && ctx.Err() == nil {
 			c.log.failTest("lead term %d: %v", term, err)
 		}
 	})
@@ -335,12 +335,12 @@ func (c *fakeConsensus) Restore(ctx context.Context, path string, opts cluster.R
 		return 0, err
 	}
 	done := make(chan error)
-	c.betweenTermsFuncCh <- func(func()) { done <- c.log.restore(ctx, c.cfg.Machine, copyPath, info) }
+	c.betweenTermsFuncCh <- func(func()) { done <- c.log.restore(ctx, c.nodeConfig.Machine, copyPath, info) }
 	return 0, <-done
 }
 
 func (c *fakeConsensus) Backup(ctx context.Context, path string) (backupfile.Info, error) {
-	return c.cfg.Machine.Backup(ctx, path, time.Now(), c.cfg.Version)
+	return c.nodeConfig.Machine.Backup(ctx, path, time.Now(), c.nodeConfig.Version)
 }
 
 // Verify records the hash of the leader's rows, which the replicas must reproduce.
@@ -350,15 +350,15 @@ func (c *fakeConsensus) Verify(ctx context.Context) (api.Verification, error) {
 		return api.Verification{}, err
 	}
 	index := results[0].Index
-	hash, err := c.cfg.Machine.WaitForStateHash(ctx, index)
+	hash, err := c.nodeConfig.Machine.WaitForStateHash(ctx, index)
 	if err = errors.Join(results[0].Error(), err); err != nil {
 		return api.Verification{}, err
 	}
-	if found := c.cfg.Machine.Anomalies(index); found.Count > 0 {
+	if found := c.nodeConfig.Machine.Anomalies(index); found.Count > 0 {
 		c.log.failTest("verification found anomalies: %+v", found)
 	}
 	c.log.setLeaderStateHash(index, hash)
-	return api.Verification{Index: index, Equal: true, Hashes: map[string]string{c.cfg.ID: hex.EncodeToString(hash)}}, nil
+	return api.Verification{Index: index, Equal: true, Hashes: map[string]string{c.nodeConfig.ID: hex.EncodeToString(hash)}}, nil
 }
 
 func (c *fakeConsensus) Propose(ctx context.Context, items ...command.Item) ([]command.Result, error) {
@@ -369,7 +369,7 @@ func (c *fakeConsensus) ReadIndex(context.Context) (uint64, error) {
 	if !c.IsLeader() {
 		return 0, job.ErrNotLeader
 	}
-	index, _ := c.cfg.Machine.AppliedPosition()
+	index, _ := c.nodeConfig.Machine.AppliedPosition()
 	return index, nil
 }
 
@@ -381,18 +381,18 @@ func (c *fakeConsensus) ConfirmLeadership(_ context.Context, term uint64) error 
 }
 
 func (c *fakeConsensus) Status() cluster.Status {
-	st := cluster.Status{ID: c.cfg.ID, ClusterID: c.cfg.Machine.ClusterID(), State: "candidate", Leader: c.Leader(), Term: c.leadingTerm.Load()}
+	st := cluster.Status{ID: c.nodeConfig.ID, ClusterID: c.nodeConfig.Machine.ClusterID(), State: "candidate", Leader: c.Leader(), Term: c.leadingTerm.Load()}
 	if st.Leader != "" {
 		st.State = "leader"
 	}
-	st.AppliedIndex, _ = c.cfg.Machine.AppliedPosition()
+	st.AppliedIndex, _ = c.nodeConfig.Machine.AppliedPosition()
 	st.CommitIndex = st.AppliedIndex
 	return st
 }
 
 func (c *fakeConsensus) Leader() string {
 	if c.IsLeader() {
-		return c.cfg.ID
+		return c.nodeConfig.ID
 	}
 	return ""
 }
@@ -404,7 +404,7 @@ func (c *fakeConsensus) Members(context.Context) ([]api.Member, error) { return 
 func (c *fakeConsensus) ReportCorruption(err error) {
 	c.log.failTest("the database is damaged: %v", err)
 }
-func (c *fakeConsensus) DiskLevel() disk.Level { return c.cfg.DiskLevel() }
+func (c *fakeConsensus) DiskLevel() disk.Level { return c.nodeConfig.DiskLevel() }
 func (c *fakeConsensus) Close()                {}
 
 // describeRecord summarizes the commands of an entry and their results on the leader.

@@ -10,22 +10,24 @@ import (
 	"github.com/orrery-io/orrery/fsm/backupfile"
 )
 
-// BackupFile is a backup on its way into raft, which would copy it while it does
+// RestoreSource is a backup on its way into raft, which would copy it while it does
 // nothing else: the sink takes the file itself.
-type BackupFile struct {
+type RestoreSource struct {
 	*os.File
 	path        string
 	movedToSink bool
 }
 
-// NewBackupFile returns the backup in f, which is at path in the folder of snapshots.
-func NewBackupFile(f *os.File, path string) *BackupFile { return &BackupFile{File: f, path: path} }
+// NewRestoreSource returns the backup in f, which is at path in the folder of snapshots.
+func NewRestoreSource(f *os.File, path string) *RestoreSource {
+	return &RestoreSource{File: f, path: path}
+}
 
 // MovedToSink reports whether raft has taken the file.
-func (f *BackupFile) MovedToSink() bool { return f.movedToSink }
+func (f *RestoreSource) MovedToSink() bool { return f.movedToSink }
 
 // WriteTo implements io.WriterTo.
-func (f *BackupFile) WriteTo(w io.Writer) (int64, error) {
+func (f *RestoreSource) WriteTo(w io.Writer) (int64, error) {
 	s, ok := w.(*sink)
 	if !ok {
 		return 0, fmt.Errorf("restore: %T is no sink of this store", w)

@@ -8,9 +8,9 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 )
 
-// FromRequest decodes a request body and applies the Idempotency-Key and traceparent headers. The
+// DecodeRequest decodes a request body and applies the Idempotency-Key and traceparent headers. The
 // result shares no memory with body.
-func FromRequest(r *http.Request, body []byte) (*Submission, error) {
+func DecodeRequest(r *http.Request, body []byte) (*Submission, error) {
 	if e := rest.CheckJSON("the body", body); e != nil {
 		return nil, e
 	}

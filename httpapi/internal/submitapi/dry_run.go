@@ -39,7 +39,7 @@ func (h *Handler) explainSubmission(response *rest.Response, r *http.Request, q 
 
 // dryRunSubmission says what would become of a submission. The error is what it would be refused with.
 func (h *Handler) dryRunSubmission(r *http.Request, response *rest.Response, body []byte, now job.Time) (*api.SubmissionDryRun, error) {
-	s, err := submission.FromRequest(r, body)
+	s, err := submission.DecodeRequest(r, body)
 	if err != nil {
 		return nil, err
 	}

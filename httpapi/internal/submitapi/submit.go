@@ -76,7 +76,7 @@ func (h *Handler) readSubmission(response *rest.Response, r *http.Request) (*sub
 		return nil, err
 	}
 	defer rest.PutBuffer(b)
-	return submission.FromRequest(r, b.Bytes())
+	return submission.DecodeRequest(r, b.Bytes())
 }
 
 // readSubmissionBody reads the body of a submission. The caller passes it to rest.PutBuffer.
