@@ -13,12 +13,12 @@ var mutants = []mutant{
 	{
 		name: "request", removedSafeguard: "a repeated request ID is executed again",
 		detectingInvariants: "1 5 9", chaosFaults: "lose-answers,kill-leader", chaosRunDuration: "20s",
-		sourceEdits: []sourceEdit{{"fsm/internal/requestlog/log.go", `if x.coversPart(it.RequestPart) {`, `if false {`}},
+		sourceEdits: []sourceEdit{{"fsm/internal/requestlog/log.go", `if result.coversPart(it.RequestPart) {`, `if false {`}},
 	},
 	{
 		name: "digest", removedSafeguard: "a different request with the same ID gets the stored result",
 		detectingInvariants: "9", chaosFaults: "kill-leader", chaosRunDuration: "15s",
-		sourceEdits: []sourceEdit{{"fsm/internal/requestlog/log.go", `if x.requestDigest != it.Request.Digest {`, `if false {`}},
+		sourceEdits: []sourceEdit{{"fsm/internal/requestlog/log.go", `if result.requestDigest != it.Request.Digest {`, `if false {`}},
 	},
 	{
 		name: "ack", removedSafeguard: "cancel and retry are acknowledged before they are committed",
@@ -120,7 +120,7 @@ var mutants = []mutant{
 		name: "slot", removedSafeguard: "a repeated request leaks its reserved slot",
 		detectingInvariants: "11", chaosFaults: "repeat-requests,lose-answers", chaosRunDuration: "15s",
 		sourceEdits: []sourceEdit{
-			{"scheduler/prepare.go", `if err == nil && x.itemIndex < len(results) && dispatchedByEntry(&results[x.itemIndex], entryIndex, e.appliedIndex) {`, `if true {`},
+			{"scheduler/prepare.go", `if err == nil && a.itemIndex < len(results) && dispatchedByEntry(&results[a.itemIndex], entryIndex, e.appliedIndex) {`, `if true {`},
 			// The periodic audit would free the leaked slot.
 			{"scheduler/audit.go", "	freed, running := 0, 0\n", "	if true {\n		return\n	}\n	freed, running := 0, 0\n"},
 		},
