@@ -76,7 +76,9 @@ func (c *fakeCluster) Drain(_ context.Context, id string, on bool) error {
 func (c *fakeCluster) Verify(context.Context) (api.Verification, error) {
 	return api.Verification{Index: 7, Equal: true, Hashes: map[string]string{"n1": "ab", "n2": "ab"}, Missing: []string{"n3"}}, c.recordCall("verify")
 }
+
 func (c *fakeCluster) Snapshot(context.Context) (uint64, error) { return 7, c.recordCall("snapshot") }
+
 func (c *fakeCluster) Backup(context.Context) (*os.File, int, error) {
 	if c.backupFunc != nil {
 		f, err := c.backupFunc()

@@ -134,6 +134,7 @@ func mergeGrammars(base, rules grammar) grammar {
 func (g inputGenerator) randomExpression() string {
 	return g.expand(expressionGrammar, "‹"+g.pick("any", "bool")+"›", 2+g.IntN(4))
 }
+
 func (g inputGenerator) randomSchema() string {
 	return g.expand(schemaGrammar, "‹root›", 2+g.IntN(7))
 }

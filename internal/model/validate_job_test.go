@@ -54,7 +54,9 @@ func TestSpecValidate(t *testing.T) {
 		{"a tag that ends with a blank", func(s *job.Spec) { s.Tags = []string{"o k", "a "} }, "/tags/1"},
 		{"a tag with a comma", func(s *job.Spec) { s.Tags = []string{"ok", "a,b"} }, "/tags/1"},
 		{"ten thousand labels", func(s *job.Spec) { s.Metadata = many(10_000) }, "/metadata"},
-		{"a label value that is too long", func(s *job.Spec) { s.Metadata = job.Labels{{Key: "k", Value: strings.Repeat("x", job.MaxLabelValueBytes+1)}} }, "/metadata/k"},
+		{"a label value that is too long", func(s *job.Spec) {
+			s.Metadata = job.Labels{{Key: "k", Value: strings.Repeat("x", job.MaxLabelValueBytes+1)}}
+		}, "/metadata/k"},
 		{"a label without a key", func(s *job.Spec) { s.Metadata = job.Labels{{Key: "", Value: "x"}} }, "/metadata"},
 		{"a key with invalid UTF-8", func(s *job.Spec) { s.IdempotencyKey = "\xff" }, "/idempotency_key"},
 		{"a correlation id with a newline", func(s *job.Spec) { s.CorrelationID = "a\nb" }, "/correlation_id"},

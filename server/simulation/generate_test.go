@@ -133,12 +133,15 @@ func (b *opBuilder) get(path string)       { b.emitRequestWithMutations(http.Met
 func (b *opBuilder) post(path string, body any) {
 	b.emitRequestWithMutations(http.MethodPost, path, body)
 }
+
 func (b *opBuilder) put(path string, body any) {
 	b.emitRequestWithMutations(http.MethodPut, path, body)
 }
+
 func (b *opBuilder) patch(path string, body any) {
 	b.emitRequestWithMutations(http.MethodPatch, path, body)
 }
+
 func (b *opBuilder) delete(path string)        { b.emitRequestWithMutations(http.MethodDelete, path, nil) }
 func (b *opBuilder) chance(percent int) bool   { return b.IntN(100) < percent }
 func pick[T any](b *opBuilder, choices ...T) T { return choices[b.IntN(len(choices))] }
