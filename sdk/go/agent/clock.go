@@ -22,7 +22,7 @@ type leaseClock struct {
 
 // newLeaseClock returns a clock that counts suspensions from now on.
 func newLeaseClock(suspended func() time.Duration) *leaseClock {
-	return &leaseClock{createdAt: time.Now(), readTotalSuspended: suspended, suspendedAtStart: totalSuspendedTime()}
+	return &leaseClock{createdAt: time.Now(), readTotalSuspended: suspended, suspendedAtStart: suspended()}
 }
 
 // suspendDriftThreshold is what the two clocks may move against each other before that can
