@@ -30,7 +30,7 @@ var admissionTestByEntryPoint = map[string]string{
 	"scheduleapi.newRunScheduleCommand":  "TestAdmission",
 	"scheduleapi.runSchedule":            "TestAdmission",
 	"jobapi.patchJob":                    "TestAdmission",
-	"operationapi.redrive":               "TestAdmission",
+	"operationapi.redriveDeadLetters":    "TestAdmission",
 	"callapi.readCallRequest":            "TestAdmission",
 	"callapi.runCall":                    "TestAdmission",
 	"callapi.tryCallStep":                "TestAdmissionOfWorkflowCall",

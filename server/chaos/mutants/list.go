@@ -38,10 +38,10 @@ var mutants = []mutant{
 			return
 		}
 	}
-	for i := range e.parts {
-		p.queue.deliverResults(e.parts[i], results, nil)
+	for i := range e.callParts {
+		p.queue.deliverResults(e.callParts[i], results, nil)
 	}
-	e.parts = e.parts[:0]
+	e.callParts = e.callParts[:0]
 }
 
 // encode returns a log entry`},
@@ -213,7 +213,7 @@ var mutants = []mutant{
 			{"scheduler/runs/definitions.go", "return w == nil || !w.HasVersion(key.version)", "return w != nil && key.version < 0"},
 			// The entry is valid as long as the workflow has not been deleted and created again.
 			{"scheduler/runs/definitions.go", "	usesRunID bool\n", "	usesRunID bool\n	since job.ID\n"},
-			{"scheduler/runs/definitions.go", `runIDPattern.Match(row.Source),`, `runIDPattern.Match(row.Source), d.since(name),`},
+			{"scheduler/runs/definitions.go", `runIDReferencePattern.Match(row.Source),`, `runIDReferencePattern.Match(row.Source), d.since(name),`},
 			{"scheduler/runs/definitions.go", `known.matchesSource(row)`, `known.matchesSource(row) && known.since == d.since(name)`},
 			{
 				"scheduler/runs/definitions.go", "bytes.Equal(d.source, row.Source)\n}\n", `bytes.Equal(nil, nil)
