@@ -301,11 +301,29 @@ func TestRolledBackMajority(t *testing.T) {
 	}
 	intact.waitForJob(last)
 	rolledBack.kill()
+	lost, err := intact.fetchClusterInfo()
+	if err != nil {
+		t.Fatal(err)
+	}
 	intact.stop()
 	rolledBack.dataDir = old
 	rolledBack.spawn()
 	lagging.spawn()
 	waitForNodesReady(t, rolledBack, lagging)
+	// Both sides may have reached the same term. The intact node's longer log could then win an
+	// election, and the other two would exit instead. Commit a job in a later term to prevent that.
+	c.eventually("a term after that of the lost entries", func() (bool, string) {
+		info, err := lagging.fetchClusterInfo()
+		if err == nil && info.Term > lost.Term {
+			return true, ""
+		} else if err == nil {
+			_, err = lagging.client.TransferLeadership(timeoutContext(t), "")
+		}
+		return false, fmt.Sprint(err)
+	})
+	if _, err := lagging.client.Submit(timeoutContext(t), api.Submission{Type: "none"}); err != nil {
+		t.Fatal(err)
+	}
 	for range 2 {
 		intact.spawn()
 		select {
