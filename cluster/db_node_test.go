@@ -143,7 +143,7 @@ const childDataDirEnv = "ORRERY_TEST_CLUSTER_DIR"
 func TestKilledProcessChild(t *testing.T) {
 	dir := os.Getenv(childDataDirEnv)
 	if dir == "" {
-		t.Skip("runs as a child of TestKill only")
+		t.Skip("runs as a child of TestKilledProcessKeepsAcknowledgedJobs only")
 	}
 	n := startDBNode(t, dir, func(cfg *Config) { cfg.SnapshotThresholdBytes = 32 << 10 })
 	n.awaitLeadership(t)

@@ -101,8 +101,8 @@ func TestSuggestionsForStorage(t *testing.T) {
 			in.removeCause = func() { in.must(log.Close()) }
 		}), "another process uses the log", suggestUndoAndRestart(`stop that process first`)},
 
-		// These cases show that the refusal leaves the data usable for a version that knows the
-		// format, by putting the original version number back.
+		// These cases restore the original version number, to show that the failed start did not
+		// change the data.
 		{"newer layout", 1, true, damageAllNodes(damageByReplacingText("node.json", `"layout": 1`, `"layout": 2`)), "layout 2", suggestUndoAndRestart(`start it with that version or a newer one`)},
 		{"newer founding.json", 3, true, damageFirstNode(damageByReplacingText(datadir.BootstrapFile, `"layout": 1`, `"layout": 2`)), "newer version", suggestUndoAndRestart(`start this node with that version`)},
 

@@ -44,7 +44,7 @@ const pausedChildTimeout = 2 * time.Second
 // pauses while it waits for something.
 func TestPausedProcessChild(t *testing.T) {
 	if os.Getenv(pausedChildEnv) == "" {
-		t.Skip("runs as a child of TestOverduePaused only")
+		t.Skip("runs as a child of TestTimerIgnoresProcessPause only")
 	}
 	timer := newPauseAwareTimer(pausedChildTimeout, func() { fmt.Println("late"); os.Exit(0) })
 	fmt.Println("waiting")
